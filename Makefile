@@ -19,7 +19,7 @@ SEEDS   ?= 2000
 OUT     ?= bench/results/latest
 SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum
 
-.PHONY: build run test race fuzz sim interop interop-short failover failover-short failover-kills bench pgo lint vet-cross clean
+.PHONY: build run test promises race fuzz sim interop interop-short failover failover-short failover-kills bench pgo lint vet-cross clean
 
 build: bin/skylark
 
@@ -31,6 +31,11 @@ run: bin/skylark
 
 test:
 	$(GO) test $(GOFLAGS_ALL) $(PKGS)
+
+# Compatibility with the release: Go API, flags, keys, request codes and stored data. `make test` runs all but the first.
+promises:
+	GO='$(GO)' ./test/promises/check-api
+	$(GO) test $(GOFLAGS_ALL) ./test/promises
 
 race:
 	$(GO) test -race -ldflags '-checklinkname=0' -tags '$(TAGS)' $(PKGS)

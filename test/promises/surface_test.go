@@ -1,0 +1,142 @@
+package promises
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/broker"
+	"skylark/config"
+	"skylark/controller"
+	"skylark/internal/vfs"
+	"skylark/namesrv"
+	"skylark/reactor/gnet"
+	"skylark/test/internal/rig"
+)
+
+var record = flag.Bool("record", false, "write testdata; only the script record sets this, in a checkout of the release")
+
+func buildBinary(t *testing.T) string {
+	binary := filepath.Join(t.TempDir(), "skylark")
+	require.NoError(t, rig.Build(binary))
+	return binary
+}
+
+// released returns the lines that the release wrote to a file in testdata. With -record it writes current there first.
+func released(t *testing.T, name string, current []string) []string {
+	file := filepath.Join("testdata", name)
+	if *record {
+		slices.Sort(current)
+		require.NoError(t, os.WriteFile(file, []byte(strings.Join(slices.Compact(current), "\n")+"\n"), 0o644))
+	}
+	data, err := os.ReadFile(file)
+	require.NoError(t, err)
+	return strings.Split(strings.TrimSpace(string(data)), "\n")
+}
+
+func requireKept(t *testing.T, name string, current []string) {
+	missing := slices.DeleteFunc(released(t, name, current), func(s string) bool { return slices.Contains(current, s) })
+	require.Empty(t, missing, "the release has these")
+}
+
+func TestFlags(t *testing.T) {
+	t.Parallel()
+	binary := buildBinary(t)
+	flagLine := regexp.MustCompile(`(?m)^  (-[\w.-]+)( \S)?`)
+	var flags []string
+	for _, command := range []string{"standalone", "namesrv", "broker", "controller", "admin handover", "bench produce",
+		"bench consume", "bench e2e", "bench pop", "bench idle", "bench suite", "bench catchup",
+		"mqbroker", "mqnamesrv", "mqcontroller"} {
+		cmd := exec.Command(binary, append(strings.Fields(command), "-h")...)
+		if strings.HasPrefix(command, "mq") {
+			cmd.Args = cmd.Args[1:] // as if started through a link of that name
+		}
+		help, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s: %s", command, help)
+		matches := flagLine.FindAllStringSubmatch(string(help), -1)
+		require.NotEmpty(t, matches, command)
+		for _, m := range matches {
+			line := command + " " + m[1]
+			if m[2] != "" {
+				line += " VALUE"
+			}
+			flags = append(flags, line)
+		}
+	}
+	requireKept(t, "flags.txt", flags)
+	require.NoError(t, exec.Command(binary, "version").Run())
+}
+
+// TestKeys loads every key of the release with the value that it had there by default.
+func TestKeys(t *testing.T) {
+	t.Setenv("HOME", "/home/rocketmq")
+	// These defaults depend on the host or on each other.
+	pinned := map[string]string{"brokerName": "broker-a", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
+		"listenPort": "10911", "haListenPort": "10912"}
+	for server, set := range map[string]*config.Set{"broker": config.NewBrokerSet(), "namesrv": config.NewNamesrvSet(),
+		"controller": config.NewControllerSet()} {
+		var printed strings.Builder
+		require.NoError(t, set.Print(&printed, false))
+		var lines []string
+		seen := map[string]bool{} // a key that two structs share is printed twice
+		for line := range strings.SplitSeq(printed.String(), "\n") {
+			if key, value, ok := strings.Cut(line, "="); ok && !seen[key] {
+				seen[key] = true
+				lines = append(lines, key+"="+cmp.Or(pinned[key], value))
+			}
+		}
+		lines = released(t, server+".properties", lines)
+		load(t, set, strings.Join(lines, "\n"))
+		for _, line := range lines {
+			key, want, _ := strings.Cut(line, "=")
+			got, ok := set.Lookup(key)
+			if want == "" { // a key without a value is only printed
+				require.Contains(t, "\n"+printed.String(), "\n"+key+"=", server)
+			} else if key != "configStorePath" && key != "brokerConfigPath" { // those name the loaded file
+				require.True(t, ok, "%s: %s", server, key)
+				require.Equal(t, want, got, "%s: %s", server, key)
+			}
+		}
+	}
+}
+
+func load(t *testing.T, set *config.Set, text string) *config.Set {
+	f, err := config.Parse(text, filepath.Join(t.TempDir(), "test.conf"))
+	require.NoError(t, err)
+	_, err = set.Load(f)
+	require.NoError(t, err)
+	return set
+}
+
+func TestRequestCodes(t *testing.T) {
+	log, fs, l := slog.New(slog.DiscardHandler), vfs.NewMem(), newLayout(t)
+	b, err := broker.New(broker.Options{Config: load(t, config.NewBrokerSet(), l.brokerConfig()), FS: fs, Log: log,
+		NewEngine: gnet.New})
+	require.NoError(t, err)
+	defer b.Close(t.Context())
+	n, err := namesrv.New(namesrv.Options{Config: load(t, config.NewNamesrvSet(), l.namesrvConfig()), FS: fs, Log: log})
+	require.NoError(t, err)
+	defer n.Close(t.Context())
+	c, err := controller.New(controller.Options{Config: load(t, config.NewControllerSet(), l.controllerConfig(0)), FS: fs,
+		Log: log})
+	require.NoError(t, err)
+	defer c.Close(t.Context())
+	var routes []string
+	for server, codes := range map[string][]int{"broker": b.RequestCodes(), "namesrv": n.RequestCodes(),
+		"controller": c.RequestCodes()} {
+		for _, code := range codes {
+			routes = append(routes, fmt.Sprint(server, " ", code))
+		}
+	}
+	requireKept(t, "routes.txt", routes)
+}
