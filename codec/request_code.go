@@ -200,6 +200,10 @@ const (
 	ReqControllerRaft = 31001
 	// ReqHandover has a master of Skylark give its role to a replica (HandoverHeader); Java has no such code.
 	ReqHandover = 31002
+	// ReqReadCommitLog reads raw CommitLog bytes from a replica, to repair damage; Java has no such code.
+	ReqReadCommitLog = 31003
+	// ReqControllerMembers lists or changes the members of a group of controllers; Java has no such code.
+	ReqControllerMembers = 31004
 )
 
 // Defined in Java but served nowhere: the answer is REQUEST_CODE_NOT_SUPPORTED.
@@ -358,6 +362,8 @@ var requestCodeNames = map[int]string{
 	ReqControllerApplyBrokerID:              "CONTROLLER_APPLY_BROKER_ID",
 	ReqControllerRaft:                       "SKYLARK_CONTROLLER_RAFT",
 	ReqHandover:                             "SKYLARK_HANDOVER",
+	ReqReadCommitLog:                        "SKYLARK_READ_COMMIT_LOG",
+	ReqControllerMembers:                    "SKYLARK_CONTROLLER_MEMBERS",
 	ReqUpdateColdDataFlowCtrConfig:          "UPDATE_COLD_DATA_FLOW_CTR_CONFIG",
 	ReqRemoveColdDataFlowCtrConfig:          "REMOVE_COLD_DATA_FLOW_CTR_CONFIG",
 	ReqGetColdDataFlowCtrInfo:               "GET_COLD_DATA_FLOW_CTR_INFO",

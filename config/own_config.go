@@ -43,9 +43,18 @@ type OwnConfig struct {
 	OutboundHighWatermark int `prop:"outboundHighWatermark" def:"8388608" is:"1024.. live"`
 	// OutboundLowWatermark: bytes from which it gets answers again; must be below outboundHighWatermark.
 	OutboundLowWatermark int `prop:"outboundLowWatermark" def:"2097152" is:"live"`
+	// ConnectionBufferMaxBytes: bytes that the input and output buffers of all connections of the process may hold together.
+	ConnectionBufferMaxBytes int64 `prop:"connectionBufferMaxBytes" def:"201326592" is:"1048576.."`
 	// SlowRequestMillis: a request that takes as long, from arrival to the written answer, is logged with the time it spent
 	// in each stage; 0 switches the trace off.
 	SlowRequestMillis int64 `prop:"slowRequestMillis" def:"500" is:"0.. live"`
+
+	// The scrubber, which checks the log and the queues in the background.
+
+	// ScrubBytesPerSecond: how fast the scrubber reads; 0 turns it off.
+	ScrubBytesPerSecond int64 `prop:"scrubBytesPerSecond" def:"8388608"`
+	// ScrubIntervalMillis: time from the start of one pass to the start of the next.
+	ScrubIntervalMillis int64 `prop:"scrubIntervalMillis" def:"86400000" is:"1..31536000000"`
 
 	// Duplicate suppression: a message that is sent again under its unique id is answered with the first result.
 
@@ -73,7 +82,7 @@ type OwnConfig struct {
 	LockMaxLiveTime int64 `prop:"rocketmq.broker.rebalance.lockMaxLiveTime" def:"60000" is:"1.. live"`
 	// QueueLockReleaseOnClose: free a consumer's queue locks when its connection ends. Without it they last until they
 	// expire, as in Java: a client that lives on and has only lost its connection then keeps its queues for itself.
-	QueueLockReleaseOnClose bool `prop:"queueLockReleaseOnClose" def:"true"`
+	QueueLockReleaseOnClose bool `prop:"queueLockReleaseOnClose"`
 
 	// TLS, system properties in Java.
 
