@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// wrongSeparators are what people write between the items of a list instead of a semicolon.
+const wrongSeparators = ", \t|，；"
+
 // SplitAddrs reads a list of name servers or controllers as "a:9876;b:9876". Blanks and empty parts are
 // skipped, doubles dropped, the order kept. The error names the part that is not host:port; ports are 1 to
 // 65535. An IPv6 host stands in brackets.
@@ -31,8 +34,11 @@ func SplitAddrs(list string) ([]string, error) {
 
 // CheckAddr tells whether addr is "host:port" with a port from 1 to 65535.
 func CheckAddr(addr string) error {
+	if strings.Count(addr, ":") > 1 && strings.ContainsAny(addr, wrongSeparators) {
+		return fmt.Errorf("%q is not host:port; in a list, separate addresses with a semicolon (;)", addr)
+	}
 	host, port, err := net.SplitHostPort(addr)
-	if err != nil || host == "" || strings.ContainsAny(host, " /\t") {
+	if err != nil || host == "" || strings.ContainsAny(host, "/\"'"+wrongSeparators) {
 		return fmt.Errorf("%q is not host:port", addr)
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
@@ -60,8 +66,7 @@ func DelayLevels(text string) ([]time.Duration, error) {
 	return out, nil
 }
 
-// Hours reads deleteWhen and its kind: hours of day as "04" or "04;16". Java compares with two digits, so "4"
-// never comes true there and is refused here.
+// Hours reads deleteWhen and its kind: hours of day as "04" or "04;16". Java compares numbers, so "4" is "04".
 func Hours(text string) ([]int, error) {
 	var out []int
 	for part := range strings.SplitSeq(text, ";") {
@@ -69,8 +74,11 @@ func Hours(text string) ([]int, error) {
 		if part == "" {
 			continue
 		}
+		if strings.ContainsAny(part, wrongSeparators) {
+			return nil, fmt.Errorf("%q is not an hour; separate hours with a semicolon", part)
+		}
 		n, err := strconv.Atoi(part)
-		if err != nil || len(part) != 2 || n < 0 || n > 23 {
+		if err != nil || n < 0 || n > 23 {
 			return nil, fmt.Errorf("%q is not an hour from 00 to 23", part)
 		}
 		out = append(out, n)

@@ -12,6 +12,8 @@ type Change struct {
 	Old  string
 	New  string
 	Live bool // in force now; else after a restart
+	// NoEffect says why the new value does nothing; it is empty for a key that works.
+	NoEffect string
 }
 
 // Changes are sorted by key.
@@ -21,7 +23,7 @@ type Changes []Change
 func (cs Changes) RestartKeys() []string {
 	var keys []string
 	for _, c := range cs {
-		if !c.Live {
+		if !c.Live && c.NoEffect == "" {
 			keys = append(keys, c.Key)
 		}
 	}
@@ -73,6 +75,7 @@ func (s *Set) Apply(changes map[string]string, blackList []string) (Changes, err
 	}
 	if len(rep.bad) == 0 {
 		s.check(next, rep)
+		s.checkSupport(next, rep)
 	}
 	if len(rep.bad) > 0 {
 		return nil, rep.bad
@@ -104,6 +107,10 @@ func (s *Set) forbidden(keys, blackList []string) error {
 // takeOver publishes the live ones of keys and remembers the others.
 func (s *Set) takeOver(keys []string, next snapshot) Changes {
 	running := s.running.Load().clone()
+	noEffect := map[string]string{}
+	for _, is := range s.idle(next) {
+		noEffect[is.key] = is.why
+	}
 	var done Changes
 	for _, key := range keys {
 		obj, f := next.field(key)
@@ -115,7 +122,7 @@ func (s *Set) takeOver(keys []string, next snapshot) Changes {
 			running.set(f.key, f.get(obj))
 		}
 		s.changed[f.key] = f.get(obj)
-		done = append(done, Change{Key: f.key, Old: f.shown(old), New: f.shown(obj), Live: f.live})
+		done = append(done, Change{Key: f.key, Old: f.shown(old), New: f.shown(obj), Live: f.live, NoEffect: noEffect[f.key]})
 	}
 	s.next = next
 	s.publish(running)

@@ -171,6 +171,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return
 		}
+		text, _ = decodeWide(text)
 		require.Equal(t, strings.TrimPrefix(text, "\ufeff"), p.Edited(nil))
 		_, _ = NewBrokerSet().Load(p)
 		edited, err := Parse(p.Edited(map[string]string{"zz": "7"}), "g")

@@ -13,7 +13,7 @@ type BrokerConfig struct {
 	BrokerClusterName string `prop:"brokerClusterName" def:"DefaultCluster"`
 	// BrokerId: 0 is the master, larger numbers are slaves; without controller mode the role decides (see
 	// NewBrokerSet).
-	BrokerId int64 `prop:"brokerId"`
+	BrokerId int64 `prop:"brokerId" is:"-1.."`
 	// IsBrokerContainer: true inside a Java broker container; always false here, listed because Java lists
 	// it.
 	IsBrokerContainer bool `prop:"isBrokerContainer" is:"fixed"`

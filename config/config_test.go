@@ -115,7 +115,7 @@ func TestLoadChecks(t *testing.T) {
 	f("namesrvAddr=a:1;b", `broker.conf:1: namesrvAddr=a:1;b: "b" is not host:port`)
 	f("messageDelayLevel=1s 5x",
 		`broker.conf:1: messageDelayLevel=1s 5x: "5x" is not a number with one of the units s, m, h, d`)
-	f("deleteWhen=4", `broker.conf:1: deleteWhen=4: "4" is not an hour from 00 to 23`)
+	f("deleteWhen=24", `broker.conf:1: deleteWhen=24: "24" is not an hour from 00 to 23`)
 	f("haListenPort=10909",
 		"broker.conf:1: haListenPort=10909: want a port other than listenPort and listenPort - 2")
 	f("listenPort=65535", "broker.conf:1: listenPort=65535: want less, for haListenPort is listenPort + 1")
@@ -131,8 +131,6 @@ func TestLoadChecks(t *testing.T) {
 		"majority's messages is known by controllers")
 	f("haAckRule=majority\ncontrollerAddr=a:1\nenableControllerMode=true", "broker.conf: totalReplicas=1: want the number of "+
 		"replicas, 3 or more, with haAckRule=majority: more than half of two are both")
-	f("tls.server.mode=enforcing\ntls.test.mode.enable=false", "broker.conf:1: tls.server.mode=enforcing: "+
-		"want tls.server.keyPath and tls.server.certPath, or tls.test.mode.enable=true")
 }
 
 func TestLoadWarnings(t *testing.T) {
@@ -263,7 +261,7 @@ func TestAddresses(t *testing.T) {
 	hours, err := Hours("04;16; 23")
 	require.NoError(t, err)
 	require.Equal(t, []int{4, 16, 23}, hours)
-	for _, bad := range []string{"", "4", "24", "-1", "xx"} {
+	for _, bad := range []string{"", "24", "-1", "xx"} {
 		_, err = Hours(bad)
 		require.Error(t, err, bad)
 	}

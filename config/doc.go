@@ -29,6 +29,9 @@
 // nearest known one, and a value of the wrong type or out of range stops the start. All problems of a file
 // are reported at once, with file and line.
 //
+// [Set.LoadSources] also takes the command line and Java's -D options. support.go declares the keys that have no effect;
+// docs/configuration.md says which of them get a warning and which stop the start.
+//
 // # Run time
 //
 // A [Set] hands out immutable snapshots: [Get] is an atomic load, so hot paths may call it per request, and

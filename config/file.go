@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -18,6 +19,9 @@ const (
 	maxFileBytes = 1 << 20
 	maxEntries   = 4096
 )
+
+// invisible are the characters that come with keys copied from web pages or joined from several files.
+const invisible = "\ufeff\u200b\u00a0\u3000"
 
 // File is a parsed .properties text that remembers its lines, so that problems can be located and single
 // values changed without touching comments and order.
@@ -39,16 +43,17 @@ type Entry struct {
 
 // LoadFile reads and parses path. Files over 1 MiB are refused.
 func LoadFile(path string) (*File, error) {
-	st, err := os.Stat(path)
+	file, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("config: %w", err)
 	}
-	if st.Size() > maxFileBytes {
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, maxFileBytes+1))
+	if err != nil {
+		return nil, fmt.Errorf("config: %w", err)
+	}
+	if len(text) > maxFileBytes {
 		return nil, Problems{{File: path, Msg: fmt.Sprintf("file is larger than %d bytes", maxFileBytes)}}
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("config: %w", err)
 	}
 	return Parse(string(text), path)
 }
@@ -58,6 +63,10 @@ func LoadFile(path string) (*File, error) {
 func Parse(text, name string) (*File, error) {
 	if len(text) > maxFileBytes {
 		return nil, Problems{{File: name, Msg: fmt.Sprintf("text is larger than %d bytes", maxFileBytes)}}
+	}
+	text, err := decodeWide(text)
+	if err != nil {
+		return nil, Problems{{File: name, Msg: err.Error()}}
 	}
 	f := &File{Name: name, latin1: !utf8.ValidString(text)}
 	f.lines = splitLines(strings.TrimPrefix(text, "\ufeff"))
@@ -79,7 +88,8 @@ func Parse(text, name string) (*File, error) {
 		case len(p.Keys()) == 1:
 			key := p.Keys()[0]
 			value, _ := p.Get(key)
-			f.Entries = append(f.Entries, Entry{Key: key, Value: strings.TrimSpace(value), Line: i + 1, end: next})
+			f.Entries = append(f.Entries, Entry{Key: strings.Trim(key, invisible), Value: strings.TrimSpace(value),
+				Line: i + 1, end: next})
 		default:
 			bad = append(bad, Problem{File: name, Line: i + 1, Msg: "no key"})
 		}
@@ -136,11 +146,7 @@ func (f *File) decode(line string) string {
 	if !f.latin1 {
 		return line
 	}
-	runes := make([]rune, len(line))
-	for i := range len(line) {
-		runes[i] = rune(line[i])
-	}
-	return string(runes)
+	return decodeLatin1(line)
 }
 
 // surrogates finds a character beyond U+FFFF as Java escapes it.

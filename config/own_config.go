@@ -34,15 +34,15 @@ type OwnConfig struct {
 	// ReactorLoops: event loops; 0 means one per CPU.
 	ReactorLoops int `prop:"reactorLoops" is:"..1024"`
 	// MaxConnections: connections accepted at a time; further ones are closed at once.
-	MaxConnections int `prop:"maxConnections" def:"65536" is:"1.. live"`
+	MaxConnections int `prop:"maxConnections" def:"65536" is:"1.."`
 	// SendOnLoop: append messages on the event loop; a send that would have to wait goes to the send pool.
 	SendOnLoop bool `prop:"sendOnLoop" def:"true"`
 	// PullOnLoop: answer pulls that find their messages in memory on the event loop.
 	PullOnLoop bool `prop:"pullOnLoop" def:"true"`
 	// OutboundHighWatermark: bytes waiting for a connection from which it gets no more answers.
-	OutboundHighWatermark int `prop:"outboundHighWatermark" def:"8388608" is:"1024.. live"`
+	OutboundHighWatermark int `prop:"outboundHighWatermark" def:"8388608" is:"1024.."`
 	// OutboundLowWatermark: bytes from which it gets answers again; must be below outboundHighWatermark.
-	OutboundLowWatermark int `prop:"outboundLowWatermark" def:"2097152" is:"live"`
+	OutboundLowWatermark int `prop:"outboundLowWatermark" def:"2097152"`
 	// ConnectionBufferMaxBytes: bytes that the input and output buffers of all connections of the process may hold together.
 	ConnectionBufferMaxBytes int64 `prop:"connectionBufferMaxBytes" def:"201326592" is:"1048576.."`
 	// SlowRequestMillis: a request that takes as long, from arrival to the written answer, is logged with the time it spent
@@ -54,7 +54,7 @@ type OwnConfig struct {
 	// ScrubBytesPerSecond: how fast the scrubber reads; 0 turns it off.
 	ScrubBytesPerSecond int64 `prop:"scrubBytesPerSecond" def:"8388608"`
 	// ScrubIntervalMillis: time from the start of one pass to the start of the next.
-	ScrubIntervalMillis int64 `prop:"scrubIntervalMillis" def:"86400000" is:"1..31536000000"`
+	ScrubIntervalMillis int64 `prop:"scrubIntervalMillis" def:"3600000" is:"1..31536000000"`
 
 	// Duplicate suppression: a message that is sent again under its unique id is answered with the first result.
 

@@ -26,6 +26,8 @@ type field struct {
 	live   bool
 	fixed  bool
 	secret bool
+	// anyCase accepts the values of a one tag in either case. Java's enums, which have types here, are exact.
+	anyCase bool
 }
 
 var schemas sync.Map // reflect.Type to *schema, one per configuration class
@@ -76,7 +78,7 @@ func newField(sf reflect.StructField, index int) (field, error) {
 		return f, fmt.Errorf("no prop tag")
 	}
 	if one := sf.Tag.Get("one"); one != "" {
-		f.one = strings.Split(one, "|")
+		f.one, f.anyCase = strings.Split(one, "|"), true
 	} else if c, ok := reflect.Zero(sf.Type).Interface().(choices); ok {
 		f.one = c.choices()
 	}
@@ -160,6 +162,9 @@ func (f *field) set(ptr any, text string) (want string) {
 			if name, ok := by.byOrdinal(text); ok {
 				text = name
 			}
+		}
+		if i := slices.IndexFunc(f.one, func(v string) bool { return f.anyCase && strings.EqualFold(v, text) }); i >= 0 {
+			text = f.one[i]
 		}
 		if f.one != nil && !slices.Contains(f.one, text) {
 			return "want one of " + strings.Join(f.one, ", ")

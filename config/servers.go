@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"strconv"
+	"strings"
 )
 
 // Ports that Java's servers listen on unless told otherwise.
@@ -20,7 +21,7 @@ func NewBrokerSet() *Set {
 	server, store := DefaultNettyServerConfig(), DefaultMessageStoreConfig()
 	server.ListenPort = DefaultBrokerPort
 	store.HaListenPort = 0
-	s := newSet(DefaultBrokerConfig(), server, DefaultNettyClientConfig(), store,
+	s := newSet(inBroker, DefaultBrokerConfig(), server, DefaultNettyClientConfig(), store,
 		DefaultAuthConfig(), DefaultOwnConfig())
 	s.settle = settleBroker
 	s.check = checkBroker
@@ -34,13 +35,9 @@ func NewBrokerSet() *Set {
 func NewNamesrvSet() *Set {
 	server := DefaultNettyServerConfig()
 	server.ListenPort = DefaultNamesrvPort
-	s := newSet(DefaultControllerConfig(), DefaultNamesrvConfig(), server,
+	s := newSet(inNamesrv, DefaultControllerConfig(), DefaultNamesrvConfig(), server,
 		DefaultNettyClientConfig(), DefaultOwnConfig())
-	s.settle = func(sn snapshot, f *File) {
-		if f != nil {
-			pick[NamesrvConfig](sn).ConfigStorePath = f.Name
-		}
-	}
+	s.settle = settleConfigStorePath
 	s.check = checkServer
 	return s
 }
@@ -50,36 +47,58 @@ func NewNamesrvSet() *Set {
 func NewControllerSet() *Set {
 	server := DefaultNettyServerConfig()
 	server.ListenPort = DefaultControllerPort
-	s := newSet(DefaultControllerConfig(), server, DefaultNettyClientConfig(), DefaultOwnConfig())
-	s.settle = func(sn snapshot, f *File) {
-		if f != nil {
-			pick[ControllerConfig](sn).ConfigStorePath = f.Name
-		}
-	}
+	s := newSet(inController, DefaultControllerConfig(), server, DefaultNettyClientConfig(), DefaultOwnConfig())
+	s.settle = settleConfigStorePath
 	s.check = checkServer
 	return s
 }
 
-func settleBroker(sn snapshot, f *File) {
+// settleConfigStorePath makes the configuration file the place where changes are saved.
+func settleConfigStorePath(sn snapshot, rep *report) {
+	const key = "configStorePath"
+	if rep.file == nil {
+		return
+	}
+	if _, e := lastEntry(rep.sources, key); e != nil && e.Value != rep.file.Name && !sameFile(e.Value, rep.file.Name) {
+		rep.warn(key, e.Value, "has no effect: changes are saved to "+rep.file.Name)
+	}
+	sn.set(key, rep.file.Name)
+}
+
+func settleBroker(sn snapshot, rep *report) {
 	b, store, server := pick[BrokerConfig](sn), pick[MessageStoreConfig](sn), pick[NettyServerConfig](sn)
 	b.ListenPort = server.ListenPort
-	if f != nil && b.BrokerConfigPath == "" {
+	if f := rep.file; f != nil && b.BrokerConfigPath == "" {
 		b.BrokerConfigPath = f.Name
 	}
-	if store.HaListenPort == 0 {
+	if store.HaListenPort <= 0 {
 		store.HaListenPort = server.ListenPort + 1
 	}
 	if store.BrokerRole == Slave {
 		store.AccessMessageInMemoryMaxRatio = max(0, store.AccessMessageInMemoryMaxRatio-10)
 	} else if !b.EnableControllerMode {
+		if b.BrokerId > 0 {
+			rep.warn("brokerId", strconv.FormatInt(b.BrokerId, 10), "has no effect: a master has the id 0, and a slave "+
+				"needs brokerRole=SLAVE")
+		}
 		b.BrokerId = 0
+	}
+	if b.EnableControllerMode {
+		b.BrokerId = max(b.BrokerId, 0) // the controller assigns the id
+	}
+	if hours, err := Hours(store.DeleteWhen); err == nil {
+		padded := make([]string, len(hours))
+		for i, hour := range hours {
+			padded[i] = fmt.Sprintf("%02d", hour)
+		}
+		store.DeleteWhen = strings.Join(padded, ";")
 	}
 }
 
 func checkBroker(sn snapshot, rep *report) {
 	checkServer(sn, rep)
 	b, store, server := pick[BrokerConfig](sn), pick[MessageStoreConfig](sn), pick[NettyServerConfig](sn)
-	if store.BrokerRole == Slave && !b.EnableControllerMode && b.BrokerId == 0 {
+	if store.BrokerRole == Slave && !b.EnableControllerMode && b.BrokerId <= 0 {
 		rep.add("brokerId", strconv.FormatInt(b.BrokerId, 10), "want a number above 0 for a slave")
 	}
 	if b.EnableControllerMode && store.EnableDLegerCommitLog {
@@ -88,6 +107,9 @@ func checkBroker(sn snapshot, rep *report) {
 	checkQuorum(sn, rep)
 	if b.EnableControllerMode && b.ControllerAddr == "" {
 		rep.add("controllerAddr", "", "want the addresses of the controllers for enableControllerMode=true")
+	}
+	if store.StorePathRootDir == "" {
+		rep.add("storePathRootDir", "", "want a directory")
 	}
 	if b.BrokerName == "" {
 		rep.add("brokerName", "", "want a name")
@@ -153,12 +175,6 @@ func checkServer(sn snapshot, rep *report) {
 	if low, high := server.WriteBufferLowWaterMark, server.WriteBufferHighWaterMark; high > 0 && low > high {
 		rep.add("writeBufferLowWaterMark", strconv.Itoa(low),
 			fmt.Sprintf("want at most writeBufferHighWaterMark=%d", high))
-	}
-	if own.TlsServerMode == "enforcing" && !own.TlsTestModeEnable {
-		if own.TlsServerKeyPath == "" || own.TlsServerCertPath == "" {
-			rep.add("tls.server.mode", own.TlsServerMode,
-				"want tls.server.keyPath and tls.server.certPath, or tls.test.mode.enable=true")
-		}
 	}
 }
 

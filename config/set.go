@@ -15,39 +15,27 @@ import (
 // snapshots are immutable and free to share; its methods are safe for concurrent use, except Load, which
 // comes first.
 type Set struct {
-	running atomic.Pointer[snapshot] // what the server works with
+	running  atomic.Pointer[snapshot] // what the server works with
+	server   servers
+	defaults snapshot
 
 	mu      sync.Mutex
 	next    snapshot          // what it will work with after a restart
 	file    *File             // nil without -c
+	sources []*File           // all that were loaded
 	extra   map[string]string // keys of the file that nobody knows; printed and kept, as Java does
 	changed map[string]string // applied since Load, for Text
 
-	settle func(snapshot, *File)   // once in Load: values that follow from others; the file may be nil
+	settle func(snapshot, *report) // once in Load: values that follow from others
 	check  func(snapshot, *report) // after Load and before each Apply: values that must fit together
 }
 
 // snapshot holds pointers to configuration structs in the order in which Java registers them.
 type snapshot []any
 
-// report gathers problems that a check finds.
-type report struct {
-	file *File
-	bad  Problems
-}
-
-func (r *report) add(key, value, msg string) {
-	p := Problem{Key: key, Value: value, Msg: msg}
-	if r.file != nil {
-		p.File, p.Line = r.file.Name, r.file.line(key)
-	}
-	r.bad = append(r.bad, p)
-}
-
-func newSet(objs ...any) *Set {
-	s := &Set{next: objs, extra: map[string]string{}, changed: map[string]string{}}
-	s.settle = func(snapshot, *File) {}
-	s.check = func(snapshot, *report) {}
+func newSet(server servers, objs ...any) *Set {
+	s := &Set{server: server, defaults: snapshot(objs).clone(), next: objs, extra: map[string]string{},
+		changed: map[string]string{}}
 	s.publish(s.next)
 	return s
 }
@@ -99,29 +87,6 @@ func (s *Set) Controller() *ControllerConfig { return Get[ControllerConfig](s) }
 // Own is Get[OwnConfig].
 func (s *Set) Own() *OwnConfig { return Get[OwnConfig](s) }
 
-// Load takes over a file; nil means no file and only settles defaults. Call it once, before the server
-// starts. Warnings are for the log; with an error, a Problems, nothing was taken over.
-func (s *Set) Load(f *File) (warnings []Problem, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	sn := s.next.clone()
-	rep := &report{file: f}
-	extra := map[string]string{}
-	if f != nil {
-		warnings = sn.load(f, rep, extra)
-	}
-	if len(rep.bad) == 0 {
-		s.settle(sn, f)
-		s.check(sn, rep)
-	}
-	if len(rep.bad) > 0 {
-		return warnings, rep.bad
-	}
-	s.file, s.extra, s.next = f, extra, sn
-	s.publish(sn.clone())
-	return warnings, nil
-}
-
 // Override sets a value that the program knows better than any file, such as the name server of a standalone system,
 // after Load and before the server starts. The server runs with it and Describe shows it; Text, which is what is saved,
 // does not have it. An unknown key or a wrong value is a bug of ours.
@@ -135,34 +100,6 @@ func (s *Set) Override(key, value string) {
 		}
 	}
 	s.publish(running)
-}
-
-// load binds the entries of f.
-func (sn snapshot) load(f *File, rep *report, extra map[string]string) (warnings []Problem) {
-	seen := make(map[string]int)
-	for _, e := range f.Entries {
-		warn := Problem{File: f.Name, Line: e.Line, Key: e.Key, Value: e.Value}
-		if line, again := seen[e.Key]; again {
-			warn.Msg = fmt.Sprintf("stands in line %d already; this one counts", line)
-			warn.Value = sn.mask(e.Key, e.Value)
-			warnings = append(warnings, warn)
-		}
-		seen[e.Key] = e.Line
-		known, want := sn.set(e.Key, e.Value)
-		switch {
-		case !known:
-			extra[e.Key] = e.Value
-			warn.Msg, warn.Value = "unknown key", maskUnknown(e.Key, e.Value)
-			if len(extra) <= maxHints {
-				warn.Msg += sn.hint(e.Key)
-			}
-			warnings = append(warnings, warn)
-		case want != "":
-			warn.Msg, warn.Value = want, sn.mask(e.Key, e.Value)
-			rep.bad = append(rep.bad, warn)
-		}
-	}
-	return warnings
 }
 
 // set puts text into every struct that has the key. want is empty if all is well.
@@ -192,7 +129,7 @@ func (sn snapshot) mask(key, value string) string {
 	if _, f := sn.field(key); f != nil {
 		return f.mask(value)
 	}
-	return value
+	return maskUnknown(key, value)
 }
 
 // maxHints bounds the unknown keys of one text for which a near one is looked for.

@@ -192,7 +192,7 @@ type MessageStoreConfig struct {
 	// Replication.
 
 	// HaListenPort: port slaves connect to; 0 means listenPort + 1.
-	HaListenPort int `prop:"haListenPort" def:"10912" is:"..65535"`
+	HaListenPort int `prop:"haListenPort" def:"10912" is:"-1..65535"`
 	// HaSendHeartbeatInterval: milliseconds of silence after which an HA heartbeat is sent.
 	HaSendHeartbeatInterval int `prop:"haSendHeartbeatInterval" def:"5000" is:"1.. live"`
 	// HaHousekeepingInterval: milliseconds of silence after which an HA connection is closed.

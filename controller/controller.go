@@ -98,6 +98,9 @@ func newController(o Options, inline bool) (*Controller, error) {
 		return nil, errors.New("controller: Options.Config is missing")
 	}
 	o.ensureDefaults()
+	if err := o.Config.Check(o.FS); err != nil {
+		return nil, err
+	}
 	members, err := membersOf(o.Config.Controller())
 	if err != nil {
 		return nil, err

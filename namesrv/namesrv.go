@@ -78,6 +78,9 @@ func New(o Options) (*NameServer, error) {
 		return nil, errors.New("namesrv: Options.Config is missing")
 	}
 	o.ensureDefaults()
+	if err := o.Config.Check(o.FS); err != nil {
+		return nil, err
+	}
 	cfg := o.Config.Namesrv()
 	ns := &NameServer{o: o, routes: NewRouteInfoManager(o.Config.Namesrv)}
 	ns.kv = NewKVConfigManager(o.FS, cfg.KvConfigPath, o.Log)
@@ -148,9 +151,6 @@ func (ns *NameServer) register(cfg *config.NamesrvConfig) {
 func (ns *NameServer) Start() error {
 	if err := ns.kv.Load(); err != nil {
 		return err
-	}
-	if ns.o.Config.Namesrv().ClusterTest {
-		ns.o.Log.Warn("clusterTest is set but not supported: unknown topics are answered TOPIC_NOT_EXIST")
 	}
 	ns.started = ns.o.Clock.Now()
 	if err := ns.engine.Start(ns.server); err != nil {

@@ -37,6 +37,12 @@ type System struct {
 
 // Start starts both. The broker is registered when it returns if it was reachable, which in one process it is.
 func Start(o Options) (*System, error) {
+	if o.FS == nil {
+		o.FS = vfs.OS
+	}
+	if err := o.Broker.Check(o.FS); err != nil {
+		return nil, err
+	}
 	ns, err := namesrv.New(namesrv.Options{Config: o.Namesrv, FS: o.FS, Clock: o.Clock, Log: o.Log, NewEngine: o.NewEngine,
 		Listen: o.NamesrvListen})
 	if err != nil {

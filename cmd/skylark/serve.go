@@ -3,117 +3,21 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
-	"path/filepath"
 	"runtime/pprof"
-	"strconv"
 	"strings"
 	"time"
 
 	"skylark/broker"
 	"skylark/config"
 	"skylark/namesrv"
-	"skylark/standalone"
 )
 
 // stopTimeout bounds a clean stop after SIGTERM or SIGINT.
 const stopTimeout = 30 * time.Second
-
-// flags that Java's start scripts have too.
-type flags struct {
-	set       *flag.FlagSet
-	file      string
-	namesrv   string
-	print     bool
-	important bool
-	log       string
-	profile   string
-	pprof     string
-	signals   <-chan os.Signal // since startProcess
-}
-
-func newFlags(name string) *flags {
-	f := &flags{set: flag.NewFlagSet(name, flag.ContinueOnError)}
-	f.set.StringVar(&f.file, "c", "", "`FILE` of Java-style properties")
-	f.set.StringVar(&f.namesrv, "n", "", "name server `ADDRS`, host:port separated by ;")
-	f.set.BoolVar(&f.print, "p", false, "print all configuration items and exit")
-	f.set.BoolVar(&f.important, "m", false, "print the important configuration items and exit")
-	f.set.StringVar(&f.log, "log", "info", "`LEVELS`, e.g. info,store=debug,broker=warn")
-	f.set.StringVar(&f.pprof, "pprof", "", "loopback `ADDR` to serve profiles on, e.g. 127.0.0.1:6060; off without")
-	f.set.StringVar(&f.profile, "cpuprofile", "", "`FILE` for a CPU profile of the whole run, written at the end")
-	return f
-}
-
-// load reads flags, file and key=value arguments into a set. done: -p or -m has printed.
-func (f *flags) load(args []string, set *config.Set) (log *slog.Logger, done bool, err error) {
-	if err := f.set.Parse(args); err != nil {
-		if errors.Is(err, flag.ErrHelp) {
-			return nil, false, err
-		}
-		return nil, false, fmt.Errorf("%w: %w", errUsage, err)
-	}
-	if log, err = newLogger(os.Stderr, f.log); err != nil {
-		return nil, false, fmt.Errorf("%w: %w", errUsage, err)
-	}
-	if err := f.apply(set, log); err != nil {
-		return nil, false, err
-	}
-	if f.print || f.important {
-		return log, true, set.Print(os.Stdout, f.important)
-	}
-	return log, false, nil
-}
-
-// apply loads the file, then what stands behind the flags: autoCreateTopicEnable=true, as in RocketMQ's quick start.
-func (f *flags) apply(set *config.Set, log *slog.Logger) error {
-	var files []*config.File
-	if f.file != "" {
-		file, err := config.LoadFile(f.file)
-		if err != nil {
-			return err
-		}
-		files = append(files, file)
-	}
-	var text strings.Builder
-	for _, a := range f.set.Args() {
-		if !strings.Contains(a, "=") {
-			return fmt.Errorf("%w: %q is neither a flag nor key=value", errUsage, a)
-		}
-		fmt.Fprintln(&text, a)
-	}
-	if f.namesrv != "" {
-		fmt.Fprintf(&text, "namesrvAddr=%s\n", f.namesrv)
-	}
-	if text.Len() > 0 {
-		file, err := config.Parse(text.String(), "command line")
-		if err != nil {
-			return err
-		}
-		files = append(files, file)
-	}
-	if len(files) == 0 {
-		empty, err := config.Parse("", "defaults")
-		if err != nil {
-			return err
-		}
-		files = append(files, empty)
-	}
-	for _, file := range files {
-		warnings, err := set.Load(file)
-		for _, w := range warnings {
-			log.Warn("configuration: " + w.String())
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 func runBroker(args []string) error {
 	f, set := newFlags("broker"), config.NewBrokerSet()
@@ -163,74 +67,6 @@ func runNamesrv(args []string) error {
 	}
 	// A controller that has failed leaves the routes alone: the name server goes on and answers for it with the reason.
 	return f.serve(log, func(ctx context.Context) error { return errors.Join(c.Close(ctx), ns.Close(ctx)) })
-}
-
-func runStandalone(args []string) error {
-	f := newFlags("standalone")
-	data := f.set.String("data", "data", "`DIR` for everything that is kept")
-	host := f.set.String("host", "", "`HOST` advertised to clients (default 127.0.0.1, or brokerIP1 of the file)")
-	nsPort := f.set.Int("namesrv-port", 0, "`PORT` of the name server (default 9876, or listenPort of -namesrv-conf)")
-	nsFile := f.set.String("namesrv-conf", "", "`FILE` of properties of the name server")
-	set := config.NewBrokerSet()
-	log, done, err := f.load(args, set)
-	if err != nil || done {
-		return err
-	}
-	ns := config.NewNamesrvSet()
-	nsFlags := &flags{set: flag.NewFlagSet("namesrv", flag.ContinueOnError), file: *nsFile}
-	if err := nsFlags.apply(ns, log); err != nil {
-		return err
-	}
-	if *nsPort != 0 {
-		ns.Override("listenPort", strconv.Itoa(*nsPort))
-	}
-	if *nsFile == "" { // what Java leaves off and its samples switch on
-		ns.Override("orderMessageEnable", "true")
-	}
-	if f.file == "" {
-		set.Override("enablePropertyFilter", "true")
-	}
-	if err := settleStandalone(set, ns, *data, *host); err != nil {
-		return err
-	}
-	end, err := f.startProcess(log, reservedBytes(set))
-	if err != nil {
-		return err
-	}
-	defer end()
-	sys, err := standalone.Start(standalone.Options{Namesrv: ns, Broker: set, NewEngine: newEngine(set, log), Log: log})
-	if err != nil {
-		return err
-	}
-	log.Info("ready", "namesrv", sys.NamesrvAddr(), "broker", sys.BrokerAddr(), "data", *data)
-	return f.serve(log, sys.Close)
-}
-
-// settleStandalone puts all files under the data directory and, unless told otherwise, advertises the loopback address:
-// a first try on one's own machine works whatever networks it has.
-func settleStandalone(set, ns *config.Set, data, host string) error {
-	dir, err := filepath.Abs(data)
-	if err != nil {
-		return err
-	}
-	defaults := config.NewBrokerSet().Store()
-	if set.Store().StorePathRootDir == defaults.StorePathRootDir {
-		set.Override("storePathRootDir", filepath.Join(dir, "store"))
-	}
-	nsDefaults := config.NewNamesrvSet().Namesrv()
-	if ns.Namesrv().KvConfigPath == nsDefaults.KvConfigPath {
-		ns.Override("kvConfigPath", filepath.Join(dir, "namesrv", "kvConfig.json"))
-	}
-	if n := ns.Namesrv(); n.ConfigStorePath == nsDefaults.ConfigStorePath || n.ConfigStorePath == "defaults" {
-		ns.Override("configStorePath", filepath.Join(dir, "namesrv", "namesrv.properties"))
-	}
-	switch {
-	case host != "":
-		set.Override("advertiseAddr", net.JoinHostPort(host, strconv.Itoa(set.Server().ListenPort)))
-	case set.Broker().BrokerIP1 == "" && set.Own().AdvertiseAddr == "":
-		set.Override("brokerIP1", "127.0.0.1")
-	}
-	return nil
 }
 
 // serve serves until a signal, with a profile if one is wanted.

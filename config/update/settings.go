@@ -2,6 +2,7 @@ package update
 
 import (
 	"errors"
+	"io/fs"
 	"log/slog"
 	"path"
 	"strings"
@@ -22,7 +23,8 @@ type Settings struct {
 	File      func() string
 	BlackList func() string
 
-	changing sync.Mutex // from a change to its file
+	changing sync.Mutex        // from a change to its file
+	unsaved  map[string]string // changes that are not in the file yet
 }
 
 // Show answers with all settings, secrets hidden.
@@ -52,29 +54,49 @@ func (s *Settings) Change(r *rpc.Request) {
 		r.ReplyError(codec.RespInvalidParameter, err.Error())
 		return
 	}
-	if len(changes) == 0 {
+	if len(changes) == 0 && len(s.unsaved) == 0 {
 		r.OK()
 		return
 	}
+	if s.unsaved == nil {
+		s.unsaved = map[string]string{}
+	}
+	var remarks []string
 	for _, c := range changes {
+		s.unsaved[c.Key] = c.New // never masked: secrets cannot be changed
+		if c.NoEffect != "" {
+			s.Log.Warn("setting has no effect", "key", c.Key, "reason", c.NoEffect)
+			remarks = append(remarks, c.Key+" has no effect: "+c.NoEffect)
+		}
 		s.Log.Info("setting changed", "key", c.Key, "old", c.Old, "new", c.New, "live", c.Live, "remote", r.Conn().RemoteAddr())
 	}
 	if err := s.save(); err != nil {
 		r.ReplyError(codec.RespSystemError, "the change is in force but could not be saved: "+err.Error())
 		return
 	}
-	remark := ""
+	clear(s.unsaved)
 	if keys := changes.RestartKeys(); len(keys) > 0 {
-		remark = "after a restart: " + strings.Join(keys, ", ")
+		remarks = append(remarks, "after a restart: "+strings.Join(keys, ", "))
 	}
-	r.Reply(codec.NewResponse(r.Cmd, codec.RespSuccess, remark))
+	r.Reply(codec.NewResponse(r.Cmd, codec.RespSuccess, strings.Join(remarks, "; ")))
 }
 
-// save writes the file, and keeps the former one as .bak.
+// save puts the changes into the file as it is now, so that edits since the start survive. It keeps the former file as .bak.
 func (s *Settings) save() error {
 	file := s.File()
 	if err := vfs.MkdirAllSync(s.FS, path.Dir(file)); err != nil {
 		return err
 	}
-	return vfs.WriteFileAtomic(s.FS, file, []byte(s.Set.Text()), true)
+	text, err := vfs.ReadFile(s.FS, file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return vfs.WriteFileAtomic(s.FS, file, []byte(s.Set.Text()), true)
+	}
+	if err != nil {
+		return err
+	}
+	current, err := config.Parse(string(text), file)
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(s.FS, file, []byte(current.Edited(s.unsaved)), true)
 }

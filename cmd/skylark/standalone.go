@@ -1,0 +1,118 @@
+package main
+
+import (
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"skylark/config"
+	"skylark/standalone"
+)
+
+func runStandalone(args []string) error {
+	f := newFlags("standalone")
+	data := f.set.String("data", "data", "`DIR` for everything that is kept")
+	host := f.set.String("host", "", "`HOST` advertised to clients (default 127.0.0.1, or brokerIP1 of the file)")
+	nsPort := f.set.Int("namesrv-port", 0, "`PORT` of the name server (default 9876, or listenPort of -namesrv-conf)")
+	nsFile := f.set.String("namesrv-conf", "", "`FILE` of properties of the name server")
+	log, settings, err := f.parse(args)
+	if err != nil {
+		return err
+	}
+	set, ns := config.NewBrokerSet(), config.NewNamesrvSet()
+	if err := loadSources(set, f.file, config.Sources{Args: settings, Getenv: os.Getenv, IgnoreHome: true}, log); err != nil {
+		return err
+	}
+	nsSettings := &config.File{Name: "-namesrv-port"}
+	if *nsPort != 0 {
+		nsSettings.Entries = []config.Entry{{Key: "listenPort", Value: strconv.Itoa(*nsPort)}}
+	}
+	if err := loadSources(ns, *nsFile, config.Sources{Args: nsSettings}, log); err != nil {
+		return err
+	}
+	// Java leaves these two off and its samples turn them on.
+	if *nsFile == "" {
+		ns.Override("orderMessageEnable", "true")
+	}
+	if f.file == "" && !set.Given("enablePropertyFilter") {
+		set.Override("enablePropertyFilter", "true")
+	}
+	warnReplaced := watch(set, log, "storePathRootDir", "namesrvAddr", "advertiseAddr")
+	warnReplacedInNamesrv := watch(ns, log, "kvConfigPath", "enableControllerInNamesrv", "reactor")
+	if err := settleStandalone(set, ns, *data, *host); err != nil {
+		return err
+	}
+	warnReplaced()
+	warnReplacedInNamesrv()
+	if done, err := f.checkAndPrint(set); err != nil || done {
+		return err
+	}
+	end, err := f.startProcess(log, reservedBytes(set))
+	if err != nil {
+		return err
+	}
+	defer end()
+	sys, err := standalone.Start(standalone.Options{Namesrv: ns, Broker: set, NewEngine: newEngine(set, log), Log: log})
+	if err != nil {
+		return err
+	}
+	log.Info("ready", "namesrv", sys.NamesrvAddr(), "broker", sys.BrokerAddr(), "data", *data)
+	return f.serve(log, sys.Close)
+}
+
+// settleStandalone puts all files under the data directory and, unless told otherwise, advertises the loopback address:
+// a first try on one's own machine works whatever networks it has.
+func settleStandalone(set, ns *config.Set, data, host string) error {
+	if strings.ContainsFunc(data+host, unicode.IsControl) {
+		return fmt.Errorf("%w: -data %q or -host %q contains a control character", errUsage, data, host)
+	}
+	dir, err := filepath.Abs(data)
+	if err != nil {
+		return err
+	}
+	defaults := config.NewBrokerSet().Store()
+	if set.Store().StorePathRootDir == defaults.StorePathRootDir {
+		set.Override("storePathRootDir", filepath.Join(dir, "store"))
+	}
+	nsDefaults := config.NewNamesrvSet().Namesrv()
+	if ns.Namesrv().KvConfigPath == nsDefaults.KvConfigPath {
+		ns.Override("kvConfigPath", filepath.Join(dir, "namesrv", "kvConfig.json"))
+	}
+	if ns.Namesrv().ConfigStorePath == nsDefaults.ConfigStorePath {
+		ns.Override("configStorePath", filepath.Join(dir, "namesrv", "namesrv.properties"))
+	}
+	nsHost := ns.Server().BindAddress
+	if nsHost == "" || net.ParseIP(nsHost).IsUnspecified() {
+		nsHost = "127.0.0.1"
+	}
+	set.Override("namesrvAddr", net.JoinHostPort(nsHost, strconv.Itoa(ns.Server().ListenPort)))
+	ns.Override("enableControllerInNamesrv", "false")
+	ns.Override("reactor", set.Own().Reactor)
+	switch {
+	case host != "":
+		set.Override("advertiseAddr", net.JoinHostPort(host, strconv.Itoa(set.Server().ListenPort)))
+	case set.Broker().BrokerIP1 == "" && set.Own().AdvertiseAddr == "":
+		set.Override("brokerIP1", "127.0.0.1")
+	}
+	return nil
+}
+
+// watch returns a function that warns of each key that the operator gave and that has been replaced since.
+func watch(set *config.Set, log *slog.Logger, keys ...string) (warn func()) {
+	given := map[string]string{}
+	for _, key := range keys {
+		given[key], _ = set.Lookup(key)
+	}
+	return func() {
+		for _, key := range keys {
+			if now, _ := set.Lookup(key); set.Given(key) && now != given[key] {
+				log.Warn(fmt.Sprintf("configuration: %s=%s: has no effect; a standalone system uses %s", key, given[key], now))
+			}
+		}
+	}
+}

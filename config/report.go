@@ -1,0 +1,51 @@
+package config
+
+import "slices"
+
+// report gathers problems and locates them in their sources.
+type report struct {
+	file     *File   // the configuration file; may be nil
+	sources  []*File // a later one overrides an earlier one
+	bad      Problems
+	warnings []Problem
+}
+
+// use appends the sources that are not nil.
+func (r *report) use(files ...*File) {
+	for _, f := range files {
+		if f != nil {
+			r.sources = append(r.sources, f)
+		}
+	}
+}
+
+func (r *report) add(key, value, msg string) { r.bad = append(r.bad, r.locate(key, value, msg)) }
+
+func (r *report) warn(key, value, msg string) {
+	r.warnings = append(r.warnings, r.locate(key, value, msg))
+}
+
+func (r *report) locate(key, value, msg string) Problem {
+	p := Problem{Key: key, Value: value, Msg: msg}
+	if f, e := lastEntry(r.sources, key); f != nil {
+		p.File, p.Line = f.Name, e.Line
+	} else if r.file != nil {
+		p.File = r.file.Name
+	}
+	return p
+}
+
+// lastEntry returns the entry that decides the value of key, or nils. Sources may be nil.
+func lastEntry(sources []*File, key string) (*File, *Entry) {
+	for _, f := range slices.Backward(sources) {
+		if f == nil {
+			continue
+		}
+		for i := len(f.Entries) - 1; i >= 0; i-- {
+			if f.Entries[i].Key == key {
+				return f, &f.Entries[i]
+			}
+		}
+	}
+	return nil, nil
+}

@@ -1,0 +1,157 @@
+package config
+
+import "strings"
+
+// effect is what a key does in a server.
+type effect int
+
+const (
+	works       effect = iota
+	irrelevant         // tunes the JVM or a mechanism that this design does not have
+	unsupported        // asks for a missing feature: a value other than the default gets a warning
+	protective         // asks for missing protection: a value other than the default is refused
+)
+
+// servers is a set of kinds of server.
+type servers int
+
+const (
+	inBroker servers = 1 << iota
+	inNamesrv
+	inController
+	inAll = inBroker | inNamesrv | inController
+)
+
+// declaration says why some keys have no effect in some servers.
+type declaration struct {
+	effect effect
+	in     servers
+	why    string
+	keys   string // separated by white space
+}
+
+// declarations lists the keys that have no effect. Every other key works; TestDeclarationsMatchTheCode checks both.
+var declarations = []declaration{
+	{protective, inAll, "access control is not implemented, so every client would be let in",
+		`aclEnable authenticationEnabled authorizationEnabled`},
+	{protective, inAll, "TLS is not implemented, so all traffic would be plain text",
+		`useTLS tls.enable tls.server.mode ` + tlsDetails},
+
+	{unsupported, inAll, "TLS is not implemented", `tls.test.mode.enable tls.config.file`},
+	{unsupported, inAll, "access control is not implemented",
+		`authenticationProvider authenticationMetadataProvider authenticationStrategy authenticationWhitelist
+		initAuthenticationUser innerClientAuthenticationCredentials authorizationProvider authorizationMetadataProvider
+		authorizationStrategy authorizationWhitelist migrateAuthFromV1Enabled userCacheMaxNum userCacheExpiredSecond
+		userCacheRefreshSecond aclCacheMaxNum aclCacheExpiredSecond aclCacheRefreshSecond statefulAuthenticationCacheMaxNum
+		statefulAuthenticationCacheExpiredSecond statefulAuthorizationCacheMaxNum statefulAuthorizationCacheExpiredSecond`},
+	{unsupported, inAll, "no metrics are exported",
+		`metricsExporterType metricsOtelCardinalityLimit metricsGrpcExporterTarget metricsGrpcExporterHeader
+		metricGrpcExporterTimeOutInMills metricGrpcExporterIntervalInMills metricLoggingExporterIntervalInMills
+		metricsPromExporterPort metricsPromExporterHost metricsLabel metricsInDelta enableRemotingMetrics
+		enableMessageStoreMetrics enablePopMetrics enableConnectionMetrics enableTransactionMetrics enableStatsMetrics
+		enableRequestMetrics enableLagAndDlqMetrics estimateAccumulation maxConsumeQueueScan sampleCountThreshold
+		enableNotifyBeforePopCalculateLag useStaticSubscription`},
+	{unsupported, inAll, "these statistics are not kept or cannot be tuned",
+		`commercialEnable commercialBaseCount commercialSizePerMsg commercialTimerCount commercialTransCount
+		commercialBigCount accountStatsEnable accountStatsPrintZeroValues maxStatsIdleTimeInMinutes diskFallRecorded
+		printChannelGroups printChannelGroupsMinNum timerEnableCheckMetrics timerCheckMetricsWhen timerMetricSmallThreshold`},
+	{unsupported, inAll, "RocksDB is not used: queues, tables and POP state are kept in files",
+		`storeType configManagerVersion popConsumerFSServiceInit popConsumerKVServiceLog popConsumerKVServiceInit
+		popConsumerKVServiceEnable popReviveMaxReturnSizePerRead popReviveMaxAttemptTimes cleanRocksDBDirtyCQIntervalMin
+		statRocksDBCQIntervalSec memTableFlushIntervalMs realTimePersistRocksDBConfig enableRocksDBLog
+		rocksdbCQDoubleWriteEnable bottomMostCompressionTypeForConsumeQueueStore rocksdbCompressionType
+		rocksdbFlushWalFrequency rocksdbWalFileRollingThreshold combineCQLoadingCQTypes combineCQPreferCQType
+		combineAssignOffsetCQType combineCQEnableCheckSelf combineCQMaxExtraSearchCommitLogFiles enableAcceleratedRecovery`},
+	{unsupported, inAll, "store plug-ins, such as tiered storage, cannot be loaded", `messageStorePlugIn`},
+	{unsupported, inAll, "the CommitLog has one directory", `readOnlyCommitLogStorePaths`},
+	{unsupported, inAll, "topics are not compacted",
+		`enableCompaction compactionMappedFileSize compactionCqMappedFileSize compactionScheduleInternal maxOffsetMapSize
+		compactionThreadNum`},
+	{unsupported, inAll, "controller mode takes the place of DLedger",
+		`enableDLegerCommitLog storePathDLedgerCommitLog dLegerGroup dLegerPeers dLegerSelfId preferredLeaderId
+		enableBatchPush`},
+	{unsupported, inAll, "the checksum of message properties is not implemented", `enabledAppendPropCRC forceVerifyPropCRC`},
+	{unsupported, inAll, "name servers are found through namesrvAddr only",
+		`fetchNameSrvAddrByDnsLookup fetchNamesrvAddrByAddressServer fetchNamesrvAddrInterval updateNameServerAddrPeriod
+		rmqAddressServerDomain rmqAddressServerSubGroup`},
+	{unsupported, inAll, "the form of registrations and of table transfers cannot be chosen",
+		`compressedRegister forceRegister enableSingleTopicRegister enableSplitRegistration splitRegistrationSize
+		compatibleWithOldNameSrv enableSplitMetadata splitMetadataSize`},
+	{unsupported, inAll, "a queue lock is granted by one broker, not by a majority of replicas", `lockInStrictMode`},
+	{unsupported, inAll, "outgoing connections are direct", `socksProxyConfig`},
+	{unsupported, inAll, "a process runs one broker",
+		`isBrokerContainer isInBrokerContainer isolateLogEnable replicasPerDiskPartition
+		logicalDiskSpaceCleanForciblyThreshold`},
+	{unsupported, inAll, "unknown topics are not looked up in another cluster", `clusterTest productEnvName`},
+	{unsupported, inAll, "use outboundHighWatermark and outboundLowWatermark",
+		`writeBufferHighWaterMark writeBufferLowWaterMark enableNetWorkFlowControl`},
+	{unsupported, inAll, "this behaviour cannot be changed",
+		`enableBroadcastOffsetStore enableSkipLongAwaitingAck enableNotifyAfterPopOrderLockRelease timerInterceptDelayLevel
+		timerEnableRetryUntilSuccess disappearTimeAfterStart duplicationEnable readUnCommitted autoMessageVersionOnTopicLen
+		enableCleanExpiredOffset flushCommitLogTimed wakeFlushWhenPutMessage writeWithoutMmap filterServerNums
+		clientCloseSocketIfTimeout enableReconnectForGoAway`},
+	{unsupported, inAll, "this interval or limit cannot be changed",
+		`broadcastOffsetExpireSecond broadcastOffsetExpireMaxSecond reviveAckWaitMs forwardTimeout checkSyncStateSetPeriod
+		loadBalancePollNameServerInterval delayOffsetUpdateVersionStep deleteConsumeQueueFilesInterval maxBatchDeleteFilesNum
+		pullBatchMaxMessageCount putMessageTimeout maxDelayTime sampleSteps clientChannelMaxIdleTimeSeconds
+		clientSocketSndBufSize clientSocketRcvBufSize maxReconnectIntervalTimeSeconds jRaftElectionTimeoutMs
+		jRaftSnapshotIntervalSecs`},
+	{unsupported, inBroker, "only name servers and controllers use it", `connectTimeoutMillis configBlackList`},
+	{unsupported, inBroker | inController, "only name servers use it", `enableShutdownGracefully shutdownWaitTimeSeconds`},
+	{unsupported, inController, "a controller listens on its port in the list of peers", `listenPort`},
+	{unsupported, inNamesrv | inController, "only brokers use it",
+		`advertiseAddr haAdvertiseAddr haAckRule controllerLeaseMillis handoverForwardMillis sendOnLoop pullOnLoop
+		slowRequestMillis scrubBytesPerSecond scrubIntervalMillis duplicateSuppressionEnable duplicateSuppressionTopics
+		duplicateWindowCount duplicateWindowMillis duplicateWindowMaxBytes rocketmq.broker.rebalance.lockMaxLiveTime
+		queueLockReleaseOnClose`},
+
+	{irrelevant, inAll, "Java sets it at the start to describe its installation",
+		`rocketmqHome brokerConfigPath configName clusterName authConfigPath`},
+	{irrelevant, inAll, "tunes Netty",
+		`serverWorkerThreads serverCallbackExecutorThreads serverSelectorThreads serverOnewaySemaphoreValue
+		serverAsyncSemaphoreValue serverNettyWorkerGroupEnable serverPooledByteBufAllocatorEnable useEpollNativeSelector
+		clientWorkerThreads clientCallbackExecutorThreads clientOnewaySemaphoreValue clientAsyncSemaphoreValue
+		channelNotActiveInterval isScanAvailableNameSrv clientPooledByteBufAllocatorEnable disableCallbackExecutor
+		disableNettyWorkerGroup enableFastChannelEventProcess`},
+	{irrelevant, inAll, "tunes Java's threads, their queues or their locks",
+		`recoverConcurrently recoverThreadPoolNums putMessageFutureThreadPoolNums putThreadPoolQueueCapacity asyncSendEnable
+		appendAckAsync appendCkAsync unRegisterBrokerQueueCapacity timerGetMessageThreadNum timerPutMessageThreadNum
+		timerEnableDisruptor useReentrantLockWhenPutMessage debugLockEnable useABSLock spinLockCollisionRetreatOptimalDegree
+		enableScheduleAsyncDeliver scheduleAsyncDeliverMaxPendingLimit scheduleAsyncDeliverMaxResendNum2Blocked
+		dispatchCqThreads dispatchCqCacheNum enableAsyncReput dispatchFromSenderThread maxAsyncPutMessageRequests
+		enableBuildConsumeQueueConcurrently batchDispatchRequestThreadPoolNums topicQueueLockNum`},
+	{irrelevant, inAll, "tunes how Java maps and unmaps files",
+		`mappedFileSwapEnable commitLogForceSwapMapInterval commitLogSwapMapInterval commitLogSwapMapReserveFileNum
+		logicQueueForceSwapMapInterval logicQueueSwapMapInterval cleanSwapedMapInterval logicQueueSwapMapReserveFileNum
+		destroyMapedFileIntervalForcibly redeleteHangedFileInterval putConsumeQueueDataByFileChannel mappedFileSize`},
+	{irrelevant, inAll, "tunes a cache, scan or retry that this design does not have",
+		`flushConsumerOffsetHistoryInterval highSpeedMode popPollingMapSize popPollingMapExpireTimeSeconds reviveMaxSlow
+		reviveScanTime cleanOfflineBrokerInterval maxRecoveryCommitlogFiles putMsgIndexHightWater recheckReputOffsetFromCq
+		travelCqFileNumWhenGetMessage correctLogicMinOffsetSleepInterval correctLogicMinOffsetForceInterval
+		searchBcqByCacheEnable maxChecksumRange maxSlaveResendLength enableRunningFlagsInFlush
+		enableLogConsumeQueueRepeatedlyBuildWhenRecover electMasterMaxRetryCount jRaftScanWaitTimeoutMs`},
+	{irrelevant, inController, "a controller checks heartbeats every 100 ms", `scanNotActiveBrokerInterval`},
+}
+
+// tlsDetails are the keys that set TLS up without turning it on. With tls.server.mode=disabled they ask for nothing.
+const tlsDetails = `tls.server.keyPath tls.server.keyPassword tls.server.certPath tls.server.need.client.auth
+	tls.server.authClient tls.server.trustCertPath tls.client.keyPath tls.client.keyPassword tls.client.certPath
+	tls.client.authServer tls.client.trustCertPath`
+
+var declarationByKey = func() map[string]declaration {
+	m := map[string]declaration{}
+	for _, d := range declarations {
+		for key := range strings.FieldsSeq(d.keys) {
+			m[key] = d
+		}
+	}
+	return m
+}()
+
+// declared returns the declaration of a key in one server. The zero value means that the key works.
+func declared(key string, server servers) declaration {
+	if d := declarationByKey[key]; d.in&server != 0 {
+		return d
+	}
+	return declaration{}
+}

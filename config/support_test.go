@@ -1,0 +1,155 @@
+package config
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+)
+
+var rewriteDocs = flag.Bool("rewrite-docs", false, "write the table of keys in docs/configuration.md")
+
+var setMakers = map[string]func() *Set{"broker": NewBrokerSet, "namesrv": NewNamesrvSet, "controller": NewControllerSet}
+
+func allSets() map[string]*Set {
+	sets := map[string]*Set{}
+	for name, newSet := range setMakers {
+		sets[name] = newSet()
+	}
+	return sets
+}
+
+// otherValue returns a valid value that differs from the field's present one.
+func otherValue(obj any, f *field) string {
+	now := f.get(obj)
+	switch {
+	case f.one != nil:
+		return f.one[(slices.Index(f.one, now)+1)%len(f.one)]
+	case f.kind == reflect.Bool:
+		return strconv.FormatBool(now == "false")
+	case f.kind == reflect.String:
+		return now + "x:1"
+	case f.kind == reflect.Float64:
+		return "0.5"
+	}
+	n, _ := strconv.Atoi(now)
+	return strconv.Itoa(n + 1)
+}
+
+func TestEveryKeyWithoutEffectIsNamed(t *testing.T) {
+	seen := map[string]bool{}
+	for _, d := range declarations {
+		for key := range strings.FieldsSeq(d.keys) {
+			require.False(t, seen[key], "%s is declared twice", key)
+			for name, set := range allSets() {
+				obj, f := set.next.field(key)
+				if f == nil || d.in&set.server == 0 {
+					continue
+				}
+				seen[key] = true
+				if name == "namesrv" {
+					set.Override("enableControllerInNamesrv", "true")
+				}
+				value := otherValue(obj, f)
+				warnings, err := set.Load(mustParse(t, key+"="+value))
+				switch {
+				case d.effect == protective || key == "messageStorePlugIn":
+					require.ErrorContains(t, err, "broker.conf:1: "+key+"=")
+					require.ErrorContains(t, err, "remove the setting")
+					_, err = set.Apply(map[string]string{key: value}, nil)
+					require.ErrorContains(t, err, key)
+					set.Override(key, value)
+					require.ErrorContains(t, set.Check(vfs.NewMem()), key)
+				case d.effect == unsupported:
+					require.NoError(t, err)
+					require.Len(t, warnings, 1, key)
+					require.Equal(t, key, warnings[0].Key)
+				case key != "brokerConfigPath":
+					require.NoError(t, err)
+					require.Empty(t, warnings)
+					require.Equal(t, []string{key}, set.IrrelevantKeys())
+				}
+			}
+			require.True(t, seen[key], "no server has the key %s", key)
+		}
+	}
+}
+
+func TestDumpsOfJavaBrokersLoad(t *testing.T) {
+	for _, version := range []string{"4.9", "5.3"} {
+		frame, err := os.ReadFile("../codec/testdata/wire/mqadmin-" + version + "/26-get-broker-config-resp.bin")
+		require.NoError(t, err)
+		headerBytes := int(frame[6])<<8 | int(frame[7])
+		set := NewBrokerSet()
+		warnings, err := set.Load(mustParse(t, string(frame[8+headerBytes:])))
+		require.NoError(t, err)
+		require.True(t, set.Given("aclEnable"))
+		require.NoError(t, set.Check(vfs.NewMem()))
+		if version == "5.3" {
+			require.NotContains(t, fmt.Sprint(warnings), "not supported")
+		}
+	}
+}
+
+func TestUnseenDataIsRefused(t *testing.T) {
+	f := func(key, value, dir string) {
+		t.Helper()
+		set, disk := NewBrokerSet(), vfs.NewMem()
+		_, err := set.Load(mustParse(t, "storePathRootDir=/s\n"+key+"="+value))
+		require.NoError(t, err)
+		require.NoError(t, disk.MkdirAll(dir))
+		require.NoError(t, set.Check(disk))
+		require.NoError(t, vfs.WriteFileAtomic(disk, dir+"/data", nil, false))
+		require.ErrorContains(t, set.Check(disk), key+"="+value+": not supported: the data in "+dir)
+	}
+	f("configManagerVersion", "v2", "/s/config/rdb")
+	f("storeType", "defaultRocksDB", "/s/config/consumerOffsets")
+	f("popConsumerKVServiceEnable", "true", "/s/kvStore")
+	f("readOnlyCommitLogStorePaths", "/a,/b", "/b")
+
+	set, disk := NewBrokerSet(), vfs.NewMem()
+	set.Override("storePathCommitLog", "/a,/b")
+	require.ErrorContains(t, set.Check(disk), "one directory")
+	require.NoError(t, disk.MkdirAll("/a,/b"))
+	require.NoError(t, set.Check(disk), "a log under the literal name stays in use")
+}
+
+func TestDocumentedKeys(t *testing.T) {
+	const page, head = "../docs/configuration.md", "| State | Where or why | Keys |\n| --- | --- | --- |\n"
+	table := head
+	row := func(state, why string, keys []string) {
+		table += fmt.Sprintf("| %s | %s | `%s` |\n", state, why, strings.Join(keys, "`, `"))
+	}
+	for _, d := range declarations {
+		state := map[effect]string{irrelevant: "irrelevant", unsupported: "unsupported", protective: "refused"}[d.effect]
+		row(state, d.why, strings.Fields(d.keys))
+	}
+	for _, name := range slices.Sorted(maps.Keys(setMakers)) {
+		set, keys := setMakers[name](), map[string]bool{}
+		for _, obj := range set.next {
+			for _, f := range schemaOf(obj).fields {
+				if declared(f.key, set.server).effect == works {
+					keys[f.key] = true
+				}
+			}
+		}
+		row("works", name, slices.Sorted(maps.Keys(keys)))
+	}
+	text, err := os.ReadFile(page)
+	require.NoError(t, err)
+	prose, _, _ := strings.Cut(string(text), head)
+	if *rewriteDocs {
+		require.NoError(t, os.WriteFile(page, []byte(prose+table), 0o644))
+		return
+	}
+	require.True(t, prose+table == string(text), "run go test ./config -run TestDocumentedKeys -rewrite-docs")
+}

@@ -1,0 +1,140 @@
+package config
+
+import (
+	"errors"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// idleSetting is a value other than the default that has no effect.
+type idleSetting struct {
+	declaration
+	key, value, def string
+}
+
+// idle returns the settings of sn that differ from their defaults and have no effect.
+func (s *Set) idle(sn snapshot) (out []idleSetting) {
+	tlsOff := pick[OwnConfig](sn).TlsServerMode == "disabled"
+	for i, obj := range sn {
+		for _, f := range schemaOf(obj).fields {
+			def := f.get(s.defaults[i])
+			if last, _ := sn.field(f.key); last != obj || f.get(obj) == def {
+				continue
+			}
+			d := declared(f.key, s.server)
+			_, ofController := obj.(*ControllerConfig)
+			switch {
+			case tlsOff && f.key == "tls.server.mode":
+				continue
+			case tlsOff && isTLSDetail(f.key):
+				d = declaration{effect: unsupported, why: "TLS is not implemented"}
+			case ofController && s.server == inNamesrv && !pick[NamesrvConfig](sn).EnableControllerInNamesrv:
+				d = declaration{effect: unsupported, why: "enableControllerInNamesrv is false"}
+			}
+			if d.effect != works {
+				out = append(out, idleSetting{d, f.key, f.shown(obj), def})
+			}
+		}
+	}
+	return out
+}
+
+func isTLSDetail(key string) bool { return slices.Contains(strings.Fields(tlsDetails), key) }
+
+// checkSupport warns of unsupported settings and refuses those that it would be dangerous to ignore.
+func (s *Set) checkSupport(sn snapshot, rep *report) {
+	for _, is := range s.idle(sn) {
+		switch {
+		case is.effect == protective:
+			way := is.key + "=" + is.def
+			if isTLSDetail(is.key) || is.key == "tls.server.mode" {
+				way = "tls.server.mode=disabled"
+			}
+			rep.add(is.key, is.value, "not supported: "+is.why+". To run without this protection, on a trusted network, "+
+				"remove the setting or set "+way)
+		case is.key == "messageStorePlugIn":
+			rep.add(is.key, is.value, "not supported: "+is.why+", so messages that only the plug-in holds would not be "+
+				"seen. Consume them from the Java broker, then remove the setting")
+		case is.effect == unsupported:
+			rep.warn(is.key, is.value, "not supported, has no effect: "+is.why)
+		}
+	}
+}
+
+// IrrelevantKeys returns the keys that differ from their defaults but only tune Java's implementation.
+func (s *Set) IrrelevantKeys() (keys []string) {
+	for _, is := range s.idle(*s.running.Load()) {
+		if is.effect == irrelevant && is.key != "brokerConfigPath" {
+			keys = append(keys, is.key)
+		}
+	}
+	return keys
+}
+
+// Lister lists the names in a directory.
+type Lister interface {
+	List(dir string) ([]string, error)
+}
+
+// Check returns a Problems if the running values ask for protection that the server does not give, or point to data in
+// files that it would not see. It writes nothing. Servers call it before they start, because a program can set values
+// without Load.
+func (s *Set) Check(files Lister) error {
+	sn, rep := *s.running.Load(), &report{}
+	s.checkSupport(sn, rep)
+	if s.server == inBroker {
+		checkUnseenData(sn, files, rep)
+	}
+	if len(rep.bad) > 0 {
+		return rep.bad
+	}
+	return nil
+}
+
+// checkUnseenData looks for the data that a Java broker with the same settings would open and this one would not.
+func checkUnseenData(sn snapshot, files Lister, rep *report) {
+	b, store := pick[BrokerConfig](sn), pick[MessageStoreConfig](sn)
+	refuse := func(key, dir, advice string) {
+		obj, f := sn.field(key)
+		names, err := files.List(dir)
+		switch {
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		case err != nil:
+			rep.add(key, f.shown(obj), err.Error())
+		case len(names) > 0:
+			rep.add(key, f.shown(obj), "not supported: the data in "+dir+" would not be seen. "+advice+
+				", then remove the setting")
+		}
+	}
+	const export = "Export the Java broker's topics, groups and offsets to the JSON files in config/"
+	root := store.StorePathRootDir
+	if b.ConfigManagerVersion != "v1" {
+		refuse("configManagerVersion", path.Join(root, "config", "rdb"), export)
+	}
+	if store.StoreType != "default" {
+		for _, table := range []string{"topics", "subscriptionGroups", "consumerOffsets"} {
+			refuse("storeType", path.Join(root, "config", table), export)
+		}
+	}
+	const drain = "Let consumers acknowledge their popped messages on the Java broker"
+	if b.PopConsumerKVServiceEnable {
+		refuse("popConsumerKVServiceEnable", path.Join(root, "kvStore"), drain)
+	} else if b.PopConsumerKVServiceInit {
+		refuse("popConsumerKVServiceInit", path.Join(root, "kvStore"), drain)
+	}
+	for dir := range strings.SplitSeq(store.ReadOnlyCommitLogStorePaths, ",") {
+		if dir = strings.TrimSpace(dir); dir != "" && path.Clean(dir) != path.Clean(store.StorePathCommitLog) {
+			refuse("readOnlyCommitLogStorePaths", dir, "Move its files into the CommitLog's directory")
+		}
+	}
+	// Java splits this key at commas. A log that already lies under the literal name stays in use.
+	if dirs := store.StorePathCommitLog; strings.Contains(dirs, ",") {
+		if _, err := files.List(dirs); err != nil {
+			rep.add("storePathCommitLog", dirs, "not supported: the CommitLog has one directory. Move the files of all "+
+				"these directories into one, and name that one")
+		}
+	}
+}
