@@ -37,7 +37,7 @@ func otherValue(obj any, f *field) string {
 	case f.kind == reflect.Bool:
 		return strconv.FormatBool(now == "false")
 	case f.kind == reflect.String:
-		return now + "x:1"
+		return now + "host:1"
 	case f.kind == reflect.Float64:
 		return "0.5"
 	}
