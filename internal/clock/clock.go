@@ -5,8 +5,9 @@ import "time"
 
 // Clock tells time and makes timers.
 type Clock interface {
+	// Now is for durations: Sub, Before and After on its results ignore steps of the wall clock.
 	Now() time.Time
-	// Millis is Now in milliseconds since 1970, the unit of every RocketMQ timestamp.
+	// Millis is the wall clock in milliseconds since 1970, the unit of every RocketMQ timestamp.
 	Millis() int64
 	// AfterFunc runs f in its own goroutine after d. Stop on the result cancels it.
 	AfterFunc(d time.Duration, f func()) Timer
