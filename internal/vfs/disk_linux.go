@@ -34,8 +34,7 @@ func madvise(pages []byte, a Advice) error {
 	}
 	err := unix.Madvise(pages, flag)
 	if errors.Is(err, syscall.EINVAL) && !ok {
-		touch(pages, a == AdvisePopulateWrite)
-		return nil
+		return touch(pages, a == AdvisePopulateWrite)
 	}
 	return err
 }

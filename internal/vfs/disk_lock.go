@@ -46,6 +46,9 @@ func (t *lockTable) lock(name string) (io.Closer, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if info, err := os.Stat(name); err == nil {
+		if info.IsDir() {
+			return lockDirectory(name)
+		}
 		id, err := idOf(info)
 		if err != nil {
 			return nil, err
@@ -142,4 +145,27 @@ func (t *lockTable) closeLocked(f *os.File) error {
 
 func lockError(name string, err error) error {
 	return &fs.PathError{Op: "lock", Path: name, Err: err}
+}
+
+// directoryLock is a flock(2) lock: a record lock needs a descriptor open for writing, which a directory cannot have.
+type directoryLock struct{ dir *os.File }
+
+func lockDirectory(name string) (io.Closer, error) {
+	dir, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	err = withDescriptor(dir, func(fd int) error { return unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) })
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		err = ErrLocked
+	}
+	if err != nil {
+		return nil, lockError(name, errors.Join(err, dir.Close()))
+	}
+	return directoryLock{dir}, nil
+}
+
+// Close unlocks explicitly, because a child process between fork and exec shares the descriptor.
+func (l directoryLock) Close() error {
+	return errors.Join(withDescriptor(l.dir, func(fd int) error { return unix.Flock(fd, unix.LOCK_UN) }), l.dir.Close())
 }

@@ -24,8 +24,7 @@ func madvise(pages []byte, a Advice) error {
 	flag, ok := adviseDefault(a)
 	switch {
 	case a == AdvisePopulateWrite || a == AdvisePopulateRead:
-		touch(pages, a == AdvisePopulateWrite)
-		return nil
+		return touch(pages, a == AdvisePopulateWrite)
 	case !ok:
 		return syscall.EINVAL
 	}

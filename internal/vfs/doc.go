@@ -11,17 +11,16 @@
 //	MemFS     memory (mem*.go): CrashClone answers "what would be on the disk had the power gone now?".
 //	errorfs   (internal/vfs/errorfs) wraps either and makes chosen calls fail, written as small expressions.
 //
-// # How a stray SIGBUS is ruled out
+// # SIGBUS
 //
 // A store into a mapping raises SIGBUS when the page lies past the end of the file or when the file system
-// has no block left for a hole. Go cannot turn that into an error on an arbitrary goroutine, so it must not
-// be able to happen:
+// has no block left for a hole. The common causes are ruled out:
 //
 //   - Map refuses a range that ends past the end of the file;
 //   - Truncate and Create refuse with ErrMapped to shrink a file below a live mapping of this process;
 //   - Allocate reserves real blocks, and where the file system has no fallocate it writes the zeros itself.
 //
 // A caller that maps an old file for writing (Java's broker leaves sparse files behind) calls Allocate on
-// the range first; that keeps the content. What is left is a disk that loses blocks and a foreign process
-// that truncates.
+// the range first; that keeps the content. What is left is a failing disk, a full copy-on-write file system
+// and another process that truncates. Code that touches a mapping therefore runs under CatchFault.
 package vfs

@@ -57,6 +57,7 @@ type MemFS struct {
 	files    int // open files
 	mappings int // live mappings
 	usage    *DiskUsage
+	failSync func(name string) error
 }
 
 var _ FS = (*MemFS)(nil)
@@ -441,7 +442,10 @@ func (m *MemFS) Usage(name string) (DiskUsage, error) {
 func (m *MemFS) Lock(name string) (io.Closer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	node, err := m.openOrCreate(name)
+	node, err := m.lookup(name)
+	if err != nil {
+		node, err = m.openOrCreate(name)
+	}
 	if err == nil && node.locked {
 		err = ErrLocked
 	}

@@ -60,6 +60,8 @@ func (m *MemFS) CloneAll() *MemFS {
 type crash struct {
 	rng  *rand.Rand // nil unless loseSome
 	loss loss
+	// keepCache: only the process ended, see KillClone.
+	keepCache bool
 }
 
 func (m *MemFS) clone(c *crash) *MemFS {
@@ -169,7 +171,7 @@ func (d *memData) copyTo(to *memData, c *crash) {
 		old := pageOf(pages, number)
 		fresh := old
 		d.peek(fresh[:min(PageSize, limit-number*PageSize)], number*PageSize)
-		if fresh != old {
+		if fresh != old && (c.keepCache || !d.countsAsClean(number)) {
 			pages = setPage(pages, number, c.page(old, fresh))
 		}
 	}
@@ -177,6 +179,9 @@ func (d *memData) copyTo(to *memData, c *crash) {
 		size = c.size(size, d.size)
 	}
 	to.fill(cutPages(pages, size), size)
+	if c.keepCache {
+		d.copyDurable(to)
+	}
 	to.mtime = d.mtime
 	for number := range pagesIn(size) {
 		if d.reserved.has(number) {

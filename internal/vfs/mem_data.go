@@ -45,6 +45,7 @@ type memData struct {
 	durable     []*memPage
 	durableSize int64
 	lowSize     int64
+	unwritten   map[int64]*memPage // pages as they were when their write-back failed, see FailSyncs
 
 	mapped map[int64]int // live mappings by size
 }
@@ -109,8 +110,8 @@ func (d *memData) readAt(p []byte, off int64) (int, error) {
 	if n <= 0 {
 		return 0, io.EOF
 	}
-	done := 0
-	d.spans(off, n, func(piece []byte) { done += copy(p[done:], piece) })
+	done := int(n)
+	d.peek(p[:n], off)
 	if done < len(p) {
 		return done, io.EOF
 	}
@@ -133,6 +134,7 @@ func (d *memData) writeAt(p []byte, off int64, now time.Time) (int, error) {
 		return 0, err
 	}
 	d.grow(end)
+	d.dirty(off, end)
 	d.mtime = now
 	done := 0
 	d.spans(off, end-off, func(piece []byte) { done += copy(piece, p[done:]) })
@@ -213,6 +215,7 @@ func (d *memData) truncate(size int64, now time.Time) error {
 		return nil
 	}
 	d.spans(size, d.size-size, func(piece []byte) { clear(piece) })
+	d.dirty(size, d.size)
 	d.size = size
 	d.lowSize = min(d.lowSize, size)
 	d.space.give(d.reserved.removeFrom(pagesIn(size)) * PageSize)
@@ -349,7 +352,11 @@ func (d *memData) persist(off, n int64) bool {
 		old := pageOf(d.durable, number)
 		fresh := old
 		d.peek(fresh[inPage:inPage+part], off)
-		if fresh != old {
+		if d.unwritten[number] != nil && !d.countsAsClean(number) {
+			fresh = d.cached(number) // dirty again, so it is written whole
+			delete(d.unwritten, number)
+		}
+		if fresh != old && !d.countsAsClean(number) {
 			changed = true
 			d.durable = setPage(d.durable, number, fresh)
 		}

@@ -101,6 +101,9 @@ func (f *memFile) Sync() error {
 	if err := f.usable("fdatasync", false); err != nil {
 		return err
 	}
+	if err := f.fs.syncFault(f.name, f.node.data, 0, maxMemFile); err != nil {
+		return err
+	}
 	f.node.data.syncAll()
 	f.fs.persistIfRelaxed(f.node)
 	return nil
@@ -192,6 +195,9 @@ func (m *memMapping) check(op string, off, n int64) error {
 // Sync implements Mapping. Unlike a disk it does not round the range out.
 func (m *memMapping) Sync(off, n int64) error {
 	if err := m.check("msync", off, n); err != nil || n == 0 {
+		return err
+	}
+	if err := m.fs.syncFault(m.name, m.node.data, off, n); err != nil {
 		return err
 	}
 	m.node.data.syncRange(off, n, m.fs.opts.Now())

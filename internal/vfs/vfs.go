@@ -57,7 +57,8 @@ type FS interface {
 	// Usage tells the space of the partition that holds path.
 	Usage(path string) (DiskUsage, error)
 	// Lock takes an exclusive advisory lock (fcntl record lock on byte 0, as Java's FileLock) and returns
-	// its release. The file is created when missing. A lock held by another process is ErrLocked.
+	// its release. The file is created when missing. A lock held by another process is ErrLocked. A directory
+	// can be locked too (flock), which leaves no file in it.
 	Lock(name string) (io.Closer, error)
 }
 
