@@ -43,6 +43,6 @@ func TestCleanCommands(t *testing.T) {
 	b.mustCall(codec.ReqDeleteExpiredCommitLog, nil, nil)
 	b.eventually(func() bool { return b.store.MinPhyOffset() > first })
 	b.mustCall(codec.ReqCleanExpiredConsumeQueue, nil, nil)
-	require.Empty(t, b.store.Queues("Old"))
+	require.Equal(t, "1", b.mustSend("Old", 0, "", "m").Get("queueOffset"), "an offset is never given twice")
 	require.NotEmpty(t, b.store.Queues("Kept"))
 }

@@ -108,7 +108,7 @@ func (t *consumeQueueTable) numberOn(from PhyOffset) error {
 
 // numberBehind makes next the least offset of the next message of a queue.
 func (t *consumeQueueTable) numberBehind(d *dispatchRecord, topic []byte, queueID int32, next int64) {
-	before, deleted := t.deletedTopics[string(topic)]
+	before, deleted := t.deleted.all()[string(topic)]
 	if deleted && d.phyOffset < before || !isTopicDirName(string(topic)) || queueID < 0 {
 		return
 	}

@@ -3,61 +3,77 @@ package store
 import (
 	"errors"
 	"fmt"
+	"math"
 	"path"
 	"strconv"
+	"strings"
 )
 
 // deleteTopic takes a topic away: its queues are gone for readers when it returns, its files too. A queue of the same
-// name that is made meanwhile starts at 0. false: there was no such topic.
+// name that is made meanwhile starts at 0. false: the topic had no queues.
 //
 // The records of the topic stay in the log until they expire. Those that are not dispatched yet, and all of them should
 // the dispatch be repeated after a crash, are told from the records of a new topic of the same name by where they lie.
 func (t *consumeQueueTable) deleteTopic(topic string) (bool, error) {
 	trash, err := t.detachTopic(topic)
-	if err != nil || trash == "" {
+	if err != nil {
 		return false, err
 	}
-	// From here on the topic may live again. The mark must be durable before the files go, or a crash could leave a
-	// half-deleted topic that recovery completes again.
-	return true, errors.Join(t.saveMarks(), syncDirs(t.fs, t.dir, queuesDir(t.o, BatchCQ),
-		path.Join(t.o.RootDir, extDirName)),
+	return trash != "", t.finishDeletion(trash)
+}
+
+// finishDeletion makes a deletion durable and removes the files in trash, if there are any. The mark comes first, or a
+// crash could leave a half-deleted topic that recovery completes again.
+func (t *consumeQueueTable) finishDeletion(trash string) error {
+	err := t.saveMarks()
+	if trash == "" {
+		return err
+	}
+	return errors.Join(err, syncDirs(t.fs, t.dir, queuesDir(t.o, BatchCQ), path.Join(t.o.RootDir, extDirName)),
 		t.fs.RemoveAll(trash))
 }
 
-// detachTopic is the part under writeMu: it moves the files out of the way in one rename.
+// detachTopic is the part under writeMu. The deletion of a topic without queues is noted too: messages may be waiting
+// for it in other topics.
 func (t *consumeQueueTable) detachTopic(topic string) (trash string, err error) {
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()
-	tq := t.topic(topic)
+	var tq *topicQueues
+	t.stopPuts(func() {
+		tq = t.forget(topic)
+		t.deleted.set(strings.Clone(topic), t.cl.wroteEnd())
+	})
 	if tq == nil {
 		return "", nil
 	}
-	if trash, err = t.trashName(); err != nil {
-		return "", err
-	}
-	t.stopPuts(func() {
-		t.createMu.Lock()
-		defer t.createMu.Unlock()
-		t.setTopic(tq.topic, nil)
-		t.deletedTopics[tq.topic] = t.cl.wroteEnd()
-	})
+	return t.moveToTrash(tq)
+}
+
+// forget takes a topic out of the table and returns its queues. The caller has stopped puts.
+func (t *consumeQueueTable) forget(topic string) *topicQueues {
+	t.createMu.Lock()
+	defer t.createMu.Unlock()
+	tq := t.topic(topic)
+	t.setTopic(topic, nil)
+	return tq
+}
+
+// moveToTrash closes the queues of a forgotten topic and moves their files out of the way. If that fails, as on a full
+// disk, they are removed in place. The caller holds writeMu.
+func (t *consumeQueueTable) moveToTrash(tq *topicQueues) (trash string, err error) {
 	for _, cq := range tq.list() {
 		cq.close()
 	}
-	if err := t.moveAway(trash, path.Join(queuesDir(t.o, tq.kind), topic), extDir(t.o.RootDir, topic)); err != nil {
-		return "", fmt.Errorf("store: delete topic %s: %w", topic, err)
+	t.trashSeq++
+	trash = path.Join(t.o.RootDir, deletedQueuesDirName, strconv.Itoa(t.trashSeq))
+	queues, units := path.Join(queuesDir(t.o, tq.kind), tq.topic), extDir(t.o.RootDir, tq.topic)
+	if t.moveAway(trash, queues, units) == nil {
+		return trash, nil
+	}
+	if err := errors.Join(t.fs.RemoveAll(queues), t.fs.RemoveAll(units)); err != nil {
+		return "", fmt.Errorf("store: delete topic %s: %w", tq.topic, err)
 	}
 	return trash, nil
-}
-
-// trashName is a fresh name in the directory for deleted queues. The caller holds writeMu.
-func (t *consumeQueueTable) trashName() (string, error) {
-	dir := path.Join(t.o.RootDir, deletedQueuesDirName)
-	if err := t.fs.MkdirAll(dir); err != nil {
-		return "", fmt.Errorf("store: %w", err)
-	}
-	t.trashSeq++
-	return path.Join(dir, strconv.Itoa(t.trashSeq)), nil
 }
 
 // moveAway makes trash and moves directories, those that exist, below it.
@@ -73,63 +89,18 @@ func (t *consumeQueueTable) moveAway(trash string, dirs ...string) error {
 	return nil
 }
 
-// cleanExpired removes the queues, except those of topics to keep, whose last record has expired (Java cleanExpired,
-// request 306): their numbering starts at 0 again. It returns how many.
-func (t *consumeQueueTable) cleanExpired(keep func(topic string) bool) (int, error) {
+// cleanExpired deletes all files but the last of the queues whose records have all expired, except in topics to keep.
+// It returns how many such queues there are.
+func (t *consumeQueueTable) cleanExpired(keep func(topic string) bool) (expired int, err error) {
 	minPhy := int64(t.cl.minOffset())
-	removed := 0
-	var errs []error
 	for _, cq := range t.all() {
-		if keep(cq.topic) {
+		if maxPhy := cq.maxPhy.Load(); keep(cq.topic) || maxPhy < 0 || maxPhy > minPhy {
 			continue
 		}
-		trash, err := t.detachExpired(cq, minPhy)
-		if err == nil && trash != "" {
-			removed++
-			err = t.fs.RemoveAll(trash)
-		}
-		errs = append(errs, err)
+		t.writeMu.Lock()
+		_, deleteErr := cq.deleteExpired(minPhy, math.MaxInt)
+		t.writeMu.Unlock()
+		expired, err = expired+1, errors.Join(err, deleteErr)
 	}
-	if removed > 0 {
-		errs = append(errs, t.saveMarks())
-	}
-	return removed, errors.Join(errs...)
-}
-
-// detachExpired takes a queue out if it has had records, none of them is left, and none is on its way.
-func (t *consumeQueueTable) detachExpired(cq *consumeQueue, minPhy int64) (trash string, err error) {
-	expired := func() bool {
-		maxPhy := cq.maxPhy.Load()
-		_, end := cq.bounds()
-		return maxPhy >= 0 && maxPhy <= minPhy && cq.next.Load() == end
-	}
-	if !expired() {
-		return "", nil
-	}
-	t.writeMu.Lock()
-	defer t.writeMu.Unlock()
-	if trash, err = t.trashName(); err != nil {
-		return "", err
-	}
-	detached := false
-	t.stopPuts(func() {
-		t.createMu.Lock()
-		defer t.createMu.Unlock()
-		if tq := t.topic(cq.topic); tq != nil && tq.find(cq.queueID) == cq && expired() {
-			tq.add(cq.queueID, nil)
-			if len(tq.list()) == 0 {
-				t.setTopic(cq.topic, nil)
-			}
-			detached = true
-		}
-	})
-	if !detached {
-		return "", nil
-	}
-	cq.close()
-	units := path.Join(extDir(t.o.RootDir, cq.topic), strconv.Itoa(int(cq.queueID)))
-	if err := t.moveAway(trash, cq.mfq.dir, units); err != nil {
-		return "", fmt.Errorf("store: delete queue %s-%d: %w", cq.topic, cq.queueID, err)
-	}
-	return trash, nil
+	return expired, err
 }

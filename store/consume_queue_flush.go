@@ -149,11 +149,9 @@ func (t *consumeQueueTable) syncTopics(topics map[string]CQType) error {
 func (t *consumeQueueTable) saveMarks() error {
 	return t.mark.save(func() queueMarks {
 		m := queueMarks{logEnd: t.cl.maxOffset(), dispatched: t.flushedTo.Load(),
-			deleted: make(map[string]PhyOffset), queues: make(map[queueKey]queueMark)}
+			queues: make(map[queueKey]queueMark)}
 		t.writeMu.Lock()
-		for topic, before := range t.deletedTopics {
-			m.deleted[topic] = before
-		}
+		m.deleted = t.deleted.all()
 		t.each(func(cq *consumeQueue) {
 			if saved := cq.saved.Load(); saved != nil && (saved.maxOffset > 0 || saved.next > 0) {
 				m.queues[queueKey{cq.topic, cq.queueID}] = *saved

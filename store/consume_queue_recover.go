@@ -56,9 +56,7 @@ func (t *consumeQueueTable) load() error {
 		t.log.Warn("queue checkpoint ignored", "err", damaged)
 	}
 	t.loaded = marks
-	for topic, before := range marks.deleted {
-		t.deletedTopics[topic] = before
-	}
+	t.deleted.replace(marks.deleted)
 	t.recovering = true
 	t.markedBatch = make(map[string]bool)
 	for k, mark := range marks.queues {
@@ -134,7 +132,7 @@ func (t *consumeQueueTable) recover(clean bool) (PhyOffset, error) {
 		if err := cq.recover(mark, clean); err != nil {
 			return err
 		}
-		if before, ok := t.deletedTopics[cq.topic]; ok && cq.startsBefore(int64(before)) {
+		if before, ok := t.deleted.all()[cq.topic]; ok && cq.startsBefore(int64(before)) {
 			cq.damaged = false
 			return cq.reset()
 		}
@@ -425,16 +423,10 @@ func (t *consumeQueueTable) rebuild(clean bool, shown PhyOffset) error {
 			}
 		}
 	}
-	for topic, before := range t.deletedTopics {
-		// What a crash cut off the log will be written anew, by topics that live.
-		if end := t.cl.maxOffset(); before > end {
-			t.deletedTopics[topic] = end
-			t.marksMoved.Store(true)
-		}
-		if int64(before) <= minPhy {
-			delete(t.deletedTopics, topic)
-		}
+	if t.deleted.limitTo(t.cl.maxOffset()) {
+		t.marksMoved.Store(true)
 	}
+	t.deleted.expire(PhyOffset(minPhy))
 	for _, cq := range t.all() {
 		if err := cq.tidy(); err != nil {
 			return err
@@ -580,7 +572,7 @@ func (t *consumeQueueTable) destroy() error {
 	t.createMu.Unlock()
 	t.lightTopics.Store(0)
 	t.loaded = queueMarks{}
-	clear(t.deletedTopics)
+	t.deleted.replace(nil)
 	err := errors.Join(t.fs.RemoveAll(t.dir), t.fs.RemoveAll(queuesDir(t.o, BatchCQ)),
 		t.fs.RemoveAll(path.Join(t.o.RootDir, extDirName)))
 	if err != nil {

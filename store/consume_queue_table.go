@@ -51,10 +51,8 @@ type consumeQueueTable struct {
 
 	createMu sync.Mutex
 	writeMu  sync.Mutex
-	// deletedTopics are topics that were deleted while records of them may still be in the log: those before the offset
-	// must not come back. Guarded by writeMu.
-	deletedTopics map[string]PhyOffset
-	trashSeq      int // guarded by writeMu
+	deleted  deletedTopics
+	trashSeq int // guarded by writeMu
 	// lightTopics is the number of light queues (see putLight).
 	lightTopics atomic.Int64
 	// markedBatch are the topics whose queues the marks know as of the kind BatchCQ; set by load.
@@ -86,15 +84,14 @@ type topicQueues struct {
 
 func newConsumeQueueTable(o *Options, cl *commitLog, mark *queueCheckpoint) *consumeQueueTable {
 	t := &consumeQueueTable{
-		o:             o,
-		log:           o.Log,
-		fs:            o.FS,
-		dir:           path.Join(o.RootDir, consumeQueueDirName),
-		cl:            cl,
-		mark:          mark,
-		seed:          maphash.MakeSeed(),
-		deletedTopics: make(map[string]PhyOffset),
-		stopPuts:      cl.stopPuts,
+		o:        o,
+		log:      o.Log,
+		fs:       o.FS,
+		dir:      path.Join(o.RootDir, consumeQueueDirName),
+		cl:       cl,
+		mark:     mark,
+		seed:     maphash.MakeSeed(),
+		stopPuts: cl.stopPuts,
 	}
 	for i := range t.shards {
 		t.shards[i].Store(new(map[string]*topicQueues))
@@ -277,10 +274,8 @@ func (t *consumeQueueTable) put(d *dispatchRecord, mayWait bool) (*consumeQueue,
 func (t *consumeQueueTable) putTo(topic []byte, queueID int32, q int64, d *dispatchRecord, mayWait bool,
 ) (*consumeQueue, error) {
 	cq := t.findBytes(topic, queueID)
-	if len(t.deletedTopics) > 0 {
-		if before, ok := t.deletedTopics[string(topic)]; ok && d.phyOffset < before {
-			return nil, nil
-		}
+	if deleted := t.deleted.all(); len(deleted) > 0 && d.phyOffset < deleted[string(topic)] {
+		return nil, nil
 	}
 	if !mayWait && (cq == nil || !cq.appendsAtOnce(q) || cq.ext != nil && !cq.ext.appendsAtOnce(t.unitBytes())) {
 		return nil, errWouldWait

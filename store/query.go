@@ -220,7 +220,7 @@ func (s *MessageStore) QueryByKey(topic, key string, maxNum int, beginMillis, en
 	reads := maxKeyReads
 	lastUpdate, last, err := s.index.query(hash, beginMillis, endMillis, func(phyOffset int64) bool {
 		// A record is met twice when its UNIQ_KEY is one of its KEYS, or when it was indexed again after a crash.
-		if !slices.Contains(found, phyOffset) {
+		if !slices.Contains(found, phyOffset) && PhyOffset(phyOffset) >= s.DeletedBefore(topic) {
 			rec, err := s.ReadRecord(PhyOffset(phyOffset), nil)
 			if err == nil && recordHasKey(rec, topic, key, beginMillis, endMillis) {
 				found = append(found, phyOffset)
@@ -327,7 +327,7 @@ func (s *MessageStore) CheckInMemory(topic string, queueID int32, q QueueOffset)
 }
 
 // DeleteTopic removes the queues of a topic and their files. Its records stay in the log until they expire, without a way
-// to them; keys of them still lead to them. A topic that has no queues is no error.
+// to them but their offset. A topic that has no queues is no error.
 func (s *MessageStore) DeleteTopic(topic string) error {
 	_, err := s.queues.deleteTopic(topic)
 	return err
@@ -352,8 +352,9 @@ func (s *MessageStore) CleanUnusedTopics(keep func(topic string) bool) int {
 	return deleted
 }
 
-// CleanExpiredConsumeQueues removes queues, not of system topics, all of whose messages have expired, and returns how
-// many (Java cleanExpiredConsumerQueue, request 306). Their offsets start at 0 again.
+// CleanExpiredConsumeQueues frees the files of queues, not of system topics, all of whose messages have expired, and
+// returns how many such queues there are (Java cleanExpiredConsumerQueue, request 306). Each keeps its last file and its
+// numbering. Java starts at 0 again, so a group with an old offset skips new messages.
 func (s *MessageStore) CleanExpiredConsumeQueues() int {
 	removed, err := s.queues.cleanExpired(codec.IsSystemTopic)
 	if err != nil {

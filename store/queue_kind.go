@@ -76,7 +76,7 @@ func (t *consumeQueueTable) loadQueue(kind CQType, topic string, queueID int32) 
 
 // isStale tells whether a queue's messages are those of a topic that was deleted.
 func (t *consumeQueueTable) isStale(kind CQType, topic string, queueID int32) (bool, error) {
-	before, deleted := t.deletedTopics[topic]
+	before, deleted := t.deleted.all()[topic]
 	if !deleted {
 		return false, nil
 	}

@@ -115,6 +115,9 @@ func (s *MessageStore) Lead() error {
 	if _, err := s.cutTail(); err != nil {
 		return err
 	}
+	if err := s.limitDeletions(); err != nil {
+		return err
+	}
 	if err := s.numberQueues(); err != nil {
 		return err
 	}

@@ -159,9 +159,7 @@ func (s *MessageStore) cutQueues(p PhyOffset) error {
 	if p < 0 {
 		return s.queues.destroy()
 	}
-	for topic, before := range s.queues.deletedTopics {
-		s.queues.deletedTopics[topic] = min(before, p)
-	}
+	s.queues.deleted.limitTo(p)
 	minPhy := int64(s.cl.minOffset())
 	for _, cq := range s.queues.all() {
 		if err := cq.truncateLive(int64(p)); err != nil {

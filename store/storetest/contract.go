@@ -422,11 +422,11 @@ func testCleanTopics(h *harness) {
 	settle(h.T, h)
 	h.expire(1)
 	require.Equal(h, 1, h.CleanExpiredConsumeQueues())
-	require.Equal(h, []string{"New", codec.ScheduleTopic}, h.Topics())
-	putMany(h.T, h, "A", 0, 0, 4)
+	requireMany(h.T, h, "A", 0, 3, 3) // the numbering goes on
+	putMany(h.T, h, "A", 0, 3, 4)
 	settle(h.T, h)
 	h.restart()
-	requireMany(h.T, h, "A", 0, 0, 4)
+	requireMany(h.T, h, "A", 0, 3, 7)
 }
 
 // expire makes the first count log files old and has them deleted.

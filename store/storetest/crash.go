@@ -333,7 +333,8 @@ func (c *crashTest) check(s Store, crashed bool) {
 	first := map[queueID]store.QueueOffset{}
 	var keyed []*codec.Message
 	walkLog(c.T, s, func(rec *codec.Record) {
-		if rec.TransactionState() != codec.SysFlagTransactionRollback {
+		deleted := rec.PhyOffset < min(c.deletedAt[string(rec.Topic)], c.recovered)
+		if rec.TransactionState() != codec.SysFlagTransactionRollback && !deleted {
 			keyed = append(keyed, rec.Message())
 		}
 		if rec.TransactionState() != codec.SysFlagTransactionNone {
