@@ -59,8 +59,9 @@ func TestWriterMeetsNoPageFault(t *testing.T) {
 func TestWriterPageFaultsAreCounted(t *testing.T) {
 	tl := newTestLog(t, vfs.NewMem(), "/store", nil)
 	require.Eventually(t, func() bool { return tl.canAppend(1000) }, testWait, testTick)
-	mf := tl.alloc.ready.Load()
-	mf.populated.Store(4096) // as if the helper was late
+	tl.populate.close() // the helper is late
+	tl.populate.stop = make(chan struct{})
+	tl.alloc.ready.Load().populated.Store(4096)
 	_, err := tl.put(testRecord(t, "T", make([]byte, 10000)), nil, 0)
 	require.NoError(t, err)
 	require.Positive(t, tl.writerFaults.Load())
