@@ -19,6 +19,7 @@ var ErrUsage = errors.New("admin: wrong usage")
 const usageText = `usage: skylark admin handover --broker NAME [-n NAMESRV | --controller ADDRS] [--to ID] [--wait 30s]
        skylark admin handover --broker NAME -n NAMESRV --drain [--force]
        skylark admin handover --broker NAME -n NAMESRV --undo
+       skylark admin controller list|add|remove|replace --controller ADDRS (see skylark admin controller -h)
 
   handover          the master of NAME gives its role to the replica ID, or to any that has everything; no message is
                     lost and no send fails. NAME must have controllers.
@@ -48,9 +49,12 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(args) == 0 || args[0] == "-h" || args[0] == "--help" || args[0] == "help" {
 		fmt.Fprint(stderr, usageText)
 		if len(args) == 0 {
-			return fmt.Errorf("%w: say what to do: handover", ErrUsage)
+			return fmt.Errorf("%w: say what to do: handover or controller", ErrUsage)
 		}
 		return flag.ErrHelp
+	}
+	if args[0] == "controller" {
+		return controllerMain(ctx, args[1:], stdout, stderr)
 	}
 	if args[0] != "handover" {
 		return fmt.Errorf("%w: there is no %q", ErrUsage, args[0])

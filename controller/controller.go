@@ -7,9 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"os"
-	"path"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,19 +60,23 @@ func (o *Options) ensureDefaults() {
 // Controller is one member of a group of controllers (Java ControllerManager with DLedgerController).
 type Controller struct {
 	o       Options
-	members membership
+	members membership // as configured
+	view    atomic.Pointer[peerView]
 	beats   *heartbeats
 	server  *rpc.Server
 	engine  reactor.Engine
 	client  *client.Client
 	notify  *NotifyService
 	loop    *loop
-	links   map[uint64]*link // by Raft's id
+	links   map[uint64]*link // by RaftID; owned by the loop
 	ctx     context.Context  // of the links
 	cancel  context.CancelFunc
 	failed  chan struct{}
-	started int64 // ms
+	started time.Time
 	tally   tally
+
+	bootMillis  int64 // on the wall clock
+	endingLinks sync.WaitGroup
 
 	// Where messages of Raft and notifications go: to links and notify, or to a Stepper's owner.
 	sendRaft   func(m *raftpb.Message)
@@ -106,7 +107,8 @@ func newController(o Options, inline bool) (*Controller, error) {
 		return nil, err
 	}
 	c := &Controller{o: o, members: members, links: map[uint64]*link{}, failed: make(chan struct{}),
-		started: o.Clock.Millis()}
+		started: o.Clock.Now(), bootMillis: o.Clock.Millis()}
+	c.view.Store(&peerView{members: members.members})
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.beats = newHeartbeats(o.Clock.Now())
 	c.server = rpc.NewServer(o.Clock, o.Log)
@@ -158,6 +160,7 @@ func (c *Controller) register(onLoop bool) {
 	}{
 		{&BrokerProcessor{c}, brokerCodes},
 		{&AdminProcessor{c, c.changeable()}, adminCodes},
+		{&membersProcessor{c}, []int{codec.ReqControllerMembers}},
 		{&StatusProcessor{c}, []int{codec.ReqGetBrokerRuntimeInfo}},
 	} {
 		proc := p.proc
@@ -170,19 +173,6 @@ func (c *Controller) register(onLoop bool) {
 	}
 }
 
-// storeDir is the directory of this member's log.
-func (c *Controller) storeDir() string {
-	base := c.settings().ControllerStorePath
-	if base == "" {
-		home, err := os.UserHomeDir()
-		if err != nil {
-			home = "."
-		}
-		base = path.Join(home, "DledgerController")
-	}
-	return path.Join(base, "skylark-"+strings.NewReplacer(":", "_", "/", "_").Replace(c.members.self.id))
-}
-
 // Start reads the log and begins to serve. An address or a directory in use, and a damaged log, are errors that name them.
 func (c *Controller) Start() error {
 	n, err := c.openNode()
@@ -190,11 +180,7 @@ func (c *Controller) Start() error {
 		return err
 	}
 	c.loop = newLoop(c, n)
-	for _, m := range c.members.members {
-		if m != c.members.self {
-			c.addLink(m)
-		}
-	}
+	c.updateView(n)
 	c.beats = newHeartbeats(c.o.Clock.Now())
 	if err := c.engine.Start(c.server); err != nil {
 		c.loop = nil
@@ -203,52 +189,8 @@ func (c *Controller) Start() error {
 	c.probing.Store(true)
 	go c.loop.run()
 	c.o.Log.Info("The Controller Server boot success", "addresses", c.engine.Addrs(), "engine", c.engine.Name(),
-		"group", c.members.group, "self", c.members.self.id, "peers", c.members.String(), "dir", c.storeDir())
+		"group", c.members.group, "self", c.members.self.id, "peers", c.peerList(), "dir", c.storeDir())
 	return nil
-}
-
-// openNode reads this member's log.
-func (c *Controller) openNode() (*node.Node, error) {
-	dir := c.storeDir()
-	if java := path.Join(path.Dir(dir), "dledger-"+c.members.self.id); exists(c.o.FS, java) && !exists(c.o.FS, dir) {
-		c.o.Log.Warn("there is the log of a Java controller; it is not read: brokers have to register anew", "dir", java)
-	}
-	return node.Open(node.Config{Group: c.members.group, Self: c.members.self.id, Peers: c.members.ids(), FS: c.o.FS,
-		Dir: dir, Log: c.o.Log})
-}
-
-func exists(fsys vfs.FS, name string) bool {
-	_, err := fsys.Stat(name)
-	return err == nil
-}
-
-func (c *Controller) addLink(m member) {
-	l := c.loop
-	c.links[node.RaftID(m.id)] = &link{to: m, raftID: node.RaftID(m.id), group: c.members.group, from: c.members.self.id,
-		client: c.client, log: c.o.Log, ctx: c.ctx,
-		unreachable: func(id uint64) { l.post(func() { l.node.Unreachable(id) }) },
-		// The verdict on a snapshot has to arrive: without it no more is sent to the member. The loop itself may be the caller.
-		snapshotSent: func(id uint64, ok bool) {
-			if !l.post(func() { l.node.SnapshotSent(id, ok) }) {
-				c.o.Clock.AfterFunc(tickInterval, func() { l.post(func() { l.node.SnapshotSent(id, ok) }) })
-			}
-		}}
-}
-
-// sendByLink has a message of the node sent.
-func (c *Controller) sendByLink(m *raftpb.Message) {
-	if l := c.links[m.To]; l != nil {
-		l.send(m)
-	}
-}
-
-func (c *Controller) byRaftID(id uint64) member {
-	for _, m := range c.members.members {
-		if node.RaftID(m.id) == id {
-			return m
-		}
-	}
-	return member{}
 }
 
 // Addr is the address it listens on.
@@ -303,6 +245,7 @@ func (c *Controller) shutdown(ctx context.Context) error {
 	for _, l := range c.links {
 		l.wg.Wait()
 	}
+	c.endingLinks.Wait()
 	if c.loop != nil {
 		err = errors.Join(err, c.loop.node.Close())
 	}

@@ -29,10 +29,10 @@
 //
 // # Messages between controllers
 //
-// Request SKYLARK_CONTROLLER_RAFT on the same port, with an answer: header group, from, to (member ids); body: messages,
-// each with its length in four bytes before it, as Raft encodes them (protobuf). A message to somebody else, of another
-// group or of a stranger is refused. One request to each member is under way at a time; what comes up meanwhile goes with
-// the next. Messages that find no room are dropped: Raft sends what matters again.
+// Request SKYLARK_CONTROLLER_RAFT on the same port, with an answer: header group, from, to (member ids) and fromAddr;
+// body: messages, each with its length in four bytes before it, as Raft encodes them (protobuf). A message to somebody
+// else, of another group, or of a stranger without an address is refused. One request to each member is under way at a
+// time; what comes up meanwhile goes with the next. Messages that find no room are dropped: Raft sends what matters again.
 //
 // # Bounds
 //

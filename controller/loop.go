@@ -113,6 +113,7 @@ func (l *loop) work() bool {
 		l.fail(err)
 		return false
 	}
+	l.c.updateView(l.node)
 	if out.Role != before {
 		l.role.Store(&out.Role)
 		l.roleChanged(before, out.Role)
@@ -237,13 +238,14 @@ func (l *loop) read(confirm bool, done func(err error)) {
 }
 
 // step hands messages of another controller to the node. Members that keep to the protocol have one request each under way.
-func (l *loop) step(ms []raftpb.Message) bool {
+func (l *loop) step(sender member, ms []raftpb.Message) bool {
 	if l.steps.Add(1) > maxSteps {
 		l.steps.Add(-1)
 		return false
 	}
 	posted := l.post(func() {
 		l.steps.Add(-1)
+		l.c.meet(sender, ms)
 		for i := range ms {
 			l.node.Step(ms[i])
 		}

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"strings"
 	"time"
 
 	"skylark/codec"
@@ -147,7 +148,7 @@ func (p *BrokerProcessor) getMetadata(r *rpc.Request) {
 	role := p.c.loop.role.Load()
 	leader := p.c.byRaftID(role.LeaderID)
 	r.ReplyHeader(&codec.GetMetadataResponseHeader{Group: p.c.members.group, ControllerLeaderID: leader.id,
-		ControllerLeaderAddress: leader.addr, IsLeader: role.Leader, Peers: p.c.members.String()})
+		ControllerLeaderAddress: leader.addr, IsLeader: role.Leader, Peers: p.c.peerList()})
 }
 
 func (p *BrokerProcessor) getNextBrokerID(r *rpc.Request) {
@@ -251,7 +252,9 @@ type RaftProcessor struct{ c *Controller }
 // Process implements rpc.Processor.
 func (p *RaftProcessor) Process(r *rpc.Request) {
 	group, from, to := r.Cmd.Get(fieldGroup), r.Cmd.Get(fieldFrom), r.Cmd.Get(fieldTo)
-	if _, known := p.c.links[node.RaftID(from)]; group != p.c.members.group || to != p.c.members.self.id || !known {
+	sender := member{from, r.Cmd.Get(fieldFromAddr)}
+	known := checkMember(sender) == nil || sender.addr == "" && p.c.byRaftID(node.RaftID(from)).id != ""
+	if from == to || group != p.c.members.group || to != p.c.members.self.id || !known {
 		r.ReplyError(codec.RespNoPermission, "this is "+p.c.members.self.id+" of the group "+p.c.members.group+
 			", which does not know you")
 		return
@@ -261,7 +264,7 @@ func (p *RaftProcessor) Process(r *rpc.Request) {
 		r.ReplyError(codec.RespInvalidParameter, err.Error())
 		return
 	}
-	if !p.c.loop.step(ms) {
+	if !p.c.loop.step(member{strings.Clone(from), strings.Clone(sender.addr)}, ms) {
 		r.ReplyError(p.c.loop.refusal(node.ErrBusy))
 		return
 	}

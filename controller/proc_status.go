@@ -47,13 +47,13 @@ func (c *Controller) ownStatus(info map[string]string) {
 	role := c.loop.role.Load()
 	leader := c.byRaftID(role.LeaderID)
 	info["controllerGroup"], info["controllerSelfId"] = c.members.group, c.members.self.id
-	info["controllerPeers"] = c.members.String()
+	info["controllerPeers"] = c.peerList()
 	info["controllerLeaderId"], info["controllerLeaderAddress"] = leader.id, leader.addr
 	info["isLeader"], info["isReady"] = strconv.FormatBool(role.Leader), strconv.FormatBool(role.Ready)
 	info["term"] = strconv.FormatUint(role.Term, 10)
 	info["brokerVersionDesc"] = codec.VersionName(codec.AnnouncedVersion)
-	info["bootTimestamp"] = strconv.FormatInt(c.started, 10)
-	info["runtimeMillis"] = strconv.FormatInt(c.o.Clock.Millis()-c.started, 10)
+	info["bootTimestamp"] = strconv.FormatInt(c.bootMillis, 10)
+	info["runtimeMillis"] = strconv.FormatInt(c.o.Clock.Now().Sub(c.started).Milliseconds(), 10)
 	for key, n := range map[string]int64{
 		"heartbeatsTotal":      c.tally.heartbeats.Load(),
 		"proposalsTotal":       c.tally.proposals.Load(),

@@ -42,11 +42,7 @@ func NewStepper(o StepperOptions) (*Stepper, error) {
 		return nil, errors.Join(err, c.client.Close())
 	}
 	c.loop = newLoop(c, n)
-	for _, m := range c.members.members {
-		if m != c.members.self {
-			c.addLink(m)
-		}
-	}
+	c.updateView(n)
 	c.beats = newHeartbeats(c.o.Clock.Now())
 	c.sendRaft = func(m *raftpb.Message) { o.Send(c.byRaftID(m.To).id, *m) }
 	c.sendNotice = func(addrs []string, g *replicas.Group) {
@@ -68,7 +64,7 @@ func (s *Stepper) Frames(conn reactor.Conn, frames []codec.Frame, out *reactor.O
 func (s *Stepper) Closed(conn reactor.Conn) { s.c.server.OnClose(conn, nil) }
 
 // Receive takes a message of another member.
-func (s *Stepper) Receive(m raftpb.Message) { s.c.loop.step([]raftpb.Message{m}) }
+func (s *Stepper) Receive(m raftpb.Message) { s.c.loop.step(member{}, []raftpb.Message{m}) }
 
 // Sent tells what became of a snapshot for a member; for other messages it tells only failures.
 func (s *Stepper) Sent(to string, snapshot, ok bool) {

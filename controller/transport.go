@@ -34,18 +34,22 @@ const (
 	fieldGroup = "group"
 	fieldFrom  = "from"
 	fieldTo    = "to"
+	// fieldFromAddr lets a controller answer a sender that it does not know as a member.
+	fieldFromAddr = "fromAddr"
 )
 
 // link sends Raft's messages to one member, one request at a time.
 type link struct {
-	to     member
-	raftID uint64
-	group  string
-	from   string
-	client *client.Client
-	log    *slog.Logger
-	// unreachable and snapshotSent tell the node; they do not wait.
+	to       member
+	raftID   uint64
+	group    string
+	from     string
+	fromAddr string
+	client   *client.Client
+	log      *slog.Logger
+	// unreachable, rejected and snapshotSent tell the node; they do not wait.
 	unreachable  func(id uint64)
+	rejected     func(id uint64)
 	snapshotSent func(id uint64, ok bool)
 	ctx          context.Context
 
@@ -98,12 +102,21 @@ func (l *link) run() {
 		if err != nil {
 			l.unreachable(l.raftID)
 		}
+		if refusal, ok := errors.AsType[*client.ResponseError](err); ok && refusal.Code == codec.RespNoPermission {
+			l.rejected(l.raftID)
+		}
 		if err != nil && !was && l.ctx.Err() == nil {
 			l.log.Warn("controller of the group is not reached", "member", l.to.id, "remote", l.to.addr, "error", err)
 		} else if err == nil && was {
 			l.log.Info("controller of the group is reached again", "member", l.to.id, "remote", l.to.addr)
 		}
 	}
+}
+
+func (l *link) isDown() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.down
 }
 
 // next takes what fits into one request; a snapshot goes alone.
@@ -136,6 +149,7 @@ func (l *link) request(body []byte, snap bool) error {
 	req := codec.NewRequest(codec.ReqControllerRaft)
 	req.Set(fieldGroup, l.group)
 	req.Set(fieldFrom, l.from)
+	req.Set(fieldFromAddr, l.fromAddr)
 	req.Set(fieldTo, l.to.id)
 	req.Body = body
 	_, err := l.client.Do(ctx, l.to.addr, req)

@@ -13,9 +13,18 @@ import (
 // the process starts it anew.
 func runController(args []string) error {
 	f, set := newFlags("controller"), config.NewControllerSet()
+	alone := f.set.Bool("recover-alone", false, "after the loss of a majority: make this stopped member a new group of one "+
+		"with the decisions it holds, and exit")
 	log, done, err := f.load(args, set)
 	if err != nil || done {
 		return err
+	}
+	if *alone {
+		c, err := controller.New(controller.Options{Config: set, Log: log})
+		if err != nil {
+			return err
+		}
+		return errors.Join(c.RecoverAlone(), stopNow(c.Close))
 	}
 	end, err := f.startProcess(log, 0)
 	if err != nil {

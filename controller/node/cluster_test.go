@@ -42,6 +42,7 @@ type cluster struct {
 	leaders map[uint64]string    // ready leader of a term
 	states  map[uint64]string    // snapshot after an index
 	masters map[[2]string]int64  // master of a broker name in an epoch
+	disks   map[uint64]int       // the disk that an identity belongs to
 	acked   map[string]int64     // check code: id that was given out
 	epochs  map[string]int32     // highest master epoch that was answered, by broker name
 	reads   map[string]int       // reads done
@@ -53,7 +54,9 @@ type cluster struct {
 type machine struct {
 	c       *cluster
 	id      string
+	peers   []string // in its configuration
 	fs      *vfs.MemFS
+	disk    int   // counts the disks that were lost
 	node    *Node // nil: down
 	upAgain int   // step
 	dieIn   int   // file operations until the power goes; 0: never
@@ -73,7 +76,7 @@ func newCluster(t *testing.T, n int, seed uint64) *cluster {
 	cryptotest.SetGlobalRandom(t, seed) // Raft draws its timeouts from crypto/rand
 	c := &cluster{t: t, rng: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]string]bool{}, maxWait: 2,
 		leaders: map[uint64]string{}, states: map[uint64]string{}, masters: map[[2]string]int64{},
-		acked: map[string]int64{}, epochs: map[string]int32{}, reads: map[string]int{}}
+		disks: map[uint64]int{}, acked: map[string]int64{}, epochs: map[string]int32{}, reads: map[string]int{}}
 	sum := fnv.New64a()
 	c.trace = func(format string, args ...any) {
 		fmt.Fprintf(sum, format+"\n", args...)
@@ -83,7 +86,7 @@ func newCluster(t *testing.T, n int, seed uint64) *cluster {
 		c.ids = append(c.ids, fmt.Sprintf("n%d", i))
 	}
 	for _, id := range c.ids {
-		m := &machine{c: c, id: id, fs: vfs.NewMem()}
+		m := &machine{c: c, id: id, peers: c.ids, fs: vfs.NewMem()}
 		require.NoError(t, m.fs.MkdirAll("/c"))
 		require.NoError(t, m.fs.SyncDir("/"))
 		c.members = append(c.members, m)
@@ -111,7 +114,7 @@ func (m *machine) start() {
 		m.image = m.fs.CrashClone(m.c.rng.Uint64())
 		return syscall.EIO // nothing of it counts: the node ends
 	}))
-	n, err := Open(Config{Group: "g", Self: m.id, Peers: m.c.ids, FS: fsys, Dir: "/c/" + m.id, SnapshotEntries: 20,
+	n, err := Open(Config{Group: "g", Self: m.id, Peers: m.peers, FS: fsys, Dir: "/c/" + m.id, SnapshotEntries: 20,
 		SegmentBytes: 2000, Log: slog.New(slog.DiscardHandler)})
 	if m.image != nil { // power went while it started
 		m.fs, m.image, m.upAgain = m.image, nil, m.c.step+20
@@ -285,7 +288,11 @@ func (c *cluster) checkState(m *machine, role Role) {
 		}
 		c.leaders[role.Term] = m.id
 	}
-	snapshot := string(m.node.State().Snapshot())
+	snapshot := string(encodeSnapshot(m.node.state, &m.node.roster))
+	if disk, ok := c.disks[m.node.id]; ok {
+		require.Equal(c.t, disk, m.disk, "%s uses an identity of a lost disk", m.id)
+	}
+	c.disks[m.node.id] = m.disk
 	if other, ok := c.states[m.node.Applied()]; ok {
 		require.Equal(c.t, other, snapshot, "two states after entry %d", m.node.Applied())
 	}
@@ -377,14 +384,17 @@ func (c *cluster) finish() {
 		return c.acked[done] == 1
 	})
 	c.await("all equal", func() bool {
-		for _, m := range c.members {
-			if m.node.Applied() != c.members[0].node.Applied() || m.node.State().Group("z") == nil {
+		if !c.settled() {
+			return false
+		}
+		for _, m := range c.seated() {
+			if m.node.Applied() != c.leader().node.Applied() || m.node.State().Group("z") == nil {
 				return false
 			}
 		}
 		return true
 	})
-	s := c.members[0].node.State()
+	s := c.leader().node.State()
 	for check, id := range c.acked {
 		r := s.Group(check[:1]).Replica(id)
 		require.NotNil(c.t, r, "id %d of %s was given out and is gone", id, check)
@@ -519,6 +529,10 @@ func TestLimits(t *testing.T) {
 func chaos(t *testing.T, n int, seed uint64) *cluster {
 	c := newCluster(t, n, seed)
 	for range 60 {
+		if seed%3 > 0 {
+			c.disturbMembers()
+			n = len(c.ids)
+		}
 		switch c.rng.IntN(8) {
 		case 0:
 			c.loss, c.maxWait = c.rng.Float64()/3, 1+c.rng.IntN(15)
@@ -592,27 +606,4 @@ func TestConfig(t *testing.T) {
 	f("0 members", Config{Group: "g", Self: "a"})
 	f("6 members", Config{Group: "g", Self: "a", Peers: []string{"a", "b", "c", "d", "e", "f"}})
 	f("same id", Config{Group: "g", Self: "a", Peers: []string{"a", "b", "b"}})
-}
-
-// Members come and go one at a time; a directory stays with its member.
-func TestMembershipOverRestarts(t *testing.T) {
-	fsys := vfs.NewMem()
-	open := func(group, self string, peers ...string) error {
-		n, err := Open(Config{Group: group, Self: self, Peers: peers, FS: fsys, Dir: "/c", Log: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			return err
-		}
-		_, err = n.Work()
-		return errors.Join(err, n.Close())
-	}
-	require.NoError(t, open("g", "a", "a"))
-	require.NoError(t, open("g", "a", "a", "b"))
-	require.NoError(t, open("g", "a", "b", "a", "c"))
-	require.NoError(t, open("g", "a", "c", "b", "a"))
-	require.ErrorContains(t, open("g", "a", "a"), "one at a time")
-	require.ErrorContains(t, open("g", "a", "a", "b", "d"), "one at a time")
-	require.ErrorContains(t, open("g", "b", "a", "b", "c"), `member "a"`)
-	require.ErrorContains(t, open("h", "a", "a", "b", "c"), `group "g"`)
-	require.NoError(t, open("g", "a", "a", "b"))
-	require.NoError(t, open("g", "a", "a"))
 }

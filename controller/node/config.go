@@ -31,9 +31,13 @@ const (
 type Config struct {
 	Group string   // name of the group
 	Self  string   // own id
-	Peers []string // ids of all members, Self among them
-	FS    vfs.FS
-	Dir   string
+	Peers []string // ids of the members at the first start, Self among them; later the log decides
+	// Addrs holds the configured address of each peer.
+	Addrs map[string]string
+	// ListenTicks is how long an empty node without peers listens for a group before it founds one.
+	ListenTicks int
+	FS          vfs.FS
+	Dir         string
 	// ElectionTicks and HeartbeatTicks are Raft's, in calls of Tick.
 	ElectionTicks, HeartbeatTicks int
 	// SnapshotEntries is how many events are applied between two snapshots; as many are kept in memory for members that
@@ -77,7 +81,7 @@ func (c *Config) check() error {
 	return nil
 }
 
-// RaftID is the number that stands for a member's id in Raft: FNV-1a, 63 bits, never 0.
+// RaftID is the number that stands for a member's id in messages and in Role: FNV-1a, 63 bits, never 0.
 func RaftID(id string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(id)) // never fails
@@ -88,39 +92,24 @@ func (c *Config) identity() wal.Identity {
 	return wal.Identity{Group: c.Group, Self: c.Self, Peers: c.Peers}
 }
 
-// checkIdentity refuses the directory of another member or group, and a list of members too far from the last one.
+// checkIdentity refuses the directory of another member or group.
 func (c *Config) checkIdentity(was wal.Identity) error {
 	switch {
 	case was.Group == "": // nothing was written but a snapshot
 		return nil
 	case was.Group != c.Group:
-		return fmt.Errorf("controller: %s belongs to the group %q, not to %q", c.Dir, was.Group, c.Group)
+		return fmt.Errorf("%s belongs to the group %q, not to %q; check controllerDLegerGroup", c.Dir, was.Group, c.Group)
 	case was.Self != c.Self:
-		return fmt.Errorf("controller: %s belongs to the member %q, not to %q", c.Dir, was.Self, c.Self)
-	}
-	differ := 0
-	for _, p := range c.Peers {
-		if !slices.Contains(was.Peers, p) {
-			differ++
-		}
-	}
-	for _, p := range was.Peers {
-		if !slices.Contains(c.Peers, p) {
-			differ++
-		}
-	}
-	if differ > 1 {
-		return fmt.Errorf("controller: members were %v and shall be %v: add or remove one at a time, and restart all "+
-			"members before the next change", was.Peers, c.Peers)
+		return fmt.Errorf("%s belongs to the member %q, not to %q", c.Dir, was.Self, c.Self)
 	}
 	return nil
 }
 
-func (c *Config) raft(storage raft.Storage, applied uint64) *raft.Config {
+func (c *Config) raft(id uint64, storage raft.Storage, applied uint64) *raft.Config {
 	return &raft.Config{
-		ID: RaftID(c.Self), ElectionTick: c.ElectionTicks, HeartbeatTick: c.HeartbeatTicks, Storage: storage,
+		ID: id, ElectionTick: c.ElectionTicks, HeartbeatTick: c.HeartbeatTicks, Storage: storage,
 		Applied: applied, MaxSizePerMsg: maxMessageBytes, MaxInflightMsgs: maxInflightMessages,
 		MaxUncommittedEntriesSize: maxUncommittedBytes, CheckQuorum: true, PreVote: true,
-		DisableProposalForwarding: true, Logger: logger{c.Log},
+		DisableProposalForwarding: true, StepDownOnRemoval: true, Logger: logger{c.Log},
 	}
 }

@@ -8,9 +8,15 @@
 //
 // # Membership
 //
-// The members stand in the configuration, as Java's controllerDLegerPeers, and not in the log. A new directory begins
-// with a snapshot of an empty state at index 1, the same on every member. A list that differs by one member from the one
-// before is accepted at a start: any majority of one list has a member in common with any majority of the other. So a
-// group grows or shrinks one member at a time, all members restarted before the next change. A list that differs by more
-// is refused.
+// The members stand in the log and in snapshots, and change by one voter at a time. A member has a name, which
+// addresses its messages, and an identity in Raft, which belongs to one directory.
+//
+// A node with an empty directory draws a random identity and asks the configured peers whether the group exists. If one
+// of them has seen an election, the node waits. It answers the leader's heartbeats to its name with a request to join;
+// the leader then removes the name's old identity, adds the new one as a learner, and promotes it when it has caught up.
+//
+// If all peers are new too, or a majority is and the others stay silent, the node is a founder. It takes the RaftID of
+// its name as its identity and begins with an empty snapshot at index 1. An empty majority cannot tell a first start
+// from the loss of its disks, so the first leader draws a random lineage, and members of different lineages ignore each
+// other: a survivor's log is never overwritten, and [RecoverAlone] can rebuild the group from it.
 package node

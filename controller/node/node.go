@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -61,7 +60,19 @@ type Node struct {
 	storage *raft.MemoryStorage // the entries behind the snapshot; package wal has them on the disk
 	raft    *raft.RawNode
 	state   *replicas.State
-	members raftpb.ConfState
+
+	id          uint64 // identity in Raft
+	identity    wal.Identity
+	roster      roster
+	empty       *emptyNode // nil once the node has a snapshot
+	changingIn  uint64     // term in which this node proposed a roster that is not applied yet
+	snapshotDue bool
+
+	ticks      int
+	contacts   map[uint64]contact // by identity
+	quietUntil map[string]int     // see complain
+	outbox     []raftpb.Message
+	failed     error // found by Step, returned by Work
 
 	applied      uint64
 	appliedTerm  uint64
@@ -80,66 +91,6 @@ const ticketBytes = 8 // in front of an event in the log
 // initialIndex and initialTerm are those of the snapshot that every member begins with.
 const initialIndex, initialTerm = 1, 1
 
-// Open reads the directory and makes a follower. A directory that holds nothing is made ready.
-func Open(cfg Config) (*Node, error) {
-	if err := cfg.check(); err != nil {
-		return nil, err
-	}
-	log, rec, err := wal.Open(wal.Options{FS: cfg.FS, Dir: cfg.Dir, SegmentBytes: cfg.SegmentBytes, Identity: cfg.identity(),
-		Log: cfg.Log})
-	if err != nil {
-		return nil, fmt.Errorf("controller: %w", err)
-	}
-	n := &Node{cfg: cfg, log: log, storage: raft.NewMemoryStorage(), pending: map[Ticket]uint64{},
-		waitingReads: map[Ticket]waitingRead{}}
-	for _, p := range cfg.Peers {
-		n.members.Voters = append(n.members.Voters, RaftID(p))
-	}
-	err = n.restore(rec)
-	if err == nil && !slices.Equal(rec.Identity.Peers, cfg.Peers) {
-		err = log.SaveIdentity()
-	}
-	if err != nil {
-		return nil, errors.Join(err, log.Close())
-	}
-	return n, nil
-}
-
-func (n *Node) restore(rec *wal.Recovered) error {
-	if err := n.cfg.checkIdentity(rec.Identity); err != nil {
-		return err
-	}
-	snap := rec.Snapshot
-	if raft.IsEmptySnap(snap) {
-		if rec.Found && len(rec.Entries) > 0 {
-			return fmt.Errorf("controller: %s has entries and no snapshot", n.cfg.Dir)
-		}
-		snap.Data = replicas.New().Snapshot()
-		snap.Metadata = raftpb.SnapshotMetadata{Index: initialIndex, Term: initialTerm, ConfState: n.members}
-		rec.HardState.Term, rec.HardState.Commit = max(rec.HardState.Term, initialTerm), initialIndex
-		if err := n.log.SaveSnapshot(snap, true, rec.HardState); err != nil {
-			return fmt.Errorf("controller: %w", err)
-		}
-	}
-	snap.Metadata.ConfState = n.members // the configuration's
-	var err error
-	if n.state, err = replicas.Restore(snap.Data); err != nil {
-		return fmt.Errorf("controller: %s: %w", n.cfg.Dir, err)
-	}
-	n.applied, n.appliedTerm, n.snapshot = snap.Metadata.Index, snap.Metadata.Term, snap.Metadata.Index
-	err = errors.Join(n.storage.ApplySnapshot(snap), n.storage.SetHardState(rec.HardState), n.storage.Append(rec.Entries))
-	if err != nil {
-		return fmt.Errorf("controller: %s: %w", n.cfg.Dir, err)
-	}
-	if n.raft, err = raft.NewRawNode(n.cfg.raft(n.storage, n.applied)); err != nil {
-		return fmt.Errorf("controller: %w", err)
-	}
-	if len(n.cfg.Peers) == 1 {
-		return n.raft.Campaign() // nobody to wait for
-	}
-	return nil
-}
-
 // State is what is decided, for reading between two calls of Work.
 func (n *Node) State() *replicas.State { return n.state }
 
@@ -150,26 +101,12 @@ func (n *Node) Role() Role { return n.role }
 func (n *Node) Applied() uint64 { return n.applied }
 
 // Tick is one unit of time.
-func (n *Node) Tick() { n.raft.Tick() }
-
-// Step takes a message of another member. Messages that make no sense here are ignored.
-func (n *Node) Step(m raftpb.Message) {
-	if raft.IsLocalMsg(m.Type) || m.To != RaftID(n.cfg.Self) {
-		return
+func (n *Node) Tick() {
+	if n.empty != nil && n.ticks%n.cfg.HeartbeatTicks == 0 {
+		n.probe()
 	}
-	_ = n.raft.Step(m) // what Raft does not take, as an answer of a stranger, is a message lost
-}
-
-// Unreachable tells that messages to a member were lost.
-func (n *Node) Unreachable(id uint64) { n.raft.ReportUnreachable(id) }
-
-// SnapshotSent tells what became of a MsgSnap.
-func (n *Node) SnapshotSent(id uint64, ok bool) {
-	status := raft.SnapshotFinish
-	if !ok {
-		status = raft.SnapshotFailure
-	}
-	n.raft.ReportSnapshot(id, status)
+	n.ticks++
+	n.raft.Tick()
 }
 
 // Propose writes an event to the log. Its Result comes from a later Work, always.
@@ -220,18 +157,17 @@ func (n *Node) raftLeads() bool {
 	return s.RaftState == raft.StateLeader && s.Term == n.role.Term
 }
 
-// Resign hands the leadership to the member that is least behind, if there is one. Those heard of lately come first, but
-// Raft begins to count anew now and then.
+// Resign hands the leadership to the member that is least behind, if there is one. Those heard of lately come first.
 func (n *Node) Resign() {
 	var best uint64
 	var bestProgress tracker.Progress
 	n.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if id == RaftID(n.cfg.Self) {
+		if id == n.id || pr.IsLearner {
 			return
 		}
 		better := pr.Match > bestProgress.Match
-		if pr.RecentActive != bestProgress.RecentActive {
-			better = pr.RecentActive
+		if n.active(id) != n.active(best) {
+			better = n.active(id)
 		}
 		if best == 0 || better {
 			best, bestProgress = id, pr

@@ -4,6 +4,8 @@
 // # Directory
 //
 //	lock                              held while a process uses the directory
+//	synced                            sequence number (8) of the last durable batch and its CRC-32C (4)
+//	0000000000000009.torn             a copy of a torn end that was cut off
 //	0000000000000001.wal              segments; the name is the sequence number of the first batch, hexadecimal
 //	00000000000004d2-00000003.snap    snapshots; index and term of the last entry in it, hexadecimal
 //
@@ -28,10 +30,13 @@
 //
 // # Recovery
 //
-// A batch that is cut off or whose CRC is wrong ends the log if nothing whole follows in it and it is in the last
-// segment: power went while it was written, nobody has been told about it, and it is cut off. Anywhere else it is
-// damage: [Open] fails with [ErrCorrupt], file and offset. Going on without entries or votes that others count on could
-// lose what was confirmed.
+// The file "synced" is updated after each batch is synced and before the call returns. A bad batch at the end of the log
+// and beyond that mark is torn: nobody has been told about it, and it is cut off. Whole batches beyond the mark are
+// written again, because their sync may have failed.
+//
+// Any other bad or missing batch is damage. Unless the snapshot and a later vote replace it, [Open] fails with
+// [ErrCorrupt], file and offset, and changes nothing. Going on without entries or votes that others count on could lose
+// what was confirmed.
 //
 // # Snapshots
 //

@@ -3,8 +3,13 @@ package wal
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io"
 	"path"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 
 	"go.etcd.io/raft/v3"
@@ -13,129 +18,187 @@ import (
 	"skylark/internal/vfs"
 )
 
+// ownName matches the segments and snapshots. Files with other names are left alone.
+var ownName = regexp.MustCompile(`^[0-9a-f]{16}(\.wal|-[0-9a-f]{8,16}\.snap)$`)
+
+// inspection is the result of reading a directory, which changes nothing.
+type inspection struct {
+	rec    Recovered
+	synced uint64 // the last batch that is known to have been durable
+	damage error  // the first loss that nothing later makes up for
+
+	leftovers    []string // temporary files, and a last segment without a batch
+	badSnapshots []string
+	unconfirmed  []byte // whole batches behind synced, in the last segment
+	torn         []byte // what follows the last whole batch
+}
+
+func (in *inspection) damaged(format string, args ...any) {
+	if in.damage == nil {
+		in.damage = fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
+	}
+}
+
 func (w *WAL) recover() (*Recovered, error) {
+	in, err := w.inspect()
+	if err != nil {
+		return nil, err
+	}
+	if in.damage != nil {
+		return nil, in.damage
+	}
+	if err := w.settle(&in.rec); err != nil {
+		return nil, err
+	}
+	if w.o.Accept != nil {
+		if err := w.o.Accept(&in.rec); err != nil {
+			return nil, err
+		}
+	}
+	if err := w.repair(in); err != nil {
+		return nil, fmt.Errorf("wal: %w", err)
+	}
+	return &in.rec, nil
+}
+
+// Salvage locks a directory and returns whatever is readable in it; the entries may have gaps. It changes nothing. The
+// caller closes the lock.
+func Salvage(o Options) (rec *Recovered, lock io.Closer, err error) {
+	w, err := lockDir(o)
+	if err != nil {
+		return nil, nil, err
+	}
+	in, err := w.inspect()
+	if err != nil {
+		return nil, nil, errors.Join(err, w.Close())
+	}
+	if in.damage != nil {
+		w.o.Log.Error("part of the controller's log is lost", "error", in.damage)
+	}
+	return &in.rec, w, nil
+}
+
+func (w *WAL) inspect() (*inspection, error) {
 	names, err := w.o.FS.List(w.o.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
-	rec := new(Recovered)
-	var segments []string
-	for _, name := range names { // sorted
-		switch {
-		case strings.HasSuffix(name, vfs.TempSuffix):
-			if err := w.o.FS.Remove(path.Join(w.o.Dir, name)); err != nil {
-				return nil, fmt.Errorf("wal: %w", err)
-			}
-		case strings.HasSuffix(name, ".wal"):
-			segments = append(segments, name)
-		default:
-			if index, ok := snapIndex(name); ok {
-				w.snapshots = append(w.snapshots, snapFile{name, index})
-			}
-		}
-	}
-	if err := w.loadSnapshot(rec); err != nil {
+	in := new(inspection)
+	if in.synced, err = w.readSynced(); err != nil {
 		return nil, err
 	}
+	var segments []string
+	for _, name := range names { // sorted
+		stem, temporary := strings.CutSuffix(name, vfs.TempSuffix)
+		switch index, isSnapshot := snapIndex(name); {
+		case !ownName.MatchString(stem):
+		case temporary:
+			in.leftovers = append(in.leftovers, name)
+		case isSnapshot:
+			w.snapshots = append(w.snapshots, snapFile{name, index})
+		default:
+			segments = append(segments, name)
+		}
+	}
+	w.loadSnapshot(in)
 	for i, name := range segments {
-		if err := w.readSegment(rec, name, i == 0, i == len(segments)-1); err != nil {
+		if i == 0 {
+			w.sequence, _ = strconv.ParseUint(name[:16], 16, 64) // checked by ownName
+		}
+		if err := w.readSegment(in, name, i == len(segments)-1); err != nil {
 			return nil, err
 		}
 	}
-	if err := w.settle(rec); err != nil {
-		return nil, err
+	if len(segments) == 0 && in.synced > 0 {
+		in.damaged("%s: all segments are missing", w.o.Dir)
 	}
-	return rec, w.openLast()
+	return in, nil
 }
 
 // loadSnapshot takes the newest readable snapshot. Whether the log goes on behind an older one is seen later.
-func (w *WAL) loadSnapshot(rec *Recovered) error {
-	for i := len(w.snapshots) - 1; i >= 0; i-- {
-		f := w.snapshots[i]
+func (w *WAL) loadSnapshot(in *inspection) {
+	for i, f := range slices.Backward(w.snapshots) {
 		snap, err := w.readSnapshot(f.name)
 		if err == nil {
-			rec.Snapshot, rec.Found, w.last = snap, true, snap.Metadata.Index
-			w.snapshots = w.snapshots[:i+1]
-			return nil
+			in.rec.Snapshot, in.rec.Found, w.snapshots = snap, true, w.snapshots[:i+1]
+			return
 		}
-		w.o.Log.Error("snapshot cannot be read, the one before is looked at", "file", path.Join(w.o.Dir, f.name), "error", err)
+		file := path.Join(w.o.Dir, f.name)
+		w.o.Log.Error("snapshot cannot be read, the one before is looked at", "file", file, "error", err)
+		in.badSnapshots = append(in.badSnapshots, f.name)
 		if i == 0 {
-			return fmt.Errorf("%w: %s: %w, and there is no other snapshot", ErrCorrupt, path.Join(w.o.Dir, f.name), err)
-		}
-		if err := w.o.FS.Rename(path.Join(w.o.Dir, f.name), path.Join(w.o.Dir, f.name+damagedSuffix)); err != nil {
-			return fmt.Errorf("wal: %w", err)
+			in.damaged("%s: %v, and there is no other snapshot", file, err)
 		}
 	}
-	return nil
 }
 
-// readSegment replays one file into rec.
-func (w *WAL) readSegment(rec *Recovered, name string, first, last bool) error {
+// readSegment replays one file, and goes on behind damage.
+func (w *WAL) readSegment(in *inspection, name string, last bool) error {
 	file := path.Join(w.o.Dir, name)
 	data, err := vfs.ReadFile(w.o.FS, file)
 	if err != nil {
 		return fmt.Errorf("wal: %w", err)
 	}
-	if first {
-		if _, err := fmt.Sscanf(name, "%016x.wal", &w.sequence); err != nil {
-			return fmt.Errorf("%w: %s: the name is no number", ErrCorrupt, file)
-		}
-	}
-	seg := segment{name: name}
-	at := 0
-	for at < len(data) {
-		sequence, records, size, ok := parseBatch(data[at:])
-		if !ok || sequence != w.sequence {
-			break
+	seg := segment{name: name, lastBefore: in.rec.Snapshot.Metadata.Index}
+	end, confirmed := 0, 0
+	for at := findBatch(data, 0, w.sequence); at >= 0; at = findBatch(data, end, w.sequence) {
+		sequence, records, size, _ := parseBatch(data[at:])
+		if sequence != w.sequence {
+			in.damaged("%s at %d, and there is more behind it", file, end)
 		}
 		c, err := parseRecords(records)
+		if err == nil {
+			err = in.rec.add(&c)
+		}
 		if err != nil {
-			return fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, file, at, err)
+			in.damaged("%s at %d: %v", file, at, err)
+		} else if in.damage != nil && c.supersedes(in.rec.Snapshot.Metadata.Index) {
+			w.o.Log.Error("the controller's log is damaged in a part that its snapshot replaces", "error", in.damage)
+			in.damage = nil
 		}
 		if at == 0 {
 			seg.lastBefore = c.lastBefore
 		}
-		if err := rec.add(&c); err != nil {
-			return fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, file, at, err)
+		w.sequence, end = sequence+1, at+size
+		if sequence <= in.synced {
+			confirmed = end
 		}
-		w.sequence++
-		at += size
 	}
-	if at < len(data) {
-		if !last || wholeBatchIn(data[at:], w.sequence) {
-			return fmt.Errorf("%w: %s at %d, and there is more behind it", ErrCorrupt, file, at)
-		}
-		rec.TornBytes = int64(len(data) - at)
-		w.o.Log.Warn("torn end of the controller's log cut off", "file", file, "offset", at, "bytes", rec.TornBytes)
+	switch {
+	case !last && (end < len(data) || end == 0):
+		in.damaged("%s at %d, and there is more behind it", file, end)
+	case last && w.sequence <= in.synced:
+		in.damaged("%s at %d: the batches %d to %d were durable and cannot be read", file, end, w.sequence, in.synced)
+	case last:
+		in.torn, in.rec.TornBytes = data[end:], int64(len(data)-end)
 	}
-	if at == 0 {
-		if !last {
-			return fmt.Errorf("%w: %s is empty, and there is more behind it", ErrCorrupt, file)
-		}
-		if err := w.remove(name); err != nil { // power went when it was made
-			return fmt.Errorf("wal: %w", err)
-		}
+	if last && end == 0 { // power went when it was made
+		in.leftovers = append(in.leftovers, name)
 		return nil
 	}
-	w.segments = append(w.segments, seg)
-	w.size = int64(at)
-	rec.Found = true
+	w.segments, w.size = append(w.segments, seg), int64(end)
+	in.unconfirmed, in.rec.Found = data[confirmed:end], true
 	return nil
 }
 
-// wholeBatchIn looks for a batch that was written later than the bad one at the beginning of data.
-func wholeBatchIn(data []byte, sequence uint64) bool {
+// findBatch returns the offset of the first whole batch in data[from:] that is not older than sequence, or -1.
+func findBatch(data []byte, from int, sequence uint64) int {
 	magic := binary.BigEndian.AppendUint32(nil, batchMagic)
 	for {
-		i := bytes.Index(data, magic)
+		i := bytes.Index(data[from:], magic)
 		if i < 0 {
-			return false
+			return -1
 		}
-		if n, _, _, ok := parseBatch(data[i:]); ok && n >= sequence {
-			return true
+		if n, _, _, ok := parseBatch(data[from+i:]); ok && n >= sequence {
+			return from + i
 		}
-		data = data[i+1:]
+		from += i + 1
 	}
+}
+
+// supersedes reports whether the batch and a snapshot up to index replace all earlier votes and entries.
+func (c *contents) supersedes(index uint64) bool {
+	return index > 0 && !raft.IsEmptyHardState(c.hardState) && (c.reset || len(c.entries) > 0 && c.entries[0].Index <= index+1)
 }
 
 // add takes over one batch.
@@ -198,27 +261,5 @@ func (w *WAL) settle(rec *Recovered) error {
 			rec.HardState.Commit, w.last)
 	}
 	w.hardState = rec.HardState
-	return nil
-}
-
-// openLast opens the last segment for appending, without its torn end.
-func (w *WAL) openLast() error {
-	if len(w.segments) == 0 {
-		return nil
-	}
-	f, err := w.o.FS.OpenReadWrite(path.Join(w.o.Dir, w.segments[len(w.segments)-1].name))
-	if err != nil {
-		return fmt.Errorf("wal: %w", err)
-	}
-	w.file = f
-	info, err := f.Stat()
-	if err == nil && info.Size() > w.size {
-		if err = f.Truncate(w.size); err == nil {
-			err = f.Sync()
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("wal: %w", err)
-	}
 	return nil
 }

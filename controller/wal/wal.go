@@ -21,7 +21,9 @@ const DefaultSegmentBytes = 4 << 20
 type Identity struct {
 	Group string   `json:"group"` // controllerDLegerGroup
 	Self  string   `json:"self"`  // controllerDLegerSelfId
-	Peers []string `json:"peers"` // ids of all controllers of the group, sorted
+	Peers []string `json:"peers"` // ids of the configured controllers when the log began, sorted
+	// RaftID is the identity of a member that joined an existing group; 0 for a founder.
+	RaftID uint64 `json:"raftId,omitempty"`
 }
 
 // Options of a log. FS and Dir are required.
@@ -31,6 +33,8 @@ type Options struct {
 	SegmentBytes int64 // DefaultSegmentBytes
 	Identity     Identity
 	Log          *slog.Logger
+	// Accept, if not nil, sees what Open has read before anything is changed. Its error is Open's.
+	Accept func(*Recovered) error
 }
 
 // Recovered is what a directory holds.
@@ -51,6 +55,7 @@ type WAL struct {
 	lock      io.Closer
 	segments  []segment // in order; the last one is written
 	file      vfs.File  // of the last one; nil: the next Append makes a segment
+	synced    vfs.File  // see markSynced
 	size      int64     // of file
 	sequence  uint64    // of the next batch
 	last      uint64    // index of the last entry
@@ -67,6 +72,18 @@ type segment struct {
 
 // Open reads a directory, makes it if it is missing, and prepares to append. A directory in use is vfs.ErrLocked.
 func Open(o Options) (*WAL, *Recovered, error) {
+	w, err := lockDir(o)
+	if err != nil {
+		return nil, nil, err
+	}
+	rec, err := w.recover()
+	if err != nil {
+		return nil, nil, errors.Join(err, w.Close())
+	}
+	return w, rec, nil
+}
+
+func lockDir(o Options) (*WAL, error) {
 	if o.SegmentBytes <= 0 {
 		o.SegmentBytes = DefaultSegmentBytes
 	}
@@ -74,18 +91,13 @@ func Open(o Options) (*WAL, *Recovered, error) {
 		o.Log = slog.Default()
 	}
 	if err := vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
-		return nil, nil, fmt.Errorf("wal: %w", err)
+		return nil, fmt.Errorf("wal: %w", err)
 	}
 	lock, err := o.FS.Lock(path.Join(o.Dir, "lock"))
 	if err != nil {
-		return nil, nil, fmt.Errorf("wal: %s: %w", o.Dir, err)
+		return nil, fmt.Errorf("wal: %s: %w", o.Dir, err)
 	}
-	w := &WAL{o: o, lock: lock, sequence: 1}
-	rec, err := w.recover()
-	if err != nil {
-		return nil, nil, errors.Join(err, w.Close())
-	}
-	return w, rec, nil
+	return &WAL{o: o, lock: lock, sequence: 1}, nil
 }
 
 // Append makes a vote and entries durable before it returns. Entries replace those from the first one's index on. Nothing
@@ -123,6 +135,9 @@ func (w *WAL) begin() *batch {
 	}
 	return b
 }
+
+// SetIdentity replaces Options.Identity. It writes nothing.
+func (w *WAL) SetIdentity(id Identity) { w.o.Identity = id }
 
 // SaveIdentity makes Options.Identity durable; every segment begins with it anyway.
 func (w *WAL) SaveIdentity() error {
@@ -176,9 +191,11 @@ func (w *WAL) writeBatch(data []byte) error {
 	}
 	w.size += int64(len(data))
 	if fresh {
-		return w.o.FS.SyncDir(w.o.Dir)
+		if err := w.o.FS.SyncDir(w.o.Dir); err != nil {
+			return err
+		}
 	}
-	return nil
+	return w.markSynced(w.sequence)
 }
 
 func (w *WAL) nextSegment() error {
@@ -264,6 +281,10 @@ func (w *WAL) Close() error {
 	if w.file != nil {
 		err = w.file.Close()
 		w.file = nil
+	}
+	if w.synced != nil {
+		err = errors.Join(err, w.synced.Close())
+		w.synced = nil
 	}
 	if w.lock != nil {
 		err = errors.Join(err, w.lock.Close())

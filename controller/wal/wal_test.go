@@ -251,6 +251,7 @@ func TestDamage(t *testing.T) {
 	})
 
 	fsys, s := make()
+	require.NoError(t, fsys.Remove(path.Join(dir, syncedName))) // nothing says that the last batch was durable
 	change(fsys, s[len(s)-1], func(b []byte) []byte { return b[:len(b)-1] })
 	w, rec := open(t, fsys, 0)
 	require.Positive(t, rec.TornBytes)
