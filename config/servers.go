@@ -55,14 +55,9 @@ func NewControllerSet() *Set {
 
 // settleConfigStorePath makes the configuration file the place where changes are saved.
 func settleConfigStorePath(sn snapshot, rep *report) {
-	const key = "configStorePath"
-	if rep.file == nil {
-		return
+	if rep.file != nil {
+		sn.set("configStorePath", rep.file.Name)
 	}
-	if _, e := lastEntry(rep.sources, key); e != nil && e.Value != rep.file.Name && !sameFile(e.Value, rep.file.Name) {
-		rep.warn(key, e.Value, "has no effect: changes are saved to "+rep.file.Name)
-	}
-	sn.set(key, rep.file.Name)
 }
 
 func settleBroker(sn snapshot, rep *report) {

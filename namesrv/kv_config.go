@@ -53,8 +53,12 @@ func NewKVConfigManager(fs vfs.FS, path string, log *slog.Logger) *KVConfigManag
 }
 
 // Load reads the file; none is an empty configuration. A damaged one is read from its .bak; if that is
-// damaged too the error is persist.ErrDamaged and names both.
+// damaged too the error is persist.ErrDamaged and names both, and nothing is changed.
 func (m *KVConfigManager) Load() error {
+	if err := persist.Check(m.fs, m.path, new(body.KVConfigSerializeWrapper)); errors.Is(err, persist.ErrDamaged) {
+		return fmt.Errorf("namesrv: KV configuration: %w. Copy the file from another name server, or move both files "+
+			"aside and set the values again with `mqadmin updateKvConfig`", err)
+	}
 	var w body.KVConfigSerializeWrapper
 	found, err := persist.Load(m.fs, m.path, &w, m.log)
 	if err != nil {

@@ -565,6 +565,10 @@ func TestStartErrors(t *testing.T) {
 	err = damaged.Start()
 	require.ErrorIs(t, err, persist.ErrDamaged)
 	require.ErrorContains(t, err, "/ns/kvConfig.json")
+	require.ErrorContains(t, err, "updateKvConfig")
+	names, err := files.List("/ns")
+	require.NoError(t, err)
+	require.Equal(t, []string{"kvConfig.json"}, names, "a refused start writes nothing")
 	require.NoError(t, damaged.Close(context.Background()))
 }
 

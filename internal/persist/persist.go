@@ -12,56 +12,87 @@ import (
 	"skylark/internal/vfs"
 )
 
-// ErrDamaged marks a file that can be read neither itself nor from its backup. What there was has been kept aside: the
+// ErrDamaged marks a file that can be read neither itself nor from its backup. Load keeps both aside, so its
 // caller may start with an empty table.
 var ErrDamaged = errors.New("persist: damaged")
 
 // Load reads path into v, a pointer to a zero value, from path.bak if it is missing, empty or damaged; then the backup's
 // content is put in its place, so that the next Save does not make a backup of the damage. found is false when neither
 // file exists. With ErrDamaged v is zero and both files have been copied to <name>.damaged-<time>. Any other error means
-// that a file can neither be read nor kept aside: writing would destroy it.
+// that a file cannot be read, or is damaged and cannot be kept aside: writing would destroy it.
 func Load(fsys vfs.FS, path string, v any, log *slog.Logger) (found bool, err error) {
-	_, first := read(fsys, path, v)
-	if first == nil {
-		return true, nil
+	in, err := inspect(fsys, path, v)
+	if errors.Is(err, ErrDamaged) {
+		for _, name := range []string{path, path + vfs.BackupSuffix} {
+			if err := keepAside(fsys, name, log); err != nil {
+				return false, err
+			}
+		}
 	}
-	data, second := read(fsys, path+vfs.BackupSuffix, v)
-	missing, noBackup := errors.Is(first, fs.ErrNotExist), errors.Is(second, fs.ErrNotExist)
-	if missing && noBackup {
-		return false, nil
+	if err != nil || in.damage == nil {
+		return in.data != nil, err
 	}
 	if err := keepAside(fsys, path, log); err != nil {
 		return false, err
 	}
-	if second == nil {
-		log.Error("config file is missing or damaged, its backup is in force", "file", path, "error", first)
-		if err := vfs.WriteFileAtomic(fsys, path, data, false); err != nil {
-			log.Error("config file could not be restored from its backup", "file", path, "error", err)
-		}
-		return true, nil
+	log.Error("config file is missing or damaged, its backup is in force and lacks the last change", "file", path,
+		"error", in.damage)
+	if err := vfs.WriteFileAtomic(fsys, path, in.data, false); err != nil {
+		log.Error("config file could not be restored from its backup", "file", path, "error", err)
 	}
-	if err := keepAside(fsys, path+vfs.BackupSuffix, log); err != nil {
-		return false, err
+	return true, nil
+}
+
+// Check reads like Load and changes nothing.
+func Check(fsys vfs.FS, path string, v any) error {
+	_, err := inspect(fsys, path, v)
+	return err
+}
+
+// content is what a file holds.
+type content struct {
+	data   []byte // the text that was decoded; nil if there is none
+	damage error  // why the file is of no use
+}
+
+// inspect decodes the file or else its backup. In the second case the result has the backup's data and the file's damage.
+func inspect(fsys vfs.FS, path string, v any) (content, error) {
+	file, err := read(fsys, path, v)
+	if err != nil || file.damage == nil {
+		return file, err
 	}
-	return false, fmt.Errorf("%w: %s: %w; %s.bak: %w", ErrDamaged, path, first, path, second)
+	backup, err := read(fsys, path+vfs.BackupSuffix, v)
+	switch {
+	case err != nil, errors.Is(file.damage, fs.ErrNotExist) && errors.Is(backup.damage, fs.ErrNotExist):
+		return content{}, err
+	case backup.damage != nil:
+		return content{}, fmt.Errorf("%w: %s: %w; %s.bak: %w", ErrDamaged, path, file.damage, path, backup.damage)
+	}
+	return content{backup.data, file.damage}, nil
 }
 
 var errEmpty = errors.New("the file is empty")
 
-// read leaves v zero when it fails.
-func read(fsys vfs.FS, path string, v any) ([]byte, error) {
+// read leaves v zero when it fails. A file that cannot be read is an error and not damage: the cause may pass, and an
+// older state must not take the place of an intact file.
+func read(fsys vfs.FS, path string, v any) (content, error) {
 	data, err := vfs.ReadFile(fsys, path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return content{damage: err}, nil
+	case err != nil:
+		return content{}, fmt.Errorf("persist: %w; make %s readable, or move it aside to go on without it", err, path)
+	case len(data) == 0:
+		return content{damage: errEmpty}, nil
+	}
+	if err = fastjson.Unmarshal(data, v); err == nil {
+		err = checkTableNames(data, v)
+	}
 	if err != nil {
-		return nil, err
-	}
-	if len(data) == 0 {
-		return nil, errEmpty
-	}
-	if err := fastjson.Unmarshal(data, v); err != nil {
 		reflect.ValueOf(v).Elem().SetZero()
-		return nil, err
+		return content{damage: err}, nil
 	}
-	return data, nil
+	return content{data: data}, nil
 }
 
 // keepAside copies a file, or moves it if it cannot be read. A missing file is no error.

@@ -5,7 +5,9 @@ import (
 	"io"
 	"log/slog"
 	"path"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -104,6 +106,7 @@ func TestDamagedFileFallsBackToItsBackup(t *testing.T) {
 		"NULs of equal length":       strings.Repeat("\x00", len(good)),
 		"rubbish behind valid JSON":  good + `7}}}`,
 		"an old tail":                `{"offsets":{}}` + `ets":{"a":1,"b":2}}`,
+		"a changed byte in the name": `{"offsdts":{"a":8}}`,
 		"cut short":                  good[:len(good)-3],
 		"empty":                      "",
 		"blanks only":                "  \n",
@@ -207,4 +210,39 @@ func TestEveryCrashLeavesASavedState(t *testing.T) {
 		last = n
 	}
 	require.Greater(t, seed, uint64(500))
+}
+
+func TestReadErrorIsNotDamage(t *testing.T) {
+	mem := newFS(t)
+	require.NoError(t, Save(mem, file, &table{}))
+	require.NoError(t, Save(mem, file, &table{map[string]int64{"a": 1}}))
+	var got table
+	_, err := Load(errorfs.Wrap(mem, errorfs.MustParse(`(read "*.json" err EIO)`)), file, &got, silent())
+	require.ErrorIs(t, err, syscall.EIO)
+	require.NotErrorIs(t, err, ErrDamaged)
+	require.Equal(t, []string{"t.json", "t.json.bak"}, names(t, mem))
+	require.NoError(t, Check(mem, file, &got))
+	require.EqualValues(t, 1, got.Offsets["a"])
+}
+
+func TestSaveAfterAFailedSyncIsDurable(t *testing.T) {
+	mem, want := newFS(t), table{map[string]int64{"a": 1}}
+	require.NoError(t, mem.SyncDir("/"))
+	mem.FailSyncs(func(string) error { return syscall.EIO })
+	require.ErrorIs(t, Save(mem, file, &want), syscall.EIO)
+	mem.FailSyncs(nil)
+	require.NoError(t, Save(mem, file, &want))
+	var got table
+	require.NoError(t, Check(mem.CrashClone(1), file, &got))
+	require.Equal(t, want, got)
+}
+
+// No text causes a panic, and no key inside another table is taken for a damaged name.
+func FuzzTableNames(f *testing.F) {
+	f.Add("offsdts")
+	f.Add(`"}\`)
+	f.Fuzz(func(t *testing.T, key string) {
+		_ = checkTableNames([]byte(key), &table{})
+		require.NoError(t, checkTableNames([]byte(`{"other":{`+strconv.Quote(key)+`:1}}`), &table{}))
+	})
 }
