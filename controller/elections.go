@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"time"
 
 	"skylark/codec"
@@ -14,11 +15,12 @@ import (
 // broker's own request; a master that does not know yet is told again; an election that fails is tried again with the next
 // look, so electMasterMaxRetryCount has no effect.
 type elections struct {
-	c        *Controller
-	l        *loop
-	next     time.Time // of the look at all broker names
-	checkAll bool
-	running  map[string]bool // broker names with an election under way; at most node.MaxPending
+	c          *Controller
+	l          *loop
+	next       time.Time // of the look at all broker names
+	nextResign time.Time
+	checkAll   bool
+	running    map[string]bool // broker names with an election under way; at most node.MaxPending
 }
 
 // tick looks at the broker names of which somebody died, and at all now and then. Every controller forgets the dead, the
@@ -29,6 +31,15 @@ func (e *elections) tick(now time.Time) {
 		e.c.o.Log.Warn("broker is not heard of any more", "broker", k.name, "id", k.id)
 	}
 	if !e.l.node.Role().Ready {
+		return
+	}
+	if e.unknownToBrokers() {
+		if now.Sub(e.c.started) > startGrace && !now.Before(e.nextResign) {
+			e.nextResign = now.Add(resignInterval)
+			e.c.o.Log.Warn("no broker sends heartbeats to this controller, so it hands the leadership on; add it to " +
+				"controllerAddr of all brokers")
+			e.l.node.Resign()
+		}
 		return
 	}
 	state := e.l.node.State()
@@ -43,6 +54,18 @@ func (e *elections) tick(now time.Time) {
 	for _, name := range state.Names() {
 		e.check(state, name)
 	}
+}
+
+// resignInterval keeps controllers that all hear no broker from passing the leadership around without pause.
+const resignInterval = time.Minute
+
+// unknownToBrokers reports whether this member was added to a group with masters and has never had a heartbeat. It would
+// take all those masters for dead.
+func (e *elections) unknownToBrokers() bool {
+	state := e.l.node.State()
+	return e.c.tally.heartbeats.Load() == 0 &&
+		slices.ContainsFunc(e.l.node.Members(), func(m node.Member) bool { return m.Added && m.Name == e.c.members.self.id }) &&
+		slices.ContainsFunc(state.Names(), func(name string) bool { return state.Group(name).Master != 0 })
 }
 
 // back looks at a broker name of which a replica came back.

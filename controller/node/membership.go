@@ -17,6 +17,8 @@ const maxPromotionLag = 16
 type Member struct {
 	Name, Addr string
 	Learner    bool
+	// Added reports that a command added the member, so that it is not in the first list of peers.
+	Added bool
 	// Active reports that this node has heard from the member lately. Only the leader hears from all.
 	Active bool
 }
@@ -25,7 +27,7 @@ type Member struct {
 func (n *Node) Members() []Member {
 	members := make([]Member, len(n.roster.Seats))
 	for i, s := range n.roster.Seats {
-		members[i] = Member{Name: s.Name, Addr: n.addr(s), Learner: s.Learner, Active: n.active(s.ID)}
+		members[i] = Member{Name: s.Name, Addr: n.addr(s), Learner: s.Learner, Added: s.Pinned, Active: n.active(s.ID)}
 	}
 	return members
 }
@@ -199,6 +201,12 @@ func (n *Node) applyRoster(data []byte) (Ticket, error) {
 		if next.byID(s.ID) == nil {
 			n.raft.ApplyConfChange(raftpb.ConfChange{Type: raftpb.ConfChangeRemoveNode, NodeID: s.ID})
 			n.cfg.Log.Info("controller leaves the group", "member", s.Name, "identity", s.ID)
+		}
+	}
+	if len(next.confState().Voters) == 1 {
+		for t, r := range n.waitingReads {
+			r.term = 0 // fails the read, which Raft would confirm only on an answer from another member
+			n.waitingReads[t] = r
 		}
 	}
 	// A learner accepts only a snapshot that lists it, and a restart must not fall back to the old members.

@@ -313,3 +313,10 @@ func TestWrongDirectoryEndsTheNode(t *testing.T) {
 	_, err = Open(cfg)
 	require.ErrorContains(t, err, `belongs to the group "g"`)
 }
+
+// With seed 277 the power goes between a snapshot and the entries that came with it. With seed 187 a group shrinks to one
+// voter while reads wait.
+func TestChaosRegressions(t *testing.T) {
+	chaos(t, 3, 277)
+	chaos(t, 5, 187)
+}

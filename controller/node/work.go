@@ -108,6 +108,7 @@ func (n *Node) install(snap raftpb.Snapshot, hs raftpb.HardState) error {
 	if err := n.adopt(snap); err != nil {
 		return fmt.Errorf("controller: snapshot of the leader: %w", err)
 	}
+	hs.Commit = min(hs.Commit, snap.Metadata.Index) // entries that came with the snapshot are not written yet
 	if err := n.log.SaveSnapshot(snap, true, hs); err != nil {
 		return fmt.Errorf("controller: %w", err)
 	}
