@@ -19,7 +19,7 @@ SEEDS   ?= 2000
 OUT     ?= bench/results/latest
 SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum
 
-.PHONY: build run test promises race fuzz sim interop interop-short failover failover-short failover-kills bench pgo lint vet-cross clean
+.PHONY: build run test promises race fuzz sim interop interop-short failover failover-short failover-kills bench stall pgo lint vet-cross clean
 
 build: bin/skylark
 
@@ -84,6 +84,10 @@ interop-short: bin/skylark
 bench: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' OUT='$(OUT)' TARGETS='$(TARGETS)' \
 		./scripts/bench $(BENCHFLAGS)
+
+# The broker's private memory and its service to a healthy client while 2,000 connections stall; about 3 minutes.
+stall: bin/skylark
+	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -run '^$$' -bench . -benchtime 1x ./test/stall
 
 # Makes cmd/skylark/default.pgo anew from a mixed load and compares the build with it and the one without.
 pgo:

@@ -9,6 +9,7 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/topic"
 	"skylark/codec"
+	"skylark/internal/budget"
 	"skylark/internal/latency"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -337,17 +338,27 @@ func (q *pull) write(code int, remark string, bodyBytes int) {
 	q.out.SetBuffer(codec.AppendPullResponse(q.out.Buffer(), q.typ, q.opaque, code, remark, &q.resp, bodyBytes))
 }
 
-// found appends header and messages; by heap if the operator wants it so.
+// maxHeapTransferBytes bounds what transferMsgByHeap copies in one turn. The rest is sent from the files.
+const maxHeapTransferBytes = 1 << 20
+
+// found appends header and messages. With transferMsgByHeap it copies them, unless memory is short.
 func (q *pull) found() {
 	if q.oneway {
 		return
 	}
+	start := len(q.out.Buffer())
 	q.write(codec.RespSuccess, q.res.Status.String(), q.res.Messages.Size())
-	if q.b.cfg.heapTransfer {
-		q.out.SetBuffer(q.res.Messages.AppendTo(q.out.Buffer()))
+	if !q.b.cfg.heapTransfer || start+q.res.Messages.Size() > maxHeapTransferBytes || !budget.Of(q.conn).Ample() {
+		q.out.AddSegments(&q.res.Messages)
 		return
 	}
-	q.out.AddSegments(&q.res.Messages)
+	buf, err := q.res.Messages.TryAppendTo(q.out.Buffer())
+	if err != nil {
+		q.out.SetBuffer(buf[:start])
+		q.refuse(codec.RespSystemError, err.Error(), 0)
+		return
+	}
+	q.out.SetBuffer(buf)
 }
 
 // refuse answers with a remark; all four offsets are there, as Java clients want them with any code.
@@ -363,7 +374,7 @@ func (q *pull) refuse(code int, remark string, forbidden int32) (ok bool, outcom
 func (q *pull) count() {
 	latency := int64(0)
 	if q.mayWait { // else it took no time
-		latency = q.b.clock.Millis() - q.millis
+		latency = max(q.b.clock.Millis()-q.millis, 0)
 	}
 	q.b.stats.GroupGet(q.group.Name, q.topic.Name).Count(q.h.QueueID, q.res.Count, q.res.Messages.Size(),
 		latency)

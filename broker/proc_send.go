@@ -10,6 +10,7 @@ import (
 	"skylark/broker/dedup"
 	"skylark/broker/topic"
 	"skylark/codec"
+	"skylark/internal/budget"
 	"skylark/internal/latency"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -55,6 +56,9 @@ type sendTurn struct {
 	span    latency.Span // of waiting
 	madeID  bool         // the unique id of msg is ours, not its producer's
 	tickets []dedup.Ticket
+
+	peakBytes int // the most that puts has held; it keeps that capacity
+	charged   int // bytes taken from the account of conn
 }
 
 // pendingSend is an answer that may not leave yet.
@@ -141,6 +145,7 @@ func (p *SendMessageProcessor) send(r *rpc.Request) bool {
 			return c == claimAnswered
 		}
 	}
+	st.peakBytes = max(st.peakBytes, st.puts.Bytes()+len(m.Body)+len(m.Properties))
 	span := r.Turn().Span()
 	span.About(m.Topic, m.QueueID)
 	if h.Batch || m.Topic == codec.HalfTopic {
@@ -425,6 +430,7 @@ func (st *sendTurn) FinishTurn(t *rpc.Turn) {
 		return
 	}
 	st.b.inflight.add()
+	st.chargeWait()
 	t.Span().Detach(&st.span, latency.Send, len(st.waiting), latency.Flush)
 	done := func(status store.PutStatus) {
 		defer st.b.inflight.done()
@@ -442,6 +448,19 @@ func (st *sendTurn) FinishTurn(t *rpc.Turn) {
 	}
 }
 
+// chargeWait accounts for the buffers that a turn keeps while it waits for a disk or a replica, which may have stalled.
+// If the budget has no room for them, the turn gives them up.
+func (st *sendTurn) chargeWait() {
+	st.msg = codec.Message{}
+	n := 2*st.peakBytes + cap(st.props) // the records, and the frame that header points into
+	if st.peakBytes <= 2*maxGatherBytes && budget.Of(st.conn).Retain(n) {
+		st.charged = n
+		return
+	}
+	st.header, st.resp, st.puts = codec.SendMessageHeader{}, codec.SendResponse{}, store.Turn{}
+	st.props, st.gather, st.peakBytes = nil, nil, 0
+}
+
 func (st *sendTurn) flushWaiting(out *reactor.Outbox, status store.PutStatus) {
 	code, remark := putStatusCode(status), ""
 	if status == store.ServiceNotAvailable {
@@ -453,6 +472,8 @@ func (st *sendTurn) flushWaiting(out *reactor.Outbox, status store.PutStatus) {
 }
 
 func (st *sendTurn) release() {
+	budget.Of(st.conn).Dequeue(st.charged)
+	st.charged = 0
 	if cap(st.props)+cap(st.ids)+cap(st.out.Buffer()) > maxKeptSendScratch {
 		return
 	}

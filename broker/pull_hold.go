@@ -8,6 +8,7 @@ import (
 	"skylark/broker/conn"
 	"skylark/broker/hold"
 	"skylark/codec"
+	"skylark/internal/budget"
 	"skylark/internal/latency"
 	"skylark/reactor"
 )
@@ -17,17 +18,18 @@ const maxSuspendMillis = 24 * 60 * 60 * 1000
 
 // heldPull is a parked pull: the header in memory of its own, nothing of the frame. It is reused after its answer.
 type heldPull struct {
-	b      *Broker
-	h      codec.PullMessageHeader
-	sub    *conn.Subscription
-	conn   reactor.Conn
-	code   int
-	typ    codec.SerializeType
-	opaque int32
-	woken  int64 // when it was, if a reader goroutine serves it; latency.Recorder.Now
-	text   []byte
-	anyone bool // every message may be wanted: the subscription alone does not tell, see pull.byOrigin
-	cold   bool // it has waited because its group reads too much cold data
+	b       *Broker
+	h       codec.PullMessageHeader
+	sub     *conn.Subscription
+	conn    reactor.Conn
+	code    int
+	typ     codec.SerializeType
+	opaque  int32
+	woken   int64 // when it was, if a reader goroutine serves it; latency.Recorder.Now
+	text    []byte
+	anyone  bool // every message may be wanted: the subscription alone does not tell, see pull.byOrigin
+	cold    bool // it has waited because its group reads too much cold data
+	charged int  // bytes taken from the account of conn
 }
 
 var heldPulls = sync.Pool{New: func() any { return &heldPull{} }}
@@ -35,7 +37,22 @@ var heldPulls = sync.Pool{New: func() any { return &heldPull{} }}
 // maxKeptText bounds the text that a heldPull in the pool keeps.
 const maxKeptText = 1 << 10
 
+// parkedBytes estimates the memory of a long poll whose header has textBytes of text. A parsed subscription is several
+// times larger than its text.
+func parkedBytes(textBytes, subscriptionBytes int) int { return 512 + textBytes + 16*subscriptionBytes }
+
+// charge takes the pull's memory from the budget, and reports whether there was room.
+func (w *heldPull) charge() bool {
+	n := parkedBytes(cap(w.text), len(w.h.Subscription))
+	if !budget.Of(w.conn).Park(n) {
+		return false
+	}
+	w.charged = n
+	return true
+}
+
 func (w *heldPull) release() {
+	budget.Of(w.conn).Unpark(w.charged)
 	if cap(w.text) <= maxKeptText {
 		*w = heldPull{text: w.text[:0]}
 		heldPulls.Put(w)
@@ -54,7 +71,7 @@ func (q *pull) park() bool {
 	}
 	hp := q.keep()
 	key := hold.Key{Topic: q.topic.Name, QueueID: q.h.QueueID}
-	if !b.hold.Park(key, q.conn.ID(), q.millis+min(wait, maxSuspendMillis), hp) {
+	if !hp.charge() || !b.hold.Park(key, q.conn.ID(), q.millis+min(wait, maxSuspendMillis), hp) {
 		hp.release()
 		return false
 	}

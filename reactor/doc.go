@@ -26,5 +26,5 @@
 // or the frame's length, plus MaxPausedInboundBytes while the connection is paused. Outbound: above
 // HighWatermarkBytes the frames of the connection are no longer served; above MaxPendingBytes, or when
 // nothing moved for SlowReaderTimeout, it is closed. One turn can overshoot by the answers to MaxBatchFrames
-// requests.
+// requests. All connections of a process also share one budget: see package internal/budget.
 package reactor

@@ -1,6 +1,9 @@
 package reactor
 
-import "skylark/codec"
+import (
+	"skylark/codec"
+	"skylark/internal/budget"
+)
 
 // Inbound cuts the byte stream of one connection into frames. Frames that lie within one read alias it; only
 // what is incomplete is copied, into a pooled buffer that doubles as bytes arrive and never much beyond what
@@ -33,6 +36,15 @@ func (in *Inbound) Buffered() int {
 		return 0
 	}
 	return len(in.held.b) - in.at
+}
+
+// Usage describes the held bytes for the connection's account.
+func (in *Inbound) Usage() budget.Input {
+	if in.held == nil {
+		return budget.Input{}
+	}
+	_, _, need, _ := codec.SplitFrame(in.held.b[in.at:], in.max) // Split reports a malformed frame
+	return budget.Input{Capacity: cap(in.held.b), Length: in.Buffered(), Frame: need}
 }
 
 // Split appends complete frames to dst until it holds MaxBatchFrames: first those of the held bytes, then

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/budget"
 )
 
 // Defaults of Options.
@@ -53,6 +54,8 @@ type Options struct {
 	MaxPausedInboundBytes int
 	// SlowReaderTimeout closes a connection whose pending bytes did not shrink for so long. Negative: never.
 	SlowReaderTimeout time.Duration
+	// Budget bounds the memory of all connections together; nil is the budget of the process.
+	Budget *budget.Budget
 	// SocketSndBuf and SocketRcvBuf set the kernel buffers when > 0. Backlog is the accept queue.
 	SocketSndBuf, SocketRcvBuf, Backlog int
 	// TLS takes over connections whose first byte is 0x16 (a TLS handshake); nil closes them with a reason.
@@ -87,6 +90,9 @@ func (o *Options) EnsureDefaults() *Options {
 	}
 	if o.SlowReaderTimeout == 0 {
 		o.SlowReaderTimeout = DefaultSlowReaderTimeout
+	}
+	if o.Budget == nil {
+		o.Budget = budget.Process
 	}
 	if o.Log == nil {
 		o.Log = slog.Default()

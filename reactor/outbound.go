@@ -2,7 +2,9 @@ package reactor
 
 import (
 	"sync/atomic"
+	"unsafe"
 
+	"skylark/internal/budget"
 	"skylark/zerocopy"
 )
 
@@ -30,6 +32,10 @@ type Outbound struct {
 	limit  int
 	moved  uint32 // tick of the last byte taken, or of the first one queued
 	paused atomic.Bool
+
+	account    *budget.Account
+	chunkBytes int // capacity of the chunks in use
+	charged    int // bytes taken from account
 }
 
 type run struct {
@@ -43,6 +49,19 @@ func (q *Outbound) Init(o *Options) {
 	q.high, q.low, q.limit = o.HighWatermarkBytes, o.LowWatermarkBytes, o.MaxPendingBytes
 }
 
+// SetAccount makes the queue charge its memory to a.
+func (q *Outbound) SetAccount(a *budget.Account) { q.account = a }
+
+// charge brings the account up to date.
+func (q *Outbound) charge() {
+	held := 0
+	if q.size > 0 {
+		held = q.chunkBytes + cap(q.runs)*int(unsafe.Sizeof(run{}))
+	}
+	q.account.Buffer(held - q.charged)
+	q.charged = held
+}
+
 // Empty tells that nothing waits.
 func (q *Outbound) Empty() bool { return q.size == 0 }
 
@@ -53,7 +72,7 @@ func (q *Outbound) Size() int { return q.size }
 func (q *Outbound) Paused() bool { return q.paused.Load() }
 
 // Overflowed tells that the connection is to be closed with ErrSlowReader.
-func (q *Outbound) Overflowed() bool { return q.size > q.limit }
+func (q *Outbound) Overflowed() bool { return q.size > q.limit || q.account.Evicted() }
 
 // Moved is the tick of the last progress; it means something only while the queue is not empty.
 func (q *Outbound) Moved() uint32 { return q.moved }
@@ -99,6 +118,7 @@ func (q *Outbound) prepend(front *Outbound, now uint32) {
 	}
 	q.runs = append(front.runs, q.runs[q.head:]...)
 	q.head, q.tail, q.size = 0, tail, q.size+front.size
+	q.chunkBytes += front.chunkBytes
 	q.judge()
 }
 
@@ -110,6 +130,7 @@ func (q *Outbound) grow(now uint32) {
 }
 
 func (q *Outbound) judge() {
+	q.charge()
 	if q.size > q.high {
 		q.paused.Store(true)
 	}
@@ -158,12 +179,21 @@ func (q *Outbound) copyIn(p []byte) {
 
 func (q *Outbound) newTail(n int) *chunk {
 	want := smallOutboundChunk
-	if n > smallOutboundChunk || q.size > smallOutboundChunk {
+	if n > smallOutboundChunk || q.chunkBytes > smallOutboundChunk {
 		want = largeOutboundChunk
 	}
+	if q.tail != nil && q.tail.refs == 0 {
+		q.free(q.tail)
+	}
 	t := newChunk(want)
+	q.chunkBytes += cap(t.b)
 	q.tail = t
 	return t
+}
+
+func (q *Outbound) free(c *chunk) {
+	q.chunkBytes -= cap(c.b)
+	c.free()
 }
 
 // Filler is what Fill puts runs into: a zerocopy.Batch where there is one.
@@ -198,6 +228,7 @@ func (q *Outbound) Advance(n int, now uint32) (resumed bool) {
 	if n > 0 {
 		q.moved = now
 	}
+	q.account.Moved(n)
 	q.size -= n
 	for n > 0 {
 		r := &q.runs[q.head]
@@ -210,6 +241,7 @@ func (q *Outbound) Advance(n int, now uint32) (resumed bool) {
 		q.head++
 	}
 	q.compact()
+	q.charge()
 	if q.size <= q.low && q.paused.Load() {
 		q.paused.Store(false)
 		return true
@@ -224,14 +256,14 @@ func (q *Outbound) drop(r *run) {
 	}
 	if c := r.chunk; c != nil {
 		if c.refs--; c.refs == 0 && c != q.tail {
-			c.free()
+			q.free(c)
 		}
 	}
 	*r = run{}
 }
 
 // maxKeptRuns is how long a run list an empty queue keeps.
-const maxKeptRuns = 1024
+const maxKeptRuns = 256
 
 func (q *Outbound) compact() {
 	switch {
@@ -241,7 +273,7 @@ func (q *Outbound) compact() {
 			q.runs = nil
 		}
 		if q.tail != nil {
-			q.tail.free()
+			q.free(q.tail)
 			q.tail = nil
 		}
 	case q.head >= 64 && q.head*2 > len(q.runs):
@@ -258,5 +290,6 @@ func (q *Outbound) Release() {
 	}
 	q.head, q.size = len(q.runs), 0
 	q.compact()
+	q.charge()
 	q.paused.Store(false)
 }

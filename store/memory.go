@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"path"
 	"strconv"
 
+	"skylark/internal/cgroup"
 	"skylark/internal/vfs"
 )
 
@@ -16,27 +18,21 @@ const (
 	memoryFileBytes = 256
 )
 
-// memoryFiles hold the memory limit of the container, in both versions of cgroups.
-var memoryFiles = []string{"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"}
-
 // machineMemoryBytes is machineMemory of this machine.
-func machineMemoryBytes() int64 { return machineMemory(vfs.OS) }
+func machineMemoryBytes() int64 { return machineMemory("/") }
 
-// machineMemory is the memory that the page cache of this process can have: the machine's, or the container's if that is
-// less.
-func machineMemory(fs vfs.FS) int64 {
-	total := totalMemory(fs)
-	for _, name := range memoryFiles {
-		if limit, err := strconv.ParseInt(firstWord(fs, name, ""), 10, 64); err == nil && limit > 0 {
-			total = min(total, limit)
-		}
+// machineMemory is the memory that the page cache of this process can have: the machine's, or that of the process's control
+// group if that is less. root is where the file system begins.
+func machineMemory(root string) int64 {
+	if limit, _ := cgroup.MemoryLimit(root); limit > 0 {
+		return min(totalMemory(root), limit)
 	}
-	return total
+	return totalMemory(root)
 }
 
 // totalMemory reads the line "MemTotal: <n> kB".
-func totalMemory(fs vfs.FS) int64 {
-	kib, err := strconv.ParseInt(firstWord(fs, "/proc/meminfo", "MemTotal:"), 10, 64)
+func totalMemory(root string) int64 {
+	kib, err := strconv.ParseInt(firstWord(vfs.OS, path.Join(root, "proc/meminfo"), "MemTotal:"), 10, 64)
 	if err != nil || kib <= 0 {
 		return fallbackMemoryBytes
 	}

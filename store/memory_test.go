@@ -1,29 +1,28 @@
 package store
 
 import (
+	"os"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
-
-	"skylark/internal/vfs"
 )
 
 func TestMachineMemory(t *testing.T) {
-	f := func(want int64, files map[string]string) {
+	f := func(want int64, memoryMax string) {
 		t.Helper()
-		fs := vfs.NewMem()
-		for _, dir := range []string{"/proc", "/sys/fs/cgroup/memory"} {
-			require.NoError(t, fs.MkdirAll(dir))
-		}
-		for name, text := range files {
-			require.NoError(t, vfs.WriteFileAtomic(fs, name, []byte(text), false))
-		}
-		require.Equal(t, want, machineMemory(fs))
+		root := t.TempDir()
+		require.NoError(t, os.CopyFS(root, fstest.MapFS{
+			"proc/meminfo":        {Data: []byte("MemTotal:           1024 kB\nMemFree: 1 kB\n")},
+			"proc/self/cgroup":    {Data: []byte("0::/system.slice/skylark.service\n")},
+			"proc/self/mountinfo": {Data: []byte("30 23 0:26 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n")},
+			"sys/fs/cgroup/system.slice/skylark.service/memory.max": {Data: []byte(memoryMax)},
+		}))
+		require.Equal(t, want, machineMemory(root))
 	}
-	f(fallbackMemoryBytes, nil)
-	f(1<<20, map[string]string{"/proc/meminfo": "MemTotal:           1024 kB\nMemFree: 1 kB\n"})
-	f(1000, map[string]string{"/proc/meminfo": "MemTotal: 1024 kB\n", memoryFiles[0]: "1000\n"})
-	f(1<<20, map[string]string{"/proc/meminfo": "MemTotal: 1024 kB\n", memoryFiles[0]: "max\n"})
-	f(1<<20, map[string]string{"/proc/meminfo": "MemTotal: 1024 kB\n", memoryFiles[1]: "9223372036854771712\n"})
-	require.Positive(t, machineMemory(vfs.OS))
+	f(1000, "1000\n") // systemd's MemoryMax
+	f(1<<20, "max\n")
+	f(1<<20, "2000000\n")
+	require.EqualValues(t, fallbackMemoryBytes, machineMemory(t.TempDir()))
+	require.Positive(t, machineMemoryBytes())
 }

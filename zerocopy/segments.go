@@ -1,5 +1,7 @@
 package zerocopy
 
+import "skylark/internal/vfs"
+
 // Owner is what keeps the memory behind a segment alive: a mapped file. Release is called exactly once for
 // every segment handed over, from any goroutine.
 type Owner interface{ Release() }
@@ -55,6 +57,13 @@ func (s *Segments) AppendTo(dst []byte) []byte {
 		dst = append(dst, s.parts[i].Bytes...)
 	}
 	return dst
+}
+
+// TryAppendTo is AppendTo that survives a mapping which cannot be read. It then returns dst as it was, and an error.
+func (s *Segments) TryAppendTo(dst []byte) (out []byte, err error) {
+	out = dst
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	return s.AppendTo(dst), nil
 }
 
 // Take moves all runs of s to the caller and leaves s empty without its storage.

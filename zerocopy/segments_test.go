@@ -3,6 +3,9 @@ package zerocopy
 import (
 	"testing"
 
+	"skylark/internal/badmap"
+	"skylark/internal/vfs"
+
 	"github.com/stretchr/testify/require"
 )
 
@@ -62,4 +65,13 @@ func TestSegmentsTakeAndForget(t *testing.T) {
 	s.Forget()
 	require.Equal(t, 2, a.refs, "references move, they are not dropped")
 	require.Zero(t, s.Size())
+}
+
+func TestTryAppendToSurvivesAFault(t *testing.T) {
+	var s Segments
+	s.Add(Segment{Bytes: []byte("good")})
+	s.Add(Segment{Bytes: badmap.New(t, 4096)})
+	got, err := s.TryAppendTo([]byte("head"))
+	require.ErrorIs(t, err, vfs.ErrFault)
+	require.Equal(t, "head", string(got))
 }

@@ -8,9 +8,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/budget"
 	"skylark/internal/clock"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -97,12 +99,32 @@ type Stats struct {
 
 // taken is one request.
 type taken struct {
-	d   rpc.Deferred
-	cmd *codec.Command
-	at  time.Time
+	d       rpc.Deferred
+	cmd     *codec.Command
+	at      time.Time
+	charged int // bytes taken from the account of the connection
 }
 
-func (t *taken) bytes() int { return len(t.cmd.Body) + 512 }
+func (t *taken) bytes() int {
+	n := 512 + len(t.cmd.Body) + len(t.cmd.Remark)
+	for _, f := range t.cmd.Fields {
+		n += int(unsafe.Sizeof(f)) + len(f.Key) + len(f.Value)
+	}
+	return n
+}
+
+// done ends a request that was taken.
+func (g *Gate) done(t *taken) {
+	budget.Of(t.d.Conn).Dequeue(t.charged)
+	g.o.Done()
+}
+
+// serveHere passes a request to this broker's pools, which charge it anew.
+func (g *Gate) serveHere(t *taken) {
+	budget.Of(t.d.Conn).Dequeue(t.charged)
+	g.o.Serve(t.d.Conn, t.cmd)
+	g.o.Done()
+}
 
 // New makes a gate that is off.
 func New(o Options) *Gate {
@@ -133,10 +155,12 @@ func (g *Gate) Take(r *rpc.Request) bool {
 	}
 	t := &taken{d: r.Defer(), cmd: r.Cmd.Clone(), at: g.o.Clock.Now()}
 	g.o.Begun()
-	if len(g.queue) >= MaxHeld || len(g.queue) > 0 && g.bytes+t.bytes() > MaxHeldBytes {
+	if len(g.queue) >= MaxHeld || len(g.queue) > 0 && g.bytes+t.bytes() > MaxHeldBytes ||
+		!budget.Of(t.d.Conn).Enqueue(t.bytes()) {
 		g.refuse(t, "too many requests wait for the new master")
 		return true
 	}
+	t.charged = t.bytes()
 	if g.state != forwarding {
 		g.held++
 		g.tally.Held++
@@ -199,8 +223,7 @@ func (g *Gate) endLocked() {
 	g.state = off
 	g.on.Store(false)
 	for _, t := range g.queue {
-		g.o.Serve(t.d.Conn, t.cmd)
-		g.o.Done()
+		g.serveHere(t)
 	}
 	g.queue, g.bytes = nil, 0
 	g.poke()
@@ -310,7 +333,7 @@ func (g *Gate) refuseAll(which func(*taken) bool, why string) {
 func (g *Gate) refuse(t *taken, why string) {
 	g.tally.Refused++
 	_ = t.d.Reply(t.d.Response(codec.RespSystemBusy, "[HANDOVER]"+why)) // a closed connection needs no answer
-	g.o.Done()
+	g.done(t)
 }
 
 // errGaveUp: the gate was closed or released meanwhile.
@@ -397,7 +420,7 @@ func (g *Gate) send(addr string, t *taken) {
 		if t.d.Oneway {
 			if err = conn.Oneway(&cmd); err == nil {
 				g.back(t)
-				g.o.Done()
+				g.done(t)
 				return
 			}
 		} else {
@@ -436,7 +459,7 @@ func (g *Gate) answered(addr string, t *taken, answer *codec.Command, err error)
 	}
 	answer.Opaque, answer.Type, answer.Flag = t.d.Opaque, t.d.Type, codec.FlagResponse
 	_ = t.d.Reply(answer) // a closed connection needs no answer
-	g.o.Done()
+	g.done(t)
 }
 
 // again puts a request back behind the others, a little later.
@@ -453,8 +476,7 @@ func (g *Gate) again(t *taken) bool {
 		case g.closed:
 			g.refuse(t, "the broker stops")
 		case g.state == off:
-			g.o.Serve(t.d.Conn, t.cmd)
-			g.o.Done()
+			g.serveHere(t)
 		default:
 			g.queue = append(g.queue, t)
 			g.bytes += t.bytes()

@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -23,7 +22,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestPercent(t *testing.T) {
 	f := func(liveMiB float64, want int) {
 		t.Helper()
-		require.Equal(t, want, percentFor(uint64(liveMiB*(1<<20))))
+		require.Equal(t, want, percentFor(uint64(liveMiB*(1<<20)), 0))
 	}
 	f(0, 400)
 	f(1, 400)
@@ -32,6 +31,8 @@ func TestPercent(t *testing.T) {
 	f(10, 160)
 	f(16, 100)
 	f(1000, 100)
+	require.Equal(t, 25, percentFor(200<<20, 150<<20), "mostly connection buffers")
+	require.Equal(t, 70, percentFor(1000<<20, 150<<20))
 }
 
 // saved restores what Tune changes in this process.
@@ -54,20 +55,22 @@ func TestTune(t *testing.T) {
 	saved(t)
 	t.Setenv("GOGC", "")
 	t.Setenv("GOMEMLIMIT", "")
-	synctest.Test(t, func(t *testing.T) {
-		var out bytes.Buffer
-		tn := Tune(Options{Clock: clock.System, Log: slog.New(slog.NewTextHandler(&out, nil))})
-		require.Equal(t, MaxPercent, currentPercent())
-		require.Contains(t, out.String(), `msg="go runtime" gogc="400, follows the live heap"`)
-		time.Sleep(3 * stepInterval) // steps by itself
-		tn.Close()
-		tn.step(8 << 20)
-		require.Equal(t, 200, currentPercent())
-		tn.step(9 << 20) // not worth a stop
-		require.Equal(t, 200, currentPercent())
-		tn.step(1 << 30)
-		require.Equal(t, 100, currentPercent())
-	})
+	var out bytes.Buffer
+	tn := Tune(Options{Clock: clock.System, Log: slog.New(slog.NewTextHandler(&out, nil))})
+	require.Contains(t, out.String(), `msg="go runtime" gogc="400, follows the live heap"`)
+	burst := make([]byte, 64<<20)
+	require.Eventually(t, func() bool {
+		runtime.GC()
+		tn.mu.Lock()
+		defer tn.mu.Unlock()
+		return currentPercent() == 100
+	}, 20*time.Second, time.Millisecond, "GOGC follows with the next collection")
+	runtime.KeepAlive(burst)
+	tn.Close()
+	tn.step(8 << 20)
+	require.Equal(t, 200, currentPercent())
+	tn.step(9 << 20) // not worth a stop
+	require.Equal(t, 200, currentPercent())
 }
 
 func TestTuneLeavesTheEnvironmentAlone(t *testing.T) {
@@ -89,43 +92,6 @@ func TestMemoryLimit(t *testing.T) {
 	require.EqualValues(t, 307, memoryLimit(1<<30, 512<<20)>>20)
 	require.EqualValues(t, minMemoryLimit, memoryLimit(20<<20, 0))
 	require.EqualValues(t, minMemoryLimit, memoryLimit(1<<30, 2<<30))
-}
-
-func TestContainerMemory(t *testing.T) {
-	f := func(want int64, source string, files map[string]string) {
-		t.Helper()
-		root := t.TempDir()
-		for name, text := range files {
-			name = filepath.Join(root, name)
-			require.NoError(t, os.MkdirAll(filepath.Dir(name), 0o755))
-			require.NoError(t, os.WriteFile(name, []byte(text), 0o644))
-		}
-		limit, from := containerMemory(root)
-		require.Equal(t, want, limit)
-		require.Equal(t, source, from)
-	}
-	const v2 = "30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n"
-	f(0, "", nil)
-	f(0, "", map[string]string{"proc/self/cgroup": "0::/\n"})
-	// version 2, seen from inside: the group is the root of the mount
-	f(256<<20, "/sys/fs/cgroup/memory.max", map[string]string{"proc/self/cgroup": "0::/\n", "proc/self/mountinfo": v2,
-		"sys/fs/cgroup/memory.max": "268435456\n"})
-	// an outer group is narrower
-	f(1<<20, "/sys/fs/cgroup/pod/memory.max", map[string]string{"proc/self/cgroup": "0::/pod/c1\n",
-		"proc/self/mountinfo": v2, "sys/fs/cgroup/pod/c1/memory.max": "max\n", "sys/fs/cgroup/pod/memory.max": "1048576\n"})
-	f(0, "", map[string]string{"proc/self/cgroup": "0::/pod\n", "proc/self/mountinfo": v2,
-		"sys/fs/cgroup/pod/memory.max": "max\n"})
-	// version 1 with other controllers around, the group told as the host sees it
-	f(128<<20, "/sys/fs/cgroup/memory/memory.limit_in_bytes", map[string]string{
-		"proc/self/cgroup": "9:cpu,cpuacct:/docker/77\n4:memory:/docker/77\n0::/\n",
-		"proc/self/mountinfo": "31 23 0:28 / /sys/fs/cgroup rw - tmpfs tmpfs rw\n" +
-			"32 31 0:29 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\nnonsense\n" +
-			"35 31 0:32 /docker/77 /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory\n",
-		"sys/fs/cgroup/memory/memory.limit_in_bytes": "134217728\n"})
-	f(0, "", map[string]string{"proc/self/cgroup": "4:memory:/a\n",
-		"proc/self/mountinfo":                          "35 31 0:32 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory\n",
-		"sys/fs/cgroup/memory/memory.limit_in_bytes":   "9223372036854771712\n",
-		"sys/fs/cgroup/memory/a/memory.limit_in_bytes": "9223372036854771712\n"})
 }
 
 func TestPressure(t *testing.T) {

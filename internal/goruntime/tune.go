@@ -8,8 +8,9 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
-	"time"
 
+	"skylark/internal/budget"
+	"skylark/internal/cgroup"
 	"skylark/internal/clock"
 )
 
@@ -18,15 +19,13 @@ const (
 	Headroom = 16 << 20
 	// MaxPercent is GOGC of a tiny heap: 4 MiB, the runtime's least, times MaxPercent/100 is Headroom.
 	MaxPercent = 400
-	// minPercent is GOGC of a heap as large as Headroom or larger: Go's own.
-	minPercent = 100
+	// minPercent is GOGC of a heap that is mostly connection buffers.
+	minPercent = 25
 	// MemoryShare is the part of the container's memory that the heap may use. The rest is for the runtime's own
 	// structures, for dirty pages of the log, which count for the container too, and for the kernel's socket buffers.
 	MemoryShare = 0.6
 	// minMemoryLimit: a smaller limit would only make the collector run all the time.
 	minMemoryLimit = 16 << 20
-	// stepInterval is how often GOGC follows the live heap. A change stops all threads for some 20 µs.
-	stepInterval = time.Minute
 )
 
 // Options of Tune.
@@ -39,26 +38,26 @@ type Options struct {
 
 // Tuner keeps GOGC in step with the live heap until Close.
 type Tuner struct {
-	o       Options
+	o Options
+
+	mu      sync.Mutex
 	percent int
-	stop    chan struct{}
-	wg      sync.WaitGroup
+	closed  bool
 }
 
 // Tune sets GOGC and GOMEMLIMIT unless the environment does, and says in one line what it chose and why.
 func Tune(o Options) *Tuner {
-	t := &Tuner{o: o, stop: make(chan struct{})}
+	t := &Tuner{o: o}
 	gogc, limit := "GOGC="+os.Getenv("GOGC"), "GOMEMLIMIT="+os.Getenv("GOMEMLIMIT")
 	if gogc == "GOGC=" {
 		t.percent = MaxPercent
 		debug.SetGCPercent(t.percent)
 		gogc = fmt.Sprintf("%d, follows the live heap", t.percent)
-		t.wg.Add(1)
-		go t.run()
+		t.watch()
 	}
 	if limit == "GOMEMLIMIT=" {
 		limit = "none: no container limit"
-		if has, source := containerMemory("/"); has > 0 {
+		if has, source := cgroup.MemoryLimit("/"); has > 0 {
 			n := memoryLimit(has, o.Reserved)
 			debug.SetMemoryLimit(n)
 			limit = fmt.Sprintf("%d MiB of %d MiB (%s)", n>>20, has>>20, source)
@@ -73,31 +72,32 @@ func memoryLimit(container, reserved int64) int64 {
 	return max(int64(float64(container-reserved)*MemoryShare), minMemoryLimit)
 }
 
-// percentFor is GOGC for a live heap of so many bytes.
-func percentFor(live uint64) int {
+// percentFor is GOGC for a live heap of so many bytes, of which buffers belong to connections. Buffers earn no headroom:
+// they cost nothing to scan, and their budget would mean little if the heap could double. They count twice, for the pooled
+// and outgrown ones that the collector also finds alive.
+func percentFor(live, buffers uint64) int {
 	if live == 0 {
 		return MaxPercent
 	}
-	return int(min(max(Headroom*100/live, minPercent), MaxPercent))
+	headroom := max(Headroom, live-min(2*buffers, live))
+	return int(min(max(headroom*100/live, minPercent), MaxPercent))
 }
 
-func (t *Tuner) run() {
-	defer t.wg.Done()
-	ticker := t.o.Clock.NewTicker(stepInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-t.stop:
-			return
-		case <-ticker.C():
+// watch has step called after each collection. A timer would be too late: buffers can fill in a fraction of a second.
+func (t *Tuner) watch() {
+	runtime.AddCleanup(new(*byte), func(t *Tuner) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if !t.closed {
+			t.watch()
 			t.step(liveHeap())
 		}
-	}
+	}, t)
 }
 
-// step follows the live heap once it has moved GOGC by a quarter.
+// step follows the live heap once it has moved GOGC by a quarter. A change stops all threads for some 20 µs.
 func (t *Tuner) step(live uint64) {
-	want := percentFor(live)
+	want := percentFor(live, uint64(max(budget.Process.Used(), 0)))
 	if want*4 <= t.percent*5 && want*4 >= t.percent*3 {
 		return
 	}
@@ -115,6 +115,7 @@ func liveHeap() uint64 {
 
 // Close ends the following.
 func (t *Tuner) Close() {
-	close(t.stop)
-	t.wg.Wait()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.closed = true
 }

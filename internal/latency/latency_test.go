@@ -250,6 +250,7 @@ type wall struct {
 }
 
 func (w *wall) Now() time.Time { return w.Clock.Now().Add(w.ahead) }
+func (w *wall) Millis() int64  { return w.Now().UnixMilli() }
 
 func TestWallTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -72,7 +72,11 @@ func (r *Recorder) Now() int64 {
 // millis is the wall time, ms since 1970, at a monotonic time. A step of the wall clock is seen after wallFor.
 func (r *Recorder) millis(now int64) int64 {
 	if now >= r.wallUntil.Load() {
-		r.wallOffset.Store(r.clock.Now().UnixNano() - now) // before wallUntil: nobody may see the old one as fresh
+		wall := r.clock.Now().UnixNano()
+		if r.clock != clock.System { // only Millis shows the steps of other clocks
+			wall = r.clock.Millis()*int64(time.Millisecond) + wall%int64(time.Millisecond)
+		}
+		r.wallOffset.Store(wall - now) // before wallUntil: nobody may see the old one as fresh
 		r.wallUntil.Store(now + wallFor)
 	}
 	return (r.wallOffset.Load() + now) / int64(time.Millisecond)

@@ -30,6 +30,7 @@ type conn struct {
 	opened      bool // OnOpen succeeded
 	handedOver  bool // to the TLS engine
 	pausedBytes int  // received since the connection was paused
+	throttled   bool // not read until the budget has room
 
 	// guarded by Mu
 	cond    sync.Cond // the pen was put down
@@ -60,6 +61,15 @@ func (c *conn) closeLocked(reason error) {
 	_ = c.g.Close() // queued to the loop, which calls finish
 }
 
+// ResumeReading implements budget.Conn.
+func (c *conn) ResumeReading() {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	if !c.Closing.Load() {
+		_ = c.g.Wake(nil) // fails only when the loop has ended
+	}
+}
+
 // finish is the end, on the loop; err is gnet's: nil when we closed, io.EOF when the peer did.
 func (c *conn) finish(err error) {
 	c.Mu.Lock()
@@ -81,6 +91,7 @@ func (c *conn) finish(err error) {
 	c.Mu.Unlock()
 	held := c.in.Buffered()
 	c.in.Release()
+	c.Account().Close()
 	if !c.handedOver {
 		c.eng.journal.Closed(c, conns.End{Reason: reason, PendingBytes: pending, HeldBytes: held})
 		if c.opened {

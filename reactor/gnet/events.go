@@ -20,6 +20,7 @@ func (ev *events) OnOpen(g gn.Conn) ([]byte, gn.Action) {
 	c := g.Context().(*conn)
 	c.g, c.fd, c.loop = g, g.Fd(), ev.eng.loopOf(g.EventLoop())
 	c.enrolled = true
+	c.OpenAccount(ev.eng.opts.Budget, c)
 	ev.eng.table.Add(c)
 	return nil, gn.None
 }

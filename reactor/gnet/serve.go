@@ -40,6 +40,7 @@ func (c *conn) serve(p []byte) gn.Action {
 				err = perr
 			}
 			_ = c.send(&lp.out, true) // a closed connection is seen below
+			clear(frames)             // they would keep a released buffer alive
 		}
 		if err != nil {
 			return c.closeNow(err)
@@ -48,8 +49,7 @@ func (c *conn) serve(p []byte) gn.Action {
 			return gn.Close
 		}
 		if len(frames) == 0 {
-			c.in.Keep(p)
-			return gn.None
+			return c.keep(p)
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (c *conn) closeNow(reason error) gn.Action {
 	return gn.Close
 }
 
-// hold keeps what a paused connection sends. gnet cannot stop reading, so there is a limit.
+// hold keeps what a paused connection sends. It is still read, so there is a limit.
 func (c *conn) hold(p []byte) gn.Action {
 	if c.Closing.Load() {
 		return gn.Close
@@ -73,7 +73,20 @@ func (c *conn) hold(p []byte) gn.Action {
 	if c.pausedBytes += len(p); c.pausedBytes > c.eng.opts.MaxPausedInboundBytes {
 		return c.closeNow(fmt.Errorf("%w and keeps sending", reactor.ErrSlowReader))
 	}
+	return c.keep(p)
+}
+
+// keep holds p until the next turn, and stops or resumes reading as the budget says.
+func (c *conn) keep(p []byte) gn.Action {
 	c.in.Keep(p)
+	wait, err := c.ChargeInput(&c.in)
+	if err == nil && wait != c.throttled {
+		c.throttled = wait
+		err = c.setReadInterest(!wait)
+	}
+	if err != nil {
+		return c.closeNow(err)
+	}
 	return gn.None
 }
 

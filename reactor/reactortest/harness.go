@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"skylark/internal/budget"
 	"skylark/reactor"
 )
 
@@ -72,6 +73,12 @@ func Run(t *testing.T, h Harness) {
 		{"PendingLimit", false, testPendingLimit},
 		{"ManyWriters", false, testManyWriters},
 
+		{"StalledSenders", true, testStalledSenders},
+		{"StalledReaders", false, testStalledReaders},
+		{"LargeFramesTakeTurns", true, testLargeFramesTakeTurns},
+		{"ReaderAmongStalledOnes", false, testReaderAmongStalledOnes},
+		{"UnreadableMapping", false, testUnreadableMapping},
+
 		{"MaxConnections", false, testMaxConnections},
 		{"Idle", false, testIdle},
 		{"Malformed", false, testMalformed},
@@ -111,12 +118,16 @@ func start(t *testing.T, h Harness, o reactor.Options) *rig {
 	r := &rig{t: t, h: h, server: newServer(), log: &logBuffer{}}
 	o.Listen = []string{"127.0.0.1:0"}
 	o.Loops = 2
+	if o.Budget == nil {
+		o.Budget = budget.New(budget.DefaultLimitBytes)
+	}
 	o.Log = slog.New(slog.NewTextHandler(r.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	r.engine = h.New(o)
 	require.NoError(t, r.engine.Start(r.server))
 	t.Cleanup(func() {
 		r.stop()
 		r.server.finalCheck(t)
+		require.Zero(t, o.Budget.Used(), "bytes left in the budget")
 		if t.Failed() {
 			t.Logf("engine's log:\n%s", r.log.tail())
 		}

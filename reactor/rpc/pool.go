@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/budget"
+	"skylark/internal/clock"
 	"skylark/internal/latency"
 	"skylark/reactor"
 )
@@ -31,6 +33,11 @@ type PoolOptions struct {
 
 // DefaultPoolBytes bounds the frames that wait in one pool, unless PoolOptions.MaxBytes says otherwise.
 const DefaultPoolBytes = 256 << 20
+
+// maxUnsentBytes is how much a worker gathers before it passes responses to the connection, where the budget counts them.
+const maxUnsentBytes = 256 << 10
+
+const backlogRemark = overloadRemark + ": this connection has unread responses and connectionBufferMaxBytes is near"
 
 // sweepInterval is how often the head of a queue that holds something is checked against MaxWait (Java: 10 ms).
 const sweepInterval = 10 * time.Millisecond
@@ -188,20 +195,28 @@ func (p *Pool) serve(id int, t *Turn, out *reactor.Outbox, u *unit, depth int) {
 	t.conn, t.out = u.conn, out
 	t.beginSpan(u.arrived, depth)
 	defer t.span.End(u.conn.RemoteAddr())
-	waited := time.Duration(t.millis-u.millis) * time.Millisecond
+	began := clock.Steady(p.server.clock)
+	waited := time.Duration(began-u.millis) * time.Millisecond
 	if p.o.MaxWait > 0 && waited >= p.o.MaxWait {
 		for i := range u.frames {
 			t.span.Count(u.frames[i].rt.class, u.frames[i].rt.code)
 		}
-		u.answerFrom(0, codeSystemBusy, p.timeoutRemark(waited, depth+len(u.frames), t.millis))
+		u.answerFrom(0, codeSystemBusy, p.timeoutRemark(waited, depth+len(u.frames), began))
 		t.reset()
 		u.release()
 		return
 	}
 	w := &p.busy[id]
 	for i := range u.frames {
+		if out.Size() >= maxUnsentBytes {
+			_ = u.conn.SendOutbox(out) // a closed connection needs no answer
+		}
+		if backlogged(u.conn) {
+			u.answerFrom(i, codeSystemBusy, backlogRemark)
+			break
+		}
 		if i > 0 && p.o.MaxWait > 0 { // those before it may have taken long
-			now := p.server.clock.Millis()
+			now := clock.Steady(p.server.clock)
 			if waited = time.Duration(now-u.millis) * time.Millisecond; waited >= p.o.MaxWait {
 				u.answerFrom(i, codeSystemBusy, p.timeoutRemark(waited, depth+len(u.frames)-i, now))
 				break
@@ -214,7 +229,7 @@ func (p *Pool) serve(id int, t *Turn, out *reactor.Outbox, u *unit, depth int) {
 		t.req = Request{Cmd: &t.cmd, turn: t}
 		t.span.Count(u.frames[i].rt.class, t.cmd.Code)
 		w.code.Store(int32(t.cmd.Code))
-		w.since.Store(t.millis)
+		w.since.Store(began)
 		p.server.serve(u.frames[i].rt, &t.req)
 	}
 	t.end()
@@ -227,6 +242,12 @@ func (p *Pool) serve(id int, t *Turn, out *reactor.Outbox, u *unit, depth int) {
 	u.release()
 }
 
+// backlogged reports that memory is short and c has not read its earlier responses.
+func backlogged(c reactor.Conn) bool {
+	account := budget.Of(c)
+	return account.Evicted() || account.Tight() && c.PendingBytes() >= maxUnsentBytes
+}
+
 // sweep refuses queued requests that waited too long while every worker was busy, or all while the pool is stalled.
 func (p *Pool) sweep() {
 	if p.o.Stalled != nil && p.o.Stalled() {
@@ -235,7 +256,7 @@ func (p *Pool) sweep() {
 				"size of queue: %d", waited.Milliseconds(), size)
 		})
 	}
-	now := p.server.clock.Millis()
+	now := clock.Steady(p.server.clock)
 	var late []*unit
 	p.mu.Lock()
 	size := p.waiting
@@ -293,7 +314,7 @@ func (p *Pool) HeadWait() time.Duration {
 	if p.depth() == 0 {
 		return 0
 	}
-	return time.Duration(p.server.clock.Millis()-p.queue[p.head].millis) * time.Millisecond
+	return time.Duration(clock.Steady(p.server.clock)-p.queue[p.head].millis) * time.Millisecond
 }
 
 // RefuseAll answers everything that waits with SYSTEM_BUSY and the remark that why makes of the wait and queue size
@@ -309,7 +330,7 @@ func (p *Pool) RefuseAll(why func(waited time.Duration, size int) string) {
 		p.empty.Broadcast()
 	}
 	p.mu.Unlock()
-	now := p.server.clock.Millis()
+	now := clock.Steady(p.server.clock)
 	for _, u := range all {
 		u.answerFrom(0, codeSystemBusy, why(time.Duration(now-u.millis)*time.Millisecond, size))
 		u.release()

@@ -1,10 +1,12 @@
 package rpc
 
 import (
+	"encoding/binary"
 	"errors"
 
 	"skylark/codec"
 	"skylark/reactor"
+	"skylark/zerocopy"
 )
 
 // Request is one request while it is served. It and its command live until Process returns; Defer makes what is
@@ -28,9 +30,26 @@ func (r *Request) Millis() int64 { return r.turn.millis }
 
 // Reply puts the answer into the turn's outbox; a oneway request gets none.
 func (r *Request) Reply(c *codec.Command) {
-	if !r.Cmd.IsOneway() {
-		r.turn.out.SetBuffer(c.AppendTo(r.turn.out.Buffer()))
+	switch t := r.turn; {
+	case r.Cmd.IsOneway():
+	case !t.onLoop && len(c.Body) >= maxUnsentBytes:
+		_ = sendLarge(t.conn, t.out, c) // a closed connection needs no answer
+	default:
+		t.out.SetBuffer(c.AppendTo(t.out.Buffer()))
 	}
+}
+
+// sendLarge sends what out holds and then c, without a copy of the body that no budget would count.
+func sendLarge(conn reactor.Conn, out *reactor.Outbox, c *codec.Command) error {
+	header, start := *c, len(out.Buffer())
+	header.Body = nil
+	buf := header.AppendTo(out.Buffer())
+	binary.BigEndian.PutUint32(buf[start:], binary.BigEndian.Uint32(buf[start:])+uint32(len(c.Body)))
+	out.SetBuffer(buf)
+	var body zerocopy.Segments
+	body.Add(zerocopy.Segment{Bytes: c.Body})
+	out.AddSegments(&body)
+	return conn.SendOutbox(out)
 }
 
 // OK answers code 0 without fields or body.
@@ -98,6 +117,9 @@ func (d *Deferred) Response(code int, remark string) *codec.Command {
 func (d *Deferred) Reply(c *codec.Command) error {
 	if d.Oneway {
 		return nil
+	}
+	if len(c.Body) >= maxUnsentBytes {
+		return sendLarge(d.Conn, new(reactor.Outbox), c)
 	}
 	return d.Conn.Send(c.AppendTo(nil))
 }

@@ -3,9 +3,13 @@ package rpc
 import (
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"sync"
+	"unsafe"
 
 	"skylark/codec"
+	"skylark/internal/budget"
+	"skylark/internal/clock"
 	"skylark/internal/latency"
 	"skylark/reactor"
 )
@@ -112,7 +116,7 @@ func (t *Turn) queue(rt *route, f codec.Frame) {
 	}
 	if u == nil {
 		u = unitPool.Get().(*unit)
-		u.conn, u.pool, u.millis, u.arrived = t.conn, rt.pool, t.millis, t.span.Began()
+		u.conn, u.pool, u.millis, u.arrived = t.conn, rt.pool, clock.Steady(t.server.clock), t.span.Began()
 		t.units = append(t.units, u)
 	}
 	u.add(rt, f)
@@ -120,7 +124,11 @@ func (t *Turn) queue(rt *route, f codec.Frame) {
 
 func (t *Turn) submitUnits() {
 	for _, u := range t.units {
-		if refused := u.pool.submit(u); refused != nil {
+		refused := u
+		if u.charge() {
+			refused = u.pool.submit(u)
+		}
+		if refused != nil {
 			refused.answerFrom(0, codeSystemBusy, overloadRemark)
 			refused.release()
 		}
@@ -131,11 +139,13 @@ func (t *Turn) submitUnits() {
 type unit struct {
 	conn   reactor.Conn
 	pool   *Pool
-	millis int64 // when it came
+	millis int64 // when it came, by clock.Steady
 	buf    []byte
 	frames []unitFrame
 	// arrived is millis by the latency recorder's clock.
 	arrived int64
+	// charged is what the unit has taken from the account of conn.
+	charged int
 }
 
 type unitFrame struct {
@@ -155,6 +165,26 @@ func (u *unit) add(rt *route, f codec.Frame) {
 	u.buf = append(u.buf, f.Header...)
 	u.buf = append(u.buf, f.Body...)
 	u.frames = append(u.frames, unitFrame{rt: rt, typ: f.Type, start: start, end: len(u.buf), headerLen: len(f.Header)})
+}
+
+// charge takes the unit's memory from the budget, and reports whether there was room.
+func (u *unit) charge() bool {
+	account := budget.Of(u.conn)
+	if !account.Enqueue(u.bytes()) {
+		if cap(u.buf) <= 2*len(u.buf) {
+			return false
+		}
+		u.buf, u.frames = slices.Clone(u.buf), slices.Clone(u.frames) // a small request got large pooled buffers
+		if !account.Enqueue(u.bytes()) {
+			return false
+		}
+	}
+	u.charged = u.bytes()
+	return true
+}
+
+func (u *unit) bytes() int {
+	return int(unsafe.Sizeof(*u)) + cap(u.buf) + cap(u.frames)*int(unsafe.Sizeof(unitFrame{}))
 }
 
 func (u *unit) frame(i int) codec.Frame {
@@ -193,6 +223,8 @@ func (u *unit) answerFrom(i, code int, remark string) {
 }
 
 func (u *unit) release() {
+	budget.Of(u.conn).Dequeue(u.charged)
+	u.charged = 0
 	if cap(u.buf) > maxPooledUnitBytes {
 		return
 	}

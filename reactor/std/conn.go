@@ -25,7 +25,6 @@ type conn struct {
 
 	// of the reader
 	in     reactor.Inbound
-	outbox reactor.Outbox
 	opened bool
 
 	// guarded by Mu
@@ -33,6 +32,7 @@ type conn struct {
 	writing bool      // a writer runs
 	closed  bool      // the reader is at its end: nothing is queued any more
 	hurry   bool      // the writer is to leave
+	granted bool      // the budget has room for the reader
 }
 
 func newConn(e *Engine, nc net.Conn) *conn {
@@ -57,6 +57,14 @@ func (c *conn) closeLocked(reason error) {
 	_ = c.raw.SetReadDeadline(longAgo)
 }
 
+// ResumeReading implements budget.Conn.
+func (c *conn) ResumeReading() {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	c.granted = true
+	c.cond.Broadcast()
+}
+
 // finish ends the connection; reason is the reader's, that of an earlier Close goes first.
 func (c *conn) finish(reason error) {
 	c.Mu.Lock()
@@ -64,7 +72,7 @@ func (c *conn) finish(reason error) {
 	c.closed = true
 	reason = c.Reason
 	pending := c.Out.Size()
-	ours := reason != nil && !conns.IsBroken(reason) && !errors.Is(reason, reactor.ErrSlowReader)
+	ours := reason != nil && !conns.IsBroken(reason) && !errors.Is(reason, reactor.ErrSlowReader) && !c.Account().Evicted()
 	flushed := ours && c.flushLocked()
 	c.hurry = true
 	if c.writing {
@@ -82,7 +90,7 @@ func (c *conn) finish(reason error) {
 	}
 	c.eng.journal.Closed(c, conns.End{Reason: reason, PendingBytes: pending, HeldBytes: c.in.Buffered()})
 	c.in.Release()
-	c.outbox.Release()
+	c.Account().Close()
 	if c.opened {
 		c.eng.guard.Close(c, reason)
 	}

@@ -79,6 +79,7 @@ func (e *Engine) Adopt(nc net.Conn, head []byte) {
 		return
 	}
 	e.readers.Add(1)
+	c.OpenAccount(e.opts.Budget, c)
 	e.table.Add(c)
 	e.mu.Unlock()
 	go c.run(head)

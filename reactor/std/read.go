@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync"
 	"time"
 
 	"skylark/codec"
@@ -92,10 +93,9 @@ func (c *conn) turn(p []byte, scratch []codec.Frame) ([]codec.Frame, error) {
 		frames, rest, err := c.in.Split(p, scratch[:0])
 		scratch, p = frames, rest
 		if len(frames) > 0 {
-			if perr := c.eng.guard.Frames(c, frames, &c.outbox); perr != nil {
+			if perr := c.handle(frames); perr != nil {
 				return scratch, perr
 			}
-			_ = c.queue(&c.outbox, nil, true) // the loop ends by closing
 		}
 		switch {
 		case err != nil:
@@ -104,9 +104,39 @@ func (c *conn) turn(p []byte, scratch []codec.Frame) ([]codec.Frame, error) {
 			return scratch, reactor.ErrClosed
 		case len(frames) == 0:
 			c.in.Keep(p)
-			return scratch, nil
+			return scratch, c.waitForBudget()
 		}
 	}
+}
+
+// outboxes are shared, so that an idle connection does not keep the buffer of its largest response.
+var outboxes = sync.Pool{New: func() any { return new(reactor.Outbox) }}
+
+// handle passes frames to the handler and queues its responses.
+func (c *conn) handle(frames []codec.Frame) error {
+	out := outboxes.Get().(*reactor.Outbox)
+	err := c.eng.guard.Frames(c, frames, out)
+	_ = c.queue(out, nil, true) // the caller notices a closed connection
+	out.Release()
+	outboxes.Put(out)
+	clear(frames) // they would keep a released buffer alive
+	return err
+}
+
+// waitForBudget returns when the connection may be read again, or with the reason to end it.
+func (c *conn) waitForBudget() error {
+	for !c.Closing.Load() {
+		if wait, err := c.ChargeInput(&c.in); !wait {
+			return err
+		}
+		c.Mu.Lock()
+		for !c.granted && !c.Closing.Load() {
+			c.cond.Wait()
+		}
+		c.granted = false
+		c.Mu.Unlock()
+	}
+	return reactor.ErrClosed
 }
 
 // waitResumed waits until the peer has read enough; false when the connection is closing.

@@ -4,6 +4,7 @@ import (
 	"net"
 	"sync"
 
+	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/internal/conns"
 )
@@ -88,23 +89,34 @@ type writer struct {
 
 var writers = sync.Pool{New: func() any { return &writer{} }}
 
-// fill takes the first runs of q, as they are for a connection with writev, else joined.
+// fill takes the first runs of q.
 func (w *writer) fill(q *reactor.Outbound, nc net.Conn) {
+	limit := maxJoinedWrite
 	if _, ok := nc.(*net.TCPConn); ok {
-		w.runs = q.Buffers(w.runs[:0], maxVecWrite)
-		return
+		limit = maxVecWrite
 	}
-	w.runs = q.Buffers(w.runs[:0], maxJoinedWrite)
-	if len(w.runs) > 1 {
-		w.joined = w.joined[:0]
-		for _, b := range w.runs {
-			w.joined = append(w.joined, b...)
-		}
-		w.runs = append(w.runs[:0], w.joined)
-	}
+	w.runs = q.Buffers(w.runs[:0], limit)
 }
 
+// join copies the runs into one. Even a single run is copied: a fault on its mapping must happen here, where no lock is
+// held, and not inside the connection's Write.
+func (w *writer) join() (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	w.joined = w.joined[:0]
+	for _, b := range w.runs {
+		w.joined = append(w.joined, b...)
+	}
+	return nil
+}
+
+// write writes the runs, as they are to a connection with writev, else joined.
 func (w *writer) write(nc net.Conn) (int, error) {
+	if _, ok := nc.(*net.TCPConn); !ok {
+		if err := w.join(); err != nil {
+			return 0, err
+		}
+		return nc.Write(w.joined)
+	}
 	if len(w.runs) == 1 {
 		return nc.Write(w.runs[0])
 	}

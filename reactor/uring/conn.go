@@ -26,7 +26,7 @@ type conn struct {
 	cancelling bool   // its cancellation is
 	finishing  bool
 	ours       bool // we end it, not the peer
-	inLine     bool // waits for a free send
+	throttled  bool // not read until the budget has room
 	opened     bool // OnOpen succeeded
 	handedOver bool // to the TLS engine
 	in         reactor.Inbound
@@ -42,6 +42,7 @@ func newConn(e *Engine, fd int, remote, local netip.AddrPort) *conn {
 	c := &conn{eng: e, fd: fd}
 	c.Init(e.table, &e.opts, remote, local)
 	c.in.Init(e.opts.MaxFrameBytes)
+	c.OpenAccount(e.opts.Budget, c)
 	return c
 }
 
@@ -56,4 +57,14 @@ func (c *conn) closeLocked(reason error) {
 		return
 	}
 	c.lp.post(c) // calls finish
+}
+
+// ResumeReading implements budget.Conn.
+func (c *conn) ResumeReading() {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	if !c.Closing.Load() {
+		c.resumed.Store(true)
+		c.lp.post(c)
+	}
 }

@@ -30,7 +30,7 @@
 // mappings of their own. What is sent is kept by the connection's queue or by the outbox in the send, and dropped by the
 // completion alone: a peer that vanishes, or a Close, cancels the request and then waits for it. A descriptor is closed
 // when no request names it and nobody has the pen, so no number is used again too early. Bounds of a loop: receiveBuffers,
-// sendOps (who finds none free waits in line), and one queue for each connection with the limits of package reactor.
+// and for each connection one send and one queue with the limits of package reactor.
 //
 // A paused connection has its receive cancelled, so the peer's socket fills up; what came before that is held.
 //

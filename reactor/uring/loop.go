@@ -41,9 +41,8 @@ type loop struct {
 	boxes    []*reactor.Outbox
 	ops      []*sendOp // by number
 	freeOps  []*sendOp
-	waiting  []*conn // for a free op
 	wakeWord arena
-	opMem    arena
+	opMem    []arena
 	inline   uint32 // answers of this turn in the ring: they complete while they are submitted
 	hurry    bool   // something waits for one of them
 }
@@ -100,17 +99,18 @@ func (lp *loop) open() (err error) {
 	if lp.wakeWord, err = newArena(8); err != nil {
 		return err
 	}
-	if lp.ops, lp.opMem, err = newSendOps(); err != nil {
+	if err = lp.addOps(); err != nil {
 		return err
 	}
-	lp.freeOps = append(lp.freeOps, lp.ops...)
 	return lp.ring.open(lp.eng.opts.ReadBufferBytes)
 }
 
 // close frees what open made, also after a failed one.
 func (lp *loop) close() {
 	lp.ring.close()
-	lp.opMem.free()
+	for i := range lp.opMem {
+		lp.opMem[i].free()
+	}
 	lp.wakeWord.free()
 	if lp.wakefd >= 0 {
 		_ = unix.Close(lp.wakefd)

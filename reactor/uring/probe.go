@@ -37,7 +37,7 @@ func probe() (err error) {
 		return fmt.Errorf("reactor: socketpair: %w", err)
 	}
 	defer func() { _, _ = unix.Close(fds[0]), unix.Close(fds[1]) }()
-	ops, mem, err := newSendOps()
+	ops, mem, err := newSendOps(0)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ const (
 	receiveBuffers = 16
 	receiveShare   = 4
 	bufferGroup    = 1
-	// sendOps is how many sends a loop has in the ring at once, sendVecs the iovecs of each.
+	// sendOps is how many sends a loop allocates at a time, sendVecs the iovecs of each.
 	sendOps  = 64
 	sendVecs = 128
 	// maxRegistered is how many rings a thread can register (IO_RINGFD_REG_MAX).
@@ -214,17 +214,17 @@ func (op *sendOp) prepare(e *giouring.SubmissionQueueEntry, fd int, flags uint32
 	e.UserData = tag(kindSend, op.n)
 }
 
-// newSendOps cuts the headers and vectors of all sends out of an arena.
-func newSendOps() (ops []*sendOp, mem arena, err error) {
+// newSendOps cuts the headers and vectors of sendOps sends out of an arena, and numbers them from first.
+func newSendOps(first int) (ops []*sendOp, mem arena, err error) {
 	const each = int(unsafe.Sizeof(unix.Msghdr{})) + sendVecs*int(unsafe.Sizeof(unix.Iovec{}))
 	if mem, err = newArena(sendOps * each); err != nil {
 		return nil, mem, err
 	}
 	for i := range sendOps {
 		b := mem.b[i*each:]
-		op := &sendOp{n: uint32(i), hdr: (*unix.Msghdr)(unsafe.Pointer(&b[0]))}
-		first := (*unix.Iovec)(unsafe.Pointer(&b[unsafe.Sizeof(unix.Msghdr{})]))
-		op.iov = unsafe.Slice(first, sendVecs)
+		op := &sendOp{n: uint32(first + i), hdr: (*unix.Msghdr)(unsafe.Pointer(&b[0]))}
+		iov := (*unix.Iovec)(unsafe.Pointer(&b[unsafe.Sizeof(unix.Msghdr{})]))
+		op.iov = unsafe.Slice(iov, sendVecs)
 		ops = append(ops, op)
 	}
 	return ops, mem, nil

@@ -19,7 +19,7 @@ import (
 // receive puts a receive into the ring, unless there is one or none is wanted: a paused connection is not read
 // from, its peer's socket fills up.
 func (c *conn) receive() {
-	if c.receiving || c.finishing || c.Closing.Load() || c.Out.Paused() {
+	if c.receiving || c.finishing || c.throttled || c.Closing.Load() || c.Out.Paused() {
 		return
 	}
 	e := c.lp.ring.entry()
@@ -110,6 +110,7 @@ func (c *conn) serve(p []byte) {
 				err = perr
 			}
 			c.answer()
+			clear(frames) // they would keep a released buffer alive
 		}
 		if err != nil {
 			c.finish(err)
@@ -119,7 +120,7 @@ func (c *conn) serve(p []byte) {
 			return // in the mail
 		}
 		if len(frames) == 0 {
-			c.in.Keep(p)
+			c.keep(p)
 			c.receive()
 			return
 		}
@@ -133,7 +134,18 @@ func (c *conn) hold(p []byte) {
 		c.finish(fmt.Errorf("%w and keeps sending", reactor.ErrSlowReader))
 		return
 	}
+	c.keep(p)
+}
+
+// keep holds p until the next turn, and stops receiving if the budget says so.
+func (c *conn) keep(p []byte) {
 	c.in.Keep(p)
+	var err error
+	if c.throttled, err = c.ChargeInput(&c.in); err != nil {
+		c.finish(err)
+	} else if c.throttled {
+		c.stopReceiving()
+	}
 }
 
 // begin looks at the first bytes of a connection; false ends the turn.
@@ -215,6 +227,7 @@ func (c *conn) tryEnd() {
 	c.Mu.Unlock()
 	held := c.in.Buffered()
 	c.in.Release()
+	c.Account().Close()
 	c.lp.forget(c)
 	c.slot = 0
 	if !c.handedOver {

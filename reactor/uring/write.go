@@ -3,7 +3,6 @@
 package uring
 
 import (
-	"slices"
 	"syscall"
 	"unsafe"
 
@@ -179,7 +178,7 @@ func (c *conn) writeLast() {
 func (c *conn) answer() {
 	lp := c.lp
 	size := lp.out.Size()
-	if size == 0 || size > maxRingAnswer || len(lp.freeOps) == 0 || lp.out.HasSegments() {
+	if size == 0 || size > maxRingAnswer || len(lp.freeOps) == 0 || lp.inline >= sendOps || lp.out.HasSegments() {
 		_ = c.send(lp.out, true) // a closed connection is seen by the caller
 		return
 	}
@@ -221,10 +220,13 @@ func (c *conn) writeOn() {
 	if c.writing || c.closed || c.Out.Empty() {
 		return
 	}
-	op := c.lp.takeOp(c)
-	if op == nil {
-		return
+	if len(c.lp.freeOps) == 0 {
+		if err := c.lp.addOps(); err != nil {
+			c.closeLocked(err)
+			return
+		}
 	}
+	op := c.lp.takeOp(c)
 	c.writing = true
 	c.Out.Fill(op, maxQueueWrite)
 	e := c.lp.ring.entry()
@@ -235,17 +237,20 @@ func (c *conn) writeOn() {
 	c.inflight++
 }
 
-// takeOp takes a send for c, or notes that c waits for one.
+// addOps makes more sends. A send to a peer that does not read stays in the ring, so with a fixed number such peers would
+// block all others. A connection has at most one send, of 2 KiB.
+func (lp *loop) addOps() error {
+	ops, mem, err := newSendOps(len(lp.ops))
+	if err != nil {
+		return err
+	}
+	lp.ops, lp.freeOps, lp.opMem = append(lp.ops, ops...), append(lp.freeOps, ops...), append(lp.opMem, mem)
+	return nil
+}
+
+// takeOp takes a send for c. One must be free.
 func (lp *loop) takeOp(c *conn) *sendOp {
 	n := len(lp.freeOps)
-	if n == 0 {
-		if !c.inLine {
-			c.inLine = true
-			lp.waiting = append(lp.waiting, c)
-		}
-		lp.hurry = true
-		return nil
-	}
 	op := lp.freeOps[n-1]
 	lp.freeOps = lp.freeOps[:n-1]
 	op.c = c
@@ -291,11 +296,5 @@ func (lp *loop) sent(op *sendOp, res int32) {
 		c.tryEnd()
 	} else {
 		c.writeOn()
-	}
-	for len(lp.freeOps) > 0 && len(lp.waiting) > 0 {
-		next := lp.waiting[0]
-		lp.waiting = slices.Delete(lp.waiting, 0, 1)
-		next.inLine = false
-		next.writeOn()
 	}
 }

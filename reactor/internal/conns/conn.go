@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"skylark/internal/budget"
 	"skylark/reactor"
 )
 
@@ -17,6 +18,7 @@ type Conn struct {
 	remote, local netip.AddrPort
 	context       atomic.Pointer[any]
 	traffic       atomic.Uint32 // tick
+	account       *budget.Account
 
 	// Closing is set once, under Mu, when nothing more is taken from callers.
 	Closing atomic.Bool
@@ -33,6 +35,25 @@ func (c *Conn) Init(t *Table, o *reactor.Options, remote, local netip.AddrPort) 
 	c.id, c.table, c.remote, c.local = NextID(), t, remote, local
 	c.Out.Init(o)
 	c.Touch()
+}
+
+// OpenAccount enters the connection into a budget. self is the engine's connection, which embeds c.
+func (c *Conn) OpenAccount(b *budget.Budget, self budget.Conn) {
+	c.account = b.Open(self)
+	c.Out.SetAccount(c.account)
+}
+
+// Account returns the connection's part of the budget; see budget.Of.
+func (c *Conn) Account() *budget.Account { return c.account }
+
+// ChargeInput records what in holds at the end of a turn. wait means that the connection should not be read until its
+// ResumeReading is called. An error ends the connection. The caller does not hold Mu.
+func (c *Conn) ChargeInput(in *reactor.Inbound) (wait bool, err error) {
+	wait = c.account.SetInput(in.Usage())
+	if c.account.Evicted() {
+		return false, budget.ErrExhausted
+	}
+	return wait, nil
 }
 
 // ID implements reactor.Conn and Member.
@@ -85,6 +106,9 @@ func (c *Conn) BeginCloseLocked(reason error) bool {
 		return false
 	}
 	c.Closing.Store(true)
+	if c.account.Evicted() {
+		reason = budget.ErrExhausted
+	}
 	c.Reason = reason
 	return true
 }

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"syscall"
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/budget"
+	"skylark/internal/vfs"
 	"skylark/reactor"
 )
 
@@ -96,10 +99,12 @@ func classify(reason error) (endKind, slog.Level) {
 	switch {
 	case reason == nil, errors.Is(reason, reactor.ErrStopped), errors.Is(reason, reactor.ErrIdle):
 		return endOrderly, slog.LevelDebug
-	case errors.Is(reason, reactor.ErrSlowReader):
+	case errors.Is(reason, reactor.ErrSlowReader), errors.Is(reason, budget.ErrExhausted):
 		return endSlow, slog.LevelWarn
 	case errors.Is(reason, codec.ErrMalformed):
 		return endMalformed, slog.LevelWarn
+	case errors.Is(reason, vfs.ErrFault), errors.Is(reason, syscall.EFAULT), errors.Is(reason, syscall.EIO):
+		return endOther, slog.LevelError // a file could not be read; the peer is not to blame
 	case errors.Is(reason, errBroken):
 		return endBroken, slog.LevelDebug
 	}

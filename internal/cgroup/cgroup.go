@@ -1,4 +1,5 @@
-package goruntime
+// Package cgroup reads the limits that control groups set for this process.
+package cgroup
 
 import (
 	"bufio"
@@ -12,10 +13,10 @@ import (
 // noLimit: cgroup v1 says "no limit" with a number close to 2^63.
 const noLimit = 1 << 60
 
-// containerMemory is the smallest memory limit of the process's control groups, in bytes, and the file that sets it; 0
+// MemoryLimit is the smallest memory limit of the process's control groups, in bytes, and the file that sets it; 0
 // without one. Both versions of cgroups are looked at, the process's own group and all above it, as the kernel does. root
 // is where the file system begins ("/").
-func containerMemory(root string) (limit int64, source string) {
+func MemoryLimit(root string) (limit int64, source string) {
 	groups, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	if err != nil {
 		return 0, ""
