@@ -94,6 +94,10 @@ func (q *Outbound) Append(o *Outbox, skip int, now uint32) {
 
 // PutBackBytes is AppendBytes to the front: the rest of a direct write, which others may have queued behind.
 func (q *Outbound) PutBackBytes(p []byte, now uint32) {
+	if q.size == 0 {
+		q.AppendBytes(p, now)
+		return
+	}
 	var front Outbound
 	front.copyIn(p)
 	q.prepend(&front, now)
@@ -138,7 +142,7 @@ func (q *Outbound) judge() {
 
 func (q *Outbound) take(o *Outbox, skip int) {
 	o.Each(func(b []byte, owner zerocopy.Owner) {
-		if skip >= len(b) {
+		if skip >= len(b) || q.account.Evicted() {
 			skip -= len(b)
 			if owner != nil {
 				owner.Release()
@@ -156,8 +160,10 @@ func (q *Outbound) take(o *Outbox, skip int) {
 	o.Forget()
 }
 
+// copyIn stops as soon as the connection is evicted. The stream then ends inside a frame, so nothing may follow: the queue
+// takes no more, and engines must not write past it.
 func (q *Outbound) copyIn(p []byte) {
-	for len(p) > 0 {
+	for len(p) > 0 && !q.account.Evicted() {
 		t := q.tail
 		if t == nil || len(t.b) == cap(t.b) {
 			t = q.newTail(len(p))
@@ -174,6 +180,7 @@ func (q *Outbound) copyIn(p []byte) {
 		}
 		q.size += n
 		p = p[n:]
+		q.charge()
 	}
 }
 

@@ -81,8 +81,8 @@ func (c *conn) send(o *reactor.Outbox, last bool) error {
 	return c.wroteUnlock(n, n < asked, err)
 }
 
-// busyLocked: somebody else writes, or bytes wait that come before the new ones.
-func (c *conn) busyLocked() bool { return c.writing || !c.Out.Empty() }
+// busyLocked: somebody else writes, or bytes wait that come before the new ones, or such bytes were dropped.
+func (c *conn) busyLocked() bool { return c.writing || !c.Out.Empty() || c.Account().Evicted() }
 
 // queuedUnlock ends a call that only queued.
 func (c *conn) queuedUnlock() error {
@@ -119,7 +119,7 @@ func (c *conn) wroteUnlock(n int, full bool, err error) error {
 	case err != nil:
 		c.closeLocked(conns.Broken(err))
 		return reactor.ErrClosed
-	case c.Out.Empty():
+	case c.Out.Empty() && !c.Out.Overflowed():
 		return nil
 	}
 	if err := c.overflowLocked(); err != nil {
