@@ -66,6 +66,7 @@ type mark struct {
 	phy   codec.PhyOffset
 	quiet bool
 	valid bool
+	seal  seal
 }
 
 const (
@@ -75,31 +76,45 @@ const (
 
 // checkpointFile is the file; made at the first write.
 type checkpointFile struct {
-	fs   vfs.FS
-	name string
-	f    vfs.File
+	fs     vfs.FS
+	name   string
+	f      vfs.File
+	second vfs.File
 }
 
-// load reads the file; one that is missing or too short is a zero checkpoint.
-func (cf *checkpointFile) load() (c Checkpoint, m mark, found bool, err error) {
+// load reads the file. If Java's numbers are damaged, those of the seal or of the second copy count. A checkpoint that is
+// missing or damaged in all three places is zero.
+func (cf *checkpointFile) load() (c Checkpoint, m mark, damaged bool, err error) {
 	b, err := vfs.ReadFile(cf.fs, cf.name)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) < checkpointBytes {
+	if errors.Is(err, fs.ErrNotExist) {
 		return c, m, false, nil
 	}
 	if err != nil {
 		return c, m, false, fmt.Errorf("timer: %w", err)
 	}
-	if c, err = DecodeCheckpoint(b[:checkpointBytes]); err != nil {
-		return c, m, false, err
+	if c, err = DecodeCheckpoint(b); err != nil || len(b) < checkpointBytes || !c.plausible() {
+		c = Checkpoint{}
 	}
+	m = parseMark(b)
+	sealed, sl := parseSeal(b)
+	if !sl.present {
+		if second, err := vfs.ReadFile(cf.fs, cf.name+copySuffix); err == nil {
+			sealed, sl = parseSeal(second)
+		}
+	}
+	if !sl.present || c != sealed && (m.valid || c.succeeds(&sealed)) {
+		return c, m, false, nil // written by a broker that knows no seals
+	}
+	m.seal = sl
+	return sealed, m, c != sealed, nil
+}
+
+func parseMark(b []byte) mark {
 	be := binary.BigEndian
-	if len(b) >= markEnd && be.Uint64(b[56:]) == markMagic && be.Uint64(b[80:]) == uint64(crc32.ChecksumIEEE(b[:80])) {
-		m = mark{phy: codec.PhyOffset(be.Uint64(b[64:])), quiet: be.Uint64(b[72:]) == 1, valid: true}
+	if len(b) < markEnd || be.Uint64(b[56:]) != markMagic || be.Uint64(b[80:]) != uint64(crc32.ChecksumIEEE(b[:80])) {
+		return mark{}
 	}
-	if c.LastReadTimeMs < 0 || c.LastTimerLogFlushPos < 0 || c.LastTimerQueueOffset < 0 {
-		return Checkpoint{}, mark{}, false, nil
-	}
-	return c, m, c != Checkpoint{}, nil // all zeros: only the mark has been written yet
+	return mark{phy: codec.PhyOffset(be.Uint64(b[64:])), quiet: be.Uint64(b[72:]) == 1, valid: true}
 }
 
 // write stores the checkpoint; sync makes it durable.
@@ -121,8 +136,22 @@ func (cf *checkpointFile) write(c *Checkpoint, m mark) error {
 	}
 	b = be.AppendUint64(b, quiet)
 	b = be.AppendUint64(b, uint64(crc32.ChecksumIEEE(b)))
+	b = appendSeal(b, c, m.seal)
 	if _, err := cf.f.WriteAt(b, 0); err != nil {
 		return fmt.Errorf("timer: %s: %w", cf.name, err)
+	}
+	return cf.writeCopy(b)
+}
+
+// writeCopy writes the second copy. It needs no sync: an older checkpoint only repeats messages.
+func (cf *checkpointFile) writeCopy(b []byte) (err error) {
+	if cf.second == nil {
+		if cf.second, err = openSized(cf.fs, cf.name+copySuffix, int64(len(b))); err != nil {
+			return err
+		}
+	}
+	if _, err := cf.second.WriteAt(b, 0); err != nil {
+		return fmt.Errorf("timer: %s: %w", cf.name+copySuffix, err)
 	}
 	return nil
 }
@@ -139,6 +168,9 @@ func (cf *checkpointFile) close() error {
 		return nil
 	}
 	err := cf.f.Close()
-	cf.f = nil
+	if cf.second != nil {
+		err = errors.Join(err, cf.second.Close())
+	}
+	cf.f, cf.second = nil, nil
 	return err
 }

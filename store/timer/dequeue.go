@@ -1,22 +1,26 @@
 package timer
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
 // slotRun is a slot on its way out.
 type slotRun struct {
 	time  int64
-	last  int64 // the newest unit it has taken
+	last  int64  // the newest unit it has taken
+	sum   uint64 // of the checksums of the units it has taken
 	items []item
 	next  int
-	// recalled are the keys (topic+uniqKey) of messages that are not to be delivered; true once one was met.
+	// recalled are the keys (see recallKeyOf) of messages that are not to be delivered; true once one was met.
 	recalled map[string]bool
 	topics   map[string]string // key → real topic
 }
@@ -107,7 +111,7 @@ func (s *TimerMessageStore) open() (bool, error) {
 	s.opened()
 	s.mu.Unlock()
 	r := &slotRun{time: t, last: none}
-	if err := s.collect(r, sl.last); err != nil {
+	if err := s.collect(r, sl); err != nil {
 		return false, err
 	}
 	s.cur = r
@@ -116,30 +120,24 @@ func (s *TimerMessageStore) open() (bool, error) {
 
 // collect walks the units of a slot from the last one down to the one that was the last before, and reads the recalls
 // among them.
-func (s *TimerMessageStore) collect(r *slotRun, last int64) error {
-	from := len(r.items)
+func (s *TimerMessageStore) collect(r *slotRun, sl slot) error {
+	items, sum := r.items, r.sum
 	var recalls []codec.PhyOffset
-	for pos := last; pos != none && pos > r.last; {
-		u, err := s.units.back(pos)
-		wrong := err == nil && (s.floor(u.due) != r.time || u.prev >= pos)
-		if wrong || errors.Is(err, store.ErrNotFound) || store.IsCorrupt(err) {
-			s.o.Log.Error("timer log is damaged, messages of a slot may be lost", "slot", r.time, "position", pos,
-				"error", err)
-			break
-		}
-		if err != nil {
-			return err
-		}
+	err := s.walkSlot(&s.units, r.time, sl.last, r.last, func(_ int64, u unit) {
+		sum += u.checksum()
 		if u.deletes() && !u.rolls() {
 			recalls = append(recalls, u.phy)
 		} else {
-			r.items = append(r.items, item{u.phy, u.enqueue, u.rolls()})
+			items = append(items, item{u.phy, u.enqueue, u.rolls()})
 		}
-		pos = u.prev
+	})
+	if err != nil {
+		return err
 	}
-	for i, j := from, len(r.items)-1; i < j; i, j = i+1, j-1 {
-		r.items[i], r.items[j] = r.items[j], r.items[i]
+	if sum != sl.sum {
+		return fmt.Errorf("%w: the units of slot %d have changed", errDamaged, r.time)
 	}
+	slices.Reverse(items[len(r.items):])
 	for _, p := range recalls {
 		rec, err := s.record(p)
 		if errors.Is(err, errGone) {
@@ -153,10 +151,11 @@ func (s *TimerMessageStore) collect(r *slotRun, last int64) error {
 				r.recalled, r.topics = map[string]bool{}, map[string]string{}
 			}
 			topic, _ := rec.Property(codec.PropRealTopic)
-			r.recalled[string(key)], r.topics[string(key)] = false, string(topic)
+			full := recallKeyOf(topic, key)
+			r.recalled[full], r.topics[full] = false, string(topic)
 		}
 	}
-	r.last = last
+	r.items, r.sum, r.last = items, sum, sl.last
 	return nil
 }
 
@@ -168,7 +167,7 @@ func (s *TimerMessageStore) finish() error {
 	if ok && sl.last != r.last {
 		s.units.use(s.log)
 		s.mu.Unlock()
-		return s.collect(r, sl.last)
+		return s.collect(r, sl)
 	}
 	defer s.mu.Unlock()
 	now := s.o.Clock.Millis()
@@ -195,6 +194,14 @@ func (s *TimerMessageStore) finish() error {
 // RecallKey names a message that is to be recalled: the value of TIMER_DEL_UNIQKEY (Java buildDeleteKey).
 func RecallKey(topic, uniqKey string) string { return topic + "+" + uniqKey }
 
+// recallKeyOf is the RecallKey that a recall for a topic stands for. Java 5.5 stores the bare unique key.
+func recallKeyOf(topic, stored []byte) string {
+	if rest, ok := bytes.CutPrefix(stored, topic); ok && len(rest) > 0 && rest[0] == '+' {
+		return string(stored)
+	}
+	return RecallKey(string(topic), string(stored))
+}
+
 // deliver puts the message at p to its real topic, or if it rolls to the timer topic again. A record that is gone,
 // damaged or has no place to go is skipped; whatever may get better is an error.
 func (s *TimerMessageStore) deliver(live *Live, p codec.PhyOffset, enqueue int64, rolls bool, due int64, r *slotRun) error {
@@ -213,6 +220,9 @@ func (s *TimerMessageStore) deliver(live *Live, p codec.PhyOffset, enqueue int64
 	}
 	value, hasTopic := rec.Property(codec.PropRealTopic)
 	topic := s.name(value)
+	if s.deleted(topic, p) {
+		return nil // ForgetTopic has dropped its count
+	}
 	uniqKey, _ := rec.Property(codec.PropUniqKey)
 	_, isRecall := rec.Property(codec.PropTimerDelUniqKey)
 	change := int64(-1)
@@ -279,7 +289,8 @@ func (s *TimerMessageStore) isOver(out []byte) bool {
 
 func (s *TimerMessageStore) noteRecall(rec *codec.Record) {
 	key, _ := rec.Property(codec.PropTimerDelUniqKey)
-	s.noteOverdue(string(key))
+	topic, _ := rec.Property(codec.PropRealTopic)
+	s.noteOverdue(recallKeyOf(topic, key))
 }
 
 // noteOverdue remembers a recall that may meet its message later. After a stop slots are delivered in the order of time,
@@ -288,13 +299,13 @@ func (s *TimerMessageStore) noteOverdue(key string) {
 	if s.overdue == nil {
 		s.overdue = map[string]int64{}
 	}
-	s.overdue[key] = s.o.Clock.Millis()
+	s.overdue[key] = clock.Steady(s.o.Clock)
 }
 
 // forgetOverdue drops what was noted long ago.
 func (s *TimerMessageStore) forgetOverdue(now int64) {
 	for key, at := range s.overdue {
-		if now-at > keepOverdue.Milliseconds() || now < at {
+		if now-at > keepOverdue.Milliseconds() {
 			delete(s.overdue, key)
 		}
 	}
@@ -303,10 +314,16 @@ func (s *TimerMessageStore) forgetOverdue(now int64) {
 // put appends the message to the log.
 func (s *TimerMessageStore) put(live *Live, m *codec.Message, rec *codec.Record, topic string, change, due int64) error {
 	s.begin()
-	put := s.o.Store.Append(m)
+	put, alive := s.o.Forward(m, topic, rec.PhyOffset)
 	if put.Status == store.PropertiesSizeExceeded { // a record of Java's: its way is told no one
 		m.Properties = rec.Properties
-		put = s.o.Store.Append(m)
+		put, alive = s.o.Forward(m, topic, rec.PhyOffset)
+	}
+	if !alive {
+		if !s.deleted(topic, rec.PhyOffset) { // else ForgetTopic has dropped its count
+			s.left(topic, change, 0)
+		}
+		return nil
 	}
 	switch put.Status {
 	case store.PutOK:
@@ -336,6 +353,11 @@ func (s *TimerMessageStore) put(live *Live, m *codec.Message, rec *codec.Record,
 	s.left(topic, change, put.EndOffset)
 	s.o.Delivered(d)
 	return nil
+}
+
+// deleted reports whether the record at p belongs to a topic that has been deleted since.
+func (s *TimerMessageStore) deleted(topic string, p codec.PhyOffset) bool {
+	return s.o.DeletedBefore != nil && p < s.o.DeletedBefore(topic)
 }
 
 // left counts a message that left the wheel.

@@ -30,10 +30,15 @@
 // to be flushed in the CommitLog first, then the log is synced, then the wheel, then the checkpoint. So the files never
 // promise what is not there; Java flushes without that order and loses messages in a power cut.
 //
-// After a crash the work since the checkpoint is done again: messages that have a unit behind its position are known and
-// skipped; what was delivered is found by a look through the CommitLog from the mark in the checkpoint (mark), so after a
+// After a crash the work since the checkpoint is done again: its messages are taken in once more, and
+// what was delivered is found by a look through the CommitLog from the mark in the checkpoint (mark), so after a
 // kill -9 nothing is delivered twice. After a power cut, or behind a Java broker that was killed, the last interval may
 // be: at least once, as in Java.
+//
+// # Damage
+//
+// The checkpoint carries a checksum of all waiting units (seal), and each slot in memory one of its own. A mismatch, at a
+// start or when the slot is due, makes the service rebuild the wheel from the timer topic (rebuild.go).
 //
 // # Goroutines and locks
 //

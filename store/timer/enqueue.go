@@ -2,6 +2,7 @@ package timer
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 
 	"skylark/codec"
@@ -14,6 +15,9 @@ func (s *TimerMessageStore) enqueue(live *Live) (more bool, err error) {
 	if live.StopEnqueue || len(s.late) > 0 { // late ones go first: the checkpoint has one offset
 		return false, nil
 	}
+	if s.cur != nil && s.cur.time >= s.writeTime {
+		return false, nil // the clock was set back; new messages must not join the slot that is being delivered
+	}
 	from := s.queueOffset // only this goroutine writes it
 	if lo := s.o.Store.MinOffset(codec.TimerTopic, 0); from < lo {
 		s.o.Log.Warn("timer messages expired before they were taken in", "queueOffset", int64(from), "min", int64(lo))
@@ -22,7 +26,7 @@ func (s *TimerMessageStore) enqueue(live *Live) (more bool, err error) {
 	}
 	entries := s.o.Store.QueueEntries(codec.TimerTopic, 0, from, enqueueBatch)
 	if len(entries) == 0 {
-		s.known = nil
+		s.known, s.rolled = nil, nil
 		return false, nil
 	}
 	if !s.windowOpen() {
@@ -43,6 +47,9 @@ func (s *TimerMessageStore) enqueue(live *Live) (more bool, err error) {
 		plan.taken++
 	}
 	s.counts = plan.count
+	if plan.collides {
+		return false, fmt.Errorf("%w: the clock went back by a turn of the wheel", errDamaged)
+	}
 	if err := s.write(&plan); err != nil {
 		return false, err
 	}
@@ -84,6 +91,8 @@ type batch struct {
 	late  []lateMessage
 	// recalls are the keys of recalls among late: what they recall may be there too, after a stop.
 	recalls []string
+	// collides tells that a slot is in use for another time, because the clock went back by a turn of the wheel.
+	collides bool
 }
 
 type topicCount struct {
@@ -95,6 +104,9 @@ type topicCount struct {
 func (s *TimerMessageStore) plan(b *batch, at codec.QueueOffset, e store.QueueEntry, live *Live) (bool, error) {
 	if _, ok := s.known[e.PhyOffset]; ok {
 		delete(s.known, e.PhyOffset)
+		return true, nil
+	}
+	if at < s.again.until && e.PhyOffset < s.again.oldest {
 		return true, nil
 	}
 	rec, err := s.record(e.PhyOffset)
@@ -120,9 +132,15 @@ func (s *TimerMessageStore) plan(b *batch, at codec.QueueOffset, e store.QueueEn
 	if at < s.again.until && out < s.again.before {
 		return true, nil // it was delivered before the log was lost
 	}
-	if out < s.writeTime && s.floor(out) < s.readTime && !live.StopDequeue {
+	if s.deleted(s.name(w.topic), e.PhyOffset) {
+		return true, nil
+	}
+	if rolled, err := s.hasRolled(at, &rec, out); rolled || err != nil {
+		return rolled, err
+	}
+	if out < s.writeTime && s.floor(out) < s.readTime {
 		if w.recall != nil {
-			b.recalls = append(b.recalls, string(w.recall))
+			b.recalls = append(b.recalls, recallKeyOf(w.topic, w.recall))
 		}
 		b.late = append(b.late, lateMessage{queueOffset: at, phy: e.PhyOffset, due: out + s.precision})
 		return true, nil
@@ -170,9 +188,6 @@ func (s *TimerMessageStore) newFile() error {
 	s.mu.Lock()
 	pos := s.log.end
 	cur, from, have := s.log.plan()
-	if cur != nil {
-		cur.dirty = true
-	}
 	s.mu.Unlock()
 	if cur != nil {
 		if err := s.log.blank(cur, pos); err != nil {
@@ -188,6 +203,9 @@ func (s *TimerMessageStore) newFile() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if cur != nil {
+		cur.dirty = true
+	}
 	if next != nil {
 		s.log.files = append(s.log.files, next)
 	}
@@ -197,8 +215,7 @@ func (s *TimerMessageStore) newFile() error {
 
 // planUnit appends the unit of a message (Java doEnqueue).
 func (s *TimerMessageStore) planUnit(b *batch, w wish, e store.QueueEntry, out int64) {
-	// Slots before readTime are not read any more. While delivery is stopped it falls back, and after the clock was
-	// set back it is ahead: then the message waits in the first slot that will be read.
+	// Slots before readTime are not read any more.
 	u := unit{magic: magicDefault, enqueue: s.writeTime, due: max(s.floor(out), s.readTime), phy: e.PhyOffset,
 		size: e.Size, hash: codec.JavaHashBytes(w.topic)}
 	if ahead := u.due - s.writeTime; ahead >= s.window {
@@ -215,14 +232,17 @@ func (s *TimerMessageStore) planUnit(b *batch, w wish, e store.QueueEntry, out i
 	}
 	sl, ok := s.overlay[u.due]
 	if !ok {
-		sl, _ = s.wheel.get(u.due) // nobody else writes the wheel
+		s.mu.Lock()
+		sl, _ = s.wheel.get(u.due)
+		b.collides = b.collides || s.wheel.taken(u.due)
+		s.mu.Unlock()
 	}
 	u.prev = sl.last
 	if sl.first == none {
 		sl.first = b.at
 	}
 	sl.last = b.at
-	sl.num += int32(change)
+	sl.add(&u)
 	s.overlay[u.due] = sl
 	s.batch = appendUnit(s.batch, &u)
 	b.at += unitBytes
@@ -235,7 +255,6 @@ func (s *TimerMessageStore) write(b *batch) error {
 	if len(s.batch) > 0 {
 		s.mu.Lock()
 		f := s.log.file(s.log.end)
-		f.dirty = true
 		s.mu.Unlock()
 		if err := f.write(s.batch, s.log.end); err != nil {
 			return err
@@ -244,6 +263,9 @@ func (s *TimerMessageStore) write(b *batch) error {
 	now := s.o.Clock.Millis()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if len(s.batch) > 0 { // only now: a flush during the write would have cleared it
+		s.log.file(s.log.end).dirty = true
+	}
 	s.log.end += int64(len(s.batch))
 	for t, sl := range s.overlay {
 		s.wheel.put(t, sl)
@@ -280,14 +302,19 @@ func (s *TimerMessageStore) name(topic []byte) string {
 var errGone = errors.New("timer: the record is gone")
 
 // record reads a message; its bytes are valid until the next call.
-func (s *TimerMessageStore) record(p codec.PhyOffset) (rec codec.Record, err error) {
-	raw, ok := s.o.Store.PeekRecord(p, s.buf) // most were put a moment ago: no look for pages that are not in memory
+func (s *TimerMessageStore) record(p codec.PhyOffset) (codec.Record, error) {
+	return s.readRecord(p, &s.buf)
+}
+
+// readRecord reads a message into *buf.
+func (s *TimerMessageStore) readRecord(p codec.PhyOffset, buf *[]byte) (rec codec.Record, err error) {
+	raw, ok := s.o.Store.PeekRecord(p, *buf) // most were put a moment ago: no look for pages that are not in memory
 	if !ok {
-		raw, err = s.o.Store.ReadRecord(p, s.buf)
+		raw, err = s.o.Store.ReadRecord(p, *buf)
 	}
 	if err == nil {
-		if s.buf = raw; cap(raw) > maxKeptBuffer {
-			s.buf = nil
+		if *buf = raw; cap(raw) > maxKeptBuffer {
+			*buf = nil
 		}
 		if rec, err = codec.ParseRecord(raw, true); err == nil {
 			return rec, nil

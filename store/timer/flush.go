@@ -150,17 +150,17 @@ func (s *TimerMessageStore) take() *snapshot {
 		return nil
 	}
 	s.dirty = false
-	offset := int64(s.queueOffset)
-	if len(s.late) > 0 {
-		offset = int64(s.late[0].queueOffset)
-	}
+	offset, readTime := int64(s.takenIn()), s.readTime
 	version := s.written.DataVersion
-	m := mark{phy: s.since, valid: true}
+	m := mark{phy: s.since, valid: true, seal: s.sealWheel()}
+	if s.rebuilding() { // a crash repeats the rebuild
+		offset, readTime, m.seal = int64(s.again.until), s.again.before, s.rebuildSeal(s.again.oldest)
+	}
 	if s.since < 0 {
 		m.phy, m.quiet = s.o.Store.MaxPhyOffset(), !s.active
 	}
 	return &snapshot{end: s.end, files: s.log.unsynced(), pages: s.wheel.snapshot(), metrics: s.metrics.clone(), mark: m,
-		cp: Checkpoint{LastReadTimeMs: s.readTime, LastTimerLogFlushPos: s.log.end, LastTimerQueueOffset: offset,
+		cp: Checkpoint{LastReadTimeMs: readTime, LastTimerLogFlushPos: s.log.end, LastTimerQueueOffset: offset,
 			MasterTimerQueueOffset: offset, DataVersion: version.Next(s.o.Clock.Millis(), version.StateVersion)}}
 }
 
@@ -190,7 +190,7 @@ func (s *TimerMessageStore) begin() {
 	s.active = true // from here on no checkpoint says that nothing goes on
 	cp, m := s.written, s.wroteMark
 	if !m.valid || m.quiet {
-		m = mark{phy: s.o.Store.MaxPhyOffset(), valid: true}
+		m = mark{phy: s.o.Store.MaxPhyOffset(), valid: true, seal: m.seal}
 		if s.since >= 0 {
 			m.phy = s.since
 		}
@@ -240,13 +240,18 @@ func (s *TimerMessageStore) clean() {
 		var f *logFile
 		if len(s.log.files) > 1 {
 			f = s.log.files[0]
+			s.wheel.each(func(_ int64, sl slot) {
+				if sl.first < s.log.files[1].from {
+					f = nil
+				}
+			})
 		}
 		s.mu.Unlock()
 		if f == nil {
 			return
 		}
 		u, ok, err := s.log.lastUnit(f)
-		if err == nil && (!ok || u.phy >= least) {
+		if err == nil && ok && u.phy >= least && u.phy < s.o.Store.MaxPhyOffset() {
 			return
 		}
 		if err == nil {

@@ -20,16 +20,17 @@ func (s *TimerMessageStore) Follow(cp Checkpoint) error {
 	next.MasterTimerQueueOffset = max(cp.LastTimerQueueOffset, 0)
 	next.LastTimerLogFlushPos = max(s.log.end+1, s.written.LastTimerLogFlushPos)
 	next.DataVersion = cp.DataVersion
-	if next == s.written || cp.LastReadTimeMs <= 0 || cp.LastReadTimeMs < s.written.LastReadTimeMs {
+	if next == s.written && s.wroteMark.seal.rebuild || cp.LastReadTimeMs <= 0 || cp.LastReadTimeMs < s.written.LastReadTimeMs {
 		s.mu.Unlock()
 		return nil
 	}
-	s.written, s.wroteMark = next, mark{}
+	m := mark{seal: s.rebuildSeal(0)}
+	s.written, s.wroteMark = next, m
 	s.readTime, s.queueOffset = s.floor(next.LastReadTimeMs), codec.QueueOffset(next.LastTimerQueueOffset)
 	s.mu.Unlock()
 	s.cpMu.Lock()
 	defer s.cpMu.Unlock()
-	if err := s.cf.write(&next, mark{}); err != nil {
+	if err := s.cf.write(&next, m); err != nil {
 		return err
 	}
 	return s.cf.sync()

@@ -83,7 +83,8 @@ type timerLog struct {
 	dir      string
 	fileSize int64
 	files    []*logFile
-	end      int64 // where the next unit goes
+	end      int64    // where the next unit goes
+	unusable []string // files that were not opened: they have a wrong length or follow a gap
 }
 
 type logFile struct {
@@ -93,42 +94,69 @@ type logFile struct {
 	dirty bool // written since the last sync
 }
 
-// openLog opens the files that are there. A last file without content is removed, as Java does; any other length than
-// fileSize is an error.
-func openLog(fsys vfs.FS, dir string, fileSize int64) (*timerLog, error) {
-	l := &timerLog{fs: fsys, dir: dir, fileSize: fileSize}
+// logEntry is a file of the log as its directory lists it.
+type logEntry struct {
+	name       string
+	from, size int64
+}
+
+// listLog lists the files of the log in order. It ignores every name that is not 20 digits, and empty files, which a crash
+// leaves while a file is created.
+func listLog(fsys vfs.FS, dir string) (list []logEntry, err error) {
 	names, err := fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return l, nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("timer: %w", err)
 	}
-	for i, name := range names {
-		full := path.Join(dir, name)
-		info, err := fsys.Stat(full)
-		if err == nil && info.IsDir() {
+	for _, name := range names {
+		from, err := strconv.ParseUint(name, 10, 62)
+		if err != nil || len(name) != 20 {
 			continue
 		}
-		from, parseErr := strconv.ParseInt(name, 10, 64)
-		switch {
-		case err != nil:
-		case info.Size() == 0 && i == len(names)-1:
-			err = fsys.Remove(full)
-		case parseErr != nil || info.Size() != fileSize || from%fileSize != 0 || l.hole(from):
-			err = fmt.Errorf("%w: the file has %d bytes, mappedFileSizeTimerLog is %d", store.ErrCorrupt, info.Size(),
-				fileSize)
-		default:
-			err = l.open(full, from)
-		}
+		full := path.Join(dir, name)
+		info, err := fsys.Stat(full)
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("timer: %s: %w", full, err), l.close())
+			return nil, fmt.Errorf("timer: %w", err)
+		}
+		if !info.IsDir() && info.Size() > 0 {
+			list = append(list, logEntry{full, int64(from), info.Size()})
 		}
 	}
-	if n := len(l.files); n > 0 {
-		l.end = l.files[n-1].from + fileSize
+	return list, nil
+}
+
+// openLog opens the files that are there and changes none.
+func openLog(fsys vfs.FS, dir string, fileSize int64) (*timerLog, error) {
+	l := &timerLog{fs: fsys, dir: dir, fileSize: fileSize}
+	list, err := listLog(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range list {
+		if e.size != fileSize || e.from%fileSize != 0 || l.hole(e.from) {
+			l.unusable = append(l.unusable, e.name)
+			continue
+		}
+		if err := l.open(e.name, e.from); err != nil {
+			return nil, errors.Join(fmt.Errorf("timer: %s: %w", e.name, err), l.close())
+		}
+		l.end = e.from + fileSize
 	}
 	return l, nil
+}
+
+// reset removes all files.
+func (l *timerLog) reset() (err error) {
+	if len(l.files)+len(l.unusable) == 0 {
+		return nil
+	}
+	for _, f := range l.files {
+		err = errors.Join(err, l.remove(f))
+	}
+	for _, name := range l.unusable {
+		err = errors.Join(err, l.fs.Remove(name))
+	}
+	l.files, l.unusable, l.end = nil, nil, 0
+	return errors.Join(err, l.fs.SyncDir(l.dir))
 }
 
 func (l *timerLog) hole(from int64) bool {
@@ -254,6 +282,7 @@ type reader struct {
 	fileSize int64
 	buf      []byte
 	from, to int64 // positions that buf holds
+	last     int64 // the position that back read last
 }
 
 // use has the reader read the files that are there now.
@@ -273,6 +302,11 @@ func (r *reader) file(pos int64) *logFile {
 
 // back reads the unit at pos for somebody who goes on with earlier ones.
 func (r *reader) back(pos int64) (unit, error) {
+	near := r.last > pos && r.last-pos <= pageBytes
+	r.last = pos
+	if !near { // the units of this slot are scattered: a window would be read for each
+		return r.unit(pos, pos, pos+unitBytes)
+	}
 	return r.unit(pos, pos+unitBytes-windowBytes, pos+unitBytes)
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 
 	"skylark/codec"
@@ -14,9 +13,15 @@ import (
 // Load reads the files: checkpoint, wheel, counts, and the list of the log's. Errors name the file: a wheel or log file
 // whose length this configuration cannot have made is ErrCorrupt of package store.
 func (s *TimerMessageStore) Load() (err error) {
-	cp, m, _, err := s.cf.load()
+	cp, m, damaged, err := s.cf.load()
 	if err != nil {
 		return err
+	}
+	if err := s.check(&cp, m.seal); err != nil {
+		return err
+	}
+	if damaged {
+		s.o.Log.Error("timer checkpoint is damaged, its copy is used", "file", s.cf.name)
 	}
 	s.written, s.wroteMark = cp, m
 	s.readTime, s.queueOffset, s.since = s.floor(cp.LastReadTimeMs), codec.QueueOffset(cp.LastTimerQueueOffset), -1
@@ -26,14 +31,15 @@ func (s *TimerMessageStore) Load() (err error) {
 	if s.metrics, s.counted, err = loadMetrics(s.o.FS, s.metricsName()); err != nil {
 		return err
 	}
-	if s.log, err = openLog(s.o.FS, path.Join(s.o.RootDir, "timerlog"), s.o.MappedFileSizeTimerLog); err != nil {
+	if s.log, err = openLog(s.o.FS, s.logDir(), s.o.MappedFileSizeTimerLog); err != nil {
 		return err
 	}
 	s.loaded = true
 	return nil
 }
 
-// recover brings log, wheel and offsets together (Java TimerMessageStore.recover):
+// recover brings log, wheel and offsets together (Java TimerMessageStore.recover). With a seal, the log ends at the
+// checkpoint and steps 1 and 2 are not needed. Files that fail verification are rebuilt.
 //
 //  1. The log ends at the first unit that is none, or that was written after the checkpoint and does not lead to a
 //     message. What follows is set to zero: it would look like units when the log has grown up to it.
@@ -47,14 +53,14 @@ func (s *TimerMessageStore) recover() error {
 	began := s.o.Clock.Now()
 	now := s.floor(s.o.Clock.Millis())
 	s.writeTime = now
-	found := s.written != Checkpoint{}
-	if !found { // no checkpoint: everything that waits in the log counts
-		s.readTime = 0
+	s.catchUp = s.o.Store.MaxOffset(codec.TimerTopic, 0)
+	var added bool
+	var err error
+	if s.written == (Checkpoint{}) || s.wroteMark.seal.rebuild {
+		err = s.rebuildAtStart(nil)
+	} else if added, err = s.restore(); errors.Is(err, errDamaged) {
+		err = s.rebuildAtStart(err)
 	}
-	if err := s.findEnd(); err != nil {
-		return err
-	}
-	added, err := s.addUnits()
 	if err != nil {
 		return err
 	}
@@ -75,13 +81,42 @@ func (s *TimerMessageStore) recover() error {
 	return nil
 }
 
+// restore takes the wheel and the log as the files have them. added tells that the wheel lacked units.
+func (s *TimerMessageStore) restore() (added bool, err error) {
+	l, flushed, sealed := s.log, s.written.LastTimerLogFlushPos, s.wroteMark.seal.present
+	switch {
+	case len(l.unusable) > 0:
+		return false, fmt.Errorf("%w: %s has a wrong length or follows a gap", errDamaged, l.unusable[0])
+	case s.queueOffset > s.catchUp:
+		return false, fmt.Errorf("%w: the checkpoint is beyond the end of the timer topic", errDamaged)
+	case !sealed:
+		if err := s.findEnd(); err != nil {
+			return false, err
+		}
+	}
+	if l.end < flushed || sealed && flushed < l.start() {
+		return false, fmt.Errorf("%w: the log has [%d, %d), the checkpoint is at %d", errDamaged, l.start(), l.end, flushed)
+	}
+	if sealed {
+		// Later units may be in the page cache only, after a failed sync. They are written again.
+		l.end = flushed
+		err = s.cut()
+	} else {
+		added, err = s.addUnits()
+	}
+	if err != nil {
+		return false, err
+	}
+	return added, s.verify()
+}
+
 // findEnd finds where the log ends and cuts off what follows.
 func (s *TimerMessageStore) findEnd() error {
 	l := s.log
 	flushed := s.written.LastTimerLogFlushPos
 	if len(l.files) == 0 {
 		l.end = 0
-		return s.logLost(flushed)
+		return nil
 	}
 	pos := max((flushed-l.fileSize)/l.fileSize*l.fileSize, l.start())
 	if pos > l.end {
@@ -104,24 +139,7 @@ func (s *TimerMessageStore) findEnd() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(s.cut(), s.logLost(flushed))
-}
-
-// logLost has the messages that the log has lost taken from the timer topic once more: everything that is due after what
-// was delivered and has no unit. One that has rolled is there twice, and is delivered twice then.
-func (s *TimerMessageStore) logLost(flushed int64) error {
-	if s.log.end >= flushed {
-		return nil
-	}
-	s.o.Log.Error("timer log ends before the position of its checkpoint, it is made anew from the timer topic", "end",
-		s.log.end, "checkpoint", flushed)
-	s.again = lost{until: min(s.queueOffset, s.o.Store.MaxOffset(codec.TimerTopic, 0)), before: min(s.readTime, s.writeTime)}
-	s.queueOffset = 0
-	s.known = map[codec.PhyOffset]struct{}{}
-	return s.eachUnit(s.log.start(), s.log.end, func(_ int64, u unit) (bool, error) {
-		s.known[u.phy] = struct{}{}
-		return true, nil
-	}, func(int64) {})
+	return s.cut()
 }
 
 // eachUnit visits the units in [from, to) up to one that is none or for which f is false, and tells where it ended.
@@ -208,6 +226,9 @@ func (s *TimerMessageStore) cut() error {
 func (s *TimerMessageStore) addUnits() (added bool, err error) {
 	l, w := s.log, s.wheel
 	from := max((s.written.LastTimerLogFlushPos-l.fileSize)/l.fileSize*l.fileSize, l.start())
+	if w.used == 0 { // the wheel may be lost
+		from = l.start()
+	}
 	again := map[int64]bool{}
 	w.each(func(t int64, sl slot) {
 		if sl.last+unitBytes > l.end {
@@ -248,11 +269,9 @@ func (s *TimerMessageStore) addUnits() (added bool, err error) {
 
 // correctOffsets brings times and offsets into their ranges.
 func (s *TimerMessageStore) correctOffsets(now int64) {
-	oldest := now
-	s.wheel.each(func(t int64, _ slot) { oldest = min(oldest, t) })
 	switch {
 	case s.written == Checkpoint{}:
-		s.readTime = oldest
+		s.readTime = s.firstSlot(now)
 	case s.readTime > now: // the clock was set back, or the number is wrong
 		s.o.Log.Warn("timer checkpoint is ahead of the clock", "readTime", s.readTime, "now", now)
 		s.readTime = now
@@ -264,6 +283,18 @@ func (s *TimerMessageStore) correctOffsets(now int64) {
 			"corrected", int64(s.queueOffset))
 	}
 	s.end = 0
+}
+
+// firstSlot is where reading begins without a checkpoint: at the first message, as far as the wheel reaches back. Overdue
+// messages then come in order and meet their recalls.
+func (s *TimerMessageStore) firstSlot(now int64) int64 {
+	first := now
+	for _, e := range s.o.Store.QueueEntries(codec.TimerTopic, 0, s.queueOffset, 1) {
+		if rec, err := s.record(e.PhyOffset); err == nil {
+			first = min(now, s.floor(rec.StoreTimestamp))
+		}
+	}
+	return max(first, now-(s.wheel.size/2-blankSlots)*s.precision)
 }
 
 // findDone notes what left the wheel after the checkpoint.
@@ -333,7 +364,7 @@ func (s *TimerMessageStore) count() error {
 					names[u.hash] = append(known, topic)
 				}
 			}
-			if topic != "" {
+			if topic != "" && !s.deleted(topic, u.phy) {
 				n := int64(1)
 				if u.deletes() {
 					n = -1

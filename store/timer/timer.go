@@ -65,6 +65,11 @@ type Options struct {
 	Log                     *slog.Logger
 	// Delivered counts; it is called by the service's goroutine. nil = nobody counts.
 	Delivered func(Delivery)
+	// Forward appends m, a copy of the record at source that is meant for topic. It returns false, and appends nothing, if
+	// the topic was deleted after source was stored. nil means Store.Append.
+	Forward func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
+	// DeletedBefore is the end of the log at a topic's last deletion. It may be nil.
+	DeletedBefore func(topic string) codec.PhyOffset
 
 	private struct {
 		slots int64 // of the wheel, for tests: a multiple of 256
@@ -83,6 +88,9 @@ func (o *Options) ensureDefaults() {
 	}
 	if o.Delivered == nil {
 		o.Delivered = func(Delivery) {}
+	}
+	if st := o.Store; o.Forward == nil {
+		o.Forward = func(m *codec.Message, _ string, _ codec.PhyOffset) (store.PutResult, bool) { return st.Append(m), true }
 	}
 	if o.Precision < time.Millisecond {
 		o.Precision = time.Second
@@ -119,6 +127,10 @@ const (
 	keepOverdue = time.Minute
 	// idleSleep is how long the service sleeps when nothing waits; an arrival ends it.
 	idleSleep = time.Hour
+	// stepPoll is how often a service with waiting messages looks whether the wall clock has stepped forward.
+	stepPoll = time.Second
+	// rebuildInterval is the least distance of two rebuilds, in case the disk keeps returning damaged units.
+	rebuildInterval = 5 * time.Second
 	// maxKeptBuffer bounds the record buffer that is kept for the next message.
 	maxKeptBuffer = 256 << 10
 )
@@ -156,6 +168,10 @@ type TimerMessageStore struct {
 	active      bool            // begin was called and rest was not
 	written     Checkpoint      // what the file says; written under cpMu too
 	wroteMark   mark
+	again       lost
+	rewound     bool // a rebuild has begun in this run
+
+	scannedRolls rolls // Backlog.Scan's own
 
 	changed      chan struct{} // tells flushLoop that dirty was set
 	flushMu      sync.Mutex    // one writes files at a time; held across I/O, as is cpMu
@@ -178,7 +194,9 @@ type TimerMessageStore struct {
 	known      map[codec.PhyOffset]struct{} // have a unit behind the checkpoint
 	done       map[string]int               // delivered after the checkpoint
 	doneUntil  int64                        // … and due before
-	again      lost
+	catchUp    codec.QueueOffset            // the end of the timer topic at the last start or rebuild
+	rolled     rolls                        // see hasRolled
+	rebuilt    int64                        // steady ms
 	// lateRecalls are the keys of the recalls in late; overdue those of recalls that met nothing, or roll on, although their
 	// slot is long over, after a stop, with the time at which that was seen.
 	lateRecalls map[string]bool
@@ -197,6 +215,7 @@ type TimerMessageStore struct {
 type lost struct {
 	until  codec.QueueOffset // messages before it
 	before int64             // … are not needed if their slot was before this time (ms)
+	oldest codec.PhyOffset   // … or if they lie before it
 }
 
 // lateMessage is one that needs no slot any more.
@@ -210,12 +229,14 @@ type lateMessage struct {
 func New(o Options) *TimerMessageStore {
 	o.ensureDefaults()
 	s := &TimerMessageStore{o: o, precision: o.Precision.Milliseconds(), wake: make(chan struct{}, 1),
-		stop: make(chan struct{}), changed: make(chan struct{}, 1), overlay: map[int64]slot{}}
+		stop: make(chan struct{}), changed: make(chan struct{}, 1), overlay: map[int64]slot{}, scannedRolls: rolls{}}
 	s.window = int64(o.RollWindowSlot) * s.precision
 	s.cf = checkpointFile{fs: o.FS, name: path.Join(o.RootDir, "config", "timercheck")}
 	s.wf = wheelFile{fs: o.FS, name: path.Join(o.RootDir, "timerwheel"), size: o.private.slots * slotBytes}
 	return s
 }
+
+func (s *TimerMessageStore) logDir() string { return path.Join(s.o.RootDir, "timerlog") }
 
 func (s *TimerMessageStore) metricsName() string {
 	return path.Join(s.o.RootDir, "config", "timermetrics")
@@ -260,13 +281,29 @@ func (s *TimerMessageStore) floor(t int64) int64 { return t / s.precision * s.pr
 func (s *TimerMessageStore) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	for s.sleep(timer, s.turn()) {
+		continue
+	}
+}
+
+// sleep waits until d has passed on the steady or on the wall clock, or a message arrives. It returns false when the service
+// stops.
+func (s *TimerMessageStore) sleep(timer *time.Timer, d time.Duration) bool {
+	until, poll := s.o.Clock.Millis()+d.Milliseconds(), stepPoll
+	if s.wheel.used == 0 { // only this goroutine writes it
+		poll = d
+	}
 	for {
-		timer.Reset(s.turn())
+		timer.Reset(min(d, poll))
 		select {
 		case <-s.stop:
-			return
+			return false
 		case <-s.wake:
+			return true
 		case <-timer.C:
+		}
+		if d = min(d-poll, time.Duration(until-s.o.Clock.Millis())*time.Millisecond); d <= 0 {
+			return true
 		}
 	}
 }
@@ -279,9 +316,9 @@ func (s *TimerMessageStore) turn() time.Duration {
 			return 0
 		default:
 		}
-		now := s.o.Clock.Millis()
+		now, steady := s.o.Clock.Millis(), clock.Steady(s.o.Clock)
 		if s.retryAt > 0 {
-			if wait := s.retryAt - now; wait > 0 && wait <= retryDelay.Milliseconds() {
+			if wait := s.retryAt - steady; wait > 0 && wait <= retryDelay.Milliseconds() {
 				return time.Duration(wait) * time.Millisecond
 			}
 			s.retryAt = 0
@@ -292,22 +329,27 @@ func (s *TimerMessageStore) turn() time.Duration {
 		more, err := s.enqueue(&live)
 		if err == nil {
 			// What was stored before a slot is over belongs to it, recalls above all. A backlog may hold it up for
-			// a quarter of a step.
-			if more && s.cur == nil && len(s.late) == 0 && now < s.readAt()+s.precision*5/4 {
+			// a quarter of a step, that of a start or a rebuild until it is taken in.
+			if more && s.cur == nil && len(s.late) == 0 && (s.queueOffset < s.catchUp || now < s.readAt()+s.precision*5/4) {
 				continue
 			}
 			var busy bool
 			busy, err = s.dequeue(&live, s.floor(now))
 			more = more || busy
 		}
-		if err != nil {
-			s.complain(now, err)
-			s.retryAt = now + retryDelay.Milliseconds()
+		if errors.Is(err, errDamaged) && steady-s.rebuilt >= rebuildInterval.Milliseconds() {
+			s.rebuilt = steady
+			s.rebuild(err)
 			continue
 		}
-		s.logProgress(now, live.ProgressLogInterval)
+		if err != nil {
+			s.complain(steady, err)
+			s.retryAt = steady + retryDelay.Milliseconds()
+			continue
+		}
+		s.logProgress(steady, live.ProgressLogInterval)
 		if !more {
-			s.forgetOverdue(now)
+			s.forgetOverdue(steady)
 			return s.idleFor(&live)
 		}
 	}
@@ -318,10 +360,7 @@ func (s *TimerMessageStore) turn() time.Duration {
 func (s *TimerMessageStore) setBack(now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now >= s.writeTime {
-		return
-	}
-	s.writeTime = now
+	s.writeTime = min(s.writeTime, now)
 	if s.cur == nil && s.readTime > now {
 		s.readTime = now
 	}
@@ -346,7 +385,7 @@ func (s *TimerMessageStore) idleFor(live *Live) time.Duration {
 	defer s.mu.Unlock()
 	s.rest()
 	now := s.o.Clock.Millis()
-	if live.StopDequeue || live.StopEnqueue && s.behind() > 0 { // nobody tells when the settings change
+	if live.StopDequeue || s.behind() > 0 { // nobody tells when the settings change, or the queue can be read again
 		return retryDelay
 	}
 	if s.wheel.waiting <= 0 && len(s.wheel.dirty) == 0 && s.wheelEmpty() {

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"path"
 
+	"skylark/codec"
 	"skylark/internal/vfs"
-	"skylark/store"
 )
 
 // Layout of the file timerwheel (Java TimerWheel, Slot): wheelSlots slots of slotBytes, slot i for the times t with
@@ -38,6 +39,23 @@ type slot struct {
 	first, last int64
 	num         int32
 	magic       int32
+
+	// In memory only.
+	sum    uint64          // of the checksums of its units
+	oldest codec.PhyOffset // of its messages
+}
+
+// add accounts for a unit of the slot.
+func (s *slot) add(u *unit) {
+	if s.sum == 0 || u.phy < s.oldest {
+		s.oldest = u.phy
+	}
+	s.sum += u.checksum()
+	if u.deletes() {
+		s.num--
+	} else {
+		s.num++
+	}
 }
 
 // page is as many slots as fit into a page of the file; it exists while one of them is in use.
@@ -47,7 +65,7 @@ type page struct {
 }
 
 // wheel is the timer wheel in memory: only pages with waiting messages exist, so an idle wheel costs a table of
-// pointers and a full one of two days 5.5 MiB. Slots that have been delivered are emptied, unlike Java's, so that
+// pointers and a full one of two days 8 MiB. Slots that have been delivered are emptied, unlike Java's, so that
 // time may go back and nothing is delivered twice. Not for concurrent use.
 type wheel struct {
 	precision int64
@@ -74,6 +92,13 @@ func (w *wheel) get(t int64) (slot, bool) {
 		return pg.slots[i], true
 	}
 	return slot{first: none, last: none}, false
+}
+
+// taken reports whether the slot of a time is in use for another time.
+func (w *wheel) taken(t int64) bool {
+	p, i := w.at(t)
+	pg := w.pages[p]
+	return pg != nil && pg.slots[i].step != 0 && pg.slots[i].step != t/w.precision
 }
 
 // put stores the slot of a time, whatever was there.
@@ -207,8 +232,7 @@ func loadWheel(fsys vfs.FS, name string, precisionMillis, slots, readTime int64)
 		return w, nil
 	case wheelBytes:
 	default:
-		return nil, fmt.Errorf("timer: %w: %s has %d bytes, a timer wheel has %d", store.ErrCorrupt, name, info.Size(),
-			wheelBytes)
+		return nil, wheelSizeError(name, info.Size(), wheelBytes)
 	}
 	buf := make([]byte, 64*pageBytes)
 	for at := int64(0); at < wheelBytes; at += int64(len(buf)) {
@@ -227,7 +251,7 @@ func (w *wheel) take(b []byte, index int, readTime int64) {
 	for ; len(b) >= slotBytes; b, index = b[slotBytes:], index+1 {
 		s := decodeSlot(b)
 		t := s.step * w.precision
-		if s.step <= 0 || t < readTime || s.last < 0 || s.step%w.size != int64(index) {
+		if s.step <= 0 || s.step > math.MaxInt64/w.precision || t < readTime || s.last < 0 || s.step%w.size != int64(index) {
 			continue
 		}
 		w.put(t, s)

@@ -1,0 +1,184 @@
+package timer
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/clock"
+	"skylark/internal/vfs"
+)
+
+// overwrite changes up to n bytes of a file.
+func overwrite(t *testing.T, fsys vfs.FS, name string, at, n int64, change func(b []byte)) {
+	t.Helper()
+	data, err := vfs.ReadFile(fsys, "/data/"+name)
+	require.NoError(t, err)
+	b := data[at:min(at+n, int64(len(data)))]
+	change(b)
+	f, err := fsys.OpenReadWrite("/data/" + name)
+	require.NoError(t, err)
+	_, err = f.WriteAt(b, at)
+	require.NoError(t, errors.Join(err, f.Close()))
+}
+
+// One flipped bit or zeroed page in any file, of a running or a stopped service, changes nothing of what is delivered.
+func TestDamageLosesAndRepeatsNothing(t *testing.T) {
+	rebuilds := 0
+	for seed := range uint64(120) {
+		synctest.Test(t, func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 3))
+			o := setup{fs: newFS(t), window: 6, slots: 256}
+			s := open(t, o)
+			want := map[string]int{}
+			for i := range 12 {
+				s.put(fmt.Sprint("m", i), time.Duration(5+i)*time.Second)
+				want[fmt.Sprint("m", i)] = 1
+			}
+			s.recall("recalled", s.put("recalled", 12*time.Second))
+			after(8 * time.Second)
+			running := seed%4 == 0
+			if !running {
+				s.stop()
+			}
+			name, at := fmt.Sprintf("timerlog/%020d", (1+rng.IntN(2))*testFile), rng.Int64N(testFile)
+			switch seed % 4 {
+			case 2:
+				name, at = "timerwheel", (time.Now().Unix()+rng.Int64N(5))%256*slotBytes+rng.Int64N(slotBytes)
+			case 3:
+				name, at = "config/timercheck", rng.Int64N(markEnd+sealBytes)
+			}
+			if rng.IntN(4) == 0 {
+				overwrite(t, o.fs, name, at/pageBytes*pageBytes, pageBytes, func(b []byte) { clear(b) })
+			} else {
+				overwrite(t, o.fs, name, at, 1, func(b []byte) { b[0] ^= 1 << rng.IntN(8) })
+			}
+			if !running {
+				s = open(t, o)
+			}
+			after(10 * time.Second)
+			require.Equal(t, want, counts(s.delivered()), "seed %d: %s at %d\n%s", seed, name, at, s.log)
+			require.Zero(t, s.count("T"), "seed %d", seed)
+			rebuilds += strings.Count(s.log.String(), "made anew")
+			s.stop()
+		})
+	}
+	require.Greater(t, rebuilds, 20)
+}
+
+func TestForeignMissingAndShortLogFiles(t *testing.T) {
+	second := fmt.Sprintf("/data/timerlog/%020d", testFile)
+	for name, content := range map[string]string{"/data/timerlog/.DS_Store": "7 bytes", "/data/timerlog/zz": "",
+		"/data/timerlog/7": "x", second: "short", fmt.Sprintf("/data/timerlog/%020d", 0): ""} {
+		synctest.Test(t, func(t *testing.T) {
+			o := setup{fs: newFS(t)}
+			s := open(t, o)
+			for i := range 25 {
+				s.put(fmt.Sprint("m", i), 5*time.Second)
+			}
+			after(time.Second)
+			s.stop()
+			require.NoError(t, vfs.WriteFileAtomic(o.fs, name, []byte(content), false))
+			s = open(t, o)
+			after(6 * time.Second)
+			require.Len(t, s.delivered(), 25, name)
+			if len(name) < len(second) {
+				data, err := vfs.ReadFile(o.fs, name)
+				require.NoError(t, err)
+				require.Equal(t, content, string(data))
+			}
+		})
+	}
+}
+
+func TestCheckFindsJavasPrecision(t *testing.T) {
+	o := Options{RootDir: "/data", FS: vfs.NewMem(), MappedFileSizeTimerLog: 1 << 20}
+	unpackJava(t, o.FS)
+	require.NoError(t, Check(o))
+	o.Precision = 100 * time.Millisecond
+	require.ErrorContains(t, Check(o), "timerPrecisionMs=1000")
+}
+
+// Java rewrites its own numbers only and leaves a stale seal behind.
+func TestJavasCheckpointOverridesTheSeal(t *testing.T) {
+	cf := checkpointFile{fs: newFS(t), name: "/data/config/timercheck"}
+	cp := Checkpoint{LastReadTimeMs: 5000}
+	require.NoError(t, cf.write(&cp, mark{seal: seal{present: true}}))
+	require.NoError(t, cf.close())
+	cp.LastReadTimeMs, cp.DataVersion = 9000, cp.DataVersion.Next(9500, 0)
+	overwrite(t, cf.fs, "config/timercheck", 0, checkpointBytes, func(b []byte) { copy(b, cp.Encode()) })
+	got, m, damaged, err := cf.load()
+	require.NoError(t, err)
+	require.Equal(t, cp, got)
+	require.False(t, damaged || m.seal.present)
+}
+
+func TestRecallByBareKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := open(t, setup{fs: newFS(t), window: 4})
+		for name, d := range map[string]time.Duration{"near": 2 * time.Second, "rolls": 9 * time.Second} {
+			s.put(name, d)
+			recall := s.message(name, d)
+			recall.Properties = codec.AppendProperty(recall.Properties, codec.PropTimerDelUniqKey, name)
+			s.must(recall)
+		}
+		s.put("kept", 2*time.Second)
+		after(11 * time.Second)
+		require.Equal(t, []string{"kept"}, s.delivered())
+		require.Zero(t, s.count("T"))
+	})
+}
+
+func TestClockSteps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, fsys := clock.NewStepped(clock.System), newFS(t)
+		s := open(t, setup{fs: fsys, clock: c})
+		s.put("forward", time.Hour)
+		after(time.Second)
+		c.Step(time.Hour)
+		after(3 * time.Second)
+		require.Equal(t, []string{"forward"}, s.delivered())
+
+		c.Step(-time.Hour)
+		s.put("before the checkpoint's time", 3*time.Second)
+		after(100 * time.Millisecond)
+		fsys = fsys.CloneAll()
+		s.kill()
+		s = open(t, setup{fs: fsys, clock: c})
+		after(5 * time.Second)
+		require.Len(t, s.delivered(), 2)
+
+		const turn = testSlots * time.Second
+		s.put("keeps its slot", 5*time.Second)
+		after(time.Second)
+		c.Step(-turn)
+		s.put("wants the same slot", 4*time.Second-turn)
+		after(6 * time.Second)
+		require.Len(t, s.delivered(), 3)
+		c.Step(turn)
+		after(3 * time.Second)
+		require.Equal(t, []string{"wants the same slot", "keeps its slot"}, s.delivered()[2:])
+	})
+}
+
+func TestFailoverFromAFasterClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := prepare(t, setup{fs: newFS(t)})
+		require.NoError(t, s.Load())
+		s.put("delivered by the master", 2*time.Second)
+		s.put("waits", 8*time.Second)
+		after(time.Second)
+		require.NoError(t, s.Follow(Checkpoint{LastReadTimeMs: time.Now().UnixMilli() + 4000, LastTimerQueueOffset: 2}))
+		require.NoError(t, s.Start())
+		s.put("new", 2*time.Second)
+		after(9 * time.Second)
+		require.Equal(t, []string{"new", "waits"}, s.delivered())
+	})
+}
