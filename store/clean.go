@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"skylark/internal/clock"
 )
 
 const (
@@ -38,11 +40,13 @@ func (o *Options) diskLimits() diskLimits {
 //
 // Between the second and the first mark the refusal of puts stays as it was. Otherwise files older than FileReservedTime
 // go in the hours of DeleteWhen. A round deletes DeleteFileBatchMax log files at most, DeleteCommitLogFilesInterval apart,
-// and never the last one; then the files of queues and index that point before the log.
+// and never the last one; then the files of queues and index that point before the log. A file in which messages
+// still wait goes only regardless of age (SetRetention).
 //
 // A file that is being read is unlinked at once, so the space is free when its last reader lets go; Java waits for
 // DestroyMappedFileForcibly and then unmaps under the reader.
 type cleanService struct {
+	retention
 	s            *MessageStore
 	manualRounds atomic.Int32
 	looked       atomic.Int64 // ms, of the last lookNow
@@ -57,7 +61,10 @@ func newCleanService(s *MessageStore) *cleanService {
 		done: make(chan struct{})}
 }
 
-func (c *cleanService) start() { go c.run() }
+func (c *cleanService) start() {
+	c.noteFinished()
+	go c.run()
+}
 
 func (c *cleanService) close() {
 	close(c.stop)
@@ -78,7 +85,7 @@ const lookInterval = 500 * time.Millisecond
 
 // lookNow has the disk watched without waiting for the next round: a put found no room for a file.
 func (c *cleanService) lookNow() {
-	now, last := c.s.o.Clock.Millis(), c.looked.Load()
+	now, last := clock.Steady(c.s.o.Clock), c.looked.Load()
 	if since := now - last; since >= 0 && since < lookInterval.Milliseconds() || !c.looked.CompareAndSwap(last, now) {
 		return
 	}
@@ -96,7 +103,7 @@ func (c *cleanService) run() {
 	defer close(c.done)
 	ticker := c.s.o.Clock.NewTicker(c.s.o.CleanResourceInterval)
 	defer ticker.Stop()
-	dropped := c.s.o.Clock.Millis()
+	dropped := clock.Steady(c.s.o.Clock)
 	for {
 		select {
 		case <-c.stop:
@@ -111,8 +118,8 @@ func (c *cleanService) run() {
 		}
 		c.s.stats.sample(c.s.o.Clock.Now())
 		c.round()
-		if now := c.s.o.Clock.Millis(); now-dropped >= idlePagesInterval {
-			c.s.dropIdlePages(now)
+		if now := clock.Steady(c.s.o.Clock); now-dropped >= idlePagesInterval {
+			c.s.dropIdlePages(c.s.o.Clock.Millis())
 			dropped = now
 		}
 	}
@@ -120,12 +127,13 @@ func (c *cleanService) run() {
 
 // round is one pass.
 func (c *cleanService) round() {
+	c.noteFinished()
 	byDisk, atOnce := c.watchDisk()
 	manual := c.manualRounds.Load() > 0
 	if manual {
 		c.manualRounds.Add(-1)
 	}
-	if !byDisk && !manual && !hourMatches(c.s.o.DeleteWhen, c.s.o.Clock.Now()) {
+	if !byDisk && !manual && !hourMatches(c.s.o.DeleteWhen, time.UnixMilli(c.s.o.Clock.Millis())) {
 		return
 	}
 	if n := c.deleteLogFiles(atOnce && c.s.o.CleanFileForciblyEnable); n > 0 {
@@ -180,22 +188,20 @@ func hourMatches(list string, now time.Time) bool {
 // deleteLogFiles deletes the oldest log files that have expired, or any with regardlessOfAge. It pauses between two of
 // them: freeing a GiB keeps a file system's journal busy.
 func (c *cleanService) deleteLogFiles(regardlessOfAge bool) (n int) {
-	expired := func(mf *mappedFile) bool {
-		if regardlessOfAge {
-			return true
-		}
-		info, err := c.s.fs.Stat(mf.path)
-		if err != nil {
-			c.s.log.Error("age of a file unknown", "file", mf.path, "err", err)
-			return false
-		}
-		return c.s.o.Clock.Now().Sub(info.ModTime()) >= c.s.o.FileReservedTime
-	}
 	for n < c.s.o.DeleteFileBatchMax {
 		if n > 0 && !c.pause(c.s.o.DeleteCommitLogFilesInterval) {
 			return n
 		}
-		deleted, err := c.s.cl.files.deleteLeading(1, expired)
+		files := c.s.cl.files.list()
+		if len(files) < 2 || !regardlessOfAge && !c.expired(files[0]) {
+			return n
+		}
+		waiting, unknown := c.waitingIn(files[0], regardlessOfAge)
+		if (waiting > 0 || unknown != nil) && !(regardlessOfAge && c.stillFull()) {
+			c.reportHeld(files[0], unknown)
+			return n
+		}
+		deleted, err := c.s.cl.files.deleteLeading(1, func(mf *mappedFile) bool { return mf == files[0] })
 		if err != nil {
 			c.s.log.Error("expired file not deleted", "err", err)
 		}
@@ -203,10 +209,17 @@ func (c *cleanService) deleteLogFiles(regardlessOfAge bool) (n int) {
 			return n
 		}
 		n++
+		c.reportLost(files[0], waiting, unknown)
 		c.s.log.Info("commit log file deleted", "file", deleted[0], "regardlessOfAge", regardlessOfAge)
 		c.s.o.Listener.FileDeleted(deleted[0])
 	}
 	return n
+}
+
+// stillFull reports whether the disk forces a deletion, after those that this round has made.
+func (c *cleanService) stillFull() bool {
+	_, atOnce := c.watchDisk()
+	return atOnce
 }
 
 // pause is false when the service has to stop.

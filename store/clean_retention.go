@@ -1,0 +1,108 @@
+package store
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"skylark/internal/clock"
+)
+
+// retention is what the cleanService needs to delete no log file too early.
+type retention struct {
+	waiting atomic.Pointer[func(end PhyOffset, all bool) (int, error)]
+	lost    atomic.Int64
+
+	mu       sync.Mutex             // for what follows
+	held     string                 // the file that was last reported as kept
+	skew     int64                  // wall less steady time in ms, at the last round
+	finished map[int64]finishedFile // by the first offset of the file
+}
+
+// finishedFile tells when a log file was first seen with a successor.
+type finishedFile struct{ steady, skew int64 }
+
+// SetRetention makes waiting messages hold their log files. Before a file is deleted, waiting is asked how many messages
+// still need the log before end, the end of that file; unless all is set, it may stop counting at 1. The file stays if there
+// are any or if waiting fails. Only a full disk deletes it regardless, which WaitingMessagesLost counts.
+func (s *MessageStore) SetRetention(waiting func(end PhyOffset, all bool) (int, error)) {
+	s.clean.waiting.Store(&waiting)
+}
+
+// WaitingMessagesLost counts the waiting messages whose log files a full disk has forced out since the start.
+func (s *MessageStore) WaitingMessagesLost() int64 { return s.clean.lost.Load() }
+
+// noteFinished records the state of the clocks for the files that were finished since the last round.
+func (c *cleanService) noteFinished() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	steady := clock.Steady(c.s.o.Clock)
+	skew := c.s.o.Clock.Millis() - steady
+	if c.finished == nil {
+		c.skew = skew
+	}
+	files := c.s.cl.files.list()
+	finished := make(map[int64]finishedFile, len(files))
+	for _, mf := range files[:max(len(files)-1, 0)] {
+		f, ok := c.finished[mf.fileFrom]
+		if !ok {
+			f = finishedFile{steady, min(skew, c.skew)}
+		}
+		finished[mf.fileFrom] = f
+	}
+	c.finished, c.skew = finished, skew
+}
+
+// expired reports whether a file is older than FileReservedTime. Steps of the wall clock since it was finished do not count.
+func (c *cleanService) expired(mf *mappedFile) bool {
+	info, err := c.s.fs.Stat(mf.path)
+	if err != nil {
+		c.s.log.Error("age of a file unknown", "file", mf.path, "err", err)
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f, ok := c.finished[mf.fileFrom]
+	written := min(info.ModTime().UnixMilli()-f.skew, f.steady)
+	return ok && clock.Steady(c.s.o.Clock)-written >= c.s.o.FileReservedTime.Milliseconds()
+}
+
+// waitingIn counts the messages that need a file. If there are none, the copies that replaced them are durable.
+func (c *cleanService) waitingIn(mf *mappedFile, all bool) (int, error) {
+	waiting := c.waiting.Load()
+	if waiting == nil {
+		return 0, nil
+	}
+	end := PhyOffset(mf.fileFrom + mf.size)
+	if n, err := (*waiting)(end, all); n > 0 || err != nil {
+		return n, err
+	}
+	if c.s.cl.pool != nil {
+		c.s.cl.commitNow()
+	}
+	if err := c.s.Flush(); err != nil {
+		return 0, err
+	}
+	return (*waiting)(end, all) // a message may have been popped during the flush
+}
+
+// reportHeld says once for each file that it is kept.
+func (c *cleanService) reportHeld(mf *mappedFile, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.held != mf.path {
+		c.held = mf.path
+		c.s.log.Info("expired commit log file is kept for messages that still wait", "file", mf.path, "err", err)
+	}
+}
+
+// reportLost counts the messages that waited in a deleted file. With an error there may have been more.
+func (c *cleanService) reportLost(mf *mappedFile, n int, err error) {
+	if n > 0 {
+		c.s.log.Error("waiting messages lost: the disk is full and their commit log file was deleted", "file", mf.path,
+			"messages", n, "total", c.lost.Add(int64(n)))
+	}
+	if err != nil {
+		c.s.log.Error("the disk is full and a commit log file was deleted before all waiting messages in it were counted",
+			"file", mf.path, "err", err)
+	}
+}
