@@ -13,6 +13,9 @@
 // time (Java leaves it there). A shorter delay of a level makes what waits for longer than that due at once, as in Java:
 // behind it come messages that are due earlier.
 //
+// Steps of the wall clock change no delay while the service runs (due.go). After a start, a message waits until its
+// stored due time, but no longer than its delay.
+//
 // After a crash the offsets are up to one flush interval old, so what was delivered since is delivered once
 // more: at least once, as in Java. An offset is written only when what it skips has been flushed, also with
 // ASYNC_FLUSH: the waiting message was durable long ago, and a power cut must not take it between its two

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -38,6 +39,7 @@ func (s *ScheduleMessageService) Load() error {
 	if _, err := persist.Load(s.o.FS, s.o.File, &f, s.o.Log); err != nil {
 		return err
 	}
+	s.correctByCopy(&f)
 	s.version = f.DataVersion
 	for lv, at := range f.OffsetTable {
 		switch {
@@ -109,7 +111,8 @@ func (s *ScheduleMessageService) write(snap *snapshot) error {
 
 // save writes the file.
 func (s *ScheduleMessageService) save(table map[int]int64, version body.DataVersion) error {
-	if err := persist.Save(s.o.FS, s.o.File, &offsetFile{DataVersion: version, OffsetTable: table}); err != nil {
+	f := &offsetFile{DataVersion: version, OffsetTable: table}
+	if err := errors.Join(s.saveCopy(f), persist.Save(s.o.FS, s.o.File, f)); err != nil {
 		return fmt.Errorf("schedule: %w", err)
 	}
 	s.versionMu.Lock()

@@ -53,6 +53,9 @@ type Options struct {
 	Delivered func(Delivery)
 	// Paused tells that another broker delivers for now; asked every pausePoll. nil = never.
 	Paused func() bool
+	// Forward appends m, a copy of the record at source that is meant for topic. It returns false, and appends nothing, if
+	// the topic was deleted after source was stored. nil means Store.Append.
+	Forward func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
 }
 
 // Limits of one turn of the service.
@@ -75,7 +78,7 @@ type ScheduleMessageService struct {
 	stop   chan struct{}
 	done   chan struct{}
 	closed sync.Once
-	began  bool
+	began  atomic.Bool
 	dirty  atomic.Bool
 
 	// The goroutine's own.
@@ -92,17 +95,21 @@ type level struct {
 	offset     atomic.Int64 // queue offset of the next message to deliver
 	arrived    atomic.Bool  // something came since the level was found empty
 	end        atomic.Int64 // physical offset that has to be flushed before offset may be written
-	next       int64        // due time of the message at offset in ms, 0 = none known
+	next       int64        // due time of the message at offset in steady ms, 0 = none known
 	late       atomic.Int64 // ms that the last delivery was late
 	worst      atomic.Int64 // … and the latest since the start
 	complained int64        // ms, the last log line
-	_          [8]byte      // the levels are updated by different goroutines
+	arrivals   arrivals
+	_          [8]byte // the levels are updated by different goroutines
 }
 
 // New makes the service; Load and Start follow.
 func New(o Options) *ScheduleMessageService {
 	if o.Delivered == nil {
 		o.Delivered = func(Delivery) {}
+	}
+	if st := o.Store; o.Forward == nil {
+		o.Forward = func(m *codec.Message, _ string, _ codec.PhyOffset) (store.PutResult, bool) { return st.Append(m), true }
 	}
 	if o.FlushInterval <= 0 {
 		o.FlushInterval = 10 * time.Second
@@ -133,22 +140,29 @@ func (s *ScheduleMessageService) Rewrite(m *codec.Message, lv int) {
 // yet.
 func (s *ScheduleMessageService) Start() {
 	s.addLevels()
+	rewound := false
 	for lv := 1; lv < len(s.levels); lv++ {
 		l := &s.levels[lv]
 		lo, hi := s.bounds(lv)
 		if at := codec.QueueOffset(l.offset.Load()); at < lo || at > hi {
 			to := lo
 			if at > hi {
-				to = s.firstDueAfter(lv, lo, hi, s.lastSave())
+				to, rewound = s.firstDueAfter(lv, lo, hi, s.lastSave()), true
 			}
 			s.o.Log.Warn("delay offset is outside its queue", "level", lv, "offset", int64(at), "min", int64(lo),
 				"max", int64(hi), "corrected", int64(to))
 			s.setOffset(l, int64(to))
 		}
+		s.noteArrivals(lv)
 		l.arrived.Store(true)
 	}
+	if rewound { // after another crash the old offset would skip new messages
+		if err := s.write(s.snapshot()); err != nil {
+			s.o.Log.Error("delay offsets not written", "file", s.o.File, "error", err)
+		}
+	}
 	s.saved = s.o.Clock.Now()
-	s.began = true
+	s.began.Store(true)
 	go s.run()
 }
 
@@ -208,7 +222,13 @@ func (s *ScheduleMessageService) setOffset(l *level, at int64) {
 // Arrived is told by the reput service that a message came to a queue of the schedule topic.
 func (s *ScheduleMessageService) Arrived(queueID int32) {
 	lv := int(queueID) + 1
-	if lv < 1 || lv >= len(s.levels) || s.levels[lv].arrived.Swap(true) {
+	if lv < 1 || lv >= len(s.levels) {
+		return
+	}
+	if s.began.Load() {
+		s.noteArrivals(lv)
+	}
+	if s.levels[lv].arrived.Swap(true) {
 		return
 	}
 	select {
@@ -249,6 +269,7 @@ const pausePoll = time.Second
 func (s *ScheduleMessageService) pause() time.Duration {
 	for lv := 1; lv < len(s.levels); lv++ {
 		s.levels[lv].next = 0
+		s.levels[lv].arrivals.forget(codec.QueueOffset(s.levels[lv].offset.Load()))
 		s.levels[lv].arrived.Store(true)
 	}
 	return pausePoll
@@ -271,12 +292,12 @@ func (s *ScheduleMessageService) deliverDue() time.Duration {
 			if l.next == 0 && !l.arrived.Load() {
 				continue
 			}
-			now := s.o.Clock.Millis()
-			if l.next <= now {
+			now := s.now()
+			if l.next <= now.steady {
 				again = s.deliverLevel(lv, l, now) || again
 			}
 			if l.next > 0 {
-				sleep = min(sleep, time.Duration(max(l.next-now, 0))*time.Millisecond)
+				sleep = min(sleep, time.Duration(max(l.next-now.steady, 0))*time.Millisecond)
 			}
 			select {
 			case <-s.stop:
@@ -289,7 +310,7 @@ func (s *ScheduleMessageService) deliverDue() time.Duration {
 }
 
 // deliverLevel delivers one run of a level; true when more may be due right away.
-func (s *ScheduleMessageService) deliverLevel(lv int, l *level, now int64) bool {
+func (s *ScheduleMessageService) deliverLevel(lv int, l *level, now instant) bool {
 	l.arrived.Store(false) // before the read: what arrives from here on sets it again
 	at := codec.QueueOffset(l.offset.Load())
 	entries := s.o.Store.QueueEntries(codec.ScheduleTopic, int32(lv-1), at, entriesPerRead)
@@ -302,31 +323,41 @@ func (s *ScheduleMessageService) deliverLevel(lv int, l *level, now int64) bool 
 			return true
 		} else if at > hi { // the topic was made anew
 			s.setOffset(l, int64(hi))
+		} else if at < hi && !l.arrived.Load() { // the queue cannot be read now
+			l.next = now.steady + retryDelay.Milliseconds()
 		}
 		return false
 	}
 	for i, e := range entries {
-		due := e.TagsCode
-		if latest := now + s.o.Levels.Delay(lv).Milliseconds(); due > latest && lv <= s.o.Levels.Max() {
-			due = now // the table or the clock was changed (Java correctDeliverTimestamp)
+		rec, err := s.read(e.PhyOffset)
+		if err != nil { // a replica may repair it before it is due
+			rec.StoreTimestamp = e.TagsCode - s.o.Levels.Delay(lv).Milliseconds()
 		}
-		if due > now {
-			l.next = due
+		late := -s.remaining(lv, at+codec.QueueOffset(i), e.TagsCode, rec.StoreTimestamp, now)
+		switch {
+		case late < 0:
+			l.next = now.steady - late
 			return false
+		case err == nil:
+			err = s.deliver(lv, l, &rec, late)
+		case errors.Is(err, store.ErrNotFound), store.IsCorrupt(err), codec.IsCorrupt(err):
+			s.o.Log.Error("delayed message skipped: its record is gone or damaged", "level", lv, "phyOffset",
+				int64(e.PhyOffset), "error", err)
+			err = nil
 		}
-		if err := s.deliver(lv, l, e, now-due); err != nil {
-			if now-l.complained >= complainInterval.Milliseconds() {
-				l.complained = now
+		if err != nil {
+			if now.steady-l.complained >= complainInterval.Milliseconds() {
+				l.complained = now.steady
 				s.o.Log.Error("delayed message not delivered, will be tried again", "level", lv,
 					"queueOffset", int64(at)+int64(i), "phyOffset", int64(e.PhyOffset), "error", err)
 			}
-			l.next = now + retryDelay.Milliseconds()
+			l.next = now.steady + retryDelay.Milliseconds()
 			return false
 		}
 		s.setOffset(l, int64(at)+int64(i)+1)
-		l.late.Store(now - due)
-		if now-due > l.worst.Load() {
-			l.worst.Store(now - due)
+		l.late.Store(late)
+		if late > l.worst.Load() {
+			l.worst.Store(late)
 		}
 	}
 	l.next = 0
@@ -334,35 +365,35 @@ func (s *ScheduleMessageService) deliverLevel(lv int, l *level, now int64) bool 
 	return true
 }
 
-// deliver puts the message at e to its real topic. A record that is gone, damaged or has no place to go is
-// skipped; whatever may get better is an error.
-func (s *ScheduleMessageService) deliver(lv int, l *level, e store.QueueEntry, late int64) error {
-	skip := func(why string, err error) error {
-		s.o.Log.Error("delayed message skipped: "+why, "level", lv, "phyOffset", int64(e.PhyOffset), "error", err)
-		return nil
-	}
-	raw, err := s.o.Store.ReadRecord(e.PhyOffset, s.buf)
-	switch {
-	case errors.Is(err, store.ErrNotFound), store.IsCorrupt(err), codec.IsCorrupt(err):
-		return skip("its record is gone", err)
-	case err != nil:
-		return err
+// read reads a record, which is valid until the next call.
+func (s *ScheduleMessageService) read(p codec.PhyOffset) (codec.Record, error) {
+	raw, err := s.o.Store.ReadRecord(p, s.buf)
+	if err != nil {
+		return codec.Record{}, err
 	}
 	if s.buf = raw; cap(raw) > maxKeptBuffer {
 		s.buf = nil
 	}
-	rec, err := codec.ParseRecord(raw, true)
-	if err != nil {
-		return skip("its record is damaged", err)
+	return codec.ParseRecord(raw, true)
+}
+
+// deliver puts a message to its real topic. One that has no place to go is skipped; whatever may get better is an error.
+func (s *ScheduleMessageService) deliver(lv int, l *level, rec *codec.Record, late int64) error {
+	skip := func(why string, err error) error {
+		s.o.Log.Error("delayed message skipped: "+why, "level", lv, "phyOffset", int64(rec.PhyOffset), "error", err)
+		return nil
 	}
-	m, err := original(&rec)
+	m, err := original(rec)
 	if err != nil {
 		return skip("it has no place to go", err)
 	}
 	if m.Topic == codec.HalfTopic {
 		return skip("half messages have no delay", nil)
 	}
-	put := s.o.Store.Append(m)
+	put, alive := s.o.Forward(m, m.Topic, rec.PhyOffset)
+	if !alive {
+		return nil
+	}
 	switch put.Status {
 	case store.PutOK:
 		l.end.Store(int64(put.EndOffset))
@@ -401,7 +432,7 @@ func original(rec *codec.Record) (*codec.Message, error) {
 func (s *ScheduleMessageService) Close() {
 	s.closed.Do(func() {
 		close(s.stop)
-		if s.began {
+		if s.began.Load() {
 			<-s.done
 		}
 	})
