@@ -1,6 +1,7 @@
 package transaction
 
 import (
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"strconv"
@@ -8,6 +9,7 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -53,13 +55,13 @@ func (s *TransactionalMessageService) runChecks() {
 			r.safely(tx)
 		}
 		s.counts.moveFloor(s.currentFloor())
-		if now := s.o.Clock.Millis(); r.waits > 0 && now-complained >= complainInterval.Milliseconds() {
+		if now := clock.Steady(s.o.Clock); r.waits > 0 && now-complained >= complainInterval.Milliseconds() {
 			complained = now
 			s.o.Log.Warn("open transactions cannot be asked about", "transactions", r.waits, "for example", r.example)
 		}
 		if r.asked > 0 || r.gaveUp > 0 {
 			s.o.Log.Info("transactions checked", "asked", r.asked, "givenUp", r.gaveUp, "waiting", r.waits,
-				"millis", s.o.Clock.Millis()-r.now)
+				"millis", clock.Steady(s.o.Clock)-r.now)
 		}
 	}
 }
@@ -68,7 +70,7 @@ func (s *TransactionalMessageService) runChecks() {
 type round struct {
 	s         *TransactionalMessageService
 	set       Settings
-	now       int64                     // ms, its begin
+	now       int64                     // steady ms, its begin
 	producers map[string][]*conn.Client // by group, those that can be asked
 	props     []byte
 	body      []byte
@@ -79,7 +81,7 @@ type round struct {
 }
 
 func (s *TransactionalMessageService) newRound() *round {
-	return &round{s: s, set: s.o.Settings(), now: s.o.Clock.Millis(), producers: map[string][]*conn.Client{}}
+	return &round{s: s, set: s.o.Settings(), now: clock.Steady(s.o.Clock), producers: map[string][]*conn.Client{}}
 }
 
 // due lists the transactions to look at, the oldest first, and those that are too far behind.
@@ -96,14 +98,13 @@ func (r *round) due() (out []*transaction) {
 	return out
 }
 
-// old tells that a transaction may be asked about: past transactionTimeOut or its own immunity time, or born in the
-// future.
+// old tells that a transaction may be asked about: past transactionTimeOut or its own immunity time.
 func (r *round) old(tx *transaction) bool {
 	immunity := tx.immunity
 	if immunity < 0 {
 		immunity = r.set.Timeout.Milliseconds()
 	}
-	return r.now-tx.since > immunity || r.now < tx.since
+	return r.now-tx.began > immunity
 }
 
 // goOn tells whether there is time left.
@@ -112,7 +113,7 @@ func (r *round) goOn() bool {
 	case <-r.s.stop:
 		return false
 	default:
-		return r.s.o.Clock.Millis()-r.now < maxRound.Milliseconds()
+		return clock.Steady(r.s.o.Clock)-r.now < maxRound.Milliseconds()
 	}
 }
 
@@ -151,9 +152,12 @@ func (r *round) safely(tx *transaction) {
 func (r *round) look(tx *transaction) Reason {
 	s := r.s
 	switch {
+	case s.orphaned(tx):
+		r.drop(tx)
+		return tx.waiting
 	case !r.old(tx): // only too far behind
 		return r.putBack(tx, tx.checks, TooYoung)
-	case r.now-tx.since > r.set.ReservedTime.Milliseconds() && r.set.ReservedTime > 0:
+	case r.tooOld(tx):
 		return r.giveUp(tx, TooOld)
 	case tx.checks >= r.set.CheckMax:
 		return r.giveUp(tx, CheckedEnough)
@@ -171,6 +175,14 @@ func (r *round) look(tx *transaction) Reason {
 		return why
 	}
 	return r.ask(tx, client)
+}
+
+// tooOld reports whether a transaction is older than fileReservedTime. After a long stop, or a start with a clock that is
+// ahead, its producers first get the usual number of rounds to answer.
+func (r *round) tooOld(tx *transaction) bool {
+	reserved := r.set.ReservedTime.Milliseconds()
+	grace := min(reserved, int64(r.set.CheckMax)*r.set.CheckInterval.Milliseconds())
+	return reserved > 0 && r.now-tx.began > reserved && r.now-r.s.started >= grace
 }
 
 // behind tells that a transaction is too far behind the newest.
@@ -199,14 +211,23 @@ func (r *round) producer(group string) (*conn.Client, Reason) {
 	return nil, Congested
 }
 
-// gone takes a transaction out whose half message is not there any more.
-func (r *round) gone(tx *transaction, err error) Reason {
+// drop ends a transaction without a message.
+func (r *round) drop(tx *transaction) {
 	s := r.s
 	s.t.mu.Lock()
 	s.t.leave(tx, over)
 	s.queueOp(tx.queueOffset, nil)
 	s.t.mu.Unlock()
 	s.counts.add(tx.topic, -1)
+}
+
+// gone takes a transaction out whose half message is not there any more. After any other error it stays open.
+func (r *round) gone(tx *transaction, err error) Reason {
+	if !isGone(err) {
+		return Unreadable
+	}
+	s := r.s
+	r.drop(tx)
 	s.stats.givenUp.Add(1)
 	r.gaveUp++
 	s.o.Log.Error("open transaction lost: its half message is gone", "topic", tx.topic, "group", tx.group,
@@ -214,12 +235,17 @@ func (r *round) gone(tx *transaction, err error) Reason {
 	return Unreadable
 }
 
+var errNotCopied = errors.New("the next copy was not stored")
+
 // next puts the next copy of a half message and enters it. rec is what was read, changed to what was put.
 func (r *round) next(tx *transaction, rec *codec.Record, checks int) error {
 	s := r.s
 	m := putBack(rec, checks, tx.origin, r.props)
 	r.props = m.Properties
-	put := s.o.Store.Append(&m)
+	put, alive := s.o.Forward(&m, tx.topic, tx.phyOffset)
+	if !alive { // the next round drops it
+		return fmt.Errorf("%w: %w", errNotCopied, errTopicDeleted)
+	}
 	switch put.Status {
 	case store.PutOK:
 	case store.PropertiesSizeExceeded: // no room for the count: it stays where it is, and is counted in memory
@@ -228,7 +254,7 @@ func (r *round) next(tx *transaction, rec *codec.Record, checks int) error {
 		s.t.mu.Unlock()
 		return nil
 	default:
-		return fmt.Errorf("%v: %w", put.Status, put.Err)
+		return fmt.Errorf("%w: %v: %w", errNotCopied, put.Status, put.Err)
 	}
 	immune := tx.immunity >= 0 // has CHECK_IMMUNITY_TIME_IN_SECONDS
 	s.t.mu.Lock()
@@ -266,6 +292,9 @@ func (r *round) ask(tx *transaction, client *conn.Client) Reason {
 		return r.gone(tx, err)
 	}
 	req, err := r.question(tx, rec)
+	if errors.Is(err, errNotCopied) {
+		return PutFailed
+	}
 	if err != nil {
 		s.o.Log.Error("half message that no producer can be asked about", "queueOffset", tx.queueOffset,
 			"phyOffset", int64(tx.phyOffset), "error", err)
@@ -331,12 +360,12 @@ func (r *round) giveUp(tx *transaction, why Reason) Reason {
 	s.t.mu.Lock()
 	s.t.begin(tx, s.o.Store.MaxPhyOffset())
 	s.t.mu.Unlock()
-	put := s.o.Store.Append(&m)
+	put, alive := s.o.Forward(&m, tx.topic, tx.phyOffset)
 	if put.Status == store.PropertiesSizeExceeded {
 		m.Properties = rec.Properties
-		put = s.o.Store.Append(&m)
+		put, alive = s.o.Forward(&m, tx.topic, tx.phyOffset)
 	}
-	if put.Status != store.PutOK {
+	if !alive || put.Status != store.PutOK {
 		s.t.mu.Lock()
 		s.t.end(tx)
 		s.t.mu.Unlock()
@@ -354,7 +383,7 @@ func (r *round) giveUp(tx *transaction, why Reason) Reason {
 	r.gaveUp++
 	s.o.Stored(&m, &put)
 	s.o.Log.Warn("transaction given up", "reason", why.String(), "topic", tx.topic, "group", tx.group,
-		"uniqKey", string(h.uniqKey), "checks", tx.checks, "age", time.Duration(r.now-tx.since)*time.Millisecond,
+		"uniqKey", string(h.uniqKey), "checks", tx.checks, "age", time.Duration(r.now-tx.began)*time.Millisecond,
 		"queueOffset", strconv.FormatInt(tx.queueOffset, 10), "phyOffset", int64(put.PhyOffset))
 	return why
 }

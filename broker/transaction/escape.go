@@ -125,10 +125,13 @@ func (s *TransactionalMessageService) openInOrder() (out []*transaction) {
 func (e *EscapeService) move(tx *transaction) error {
 	s := e.view
 	rec, err := s.read(tx.phyOffset)
+	if err != nil && !isGone(err) {
+		return err
+	}
 	if err != nil {
 		s.o.Log.Error("open transaction lost: its half message is gone", "topic", tx.topic, "group", tx.group, "queueOffset",
 			tx.queueOffset, "phyOffset", int64(tx.phyOffset), "error", err)
-	} else {
+	} else if !s.orphaned(tx) {
 		m, err := original(rec)
 		if err == nil {
 			err = e.o.Send(m)

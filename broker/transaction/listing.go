@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -44,13 +45,13 @@ func (tx *transaction) describe(uniqKey string, now int64) Open {
 		why = Unknown
 	}
 	return Open{Topic: tx.topic, Group: tx.group, UniqKey: uniqKey, QueueOffset: codec.QueueOffset(tx.queueOffset),
-		PhyOffset: tx.phyOffset, AgeMillis: now - tx.since, Checks: tx.checks, Reason: why}
+		PhyOffset: tx.phyOffset, AgeMillis: now - tx.began, Checks: tx.checks, Reason: why}
 }
 
 // OpenTransactions lists up to limit open transactions, those first that are furthest behind in the half queue. It may
 // wait for the disk.
 func (s *TransactionalMessageService) OpenTransactions(limit int) (out []Open) {
-	now := s.o.Clock.Millis()
+	now := clock.Steady(s.o.Clock)
 	s.t.mu.Lock()
 	for _, tx := range s.t.halves.items[s.t.halves.head:] {
 		if len(out) >= limit {
@@ -141,7 +142,7 @@ func (s *TransactionalMessageService) Resume(p codec.PhyOffset) (put store.PutRe
 	if err != nil {
 		return put, err
 	}
-	rec, err := codec.ParseRecord(raw, false)
+	rec, err := codec.ParseRecord(raw, true)
 	if err != nil {
 		return put, err
 	}
@@ -172,7 +173,15 @@ func (s *TransactionalMessageService) Resume(p codec.PhyOffset) (put store.PutRe
 	props := codec.RemoveProperty(nil, rec.Properties, codec.PropTransactionCheckTimes)
 	m.Properties = codec.AppendProperty(props, codec.PropTransactionCheckTimes, "0")
 	m.PreparedTransactionOffset = rec.PhyOffset
-	if put = s.o.Store.Append(&m); put.Status != store.PutOK {
+	if len(m.Properties) > codec.MaxPropertiesBytes {
+		m.Properties = props
+	}
+	put, alive := s.o.Forward(&m, topic, p)
+	if !alive {
+		s.counts.notResumed(p)
+		return put, errTopicDeleted
+	}
+	if put.Status != store.PutOK {
 		s.counts.notResumed(p)
 		return put, nil
 	}

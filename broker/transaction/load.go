@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -39,7 +40,7 @@ type copyKey struct {
 
 // load builds the table from the half and op queues. It returns false when the service stops first.
 func (s *TransactionalMessageService) load() bool {
-	start := s.o.Clock.Millis()
+	start := clock.Steady(s.o.Clock)
 	for s.o.Store.DispatchBehindBytes() > 0 {
 		if !s.sleep(loadPoll) {
 			return false
@@ -58,6 +59,9 @@ func (s *TransactionalMessageService) load() bool {
 	s.merge()
 	found := l.recoverSettled()
 	s.loadGivenUp()
+	if s.interrupted {
+		return false
+	}
 
 	counts := map[string]int64{}
 	s.t.mu.Lock()
@@ -76,7 +80,7 @@ func (s *TransactionalMessageService) load() bool {
 	s.t.mu.Unlock()
 	if window > 0 || open > 0 {
 		s.o.Log.Info("open transactions read", "open", open, "halfMessages", window, "opMessages", ops,
-			"settledWithoutOpMessage", found, "millis", s.o.Clock.Millis()-start)
+			"settledWithoutOpMessage", found, "millis", clock.Steady(s.o.Clock)-start)
 	}
 	return true
 }
@@ -101,12 +105,22 @@ func (s *TransactionalMessageService) eachRecord(topic string, from int64, f fun
 	for at := from; at < end; {
 		entries := s.o.Store.QueueEntries(topic, queue, codec.QueueOffset(at), entriesPerRead)
 		if len(entries) == 0 {
-			f(at, nil)
-			at++
+			if at < int64(s.o.Store.MinOffset(topic, queue)) || at >= int64(s.o.Store.MaxOffset(topic, queue)) {
+				f(at, nil)
+				at++
+			} else if !s.retryRead(topic, at, nil) {
+				return
+			}
 			continue
 		}
 		for _, e := range entries {
 			rec, err := s.read(e.PhyOffset)
+			if err != nil && !isGone(err) {
+				if !s.retryRead(topic, at, err) {
+					return
+				}
+				break
+			}
 			if err != nil {
 				s.o.Log.Warn("record of a transaction is gone", "topic", topic, "queueOffset", at, "phyOffset",
 					int64(e.PhyOffset), "error", err)
@@ -117,8 +131,20 @@ func (s *TransactionalMessageService) eachRecord(topic string, from int64, f fun
 	}
 }
 
+// retryRead waits before a failed read is repeated. It returns false when the service stops.
+func (s *TransactionalMessageService) retryRead(topic string, at int64, err error) bool {
+	s.o.Log.Error("record of a transaction cannot be read, will be tried again", "topic", topic, "queueOffset", at,
+		"error", err)
+	s.interrupted = !s.sleep(time.Second)
+	return !s.interrupted
+}
+
 // read reads a record; it is valid until the next read of the same goroutine.
 func (s *TransactionalMessageService) read(p codec.PhyOffset) (*codec.Record, error) {
+	return s.readRecord(p, true)
+}
+
+func (s *TransactionalMessageService) readRecord(p codec.PhyOffset, checkBody bool) (*codec.Record, error) {
 	raw, err := s.o.Store.ReadRecord(p, s.buf)
 	if err != nil {
 		return nil, err
@@ -126,7 +152,7 @@ func (s *TransactionalMessageService) read(p codec.PhyOffset) (*codec.Record, er
 	if s.buf = raw; cap(raw) > maxKeptBuffer {
 		s.buf = nil
 	}
-	rec, err := codec.ParseRecord(raw, false)
+	rec, err := codec.ParseRecord(raw, checkBody)
 	if err != nil {
 		return nil, err
 	}
@@ -259,6 +285,7 @@ func (l *loading) loadHalf(rec *codec.Record, h *half) *transaction {
 		return nil
 	}
 	tx := s.t.newTransaction(h, topic, rec.QueueOffset, rec.PhyOffset, rec.BornTimestamp, rec.StoreTimestamp)
+	tx.startAging(s.o.Clock)
 	if _, ok := l.removed[tx.origin]; ok && tx.origin != tx.queueOffset && tx.immunity >= 0 &&
 		rec.PreparedTransactionOffset == 0 {
 		return nil // Java ended the copy that was put back for its immunity time
@@ -286,7 +313,7 @@ func (l *loading) recoverSettled() (found int) {
 	end := s.o.Store.MaxPhyOffset()
 	at := l.searchFrom(end)
 	for at < end {
-		rec, err := s.read(at)
+		rec, err := s.readRecord(at, false)
 		if err != nil {
 			if !errors.Is(err, store.ErrNotFound) {
 				s.o.Log.Error("search for settled transactions stopped", "phyOffset", int64(at), "error", err)
@@ -306,6 +333,7 @@ func (l *loading) recoverSettled() (found int) {
 		}
 		select {
 		case <-s.stop:
+			s.interrupted = true
 			return found
 		default:
 		}

@@ -151,6 +151,10 @@ func final(m *codec.Message, topic string, rec *codec.Record, h *half, b *scratc
 	case delayed:
 		o.Delay(m, level)
 	case h.timed:
+		if status, err := o.Timed(m); status != store.PropertiesSizeExceeded {
+			return status, err
+		}
+		m.Properties = codec.RemoveProperty(nil, m.Properties, brokersOwn...) // the timer accepted these at the send
 		return o.Timed(m)
 	}
 	return store.PutOK, nil

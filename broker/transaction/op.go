@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -13,7 +14,7 @@ const idleSleep = time.Hour
 // queueOp has the op message of a half offset written with the next batch; tx is set for a commit. mu is held.
 func (s *TransactionalMessageService) queueOp(halfOffset int64, tx *transaction) {
 	if len(s.t.queued) == 0 {
-		s.t.queuedSince = s.o.Clock.Millis()
+		s.t.queuedSince = clock.Steady(s.o.Clock)
 	}
 	before := s.t.queuedBytes
 	s.t.queued = append(s.t.queued, queuedOp{halfOffset, tx})
@@ -74,7 +75,10 @@ func (s *TransactionalMessageService) nextBatch() time.Duration {
 	if s.t.queuedBytes >= set.OpMaxBytes { // the last one could not be written
 		return time.Second
 	}
-	waited := time.Duration(s.o.Clock.Millis()-s.t.queuedSince) * time.Millisecond
+	waited := time.Duration(clock.Steady(s.o.Clock)-s.t.queuedSince) * time.Millisecond
+	if waited > set.OpInterval+time.Second { // it could not be written
+		return time.Second
+	}
 	return max(set.OpInterval-waited, time.Millisecond)
 }
 
@@ -82,7 +86,7 @@ func (s *TransactionalMessageService) nextBatch() time.Duration {
 func (s *TransactionalMessageService) writeBatch(all bool) bool {
 	set := s.o.Settings()
 	s.t.mu.Lock()
-	waited := time.Duration(s.o.Clock.Millis()-s.t.queuedSince) * time.Millisecond
+	waited := time.Duration(clock.Steady(s.o.Clock)-s.t.queuedSince) * time.Millisecond
 	if len(s.t.queued) == 0 || !all && s.t.queuedBytes < set.OpMaxBytes && waited < set.OpInterval {
 		s.t.mu.Unlock()
 		return false

@@ -103,6 +103,11 @@ type Options struct {
 	Timed func(m *codec.Message) (store.PutStatus, error)
 	// GiveUpTopic makes TRANS_CHECK_MAX_TIME_TOPIC unless it exists.
 	GiveUpTopic func() error
+	// Forward appends m, a copy of the record at source that is meant for topic. It returns false, and appends nothing, if
+	// the topic was deleted after source was stored. nil means Store.Append.
+	Forward func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
+	// DeletedBefore is the end of the log at a topic's last deletion. nil means that no topic is ever deleted.
+	DeletedBefore func(topic string) codec.PhyOffset
 	// Stored is told what was put, for the statistics.
 	Stored func(m *codec.Message, put *store.PutResult)
 	Clock  clock.Clock

@@ -1,12 +1,14 @@
 package transaction
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -20,12 +22,15 @@ type TransactionalMessageService struct {
 	counts  metrics
 	stats   counters
 	givenUp givenUpList
+	// interrupted tells that the service stopped before load had read everything.
+	interrupted bool
 
-	opWake chan struct{}
-	stop   chan struct{}
-	tasks  sync.WaitGroup
-	began  bool
-	closed sync.Once
+	opWake  chan struct{}
+	stop    chan struct{}
+	tasks   sync.WaitGroup
+	began   bool
+	started int64 // steady ms
+	closed  sync.Once
 
 	dirty    atomic.Bool // the progress may have changed
 	snapshot *progress   // of saveProgress, the op goroutine's own; after Close its caller's
@@ -53,6 +58,12 @@ func New(o Options) *TransactionalMessageService {
 	if o.maxLag == 0 {
 		o.maxLag = maxLag
 	}
+	if st := o.Store; o.Forward == nil {
+		o.Forward = func(m *codec.Message, _ string, _ codec.PhyOffset) (store.PutResult, bool) { return st.Append(m), true }
+	}
+	if o.DeletedBefore == nil {
+		o.DeletedBefore = func(string) codec.PhyOffset { return 0 }
+	}
 	s := &TransactionalMessageService{o: o, loaded: make(chan struct{}), opWake: make(chan struct{}, 1),
 		stop: make(chan struct{})}
 	s.t.init()
@@ -66,7 +77,7 @@ func (s *TransactionalMessageService) Load() error { return s.counts.load() }
 // Start begins to build the table and then to check. Half messages may be put at once; what ends them waits for the
 // table.
 func (s *TransactionalMessageService) Start() {
-	s.began = true
+	s.began, s.started = true, clock.Steady(s.o.Clock)
 	s.tasks.Add(2)
 	go s.runChecks()
 	go s.runOps()
@@ -84,6 +95,7 @@ func (s *TransactionalMessageService) Prepared(m *codec.Message, topic string, p
 	h := parseHalf(m.Properties)
 	s.t.mu.Lock()
 	tx := s.t.newTransaction(&h, topic, put.QueueOffset, put.PhyOffset, m.BornTimestamp, put.StoreTimestamp)
+	tx.startAging(s.o.Clock)
 	if s.isLoaded() {
 		s.t.enter(tx)
 	} else {
@@ -140,7 +152,7 @@ func (s *TransactionalMessageService) Stats() Stats {
 	c := &s.stats
 	out := Stats{Prepared: c.prepared.Load(), Committed: c.committed.Load(), RolledBack: c.rolledBack.Load(),
 		Asked: c.asked.Load(), Resumed: c.resumed.Load(), GivenUp: c.givenUp.Load()}
-	now := s.o.Clock.Millis()
+	now := clock.Steady(s.o.Clock)
 	s.t.mu.Lock()
 	defer s.t.mu.Unlock()
 	out.Open = s.t.open
@@ -148,12 +160,43 @@ func (s *TransactionalMessageService) Stats() Stats {
 		if tx == nil || done(tx) {
 			continue
 		}
-		out.OldestMillis = max(out.OldestMillis, now-tx.since)
+		out.OldestMillis = max(out.OldestMillis, now-tx.began)
 		if tx.waiting == NoProducer {
 			out.NoProducer++
 		}
 	}
 	return out
+}
+
+// OpenIn counts the open transactions whose half message lies in [from, end). known is false until the table is built.
+func (s *TransactionalMessageService) OpenIn(from, end codec.PhyOffset) (n int, known bool) {
+	if !s.isLoaded() {
+		return 0, false
+	}
+	s.t.mu.Lock()
+	defer s.t.mu.Unlock()
+	for _, tx := range s.t.halves.items[s.t.halves.head:] {
+		if tx == nil || done(tx) {
+			continue
+		}
+		if tx.phyOffset >= end {
+			break
+		}
+		if tx.phyOffset >= from && !s.orphaned(tx) {
+			n++
+		}
+	}
+	return n, true
+}
+
+// orphaned reports whether the topic of a transaction was deleted after its half message was stored.
+func (s *TransactionalMessageService) orphaned(tx *transaction) bool {
+	return tx.phyOffset < s.o.DeletedBefore(tx.topic)
+}
+
+// isGone reports whether a read failed for good.
+func isGone(err error) bool {
+	return errors.Is(err, store.ErrNotFound) || store.IsCorrupt(err) || codec.IsCorrupt(err)
 }
 
 // sleep waits, false when the service stops.

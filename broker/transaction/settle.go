@@ -23,6 +23,8 @@ var (
 	ErrSettled = errors.New("the transaction is not open: it was ended otherwise, or given up")
 	// ErrLoading: the tables are not ready.
 	ErrLoading = errors.New("the transactions are still being read")
+
+	errTopicDeleted = fmt.Errorf("%w: its topic was deleted", ErrSettled)
 )
 
 // End is an END_TRANSACTION that commits or rolls back.
@@ -68,7 +70,7 @@ func (s *TransactionalMessageService) End(e *End) (put store.PutResult, served b
 	} else if b.rec, err = s.o.Store.ReadRecord(e.PhyOffset, b.rec); err != nil {
 		return put, true, fmt.Errorf("%w (%v)", ErrNotFound, err)
 	}
-	rec, err := codec.ParseRecord(b.rec, false)
+	rec, err := codec.ParseRecord(b.rec, e.Commit) // the copy gets a new checksum, which must not hide damage
 	if err != nil || string(rec.Topic) != codec.HalfTopic {
 		return put, true, ErrNotFound
 	}
@@ -88,12 +90,11 @@ func (s *TransactionalMessageService) End(e *End) (put store.PutResult, served b
 	case tx == nil:
 		return put, true, ErrSettled
 	}
-	if e.Commit {
-		put = s.commit(tx, &rec, &h, b)
-	} else {
-		put = s.rollBack(tx, b)
+	if !e.Commit {
+		return s.rollBack(tx, b), true, nil
 	}
-	return put, true, nil
+	put, err = s.commit(tx, &rec, &h, b)
+	return put, true, err
 }
 
 func outcome(commit bool) *transaction {
@@ -184,11 +185,19 @@ func (s *TransactionalMessageService) release(tx *transaction) {
 }
 
 // commit puts the message that consumers see. The op message follows in a batch.
-func (s *TransactionalMessageService) commit(tx *transaction, rec *codec.Record, h *half, b *scratch) store.PutResult {
-	put := &b.put
+func (s *TransactionalMessageService) commit(tx *transaction, rec *codec.Record, h *half,
+	b *scratch) (store.PutResult, error) {
+	put, alive := &b.put, true
 	put.Status, put.Err = final(&b.msg, tx.topic, rec, h, b, &s.o)
 	if put.Status == store.PutOK {
-		*put = s.o.Store.Append(&b.msg)
+		*put, alive = s.o.Forward(&b.msg, tx.topic, rec.PhyOffset)
+	}
+	if !alive {
+		s.t.mu.Lock()
+		s.t.end(tx)
+		s.t.mu.Unlock()
+		s.rollBack(tx, b) // if that fails, the next round drops it
+		return store.PutResult{}, errTopicDeleted
 	}
 	ok := put.Status == store.PutOK
 	s.t.mu.Lock()
@@ -205,7 +214,7 @@ func (s *TransactionalMessageService) commit(tx *transaction, rec *codec.Record,
 		s.counts.add(tx.topic, -1)
 		s.o.Stored(&b.msg, put)
 	}
-	return *put
+	return *put, nil
 }
 
 // rollBack writes the op message at once: it is all that tells of a rollback.

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 )
 
 // transaction is one open transaction. Its fields are guarded by transactions.mu; who has set busy may read them
@@ -16,6 +17,7 @@ type transaction struct {
 	topic       string          // real
 	group       string          // "" when the message names none
 	since       int64           // ms, what its age counts from: its birth, or when it was resumed
+	began       int64           // the same on the steady clock
 	immunity    int64           // ms, -1 = transactionTimeOut
 	checks      int             // times its producers were asked
 	attempts    int             // rounds in which it could not be asked for lack of a group
@@ -58,7 +60,7 @@ type transactions struct {
 	// queued are half offsets that wait for their op message.
 	queued      []queuedOp
 	queuedBytes int
-	queuedSince int64 // ms, the first
+	queuedSince int64 // steady ms, the first
 	// openCommits lists commits without op message in the order in which they began; its head says from where on the log
 	// has to be searched after a crash.
 	openCommits transaction
@@ -106,6 +108,11 @@ func (t *transactions) newTransaction(h *half, topic string, queueOffset codec.Q
 		}
 	}
 	return tx
+}
+
+// startAging moves the age of a new entry to the steady clock. One that is ahead of the wall clock is new.
+func (tx *transaction) startAging(c clock.Clock) {
+	tx.began = clock.Steady(c) - max(c.Millis()-tx.since, 0)
 }
 
 // enter puts a transaction into the table under its present copy.
