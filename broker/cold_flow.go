@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 )
 
 // Limits of pulls that are held because their group reads too much cold data (Java ColdDataPullRequestHoldService).
@@ -60,7 +61,7 @@ func (c *coldHold) add(q *pull) bool {
 	}
 	w := q.keep()
 	w.cold = true
-	c.pulls = append(c.pulls, coldPull{due: q.b.clock.Millis() + coldHoldTime.Milliseconds(), w: w})
+	c.pulls = append(c.pulls, coldPull{due: clock.Steady(q.b.clock) + coldHoldTime.Milliseconds(), w: w})
 	return true
 }
 
@@ -79,7 +80,7 @@ func (c *coldHold) take(now int64) []coldPull {
 
 // releaseCold serves the pulls that were held long enough.
 func (b *Broker) releaseCold() {
-	for _, p := range b.coldHold.take(b.clock.Millis()) {
+	for _, p := range b.coldHold.take(clock.Steady(b.clock)) {
 		w := p.w
 		if !b.readers.submit(func() { w.serve(true) }) {
 			w.serve(false)

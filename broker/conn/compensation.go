@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 )
 
 // MaxCompensated bounds the subscriptions of requests that the broker remembers, about 200 bytes each; beyond it the
@@ -34,7 +35,7 @@ func (r *requested) find(group, topic string) *request {
 // Compensate notes the subscription that a pop of a group brought. It allocates nothing when the group and the topic are
 // known.
 func (m *ConsumerManager) Compensate(group, topic string, sub *Subscription) {
-	r, now := &m.requested, m.clock.Millis()
+	r, now := &m.requested, clock.Steady(m.clock)
 	q := r.find(group, topic)
 	if q == nil {
 		if q = r.enter(group, topic); q == nil {
@@ -97,7 +98,7 @@ func (m *ConsumerManager) PoppedTopics(group string) (out []string) {
 // ExpireCompensated forgets subscriptions of pops that have not come again for a time in ms (Java
 // subscriptionExpiredTimeout).
 func (m *ConsumerManager) ExpireCompensated(afterMillis int64) {
-	r, limit := &m.requested, m.clock.Millis()-afterMillis
+	r, limit := &m.requested, clock.Steady(m.clock)-afterMillis
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for group, topics := range r.table {

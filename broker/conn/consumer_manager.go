@@ -114,6 +114,7 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 	if err := checkRegistration(&r); err != nil {
 		return false, err
 	}
+	r.Client.stamp(m.clock)
 	m.mu.Lock()
 	c, err := m.enter(&r)
 	if err != nil {
@@ -139,7 +140,7 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 		topics = c.updateSubscriptions(r.Subscription)
 		c.noteSignature(r.Client.ID, r.Subscription)
 	}
-	conflict, over := c.report(r.Client.LastUpdate)
+	conflict, over := c.report(r.Client.heard)
 	cl := c.clients[r.Client.Conn.ID()]
 	ghosts, twice := c.noteBeat(cl)
 	var conns []reactor.Conn
@@ -301,10 +302,10 @@ func (m *ConsumerManager) ConnClosed(conn reactor.Conn, notify func(group string
 
 // Expired are the connections whose clients have been silent for too long; the caller closes them.
 func (m *ConsumerManager) Expired() (out []reactor.Conn) {
-	limit := m.clock.Millis() - m.expired.Milliseconds()
+	limit := clock.Steady(m.clock) - m.expired.Milliseconds()
 	for _, c := range m.groups.All() {
 		for _, cl := range c.Clients() {
-			if cl.LastUpdate < limit {
+			if cl.heard < limit {
 				out = append(out, cl.Conn)
 			}
 		}

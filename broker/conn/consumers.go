@@ -9,6 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/clock"
 	"skylark/reactor"
 )
 
@@ -20,11 +21,16 @@ type Client struct {
 	Version    int
 	LastUpdate int64 // ms, of the last heartbeat
 
+	// heard is LastUpdate on the steady clock.
+	heard int64
 	// missed counts the heartbeats of the same client id on other connections since the last one on this.
 	missed int
 	// twice: it is known that another connection of this id is alive too.
 	twice bool
 }
+
+// stamp sets heard.
+func (c *Client) stamp(ck clock.Clock) { c.heard = clock.Steady(ck) - max(ck.Millis()-c.LastUpdate, 0) }
 
 // Consumers is a consumer group that has members (Java ConsumerGroupInfo).
 type Consumers struct {
@@ -105,7 +111,7 @@ func (c *Consumers) IDs() []string {
 func (c *Consumers) Client(id string) *Client {
 	var found *Client
 	for _, cl := range c.Clients() {
-		if cl.ID == id && (found == nil || cl.LastUpdate > found.LastUpdate) {
+		if cl.ID == id && (found == nil || cl.heard > found.heard) {
 			found = cl
 		}
 	}

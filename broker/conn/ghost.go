@@ -27,7 +27,7 @@ func (c *Consumers) noteBeat(cl *Client) (ghosts []*Client, twice bool) {
 			continue
 		}
 		other.missed++
-		if other.missed >= GhostBeats && cl.LastUpdate-other.LastUpdate >= GhostAge.Milliseconds() {
+		if other.missed >= GhostBeats && cl.heard-other.heard >= GhostAge.Milliseconds() {
 			ghosts = append(ghosts, other)
 		} else if cl.missed > 0 && !cl.twice { // it spoke, the other spoke, it speaks again
 			twice, cl.twice, other.twice = true, true, true
@@ -42,7 +42,7 @@ func (m *ConsumerManager) dropGhosts(group string, cl *Client, ghosts []*Client)
 	for _, g := range ghosts {
 		m.seen.ghosts.Add(1)
 		m.log.Warn("member is a ghost: its client sends heartbeats on another connection", "group", group, "clientId",
-			g.ID, "remote", g.Conn.RemoteAddr(), "other", cl.Conn.RemoteAddr(), "silentMillis", cl.LastUpdate-g.LastUpdate)
+			g.ID, "remote", g.Conn.RemoteAddr(), "other", cl.Conn.RemoteAddr(), "silentMillis", cl.heard-g.heard)
 		m.on.Ghost(g.Conn)
 	}
 }
@@ -66,7 +66,7 @@ func (m *ConsumerManager) Elsewhere(group, clientID string, conn uint64) reactor
 	}
 	var found *Client
 	for id, cl := range c.clients {
-		if cl.ID == clientID && id != conn && (found == nil || cl.LastUpdate > found.LastUpdate) {
+		if cl.ID == clientID && id != conn && (found == nil || cl.heard > found.heard) {
 			found = cl
 		}
 	}

@@ -36,6 +36,7 @@ func NewProducerManager(ck clock.Clock) *ProducerManager {
 
 // Register enters or refreshes a producer. The error is ErrLimit.
 func (m *ProducerManager) Register(group string, cl Client) error {
+	cl.stamp(m.clock)
 	id := cl.Conn.ID()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -168,8 +169,8 @@ func (m *ProducerManager) ByClientID(id string) (found *Client) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range m.ids[id] {
-		if found == nil || c.last.LastUpdate > found.LastUpdate ||
-			c.last.LastUpdate == found.LastUpdate && c.last.Conn.ID() > found.Conn.ID() {
+		if found == nil || c.last.heard > found.heard ||
+			c.last.heard == found.heard && c.last.Conn.ID() > found.Conn.ID() {
 			found = c.last
 		}
 	}
@@ -178,12 +179,12 @@ func (m *ProducerManager) ByClientID(id string) (found *Client) {
 
 // Expired are the connections whose producers have been silent for too long.
 func (m *ProducerManager) Expired() (out []reactor.Conn) {
-	limit := m.clock.Millis() - ExpiredTimeout.Milliseconds()
+	limit := clock.Steady(m.clock) - ExpiredTimeout.Milliseconds()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, g := range m.groups {
 		for _, cl := range g {
-			if cl.LastUpdate < limit {
+			if cl.heard < limit {
 				out = append(out, cl.Conn)
 			}
 		}

@@ -47,7 +47,7 @@ func (ws *Windows) Rebuild(s *store.MessageStore, logFileSize, now int64) (r Reb
 		if err != nil {
 			return r, err
 		}
-		if ws.remember(&rec, since) {
+		if ws.remember(s, &rec, since) {
 			r.Messages++
 		}
 		at += codec.PhyOffset(rec.TotalSize)
@@ -85,7 +85,7 @@ func isWaiting(topic string) bool {
 }
 
 // remember enters a record of the log.
-func (ws *Windows) remember(rec *codec.Record, since int64) bool {
+func (ws *Windows) remember(s *store.MessageStore, rec *codec.Record, since int64) bool {
 	if rec.StoreTimestamp < since {
 		return false
 	}
@@ -105,7 +105,7 @@ func (ws *Windows) remember(rec *codec.Record, since int64) bool {
 		topic, f.QueueID = string(real), int32(n)
 	}
 	id, ok := rec.Property(codec.PropUniqKey)
-	if !ok || len(id) == 0 || !ws.wanted(topic) {
+	if !ok || len(id) == 0 || !ws.wanted(topic) || rec.PhyOffset < s.DeletedBefore(topic) {
 		return false
 	}
 	w := ws.Of(topic)

@@ -97,13 +97,13 @@ func (w *Window) of(lo uint64) *shard { return &w.shard[lo>>60] }
 // Claim asks for an id at a time in ms. Only a Fresh claim has a ticket, and not even that when there is no memory.
 func (w *Window) Claim(id []byte, now int64) (Ticket, Found, State) {
 	lo, hi := hash(id)
-	return w.claim(lo, hi, now, false)
+	return w.claim(lo, hi, w.o.now(now), false)
 }
 
 // ClaimAnew is Claim for an id that is known to a message which no longer counts: a half message that was rolled back.
 func (w *Window) ClaimAnew(id []byte, now int64) (Ticket, Found, State) {
 	lo, hi := hash(id)
-	return w.claim(lo, hi, now, true)
+	return w.claim(lo, hi, w.o.now(now), true)
 }
 
 func (w *Window) claim(lo, hi uint64, now int64, anew bool) (Ticket, Found, State) {
@@ -165,7 +165,7 @@ func (t *Ticket) Store(f Found, now int64) {
 	sh := t.w.of(t.lo)
 	sh.mu.Lock()
 	if e := t.entry(sh); e != nil {
-		e.set(f, now)
+		e.set(f, t.w.o.now(now))
 	}
 	sh.wake()
 	sh.mu.Unlock()
@@ -241,6 +241,9 @@ func (sh *shard) wake() {
 
 // Remember enters a message that is in the log already, stored at a time in ms, unless its id is known: the first counts.
 func (w *Window) Remember(id []byte, f Found, at int64) {
+	if c := w.o.Clock; c != nil {
+		at = clock.Steady(c) - max(c.Millis()-at, 0)
+	}
 	lo, hi := hash(id)
 	sh := w.of(lo)
 	sh.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 )
 
 // MaxTopics bounds the windows; topics beyond it have none.
@@ -20,6 +21,17 @@ type Options struct {
 	Keep     time.Duration // how long it holds them at most
 	MaxBytes int64         // of memory, over all topics
 	Topics   []string      // that have a window; empty: all but those of the system, retries and dead letters
+	// Clock, if set, makes the windows age on its steady time. The times that callers pass are then ignored, except that
+	// Remember takes the age of a message from its store time.
+	Clock clock.Clock
+}
+
+// now is the time that counts for a call at a wall time in ms.
+func (o *Options) now(wall int64) int64 {
+	if o.Clock == nil {
+		return wall
+	}
+	return clock.Steady(o.Clock)
 }
 
 // Windows are those of all topics.
@@ -101,12 +113,13 @@ func (ws *Windows) take(n int) bool {
 // Sweep gives back the memory of what is out of its window at a time in ms, and forgets topics for which exists is false.
 // When a window could not grow, the largest is halved.
 func (ws *Windows) Sweep(now int64, exists func(topic string) bool) {
+	now = ws.o.now(now)
 	starved := ws.starved.Swap(false)
 	var largest *Window
 	most := 0
 	for topic, w := range *ws.table.Load() {
 		if !exists(topic) {
-			ws.forget(topic)
+			ws.Forget(topic)
 			continue
 		}
 		if w == nil {
@@ -121,8 +134,11 @@ func (ws *Windows) Sweep(now int64, exists func(topic string) bool) {
 	}
 }
 
-// forget takes a topic's window away.
-func (ws *Windows) forget(topic string) {
+// Forget takes the window of a deleted topic away. nil has nothing to forget.
+func (ws *Windows) Forget(topic string) {
+	if ws == nil {
+		return
+	}
 	ws.mu.Lock()
 	table := *ws.table.Load()
 	w := table[topic]

@@ -100,6 +100,7 @@ func (s *PullRequestHoldService) Park(key Key, conn uint64, deadline int64, w Wa
 		s.parked.Add(-1)
 		return false
 	}
+	deadline += clock.Steady(s.o.Clock) - s.o.Clock.Millis() // a later step of the wall clock does not move it
 	e := entry{id: s.ids.Add(1), conn: conn, deadline: deadline, wait: w}
 	want := w.Want() // before anybody can wake w: it may be reused then
 	sh := s.shardOf(key)
@@ -256,7 +257,7 @@ func (s *PullRequestHoldService) startTimer() {
 }
 
 func (s *PullRequestHoldService) tick() {
-	now := s.o.Clock.Millis()
+	now := clock.Steady(s.o.Clock)
 	s.expire(s.collect(now, func(l *line, out []entry) []entry { return l.expire(out, now) }))
 	s.timer.Lock()
 	s.timer.on = false

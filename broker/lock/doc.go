@@ -16,6 +16,9 @@
 //     second: an owner that knows by now that the queue is not its own any more gives it up. It is told again
 //     after 2, 4, 8 and 16 s, then every 20 s, as often as it would look by itself.
 //
+// The broker calls ReleaseClient and ReleaseConn only with queueLockReleaseOnClose: a client that has lost its connection
+// goes on consuming.
+//
 // # Restart
 //
 // Java's locks do not survive a restart, so the first client that comes back is alone in its group, takes all

@@ -84,9 +84,9 @@ type place struct {
 type holder struct {
 	clientID string
 	conn     uint64 // of the last renewal
-	renewed  int64  // ms
+	renewed  int64  // steady ms
 	waiting  []waiter
-	nudgeAt  int64 // ms, when the holder is told that others wait
+	nudgeAt  int64 // steady ms, when the holder is told that others wait
 	pause    time.Duration
 }
 
@@ -94,7 +94,7 @@ type holder struct {
 type waiter struct {
 	clientID string
 	conn     uint64
-	asked    int64 // ms, last
+	asked    int64 // steady ms, last
 }
 
 // New makes an empty table.
@@ -113,7 +113,7 @@ func (m *RebalanceLockManager) Lock(r Request) (held []body.MessageQueue) {
 	if len(r.Queues) == 0 || len(r.Group) > maxNameBytes || len(r.ClientID) > maxNameBytes {
 		return nil
 	}
-	now := m.o.Clock.Millis()
+	now := clock.Steady(m.o.Clock)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	locks := m.groups[r.Group]
@@ -273,7 +273,7 @@ func (m *RebalanceLockManager) forget(at place, h *holder, gone func(waiter) boo
 
 // Step looks at the locks that somebody waits for: call it every second. Without any it costs nothing.
 func (m *RebalanceLockManager) Step() (tell []Notice) {
-	now := m.o.Clock.Millis()
+	now := clock.Steady(m.o.Clock)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.frozen {
@@ -305,7 +305,7 @@ func once(tell []Notice) []Notice {
 // AnyHeld tells whether the group has a lock that is not expired (Java isLockAllExpired, negated): then its
 // failed messages go to the dead letters, since a retry topic would break the order.
 func (m *RebalanceLockManager) AnyHeld(group string) bool {
-	now := m.o.Clock.Millis()
+	now := clock.Steady(m.o.Clock)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, h := range m.groups[group] {
@@ -318,7 +318,7 @@ func (m *RebalanceLockManager) AnyHeld(group string) bool {
 
 // Owner is the client that holds a queue now, "" when nobody does.
 func (m *RebalanceLockManager) Owner(group string, q body.MessageQueue) string {
-	now := m.o.Clock.Millis()
+	now := clock.Steady(m.o.Clock)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if h := m.groups[group][q]; h != nil && !m.expired(h, now) {
@@ -338,7 +338,7 @@ func (m *RebalanceLockManager) DeleteGroup(group string) {
 
 // Sweep forgets expired locks that nobody waits for, so that groups that are gone cost nothing.
 func (m *RebalanceLockManager) Sweep() {
-	now := m.o.Clock.Millis()
+	now := clock.Steady(m.o.Clock)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.frozen {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"skylark/codec/body"
+	"skylark/internal/clock"
 	"skylark/internal/persist"
 )
 
@@ -35,7 +36,7 @@ func (m *RebalanceLockManager) Load() error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	renewed := m.o.Clock.Millis() - m.o.MaxLive.Milliseconds()/2
+	renewed := clock.Steady(m.o.Clock) - m.o.MaxLive.Milliseconds()/2
 	for i := range f.Locks {
 		l := &f.Locks[i]
 		if l.Group == "" || l.ClientID == "" || m.count >= MaxLocks {
@@ -62,7 +63,7 @@ func (m *RebalanceLockManager) Persist() error {
 	}
 	m.saving.Lock()
 	defer m.saving.Unlock()
-	now := m.o.Clock.Millis()
+	now := clock.Steady(m.o.Clock)
 	m.mu.Lock()
 	changes := m.changes
 	if changes == m.saved {
