@@ -71,6 +71,7 @@ type Manager struct {
 	commits atomic.Int64
 	saved   int64 // commits when it was written last
 	resets  atomic.Int64
+	joins   joins
 	born    uint64 // tells the marks of this process from those of others
 }
 

@@ -126,7 +126,7 @@ func (s *Service) ack(r *Receipt, topic, group string, offsets []codec.QueueOffs
 	}
 	record := e != nil // some have to be written
 	for i, at := range offsets {
-		c, bit, err := s.ledger.claim(k, r, offsets[i:i+1], s.o.Clock.Millis)
+		c, bit, err := s.ledger.claim(k, r, offsets[i:i+1], s.steady)
 		if c == nil && err == nil {
 			err = s.stranger(k, r, at)
 		}
@@ -161,7 +161,7 @@ func (s *Service) ack(r *Receipt, topic, group string, offsets []codec.QueueOffs
 
 // claimAll claims all messages at once, as most acks are good; nil: each has to be judged by itself.
 func (s *Service) claimAll(k key, r *Receipt, offsets []codec.QueueOffset) (e *open, messages uint32) {
-	e, messages, err := s.ledger.claim(k, r, offsets, s.o.Clock.Millis)
+	e, messages, err := s.ledger.claim(k, r, offsets, s.steady)
 	if err != nil || e == nil {
 		return nil, 0
 	}
@@ -185,10 +185,19 @@ func (s *Service) stranger(k key, r *Receipt, at codec.QueueOffset) error {
 	switch {
 	case s.o.Clock.Millis() >= r.PopTime+r.Invisible:
 		return ErrLate
-	case r.PopTime >= s.started.Load(), !s.ledger.claimBefore(k, r.PopTime+r.Invisible, at):
+	case r.PopTime >= s.started.Load(), s.ofDeletedTopic(k, at), !s.ledger.claimBefore(k, r.PopTime+r.Invisible, at):
 		return ErrSettled
 	}
 	return nil
+}
+
+// ofDeletedTopic reports whether a receipt must be of an earlier topic of its name: the group is not so far in this one.
+func (s *Service) ofDeletedTopic(k key, at codec.QueueOffset) bool {
+	if s.o.DeletedBefore(k.topic) == 0 {
+		return false
+	}
+	next, _ := s.o.Offsets.Query(k.group, k.topic, k.queueID)
+	return at >= next
 }
 
 // putAck writes the ack record of some messages; those of a buffered check point are in memory only.
@@ -224,7 +233,7 @@ func (s *Service) ChangeInvisible(r *Receipt, topic, group string, queueID int32
 		return popTime, newInvisible, 0, err
 	}
 	k := key{topic, group, queueID, r.StartOffset, r.PopTime}
-	old, bits, err := s.ledger.claim(k, r, []codec.QueueOffset{at}, s.o.Clock.Millis)
+	old, bits, err := s.ledger.claim(k, r, []codec.QueueOffset{at}, s.steady)
 	if old == nil && err == nil {
 		err = s.stranger(k, r, at)
 	}
@@ -237,11 +246,13 @@ func (s *Service) ChangeInvisible(r *Receipt, topic, group string, queueID int32
 		return 0, 0, 0, ErrElsewhere
 	}
 	q := s.queue(topic, group, queueID)
-	e := &open{reviveQID: r.ReviveQID, queue: q, at: s.o.Clock.Millis(), ck: CheckPoint{BrokerName: s.o.BrokerName,
+	e := &open{reviveQID: r.ReviveQID, queue: q, at: s.steady(), ck: CheckPoint{BrokerName: s.o.BrokerName,
 		Group: group, Diffs: []int32{0}, Invisible: invisible, Num: 1, QueueID: queueID, StartOffset: at, Topic: topic}}
 	// Each receipt of a message has a time of its own, also when it is changed several times in a millisecond: records of
 	// check points and acks find each other by it.
-	for e.ck.PopTime = max(e.at, r.PopTime+1); !s.ledger.add(e); {
+	now := s.o.Clock.Millis()
+	e.ck.PopTime = max(now, r.PopTime+1)
+	for e.at += min(e.ck.PopTime-now, maxSameName); !s.ledger.add(e); e.at++ {
 		e.ck.PopTime++
 	}
 	if s.acting.Load() {

@@ -2,6 +2,7 @@ package pop
 
 import (
 	"errors"
+	"fmt"
 	"hash/fnv"
 	"slices"
 	"strconv"
@@ -215,7 +216,7 @@ func (r *ReviveService) handOn(q *reviveQueue) {
 		return // the acks may be in the rest
 	}
 	for _, c := range q.cks {
-		if c.done || c.acked == c.ck.all() {
+		if c.done || c.acked == c.ck.all() || s.outdated(&c.ck, c.phy) {
 			c.done = true
 			continue
 		}
@@ -233,11 +234,11 @@ func (r *ReviveService) handOn(q *reviveQueue) {
 
 // forgetAway drops what other brokers take care of.
 func (s *Service) forgetAway() {
-	limit := s.o.Clock.Millis() - awayStay
+	limit, steadyLimit := s.o.Clock.Millis()-awayStay, s.steady()-awayStay
 	s.ledger.mu.Lock()
 	defer s.ledger.mu.Unlock()
 	for k, e := range s.ledger.table {
-		if e.ck.PopTime+e.ck.Invisible < limit && !e.buffered {
+		if e.deadline() < steadyLimit && !e.buffered {
 			delete(s.ledger.table, k)
 			e.queue.visible(e.ck.all() &^ e.acked)
 		}
@@ -254,7 +255,7 @@ func (s *Service) own(ck *CheckPoint) bool {
 	return ck.BrokerName == "" || ck.BrokerName == s.o.BrokerName
 }
 
-// original reads a message of a check point; nil: it was deleted by age.
+// original reads a message of a check point; nil: it was deleted or is damaged.
 func (s *Service) original(ck *CheckPoint, at codec.QueueOffset) ([]byte, error) {
 	if !s.own(ck) {
 		if s.o.Fetch == nil {
@@ -268,11 +269,25 @@ func (s *Service) original(ck *CheckPoint, at codec.QueueOffset) ([]byte, error)
 	}
 	entries := s.o.Store.QueueEntries(ck.Topic, ck.QueueID, at, 1)
 	if len(entries) == 0 {
-		return nil, nil
+		return s.originalByGet(ck, at)
 	}
 	raw, err := s.o.Store.ReadRecord(entries[0].PhyOffset, nil)
-	if errors.Is(err, store.ErrNotFound) {
+	if isGone(err) {
 		return nil, nil
 	}
 	return raw, err
+}
+
+// originalByGet reads a message whose queue entry was not found. Get tells whether it is gone or only unreadable now.
+func (s *Service) originalByGet(ck *CheckPoint, at codec.QueueOffset) ([]byte, error) {
+	var res store.GetResult
+	s.o.Store.Get(&store.GetRequest{Topic: ck.Topic, QueueID: ck.QueueID, Offset: at, MaxMsgs: 1, AllowCold: true}, &res)
+	defer res.Messages.Release()
+	switch {
+	case at < res.MinOffset || at >= res.MaxOffset:
+		return nil, nil
+	case res.Count == 1 && res.NextOffset == at+1:
+		return res.Messages.AppendTo(nil), nil
+	}
+	return nil, fmt.Errorf("pop: offset %d of queue %d of %s cannot be read", at, ck.QueueID, ck.Topic)
 }

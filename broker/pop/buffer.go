@@ -32,7 +32,7 @@ func (s *Service) dueOfBuffer(set *Settings, all bool) (due []*open) {
 	if s.buffered.Load() == 0 {
 		return nil
 	}
-	now := s.o.Clock.Millis()
+	now := s.steady()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	kept := s.buffer[:0]
@@ -44,7 +44,7 @@ func (s *Service) dueOfBuffer(set *Settings, all bool) (due []*open) {
 		case done:
 			s.buffered.Add(-1)
 		case all, now-e.at > set.BufferStay.Milliseconds(),
-			e.ck.PopTime+e.ck.Invisible-now < set.BufferHead.Milliseconds():
+			e.deadline()-now < set.BufferHead.Milliseconds():
 			due = append(due, e)
 		default:
 			kept = append(kept, e)

@@ -21,6 +21,11 @@
 // what was acknowledged does not come again, unless the ack was in memory only (enablePopBufferMerge). A power cut may
 // repeat messages, it loses none.
 //
+// # Clock steps
+//
+// The invisible time of a check point of this run passes on the steady clock. Its record waits in the timer by the wall
+// clock; if it is late or lost, the messages are returned from memory (overdue.go).
+//
 // # Acting masters
 //
 // A slave that acts as master serves POP with the help of another broker, see acting.go.

@@ -24,11 +24,15 @@ type open struct {
 	pending   uint32 // … whose ack record is being written
 	over      bool   // the revive service returns the rest: nothing is acknowledged any more
 	buffered  bool   // in memory only, see Service.buffer
-	at        int64  // ms, when it was made
+	at        int64  // steady ms, when it was made
+	cameOut   bool   // the revive service has read its record
 	queue     *queue
 }
 
 func (e *open) done() bool { return e.acked == e.ck.all() }
+
+// deadline is when the messages become visible, on the steady clock.
+func (e *open) deadline() int64 { return e.at + e.ck.Invisible }
 
 // ledger is the table of open check points. About 300 bytes each, at most Settings.MaxOpen.
 type ledger struct {
@@ -122,7 +126,7 @@ func (l *ledger) claim(k key, r *Receipt, offsets []codec.QueueOffset, now func(
 		bits |= 1 << i
 	}
 	switch {
-	case e.over, now() >= e.ck.PopTime+e.ck.Invisible: // the clock is read under the lock: the revive service does so too
+	case e.over, now() >= e.deadline(): // the clock is read under the lock: the revive service does so too
 		return nil, 0, ErrLate
 	case (e.acked|e.pending)&bits != 0:
 		return nil, 0, ErrSettled
@@ -159,9 +163,39 @@ func (l *ledger) due(k key, now int64) (e *open, bits uint32, ok bool) {
 	if e == nil {
 		return nil, 0, true
 	}
-	if now < e.ck.PopTime+e.ck.Invisible {
+	if now < e.deadline() {
 		return e, 0, false
 	}
 	e.over = true
 	return e, e.acked, e.pending == 0
+}
+
+// cameOut notes that the record of a check point was read, and returns its entry if there is one.
+func (l *ledger) cameOut(k key) *open {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e := l.table[k]
+	if e != nil {
+		e.cameOut = true
+	}
+	return e
+}
+
+// acked returns the bits of the messages of e that are settled.
+func (l *ledger) acked(e *open) uint32 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return e.acked
+}
+
+// forget settles the check points of what was deleted, so that their receipts are refused and buffered ones never written.
+func (l *ledger) forget(match func(topic, group string) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for k, e := range l.table {
+		if match(k.topic, k.group) {
+			e.acked = e.ck.all()
+			delete(l.table, k)
+		}
+	}
 }

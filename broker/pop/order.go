@@ -83,12 +83,14 @@ type orderTable struct {
 	table  map[string]map[int32]*orderInfo
 	timers map[queueKey]clock.Timer
 	dirty  bool
+	skew   int64 // wall less steady time in ms, as the times in the table have it
 	closed bool
 	saving sync.Mutex
 }
 
 func (t *orderTable) init(s *Service) {
 	t.s, t.table, t.timers = s, map[string]map[int32]*orderInfo{}, map[queueKey]clock.Timer{}
+	t.skew = s.skew()
 }
 
 func tableKey(k queueKey) string { return k.topic + codec.TopicGroupSeparator + k.group }
@@ -121,7 +123,45 @@ func (t *orderTable) start() {
 	for name, queues := range t.table {
 		topic, group, _ := strings.Cut(name, codec.TopicGroupSeparator)
 		for id, o := range queues {
+			if ahead := o.LastConsume - t.now(); ahead > 0 { // the clock was set back during the stop
+				o.shift(-ahead)
+			}
 			t.wakeLater(queueKey{topic, group, id}, o)
+		}
+	}
+}
+
+// now reads the wall clock. If that has stepped, it first moves the times in the table along. Called with mu.
+func (t *orderTable) now() int64 {
+	if step := t.s.skew() - t.skew; max(step, -step) > stepTolerance {
+		t.skew += step
+		for _, queues := range t.table {
+			for _, o := range queues {
+				o.shift(step)
+				t.dirty = true
+			}
+		}
+	}
+	return t.s.o.Clock.Millis()
+}
+
+// shift moves the times at which the messages become visible. PopTime stays, because receipts name it.
+func (o *orderInfo) shift(millis int64) {
+	next := make(map[int64]int64, len(o.Offsets))
+	for i := range o.Offsets {
+		next[o.offset(i)] = o.visible(i) + millis
+	}
+	o.NextVisible, o.LastConsume = next, o.LastConsume+millis
+}
+
+// forget drops the information of what was deleted.
+func (t *orderTable) forget(match func(topic, group string) bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name := range t.table {
+		if topic, group, _ := strings.Cut(name, codec.TopicGroupSeparator); match(topic, group) {
+			delete(t.table, name)
+			t.dirty = true
 		}
 	}
 }
@@ -139,7 +179,7 @@ func (t *orderTable) blocked(attemptID string, k queueKey, invisible int64) bool
 	if o.Invisible <= 0 {
 		o.Invisible = invisible
 	}
-	return o.blockedUntil(t.s.o.Clock.Millis()) > 0
+	return o.blockedUntil(t.now()) > 0
 }
 
 func (t *orderTable) clear(k queueKey) {
@@ -155,6 +195,7 @@ func (t *orderTable) clear(k queueKey) {
 func (t *orderTable) popped(in *infos, flag int, req *Request, k queueKey, popTime int64, offsets []codec.QueueOffset) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.now() // a step before this pop must not move its times
 	o := &orderInfo{AttemptID: req.AttemptID, Invisible: req.Invisible, LastConsume: popTime, PopTime: popTime}
 	for i, at := range offsets {
 		if i > 0 {
@@ -203,7 +244,7 @@ func (t *orderTable) wakeLater(k queueKey, o *orderInfo) {
 		tm.Stop()
 		delete(t.timers, k)
 	}
-	now := t.s.o.Clock.Millis()
+	now := t.now()
 	until := o.blockedUntil(now)
 	if until == 0 || t.closed {
 		return
@@ -263,7 +304,7 @@ func (s *Service) commitOrderly(r *Receipt, q *queue, at codec.QueueOffset) (fre
 	}
 	q.visible(1)
 	t.wakeLater(q.queueKey, o)
-	return o.blockedUntil(s.o.Clock.Millis()) == 0, nil
+	return o.blockedUntil(t.now()) == 0, nil
 }
 
 // changeOrderly has a message of an orderly pop come again at another time.
@@ -282,14 +323,14 @@ func (s *Service) changeOrderly(r *Receipt, topic, group string, queueID int32, 
 	if err != nil {
 		return 0, 0, err
 	}
-	visible := s.o.Clock.Millis() + invisible
+	visible := t.now() + invisible
 	if o.NextVisible == nil {
 		o.NextVisible = map[int64]int64{}
 	}
 	o.NextVisible[int64(at)] = visible
 	t.dirty = true
 	t.wakeLater(q.queueKey, o)
-	return r.PopTime, visible - r.PopTime, nil
+	return r.PopTime, max(visible-r.PopTime, 0), nil
 }
 
 // SaveOrder writes consumerOrderInfo.json if something changed.
@@ -306,7 +347,7 @@ func (t *orderTable) save() error {
 		t.mu.Unlock()
 		return nil
 	}
-	limit := t.s.o.Clock.Millis() - orderKept
+	limit := t.now() - orderKept
 	f := orderFile{Table: map[string]map[int32]*orderInfo{}}
 	for name, queues := range t.table {
 		out := map[int32]*orderInfo{}

@@ -23,6 +23,8 @@ type Waiter struct {
 	Interested func(tagsCode int64, properties []byte) bool
 	// Fire is called when a message may be there, or with expired when the time is up. It must not wait.
 	Fire func(expired bool)
+
+	steady int64 // Deadline on the steady clock, from the first Park on
 }
 
 type pair struct{ topic, group string }
@@ -61,6 +63,9 @@ func (k pair) names() [3]string {
 // Park keeps w. false: too many wait already, or the service is closed.
 func (p *Polling) Park(w *Waiter) bool {
 	set := p.settings()
+	if w.steady == 0 {
+		w.steady = w.Deadline + clock.Steady(p.clock) - p.clock.Millis()
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	k := pair{w.Topic, w.Group}
@@ -74,7 +79,7 @@ func (p *Polling) Park(w *Waiter) bool {
 			p.topics[name] = append(p.topics[name], k)
 		}
 	}
-	at, _ := slices.BinarySearchFunc(list, w.Deadline+1, func(o *Waiter, d int64) int { return int(o.Deadline - d) })
+	at, _ := slices.BinarySearchFunc(list, w.steady+1, func(o *Waiter, d int64) int { return int(o.steady - d) })
 	p.pairs[k][w.QueueID] = slices.Insert(list, at, w)
 	p.n.Add(1)
 	if !p.ticks {
@@ -210,8 +215,8 @@ func (p *Polling) collect(match func(*Waiter) bool) (out []*Waiter) {
 }
 
 func (p *Polling) tick() {
-	now := p.clock.Millis()
-	for _, w := range p.collect(func(w *Waiter) bool { return w.Deadline <= now }) {
+	now := clock.Steady(p.clock)
+	for _, w := range p.collect(func(w *Waiter) bool { return w.steady <= now }) {
 		w.Fire(true)
 	}
 	p.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 
+	"skylark/broker/internal/msgprop"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -144,6 +145,9 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 	res := &resp.res
 	get := store.GetRequest{Topic: topic, QueueID: queueID, Offset: at, MaxMsgs: req.MaxMsgs - resp.Count,
 		Filter: req.Filter, AllowCold: true}
+	if s.o.RetryFilter != nil && codec.IsRetryTopic(topic) {
+		get.Filter = s.o.RetryFilter(topic, req.Group, req.Filter)
+	}
 	s.o.Store.Get(&get, res)
 	switch res.Status {
 	case store.GetOffsetTooSmall, store.GetOffsetOverflowBadly, store.GetOffsetFoundNull:
@@ -168,7 +172,7 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 		s.skip(q, req, at, res.NextOffset)
 	}
 	if left := int64(res.MaxOffset - res.NextOffset); left > 0 {
-		resp.Rest, resp.More = resp.Rest+left, true
+		resp.Rest, resp.More = resp.Rest+left, resp.More || res.NextOffset != at
 	}
 }
 
@@ -202,16 +206,21 @@ func (s *Service) position(q *queue, req *Request, set *Settings) codec.QueueOff
 }
 
 // initial is where a group begins that has no offset (Java getInitOffset): a group that begins at the end gets the last
-// message too, and all of a queue that is young.
+// message too, and all of a queue that is young or newer than the group.
 func (s *Service) initial(q *queue, req *Request, set *Settings) codec.QueueOffset {
 	lo := s.o.Store.MinOffset(q.topic, q.queueID)
 	if !req.FromMax || codec.IsRetryTopic(q.topic) {
 		return max(lo, 0)
 	}
+	end := s.o.Store.MaxOffset(q.topic, q.queueID)
+	joined := s.o.Offsets.Joined(q.group, q.topic, s.o.Store.MaxPhyOffset())
+	if first := s.o.Store.QueueEntries(q.topic, q.queueID, lo, 1); len(first) > 0 && first[0].PhyOffset >= joined {
+		return lo
+	}
 	if set.InitByMemory && lo <= 0 && s.o.Store.CheckInMemory(q.topic, q.queueID, 0) {
 		return 0
 	}
-	return max(s.o.Store.MaxOffset(q.topic, q.queueID)-1, 0)
+	return max(end-1, 0)
 }
 
 // Has tells whether a group would find something in a queue, or in any.
@@ -301,7 +310,7 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, at codec.QueueOf
 	}()
 	flag := FlagOf(q.topic)
 	recode := flag != NormalTopic && !set.ReturnRetryTopic
-	var recs []codec.Record
+	var sizes []int
 	offsets := make([]codec.QueueOffset, 0, req.MaxMsgs-resp.Count)
 	for rest := resp.Body[before:]; len(rest) > 0; {
 		rec, err := codec.ParseRecord(rest, false)
@@ -309,7 +318,7 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, at codec.QueueOf
 			return err
 		}
 		if recode {
-			recs = append(recs, rec)
+			sizes = append(sizes, rec.TotalSize)
 		}
 		offsets, rest = append(offsets, rec.OffsetIn(q.topic)), rest[rec.TotalSize:]
 	}
@@ -322,10 +331,12 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, at codec.QueueOf
 	resp.infos.add(flag, q.queueID, at, offsets)
 	if recode {
 		var body []byte
-		for i := range recs {
+		stored := resp.Body[before:]
+		for i, size := range sizes {
 			receipt := Receipt{StartOffset: at, PopTime: resp.PopTime, Invisible: req.Invisible,
 				ReviveQID: resp.ReviveQID, Flag: flag, Broker: s.o.BrokerName, QueueID: q.queueID, Offset: offsets[i]}
-			body = s.recode(body, &recs[i], req.Topic, receipt)
+			body = appendRecoded(body, stored[:size], req.Topic, receipt)
+			stored = stored[size:]
 		}
 		resp.Body = append(resp.Body[:before], body...)
 	}
@@ -339,30 +350,30 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, at codec.QueueOf
 	return nil
 }
 
-// recode gives a message of a retry topic as one of the topic that was asked for, with its receipt.
-func (s *Service) recode(dst []byte, rec *codec.Record, topic string, receipt Receipt) []byte {
-	m := rec.Message()
-	m.Topic = topic
-	if _, ok := codec.LookupProperty(m.Properties, codec.PropPopCK); !ok {
-		if n := len(m.Properties); n > 0 && m.Properties[n-1] != codec.PropValueSeparator {
-			m.Properties = append(m.Properties, codec.PropValueSeparator)
+// appendRecoded appends a record of a retry topic as one of the topic that was asked for, with its receipt. If the receipt
+// has no room, or a new checksum would hide damage, it appends the record as it is stored. The client then builds the
+// receipt from the header, as with popResponseReturnActualRetryTopic.
+func appendRecoded(dst, stored []byte, topic string, receipt Receipt) []byte {
+	if rec, err := codec.ParseRecord(stored, true); err == nil {
+		m := rec.Message()
+		m.Topic = topic
+		if _, ok := codec.LookupProperty(m.Properties, codec.PropPopCK); !ok {
+			m.Properties, _ = msgprop.Fit(codec.AppendProperty(m.Properties, codec.PropPopCK, receipt.String()))
 		}
-		m.Properties = codec.AppendProperty(m.Properties, codec.PropPopCK, receipt.String())
+		if out, err := codec.AppendRecordV1(dst, m); err == nil {
+			return out
+		}
 	}
-	out, err := codec.AppendRecordV1(dst, m)
-	if err != nil { // the receipt has no room: the client makes it of the header
-		s.o.Log.Error("retried message not recoded", "topic", topic, "error", err)
-		return dst
-	}
-	return out
+	return append(dst, stored...)
 }
 
 // checkPoint writes down that messages are invisible. Called with q.mu.
 func (s *Service) checkPoint(resp *Response, set *Settings, q *queue, at codec.QueueOffset,
 	offsets []codec.QueueOffset) error {
-	e := &open{reviveQID: resp.ReviveQID, at: resp.PopTime, queue: q, ck: CheckPoint{BrokerName: s.o.BrokerName,
+	e := &open{reviveQID: resp.ReviveQID, at: s.steady(), queue: q, ck: CheckPoint{BrokerName: s.o.BrokerName,
 		Group: q.group, Invisible: resp.req.Invisible, Num: int8(len(offsets)), PopTime: resp.PopTime, QueueID: q.queueID,
 		StartOffset: at, Topic: q.topic}}
+	e.at += min(max(resp.PopTime-s.o.Clock.Millis(), 0), maxSameName) // see Pop
 	for _, o := range offsets {
 		e.ck.Diffs = append(e.ck.Diffs, int32(o-at))
 	}
@@ -397,15 +408,24 @@ func (s *Service) putCheckPoint(ck *CheckPoint, reviveQID int32) (store.PutResul
 // put stores a message.
 func (s *Service) put(m *codec.Message) (store.PutResult, error) {
 	put := s.o.Store.Append(m)
+	return put, s.appended(m, &put)
+}
+
+// appended accounts for the result of an append.
+func (s *Service) appended(m *codec.Message, put *store.PutResult) error {
 	if put.Status != store.PutOK {
-		return put, fmt.Errorf("pop: message of topic %s not stored: %v: %w", m.Topic, put.Status, errors.Join(put.Err))
+		return fmt.Errorf("pop: message of topic %s not stored: %v: %w", m.Topic, put.Status, errors.Join(put.Err))
 	}
-	for end := int64(put.EndOffset); ; { // before any offset passes over it
-		last := s.lastPut.Load()
-		if last >= end || s.lastPut.CompareAndSwap(last, end) {
-			break
+	s.needDurable(put.EndOffset) // before any offset passes over it
+	s.o.Stored(m, put)
+	return nil
+}
+
+// needDurable raises LastPut to end.
+func (s *Service) needDurable(end codec.PhyOffset) {
+	for {
+		if last := s.lastPut.Load(); last >= int64(end) || s.lastPut.CompareAndSwap(last, int64(end)) {
+			return
 		}
 	}
-	s.o.Stored(m, &put)
-	return put, nil
 }

@@ -4,8 +4,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"log/slog"
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,15 +27,20 @@ import (
 // of the name (2), name: topic, group and queue id with '@' between. A zero length ends the entries. A place of the ring is
 // the end of the log (8) and revive queue + 1 (8 bits), offset of the check point (51 bits), number of the message (5 bits).
 //
+// Each name is followed by the CRC-32 of its entry, and each place of the ring by its own and 4 unused bytes. What fails
+// its check is ignored, which repeats messages. Version 1 of the file, which is still read, has no checksums.
+//
 // An offset, or a message of the ring, counts only if the log has all that was put before it: a power cut may keep the
 // page of the offset and lose the messages that it passes over. And only if consumerOffset.json is not younger than the last
 // touch: then another broker has used the directory meanwhile.
 
 const (
-	progressMagic = 0x534b504f50303101 // SKPOP01
+	progressMagic   = 0x534b504f50303202 // SKPOP02
+	progressMagicV1 = 0x534b504f50303101
 	// progressRing are the messages of the ring: those of check points that are not passed yet by the revive offset.
 	progressRing   = 1 << 14
-	progressHeader = 16 + 16*progressRing
+	progressPlace  = 24
+	progressHeader = 16 + progressPlace*progressRing
 	progressCell   = 18 // before the name
 	// progressFirst is the size of a new file, progressMost the most it grows to; what has no room is not repeated.
 	progressFirst = progressHeader + 64<<10
@@ -89,6 +97,7 @@ func readProgress(fsys vfs.FS, path, offsets string) ([]progressEntry, []returne
 	if err != nil {
 		return nil, nil, err
 	}
+	data = upgradeProgress(data)
 	if len(data) < progressHeader || binary.BigEndian.Uint64(data) != progressMagic {
 		return nil, nil, fmt.Errorf("pop: %s is no progress file", path)
 	}
@@ -100,9 +109,9 @@ func readProgress(fsys vfs.FS, path, offsets string) ([]progressEntry, []returne
 }
 
 func parseRing(data []byte) (out []returnedMessage) {
-	for at := 16; at < progressHeader; at += 16 {
+	for at := 16; at < progressHeader; at += progressPlace {
 		m := returnedMessage{int64(binary.BigEndian.Uint64(data[at:])), int64(binary.BigEndian.Uint64(data[at+8:]))}
-		if m.value > 0 {
+		if m.value > 0 && hasChecksum(data[at:], 16) {
 			out = append(out, m)
 		}
 	}
@@ -112,11 +121,12 @@ func parseRing(data []byte) (out []returnedMessage) {
 func parseProgress(data []byte) (out []progressEntry) {
 	for at := 0; at+progressCell <= len(data); {
 		n := int(binary.BigEndian.Uint16(data[at+16:]))
-		if n == 0 || at+progressCell+n > len(data) {
+		if n == 0 || at+progressCell+n+crc32.Size > len(data) {
 			break
 		}
 		e := progressEntry{log: int64(binary.BigEndian.Uint64(data[at:])), next: int64(binary.BigEndian.Uint64(data[at+8:]))}
-		if k, ok := parseProgressName(string(data[at+progressCell : at+progressCell+n])); ok && e.next >= 0 {
+		if k, ok := parseProgressName(string(data[at+progressCell : at+progressCell+n])); ok && e.next >= 0 &&
+			hasChecksum(data[at:], progressCell+n) {
 			e.queueKey = k
 			out = append(out, e)
 		}
@@ -139,24 +149,74 @@ func parseProgressName(name string) (k queueKey, ok bool) {
 	return k, err == nil && id >= 0 && f[0] != "" && f[1] != "" && k.progressName() == name
 }
 
-func progressSize(name int) int { return (progressCell + name + 7) &^ 7 }
+func progressSize(name int) int { return (progressCell + name + crc32.Size + 7) &^ 7 }
+
+// putChecksum writes the checksum of b[:n] behind it.
+func putChecksum(b []byte, n int) { binary.BigEndian.PutUint32(b[n:], crc32.ChecksumIEEE(b[:n])) }
+
+func hasChecksum(b []byte, n int) bool {
+	return binary.BigEndian.Uint32(b[n:]) == crc32.ChecksumIEEE(b[:n])
+}
+
+// upgradeProgress converts the content of a file of version 1, and returns any other as it is.
+func upgradeProgress(data []byte) []byte {
+	const header = 16 + 16*progressRing
+	if len(data) < header || binary.BigEndian.Uint64(data) != progressMagicV1 {
+		return data
+	}
+	out := append(binary.BigEndian.AppendUint64(nil, progressMagic), data[8:16]...)
+	add := func(b []byte, size int) {
+		out = append(append(out, b...), make([]byte, size-len(b))...)
+		putChecksum(out[len(out)-size:], len(b))
+	}
+	for place := range slices.Chunk(data[16:header], 16) {
+		add(place, progressPlace)
+	}
+	for at := header; at+progressCell <= len(data); {
+		n := int(binary.BigEndian.Uint16(data[at+16:]))
+		if n == 0 || at+progressCell+n > len(data) {
+			break
+		}
+		add(data[at:at+progressCell+n], progressSize(n))
+		at += (progressCell + n + 7) &^ 7
+	}
+	return out
+}
+
+// locked runs f under mu. After a fault on the mapping the file is given up.
+func (p *progress) locked(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := guarded(f); err != nil {
+		p.complain(errors.Join(err, p.m.Unmap(), p.fs.Remove(p.path)))
+		p.m, p.begun = nil, false
+	}
+}
+
+// guarded runs f and returns a fault on a mapping as an error.
+func guarded(f func()) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	f()
+	return nil
+}
 
 // set notes that a queue has come to next, for which the log has to reach end.
 func (p *progress) set(k queueKey, next codec.QueueOffset, end int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.ready() {
-		return
-	}
-	at, ok := p.cells[k]
-	if !ok {
-		if at = p.enter(k); at < 0 {
+	p.locked(func() {
+		if !p.ready() {
 			return
 		}
-	}
-	b := p.m.Bytes()
-	binary.BigEndian.PutUint64(b[at:], uint64(end)) // first: a wrong end that is too large does no harm
-	binary.BigEndian.PutUint64(b[at+8:], uint64(next))
+		at, ok := p.cells[k]
+		if !ok {
+			if at = p.enter(k); at < 0 {
+				return
+			}
+		}
+		b := p.m.Bytes()
+		binary.BigEndian.PutUint64(b[at:], uint64(end))
+		binary.BigEndian.PutUint64(b[at+8:], uint64(next))
+		putChecksum(b[at:], min(progressCell+int(binary.BigEndian.Uint16(b[at+16:])), len(b)-at-crc32.Size))
+	})
 }
 
 // returned notes that a message of a check point has been returned, for which the log has to reach end.
@@ -168,25 +228,26 @@ func (p *progress) returned(ck checkPointAt, message int, end int64) {
 }
 
 func (p *progress) put(m returnedMessage) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.ready() {
-		return
-	}
-	b := p.m.Bytes()[16+16*p.turn:]
-	binary.BigEndian.PutUint64(b, uint64(m.log))
-	binary.BigEndian.PutUint64(b[8:], uint64(m.value))
-	p.turn = (p.turn + 1) % progressRing
+	p.locked(func() {
+		if !p.ready() {
+			return
+		}
+		b := p.m.Bytes()[16+progressPlace*p.turn:]
+		binary.BigEndian.PutUint64(b, uint64(m.log))
+		binary.BigEndian.PutUint64(b[8:], uint64(m.value))
+		putChecksum(b, 16)
+		p.turn = (p.turn + 1) % progressRing
+	})
 }
 
 // ring gives the messages of the ring.
-func (p *progress) ring() []returnedMessage {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.m == nil {
-		return nil
-	}
-	return parseRing(p.m.Bytes())
+func (p *progress) ring() (list []returnedMessage) {
+	p.locked(func() {
+		if p.m != nil {
+			list = parseRing(p.m.Bytes())
+		}
+	})
+	return list
 }
 
 // move is set for a queue that has an entry.
@@ -201,16 +262,16 @@ func (p *progress) move(k queueKey, next codec.QueueOffset, end int64) {
 
 // drop has the entries of what was deleted count no more.
 func (p *progress) drop(match func(topic, group string) bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.m == nil {
-		return
-	}
-	for k, at := range p.cells {
-		if match(k.topic, k.group) {
-			binary.BigEndian.PutUint64(p.m.Bytes()[at+8:], ^uint64(0))
+	p.locked(func() {
+		if p.m == nil {
+			return
 		}
-	}
+		for k, at := range p.cells {
+			if match(k.topic, k.group) {
+				binary.BigEndian.PutUint64(p.m.Bytes()[at+8:], ^uint64(0))
+			}
+		}
+	})
 }
 
 // enter makes an entry, whose offset does not count yet; -1 when there is no room.
@@ -271,7 +332,9 @@ func (p *progress) create(size int64, content []byte) (vfs.Mapping, error) {
 	if err != nil {
 		return nil, err
 	}
-	copy(m.Bytes(), content)
+	if err := guarded(func() { copy(m.Bytes(), content) }); err != nil {
+		return nil, errors.Join(err, m.Unmap())
+	}
 	if err := p.fs.Rename(name, p.path); err != nil {
 		return nil, errors.Join(err, m.Unmap())
 	}
@@ -306,22 +369,26 @@ func (p *progress) ready() bool {
 func (p *progress) discardOld() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.m != nil {
-		return
+	var err error
+	if p.m == nil {
+		err = p.fs.Remove(p.path)
 	}
-	if err := p.fs.Remove(p.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err == nil { // if a power cut brought it back, entries that were beyond the log would count
+		err = p.fs.SyncDir(path.Dir(p.path))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		p.log.Warn("old offsets of POP not removed", "file", p.path, "error", err)
 	}
 }
 
 // touch tells that this broker still runs.
 func (p *progress) touch(now int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.touched = now
-	if p.m != nil {
-		binary.BigEndian.PutUint64(p.m.Bytes()[8:], uint64(now))
-	}
+	p.locked(func() {
+		p.touched = now
+		if p.m != nil {
+			binary.BigEndian.PutUint64(p.m.Bytes()[8:], uint64(now))
+		}
+	})
 }
 
 // close ends the file; when remove is set it is not needed any more.

@@ -1,9 +1,12 @@
 package pop
 
 import (
+	"encoding/binary"
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
+	"path"
 	"testing"
 	"time"
 
@@ -105,6 +108,39 @@ func TestProgressOfBefore(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, got, 1)
 	require.NoError(t, p.close(false))
+}
+
+// A file of version 1 is read, and no flipped bit makes an entry or a place of the ring say something else.
+func TestProgressChecksums(t *testing.T) {
+	be := binary.BigEndian
+	old := make([]byte, 16+16*progressRing)
+	be.PutUint64(old, progressMagicV1)
+	be.PutUint64(old[24:], 1<<56|3)
+	old = append(be.AppendUint64(be.AppendUint64(old, 9), 7), "\x00\x05T@g@1"...)
+	data := upgradeProgress(old)
+	entries, ring := []progressEntry{{queueKey{"T", "g", 1}, 9, 7}}, []returnedMessage{{0, 1<<56 | 3}}
+	require.Equal(t, entries, parseProgress(data[progressHeader:]))
+	require.Equal(t, ring, parseRing(data))
+	for bit := range 8 * progressPlace {
+		for range 2 {
+			data[16+bit/8] ^= 1 << (bit % 8)
+			data[progressHeader+bit/8] ^= 1 << (bit % 8)
+			require.Subset(t, entries, parseProgress(data[progressHeader:]))
+			require.Subset(t, ring, parseRing(data))
+		}
+	}
+}
+
+func TestProgressSurvivesAFault(t *testing.T) {
+	p := &progress{fs: vfs.OS, path: path.Join(t.TempDir(), "popProgress"), log: slog.New(slog.DiscardHandler)}
+	p.open(1)
+	p.set(queueKey{"T", "g", 0}, 1, 1)
+	require.NoError(t, os.Truncate(p.path, 0))
+	p.set(queueKey{"T", "g", 0}, 2, 2)
+	p.touch(2)
+	require.True(t, p.failed)
+	require.NoFileExists(t, p.path)
+	require.NoError(t, p.close(true))
 }
 
 // FuzzProgress: whatever is in the file, reading it neither panics nor makes more entries than there is room for.

@@ -3,10 +3,13 @@ package pop
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
+	"skylark/broker/internal/msgprop"
 	"skylark/codec"
 	"skylark/codec/fastjson"
 	"skylark/store"
@@ -27,8 +30,6 @@ const (
 	sweepInterval = time.Minute
 	// catchUpWait is how long after a start the timer may have overdue records; nothing is judged until they are read.
 	catchUpWait = time.Minute
-	// lostAfter is how long after its time a check point may come out before its entry in the ledger is given up, in ms.
-	lostAfter = 10 * 60 * 1000
 )
 
 // rePutSeconds are the pauses of a check point whose messages could not be returned (Java
@@ -50,6 +51,9 @@ type ReviveService struct {
 	since  time.Time // of begin
 	// caughtUp: what was overdue at the start has been read, acks no longer come later than records that are due later.
 	caughtUp bool
+	// skew is the most that the wall clock was ahead of the steady clock at an open pop; see returnOverdue.
+	skew     int64
+	searched time.Time // when returnOverdue last went through the ledger
 
 	mu     sync.Mutex
 	behind int64 // ms, of the oldest check point that is over
@@ -82,7 +86,9 @@ func (s *Service) brokerKey(k key, broker string) brokerKey {
 type reviving struct {
 	ck    CheckPoint
 	at    codec.QueueOffset // in the revive queue
-	came  int64             // ms
+	came  int64             // steady ms
+	phy   codec.PhyOffset   // of its record
+	entry *open             // in the ledger when it came out, or nil
 	acked uint32            // by ack records, and what was returned
 	done  bool
 	gave  bool // messages were returned
@@ -111,6 +117,7 @@ func (r *ReviveService) begin() {
 	}
 	r.swept, r.turned, r.since = s.o.Clock.Now(), s.o.Clock.Now(), s.o.Clock.Now()
 	r.caughtUp = false
+	r.skew, r.searched = s.skew(), r.since
 }
 
 func (r *ReviveService) close() {
@@ -188,6 +195,9 @@ func (r *ReviveService) turn() {
 			behind, all = max(behind, b), all && tail
 		}
 		r.caughtUp = r.caughtUp || idle && all || now.Sub(r.since) >= catchUpWait
+		if all {
+			r.returnOverdue(idle)
+		}
 		r.mu.Lock()
 		r.behind = behind
 		r.mu.Unlock()
@@ -199,23 +209,12 @@ func (r *ReviveService) turn() {
 	}
 }
 
-// sweepLedger gives up entries whose check point never came out: the timer lost it, or an operator deleted it.
+// sweepLedger forgets the used receipts of earlier runs that have expired.
 func (s *Service) sweepLedger() {
 	now := s.o.Clock.Millis()
-	limit := now - lostAfter
 	s.ledger.mu.Lock()
 	defer s.ledger.mu.Unlock()
-	for k, u := range s.ledger.before {
-		if u.until < now {
-			delete(s.ledger.before, k)
-		}
-	}
-	for k, e := range s.ledger.table {
-		if e.ck.PopTime+e.ck.Invisible < limit && !e.buffered {
-			delete(s.ledger.table, k)
-			e.queue.visible(e.ck.all() &^ e.acked)
-		}
-	}
+	maps.DeleteFunc(s.ledger.before, func(_ key, u *used) bool { return u.until < now })
 }
 
 // Behind is how long the oldest check point has been over whose messages are not returned yet.
@@ -260,13 +259,13 @@ func (r *ReviveService) read(q *reviveQueue) (tail bool) {
 	for n := 0; n < recordsPerTurn && len(q.cks) < maxReviving; {
 		entries := s.o.Store.QueueEntries(s.reviveTopic, q.id, q.next, entriesPerRead)
 		if len(entries) == 0 {
-			return true
+			return q.next >= s.o.Store.MaxOffset(s.reviveTopic, q.id)
 		}
 		for i := range entries {
 			raw, err := s.o.Store.ReadRecord(entries[i].PhyOffset, buf)
-			if errors.Is(err, store.ErrNotFound) { // deleted with its file
-				q.next++
-				continue
+			if err != nil && !isGone(err) {
+				s.o.Log.Error("revive record not read, will be tried again", "queueId", q.id, "offset", int64(q.next), "error", err)
+				return false
 			}
 			var rec codec.Record
 			if err == nil {
@@ -296,7 +295,7 @@ func (r *ReviveService) take(q *reviveQueue, rec *codec.Record) error {
 	tag, _ := rec.Property(codec.PropTags)
 	switch string(tag) {
 	case tagCheckPoint:
-		c := &reviving{at: q.next, came: r.s.o.Clock.Millis()}
+		c := &reviving{at: q.next, came: r.s.steady(), phy: rec.PhyOffset}
 		if err := fastjson.Unmarshal(rec.Body, &c.ck); err != nil {
 			return err
 		}
@@ -307,6 +306,9 @@ func (r *ReviveService) take(q *reviveQueue, rec *codec.Record) error {
 			return fmt.Errorf("pop: check point of %d messages has %d offsets", c.ck.Num, len(c.ck.Diffs))
 		}
 		c.acked = (uint32(c.ck.BitMap) | r.s.returnedBefore[checkPointAt{q.id, c.at}]) & c.ck.all()
+		if r.s.own(&c.ck) && !r.s.outdated(&c.ck, c.phy) {
+			c.entry = r.s.ledger.cameOut(c.ck.key())
+		}
 		q.cks = append(q.cks, c)
 		q.byKey[r.s.brokerKey(c.ck.key(), c.ck.BrokerName)] = c
 	case tagAck, tagBatchAck:
@@ -333,11 +335,18 @@ func (r *ReviveService) take(q *reviveQueue, rec *codec.Record) error {
 // judge returns the messages of a check point that is over.
 func (r *ReviveService) judge(q *reviveQueue, c *reviving, now int64, idle bool) {
 	s := r.s
+	if s.outdated(&c.ck, c.phy) {
+		c.done = true
+		return
+	}
 	var e *open
 	var bits uint32
 	ok, own := true, s.own(&c.ck)
 	if own {
-		e, bits, ok = s.ledger.due(c.ck.key(), now)
+		e, bits, ok = s.ledger.due(c.ck.key(), s.steady())
+	}
+	if e == nil && c.entry != nil { // settled since it came out
+		c.acked |= s.ledger.acked(c.entry)
 	}
 	if e != nil {
 		if !ok {
@@ -346,10 +355,10 @@ func (r *ReviveService) judge(q *reviveQueue, c *reviving, now int64, idle bool)
 		c.acked |= bits
 	} else if c.acked != c.ck.all() {
 		reviveTime := c.ck.PopTime + c.ck.Invisible
-		if !r.caughtUp || q.endTime-reviveTime <= ackLag && !(idle && now-reviveTime > ackLag+checkPointAhead) {
+		if !r.caughtUp || min(q.endTime, now)-reviveTime <= ackLag && !(idle && now-reviveTime > ackLag+checkPointAhead) {
 			return // more acks may come
 		}
-		if !own && now-c.came < strangerStay.Milliseconds() {
+		if !own && s.steady()-c.came < strangerStay.Milliseconds() {
 			return
 		}
 	}
@@ -385,7 +394,7 @@ func (r *ReviveService) revive(q *reviveQueue, c *reviving) bool {
 		}
 		err := errNotHere
 		if own || topic {
-			err = r.giveBack(ck, ck.offset(i), limit)
+			err = r.giveBack(ck, c.phy, ck.offset(i), limit)
 		}
 		if err != nil {
 			s.o.Log.Warn("message not returned", "topic", ck.Topic, "group", ck.Group, "queueId", ck.QueueID, "offset",
@@ -401,16 +410,22 @@ func (r *ReviveService) revive(q *reviveQueue, c *reviving) bool {
 	return true
 }
 
-// giveBack puts a message into the group's retry topic, or to the dead letters.
-func (r *ReviveService) giveBack(ck *CheckPoint, at codec.QueueOffset, limit int32) error {
+// giveBack puts a message into the group's retry topic, or to the dead letters. The check point was valid when the log
+// ended at source.
+func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at codec.QueueOffset, limit int32) error {
 	s := r.s
 	raw, err := s.original(ck, at)
-	if err != nil || raw == nil {
+	if err != nil {
 		return err
 	}
 	rec, err := codec.ParseRecord(raw, true)
 	if err != nil {
-		return err
+		s.o.Log.Error("popped message lost: its record is gone or damaged", "topic", ck.Topic, "group", ck.Group, "queueId",
+			ck.QueueID, "offset", int64(at))
+		return nil
+	}
+	if s.own(ck) {
+		source = min(source, rec.PhyOffset)
 	}
 	old := rec.Message()
 	m := &codec.Message{Topic: ck.Topic, Flag: old.Flag, SysFlag: old.SysFlag, BornTimestamp: old.BornTimestamp,
@@ -440,16 +455,43 @@ func (r *ReviveService) giveBack(ck *CheckPoint, at codec.QueueOffset, limit int
 			m.Properties = codec.AppendProperty(m.Properties, codec.PropRetryTopic, normal)
 		}
 	}
+	m.Properties = retryProperties(m, ck.Group, rec.Properties)
 	if tags, ok := codec.LookupProperty(m.Properties, codec.PropTags); ok {
 		m.TagsCode = codec.TagsCode(tags)
 	}
 	if err := s.o.MakeTopic(m.Topic); err != nil {
 		return err
 	}
-	_, err = s.put(m)
+	if put, alive := s.o.Forward(m, normal, source); alive {
+		err = s.appended(m, &put)
+	}
 	s.trace("returned", queueKey{ck.Topic, ck.Group, ck.QueueID}, "offset", int64(at), "popTime", ck.PopTime, "to", m.Topic,
 		"times", m.ReconsumeTimes, "error", err)
 	return err
+}
+
+// retryProperties names the group in the properties of a returned message if the name of its retry topic may stand for
+// other groups too, and makes them fit into a record. The stored ones always do.
+func retryProperties(m *codec.Message, group string, stored []byte) []byte {
+	props := m.Properties
+	if _, ok := codec.LookupProperty(props, msgprop.OriginGroup); ok {
+		props = codec.RemoveProperty(nil, props, msgprop.OriginGroup)
+	}
+	if FlagOf(m.Topic) == RetryTopicV1 && (strings.Count(m.Topic, "_") > 1 || m.Topic == codec.RetryTopic(group)) {
+		props = codec.AppendProperty(props, msgprop.OriginGroup, group)
+	}
+	if props, ok := msgprop.Fit(props); ok {
+		return props
+	}
+	if props, ok := msgprop.Fit(m.Properties); ok {
+		return props
+	}
+	return stored
+}
+
+// isGone reports whether a read failed for good.
+func isGone(err error) bool {
+	return errors.Is(err, store.ErrNotFound) || store.IsCorrupt(err) || codec.IsCorrupt(err)
 }
 
 // rePut writes a check point for a message that could not be returned.

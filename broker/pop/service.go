@@ -48,7 +48,7 @@ type Settings struct {
 	Log                    bool // enablePopLog: every step is logged
 }
 
-// Options of the service. All are set.
+// Options of the service. All are set, unless their comment says otherwise.
 type Options struct {
 	Store     Store
 	Offsets   *offset.Manager
@@ -85,6 +85,16 @@ type Options struct {
 	MakeTopic func(name string) error
 	// Stored counts a message that was put.
 	Stored func(m *codec.Message, put *store.PutResult)
+	// Forward appends m, a copy of the record at source that is meant for topic. It returns false, and appends nothing, if
+	// the topic was deleted after source was stored. nil means Store.Append.
+	Forward func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
+	// DeletedBefore is the end of the log at a topic's last deletion. nil means that no topic is ever deleted.
+	DeletedBefore func(topic string) codec.PhyOffset
+	// RetryFilter extends a filter, which may be nil, so that it leaves out the messages of a retry topic that are not the
+	// group's. It may be nil itself.
+	RetryFilter func(topic, group string, inner store.MessageFilter) store.MessageFilter
+	// LastStoreTime is the store time of the last record in the log, in ms. It may be nil.
+	LastStoreTime func() int64
 }
 
 // Service pops, and keeps what is popped.
@@ -116,8 +126,16 @@ type Service struct {
 
 // New makes the service; Load and Start follow.
 func New(o Options) *Service {
+	if o.DeletedBefore == nil {
+		o.DeletedBefore = func(string) codec.PhyOffset { return 0 }
+	}
 	s := &Service{o: o, reviveTopic: codec.ReviveTopic(o.Cluster),
 		queues: map[queueKey]*queue{}, active: map[*queue]struct{}{}}
+	if o.Forward == nil {
+		s.o.Forward = func(m *codec.Message, _ string, _ codec.PhyOffset) (store.PutResult, bool) {
+			return s.o.Store.Append(m), true
+		}
+	}
 	s.progress = progress{fs: o.FS, path: o.ProgressFile, log: o.Log}
 	s.ledger.table = map[key]*open{}
 	s.order.init(s)
@@ -143,7 +161,8 @@ func (s *Service) loadProgress() error {
 	}
 	for _, e := range entries {
 		now, ok := s.o.Offsets.Query(e.group, e.topic, e.queueID)
-		if e.log > s.lastPut.Load() || ok && int64(now) >= e.next {
+		if e.log > s.lastPut.Load() || e.next > 0 && e.log <= int64(s.o.DeletedBefore(e.topic)) ||
+			ok && int64(now) >= e.next {
 			continue
 		}
 		s.commit(&queue{queueKey: e.queueKey}, codec.QueueOffset(e.next))
@@ -194,7 +213,7 @@ func (s *Service) Start(wasSlave bool) {
 		s.restored, s.ring, s.returnedBefore = nil, nil, nil
 		s.lastPut.Store(int64(s.o.Store.MaxPhyOffset()))
 	}
-	s.started.Store(s.o.Clock.Millis())
+	s.noteStart()
 	s.progress.open(s.o.Clock.Millis())
 	for _, e := range s.restored { // this run may be killed before they are in consumerOffset.json
 		s.progress.set(e.queueKey, codec.QueueOffset(e.next), e.log)
@@ -208,8 +227,20 @@ func (s *Service) Start(wasSlave bool) {
 	s.revive.start()
 }
 
+// noteStart sets started to a time after all earlier pops, which may have been made by a faster clock.
+func (s *Service) noteStart() {
+	at := s.o.Clock.Millis()
+	if s.o.LastStoreTime != nil && s.o.LastStoreTime() > at {
+		at = s.o.LastStoreTime() + 1
+	}
+	s.started.Store(at)
+}
+
+func (s *Service) steady() int64 { return clock.Steady(s.o.Clock) }
+
 // resign forgets what it knows: another broker is the master now.
 func (s *Service) resign() {
+	s.started.Store(0)
 	s.mu.Lock()
 	clear(s.queues)
 	clear(s.active)
@@ -230,7 +261,7 @@ func (s *Service) resign() {
 // takeOver begins anew, with the log and the offsets of the master of before.
 func (s *Service) takeOver() {
 	s.lastPut.Store(int64(s.o.Store.MaxPhyOffset()))
-	s.started.Store(s.o.Clock.Millis())
+	s.noteStart()
 	s.revive.begin()
 }
 
@@ -310,7 +341,7 @@ func (s *Service) queue(topic, group string, queueID int32) *queue {
 		q = &queue{queueKey: k, next: -1}
 		s.queues[k] = q
 	}
-	q.used.Store(s.o.Clock.Millis())
+	q.used.Store(s.steady())
 	return q
 }
 
@@ -362,6 +393,7 @@ func (s *Service) safe(e *open) bool {
 func (s *Service) LastPut() codec.PhyOffset { return codec.PhyOffset(s.lastPut.Load()) }
 
 func (s *Service) commit(q *queue, at codec.QueueOffset) {
+	s.needDurable(s.o.Store.MaxPhyOffset()) // an offset beyond lost messages would skip those that take their places
 	if err := s.o.Offsets.Commit(netip.AddrPort{}, q.group, q.topic, q.queueID, at); err != nil {
 		s.o.Log.Warn("consumer offset not taken", "group", q.group, "topic", q.topic, "error", err)
 		return
@@ -369,7 +401,8 @@ func (s *Service) commit(q *queue, at codec.QueueOffset) {
 	s.progress.set(q.queueKey, at, s.lastPut.Load())
 }
 
-// Forget drops the positions and the order information of what was deleted, and has those who wait for it answered.
+// Forget drops the positions, open check points and order information of what was deleted, and has those who wait for it
+// answered.
 func (s *Service) Forget(match func(topic, group string) bool) {
 	s.mu.Lock()
 	var list []*queue
@@ -384,8 +417,9 @@ func (s *Service) Forget(match func(topic, group string) bool) {
 		q.wait, q.next = nil, -1
 		q.inflight.Store(0)
 		q.mu.Unlock()
-		s.order.clear(q.queueKey)
 	}
+	s.order.forget(match)
+	s.ledger.forget(match)
 	s.progress.drop(match)
 	for _, w := range s.polling.collect(func(w *Waiter) bool { return match(w.Topic, w.Group) }) {
 		w.Fire(false)
@@ -417,7 +451,7 @@ func (s *Service) advanceAll() {
 
 // sweep forgets queues that nobody uses.
 func (s *Service) sweep() {
-	limit := s.o.Clock.Millis() - queueIdle.Milliseconds()
+	limit := s.steady() - queueIdle.Milliseconds()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, q := range s.queues {
