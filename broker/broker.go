@@ -99,6 +99,7 @@ type Broker struct {
 	readers    *readers
 	cold       *coldctr.Control
 	coldHold   coldHold
+	deleting   deletionGuard
 
 	subscriptions *conn.SubscriptionCache
 	uniqueIDs     *codec.UniqueIDGenerator
@@ -147,6 +148,9 @@ func New(o Options) (*Broker, error) {
 	if err := refuseDLedger(o.FS, sc); err != nil {
 		return nil, err
 	}
+	if err := o.Config.Check(o.FS); err != nil {
+		return nil, err
+	}
 	b.cfg = settings{broker: bc, store: sc, heapTransfer: bc.TransferMsgByHeap}
 	b.permission.Store(int32(bc.BrokerPermission))
 	b.startAccept.Store(bc.StartAcceptSendRequestTimeStamp)
@@ -168,18 +172,7 @@ func New(o Options) (*Broker, error) {
 func (b *Broker) makeManagers() (err error) {
 	o, bc, sc := &b.o, b.cfg.broker, b.cfg.store
 	configDir := path.Join(sc.StorePathRootDir, "config")
-	if err := vfs.MkdirAllSync(o.FS, configDir); err != nil {
-		return fmt.Errorf("broker: %w", err)
-	}
-	levels, err := schedule.ParseLevels(sc.MessageDelayLevel)
-	if err != nil {
-		return fmt.Errorf("broker: %w", err)
-	}
-	if err := b.makeTables(configDir, levels); err != nil {
-		return err
-	}
-	b.replica.crashed = b.crashed()
-	if b.store, err = store.Open(b.storeOptions(levels)); err != nil {
+	if err := b.openStore(configDir); err != nil {
 		return err
 	}
 	b.busy = b.store.PageCacheBusy
@@ -210,6 +203,34 @@ func (b *Broker) makeManagers() (err error) {
 	b.readers = newReaders(8, 1<<16)
 	b.cold = coldctr.New(bc, sc.ColdDataFlowControlEnable, b.clock)
 	b.hold = hold.New(hold.Options{Clock: b.clock, MaxOffset: b.store.MaxOffset, Expired: b.expired})
+	return nil
+}
+
+// openStore loads the tables that recovery needs and opens the store. It writes nothing until the store has accepted the
+// directory and the settings.
+func (b *Broker) openStore(configDir string) error {
+	levels, err := schedule.ParseLevels(b.cfg.store.MessageDelayLevel)
+	if err != nil {
+		return fmt.Errorf("broker: %w", err)
+	}
+	if err := b.checkTimer(); err != nil {
+		return err
+	}
+	held := &heldWrites{FS: b.o.FS, mem: vfs.NewMem()}
+	b.o.FS = held
+	err = b.makeTables(configDir, levels)
+	b.o.FS = held.FS
+	if err != nil {
+		return err
+	}
+	b.replica.crashed = b.crashed()
+	if b.store, err = store.Open(b.storeOptions(levels)); err != nil {
+		return err
+	}
+	if err := errors.Join(vfs.MkdirAllSync(b.o.FS, configDir), held.release()); err != nil {
+		return errors.Join(err, b.store.Close())
+	}
+	b.store.SetRetention(b.waitingBefore)
 	return nil
 }
 

@@ -233,7 +233,7 @@ func TestOffsetsOfDeletedTopics(t *testing.T) {
 		return b.call(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "new",
 			Topic: "fresh"}, nil)
 	}
-	require.Equal(t, codec.RespQueryNotFound, fresh().Code, "an empty queue")
+	require.Equal(t, codec.RespSuccess, fresh().Code, "an empty queue begins at 0")
 	b.mustSend("fresh", 0, "", "m")
 	b.waitQueue("fresh", 0, 1)
 	require.Equal(t, "0", fresh().Get("offset"))

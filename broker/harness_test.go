@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/engines"
@@ -35,6 +37,7 @@ type setup struct {
 	fs vfs.FS
 	// virtual has the network in memory, for synctest bubbles.
 	virtual bool
+	clock   clock.Clock // nil: the system's
 	namesrv client.Dialer
 	engine  func(reactor.Options) reactor.Engine // nil: gnet
 	// prepare is called between New and Start.
@@ -93,9 +96,11 @@ func tryStart(t testing.TB, s setup) (*testBroker, error) {
 	require.NoError(t, err)
 	warnings, err := set.Load(f)
 	require.NoError(t, err)
-	require.Empty(t, warnings)
+	for _, w := range warnings {
+		require.Contains(t, fmt.Sprint(w), "not supported")
+	}
 	tb := &testBroker{t: t, s: s, log: &logBuffer{}}
-	o := Options{Config: set, FS: s.fs, Dialer: s.namesrv, Listen: []string{"127.0.0.1:0", "127.0.0.1:0"},
+	o := Options{Config: set, FS: s.fs, Clock: s.clock, Dialer: s.namesrv, Listen: []string{"127.0.0.1:0", "127.0.0.1:0"},
 		Log:       slog.New(slog.NewTextHandler(tb.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		NewEngine: engines.ByName(cmp.Or(os.Getenv("SKYLARK_REACTOR"), "epoll"), slog.Default())}
 	if s.engine != nil {

@@ -65,12 +65,13 @@ func (p *peer) told(groupName string) {
 	}
 }
 
-// A queue is handed over at once: who was refused it is told when its owner gives it up, leaves the group, or dies.
+// With queueLockReleaseOnClose a queue is handed over at once: who was refused it is told when its owner gives it up,
+// leaves the group, or dies.
 func TestQueuesAreHandedOver(t *testing.T) {
 	f := func(give func(b *testBroker, owner *peer, q body.MessageQueue)) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
-			b := virtual(t, "")
+			b := virtual(t, "queueLockReleaseOnClose=true\n")
 			owner, next := b.dial(), b.dial()
 			owner.beat("c1", consumer(t, "G", 1, "T *"))
 			next.beat("c2", consumer(t, "G", 1, "T *"))
@@ -93,15 +94,16 @@ func TestQueuesAreHandedOver(t *testing.T) {
 	})
 }
 
-// With queueLockReleaseOnClose=false a queue waits for its owner as with Java's broker.
+// By default a lock outlives the connection and the membership of its owner, as with Java's broker.
 func TestLocksOutliveTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := virtual(t, "queueLockReleaseOnClose=false\n")
+		b := virtual(t, "")
 		owner, next := b.dial(), b.dial()
 		owner.beat("c1", consumer(t, "G", 1, "T *"))
 		next.beat("c2", consumer(t, "G", 1, "T *"))
 		q := b.queue("T", 0)
 		require.Len(t, owner.lock("G", "c1", q), 1)
+		owner.mustCall(codec.ReqUnregisterClient, &codec.UnregisterClientRequestHeader{ClientID: "c1", ConsumerGroup: "G"}, nil)
 		owner.Conn.Close()
 		for range 3 {
 			synctest.Wait()
@@ -142,7 +144,7 @@ func TestOwnersAreReminded(t *testing.T) {
 // A client that has another connection keeps its queues when one ends.
 func TestLocksOfAClientWithTwoConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := virtual(t, "")
+		b := virtual(t, "queueLockReleaseOnClose=true\n")
 		old, fresh, other := b.dial(), b.dial(), b.dial()
 		q := b.queue("T", 0)
 		old.beat("c1", consumer(t, "G", 1, "T *"))

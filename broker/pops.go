@@ -27,7 +27,8 @@ func (b *Broker) makePop(configDir string) error {
 		Elsewhere:   func(name pop.RecordName, m *codec.Message) error { return b.sendRevive(name, m) },
 		Fetch:       b.fetchPopped,
 		TopicQueues: b.readableQueues, RetryLimit: b.retryLimit, MakeTopic: b.makePopTopic,
-		Stored: b.popStored})
+		Stored: b.popStored, Forward: b.forwardLocally, DeletedBefore: b.store.DeletedBefore,
+		RetryFilter: b.filterRetries, LastStoreTime: b.store.LastStoreTime})
 	b.popNotices = pop.NewPolling(b.clock, b.popSettings)
 	b.modes = pop.NewModeManager(b.o.FS, configDir, b.log)
 	return errors.Join(b.load("orderly pops", b.pop.Load), b.load("message request modes", b.modes.Load))
@@ -49,13 +50,17 @@ func (b *Broker) popSettings() pop.Settings {
 	return s
 }
 
-// flushPops makes durable what POP has put: the group and revive offsets that are written next pass over it.
+// flushPops makes durable what POP has put: the group and revive offsets that are written next pass over it. It also
+// flushes what pull consumers have read: after a power cut, an offset beyond the end of its queue would skip new messages.
 func (b *Broker) flushPops() error {
 	if b.pop == nil {
 		return nil
 	}
 	end := b.pop.LastPut()
-	if b.store.FlushedWhere() >= end {
+	if b.isSlave() { // its log may have been cut since
+		end = 0
+	}
+	if b.store.FlushedWhere() >= max(end, b.store.MaxPhyOffset()) {
 		return nil
 	}
 	if err := b.store.Flush(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"skylark/broker/conn"
+	"skylark/broker/lock"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -184,7 +185,10 @@ func (p *ClientManageProcessor) unregister(r *rpc.Request) {
 		p.b.producers.Unregister(h.ProducerGroup, r.Conn())
 	}
 	if h.ConsumerGroup != "" {
-		tell := p.b.locks.ReleaseClient(h.ConsumerGroup, h.ClientID)
+		var tell []lock.Notice
+		if p.b.o.Config.Own().QueueLockReleaseOnClose { // a client that left a queue locked may still consume it
+			tell = p.b.locks.ReleaseClient(h.ConsumerGroup, h.ClientID)
+		}
 		p.b.consumers.Unregister(h.ConsumerGroup, r.Conn(), p.b.wantsNotice(h.ConsumerGroup))
 		p.b.tellToRebalance(tell)
 	}
@@ -286,14 +290,32 @@ func (p *ConsumerManageProcessor) query(r *rpc.Request) {
 		r.ReplyHeader(&codec.OffsetResponseHeader{Offset: at})
 		return
 	}
+	first, isNew := b.newQueue(h.ConsumerGroup, h.Topic, h.QueueID)
 	switch {
 	case h.SetZeroIfNotFound != nil && !*h.SetZeroIfNotFound:
 		r.ReplyError(codec.RespQueryNotFound, "Not found, do not set to zero, maybe this group boot first")
+	case isNew:
+		r.ReplyHeader(&codec.OffsetResponseHeader{Offset: first})
 	case b.store.MinOffset(h.Topic, h.QueueID) <= 0 && b.store.CheckInMemory(h.Topic, h.QueueID, 0):
 		r.ReplyHeader(&codec.OffsetResponseHeader{Offset: 0})
 	default:
 		r.ReplyError(codec.RespQueryNotFound, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 	}
+}
+
+// newQueue reports whether a group without an offset in a queue must start at its first message: the queue never had one, or
+// got it after the group began to consume the topic. Told "no offset", the client would skip to the end.
+func (b *Broker) newQueue(groupName, topicName string, queueID int32) (first codec.QueueOffset, ok bool) {
+	if queueID < 0 || queueID >= b.readableQueues(topicName) {
+		return 0, false
+	}
+	joined := b.offsets.Joined(groupName, topicName, b.store.MaxPhyOffset())
+	if b.store.MaxOffset(topicName, queueID) <= 0 {
+		return 0, true
+	}
+	first = b.store.MinOffset(topicName, queueID)
+	e := b.store.QueueEntries(topicName, queueID, first, 1)
+	return first, len(e) > 0 && e[0].PhyOffset >= joined
 }
 
 // replyJSON answers with a body in Java's shape.

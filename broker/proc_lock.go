@@ -23,7 +23,10 @@ func (p *LockProcessor) Process(r *rpc.Request) {
 		r.ReplyError(codec.RespInvalidParameter, "consumerGroup or clientId is missing in the request body")
 		return
 	}
-	ask := lock.Request{Group: q.ConsumerGroup, ClientID: q.ClientID, Conn: r.Conn().ID(), Queues: q.MQSet}
+	ask := lock.Request{Group: q.ConsumerGroup, ClientID: q.ClientID, Queues: q.MQSet}
+	if p.b.o.Config.Own().QueueLockReleaseOnClose { // else the table would never forget the connection
+		ask.Conn = r.Conn().ID()
+	}
 	if r.Cmd.Code == codec.ReqUnlockBatchMQ {
 		p.b.tellToRebalance(p.b.locks.Unlock(ask))
 		r.OK()

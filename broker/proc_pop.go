@@ -10,6 +10,7 @@ import (
 	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/reactor/rpc"
 	"skylark/store"
 )
@@ -42,7 +43,7 @@ type popping struct {
 	sub      *conn.Subscription
 	topic    *topic.Topic
 	group    *group.Group
-	deadline int64 // ms
+	deadline int64 // steady ms
 }
 
 // Process implements rpc.Processor.
@@ -80,7 +81,7 @@ func (p *PopMessageProcessor) Process(r *rpc.Request) {
 		return
 	}
 	q := &popping{b: b, d: r.Defer(), topic: t, group: g,
-		deadline: popDeadline(h.BornTime, h.PollTime),
+		deadline: popDeadline(min(h.BornTime, now), h.PollTime) - now + clock.Steady(b.clock),
 		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),
 			MaxMsgs: int(h.MaxMsgNums), Invisible: h.InvisibleTime, FromMax: h.InitMode != codec.ConsumeInitModeMin,
 			Order: h.Order}}
@@ -138,7 +139,7 @@ func (q *popping) serve(last bool) {
 	if st, ok := q.d.Conn.Context().(*connState); ok && st.closed.Load() {
 		return // nobody would get the messages
 	}
-	began := b.clock.Millis()
+	began := clock.Steady(b.clock)
 	ends := b.pop.Ends(q.req.Topic, q.req.Group, q.req.QueueID)
 	body := popBodies.Get().(*[]byte)
 	q.req.Buf = *body
@@ -170,8 +171,8 @@ func (q *popping) serve(last bool) {
 // park has the pop wait; ends is what its queues had before they were looked at.
 func (q *popping) park(resp *pop.Response, ends int64) {
 	b := q.b
-	w := &pop.Waiter{Topic: q.req.Topic, Group: q.req.Group, QueueID: q.req.QueueID, Deadline: q.deadline,
-		Conn: q.d.Conn.ID(), Fire: q.fire}
+	w := &pop.Waiter{Topic: q.req.Topic, Group: q.req.Group, QueueID: q.req.QueueID,
+		Deadline: q.deadline - clock.Steady(b.clock) + b.clock.Millis(), Conn: q.d.Conn.ID(), Fire: q.fire}
 	if q.sub != nil {
 		w.Interested = q.sub.Interested
 	}
@@ -244,7 +245,7 @@ func (q *popping) count(resp *pop.Response, began int64) {
 	for i := range resp.Taken {
 		n := &resp.Taken[i]
 		c := b.stats.GroupGet(q.group.Name, n.Topic)
-		c.Count(n.QueueID, n.Count, n.Bytes, b.clock.Millis()-began)
+		c.Count(n.QueueID, n.Count, n.Bytes, clock.Steady(b.clock)-began)
 		if !q.req.Order {
 			c.CheckPoint()
 		}
@@ -288,7 +289,7 @@ func (p *NotificationProcessor) Process(r *rpc.Request) {
 		_ = d.Reply(answer) // a closed connection needs no answer
 	}
 	has := func() bool { return b.pop.Has(h.Topic, h.ConsumerGroup, queueID, h.Order, h.AttemptID) }
-	deadline := popDeadline(h.BornTime, h.PollTime)
+	deadline := popDeadline(min(h.BornTime, now), h.PollTime)
 	if got := has(); got || h.PollTime <= 0 || now >= deadline {
 		reply(got, false)
 		return
@@ -384,7 +385,8 @@ func (k *peek) queue(name string, queueID int32) {
 		if k.room == 0 {
 			return
 		}
-		b.store.Get(&store.GetRequest{Topic: name, QueueID: queueID, Offset: at, MaxMsgs: k.room, AllowCold: true}, &k.res)
+		b.store.Get(&store.GetRequest{Topic: name, QueueID: queueID, Offset: at, MaxMsgs: k.room, AllowCold: true,
+			Filter: b.filterRetries(name, k.group, nil)}, &k.res)
 		k.room -= k.res.Count
 		k.body = k.res.Messages.AppendTo(k.body)
 		k.res.Messages.Release()

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strconv"
 
 	"skylark/broker/group"
+	"skylark/broker/internal/msgprop"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/reactor/rpc"
@@ -72,7 +72,11 @@ func (p *SendBackProcessor) Process(r *rpc.Request) {
 		}
 		return
 	}
-	put := b.store.Append(m)
+	put, alive := b.forwardLocally(m, string(rec.Topic), rec.PhyOffset)
+	if !alive {
+		r.OK() // its topic was deleted
+		return
+	}
 	if put.Status != store.PutOK {
 		_, why := putError(&put)
 		r.ReplyError(codec.RespSystemError, put.Status.String()+": "+why)
@@ -137,14 +141,17 @@ func (p *SendBackProcessor) message(r *rpc.Request, h *codec.ConsumerSendMsgBack
 	m = rec.Message()
 	props := make([]byte, 0, len(rec.Properties)+256)
 	props = codec.RemoveProperty(props, rec.Properties, codec.PropDelayTimeLevel, codec.PropRealTopic,
-		codec.PropRealQueueID)
+		codec.PropRealQueueID, msgprop.OriginGroup)
 	if _, ok := rec.Property(codec.PropRetryTopic); !ok {
 		props = codec.AppendProperty(props, codec.PropRetryTopic, rec.Topic)
 	}
 	if _, ok := rec.Property(codec.PropOriginMessageID); !ok {
 		props = codec.AppendProperty(props, codec.PropOriginMessageID, offsetMsgID(rec.StoreHost, rec.PhyOffset))
 	}
-	m.Properties = props
+	var fits bool
+	if m.Properties, fits = msgprop.Fit(props); !fits {
+		m.Properties = rec.Properties // the consumer gets it under the name of the retry topic
+	}
 	m.Topic, m.QueueID = t.Name, rand.Int32N(int32(queues))
 	m.ReconsumeTimes = rec.ReconsumeTimes + 1
 	m.StoreHost = b.storeHost
@@ -153,9 +160,11 @@ func (p *SendBackProcessor) message(r *rpc.Request, h *codec.ConsumerSendMsgBack
 		if level == 0 {
 			level = retryDelayLevel + int(rec.ReconsumeTimes)
 		}
-		level = b.svc().schedule.Levels().Clamp(level)
-		m.Properties = codec.AppendProperty(m.Properties, codec.PropDelayTimeLevel, strconv.Itoa(level))
-		b.svc().schedule.Rewrite(m, level)
+		delayed := *m
+		b.svc().schedule.Rewrite(&delayed, level)
+		if delayed.Properties, fits = msgprop.Fit(delayed.Properties); fits { // else it is retried without a delay
+			*m = delayed
+		}
 	}
 	return m, t, dead, nil
 }

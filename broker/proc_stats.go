@@ -122,6 +122,7 @@ func (b *Broker) RuntimeInfo() map[string]string {
 	info["bootTimestamp"] = strconv.FormatInt(b.started, 10)
 	info["runtime"] = runtimeText(b.clock.Millis() - b.started)
 	info["startAcceptSendRequestTimeStamp"] = strconv.FormatInt(b.startAccept.Load(), 10)
+	info["waitingMessagesLost"] = strconv.FormatInt(b.store.WaitingMessagesLost(), 10)
 	b.timerInfo(info)
 	b.duplicateInfo(info)
 	b.handingInfo(info)

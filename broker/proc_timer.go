@@ -46,7 +46,24 @@ func (b *Broker) newTimer() (*timer.TimerMessageStore, error) {
 	if !c.TimerWheelEnable {
 		return nil, nil
 	}
-	t := timer.New(timer.Options{RootDir: c.StorePathRootDir, FS: b.o.FS, Store: &escapeStore{b.store, b},
+	o := b.timerOptions()
+	o.Store, o.Forward, o.DeletedBefore = &escapeStore{b.store, b}, b.forwardOrEscape, b.store.DeletedBefore
+	t := timer.New(o)
+	return t, t.Load()
+}
+
+// checkTimer compares the timer's files with the settings and writes nothing.
+func (b *Broker) checkTimer() error {
+	if !b.cfg.store.TimerWheelEnable {
+		return nil
+	}
+	return timer.Check(b.timerOptions())
+}
+
+// timerOptions are the options that do not need the store.
+func (b *Broker) timerOptions() timer.Options {
+	c := b.cfg.store
+	return timer.Options{RootDir: c.StorePathRootDir, FS: b.o.FS,
 		MappedFileSizeCommitLog: int64(c.MappedFileSizeCommitLog), MappedFileSizeTimerLog: int64(c.MappedFileSizeTimerLog),
 		Precision: millis(c.TimerPrecisionMs), RollWindowSlot: c.TimerRollWindowSlot,
 		FlushInterval: millis(c.TimerFlushIntervalMs), Warm: c.TimerWarmEnable, Clock: b.clock,
@@ -56,8 +73,7 @@ func (b *Broker) newTimer() (*timer.TimerMessageStore, error) {
 				CongestNumEachSlot: c.TimerCongestNumEachSlot, StopEnqueue: c.TimerStopEnqueue || b.specialPaused(),
 				StopDequeue: c.TimerStopDequeue || b.specialPaused(), SkipUnknownError: c.TimerSkipUnknownError,
 				ProgressLogInterval: millis(c.TimerProgressLogIntervalMs)}
-		}})
-	return t, t.Load()
+		}}
 }
 
 // timed counts a message that came out of the timer for the topic it went to (Java TimerMessageStore.doPut).

@@ -45,6 +45,10 @@ func (p *SendMessageProcessor) fill(r *rpc.Request, st *sendTurn, t *topic.Topic
 		p.refuse(r, codec.RespMessageIllegal, why)
 		return false
 	}
+	if !h.Batch && !b.roomForRetry(len(m.Properties), t.Name) {
+		p.refuse(r, codec.RespMessageIllegal, errNoRoomForRetry.Error())
+		return false
+	}
 	if s.replyTo != nil && !codec.IsRetryTopic(t.Name) && !dead { // retries are sent by those who consume
 		b.noteRequester(s.replyTo, r.Conn())
 	}
@@ -52,6 +56,16 @@ func (p *SendMessageProcessor) fill(r *rpc.Request, st *sendTurn, t *topic.Topic
 		return p.checkBatch(r, &s, m) && (!inner || p.inner(r, st))
 	}
 	return p.special(r, st, &s)
+}
+
+var errNoRoomForRetry = fmt.Errorf("the properties leave no room for %s, which a retry needs; the limit is %d bytes",
+	codec.PropRetryTopic, codec.MaxPropertiesBytes)
+
+// roomForRetry is false for properties of n bytes that fit into a record, but not with the topic's name in place of the
+// broker's informational properties.
+func (b *Broker) roomForRetry(n int, topicName string) bool {
+	return n-len(b.ownProperties)+len(codec.PropRetryTopic)+len(topicName)+2 <= codec.MaxPropertiesBytes ||
+		n > codec.MaxPropertiesBytes || codec.IsRetryTopic(topicName) || codec.IsDLQTopic(topicName)
 }
 
 // anyQueue is for a send that names no queue.
@@ -237,6 +251,9 @@ func (p *SendMessageProcessor) checkBatch(r *rpc.Request, s *seen, m *codec.Mess
 		}
 		if h.delayed() || h.timer || h.transaction {
 			return fmt.Errorf("entry %d: a message of a batch can be neither delayed nor transactional", i)
+		}
+		if !p.b.roomForRetry(len(e.Properties)+len(m.Properties), m.Topic) {
+			return fmt.Errorf("entry %d: %w", i, errNoRoomForRetry)
 		}
 		return nil
 	})

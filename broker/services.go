@@ -17,6 +17,7 @@ type services struct {
 	schedule     *schedule.ScheduleMessageService
 	transactions *transaction.TransactionalMessageService
 	timer        *timer.TimerMessageStore // nil without timerWheelEnable
+	search       timerSearch
 }
 
 // svc are the services in force. One atomic load.
@@ -48,7 +49,7 @@ func (b *Broker) makeSchedule() (*schedule.ScheduleMessageService, error) {
 	s := schedule.New(schedule.Options{Levels: levels, Store: &escapeStore{b.store, b}, FS: b.o.FS,
 		File:          path.Join(sc.StorePathRootDir, "config", "delayOffset.json"),
 		FlushInterval: millis(sc.FlushDelayOffsetInterval), Clock: b.clock, Log: b.log, Delivered: b.delivered,
-		Paused: b.specialPaused})
+		Paused: b.specialPaused, Forward: b.forwardOrEscape})
 	return s, b.load("delay offsets", s.Load)
 }
 
@@ -59,6 +60,7 @@ func (b *Broker) transactionOptions(sched *schedule.ScheduleMessageService) tran
 		BrokerName: b.cfg.broker.BrokerName, StoreHost: func() netip.AddrPort { return b.storeHost },
 		Settings: b.transactionSettings, Producers: b.liveProducers, Ask: b.askProducer,
 		Delay: sched.Rewrite, Timed: b.rewriteTimed, GiveUpTopic: b.makeGiveUpTopic, Stored: b.transactionStored,
+		Forward: b.forwardLocally, DeletedBefore: b.store.DeletedBefore,
 		Clock: b.clock, Log: b.o.Log.With("part", "transaction")}
 }
 

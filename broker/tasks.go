@@ -31,6 +31,7 @@ func (b *Broker) startTasks() {
 		}
 	})
 	b.every(housekeepingInterval, b.housekeeping)
+	b.every(popSearchInterval, b.searchPopsAhead)
 	b.every(lockInterval, b.stepLocks)
 	if !b.cfg.broker.RealTimeNotifyConsumerChange {
 		b.every(noticeInterval, b.sendNotices)

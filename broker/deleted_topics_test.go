@@ -1,0 +1,63 @@
+package broker
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+)
+
+func (b *testBroker) recreateTopic(name string) {
+	b.mustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: name}, nil)
+	b.createTopic(name, 2, codec.PermRead|codec.PermWrite)
+}
+
+func TestNothingWaitingReachesARecreatedTopic(t *testing.T) {
+	type when struct {
+		after time.Duration
+		kill  bool
+	}
+	list := []when{{0, false}, {0, true}, {20 * time.Second, true}, {45 * time.Second, false}}
+	eachWaitingKind(t, list, func(t *testing.T, kind string, w when) {
+		b, _ := startWaiting(t, "")
+		got := waitingKinds[kind](b, "")
+		elapse(w.after)
+		b.recreateTopic("T")
+		if w.kill {
+			b = b.kill()
+		}
+		if strings.HasSuffix(kind, "pop") { // the old check point names the offset of this message
+			b.mustSend("T", 1, "", "new")
+			list, _ := popAnswer(t, b.popAs("g", "T", inOrder))
+			require.Equal(t, []string{"new"}, popTexts(list))
+			b.mustAck(list[0])
+		}
+		elapse(50*time.Second - w.after)
+		require.Empty(t, got(b))
+		require.Zero(t, b.Transactions().Stats().Open)
+		require.Zero(t, b.Timer().Metrics().TimingCount["T"].Count)
+	})
+}
+
+func TestReceiptsAndIDsOfADeletedTopic(t *testing.T) {
+	for _, kill := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			b, _ := startWaiting(t, suppress)
+			b.mustSend("T", 1, uniq("id"), "old")
+			old, _ := popAnswer(t, b.popAs("g", "T"))
+			b.recreateTopic("T")
+			if elapse(time.Second); kill {
+				b = b.kill()
+			}
+			b.mustSend("T", 1, uniq("id"), "new")
+			elapse(time.Second)
+			_, answer := b.change(old[0], time.Second)
+			require.Equal(t, codec.RespNoMessage, answer.Code)
+			require.Equal(t, []string{"new"}, bodies(t, b.popAs("g", "T")))
+		})
+	}
+}

@@ -1,0 +1,63 @@
+package broker
+
+import (
+	"fmt"
+	"path"
+
+	"skylark/internal/vfs"
+)
+
+// heldWrites is the file system of the tables that are loaded before the store is opened. Loading a damaged table restores
+// it from its backup, but a start that the store then refuses must change nothing. So until release, files that
+// vfs.WriteFileAtomic writes stay in memory.
+type heldWrites struct {
+	vfs.FS
+	mem     *vfs.MemFS // nil after release
+	renames [][2]string
+}
+
+// Create implements vfs.FS.
+func (h *heldWrites) Create(name string) (vfs.File, error) {
+	if h.mem == nil {
+		return h.FS.Create(name)
+	}
+	if err := h.mem.MkdirAll(path.Dir(name)); err != nil {
+		return nil, err
+	}
+	return h.mem.Create(name)
+}
+
+// Remove implements vfs.FS.
+func (h *heldWrites) Remove(name string) error {
+	if h.mem == nil {
+		return h.FS.Remove(name)
+	}
+	return h.mem.Remove(name)
+}
+
+// Rename implements vfs.FS.
+func (h *heldWrites) Rename(from, to string) error {
+	if h.mem == nil {
+		return h.FS.Rename(from, to)
+	}
+	h.renames = append(h.renames, [2]string{from, to})
+	return nil
+}
+
+// release performs the writes that were held back and lets all later ones pass.
+func (h *heldWrites) release() error {
+	mem := h.mem
+	h.mem = nil
+	for _, r := range h.renames {
+		data, err := vfs.ReadFile(mem, r[0])
+		if err == nil {
+			err = vfs.WriteFileAtomic(h.FS, r[1], data, false)
+		} else {
+			err = h.FS.Rename(r[0], r[1])
+		}
+		if err != nil {
+			return fmt.Errorf("broker: %w", err)
+		}
+	}
+	return nil
+}
