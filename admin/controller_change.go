@@ -18,6 +18,9 @@ const (
 	memberPollInterval = 200 * time.Millisecond
 	// silentLearnerPolls is how long a new member may be silent before it is taken for one that has not been started.
 	silentLearnerPolls = 15
+	// activeVoterPolls is how long a new member must be an active voter. It exceeds the second for which a leader still
+	// reports the previous holder of the id as active.
+	activeVoterPolls   = 8
 	maxControllerAddrs = 32
 )
 
@@ -98,7 +101,7 @@ func inForce(group *body.ControllerMembers, change *body.ControllerMemberChange)
 func (c *controllerCommand) change(ctx context.Context) (*body.ControllerMembers, error) {
 	var change *body.ControllerMemberChange
 	var cause error
-	for silent := 0; ; {
+	for silent, voting := 0, 0; ; {
 		group, leader, err := c.findLeader(ctx)
 		if err == nil && change == nil {
 			if change, err = c.plan(group); err != nil {
@@ -117,7 +120,10 @@ func (c *controllerCommand) change(ctx context.Context) (*body.ControllerMembers
 			if m != nil && m.Learner && !m.Active {
 				silent++
 			}
-			if m == nil || m.Active && !m.Learner || silent > silentLearnerPolls {
+			if voting++; m == nil || !m.Active || m.Learner {
+				voting = 0
+			}
+			if m == nil || voting > activeVoterPolls || silent > silentLearnerPolls {
 				return group, nil
 			}
 			err = fmt.Errorf("%s is a member but has not caught up; it must run at %s, started with an empty directory",

@@ -150,3 +150,20 @@ func TestControllerCommandErrors(t *testing.T) {
 		require.Contains(t, out, `"leader":"a"`)
 	})
 }
+
+// A script replaces one disk after the other, and relies on the command to wait for each.
+func TestReplaceWaitsForTheNewDisk(t *testing.T) {
+	withControllers(t, func(g *controllerGroup) {
+		ids, others := []string{"a", "b", "c"}, []string{"b-@2;c-@3", "a-@1;c-@3", "a-@1;b-@2"}
+		for i, id := range ids {
+			g.start(id, i+1, others[i])
+		}
+		time.Sleep(10 * time.Second)
+		for i, id := range ids {
+			g.stop(i + 1)
+			delete(g.disks, i+1)
+			g.start(id, i+1, others[i])
+			g.expect("replace -a @1;@2 --id "+id, 3, 0)
+		}
+	})
+}
