@@ -72,7 +72,7 @@ var declarations = []declaration{
 		enableBatchPush`},
 	{unsupported, inAll, "the checksum of message properties is not implemented", `enabledAppendPropCRC forceVerifyPropCRC`},
 	{unsupported, inAll, "name servers are found through namesrvAddr only",
-		`fetchNameSrvAddrByDnsLookup fetchNamesrvAddrByAddressServer fetchNamesrvAddrInterval updateNameServerAddrPeriod
+		`fetchNamesrvAddrByAddressServer fetchNamesrvAddrInterval updateNameServerAddrPeriod
 		rmqAddressServerDomain rmqAddressServerSubGroup`},
 	{unsupported, inAll, "the form of registrations and of table transfers cannot be chosen",
 		`compressedRegister forceRegister enableSingleTopicRegister enableSplitRegistration splitRegistrationSize
@@ -130,6 +130,7 @@ var declarations = []declaration{
 		travelCqFileNumWhenGetMessage correctLogicMinOffsetSleepInterval correctLogicMinOffsetForceInterval
 		searchBcqByCacheEnable maxChecksumRange maxSlaveResendLength enableRunningFlagsInFlush
 		enableLogConsumeQueueRepeatedlyBuildWhenRecover electMasterMaxRetryCount jRaftScanWaitTimeoutMs`},
+	{irrelevant, inAll, "the broker always resolves the host names in namesrvAddr", `fetchNameSrvAddrByDnsLookup`},
 	{irrelevant, inController, "a controller checks heartbeats every 100 ms", `scanNotActiveBrokerInterval`},
 }
 

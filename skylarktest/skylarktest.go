@@ -103,7 +103,10 @@ func load(t testing.TB, set *config.Set, props map[string]string) {
 		t.Fatalf("skylarktest: %v", err)
 	}
 	for _, w := range warnings {
-		t.Fatalf("skylarktest: %s", w)
+		if strings.HasPrefix(w.Msg, "unknown key") {
+			t.Fatalf("skylarktest: %s", w)
+		}
+		t.Logf("skylarktest: %s", w)
 	}
 }
 

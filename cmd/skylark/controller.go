@@ -31,6 +31,7 @@ func runController(args []string) error {
 		return err
 	}
 	defer end()
+	limitBuffers(set, log)
 	c, err := startController(set, f.file, log)
 	if err != nil {
 		return err

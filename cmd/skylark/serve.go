@@ -30,6 +30,7 @@ func runBroker(args []string) error {
 		return err
 	}
 	defer end()
+	limitBuffers(set, log)
 	b, err := broker.New(broker.Options{Config: set, NewEngine: newEngine(set, log), Log: log})
 	if err != nil {
 		return err
@@ -51,6 +52,7 @@ func runNamesrv(args []string) error {
 		return err
 	}
 	defer end()
+	limitBuffers(set, log)
 	ns, err := namesrv.New(namesrv.Options{Config: set, ConfigFile: f.file, NewEngine: newEngine(set, log), Log: log})
 	if err != nil {
 		return err

@@ -43,7 +43,7 @@ func runStandalone(args []string) error {
 		set.Override("enablePropertyFilter", "true")
 	}
 	warnReplaced := watch(set, log, "storePathRootDir", "namesrvAddr", "advertiseAddr")
-	warnReplacedInNamesrv := watch(ns, log, "kvConfigPath", "enableControllerInNamesrv", "reactor")
+	warnReplacedInNamesrv := watch(ns, log, "kvConfigPath", "enableControllerInNamesrv", "reactor", "connectionBufferMaxBytes")
 	if err := settleStandalone(set, ns, *data, *host); err != nil {
 		return err
 	}
@@ -57,6 +57,7 @@ func runStandalone(args []string) error {
 		return err
 	}
 	defer end()
+	limitBuffers(set, log)
 	sys, err := standalone.Start(standalone.Options{Namesrv: ns, Broker: set, NewEngine: newEngine(set, log), Log: log})
 	if err != nil {
 		return err
@@ -92,6 +93,7 @@ func settleStandalone(set, ns *config.Set, data, host string) error {
 	}
 	set.Override("namesrvAddr", net.JoinHostPort(nsHost, strconv.Itoa(ns.Server().ListenPort)))
 	ns.Override("enableControllerInNamesrv", "false")
+	ns.Override("connectionBufferMaxBytes", strconv.FormatInt(set.Own().ConnectionBufferMaxBytes, 10))
 	ns.Override("reactor", set.Own().Reactor)
 	switch {
 	case host != "":
