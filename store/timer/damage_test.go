@@ -14,6 +14,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
+	"skylark/internal/vfs/errorfs"
 )
 
 // overwrite changes up to n bytes of a file.
@@ -181,4 +182,53 @@ func TestFailoverFromAFasterClock(t *testing.T) {
 		after(9 * time.Second)
 		require.Equal(t, []string{"new", "waits"}, s.delivered())
 	})
+}
+
+func TestFailoverKeepsAMessageThatWasScheduledAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := setup{fs: newFS(t)}
+		s := open(t, o)
+		s.put("same id", time.Second)
+		s.put("same id", 5*time.Second)
+		after(3 * time.Second)
+		s.stop()
+		s = prepare(t, o)
+		require.NoError(t, s.Load())
+		require.NoError(t, s.Follow(s.Checkpoint()))
+		s.stop()
+		s = open(t, o)
+		after(4 * time.Second)
+		require.Len(t, s.delivered(), 2)
+	})
+}
+
+// Linux reports a failed writeback once and keeps the pages in its cache, where the next start finds them.
+func TestFailedSyncThenKillThenPowerCut(t *testing.T) {
+	for _, file := range []string{"timerlog", "timerwheel", "timercheck"} {
+		synctest.Test(t, func(t *testing.T) {
+			fsys := newFS(t)
+			s := open(t, setup{fs: fsys})
+			s.put("a", 10*time.Second)
+			after(2 * time.Second)
+			fsys.FailSyncs(func(name string) error {
+				if strings.Contains(name, file) {
+					return errorfs.ErrInjected
+				}
+				return nil
+			})
+			s.put("b", 10*time.Second)
+			after(2 * time.Second)
+			require.Contains(t, s.log.String(), "timer files not written")
+			fsys = fsys.KillClone()
+			s.kill()
+			s = open(t, setup{fs: fsys})
+			s.put("c", 10*time.Second)
+			after(2 * time.Second)
+			fsys = fsys.CrashClone(1)
+			s.kill()
+			s = open(t, setup{fs: fsys})
+			after(10 * time.Second)
+			require.Equal(t, []string{"a", "b", "c"}, s.delivered(), file)
+		})
+	}
 }

@@ -35,9 +35,7 @@ type item struct {
 // dequeue delivers a batch of what is due: late ones first, then slots in the order of time, each as it was filled.
 // busy tells that there is more. An error leaves the rest for later.
 func (s *TimerMessageStore) dequeue(live *Live, due int64) (busy bool, err error) {
-	s.mu.Lock()
-	s.writeTime = due
-	s.mu.Unlock()
+	s.setTime(due)
 	if live.StopDequeue {
 		return false, nil
 	}
@@ -409,9 +407,10 @@ func (s *TimerMessageStore) original(rec *codec.Record, topic string, enqueue in
 }
 
 // doneKey identifies a message that left the wheel. The id alone would not do: a producer that sends again after a lost
-// answer uses it twice, so the keys are counted.
-func doneKey(topic string, uniqKey []byte, times int) string {
-	return fmt.Sprintf("%s\x00%s\x00%d", topic, uniqKey, times)
+// answer uses it twice, so the keys are counted. One that schedules a message anew uses it with another time.
+func doneKey(topic string, props, uniqKey []byte, times int) string {
+	out, _ := codec.LookupProperty(props, codec.PropTimerOutMs)
+	return fmt.Sprintf("%s\x00%s\x00%s\x00%d", topic, uniqKey, out, times)
 }
 
 // wasDone tells that the message left the wheel before the crash, after the checkpoint.
@@ -419,7 +418,7 @@ func (s *TimerMessageStore) wasDone(m *codec.Message, uniqKey []byte, times int)
 	if s.done == nil {
 		return false
 	}
-	key := doneKey(m.Topic, uniqKey, times)
+	key := doneKey(m.Topic, m.Properties, uniqKey, times)
 	if s.done[key] == 0 {
 		return false
 	}

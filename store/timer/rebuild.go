@@ -64,8 +64,10 @@ func (s *TimerMessageStore) rebuildAtStart(cause error) error {
 	s.mu.Lock()
 	s.beginRebuild(s.wroteMark.seal.oldest)
 	s.wroteMark.seal = s.rebuildSeal(s.again.oldest)
+	beyond := s.written.LastTimerQueueOffset > int64(s.again.until)
+	s.written.LastTimerQueueOffset = int64(s.again.until)
 	s.mu.Unlock()
-	if cause != nil { // a crash must not leave the old checkpoint beside a new log
+	if cause != nil || beyond { // a crash must not leave the old checkpoint beside a new log or new messages
 		err := s.cf.write(&s.written, s.wroteMark)
 		if err == nil {
 			err = s.cf.sync()

@@ -324,7 +324,7 @@ func (s *TimerMessageStore) findDone() error {
 		if s.done == nil {
 			s.done = map[string]int{}
 		}
-		s.done[doneKey(string(rec.Topic), uniqKey, times)]++
+		s.done[doneKey(string(rec.Topic), rec.Properties, uniqKey, times)]++
 	}
 	return nil
 }

@@ -324,7 +324,7 @@ func (s *TimerMessageStore) turn() time.Duration {
 			s.retryAt = 0
 		}
 		s.takeFollowed()
-		s.setBack(s.floor(now))
+		s.setTime(s.floor(now))
 		live := s.o.Live()
 		more, err := s.enqueue(&live)
 		if err == nil {
@@ -355,12 +355,12 @@ func (s *TimerMessageStore) turn() time.Duration {
 	}
 }
 
-// setBack follows a clock that was set back: slots from now on are not due any more. Those that have been delivered are
-// empty, so nothing comes twice.
-func (s *TimerMessageStore) setBack(now int64) {
+// setTime follows the wall clock. If that was set back, slots from now on are not due any more. Those that have been
+// delivered are empty, so nothing comes twice.
+func (s *TimerMessageStore) setTime(now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.writeTime = min(s.writeTime, now)
+	s.writeTime = now
 	if s.cur == nil && s.readTime > now {
 		s.readTime = now
 	}
