@@ -102,6 +102,7 @@ func (m *Manager) Load() error {
 	if err != nil || !found {
 		return err
 	}
+	m.correct(&w)
 	if m.o.EnableLmq {
 		w.OffsetTable = withLight(w.OffsetTable, w.LmqOffsetTable)
 	}
@@ -499,7 +500,7 @@ func (m *Manager) Persist() error {
 			return err
 		}
 	}
-	if err := persist.Save(m.o.FS, m.file(), &w); err != nil {
+	if err := m.save(&w); err != nil {
 		m.version = was
 		return err
 	}
