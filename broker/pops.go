@@ -8,6 +8,7 @@ import (
 
 	"skylark/broker/pop"
 	"skylark/codec"
+	"skylark/config"
 	"skylark/store"
 )
 
@@ -28,7 +29,7 @@ func (b *Broker) makePop(configDir string) error {
 		Fetch:       b.fetchPopped,
 		TopicQueues: b.readableQueues, RetryLimit: b.retryLimit, MakeTopic: b.makePopTopic,
 		Stored: b.popStored, Forward: b.forwardLocally, DeletedBefore: b.store.DeletedBefore,
-		RetryFilter: b.filterRetries, LastStoreTime: b.store.LastStoreTime})
+		RetryFilter: b.filterRetries, LastStoreTime: b.lastPopTime})
 	b.popNotices = pop.NewPolling(b.clock, b.popSettings)
 	b.modes = pop.NewModeManager(b.o.FS, configDir, b.log)
 	return errors.Join(b.load("orderly pops", b.pop.Load), b.load("message request modes", b.modes.Load))
@@ -60,7 +61,11 @@ func (b *Broker) flushPops() error {
 	if b.isSlave() { // its log may have been cut since
 		end = 0
 	}
-	if b.store.FlushedWhere() >= max(end, b.store.MaxPhyOffset()) {
+	read := end
+	if b.cfg.store.FlushDiskType != config.SyncFlush { // else consumers see only what is flushed
+		read = max(end, b.store.MaxPhyOffset())
+	}
+	if b.store.FlushedWhere() >= read {
 		return nil
 	}
 	if err := b.store.Flush(); err != nil {
@@ -70,6 +75,12 @@ func (b *Broker) flushPops() error {
 		return fmt.Errorf("broker: offsets not written yet, the log is flushed up to %d only, not %d", at, end)
 	}
 	return nil
+}
+
+// lastPopTime is no earlier than the last pop in the log, in ms. The store's own last time is not enough: a start does not
+// take it over if it is far ahead of the clock.
+func (b *Broker) lastPopTime() int64 {
+	return max(b.store.LastStoreTime(), b.store.StoreTimeOf(codec.TimerTopic, 0, b.store.MaxOffset(codec.TimerTopic, 0)-1))
 }
 
 // timerIdle tells that everything due is out of the timer and in its queue.
