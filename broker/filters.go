@@ -33,8 +33,6 @@ func (b *Broker) lastStoreTime() int64 {
 // filterOptions are those of ConsumeQueueExt.
 func (b *Broker) filterOptions(o *store.Options) {
 	c := b.cfg.store
-	o.EnableConsumeQueueExt, o.MappedFileSizeConsumeQueueExt = c.EnableConsumeQueueExt, int64(c.MappedFileSizeConsumeQueueExt)
-	o.BitMapLengthConsumeQueueExt = c.BitMapLengthConsumeQueueExt
 	if c.EnableConsumeQueueExt && b.cfg.broker.EnableCalcFilterBitMap {
 		o.CalcFilterBitMap = b.filters.BitMaps()
 	}

@@ -12,8 +12,6 @@ func (b *Broker) mergeLmqStats() bool {
 
 // queueOptions translates the keys of batch queues and light queues.
 func (b *Broker) queueOptions(o *store.Options) {
-	c := b.cfg.store
-	o.MappedFileSizeBatchConsumeQueue, o.QueueType = int64(c.MapperFileSizeBatchConsumeQueue), b.queueType
-	o.EnableLmq, o.EnableMultiDispatch = c.EnableLmq, c.EnableMultiDispatch
+	o.QueueType = b.queueType
 	o.MaxLmqConsumeQueueNum = func() int { return b.o.Config.Store().MaxLmqConsumeQueueNum }
 }

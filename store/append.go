@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 )
 
 const (
@@ -165,12 +166,12 @@ func (s *MessageStore) place(run []byte, m *codec.Message) (placed, error) {
 	}
 }
 
-// lockWait is what the put waited for the lock or a file: the store timestamp was read under the lock.
+// lockWait is what the put waited for the lock or a file.
 func (p *placed) lockWait() time.Duration {
 	if !p.waited {
 		return 0
 	}
-	return time.Duration(max(p.storeTimestamp-p.sinceMillis, 0)) * time.Millisecond
+	return time.Duration(max(p.lockedMillis-p.sinceMillis, 0)) * time.Millisecond
 }
 
 // countPut counts calls that went as one put. A clock read costs as much as the copy of a small message, so the time is
@@ -185,7 +186,7 @@ func (s *MessageStore) countPut(calls, messages, sizeBytes int, at placed) {
 		}
 		weight <<= latencySamplingBits
 	}
-	s.stats.put(messages, sizeBytes, s.o.Clock.Millis()-at.sinceMillis, weight)
+	s.stats.put(messages, sizeBytes, clock.Steady(s.o.Clock)-at.sinceMillis, weight)
 }
 
 // appended tells those who work behind the log; the dispatch only if it can see the record already.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 )
 
 // Turn gathers the messages that came together, the frames of one read of a connection, and puts them with one lock, one
@@ -174,7 +175,7 @@ func (cl *commitLog) putTurn(t *Turn, first int) (at placed, n int, err error) {
 				return placed{}, 0, errLogBusy
 			}
 			if since == 0 {
-				since = cl.o.Clock.Millis()
+				since = clock.Steady(cl.o.Clock)
 			}
 			cl.putLock.Lock()
 		}
@@ -187,7 +188,7 @@ func (cl *commitLog) putTurn(t *Turn, first int) (at placed, n int, err error) {
 			return at, n, err
 		}
 		if since == 0 {
-			since = cl.o.Clock.Millis()
+			since = clock.Steady(cl.o.Clock)
 		}
 		if err := cl.alloc.wait(roll.from); err != nil {
 			return placed{}, 0, fmt.Errorf("%w: %w", errNoFile, err)
@@ -197,7 +198,7 @@ func (cl *commitLog) putTurn(t *Turn, first int) (at placed, n int, err error) {
 
 // placeTurn is putTurn under the lock.
 func (cl *commitLog) placeTurn(t *Turn, first int) (at placed, n int, roll *rollNeeded, err error) {
-	now := cl.o.Clock.Millis()
+	now := clock.Steady(cl.o.Clock)
 	cl.lockedAt.Store(now)
 	defer cl.lockedAt.Store(0)
 	if err := cl.flags.refusal(flagsUnderLock); err != nil {
@@ -212,10 +213,11 @@ func (cl *commitLog) placeTurn(t *Turn, first int) (at placed, n int, roll *roll
 	if mf == nil {
 		return placed{}, 0, roll, err
 	}
-	cl.lastTimestamp = max(now, cl.lastTimestamp)
+	cl.lastTimestamp = max(cl.o.Clock.Millis(), cl.lastTimestamp)
 	pos := mf.wrotePosition.Load()
 	base := PhyOffset(mf.fileFrom+pos) - PhyOffset(start) // phyOffset of buf[0]
-	at = placed{phyOffset: base + PhyOffset(start), storeTimestamp: cl.lastTimestamp, sinceMillis: now}
+	at = placed{phyOffset: base + PhyOffset(start), storeTimestamp: cl.lastTimestamp, sinceMillis: now,
+		lockedMillis: now}
 	rest := mf.size - pos - codec.BlankRecordBytes + int64(start) // where in buf the file ends
 	for n = 0; n < len(items) && int64(items[n].end) <= rest; n++ {
 		it := &items[n]
@@ -226,7 +228,9 @@ func (cl *commitLog) placeTurn(t *Turn, first int) (at placed, n int, roll *roll
 		}
 		codec.PatchRecord(t.buf[it.start:it.end], it.queueOffset, it.phyOffset, it.storeTimestamp)
 	}
-	cl.write(mf, pos, t.buf[start:items[n-1].end], at.storeTimestamp)
+	if err := cl.write(mf, pos, t.buf[start:items[n-1].end], at.storeTimestamp); err != nil {
+		return placed{}, 0, nil, err
+	}
 	return at, n, nil, nil
 }
 

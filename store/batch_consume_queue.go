@@ -109,26 +109,17 @@ func (cq *consumeQueue) renumber() {
 	}
 	start := end
 	if first, ok := cq.batchEntry(from); ok && from < to {
-		start = first.base
+		start = min(max(first.base, 0), end)
 	}
 	b.min.Store(start)
 	b.max.Store(end)
 }
 
 // batchEntry reads the i-th entry; false when it is not there. It may wait for the disk.
-func (cq *consumeQueue) batchEntry(i int64) (e batchEntry, ok bool) {
-	if i < 0 {
-		return e, false
-	}
-	b, mf, ok := cq.mfq.slice(i*batchEntryBytes, batchEntryBytes)
-	if !ok {
-		return e, false
-	}
-	defer mf.Release()
-	if pos := i*batchEntryBytes - mf.fileFrom; !mf.resident(pos, batchEntryBytes) {
-		_ = mf.prefetch(pos, batchEntryBytes) // else the fault reads it in
-	}
-	return decodeBatchEntry(b), true
+func (cq *consumeQueue) batchEntry(i int64) (batchEntry, bool) {
+	var b [batchEntryBytes]byte
+	ok := cq.readEntry(i, b[:])
+	return decodeBatchEntry(b[:]), ok
 }
 
 // position is the index of the entry that holds the message at a queue offset, or of the first behind it; the number of

@@ -16,6 +16,9 @@ func (g *getter) readBatch(cq *consumeQueue) {
 		g.cold()
 		return
 	}
+	if !g.landed(i) {
+		return
+	}
 	to := cq.maxOffset.Load()
 	mf := cq.mfq.find(i * batchEntryBytes)
 	if i >= to || mf == nil { // deleted this moment
@@ -28,10 +31,24 @@ func (g *getter) readBatch(cq *consumeQueue) {
 		g.lost(cq)
 		return
 	}
+	defer mf.Release()
 	g.scanBatch(entries, mf, pos)
-	mf.Release()
-	g.endRun()
 	res.SuggestSlave = g.maxPhy-g.pulling > g.s.reads.hotBytes
+}
+
+// landed checks the result of a search. If the entry does not hold the offset, either no message has that offset or a
+// damaged entry has misled the search, and that is the one before.
+func (g *getter) landed(i int64) bool {
+	switch {
+	case g.holdsOffset || i <= max(g.cq.minOffset.Load(), g.cq.firstStored()):
+		return true
+	case !g.req.AllowCold:
+		g.cold()
+		return false
+	}
+	_, state := g.s.queues.examine(g.cq, i-1, false)
+	g.index, g.suspect = i-1, state == entrySuspect
+	return !g.suspect
 }
 
 // lost answers when the entries asked for have just expired.
@@ -54,12 +71,13 @@ func (g *getter) position(cq *consumeQueue) (i int64, ok bool) {
 			mf.Release()
 			return 0, false
 		}
-		e := decodeBatchEntry(b)
+		var unit [batchEntryBytes]byte
+		_ = copyMapped(unit[:], b) // zeros are a damaged entry
 		mf.Release()
-		if e.next() <= int64(g.req.Offset) {
+		if e := decodeBatchEntry(unit[:]); e.valid(-1) && e.next() <= int64(g.req.Offset) {
 			from = mid + 1
 		} else {
-			to = mid
+			to, g.holdsOffset = mid, e.valid(-1) && e.base <= int64(g.req.Offset)
 		}
 	}
 	return to, true
@@ -75,6 +93,7 @@ func (g *getter) scanBatch(entries []byte, mf *mappedFile, pos int64) {
 	limit := int64(max(g.s.o.MaxFilterMessageSize, g.req.MaxMsgs*batchEntryBytes))
 	checked := 0
 	for at := 0; at+batchEntryBytes <= len(entries); at += batchEntryBytes {
+		g.index = (mf.fileFrom + pos + int64(at)) / batchEntryBytes
 		if at >= checked {
 			block := min(entryBlockBatchBytes, len(entries)-at)
 			if !g.inMemory(mf, pos+int64(at), int64(block)) {
@@ -88,8 +107,11 @@ func (g *getter) scanBatch(entries []byte, mf *mappedFile, pos int64) {
 			return
 		}
 		before := res.Count
-		if !g.take(g.ownTags(e.cqEntry)) {
-			g.cold()
+		if !e.isBlank() {
+			e.cqEntry = g.ownTags(e.cqEntry)
+		}
+		if g.suspect = !e.valid(-1); g.suspect || !g.take(e) {
+			g.stop()
 			return
 		}
 		if res.Count > before {

@@ -44,6 +44,7 @@ type storeCheckpoint struct {
 	fs     vfs.FS
 	path   string
 	signal dirtySignal
+	log    logCheckpoint // flushed with this file
 
 	physicMsgTimestamp  atomic.Int64
 	logicsMsgTimestamp  atomic.Int64
@@ -130,13 +131,17 @@ func (c *storeCheckpoint) values() (v [5]int64) {
 func (c *storeCheckpoint) dirty() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.values() != c.written
+	_, dirty := c.log.current()
+	return dirty || c.values() != c.written
 }
 
 // flush makes the current values durable.
 func (c *storeCheckpoint) flush() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if err := c.log.flush(); err != nil {
+		return err
+	}
 	v := c.values()
 	if c.intact && v == c.written {
 		return nil
@@ -196,7 +201,8 @@ func (s *checkpointService) run() {
 			timer.Stop()
 			return // Close writes the last state itself
 		}
-		if err := s.checkpoint.flush(); err != nil {
+		// Without room for a new file it is tried again; a sync that fails is the syncGuard's matter.
+		if err := s.checkpoint.flush(); err != nil && !diskFull(err) {
 			s.fail(err)
 			return
 		}

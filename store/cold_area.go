@@ -1,5 +1,7 @@
 package store
 
+import "skylark/internal/vfs"
+
 // Cold data in Java's sense, for the broker's flow control (Java CommitLog.ColdDataCheckService): the area of the log
 // further behind its end than a share of the memory, whether or not the pages are there.
 
@@ -25,6 +27,7 @@ func (s *MessageStore) InColdArea(topic string, queueID int32, offset QueueOffse
 		return false
 	}
 	defer mf.Release()
+	defer vfs.CatchFault(vfs.ArmFault(), nil)
 	if !mf.cache.resident(mf, pos, cqEntryBytes, s.o.Clock.Millis()) {
 		return true
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
+	"skylark/internal/vfs"
 )
 
 // commitLog is the run of files that holds every record (Java CommitLog).
@@ -36,6 +38,7 @@ type commitLog struct {
 	o     *Options
 	files *mappedFileQueue
 	flags *runningFlags
+	fail  func(error) // makes the store read-only
 
 	alloc    *allocateMappedFileService
 	populate *populateAheadService
@@ -50,6 +53,8 @@ type commitLog struct {
 	lastTimestamp int64 // store timestamp of the last record, ms; guarded by putLock
 	// epoch counts the calls of stopPuts: a queue found in an earlier one may be gone.
 	epoch atomic.Uint64
+	// cuts counts how often a slave's log was cut.
+	cuts atomic.Uint64
 	// following tells that the log is a copy of a master's (see MessageStore.Follow).
 	following atomic.Bool
 	// bulk tells that a slave's log is written with system calls (see copyPace).
@@ -57,12 +62,9 @@ type commitLog struct {
 	// confirmLimit bounds what consumers of a slave are shown to whole records, confirmTo what anybody's are (ConfirmTo);
 	// MaxInt64 without a bound.
 	confirmLimit, confirmTo atomic.Int64
-	// lockedAt is when putLock was taken, ms; 0 while it is free (Java beginTimeInLock).
+	// lockedAt is when putLock was taken, by clock.Steady; 0 while it is free (Java beginTimeInLock).
 	lockedAt atomic.Int64
 }
-
-// maxLockMillis is Java's bound of a plausible lock time.
-const maxLockMillis = 10_000_000
 
 // Errors of put.
 var (
@@ -86,10 +88,18 @@ type flusher interface {
 type rollNeeded struct{ from int64 }
 
 func newCommitLog(o *Options, flags *runningFlags, checkpoint *storeCheckpoint, fail func(error)) *commitLog {
-	cl := &commitLog{o: o, flags: flags}
+	cl := &commitLog{o: o, flags: flags, fail: fail}
 	cl.confirmLimit.Store(math.MaxInt64)
 	cl.confirmTo.Store(math.MaxInt64)
 	cl.files = newMappedFileQueue(o, o.CommitLogDir, o.MappedFileSizeCommitLog, true)
+	cl.files.boundary = cl.recordBoundary
+	cl.files.flushed = func(where, boundary int64) error {
+		defer checkpoint.signal.raise()
+		if now := cl.recordBoundary(); now <= where { // the flush took along what was put meanwhile
+			boundary = now
+		}
+		return checkpoint.log.flushed(where, boundary)
+	}
 	cl.alloc = newAllocateMappedFileService(cl.files, o)
 	cl.populate = newPopulateAheadService(cl.alloc, &cl.active, &cl.following, &cl.bulk, o)
 	flush := func() *flushRealTimeService { return newFlushRealTimeService(cl.files, o, checkpoint, fail) }
@@ -155,8 +165,9 @@ type placed struct {
 	queueOffset    QueueOffset
 	storeTimestamp int64
 	// sinceMillis is when the put began to wait for the lock or a file, or had the lock.
-	sinceMillis int64
-	waited      bool
+	// lockedMillis is when it had the lock. Both are of clock.Steady.
+	sinceMillis, lockedMillis int64
+	waited                    bool
 }
 
 // put places a run of encoded records, one behind the other in the same file, and fills their holes: physical offsets,
@@ -179,7 +190,7 @@ func (cl *commitLog) putRun(run []byte, next *atomic.Int64, epoch uint64, x *num
 				return placed{}, errLogBusy
 			}
 			if since == 0 {
-				since = cl.o.Clock.Millis()
+				since = clock.Steady(cl.o.Clock)
 			}
 			cl.putLock.Lock()
 		}
@@ -195,7 +206,7 @@ func (cl *commitLog) putRun(run []byte, next *atomic.Int64, epoch uint64, x *num
 			return at, nil
 		}
 		if since == 0 {
-			since = cl.o.Clock.Millis()
+			since = clock.Steady(cl.o.Clock)
 		}
 		// Somebody else may fill the new file before we come back; each turn is a whole file of progress.
 		if err := cl.alloc.wait(roll.from); err != nil {
@@ -206,7 +217,7 @@ func (cl *commitLog) putRun(run []byte, next *atomic.Int64, epoch uint64, x *num
 
 // place is putRun under the lock.
 func (cl *commitLog) place(run []byte, next *atomic.Int64, epoch uint64, x *numbering) (placed, *rollNeeded, error) {
-	now := cl.o.Clock.Millis()
+	now := clock.Steady(cl.o.Clock)
 	cl.lockedAt.Store(now)
 	defer cl.lockedAt.Store(0)
 	if err := cl.flags.refusal(flagsUnderLock); err != nil {
@@ -222,9 +233,10 @@ func (cl *commitLog) place(run []byte, next *atomic.Int64, epoch uint64, x *numb
 	if mf == nil {
 		return placed{}, roll, err
 	}
-	cl.lastTimestamp = max(now, cl.lastTimestamp)
+	cl.lastTimestamp = max(cl.o.Clock.Millis(), cl.lastTimestamp)
 	pos := mf.wrotePosition.Load()
-	at := placed{phyOffset: PhyOffset(mf.fileFrom + pos), storeTimestamp: cl.lastTimestamp, sinceMillis: now}
+	at := placed{phyOffset: PhyOffset(mf.fileFrom + pos), storeTimestamp: cl.lastTimestamp, sinceMillis: now,
+		lockedMillis: now}
 	step := QueueOffset(0)
 	if next != nil {
 		at.queueOffset, step = QueueOffset(next.Load()), 1
@@ -239,7 +251,9 @@ func (cl *commitLog) place(run []byte, next *atomic.Int64, epoch uint64, x *numb
 		codec.PatchRecord(run[from:from+size], q, at.phyOffset+PhyOffset(from), at.storeTimestamp)
 		from += size
 	}
-	cl.write(mf, pos, run, at.storeTimestamp)
+	if err := cl.write(mf, pos, run, at.storeTimestamp); err != nil {
+		return placed{}, nil, err
+	}
 	if next != nil {
 		next.Store(int64(q))
 	}
@@ -250,16 +264,30 @@ func (cl *commitLog) place(run []byte, next *atomic.Int64, epoch uint64, x *numb
 }
 
 // write copies finished records to the end of the log, which is at pos of mf. The caller holds the put lock.
-func (cl *commitLog) write(mf *mappedFile, pos int64, run []byte, storeTimestamp int64) {
+func (cl *commitLog) write(mf *mappedFile, pos int64, run []byte, storeTimestamp int64) error {
 	end := pos + int64(len(run))
 	if populated := mf.populated.Load(); end > populated {
 		cl.writerFaults.Add(pagesTouched(max(pos, populated), end))
 		mf.claim(end)
 	}
-	copy(mf.writable()[pos:end], run)
+	if err := cl.store(mf, pos, run); err != nil {
+		return err
+	}
 	mf.wrotePosition.Store(end)
 	mf.storeTimestamp.Store(storeTimestamp)
 	cl.populate.passed(mf.fileFrom + end)
+	return nil
+}
+
+// store copies b into a file. A fault leaves a part of b behind the end of the log, which only recovery may remove, so it
+// makes the store read-only.
+func (cl *commitLog) store(mf *mappedFile, pos int64, b []byte) error {
+	if err := copyMapped(mf.writable()[pos:], b); err != nil {
+		err = fmt.Errorf("write %s at %d: %w", mf.path, pos, err)
+		cl.fail(err)
+		return fmt.Errorf("%w: %w", ErrNotWritable, err)
+	}
+	return nil
 }
 
 // lastStoreTime is the store time (ms) of the last record.
@@ -307,7 +335,11 @@ func (cl *commitLog) room(need int64) (mf *mappedFile, roll *rollNeeded, err err
 	// The rest becomes a blank record (Java BLANK_MAGIC_CODE): 8 bytes are written, all count.
 	if rest >= codec.BlankRecordBytes {
 		mf.claim(pos + codec.BlankRecordBytes)
-		codec.AppendBlank(mf.writable()[pos:pos], int(rest))
+		var blank [codec.BlankRecordBytes]byte
+		if err := cl.store(mf, pos, codec.AppendBlank(blank[:0], int(rest))); err != nil {
+			next.Release()
+			return nil, nil, err
+		}
 		pos += codec.BlankRecordBytes
 	}
 	mf.fill(pos)
@@ -343,17 +375,13 @@ func (cl *commitLog) busy() bool {
 	return cl.lockTimeMillis() > cl.o.OSPageCacheBusyTimeout.Milliseconds()
 }
 
-// lockTimeMillis is how long the put lock has been held, 0 when it is free. Java ignores 10 000 s and more: a clock that
-// was set back.
+// lockTimeMillis is how long the put lock has been held, 0 when it is free.
 func (cl *commitLog) lockTimeMillis() int64 {
 	at := cl.lockedAt.Load()
 	if at == 0 {
 		return 0
 	}
-	if held := cl.o.Clock.Millis() - at; held > 0 && held < maxLockMillis {
-		return held
-	}
-	return 0
+	return max(0, clock.Steady(cl.o.Clock)-at)
 }
 
 // slice is the n bytes at p, of one file; the caller owns one reference of mf when ok.
@@ -364,6 +392,14 @@ func (cl *commitLog) slice(p PhyOffset, n int) (b []byte, mf *mappedFile, ok boo
 // minOffset and maxOffset are the ends of the log.
 func (cl *commitLog) minOffset() PhyOffset { return PhyOffset(cl.files.minOffset()) }
 func (cl *commitLog) maxOffset() PhyOffset { return PhyOffset(cl.files.maxOffset()) }
+
+// recordBoundary is the end of the last whole record.
+func (cl *commitLog) recordBoundary() int64 {
+	if limit := cl.confirmLimit.Load(); limit != math.MaxInt64 {
+		return limit
+	}
+	return cl.files.maxOffset()
+}
 
 // wroteEnd is the end of what was put, which readers may not see yet.
 func (cl *commitLog) wroteEnd() PhyOffset { return PhyOffset(cl.files.wroteEnd()) }
@@ -410,7 +446,9 @@ func (cl *commitLog) remainToFlush() int64 {
 }
 
 // earliestTimestamp is the store time of the first record, -1 without any (Java getEarliestMessageTime).
-func (cl *commitLog) earliestTimestamp() int64 {
+func (cl *commitLog) earliestTimestamp() (millis int64) {
+	millis = -1
+	defer vfs.CatchFault(vfs.ArmFault(), nil)
 	first := cl.files.first()
 	if first == nil || !first.Acquire() {
 		return -1

@@ -3,6 +3,8 @@ package store
 import (
 	"cmp"
 	"math"
+
+	"skylark/internal/vfs"
 )
 
 // confirmScan dispatches of the records that recovery finds those that consumers saw before, and no others
@@ -15,10 +17,15 @@ import (
 type confirmScan struct {
 	dispatch func(d *dispatchRecord) error
 	to       PhyOffset // what may be shown
+	from     PhyOffset // records before it have their entries, or belong to deleted topics
 
 	end            PhyOffset // every record before it has its entry
 	storeTimestamp int64     // of the last one of them, 0 = unknown; ms
 	over           bool      // a record was met that may not be shown
+
+	// The last record of the log, shown or not; the timestamp is 0 without one.
+	lastAt        PhyOffset
+	lastTimestamp int64
 }
 
 // mayShow is up to where recovery shows the log, maxPhy up to where the queues have it.
@@ -29,24 +36,23 @@ func (s *MessageStore) mayShow(maxPhy PhyOffset) PhyOffset {
 	return max(maxPhy, PhyOffset(s.checkpoint.confirmPhyOffset.Load()))
 }
 
-// begin starts at from. Everything before has its entry; storeTimestamp is that of the record before it.
-func (c *confirmScan) begin(from PhyOffset, storeTimestamp int64) {
-	c.end, c.storeTimestamp = from, storeTimestamp
-}
-
 func (c *confirmScan) record(d *dispatchRecord) error {
 	end := d.phyOffset + PhyOffset(d.size)
+	c.lastAt, c.lastTimestamp = d.phyOffset, d.storeTimestamp
 	if c.over = c.over || end > c.to; c.over {
 		return nil
 	}
 	c.end, c.storeTimestamp = end, d.storeTimestamp
+	if d.phyOffset < c.from {
+		return nil
+	}
 	return c.dispatch(d)
 }
 
 // ended is told the end of the log.
-func (c *confirmScan) ended(scan *logScan) {
+func (c *confirmScan) ended(end PhyOffset) {
 	if !c.over {
-		c.end = scan.end
+		c.end = end
 	}
 }
 
@@ -83,13 +89,17 @@ func (cl *commitLog) boundConfirmed(p PhyOffset) {
 
 // numberOn has the queues go on behind the records from an offset on, which have no entries yet because they are not
 // confirmed: the messages of a new master must not get their queue offsets. The caller holds writeMu and has stopped puts.
-func (t *consumeQueueTable) numberOn(from PhyOffset) error {
+func (t *consumeQueueTable) numberOn(from PhyOffset) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	end := t.cl.wroteEnd()
 	w := logWalker{cl: t.cl, o: t.o, at: from, written: end}
 	defer w.release()
 	var d dispatchRecord
 	for {
 		ok, err := w.next(end, &d)
+		if IsCorrupt(err) {
+			continue
+		}
 		if err != nil || !ok {
 			return err
 		}

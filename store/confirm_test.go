@@ -151,6 +151,8 @@ func TestWhatComesBehindACutIsNotConfirmed(t *testing.T) {
 		s.ConfirmTo(ends[4])
 		time.Sleep(5 * time.Second)
 		require.EqualValues(t, 5, s.MaxOffset("T", 0))
+		require.NoError(t, s.beginCut(0)) // DropLog comes no further than to moving the files away
+		fs = fs.CloneAll()
 		require.NoError(t, s.Close())
 
 		require.NoError(t, fs.RemoveAll("/s/commitlog"))

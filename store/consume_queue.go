@@ -94,6 +94,8 @@ type consumeQueue struct {
 	namesDirty atomic.Bool
 	// saved is what is on the disk; owned by the flusher.
 	saved atomic.Pointer[queueMark]
+	// shifted tells that a repair found intact records at other offsets than they name, as Java's broker can leave them.
+	shifted atomic.Bool
 	// damaged tells recovery that entries are missing.
 	damaged bool
 	// readyTo is the byte of the file set up to which pages behind the end are in memory; owned by the writer.
@@ -253,10 +255,11 @@ func (cq *consumeQueue) write(q int64, b []byte) error {
 	if mf.wrotePosition.Load() == 0 {
 		cq.namesDirty.Store(true)
 	}
-	if err := mf.append(b); err != nil {
+	// This comes first: a write that fails is repeated, and must not have moved the end.
+	if err := cq.endWithZero(mf, mf.wrotePosition.Load()+int64(len(b))); err != nil {
 		return err
 	}
-	if err := cq.endWithZero(mf); err != nil {
+	if err := mf.append(b); err != nil {
 		return err
 	}
 	if (q+1)*cq.unit+int64(len(b)) > cq.readyTo {
@@ -265,10 +268,9 @@ func (cq *consumeQueue) write(q int64, b []byte) error {
 	return nil
 }
 
-// endWithZero clears the place behind the last entry of a file: after a crash it may hold an entry of an earlier life, and
+// endWithZero clears pos, the place behind the last entry of a file: after a crash it may hold an entry of an earlier life, and
 // whoever looks for the end of the queue must find it here.
-func (cq *consumeQueue) endWithZero(mf *mappedFile) error {
-	pos := mf.wrotePosition.Load()
+func (cq *consumeQueue) endWithZero(mf *mappedFile, pos int64) error {
 	if pos >= mf.size {
 		return nil
 	}
@@ -281,36 +283,58 @@ func (cq *consumeQueue) endWithZero(mf *mappedFile) error {
 	return nil
 }
 
-// entry reads one entry, of the kind BatchCQ the q-th and not that of a queue offset; false when it is not there. It may
-// wait for the disk, by a system call and not by a page fault. Get does not come here.
-func (cq *consumeQueue) entry(q int64) (e cqEntry, ok bool) {
-	b, mf, ok := cq.mfq.slice(q*cq.unit, cqEntryBytes)
+// entry reads one entry, of the kind BatchCQ the q-th and not that of a queue offset; false when it is not there. One that
+// the disk cannot read is all zeros. It may wait for the disk, by a system call and not by a page fault.
+func (cq *consumeQueue) entry(q int64) (cqEntry, bool) {
+	var b [cqEntryBytes]byte
+	ok := cq.readEntry(q, b[:])
+	return decodeCQEntry(b[:]), ok
+}
+
+func (cq *consumeQueue) readEntry(i int64, dst []byte) bool {
+	n := int64(len(dst))
+	b, mf, ok := cq.mfq.slice(i*cq.unit, n)
 	if !ok {
-		return e, false
+		return false
 	}
-	if pos := q*cq.unit - mf.fileFrom; !mf.resident(pos, cqEntryBytes) {
-		_ = mf.prefetch(pos, cqEntryBytes) // else the fault reads it in
+	defer mf.Release()
+	if pos := i*cq.unit - mf.fileFrom; !mf.resident(pos, n) {
+		_ = mf.prefetch(pos, n) // else the fault reads it in
 	}
-	e = decodeCQEntry(b)
-	mf.Release()
-	return e, true
+	if copyMapped(dst, b) != nil {
+		clear(dst)
+	}
+	return true
+}
+
+// orderedEntry is entry that also tells whether the entry fits behind the one before it. One that does not is damaged,
+// or its neighbour is, and decides nothing.
+func (cq *consumeQueue) orderedEntry(q int64) (e cqEntry, ok, ordered bool) {
+	e, ok = cq.entry(q)
+	before, hasBefore := cq.entry(q - 1)
+	return e, ok, e.size > 0 && e.phyOffset >= 0 && (!hasBefore || before.size > 0 && before.phyOffset <= e.phyOffset)
 }
 
 // firstStored is the first queue offset that has a place in the files.
 func (cq *consumeQueue) firstStored() int64 { return cq.mfq.minOffset() / cq.unit }
 
 // search is the first offset in [from, to) whose entry satisfies reached, which must stay true once it is true; to if
-// there is none. Entries that vanish meanwhile count as not reached: they are the oldest.
+// there is none. Entries that vanish meanwhile count as not reached: they are the oldest. Damaged entries count
+// as the next intact one does.
 func (cq *consumeQueue) search(from, to int64, reached func(e cqEntry) bool) int64 {
 	n := sort.Search(int(to-from), func(i int) bool {
-		e, ok := cq.entry(from + int64(i))
-		return ok && reached(e)
+		for q := from + int64(i); q < to; q++ {
+			if e, ok, ordered := cq.orderedEntry(q); !ok || ordered {
+				return ok && reached(e)
+			}
+		}
+		return true
 	})
 	return from + int64(n)
 }
 
 // correctMin moves minOffset to the first entry whose record starts at minPhy, the start of the CommitLog, or later; to
-// the end when there is none: min and max are then equal and numbering goes on (Java correctMinOffset, case B20).
+// the end when there is none: min and max are then equal and numbering goes on (Java correctMinOffset).
 func (cq *consumeQueue) correctMin(minPhy int64) {
 	defer cq.renumber()
 	from, to := max(cq.minOffset.Load(), cq.firstStored()), cq.maxOffset.Load()
@@ -333,12 +357,8 @@ func (cq *consumeQueue) correctMin(minPhy int64) {
 // deleteExpired deletes the leading files whose last entry points before minPhy, never the last one.
 func (cq *consumeQueue) deleteExpired(minPhy int64, limit int) ([]string, error) {
 	deleted, err := cq.mfq.deleteLeading(limit, func(mf *mappedFile) bool {
-		b, ok := mf.slice(mf.size-cq.unit, cqEntryBytes)
-		if !ok {
-			return false
-		}
-		defer mf.Release()
-		return decodeCQEntry(b).phyOffset < minPhy
+		e, _, ordered := cq.orderedEntry((mf.fileFrom+mf.size)/cq.unit - 1)
+		return ordered && e.phyOffset < minPhy || mf.fileFrom+mf.size <= cq.minOffset.Load()*cq.unit
 	})
 	cq.correctMin(minPhy)
 	units, extErr := cq.deleteExpiredExt(limit)

@@ -38,6 +38,7 @@ func (t *consumeQueueTable) finishDeletion(trash string) error {
 func (t *consumeQueueTable) detachTopic(topic string) (trash string, err error) {
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()
+	defer t.generation.Add(1)
 	var tq *topicQueues
 	t.stopPuts(func() {
 		tq = t.forget(topic)

@@ -222,6 +222,7 @@ func (x *consumeQueueExt) makeReady(mf *mappedFile) {
 
 // unit reads the unit at a position, without its bit map; it may wait for the disk, by a system call.
 func (x *consumeQueueExt) unit(offset int64) (u extUnit, ok bool) {
+	defer vfs.CatchFault(vfs.ArmFault(), nil)
 	b, mf, ok := x.bytes(offset)
 	if !ok {
 		return u, false
@@ -318,10 +319,10 @@ func (x *consumeQueueExt) load() error {
 	for {
 		_, err := x.mfq.load()
 		var bad *badFileError
-		if err == nil || !errors.As(err, &bad) || bad.sizeBytes >= x.mfq.fileSize {
+		if err == nil || !errors.As(err, &bad) {
 			return err
 		}
-		x.mfq.log.Warn("short file of filter bits removed", "file", bad.path, "sizeBytes", bad.sizeBytes)
+		x.mfq.log.Warn("damaged file of filter bits removed", "file", bad.path, "sizeBytes", bad.sizeBytes)
 		if err := x.mfq.fs.Remove(bad.path); err != nil {
 			return fmt.Errorf("store: remove %s: %w", bad.path, err)
 		}
@@ -541,7 +542,7 @@ func (t *consumeQueueTable) removeOrphanUnits() error {
 			if err != nil || t.find(topic, int32(id)) != nil {
 				continue
 			}
-			if err := t.fs.RemoveAll(path.Join(root, topic, name)); err != nil {
+			if err := removeOffsetFiles(t.fs, path.Join(root, topic, name)); err != nil {
 				return fmt.Errorf("store: %w", err)
 			}
 		}
@@ -558,6 +559,7 @@ type QueueUnit struct {
 
 // QueueUnit reads the unit of a message; false if there is none. It may wait for the disk.
 func (s *MessageStore) QueueUnit(topic string, queueID int32, q QueueOffset) (QueueUnit, bool) {
+	defer vfs.CatchFault(vfs.ArmFault(), nil)
 	cq := s.queues.find(topic, queueID)
 	if cq == nil || cq.ext == nil || int64(q) < cq.minOffset.Load() || int64(q) >= cq.maxOffset.Load() {
 		return QueueUnit{}, false

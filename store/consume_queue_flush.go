@@ -16,7 +16,7 @@ func (cq *consumeQueue) mark() queueMark {
 		m.minPhy = e.phyOffset
 	}
 	if e, ok := cq.entry(m.maxOffset - 1); ok && !e.isBlank() {
-		m.maxPhy = e.end()
+		m.maxPhy = min(e.end(), cq.maxPhy.Load()) // the entry may be damaged
 	}
 	if cq.batch != nil {
 		m.batch, m.next = true, cq.batch.max.Load()
@@ -177,8 +177,7 @@ type flushConsumeQueueService struct {
 	table      *consumeQueueTable
 	index      *indexService
 	checkpoint *storeCheckpoint
-	// dispatched is the store time of the last record whose entry is written, ms.
-	dispatched func() int64
+	reput      *reputMessageService
 	fail       func(error)
 	dirty      dirtySignal
 	broken     error // owned by run, then by close
@@ -188,8 +187,8 @@ type flushConsumeQueueService struct {
 }
 
 func newFlushConsumeQueueService(o *Options, t *consumeQueueTable, x *indexService, c *storeCheckpoint,
-	dispatched func() int64, fail func(error)) *flushConsumeQueueService {
-	return &flushConsumeQueueService{o: o, table: t, index: x, checkpoint: c, dispatched: dispatched, fail: fail,
+	reput *reputMessageService, fail func(error)) *flushConsumeQueueService {
+	return &flushConsumeQueueService{o: o, table: t, index: x, checkpoint: c, reput: reput, fail: fail,
 		dirty: newDirtySignal(), stop: make(chan struct{}), done: make(chan struct{})}
 }
 
@@ -200,7 +199,8 @@ func (s *flushConsumeQueueService) wrote() { s.dirty.raise() }
 
 // work tells that the checkpoint is behind what was dispatched.
 func (s *flushConsumeQueueService) work() bool {
-	return s.broken == nil && (s.dispatched() > s.checkpoint.logicsMsgTimestamp.Load() || s.index.unsaved())
+	mark, _ := s.checkpoint.log.current()
+	return s.broken == nil && (int64(s.reput.where()) > mark.dispatched || s.index.unsaved())
 }
 
 func (s *flushConsumeQueueService) run() {
@@ -240,9 +240,10 @@ func (s *flushConsumeQueueService) whileDirty() bool {
 	return true
 }
 
-// thorough makes everything dispatched so far durable and says so in both checkpoints.
+// thorough makes everything dispatched so far durable and says so in the checkpoints.
 func (s *flushConsumeQueueService) thorough(workers int) error {
-	at := s.dispatched()
+	cuts := s.table.cl.cuts.Load()
+	at, where := s.reput.dispatched.Load(), s.reput.where()
 	if err := errors.Join(s.table.flush(workers), s.index.flush()); err != nil {
 		return err
 	}
@@ -254,7 +255,13 @@ func (s *flushConsumeQueueService) thorough(workers int) error {
 	if at > s.checkpoint.logicsMsgTimestamp.Load() {
 		s.checkpoint.logicsMsgTimestamp.Store(at)
 	}
-	return s.checkpoint.flush()
+	var err error
+	s.table.writeMu.Lock()
+	if s.table.cl.cuts.Load() == cuts {
+		err = s.checkpoint.log.setDispatched(where)
+	}
+	s.table.writeMu.Unlock()
+	return errors.Join(err, s.checkpoint.flush())
 }
 
 // close stops the service and does a last thorough flush. The dispatch must have ended. A second call does nothing.

@@ -6,9 +6,11 @@ import (
 	"io"
 	"path"
 	"runtime"
-	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
+
+	"skylark/internal/vfs"
 )
 
 const (
@@ -30,6 +32,7 @@ func (t *consumeQueueTable) forEach(queues []*consumeQueue, workers int, f func(
 	errs := make([]error, workers)
 	for w := range workers {
 		wg.Go(func() {
+			defer vfs.CatchFault(vfs.ArmFault(), &errs[w])
 			for {
 				i := int(at.Add(1)) - 1
 				if i >= len(queues) || errs[w] != nil {
@@ -48,12 +51,9 @@ func (t *consumeQueueTable) load() error {
 	if err := t.fs.RemoveAll(path.Join(t.o.RootDir, deletedQueuesDirName)); err != nil {
 		return fmt.Errorf("store: remove deleted queues: %w", err)
 	}
-	marks, damaged, err := t.mark.load()
+	marks, _, err := t.mark.load() // the inspection has reported damage
 	if err != nil {
 		return err
-	}
-	if damaged != nil {
-		t.log.Warn("queue checkpoint ignored", "err", damaged)
 	}
 	t.loaded = marks
 	t.deleted.replace(marks.deleted)
@@ -72,30 +72,17 @@ func (t *consumeQueueTable) load() error {
 }
 
 func (t *consumeQueueTable) loadTopic(kind CQType, topic string) error {
-	dir := path.Join(queuesDir(t.o, kind), topic)
-	info, err := t.fs.Stat(dir)
-	if err != nil {
-		return fmt.Errorf("store: %w", err)
-	}
-	if !info.IsDir() {
-		return nil
-	}
-	names, err := t.fs.List(dir)
-	if err != nil {
-		return fmt.Errorf("store: %w", err)
-	}
-	for _, name := range names {
-		if id, err := strconv.ParseInt(name, 10, 32); err == nil && strconv.Itoa(int(id)) == name {
-			if stale, err := t.loadQueue(kind, topic, int32(id)); err != nil || stale {
-				return err
-			}
+	ids, err := listQueueIDs(t.fs, path.Join(queuesDir(t.o, kind), topic))
+	for _, id := range ids {
+		if stale, err := t.loadQueue(kind, topic, id); err != nil || stale {
+			return err
 		}
 	}
-	return nil
+	return err
 }
 
-// load maps the files. A file that is too short is taken away with those behind it; the log has what they held. One that
-// is too long was made with another configuration, and nothing is touched.
+// load maps the files. The inspection has found the configured length right, so a file of another one is damaged. It is
+// taken away with those behind it; the log has what they held.
 func (cq *consumeQueue) load() error {
 	if err := cq.ext.load(); err != nil {
 		return err
@@ -104,10 +91,10 @@ func (cq *consumeQueue) load() error {
 		repaired, err := cq.mfq.load()
 		cq.damaged = cq.damaged || repaired
 		var bad *badFileError
-		if err == nil || !errors.As(err, &bad) || bad.sizeBytes >= cq.mfq.fileSize {
+		if err == nil || !errors.As(err, &bad) {
 			return err
 		}
-		cq.mfq.log.Warn("short file of a queue removed, the log has its entries", "file", bad.path,
+		cq.mfq.log.Warn("damaged file of a queue removed, the log has its entries", "file", bad.path,
 			"sizeBytes", bad.sizeBytes)
 		if err := cq.mfq.fs.Remove(bad.path); err != nil {
 			return fmt.Errorf("store: remove %s: %w", bad.path, err)
@@ -132,6 +119,11 @@ func (t *consumeQueueTable) recover(clean bool) (PhyOffset, error) {
 		if err := cq.recover(mark, clean); err != nil {
 			return err
 		}
+		if mark.maxPhy < 0 || cq.maxPhy.Load() != mark.maxPhy || cq.batch != nil {
+			if err := t.dropSuspectEnd(cq, clean); err != nil {
+				return err
+			}
+		}
 		if before, ok := t.deleted.all()[cq.topic]; ok && cq.startsBefore(int64(before)) {
 			cq.damaged = false
 			return cq.reset()
@@ -142,6 +134,29 @@ func (t *consumeQueueTable) recover(clean bool) (PhyOffset, error) {
 		return nil
 	})
 	return t.maxPhyOffset(), err
+}
+
+// dropSuspectEnd drops the last entries of a queue that no mark vouches for, until one agrees with its record: the last
+// entry says which records the queue has.
+func (t *consumeQueueTable) dropSuspectEnd(cq *consumeQueue, clean bool) error {
+	end := cq.maxOffset.Load()
+	if cq.batch != nil && end > cq.firstStored() { // its first entry says where it begins
+		if _, state := t.examine(cq, cq.firstStored(), false); state == entrySuspect {
+			cq.damaged = true
+			return cq.reset()
+		}
+	}
+	for ; end > cq.firstStored(); end-- {
+		e, state := t.examine(cq, end-1, false)
+		if state != entrySuspect {
+			break
+		}
+		cq.damaged = cq.damaged || clean || e.phyOffset < int64(t.cl.maxOffset())
+	}
+	if end == cq.maxOffset.Load() {
+		return nil
+	}
+	return errors.Join(cq.endAt(end), cq.recoverExt())
 }
 
 // usableMarks tells whether entries behind the marks are all dispatched again after a crash: they are, as long as the
@@ -165,7 +180,7 @@ func (cq *consumeQueue) startsBefore(phyOffset int64) bool {
 	from, to := cq.firstStored(), cq.maxOffset.Load()
 	first := cq.search(from, to, func(e cqEntry) bool { return !e.isBlank() || e.phyOffset > 0 })
 	e, ok := cq.entry(first)
-	return ok && e.phyOffset < phyOffset
+	return ok && e.size > 0 && e.phyOffset < phyOffset
 }
 
 // recover finds the end of the queue: where the mark says, if the entries around it agree. After a crash the entries
@@ -194,6 +209,12 @@ func (cq *consumeQueue) recover(mark queueMark, clean bool) error {
 		if end, maxPhy, err = cq.scan(); err != nil {
 			return err
 		}
+		last := cq.mfq.last()
+		used, err := usedBytes(last.fs, foundFile{last.path, last.fileFrom, last.size})
+		if err != nil {
+			return err
+		}
+		cq.damaged = cq.damaged || last.fileFrom+used > end // the scan has stopped at damage
 	}
 	last := cq.mfq.last()
 	switch {
@@ -204,7 +225,7 @@ func (cq *consumeQueue) recover(mark queueMark, clean bool) error {
 		cq.damaged = true
 	}
 	var err error
-	if marked || clean && cq.zeroAt(end) {
+	if marked || clean && !cq.damaged {
 		err = cq.mfq.setEnd(end)
 	} else {
 		err = cq.cut(end)
@@ -289,7 +310,10 @@ func (cq *consumeQueue) scanEntries(mf *mappedFile, maxPhy int64) (pos, lastPhy 
 	after := int64(-1)
 	for pos < mf.size {
 		part := buf[:min(int64(len(buf)), mf.size-pos)]
-		if _, err := f.ReadAt(part, pos); err != nil && !errors.Is(err, io.EOF) {
+		if _, err := f.ReadAt(part, pos); errors.Is(err, syscall.EIO) {
+			cq.damaged = true
+			break
+		} else if err != nil && !errors.Is(err, io.EOF) {
 			return 0, 0, fmt.Errorf("store: %w", err)
 		}
 		for ; int64(len(part)) >= cq.unit; part, pos = part[cq.unit:], pos+cq.unit {
@@ -348,6 +372,12 @@ func (cq *consumeQueue) truncate(p int64) error {
 		}
 		return e.end() > p
 	})
+	return cq.endAt(end)
+}
+
+// endAt drops the entries from an index on.
+func (cq *consumeQueue) endAt(end int64) error {
+	from := cq.firstStored()
 	// With all entries gone the first file stays, empty: making thousands of files anew takes seconds, and most queues get
 	// their entries back at once. rebuild removes it if not, and clears what is left behind the end.
 	if err := cq.mfq.setEnd(end * cq.unit); err != nil {
@@ -417,8 +447,10 @@ func (t *consumeQueueTable) rebuild(clean bool, shown PhyOffset) error {
 		return err
 	}
 	for k, mark := range marks {
-		if mark.maxPhy <= minPhy {
-			if err := t.find(k.topic, k.queueID).numberOn(mark); err != nil {
+		// Its last records have expired or are lost. Their offsets are not given again.
+		cq := t.find(k.topic, k.queueID)
+		if mark.maxPhy <= minPhy || mark.maxPhy <= int64(shown) && cq.maxPhy.Load() < mark.maxPhy {
+			if err := cq.numberOn(mark); err != nil {
 				return err
 			}
 		}
@@ -500,28 +532,13 @@ func (t *consumeQueueTable) rebuildDamaged(end PhyOffset) error {
 	if damaged > 0 {
 		t.log.Warn("rebuilding queues from the log", "queues", damaged, "phyOffset", from, "end", end)
 	}
-	w := logWalker{cl: t.cl, o: t.o, at: from, written: t.cl.maxOffset()}
-	defer w.release()
-	var d dispatchRecord
-	for {
-		ok, err := w.next(end, &d)
-		switch {
-		case err != nil:
-			t.log.Error("damaged record while rebuilding queues", "err", err)
-		case !ok:
-			for _, cq := range t.all() {
-				cq.damaged = false
-			}
-			return nil
-		case verify && damaged == 0 && t.findBytes(d.topic, d.queueID) == nil:
-			// A topic that was deleted: its records are still there.
-		default:
-			d.setTagsCode(t.o)
-			if err := t.dispatch(&d); err != nil {
-				return err
-			}
+	defer t.each(func(cq *consumeQueue) { cq.damaged = false })
+	return t.replay(from, end, func(d *dispatchRecord) error {
+		if verify && damaged == 0 && t.findBytes(d.topic, d.queueID) == nil {
+			return nil // a topic that was deleted: its records are still there
 		}
-	}
+		return t.dispatch(d)
+	})
 }
 
 // numberOn makes q the next offset of a queue that lost its files after all its records had expired. The last of the
@@ -529,8 +546,12 @@ func (t *consumeQueueTable) rebuildDamaged(end PhyOffset) error {
 // queue has, and drops new ones before it.
 func (cq *consumeQueue) numberOn(mark queueMark) error {
 	if cq.batch != nil {
-		cq.batch.from = mark.next
-		return nil
+		if cq.batch.from = mark.next; cq.maxOffset.Load() == 0 || cq.batch.max.Load() >= mark.next {
+			return nil
+		}
+		defer cq.maxPhy.Store(cq.maxPhy.Load())
+		return cq.appendBatch(&batchEntry{cqEntry: cqEntry{phyOffset: cq.maxPhy.Load(), size: lastBlankSize},
+			base: mark.next - 1, count: 1})
 	}
 	q := mark.maxOffset
 	end, phyOffset := cq.maxOffset.Load(), max(0, cq.maxPhy.Load())
@@ -573,9 +594,7 @@ func (t *consumeQueueTable) destroy() error {
 	t.lightTopics.Store(0)
 	t.loaded = queueMarks{}
 	t.deleted.replace(nil)
-	err := errors.Join(t.fs.RemoveAll(t.dir), t.fs.RemoveAll(queuesDir(t.o, BatchCQ)),
-		t.fs.RemoveAll(path.Join(t.o.RootDir, extDirName)))
-	if err != nil {
+	if err := removeQueueFiles(t.o); err != nil {
 		return fmt.Errorf("store: remove queues without a log: %w", err)
 	}
 	return nil

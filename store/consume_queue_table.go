@@ -61,6 +61,11 @@ type consumeQueueTable struct {
 	// stopPuts is commitLog.stopPuts.
 	stopPuts func(f func())
 
+	// generation changes, under writeMu, whenever entries or records go away or change: see repairer.change.
+	generation atomic.Uint64
+	// mend has the damage in the log from an offset on buried, before recovery walks there.
+	mend func(from PhyOffset) error
+
 	foreign    bool       // Java's broker was here since: what the marks miss it may have deleted
 	recovering bool       // entries with a hole before them wait for rebuild
 	loaded     queueMarks // as found at the start, until rebuild
@@ -91,6 +96,7 @@ func newConsumeQueueTable(o *Options, cl *commitLog, mark *queueCheckpoint) *con
 		cl:       cl,
 		mark:     mark,
 		seed:     maphash.MakeSeed(),
+		mend:     func(PhyOffset) error { return nil },
 		stopPuts: cl.stopPuts,
 	}
 	for i := range t.shards {
@@ -289,6 +295,9 @@ func (t *consumeQueueTable) putTo(topic []byte, queueID int32, q int64, d *dispa
 	if _, end := cq.bounds(); t.recovering && (cq.damaged || q > end) {
 		cq.damaged = true
 		return cq, nil
+	}
+	if q == 0 && cq.maxOffset.Load() > 0 { // the queue may be emptied
+		t.generation.Add(1)
 	}
 	if cq.batch != nil {
 		e := d.batchEntry()

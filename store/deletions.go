@@ -71,6 +71,7 @@ func (s *MessageStore) DeleteTopicBefore(topic string, end PhyOffset) error {
 func (t *consumeQueueTable) detachBefore(topic string, end PhyOffset) (trash string, err error) {
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()
+	defer t.generation.Add(1)
 	t.deleted.set(topic, end)
 	tq := t.topic(topic)
 	if tq == nil {
@@ -99,8 +100,8 @@ func (t *consumeQueueTable) detachBefore(topic string, end PhyOffset) (trash str
 	return "", err
 }
 
-// limitDeletions lowers the deletions that a former master made beyond the end of this log.
-func (s *MessageStore) limitDeletions() error {
+// LimitDeletions lowers the deletions that a former master made beyond the end of this log.
+func (s *MessageStore) LimitDeletions() error {
 	s.queues.writeMu.Lock()
 	changed := s.queues.deleted.limitTo(s.cl.wroteEnd())
 	s.queues.writeMu.Unlock()

@@ -21,12 +21,14 @@ type dispatchRecord struct {
 	storeTimestamp int64
 	sysFlag        int32
 	properties     []byte
+	// lost tells that it is a tombstone which keeps the place of a message in its queue.
+	lost bool
 }
 
 // consumable tells that consumers see the record: half messages and rollbacks stay out of the ConsumeQueues.
 func (d *dispatchRecord) consumable() bool {
 	state := d.sysFlag & codec.SysFlagTransactionMask
-	return state == codec.SysFlagTransactionNone || state == codec.SysFlagTransactionCommit
+	return state == codec.SysFlagTransactionNone || state == codec.SysFlagTransactionCommit || d.lost
 }
 
 // indexed tells that its keys go into the index; half messages do.
@@ -38,14 +40,14 @@ func (d *dispatchRecord) indexed() bool {
 // time. false: it is another kind of record, or none; nothing is known of it then.
 func (d *dispatchRecord) read(b []byte, p PhyOffset) bool {
 	topicAt, propertiesAt, size, ok := plainRecord(b)
-	if !ok {
+	be := binary.BigEndian
+	if !ok || be.Uint32(b[recordFlagAt:]) == tombstoneFlag {
 		return false
 	}
-	be := binary.BigEndian
 	*d = dispatchRecord{
 		topic:          b[topicAt : propertiesAt-2 : propertiesAt-2],
-		queueID:        int32(be.Uint32(b[12:])),
-		queueOffset:    QueueOffset(be.Uint64(b[20:])),
+		queueID:        int32(be.Uint32(b[recordQueueIDAt:])),
+		queueOffset:    QueueOffset(be.Uint64(b[recordQueueOffsetAt:])),
 		phyOffset:      p,
 		size:           size,
 		storeTimestamp: int64(be.Uint64(b[recordStoreTimestampAt:])),
@@ -99,6 +101,7 @@ func (d *dispatchRecord) from(rec *codec.Record, p PhyOffset) {
 		storeTimestamp: rec.StoreTimestamp,
 		sysFlag:        rec.SysFlag,
 		properties:     rec.Properties,
+		lost:           isTombstone(rec) && string(rec.Topic) != unknownTopic,
 	}
 }
 
@@ -159,6 +162,8 @@ type logWalker struct {
 	mf *mappedFile
 	// stay keeps the walker in its file, so that the slices of earlier records of it stay valid, too.
 	stay bool
+	// hurried has it answer errWouldWait at damage, instead of reading its way past.
+	hurried bool
 	// written is the end of the log when this process began to write: what lies before may have to come from the disk.
 	written PhyOffset
 	warmTo  PhyOffset // looked at for being in memory
@@ -237,7 +242,7 @@ func (w *logWalker) cuts(pos, limit, wrote int64) bool {
 }
 
 // next reads the record at w.at into d, but for the tagsCode, and moves on; false: everything before end is done. What
-// cannot be a record is an error, and what is in its file by now is left out: there is no way to find the next record.
+// cannot be a record is an error, and the walker stands behind it then.
 func (w *logWalker) next(end PhyOffset, d *dispatchRecord) (bool, error) {
 	for w.at < end && w.enter() && w.at < end {
 		pos := int64(w.at) - w.mf.fileFrom
@@ -261,9 +266,7 @@ func (w *logWalker) next(end PhyOffset, d *dispatchRecord) (bool, error) {
 		}
 		rec, err := codec.ParseRecord(b, false)
 		if err != nil {
-			bad := w.at
-			w.at = PhyOffset(w.mf.fileFrom + limit)
-			return false, fmt.Errorf("store: %s at %d: %w", w.mf.path, bad, err)
+			return false, w.skipDamage(end, err)
 		}
 		if rec.IsBlank() {
 			w.at = fileEnd
@@ -274,4 +277,22 @@ func (w *logWalker) next(end PhyOffset, d *dispatchRecord) (bool, error) {
 		return true, nil
 	}
 	return false, nil
+}
+
+// skipDamage moves past the bytes at w.at, which are no record, and returns cause with their place. It stays where it is
+// if the files cannot be read.
+func (w *logWalker) skipDamage(end PhyOffset, cause error) error {
+	if w.hurried {
+		return errWouldWait
+	}
+	bad, a := int64(w.at), w.cl.newAudit(nil, w.o.CheckCRCOnRecover)
+	defer a.log.files.close()
+	d := a.measure(bad, min(max(int64(end), w.cl.recordBoundary()), a.log.files.fileEnd(bad)), cause)
+	if err := ignoreNotExist(a.err()); err != nil {
+		return err
+	}
+	if w.at = PhyOffset(d.to); a.err() != nil { // the file has expired
+		w.at = PhyOffset(a.log.files.fileEnd(bad))
+	}
+	return fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, a.log.files.path(bad), bad, cause)
 }

@@ -1,10 +1,10 @@
 package store
 
 import (
-	"math"
 	"sync"
 
 	"skylark/codec"
+	"skylark/internal/vfs"
 	"skylark/zerocopy"
 )
 
@@ -58,6 +58,7 @@ func (r *reads) setUp(o *Options, end PhyOffset) {
 //	entry not readable               GetOffsetFoundNull     first offset of the next ConsumeQueue file
 //	nothing passed the filter        GetNoMatchedMessage    behind the last entry looked at
 //	records are gone from the log    GetMessageWasRemoving  behind them
+//	an entry waits for its repair    GetNoMatchedMessage    that entry
 //	the range is not in memory       GetCold                offset (ours; only without AllowCold)
 //	else                             GetFound               behind the last entry looked at
 //
@@ -68,7 +69,7 @@ func (r *reads) setUp(o *Options, end PhyOffset) {
 // older data the …OnDisk limits. The first message is always returned whole.
 //
 //	per call     no lock, no allocation once res has capacity, no system call while the range is known to be resident
-//	per message  20 bytes read; a run of records that follow each other in the log is one segment and one reference
+//	per message  its entry, header and lengths are compared; a run of records in the log is one segment
 //
 // Without AllowCold nothing that is not in memory is touched, and res says GetCold if not even the first message is.
 // With it, pieces of 256 KiB are read in first, so that no page fault stops a scheduler thread (see readAheadService).
@@ -93,19 +94,53 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	case req.Offset > res.MaxOffset:
 		res.Status, res.NextOffset = GetOffsetOverflowBadly, res.MaxOffset
 	default:
-		g := getter{s: s, req: req, res: res, maxPhy: int64(s.cl.maxOffset())}
-		if cq.batch != nil {
-			g.readBatch(cq)
-		} else {
-			g.read(cq)
-		}
+		s.getFrom(cq, req, res)
 	}
 	s.stats.got(res)
+}
+
+// maxHeals bounds the repairs that one read waits for.
+const maxHeals = 3
+
+// getFrom reads from an offset that the queue has. A read that cannot get past a suspect entry has it repaired, if it may
+// wait; otherwise it answers GetCold, and is repeated by somebody who may.
+func (s *MessageStore) getFrom(cq *consumeQueue, req *GetRequest, res *GetResult) {
+	for heals := 0; ; heals++ {
+		g := getter{s: s, cq: cq, req: req, res: res, maxPhy: int64(s.cl.maxOffset())}
+		fault := g.run()
+		if res.Count > 0 || !g.suspect && fault == nil {
+			return
+		}
+		if !req.AllowCold {
+			g.cold()
+			return
+		}
+		if res.Status = GetNoMatchedMessage; heals == maxHeals || !s.repairs.heal(cq, g.index) {
+			return
+		}
+	}
+}
+
+func (g *getter) run() (fault error) {
+	defer g.finish()
+	defer vfs.CatchFault(vfs.ArmFault(), &fault)
+	if g.cq.batch != nil {
+		g.readBatch(g.cq)
+	} else {
+		g.read(g.cq)
+	}
+	return nil
+}
+
+func (g *getter) finish() {
+	g.ext.release()
+	g.endRun()
 }
 
 // getter is the state of one Get.
 type getter struct {
 	s      *MessageStore
+	cq     *consumeQueue
 	req    *GetRequest
 	res    *GetResult
 	maxPhy int64
@@ -115,8 +150,13 @@ type getter struct {
 	mf       *mappedFile
 	from, to int64
 	bytes    int64 // gathered in all
-	skipTo   int64 // records before it are gone
 	pulling  int64 // phyOffset of the last entry looked at
+
+	index   int64 // of the entry being looked at
+	suspect bool  // that entry has to be repaired before the read can go on
+	fetched bool  // something had to come from the disk
+	// holdsOffset tells that the search in a batch queue ended at an entry that has the offset.
+	holdsOffset bool
 
 	// knownFrom and knownTo are positions of mf between which it is known to be in memory, besides what is hot.
 	knownFrom, knownTo int64
@@ -141,10 +181,8 @@ func (g *getter) read(cq *consumeQueue) {
 		res.Status, res.NextOffset = GetOffsetFoundNull, req.Offset+perFile-req.Offset%perFile
 		return
 	}
+	defer cqFile.Release()
 	g.scan(entries, cqFile, pos-cqFile.fileFrom)
-	cqFile.Release()
-	g.ext.release()
-	g.endRun()
 	res.SuggestSlave = g.maxPhy-g.pulling > g.s.reads.hotBytes
 }
 
@@ -167,6 +205,7 @@ func (g *getter) scan(entries []byte, cqFile *mappedFile, pos int64) {
 	res := g.res
 	checked := 0 // bytes of entries known to be in memory
 	for at := 0; at < len(entries); at += cqEntryBytes {
+		g.index = int64(res.NextOffset)
 		if at >= checked {
 			block := min(entryBlockBytes, len(entries)-at)
 			if !g.inMemory(cqFile, pos+int64(at), int64(block)) {
@@ -175,15 +214,15 @@ func (g *getter) scan(entries []byte, cqFile *mappedFile, pos int64) {
 			}
 			checked = at + block
 		}
-		if g.filter != nil && at%(touchEntries*cqEntryBytes) == 0 {
-			g.touch(entries[at:min(len(entries), at+touchEntries*cqEntryBytes)])
+		if n := g.touchCount(); n > 1 && at%(touchEntries*cqEntryBytes) == 0 {
+			g.touch(entries[at:min(len(entries), at+n*cqEntryBytes)])
 		}
 		e := decodeCQEntry(entries[at:])
 		if g.batchFull(e, 1) {
 			return
 		}
-		if !g.take(e) {
-			g.cold()
+		if !g.take(batchEntry{cqEntry: e, base: g.index, count: 1}) {
+			g.stop()
 			return
 		}
 		res.NextOffset++
@@ -194,6 +233,13 @@ func (g *getter) scan(entries []byte, cqFile *mappedFile, pos int64) {
 func (g *getter) cold() {
 	if g.res.Count == 0 {
 		g.res.Status, g.res.NextOffset = GetCold, g.req.Offset
+	}
+}
+
+// stop ends a scan at an entry that take has refused.
+func (g *getter) stop() {
+	if !g.suspect {
+		g.cold()
 	}
 }
 
@@ -217,15 +263,11 @@ func (g *getter) batchFull(e cqEntry, messages int) bool {
 	return bytes > int64(o.MaxTransferBytesOnDisk) || count+1 > o.MaxTransferCountOnDisk
 }
 
-// take adds the record of an entry unless a filter or the log leaves it out; false: it is not in memory.
-func (g *getter) take(e cqEntry) bool {
-	if e.isBlank() || e.size <= 0 { // no record, or a damaged file
-		g.status(GetMessageWasRemoving)
-		return true
-	}
-	if e.phyOffset < g.skipTo {
-		g.pulling = e.phyOffset
-		return true
+// take adds the record of an entry unless a filter or the log leaves it out; false: the scan ends here.
+func (g *getter) take(entry batchEntry) bool {
+	e := entry.cqEntry
+	if e.isBlank() || e.size < minStoredBytes {
+		return g.skipUnreadable(e)
 	}
 	filter, tagsKnown := g.req.Filter, true
 	if filter != nil {
@@ -241,14 +283,13 @@ func (g *getter) take(e cqEntry) bool {
 	}
 	b, ok := g.record(e)
 	if !ok {
-		fileSize := g.s.cl.files.fileSize
-		g.skipTo = e.phyOffset - e.phyOffset%fileSize + fileSize
-		g.pulling = e.phyOffset
-		g.status(GetMessageWasRemoving)
-		return true
+		return g.skipUnreadable(e)
 	}
 	if !g.inMemory(g.mf, e.phyOffset-g.mf.fileFrom, int64(e.size)) {
 		return false
+	}
+	if state := g.judge(b, entry); state != entryIntact {
+		return g.skip(e, state)
 	}
 	g.pulling = e.phyOffset
 	if g.s.reads.countCold {
@@ -266,7 +307,6 @@ func (g *getter) take(e cqEntry) bool {
 	g.bytes += int64(e.size)
 	g.res.Count++
 	g.res.Status = GetFound
-	g.skipTo = math.MinInt64
 	return true
 }
 
@@ -297,7 +337,7 @@ func (s *MessageStore) tagsCodeOf(b []byte) int64 {
 	return d.tagsCode
 }
 
-// matchRecord asks the filter about a record. Bytes that cannot be parsed are left to the consumer, who can tell.
+// matchRecord asks the filter about a record.
 func (g *getter) matchRecord(filter MessageFilter, b []byte) bool {
 	if g.filter != nil {
 		if _, at, end, ok := plainRecord(b); ok {
@@ -327,7 +367,7 @@ func (g *getter) status(status GetStatus) {
 
 // record is the bytes of a record; g.mf becomes its file.
 func (g *getter) record(e cqEntry) ([]byte, bool) {
-	if !g.enter(e.phyOffset) {
+	if e.isBlank() || e.size < minStoredBytes || !g.enter(e.phyOffset) {
 		return nil, false
 	}
 	pos := e.phyOffset - g.mf.fileFrom
@@ -424,6 +464,7 @@ func (g *getter) inMemory(mf *mappedFile, pos, n int64) bool {
 	if !g.req.AllowCold {
 		return false
 	}
+	g.fetched = true
 	if err := mf.cache.fetch(g.s.readAhead, mf, pos, n, g.now); err != nil {
 		g.s.log.Warn("reading ahead failed", "file", mf.path, "err", err)
 	}

@@ -3,7 +3,7 @@ package store
 import "skylark/codec"
 
 const (
-	// touchEntries is how many records a filtered read looks at together: as many loads as a core has under way at a time
+	// touchEntries is how many records a read looks at together: as many loads as a core has under way at a time
 	// are in it, and few are in vain when the answer is full.
 	touchEntries = 16
 	// maxTouchBytes from the end of a record, where its properties are, come along before anything is known of their size.
@@ -27,7 +27,7 @@ func (l *lookAhead) tail() int {
 	return min(maxTouchBytes, l.properties+touchTopicBytes)
 }
 
-// touch loads the cache lines that a filter needs of the records of some entries. One record after the other each miss
+// touch loads the cache lines that the check and a filter need of the records of some entries. One record after the other each miss
 // waits for the one before it, 100 ns, most of what judging a message costs; together they overlap. Only what is known to
 // be in memory is touched, of entries whose unit does not judge for them.
 func (g *getter) touch(entries []byte) {
@@ -54,4 +54,16 @@ func (g *getter) touch(entries []byte) {
 		sum += b[len(b)-1]
 	}
 	g.look.touched = sum
+}
+
+// touchCount is how many of the next records will be read: all for a filter by properties, and without a filter those
+// that the answer has room for. A filter by tags decides without the record.
+func (g *getter) touchCount() int {
+	switch {
+	case g.filter != nil:
+		return touchEntries
+	case g.req.Filter != nil:
+		return 0
+	}
+	return min(touchEntries, g.req.MaxMsgs-g.res.Count)
 }

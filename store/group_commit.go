@@ -64,7 +64,7 @@ func (s *groupCommitService) durable(end PhyOffset, timeout time.Duration, done 
 	if timeout <= 0 {
 		timeout = s.o.SyncFlushTimeout
 	}
-	deadline := s.o.Clock.Millis() + timeout.Milliseconds()
+	deadline := clock.Steady(s.o.Clock) + timeout.Milliseconds()
 	s.mu.Lock()
 	refused := PutOK
 	switch {
@@ -94,13 +94,13 @@ func (s *groupCommitService) arm(deadline int64) {
 		s.timer.Stop()
 	}
 	s.timerAt = deadline
-	wait := time.Duration(max(deadline-s.o.Clock.Millis(), 0)) * time.Millisecond
+	wait := time.Duration(max(deadline-clock.Steady(s.o.Clock), 0)) * time.Millisecond
 	s.timer = s.o.Clock.AfterFunc(wait, s.expire)
 }
 
 // expire answers those whose time is over. It runs in the timer's goroutine, because ours may hang in the flush.
 func (s *groupCommitService) expire() {
-	now := s.o.Clock.Millis()
+	now := clock.Steady(s.o.Clock)
 	var due []func(PutStatus)
 	s.mu.Lock()
 	s.timer = nil

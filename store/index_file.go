@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"path"
+	"slices"
 
 	"skylark/internal/vfs"
 )
@@ -110,10 +111,18 @@ func (f *indexFile) create(endPhyOffset, endTimestamp int64) error {
 	f.header = indexHeader{beginTimestamp: endTimestamp, endTimestamp: endTimestamp,
 		beginPhyOffset: endPhyOffset, endPhyOffset: endPhyOffset, count: firstIndexNumber}
 	err := f.open()
+	if err == nil {
+		err = f.writeHeader()
+	}
 	if err != nil {
 		err = errors.Join(err, f.close(), ignoreNotExist(f.fs.Remove(f.path)))
 		return fmt.Errorf("store: create index file %s: %w", f.path, err)
 	}
+	return nil
+}
+
+func (f *indexFile) writeHeader() (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	f.header.put(f.mapping.Bytes())
 	return nil
 }
@@ -198,11 +207,31 @@ func (f *indexFile) append(keys []indexKey) (n int, err error) {
 	if n == 0 {
 		return 0, nil
 	}
-	be := binary.BigEndian
 	before := f.header
-	h := &f.header
+	if err := f.link(keys[:n]); err != nil {
+		f.unlink(keys[:f.header.count-before.count])
+		f.header = before
+		return 0, fmt.Errorf("store: write index file: %w", err)
+	}
+	return n, nil
+}
+
+// unlink takes back what link did to the slots, newest first: each ends with what it held before. If that faults too,
+// the scrubber finds the broken chains.
+func (f *indexFile) unlink(keys []indexKey) {
+	defer vfs.CatchFault(vfs.ArmFault(), nil)
+	for i, k := range slices.Backward(keys) {
+		copy(f.slot(k.hash), f.buf[i*indexEntryBytes+16:][:indexSlotBytes])
+	}
+}
+
+// link puts keys at the heads of their chains and writes their entries.
+func (f *indexFile) link(keys []indexKey) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	be := binary.BigEndian
+	h, first := &f.header, f.header.count
 	f.buf = f.buf[:0]
-	for _, k := range keys[:n] {
+	for _, k := range keys {
 		slot := f.slot(k.hash)
 		prev := int32(be.Uint32(slot))
 		if prev <= 0 || prev > h.count {
@@ -220,16 +249,10 @@ func (f *indexFile) append(keys []indexKey) (n int, err error) {
 		h.count++
 		h.endPhyOffset, h.endTimestamp = k.phyOffset, k.storeTimestamp
 	}
-	if _, err := f.file.WriteAt(f.buf, f.entryAt(before.count)); err != nil {
-		for i := n - 1; i >= 0; i-- { // newest first: each slot ends with what it held before
-			prev := be.Uint32(f.buf[i*indexEntryBytes+16:])
-			be.PutUint32(f.slot(keys[i].hash), prev)
-		}
-		f.header = before
-		return 0, fmt.Errorf("store: write index file: %w", err)
+	if _, err := f.file.WriteAt(f.buf, f.entryAt(first)); err != nil {
+		return err
 	}
-	f.header.put(f.mapping.Bytes())
-	return n, nil
+	return f.writeHeader()
 }
 
 // secondsSince is the time of an entry relative to the header's, as the entry stores it.
@@ -290,7 +313,8 @@ const restoreBytes = 51200 * indexEntryBytes
 
 // restore takes the file back to a mark: the entries below it are on the disk, later ones and the slots may be torn. The
 // slots are made anew from the entries, which takes half a second for a full file.
-func (f *indexFile) restore(m indexMark) error {
+func (f *indexFile) restore(m indexMark) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	if m.count < firstIndexNumber || m.count > f.maxEntries {
 		return fmt.Errorf("store: index file %s: %w: mark at entry %d", f.path, ErrCorrupt, m.count)
 	}

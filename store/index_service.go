@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"skylark/codec"
@@ -66,18 +67,17 @@ type indexService struct {
 	// marksMoved: see consumeQueueTable.
 	marksMoved bool
 
-	cutTo     atomic.Int64 // see cut; 0 = nothing to do
-	position  atomic.Int64 // indexedTo for those who must not wait for mu
-	walker    logWalker
-	keys      []indexKey
-	topic     []byte // of the last key, and the hash of it with its '#'
-	topicHash int32
-	deadline  time.Time // owned by run: set at the stop
-	signal    dirtySignal
-	pace      indexPace
-	started   bool
-	stop      chan struct{}
-	done      chan struct{}
+	cutTo    atomic.Int64 // see cut; 0 = nothing to do
+	position atomic.Int64 // indexedTo for those who must not wait for mu
+	walker   logWalker
+	dropFrom atomic.Pointer[string] // see rebuildFrom
+	keyCollector
+	deadline time.Time // owned by run: set at the stop
+	signal   dirtySignal
+	pace     indexPace
+	started  bool
+	stop     chan struct{}
+	done     chan struct{}
 }
 
 func newIndexService(o *Options, cl *commitLog, flags *runningFlags, checkpoint *storeCheckpoint,
@@ -97,9 +97,14 @@ func (x *indexService) load(clean bool, marks queueMarks) error {
 	if ignoreNotExist(err) != nil {
 		return fmt.Errorf("store: %w", err)
 	}
+	if x.o.offline && !x.o.MessageIndexEnable { // files of an unknown shape are left alone
+		x.indexedTo, x.savedMarks = min(marks.indexedTo, x.cl.maxOffset()), marks.index
+		x.savedTo.Store(int64(x.indexedTo))
+		return nil
+	}
 	x.loaded, x.complete, x.clean = marks, true, clean
 	for _, name := range names {
-		if len(name) != indexFileNameDigits {
+		if !isNumberName(name, indexFileNameDigits) {
 			x.log.Warn("file with a foreign name ignored", "file", path.Join(x.dir, name))
 			continue
 		}
@@ -145,8 +150,8 @@ func (x *indexService) begin(end PhyOffset) error {
 // loadFile tells whether all of a file can be trusted. A file that was restored to its mark is open and not complete.
 func (x *indexService) loadFile(f *indexFile) (complete bool, err error) {
 	if err := f.load(); err != nil {
-		if IsCorrupt(err) {
-			x.log.Warn("index file of a wrong length", "err", err)
+		if IsCorrupt(err) || errors.Is(err, syscall.EIO) {
+			x.log.Warn("index file is damaged", "err", err)
 			return false, nil
 		}
 		return false, err
@@ -183,7 +188,7 @@ func (x *indexService) startPosition(end PhyOffset) PhyOffset {
 		if own && len(marks.index) == 0 && x.complete {
 			from = max(from, marks.indexedTo) // nothing had a key
 		}
-	case x.clean && !own:
+	case x.clean && !own && x.complete:
 		from = end // Java indexes everything before it stops
 	default:
 		// The last record may have more keys than those that found room; it is indexed once more.
@@ -216,13 +221,16 @@ func (x *indexService) behind() int64 {
 	return max(0, int64(x.limit())-x.position.Load())
 }
 
-func (x *indexService) work() bool { return x.cutTo.Load() != 0 || x.behind() > 0 }
+func (x *indexService) work() bool {
+	return x.cutTo.Load() != 0 || x.dropFrom.Load() != nil || x.behind() > 0
+}
 
 func (x *indexService) run() {
 	defer close(x.done)
 	defer x.walker.release()
 	for x.signal.await(x.work, x.stop) {
 		x.rewind()
+		x.dropDamaged()
 		x.gather()
 		if !x.indexBatch() {
 			return
@@ -233,7 +241,16 @@ func (x *indexService) run() {
 
 // indexBatch indexes one batch of records; false at the stop while the disk refuses.
 func (x *indexService) indexBatch() bool {
-	x.collect()
+	err := x.collect()
+	if errors.Is(err, vfs.ErrFault) {
+		err = x.walker.skipDamage(x.limit(), err)
+	}
+	if err != nil {
+		x.log.Error("record not indexed", "err", err)
+		if !IsCorrupt(err) && !x.pause() {
+			return false
+		}
+	}
 	for {
 		rest, err := x.append(x.keys)
 		x.keys = x.keys[:copy(x.keys, rest)] // the array stays
@@ -278,15 +295,15 @@ func (x *indexService) pause() bool {
 }
 
 // collect gathers the keys of the next records.
-func (x *indexService) collect() {
+func (x *indexService) collect() (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	x.keys = x.keys[:0]
 	end := x.limit()
 	var d dispatchRecord
 	for len(x.keys) < indexBatchKeys {
 		ok, err := x.walker.next(end, &d)
 		if err != nil {
-			x.log.Error("damaged record not indexed", "err", err)
-			continue
+			return err
 		}
 		if !ok {
 			x.walker.at = max(x.walker.at, min(end, x.cl.minOffset()))
@@ -296,10 +313,18 @@ func (x *indexService) collect() {
 			x.addKeys(&d)
 		}
 	}
+	return nil
+}
+
+// keyCollector gathers the keys of records.
+type keyCollector struct {
+	keys      []indexKey
+	topic     []byte // of the last key, and the hash of it with its '#'
+	topicHash int32
 }
 
 // addKeys adds UNIQ_KEY and each of KEYS.
-func (x *indexService) addKeys(d *dispatchRecord) {
+func (x *keyCollector) addKeys(d *dispatchRecord) {
 	if uniq := propertyValue(d.properties, uniqKeyPattern); len(uniq) > 0 {
 		x.addKey(d, uniq)
 	}
@@ -308,7 +333,7 @@ func (x *indexService) addKeys(d *dispatchRecord) {
 	}
 }
 
-func (x *indexService) addKey(d *dispatchRecord, key []byte) {
+func (x *keyCollector) addKey(d *dispatchRecord, key []byte) {
 	if string(d.topic) != string(x.topic) || x.topicHash == 0 {
 		x.topic = append(append(x.topic[:0], d.topic...), '#')
 		x.topicHash = codec.JavaHashBytes(x.topic)
@@ -381,7 +406,7 @@ func (x *indexService) appendable() (*indexFile, error) {
 	x.ioMu.Lock()
 	defer x.ioMu.Unlock()
 	var endPhyOffset, endTimestamp int64
-	name := x.o.Clock.Now().Local().Format("20060102150405.000")
+	name := time.UnixMilli(x.o.Clock.Millis()).Format("20060102150405.000")
 	name = name[:14] + name[15:]
 	if last != nil {
 		if err := x.finish(last); err != nil {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -20,30 +21,74 @@ const (
 	javaLockContent = "lock"
 )
 
-// lockDirectory takes the file `lock` of a store as Java does: a record lock on byte 0, a word of four bytes inside. A
-// store in use, by us or by Java, is ErrLocked. foreign tells that Java's broker was the last one here.
-func lockDirectory(fs vfs.FS, rootDir string) (l io.Closer, foreign bool, err error) {
-	name := path.Join(rootDir, lockFileName)
-	l, err = fs.Lock(name)
-	if errors.Is(err, vfs.ErrLocked) {
-		return nil, false, fmt.Errorf("%w: %s: %w", ErrLocked, name, err)
-	}
-	if err != nil {
-		return nil, false, fmt.Errorf("store: lock %s: %w", name, err)
-	}
-	f, err := fs.OpenReadWrite(name)
-	if err == nil {
-		var word [len(lockContent)]byte
-		if n, _ := f.ReadAt(word[:], 0); string(word[:n]) == javaLockContent {
-			foreign = true
+// directoryLocks keep other brokers out of a store. The file `lock` has a record lock on byte 0, as with Java. The log may
+// lie elsewhere, so its directory is locked too; a lock file in it would keep Java from loading the log.
+type directoryLocks struct{ root, log io.Closer }
+
+// takeExisting locks what exists and creates nothing. A store in use is ErrLocked.
+func (l *directoryLocks) takeExisting(o *Options) error { return l.take(o, false) }
+
+// create makes the directories and locks what takeExisting could not.
+func (l *directoryLocks) create(o *Options) error {
+	for _, dir := range []string{o.RootDir, o.CommitLogDir} {
+		if err := vfs.MkdirAllSync(o.FS, dir); err != nil {
+			return fmt.Errorf("store: directory %s: %w", dir, err)
 		}
-		_, err = f.WriteAt([]byte(lockContent), 0)
-		err = errors.Join(err, f.Close())
 	}
+	return l.take(o, true)
+}
+
+func (l *directoryLocks) take(o *Options, create bool) error {
+	for _, c := range []struct {
+		lock      *io.Closer
+		name, key string
+	}{{&l.root, path.Join(o.RootDir, lockFileName), "storePathRootDir"}, {&l.log, o.CommitLogDir, "storePathCommitLog"}} {
+		if _, err := o.FS.Stat(c.name); *c.lock != nil || !create && errors.Is(err, iofs.ErrNotExist) {
+			continue
+		}
+		lock, err := o.FS.Lock(c.name)
+		switch {
+		case err == nil:
+			*c.lock = lock
+		case errors.Is(err, vfs.ErrLocked):
+			return &refusal{fmt.Errorf("%w: %w", ErrLocked, err),
+				"Stop that broker (`lslocks` shows its process), or give each broker its own " + c.key}
+		case !create && (errors.Is(err, iofs.ErrPermission) || errors.Is(err, syscall.EROFS)):
+			// A read-only store can be inspected.
+		default:
+			return fmt.Errorf("store: lock %s: %w", c.name, err)
+		}
+	}
+	return nil
+}
+
+// sign notes in `lock` that Skylark's checkpoints are true of the store. If Java's word is there, that must be durable.
+func (l *directoryLocks) sign(o *Options, durably bool) error {
+	f, err := o.FS.OpenReadWrite(path.Join(o.RootDir, lockFileName))
 	if err != nil {
-		return nil, false, errors.Join(fmt.Errorf("store: write %s: %w", name, err), l.Close())
+		return fmt.Errorf("store: %w", err)
 	}
-	return l, foreign, nil
+	if _, err = f.WriteAt([]byte(lockContent), 0); err == nil && durably {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// Close releases the locks.
+func (l *directoryLocks) Close() (err error) {
+	for _, lock := range []io.Closer{l.log, l.root} {
+		if lock != nil {
+			err = errors.Join(err, lock.Close())
+		}
+	}
+	*l = directoryLocks{}
+	return err
+}
+
+// usedByJava tells that Java's broker was the last one in a store.
+func usedByJava(fs vfs.FS, rootDir string) (bool, error) {
+	word, err := vfs.ReadFile(fs, path.Join(rootDir, lockFileName))
+	return bytes.HasPrefix(word, []byte(javaLockContent)), ignoreNotExist(err)
 }
 
 // abortFile is the file that exists while a store runs: whoever finds it at a start knows that the last run did not end

@@ -36,13 +36,14 @@ var errFileFull = errors.New("store: mapped file is full")
 // recovery guarantees it (see cut), because a stale record left there could be taken for a new one after the next crash.
 // With a write buffer there is committedPosition between the two, and it is what readers look at: see readPosition.
 //
-// # No SIGBUS
+// # SIGBUS
 //
 // A store into a page without a block raises SIGBUS when the disk is full. So the writable mapping ends at reserved,
 // below which every byte has a block: all of a commit log file from its creation on, a growing part of a ConsumeQueue
 // file (thousands of queues with few entries must not cost 6 MB of disk each). Files found at the start are mapped
 // read-only until somebody appends. When the reserved part grows, a larger mapping of the same pages takes over as the
 // current view; readers may still be in the old one, so that one stays until the file goes: address space, not memory.
+// A copy-on-write or failing disk raises it all the same, so whoever touches the bytes runs under vfs.CatchFault.
 type mappedFile struct {
 	fs       vfs.FS
 	path     string
@@ -335,12 +336,7 @@ func (mf *mappedFile) clearTail(pos int64) error {
 	}
 	mf.wrotePosition.Store(pos)
 	mf.flushedPosition.Store(min(pos, mf.flushedPosition.Load()))
-	v := mf.view.Load()
-	clear(v.bytes[pos:wrote])
-	if err := v.mapping.Sync(pos, wrote-pos); err != nil {
-		return fmt.Errorf("store: clear %s from %d: %w", mf.path, pos, err)
-	}
-	return nil
+	return mf.zero(pos, wrote)
 }
 
 // flush makes everything written, or committed, so far durable and moves flushedPosition. One flusher at a time.
@@ -401,4 +397,17 @@ func ignoreNotExist(err error) error {
 		return nil
 	}
 	return err
+}
+
+// copyMapped is copy from or to a mapping.
+func copyMapped(dst, src []byte) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	copy(dst, src)
+	return nil
+}
+
+// zeroPage tells that the rest of a page, and a page more, is zero.
+func zeroPage(mf *mappedFile, pos int64) bool {
+	end := min((pos/vfs.PageSize+2)*vfs.PageSize, mf.size)
+	return lastNonZero(mf.data()[pos:end]) == 0
 }

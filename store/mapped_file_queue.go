@@ -7,7 +7,6 @@ import (
 	"path"
 	"slices"
 	"sort"
-	"strconv"
 	"sync"
 	"sync/atomic"
 
@@ -55,6 +54,11 @@ type mappedFileQueue struct {
 	commitFrom     int64        // start of the first file that is not all committed; guarded by commitMu
 	committedWhere atomic.Int64 // everything below is in the files, and readable
 
+	// flushed, unless nil, hears after each flush how far it came. It is called under flushMu, with what boundary returned
+	// before the flush.
+	flushed  func(where, boundary int64) error
+	boundary func() int64
+
 	flushMu      sync.Mutex
 	flushedWhere atomic.Int64 // everything below is durable
 	// storeTimestamp is that of the last record below flushedWhere when everything was flushed, ms.
@@ -83,19 +87,12 @@ func (q *mappedFileQueue) createFile(filePath string, from int64) (*mappedFile, 
 	return createMappedFile(q.fs, filePath, from, q.fileSize, q.reserve, &q.live)
 }
 
-// foundFile is a file of the directory before it is mapped.
-type foundFile struct {
-	path string
-	from int64
-	size int64
-}
-
 // load maps all files of the directory; a missing directory is an empty queue. Empty files at the end are removed, a
 // last file that is too short (a crash between its creation and its growth) is grown with zeros; repaired tells that
 // one of both happened. Any other wrong length or name is a *badFileError: it names the file, and nothing is mapped.
 // Every file counts as full and flushed; recovery finds the true end.
 func (q *mappedFileQueue) load() (repaired bool, err error) {
-	found, err := q.scan()
+	found, err := listOffsetFiles(q.fs, q.dir)
 	if err != nil {
 		return false, err
 	}
@@ -137,36 +134,6 @@ func (q *mappedFileQueue) openFound(f foundFile) (*mappedFile, error) {
 		return nil, &badFileError{f.path, f.size, fmt.Sprintf("name is not a multiple of %d", q.fileSize)}
 	}
 	return openMappedFile(q.fs, f.path, f.from, q.fileSize, !q.reserve, &q.live)
-}
-
-// scan lists the directory in offset order.
-func (q *mappedFileQueue) scan() ([]foundFile, error) {
-	names, err := q.fs.List(q.dir)
-	if err != nil {
-		if ignoreNotExist(err) == nil {
-			return nil, nil
-		}
-		return nil, fmt.Errorf("store: list %s: %w", q.dir, err)
-	}
-	found := make([]foundFile, 0, len(names))
-	for _, name := range names {
-		filePath := path.Join(q.dir, name)
-		info, err := q.fs.Stat(filePath)
-		if err != nil {
-			return nil, fmt.Errorf("store: %w", err)
-		}
-		if info.IsDir() {
-			continue
-		}
-		from, err := strconv.ParseInt(name, 10, 64)
-		if err != nil || from < 0 {
-			q.log.Warn("file with a foreign name ignored", "file", filePath)
-			continue
-		}
-		found = append(found, foundFile{filePath, from, info.Size()})
-	}
-	slices.SortFunc(found, func(a, b foundFile) int { return int(min(max(a.from-b.from, -1), 1)) })
-	return found, nil
 }
 
 // grow extends a short last file with zeros.
@@ -353,6 +320,17 @@ func (q *mappedFileQueue) add(mf *mappedFile) {
 func (q *mappedFileQueue) flush(leastPages int) error {
 	q.flushMu.Lock()
 	defer q.flushMu.Unlock()
+	if q.flushed == nil {
+		return q.flushFiles(leastPages)
+	}
+	boundary := q.boundary()
+	if err := q.flushFiles(leastPages); err != nil {
+		return err
+	}
+	return q.flushed(q.flushedWhere.Load(), boundary)
+}
+
+func (q *mappedFileQueue) flushFiles(leastPages int) error {
 	for {
 		where := q.flushedWhere.Load()
 		mf := q.find(where)
@@ -389,11 +367,6 @@ func (q *mappedFileQueue) setEnd(offset int64) error {
 		mf.setPosition(pos)
 		return nil
 	})
-}
-
-// truncateDirty is setEnd with the bytes behind offset made zero on the disk; for recovery (see mappedFile.cut).
-func (q *mappedFileQueue) truncateDirty(offset int64) error {
-	return q.endAt(offset, (*mappedFile).cut)
 }
 
 func (q *mappedFileQueue) endAt(offset int64, end func(mf *mappedFile, pos int64) error) error {
@@ -452,7 +425,7 @@ func (q *mappedFileQueue) deleteLeading(limit int, expired func(mf *mappedFile) 
 	return deleted, err
 }
 
-// destroy deletes all files and the directory.
+// destroy deletes all files, and the directory unless it holds foreign ones.
 func (q *mappedFileQueue) destroy() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -462,7 +435,7 @@ func (q *mappedFileQueue) destroy() error {
 	}
 	q.files.Store(new([]*mappedFile))
 	q.flushedWhere.Store(0)
-	if err := q.fs.RemoveAll(q.dir); err != nil {
+	if err := removeOffsetFiles(q.fs, q.dir); err != nil {
 		errs = append(errs, fmt.Errorf("store: delete %s: %w", q.dir, err))
 	}
 	return errors.Join(errs...)
@@ -476,4 +449,31 @@ func (q *mappedFileQueue) close() {
 		mf.releaseNow()
 	}
 	q.files.Store(new([]*mappedFile))
+}
+
+// removeOffsetFiles removes our files from a directory, and the directory if nothing else is in it.
+func removeOffsetFiles(fs vfs.FS, dir string) error {
+	files, err := listOffsetFiles(fs, dir)
+	for _, f := range files {
+		err = errors.Join(err, fs.Remove(f.path))
+	}
+	if names, listErr := fs.List(dir); listErr == nil && len(names) == 0 {
+		err = errors.Join(err, fs.Remove(dir))
+	}
+	return err
+}
+
+// removeQueueFiles does that for every queue of a store.
+func removeQueueFiles(o *Options) (err error) {
+	for _, name := range []string{consumeQueueDirName, batchQueuesDirName, extDirName} {
+		root := path.Join(o.RootDir, name)
+		keys, listErr := listQueues(o.FS, root)
+		for _, k := range keys {
+			topic := path.Join(root, k.topic)
+			err = errors.Join(err, removeOffsetFiles(o.FS, k.dir(root)), removeOffsetFiles(o.FS, topic),
+				syncDirs(o.FS, k.dir(root), topic))
+		}
+		err = errors.Join(err, listErr, syncDirs(o.FS, root))
+	}
+	return err
 }

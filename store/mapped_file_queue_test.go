@@ -143,7 +143,7 @@ func TestMappedFileQueueTruncateDirty(t *testing.T) {
 		fs := vfs.NewMem()
 		q := newTestQueue(fs, true)
 		fill(t, q, 8)
-		require.NoError(t, q.truncateDirty(offset))
+		require.NoError(t, q.endAt(offset, (*mappedFile).cut))
 		require.Len(t, q.list(), wantFiles)
 		require.Equal(t, offset, q.maxOffset())
 		require.Equal(t, offset, q.flushedWhere.Load())

@@ -130,6 +130,13 @@ type Options struct {
 	// DELAY property.
 	DelayTagsCode func(level int, storeTimestamp int64) int64
 
+	// ScrubBytesPerSecond is how fast the log is checked in the background (scrubBytesPerSecond); 0 switches that off.
+	ScrubBytesPerSecond int64
+	// ScrubInterval is the time from the start of one pass to the next (scrubIntervalMillis).
+	ScrubInterval time.Duration // 1 h
+
+	// offline tells that an operator confirms the plan, so the file sizes are taken as meant.
+	offline bool
 	// noPrewrite leaves the blocks of SYNC_FLUSH files as the file system made them; for measurements.
 	noPrewrite bool
 	// zeroRate, bytes a second, is from when on zeros are written ahead (see populateAheadService); 0 is defaultZeroRate.
@@ -200,6 +207,7 @@ func (o *Options) EnsureDefaults() {
 	setDefault(&o.OSPageCacheBusyTimeout, time.Second)
 	setDefault(&o.PopulateAheadBytes, 16<<20)
 	setDefault(&o.zeroRate, defaultZeroRate)
+	setDefault(&o.ScrubInterval, time.Hour)
 	setDefault(&o.GroupCommitQueue, 65536)
 	setDefault(&o.FlushLeastPagesWhenWarmMapedFile, 4096)
 	setDefault(&o.TransientStorePoolSize, 5)

@@ -1,10 +1,14 @@
 package store
 
-import "skylark/codec"
+import (
+	"skylark/codec"
+	"skylark/internal/vfs"
+)
 
 // PeekRecord is ReadRecord for event loops: it copies the whole record at p to buf[:0] if its bytes are in memory. false
 // says that it would have to wait, or that no record starts there; ReadRecord knows which.
 func (s *MessageStore) PeekRecord(p PhyOffset, buf []byte) ([]byte, bool) {
+	defer vfs.CatchFault(vfs.ArmFault(), nil)
 	head, mf, ok := s.cl.slice(p, codec.BlankRecordBytes)
 	if !ok {
 		return nil, false
@@ -20,7 +24,8 @@ func (s *MessageStore) PeekRecord(p PhyOffset, buf []byte) ([]byte, bool) {
 		return nil, false
 	}
 	rec := mf.data()[pos : pos+int64(size)]
-	if parsed, err := codec.ParseRecord(rec, false); err != nil || parsed.PhyOffset != p {
+	parsed, err := codec.ParseRecord(rec, s.o.CheckCRCOnRecover)
+	if err != nil || parsed.PhyOffset != p || isTombstone(&parsed) {
 		return nil, false
 	}
 	return append(buf[:0], rec...), true

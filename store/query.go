@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"skylark/codec"
+	"skylark/internal/vfs"
 )
 
 // maxKeyReads bounds the records one query by key reads: other keys can have the same hash, on purpose even.
@@ -14,6 +15,9 @@ const maxKeyReads = 4096
 
 // Positions in a record that are read without parsing it (spec store.md §2).
 const (
+	recordQueueIDAt        = 12
+	recordFlagAt           = 16
+	recordQueueOffsetAt    = 20
 	recordSysFlagAt        = 36
 	recordStoreTimestampAt = 56 // 12 more with an IPv6 born host
 	recordTimeBytes        = recordStoreTimestampAt + 12 + 8
@@ -61,7 +65,9 @@ func (s *MessageStore) Queues(topic string) []int32 {
 func (s *MessageStore) Topics() []string { return s.queues.topics() }
 
 // storeTime is the store timestamp of the record of an entry, ms; -1 when it is gone. It may wait for the disk.
-func (s *MessageStore) storeTime(e cqEntry) int64 {
+func (s *MessageStore) storeTime(e cqEntry) (millis int64) {
+	millis = -1
+	defer vfs.CatchFault(vfs.ArmFault(), nil)
 	if e.isBlank() || e.size < recordTimeBytes {
 		return -1
 	}
@@ -106,8 +112,10 @@ func (s *MessageStore) timeFrom(phyOffset int64) int64 {
 		}
 		if b, ok := mf.slice(phyOffset-mf.fileFrom, recordTimeBytes); ok {
 			s.warm(mf, phyOffset-mf.fileFrom, recordTimeBytes)
-			_, magic := codec.RecordSize(b)
-			timestamp := recordStoreTimestamp(b)
+			var head [recordTimeBytes]byte
+			_ = copyMapped(head[:], b) // zeros are no record
+			_, magic := codec.RecordSize(head[:])
+			timestamp := recordStoreTimestamp(head[:])
 			mf.Release()
 			if magic == codec.MagicV1 || magic == codec.MagicV2 {
 				return timestamp
@@ -176,10 +184,11 @@ func (s *MessageStore) EarliestMessageTime() int64 {
 	return s.cl.earliestTimestamp()
 }
 
-// ReadRecord copies the whole record at p to buf[:0] and returns it. Where no record starts it is ErrNotFound. A record that
+// ReadRecord copies the whole record at p to buf[:0] and returns it. Where no intact record starts it is ErrNotFound. One that
 // is in a write buffer only is committed first: who was told its offset, such as the producer that ends a transaction,
 // must not have to wait for a commit interval. Java answers such a producer with an error.
-func (s *MessageStore) ReadRecord(p PhyOffset, buf []byte) ([]byte, error) {
+func (s *MessageStore) ReadRecord(p PhyOffset, buf []byte) (_ []byte, err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	if s.cl.pool != nil && p >= s.cl.maxOffset() && p < s.cl.wroteEnd() {
 		s.cl.commitNow()
 	}
@@ -197,11 +206,31 @@ func (s *MessageStore) ReadRecord(p PhyOffset, buf []byte) ([]byte, error) {
 	}
 	s.warm(mf, pos, int64(size))
 	rec := mf.data()[pos : pos+int64(size)]
-	parsed, err := codec.ParseRecord(rec, false)
-	if err != nil || parsed.PhyOffset != p {
+	parsed, err := codec.ParseRecord(rec, s.o.CheckCRCOnRecover)
+	if err != nil || parsed.PhyOffset != p || isTombstone(&parsed) {
 		return nil, fmt.Errorf("%w: no record at %d", ErrNotFound, p)
 	}
 	return append(buf[:0], rec...), nil
+}
+
+// NextRecord is where the log goes on behind the record boundary p, at which a record, a blank, a tombstone, damage or a
+// missing file may stand. It is p at the end of the log, and if the files cannot be read. It may wait for the disk.
+func (s *MessageStore) NextRecord(p PhyOffset) PhyOffset {
+	a, end := s.cl.newAudit(nil, s.o.CheckCRCOnRecover), s.cl.recordBoundary()
+	defer a.log.files.close()
+	at, ok := a.skipHole(int64(p))
+	if !ok || at > int64(p) || at >= end {
+		return PhyOffset(at)
+	}
+	rec, err := a.log.record(at)
+	next := at + int64(rec.TotalSize)
+	if err != nil {
+		next = a.measure(at, min(end, a.log.files.fileEnd(at)), err).to
+	}
+	if a.err() != nil {
+		return p
+	}
+	return PhyOffset(next)
 }
 
 // QueryByKey returns copies of the records of a topic that have key as their UNIQ_KEY or as one of their KEYS and were
@@ -259,7 +288,9 @@ func recordHasKey(b []byte, topic, key string, beginMillis, endMillis int64) boo
 }
 
 // QueueEntries returns up to count entries of a queue from an offset on; fewer where the queue or one of its files ends,
-// or where the first ones have expired: entry i is that of offset from+i. It may wait for the disk.
+// or where the first ones have expired: entry i is that of offset from+i. Each is checked against its record and repaired
+// first; the result ends before one that cannot be yet, so it may be empty. For that of a lost message ReadRecord answers
+// ErrNotFound. It may wait for the disk.
 func (s *MessageStore) QueueEntries(topic string, queueID int32, from QueueOffset, count int) []QueueEntry {
 	cq := s.queues.find(topic, queueID)
 	if cq == nil {
@@ -284,9 +315,17 @@ func (s *MessageStore) QueueEntries(topic string, queueID int32, from QueueOffse
 	}
 	defer mf.Release()
 	s.warm(mf, pos, int64(len(b)))
-	entries := make([]QueueEntry, n)
+	good := s.checkEntries(cq, int64(from), b)
+	for heals := 0; good == 0 && heals < maxHeals && s.repairs.heal(cq, int64(from)); heals++ {
+		good = s.checkEntries(cq, int64(from), b)
+	}
+	defer vfs.CatchFault(vfs.ArmFault(), nil)
+	entries := make([]QueueEntry, good)
 	for i := range entries {
 		e := decodeCQEntry(b[i*cqEntryBytes:])
+		if e.isBlank() {
+			e.phyOffset++ // it is the end of the record before, where one of another queue may start
+		}
 		if isExtAddress(e.tagsCode) {
 			e.tagsCode = s.tagsCodeAt(cq, e)
 		}

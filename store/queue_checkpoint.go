@@ -51,7 +51,7 @@ type indexMark struct {
 //
 //   - after a clean stop a queue is opened by looking at two entries instead of reading its last three files;
 //   - a queue whose files were lost, and whose loss left no trace in the directory, is found missing and rebuilt from
-//     the log; one whose records have all expired keeps its numbering (case B15);
+//     the log; one whose records have all expired keeps its numbering;
 //   - an IndexFile that was being filled survives a crash up to its mark;
 //   - topics that were deleted do not come back when their records are dispatched again.
 //
@@ -67,7 +67,8 @@ type indexMark struct {
 //	batchqueue <queueID> <min> <max> <minPhy> <maxPhy> <next> "<topic>"
 //	crc <hex>
 //
-// A file that is missing or damaged counts as empty: recovery then does as Java does.
+// Deletions cannot be rebuilt from the log, so a second copy (.bak) stands in for a damaged file. Without either, recovery
+// does as Java does.
 type queueMarks struct {
 	present bool
 	logEnd  PhyOffset
@@ -102,10 +103,20 @@ func (c *queueCheckpoint) load() (m queueMarks, damaged, err error) {
 	}
 	m, err = parseQueueMarks(data)
 	if err != nil {
-		return queueMarks{}, fmt.Errorf("store: %s: %w", c.path, err), nil
+		return c.loadCopy(), fmt.Errorf("store: %s: %w", c.path, err), nil
 	}
 	c.last = data
 	return m, nil, nil
+}
+
+// loadCopy reads the second copy; no marks if that fails too.
+func (c *queueCheckpoint) loadCopy() queueMarks {
+	data, _ := vfs.ReadFile(c.fs, c.path+vfs.BackupSuffix) // no data does not parse
+	m, err := parseQueueMarks(data)
+	if err != nil {
+		return queueMarks{}
+	}
+	return m
 }
 
 // save makes m durable. make is called under the lock, so that an older state never replaces a newer one.
@@ -117,8 +128,10 @@ func (c *queueCheckpoint) save(make func() queueMarks) error {
 	if bytes.Equal(data, c.last) {
 		return nil
 	}
-	if err := vfs.WriteFileAtomic(c.fs, c.path, data, false); err != nil {
-		return fmt.Errorf("store: write %s: %w", c.path, err)
+	for _, name := range []string{c.path, c.path + vfs.BackupSuffix} {
+		if err := vfs.WriteFileAtomic(c.fs, name, data, false); err != nil {
+			return fmt.Errorf("store: write %s: %w", name, err)
+		}
 	}
 	c.last = data
 	return nil

@@ -49,6 +49,10 @@ func TestQueueMarksRoundTrip(t *testing.T) {
 	m, damaged, err = newQueueCheckpoint(fs, "/").load()
 	require.NoError(t, err)
 	require.ErrorContains(t, damaged, queueCheckpointFileName)
+	require.Equal(t, testMarks(), m, "from the second copy")
+	require.NoError(t, fs.Remove(c.path+vfs.BackupSuffix))
+	m, _, err = newQueueCheckpoint(fs, "/").load()
+	require.NoError(t, err)
 	require.False(t, m.present)
 }
 

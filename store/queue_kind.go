@@ -65,7 +65,7 @@ func (t *consumeQueueTable) loadQueue(kind CQType, topic string, queueID int32) 
 	if stale, err = t.isStale(kind, topic, queueID); err != nil {
 		return false, err
 	} else if !stale {
-		return false, fmt.Errorf("store: %s: the queue type of the topic is %s, these are queues of %s", dir, want, kind)
+		return false, queueKindError(dir, want, kind)
 	}
 	t.log.Warn("queues of a deleted topic removed", "dir", dir)
 	if err := t.fs.RemoveAll(dir); err != nil {
@@ -87,4 +87,8 @@ func (t *consumeQueueTable) isStale(kind CQType, topic string, queueID int32) (b
 	defer cq.close()
 	e, ok := cq.entry(cq.firstStored())
 	return !ok || PhyOffset(e.phyOffset) < before, nil
+}
+
+func queueKindError(dir string, want, found CQType) error {
+	return fmt.Errorf("store: %s: the queue type of the topic is %s, these are queues of %s", dir, want, found)
 }

@@ -1,302 +1,199 @@
 package store
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
-	"path"
+	"maps"
 	"time"
 
-	"skylark/codec"
 	"skylark/internal/vfs"
 )
-
-// scanAheadBytes are read at once during the scan of the log; page by page it would be the slower half of a start.
-const scanAheadBytes = 4 << 20
 
 // maxTimestampLead is how far ahead of the clock the last record's store time may be and still hold the next ones back;
 // more means that the clock was wrong then, and the order of times gives way.
 const maxTimestampLead = time.Minute
 
-// logScan walks over the records at the end of the log and finds where they stop being records.
-type logScan struct {
-	cl *commitLog
-	o  *Options
-	// record gets every record in order.
-	record func(d *dispatchRecord) error
-
-	end     PhyOffset // behind the last record
-	stopped error     // what stands at end instead of a record, nil for zeros and the end of the files
-	lastAt  PhyOffset // the last record, -1 without
-	last    int64     // its store timestamp
-	passed  []*mappedFile
+// inspect is the part of Open that can refuse. It writes nothing.
+func (s *MessageStore) inspect() (*inspection, error) {
+	in, err := inspectFiles(&s.o)
+	if err != nil {
+		return nil, err
+	}
+	if err := in.walk(in.from); err != nil {
+		return nil, err
+	}
+	return in, in.refuseLoss()
 }
 
-// run scans from a record's start on. An error is one of record; damage is not an error but the end.
-func (s *logScan) run(from PhyOffset) error {
-	s.end = from
-	mf := s.cl.files.find(int64(from))
-	if mf == nil {
-		mf = s.cl.files.after(int64(from))
-	}
-	for mf != nil {
-		s.passed = append(s.passed, mf)
-		s.end = max(s.end, PhyOffset(mf.fileFrom))
-		more, err := s.file(mf)
-		if err != nil || !more {
-			return err
-		}
-		s.end = PhyOffset(mf.fileFrom + mf.size)
-		mf = s.cl.files.after(int64(s.end))
-	}
-	return nil
-}
-
-// file scans from s.end to the end of one file; more tells that the file ended with a blank record.
-func (s *logScan) file(mf *mappedFile) (more bool, err error) {
-	data := mf.data()
-	var d dispatchRecord
-	ahead := int64(0)
-	for {
-		pos := int64(s.end) - mf.fileFrom
-		if pos >= ahead {
-			ahead = min(pos+scanAheadBytes, mf.size)
-			if err := mf.prefetch(pos, ahead-pos); err != nil {
-				s.o.Log.Debug("no read-ahead", "file", mf.path, "err", err)
-			}
-		}
-		if mf.size-pos < codec.BlankRecordBytes {
-			return true, nil
-		}
-		if size, magic := codec.RecordSize(data[pos:]); size == 0 && magic == 0 {
-			return false, nil
-		}
-		rec, err := codec.ParseRecord(data[pos:], s.o.CheckCRCOnRecover)
-		switch {
-		case err != nil:
-			s.stopped = err
-			return false, nil
-		case rec.IsBlank():
-			return true, nil
-		case rec.PhyOffset != s.end:
-			s.stopped = fmt.Errorf("%w: record of offset %d", ErrCorrupt, rec.PhyOffset)
-			return false, nil
-		case len(rec.Topic) == 0 || bytes.IndexByte(rec.Topic, 0) >= 0: // the checksum covers the body only
-			s.stopped = fmt.Errorf("%w: record of topic %q", ErrCorrupt, rec.Topic)
-			return false, nil
-		case tornProperties(data[pos:], &rec):
-			s.stopped = fmt.Errorf("%w: properties of the last record are torn", ErrCorrupt)
-			return false, nil
-		}
-		d.fill(&rec, s.end, s.o)
-		if err := s.record(&d); err != nil {
-			return false, err
-		}
-		s.lastAt, s.last = s.end, rec.StoreTimestamp
-		s.end += PhyOffset(rec.TotalSize)
-	}
-}
-
-// tornProperties tells that a record, at the start of b, lost the end of its properties: they hold a zero byte, as a
-// page does that never reached the disk, and no record follows. The checksum covers the body only. A zero byte alone is
-// no proof, for a client may send one.
-func tornProperties(b []byte, rec *codec.Record) bool {
-	if bytes.IndexByte(rec.Properties, 0) < 0 {
-		return false
-	}
-	next, err := codec.ParseRecord(b[rec.TotalSize:], false)
-	return err != nil || !next.IsBlank() && next.PhyOffset != rec.PhyOffset+PhyOffset(rec.TotalSize)
-}
-
-// recover brings log and queues to the same end (Java DefaultMessageStore.recover). clean tells that the last run
-// removed its `abort` file.
+// recover brings log and queues to the same end (Java DefaultMessageStore.recover), in three steps:
 //
-// # Where the scan of the log starts
+//	inspect  read the checkpoints and the end of the log; tell a torn tail from damage (inspection, audit)
+//	plan     list the changes that leave a log of intact, durable records (inspection.plan)
+//	apply    make them, keeping whatever they remove; then bring queues and index in line with that log
 //
-// After a clean stop: behind the last record that has a queue entry, when that record is intact; else at the start of
-// its file, as Java does. So a clean start reads one record, whatever the size of the log.
-// After a crash: at the newest file whose first record was stored before the checkpoint says that log and queues were
-// flushed, as Java does. Everything from there on is dispatched again: the queues drop what they have of it first,
-// because a crash may have torn it.
-//
-// # Where it ends
-//
-// At the first bytes that are no record of this offset: zeros, a length or checksum that does not fit. The log is cut
-// there; the removed bytes go to RootDir/recovery and Listener.Truncated hears of them. Behind the end every byte becomes
-// zero on the disk, and everything before it is synced: a process that was killed leaves its last writes in the page
-// cache only, and a later power cut must not take them from under messages that were acknowledged since.
-//
-// # What the queues do
-//
-// They compare what they have with the marks of their own checkpoint and with the records that were scanned. A queue that
-// lacks entries, down to a deleted tree, is filled by a walk over the log from its first missing entry on (case B15).
-// The index makes up for what it lacks in the background, after Start.
-//
-// # What consumers see
-//
-// Everything; with Options.ConfirmedOnly what they saw before, see confirmScan.
-func (s *MessageStore) recover(clean bool) error {
-	for _, hole := range s.cl.files.holes() {
-		s.log.Error("commit log files are missing; consumers skip what was there", "from", offsetFileName(hole.from),
-			"to", offsetFileName(hole.to), "sizeBytes", hole.to-hole.from)
-		s.o.Listener.Truncated(path.Join(s.cl.files.dir, offsetFileName(hole.from)), 0, hole.to-hole.from,
-			"commit log file is missing")
-	}
-	maxPhy, err := s.queues.recover(clean)
+// The first step is done when recover is called. Damage before the inspected part is left to reads and the scrubber.
+func (s *MessageStore) recover(in *inspection) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	began := s.o.Clock.Now()
+	steps, end, err := in.plan()
 	if err != nil {
 		return err
 	}
-	if s.cl.files.last() == nil {
-		return errors.Join(s.recoverWithoutLog(), s.setShown(&confirmScan{}))
-	}
-	began := s.o.Clock.Now()
-	shown := confirmScan{dispatch: s.queues.dispatch, to: s.mayShow(maxPhy)}
-	scan := logScan{cl: s.cl, o: &s.o, record: shown.record, lastAt: -1}
-	from := s.abnormalStart()
-	if clean {
-		from = s.normalStart(maxPhy, &scan)
-	} else if err := s.queues.truncate(from); err != nil {
+	if err := s.claim(in); err != nil {
 		return err
 	}
-	shown.begin(from, scan.last)
-	if err := scan.run(from); err != nil {
+	if err := s.apply(append(steps, step{findings: in.ignored})); err != nil {
 		return err
 	}
-	shown.ended(&scan)
-	if err := s.endLog(&scan, clean); err != nil {
+	s.repairs.awaitReplica(in.audit)
+	if err := s.loadFiles(end); err != nil {
 		return err
 	}
-	if err := s.queues.truncate(shown.end); err != nil {
+	if err := s.recoverQueues(in); err != nil {
 		return err
 	}
-	marks := s.queues.loaded
-	if err := s.queues.rebuild(clean, shown.end); err != nil {
-		return err
-	}
-	if err := s.index.load(clean, marks); err != nil {
-		return err
-	}
-	s.setRecovered(&scan)
-	if err := s.setShown(&shown); err != nil {
-		return err
-	}
-	s.log.Info("store recovered", "clean", clean, "scannedFrom", from, "end", scan.end, "shownTo", shown.end,
+	s.reads.setUp(&s.o, s.cl.maxOffset())
+	s.log.Info("store recovered", "clean", in.clean, "scannedFrom", in.from, "end", end, "shownTo", s.reput.where(),
 		"minPhyOffset", s.cl.minOffset(), "elapsed", s.o.Clock.Now().Sub(began))
+	return s.finishRecovery(in, end)
+}
+
+// claim makes and locks the directories of a store that has passed its inspection.
+func (s *MessageStore) claim(in *inspection) error {
+	if err := s.lock.create(&s.o); err != nil {
+		return err
+	}
+	s.queues.foreign = in.foreign
+	for i, field := range s.checkpoint.fields() {
+		field.Store(in.checkpoint.fields()[i].Load())
+	}
 	return nil
 }
 
-// recoverWithoutLog: queues without a log belong to nothing (Java deletes them as well).
-func (s *MessageStore) recoverWithoutLog() error {
-	if len(s.queues.all()) > 0 {
-		s.log.Warn("the commit log has no files; its queues are deleted", "dir", s.cl.files.dir)
-	}
-	if err := s.queues.destroy(); err != nil {
+// loadFiles maps the log, which ends at end, and the queues.
+func (s *MessageStore) loadFiles(end int64) error {
+	if _, err := s.cl.files.load(); err != nil {
 		return err
 	}
-	return errors.Join(s.queues.rebuild(false, 0), s.index.load(false, queueMarks{}))
+	if err := s.cl.files.setEnd(end); err != nil {
+		return err
+	}
+	return s.queues.load()
 }
 
-// normalStart is where the scan starts after a clean stop. A record that is trusted without a scan is noted as the last.
-func (s *MessageStore) normalStart(maxPhy PhyOffset, scan *logScan) PhyOffset {
-	if rec, ok := s.recordBefore(maxPhy); ok {
-		scan.lastAt, scan.last = rec.PhyOffset, rec.StoreTimestamp
-		return maxPhy
+// recoverQueues gives every record that consumers may see (confirmScan) its entry. After a crash the queues first drop
+// what they have of the inspected part, because it may be torn. A queue that lacks more, down to a deleted tree, is filled
+// by a walk from its first missing entry on. The index catches up in the background, after Start.
+func (s *MessageStore) recoverQueues(in *inspection) error {
+	t, end := s.queues, s.cl.maxOffset()
+	maxPhy, err := t.recover(in.clean)
+	if err != nil {
+		return err
 	}
-	files := s.cl.files.list()
-	for i := len(files) - 1; i > 0; i-- {
-		if PhyOffset(files[i].fileFrom) <= maxPhy {
-			return PhyOffset(files[i].fileFrom)
+	if s.cl.files.last() == nil { // a new store, or a slave that has dropped its log
+		return errors.Join(t.destroy(), t.rebuild(false, 0), s.index.load(false, queueMarks{}), s.setShown(&confirmScan{}))
+	}
+	inspected := PhyOffset(in.from)
+	t.mend = func(from PhyOffset) error {
+		to := inspected
+		inspected = min(from, inspected)
+		return s.repairs.mendLog(int64(from), int64(to))
+	}
+	shown := confirmScan{dispatch: t.dispatch, to: s.mayShow(maxPhy), end: inspected}
+	if in.clean || in.rebuild {
+		shown.from, shown.end = maxPhy, max(min(inspected, maxPhy), s.cl.minOffset())
+	} else if err := t.truncate(inspected); err != nil {
+		return err
+	}
+	if err := t.replay(shown.end, end, shown.record); err != nil {
+		return err
+	}
+	shown.ended(end)
+	if err := t.truncate(shown.end); err != nil {
+		return err
+	}
+	marks := t.loaded
+	t.loaded.queues = maps.Clone(in.lostEnds)
+	for k, mark := range marks.queues {
+		if mark.maxOffset >= in.lostEnds[k].maxOffset {
+			t.loaded.queues[k] = mark
 		}
 	}
-	return PhyOffset(files[0].fileFrom)
+	if err := t.rebuild(in.clean, shown.end); err != nil {
+		return err
+	}
+	if err := s.index.load(in.clean, marks); err != nil {
+		return err
+	}
+	s.setRecovered(&shown)
+	return s.setShown(&shown)
 }
 
-// recordBefore is the intact record that ends at p, found by the queue entry that says so. Its slices must not be used.
-func (s *MessageStore) recordBefore(p PhyOffset) (rec codec.Record, ok bool) {
-	for _, cq := range s.queues.all() {
-		if cq.maxPhy.Load() != int64(p) {
-			continue
-		}
-		e, ok := cq.entry(cq.maxOffset.Load() - 1)
-		if !ok || e.isBlank() {
-			return rec, false
-		}
-		b, mf, ok := s.cl.slice(PhyOffset(e.phyOffset), int(e.size))
-		if !ok {
-			return rec, false
-		}
-		defer mf.Release()
-		rec, err := codec.ParseRecord(b, true)
-		return rec, err == nil && rec.TotalSize == int(e.size) && rec.PhyOffset == PhyOffset(e.phyOffset)
+// replay calls f with the records of [from, end), after it has had their damage dealt with.
+func (t *consumeQueueTable) replay(from, end PhyOffset, f func(d *dispatchRecord) error) error {
+	log := newLogReader(t.o, false)
+	if from = max(from, t.cl.minOffset()); from < end && !log.intact(int64(from)) {
+		from = PhyOffset(log.files.fileStart(int64(from))) // it may come from a damaged entry
 	}
-	return rec, false
-}
-
-// abnormalStart is the start of the newest file that was begun before everything was flushed, by the checkpoint.
-func (s *MessageStore) abnormalStart() PhyOffset {
-	flushedAt := s.checkpoint.minTimestamp()
-	if s.o.MessageIndexEnable && s.o.MessageIndexSafe {
-		flushedAt = s.checkpoint.minTimestampIndex()
+	log.files.close()
+	if err := t.mend(from); err != nil {
+		return err
 	}
-	files := s.cl.files.list()
-	for i := len(files) - 1; i > 0; i-- {
-		rec, err := codec.ParseRecord(files[i].data(), false)
-		if err == nil && !rec.IsBlank() && rec.StoreTimestamp != 0 && rec.StoreTimestamp <= flushedAt {
-			return PhyOffset(files[i].fileFrom)
+	w := logWalker{cl: t.cl, o: t.o, at: from, written: t.cl.maxOffset()}
+	defer w.release()
+	var d dispatchRecord
+	for {
+		ok, err := w.next(end, &d)
+		if err != nil || !ok {
+			return err
+		}
+		d.setTagsCode(t.o)
+		if err := f(&d); err != nil {
+			return err
 		}
 	}
-	return PhyOffset(files[0].fileFrom)
 }
 
-// endLog makes the end that the scan found the end of the files.
-func (s *MessageStore) endLog(scan *logScan, clean bool) error {
-	files := s.cl.files
-	end := int64(scan.end)
-	last := files.find(end)
-	if clean && scan.stopped == nil && last == files.last() && zeroPage(last, end-last.fileFrom) {
-		return files.setEnd(end)
-	}
-	s.keepRemoved(scan)
-	for _, mf := range scan.passed {
-		if mf != last { // cut syncs the last one
-			if err := mf.withFile(vfs.File.Sync); err != nil {
-				return fmt.Errorf("store: sync %s: %w", mf.path, err)
-			}
-		}
-	}
-	return files.truncateDirty(end)
-}
-
-// zeroPage tells that the rest of a page, and a page more, is zero.
-func zeroPage(mf *mappedFile, pos int64) bool {
-	end := min((pos/vfs.PageSize+2)*vfs.PageSize, mf.size)
-	return lastNonZero(mf.data()[pos:end]) == 0
-}
-
-// lastNonZero is the length of b without its trailing zeros.
-func lastNonZero(b []byte) int {
-	for len(b) > 0 && b[len(b)-1] == 0 {
-		b = b[:len(b)-1]
-	}
-	return len(b)
-}
-
-// setRecovered notes where the log ends and that all of it is durable.
-func (s *MessageStore) setRecovered(scan *logScan) {
-	if scan.lastAt < 0 {
+// setRecovered notes the last record of the log, all of which is durable.
+func (s *MessageStore) setRecovered(scan *confirmScan) {
+	last := scan.lastTimestamp
+	if last == 0 {
 		return
 	}
 	if !s.o.ConfirmedOnly {
 		s.checkpoint.confirmPhyOffset.Store(int64(scan.lastAt))
 	}
-	lead := scan.last - s.o.Clock.Millis()
-	if lead <= maxTimestampLead.Milliseconds() {
-		s.cl.lastTimestamp = scan.last
+	if now := s.o.Clock.Millis(); last-now <= maxTimestampLead.Milliseconds() {
+		s.cl.lastTimestamp = last
+	} else {
+		last = now
+		s.checkpoint.cut(now) // or it would vouch for records that are yet to be written
 	}
-	if scan.last > s.checkpoint.physicMsgTimestamp.Load() && lead <= checkpointFuture.Milliseconds() {
-		s.checkpoint.physicMsgTimestamp.Store(scan.last)
+	if last > s.checkpoint.physicMsgTimestamp.Load() {
+		s.checkpoint.physicMsgTimestamp.Store(last)
 	}
-	if last := s.cl.files.last(); last != nil {
-		last.storeTimestamp.Store(scan.last)
+	s.cl.files.last().storeTimestamp.Store(last)
+}
+
+// finishRecovery makes the checkpoints true of the recovered store, before anything is put.
+func (s *MessageStore) finishRecovery(in *inspection, end int64) error {
+	if len(in.lostEnds) > 0 { // the log cannot tell them again
+		if err := s.queues.flush(manyWorkers()); err != nil {
+			return err
+		}
 	}
+	if in.foreign && in.marks.present || len(in.ignored) > 0 || len(in.lostEnds) > 0 {
+		s.queues.marksMoved.Store(true)
+	}
+	if err := s.queues.finishRecovery(); err != nil {
+		return err
+	}
+	mark := logMark{durable: end, dispatched: min(in.from, int64(s.reput.where()), s.repairs.mendedFrom),
+		sizes: s.o.fileSizes()}
+	if in.clean && in.mark != nil && s.repairs.mendedFrom >= in.from {
+		mark.dispatched = min(in.mark.dispatched, int64(s.reput.where()))
+	}
+	if err := s.checkpoint.log.open(s.fs, s.o.RootDir, mark); err != nil {
+		return err
+	}
+	return s.lock.sign(&s.o, in.foreign)
 }

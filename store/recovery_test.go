@@ -5,8 +5,10 @@ import (
 	"log/slog"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -28,6 +30,13 @@ func killStore(t *testing.T, fs *vfs.MemFS, s *MessageStore) *vfs.MemFS {
 	clone := fs.CloneAll()
 	closeStore(t, s)
 	return clone
+}
+
+// unflushedStore is a store whose log is not flushed before it closes.
+func unflushedStore(t *testing.T, fs vfs.FS) *MessageStore {
+	o := testOptions(fs, "/store")
+	o.FlushIntervalCommitLog = time.Hour
+	return openStore(t, o)
 }
 
 // recoverStore opens a store and returns what it cut.
@@ -70,12 +79,12 @@ func requireGapless(t *testing.T, s *MessageStore, end PhyOffset) {
 	}
 }
 
-// TestRecoverTornRecord is case B14.
+// TestRecoverTornRecord damages a last record that was never flushed.
 func TestRecoverTornRecord(t *testing.T) {
 	f := func(name string, damage func(t *testing.T, fs vfs.FS, at PhyOffset, size int), wantReason string) {
 		t.Helper()
 		fs := vfs.NewMem()
-		s := openStore(t, testOptions(fs, "/store"))
+		s := unflushedStore(t, fs)
 		var last PutResult
 		for i := range 100 {
 			last = mustPut(t, s, testMessage("T", int32(i%4), fmt.Sprintf("%03d%s", i, strings.Repeat("x", 300))))
@@ -129,18 +138,18 @@ func TestRecoverTornRecord(t *testing.T) {
 	}, "no record starts here")
 }
 
-// TestRecoverNeverShowsWhatWasCut: records behind a damaged one are whole and of the right offsets. After a new record
+// TestRecoverNeverShowsWhatWasCut: records behind a torn one are whole and of the right offsets. After a new record
 // of the damaged one's length they must not come back.
 func TestRecoverNeverShowsWhatWasCut(t *testing.T) {
 	fs := vfs.NewMem()
-	s := openStore(t, testOptions(fs, "/store"))
+	s := unflushedStore(t, fs)
 	var all []PutResult
 	for i := range 30 {
 		all = append(all, mustPut(t, s, testMessage("T", 0, fmt.Sprintf("%03d%s", i, strings.Repeat("x", 300)))))
 	}
 	fs = killStore(t, fs, s)
 	bad := all[10]
-	patch(t, fs, logFile(bad.PhyOffset), int64(bad.PhyOffset)+100, []byte{'!'})
+	patch(t, fs, logFile(bad.PhyOffset), int64(bad.PhyOffset)+100, make([]byte, sectorBytes))
 	s, cuts := recoverStore(t, fs)
 	require.Len(t, cuts, 1)
 	require.InDelta(t, int64(all[29].EndOffset-bad.PhyOffset), cuts[0].n, 2, "the length of no properties is zeros")
@@ -151,29 +160,6 @@ func TestRecoverNeverShowsWhatWasCut(t *testing.T) {
 	require.Empty(t, cuts)
 	require.Equal(t, bad.EndOffset, s.MaxPhyOffset())
 	require.Len(t, bodies(t, s, "T", 0), 11)
-}
-
-// TestRecoverDamageInTheMiddle: later files are kept whole in recovery/.
-func TestRecoverDamageInTheMiddle(t *testing.T) {
-	fs := vfs.NewMem()
-	s := openStore(t, testOptions(fs, "/store"))
-	var all []PutResult
-	for i := range 150 {
-		all = append(all, mustPut(t, s, testMessage("T", 0, fmt.Sprintf("%03d%s", i, strings.Repeat("x", 300)))))
-	}
-	fs = killStore(t, fs, s)
-	bad := all[60]
-	patch(t, fs, logFile(bad.PhyOffset), int64(bad.PhyOffset%(16<<10))+100, []byte{'!'})
-	s, cuts := recoverStore(t, fs)
-	require.Len(t, cuts, 3, "the rest of one file, two whole ones, not the spare one")
-	require.Equal(t, bad.PhyOffset, s.MaxPhyOffset())
-	requireGapless(t, s, bad.PhyOffset)
-	require.Len(t, bodies(t, s, "T", 0), 60)
-	names, err := fs.List("/store/recovery")
-	require.NoError(t, err)
-	require.Equal(t, []string{offsetFileName(int64(bad.PhyOffset)) + ".cut", offsetFileName(2*16<<10) + ".cut",
-		offsetFileName(3*16<<10) + ".cut"}, names)
-	mustPut(t, s, testMessage("T", 0, "on it goes"))
 }
 
 // TestRecoverSpareFile: the file made ahead is no damage (kill -9), nor is an empty one.
@@ -224,18 +210,6 @@ func TestRecoverHole(t *testing.T) {
 	f(false)
 }
 
-func TestRecoverWithoutLogDropsQueues(t *testing.T) {
-	fs := vfs.NewMem()
-	s := openStore(t, testOptions(fs, "/store"))
-	mustPut(t, s, testMessage("T", 0, "x"))
-	awaitDispatch(t, s)
-	closeStore(t, s)
-	require.NoError(t, fs.RemoveAll("/store/commitlog"))
-	s, _ = recoverStore(t, fs)
-	require.Empty(t, s.queues.all())
-	require.EqualValues(t, 0, mustPut(t, s, testMessage("T", 0, "x")).QueueOffset)
-}
-
 func TestRecoverRefusesForeignSizes(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openStore(t, testOptions(fs, "/store"))
@@ -252,19 +226,6 @@ func TestRecoverRefusesForeignSizes(t *testing.T) {
 	require.Zero(t, files)
 	require.Eventually(t, func() bool { _, mappings = fs.Handles(); return mappings == 0 }, testWait, testTick)
 	openStore(t, testOptions(fs, "/store")) // and the lock is free again
-}
-
-func TestRecoveryKeepsAtMost(t *testing.T) {
-	fs := vfs.NewMem()
-	s := openStore(t, testOptions(fs, "/store"))
-	for range maxKeptFiles + 5 {
-		name, err := s.keepName("x")
-		require.NoError(t, err)
-		patch(t, fs, name, 0, []byte("x"))
-	}
-	names, err := fs.List("/store/recovery")
-	require.NoError(t, err)
-	require.Len(t, names, maxKeptFiles)
 }
 
 // TestRecoverAfterPowerCut: whatever a power cut leaves, a store opens, everything acknowledged under SYNC_FLUSH is
@@ -328,4 +289,35 @@ func TestRecoverKeepsTimestampsMonotone(t *testing.T) {
 	rec, err := readRecord(s, first.PhyOffset)
 	require.NoError(t, err)
 	require.Equal(t, first.StoreTimestamp, rec.StoreTimestamp)
+}
+
+// A torn tail is kept whole, however long it is and however many there were before.
+func TestTornTailIsKeptWhole(t *testing.T) {
+	fs := vfs.NewMem()
+	s := unflushedStore(t, fs)
+	fillStore(t, s, 300, "m")
+	want := []byte(logBytes(s))
+	fs = killStore(t, fs, s)
+	require.NoError(t, fs.MkdirAll("/store/recovery"))
+	for i := range 40 {
+		patch(t, fs, fmt.Sprintf("/store/recovery/earlier-%d", i), 0, []byte("x"))
+	}
+	patch(t, fs, logFile(0), 4096, make([]byte, 4096))
+	clear(want[4096:8192])
+
+	s, cuts := recoverStore(t, fs)
+	require.Greater(t, len(cuts), 3)
+	got := make([]byte, len(want))
+	copy(got, logBytes(s))
+	names, err := fs.List("/store/recovery")
+	require.NoError(t, err)
+	require.Len(t, names, 40+len(cuts))
+	for _, name := range names[:len(cuts)] {
+		at, err := strconv.Atoi(strings.TrimSuffix(name, ".cut"))
+		require.NoError(t, err)
+		kept, err := vfs.ReadFile(fs, "/store/recovery/"+name)
+		require.NoError(t, err)
+		copy(got[at:], kept)
+	}
+	require.Equal(t, want, got)
 }

@@ -115,7 +115,7 @@ func (s *MessageStore) Lead() error {
 	if _, err := s.cutTail(); err != nil {
 		return err
 	}
-	if err := s.limitDeletions(); err != nil {
+	if err := s.LimitDeletions(); err != nil {
 		return err
 	}
 	if err := s.numberQueues(); err != nil {

@@ -185,18 +185,21 @@ func (s *MessageStore) copyRoom(at PhyOffset, n int) (*mappedFile, error) {
 }
 
 // showPiece makes a piece, which is written already or is not, the end of the log. The caller holds the put lock.
-func (s *MessageStore) showPiece(mf *mappedFile, pos int64, b []byte, written bool) error {
+func (s *MessageStore) showPiece(mf *mappedFile, pos int64, b []byte, written bool) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	end := pos + int64(len(b))
 	if end == mf.size {
 		mf.contentEnd = end // published by wrotePosition
 	}
 	if !written {
-		s.cl.write(mf, pos, b, s.tail.storeTimestamp)
+		if err := s.cl.write(mf, pos, b, s.tail.storeTimestamp); err != nil {
+			return err
+		}
 	} else {
 		mf.wrotePosition.Store(end)
 		s.cl.populate.passed(mf.fileFrom + end)
 	}
-	err := s.tail.scan(mf, pos, b)
+	err = s.tail.scan(mf, pos, b)
 	mf.storeTimestamp.Store(s.tail.storeTimestamp)
 	s.cl.lastTimestamp = max(s.cl.lastTimestamp, s.tail.storeTimestamp)
 	s.cl.confirmLimit.Store(int64(s.tail.next))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/vfs"
 )
 
 const (
@@ -175,6 +176,7 @@ func (s *reputMessageService) dispatchRun() error {
 // announce tells those who work behind the queues.
 func (s *reputMessageService) announce() {
 	if len(s.arrivals) > 0 {
+		defer vfs.CatchFault(vfs.ArmFault(), nil)
 		s.o.Listener.Arrived(s.arrivals)
 		clear(s.arrivals) // no references into the log
 		s.wrote()
@@ -183,15 +185,17 @@ func (s *reputMessageService) announce() {
 }
 
 // writeEntries writes the entries of a run: at most limit, and of one file, because arrivals point into it.
-func (s *reputMessageService) writeEntries(end PhyOffset) error {
+func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	s.arrivals = s.arrivals[:0]
-	s.walker.stay = s.pending
+	s.walker.stay, s.walker.hurried = s.pending, !s.mayWait
 	for range s.limit {
 		if !s.pending {
 			ok, err := s.walker.next(end, &s.record)
-			if err != nil {
-				s.log.Error("damaged record not dispatched, the rest of its file is left out", "err", err)
-				s.o.Listener.WriteError(err)
+			if IsCorrupt(err) {
+				s.log.Error("damaged record not dispatched", "err", err)
+			} else if err != nil {
+				return err
 			}
 			if !ok {
 				s.needs.Store(int64(s.walker.needs))

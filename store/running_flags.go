@@ -29,7 +29,7 @@ const flagsThatStopWrites = flagNotWritable | flagLogicsQueueError | flagIndexFi
 
 const (
 	// flagsUnderLock are those that a put under way meets as well.
-	flagsUnderLock = flagClosed | flagPaused
+	flagsUnderLock = flagClosed | flagPaused | flagNotWritable
 	// flagsThatStopCopies are those with which a slave takes no more of its master's log: a pause holds up no copying.
 	flagsThatStopCopies = flagsThatStopWrites &^ (flagSlave | flagPaused)
 	// flagsThatStopFlushes are those with which nothing gets durable any more. They stay up.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path"
 	"strconv"
+	"sync/atomic"
 )
 
 // diskRatio is the used share of the partition of a directory, 0..1; -1 if it cannot be told.
@@ -33,7 +34,7 @@ func (s *MessageStore) RuntimeInfo() map[string]string {
 	queueRatio := s.diskRatio(path.Join(s.o.RootDir, consumeQueueDirName))
 	info := map[string]string{
 		"bootTimestamp":            strconv.FormatInt(st.startMillis, 10),
-		"runtime":                  st.uptime(now.UnixMilli()),
+		"runtime":                  st.uptime(s.o.Clock.Millis()),
 		"putMessageEntireTimeMax":  strconv.FormatInt(st.putMaxMillis.Load(), 10),
 		"putMessageTimesTotal":     strconv.FormatInt(puts, 10),
 		"putMessageFailedTimes":    strconv.FormatInt(st.putFailed.Load(), 10),
@@ -62,6 +63,11 @@ func (s *MessageStore) RuntimeInfo() map[string]string {
 		"remainTransientStoreBufferNumbs":        strconv.Itoa(s.RemainTransientStoreBufferNumbs()),
 		"remainHowManyDataToFlush":               bytesText(s.cl.remainToFlush()),
 		"writerPageFaults":                       strconv.FormatInt(s.WriterPageFaults(), 10), // ours
+	}
+	for key, counter := range map[string]*atomic.Int64{"scrubPasses": &s.scrub.passes, "scrubOffset": &s.scrub.position,
+		"damagedRecords": &s.repairs.damagedRecords, "restoredLogBytes": &s.repairs.restoredBytes,
+		"rebuiltQueueEntries": &s.repairs.rebuiltEntries} { // ours
+		info[key] = strconv.FormatInt(counter.Load(), 10)
 	}
 	if s.cl.pool != nil {
 		info["remainHowManyDataToCommit"] = bytesText(s.cl.remainToCommit())

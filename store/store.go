@@ -3,10 +3,8 @@ package store
 import (
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math"
-	"path"
 	"strings"
 	"sync"
 
@@ -21,7 +19,7 @@ type MessageStore struct {
 	log *slog.Logger
 
 	flags      runningFlags
-	lock       io.Closer
+	lock       directoryLocks
 	abort      abortFile
 	checkpoint *storeCheckpoint
 	mark       *queueCheckpoint
@@ -34,6 +32,8 @@ type MessageStore struct {
 	writeCheckpoint *checkpointService
 	clean           *cleanService
 	readAhead       *readAheadService
+	repairs         *repairer
+	scrub           *scrubService
 
 	showsAtOnce bool // see commitLog.shownAtOnce
 
@@ -48,36 +48,44 @@ type MessageStore struct {
 	closed  bool
 }
 
-// Open locks the directory of o.RootDir, creates what is missing, loads the files and recovers them to one common end;
-// see recover for the rules. Nothing runs yet and nothing can be put: Start does that. Errors: ErrLocked when another
-// broker uses the directory, ErrCorrupt with the file's name when a file has a length or name that this configuration
-// cannot have made, and those of the file system.
+// Open locks the directories, checks them against o, and only then creates what is missing and recovers the files to one
+// common end; see recover for the rules. Nothing runs yet and nothing can be put: Start does that. Errors: ErrLocked when
+// another broker uses a directory, ErrCorrupt when files are missing or cannot have been made with this configuration,
+// and those of the file system. After the first two the directories are as they were.
 func Open(o Options) (*MessageStore, error) {
+	s, err := lockStore(o)
+	if err != nil {
+		return nil, err
+	}
+	in, err := s.inspect()
+	if err == nil {
+		err = s.recover(in)
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.release())
+	}
+	return s, nil
+}
+
+// lockStore makes a store that holds its directories, as far as they exist, and has read nothing yet.
+func lockStore(o Options) (*MessageStore, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
 	if strings.Contains(o.CommitLogDir, ",") {
-		return nil, fmt.Errorf("store: storePathCommitLog %q: more than one directory is not supported", o.CommitLogDir)
+		return nil, fmt.Errorf("store: storePathCommitLog %q: more than one directory is not supported; move the files "+
+			"into one and check it with `skylark store verify -commitlog DIR %s`", o.CommitLogDir, o.RootDir)
 	}
-	s := &MessageStore{o: o, fs: o.FS, log: o.Log}
+	s := &MessageStore{o: o, log: o.Log}
+	s.fs = &syncGuard{FS: o.FS, fail: s.logFailed}
+	s.o.FS = s.fs
 	s.flags.set(flagClosed, nil)
 	s.stats.startMillis = o.Clock.Millis()
-	for _, dir := range []string{o.RootDir, o.CommitLogDir} {
-		if err := vfs.MkdirAllSync(s.fs, dir); err != nil {
-			return nil, fmt.Errorf("store: directory %s: %w", dir, err)
-		}
+	if err := s.lock.takeExisting(&s.o); err != nil {
+		return nil, errors.Join(err, s.lock.Close())
 	}
-	lock, foreign, err := lockDirectory(s.fs, o.RootDir)
-	if err != nil {
-		return nil, err
-	}
-	s.lock = lock
 	s.wire()
-	s.queues.foreign = foreign
-	if err := s.load(); err != nil {
-		return nil, errors.Join(err, s.release())
-	}
 	return s, nil
 }
 
@@ -93,8 +101,7 @@ func (s *MessageStore) wire() {
 	s.reput = newReputMessageService(o, s.cl, s.queues, &s.flags)
 	s.index = newIndexService(o, s.cl, &s.flags, s.checkpoint, s.reput.where)
 	s.queues.index, s.reput.index = s.index, s.index
-	s.flushQueues = newFlushConsumeQueueService(o, s.queues, s.index, s.checkpoint, s.reput.dispatched.Load,
-		s.queuesFailed)
+	s.flushQueues = newFlushConsumeQueueService(o, s.queues, s.index, s.checkpoint, s.reput, s.queuesFailed)
 	s.reput.wrote = s.flushQueues.wrote
 	if o.ConfirmedOnly {
 		s.reput.wrote = func() {
@@ -104,6 +111,7 @@ func (s *MessageStore) wire() {
 	}
 	s.writeCheckpoint = newCheckpointService(s.checkpoint, o, s.logFailed)
 	s.clean = newCleanService(s)
+	s.repairs, s.scrub = newRepairer(s), newScrubService(s)
 	s.readAhead = newReadAheadService()
 	s.readAhead.off.Store(o.DataReadAheadDisable)
 	s.showsAtOnce = s.cl.shownAtOnce()
@@ -116,46 +124,6 @@ func (s *MessageStore) wire() {
 			s.grew()
 		}
 	}
-}
-
-// load is Open behind the lock.
-func (s *MessageStore) load() error {
-	if err := s.refuseForeign(); err != nil {
-		return err
-	}
-	aborted, err := s.abort.exists()
-	if err != nil {
-		return fmt.Errorf("store: %w", err)
-	}
-	if _, err := s.cl.files.load(); err != nil {
-		return err
-	}
-	if err := s.queues.load(); err != nil {
-		return err
-	}
-	damaged, err := s.checkpoint.load(s.o.Clock.Millis())
-	if err != nil {
-		return err
-	}
-	if damaged != nil {
-		s.log.Warn("checkpoint ignored", "err", damaged)
-	}
-	if err := s.recover(!aborted); err != nil {
-		return err
-	}
-	s.reads.setUp(&s.o, s.cl.maxOffset())
-	return s.queues.finishRecovery()
-}
-
-// refuseForeign refuses what other kinds of Java stores leave and this one would take for empty: queues in RocksDB
-// (storeType=defaultRocksDB).
-func (s *MessageStore) refuseForeign() error {
-	name := path.Join(s.o.RootDir, consumeQueueDirName, "CURRENT")
-	if info, err := s.fs.Stat(name); err == nil && !info.IsDir() {
-		return fmt.Errorf("store: %s: the queues are kept in RocksDB, which is not supported; start the Java broker "+
-			"with storeType=default once, which builds them as files", name)
-	}
-	return nil
 }
 
 // Start writes `abort` and starts the services; from here on messages can be put.
@@ -183,6 +151,7 @@ func (s *MessageStore) Start() error {
 	s.clean.watchDisk()
 	s.clean.start()
 	s.readAhead.start()
+	s.scrub.start()
 	s.flags.clear(flagClosed)
 	return nil
 }
@@ -199,6 +168,8 @@ func (s *MessageStore) Close() error {
 	}
 	s.closed = true
 	s.flags.set(flagClosed, nil)
+	s.repairs.close()
+	s.scrub.close()
 	var err error
 	if s.started {
 		err = s.stop()
@@ -240,7 +211,7 @@ func (s *MessageStore) release() error {
 	if s.cl.pool != nil {
 		s.cl.pool.close()
 	}
-	return errors.Join(s.index.release(), s.lock.Close())
+	return errors.Join(s.index.release(), s.checkpoint.log.close(), s.lock.Close())
 }
 
 // logFailed makes the store read-only: a write to the log's disk failed and nobody knows what is on it.
@@ -258,9 +229,9 @@ func (s *MessageStore) queuesFailed(err error) {
 
 func (s *MessageStore) writeFailed(flag runningFlag, err error) {
 	if s.flags.set(flag, err) {
-		s.log.Error("write failed, messages are refused from now on", "err", err)
+		s.log.Error("write failed, messages are refused until the broker is restarted", "err", err)
+		s.o.Listener.WriteError(err)
 	}
-	s.o.Listener.WriteError(err)
 }
 
 // MinPhyOffset is the start of the CommitLog.

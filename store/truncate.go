@@ -20,6 +20,7 @@ func (s *MessageStore) RecordStart(p PhyOffset) (PhyOffset, error) {
 
 // recordStart also tells the store time of the record before, 0 if that is in another file.
 func (s *MessageStore) recordStart(p PhyOffset) (start PhyOffset, before int64, err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	mf := s.cl.files.find(int64(p))
 	if mf == nil || !mf.Acquire() {
 		if end := s.cl.wroteEnd(); p >= end {
@@ -68,6 +69,9 @@ func (s *MessageStore) TruncateLog(p PhyOffset) error {
 		return nil
 	}
 	s.log.Warn("commit log is cut where the master's differs", "phyOffset", p, "end", s.cl.wroteEnd())
+	if err := s.beginCut(p); err != nil {
+		return err
+	}
 	if err := s.keepCut(p); err != nil {
 		return err
 	}
@@ -82,12 +86,34 @@ func (s *MessageStore) DropLog(keep bool) error {
 	}
 	s.log.Warn("commit log is given up and copied anew", "minPhyOffset", s.cl.minOffset(), "end", s.cl.wroteEnd(),
 		"kept", keep)
+	if err := s.beginCut(s.cl.minOffset()); err != nil {
+		return err
+	}
 	if keep {
 		if err := s.keepCut(s.cl.minOffset()); err != nil {
 			return err
 		}
 	}
 	return s.cutLog(-1, 0)
+}
+
+// beginCut withdraws the promise that the log is durable behind p, or a crash during the cut would look like a loss.
+// Checks and repairs under way are void.
+func (s *MessageStore) beginCut(p PhyOffset) error {
+	s.queues.writeMu.Lock()
+	s.voidChecks(p)
+	s.queues.writeMu.Unlock()
+	if p <= s.cl.minOffset() {
+		p = logDropped
+	}
+	return s.checkpoint.log.limit(int64(p))
+}
+
+// voidChecks is called under writeMu before and after the log is cut at p.
+func (s *MessageStore) voidChecks(p PhyOffset) {
+	s.repairs.forget(offsetRange{int64(p), math.MaxInt64})
+	s.cl.cuts.Add(1)
+	s.queues.generation.Add(1)
 }
 
 // keepCut puts what is cut from p on aside: the tail of the file that stays is copied, later files are moved. A crash after
@@ -147,11 +173,12 @@ func (s *MessageStore) cutLog(p PhyOffset, before int64) error {
 	if err == nil {
 		err = s.cutFiles(max(p, 0), p < 0)
 	}
-	s.queues.writeMu.Unlock()
 	s.reput.cut(max(p, 0))
+	s.voidChecks(max(p, 0))
+	s.queues.writeMu.Unlock()
 	s.index.cut(max(p, 0))
 	s.checkpoint.cut(before)
-	return errors.Join(err, s.queues.saveMarks(), s.checkpoint.flush())
+	return errors.Join(err, s.queues.saveMarks(), s.checkpoint.flush(), s.checkpoint.log.limit(math.MaxInt64))
 }
 
 // cutQueues takes the entries of what is cut away. The caller holds writeMu.
@@ -205,7 +232,8 @@ func (cq *consumeQueue) truncateLive(p int64) error {
 }
 
 // zero clears [from, to) behind the end of a file, on the disk too.
-func (mf *mappedFile) zero(from, to int64) error {
+func (mf *mappedFile) zero(from, to int64) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	if from >= to {
 		return nil
 	}
@@ -297,8 +325,9 @@ func (mf *mappedFile) copyTo(pos int64, live *atomic.Int64) (*mappedFile, error)
 	if err != nil {
 		return nil, err
 	}
-	copy(fresh.data()[:pos], mf.data()[:pos])
-	err = fresh.view.Load().mapping.Sync(0, max(pos, 1))
+	if err = copyMapped(fresh.data()[:pos], mf.data()[:pos]); err == nil {
+		err = fresh.view.Load().mapping.Sync(0, max(pos, 1))
+	}
 	if err == nil {
 		err = mf.fs.Rename(temporary, mf.path)
 	}

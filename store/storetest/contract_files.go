@@ -147,28 +147,25 @@ func testHoleInLog(h *harness) {
 // testTornRecord is case B14: the last record reached the disk in part.
 func testTornRecord(h *harness) {
 	variants := []struct {
-		name  string
-		tear  func(rec []byte)
-		clean bool
+		name string
+		tear func(rec []byte)
 	}{
-		{"second half zero", func(rec []byte) { clear(rec[len(rec)/2:]) }, false},
-		{"one bit of the body", func(rec []byte) { rec[90] ^= 4 }, false},
-		{"length and magic only", func(rec []byte) { clear(rec[8:]) }, false},
-		{"end of the properties zero", func(rec []byte) { clear(rec[len(rec)-5:]) }, false},
-		{"length beyond the file", func(rec []byte) { rec[1] = 0x7F }, false},
-		{"length negative", func(rec []byte) { rec[0] = 0xFF }, false},
-		{"nothing", func(rec []byte) { clear(rec) }, false},
-		{"second half zero, clean stop", func(rec []byte) { clear(rec[len(rec)/2:]) }, true},
-		{"nothing, clean stop", func(rec []byte) { clear(rec) }, true},
+		{"second half zero", func(rec []byte) { clear(rec[len(rec)/2:]) }},
+		{"one bit of the body", func(rec []byte) { rec[90] ^= 4 }},
+		{"length and magic only", func(rec []byte) { clear(rec[8:]) }},
+		{"end of the properties zero", func(rec []byte) { clear(rec[len(rec)-5:]) }},
+		{"length beyond the file", func(rec []byte) { rec[1] = 0x7F }},
+		{"length negative", func(rec []byte) { rec[0] = 0xFF }},
+		{"nothing", func(rec []byte) { clear(rec) }},
 	}
 	h.stop()
 	for _, v := range variants {
-		h.tornRecord(v.name, v.tear, v.clean)
+		h.tornRecord(v.name, v.tear)
 	}
 	h.start()
 }
 
-func (h *harness) tornRecord(name string, tear func(rec []byte), clean bool) {
+func (h *harness) tornRecord(name string, tear func(rec []byte)) {
 	const queues, count = 4, 100
 	require.NoError(h, h.fs.RemoveAll(h.o.RootDir))
 	var cuts []string
@@ -188,11 +185,8 @@ func (h *harness) tornRecord(name string, tear func(rec []byte), clean bool) {
 		tear(rec)
 		h.tornBytes = len(strings.TrimRight(string(rec), "\x00"))
 	})
-	crash := func() {
-		if !clean {
-			h.abort()
-		}
-	}
+	// As in a store of Java's, nothing says that the record was flushed.
+	require.NoError(h, h.fs.Remove(path.Join(h.o.RootDir, "logCheckpoint")))
 	check := func(counts ...int) {
 		h.Helper()
 		settle(h.T, h)
@@ -208,7 +202,7 @@ func (h *harness) tornRecord(name string, tear func(rec []byte), clean bool) {
 		walkLog(h.T, h, func(*codec.Record) { walked++ })
 		require.Equal(h, total, walked, name)
 	}
-	crash()
+	h.abort()
 	h.start()
 	require.Equal(h, last.PhyOffset, h.MaxPhyOffset(), name)
 	check(25, 25, 25, 24)
@@ -220,7 +214,7 @@ func (h *harness) tornRecord(name string, tear func(rec []byte), clean bool) {
 	}
 	check(28, 27, 27, 27)
 	h.stop()
-	crash()
+	h.abort()
 	h.start()
 	check(28, 27, 27, 27)
 	h.stop()

@@ -1,0 +1,81 @@
+// Package storeconf translates a broker's configuration keys into the options of its store.
+package storeconf
+
+import (
+	"time"
+
+	"skylark/config"
+	"skylark/store"
+)
+
+// Options returns the options that follow from the store's keys alone.
+func Options(c *config.MessageStoreConfig) store.Options {
+	flush := store.AsyncFlush
+	if c.FlushDiskType == config.SyncFlush {
+		flush = store.SyncFlush
+	}
+	return store.Options{
+		RootDir: c.StorePathRootDir, CommitLogDir: c.StorePathCommitLog,
+		MappedFileSizeCommitLog: int64(c.MappedFileSizeCommitLog), MappedFileSizeConsumeQueue: int64(c.MappedFileSizeConsumeQueue),
+		MaxHashSlotNum: c.MaxHashSlotNum, MaxIndexNum: c.MaxIndexNum,
+		MessageIndexEnable: c.MessageIndexEnable, MessageIndexSafe: c.MessageIndexSafe,
+		FlushDiskType: flush, FlushIntervalCommitLog: millis(c.FlushIntervalCommitLog),
+		FlushCommitLogLeastPages:        c.FlushCommitLogLeastPages,
+		FlushCommitLogThoroughInterval:  millis(c.FlushCommitLogThoroughInterval),
+		FlushIntervalConsumeQueue:       millis(c.FlushIntervalConsumeQueue),
+		FlushConsumeQueueLeastPages:     c.FlushConsumeQueueLeastPages,
+		FlushConsumeQueueThoroughPeriod: millis(c.FlushConsumeQueueThoroughInterval),
+		SyncFlushTimeout:                millis(c.SyncFlushTimeout),
+		MaxMessageSize:                  c.MaxMessageSize, MaxTopicLength: c.MaxTopicLength,
+		TopicQueueLockNum: c.TopicQueueLockNum, CheckCRCOnRecover: c.CheckCRCOnRecover,
+		MaxMsgsNumBatch: c.MaxMsgsNumBatch, DefaultQueryMaxNum: c.DefaultQueryMaxNum,
+		MaxTransferBytesInMemory:      c.MaxTransferBytesOnMessageInMemory,
+		MaxTransferCountInMemory:      c.MaxTransferCountOnMessageInMemory,
+		MaxTransferBytesOnDisk:        c.MaxTransferBytesOnMessageInDisk,
+		MaxTransferCountOnDisk:        c.MaxTransferCountOnMessageInDisk,
+		AccessMessageInMemoryMaxRatio: c.AccessMessageInMemoryMaxRatio,
+		AccessMessageInMemoryHotRatio: coldRatio(c.AccessMessageInMemoryHotRatio),
+		ColdDataFlowControlEnable:     c.ColdDataFlowControlEnable,
+		ColdDataScanEnable:            c.ColdDataScanEnable,
+		ColdDataCheckInterval:         millis(c.TimerColdDataCheckIntervalMs),
+		DataReadAheadDisable:          !c.DataReadAheadEnable,
+		MaxFilterMessageSize:          c.MaxFilterMessageSize,
+		DeleteWhen:                    c.DeleteWhen, FileReservedTime: time.Duration(c.FileReservedTime) * time.Hour,
+		DiskMaxUsedSpaceRatio:        c.DiskMaxUsedSpaceRatio,
+		DiskSpaceCleanForciblyRatio:  c.DiskSpaceCleanForciblyRatio,
+		DiskSpaceWarningLevelRatio:   c.DiskSpaceWarningLevelRatio,
+		CleanFileForciblyEnable:      c.CleanFileForciblyEnable,
+		CleanResourceInterval:        millis(c.CleanResourceInterval),
+		DeleteCommitLogFilesInterval: millis(c.DeleteCommitLogFilesInterval),
+		DestroyMappedFileForcibly:    millis(c.DestroyMapedFileIntervalForcibly),
+		DeleteFileBatchMax:           c.DeleteFileBatchMax,
+		OSPageCacheBusyTimeout:       millis(c.OsPageCacheBusyTimeOutMills),
+		WarmMapedFileEnable:          c.WarmMapedFileEnable,
+
+		FlushLeastPagesWhenWarmMapedFile: c.FlushLeastPagesWhenWarmMapedFile,
+		TransientStorePoolEnable:         c.TransientStorePoolEnable,
+		TransientStorePoolSize:           c.TransientStorePoolSize,
+		FastFailIfNoBufferInStorePool:    c.FastFailIfNoBufferInStorePool,
+		WakeCommitWhenPutMessage:         c.WakeCommitWhenPutMessage,
+		CommitIntervalCommitLog:          millis(c.CommitIntervalCommitLog),
+		CommitCommitLogLeastPages:        c.CommitCommitLogLeastPages,
+		CommitCommitLogThoroughInterval:  millis(c.CommitCommitLogThoroughInterval),
+
+		MappedFileSizeBatchConsumeQueue: int64(c.MapperFileSizeBatchConsumeQueue),
+		EnableLmq:                       c.EnableLmq,
+		EnableMultiDispatch:             c.EnableMultiDispatch,
+		EnableConsumeQueueExt:           c.EnableConsumeQueueExt,
+		MappedFileSizeConsumeQueueExt:   int64(c.MappedFileSizeConsumeQueueExt),
+		BitMapLengthConsumeQueueExt:     c.BitMapLengthConsumeQueueExt,
+	}
+}
+
+func millis[T int | int64](n T) time.Duration { return time.Duration(n) * time.Millisecond }
+
+// coldRatio keeps a ratio of 0, which options of the store take for "the default".
+func coldRatio(percent int) int {
+	if percent == 0 {
+		return -1
+	}
+	return percent
+}

@@ -1,0 +1,161 @@
+package store
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"sync"
+	"syscall"
+
+	"skylark/internal/vfs"
+)
+
+// indexAudit checks the IndexFiles beside a walk over the log, reading each of them once from front to back.
+//
+// Entries are written in the order of the log, so the keys of the records must appear among them in that order; other
+// entries (of expired, cut or twice indexed records) are passed over. The hash chains are intact if every entry is
+// referred to exactly once, by a slot or by a later entry of the same slot. That is checked without a table: each
+// reference adds a hash of (slot, number) to a sum, each entry subtracts its own, and a file must end at zero.
+type indexAudit struct {
+	files []*indexFile // those not yet begun
+	// writer is held while header and slots of a file are read, which an indexService may be changing.
+	writer sync.Locker
+	to     PhyOffset // records below it should be in the index
+	keys   keyCollector
+	// damaged is the first file that has to be built anew, and why; "" if keys are missing before any file.
+	damaged string
+	cause   error
+	// err ends the audit without a verdict.
+	err error
+
+	f       *indexFile
+	file    vfs.File
+	header  indexHeader
+	entries window
+	number  int32 // of the next entry
+	balance uint64
+	matched string // the file in which the last key was found
+}
+
+func (x *indexAudit) over() bool { return x.cause != nil || x.err != nil }
+
+func (x *indexAudit) fail(name string, format string, args ...any) {
+	if !x.over() {
+		x.damaged, x.cause = name, fmt.Errorf(format, args...)
+	}
+}
+
+// check looks for the keys of the next record of the log.
+func (x *indexAudit) check(d *dispatchRecord) {
+	if x.over() || d.phyOffset >= x.to || !d.indexed() {
+		return
+	}
+	x.keys.keys = x.keys.keys[:0]
+	x.keys.addKeys(d)
+	be := binary.BigEndian
+	for _, k := range x.keys.keys {
+		e := x.next()
+		for e != nil && (int32(be.Uint32(e)) != k.hash || int64(be.Uint64(e[4:])) != k.phyOffset) {
+			e = x.next()
+		}
+		if e == nil {
+			x.fail(x.matched, "a key of the record at %d is missing", d.phyOffset)
+			return
+		}
+		// The first entry of a file counts its seconds from the end of the file before.
+		x.matched = x.f.path
+		first, last, h := x.number == firstIndexNumber+1, x.number == x.header.count, &x.header
+		if first && h.beginTimestamp != k.storeTimestamp || last && h.endTimestamp != k.storeTimestamp ||
+			!first && int32(be.Uint32(e[12:])) != h.secondsSince(k.storeTimestamp) {
+			x.fail(x.f.path, "entry %d has the wrong time", x.number-1)
+		}
+	}
+}
+
+// finish checks the chains in what is left of the files.
+func (x *indexAudit) finish() {
+	for x.next() != nil {
+	}
+	x.close()
+}
+
+func (x *indexAudit) close() {
+	if x.file != nil {
+		_ = x.file.Close() // opened for reading
+		x.file = nil
+	}
+}
+
+// next returns the next entry, nil behind the last one.
+func (x *indexAudit) next() []byte {
+	for x.number >= x.header.count && !x.over() {
+		if x.balance != 0 {
+			x.fail(x.f.path, "its hash chains are broken")
+		}
+		if x.over() || len(x.files) == 0 {
+			return nil
+		}
+		x.f, x.files = x.files[0], x.files[1:]
+		x.readError(x.begin())
+	}
+	if x.over() {
+		return nil
+	}
+	be := binary.BigEndian
+	e := x.entries.bytes(x.f.entryAt(x.number), indexEntryBytes, x.f.entryAt(x.header.count))
+	x.readError(x.entries.err)
+	slot := be.Uint32(e) % uint32(x.f.slots)
+	x.balance += chainHash(slot, be.Uint32(e[16:])) - chainHash(slot, uint32(x.number))
+	if x.number++; x.number == x.header.count && int64(be.Uint64(e[4:])) != x.header.endPhyOffset {
+		x.fail(x.f.path, "its header does not end with its last entry")
+	}
+	return e
+}
+
+func (x *indexAudit) readError(err error) {
+	switch {
+	case err == nil:
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.EIO):
+		x.fail(x.f.path, "it cannot be read: %w", err)
+	default:
+		x.err = err
+	}
+}
+
+// begin reads header and slots of x.f.
+func (x *indexAudit) begin() error {
+	x.close()
+	file, err := x.f.fs.Open(x.f.path)
+	if err != nil {
+		return err
+	}
+	x.file, x.number, x.balance = file, firstIndexNumber, 0
+	x.entries = window{maxBytes: logWindowBytes, read: func(b []byte, offset int64) error {
+		_, err := file.ReadAt(b, offset)
+		return err
+	}}
+	x.writer.Lock()
+	defer x.writer.Unlock()
+	end := x.f.entriesAt()
+	if x.header = decodeIndexHeader(x.entries.bytes(0, indexHeaderBytes, end)); x.header.count > x.f.maxEntries {
+		x.fail(x.f.path, "its header counts %d entries", x.header.count)
+	}
+	for at, slot := int64(indexHeaderBytes), uint32(0); at < end; at += scrubWindowBytes {
+		for b := x.entries.bytes(at, min(scrubWindowBytes, end-at), 0); len(b) > 0; b, slot = b[indexSlotBytes:], slot+1 {
+			x.balance += chainHash(slot, binary.BigEndian.Uint32(b))
+		}
+		runtime.Gosched()
+	}
+	return x.entries.err
+}
+
+// chainHash is the hash of a reference from a slot's chain to an entry, 0 for the end of a chain.
+func chainHash(slot, number uint32) uint64 {
+	if number == 0 {
+		return 0
+	}
+	h := (uint64(slot)<<32 | uint64(number)) * spreadFactor
+	return (h ^ h>>29) * spreadFactor
+}
