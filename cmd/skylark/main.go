@@ -5,7 +5,8 @@
 //	skylark broker       broker (also as mqbroker)
 //	skylark controller   controller: broker ids and election of masters (also as mqcontroller)
 //	skylark bench        load against any RocketMQ broker
-//	skylark admin        operations that mqadmin does not have: handover
+//	skylark admin        operations that mqadmin does not have: handover, controller
+//	skylark store        verify, dump, repair or rebuild the store of a stopped broker
 //	skylark version
 //
 // namesrv, broker and controller take the flags of Java's start scripts: -c FILE, -n ADDRS, -p, -m.
@@ -35,7 +36,8 @@ var commands = []command{
 	{"broker", "broker (also as mqbroker)", runBroker},
 	{"controller", "controller: broker ids and election of masters (also as mqcontroller)", runController},
 	{"bench", "load against any RocketMQ broker", runBench},
-	{"admin", "operations that mqadmin does not have: handover", runAdmin},
+	{"admin", "operations that mqadmin does not have: handover, controller", runAdmin},
+	{"store", "verify, dump, repair or rebuild the store of a stopped broker", runStore},
 	{"version", "print the version", runVersion},
 }
 

@@ -1,0 +1,133 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+
+	"skylark/codec"
+)
+
+// Repair shows confirm what it found, each finding with its remedy. If that returns true it repairs the store, and
+// returns what a second check finds. Whatever it removes from the log is kept in the directory `recovery`.
+func (t *Offline) Repair(confirm func(plan *Report) bool) (*Report, error) {
+	s, err := t.lock(t.Options)
+	if err != nil {
+		return nil, err
+	}
+	in, report, err := t.inspect(s)
+	if err != nil || !report.NeedsRepair() {
+		return report, errors.Join(err, s.release())
+	}
+	if !confirm(report) {
+		return report, errors.Join(ErrNotConfirmed, s.release())
+	}
+	if err := t.recoverAndClose(s, in, func() error { return s.scrub.pass(0) }); err != nil {
+		return nil, err
+	}
+	report, err = t.Verify()
+	if err == nil && slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Kind == DamagedQueue }) {
+		return t.Rebuild() // entries are missing at an end of a queue
+	}
+	return report, err
+}
+
+// Rebuild makes all queues and the index anew from the log, with the file sizes of Options, and returns what a check
+// finds afterwards. Queue offsets stay. It refuses a damaged log, because the old queues are what tells where the damage
+// ends. If it is interrupted, it can be repeated, and a start completes it too.
+func (t *Offline) Rebuild() (*Report, error) {
+	old, err := DetectOptions(t.Options)
+	if err != nil {
+		return nil, err
+	}
+	old.MappedFileSizeCommitLog, old.QueueType = t.Options.MappedFileSizeCommitLog, nil
+	s, err := t.lock(old)
+	if err != nil {
+		return nil, err
+	}
+	in, report, err := t.inspect(s)
+	if err == nil && slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Bytes > 0 && f.Repair != "" }) {
+		err = &refusal{fmt.Errorf("%w: the commit log is damaged", ErrCorrupt), "Run " + s.o.toolCommand("repair") + " first"}
+	}
+	if err != nil {
+		return report, errors.Join(err, s.release())
+	}
+	// This leaves marks, which keep the numbering of queues whose records have all expired.
+	if err := t.recoverAndClose(s, in, func() error { return t.forgetDeleted(s, report) }); err != nil {
+		return nil, err
+	}
+	if s, err = t.lock(t.Options); err != nil {
+		return nil, err
+	}
+	if err = removeDerivedFiles(&s.o); err == nil {
+		in, err = s.inspect()
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.release())
+	}
+	in.rebuild = true
+	if err := t.recoverAndClose(s, in, func() error { return nil }); err != nil {
+		return nil, err
+	}
+	return t.Verify()
+}
+
+// forgetDeleted keeps a rebuild from bringing back the topics that Java's broker has deleted: those that have records,
+// but neither queues nor a configuration.
+func (t *Offline) forgetDeleted(s *MessageStore, report *Report) error {
+	for _, f := range report.Findings {
+		if f.Kind == NoQueue && t.Options.QueueType != nil && t.Options.QueueType(f.Topic) == CQUnknown &&
+			len(s.Queues(f.Topic)) == 0 && !codec.IsSystemTopic(f.Topic) && !codec.IsLMQ(f.Topic) {
+			if err := s.DeleteTopic(f.Topic); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func removeDerivedFiles(o *Options) error {
+	names, err := listIndexFiles(o)
+	for _, name := range slices.Backward(names) {
+		err = errors.Join(err, o.FS.Remove(name))
+	}
+	return errors.Join(err, syncDirs(o.FS, path.Join(o.RootDir, indexDirName)), removeQueueFiles(o))
+}
+
+// recoverAndClose recovers a store, runs work, completes the index and flushes. No service runs, so nothing expires. An
+// `abort` file that was there stays: the broker's other files have not been recovered.
+func (t *Offline) recoverAndClose(s *MessageStore, in *inspection, work func() error) (err error) {
+	defer func() { err = errors.Join(err, s.Close()) }()
+	if t.Progress != nil {
+		t.Progress("writing the log and the queues", 0, 0)
+	}
+	if err := s.recover(in); err != nil {
+		return err
+	}
+	if err := errors.Join(s.abort.write(), work(), t.completeIndex(s), s.flushQueues.thorough(manyWorkers())); err != nil {
+		return err
+	}
+	if !in.clean {
+		return nil
+	}
+	return s.abort.remove()
+}
+
+func (t *Offline) completeIndex(s *MessageStore) error {
+	x, first, end := s.index, s.cl.minOffset(), s.reput.where()
+	defer x.walker.release()
+	for x.dropDamaged(); s.o.MessageIndexEnable && x.indexedTo < end; {
+		if t.Progress != nil {
+			t.Progress("writing the index", int64(x.indexedTo-first), int64(end-first))
+		}
+		if err := x.collect(); err != nil && !IsCorrupt(err) {
+			return err
+		}
+		if _, err := x.append(x.keys); err != nil || x.walker.at == x.indexedTo {
+			return err
+		}
+		x.indexedTo = x.walker.at
+	}
+	return nil
+}

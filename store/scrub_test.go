@@ -1,0 +1,120 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+)
+
+// scrubbedStore starts a store whose scrubber passes once a minute. It needs a synctest bubble.
+func scrubbedStore(t *testing.T, fs vfs.FS, source RepairSource) (*MessageStore, *logLines) {
+	o, lines := damageOptions(fs)
+	o.ScrubBytesPerSecond, o.ScrubInterval, o.FlushIntervalConsumeQueue = 10_000, time.Minute, time.Second
+	s, err := Open(o)
+	require.NoError(t, err)
+	s.SetRepairSource(source)
+	require.NoError(t, s.Start())
+	t.Cleanup(func() { closeStore(t, s) })
+	return s, lines
+}
+
+func elapse(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
+func TestScrubberKeepsItsRateAndReportsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 400, nil) // 100 KB
+		s, lines := scrubbedStore(t, sp.stopped, nil)
+		elapse(10 * time.Second)
+		require.Equal(t, "0", s.RuntimeInfo()["scrubPasses"])
+		elapse(5 * time.Second)
+		require.Equal(t, "1", s.RuntimeInfo()["scrubPasses"])
+		require.Len(t, lines.with(""), 1, "an intact store gives no finding")
+
+		bad := extent(sp.messages[41])
+		corruptLog(t, sp.stopped, offsetRange{bad.from + 100, bad.to}, flipBit)
+		elapse(5 * time.Minute)
+		require.Len(t, lines.with("level=ERROR"), 1)
+		require.Len(t, lines.with("topic=T queueId=1 queueOffset=10"), 1)
+		require.Equal(t, "1", s.RuntimeInfo()["damagedRecords"])
+		require.Equal(t, 1, sp.require(t, s, bad, ""))
+	})
+}
+
+func TestScrubberRebuildsQueueEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 400, nil)
+		fs := sp.stopped
+		scrubbedStore(t, fs, nil)
+		for _, dir := range []string{"/store/consumequeue/T/0", "/store/batchconsumequeue/B/0"} {
+			before, name := snapshotTree(t, fs, dir), dir+"/"+offsetFileName(0)
+			require.NoError(t, fs.Corrupt(name, 19, 1, flipBit)) // a tags code, which no read can check
+			require.NoError(t, fs.Corrupt(name, 210, 300, zeroOut))
+			elapse(2 * time.Minute)
+			require.Equal(t, before, snapshotTree(t, fs.CrashClone(1), dir))
+		}
+	})
+}
+
+func TestScrubberRebuildsTheIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp, rnd := newSpecimen(t, 500, nil), rand.New(rand.NewPCG(5, 6))
+		for round := range 30 {
+			fs := sp.stopped.CloneAll()
+			names, err := fs.List("/store/index")
+			require.NoError(t, err)
+			at := rnd.Int64N([]int64{indexHeaderBytes, 440, 2400}[round%3])
+			require.NoError(t, fs.Corrupt("/store/index/"+names[rnd.IntN(2)], at, 64, []func([]byte){zeroOut, flipBit}[round%2]))
+			s, _ := scrubbedStore(t, fs, nil)
+			elapse(30 * time.Second)
+			for i, m := range sp.messages {
+				found, _, _ := s.QueryByKey(m.Topic, fmt.Sprintf("key%04d", i), 1, m.StoreTimestamp-2000, m.StoreTimestamp+2000)
+				require.Len(t, found, 1, "round %d, byte %d, message %d", round, at, i)
+			}
+			closeStore(t, s)
+		}
+	})
+}
+
+func TestDamageIsRestoredFromAReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp := newSpecimen(t, 200, nil)
+		good, _ := scrubbedStore(t, sp.stopped.CloneAll(), nil)
+		want := logBytes(good)
+		for _, bad := range []offsetRange{{1100, 1101}, {12 << 10, 16 << 10}} {
+			for _, late := range []time.Duration{0, 10 * time.Second, 5 * time.Minute} {
+				sp.states(t, func(state string, fs *vfs.MemFS) {
+					var up atomic.Bool
+					source := func(_ context.Context, from PhyOffset, n int, accept func([]byte) bool) error {
+						if up.Load() && (accept(make([]byte, n)) || accept([]byte(want[from:][:n]))) {
+							return nil
+						}
+						return ErrNotFound
+					}
+					corruptLog(t, fs, bad, zeroOut)
+					s, _ := scrubbedStore(t, fs, source)
+					defer closeStore(t, s)
+					elapse(late)
+					if late > replicaPatience {
+						require.Positive(t, sp.require(t, s, bad, state), "consumers go on without the replica")
+					}
+					if up.Store(true); late > replicaPatience {
+						elapse(2 * maxRestoreDelay)
+					}
+					require.Len(t, consume(t, s, specimenQueues[0]), 50, "%s, %v, %v", state, bad, late)
+					require.True(t, want == logBytes(s), state)
+				})
+			}
+		}
+	})
+}
