@@ -268,8 +268,8 @@ func (cq *consumeQueue) write(q int64, b []byte) error {
 	return nil
 }
 
-// endWithZero clears pos, the place behind the last entry of a file: after a crash it may hold an entry of an earlier life, and
-// whoever looks for the end of the queue must find it here.
+// endWithZero clears pos, the place behind the last entry of a file: after a crash it may hold an entry of an earlier
+// life, and whoever looks for the end of the queue must find it here.
 func (cq *consumeQueue) endWithZero(mf *mappedFile, pos int64) error {
 	if pos >= mf.size {
 		return nil

@@ -27,7 +27,7 @@ func (l *lookAhead) tail() int {
 	return min(maxTouchBytes, l.properties+touchTopicBytes)
 }
 
-// touch loads the cache lines that the check and a filter need of the records of some entries. One record after the other each miss
+// touch loads the cache lines that a read needs of the records of some entries. One record after the other each miss
 // waits for the one before it, 100 ns, most of what judging a message costs; together they overlap. Only what is known to
 // be in memory is touched, of entries whose unit does not judge for them.
 func (g *getter) touch(entries []byte) {

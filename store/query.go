@@ -184,7 +184,7 @@ func (s *MessageStore) EarliestMessageTime() int64 {
 	return s.cl.earliestTimestamp()
 }
 
-// ReadRecord copies the whole record at p to buf[:0] and returns it. Where no intact record starts it is ErrNotFound. One that
+// ReadRecord copies the record at p to buf[:0] and returns it. Where no intact record starts it is ErrNotFound. One that
 // is in a write buffer only is committed first: who was told its offset, such as the producer that ends a transaction,
 // must not have to wait for a commit interval. Java answers such a producer with an error.
 func (s *MessageStore) ReadRecord(p PhyOffset, buf []byte) (_ []byte, err error) {
