@@ -15,7 +15,8 @@
 //	queueCheckpoint                      ours: what queues and index hold for sure (queueMarks); Java ignores it
 //	timerwheel, timerlog/                timer messages, see package timer
 //	consumequeue_deleted/                ours: queues on their way out
-//	recovery/<20 digits>.cut             ours: what recovery removed from the log, at most maxKeptFiles pieces
+//	logCheckpoint                        ours: how far log and queues are durable (logMark)
+//	recovery/<20 digits>.cut, .damaged   ours: what was removed from the log or overwritten in it
 //
 // # Durability
 //
@@ -24,6 +25,12 @@
 // cut once it is flushed: with SYNC_FLUSH that is before Durable says so (and before consumers see it), with ASYNC_FLUSH
 // within FlushCommitLogThoroughInterval. A flush that fails makes the store read-only and is never repeated. Queues and
 // index are built from the log, behind it, and rebuilt from it when they are lost.
+//
+// # Damage
+//
+// An audit finds it, by reading only. Recovery runs one over the end of the log, the scrubber and Offline over all of it,
+// and a read around an entry that disagrees with its record. A damaged record becomes a tombstone until a replica supplies
+// it. See docs/durability.md.
 //
 // # Goroutines
 //
@@ -34,9 +41,10 @@
 //	ReputMessageService        log → ConsumeQueues, then Listener.Arrived
 //	indexService               log → IndexFiles, behind the queues
 //	FlushConsumeQueueService, checkpointService   flush the queues and the checkpoint
+//	scrubService               checks and repairs the whole store, slowly
 //	cleanService               retention and disk watch, every 10 s
 //
-// All but the last sleep while nothing is written.
+// All but the last two sleep while nothing is written.
 //
 // # Locks, in the order in which they are taken
 //
