@@ -2,14 +2,16 @@ package ha
 
 import (
 	"encoding/binary"
+	"sync/atomic"
 )
 
 // HAClient is a slave's connection to its master (Java DefaultHAClient). It connects again after redialInterval, for as long
 // as it runs, and follows a change of address at once.
 type HAClient struct {
 	slaveShell
-	f   *follower
-	out [reportBytes]byte
+	f      *follower
+	out    [reportBytes]byte
+	agreed atomic.Bool
 }
 
 // NewHAClient makes a client that does nothing before Start.
@@ -27,6 +29,7 @@ func (c *HAClient) SetMaster(address string) {
 }
 
 func (c *HAClient) begin(nowMillis int64, known *Range) ([]byte, error) {
+	c.agreed.Store(false)
 	first, err := c.f.begin(nowMillis, known)
 	return binary.BigEndian.AppendUint64(c.out[:0], uint64(first)), err
 }
@@ -38,8 +41,13 @@ func (c *HAClient) begun(address string) {
 
 func (c *HAClient) received(b []byte, nowMillis int64) error {
 	c.failing = ""
-	return c.f.received(b, nowMillis)
+	err := c.f.received(b, nowMillis)
+	c.agreed.Store(err == nil && c.f.check >= c.f.checkTo)
+	return err
 }
+
+// Agreed reports whether the slave is connected and has found its log to be a copy of the master's.
+func (c *HAClient) Agreed() bool { return c.State() == ClientTransfer && c.agreed.Load() }
 
 func (c *HAClient) due(nowMillis, heartbeatMillis int64) ([]byte, bool) {
 	offset, ok := c.f.report(nowMillis, heartbeatMillis)

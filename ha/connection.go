@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -25,7 +26,7 @@ type HAConnection struct {
 }
 
 func newHAConnection(s *HAService, conn net.Conn) *HAConnection {
-	c := &HAConnection{s: s, link: newMasterLink(s.o.Clock.Millis())}
+	c := &HAConnection{s: s, link: newMasterLink(clock.Steady(s.o.Clock))}
 	c.ack.Store(-1)
 	c.setUp(conn, s.o.Live, c)
 	return c
@@ -52,7 +53,7 @@ func (c *HAConnection) close(why error) {
 func (c *HAConnection) expired(limit time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.link.expired(c.s.o.Clock.Millis(), limit.Milliseconds())
+	return c.link.expired(clock.Steady(c.s.o.Clock), limit.Milliseconds())
 }
 
 // received takes bytes of reports.
@@ -60,7 +61,7 @@ func (c *HAConnection) received(b []byte) error {
 	log := c.s.o.Log
 	c.mu.Lock()
 	first := !c.link.started
-	acked, err := c.link.received(b, c.s.o.Clock.Millis(),
+	acked, err := c.link.received(b, clock.Steady(c.s.o.Clock),
 		logEnds{min: log.MinPhyOffset(), max: log.MaxPhyOffset(), fileBytes: log.LogFileBytes()})
 	refusal, refused := c.link.refusal()
 	ack, from := c.link.ack, c.link.next
@@ -84,6 +85,8 @@ func (c *HAConnection) received(b []byte) error {
 	return nil
 }
 
+func (c *HAConnection) begun() bool { return c.ack.Load() >= 0 }
+
 func (c *HAConnection) more() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +96,7 @@ func (c *HAConnection) more() bool {
 // turn sends what is due: a heartbeat, or frames of batchBytes together.
 func (c *HAConnection) turn() (sent bool, wait time.Duration, err error) {
 	live, log := c.s.o.Live(), c.s.o.Log
-	now := c.s.o.Clock.Millis()
+	now := clock.Steady(c.s.o.Clock)
 	heartbeat := live.HeartbeatInterval.Milliseconds()
 	c.mu.Lock()
 	what, ok := c.link.due(now, heartbeat, log.MaxPhyOffset())

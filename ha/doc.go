@@ -32,7 +32,7 @@
 //	7-7000       epoch and where it starts
 //	8-8000
 //
-// The file of before is kept as .bak. Without epochs there is no file.
+// The file of before is kept as .bak, and the current one a second time as .copy. Without epochs there is no file.
 //
 // # Parts
 //

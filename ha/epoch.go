@@ -42,6 +42,8 @@ type Epochs struct {
 
 	mu   sync.Mutex
 	list []EpochEntry
+	// stale means that the files may differ from list: one is damaged or missing, or a write has failed.
+	stale bool
 }
 
 // NewEpochs are epochs without a file, for comparisons and tests.
@@ -51,29 +53,30 @@ func NewEpochs(entries ...EpochEntry) *Epochs {
 	return e
 }
 
-// OpenEpochs reads the file of epochs; none is an empty list. A damaged file is replaced by its .bak, which is what it was
-// before the write that a crash interrupted; when that is damaged too, or missing, the error names both.
+// OpenEpochs reads the file of epochs; none is an empty list. For a damaged file it takes the .copy, or else the .bak, which
+// lacks the last change. It writes nothing: the next change, even an empty one, mends the files.
 func OpenEpochs(fsys vfs.FS, path string, log *slog.Logger) (*Epochs, error) {
-	e := &Epochs{fs: fsys, path: path}
 	list, err := readEpochs(fsys, path)
-	if errors.Is(err, fs.ErrNotExist) {
-		if list, err = readEpochs(fsys, path+vfs.BackupSuffix); errors.Is(err, fs.ErrNotExist) {
-			return e, nil
-		}
-	} else if err != nil {
+	copied, copyErr := readEpochs(fsys, path+epochCopySuffix)
+	e := &Epochs{fs: fsys, path: path, list: list, stale: !slices.Equal(list, copied)}
+	if err == nil {
+		return e, nil
+	}
+	backup, backupErr := readEpochs(fsys, path+vfs.BackupSuffix)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && errors.Is(backupErr, fs.ErrNotExist):
+		return e, nil
+	case copyErr == nil && NewEpochs(copied...).Last() >= NewEpochs(backup...).Last(): // Java leaves the copy behind
+		log.Error("file of epochs is damaged, its copy is taken", "err", err)
+		e.list = copied
+	case backupErr == nil:
 		log.Error("file of epochs is damaged, the one before it is taken", "err", err)
-		var backupErr error
-		if list, backupErr = readEpochs(fsys, path+vfs.BackupSuffix); backupErr != nil {
-			err = errors.Join(err, backupErr)
-		} else {
-			err = nil
-		}
-	}
-	if err != nil {
+		e.list = backup
+	default:
 		return nil, fmt.Errorf("%w; without its epochs a replica cannot find what it has in common with its master: put the "+
-			"file of before, or remove the directory of the store to copy the replica anew", err)
+			"file of before, or move the directory of the store away to copy the replica anew", errors.Join(err, backupErr))
 	}
-	e.list = list
+	e.stale = true
 	return e, nil
 }
 
@@ -168,15 +171,16 @@ func (e *Epochs) change(f func([]EpochEntry) ([]EpochEntry, error)) error {
 		return err
 	}
 	list = linked(list)
-	if slices.Equal(list, e.list) {
+	if slices.Equal(list, e.list) && !e.stale {
 		return nil
 	}
 	if e.path != "" {
 		if err := writeEpochs(e.fs, e.path, list); err != nil {
+			e.stale = true
 			return err
 		}
 	}
-	e.list = list
+	e.list, e.stale = list, false
 	return nil
 }
 

@@ -17,6 +17,9 @@ import (
 // maxEpochFileBytes is more than maxEpochEntries lines of any numbers have.
 const maxEpochFileBytes = 1 << 20
 
+// epochCopySuffix names a second file with the current epochs. Java does not know it.
+const epochCopySuffix = ".copy"
+
 // epochSum is Java's CRC32 of lines: without the highest bit.
 func epochSum(lines []byte) uint32 { return crc32.ChecksumIEEE(lines) & 0x7FFFFFFF }
 
@@ -83,12 +86,14 @@ func readEpochs(fsys vfs.FS, path string) ([]EpochEntry, error) {
 // writeEpochs replaces the file. Without epochs there is none, nor a .bak, which Java would read then.
 func writeEpochs(fsys vfs.FS, path string, list []EpochEntry) error {
 	if len(list) > 0 {
-		if err := vfs.WriteFileAtomic(fsys, path, formatEpochs(list), true); err != nil {
-			return fmt.Errorf("ha: %s: %w", path, err)
+		for _, name := range []string{path, path + epochCopySuffix} {
+			if err := vfs.WriteFileAtomic(fsys, name, formatEpochs(list), name == path); err != nil {
+				return fmt.Errorf("ha: %s: %w", name, err)
+			}
 		}
 		return nil
 	}
-	for _, name := range []string{path + vfs.BackupSuffix, path} {
+	for _, name := range []string{path + epochCopySuffix, path + vfs.BackupSuffix, path} {
 		if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("ha: %w", err)
 		}

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"skylark/internal/vfs"
+	"skylark/internal/vfs/errorfs"
 	"skylark/store"
 )
 
@@ -185,4 +187,44 @@ func FuzzEpochFile(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, fmt.Sprint(list), fmt.Sprint(again))
 	})
+}
+
+func TestDamageCostsNoEpoch(t *testing.T) {
+	fsys := vfs.NewMem()
+	require.NoError(t, fsys.MkdirAll(path.Dir(epochsPath)))
+	open := func() *Epochs {
+		e, err := OpenEpochs(fsys, epochsPath, quietLog)
+		require.NoError(t, err)
+		return e
+	}
+	for epoch := range int32(3) {
+		require.NoError(t, open().Append(epoch, 100*store.PhyOffset(epoch)))
+		good := readTestFile(t, fsys, epochsPath)
+		writeTestFile(t, fsys, epochsPath, "damaged")
+		e := open()
+		require.Equal(t, epoch, e.Last())
+		require.Equal(t, "damaged", readTestFile(t, fsys, epochsPath), "opening writes nothing")
+		require.NoError(t, e.TruncatePrefix(0))
+		require.Equal(t, good, readTestFile(t, fsys, epochsPath))
+	}
+	writeTestFile(t, fsys, epochsPath+vfs.BackupSuffix, "1\n0\n9-900\n") // Java has run since
+	writeTestFile(t, fsys, epochsPath, "damaged")
+	require.EqualValues(t, 9, open().Last())
+}
+
+func TestEpochsAreWrittenAgainAfterAFailedSync(t *testing.T) {
+	disk, failing := vfs.NewMem(), true
+	writeTestFile(t, disk, epochsPath, "1\n0\n1-0\n")
+	writeTestFile(t, disk, epochsPath+epochCopySuffix, "1\n0\n1-0\n")
+	e, err := OpenEpochs(errorfs.Wrap(disk, errorfs.Func(func(op errorfs.Op) error {
+		if failing && op.Kind == errorfs.OpSyncDir {
+			return errorfs.ErrInjected
+		}
+		return nil
+	})), epochsPath, quietLog)
+	require.NoError(t, err)
+	require.ErrorIs(t, e.Append(2, 100), errorfs.ErrInjected)
+	failing = false
+	require.NoError(t, e.TruncatePrefix(0))
+	require.NotContains(t, readTestFile(t, disk, epochsPath), "2-100")
 }

@@ -54,6 +54,7 @@ var errMasterEmpty = errors.New("ha: the master's log ends before the slave's be
 // time and id, so logs that agree there agree before.
 //
 //	they differ at a byte       cut at the start of that record, connect again
+//	the master's is damaged     keep the record and compare on; the master repairs its log from this copy
 //	they differ from the start  compare more, down to the start of the log; with nothing in common: keep aside, copy anew
 //	the master ends earlier     cut at its end, once what lies before it was compared
 //	the master begins later     drop, copy from the master's start on
@@ -68,13 +69,14 @@ type follower struct {
 	master  Range           // as far as known; Max -1 = unknown
 	floor   store.PhyOffset // the master serves nothing from before it
 
-	begun   bool
-	stored  bool            // something of this connection
-	from    store.PhyOffset // where the comparison began
-	lowest  store.PhyOffset // where it can begin: what both have, as far as known
-	check   store.PhyOffset // everything before was compared, or is ours from this connection
-	checkTo store.PhyOffset // end of the comparison
-	cutAt   store.PhyOffset // where the log ends after it, -1 = nowhere
+	begun    bool
+	stored   bool            // something of this connection
+	from     store.PhyOffset // where the comparison began
+	lowest   store.PhyOffset // where it can begin: what both have, as far as known
+	check    store.PhyOffset // everything before was compared, or is ours from this connection
+	checkTo  store.PhyOffset // end of the comparison
+	cutAt    store.PhyOffset // where the log ends after it, -1 = nowhere
+	mismatch mismatch        // the last record that differed
 
 	head     [headerBytes]byte
 	headN    int
@@ -93,6 +95,7 @@ func newFollower(log FollowLog, l *slog.Logger) *follower {
 func (f *follower) begin(nowMillis int64, known *Range) (store.PhyOffset, error) {
 	f.headN, f.body, f.quiet, f.cutAt, f.stored = 0, 0, 0, -1, false
 	f.readAt, f.wroteAt, f.begun = nowMillis, nowMillis, true
+	f.mismatch = mismatch{}
 	if known != nil {
 		f.master = *known
 	}
@@ -247,23 +250,6 @@ func (f *follower) compared() error {
 		return nil
 	}
 	return f.cut(f.cutAt, "the master's log ends there")
-}
-
-// compare takes a piece that the log has already.
-func (f *follower) compare(b []byte) (int, error) {
-	seg, ok := f.log.ReadLog(f.check, min(len(b), int(f.checkTo-f.check)))
-	if !ok {
-		return 0, fmt.Errorf("ha: the slave's log has nothing at %d any more", f.check)
-	}
-	defer seg.Owner.Release()
-	n := len(seg.Bytes)
-	for i, c := range seg.Bytes {
-		if c != b[i] {
-			return 0, f.differs(f.check + store.PhyOffset(i))
-		}
-	}
-	f.check += store.PhyOffset(n)
-	return n, nil
 }
 
 // differs cuts the log before the byte at p.

@@ -50,7 +50,7 @@ func (g *GroupTransferService) wait(end store.PhyOffset, slaves int, timeout tim
 	if g.confirmed(slaves) >= end {
 		return true
 	}
-	deadline := g.clock.Millis() + timeout.Milliseconds()
+	deadline := clock.Steady(g.clock) + timeout.Milliseconds()
 	g.mu.Lock()
 	if g.closed || len(g.waiting) >= maxWaiting {
 		g.mu.Unlock()
@@ -113,12 +113,12 @@ func (g *GroupTransferService) arm(deadline int64) {
 		g.timer.Stop()
 	}
 	g.timerAt = deadline
-	g.timer = g.clock.AfterFunc(time.Duration(max(deadline-g.clock.Millis(), 0))*time.Millisecond, g.expire)
+	g.timer = g.clock.AfterFunc(time.Duration(max(deadline-clock.Steady(g.clock), 0))*time.Millisecond, g.expire)
 }
 
 // expire answers those whose time is over.
 func (g *GroupTransferService) expire() {
-	now := g.clock.Millis()
+	now := clock.Steady(g.clock)
 	var due []func(store.PutStatus)
 	g.mu.Lock()
 	g.timer = nil

@@ -64,3 +64,17 @@ func TestGroupTransferTimesOut(t *testing.T) {
 		<-got
 	})
 }
+
+func TestGroupTransferIgnoresClockSteps(t *testing.T) {
+	for _, step := range []time.Duration{-time.Hour, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			c, began, got := clock.NewStepped(clock.System), time.Now(), make(chan time.Duration, 2)
+			g := newGroupTransferService(c, func(int) store.PhyOffset { return 0 })
+			for _, timeout := range []time.Duration{time.Second, 3 * time.Second} {
+				g.wait(10, 1, timeout, func(store.PutStatus) { got <- time.Since(began) })
+			}
+			c.Step(step)
+			require.Equal(t, []time.Duration{time.Second, 3 * time.Second}, []time.Duration{<-got, <-got})
+		})
+	}
+}

@@ -12,6 +12,7 @@ import (
 
 var (
 	errSilentSlave = errors.New("ha: the slave has been silent for longer than haHousekeepingInterval")
+	errDisplaced   = errors.New("ha: the peer has not asked for the log, and another one needs its place")
 	errLeftBehind  = errors.New("ha: the log that the slave needs next has been deleted: it has to be copied anew")
 )
 
@@ -175,6 +176,8 @@ func nextSecond(nowMillis int64) time.Duration {
 type connections[C interface {
 	comparable
 	wake()
+	begun() bool
+	close(why error)
 }] struct {
 	log MasterLog
 	all atomic.Pointer[[]C]
@@ -206,6 +209,16 @@ func (t *connections[C]) remove(c C) {
 	}
 }
 
+// makeRoom closes the oldest connection that has not asked for the log, if all places are taken. Otherwise silent peers
+// would keep the slaves out. The caller does not hold the lock of the service.
+func (t *connections[C]) makeRoom() {
+	if all := t.list(); len(all) >= MaxSlaves {
+		if i := slices.IndexFunc(all, func(c C) bool { return !c.begun() }); i >= 0 {
+			all[i].close(errDisplaced)
+		}
+	}
+}
+
 // grew wakes the senders that sleep.
 func (t *connections[C]) grew() {
 	for _, c := range t.list() {
@@ -217,12 +230,14 @@ func (t *connections[C]) grew() {
 func acceptSlaves(l net.Listener, log *slog.Logger, add func(net.Conn)) {
 	for {
 		conn, err := l.Accept()
-		if err != nil {
-			if !errors.Is(err, net.ErrClosed) {
-				log.Error("no more slaves are accepted", "err", err)
-			}
+		switch {
+		case errors.Is(err, net.ErrClosed):
 			return
+		case err != nil: // as a rule clients have used up the descriptors, which passes
+			log.Error("cannot accept a slave", "err", err)
+			time.Sleep(redialInterval)
+		default:
+			add(conn)
 		}
-		add(conn)
 	}
 }

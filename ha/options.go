@@ -90,7 +90,7 @@ type ClientOptions struct {
 
 // Limits of both sides.
 const (
-	// MaxSlaves are the connections of one master; further ones are closed at once.
+	// MaxSlaves are the connections of one master; a further one displaces a silent one, or is closed.
 	MaxSlaves = 64
 	// batchBytes is what one turn writes to a slave at most. It is also the longest body of a frame, but where puts wait for a
 	// slave at the end of the log: those are of TransferBatchBytes, after each of which a slave of Java's reports.

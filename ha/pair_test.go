@@ -429,3 +429,18 @@ func TestTransientPoolDoesNotHoldUpCopies(t *testing.T) {
 		require.GreaterOrEqual(t, slave.MaxPhyOffset(), put.EndOffset)
 	}
 }
+
+func TestSilentPeersDoNotKeepASlaveOut(t *testing.T) {
+	g := newGroup(t, Live{HeartbeatInterval: time.Second, HousekeepingInterval: time.Hour})
+	m := g.master("/m")
+	defer m.stop(t)
+	fill(t, m.MessageStore, 10, "a")
+	for range MaxSlaves + 1 {
+		c, err := net.Dial("tcp", m.addr())
+		require.NoError(t, err)
+		defer c.Close()
+	}
+	s := g.slave("/s", m, true)
+	defer s.stop(t)
+	same(t, m, s)
+}

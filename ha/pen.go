@@ -1,10 +1,12 @@
 package ha
 
 import (
+	"bytes"
 	"fmt"
 	"net"
 	"syscall"
 
+	"skylark/internal/vfs"
 	"skylark/zerocopy"
 )
 
@@ -114,9 +116,11 @@ func (p *pen) fill(skip int) (more bool) {
 }
 
 // copyOut is write for connections in memory.
-func (p *pen) copyOut() error {
+func (p *pen) copyOut() (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	for i := range p.parts {
-		if _, err := p.conn.Write(p.parts[i].bytes); err != nil {
+		// A fault on the mapping must happen in this copy: Write may hold locks, or copy in another goroutine.
+		if _, err := p.conn.Write(bytes.Clone(p.parts[i].bytes)); err != nil {
 			return fmt.Errorf("ha: write to the slave: %w", err)
 		}
 	}

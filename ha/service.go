@@ -52,6 +52,7 @@ func (s *HAService) Addr() net.Addr {
 
 // add serves one more connection.
 func (s *HAService) add(conn net.Conn) {
+	s.links.makeRoom()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if n := len(s.links.list()); s.closed || n >= MaxSlaves {

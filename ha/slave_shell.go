@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"skylark/internal/clock"
 )
 
 // ClientState is where a slave is with its master (Java HAConnectionState).
@@ -106,7 +108,7 @@ func (c *slaveShell) Status() ClientStatus {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return ClientStatus{Activated: c.State() == ClientTransfer, Master: c.address, LastRead: c.readAt.Load(),
-		LastWrite: c.wrote.Load(), BytesPerSecond: c.flow.perSecond(c.o.Clock.Millis()), Max: c.o.Log.MaxPhyOffset()}
+		LastWrite: c.wrote.Load(), BytesPerSecond: c.flow.perSecond(clock.Steady(c.o.Clock)), Max: c.o.Log.MaxPhyOffset()}
 }
 
 // Close ends the connection and waits for the goroutine.
@@ -187,7 +189,7 @@ func (c *slaveShell) follow(address string) error {
 	if moved || c.ctx.Err() != nil {
 		return errMoved
 	}
-	first, err := c.talk.begin(c.o.Clock.Millis(), known)
+	first, err := c.talk.begin(clock.Steady(c.o.Clock), known)
 	if err == nil {
 		err = c.say(conn, first)
 	}
@@ -210,14 +212,14 @@ func (c *slaveShell) transfer(conn net.Conn) error {
 	})
 	for {
 		live := c.o.Live()
-		wait := time.Duration(max(c.talk.nextReport(live)-c.o.Clock.Millis(), 1)) * time.Millisecond
+		wait := time.Duration(max(c.talk.nextReport(live)-clock.Steady(c.o.Clock), 1)) * time.Millisecond
 		if err := conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
 			return fmt.Errorf("ha: %w", err)
 		}
 		n, err := reader.read(buf)
-		now := c.o.Clock.Millis()
+		now := clock.Steady(c.o.Clock)
 		if n > 0 {
-			c.readAt.Store(now)
+			c.readAt.Store(c.o.Clock.Millis())
 			c.mu.Lock()
 			c.flow.count(now, n)
 			c.mu.Unlock()
@@ -241,7 +243,7 @@ func (c *slaveShell) transfer(conn net.Conn) error {
 
 // report tells the master what the slave has, if there is something to tell.
 func (c *slaveShell) report(conn net.Conn) error {
-	frame, ok := c.talk.due(c.o.Clock.Millis(), c.o.Live().HeartbeatInterval.Milliseconds())
+	frame, ok := c.talk.due(clock.Steady(c.o.Clock), c.o.Live().HeartbeatInterval.Milliseconds())
 	if !ok {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -27,7 +28,7 @@ type SlaveStatus struct {
 
 // Slaves are the connections that have begun.
 func (s *HAService) Slaves() []SlaveStatus {
-	live, end, now := s.o.Live(), s.o.Log.MaxPhyOffset(), s.o.Clock.Millis()
+	live, end, now := s.o.Live(), s.o.Log.MaxPhyOffset(), clock.Steady(s.o.Clock)
 	var all []SlaveStatus
 	for _, c := range s.links.list() {
 		c.mu.Lock()

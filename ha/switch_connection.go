@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -22,7 +23,7 @@ type switchConnection struct {
 }
 
 func newSwitchConnection(s *AutoSwitchHAService, conn net.Conn) *switchConnection {
-	c := &switchConnection{s: s, link: NewSwitchLink(s.o.Epochs, s.o.Clock.Millis())}
+	c := &switchConnection{s: s, link: NewSwitchLink(s.o.Epochs, clock.Steady(s.o.Clock))}
 	c.setUp(conn, s.o.Live, c)
 	return c
 }
@@ -50,7 +51,7 @@ func (c *switchConnection) close(why error) {
 func (c *switchConnection) expired(limit time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.link.Expired(c.s.o.Clock.Millis(), limit.Milliseconds())
+	return c.link.Expired(clock.Steady(c.s.o.Clock), limit.Milliseconds())
 }
 
 // received takes bytes of the slave.
@@ -58,7 +59,7 @@ func (c *switchConnection) received(b []byte) error {
 	log := c.s.o.Log
 	c.mu.Lock()
 	before, begun := c.link.Ack(), c.link.Started()
-	err := c.link.Received(b, c.s.o.Clock.Millis(),
+	err := c.link.Received(b, clock.Steady(c.s.o.Clock),
 		LogEnds{Min: log.MinPhyOffset(), Max: log.MaxPhyOffset(), FileBytes: log.LogFileBytes()})
 	refusal, refused := c.link.Refusal()
 	id, learner, shook := c.link.Slave()
@@ -88,6 +89,12 @@ func (c *switchConnection) received(b []byte) error {
 	return nil
 }
 
+func (c *switchConnection) begun() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.link.Started()
+}
+
 func (c *switchConnection) more() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,7 +104,7 @@ func (c *switchConnection) more() bool {
 // turn sends what is due: the handshake, a heartbeat, or frames of batchBytes together.
 func (c *switchConnection) turn() (sent bool, wait time.Duration, err error) {
 	live, log := c.s.o.Live(), c.s.o.Log
-	now, end, confirm := c.s.o.Clock.Millis(), log.MaxPhyOffset(), c.s.ConfirmOffset()
+	now, end, confirm := clock.Steady(c.s.o.Clock), log.MaxPhyOffset(), c.s.ConfirmOffset()
 	heartbeat := live.HeartbeatInterval.Milliseconds()
 	c.mu.Lock()
 	what, ok := c.link.Due(now, heartbeat, end, confirm)

@@ -62,6 +62,7 @@ type switchGroup struct {
 	t      *testing.T
 	fs     vfs.FS
 	dir    string
+	clock  *clock.Stepped
 	change func(*store.Options)
 	live   Live
 	all    []*switchReplica
@@ -98,7 +99,7 @@ func newSwitchGroup(t *testing.T, replicas int, live Live) *switchGroup {
 
 func newSwitchGroupOn(t *testing.T, fsys vfs.FS, dir string, replicas int, live Live, change func(*store.Options),
 ) *switchGroup {
-	g := &switchGroup{t: t, fs: fsys, dir: dir, change: change, live: live, epoch: NoEpoch}
+	g := &switchGroup{t: t, fs: fsys, dir: dir, change: change, live: live, epoch: NoEpoch, clock: clock.NewStepped(clock.System)}
 	for id := range int64(replicas) {
 		g.start(id + 1)
 	}
@@ -118,7 +119,7 @@ func (g *switchGroup) start(id int64) *switchReplica {
 	require.NoError(g.t, err)
 	r := &switchReplica{MessageStore: s, id: id, l: &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	r.live.Store(&g.live)
-	r.ha, err = NewAutoSwitchHAService(SwitchOptions{Log: s, Clock: clock.System, Slog: quietLog, Live: r.live.Load,
+	r.ha, err = NewAutoSwitchHAService(SwitchOptions{Log: s, Clock: g.clock, Slog: quietLog, Live: r.live.Load,
 		Epochs: epochs, Dial: func(ctx context.Context, addr string) (net.Conn, error) { return g.dial(ctx, r, addr) },
 		AlterSyncStateSet: func(set []int64) { g.asking.Go(func() { g.alter(r, set) }) }})
 	require.NoError(g.t, err)
@@ -500,6 +501,26 @@ func TestSwitchFrozenSlave(t *testing.T) {
 		g.inSync(m, 2)
 		g.same(m)
 	})
+}
+
+// A step of the wall clock neither drops a lagging slave early nor keeps it in the SyncStateSet.
+func TestSwitchIgnoresClockSteps(t *testing.T) {
+	for _, step := range []time.Duration{-time.Hour, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newSwitchGroup(t, 2, switchLive())
+			defer g.stop()
+			m := g.elect(1)
+			g.inSync(m, 2)
+			g.freeze(g.all[1])
+			putWait(m)
+			putWait(m)
+			g.clock.Step(step)
+			time.Sleep(5 * time.Second)
+			require.Equal(t, 2, m.ha.InSyncReplicas())
+			time.Sleep(8500 * time.Millisecond)
+			require.Equal(t, 1, m.ha.InSyncReplicas())
+		})
+	}
 }
 
 // A slave whose connection ends leaves at once.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -149,7 +150,7 @@ func (s *AutoSwitchHAService) beginEpoch(masterEpoch int32, p store.PhyOffset) e
 // leadFirst makes a slave the master.
 func (s *AutoSwitchHAService) leadFirst(ctx context.Context, id int64, masterEpoch int32, set []int64,
 	setEpoch int32) error {
-	began := s.o.Clock.Millis()
+	began := clock.Steady(s.o.Clock)
 	s.mu.Lock()
 	client := s.client
 	s.client = nil
@@ -182,7 +183,7 @@ func (s *AutoSwitchHAService) leadFirst(ctx context.Context, id int64, masterEpo
 		return err
 	}
 	s.o.Slog.Info("slave becomes master", "masterEpoch", masterEpoch, "phyOffset", end, "syncStateSet", set,
-		"syncStateSetEpoch", setEpoch, "millis", s.o.Clock.Millis()-began)
+		"syncStateSetEpoch", setEpoch, "millis", clock.Steady(s.o.Clock)-began)
 	return nil
 }
 
@@ -222,7 +223,7 @@ func (s *AutoSwitchHAService) lead(id int64, masterEpoch int32, set []int64, set
 		s.ledFrom = end
 		s.group = newGroupTransferService(s.o.Clock, s.confirmed)
 	}
-	s.set.Lead(id, set, setEpoch, confirmed, s.o.Clock.Millis())
+	s.set.Lead(id, set, setEpoch, confirmed, clock.Steady(s.o.Clock))
 	s.publish()
 	group := s.group
 	s.mu.Unlock()
@@ -314,7 +315,7 @@ func (s *AutoSwitchHAService) SetSyncStateSet(set []int64, setEpoch int32) {
 // to one whose first copy was carried out; then the set has to be asked for, and SetSyncStateSet told.
 func (s *AutoSwitchHAService) AlterRefused() {
 	s.mu.Lock()
-	s.set.Refused(s.o.Clock.Millis())
+	s.set.Refused(clock.Steady(s.o.Clock))
 	s.publish()
 	group := s.group
 	s.mu.Unlock()
@@ -378,7 +379,7 @@ func (s *AutoSwitchHAService) lookSoon() {
 // lookNow asks for a change of the SyncStateSet where it is due.
 func (s *AutoSwitchHAService) lookNow() {
 	s.mu.Lock()
-	ask := s.set.Tick(s.o.Log.MaxPhyOffset(), s.o.Clock.Millis(), s.o.Live().MaxTimeSlaveNotCatchup.Milliseconds())
+	ask := s.set.Tick(s.o.Log.MaxPhyOffset(), clock.Steady(s.o.Clock), s.o.Live().MaxTimeSlaveNotCatchup.Milliseconds())
 	s.publish()
 	group := s.group
 	local, setEpoch := s.set.Set()

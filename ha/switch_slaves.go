@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"net"
 
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
 // add serves one more connection, on a master.
 func (s *AutoSwitchHAService) add(conn net.Conn) {
+	s.links.makeRoom()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if n := len(s.links.list()); s.closed || !s.set.Leading() || n >= MaxSlaves {
@@ -53,7 +55,7 @@ func (s *AutoSwitchHAService) introduced(c *switchConnection, id int64, learner 
 	}
 	old := s.byID[id]
 	s.byID[id] = c
-	s.set.Connected(id, learner, s.o.Clock.Millis())
+	s.set.Connected(id, learner, clock.Steady(s.o.Clock))
 	s.mu.Unlock()
 	s.o.Slog.Info("slave introduces itself", "remote", c.conn.RemoteAddr(), "brokerId", id, "asyncLearner", learner)
 	if old != nil {
@@ -70,7 +72,7 @@ func (s *AutoSwitchHAService) acked(c *switchConnection, id int64, ack store.Phy
 		s.mu.Unlock()
 		return
 	}
-	look := s.set.Acked(id, ack, s.o.Log.MaxPhyOffset(), s.o.Clock.Millis())
+	look := s.set.Acked(id, ack, s.o.Log.MaxPhyOffset(), clock.Steady(s.o.Clock))
 	s.publish()
 	s.mu.Unlock()
 	group.advance()
@@ -195,7 +197,7 @@ func (s *AutoSwitchHAService) LastEpoch() int32 { return s.o.Epochs.Last() }
 
 // Slaves are the connections that have begun, on a master.
 func (s *AutoSwitchHAService) Slaves() []SlaveStatus {
-	end, now := s.o.Log.MaxPhyOffset(), s.o.Clock.Millis()
+	end, now := s.o.Log.MaxPhyOffset(), clock.Steady(s.o.Clock)
 	var all []SlaveStatus
 	for _, c := range s.links.list() {
 		c.mu.Lock()

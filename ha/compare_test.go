@@ -1,0 +1,83 @@
+package ha
+
+import (
+	"bytes"
+	"net"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/badmap"
+	"skylark/internal/vfs"
+	"skylark/store"
+	"skylark/zerocopy"
+)
+
+// uncutLog is a log that notes a cut instead of making it.
+type uncutLog struct {
+	FollowLog
+	cut        bool
+	unreadable []byte // served in place of the log, if not nil
+}
+
+func (l *uncutLog) TruncateLog(store.PhyOffset) error { l.cut = true; return nil }
+func (l *uncutLog) DropLog(bool) error                { l.cut = true; return nil }
+
+func (l *uncutLog) ReadLog(from store.PhyOffset, n int) (zerocopy.Segment, bool) {
+	seg, ok := l.FollowLog.ReadLog(from, n)
+	if l.unreadable != nil {
+		seg.Bytes = l.unreadable[:len(seg.Bytes)]
+	}
+	return seg, ok
+}
+
+func TestCompareTellsDamageFromDivergence(t *testing.T) {
+	s := newGroup(t, Live{}).master("/s")
+	defer s.stop(t)
+	fill(t, s.MessageStore, 10, "a")
+	own := []byte(logBytes(s.MessageStore, 0))
+	second, _ := codec.RecordSize(own)
+	compare := func(log *uncutLog, master []byte, piece int) error {
+		f := newFollower(log, quietLog)
+		from, err := f.begin(0, nil)
+		require.NoError(t, err)
+		for b := range slices.Chunk(master[from:], piece) {
+			if err := f.take(b); err != nil {
+				return err
+			}
+		}
+		require.EqualValues(t, len(own), f.check)
+		return nil
+	}
+	f := func(wantCut bool, change func(master []byte)) {
+		t.Helper()
+		master := bytes.Clone(own)
+		change(master)
+		for _, piece := range []int{1, 50, len(own)} {
+			log := &uncutLog{FollowLog: s}
+			require.Equal(t, wantCut, compare(log, master, piece) != nil)
+			require.Equal(t, wantCut, log.cut)
+		}
+	}
+	for i := range recordBornAt {
+		f(false, func(b []byte) { b[second+i] ^= 4 })
+	}
+	f(false, func(b []byte) { b[89]++ }) // the first body
+	f(false, func(b []byte) { b[len(b)-4]++ })
+	for i := range 2 * second {
+		f(false, func(b []byte) { clear(b[second+i:][:512]) })
+	}
+	const storeTimestampEnd = 63
+	f(true, func(b []byte) { b[second+storeTimestampEnd]++ }) // the same message, sent again
+	f(true, func(b []byte) { b[89]++; b[second+storeTimestampEnd]++ })
+
+	unreadable := badmap.New(t, 4096)
+	require.ErrorIs(t, compare(&uncutLog{FollowLog: s, unreadable: unreadable}, own, 100), vfs.ErrFault)
+	ours, theirs := net.Pipe()
+	defer theirs.Close()
+	p := pen{conn: ours}
+	p.body(zerocopy.Segment{Bytes: unreadable})
+	require.ErrorIs(t, p.write(), vfs.ErrFault)
+}
