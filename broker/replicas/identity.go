@@ -1,9 +1,12 @@
 package replicas
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
+	"log/slog"
 	"strconv"
 	"strings"
 
@@ -15,6 +18,9 @@ var ErrIdentity = errors.New("replicas: the broker identity cannot be used")
 
 // TempSuffix is behind the path of brokerIdentity while an id is applied for.
 const TempSuffix = "-temp"
+
+// copySuffix names the copy of brokerIdentity that has a checksum.
+const copySuffix = ".copy"
 
 // Identity is the id that the controllers gave to a broker (Java BrokerMetadata, TempBrokerMetadata).
 type Identity struct {
@@ -35,7 +41,51 @@ func (i Identity) String() string {
 // LoadIdentity reads brokerIdentity (path), or brokerIdentity-temp of an id that was not confirmed yet. A missing or empty
 // file is none. One of another cluster or broker name is an error that says so (ErrIdentity): the directory belongs to
 // another broker.
+//
+// Java's file has no checksum, and one changed bit makes it the identity of another replica. So it is compared with a copy
+// that has one. The copy stands in for a file that cannot be read; if the two name different ids, the operator must choose.
 func LoadIdentity(fsys vfs.FS, path, cluster, name string) (Identity, error) {
+	id, err := readIdentity(fsys, path, cluster, name)
+	copied, ok := readIdentityCopy(fsys, path, cluster, name)
+	if _, statErr := fsys.Stat(path); !ok || errors.Is(statErr, fs.ErrNotExist) {
+		return id, err // removing the file is the way to ask for a new id
+	}
+	if err == nil && id.ID != 0 && id.ID != copied.ID {
+		return Identity{}, fmt.Errorf("%w: %s has id %d, but this broker last ran with id %d; write %q to that file, or run "+
+			"`rm %s` if the new id is intended", ErrIdentity, path, id.ID, copied.ID, copied, path+copySuffix)
+	}
+	return copied, nil
+}
+
+// withChecksum is the content of the copy.
+func (i Identity) withChecksum() []byte {
+	return fmt.Appendf(nil, "%s\n%08x\n", i, crc32.ChecksumIEEE([]byte(i.String())))
+}
+
+func readIdentityCopy(fsys vfs.FS, path, cluster, name string) (Identity, bool) {
+	data, err := vfs.ReadFile(fsys, path+copySuffix)
+	if err != nil {
+		return Identity{}, false
+	}
+	text, _, _ := strings.Cut(string(data), "\n")
+	id, err := parseIdentity(text, cluster, name, false)
+	return id, err == nil && bytes.Equal(data, id.withChecksum())
+}
+
+// Mend saves a confirmed identity again if its file or the copy is damaged or missing.
+func (i Identity) Mend(fsys vfs.FS, path string, log *slog.Logger) error {
+	if i.ID == 0 || i.CheckCode != "" {
+		return nil
+	}
+	if stored, err := readIdentity(fsys, path, i.Cluster, i.Name); stored != i {
+		log.Error("the broker identity is damaged, its copy is taken", "file", path, "err", err)
+	} else if _, ok := readIdentityCopy(fsys, path, i.Cluster, i.Name); ok {
+		return nil
+	}
+	return i.Save(fsys, path)
+}
+
+func readIdentity(fsys vfs.FS, path, cluster, name string) (Identity, error) {
 	for _, temp := range []bool{false, true} {
 		file := path
 		if temp {
@@ -54,7 +104,8 @@ func LoadIdentity(fsys vfs.FS, path, cluster, name string) (Identity, error) {
 		}
 		id, err := parseIdentity(text, cluster, name, temp)
 		if err != nil {
-			return Identity{}, fmt.Errorf("%w: %s: %w", ErrIdentity, file, err)
+			return Identity{}, fmt.Errorf("%w: %s: %w; correct the settings or the file, or run `rm %[2]s` to apply for a new id",
+				ErrIdentity, file, err)
 		}
 		return id, nil
 	}
@@ -83,6 +134,9 @@ func parseIdentity(text, cluster, name string, temp bool) (Identity, error) {
 func (i Identity) Save(fsys vfs.FS, path string) error {
 	if i.CheckCode != "" {
 		return vfs.WriteFileAtomic(fsys, path+TempSuffix, []byte(i.String()), false)
+	}
+	if err := vfs.WriteFileAtomic(fsys, path+copySuffix, i.withChecksum(), false); err != nil {
+		return err
 	}
 	if err := vfs.WriteFileAtomic(fsys, path, []byte(i.String()), false); err != nil {
 		return err
