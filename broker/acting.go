@@ -30,7 +30,7 @@ func (b *Broker) joinMembers() {
 		return
 	}
 	b.replica.members = member.New(c.BrokerId)
-	b.replica.isolated.Store(b.cfg.store.TotalReplicas > 1 && !c.SkipPreOnline && len(b.registrar.servers) > 0)
+	b.replica.isolated.Store(b.cfg.store.TotalReplicas > 1 && !c.SkipPreOnline && len(b.registrar.servers.list()) > 0)
 }
 
 // startMembers begins to tell the name servers that this broker is alive, and to ask them for the others.
@@ -60,7 +60,7 @@ func (b *Broker) sendHeartbeat() {
 	ctx, cancel := context.WithTimeout(b.registrar.ctx, millis(c.SendHeartbeatTimeoutMillis))
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, addr := range b.registrar.servers {
+	for _, addr := range b.registrar.servers.list() {
 		wg.Go(func() {
 			req := codec.NewRequest(codec.ReqBrokerHeartbeat)
 			codec.EncodeHeader(req, &codec.BrokerHeartbeatRequestHeader{ClusterName: c.BrokerClusterName,
@@ -79,7 +79,7 @@ func (b *Broker) memberAddrs() (map[int64]string, error) {
 	ctx, cancel := context.WithTimeout(b.registrar.ctx, routeTimeout)
 	defer cancel()
 	err := errNoRoute
-	for _, addr := range b.registrar.servers {
+	for _, addr := range b.registrar.servers.list() {
 		req := codec.NewRequest(codec.ReqGetBrokerMemberGroup)
 		codec.EncodeHeader(req, &codec.GetBrokerMemberGroupRequestHeader{ClusterName: c.BrokerClusterName,
 			BrokerName: c.BrokerName})

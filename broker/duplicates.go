@@ -28,7 +28,7 @@ func (b *Broker) makeDuplicates() {
 	}
 	topics := strings.FieldsFunc(own.DuplicateSuppressionTopics, func(r rune) bool { return r == ',' || r == ';' || r == ' ' })
 	b.duplicates = dedup.New(dedup.Options{Count: own.DuplicateWindowCount, Keep: millis(own.DuplicateWindowMillis),
-		MaxBytes: own.DuplicateWindowMaxBytes, Topics: topics})
+		MaxBytes: own.DuplicateWindowMaxBytes, Topics: topics, Clock: b.clock})
 }
 
 // startDuplicates fills the windows from the log, unless the controllers say first whose it is.
@@ -105,8 +105,8 @@ func (p *SendMessageProcessor) claim(r *rpc.Request, st *sendTurn, t *topic.Topi
 		case r.OnLoop():
 			return claimLater
 		case left <= 0 || !w.Wait(id, left, b.clock):
-			p.refuse(r, codec.RespSystemBusy, fmt.Sprintf("the same message, %s %s, is being stored since %v", codec.PropUniqKey,
-				id, duplicateWait))
+			p.refuse(r, codec.RetryCode(r.Cmd), fmt.Sprintf("the same message, %s %s, is being stored since %v",
+				codec.PropUniqKey, id, duplicateWait))
 			return claimAnswered
 		}
 	}

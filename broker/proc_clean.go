@@ -16,7 +16,7 @@ func (p *CleanProcessor) Process(r *rpc.Request) {
 	case codec.ReqCleanExpiredConsumeQueue:
 		deleted = b.store.CleanExpiredConsumeQueues()
 	case codec.ReqCleanUnusedTopic:
-		deleted = b.store.CleanUnusedTopics(func(topic string) bool { return b.topics.Get(topic) != nil })
+		deleted = b.cleanUnusedTopics()
 	case codec.ReqDeleteExpiredCommitLog:
 		b.store.DeleteExpiredFiles() // goes on in the background, file by file
 	}

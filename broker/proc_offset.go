@@ -32,7 +32,7 @@ func (p *OffsetProcessor) Process(r *rpc.Request) {
 	case codec.ReqGetMinOffset:
 		var h codec.TopicQueueRequestHeader
 		if r.Decode(&h, codec.RespInvalidParameter) {
-			r.ReplyHeader(&codec.OffsetResponseHeader{Offset: st.MinOffset(h.Topic, h.QueueID)})
+			r.ReplyHeader(&codec.OffsetResponseHeader{Offset: p.minOffset(h.Topic, h.QueueID)})
 		}
 	case codec.ReqGetEarliestMsgStoreTime:
 		var h codec.TopicQueueRequestHeader
@@ -41,4 +41,12 @@ func (p *OffsetProcessor) Process(r *rpc.Request) {
 				h.QueueID)})
 		}
 	}
+}
+
+// minOffset is -1 for a batch queue that never had a message, as in Java's BatchConsumeQueue.
+func (p *OffsetProcessor) minOffset(topicName string, queueID int32) codec.QueueOffset {
+	if t := p.b.topics.Get(topicName); t != nil && t.BatchCQ && p.b.store.MaxOffset(topicName, queueID) == 0 {
+		return -1
+	}
+	return p.b.store.MinOffset(topicName, queueID)
 }

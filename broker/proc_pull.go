@@ -134,6 +134,9 @@ func (q *pull) serve() pullOutcome {
 	if !q.sub.All() {
 		q.get.Filter = q.filter()
 	}
+	if codec.GroupOfRetryTopic(q.topic.Name) == q.group.Name {
+		q.get.Filter = b.filterRetries(q.topic.Name, q.group.Name, q.get.Filter)
+	}
 	q.span.About(q.topic.Name, h.QueueID)
 	q.span.Enter(latency.Read)
 	b.store.Get(&q.get, &q.res)
@@ -180,6 +183,12 @@ func (q *pull) check() (ok bool, outcome pullOutcome) {
 			codec.ForbiddenGroup)
 	}
 	t := b.topics.Lookup(h.Topic)
+	if (t == nil || h.QueueID >= t.Config.ReadQueueNums) && b.isSlave() {
+		if !q.adoptQueue() {
+			return false, pullWouldWait
+		}
+		t = b.topics.Lookup(h.Topic)
+	}
 	switch q.topic = t; {
 	case t == nil:
 		return q.refuse(codec.RespTopicNotExist, fmt.Sprintf("topic[%s] not exist, apply first please! %s", h.Topic,

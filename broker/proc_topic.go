@@ -1,11 +1,12 @@
 package broker
 
 import (
-	"errors"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"strings"
 
+	"skylark/broker/slave"
 	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -27,9 +28,7 @@ func (p *TopicProcessor) Process(r *rpc.Request) {
 	case codec.ReqUpdateAndCreateTopicList:
 		p.updateList(r)
 	case codec.ReqGetAllTopicConfig:
-		w := p.b.topics.Wrapper()
-		w.TopicQueueMappingDetailMap, w.MappingDataVersion = p.b.statics.Details()
-		p.b.replyJSON(r, w)
+		p.all(r)
 	case codec.ReqDeleteTopicInBroker:
 		p.delete(r)
 	case codec.ReqGetTopicConfig:
@@ -41,6 +40,29 @@ func (p *TopicProcessor) Process(r *rpc.Request) {
 	case codec.ReqGetSystemTopicListFromBroker:
 		p.systemTopics(r)
 	}
+}
+
+// all answers with the table. A Skylark slave also gets the deletions, and is told of later changes.
+func (p *TopicProcessor) all(r *rpc.Request) {
+	b := p.b
+	isReplica := r.Cmd.Get(slave.FieldReplicaOf) == b.groupName()
+	if isReplica {
+		b.addFollower(r.Conn()) // before the table is read, so that it misses no change
+	}
+	w := b.topics.Wrapper()
+	w.TopicQueueMappingDetailMap, w.MappingDataVersion = b.statics.Details()
+	resp := codec.NewResponse(r.Cmd, codec.RespSuccess, "")
+	var err error
+	if resp.Body, err = body.Encode(w); err == nil && isReplica {
+		var deletions []byte
+		deletions, err = json.Marshal(b.store.Deletions())
+		resp.Set(slave.FieldDeletions, string(deletions))
+	}
+	if err != nil {
+		b.replyError(r, err)
+		return
+	}
+	r.Reply(resp)
 }
 
 func (p *TopicProcessor) update(r *rpc.Request) {
@@ -118,27 +140,7 @@ func (p *TopicProcessor) delete(r *rpc.Request) {
 			h.Topic))
 		return
 	}
-	names := p.withRetryTopics(h.Topic)
-	if _, err := b.topics.Delete(names...); err != nil {
-		r.ReplyError(codec.RespSystemError, err.Error())
-		return
-	}
-	var errs []error
-	for _, name := range names {
-		b.offsets.DeleteTopic(name)
-		b.filters.DeleteTopic(name)
-		errs = append(errs, b.store.DeleteTopic(name), b.statics.Set(name, nil))
-		if b.svc().timer != nil {
-			b.svc().timer.ForgetTopic(name)
-		}
-		b.pop.Forget(func(topic, _ string) bool { return topic == name })
-		b.hold.WakeTopic(name) // they are answered TOPIC_NOT_EXIST
-		if b.cfg.broker.AutoDeleteUnusedStats {
-			b.stats.DeleteTopic(name)
-		}
-	}
-	errs = append(errs, b.offsets.Persist()) // else a crash brings them back, for a topic made anew
-	if err := errors.Join(errs...); err != nil {
+	if err := b.deleteTopics(p.withRetryTopics(h.Topic)); err != nil {
 		r.ReplyError(codec.RespSystemError, err.Error())
 		return
 	}
@@ -161,6 +163,7 @@ func (b *Broker) topicsChanged(changed []*topic.Topic) {
 		b.offsets.DeleteTopic(name)
 	}
 	b.hold.WakeTopics(all)
+	b.pushTopics(b.replica.promised) // before producers find the route
 	b.registrar.topicsChanged(changed)
 }
 
@@ -172,7 +175,7 @@ func (p *TopicProcessor) withRetryTopics(name string) []string {
 	}
 	for _, g := range b.offsets.GroupsOf(name) {
 		for _, retry := range []string{codec.PopRetryTopicV1(name, g), codec.PopRetryTopicV2(name, g)} {
-			if b.topics.Get(retry) != nil {
+			if b.topics.Get(retry) != nil && !b.retryTopicShared(retry, g) {
 				names = append(names, retry)
 			}
 		}

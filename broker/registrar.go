@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"log/slog"
 	"math"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -20,12 +21,12 @@ import (
 // registrar keeps the broker known to all name servers (Java BrokerOuterAPI,
 // BrokerController.registerBrokerAll): everything every registerNameServerPeriod, changed topics at once, in
 // the caller's goroutine, so that a client that asks for the route after its answer finds it. A name server
-// that cannot be reached is tried again every second (Java: at the next round) and does not hold up the others.
+// that cannot be reached is tried every mendInterval (Java: at the next round) and does not hold up the others.
 type registrar struct {
 	b       *Broker
 	log     *slog.Logger
 	client  *client.Client
-	servers []string
+	servers *nameServers
 	period  time.Duration
 	ctx     context.Context // ends when the registrar stops
 	cancel  context.CancelFunc
@@ -35,6 +36,7 @@ type registrar struct {
 	mu      sync.Mutex
 	failing map[string]bool // said once, not every round
 	mending map[string]int  // name servers that have to be told again → how many times that was found
+	watched map[*client.Conn]bool
 }
 
 // Bounds of registerNameServerPeriod (Java), and how long a changed topic may wait for name servers.
@@ -45,7 +47,7 @@ const (
 	unregisterTimeout   = 3 * time.Second
 	// mendInterval is how often a name server is tried that was not reached, or whose connection was given up: it takes a
 	// broker out of the routes when the connection ends that this one registered on.
-	mendInterval = time.Second
+	mendInterval = 250 * time.Millisecond
 )
 
 func newRegistrar(b *Broker) *registrar {
@@ -54,12 +56,16 @@ func newRegistrar(b *Broker) *registrar {
 		b.log.Error("namesrvAddr cannot be used, the broker is not registered", "error", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	r := &registrar{b: b, ctx: ctx, cancel: cancel, log: b.log, servers: servers,
+	r := &registrar{b: b, ctx: ctx, cancel: cancel, log: b.log,
+		servers: &nameServers{configured: servers, clock: b.clock, resolved: map[string][]string{}},
 		period:  min(max(millis(b.cfg.broker.RegisterNameServerPeriod), minRegisterPeriod), maxRegisterPeriod),
 		done:    make(chan struct{}),
-		failing: map[string]bool{}, mending: map[string]int{}}
+		failing: map[string]bool{}, mending: map[string]int{}, watched: map[*client.Conn]bool{}}
+	if b.o.Dialer == nil {
+		r.servers.lookup = net.DefaultResolver.LookupHost
+	}
 	r.client = client.New(client.Options{Dialer: b.o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: b.log,
-		Silent: r.mend})
+		Silent: r.mend, Handler: b.serveMaster})
 	return r
 }
 
@@ -72,6 +78,7 @@ func (r *registrar) start() {
 		t := r.b.clock.NewTicker(r.period)
 		defer t.Stop()
 		for {
+			r.servers.refresh(r.ctx)
 			r.registerAll()
 			select {
 			case <-r.ctx.Done():
@@ -83,7 +90,7 @@ func (r *registrar) start() {
 }
 
 // registerAll sends the whole table to every name server.
-func (r *registrar) registerAll() { r.registerAt(r.servers...) }
+func (r *registrar) registerAll() { r.registerAt(r.servers.list()...) }
 
 func (r *registrar) registerAt(servers ...string) {
 	w := r.b.topics.Wrapper()
@@ -104,7 +111,7 @@ func (r *registrar) topicsChanged(changed []*topic.Topic) {
 	r.b.withMappings(&w)
 	ctx, cancel := context.WithTimeout(r.ctx, topicChangedTimeout)
 	defer cancel()
-	r.to(ctx, r.servers, &w, false)
+	r.to(ctx, r.servers.list(), &w, false)
 }
 
 func (r *registrar) to(ctx context.Context, servers []string, w *body.TopicConfigAndMappingSerializeWrapper, whole bool) {
@@ -135,7 +142,7 @@ func (r *registrar) to(ctx context.Context, servers []string, w *body.TopicConfi
 func (r *registrar) mend(addr string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.started || r.ctx.Err() != nil || !slices.Contains(r.servers, addr) {
+	if !r.started || r.ctx.Err() != nil || !slices.Contains(r.servers.list(), addr) {
 		return
 	}
 	r.mending[addr]++
@@ -153,9 +160,18 @@ func (r *registrar) mender(addr string) {
 			return
 		case <-t.C():
 		}
+		r.menders.Go(r.discover)
 		r.mu.Lock()
 		n := r.mending[addr]
+		gone := !slices.Contains(r.servers.list(), addr)
+		if gone {
+			delete(r.mending, addr)
+			delete(r.failing, addr)
+		}
 		r.mu.Unlock()
+		if gone {
+			return
+		}
 		if r.b.replica.isolated.Load() { // who takes it online again registers
 			continue
 		}
@@ -173,6 +189,33 @@ func (r *registrar) mender(addr string) {
 			return
 		}
 	}
+}
+
+// discover registers at addresses that a name has gained.
+func (r *registrar) discover() {
+	for _, addr := range r.servers.refresh(r.ctx) {
+		r.mend(addr)
+	}
+}
+
+// watch registers again when the connection of a registration ends: the name server has then restarted, or dropped us.
+func (r *registrar) watch(addr string, conn *client.Conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.started || r.ctx.Err() != nil || r.watched[conn] {
+		return
+	}
+	r.watched[conn] = true
+	r.menders.Go(func() {
+		select {
+		case <-r.ctx.Done():
+		case <-conn.Done():
+			r.mend(addr)
+		}
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.watched, conn)
+	})
 }
 
 // restrict takes away what the broker's own permission does not allow (Java registerBrokerAll).
@@ -198,6 +241,11 @@ func (r *registrar) register(ctx context.Context, addr string, data []byte, whol
 	}
 	codec.EncodeHeader(req, &h)
 	req.Body = data
+	conn, err := r.client.Conn(ctx, addr)
+	if err != nil {
+		return err
+	}
+	r.watch(addr, conn)
 	answer, err := r.client.Do(ctx, addr, req)
 	if errors.Is(err, client.ErrClosed) && ctx.Err() == nil { // the link was dead, and may be back
 		answer, err = r.client.Do(ctx, addr, req)
@@ -251,7 +299,7 @@ func (r *registrar) close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, unregisterTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, addr := range r.servers {
+	for _, addr := range r.servers.list() {
 		wg.Add(1)
 		go func() {
 			defer wg.Done()
@@ -279,7 +327,7 @@ func (r *registrar) route(topicName string) (*body.TopicRouteData, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, routeTimeout)
 	defer cancel()
 	err := errNoRoute
-	for _, addr := range r.servers {
+	for _, addr := range r.servers.list() {
 		req := codec.NewRequest(codec.ReqGetRouteInfoByTopic)
 		codec.EncodeHeader(req, &codec.GetRouteInfoRequestHeader{Topic: topicName})
 		var answer *codec.Command

@@ -40,6 +40,10 @@ type replica struct {
 	specials         sync.Mutex
 	special          bool // the services of a master were started; guarded by specials
 
+	followers  followers
+	topicSyncs topicSyncs
+	topicsAsOf atomic.Int64 // when a master last changed the table of topics that this broker has, ms
+
 	mu         sync.Mutex
 	masterAddr string // of the master's broker, "" = unknown
 }
@@ -57,6 +61,14 @@ func (b *Broker) isSlave() bool { return b.store.Following() }
 
 // makeReplica decides the role. The store is open and not started.
 func (b *Broker) makeReplica() error {
+	b.replica.topicSyncs.wake = make(chan struct{}, 1)
+	if v := b.topics.DataVersion(); v.Counter > 0 {
+		b.replica.topicsAsOf.Store(v.Timestamp)
+	}
+	_, err := b.o.FS.Stat(b.replicatedPath())
+	b.replica.followers.seen.Store(err == nil)
+	b.store.SetRepairSource(b.fetchLog)
+	b.warnOfIdleSyncMaster()
 	if b.cfg.broker.EnableControllerMode {
 		return b.makeSwitching()
 	}
@@ -175,12 +187,15 @@ func (b *Broker) synchronize() {
 	defer all.Stop()
 	defer timers.Stop()
 	defer offsets.Stop()
+	var adoptedTo store.PhyOffset
 	for {
 		select {
 		case <-b.stop:
 			return
 		case <-b.replica.wake:
 			b.syncTables(ctx, syncAll)
+		case <-b.replica.topicSyncs.wake:
+			b.replica.topicSyncs.serve(func() bool { return b.syncTables(ctx, syncTopics) })
 		case <-all.C():
 			b.syncTables(ctx, syncAll)
 		case <-timers.C():
@@ -189,6 +204,10 @@ func (b *Broker) synchronize() {
 			}
 			b.syncTables(ctx, syncTimer)
 		case <-offsets.C():
+			if at := b.store.DispatchedWhere(); at != adoptedTo && b.replica.client != nil && !b.linked() {
+				adoptedTo = at
+				b.adoptTopics()
+			}
 			b.syncTables(ctx, syncOffsets)
 		}
 	}
@@ -235,6 +254,7 @@ func (b *Broker) closeReplica() error {
 
 // dialMaster connects to the master's HA port.
 func (b *Broker) dialMaster(ctx context.Context, addr string) (net.Conn, error) {
+	b.refreshTopics(ctx) // the log is worth copying even if this fails
 	if b.o.Dialer != nil {
 		return b.o.Dialer.DialContext(ctx, "tcp", addr)
 	}

@@ -2,7 +2,9 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"path"
 	"strconv"
@@ -13,7 +15,6 @@ import (
 	"skylark/broker/replicas"
 	"skylark/broker/slave"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/config"
 	"skylark/ha"
 )
@@ -52,14 +53,17 @@ const (
 
 // makeSwitching prepares for a role that the controllers decide. The store is open and not started.
 func (b *Broker) makeSwitching() error {
-	c, bc := b.cfg.store, b.cfg.broker
+	bc := b.cfg.broker
 	log := b.o.Log.With("part", "ha")
-	epochs, err := ha.OpenEpochs(b.o.FS, or(c.StorePathEpochFile, path.Join(c.StorePathRootDir, "epochFileCheckpoint")), log)
+	epochs, err := ha.OpenEpochs(b.o.FS, b.epochPath(), log)
 	if err != nil {
 		return err
 	}
 	s := &switching{}
 	if s.identity, err = replicas.LoadIdentity(b.o.FS, b.identityPath(), bc.BrokerClusterName, bc.BrokerName); err != nil {
+		return err
+	}
+	if err := s.identity.Mend(b.o.FS, b.identityPath(), log); err != nil {
 		return err
 	}
 	b.store.Follow()
@@ -85,6 +89,21 @@ func or(a, b string) string {
 		return a
 	}
 	return b
+}
+
+// checkReplicaFiles refuses epochs or an identity that cannot be used. It writes nothing, and runs before the store opens.
+func (b *Broker) checkReplicaFiles() error {
+	c := b.cfg.broker
+	if !c.EnableControllerMode {
+		return nil
+	}
+	_, epochErr := ha.OpenEpochs(b.o.FS, b.epochPath(), slog.New(slog.DiscardHandler))
+	_, identityErr := replicas.LoadIdentity(b.o.FS, b.identityPath(), c.BrokerClusterName, c.BrokerName)
+	return errors.Join(epochErr, identityErr)
+}
+
+func (b *Broker) epochPath() string {
+	return or(b.cfg.store.StorePathEpochFile, path.Join(b.cfg.store.StorePathRootDir, "epochFileCheckpoint"))
 }
 
 // identityPath is Java's file of the broker's id.
@@ -173,6 +192,11 @@ func (b *Broker) lead(ctx context.Context, id int64, r *replicas.Role) error {
 		s.stopSync()                   // the tables are ours from here on
 		b.setMaster("")
 		s.ha.SetMaster("")
+		if tables := b.replica.sync.Load(); tables != nil {
+			if err := tables.RepeatDeletions(); err != nil {
+				return err
+			}
+		}
 		b.fillDuplicates()
 	}
 	if err := b.nextState(r.Epoch); err != nil {
@@ -193,35 +217,6 @@ func (b *Broker) lead(ctx context.Context, id int64, r *replicas.Role) error {
 		b.log.Error("timer not started", "error", err)
 	}
 	return nil
-}
-
-// adoptTopics makes the topics that the log has and the table has not: the old master died before they were copied. They get
-// as many queues as they have in the log, at least as many as a new topic.
-func (b *Broker) adoptTopics() {
-	var list []body.TopicConfig
-	for _, name := range b.store.Topics() {
-		if b.topics.Get(name) != nil || b.topics.IsSystem(name) || codec.IsLMQ(name) || codec.ValidateTopic(name) != nil {
-			continue
-		}
-		n := int32(b.cfg.broker.DefaultTopicQueueNums)
-		if codec.IsRetryTopic(name) || codec.IsDLQTopic(name) {
-			n = 1
-		}
-		for _, q := range b.store.Queues(name) {
-			n = max(n, q+1)
-		}
-		list = append(list, body.TopicConfig{TopicName: name, ReadQueueNums: n, WriteQueueNums: n,
-			Perm: codec.PermRead | codec.PermWrite})
-	}
-	if len(list) == 0 {
-		return
-	}
-	if err := b.topics.Update(list...); err != nil {
-		b.log.Error("topics of the log that the table lacks are not made", "topics", len(list), "error", err)
-		return
-	}
-	b.log.Warn("topics were made of what is in the log: the old master had not told them yet", "topics", len(list), "first",
-		list[0].TopicName)
 }
 
 // nextState begins versions of the tables that are newer than those of all masters before.
@@ -245,6 +240,7 @@ func (b *Broker) follow(ctx context.Context, id int64, r *replicas.Role) error {
 	s.stopSearch()
 	if s.leads {
 		defer b.passOn(r.MasterAddress)()
+		b.replica.topicsAsOf.Store(b.topics.DataVersion().Timestamp)
 	}
 	if b.master() != r.MasterAddress {
 		s.ha.SetMaster("") // the old master may be alive, know of no other, and take an old slave's reports for copies
@@ -340,7 +336,7 @@ func (b *Broker) newSynchronize() *slave.SlaveSynchronize {
 	return slave.New(slave.Options{Client: b.registrar.client, Clock: b.clock, Log: b.o.Log.With("part", "slave"),
 		Master: b.master,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Schedule: s.schedule, Modes: b.modes, Timer: s.timer,
-		Acting: b.replica.acting.Load})
+		Acting: b.replica.acting.Load, Group: b.groupName(), TopicsCopied: b.topicsCopied})
 }
 
 // searchMaster finds the HA address of the master at addr, and again when the connection to it has ended; then the

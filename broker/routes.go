@@ -137,8 +137,11 @@ func (b *Broker) registerColdRoutes(route func(rpc.Processor, *rpc.Pool, ...int)
 		codec.ReqGetColdDataFlowCtrInfo, codec.ReqSetCommitLogReadMode)
 	route(&LockProcessor{b}, p.admin, codec.ReqLockBatchMQ, codec.ReqUnlockBatchMQ)
 	route(&TopicProcessor{b}, p.admin, codec.ReqUpdateAndCreateTopic, codec.ReqUpdateAndCreateTopicList,
-		codec.ReqGetAllTopicConfig, codec.ReqDeleteTopicInBroker, codec.ReqGetTopicConfig, codec.ReqGetTopicStatsInfo,
+		codec.ReqDeleteTopicInBroker, codec.ReqGetTopicConfig, codec.ReqGetTopicStatsInfo,
 		codec.ReqQueryTopicConsumeByWho, codec.ReqGetSystemTopicListFromBroker)
+	// Not in the admin pool, whose workers wait for slaves to make this request.
+	route(&TopicProcessor{b}, p.clientManage, codec.ReqGetAllTopicConfig)
+	route(rpc.ProcessorFunc(func(r *rpc.Request) { r.Reply(b.readCommitLog(r.Cmd)) }), p.query, codec.ReqReadCommitLog)
 	route(&GroupProcessor{b}, p.admin, codec.ReqUpdateAndCreateSubscriptionGroup,
 		codec.ReqUpdateAndCreateSubscriptionGroupList, codec.ReqGetAllSubscriptionGroupConfig,
 		codec.ReqDeleteSubscriptionGroup, codec.ReqGetSubscriptionGroupConfig, codec.ReqUpdateAndGetGroupForbidden)

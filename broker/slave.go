@@ -66,6 +66,9 @@ func (p *HAProcessor) Process(r *rpc.Request) { p.b.replyJSON(r, p.b.HAInfo()) }
 // startSpecial begins what only a master does: delayed and timed messages, transactions, POP. It is called before the first
 // request, so that what became due during the stop is delivered before the first pull.
 func (b *Broker) startSpecial() error {
+	if err := b.resumeDeletions(); err != nil {
+		b.log.Error("an interrupted deletion of topics is not finished; delete them again", "error", err)
+	}
 	b.joinMembers()
 	if b.isSlave() || b.replica.isolated.Load() {
 		return nil

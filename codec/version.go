@@ -13,6 +13,7 @@ const (
 	Version494         = 401 // V4_9_4: route data as standard JSON from here
 	Version498         = 409 // V4_9_8
 	Version500         = 413 // V5_0_0: compressed register body has the queue mapping from here
+	Version530         = 473 // V5_3_0: producers retry SYSTEM_BUSY from here
 	Version531         = 475 // V5_3_1: GO_AWAY only above
 	Version533         = AnnouncedVersion
 )

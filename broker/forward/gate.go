@@ -20,7 +20,7 @@ import (
 
 // Limits of what is kept.
 const (
-	// MaxHeld and MaxHeldBytes bound the requests that are kept; further ones are answered SYSTEM_BUSY.
+	// MaxHeld and MaxHeldBytes bound the requests that are kept; further ones are answered with codec.RetryCode.
 	MaxHeld      = 100_000
 	MaxHeldBytes = 64 << 20
 	// DefaultMaxHold is Options.MaxHold: below the time that clients wait (3 s).
@@ -94,7 +94,7 @@ type Gate struct {
 type Stats struct {
 	Held      int64 // kept while nobody served
 	Forwarded int64 // sent to another broker
-	Refused   int64 // answered SYSTEM_BUSY
+	Refused   int64 // answered with codec.RetryCode
 }
 
 // taken is one request.
@@ -329,10 +329,10 @@ func (g *Gate) refuseAll(which func(*taken) bool, why string) {
 	g.queue = kept
 }
 
-// refuse answers SYSTEM_BUSY; mu is held.
+// refuse answers with codec.RetryCode; mu is held.
 func (g *Gate) refuse(t *taken, why string) {
 	g.tally.Refused++
-	_ = t.d.Reply(t.d.Response(codec.RespSystemBusy, "[HANDOVER]"+why)) // a closed connection needs no answer
+	_ = t.d.Reply(t.d.Response(codec.RetryCode(t.cmd), "[HANDOVER]"+why)) // a closed connection needs no answer
 	g.done(t)
 }
 

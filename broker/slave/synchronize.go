@@ -1,7 +1,9 @@
 package slave
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -46,6 +48,14 @@ const (
 // answers with an empty body if its mark is the one that the slave names. Java's masters pass over it.
 const FieldMark = "skylarkOffsetsMark"
 
+// Fields of GET_ALL_TOPIC_CONFIG among Skylark brokers. Java's masters ignore the first and do not send the second.
+const (
+	// FieldReplicaOf, in the request, is Options.Group. The master reports later changes on the same connection.
+	FieldReplicaOf = "skylarkReplicaOf"
+	// FieldDeletions, in the response, is a JSON object: for each deleted topic, the end of the log at its deletion.
+	FieldDeletions = "skylarkDeletions"
+)
+
 // noMark is one that no offsets have.
 const noMark = "-"
 
@@ -65,21 +75,28 @@ type Options struct {
 	Timer    *timer.TimerMessageStore // nil without timerWheelEnable
 	// Acting tells that this broker delivers delayed and timed messages itself: their progress is ours then.
 	Acting func() bool
+	// Group names the cluster and broker name of this replica.
+	Group string
+	// TopicsCopied, if not nil, gets the version and the deletions that come with the master's topics, before these take
+	// effect. It reports whether it has deleted anything.
+	TopicsCopied func(version body.DataVersion, deletions map[string]codec.PhyOffset) (deleted bool, err error)
 }
 
 // SlaveSynchronize copies tables when it is told to. Its methods may be called from several goroutines.
 type SlaveSynchronize struct {
 	o Options
 
-	mu       sync.Mutex // one round at a time
-	master   string     // of the last round
-	before   offset.Table
-	mark     string           // of before, "" if the master does not say any
-	due      time.Time        // of the next SyncOffsets
-	topics   body.DataVersion // as the master said last
-	groups   body.DataVersion
-	failing  map[string]string // step → what was logged last
-	versions map[string]bool   // steps that the master does not know
+	mu        sync.Mutex                 // one round at a time
+	master    string                     // of the last round
+	conn      *client.Conn               // on which the topics were copied last
+	deletions map[string]codec.PhyOffset // that came with them
+	before    offset.Table
+	mark      string           // of before, "" if the master does not say any
+	due       time.Time        // of the next SyncOffsets
+	topics    body.DataVersion // as the master said last
+	groups    body.DataVersion
+	failing   map[string]string // step → what was logged last
+	versions  map[string]bool   // steps that the master does not know
 }
 
 // New makes the service.
@@ -111,6 +128,31 @@ func (s *SlaveSynchronize) SyncAll(ctx context.Context) bool {
 	return ok
 }
 
+// SyncTopics copies only the topics and their deletions; false if that failed or there is no master.
+func (s *SlaveSynchronize) SyncTopics(ctx context.Context) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.o.Master() != "" && s.step(ctx, "topics", s.syncTopics)
+}
+
+// RepeatDeletions applies the master's last deletions again, without asking it. A cut of the log shortens them.
+func (s *SlaveSynchronize) RepeatDeletions() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.applyDeletions()
+}
+
+func (s *SlaveSynchronize) applyDeletions() error {
+	if s.o.TopicsCopied == nil || s.conn == nil {
+		return nil
+	}
+	deleted, err := s.o.TopicsCopied(s.topics, s.deletions)
+	if deleted && s.mark != "" {
+		s.mark = noMark // offsets of a new topic of the same name may have gone too
+	}
+	return err
+}
+
 // SyncOffsets copies consumer offsets if they have changed on the master. It does nothing if a round like this is not due,
 // or the master does not say whether they have (Java's).
 func (s *SlaveSynchronize) SyncOffsets(ctx context.Context) {
@@ -123,6 +165,11 @@ func (s *SlaveSynchronize) SyncOffsets(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, offsetsTimeout)
 	defer cancel()
+	if s.conn != nil && s.conn.Err() != nil { // the master cannot report changes any more
+		s.step(ctx, "topics", s.syncTopics)
+	} else {
+		s.step(ctx, "deletions", func(context.Context) error { return s.applyDeletions() })
+	}
 	s.step(ctx, "consumer offsets", func(ctx context.Context) error { return s.syncOffsets(ctx, s.mark) })
 	now := s.o.Clock.Now()
 	s.due = now.Add(min(offsetsShare*now.Sub(began), Interval))
@@ -199,22 +246,35 @@ func fastAddr(addr string) (string, bool) {
 }
 
 func (s *SlaveSynchronize) syncTopics(ctx context.Context) error {
-	data, err := s.ask(ctx, codec.ReqGetAllTopicConfig, true)
+	addr, req := s.o.Master(), codec.NewRequest(codec.ReqGetAllTopicConfig)
+	req.Set(FieldReplicaOf, s.o.Group)
+	conn, err := s.o.Client.Conn(ctx, addr)
 	if err != nil {
 		return err
 	}
+	answer, err := s.o.Client.Do(ctx, addr, req)
+	if err != nil {
+		return err
+	}
+	var deletions map[string]codec.PhyOffset
+	if err := json.Unmarshal([]byte(cmp.Or(answer.Get(FieldDeletions), "{}")), &deletions); err != nil {
+		return fmt.Errorf("slave: deleted topics: %w", err)
+	}
 	var w body.TopicConfigAndMappingSerializeWrapper
-	if err := body.Decode(data, &w); err != nil {
+	if err := body.Decode(answer.Body, &w); err != nil {
 		return fmt.Errorf("slave: topics: %w", err)
 	}
 	back := w.DataVersion.Compare(s.topics) < 0
 	if back {
 		s.o.Log.Error("the master came back with older topics; those that it lacks are kept here", "remote", s.master)
 	}
-	changed, err := s.o.Topics.Follow(&w, back)
-	if err == nil && !back {
+	if s.conn, s.deletions = conn, deletions; !back {
 		s.topics = w.DataVersion
 	}
+	if err := s.applyDeletions(); err != nil {
+		return err
+	}
+	changed, err := s.o.Topics.Follow(&w, back)
 	if changed {
 		s.o.Log.Info("topics copied from the master", "remote", s.master, "topics", len(w.TopicConfigTable))
 	}

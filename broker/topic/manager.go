@@ -165,6 +165,10 @@ func (m *Manager) make(c body.TopicConfig) *Topic {
 	t := &Topic{Name: c.TopicName, Config: c, Order: c.Order, SendForbidden: codec.IsSendForbidden(c.TopicName),
 		System: m.IsSystem(c.TopicName), Compaction: c.Attributes[attributeCleanupPolicy] == policyCompaction,
 		BatchCQ: c.Attributes[attributeQueueType] == queueTypeBatch}
+	if t.Compaction {
+		m.o.Log.Warn("cleanup.policy=COMPACTION is not implemented: the last value of a key expires with its log file",
+			"topic", t.Name)
+	}
 	t.Put = m.o.Stats.TopicPut(c.TopicName)
 	return t
 }
@@ -320,21 +324,23 @@ func (m *Manager) put(list ...body.TopicConfig) ([]*Topic, error) {
 
 // Delete removes topics; false when none of them existed.
 func (m *Manager) Delete(names ...string) (bool, error) {
+	return m.DeleteThen(names, func() error { return nil })
+}
+
+// DeleteThen is Delete that calls cleanUp before anybody can create the topics again. cleanUp must not change topics.
+func (m *Manager) DeleteThen(names []string, cleanUp func() error) (existed bool, err error) {
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	table := maps.Clone(*m.table.Load())
-	var gone []*Topic
-	for _, n := range names {
-		if t := table[n]; t != nil {
-			delete(table, n)
-			gone = append(gone, t)
+	for _, name := range names {
+		delete(table, name)
+	}
+	if existed = len(table) < m.Len(); existed {
+		if err := m.publish(table); err != nil {
+			return true, err
 		}
 	}
-	var err error
-	if len(gone) > 0 {
-		err = m.publish(table)
-	}
-	m.mu.Unlock()
-	return len(gone) > 0, err
+	return existed, cleanUp()
 }
 
 // Update creates or changes topics as a tool asks: attributes are taken as the "+k=v,-k" text of the request

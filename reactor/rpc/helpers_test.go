@@ -14,6 +14,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/reactor"
+	"skylark/zerocopy"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -72,7 +73,9 @@ func (c *fakeConn) Send(p []byte) error {
 
 func (c *fakeConn) SendOutbox(o *reactor.Outbox) error {
 	defer o.Release()
-	return c.Send(o.Buffer())
+	var all []byte
+	o.Each(func(b []byte, _ zerocopy.Owner) { all = append(all, b...) })
+	return c.Send(all)
 }
 
 // take gives what was written since the last call, and in how many writes.

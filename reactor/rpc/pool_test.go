@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"fmt"
 	"runtime"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/budget"
 	"skylark/internal/clock"
 	"skylark/internal/latency"
 )
@@ -308,4 +310,62 @@ func TestEveryRequestIsAnsweredOnce(t *testing.T) {
 		require.Len(t, seen, turns*perTurn)
 	}
 	require.Positive(t, served.Load())
+}
+
+func TestQueueWaitIgnoresClockSteps(t *testing.T) {
+	for _, step := range []time.Duration{-time.Hour, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			s, _, g := gated(t, PoolOptions{Name: "a", Workers: 1, Capacity: 3, MaxWait: time.Second})
+			defer s.Close()
+			defer close(g.leave)
+			stepped, c := clock.NewStepped(clock.System), newConn()
+			s.clock = stepped
+			turn(t, s, c, request(codePool, 1))
+			<-g.enter
+			turn(t, s, c, request(codePool, 2))
+			stepped.Step(step)
+			for _, want := range [][]int32{nil, {2}} {
+				time.Sleep(600 * time.Millisecond)
+				refused, _ := c.take()
+				require.Equal(t, want, opaques(refused))
+			}
+		})
+	}
+}
+
+type budgetedConn struct {
+	*fakeConn
+	account *budget.Account
+}
+
+func (c *budgetedConn) Account() *budget.Account { return c.account }
+func (c *budgetedConn) ResumeReading()           {}
+
+func TestQueuedRequestsCountInTheBudget(t *testing.T) {
+	s, _, g := gated(t, PoolOptions{Name: "a", Workers: 1, Capacity: 100})
+	b, c := budget.New(6<<20), &budgetedConn{fakeConn: newConn()}
+	c.account = b.Open(c)
+	for opaque := range int32(4) {
+		req := request(codePool, opaque)
+		req.Body = make([]byte, 1<<20)
+		turn(t, s, c, req)
+	}
+	refused, _ := c.take()
+	require.Equal(t, []int32{2, 3}, opaques(refused))
+	close(g.leave)
+	s.Close()
+	require.Zero(t, b.Used())
+}
+
+func TestLargeRepliesKeepTheirOrder(t *testing.T) {
+	s, c, data := newServer(), newConn(), bytes.Repeat([]byte("0123456789"), maxUnsentBytes)
+	s.Register(Route{Code: codePool, Pool: s.NewPool(PoolOptions{Capacity: 3}),
+		Processor: ProcessorFunc(func(r *Request) { r.ReplyBody(data[:r.Cmd.Opaque]) })})
+	turn(t, s, c, request(codePool, 1), request(codePool, maxUnsentBytes), request(codePool, 2))
+	s.Close()
+	sent, _ := c.take()
+	require.Equal(t, []int32{1, maxUnsentBytes, 2}, opaques(sent))
+	for _, resp := range sent {
+		require.True(t, bytes.Equal(data[:resp.Opaque], resp.Body))
+	}
 }

@@ -62,7 +62,7 @@ type route struct {
 	proc   Processor
 	onLoop LoopProcessor // nil: never on the loop
 	pool   *Pool
-	reject func(r *Request) string // "" = accept; else the remark of SYSTEM_BUSY
+	reject func(r *Request) string // "" = accept; else the remark of codec.RetryCode
 	class  latency.Class
 }
 
@@ -228,7 +228,7 @@ func (s *Server) serveOnLoop(rt *route, r *Request) (served bool) {
 	}
 	if rt.reject != nil {
 		if why := rt.reject(r); why != "" {
-			r.ReplyError(codeSystemBusy, why)
+			r.ReplyError(codec.RetryCode(r.Cmd), why)
 			return true
 		}
 	}

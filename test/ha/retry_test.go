@@ -1,0 +1,44 @@
+//go:build interop
+
+package ha
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/javaoracle"
+	"skylark/test/internal/rig"
+)
+
+// A route still names a broker that has become a slave. The real producers must go on to the other broker.
+func TestProducersRetryElsewhere(t *testing.T) {
+	c := newCluster(t)
+	master, slave := c.node(ours, 0).start(), c.node(ours, 1).start()
+	topic := &body.TopicConfig{TopicName: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: body.SingleTag}
+	require.NoError(t, c.client.CreateTopic(t.Context(), master.addr, topic))
+	req := codec.NewRequest(codec.ReqRegisterBroker)
+	codec.EncodeHeader(req, &codec.RegisterBrokerRequestHeader{BrokerName: "stale", BrokerAddr: slave.addr,
+		ClusterName: "other", HAServerAddr: slave.addr})
+	var err error
+	req.Body, err = body.Encode(&body.RegisterBrokerBody{TopicConfigSerializeWrapper: body.TopicConfigAndMappingSerializeWrapper{
+		TopicConfigTable: map[string]*body.TopicConfig{"T": topic, "U": {TopicName: "U"}}}})
+	require.NoError(t, err)
+
+	for version, code := range map[string]int{java49: codec.RespServiceNotAvailable, java53: codec.RespSystemBusy} {
+		jars, err := javaoracle.Jars(t.Context(), rig.WorkDir(t), version)
+		require.NoError(t, err)
+		_, err = c.client.Do(t.Context(), c.ns, req)
+		require.NoError(t, err)
+		out, err := exec.CommandContext(t.Context(), "java", "-XX:TieredStopAtLevel=1", "-Duser.home="+t.TempDir(),
+			"-cp", jars+"/*", "testdata/Send.java", c.ns).CombinedOutput()
+		require.NoError(t, err, "%s: %s", version, out)
+		require.Contains(t, string(out), fmt.Sprintln("refused with", code))
+		require.Equal(t, 20, strings.Count(string(out), "SEND_OK"))
+	}
+}
