@@ -99,7 +99,8 @@ func newSwitchGroup(t *testing.T, replicas int, live Live) *switchGroup {
 
 func newSwitchGroupOn(t *testing.T, fsys vfs.FS, dir string, replicas int, live Live, change func(*store.Options),
 ) *switchGroup {
-	g := &switchGroup{t: t, fs: fsys, dir: dir, change: change, live: live, epoch: NoEpoch, clock: clock.NewStepped(clock.System)}
+	g := &switchGroup{t: t, fs: fsys, dir: dir, change: change, live: live, epoch: NoEpoch,
+		clock: clock.NewStepped(clock.System)}
 	for id := range int64(replicas) {
 		g.start(id + 1)
 	}

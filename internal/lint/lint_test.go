@@ -78,6 +78,7 @@ var layers = []struct {
 	{"codec", []string{"codec", "internal/bufpool", "internal/invariants"}},
 	{"zerocopy", []string{"internal/vfs"}},
 	{"reactor/rpc", []string{"reactor", "codec", "zerocopy", "internal/clock", "internal/latency", "internal/budget"}},
+	{"reactor/reactortest", []string{"reactor", "codec", "zerocopy", "internal/budget", "internal/badmap"}},
 	{"reactor", []string{"reactor", "codec", "zerocopy", "internal/clock", "internal/bufpool", "internal/budget",
 		"internal/vfs"}},
 	{"filter", []string{"codec"}},

@@ -26,8 +26,9 @@ func TestProducersRetryElsewhere(t *testing.T) {
 	codec.EncodeHeader(req, &codec.RegisterBrokerRequestHeader{BrokerName: "stale", BrokerAddr: slave.addr,
 		ClusterName: "other", HAServerAddr: slave.addr})
 	var err error
-	req.Body, err = body.Encode(&body.RegisterBrokerBody{TopicConfigSerializeWrapper: body.TopicConfigAndMappingSerializeWrapper{
-		TopicConfigTable: map[string]*body.TopicConfig{"T": topic, "U": {TopicName: "U"}}}})
+	var registration body.RegisterBrokerBody
+	registration.TopicConfigSerializeWrapper.TopicConfigTable = map[string]*body.TopicConfig{"T": topic, "U": {TopicName: "U"}}
+	req.Body, err = body.Encode(&registration)
 	require.NoError(t, err)
 
 	for version, code := range map[string]int{java49: codec.RespServiceNotAvailable, java53: codec.RespSystemBusy} {

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -26,8 +27,8 @@ import (
 const (
 	connections = 2000
 	largeBody   = 4<<20 - 1024
-	// observeTime is how long the connections stall after the last one was accepted.
-	observeTime = 3 * time.Second
+	// observedTrips is how many round trips the healthy client makes after the last connection was accepted.
+	observedTrips = 150
 )
 
 func sendHeader(topic string) *codec.SendMessageHeader {
@@ -110,6 +111,7 @@ func measure(b *testing.B, conf string, portOffset int, payload []byte) {
 	defer wg.Wait()
 	defer cancel()
 	var peakKiB, failures int
+	var trips atomic.Int64
 	var slowest time.Duration
 	wg.Go(func() { every(ctx, 5*time.Millisecond, func() { peakKiB = max(peakKiB, privateKiB(p.Pid())) }) })
 	wg.Go(func() {
@@ -119,6 +121,7 @@ func measure(b *testing.B, conf string, portOffset int, payload []byte) {
 				b.Log(err)
 				failures++
 			}
+			trips.Add(1)
 			slowest = max(slowest, time.Since(began))
 		})
 	})
@@ -133,7 +136,8 @@ func measure(b *testing.B, conf string, portOffset int, payload []byte) {
 	_, err := other.MaxOffset(ctx, addr, "large", 0) // answered once the connections before it are accepted
 	require.NoError(b, err)
 	b.ReportMetric(time.Since(began).Seconds(), "accept-all-s")
-	<-time.After(observeTime)
+	target := trips.Load() + observedTrips
+	require.Eventually(b, func() bool { return trips.Load() >= target }, time.Minute, 10*time.Millisecond)
 	began = time.Now()
 	err = roundTrip(other, addr, "large", largeBody)
 	b.ReportMetric(float64(time.Since(began).Milliseconds()), "4MiB-trip-ms")
