@@ -31,18 +31,16 @@ type controllerGroup struct {
 	disks   map[int]*vfs.MemFS
 }
 
-func withControllers(t *testing.T, f func(g *controllerGroup)) {
-	synctest.Test(t, func(t *testing.T) {
-		g := &controllerGroup{t: t, net: mem.NewNetwork(), running: map[int]*controller.Controller{}, disks: map[int]*vfs.MemFS{}}
-		g.client = client.New(client.Options{Dialer: g})
-		defer func() {
-			for port := range g.running {
-				g.stop(port)
-			}
-			require.NoError(t, g.client.Close())
-		}()
-		f(g)
+func newControllerGroup(t *testing.T) *controllerGroup {
+	g := &controllerGroup{t: t, net: mem.NewNetwork(), running: map[int]*controller.Controller{}, disks: map[int]*vfs.MemFS{}}
+	g.client = client.New(client.Options{Dialer: g})
+	t.Cleanup(func() {
+		for port := range g.running {
+			g.stop(port)
+		}
+		require.NoError(t, g.client.Close())
 	})
+	return g
 }
 
 func (g *controllerGroup) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -99,7 +97,8 @@ func (g *controllerGroup) refused(line, cause string) {
 }
 
 func TestControllerMembers(t *testing.T) {
-	withControllers(t, func(g *controllerGroup) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newControllerGroup(t)
 		g.start("a", 1, "")
 		g.start("b", 2, "a-@1")
 		g.expect("add -a @1 --id b --addr @2", 2, 0)
@@ -134,7 +133,8 @@ func TestControllerMembers(t *testing.T) {
 }
 
 func TestControllerCommandErrors(t *testing.T) {
-	withControllers(t, func(g *controllerGroup) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newControllerGroup(t)
 		g.refused("grow", "say what to do")
 		g.refused("list", "--controller")
 		g.refused("add -a @1 --id b", "--addr")
@@ -153,7 +153,8 @@ func TestControllerCommandErrors(t *testing.T) {
 
 // A script replaces one disk after the other, and relies on the command to wait for each.
 func TestReplaceWaitsForTheNewDisk(t *testing.T) {
-	withControllers(t, func(g *controllerGroup) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newControllerGroup(t)
 		ids, others := []string{"a", "b", "c"}, []string{"b-@2;c-@3", "a-@1;c-@3", "a-@1;b-@2"}
 		for i, id := range ids {
 			g.start(id, i+1, others[i])

@@ -27,7 +27,8 @@ type flags struct {
 }
 
 // longOptions maps Java's long options to their short forms.
-var longOptions = map[string]string{"configFile": "c", "namesrvAddr": "n", "printConfigItem": "p", "printImportantConfig": "m"}
+var longOptions = map[string]string{"configFile": "c", "namesrvAddr": "n", "printConfigItem": "p",
+	"printImportantConfig": "m"}
 
 func newFlags(name string) *flags {
 	f := &flags{set: flag.NewFlagSet(name, flag.ContinueOnError)}
