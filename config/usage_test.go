@@ -161,7 +161,9 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 				used[f.key] = used[f.key] || slices.ContainsFunc(reads, func(r fieldRead) bool {
 					// The command reads these two only to set up a standalone system.
 					byCommand := r.pkg == "skylark/cmd/skylark" && f.key != "listenPort" && f.key != "advertiseAddr"
-					return (byCommand || strings.HasPrefix(r.pkg, "skylark/"+server)) && p.used(r, map[*types.Var]bool{})
+					byServer := strings.HasPrefix(r.pkg, "skylark/"+server) ||
+						server == "broker" && r.pkg == "skylark/internal/storeconf"
+					return (byCommand || byServer) && p.used(r, map[*types.Var]bool{})
 				})
 			}
 		}

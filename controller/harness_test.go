@@ -54,6 +54,7 @@ func newSite(t *testing.T, n int, more string) *site {
 	}
 	for i := range n {
 		s.start(i)
+		time.Sleep(7 * time.Millisecond) // members that tick at the same instant split their votes
 	}
 	t.Cleanup(s.close)
 	return s
