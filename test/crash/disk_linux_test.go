@@ -3,6 +3,7 @@
 package crash
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -45,6 +46,12 @@ func makeVolume(t *testing.T, image, mkfs string, args ...string) {
 	shell(t, mkfs, append(args, "-q", image)...)
 }
 
+// fill writes a file until its small volume is full.
+func fill(t *testing.T, name string) {
+	t.Helper()
+	require.Error(t, exec.Command("dd", "if=/dev/zero", "of="+name, "bs=64k", "count=10000", "conv=fsync").Run())
+}
+
 // sendUpTo sends n messages of a size, and returns the first refusal.
 func (a *acked) sendUpTo(t *testing.T, p *process, n, size int) *codec.Command {
 	t.Helper()
@@ -52,7 +59,7 @@ func (a *acked) sendUpTo(t *testing.T, p *process, n, size int) *codec.Command {
 	require.NoError(t, err)
 	defer c.Close()
 	for i := range n {
-		req := sendRequest("pg", int32(i%queues), "", fmt.Appendf(nil, "%-*d", size, rand.Uint64()))
+		req := sendRequest("pg", int32(i%queues), "", fmt.Append(bytes.Repeat([]byte("x"), size), rand.Uint64()))
 		answer, err := c.Call(context.Background(), req)
 		require.NoError(t, err, p.Tail())
 		if answer.Code != codec.RespSuccess {
@@ -84,7 +91,10 @@ func TestDiskFailsWritesForAMoment(t *testing.T) {
 	mount(t, store, "-o", "loop", image)
 
 	a, p := newAcked(), start(t, dir, 0, syncFlush)
-	require.NotNil(t, a.sendUpTo(t, p, 1000, 51<<10), "the device fails")
+	require.Nil(t, a.sendUpTo(t, p, 10, 100))
+	fill(t, filepath.Join(backing, "filler"))
+	// A message must be larger than a folio, or the next write makes all of its pages dirty again.
+	require.NotNil(t, a.sendUpTo(t, p, 1, 4<<20-100), "the device fails")
 	shell(t, "mount", "-o", "remount,size=600m", backing)
 	require.NotNil(t, a.sendUpTo(t, p, 1, 100), "the failure is not forgotten")
 	p.kill()
@@ -106,7 +116,7 @@ func TestDiskOfBtrfsRunsFull(t *testing.T) {
 	a, p := newAcked(), start(t, dir, 0, syncFlush)
 	require.Nil(t, a.sendUpTo(t, p, 100, 1000))
 	filler := filepath.Join(store, "filler")
-	require.Error(t, exec.Command("dd", "if=/dev/zero", "of="+filler, "bs=64k", "count=10000", "conv=fsync").Run())
+	fill(t, filler)
 	refusal := a.sendUpTo(t, p, 5000, 51<<10)
 	require.NotNil(t, refusal)
 	t.Log(refusal.Remark)
