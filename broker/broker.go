@@ -58,6 +58,8 @@ type Options struct {
 	ListenHA string
 	// ListenOn makes the listener for slaves; nil = TCP.
 	ListenOn func(addr string) (net.Listener, error)
+	// TimerWheelSlots is timer.Options.WheelSlots, for simulations.
+	TimerWheelSlots int64
 }
 
 // settings is the configuration that requests look at.

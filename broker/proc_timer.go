@@ -63,7 +63,7 @@ func (b *Broker) checkTimer() error {
 // timerOptions are the options that do not need the store.
 func (b *Broker) timerOptions() timer.Options {
 	c := b.cfg.store
-	return timer.Options{RootDir: c.StorePathRootDir, FS: b.o.FS,
+	return timer.Options{RootDir: c.StorePathRootDir, FS: b.o.FS, WheelSlots: b.o.TimerWheelSlots,
 		MappedFileSizeCommitLog: int64(c.MappedFileSizeCommitLog), MappedFileSizeTimerLog: int64(c.MappedFileSizeTimerLog),
 		Precision: millis(c.TimerPrecisionMs), RollWindowSlot: c.TimerRollWindowSlot,
 		FlushInterval: millis(c.TimerFlushIntervalMs), Warm: c.TimerWarmEnable, Clock: b.clock,

@@ -52,7 +52,7 @@ func (s *TimerMessageStore) check(cp *Checkpoint, sl seal) error {
 // inferPrecision derives the precision of unsealed files from the latest slot, which holds the time of its last unit divided
 // by the precision. It returns the configured precision if nothing waits or the two do not match.
 func (s *TimerMessageStore) inferPrecision(cp *Checkpoint, files []logEntry) (int64, error) {
-	w, err := loadWheel(s.o.FS, s.wf.name, 1, s.o.private.slots, 0)
+	w, err := loadWheel(s.o.FS, s.wf.name, 1, s.o.WheelSlots, 0)
 	if err != nil {
 		return 0, err
 	}

@@ -115,7 +115,7 @@ func prepare(t *testing.T, o setup) *system {
 		MappedFileSizeTimerLog: o.file, RollWindowSlot: o.window, Precision: o.step, Clock: o.clock, Warm: o.warm,
 		Live: func() Live { return o.live },
 		Log:  slog.New(slog.NewTextHandler(s.log, nil)), Delivered: func(d Delivery) { s.sent = append(s.sent, d) }}
-	opts.private.slots = o.slots
+	opts.WheelSlots = o.slots
 	s.TimerMessageStore = New(opts)
 	require.NoError(t, s.store.Start())
 	t.Cleanup(s.kill)

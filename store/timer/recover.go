@@ -25,7 +25,7 @@ func (s *TimerMessageStore) Load() (err error) {
 	}
 	s.written, s.wroteMark = cp, m
 	s.readTime, s.queueOffset, s.since = s.floor(cp.LastReadTimeMs), codec.QueueOffset(cp.LastTimerQueueOffset), -1
-	if s.wheel, err = loadWheel(s.o.FS, s.wf.name, s.precision, s.o.private.slots, s.readTime); err != nil {
+	if s.wheel, err = loadWheel(s.o.FS, s.wf.name, s.precision, s.o.WheelSlots, s.readTime); err != nil {
 		return err
 	}
 	if s.metrics, s.counted, err = loadMetrics(s.o.FS, s.metricsName()); err != nil {

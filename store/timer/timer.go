@@ -71,9 +71,8 @@ type Options struct {
 	// DeletedBefore is the end of the log at a topic's last deletion. It may be nil.
 	DeletedBefore func(topic string) codec.PhyOffset
 
-	private struct {
-		slots int64 // of the wheel, for tests: a multiple of 256
-	}
+	// WheelSlots is the size of the wheel, a multiple of 256. It is for tests; 0 is the only size that Java reads.
+	WheelSlots int64
 }
 
 // DefaultLive are Java 5.3.3's.
@@ -101,10 +100,10 @@ func (o *Options) ensureDefaults() {
 	if o.MappedFileSizeTimerLog < unitBytes+blankBytes {
 		o.MappedFileSizeTimerLog = 100 << 20
 	}
-	if o.private.slots == 0 {
-		o.private.slots = wheelSlots
+	if o.WheelSlots == 0 {
+		o.WheelSlots = wheelSlots
 	}
-	if most := int(o.private.slots/2) - blankSlots; o.RollWindowSlot < 2 || o.RollWindowSlot > most { // as Java corrects it
+	if most := int(o.WheelSlots/2) - blankSlots; o.RollWindowSlot < 2 || o.RollWindowSlot > most { // as Java corrects it
 		o.RollWindowSlot = most
 	}
 	if o.Clock == nil {
@@ -232,7 +231,7 @@ func New(o Options) *TimerMessageStore {
 		stop: make(chan struct{}), changed: make(chan struct{}, 1), overlay: map[int64]slot{}, scannedRolls: rolls{}}
 	s.window = int64(o.RollWindowSlot) * s.precision
 	s.cf = checkpointFile{fs: o.FS, name: path.Join(o.RootDir, "config", "timercheck")}
-	s.wf = wheelFile{fs: o.FS, name: path.Join(o.RootDir, "timerwheel"), size: o.private.slots * slotBytes}
+	s.wf = wheelFile{fs: o.FS, name: path.Join(o.RootDir, "timerwheel"), size: o.WheelSlots * slotBytes}
 	return s
 }
 
