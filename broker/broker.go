@@ -154,6 +154,9 @@ func New(o Options) (*Broker, error) {
 		return nil, err
 	}
 	b.cfg = settings{broker: bc, store: sc, heapTransfer: bc.TransferMsgByHeap}
+	if err := b.checkReplicaFiles(); err != nil {
+		return nil, err
+	}
 	b.permission.Store(int32(bc.BrokerPermission))
 	b.startAccept.Store(bc.StartAcceptSendRequestTimeStamp)
 	if err := b.makeManagers(); err != nil {
@@ -334,7 +337,7 @@ func (b *Broker) Start() error {
 		"id", b.cfg.broker.BrokerId, "listen", fmt.Sprint(b.engine.Addrs()), "advertised", b.advertised.Text,
 		"because", b.advertised.Why, "haAdvertised", b.advertisedHA.Text, "engine", b.engine.Name(),
 		"store", b.cfg.store.StorePathRootDir, "flushDiskType", string(b.cfg.store.FlushDiskType),
-		"namesrv", b.cfg.broker.NamesrvAddr, "millis", b.clock.Millis()-b.started)
+		"sendOK", b.sendOKMeans(), "namesrv", b.cfg.broker.NamesrvAddr, "millis", b.clock.Millis()-b.started)
 	return nil
 }
 

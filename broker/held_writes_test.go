@@ -31,8 +31,9 @@ func TestRefusedSettingsLeaveTablesAndTimerAlone(t *testing.T) {
 		truncate(t, b.s.fs, "/data/config/topics.json", 10) // a start restores it from its backup
 		before := checksums(t, b.s.fs)
 		for key, conf := range map[string]string{
-			"timerPrecisionMs":       waitingConf + "timerPrecisionMs=500\n",
-			"mappedFileSizeTimerLog": strings.Replace(waitingConf, "=4096", "=8192", 1),
+			"timerPrecisionMs":        waitingConf + "timerPrecisionMs=500\n",
+			"mappedFileSizeTimerLog":  strings.Replace(waitingConf, "=4096", "=8192", 1),
+			"mappedFileSizeCommitLog": strings.Replace(waitingConf, "=65536", "=131072", 1),
 		} {
 			s := b.s
 			s.conf = conf

@@ -8,6 +8,7 @@ import (
 	"skylark/broker/slave"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/budget"
 	"skylark/internal/goruntime"
 	"skylark/reactor/rpc"
 )
@@ -123,6 +124,8 @@ func (b *Broker) RuntimeInfo() map[string]string {
 	info["runtime"] = runtimeText(b.clock.Millis() - b.started)
 	info["startAcceptSendRequestTimeStamp"] = strconv.FormatInt(b.startAccept.Load(), 10)
 	info["waitingMessagesLost"] = strconv.FormatInt(b.store.WaitingMessagesLost(), 10)
+	info["connectionBufferBytes"] = strconv.FormatInt(budget.Process.Used(), 10)
+	info["connectionBufferEvictions"] = strconv.FormatInt(budget.Process.Evictions(), 10)
 	b.timerInfo(info)
 	b.duplicateInfo(info)
 	b.handingInfo(info)

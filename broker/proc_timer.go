@@ -48,6 +48,7 @@ func (b *Broker) newTimer() (*timer.TimerMessageStore, error) {
 	}
 	o := b.timerOptions()
 	o.Store, o.Forward, o.DeletedBefore = &escapeStore{b.store, b}, b.forwardOrEscape, b.store.DeletedBefore
+	o.NextRecord = b.store.NextRecord
 	t := timer.New(o)
 	return t, t.Load()
 }

@@ -221,7 +221,8 @@ func (p *SendMessageProcessor) prepare(r *rpc.Request, st *sendTurn, s *seen) bo
 			b.storeHostText))
 		return false
 	case b.svc().transactions.Full():
-		p.refuse(r, codec.RespSystemBusy, fmt.Sprintf("%d transactions are open, that is the limit", transaction.MaxOpen))
+		p.refuse(r, codec.RetryCode(r.Cmd),
+			fmt.Sprintf("%d transactions are open, that is the limit", transaction.MaxOpen))
 		return false
 	case s.timer && !s.timerOut:
 		probe := *m // what the timer would refuse at the commit is refused now

@@ -60,7 +60,7 @@ func (b *Broker) transactionOptions(sched *schedule.ScheduleMessageService) tran
 		BrokerName: b.cfg.broker.BrokerName, StoreHost: func() netip.AddrPort { return b.storeHost },
 		Settings: b.transactionSettings, Producers: b.liveProducers, Ask: b.askProducer,
 		Delay: sched.Rewrite, Timed: b.rewriteTimed, GiveUpTopic: b.makeGiveUpTopic, Stored: b.transactionStored,
-		Forward: b.forwardLocally, DeletedBefore: b.store.DeletedBefore,
+		Forward: b.forwardLocally, DeletedBefore: b.store.DeletedBefore, NextRecord: b.store.NextRecord,
 		Clock: b.clock, Log: b.o.Log.With("part", "transaction")}
 }
 

@@ -36,9 +36,10 @@ func (ws *Windows) Rebuild(s *store.MessageStore, logFileSize, now int64) (r Reb
 	var buf []byte
 	for at := r.From; at < r.End; {
 		if buf, err = s.ReadRecord(at, buf); errors.Is(err, store.ErrNotFound) {
-			size := codec.PhyOffset(logFileSize)
-			at, err = (at/size+1)*size, nil // a blank ends the file
-			continue
+			if next := s.NextRecord(at); next > at {
+				at = next
+				continue
+			}
 		}
 		if err != nil {
 			return r, err

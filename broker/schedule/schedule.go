@@ -99,6 +99,7 @@ type level struct {
 	late       atomic.Int64 // ms that the last delivery was late
 	worst      atomic.Int64 // … and the latest since the start
 	complained int64        // ms, the last log line
+	batch      int          // entries to read next; it doubles while all of them are due
 	arrivals   arrivals
 	_          [8]byte // the levels are updated by different goroutines
 }
@@ -313,7 +314,8 @@ func (s *ScheduleMessageService) deliverDue() time.Duration {
 func (s *ScheduleMessageService) deliverLevel(lv int, l *level, now instant) bool {
 	l.arrived.Store(false) // before the read: what arrives from here on sets it again
 	at := codec.QueueOffset(l.offset.Load())
-	entries := s.o.Store.QueueEntries(codec.ScheduleTopic, int32(lv-1), at, entriesPerRead)
+	entries := s.o.Store.QueueEntries(codec.ScheduleTopic, int32(lv-1), at, max(l.batch, 2))
+	l.batch = 0
 	if len(entries) == 0 {
 		l.next = 0
 		if lo, hi := s.bounds(lv); at < lo { // retention was faster
@@ -360,7 +362,7 @@ func (s *ScheduleMessageService) deliverLevel(lv int, l *level, now instant) boo
 			l.worst.Store(late)
 		}
 	}
-	l.next = 0
+	l.next, l.batch = 0, min(2*len(entries), entriesPerRead)
 	l.arrived.Store(true)
 	return true
 }

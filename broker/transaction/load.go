@@ -319,8 +319,11 @@ func (l *loading) recoverSettled() (found int) {
 				s.o.Log.Error("search for settled transactions stopped", "phyOffset", int64(at), "error", err)
 				break
 			}
-			size := codec.PhyOffset(s.o.LogFileSize)
-			at = (at/size + 1) * size // a blank ends the file
+			next := s.o.NextRecord(at)
+			if next <= at {
+				break
+			}
+			at = next
 			continue
 		}
 		at += codec.PhyOffset(rec.TotalSize)

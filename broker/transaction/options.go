@@ -108,6 +108,8 @@ type Options struct {
 	Forward func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
 	// DeletedBefore is the end of the log at a topic's last deletion. nil means that no topic is ever deleted.
 	DeletedBefore func(topic string) codec.PhyOffset
+	// NextRecord is the start of the first record after the blank or the lost range at p. nil means the next file.
+	NextRecord func(p codec.PhyOffset) codec.PhyOffset
 	// Stored is told what was put, for the statistics.
 	Stored func(m *codec.Message, put *store.PutResult)
 	Clock  clock.Clock

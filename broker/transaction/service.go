@@ -61,6 +61,9 @@ func New(o Options) *TransactionalMessageService {
 	if st := o.Store; o.Forward == nil {
 		o.Forward = func(m *codec.Message, _ string, _ codec.PhyOffset) (store.PutResult, bool) { return st.Append(m), true }
 	}
+	if size := codec.PhyOffset(o.LogFileSize); o.NextRecord == nil {
+		o.NextRecord = func(p codec.PhyOffset) codec.PhyOffset { return (p/size + 1) * size }
+	}
 	if o.DeletedBefore == nil {
 		o.DeletedBefore = func(string) codec.PhyOffset { return 0 }
 	}

@@ -305,11 +305,14 @@ func (s *TimerMessageStore) findDone() error {
 	}
 	s.since = m.phy // until the next checkpoint
 	s.doneUntil = s.writeTime
-	size := codec.PhyOffset(s.o.MappedFileSizeCommitLog)
 	for p := max(m.phy, s.o.Store.MinPhyOffset()); p < s.o.Store.MaxPhyOffset(); {
 		rec, err := s.record(p)
-		if errors.Is(err, errGone) { // the blank at the end of a file
-			p = (p/size + 1) * size
+		if errors.Is(err, errGone) { // the blank at the end of a file, or damage
+			next := s.o.NextRecord(p)
+			if next <= p {
+				break
+			}
+			p = next
 			continue
 		}
 		if err != nil {

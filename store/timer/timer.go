@@ -70,8 +70,10 @@ type Options struct {
 	Forward func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
 	// DeletedBefore is the end of the log at a topic's last deletion. It may be nil.
 	DeletedBefore func(topic string) codec.PhyOffset
-
-	// WheelSlots is the size of the wheel, a multiple of 256. It is for tests; 0 is the only size that Java reads.
+	// NextRecord is the start of the first record after the blank or the lost range at p. nil means the next file.
+	NextRecord func(p codec.PhyOffset) codec.PhyOffset
+	// WheelSlots is the size of the wheel, rounded up to a multiple of 256. It is for simulations: 0 means Java's size, the
+	// only one that Java can read.
 	WheelSlots int64
 }
 
@@ -100,8 +102,12 @@ func (o *Options) ensureDefaults() {
 	if o.MappedFileSizeTimerLog < unitBytes+blankBytes {
 		o.MappedFileSizeTimerLog = 100 << 20
 	}
-	if o.WheelSlots == 0 {
+	if o.WheelSlots <= 0 {
 		o.WheelSlots = wheelSlots
+	}
+	o.WheelSlots = (o.WheelSlots + 255) &^ 255
+	if size := codec.PhyOffset(o.MappedFileSizeCommitLog); o.NextRecord == nil {
+		o.NextRecord = func(p codec.PhyOffset) codec.PhyOffset { return (p/size + 1) * size }
 	}
 	if most := int(o.WheelSlots/2) - blankSlots; o.RollWindowSlot < 2 || o.RollWindowSlot > most { // as Java corrects it
 		o.RollWindowSlot = most
