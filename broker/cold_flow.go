@@ -60,6 +60,10 @@ func (c *coldHold) add(q *pull) bool {
 		return false
 	}
 	w := q.keep()
+	if !w.charge() {
+		w.release()
+		return false
+	}
 	w.cold = true
 	c.pulls = append(c.pulls, coldPull{due: clock.Steady(q.b.clock) + coldHoldTime.Milliseconds(), w: w})
 	return true

@@ -40,7 +40,7 @@ func (p *ClientManageProcessor) heartbeat(r *rpc.Request) {
 	}
 	// Names are cloned where they are kept: they are pieces of the request's text.
 	cl := conn.Client{Conn: r.Conn(), ID: strings.Clone(hb.ClientID), Language: r.Cmd.Language,
-		Version: r.Cmd.Version, LastUpdate: r.Millis()}
+		Version: r.Cmd.Version, LastUpdate: p.b.clock.Millis()} // r.Millis sees a clock step late
 	defer p.b.forgetIfClosed(cl.Conn)
 	// Java answers true to every V1 heartbeat: the client has sent its subscriptions and shall go on so.
 	resend := hb.HeartbeatFingerprint == 0

@@ -10,6 +10,7 @@ import (
 	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
+	"skylark/internal/budget"
 	"skylark/internal/clock"
 	"skylark/reactor/rpc"
 	"skylark/store"
@@ -44,6 +45,7 @@ type popping struct {
 	topic    *topic.Topic
 	group    *group.Group
 	deadline int64 // steady ms
+	bytes    int   // of memory while it waits
 }
 
 // Process implements rpc.Processor.
@@ -80,7 +82,7 @@ func (p *PopMessageProcessor) Process(r *rpc.Request) {
 	if t == nil {
 		return
 	}
-	q := &popping{b: b, d: r.Defer(), topic: t, group: g,
+	q := &popping{b: b, d: r.Defer(), topic: t, group: g, bytes: parkedBytes(len(h.AttemptID), len(h.Exp)),
 		deadline: popDeadline(min(h.BornTime, now), h.PollTime) - now + clock.Steady(b.clock),
 		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),
 			MaxMsgs: int(h.MaxMsgNums), Invisible: h.InvisibleTime, FromMax: h.InitMode != codec.ConsumeInitModeMin,
@@ -176,7 +178,7 @@ func (q *popping) park(resp *pop.Response, ends int64) {
 	if q.sub != nil {
 		w.Interested = q.sub.Interested
 	}
-	if !b.pop.Polling().Park(w) {
+	if !parkCharged(b.pop.Polling(), w, budget.Of(q.d.Conn), q.bytes) {
 		q.reply(codec.RespPollingFull, store.GetNoMessageInQueue, resp)
 		return
 	}
@@ -189,8 +191,21 @@ func (q *popping) park(resp *pop.Response, ends int64) {
 	}
 }
 
+// parkCharged parks w and takes n bytes for it from an account. w.Fire must return them.
+func parkCharged(p *pop.Polling, w *pop.Waiter, account *budget.Account, n int) bool {
+	if !account.Park(n) {
+		return false
+	}
+	if !p.Park(w) {
+		account.Unpark(n)
+		return false
+	}
+	return true
+}
+
 // fire serves a waiting pop again: in a goroutine that may wait for the disk.
 func (q *popping) fire(expired bool) {
+	budget.Of(q.d.Conn).Unpark(q.bytes)
 	b := q.b
 	b.inflight.add()
 	if !b.readers.submit(func() { defer b.inflight.done(); q.wake(expired) }) {
@@ -226,6 +241,10 @@ func (q *popping) reply(code int, status store.GetStatus, resp *pop.Response) {
 	codec.EncodeHeader(answer, &h)
 	answer.Body = resp.Body
 	if q.d.Oneway {
+		return
+	}
+	if len(resp.Body) > maxKeptPopBody { // the pooled buffer would be one more copy
+		_ = q.d.Reply(answer)
 		return
 	}
 	s := wakes.Get().(*wake)
@@ -295,8 +314,9 @@ func (p *NotificationProcessor) Process(r *rpc.Request) {
 		return
 	}
 	w := &pop.Waiter{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: queueID, Deadline: deadline, Conn: d.Conn.ID()}
+	account, size := budget.Of(d.Conn), parkedBytes(len(h.AttemptID), 0)
 	park := func() {
-		if !b.popNotices.Park(w) {
+		if !parkCharged(b.popNotices, w, account, size) {
 			reply(false, true)
 			return
 		}
@@ -306,6 +326,7 @@ func (p *NotificationProcessor) Process(r *rpc.Request) {
 		}
 	}
 	w.Fire = func(expired bool) {
+		account.Unpark(size)
 		look := func() {
 			switch got := has(); {
 			case got, expired:
@@ -388,7 +409,7 @@ func (k *peek) queue(name string, queueID int32) {
 		b.store.Get(&store.GetRequest{Topic: name, QueueID: queueID, Offset: at, MaxMsgs: k.room, AllowCold: true,
 			Filter: b.filterRetries(name, k.group, nil)}, &k.res)
 		k.room -= k.res.Count
-		k.body = k.res.Messages.AppendTo(k.body)
+		k.body, _ = k.res.Messages.TryAppendTo(k.body) // what cannot be read is left out
 		k.res.Messages.Release()
 		b.stats.GroupGet(k.group, name).Count(queueID, k.res.Count, 0, 0)
 		if k.res.Status != store.GetOffsetTooSmall && k.res.Status != store.GetOffsetOverflowBadly {

@@ -287,7 +287,7 @@ func (s *Service) originalByGet(ck *CheckPoint, at codec.QueueOffset) ([]byte, e
 	case at < res.MinOffset || at >= res.MaxOffset:
 		return nil, nil
 	case res.Count == 1 && res.NextOffset == at+1:
-		return res.Messages.AppendTo(nil), nil
+		return res.Messages.TryAppendTo(nil)
 	}
 	return nil, fmt.Errorf("pop: offset %d of queue %d of %s cannot be read", at, ck.QueueID, ck.Topic)
 }

@@ -301,13 +301,15 @@ func (s *Service) Position(topic, group string, queueID int32) (at codec.QueueOf
 // take makes what was read invisible and adds it to the answer. Called with q.mu.
 func (s *Service) take(resp *Response, set *Settings, q *queue, at codec.QueueOffset) (err error) {
 	req, before := resp.req, len(resp.Body)
-	resp.Body = resp.res.Messages.AppendTo(resp.Body)
 	defer func() {
 		if err != nil {
 			resp.Body = resp.Body[:before]
 			err = fmt.Errorf("pop: topic %s queue %d: %w", q.topic, q.queueID, err)
 		}
 	}()
+	if resp.Body, err = resp.res.Messages.TryAppendTo(resp.Body); err != nil {
+		return err
+	}
 	flag := FlagOf(q.topic)
 	recode := flag != NormalTopic && !set.ReturnRetryTopic
 	var sizes []int
