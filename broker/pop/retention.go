@@ -21,7 +21,9 @@ func (s *Service) Unsettled(rec *codec.Record) (ck CheckPoint, ok bool) {
 	if tag, _ := rec.Property(codec.PropTags); string(tag) != tagCheckPoint || fastjson.Unmarshal(rec.Body, &ck) != nil {
 		return ck, false
 	}
-	if started := s.started.Load(); started > 0 && ck.PopTime > started && ck.RePut == "" {
+	// Its place in the log tells the run, where a time would not after a clock step. The timer's copies have new places.
+	_, copied := rec.Property(codec.PropTimerDequeueMs)
+	if s.started.Load() > 0 && int64(rec.PhyOffset) >= s.startedAt.Load() && !copied && ck.RePut == "" {
 		return ck, false
 	}
 	s.ledger.mu.Lock()

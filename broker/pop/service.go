@@ -102,6 +102,7 @@ type Service struct {
 	o           Options
 	reviveTopic string
 	started     atomic.Int64 // ms, when it began to serve; receipts of before are not in the ledger
+	startedAt   atomic.Int64 // the end of the log then
 	pops        atomic.Uint32
 	lastPut     atomic.Int64 // end of the last record
 	ledger      ledger
@@ -233,6 +234,7 @@ func (s *Service) noteStart() {
 	if s.o.LastStoreTime != nil && s.o.LastStoreTime() > at {
 		at = s.o.LastStoreTime() + 1
 	}
+	s.startedAt.Store(int64(s.o.Store.MaxPhyOffset()))
 	s.started.Store(at)
 }
 

@@ -322,6 +322,7 @@ func (s *ScheduleMessageService) deliverLevel(lv int, l *level, now instant) boo
 			s.o.Log.Warn("delayed messages expired before they were due", "level", lv, "offset", int64(at), "min",
 				int64(lo))
 			s.setOffset(l, int64(lo))
+			l.arrived.Store(true)
 			return true
 		} else if at > hi { // the topic was made anew
 			s.setOffset(l, int64(hi))

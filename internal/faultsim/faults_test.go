@@ -13,6 +13,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store"
 )
 
 // faults are those that last.
@@ -145,6 +146,8 @@ func (w *world) expire() {
 	end := store.DispatchedWhere()
 	w.pullAll()
 	w.popAll(0.5)
+	// A pop that a power loss undoes leaves an unconsumed message, which may expire.
+	require.NoError(w.t, store.Flush())
 	w.note("the log expires up to %d", end-end%logFileBytes)
 	for from := store.MinPhyOffset(); from+logFileBytes <= end; from += logFileBytes {
 		_ = w.fs.Chtimes(logFile(int64(from)), time.Now().Add(-1000*time.Hour)) // it may just have been deleted
