@@ -13,7 +13,6 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
-	"skylark/store"
 )
 
 // faults are those that last.
