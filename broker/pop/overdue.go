@@ -49,7 +49,7 @@ func (r *ReviveService) returnOverdue(timerIdle bool) {
 // returnOpen returns the unacknowledged messages of e. It acknowledges each, in case that the record still comes out.
 func (r *ReviveService) returnOpen(e *open, acked uint32, source codec.PhyOffset) error {
 	s, ck := r.s, &e.ck
-	limit, exists := s.o.RetryLimit(ck.Group)
+	limit, exists := s.retryLimit(ck)
 	for i := range int(ck.Num) {
 		if acked&(1<<i) != 0 {
 			continue

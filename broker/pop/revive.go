@@ -378,15 +378,12 @@ func (r *ReviveService) revive(q *reviveQueue, c *reviving) bool {
 	if c.acked == ck.all() {
 		return true
 	}
-	limit, group := s.o.RetryLimit(ck.Group)
+	limit, group := s.retryLimit(ck)
 	topic := s.o.TopicQueues(codec.NormalTopicOf(ck.Topic, ck.Group)) > 0
 	own := s.own(ck)
 	if own && !(topic && group) {
 		s.o.Log.Warn("check point passed over, its topic or group is gone", "topic", ck.Topic, "group", ck.Group)
 		return true
-	}
-	if !group {
-		limit = strangerLimit
 	}
 	for i := range int(ck.Num) {
 		if c.acked&(1<<i) != 0 {
@@ -408,6 +405,16 @@ func (r *ReviveService) revive(q *reviveQueue, c *reviving) bool {
 		s.progress.returned(checkPointAt{q.id, c.at}, i, s.lastPut.Load())
 	}
 	return true
+}
+
+// retryLimit is how often the messages of a check point are returned, and whether its group exists. A group that has an
+// offset does, even if a full disk or a failover has lost its configuration: that offset has passed the messages.
+func (s *Service) retryLimit(ck *CheckPoint) (limit int32, exists bool) {
+	if limit, ok := s.o.RetryLimit(ck.Group); ok {
+		return limit, true
+	}
+	_, exists = s.o.Offsets.Query(ck.Group, ck.Topic, ck.QueueID)
+	return strangerLimit, exists
 }
 
 // giveBack puts a message into the group's retry topic, or to the dead letters. The check point was valid when the log

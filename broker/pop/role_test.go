@@ -117,3 +117,14 @@ func TestRoles(t *testing.T) {
 		require.NoError(t, s.EndProgress(true))
 	})
 }
+
+func TestGroupWithAnOffsetGetsItsRetries(t *testing.T) {
+	s := emptyService(t, func() bool { return false })
+	s.o.RetryLimit = func(string) (int32, bool) { return 0, false }
+	require.NoError(t, s.o.Offsets.Commit(netip.AddrPort{}, "unwritten", "T", 0, 1))
+	for group, want := range map[string]bool{"unwritten": true, "deleted": false} {
+		c := &reviving{ck: CheckPoint{Topic: "T", Group: group, Num: 1}}
+		require.True(t, s.revive.revive(&reviveQueue{}, c))
+		require.Equal(t, want, c.gave, group)
+	}
+}

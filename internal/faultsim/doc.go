@@ -20,5 +20,5 @@
 //   - nothing is acknowledged after a sync of the log has failed, and the broker always starts again.
 //
 // It excuses only messages whose own records were damaged and, with ASYNC_FLUSH, those of the last moments before a power
-// loss.
+// loss. A damaged POP check point excuses the retries that are open.
 package faultsim

@@ -19,7 +19,7 @@ func Check(o Options) error {
 }
 
 func (s *TimerMessageStore) check(cp *Checkpoint, sl seal) error {
-	if info, err := s.o.FS.Stat(s.wf.name); err == nil && info.Size() != 0 && info.Size() != s.wf.size {
+	if info, err := s.o.FS.Stat(s.wf.name); err == nil && info.Size() > s.wf.size {
 		return wheelSizeError(s.wf.name, info.Size(), s.wf.size)
 	}
 	files, err := listLog(s.o.FS, s.logDir())
@@ -27,8 +27,9 @@ func (s *TimerMessageStore) check(cp *Checkpoint, sl seal) error {
 		return err
 	}
 	size := s.o.MappedFileSizeTimerLog
-	// A wrong length is damage, not a wrong setting, if the seal or another file confirms the setting.
-	if len(files) > 0 && sl.logFileSize != size &&
+	// A wrong length is damage, not a wrong setting, if the seal or another file confirms the setting, or if the
+	// power went while the first file was made.
+	if len(files) > 0 && (cp.LastTimerLogFlushPos > 0 || files[0].size > size) && sl.logFileSize != size &&
 		!slices.ContainsFunc(files, func(e logEntry) bool { return e.size == size }) {
 		return fmt.Errorf("timer: %s: %w: the file has %d bytes, mappedFileSizeTimerLog is %d; restore the setting, or "+
 			"remove %s to have it rebuilt from the commit log", files[0].name, store.ErrCorrupt, files[0].size, size, s.logDir())

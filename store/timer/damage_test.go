@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -74,10 +75,10 @@ func TestDamageLosesAndRepeatsNothing(t *testing.T) {
 	require.Greater(t, rebuilds, 20)
 }
 
-func TestForeignMissingAndShortLogFiles(t *testing.T) {
+func TestForeignMissingAndShortFiles(t *testing.T) {
 	second := fmt.Sprintf("/data/timerlog/%020d", testFile)
 	for name, content := range map[string]string{"/data/timerlog/.DS_Store": "7 bytes", "/data/timerlog/zz": "",
-		"/data/timerlog/7": "x", second: "short", fmt.Sprintf("/data/timerlog/%020d", 0): ""} {
+		"/data/timerwheel": "short", "/data/timerlog/7": "x", second: "short", fmt.Sprintf("/data/timerlog/%020d", 0): ""} {
 		synctest.Test(t, func(t *testing.T) {
 			o := setup{fs: newFS(t)}
 			s := open(t, o)
@@ -90,7 +91,7 @@ func TestForeignMissingAndShortLogFiles(t *testing.T) {
 			s = open(t, o)
 			after(6 * time.Second)
 			require.Len(t, s.delivered(), 25, name)
-			if len(name) < len(second) {
+			if path.Dir(name) == path.Dir(second) && len(name) < len(second) {
 				data, err := vfs.ReadFile(o.fs, name)
 				require.NoError(t, err)
 				require.Equal(t, content, string(data))

@@ -211,7 +211,7 @@ func decodeSlot(b []byte) slot {
 		num: int32(be.Uint32(b[24:])), magic: int32(be.Uint32(b[28:]))}
 }
 
-// loadWheel reads the slots from readTime on out of the file; a missing or empty file is an empty wheel. What lies
+// loadWheel reads the slots from readTime on out of the file; a missing or short file is an empty wheel. What lies
 // before has been delivered.
 func loadWheel(fsys vfs.FS, name string, precisionMillis, slots, readTime int64) (*wheel, error) {
 	w, wheelBytes := newWheel(precisionMillis, slots), slots*slotBytes
@@ -227,11 +227,10 @@ func loadWheel(fsys vfs.FS, name string, precisionMillis, slots, readTime int64)
 	if err != nil {
 		return nil, fmt.Errorf("timer: %s: %w", name, err)
 	}
-	switch info.Size() {
-	case 0:
+	switch {
+	case info.Size() < wheelBytes:
 		return w, nil
-	case wheelBytes:
-	default:
+	case info.Size() > wheelBytes:
 		return nil, wheelSizeError(name, info.Size(), wheelBytes)
 	}
 	buf := make([]byte, 64*pageBytes)
