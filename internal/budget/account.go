@@ -75,10 +75,11 @@ func (a *Account) Close() {
 // Evicted reports whether the connection is being closed for its memory.
 func (a *Account) Evicted() bool { return a != nil && a.evicted.Load() }
 
-// Tight reports whether memory is short and this connection has a backlog. It should not be given more to buffer then.
-func (a *Account) Tight() bool {
-	return a != nil && a.budget.buffered.Load() > a.budget.quarter() && a.buffered.Load() > smallBytes
-}
+// Short reports whether the buffers of all connections exceed their share.
+func (a *Account) Short() bool { return a != nil && a.budget.buffered.Load() > a.budget.quarter() }
+
+// Backlogged reports whether memory is Short and this connection has a part in that.
+func (a *Account) Backlogged() bool { return a.Short() && a.buffered.Load() > smallBytes }
 
 // Ample reports whether there is room for copies that could be avoided.
 func (a *Account) Ample() bool { return a == nil || a.budget.buffered.Load() < a.budget.quarter()/2 }

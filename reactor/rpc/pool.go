@@ -37,6 +37,9 @@ const DefaultPoolBytes = 256 << 20
 // maxUnsentBytes is how much a worker gathers before it passes responses to the connection, where the budget counts them.
 const maxUnsentBytes = 256 << 10
 
+// workersWhenShort is how many workers of a pool run while unread responses exceed their share of the budget.
+const workersWhenShort = 4
+
 const backlogRemark = overloadRemark + ": this connection has unread responses and connectionBufferMaxBytes is near"
 
 // sweepInterval is how often the head of a queue that holds something is checked against MaxWait (Java: 10 ms).
@@ -162,6 +165,12 @@ func (p *Pool) pop() *unit {
 
 func (p *Pool) depth() int { return len(p.queue) - p.head }
 
+// throttled reports that no further worker should begin. A response counts in the budget only once it is built, so while
+// memory is short, few are built at a time. mu is held and the queue is not empty.
+func (p *Pool) throttled() bool {
+	return p.running >= workersWhenShort && budget.Of(p.queue[p.head].conn).Short()
+}
+
 func (p *Pool) run(id int) {
 	defer p.wg.Done()
 	t := &Turn{server: p.server}
@@ -169,7 +178,7 @@ func (p *Pool) run(id int) {
 	var out reactor.Outbox
 	for {
 		p.mu.Lock()
-		for p.depth() == 0 && !p.closed {
+		for (p.depth() == 0 || p.throttled()) && !p.closed {
 			p.idle++ // whoever signals takes it off again
 			p.work.Wait()
 		}
@@ -245,7 +254,7 @@ func (p *Pool) serve(id int, t *Turn, out *reactor.Outbox, u *unit, depth int) {
 // backlogged reports that memory is short and c has not read its earlier responses.
 func backlogged(c reactor.Conn) bool {
 	account := budget.Of(c)
-	return account.Evicted() || account.Tight() && c.PendingBytes() >= maxUnsentBytes
+	return account.Evicted() || account.Backlogged() && c.PendingBytes() >= maxUnsentBytes
 }
 
 // sweep refuses queued requests that waited too long while every worker was busy, or all while the pool is stalled.

@@ -369,3 +369,21 @@ func TestLargeRepliesKeepTheirOrder(t *testing.T) {
 		require.True(t, bytes.Equal(data[:resp.Opaque], resp.Body))
 	}
 }
+
+func TestFewWorkersRunWhileMemoryIsShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _, g := gated(t, PoolOptions{Name: "a", Workers: 16, Capacity: 100})
+		defer s.Close()
+		c := &budgetedConn{fakeConn: newConn()}
+		c.account = budget.New(64 << 20).Open(c)
+		c.account.Buffer(20 << 20)
+		for opaque := range int32(16) {
+			turn(t, s, c, request(codePool, opaque))
+		}
+		synctest.Wait()
+		require.Len(t, g.enter, workersWhenShort)
+		close(g.leave)
+		synctest.Wait()
+		require.Len(t, g.enter, 16)
+	})
+}

@@ -61,7 +61,7 @@ func BenchmarkStalledConnections(b *testing.B) {
 		{name: "half-4MiB", payload: large[:len(large)/2]},
 		{name: "almost-250KiB", payload: medium[:len(medium)-1]},
 		{name: "unread-pulls", payload: pulls(8, "large")},
-		{name: "unread-heap-pulls", payload: pulls(8, "large"), conf: "transferMsgByHeap=true"},
+		{name: "unread-heap-pulls", payload: pulls(8, "medium"), conf: "transferMsgByHeap=true"},
 		{name: "unread-views", payload: frames(16, codec.ReqViewMessageByID, "offset", 0)},
 		{name: "unread-peeks", payload: frames(16, codec.ReqPeekMessage, "consumerGroup", "g", "topic", "large",
 			"queueId", 0, "maxMsgNums", 1)},
@@ -100,11 +100,12 @@ func measure(b *testing.B, conf string, portOffset int, payload []byte) {
 	p, port := startBroker(b, conf)
 	c, addr := client.New(client.Options{}), rig.Local(port)
 	defer c.Close()
-	for _, topic := range []string{"large", "empty", "healthy"} {
+	for _, topic := range []string{"large", "medium", "empty", "healthy"} {
 		require.NoError(b, c.CreateTopic(b.Context(), addr, &body.TopicConfig{TopicName: topic, ReadQueueNums: 1,
 			WriteQueueNums: 1, Perm: codec.PermRead | codec.PermWrite, TopicFilterType: body.SingleTag}))
 	}
 	require.NoError(b, roundTrip(c, addr, "large", largeBody))
+	require.NoError(b, roundTrip(c, addr, "medium", 250<<10))
 
 	ctx, cancel := context.WithCancel(b.Context())
 	var wg sync.WaitGroup
