@@ -17,8 +17,6 @@ const (
 	// allocateRetryInterval is how long a failure answers further puts at once: each try on a full disk costs some
 	// milliseconds and a journal commit.
 	allocateRetryInterval = 100 * time.Millisecond
-	// populateChunk is what one madvise call faults in; 1 MiB takes about half a millisecond.
-	populateChunk = 1 << 20
 )
 
 // allocateMappedFileService makes the next CommitLog file before it is needed (Java AllocateMappedFileService): blocks
@@ -34,7 +32,7 @@ const (
 type allocateMappedFileService struct {
 	queue *mappedFileQueue
 	clock clock.Clock
-	o     *Options
+	o     *settings
 	pool  *transientStorePool // nil without; set before start
 
 	// ready is the spare file, for canAppend without a lock.
@@ -54,7 +52,7 @@ type allocateMappedFileService struct {
 	done   chan struct{}
 }
 
-func newAllocateMappedFileService(q *mappedFileQueue, o *Options) *allocateMappedFileService {
+func newAllocateMappedFileService(q *mappedFileQueue, o *settings) *allocateMappedFileService {
 	return &allocateMappedFileService{queue: q, clock: o.Clock, o: o, wanted: -1, taken: -1, changed: make(chan struct{}),
 		wakeup: make(chan struct{}, 1), done: make(chan struct{})}
 }
@@ -94,8 +92,8 @@ func (s *allocateMappedFileService) take(from int64) *mappedFile {
 	return mf
 }
 
-// unfit says whether the file that starts at from is needed, and takes a spare file that starts elsewhere away.
-func (s *allocateMappedFileService) unfit(from int64) (spare *mappedFile, needed bool) {
+// takeUnusedSpare says whether the file that starts at from is needed, and takes a spare file that starts elsewhere away.
+func (s *allocateMappedFileService) takeUnusedSpare(from int64) (spare *mappedFile, needed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	spare = s.ready.Load()
@@ -156,7 +154,7 @@ func (s *allocateMappedFileService) run() {
 
 // make makes one file and says so.
 func (s *allocateMappedFileService) make(from int64) {
-	spare, needed := s.unfit(from)
+	spare, needed := s.takeUnusedSpare(from)
 	if !needed {
 		s.announce(nil)
 		return
@@ -165,7 +163,7 @@ func (s *allocateMappedFileService) make(from int64) {
 		s.discard(spare)
 	}
 	mf, err := s.create(from)
-	warm := err == nil && s.o.WarmMapedFileEnable && mf.Acquire()
+	warm := err == nil && s.o.live().WarmMapedFileEnable && mf.Acquire()
 	if err == nil {
 		s.ready.Store(mf)
 	}
@@ -180,7 +178,7 @@ func (s *allocateMappedFileService) create(from int64) (*mappedFile, error) {
 	q := s.queue
 	var buffer *writeBuffer
 	if s.pool != nil {
-		if buffer = s.pool.borrow(); buffer == nil && s.o.FastFailIfNoBufferInStorePool {
+		if buffer = s.pool.borrow(); buffer == nil && s.o.live().FastFailIfNoBufferInStorePool {
 			return nil, errNoBuffer
 		}
 	}
@@ -212,7 +210,7 @@ var errNoBuffer = errors.New("store: no free buffer in the transient store pool 
 
 // deficient tells that the last file was not made for want of a buffer, and there still is none.
 func (s *allocateMappedFileService) deficient() bool {
-	if s.pool == nil || !s.o.FastFailIfNoBufferInStorePool || s.pool.available() > 0 {
+	if s.pool == nil || !s.o.live().FastFailIfNoBufferInStorePool || s.pool.available() > 0 {
 		return false
 	}
 	s.mu.Lock()

@@ -12,8 +12,6 @@ import (
 )
 
 const (
-	// recordOverhead is how much longer than MaxMessageSize a record may be (Java MessageExtEncoder: 64 KiB).
-	recordOverhead = 64 << 10
 	// smallScratch is the largest scratch record that shares its pool with the common ones.
 	smallScratch = 32 << 10
 	// latencySamplingBits: one put in 2^bits is timed. Offsets times spreadFactor (2^64 divided by the golden ratio) are
@@ -65,8 +63,8 @@ func (s *MessageStore) Append(m *codec.Message) PutResult {
 	if *scratch, err = codec.AppendRecord((*scratch)[:0], m); err != nil {
 		return s.stats.failed(encodeFailure(err))
 	}
-	if len(*scratch) > s.o.MaxMessageSize+recordOverhead {
-		return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), s.o.MaxMessageSize+recordOverhead))
+	if len(*scratch) > s.o.live().MaxMessageSize+recordOverhead {
+		return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), s.o.live().MaxMessageSize+recordOverhead))
 	}
 	at, err := s.place(*scratch, m)
 	if err != nil {
@@ -134,8 +132,8 @@ func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message) (starts []
 		}
 		starts = append(starts, PhyOffset(len(*scratch)))
 		*scratch, err = codec.AppendRecord(*scratch, &one)
-		if err == nil && len(*scratch) > s.o.MaxMessageSize+recordOverhead {
-			err = fmt.Errorf("%w: more than %d bytes", errBatchTooLong, s.o.MaxMessageSize+recordOverhead)
+		if err == nil && len(*scratch) > s.o.live().MaxMessageSize+recordOverhead {
+			err = fmt.Errorf("%w: more than %d bytes", errBatchTooLong, s.o.live().MaxMessageSize+recordOverhead)
 		}
 		return err
 	})
@@ -148,16 +146,16 @@ func (s *MessageStore) place(run []byte, m *codec.Message) (placed, error) {
 	consumable := state == codec.SysFlagTransactionNone || state == codec.SysFlagTransactionCommit
 	for {
 		epoch := s.cl.epoch.Load()
-		cq := s.queues.find(m.Topic, m.QueueID)
+		cq := s.queues.lookup(m.Topic, m.QueueID)
 		if cq == nil && !isTopicDirName(m.Topic) {
 			return placed{}, fmt.Errorf("%w: %q", errTopicName, m.Topic)
 		}
 		var next *atomic.Int64
 		if consumable {
 			if cq == nil {
-				cq = s.queues.findOrCreate(m.Topic, m.QueueID)
+				cq = s.queues.open(m.Topic, m.QueueID)
 			}
-			next = &cq.next
+			next = &cq.head().next
 		}
 		at, err := s.cl.put(run, next, epoch)
 		if !errors.Is(err, errStaleQueue) {
@@ -225,8 +223,8 @@ func (s *MessageStore) checkMessage(m *codec.Message) PutResult {
 		return illegal("queue id %d is negative", m.QueueID)
 	case m.Body == nil:
 		return illegal("message of %s has no body", m.Topic)
-	case len(m.Body) > s.o.MaxMessageSize:
-		return illegal("body of %d bytes, maxMessageSize is %d", len(m.Body), s.o.MaxMessageSize)
+	case len(m.Body) > s.o.live().MaxMessageSize:
+		return illegal("body of %d bytes, maxMessageSize is %d", len(m.Body), s.o.live().MaxMessageSize)
 	case len(m.Properties) > codec.MaxPropertiesBytes:
 		return PutResult{Status: PropertiesSizeExceeded, Err: fmt.Errorf("store: properties of %d bytes, at most %d",
 			len(m.Properties), codec.MaxPropertiesBytes)}
@@ -288,7 +286,14 @@ func (s *MessageStore) Durable(end PhyOffset, timeout time.Duration, done func(P
 	if s.replicas != nil {
 		return s.durableOnReplicas(end, timeout, done)
 	}
-	return s.cl.flusher.durable(end, timeout, done)
+	return s.cl.flusher.durable(end, timeout, putWaiter(done))
+}
+
+// putWaiter is the callback of Durable as the log wants it; the conversion allocates nothing.
+type putWaiter func(PutStatus)
+
+func (done putWaiter) FlushEnded(r flushResult) {
+	done([...]PutStatus{flushDone: PutOK, flushTimedOut: FlushDiskTimeout, flushFailed: ServiceNotAvailable}[r])
 }
 
 // Put is Append that waits until the message is durable if m.WaitStoreMsgOK.

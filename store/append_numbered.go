@@ -5,84 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"sync/atomic"
+	"strings"
 
 	"skylark/codec"
 )
-
-// Some messages carry queue offsets in their properties, which are known under the put lock only:
-//
-//	inner batches     INNER_BASE, the queue offset of the first message
-//	multi-dispatch    INNER_MULTI_QUEUE_OFFSET, the offsets in the light queues that INNER_MULTI_DISPATCH names
-//
-// Their records are encoded with holes as wide as the offsets are at that moment; should one have got another digit when
-// the lock is taken, the put begins anew. Java holds a lock of the queue around all of it, and encodes the properties of a
-// multi-dispatch message under the put lock.
-
-// errOffsetWidth says that an offset no longer fits its hole.
-var errOffsetWidth = errors.New("store: a queue offset has got another digit")
-
-// numbering is what the put lock does for such a record besides the usual.
-type numbering struct {
-	cq    *consumeQueue // of the message
-	step  int64         // queue offsets it takes
-	holes []offsetHole
-	light []*consumeQueue // the light queues, each once
-	// suffix is the properties that are added, with zeros in the holes.
-	suffix []byte
-}
-
-// offsetHole is a decimal number in the properties.
-type offsetHole struct {
-	at, width int
-	next      *atomic.Int64
-}
-
-// decimalWidth is the number of digits of an offset.
-func decimalWidth(v int64) int {
-	width := 1
-	for ; v >= 10; v /= 10 {
-		width++
-	}
-	return width
-}
-
-// addHole appends a hole for the next offset of a queue to the suffix.
-func (x *numbering) addHole(next *atomic.Int64) {
-	hole := offsetHole{at: len(x.suffix), width: decimalWidth(next.Load()), next: next}
-	x.holes = append(x.holes, hole)
-	for range hole.width {
-		x.suffix = append(x.suffix, '0')
-	}
-}
-
-// fits tells that every offset still has as many digits as its hole. The put lock is held.
-func (x *numbering) fits() bool {
-	for i := range x.holes {
-		if h := &x.holes[i]; decimalWidth(h.next.Load()) != h.width {
-			return false
-		}
-	}
-	return true
-}
-
-// fill writes the offsets into a record, at whose end the suffix stands. The put lock is held.
-func (x *numbering) fill(record []byte) {
-	suffix := record[len(record)-len(x.suffix):]
-	for i := range x.holes {
-		h := &x.holes[i]
-		strconv.AppendInt(suffix[h.at:h.at:h.at+h.width], h.next.Load(), 10)
-	}
-}
-
-// placed moves the light queues on. The put lock is held.
-func (x *numbering) placed() {
-	for _, cq := range x.light {
-		if cq != x.cq {
-			cq.next.Add(1)
-		}
-	}
-}
 
 // isNumbered tells whether the record of a message needs a numbering.
 func (s *MessageStore) isNumbered(m *codec.Message) bool {
@@ -99,8 +25,8 @@ func (s *MessageStore) isNumbered(m *codec.Message) bool {
 // appendNumbered is Append for such a message.
 func (s *MessageStore) appendNumbered(m *codec.Message) PutResult {
 	size := codec.RecordBytes(m)
-	if size > s.o.MaxMessageSize+recordOverhead || size > s.o.MaxMessageSize && s.o.EnableLmq && wantsLight(m) {
-		return s.stats.failed(illegal("record of %d bytes, maxMessageSize is %d", size, s.o.MaxMessageSize))
+	if size > s.o.live().MaxMessageSize+recordOverhead || size > s.o.live().MaxMessageSize && s.o.EnableLmq && wantsLight(m) {
+		return s.stats.failed(illegal("record of %d bytes, maxMessageSize is %d", size, s.o.live().MaxMessageSize))
 	}
 	scratch := s.scratch.get(size)
 	defer s.scratch.put(scratch)
@@ -116,14 +42,14 @@ func (s *MessageStore) appendNumbered(m *codec.Message) PutResult {
 		if *scratch, err = codec.AppendRecord((*scratch)[:0], &one); err != nil {
 			return s.stats.failed(encodeFailure(err))
 		}
-		limit := s.o.MaxMessageSize + recordOverhead
+		limit := s.o.live().MaxMessageSize + recordOverhead
 		if len(x.light) > 0 {
-			limit = s.o.MaxMessageSize // as Java
+			limit = s.o.live().MaxMessageSize // as Java
 		}
 		if len(*scratch) > limit {
 			return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), limit))
 		}
-		at, err := s.cl.putRun(*scratch, &x.cq.next, epoch, x)
+		at, err := s.cl.putRun(*scratch, x.own, epoch, x)
 		if errors.Is(err, errStaleQueue) || errors.Is(err, errOffsetWidth) {
 			continue
 		}
@@ -158,20 +84,21 @@ func (s *MessageStore) number(m *codec.Message) (*numbering, PutResult) {
 			return nil, PutResult{Status: LmqConsumeQueueNumExceeded, Err: err}
 		}
 	}
-	x := &numbering{cq: s.queues.findOrCreate(m.Topic, m.QueueID), step: 1}
+	cq := s.queues.open(m.Topic, m.QueueID).head()
+	x := &numbering{own: &cq.next, step: 1}
 	switch {
 	case m.SysFlag&codec.SysFlagInnerBatch != 0:
-		return x, s.numberInner(m, x)
-	case x.cq.batch == nil:
+		return x, numberInner(m, cq.kind, x)
+	case cq.kind != batchKind:
 		return x, s.numberLight(m, x)
 	}
-	return x, PutResult{} // no multi-dispatch from queues of the kind BatchCQ, as in Java
+	return x, PutResult{} // no multi-dispatch from queues of the kind batchKind, as in Java
 }
 
 // numberInner prepares an inner batch.
-func (s *MessageStore) numberInner(m *codec.Message, x *numbering) PutResult {
-	if x.cq.batch == nil {
-		return illegal("an inner batch, but the queue type of topic %s is not %s", m.Topic, BatchCQ)
+func numberInner(m *codec.Message, kind queueKind, x *numbering) PutResult {
+	if kind != batchKind {
+		return illegal("an inner batch, but the queue type of topic %s is not %s", m.Topic, batchKind)
 	}
 	value := propertyValue(m.Properties, innerNumPattern)
 	n, err := strconv.Atoi(string(value))
@@ -181,7 +108,7 @@ func (s *MessageStore) numberInner(m *codec.Message, x *numbering) PutResult {
 	m.Properties = dropProperty(m.Properties, innerBasePattern, codec.PropInnerBase)
 	x.step = int64(n)
 	x.suffix = append(x.suffix, innerBasePattern...)
-	x.addHole(&x.cq.next)
+	x.addHole(x.own)
 	x.suffix = append(x.suffix, propertySeparator)
 	return PutResult{}
 }
@@ -194,4 +121,39 @@ func dropProperty(props, pattern []byte, name string) []byte {
 		return props
 	}
 	return codec.RemoveProperty(nil, props, name)
+}
+
+// numberLight finds the light queues of a message, makes those that are missing, and prepares its property
+// INNER_MULTI_QUEUE_OFFSET: as many items as INNER_MULTI_DISPATCH has, empty for what is no light queue.
+func (s *MessageStore) numberLight(m *codec.Message, x *numbering) PutResult {
+	m.Properties = dropProperty(m.Properties, multiQueueOffsetPattern, codec.PropInnerMultiQueueOffset)
+	names := string(propertyValue(m.Properties, multiDispatchPattern))
+	x.suffix = append(x.suffix, multiQueueOffsetPattern...)
+	for i, name := range strings.Split(names, codec.LMQDispatchSeparator) {
+		if i > 0 {
+			x.suffix = append(x.suffix, codec.LMQDispatchSeparator...)
+		}
+		if !codec.IsLMQ(name) {
+			continue
+		}
+		cq, err := s.queues.lightQueue(name)
+		switch {
+		case errors.Is(err, errLightName):
+			return PutResult{Status: MessageIllegal, Err: err}
+		case err != nil:
+			return PutResult{Status: LmqConsumeQueueNumExceeded, Err: err}
+		}
+		x.addLight(&cq.head().next)
+	}
+	x.suffix = append(x.suffix, propertySeparator)
+	if len(x.light) == 0 {
+		x.suffix = nil
+	}
+	return PutResult{}
+}
+
+// wantsLight tells whether a message names light queues.
+func wantsLight(m *codec.Message) bool {
+	names := propertyValue(m.Properties, multiDispatchPattern)
+	return bytes.Contains(names, lightPrefix) && dispatchesLight([]byte(m.Topic))
 }

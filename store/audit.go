@@ -14,7 +14,7 @@ import (
 // audit walks a part of the log and compares it with the queues. It reads files and writes nothing. Recovery, the
 // scrubber and the offline tools all find damage through it.
 type audit struct {
-	o      *Options
+	o      *settings
 	files  []int64 // where the log files start, in order
 	log    *logReader
 	probe  *logReader // for records away from the walk
@@ -44,7 +44,7 @@ type audit struct {
 	claims   []lostRecord // what the queues say of claimed
 }
 
-func newAudit(o *Options, files []int64, deleted map[string]PhyOffset, checkCRC bool) *audit {
+func newAudit(o *settings, files []int64, deleted map[string]PhyOffset, checkCRC bool) *audit {
 	return &audit{o: o, files: files, deleted: deleted, log: newLogReader(o, checkCRC), probe: newLogReader(o, false),
 		queues: queueReaders{o: o}, suspects: make(map[int64]seenRecord)}
 }
@@ -194,7 +194,7 @@ func (a *audit) measureUnconfirmed(limit int64, cause error) *logDamage {
 		return nil
 	}
 	// With SYNC_FLUSH only flushed records get queue entries.
-	flushed := t.clean || !t.exact && next.StoreTimestamp < t.flushedMillis || d.vouched && a.o.FlushDiskType == SyncFlush
+	flushed := t.clean || !t.exact && next.StoreTimestamp < t.flushedMillis || d.vouched && a.o.syncFlush
 	if flushed || !a.looksTorn(d.offsetRange) {
 		return d
 	}

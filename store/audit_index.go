@@ -12,6 +12,13 @@ import (
 	"skylark/internal/vfs"
 )
 
+const (
+	// slotStepBytes of slots are read before others get the processor.
+	slotStepBytes = 64 << 10
+	// goldenRatio is 2^64 divided by it, which spreads bits evenly.
+	goldenRatio = 0x9E3779B97F4A7C15
+)
+
 // indexAudit checks the IndexFiles beside a walk over the log, reading each of them once from front to back.
 //
 // Entries are written in the order of the log, so the keys of the records must appear among them in that order; other
@@ -142,8 +149,8 @@ func (x *indexAudit) begin() error {
 	if x.header = decodeIndexHeader(x.entries.bytes(0, indexHeaderBytes, end)); x.header.count > x.f.maxEntries {
 		x.fail(x.f.path, "its header counts %d entries", x.header.count)
 	}
-	for at, slot := int64(indexHeaderBytes), uint32(0); at < end; at += scrubWindowBytes {
-		for b := x.entries.bytes(at, min(scrubWindowBytes, end-at), 0); len(b) > 0; b, slot = b[indexSlotBytes:], slot+1 {
+	for at, slot := int64(indexHeaderBytes), uint32(0); at < end; at += slotStepBytes {
+		for b := x.entries.bytes(at, min(slotStepBytes, end-at), 0); len(b) > 0; b, slot = b[indexSlotBytes:], slot+1 {
 			x.balance += chainHash(slot, binary.BigEndian.Uint32(b))
 		}
 		runtime.Gosched()
@@ -156,6 +163,6 @@ func chainHash(slot, number uint32) uint64 {
 	if number == 0 {
 		return 0
 	}
-	h := (uint64(slot)<<32 | uint64(number)) * spreadFactor
-	return (h ^ h>>29) * spreadFactor
+	h := (uint64(slot)<<32 | uint64(number)) * goldenRatio
+	return (h ^ h>>29) * goldenRatio
 }

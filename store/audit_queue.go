@@ -17,13 +17,6 @@ var errMisplaced = errors.New("its topic, queue or queue offset is damaged")
 // maxSuspects bounds the records that one audit looks up in all queues.
 const maxSuspects = 1 << 16
 
-// entryPatch is the right content of one queue entry.
-type entryPatch struct {
-	queueKey
-	index int64
-	entry batchEntry
-}
-
 // seenRecord is a record as the order of its queue sees it.
 type seenRecord struct {
 	lostRecord
@@ -90,7 +83,7 @@ func (a *audit) checkEntry(d *dispatchRecord, topic []byte, queueID int32, offse
 		state.firstWrong, a.stale = offset, append(a.stale, q)
 	}
 	if a.collect && state.index >= 0 {
-		a.patches = append(a.patches, entryPatch{q.queueKey, state.index, d.batchEntry()})
+		a.patches = append(a.patches, entryPatch{q.queueKey, state.index, entryFor(d)})
 	}
 	return q, r
 }
@@ -203,14 +196,14 @@ func (a *audit) judgeLast(before, last *seenRecord, r seenRecord, follows bool) 
 	case follows:
 		_, suspect := a.suspects[before.from]
 		if suspect && l.offset > 0 && (l.offset < b.offset || b.offset == 0 && before.displaced) {
-			a.condemn(*before, queuePlace{})
+			a.markMisplaced(*before, queuePlace{})
 		}
 	case !last.vouched && (l.offset > b.next() || l.offset <= 0) && (gap == 0 || gap == l.count):
 		place := queuePlace{}
 		if gap > 0 {
 			place = queuePlace{l.queueKey, b.next(), l.count}
 		}
-		a.condemn(*last, place)
+		a.markMisplaced(*last, place)
 		return true
 	}
 	return false
@@ -245,13 +238,13 @@ func (a *audit) judgeSuspects() {
 		// In a batch queue the offset is a field of the entry, which may be the damaged one.
 		if batch := a.queues.get([]byte(is.topic), is.queueID).batch; r.to == c.to && oneField &&
 			len(says.topic) == len(is.topic) && !(offset && batch) {
-			a.condemn(r, is)
+			a.markMisplaced(r, is)
 		}
 	}
 }
 
-// condemn declares a well-formed record damaged. place is where it really stood.
-func (a *audit) condemn(r seenRecord, place queuePlace) {
+// markMisplaced declares a well-formed record damaged. place is where it really stood.
+func (a *audit) markMisplaced(r seenRecord, place queuePlace) {
 	if c, ok := a.claimAt(r.from); ok && c.to == r.to {
 		place = c.place
 	}

@@ -136,7 +136,7 @@ func (a *audit) placeOf(r offsetRange) queuePlace {
 	return queuePlace{queueKey{string(d.topic), d.queueID}, int64(d.queueOffset), int64(innerCount(d.properties))}
 }
 
-func (a *audit) maxRecordBytes() int64 { return int64(a.o.MaxMessageSize) + recordOverhead }
+func (a *audit) maxRecordBytes() int64 { return int64(a.o.live().MaxMessageSize) + recordOverhead }
 
 // claimsFrom returns the claims from p up to an offset that it chooses.
 func (a *audit) claimsFrom(p int64) (claims []lostRecord, to int64) {

@@ -1,83 +1,11 @@
 package store
 
 import (
-	"encoding/binary"
-	"math"
 	"strconv"
 	"sync/atomic"
 
 	"skylark/codec"
 )
-
-// CQType is the kind of a topic's queues (Java CQType, topic attribute queue.type). It never changes while the topic exists.
-type CQType uint8
-
-// The kinds. CQUnknown is what Options.QueueType says of a topic that it does not know: its directory then tells.
-const (
-	CQUnknown CQType = iota
-	SimpleCQ
-	BatchCQ
-)
-
-// String is Java's name.
-func (t CQType) String() string { return [...]string{"unknown", "SimpleCQ", "BatchCQ"}[t] }
-
-const (
-	// batchEntryBytes is one entry of a queue of the kind BatchCQ.
-	batchEntryBytes = 46
-	// batchInvalidPos stands where Java's compacted topics have a position.
-	batchInvalidPos = 0xFFFFFFFF
-	// MaxInnerMessages is how many messages one inner batch may hold: its entry has 16 bits for their number.
-	MaxInnerMessages = math.MaxInt16
-)
-
-// batchEntry is one entry of a queue of the kind BatchCQ (Java BatchConsumeQueue). It stands for one record and as many
-// queue offsets as the record has messages:
-//
-//	offset  size  field
-//	0       8     phyOffset of the record
-//	8       4     size of the record
-//	12      8     tagsCode: hash of the record's own tags
-//	20      8     store timestamp, ms
-//	28      8     base: queue offset of its first message
-//	36      2     number of its messages, 1 or more
-//	38      4     -1; a position in compacted topics
-//	42      4     0
-//
-// The first 20 bytes are those of a cqEntry. Entries stand one behind the other, so that the i-th is at byte 46·i, and an
-// offset is found by binary search over the bases.
-type batchEntry struct {
-	cqEntry
-	storeTimestamp int64
-	base           int64
-	count          int16
-}
-
-// next is the queue offset behind its last message.
-func (e *batchEntry) next() int64 { return e.base + int64(e.count) }
-
-func (e *batchEntry) put(b []byte) {
-	_ = b[batchEntryBytes-1]
-	e.cqEntry.put(b)
-	be := binary.BigEndian
-	be.PutUint64(b[20:], uint64(e.storeTimestamp))
-	be.PutUint64(b[28:], uint64(e.base))
-	be.PutUint16(b[36:], uint16(e.count))
-	be.PutUint32(b[38:], batchInvalidPos)
-	be.PutUint32(b[42:], 0)
-}
-
-func decodeBatchEntry(b []byte) batchEntry {
-	_ = b[batchEntryBytes-1]
-	be := binary.BigEndian
-	return batchEntry{cqEntry: decodeCQEntry(b), storeTimestamp: int64(be.Uint64(b[20:])), base: int64(be.Uint64(b[28:])),
-		count: int16(be.Uint16(b[36:]))}
-}
-
-// valid tells whether it can be an entry behind one that ends at the queue offset after, -1 if that is not known.
-func (e *batchEntry) valid(after int64) bool {
-	return e.phyOffset >= 0 && e.size > 0 && e.base >= max(after, 0) && e.count > 0
-}
 
 // batchRange are the queue offsets of a queue of the kind BatchCQ: [min, max) can be consumed. The minOffset and maxOffset
 // of its consumeQueue, and of its mark, count entries. Offsets of which there is no message leave no trace but the next
@@ -208,10 +136,4 @@ func innerCount(properties []byte) int16 {
 		return 1
 	}
 	return int16(n)
-}
-
-// batchEntry is the entry of the record in a queue of the kind BatchCQ.
-func (d *dispatchRecord) batchEntry() batchEntry {
-	return batchEntry{cqEntry: cqEntry{int64(d.phyOffset), int32(d.size), d.tagsCode}, storeTimestamp: d.storeTimestamp,
-		base: int64(d.queueOffset), count: innerCount(d.properties)}
 }

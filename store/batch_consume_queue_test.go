@@ -26,9 +26,9 @@ func TestBatchEntryBytes(t *testing.T) {
 }
 
 func testBatchQueue(fs vfs.FS) *consumeQueue {
-	o := DefaultOptions("/store")
+	o := testSettings(vfs.NewMem(), "/store")
 	o.FS, o.MappedFileSizeBatchConsumeQueue = fs, 10*batchEntryBytes
-	return newConsumeQueue(&o, BatchCQ, "Topic", 3)
+	return newConsumeQueue(o, batchKind, "Topic", 3)
 }
 
 func appendTestBatch(t *testing.T, cq *consumeQueue, phyOffset, base int64, count int16) {
@@ -153,11 +153,11 @@ func TestNumberingStartsAnewWithAnotherDigit(t *testing.T) {
 	x, r := s.number(m)
 	require.Equal(t, PutOK, r.Status)
 	require.Equal(t, "INNER_MULTI_QUEUE_OFFSET\x010,0\x02", string(x.suffix))
-	s.queues.find("%LMQ%b", 0).next.Store(9)
+	fileQueues(s).find("%LMQ%b", 0).next.Store(9)
 	require.True(t, x.fits())
-	s.queues.find("%LMQ%b", 0).next.Store(10)
+	fileQueues(s).find("%LMQ%b", 0).next.Store(10)
 	require.False(t, x.fits())
-	_, err := s.cl.putRun(make([]byte, 100), &x.cq.next, s.cl.epoch.Load(), x)
+	_, err := s.cl.putRun(make([]byte, 100), x.own, s.cl.epoch.Load(), x)
 	require.ErrorIs(t, err, errOffsetWidth)
 	put := mustPut(t, s, m)
 	rec, err := readRecord(s, put.PhyOffset)

@@ -183,7 +183,7 @@ type checkpointService struct {
 	done       chan struct{}
 }
 
-func newCheckpointService(c *storeCheckpoint, o *Options, fail func(error)) *checkpointService {
+func newCheckpointService(c *storeCheckpoint, o *settings, fail func(error)) *checkpointService {
 	return &checkpointService{checkpoint: c, clock: o.Clock, fail: fail, stop: make(chan struct{}),
 		done: make(chan struct{})}
 }
@@ -212,4 +212,16 @@ func (s *checkpointService) run() {
 func (s *checkpointService) close() {
 	close(s.stop)
 	<-s.done
+}
+
+// cut forgets times after before, which is of the last record; 0 = unknown. Recovery would start too late otherwise.
+func (c *storeCheckpoint) cut(before int64) {
+	for _, field := range []interface {
+		Load() int64
+		Store(int64)
+	}{&c.physicMsgTimestamp, &c.logicsMsgTimestamp, &c.indexMsgTimestamp} {
+		if field.Load() > before {
+			field.Store(before)
+		}
+	}
 }

@@ -14,19 +14,17 @@ import (
 const (
 	// manualDeleteRounds is how many rounds DeleteExpiredFiles lasts (Java MAX_MANUAL_DELETE_FILE_TIMES).
 	manualDeleteRounds = 20
-	// maxQueueFilesRound bounds the files one queue loses in one round.
-	maxQueueFilesRound = 10
 )
 
 // diskLimits are the watermarks as shares of 1, clamped as Java clamps them.
 type diskLimits struct{ maxUsed, forcibly, warning float64 }
 
-func (o *Options) diskLimits() diskLimits {
+func limitsOf(o *settings) diskLimits {
 	clamp := func(percent, low, high int) float64 { return float64(min(max(percent, low), high)) / 100 }
 	return diskLimits{
-		maxUsed:  clamp(o.DiskMaxUsedSpaceRatio, 10, 95),
-		forcibly: clamp(o.DiskSpaceCleanForciblyRatio, 30, 85),
-		warning:  clamp(o.DiskSpaceWarningLevelRatio, 35, 90),
+		maxUsed:  clamp(o.live().DiskMaxUsedSpaceRatio, 10, 95),
+		forcibly: clamp(o.live().DiskSpaceCleanForciblyRatio, 30, 85),
+		warning:  clamp(o.live().DiskSpaceWarningLevelRatio, 35, 90),
 	}
 }
 
@@ -47,7 +45,10 @@ func (o *Options) diskLimits() diskLimits {
 // DestroyMappedFileForcibly and then unmaps under the reader.
 type cleanService struct {
 	retention
-	s            *MessageStore
+	o            *settings
+	files        *mappedFileQueue // of the log
+	flags        *runningFlags
+	hooks        cleanHooks
 	manualRounds atomic.Int32
 	looked       atomic.Int64 // ms, of the last lookNow
 	wakeup       chan struct{}
@@ -56,8 +57,16 @@ type cleanService struct {
 	done         chan struct{}
 }
 
-func newCleanService(s *MessageStore) *cleanService {
-	return &cleanService{s: s, wakeup: make(chan struct{}, 1), look: make(chan struct{}, 1), stop: make(chan struct{}),
+// cleanHooks are what the service needs of the rest of the store.
+type cleanHooks struct {
+	flush   func() error // makes all that was put durable
+	expired func()       // is called after log files were deleted
+	tick    func()       // is called before each round
+}
+
+func newCleanService(o *settings, files *mappedFileQueue, flags *runningFlags, hooks cleanHooks) *cleanService {
+	return &cleanService{o: o, files: files, flags: flags, hooks: hooks,
+		wakeup: make(chan struct{}, 1), look: make(chan struct{}, 1), stop: make(chan struct{}),
 		done: make(chan struct{})}
 }
 
@@ -85,7 +94,7 @@ const lookInterval = 500 * time.Millisecond
 
 // lookNow has the disk watched without waiting for the next round: a put found no room for a file.
 func (c *cleanService) lookNow() {
-	now, last := clock.Steady(c.s.o.Clock), c.looked.Load()
+	now, last := clock.Steady(c.o.Clock), c.looked.Load()
 	if since := now - last; since >= 0 && since < lookInterval.Milliseconds() || !c.looked.CompareAndSwap(last, now) {
 		return
 	}
@@ -101,25 +110,30 @@ func (c *cleanService) lookSoon() {
 
 func (c *cleanService) run() {
 	defer close(c.done)
-	ticker := c.s.o.Clock.NewTicker(c.s.o.CleanResourceInterval)
-	defer ticker.Stop()
-	dropped := clock.Steady(c.s.o.Clock)
+	live := c.o.live()
+	ticker := c.o.Clock.NewTicker(live.CleanResourceInterval)
+	defer func() { ticker.Stop() }()
+	dropped := clock.Steady(c.o.Clock)
 	for {
 		select {
 		case <-c.stop:
 			return
 		case <-c.look:
-			if c.watchDisk(); c.s.flags.has(flagDiskFull | flagLogicDiskFull) {
-				c.s.o.Clock.AfterFunc(lookInterval, c.lookSoon)
+			if c.watchDisk(); c.flags.has(flagDiskFull | flagLogicDiskFull) {
+				c.o.Clock.AfterFunc(lookInterval, c.lookSoon)
 			}
 			continue
+		case <-live.outdated():
+			ticker.Stop()
+			live = c.o.live()
+			ticker = c.o.Clock.NewTicker(live.CleanResourceInterval)
 		case <-ticker.C():
 		case <-c.wakeup:
 		}
-		c.s.stats.sample(c.s.o.Clock.Now())
+		c.hooks.tick()
 		c.round()
-		if now := clock.Steady(c.s.o.Clock); now-dropped >= idlePagesInterval {
-			c.s.dropIdlePages(c.s.o.Clock.Millis())
+		if now := clock.Steady(c.o.Clock); now-dropped >= idlePagesInterval {
+			c.files.dropIdlePages(c.o.Clock.Millis())
 			dropped = now
 		}
 	}
@@ -133,36 +147,36 @@ func (c *cleanService) round() {
 	if manual {
 		c.manualRounds.Add(-1)
 	}
-	if !byDisk && !manual && !hourMatches(c.s.o.DeleteWhen, time.UnixMilli(c.s.o.Clock.Millis())) {
+	if !byDisk && !manual && !hourMatches(c.o.live().DeleteWhen, time.UnixMilli(c.o.Clock.Millis())) {
 		return
 	}
-	if n := c.deleteLogFiles(atOnce && c.s.o.CleanFileForciblyEnable); n > 0 {
-		c.deleteBehindLog()
+	if n := c.deleteLogFiles(atOnce && c.o.live().CleanFileForciblyEnable); n > 0 {
+		c.hooks.expired()
 	}
 }
 
 // watchDisk sets and clears the disk flags. byDisk: expired files may go now; atOnce: so may others.
 func (c *cleanService) watchDisk() (byDisk, atOnce bool) {
-	o := &c.s.o
-	limits := o.diskLimits()
+	o := c.o
+	limits := limitsOf(o)
 	for _, d := range []struct {
 		dir  string
 		flag runningFlag
 	}{{o.CommitLogDir, flagDiskFull}, {path.Join(o.RootDir, consumeQueueDirName), flagLogicDiskFull}} {
-		ratio := c.s.diskRatio(d.dir)
+		ratio := c.diskRatio(d.dir)
 		switch {
 		case ratio > limits.warning:
 			atOnce = true
-			if c.s.flags.set(d.flag, diskError(d.dir, ratio, limits.warning)) {
-				c.s.log.Error("disk too full, messages are refused", "dir", d.dir, "usedRatio", ratio)
-				o.Listener.DiskFull(d.dir, ratio, true)
+			if c.flags.set(d.flag, diskError(d.dir, ratio, limits.warning)) {
+				c.o.Log.Error("disk too full, messages are refused", "dir", d.dir, "usedRatio", ratio)
+				o.DiskFull(d.dir, ratio, true)
 			}
 		case ratio > limits.forcibly:
 			atOnce = true
 		default:
-			if c.s.flags.clear(d.flag) {
-				c.s.log.Info("disk has room again", "dir", d.dir, "usedRatio", ratio)
-				o.Listener.DiskFull(d.dir, ratio, false)
+			if c.flags.clear(d.flag) {
+				c.o.Log.Info("disk has room again", "dir", d.dir, "usedRatio", ratio)
+				o.DiskFull(d.dir, ratio, false)
 			}
 		}
 		byDisk = byDisk || ratio > limits.maxUsed
@@ -188,11 +202,11 @@ func hourMatches(list string, now time.Time) bool {
 // deleteLogFiles deletes the oldest log files that have expired, or any with regardlessOfAge. It pauses between two of
 // them: freeing a GiB keeps a file system's journal busy.
 func (c *cleanService) deleteLogFiles(regardlessOfAge bool) (n int) {
-	for n < c.s.o.DeleteFileBatchMax {
-		if n > 0 && !c.pause(c.s.o.DeleteCommitLogFilesInterval) {
+	for n < c.o.live().DeleteFileBatchMax {
+		if n > 0 && !c.pause(c.o.live().DeleteCommitLogFilesInterval) {
 			return n
 		}
-		files := c.s.cl.files.list()
+		files := c.files.list()
 		if len(files) < 2 || !regardlessOfAge && !c.expired(files[0]) {
 			return n
 		}
@@ -201,17 +215,17 @@ func (c *cleanService) deleteLogFiles(regardlessOfAge bool) (n int) {
 			c.reportHeld(files[0], unknown)
 			return n
 		}
-		deleted, err := c.s.cl.files.deleteLeading(1, func(mf *mappedFile) bool { return mf == files[0] })
+		deleted, err := c.files.deleteLeading(1, func(mf *mappedFile) bool { return mf == files[0] })
 		if err != nil {
-			c.s.log.Error("expired file not deleted", "err", err)
+			c.o.Log.Error("expired file not deleted", "err", err)
 		}
 		if len(deleted) == 0 {
 			return n
 		}
 		n++
 		c.reportLost(files[0], waiting, unknown)
-		c.s.log.Info("commit log file deleted", "file", deleted[0], "regardlessOfAge", regardlessOfAge)
-		c.s.o.Listener.FileDeleted(deleted[0])
+		c.o.Log.Info("commit log file deleted", "file", deleted[0], "regardlessOfAge", regardlessOfAge)
+		c.o.FileDeleted(deleted[0])
 	}
 	return n
 }
@@ -225,7 +239,7 @@ func (c *cleanService) stillFull() bool {
 // pause is false when the service has to stop.
 func (c *cleanService) pause(d time.Duration) bool {
 	over := make(chan struct{})
-	defer c.s.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
+	defer c.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
 	select {
 	case <-over:
 		return true
@@ -234,23 +248,15 @@ func (c *cleanService) pause(d time.Duration) bool {
 	}
 }
 
-// deleteBehindLog deletes what points before the log, and moves the least offsets of the queues.
-func (c *cleanService) deleteBehindLog() {
-	minPhy := int64(c.s.cl.minOffset())
-	deleted, err := c.s.index.deleteExpired(minPhy)
+// diskRatio is the used share of the partition of a directory, 0..1; -1 if it cannot be told.
+func (c *cleanService) diskRatio(dir string) float64 {
+	usage, err := c.o.FS.Usage(dir)
+	if ignoreNotExist(err) == nil && err != nil {
+		usage, err = c.o.FS.Usage(c.o.RootDir) // no queue was made yet
+	}
 	if err != nil {
-		c.s.log.Error("index files not deleted", "err", err)
+		c.o.Log.Error("disk usage unknown", "dir", dir, "err", err)
+		return -1
 	}
-	for _, cq := range c.s.queues.all() {
-		c.s.queues.writeMu.Lock()
-		files, err := cq.deleteExpired(minPhy, maxQueueFilesRound)
-		c.s.queues.writeMu.Unlock()
-		if err != nil {
-			c.s.log.Error("queue files not deleted", "topic", cq.topic, "queueId", cq.queueID, "err", err)
-		}
-		deleted = append(deleted, files...)
-	}
-	for _, name := range deleted {
-		c.s.o.Listener.FileDeleted(name)
-	}
+	return usage.UsedRatio
 }

@@ -21,26 +21,16 @@ type retention struct {
 // finishedFile tells when a log file was first seen with a successor.
 type finishedFile struct{ steady, skew int64 }
 
-// SetRetention makes waiting messages hold their log files. Before a file is deleted, waiting is asked how many messages
-// still need the log before end, the end of that file; unless all is set, it may stop counting at 1. The file stays if there
-// are any or if waiting fails. Only a full disk deletes it regardless, which WaitingMessagesLost counts.
-func (s *MessageStore) SetRetention(waiting func(end PhyOffset, all bool) (int, error)) {
-	s.clean.waiting.Store(&waiting)
-}
-
-// WaitingMessagesLost counts the waiting messages whose log files a full disk has forced out since the start.
-func (s *MessageStore) WaitingMessagesLost() int64 { return s.clean.lost.Load() }
-
 // noteFinished records the state of the clocks for the files that were finished since the last round.
 func (c *cleanService) noteFinished() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	steady := clock.Steady(c.s.o.Clock)
-	skew := c.s.o.Clock.Millis() - steady
+	steady := clock.Steady(c.o.Clock)
+	skew := c.o.Clock.Millis() - steady
 	if c.finished == nil {
 		c.skew = skew
 	}
-	files := c.s.cl.files.list()
+	files := c.files.list()
 	finished := make(map[int64]finishedFile, len(files))
 	for _, mf := range files[:max(len(files)-1, 0)] {
 		f, ok := c.finished[mf.fileFrom]
@@ -54,16 +44,16 @@ func (c *cleanService) noteFinished() {
 
 // expired reports whether a file is older than FileReservedTime. Steps of the wall clock since it was finished do not count.
 func (c *cleanService) expired(mf *mappedFile) bool {
-	info, err := c.s.fs.Stat(mf.path)
+	info, err := c.o.FS.Stat(mf.path)
 	if err != nil {
-		c.s.log.Error("age of a file unknown", "file", mf.path, "err", err)
+		c.o.Log.Error("age of a file unknown", "file", mf.path, "err", err)
 		return false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f, ok := c.finished[mf.fileFrom]
 	written := min(info.ModTime().UnixMilli()-f.skew, f.steady)
-	return ok && clock.Steady(c.s.o.Clock)-written >= c.s.o.FileReservedTime.Milliseconds()
+	return ok && clock.Steady(c.o.Clock)-written >= c.o.live().FileReservedTime.Milliseconds()
 }
 
 // waitingIn counts the messages that need a file. If there are none, the copies that replaced them are durable.
@@ -76,10 +66,7 @@ func (c *cleanService) waitingIn(mf *mappedFile, all bool) (int, error) {
 	if n, err := (*waiting)(end, all); n > 0 || err != nil {
 		return n, err
 	}
-	if c.s.cl.pool != nil {
-		c.s.cl.commitNow()
-	}
-	if err := c.s.Flush(); err != nil {
+	if err := c.hooks.flush(); err != nil {
 		return 0, err
 	}
 	return (*waiting)(end, all) // a message may have been popped during the flush
@@ -91,18 +78,26 @@ func (c *cleanService) reportHeld(mf *mappedFile, err error) {
 	defer c.mu.Unlock()
 	if c.held != mf.path {
 		c.held = mf.path
-		c.s.log.Info("expired commit log file is kept for messages that still wait", "file", mf.path, "err", err)
+		c.o.Log.Info("expired commit log file is kept for messages that still wait", "file", mf.path, "err", err)
 	}
 }
 
 // reportLost counts the messages that waited in a deleted file. With an error there may have been more.
 func (c *cleanService) reportLost(mf *mappedFile, n int, err error) {
 	if n > 0 {
-		c.s.log.Error("waiting messages lost: the disk is full and their commit log file was deleted", "file", mf.path,
+		c.o.Log.Error("waiting messages lost: the disk is full and their commit log file was deleted", "file", mf.path,
 			"messages", n, "total", c.lost.Add(int64(n)))
 	}
 	if err != nil {
-		c.s.log.Error("the disk is full and a commit log file was deleted before all waiting messages in it were counted",
+		c.o.Log.Error("the disk is full and a commit log file was deleted before all waiting messages in it were counted",
 			"file", mf.path, "err", err)
 	}
 }
+
+// setWaiting is MessageStore.SetRetention.
+func (c *cleanService) setWaiting(waiting func(end PhyOffset, all bool) (int, error)) {
+	c.waiting.Store(&waiting)
+}
+
+// waitingLost is MessageStore.WaitingMessagesLost.
+func (c *cleanService) waitingLost() int64 { return c.lost.Load() }

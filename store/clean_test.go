@@ -92,8 +92,8 @@ func TestDeleteExpired(t *testing.T) {
 	require.EqualValues(t, old*16<<10, s.MinPhyOffset())
 	check := func() {
 		for q := range int32(4) {
-			require.Eventually(t, func() bool { return s.queues.find("first", q).minOffset.Load() == 100 }, testWait, testTick)
-			require.EqualValues(t, 100, s.queues.find("first", q).maxOffset.Load())
+			require.Eventually(t, func() bool { return fileQueues(s).find("first", q).minOffset.Load() == 100 }, testWait, testTick)
+			require.EqualValues(t, 100, fileQueues(s).find("first", q).maxOffset.Load())
 			require.Empty(t, bodies(t, s, "first", q))
 			require.Len(t, bodies(t, s, "third", q), 100)
 		}

@@ -13,7 +13,7 @@ func TestColdBytes(t *testing.T) {
 		t.Helper()
 		s, fs := coldStore(t)
 		closeStore(t, s)
-		o := s.o
+		o := coldOptions(fs)
 		o.MemoryBytes, o.AccessMessageInMemoryHotRatio = 8<<20, 50
 		change(&o)
 		clk := newTestClock()

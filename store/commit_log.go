@@ -11,7 +11,6 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
-	"skylark/internal/vfs"
 )
 
 // commitLog is the run of files that holds every record (Java CommitLog).
@@ -35,7 +34,7 @@ import (
 // Whoever holds it owns the end of the log: the active file, its positions and the monotone store timestamp. It is never
 // held across I/O: when the next file is not there, put lets go, waits for the AllocateMappedFileService and tries again.
 type commitLog struct {
-	o     *Options
+	o     *settings
 	files *mappedFileQueue
 	flags *runningFlags
 	fail  func(error) // makes the store read-only
@@ -64,6 +63,14 @@ type commitLog struct {
 	confirmLimit, confirmTo atomic.Int64
 	// lockedAt is when putLock was taken, by clock.Steady; 0 while it is free (Java beginTimeInLock).
 	lockedAt atomic.Int64
+
+	// The state of a slave's log, owned by whoever appends to it.
+	tail   tailScan
+	copyTo copyFile
+	pace   copyPace
+
+	// damageEnd returns where the log goes on behind the damage at from, at limit at the latest. Set before any walk.
+	damageEnd func(from, limit int64) (int64, error)
 }
 
 // Errors of put.
@@ -80,14 +87,14 @@ type flusher interface {
 	// appended tells that the log grew; cheap when the service is awake.
 	appended()
 	// durable is MessageStore.Durable.
-	durable(end PhyOffset, timeout time.Duration, done func(PutStatus)) bool
+	durable(end PhyOffset, timeout time.Duration, done flushWaiter) bool
 	close()
 }
 
 // rollNeeded is the answer of place when the next file has to be waited for.
 type rollNeeded struct{ from int64 }
 
-func newCommitLog(o *Options, flags *runningFlags, checkpoint *storeCheckpoint, fail func(error)) *commitLog {
+func newCommitLog(o *settings, flags *runningFlags, checkpoint *storeCheckpoint, fail func(error)) *commitLog {
 	cl := &commitLog{o: o, flags: flags, fail: fail}
 	cl.confirmLimit.Store(math.MaxInt64)
 	cl.confirmTo.Store(math.MaxInt64)
@@ -104,7 +111,7 @@ func newCommitLog(o *Options, flags *runningFlags, checkpoint *storeCheckpoint, 
 	cl.populate = newPopulateAheadService(cl.alloc, &cl.active, &cl.following, &cl.bulk, o)
 	flush := func() *flushRealTimeService { return newFlushRealTimeService(cl.files, o, checkpoint, fail) }
 	switch {
-	case o.FlushDiskType == SyncFlush:
+	case o.syncFlush:
 		cl.flusher = newGroupCommitService(cl.files, o, checkpoint, fail)
 	case o.TransientStorePoolEnable:
 		cl.flusher = newCommitRealTimeService(cl.files, o, flush(), fail)
@@ -372,7 +379,7 @@ func (cl *commitLog) canAppend(sizeBytes int64) bool {
 
 // busy tells that a put has held the lock for too long: it waits for the disk in a page fault.
 func (cl *commitLog) busy() bool {
-	return cl.lockTimeMillis() > cl.o.OSPageCacheBusyTimeout.Milliseconds()
+	return cl.lockTimeMillis() > cl.o.live().OSPageCacheBusyTimeout.Milliseconds()
 }
 
 // lockTimeMillis is how long the put lock has been held, 0 when it is free.
@@ -411,7 +418,7 @@ func (cl *commitLog) flushedWhere() PhyOffset { return PhyOffset(cl.files.flushe
 // power cut cannot take back; on a slave only whole records; with ConfirmTo only what that says.
 func (cl *commitLog) confirmOffset() PhyOffset {
 	limit := PhyOffset(min(cl.confirmLimit.Load(), cl.confirmTo.Load()))
-	if cl.o.FlushDiskType == SyncFlush {
+	if cl.o.syncFlush {
 		return min(limit, cl.flushedWhere())
 	}
 	return min(limit, cl.maxOffset())
@@ -431,7 +438,7 @@ func (cl *commitLog) commitNow() {
 
 // shownAtOnce tells that readers see a record as soon as it is put: neither a flush nor a commit has to come first.
 func (cl *commitLog) shownAtOnce() bool {
-	return cl.o.FlushDiskType == AsyncFlush && !cl.o.TransientStorePoolEnable
+	return !cl.o.syncFlush && !cl.o.TransientStorePoolEnable
 }
 
 // remainToCommit is how much is in write buffers only, and remainToFlush how much of the files is not durable (Java
@@ -445,23 +452,36 @@ func (cl *commitLog) remainToFlush() int64 {
 	return max(0, cl.files.maxOffset()-cl.files.flushedWhere.Load())
 }
 
-// earliestTimestamp is the store time of the first record, -1 without any (Java getEarliestMessageTime).
-func (cl *commitLog) earliestTimestamp() (millis int64) {
-	millis = -1
-	defer vfs.CatchFault(vfs.ArmFault(), nil)
-	first := cl.files.first()
-	if first == nil || !first.Acquire() {
-		return -1
-	}
-	defer first.Release()
-	rec, err := codec.ParseRecord(first.data()[:first.readPosition()], false)
-	if err != nil || rec.IsBlank() {
-		return -1
-	}
-	return rec.StoreTimestamp
-}
-
 // diskFull tells whether an error is the disk's lack of room.
 func diskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+// onVisible has visible called when a flush or a commit shows consumers more, and committed after each commit that no
+// flush follows at once. It is called before start.
+func (cl *commitLog) onVisible(visible, committed func()) {
+	switch f := cl.flusher.(type) {
+	case *groupCommitService:
+		f.flushed = visible
+	case *commitRealTimeService:
+		f.committed = func() {
+			visible()
+			committed()
+		}
+	}
+}
+
+// hurryCommit has write buffers committed without waiting for the interval.
+func (cl *commitLog) hurryCommit() {
+	if c, ok := cl.flusher.(*commitRealTimeService); ok {
+		c.hurry()
+	}
+}
+
+// release unmaps the files, as far as nobody reads them, and frees the write buffers.
+func (cl *commitLog) release() {
+	cl.files.close()
+	if cl.pool != nil {
+		cl.pool.close()
+	}
 }

@@ -22,10 +22,10 @@ func processCPU(b *testing.B) time.Duration {
 }
 
 // benchmarkPut measures one encode and put of a 1 KiB message; readers of the log do not exist. Old files go at once.
-func benchmarkPut(b *testing.B, goroutines int, change func(o *Options)) {
-	tl := newTestLog(b, vfs.OS, b.TempDir(), func(o *Options) {
+func benchmarkPut(b *testing.B, goroutines int, change func(o *settings)) {
+	tl := newTestLog(b, vfs.OS, b.TempDir(), func(o *settings) {
 		o.MappedFileSizeCommitLog = 256 << 20
-		o.FlushIntervalCommitLog = 1 << 40
+		retune(o, func(t *tuning) { t.FlushIntervalCommitLog = 1 << 40 })
 		change(o)
 	})
 	b.ReportAllocs()
@@ -64,8 +64,10 @@ func benchmarkPut(b *testing.B, goroutines int, change func(o *Options)) {
 }
 
 func BenchmarkCommitLogPut1KiB(b *testing.B) {
-	b.Run("mapped", func(b *testing.B) { benchmarkPut(b, 1, func(*Options) {}) })
-	b.Run("mapped/2", func(b *testing.B) { benchmarkPut(b, 2, func(*Options) {}) })
-	b.Run("warm", func(b *testing.B) { benchmarkPut(b, 1, func(o *Options) { o.WarmMapedFileEnable = true }) })
-	b.Run("pool", func(b *testing.B) { benchmarkPut(b, 1, func(o *Options) { o.TransientStorePoolEnable = true }) })
+	b.Run("mapped", func(b *testing.B) { benchmarkPut(b, 1, func(*settings) {}) })
+	b.Run("mapped/2", func(b *testing.B) { benchmarkPut(b, 2, func(*settings) {}) })
+	b.Run("warm", func(b *testing.B) {
+		benchmarkPut(b, 1, func(o *settings) { retune(o, func(t *tuning) { t.WarmMapedFileEnable = true }) })
+	})
+	b.Run("pool", func(b *testing.B) { benchmarkPut(b, 1, func(o *settings) { o.TransientStorePoolEnable = true }) })
 }

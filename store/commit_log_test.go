@@ -20,18 +20,16 @@ type testLog struct {
 	failed atomic.Pointer[error]
 }
 
-func newTestLog(t testing.TB, fs vfs.FS, dir string, change func(o *Options)) *testLog {
+func newTestLog(t testing.TB, fs vfs.FS, dir string, change func(o *settings)) *testLog {
 	t.Helper()
-	o := DefaultOptions(dir)
-	o.FS = fs
+	o := testSettings(fs, dir)
 	o.MappedFileSizeCommitLog = 64 << 10
 	if change != nil {
-		change(&o)
+		change(o)
 	}
-	require.NoError(t, o.Validate())
 	require.NoError(t, vfs.MkdirAllSync(fs, o.CommitLogDir))
 	tl := &testLog{}
-	tl.commitLog = newCommitLog(&o, new(runningFlags), newStoreCheckpoint(fs, dir), func(err error) { tl.failed.Store(&err) })
+	tl.commitLog = newCommitLog(o, new(runningFlags), newStoreCheckpoint(fs, dir), func(err error) { tl.failed.Store(&err) })
 	require.NoError(t, tl.usePool())
 	tl.start()
 	return tl
@@ -171,9 +169,9 @@ func TestCommitLogDiskFull(t *testing.T) {
 }
 
 func TestCommitLogAsyncFlush(t *testing.T) {
-	tl := newTestLog(t, vfs.NewMem(), "/store", func(o *Options) {
-		o.FlushIntervalCommitLog = time.Millisecond
-		o.FlushCommitLogThoroughInterval = 20 * time.Millisecond
+	tl := newTestLog(t, vfs.NewMem(), "/store", func(o *settings) {
+		retune(o, func(t *tuning) { t.FlushIntervalCommitLog = time.Millisecond })
+		retune(o, func(t *tuning) { t.FlushCommitLogThoroughInterval = 20 * time.Millisecond })
 	})
 	var next atomic.Int64
 	at, err := tl.put(testRecord(t, "T", nil), &next, 0)
@@ -188,7 +186,7 @@ func TestCommitLogAsyncFlush(t *testing.T) {
 }
 
 func TestCommitLogSyncFlush(t *testing.T) {
-	tl := newTestLog(t, vfs.NewMem(), "/store", func(o *Options) { o.FlushDiskType = SyncFlush })
+	tl := newTestLog(t, vfs.NewMem(), "/store", func(o *settings) { o.syncFlush = true })
 	var next atomic.Int64
 	rec := testRecord(t, "T", make([]byte, 1000))
 	var waiting sync.WaitGroup
@@ -197,17 +195,21 @@ func TestCommitLogSyncFlush(t *testing.T) {
 		require.NoError(t, err)
 		end := at.phyOffset + PhyOffset(len(rec))
 		waiting.Add(1)
-		done := func(status PutStatus) {
-			if status != PutOK || tl.flushedWhere() < end {
+		done := func(status flushResult) {
+			if status != flushDone || tl.flushedWhere() < end {
 				t.Errorf("status %v, flushed %d, end %d", status, tl.flushedWhere(), end)
 			}
 			waiting.Done()
 		}
-		if tl.flusher.durable(end, 0, done) {
-			done(PutOK)
+		if tl.flusher.durable(end, 0, waiterFunc(done)) {
+			done(flushDone)
 		}
 	}
 	waiting.Wait()
 	require.Equal(t, tl.maxOffset(), tl.confirmOffset())
 	tl.stop(t)
 }
+
+type waiterFunc func(flushResult)
+
+func (f waiterFunc) FlushEnded(r flushResult) { f(r) }

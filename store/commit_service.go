@@ -23,7 +23,7 @@ const commitGatherTime = time.Millisecond
 // compares its position with one number, as with populateAheadService.
 type commitRealTimeService struct {
 	files     *mappedFileQueue
-	o         *Options
+	o         *settings
 	flush     *flushRealTimeService
 	fail      func(error)
 	committed func() // after each commit; set before start
@@ -39,7 +39,7 @@ type commitRealTimeService struct {
 	done   chan struct{}
 }
 
-func newCommitRealTimeService(q *mappedFileQueue, o *Options, flush *flushRealTimeService, fail func(error),
+func newCommitRealTimeService(q *mappedFileQueue, o *settings, flush *flushRealTimeService, fail func(error),
 ) *commitRealTimeService {
 	s := &commitRealTimeService{files: q, o: o, flush: flush, fail: fail, committed: func() {},
 		wakeup: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
@@ -63,7 +63,7 @@ func (s *commitRealTimeService) appended() {
 }
 
 // durable is always true: ASYNC_FLUSH promises nothing.
-func (s *commitRealTimeService) durable(PhyOffset, time.Duration, func(PutStatus)) bool { return true }
+func (s *commitRealTimeService) durable(PhyOffset, time.Duration, flushWaiter) bool { return true }
 
 func (s *commitRealTimeService) run() {
 	defer close(s.done)
@@ -77,7 +77,7 @@ func (s *commitRealTimeService) run() {
 // step commits, or waits for a reason to; false at the stop.
 func (s *commitRealTimeService) step() bool {
 	where, wrote := s.files.committedWhere.Load(), s.files.wroteEnd()
-	switch rest := s.last.Add(s.o.CommitCommitLogThoroughInterval).Sub(s.o.Clock.Now()); {
+	switch rest := s.last.Add(s.o.live().CommitCommitLogThoroughInterval).Sub(s.o.Clock.Now()); {
 	case s.failed:
 		s.urgent.Store(false)
 		return s.sleep(where, math.MaxInt64, 0)
@@ -85,15 +85,15 @@ func (s *commitRealTimeService) step() bool {
 		if !s.sleep(where, where+1, 0) {
 			return false
 		}
-		return s.o.WakeCommitWhenPutMessage || s.sleep(where, math.MaxInt64, s.o.CommitIntervalCommitLog)
+		return s.o.live().WakeCommitWhenPutMessage || s.sleep(where, math.MaxInt64, s.o.live().CommitIntervalCommitLog)
 	case rest > 0 && wrote < s.threshold(where) && !s.urgent.Load():
-		if !s.o.WakeCommitWhenPutMessage {
-			return s.sleep(where, math.MaxInt64, min(rest, s.o.CommitIntervalCommitLog))
+		if !s.o.live().WakeCommitWhenPutMessage {
+			return s.sleep(where, math.MaxInt64, min(rest, s.o.live().CommitIntervalCommitLog))
 		}
 		return s.sleep(where, s.threshold(where), rest)
 	}
 	s.commit()
-	if s.o.CommitCommitLogLeastPages <= 0 {
+	if s.o.live().CommitCommitLogLeastPages <= 0 {
 		return true
 	}
 	where = s.files.committedWhere.Load()
@@ -102,10 +102,10 @@ func (s *commitRealTimeService) step() bool {
 
 // threshold is the end of the log that makes CommitCommitLogLeastPages pages behind where.
 func (s *commitRealTimeService) threshold(where int64) int64 {
-	if s.o.CommitCommitLogLeastPages <= 0 {
+	if s.o.live().CommitCommitLogLeastPages <= 0 {
 		return where + 1
 	}
-	return (where/vfs.PageSize + int64(s.o.CommitCommitLogLeastPages)) * vfs.PageSize
+	return (where/vfs.PageSize + int64(s.o.live().CommitCommitLogLeastPages)) * vfs.PageSize
 }
 
 // hurry commits what was put so far at once: slaves see only that, and a put waits for them.

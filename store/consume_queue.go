@@ -1,7 +1,6 @@
 package store
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -13,58 +12,12 @@ import (
 	"skylark/internal/vfs"
 )
 
-// blankEntrySize is the size field of an entry that belongs to no record: it fills the place of queue offsets whose
-// records this store never had (Java ConsumeQueue.fillPreBlank).
-const blankEntrySize = math.MaxInt32
-
-// lastBlankSize is the size of a blank entry at the end of a queue, see numberOn.
-const lastBlankSize = 1
-
 // maxHoleEntries bounds how many blank entries are written for one jump of the queue offset (80 MB of files). A larger
 // jump can only come from a damaged record, which is left out.
 const maxHoleEntries = 4 << 20
 
 // errQueueOrder answers an entry whose queue offset does not fit behind the last one.
 var errQueueOrder = errors.New("store: queue offset out of order")
-
-// cqEntry is one entry of a ConsumeQueue:
-//
-//	offset  size  field
-//	0       8     phyOffset of the record
-//	8       4     size of the record
-//	12      8     tagsCode: hash of the tags; in SCHEDULE_TOPIC_XXXX the time the message is due (ms); below
-//	              -2^31 the address of a ConsumeQueueExt unit
-//
-// The entry of queue offset q stands at byte 20·q of the file set. A blank entry is (0, 0x7FFFFFFF, 0); where records
-// are missing in the middle its phyOffset is the end of the record before, so that phyOffset never decreases.
-type cqEntry struct {
-	phyOffset int64
-	size      int32
-	tagsCode  int64
-}
-
-func (e cqEntry) end() int64    { return e.phyOffset + int64(e.size) }
-func (e cqEntry) isBlank() bool { return e.size == blankEntrySize || e.size == lastBlankSize }
-func (e cqEntry) isZero() bool  { return e == cqEntry{} }
-
-// isExtAddress tells that a tagsCode is an address into ConsumeQueueExt and says nothing about tags.
-func isExtAddress(tagsCode int64) bool { return tagsCode < math.MinInt32 }
-
-func (e cqEntry) put(b []byte) {
-	_ = b[cqEntryBytes-1]
-	binary.BigEndian.PutUint64(b, uint64(e.phyOffset))
-	binary.BigEndian.PutUint32(b[8:], uint32(e.size))
-	binary.BigEndian.PutUint64(b[12:], uint64(e.tagsCode))
-}
-
-func decodeCQEntry(b []byte) cqEntry {
-	_ = b[cqEntryBytes-1]
-	return cqEntry{
-		phyOffset: int64(binary.BigEndian.Uint64(b)),
-		size:      int32(binary.BigEndian.Uint32(b[8:])),
-		tagsCode:  int64(binary.BigEndian.Uint64(b[12:])),
-	}
-}
 
 // consumeQueue maps queue offsets of one topic and queue to records of the CommitLog (Java ConsumeQueue).
 //
@@ -75,15 +28,13 @@ func decodeCQEntry(b []byte) cqEntry {
 // maxOffset, which moves after the entry is in the mapping. What a queue costs while nothing happens: this struct, its
 // list of files and one mapping for each file.
 type consumeQueue struct {
-	topic   string
-	queueID int32
-	mfq     *mappedFileQueue
-	unit    int64            // bytes of an entry
-	batch   *batchRange      // of the kind BatchCQ, whose entries are batchEntry; else nil
-	ext     *consumeQueueExt // nil without enableConsumeQueueExt
+	queueHead
+	cl    *commitLog
+	mfq   *mappedFileQueue
+	unit  int64            // bytes of an entry
+	batch *batchRange      // of the kind batchKind, whose entries are batchEntry; else nil
+	ext   *consumeQueueExt // nil without enableConsumeQueueExt
 
-	// next is the queue offset of the next message put. It is read and moved under the put lock.
-	next atomic.Int64
 	// [minOffset, maxOffset) can be consumed.
 	minOffset atomic.Int64
 	maxOffset atomic.Int64
@@ -94,18 +45,16 @@ type consumeQueue struct {
 	namesDirty atomic.Bool
 	// saved is what is on the disk; owned by the flusher.
 	saved atomic.Pointer[queueMark]
-	// shifted tells that a repair found intact records at other offsets than they name, as Java's broker can leave them.
-	shifted atomic.Bool
 	// damaged tells recovery that entries are missing.
 	damaged bool
 	// readyTo is the byte of the file set up to which pages behind the end are in memory; owned by the writer.
 	readyTo int64
 }
 
-func newConsumeQueue(o *Options, kind CQType, topic string, queueID int32) *consumeQueue {
+func newConsumeQueue(o *settings, kind queueKind, topic string, queueID int32) *consumeQueue {
 	queueDir := path.Join(queuesDir(o, kind), topic, strconv.Itoa(int(queueID)))
-	cq := &consumeQueue{topic: topic, queueID: queueID, unit: cqEntryBytes}
-	if kind == BatchCQ {
+	cq := &consumeQueue{queueHead: queueHead{queueKey: queueKey{topic, queueID}, kind: kind}, unit: cqEntryBytes}
+	if kind == batchKind {
 		cq.unit, cq.batch = batchEntryBytes, &batchRange{}
 		cq.mfq = newMappedFileQueue(o, queueDir, o.MappedFileSizeBatchConsumeQueue, false)
 	} else {

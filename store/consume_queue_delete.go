@@ -29,7 +29,7 @@ func (t *consumeQueueTable) finishDeletion(trash string) error {
 	if trash == "" {
 		return err
 	}
-	return errors.Join(err, syncDirs(t.fs, t.dir, queuesDir(t.o, BatchCQ), path.Join(t.o.RootDir, extDirName)),
+	return errors.Join(err, syncDirs(t.fs, t.dir, queuesDir(t.o, batchKind), path.Join(t.o.RootDir, extDirName)),
 		t.fs.RemoveAll(trash))
 }
 
@@ -104,4 +104,21 @@ func (t *consumeQueueTable) cleanExpired(keep func(topic string) bool) (expired 
 		expired, err = expired+1, errors.Join(err, deleteErr)
 	}
 	return expired, err
+}
+
+// maxQueueFilesRound bounds the files one queue loses in one round of the retention.
+const maxQueueFilesRound = 10
+
+func (t *consumeQueueTable) expire() (deleted []string) {
+	minPhy := int64(t.cl.minOffset())
+	for _, cq := range t.all() {
+		t.writeMu.Lock()
+		files, err := cq.deleteExpired(minPhy, maxQueueFilesRound)
+		t.writeMu.Unlock()
+		if err != nil {
+			t.log.Error("queue files not deleted", "topic", cq.topic, "queueId", cq.queueID, "err", err)
+		}
+		deleted = append(deleted, files...)
+	}
+	return deleted
 }

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -39,12 +38,7 @@ func extAddress(offset int64) int64  { return offset + math.MinInt64 }
 func extOffset(address int64) int64  { return address - math.MinInt64 }
 func extUnitBytes(bitMap []byte) int { return ExtHeaderBytes + len(bitMap) }
 
-func (o *Options) extDefaults() {
-	setDefault(&o.MappedFileSizeConsumeQueueExt, 48<<20)
-	setDefault(&o.BitMapLengthConsumeQueueExt, 64)
-}
-
-// extUnit is what ConsumeQueueExt keeps of a message, all big-endian:
+// appendExtUnit encodes a unit, which is what ConsumeQueueExt keeps of a message, all big-endian:
 //
 //	offset  size  field
 //	0       2     length of the unit, 20 + n
@@ -55,14 +49,7 @@ func (o *Options) extDefaults() {
 //
 // A unit does not cross files and the last 4 bytes of a file stay free; where the next one does not fit, a length of -1
 // says that the rest is unused.
-type extUnit struct {
-	tagsCode       int64
-	storeTimestamp int64
-	bitMap         []byte // of a unit that was read: aliases the file
-}
-
-// appendTo appends the unit's bytes to b.
-func (u *extUnit) appendTo(b []byte) []byte {
+func appendExtUnit(b []byte, u extUnit) []byte {
 	be := binary.BigEndian
 	b = be.AppendUint16(b, uint16(extUnitBytes(u.bitMap)))
 	b = be.AppendUint64(b, uint64(u.tagsCode))
@@ -109,7 +96,7 @@ func decodeExtUnit(b []byte) (u extUnit, ok bool) {
 //
 // The writer of the queue writes, the flusher of the queue flushes; the locks are the queue's.
 type consumeQueueExt struct {
-	o   *Options
+	o   *settings
 	mfq *mappedFileQueue
 	// startAt is where the first file goes when there is none.
 	startAt int64
@@ -127,7 +114,7 @@ type consumeQueueExt struct {
 func extDir(rootDir, topic string) string { return path.Join(rootDir, extDirName, topic) }
 
 // newConsumeQueueExt is nil unless Options.EnableConsumeQueueExt.
-func newConsumeQueueExt(o *Options, topic string, queueID int32) *consumeQueueExt {
+func newConsumeQueueExt(o *settings, topic string, queueID int32) *consumeQueueExt {
 	if !o.EnableConsumeQueueExt {
 		return nil
 	}
@@ -229,7 +216,7 @@ func (x *consumeQueueExt) unit(offset int64) (u extUnit, ok bool) {
 	}
 	defer mf.Release()
 	u, ok = decodeExtUnit(b)
-	u.bitMap = nil // of the file
+	u.bitMap = append([]byte(nil), u.bitMap...)
 	return u, ok
 }
 
@@ -283,8 +270,7 @@ func (r *extReader) enter(offset int64) bool {
 
 // unit reads the unit at a position. The bit map is valid until the next call. here is false if it is not in memory and the
 // request may not wait.
-func (g *getter) unit(offset int64) (u extUnit, ok, here bool) {
-	r := &g.ext
+func (r *extReader) unit(pages *pager, offset int64) (u extUnit, ok, here bool) {
 	if !r.enter(offset) {
 		return u, false, true
 	}
@@ -296,7 +282,7 @@ func (g *getter) unit(offset int64) (u extUnit, ok, here bool) {
 		}
 		if pos+need > r.to || pos < r.to-extCheckBytes {
 			n := min(max(need, extCheckBytes), wrote-pos)
-			if !g.inMemory(r.mf, pos, n) {
+			if !pages.inMemory(r.mf, pos, n) {
 				return u, false, false
 			}
 			r.to = pos + n
@@ -509,7 +495,7 @@ func (t *consumeQueueTable) appendWithUnit(cq *consumeQueue, e cqEntry, d *dispa
 // makeUnit is the unit of a record, valid until the next call.
 func (t *consumeQueueTable) makeUnit(d *dispatchRecord) []byte {
 	u := extUnit{tagsCode: d.tagsCode, storeTimestamp: d.storeTimestamp}
-	t.unit = u.appendTo(t.unit[:0])
+	t.unit = appendExtUnit(t.unit[:0], u)
 	if calc := t.o.CalcFilterBitMap; calc != nil {
 		t.unit = calc(t.unit, d.topic, d.properties)
 		n := len(t.unit) - ExtHeaderBytes
@@ -548,31 +534,4 @@ func (t *consumeQueueTable) removeOrphanUnits() error {
 		}
 	}
 	return nil
-}
-
-// QueueUnit is what ConsumeQueueExt keeps of a message.
-type QueueUnit struct {
-	TagsCode       int64
-	StoreTimestamp int64  // ms
-	BitMap         []byte // empty without filter bits
-}
-
-// QueueUnit reads the unit of a message; false if there is none. It may wait for the disk.
-func (s *MessageStore) QueueUnit(topic string, queueID int32, q QueueOffset) (QueueUnit, bool) {
-	defer vfs.CatchFault(vfs.ArmFault(), nil)
-	cq := s.queues.find(topic, queueID)
-	if cq == nil || cq.ext == nil || int64(q) < cq.minOffset.Load() || int64(q) >= cq.maxOffset.Load() {
-		return QueueUnit{}, false
-	}
-	e, ok := cq.entry(int64(q))
-	if !ok || !isExtAddress(e.tagsCode) {
-		return QueueUnit{}, false
-	}
-	b, mf, ok := cq.ext.bytes(extOffset(e.tagsCode))
-	if !ok {
-		return QueueUnit{}, false
-	}
-	defer mf.Release()
-	u, ok := decodeExtUnit(b)
-	return QueueUnit{u.tagsCode, u.storeTimestamp, bytes.Clone(u.bitMap)}, ok
 }

@@ -41,7 +41,7 @@ func TestExtAddressArithmetic(t *testing.T) {
 func TestExtUnitBytes(t *testing.T) {
 	f := func(u extUnit, want string) {
 		t.Helper()
-		b := u.appendTo(nil)
+		b := appendExtUnit(nil, u)
 		require.Equal(t, strings.ReplaceAll(want, " ", ""), hex.EncodeToString(b))
 		got, ok := decodeExtUnit(append(b, 1, 2, 3))
 		require.True(t, ok)
@@ -78,7 +78,7 @@ func extPut(t *testing.T, s *MessageStore, topic string, n int) {
 // requireUnits checks that every entry from q on has the unit of its record.
 func requireUnits(t *testing.T, s *MessageStore, topic string, q int64) {
 	t.Helper()
-	cq := s.queues.find(topic, 0)
+	cq := fileQueues(s).find(topic, 0)
 	require.NotNil(t, cq)
 	seen := map[int64]bool{}
 	for ; q < cq.maxOffset.Load(); q++ {
@@ -131,17 +131,17 @@ func TestExtRollsAndReopens(t *testing.T) {
 func TestExtUnitIsWrittenOnce(t *testing.T) {
 	s := openStore(t, extOptions(vfs.NewMem()))
 	extPut(t, s, "T", 0)
-	cq := s.queues.find("T", 0)
+	cq := fileQueues(s).find("T", 0)
 	end := cq.ext.mfq.wroteEnd()
-	s.queues.writeMu.Lock()
-	defer s.queues.writeMu.Unlock()
+	s.queues.Lock()
+	defer s.queues.Unlock()
 	d := dispatchRecord{topic: []byte("T"), phyOffset: 0, size: 10}
-	_, err := s.queues.put(&d, true)
+	err := s.queues.add(&d, true, nil)
 	require.NoError(t, err)
 	require.Equal(t, end, cq.ext.mfq.wroteEnd())
-	first, _, err := cq.ext.put(1000, s.queues.makeUnit(&d))
+	first, _, err := cq.ext.put(1000, fileQueues(s).makeUnit(&d))
 	require.NoError(t, err)
-	again, _, err := cq.ext.put(1000, s.queues.makeUnit(&d))
+	again, _, err := cq.ext.put(1000, fileQueues(s).makeUnit(&d))
 	require.NoError(t, err)
 	require.Equal(t, first, again)
 }
@@ -277,7 +277,7 @@ func TestExtExpires(t *testing.T) {
 	for n := range 45 {
 		extPut(t, s, "T", n)
 	}
-	cq := s.queues.find("T", 0)
+	cq := fileQueues(s).find("T", 0)
 	e, ok := cq.entry(25)
 	require.True(t, ok)
 	_, err := cq.deleteExpired(e.phyOffset, 10)
@@ -301,7 +301,7 @@ func TestExtUnitOfTooManyBits(t *testing.T) {
 		if stored {
 			want += int64(bits / 8)
 		}
-		require.Equal(t, want, s.queues.find("T", 0).ext.mfq.wroteEnd())
+		require.Equal(t, want, fileQueues(s).find("T", 0).ext.mfq.wroteEnd())
 	}
 	f(8, true)
 	f(8*(maxExtUnitBytes-ExtHeaderBytes), true)
@@ -314,7 +314,7 @@ func TestExtUnitWithoutRoom(t *testing.T) {
 	o.CalcFilterBitMap = func(dst, _, _ []byte) []byte { return append(dst, make([]byte, 1000)...) }
 	s := openStore(t, o)
 	extPut(t, s, "T", 0)
-	e, ok := s.queues.find("T", 0).entry(0)
+	e, ok := fileQueues(s).find("T", 0).entry(0)
 	require.True(t, ok)
 	require.Equal(t, codec.TagsCode([]byte("tag0")), e.tagsCode)
 }
@@ -341,19 +341,19 @@ func TestExtOfATruncatedQueue(t *testing.T) {
 	for n := range 9 {
 		extPut(t, s, "T", n)
 	}
-	cq := s.queues.find("T", 0)
+	cq := fileQueues(s).find("T", 0)
 	held := cq.ext.mfq.last()
 	require.True(t, held.Acquire())
 	defer held.Release()
-	s.queues.writeMu.Lock()
-	defer s.queues.writeMu.Unlock()
+	s.queues.Lock()
+	defer s.queues.Unlock()
 	last, ok := cq.entry(8)
 	require.True(t, ok)
 	require.NoError(t, cq.truncateLive(last.phyOffset))
 	require.EqualValues(t, 8, cq.maxOffset.Load())
 	d := dispatchRecord{topic: []byte("T"), queueOffset: 8, phyOffset: PhyOffset(last.phyOffset), size: int(last.size),
 		tagsCode: 77, storeTimestamp: 78}
-	_, err := s.queues.put(&d, true)
+	err := s.queues.add(&d, true, nil)
 	require.NoError(t, err)
 	e, ok := cq.entry(8)
 	require.True(t, ok)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"sync"
 
 	"skylark/internal/vfs"
 )
@@ -107,11 +106,11 @@ func (t *consumeQueueTable) flushPages(leastPages int) error {
 // disk makes one journal commit of what comes at the same time.
 func (t *consumeQueueTable) flush(workers int) error {
 	newFiles := make(map[*consumeQueue]bool)
-	topics := make(map[string]CQType)
+	topics := make(map[string]queueKind)
 	t.each(func(cq *consumeQueue) {
 		if cq.namesDirty.Swap(false) {
 			newFiles[cq] = true
-			topics[cq.topic] = cq.kind()
+			topics[cq.topic] = cq.kind
 		}
 	})
 	err := t.syncTopics(topics)
@@ -124,11 +123,11 @@ func (t *consumeQueueTable) flush(workers int) error {
 	return err
 }
 
-func (t *consumeQueueTable) syncTopics(topics map[string]CQType) error {
+func (t *consumeQueueTable) syncTopics(topics map[string]queueKind) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	if err := syncDirs(t.fs, t.o.RootDir, t.dir, queuesDir(t.o, BatchCQ)); err != nil {
+	if err := syncDirs(t.fs, t.o.RootDir, t.dir, queuesDir(t.o, batchKind)); err != nil {
 		return err
 	}
 	for topic, kind := range topics {
@@ -158,121 +157,19 @@ func (t *consumeQueueTable) saveMarks() error {
 			}
 		})
 		t.writeMu.Unlock()
-		if t.index != nil {
-			m.index, m.indexedTo = t.index.marks()
-		}
+		m.index, m.indexedTo = t.indexMarks()
 		return m
 	})
 }
 
-// flushConsumeQueueService flushes the ConsumeQueues (Java FlushConsumeQueueService): every
-// FlushIntervalConsumeQueue those with FlushConsumeQueueLeastPages dirty pages, and every
-// FlushConsumeQueueThoroughPeriod all of them and the index. After that the checkpoint says so.
-//
-// While nothing is written it sleeps: an idle broker must not wake up every second for this. After a flush that failed for
-// another reason than a full disk nothing is declared durable any more (the kernel forgets which pages it could not
-// write), so the next start is an abnormal one and builds the queues anew from the last checkpoint on.
-type flushConsumeQueueService struct {
-	o          *Options
-	table      *consumeQueueTable
-	index      *indexService
-	checkpoint *storeCheckpoint
-	reput      *reputMessageService
-	fail       func(error)
-	dirty      dirtySignal
-	broken     error // owned by run, then by close
-	stop       chan struct{}
-	done       chan struct{}
-	once       sync.Once
-}
-
-func newFlushConsumeQueueService(o *Options, t *consumeQueueTable, x *indexService, c *storeCheckpoint,
-	reput *reputMessageService, fail func(error)) *flushConsumeQueueService {
-	return &flushConsumeQueueService{o: o, table: t, index: x, checkpoint: c, reput: reput, fail: fail,
-		dirty: newDirtySignal(), stop: make(chan struct{}), done: make(chan struct{})}
-}
-
-func (s *flushConsumeQueueService) start() { go s.run() }
-
-// wrote tells that entries were written; cheap while the service is awake.
-func (s *flushConsumeQueueService) wrote() { s.dirty.raise() }
-
-// work tells that the checkpoint is behind what was dispatched.
-func (s *flushConsumeQueueService) work() bool {
-	mark, _ := s.checkpoint.log.current()
-	return s.broken == nil && (int64(s.reput.where()) > mark.dispatched || s.index.unsaved())
-}
-
-func (s *flushConsumeQueueService) run() {
-	defer close(s.done)
-	for s.dirty.await(s.work, s.stop) {
-		if !s.whileDirty() {
-			return
-		}
+func (t *consumeQueueTable) flushAll(dispatchedMillis int64, urgent bool) error {
+	workers := 1
+	if urgent {
+		workers = manyWorkers()
 	}
-}
-
-// whileDirty flushes by the intervals until everything is durable; false at the stop.
-func (s *flushConsumeQueueService) whileDirty() bool {
-	ticker := s.o.Clock.NewTicker(s.o.FlushIntervalConsumeQueue)
-	defer ticker.Stop()
-	since := s.o.Clock.Now()
-	for s.work() {
-		select {
-		case <-s.stop:
-			return false
-		case <-ticker.C():
-		}
-		var err error
-		if now := s.o.Clock.Now(); now.Sub(since) >= s.o.FlushConsumeQueueThoroughPeriod {
-			since = now
-			err = s.thorough(1)
-		} else {
-			err = s.table.flushPages(s.o.FlushConsumeQueueLeastPages)
-		}
-		if err != nil {
-			if !diskFull(err) { // a checkpoint that found no room can be written later
-				s.broken = err
-			}
-			s.fail(err)
-		}
-	}
-	return true
-}
-
-// thorough makes everything dispatched so far durable and says so in the checkpoints.
-func (s *flushConsumeQueueService) thorough(workers int) error {
-	cuts := s.table.cl.cuts.Load()
-	at, where := s.reput.dispatched.Load(), s.reput.where()
-	if err := errors.Join(s.table.flush(workers), s.index.flush()); err != nil {
+	if err := t.flush(workers); err != nil {
 		return err
 	}
-	// The marks first: they must never be older than the checkpoint (see consumeQueueTable.usableMarks).
-	s.table.flushedTo.Store(max(at, s.table.flushedTo.Load()))
-	if err := s.table.saveMarks(); err != nil {
-		return err
-	}
-	if at > s.checkpoint.logicsMsgTimestamp.Load() {
-		s.checkpoint.logicsMsgTimestamp.Store(at)
-	}
-	var err error
-	s.table.writeMu.Lock()
-	if s.table.cl.cuts.Load() == cuts {
-		err = s.checkpoint.log.setDispatched(where)
-	}
-	s.table.writeMu.Unlock()
-	return errors.Join(err, s.checkpoint.flush())
-}
-
-// close stops the service and does a last thorough flush. The dispatch must have ended. A second call does nothing.
-func (s *flushConsumeQueueService) close() error {
-	var err error
-	s.once.Do(func() {
-		close(s.stop)
-		<-s.done
-		if err = s.broken; err == nil {
-			err = s.thorough(manyWorkers())
-		}
-	})
-	return err
+	t.flushedTo.Store(max(dispatchedMillis, t.flushedTo.Load()))
+	return nil
 }

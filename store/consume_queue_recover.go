@@ -62,7 +62,7 @@ func (t *consumeQueueTable) load() error {
 	for k, mark := range marks.queues {
 		t.markedBatch[k.topic] = t.markedBatch[k.topic] || mark.batch
 	}
-	if err := errors.Join(t.loadKind(SimpleCQ), t.loadKind(BatchCQ)); err != nil {
+	if err := errors.Join(t.loadKind(simpleKind), t.loadKind(batchKind)); err != nil {
 		return err
 	}
 	if err := t.removeOrphanUnits(); err != nil {
@@ -71,7 +71,7 @@ func (t *consumeQueueTable) load() error {
 	return t.forEach(t.all(), manyWorkers(), (*consumeQueue).load)
 }
 
-func (t *consumeQueueTable) loadTopic(kind CQType, topic string) error {
+func (t *consumeQueueTable) loadTopic(kind queueKind, topic string) error {
 	ids, err := listQueueIDs(t.fs, path.Join(queuesDir(t.o, kind), topic))
 	for _, id := range ids {
 		if stale, err := t.loadQueue(kind, topic, id); err != nil || stale {
@@ -141,13 +141,13 @@ func (t *consumeQueueTable) recover(clean bool) (PhyOffset, error) {
 func (t *consumeQueueTable) dropSuspectEnd(cq *consumeQueue, clean bool) error {
 	end := cq.maxOffset.Load()
 	if cq.batch != nil && end > cq.firstStored() { // its first entry says where it begins
-		if _, state := t.examine(cq, cq.firstStored(), false); state == entrySuspect {
+		if _, state := examine(t.cl, cq, cq.firstStored(), false); state == entrySuspect {
 			cq.damaged = true
 			return cq.reset()
 		}
 	}
 	for ; end > cq.firstStored(); end-- {
-		e, state := t.examine(cq, end-1, false)
+		e, state := examine(t.cl, cq, end-1, false)
 		if state != entrySuspect {
 			break
 		}
@@ -407,15 +407,7 @@ func (t *consumeQueueTable) dispatch(d *dispatchRecord) error {
 	if !d.consumable() {
 		return nil
 	}
-	_, err := t.put(d, true)
-	if t.o.lightDispatch() && err == nil {
-		err = t.putLight(d, true, nil)
-	}
-	if errors.Is(err, errQueueOrder) || errors.Is(err, errTopicName) {
-		t.log.Error("record left out of its queue", "phyOffset", d.phyOffset, "err", err)
-		return nil
-	}
-	return err
+	return t.add(d, true, nil)
 }
 
 // rebuild ends recovery: the log is whole from its start to its end. Queues that lack entries get them by a walk over the
@@ -430,7 +422,7 @@ func (t *consumeQueueTable) rebuild(clean bool, shown PhyOffset) error {
 		marks = nil // another broker was here
 	}
 	for k, mark := range marks {
-		if mark.batch != (t.kindOf(k.topic) == BatchCQ) {
+		if mark.batch != (t.kindOf(k.topic) == batchKind) {
 			delete(marks, k)
 		} else if cq := t.find(k.topic, k.queueID); cq == nil || cq.maxOffset.Load() < mark.maxOffset {
 			t.findOrCreate(k.topic, k.queueID).damaged = true
@@ -499,14 +491,6 @@ func (cq *consumeQueue) checkFront(mark queueMark, marked bool, minPhy int64) er
 	}
 	cq.damaged = true
 	return cq.reset()
-}
-
-// finishRecovery makes durable what recovery changed in the marks, before anything is put.
-func (t *consumeQueueTable) finishRecovery() error {
-	if !t.marksMoved.Swap(false) && !t.index.marksMoved {
-		return nil
-	}
-	return t.saveMarks()
 }
 
 // verifyLogBytes is the largest log that is walked from its start when there are no marks, in a directory of Java's

@@ -2,7 +2,6 @@ package store
 
 import (
 	"errors"
-	"fmt"
 	"hash/maphash"
 	"log/slog"
 	"maps"
@@ -39,7 +38,7 @@ const (
 // writeMu is held by whoever writes entries or takes queues away: ReputMessageService for one run of records, DeleteTopic
 // and the cleaners. createMu guards the maps. Order: writeMu, the put lock (stopPuts), createMu.
 type consumeQueueTable struct {
-	o    *Options
+	o    *settings
 	log  *slog.Logger
 	fs   vfs.FS
 	dir  string
@@ -63,8 +62,8 @@ type consumeQueueTable struct {
 
 	// generation changes, under writeMu, whenever entries or records go away or change: see repairer.change.
 	generation atomic.Uint64
-	// mend has the damage in the log from an offset on buried, before recovery walks there.
-	mend func(from PhyOffset) error
+	// repairLog has the damage in the log from an offset on buried, before recovery walks there.
+	repairLog func(from PhyOffset) error
 
 	foreign    bool       // Java's broker was here since: what the marks miss it may have deleted
 	recovering bool       // entries with a hole before them wait for rebuild
@@ -75,29 +74,33 @@ type consumeQueueTable struct {
 	checkpoint *storeCheckpoint
 	// flushedTo is the store time of queueMarks.dispatched: set by a thorough flush before it saves the marks.
 	flushedTo atomic.Int64
-	index     *indexService
-	unit      []byte // scratch of appendWithUnit, guarded by writeMu
+	// indexMarks is what the index has made durable; it shares the file of the marks.
+	indexMarks func() ([]indexMark, PhyOffset)
+	unit       []byte // scratch of appendWithUnit, guarded by writeMu
 }
 
 // topicQueues are the queues of one topic.
 type topicQueues struct {
 	topic  string
-	kind   CQType // SimpleCQ or BatchCQ
+	kind   queueKind // simpleKind or batchKind
 	dense  atomic.Pointer[[]*consumeQueue]
 	sparse atomic.Pointer[map[int32]*consumeQueue]
 }
 
-func newConsumeQueueTable(o *Options, cl *commitLog, mark *queueCheckpoint) *consumeQueueTable {
+func newConsumeQueueTable(o *settings, cl *commitLog, c *storeCheckpoint, indexMarks func() ([]indexMark, PhyOffset),
+) *consumeQueueTable {
 	t := &consumeQueueTable{
-		o:        o,
-		log:      o.Log,
-		fs:       o.FS,
-		dir:      path.Join(o.RootDir, consumeQueueDirName),
-		cl:       cl,
-		mark:     mark,
-		seed:     maphash.MakeSeed(),
-		mend:     func(PhyOffset) error { return nil },
-		stopPuts: cl.stopPuts,
+		o:          o,
+		log:        o.Log,
+		fs:         o.FS,
+		dir:        path.Join(o.RootDir, consumeQueueDirName),
+		cl:         cl,
+		mark:       newQueueCheckpoint(o.FS, o.RootDir),
+		checkpoint: c,
+		indexMarks: indexMarks,
+		seed:       maphash.MakeSeed(),
+		repairLog:  func(PhyOffset) error { return nil },
+		stopPuts:   cl.stopPuts,
 	}
 	for i := range t.shards {
 		t.shards[i].Store(new(map[string]*topicQueues))
@@ -185,7 +188,7 @@ func (t *consumeQueueTable) findOrCreate(topic string, queueID int32) *consumeQu
 }
 
 // findOrCreateKind makes the first queue of a topic one of a kind; others are of the same.
-func (t *consumeQueueTable) findOrCreateKind(topic string, queueID int32, kind CQType) *consumeQueue {
+func (t *consumeQueueTable) findOrCreateKind(topic string, queueID int32, kind queueKind) *consumeQueue {
 	t.createMu.Lock()
 	defer t.createMu.Unlock()
 	if cq := t.find(topic, queueID); cq != nil {
@@ -196,6 +199,7 @@ func (t *consumeQueueTable) findOrCreateKind(topic string, queueID int32, kind C
 		tq = &topicQueues{topic: strings.Clone(topic), kind: kind}
 	}
 	cq := newConsumeQueue(t.o, tq.kind, tq.topic, queueID)
+	cq.cl = t.cl
 	tq.add(queueID, cq)
 	t.setTopic(tq.topic, tq)
 	return cq
@@ -258,54 +262,48 @@ func (t *consumeQueueTable) all() []*consumeQueue {
 	return queues
 }
 
-// isTopicDirName tells whether a topic may become the name of a directory. The broker refuses other names long before;
-// a damaged record must not lead out of the store either.
-func isTopicDirName(topic string) bool {
-	return topic != "" && topic != "." && topic != ".." && len(topic) <= 255 && !strings.ContainsAny(topic, "/\x00")
-}
-
-// errTopicName answers a record whose topic cannot have a queue.
-var errTopicName = errors.New("store: topic cannot be the name of a directory")
-
 // errWouldWait says that an entry cannot be written without waiting.
 var errWouldWait = errors.New("store: the queue has to be made ready")
 
-// put adds the entry of a record. The caller holds writeMu. Without mayWait nothing is done but in pages that are in
-// memory, and errWouldWait says that more is needed.
-func (t *consumeQueueTable) put(d *dispatchRecord, mayWait bool) (*consumeQueue, error) {
-	return t.putTo(d.topic, d.queueID, int64(d.queueOffset), d, mayWait)
+var _ queueStore = (*consumeQueueTable)(nil)
+
+func (t *consumeQueueTable) Lock()                   { t.writeMu.Lock() }
+func (t *consumeQueueTable) TryLock() bool           { return t.writeMu.TryLock() }
+func (t *consumeQueueTable) Unlock()                 { t.writeMu.Unlock() }
+func (t *consumeQueueTable) version() *atomic.Uint64 { return &t.generation }
+func (t *consumeQueueTable) lightQueues() int        { return int(t.lightTopics.Load()) }
+func (t *consumeQueueTable) close()                  { t.each((*consumeQueue).close) }
+
+func (t *consumeQueueTable) lookup(topic string, queueID int32) messageQueue {
+	if cq := t.find(topic, queueID); cq != nil {
+		return cq
+	}
+	return nil
 }
 
-// putTo is put into any queue, as the message of queue offset q.
-func (t *consumeQueueTable) putTo(topic []byte, queueID int32, q int64, d *dispatchRecord, mayWait bool,
-) (*consumeQueue, error) {
-	cq := t.findBytes(topic, queueID)
-	if deleted := t.deleted.all(); len(deleted) > 0 && d.phyOffset < deleted[string(topic)] {
-		return nil, nil
+func (t *consumeQueueTable) open(topic string, queueID int32) messageQueue {
+	return t.findOrCreate(topic, queueID)
+}
+
+func (t *consumeQueueTable) counters(topic string) topicCounters {
+	if tq := t.topic(topic); tq != nil {
+		return tq
 	}
-	if !mayWait && (cq == nil || !cq.appendsAtOnce(q) || cq.ext != nil && !cq.ext.appendsAtOnce(t.unitBytes())) {
-		return nil, errWouldWait
+	return nil
+}
+
+func (t *topicQueues) counter(queueID int32) *atomic.Int64 {
+	if cq := t.find(queueID); cq != nil {
+		return &cq.next
 	}
-	if cq == nil {
-		if !isTopicDirName(string(topic)) || queueID < 0 {
-			return nil, fmt.Errorf("%w: %q queue %d", errTopicName, topic, queueID)
+	return nil
+}
+
+func (t *consumeQueueTable) queueIDs(topic string) (ids []int32) {
+	if tq := t.topic(topic); tq != nil {
+		for _, cq := range tq.list() {
+			ids = append(ids, cq.queueID)
 		}
-		cq = t.findOrCreate(string(topic), queueID)
 	}
-	if _, end := cq.bounds(); t.recovering && (cq.damaged || q > end) {
-		cq.damaged = true
-		return cq, nil
-	}
-	if q == 0 && cq.maxOffset.Load() > 0 { // the queue may be emptied
-		t.generation.Add(1)
-	}
-	if cq.batch != nil {
-		e := d.batchEntry()
-		return cq, cq.appendBatch(&e)
-	}
-	e := cqEntry{int64(d.phyOffset), int32(d.size), d.tagsCode}
-	if cq.ext != nil && len(topic) == len(d.topic) && &topic[0] == &d.topic[0] { // light queues have no units, as in Java
-		return cq, t.appendWithUnit(cq, e, d)
-	}
-	return cq, cq.append(e, q)
+	return ids
 }

@@ -18,8 +18,8 @@ import (
 
 // testQueue is a queue without a log; files have 40 entries.
 func testQueue(fs vfs.FS) *consumeQueue {
-	o := testOptions(fs, "/store")
-	return newConsumeQueue(&o, SimpleCQ, "Topic", 3)
+	o := testSettings(fs, "/store")
+	return newConsumeQueue(o, simpleKind, "Topic", 3)
 }
 
 func TestConsumeQueueEntryBytes(t *testing.T) {
@@ -164,9 +164,9 @@ func TestConsumeQueueCorrectMin(t *testing.T) {
 // TestConsumeQueueFullDisk: an append fails and can be repeated; nothing is half there.
 func TestConsumeQueueFullDisk(t *testing.T) {
 	fs := vfs.NewMem()
-	o := testOptions(fs, "/store")
+	o := testSettings(fs, "/store")
 	o.MappedFileSizeConsumeQueue = 400 * 20 // two pages
-	cq := newConsumeQueue(&o, SimpleCQ, "Topic", 3)
+	cq := newConsumeQueue(o, simpleKind, "Topic", 3)
 	defer cq.mfq.close()
 	fs.SetLimit(3 * vfs.PageSize)
 	q := int64(0)
@@ -188,9 +188,9 @@ func TestConsumeQueueFullDisk(t *testing.T) {
 }
 
 func TestConsumeQueueAppendAllocatesNothing(t *testing.T) {
-	o := testOptions(vfs.NewMem(), "/store")
+	o := testSettings(vfs.NewMem(), "/store")
 	o.MappedFileSizeConsumeQueue = 20 << 20
-	cq := newConsumeQueue(&o, SimpleCQ, "Topic", 3)
+	cq := newConsumeQueue(o, simpleKind, "Topic", 3)
 	defer cq.mfq.close()
 	q := int64(0)
 	put := func() {
@@ -204,8 +204,8 @@ func TestConsumeQueueAppendAllocatesNothing(t *testing.T) {
 }
 
 func TestTableFinds(t *testing.T) {
-	o := testOptions(vfs.NewMem(), "/store")
-	table := newConsumeQueueTable(&o, &commitLog{}, newQueueCheckpoint(o.FS, "/store"))
+	o := testSettings(vfs.NewMem(), "/store")
+	table := newConsumeQueueTable(o, &commitLog{}, nil, nil)
 	require.Nil(t, table.find("none", 0))
 	ids := []int32{0, 1, 7, denseQueueIDs - 1, denseQueueIDs, math.MaxInt32}
 	want := map[queueKey]*consumeQueue{}
@@ -299,7 +299,7 @@ func TestDeleteTopicWhilePutting(t *testing.T) {
 
 // TestDispatchTagsCode: what an entry says of its message.
 func TestDispatchTagsCode(t *testing.T) {
-	o := testOptions(vfs.NewMem(), "/store")
+	o := testSettings(vfs.NewMem(), "/store")
 	o.DelayTagsCode = func(level int, storeTimestamp int64) int64 { return storeTimestamp + int64(level)*1000 }
 	f := func(topic, tags, delay string, sysFlag int32, want int64) {
 		t.Helper()
@@ -313,7 +313,7 @@ func TestDispatchTagsCode(t *testing.T) {
 		rec, err := codec.ParseRecord(b, true)
 		require.NoError(t, err)
 		var d dispatchRecord
-		d.fill(&rec, 5, &o)
+		d.fill(&rec, 5, o)
 		require.Equal(t, want, d.tagsCode)
 	}
 	f("T", "", "", 0, 0)

@@ -151,7 +151,7 @@ func (sp *specimen) require(t testing.TB, s *MessageStore, damaged offsetRange, 
 			delete(got, m.QueueOffset)
 		}
 		require.Empty(t, got, what)
-		require.EqualValues(t, sent, s.queues.find(k.topic, k.queueID).next.Load(), "%s: next offset of %v", what, k)
+		require.EqualValues(t, sent, s.queues.lookup(k.topic, k.queueID).head().next.Load(), "%s: next offset of %v", what, k)
 	}
 	return missing
 }

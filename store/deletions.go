@@ -46,26 +46,6 @@ func (d *deletedTopics) expire(start PhyOffset) {
 	d.replace(table)
 }
 
-// DeletedBefore is the end of the log when the topic was last deleted: a record below it belongs to an earlier topic of
-// that name. It is 0 if the log can hold no such record. It takes no lock.
-func (s *MessageStore) DeletedBefore(topic string) PhyOffset { return s.queues.deleted.all()[topic] }
-
-// Deletions returns DeletedBefore of every topic that has one.
-func (s *MessageStore) Deletions() map[string]PhyOffset { return maps.Clone(s.queues.deleted.all()) }
-
-// DeleteTopicBefore applies a deletion that a master made when its log ended at end. Messages of the topic behind end
-// stay, so it may be called late, and more than once. An end beyond this log is lowered by a restart, a cut and Lead.
-func (s *MessageStore) DeleteTopicBefore(topic string, end PhyOffset) error {
-	if end <= max(s.DeletedBefore(topic), s.cl.minOffset()) {
-		return nil
-	}
-	trash, err := s.queues.detachBefore(topic, end)
-	if err != nil {
-		return err
-	}
-	return s.queues.finishDeletion(trash)
-}
-
 // detachBefore empties the queues of a topic that have no record behind end. The others were emptied when the first
 // record of the new topic, with queue offset 0, reached them.
 func (t *consumeQueueTable) detachBefore(topic string, end PhyOffset) (trash string, err error) {
@@ -100,13 +80,22 @@ func (t *consumeQueueTable) detachBefore(topic string, end PhyOffset) (trash str
 	return "", err
 }
 
-// LimitDeletions lowers the deletions that a former master made beyond the end of this log.
-func (s *MessageStore) LimitDeletions() error {
-	s.queues.writeMu.Lock()
-	changed := s.queues.deleted.limitTo(s.cl.wroteEnd())
-	s.queues.writeMu.Unlock()
+func (t *consumeQueueTable) deletions() map[string]PhyOffset { return t.deleted.all() }
+
+func (t *consumeQueueTable) deleteBefore(topic string, end PhyOffset) error {
+	trash, err := t.detachBefore(topic, end)
+	if err != nil {
+		return err
+	}
+	return t.finishDeletion(trash)
+}
+
+func (t *consumeQueueTable) limitDeletions() error {
+	t.writeMu.Lock()
+	changed := t.deleted.limitTo(t.cl.wroteEnd())
+	t.writeMu.Unlock()
 	if !changed {
 		return nil
 	}
-	return s.queues.saveMarks()
+	return t.saveMarks()
 }

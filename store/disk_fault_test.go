@@ -60,7 +60,7 @@ func TestAnyFailedSyncStopsAcknowledgements(t *testing.T) {
 		require.Eventually(t, func() bool { return s.index.behind() == 0 }, testWait, testTick)
 		failOneSync(fs, file)
 		for range 2 {
-			require.ErrorIs(t, errors.Join(s.Flush(), s.flushQueues.thorough(1)), syscall.EIO, file)
+			require.ErrorIs(t, errors.Join(s.Flush(), s.flushQueues.thorough(false)), syscall.EIO, file)
 			r := s.Put(m)
 			require.Equal(t, ServiceNotAvailable, r.Status, file)
 			require.ErrorIs(t, r.Err, syscall.EIO)

@@ -1,5 +1,7 @@
 package store
 
+import "slices"
+
 // FindingKind says what is wrong with a part of a store.
 type FindingKind string
 
@@ -47,14 +49,14 @@ func (f Finding) at(p queuePlace) Finding {
 	return f
 }
 
-// finding describes a range of the log.
-func (s *fileSet) finding(kind FindingKind, r offsetRange, detail, repair string) Finding {
+// logFinding describes a range of the log.
+func logFinding(s *fileSet, kind FindingKind, r offsetRange, detail, repair string) Finding {
 	return Finding{Kind: kind, File: s.path(r.from), PhyOffset: PhyOffset(r.from), Bytes: r.len(), Detail: detail,
 		Repair: repair}
 }
 
 // damageFindings has one finding for each record of a damage.
-func (s *fileSet) damageFindings(d *logDamage) []Finding {
+func damageFindings(s *fileSet, d *logDamage) []Finding {
 	detail := d.cause.Error()
 	if d.unreadable {
 		detail = "the disk cannot read it"
@@ -68,7 +70,24 @@ func (s *fileSet) damageFindings(d *logDamage) []Finding {
 		if l.blank {
 			repair = "write the end mark of the file anew; no message is lost"
 		}
-		findings[i] = s.finding(DamagedLog, l.offsetRange, detail, repair).at(l.place)
+		findings[i] = logFinding(s, DamagedLog, l.offsetRange, detail, repair).at(l.place)
 	}
 	return findings
+}
+
+// Report is what Verify found in a store.
+type Report struct {
+	// CleanStop tells that the last broker flushed everything. Otherwise the newest queue and index entries are not
+	// checked, because the next start writes them again.
+	CleanStop    bool      `json:"cleanStop"`
+	MinPhyOffset PhyOffset `json:"minPhyOffset"`
+	MaxPhyOffset PhyOffset `json:"maxPhyOffset"`
+	Records      int64     `json:"records"`
+	Queues       int       `json:"queues"`
+	Findings     []Finding `json:"findings"`
+}
+
+// NeedsRepair tells whether Repair would change anything.
+func (r *Report) NeedsRepair() bool {
+	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Repair != "" })
 }

@@ -50,7 +50,7 @@ func (d *dirtySignal) await(work func() bool, stop <-chan struct{}) bool {
 // marks pages it could not write as clean, so a second msync would answer success for lost bytes.
 type flushRealTimeService struct {
 	files      *mappedFileQueue
-	o          *Options
+	o          *settings
 	checkpoint *storeCheckpoint
 	fail       func(error)
 	dirty      dirtySignal
@@ -59,7 +59,7 @@ type flushRealTimeService struct {
 	done       chan struct{}
 }
 
-func newFlushRealTimeService(q *mappedFileQueue, o *Options, c *storeCheckpoint, fail func(error),
+func newFlushRealTimeService(q *mappedFileQueue, o *settings, c *storeCheckpoint, fail func(error),
 ) *flushRealTimeService {
 	return &flushRealTimeService{files: q, o: o, checkpoint: c, fail: fail, dirty: newDirtySignal(),
 		stop: make(chan struct{}), done: make(chan struct{})}
@@ -70,7 +70,7 @@ func (s *flushRealTimeService) start() { go s.run() }
 func (s *flushRealTimeService) appended() { s.dirty.raise() }
 
 // durable is always true: ASYNC_FLUSH promises nothing.
-func (s *flushRealTimeService) durable(PhyOffset, time.Duration, func(PutStatus)) bool { return true }
+func (s *flushRealTimeService) durable(PhyOffset, time.Duration, flushWaiter) bool { return true }
 
 func (s *flushRealTimeService) work() bool {
 	return !s.failed && s.files.flushedWhere.Load() < s.files.maxOffset()
@@ -85,17 +85,20 @@ func (s *flushRealTimeService) run() {
 
 // whileDirty flushes by the intervals until nothing is unflushed; at the stop it flushes everything at once.
 func (s *flushRealTimeService) whileDirty() {
-	ticker := s.o.Clock.NewTicker(s.o.FlushIntervalCommitLog)
+	live := s.o.live()
+	ticker := s.o.Clock.NewTicker(live.FlushIntervalCommitLog)
 	defer ticker.Stop()
 	since := s.o.Clock.Now()
 	for s.work() {
-		leastPages := s.o.FlushCommitLogLeastPages
+		leastPages := s.o.live().FlushCommitLogLeastPages
 		select {
 		case <-ticker.C():
+		case <-live.outdated():
+			return
 		case <-s.stop:
 			leastPages = 0
 		}
-		if now := s.o.Clock.Now(); now.Sub(since) >= s.o.FlushCommitLogThoroughInterval {
+		if now := s.o.Clock.Now(); now.Sub(since) >= s.o.live().FlushCommitLogThoroughInterval {
 			leastPages, since = 0, now
 		}
 		if err := flushLog(s.files, leastPages, s.checkpoint); err != nil {

@@ -3,7 +3,6 @@ package store
 import (
 	"sync"
 
-	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/zerocopy"
 )
@@ -15,39 +14,28 @@ const (
 	minPullBytes = 100
 	// hotTailBytes before the end of the log count as resident if this process wrote them: that was moments ago.
 	hotTailBytes = 4 << 20
-	// entryBlockBytes of a ConsumeQueue are looked at for residency at once: as much as a plain pull reads.
-	entryBlockBytes = 64 * cqEntryBytes
 )
 
 // reads is what Get keeps from call to call.
 type reads struct {
-	// hotBytes behind the end of the log count as in memory for the limits of an answer and for SuggestSlave
-	// (MemoryBytes × AccessMessageInMemoryMaxRatio).
-	hotBytes int64
-	// coldBytes behind the end of the log the cold area begins (MemoryBytes × AccessMessageInMemoryHotRatio); coldSeconds
-	// after it was read from the disk data counts as cold. countCold and scanCold: see Options.ColdDataFlowControlEnable.
-	coldBytes           int64
-	coldSeconds         uint32
-	countCold, scanCold bool
+	// memoryPercent is a hundredth of the memory, in bytes.
+	memoryPercent int64
 	// recoveredTo is the end of the log at the start; records before it may have to come from the disk.
 	recoveredTo int64
 	records     sync.Pool // *codec.Record for filters
+	cursors     sync.Pool // *cursor
 }
 
 // setUp is called when the end of the log is known.
-func (r *reads) setUp(o *Options, end PhyOffset) {
+func (r *reads) setUp(o *settings, end PhyOffset) {
 	memory := o.MemoryBytes
 	if memory == 0 {
 		memory = machineMemoryBytes()
 	}
-	r.hotBytes = memory / 100 * int64(o.AccessMessageInMemoryMaxRatio)
-	r.coldBytes = memory / 100 * int64(max(o.AccessMessageInMemoryHotRatio, 0))
-	r.coldSeconds = uint32(o.ColdDataCheckInterval.Seconds())
-	r.countCold, r.scanCold = o.ColdDataFlowControlEnable, o.ColdDataScanEnable
-	r.recoveredTo = int64(end)
+	r.memoryPercent, r.recoveredTo = memory/100, int64(end)
 }
 
-// Get reads messages of one queue from req.Offset on (Java DefaultMessageStore.getMessage; spec store-behaviour.md §7):
+// Get reads messages of one queue from req.Offset on (Java DefaultMessageStore.getMessage):
 //
 //	condition                        status                 NextOffset
 //	no such queue                    GetNoMatchedLogicQueue 0
@@ -77,7 +65,7 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	res.Messages.Release()
 	res.Status, res.Count, res.SuggestSlave, res.ColdBytes = GetNoMatchedLogicQueue, 0, false, 0
 	res.NextOffset, res.MinOffset, res.MaxOffset = 0, 0, 0
-	cq := s.queues.find(req.Topic, req.QueueID)
+	cq := s.queues.lookup(req.Topic, req.QueueID)
 	if cq == nil {
 		s.stats.got(res)
 		return
@@ -99,14 +87,14 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	s.stats.got(res)
 }
 
-// maxHeals bounds the repairs that one read waits for.
-const maxHeals = 3
+// maxRepairs bounds the repairs that one read waits for.
+const maxRepairs = 3
 
 // getFrom reads from an offset that the queue has. A read that cannot get past a suspect entry has it repaired, if it may
 // wait; otherwise it answers GetCold, and is repeated by somebody who may.
-func (s *MessageStore) getFrom(cq *consumeQueue, req *GetRequest, res *GetResult) {
-	for heals := 0; ; heals++ {
-		g := getter{s: s, cq: cq, req: req, res: res, maxPhy: int64(s.cl.maxOffset())}
+func (s *MessageStore) getFrom(cq messageQueue, req *GetRequest, res *GetResult) {
+	for tries := 0; ; tries++ {
+		g := s.newGetter(cq, req, res)
 		fault := g.run()
 		if res.Count > 0 || !g.suspect && fault == nil {
 			return
@@ -115,36 +103,24 @@ func (s *MessageStore) getFrom(cq *consumeQueue, req *GetRequest, res *GetResult
 			g.cold()
 			return
 		}
-		if res.Status = GetNoMatchedMessage; heals == maxHeals || !s.repairs.heal(cq, g.index) {
+		if res.Status = GetNoMatchedMessage; tries == maxRepairs || !s.repairs.repairEntry(cq, g.index) {
 			return
 		}
 	}
 }
 
-func (g *getter) run() (fault error) {
-	defer g.finish()
-	defer vfs.CatchFault(vfs.ArmFault(), &fault)
-	if g.cq.batch != nil {
-		g.readBatch(g.cq)
-	} else {
-		g.read(g.cq)
-	}
-	return nil
-}
-
-func (g *getter) finish() {
-	g.ext.release()
-	g.endRun()
-}
-
 // getter is the state of one Get.
 type getter struct {
 	s      *MessageStore
-	cq     *consumeQueue
+	cq     messageQueue
+	head   *queueHead
+	cursor *cursor
+	tuning *tuning
 	req    *GetRequest
 	res    *GetResult
 	maxPhy int64
-	now    int64 // ms, 0 until asked for
+	// hotBytes behind the end of the log count as in memory for the limits of an answer and for SuggestSlave.
+	hotBytes int64
 
 	// The run of records being gathered: [from, to) of the log in mf, with one reference.
 	mf       *mappedFile
@@ -154,79 +130,89 @@ type getter struct {
 
 	index   int64 // of the entry being looked at
 	suspect bool  // that entry has to be repaired before the read can go on
-	fetched bool  // something had to come from the disk
-	// holdsOffset tells that the search in a batch queue ended at an entry that has the offset.
-	holdsOffset bool
 
 	// knownFrom and knownTo are positions of mf between which it is known to be in memory, besides what is hot.
 	knownFrom, knownTo int64
 
 	filter PropertyFilter // of req, if it is one
-	ext    extReader
 	look   lookAhead
 }
 
-// read scans the entries of one ConsumeQueue file.
-func (g *getter) read(cq *consumeQueue) {
-	req, res := g.req, g.res
-	if req.Filter != nil {
-		g.filter, _ = req.Filter.(PropertyFilter)
-		g.ext.x = cq.ext
-	}
-	res.Status, res.NextOffset = GetNoMatchedMessage, req.Offset
-	pos := int64(req.Offset) * cqEntryBytes
-	entries, cqFile, ok := g.entries(cq, pos)
+// newGetter prepares a read; finish ends it.
+func (s *MessageStore) newGetter(cq messageQueue, req *GetRequest, res *GetResult) getter {
+	c, ok := s.reads.cursors.Get().(*cursor)
 	if !ok {
-		perFile := QueueOffset(cq.mfq.fileSize / cqEntryBytes)
-		res.Status, res.NextOffset = GetOffsetFoundNull, req.Offset+perFile-req.Offset%perFile
-		return
+		c = new(cursor)
 	}
-	defer cqFile.Release()
-	g.scan(entries, cqFile, pos-cqFile.fileFrom)
-	res.SuggestSlave = g.maxPhy-g.pulling > g.s.reads.hotBytes
+	c.pages, c.wantUnits = pager{readAhead: s.readAhead, o: s.o, mayWait: req.AllowCold}, req.Filter != nil
+	g := getter{s: s, cq: cq, head: cq.head(), req: req, res: res, cursor: c, tuning: s.o.live(), maxPhy: int64(s.cl.maxOffset())}
+	g.hotBytes = s.reads.memoryPercent * int64(g.tuning.AccessMessageInMemoryMaxRatio)
+	g.filter, _ = req.Filter.(PropertyFilter)
+	return g
 }
 
-// entries is what the scan may look at from pos on, all in one file, with a reference.
-func (g *getter) entries(cq *consumeQueue, pos int64) (entries []byte, mf *mappedFile, ok bool) {
-	mf = cq.mfq.find(pos)
-	if mf == nil {
-		return nil, nil, false
-	}
-	limit := int64(max(g.s.o.MaxFilterMessageSize, g.req.MaxMsgs*cqEntryBytes))
-	// A last part of an entry counts as a whole one, as in Java.
-	limit = min((limit+cqEntryBytes-1)/cqEntryBytes*cqEntryBytes, int64(g.res.MaxOffset)*cqEntryBytes-pos,
-		mf.fileFrom+mf.size-pos)
-	entries, ok = mf.slice(pos-mf.fileFrom, limit)
-	return entries, mf, ok
+func (g *getter) finish() {
+	g.endRun()
+	g.s.reads.cursors.Put(g.cursor)
 }
 
-// scan looks at entries, which stand at pos of cqFile, until a limit is reached.
-func (g *getter) scan(entries []byte, cqFile *mappedFile, pos int64) {
-	res := g.res
-	checked := 0 // bytes of entries known to be in memory
-	for at := 0; at < len(entries); at += cqEntryBytes {
-		g.index = int64(res.NextOffset)
-		if at >= checked {
-			block := min(entryBlockBytes, len(entries)-at)
-			if !g.inMemory(cqFile, pos+int64(at), int64(block)) {
-				g.cold()
-				return
-			}
-			checked = at + block
+// read fills the cursor.
+func (g *getter) read(offset int64, n int) readStatus {
+	status := g.cq.read(g.cursor, offset, n)
+	g.index, g.suspect = g.cursor.index, status == readSuspect
+	return status
+}
+
+// run looks at entries until a limit is reached. As in Java it looks at so many queue offsets as bytes of entries, were
+// each message one entry, would reach MaxFilterMessageSize.
+func (g *getter) run() (fault error) {
+	defer g.finish()
+	defer vfs.CatchFault(vfs.ArmFault(), &fault)
+	req, res, entryBytes := g.req, g.res, cqEntryBytes
+	if g.head.kind == batchKind {
+		entryBytes = batchEntryBytes
+	}
+	span := max((g.tuning.MaxFilterMessageSize+entryBytes-1)/entryBytes, req.MaxMsgs, 1)
+	end := req.Offset + min(res.MaxOffset-req.Offset, QueueOffset(span))
+	res.Status, res.NextOffset = GetNoMatchedMessage, req.Offset
+	for more := true; more && res.NextOffset < end && (res.Count == 0 || res.Count < req.MaxMsgs); {
+		n := int(end - res.NextOffset)
+		if req.Filter == nil {
+			n = min(n, max(req.MaxMsgs-res.Count, 1))
 		}
-		if n := g.touchCount(); n > 1 && at%(touchEntries*cqEntryBytes) == 0 {
-			g.touch(entries[at:min(len(entries), at+n*cqEntryBytes)])
+		status := g.read(int64(res.NextOffset), n)
+		if status == readGone && res.Count == 0 {
+			res.Status, res.NextOffset = GetOffsetFoundNull, QueueOffset(g.cursor.resume)
+			return nil
 		}
-		e := decodeCQEntry(entries[at:])
-		if g.batchFull(e, 1) {
-			return
-		}
-		if !g.take(batchEntry{cqEntry: e, base: g.index, count: 1}) {
+		if status != readOK {
 			g.stop()
-			return
 		}
-		res.NextOffset++
+		more = status == readOK && g.scan(end) && !g.cursor.last
 	}
+	res.SuggestSlave = g.maxPhy-g.pulling > g.hotBytes
+	return nil
+}
+
+// scan takes the entries of the cursor before a queue offset; false if the answer ends here.
+func (g *getter) scan(end QueueOffset) bool {
+	c := g.cursor
+	for i := range c.entries {
+		e := &c.entries[i]
+		g.index = c.index + int64(i)
+		if i%touchEntries == 0 {
+			g.touch(c.entries[i:])
+		}
+		if g.res.NextOffset >= end || g.batchFull(e.cqEntry, int(e.count)) {
+			return false
+		}
+		if g.suspect = !e.valid(-1); g.suspect || !g.take(e, &c.units[i]) {
+			g.stop()
+			return false
+		}
+		g.res.NextOffset = QueueOffset(e.next())
+	}
+	return true
 }
 
 // cold ends a scan at something that is not in memory.
@@ -245,7 +231,7 @@ func (g *getter) stop() {
 
 // batchFull tells that the answer must not grow by this record of so many messages (Java isTheBatchFull).
 func (g *getter) batchFull(e cqEntry, messages int) bool {
-	o, count := &g.s.o, g.res.Count
+	o, count := g.tuning, g.res.Count
 	if count == 0 {
 		return false
 	}
@@ -257,25 +243,22 @@ func (g *getter) batchFull(e cqEntry, messages int) bool {
 	if count+messages > g.req.MaxMsgs || bytes > maxBytes {
 		return true
 	}
-	if g.maxPhy-e.phyOffset <= g.s.reads.hotBytes {
+	if g.maxPhy-e.phyOffset <= g.hotBytes {
 		return bytes > int64(o.MaxTransferBytesInMemory) || count+1 > o.MaxTransferCountInMemory
 	}
 	return bytes > int64(o.MaxTransferBytesOnDisk) || count+1 > o.MaxTransferCountOnDisk
 }
 
 // take adds the record of an entry unless a filter or the log leaves it out; false: the scan ends here.
-func (g *getter) take(entry batchEntry) bool {
+func (g *getter) take(entry *batchEntry, u *extUnit) bool {
 	e := entry.cqEntry
 	if e.isBlank() || e.size < minStoredBytes {
 		return g.skipUnreadable(e)
 	}
 	filter, tagsKnown := g.req.Filter, true
 	if filter != nil {
-		var match, here bool
-		if match, tagsKnown, here = g.matchEntry(filter, e); !here {
-			return false
-		}
-		if !match {
+		var match bool
+		if match, tagsKnown = g.matchEntry(filter, e.tagsCode, u); !match {
 			g.pulling = e.phyOffset
 			g.status(GetNoMatchedMessage)
 			return true
@@ -285,17 +268,17 @@ func (g *getter) take(entry batchEntry) bool {
 	if !ok {
 		return g.skipUnreadable(e)
 	}
-	if !g.inMemory(g.mf, e.phyOffset-g.mf.fileFrom, int64(e.size)) {
+	if !g.inMemory(e.phyOffset-g.mf.fileFrom, int64(e.size)) {
 		return false
 	}
-	if state := g.judge(b, entry); state != entryIntact {
+	if state := g.checkRecord(b, entry); state != entryIntact {
 		return g.skip(e, state)
 	}
 	g.pulling = e.phyOffset
-	if g.s.reads.countCold {
+	if g.tuning.ColdDataFlowControlEnable {
 		g.countCold(e)
 	}
-	if filter != nil && (!tagsKnown && !g.s.matchTags(filter, b) ||
+	if filter != nil && (!tagsKnown && !g.matchTags(filter, b) ||
 		filter.NeedsRecord() && !g.matchRecord(filter, b)) {
 		g.status(GetNoMatchedMessage)
 		return true
@@ -305,57 +288,9 @@ func (g *getter) take(entry batchEntry) bool {
 	}
 	g.to = e.end()
 	g.bytes += int64(e.size)
-	g.res.Count++
+	g.res.Count += int(entry.count)
 	g.res.Status = GetFound
 	return true
-}
-
-// matchEntry judges by the entry and, where that has an address, its unit. tagsKnown is false if the unit is not to be had:
-// the record has to tell then. here is false if the unit is not in memory.
-func (g *getter) matchEntry(filter MessageFilter, e cqEntry) (match, tagsKnown, here bool) {
-	if !isExtAddress(e.tagsCode) {
-		return filter.MatchQueueEntry(e.tagsCode), true, true
-	}
-	u, ok, here := g.unit(extOffset(e.tagsCode))
-	if !ok || !here {
-		return true, false, here
-	}
-	match = filter.MatchQueueEntry(u.tagsCode) &&
-		(g.filter == nil || g.filter.MatchUnit(u.storeTimestamp, u.bitMap))
-	return match, true, true
-}
-
-// tagsCodeOf is the tagsCode of a record: for entries that have an address into ConsumeQueueExt in its place, when that is
-// not enabled or lost the unit. 0 if the bytes are no record.
-func (s *MessageStore) tagsCodeOf(b []byte) int64 {
-	rec, err := codec.ParseRecord(b, false)
-	if err != nil || rec.IsBlank() {
-		return 0
-	}
-	var d dispatchRecord
-	d.fill(&rec, rec.PhyOffset, &s.o)
-	return d.tagsCode
-}
-
-// matchRecord asks the filter about a record.
-func (g *getter) matchRecord(filter MessageFilter, b []byte) bool {
-	if g.filter != nil {
-		if _, at, end, ok := plainRecord(b); ok {
-			g.look.properties = end - at
-			return g.filter.MatchProperties(b[at:end:end])
-		}
-	}
-	s := g.s
-	rec, ok := s.reads.records.Get().(*codec.Record)
-	if !ok {
-		rec = new(codec.Record)
-	}
-	parsed, err := codec.ParseRecord(b, false)
-	*rec = parsed
-	match := err != nil || filter.MatchRecord(rec)
-	*rec = codec.Record{} // no pointer into the log stays behind
-	s.reads.records.Put(rec)
-	return match
 }
 
 // status notes why there is nothing, as long as there is nothing.
@@ -425,25 +360,16 @@ func (g *getter) hot(mf *mappedFile, pos int64) bool {
 	return mf.fileFrom+pos >= max(g.maxPhy-hotTailBytes, g.s.reads.recoveredTo)
 }
 
-// resident tells that a range is in memory.
-func (g *getter) resident(mf *mappedFile, pos, n int64) bool {
-	if g.now == 0 {
-		g.now = g.s.o.Clock.Millis()
-	}
-	return mf.cache.resident(mf, pos, n, g.now)
-}
-
 // known tells that a range of g.mf is in memory. One question answers for all of a piece of the file, and for those between
 // it and the ones before.
 func (g *getter) known(pos, n int64) bool {
 	if pos >= g.knownFrom && pos+n <= g.knownTo || g.hot(g.mf, pos) {
 		return true
 	}
-	if !g.resident(g.mf, pos, n) {
+	if !g.cursor.pages.resident(g.mf, pos, n) {
 		return false
 	}
-	g.mf.cache.ahead(g.s.readAhead, g.mf, pos, g.now)
-	from, to := g.mf.cache.piece(g.mf, pos, g.now)
+	from, to := g.mf.cache.piece(g.mf, pos, g.cursor.pages.millis())
 	if from == g.knownTo {
 		from = g.knownFrom
 	}
@@ -451,22 +377,7 @@ func (g *getter) known(pos, n int64) bool {
 	return true
 }
 
-// inMemory makes sure that a range can be touched: it is in memory, or may be read in and was.
-func (g *getter) inMemory(mf *mappedFile, pos, n int64) bool {
-	if mf == g.mf {
-		if g.known(pos, n) {
-			return true
-		}
-	} else if g.resident(mf, pos, n) {
-		mf.cache.ahead(g.s.readAhead, mf, pos, g.now)
-		return true
-	}
-	if !g.req.AllowCold {
-		return false
-	}
-	g.fetched = true
-	if err := mf.cache.fetch(g.s.readAhead, mf, pos, n, g.now); err != nil {
-		g.s.log.Warn("reading ahead failed", "file", mf.path, "err", err)
-	}
-	return true
+// inMemory makes sure that a range of g.mf can be touched: it is in memory, or may be read in and was.
+func (g *getter) inMemory(pos, n int64) bool {
+	return g.known(pos, n) || g.cursor.pages.fetch(g.mf, pos, n)
 }

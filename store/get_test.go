@@ -167,7 +167,7 @@ func TestExtAddresses(t *testing.T) {
 	m.Properties = codec.AppendProperty(m.Properties, codec.PropDelayTimeLevel, "1")
 	mustPut(t, s, m)
 	awaitDispatch(t, s)
-	e, ok := s.queues.find(codec.ScheduleTopic, 0).entry(0)
+	e, ok := fileQueues(s).find(codec.ScheduleTopic, 0).entry(0)
 	require.True(t, ok)
 	require.True(t, isExtAddress(e.tagsCode))
 	code.Store(77)

@@ -30,14 +30,15 @@ func (l *lookAhead) tail() int {
 // touch loads the cache lines that a read needs of the records of some entries. One record after the other each miss
 // waits for the one before it, 100 ns, most of what judging a message costs; together they overlap. Only what is known to
 // be in memory is touched, of entries whose unit does not judge for them.
-func (g *getter) touch(entries []byte) {
-	if !g.enter(decodeCQEntry(entries).phyOffset) {
+func (g *getter) touch(entries []batchEntry) {
+	entries = entries[:min(len(entries), max(g.touchCount(), 0))]
+	if len(entries) < 2 || !g.enter(entries[0].phyOffset) {
 		return
 	}
 	data, read, tail := g.mf.data(), g.mf.readPosition(), g.look.tail()
 	sum := byte(0)
-	for ; len(entries) >= cqEntryBytes; entries = entries[cqEntryBytes:] {
-		e := decodeCQEntry(entries)
+	for i := range entries {
+		e := &entries[i]
 		pos := e.phyOffset - g.mf.fileFrom
 		end := pos + int64(e.size)
 		if isExtAddress(e.tagsCode) || e.size < codec.MinRecordBytes || pos < 0 || end > read {

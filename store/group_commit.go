@@ -20,7 +20,7 @@ import (
 // flushRealTimeService) and everybody gets SERVICE_NOT_AVAILABLE.
 type groupCommitService struct {
 	files      *mappedFileQueue
-	o          *Options
+	o          *settings
 	checkpoint *storeCheckpoint
 	fail       func(error)
 	flushed    func() // after each flush; set before start
@@ -38,14 +38,27 @@ type groupCommitService struct {
 	done chan struct{}
 }
 
+// flushResult is how the wait for a flush ended.
+type flushResult uint8
+
+// The results. After a timeout the record is stored all the same.
+const (
+	flushDone flushResult = iota
+	flushTimedOut
+	flushFailed
+)
+
+// flushWaiter is told once how its wait ended. It must not block.
+type flushWaiter interface{ FlushEnded(flushResult) }
+
 // flushRequest is one put that waits; done is nil once it was answered.
 type flushRequest struct {
 	end      int64
 	deadline int64 // ms
-	done     func(PutStatus)
+	done     flushWaiter
 }
 
-func newGroupCommitService(q *mappedFileQueue, o *Options, c *storeCheckpoint, fail func(error)) *groupCommitService {
+func newGroupCommitService(q *mappedFileQueue, o *settings, c *storeCheckpoint, fail func(error)) *groupCommitService {
 	return &groupCommitService{files: q, o: o, checkpoint: c, fail: fail, flushed: func() {},
 		dirty: newDirtySignal(), stop: make(chan struct{}), done: make(chan struct{})}
 }
@@ -57,28 +70,28 @@ func (s *groupCommitService) appended() { s.dirty.raise() }
 
 // durable queues done unless everything before end is flushed. When the queue is full, or the service stopped, done is
 // called before durable returns.
-func (s *groupCommitService) durable(end PhyOffset, timeout time.Duration, done func(PutStatus)) bool {
+func (s *groupCommitService) durable(end PhyOffset, timeout time.Duration, done flushWaiter) bool {
 	if s.files.flushedWhere.Load() >= int64(end) {
 		return true
 	}
 	if timeout <= 0 {
-		timeout = s.o.SyncFlushTimeout
+		timeout = s.o.live().SyncFlushTimeout
 	}
 	deadline := clock.Steady(s.o.Clock) + timeout.Milliseconds()
 	s.mu.Lock()
-	refused := PutOK
+	refused := flushDone
 	switch {
 	case s.closed:
-		refused = ServiceNotAvailable
+		refused = flushFailed
 	case len(s.waiting)+len(s.inFlight) >= s.o.GroupCommitQueue:
-		refused = FlushDiskTimeout
+		refused = flushTimedOut
 	default:
 		s.waiting = append(s.waiting, flushRequest{int64(end), deadline, done})
 		s.arm(deadline)
 	}
 	s.mu.Unlock()
-	if refused != PutOK {
-		done(refused)
+	if refused != flushDone {
+		done.FlushEnded(refused)
 		return false
 	}
 	s.dirty.raise()
@@ -101,7 +114,7 @@ func (s *groupCommitService) arm(deadline int64) {
 // expire answers those whose time is over. It runs in the timer's goroutine, because ours may hang in the flush.
 func (s *groupCommitService) expire() {
 	now := clock.Steady(s.o.Clock)
-	var due []func(PutStatus)
+	var due []flushWaiter
 	s.mu.Lock()
 	s.timer = nil
 	next := int64(0)
@@ -123,7 +136,7 @@ func (s *groupCommitService) expire() {
 	}
 	s.mu.Unlock()
 	for _, done := range due {
-		done(FlushDiskTimeout)
+		done.FlushEnded(flushTimedOut)
 	}
 }
 
@@ -184,10 +197,10 @@ func (s *groupCommitService) answer(i int, where int64) {
 	switch {
 	case done == nil:
 	case ok:
-		done(PutOK)
+		done.FlushEnded(flushDone)
 	default:
 		// Only a failed flush leaves something behind: the records were written before they were queued.
-		done(ServiceNotAvailable)
+		done.FlushEnded(flushFailed)
 	}
 }
 
@@ -205,7 +218,7 @@ func (s *groupCommitService) close() {
 	s.mu.Unlock()
 	for _, r := range late {
 		if r.done != nil {
-			r.done(ServiceNotAvailable)
+			r.done.FlushEnded(flushFailed)
 		}
 	}
 }

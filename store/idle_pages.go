@@ -13,24 +13,6 @@ const (
 	idleStepBytes = 16 << 20
 )
 
-// dropIdlePages takes what nobody has read lately out of the process's page table (MADV_DONTNEED). The pages stay in the
-// page cache, also those that are not on the disk yet, and a reader finds them there again, 16 with one minor fault of a
-// microsecond. Without it whatever was once written or read through a mapping counts as memory of the process for as long
-// as the kernel has it: its resident size is that of the log, and whoever looks for the largest process to kill finds it.
-func (s *MessageStore) dropIdlePages(nowMillis int64) {
-	end := s.cl.files.wroteEnd() - idleTailBytes
-	for _, mf := range s.cl.files.list() {
-		if mf.fileFrom >= end {
-			return
-		}
-		if mf.locked.Load() || !mf.Acquire() { // locked pages are to stay
-			continue
-		}
-		mf.dropIdle(min(mf.size, end-mf.fileFrom), nowMillis)
-		mf.Release()
-	}
-}
-
 // dropIdle does so for the whole chunks of [0, end). The caller holds a reference.
 func (mf *mappedFile) dropIdle(end, nowMillis int64) {
 	oldest := uint32(nowMillis/1000) - idlePagesSeconds
@@ -49,4 +31,22 @@ func (mf *mappedFile) dropIdle(end, nowMillis int64) {
 		}
 	}
 	drop(end)
+}
+
+// dropIdlePages takes what nobody has read lately out of the process's page table (MADV_DONTNEED). The pages stay in the
+// page cache, also those that are not on the disk yet, and a reader finds them there again, 16 with one minor fault of a
+// microsecond. Without it whatever was once written or read through a mapping counts as memory of the process for as long
+// as the kernel has it: its resident size is that of the log, and whoever looks for the largest process to kill finds it.
+func (q *mappedFileQueue) dropIdlePages(nowMillis int64) {
+	end := q.wroteEnd() - idleTailBytes
+	for _, mf := range q.list() {
+		if mf.fileFrom >= end {
+			return
+		}
+		if mf.locked.Load() || !mf.Acquire() { // locked pages are to stay
+			continue
+		}
+		mf.dropIdle(min(mf.size, end-mf.fileFrom), nowMillis)
+		mf.Release()
+	}
 }

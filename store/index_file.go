@@ -95,7 +95,7 @@ func indexFileBytes(slots, maxEntries int32) int64 {
 	return indexHeaderBytes + int64(slots)*indexSlotBytes + int64(maxEntries)*indexEntryBytes
 }
 
-func newIndexFile(o *Options, filePath string) *indexFile {
+func newIndexFile(o *settings, filePath string) *indexFile {
 	return &indexFile{fs: o.FS, path: filePath, slots: int32(o.MaxHashSlotNum), maxEntries: int32(o.MaxIndexNum)}
 }
 

@@ -46,8 +46,32 @@ func (x *indexService) dropDamaged() {
 		at = max(at, min(x.indexedTo, PhyOffset(x.files[n-1].header.endPhyOffset)))
 	}
 	x.walker.release()
-	x.walker.at, x.walker.warmTo, x.walker.written = at, 0, x.cl.maxOffset()
+	x.walker = x.cl.walkFrom(at)
 	x.indexedTo, x.savedMarks = at, x.lastMark()
 	x.position.Store(int64(at))
 	x.savedTo.Store(int64(at))
+}
+
+// cut takes the index back to p before its next batch. Entries of what was cut stay; a query looks whether the record has
+// the key.
+func (x *indexService) cut(p PhyOffset) {
+	x.cutTo.Store(int64(p) + 1)
+	x.wake()
+}
+
+// rewind does what cut asked for; the service calls it between two batches.
+func (x *indexService) rewind() {
+	p := PhyOffset(x.cutTo.Swap(0)) - 1
+	if p < 0 {
+		return
+	}
+	x.walker.release() // the file at p is another one now, even for a walk that has not come to p
+	if x.walker.at <= p {
+		return
+	}
+	x.walker.seek(p)
+	x.mu.Lock()
+	x.indexedTo = p
+	x.mu.Unlock()
+	x.position.Store(int64(p))
 }

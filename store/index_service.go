@@ -42,7 +42,7 @@ const (
 // mu guards the list of files, their headers and slots: the service holds it for writing during a batch, queries for
 // reading. ioMu keeps a file open while the flusher syncs it. Order: ioMu, mu.
 type indexService struct {
-	o          *Options
+	o          *settings
 	log        *slog.Logger
 	fs         vfs.FS
 	dir        string
@@ -80,10 +80,10 @@ type indexService struct {
 	done     chan struct{}
 }
 
-func newIndexService(o *Options, cl *commitLog, flags *runningFlags, checkpoint *storeCheckpoint,
+func newIndexService(o *settings, cl *commitLog, flags *runningFlags, checkpoint *storeCheckpoint,
 	limit func() PhyOffset) *indexService {
 	return &indexService{o: o, log: o.Log, fs: o.FS, dir: path.Join(o.RootDir, indexDirName), cl: cl, flags: flags,
-		checkpoint: checkpoint, limit: limit, walker: logWalker{cl: cl, o: o}, signal: newDirtySignal(),
+		checkpoint: checkpoint, limit: limit, walker: cl.walkFrom(0), signal: newDirtySignal(),
 		pace: newIndexPace(), stop: make(chan struct{}), done: make(chan struct{})}
 }
 
@@ -264,7 +264,7 @@ func (x *indexService) indexBatch() bool {
 		}
 		if x.flags.set(flagIndexFileError, err) {
 			x.log.Error("index cannot be written; puts are refused until it can", "err", err)
-			x.o.Listener.WriteError(err)
+			x.o.WriteError(err)
 		}
 		if !x.pause() {
 			return false

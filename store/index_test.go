@@ -115,10 +115,10 @@ func TestIndexSurvivesFullDisk(t *testing.T) {
 // TestIndexFileRollback: a batch that cannot be written leaves the file as it was.
 func TestIndexFileRollback(t *testing.T) {
 	fs := vfs.NewMem()
-	o := testOptions(fs, "/store")
+	o := testSettings(fs, "/store")
 	o.MaxHashSlotNum, o.MaxIndexNum = 3, 4000
 	require.NoError(t, fs.MkdirAll("/store/index"))
-	f := newIndexFile(&o, "/store/index/20260101000000000")
+	f := newIndexFile(o, "/store/index/20260101000000000")
 	require.NoError(t, f.create(0, 0))
 	keys := func(from, n int) []indexKey {
 		var keys []indexKey
@@ -162,10 +162,10 @@ func TestIndexFileRollback(t *testing.T) {
 // TestIndexChainsEnd: chains that a damaged file bends into circles or out of the file end all the same.
 func TestIndexChainsEnd(t *testing.T) {
 	fs := vfs.NewMem()
-	o := testOptions(fs, "/store")
+	o := testSettings(fs, "/store")
 	o.MaxHashSlotNum, o.MaxIndexNum = 1, 100
 	require.NoError(t, fs.MkdirAll("/store/index"))
-	f := newIndexFile(&o, "/store/index/20260101000000000")
+	f := newIndexFile(o, "/store/index/20260101000000000")
 	require.NoError(t, f.create(0, 0))
 	var keys []indexKey
 	for i := range 50 {

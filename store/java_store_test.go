@@ -93,7 +93,7 @@ func checkJava(t *testing.T, s *MessageStore, m javaManifest) {
 	t.Helper()
 	for topic, queues := range m.Topics {
 		for queueID, want := range queues {
-			cq := s.queues.find(topic, queueID)
+			cq := fileQueues(s).find(topic, queueID)
 			require.NotNil(t, cq, "%s-%d", topic, queueID)
 			require.EqualValues(t, want.Min, cq.minOffset.Load(), "%s-%d", topic, queueID)
 			require.EqualValues(t, want.Max, cq.maxOffset.Load(), "%s-%d", topic, queueID)
@@ -143,7 +143,7 @@ func TestStoreOpensJavaDirectory(t *testing.T) {
 		awaitDispatch(t, s)
 		closeStore(t, s)
 		s = openStore(t, javaOptions(fs, dir))
-		require.EqualValues(t, orders.Max+50, s.queues.find("GoldenOrders", 0).maxOffset.Load())
+		require.EqualValues(t, orders.Max+50, fileQueues(s).find("GoldenOrders", 0).maxOffset.Load())
 		queue := m.Topics["GoldenOrders"][0]
 		queue.Max += 50
 		m.Topics["GoldenOrders"][0] = queue

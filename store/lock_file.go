@@ -26,10 +26,10 @@ const (
 type directoryLocks struct{ root, log io.Closer }
 
 // takeExisting locks what exists and creates nothing. A store in use is ErrLocked.
-func (l *directoryLocks) takeExisting(o *Options) error { return l.take(o, false) }
+func (l *directoryLocks) takeExisting(o *settings) error { return l.take(o, false) }
 
 // create makes the directories and locks what takeExisting could not.
-func (l *directoryLocks) create(o *Options) error {
+func (l *directoryLocks) create(o *settings) error {
 	for _, dir := range []string{o.RootDir, o.CommitLogDir} {
 		if err := vfs.MkdirAllSync(o.FS, dir); err != nil {
 			return fmt.Errorf("store: directory %s: %w", dir, err)
@@ -38,7 +38,7 @@ func (l *directoryLocks) create(o *Options) error {
 	return l.take(o, true)
 }
 
-func (l *directoryLocks) take(o *Options, create bool) error {
+func (l *directoryLocks) take(o *settings, create bool) error {
 	for _, c := range []struct {
 		lock      *io.Closer
 		name, key string
@@ -63,7 +63,7 @@ func (l *directoryLocks) take(o *Options, create bool) error {
 }
 
 // sign notes in `lock` that Skylark's checkpoints are true of the store. If Java's word is there, that must be durable.
-func (l *directoryLocks) sign(o *Options, durably bool) error {
+func (l *directoryLocks) sign(o *settings, durably bool) error {
 	f, err := o.FS.OpenReadWrite(path.Join(o.RootDir, lockFileName))
 	if err != nil {
 		return fmt.Errorf("store: %w", err)

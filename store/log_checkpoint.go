@@ -25,7 +25,8 @@ const (
 // fileSizes are the settings that fix the lengths of files.
 type fileSizes struct{ log, queue, batchQueue, ext int64 }
 
-func (o *Options) fileSizes() fileSizes {
+// sizesOf returns the configured sizes.
+func sizesOf(o *settings) fileSizes {
 	return fileSizes{o.MappedFileSizeCommitLog, o.MappedFileSizeConsumeQueue, o.MappedFileSizeBatchConsumeQueue,
 		o.MappedFileSizeConsumeQueueExt}
 }

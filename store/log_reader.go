@@ -14,8 +14,6 @@ const (
 	logWindowBytes = 256 << 10
 	// sectorBytes is what a disk writes whole.
 	sectorBytes = 512
-	// minStoredBytes is the smallest record that can be in a log: its topic has one byte.
-	minStoredBytes = codec.MinRecordBytes + 1
 	// maxHeaderBytes is a record up to its body, with two IPv6 hosts.
 	maxHeaderBytes = recordBodyAt + 4 + 24
 )
@@ -32,7 +30,7 @@ type logReader struct {
 	end int64
 }
 
-func newLogReader(o *Options, checkCRC bool) *logReader {
+func newLogReader(o *settings, checkCRC bool) *logReader {
 	files := &fileSet{fs: o.FS, dir: o.CommitLogDir, fileSize: o.MappedFileSizeCommitLog}
 	return &logReader{window: window{read: files.read, maxBytes: logWindowBytes}, files: files, checkCRC: checkCRC}
 }

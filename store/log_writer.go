@@ -17,10 +17,10 @@ const recoveryDirName = "recovery"
 // logWriter changes log files in place, with system calls. Every change is durable when its method returns.
 type logWriter struct {
 	fileSet
-	o *Options
+	o *settings
 }
 
-func newLogWriter(o *Options) *logWriter { return &logWriter{*newLogReader(o, false).files, o} }
+func newLogWriter(o *settings) *logWriter { return &logWriter{*newLogReader(o, false).files, o} }
 
 // editFile opens an existing file for one change and syncs it. The file keeps its age, which retention goes by.
 func editFile(fs vfs.FS, name string, change func(f vfs.File) error) error {
@@ -96,8 +96,8 @@ func (w *logWriter) removeTail(tail offsetRange, wholeFile bool) error {
 	return w.cut(w.fileStart(tail.from), tail.from-w.fileStart(tail.from))
 }
 
-// bury keeps damaged bytes and writes tombstones over them.
-func (w *logWriter) bury(d *logDamage) error {
+// markLost keeps damaged bytes and writes tombstones over them.
+func (w *logWriter) markLost(d *logDamage) error {
 	if err := w.keep(d.offsetRange, ".damaged"); err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ type mappedFileQueue struct {
 }
 
 // newMappedFileQueue describes the files in dir; load or the first append brings them in.
-func newMappedFileQueue(o *Options, dir string, fileSize int64, reserve bool) *mappedFileQueue {
+func newMappedFileQueue(o *settings, dir string, fileSize int64, reserve bool) *mappedFileQueue {
 	q := &mappedFileQueue{fs: o.FS, log: o.Log, dir: dir, fileSize: fileSize, reserve: reserve}
 	q.create = q.createFile
 	q.files.Store(new([]*mappedFile))
@@ -464,7 +464,7 @@ func removeOffsetFiles(fs vfs.FS, dir string) error {
 }
 
 // removeQueueFiles does that for every queue of a store.
-func removeQueueFiles(o *Options) (err error) {
+func removeQueueFiles(o *settings) (err error) {
 	for _, name := range []string{consumeQueueDirName, batchQueuesDirName, extDirName} {
 		root := path.Join(o.RootDir, name)
 		keys, listErr := listQueues(o.FS, root)

@@ -3,23 +3,15 @@ package store
 import (
 	"bytes"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
 )
 
-// Bounds of the waits for background work in tests.
-const (
-	testWait = 10 * time.Second
-	testTick = time.Millisecond
-)
-
 func newTestQueue(fs vfs.FS, reserve bool) *mappedFileQueue {
-	o := DefaultOptions("/store")
-	o.FS = fs
-	return newMappedFileQueue(&o, "/store/log", 8192, reserve)
+	o := testSettings(fs, "/store")
+	return newMappedFileQueue(o, "/store/log", 8192, reserve)
 }
 
 // fill appends n blocks of 4096 bytes, block i full of byte i+1.

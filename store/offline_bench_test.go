@@ -17,8 +17,10 @@ func BenchmarkVerify(b *testing.B) {
 			}
 			b.SetBytes(int64(s.MaxPhyOffset()))
 			require.NoError(b, s.Close())
+			o, err := DetectOptions(DefaultOptions(s.o.RootDir))
+			require.NoError(b, err)
 			for b.Loop() {
-				report, err := (&Offline{Options: s.o}).Verify()
+				report, err := (&Offline{Options: o}).Verify()
 				require.NoError(b, err)
 				require.Empty(b, report.Findings)
 			}

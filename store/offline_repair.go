@@ -3,7 +3,6 @@ package store
 import (
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 
 	"skylark/codec"
@@ -16,14 +15,14 @@ func (t *Offline) Repair(confirm func(plan *Report) bool) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, report, err := t.inspect(s)
+	in, report, err := inspectAll(s.o, t.Progress)
 	if err != nil || !report.NeedsRepair() {
 		return report, errors.Join(err, s.release())
 	}
 	if !confirm(report) {
 		return report, errors.Join(ErrNotConfirmed, s.release())
 	}
-	if err := t.recoverAndClose(s, in, func() error { return s.scrub.pass(0) }); err != nil {
+	if err := t.recoverAndClose(s, in, func() error { return s.scrub.pass(false) }); err != nil {
 		return nil, err
 	}
 	report, err = t.Verify()
@@ -46,7 +45,7 @@ func (t *Offline) Rebuild() (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, report, err := t.inspect(s)
+	in, report, err := inspectAll(s.o, t.Progress)
 	if err == nil && slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Bytes > 0 && f.Repair != "" }) {
 		err = &refusal{fmt.Errorf("%w: the commit log is damaged", ErrCorrupt), "Run " + s.o.toolCommand("repair") + " first"}
 	}
@@ -60,8 +59,8 @@ func (t *Offline) Rebuild() (*Report, error) {
 	if s, err = t.lock(t.Options); err != nil {
 		return nil, err
 	}
-	if err = removeDerivedFiles(&s.o); err == nil {
-		in, err = s.inspect()
+	if err = errors.Join(removeIndexFiles(s.o), removeQueueFiles(s.o)); err == nil {
+		in, err = inspect(s.o)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.release())
@@ -87,14 +86,6 @@ func (t *Offline) forgetDeleted(s *MessageStore, report *Report) error {
 	return nil
 }
 
-func removeDerivedFiles(o *Options) error {
-	names, err := listIndexFiles(o)
-	for _, name := range slices.Backward(names) {
-		err = errors.Join(err, o.FS.Remove(name))
-	}
-	return errors.Join(err, syncDirs(o.FS, path.Join(o.RootDir, indexDirName)), removeQueueFiles(o))
-}
-
 // recoverAndClose recovers a store, runs work, completes the index and flushes. No service runs, so nothing expires. An
 // `abort` file that was there stays: the broker's other files have not been recovered.
 func (t *Offline) recoverAndClose(s *MessageStore, in *inspection, work func() error) (err error) {
@@ -105,29 +96,11 @@ func (t *Offline) recoverAndClose(s *MessageStore, in *inspection, work func() e
 	if err := s.recover(in); err != nil {
 		return err
 	}
-	if err := errors.Join(s.abort.write(), work(), t.completeIndex(s), s.flushQueues.thorough(manyWorkers())); err != nil {
+	if err := errors.Join(s.abort.write(), work(), s.index.indexAll(t.Progress), s.flushQueues.thorough(true)); err != nil {
 		return err
 	}
 	if !in.clean {
 		return nil
 	}
 	return s.abort.remove()
-}
-
-func (t *Offline) completeIndex(s *MessageStore) error {
-	x, first, end := s.index, s.cl.minOffset(), s.reput.where()
-	defer x.walker.release()
-	for x.dropDamaged(); s.o.MessageIndexEnable && x.indexedTo < end; {
-		if t.Progress != nil {
-			t.Progress("writing the index", int64(x.indexedTo-first), int64(end-first))
-		}
-		if err := x.collect(); err != nil && !IsCorrupt(err) {
-			return err
-		}
-		if _, err := x.append(x.keys); err != nil || x.walker.at == x.indexedTo {
-			return err
-		}
-		x.indexedTo = x.walker.at
-	}
-	return nil
 }

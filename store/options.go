@@ -264,5 +264,7 @@ func (o *Options) Validate() error {
 	return nil
 }
 
-// cqEntryBytes is one ConsumeQueue entry: phyOffset 8, size 4, tagsCode 8.
-const cqEntryBytes = 20
+func (o *Options) extDefaults() {
+	setDefault(&o.MappedFileSizeConsumeQueueExt, 48<<20)
+	setDefault(&o.BitMapLengthConsumeQueueExt, 64)
+}

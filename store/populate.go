@@ -30,7 +30,7 @@ type populateAheadService struct {
 	following *atomic.Bool                // the log begins where the master's does
 	bulk      *atomic.Bool                // nobody stores into the mapping
 	active    *atomic.Pointer[mappedFile] // the file being written
-	o         *Options
+	o         *settings
 	limit     int64 // largest window, bytes
 	window    int64 // owned by run, as is what follows
 	fast      bool  // the log grows by zeroRate or more
@@ -45,7 +45,7 @@ type populateAheadService struct {
 }
 
 func newPopulateAheadService(alloc *allocateMappedFileService, active *atomic.Pointer[mappedFile],
-	following, bulk *atomic.Bool, o *Options) *populateAheadService {
+	following, bulk *atomic.Bool, o *settings) *populateAheadService {
 	s := &populateAheadService{alloc: alloc, following: following, bulk: bulk, active: active, o: o,
 		limit: max(o.PopulateAheadBytes, 1), wakeup: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
 	s.wakeAt.Store(math.MaxInt64)
@@ -182,16 +182,19 @@ func (s *populateAheadService) nextWake(mf *mappedFile, pos int64) int64 {
 // step is how much is populated at a time: little, because it takes a core from those who send and read. Blocks are
 // written ahead in larger pieces.
 func (s *populateAheadService) step() int64 {
-	if s.o.FlushDiskType == SyncFlush {
+	if s.o.syncFlush {
 		return s.window / 2
 	}
 	return min(populateChunk, s.window/2)
 }
 
+// populateChunk is what one madvise call faults in; 1 MiB takes about half a millisecond.
+const populateChunk = 1 << 20
+
 // ahead makes the pages up to end ready for the writer and, when puts wait for flushes, the blocks ready for those. fast:
 // the log grows fast, see populateAhead.
-func ahead(mf *mappedFile, end int64, fast bool, o *Options) {
-	if o.FlushDiskType == SyncFlush && !o.noPrewrite {
+func ahead(mf *mappedFile, end int64, fast bool, o *settings) {
+	if o.syncFlush && !o.noPrewrite {
 		prewrite(mf, end, o.Log)
 	}
 	populateAhead(mf, end, fast, o.Log)

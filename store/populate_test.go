@@ -92,7 +92,9 @@ func TestWarmFiles(t *testing.T) {
 
 // TestWarmFilesAreUnlocked: a file is locked while it is written and a while longer.
 func TestWarmFilesAreUnlocked(t *testing.T) {
-	tl := newTestLog(t, vfs.NewMem(), "/store", func(o *Options) { o.WarmMapedFileEnable = true })
+	tl := newTestLog(t, vfs.NewMem(), "/store", func(o *settings) {
+		retune(o, func(t *tuning) { t.WarmMapedFileEnable = true })
+	})
 	var first *mappedFile
 	require.Eventually(t, func() bool {
 		first = tl.alloc.ready.Load()

@@ -6,37 +6,29 @@ import (
 )
 
 // queuesDir is the directory of the queues of a kind.
-func queuesDir(o *Options, kind CQType) string {
-	if kind == BatchCQ {
+func queuesDir(o *settings, kind queueKind) string {
+	if kind == batchKind {
 		return path.Join(o.RootDir, batchQueuesDirName)
 	}
 	return path.Join(o.RootDir, consumeQueueDirName)
 }
 
-// kind is that of the queue.
-func (cq *consumeQueue) kind() CQType {
-	if cq.batch != nil {
-		return BatchCQ
-	}
-	return SimpleCQ
-}
-
 // kindOf is the kind of a topic's queues: of those that it has, else what the broker, and then the marks, know of it.
-func (t *consumeQueueTable) kindOf(topic string) CQType {
+func (t *consumeQueueTable) kindOf(topic string) queueKind {
 	if tq := t.topic(topic); tq != nil {
 		return tq.kind
 	}
-	if kind := t.o.QueueType(topic); kind != CQUnknown {
+	if kind := t.o.QueueType(topic); kind != unknownKind {
 		return kind
 	}
 	if t.markedBatch[topic] {
-		return BatchCQ
+		return batchKind
 	}
-	return SimpleCQ
+	return simpleKind
 }
 
 // loadKind finds the queues of a kind.
-func (t *consumeQueueTable) loadKind(kind CQType) error {
+func (t *consumeQueueTable) loadKind(kind queueKind) error {
 	topics, err := t.fs.List(queuesDir(t.o, kind))
 	if ignoreNotExist(err) != nil {
 		return fmt.Errorf("store: %w", err)
@@ -52,12 +44,12 @@ func (t *consumeQueueTable) loadKind(kind CQType) error {
 // loadQueue takes a queue in whose directory was found. A topic has queues of one kind, which the broker knows best: others
 // are an error, as for Java's broker. Only a crash just after a topic was deleted, to be made anew as the other kind, leaves
 // directories of the old one, which are removed; stale tells so.
-func (t *consumeQueueTable) loadQueue(kind CQType, topic string, queueID int32) (stale bool, err error) {
+func (t *consumeQueueTable) loadQueue(kind queueKind, topic string, queueID int32) (stale bool, err error) {
 	want := t.o.QueueType(topic)
-	if tq := t.topic(topic); want == CQUnknown && tq != nil {
+	if tq := t.topic(topic); want == unknownKind && tq != nil {
 		want = tq.kind
 	}
-	if want == kind || want == CQUnknown {
+	if want == kind || want == unknownKind {
 		t.findOrCreateKind(topic, queueID, kind)
 		return false, nil
 	}
@@ -75,7 +67,7 @@ func (t *consumeQueueTable) loadQueue(kind CQType, topic string, queueID int32) 
 }
 
 // isStale tells whether a queue's messages are those of a topic that was deleted.
-func (t *consumeQueueTable) isStale(kind CQType, topic string, queueID int32) (bool, error) {
+func (t *consumeQueueTable) isStale(kind queueKind, topic string, queueID int32) (bool, error) {
 	before, deleted := t.deleted.all()[topic]
 	if !deleted {
 		return false, nil
@@ -89,6 +81,6 @@ func (t *consumeQueueTable) isStale(kind CQType, topic string, queueID int32) (b
 	return !ok || PhyOffset(e.phyOffset) < before, nil
 }
 
-func queueKindError(dir string, want, found CQType) error {
+func queueKindError(dir string, want, found queueKind) error {
 	return fmt.Errorf("store: %s: the queue type of the topic is %s, these are queues of %s", dir, want, found)
 }

@@ -139,7 +139,7 @@ func (q *queueReader) each(in offsetRange, f func(i int64, e batchEntry)) {
 // queueReaders are the readers of all queues of a store, made on demand. They hold no descriptors. The caller looks at
 // err before it acts on what was read.
 type queueReaders struct {
-	o       *Options
+	o       *settings
 	err     error
 	byTopic map[string]map[int32]*queueReader
 	listed  []*queueReader
@@ -163,14 +163,14 @@ func (r *queueReaders) get(topic []byte, queueID int32) *queueReader {
 func (r *queueReaders) open(k queueKey) *queueReader {
 	o := r.o
 	q := &queueReader{queueKey: k, unit: cqEntryBytes,
-		files: fileSet{fs: o.FS, dir: k.dir(queuesDir(o, SimpleCQ)), fileSize: o.MappedFileSizeConsumeQueue},
+		files: fileSet{fs: o.FS, dir: k.dir(queuesDir(o, simpleKind)), fileSize: o.MappedFileSizeConsumeQueue},
 		ext:   fileSet{fs: o.FS, dir: k.dir(path.Join(o.RootDir, extDirName)), fileSize: o.MappedFileSizeConsumeQueueExt}}
 	q.entries, q.units = r.window(&q.files), r.window(&q.ext)
 	if !isTopicDirName(k.topic) {
 		return q
 	}
 	found, err := listOffsetFiles(o.FS, q.files.dir)
-	if dir := k.dir(queuesDir(o, BatchCQ)); err == nil && len(found) == 0 {
+	if dir := k.dir(queuesDir(o, batchKind)); err == nil && len(found) == 0 {
 		if found, err = listOffsetFiles(o.FS, dir); len(found) > 0 {
 			q.batch, q.unit = true, batchEntryBytes
 			q.files.dir, q.files.fileSize = dir, o.MappedFileSizeBatchConsumeQueue
@@ -199,7 +199,7 @@ func (r *queueReaders) all() []*queueReader {
 	if r.listed != nil {
 		return r.listed
 	}
-	for _, kind := range []CQType{SimpleCQ, BatchCQ} {
+	for _, kind := range []queueKind{simpleKind, batchKind} {
 		keys, err := listQueues(r.o.FS, queuesDir(r.o, kind))
 		r.err = cmp.Or(r.err, err)
 		for _, k := range keys {

@@ -55,10 +55,7 @@ func (m *advisedMapping) Resident(off, n int64) (bool, error) { return off+n <= 
 func coldStore(t *testing.T) (*MessageStore, *askedFS) {
 	t.Helper()
 	fs := newAskedFS()
-	o := testOptions(fs, "/store")
-	o.MappedFileSizeCommitLog, o.MappedFileSizeConsumeQueue = 16<<20, 20000
-	o.MaxTransferBytesInMemory = 64 << 10
-	o.Clock = newTestClock()
+	o := coldOptions(fs)
 	s := openStore(t, o)
 	for range 1200 {
 		mustPut(t, s, testMessage("Topic", 0, strings.Repeat("x", 7000)))
@@ -136,4 +133,12 @@ func TestReadAheadGivesReferencesBack(t *testing.T) {
 	r.close()
 	require.Equal(t, refs, mf.refs.Load())
 	require.EqualValues(t, 3<<20, fs.asked.Load())
+}
+
+func coldOptions(fs vfs.FS) Options {
+	o := testOptions(fs, "/store")
+	o.MappedFileSizeCommitLog, o.MappedFileSizeConsumeQueue = 16<<20, 20000
+	o.MaxTransferBytesInMemory = 64 << 10
+	o.Clock = newTestClock()
+	return o
 }

@@ -12,7 +12,7 @@ import (
 
 // inspection is the first step of recovery: what the files of a store say, found without writing to any.
 type inspection struct {
-	o *Options
+	o *settings
 
 	clean      bool // the last run removed its `abort` file
 	foreign    bool // Java's broker was the last one here
@@ -45,16 +45,8 @@ func (e *refusal) Error() string {
 }
 func (e *refusal) Unwrap() error { return e.cause }
 
-// toolCommand is the command line of an offline tool for this store.
-func (o *Options) toolCommand(verb string) string {
-	if o.CommitLogDir != path.Join(o.RootDir, "commitlog") {
-		verb += " -commitlog " + o.CommitLogDir
-	}
-	return fmt.Sprintf("`skylark store %s %s`", verb, o.RootDir)
-}
-
 // inspectFiles reads the checkpoints and holds the directories against the settings.
-func inspectFiles(o *Options) (*inspection, error) {
+func inspectFiles(o *settings) (*inspection, error) {
 	in := &inspection{o: o, checkpoint: newStoreCheckpoint(o.FS, o.RootDir), lostEnds: make(map[queueKey]queueMark)}
 	if err := in.readCheckpoints(); err != nil {
 		return nil, err
@@ -77,7 +69,7 @@ func inspectFiles(o *Options) (*inspection, error) {
 
 func (in *inspection) readCheckpoints() error {
 	fs, root := in.o.FS, in.o.RootDir
-	aborted, err := Aborted(fs, root)
+	aborted, err := newAbortFile(fs, root).exists()
 	if err != nil {
 		return fmt.Errorf("store: %w", err)
 	}
@@ -232,4 +224,22 @@ func (in *inspection) refuseLoss() error {
 			"Check the disk. To give up what it cannot read, run " + repair}
 	}
 	return nil
+}
+
+// queueRecovery is what the queues need to know.
+func (in *inspection) queueRecovery(repairLog func(from, to int64) error) queueRecovery {
+	return queueRecovery{clean: in.clean, foreign: in.foreign, rebuild: in.rebuild, inspected: PhyOffset(in.from),
+		lostEnds: in.lostEnds, repairLog: repairLog}
+}
+
+// inspect is the part of Open that can refuse. It writes nothing.
+func inspect(o *settings) (*inspection, error) {
+	in, err := inspectFiles(o)
+	if err != nil {
+		return nil, err
+	}
+	if err := in.walk(in.from); err != nil {
+		return nil, err
+	}
+	return in, in.refuseLoss()
 }

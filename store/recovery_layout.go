@@ -42,7 +42,7 @@ func (in *inspection) checkLayout() error {
 			return wrongSize(f, c.key, c.want, ", or convert the queues with "+o.toolCommand("rebuild -c FILE"))
 		}
 	}
-	return cmp.Or(in.checkQueueKind(SimpleCQ), in.checkQueueKind(BatchCQ))
+	return cmp.Or(in.checkQueueKind(simpleKind), in.checkQueueKind(batchKind))
 }
 
 func wrongSize(f foundFile, key string, want int64, otherwise string) error {
@@ -111,7 +111,7 @@ func usedBytes(fs vfs.FS, f foundFile) (int64, error) {
 const sampleQueues = 16
 
 // typicalQueueFile is a file of the most common length below a directory of topics; its size is 0 without files.
-func typicalQueueFile(o *Options, dirName string) (foundFile, error) {
+func typicalQueueFile(o *settings, dirName string) (foundFile, error) {
 	root := path.Join(o.RootDir, dirName)
 	keys, err := listQueues(o.FS, root)
 	var sample []foundFile
@@ -140,7 +140,7 @@ func typicalFile(files []foundFile) (typical foundFile) {
 
 // checkQueueKind refuses queues of another kind than their topic, as Java does. Those of a deleted topic are left to
 // consumeQueueTable.loadQueue.
-func (in *inspection) checkQueueKind(kind CQType) error {
+func (in *inspection) checkQueueKind(kind queueKind) error {
 	o := in.o
 	topics, err := o.FS.List(queuesDir(o, kind))
 	if ignoreNotExist(err) != nil {
@@ -148,7 +148,7 @@ func (in *inspection) checkQueueKind(kind CQType) error {
 	}
 	for _, topic := range topics {
 		want, dir := o.QueueType(topic), path.Join(queuesDir(o, kind), topic)
-		if _, deleted := in.marks.deleted[topic]; deleted || want == kind || want == CQUnknown {
+		if _, deleted := in.marks.deleted[topic]; deleted || want == kind || want == unknownKind {
 			continue
 		}
 		if ids, err := listQueueIDs(o.FS, dir); err != nil || len(ids) > 0 {

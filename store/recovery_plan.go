@@ -23,10 +23,10 @@ func (in *inspection) plan() (steps []step, end int64, err error) {
 		if i > 0 && a.files[i-1]+w.fileSize < f.from {
 			hole := offsetRange{a.files[i-1] + w.fileSize, f.from}
 			in.noteLostEnds(hole)
-			steps = append(steps, step{findings: []Finding{w.finding(LostMessages, hole, missingFile, "")}})
+			steps = append(steps, step{findings: []Finding{logFinding(&w.fileSet, LostMessages, hole, missingFile, "")}})
 		}
 		if f.size != w.fileSize {
-			found := w.finding(WrongLength, offsetRange{f.from, f.from + f.size}, fmt.Sprintf("it has %d bytes", f.size),
+			found := logFinding(&w.fileSet, WrongLength, offsetRange{f.from, f.from + f.size}, fmt.Sprintf("it has %d bytes", f.size),
 				fmt.Sprintf("resize it to %d bytes; only zeros are added or removed", w.fileSize))
 			steps = append(steps, step{[]Finding{found}, func() error { return w.cut(f.from, min(f.size, w.fileSize)) }})
 		}
@@ -37,7 +37,7 @@ func (in *inspection) plan() (steps []step, end int64, err error) {
 	}
 	steps = append(steps, tail...) // first, because a spare file makes room for the copies
 	for _, d := range a.damage {
-		steps = append(steps, step{w.damageFindings(d), func() error { return w.bury(d) }})
+		steps = append(steps, step{damageFindings(&w.fileSet, d), func() error { return w.markLost(d) }})
 	}
 	if unconfirmed := (offsetRange{a.tail.durable, a.end}); !in.clean && len(a.files) > 0 {
 		steps = append(steps, step{apply: func() error { return w.writeAgain(unconfirmed) }})
@@ -47,7 +47,7 @@ func (in *inspection) plan() (steps []step, end int64, err error) {
 	}
 	next := w.fileEnd(in.missingTo - 1)
 	in.noteLostEnds(offsetRange{a.end, next})
-	found := w.finding(MissingLog, offsetRange{min(a.end, w.fileStart(in.missingTo-1)), in.missingTo},
+	found := logFinding(&w.fileSet, MissingLog, offsetRange{min(a.end, w.fileStart(in.missingTo-1)), in.missingTo},
 		"the end of the commit log is missing",
 		fmt.Sprintf("give up its messages and go on at offset %d; queue offsets go on where they were", next))
 	return append(steps, step{[]Finding{found}, func() error { return w.beginAt(next) }}), next + minStoredBytes, nil
@@ -83,7 +83,7 @@ func (in *inspection) planTail(w *logWriter) (steps []step, err error) {
 		}
 		s := step{apply: func() error { return w.removeTail(tail, from > a.end) }}
 		if tail.len() > 0 {
-			s.findings = []Finding{w.finding(TornTail, tail, cmp.Or(a.torn, errNoRecord).Error(),
+			s.findings = []Finding{logFinding(&w.fileSet, TornTail, tail, cmp.Or(a.torn, errNoRecord).Error(),
 				"move these bytes, which were never confirmed as flushed, to "+recoveryDirName+"/")}
 		} else if in.clean && from <= a.end {
 			continue
@@ -91,42 +91,4 @@ func (in *inspection) planTail(w *logWriter) (steps []step, err error) {
 		steps = append(steps, s)
 	}
 	return steps, a.err()
-}
-
-// apply carries a plan out and reports what it found.
-func (s *MessageStore) apply(steps []step) error {
-	for _, step := range steps {
-		for _, f := range step.findings {
-			s.report(f)
-		}
-		if step.apply == nil {
-			continue
-		}
-		if err := step.apply(); err != nil {
-			return fmt.Errorf("store: recovery: %w", err)
-		}
-	}
-	return nil
-}
-
-// report tells the operator of a finding.
-func (s *MessageStore) report(f Finding) {
-	pos := int64(f.PhyOffset) % s.o.MappedFileSizeCommitLog
-	where := []any{"file", f.File, "position", pos, "phyOffset", f.PhyOffset, "sizeBytes", f.Bytes, "reason", f.Detail}
-	switch f.Kind {
-	case TornTail:
-		s.log.Warn("unconfirmed end of the commit log is moved to "+recoveryDirName+"/", where...)
-		s.o.Listener.Truncated(f.File, pos, f.Bytes, f.Detail)
-	case LostMessages, MissingLog:
-		s.log.Error("commit log files are missing; consumers skip what was there", where...)
-		s.o.Listener.Truncated(f.File, pos, f.Bytes, f.Detail)
-	case DamagedLog:
-		s.repairs.damagedRecords.Add(1)
-		if f.Topic != "" {
-			where = append(where, "topic", f.Topic, "queueId", f.QueueID, "queueOffset", f.QueueOffset)
-		}
-		s.log.Error("damaged record in the commit log; consumers skip it unless a replica has a copy", where...)
-	default:
-		s.log.Warn("damaged file", "file", f.File, "reason", f.Detail, "repair", f.Repair)
-	}
 }

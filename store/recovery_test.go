@@ -71,7 +71,7 @@ func logFile(p PhyOffset) string {
 // at or behind end.
 func requireGapless(t *testing.T, s *MessageStore, end PhyOffset) {
 	t.Helper()
-	for _, cq := range s.queues.all() {
+	for _, cq := range fileQueues(s).all() {
 		n := len(bodies(t, s, cq.topic, cq.queueID))
 		require.EqualValues(t, n, cq.maxOffset.Load()-cq.minOffset.Load())
 		require.Equal(t, cq.maxOffset.Load(), cq.next.Load())
@@ -204,7 +204,7 @@ func TestRecoverHole(t *testing.T) {
 		require.Equal(t, end, s.MaxPhyOffset())
 		mustPut(t, s, testMessage("T", 0, "on it goes"))
 		awaitDispatch(t, s)
-		require.EqualValues(t, 151, s.queues.find("T", 0).maxOffset.Load())
+		require.EqualValues(t, 151, fileQueues(s).find("T", 0).maxOffset.Load())
 	}
 	f(true)
 	f(false)

@@ -12,7 +12,6 @@ import (
 	"syscall"
 
 	"skylark/codec"
-	"skylark/internal/vfs"
 )
 
 // maxPatches bounds the entries that one audit gathers before they are written; about 5 MB.
@@ -24,23 +23,31 @@ var errStoreChanged = errors.New("store: the store changed during the check")
 // repairer mends a running store. The scrubber drives it over the whole log, and a read that meets a bad entry over the
 // part around that entry.
 type repairer struct {
-	s      *MessageStore
+	o      *settings
+	cl     *commitLog
+	queues queueStore
+	flags  *runningFlags
+	// dispatched is the offset before which every record has its entry.
+	dispatched func() PhyOffset
+
+	wakeup chan struct{}   // a range is wanted
 	ctx    context.Context // ends when the store closes
 	cancel context.CancelFunc
 	// turn is held by the one read that is repairing.
 	turn chan struct{}
-	// mendedFrom is the lowest offset that recovery has walked for the queues.
-	mendedFrom int64
+	// replayedFrom is the lowest offset that recovery has walked for the queues.
+	replayedFrom int64
 
 	mu     sync.Mutex
-	source RepairSource
+	source replicaSource
 	wanted []wantedRange
 
 	damagedRecords, restoredBytes, rebuiltEntries atomic.Int64
 }
 
-func newRepairer(s *MessageStore) *repairer {
-	r := &repairer{s: s, turn: make(chan struct{}, 1), mendedFrom: math.MaxInt64}
+func newRepairer(o *settings, cl *commitLog, queues queueStore, flags *runningFlags, dispatched func() PhyOffset) *repairer {
+	r := &repairer{o: o, cl: cl, queues: queues, flags: flags, dispatched: dispatched,
+		wakeup: make(chan struct{}, 1), turn: make(chan struct{}, 1), replayedFrom: math.MaxInt64}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
 }
@@ -51,22 +58,12 @@ func (r *repairer) close() {
 	r.turn <- struct{}{}
 }
 
-// newAudit makes an audit of the files that the log has now.
-func (cl *commitLog) newAudit(deleted map[string]PhyOffset, checkCRC bool) *audit {
-	var starts []int64
-	for _, mf := range cl.files.list() {
-		starts = append(starts, mf.fileFrom)
-	}
-	return newAudit(cl.o, starts, deleted, checkCRC)
-}
-
-// mendLog buries the damage in a part of the log that recovery has to walk although it was not inspected.
-func (r *repairer) mendLog(from, to int64) error {
-	s := r.s
-	if r.mendedFrom = min(r.mendedFrom, from); from >= to {
+// repairLog buries the damage in a part of the log that recovery has to walk although it was not inspected.
+func (r *repairer) repairLog(from, to int64) error {
+	if r.replayedFrom = min(r.replayedFrom, from); from >= to {
 		return nil
 	}
-	a, w := s.cl.newAudit(s.queues.deleted.all(), s.o.CheckCRCOnRecover), newLogWriter(&s.o)
+	a, w := auditOf(r.cl, r.queues.deletions()), newLogWriter(r.o)
 	if err := a.run(from, to); err != nil {
 		return err
 	}
@@ -74,7 +71,7 @@ func (r *repairer) mendLog(from, to int64) error {
 		if d.unreadable {
 			return fmt.Errorf("store: read %s at offset %d: %w", w.path(d.from), d.from, syscall.EIO)
 		}
-		if err := s.apply([]step{{w.damageFindings(d), func() error { return w.bury(d) }}}); err != nil {
+		if err := r.apply([]step{{damageFindings(&w.fileSet, d), func() error { return w.markLost(d) }}}); err != nil {
 			return err
 		}
 	}
@@ -85,10 +82,9 @@ func (r *repairer) mendLog(from, to int64) error {
 // check audits the log from one record boundary towards another and repairs what it finds. prepare may adjust the audit.
 // It returns how far it came, which is less than to if the audit's visit or maxPatches ended the walk.
 func (r *repairer) check(from, to int64, prepare func(a *audit)) (reached int64, err error) {
-	s := r.s
-	generation := s.queues.generation.Load()
-	a := s.cl.newAudit(s.queues.deleted.all(), s.o.CheckCRCOnRecover)
-	a.entriesTo, a.collect, a.storeTimestamp = to, true, s.cl.earliestTimestamp()
+	generation := r.queues.version().Load()
+	a := auditOf(r.cl, r.queues.deletions())
+	a.entriesTo, a.collect, a.storeTimestamp = to, true, r.cl.earliestTimestamp()
 	if prepare != nil {
 		prepare(a)
 	}
@@ -104,7 +100,7 @@ func (r *repairer) check(from, to int64, prepare func(a *audit)) (reached int64,
 	if len(a.damage) == 0 && len(a.patches) == 0 {
 		return a.end, nil
 	}
-	return a.end, r.change(generation, func() error { return errors.Join(r.patchQueues(a.patches), r.bury(a)) })
+	return a.end, r.change(generation, func() error { return errors.Join(r.patchQueues(a.patches), r.markLost(a)) })
 }
 
 // checkAll is check up to the end of a range.
@@ -121,93 +117,66 @@ func (r *repairer) checkAll(in offsetRange) error {
 
 // change runs f while nothing is dispatched, deleted or cut, unless that has happened since generation was read.
 func (r *repairer) change(generation uint64, f func() error) error {
-	t := r.s.queues
-	t.writeMu.Lock()
-	defer t.writeMu.Unlock()
-	if !t.generation.CompareAndSwap(generation, generation+1) {
+	t := r.queues
+	t.Lock()
+	defer t.Unlock()
+	if !t.version().CompareAndSwap(generation, generation+1) {
 		return errStoreChanged
 	}
 	return f()
 }
 
-// bury reports the damage of an audit and writes tombstones over it. What the disk refused to read stays, because the
+// markLost reports the damage of an audit and writes tombstones over it. What the disk refused to read stays, because the
 // error may pass; so does everything after a failed sync, when the cache no longer shows what the disk has.
-func (r *repairer) bury(a *audit) (err error) {
-	w := newLogWriter(&r.s.o)
+func (r *repairer) markLost(a *audit) (err error) {
+	w := newLogWriter(r.o)
 	for _, d := range a.damage {
 		if !r.isWanted(d.offsetRange) {
-			for _, f := range w.damageFindings(d) {
-				r.s.report(f)
+			for _, f := range damageFindings(&w.fileSet, d) {
+				r.report(f)
 			}
 		}
 		if d.unreadable {
 			err = errors.Join(err, fmt.Errorf("store: read %s at offset %d: %w", w.path(d.from), d.from, syscall.EIO))
-		} else if r.s.flags.has(flagNotWritable) {
+		} else if r.flags.has(flagNotWritable) {
 			continue
-		} else if buryErr := w.bury(d); !diskFull(buryErr) { // without room for the copy a later pass tries again
-			err = errors.Join(err, buryErr)
+		} else if markErr := w.markLost(d); !diskFull(markErr) { // without room for the copy a later pass tries again
+			err = errors.Join(err, markErr)
 		}
 	}
 	r.awaitReplica(a)
 	return err
 }
 
-// patchQueues writes entries. The caller holds writeMu.
+// patchQueues writes entries. The caller holds the lock of the queues.
 func (r *repairer) patchQueues(patches []entryPatch) (err error) {
 	byQueue := make(map[queueKey][]entryPatch)
 	for _, p := range patches {
 		byQueue[p.queueKey] = append(byQueue[p.queueKey], p)
 	}
 	for k, patches := range byQueue {
-		cq := r.s.queues.find(k.topic, k.queueID)
+		cq := r.queues.lookup(k.topic, k.queueID)
 		if cq == nil {
 			continue // a topic that Java's broker deleted
 		}
 		all := len(patches)
 		patches = slices.DeleteFunc(patches, func(p entryPatch) bool {
-			return p.index < cq.firstStored() || p.index >= cq.maxOffset.Load()
+			return p.index < cq.indexes().from || p.index >= cq.indexes().to
 		})
 		if len(patches) < all {
-			r.s.log.Error("records lie outside their queue; unless their topic was deleted, stop the broker and run "+
-				r.s.o.toolCommand("repair"), "topic", k.topic, "queueId", k.queueID, "records", all-len(patches))
+			r.o.Log.Error("records lie outside their queue; unless their topic was deleted, stop the broker and run "+
+				r.o.toolCommand("repair"), "topic", k.topic, "queueId", k.queueID, "records", all-len(patches))
 		}
 		if len(patches) == 0 {
 			continue
 		}
-		if patchErr := cq.patch(patches); patchErr != nil {
+		if patchErr := cq.overwrite(patches); patchErr != nil {
 			err = errors.Join(err, patchErr)
 			continue
 		}
-		cq.minOffset.Store(min(cq.minOffset.Load(), patches[0].index))
-		cq.renumber()
 		r.rebuiltEntries.Add(int64(len(patches)))
-		r.s.log.Warn("damaged queue entries rebuilt from the commit log", "dir", cq.mfq.dir, "topic", k.topic,
+		r.o.Log.Warn("damaged queue entries rebuilt from the commit log", "topic", k.topic,
 			"queueId", k.queueID, "queueOffset", patches[0].entry.base, "entries", len(patches))
 	}
 	return err
-}
-
-// patch overwrites entries, durably. It writes to the files, because their mappings may be read-only. A reader that sees
-// half of an entry takes it for damaged and waits for its turn to repair.
-func (cq *consumeQueue) patch(patches []entryPatch) error {
-	for len(patches) > 0 {
-		mf := cq.mfq.find(patches[0].index * cq.unit)
-		if mf == nil {
-			return errStoreChanged
-		}
-		err := editFile(mf.fs, mf.path, func(f vfs.File) error {
-			var b [batchEntryBytes]byte
-			for ; len(patches) > 0 && mf.contains(patches[0].index*cq.unit); patches = patches[1:] {
-				patches[0].entry.put(b[:])
-				if _, err := f.WriteAt(b[:cq.unit], patches[0].index*cq.unit-mf.fileFrom); err != nil {
-					return err
-				}
-			}
-			return f.Truncate(mf.size) // in case the file has lost its end
-		})
-		if err != nil {
-			return fmt.Errorf("store: repair %s: %w", mf.path, err)
-		}
-	}
-	return nil
 }

@@ -12,10 +12,6 @@ import (
 	"skylark/internal/clock"
 )
 
-// RepairSource fetches n bytes of the CommitLog, at most 1 MiB, from replicas that have the same range in the same epoch.
-// It offers the copy of each to accept, always in the same order, until that returns true. Otherwise it fails.
-type RepairSource func(ctx context.Context, from PhyOffset, n int, accept func([]byte) bool) error
-
 // ErrNoReplica is what a RepairSource answers when the broker neither has nor expects a replica.
 var ErrNoReplica = errors.New("store: there is no replica")
 
@@ -36,24 +32,27 @@ type wantedRange struct {
 	until int64 // consumers wait for it up to this time of clock.Steady
 }
 
-// SetRepairSource has damaged parts of the log fetched from replicas.
-func (s *MessageStore) SetRepairSource(source RepairSource) {
-	s.repairs.mu.Lock()
-	defer s.repairs.mu.Unlock()
-	s.repairs.source = source
+// replicaSource is store.RepairSource.
+type replicaSource func(ctx context.Context, from PhyOffset, n int, accept func([]byte) bool) error
+
+// setSource says where the replicas are.
+func (r *repairer) setSource(source replicaSource) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.source = source
 }
 
 // awaitReplica notes the damage that an audit has found.
 func (r *repairer) awaitReplica(a *audit) {
 	for _, d := range a.damage {
-		r.want(wantedRange{d.offsetRange, clock.Steady(r.s.o.Clock) + replicaPatience.Milliseconds()})
+		r.want(wantedRange{d.offsetRange, clock.Steady(r.o.Clock) + replicaPatience.Milliseconds()})
 	}
 }
 
 // remember notes older tombstones, for which nobody waits.
 func (r *repairer) remember(lost []lostRecord) {
 	for _, l := range lost {
-		if size := r.s.cl.files.fileSize; size-l.to%size == codec.BlankRecordBytes {
+		if size := r.cl.files.fileSize; size-l.to%size == codec.BlankRecordBytes {
 			l.to += codec.BlankRecordBytes // the original blank may have been longer
 		}
 		r.want(wantedRange{offsetRange: l.offsetRange})
@@ -70,7 +69,7 @@ func (r *repairer) want(w wantedRange) {
 		r.wanted = slices.Delete(r.wanted, 0, 1)
 	}
 	r.wanted = append(r.wanted, w)
-	r.s.scrub.wake()
+	r.wake()
 }
 
 func (r *repairer) isWanted(in offsetRange) bool {
@@ -86,7 +85,7 @@ func (r *repairer) awaited(in offsetRange) bool {
 	if r.source == nil || len(r.wanted) == 0 {
 		return false
 	}
-	now := clock.Steady(r.s.o.Clock)
+	now := clock.Steady(r.o.Clock)
 	return slices.ContainsFunc(r.wanted, func(w wantedRange) bool { return now < w.until && w.overlaps(in) })
 }
 
@@ -99,7 +98,7 @@ func (r *repairer) forget(in offsetRange) {
 
 // restore asks the replicas for the wanted ranges that overlap in. It returns whether any is still wanted.
 func (r *repairer) restore(in offsetRange) (left bool) {
-	r.forget(offsetRange{0, int64(r.s.cl.minOffset())})
+	r.forget(offsetRange{0, int64(r.cl.minOffset())})
 	r.mu.Lock()
 	source, wanted := r.source, slices.Clone(r.wanted)
 	r.mu.Unlock()
@@ -112,7 +111,7 @@ func (r *repairer) restore(in offsetRange) (left bool) {
 			continue
 		}
 		left = true
-		r.s.log.Debug("no replica has repaired the commit log", "phyOffset", w.from, "err", err)
+		r.o.Log.Debug("no replica has repaired the commit log", "phyOffset", w.from, "err", err)
 		if errors.Is(err, ErrNoReplica) {
 			r.mu.Lock()
 			for i := range r.wanted {
@@ -128,9 +127,8 @@ func (r *repairer) restore(in offsetRange) (left bool) {
 }
 
 // restoreRange writes the first intact copy over a range and gives its records their entries again.
-func (r *repairer) restoreRange(source RepairSource, in offsetRange) error {
-	s := r.s
-	generation := s.queues.generation.Load()
+func (r *repairer) restoreRange(source replicaSource, in offsetRange) error {
+	generation := r.queues.version().Load()
 	if !r.isWanted(in) {
 		return nil // restored or cut meanwhile
 	}
@@ -145,23 +143,23 @@ func (r *repairer) restoreRange(source RepairSource, in offsetRange) error {
 			// Fetched before the lock is taken: the dispatch must not wait for the network.
 			part := offsetRange{p, min(in.to, p+maxFetchBytes)}
 			copied.peek(p, part.len())
-			if err := r.change(generation, func() error { return newLogWriter(&s.o).overwrite(part, copied) }); err != nil {
+			if err := r.change(generation, func() error { return newLogWriter(r.o).overwrite(part, copied) }); err != nil {
 				return err
 			}
 			generation++
 		}
 		r.forget(in)
 		r.restoredBytes.Add(in.len())
-		s.log.Warn("damaged part of the commit log restored from a replica", "file", copied.files.path(in.from),
+		r.o.Log.Warn("damaged part of the commit log restored from a replica", "file", copied.files.path(in.from),
 			"phyOffset", in.from, "sizeBytes", in.len())
-		return r.checkAll(offsetRange{in.from, min(in.to, int64(s.reput.where()))})
+		return r.checkAll(offsetRange{in.from, min(in.to, int64(r.dispatched()))})
 	}
 	return ErrCorrupt
 }
 
 // replicaLog reads the log of the replica behind the first skip ones, up to end.
-func (r *repairer) replicaLog(source RepairSource, skip int, end int64) *logReader {
-	log := newLogReader(&r.s.o, true)
+func (r *repairer) replicaLog(source replicaSource, skip int, end int64) *logReader {
+	log := newLogReader(r.o, true)
 	log.end = end
 	log.read = func(b []byte, offset int64) error {
 		for part := range slices.Chunk(b, maxFetchBytes) {
@@ -201,4 +199,12 @@ func (r *repairer) awaitsEntry(e cqEntry) bool {
 		return r.awaited(offsetRange{e.phyOffset, math.MaxInt64})
 	}
 	return r.awaited(offsetRange{e.phyOffset, e.end()})
+}
+
+// wake tells that a range is wanted from the replicas.
+func (r *repairer) wake() {
+	select {
+	case r.wakeup <- struct{}{}:
+	default:
+	}
 }

@@ -1,9 +1,9 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,11 +37,8 @@ type replication struct {
 	replicas Replicas
 	// watch hears that the log grew; nil while nobody copies it.
 	watch atomic.Pointer[func()]
-	tail  tailScan
 	// appendMu is held by AppendLog, so that nobody ends the store or the role in the middle of it. It comes before putLock.
 	appendMu sync.Mutex
-	copyTo   copyFile // this and pace are owned by the holder of appendMu
-	pace     copyPace
 }
 
 // SetReplicas makes puts wait for copies, from before Start on.
@@ -63,25 +60,6 @@ func (s *MessageStore) grew() {
 	}
 }
 
-// ReadLog is a piece of the CommitLog from an offset on, in one file, as readers see it: up to maxBytes, with one
-// reference that is the caller's (seg.Owner). false: there is nothing, because the log ends there or no file holds it.
-func (s *MessageStore) ReadLog(from PhyOffset, maxBytes int) (seg zerocopy.Segment, ok bool) {
-	mf := s.cl.files.find(int64(from))
-	if mf == nil || from >= s.cl.maxOffset() {
-		return seg, false
-	}
-	pos := int64(from) - mf.fileFrom
-	n := min(mf.readPosition()-pos, int64(maxBytes), int64(s.cl.maxOffset()-from))
-	if n <= 0 {
-		return seg, false
-	}
-	b, ok := mf.slice(pos, n)
-	if !ok {
-		return seg, false
-	}
-	return zerocopy.Segment{Bytes: b, Owner: mf}, true
-}
-
 // LogFileBytes is the length of a CommitLog file, which is the same on master and slave.
 func (s *MessageStore) LogFileBytes() int64 { return s.cl.files.fileSize }
 
@@ -90,14 +68,7 @@ func (s *MessageStore) LogFileBytes() int64 { return s.cl.files.fileSize }
 // ConfirmTo says so.
 func (s *MessageStore) Follow() {
 	s.flags.set(flagSlave, nil)
-	s.cl.following.Store(true)
-	s.cl.putLock.Lock()
-	defer s.cl.putLock.Unlock()
-	s.tail = tailScan{next: s.cl.wroteEnd(), storeTimestamp: s.cl.lastTimestamp}
-	s.cl.confirmLimit.Store(int64(s.tail.next))
-	if s.o.ConfirmedOnly {
-		s.cl.boundConfirmed(s.tail.next)
-	}
+	s.cl.follow()
 }
 
 // Following tells that the store is a slave's.
@@ -118,33 +89,12 @@ func (s *MessageStore) Lead() error {
 	if err := s.LimitDeletions(); err != nil {
 		return err
 	}
-	if err := s.numberQueues(); err != nil {
+	if err := s.queues.resumeNumbering(s.reput.where); err != nil {
 		return err
 	}
-	if err := s.copyTo.close(); err != nil {
-		s.log.Warn("file of the log not closed", "err", err) // what was written is in its pages, a flush tells of failures
-	}
-	s.cl.bulk.Store(false)
-	s.cl.confirmLimit.Store(math.MaxInt64)
-	s.cl.following.Store(false)
+	s.cl.lead()
 	s.flags.clear(flagSlave)
-	s.cl.populate.wake()
 	return nil
-}
-
-// numberQueues has the queues number messages behind all that the log has.
-func (s *MessageStore) numberQueues() (err error) {
-	s.queues.writeMu.Lock()
-	defer s.queues.writeMu.Unlock()
-	s.cl.stopPuts(func() {
-		for _, cq := range s.queues.all() {
-			_, end := cq.bounds()
-			cq.next.Store(end)
-		}
-		err = s.queues.numberOn(s.reput.where())
-		s.cl.lastTimestamp = max(s.cl.lastTimestamp, s.tail.storeTimestamp)
-	})
-	return err
 }
 
 // CutTail cuts what a slave got of a last record that is not whole, which nobody was shown, and gives the end of the log.
@@ -163,49 +113,22 @@ func (s *MessageStore) cutTail() (PhyOffset, error) {
 	if err := s.cl.files.commit(); err != nil {
 		return 0, err
 	}
-	end := s.tail.next
+	end, cut := PhyOffset(s.cl.recordBoundary()), s.cl.cutInPlace
+	if last := s.cl.files.last(); last != nil && int64(end) < last.fileFrom {
+		cut = s.TruncateLog
+	}
 	if wrote := s.cl.wroteEnd(); end >= wrote {
 		end = wrote
-	} else if err := s.cutInPlace(end); err != nil {
+	} else if err := cut(end); err != nil {
 		return 0, err
 	}
-	if s.o.FlushDiskType == SyncFlush {
+	if s.o.syncFlush {
 		if err := s.cl.files.flush(0); err != nil {
 			return 0, err
 		}
 	}
 	s.reput.wake()
 	return end, nil
-}
-
-// cutInPlace takes back the last bytes of the last file, which are committed and were shown to nobody.
-func (s *MessageStore) cutInPlace(end PhyOffset) error {
-	q := s.cl.files
-	mf := q.last()
-	if int64(end) < mf.fileFrom {
-		return s.TruncateLog(end)
-	}
-	s.cl.putLock.Lock()
-	defer s.cl.putLock.Unlock()
-	q.flushMu.Lock()
-	defer q.flushMu.Unlock()
-	q.commitMu.Lock()
-	defer q.commitMu.Unlock()
-	pos, wrote := int64(end)-mf.fileFrom, mf.wrotePosition.Load()
-	s.log.Info("what there is of the last record is cut", "phyOffset", end, "bytes", wrote-pos)
-	mf.wrotePosition.Store(pos)
-	mf.flushedPosition.Store(min(pos, mf.flushedPosition.Load()))
-	q.flushedWhere.Store(min(int64(end), q.flushedWhere.Load()))
-	q.committedWhere.Store(int64(end)) // also of a file without a buffer: it had committed all of it
-	s.cl.wasCut()
-	if mf.buffered {
-		mf.committedPosition.Store(pos)
-		if _, err := mf.out.WriteAt(make([]byte, wrote-pos), pos); err != nil {
-			return fmt.Errorf("store: clear %s from %d: %w", mf.path, pos, err)
-		}
-		return nil
-	}
-	return mf.zero(pos, wrote)
 }
 
 // ConfirmTo is a bound of what consumers are shown, besides what is there, on a master and on a slave: in a group with
@@ -219,10 +142,8 @@ func (s *MessageStore) ConfirmTo(p PhyOffset) {
 func (s *MessageStore) durableOnReplicas(end PhyOffset, timeout time.Duration, done func(PutStatus)) bool {
 	w := &jointWait{done: done}
 	w.left.Store(2)
-	if c, ok := s.cl.flusher.(*commitRealTimeService); ok {
-		c.hurry()
-	}
-	flushed := s.cl.flusher.durable(end, timeout, w.flushed)
+	s.cl.hurryCommit()
+	flushed := s.cl.flusher.durable(end, timeout, putWaiter(w.flushed))
 	copied := s.replicas.Copied(end, w.copied)
 	switch {
 	case flushed && copied:
@@ -259,4 +180,51 @@ func (w *jointWait) leave() {
 		status = PutStatus(w.disk.Load())
 	}
 	w.done(status)
+}
+
+// AppendLog puts bytes of the master's log behind ours (Java CommitLog.appendData). at is where they start there: the end
+// of our log, or, without a log, the start of a file. They may end within a record but not cross a file. One goroutine
+// calls it. It waits for a file that has to be made, and for the page cache. Errors: ErrLogGap, ErrForeignLog (nothing of
+// the foreign record is shown to anybody), ErrNotWritable when the disk is full or failed, and those of a write, after
+// which the piece may be given again.
+//
+//	per piece   one copy or, while it catches up, one write; one lock that nobody else wants, no allocation
+//	per record  28 bytes of it read to find the next and to compare its offset
+func (s *MessageStore) AppendLog(at PhyOffset, b []byte) error {
+	s.appendMu.Lock()
+	defer s.appendMu.Unlock()
+	if !s.Following() {
+		return ErrNotSlave
+	}
+	if err := s.cl.appendCopy(at, b); err != nil {
+		return err
+	}
+	s.reput.wake()
+	s.grew()
+	return nil
+}
+
+// stopCopying waits for an AppendLog under way; further ones are refused by now.
+func (s *MessageStore) stopCopying() error {
+	s.appendMu.Lock()
+	defer s.appendMu.Unlock()
+	if err := s.cl.endBulkCopy(); err != nil {
+		return fmt.Errorf("store: %w", err)
+	}
+	return nil
+}
+
+// ReadLog is a piece of the CommitLog from an offset on, in one file, as readers see it: up to maxBytes, with one
+// reference that is the caller's (seg.Owner). false: there is nothing, because the log ends there or no file holds it.
+func (s *MessageStore) ReadLog(from PhyOffset, maxBytes int) (seg zerocopy.Segment, ok bool) {
+	return s.cl.readBytes(from, maxBytes)
+}
+
+// RepairSource fetches n bytes of the CommitLog, at most 1 MiB, from replicas that have the same range in the same epoch.
+// It offers the copy of each to accept, always in the same order, until that returns true. Otherwise it fails.
+type RepairSource func(ctx context.Context, from PhyOffset, n int, accept func([]byte) bool) error
+
+// SetRepairSource has damaged parts of the log fetched from replicas.
+func (s *MessageStore) SetRepairSource(source RepairSource) {
+	s.repairs.setSource(replicaSource(source))
 }

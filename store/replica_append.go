@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 
 	"skylark/codec"
 	"skylark/internal/vfs"
@@ -100,74 +101,60 @@ func (c *copyFile) close() error {
 	return err
 }
 
-// AppendLog puts bytes of the master's log behind ours (Java CommitLog.appendData). at is where they start there: the end
-// of our log, or, without a log, the start of a file. They may end within a record but not cross a file. One goroutine
-// calls it. It waits for a file that has to be made, and for the page cache. Errors: ErrLogGap, ErrForeignLog (nothing of
-// the foreign record is shown to anybody), ErrNotWritable when the disk is full or failed, and those of a write, after
-// which the piece may be given again.
-//
-//	per piece   one copy or, while it catches up, one write; one lock that nobody else wants, no allocation
-//	per record  28 bytes of it read to find the next and to compare its offset
-func (s *MessageStore) AppendLog(at PhyOffset, b []byte) error {
-	s.appendMu.Lock()
-	defer s.appendMu.Unlock()
-	if !s.Following() {
-		return ErrNotSlave
-	}
-	if why := s.flags.refusal(flagsThatStopCopies); why != nil {
+// appendCopy is MessageStore.AppendLog. One goroutine at a time calls it, or changes the role or the end of the log.
+func (cl *commitLog) appendCopy(at PhyOffset, b []byte) error {
+	if why := cl.flags.refusal(flagsThatStopCopies); why != nil {
 		return why
 	}
 	if len(b) == 0 {
 		return nil
 	}
-	mf, err := s.copyRoom(at, len(b))
+	mf, err := cl.copyRoom(at, len(b))
 	if err != nil {
 		return err
 	}
 	pos := int64(at) - mf.fileFrom
-	bulk := s.cl.bulk.Load() && !mf.buffered
+	bulk := cl.bulk.Load() && !mf.buffered
 	if bulk {
 		mf.claim(pos + int64(len(b)))
-		if err := s.copyTo.writeAt(mf, pos, b); err != nil {
-			return s.copyFailed(mf, pos, int64(len(b)), err)
+		if err := cl.copyTo.writeAt(mf, pos, b); err != nil {
+			return cl.copyFailed(mf, pos, int64(len(b)), err)
 		}
 	}
-	s.cl.putLock.Lock()
-	err = s.showPiece(mf, pos, b, bulk)
-	s.cl.putLock.Unlock()
+	cl.putLock.Lock()
+	err = cl.showPiece(mf, pos, b, bulk)
+	cl.putLock.Unlock()
 	if err != nil {
 		return err
 	}
-	if next := s.pace.took(len(b), bulk, s.o.Clock.Millis); next != bulk && !mf.buffered {
-		s.cl.bulk.Store(next)
-		s.cl.populate.wake()
+	cl.flusher.appended()
+	if next := cl.pace.took(len(b), bulk, cl.o.Clock.Millis); next != bulk && !mf.buffered {
+		cl.bulk.Store(next)
+		cl.populate.wake()
 		if !next {
-			return s.copyTo.close()
+			return cl.copyTo.close()
 		}
 	}
-	s.cl.flusher.appended()
-	s.reput.wake()
-	s.grew()
 	return nil
 }
 
 // copyFailed takes back what a failed write may have left behind the end of the log, where a recovery would take it for
 // records (see mappedFile). The piece may be sent again.
-func (s *MessageStore) copyFailed(mf *mappedFile, pos, n int64, err error) error {
-	s.o.Listener.WriteError(err)
+func (cl *commitLog) copyFailed(mf *mappedFile, pos, n int64, err error) error {
+	cl.o.WriteError(err)
 	if zero := mf.zero(pos, pos+n); zero != nil {
 		err = errors.Join(err, zero)
-		s.logFailed(err)
+		cl.fail(err)
 	}
 	return err
 }
 
 // copyRoom is the file to which n bytes at an offset go; it waits until it is made.
-func (s *MessageStore) copyRoom(at PhyOffset, n int) (*mappedFile, error) {
+func (cl *commitLog) copyRoom(at PhyOffset, n int) (*mappedFile, error) {
 	for {
-		s.cl.putLock.Lock()
-		mf, roll, err := s.cl.fileAt(int64(at))
-		s.cl.putLock.Unlock()
+		cl.putLock.Lock()
+		mf, roll, err := cl.fileAt(int64(at))
+		cl.putLock.Unlock()
 		switch {
 		case err != nil:
 			return nil, err
@@ -178,31 +165,31 @@ func (s *MessageStore) copyRoom(at PhyOffset, n int) (*mappedFile, error) {
 			}
 			return mf, nil
 		}
-		if err := s.cl.alloc.wait(roll.from); err != nil {
+		if err := cl.alloc.wait(roll.from); err != nil {
 			return nil, fmt.Errorf("%w: %w", errNoFile, err)
 		}
 	}
 }
 
 // showPiece makes a piece, which is written already or is not, the end of the log. The caller holds the put lock.
-func (s *MessageStore) showPiece(mf *mappedFile, pos int64, b []byte, written bool) (err error) {
+func (cl *commitLog) showPiece(mf *mappedFile, pos int64, b []byte, written bool) (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	end := pos + int64(len(b))
 	if end == mf.size {
 		mf.contentEnd = end // published by wrotePosition
 	}
 	if !written {
-		if err := s.cl.write(mf, pos, b, s.tail.storeTimestamp); err != nil {
+		if err := cl.write(mf, pos, b, cl.tail.storeTimestamp); err != nil {
 			return err
 		}
 	} else {
 		mf.wrotePosition.Store(end)
-		s.cl.populate.passed(mf.fileFrom + end)
+		cl.populate.passed(mf.fileFrom + end)
 	}
-	err = s.tail.scan(mf, pos, b)
-	mf.storeTimestamp.Store(s.tail.storeTimestamp)
-	s.cl.lastTimestamp = max(s.cl.lastTimestamp, s.tail.storeTimestamp)
-	s.cl.confirmLimit.Store(int64(s.tail.next))
+	err = cl.tail.scan(mf, pos, b)
+	mf.storeTimestamp.Store(cl.tail.storeTimestamp)
+	cl.lastTimestamp = max(cl.lastTimestamp, cl.tail.storeTimestamp)
+	cl.confirmLimit.Store(int64(cl.tail.next))
 	return err
 }
 
@@ -279,12 +266,38 @@ func recordPlace(b []byte) (p PhyOffset, storeTimestamp int64) {
 	return PhyOffset(be.Uint64(b[28:])), int64(be.Uint64(b[at:]))
 }
 
-// stopCopying waits for an AppendLog under way; further ones are refused by now.
-func (s *MessageStore) stopCopying() error {
-	s.appendMu.Lock()
-	defer s.appendMu.Unlock()
-	if err := s.copyTo.close(); err != nil {
-		return fmt.Errorf("store: %w", err)
+// follow makes the log a copy of a master's. No put is under way.
+func (cl *commitLog) follow() {
+	cl.following.Store(true)
+	cl.putLock.Lock()
+	defer cl.putLock.Unlock()
+	cl.tail = tailScan{next: cl.wroteEnd(), storeTimestamp: cl.lastTimestamp}
+	cl.confirmLimit.Store(int64(cl.tail.next))
+	if cl.o.ConfirmedOnly {
+		cl.boundConfirmed(cl.tail.next)
 	}
-	return nil
+}
+
+// lead ends follow. The log ends with a whole record.
+func (cl *commitLog) lead() {
+	if err := cl.endBulkCopy(); err != nil {
+		cl.o.Log.Warn("file of the log not closed", "err", err) // what was written is in its pages, a flush tells of failures
+	}
+	cl.confirmLimit.Store(math.MaxInt64)
+	cl.following.Store(false)
+	cl.populate.wake()
+}
+
+// endBulkCopy goes back to writing through the mapping.
+func (cl *commitLog) endBulkCopy() error {
+	cl.bulk.Store(false)
+	return cl.copyTo.close()
+}
+
+// boundConfirmed has nothing shown behind p that is not confirmed anew: the log ends there, or is somebody else's from
+// there on.
+func (cl *commitLog) boundConfirmed(p PhyOffset) {
+	if to := cl.confirmTo.Load(); to > int64(p) {
+		cl.confirmTo.Store(int64(p))
+	}
 }

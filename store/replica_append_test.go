@@ -82,7 +82,7 @@ func TestLeadPopulatesAhead(t *testing.T) {
 	copyLog(t, master, s, 0, 5000, rand.New(rand.NewPCG(5, 5)))
 	awaitDispatch(t, s)
 	require.NoError(t, s.Lead())
-	require.Nil(t, s.copyTo.f)
+	require.Nil(t, s.cl.copyTo.f)
 	require.Eventually(t, func() bool { return s.CanAppend(1024) }, testWait, testTick)
 	mustPut(t, s, testMessage("T", 0, "mine"))
 	require.Zero(t, s.WriterPageFaults())

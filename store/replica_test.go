@@ -178,7 +178,7 @@ func TestDropLog(t *testing.T) {
 	awaitDispatch(t, s)
 	require.NoError(t, s.DropLog(true))
 	require.Zero(t, s.MaxPhyOffset())
-	require.Empty(t, s.queues.all())
+	require.Empty(t, fileQueues(s).all())
 	require.ErrorIs(t, s.AppendLog(from+5, []byte{1}), ErrLogGap)
 	copyLog(t, master, s, from, 3000, rnd)
 	require.Equal(t, master.MaxPhyOffset(), s.MaxPhyOffset())

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -28,7 +27,7 @@ const (
 // flushed.
 //
 //	per message  one parse in place, one lookup without lock, 20 bytes copied; nothing allocated, no system call
-//	per run      one lock (consumeQueueTable.writeMu), one call of Listener.Arrived, one wake-up of the index
+//	per run      one lock (that of the queues), one call of Listener.Arrived, one wake-up of the index
 //
 // Java looks every millisecond, so a message waits half of that on average. Here whoever puts dispatches what it has put,
 // an event loop at the end of its turn (assist), as long as that takes no waiting: two goroutine switches a message are
@@ -38,14 +37,15 @@ const (
 // A write that fails, because the disk is full, is repeated every second for ever: puts are refused meanwhile (flag
 // "logics queue error"), and no message is left out. Java gives up after 30 tries and loses the entry.
 type reputMessageService struct {
-	o     *Options
+	o     *settings
 	log   *slog.Logger
 	cl    *commitLog
-	table *consumeQueueTable
+	table queueStore
 	index *indexService
 	flags *runningFlags
 	// wrote is called after entries were written.
-	wrote func()
+	wrote   func()
+	arrived func([]Arrival) // Listener.Arrived
 
 	position   atomic.Int64 // every record before it has its entry
 	needs      atomic.Int64 // end of the next record, when what may be shown ended within it
@@ -57,10 +57,9 @@ type reputMessageService struct {
 	record   dispatchRecord
 	pending  bool // record is parsed and has no entry yet
 	arrivals []Arrival
-	// lightDispatch: see Options.lightDispatch.
-	lightDispatch bool
-	limit         int  // records of the run at most
-	mayWait       bool // for the disk, to make files and pages ready
+	added    addedFunc // noteArrival, bound once
+	limit    int       // records of the run at most
+	mayWait  bool      // for the disk, to make files and pages ready
 
 	signal  dirtySignal
 	started bool
@@ -68,12 +67,14 @@ type reputMessageService struct {
 	done    chan struct{}
 }
 
-func newReputMessageService(o *Options, cl *commitLog, table *consumeQueueTable, flags *runningFlags,
-) *reputMessageService {
-	return &reputMessageService{o: o, log: o.Log, cl: cl, table: table, flags: flags, wrote: func() {},
-		lightDispatch: o.lightDispatch(), walker: logWalker{cl: cl, o: o},
+func newReputMessageService(o *settings, cl *commitLog, table queueStore, flags *runningFlags,
+	arrived func([]Arrival)) *reputMessageService {
+	s := &reputMessageService{o: o, log: o.Log, cl: cl, table: table, flags: flags, wrote: func() {},
+		arrived: arrived, walker: cl.walkFrom(0),
 		arrivals: make([]Arrival, 0, maxRunRecords), signal: newDirtySignal(),
 		stop: make(chan struct{}), done: make(chan struct{})}
+	s.added = s.noteArrival
+	return s
 }
 
 // recovered has the dispatch begin at phyOffset; recovery gave everything before its entry. lastTimestamp is the store time
@@ -151,12 +152,12 @@ func (s *reputMessageService) assist() {
 
 // assistRun is one run of assist; false: the rest has to wait for something. The caller holds mu.
 func (s *reputMessageService) assistRun() bool {
-	if s.walker.at < s.walker.written || !s.table.writeMu.TryLock() {
+	if s.walker.at < s.walker.written || !s.table.TryLock() {
 		return false
 	}
 	s.limit, s.mayWait = maxAssistRecords, false
 	err := s.writeEntries(s.cl.confirmOffset())
-	s.table.writeMu.Unlock()
+	s.table.Unlock()
 	s.announce()
 	return err == nil
 }
@@ -166,9 +167,9 @@ func (s *reputMessageService) assistRun() bool {
 func (s *reputMessageService) dispatchRun() error {
 	s.limit, s.mayWait = maxRunRecords, true
 	end := s.cl.confirmOffset()
-	s.table.writeMu.Lock()
+	s.table.Lock()
 	err := s.writeEntries(end)
-	s.table.writeMu.Unlock()
+	s.table.Unlock()
 	s.announce()
 	return err
 }
@@ -177,7 +178,7 @@ func (s *reputMessageService) dispatchRun() error {
 func (s *reputMessageService) announce() {
 	if len(s.arrivals) > 0 {
 		defer vfs.CatchFault(vfs.ArmFault(), nil)
-		s.o.Listener.Arrived(s.arrivals)
+		s.arrived(s.arrivals)
 		clear(s.arrivals) // no references into the log
 		s.wrote()
 	}
@@ -204,8 +205,10 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 			s.record.setTagsCode(s.o)
 			s.pending, s.walker.stay = true, true
 		}
-		if err := s.writeEntry(&s.record); err != nil {
-			return err
+		if s.record.consumable() {
+			if err := s.table.add(&s.record, s.mayWait, s.added); err != nil {
+				return err
+			}
 		}
 		s.pending = false
 		s.dispatched.Store(s.record.storeTimestamp)
@@ -215,38 +218,23 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 	return nil
 }
 
-func (s *reputMessageService) writeEntry(d *dispatchRecord) error {
-	if !d.consumable() {
-		return nil
+// noteArrival notes an entry of the current record for Listener.Arrived.
+func (s *reputMessageService) noteArrival(cq *queueHead, offset int64) {
+	d := &s.record
+	a := Arrival{Topic: cq.topic, QueueID: cq.queueID, QueueOffset: QueueOffset(offset), TagsCode: d.tagsCode,
+		StoreTimestamp: d.storeTimestamp, Properties: d.properties}
+	if cq.kind == batchKind {
+		a.QueueOffset += QueueOffset(innerCount(d.properties)) - 1
+		a.TagsUnknown = d.tagsCode == 0 && d.sysFlag&codec.SysFlagInnerBatch != 0
 	}
-	cq, err := s.table.put(d, s.mayWait)
-	if s.lightDispatch && err == nil {
-		err = s.table.putLight(d, s.mayWait, &s.arrivals)
-	}
-	switch {
-	case errors.Is(err, errQueueOrder) || errors.Is(err, errTopicName):
-		s.log.Error("record left out of its queue", "phyOffset", d.phyOffset, "err", err)
-		return nil
-	case err != nil:
-		return err
-	}
-	if cq != nil {
-		a := Arrival{Topic: cq.topic, QueueID: d.queueID, QueueOffset: d.queueOffset, TagsCode: d.tagsCode,
-			StoreTimestamp: d.storeTimestamp, Properties: d.properties}
-		if cq.batch != nil {
-			a.QueueOffset += QueueOffset(innerCount(d.properties)) - 1
-			a.TagsUnknown = d.tagsCode == 0 && d.sysFlag&codec.SysFlagInnerBatch != 0
-		}
-		s.arrivals = append(s.arrivals, a)
-	}
-	return nil
+	s.arrivals = append(s.arrivals, a)
 }
 
 // pause waits after a failed write until the next try; false at the stop.
 func (s *reputMessageService) pause(err error) bool {
 	if s.flags.set(flagLogicsQueueError, err) {
 		s.log.Error("ConsumeQueue cannot be written; puts are refused until it can", "err", err)
-		s.o.Listener.WriteError(err)
+		s.o.WriteError(err)
 	}
 	again := make(chan struct{})
 	t := s.o.Clock.AfterFunc(reputRetryInterval, func() { close(again) })
@@ -266,4 +254,14 @@ func (s *reputMessageService) close() int64 {
 		<-s.done
 	}
 	return s.behind()
+}
+
+// cut takes the dispatch back to p if it was further. The caller holds mu.
+func (s *reputMessageService) cut(p PhyOffset) {
+	s.walker.seek(s.walker.at)
+	s.needs.Store(0)
+	if s.walker.at > p || p == 0 {
+		s.walker.at, s.pending = p, false
+		s.position.Store(int64(p))
+	}
 }

@@ -40,15 +40,14 @@ func benchStore(tb testing.TB, index bool) *MessageStore {
 
 // secondDispatch is a dispatch of the log of s into queues of its own.
 func secondDispatch(tb testing.TB, s *MessageStore) *reputMessageService {
-	o := s.o
-	o.RootDir = tb.TempDir()
-	table := newConsumeQueueTable(&o, s.cl, newQueueCheckpoint(o.FS, o.RootDir))
-	r := newReputMessageService(&o, s.cl, table, &s.flags)
-	r.index = newIndexService(&o, s.cl, &s.flags, s.checkpoint, r.where)
-	table.index = r.index
+	options := DefaultOptions(tb.TempDir())
+	o := options.settings()
+	table := newConsumeQueueTable(o, s.cl, s.checkpoint, s.index.marks)
+	r := newReputMessageService(o, s.cl, table, &s.flags, options.Listener.Arrived)
+	r.index = newIndexService(o, s.cl, &s.flags, s.checkpoint, r.where)
 	tb.Cleanup(func() {
 		r.walker.release()
-		table.each(func(cq *consumeQueue) { cq.mfq.close() })
+		table.close()
 	})
 	return r
 }

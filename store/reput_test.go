@@ -229,7 +229,7 @@ func TestDispatchAllocatesNothing(t *testing.T) {
 	for r.behind() > 0 {
 		require.NoError(t, r.dispatchRun())
 	}
-	r.table.each(func(cq *consumeQueue) {
+	r.table.(*consumeQueueTable).each(func(cq *consumeQueue) {
 		require.Equal(t, s.MaxOffset(cq.topic, cq.queueID), QueueOffset(cq.maxOffset.Load()))
 	})
 }

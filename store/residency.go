@@ -137,3 +137,9 @@ func (c *residencyCache) chunks(size int64) []residencyChunk {
 func (mf *mappedFile) willNeed(pos, n int64) error {
 	return mf.view.Load().mapping.Advise(pos, n, vfs.AdviseWillNeed)
 }
+
+// readWithin tells whether the chunk at pos was read from the disk in the last seconds.
+func (c *residencyCache) readWithin(mf *mappedFile, pos, nowMillis int64, seconds uint32) bool {
+	asked := c.chunks(mf.size)[pos/residencyChunkBytes].asked.Load()
+	return asked != 0 && uint32(nowMillis/1000)-asked <= seconds
+}

@@ -4,24 +4,10 @@ import (
 	"fmt"
 	"path"
 	"strconv"
-	"sync/atomic"
 )
 
-// diskRatio is the used share of the partition of a directory, 0..1; -1 if it cannot be told.
-func (s *MessageStore) diskRatio(dir string) float64 {
-	usage, err := s.fs.Usage(dir)
-	if ignoreNotExist(err) == nil && err != nil {
-		usage, err = s.fs.Usage(s.o.RootDir) // no queue was made yet
-	}
-	if err != nil {
-		s.log.Error("disk usage unknown", "dir", dir, "err", err)
-		return -1
-	}
-	return usage.UsedRatio
-}
-
 // CommitLogDiskRatio is the used share of the CommitLog's partition, 0..1, -1 if it cannot be told.
-func (s *MessageStore) CommitLogDiskRatio() float64 { return s.diskRatio(s.o.CommitLogDir) }
+func (s *MessageStore) CommitLogDiskRatio() float64 { return s.clean.diskRatio(s.o.CommitLogDir) }
 
 // RuntimeInfo is the store's part of GET_BROKER_RUNTIME_INFO under Java's keys (StoreStatsService.getRuntimeInfo,
 // DefaultMessageStore.getRuntimeInfo).
@@ -31,7 +17,7 @@ func (s *MessageStore) RuntimeInfo() map[string]string {
 	puts, bytes := st.putMessages.Load(), st.putBytes.Load()
 	average := float64(bytes) / float64(max(puts, 1))
 	logRatio := strconv.FormatFloat(s.CommitLogDiskRatio(), 'g', -1, 64)
-	queueRatio := s.diskRatio(path.Join(s.o.RootDir, consumeQueueDirName))
+	queueRatio := s.clean.diskRatio(path.Join(s.o.RootDir, consumeQueueDirName))
 	info := map[string]string{
 		"bootTimestamp":            strconv.FormatInt(st.startMillis, 10),
 		"runtime":                  st.uptime(s.o.Clock.Millis()),
@@ -64,10 +50,8 @@ func (s *MessageStore) RuntimeInfo() map[string]string {
 		"remainHowManyDataToFlush":               bytesText(s.cl.remainToFlush()),
 		"writerPageFaults":                       strconv.FormatInt(s.WriterPageFaults(), 10), // ours
 	}
-	for key, counter := range map[string]*atomic.Int64{"scrubPasses": &s.scrub.passes, "scrubOffset": &s.scrub.position,
-		"damagedRecords": &s.repairs.damagedRecords, "restoredLogBytes": &s.repairs.restoredBytes,
-		"rebuiltQueueEntries": &s.repairs.rebuiltEntries} { // ours
-		info[key] = strconv.FormatInt(counter.Load(), 10)
+	for key, counter := range s.scrub.counters() { // ours
+		info[key] = strconv.FormatInt(counter, 10)
 	}
 	if s.cl.pool != nil {
 		info["remainHowManyDataToCommit"] = bytesText(s.cl.remainToCommit())

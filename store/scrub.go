@@ -27,42 +27,32 @@ const (
 // scrubService reads the whole log again and again at ScrubBytesPerSecond, compares it with queues and index, and has
 // the repairer mend what differs. Beside that it keeps asking the replicas for lost records.
 type scrubService struct {
-	s       *MessageStore
-	wakeup  chan struct{}
+	repairs *repairer
+	index   *indexService
 	running sync.WaitGroup
 
 	passes, position atomic.Int64
 }
 
-func newScrubService(s *MessageStore) *scrubService {
-	return &scrubService{s: s, wakeup: make(chan struct{}, 1)}
+func newScrubService(repairs *repairer, x *indexService) *scrubService {
+	return &scrubService{repairs: repairs, index: x}
 }
 
 func (c *scrubService) start() {
 	c.running.Go(c.restoreLost)
-	if c.s.o.ScrubBytesPerSecond > 0 {
-		c.running.Go(c.run)
-	}
+	c.running.Go(c.run)
 }
 
 // close waits for the goroutines, which end with the repairer.
 func (c *scrubService) close() { c.running.Wait() }
 
-// wake tells that a range is wanted from the replicas.
-func (c *scrubService) wake() {
-	select {
-	case c.wakeup <- struct{}{}:
-	default:
-	}
-}
-
 func (c *scrubService) restoreLost() {
-	r := c.s.repairs
+	r := c.repairs
 	for {
 		select {
 		case <-r.ctx.Done():
 			return
-		case <-c.wakeup:
+		case <-r.wakeup:
 		}
 		for delay := firstRestoreDelay; r.restore(offsetRange{0, math.MaxInt64}) && r.sleep(delay); {
 			delay = min(2*delay, maxRestoreDelay)
@@ -71,70 +61,99 @@ func (c *scrubService) restoreLost() {
 }
 
 func (c *scrubService) run() {
-	o, r := &c.s.o, c.s.repairs
-	for wait := min(scrubDelay, o.ScrubInterval); r.sleep(wait); {
+	o, r := c.repairs.o, c.repairs
+	for c.awaitRate() > 0 && r.sleep(min(scrubDelay, o.live().ScrubInterval)) {
 		began := o.Clock.Now()
-		if err := c.pass(o.ScrubBytesPerSecond); err != nil && r.ctx.Err() == nil {
-			c.s.log.Error("the scrubber could not check or repair everything", "err", err)
+		if err := c.pass(true); err != nil && r.ctx.Err() == nil {
+			o.Log.Error("the scrubber could not check or repair everything", "err", err)
 		}
-		wait = max(o.ScrubInterval-o.Clock.Now().Sub(began), min(scrubDelay, o.ScrubInterval))
+		for live := (*tuning)(nil); live != o.live(); {
+			live = o.live()
+			r.sleepUnless(live.outdated(), live.ScrubInterval-scrubDelay-o.Clock.Now().Sub(began))
+		}
 	}
 }
 
-// pass checks what is dispatched when it begins. A rate of 0 is no limit.
-func (c *scrubService) pass(bytesPerSecond int64) (failed error) {
-	s := c.s
-	cuts := s.cl.cuts.Load()
-	index := s.index.newAudit()
-	defer index.close()
-	at, end := int64(0), int64(s.reput.where())
-	for at < end && s.repairs.ctx.Err() == nil {
-		at = max(at, int64(s.cl.minOffset()))
-		reached, err := s.repairs.check(at, end, func(a *audit) {
-			c.throttle(a.log, bytesPerSecond, cuts)
+// awaitRate waits while the scrubber is switched off, and returns its rate; 0 if the store closes first.
+func (c *scrubService) awaitRate() int64 {
+	for {
+		live := c.repairs.o.live()
+		if live.ScrubBytesPerSecond > 0 {
+			return live.ScrubBytesPerSecond
+		}
+		select {
+		case <-live.outdated():
+		case <-c.repairs.ctx.Done():
+			return 0
+		}
+	}
+}
+
+// counters are the scrubber's and the repairer's figures for the runtime info.
+func (c *scrubService) counters() map[string]int64 {
+	r := c.repairs
+	return map[string]int64{"scrubPasses": c.passes.Load(), "scrubOffset": c.position.Load(),
+		"damagedRecords": r.damagedRecords.Load(), "restoredLogBytes": r.restoredBytes.Load(),
+		"rebuiltQueueEntries": r.rebuiltEntries.Load()}
+}
+
+// pass checks what is dispatched when it begins. Unless throttled it reads as fast as it can.
+func (c *scrubService) pass(throttled bool) (failed error) {
+	r := c.repairs
+	cuts := r.cl.cuts.Load()
+	keys := c.index.newAudit()
+	defer keys.close()
+	at, end := int64(0), int64(r.dispatched())
+	for at < end && r.ctx.Err() == nil {
+		at = max(at, int64(r.cl.minOffset()))
+		reached, err := r.check(at, end, func(a *audit) {
+			if throttled {
+				c.throttle(a.log, cuts)
+			}
 			a.visit = func(_ *codec.Record, d *dispatchRecord) bool {
-				index.check(d)
+				keys.check(d)
 				return a.end < at+scrubChunkBytes && len(a.damage) == 0
 			}
 		})
 		switch {
-		case s.cl.cuts.Load() != cuts:
+		case r.cl.cuts.Load() != cuts:
 			return failed // at is no record boundary any more
 		case errors.Is(err, errStoreChanged):
-			err = s.repairs.checkAll(offsetRange{at, reached})
+			err = r.checkAll(offsetRange{at, reached})
 		case reached == at: // the file cannot be opened, or has just expired
-			reached, index.err = at-at%s.cl.files.fileSize+s.cl.files.fileSize, cmp.Or(err, errStoreChanged)
+			reached, keys.err = at-at%r.cl.files.fileSize+r.cl.files.fileSize, cmp.Or(err, errStoreChanged)
 		}
-		if !errors.Is(err, errStoreChanged) && at >= int64(s.cl.minOffset()) {
+		if !errors.Is(err, errStoreChanged) && at >= int64(r.cl.minOffset()) {
 			failed = cmp.Or(failed, err)
 		}
 		at = reached
 		c.position.Store(at)
 	}
 	if at < end {
-		return s.repairs.ctx.Err()
+		return r.ctx.Err()
 	}
-	if index.finish(); index.cause != nil {
-		s.log.Warn("damaged index is rebuilt from the commit log", "file", index.damaged, "reason", index.cause)
-		s.index.rebuildFrom(index.damaged)
+	if keys.finish(); keys.cause != nil {
+		r.o.Log.Warn("damaged index is rebuilt from the commit log", "file", keys.damaged, "reason", keys.cause)
+		c.index.rebuildFrom(keys.damaged)
 	}
 	c.passes.Add(1)
 	return failed
 }
 
 // throttle has a reader pause for as long as each read's bytes are worth, and fail once the log has been cut.
-func (c *scrubService) throttle(log *logReader, bytesPerSecond int64, cuts uint64) {
-	if bytesPerSecond == 0 {
-		return
-	}
+func (c *scrubService) throttle(log *logReader, cuts uint64) {
 	read, owed := log.read, time.Duration(0)
 	log.maxBytes = scrubWindowBytes
 	log.read = func(b []byte, offset int64) error {
+		bytesPerSecond := c.awaitRate()
+		if bytesPerSecond == 0 {
+			return c.repairs.ctx.Err()
+		}
 		if owed += time.Duration(len(b)) * time.Second / time.Duration(bytesPerSecond); owed >= time.Millisecond {
-			c.s.repairs.sleep(owed)
+			c.repairs.sleep(owed)
 			owed = 0
 		}
-		if c.s.cl.cuts.Load() != cuts {
+		if c.repairs.cl.cuts.Load() != cuts {
 			return errStoreChanged
 		}
 		return read(b, offset)

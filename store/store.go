@@ -14,7 +14,7 @@ import (
 // MessageStore is one directory of files (Java DefaultMessageStore): the CommitLog with every record, the ConsumeQueues
 // and the IndexFiles that are built from it. All methods may be called from any goroutine between Start and Close.
 type MessageStore struct {
-	o   Options
+	o   *settings
 	fs  vfs.FS
 	log *slog.Logger
 
@@ -22,9 +22,8 @@ type MessageStore struct {
 	lock       directoryLocks
 	abort      abortFile
 	checkpoint *storeCheckpoint
-	mark       *queueCheckpoint
 	cl         *commitLog
-	queues     *consumeQueueTable
+	queues     queueStore
 	index      *indexService
 
 	reput           *reputMessageService
@@ -57,7 +56,7 @@ func Open(o Options) (*MessageStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, err := s.inspect()
+	in, err := inspect(s.o)
 	if err == nil {
 		err = s.recover(in)
 	}
@@ -77,30 +76,29 @@ func lockStore(o Options) (*MessageStore, error) {
 		return nil, fmt.Errorf("store: storePathCommitLog %q: more than one directory is not supported; move the files "+
 			"into one and check it with `skylark store verify -commitlog DIR %s`", o.CommitLogDir, o.RootDir)
 	}
-	s := &MessageStore{o: o, log: o.Log}
+	s := &MessageStore{o: o.settings(), log: o.Log}
 	s.fs = &syncGuard{FS: o.FS, fail: s.logFailed}
 	s.o.FS = s.fs
 	s.flags.set(flagClosed, nil)
 	s.stats.startMillis = o.Clock.Millis()
-	if err := s.lock.takeExisting(&s.o); err != nil {
+	if err := s.lock.takeExisting(s.o); err != nil {
 		return nil, errors.Join(err, s.lock.Close())
 	}
-	s.wire()
+	s.wire(o.Listener.Arrived)
+	s.SetReadAhead(!o.DataReadAheadDisable)
 	return s, nil
 }
 
 // wire makes the parts and tells them of each other.
-func (s *MessageStore) wire() {
-	o := &s.o
+func (s *MessageStore) wire(arrived func([]Arrival)) {
+	o := s.o
 	s.abort = newAbortFile(s.fs, o.RootDir)
 	s.checkpoint = newStoreCheckpoint(s.fs, o.RootDir)
-	s.mark = newQueueCheckpoint(s.fs, o.RootDir)
 	s.cl = newCommitLog(o, &s.flags, s.checkpoint, s.logFailed)
-	s.queues = newConsumeQueueTable(o, s.cl, s.mark)
-	s.queues.stopPuts, s.queues.checkpoint = s.cl.stopPuts, s.checkpoint
-	s.reput = newReputMessageService(o, s.cl, s.queues, &s.flags)
+	s.queues = newConsumeQueueTable(o, s.cl, s.checkpoint, func() ([]indexMark, PhyOffset) { return s.index.marks() })
+	s.reput = newReputMessageService(o, s.cl, s.queues, &s.flags, arrived)
 	s.index = newIndexService(o, s.cl, &s.flags, s.checkpoint, s.reput.where)
-	s.queues.index, s.reput.index = s.index, s.index
+	s.reput.index = s.index
 	s.flushQueues = newFlushConsumeQueueService(o, s.queues, s.index, s.checkpoint, s.reput, s.queuesFailed)
 	s.reput.wrote = s.flushQueues.wrote
 	if o.ConfirmedOnly {
@@ -110,20 +108,14 @@ func (s *MessageStore) wire() {
 		}
 	}
 	s.writeCheckpoint = newCheckpointService(s.checkpoint, o, s.logFailed)
-	s.clean = newCleanService(s)
-	s.repairs, s.scrub = newRepairer(s), newScrubService(s)
+	s.clean = newCleanService(o, s.cl.files, &s.flags, cleanHooks{flush: s.commitAndFlush, expired: s.expireEntries,
+		tick: func() { s.stats.sample(o.Clock.Now()) }})
+	s.repairs = newRepairer(o, s.cl, s.queues, &s.flags, s.reput.where)
+	s.scrub = newScrubService(s.repairs, s.index)
 	s.readAhead = newReadAheadService()
-	s.readAhead.off.Store(o.DataReadAheadDisable)
 	s.showsAtOnce = s.cl.shownAtOnce()
-	switch f := s.cl.flusher.(type) {
-	case *groupCommitService:
-		f.flushed = s.reput.wake // only what is flushed is shown to consumers
-	case *commitRealTimeService:
-		f.committed = func() {
-			s.reput.wake()
-			s.grew()
-		}
-	}
+	s.cl.onVisible(s.reput.wake, s.grew)
+	s.cl.damageEnd = func(from, limit int64) (int64, error) { return damageEnd(s.cl, from, limit) }
 }
 
 // Start writes `abort` and starts the services; from here on messages can be put.
@@ -204,13 +196,8 @@ func (s *MessageStore) stop() error {
 
 // release unmaps the files, as far as nobody reads them, and lets go of the directory.
 func (s *MessageStore) release() error {
-	for _, cq := range s.queues.all() {
-		cq.close()
-	}
-	s.cl.files.close()
-	if s.cl.pool != nil {
-		s.cl.pool.close()
-	}
+	s.queues.close()
+	s.cl.release()
 	return errors.Join(s.index.release(), s.checkpoint.log.close(), s.lock.Close())
 }
 
@@ -221,7 +208,7 @@ func (s *MessageStore) logFailed(err error) { s.writeFailed(flagNotWritable, err
 func (s *MessageStore) queuesFailed(err error) {
 	if diskFull(err) {
 		s.log.Error("queues not flushed", "err", err)
-		s.o.Listener.WriteError(err)
+		s.o.WriteError(err)
 		return
 	}
 	s.writeFailed(flagLogicsQueueError, err)
@@ -230,7 +217,7 @@ func (s *MessageStore) queuesFailed(err error) {
 func (s *MessageStore) writeFailed(flag runningFlag, err error) {
 	if s.flags.set(flag, err) {
 		s.log.Error("write failed, messages are refused until the broker is restarted", "err", err)
-		s.o.Listener.WriteError(err)
+		s.o.WriteError(err)
 	}
 }
 
@@ -288,7 +275,3 @@ func (s *MessageStore) PageCacheBusy() bool { return s.cl.busy() }
 
 // LockTimeMillis is how long the put lock has been held, 0 while it is free.
 func (s *MessageStore) LockTimeMillis() int64 { return s.cl.lockTimeMillis() }
-
-// DeleteExpiredFiles deletes log files older than FileReservedTime in the next rounds of the clean-up, whatever the hour
-// (request 329). The first round begins at once, in the background.
-func (s *MessageStore) DeleteExpiredFiles() { s.clean.deleteNow() }

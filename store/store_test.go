@@ -42,7 +42,7 @@ func closeStore(t *testing.T, s *MessageStore) {
 	t.Helper()
 	require.NoError(t, s.Close())
 	require.Eventually(t, func() bool {
-		for _, cq := range s.queues.all() {
+		for _, cq := range fileQueues(s).all() {
 			if cq.mfq.live.Load() != 0 {
 				return false
 			}
@@ -71,7 +71,7 @@ func awaitDispatch(t testing.TB, s *MessageStore) {
 // bodies reads all messages of a queue through its entries.
 func bodies(t *testing.T, s *MessageStore, topic string, queueID int32) []string {
 	t.Helper()
-	cq := s.queues.find(topic, queueID)
+	cq := fileQueues(s).find(topic, queueID)
 	if cq == nil {
 		return nil
 	}
@@ -260,3 +260,6 @@ func TestStoreRuntimeInfo(t *testing.T) {
 	require.Contains(t, info, "commitLogDiskRatio_/store/commitlog")
 	require.Len(t, strings.Fields(info["putTps"]), 3)
 }
+
+// fileQueues are the queues of a store as files.
+func fileQueues(s *MessageStore) *consumeQueueTable { return s.queues.(*consumeQueueTable) }

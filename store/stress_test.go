@@ -66,7 +66,7 @@ func TestStress(t *testing.T) {
 				}); err != nil {
 					t.Error(err)
 				}
-				s.clean.deleteBehindLog()
+				s.expireEntries()
 			}
 		})
 		require.Eventually(t, func() bool { return puts.Load() > 1000 }, 6*testWait, testTick) // the readers spin

@@ -164,7 +164,7 @@ func TestPoolFilesHaveNothingStale(t *testing.T) {
 func mustLoad(t *testing.T, o Options) *mappedFileQueue {
 	t.Helper()
 	o.EnsureDefaults()
-	q := newMappedFileQueue(&o, path.Join(o.RootDir, "commitlog"), o.MappedFileSizeCommitLog, true)
+	q := newMappedFileQueue(o.settings(), path.Join(o.RootDir, "commitlog"), o.MappedFileSizeCommitLog, true)
 	_, err := q.load()
 	require.NoError(t, err)
 	return q

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"skylark/codec"
@@ -204,4 +205,27 @@ func (l *Listener) EnsureDefaults() {
 	if l.WriteError == nil {
 		l.WriteError = func(error) {}
 	}
+}
+
+// CQType is the kind of a topic's queues (Java CQType, topic attribute queue.type). It never changes while the topic exists.
+type CQType uint8
+
+// The kinds. CQUnknown is what Options.QueueType says of a topic that it does not know: its directory then tells.
+const (
+	CQUnknown = CQType(unknownKind)
+	SimpleCQ  = CQType(simpleKind)
+	BatchCQ   = CQType(batchKind)
+)
+
+// String is Java's name.
+func (t CQType) String() string { return queueKind(t).String() }
+
+// MaxInnerMessages is how many messages one inner batch may hold: its entry has 16 bits for their number.
+const MaxInnerMessages = math.MaxInt16
+
+// QueueUnit is what ConsumeQueueExt keeps of a message.
+type QueueUnit struct {
+	TagsCode       int64
+	StoreTimestamp int64  // ms
+	BitMap         []byte // empty without filter bits
 }

@@ -22,8 +22,8 @@ func (s *allocateMappedFileService) warm(mf *mappedFile) {
 			return
 		}
 		switch {
-		case s.o.FlushDiskType == SyncFlush:
-			pos = min(pos+int64(s.o.FlushLeastPagesWhenWarmMapedFile)*vfs.PageSize, mf.size)
+		case s.o.syncFlush:
+			pos = min(pos+int64(s.o.live().FlushLeastPagesWhenWarmMapedFile)*vfs.PageSize, mf.size)
 			prewrite(mf, pos, s.queue.log)
 		case mf.buffered:
 			pos = min(pos+populateChunk, mf.size)

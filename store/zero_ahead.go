@@ -64,8 +64,8 @@ func (mf *mappedFile) claim(end int64) {
 
 // startZeros lets zeros be written ahead of the writer, if that is of use. It is called while the path is sure to lead to
 // the file: one that is cut gets a successor of the same name.
-func (mf *mappedFile) startZeros(o *Options) {
-	if mf.buffered || o.FlushDiskType == SyncFlush || o.WarmMapedFileEnable {
+func (mf *mappedFile) startZeros(o *settings) {
+	if mf.buffered || o.syncFlush || o.live().WarmMapedFileEnable {
 		return
 	}
 	out, err := mf.fs.OpenReadWrite(mf.path)

@@ -25,9 +25,8 @@ func zeroFile(t *testing.T, fs vfs.FS, size int64) *mappedFile {
 	var live atomic.Int64
 	mf, err := createMappedFile(fs, "/log/00000000000000000000", 0, size, true, &live)
 	require.NoError(t, err)
-	o := DefaultOptions("/")
-	o.EnsureDefaults()
-	mf.startZeros(&o)
+	o := testSettings(vfs.NewMem(), "/")
+	mf.startZeros(o)
 	require.True(t, mf.writesZeros())
 	return mf
 }

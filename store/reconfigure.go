@@ -1,0 +1,101 @@
+package store
+
+// Reconfigure applies the options that can change while the store runs, all at once, and ignores the others. Those are:
+// message size and read limits, the memory ratios and cold data options, flush and commit intervals, pages and timeouts,
+// warming, FastFailIfNoBufferInStorePool, retention and disk marks, and the scrubber's rate and interval.
+func (s *MessageStore) Reconfigure(o Options) {
+	o.EnsureDefaults()
+	s.o.tune(o.tuning())
+}
+
+func (o *Options) tuning() tuning {
+	return tuning{
+		MaxMessageSize:                o.MaxMessageSize,
+		MaxMsgsNumBatch:               o.MaxMsgsNumBatch,
+		MaxFilterMessageSize:          o.MaxFilterMessageSize,
+		MaxTransferBytesInMemory:      o.MaxTransferBytesInMemory,
+		MaxTransferCountInMemory:      o.MaxTransferCountInMemory,
+		MaxTransferBytesOnDisk:        o.MaxTransferBytesOnDisk,
+		MaxTransferCountOnDisk:        o.MaxTransferCountOnDisk,
+		AccessMessageInMemoryMaxRatio: o.AccessMessageInMemoryMaxRatio,
+		AccessMessageInMemoryHotRatio: o.AccessMessageInMemoryHotRatio,
+		ColdDataFlowControlEnable:     o.ColdDataFlowControlEnable,
+		ColdDataScanEnable:            o.ColdDataScanEnable,
+		ColdDataCheckInterval:         o.ColdDataCheckInterval,
+
+		FlushIntervalCommitLog:           o.FlushIntervalCommitLog,
+		FlushCommitLogLeastPages:         o.FlushCommitLogLeastPages,
+		FlushCommitLogThoroughInterval:   o.FlushCommitLogThoroughInterval,
+		FlushIntervalConsumeQueue:        o.FlushIntervalConsumeQueue,
+		FlushConsumeQueueLeastPages:      o.FlushConsumeQueueLeastPages,
+		FlushConsumeQueueThoroughPeriod:  o.FlushConsumeQueueThoroughPeriod,
+		SyncFlushTimeout:                 o.SyncFlushTimeout,
+		OSPageCacheBusyTimeout:           o.OSPageCacheBusyTimeout,
+		FastFailIfNoBufferInStorePool:    o.FastFailIfNoBufferInStorePool,
+		WakeCommitWhenPutMessage:         o.WakeCommitWhenPutMessage,
+		CommitIntervalCommitLog:          o.CommitIntervalCommitLog,
+		CommitCommitLogLeastPages:        o.CommitCommitLogLeastPages,
+		CommitCommitLogThoroughInterval:  o.CommitCommitLogThoroughInterval,
+		WarmMapedFileEnable:              o.WarmMapedFileEnable,
+		FlushLeastPagesWhenWarmMapedFile: o.FlushLeastPagesWhenWarmMapedFile,
+
+		DeleteWhen:                   o.DeleteWhen,
+		FileReservedTime:             o.FileReservedTime,
+		DiskMaxUsedSpaceRatio:        o.DiskMaxUsedSpaceRatio,
+		DiskSpaceCleanForciblyRatio:  o.DiskSpaceCleanForciblyRatio,
+		DiskSpaceWarningLevelRatio:   o.DiskSpaceWarningLevelRatio,
+		CleanFileForciblyEnable:      o.CleanFileForciblyEnable,
+		CleanResourceInterval:        o.CleanResourceInterval,
+		DeleteCommitLogFilesInterval: o.DeleteCommitLogFilesInterval,
+		DeleteFileBatchMax:           o.DeleteFileBatchMax,
+		ScrubBytesPerSecond:          o.ScrubBytesPerSecond,
+		ScrubInterval:                o.ScrubInterval,
+	}
+}
+
+// settings translates options that have their defaults.
+func (o *Options) settings() *settings {
+	queueType := o.QueueType
+	s := &settings{
+		RootDir:                         o.RootDir,
+		CommitLogDir:                    o.CommitLogDir,
+		MappedFileSizeCommitLog:         o.MappedFileSizeCommitLog,
+		MappedFileSizeConsumeQueue:      o.MappedFileSizeConsumeQueue,
+		MappedFileSizeBatchConsumeQueue: o.MappedFileSizeBatchConsumeQueue,
+		EnableLmq:                       o.EnableLmq,
+		EnableMultiDispatch:             o.EnableMultiDispatch,
+		MaxLmqConsumeQueueNum:           o.MaxLmqConsumeQueueNum,
+		EnableConsumeQueueExt:           o.EnableConsumeQueueExt,
+		MappedFileSizeConsumeQueueExt:   o.MappedFileSizeConsumeQueueExt,
+		BitMapLengthConsumeQueueExt:     o.BitMapLengthConsumeQueueExt,
+		CalcFilterBitMap:                o.CalcFilterBitMap,
+		MaxHashSlotNum:                  o.MaxHashSlotNum,
+		MaxIndexNum:                     o.MaxIndexNum,
+		MessageIndexEnable:              o.MessageIndexEnable,
+		MessageIndexSafe:                o.MessageIndexSafe,
+		MaxTopicLength:                  o.MaxTopicLength,
+		CheckCRCOnRecover:               o.CheckCRCOnRecover,
+		MemoryBytes:                     o.MemoryBytes,
+		PopulateAheadBytes:              o.PopulateAheadBytes,
+		TransientStorePoolEnable:        o.TransientStorePoolEnable,
+		TransientStorePoolSize:          o.TransientStorePoolSize,
+		GroupCommitQueue:                o.GroupCommitQueue,
+		ConfirmedOnly:                   o.ConfirmedOnly,
+		DelayTagsCode:                   o.DelayTagsCode,
+		offline:                         o.offline,
+		noPrewrite:                      o.noPrewrite,
+		zeroRate:                        o.zeroRate,
+		FS:                              o.FS,
+		Clock:                           o.Clock,
+		Log:                             o.Log,
+
+		syncFlush:   o.FlushDiskType == SyncFlush,
+		QueueType:   func(topic string) queueKind { return queueKind(queueType(topic)) },
+		Truncated:   o.Listener.Truncated,
+		FileDeleted: o.Listener.FileDeleted,
+		DiskFull:    o.Listener.DiskFull,
+		WriteError:  o.Listener.WriteError,
+	}
+	s.tune(o.tuning())
+	return s
+}

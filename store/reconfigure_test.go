@@ -1,0 +1,42 @@
+package store
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+)
+
+func TestReconfigureTakesEffectAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := testOptions(vfs.NewMem(), "/store")
+		o.FlushIntervalCommitLog, o.CleanResourceInterval = time.Hour, time.Hour
+		s := openStore(t, o)
+		fillStore(t, s, 200, "m")
+		elapse(3 * time.Second)
+		require.Zero(t, s.FlushedWhere())
+		require.Equal(t, "0", s.RuntimeInfo()["scrubPasses"])
+
+		o.MaxMessageSize, o.MaxTransferCountInMemory, o.ScrubBytesPerSecond = 10, 3, 1<<20
+		o.FlushIntervalCommitLog, o.FlushCommitLogThoroughInterval = time.Second, time.Second
+		s.Reconfigure(o)
+		require.Equal(t, MessageIllegal, s.Put(testMessage("T", 0, "eleven byte")).Status)
+		var res GetResult
+		s.Get(&GetRequest{Topic: "T", MaxMsgs: 32}, &res)
+		res.Messages.Release()
+		require.Equal(t, 3, res.Count)
+		elapse(3 * time.Second)
+		require.Equal(t, s.MaxPhyOffset(), s.FlushedWhere())
+		require.Equal(t, "1", s.RuntimeInfo()["scrubPasses"])
+		require.Zero(t, s.MinPhyOffset())
+
+		o.FileReservedTime, o.CleanResourceInterval, o.DeleteWhen = time.Second, time.Second, fmt.Sprint(time.Now().Hour())
+		s.Reconfigure(o)
+		elapse(3 * time.Second)
+		require.Positive(t, s.MinPhyOffset())
+	})
+}
