@@ -9,6 +9,10 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 )
 
 const (
@@ -63,18 +67,18 @@ func (s *MessageStore) Append(m *codec.Message) PutResult {
 	if *scratch, err = codec.AppendRecord((*scratch)[:0], m); err != nil {
 		return s.stats.failed(encodeFailure(err))
 	}
-	if len(*scratch) > s.o.live().MaxMessageSize+recordOverhead {
-		return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), s.o.live().MaxMessageSize+recordOverhead))
+	if len(*scratch) > s.o.Live().MaxMessageSize+record.Overhead {
+		return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), s.o.Live().MaxMessageSize+record.Overhead))
 	}
 	at, err := s.place(*scratch, m)
 	if err != nil {
 		return s.stats.failed(s.putFailure(err))
 	}
-	m.QueueOffset, m.PhyOffset, m.StoreTimestamp = at.queueOffset, at.phyOffset, at.storeTimestamp
+	m.QueueOffset, m.PhyOffset, m.StoreTimestamp = at.QueueOffset, at.PhyOffset, at.StoreTimestamp
 	s.appended()
 	s.countPut(1, 1, len(*scratch), at)
-	return PutResult{Status: PutOK, PhyOffset: at.phyOffset, EndOffset: at.phyOffset + PhyOffset(len(*scratch)),
-		QueueOffset: at.queueOffset, StoreTimestamp: at.storeTimestamp, Count: 1, Waited: at.lockWait()}
+	return PutResult{Status: PutOK, PhyOffset: at.PhyOffset, EndOffset: at.PhyOffset + PhyOffset(len(*scratch)),
+		QueueOffset: at.QueueOffset, StoreTimestamp: at.StoreTimestamp, Count: 1, Waited: at.LockWait()}
 }
 
 // AppendBatch stores the messages of a batch body (request 320) as records of their own with consecutive queue offsets,
@@ -99,14 +103,14 @@ func (s *MessageStore) AppendBatch(m *codec.Message) PutResult {
 		return s.stats.failed(s.putFailure(err))
 	}
 	for i := range starts {
-		starts[i] += at.phyOffset
+		starts[i] += at.PhyOffset
 	}
-	m.QueueOffset, m.PhyOffset, m.StoreTimestamp = at.queueOffset, at.phyOffset, at.storeTimestamp
+	m.QueueOffset, m.PhyOffset, m.StoreTimestamp = at.QueueOffset, at.PhyOffset, at.StoreTimestamp
 	s.appended()
 	s.countPut(1, len(starts), len(*scratch), at)
-	return PutResult{Status: PutOK, PhyOffset: at.phyOffset, EndOffset: at.phyOffset + PhyOffset(len(*scratch)),
-		QueueOffset: at.queueOffset, StoreTimestamp: at.storeTimestamp, Count: len(starts), PhyOffsets: starts,
-		Waited: at.lockWait()}
+	return PutResult{Status: PutOK, PhyOffset: at.PhyOffset, EndOffset: at.PhyOffset + PhyOffset(len(*scratch)),
+		QueueOffset: at.QueueOffset, StoreTimestamp: at.StoreTimestamp, Count: len(starts), PhyOffsets: starts,
+		Waited: at.LockWait()}
 }
 
 // errBatchTooLong answers a batch whose records together are longer than a message may be.
@@ -119,7 +123,7 @@ func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message) (starts []
 	err = codec.EachBatchEntry(m.Body, func(_ int, e codec.BatchEntry) error {
 		one.Flag, one.Body, one.Properties = e.Flag, e.Body, e.Properties
 		if s.o.EnableLmq { // messages of a batch go to no light queue, as in Java, whatever they claim
-			e.Properties = dropProperty(e.Properties, multiQueueOffsetPattern, codec.PropInnerMultiQueueOffset)
+			e.Properties = record.DropProperty(e.Properties, record.MultiQueueOffsetPattern, codec.PropInnerMultiQueueOffset)
 			one.Properties = e.Properties
 		}
 		if len(m.Properties) > 0 {
@@ -132,8 +136,8 @@ func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message) (starts []
 		}
 		starts = append(starts, PhyOffset(len(*scratch)))
 		*scratch, err = codec.AppendRecord(*scratch, &one)
-		if err == nil && len(*scratch) > s.o.live().MaxMessageSize+recordOverhead {
-			err = fmt.Errorf("%w: more than %d bytes", errBatchTooLong, s.o.live().MaxMessageSize+recordOverhead)
+		if err == nil && len(*scratch) > s.o.Live().MaxMessageSize+record.Overhead {
+			err = fmt.Errorf("%w: more than %d bytes", errBatchTooLong, s.o.Live().MaxMessageSize+record.Overhead)
 		}
 		return err
 	})
@@ -141,55 +145,47 @@ func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message) (starts []
 }
 
 // place finds the queue and puts the run. The queue is looked up again if queues were taken away meanwhile.
-func (s *MessageStore) place(run []byte, m *codec.Message) (placed, error) {
+func (s *MessageStore) place(run []byte, m *codec.Message) (commitlog.Placed, error) {
 	state := m.TransactionState()
 	consumable := state == codec.SysFlagTransactionNone || state == codec.SysFlagTransactionCommit
 	for {
-		epoch := s.cl.epoch.Load()
-		cq := s.queues.lookup(m.Topic, m.QueueID)
-		if cq == nil && !isTopicDirName(m.Topic) {
-			return placed{}, fmt.Errorf("%w: %q", errTopicName, m.Topic)
+		epoch := s.cl.Epoch.Load()
+		cq := s.queues.Lookup(m.Topic, m.QueueID)
+		if cq == nil && !base.IsTopicDirName(m.Topic) {
+			return commitlog.Placed{}, fmt.Errorf("%w: %q", queue.ErrTopicName, m.Topic)
 		}
 		var next *atomic.Int64
 		if consumable {
 			if cq == nil {
-				cq = s.queues.open(m.Topic, m.QueueID)
+				cq = s.queues.Open(m.Topic, m.QueueID)
 			}
-			next = &cq.head().next
+			next = &cq.Info().Next
 		}
-		at, err := s.cl.put(run, next, epoch)
-		if !errors.Is(err, errStaleQueue) {
+		at, err := s.cl.Put(run, next, epoch)
+		if !errors.Is(err, commitlog.ErrStaleQueue) {
 			return at, err
 		}
 	}
 }
 
-// lockWait is what the put waited for the lock or a file.
-func (p *placed) lockWait() time.Duration {
-	if !p.waited {
-		return 0
-	}
-	return time.Duration(max(p.lockedMillis-p.sinceMillis, 0)) * time.Millisecond
-}
-
 // countPut counts calls that went as one put. A clock read costs as much as the copy of a small message, so the time is
 // taken of those that had to wait for the lock or a file, and of one in latencySampling of the others, which counts for as
 // many.
-func (s *MessageStore) countPut(calls, messages, sizeBytes int, at placed) {
+func (s *MessageStore) countPut(calls, messages, sizeBytes int, at commitlog.Placed) {
 	weight := int64(calls)
-	if !at.waited {
-		if uint64(at.phyOffset)*spreadFactor>>(64-latencySamplingBits) != 0 {
+	if !at.Waited {
+		if uint64(at.PhyOffset)*spreadFactor>>(64-latencySamplingBits) != 0 {
 			s.stats.put(messages, sizeBytes, 0, 1)
 			return
 		}
 		weight <<= latencySamplingBits
 	}
-	s.stats.put(messages, sizeBytes, clock.Steady(s.o.Clock)-at.sinceMillis, weight)
+	s.stats.put(messages, sizeBytes, clock.Steady(s.o.Clock)-at.SinceMillis, weight)
 }
 
 // appended tells those who work behind the log; the dispatch only if it can see the record already.
 func (s *MessageStore) appended() {
-	s.cl.flusher.appended()
+	s.cl.Flusher.Appended()
 	s.grew()
 	if s.showsAtOnce {
 		s.reput.wake()
@@ -203,7 +199,7 @@ func illegal(format string, args ...any) PutResult {
 
 // checkMessage are the checks of Java's HookUtils.checkBeforePutMessage and of the encoder.
 func (s *MessageStore) checkMessage(m *codec.Message) PutResult {
-	if why := s.flags.refusal(flagsThatStopWrites); why != nil {
+	if why := s.flags.Refusal(base.FlagsThatStopWrites); why != nil {
 		return PutResult{Status: ServiceNotAvailable, Err: why}
 	}
 	if s.replicas != nil && m.WaitStoreMsgOK {
@@ -223,8 +219,8 @@ func (s *MessageStore) checkMessage(m *codec.Message) PutResult {
 		return illegal("queue id %d is negative", m.QueueID)
 	case m.Body == nil:
 		return illegal("message of %s has no body", m.Topic)
-	case len(m.Body) > s.o.live().MaxMessageSize:
-		return illegal("body of %d bytes, maxMessageSize is %d", len(m.Body), s.o.live().MaxMessageSize)
+	case len(m.Body) > s.o.Live().MaxMessageSize:
+		return illegal("body of %d bytes, maxMessageSize is %d", len(m.Body), s.o.Live().MaxMessageSize)
 	case len(m.Properties) > codec.MaxPropertiesBytes:
 		return PutResult{Status: PropertiesSizeExceeded, Err: fmt.Errorf("store: properties of %d bytes, at most %d",
 			len(m.Properties), codec.MaxPropertiesBytes)}
@@ -257,16 +253,16 @@ func encodeFailure(err error) PutResult {
 // putFailure turns an error of the log into a status; a disk that is full is said to be full.
 func (s *MessageStore) putFailure(err error) PutResult {
 	switch {
-	case errors.Is(err, errTooLongForFile), errors.Is(err, errTopicName):
+	case errors.Is(err, commitlog.ErrTooLongForFile), errors.Is(err, queue.ErrTopicName):
 		return PutResult{Status: MessageIllegal, Err: err}
-	case errors.Is(err, errLogBusy):
+	case errors.Is(err, commitlog.ErrLogBusy):
 		return PutResult{Status: OSPageCacheBusy, Err: err}
 	case errors.Is(err, ErrClosed), errors.Is(err, ErrNotWritable):
 		return PutResult{Status: ServiceNotAvailable, Err: err}
-	case diskFull(err):
-		s.clean.lookNow()
+	case base.IsDiskFull(err):
+		s.clean.LookNow()
 		return PutResult{Status: CreateMappedFileFailed, Err: fmt.Errorf("%w: %w", ErrDiskFull, err)}
-	case errors.Is(err, errNoFile):
+	case errors.Is(err, commitlog.ErrNoFile):
 		return PutResult{Status: CreateMappedFileFailed, Err: err}
 	}
 	return PutResult{Status: UnknownError, Err: err}
@@ -274,7 +270,7 @@ func (s *MessageStore) putFailure(err error) PutResult {
 
 // CanAppend tells whether an Append of a record of sizeBytes (codec.RecordBytes) goes through without waiting: there is
 // room in pages that are in memory. An event loop that gets false hands the message to a goroutine that may wait.
-func (s *MessageStore) CanAppend(sizeBytes int) bool { return s.cl.canAppend(int64(sizeBytes)) }
+func (s *MessageStore) CanAppend(sizeBytes int) bool { return s.cl.CanAppend(int64(sizeBytes)) }
 
 // Durable tells whether everything before end is as durable as FlushDiskType promises, always with ASYNC_FLUSH, and on as
 // many replicas as promised (see SetReplicas), which may also answer SlaveNotAvailable or FlushSlaveTimeout. If not,
@@ -286,14 +282,15 @@ func (s *MessageStore) Durable(end PhyOffset, timeout time.Duration, done func(P
 	if s.replicas != nil {
 		return s.durableOnReplicas(end, timeout, done)
 	}
-	return s.cl.flusher.durable(end, timeout, putWaiter(done))
+	return s.cl.Flusher.Durable(end, timeout, putWaiter(done))
 }
 
 // putWaiter is the callback of Durable as the log wants it; the conversion allocates nothing.
 type putWaiter func(PutStatus)
 
-func (done putWaiter) FlushEnded(r flushResult) {
-	done([...]PutStatus{flushDone: PutOK, flushTimedOut: FlushDiskTimeout, flushFailed: ServiceNotAvailable}[r])
+func (done putWaiter) FlushEnded(r commitlog.FlushResult) {
+	done([...]PutStatus{commitlog.FlushDone: PutOK, commitlog.FlushTimedOut: FlushDiskTimeout,
+		commitlog.FlushFailed: ServiceNotAvailable}[r])
 }
 
 // Put is Append that waits until the message is durable if m.WaitStoreMsgOK.

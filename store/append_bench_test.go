@@ -11,6 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/mapped"
 )
 
 // benchmarkAppend measures Append of 1 KiB messages with everything behind it at work: dispatch, queue and index flush,
@@ -41,8 +42,8 @@ func benchmarkAppend(b *testing.B, goroutines int) {
 					return
 				}
 				if i%(200<<10) == 0 {
-					_, err := s.cl.files.deleteLeading(10, func(mf *mappedFile) bool {
-						return mf.fileFrom+mf.size <= int64(s.reput.where())
+					_, err := s.cl.Files.DeleteLeading(10, func(mf *mapped.File) bool {
+						return mf.FileFrom+mf.Size <= int64(s.reput.where())
 					})
 					require.NoError(b, err)
 				}

@@ -8,6 +8,10 @@ import (
 	"strings"
 
 	"skylark/codec"
+	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 )
 
 // isNumbered tells whether the record of a message needs a numbering.
@@ -25,42 +29,42 @@ func (s *MessageStore) isNumbered(m *codec.Message) bool {
 // appendNumbered is Append for such a message.
 func (s *MessageStore) appendNumbered(m *codec.Message) PutResult {
 	size := codec.RecordBytes(m)
-	if size > s.o.live().MaxMessageSize+recordOverhead || size > s.o.live().MaxMessageSize && s.o.EnableLmq && wantsLight(m) {
-		return s.stats.failed(illegal("record of %d bytes, maxMessageSize is %d", size, s.o.live().MaxMessageSize))
+	if size > s.o.Live().MaxMessageSize+record.Overhead || size > s.o.Live().MaxMessageSize && s.o.EnableLmq && wantsLight(m) {
+		return s.stats.failed(illegal("record of %d bytes, maxMessageSize is %d", size, s.o.Live().MaxMessageSize))
 	}
 	scratch := s.scratch.get(size)
 	defer s.scratch.put(scratch)
 	for {
-		epoch := s.cl.epoch.Load()
+		epoch := s.cl.Epoch.Load()
 		x, r := s.number(m)
 		if r.Status != PutOK {
 			return s.stats.failed(r)
 		}
 		one := *m
-		one.Properties = withSuffix(m.Properties, x.suffix)
+		one.Properties = withSuffix(m.Properties, x.Suffix)
 		var err error
 		if *scratch, err = codec.AppendRecord((*scratch)[:0], &one); err != nil {
 			return s.stats.failed(encodeFailure(err))
 		}
-		limit := s.o.live().MaxMessageSize + recordOverhead
-		if len(x.light) > 0 {
-			limit = s.o.live().MaxMessageSize // as Java
+		limit := s.o.Live().MaxMessageSize + record.Overhead
+		if len(x.Light) > 0 {
+			limit = s.o.Live().MaxMessageSize // as Java
 		}
 		if len(*scratch) > limit {
 			return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), limit))
 		}
-		at, err := s.cl.putRun(*scratch, x.own, epoch, x)
-		if errors.Is(err, errStaleQueue) || errors.Is(err, errOffsetWidth) {
+		at, err := s.cl.PutRun(*scratch, x.Own, epoch, x)
+		if errors.Is(err, commitlog.ErrStaleQueue) || errors.Is(err, commitlog.ErrOffsetWidth) {
 			continue
 		}
 		if err != nil {
 			return s.stats.failed(s.putFailure(err))
 		}
-		m.QueueOffset, m.PhyOffset, m.StoreTimestamp = at.queueOffset, at.phyOffset, at.storeTimestamp
+		m.QueueOffset, m.PhyOffset, m.StoreTimestamp = at.QueueOffset, at.PhyOffset, at.StoreTimestamp
 		s.appended()
-		s.countPut(1, int(x.step), len(*scratch), at)
-		return PutResult{Status: PutOK, PhyOffset: at.phyOffset, EndOffset: at.phyOffset + PhyOffset(len(*scratch)),
-			QueueOffset: at.queueOffset, StoreTimestamp: at.storeTimestamp, Count: int(x.step), Waited: at.lockWait()}
+		s.countPut(1, int(x.Step), len(*scratch), at)
+		return PutResult{Status: PutOK, PhyOffset: at.PhyOffset, EndOffset: at.PhyOffset + PhyOffset(len(*scratch)),
+			QueueOffset: at.QueueOffset, StoreTimestamp: at.StoreTimestamp, Count: int(x.Step), Waited: at.LockWait()}
 	}
 }
 
@@ -75,85 +79,75 @@ func withSuffix(props, suffix []byte) []byte {
 }
 
 // number finds the queues of a message and what to add to its properties. It removes from m what only the store may set.
-func (s *MessageStore) number(m *codec.Message) (*numbering, PutResult) {
-	if !isTopicDirName(m.Topic) {
-		return nil, s.putFailure(fmt.Errorf("%w: %q", errTopicName, m.Topic))
+func (s *MessageStore) number(m *codec.Message) (*commitlog.Numbering, PutResult) {
+	if !base.IsTopicDirName(m.Topic) {
+		return nil, s.putFailure(fmt.Errorf("%w: %q", queue.ErrTopicName, m.Topic))
 	}
 	if s.o.EnableLmq && codec.IsLMQ(m.Topic) { // a message of a light queue alone; its name counts as well
-		if _, err := s.queues.lightQueue(m.Topic); err != nil {
+		if _, err := s.queues.LightQueue(m.Topic); err != nil {
 			return nil, PutResult{Status: LmqConsumeQueueNumExceeded, Err: err}
 		}
 	}
-	cq := s.queues.open(m.Topic, m.QueueID).head()
-	x := &numbering{own: &cq.next, step: 1}
+	cq := s.queues.Open(m.Topic, m.QueueID).Info()
+	x := &commitlog.Numbering{Own: &cq.Next, Step: 1}
 	switch {
 	case m.SysFlag&codec.SysFlagInnerBatch != 0:
-		return x, numberInner(m, cq.kind, x)
-	case cq.kind != batchKind:
+		return x, numberInner(m, cq.Kind, x)
+	case cq.Kind != base.BatchKind:
 		return x, s.numberLight(m, x)
 	}
-	return x, PutResult{} // no multi-dispatch from queues of the kind batchKind, as in Java
+	return x, PutResult{} // no multi-dispatch from queues of the kind base.BatchKind, as in Java
 }
 
 // numberInner prepares an inner batch.
-func numberInner(m *codec.Message, kind queueKind, x *numbering) PutResult {
-	if kind != batchKind {
-		return illegal("an inner batch, but the queue type of topic %s is not %s", m.Topic, batchKind)
+func numberInner(m *codec.Message, kind base.QueueKind, x *commitlog.Numbering) PutResult {
+	if kind != base.BatchKind {
+		return illegal("an inner batch, but the queue type of topic %s is not %s", m.Topic, base.BatchKind)
 	}
-	value := propertyValue(m.Properties, innerNumPattern)
+	value := record.Property(m.Properties, record.InnerNumPattern)
 	n, err := strconv.Atoi(string(value))
 	if err != nil || n < 1 || n > MaxInnerMessages {
 		return illegal("inner batch of %q messages, not in [1, %d]", value, MaxInnerMessages)
 	}
-	m.Properties = dropProperty(m.Properties, innerBasePattern, codec.PropInnerBase)
-	x.step = int64(n)
-	x.suffix = append(x.suffix, innerBasePattern...)
-	x.addHole(x.own)
-	x.suffix = append(x.suffix, propertySeparator)
+	m.Properties = record.DropProperty(m.Properties, record.InnerBasePattern, codec.PropInnerBase)
+	x.Step = int64(n)
+	x.Suffix = append(x.Suffix, record.InnerBasePattern...)
+	x.AddHole(x.Own)
+	x.Suffix = append(x.Suffix, propertySeparator)
 	return PutResult{}
-}
-
-var innerBasePattern = []byte(codec.PropInnerBase + "\x01")
-
-// dropProperty removes a property that is hardly ever there.
-func dropProperty(props, pattern []byte, name string) []byte {
-	if !bytes.Contains(props, pattern) {
-		return props
-	}
-	return codec.RemoveProperty(nil, props, name)
 }
 
 // numberLight finds the light queues of a message, makes those that are missing, and prepares its property
 // INNER_MULTI_QUEUE_OFFSET: as many items as INNER_MULTI_DISPATCH has, empty for what is no light queue.
-func (s *MessageStore) numberLight(m *codec.Message, x *numbering) PutResult {
-	m.Properties = dropProperty(m.Properties, multiQueueOffsetPattern, codec.PropInnerMultiQueueOffset)
-	names := string(propertyValue(m.Properties, multiDispatchPattern))
-	x.suffix = append(x.suffix, multiQueueOffsetPattern...)
+func (s *MessageStore) numberLight(m *codec.Message, x *commitlog.Numbering) PutResult {
+	m.Properties = record.DropProperty(m.Properties, record.MultiQueueOffsetPattern, codec.PropInnerMultiQueueOffset)
+	names := string(record.Property(m.Properties, record.MultiDispatchPattern))
+	x.Suffix = append(x.Suffix, record.MultiQueueOffsetPattern...)
 	for i, name := range strings.Split(names, codec.LMQDispatchSeparator) {
 		if i > 0 {
-			x.suffix = append(x.suffix, codec.LMQDispatchSeparator...)
+			x.Suffix = append(x.Suffix, codec.LMQDispatchSeparator...)
 		}
 		if !codec.IsLMQ(name) {
 			continue
 		}
-		cq, err := s.queues.lightQueue(name)
+		cq, err := s.queues.LightQueue(name)
 		switch {
-		case errors.Is(err, errLightName):
+		case errors.Is(err, queue.ErrLightName):
 			return PutResult{Status: MessageIllegal, Err: err}
 		case err != nil:
 			return PutResult{Status: LmqConsumeQueueNumExceeded, Err: err}
 		}
-		x.addLight(&cq.head().next)
+		x.AddLight(&cq.Info().Next)
 	}
-	x.suffix = append(x.suffix, propertySeparator)
-	if len(x.light) == 0 {
-		x.suffix = nil
+	x.Suffix = append(x.Suffix, propertySeparator)
+	if len(x.Light) == 0 {
+		x.Suffix = nil
 	}
 	return PutResult{}
 }
 
 // wantsLight tells whether a message names light queues.
 func wantsLight(m *codec.Message) bool {
-	names := propertyValue(m.Properties, multiDispatchPattern)
-	return bytes.Contains(names, lightPrefix) && dispatchesLight([]byte(m.Topic))
+	names := record.Property(m.Properties, record.MultiDispatchPattern)
+	return bytes.Contains(names, record.LightPrefix) && record.DispatchesLight([]byte(m.Topic))
 }

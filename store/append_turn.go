@@ -8,6 +8,10 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 )
 
 // Turn gathers the messages that came together, the frames of one read of a connection, and puts them with one lock, one
@@ -21,14 +25,14 @@ import (
 // Memory: the encoded records; the user commits when Bytes has become too much.
 type Turn struct {
 	s     *MessageStore
-	batch logBatch
+	batch commitlog.Batch
 	done  int // items that are placed already
 	alone []aloneResult
 
 	waited time.Duration // for the lock or a file
 
 	topic  string // of the last queue looked up
-	queues topicCounters
+	queues queue.TopicCounters
 }
 
 // aloneResult is the result of a message that was put by itself; its item is empty.
@@ -42,21 +46,21 @@ const maxKeptTurnBytes = 256 << 10
 
 // Reset forgets everything; what follows goes to s.
 func (t *Turn) Reset(s *MessageStore) {
-	t.s, t.batch.buf = s, t.batch.buf[:0]
-	if cap(t.batch.buf) > maxKeptTurnBytes {
-		t.batch.buf = nil
+	t.s, t.batch.Buf = s, t.batch.Buf[:0]
+	if cap(t.batch.Buf) > maxKeptTurnBytes {
+		t.batch.Buf = nil
 	}
-	clear(t.batch.items)
-	t.batch.items, t.done = t.batch.items[:0], 0
+	clear(t.batch.Items)
+	t.batch.Items, t.done = t.batch.Items[:0], 0
 	t.alone = t.alone[:0]
 	t.topic, t.queues, t.waited = "", nil, 0
 }
 
 // Len is the number of messages added since the last Reset.
-func (t *Turn) Len() int { return len(t.batch.items) }
+func (t *Turn) Len() int { return len(t.batch.Items) }
 
 // Bytes is the size of their records.
-func (t *Turn) Bytes() int { return len(t.batch.buf) }
+func (t *Turn) Bytes() int { return len(t.batch.Buf) }
 
 // Waited is what Commit has waited for the put lock or a file.
 func (t *Turn) Waited() time.Duration { return t.waited }
@@ -73,29 +77,29 @@ func (t *Turn) Add(m *codec.Message) PutResult {
 	if s.isNumbered(m) {
 		return t.addAlone(m)
 	}
-	start := len(t.batch.buf)
-	buf, err := codec.AppendRecord(t.batch.buf, m)
+	start := len(t.batch.Buf)
+	buf, err := codec.AppendRecord(t.batch.Buf, m)
 	if err != nil {
 		return s.stats.failed(encodeFailure(err))
 	}
-	if n := len(buf) - start; n > s.o.live().MaxMessageSize+recordOverhead {
-		return s.stats.failed(illegal("record of %d bytes, at most %d", n, s.o.live().MaxMessageSize+recordOverhead))
+	if n := len(buf) - start; n > s.o.Live().MaxMessageSize+record.Overhead {
+		return s.stats.failed(illegal("record of %d bytes, at most %d", n, s.o.Live().MaxMessageSize+record.Overhead))
 	}
-	if int64(len(buf)-start)+codec.BlankRecordBytes > s.cl.files.fileSize {
-		return s.stats.failed(s.putFailure(errTooLongForFile))
+	if int64(len(buf)-start)+codec.BlankRecordBytes > s.cl.Files.FileSize {
+		return s.stats.failed(s.putFailure(commitlog.ErrTooLongForFile))
 	}
-	if len(t.batch.items) == t.done {
-		t.batch.epoch = s.cl.epoch.Load()
+	if len(t.batch.Items) == t.done {
+		t.batch.Epoch = s.cl.Epoch.Load()
 	}
-	it := batchItem{start: start, end: len(buf), topic: m.Topic, queueID: m.QueueID}
+	it := commitlog.BatchItem{Start: start, End: len(buf), Topic: m.Topic, QueueID: m.QueueID}
 	state := m.TransactionState()
 	if consumable := state == codec.SysFlagTransactionNone || state == codec.SysFlagTransactionCommit; consumable {
-		if it.next = t.find(m.Topic, m.QueueID); it.next == nil {
-			return s.stats.failed(s.putFailure(fmt.Errorf("%w: %q", errTopicName, m.Topic)))
+		if it.Next = t.find(m.Topic, m.QueueID); it.Next == nil {
+			return s.stats.failed(s.putFailure(fmt.Errorf("%w: %q", queue.ErrTopicName, m.Topic)))
 		}
 	}
-	t.batch.buf = buf
-	t.batch.items = append(t.batch.items, it)
+	t.batch.Buf = buf
+	t.batch.Items = append(t.batch.Items, it)
 	return PutResult{Status: PutOK}
 }
 
@@ -103,46 +107,46 @@ func (t *Turn) Add(m *codec.Message) PutResult {
 func (t *Turn) find(topic string, queueID int32) *atomic.Int64 {
 	table := t.s.queues
 	if t.queues == nil || t.topic != topic {
-		t.topic, t.queues = topic, table.counters(topic)
+		t.topic, t.queues = topic, table.Counters(topic)
 	}
 	if t.queues != nil {
-		if next := t.queues.counter(queueID); next != nil {
+		if next := t.queues.Counter(queueID); next != nil {
 			return next
 		}
 	}
-	if !isTopicDirName(topic) {
+	if !base.IsTopicDirName(topic) {
 		return nil
 	}
-	cq := table.open(topic, queueID).head()
+	cq := table.Open(topic, queueID).Info()
 	t.queues = nil // it may be another one now
-	return &cq.next
+	return &cq.Next
 }
 
 // Commit puts all messages, in their order. It does not wait for the disk unless CanAppend said so of their Bytes together.
 // They are not durable yet (Durable), and consumers see them after Dispatch, which must follow.
 func (t *Turn) Commit() {
-	if len(t.batch.items) == t.done {
+	if len(t.batch.Items) == t.done {
 		return
 	}
 	s := t.s
-	for first := t.done; first < len(t.batch.items); {
-		at, n, err := s.cl.putBatch(&t.batch, first)
+	for first := t.done; first < len(t.batch.Items); {
+		at, n, err := s.cl.PutBatch(&t.batch, first)
 		first += n
 		switch {
-		case errors.Is(err, errStaleQueue):
+		case errors.Is(err, commitlog.ErrStaleQueue):
 			t.findAgain(first)
 		case err != nil:
 			t.fail(first, err)
-			first = len(t.batch.items)
+			first = len(t.batch.Items)
 		}
 		if n > 0 {
-			size := t.batch.items[first-1].end - t.batch.items[first-n].start
+			size := t.batch.Items[first-1].End - t.batch.Items[first-n].Start
 			s.countPut(n, n, size, at)
-			t.waited += at.lockWait()
+			t.waited += at.LockWait()
 		}
 	}
-	t.done = len(t.batch.items)
-	s.cl.flusher.appended()
+	t.done = len(t.batch.Items)
+	s.cl.Flusher.Appended()
 	s.grew()
 }
 
@@ -151,43 +155,43 @@ func (t *Turn) addAlone(m *codec.Message) PutResult {
 	t.Commit()
 	r := t.s.Append(m)
 	if r.Status == PutOK {
-		t.batch.items = append(t.batch.items, batchItem{start: len(t.batch.buf), end: len(t.batch.buf)})
+		t.batch.Items = append(t.batch.Items, commitlog.BatchItem{Start: len(t.batch.Buf), End: len(t.batch.Buf)})
 		t.alone = append(t.alone, aloneResult{t.done, r})
-		t.done = len(t.batch.items)
+		t.done = len(t.batch.Items)
 	}
 	return r
 }
 
 // findAgain looks the queues up that were found before some were taken away.
 func (t *Turn) findAgain(first int) {
-	t.batch.epoch = t.s.cl.epoch.Load()
+	t.batch.Epoch = t.s.cl.Epoch.Load()
 	t.queues = nil
-	for i := range t.batch.items[first:] {
-		if it := &t.batch.items[first+i]; it.next != nil {
-			it.next = t.find(it.topic, it.queueID)
+	for i := range t.batch.Items[first:] {
+		if it := &t.batch.Items[first+i]; it.Next != nil {
+			it.Next = t.find(it.Topic, it.QueueID)
 		}
 	}
 }
 
 // fail answers all from first on.
 func (t *Turn) fail(first int, err error) {
-	for i := range t.batch.items[first:] {
-		t.batch.items[first+i].err = err
+	for i := range t.batch.Items[first:] {
+		t.batch.Items[first+i].Err = err
 	}
 }
 
 // Result tells what became of the i-th message, after Commit.
 func (t *Turn) Result(i int) PutResult {
-	it := &t.batch.items[i]
-	if it.start == it.end {
+	it := &t.batch.Items[i]
+	if it.Start == it.End {
 		at, _ := slices.BinarySearchFunc(t.alone, i, func(a aloneResult, i int) int { return a.item - i })
 		return t.alone[at].result
 	}
-	if it.err != nil {
-		return t.s.stats.failed(t.s.putFailure(it.err))
+	if it.Err != nil {
+		return t.s.stats.failed(t.s.putFailure(it.Err))
 	}
-	return PutResult{Status: PutOK, PhyOffset: it.phyOffset, EndOffset: it.phyOffset + PhyOffset(it.end-it.start),
-		QueueOffset: it.queueOffset, StoreTimestamp: it.storeTimestamp, Count: 1}
+	return PutResult{Status: PutOK, PhyOffset: it.PhyOffset, EndOffset: it.PhyOffset + PhyOffset(it.End-it.Start),
+		QueueOffset: it.QueueOffset, StoreTimestamp: it.StoreTimestamp, Count: 1}
 }
 
 // Dispatch gives what was put its ConsumeQueue entries and tells Listener.Arrived, as far as that takes no waiting; the

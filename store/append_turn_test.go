@@ -11,6 +11,8 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/testutil"
 )
 
 // TestTurn: messages that are put together lie in the log in their order, each with the offset of its queue, over the ends
@@ -129,7 +131,7 @@ func TestPutAll(t *testing.T) {
 // TestDispatchInTurn: once a queue is there, its messages are announced before Dispatch returns, without the service.
 func TestDispatchInTurn(t *testing.T) {
 	o := testOptions(vfs.NewMem(), "/store")
-	o.MappedFileSizeConsumeQueue = 300000 * cqEntryBytes
+	o.MappedFileSizeConsumeQueue = 300000 * queue.RefBytes
 	var got arrivals
 	o.Listener.Arrived = got.add
 	s := openStore(t, o)
@@ -194,7 +196,7 @@ func TestDispatchFromManyLoops(t *testing.T) {
 			total += next[i].Load()
 		}
 		return total == loops*turns*frames
-	}, testWait, testTick)
+	}, testutil.Wait, testutil.Tick)
 	require.Zero(t, wrong.Load())
 	for i := range next {
 		require.Equal(t, next[i].Load(), int64(s.MaxOffset("T", int32(i))))

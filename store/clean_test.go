@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/testutil"
 )
 
 // otherHour is a DeleteWhen that is never now.
@@ -56,9 +57,9 @@ func cleanStore(t *testing.T, fs vfs.FS, change func(o *Options)) (*MessageStore
 // age sets the times of the first n log files back by 100 hours.
 func age(t *testing.T, s *MessageStore, n int) {
 	t.Helper()
-	require.NoError(t, s.cl.files.flush(0)) // a flush later would make the files new
-	for _, mf := range s.cl.files.list()[:n] {
-		require.NoError(t, s.fs.Chtimes(mf.path, time.Now().Add(-100*time.Hour)))
+	require.NoError(t, s.cl.Files.Flush(0)) // a flush later would make the files new
+	for _, mf := range s.cl.Files.List()[:n] {
+		require.NoError(t, s.fs.Chtimes(mf.Path, time.Now().Add(-100*time.Hour)))
 	}
 }
 
@@ -77,23 +78,24 @@ func TestDeleteExpired(t *testing.T) {
 	inFirst := int64(16<<10/rec.TotalSize) + 1
 	old := int(400/inFirst) + 2 // every file with records of the first topic
 	age(t, s, old)
-	s.clean.round()
+	s.clean.Round()
 	require.Zero(t, s.MinPhyOffset(), "not the hour, the disk has room")
 
-	b, reader, ok := s.cl.slice(0, rec.TotalSize)
+	b, reader, ok := s.cl.Slice(0, rec.TotalSize)
 	require.True(t, ok)
 	held := string(b)
 	s.DeleteExpiredFiles()
-	require.Eventually(t, func() bool { return d.count("commitlog") == min(old, 10) }, testWait, testTick)
+	require.Eventually(t, func() bool { return d.count("commitlog") == min(old, 10) }, testutil.Wait, testutil.Tick)
 	require.Equal(t, held, string(b), "a reader keeps the bytes of a deleted file")
 	reader.Release()
 	s.DeleteExpiredFiles()
-	require.Eventually(t, func() bool { return d.count("commitlog") == old }, testWait, testTick)
+	require.Eventually(t, func() bool { return d.count("commitlog") == old }, testutil.Wait, testutil.Tick)
 	require.EqualValues(t, old*16<<10, s.MinPhyOffset())
 	check := func() {
 		for q := range int32(4) {
-			require.Eventually(t, func() bool { return fileQueues(s).find("first", q).minOffset.Load() == 100 }, testWait, testTick)
-			require.EqualValues(t, 100, fileQueues(s).find("first", q).maxOffset.Load())
+			require.Eventually(t, func() bool { return fileQueues(s).Find("first", q).MinOffset.Load() == 100 }, testutil.Wait,
+				testutil.Tick)
+			require.EqualValues(t, 100, fileQueues(s).Find("first", q).MaxOffset.Load())
 			require.Empty(t, bodies(t, s, "first", q))
 			require.Len(t, bodies(t, s, "third", q), 100)
 		}
@@ -114,12 +116,12 @@ func TestDeleteAtTheHourInBatches(t *testing.T) {
 	for range 100 {
 		mustPut(t, s, testMessage("T", 0, strings.Repeat("x", 2000)))
 	}
-	files := len(s.cl.files.list())
+	files := len(s.cl.Files.List())
 	age(t, s, files)
-	s.clean.round()
+	s.clean.Round()
 	require.Equal(t, 3, d.count("commitlog"))
 	for range files {
-		s.clean.round()
+		s.clean.Round()
 	}
 	require.Equal(t, files-1, d.count("commitlog"), "never the last one")
 	awaitDispatch(t, s)
@@ -141,7 +143,7 @@ func TestDiskWatermarks(t *testing.T) {
 	f := func(percent int, wantDeleted int, wantWritable bool) {
 		t.Helper()
 		fs.SetUsage(&vfs.DiskUsage{TotalBytes: 100, FreeBytes: uint64(100 - percent), UsedRatio: float64(percent) / 100})
-		s.clean.round()
+		s.clean.Round()
 		require.Equal(t, wantDeleted, d.count("commitlog"))
 		ok, why := s.Writable()
 		require.Equal(t, wantWritable, ok)
@@ -171,21 +173,6 @@ func TestForcedDeletionCanBeForbidden(t *testing.T) {
 		mustPut(t, s, testMessage("T", 0, strings.Repeat("x", 2000)))
 	}
 	fs.SetUsage(&vfs.DiskUsage{UsedRatio: 0.95})
-	s.clean.round()
+	s.clean.Round()
 	require.Zero(t, d.count("commitlog"))
-}
-
-func TestHourMatches(t *testing.T) {
-	at := time.Date(2026, 1, 2, 4, 30, 0, 0, time.Local)
-	f := func(list string, want bool) {
-		t.Helper()
-		require.Equal(t, want, hourMatches(list, at))
-	}
-	f("04", true)
-	f("4", true)
-	f("03;04;05", true)
-	f(" 04 ", true)
-	f("03;05", false)
-	f("", false)
-	f("x;04", true)
 }

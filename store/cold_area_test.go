@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/testutil"
 )
 
 // TestColdBytes: what lies far behind the end counts; with a scan only what was read from the disk lately.
@@ -60,9 +63,10 @@ func TestSetReadAhead(t *testing.T) {
 	s.Get(&GetRequest{Topic: "Topic", MaxMsgs: 1, AllowCold: true}, res)
 	require.Equal(t, GetFound, res.Status)
 	res.Messages.Release()
-	require.EqualValues(t, residencyChunkBytes, fs.asked.Load())
+	require.EqualValues(t, mapped.ResidencyChunkBytes, fs.asked.Load())
 	s.SetReadAhead(true)
 	s.Get(&GetRequest{Topic: "Topic", MaxMsgs: 1, AllowCold: true}, res)
 	res.Messages.Release()
-	require.Eventually(t, func() bool { return fs.asked.Load() == readAheadBytes+residencyChunkBytes }, testWait, testTick)
+	require.Eventually(t, func() bool { return fs.asked.Load() == mapped.ReadAheadBytes+mapped.ResidencyChunkBytes },
+		testutil.Wait, testutil.Tick)
 }

@@ -4,66 +4,26 @@ import (
 	"encoding/hex"
 	"fmt"
 	"log/slog"
-	"math"
 	"path"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/queuefile"
+	"skylark/store/internal/record"
 )
 
 // extOptions keep units in files of 10 without bits.
 func extOptions(fs vfs.FS) Options {
 	o := testOptions(fs, "/store")
 	o.Log = slog.New(slog.DiscardHandler)
-	o.EnableConsumeQueueExt, o.MappedFileSizeConsumeQueueExt = true, 10*ExtHeaderBytes+extEndBytes
+	o.EnableConsumeQueueExt, o.MappedFileSizeConsumeQueueExt = true, 10*queuefile.ExtHeaderBytes+queuefile.ExtEndBytes
 	return o
-}
-
-func TestExtAddressArithmetic(t *testing.T) {
-	f := func(offset int64) {
-		t.Helper()
-		a := extAddress(offset)
-		require.True(t, isExtAddress(a))
-		require.Equal(t, offset, extOffset(a))
-	}
-	f(0)
-	f(1)
-	f(48 << 20)
-	f(maxExtOffset)
-	require.EqualValues(t, math.MinInt32-1, extAddress(maxExtOffset))
-	require.False(t, isExtAddress(extAddress(maxExtOffset+1)))
-}
-
-func TestExtUnitBytes(t *testing.T) {
-	f := func(u extUnit, want string) {
-		t.Helper()
-		b := appendExtUnit(nil, u)
-		require.Equal(t, strings.ReplaceAll(want, " ", ""), hex.EncodeToString(b))
-		got, ok := decodeExtUnit(append(b, 1, 2, 3))
-		require.True(t, ok)
-		if u.bitMap == nil {
-			u.bitMap = []byte{}
-		}
-		require.Equal(t, u, got)
-		for n := range b {
-			_, ok := decodeExtUnit(b[:n])
-			require.False(t, ok, "cut at %d", n)
-		}
-	}
-	f(extUnit{tagsCode: 5, storeTimestamp: 7}, "0014 0000000000000005 0000000000000007 0000")
-	f(extUnit{tagsCode: -1, storeTimestamp: 1 << 40, bitMap: []byte{0x80, 1}},
-		"0016 ffffffffffffffff 0000010000000000 0002 8001")
-	for _, bad := range []string{"", "ffff", strings.Repeat("00", 30), "0014" + strings.Repeat("00", 16) + "0001",
-		"7fff" + strings.Repeat("00", 16) + "7feb", "0014" + strings.Repeat("00", 16) + "ffff"} {
-		b, err := hex.DecodeString(bad)
-		require.NoError(t, err)
-		_, ok := decodeExtUnit(b)
-		require.False(t, ok, bad)
-	}
 }
 
 // extPut stores a message that is n in its queue, with the tag "tag<n>".
@@ -78,28 +38,28 @@ func extPut(t *testing.T, s *MessageStore, topic string, n int) {
 // requireUnits checks that every entry from q on has the unit of its record.
 func requireUnits(t *testing.T, s *MessageStore, topic string, q int64) {
 	t.Helper()
-	cq := fileQueues(s).find(topic, 0)
+	cq := fileQueues(s).Find(topic, 0)
 	require.NotNil(t, cq)
 	seen := map[int64]bool{}
-	for ; q < cq.maxOffset.Load(); q++ {
-		e, ok := cq.entry(q)
+	for ; q < cq.MaxOffset.Load(); q++ {
+		e, ok := cq.Entry(q)
 		require.True(t, ok)
-		require.True(t, isExtAddress(e.tagsCode), "entry %d", q)
-		require.False(t, seen[e.tagsCode], "one unit for two messages")
-		seen[e.tagsCode] = true
-		u, ok := cq.ext.unit(extOffset(e.tagsCode))
+		require.True(t, queue.IsExtAddress(e.TagsCode), "entry %d", q)
+		require.False(t, seen[e.TagsCode], "one unit for two messages")
+		seen[e.TagsCode] = true
+		u, ok := cq.Ext.Unit(queuefile.ExtOffset(e.TagsCode))
 		require.True(t, ok, "unit of %d", q)
-		rec, err := readRecord(s, PhyOffset(e.phyOffset))
+		rec, err := readRecord(s, PhyOffset(e.PhyOffset))
 		require.NoError(t, err)
-		require.Equal(t, rec.StoreTimestamp, u.storeTimestamp)
-		require.Equal(t, codec.TagsCode(fmt.Append(nil, "tag", q)), u.tagsCode)
+		require.Equal(t, rec.StoreTimestamp, u.StoreTimestamp)
+		require.Equal(t, codec.TagsCode(fmt.Append(nil, "tag", q)), u.TagsCode)
 	}
 }
 
 func extFiles(t *testing.T, fs vfs.FS, topic string) []string {
 	t.Helper()
-	names, err := fs.List(path.Join("/store", extDirName, topic, "0"))
-	require.NoError(t, ignoreNotExist(err))
+	names, err := fs.List(path.Join("/store", queuefile.ExtDirName, topic, "0"))
+	require.NoError(t, base.IgnoreNotExist(err))
 	return names
 }
 
@@ -119,9 +79,10 @@ func TestExtRollsAndReopens(t *testing.T) {
 		}
 		requireUnits(t, s, "T", 0)
 	}
-	require.Equal(t, []string{offsetFileName(0), offsetFileName(204), offsetFileName(408), offsetFileName(612)},
+	require.Equal(t, []string{mapped.OffsetFileName(0), mapped.OffsetFileName(204), mapped.OffsetFileName(408),
+		mapped.OffsetFileName(612)},
 		extFiles(t, fs, "T"))
-	b, err := vfs.ReadFile(fs, path.Join("/store", extDirName, "T", "0", offsetFileName(0)))
+	b, err := vfs.ReadFile(fs, path.Join("/store", queuefile.ExtDirName, "T", "0", mapped.OffsetFileName(0)))
 	require.NoError(t, err)
 	require.Equal(t, "ffff0000", hex.EncodeToString(b[200:]), "the end of a file that is full")
 }
@@ -131,17 +92,17 @@ func TestExtRollsAndReopens(t *testing.T) {
 func TestExtUnitIsWrittenOnce(t *testing.T) {
 	s := openStore(t, extOptions(vfs.NewMem()))
 	extPut(t, s, "T", 0)
-	cq := fileQueues(s).find("T", 0)
-	end := cq.ext.mfq.wroteEnd()
+	cq := fileQueues(s).Find("T", 0)
+	end := cq.Ext.Files.WroteEnd()
 	s.queues.Lock()
 	defer s.queues.Unlock()
-	d := dispatchRecord{topic: []byte("T"), phyOffset: 0, size: 10}
-	err := s.queues.add(&d, true, nil)
+	d := record.Dispatch{Topic: []byte("T"), PhyOffset: 0, Size: 10}
+	err := s.queues.Add(&d, true, nil)
 	require.NoError(t, err)
-	require.Equal(t, end, cq.ext.mfq.wroteEnd())
-	first, _, err := cq.ext.put(1000, fileQueues(s).makeUnit(&d))
+	require.Equal(t, end, cq.Ext.Files.WroteEnd())
+	first, _, err := cq.Ext.Put(1000, fileQueues(s).MakeUnit(&d))
 	require.NoError(t, err)
-	again, _, err := cq.ext.put(1000, fileQueues(s).makeUnit(&d))
+	again, _, err := cq.Ext.Put(1000, fileQueues(s).MakeUnit(&d))
 	require.NoError(t, err)
 	require.Equal(t, first, again)
 }
@@ -194,19 +155,19 @@ func TestExtIsNoMoreThanHelp(t *testing.T) {
 	live(off, 3)
 	require.Len(t, extFiles(t, fs, "T"), 1)
 	live(on, 3)
-	require.Equal(t, []string{offsetFileName(0)}, extFiles(t, fs, "T"))
+	require.Equal(t, []string{mapped.OffsetFileName(0)}, extFiles(t, fs, "T"))
 
-	dir := path.Join("/store", extDirName, "T", "0")
-	require.NoError(t, fs.Remove(path.Join(dir, offsetFileName(0))))
+	dir := path.Join("/store", queuefile.ExtDirName, "T", "0")
+	require.NoError(t, fs.Remove(path.Join(dir, mapped.OffsetFileName(0))))
 	live(on, 3)
-	require.Equal(t, []string{offsetFileName(204)}, extFiles(t, fs, "T"), "behind the lost ones")
-	require.NoError(t, fs.RemoveAll("/store/"+extDirName))
+	require.Equal(t, []string{mapped.OffsetFileName(204)}, extFiles(t, fs, "T"), "behind the lost ones")
+	require.NoError(t, fs.RemoveAll("/store/"+queuefile.ExtDirName))
 	live(on, 3)
-	require.Equal(t, []string{offsetFileName(408)}, extFiles(t, fs, "T"))
-	patch(t, fs, path.Join(dir, offsetFileName(408)), 0, make([]byte, 204))
+	require.Equal(t, []string{mapped.OffsetFileName(408)}, extFiles(t, fs, "T"))
+	patch(t, fs, path.Join(dir, mapped.OffsetFileName(408)), 0, make([]byte, 204))
 	live(on, 3)
-	require.Equal(t, []string{offsetFileName(408), offsetFileName(612)}, extFiles(t, fs, "T"))
-	f, err := fs.OpenReadWrite(path.Join(dir, offsetFileName(408)))
+	require.Equal(t, []string{mapped.OffsetFileName(408), mapped.OffsetFileName(612)}, extFiles(t, fs, "T"))
+	f, err := fs.OpenReadWrite(path.Join(dir, mapped.OffsetFileName(408)))
 	require.NoError(t, err)
 	require.NoError(t, f.Truncate(100))
 	require.NoError(t, f.Close())
@@ -222,20 +183,20 @@ func TestExtAfterALongPause(t *testing.T) {
 	extPut(t, s, "T", 0)
 	closeStore(t, s)
 	s = openStore(t, off)
-	for range extSearchEntries {
+	for range queuefile.ExtSearchEntries {
 		mustPut(t, s, testMessage("T", 0, "x"))
 	}
 	awaitDispatch(t, s)
 	closeStore(t, s)
 	for range 2 { // the second start finds no more than the first
 		s = openStore(t, on)
-		require.Equal(t, []string{offsetFileName(0)}, extFiles(t, fs, "T"))
+		require.Equal(t, []string{mapped.OffsetFileName(0)}, extFiles(t, fs, "T"))
 		closeStore(t, s)
 	}
 	s = openStore(t, on)
-	extPut(t, s, "T", extSearchEntries+1)
-	require.Equal(t, []string{offsetFileName(0), offsetFileName(204)}, extFiles(t, fs, "T"))
-	requireUnits(t, s, "T", extSearchEntries+1)
+	extPut(t, s, "T", queuefile.ExtSearchEntries+1)
+	require.Equal(t, []string{mapped.OffsetFileName(0), mapped.OffsetFileName(204)}, extFiles(t, fs, "T"))
+	requireUnits(t, s, "T", queuefile.ExtSearchEntries+1)
 }
 
 // A unit spares the record: messages that it rules out are not read.
@@ -262,10 +223,10 @@ func TestExtOfDeletedTopics(t *testing.T) {
 	requireUnits(t, s, "T", 0)
 	closeStore(t, s)
 	require.NoError(t, fs.RemoveAll("/store/consumequeue/U"))
-	require.NoError(t, fs.MkdirAll("/store/"+extDirName+"/gone/3"))
+	require.NoError(t, fs.MkdirAll("/store/"+queuefile.ExtDirName+"/gone/3"))
 	s = openStore(t, extOptions(fs))
 	requireUnits(t, s, "U", 0) // rebuilt from the log
-	names, err := fs.List("/store/" + extDirName + "/gone")
+	names, err := fs.List("/store/" + queuefile.ExtDirName + "/gone")
 	require.NoError(t, err)
 	require.Empty(t, names)
 }
@@ -277,13 +238,14 @@ func TestExtExpires(t *testing.T) {
 	for n := range 45 {
 		extPut(t, s, "T", n)
 	}
-	cq := fileQueues(s).find("T", 0)
-	e, ok := cq.entry(25)
+	cq := fileQueues(s).Find("T", 0)
+	e, ok := cq.Entry(25)
 	require.True(t, ok)
-	_, err := cq.deleteExpired(e.phyOffset, 10)
+	_, err := cq.DeleteExpired(e.PhyOffset, 10)
 	require.NoError(t, err)
-	require.EqualValues(t, 25, cq.minOffset.Load())
-	require.Equal(t, []string{offsetFileName(408), offsetFileName(612), offsetFileName(816)}, extFiles(t, fs, "T"))
+	require.EqualValues(t, 25, cq.MinOffset.Load())
+	require.Equal(t, []string{mapped.OffsetFileName(408), mapped.OffsetFileName(612), mapped.OffsetFileName(816)},
+		extFiles(t, fs, "T"))
 	requireUnits(t, s, "T", 25)
 }
 
@@ -297,15 +259,15 @@ func TestExtUnitOfTooManyBits(t *testing.T) {
 		s := openStore(t, o)
 		extPut(t, s, "T", 0)
 		requireUnits(t, s, "T", 0)
-		want := int64(ExtHeaderBytes)
+		want := int64(queuefile.ExtHeaderBytes)
 		if stored {
 			want += int64(bits / 8)
 		}
-		require.Equal(t, want, fileQueues(s).find("T", 0).ext.mfq.wroteEnd())
+		require.Equal(t, want, fileQueues(s).Find("T", 0).Ext.Files.WroteEnd())
 	}
 	f(8, true)
-	f(8*(maxExtUnitBytes-ExtHeaderBytes), true)
-	f(8*(maxExtUnitBytes-ExtHeaderBytes+1), false)
+	f(8*(queuefile.MaxExtUnitBytes-queuefile.ExtHeaderBytes), true)
+	f(8*(queuefile.MaxExtUnitBytes-queuefile.ExtHeaderBytes+1), false)
 }
 
 // A unit that no file has room for leaves the entry with its plain tags code.
@@ -314,9 +276,9 @@ func TestExtUnitWithoutRoom(t *testing.T) {
 	o.CalcFilterBitMap = func(dst, _, _ []byte) []byte { return append(dst, make([]byte, 1000)...) }
 	s := openStore(t, o)
 	extPut(t, s, "T", 0)
-	e, ok := fileQueues(s).find("T", 0).entry(0)
+	e, ok := fileQueues(s).Find("T", 0).Entry(0)
 	require.True(t, ok)
-	require.Equal(t, codec.TagsCode([]byte("tag0")), e.tagsCode)
+	require.Equal(t, codec.TagsCode([]byte("tag0")), e.TagsCode)
 }
 
 func TestExtFilesOfAnotherLengthAreNamed(t *testing.T) {
@@ -341,24 +303,24 @@ func TestExtOfATruncatedQueue(t *testing.T) {
 	for n := range 9 {
 		extPut(t, s, "T", n)
 	}
-	cq := fileQueues(s).find("T", 0)
-	held := cq.ext.mfq.last()
+	cq := fileQueues(s).Find("T", 0)
+	held := cq.Ext.Files.Last()
 	require.True(t, held.Acquire())
 	defer held.Release()
 	s.queues.Lock()
 	defer s.queues.Unlock()
-	last, ok := cq.entry(8)
+	last, ok := cq.Entry(8)
 	require.True(t, ok)
-	require.NoError(t, cq.truncateLive(last.phyOffset))
-	require.EqualValues(t, 8, cq.maxOffset.Load())
-	d := dispatchRecord{topic: []byte("T"), queueOffset: 8, phyOffset: PhyOffset(last.phyOffset), size: int(last.size),
-		tagsCode: 77, storeTimestamp: 78}
-	err := s.queues.add(&d, true, nil)
+	require.NoError(t, cq.TruncateLive(last.PhyOffset))
+	require.EqualValues(t, 8, cq.MaxOffset.Load())
+	d := record.Dispatch{Topic: []byte("T"), QueueOffset: 8, PhyOffset: PhyOffset(last.PhyOffset), Size: int(last.Size),
+		TagsCode: 77, StoreTimestamp: 78}
+	err := s.queues.Add(&d, true, nil)
 	require.NoError(t, err)
-	e, ok := cq.entry(8)
+	e, ok := cq.Entry(8)
 	require.True(t, ok)
-	require.NotEqual(t, last.tagsCode, e.tagsCode)
-	u, ok := cq.ext.unit(extOffset(e.tagsCode))
+	require.NotEqual(t, last.TagsCode, e.TagsCode)
+	u, ok := cq.Ext.Unit(queuefile.ExtOffset(e.TagsCode))
 	require.True(t, ok)
-	require.Equal(t, extUnit{tagsCode: 77, storeTimestamp: 78}, u)
+	require.Equal(t, queue.Unit{TagsCode: 77, StoreTimestamp: 78}, u)
 }

@@ -16,6 +16,12 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/queuefile"
 )
 
 // logLines collects what a store logs.
@@ -45,7 +51,7 @@ func (l *logLines) with(text string) (lines []string) {
 func damageOptions(fs vfs.FS) (Options, *logLines) {
 	o, lines := testOptions(fs, "/store"), new(logLines)
 	o.FlushDiskType, o.Log = SyncFlush, slog.New(slog.NewTextHandler(lines, nil))
-	o.MappedFileSizeBatchConsumeQueue = 40 * batchEntryBytes
+	o.MappedFileSizeBatchConsumeQueue = 40 * queue.EntryBytes
 	o.QueueType = func(topic string) CQType {
 		if topic == "B" {
 			return BatchCQ
@@ -61,7 +67,8 @@ type specimen struct {
 	messages        []*codec.Message
 }
 
-var specimenQueues = []queueKey{{"T", 0}, {"T", 1}, {"U", 0}, {"B", 0}}
+var specimenQueues = []base.QueueKey{{Topic: "T", QueueID: 0}, {Topic: "T", QueueID: 1}, {Topic: "U", QueueID: 0},
+	{Topic: "B", QueueID: 0}}
 
 // newSpecimen puts n messages, in turn into each of specimenQueues. change, unless nil, may edit each; at is its offset.
 func newSpecimen(t testing.TB, n int, change func(i int, m *codec.Message, at PhyOffset)) *specimen {
@@ -72,7 +79,7 @@ func newSpecimen(t testing.TB, n int, change func(i int, m *codec.Message, at Ph
 	require.NoError(t, s.Start())
 	for i := range n {
 		k := specimenQueues[i%len(specimenQueues)]
-		m := testMessage(k.topic, k.queueID, fmt.Sprintf("%04d%s", i, strings.Repeat("x", 130+i%3)))
+		m := testMessage(k.Topic, k.QueueID, fmt.Sprintf("%04d%s", i, strings.Repeat("x", 130+i%3)))
 		m.Properties = fmt.Appendf(nil, "TAGS\x01t\x02KEYS\x01key%04d\x02", i)
 		if change != nil {
 			change(i, m, s.MaxPhyOffset())
@@ -97,28 +104,28 @@ func (sp *specimen) states(t *testing.T, f func(state string, fs *vfs.MemFS)) {
 	}
 	f("killed", without(sp.killed))
 	f("stopped", without(sp.stopped))
-	f("stopped by Java", without(sp.stopped, logCheckpointFileName, queueCheckpointFileName))
-	f("killed, no logCheckpoint", without(sp.killed, logCheckpointFileName))
-	f("no queues", without(sp.stopped, consumeQueueDirName, batchQueuesDirName))
+	f("stopped by Java", without(sp.stopped, checkpoint.LogFile, checkpoint.QueuesFile))
+	f("killed, no logCheckpoint", without(sp.killed, checkpoint.LogFile))
+	f("no queues", without(sp.stopped, queuefile.DirName, queuefile.BatchQueuesDirName))
 }
 
-func extent(m *codec.Message) offsetRange {
-	return offsetRange{int64(m.PhyOffset), int64(m.PhyOffset) + int64(codec.RecordBytes(m))}
+func extent(m *codec.Message) base.Range {
+	return base.Range{From: int64(m.PhyOffset), To: int64(m.PhyOffset) + int64(codec.RecordBytes(m))}
 }
 
-func corruptLog(t testing.TB, fs *vfs.MemFS, r offsetRange, change func(b []byte)) {
-	require.NoError(t, fs.Corrupt(logFile(PhyOffset(r.from)), r.from%(16<<10), r.len(), change))
+func corruptLog(t testing.TB, fs *vfs.MemFS, r base.Range, change func(b []byte)) {
+	require.NoError(t, fs.Corrupt(logFile(PhyOffset(r.From)), r.From%(16<<10), r.Len(), change))
 }
 
 func zeroOut(b []byte) { clear(b) }
 func flipBit(b []byte) { b[0] ^= 1 }
 
 // consume reads a queue as a consumer does and returns the bodies by offset. All that it gets must parse.
-func consume(t testing.TB, s *MessageStore, k queueKey) map[QueueOffset]string {
+func consume(t testing.TB, s *MessageStore, k base.QueueKey) map[QueueOffset]string {
 	got := make(map[QueueOffset]string)
 	var res GetResult
-	for at := QueueOffset(0); at < s.MaxOffset(k.topic, k.queueID); at = res.NextOffset {
-		req := GetRequest{Topic: k.topic, QueueID: k.queueID, Offset: at, MaxMsgs: 32}
+	for at := QueueOffset(0); at < s.MaxOffset(k.Topic, k.QueueID); at = res.NextOffset {
+		req := GetRequest{Topic: k.Topic, QueueID: k.QueueID, Offset: at, MaxMsgs: 32}
 		if s.Get(&req, &res); res.Status == GetCold {
 			req.AllowCold = true
 			s.Get(&req, &res)
@@ -127,7 +134,7 @@ func consume(t testing.TB, s *MessageStore, k queueKey) map[QueueOffset]string {
 		for b := res.Messages.AppendTo(nil); len(b) > 0; {
 			rec, err := codec.ParseRecord(b, true)
 			require.NoError(t, err)
-			require.Equal(t, k, queueKey{string(rec.Topic), rec.QueueID})
+			require.Equal(t, k, base.QueueKey{Topic: string(rec.Topic), QueueID: rec.QueueID})
 			got[rec.QueueOffset], b = string(rec.Body), b[rec.TotalSize:]
 		}
 		res.Messages.Release()
@@ -137,13 +144,13 @@ func consume(t testing.TB, s *MessageStore, k queueKey) map[QueueOffset]string {
 
 // require checks that consumers get every message outside a range at its old offset and nothing that was not sent, and
 // that no offset will be given again. It returns how many are missing.
-func (sp *specimen) require(t testing.TB, s *MessageStore, damaged offsetRange, what string) (missing int) {
+func (sp *specimen) require(t testing.TB, s *MessageStore, damaged base.Range, what string) (missing int) {
 	t.Helper()
 	for i, k := range specimenQueues {
 		got, sent := consume(t, s, k), 0
 		for ; i < len(sp.messages); i, sent = i+len(specimenQueues), sent+1 {
 			m := sp.messages[i]
-			if body, ok := got[m.QueueOffset]; ok || !extent(m).overlaps(damaged) {
+			if body, ok := got[m.QueueOffset]; ok || !extent(m).Overlaps(damaged) {
 				require.Equal(t, string(m.Body), body, "%s: message %d", what, i)
 			} else {
 				missing++
@@ -151,13 +158,13 @@ func (sp *specimen) require(t testing.TB, s *MessageStore, damaged offsetRange, 
 			delete(got, m.QueueOffset)
 		}
 		require.Empty(t, got, what)
-		require.EqualValues(t, sent, s.queues.lookup(k.topic, k.queueID).head().next.Load(), "%s: next offset of %v", what, k)
+		require.EqualValues(t, sent, s.queues.Lookup(k.Topic, k.QueueID).Info().Next.Load(), "%s: next offset of %v", what, k)
 	}
 	return missing
 }
 
 // survives starts on fs, and again after a kill, and checks the messages both times.
-func (sp *specimen) survives(t *testing.T, fs *vfs.MemFS, damaged offsetRange, what string) {
+func (sp *specimen) survives(t *testing.T, fs *vfs.MemFS, damaged base.Range, what string) {
 	t.Helper()
 	for range 2 {
 		o, lines := damageOptions(fs)
@@ -179,24 +186,24 @@ func (sp *specimen) survives(t *testing.T, fs *vfs.MemFS, damaged offsetRange, w
 func TestOneChangedByteCostsOneMessage(t *testing.T) {
 	sp := newSpecimen(t, 4000, nil)
 	bad := extent(sp.messages[400])
-	corruptLog(t, sp.killed, offsetRange{bad.from + 100, bad.to}, flipBit)
+	corruptLog(t, sp.killed, base.Range{From: bad.From + 100, To: bad.To}, flipBit)
 	o, lines := damageOptions(sp.killed)
 	s := openStore(t, o)
 	require.Equal(t, 1, sp.require(t, s, bad, ""))
 	require.EqualValues(t, 1000, mustPut(t, s, testMessage("T", 0, "next")).QueueOffset)
 	errs := lines.with("level=ERROR")
 	require.Len(t, errs, 1)
-	for _, part := range []string{logFile(PhyOffset(bad.from)), fmt.Sprint("phyOffset=", bad.from),
+	for _, part := range []string{logFile(PhyOffset(bad.From)), fmt.Sprint("phyOffset=", bad.From),
 		"topic=T queueId=0 queueOffset=100"} {
 		require.Contains(t, errs[0], part)
 	}
-	kept, err := vfs.ReadFile(sp.killed, "/store/recovery/"+offsetFileName(bad.from)+".damaged")
+	kept, err := vfs.ReadFile(sp.killed, "/store/recovery/"+mapped.OffsetFileName(bad.From)+".damaged")
 	require.NoError(t, err)
-	require.Len(t, kept, int(bad.len()))
+	require.Len(t, kept, int(bad.Len()))
 	require.Contains(t, string(kept), "0400xxxxxxxxyxxx")
-	_, err = s.ReadRecord(PhyOffset(bad.from), nil)
+	_, err = s.ReadRecord(PhyOffset(bad.From), nil)
 	require.ErrorIs(t, err, ErrNotFound)
-	require.EqualValues(t, bad.to, s.NextRecord(PhyOffset(bad.from)))
+	require.EqualValues(t, bad.To, s.NextRecord(PhyOffset(bad.From)))
 
 	replica, _ := damageOptions(vfs.NewMem())
 	slave := followerStore(t, replica)
@@ -208,16 +215,16 @@ func TestAnyByteOfARecordCostsOnlyThatRecord(t *testing.T) {
 	sp, rnd := newSpecimen(t, 80, nil), rand.New(rand.NewPCG(1, 2))
 	for _, victim := range []int{4, 23} {
 		bad := extent(sp.messages[victim])
-		for at := range bad.len() {
-			if at >= 40 && at < 84 || at > 90 && at < bad.len()-26 || at > bad.len()-18 {
+		for at := range bad.Len() {
+			if at >= 40 && at < 84 || at > 90 && at < bad.Len()-26 || at > bad.Len()-18 {
 				continue // like their neighbours
 			}
 			bit := byte(1) << (rnd.IntN(8) * (victim % 2))
 			sp.states(t, func(state string, fs *vfs.MemFS) {
-				if names := at >= 12 && at < 16 || at == bad.len()-23; names && state == "no queues" {
+				if names := at >= 12 && at < 16 || at == bad.Len()-23; names && state == "no queues" {
 					return // without entries nothing tells which of two records belongs into a queue
 				}
-				corruptLog(t, fs, offsetRange{bad.from + at, bad.to}, func(b []byte) { b[0] ^= bit })
+				corruptLog(t, fs, base.Range{From: bad.From + at, To: bad.To}, func(b []byte) { b[0] ^= bit })
 				sp.survives(t, fs, bad, fmt.Sprintf("%s, message %d, byte %d ^ %#x", state, victim, at, bit))
 			})
 		}
@@ -226,12 +233,12 @@ func TestAnyByteOfARecordCostsOnlyThatRecord(t *testing.T) {
 
 func TestZeroedPagesCostOnlyTheirRecords(t *testing.T) {
 	sp := newSpecimen(t, 160, nil)
-	end := extent(sp.messages[159]).to
-	for _, n := range []int64{sectorBytes, vfs.PageSize, 16 << 10} {
-		for from := int64(0); from < end; from += max(n, 7*sectorBytes) {
-			bad := offsetRange{from, from + n}
+	end := extent(sp.messages[159]).To
+	for _, n := range []int64{commitlog.SectorBytes, vfs.PageSize, 16 << 10} {
+		for from := int64(0); from < end; from += max(n, 7*commitlog.SectorBytes) {
+			bad := base.Range{From: from, To: from + n}
 			sp.states(t, func(state string, fs *vfs.MemFS) {
-				if bad.to+1024 >= end && state != "killed" && state != "stopped" {
+				if bad.To+1024 >= end && state != "killed" && state != "stopped" {
 					return // nothing says that the last records existed
 				}
 				corruptLog(t, fs, bad, zeroOut)
@@ -280,9 +287,9 @@ func TestRecordsInsideABodyAreNeverDelivered(t *testing.T) {
 func TestDamagedQueueEntriesCostNothing(t *testing.T) {
 	sp, rnd := newSpecimen(t, 400, nil), rand.New(rand.NewPCG(3, 4))
 	for round := range 40 {
-		dir, unit := "/store/consumequeue/T/0", int64(cqEntryBytes)
+		dir, unit := "/store/consumequeue/T/0", int64(queue.RefBytes)
 		if round%3 == 0 {
-			dir, unit = "/store/batchconsumequeue/B/0", batchEntryBytes
+			dir, unit = "/store/batchconsumequeue/B/0", queue.EntryBytes
 		}
 		entry := []int64{0, 99, rnd.Int64N(100), rnd.Int64N(100)}[rnd.IntN(4)]
 		at, n, bit := entry*unit+rnd.Int64N(unit), rnd.Int64N(600), rnd.IntN(8)
@@ -292,8 +299,8 @@ func TestDamagedQueueEntriesCostNothing(t *testing.T) {
 		}
 		sp.states(t, func(state string, fs *vfs.MemFS) {
 			if state != "no queues" {
-				require.NoError(t, fs.Corrupt(path.Join(dir, offsetFileName(at-at%(40*unit))), at%(40*unit), n+1, change))
-				sp.survives(t, fs, offsetRange{}, fmt.Sprintf("%s, round %d: %s at %d+%d", state, round, dir, at, n))
+				require.NoError(t, fs.Corrupt(path.Join(dir, mapped.OffsetFileName(at-at%(40*unit))), at%(40*unit), n+1, change))
+				sp.survives(t, fs, base.Range{}, fmt.Sprintf("%s, round %d: %s at %d+%d", state, round, dir, at, n))
 			}
 		})
 	}
@@ -302,16 +309,16 @@ func TestDamagedQueueEntriesCostNothing(t *testing.T) {
 func TestShortLogFileCostsOnlyItsEnd(t *testing.T) {
 	sp := newSpecimen(t, 200, nil)
 	sp.states(t, func(state string, fs *vfs.MemFS) {
-		require.NoError(t, editFile(fs, logFile(16<<10), func(f vfs.File) error { return f.Truncate(9000) }))
-		sp.survives(t, fs, offsetRange{16<<10 + 9000, 32 << 10}, state)
+		require.NoError(t, mapped.EditFile(fs, logFile(16<<10), func(f vfs.File) error { return f.Truncate(9000) }))
+		sp.survives(t, fs, base.Range{From: 16<<10 + 9000, To: 32 << 10}, state)
 	})
 }
 
 // FuzzRecovery: whatever stands in a file of a store, Open and Verify end without a panic, and every read parses.
 func FuzzRecovery(f *testing.F) {
 	sp := newSpecimen(f, 80, nil)
-	files := []string{logFile(0), logFile(16 << 10), "/store/consumequeue/T/0/" + offsetFileName(0),
-		"/store/batchconsumequeue/B/0/" + offsetFileName(0), "/store/" + logCheckpointFileName}
+	files := []string{logFile(0), logFile(16 << 10), "/store/consumequeue/T/0/" + mapped.OffsetFileName(0),
+		"/store/batchconsumequeue/B/0/" + mapped.OffsetFileName(0), "/store/" + checkpoint.LogFile}
 	for i := range uint8(2 * len(files)) {
 		f.Add(i, uint16(i)*4, []byte{0xff, 0, 0xda, 0xa3, 0x20, 0xa7})
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/testutil"
 	"skylark/zerocopy"
 )
 
@@ -34,13 +36,13 @@ func TestSegmentsNameTheirFile(t *testing.T) {
 	seg := res.Messages.Parts()[0]
 	owner, ok := seg.Owner.(zerocopy.FileOwner)
 	require.True(t, ok)
-	require.Zero(t, openDescriptors.Load(), "opened when needed")
+	require.Zero(t, mapped.OpenDescriptors.Load(), "opened when needed")
 	f := func(b []byte) {
 		t.Helper()
 		fd, off := owner.File(b)
 		require.GreaterOrEqual(t, fd, 0)
 		got := make([]byte, len(b))
-		file, err := os.Open(s.cl.files.first().path)
+		file, err := os.Open(s.cl.Files.First().Path)
 		require.NoError(t, err)
 		defer file.Close()
 		_, err = file.ReadAt(got, off)
@@ -50,12 +52,12 @@ func TestSegmentsNameTheirFile(t *testing.T) {
 	f(seg.Bytes)
 	f(seg.Bytes[777:])
 	f(seg.Bytes[777:778])
-	require.EqualValues(t, 1, openDescriptors.Load())
+	require.EqualValues(t, 1, mapped.OpenDescriptors.Load())
 	fd, _ := owner.File(make([]byte, 10))
 	require.Equal(t, -1, fd, "not of this file")
 	res.Messages.Release()
 	closeStore(t, s)
-	require.Eventually(t, func() bool { return openDescriptors.Load() == 0 }, testWait, testTick)
+	require.Eventually(t, func() bool { return mapped.OpenDescriptors.Load() == 0 }, testutil.Wait, testutil.Tick)
 }
 
 // TestDescriptorOfDeletedFile: the descriptor lasts as long as the last reference; nothing is opened after the deletion.
@@ -64,18 +66,18 @@ func TestDescriptorOfDeletedFile(t *testing.T) {
 		t.Helper()
 		s, res := diskSegment(t)
 		seg := res.Messages.Parts()[0]
-		mf := seg.Owner.(*mappedFile)
+		mf := seg.Owner.(*mapped.File)
 		if openedBefore {
 			mf.File(seg.Bytes)
 		}
-		require.NoError(t, os.Remove(mf.path))
+		require.NoError(t, os.Remove(mf.Path))
 		fd, _ := mf.File(seg.Bytes)
 		require.Equal(t, openedBefore, fd >= 0)
 		fd, _ = mf.File(seg.Bytes)
 		require.Equal(t, openedBefore, fd >= 0)
 		res.Messages.Release()
 		_ = s.Close() // the checkpoint is written, the log's file is gone
-		require.Eventually(t, func() bool { return openDescriptors.Load() == 0 }, testWait, testTick)
+		require.Eventually(t, func() bool { return mapped.OpenDescriptors.Load() == 0 }, testutil.Wait, testutil.Tick)
 	}
 	f(true)
 	f(false)
@@ -85,17 +87,17 @@ func TestDescriptorOfDeletedFile(t *testing.T) {
 func TestNoDescriptorInMemory(t *testing.T) {
 	s := openStore(t, testOptions(vfs.NewMem(), "/store"))
 	mustPut(t, s, testMessage("Topic", 0, "x"))
-	mf := s.cl.files.first()
-	fd, _ := mf.File(mf.data()[:10])
+	mf := s.cl.Files.First()
+	fd, _ := mf.File(mf.Data()[:10])
 	require.Equal(t, -1, fd)
-	require.Zero(t, openDescriptors.Load())
+	require.Zero(t, mapped.OpenDescriptors.Load())
 
 	disk, res := diskSegment(t)
-	openDescriptors.Add(maxDescriptors)
+	mapped.OpenDescriptors.Add(mapped.MaxDescriptors)
 	seg := res.Messages.Parts()[0]
-	fd, _ = seg.Owner.(*mappedFile).File(seg.Bytes)
+	fd, _ = seg.Owner.(*mapped.File).File(seg.Bytes)
 	require.Equal(t, -1, fd)
-	openDescriptors.Add(-maxDescriptors)
+	mapped.OpenDescriptors.Add(-mapped.MaxDescriptors)
 	res.Messages.Release()
 	closeStore(t, disk)
 }

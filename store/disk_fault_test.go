@@ -14,6 +14,10 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/internal/vfs/errorfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/testutil"
 )
 
 // failOneSync lets the next sync of a file with part in its name fail.
@@ -44,20 +48,20 @@ func TestUnconfirmedTailIsWrittenAgain(t *testing.T) {
 	awaitDispatch(t, s)
 	for seed := range uint64(10) {
 		o.FS = fs.CrashClone(seed)
-		require.Len(t, consume(t, openStore(t, o), queueKey{"T", 0}), 52)
+		require.Len(t, consume(t, openStore(t, o), base.QueueKey{Topic: "T", QueueID: 0}), 52)
 	}
 }
 
 func TestAnyFailedSyncStopsAcknowledgements(t *testing.T) {
-	for _, file := range []string{"commitlog", "consumequeue", "index", checkpointFileName, queueCheckpointFileName,
-		logCheckpointFileName} {
+	for _, file := range []string{"commitlog", "consumequeue", "index", checkpoint.StoreFile, checkpoint.QueuesFile,
+		checkpoint.LogFile} {
 		fs := vfs.NewMem()
 		s := unflushedStore(t, fs)
 		m := testMessage("T", 0, "m")
 		m.Properties = []byte("KEYS\x01k\x02")
 		mustPut(t, s, m)
 		awaitDispatch(t, s)
-		require.Eventually(t, func() bool { return s.index.behind() == 0 }, testWait, testTick)
+		require.Eventually(t, func() bool { return s.index.Behind() == 0 }, testutil.Wait, testutil.Tick)
 		failOneSync(fs, file)
 		for range 2 {
 			require.ErrorIs(t, errors.Join(s.Flush(), s.flushQueues.thorough(false)), syscall.EIO, file)
@@ -65,7 +69,7 @@ func TestAnyFailedSyncStopsAcknowledgements(t *testing.T) {
 			require.Equal(t, ServiceNotAvailable, r.Status, file)
 			require.ErrorIs(t, r.Err, syscall.EIO)
 		}
-		require.Len(t, consume(t, s, queueKey{"T", 0}), 1, "reads go on")
+		require.Len(t, consume(t, s, base.QueueKey{Topic: "T", QueueID: 0}), 1, "reads go on")
 		_ = s.Close()
 		aborted, err := Aborted(fs, "/store")
 		require.NoError(t, err)
@@ -84,12 +88,12 @@ func TestFaultsOnMappingsDoNotEndTheProcess(t *testing.T) {
 		last = mustPut(t, s, testMessage("T", 0, strings.Repeat("x", 1500)))
 	}
 	awaitDispatch(t, s)
-	k := queueKey{"T", 0}
+	k := base.QueueKey{Topic: "T", QueueID: 0}
 
-	require.NoError(t, os.Truncate(dir+"/consumequeue/T/0/"+offsetFileName(0), 0))
+	require.NoError(t, os.Truncate(dir+"/consumequeue/T/0/"+mapped.OffsetFileName(0), 0))
 	require.Len(t, consume(t, s, k), 30, "the queue is rebuilt")
 
-	require.NoError(t, os.Truncate(dir+"/commitlog/"+offsetFileName(0), 0))
+	require.NoError(t, os.Truncate(dir+"/commitlog/"+mapped.OffsetFileName(0), 0))
 	_, err := s.ReadRecord(0, nil)
 	require.ErrorIs(t, err, vfs.ErrFault)
 	require.EqualValues(t, -1, s.EarliestMessageTime())
@@ -97,7 +101,7 @@ func TestFaultsOnMappingsDoNotEndTheProcess(t *testing.T) {
 	require.Zero(t, s.OffsetByTime("T", 0, 0, BoundaryLower))
 	require.Len(t, consume(t, s, k), 20)
 
-	require.NoError(t, os.Truncate(s.cl.files.find(int64(last.PhyOffset)).path, 0))
+	require.NoError(t, os.Truncate(s.cl.Files.Find(int64(last.PhyOffset)).Path, 0))
 	r := s.Put(testMessage("T", 0, "m"))
 	require.Equal(t, ServiceNotAvailable, r.Status)
 	require.ErrorIs(t, r.Err, vfs.ErrFault)

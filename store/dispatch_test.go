@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/store/internal/record"
 )
 
 // TestDispatchRead: the short cut takes nothing that the parser refuses, and reads the same.
@@ -17,12 +18,12 @@ func TestDispatchRead(t *testing.T) {
 	taken := 0
 	f := func(b []byte) bool {
 		t.Helper()
-		var got, want dispatchRecord
-		ok := got.read(b, 77)
+		var got, want record.Dispatch
+		ok := got.Read(b, 77)
 		rec, err := codec.ParseRecord(b, false)
 		if ok {
 			require.NoError(t, err)
-			want.from(&rec, 77)
+			want.From(&rec, 77)
 			require.Equal(t, want, got)
 		}
 		return ok

@@ -1,21 +1,26 @@
 // Package store keeps messages in the files of Java's RocketMQ broker: a directory that a Java 5.3 broker wrote can be
 // opened, used, and given back.
 //
+// This package is the API, the paths of a put and a read, and the dispatch. Each file format has a package below internal/,
+// and each imports only those before it:
+//
+//	base → mapped, record, checkpoint → commitlog → queue → queuefile, index, retention → recovery → store
+//
 // # Files
 //
 //	lock                                 locked while a broker runs; content "LOCK", of Java's "lock"
 //	abort                                exists while a broker runs; process id in decimal
-//	checkpoint                           4096 bytes: store times up to which files are flushed (storeCheckpoint)
+//	checkpoint                           4096 bytes: store times up to which files are flushed (checkpoint.Store)
 //	commitlog/<20 digits>                records one behind the other (codec.ParseRecord), a blank record at the end of
 //	                                     each file; the name is the offset of the first byte
-//	consumequeue/<topic>/<id>/<20 digits>  20 bytes for each message of a queue (consumeQueue)
-//	batchconsumequeue/<topic>/<id>/<20 digits>  46 bytes for each record of a queue of the kind BatchCQ (batchEntry)
-//	consumequeue_ext/<topic>/<id>/<20 digits>  20 bytes and filter bits for each entry (extUnit); EnableConsumeQueueExt
-//	index/<17 digits>                    hash chains from keys to records (indexFile); the name is a local time
-//	queueCheckpoint                      ours: what queues and index hold for sure (queueMarks); Java ignores it
+//	consumequeue/<topic>/<id>/<20 digits>  20 bytes for each message of a queue (queue.Ref)
+//	batchconsumequeue/<topic>/<id>/<20 digits>  46 bytes for each record of a queue of the kind BatchCQ (queue.Entry)
+//	consumequeue_ext/<topic>/<id>/<20 digits>  20 bytes and filter bits for each entry (queue.Unit); EnableConsumeQueueExt
+//	index/<17 digits>                    hash chains from keys to records (package index); the name is a local time
+//	queueCheckpoint                      ours: what queues and index hold for sure (checkpoint.QueueMarks)
 //	timerwheel, timerlog/                timer messages, see package timer
 //	consumequeue_deleted/                ours: queues on their way out
-//	logCheckpoint                        ours: how far log and queues are durable (logMark)
+//	logCheckpoint                        ours: how far log and queues are durable (checkpoint.LogMark)
 //	recovery/<20 digits>.cut, .damaged   ours: what was removed from the log or overwritten in it
 //
 // # Durability
@@ -35,22 +40,22 @@
 // # Goroutines
 //
 //	AllocateMappedFileService  makes the next log file
-//	populateAheadService       faults pages in ahead of the writer
+//	PopulateAheadService       faults pages in ahead of the writer
 //	CommitRealTimeService      write buffers → log files, with a pool and ASYNC_FLUSH
 //	GroupCommitService or FlushRealTimeService   flush the log; the first commits as well
 //	ReputMessageService        log → ConsumeQueues, then Listener.Arrived
-//	indexService               log → IndexFiles, behind the queues
-//	FlushConsumeQueueService, checkpointService   flush the queues and the checkpoint
-//	scrubService               checks and repairs the whole store, slowly
-//	cleanService               retention and disk watch, every 10 s
+//	index.Service              log → IndexFiles, behind the queues
+//	FlushConsumeQueueService, checkpoint.Service   flush the queues and the checkpoint
+//	recovery.Scrubber          checks and repairs the whole store, slowly
+//	retention.Service          retention and disk watch, every 10 s
 //
 // All but the last two sleep while nothing is written.
 //
 // # Locks, in the order in which they are taken
 //
-//	MessageStore.stateMu → MessageStore.appendMu → consumeQueueTable.writeMu → commitLog.putLock → consumeQueueTable.createMu
-//	→ mappedFileQueue.mu; putLock → mappedFile.aheadMu, by a writer who is ahead of the populated pages only;
-//	mappedFileQueue.commitMu and flushMu, groupCommitService.mu and storeCheckpoint.mu stand alone.
+//	MessageStore.stateMu → MessageStore.appendMu → queue.Store → commitlog.Log.PutLock → queuefile.Table.createMu
+//	→ mapped.FileQueue.mu; PutLock → mapped.File.aheadMu, by a writer who is ahead of the populated pages only;
+//	FileQueue.CommitMu and FlushMu, GroupCommitService.mu and checkpoint.Store.mu stand alone.
 //
 // Every byte goes through internal/vfs, and every wait for time through internal/clock.
 package store

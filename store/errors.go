@@ -1,16 +1,25 @@
 package store
 
-import "errors"
+import "skylark/store/internal/base"
 
 // The errors of the store. They come wrapped with the file and the offset.
 var (
-	ErrNotFound    = errors.New("store: not found")
-	ErrCorrupt     = errors.New("store: corrupt file")
-	ErrClosed      = errors.New("store: closed")
-	ErrNotWritable = errors.New("store: not writable")
-	ErrDiskFull    = errors.New("store: disk full")
-	ErrLocked      = errors.New("store: directory is used by another broker")
+	ErrNotFound    = base.ErrNotFound
+	ErrCorrupt     = base.ErrCorrupt
+	ErrClosed      = base.ErrClosed
+	ErrNotWritable = base.ErrNotWritable
+	ErrDiskFull    = base.ErrDiskFull
+	ErrLocked      = base.ErrLocked
+
+	// ErrLogGap answers AppendLog for bytes that do not start where the log ends.
+	ErrLogGap = base.ErrLogGap
+	// ErrForeignLog answers AppendLog for bytes that are no records, or records of other offsets: another log.
+	ErrForeignLog = base.ErrForeignLog
+	// ErrNotSlave answers AppendLog and TruncateLog while the store takes messages itself.
+	ErrNotSlave = base.ErrNotSlave
+	// ErrNoReplica is what a RepairSource answers when the broker neither has nor expects a replica.
+	ErrNoReplica = base.ErrNoReplica
 )
 
 // IsCorrupt tells that bytes on the disk are not what the format allows.
-func IsCorrupt(err error) bool { return errors.Is(err, ErrCorrupt) }
+func IsCorrupt(err error) bool { return base.IsCorrupt(err) }

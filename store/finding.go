@@ -1,93 +1,34 @@
 package store
 
-import "slices"
+import "skylark/store/internal/recovery"
 
-// FindingKind says what is wrong with a part of a store.
-type FindingKind string
+type (
+	// Report is what Offline.Verify found in a store: its extent, and its Findings.
+	Report = recovery.Report
+	// Finding is one thing that is wrong with a store: its kind, file, messages, cause and remedy.
+	Finding = recovery.Finding
+	// FindingKind says what is wrong.
+	FindingKind = recovery.FindingKind
+)
 
 // The kinds of findings.
 const (
 	// DamagedLog is bytes of the CommitLog that were durable once and are no intact record now.
-	DamagedLog FindingKind = "damaged-log"
+	DamagedLog = recovery.DamagedLog
 	// MissingLog is the loss of the last files of the CommitLog, or of all. A broker refuses to start on it.
-	MissingLog FindingKind = "missing-log"
+	MissingLog = recovery.MissingLog
 	// WrongLength is a CommitLog file that is too short, or too long by zeros.
-	WrongLength FindingKind = "wrong-length"
+	WrongLength = recovery.WrongLength
 	// DamagedQueue is entries of a ConsumeQueue that differ from the log or are missing.
-	DamagedQueue FindingKind = "damaged-queue"
+	DamagedQueue = recovery.DamagedQueue
 	// DamagedIndex is an IndexFile that lacks keys or has broken chains.
-	DamagedIndex FindingKind = "damaged-index"
+	DamagedIndex = recovery.DamagedIndex
 	// DamagedCheckpoint is a checkpoint file that cannot be used.
-	DamagedCheckpoint FindingKind = "damaged-checkpoint"
+	DamagedCheckpoint = recovery.DamagedCheckpoint
 	// TornTail is what a crash left behind the last record.
-	TornTail FindingKind = "torn-tail"
+	TornTail = recovery.TornTail
 	// LostMessages is a range that consumers skip: earlier damage, or a file missing in the middle of the log.
-	LostMessages FindingKind = "lost"
+	LostMessages = recovery.LostMessages
 	// NoQueue is records whose queue does not exist, usually because Java's broker deleted their topic.
-	NoQueue FindingKind = "no-queue"
+	NoQueue = recovery.NoQueue
 )
-
-// Finding is one thing that is wrong with a store.
-type Finding struct {
-	Kind FindingKind `json:"kind"`
-	File string      `json:"file"`
-	// PhyOffset and Bytes are a range of the CommitLog. Bytes is 0 for findings elsewhere.
-	PhyOffset PhyOffset `json:"phyOffset"`
-	Bytes     int64     `json:"bytes"`
-	// Topic, QueueID and QueueOffset name the first of Count messages. Topic is empty if they are unknown.
-	Topic       string      `json:"topic,omitempty"`
-	QueueID     int32       `json:"queueId"`
-	QueueOffset QueueOffset `json:"queueOffset"`
-	Count       int64       `json:"count"`
-	Detail      string      `json:"detail"`
-	// Repair says what Repair would do; it is empty if there is nothing to do.
-	Repair string `json:"repair,omitempty"`
-}
-
-func (f Finding) at(p queuePlace) Finding {
-	f.Topic, f.QueueID, f.QueueOffset, f.Count = p.topic, p.queueID, QueueOffset(p.offset), p.count
-	return f
-}
-
-// logFinding describes a range of the log.
-func logFinding(s *fileSet, kind FindingKind, r offsetRange, detail, repair string) Finding {
-	return Finding{Kind: kind, File: s.path(r.from), PhyOffset: PhyOffset(r.from), Bytes: r.len(), Detail: detail,
-		Repair: repair}
-}
-
-// damageFindings has one finding for each record of a damage.
-func damageFindings(s *fileSet, d *logDamage) []Finding {
-	detail := d.cause.Error()
-	if d.unreadable {
-		detail = "the disk cannot read it"
-	}
-	if d.searched {
-		detail += "; no queue entry shows where it ends, so the next record was searched for"
-	}
-	findings := make([]Finding, len(d.records))
-	for i, l := range d.records {
-		repair := "copy the bytes to " + recoveryDirName + "/ and mark the message as lost; later offsets stay"
-		if l.blank {
-			repair = "write the end mark of the file anew; no message is lost"
-		}
-		findings[i] = logFinding(s, DamagedLog, l.offsetRange, detail, repair).at(l.place)
-	}
-	return findings
-}
-
-// Report is what Verify found in a store.
-type Report struct {
-	// CleanStop tells that the last broker flushed everything. Otherwise the newest queue and index entries are not
-	// checked, because the next start writes them again.
-	CleanStop    bool      `json:"cleanStop"`
-	MinPhyOffset PhyOffset `json:"minPhyOffset"`
-	MaxPhyOffset PhyOffset `json:"maxPhyOffset"`
-	Records      int64     `json:"records"`
-	Queues       int       `json:"queues"`
-	Findings     []Finding `json:"findings"`
-}
-
-// NeedsRepair tells whether Repair would change anything.
-func (r *Report) NeedsRepair() bool {
-	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Repair != "" })
-}

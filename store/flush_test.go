@@ -11,6 +11,8 @@ import (
 
 	"skylark/internal/vfs"
 	"skylark/internal/vfs/errorfs"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/testutil"
 )
 
 // faultyStore opens a SYNC_FLUSH or ASYNC_FLUSH store on a MemFS with faults.
@@ -35,7 +37,7 @@ func faultyStore(t *testing.T, flush FlushDiskType, faults *errorfs.Rules, chang
 func closeAny(t *testing.T, s *MessageStore) {
 	t.Helper()
 	_ = s.Close() // what it says is up to the faults
-	require.Eventually(t, func() bool { return s.cl.files.live.Load() == 0 }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.cl.Files.Live.Load() == 0 }, testutil.Wait, testutil.Tick)
 }
 
 func TestFailedFlushIsNeverSuccess(t *testing.T) {
@@ -48,7 +50,7 @@ func TestFailedFlushIsNeverSuccess(t *testing.T) {
 			o.Listener.WriteError = func(error) { events.Add(1) }
 		})
 		mustPut(t, s, testMessage("T", 0, "good"))
-		require.Eventually(t, func() bool { return s.FlushedWhere() == s.MaxPhyOffset() }, testWait, testTick)
+		require.Eventually(t, func() bool { return s.FlushedWhere() == s.MaxPhyOffset() }, testutil.Wait, testutil.Tick)
 		where := s.FlushedWhere()
 		r := s.Put(testMessage("T", 0, "bad"))
 		if flush == SyncFlush {
@@ -56,14 +58,14 @@ func TestFailedFlushIsNeverSuccess(t *testing.T) {
 			require.ErrorContains(t, r.Err, "a write to the disk failed")
 			require.ErrorContains(t, r.Err, "input/output error")
 		}
-		require.Eventually(t, func() bool { ok, _ := s.Writable(); return !ok }, testWait, testTick)
+		require.Eventually(t, func() bool { ok, _ := s.Writable(); return !ok }, testutil.Wait, testutil.Tick)
 		_, why := s.Writable()
 		require.ErrorIs(t, why, ErrNotWritable)
 		require.Positive(t, events.Load())
 		require.Equal(t, ServiceNotAvailable, s.Put(testMessage("T", 0, "refused")).Status)
 		require.Equal(t, where, s.FlushedWhere())
 		if flush == SyncFlush {
-			require.Equal(t, where, s.cl.confirmOffset(), "consumers do not see it either")
+			require.Equal(t, where, s.cl.ConfirmOffset(), "consumers do not see it either")
 		}
 		closeAny(t, s)
 		_, err := mem.Stat("/store/abort")
@@ -131,15 +133,15 @@ func TestFlushSleepsWhileClean(t *testing.T) {
 		s := openStore(t, o)
 		mustPut(t, s, testMessage("T", 0, "x"))
 		idle := func() bool {
-			switch fl := s.cl.flusher.(type) {
-			case *flushRealTimeService:
-				return fl.dirty.idle.Load()
-			case *groupCommitService:
-				return fl.dirty.idle.Load()
+			switch fl := s.cl.Flusher.(type) {
+			case *commitlog.FlushRealTimeService:
+				return fl.Dirty.Idle.Load()
+			case *commitlog.GroupCommitService:
+				return fl.Dirty.Idle.Load()
 			}
 			return false
 		}
-		require.Eventually(t, idle, testWait, testTick)
+		require.Eventually(t, idle, testutil.Wait, testutil.Tick)
 		require.Equal(t, s.MaxPhyOffset(), s.FlushedWhere())
 	}
 	f(AsyncFlush)
@@ -166,7 +168,7 @@ func TestMetadataFaults(t *testing.T) {
 			closeAny(t, s)
 		}
 		require.Eventually(t, func() bool { files, mappings := mem.Handles(); return files == 0 && mappings == 0 },
-			testWait, testTick, rule)
+			testutil.Wait, testutil.Tick, rule)
 		o.FS = mem
 		s = openStore(t, o)
 		mustPut(t, s, testMessage("T", 0, "x"))

@@ -4,6 +4,10 @@ import (
 	"sync"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 	"skylark/zerocopy"
 )
 
@@ -27,7 +31,7 @@ type reads struct {
 }
 
 // setUp is called when the end of the log is known.
-func (r *reads) setUp(o *settings, end PhyOffset) {
+func (r *reads) setUp(o *base.Settings, end PhyOffset) {
 	memory := o.MemoryBytes
 	if memory == 0 {
 		memory = machineMemoryBytes()
@@ -60,17 +64,18 @@ func (r *reads) setUp(o *settings, end PhyOffset) {
 //	per message  its entry, header and lengths are compared; a run of records in the log is one segment
 //
 // Without AllowCold nothing that is not in memory is touched, and res says GetCold if not even the first message is.
-// With it, pieces of 256 KiB are read in first, so that no page fault stops a scheduler thread (see readAheadService).
+// With it, pieces of 256 KiB are read in first, so that no page fault stops a scheduler thread (see
+// mapped.ReadAheadService).
 func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	res.Messages.Release()
 	res.Status, res.Count, res.SuggestSlave, res.ColdBytes = GetNoMatchedLogicQueue, 0, false, 0
 	res.NextOffset, res.MinOffset, res.MaxOffset = 0, 0, 0
-	cq := s.queues.lookup(req.Topic, req.QueueID)
+	cq := s.queues.Lookup(req.Topic, req.QueueID)
 	if cq == nil {
 		s.stats.got(res)
 		return
 	}
-	start, end := cq.bounds()
+	start, end := cq.Bounds()
 	res.MaxOffset, res.MinOffset = QueueOffset(end), QueueOffset(start)
 	switch {
 	case res.MaxOffset == 0:
@@ -92,7 +97,7 @@ const maxRepairs = 3
 
 // getFrom reads from an offset that the queue has. A read that cannot get past a suspect entry has it repaired, if it may
 // wait; otherwise it answers GetCold, and is repeated by somebody who may.
-func (s *MessageStore) getFrom(cq messageQueue, req *GetRequest, res *GetResult) {
+func (s *MessageStore) getFrom(cq queue.Queue, req *GetRequest, res *GetResult) {
 	for tries := 0; ; tries++ {
 		g := s.newGetter(cq, req, res)
 		fault := g.run()
@@ -103,7 +108,7 @@ func (s *MessageStore) getFrom(cq messageQueue, req *GetRequest, res *GetResult)
 			g.cold()
 			return
 		}
-		if res.Status = GetNoMatchedMessage; tries == maxRepairs || !s.repairs.repairEntry(cq, g.index) {
+		if res.Status = GetNoMatchedMessage; tries == maxRepairs || !s.repairs.RepairEntry(cq, g.index) {
 			return
 		}
 	}
@@ -112,10 +117,10 @@ func (s *MessageStore) getFrom(cq messageQueue, req *GetRequest, res *GetResult)
 // getter is the state of one Get.
 type getter struct {
 	s      *MessageStore
-	cq     messageQueue
-	head   *queueHead
-	cursor *cursor
-	tuning *tuning
+	cq     queue.Queue
+	head   *queue.Head
+	cursor *queue.Cursor
+	tuning *base.Tuning
 	req    *GetRequest
 	res    *GetResult
 	maxPhy int64
@@ -123,7 +128,7 @@ type getter struct {
 	hotBytes int64
 
 	// The run of records being gathered: [from, to) of the log in mf, with one reference.
-	mf       *mappedFile
+	mf       *mapped.File
 	from, to int64
 	bytes    int64 // gathered in all
 	pulling  int64 // phyOffset of the last entry looked at
@@ -139,13 +144,14 @@ type getter struct {
 }
 
 // newGetter prepares a read; finish ends it.
-func (s *MessageStore) newGetter(cq messageQueue, req *GetRequest, res *GetResult) getter {
-	c, ok := s.reads.cursors.Get().(*cursor)
+func (s *MessageStore) newGetter(cq queue.Queue, req *GetRequest, res *GetResult) getter {
+	c, ok := s.reads.cursors.Get().(*queue.Cursor)
 	if !ok {
-		c = new(cursor)
+		c = new(queue.Cursor)
 	}
-	c.pages, c.wantUnits = pager{readAhead: s.readAhead, o: s.o, mayWait: req.AllowCold}, req.Filter != nil
-	g := getter{s: s, cq: cq, head: cq.head(), req: req, res: res, cursor: c, tuning: s.o.live(), maxPhy: int64(s.cl.maxOffset())}
+	c.Pages, c.WantUnits = mapped.Pager{ReadAhead: s.readAhead, Settings: s.o, MayWait: req.AllowCold}, req.Filter != nil
+	g := getter{s: s, cq: cq, head: cq.Info(), req: req, res: res, cursor: c, tuning: s.o.Live(),
+		maxPhy: int64(s.cl.MaxOffset())}
 	g.hotBytes = s.reads.memoryPercent * int64(g.tuning.AccessMessageInMemoryMaxRatio)
 	g.filter, _ = req.Filter.(PropertyFilter)
 	return g
@@ -157,9 +163,9 @@ func (g *getter) finish() {
 }
 
 // read fills the cursor.
-func (g *getter) read(offset int64, n int) readStatus {
-	status := g.cq.read(g.cursor, offset, n)
-	g.index, g.suspect = g.cursor.index, status == readSuspect
+func (g *getter) read(offset int64, n int) queue.ReadStatus {
+	status := g.cq.Read(g.cursor, offset, n)
+	g.index, g.suspect = g.cursor.Index, status == queue.ReadSuspect
 	return status
 }
 
@@ -168,9 +174,9 @@ func (g *getter) read(offset int64, n int) readStatus {
 func (g *getter) run() (fault error) {
 	defer g.finish()
 	defer vfs.CatchFault(vfs.ArmFault(), &fault)
-	req, res, entryBytes := g.req, g.res, cqEntryBytes
-	if g.head.kind == batchKind {
-		entryBytes = batchEntryBytes
+	req, res, entryBytes := g.req, g.res, queue.RefBytes
+	if g.head.Kind == base.BatchKind {
+		entryBytes = queue.EntryBytes
 	}
 	span := max((g.tuning.MaxFilterMessageSize+entryBytes-1)/entryBytes, req.MaxMsgs, 1)
 	end := req.Offset + min(res.MaxOffset-req.Offset, QueueOffset(span))
@@ -181,14 +187,14 @@ func (g *getter) run() (fault error) {
 			n = min(n, max(req.MaxMsgs-res.Count, 1))
 		}
 		status := g.read(int64(res.NextOffset), n)
-		if status == readGone && res.Count == 0 {
-			res.Status, res.NextOffset = GetOffsetFoundNull, QueueOffset(g.cursor.resume)
+		if status == queue.ReadGone && res.Count == 0 {
+			res.Status, res.NextOffset = GetOffsetFoundNull, QueueOffset(g.cursor.Resume)
 			return nil
 		}
-		if status != readOK {
+		if status != queue.ReadOK {
 			g.stop()
 		}
-		more = status == readOK && g.scan(end) && !g.cursor.last
+		more = status == queue.ReadOK && g.scan(end) && !g.cursor.Last
 	}
 	res.SuggestSlave = g.maxPhy-g.pulling > g.hotBytes
 	return nil
@@ -197,20 +203,20 @@ func (g *getter) run() (fault error) {
 // scan takes the entries of the cursor before a queue offset; false if the answer ends here.
 func (g *getter) scan(end QueueOffset) bool {
 	c := g.cursor
-	for i := range c.entries {
-		e := &c.entries[i]
-		g.index = c.index + int64(i)
+	for i := range c.Entries {
+		e := &c.Entries[i]
+		g.index = c.Index + int64(i)
 		if i%touchEntries == 0 {
-			g.touch(c.entries[i:])
+			g.touch(c.Entries[i:])
 		}
-		if g.res.NextOffset >= end || g.batchFull(e.cqEntry, int(e.count)) {
+		if g.res.NextOffset >= end || g.batchFull(e.Ref, int(e.Count)) {
 			return false
 		}
-		if g.suspect = !e.valid(-1); g.suspect || !g.take(e, &c.units[i]) {
+		if g.suspect = !e.Valid(-1); g.suspect || !g.take(e, &c.Units[i]) {
 			g.stop()
 			return false
 		}
-		g.res.NextOffset = QueueOffset(e.next())
+		g.res.NextOffset = QueueOffset(e.Next())
 	}
 	return true
 }
@@ -230,12 +236,12 @@ func (g *getter) stop() {
 }
 
 // batchFull tells that the answer must not grow by this record of so many messages (Java isTheBatchFull).
-func (g *getter) batchFull(e cqEntry, messages int) bool {
+func (g *getter) batchFull(e queue.Ref, messages int) bool {
 	o, count := g.tuning, g.res.Count
 	if count == 0 {
 		return false
 	}
-	bytes := g.bytes + int64(e.size)
+	bytes := g.bytes + int64(e.Size)
 	maxBytes := int64(maxPullBytes)
 	if g.req.MaxBytes > 0 {
 		maxBytes = min(maxBytes, max(int64(g.req.MaxBytes), minPullBytes))
@@ -243,23 +249,23 @@ func (g *getter) batchFull(e cqEntry, messages int) bool {
 	if count+messages > g.req.MaxMsgs || bytes > maxBytes {
 		return true
 	}
-	if g.maxPhy-e.phyOffset <= g.hotBytes {
+	if g.maxPhy-e.PhyOffset <= g.hotBytes {
 		return bytes > int64(o.MaxTransferBytesInMemory) || count+1 > o.MaxTransferCountInMemory
 	}
 	return bytes > int64(o.MaxTransferBytesOnDisk) || count+1 > o.MaxTransferCountOnDisk
 }
 
 // take adds the record of an entry unless a filter or the log leaves it out; false: the scan ends here.
-func (g *getter) take(entry *batchEntry, u *extUnit) bool {
-	e := entry.cqEntry
-	if e.isBlank() || e.size < minStoredBytes {
+func (g *getter) take(entry *queue.Entry, u *queue.Unit) bool {
+	e := entry.Ref
+	if e.IsBlank() || e.Size < record.MinBytes {
 		return g.skipUnreadable(e)
 	}
 	filter, tagsKnown := g.req.Filter, true
 	if filter != nil {
 		var match bool
-		if match, tagsKnown = g.matchEntry(filter, e.tagsCode, u); !match {
-			g.pulling = e.phyOffset
+		if match, tagsKnown = g.matchEntry(filter, e.TagsCode, u); !match {
+			g.pulling = e.PhyOffset
 			g.status(GetNoMatchedMessage)
 			return true
 		}
@@ -268,13 +274,13 @@ func (g *getter) take(entry *batchEntry, u *extUnit) bool {
 	if !ok {
 		return g.skipUnreadable(e)
 	}
-	if !g.inMemory(e.phyOffset-g.mf.fileFrom, int64(e.size)) {
+	if !g.inMemory(e.PhyOffset-g.mf.FileFrom, int64(e.Size)) {
 		return false
 	}
-	if state := g.checkRecord(b, entry); state != entryIntact {
+	if state := g.checkRecord(b, entry); state != queue.EntryIntact {
 		return g.skip(e, state)
 	}
-	g.pulling = e.phyOffset
+	g.pulling = e.PhyOffset
 	if g.tuning.ColdDataFlowControlEnable {
 		g.countCold(e)
 	}
@@ -283,12 +289,12 @@ func (g *getter) take(entry *batchEntry, u *extUnit) bool {
 		g.status(GetNoMatchedMessage)
 		return true
 	}
-	if e.phyOffset != g.to || g.to == g.from {
-		g.cutRun(e.phyOffset)
+	if e.PhyOffset != g.to || g.to == g.from {
+		g.cutRun(e.PhyOffset)
 	}
-	g.to = e.end()
-	g.bytes += int64(e.size)
-	g.res.Count += int(entry.count)
+	g.to = e.End()
+	g.bytes += int64(e.Size)
+	g.res.Count += int(entry.Count)
 	g.res.Status = GetFound
 	return true
 }
@@ -301,25 +307,25 @@ func (g *getter) status(status GetStatus) {
 }
 
 // record is the bytes of a record; g.mf becomes its file.
-func (g *getter) record(e cqEntry) ([]byte, bool) {
-	if e.isBlank() || e.size < minStoredBytes || !g.enter(e.phyOffset) {
+func (g *getter) record(e queue.Ref) ([]byte, bool) {
+	if e.IsBlank() || e.Size < record.MinBytes || !g.enter(e.PhyOffset) {
 		return nil, false
 	}
-	pos := e.phyOffset - g.mf.fileFrom
-	end := pos + int64(e.size)
-	if end > g.mf.readPosition() {
+	pos := e.PhyOffset - g.mf.FileFrom
+	end := pos + int64(e.Size)
+	if end > g.mf.ReadPosition() {
 		return nil, false
 	}
-	return g.mf.data()[pos:end:end], true
+	return g.mf.Data()[pos:end:end], true
 }
 
 // enter makes the file of a position of the log g.mf; false if there is none.
 func (g *getter) enter(phyOffset int64) bool {
-	if g.mf != nil && g.mf.contains(phyOffset) {
+	if g.mf != nil && g.mf.Contains(phyOffset) {
 		return true
 	}
 	g.endRun()
-	mf := g.s.cl.files.find(phyOffset)
+	mf := g.s.cl.Files.Find(phyOffset)
 	if mf == nil || !mf.Acquire() {
 		return false
 	}
@@ -351,13 +357,13 @@ func (g *getter) endRun() {
 	g.mf, g.from, g.to = nil, 0, 0
 }
 
-func (g *getter) addRun(mf *mappedFile) {
-	g.res.Messages.Add(zerocopy.Segment{Bytes: mf.data()[g.from-mf.fileFrom : g.to-mf.fileFrom], Owner: mf})
+func (g *getter) addRun(mf *mapped.File) {
+	g.res.Messages.Add(zerocopy.Segment{Bytes: mf.Data()[g.from-mf.FileFrom : g.to-mf.FileFrom], Owner: mf})
 }
 
 // hot tells that a position of a log file was written a moment ago.
-func (g *getter) hot(mf *mappedFile, pos int64) bool {
-	return mf.fileFrom+pos >= max(g.maxPhy-hotTailBytes, g.s.reads.recoveredTo)
+func (g *getter) hot(mf *mapped.File, pos int64) bool {
+	return mf.FileFrom+pos >= max(g.maxPhy-hotTailBytes, g.s.reads.recoveredTo)
 }
 
 // known tells that a range of g.mf is in memory. One question answers for all of a piece of the file, and for those between
@@ -366,10 +372,10 @@ func (g *getter) known(pos, n int64) bool {
 	if pos >= g.knownFrom && pos+n <= g.knownTo || g.hot(g.mf, pos) {
 		return true
 	}
-	if !g.cursor.pages.resident(g.mf, pos, n) {
+	if !g.cursor.Pages.Resident(g.mf, pos, n) {
 		return false
 	}
-	from, to := g.mf.cache.piece(g.mf, pos, g.cursor.pages.millis())
+	from, to := g.mf.Cache.Piece(g.mf, pos, g.cursor.Pages.Millis())
 	if from == g.knownTo {
 		from = g.knownFrom
 	}
@@ -379,5 +385,5 @@ func (g *getter) known(pos, n int64) bool {
 
 // inMemory makes sure that a range of g.mf can be touched: it is in memory, or may be read in and was.
 func (g *getter) inMemory(pos, n int64) bool {
-	return g.known(pos, n) || g.cursor.pages.fetch(g.mf, pos, n)
+	return g.known(pos, n) || g.cursor.Pages.Fetch(g.mf, pos, n)
 }

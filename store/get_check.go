@@ -1,38 +1,40 @@
 package store
 
+import "skylark/store/internal/queue"
+
 // skip passes over the entry of a message that is gone, unless a replica may still supply it. An answer ends before such
 // an entry, so that its messages have consecutive offsets.
-func (g *getter) skip(e cqEntry, state entryState) bool {
+func (g *getter) skip(e queue.Ref, state queue.EntryState) bool {
 	if g.res.Count > 0 {
 		return false
 	}
-	if g.suspect = state != entryGone || g.s.repairs.awaitsEntry(e); g.suspect {
+	if g.suspect = state != queue.EntryGone || g.s.repairs.AwaitsEntry(e); g.suspect {
 		return false
 	}
-	g.res.Status, g.pulling = GetMessageWasRemoving, e.phyOffset
+	g.res.Status, g.pulling = GetMessageWasRemoving, e.PhyOffset
 	return true
 }
 
 // skipUnreadable is skip for an entry whose bytes the log does not have.
-func (g *getter) skipUnreadable(e cqEntry) bool {
-	var before cqEntry
-	if !e.isBlank() {
+func (g *getter) skipUnreadable(e queue.Ref) bool {
+	var before queue.Ref
+	if !e.IsBlank() {
 		if !g.req.AllowCold {
 			return false
 		}
-		before = g.cq.at(g.index - 1).cqEntry
+		before = g.cq.At(g.index - 1).Ref
 	}
-	return g.skip(e, checkUnreadable(g.s.cl, e, before))
+	return g.skip(e, queue.CheckUnreadable(g.s.cl, e, before))
 }
 
-// checkRecord checks a record before it is handed out. The checksum costs as much as the rest of a read, so it is left out for
-// what this process wrote and still has in memory.
-func (g *getter) checkRecord(b []byte, e *batchEntry) entryState {
-	fresh := e.phyOffset >= max(g.s.reads.recoveredTo, g.maxPhy-g.hotBytes) && !g.cursor.pages.fetched
+// checkRecord checks a record before it is handed out. The checksum costs as much as the rest of a read, so it is left
+// out for what this process wrote and still has in memory.
+func (g *getter) checkRecord(b []byte, e *queue.Entry) queue.EntryState {
+	fresh := e.PhyOffset >= max(g.s.reads.recoveredTo, g.maxPhy-g.hotBytes) && !g.cursor.Pages.Fetched
 	checkCRC := g.s.o.CheckCRCOnRecover && !fresh
-	state := g.head.checkEntry(b, e, checkCRC)
-	if state == entryShifted && g.head.shifted.Load() {
-		return entryIntact
+	state := g.head.CheckEntry(b, e, checkCRC)
+	if state == queue.EntryShifted && g.head.Shifted.Load() {
+		return queue.EntryIntact
 	}
 	return state
 }

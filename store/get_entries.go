@@ -1,24 +1,28 @@
 package store
 
-import "skylark/internal/vfs"
+import (
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/queue"
+)
 
 // QueueEntries returns up to count entries of a queue from an offset on; fewer where the queue or one of its files ends,
 // or where the first ones have expired: entry i is that of offset from+i. Each is checked against its record and repaired
 // first; the result ends before one that cannot be yet, so it may be empty. For that of a lost message ReadRecord answers
 // ErrNotFound. It may wait for the disk.
 func (s *MessageStore) QueueEntries(topic string, queueID int32, from QueueOffset, count int) []QueueEntry {
-	cq := s.queues.lookup(topic, queueID)
+	cq := s.queues.Lookup(topic, queueID)
 	if cq == nil {
 		return nil
 	}
-	start, end := cq.bounds()
+	start, end := cq.Bounds()
 	if count = int(min(int64(count), end-int64(from))); int64(from) < start || count <= 0 {
 		return nil
 	}
 	for tries := 0; ; tries++ {
 		g := s.newGetter(cq, &GetRequest{AllowCold: true}, new(GetResult))
 		entries, fault := g.listEntries(int64(from), count)
-		if len(entries) > 0 || !g.suspect && fault == nil || tries == maxRepairs || !s.repairs.repairEntry(cq, g.index) {
+		if len(entries) > 0 || !g.suspect && fault == nil || tries == maxRepairs || !s.repairs.RepairEntry(cq, g.index) {
 			return entries
 		}
 	}
@@ -29,20 +33,20 @@ func (g *getter) listEntries(q int64, count int) (entries []QueueEntry, fault er
 	defer g.finish()
 	defer vfs.CatchFault(vfs.ArmFault(), &fault)
 	c := g.cursor
-	c.wantUnits, entries = true, make([]QueueEntry, 0, min(count, 1024))
-	for len(entries) < count && g.read(q, count-len(entries)) == readOK {
-		for i := range c.entries {
-			g.index = c.index + int64(i)
-			e := &c.entries[i]
-			entry, ok := g.listEntry(e, c.units[i])
-			if !ok || e.base > q {
+	c.WantUnits, entries = true, make([]QueueEntry, 0, min(count, 1024))
+	for len(entries) < count && g.read(q, count-len(entries)) == queue.ReadOK {
+		for i := range c.Entries {
+			g.index = c.Index + int64(i)
+			e := &c.Entries[i]
+			entry, ok := g.listEntry(e, c.Units[i])
+			if !ok || e.Base > q {
 				return entries, nil
 			}
-			for ; q < e.next() && len(entries) < count; q++ {
+			for ; q < e.Next() && len(entries) < count; q++ {
 				entries = append(entries, entry)
 			}
 		}
-		if c.last && g.head.kind != batchKind {
+		if c.Last && g.head.Kind != base.BatchKind {
 			break
 		}
 	}
@@ -50,24 +54,24 @@ func (g *getter) listEntries(q int64, count int) (entries []QueueEntry, fault er
 }
 
 // listEntry checks an entry. An address in it gives way to the tags code of its unit, else of its record.
-func (g *getter) listEntry(e *batchEntry, u extUnit) (entry QueueEntry, ok bool) {
-	b, ok := g.record(e.cqEntry)
+func (g *getter) listEntry(e *queue.Entry, u queue.Unit) (entry QueueEntry, ok bool) {
+	b, ok := g.record(e.Ref)
 	if ok {
-		g.inMemory(e.phyOffset-g.mf.fileFrom, int64(e.size))
+		g.inMemory(e.PhyOffset-g.mf.FileFrom, int64(e.Size))
 		state := g.checkRecord(b, e)
-		ok = state == entryIntact || g.skip(e.cqEntry, state)
+		ok = state == queue.EntryIntact || g.skip(e.Ref, state)
 	} else {
-		ok = g.skipUnreadable(e.cqEntry)
+		ok = g.skipUnreadable(e.Ref)
 	}
-	entry = QueueEntry{PhyOffset: PhyOffset(e.phyOffset), Size: e.size, TagsCode: e.tagsCode}
+	entry = QueueEntry{PhyOffset: PhyOffset(e.PhyOffset), Size: e.Size, TagsCode: e.TagsCode}
 	switch {
-	case e.isBlank():
+	case e.IsBlank():
 		entry.PhyOffset++ // it is the end of the record before, where one of another queue may start
-	case !isExtAddress(e.tagsCode):
-	case u.storeTimestamp > 0:
-		entry.TagsCode = u.tagsCode
+	case !queue.IsExtAddress(e.TagsCode):
+	case u.StoreTimestamp > 0:
+		entry.TagsCode = u.TagsCode
 	default:
 		entry.TagsCode = g.tagsCodeOf(b)
 	}
-	return entry, ok && e.valid(-1)
+	return entry, ok && e.Valid(-1)
 }

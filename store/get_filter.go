@@ -1,27 +1,32 @@
 package store
 
-import "skylark/codec"
+import (
+	"skylark/codec"
+	"skylark/store/internal/base"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
+)
 
 // matchEntry judges by the entry and, where that has an address, its unit. tagsKnown is false if the record has to tell:
 // the unit is lost, or it is a batch without tags of its own (see matchTags).
-func (g *getter) matchEntry(filter MessageFilter, tagsCode int64, u *extUnit) (match, tagsKnown bool) {
-	if !isExtAddress(tagsCode) {
+func (g *getter) matchEntry(filter MessageFilter, tagsCode int64, u *queue.Unit) (match, tagsKnown bool) {
+	if !queue.IsExtAddress(tagsCode) {
 		match = filter.MatchQueueEntry(tagsCode)
-		if !match && tagsCode == 0 && g.head.kind == batchKind {
+		if !match && tagsCode == 0 && g.head.Kind == base.BatchKind {
 			return true, false
 		}
 		return match, true
 	}
-	if u.storeTimestamp <= 0 {
+	if u.StoreTimestamp <= 0 {
 		return true, false
 	}
-	return filter.MatchQueueEntry(u.tagsCode) && (g.filter == nil || g.filter.MatchUnit(u.storeTimestamp, u.bitMap)), true
+	return filter.MatchQueueEntry(u.TagsCode) && (g.filter == nil || g.filter.MatchUnit(u.StoreTimestamp, u.BitMap)), true
 }
 
 // matchRecord asks the filter about a record.
 func (g *getter) matchRecord(filter MessageFilter, b []byte) bool {
 	if g.filter != nil {
-		if _, at, end, ok := plainRecord(b); ok {
+		if _, at, end, ok := record.Plain(b); ok {
 			g.look.properties = end - at
 			return g.filter.MatchProperties(b[at:end:end])
 		}
@@ -46,9 +51,9 @@ func (g *getter) tagsCodeOf(b []byte) int64 {
 	if err != nil || rec.IsBlank() {
 		return 0
 	}
-	var d dispatchRecord
-	d.fill(&rec, rec.PhyOffset, g.s.o)
-	return d.tagsCode
+	var d record.Dispatch
+	d.Fill(&rec, rec.PhyOffset, g.s.o)
+	return d.TagsCode
 }
 
 // matchTags asks the filter about the tags of a record whose entry does not tell them. An inner batch without tags of its
@@ -59,16 +64,16 @@ func (g *getter) matchTags(filter MessageFilter, b []byte) bool {
 	if err != nil || rec.IsBlank() {
 		return filter.MatchQueueEntry(0)
 	}
-	var d dispatchRecord
-	d.fill(&rec, rec.PhyOffset, g.s.o)
-	if d.tagsCode != 0 || !rec.IsInnerBatch() {
-		return filter.MatchQueueEntry(d.tagsCode)
+	var d record.Dispatch
+	d.Fill(&rec, rec.PhyOffset, g.s.o)
+	if d.TagsCode != 0 || !rec.IsInnerBatch() {
+		return filter.MatchQueueEntry(d.TagsCode)
 	}
 	match := false
 	// A body that is no batch is left to the consumer, who can tell.
 	err = codec.EachBatchEntry(rec.Body, func(_ int, e codec.BatchEntry) error {
 		tagsCode := int64(0)
-		if tags := propertyValue(e.Properties, tagsPattern); len(tags) > 0 {
+		if tags := record.Property(e.Properties, record.TagsPattern); len(tags) > 0 {
 			tagsCode = codec.TagsCode(tags)
 		}
 		match = match || filter.MatchQueueEntry(tagsCode)

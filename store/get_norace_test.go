@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/queue"
 )
 
 // TestNoRaceGetAllocatesNothing: sync.Pool forgets on purpose under the race detector.
@@ -42,7 +43,7 @@ func TestNoRaceFilteredGetAllocatesNothing(t *testing.T) {
 	f := func(change func(o *Options), records int) {
 		t.Helper()
 		o := testOptions(vfs.NewMem(), "/store")
-		o.MappedFileSizeConsumeQueue = 1000 * cqEntryBytes
+		o.MappedFileSizeConsumeQueue = 1000 * queue.RefBytes
 		change(&o)
 		s := openStore(t, o)
 		putTenths(t, s, 1, 320, 10)

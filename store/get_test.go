@@ -11,6 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/queue"
 )
 
 // coldFS is a MemFS that can say that files of the log or of the queues are not in memory, and counts how often it is
@@ -134,25 +135,25 @@ func TestGetMergesRecords(t *testing.T) {
 	}
 	mustPut(t, s, testMessage("Topic", 0, "last"))
 	awaitDispatch(t, s)
-	mf := s.cl.files.last()
-	refs := mf.refs.Load()
+	mf := s.cl.Files.Last()
+	refs := mf.Refs.Load()
 	res := &GetResult{}
 	f := func(queueID int32, segments, count int) {
 		t.Helper()
 		s.Get(&GetRequest{Topic: "Topic", QueueID: queueID, MaxMsgs: 32}, res)
 		require.Equal(t, count, res.Count)
 		require.Len(t, res.Messages.Parts(), segments)
-		require.Equal(t, refs+int64(segments), mf.refs.Load())
+		require.Equal(t, refs+int64(segments), mf.Refs.Load())
 		res.Messages.Release()
-		require.Equal(t, refs, mf.refs.Load())
+		require.Equal(t, refs, mf.Refs.Load())
 	}
 	f(0, 2, 16)
 	f(1, 1, 5)
-	held := mf.refs.Load()
+	held := mf.Refs.Load()
 	s.Get(&GetRequest{Topic: "Topic", MaxMsgs: 32}, res)
 	s.Get(&GetRequest{Topic: "Topic", QueueID: 9, MaxMsgs: 32}, res) // gives back what the caller left
 	require.Equal(t, GetNoMatchedLogicQueue, res.Status)
-	require.Equal(t, held, mf.refs.Load())
+	require.Equal(t, held, mf.Refs.Load())
 }
 
 // TestExtAddresses: where a tagsCode is an address of Java's ConsumeQueueExt, the record says what it stands for: a
@@ -167,9 +168,9 @@ func TestExtAddresses(t *testing.T) {
 	m.Properties = codec.AppendProperty(m.Properties, codec.PropDelayTimeLevel, "1")
 	mustPut(t, s, m)
 	awaitDispatch(t, s)
-	e, ok := fileQueues(s).find(codec.ScheduleTopic, 0).entry(0)
+	e, ok := fileQueues(s).Find(codec.ScheduleTopic, 0).Entry(0)
 	require.True(t, ok)
-	require.True(t, isExtAddress(e.tagsCode))
+	require.True(t, queue.IsExtAddress(e.TagsCode))
 	code.Store(77)
 	require.EqualValues(t, 77, s.QueueEntries(codec.ScheduleTopic, 0, 0, 1)[0].TagsCode)
 	res := &GetResult{}

@@ -1,6 +1,10 @@
 package store
 
-import "skylark/codec"
+import (
+	"skylark/codec"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
+)
 
 const (
 	// touchEntries is how many records a read looks at together: as many loads as a core has under way at a time
@@ -30,25 +34,25 @@ func (l *lookAhead) tail() int {
 // touch loads the cache lines that a read needs of the records of some entries. One record after the other each miss
 // waits for the one before it, 100 ns, most of what judging a message costs; together they overlap. Only what is known to
 // be in memory is touched, of entries whose unit does not judge for them.
-func (g *getter) touch(entries []batchEntry) {
+func (g *getter) touch(entries []queue.Entry) {
 	entries = entries[:min(len(entries), max(g.touchCount(), 0))]
-	if len(entries) < 2 || !g.enter(entries[0].phyOffset) {
+	if len(entries) < 2 || !g.enter(entries[0].PhyOffset) {
 		return
 	}
-	data, read, tail := g.mf.data(), g.mf.readPosition(), g.look.tail()
+	data, read, tail := g.mf.Data(), g.mf.ReadPosition(), g.look.tail()
 	sum := byte(0)
 	for i := range entries {
 		e := &entries[i]
-		pos := e.phyOffset - g.mf.fileFrom
-		end := pos + int64(e.size)
-		if isExtAddress(e.tagsCode) || e.size < codec.MinRecordBytes || pos < 0 || end > read {
+		pos := e.PhyOffset - g.mf.FileFrom
+		end := pos + int64(e.Size)
+		if queue.IsExtAddress(e.TagsCode) || e.Size < codec.MinRecordBytes || pos < 0 || end > read {
 			continue
 		}
-		if !g.known(pos, int64(e.size)) {
+		if !g.known(pos, int64(e.Size)) {
 			break
 		}
 		b := data[pos:end]
-		sum += b[0] + b[recordSysFlagAt] + b[recordBodyAt+3]
+		sum += b[0] + b[record.SysFlagAt] + b[record.BodyAt+3]
 		for at := max(0, len(b)-tail); at < len(b); at += cacheLine {
 			sum += b[at]
 		}

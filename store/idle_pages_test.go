@@ -72,7 +72,7 @@ func TestIdlePagesAreDropped(t *testing.T) {
 	f := func(want ...[2]int64) {
 		t.Helper()
 		fs.dropped = nil
-		s.cl.files.dropIdlePages(clk.Millis())
+		s.cl.Files.DropIdlePages(clk.Millis())
 		require.Equal(t, want, fs.dropped)
 	}
 	f() // nothing is flushed

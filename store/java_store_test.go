@@ -16,6 +16,8 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/queuefile"
 )
 
 // javaManifest is the text twin of a store directory that a Java 5.3.3 broker wrote: what its own client read from it.
@@ -93,16 +95,16 @@ func checkJava(t *testing.T, s *MessageStore, m javaManifest) {
 	t.Helper()
 	for topic, queues := range m.Topics {
 		for queueID, want := range queues {
-			cq := fileQueues(s).find(topic, queueID)
+			cq := fileQueues(s).Find(topic, queueID)
 			require.NotNil(t, cq, "%s-%d", topic, queueID)
-			require.EqualValues(t, want.Min, cq.minOffset.Load(), "%s-%d", topic, queueID)
-			require.EqualValues(t, want.Max, cq.maxOffset.Load(), "%s-%d", topic, queueID)
-			require.EqualValues(t, want.Max, cq.next.Load(), "%s-%d", topic, queueID)
+			require.EqualValues(t, want.Min, cq.MinOffset.Load(), "%s-%d", topic, queueID)
+			require.EqualValues(t, want.Max, cq.MaxOffset.Load(), "%s-%d", topic, queueID)
+			require.EqualValues(t, want.Max, cq.Next.Load(), "%s-%d", topic, queueID)
 			for _, msg := range want.Messages {
-				e, ok := cq.entry(int64(msg.QueueOffset))
+				e, ok := cq.Entry(int64(msg.QueueOffset))
 				require.True(t, ok)
-				require.EqualValues(t, msg.PhyOffset, e.phyOffset)
-				require.EqualValues(t, msg.Size, e.size)
+				require.EqualValues(t, msg.PhyOffset, e.PhyOffset)
+				require.EqualValues(t, msg.Size, e.Size)
 				rec, err := readRecord(s, msg.PhyOffset)
 				require.NoError(t, err)
 				require.Equal(t, topic, string(rec.Topic))
@@ -125,7 +127,7 @@ func TestStoreOpensJavaDirectory(t *testing.T) {
 	f := func(fs vfs.FS, dir, name string, queuesLost bool) {
 		t.Helper()
 		m := unpackJava(t, fs, dir, name)
-		queueDir := path.Join(dir, consumeQueueDirName)
+		queueDir := path.Join(dir, queuefile.DirName)
 		before := readTree(t, fs, queueDir)
 		if queuesLost {
 			require.NoError(t, fs.RemoveAll(queueDir))
@@ -143,7 +145,7 @@ func TestStoreOpensJavaDirectory(t *testing.T) {
 		awaitDispatch(t, s)
 		closeStore(t, s)
 		s = openStore(t, javaOptions(fs, dir))
-		require.EqualValues(t, orders.Max+50, fileQueues(s).find("GoldenOrders", 0).maxOffset.Load())
+		require.EqualValues(t, orders.Max+50, fileQueues(s).Find("GoldenOrders", 0).MaxOffset.Load())
 		queue := m.Topics["GoldenOrders"][0]
 		queue.Max += 50
 		m.Topics["GoldenOrders"][0] = queue
@@ -174,7 +176,7 @@ func TestTopicDeletedByJavaStaysDeleted(t *testing.T) {
 		closeStore(t, s)
 		require.NoError(t, fs.RemoveAll("/store/consumequeue/Gone"))
 		if foreign {
-			require.NoError(t, vfs.WriteFileAtomic(fs, "/store/lock", []byte(javaLockContent), false))
+			require.NoError(t, vfs.WriteFileAtomic(fs, "/store/lock", []byte(checkpoint.JavaLockContent), false))
 		}
 		if crashed {
 			require.NoError(t, vfs.WriteFileAtomic(fs, "/store/abort", nil, false))
@@ -203,17 +205,17 @@ func checkJavaLayout(t *testing.T, fs vfs.FS, dir string) {
 		require.Len(t, path.Base(name), 20)
 		require.Len(t, content, 1<<20, name)
 	}
-	for name, content := range readTree(t, fs, path.Join(dir, consumeQueueDirName)) {
+	for name, content := range readTree(t, fs, path.Join(dir, queuefile.DirName)) {
 		require.Len(t, path.Base(name), 20)
 		require.Len(t, content, 6000, name)
 	}
-	checkpoint, err := vfs.ReadFile(fs, path.Join(dir, checkpointFileName))
+	saved, err := vfs.ReadFile(fs, path.Join(dir, checkpoint.StoreFile))
 	require.NoError(t, err)
-	require.Len(t, checkpoint, 4096)
-	lock, err := vfs.ReadFile(fs, path.Join(dir, lockFileName))
+	require.Len(t, saved, 4096)
+	lock, err := vfs.ReadFile(fs, path.Join(dir, checkpoint.LockFileName))
 	require.NoError(t, err)
 	require.Len(t, lock, 4)
-	_, err = fs.Stat(path.Join(dir, abortFileName))
+	_, err = fs.Stat(path.Join(dir, checkpoint.AbortFileName))
 	require.Error(t, err)
 }
 

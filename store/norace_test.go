@@ -10,13 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/queue"
 )
 
 // TestNoRaceAppendAllocatesNothing: the race detector makes sync.Pool lose buffers on purpose.
 func TestNoRaceAppendAllocatesNothing(t *testing.T) {
 	o := testOptions(vfs.NewMem(), "/store")
 	o.MappedFileSizeCommitLog = 8 << 20
-	o.MappedFileSizeConsumeQueue = 300000 * cqEntryBytes
+	o.MappedFileSizeConsumeQueue = 300000 * queue.RefBytes
 	s := openStore(t, o)
 	m := testMessage("Topic", 1, strings.Repeat("x", 1024))
 	m.Properties = []byte("KEYS\x01k\x02")
@@ -33,7 +34,7 @@ func TestNoRaceAppendAllocatesNothing(t *testing.T) {
 func TestNoRaceTurnAllocatesNothing(t *testing.T) {
 	o := testOptions(vfs.NewMem(), "/store")
 	o.MappedFileSizeCommitLog = 64 << 20
-	o.MappedFileSizeConsumeQueue = 300000 * cqEntryBytes
+	o.MappedFileSizeConsumeQueue = 300000 * queue.RefBytes
 	o.FlushIntervalCommitLog, o.FlushIntervalConsumeQueue, o.MessageIndexEnable = time.Hour, time.Hour, false
 	s := openStore(t, o)
 	m := testMessage("Topic", 1, strings.Repeat("x", 1024))

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"skylark/codec"
+	"skylark/store/internal/recovery"
 )
 
 // Offline works on the files of a store that no broker uses, Java's included.
@@ -24,7 +25,7 @@ func (t *Offline) Verify() (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, report, err := inspectAll(s.o, t.Progress)
+	_, report, err := recovery.InspectAll(s.o, t.Progress)
 	return report, errors.Join(err, s.release())
 }
 
@@ -34,7 +35,7 @@ func (t *Offline) Dump(from PhyOffset, visit func(rec *codec.Record, lost bool) 
 	o := t.Options
 	o.offline = true
 	o.EnsureDefaults()
-	return dumpLog(o.settings(), from, t.Progress, visit)
+	return recovery.DumpLog(o.settings(), from, t.Progress, visit)
 }
 
 func (t *Offline) lock(o Options) (*MessageStore, error) {
@@ -46,14 +47,14 @@ func (t *Offline) lock(o Options) (*MessageStore, error) {
 // index cannot be read from its files, so MessageIndexEnable is switched off if they do not fit o.
 func DetectOptions(o Options) (Options, error) {
 	o.EnsureDefaults()
-	found, err := detectLayout(o.settings())
-	sizes := found.sizes
-	o.MappedFileSizeCommitLog = cmp.Or(sizes.log, o.MappedFileSizeCommitLog)
-	o.MappedFileSizeConsumeQueue = cmp.Or(sizes.queue, o.MappedFileSizeConsumeQueue)
-	o.MappedFileSizeBatchConsumeQueue = cmp.Or(sizes.batchQueue, o.MappedFileSizeBatchConsumeQueue)
-	o.MappedFileSizeConsumeQueueExt = cmp.Or(sizes.ext, o.MappedFileSizeConsumeQueueExt)
-	o.EnableConsumeQueueExt = o.EnableConsumeQueueExt || found.units
-	o.EnableLmq, o.EnableMultiDispatch = o.EnableLmq || found.lightQueues, o.EnableMultiDispatch || found.lightQueues
-	o.MessageIndexEnable = o.MessageIndexEnable && found.indexFits
+	found, err := recovery.DetectLayout(o.settings())
+	sizes := found.Sizes
+	o.MappedFileSizeCommitLog = cmp.Or(sizes.Log, o.MappedFileSizeCommitLog)
+	o.MappedFileSizeConsumeQueue = cmp.Or(sizes.Queue, o.MappedFileSizeConsumeQueue)
+	o.MappedFileSizeBatchConsumeQueue = cmp.Or(sizes.BatchQueue, o.MappedFileSizeBatchConsumeQueue)
+	o.MappedFileSizeConsumeQueueExt = cmp.Or(sizes.Ext, o.MappedFileSizeConsumeQueueExt)
+	o.EnableConsumeQueueExt = o.EnableConsumeQueueExt || found.Units
+	o.EnableLmq, o.EnableMultiDispatch = o.EnableLmq || found.LightQueues, o.EnableMultiDispatch || found.LightQueues
+	o.MessageIndexEnable = o.MessageIndexEnable && found.IndexFits
 	return o, err
 }

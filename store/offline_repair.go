@@ -6,6 +6,10 @@ import (
 	"slices"
 
 	"skylark/codec"
+	"skylark/store/internal/base"
+	"skylark/store/internal/index"
+	"skylark/store/internal/queuefile"
+	"skylark/store/internal/recovery"
 )
 
 // Repair shows confirm what it found, each finding with its remedy. If that returns true it repairs the store, and
@@ -15,14 +19,14 @@ func (t *Offline) Repair(confirm func(plan *Report) bool) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, report, err := inspectAll(s.o, t.Progress)
+	in, report, err := recovery.InspectAll(s.o, t.Progress)
 	if err != nil || !report.NeedsRepair() {
 		return report, errors.Join(err, s.release())
 	}
 	if !confirm(report) {
 		return report, errors.Join(ErrNotConfirmed, s.release())
 	}
-	if err := t.recoverAndClose(s, in, func() error { return s.scrub.pass(false) }); err != nil {
+	if err := t.recoverAndClose(s, in, func() error { return s.scrub.Pass(false) }); err != nil {
 		return nil, err
 	}
 	report, err = t.Verify()
@@ -45,9 +49,10 @@ func (t *Offline) Rebuild() (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, report, err := inspectAll(s.o, t.Progress)
+	in, report, err := recovery.InspectAll(s.o, t.Progress)
 	if err == nil && slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Bytes > 0 && f.Repair != "" }) {
-		err = &refusal{fmt.Errorf("%w: the commit log is damaged", ErrCorrupt), "Run " + s.o.toolCommand("repair") + " first"}
+		err = &base.Refusal{Cause: fmt.Errorf("%w: the commit log is damaged", ErrCorrupt),
+			Advice: "Run " + s.o.ToolCommand("repair") + " first"}
 	}
 	if err != nil {
 		return report, errors.Join(err, s.release())
@@ -59,13 +64,13 @@ func (t *Offline) Rebuild() (*Report, error) {
 	if s, err = t.lock(t.Options); err != nil {
 		return nil, err
 	}
-	if err = errors.Join(removeIndexFiles(s.o), removeQueueFiles(s.o)); err == nil {
-		in, err = inspect(s.o)
+	if err = errors.Join(index.RemoveFiles(s.o), queuefile.RemoveQueueFiles(s.o)); err == nil {
+		in, err = recovery.Inspect(s.o)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.release())
 	}
-	in.rebuild = true
+	in.Rebuild = true
 	if err := t.recoverAndClose(s, in, func() error { return nil }); err != nil {
 		return nil, err
 	}
@@ -88,7 +93,7 @@ func (t *Offline) forgetDeleted(s *MessageStore, report *Report) error {
 
 // recoverAndClose recovers a store, runs work, completes the index and flushes. No service runs, so nothing expires. An
 // `abort` file that was there stays: the broker's other files have not been recovered.
-func (t *Offline) recoverAndClose(s *MessageStore, in *inspection, work func() error) (err error) {
+func (t *Offline) recoverAndClose(s *MessageStore, in *recovery.Inspection, work func() error) (err error) {
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if t.Progress != nil {
 		t.Progress("writing the log and the queues", 0, 0)
@@ -96,11 +101,11 @@ func (t *Offline) recoverAndClose(s *MessageStore, in *inspection, work func() e
 	if err := s.recover(in); err != nil {
 		return err
 	}
-	if err := errors.Join(s.abort.write(), work(), s.index.indexAll(t.Progress), s.flushQueues.thorough(true)); err != nil {
+	if err := errors.Join(s.abort.Write(), work(), s.index.IndexAll(t.Progress), s.flushQueues.thorough(true)); err != nil {
 		return err
 	}
-	if !in.clean {
+	if !in.Clean {
 		return nil
 	}
-	return s.abort.remove()
+	return s.abort.Remove()
 }

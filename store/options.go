@@ -8,6 +8,8 @@ import (
 
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/queue"
 )
 
 // FlushDiskType says what an acknowledged message has survived.
@@ -38,7 +40,7 @@ type Options struct {
 	EnableMultiDispatch   bool
 	MaxLmqConsumeQueueNum func() int
 
-	// EnableConsumeQueueExt keeps a unit with filter bits beside every ConsumeQueue entry (see consumeQueueExt).
+	// EnableConsumeQueueExt keeps a unit with filter bits beside every ConsumeQueue entry (see queuefile.ConsumeQueueExt).
 	EnableConsumeQueueExt         bool
 	MappedFileSizeConsumeQueueExt int64 // bytes, 48 MiB
 	// BitMapLengthConsumeQueueExt is how many bits CalcFilterBitMap appends at most.
@@ -64,7 +66,7 @@ type Options struct {
 
 	MaxMessageSize     int // bytes of a body, 4 MiB; a record may have 64 KiB more
 	MaxTopicLength     int // 127
-	TopicQueueLockNum  int // 32; without effect: queue offsets are assigned under the put lock (see commitLog)
+	TopicQueueLockNum  int // 32; without effect: queue offsets are assigned under the put lock (see commitlog.Log)
 	CheckCRCOnRecover  bool
 	MaxMsgsNumBatch    int // most messages of a query by key, 64
 	DefaultQueryMaxNum int // 32
@@ -107,7 +109,7 @@ type Options struct {
 	// FlushLeastPagesWhenWarmMapedFile are the pages between two flushes while a file is warmed, with SYNC_FLUSH.
 	FlushLeastPagesWhenWarmMapedFile int // 4096
 
-	// TransientStorePoolEnable writes to buffers first and to the files later (see transientStorePool). A crash of the
+	// TransientStorePoolEnable writes to buffers first and to the files later (see mapped.TransientStorePool). A crash of the
 	// process then takes what was not committed, up to CommitCommitLogThoroughInterval old, unless it was acknowledged with
 	// SYNC_FLUSH. The broker decides when it is in effect.
 	TransientStorePoolEnable bool
@@ -139,7 +141,8 @@ type Options struct {
 	offline bool
 	// noPrewrite leaves the blocks of SYNC_FLUSH files as the file system made them; for measurements.
 	noPrewrite bool
-	// zeroRate, bytes a second, is from when on zeros are written ahead (see populateAheadService); 0 is defaultZeroRate.
+	// zeroRate, bytes a second, is from when on zeros are written ahead (see commitlog.PopulateAheadService); 0 is
+	// mapped.DefaultZeroRate.
 	zeroRate int64
 
 	FS       vfs.FS
@@ -167,9 +170,9 @@ func setDefault[T comparable](p *T, v T) {
 func (o *Options) EnsureDefaults() {
 	setDefault(&o.CommitLogDir, path.Join(o.RootDir, "commitlog"))
 	setDefault(&o.MappedFileSizeCommitLog, 1<<30)
-	setDefault(&o.MappedFileSizeConsumeQueue, 300000*cqEntryBytes)
-	if r := o.MappedFileSizeConsumeQueue % cqEntryBytes; r != 0 {
-		o.MappedFileSizeConsumeQueue += cqEntryBytes - r
+	setDefault(&o.MappedFileSizeConsumeQueue, 300000*queue.RefBytes)
+	if r := o.MappedFileSizeConsumeQueue % queue.RefBytes; r != 0 {
+		o.MappedFileSizeConsumeQueue += queue.RefBytes - r
 	}
 	o.ensureQueueDefaults()
 	o.extDefaults()
@@ -206,7 +209,7 @@ func (o *Options) EnsureDefaults() {
 	setDefault(&o.DeleteFileBatchMax, 10)
 	setDefault(&o.OSPageCacheBusyTimeout, time.Second)
 	setDefault(&o.PopulateAheadBytes, 16<<20)
-	setDefault(&o.zeroRate, defaultZeroRate)
+	setDefault(&o.zeroRate, mapped.DefaultZeroRate)
 	setDefault(&o.ScrubInterval, time.Hour)
 	setDefault(&o.GroupCommitQueue, 65536)
 	setDefault(&o.FlushLeastPagesWhenWarmMapedFile, 4096)
@@ -230,9 +233,9 @@ func (o *Options) EnsureDefaults() {
 
 // ensureQueueDefaults fills what is zero of batch queues and light queues.
 func (o *Options) ensureQueueDefaults() {
-	setDefault(&o.MappedFileSizeBatchConsumeQueue, 300000*batchEntryBytes)
-	if r := o.MappedFileSizeBatchConsumeQueue % batchEntryBytes; r != 0 {
-		o.MappedFileSizeBatchConsumeQueue += batchEntryBytes - r
+	setDefault(&o.MappedFileSizeBatchConsumeQueue, 300000*queue.EntryBytes)
+	if r := o.MappedFileSizeBatchConsumeQueue % queue.EntryBytes; r != 0 {
+		o.MappedFileSizeBatchConsumeQueue += queue.EntryBytes - r
 	}
 	if o.QueueType == nil {
 		o.QueueType = func(string) CQType { return CQUnknown }
@@ -249,9 +252,9 @@ func (o *Options) Validate() error {
 		return fmt.Errorf("store: storePathRootDir is empty")
 	case o.MappedFileSizeCommitLog < 4096 || o.MappedFileSizeCommitLog > 1<<31-1:
 		return fmt.Errorf("store: mappedFileSizeCommitLog %d not in [4096, 2147483647]", o.MappedFileSizeCommitLog)
-	case o.MappedFileSizeConsumeQueue < cqEntryBytes || o.MappedFileSizeConsumeQueue > 1<<31-1:
+	case o.MappedFileSizeConsumeQueue < queue.RefBytes || o.MappedFileSizeConsumeQueue > 1<<31-1:
 		return fmt.Errorf("store: mappedFileSizeConsumeQueue %d not in [20, 2147483647]", o.MappedFileSizeConsumeQueue)
-	case o.MappedFileSizeBatchConsumeQueue < batchEntryBytes || o.MappedFileSizeBatchConsumeQueue > 1<<31-1:
+	case o.MappedFileSizeBatchConsumeQueue < queue.EntryBytes || o.MappedFileSizeBatchConsumeQueue > 1<<31-1:
 		return fmt.Errorf("store: mapperFileSizeBatchConsumeQueue %d not in [46, 2147483647]",
 			o.MappedFileSizeBatchConsumeQueue)
 	case o.MappedFileSizeConsumeQueueExt < 64 || o.MappedFileSizeConsumeQueueExt > 1<<31-1:

@@ -1,37 +1,23 @@
 package store
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"skylark/codec"
+	"skylark/store/internal/index"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
+	"skylark/store/internal/recovery"
 )
 
 // maxKeyReads bounds the records one query by key reads: other keys can have the same hash, on purpose even.
 const maxKeyReads = 4096
 
-// Sizes, and positions in a record that are read without parsing it.
-const (
-	// minStoredBytes is the smallest record that can be in a log: its topic has one byte.
-	minStoredBytes = codec.MinRecordBytes + 1
-	// recordOverhead is how much longer than MaxMessageSize a record may be (Java MessageExtEncoder: 64 KiB).
-	recordOverhead = 64 << 10
-
-	recordQueueIDAt        = 12
-	recordFlagAt           = 16
-	recordQueueOffsetAt    = 20
-	recordSysFlagAt        = 36
-	recordStoreTimestampAt = 56 // 12 more with an IPv6 born host
-	recordTimeBytes        = recordStoreTimestampAt + 12 + 8
-	// recordBodyAt is behind store host, reconsume times and transaction offset, with IPv4 hosts.
-	recordBodyAt = recordStoreTimestampAt + 8 + 8 + 4 + 8
-)
-
 // MinOffset is the first offset of a queue that can be consumed, 0 for an unknown queue. Equal to MaxOffset it means that
 // all messages have expired.
 func (s *MessageStore) MinOffset(topic string, queueID int32) QueueOffset {
-	if cq := s.queues.lookup(topic, queueID); cq != nil {
-		start, _ := cq.bounds()
+	if cq := s.queues.Lookup(topic, queueID); cq != nil {
+		start, _ := cq.Bounds()
 		return QueueOffset(start)
 	}
 	return 0
@@ -40,8 +26,8 @@ func (s *MessageStore) MinOffset(topic string, queueID int32) QueueOffset {
 // MaxOffset is one past the last offset that can be consumed, 0 for an unknown queue. Messages that were put and not
 // dispatched yet, or with SYNC_FLUSH not flushed, are not counted.
 func (s *MessageStore) MaxOffset(topic string, queueID int32) QueueOffset {
-	if cq := s.queues.lookup(topic, queueID); cq != nil {
-		_, end := cq.bounds()
+	if cq := s.queues.Lookup(topic, queueID); cq != nil {
+		_, end := cq.Bounds()
 		return QueueOffset(end)
 	}
 	return 0
@@ -49,23 +35,14 @@ func (s *MessageStore) MaxOffset(topic string, queueID int32) QueueOffset {
 
 // HasQueue tells whether the queue exists: a message was put into it.
 func (s *MessageStore) HasQueue(topic string, queueID int32) bool {
-	return s.queues.lookup(topic, queueID) != nil
+	return s.queues.Lookup(topic, queueID) != nil
 }
 
 // Queues are the ids of a topic's queues in ascending order.
-func (s *MessageStore) Queues(topic string) []int32 { return s.queues.queueIDs(topic) }
+func (s *MessageStore) Queues(topic string) []int32 { return s.queues.QueueIDs(topic) }
 
 // Topics are the topics that have queues, sorted.
-func (s *MessageStore) Topics() []string { return s.queues.topics() }
-
-// recordStoreTimestamp reads the store timestamp of a record of which b has at least recordTimeBytes.
-func recordStoreTimestamp(b []byte) int64 {
-	at := recordStoreTimestampAt
-	if int32(binary.BigEndian.Uint32(b[recordSysFlagAt:]))&codec.SysFlagBornHostV6 != 0 {
-		at += 12
-	}
-	return int64(binary.BigEndian.Uint64(b[at:]))
-}
+func (s *MessageStore) Topics() []string { return s.queues.Topics() }
 
 // OffsetByTime searches a queue by store time (Java ConsumeQueue.getOffsetInQueueByTime; request 29).
 //
@@ -76,36 +53,36 @@ func recordStoreTimestamp(b []byte) int64 {
 // have all expired max. A message whose record is missing counts as stored at the time of the next record that is there. It
 // may wait for the disk.
 func (s *MessageStore) OffsetByTime(topic string, queueID int32, timestampMillis int64, b Boundary) QueueOffset {
-	cq := s.queues.lookup(topic, queueID)
+	cq := s.queues.Lookup(topic, queueID)
 	if cq == nil {
 		return 0
 	}
-	reached := func(e cqEntry) bool { return s.cl.timeFrom(e.phyOffset) >= timestampMillis }
+	reached := func(e queue.Ref) bool { return s.cl.TimeFrom(e.PhyOffset) >= timestampMillis }
 	if b == BoundaryUpper {
-		reached = func(e cqEntry) bool { return s.cl.timeFrom(e.phyOffset) > timestampMillis }
+		reached = func(e queue.Ref) bool { return s.cl.TimeFrom(e.PhyOffset) > timestampMillis }
 	}
-	return QueueOffset(cq.searchOffset(reached, b == BoundaryUpper))
+	return QueueOffset(cq.SearchOffset(reached, b == BoundaryUpper))
 }
 
 // StoreTimeOf is the store timestamp of one message, ms, -1 if it is not there. It may wait for the disk.
 func (s *MessageStore) StoreTimeOf(topic string, queueID int32, q QueueOffset) int64 {
 	_, e, ok := s.messageEntry(topic, queueID, q)
-	if !ok || e.isBlank() || e.size < recordTimeBytes {
+	if !ok || e.IsBlank() || e.Size < record.TimeBytes {
 		return -1
 	}
-	return s.cl.storeTime(e.phyOffset)
+	return s.cl.StoreTime(e.PhyOffset)
 }
 
 // messageEntry is the entry of a message that can be consumed.
-func (s *MessageStore) messageEntry(topic string, queueID int32, q QueueOffset) (messageQueue, cqEntry, bool) {
-	cq := s.queues.lookup(topic, queueID)
+func (s *MessageStore) messageEntry(topic string, queueID int32, q QueueOffset) (queue.Queue, queue.Ref, bool) {
+	cq := s.queues.Lookup(topic, queueID)
 	if cq == nil {
-		return nil, cqEntry{}, false
+		return nil, queue.Ref{}, false
 	}
-	if start, end := cq.bounds(); int64(q) < start || int64(q) >= end {
-		return nil, cqEntry{}, false
+	if start, end := cq.Bounds(); int64(q) < start || int64(q) >= end {
+		return nil, queue.Ref{}, false
 	}
-	e, ok := cq.entryOf(int64(q))
+	e, ok := cq.EntryOf(int64(q))
 	return cq, e, ok
 }
 
@@ -116,13 +93,13 @@ func (s *MessageStore) EarliestStoreTime(topic string, queueID int32) int64 {
 
 // EarliestMessageTime is the store timestamp of the first record in the log, ms, -1 without records.
 func (s *MessageStore) EarliestMessageTime() int64 {
-	return s.cl.earliestTimestamp()
+	return s.cl.EarliestTimestamp()
 }
 
 // NextRecord is where the log goes on behind the record boundary p, at which a record, a blank, a tombstone, damage or a
 // missing file may stand. It is p at the end of the log, and if the files cannot be read. It may wait for the disk.
 func (s *MessageStore) NextRecord(p PhyOffset) PhyOffset {
-	return nextRecord(s.cl, p)
+	return recovery.NextRecord(s.cl, p)
 }
 
 // QueryByKey returns copies of the records of a topic that have key as their UNIQ_KEY or as one of their KEYS and were
@@ -131,15 +108,15 @@ func (s *MessageStore) NextRecord(p PhyOffset) PhyOffset {
 // same hash. It may wait for the disk.
 func (s *MessageStore) QueryByKey(topic, key string, maxNum int, beginMillis, endMillis int64) (recs [][]byte,
 	lastUpdate int64, lastPhy PhyOffset) {
-	maxNum = min(maxNum, s.o.live().MaxMsgsNumBatch)
+	maxNum = min(maxNum, s.o.Live().MaxMsgsNumBatch)
 	if maxNum <= 0 || topic == "" || key == "" {
 		return nil, 0, 0
 	}
-	s.index.catchUp()
-	hash := indexHash([]byte(topic + "#" + key))
+	s.index.CatchUp()
+	hash := index.Hash([]byte(topic + "#" + key))
 	var found []int64
 	reads := maxKeyReads
-	lastUpdate, last, err := s.index.query(hash, beginMillis, endMillis, func(phyOffset int64) bool {
+	lastUpdate, last, err := s.index.Query(hash, beginMillis, endMillis, func(phyOffset int64) bool {
 		// A record is met twice when its UNIQ_KEY is one of its KEYS, or when it was indexed again after a crash.
 		if !slices.Contains(found, phyOffset) && PhyOffset(phyOffset) >= s.DeletedBefore(topic) {
 			rec, err := s.ReadRecord(PhyOffset(phyOffset), nil)
@@ -155,12 +132,10 @@ func (s *MessageStore) QueryByKey(topic, key string, maxNum int, beginMillis, en
 		s.log.Error("index cannot be read", "err", err)
 	}
 	slices.SortFunc(recs, func(a, b []byte) int {
-		return int(min(max(recordPhyOffset(a)-recordPhyOffset(b), -1), 1))
+		return int(min(max(record.PhyOffset(a)-record.PhyOffset(b), -1), 1))
 	})
 	return recs, lastUpdate, PhyOffset(last)
 }
-
-func recordPhyOffset(rec []byte) int64 { return int64(binary.BigEndian.Uint64(rec[28:])) }
 
 // recordHasKey tells whether a record is one that a query by key asked for.
 func recordHasKey(b []byte, topic, key string, beginMillis, endMillis int64) bool {
@@ -168,10 +143,10 @@ func recordHasKey(b []byte, topic, key string, beginMillis, endMillis int64) boo
 	if err != nil || string(rec.Topic) != topic || rec.StoreTimestamp < beginMillis || rec.StoreTimestamp > endMillis {
 		return false
 	}
-	if string(propertyValue(rec.Properties, uniqKeyPattern)) == key {
+	if string(record.Property(rec.Properties, record.UniqKeyPattern)) == key {
 		return true
 	}
-	for k := range eachKey(propertyValue(rec.Properties, keysPattern)) {
+	for k := range record.EachKey(record.Property(rec.Properties, record.KeysPattern)) {
 		if string(k) == key {
 			return true
 		}
@@ -183,39 +158,39 @@ func recordHasKey(b []byte, topic, key string, beginMillis, endMillis int64) boo
 // queue's entry.
 func (s *MessageStore) CheckInMemory(topic string, queueID int32, q QueueOffset) bool {
 	_, e, ok := s.messageEntry(topic, queueID, q)
-	if !ok || e.isBlank() {
+	if !ok || e.IsBlank() {
 		return false
 	}
-	_, mf, ok := s.cl.slice(PhyOffset(e.phyOffset), int(e.size))
+	_, mf, ok := s.cl.Slice(PhyOffset(e.PhyOffset), int(e.Size))
 	if !ok {
 		return false
 	}
 	defer mf.Release()
-	return mf.resident(e.phyOffset-mf.fileFrom, int64(e.size))
+	return mf.Resident(e.PhyOffset-mf.FileFrom, int64(e.Size))
 }
 
 // ReadRecord copies the record at p to buf[:0] and returns it. Where no intact record starts it is ErrNotFound. One that
 // is in a write buffer only is committed first: who was told its offset, such as the producer that ends a transaction,
 // must not have to wait for a commit interval. Java answers such a producer with an error.
 func (s *MessageStore) ReadRecord(p PhyOffset, buf []byte) ([]byte, error) {
-	return s.cl.readRecord(p, buf)
+	return s.cl.ReadRecord(p, buf)
 }
 
 // PeekRecord is ReadRecord for event loops: it copies the whole record at p to buf[:0] if its bytes are in memory. false
 // says that it would have to wait, or that no record starts there; ReadRecord knows which.
 func (s *MessageStore) PeekRecord(p PhyOffset, buf []byte) ([]byte, bool) {
-	return s.cl.peekRecord(p, buf)
+	return s.cl.PeekRecord(p, buf)
 }
 
 // LightQueues is the number of light queues.
-func (s *MessageStore) LightQueues() int { return s.queues.lightQueues() }
+func (s *MessageStore) LightQueues() int { return s.queues.LightQueues() }
 
 // QueueUnit reads the unit of a message; false if there is none. It may wait for the disk.
 func (s *MessageStore) QueueUnit(topic string, queueID int32, q QueueOffset) (QueueUnit, bool) {
 	cq, e, ok := s.messageEntry(topic, queueID, q)
-	if !ok || !isExtAddress(e.tagsCode) {
+	if !ok || !queue.IsExtAddress(e.TagsCode) {
 		return QueueUnit{}, false
 	}
-	u, ok := cq.unitAt(e.tagsCode)
-	return QueueUnit{u.tagsCode, u.storeTimestamp, u.bitMap}, ok
+	u, ok := cq.UnitAt(e.TagsCode)
+	return QueueUnit{u.TagsCode, u.StoreTimestamp, u.BitMap}, ok
 }

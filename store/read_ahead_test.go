@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/testutil"
 )
 
 // askedFS is a MemFS whose log is cold until somebody asks the disk for it.
@@ -66,15 +68,15 @@ func coldStore(t *testing.T) (*MessageStore, *askedFS) {
 }
 
 // coldFile is a cold file that nobody else knows: the services of a store take references of its files now and then.
-func coldFile(t *testing.T) (*mappedFile, *askedFS) {
+func coldFile(t *testing.T) (*mapped.File, *askedFS) {
 	t.Helper()
 	fs, live := newAskedFS(), atomic.Int64{}
 	require.NoError(t, fs.MkdirAll("/commitlog"))
-	mf, err := createMappedFile(fs, "/commitlog/0", 0, 16<<20, true, &live)
+	mf, err := mapped.CreateMappedFile(fs, "/commitlog/0", 0, 16<<20, true, &live)
 	require.NoError(t, err)
-	mf.setPosition(mf.size)
+	mf.SetPosition(mf.Size)
 	t.Cleanup(func() {
-		mf.releaseNow()
+		mf.ReleaseNow()
 		require.Zero(t, live.Load())
 	})
 	return mf, fs
@@ -91,10 +93,10 @@ func TestReadAheadServesTheNextPulls(t *testing.T) {
 	}
 	require.Equal(t, GetCold, get(false))
 	require.Equal(t, GetFound, get(true))
-	require.Eventually(t, func() bool { return fs.asked.Load() >= readAheadBytes }, testWait, testTick)
+	require.Eventually(t, func() bool { return fs.asked.Load() >= mapped.ReadAheadBytes }, testutil.Wait, testutil.Tick)
 	end := s.MaxOffset("Topic", 0)
 	for res.NextOffset < end {
-		require.Eventually(t, func() bool { return get(false) == GetFound }, testWait, testTick,
+		require.Eventually(t, func() bool { return get(false) == GetFound }, testutil.Wait, testutil.Tick,
 			"nobody reads ahead of %d", res.NextOffset)
 	}
 	require.GreaterOrEqual(t, fs.asked.Load(), int64(8<<20))
@@ -103,35 +105,35 @@ func TestReadAheadServesTheNextPulls(t *testing.T) {
 // TestReadAheadWithoutReaders: when too much waits, or the readers have ended, whoever needs the bytes reads them.
 func TestReadAheadWithoutReaders(t *testing.T) {
 	mf, _ := coldFile(t)
-	f := func(r *readAheadService) {
+	f := func(r *mapped.ReadAheadService) {
 		t.Helper()
-		refs := mf.refs.Load()
-		require.NoError(t, mf.cache.fetch(r, mf, 0, 100, 5000))
-		require.True(t, mf.cache.resident(mf, 0, 100, 5000))
-		require.False(t, mf.cache.resident(mf, 0, 100, 9000))
-		require.Equal(t, refs, mf.refs.Load())
+		refs := mf.Refs.Load()
+		require.NoError(t, mf.Cache.Fetch(r, mf, 0, 100, 5000))
+		require.True(t, mf.Cache.Resident(mf, 0, 100, 5000))
+		require.False(t, mf.Cache.Resident(mf, 0, 100, 9000))
+		require.Equal(t, refs, mf.Refs.Load())
 	}
-	idle := newReadAheadService()
+	idle := mapped.NewReadAheadService()
 	f(idle)
-	full := newReadAheadService()
-	full.ranges, full.serving = make(chan coldRange), true
+	full := mapped.NewReadAheadService()
+	full.Ranges, full.Serving = make(chan mapped.ColdRange), true
 	f(full)
-	full.close()
+	full.Close()
 	f(full)
 }
 
 // TestReadAheadGivesReferencesBack: what waits when the store closes is asked for and let go.
 func TestReadAheadGivesReferencesBack(t *testing.T) {
 	mf, fs := coldFile(t)
-	refs := mf.refs.Load()
-	r := newReadAheadService()
-	r.serving = true
-	require.True(t, r.ask(mf, 0, 1<<20))
-	require.True(t, r.ask(mf, 1<<20, 3<<20))
-	require.Equal(t, refs+2, mf.refs.Load())
-	r.start()
-	r.close()
-	require.Equal(t, refs, mf.refs.Load())
+	refs := mf.Refs.Load()
+	r := mapped.NewReadAheadService()
+	r.Serving = true
+	require.True(t, r.Ask(mf, 0, 1<<20))
+	require.True(t, r.Ask(mf, 1<<20, 3<<20))
+	require.Equal(t, refs+2, mf.Refs.Load())
+	r.Start()
+	r.Close()
+	require.Equal(t, refs, mf.Refs.Load())
 	require.EqualValues(t, 3<<20, fs.asked.Load())
 }
 

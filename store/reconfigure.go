@@ -1,15 +1,17 @@
 package store
 
+import "skylark/store/internal/base"
+
 // Reconfigure applies the options that can change while the store runs, all at once, and ignores the others. Those are:
 // message size and read limits, the memory ratios and cold data options, flush and commit intervals, pages and timeouts,
 // warming, FastFailIfNoBufferInStorePool, retention and disk marks, and the scrubber's rate and interval.
 func (s *MessageStore) Reconfigure(o Options) {
 	o.EnsureDefaults()
-	s.o.tune(o.tuning())
+	s.o.Tune(o.tuning())
 }
 
-func (o *Options) tuning() tuning {
-	return tuning{
+func (o *Options) tuning() base.Tuning {
+	return base.Tuning{
 		MaxMessageSize:                o.MaxMessageSize,
 		MaxMsgsNumBatch:               o.MaxMsgsNumBatch,
 		MaxFilterMessageSize:          o.MaxFilterMessageSize,
@@ -54,9 +56,9 @@ func (o *Options) tuning() tuning {
 }
 
 // settings translates options that have their defaults.
-func (o *Options) settings() *settings {
+func (o *Options) settings() *base.Settings {
 	queueType := o.QueueType
-	s := &settings{
+	s := &base.Settings{
 		RootDir:                         o.RootDir,
 		CommitLogDir:                    o.CommitLogDir,
 		MappedFileSizeCommitLog:         o.MappedFileSizeCommitLog,
@@ -82,20 +84,20 @@ func (o *Options) settings() *settings {
 		GroupCommitQueue:                o.GroupCommitQueue,
 		ConfirmedOnly:                   o.ConfirmedOnly,
 		DelayTagsCode:                   o.DelayTagsCode,
-		offline:                         o.offline,
-		noPrewrite:                      o.noPrewrite,
-		zeroRate:                        o.zeroRate,
+		Offline:                         o.offline,
+		NoPrewrite:                      o.noPrewrite,
+		ZeroRate:                        o.zeroRate,
 		FS:                              o.FS,
 		Clock:                           o.Clock,
 		Log:                             o.Log,
 
-		syncFlush:   o.FlushDiskType == SyncFlush,
-		QueueType:   func(topic string) queueKind { return queueKind(queueType(topic)) },
+		SyncFlush:   o.FlushDiskType == SyncFlush,
+		QueueType:   func(topic string) base.QueueKind { return base.QueueKind(queueType(topic)) },
 		Truncated:   o.Listener.Truncated,
 		FileDeleted: o.Listener.FileDeleted,
 		DiskFull:    o.Listener.DiskFull,
 		WriteError:  o.Listener.WriteError,
 	}
-	s.tune(o.tuning())
+	s.Tune(o.tuning())
 	return s
 }

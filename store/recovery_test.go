@@ -14,6 +14,9 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/testutil"
 )
 
 // cut is one call of Listener.Truncated.
@@ -64,18 +67,18 @@ func patch(t *testing.T, fs vfs.FS, name string, pos int64, b []byte) {
 
 func logFile(p PhyOffset) string {
 	size := PhyOffset(16 << 10)
-	return path.Join("/store/commitlog", offsetFileName(int64(p-p%size)))
+	return path.Join("/store/commitlog", mapped.OffsetFileName(int64(p-p%size)))
 }
 
 // requireGapless checks that every queue reads from 0 to its end, that the next put continues it, and that no entry points
 // at or behind end.
 func requireGapless(t *testing.T, s *MessageStore, end PhyOffset) {
 	t.Helper()
-	for _, cq := range fileQueues(s).all() {
-		n := len(bodies(t, s, cq.topic, cq.queueID))
-		require.EqualValues(t, n, cq.maxOffset.Load()-cq.minOffset.Load())
-		require.Equal(t, cq.maxOffset.Load(), cq.next.Load())
-		require.LessOrEqual(t, cq.maxPhy.Load(), int64(end))
+	for _, cq := range fileQueues(s).All() {
+		n := len(bodies(t, s, cq.Topic, cq.QueueID))
+		require.EqualValues(t, n, cq.MaxOffset.Load()-cq.MinOffset.Load())
+		require.Equal(t, cq.MaxOffset.Load(), cq.Next.Load())
+		require.LessOrEqual(t, cq.MaxPhy.Load(), int64(end))
 	}
 }
 
@@ -99,7 +102,7 @@ func TestRecoverTornRecord(t *testing.T) {
 		require.LessOrEqual(t, cuts[0].n, int64(last.EndOffset-last.PhyOffset))
 		require.Positive(t, cuts[0].n)
 		require.Contains(t, cuts[0].reason, wantReason)
-		kept, err := vfs.ReadFile(fs, "/store/recovery/"+offsetFileName(int64(last.PhyOffset))+".cut")
+		kept, err := vfs.ReadFile(fs, "/store/recovery/"+mapped.OffsetFileName(int64(last.PhyOffset))+".cut")
 		require.NoError(t, err)
 		require.Len(t, kept, int(cuts[0].n))
 
@@ -149,7 +152,7 @@ func TestRecoverNeverShowsWhatWasCut(t *testing.T) {
 	}
 	fs = killStore(t, fs, s)
 	bad := all[10]
-	patch(t, fs, logFile(bad.PhyOffset), int64(bad.PhyOffset)+100, make([]byte, sectorBytes))
+	patch(t, fs, logFile(bad.PhyOffset), int64(bad.PhyOffset)+100, make([]byte, commitlog.SectorBytes))
 	s, cuts := recoverStore(t, fs)
 	require.Len(t, cuts, 1)
 	require.InDelta(t, int64(all[29].EndOffset-bad.PhyOffset), cuts[0].n, 2, "the length of no properties is zeros")
@@ -169,13 +172,13 @@ func TestRecoverSpareFile(t *testing.T) {
 	for range 20 {
 		mustPut(t, s, testMessage("T", 0, strings.Repeat("x", 400)))
 	}
-	require.Eventually(t, func() bool { return s.cl.alloc.ready.Load() != nil }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.cl.Alloc.Ready.Load() != nil }, testutil.Wait, testutil.Tick)
 	end := s.MaxPhyOffset()
 	fs = killStore(t, fs, s)
 	names, err := fs.List("/store/commitlog")
 	require.NoError(t, err)
 	require.Len(t, names, 2)
-	patch(t, fs, "/store/commitlog/"+offsetFileName(2*16<<10), 0, nil)
+	patch(t, fs, "/store/commitlog/"+mapped.OffsetFileName(2*16<<10), 0, nil)
 	s, cuts := recoverStore(t, fs)
 	require.Empty(t, cuts)
 	require.Equal(t, end, s.MaxPhyOffset())
@@ -204,7 +207,7 @@ func TestRecoverHole(t *testing.T) {
 		require.Equal(t, end, s.MaxPhyOffset())
 		mustPut(t, s, testMessage("T", 0, "on it goes"))
 		awaitDispatch(t, s)
-		require.EqualValues(t, 151, fileQueues(s).find("T", 0).maxOffset.Load())
+		require.EqualValues(t, 151, fileQueues(s).Find("T", 0).MaxOffset.Load())
 	}
 	f(true)
 	f(false)
@@ -224,7 +227,7 @@ func TestRecoverRefusesForeignSizes(t *testing.T) {
 	require.True(t, IsCorrupt(err))
 	files, mappings := fs.Handles()
 	require.Zero(t, files)
-	require.Eventually(t, func() bool { _, mappings = fs.Handles(); return mappings == 0 }, testWait, testTick)
+	require.Eventually(t, func() bool { _, mappings = fs.Handles(); return mappings == 0 }, testutil.Wait, testutil.Tick)
 	openStore(t, testOptions(fs, "/store")) // and the lock is free again
 }
 
@@ -253,7 +256,7 @@ func TestRecoverAfterPowerCut(t *testing.T) {
 			awaitDispatch(t, s)
 		}
 		for range 2 {
-			s.cl.stopPuts(func() {}) // the last put is out
+			s.cl.StopPuts(func() {}) // the last put is out
 			crashed := fs.CrashClone(uint64(seed))
 			closeStore(t, s)
 			fs = crashed
@@ -275,9 +278,9 @@ func TestRecoverAfterPowerCut(t *testing.T) {
 func TestRecoverKeepsTimestampsMonotone(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openStore(t, testOptions(fs, "/store"))
-	s.cl.putLock.Lock()
-	s.cl.lastTimestamp = s.o.Clock.Millis() + 30_000 // the clock goes back by half a minute
-	s.cl.putLock.Unlock()
+	s.cl.PutLock.Lock()
+	s.cl.LastTimestamp = s.o.Clock.Millis() + 30_000 // the clock goes back by half a minute
+	s.cl.PutLock.Unlock()
 	first := mustPut(t, s, testMessage("T", 0, "x"))
 	awaitDispatch(t, s)
 	closeStore(t, s)

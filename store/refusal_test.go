@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/mapped"
 )
 
 // snapshotTree returns every file and directory below dir.
@@ -55,7 +57,7 @@ func TestWrongSettingChangesNothing(t *testing.T) {
 				f("mapperFileSizeBatchConsumeQueue", func(o *Options) { o.MappedFileSizeBatchConsumeQueue *= 2 })
 				f("queue.type", func(o *Options) { o.QueueType = func(string) CQType { return SimpleCQ } })
 			}
-			sp.survives(t, fs, offsetRange{}, state)
+			sp.survives(t, fs, base.Range{}, state)
 		})
 	}
 }
@@ -64,14 +66,15 @@ func TestWrongSettingChangesNothing(t *testing.T) {
 func TestLogFileThatIsTooLongByZerosOpens(t *testing.T) {
 	sp := newSpecimen(t, 100, nil)
 	sp.states(t, func(state string, fs *vfs.MemFS) {
-		require.NoError(t, editFile(fs, logFile(16<<10), func(f vfs.File) error { return f.Truncate(32 << 10) }))
-		sp.survives(t, fs, offsetRange{}, state)
+		require.NoError(t, mapped.EditFile(fs, logFile(16<<10), func(f vfs.File) error { return f.Truncate(32 << 10) }))
+		sp.survives(t, fs, base.Range{}, state)
 	})
 }
 
 func TestMissingLogIsRefusedUntilItIsGivenUp(t *testing.T) {
 	sp := newSpecimen(t, 100, nil)
-	for name, lost := range map[string]offsetRange{"/store/commitlog": {0, 32 << 10}, logFile(16 << 10): {16 << 10, 32 << 10}} {
+	for name, lost := range map[string]base.Range{"/store/commitlog": {From: 0, To: 32 << 10},
+		logFile(16 << 10): {From: 16 << 10, To: 32 << 10}} {
 		for _, fs := range []*vfs.MemFS{sp.stopped.CloneAll(), sp.killed.CloneAll()} {
 			require.NoError(t, fs.RemoveAll(name))
 			o, _ := damageOptions(fs)
@@ -100,14 +103,14 @@ func TestForeignFilesAreLeftAlone(t *testing.T) {
 	sp.states(t, func(state string, fs *vfs.MemFS) {
 		var foreign []string
 		for dir, content := range snapshotTree(t, fs, "/store") {
-			for _, name := range []string{".DS_Store", "7", "seventeen-letters", offsetFileName(0) + ".bak"} {
+			for _, name := range []string{".DS_Store", "7", "seventeen-letters", mapped.OffsetFileName(0) + ".bak"} {
 				if content == "directory" {
 					foreign = append(foreign, path.Join(dir, name))
 					patch(t, fs, path.Join(dir, name), 0, []byte("foreign"))
 				}
 			}
 		}
-		sp.survives(t, fs, offsetRange{}, state)
+		sp.survives(t, fs, base.Range{}, state)
 		o, _ := damageOptions(fs)
 		_, err := (&Offline{Options: o}).Rebuild()
 		require.NoError(t, err)

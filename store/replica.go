@@ -2,23 +2,14 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"skylark/store/internal/base"
+	"skylark/store/internal/recovery"
 	"skylark/zerocopy"
-)
-
-// Errors of AppendLog: the log of the slave and what its master sends do not fit.
-var (
-	// ErrLogGap answers bytes that do not start where the log ends.
-	ErrLogGap = errors.New("store: the bytes do not start at the end of the log")
-	// ErrForeignLog answers bytes that are no records, or records of other offsets: another log.
-	ErrForeignLog = errors.New("store: the bytes are no records of this log")
-	// ErrNotSlave answers AppendLog and TruncateLog while the store takes messages itself.
-	ErrNotSlave = errors.New("store: the store follows no master")
 )
 
 // Replicas is what a put waits for besides the disk (package ha). The store asks it for messages with WaitStoreMsgOK only.
@@ -61,18 +52,18 @@ func (s *MessageStore) grew() {
 }
 
 // LogFileBytes is the length of a CommitLog file, which is the same on master and slave.
-func (s *MessageStore) LogFileBytes() int64 { return s.cl.files.fileSize }
+func (s *MessageStore) LogFileBytes() int64 { return s.cl.Files.FileSize }
 
 // Follow makes the store a slave's: puts are refused, the log grows by AppendLog, and consumers see only whole records. It
 // is called before Start, or while no put is under way. With Options.ConfirmedOnly they see nothing that comes before
 // ConfirmTo says so.
 func (s *MessageStore) Follow() {
-	s.flags.set(flagSlave, nil)
-	s.cl.follow()
+	s.flags.Set(base.FlagSlave, nil)
+	s.cl.Follow()
 }
 
 // Following tells that the store is a slave's.
-func (s *MessageStore) Following() bool { return s.cl.following.Load() }
+func (s *MessageStore) Following() bool { return s.cl.Following.Load() }
 
 // Lead makes a slave's store take messages. What it got of a last record that is not whole is cut off, and the queues go
 // on where they end, behind records that have no entries yet because they are not confirmed. Of those that are, the caller
@@ -89,11 +80,11 @@ func (s *MessageStore) Lead() error {
 	if err := s.LimitDeletions(); err != nil {
 		return err
 	}
-	if err := s.queues.resumeNumbering(s.reput.where); err != nil {
+	if err := s.queues.ResumeNumbering(s.reput.where); err != nil {
 		return err
 	}
-	s.cl.lead()
-	s.flags.clear(flagSlave)
+	s.cl.Lead()
+	s.flags.Clear(base.FlagSlave)
 	return nil
 }
 
@@ -110,20 +101,20 @@ func (s *MessageStore) CutTail() (PhyOffset, error) {
 // cutTail is CutTail under appendMu. Everything before the cut can be shown afterwards: it is committed, and flushed where
 // that is what consumers wait for. The file is not written anew, as TruncateLog does: a new master is waited for.
 func (s *MessageStore) cutTail() (PhyOffset, error) {
-	if err := s.cl.files.commit(); err != nil {
+	if err := s.cl.Files.Commit(); err != nil {
 		return 0, err
 	}
-	end, cut := PhyOffset(s.cl.recordBoundary()), s.cl.cutInPlace
-	if last := s.cl.files.last(); last != nil && int64(end) < last.fileFrom {
+	end, cut := PhyOffset(s.cl.RecordBoundary()), s.cl.CutInPlace
+	if last := s.cl.Files.Last(); last != nil && int64(end) < last.FileFrom {
 		cut = s.TruncateLog
 	}
-	if wrote := s.cl.wroteEnd(); end >= wrote {
+	if wrote := s.cl.WroteEnd(); end >= wrote {
 		end = wrote
 	} else if err := cut(end); err != nil {
 		return 0, err
 	}
-	if s.o.syncFlush {
-		if err := s.cl.files.flush(0); err != nil {
+	if s.o.SyncFlush {
+		if err := s.cl.Files.Flush(0); err != nil {
 			return 0, err
 		}
 	}
@@ -134,7 +125,7 @@ func (s *MessageStore) cutTail() (PhyOffset, error) {
 // ConfirmTo is a bound of what consumers are shown, besides what is there, on a master and on a slave: in a group with
 // automatic switching only what all of the SyncStateSet have. math.MaxInt64 is none.
 func (s *MessageStore) ConfirmTo(p PhyOffset) {
-	s.cl.confirmTo.Store(int64(p))
+	s.cl.ConfirmTo.Store(int64(p))
 	s.reput.wake()
 }
 
@@ -142,8 +133,8 @@ func (s *MessageStore) ConfirmTo(p PhyOffset) {
 func (s *MessageStore) durableOnReplicas(end PhyOffset, timeout time.Duration, done func(PutStatus)) bool {
 	w := &jointWait{done: done}
 	w.left.Store(2)
-	s.cl.hurryCommit()
-	flushed := s.cl.flusher.durable(end, timeout, putWaiter(w.flushed))
+	s.cl.HurryCommit()
+	flushed := s.cl.Flusher.Durable(end, timeout, putWaiter(w.flushed))
 	copied := s.replicas.Copied(end, w.copied)
 	switch {
 	case flushed && copied:
@@ -196,7 +187,7 @@ func (s *MessageStore) AppendLog(at PhyOffset, b []byte) error {
 	if !s.Following() {
 		return ErrNotSlave
 	}
-	if err := s.cl.appendCopy(at, b); err != nil {
+	if err := s.cl.AppendCopy(at, b); err != nil {
 		return err
 	}
 	s.reput.wake()
@@ -208,7 +199,7 @@ func (s *MessageStore) AppendLog(at PhyOffset, b []byte) error {
 func (s *MessageStore) stopCopying() error {
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
-	if err := s.cl.endBulkCopy(); err != nil {
+	if err := s.cl.EndBulkCopy(); err != nil {
 		return fmt.Errorf("store: %w", err)
 	}
 	return nil
@@ -217,7 +208,7 @@ func (s *MessageStore) stopCopying() error {
 // ReadLog is a piece of the CommitLog from an offset on, in one file, as readers see it: up to maxBytes, with one
 // reference that is the caller's (seg.Owner). false: there is nothing, because the log ends there or no file holds it.
 func (s *MessageStore) ReadLog(from PhyOffset, maxBytes int) (seg zerocopy.Segment, ok bool) {
-	return s.cl.readBytes(from, maxBytes)
+	return s.cl.ReadBytes(from, maxBytes)
 }
 
 // RepairSource fetches n bytes of the CommitLog, at most 1 MiB, from replicas that have the same range in the same epoch.
@@ -226,5 +217,5 @@ type RepairSource func(ctx context.Context, from PhyOffset, n int, accept func([
 
 // SetRepairSource has damaged parts of the log fetched from replicas.
 func (s *MessageStore) SetRepairSource(source RepairSource) {
-	s.repairs.setSource(replicaSource(source))
+	s.repairs.SetSource(recovery.ReplicaSource(source))
 }

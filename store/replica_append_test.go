@@ -9,6 +9,8 @@ import (
 
 	"skylark/internal/vfs"
 	"skylark/internal/vfs/errorfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/testutil"
 )
 
 // A write of a slave that fails, or leaves half of the piece, shows nothing of it, leaves nothing for a recovery to find,
@@ -24,7 +26,7 @@ func TestFollowerWriteFails(t *testing.T) {
 		require.NoError(t, err)
 		s.Follow()
 		require.NoError(t, s.Start())
-		s.cl.bulk.Store(true)
+		s.cl.Bulk.Store(true)
 		half := PhyOffset(0)
 		for at := PhyOffset(0); at < 4000; at = half {
 			seg, ok := master.ReadLog(at, 1000)
@@ -37,8 +39,8 @@ func TestFollowerWriteFails(t *testing.T) {
 		require.True(t, ok)
 		require.ErrorContains(t, s.AppendLog(half, seg.Bytes), "input/output error")
 		require.Equal(t, half, s.MaxPhyOffset())
-		mf := s.cl.files.last()
-		for i, b := range mf.data()[half : half+2000] {
+		mf := s.cl.Files.Last()
+		for i, b := range mf.Data()[half : half+2000] {
 			require.Zero(t, b, "byte %d behind the end", i)
 		}
 		require.NoError(t, s.AppendLog(half, seg.Bytes))
@@ -62,12 +64,12 @@ func TestFollowerRefuses(t *testing.T) {
 	require.True(t, ok)
 	defer seg.Owner.Release()
 	s.PausePuts(errors.New("handed over"))
-	s.flags.set(flagDiskFull, errors.New("91 %"))
+	s.flags.Set(base.FlagDiskFull, errors.New("91 %"))
 	err := s.AppendLog(0, seg.Bytes)
 	require.ErrorIs(t, err, ErrDiskFull)
 	require.EqualError(t, err, "store: not writable: the disk of the CommitLog is too full: 91 %")
 	require.Zero(t, s.MaxPhyOffset())
-	s.flags.clear(flagDiskFull)
+	s.flags.Clear(base.FlagDiskFull)
 	require.NoError(t, s.AppendLog(0, seg.Bytes))
 	require.EqualValues(t, len(seg.Bytes), s.MaxPhyOffset())
 }
@@ -78,12 +80,12 @@ func TestLeadPopulatesAhead(t *testing.T) {
 	master := openStore(t, testOptions(mem, "/master"))
 	fillStore(t, master, 300, "a")
 	s := followerStore(t, testOptions(mem, "/slave"))
-	s.cl.bulk.Store(true)
+	s.cl.Bulk.Store(true)
 	copyLog(t, master, s, 0, 5000, rand.New(rand.NewPCG(5, 5)))
 	awaitDispatch(t, s)
 	require.NoError(t, s.Lead())
-	require.Nil(t, s.cl.copyTo.f)
-	require.Eventually(t, func() bool { return s.CanAppend(1024) }, testWait, testTick)
+	require.Nil(t, s.cl.CopyTo.F)
+	require.Eventually(t, func() bool { return s.CanAppend(1024) }, testutil.Wait, testutil.Tick)
 	mustPut(t, s, testMessage("T", 0, "mine"))
 	require.Zero(t, s.WriterPageFaults())
 	awaitDispatch(t, s)
@@ -98,8 +100,8 @@ func TestFollowerWritesBothWays(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(9, 9))
 		for range 20 {
 			fillStore(t, master, 20, "a")
-			s.cl.bulk.Store(rnd.IntN(2) == 0)
-			s.cl.populate.wake()
+			s.cl.Bulk.Store(rnd.IntN(2) == 0)
+			s.cl.Populate.Wake()
 			copyLog(t, master, s, s.MaxPhyOffset(), 3000, rnd)
 		}
 		require.Equal(t, logBytes(master), logBytes(s))
@@ -110,23 +112,4 @@ func TestFollowerWritesBothWays(t *testing.T) {
 	}
 	f(vfs.NewMem(), "/master", "/slave")
 	f(vfs.OS, t.TempDir(), t.TempDir())
-}
-
-func TestCopyPace(t *testing.T) {
-	p, now := copyPace{}, int64(1000)
-	f := func(piece int, took int64, bulk, want bool) {
-		t.Helper()
-		now += took
-		for n := piece; n < paceBytes; n += piece {
-			require.Equal(t, bulk, p.took(piece, bulk, nil))
-		}
-		require.Equal(t, want, p.took(piece, bulk, func() int64 { return now }))
-	}
-	f(1<<10, 0, false, false) // the first ones since the start
-	f(1<<10, 21, false, false)
-	f(1<<10, 20, false, true)
-	f(128<<10, 1000, false, true)
-	f(1<<10, 39, true, true)
-	f(1<<10, 40, true, false)
-	f(64<<10, 40, true, true)
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/testutil"
 )
 
 // Consumers see exactly the records that are confirmed to their last byte, wherever the bound lies, on master and slave; and
@@ -49,7 +51,7 @@ func TestConfirmToEndsAnywhere(t *testing.T) {
 			}
 			if near := whole < len(ends) && p > 0 && (p == ends[whole]-1 || p%29 == 0) || whole > 0 && p == ends[whole-1]; near {
 				s.Dispatch()
-				require.Eventually(t, func() bool { return s.DispatchBehindBytes() == 0 }, testWait, testTick)
+				require.Eventually(t, func() bool { return s.DispatchBehindBytes() == 0 }, testutil.Wait, testutil.Tick)
 				require.EqualValues(t, whole, s.MaxOffset("T", 0), "confirmed to %d", p)
 			}
 		}
@@ -94,7 +96,7 @@ func TestCutTail(t *testing.T) {
 	names, err := fs.List("/s")
 	require.NoError(t, err)
 	for _, name := range names {
-		require.NotContains(t, name, divergedDirPrefix)
+		require.NotContains(t, name, commitlog.DivergedDirPrefix)
 	}
 }
 
@@ -109,7 +111,7 @@ func TestIndexGoesOnAfterACut(t *testing.T) {
 	defer first.Owner.Release()
 	require.NoError(t, s.AppendLog(0, first.Bytes))
 	awaitDispatch(t, s)
-	require.Eventually(t, func() bool { return s.index.behind() == 0 }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.index.Behind() == 0 }, testutil.Wait, testutil.Tick)
 	end := s.MaxPhyOffset()
 	fillStore(t, master, 10, "b")
 	second, ok := master.ReadLog(end, 1<<20)
@@ -121,7 +123,7 @@ func TestIndexGoesOnAfterACut(t *testing.T) {
 	s.ConfirmTo(1 << 62)
 	require.NoError(t, s.AppendLog(end, second.Bytes))
 	awaitDispatch(t, s)
-	require.Eventually(t, func() bool { return s.index.behind() == 0 }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.index.Behind() == 0 }, testutil.Wait, testutil.Tick)
 }
 
 // A slave has all of its log shown before it becomes master, also what is in write buffers or waits for a flush: the queues
@@ -179,7 +181,7 @@ func TestCommitGoesOnAfterACut(t *testing.T) {
 	defer seg.Owner.Release()
 	committed := func(end PhyOffset) {
 		t.Helper()
-		require.Eventually(t, func() bool { return s.MaxPhyOffset() == end }, testWait, testTick)
+		require.Eventually(t, func() bool { return s.MaxPhyOffset() == end }, testutil.Wait, testutil.Tick)
 	}
 	all := PhyOffset(len(seg.Bytes))
 	require.NoError(t, s.AppendLog(0, seg.Bytes))
@@ -211,7 +213,7 @@ func TestCommitOfALogThatStartsEarlier(t *testing.T) {
 		defer seg.Owner.Release()
 		require.NoError(t, s.AppendLog(at, seg.Bytes))
 		end := at + PhyOffset(len(seg.Bytes))
-		require.Eventually(t, func() bool { return s.MaxPhyOffset() == end }, testWait, testTick)
+		require.Eventually(t, func() bool { return s.MaxPhyOffset() == end }, testutil.Wait, testutil.Tick)
 	}
 	take(fileSize)
 	take(2 * fileSize)

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/testutil"
 )
 
 // followerStore opens a slave's store.
@@ -138,7 +140,7 @@ func TestTruncateLog(t *testing.T) {
 	for q := range int32(4) {
 		require.Equal(t, bodies(t, other, "T", q), bodies(t, s, "T", q))
 	}
-	require.Eventually(t, func() bool { return s.index.behind() == 0 }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.index.Behind() == 0 }, testutil.Wait, testutil.Tick)
 	closeStore(t, s)
 
 	o.FS = crash
@@ -153,11 +155,11 @@ func TestTruncateLog(t *testing.T) {
 	require.NoError(t, err)
 	kept := ""
 	for _, name := range names {
-		if strings.HasPrefix(name, divergedDirPrefix) {
+		if strings.HasPrefix(name, commitlog.DivergedDirPrefix) {
 			kept = name
 		}
 	}
-	require.True(t, strings.HasPrefix(kept, fmt.Sprintf("%s%d-", divergedDirPrefix, common)), kept)
+	require.True(t, strings.HasPrefix(kept, fmt.Sprintf("%s%d-", commitlog.DivergedDirPrefix, common)), kept)
 	names, err = fs.List(path.Join("/slave", kept))
 	require.NoError(t, err)
 	require.Len(t, names, 2, "the tail of one file, and the next one")
@@ -178,7 +180,7 @@ func TestDropLog(t *testing.T) {
 	awaitDispatch(t, s)
 	require.NoError(t, s.DropLog(true))
 	require.Zero(t, s.MaxPhyOffset())
-	require.Empty(t, fileQueues(s).all())
+	require.Empty(t, fileQueues(s).All())
 	require.ErrorIs(t, s.AppendLog(from+5, []byte{1}), ErrLogGap)
 	copyLog(t, master, s, from, 3000, rnd)
 	require.Equal(t, master.MaxPhyOffset(), s.MaxPhyOffset())

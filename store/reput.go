@@ -8,6 +8,11 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/index"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 )
 
 const (
@@ -37,12 +42,12 @@ const (
 // A write that fails, because the disk is full, is repeated every second for ever: puts are refused meanwhile (flag
 // "logics queue error"), and no message is left out. Java gives up after 30 tries and loses the entry.
 type reputMessageService struct {
-	o     *settings
+	o     *base.Settings
 	log   *slog.Logger
-	cl    *commitLog
-	table queueStore
-	index *indexService
-	flags *runningFlags
+	cl    *commitlog.Log
+	table queue.Store
+	index *index.Service
+	flags *base.Flags
 	// wrote is called after entries were written.
 	wrote   func()
 	arrived func([]Arrival) // Listener.Arrived
@@ -53,25 +58,25 @@ type reputMessageService struct {
 
 	// mu is held for one run, by the service or by an assistant. What follows belongs to its holder.
 	mu       sync.Mutex
-	walker   logWalker
-	record   dispatchRecord
+	walker   commitlog.Walker
+	record   record.Dispatch
 	pending  bool // record is parsed and has no entry yet
 	arrivals []Arrival
-	added    addedFunc // noteArrival, bound once
-	limit    int       // records of the run at most
-	mayWait  bool      // for the disk, to make files and pages ready
+	added    queue.AddedFunc // noteArrival, bound once
+	limit    int             // records of the run at most
+	mayWait  bool            // for the disk, to make files and pages ready
 
-	signal  dirtySignal
+	signal  base.Signal
 	started bool
 	stop    chan struct{}
 	done    chan struct{}
 }
 
-func newReputMessageService(o *settings, cl *commitLog, table queueStore, flags *runningFlags,
+func newReputMessageService(o *base.Settings, cl *commitlog.Log, table queue.Store, flags *base.Flags,
 	arrived func([]Arrival)) *reputMessageService {
 	s := &reputMessageService{o: o, log: o.Log, cl: cl, table: table, flags: flags, wrote: func() {},
-		arrived: arrived, walker: cl.walkFrom(0),
-		arrivals: make([]Arrival, 0, maxRunRecords), signal: newDirtySignal(),
+		arrived: arrived, walker: cl.WalkFrom(0),
+		arrivals: make([]Arrival, 0, maxRunRecords), signal: base.NewSignal(),
 		stop: make(chan struct{}), done: make(chan struct{})}
 	s.added = s.noteArrival
 	return s
@@ -80,20 +85,20 @@ func newReputMessageService(o *settings, cl *commitLog, table queueStore, flags 
 // recovered has the dispatch begin at phyOffset; recovery gave everything before its entry. lastTimestamp is the store time
 // of the last record before it.
 func (s *reputMessageService) recovered(phyOffset PhyOffset, lastTimestamp int64) {
-	s.walker.at = phyOffset
+	s.walker.At = phyOffset
 	s.position.Store(int64(phyOffset))
 	s.dispatched.Store(lastTimestamp)
 }
 
 // start begins to dispatch. The log ends at end.
 func (s *reputMessageService) start(end PhyOffset) {
-	s.walker.written = end
+	s.walker.Written = end
 	s.started = true
 	go s.run()
 }
 
 // wake tells that the log, or what is confirmed of it, grew. It costs one atomic load while the service is awake.
-func (s *reputMessageService) wake() { s.signal.raise() }
+func (s *reputMessageService) wake() { s.signal.Raise() }
 
 // where is the offset before which every record has its entry.
 func (s *reputMessageService) where() PhyOffset { return PhyOffset(s.position.Load()) }
@@ -104,7 +109,7 @@ func (s *MessageStore) DispatchedWhere() PhyOffset { return s.reput.where() }
 
 // behind is dispatchBehindBytes.
 func (s *reputMessageService) behind() int64 {
-	end := int64(s.cl.confirmOffset())
+	end := int64(s.cl.ConfirmOffset())
 	if end < s.needs.Load() {
 		return 0 // in the middle of a record
 	}
@@ -115,16 +120,16 @@ func (s *reputMessageService) work() bool { return s.behind() > 0 }
 
 func (s *reputMessageService) run() {
 	defer close(s.done)
-	defer s.walker.release()
-	for s.signal.await(s.work, s.stop) {
+	defer s.walker.Release()
+	for s.signal.Await(s.work, s.stop) {
 		s.mu.Lock()
 		err := s.dispatchRun()
 		s.mu.Unlock()
 		if err != nil && !s.pause(err) {
 			return
 		}
-		if err == nil && s.flags.has(flagLogicsQueueError) {
-			s.flags.clear(flagLogicsQueueError)
+		if err == nil && s.flags.Has(base.FlagLogicsQueueError) {
+			s.flags.Clear(base.FlagLogicsQueueError)
 		}
 	}
 }
@@ -134,7 +139,7 @@ func (s *reputMessageService) run() {
 // after it let go, and sees what those have put who found it taken.
 func (s *reputMessageService) assist() {
 	for round := 0; s.behind() > 0; round++ {
-		if round == maxAssistRuns || s.behind() > maxAssistBytes || s.flags.has(flagLogicsQueueError) {
+		if round == maxAssistRuns || s.behind() > maxAssistBytes || s.flags.Has(base.FlagLogicsQueueError) {
 			s.wake()
 			return
 		}
@@ -152,11 +157,11 @@ func (s *reputMessageService) assist() {
 
 // assistRun is one run of assist; false: the rest has to wait for something. The caller holds mu.
 func (s *reputMessageService) assistRun() bool {
-	if s.walker.at < s.walker.written || !s.table.TryLock() {
+	if s.walker.At < s.walker.Written || !s.table.TryLock() {
 		return false
 	}
 	s.limit, s.mayWait = maxAssistRecords, false
-	err := s.writeEntries(s.cl.confirmOffset())
+	err := s.writeEntries(s.cl.ConfirmOffset())
 	s.table.Unlock()
 	s.announce()
 	return err == nil
@@ -166,7 +171,7 @@ func (s *reputMessageService) assistRun() bool {
 // caller holds mu.
 func (s *reputMessageService) dispatchRun() error {
 	s.limit, s.mayWait = maxRunRecords, true
-	end := s.cl.confirmOffset()
+	end := s.cl.ConfirmOffset()
 	s.table.Lock()
 	err := s.writeEntries(end)
 	s.table.Unlock()
@@ -182,57 +187,57 @@ func (s *reputMessageService) announce() {
 		clear(s.arrivals) // no references into the log
 		s.wrote()
 	}
-	s.index.wake()
+	s.index.Wake()
 }
 
 // writeEntries writes the entries of a run: at most limit, and of one file, because arrivals point into it.
 func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	s.arrivals = s.arrivals[:0]
-	s.walker.stay, s.walker.hurried = s.pending, !s.mayWait
+	s.walker.Stay, s.walker.Hurried = s.pending, !s.mayWait
 	for range s.limit {
 		if !s.pending {
-			ok, err := s.walker.next(end, &s.record)
+			ok, err := s.walker.Next(end, &s.record)
 			if IsCorrupt(err) {
 				s.log.Error("damaged record not dispatched", "err", err)
 			} else if err != nil {
 				return err
 			}
 			if !ok {
-				s.needs.Store(int64(s.walker.needs))
+				s.needs.Store(int64(s.walker.Needs))
 				break
 			}
-			s.record.setTagsCode(s.o)
-			s.pending, s.walker.stay = true, true
+			s.record.SetTagsCode(s.o)
+			s.pending, s.walker.Stay = true, true
 		}
-		if s.record.consumable() {
-			if err := s.table.add(&s.record, s.mayWait, s.added); err != nil {
+		if s.record.Consumable() {
+			if err := s.table.Add(&s.record, s.mayWait, s.added); err != nil {
 				return err
 			}
 		}
 		s.pending = false
-		s.dispatched.Store(s.record.storeTimestamp)
-		s.position.Store(int64(s.walker.at))
+		s.dispatched.Store(s.record.StoreTimestamp)
+		s.position.Store(int64(s.walker.At))
 	}
-	s.position.Store(int64(s.walker.at))
+	s.position.Store(int64(s.walker.At))
 	return nil
 }
 
 // noteArrival notes an entry of the current record for Listener.Arrived.
-func (s *reputMessageService) noteArrival(cq *queueHead, offset int64) {
+func (s *reputMessageService) noteArrival(cq *queue.Head, offset int64) {
 	d := &s.record
-	a := Arrival{Topic: cq.topic, QueueID: cq.queueID, QueueOffset: QueueOffset(offset), TagsCode: d.tagsCode,
-		StoreTimestamp: d.storeTimestamp, Properties: d.properties}
-	if cq.kind == batchKind {
-		a.QueueOffset += QueueOffset(innerCount(d.properties)) - 1
-		a.TagsUnknown = d.tagsCode == 0 && d.sysFlag&codec.SysFlagInnerBatch != 0
+	a := Arrival{Topic: cq.Topic, QueueID: cq.QueueID, QueueOffset: QueueOffset(offset), TagsCode: d.TagsCode,
+		StoreTimestamp: d.StoreTimestamp, Properties: d.Properties}
+	if cq.Kind == base.BatchKind {
+		a.QueueOffset += QueueOffset(record.InnerCount(d.Properties)) - 1
+		a.TagsUnknown = d.TagsCode == 0 && d.SysFlag&codec.SysFlagInnerBatch != 0
 	}
 	s.arrivals = append(s.arrivals, a)
 }
 
 // pause waits after a failed write until the next try; false at the stop.
 func (s *reputMessageService) pause(err error) bool {
-	if s.flags.set(flagLogicsQueueError, err) {
+	if s.flags.Set(base.FlagLogicsQueueError, err) {
 		s.log.Error("ConsumeQueue cannot be written; puts are refused until it can", "err", err)
 		s.o.WriteError(err)
 	}
@@ -258,10 +263,10 @@ func (s *reputMessageService) close() int64 {
 
 // cut takes the dispatch back to p if it was further. The caller holds mu.
 func (s *reputMessageService) cut(p PhyOffset) {
-	s.walker.seek(s.walker.at)
+	s.walker.Seek(s.walker.At)
 	s.needs.Store(0)
-	if s.walker.at > p || p == 0 {
-		s.walker.at, s.pending = p, false
+	if s.walker.At > p || p == 0 {
+		s.walker.At, s.pending = p, false
 		s.position.Store(int64(p))
 	}
 }

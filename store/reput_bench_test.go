@@ -9,6 +9,8 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/index"
+	"skylark/store/internal/queuefile"
 )
 
 // benchMessage has what a Java producer sends.
@@ -42,12 +44,12 @@ func benchStore(tb testing.TB, index bool) *MessageStore {
 func secondDispatch(tb testing.TB, s *MessageStore) *reputMessageService {
 	options := DefaultOptions(tb.TempDir())
 	o := options.settings()
-	table := newConsumeQueueTable(o, s.cl, s.checkpoint, s.index.marks)
+	table := queuefile.New(o, s.cl, s.checkpoint, s.index.Marks)
 	r := newReputMessageService(o, s.cl, table, &s.flags, options.Listener.Arrived)
-	r.index = newIndexService(o, s.cl, &s.flags, s.checkpoint, r.where)
+	r.index = index.New(o, s.cl, &s.flags, s.checkpoint, r.where)
 	tb.Cleanup(func() {
-		r.walker.release()
-		table.close()
+		r.walker.Release()
+		table.Close()
 	})
 	return r
 }
@@ -95,16 +97,16 @@ func BenchmarkIndex(b *testing.B) {
 	for done < b.N {
 		b.StopTimer()
 		r := secondDispatch(b, s)
-		r.position.Store(int64(s.cl.maxOffset()))
-		r.index.started = true
+		r.position.Store(int64(s.cl.MaxOffset()))
+		r.index.Started = true
 		b.StartTimer()
-		for r.index.behind() > 0 {
-			r.index.indexBatch()
+		for r.index.Behind() > 0 {
+			r.index.IndexBatch()
 		}
 		done += count
 		b.StopTimer()
-		r.index.walker.release()
-		require.NoError(b, r.index.release())
+		r.index.Walker.Release()
+		require.NoError(b, r.index.Release())
 		b.StartTimer()
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(done), "ns/msg")

@@ -11,6 +11,9 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/queuefile"
+	"skylark/store/internal/testutil"
 )
 
 // testClock is the real clock moved ahead by hand.
@@ -92,7 +95,7 @@ func TestArrivals(t *testing.T) {
 			mustPut(t, s, half)
 		}
 	}
-	require.Eventually(t, func() bool { return len(got.get()) == len(want) }, testWait, testTick)
+	require.Eventually(t, func() bool { return len(got.get()) == len(want) }, testutil.Wait, testutil.Tick)
 	require.Equal(t, want, got.get())
 	require.Zero(t, unreadable)
 }
@@ -117,7 +120,7 @@ func TestArrivalsComeInRuns(t *testing.T) {
 		mustPut(t, s, testMessage("Topic", 0, fmt.Sprint(i)))
 	}
 	close(goOn)
-	require.Eventually(t, func() bool { return len(got.get()) == 51 }, testWait, testTick)
+	require.Eventually(t, func() bool { return len(got.get()) == 51 }, testutil.Wait, testutil.Tick)
 	got.mu.Lock()
 	defer got.mu.Unlock()
 	require.Equal(t, 2, got.calls)
@@ -135,7 +138,7 @@ func TestReputWaitsForFlush(t *testing.T) {
 	require.Zero(t, s.MaxOffset("Topic", 0))
 	require.Zero(t, s.DispatchBehindBytes(), "nothing is confirmed")
 	close(fs.gate)
-	require.Eventually(t, func() bool { return s.MaxOffset("Topic", 0) == 1 }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.MaxOffset("Topic", 0) == 1 }, testutil.Wait, testutil.Tick)
 	require.GreaterOrEqual(t, s.FlushedWhere(), r.EndOffset)
 }
 
@@ -184,7 +187,8 @@ func TestReputSurvivesFullDisk(t *testing.T) {
 	s := openStore(t, o)
 	mustPut(t, s, testMessage("Topic", 0, "0"))
 	awaitDispatch(t, s)
-	require.Eventually(t, func() bool { return s.cl.alloc.ready.Load() != nil || s.MaxPhyOffset() < 4096 }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.cl.Alloc.Ready.Load() != nil || s.MaxPhyOffset() < 4096 }, testutil.Wait,
+		testutil.Tick)
 	fs.SetLimit(fs.UsedBytes())
 	for i := 1; i < 4; i++ { // queues of their own need files
 		m := testMessage("Topic", int32(i), fmt.Sprint(i))
@@ -193,11 +197,11 @@ func TestReputSurvivesFullDisk(t *testing.T) {
 			break
 		}
 	}
-	require.Eventually(t, func() bool { return s.flags.has(flagLogicsQueueError) }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.flags.Has(base.FlagLogicsQueueError) }, testutil.Wait, testutil.Tick)
 	require.Positive(t, s.DispatchBehindBytes())
 	require.Equal(t, ServiceNotAvailable, s.Put(testMessage("Topic", 0, "refused")).Status)
 	fs.SetLimit(0)
-	require.Eventually(t, func() bool { return !s.flags.has(flagLogicsQueueError) }, testWait, testTick)
+	require.Eventually(t, func() bool { return !s.flags.Has(base.FlagLogicsQueueError) }, testutil.Wait, testutil.Tick)
 	awaitDispatch(t, s)
 	require.Equal(t, []string{"1"}, bodies(t, s, "Topic", 1))
 	mustPut(t, s, testMessage("Topic", 0, "1"))
@@ -229,7 +233,7 @@ func TestDispatchAllocatesNothing(t *testing.T) {
 	for r.behind() > 0 {
 		require.NoError(t, r.dispatchRun())
 	}
-	r.table.(*consumeQueueTable).each(func(cq *consumeQueue) {
-		require.Equal(t, s.MaxOffset(cq.topic, cq.queueID), QueueOffset(cq.maxOffset.Load()))
+	r.table.(*queuefile.Table).Each(func(cq *queuefile.Queue) {
+		require.Equal(t, s.MaxOffset(cq.Topic, cq.QueueID), QueueOffset(cq.MaxOffset.Load()))
 	})
 }

@@ -4,30 +4,30 @@ package store
 // still need the log before end, the end of that file; unless all is set, it may stop counting at 1. The file stays if there
 // are any or if waiting fails. Only a full disk deletes it regardless, which WaitingMessagesLost counts.
 func (s *MessageStore) SetRetention(waiting func(end PhyOffset, all bool) (int, error)) {
-	s.clean.setWaiting(waiting)
+	s.clean.SetWaiting(waiting)
 }
 
 // WaitingMessagesLost counts the waiting messages whose log files a full disk has forced out since the start.
-func (s *MessageStore) WaitingMessagesLost() int64 { return s.clean.waitingLost() }
+func (s *MessageStore) WaitingMessagesLost() int64 { return s.clean.WaitingLost() }
 
 // DeleteExpiredFiles deletes log files older than FileReservedTime in the next rounds of the clean-up, whatever the hour
 // (request 329). The first round begins at once, in the background.
-func (s *MessageStore) DeleteExpiredFiles() { s.clean.deleteNow() }
+func (s *MessageStore) DeleteExpiredFiles() { s.clean.DeleteNow() }
 
 func (s *MessageStore) commitAndFlush() error {
-	if s.cl.pool != nil {
-		s.cl.commitNow()
+	if s.cl.Pool != nil {
+		s.cl.CommitNow()
 	}
 	return s.Flush()
 }
 
 // expireEntries deletes the files of index and queues that point before the log, and moves the queues' least offsets.
 func (s *MessageStore) expireEntries() {
-	deleted, err := s.index.deleteExpired(int64(s.cl.minOffset()))
+	deleted, err := s.index.DeleteExpired(int64(s.cl.MinOffset()))
 	if err != nil {
 		s.log.Error("index files not deleted", "err", err)
 	}
-	for _, name := range append(deleted, s.queues.expire()...) {
+	for _, name := range append(deleted, s.queues.Expire()...) {
 		s.o.FileDeleted(name)
 	}
 }

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"path"
 	"strconv"
+
+	"skylark/store/internal/queuefile"
 )
 
 // CommitLogDiskRatio is the used share of the CommitLog's partition, 0..1, -1 if it cannot be told.
-func (s *MessageStore) CommitLogDiskRatio() float64 { return s.clean.diskRatio(s.o.CommitLogDir) }
+func (s *MessageStore) CommitLogDiskRatio() float64 { return s.clean.DiskRatio(s.o.CommitLogDir) }
 
 // RuntimeInfo is the store's part of GET_BROKER_RUNTIME_INFO under Java's keys (StoreStatsService.getRuntimeInfo,
 // DefaultMessageStore.getRuntimeInfo).
@@ -17,7 +19,7 @@ func (s *MessageStore) RuntimeInfo() map[string]string {
 	puts, bytes := st.putMessages.Load(), st.putBytes.Load()
 	average := float64(bytes) / float64(max(puts, 1))
 	logRatio := strconv.FormatFloat(s.CommitLogDiskRatio(), 'g', -1, 64)
-	queueRatio := s.clean.diskRatio(path.Join(s.o.RootDir, consumeQueueDirName))
+	queueRatio := s.clean.DiskRatio(path.Join(s.o.RootDir, queuefile.DirName))
 	info := map[string]string{
 		"bootTimestamp":            strconv.FormatInt(st.startMillis, 10),
 		"runtime":                  st.uptime(s.o.Clock.Millis()),
@@ -45,16 +47,16 @@ func (s *MessageStore) RuntimeInfo() map[string]string {
 		"commitLogDirCapacity":                   s.capacityText(),
 		"dispatchBehindBytes":                    strconv.FormatInt(s.DispatchBehindBytes(), 10),
 		"pageCacheLockTimeMills":                 strconv.FormatInt(s.LockTimeMillis(), 10),
-		"earliestMessageTimeStamp":               strconv.FormatInt(s.cl.earliestTimestamp(), 10),
+		"earliestMessageTimeStamp":               strconv.FormatInt(s.cl.EarliestTimestamp(), 10),
 		"remainTransientStoreBufferNumbs":        strconv.Itoa(s.RemainTransientStoreBufferNumbs()),
-		"remainHowManyDataToFlush":               bytesText(s.cl.remainToFlush()),
+		"remainHowManyDataToFlush":               bytesText(s.cl.RemainToFlush()),
 		"writerPageFaults":                       strconv.FormatInt(s.WriterPageFaults(), 10), // ours
 	}
-	for key, counter := range s.scrub.counters() { // ours
+	for key, counter := range s.scrub.Counters() { // ours
 		info[key] = strconv.FormatInt(counter, 10)
 	}
-	if s.cl.pool != nil {
-		info["remainHowManyDataToCommit"] = bytesText(s.cl.remainToCommit())
+	if s.cl.Pool != nil {
+		info["remainHowManyDataToCommit"] = bytesText(s.cl.RemainToCommit())
 	}
 	return info
 }

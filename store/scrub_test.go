@@ -12,6 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/index"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/recovery"
 )
 
 // scrubbedStore starts a store whose scrubber passes once a minute. It needs a synctest bubble.
@@ -42,7 +46,7 @@ func TestScrubberKeepsItsRateAndReportsOnce(t *testing.T) {
 		require.Len(t, lines.with(""), 1, "an intact store gives no finding")
 
 		bad := extent(sp.messages[41])
-		corruptLog(t, sp.stopped, offsetRange{bad.from + 100, bad.to}, flipBit)
+		corruptLog(t, sp.stopped, base.Range{From: bad.From + 100, To: bad.To}, flipBit)
 		elapse(5 * time.Minute)
 		require.Len(t, lines.with("level=ERROR"), 1)
 		require.Len(t, lines.with("topic=T queueId=1 queueOffset=10"), 1)
@@ -57,7 +61,7 @@ func TestScrubberRebuildsQueueEntries(t *testing.T) {
 		fs := sp.stopped
 		scrubbedStore(t, fs, nil)
 		for _, dir := range []string{"/store/consumequeue/T/0", "/store/batchconsumequeue/B/0"} {
-			before, name := snapshotTree(t, fs, dir), dir+"/"+offsetFileName(0)
+			before, name := snapshotTree(t, fs, dir), dir+"/"+mapped.OffsetFileName(0)
 			require.NoError(t, fs.Corrupt(name, 19, 1, flipBit)) // a tags code, which no read can check
 			require.NoError(t, fs.Corrupt(name, 210, 300, zeroOut))
 			elapse(2 * time.Minute)
@@ -73,7 +77,7 @@ func TestScrubberRebuildsTheIndex(t *testing.T) {
 			fs := sp.stopped.CloneAll()
 			names, err := fs.List("/store/index")
 			require.NoError(t, err)
-			at := rnd.Int64N([]int64{indexHeaderBytes, 440, 2400}[round%3])
+			at := rnd.Int64N([]int64{index.IndexHeaderBytes, 440, 2400}[round%3])
 			require.NoError(t, fs.Corrupt("/store/index/"+names[rnd.IntN(2)], at, 64, []func([]byte){zeroOut, flipBit}[round%2]))
 			s, _ := scrubbedStore(t, fs, nil)
 			elapse(30 * time.Second)
@@ -91,7 +95,7 @@ func TestDamageIsRestoredFromAReplica(t *testing.T) {
 		sp := newSpecimen(t, 200, nil)
 		good, _ := scrubbedStore(t, sp.stopped.CloneAll(), nil)
 		want := logBytes(good)
-		for _, bad := range []offsetRange{{1100, 1101}, {12 << 10, 16 << 10}} {
+		for _, bad := range []base.Range{{From: 1100, To: 1101}, {From: 12 << 10, To: 16 << 10}} {
 			for _, late := range []time.Duration{0, 10 * time.Second, 5 * time.Minute} {
 				sp.states(t, func(state string, fs *vfs.MemFS) {
 					var up atomic.Bool
@@ -105,11 +109,11 @@ func TestDamageIsRestoredFromAReplica(t *testing.T) {
 					s, _ := scrubbedStore(t, fs, source)
 					defer closeStore(t, s)
 					elapse(late)
-					if late > replicaPatience {
+					if late > recovery.ReplicaPatience {
 						require.Positive(t, sp.require(t, s, bad, state), "consumers go on without the replica")
 					}
-					if up.Store(true); late > replicaPatience {
-						elapse(2 * maxRestoreDelay)
+					if up.Store(true); late > recovery.ReplicaPatience {
+						elapse(2 * recovery.MaxRestoreDelay)
 					}
 					require.Len(t, consume(t, s, specimenQueues[0]), 50, "%s, %v, %v", state, bad, late)
 					require.True(t, want == logBytes(s), state)

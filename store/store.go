@@ -9,32 +9,46 @@ import (
 	"sync"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/index"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/queuefile"
+	"skylark/store/internal/recovery"
+	"skylark/store/internal/retention"
 )
+
+// Aborted tells that the last run on a directory did not end by Close, or has not ended.
+func Aborted(fs vfs.FS, rootDir string) (bool, error) {
+	return checkpoint.NewAbortFile(fs, rootDir).Exists()
+}
 
 // MessageStore is one directory of files (Java DefaultMessageStore): the CommitLog with every record, the ConsumeQueues
 // and the IndexFiles that are built from it. All methods may be called from any goroutine between Start and Close.
 type MessageStore struct {
-	o   *settings
+	o   *base.Settings
 	fs  vfs.FS
 	log *slog.Logger
 
-	flags      runningFlags
-	lock       directoryLocks
-	abort      abortFile
-	checkpoint *storeCheckpoint
-	cl         *commitLog
-	queues     queueStore
-	index      *indexService
+	flags      base.Flags
+	lock       checkpoint.DirectoryLocks
+	abort      checkpoint.AbortFile
+	checkpoint *checkpoint.Store
+	cl         *commitlog.Log
+	queues     queue.Store
+	index      *index.Service
 
 	reput           *reputMessageService
 	flushQueues     *flushConsumeQueueService
-	writeCheckpoint *checkpointService
-	clean           *cleanService
-	readAhead       *readAheadService
-	repairs         *repairer
-	scrub           *scrubService
+	writeCheckpoint *checkpoint.Service
+	clean           *retention.Service
+	readAhead       *mapped.ReadAheadService
+	repairs         *recovery.Repairer
+	scrub           *recovery.Scrubber
 
-	showsAtOnce bool // see commitLog.shownAtOnce
+	showsAtOnce bool // see commitlog.Log.shownAtOnce
 
 	replication
 
@@ -56,7 +70,7 @@ func Open(o Options) (*MessageStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, err := inspect(s.o)
+	in, err := recovery.Inspect(s.o)
 	if err == nil {
 		err = s.recover(in)
 	}
@@ -77,11 +91,11 @@ func lockStore(o Options) (*MessageStore, error) {
 			"into one and check it with `skylark store verify -commitlog DIR %s`", o.CommitLogDir, o.RootDir)
 	}
 	s := &MessageStore{o: o.settings(), log: o.Log}
-	s.fs = &syncGuard{FS: o.FS, fail: s.logFailed}
+	s.fs = &mapped.SyncGuard{FS: o.FS, Fail: s.logFailed}
 	s.o.FS = s.fs
-	s.flags.set(flagClosed, nil)
+	s.flags.Set(base.FlagClosed, nil)
 	s.stats.startMillis = o.Clock.Millis()
-	if err := s.lock.takeExisting(s.o); err != nil {
+	if err := s.lock.TakeExisting(s.o); err != nil {
 		return nil, errors.Join(err, s.lock.Close())
 	}
 	s.wire(o.Listener.Arrived)
@@ -92,30 +106,31 @@ func lockStore(o Options) (*MessageStore, error) {
 // wire makes the parts and tells them of each other.
 func (s *MessageStore) wire(arrived func([]Arrival)) {
 	o := s.o
-	s.abort = newAbortFile(s.fs, o.RootDir)
-	s.checkpoint = newStoreCheckpoint(s.fs, o.RootDir)
-	s.cl = newCommitLog(o, &s.flags, s.checkpoint, s.logFailed)
-	s.queues = newConsumeQueueTable(o, s.cl, s.checkpoint, func() ([]indexMark, PhyOffset) { return s.index.marks() })
+	s.abort = checkpoint.NewAbortFile(s.fs, o.RootDir)
+	s.checkpoint = checkpoint.NewStore(s.fs, o.RootDir)
+	s.cl = commitlog.New(o, &s.flags, s.checkpoint, s.logFailed)
+	s.queues = queuefile.New(o, s.cl, s.checkpoint, func() ([]checkpoint.IndexMark, PhyOffset) { return s.index.Marks() })
 	s.reput = newReputMessageService(o, s.cl, s.queues, &s.flags, arrived)
-	s.index = newIndexService(o, s.cl, &s.flags, s.checkpoint, s.reput.where)
+	s.index = index.New(o, s.cl, &s.flags, s.checkpoint, s.reput.where)
 	s.reput.index = s.index
 	s.flushQueues = newFlushConsumeQueueService(o, s.queues, s.index, s.checkpoint, s.reput, s.queuesFailed)
 	s.reput.wrote = s.flushQueues.wrote
 	if o.ConfirmedOnly {
 		s.reput.wrote = func() {
 			s.flushQueues.wrote()
-			s.checkpoint.signal.raise()
+			s.checkpoint.Signal.Raise()
 		}
 	}
-	s.writeCheckpoint = newCheckpointService(s.checkpoint, o, s.logFailed)
-	s.clean = newCleanService(o, s.cl.files, &s.flags, cleanHooks{flush: s.commitAndFlush, expired: s.expireEntries,
-		tick: func() { s.stats.sample(o.Clock.Now()) }})
-	s.repairs = newRepairer(o, s.cl, s.queues, &s.flags, s.reput.where)
-	s.scrub = newScrubService(s.repairs, s.index)
-	s.readAhead = newReadAheadService()
-	s.showsAtOnce = s.cl.shownAtOnce()
-	s.cl.onVisible(s.reput.wake, s.grew)
-	s.cl.damageEnd = func(from, limit int64) (int64, error) { return damageEnd(s.cl, from, limit) }
+	s.writeCheckpoint = checkpoint.NewService(s.checkpoint, o, s.logFailed)
+	s.clean = retention.New(o, s.cl.Files, &s.flags, retention.Hooks{QueueDir: queuefile.Dir(o, base.SimpleKind),
+		Flush: s.commitAndFlush, Expired: s.expireEntries,
+		Tick: func() { s.stats.sample(o.Clock.Now()) }})
+	s.repairs = recovery.NewRepairer(o, s.cl, s.queues, &s.flags, s.reput.where)
+	s.scrub = recovery.NewScrubber(s.repairs, s.index)
+	s.readAhead = mapped.NewReadAheadService()
+	s.showsAtOnce = s.cl.ShownAtOnce()
+	s.cl.OnVisible(s.reput.wake, s.grew)
+	s.cl.DamageEnd = func(from, limit int64) (int64, error) { return recovery.DamageEnd(s.cl, from, limit) }
 }
 
 // Start writes `abort` and starts the services; from here on messages can be put.
@@ -128,23 +143,23 @@ func (s *MessageStore) Start() error {
 	case s.started:
 		return nil
 	}
-	if err := s.cl.usePool(); err != nil {
+	if err := s.cl.UsePool(); err != nil {
 		return err
 	}
-	if err := s.abort.write(); err != nil {
-		return fmt.Errorf("store: write %s: %w", s.abort.path, err)
+	if err := s.abort.Write(); err != nil {
+		return fmt.Errorf("store: write %s: %w", s.abort.Path, err)
 	}
 	s.started = true
-	s.cl.start()
-	s.reput.start(s.cl.maxOffset())
-	s.index.start() // behind the dispatch, which says how far it may go
+	s.cl.Start()
+	s.reput.start(s.cl.MaxOffset())
+	s.index.Start() // behind the dispatch, which says how far it may go
 	s.flushQueues.start()
-	s.writeCheckpoint.start()
-	s.clean.watchDisk()
-	s.clean.start()
-	s.readAhead.start()
-	s.scrub.start()
-	s.flags.clear(flagClosed)
+	s.writeCheckpoint.Start()
+	s.clean.WatchDisk()
+	s.clean.Start()
+	s.readAhead.Start()
+	s.scrub.Start()
+	s.flags.Clear(base.FlagClosed)
 	return nil
 }
 
@@ -159,9 +174,9 @@ func (s *MessageStore) Close() error {
 		return nil
 	}
 	s.closed = true
-	s.flags.set(flagClosed, nil)
-	s.repairs.close()
-	s.scrub.close()
+	s.flags.Set(base.FlagClosed, nil)
+	s.repairs.Close()
+	s.scrub.Close()
 	var err error
 	if s.started {
 		err = s.stop()
@@ -171,22 +186,22 @@ func (s *MessageStore) Close() error {
 
 // stop ends the services, each after those that feed it.
 func (s *MessageStore) stop() error {
-	s.clean.close()
-	s.readAhead.close()
+	s.clean.Close()
+	s.readAhead.Close()
 	err := s.stopCopying()
-	s.cl.close()
+	s.cl.Close()
 	behind := s.reput.close()
-	s.index.close()
+	s.index.Close()
 	err = errors.Join(err, s.flushQueues.close())
-	s.writeCheckpoint.close()
-	err = errors.Join(err, s.checkpoint.flush())
+	s.writeCheckpoint.Close()
+	err = errors.Join(err, s.checkpoint.Flush())
 	switch {
 	case err != nil:
-	case behind > 0 || s.flags.has(flagNotWritable|flagLogicsQueueError) || s.cl.flushedWhere() < s.cl.wroteEnd():
+	case behind > 0 || s.flags.Has(base.FlagNotWritable|base.FlagLogicsQueueError) || s.cl.FlushedWhere() < s.cl.WroteEnd():
 		s.log.Warn("store closed with work left, the next start is an abnormal one", "dispatchBehindBytes", behind,
-			"flushedWhere", s.cl.flushedWhere(), "maxPhyOffset", s.cl.maxOffset())
+			"flushedWhere", s.cl.FlushedWhere(), "maxPhyOffset", s.cl.MaxOffset())
 	default:
-		err = s.abort.remove()
+		err = s.abort.Remove()
 	}
 	if err != nil {
 		err = fmt.Errorf("store: close: %w", err)
@@ -196,82 +211,82 @@ func (s *MessageStore) stop() error {
 
 // release unmaps the files, as far as nobody reads them, and lets go of the directory.
 func (s *MessageStore) release() error {
-	s.queues.close()
-	s.cl.release()
-	return errors.Join(s.index.release(), s.checkpoint.log.close(), s.lock.Close())
+	s.queues.Close()
+	s.cl.Release()
+	return errors.Join(s.index.Release(), s.checkpoint.Log.Close(), s.lock.Close())
 }
 
 // logFailed makes the store read-only: a write to the log's disk failed and nobody knows what is on it.
-func (s *MessageStore) logFailed(err error) { s.writeFailed(flagNotWritable, err) }
+func (s *MessageStore) logFailed(err error) { s.writeFailed(base.FlagNotWritable, err) }
 
 // queuesFailed is the same for queues and index. A full disk is left to the disk watch and another try.
 func (s *MessageStore) queuesFailed(err error) {
-	if diskFull(err) {
+	if base.IsDiskFull(err) {
 		s.log.Error("queues not flushed", "err", err)
 		s.o.WriteError(err)
 		return
 	}
-	s.writeFailed(flagLogicsQueueError, err)
+	s.writeFailed(base.FlagLogicsQueueError, err)
 }
 
-func (s *MessageStore) writeFailed(flag runningFlag, err error) {
-	if s.flags.set(flag, err) {
+func (s *MessageStore) writeFailed(flag base.Flag, err error) {
+	if s.flags.Set(flag, err) {
 		s.log.Error("write failed, messages are refused until the broker is restarted", "err", err)
 		s.o.WriteError(err)
 	}
 }
 
 // MinPhyOffset is the start of the CommitLog.
-func (s *MessageStore) MinPhyOffset() PhyOffset { return s.cl.minOffset() }
+func (s *MessageStore) MinPhyOffset() PhyOffset { return s.cl.MinOffset() }
 
 // MaxPhyOffset is the end of what readers find in the CommitLog: where the next record goes, or the file behind it; with a
 // transient store pool the end of what was committed (Java getMaxPhyOffset).
-func (s *MessageStore) MaxPhyOffset() PhyOffset { return s.cl.maxOffset() }
+func (s *MessageStore) MaxPhyOffset() PhyOffset { return s.cl.MaxOffset() }
 
 // LastStoreTime is the store time (ms) of the last record that was put, which is ahead of the clock when that was set back.
 // It waits for a put under way.
-func (s *MessageStore) LastStoreTime() int64 { return s.cl.lastStoreTime() }
+func (s *MessageStore) LastStoreTime() int64 { return s.cl.LastStoreTime() }
 
 // FlushedWhere is the end of what a power cut cannot take.
-func (s *MessageStore) FlushedWhere() PhyOffset { return s.cl.flushedWhere() }
+func (s *MessageStore) FlushedWhere() PhyOffset { return s.cl.FlushedWhere() }
 
 // Flush brings what the CommitLog's files have to the disk now, also with ASYNC_FLUSH. It waits for the disk.
-func (s *MessageStore) Flush() error { return s.cl.files.flush(0) }
+func (s *MessageStore) Flush() error { return s.cl.Files.Flush(0) }
 
 // RemainHowManyDataToCommit is how many bytes are in write buffers only, 0 without a transient store pool.
-func (s *MessageStore) RemainHowManyDataToCommit() int64 { return s.cl.remainToCommit() }
+func (s *MessageStore) RemainHowManyDataToCommit() int64 { return s.cl.RemainToCommit() }
 
 // RemainTransientStoreBufferNumbs is how many write buffers are free, MaxInt32 without a transient store pool.
 func (s *MessageStore) RemainTransientStoreBufferNumbs() int {
-	if s.cl.pool == nil {
+	if s.cl.Pool == nil {
 		return math.MaxInt32
 	}
-	return s.cl.pool.available()
+	return s.cl.Pool.Available()
 }
 
 // TransientStorePoolDeficient tells that puts fail because no file can be made without a write buffer: the pool is empty
 // and FastFailIfNoBufferInStorePool is set. Java says so whenever the pool is empty; ours then writes through the mapping.
-func (s *MessageStore) TransientStorePoolDeficient() bool { return s.cl.alloc.deficient() }
+func (s *MessageStore) TransientStorePoolDeficient() bool { return s.cl.Alloc.Deficient() }
 
 // WriterPageFaults is how many pages a put touched before they were populated ahead of it, since Start. Each is a page
 // fault under the put lock; it stays 0 while the helper keeps up.
-func (s *MessageStore) WriterPageFaults() int64 { return s.cl.writerFaults.Load() }
+func (s *MessageStore) WriterPageFaults() int64 { return s.cl.WriterFaults.Load() }
 
 // DispatchBehindBytes is how much of the log has no queue entries yet.
 func (s *MessageStore) DispatchBehindBytes() int64 { return s.reput.behind() }
 
 // Writable tells whether puts are accepted; why is ErrNotWritable with every reason (disk full, failed flush, closed).
 func (s *MessageStore) Writable() (ok bool, why error) {
-	why = s.flags.refusal(flagsThatStopWrites)
+	why = s.flags.Refusal(base.FlagsThatStopWrites)
 	return why == nil, why
 }
 
 // NotDurable is why Durable answered ServiceNotAvailable: ErrNotWritable with the failed flush, or ErrClosed. It is nil
 // while flushes work.
-func (s *MessageStore) NotDurable() error { return s.flags.refusal(flagsThatStopFlushes) }
+func (s *MessageStore) NotDurable() error { return s.flags.Refusal(base.FlagsThatStopFlushes) }
 
 // PageCacheBusy tells that a put has held the log for longer than OSPageCacheBusyTimeout (Java isOSPageCacheBusy).
-func (s *MessageStore) PageCacheBusy() bool { return s.cl.busy() }
+func (s *MessageStore) PageCacheBusy() bool { return s.cl.Busy() }
 
 // LockTimeMillis is how long the put lock has been held, 0 while it is free.
-func (s *MessageStore) LockTimeMillis() int64 { return s.cl.lockTimeMillis() }
+func (s *MessageStore) LockTimeMillis() int64 { return s.cl.LockTimeMillis() }

@@ -11,6 +11,10 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/queuefile"
+	"skylark/store/internal/testutil"
 )
 
 // testOptions are small files and quick intervals.
@@ -18,7 +22,7 @@ func testOptions(fs vfs.FS, dir string) Options {
 	o := DefaultOptions(dir)
 	o.FS = fs
 	o.MappedFileSizeCommitLog = 16 << 10
-	o.MappedFileSizeConsumeQueue = 40 * cqEntryBytes
+	o.MappedFileSizeConsumeQueue = 40 * queue.RefBytes
 	o.MaxHashSlotNum, o.MaxIndexNum = 100, 400
 	o.FlushIntervalCommitLog = 5 * time.Millisecond
 	o.FlushIntervalConsumeQueue = 5 * time.Millisecond
@@ -42,13 +46,13 @@ func closeStore(t *testing.T, s *MessageStore) {
 	t.Helper()
 	require.NoError(t, s.Close())
 	require.Eventually(t, func() bool {
-		for _, cq := range fileQueues(s).all() {
-			if cq.mfq.live.Load() != 0 {
+		for _, cq := range fileQueues(s).All() {
+			if cq.Files.Live.Load() != 0 {
 				return false
 			}
 		}
-		return s.cl.files.live.Load() == 0
-	}, testWait, testTick, "a mapping was not released")
+		return s.cl.Files.Live.Load() == 0
+	}, testutil.Wait, testutil.Tick, "a mapping was not released")
 }
 
 func testMessage(topic string, queueID int32, body string) *codec.Message {
@@ -65,22 +69,22 @@ func mustPut(t *testing.T, s *MessageStore, m *codec.Message) PutResult {
 // awaitDispatch waits until every record has its queue entry.
 func awaitDispatch(t testing.TB, s *MessageStore) {
 	t.Helper()
-	require.Eventually(t, func() bool { return s.DispatchBehindBytes() == 0 }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.DispatchBehindBytes() == 0 }, testutil.Wait, testutil.Tick)
 }
 
 // bodies reads all messages of a queue through its entries.
 func bodies(t *testing.T, s *MessageStore, topic string, queueID int32) []string {
 	t.Helper()
-	cq := fileQueues(s).find(topic, queueID)
+	cq := fileQueues(s).Find(topic, queueID)
 	if cq == nil {
 		return nil
 	}
 	var out []string
-	for q := cq.minOffset.Load(); q < cq.maxOffset.Load(); q++ {
-		e, ok := cq.entry(q)
+	for q := cq.MinOffset.Load(); q < cq.MaxOffset.Load(); q++ {
+		e, ok := cq.Entry(q)
 		require.True(t, ok)
-		b, mf, ok := s.cl.slice(PhyOffset(e.phyOffset), int(e.size))
-		require.True(t, ok, "%s-%d at %d: no record at %d", topic, queueID, q, e.phyOffset)
+		b, mf, ok := s.cl.Slice(PhyOffset(e.PhyOffset), int(e.Size))
+		require.True(t, ok, "%s-%d at %d: no record at %d", topic, queueID, q, e.PhyOffset)
 		rec, err := codec.ParseRecord(b, true)
 		require.NoError(t, err)
 		require.EqualValues(t, q, rec.QueueOffset)
@@ -109,7 +113,7 @@ func TestStorePutReopen(t *testing.T) {
 				awaitDispatch(t, s)
 				end := s.MaxPhyOffset()
 				closeStore(t, s)
-				_, err := fs.Stat(path.Join(dir, abortFileName))
+				_, err := fs.Stat(path.Join(dir, checkpoint.AbortFileName))
 				require.ErrorContains(t, err, "no such file", "a clean stop removes it")
 				s = openStore(t, o)
 				require.Equal(t, end, s.MaxPhyOffset())
@@ -219,14 +223,14 @@ func TestStoreBatch(t *testing.T) {
 }
 
 func readRecord(s *MessageStore, p PhyOffset) (codec.Record, error) {
-	b, mf, ok := s.cl.slice(p, 8)
+	b, mf, ok := s.cl.Slice(p, 8)
 	if !ok {
 		return codec.Record{}, ErrNotFound
 	}
 	defer mf.Release()
 	size, _ := codec.RecordSize(b)
-	pos := int64(p) - mf.fileFrom
-	return codec.ParseRecord([]byte(string(mf.data()[pos:pos+int64(size)])), true)
+	pos := int64(p) - mf.FileFrom
+	return codec.ParseRecord([]byte(string(mf.Data()[pos:pos+int64(size)])), true)
 }
 
 func TestStoreDiskFullIsAnError(t *testing.T) {
@@ -245,7 +249,7 @@ func TestStoreDiskFullIsAnError(t *testing.T) {
 	fs.SetLimit(0)
 	require.Eventually(t, func() bool {
 		return s.Put(testMessage("T", 0, strings.Repeat("x", 4000))).Status == PutOK
-	}, testWait, testTick)
+	}, testutil.Wait, testutil.Tick)
 }
 
 func TestStoreRuntimeInfo(t *testing.T) {
@@ -262,4 +266,4 @@ func TestStoreRuntimeInfo(t *testing.T) {
 }
 
 // fileQueues are the queues of a store as files.
-func fileQueues(s *MessageStore) *consumeQueueTable { return s.queues.(*consumeQueueTable) }
+func fileQueues(s *MessageStore) *queuefile.Table { return s.queues.(*queuefile.Table) }

@@ -11,6 +11,8 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/testutil"
 )
 
 // TestStress puts, reads, deletes topics and old files, and closes the store in the middle of it. What is looked at: the
@@ -61,22 +63,23 @@ func TestStress(t *testing.T) {
 						t.Error(err)
 					}
 				}
-				if _, err := s.cl.files.deleteLeading(1, func(mf *mappedFile) bool {
-					return mf.fileFrom+2*mf.size < int64(s.reput.where())
+				if _, err := s.cl.Files.DeleteLeading(1, func(mf *mapped.File) bool {
+					return mf.FileFrom+2*mf.Size < int64(s.reput.where())
 				}); err != nil {
 					t.Error(err)
 				}
 				s.expireEntries()
 			}
 		})
-		require.Eventually(t, func() bool { return puts.Load() > 1000 }, 6*testWait, testTick) // the readers spin
+		require.Eventually(t, func() bool { return puts.Load() > 1000 }, 6*testutil.Wait, testutil.Tick) // the readers spin
 		if seed%2 == 0 {
 			require.NoError(t, s.Close())
 		}
 		stop.Store(true)
 		wg.Wait()
 		closeStore(t, s)
-		require.Eventually(t, func() bool { files, mappings := mem.Handles(); return files+mappings == 0 }, testWait, testTick)
+		require.Eventually(t, func() bool { files, mappings := mem.Handles(); return files+mappings == 0 }, testutil.Wait,
+			testutil.Tick)
 		s = openStore(t, o)
 		requireGapless(t, s, s.MaxPhyOffset())
 		closeStore(t, s)

@@ -9,7 +9,7 @@ import (
 // DeleteTopic removes the queues of a topic and their files. Its records stay in the log until they expire, without a way
 // to them but their offset. A topic that has no queues is no error.
 func (s *MessageStore) DeleteTopic(topic string) error {
-	_, err := s.queues.deleteTopic(topic)
+	_, err := s.queues.DeleteTopic(topic)
 	return err
 }
 
@@ -17,11 +17,11 @@ func (s *MessageStore) DeleteTopic(topic string) error {
 // how many (Java cleanUnusedTopic, request 316).
 func (s *MessageStore) CleanUnusedTopics(keep func(topic string) bool) int {
 	deleted := 0
-	for _, topic := range s.queues.topics() {
+	for _, topic := range s.queues.Topics() {
 		if keep(topic) || codec.IsSystemTopic(topic) || codec.IsLMQ(topic) {
 			continue
 		}
-		ok, err := s.queues.deleteTopic(topic)
+		ok, err := s.queues.DeleteTopic(topic)
 		if err != nil {
 			s.log.Error("unused topic not deleted", "topic", topic, "err", err)
 		}
@@ -36,7 +36,7 @@ func (s *MessageStore) CleanUnusedTopics(keep func(topic string) bool) int {
 // returns how many such queues there are (Java cleanExpiredConsumerQueue, request 306). Each keeps its last file and its
 // numbering. Java starts at 0 again, so a group with an old offset skips new messages.
 func (s *MessageStore) CleanExpiredConsumeQueues() int {
-	removed, err := s.queues.cleanExpired(codec.IsSystemTopic)
+	removed, err := s.queues.CleanExpired(codec.IsSystemTopic)
 	if err != nil {
 		s.log.Error("expired queues not deleted", "err", err)
 	}
@@ -45,19 +45,19 @@ func (s *MessageStore) CleanExpiredConsumeQueues() int {
 
 // DeletedBefore is the end of the log when the topic was last deleted: a record below it belongs to an earlier topic of
 // that name. It is 0 if the log can hold no such record. It takes no lock.
-func (s *MessageStore) DeletedBefore(topic string) PhyOffset { return s.queues.deletions()[topic] }
+func (s *MessageStore) DeletedBefore(topic string) PhyOffset { return s.queues.Deletions()[topic] }
 
 // Deletions returns DeletedBefore of every topic that has one.
-func (s *MessageStore) Deletions() map[string]PhyOffset { return maps.Clone(s.queues.deletions()) }
+func (s *MessageStore) Deletions() map[string]PhyOffset { return maps.Clone(s.queues.Deletions()) }
 
 // DeleteTopicBefore applies a deletion that a master made when its log ended at end. Messages of the topic behind end
 // stay, so it may be called late, and more than once. An end beyond this log is lowered by a restart, a cut and Lead.
 func (s *MessageStore) DeleteTopicBefore(topic string, end PhyOffset) error {
-	if end <= max(s.DeletedBefore(topic), s.cl.minOffset()) {
+	if end <= max(s.DeletedBefore(topic), s.cl.MinOffset()) {
 		return nil
 	}
-	return s.queues.deleteBefore(topic, end)
+	return s.queues.DeleteBefore(topic, end)
 }
 
 // LimitDeletions lowers the deletions that a former master made beyond the end of this log.
-func (s *MessageStore) LimitDeletions() error { return s.queues.limitDeletions() }
+func (s *MessageStore) LimitDeletions() error { return s.queues.LimitDeletions() }

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"fmt"
 	"log/slog"
 	"path"
@@ -15,6 +14,9 @@ import (
 
 	"skylark/internal/vfs"
 	"skylark/internal/vfs/errorfs"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/testutil"
 )
 
 // poolOptions are testOptions with a pool that commits at once.
@@ -23,34 +25,6 @@ func poolOptions(fs vfs.FS, flush FlushDiskType) Options {
 	o.FlushDiskType, o.Log = flush, slog.New(slog.DiscardHandler)
 	o.TransientStorePoolEnable, o.CommitCommitLogLeastPages = true, 0
 	return o
-}
-
-func TestTransientStorePool(t *testing.T) {
-	p, err := newTransientStorePool(2, 16<<10, slog.New(slog.DiscardHandler))
-	require.NoError(t, err)
-	require.Equal(t, 2, p.available())
-	a, b := p.borrow(), p.borrow()
-	require.NotSame(t, a, b)
-	require.Nil(t, p.borrow())
-	require.Zero(t, p.available())
-	p.giveBack(a)
-	require.Same(t, a, p.borrow(), "the one that came back last")
-	p.giveBack(b)
-	p.close()
-	require.Nil(t, p.borrow())
-	p.giveBack(a)
-	require.ErrorContains(t, a.memory.Free(), "closed")
-}
-
-// TestPoolLockRefusedIsSaidOnce: more than RLIMIT_MEMLOCK is a warning, not an error.
-func TestPoolLockRefusedIsSaidOnce(t *testing.T) {
-	var log bytes.Buffer
-	p, err := newTransientStorePool(3, 1<<40, slog.New(slog.NewTextHandler(&log, nil)))
-	if err != nil {
-		t.Skip("no address space: ", err)
-	}
-	defer p.close()
-	require.LessOrEqual(t, strings.Count(log.String(), "RLIMIT_MEMLOCK"), 1)
 }
 
 func TestPoolShowsWhatIsCommitted(t *testing.T) {
@@ -98,7 +72,7 @@ func TestPoolShowsWhatIsCommitted(t *testing.T) {
 
 		put(100)
 		put(7900)
-		time.Sleep(commitGatherTime)
+		time.Sleep(commitlog.CommitGatherTime)
 		synctest.Wait()
 		require.Zero(t, s.RemainHowManyDataToCommit(), "two pages are there")
 		require.NoError(t, s.Close())
@@ -142,14 +116,14 @@ func TestPoolFilesHaveNothingStale(t *testing.T) {
 			}
 			r := mustPut(t, s, testMessage("T", 0, body))
 			perFile = max(perFile, int64(r.PhyOffset)/o.MappedFileSizeCommitLog)
-			require.Eventually(t, func() bool { return s.RemainHowManyDataToCommit() == 0 }, testWait, testTick)
+			require.Eventually(t, func() bool { return s.RemainHowManyDataToCommit() == 0 }, testutil.Wait, testutil.Tick)
 		}
 		require.Greater(t, perFile, int64(6))
 		closeStore(t, s)
-		for _, mf := range mustLoad(t, o).list() {
-			end := lastNonZero(mf.data())
-			require.Less(t, end, len(mf.data())-1, mf.path)
-			mf.releaseNow()
+		for _, mf := range mustLoad(t, o).List() {
+			end := mapped.LastNonZero(mf.Data())
+			require.Less(t, end, len(mf.Data())-1, mf.Path)
+			mf.ReleaseNow()
 		}
 		s = openStore(t, o)
 		awaitDispatch(t, s)
@@ -161,11 +135,11 @@ func TestPoolFilesHaveNothingStale(t *testing.T) {
 }
 
 // mustLoad maps the files of a closed store's log.
-func mustLoad(t *testing.T, o Options) *mappedFileQueue {
+func mustLoad(t *testing.T, o Options) *mapped.FileQueue {
 	t.Helper()
 	o.EnsureDefaults()
-	q := newMappedFileQueue(o.settings(), path.Join(o.RootDir, "commitlog"), o.MappedFileSizeCommitLog, true)
-	_, err := q.load()
+	q := mapped.NewFileQueue(o.settings(), path.Join(o.RootDir, "commitlog"), o.MappedFileSizeCommitLog, true)
+	_, err := q.Load()
 	require.NoError(t, err)
 	return q
 }
@@ -194,8 +168,8 @@ func TestPoolShowsWhatIsFlushed(t *testing.T) {
 		put(7000) // its flush hangs
 		put(7000)
 		put(7000) // in the second file, for which there is no buffer
-		require.Len(t, s.cl.files.list(), 2)
-		require.False(t, s.cl.files.last().buffered)
+		require.Len(t, s.cl.Files.List(), 2)
+		require.False(t, s.cl.Files.Last().Buffered)
 		release <- struct{}{}
 		synctest.Wait() // all is committed, and the flush is at the first file
 		require.Zero(t, s.RemainHowManyDataToCommit())
@@ -238,7 +212,7 @@ func TestPoolEmpty(t *testing.T) {
 	require.False(t, s.TransientStorePoolDeficient())
 	require.Zero(t, s.MaxPhyOffset(), "files without a buffer wait for those before")
 	close(release)
-	require.Eventually(t, func() bool { return s.RemainHowManyDataToCommit() == 0 }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.RemainHowManyDataToCommit() == 0 }, testutil.Wait, testutil.Tick)
 	awaitDispatch(t, s)
 	require.EqualValues(t, 6, s.MaxOffset("T", 0))
 
@@ -248,10 +222,10 @@ func TestPoolEmpty(t *testing.T) {
 	}
 	r := s.Put(testMessage("T", 0, body))
 	require.Equal(t, CreateMappedFileFailed, r.Status)
-	require.ErrorIs(t, r.Err, errNoBuffer)
+	require.ErrorIs(t, r.Err, commitlog.ErrNoBuffer)
 	require.True(t, s.TransientStorePoolDeficient())
 	close(release)
-	require.Eventually(t, func() bool { return s.RemainHowManyDataToCommit() == 0 }, testWait, testTick)
+	require.Eventually(t, func() bool { return s.RemainHowManyDataToCommit() == 0 }, testutil.Wait, testutil.Tick)
 }
 
 // TestFailedCommit: what could not be written is not shown, and nothing more is accepted.
@@ -265,13 +239,13 @@ func TestFailedCommit(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, s.Start())
 		good := mustPut(t, s, testMessage("T", 0, "good"))
-		require.Eventually(t, func() bool { return s.FlushedWhere() == good.EndOffset }, testWait, testTick)
+		require.Eventually(t, func() bool { return s.FlushedWhere() == good.EndOffset }, testutil.Wait, testutil.Tick)
 		r := s.Put(testMessage("T", 0, "bad"))
 		if flush == SyncFlush {
 			require.Equal(t, ServiceNotAvailable, r.Status)
 			require.ErrorContains(t, r.Err, "input/output error")
 		}
-		require.Eventually(t, func() bool { ok, _ := s.Writable(); return !ok }, testWait, testTick)
+		require.Eventually(t, func() bool { ok, _ := s.Writable(); return !ok }, testutil.Wait, testutil.Tick)
 		require.Equal(t, good.EndOffset, s.MaxPhyOffset())
 		require.Equal(t, good.EndOffset, s.FlushedWhere())
 		closeAny(t, s)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/store/internal/base"
+	"skylark/store/internal/queuefile"
 	"skylark/zerocopy"
 )
 
@@ -212,13 +214,13 @@ type CQType uint8
 
 // The kinds. CQUnknown is what Options.QueueType says of a topic that it does not know: its directory then tells.
 const (
-	CQUnknown = CQType(unknownKind)
-	SimpleCQ  = CQType(simpleKind)
-	BatchCQ   = CQType(batchKind)
+	CQUnknown = CQType(base.UnknownKind)
+	SimpleCQ  = CQType(base.SimpleKind)
+	BatchCQ   = CQType(base.BatchKind)
 )
 
 // String is Java's name.
-func (t CQType) String() string { return queueKind(t).String() }
+func (t CQType) String() string { return base.QueueKind(t).String() }
 
 // MaxInnerMessages is how many messages one inner batch may hold: its entry has 16 bits for their number.
 const MaxInnerMessages = math.MaxInt16
@@ -229,3 +231,6 @@ type QueueUnit struct {
 	StoreTimestamp int64  // ms
 	BitMap         []byte // empty without filter bits
 }
+
+// ExtHeaderBytes is the size of a unit of ConsumeQueueExt without its bit map.
+const ExtHeaderBytes = queuefile.ExtHeaderBytes

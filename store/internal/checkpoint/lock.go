@@ -1,0 +1,124 @@
+package checkpoint
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	iofs "io/fs"
+	"path"
+	"strconv"
+	"syscall"
+
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+)
+
+const (
+	LockFileName  = "lock"
+	AbortFileName = "abort"
+	// lockContent is what we write into it. Java writes "lock" at every start and never reads it.
+	lockContent     = "LOCK"
+	JavaLockContent = "lock"
+)
+
+// DirectoryLocks keep other brokers out of a store. The file `lock` has a record lock on byte 0, as with Java. The log may
+// lie elsewhere, so its directory is locked too; a lock file in it would keep Java from loading the log.
+type DirectoryLocks struct{ root, log io.Closer }
+
+// TakeExisting locks what exists and creates nothing. A store in use is ErrLocked.
+func (l *DirectoryLocks) TakeExisting(o *base.Settings) error { return l.take(o, false) }
+
+// Create makes the directories and locks what TakeExisting could not.
+func (l *DirectoryLocks) Create(o *base.Settings) error {
+	for _, dir := range []string{o.RootDir, o.CommitLogDir} {
+		if err := vfs.MkdirAllSync(o.FS, dir); err != nil {
+			return fmt.Errorf("store: directory %s: %w", dir, err)
+		}
+	}
+	return l.take(o, true)
+}
+
+func (l *DirectoryLocks) take(o *base.Settings, create bool) error {
+	for _, c := range []struct {
+		lock      *io.Closer
+		name, key string
+	}{{&l.root, path.Join(o.RootDir, LockFileName), "storePathRootDir"}, {&l.log, o.CommitLogDir, "storePathCommitLog"}} {
+		if _, err := o.FS.Stat(c.name); *c.lock != nil || !create && errors.Is(err, iofs.ErrNotExist) {
+			continue
+		}
+		lock, err := o.FS.Lock(c.name)
+		switch {
+		case err == nil:
+			*c.lock = lock
+		case errors.Is(err, vfs.ErrLocked):
+			return &base.Refusal{Cause: fmt.Errorf("%w: %w", base.ErrLocked, err),
+				Advice: "Stop that broker (`lslocks` shows its process), or give each broker its own " + c.key}
+		case !create && (errors.Is(err, iofs.ErrPermission) || errors.Is(err, syscall.EROFS)):
+			// A read-only store can be inspected.
+		default:
+			return fmt.Errorf("store: lock %s: %w", c.name, err)
+		}
+	}
+	return nil
+}
+
+// Sign notes in `lock` that Skylark's checkpoints are true of the store. If Java's word is there, that must be durable.
+func (l *DirectoryLocks) Sign(o *base.Settings, durably bool) error {
+	f, err := o.FS.OpenReadWrite(path.Join(o.RootDir, LockFileName))
+	if err != nil {
+		return fmt.Errorf("store: %w", err)
+	}
+	if _, err = f.WriteAt([]byte(lockContent), 0); err == nil && durably {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// Close releases the locks.
+func (l *DirectoryLocks) Close() (err error) {
+	for _, lock := range []io.Closer{l.log, l.root} {
+		if lock != nil {
+			err = errors.Join(err, lock.Close())
+		}
+	}
+	*l = DirectoryLocks{}
+	return err
+}
+
+// UsedByJava tells that Java's broker was the last one in a store.
+func UsedByJava(fs vfs.FS, rootDir string) (bool, error) {
+	word, err := vfs.ReadFile(fs, path.Join(rootDir, LockFileName))
+	return bytes.HasPrefix(word, []byte(JavaLockContent)), base.IgnoreNotExist(err)
+}
+
+// AbortFile is the file that exists while a store runs: whoever finds it at a start knows that the last run did not end
+// well (Java's `abort`: the process id in decimal).
+type AbortFile struct {
+	fs   vfs.FS
+	Path string
+}
+
+func NewAbortFile(fs vfs.FS, rootDir string) AbortFile {
+	return AbortFile{fs: fs, Path: path.Join(rootDir, AbortFileName)}
+}
+
+func (a AbortFile) Exists() (bool, error) {
+	_, err := a.fs.Stat(a.Path)
+	if errors.Is(err, iofs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Write makes the file, durably: a power cut right after the start must leave it.
+func (a AbortFile) Write() error {
+	return vfs.WriteFileAtomic(a.fs, a.Path, []byte(strconv.Itoa(syscall.Getpid())), false)
+}
+
+func (a AbortFile) Remove() error {
+	if err := base.IgnoreNotExist(a.fs.Remove(a.Path)); err != nil {
+		return err
+	}
+	return a.fs.SyncDir(path.Dir(a.Path))
+}

@@ -1,0 +1,237 @@
+package checkpoint
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"path"
+	"slices"
+	"sync"
+
+	"skylark/codec"
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+)
+
+const (
+	QueuesFile             = "queueCheckpoint"
+	queueCheckpointVersion = 1
+)
+
+// QueueMark says how much of a queue is on the disk.
+type QueueMark struct {
+	MinOffset, MaxOffset int64
+	MinPhy               int64 // start of the record at MinOffset, -1 without
+	MaxPhy               int64 // end of the last record that has an entry below MaxOffset, -1 without
+	// Batch tells that the queue is of the kind BatchCQ: MinOffset and MaxOffset count entries then, and next is the queue
+	// offset behind the last message.
+	Batch bool
+	Next  int64
+}
+
+// IndexMark says how much of an IndexFile is on the disk: the entries below count.
+type IndexMark struct {
+	Name           string
+	Count          int32
+	BeginTimestamp int64
+	EndTimestamp   int64
+	BeginPhyOffset int64
+	EndPhyOffset   int64
+}
+
+// QueueMarks is the content of the file `queueCheckpoint`: what ConsumeQueues and index hold for sure. Java has no such
+// file and ignores it. What it is for:
+//
+//   - after a clean stop a queue is opened by looking at two entries instead of reading its last three files;
+//   - a queue whose files were lost, and whose loss left no trace in the directory, is found missing and rebuilt from
+//     the log; one whose records have all expired keeps its numbering;
+//   - an IndexFile that was being filled survives a crash up to its mark;
+//   - topics that were deleted do not come back when their records are dispatched again.
+//
+// It is text, one item a line, the last line a CRC-32 of those before:
+//
+//	skylark-queues 1
+//	log <end of the log>
+//	dispatched <store time of the last record that is below the marks>
+//	indexed <offset below which every record is in the index>
+//	index <count> <beginTimestamp> <endTimestamp> <beginPhyOffset> <endPhyOffset> <name>
+//	deleted <offset> "<topic>"
+//	queue <QueueID> <min> <max> <MinPhy> <maxPhy> "<topic>"
+//	batchqueue <QueueID> <min> <max> <MinPhy> <maxPhy> <next> "<topic>"
+//	crc <hex>
+//
+// Deletions cannot be rebuilt from the log, so a second copy (.bak) stands in for a damaged file. Without either, recovery
+// does as Java does.
+type QueueMarks struct {
+	Present bool
+	LogEnd  codec.PhyOffset
+	// Dispatched is a store time, ms: entries of records dispatched before it are below the marks.
+	Dispatched int64
+	IndexedTo  codec.PhyOffset
+	Index      []IndexMark
+	Deleted    map[string]codec.PhyOffset
+	Queues     map[base.QueueKey]QueueMark
+}
+
+// Queues is the file. Writers take turns.
+type Queues struct {
+	fs   vfs.FS
+	path string
+	mu   sync.Mutex
+	last []byte // as written, to spare equal writes
+}
+
+func NewQueues(fs vfs.FS, rootDir string) *Queues {
+	return &Queues{fs: fs, path: path.Join(rootDir, QueuesFile)}
+}
+
+// Load reads the file; damaged says what was wrong with it.
+func (c *Queues) Load() (m QueueMarks, damaged, err error) {
+	data, err := vfs.ReadFile(c.fs, c.path)
+	if err != nil {
+		if base.IgnoreNotExist(err) != nil {
+			return m, nil, fmt.Errorf("store: %w", err)
+		}
+		return m, nil, nil
+	}
+	m, err = parseQueueMarks(data)
+	if err != nil {
+		return c.loadCopy(), fmt.Errorf("store: %s: %w", c.path, err), nil
+	}
+	c.last = data
+	return m, nil, nil
+}
+
+// loadCopy reads the second copy; no marks if that fails too.
+func (c *Queues) loadCopy() QueueMarks {
+	data, _ := vfs.ReadFile(c.fs, c.path+vfs.BackupSuffix) // no data does not parse
+	m, err := parseQueueMarks(data)
+	if err != nil {
+		return QueueMarks{}
+	}
+	return m
+}
+
+// Save makes m durable. make is called under the lock, so that an older state never replaces a newer one.
+func (c *Queues) Save(make func() QueueMarks) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m := make()
+	data := m.encode()
+	if bytes.Equal(data, c.last) {
+		return nil
+	}
+	for _, name := range []string{c.path, c.path + vfs.BackupSuffix} {
+		if err := vfs.WriteFileAtomic(c.fs, name, data, false); err != nil {
+			return fmt.Errorf("store: write %s: %w", name, err)
+		}
+	}
+	c.last = data
+	return nil
+}
+
+func (m *QueueMarks) encode() []byte {
+	var b bytes.Buffer
+	fmt.Fprintf(&b, "skylark-queues %d\n", queueCheckpointVersion)
+	fmt.Fprintf(&b, "log %d\ndispatched %d\nindexed %d\n", m.LogEnd, m.Dispatched, m.IndexedTo)
+	for _, x := range m.Index {
+		fmt.Fprintf(&b, "index %d %d %d %d %d %s\n", x.Count, x.BeginTimestamp, x.EndTimestamp,
+			x.BeginPhyOffset, x.EndPhyOffset, x.Name)
+	}
+	for _, topic := range slices.Sorted(maps.Keys(m.Deleted)) {
+		fmt.Fprintf(&b, "deleted %d %q\n", m.Deleted[topic], topic)
+	}
+	keys := slices.SortedFunc(maps.Keys(m.Queues), func(a, b base.QueueKey) int {
+		if a.Topic != b.Topic {
+			return cmpString(a.Topic, b.Topic)
+		}
+		return int(a.QueueID) - int(b.QueueID)
+	})
+	for _, k := range keys {
+		q := m.Queues[k]
+		if q.Batch {
+			fmt.Fprintf(&b, "batchqueue %d %d %d %d %d %d %q\n", k.QueueID, q.MinOffset, q.MaxOffset, q.MinPhy, q.MaxPhy,
+				q.Next, k.Topic)
+			continue
+		}
+		fmt.Fprintf(&b, "queue %d %d %d %d %d %q\n", k.QueueID, q.MinOffset, q.MaxOffset, q.MinPhy, q.MaxPhy, k.Topic)
+	}
+	fmt.Fprintf(&b, "crc %08x\n", crc32.ChecksumIEEE(b.Bytes()))
+	return b.Bytes()
+}
+
+func cmpString(a, b string) int {
+	if a < b {
+		return -1
+	}
+	return 1
+}
+
+var errQueueMarks = errors.New("damaged")
+
+func parseQueueMarks(data []byte) (QueueMarks, error) {
+	m := QueueMarks{Present: true, Deleted: map[string]codec.PhyOffset{}, Queues: map[base.QueueKey]QueueMark{}}
+	tail := bytes.LastIndex(data, []byte("crc "))
+	if tail < 0 {
+		return m, fmt.Errorf("%w: no checksum", errQueueMarks)
+	}
+	if string(data[tail:]) != fmt.Sprintf("crc %08x\n", crc32.ChecksumIEEE(data[:tail])) {
+		return m, fmt.Errorf("%w: checksum", errQueueMarks)
+	}
+	scanner := bufio.NewScanner(bytes.NewReader(data[:tail]))
+	for number := 1; scanner.Scan(); number++ {
+		if err := m.parseLine(scanner.Text(), number); err != nil {
+			return m, fmt.Errorf("%w: line %d: %w", errQueueMarks, number, err)
+		}
+	}
+	return m, scanner.Err()
+}
+
+func (m *QueueMarks) parseLine(line string, number int) error {
+	var kind string
+	if _, err := fmt.Sscan(line, &kind); err != nil {
+		return err
+	}
+	var err error
+	switch kind {
+	case "skylark-queues":
+		var version int
+		if _, err = fmt.Sscanf(line, "skylark-queues %d", &version); version != queueCheckpointVersion || number != 1 {
+			err = fmt.Errorf("version %d is not %d", version, queueCheckpointVersion)
+		}
+	case "log":
+		_, err = fmt.Sscanf(line, "log %d", &m.LogEnd)
+	case "dispatched":
+		_, err = fmt.Sscanf(line, "dispatched %d", &m.Dispatched)
+	case "indexed":
+		_, err = fmt.Sscanf(line, "indexed %d", &m.IndexedTo)
+	case "index":
+		var x IndexMark
+		_, err = fmt.Sscanf(line, "index %d %d %d %d %d %s", &x.Count, &x.BeginTimestamp, &x.EndTimestamp,
+			&x.BeginPhyOffset, &x.EndPhyOffset, &x.Name)
+		m.Index = append(m.Index, x)
+	case "deleted":
+		var topic string
+		var before codec.PhyOffset
+		_, err = fmt.Sscanf(line, "deleted %d %q", &before, &topic)
+		m.Deleted[topic] = before
+	case "queue":
+		var k base.QueueKey
+		var q QueueMark
+		_, err = fmt.Sscanf(line, "queue %d %d %d %d %d %q", &k.QueueID, &q.MinOffset, &q.MaxOffset, &q.MinPhy,
+			&q.MaxPhy, &k.Topic)
+		m.Queues[k] = q
+	case "batchqueue":
+		var k base.QueueKey
+		q := QueueMark{Batch: true}
+		_, err = fmt.Sscanf(line, "batchqueue %d %d %d %d %d %d %q", &k.QueueID, &q.MinOffset, &q.MaxOffset, &q.MinPhy,
+			&q.MaxPhy, &q.Next, &k.Topic)
+		m.Queues[k] = q
+	default:
+		err = fmt.Errorf("unknown item %q", kind)
+	}
+	return err
+}

@@ -1,0 +1,92 @@
+package commitlog
+
+import (
+	"errors"
+	"strconv"
+	"sync/atomic"
+)
+
+// Some messages carry queue offsets in their properties, which are known under the put lock only:
+//
+//	inner batches     INNER_BASE, the queue offset of the first message
+//	multi-dispatch    INNER_MULTI_QUEUE_OFFSET, the offsets in the light queues that INNER_MULTI_DISPATCH names
+//
+// Their records are encoded with holes as wide as the offsets are at that moment; should one have got another digit when
+// the lock is taken, the put begins anew. Java holds a lock of the queue around all of it, and encodes the properties of a
+// multi-dispatch message under the put lock.
+
+// ErrOffsetWidth says that an offset no longer fits its hole.
+var ErrOffsetWidth = errors.New("store: a queue offset has got another digit")
+
+// Numbering is what the put lock does for such a record besides the usual.
+type Numbering struct {
+	Own   *atomic.Int64 // next offset of the message's queue
+	Step  int64         // queue offsets it takes
+	holes []offsetHole
+	Light []*atomic.Int64 // those of the light queues, each once
+	// Suffix is the properties that are added, with zeros in the holes.
+	Suffix []byte
+}
+
+// offsetHole is a decimal number in the properties.
+type offsetHole struct {
+	at, width int
+	next      *atomic.Int64
+}
+
+// decimalWidth is the number of digits of an offset.
+func decimalWidth(v int64) int {
+	width := 1
+	for ; v >= 10; v /= 10 {
+		width++
+	}
+	return width
+}
+
+// AddHole appends a hole for the next offset of a queue to the suffix.
+func (x *Numbering) AddHole(next *atomic.Int64) {
+	hole := offsetHole{at: len(x.Suffix), width: decimalWidth(next.Load()), next: next}
+	x.holes = append(x.holes, hole)
+	for range hole.width {
+		x.Suffix = append(x.Suffix, '0')
+	}
+}
+
+// Fits tells that every offset still has as many digits as its hole. The put lock is held.
+func (x *Numbering) Fits() bool {
+	for i := range x.holes {
+		if h := &x.holes[i]; decimalWidth(h.next.Load()) != h.width {
+			return false
+		}
+	}
+	return true
+}
+
+// fill writes the offsets into a record, at whose end the suffix stands. The put lock is held.
+func (x *Numbering) fill(record []byte) {
+	suffix := record[len(record)-len(x.Suffix):]
+	for i := range x.holes {
+		h := &x.holes[i]
+		strconv.AppendInt(suffix[h.at:h.at:h.at+h.width], h.next.Load(), 10)
+	}
+}
+
+// placed moves the light queues on. The put lock is held.
+func (x *Numbering) placed() {
+	for _, next := range x.Light {
+		if next != x.Own {
+			next.Add(1)
+		}
+	}
+}
+
+// AddLight notes a light queue; one that is named twice gets the message once.
+func (x *Numbering) AddLight(next *atomic.Int64) {
+	x.AddHole(next)
+	for _, other := range x.Light {
+		if other == next {
+			return
+		}
+	}
+	x.Light = append(x.Light, next)
+}

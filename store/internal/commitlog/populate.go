@@ -1,0 +1,200 @@
+package commitlog
+
+import (
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/mapped"
+)
+
+const (
+	// firstPopulateWindow is how far ahead of the writer pages are faulted in at first. Every time the writer asks for
+	// more it doubles, up to Options.PopulateAheadBytes: an idle broker holds 1 MiB of unused pages, a busy one 16.
+	firstPopulateWindow = mapped.PopulateChunk
+	// spareFileShare is the part of a file that has to be used before the next one is made.
+	spareFileShare = 4
+)
+
+// PopulateAheadService keeps pages ahead of the write position in memory and writable, so that the writer, who may be an
+// event loop, meets no page fault. It also asks for the next file in time. The writer compares its position with one
+// number, wakeAt, and sends one wake-up when it passes it: once per step, not once per message.
+//
+// Per message: one atomic load. Per MiB at full speed: one wake-up, 16 writes of zeros and 4 madvise calls (see
+// mapped.PopulateAhead). While a slave catches up its log is written with system calls (see copyPace), and only the
+// next file is asked for.
+type PopulateAheadService struct {
+	alloc     *AllocateMappedFileService
+	following *atomic.Bool                 // the log begins where the master's does
+	bulk      *atomic.Bool                 // nobody stores into the mapping
+	active    *atomic.Pointer[mapped.File] // the file being written
+	o         *base.Settings
+	limit     int64 // largest window, bytes
+	window    int64 // owned by run, as is what follows
+	fast      bool  // the log grows by zeroRate or more
+	lookedAt  time.Time
+	lookedEnd int64 // of the log, at lookedAt
+
+	// wakeAt is the position in the log at which the service has to look again; MaxInt64 while it is awake.
+	wakeAt atomic.Int64
+	wakeup chan struct{}
+	stop   chan struct{}
+	done   chan struct{}
+}
+
+func newPopulateAheadService(alloc *AllocateMappedFileService, active *atomic.Pointer[mapped.File],
+	following, bulk *atomic.Bool, o *base.Settings) *PopulateAheadService {
+	s := &PopulateAheadService{alloc: alloc, following: following, bulk: bulk, active: active, o: o,
+		limit: max(o.PopulateAheadBytes, 1), wakeup: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
+	s.wakeAt.Store(math.MaxInt64)
+	return s
+}
+
+func (s *PopulateAheadService) start() {
+	go s.run()
+	s.Wake()
+}
+
+// passed is called by the writer with its new position in the log.
+func (s *PopulateAheadService) passed(end int64) {
+	if end >= s.wakeAt.Load() {
+		s.wakeAt.Store(math.MaxInt64)
+		s.Wake()
+	}
+}
+
+// Wake makes the service look at once: a new file was begun.
+func (s *PopulateAheadService) Wake() {
+	select {
+	case s.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+func (s *PopulateAheadService) run() {
+	defer close(s.done)
+	for {
+		select {
+		case <-s.stop:
+			return
+		case <-s.wakeup:
+		}
+		mf := s.active.Load()
+		if mf == nil {
+			if !s.following.Load() {
+				s.alloc.request(0)
+			}
+			continue
+		}
+		if !mf.Acquire() {
+			continue
+		}
+		s.leave(mf)
+		s.work(mf)
+		mf.Release()
+	}
+}
+
+// leave ends what was done for the file before the active one.
+func (s *PopulateAheadService) leave(active *mapped.File) {
+	files := s.alloc.queue.List()
+	i := slices.Index(files, active) - 1
+	if i < 0 || !files[i].Acquire() {
+		return
+	}
+	files[i].StopZeros()
+	files[i].Release()
+}
+
+// work populates until the writer is far enough behind, and sets the next wake-up.
+func (s *PopulateAheadService) work(mf *mapped.File) {
+	if s.bulk.Load() && !mf.Buffered {
+		s.requestOnly(mf)
+		return
+	}
+	s.window = min(max(firstPopulateWindow, 2*s.window), s.limit)
+	s.measure(mf.End())
+	for {
+		pos := mf.WrotePosition.Load()
+		mapped.PrepareAhead(mf, min(pos+s.window, mf.Size), s.fast, s.o)
+		next := mf.FileFrom + mf.Size
+		if pos >= mf.Size/spareFileShare {
+			s.alloc.request(next)
+		}
+		if spare := s.alloc.Ready.Load(); spare != nil && pos+s.window > mf.Size && spare.Acquire() {
+			mapped.PrepareAhead(spare, min(pos+s.window-mf.Size, spare.Size), s.fast, s.o)
+			spare.Release()
+		}
+		at := s.nextWake(mf, pos)
+		if at == math.MaxInt64 {
+			return // the roll to the next file wakes us
+		}
+		if s.wakeLater(mf, at) {
+			return
+		}
+	}
+}
+
+// measure tells from the end of the log now how fast it grows.
+func (s *PopulateAheadService) measure(end int64) {
+	now := s.o.Clock.Now()
+	took, grown := now.Sub(s.lookedAt), end-s.lookedEnd
+	s.fast = grown > 0 && float64(grown) >= float64(s.o.ZeroRate)*took.Seconds()
+	s.lookedAt, s.lookedEnd = now, end
+}
+
+// requestOnly asks for the next file in time, and populates nothing.
+func (s *PopulateAheadService) requestOnly(mf *mapped.File) {
+	s.window = 0
+	if at := mf.Size / spareFileShare; mf.WrotePosition.Load() < at && s.wakeLater(mf, at) {
+		return
+	}
+	s.alloc.request(mf.FileFrom + mf.Size)
+}
+
+// wakeLater has the writer wake the service when it passes at; false: it is there already.
+func (s *PopulateAheadService) wakeLater(mf *mapped.File, at int64) bool {
+	s.wakeAt.Store(mf.FileFrom + at)
+	return mf.WrotePosition.Load() < at || !s.wakeAt.CompareAndSwap(mf.FileFrom+at, math.MaxInt64)
+}
+
+// nextWake is the smallest position behind pos at which there is something to do.
+func (s *PopulateAheadService) nextWake(mf *mapped.File, pos int64) int64 {
+	at := int64(math.MaxInt64)
+	consider := func(mark int64) {
+		if mark > pos && mark < at {
+			at = mark
+		}
+	}
+	step := s.step()
+	if populated := mf.Populated.Load(); populated < mf.Size {
+		consider(max(populated-s.window+step, pos+1))
+	}
+	consider(mf.Size / spareFileShare)
+	if into := max(mf.Size-s.window, pos) + step; into < mf.Size { // the window reaches into the next file
+		consider(into)
+	}
+	return at
+}
+
+// step is how much is populated at a time: little, because it takes a core from those who send and read. Blocks are
+// written ahead in larger pieces.
+func (s *PopulateAheadService) step() int64 {
+	if s.o.SyncFlush {
+		return s.window / 2
+	}
+	return min(mapped.PopulateChunk, s.window/2)
+}
+
+// pagesTouched is how many pages a write of [from, to) touches that one that ended at from did not.
+func pagesTouched(from, to int64) int64 {
+	return (to+vfs.PageSize-1)/vfs.PageSize - (from+vfs.PageSize-1)/vfs.PageSize
+}
+
+func (s *PopulateAheadService) close() {
+	close(s.stop)
+	<-s.done
+}

@@ -1,0 +1,56 @@
+package commitlog
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/testutil"
+)
+
+func TestPagesTouched(t *testing.T) {
+	f := func(from, to, want int64) {
+		t.Helper()
+		require.Equal(t, want, pagesTouched(from, to))
+	}
+	f(0, 0, 0)
+	f(0, 1, 1)
+	f(1, 4096, 0)
+	f(1, 4097, 1)
+	f(4096, 4097, 1)
+	f(4000, 12289, 3)
+}
+
+func TestWriterPageFaultsAreCounted(t *testing.T) {
+	tl := newTestLog(t, vfs.NewMem(), "/store", nil)
+	require.Eventually(t, func() bool { return tl.CanAppend(1000) }, testutil.Wait, testutil.Tick)
+	tl.Populate.close() // the helper is late
+	tl.Populate.stop = make(chan struct{})
+	tl.Alloc.Ready.Load().Populated.Store(4096)
+	_, err := tl.Put(testRecord(t, "T", make([]byte, 10000)), nil, 0)
+	require.NoError(t, err)
+	require.Positive(t, tl.WriterFaults.Load())
+	tl.stop(t)
+}
+
+// TestWarmFilesAreUnlocked: a file is locked while it is written and a while longer.
+func TestWarmFilesAreUnlocked(t *testing.T) {
+	tl := newTestLog(t, vfs.NewMem(), "/store", func(o *base.Settings) {
+		testutil.Retune(o, func(t *base.Tuning) { t.WarmMapedFileEnable = true })
+	})
+	var first *mapped.File
+	require.Eventually(t, func() bool {
+		first = tl.Alloc.Ready.Load()
+		return first != nil && first.Locked.Load()
+	}, testutil.Wait, testutil.Tick)
+	rec := testRecord(t, "T", make([]byte, 40000))
+	for range 2 {
+		_, err := tl.Put(rec, nil, 0)
+		require.NoError(t, err)
+	}
+	require.False(t, first.Locked.Load(), "left")
+	tl.stop(t)
+}

@@ -1,0 +1,405 @@
+package mapped
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+)
+
+// Sizes of the pieces in which a sparse file (a ConsumeQueue) gets blocks: the first, and how much larger each next one
+// makes the reserved part. A 6 MB file takes five steps, and a queue of a few messages 64 KiB of disk.
+const (
+	firstReserveBytes = 64 << 10
+	reserveGrowth     = 4
+)
+
+// errFileFull answers an append that does not fit into the rest of the file.
+var errFileFull = errors.New("store: mapped file is full")
+
+// File is one file of a FileQueue (Java DefaultMappedFile): fixed size, named by the offset of its first
+// byte, read and written through shared mappings. The descriptor is closed once a mapping exists; sendfile has its own.
+//
+// # Lifetime
+//
+// refs counts the queue that owns the file (one) and every reader of its bytes. Deleting a file unlinks it at once and
+// drops the owner's reference; the mappings go with the last Release. Bytes may be touched only while a reference is
+// held, because touching an unmapped page kills the process.
+//
+// # Positions
+//
+// One writer at a time appends: it copies behind WrotePosition and then moves it, so whoever loads WrotePosition may
+// read everything before it. FlushedPosition <= WrotePosition is durable. Every byte behind WrotePosition is zero:
+// recovery guarantees it (see cut), because a stale record left there could be taken for a new one after the next crash.
+// With a write buffer there is CommittedPosition between the two, and it is what readers look at: see ReadPosition.
+//
+// # SIGBUS
+//
+// A store into a page without a block raises SIGBUS when the disk is full. So the writable mapping ends at reserved,
+// below which every byte has a block: all of a commit log file from its creation on, a growing part of a ConsumeQueue
+// file (thousands of queues with few entries must not cost 6 MB of disk each). Files found at the start are mapped
+// read-only until somebody appends. When the reserved part grows, a larger mapping of the same pages takes over as the
+// current view; readers may still be in the old one, so that one stays until the file goes: address space, not memory.
+// A copy-on-write or failing disk raises it all the same, so whoever touches the bytes runs under vfs.CatchFault.
+type File struct {
+	FS       vfs.FS
+	Path     string
+	FileFrom int64 // offset of the first byte in the queue
+	Size     int64
+
+	WrotePosition   atomic.Int64
+	FlushedPosition atomic.Int64
+	// Populated is the end of the pages, of the write buffer if there is one, that were faulted in ahead of the writer.
+	Populated atomic.Int64
+	// prewritten is the end of the blocks whose zeros are on the disk (see prewrite).
+	prewritten atomic.Int64
+	// aheadMu orders zeros that are written ahead with a writer that got there first (see claim).
+	aheadMu sync.Mutex
+	zeros   vfs.File // where they are written, nil: they are not; guarded by aheadMu
+	// StoreTimestamp is that of the last record written, ms.
+	StoreTimestamp atomic.Int64
+
+	// A file with a write buffer (see TransientStorePool): the writer copies into it, readers see what commit wrote.
+	Buffered           bool                        // had one from the beginning; set before the file is shared
+	buffer             atomic.Pointer[WriteBuffer] // nil once everything is in the file
+	pool               *TransientStorePool
+	Out                vfs.File // where commit writes; owned by the committer, then by the last Release
+	CommittedPosition  atomic.Int64
+	committedTimestamp atomic.Int64 // storeTimestamp of a record before CommittedPosition
+	ContentEnd         int64        // of a full file: where its bytes end; published by WrotePosition
+
+	Locked atomic.Bool // its pages are locked in memory (warmMapedFileEnable)
+
+	Cache ResidencyCache // which parts are in memory
+	desc  descriptor     // for sendfile
+
+	Refs atomic.Int64
+	View atomic.Pointer[MappedView]
+	live *atomic.Int64 // mappings of the queue that exist; tests want it to reach zero
+	// sparse files are mapped without read-ahead: it would fill memory with pages of zeros, read_ahead_kb of them
+	// (8 MiB here, 2 ms) at the first touch of each of thousands of queues.
+	sparse bool
+
+	Reserved int64         // end of the writable view, 0 while mapped read-only; owned by the writer
+	old      []*MappedView // earlier views; owned by the writer, then by the last Release
+}
+
+// MappedView is one mapping of [0, len(bytes)).
+type MappedView struct {
+	Mapping vfs.Mapping
+	bytes   []byte
+}
+
+// CreateMappedFile makes a file of size zero bytes. With reserve it gets all its blocks now and its length is durable;
+// without it stays sparse. On failure nothing is left behind; a full disk is syscall.ENOSPC.
+func CreateMappedFile(fs vfs.FS, path string, from, size int64, reserve bool, live *atomic.Int64) (*File, error) {
+	mf := &File{FS: fs, Path: path, FileFrom: from, Size: size, sparse: !reserve, live: live}
+	f, err := fs.Create(path) // what a crash brought back under this name is stale
+	if err == nil {
+		err = errors.Join(f.Truncate(size), f.Close())
+	}
+	switch {
+	case err != nil:
+	case reserve:
+		if err = mf.Reserve(size); err == nil {
+			err = mf.withFile(vfs.File.Sync)
+		}
+	default:
+		err = mf.Reserve(1)
+	}
+	if err != nil {
+		if mf.View.Load() != nil {
+			err = errors.Join(err, mf.unmapViews())
+		}
+		err = errors.Join(err, base.IgnoreNotExist(fs.Remove(path)))
+		return nil, fmt.Errorf("store: create %s of %d bytes: %w", path, size, err)
+	}
+	mf.Refs.Store(1)
+	return mf, nil
+}
+
+// openMappedFile maps an existing file of exactly size bytes for reading, all of them taken as written and flushed.
+func openMappedFile(fs vfs.FS, path string, from, size int64, sparse bool, live *atomic.Int64) (*File, error) {
+	mf := &File{FS: fs, Path: path, FileFrom: from, Size: size, sparse: sparse, live: live}
+	err := mf.withFile(func(f vfs.File) error { return mf.mapView(f, size, false) })
+	if err != nil {
+		return nil, fmt.Errorf("store: map %s: %w", path, err)
+	}
+	mf.Refs.Store(1)
+	mf.SetPosition(size)
+	return mf, nil
+}
+
+// withFile opens the file for one operation.
+func (mf *File) withFile(op func(f vfs.File) error) error {
+	f, err := mf.FS.OpenReadWrite(mf.Path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(op(f), f.Close())
+}
+
+// mapView makes a mapping of [0, size) the current view.
+func (mf *File) mapView(f vfs.File, size int64, writable bool) error {
+	mapping, err := f.Map(size, writable)
+	if err != nil {
+		return err
+	}
+	mf.live.Add(1)
+	if mf.sparse {
+		_ = mapping.Advise(0, size, vfs.AdviseRandom) // a hint
+	}
+	if v := mf.View.Load(); v != nil {
+		mf.old = append(mf.old, v)
+	}
+	mf.View.Store(&MappedView{Mapping: mapping, bytes: mapping.Bytes()})
+	return nil
+}
+
+// Reserve gives [0, end), and some more of a sparse file, blocks and a writable mapping.
+func (mf *File) Reserve(end int64) error {
+	if end <= mf.Reserved {
+		return nil
+	}
+	target := max(firstReserveBytes, mf.Reserved)
+	for target < end {
+		target *= reserveGrowth
+	}
+	target = min(target, mf.Size)
+	err := mf.withFile(func(f vfs.File) error {
+		if err := f.Allocate(0, target); err != nil {
+			return err
+		}
+		return mf.mapView(f, target, true)
+	})
+	if err != nil {
+		return fmt.Errorf("store: reserve %s up to %d: %w", mf.Path, target, err)
+	}
+	mf.Reserved = target
+	return nil
+}
+
+// Acquire takes a reference; false means that the file is gone.
+func (mf *File) Acquire() bool {
+	for {
+		refs := mf.Refs.Load()
+		if refs <= 0 {
+			return false
+		}
+		if mf.Refs.CompareAndSwap(refs, refs+1) {
+			return true
+		}
+	}
+}
+
+// Release gives a reference back (zerocopy.Owner). The last one unmaps in a goroutine of its own: taking a GiB of
+// pages out of the page table lasts milliseconds, and the last reader may be an event loop. It happens once a file.
+func (mf *File) Release() {
+	switch refs := mf.Refs.Add(-1); {
+	case refs == 0:
+		go mf.unmap()
+	case refs < 0:
+		panic("store: BUG: reference of " + mf.Path + " released twice")
+	}
+}
+
+// ReleaseNow is Release that has unmapped when it returns, if it was the last reference. Close uses it: whoever opens the
+// directory next must be able to cut the file.
+func (mf *File) ReleaseNow() {
+	if mf.Refs.Add(-1) == 0 {
+		mf.unmap()
+	}
+}
+
+func (mf *File) unmap() {
+	mf.desc.close()
+	mf.aheadMu.Lock()
+	mf.closeZeros()
+	mf.aheadMu.Unlock()
+	_ = mf.dropBuffer() // a file given up with its buffer: what was not committed is lost, and that was said
+	if err := mf.unmapViews(); err != nil {
+		// A second unmap is what the reference count rules out, and the kernel has no other reason.
+		panic("store: BUG: " + err.Error())
+	}
+}
+
+func (mf *File) unmapViews() error {
+	var errs []error
+	views := mf.old
+	if v := mf.View.Load(); v != nil { // nil after a cut that failed
+		views = append(views, v)
+	}
+	for _, v := range views {
+		errs = append(errs, v.Mapping.Unmap())
+		mf.live.Add(-1)
+	}
+	mf.old = nil
+	mf.View.Store(nil)
+	return errors.Join(errs...)
+}
+
+// Data is the mapped part, which has at least the written bytes; the caller holds a reference.
+func (mf *File) Data() []byte { return mf.View.Load().bytes }
+
+// End is the offset in the queue behind the last written byte.
+func (mf *File) End() int64 { return mf.FileFrom + mf.WrotePosition.Load() }
+
+// Full tells that nothing can be appended any more.
+func (mf *File) Full() bool { return mf.WrotePosition.Load() == mf.Size }
+
+// Contains tells whether the byte at a queue offset belongs to this file.
+func (mf *File) Contains(offset int64) bool {
+	return offset >= mf.FileFrom && offset < mf.FileFrom+mf.Size
+}
+
+// Slice is [pos, pos+n) of the written part; ok is false when that is not all written or the file is gone. The
+// caller owns one reference then.
+func (mf *File) Slice(pos, n int64) (b []byte, ok bool) {
+	if pos < 0 || n < 0 || pos+n > mf.ReadPosition() || !mf.Acquire() {
+		return nil, false
+	}
+	return mf.Data()[pos : pos+n : pos+n], true
+}
+
+// Append copies b behind the written part. errFileFull: it does not fit. One writer at a time; no allocation, and no
+// system call but when a sparse file needs its next blocks.
+func (mf *File) Append(b []byte) error {
+	pos := mf.WrotePosition.Load()
+	next := pos + int64(len(b))
+	if next > mf.Size {
+		return errFileFull
+	}
+	if next > mf.Reserved {
+		if err := mf.Reserve(next); err != nil {
+			return err
+		}
+	}
+	copy(mf.Data()[pos:next], b)
+	mf.WrotePosition.Store(next)
+	return nil
+}
+
+// SetPosition declares [0, pos) as written and flushed.
+func (mf *File) SetPosition(pos int64) {
+	mf.WrotePosition.Store(pos)
+	mf.FlushedPosition.Store(pos)
+	mf.Populated.Store(pos)
+	mf.prewritten.Store(pos)
+}
+
+// cut makes pos the end and every byte behind it zero, without reading or writing them: the file is shortened and
+// grown again, and mapped read-only until the next append. This is for recovery, while nobody else has a reference.
+// The new end is durable when cut returns.
+func (mf *File) cut(pos int64) error { return mf.cutFile(pos, vfs.File.Sync) }
+
+// CutLazily is cut whose new end is durable only after the next sync of the file.
+func (mf *File) CutLazily(pos int64) error {
+	return mf.cutFile(pos, func(vfs.File) error { return nil })
+}
+
+func (mf *File) cutFile(pos int64, sync func(f vfs.File) error) error {
+	if refs := mf.Refs.Load(); refs != 1 {
+		panic(fmt.Sprintf("store: BUG: cut of %s with %d references", mf.Path, refs))
+	}
+	err := mf.unmapViews()
+	if err == nil {
+		mf.Reserved = 0
+		err = mf.withFile(func(f vfs.File) error {
+			if err := f.Truncate(pos); err != nil {
+				return err
+			}
+			if err := errors.Join(f.Truncate(mf.Size), sync(f)); err != nil {
+				return err
+			}
+			return mf.mapView(f, mf.Size, false)
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("store: cut %s at %d: %w", mf.Path, pos, err)
+	}
+	mf.SetPosition(pos)
+	return nil
+}
+
+// clearTail moves the end back to pos while the store runs; what was written behind it is zeroed, on the disk too.
+// Nobody may append or flush meanwhile.
+func (mf *File) clearTail(pos int64) error {
+	wrote := mf.WrotePosition.Load()
+	if pos >= wrote {
+		return nil
+	}
+	if err := mf.Reserve(wrote); err != nil { // a file of an earlier run is mapped read-only
+		return err
+	}
+	mf.WrotePosition.Store(pos)
+	mf.FlushedPosition.Store(min(pos, mf.FlushedPosition.Load()))
+	return mf.Zero(pos, wrote)
+}
+
+// flush makes everything written, or committed, so far durable and moves FlushedPosition. One flusher at a time.
+func (mf *File) flush() error {
+	from, to := mf.FlushedPosition.Load(), mf.ReadPosition()
+	if from >= to {
+		return nil
+	}
+	if err := mf.View.Load().Mapping.Sync(from, to-from); err != nil {
+		return fmt.Errorf("store: flush %s [%d,%d): %w", mf.Path, from, to, err)
+	}
+	mf.FlushedPosition.Store(to)
+	return nil
+}
+
+// dirtyPages counts the pages between the flushed and the readable position, as Java does.
+func (mf *File) dirtyPages() int64 {
+	return mf.ReadPosition()/vfs.PageSize - mf.FlushedPosition.Load()/vfs.PageSize
+}
+
+// Resident tells whether all of [pos, pos+n) is in memory. Unknown counts as resident: where the system cannot say,
+// assuming "cold" would send every read to the slow path.
+func (mf *File) Resident(pos, n int64) bool {
+	in, err := mf.View.Load().Mapping.Resident(pos, n)
+	return err != nil || in
+}
+
+// Populate faults the pages of [pos, pos+n) in for writing; those of the write buffer, if there is one: the system call
+// that commits makes the file's own.
+func (mf *File) Populate(pos, n int64) error {
+	if mf.Buffered {
+		if b := mf.buffer.Load(); b != nil {
+			return b.memory.Populate(pos, n)
+		}
+		return nil
+	}
+	return mf.View.Load().Mapping.Advise(pos, n, vfs.AdvisePopulateWrite)
+}
+
+// Prefetch faults the pages of [pos, pos+n) in for reading; it waits for the disk.
+func (mf *File) Prefetch(pos, n int64) error {
+	return mf.View.Load().Mapping.Advise(pos, n, vfs.AdvisePopulateRead)
+}
+
+// Destroy unlinks the file and drops the owner's reference; readers keep the bytes until they release theirs.
+func (mf *File) Destroy() error {
+	err := base.IgnoreNotExist(mf.FS.Remove(mf.Path))
+	mf.Release()
+	if err != nil {
+		return fmt.Errorf("store: delete %s: %w", mf.Path, err)
+	}
+	return nil
+}
+
+// Copy is copy from or to a mapping.
+func Copy(dst, src []byte) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	copy(dst, src)
+	return nil
+}
+
+// ZeroPage tells that the rest of a page, and a page more, is zero.
+func ZeroPage(mf *File, pos int64) bool {
+	end := min((pos/vfs.PageSize+2)*vfs.PageSize, mf.Size)
+	return LastNonZero(mf.Data()[pos:end]) == 0
+}

@@ -1,0 +1,118 @@
+package mapped
+
+import (
+	"bytes"
+	"path"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+	"skylark/store/internal/testutil"
+)
+
+// waitUnmapped waits for the unmapping goroutines of released files.
+func waitUnmapped(t *testing.T, live *atomic.Int64, want int64) {
+	t.Helper()
+	require.Eventually(t, func() bool { return live.Load() == want }, testutil.Wait, testutil.Tick)
+}
+
+func TestMappedFileAppend(t *testing.T) {
+	f := func(fs vfs.FS, dir string, size int64, reserve bool) {
+		t.Helper()
+		var live atomic.Int64
+		mf, err := CreateMappedFile(fs, path.Join(dir, "00000000000000000000"), 0, size, reserve, &live)
+		require.NoError(t, err)
+		record := bytes.Repeat([]byte{7}, 1000)
+		n := int64(0)
+		for ; n+1000 <= size; n += 1000 {
+			require.NoError(t, mf.Append(record))
+		}
+		require.Equal(t, n, mf.WrotePosition.Load())
+		require.ErrorIs(t, mf.Append(record), errFileFull)
+		require.NoError(t, mf.Append(record[:size-n]))
+		require.True(t, mf.Full())
+
+		b, ok := mf.Slice(1000, 500)
+		require.True(t, ok)
+		require.Equal(t, record[:500], b)
+		_, ok = mf.Slice(size-10, 11)
+		require.False(t, ok, "behind the end")
+		require.NoError(t, mf.flush())
+		require.Equal(t, size, mf.FlushedPosition.Load())
+
+		// The reader keeps the bytes when the file is deleted.
+		require.NoError(t, mf.Destroy())
+		_, err = fs.Stat(mf.Path)
+		require.ErrorIs(t, err, syscall.ENOENT)
+		require.Equal(t, record[:500], b)
+		mf.Release()
+		require.False(t, mf.Acquire())
+		waitUnmapped(t, &live, 0)
+	}
+	f(vfs.NewMem(), "/", 5000, true)
+	f(vfs.NewMem(), "/", 5000, false)
+	f(vfs.NewMem(), "/", 3*firstReserveBytes, false)
+	f(vfs.OS, t.TempDir(), 5000, true)
+	f(vfs.OS, t.TempDir(), 20*firstReserveBytes, false)
+}
+
+func TestMappedFileDiskFull(t *testing.T) {
+	var live atomic.Int64
+	fs := vfs.NewMemWith(vfs.MemOptions{LimitBytes: 100 << 10})
+	_, err := CreateMappedFile(fs, "/0", 0, 200<<10, true, &live)
+	require.ErrorIs(t, err, syscall.ENOSPC)
+	names, err := fs.List("/")
+	require.NoError(t, err)
+	require.Empty(t, names, "nothing may stay behind")
+
+	// A sparse file is made, and fails when it needs blocks, not by a signal.
+	mf, err := CreateMappedFile(fs, "/0", 0, 200<<10, false, &live)
+	require.NoError(t, err)
+	require.NoError(t, mf.Append(make([]byte, firstReserveBytes)))
+	require.ErrorIs(t, mf.Append([]byte{1}), syscall.ENOSPC)
+	require.EqualValues(t, firstReserveBytes, mf.WrotePosition.Load())
+	fs.SetLimit(0)
+	require.NoError(t, mf.Append([]byte{1}))
+	mf.Release()
+	waitUnmapped(t, &live, 0)
+}
+
+func TestMappedFileCut(t *testing.T) {
+	f := func(fs vfs.FS, dir string) {
+		t.Helper()
+		var live atomic.Int64
+		mf, err := CreateMappedFile(fs, path.Join(dir, "0"), 0, 10000, true, &live)
+		require.NoError(t, err)
+		require.NoError(t, mf.Append(bytes.Repeat([]byte{9}, 9000)))
+		require.NoError(t, mf.flush())
+		require.NoError(t, mf.cut(5000))
+		require.EqualValues(t, 5000, mf.WrotePosition.Load())
+		require.Equal(t, bytes.Repeat([]byte{9}, 5000), mf.Data()[:5000])
+		require.Equal(t, make([]byte, 5000), mf.Data()[5000:])
+		require.NoError(t, mf.Append([]byte{1, 2, 3}))
+		require.NoError(t, mf.flush())
+		require.NoError(t, mf.clearTail(4000))
+		require.Equal(t, make([]byte, 6000), mf.Data()[4000:])
+		mf.Release()
+		waitUnmapped(t, &live, 0)
+	}
+	f(vfs.NewMem(), "/")
+	f(vfs.OS, t.TempDir())
+}
+
+func TestMappedFileAppendAllocatesNothing(t *testing.T) {
+	var live atomic.Int64
+	mf, err := CreateMappedFile(vfs.NewMem(), "/0", 0, 1<<20, true, &live)
+	require.NoError(t, err)
+	record := make([]byte, 100)
+	require.Zero(t, testing.AllocsPerRun(1000, func() {
+		if err := mf.Append(record); err != nil {
+			t.Error(err)
+		}
+	}))
+	mf.Release()
+	waitUnmapped(t, &live, 0)
+}

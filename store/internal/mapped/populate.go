@@ -1,0 +1,63 @@
+package mapped
+
+import (
+	"log/slog"
+
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+)
+
+// PopulateChunk is what one madvise call faults in; 1 MiB takes about half a millisecond.
+const PopulateChunk = 1 << 20
+
+// PrepareAhead makes the pages up to end ready for the writer and, when puts wait for flushes, the blocks ready for
+// those. fast: the log grows fast, see PopulateAhead.
+func PrepareAhead(mf *File, end int64, fast bool, o *base.Settings) {
+	if o.SyncFlush && !o.NoPrewrite {
+		Prewrite(mf, end, o.Log)
+	}
+	PopulateAhead(mf, end, fast, o.Log)
+}
+
+// PopulateAhead faults pages in up to end. A refusal is no error: the writer then meets the faults itself.
+//
+// A page fault in a part of the file that has no pages yet would have the kernel make as many as the device's
+// read_ahead_kb says and clear them, up to 8 MiB and 10 ms in one go, in which nobody else gets the core. So a log file has
+// no read-ahead (StartZeros). With fast, zeros are written before the faults, zeroPiece at a time: the page cache takes
+// them in folios of that size, no page is cleared only to be overwritten, and nothing takes longer than half a millisecond.
+// A folio goes to the disk whole each time some of it was flushed and more is put into it, which counts only where little
+// is put: then single pages are brought in, PopulateChunk at a time.
+func PopulateAhead(mf *File, end int64, fast bool, log *slog.Logger) {
+	for fast && mf.zeroAhead(end, log) {
+	}
+	for {
+		from := mf.Populated.Load()
+		if from >= end {
+			return
+		}
+		n := min(end-from, PopulateChunk)
+		mf.fault(from, n, log)
+		mf.Populated.CompareAndSwap(from, from+n)
+	}
+}
+
+func (mf *File) fault(from, n int64, log *slog.Logger) {
+	if err := mf.Populate(from, n); err != nil {
+		log.Debug("pages not populated", "file", mf.Path, "err", err)
+	}
+}
+
+// Prewrite puts the zeros of [mf.prewritten, end) on the disk, without touching what was written there meanwhile. A block
+// that was only reserved changes its state with its first bytes, and a flush then waits for a commit of the file system's
+// journal; one that has been written before needs none. Measured with groups of 32 records of 1.2 KiB: median flush
+// 293 µs instead of 420, 72 µs of CPU instead of 93.
+func Prewrite(mf *File, end int64, log *slog.Logger) {
+	from := mf.prewritten.Load()
+	if from >= end {
+		return
+	}
+	if err := mf.withFile(func(f vfs.File) error { return f.Prewrite(from, end-from) }); err != nil {
+		log.Warn("blocks of a commit log file not written ahead", "file", mf.Path, "err", err)
+	}
+	mf.prewritten.CompareAndSwap(from, end)
+}

@@ -1,0 +1,89 @@
+package mapped
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"sync/atomic"
+
+	"skylark/internal/vfs"
+)
+
+// Zero clears [from, to) behind the end of a file, on the disk too.
+func (mf *File) Zero(from, to int64) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	if from >= to {
+		return nil
+	}
+	if err := mf.Reserve(to); err != nil { // a file of an earlier run is mapped read-only
+		return err
+	}
+	v := mf.View.Load()
+	clear(v.bytes[from:to])
+	if err := v.Mapping.Sync(from, to-from); err != nil {
+		return fmt.Errorf("store: clear %s from %d: %w", mf.Path, from, err)
+	}
+	return nil
+}
+
+// ReplaceEnd makes offset the end of the queue while it is read. The file in which it lies is copied up to there and takes
+// the place of the old one by its name, so that nobody sees bytes change; later files go, the last first: a crash in
+// between leaves a whole, longer log. The caller holds FlushMu and CommitMu.
+func (q *FileQueue) ReplaceEnd(offset int64, all bool) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	files := q.List()
+	n := len(files)
+	for n > 0 && (all || files[n-1].FileFrom >= offset) {
+		n--
+		q.files.Store(new(append([]*File(nil), files[:n]...)))
+		if err := files[n].Destroy(); err != nil {
+			return err
+		}
+	}
+	keep := append([]*File(nil), files[:n]...)
+	if n > 0 && keep[n-1].Contains(offset) {
+		old := keep[n-1]
+		fresh, err := old.copyTo(offset-old.FileFrom, &q.Live)
+		if err != nil {
+			return err
+		}
+		keep[n-1] = fresh
+		q.files.Store(&keep)
+		old.Release()
+	}
+	if n > 0 {
+		q.commitFrom = keep[n-1].FileFrom
+	}
+	q.CommittedWhere.Store(offset)
+	q.FlushedWhere.Store(min(offset, q.FlushedWhere.Load()))
+	if n == 0 {
+		q.FlushedWhere.Store(0)
+		q.CommittedWhere.Store(0)
+		q.commitFrom = 0 // the next file may lie before those that are gone
+	}
+	return q.FS.SyncDir(q.Dir)
+}
+
+// copyTo makes a file with the first pos bytes of mf and puts it in its place. All of it is durable but the name.
+func (mf *File) copyTo(pos int64, live *atomic.Int64) (*File, error) {
+	dir, name := path.Split(mf.Path)
+	temporary := path.Join(dir, "new."+name)
+	fresh, err := CreateMappedFile(mf.FS, temporary, mf.FileFrom, mf.Size, true, live)
+	if err != nil {
+		return nil, err
+	}
+	if err = Copy(fresh.Data()[:pos], mf.Data()[:pos]); err == nil {
+		err = fresh.View.Load().Mapping.Sync(0, max(pos, 1))
+	}
+	if err == nil {
+		err = mf.FS.Rename(temporary, mf.Path)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("store: copy of %s up to %d: %w", mf.Path, pos, err), fresh.Destroy())
+	}
+	fresh.Path = mf.Path
+	fresh.SetPosition(pos)
+	fresh.StoreTimestamp.Store(mf.StoreTimestamp.Load())
+	return fresh, nil
+}

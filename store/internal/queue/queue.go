@@ -1,0 +1,157 @@
+package queue
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"skylark/codec"
+	"skylark/store/internal/base"
+	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/record"
+)
+
+// Store holds the queues of all topics. Lookups take no lock and allocate nothing.
+//
+// Its lock is held by whoever writes entries or takes them away: for one run of the dispatch, a cut or a repair. It comes
+// before the put lock of the log. Methods take it themselves unless they say that the caller holds it.
+type Store interface {
+	Finder
+	Writer
+	Lifecycle
+}
+
+// Finder finds and makes queues.
+type Finder interface {
+	// Lookup returns nil if the queue does not exist.
+	Lookup(topic string, queueID int32) Queue
+	// Open makes a missing queue, without I/O. The topic must pass base.IsTopicDirName.
+	Open(topic string, queueID int32) Queue
+	// LightQueue is open for a light queue. Errors: ErrLightName, ErrLightLimit.
+	LightQueue(name string) (Queue, error)
+	// Counters returns nil if the topic has no queues.
+	Counters(topic string) TopicCounters
+	// Topics are sorted, and so are QueueIDs.
+	Topics() []string
+	QueueIDs(topic string) []int32
+	LightQueues() int
+	// Deletions maps each deleted topic to the end of the log at its last deletion. It must not be changed.
+	Deletions() map[string]codec.PhyOffset
+}
+
+// TopicCounters finds Head.next of a topic's queues faster than lookup; nil if a queue does not exist.
+type TopicCounters interface {
+	Counter(queueID int32) *atomic.Int64
+}
+
+// Writer changes queues.
+type Writer interface {
+	sync.Locker
+	TryLock() bool
+	// Version changes, under the lock, whenever entries or records go away or are overwritten.
+	Version() *atomic.Uint64
+
+	// Add gives a consumable record its entries; doing so twice is harmless. added, unless nil, hears of each. Without
+	// mayWait it touches only memory, and answers base.ErrWouldWait if that is not enough. The caller holds the lock.
+	Add(d *record.Dispatch, mayWait bool, added AddedFunc) error
+	// Cut drops the entries of records behind p; if p is negative, all queues. The caller holds the lock.
+	Cut(p codec.PhyOffset) error
+	// ResumeNumbering has a former slave number messages behind all in its log, also those without entries yet.
+	ResumeNumbering(dispatched func() codec.PhyOffset) error
+
+	// DeleteTopic, DeleteBefore and LimitDeletions are durable when they return; see MessageStore.DeleteTopic,
+	// DeleteTopicBefore and LimitDeletions.
+	DeleteTopic(topic string) (hadQueues bool, err error)
+	DeleteBefore(topic string, end codec.PhyOffset) error
+	LimitDeletions() error
+	// Expire drops entries that point before the log, and returns the files that it has deleted.
+	Expire() []string
+	// CleanExpired is MessageStore.CleanExpiredConsumeQueues.
+	CleanExpired(keep func(topic string) bool) (expired int, err error)
+}
+
+// AddedFunc hears that the entry of a queue offset can be read.
+type AddedFunc func(q *Head, offset int64)
+
+// Lifecycle opens, flushes and closes the queues.
+type Lifecycle interface {
+	// Restore loads the queues and brings them in line with the log, which has been recovered.
+	Restore(r Recovery) (Recovered, error)
+	// FlushPages flushes the queues that have so many dirty pages.
+	FlushPages(leastPages int) error
+	// FlushAll makes every entry durable; the last one is of a record stored at dispatchedMillis. Unless urgent it leaves
+	// the disk to the log.
+	FlushAll(dispatchedMillis int64, urgent bool) error
+	// SaveMarks records, durably, what has been flushed.
+	SaveMarks() error
+	Close()
+}
+
+// Recovery is what the recovery of the log has found.
+type Recovery struct {
+	Clean   bool // the last run flushed everything
+	Foreign bool // Java's broker was the last one here
+	Rebuild bool // the queues were removed on purpose
+	// Inspected is where the checked part of the log begins. After a crash its entries may be torn.
+	Inspected codec.PhyOffset
+	// LostEnds are the ends of queues whose last records are in missing files.
+	LostEnds map[base.QueueKey]checkpoint.QueueMark
+	// RepairLog buries the damage in an earlier part of the log. It must be called before that is walked.
+	RepairLog func(from, to int64) error
+}
+
+// Recovered says how far the queues reach after recovery.
+type Recovered struct {
+	End            codec.PhyOffset // every record before it has its entry
+	StoreTimestamp int64           // of the last one of them, 0 = unknown; ms
+	Withheld       bool            // the records behind end wait for their confirmation
+	// The last record of the log, shown or not; the timestamp is 0 without one.
+	LastAt        codec.PhyOffset
+	LastTimestamp int64
+	// MarksMoved tells that SaveMarks must be called before anything is put.
+	MarksMoved bool
+}
+
+// Queue maps the offsets of one queue to records of the log (Java ConsumeQueue). Its entries have indexes, which are
+// the queue offsets unless it is a batch queue. Methods may wait for the disk unless they say otherwise.
+type Queue interface {
+	// Info and bounds, the offsets that can be consumed, do not wait.
+	Info() *Head
+	Bounds() (minOffset, maxOffset int64)
+	// Read fills c with up to n entries from the one that holds a queue offset on. It waits only if c may, and allocates
+	// nothing.
+	Read(c *Cursor, offset int64, n int) ReadStatus
+	// EntryOf is the entry that holds a queue offset.
+	EntryOf(offset int64) (Ref, bool)
+	// UnitAt is the unit at an address that stands in place of a tags code.
+	UnitAt(address int64) (Unit, bool)
+	// SearchOffset is the first offset whose entry satisfies reached, which must stay true once it is true, or the end.
+	// With before it is the offset of the entry before that one, if there is one.
+	SearchOffset(reached func(e Ref) bool, before bool) int64
+
+	// Indexes are those of the stored entries, expired ones included.
+	Indexes() base.Range
+	// At is the entry of an index, zeros if it cannot be read.
+	At(index int64) Entry
+	// Overwrite replaces entries, given in ascending order, durably. The caller holds the lock of the Store.
+	Overwrite(patches []Patch) error
+}
+
+// Head is what every queue keeps in memory.
+type Head struct {
+	base.QueueKey
+	Kind base.QueueKind
+	// Next is the queue offset of the next message put. It is read and moved under the put lock.
+	Next atomic.Int64
+	// Shifted tells that a repair found intact records at other offsets than they name, as Java's broker can leave them.
+	Shifted atomic.Bool
+}
+
+// ErrLightName answers a light queue that cannot have files.
+var ErrLightName = errors.New("store: a light queue's name cannot be that of a directory")
+
+// ErrLightLimit answers a message that would make too many light queues.
+var ErrLightLimit = errors.New("store: too many light queues")
+
+// ErrTopicName answers a record whose topic cannot have a queue.
+var ErrTopicName = errors.New("store: topic cannot be the name of a directory")

@@ -1,0 +1,149 @@
+package queuefile
+
+import (
+	"errors"
+	"fmt"
+
+	"skylark/codec"
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
+)
+
+func (t *Table) Add(d *record.Dispatch, mayWait bool, added queue.AddedFunc) error {
+	cq, err := t.putTo(d.Topic, d.QueueID, int64(d.QueueOffset), d, mayWait)
+	if err == nil && t.o.LightDispatch() {
+		err = t.putLight(d, mayWait, added)
+	}
+	switch {
+	case err == nil:
+		if cq != nil && added != nil {
+			added(&cq.Head, int64(d.QueueOffset))
+		}
+	case errors.Is(err, errQueueOrder) || errors.Is(err, queue.ErrTopicName):
+		t.log.Error("record left out of its queue", "phyOffset", d.PhyOffset, "err", err)
+		return nil
+	}
+	return err
+}
+
+// putTo adds a record to one queue, as the message of queue offset q.
+func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, mayWait bool,
+) (*Queue, error) {
+	cq := t.findBytes(topic, queueID)
+	if deleted := t.deleted.all(); len(deleted) > 0 && d.PhyOffset < deleted[string(topic)] {
+		return nil, nil
+	}
+	if !mayWait && (cq == nil || !cq.appendsAtOnce(q) || cq.Ext != nil && !cq.Ext.appendsAtOnce(t.unitBytes())) {
+		return nil, base.ErrWouldWait
+	}
+	if cq == nil {
+		if !base.IsTopicDirName(string(topic)) || queueID < 0 {
+			return nil, fmt.Errorf("%w: %q queue %d", queue.ErrTopicName, topic, queueID)
+		}
+		cq = t.findOrCreate(string(topic), queueID)
+	}
+	if _, end := cq.Bounds(); t.recovering && (cq.damaged || q > end) {
+		cq.damaged = true
+		return cq, nil
+	}
+	if q == 0 && cq.MaxOffset.Load() > 0 { // the queue may be emptied
+		t.generation.Add(1)
+	}
+	if cq.batch != nil {
+		e := queue.EntryFor(d)
+		return cq, cq.appendBatch(&e)
+	}
+	e := queue.Ref{PhyOffset: int64(d.PhyOffset), Size: int32(d.Size), TagsCode: d.TagsCode}
+	if cq.Ext != nil && len(topic) == len(d.Topic) && &topic[0] == &d.Topic[0] { // light queues have no units, as in Java
+		return cq, t.appendWithUnit(cq, e, d)
+	}
+	return cq, cq.append(e, q)
+}
+
+// LightQueue finds or makes a light queue.
+func (t *Table) LightQueue(name string) (queue.Queue, error) {
+	if cq := t.Find(name, record.LightQueueID); cq != nil {
+		return cq, nil
+	}
+	if !base.IsTopicDirName(name) {
+		return nil, fmt.Errorf("%w: %q", queue.ErrLightName, name)
+	}
+	if n, limit := t.lightTopics.Load(), t.o.MaxLmqConsumeQueueNum(); n >= int64(limit) {
+		return nil, fmt.Errorf("%w: there are %d, maxLmqConsumeQueueNum is %d", queue.ErrLightLimit, n, limit)
+	}
+	return t.findOrCreate(name, record.LightQueueID), nil
+}
+
+// putLight gives a record its entries in light queues (Java ConsumeQueue.multiDispatchLmqQueue). The caller holds writeMu
+// and has written the entry of the record's own queue. Without mayWait it may end with base.ErrWouldWait half-way; to
+// be called again does no harm.
+func (t *Table) putLight(d *record.Dispatch, mayWait bool, added queue.AddedFunc) error {
+	l := d.LightEntries()
+	for l.Next() {
+		name, q := l.Name, l.Offset
+		cq, err := t.putTo(name, record.LightQueueID, q, d, mayWait)
+		switch {
+		case errors.Is(err, errQueueOrder):
+			t.log.Error("record left out of a light queue", "topic", string(name), "phyOffset", d.PhyOffset, "err", err)
+		case err != nil:
+			return err
+		case cq != nil && added != nil:
+			added(&cq.Head, q)
+		}
+	}
+	return nil
+}
+
+func (t *Table) ResumeNumbering(dispatched func() codec.PhyOffset) (err error) {
+	t.writeMu.Lock()
+	defer t.writeMu.Unlock()
+	t.stopPuts(func() {
+		for _, cq := range t.All() {
+			_, end := cq.Bounds()
+			cq.Next.Store(end)
+		}
+		err = t.numberOn(dispatched())
+	})
+	return err
+}
+
+// numberOn has the queues go on behind the records from an offset on, which have no entries yet because they are not
+// confirmed: the messages of a new master must not get their queue offsets. The caller holds writeMu and has stopped puts.
+func (t *Table) numberOn(from codec.PhyOffset) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	end := t.cl.WroteEnd()
+	w := t.cl.WalkFrom(from)
+	defer w.Release()
+	var d record.Dispatch
+	for {
+		ok, err := w.Next(end, &d)
+		if base.IsCorrupt(err) {
+			continue
+		}
+		if err != nil || !ok {
+			return err
+		}
+		if !d.Consumable() {
+			continue
+		}
+		t.numberBehind(&d, d.Topic, d.QueueID, int64(d.QueueOffset)+int64(record.InnerCount(d.Properties)))
+		if !t.o.LightDispatch() {
+			continue
+		}
+		for l := d.LightEntries(); l.Next(); {
+			t.numberBehind(&d, l.Name, record.LightQueueID, l.Offset+1)
+		}
+	}
+}
+
+// numberBehind makes next the least offset of the next message of a queue.
+func (t *Table) numberBehind(d *record.Dispatch, topic []byte, queueID int32, next int64) {
+	before, deleted := t.deleted.all()[string(topic)]
+	if deleted && d.PhyOffset < before || !base.IsTopicDirName(string(topic)) || queueID < 0 {
+		return
+	}
+	cq := t.findOrCreate(string(topic), queueID)
+	cq.Next.Store(max(next, cq.Next.Load()))
+}

@@ -1,0 +1,122 @@
+package queuefile
+
+import (
+	"sync/atomic"
+
+	"skylark/store/internal/queue"
+)
+
+// batchRange are the queue offsets of a queue of the kind BatchCQ: [min, max) can be consumed. The MinOffset and MaxOffset
+// of its Queue, and of its mark, count entries. Offsets of which there is no message leave no trace but the next
+// base.
+type batchRange struct {
+	min, max atomic.Int64
+	// from is where the numbering goes on when there is no entry.
+	from int64
+}
+
+// Bounds are the offsets of the queue that can be consumed.
+func (cq *Queue) Bounds() (minOffset, maxOffset int64) {
+	if b := cq.batch; b != nil {
+		return b.min.Load(), b.max.Load()
+	}
+	return cq.MinOffset.Load(), cq.MaxOffset.Load()
+}
+
+// renumber makes the range that of the entries, after these have changed other than by an append.
+func (cq *Queue) renumber() {
+	b := cq.batch
+	if b == nil {
+		return
+	}
+	from, to := cq.MinOffset.Load(), cq.MaxOffset.Load()
+	end := b.from
+	if last, ok := cq.batchEntry(to - 1); ok {
+		end = last.Next()
+	}
+	start := end
+	if first, ok := cq.batchEntry(from); ok && from < to {
+		start = min(max(first.Base, 0), end)
+	}
+	b.min.Store(start)
+	b.max.Store(end)
+}
+
+// queue.Entry reads the i-th entry; false when it is not there. It may wait for the disk.
+func (cq *Queue) batchEntry(i int64) (queue.Entry, bool) {
+	var b [queue.EntryBytes]byte
+	ok := cq.readEntry(i, b[:])
+	return queue.DecodeEntry(b[:]), ok
+}
+
+// position is the index of the entry that holds the message at a queue offset, or of the first behind it; the number of
+// entries if there is none. It may wait for the disk.
+func (cq *Queue) position(q int64) int64 {
+	from, to := max(cq.MinOffset.Load(), cq.firstStored()), cq.MaxOffset.Load()
+	for from < to {
+		mid := from + (to-from)/2
+		// An entry that vanishes meanwhile is one of the oldest.
+		if e, ok := cq.batchEntry(mid); !ok || e.Next() <= q {
+			from = mid + 1
+		} else {
+			to = mid
+		}
+	}
+	return to
+}
+
+// EntryOf is the entry of the message at a queue offset, false when there is none. It may wait for the disk.
+func (cq *Queue) EntryOf(q int64) (queue.Ref, bool) {
+	if cq.batch == nil {
+		return cq.Entry(q)
+	}
+	e, ok := cq.batchEntry(cq.position(q))
+	return e.Ref, ok && e.Base <= q
+}
+
+// offsetAt is the queue offset of the first message of the i-th entry; behind the last one the end of the queue.
+func (cq *Queue) offsetAt(i int64) int64 {
+	if cq.batch == nil {
+		return i
+	}
+	if e, ok := cq.batchEntry(i); ok && i < cq.MaxOffset.Load() {
+		return e.Base
+	}
+	return cq.batch.max.Load()
+}
+
+// appendBatch adds the entry of a record. As with Queue.append one that is there already changes nothing, a base of
+// 0 in a queue that has entries means that the topic was made anew, and any other base before the end is errQueueOrder. A
+// base beyond the end is taken.
+func (cq *Queue) appendBatch(e *queue.Entry) error {
+	b := cq.batch
+	if e.End() <= cq.MaxPhy.Load() {
+		return nil
+	}
+	if end := b.max.Load(); e.Base < end {
+		if e.Base != 0 {
+			return orderError(cq, e.Base, end)
+		}
+		if err := cq.reset(); err != nil {
+			return err
+		}
+	}
+	i := cq.MaxOffset.Load()
+	var unit [queue.EntryBytes]byte
+	e.Put(unit[:])
+	if err := cq.write(i, unit[:]); err != nil {
+		return err
+	}
+	if b.min.Load() == b.max.Load() {
+		b.min.Store(e.Base)
+	}
+	cq.MaxPhy.Store(e.End())
+	cq.MaxOffset.Store(i + 1)
+	b.max.Store(e.Next())
+	return nil
+}
+
+// appendsBatchAtOnce is appendsAtOnce for a queue of the kind BatchCQ.
+func (cq *Queue) appendsBatchAtOnce(base int64) bool {
+	return base == cq.batch.max.Load() && (cq.MaxOffset.Load()+2)*queue.EntryBytes <= cq.readyTo
+}

@@ -1,0 +1,103 @@
+package queuefile
+
+import (
+	"errors"
+	"maps"
+	"sync/atomic"
+
+	"skylark/codec"
+)
+
+// deletedTopics maps each deleted topic to the end of the log at its last deletion. Records of the topic below that offset
+// must never reach a queue again. Readers take no lock; writers hold Table.writeMu and replace the map.
+type deletedTopics struct {
+	table atomic.Pointer[map[string]codec.PhyOffset]
+}
+
+// all returns the current map, which must not be changed.
+func (d *deletedTopics) all() map[string]codec.PhyOffset {
+	if table := d.table.Load(); table != nil {
+		return *table
+	}
+	return nil
+}
+
+func (d *deletedTopics) replace(table map[string]codec.PhyOffset) { d.table.Store(&table) }
+
+func (d *deletedTopics) set(topic string, before codec.PhyOffset) {
+	table := make(map[string]codec.PhyOffset, len(d.all())+1)
+	maps.Copy(table, d.all())
+	table[topic] = before
+	d.replace(table)
+}
+
+// limitTo lowers the offsets to end, where the log was cut: what is written there next belongs to living topics.
+func (d *deletedTopics) limitTo(end codec.PhyOffset) (changed bool) {
+	table := maps.Clone(d.all())
+	for topic, before := range table {
+		table[topic], changed = min(before, end), changed || before > end
+	}
+	d.replace(table)
+	return changed
+}
+
+// expire forgets the topics that have no record left in a log that begins at start.
+func (d *deletedTopics) expire(start codec.PhyOffset) {
+	table := maps.Clone(d.all())
+	maps.DeleteFunc(table, func(_ string, before codec.PhyOffset) bool { return before <= start })
+	d.replace(table)
+}
+
+// detachBefore empties the queues of a topic that have no record behind end. The others were emptied when the first
+// record of the new topic, with queue offset 0, reached them.
+func (t *Table) detachBefore(topic string, end codec.PhyOffset) (trash string, err error) {
+	t.writeMu.Lock()
+	defer t.writeMu.Unlock()
+	defer t.generation.Add(1)
+	t.deleted.set(topic, end)
+	tq := t.topic(topic)
+	if tq == nil {
+		return "", nil
+	}
+	var old []*Queue
+	whole := false
+	t.stopPuts(func() {
+		for _, cq := range tq.list() {
+			_, next := cq.Bounds()
+			if cq.MaxPhy.Load() <= int64(end) && (t.cl.Following.Load() || cq.Next.Load() == next) {
+				cq.Next.Store(0)
+				old = append(old, cq)
+			}
+		}
+		if whole = len(old) == len(tq.list()); whole {
+			t.forget(topic)
+		}
+	})
+	if whole {
+		return t.moveToTrash(tq)
+	}
+	for _, cq := range old {
+		err = errors.Join(err, cq.reset())
+	}
+	return "", err
+}
+
+func (t *Table) Deletions() map[string]codec.PhyOffset { return t.deleted.all() }
+
+func (t *Table) DeleteBefore(topic string, end codec.PhyOffset) error {
+	trash, err := t.detachBefore(topic, end)
+	if err != nil {
+		return err
+	}
+	return t.finishDeletion(trash)
+}
+
+func (t *Table) LimitDeletions() error {
+	t.writeMu.Lock()
+	changed := t.deleted.limitTo(t.cl.WroteEnd())
+	t.writeMu.Unlock()
+	if !changed {
+		return nil
+	}
+	return t.SaveMarks()
+}

@@ -1,0 +1,126 @@
+package queuefile
+
+import (
+	"errors"
+	"maps"
+	"math"
+
+	"skylark/codec"
+	"skylark/store/internal/base"
+	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
+)
+
+// Restore gives every record that consumers may see (confirmScan) its entry. After a crash the queues first drop what they
+// have of the inspected part. A queue that lacks more, down to a deleted tree, is filled by a walk from its first missing
+// entry on.
+func (t *Table) Restore(r queue.Recovery) (none queue.Recovered, err error) {
+	t.foreign = r.Foreign
+	if err := t.load(); err != nil {
+		return none, err
+	}
+	maxPhy, err := t.recover(r.Clean)
+	if err != nil {
+		return none, err
+	}
+	if t.cl.Files.Last() == nil { // a new store, or a slave that has dropped its log
+		return none, errors.Join(t.destroy(), t.rebuild(false, 0))
+	}
+	checked := r.Inspected
+	t.repairLog = func(from codec.PhyOffset) error {
+		to := checked
+		checked = min(from, checked)
+		return r.RepairLog(int64(from), int64(to))
+	}
+	shown, err := t.dispatchEnd(r, maxPhy)
+	if err != nil {
+		return none, err
+	}
+	marks := make(map[base.QueueKey]checkpoint.QueueMark)
+	maps.Copy(marks, r.LostEnds)
+	for k, mark := range t.loaded.Queues {
+		if mark.MaxOffset >= marks[k].MaxOffset {
+			marks[k] = mark
+		}
+	}
+	t.loaded.Queues = marks
+	if err = t.rebuild(r.Clean, shown.End); err == nil && len(r.LostEnds) > 0 {
+		err = t.flush(manyWorkers()) // the log cannot tell those ends again
+	}
+	shown.MarksMoved = t.marksMoved.Swap(false) || len(r.LostEnds) > 0
+	return shown, err
+}
+
+// dispatchEnd dispatches the end of the log. The queues have it up to maxPhy.
+func (t *Table) dispatchEnd(r queue.Recovery, maxPhy codec.PhyOffset) (none queue.Recovered, err error) {
+	scan := confirmScan{Recovered: queue.Recovered{End: r.Inspected}, dispatch: t.dispatch, to: math.MaxInt64}
+	if t.o.ConfirmedOnly {
+		scan.to = max(maxPhy, codec.PhyOffset(t.checkpoint.ConfirmPhyOffset.Load()))
+	}
+	if r.Clean || r.Rebuild {
+		scan.from, scan.End = maxPhy, max(min(r.Inspected, maxPhy), t.cl.MinOffset())
+	} else if err := t.truncate(r.Inspected); err != nil {
+		return none, err
+	}
+	if err := t.replay(scan.End, t.cl.MaxOffset(), scan.record); err != nil {
+		return none, err
+	}
+	if !scan.Withheld {
+		scan.End = t.cl.MaxOffset()
+	}
+	return scan.Recovered, t.truncate(scan.End)
+}
+
+// replay calls f with the records of [from, end), after it has had their damage dealt with.
+func (t *Table) replay(from, end codec.PhyOffset, f func(d *record.Dispatch) error) error {
+	log := commitlog.NewReader(t.o, false)
+	if from = max(from, t.cl.MinOffset()); from < end && !log.Intact(int64(from)) {
+		from = codec.PhyOffset(log.Files.FileStart(int64(from))) // it may come from a damaged entry
+	}
+	log.Files.Close()
+	if err := t.repairLog(from); err != nil {
+		return err
+	}
+	w := t.cl.WalkFrom(from)
+	defer w.Release()
+	var d record.Dispatch
+	for {
+		ok, err := w.Next(end, &d)
+		if err != nil || !ok {
+			return err
+		}
+		d.SetTagsCode(t.o)
+		if err := f(&d); err != nil {
+			return err
+		}
+	}
+}
+
+// confirmScan dispatches of the records that recovery finds those that consumers saw before, and no others
+// (Options.ConfirmedOnly; Java recoverNormally and recoverAbnormally in controller mode). A replica does not know by itself
+// what of the end of its log is confirmed: its master may cut it.
+//
+// What they saw is what the checkpoint says (ConfirmPhyOffset, as in Java), at most a second or two old after a crash, or
+// what the queues have on the disk, if that is more: an entry is made of what is confirmed only. Java keeps those entries
+// as well.
+type confirmScan struct {
+	queue.Recovered
+	dispatch func(d *record.Dispatch) error
+	to       codec.PhyOffset // what may be shown
+	from     codec.PhyOffset // records before it have their entries, or belong to deleted topics
+}
+
+func (c *confirmScan) record(d *record.Dispatch) error {
+	end := d.PhyOffset + codec.PhyOffset(d.Size)
+	c.LastAt, c.LastTimestamp = d.PhyOffset, d.StoreTimestamp
+	if c.Withheld = c.Withheld || end > c.to; c.Withheld {
+		return nil
+	}
+	c.End, c.StoreTimestamp = end, d.StoreTimestamp
+	if d.PhyOffset < c.from {
+		return nil
+	}
+	return c.dispatch(d)
+}

@@ -1,0 +1,94 @@
+package record
+
+import (
+	"encoding/binary"
+	"strconv"
+
+	"skylark/codec"
+	"skylark/store/internal/base"
+)
+
+// Dispatch is what ConsumeQueues, index and consumers need to know of a record (Java DispatchRequest). The slices
+// alias the CommitLog.
+type Dispatch struct {
+	Topic          []byte
+	QueueID        int32
+	QueueOffset    codec.QueueOffset
+	PhyOffset      codec.PhyOffset
+	Size           int
+	TagsCode       int64
+	StoreTimestamp int64
+	SysFlag        int32
+	Properties     []byte
+	// Lost tells that it is a tombstone which keeps the place of a message in its queue.
+	Lost bool
+}
+
+// Consumable tells that consumers see the record: half messages and rollbacks stay out of the ConsumeQueues.
+func (d *Dispatch) Consumable() bool {
+	state := d.SysFlag & codec.SysFlagTransactionMask
+	return state == codec.SysFlagTransactionNone || state == codec.SysFlagTransactionCommit || d.Lost
+}
+
+// Indexed tells that its keys go into the index; half messages do.
+func (d *Dispatch) Indexed() bool {
+	return d.SysFlag&codec.SysFlagTransactionMask != codec.SysFlagTransactionRollback
+}
+
+// Read is fill of a plain record at the start of b, without parsing what nobody behind the log asks for: a third of the
+// time. false: it is another kind of record, or none; nothing is known of it then.
+func (d *Dispatch) Read(b []byte, p codec.PhyOffset) bool {
+	topicAt, propertiesAt, size, ok := Plain(b)
+	be := binary.BigEndian
+	if !ok || be.Uint32(b[FlagAt:]) == TombstoneFlag {
+		return false
+	}
+	*d = Dispatch{
+		Topic:          b[topicAt : propertiesAt-2 : propertiesAt-2],
+		QueueID:        int32(be.Uint32(b[QueueIDAt:])),
+		QueueOffset:    codec.QueueOffset(be.Uint64(b[QueueOffsetAt:])),
+		PhyOffset:      p,
+		Size:           size,
+		StoreTimestamp: int64(be.Uint64(b[recordStoreTimestampAt:])),
+		SysFlag:        int32(be.Uint32(b[SysFlagAt:])),
+		Properties:     b[propertiesAt:size:size],
+	}
+	return true
+}
+
+// Fill takes what it needs out of rec, whose bytes start at phyOffset p.
+func (d *Dispatch) Fill(rec *codec.Record, p codec.PhyOffset, o *base.Settings) {
+	d.From(rec, p)
+	d.SetTagsCode(o)
+}
+
+func (d *Dispatch) From(rec *codec.Record, p codec.PhyOffset) {
+	*d = Dispatch{
+		Topic:          rec.Topic,
+		QueueID:        rec.QueueID,
+		QueueOffset:    rec.QueueOffset,
+		PhyOffset:      p,
+		Size:           rec.TotalSize,
+		StoreTimestamp: rec.StoreTimestamp,
+		SysFlag:        rec.SysFlag,
+		Properties:     rec.Properties,
+		Lost:           IsTombstone(rec) && string(rec.Topic) != unknownTopic,
+	}
+}
+
+// SetTagsCode computes what the ConsumeQueue entry says of the tags.
+func (d *Dispatch) SetTagsCode(o *base.Settings) {
+	if !d.Consumable() {
+		return
+	}
+	if string(d.Topic) == codec.ScheduleTopic {
+		// A level that is not positive or no number leaves the tag's hash, as in Java.
+		if level, err := strconv.Atoi(string(Property(d.Properties, delayPattern))); err == nil && level > 0 {
+			d.TagsCode = o.DelayTagsCode(level, d.StoreTimestamp)
+			return
+		}
+	}
+	if tags := Property(d.Properties, TagsPattern); len(tags) > 0 {
+		d.TagsCode = codec.TagsCode(tags)
+	}
+}

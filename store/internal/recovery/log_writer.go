@@ -1,0 +1,159 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"syscall"
+
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/mapped"
+	"skylark/store/internal/record"
+)
+
+// recoveryDirName takes whatever is removed from the log or overwritten in it, as <offset>.cut and <offset>.damaged.
+// These may be the only copies of messages, so nothing here deletes them.
+const recoveryDirName = "recovery"
+
+// logWriter changes log files in place, with system calls. Every change is durable when its method returns.
+type logWriter struct {
+	mapped.FileSet
+	o *base.Settings
+}
+
+func newLogWriter(o *base.Settings) *logWriter {
+	return &logWriter{*commitlog.NewReader(o, false).Files, o}
+}
+
+// copyRange writes a range of a log to f, whose first byte stands for the offset origin.
+func copyRange(f vfs.File, origin int64, log *commitlog.Reader, r base.Range) (err error) {
+	defer log.Files.Close()
+	log.Each(r, func(p int64, b []byte) bool {
+		if log.Err == nil {
+			_, err = f.WriteAt(b, p-origin)
+		}
+		return err == nil
+	})
+	return errors.Join(err, log.Err)
+}
+
+// keep copies a range of one file to the recovery directory.
+func (w *logWriter) keep(r base.Range, suffix string) error {
+	dir := path.Join(w.o.RootDir, recoveryDirName)
+	if err := vfs.MkdirAllSync(w.FS, dir); err != nil {
+		return err
+	}
+	names, err := w.FS.List(dir)
+	if err != nil {
+		return err
+	}
+	name := mapped.OffsetFileName(r.From) + suffix
+	for i := 2; slices.Contains(names, name); i++ {
+		name = fmt.Sprintf("%s.%d%s", mapped.OffsetFileName(r.From), i, suffix)
+	}
+	name = path.Join(dir, name)
+	f, err := w.FS.Create(name)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(copyRange(f, r.From, commitlog.NewReader(w.o, false), r), f.Sync(), f.Close()); err != nil {
+		return fmt.Errorf("keep %d bytes in %s: %w", r.Len(), dir, errors.Join(err, w.FS.Remove(name)))
+	}
+	return w.FS.SyncDir(dir)
+}
+
+// cut makes every byte behind pos of the file that starts at from zero. Nobody may have the file mapped.
+func (w *logWriter) cut(from, pos int64) error {
+	return mapped.EditFile(w.FS, w.Path(from), func(f vfs.File) error {
+		return errors.Join(f.Truncate(pos), f.Truncate(w.FileSize))
+	})
+}
+
+// removeTail keeps the last bytes of a file and then clears them, or removes the whole file.
+func (w *logWriter) removeTail(tail base.Range, wholeFile bool) error {
+	if tail.Len() > 0 {
+		if err := w.keep(tail, ".cut"); err != nil {
+			return err
+		}
+	}
+	if wholeFile {
+		return errors.Join(w.FS.Remove(w.Path(tail.From)), w.FS.SyncDir(w.Dir))
+	}
+	return w.cut(w.FileStart(tail.From), tail.From-w.FileStart(tail.From))
+}
+
+// markLost keeps damaged bytes and writes tombstones over them.
+func (w *logWriter) markLost(d *logDamage) error {
+	if err := w.keep(d.Range, ".damaged"); err != nil {
+		return err
+	}
+	return w.writeTombstones(d)
+}
+
+func (w *logWriter) writeTombstones(d *logDamage) error {
+	start := w.FileStart(d.From)
+	return mapped.EditFile(w.FS, w.Path(d.From), func(f vfs.File) error {
+		if err := w.clearUnreadable(f, d); err != nil {
+			return err
+		}
+		for _, l := range d.records {
+			err := l.Tombstones(d.storeTimestamp, func(p int64, b []byte) error {
+				_, err := f.WriteAt(b, p-start)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return f.Truncate(w.FileSize) // in case the file has lost its end
+	})
+}
+
+// clearUnreadable overwrites the pages of unreadable damage whole. To write a part of a page the kernel must read it.
+func (w *logWriter) clearUnreadable(f vfs.File, d *logDamage) error {
+	start := w.FileStart(d.From)
+	pos := (d.From - start + vfs.PageSize - 1) / vfs.PageSize * vfs.PageSize
+	for ; d.unreadable && start+pos+vfs.PageSize <= d.To; pos += vfs.PageSize {
+		if _, err := f.WriteAt(mapped.ZeroBytes[:vfs.PageSize], pos); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// overwrite replaces a range of one file with the same range of another log.
+func (w *logWriter) overwrite(r base.Range, source *commitlog.Reader) error {
+	return mapped.EditFile(w.FS, w.Path(r.From), func(f vfs.File) error { return copyRange(f, w.FileStart(r.From), source, r) })
+}
+
+// writeAgain writes a range over itself. A sync alone is not enough after a crash: if a write-back failed, the cache has
+// the bytes, the disk has not, and the kernel takes the pages for clean.
+func (w *logWriter) writeAgain(r base.Range) error {
+	for p := r.From; p < r.To; p = w.FileEnd(p) {
+		source := commitlog.NewReader(w.o, false)
+		source.Read = func(b []byte, offset int64) error {
+			if err := source.Files.Read(b, offset); err != nil || len(source.Files.Unreadable) == 0 {
+				return err
+			}
+			return fmt.Errorf("read %s: %w", w.Path(offset), syscall.EIO)
+		}
+		if err := w.overwrite(base.Range{From: p, To: min(r.To, w.FileEnd(p))}, source); base.IgnoreNotExist(err) != nil {
+			return err
+		}
+	}
+	return w.FS.SyncDir(w.Dir)
+}
+
+// beginAt continues a log whose end is lost in a new file, which one tombstone marks as begun.
+func (w *logWriter) beginAt(from int64) error {
+	f, err := w.FS.OpenReadWrite(w.Path(from))
+	if err != nil {
+		return err
+	}
+	d := &logDamage{Range: base.Range{From: from, To: from}, storeTimestamp: w.o.Clock.Millis()}
+	d.add(from+record.MinBytes, record.Place{})
+	return errors.Join(f.Truncate(w.FileSize), f.Close(), w.writeTombstones(d), w.FS.SyncDir(w.Dir))
+}

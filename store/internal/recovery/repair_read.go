@@ -1,0 +1,129 @@
+package recovery
+
+import (
+	"errors"
+	"syscall"
+	"time"
+
+	"skylark/store/internal/base"
+	"skylark/store/internal/queue"
+)
+
+const (
+	// repairTimeout is how long a read waits for another read's repair.
+	repairTimeout = 3 * time.Second
+	// repairPause holds back a read that found no remedy, because its consumer asks again at once.
+	repairPause = 200 * time.Millisecond
+)
+
+// RepairEntry is called by a read that cannot get past the i-th entry of a queue. It returns true if the read should
+// try again now. It waits for the disk, and for replicas.
+func (r *Repairer) RepairEntry(cq queue.Queue, i int64) bool {
+	timeout := make(chan struct{})
+	defer r.o.Clock.AfterFunc(repairTimeout, func() { close(timeout) }).Stop()
+	select {
+	case r.turn <- struct{}{}:
+	case <-timeout:
+		return false
+	case <-r.ctx.Done():
+		return false
+	}
+	err := r.repairAround(cq, i)
+	<-r.turn
+	if err == nil || errors.Is(err, base.ErrStoreChanged) {
+		return true
+	}
+	r.o.Log.Debug("a read waits for a repair", "topic", cq.Info().Topic, "queueId", cq.Info().QueueID, "entry", i, "err", err)
+	r.sleep(repairPause)
+	return false
+}
+
+// sleep returns false if the store closes first.
+func (r *Repairer) sleep(d time.Duration) bool { return r.sleepUnless(nil, d) }
+
+func (r *Repairer) sleepUnless(early <-chan struct{}, d time.Duration) bool {
+	over := make(chan struct{})
+	defer r.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
+	select {
+	case <-early:
+		return true
+	case <-over:
+		return true
+	case <-r.ctx.Done():
+		return false
+	}
+}
+
+var errAwaitsReplica = errors.New("store: a replica may have a copy")
+
+// repairAround checks the log between the intact entries around the i-th. An entry that still leads nowhere afterwards
+// becomes a blank one.
+func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
+	t := r.queues
+	if t.Lookup(cq.Info().Topic, cq.Info().QueueID) != cq || i < cq.Indexes().From || i >= cq.Indexes().To {
+		return base.ErrStoreChanged
+	}
+	entries, log := r.surroundings(cq, i)
+	checkErr := r.checkAll(log)
+	if r.awaited(log) || errors.Is(checkErr, syscall.EIO) {
+		if left := r.restore(log); left && r.awaited(log) {
+			return errAwaitsReplica
+		}
+	}
+	if checkErr != nil {
+		return checkErr
+	}
+	generation := t.Version().Load()
+	var blanks []queue.Patch
+	before, _ := queue.Examine(r.cl, cq, entries.From-1, false)
+	for j := entries.From; j < entries.To; j++ {
+		e, state := queue.Examine(r.cl, cq, j, r.o.CheckCRCOnRecover)
+		if state == queue.EntryShifted {
+			cq.Info().Shifted.Store(true)
+		}
+		if state == queue.EntrySuspect {
+			e = queue.Entry{Ref: queue.Ref{PhyOffset: before.PhyOffset, Size: queue.BlankEntrySize, TagsCode: 0},
+				Base: before.Next(), Count: 1}
+			if !before.IsBlank() {
+				e.PhyOffset = before.End()
+			}
+			blanks = append(blanks, queue.Patch{Index: j, Entry: e})
+		}
+		before = e
+	}
+	if len(blanks) == 0 {
+		if e, state := queue.Examine(r.cl, cq, i, false); state == queue.EntryGone && r.AwaitsEntry(e.Ref) {
+			return errAwaitsReplica
+		}
+		return nil
+	}
+	return r.change(generation, func() error {
+		if t.Lookup(cq.Info().Topic, cq.Info().QueueID) != cq || entries.To > cq.Indexes().To {
+			return base.ErrStoreChanged
+		}
+		r.o.Log.Warn("queue entries have no record in the commit log; consumers skip them", "topic", cq.Info().Topic,
+			"queueId", cq.Info().QueueID, "queueOffset", blanks[0].Entry.Base, "entries", len(blanks))
+		return cq.Overwrite(blanks)
+	})
+}
+
+// surroundings returns the entries between the nearest intact ones before and behind the i-th, and the part of the log
+// from the record of the one to that of the other.
+func (r *Repairer) surroundings(cq queue.Queue, i int64) (entries, log base.Range) {
+	t := r.queues
+	t.Lock() // the dispatch moves the end of a queue before its own position
+	entries, log = cq.Indexes(), base.Range{From: 0, To: int64(r.dispatched())}
+	t.Unlock()
+	log.From = int64(r.cl.MinOffset())
+	for j := i - 1; j >= entries.From; j-- {
+		if e, state := queue.Examine(r.cl, cq, j, r.o.CheckCRCOnRecover); state == queue.EntryIntact {
+			entries.From, log.From = j+1, e.PhyOffset
+		}
+	}
+	for j := i + 1; j < entries.To; j++ {
+		if e, state := queue.Examine(r.cl, cq, j, r.o.CheckCRCOnRecover); state == queue.EntryIntact {
+			entries.To, log.To = j, e.End()
+		}
+	}
+	return entries, log
+}

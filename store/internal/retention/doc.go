@@ -1,0 +1,2 @@
+// Package retention deletes expired log files and watches the disk.
+package retention

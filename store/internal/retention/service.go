@@ -1,0 +1,264 @@
+package retention
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"skylark/internal/clock"
+	"skylark/store/internal/base"
+	"skylark/store/internal/mapped"
+)
+
+const (
+	// manualDeleteRounds is how many rounds DeleteExpiredFiles lasts (Java MAX_MANUAL_DELETE_FILE_TIMES).
+	manualDeleteRounds = 20
+)
+
+// diskLimits are the watermarks as shares of 1, clamped as Java clamps them.
+type diskLimits struct{ maxUsed, forcibly, warning float64 }
+
+func limitsOf(o *base.Settings) diskLimits {
+	clamp := func(percent, low, high int) float64 { return float64(min(max(percent, low), high)) / 100 }
+	return diskLimits{
+		maxUsed:  clamp(o.Live().DiskMaxUsedSpaceRatio, 10, 95),
+		forcibly: clamp(o.Live().DiskSpaceCleanForciblyRatio, 30, 85),
+		warning:  clamp(o.Live().DiskSpaceWarningLevelRatio, 35, 90),
+	}
+}
+
+// Service deletes what has expired (Java CleanCommitLogService, CleanConsumeQueueService, CorrectLogicOffsetService)
+// and watches the disk. Every CleanResourceInterval, and at once when DeleteExpiredFiles asks:
+//
+//	disk used by more than       effect
+//	DiskSpaceWarningLevelRatio   puts are refused, and files go as below
+//	DiskSpaceCleanForciblyRatio  the oldest log files go regardless of age
+//	DiskMaxUsedSpaceRatio        log files older than FileReservedTime go at any hour
+//
+// Between the second and the first mark the refusal of puts stays as it was. Otherwise files older than FileReservedTime
+// go in the hours of DeleteWhen. A round deletes DeleteFileBatchMax log files at most, DeleteCommitLogFilesInterval apart,
+// and never the last one; then the files of queues and index that point before the log. A file in which messages
+// still wait goes only regardless of age (SetRetention).
+//
+// A file that is being read is unlinked at once, so the space is free when its last reader lets go; Java waits for
+// DestroyMappedFileForcibly and then unmaps under the reader.
+type Service struct {
+	retention
+	o            *base.Settings
+	files        *mapped.FileQueue // of the log
+	flags        *base.Flags
+	hooks        Hooks
+	manualRounds atomic.Int32
+	looked       atomic.Int64 // ms, of the last LookNow
+	wakeup       chan struct{}
+	look         chan struct{} // the disk is to be watched, between rounds
+	stop         chan struct{}
+	done         chan struct{}
+}
+
+// Hooks are what the service needs of the rest of the store.
+type Hooks struct {
+	QueueDir string       // its disk is watched too
+	Flush    func() error // makes all that was put durable
+	Expired  func()       // is called after log files were deleted
+	Tick     func()       // is called before each round
+}
+
+func New(o *base.Settings, files *mapped.FileQueue, flags *base.Flags, hooks Hooks) *Service {
+	return &Service{o: o, files: files, flags: flags, hooks: hooks,
+		wakeup: make(chan struct{}, 1), look: make(chan struct{}, 1), stop: make(chan struct{}),
+		done: make(chan struct{})}
+}
+
+func (c *Service) Start() {
+	c.noteFinished()
+	go c.run()
+}
+
+func (c *Service) Close() {
+	close(c.stop)
+	<-c.done
+}
+
+// DeleteNow asks for the next manualDeleteRounds rounds to delete at any hour, the first at once.
+func (c *Service) DeleteNow() {
+	c.manualRounds.Store(manualDeleteRounds)
+	select {
+	case c.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+// lookInterval is how often the disk is looked at while messages are refused.
+const lookInterval = 500 * time.Millisecond
+
+// LookNow has the disk watched without waiting for the next round: a put found no room for a file.
+func (c *Service) LookNow() {
+	now, last := clock.Steady(c.o.Clock), c.looked.Load()
+	if since := now - last; since >= 0 && since < lookInterval.Milliseconds() || !c.looked.CompareAndSwap(last, now) {
+		return
+	}
+	c.lookSoon()
+}
+
+func (c *Service) lookSoon() {
+	select {
+	case c.look <- struct{}{}:
+	default:
+	}
+}
+
+func (c *Service) run() {
+	defer close(c.done)
+	live := c.o.Live()
+	ticker := c.o.Clock.NewTicker(live.CleanResourceInterval)
+	defer func() { ticker.Stop() }()
+	dropped := clock.Steady(c.o.Clock)
+	for {
+		select {
+		case <-c.stop:
+			return
+		case <-c.look:
+			if c.WatchDisk(); c.flags.Has(base.FlagDiskFull | base.FlagLogicDiskFull) {
+				c.o.Clock.AfterFunc(lookInterval, c.lookSoon)
+			}
+			continue
+		case <-live.Outdated():
+			ticker.Stop()
+			live = c.o.Live()
+			ticker = c.o.Clock.NewTicker(live.CleanResourceInterval)
+		case <-ticker.C():
+		case <-c.wakeup:
+		}
+		c.hooks.Tick()
+		c.Round()
+		if now := clock.Steady(c.o.Clock); now-dropped >= mapped.IdlePagesInterval {
+			c.files.DropIdlePages(c.o.Clock.Millis())
+			dropped = now
+		}
+	}
+}
+
+// Round is one pass.
+func (c *Service) Round() {
+	c.noteFinished()
+	byDisk, atOnce := c.WatchDisk()
+	manual := c.manualRounds.Load() > 0
+	if manual {
+		c.manualRounds.Add(-1)
+	}
+	if !byDisk && !manual && !hourMatches(c.o.Live().DeleteWhen, time.UnixMilli(c.o.Clock.Millis())) {
+		return
+	}
+	if n := c.deleteLogFiles(atOnce && c.o.Live().CleanFileForciblyEnable); n > 0 {
+		c.hooks.Expired()
+	}
+}
+
+// WatchDisk sets and clears the disk flags. byDisk: expired files may go now; atOnce: so may others.
+func (c *Service) WatchDisk() (byDisk, atOnce bool) {
+	o := c.o
+	limits := limitsOf(o)
+	for _, d := range []struct {
+		dir  string
+		flag base.Flag
+	}{{o.CommitLogDir, base.FlagDiskFull}, {c.hooks.QueueDir, base.FlagLogicDiskFull}} {
+		ratio := c.DiskRatio(d.dir)
+		switch {
+		case ratio > limits.warning:
+			atOnce = true
+			if c.flags.Set(d.flag, diskError(d.dir, ratio, limits.warning)) {
+				c.o.Log.Error("disk too full, messages are refused", "dir", d.dir, "usedRatio", ratio)
+				o.DiskFull(d.dir, ratio, true)
+			}
+		case ratio > limits.forcibly:
+			atOnce = true
+		default:
+			if c.flags.Clear(d.flag) {
+				c.o.Log.Info("disk has room again", "dir", d.dir, "usedRatio", ratio)
+				o.DiskFull(d.dir, ratio, false)
+			}
+		}
+		byDisk = byDisk || ratio > limits.maxUsed
+	}
+	return byDisk || atOnce, atOnce
+}
+
+// diskError says how full the disk is.
+func diskError(dir string, ratio, limit float64) error {
+	return fmt.Errorf("%w: %s is used by %.0f %%, the limit is %.0f %%", base.ErrDiskFull, dir, ratio*100, limit*100)
+}
+
+// hourMatches tells whether the hour is in a ';'-list of hours such as "04;16".
+func hourMatches(list string, now time.Time) bool {
+	for hour := range strings.SplitSeq(list, ";") {
+		if n, err := strconv.Atoi(strings.TrimSpace(hour)); err == nil && n == now.Hour() {
+			return true
+		}
+	}
+	return false
+}
+
+// deleteLogFiles deletes the oldest log files that have expired, or any with regardlessOfAge. It pauses between two of
+// them: freeing a GiB keeps a file system's journal busy.
+func (c *Service) deleteLogFiles(regardlessOfAge bool) (n int) {
+	for n < c.o.Live().DeleteFileBatchMax {
+		if n > 0 && !c.pause(c.o.Live().DeleteCommitLogFilesInterval) {
+			return n
+		}
+		files := c.files.List()
+		if len(files) < 2 || !regardlessOfAge && !c.expired(files[0]) {
+			return n
+		}
+		waiting, unknown := c.waitingIn(files[0], regardlessOfAge)
+		if (waiting > 0 || unknown != nil) && !(regardlessOfAge && c.stillFull()) {
+			c.reportHeld(files[0], unknown)
+			return n
+		}
+		deleted, err := c.files.DeleteLeading(1, func(mf *mapped.File) bool { return mf == files[0] })
+		if err != nil {
+			c.o.Log.Error("expired file not deleted", "err", err)
+		}
+		if len(deleted) == 0 {
+			return n
+		}
+		n++
+		c.reportLost(files[0], waiting, unknown)
+		c.o.Log.Info("commit log file deleted", "file", deleted[0], "regardlessOfAge", regardlessOfAge)
+		c.o.FileDeleted(deleted[0])
+	}
+	return n
+}
+
+// stillFull reports whether the disk forces a deletion, after those that this round has made.
+func (c *Service) stillFull() bool {
+	_, atOnce := c.WatchDisk()
+	return atOnce
+}
+
+// pause is false when the service has to stop.
+func (c *Service) pause(d time.Duration) bool {
+	over := make(chan struct{})
+	defer c.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
+	select {
+	case <-over:
+		return true
+	case <-c.stop:
+		return false
+	}
+}
+
+// DiskRatio is the used share of the partition of a directory, 0..1; -1 if it cannot be told.
+func (c *Service) DiskRatio(dir string) float64 {
+	usage, err := c.o.FS.Usage(dir)
+	if base.IgnoreNotExist(err) == nil && err != nil {
+		usage, err = c.o.FS.Usage(c.o.RootDir) // no queue was made yet
+	}
+	if err != nil {
+		c.o.Log.Error("disk usage unknown", "dir", dir, "err", err)
+		return -1
+	}
+	return usage.UsedRatio
+}
