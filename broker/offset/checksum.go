@@ -16,11 +16,15 @@ import (
 // CRC-32 of the last text that this broker wrote, 4 bytes each. That is enough to find one flipped bit.
 const checksumSuffix = ".crc"
 
-// save writes the offsets, then their checksum.
-func (m *Manager) save(w *body.ConsumerOffsetSerializeWrapper) error {
+// save writes the offsets, then their checksum. After a deletion the backup gets the new offsets too: those of a deleted
+// topic would skip messages of the next one.
+func (m *Manager) save(w *body.ConsumerOffsetSerializeWrapper, deleted bool) error {
 	text, err := fastjson.MarshalPretty(w)
+	if err == nil && deleted { // the newline tells correct that this is not the file's earlier content
+		err = vfs.WriteFileAtomic(m.o.FS, m.file()+vfs.BackupSuffix, append(text, '\n'), false)
+	}
 	if err == nil {
-		err = vfs.WriteFileAtomic(m.o.FS, m.file(), text, true)
+		err = vfs.WriteFileAtomic(m.o.FS, m.file(), text, !deleted)
 	}
 	if err == nil {
 		sum := binary.BigEndian.AppendUint32(nil, uint32(len(text)))

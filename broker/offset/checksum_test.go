@@ -33,3 +33,18 @@ func TestNoFlippedBitMovesAnOffsetForward(t *testing.T) {
 		require.Contains(t, []codec.QueueOffset{7, 120}, at, "bit %d", bit)
 	}
 }
+
+func TestBackupLacksDeletedTopics(t *testing.T) {
+	o := Options{FS: vfs.NewMem(), ConfigDir: "/", Clock: clock.System, Log: slog.New(slog.DiscardHandler)}
+	m := New(o)
+	for _, topic := range []string{"deleted", "kept"} {
+		require.NoError(t, m.Commit(netip.AddrPort{}, "g", topic, 0, 7))
+	}
+	require.NoError(t, m.Persist())
+	m.DeleteTopic("deleted")
+	require.NoError(t, m.Persist())
+	require.NoError(t, o.FS.Remove(m.file()))
+	m = New(o)
+	require.NoError(t, m.Load())
+	require.Equal(t, []string{"kept"}, m.TopicsOf("g"))
+}

@@ -72,7 +72,10 @@ type Manager struct {
 	saved   int64 // commits when it was written last
 	resets  atomic.Int64
 	joins   joins
-	born    uint64 // tells the marks of this process from those of others
+	// drops counts deletions of topics and groups, savedDrops those that file and backup have.
+	drops      atomic.Int64
+	savedDrops int64
+	born       uint64 // tells the marks of this process from those of others
 }
 
 // New makes an empty manager.
@@ -386,6 +389,7 @@ func (m *Manager) drop(match func(group, topic string) bool) {
 	}
 	if dropped > 0 {
 		m.pairs -= dropped
+		m.drops.Add(1)
 		m.commits.Add(1)
 	}
 }
@@ -493,6 +497,7 @@ func (m *Manager) Persist() error {
 	}
 	was := m.version
 	m.version = next
+	drops := m.drops.Load()
 	w := m.wrap()
 	if m.o.Durable != nil {
 		if err := m.o.Durable(); err != nil {
@@ -500,10 +505,10 @@ func (m *Manager) Persist() error {
 			return err
 		}
 	}
-	if err := m.save(&w); err != nil {
+	if err := m.save(&w, drops != m.savedDrops); err != nil {
 		m.version = was
 		return err
 	}
-	m.saved = now
+	m.saved, m.savedDrops = now, drops
 	return nil
 }

@@ -76,8 +76,8 @@ func (s *TransactionalMessageService) nextBatch() time.Duration {
 		return time.Second
 	}
 	waited := time.Duration(clock.Steady(s.o.Clock)-s.t.queuedSince) * time.Millisecond
-	if waited > set.OpInterval+time.Second { // it could not be written
-		return time.Second
+	if waited > set.OpInterval { // it could not be written
+		return min(max(set.OpInterval, 100*time.Millisecond), time.Second)
 	}
 	return max(set.OpInterval-waited, time.Millisecond)
 }
