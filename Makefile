@@ -19,7 +19,7 @@ SEEDS   ?= 2000
 OUT     ?= bench/results/latest
 SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum
 
-.PHONY: build run test promises race fuzz sim interop interop-short failover failover-short failover-kills bench stall pgo lint vet-cross clean
+.PHONY: build run test promises race fuzz sim faultsim faultsim-mutations interop interop-short failover failover-short failover-kills bench stall pgo lint vet-cross clean
 
 build: bin/skylark
 
@@ -50,6 +50,17 @@ ifneq ($(origin SEED),command line)
 else
 	$(GO) test ./internal/sim -count=1 -v -run TestSeeds -seed $(SEED)
 endif
+
+# A whole broker on a faulty disk and clock: see internal/faultsim.
+faultsim:
+ifneq ($(origin SEED),command line)
+	$(GO) test ./internal/faultsim -count=1 -timeout 60m -seeds 5000
+else
+	$(GO) test ./internal/faultsim -count=1 -v -seeds 1 -seed $(SEED)
+endif
+
+faultsim-mutations:
+	GO='$(GO)' ./scripts/faultsim-mutations
 
 interop: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' ./test/interop/run
