@@ -16,6 +16,7 @@ import (
 // comes first.
 type Set struct {
 	running  atomic.Pointer[snapshot] // what the server works with
+	view     atomic.Pointer[Snapshot] // the same, for a broker
 	server   servers
 	defaults snapshot
 
@@ -40,7 +41,22 @@ func newSet(server servers, objs ...any) *Set {
 	return s
 }
 
-func (s *Set) publish(sn snapshot) { s.running.Store(&sn) }
+func (s *Set) publish(sn snapshot) {
+	s.running.Store(&sn)
+	if s.server == inBroker {
+		s.view.Store(&Snapshot{pick[BrokerConfig](sn), pick[MessageStoreConfig](sn), pick[OwnConfig](sn)})
+	}
+}
+
+// Snapshot is a broker's settings at one moment. It never changes: an update publishes a new one.
+type Snapshot struct {
+	Broker *BrokerConfig
+	Store  *MessageStoreConfig
+	Own    *OwnConfig
+}
+
+// Snapshot returns the settings in force with one atomic load. It is nil unless the set is a broker's.
+func (s *Set) Snapshot() *Snapshot { return s.view.Load() }
 
 func (sn snapshot) clone() snapshot {
 	out := make(snapshot, len(sn))
@@ -94,6 +110,7 @@ func (s *Set) Override(key, value string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	running := s.running.Load().clone()
+	s.next = s.next.clone() // it may share its structs with a published snapshot
 	for _, sn := range []snapshot{s.next, running} {
 		if known, want := sn.set(key, value); !known || want != "" {
 			panic(fmt.Sprintf("BUG: config: %s=%s: known %v, %s", key, value, known, want))

@@ -14,12 +14,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"skylark/client"
-	"skylark/codec"
 	"skylark/config"
 	"skylark/config/update"
-	"skylark/controller/node"
 	"skylark/controller/replicas"
 	"skylark/internal/clock"
+	"skylark/internal/reqtable"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -64,6 +63,7 @@ type Controller struct {
 	view    atomic.Pointer[peerView]
 	beats   *heartbeats
 	server  *rpc.Server
+	table   reqtable.Table
 	engine  reactor.Engine
 	client  *client.Client
 	notify  *NotifyService
@@ -142,34 +142,6 @@ func (c *Controller) engineOptions() reactor.Options {
 		SocketRcvBuf:       server.ServerSocketRcvBufSize,
 		Backlog:            server.ServerSocketBacklog,
 		Log:                c.o.Log,
-	}
-}
-
-// register binds the request codes to their processors and pools. Heartbeats are heard on the event loops and Raft has a
-// pool of its own: what keeps brokers and leaders alive does not wait behind requests.
-func (c *Controller) register(onLoop bool) {
-	cfg := c.settings()
-	requests := c.server.NewPool(rpc.PoolOptions{Name: "controllerRequest", Workers: cfg.ControllerThreadPoolNums,
-		Capacity: cfg.ControllerRequestThreadPoolQueueCapacity})
-	raft := c.server.NewPool(rpc.PoolOptions{Name: "raft", Workers: node.MaxPeers, Capacity: maxPosted})
-	c.server.Register(rpc.Route{Code: codec.ReqBrokerHeartbeat, Processor: &HeartbeatProcessor{c}, OnLoop: true})
-	c.server.Register(rpc.Route{Code: codec.ReqControllerRaft, Processor: &RaftProcessor{c}, Pool: raft})
-	for _, p := range []struct {
-		proc  rpc.Processor
-		codes []int
-	}{
-		{&BrokerProcessor{c}, brokerCodes},
-		{&AdminProcessor{c, c.changeable()}, adminCodes},
-		{&membersProcessor{c}, []int{codec.ReqControllerMembers}},
-		{&StatusProcessor{c}, []int{codec.ReqGetBrokerRuntimeInfo}},
-	} {
-		proc := p.proc
-		if onLoop {
-			proc = inline{proc}
-		}
-		for _, code := range p.codes {
-			c.server.Register(rpc.Route{Code: code, Processor: proc, Pool: requests, OnLoop: onLoop})
-		}
 	}
 }
 
@@ -268,4 +240,4 @@ func (c *Controller) changeable() *update.Settings {
 }
 
 // RequestCodes are the codes that are served; docs/compat.md is checked against them.
-func (c *Controller) RequestCodes() []int { return c.server.Codes() }
+func (c *Controller) RequestCodes() []int { return c.table.Codes() }

@@ -12,9 +12,6 @@ import (
 	"skylark/reactor/rpc"
 )
 
-var adminCodes = []int{codec.ReqControllerGetSyncStateData, codec.ReqCleanBrokerData, codec.ReqUpdateControllerConfig,
-	codec.ReqGetControllerConfig}
-
 // maxNames bounds the broker names of one GET_SYNC_STATE_DATA.
 const maxNames = 4096
 

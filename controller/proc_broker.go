@@ -11,10 +11,6 @@ import (
 	"skylark/reactor/rpc"
 )
 
-var brokerCodes = []int{codec.ReqControllerAlterSyncStateSet, codec.ReqControllerElectMaster,
-	codec.ReqControllerRegisterBroker, codec.ReqControllerGetReplicaInfo, codec.ReqControllerGetMetadataInfo,
-	codec.ReqControllerGetNextBrokerID, codec.ReqControllerApplyBrokerID}
-
 // BrokerProcessor serves what brokers ask for (Java ControllerRequestProcessor: 1001 to 1005, 1012, 1013).
 type BrokerProcessor struct{ c *Controller }
 

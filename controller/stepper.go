@@ -11,7 +11,6 @@ import (
 	"skylark/controller/node"
 	"skylark/controller/replicas"
 	"skylark/reactor"
-	"skylark/reactor/rpc"
 )
 
 // Stepper is a controller without goroutine, socket and timer of its own: the one who holds it says when time passes and
@@ -122,12 +121,3 @@ func (noEngine) StopAccepting()              {}
 func (noEngine) Stop(context.Context) error  { return nil }
 func (noEngine) Connections() int            { return 0 }
 func (noEngine) Name() string                { return "none" }
-
-// inline has a processor serve where its request arrives.
-type inline struct{ rpc.Processor }
-
-// ProcessOnLoop implements rpc.LoopProcessor.
-func (p inline) ProcessOnLoop(r *rpc.Request) bool {
-	p.Process(r)
-	return true
-}

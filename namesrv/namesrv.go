@@ -16,6 +16,7 @@ import (
 	"skylark/config"
 	"skylark/config/update"
 	"skylark/internal/clock"
+	"skylark/internal/reqtable"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -60,6 +61,7 @@ type NameServer struct {
 	routes  *RouteInfoManager
 	kv      *KVConfigManager
 	server  *rpc.Server
+	table   reqtable.Table
 	engine  reactor.Engine
 	expiry  *expiry
 	notify  *NotifyService
@@ -120,29 +122,6 @@ func engineOptions(o *Options) reactor.Options {
 		SocketRcvBuf:       server.ServerSocketRcvBufSize,
 		Backlog:            server.ServerSocketBacklog,
 		Log:                o.Log,
-	}
-}
-
-// register binds the request codes to their processors and pools.
-func (ns *NameServer) register(cfg *config.NamesrvConfig) {
-	clients := ns.server.NewPool(rpc.PoolOptions{Name: "clientRequest",
-		Workers: cfg.ClientRequestThreadPoolNums, Capacity: cfg.ClientRequestThreadPoolQueueCapacity})
-	rest := ns.server.NewPool(rpc.PoolOptions{Name: "default",
-		Workers: cfg.DefaultThreadPoolNums, Capacity: cfg.DefaultThreadPoolQueueCapacity})
-	ns.server.Register(rpc.Route{Code: routeCode, Processor: &RouteProcessor{ns: ns}, Pool: clients,
-		OnLoop: true})
-	for _, p := range []struct {
-		proc  rpc.Processor
-		codes []int
-	}{
-		{&BrokerProcessor{ns: ns}, brokerCodes},
-		{&KVProcessor{ns: ns}, kvCodes},
-		{&TopicProcessor{ns: ns}, topicCodes},
-		{&ConfigProcessor{ns.changeable()}, configCodes},
-	} {
-		for _, code := range p.codes {
-			ns.server.Register(rpc.Route{Code: code, Processor: p.proc, Pool: rest})
-		}
 	}
 }
 
@@ -242,4 +221,4 @@ func (ns *NameServer) changeable() *update.Settings {
 }
 
 // RequestCodes are the codes that are served; docs/compat.md is checked against them.
-func (ns *NameServer) RequestCodes() []int { return ns.server.Codes() }
+func (ns *NameServer) RequestCodes() []int { return ns.table.Codes() }

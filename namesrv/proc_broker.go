@@ -16,10 +16,6 @@ const (
 	maxHeartbeatTimeout = 24 * time.Hour
 )
 
-var brokerCodes = []int{codec.ReqRegisterBroker, codec.ReqUnregisterBroker, codec.ReqQueryDataVersion,
-	codec.ReqBrokerHeartbeat, codec.ReqGetBrokerMemberGroup, codec.ReqGetBrokerClusterInfo,
-	codec.ReqWipeWritePermOfBroker, codec.ReqAddWritePermOfBroker}
-
 // BrokerProcessor serves what concerns brokers (Java DefaultRequestProcessor: 103, 104, 322, 904, 901, 106,
 // 205, 327). Deviations: see the package comment on who may register what.
 type BrokerProcessor struct{ ns *NameServer }

@@ -6,8 +6,6 @@ import (
 	"skylark/reactor/rpc"
 )
 
-var configCodes = []int{codec.ReqUpdateNamesrvConfig, codec.ReqGetNamesrvConfig}
-
 // ConfigProcessor shows and changes settings (Java DefaultRequestProcessor: 318, 319). Deviations: those of package update.
 type ConfigProcessor struct{ settings *update.Settings }
 

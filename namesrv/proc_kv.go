@@ -6,9 +6,6 @@ import (
 	"skylark/reactor/rpc"
 )
 
-var kvCodes = []int{codec.ReqPutKVConfig, codec.ReqGetKVConfig, codec.ReqDeleteKVConfig,
-	codec.ReqGetKVListByNamespace}
-
 // KVProcessor serves the KV configuration (Java DefaultRequestProcessor: 100, 101, 102, 219). A change that
 // cannot be written is SYSTEM_ERROR, where Java logs and answers success.
 type KVProcessor struct{ ns *NameServer }

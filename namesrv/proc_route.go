@@ -9,8 +9,6 @@ import (
 	"skylark/reactor/rpc"
 )
 
-const routeCode = codec.ReqGetRouteInfoByTopic
-
 // faqRemark is what Java appends to the remark of an unknown topic.
 const faqRemark = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."
 

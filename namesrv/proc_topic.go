@@ -6,10 +6,6 @@ import (
 	"skylark/reactor/rpc"
 )
 
-var topicCodes = []int{codec.ReqGetAllTopicListFromNameserver, codec.ReqDeleteTopicInNamesrv,
-	codec.ReqRegisterTopicInNamesrv, codec.ReqGetTopicsByCluster, codec.ReqGetSystemTopicListFromNS,
-	codec.ReqGetUnitTopicList, codec.ReqGetHasUnitSubTopicList, codec.ReqGetHasUnitSubUnunitTopicList}
-
 // TopicProcessor serves what concerns topics (Java DefaultRequestProcessor: 206, 216, 217, 224, 304, 311,
 // 312, 313).
 type TopicProcessor struct{ ns *NameServer }

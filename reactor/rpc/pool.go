@@ -49,6 +49,7 @@ const sweepInterval = 10 * time.Millisecond
 type Pool struct {
 	o        PoolOptions
 	server   *Server
+	maxWait  atomic.Int64 // a time.Duration
 	mu       sync.Mutex
 	work     sync.Cond // workers wait here
 	empty    sync.Cond // waitEmpty waits here
@@ -84,6 +85,7 @@ func newPool(s *Server, o PoolOptions) *Pool {
 	}
 	p := &Pool{o: o, server: s, busy: make([]workerState, o.Workers)}
 	p.work.L, p.empty.L = &p.mu, &p.mu
+	p.SetMaxWait(o.MaxWait)
 	if o.Eager {
 		for range o.Workers {
 			p.startWorker()
@@ -121,7 +123,7 @@ func (p *Pool) submit(u *unit) (refused *unit) {
 	case p.started < p.o.Workers:
 		p.startWorker()
 	}
-	if (p.o.MaxWait > 0 || p.o.Stalled != nil) && !p.sweeping && p.idle == 0 {
+	if (p.maxWait.Load() > 0 || p.o.Stalled != nil) && !p.sweeping && p.idle == 0 {
 		p.sweeping = true
 		p.server.clock.AfterFunc(sweepInterval, p.sweep)
 	}
@@ -205,8 +207,9 @@ func (p *Pool) serve(id int, t *Turn, out *reactor.Outbox, u *unit, depth int) {
 	t.beginSpan(u.arrived, depth)
 	defer t.span.End(u.conn.RemoteAddr())
 	began := clock.Steady(p.server.clock)
+	maxWait := time.Duration(p.maxWait.Load())
 	waited := time.Duration(began-u.millis) * time.Millisecond
-	if p.o.MaxWait > 0 && waited >= p.o.MaxWait {
+	if maxWait > 0 && waited >= maxWait {
 		for i := range u.frames {
 			t.span.Count(u.frames[i].rt.class, u.frames[i].rt.code)
 		}
@@ -224,9 +227,9 @@ func (p *Pool) serve(id int, t *Turn, out *reactor.Outbox, u *unit, depth int) {
 			u.answerFrom(i, codeSystemBusy, backlogRemark)
 			break
 		}
-		if i > 0 && p.o.MaxWait > 0 { // those before it may have taken long
+		if i > 0 && maxWait > 0 { // those before it may have taken long
 			now := clock.Steady(p.server.clock)
-			if waited = time.Duration(now-u.millis) * time.Millisecond; waited >= p.o.MaxWait {
+			if waited = time.Duration(now-u.millis) * time.Millisecond; waited >= maxWait {
 				u.answerFrom(i, codeSystemBusy, p.timeoutRemark(waited, depth+len(u.frames)-i, now))
 				break
 			}
@@ -266,10 +269,11 @@ func (p *Pool) sweep() {
 		})
 	}
 	now := clock.Steady(p.server.clock)
+	maxWait := time.Duration(p.maxWait.Load())
 	var late []*unit
 	p.mu.Lock()
 	size := p.waiting
-	for p.o.MaxWait > 0 && p.depth() > 0 && now-p.queue[p.head].millis >= p.o.MaxWait.Milliseconds() {
+	for maxWait > 0 && p.depth() > 0 && now-p.queue[p.head].millis >= maxWait.Milliseconds() {
 		late = append(late, p.pop())
 	}
 	again := p.depth() > 0 && !p.closed
@@ -306,6 +310,9 @@ func (p *Pool) timeoutRemark(waited time.Duration, size int, now int64) string {
 		"size of queue: %d; pool %s: %d of %d workers busy, the longest for %dms with request %d (%v)",
 		waited.Milliseconds(), size, p.o.Name, busy, p.o.Workers, longest, code, stage)
 }
+
+// SetMaxWait changes PoolOptions.MaxWait while the pool runs.
+func (p *Pool) SetMaxWait(d time.Duration) { p.maxWait.Store(int64(d)) }
 
 // Name is the class's name.
 func (p *Pool) Name() string { return p.o.Name }

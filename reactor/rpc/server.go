@@ -64,6 +64,7 @@ type route struct {
 	pool   *Pool
 	reject func(r *Request) string // "" = accept; else the remark of codec.RetryCode
 	class  latency.Class
+	admit  func(r *Request) bool
 }
 
 // Server is a reactor.Handler. Routes are registered before it is started.
@@ -107,6 +108,8 @@ type Route struct {
 	Reject func(r *Request) string
 	// Class of the requests in the latency histograms.
 	Class latency.Class
+	// Admit is called on the event loop before Reject. If it returns false, it has answered the request or taken it over.
+	Admit func(r *Request) bool
 }
 
 // Register adds a route; a second one for the same code is a bug.
@@ -123,7 +126,7 @@ func (s *Server) RegisterDefault(p Processor, pool *Pool) {
 }
 
 func newRoute(o Route) *route {
-	r := &route{code: o.Code, proc: o.Processor, pool: o.Pool, reject: o.Reject, class: o.Class}
+	r := &route{code: o.Code, proc: o.Processor, pool: o.Pool, reject: o.Reject, class: o.Class, admit: o.Admit}
 	if lp, ok := o.Processor.(LoopProcessor); ok && o.OnLoop {
 		r.onLoop = lp
 	}
@@ -226,6 +229,9 @@ func (s *Server) serveOnLoop(rt *route, r *Request) (served bool) {
 			return true
 		}
 	}
+	if rt.admit != nil && !rt.admit(r) {
+		return true
+	}
 	if rt.reject != nil {
 		if why := rt.reject(r); why != "" {
 			r.ReplyError(codec.RetryCode(r.Cmd), why)
@@ -242,8 +248,8 @@ func (s *Server) serveOnLoop(rt *route, r *Request) (served bool) {
 	return false
 }
 
-// Serve has a request that an Authenticator took over served in its code's pool, without asking it again. cmd is as it came
-// and stays the caller's.
+// Serve has a request that an Authenticator or Route.Admit took over served in its code's pool, without asking them again.
+// cmd is as it came and stays the caller's.
 func (s *Server) Serve(c reactor.Conn, cmd *codec.Command) {
 	buf := cmd.AppendTo(nil)
 	f, _, _, err := codec.SplitFrame(buf, len(buf))
