@@ -37,7 +37,7 @@ func TestAcksOfOneTurn(t *testing.T) {
 		late.Receipt.PopTime -= 20_000
 		late.Receipt.StartOffset = late.Offset
 		items = append(items, wrong, item(all[1]), late)
-		end := b.pop.AckAll(items)
+		end := b.Pop().AckAll(items)
 		require.Positive(t, end)
 		for i := range all {
 			require.NoError(t, items[i].Err)

@@ -43,7 +43,7 @@ func TestActingMaster(t *testing.T) {
 	ns := startNameServer(t)
 	at := func(conf string) string { return fmt.Sprintf("namesrvAddr=%s\n%s%s", ns, actingConf, conf) }
 	m := startReplica(t, at(""))
-	m.eventually(func() bool { return !m.replica.isolated.Load() })
+	m.eventually(func() bool { return !m.self.Isolated.Load() })
 	s := startReplica(t, at("brokerRole=SLAVE\nbrokerId=1\n"))
 	other := startReplica(t, fmt.Sprintf("namesrvAddr=%s\nbrokerName=broker-b\n", ns))
 	for _, b := range []*testBroker{m, other} {
@@ -54,10 +54,10 @@ func TestActingMaster(t *testing.T) {
 	}
 	m.awaitCopy(s)
 	s.eventually(func() bool {
-		s.replica.sync.Load().SyncAll(t.Context())
-		return !s.replica.isolated.Load() && s.topics.Get("T") != nil && m.replica.alive.Load() == 2
+		_ = s.cluster.CopyTables()
+		return !s.self.Isolated.Load() && s.topics.Get("T") != nil && m.cluster.AliveReplicas() == 2
 	})
-	require.False(t, s.replica.acting.Load())
+	require.False(t, s.self.Acting.Load())
 	m.mustSend("T", 0, "DELAY\x013", "late")
 	settled := m.sendHalf("T", "pg", "settled", "k", "v")
 	m.sendHalf("T", "pg", "open", codec.PropDelayTimeLevel, "1")
@@ -67,7 +67,7 @@ func TestActingMaster(t *testing.T) {
 	end := m.store.MaxPhyOffset()
 	m.peer.Close()
 	m.Broker.Close(t.Context())
-	s.eventually(func() bool { return s.replica.acting.Load() })
+	s.eventually(func() bool { return s.self.Acting.Load() })
 	other.eventually(func() bool {
 		for q := range 4 {
 			for _, rec := range other.all("T", q) {
@@ -93,11 +93,11 @@ func TestActingMaster(t *testing.T) {
 	require.NoError(t, s.offsets.Persist())
 
 	m = start(t, setup{conf: at(""), dir: m.s.dir, prepare: func(b *Broker) { b.o.ListenHA = "127.0.0.1:0" }})
-	m.eventually(func() bool { return !m.replica.isolated.Load() })
+	m.eventually(func() bool { return !m.self.Isolated.Load() })
 	got, ok := m.offsets.Query("G", "T", 0)
 	require.True(t, ok)
 	require.EqualValues(t, 9, got, "taken back before the master was seen by anybody")
-	s.eventually(func() bool { return !s.replica.acting.Load() && s.replica.client.State() != 0 })
+	s.eventually(func() bool { return !s.self.Acting.Load() && s.cluster.Linked() })
 	at2, _ := m.offsets.Query(codec.TransGroup, codec.HalfTopic, 0)
 	require.EqualValues(t, 2, at2, "the other broker has it now")
 	m.sendHalf("T", "pg", "new", "k", "v")
@@ -106,14 +106,4 @@ func TestActingMaster(t *testing.T) {
 	m.awaitCopy(s)
 	require.Never(t, func() bool { return len(m.all("T", 0)) > 10 }, 300*time.Millisecond, 50*time.Millisecond,
 		"the delayed message was delivered elsewhere already")
-}
-
-// Without the escape what is delayed waits for the master.
-func TestActingMasterWithoutEscape(t *testing.T) {
-	b := startReplica(t, "brokerRole=SLAVE\nbrokerId=1\nenableSlaveActingMaster=true")
-	b.replica.acting.Store(true)
-	e := escapeStore{b.store, b.Broker}
-	put := e.Append(&codec.Message{Topic: "T", Body: []byte("x")})
-	require.ErrorIs(t, put.Err, errEscapeOff)
-	require.Zero(t, b.store.MaxPhyOffset())
 }

@@ -46,7 +46,7 @@ func TestResetInTheBroker(t *testing.T) {
 				if at < 0 {
 					continue
 				}
-				require.EqualValues(t, at, table.OffsetTable[b.queue("T", int32(q))])
+				require.EqualValues(t, at, table.OffsetTable[b.self.Queue("T", int32(q))])
 				answer = b.call(codec.ReqUpdateConsumerOffset,
 					&codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "G", Topic: "T", QueueID: int32(q),
 						CommitOffset: 9}, nil)
@@ -134,7 +134,7 @@ func TestResetInTheClients(t *testing.T) {
 			require.Equal(t, codec.RespSuccess, answer.Code, answer.Remark)
 			var table body.ResetOffsetBody
 			require.NoError(t, body.Decode(answer.Body, &table))
-			require.EqualValues(t, want, table.OffsetTable[b.queue("T", 0)])
+			require.EqualValues(t, want, table.OffsetTable[b.self.Queue("T", 0)])
 			synctest.Wait()
 			told := <-c.requests
 			require.Equal(t, codec.ReqResetConsumerClientOffset, told.Code)
@@ -145,7 +145,7 @@ func TestResetInTheClients(t *testing.T) {
 		data := f(10, codec.LanguageJava, func(h *codec.ResetOffsetRequestHeader) {})
 		var table body.ResetOffsetBody
 		require.NoError(t, body.Decode(data, &table))
-		require.EqualValues(t, 10, table.OffsetTable[b.queue("T", 0)])
+		require.EqualValues(t, 10, table.OffsetTable[b.self.Queue("T", 0)])
 		f(5, codec.LanguageJava, func(h *codec.ResetOffsetRequestHeader) { h.IsForce = false })
 		data = f(0, codec.LanguageCPP, func(h *codec.ResetOffsetRequestHeader) { h.Timestamp = 0 })
 		var list body.ResetOffsetBodyForC
@@ -233,7 +233,7 @@ func TestQueries(t *testing.T) {
 		b.mustCall(codec.ReqGetTopicStatsInfo, &codec.TopicRequestHeader{Topic: "T"}, &table)
 		require.Len(t, table.OffsetTable, 4)
 		require.Equal(t, body.TopicOffset{MinOffset: 0, MaxOffset: 40, LastUpdateTimestamp: begin + 39000},
-			*table.OffsetTable[b.queue("T", 0)])
+			*table.OffsetTable[b.self.Queue("T", 0)])
 		answer := b.call(codec.ReqGetTopicStatsInfo, &codec.TopicRequestHeader{Topic: "no"}, nil)
 		require.Equal(t, codec.RespTopicNotExist, answer.Code)
 	})

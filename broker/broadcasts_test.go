@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/broker/broadcast"
+	"skylark/broker/internal/clients"
 	"skylark/codec"
 	"skylark/codec/body"
 )
@@ -50,7 +51,7 @@ func TestBroadcastBegin(t *testing.T) {
 		for range broadcast.MaxEarly {
 			c.pull("T", 0, 0)
 		}
-		require.Nil(t, c.stateOn(b).begin.Load(), "pulls cost nothing more")
+		require.Nil(t, c.stateOn(b).Begin.Load(), "pulls cost nothing more")
 	}
 	f(t, "", nil, false, "after")
 	f(t, "pullOnLoop=false\n", nil, false, "after")
@@ -101,9 +102,9 @@ func TestBroadcastBeginAfterRefusal(t *testing.T) {
 }
 
 // stateOn is what the broker keeps with a peer's connection.
-func (p *peer) stateOn(b *testBroker) *connState {
-	for _, cl := range b.consumers.Get("B").Clients() {
-		if st, ok := cl.Conn.Context().(*connState); ok && cl.Conn.RemoteAddr().String() == p.LocalAddr().String() {
+func (p *peer) stateOn(b *testBroker) *clients.Session {
+	for _, cl := range b.clients.Consumers().Get("B").Clients() {
+		if st, ok := cl.Conn.Context().(*clients.Session); ok && cl.Conn.RemoteAddr().String() == p.LocalAddr().String() {
 			return st
 		}
 	}

@@ -55,7 +55,7 @@ func TestSizeLimits(t *testing.T) {
 	largest = f("a", codec.RespSuccess, plain("", make([]byte, limit)))
 	f("a+1", codec.RespMessageIllegal, plain("", make([]byte, limit+1)))
 	// (b): what the broker adds counts: UNIQ_KEY, MSG_REGION, TRACE_ON and CLUSTER.
-	own := len(b.ownProperties) + len("UNIQ_KEY") + 32 + 2
+	own := len("MSG_REGION\x01DefaultRegion\x02TRACE_ON\x01true\x02CLUSTER\x01DefaultCluster\x02") + len("UNIQ_KEY") + 32 + 2
 	f("b", codec.RespSuccess, plain(property("p", 32600), []byte("b")))
 	f("b max", codec.RespSuccess, plain(property("p", codec.MaxPropertiesBytes-own-3), []byte("b")))
 	f("b max+1", codec.RespMessageIllegal, plain(property("p", codec.MaxPropertiesBytes-own-2), []byte("b")))

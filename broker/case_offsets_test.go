@@ -160,7 +160,7 @@ func TestSuspendedQueues(t *testing.T) {
 		b.waitQueue("T", 0, 3)
 		c := b.dial()
 		c.beat("c1", consumer(t, "G", 1, "T *"))
-		q := b.queue("T", 0)
+		q := b.self.Queue("T", 0)
 		require.Len(t, c.lock("G", "c1", q), 1)
 		// Suspended for minutes: the lock is renewed, the offset stays, nobody else gets the queue.
 		other := b.dial()

@@ -288,7 +288,7 @@ func TestUnequalSubscriptions(t *testing.T) {
 	require.Equal(t, []string{conflict, "1", "1"}, []string{info["subscriptionConflict_g"], info["subscriptionConflicts"],
 		info["subscriptionConflictsTotal"]})
 	other.Conn.Close()
-	b.eventually(func() bool { return b.consumers.Get("g").Conflict() == "" })
+	b.eventually(func() bool { return b.clients.Consumers().Get("g").Conflict() == "" })
 	b.beat("c1", consumer(t, "g", rounds, "A *"))
 	require.Contains(t, b.log.String(), "members of a group subscribe the same again")
 	table = body.ConsumerConnection{}

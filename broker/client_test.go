@@ -163,12 +163,12 @@ func TestHeartbeatV2(t *testing.T) {
 			f(b.peer, short(), "false")
 		}
 		require.Equal(t, []string{"c1"}, b.members("G"))
-		require.Equal(t, "A", b.consumers.Get("G").Subscription([]byte("T")).Data.SubString)
+		require.Equal(t, "A", b.clients.Consumers().Get("G").Subscription([]byte("T")).Data.SubString)
 		b = b.restart()
 		f(b.peer, short(), "true")
 		f(b.peer, full(2), "false")
 		f(b.peer, short(), "false")
-		require.NotNil(t, b.consumers.Get("G").Subscription([]byte("T")))
+		require.NotNil(t, b.clients.Consumers().Get("G").Subscription([]byte("T")))
 	})
 }
 
@@ -263,9 +263,9 @@ func TestNoGhostMembers(t *testing.T) {
 		require.NoError(t, c.Send(pull))
 		c.Close()
 	}
-	b.eventually(func() bool { return b.consumers.Get("G") == nil && b.Parked() == 0 })
+	b.eventually(func() bool { return b.clients.Consumers().Get("G") == nil && b.Parked() == 0 })
 	b.createTopic("T", 1, 6)
-	b.eventually(func() bool { return b.consumers.Get("G") == nil && b.Parked() == 0 })
+	b.eventually(func() bool { return b.clients.Consumers().Get("G") == nil && b.Parked() == 0 })
 }
 
 // The tables that tools see of clients.
@@ -381,7 +381,7 @@ func TestForwardedRequests(t *testing.T) {
 		require.Equal(t, codec.RespSystemError, answer.Code)
 		require.Contains(t, answer.Remark, "\"msgId\"")
 		require.Equal(t, codec.RespSystemError, directly("no id").Code)
-		require.Equal(t, codec.RespSystemError, directly(offsetMsgID(b.storeHost, 1<<40)).Code)
+		require.Equal(t, codec.RespSystemError, directly(offsetMsgID(b.self.Addr.Host, 1<<40)).Code)
 
 		mode = "refuse"
 		answer = info("c1")

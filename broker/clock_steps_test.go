@@ -53,7 +53,7 @@ func TestTimeoutsIgnoreClockSteps(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b, c := startWaiting(t, suppress)
 			b.dial().beat("c1", consumer(t, "G", 1, "T *"))
-			q := b.queue("T", 0)
+			q := b.self.Queue("T", 0)
 			require.Len(t, b.lock("G", "c1", q), 1)
 			first := b.mustSend("T", 1, uniq("id"), "m")
 			pull := b.begin(pullRequest("g", "T", 0, 0, 20*time.Second))

@@ -43,7 +43,7 @@ func TestColdFlowControl(t *testing.T) {
 		busy := func() bool {
 			answer := b.do(pullWith("push", "T", 0, 0, func(h *codec.PullMessageHeader) {}))
 			if answer.Code == codec.RespSystemBusy {
-				require.Equal(t, coldRemark, answer.Remark)
+				require.Equal(t, "This consumer group is reading cold data. It has been flow control", answer.Remark)
 			}
 			return answer.Code == codec.RespSystemBusy
 		}
@@ -106,3 +106,6 @@ func TestColdRequests(t *testing.T) {
 	require.Equal(t, codec.RespSuccess, mode(map[string]string{"READ_AHEAD_MODE": "0"}).Code)
 	require.True(t, b.store.ReadAhead())
 }
+
+// How long a cold pull is delayed, and how often delayed pulls are released.
+const coldHoldTime, coldHoldInterval = 3 * time.Second, time.Second

@@ -10,8 +10,6 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/vfs"
-	"skylark/reactor"
-	"skylark/zerocopy"
 )
 
 // coldDisk is a file system whose log is in memory or not, as the test says.
@@ -22,21 +20,7 @@ func coldDisk() (fsys *vfs.MemFS, cold *atomic.Bool) {
 	}}), cold
 }
 
-// recorder is a sink that keeps what is sent to it.
-type recorder struct {
-	sink
-	sent chan []byte
-}
-
-func (c *recorder) SendOutbox(o *reactor.Outbox) error {
-	var all []byte
-	o.Each(func(part []byte, _ zerocopy.Owner) { all = append(all, part...) })
-	o.Release()
-	c.sent <- all
-	return nil
-}
-
-// What is not in memory is read by those who may wait: the pull pool, and the readers for a pull that was woken.
+// What is not in memory is read in the pull pool.
 func TestColdReads(t *testing.T) {
 	fsys, cold := coldDisk()
 	b := start(t, setup{fs: fsys})
@@ -50,26 +34,6 @@ func TestColdReads(t *testing.T) {
 	answer, _ := b.pull("T", 0, 0)
 	require.Equal(t, []string{"first"}, bodies(t, answer))
 
-	b = b.restart()
-	sub, err := b.subscriptions.Get([]byte("*"), []byte("TAG"))
-	require.NoError(t, err)
-	woken := func() *codec.Command {
-		c := &recorder{sink: sink{id: sinkIDs.Add(1) | 1<<60}, sent: make(chan []byte, 1)}
-		w := &heldPull{b: b.Broker, sub: sub, conn: c, code: codec.ReqPullMessage, opaque: 7,
-			h: codec.PullMessageHeader{ConsumerGroup: []byte("g"), Topic: []byte("T"), MaxMsgNums: 32,
-				SysFlag: codec.PullFlagSubscription, Subscription: []byte("*")}}
-		w.Wake()
-		f, _, _, err := codec.SplitFrame(<-c.sent, codec.MaxFrameBytes)
-		require.NoError(t, err)
-		var answer codec.Command
-		require.NoError(t, answer.Decode(f))
-		return answer.Clone()
-	}
-	limit := b.readers.limit
-	b.readers.limit = 0
-	require.Equal(t, codec.RespSystemBusy, woken().Code, "too many wait for the disk")
-	b.readers.limit = limit
-	require.Equal(t, []string{"first"}, bodies(t, woken()))
 }
 
 // Where a group reads from is suggested as its configuration says.

@@ -95,7 +95,7 @@ func TestConsumeTimeSpan(t *testing.T) {
 				&spans)
 			require.Len(t, spans.ConsumeTimeSpanSet, 2)
 			q := spans.ConsumeTimeSpanSet[0]
-			require.Equal(t, b.queue("T", 0), *q.MessageQueue)
+			require.Equal(t, b.self.Queue("T", 0), *q.MessageQueue)
 			require.Equal(t, []int64{0, 40_000, consumed, delay}, []int64{q.MinTimeStamp - begin, q.MaxTimeStamp - begin,
 				q.ConsumeTimeStamp - begin, q.DelayTime})
 			empty := spans.ConsumeTimeSpanSet[1]
@@ -169,7 +169,7 @@ func TestBrokerConsumeStats(t *testing.T) {
 	require.Len(t, of, 2)
 	require.EqualValues(t, 3+5, list.TotalDiff, "never negative")
 	require.EqualValues(t, 3, list.TotalInflightDiff, "pulled and not committed")
-	o := of[1].OffsetTable[b.queue("T", 0)]
+	o := of[1].OffsetTable[b.self.Queue("T", 0)]
 	require.Equal(t, []codec.QueueOffset{5, 2, 5}, []codec.QueueOffset{o.BrokerOffset, o.ConsumerOffset, o.PullOffset})
 	require.Positive(t, o.LastTimestamp)
 	list, of = stats(true)
@@ -270,7 +270,7 @@ func TestConsumerStatus(t *testing.T) {
 		require.Equal(t, codec.RespSystemError, answer.Code)
 		require.Equal(t, "No Any Consumer online in the consumer group: [G]", answer.Remark)
 
-		at := map[body.MessageQueue]codec.QueueOffset{b.queue("T", 0): 5, b.queue("T", 1): 6}
+		at := map[body.MessageQueue]codec.QueueOffset{b.self.Queue("T", 0): 5, b.self.Queue("T", 1): 6}
 		member := func(id string, serve func(req *codec.Command) *codec.Command) *peer {
 			c := b.dial()
 			c.serve = serve
@@ -296,7 +296,7 @@ func TestConsumerStatus(t *testing.T) {
 		require.Equal(t, codec.RespSuccess, answer.Code)
 		require.NoError(t, body.Decode(answer.Body, &table))
 		require.Equal(t, map[string]map[body.MessageQueue]codec.QueueOffset{"c1": at, "c2": at}, table.ConsumerTable)
-		require.Equal(t, statusTimeout, time.Since(begin).Round(time.Second))
+		require.Equal(t, 5*time.Second, time.Since(begin).Round(time.Second))
 
 		begin = time.Now()
 		table = body.GetConsumerStatusBody{}

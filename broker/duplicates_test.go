@@ -159,7 +159,7 @@ func TestDuplicateWaitsForTheFirst(t *testing.T) {
 		b := start(t, setup{fs: vfs.NewMem(), virtual: true, conf: suppress})
 		b.createTopic("T", 4, 6)
 		w := b.Duplicates().Of("T")
-		ticket, _, _ := w.Claim([]byte("id"), b.clock.Millis())
+		ticket, _, _ := w.Claim([]byte("id"), b.o.Clock.Millis())
 		again := b.begin(sendRequest("T", 0, uniq("id"), []byte("x")))
 		time.Sleep(time.Second)
 		require.Empty(t, again)
@@ -168,7 +168,7 @@ func TestDuplicateWaitsForTheFirst(t *testing.T) {
 		require.Equal(t, codec.RespSuccess, answer.Code, answer.Remark)
 		sameResult(t, answer, b.mustSend("T", 3, uniq("id"), "x"))
 
-		_, _, _ = w.Claim([]byte("stuck"), b.clock.Millis())
+		_, _, _ = w.Claim([]byte("stuck"), b.o.Clock.Millis())
 		again = b.begin(sendRequest("T", 0, uniq("stuck"), []byte("x")))
 		answer = await(t, again)
 		require.Equal(t, codec.RespSystemBusy, answer.Code)

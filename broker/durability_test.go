@@ -183,7 +183,7 @@ func TestPageCacheBusy(t *testing.T) {
 		d := newDisk("create|allocate")
 		b := start(t, setup{fs: d, virtual: true,
 			conf: "mappedFileSizeCommitLog=65536\nsendMessageThreadPoolNums=1\n" +
-				"waitTimeMillsInSendQueue=100000\n", prepare: func(b *Broker) { b.busy = busy.Load }})
+				"waitTimeMillsInSendQueue=100000\n", hooks: hooks{pageCacheBusy: busy.Load}})
 		b.mustSend("T", 0, "", "first")
 		b.waitQueue("T", 0, 1)
 		busy.Store(true)
@@ -224,7 +224,7 @@ func (b *testBroker) stallPool(d *disk) (answers []<-chan *codec.Command) {
 		answers = append(answers, b.dial().begin(sendRequest("T", 0, "", big)))
 	}
 	synctest.Wait()
-	require.Equal(b.t, 10, b.pools.send.Size())
+	require.Equal(b.t, 10, b.remoting.QueuedSends())
 	return answers
 }
 

@@ -76,7 +76,7 @@ func TestFilterBits(t *testing.T) {
 	bitsLive(t, b, 400, 100)
 	b.s.conf += "expectConsumerNumUseFilter=1000\n"
 	b = b.restart()
-	require.Greater(t, b.cfg.store.BitMapLengthConsumeQueueExt, 1000)
+	require.Greater(t, b.o.Config.Store().BitMapLengthConsumeQueueExt, 1000)
 	bitsLive(t, b, 500, 100)
 	b.s.conf = "enablePropertyFilter=true\n"
 	b = b.kill()
@@ -94,7 +94,7 @@ func TestFilterBitsSpareTheRecord(t *testing.T) {
 	b := start(t, setup{fs: vfs.NewMem(), conf: bitsConf})
 	b.beat("c1", consumer(t, "g", 1, "T a > 6"))
 	born := b.filters.Lookup("T", "g").BornTime
-	b.eventually(func() bool { return b.clock.Millis() > born })
+	b.eventually(func() bool { return b.o.Clock.Millis() > born })
 	for i := range 10 {
 		b.mustSend("T", 0, fmt.Sprintf("a\x01%d", i), fmt.Sprint(i))
 	}

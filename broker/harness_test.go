@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"strings"
 	"sync"
@@ -42,6 +43,7 @@ type setup struct {
 	engine  func(reactor.Options) reactor.Engine // nil: gnet
 	// prepare is called between New and Start.
 	prepare func(b *Broker)
+	hooks   hooks
 }
 
 // testBroker is a broker of its own on free ports, with small files, and a client of it.
@@ -118,7 +120,7 @@ func tryStart(t testing.TB, s setup) (*testBroker, error) {
 			t.Logf("log of the broker in %s:\n%s", s.dir, tb.log)
 		}
 	})
-	if tb.Broker, err = New(o); err != nil {
+	if tb.Broker, err = newBroker(o, s.hooks); err != nil {
 		return nil, err
 	}
 	if s.prepare != nil {
@@ -435,4 +437,8 @@ func (p *peer) tryBeat(hb *body.HeartbeatData) *codec.Command {
 	data, err := body.Encode(hb)
 	require.NoError(p.t, err)
 	return p.call(codec.ReqHeartBeat, nil, data)
+}
+
+func offsetMsgID(host netip.AddrPort, at codec.PhyOffset) string {
+	return string(codec.AppendOffsetMsgID(nil, host, at))
 }

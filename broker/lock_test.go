@@ -37,7 +37,7 @@ func (p *peer) unlock(groupName, clientID string, queues ...body.MessageQueue) {
 func TestQueueLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, setup{fs: vfs.NewMem(), virtual: true})
-		q := []body.MessageQueue{b.queue("T", 0), b.queue("T", 1), b.queue("T", 2)}
+		q := []body.MessageQueue{b.self.Queue("T", 0), b.self.Queue("T", 1), b.self.Queue("T", 2)}
 		require.ElementsMatch(t, q[:2], b.lock("G", "c1", q[:2]...))
 		require.ElementsMatch(t, q[2:], b.lock("G", "c2", q...))
 		require.ElementsMatch(t, q, b.lock("H", "c2", q...), "another group")
@@ -75,7 +75,7 @@ func TestQueuesAreHandedOver(t *testing.T) {
 			owner, next := b.dial(), b.dial()
 			owner.beat("c1", consumer(t, "G", 1, "T *"))
 			next.beat("c2", consumer(t, "G", 1, "T *"))
-			q := b.queue("T", 0)
+			q := b.self.Queue("T", 0)
 			require.Len(t, owner.lock("G", "c1", q), 1)
 			require.Empty(t, next.lock("G", "c2", q))
 			synctest.Wait()
@@ -101,7 +101,7 @@ func TestLocksOutliveTheConnection(t *testing.T) {
 		owner, next := b.dial(), b.dial()
 		owner.beat("c1", consumer(t, "G", 1, "T *"))
 		next.beat("c2", consumer(t, "G", 1, "T *"))
-		q := b.queue("T", 0)
+		q := b.self.Queue("T", 0)
 		require.Len(t, owner.lock("G", "c1", q), 1)
 		owner.mustCall(codec.ReqUnregisterClient, &codec.UnregisterClientRequestHeader{ClientID: "c1", ConsumerGroup: "G"}, nil)
 		owner.Conn.Close()
@@ -125,7 +125,7 @@ func TestOwnersAreReminded(t *testing.T) {
 		owner, next := b.dial(), b.dial()
 		owner.beat("c1", consumer(t, "G", 1, "T *"))
 		next.beat("c2", consumer(t, "G", 1, "T *"))
-		q := b.queue("T", 0)
+		q := b.self.Queue("T", 0)
 		require.Len(t, owner.lock("G", "c1", q), 1)
 		synctest.Wait()
 		owner.notices()
@@ -146,7 +146,7 @@ func TestLocksOfAClientWithTwoConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := virtual(t, "queueLockReleaseOnClose=true\n")
 		old, fresh, other := b.dial(), b.dial(), b.dial()
-		q := b.queue("T", 0)
+		q := b.self.Queue("T", 0)
 		old.beat("c1", consumer(t, "G", 1, "T *"))
 		require.Len(t, old.lock("G", "c1", q), 1)
 		fresh.beat("c1", consumer(t, "G", 1, "T *"))
@@ -171,7 +171,7 @@ func TestGhosts(t *testing.T) {
 			fresh.beat("c1", consumer(t, "G", 1, "T *"))
 		}
 		synctest.Wait()
-		members := b.consumers.Get("G").Clients()
+		members := b.clients.Consumers().Get("G").Clients()
 		require.Len(t, members, 1)
 		require.Equal(t, fresh.LocalAddr().String(), members[0].Conn.RemoteAddr().String())
 		require.Equal(t, "1", b.RuntimeInfo()["consumerGhostsTotal"])
@@ -185,7 +185,7 @@ func TestGhosts(t *testing.T) {
 			fresh.beat("c1", consumer(t, "G", 1, "T *"))
 			time.Sleep(15 * time.Second)
 		}
-		require.Len(t, b.consumers.Get("G").Clients(), 2)
+		require.Len(t, b.clients.Consumers().Get("G").Clients(), 2)
 		require.Equal(t, "1", b.RuntimeInfo()["consumerClientIdTwiceTotal"], "said once")
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/broker/internal/cluster"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -76,7 +77,7 @@ func TestRepairAfterRestart(t *testing.T) {
 		(*b).stop()
 		awaitRepair := (*b).damageLog(4096, 4096)
 		*b = start(t, (*b).s)
-		require.True(t, (*b).expectsReplica())
+		require.True(t, (*b).cluster.ExpectsReplica())
 		p.awaitLink()
 		awaitRepair()
 		p.master.awaitBodies(sent)
@@ -87,10 +88,10 @@ func TestRepairAfterRestart(t *testing.T) {
 func TestReadCommitLog(t *testing.T) {
 	b := startGuided(t).broker("")
 	b.mustSend("T", 0, "", "body")
-	require.ErrorIs(t, b.fetchLog(t.Context(), 0, 1, nil), store.ErrNoReplica)
-	good := readCommitLogHeader{Group: b.groupName(), Size: int32(b.store.MaxPhyOffset()), Epochs: "1-0"}
+	require.ErrorIs(t, b.cluster.FetchLog(t.Context(), 0, 1, nil), store.ErrNoReplica)
+	good := cluster.ReadLogHeader{Group: b.cluster.GroupName(), Size: int32(b.store.MaxPhyOffset()), Epochs: "1-0"}
 	require.Equal(t, []string{"body"}, bodies(t, b.mustCall(codec.ReqReadCommitLog, &good, nil)))
-	f := func(remark string, change func(*readCommitLogHeader)) {
+	f := func(remark string, change func(*cluster.ReadLogHeader)) {
 		t.Helper()
 		h := good
 		change(&h)
@@ -98,13 +99,13 @@ func TestReadCommitLog(t *testing.T) {
 		require.NotEqual(t, codec.RespSuccess, resp.Code)
 		require.Contains(t, resp.Remark, remark)
 	}
-	f("epochs", func(h *readCommitLogHeader) { h.Epochs = "2-0" })
-	f("epochs", func(h *readCommitLogHeader) { h.PhyOffset = math.MaxInt64 })
-	f("no replica of", func(h *readCommitLogHeader) { h.Group = "other" })
-	f("nothing at", func(h *readCommitLogHeader) { h.Size++ })
-	f("size", func(h *readCommitLogHeader) { h.Size = maxLogReadBytes + 1 })
-	f("negative", func(h *readCommitLogHeader) { h.PhyOffset = -1 })
+	f("epochs", func(h *cluster.ReadLogHeader) { h.Epochs = "2-0" })
+	f("epochs", func(h *cluster.ReadLogHeader) { h.PhyOffset = math.MaxInt64 })
+	f("no replica of", func(h *cluster.ReadLogHeader) { h.Group = "other" })
+	f("nothing at", func(h *cluster.ReadLogHeader) { h.Size++ })
+	f("size", func(h *cluster.ReadLogHeader) { h.Size = 1<<20 + 1 })
+	f("negative", func(h *cluster.ReadLogHeader) { h.PhyOffset = -1 })
 
 	alone := startReplica(t, slaveConf)
-	require.ErrorIs(t, alone.fetchLog(t.Context(), 0, 1, nil), errNotCompared)
+	require.ErrorContains(t, alone.cluster.FetchLog(t.Context(), 0, 1, nil), "has not compared its log")
 }

@@ -17,8 +17,8 @@ import (
 func TestRefusedSendsGetACodeThatTheClientRetries(t *testing.T) {
 	refusers := map[string]func(b *testBroker){
 		"REJECTREQUEST":   func(b *testBroker) { b.store.Follow() },
-		"HANDOVER":        func(b *testBroker) { b.handing.gate.Hold() },
-		"is being stored": func(b *testBroker) { b.duplicates.Of("T").Claim([]byte("id"), b.clock.Millis()) },
+		"HANDOVER":        func(b *testBroker) { b.cluster.Gate().Hold() },
+		"is being stored": func(b *testBroker) { b.Duplicates().Of("T").Claim([]byte("id"), b.o.Clock.Millis()) },
 	}
 	const goClient = 317
 	for remark, prepare := range refusers {
@@ -79,11 +79,11 @@ func TestRegistrationAtEveryAddressOfAName(t *testing.T) {
 			return found, err
 		}
 		b := start(t, setup{fs: vfs.NewMem(), virtual: true, namesrv: ns, conf: "namesrvAddr=ns:9876\n",
-			prepare: func(b *Broker) { b.registrar.servers.lookup = lookup }})
+			hooks: hooks{lookupHost: lookup}})
 		f := func(wait time.Duration, want ...string) {
 			t.Helper()
 			time.Sleep(wait)
-			require.Equal(t, want, b.registrar.servers.list())
+			require.Equal(t, want, b.registrar.Servers())
 			require.Len(t, ns.take(), 2)
 		}
 		f(time.Second, "127.0.0.2:9876", "127.0.0.3:9876")
@@ -101,7 +101,7 @@ func TestRegistrationAtEveryAddressOfAName(t *testing.T) {
 func TestStartSaysWhatSendOKMeans(t *testing.T) {
 	f := func(b *testBroker, means string, warns bool) {
 		t.Helper()
-		require.Contains(t, b.sendOKMeans(), means)
+		require.Regexp(t, `broker started.* sendOK="[^"]*`+means, b.log.String())
 		require.Equal(t, warns, strings.Contains(b.log.String(), "SYNC_MASTER waits for no replica"))
 	}
 	const syncMaster = "brokerRole=SYNC_MASTER\n"

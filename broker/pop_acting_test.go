@@ -21,7 +21,7 @@ func TestPopOnActingMaster(t *testing.T) {
 	ns := startNameServer(t)
 	at := func(conf string) string { return fmt.Sprintf("namesrvAddr=%s\n%s%s%s", ns, actingConf, pops, conf) }
 	m := startReplica(t, at(""))
-	m.eventually(func() bool { return !m.replica.isolated.Load() })
+	m.eventually(func() bool { return !m.self.Isolated.Load() })
 	s := startReplica(t, at("brokerRole=SLAVE\nbrokerId=1\n"))
 	other := startReplica(t, fmt.Sprintf("namesrvAddr=%s\nbrokerName=broker-b\n%s", ns, pops))
 	for _, b := range []*testBroker{m, other} {
@@ -37,16 +37,16 @@ func TestPopOnActingMaster(t *testing.T) {
 	m.mustAck(got[0])
 	m.awaitCopy(s)
 	s.eventually(func() bool {
-		s.replica.sync.Load().SyncAll(t.Context())
+		_ = s.cluster.CopyTables()
 		next, _ := s.offsets.Query("g", "T", 0)
-		return !s.replica.isolated.Load() && m.replica.alive.Load() == 2 && next == 4
+		return !s.self.Isolated.Load() && m.cluster.AliveReplicas() == 2 && next == 4
 	})
 	require.Equal(t, codec.RespSystemError, s.ack(got[1]).Code, "not on a slave")
 
 	m.peer.Close()
 	m.Broker.Close(t.Context())
 	end := s.store.MaxPhyOffset()
-	s.eventually(s.pop.Acting)
+	s.eventually(s.Pop().Acting)
 	s.mustAck(got[1])
 	require.Equal(t, codec.RespNoMessage, s.ack(got[1]).Code, "it is good once")
 	rest := s.popN("T", 32, 6*time.Second)
@@ -74,8 +74,8 @@ func TestPopOnActingMaster(t *testing.T) {
 	require.NoError(t, s.offsets.Persist())
 
 	m = start(t, setup{conf: at(""), dir: m.s.dir, prepare: func(b *Broker) { b.o.ListenHA = "127.0.0.1:0" }})
-	m.eventually(func() bool { return !m.replica.isolated.Load() })
-	s.eventually(func() bool { return !s.pop.Acting() })
+	m.eventually(func() bool { return !m.self.Isolated.Load() })
+	s.eventually(func() bool { return !s.Pop().Acting() })
 	require.Empty(t, m.popN("T", 32, time.Minute), "the master goes on behind it")
 	take()
 	require.ElementsMatch(t, []string{"m2", "m3", "m7", "m8", "m9"}, back)

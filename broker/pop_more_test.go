@@ -195,17 +195,17 @@ func TestPopSubscriptionCompensated(t *testing.T) {
 			return out
 		}
 		require.Empty(t, topics())
-		require.Nil(t, b.consumers.Find("g", "T"))
+		require.Nil(t, b.clients.Consumers().Find("g", "T"))
 		require.Len(t, b.popN("T", 1, time.Minute), 1)
 		require.Equal(t, []string{"T"}, topics())
-		require.NotNil(t, b.consumers.Find("g", codec.PopRetryTopicV1("T", "g")))
-		require.Equal(t, []string{"T"}, b.consumers.PoppedTopics("g"))
+		require.NotNil(t, b.clients.Consumers().Find("g", codec.PopRetryTopicV1("T", "g")))
+		require.Equal(t, []string{"T"}, b.clients.Consumers().PoppedTopics("g"))
 		for range 10 { // a client that is alive
 			time.Sleep(time.Minute + 5*time.Second)
 			p.beat("c1", consumer(t, "g", 1, "T3 *"))
 		}
 		require.Empty(t, topics(), "subscriptionExpiredTimeout")
-		require.Empty(t, b.consumers.PoppedTopics("g"))
+		require.Empty(t, b.clients.Consumers().PoppedTopics("g"))
 		b.stop()
 	})
 }
@@ -220,9 +220,9 @@ func TestNotificationWaitsOn(t *testing.T) {
 			QueueID: -1, PollTime: 20000, BornTime: began.UnixMilli()}, nil))
 		wait := b.begin(popRequest("T", -1, 32, time.Minute, 10*time.Second, nil))
 		synctest.Wait()
-		b.popNotices.Notify("T", "g", -1) // as a message would that a pop takes first
+		b.receive.Watchers().Notify("T", "g", -1) // as a message would that a pop takes first
 		time.Sleep(time.Second)
-		require.Equal(t, 1, b.popNotices.Len(), "nothing is there")
+		require.Equal(t, 1, b.receive.Watchers().Len(), "nothing is there")
 		b.mustSend("T", 0, "", "for the pop")
 		list, _ := popAnswer(t, await(t, wait))
 		require.Len(t, list, 1)

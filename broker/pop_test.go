@@ -533,26 +533,6 @@ func missing(acked map[string]bool, n int) (out []string) {
 
 // SET_MESSAGE_REQUEST_MODE is kept and told to those who ask for their queues.
 func TestMessageRequestMode(t *testing.T) {
-	ids := []string{"c1", "c2", "c3", "c4"}
-	var queues []body.MessageQueue
-	for i := range int32(4) {
-		queues = append(queues, body.MessageQueue{BrokerName: "b", Topic: "T", QueueID: i})
-	}
-	f := func(client string, n, share int, want ...int32) {
-		t.Helper()
-		var got []int32
-		for _, q := range allocatePop(queues[:n], ids, client, body.StrategyAveragely, share) {
-			got = append(got, q.QueueID)
-		}
-		require.Equal(t, want, got)
-	}
-	f("c1", 4, 0, -1)
-	f("c1", 4, 3, -1)
-	f("c1", 4, 1, 0, 1)
-	f("c4", 4, 2, 3, 0, 1)
-	f("c4", 2, 2, 1)
-	f("other", 4, 1)
-
 	b := startBroker(t, "")
 	b.mustSend("T", 0, "", "x")
 	set := func(topicName, groupName string) int {
@@ -568,7 +548,7 @@ func TestMessageRequestMode(t *testing.T) {
 	var all body.MessageRequestModeSerializeWrapper
 	b.mustCall(codec.ReqGetAllMessageRequestMode, nil, &all)
 	require.Equal(t, []string{"T"}, slices.Collect(maps.Keys(all.MessageRequestModeMap)))
-	mode, share := b.requestMode("T", "g")
+	mode, share := b.consume.RequestMode("T", "g")
 	require.Equal(t, body.ModePop, mode)
 	require.Equal(t, 2, share)
 }

@@ -38,7 +38,7 @@ func TestQuorum(t *testing.T) {
 
 	b.peer.Close()
 	b.stop()
-	a.eventually(func() bool { set, _ := a.replica.switching.ha.SyncStateSet(); return len(set) == 1 })
+	a.eventually(func() bool { set, _ := a.cluster.AutoSwitchHA().SyncStateSet(); return len(set) == 1 })
 	end := a.store.MaxPhyOffset()
 	answer := a.send("T", 0, "", []byte("no"))
 	require.Equal(t, codec.RespSystemError, answer.Code)
@@ -50,7 +50,7 @@ func TestQuorum(t *testing.T) {
 	send(a, b)
 	a.peer.Close()
 	a.stop()
-	b.eventually(func() bool { return !b.isSlave() })
+	b.eventually(func() bool { return !b.self.IsSlave() })
 	b.waitQueue("T", 0, sent)
 	require.Equal(t, codec.RespSystemError, b.send("T", 0, "", []byte("no")).Code, "alone it is no majority")
 	a = start(t, a.s)

@@ -23,7 +23,7 @@ const slaveConf = "brokerRole=SLAVE\nbrokerId=1\nslaveReadEnable=true\n"
 func startSlaveOf(t *testing.T, master *testBroker, conf string) *testBroker {
 	t.Helper()
 	s := startReplica(t, slaveConf+conf)
-	s.masterFound(master.Addr().String(), master.HAAddr().String())
+	s.cluster.MasterFound(master.Addr().String(), master.HAAddr().String())
 	return s
 }
 
@@ -74,7 +74,7 @@ func TestSlaveRules(t *testing.T) {
 
 	// Without its master the slave holds pulls, and leaves offsets that it may only not have reached yet.
 	require.NoError(t, m.Close(t.Context()))
-	s.eventually(func() bool { return s.replica.client.State() == 0 })
+	s.eventually(func() bool { return !s.cluster.Linked() })
 	answer, h = s.pull("T", 0, 10)
 	require.Equal(t, codec.RespPullNotFound, answer.Code)
 	answer, h = s.pull("T", 0, 500)
@@ -97,7 +97,7 @@ func TestSlaveTables(t *testing.T) {
 	m.createGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryMaxTimes = 3 })
 	m.commit("G", "T", 0, 10)
 	s := startSlaveOf(t, m, "")
-	sync := func() { s.replica.sync.Load().SyncAll(t.Context()) }
+	sync := func() { _ = s.cluster.CopyTables() }
 	offset := func(b *testBroker) codec.QueueOffset { at, _ := b.offsets.Query("G", "T", 0); return at }
 	m.awaitCopy(s)
 	s.eventually(func() bool { return s.topics.Get("T") != nil && offset(s) == 10 && s.groups.Get("G") != nil })

@@ -75,7 +75,7 @@ func TestReply(t *testing.T) {
 		rec := b.all(replyTopic, 0)[0]
 		require.Equal(t, "yes", string(rec.Body))
 		require.Equal(t, replyProps("c1"), string(rec.Properties), "as they came")
-		require.Equal(t, offsetMsgID(b.storeHost, rec.PhyOffset), h.MsgID)
+		require.Equal(t, offsetMsgID(b.self.Addr.Host, rec.PhyOffset), h.MsgID)
 		again := b.do(replyRequest(code, replyProps("c1"), []byte("yes")))
 		require.Equal(t, "1", again.Get("queueOffset"))
 		require.EqualValues(t, 2, b.stats.Counter(stats.TopicPutNums, replyTopic).Load())

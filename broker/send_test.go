@@ -274,7 +274,7 @@ func TestTopicCreationDoors(t *testing.T) {
 	b.call(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g",
 		Topic: "F"}, nil)
 	b.beat("c1", consumer(t, "g", 1, "F *"))
-	b.lock("g", "c1", b.queue("F", 0))
+	b.lock("g", "c1", b.self.Queue("F", 0))
 	require.Nil(t, b.topics.Get("F"))
 	require.Empty(t, b.store.Queues("F"))
 	_, found := b.offsets.Query("g", "F", 0)

@@ -67,7 +67,7 @@ func TestRetriesAndDeadLetter(t *testing.T) {
 			require.EqualValues(t, times+1, rec.ReconsumeTimes)
 			require.Equal(t, "again", string(rec.Body))
 			require.Equal(t, "T", prop(t, rec, codec.PropRetryTopic))
-			require.Equal(t, offsetMsgID(b.storeHost, first), prop(t, rec, codec.PropOriginMessageID))
+			require.Equal(t, offsetMsgID(b.self.Addr.Host, first), prop(t, rec, codec.PropOriginMessageID))
 			require.Equal(t, []string{"A", "k", "yes"}, []string{prop(t, rec, "TAGS"), prop(t, rec, "KEYS"),
 				prop(t, rec, "mine")})
 			require.Equal(t, fmt.Sprint(3+times), prop(t, rec, codec.PropDelayTimeLevel))
@@ -166,7 +166,7 @@ func TestSendToRetryTopic(t *testing.T) {
 		synctest.Wait()
 		require.EqualValues(t, 2, b.store.MaxOffset(dlq, 0), "the group's limit for old clients")
 		// A group that holds locks consumes in order: its retries go to the dead letters.
-		b.lock("G", "c1", b.queue("T", 0))
+		b.lock("G", "c1", b.self.Queue("T", 0))
 		send(1, 16, codec.AnnouncedVersion)
 		synctest.Wait()
 		require.EqualValues(t, 3, b.store.MaxOffset(dlq, 0))

@@ -25,7 +25,7 @@ func (b *testBroker) lag(groupName, topicName string, queueID int32) *bodyStats 
 	var stats body.ConsumeStats
 	b.mustCall(codec.ReqGetConsumeStats, &codec.GetConsumeStatsRequestHeader{ConsumerGroup: groupName,
 		Topic: topicName}, &stats)
-	o := stats.OffsetTable[b.queue(topicName, queueID)]
+	o := stats.OffsetTable[b.self.Queue(topicName, queueID)]
 	require.NotNil(b.t, o)
 	return &bodyStats{*o, int64(o.BrokerOffset - o.ConsumerOffset)}
 }

@@ -1,41 +1,93 @@
 package broker
 
 import (
-	"time"
+	"errors"
+	"fmt"
+	"path"
 
+	"skylark/broker/internal/cluster"
+	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/tablefile"
+	"skylark/broker/internal/tasks"
 	"skylark/broker/schedule"
 	"skylark/config"
 	"skylark/internal/storeconf"
+	"skylark/internal/vfs"
 	"skylark/store"
 )
 
-func millis[T int | int64](n T) time.Duration { return time.Duration(n) * time.Millisecond }
+// openStore loads the tables that recovery needs and opens the store. It writes nothing until the store has accepted the
+// directory and the settings.
+func (b *Broker) openStore(crashed bool) error {
+	configDir := path.Join(b.o.Config.Store().StorePathRootDir, "config")
+	levels, err := schedule.ParseLevels(b.o.Config.Store().MessageDelayLevel)
+	if err != nil {
+		return fmt.Errorf("broker: %w", err)
+	}
+	if err := delivery.CheckTimer(delivery.Options{Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log,
+		BaseLog: b.o.Log, TimerWheelSlots: b.o.TimerWheelSlots}); err != nil {
+		return err
+	}
+	if err := cluster.CheckFiles(b.o.Config, b.o.FS); err != nil {
+		return err
+	}
+	held := tablefile.HoldWrites(b.o.FS)
+	if err := b.loadTables(held, configDir, levels, crashed); err != nil {
+		return err
+	}
+	b.storeFailed = make(chan struct{}, 1)
+	o := b.storeOptions()
+	o.DelayTagsCode = levels.DueMillis
+	if b.store, err = store.Open(o); err != nil {
+		return err
+	}
+	if err := errors.Join(vfs.MkdirAllSync(b.o.FS, configDir), held.Release()); err != nil {
+		return errors.Join(err, b.store.Close())
+	}
+	return nil
+}
 
 // storeOptions translates Java's keys.
-func (b *Broker) storeOptions(levels schedule.Levels) store.Options {
-	c := b.cfg.store
+func (b *Broker) storeOptions() store.Options {
+	c := b.o.Config.Store()
 	o, own := storeconf.Options(c), b.o.Config.Own()
-	o.TransientStorePoolEnable, o.ConfirmedOnly = b.transientStorePoolEnable(), b.cfg.broker.EnableControllerMode
-	o.ScrubBytesPerSecond, o.ScrubInterval = own.ScrubBytesPerSecond, millis(own.ScrubIntervalMillis)
-	o.DelayTagsCode = levels.DueMillis
-	o.FS, o.Clock, o.Log = b.o.FS, b.clock, b.o.Log.With("part", "store")
+	o.TransientStorePoolEnable, o.ConfirmedOnly = transientStorePoolEnable(b.o.Config.Snapshot()),
+		b.o.Config.Broker().EnableControllerMode
+	o.ScrubBytesPerSecond, o.ScrubInterval = own.ScrubBytesPerSecond, tasks.Millis(own.ScrubIntervalMillis)
+	o.FS, o.Clock, o.Log = b.o.FS, b.o.Clock, b.o.Log.With("part", "store")
+	signalFailure := func() {
+		select {
+		case b.storeFailed <- struct{}{}:
+		default:
+		}
+	}
 	o.Listener = store.Listener{
 		Arrived: b.arrived,
 		Truncated: func(file string, pos, bytes int64, reason string) {
 			b.log.Warn("recovery cut a file", "file", file, "position", pos, "bytes", bytes, "reason", reason)
 		},
 		FileDeleted: func(path string) { b.log.Info("file deleted", "file", path) },
-		DiskFull:    b.diskFilling,
-		WriteError:  b.writeFailed,
+		DiskFull: func(path string, used float64, refuse bool) {
+			b.log.Error("disk is filling", "path", path, "usedRatio", used, "writesRefused", refuse)
+			if refuse {
+				signalFailure()
+			}
+		},
+		WriteError: func(err error) {
+			b.log.Error("store cannot write", "error", err)
+			signalFailure()
+		},
 	}
-	b.filterOptions(&o)
-	b.queueOptions(&o)
+	if c.EnableConsumeQueueExt && b.o.Config.Broker().EnableCalcFilterBitMap {
+		o.CalcFilterBitMap = b.filters.BitMaps()
+	}
+	o.QueueType = b.queueType
+	o.MaxLmqConsumeQueueNum = func() int { return b.o.Config.Store().MaxLmqConsumeQueueNum }
 	return o
 }
 
 // transientStorePoolEnable tells whether the pool is in effect (Java 5 DefaultMessageStore.isTransientStorePoolEnable): on
 // a master, with either kind of flush, and in controller mode, where the role changes.
-func (b *Broker) transientStorePoolEnable() bool {
-	c := b.cfg.store
-	return c.TransientStorePoolEnable && (b.cfg.broker.EnableControllerMode || c.BrokerRole != config.Slave)
+func transientStorePoolEnable(c *config.Snapshot) bool {
+	return c.Store.TransientStorePoolEnable && (c.Broker.EnableControllerMode || c.Store.BrokerRole != config.Slave)
 }

@@ -14,11 +14,9 @@ import (
 func TestTransientStorePoolCondition(t *testing.T) {
 	f := func(enable, controller bool, role config.BrokerRole, want bool) {
 		t.Helper()
-		b := &Broker{}
-		b.cfg.store, b.cfg.broker = &config.MessageStoreConfig{}, &config.BrokerConfig{}
-		b.cfg.store.TransientStorePoolEnable, b.cfg.store.BrokerRole = enable, role
-		b.cfg.broker.EnableControllerMode = controller
-		require.Equal(t, want, b.transientStorePoolEnable())
+		require.Equal(t, want, transientStorePoolEnable(&config.Snapshot{
+			Store:  &config.MessageStoreConfig{TransientStorePoolEnable: enable, BrokerRole: role},
+			Broker: &config.BrokerConfig{EnableControllerMode: controller}}))
 	}
 	f(false, true, config.AsyncMaster, false)
 	f(true, false, config.AsyncMaster, true)

@@ -69,7 +69,7 @@ func (g *guided) broker(conf string) *testBroker {
 	g.t.Helper()
 	conf = "enableControllerMode=true\ncontrollerAddr=" + onlyController + "\nslaveReadEnable=true\n" + conf
 	b := start(g.t, setup{conf: conf, namesrv: g.dialer, prepare: func(b *Broker) { b.o.ListenHA = "127.0.0.1:0" }})
-	b.eventually(func() bool { return !b.replica.isolated.Load() })
+	b.eventually(func() bool { return !b.self.Isolated.Load() })
 	return b
 }
 
@@ -77,7 +77,7 @@ func (g *guided) broker(conf string) *testBroker {
 func (g *guided) inSync(m *testBroker, n int) {
 	g.t.Helper()
 	m.eventually(func() bool {
-		set, _ := m.replica.switching.ha.SyncStateSet()
+		set, _ := m.cluster.AutoSwitchHA().SyncStateSet()
 		return len(set) == n
 	})
 }
@@ -179,8 +179,8 @@ func TestHandover(t *testing.T) {
 	g := startGuided(t)
 	a := g.broker("")
 	b := g.broker("")
-	require.False(t, a.isSlave())
-	require.True(t, b.isSlave())
+	require.False(t, a.self.IsSlave())
+	require.True(t, b.self.IsSlave())
 	a.createTopic("T", 4, codec.PermRead|codec.PermWrite)
 	g.inSync(a, 2)
 	s := g.send(a.Addr().String(), 4)
@@ -189,7 +189,7 @@ func TestHandover(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, said, "new master: 2 at "+b.AdvertisedAddr())
 	s.sent(a, 200)
-	a.eventually(func() bool { return a.isSlave() && !b.isSlave() })
+	a.eventually(func() bool { return a.self.IsSlave() && !b.self.IsSlave() })
 	info := a.RuntimeInfo()
 	require.Equal(t, b.AdvertisedAddr(), info["handoverForwardingTo"])
 	require.NotEqual(t, "0", info["handoverForwardedTotal"])
@@ -200,9 +200,9 @@ func TestHandover(t *testing.T) {
 	said, err = g.handOver(1)
 	require.NoError(t, err)
 	s.sent(a, 200)
-	a.eventually(func() bool { return !a.isSlave() && b.isSlave() })
+	a.eventually(func() bool { return !a.self.IsSlave() && b.self.IsSlave() })
 	s.quick(t, said)
-	require.Empty(t, a.handing.gate.Target())
+	require.Empty(t, a.cluster.Gate().Target())
 	g.inSync(a, 2)
 	s.end(a)
 	a.awaitCopy(b)
@@ -223,7 +223,7 @@ func TestElectedAway(t *testing.T) {
 		DesignateElect: true})
 	_, err := g.client.Do(t.Context(), onlyController, req)
 	require.NoError(t, err)
-	a.eventually(func() bool { return a.handing.gate.Target() == b.AdvertisedAddr() })
+	a.eventually(func() bool { return a.cluster.Gate().Target() == b.AdvertisedAddr() })
 	a.mustSend("T", 0, "", "after")
 	require.Len(t, b.all("T", 0), 2)
 	b.createGroup("G", func(*body.SubscriptionGroupConfig) {})

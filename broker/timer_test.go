@@ -57,7 +57,7 @@ func TestTimerMessages(t *testing.T) {
 			require.Len(t, got, 3)
 			require.Equal(t, "three", string(got[2].Body))
 			require.Equal(t, out+1000, got[2].StoreTimestamp)
-			require.Equal(t, b.storeHost, got[2].StoreHost)
+			require.Equal(t, b.self.Addr.Host, got[2].StoreHost)
 			time.Sleep(12 * time.Second) // until the CommitLog is flushed
 			cp, err := timer.DecodeCheckpoint(b.mustCall(codec.ReqGetTimerCheckPoint, nil, nil).Body)
 			require.NoError(t, err)

@@ -43,18 +43,18 @@ func startClassicPair(t *testing.T, role, conf string) *replicaPair {
 
 func (p *replicaPair) awaitLink() {
 	if p.guided == nil {
-		p.slave.masterFound(p.master.Addr().String(), p.master.HAAddr().String())
+		p.slave.cluster.MasterFound(p.master.Addr().String(), p.master.HAAddr().String())
 	} else {
 		p.guided.inSync(p.master, 2)
 	}
-	p.master.eventually(func() bool { return p.slave.linked() && len(p.master.slaves()) == 1 })
+	p.master.eventually(func() bool { return p.slave.cluster.Linked() && len(p.master.cluster.Slaves()) == 1 })
 }
 
 // failOver ends the master and waits until the slave serves in its place.
 func (p *replicaPair) failOver() {
 	p.master.stop()
 	p.slave.eventually(func() bool {
-		return !p.slave.linked() && (p.guided == nil || !p.slave.isSlave() && !p.slave.replica.isolated.Load())
+		return !p.slave.cluster.Linked() && (p.guided == nil || !p.slave.self.IsSlave() && !p.slave.self.Isolated.Load())
 	})
 }
 
@@ -101,7 +101,8 @@ func TestSlaveDerivesTopicsFromItsLog(t *testing.T) {
 
 	m.mustSend("Removed", 0, "", "x")
 	m.awaitCopy(s)
-	s.replica.topicsAsOf.Store(m.clock.Millis() + 1) // a later table lacks it
+	_, copyErr := s.cluster.TopicsCopied(body.DataVersion{Timestamp: m.o.Clock.Millis() + 1}, nil) // a later table lacks it
+	require.NoError(t, copyErr)
 	require.Equal(t, codec.RespTopicNotExist, s.do(pullRequest("G", "Removed", 0, 0, 0)).Code)
 }
 
@@ -116,7 +117,7 @@ func TestDeletionReachesSlave(t *testing.T) {
 				}
 				m.mustSend("Gone", 0, "", "old")
 				m.commit("G", "T", 0, 3)
-				require.True(t, p.slave.syncTables(t.Context(), syncAll))
+				require.NoError(t, p.slave.cluster.CopyTables())
 				require.NotEmpty(t, p.slave.offsets.GroupsOf("T"))
 				if down {
 					p.slave.stop()

@@ -182,7 +182,7 @@ func TestTransactionGivenUp(t *testing.T) {
 				&codec.ResumeCheckHalfMessageRequestHeader{Topic: codec.TransCheckMaxTimeTopic, MsgID: msgID}, nil)
 		}
 		require.Equal(t, codec.RespSystemError, resume("nonsense").Code)
-		require.Equal(t, codec.RespSystemError, resume(offsetMsgID(b.storeHost, 0)).Code)
+		require.Equal(t, codec.RespSystemError, resume(offsetMsgID(b.self.Addr.Host, 0)).Code)
 		require.Equal(t, codec.RespSuccess, resume(list[0].MsgID()).Code)
 		require.Equal(t, codec.RespSystemError, resume(list[0].MsgID()).Code)
 		time.Sleep(3 * time.Second)

@@ -1,0 +1,210 @@
+package broker
+
+import (
+	"errors"
+	"log/slog"
+	"net"
+
+	"skylark/broker/internal/clients"
+	"skylark/broker/internal/cluster"
+	"skylark/broker/internal/consume"
+	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/durable"
+	"skylark/broker/internal/escape"
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/manage"
+	"skylark/broker/internal/produce"
+	"skylark/broker/internal/receive"
+	"skylark/broker/internal/registry"
+	"skylark/broker/internal/remoting"
+	"skylark/broker/internal/retention"
+	"skylark/broker/internal/retries"
+	"skylark/broker/internal/tablefile"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/internal/txn"
+	"skylark/broker/reply"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/config/update"
+	"skylark/internal/goruntime"
+	"skylark/internal/latency"
+	"skylark/reactor/rpc"
+	"skylark/store"
+)
+
+// shared are the parts that several services use.
+type shared struct {
+	self        *local.State
+	tasks       *tasks.Group
+	inFlight    *tasks.InFlight
+	readers     *tasks.Pool
+	durable     *durable.Waiter
+	retries     *retries.Filters
+	server      *rpc.Server
+	latency     *latency.Recorder
+	slow        *latency.SlowRequestService
+	storeFailed chan struct{}
+}
+
+// services are listed in the order in which they are built. One reaches a later one only through a function in its options.
+type services struct {
+	registrar *registry.Registrar
+	escape    *escape.Bridge
+	clients   *clients.Service
+	delivery  *delivery.Service
+	produce   *produce.Service
+	txn       *txn.Service
+	receive   *receive.Service
+	cluster   *cluster.Node
+	consume   *consume.Service
+	retention *retention.Service
+	manage    *manage.Service
+}
+
+// Limits of the pool that serves woken polls from the disk.
+const readerGoroutines, readerQueueLength = 8, 1 << 16
+
+func (b *Broker) buildShared(startMillis int64) {
+	b.self = local.New(b.o.Config, b.store, startMillis)
+	b.tasks, b.inFlight = tasks.NewGroup(b.o.Clock), &tasks.InFlight{}
+	b.readers = tasks.NewPool(readerGoroutines, readerQueueLength)
+	b.durable = durable.New(durable.Options{
+		Config: b.o.Config, InFlight: b.inFlight, Store: b.store,
+	})
+	b.retries = retries.New(retries.Options{
+		Store: b.store, Groups: b.groups, Offsets: b.offsets,
+	})
+	b.latency = latency.NewRecorder(b.o.Clock, 0)
+	b.latency.SetSlowAfter(tasks.Millis(b.o.Config.Own().SlowRequestMillis))
+	b.slow = latency.NewSlowRequestService(b.latency, b.log, latency.Context{Line: goruntime.Pressure, Minute: runtimeDeltas()})
+	b.server = rpc.NewServer(b.o.Clock, b.log)
+	b.server.SetLatency(b.latency)
+}
+
+// runtimeDeltas returns a function that reports the activity of the collector and the scheduler since its last call.
+func runtimeDeltas() func() []slog.Attr {
+	last := goruntime.Read()
+	return func() []slog.Attr {
+		now := goruntime.Read()
+		since := *now
+		since.Sub(last)
+		last = now
+		return append(since.Attrs(), goruntime.Pressure()...)
+	}
+}
+
+// buildServices connects the services and loads their files.
+func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
+	b.buildPeers(h)
+	b.delivery = delivery.New(delivery.Options{
+		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Store: b.store,
+		Stats: b.stats, Topics: b.topics, Offsets: b.offsets, TimerWheelSlots: b.o.TimerWheelSlots,
+		SendDue: b.escape.SendDue, LiveProducers: b.clients.LiveProducers, AskProducer: b.server.Oneway,
+	})
+	replies := reply.NewPusher(reply.Options{Find: b.clients.Requester, Call: b.server.CallAsync, StoreHost: b.self.StoreHost,
+		Clock: b.o.Clock, Log: b.o.Log.With("part", "reply")})
+	b.produce = produce.New(produce.Options{
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, InFlight: b.inFlight,
+		Durable: b.durable, Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
+		Locks: b.locks, Replies: replies, Clients: b.clients, Delivery: b.delivery,
+	})
+	b.txn = txn.New(txn.Options{
+		Log: b.log, Delivery: b.delivery,
+	})
+	b.receive = receive.New(receive.Options{
+		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
+		InFlight: b.inFlight, Readers: b.readers, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
+		Offsets: b.offsets, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Clients: b.clients,
+		Delivery: b.delivery, Retries: b.retries, Escape: b.escape,
+	})
+	b.cluster, err = cluster.New(cluster.Options{
+		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Dialer: b.o.Dialer,
+		Self: b.self, Tasks: b.tasks, InFlight: b.inFlight, Store: b.store, Topics: b.topics, Groups: b.groups,
+		Offsets: b.offsets, Modes: b.modes, Registrar: b.registrar, Escape: b.escape, Delivery: b.delivery,
+		Produce: b.produce, Receive: b.receive, Server: b.server, Crashed: crashed, StoreFailed: b.storeFailed,
+		QueuedSends:     func() int { return b.remoting.QueuedSends() },
+		FollowDeletions: func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) },
+	})
+	if err != nil {
+		return err
+	}
+	if err := b.delivery.Load(); err != nil {
+		return err
+	}
+	if err := errors.Join(tablefile.Load(b.log, "orderly pops", b.receive.Engine().Load),
+		tablefile.Load(b.log, "message request modes", b.modes.Load),
+		tablefile.Load(b.log, "queue locks", b.locks.Load)); err != nil {
+		return err
+	}
+	b.consume = consume.New(consume.Options{
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Readers: b.readers,
+		Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
+		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions,
+		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
+		Cluster: b.cluster,
+	})
+	b.retention = retention.New(retention.Options{
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store,
+		Offsets: b.offsets, Pop: b.receive.Engine(), Delivery: b.delivery, UnlessStarting: b.cluster.UnlessStarting,
+	})
+	b.store.SetRetention(b.retention.WaitingBefore)
+	b.manage = manage.New(manage.Options{
+		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, Self: b.self, Durable: b.durable, Store: b.store,
+		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
+		Locks: b.locks, Consumers: b.clients.Consumers(), Hold: b.consume.Parked(), Pop: b.receive.Engine(),
+		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
+		RegisterTopics: b.registrar.RegisterTopics,
+		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,
+			func(info map[string]string) { b.remoting.RuntimeInfo(info) }},
+	})
+	return nil
+}
+
+// buildPeers builds the parts that deal with name servers, other brokers and client connections.
+func (b *Broker) buildPeers(h hooks) {
+	if h.lookupHost == nil && b.o.Dialer == nil {
+		h.lookupHost = net.DefaultResolver.LookupHost
+	}
+	b.registrar = registry.New(registry.Options{
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Dialer: b.o.Dialer, Self: b.self, Topics: b.topics,
+		Statics: b.statics, LookupHost: h.lookupHost,
+		MasterFound: func(addr, haAddr string) { b.cluster.MasterFound(addr, haAddr) },
+		Handler:     func(c *client.Conn, req *codec.Command) *codec.Command { return b.cluster.ServeMaster(c, req) },
+	})
+	b.escape = escape.New(escape.Options{
+		Config: b.o.Config, Clock: b.o.Clock, Registrar: b.registrar,
+	})
+	b.clients = clients.New(clients.Options{
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store, Stats: b.stats,
+		Topics: b.topics, Groups: b.groups, Filters: b.filters, Locks: b.locks, Producers: b.producers,
+		Requesters: b.requesters, Notify: remoting.RebalanceNotifier(b.server),
+		DropPolls: func(connID uint64) {
+			b.consume.Parked().Drop(connID)
+			b.receive.Drop(connID)
+		},
+	})
+}
+
+func (b *Broker) buildRemoting(h hooks) {
+	if h.pageCacheBusy == nil {
+		h.pageCacheBusy = b.store.PageCacheBusy
+	}
+	b.remoting = remoting.New(remoting.Options{
+		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,
+		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Txn: b.txn, Produce: b.produce,
+		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
+		Settings: &update.Settings{Set: b.o.Config}, PageCacheBusy: h.pageCacheBusy,
+		OutOfBuffers: b.store.TransientStorePoolDeficient, Interceptors: h.interceptors,
+	})
+}
+
+// arrived tells the services of messages that can be consumed now.
+func (s *services) arrived(batch []store.Arrival) {
+	s.produce.Dispatched()
+	for i := range batch {
+		if a := &batch[i]; !s.delivery.Arrived(a) {
+			s.consume.Arrived(a)
+			s.receive.Arrived(a)
+		}
+	}
+}

@@ -1,0 +1,63 @@
+package clients
+
+import (
+	"skylark/broker/lock"
+	"skylark/codec/body"
+	"skylark/reactor"
+)
+
+// Lock locks queues for a client and returns those that it holds. A client that is refused a queue is notified when the
+// queue becomes free.
+func (svc *Service) Lock(c reactor.Conn, req lock.Request) []body.MessageQueue {
+	defer svc.ForgetIfClosed(c)
+	req.Conn = svc.lockConn(c)
+	return svc.o.Locks.Lock(req)
+}
+
+// Unlock releases queues of a client.
+func (svc *Service) Unlock(c reactor.Conn, req lock.Request) {
+	req.Conn = svc.lockConn(c)
+	svc.tellToRebalance(svc.o.Locks.Unlock(req))
+}
+
+// lockConn returns 0 unless locks end with their connection, because the table would never forget the id.
+func (svc *Service) lockConn(c reactor.Conn) uint64 {
+	if svc.o.Config.Own().QueueLockReleaseOnClose {
+		return c.ID()
+	}
+	return 0
+}
+
+// tellToRebalance notifies clients that should give up a queue or ask for one again.
+func (svc *Service) tellToRebalance(notices []lock.Notice) {
+	if !svc.o.Config.Broker().NotifyConsumerIdsChangedEnable {
+		return
+	}
+	for _, n := range notices {
+		if c := svc.members.Elsewhere(n.Group, n.ClientID, 0); c != nil && svc.wantsNotice(n.Group) {
+			svc.notify(n.Group, []reactor.Conn{c})
+		}
+	}
+}
+
+// releaseLocks frees the queues of a connection, unless its client has another one. It runs before the group is notified,
+// so that the other members find the queues free.
+func (svc *Service) releaseLocks(c reactor.Conn) {
+	if !svc.o.Config.Own().QueueLockReleaseOnClose {
+		return
+	}
+	svc.tellToRebalance(svc.o.Locks.ReleaseConn(c.ID(), func(group, clientID string) uint64 {
+		if other := svc.members.Elsewhere(group, clientID, c.ID()); other != nil {
+			return other.ID()
+		}
+		return 0
+	}))
+}
+
+// stepLocks expires contested locks, reminds their owners and saves the table.
+func (svc *Service) stepLocks() {
+	svc.tellToRebalance(svc.o.Locks.Step())
+	if err := svc.o.Locks.Persist(); err != nil {
+		svc.o.Log.Error("queue locks not written", "error", err)
+	}
+}

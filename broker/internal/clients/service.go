@@ -1,0 +1,128 @@
+// Package clients tracks connected producers and consumers: their sessions, heartbeats, group membership and queue locks.
+package clients
+
+import (
+	"log/slog"
+	"strconv"
+	"time"
+
+	"skylark/broker/conn"
+	"skylark/broker/consumerfilter"
+	"skylark/broker/group"
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/lock"
+	"skylark/broker/reply"
+	"skylark/broker/stats"
+	"skylark/broker/topic"
+	"skylark/config"
+	"skylark/internal/clock"
+	"skylark/reactor"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config     *config.Set
+	Clock      clock.Clock
+	Log        *slog.Logger
+	Self       *local.State
+	Tasks      *tasks.Group
+	Store      *store.MessageStore
+	Stats      *stats.Manager
+	Topics     *topic.Manager
+	Groups     *group.Manager
+	Filters    *consumerfilter.Manager
+	Locks      *lock.RebalanceLockManager
+	Producers  *conn.ProducerManager
+	Requesters *reply.Requesters
+
+	// Notify tells a consumer to rebalance; must not wait.
+	Notify func(c reactor.Conn, group string) error
+	// DropPolls removes the long polls of a connection.
+	DropPolls func(connID uint64)
+}
+
+// Service tracks the clients of one broker.
+type Service struct {
+	o        Options
+	members  *conn.ConsumerManager
+	activity activity
+	notices  notices
+}
+
+// New returns a Service without clients.
+func New(o Options) *Service {
+	svc := &Service{o: o, activity: newActivity(o.Stats)}
+	svc.members = conn.NewConsumerManager(o.Clock, o.Log, tasks.Millis(o.Config.Broker().ChannelExpiredTimeout), conn.Events{
+		Changed: svc.membersChanged, Registered: svc.subscribed, Gone: svc.o.Filters.Unregister, Ghost: svc.closeGhost})
+	return svc
+}
+
+// Consumers returns the table of online consumer groups.
+func (svc *Service) Consumers() *conn.ConsumerManager { return svc.members }
+
+const (
+	housekeepingInterval = 10 * time.Second
+	lockInterval         = time.Second
+)
+
+// Start begins the periodic work.
+func (svc *Service) Start() {
+	svc.o.Tasks.Every(housekeepingInterval, svc.housekeeping)
+	svc.o.Tasks.Every(lockInterval, svc.stepLocks)
+	svc.o.Tasks.Every(noticeInterval, svc.sendNotices)
+}
+
+// housekeeping closes the connections of silent clients. It removes them at once, because a half-dead connection may
+// never report its end.
+func (svc *Service) housekeeping() {
+	for _, c := range append(svc.members.Expired(), svc.o.Producers.Expired()...) {
+		c.Close(errSilent)
+		svc.forget(c)
+	}
+	svc.members.ExpireCompensated(svc.o.Config.Broker().SubscriptionExpiredTimeout)
+	svc.o.Locks.Sweep()
+}
+
+// LiveProducers returns the members of a producer group whose connections are open.
+func (svc *Service) LiveProducers(groupName string) (out []*conn.Client) {
+	for _, c := range svc.o.Producers.Clients(groupName) {
+		if !Closed(c.Conn) {
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// Requester returns the connection on which a client expects replies: that of its heartbeats, or else that of its last
+// request.
+func (svc *Service) Requester(clientID string) reactor.Conn {
+	if cl := svc.o.Producers.ByClientID(clientID); cl != nil {
+		return cl.Conn
+	}
+	return svc.o.Requesters.Find(clientID)
+}
+
+// NoteRequester records the connection of a client that waits for a reply.
+func (svc *Service) NoteRequester(clientID []byte, c reactor.Conn) {
+	svc.o.Requesters.Note(clientID, c)
+	svc.ForgetIfClosed(c)
+}
+
+// maxConflictsShown bounds the conflicts that the runtime info names.
+const maxConflictsShown = 16
+
+// RuntimeInfo adds subscription conflicts and lock counts to info.
+func (svc *Service) RuntimeInfo(info map[string]string) {
+	conflicts := svc.members.Conflicts()
+	for _, c := range conflicts[:min(len(conflicts), maxConflictsShown)] {
+		info["subscriptionConflict_"+c.Group] = c.Text
+	}
+	info["subscriptionConflicts"] = strconv.Itoa(len(conflicts))
+	info["subscriptionConflictsTotal"] = strconv.FormatInt(svc.members.ConflictCount(), 10)
+	info["consumerGhostsTotal"] = strconv.FormatInt(svc.members.GhostCount(), 10)
+	info["consumerClientIdTwiceTotal"] = strconv.FormatInt(svc.members.DoubleCount(), 10)
+	locks, contested := svc.o.Locks.Counts()
+	info["queueLocks"], info["queueLocksContested"] = strconv.Itoa(locks), strconv.Itoa(contested)
+}

@@ -1,0 +1,96 @@
+package clients
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"skylark/broker/broadcast"
+	"skylark/broker/stats"
+	"skylark/reactor"
+)
+
+var (
+	// errSilent closes the connection of a client that sent no heartbeat for channelExpiredTimeout.
+	errSilent = errors.New("broker: no heartbeat for too long")
+	// errGhost closes the connection of a client that goes on sending heartbeats on another one.
+	errGhost = errors.New("broker: its client has another connection")
+	// errNotReady refuses a connection that comes in while the broker still starts.
+	errNotReady = errors.New("broker: not ready yet")
+)
+
+// Session is the broker's state for one connection.
+type Session struct {
+	closed atomic.Bool
+	// Begin holds the start offsets of new broadcasting consumers. It is nil once all have pulled.
+	Begin atomic.Pointer[broadcast.Begin]
+}
+
+// SessionOf returns the session of a connection, or nil if it was not opened here.
+func SessionOf(c reactor.Conn) *Session {
+	s, _ := c.Context().(*Session)
+	return s
+}
+
+// Closed reports whether the session of a connection has ended.
+func Closed(c reactor.Conn) bool {
+	s := SessionOf(c)
+	return s != nil && s.closed.Load()
+}
+
+// activity counts what happens to connections (Java CHANNEL_ACTIVITY).
+type activity struct{ connect, close, idle, exception *stats.Counter }
+
+func newActivity(m *stats.Manager) activity {
+	of := func(key string) *stats.Counter { return m.Counter(stats.ChannelActivity, key) }
+	return activity{of("CONNECT"), of("CLOSE"), of("IDLE"), of("EXCEPTION")}
+}
+
+// Connect starts the session of a new connection.
+func (svc *Service) Connect(c reactor.Conn) error {
+	if !svc.o.Self.Ready.Load() {
+		return errNotReady
+	}
+	s := &Session{}
+	s.Begin.Store(&broadcast.Begin{})
+	c.SetContext(s)
+	svc.activity.connect.Add(1)
+	return nil
+}
+
+// Disconnect ends a session and removes everything that was registered for it.
+func (svc *Service) Disconnect(c reactor.Conn, reason error) {
+	if st, ok := c.Context().(*Session); ok {
+		st.closed.Store(true) // before the tables are looked at, see ForgetIfClosed
+	}
+	switch {
+	case reason == nil, errors.Is(reason, reactor.ErrStopped):
+		svc.activity.close.Add(1)
+	case errors.Is(reason, reactor.ErrIdle):
+		svc.activity.idle.Add(1)
+	default:
+		svc.activity.exception.Add(1)
+	}
+	svc.forget(c)
+}
+
+func (svc *Service) forget(c reactor.Conn) {
+	svc.o.DropPolls(c.ID())
+	svc.o.Producers.ConnClosed(c)
+	svc.releaseLocks(c)
+	svc.members.ConnClosed(c, svc.wantsNotice)
+	svc.o.Requesters.Drop(c.ID())
+}
+
+// closeGhost ends a connection that its client does not use any more (conn.GhostBeats).
+func (svc *Service) closeGhost(c reactor.Conn) {
+	c.Close(errGhost)
+	svc.forget(c)
+}
+
+// ForgetIfClosed must be called after something is registered for a connection off its event loop. The connection may
+// have closed since the request arrived, and nothing else would remove the entry.
+func (svc *Service) ForgetIfClosed(c reactor.Conn) {
+	if Closed(c) {
+		svc.forget(c)
+	}
+}

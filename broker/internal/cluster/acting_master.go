@@ -1,0 +1,172 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"skylark/broker/internal/registry"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/member"
+	"skylark/broker/transaction"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+const (
+	// handshakeTimeout is how long a starting broker waits for a replica to connect (Java: 10 s).
+	handshakeTimeout = 10 * time.Second
+	// preOnlineInterval is the pause between two tries to come online (Java: 1 s).
+	preOnlineInterval = time.Second
+)
+
+// initMembers prepares for a group with acting masters (enableSlaveActingMaster).
+func (node *Node) initMembers() {
+	c := node.o.Config.Broker()
+	if !c.EnableSlaveActingMaster || c.EnableControllerMode {
+		return
+	}
+	node.members = member.New(c.BrokerId)
+	node.o.Self.Isolated.Store(node.o.Config.Store().TotalReplicas > 1 && !c.SkipPreOnline &&
+		len(node.o.Registrar.Servers()) > 0)
+}
+
+// startMembers starts the heartbeats to the name servers and the polling of the group's members.
+func (node *Node) startMembers() {
+	if node.members == nil {
+		return
+	}
+	node.o.Tasks.Every(tasks.Millis(node.o.Config.Broker().BrokerHeartbeatInterval), node.sendHeartbeat)
+	node.o.Tasks.Every(tasks.Millis(node.o.Config.Broker().SyncBrokerMemberGroupPeriod), node.refreshMembers)
+	node.halfEscape = transaction.NewEscapeService(transaction.EscapeOptions{
+		Options: node.o.Delivery.TransactionOptions(node.o.Delivery.Engines().Schedule), Acting: node.o.Self.Escapes,
+		Send: node.o.Escape.SendHalf})
+	node.halfEscape.Start()
+	if node.o.Self.Isolated.Load() {
+		node.o.Log.Info("the broker comes online when the other replicas have connected")
+		node.o.Tasks.Go(node.preOnline)
+	}
+}
+
+// sendHeartbeat is BROKER_HEARTBEAT (904) to all name servers.
+func (node *Node) sendHeartbeat() {
+	if node.o.Self.Isolated.Load() {
+		return
+	}
+	c := node.o.Config.Broker()
+	id := c.BrokerId
+	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), tasks.Millis(c.SendHeartbeatTimeoutMillis))
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, addr := range node.o.Registrar.Servers() {
+		wg.Go(func() {
+			req := codec.NewRequest(codec.ReqBrokerHeartbeat)
+			codec.EncodeHeader(req, &codec.BrokerHeartbeatRequestHeader{ClusterName: c.BrokerClusterName,
+				BrokerAddr: node.o.Self.Addr.Text, BrokerName: c.BrokerName, BrokerID: &id})
+			if err := node.o.Registrar.Client().Oneway(ctx, addr, req); err != nil {
+				node.o.Log.Debug("no heartbeat to a name server", "namesrv", addr, "err", err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// memberAddrs asks a name server for the members of the group (901).
+func (node *Node) memberAddrs() (map[int64]string, error) {
+	c := node.o.Config.Broker()
+	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), registry.QueryTimeout)
+	defer cancel()
+	err := registry.ErrNoRoute
+	for _, addr := range node.o.Registrar.Servers() {
+		req := codec.NewRequest(codec.ReqGetBrokerMemberGroup)
+		codec.EncodeHeader(req, &codec.GetBrokerMemberGroupRequestHeader{ClusterName: c.BrokerClusterName,
+			BrokerName: c.BrokerName})
+		var answer *codec.Command
+		if answer, err = node.o.Registrar.Client().Do(ctx, addr, req); err != nil {
+			continue
+		}
+		var g body.GetBrokerMemberGroupResponseBody
+		if err = body.Decode(answer.Body, &g); err != nil {
+			continue
+		}
+		if g.BrokerMemberGroup == nil {
+			return nil, nil
+		}
+		return g.BrokerMemberGroup.BrokerAddrs, nil
+	}
+	return nil, err
+}
+
+// refreshMembers asks a name server which members are alive.
+func (node *Node) refreshMembers() {
+	addrs, err := node.memberAddrs()
+	if err != nil {
+		node.o.Log.Debug("members of the group unknown", "err", err)
+		return
+	}
+	if node.o.Self.Isolated.Load() {
+		return
+	}
+	c, ok := node.members.Seen(addrs)
+	node.aliveCount.Store(int32(node.members.Alive()))
+	if ok {
+		node.groupChanged(&c)
+	}
+}
+
+// AliveReplicas returns the number of members that the name server last reported.
+func (node *Node) AliveReplicas() int { return int(node.aliveCount.Load()) }
+
+// MinBrokerIDChanged takes a name server's notification.
+func (node *Node) MinBrokerIDChanged(h *codec.NotifyMinBrokerIDChangeRequestHeader) {
+	if node.members == nil || h.MinBrokerID == nil || node.o.Self.Isolated.Load() ||
+		h.BrokerName != node.o.Config.Broker().BrokerName {
+		return
+	}
+	if c, ok := node.members.Told(*h.MinBrokerID, h.MinBrokerAddr, h.HABrokerAddr); ok {
+		node.groupChanged(&c)
+	}
+}
+
+// groupChanged reacts to a change of the smallest broker id (Java onMinBrokerChange).
+func (node *Node) groupChanged(c *member.Change) {
+	node.o.Log.Warn("smallest broker id of the group changed", "id", c.MinID, "remote", c.MinAddr, "acting", c.Acting)
+	if !node.o.Self.IsSlave() {
+		return
+	}
+	if c.MasterGone {
+		node.setMaster("")
+		node.client.SetMaster("")
+	}
+	if c.MasterBack != "" {
+		haAddr := c.HAAddr
+		if haAddr == "" {
+			haAddr = node.askHAAddr(c.MasterBack)
+		}
+		node.MasterFound(c.MasterBack, haAddr)
+	}
+	if node.o.Self.Acting.Swap(c.Acting) == c.Acting || !c.Acting {
+		return
+	}
+	node.o.Log.Warn("this slave acts as master: it delivers delayed and timed messages", "enableRemoteEscape",
+		node.o.Config.Broker().EnableRemoteEscape)
+	if err := node.startEngines(); err != nil {
+		node.o.Log.Error("timer not started", "err", err)
+	}
+}
+
+// askHAAddr asks a master for its HA address (906), "" if it does not say.
+func (node *Node) askHAAddr(addr string) string {
+	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), registry.QueryTimeout)
+	defer cancel()
+	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqExchangeBrokerHAInfo))
+	if err != nil {
+		node.o.Log.Warn("master does not say its HA address", "remote", addr, "err", err)
+		return ""
+	}
+	var h codec.ExchangeHAInfoHeader
+	if err := codec.DecodeHeader(answer, &h); err != nil {
+		return ""
+	}
+	return h.MasterHAAddress
+}

@@ -1,0 +1,122 @@
+package cluster
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"skylark/broker/forward"
+	"skylark/broker/handover"
+	"skylark/broker/internal/tasks"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// resignWait is how long a replica may take to catch up with a master whose disk has failed.
+const resignWait = 3 * time.Second
+
+// initHandover sets up handover and forwarding.
+func (node *Node) initHandover() {
+	c := node.o.Config.Broker()
+	node.gate = forward.New(forward.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "forward"),
+		Client: client.New(client.Options{Dialer: node.o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: node.o.Log}),
+		Serves: node.isMasterAt,
+		Master: func() bool { return !node.o.Self.IsSlave() }, Serve: node.o.Server.Serve, Begun: node.o.InFlight.Add,
+		Done: node.o.InFlight.Done})
+	node.handover = handover.New(handover.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "handover"),
+		Client: node.o.Registrar.Client(), Gate: node.gate, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName,
+		Self: func() string { return node.o.Self.Addr.Text }, Controllers: node.controllerAddrs,
+		Master: func() bool { return !node.o.Self.IsSlave() },
+		Quiet:  node.awaitSends, Pause: node.o.Store.PausePuts, Resume: node.o.Store.ResumePuts,
+		MaxPhyOffset: node.o.Store.MaxPhyOffset,
+		ForwardTime:  func() time.Duration { return tasks.Millis(node.o.Config.Own().HandoverForwardMillis) }})
+}
+
+// Gate returns the gate that holds and forwards requests while the master role moves.
+func (node *Node) Gate() *forward.Gate { return node.gate }
+
+// HandOver gives the master role to a replica.
+func (node *Node) HandOver(h *codec.HandoverRequestHeader) (*codec.HandoverResponseHeader, error) {
+	return node.handover.HandOver(h)
+}
+
+// StopHandover cancels a running handover and responds to the requests that it holds.
+func (node *Node) StopHandover() {
+	node.handover.Close()
+	if err := node.gate.Close(); err != nil {
+		node.o.Log.Warn("forwarded requests not ended", "error", err)
+	}
+}
+
+// awaitSends waits until every send that passed the gate has been appended, or ctx ends.
+func (node *Node) awaitSends(ctx context.Context) {
+	t := node.o.Clock.NewTicker(time.Millisecond)
+	defer t.Stop()
+	for still := 0; still < 2; { // between loop and pool a turn is in neither for a moment
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C():
+		}
+		n := int64(node.o.QueuedSends()) + node.o.Produce.OpenBatches()
+		if still++; n > 0 {
+			still = 0
+		}
+	}
+}
+
+// RuntimeInfo adds the counts of held and forwarded requests.
+func (node *Node) RuntimeInfo(info map[string]string) {
+	st := node.gate.Stats()
+	info["handoverForwardingTo"] = node.gate.Target()
+	info["handoverHeldTotal"] = strconv.FormatInt(st.Held, 10)
+	info["handoverForwardedTotal"] = strconv.FormatInt(st.Forwarded, 10)
+	info["handoverRefusedTotal"] = strconv.FormatInt(st.Refused, 10)
+}
+
+// holdRequests holds client requests while this master becomes a slave. The returned function forwards them to the new
+// master, or has them refused if to is empty.
+func (node *Node) holdRequests(to string) func() {
+	gate := node.gate
+	if gate.On() { // it is a hand-over
+		return func() {}
+	}
+	gate.Hold()
+	return func() {
+		if to == "" || !node.o.Self.IsSlave() {
+			gate.Release()
+			return
+		}
+		gate.Forward(to, tasks.Millis(node.o.Config.Own().HandoverForwardMillis))
+	}
+}
+
+// resignOnStoreFailure hands the master role to a replica each time the store begins to refuse messages. If no replica
+// has room, the last one keeps the role.
+func (node *Node) resignOnStoreFailure() {
+	for {
+		select {
+		case <-node.o.Tasks.Stopping():
+			return
+		case <-node.o.StoreFailed:
+		}
+		if node.o.Self.IsSlave() {
+			continue
+		}
+		answer, err := node.handover.HandOver(&codec.HandoverRequestHeader{To: -1, WaitMillis: resignWait.Milliseconds()})
+		if err != nil {
+			node.o.Log.Error("messages cannot be stored here, and no replica takes the role of master", "error", err)
+			continue
+		}
+		node.o.Log.Warn("messages cannot be stored here: a replica is master now", "masterId", answer.MasterBrokerID, "masterAddr",
+			answer.MasterAddress)
+	}
+}
+
+// isMasterAt asks a broker whether it is a master now.
+func (node *Node) isMasterAt(ctx context.Context, addr string) bool {
+	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
+	var info body.HARuntimeInfo
+	return err == nil && body.Decode(answer.Body, &info) == nil && info.Master
+}

@@ -1,0 +1,148 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"skylark/broker/internal/refusal"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/store"
+	"skylark/zerocopy"
+)
+
+const (
+	// maxLogReadBytes bounds one SKYLARK_READ_COMMIT_LOG request.
+	maxLogReadBytes = 1 << 20
+	// logReadTimeout bounds the answer of one replica, so that a silent one leaves time for the next.
+	logReadTimeout = 2 * time.Second
+)
+
+var (
+	errNoCopy      = errors.New("broker: no replica has offered an intact copy")
+	errNotCompared = errors.New("broker: the slave has not compared its log with the master's")
+)
+
+// ReadLogHeader is the header of SKYLARK_READ_COMMIT_LOG. The body of the response is the bytes.
+type ReadLogHeader struct {
+	Group     string          `ext:"group,required"`
+	PhyOffset store.PhyOffset `ext:"phyOffset,required"`
+	Size      int32           `ext:"size,required"`
+	Epochs    string          `ext:"epochs"` // of the range, in the asker's log
+}
+
+// FetchLog is the store's repair source. A slave asks its master, and a master its slaves.
+func (node *Node) FetchLog(ctx context.Context, from store.PhyOffset, n int, accept func([]byte) bool) error {
+	if !node.ExpectsReplica() {
+		return store.ErrNoReplica
+	}
+	epochs, err := node.epochsOf(from, n)
+	if err != nil {
+		return err
+	}
+	failures := []error{errNoCopy}
+	for _, call := range node.replicaCalls() {
+		req := codec.NewRequest(codec.ReqReadCommitLog)
+		codec.EncodeHeader(req, &ReadLogHeader{Group: node.GroupName(), PhyOffset: from, Size: int32(n), Epochs: epochs})
+		resp, err := call(ctx, req)
+		if err == nil {
+			err = client.Check(req, resp)
+		}
+		if err == nil && len(resp.Body) == n && accept(resp.Body) {
+			return nil
+		}
+		failures = append(failures, err)
+	}
+	return errors.Join(failures...)
+}
+
+// ExpectsReplica reports whether another broker should have a copy of the log.
+func (node *Node) ExpectsReplica() bool {
+	return node.o.Self.IsSlave() || node.followers.seen.Load() || node.awaitedCopies() != ""
+}
+
+type replicaCall func(context.Context, *codec.Command) (*codec.Command, error)
+
+// replicaCalls returns one call for each replica that can be asked now, in a stable order.
+func (node *Node) replicaCalls() (calls []replicaCall) {
+	if addr := node.master(); addr != "" {
+		return []replicaCall{func(ctx context.Context, req *codec.Command) (*codec.Command, error) {
+			return node.o.Registrar.Client().Call(ctx, addr, req)
+		}}
+	}
+	for _, f := range node.followers.list() {
+		calls = append(calls, func(ctx context.Context, req *codec.Command) (*codec.Command, error) {
+			return node.o.Server.Call(ctx, f.conn, req, logReadTimeout)
+		})
+	}
+	return calls
+}
+
+// epochsOf names the epochs of a range. Two replicas hold the same bytes there if they name the same epochs. A range without
+// epochs is the same only while the slave follows its master, which the slave's side checks.
+func (node *Node) epochsOf(from store.PhyOffset, n int) (string, error) {
+	s := node.controlled
+	if s == nil {
+		if c := node.client; c != nil && !c.Agreed() {
+			return "", errNotCompared
+		}
+		return "", nil
+	}
+	entries := s.ha.EpochEntries()
+	if (len(entries) == 0 || from < entries[0].StartOffset) && node.o.Self.IsSlave() && !node.Linked() {
+		return "", errNotCompared
+	}
+	var names []string
+	for _, e := range entries {
+		if max(e.StartOffset, from) < min(e.EndOffset, from+store.PhyOffset(n)) {
+			names = append(names, fmt.Sprintf("%d-%d", e.Epoch, e.StartOffset))
+		}
+	}
+	return strings.Join(names, ","), nil
+}
+
+// ReadLog returns a range of the log for another replica. It may wait for the disk.
+func (node *Node) ReadLog(h *ReadLogHeader) (data []byte, err error) {
+	switch {
+	case h.PhyOffset < 0 || h.Size < 1 || h.Size > maxLogReadBytes:
+		return nil, refusal.Newf(codec.RespInvalidParameter, "phyOffset %d is negative, or size %d is not in [1, %d]",
+			h.PhyOffset, h.Size, maxLogReadBytes)
+	case h.Group != node.GroupName():
+		return nil, refusal.Newf(codec.RespNoPermission, "this broker is no replica of %q", h.Group)
+	}
+	if err = node.checkEpochs(h); err == nil {
+		data, err = node.copyLog(h.PhyOffset, int(h.Size))
+	}
+	if err == nil {
+		err = node.checkEpochs(h) // the log may have been cut during the copy
+	}
+	if err != nil {
+		return nil, refusal.New(codec.RespQueryNotFound, err.Error())
+	}
+	return data, nil
+}
+
+func (node *Node) checkEpochs(h *ReadLogHeader) error {
+	own, err := node.epochsOf(h.PhyOffset, int(h.Size))
+	if err == nil && own != h.Epochs {
+		return fmt.Errorf("broker: the range has the epochs %q here, not %q", own, h.Epochs)
+	}
+	return err
+}
+
+func (node *Node) copyLog(from store.PhyOffset, n int) ([]byte, error) {
+	var segments zerocopy.Segments
+	defer segments.Release()
+	for segments.Size() < n {
+		at := from + store.PhyOffset(segments.Size())
+		seg, ok := node.o.Store.ReadLog(at, n-segments.Size())
+		if !ok {
+			return nil, fmt.Errorf("broker: the log has nothing at %d", at)
+		}
+		segments.Add(seg)
+	}
+	return segments.TryAppendTo(make([]byte, 0, n))
+}

@@ -1,0 +1,247 @@
+// Package cluster is a broker's part in its replica group: replication, role changes in controller mode, acting as master,
+// handover and repair of the log. It is the only package that changes the role. It records the role in local.State, and
+// starts and stops the services that depend on it. See docs/ha.md.
+package cluster
+
+import (
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+
+	"skylark/broker/forward"
+	"skylark/broker/group"
+	"skylark/broker/handover"
+	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/escape"
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/produce"
+	"skylark/broker/internal/receive"
+	"skylark/broker/internal/registry"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/member"
+	"skylark/broker/offset"
+	"skylark/broker/pop"
+	"skylark/broker/slave"
+	"skylark/broker/topic"
+	"skylark/broker/transaction"
+	"skylark/client"
+	"skylark/config"
+	"skylark/ha"
+	"skylark/internal/clock"
+	"skylark/internal/vfs"
+	"skylark/reactor/rpc"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config    *config.Set
+	FS        vfs.FS
+	Clock     clock.Clock
+	Log       *slog.Logger
+	BaseLog   *slog.Logger // for parts that log under their own name
+	Dialer    client.Dialer
+	Self      *local.State
+	Tasks     *tasks.Group
+	InFlight  *tasks.InFlight
+	Store     *store.MessageStore
+	Topics    *topic.Manager
+	Groups    *group.Manager
+	Offsets   *offset.Manager
+	Modes     *pop.ModeManager
+	Registrar *registry.Registrar
+	Escape    *escape.Bridge
+	Delivery  *delivery.Service
+	Produce   *produce.Service
+	Receive   *receive.Service
+
+	// Server is for calls to slaves, and for requests that a handover gives back.
+	Server *rpc.Server
+	// Crashed means that the previous process did not shut down cleanly.
+	Crashed bool
+	// StoreFailed signals that the disk is full or failing.
+	StoreFailed <-chan struct{}
+	// QueuedSends is the number of sends in the request pool.
+	QueuedSends func() int
+	// FollowDeletions applies the master's topic deletions.
+	FollowDeletions func(map[string]store.PhyOffset) (changed bool, err error)
+}
+
+// Node is one member of a replica group.
+type Node struct {
+	o Options
+
+	service    *ha.HAService // nil in controller mode
+	client     *ha.HAClient  // only on a slave with a fixed role
+	controlled *controlled   // only in controller mode
+	haAddr     net.Addr      // nil unless it listens for slaves
+	live       atomic.Pointer[liveSettings]
+
+	members    *member.Group // nil without enableSlaveActingMaster
+	aliveCount atomic.Int32  // replicas that the name server knows; 0 until it was asked
+	halfEscape *transaction.EscapeService
+
+	gate     *forward.Gate
+	handover *handover.Service
+
+	enginesMu      sync.Mutex
+	enginesStarted bool // the delivery engines run
+
+	sync       atomic.Pointer[slave.SlaveSynchronize]
+	wake       chan struct{} // asks for an immediate copy of the master's tables
+	followers  followers
+	topicSyncs topicSyncs
+	topicsAsOf atomic.Int64 // when a master last changed the topic table that this broker has, in ms
+
+	mu         sync.Mutex
+	masterAddr string // "" if unknown
+}
+
+// New returns a Node in its initial role. The store must be open and not yet started.
+func New(o Options) (*Node, error) {
+	node := &Node{o: o}
+	if err := node.initRole(); err != nil {
+		return nil, err
+	}
+	node.initHandover()
+	return node, nil
+}
+
+// initRole sets up replication for the configured role.
+func (node *Node) initRole() error {
+	node.topicSyncs.wake = make(chan struct{}, 1)
+	if v := node.o.Topics.DataVersion(); v.Counter > 0 {
+		node.topicsAsOf.Store(v.Timestamp)
+	}
+	_, err := node.o.FS.Stat(node.replicatedPath())
+	node.followers.seen.Store(err == nil)
+	node.o.Store.SetRepairSource(node.FetchLog)
+	node.warnOfIdleSyncMaster()
+	if node.o.Config.Broker().EnableControllerMode {
+		return node.initControlled()
+	}
+	role := node.o.Config.Store().BrokerRole
+	node.service = ha.NewHAService(ha.Options{Log: node.o.Store, Clock: node.o.Clock, Slog: node.o.BaseLog.With("part", "ha"),
+		Live: node.haLive})
+	switch role {
+	case config.Slave:
+		node.o.Store.Follow()
+		node.client = ha.NewHAClient(ha.ClientOptions{Log: node.o.Store, Clock: node.o.Clock,
+			Slog: node.o.BaseLog.With("part", "ha"),
+			Live: node.haLive, Dial: node.dialMaster, MasterRange: node.masterRange})
+		node.client.SetMaster(node.o.Config.Store().HaMasterAddress)
+		node.wake = make(chan struct{}, 1)
+	case config.SyncMaster:
+		node.o.Store.SetReplicas(node.service)
+	}
+	return nil
+}
+
+// StartDelivery starts the engines of a master. It runs before the first request, so that messages that became due during
+// the downtime are delivered first.
+func (node *Node) StartDelivery() error {
+	node.initMembers()
+	if node.o.Self.IsSlave() || node.o.Self.Isolated.Load() {
+		return nil
+	}
+	return node.startEngines()
+}
+
+// startEngines starts the delivery engines once. An acting master runs only delays and timers, and POP with
+// enableRemoteEscape; it hands its open transactions to other brokers.
+func (node *Node) startEngines() error {
+	node.enginesMu.Lock()
+	defer node.enginesMu.Unlock()
+	if node.enginesStarted {
+		return nil
+	}
+	node.enginesStarted = true
+	wasSlave := node.client != nil || node.sync.Load() != nil
+	if node.controlled != nil {
+		defer node.o.Receive.Start(wasSlave)
+		return node.o.Delivery.Promote()
+	}
+	s := node.o.Delivery.Engines()
+	s.Schedule.Start()
+	if s.Timer != nil {
+		if err := s.Timer.Start(); err != nil {
+			return err
+		}
+	}
+	if !node.o.Self.IsSlave() {
+		s.Transactions.Start()
+	}
+	if !node.o.Self.IsSlave() || node.o.Config.Broker().EnableRemoteEscape {
+		node.o.Receive.Start(wasSlave)
+	}
+	return nil
+}
+
+// stopEngines stops the delivery engines of a former master.
+func (node *Node) stopEngines() error {
+	node.enginesMu.Lock()
+	defer node.enginesMu.Unlock()
+	if !node.enginesStarted {
+		return nil
+	}
+	node.o.Produce.Duplicates().Clear()
+	if err := node.o.Delivery.Demote(); err != nil {
+		return err
+	}
+	node.enginesStarted = false
+	return nil
+}
+
+// UnlessStarting runs f and returns true, unless the delivery engines are being started or stopped.
+func (node *Node) UnlessStarting(f func()) bool {
+	if !node.enginesMu.TryLock() {
+		return false
+	}
+	defer node.enginesMu.Unlock()
+	f()
+	return true
+}
+
+// Listen accepts slaves on l, which the node closes.
+func (node *Node) Listen(l net.Listener) {
+	node.haAddr = l.Addr()
+	if s := node.controlled; s != nil {
+		s.ha.Start(l)
+	} else {
+		node.service.Start(l)
+	}
+}
+
+// Start begins to talk to the master, the controllers or the other members.
+func (node *Node) Start() {
+	if node.controlled != nil {
+		node.startControlled()
+		return
+	}
+	node.startMembers()
+	if node.client == nil {
+		return
+	}
+	node.client.Start()
+	node.sync.Store(node.newSynchronize())
+	node.o.Tasks.Go(node.synchronize)
+}
+
+// StopEscape stops handing transactions to other brokers.
+func (node *Node) StopEscape() {
+	if node.halfEscape != nil {
+		node.halfEscape.Close()
+	}
+}
+
+// Close ends replication. No response may still wait for a slave.
+func (node *Node) Close() error {
+	if s := node.controlled; s != nil {
+		return s.ha.Close()
+	}
+	if node.client != nil {
+		node.client.Close()
+	}
+	return node.service.Close()
+}

@@ -1,0 +1,158 @@
+package cluster
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/ha"
+	"skylark/store/timer"
+)
+
+// preOnline delays the registration until the live replicas have connected and a master has recovered the progress of a
+// slave that acted for it (Java BrokerPreOnlineService).
+func (node *Node) preOnline() {
+	t := node.o.Clock.NewTicker(preOnlineInterval)
+	defer t.Stop()
+	for !node.tryOnline() {
+		select {
+		case <-node.o.Tasks.Stopping():
+			return
+		case <-t.C():
+		}
+	}
+}
+
+// tryOnline makes one attempt and reports whether the broker is online.
+func (node *Node) tryOnline() bool {
+	addrs, err := node.memberAddrs()
+	if err != nil {
+		node.o.Log.Warn("not online yet: no name server says who is alive", "err", err)
+		return false
+	}
+	others := node.members.Others(addrs)
+	switch {
+	case !node.o.Self.IsSlave():
+		for _, id := range others {
+			if !node.reconnectSlave(addrs[id]) {
+				return false
+			}
+		}
+	case addrs[codec.MasterID] != "":
+		haAddr := node.askHAAddr(addrs[codec.MasterID])
+		if haAddr != "" {
+			node.MasterFound(addrs[codec.MasterID], haAddr)
+			if !node.await(func() bool { return node.client.State() == ha.ClientTransfer }) {
+				node.o.Log.Warn("not online yet: the master does not take the replication connection", "remote", haAddr)
+				return false
+			}
+		}
+	}
+	node.o.Self.Isolated.Store(false)
+	if !node.o.Self.IsSlave() {
+		if err := node.startEngines(); err != nil {
+			node.o.Log.Error("timer not started", "err", err)
+		}
+	}
+	node.o.Log.Info("the broker is online", "members", len(others)+1)
+	node.o.Registrar.RegisterAll()
+	node.refreshMembers()
+	return true
+}
+
+// await polls cond. It returns false after handshakeTimeout, or if the broker stops.
+func (node *Node) await(cond func() bool) bool {
+	deadline := node.o.Clock.Now().Add(handshakeTimeout)
+	t := node.o.Clock.NewTicker(50 * time.Millisecond)
+	defer t.Stop()
+	for !cond() {
+		if !node.o.Clock.Now().Before(deadline) {
+			return false
+		}
+		select {
+		case <-node.o.Tasks.Stopping():
+			return false
+		case <-t.C():
+		}
+	}
+	return true
+}
+
+// reconnectSlave tells a slave where its master is, waits for its connection and recovers its progress.
+func (node *Node) reconnectSlave(addr string) bool {
+	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), handshakeTimeout)
+	defer cancel()
+	flushed := node.o.Store.MaxPhyOffset()
+	req := codec.NewRequest(codec.ReqExchangeBrokerHAInfo)
+	codec.EncodeHeader(req, &codec.ExchangeHAInfoHeader{MasterHAAddress: node.o.Self.HAAddr.Text, MasterFlushOffset: &flushed,
+		MasterAddress: node.o.Self.Addr.Text})
+	if _, err := node.o.Registrar.Client().Do(ctx, addr, req); err != nil {
+		node.o.Log.Warn("not online yet: a slave does not answer", "remote", addr, "err", err)
+		return false
+	}
+	host, _, _ := net.SplitHostPort(addr)
+	if !node.await(func() bool { return node.hasSlaveOn(host) }) {
+		node.o.Log.Warn("not online yet: a slave does not connect", "remote", addr)
+		return false
+	}
+	if err := node.recoverProgress(ctx, addr); err != nil {
+		node.o.Log.Warn("not online yet: a slave does not give its progress", "remote", addr, "err", err)
+		return false
+	}
+	return true
+}
+
+// hasSlaveOn reports whether a slave on host is connected.
+func (node *Node) hasSlaveOn(host string) bool {
+	for _, s := range node.service.Slaves() {
+		if h, _, err := net.SplitHostPort(s.Remote); err == nil && (h == host || net.ParseIP(host) == nil) {
+			return true
+		}
+	}
+	return false
+}
+
+// recoverProgress copies consumer offsets, delay offsets and the timer's progress from a slave where its version is not
+// older (Java syncMetadataReverse). Offsets are never taken back to smaller ones.
+func (node *Node) recoverProgress(ctx context.Context, addr string) error {
+	get := func(code int) ([]byte, error) {
+		answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(code))
+		if err != nil {
+			return nil, err
+		}
+		return answer.Body, nil
+	}
+	data, err := get(codec.ReqGetAllConsumerOffset)
+	if err != nil {
+		return err
+	}
+	var w body.ConsumerOffsetSerializeWrapper
+	if err := body.Decode(data, &w); err != nil {
+		return err
+	}
+	if n := node.o.Offsets.TakeBack(&w); n > 0 {
+		node.o.Log.Warn("consumer offsets taken back from a slave", "remote", addr, "queues", n)
+	}
+	if data, err = get(codec.ReqGetAllDelayOffset); err != nil {
+		return err
+	}
+	if err := node.o.Delivery.Engines().Schedule.Follow(data); err != nil {
+		return err
+	}
+	if node.o.Delivery.Engines().Timer == nil {
+		return nil
+	}
+	if data, err = get(codec.ReqGetTimerCheckPoint); err != nil {
+		return err
+	}
+	cp, err := timer.DecodeCheckpoint(data)
+	if err != nil {
+		return err
+	}
+	if own := node.o.Delivery.Engines().Timer.Checkpoint(); cp.DataVersion.Compare(own.DataVersion) < 0 {
+		return nil
+	}
+	return node.o.Delivery.Engines().Timer.Follow(cp)
+}

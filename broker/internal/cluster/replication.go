@@ -1,0 +1,175 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/ha"
+	"skylark/store"
+)
+
+// Linked reports whether this slave is connected to its master and follows it.
+func (node *Node) Linked() bool {
+	if s := node.controlled; s != nil {
+		return s.ha.State() == ha.ClientTransfer
+	}
+	return node.client != nil && node.client.State() == ha.ClientTransfer
+}
+
+// dialMaster connects to the master's HA port.
+func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error) {
+	node.refreshTopics(ctx) // the log is worth copying even if this fails
+	if node.o.Dialer != nil {
+		return node.o.Dialer.DialContext(ctx, "tcp", addr)
+	}
+	return client.NewDialer(client.ServerLinkTimeout).DialContext(ctx, "tcp", addr)
+}
+
+// masterRange asks the master for the ends of its log, by GET_BROKER_RUNTIME_INFO, which Java's answers as well.
+func (node *Node) masterRange(ctx context.Context) (*ha.Range, error) {
+	addr := node.master()
+	if addr == "" {
+		return nil, errNoMaster
+	}
+	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerRuntimeInfo))
+	if err != nil {
+		return nil, err
+	}
+	var info body.KVTable
+	if err := body.Decode(answer.Body, &info); err != nil {
+		return nil, err
+	}
+	r := &ha.Range{}
+	for key, to := range map[string]*store.PhyOffset{"commitLogMinOffset": &r.Min, "commitLogMaxOffset": &r.Max} {
+		n, err := strconv.ParseInt(info.Table[key], 10, 64)
+		if err != nil {
+			return nil, fmt.Errorf("broker: the master says %s=%q", key, info.Table[key])
+		}
+		*to = store.PhyOffset(max(n, 0)) // Java says -1 of a log without files
+	}
+	return r, nil
+}
+
+// master is the address of the master's broker, "" while it is unknown.
+func (node *Node) master() string {
+	node.mu.Lock()
+	defer node.mu.Unlock()
+	return node.masterAddr
+}
+
+// setMaster records the master's address.
+func (node *Node) setMaster(addr string) {
+	node.mu.Lock()
+	defer node.mu.Unlock()
+	node.masterAddr = addr
+}
+
+// MasterFound points a slave at the master that a name server reported. Both addresses are empty while there is no
+// master.
+func (node *Node) MasterFound(masterAddr, haAddr string) {
+	if s := node.controlled; s != nil { // the controllers say who it is
+		if haAddr != "" && masterAddr == node.master() && node.o.Self.IsSlave() {
+			s.ha.SetMaster(haAddr)
+		}
+		return
+	}
+	if node.client == nil || masterAddr == node.o.Self.Addr.Text {
+		return
+	}
+	node.mu.Lock()
+	changed := node.masterAddr != masterAddr
+	node.masterAddr = masterAddr
+	node.mu.Unlock()
+	if changed {
+		node.o.Log.Info("master changed", "to", masterAddr, "haServerAddr", haAddr)
+		node.wakeSync()
+	}
+	if node.o.Config.Store().HaMasterAddress == "" && haAddr != "" {
+		node.client.SetMaster(haAddr)
+	}
+}
+
+// errNoMaster means that the master's address is not known yet.
+var errNoMaster = fmt.Errorf("%w: the master of this slave is unknown", client.ErrClosed)
+
+// HAInfo returns the state of replication.
+func (node *Node) HAInfo() *body.HARuntimeInfo {
+	info := &body.HARuntimeInfo{HAConnectionInfo: []*body.HAConnectionRuntimeInfo{}, Master: !node.o.Self.IsSlave(),
+		HAClientRuntimeInfo: &body.HAClientRuntimeInfo{}}
+	if node.o.Self.IsSlave() {
+		s := node.clientStatus()
+		info.HAClientRuntimeInfo = &body.HAClientRuntimeInfo{Activated: s.Activated, LastReadTimestamp: s.LastRead,
+			LastWriteTimestamp: s.LastWrite, MasterAddr: s.Master, MaxOffset: s.Max,
+			MasterFlushOffset: node.o.Store.MasterFlushedOffset(), TransferredByteInSecond: s.BytesPerSecond}
+		return info
+	}
+	info.MasterCommitLogMaxOffset = node.o.Store.MaxPhyOffset()
+	for _, s := range node.Slaves() {
+		if s.InSync {
+			info.InSyncSlaveNums++
+		}
+		info.HAConnectionInfo = append(info.HAConnectionInfo, &body.HAConnectionRuntimeInfo{Addr: s.Remote, Diff: s.Behind,
+			InSync: s.InSync, SlaveAckOffset: s.Ack, TransferFromWhere: s.Next, TransferredByteInSecond: s.BytesPerSecond})
+	}
+	return info
+}
+
+// Slaves returns the connected slaves.
+func (node *Node) Slaves() []ha.SlaveStatus {
+	if s := node.controlled; s != nil {
+		return s.ha.Slaves()
+	}
+	return node.service.Slaves()
+}
+
+// clientStatus is the state of a slave's connection to its master.
+func (node *Node) clientStatus() ha.ClientStatus {
+	switch s := node.controlled; {
+	case s != nil:
+		return s.ha.Status()
+	case node.client != nil:
+		return node.client.Status()
+	}
+	return ha.ClientStatus{}
+}
+
+// HA returns the master's side of replication. It is nil in controller mode.
+func (node *Node) HA() *ha.HAService { return node.service }
+
+// HAAddr returns where slaves connect, or nil.
+func (node *Node) HAAddr() net.Addr { return node.haAddr }
+
+// SetMasterFlushedOffset records the master's flushed offset on a slave. As in Java it is only stored and shown.
+func (node *Node) SetMasterFlushedOffset(at store.PhyOffset) {
+	if node.o.Self.IsSlave() {
+		node.o.Store.SetMasterFlushedOffset(at)
+	}
+}
+
+// ExchangeHAInfo takes the master's addresses from h, or if h has none, returns those of this master. Otherwise it
+// returns nil.
+func (node *Node) ExchangeHAInfo(h *codec.ExchangeHAInfoHeader) *codec.ExchangeHAInfoHeader {
+	switch {
+	case h.MasterHAAddress != "":
+		if node.o.Self.IsSlave() && config.CheckAddr(h.MasterHAAddress) == nil {
+			if h.MasterFlushOffset != nil && node.o.Config.Store().SyncMasterFlushOffsetWhenStartup &&
+				node.o.Store.MasterFlushedOffset() == 0 {
+				node.o.Store.SetMasterFlushedOffset(*h.MasterFlushOffset)
+			}
+			node.MasterFound(h.MasterAddress, h.MasterHAAddress)
+		}
+		return nil
+	case node.o.Self.IsSlave():
+		return nil
+	default:
+		flushed := node.o.Store.FlushedWhere()
+		return &codec.ExchangeHAInfoHeader{MasterHAAddress: node.o.Self.HAAddr.Text,
+			MasterFlushOffset: &flushed, MasterAddress: node.o.Self.Addr.Text}
+	}
+}

@@ -1,0 +1,184 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"skylark/broker/replicas"
+	"skylark/codec"
+	"skylark/config"
+)
+
+// takeRole makes the broker master or slave (Java ReplicasManager.changeToMaster, changeToSlave).
+func (node *Node) takeRole(ctx context.Context, id int64, r *replicas.Role) error {
+	began := node.o.Clock.Now()
+	take := node.becomeSlave
+	if r.Master {
+		take = node.becomeMaster
+	}
+	if err := take(ctx, id, r); err != nil {
+		return err
+	}
+	node.o.Log.Warn("role taken", "master", r.Master, "id", id, "masterEpoch", r.Epoch, "masterId", r.MasterID, "masterAddr",
+		r.MasterAddress, "phyOffset", int64(node.o.Store.MaxPhyOffset()), "took", node.o.Clock.Now().Sub(began))
+	return nil
+}
+
+// becomeMaster makes the broker the master.
+func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) error {
+	s := node.controlled
+	if !s.isMaster {
+		s.stopSearch()
+		node.o.Self.Isolated.Store(true) // until it serves
+		s.stopSync()                     // the tables are ours from here on
+		node.setMaster("")
+		s.ha.SetMaster("")
+		if tables := node.sync.Load(); tables != nil {
+			if err := tables.RepeatDeletions(); err != nil {
+				return err
+			}
+		}
+		node.o.Produce.RebuildDuplicates()
+	}
+	if err := node.advanceVersions(r.Epoch); err != nil {
+		return err
+	}
+	if err := s.ha.BecomeMaster(ctx, id, r.Epoch, r.SyncStateSet, r.SyncStateSetEpoch); err != nil {
+		return err
+	}
+	if s.isMaster {
+		node.announce()
+		return nil // only the epoch has changed
+	}
+	s.isMaster = true
+	node.adoptTopics()
+	node.publishRole(codec.MasterID, config.SyncMaster)
+	node.announce()
+	if err := node.startEngines(); err != nil {
+		node.o.Log.Error("timer not started", "error", err)
+	}
+	return nil
+}
+
+// advanceVersions gives the tables versions that are newer than those of any earlier master.
+func (node *Node) advanceVersions(epoch int32) error {
+	if err := node.o.Topics.NextState(epoch); err != nil {
+		return err
+	}
+	if err := node.o.Groups.NextState(epoch); err != nil {
+		return err
+	}
+	node.o.Offsets.NextState(epoch)
+	if node.controlled.isMaster {
+		return nil // the schedule is under way
+	}
+	return node.o.Delivery.Engines().Schedule.NextState(epoch)
+}
+
+// becomeSlave makes the broker a slave. Sends are refused from the moment that the store follows.
+func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) error {
+	s := node.controlled
+	s.stopSearch()
+	if s.isMaster {
+		defer node.holdRequests(r.MasterAddress)()
+		node.topicsAsOf.Store(node.o.Topics.DataVersion().Timestamp)
+	}
+	if node.master() != r.MasterAddress {
+		s.ha.SetMaster("") // the old master may be alive, know of no other, and take an old slave's reports for copies
+	}
+	if err := s.ha.BecomeSlave(ctx, id, r.Epoch); err != nil {
+		return err
+	}
+	if err := node.stopEngines(); err != nil {
+		return fmt.Errorf("broker: special services: %w", err)
+	}
+	s.isMaster = false
+	node.publishRole(id, config.Slave)
+	s.stopSync()
+	node.sync.Store(node.newSynchronize())
+	node.setMaster(r.MasterAddress)
+	s.off.Store(false)
+	node.wakeSync()
+	searching, stop := context.WithCancel(node.o.Registrar.Context())
+	s.search = stop
+	s.tasks.Go(func() { node.searchMaster(searching, r.MasterAddress) })
+	node.announce()
+	return nil
+}
+
+// announce registers the broker with its new role, in the background.
+func (node *Node) announce() {
+	node.o.Self.Isolated.Store(false)
+	node.controlled.tasks.Go(node.o.Registrar.RegisterAll)
+}
+
+// publishRole writes the role into the settings, as Java does. Tools and the registration read it there.
+func (node *Node) publishRole(id int64, role config.BrokerRole) {
+	node.o.Config.Override("brokerId", strconv.FormatInt(id, 10))
+	node.o.Config.Override("brokerRole", string(role))
+}
+
+func (s *controlled) stopSearch() {
+	if s.search != nil {
+		s.search()
+		s.search = nil
+	}
+}
+
+// stopSync cancels the copying of tables and waits until it has stopped.
+func (s *controlled) stopSync() {
+	s.off.Store(true)
+	if cancel := s.cancel.Load(); cancel != nil {
+		(*cancel)()
+	}
+	s.syncing.Lock() // wait for a running copy
+	defer s.syncing.Unlock()
+}
+
+// searchMaster looks up the HA address of the master at addr whenever the slave is not connected. When a connection ends,
+// it also asks the controllers who the master is.
+func (node *Node) searchMaster(ctx context.Context, addr string) {
+	s := node.controlled
+	t := node.o.Clock.NewTicker(fastSearchInterval)
+	defer func() { t.Stop() }()
+	was, soon := false, node.o.Clock.Now().Add(fastSearchTime)
+	for {
+		on := node.Linked()
+		if !on {
+			if haAddr, err := node.haAddrOf(ctx, addr); err == nil && haAddr != "" && ctx.Err() == nil {
+				s.ha.SetMaster(haAddr)
+			}
+		}
+		if was && !on {
+			if m := s.manager.Load(); m != nil {
+				m.LookNow()
+			}
+		}
+		was = on
+		if !soon.IsZero() && (on || node.o.Clock.Now().After(soon)) {
+			soon = time.Time{}
+			t.Stop()
+			t = node.o.Clock.NewTicker(searchInterval)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C():
+		}
+	}
+}
+
+// haAddrOf asks a broker for its HA address (906), which only a master tells.
+func (node *Node) haAddrOf(ctx context.Context, addr string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqExchangeBrokerHAInfo))
+	if err != nil {
+		return "", err
+	}
+	var h codec.ExchangeHAInfoHeader
+	err = codec.DecodeHeader(answer, &h)
+	return h.MasterHAAddress, err
+}

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+
+	"skylark/broker/internal/registry"
+	"skylark/broker/slave"
+	"skylark/store"
+)
+
+// synchronize copies the master's tables periodically, and at once when the master changes.
+func (node *Node) synchronize() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		<-node.o.Tasks.Stopping()
+		cancel()
+	}()
+	all, timers, offsets := node.o.Clock.NewTicker(slave.Interval), node.o.Clock.NewTicker(slave.TimerInterval),
+		node.o.Clock.NewTicker(slave.OffsetsInterval)
+	defer all.Stop()
+	defer timers.Stop()
+	defer offsets.Stop()
+	var adoptedTo store.PhyOffset
+	for {
+		select {
+		case <-node.o.Tasks.Stopping():
+			return
+		case <-node.wake:
+			node.syncTables(ctx, syncAll)
+		case <-node.topicSyncs.wake:
+			node.topicSyncs.serve(func() bool { return node.syncTables(ctx, syncTopics) })
+		case <-all.C():
+			node.syncTables(ctx, syncAll)
+		case <-timers.C():
+			if addr := node.o.Config.Store().HaMasterAddress; addr != "" && node.client != nil {
+				node.client.SetMaster(addr) // it may have been set meanwhile
+			}
+			node.syncTables(ctx, syncTimer)
+		case <-offsets.C():
+			if at := node.o.Store.DispatchedWhere(); at != adoptedTo && node.client != nil && !node.Linked() {
+				adoptedTo = at
+				node.adoptTopics()
+			}
+			node.syncTables(ctx, syncOffsets)
+		}
+	}
+}
+
+func syncAll(ctx context.Context, s *slave.SlaveSynchronize) bool { return s.SyncAll(ctx) }
+
+func syncTimer(ctx context.Context, s *slave.SlaveSynchronize) bool {
+	s.SyncTimer(ctx)
+	return true
+}
+
+func syncOffsets(ctx context.Context, s *slave.SlaveSynchronize) bool {
+	s.SyncOffsets(ctx)
+	return true
+}
+
+// wakeSync asks for an immediate copy of the master's tables.
+func (node *Node) wakeSync() {
+	select {
+	case node.wake <- struct{}{}:
+	default:
+	}
+}
+
+// syncTables runs one copy. It returns false if there is no master or the copy failed.
+func (node *Node) syncTables(ctx context.Context, f func(ctx context.Context, s *slave.SlaveSynchronize) bool) bool {
+	sync := node.sync.Load()
+	if s := node.controlled; s != nil {
+		s.syncing.Lock()
+		defer s.syncing.Unlock()
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		s.cancel.Store(&cancel)
+		if s.off.Load() {
+			return false
+		}
+		sync = node.sync.Load()
+	}
+	return sync != nil && f(ctx, sync)
+}
+
+// newSynchronize returns a copier for the current delivery engines.
+func (node *Node) newSynchronize() *slave.SlaveSynchronize {
+	s := node.o.Delivery.Engines()
+	return slave.New(slave.Options{Client: node.o.Registrar.Client(), Clock: node.o.Clock,
+		Log:    node.o.BaseLog.With("part", "slave"),
+		Master: node.master,
+		Topics: node.o.Topics, Groups: node.o.Groups, Offsets: node.o.Offsets, Schedule: s.Schedule, Modes: node.o.Modes,
+		Timer:  s.Timer,
+		Acting: node.o.Self.Acting.Load, Group: node.GroupName(), TopicsCopied: node.TopicsCopied})
+}
+
+// CopyTables copies all tables from the master now, as a slave does before it takes over.
+func (node *Node) CopyTables() error {
+	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), registry.QueryTimeout)
+	defer cancel()
+	if !node.o.Self.IsSlave() || !node.syncTables(ctx, syncAll) {
+		return errors.New("this broker is no slave, or its master's tables cannot be copied: see its log")
+	}
+	return nil
+}

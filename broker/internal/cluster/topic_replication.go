@@ -1,0 +1,161 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"skylark/broker/slave"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// Topics are not in the log, so they reach a slave in three other ways:
+//
+//   - The slave copies the table and the deletions before each replication connection, and periodically.
+//   - After a change the master has its Skylark slaves copy them, and waits for that if sends wait for slaves too.
+//   - If neither was in time, or the master is Java's, the slave derives the topic from the queues in its log.
+
+// topicSyncTimeout bounds how long a change of topics, or a replication connection, waits for the copy of the table.
+const topicSyncTimeout = time.Second
+
+// PushTopics has the slaves copy the topics. It does not wait for one that was too slow the last time.
+func (node *Node) PushTopics(wait bool) {
+	if node.o.Self.IsSlave() {
+		return
+	}
+	var wg sync.WaitGroup
+	for _, f := range node.followers.list() {
+		req := codec.NewRequest(codec.ReqUpdateAndCreateTopicList)
+		if !wait || f.late.Load() {
+			_ = node.o.Server.Oneway(f.conn, req) // a slave that has lost its connection copies the table with the next one
+			continue
+		}
+		wg.Add(1)
+		node.o.Server.CallAsync(f.conn, req, topicSyncTimeout, func(resp *codec.Command, err error) {
+			defer wg.Done()
+			if err == nil {
+				err = client.Check(req, resp)
+			}
+			if err != nil {
+				f.late.Store(true)
+				node.o.Log.Warn("a slave has not confirmed a change of topics", "remote", f.conn.RemoteAddr(), "error", err)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// topicSyncs gathers requests for a copy of the topics, so that one copy serves all that came before it began.
+type topicSyncs struct {
+	wake chan struct{}
+	mu   sync.Mutex
+	next *topicSync
+}
+
+type topicSync struct {
+	done chan struct{}
+	ok   bool // set before done is closed
+}
+
+// request returns a copy that has not begun yet.
+func (t *topicSyncs) request() *topicSync {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.next == nil {
+		t.next = &topicSync{done: make(chan struct{})}
+		t.wake <- struct{}{} // has room: serve takes next only after the signal
+	}
+	return t.next
+}
+
+// serve is called after a receive from wake.
+func (t *topicSyncs) serve(copyTopics func() bool) {
+	t.mu.Lock()
+	s := t.next
+	t.next = nil
+	t.mu.Unlock()
+	s.ok = copyTopics()
+	close(s.done)
+}
+
+func syncTopics(ctx context.Context, s *slave.SlaveSynchronize) bool { return s.SyncTopics(ctx) }
+
+// refreshTopics copies the master's topics now, and reports whether that succeeded in time.
+func (node *Node) refreshTopics(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, topicSyncTimeout)
+	defer cancel()
+	s := node.topicSyncs.request()
+	select {
+	case <-s.done:
+		return s.ok
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// TopicsCopied takes what came with the master's table; see slave.Options.
+func (node *Node) TopicsCopied(version body.DataVersion, deletions map[string]codec.PhyOffset) (deleted bool, err error) {
+	node.topicsAsOf.Store(version.Timestamp)
+	return node.o.FollowDeletions(deletions)
+}
+
+// CatchUpTopics completes a slave's topic table from its master and from its log.
+func (node *Node) CatchUpTopics() {
+	node.refreshTopics(node.o.Registrar.Context())
+	node.adoptTopics()
+}
+
+// AdoptTopic adds the queues of one topic that the log has and the table lacks.
+func (node *Node) AdoptTopic(name string) {
+	if c, ok := node.topicFromLog(name); ok {
+		node.adopt(c)
+	}
+}
+
+// adoptTopics adds the topics and queues that the log has and the table has not.
+func (node *Node) adoptTopics() {
+	var list []body.TopicConfig
+	for _, name := range node.o.Store.Topics() {
+		if c, ok := node.topicFromLog(name); ok {
+			list = append(list, c)
+		}
+	}
+	node.adopt(list...)
+}
+
+func (node *Node) adopt(list ...body.TopicConfig) {
+	if len(list) == 0 {
+		return
+	}
+	if err := node.o.Topics.Update(list...); err != nil {
+		node.o.Log.Error("topics of the log that the table lacks are not made", "topics", len(list), "error", err)
+		return
+	}
+	node.o.Log.Warn("topics were made of what is in the log: the master had not told them yet", "topics", len(list), "first",
+		list[0].TopicName)
+}
+
+// topicFromLog returns a configuration that covers the topic's queues, if the table lacks some. Only messages that are newer
+// than the table count: older ones belong to a topic or queue that was removed on purpose. It may wait for the disk.
+func (node *Node) topicFromLog(name string) (c body.TopicConfig, missing bool) {
+	if node.o.Topics.IsSystem(name) || codec.IsLMQ(name) || codec.ValidateTopic(name) != nil {
+		return c, false
+	}
+	c = body.TopicConfig{TopicName: name, Perm: codec.PermRead | codec.PermWrite, TopicFilterType: body.SingleTag}
+	var queues int32
+	if t := node.o.Topics.Get(name); t != nil {
+		c = t.Config
+	} else if !codec.IsRetryTopic(name) && !codec.IsDLQTopic(name) {
+		queues = int32(node.o.Config.Broker().DefaultTopicQueueNums)
+	}
+	for _, id := range node.o.Store.Queues(name) {
+		if id >= max(c.ReadQueueNums, c.WriteQueueNums) &&
+			node.o.Store.StoreTimeOf(name, id, node.o.Store.MaxOffset(name, id)-1) >= node.topicsAsOf.Load() {
+			queues, missing = max(queues, id+1), true
+		}
+	}
+	c.ReadQueueNums, c.WriteQueueNums = queues, queues
+	return c, missing
+}

@@ -1,0 +1,63 @@
+package consume
+
+import (
+	"net/netip"
+
+	"skylark/broker/internal/refusal"
+	"skylark/codec"
+)
+
+// ErrOffsetReset means that a commit was ignored because an operator has reset the offset. Clients treat it as success.
+var ErrOffsetReset = refusal.New(codec.RespSuccess, "Offset has been previously reset")
+
+// CommitOffset stores a group's progress in a queue.
+func (svc *Service) CommitOffset(h *codec.UpdateConsumerOffsetRequestHeader, remote netip.AddrPort) error {
+	if svc.o.Groups.Get(h.ConsumerGroup) == nil {
+		return refusal.Newf(codec.RespSubscriptionGroupNotExist, "Group %s not exist!", h.ConsumerGroup)
+	}
+	t := svc.o.Topics.Get(h.Topic)
+	if t == nil {
+		return refusal.Newf(codec.RespTopicNotExist, "Topic %s not exist!", h.Topic)
+	}
+	if n := max(t.Config.ReadQueueNums, t.Config.WriteQueueNums); h.QueueID < 0 || h.QueueID >= n {
+		return refusal.Newf(codec.RespInvalidParameter, "queueId %d is illegal, topic %s has %d queues",
+			h.QueueID, h.Topic, n)
+	}
+	if svc.o.Config.Broker().UseServerSideResetOffset && svc.o.Offsets.HasReset(h.Topic, h.ConsumerGroup, h.QueueID) {
+		return ErrOffsetReset
+	}
+	return svc.o.Offsets.Commit(remote, h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
+}
+
+// QueryOffset returns the offset at which a group continues in a queue.
+func (svc *Service) QueryOffset(h *codec.QueryConsumerOffsetRequestHeader) (codec.QueueOffset, error) {
+	if at, ok := svc.o.Offsets.Query(h.ConsumerGroup, h.Topic, h.QueueID); ok {
+		return at, nil
+	}
+	first, isNew := svc.newQueue(h.ConsumerGroup, h.Topic, h.QueueID)
+	switch {
+	case h.SetZeroIfNotFound != nil && !*h.SetZeroIfNotFound:
+		return 0, refusal.New(codec.RespQueryNotFound, "Not found, do not set to zero, maybe this group boot first")
+	case isNew:
+		return first, nil
+	case svc.o.Store.MinOffset(h.Topic, h.QueueID) <= 0 && svc.o.Store.CheckInMemory(h.Topic, h.QueueID, 0):
+		return 0, nil
+	default:
+		return 0, refusal.New(codec.RespQueryNotFound, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
+	}
+}
+
+// newQueue reports whether a group without an offset in a queue must start at its first message: the queue never had one, or
+// got it after the group began to consume the topic. Told "no offset", the client would skip to the end.
+func (svc *Service) newQueue(groupName, topicName string, queueID int32) (first codec.QueueOffset, ok bool) {
+	if t := svc.o.Topics.Get(topicName); t == nil || queueID < 0 || queueID >= t.Config.ReadQueueNums {
+		return 0, false
+	}
+	joined := svc.o.Offsets.Joined(groupName, topicName, svc.o.Store.MaxPhyOffset())
+	if svc.o.Store.MaxOffset(topicName, queueID) <= 0 {
+		return 0, true
+	}
+	first = svc.o.Store.MinOffset(topicName, queueID)
+	e := svc.o.Store.QueueEntries(topicName, queueID, first, 1)
+	return first, len(e) > 0 && e[0].PhyOffset >= joined
+}

@@ -1,0 +1,288 @@
+package consume
+
+import (
+	"sync"
+
+	"skylark/broker/conn"
+	"skylark/broker/consumerfilter"
+	"skylark/broker/group"
+	"skylark/broker/internal/clients"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/config"
+	"skylark/internal/latency"
+	"skylark/reactor"
+	"skylark/store"
+	"skylark/zerocopy"
+)
+
+// Origin identifies a pull to its caller. It stays with a pull that is parked.
+type Origin struct {
+	Conn reactor.Conn
+	// Tag comes back in the Result.
+	Tag uint64
+	// Lite marks a lite pull consumer.
+	Lite bool
+	// NewWriter provides the Responder for a pull that was parked.
+	NewWriter func() Writer
+}
+
+// Result is the outcome of a pull. It is valid only during Respond.
+type Result struct {
+	Conn   reactor.Conn
+	Tag    uint64
+	Code   int
+	Remark string
+	Header codec.PullResponse
+	// Messages is nil unless Code is success. The Responder may take the segments over.
+	Messages *zerocopy.Segments
+	// Copy asks the Responder to copy the messages rather than send them from the files (transferMsgByHeap).
+	Copy bool
+}
+
+// Responder receives results. If it cannot read the messages it returns an error, and is then called with a refusal.
+type Responder interface{ Respond(*Result) error }
+
+// Writer collects the results of parked pulls for one connection.
+type Writer interface {
+	Responder
+	// Full reports whether the results should be sent before more are added.
+	Full() bool
+	// Flush sends the results. The Writer is not used afterwards.
+	Flush(c reactor.Conn)
+}
+
+// Pull is one execution of a pull request. The caller gets it from NewPull, sets the exported fields, passes it to
+// Service.Pull and releases it. That allocates nothing, and the messages are ranges of the mapped log.
+type Pull struct {
+	Origin
+	Header    codec.PullMessageHeader
+	Responder Responder
+	Span      *latency.Span
+	Millis    int64 // when the execution began
+	Oneway    bool  // no result is wanted
+	MayWait   bool  // for the disk, or for the creation of a group
+
+	svc       *Service
+	cfg       *config.Snapshot
+	first     bool // not woken: it commits its offset and may be parked
+	afterCold bool // it has been delayed for reading cold data
+	refused   bool
+
+	topic *topic.Topic
+	group *group.Group
+	sub   *conn.Subscription
+	data  *consumerfilter.Entry // of an SQL92 subscription from a heartbeat
+
+	match  consumerfilter.MessageFilter
+	get    store.GetRequest
+	res    store.GetResult
+	result Result
+}
+
+var pulls = sync.Pool{New: func() any { return &Pull{} }}
+
+// NewPull returns a Pull from a pool. Its Header has stale values.
+func NewPull() *Pull { return pulls.Get().(*Pull) }
+
+// Release returns q to the pool.
+func (q *Pull) Release() {
+	q.res.Messages.Release()
+	*q = Pull{Header: q.Header, res: store.GetResult{Messages: q.res.Messages}} // the scratch and the capacity stay
+	pulls.Put(q)
+}
+
+// Pull responds to q or parks it. It does nothing and returns false if it would have to wait and q.MayWait is not set.
+func (svc *Service) Pull(q *Pull) bool {
+	q.svc, q.first = svc, true
+	st, known := q.Conn.Context().(*clients.Session)
+	if known {
+		q.beginAt(st)
+	}
+	outcome := q.serve()
+	if outcome == pullParked {
+		q.Span.Uncount(latency.Pull)
+	}
+	if known && outcome != pullWouldWait && !q.refused { // a refused client asks again
+		q.begun(st)
+	}
+	return outcome != pullWouldWait
+}
+
+// beginAt moves the first pull of a new broadcasting consumer to where the queue ended when it registered.
+func (q *Pull) beginAt(st *clients.Session) {
+	if begin := st.Begin.Load(); begin != nil {
+		q.Header.QueueOffset = begin.At(q.Header.ConsumerGroup, q.Header.Topic, q.Header.QueueID, q.Header.QueueOffset)
+	}
+}
+
+// begun marks the first pull of a queue as served.
+func (q *Pull) begun(st *clients.Session) {
+	if begin := st.Begin.Load(); begin != nil && begin.Done(q.Header.ConsumerGroup, q.Header.Topic, q.Header.QueueID) {
+		st.Begin.Store(nil)
+	}
+}
+
+// pullOutcome is the result of an execution.
+type pullOutcome int
+
+const (
+	pullAnswered  pullOutcome = iota // the Responder has the result
+	pullParked                       // it runs again later
+	pullWouldWait                    // nothing was done
+)
+
+func (q *Pull) serve() pullOutcome {
+	q.cfg = q.svc.o.Config.Snapshot()
+	switch ok, outcome := q.check(); {
+	case outcome == pullWouldWait:
+		return outcome
+	case !ok:
+		return pullAnswered
+	}
+	svc, h := q.svc, &q.Header
+	if svc.o.Cold.Enabled() {
+		if outcome, done := q.limitCold(); done {
+			return outcome
+		}
+	}
+	if at, reset := svc.o.Offsets.TakeReset(q.topic.Name, q.group.Name, h.QueueID); reset {
+		q.res.Status, q.res.NextOffset = store.GetOffsetReset, at
+		q.res.MinOffset = svc.o.Store.MinOffset(q.topic.Name, h.QueueID)
+		q.res.MaxOffset = svc.o.Store.MaxOffset(q.topic.Name, h.QueueID)
+		q.res.SuggestSlave = false
+		return q.answer()
+	}
+	q.get = store.GetRequest{Topic: q.topic.Name, QueueID: h.QueueID, Offset: h.QueueOffset,
+		MaxMsgs: int(h.MaxMsgNums), MaxBytes: int(h.MaxMsgBytes), AllowCold: q.MayWait}
+	if !q.sub.All() {
+		q.get.Filter = q.filter()
+	}
+	if codec.GroupOfRetryTopic(q.topic.Name) == q.group.Name {
+		q.get.Filter = svc.o.Retries.Extend(q.topic.Name, q.group.Name, q.get.Filter)
+	}
+	q.Span.About(q.topic.Name, h.QueueID)
+	q.Span.Enter(latency.Read)
+	svc.o.Store.Get(&q.get, &q.res)
+	q.Span.Enter(latency.Serve)
+	if q.res.Status == store.GetCold {
+		return pullWouldWait
+	}
+	if q.res.ColdBytes > 0 && !isSystemGroup(q.group.Name) {
+		svc.o.Cold.Count(q.group.Name, q.res.ColdBytes)
+	}
+	if q.first && h.SysFlag&codec.PullFlagCommitOffset != 0 && h.CommitOffset >= 0 {
+		if err := svc.o.Offsets.Commit(q.Conn.RemoteAddr(), q.group.Name, q.topic.Name, h.QueueID,
+			h.CommitOffset); err != nil {
+			svc.o.Log.Warn("consumer offset not taken", "group", q.group.Name, "topic", q.topic.Name, "error", err)
+		}
+	}
+	return q.answer()
+}
+
+// filter returns the message filter for the subscription.
+func (q *Pull) filter() store.MessageFilter {
+	switch {
+	case q.sub.IsTag():
+		return q.sub
+	case q.byOrigin():
+		q.match.ForRetry(q.svc.o.Filters, codec.GroupOfRetryTopic(q.topic.Name))
+	case q.data != nil:
+		q.match.ForEntry(q.svc.o.Filters, q.data)
+	default:
+		q.match.ForExpression(q.sub.SQL())
+	}
+	return &q.match
+}
+
+// byOrigin reports whether retries are filtered by the subscription to their original topic.
+func (q *Pull) byOrigin() bool {
+	return q.cfg.Broker.FilterSupportRetry && codec.IsRetryTopic(q.topic.Name) && !q.sub.IsTag()
+}
+
+// answer writes the result of a read, or parks the request.
+func (q *Pull) answer() pullOutcome {
+	res, h := &q.res, &q.Header
+	if q.first || res.NextOffset != h.QueueOffset { // else it was noted before the pull was parked
+		q.svc.o.Offsets.CommitPull(q.group.Name, q.topic.Name, h.QueueID, res.NextOffset)
+	}
+	code := getStatusCode(res.Status, h.QueueOffset)
+	if q.svc.o.Self.IsSlave() {
+		code = q.onSlave(code)
+	}
+	q.result.Header = codec.PullResponse{SuggestWhichBrokerID: q.suggest(), NextBeginOffset: res.NextOffset,
+		MinOffset: res.MinOffset, MaxOffset: res.MaxOffset, TopicSysFlag: &q.topic.Config.TopicSysFlag,
+		GroupSysFlag: &q.group.Config.GroupSysFlag}
+	switch {
+	case code == codec.RespSuccess:
+		q.count()
+		q.respond(code, res.Status.String(), &res.Messages)
+	case code == codec.RespPullNotFound && q.first && h.SysFlag&codec.PullFlagSuspend != 0 && q.park():
+		return pullParked
+	default:
+		q.respond(code, res.Status.String(), nil)
+	}
+	return pullAnswered
+}
+
+// suggest names the broker id the consumer should read from next.
+func (q *Pull) suggest() int64 {
+	switch {
+	case !q.cfg.Broker.SlaveReadEnable, q.svc.o.Self.IsSlave() && q.toMaster():
+		return codec.MasterID
+	case q.res.SuggestSlave:
+		return q.group.Config.WhichBrokerWhenConsumeSlowly
+	}
+	return q.group.Config.BrokerID
+}
+
+func (q *Pull) respond(code int, remark string, messages *zerocopy.Segments) {
+	if q.Oneway {
+		return
+	}
+	r := &q.result
+	r.Conn, r.Tag, r.Code, r.Remark = q.Conn, q.Tag, code, remark
+	r.Messages, r.Copy = messages, q.cfg.Broker.TransferMsgByHeap
+	if err := q.Responder.Respond(r); err != nil && messages != nil {
+		q.refuse(codec.RespSystemError, err.Error(), 0)
+	}
+}
+
+// refuse responds with an error.
+func (q *Pull) refuse(code int, remark string, forbidden int32) (ok bool, outcome pullOutcome) {
+	q.result.Header, q.refused = codec.PullResponse{}, true
+	if forbidden != 0 {
+		q.result.Header.ForbiddenType = &forbidden
+	}
+	q.respond(code, remark, nil)
+	return false, pullAnswered
+}
+
+func (q *Pull) count() {
+	latency := int64(0)
+	if q.MayWait { // else it took no time
+		latency = max(q.svc.o.Clock.Millis()-q.Millis, 0)
+	}
+	q.svc.o.Stats.GroupGet(q.group.Name, q.topic.Name).Count(q.Header.QueueID, q.res.Count, q.res.Messages.Size(),
+		latency)
+	q.svc.o.Stats.CountGet(q.res.Count, q.topic.System)
+}
+
+// getStatusCode returns the response code for the status of a read.
+func getStatusCode(s store.GetStatus, offset store.QueueOffset) int {
+	switch s {
+	case store.GetFound:
+		return codec.RespSuccess
+	case store.GetNoMatchedMessage, store.GetMessageWasRemoving:
+		return codec.RespPullRetryImmediately
+	case store.GetNoMatchedLogicQueue, store.GetNoMessageInQueue:
+		if offset != 0 {
+			return codec.RespPullOffsetMoved
+		}
+		return codec.RespPullNotFound
+	case store.GetOffsetFoundNull, store.GetOffsetOverflowOne:
+		return codec.RespPullNotFound
+	default:
+		return codec.RespPullOffsetMoved
+	}
+}

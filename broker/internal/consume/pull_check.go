@@ -1,0 +1,137 @@
+package consume
+
+import (
+	"fmt"
+
+	"skylark/broker/internal/refusal"
+	"skylark/codec"
+	"skylark/reactor"
+)
+
+// check resolves group, topic and subscription in Java's order. If ok is false, the pull was refused or would have to
+// wait.
+func (q *Pull) check() (ok bool, outcome pullOutcome) {
+	svc, h := q.svc, &q.Header
+	if q.cfg.Broker.BrokerPermission&codec.PermRead == 0 {
+		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the broker[%s] pulling message is forbidden",
+			svc.o.Self.Addr.Text), codec.ForbiddenBroker)
+	}
+	if q.Lite && !q.cfg.Broker.LitePullMessageEnable {
+		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the broker[%s] for lite pull consumer is forbidden",
+			svc.o.Self.Addr.Text), codec.ForbiddenBroker)
+	}
+	if q.group = svc.o.Groups.Lookup(h.ConsumerGroup); q.group == nil {
+		if !q.MayWait {
+			return false, pullWouldWait
+		}
+		var err error
+		if q.group, err = svc.o.Groups.Find(string(h.ConsumerGroup)); err != nil {
+			return q.refuse(codec.RespSubscriptionGroupNotExist,
+				fmt.Sprintf("subscription group [%s] does not exist, %s", h.ConsumerGroup, refusal.FAQ), 0)
+		}
+	}
+	if !q.group.Config.ConsumeEnable {
+		return q.refuse(codec.RespNoPermission, "subscription group no permission, "+q.group.Name,
+			codec.ForbiddenGroup)
+	}
+	t := svc.o.Topics.Lookup(h.Topic)
+	if (t == nil || h.QueueID >= t.Config.ReadQueueNums) && svc.o.Self.IsSlave() {
+		if !q.adoptQueue() {
+			return false, pullWouldWait
+		}
+		t = svc.o.Topics.Lookup(h.Topic)
+	}
+	switch q.topic = t; {
+	case t == nil:
+		return q.refuse(codec.RespTopicNotExist, fmt.Sprintf("topic[%s] not exist, apply first please! %s", h.Topic,
+			refusal.FAQ), 0)
+	case t.Config.Perm&codec.PermRead == 0:
+		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the topic[%s] pulling message is forbidden", t.Name),
+			codec.ForbiddenTopic)
+	case h.QueueID < 0 || h.QueueID >= t.Config.ReadQueueNums:
+		return q.refuse(codec.RespInvalidParameter, fmt.Sprintf(
+			"queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[%s]", h.QueueID, t.Name,
+			t.Config.ReadQueueNums, q.Conn.RemoteAddr()), 0)
+	}
+	if h.SysFlag&codec.PullFlagSubscription != 0 {
+		return q.ownSubscription()
+	}
+	return q.groupSubscription()
+}
+
+// ownSubscription uses the subscription in the request, even if the heartbeat's is older. Java refuses such a pull.
+func (q *Pull) ownSubscription() (ok bool, outcome pullOutcome) {
+	sub, err := q.svc.o.Subscriptions.Get(q.Header.Subscription, q.Header.ExpressionType)
+	if err != nil {
+		return q.refuse(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: "+err.Error(),
+			0)
+	}
+	q.sub = sub
+	return q.allowed()
+}
+
+// groupSubscription uses the subscription from the group's heartbeats.
+func (q *Pull) groupSubscription() (ok bool, outcome pullOutcome) {
+	svc, h := q.svc, &q.Header
+	cg := svc.o.Consumers.Lookup(h.ConsumerGroup)
+	if cg == nil {
+		return q.refuse(codec.RespSubscriptionNotExist, "the consumer's group info not exist"+refusal.FAQ, 0)
+	}
+	if !q.group.Config.ConsumeBroadcastEnable && cg.Broadcasting() {
+		return q.refuse(codec.RespNoPermission,
+			fmt.Sprintf("the consumer group[%s] can not consume by broadcast way", q.group.Name),
+			codec.ForbiddenBroadcastDisable)
+	}
+	if svc.o.Groups.Forbidden(q.group.Name, q.topic.Name) {
+		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the consumer group[%s] is forbidden for topic[%s]",
+			q.group.Name, q.topic.Name), codec.ForbiddenSubscription)
+	}
+	sub := cg.Subscription(h.Topic)
+	switch {
+	case sub == nil:
+		return q.refuse(codec.RespSubscriptionNotExist, "the consumer's subscription not exist"+refusal.FAQ, 0)
+	case sub.Data.SubVersion < h.SubVersion:
+		return q.refuse(codec.RespSubscriptionNotLatest, "the consumer's subscription not latest", 0)
+	case sub.Err != nil && sub.IsTag():
+		return q.refuse(codec.RespSubscriptionParseFailed,
+			"parse the consumer's subscription failed: "+sub.Err.Error(), 0)
+	}
+	if !sub.IsTag() {
+		data := svc.o.Filters.Lookup(q.topic.Name, q.group.Name)
+		switch {
+		case data == nil, sub.Err != nil:
+			remark := "The broker's consumer filter data is not exist!Your expression may be wrong!"
+			if sub.Err != nil {
+				remark += " " + sub.Err.Error()
+			}
+			return q.refuse(codec.RespFilterDataNotExist, remark, 0)
+		case data.ClientVersion < h.SubVersion:
+			return q.refuse(codec.RespFilterDataNotLatest, "the consumer's consumer filter data not latest", 0)
+		}
+		q.data = data
+	}
+	q.sub = sub
+	return q.allowed()
+}
+
+// allowed applies enablePropertyFilter and rejectPullConsumerEnable.
+func (q *Pull) allowed() (ok bool, outcome pullOutcome) {
+	c := q.cfg.Broker
+	if !q.sub.IsTag() && !c.EnablePropertyFilter {
+		return q.refuse(codec.RespSystemError, "The broker does not support consumer to filter message by "+
+			q.sub.Data.ExpressionType, 0)
+	}
+	if c.RejectPullConsumerEnable && !q.svc.isMember(q.group.Name, q.Conn) &&
+		!codec.IsPredefinedGroup(q.group.Name) {
+		return q.refuse(codec.RespSubscriptionNotExist,
+			"the consumer's group info not exist, or the pull consumer is rejected by server."+refusal.FAQ, 0)
+	}
+	return true, pullAnswered
+}
+
+// isMember tells whether a connection may pull for a group under rejectPullConsumerEnable: it has sent a
+// heartbeat, or others of the group push.
+func (svc *Service) isMember(groupName string, c reactor.Conn) bool {
+	cg := svc.o.Consumers.Get(groupName)
+	return cg != nil && (cg.Pushes() || cg.Has(c))
+}

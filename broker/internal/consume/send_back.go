@@ -1,0 +1,115 @@
+package consume
+
+import (
+	"math/rand/v2"
+
+	"skylark/broker/group"
+	"skylark/broker/internal/msgprop"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/store"
+)
+
+// retryDelayLevel is the level of the first retry when the client leaves it to the broker.
+const retryDelayLevel = 3
+
+// SendBack copies a message to the group's retry topic with a delay, or to its dead letter topic after too many attempts.
+// It returns the log offset that must be durable before the response, or 0 if nothing was stored. owner is for the
+// statistics.
+func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner string) (store.PhyOffset, error) {
+	g, err := svc.o.Groups.Find(h.Group)
+	if err != nil {
+		return 0, refusal.Newf(codec.RespSubscriptionGroupNotExist, "subscription group not exist, %s %s",
+			h.Group, refusal.FAQ)
+	}
+	if svc.o.Config.Broker().BrokerPermission&codec.PermWrite == 0 {
+		return 0, refusal.Newf(codec.RespNoPermission, "the broker[%s] sending message is forbidden",
+			svc.o.Self.Addr.Text)
+	}
+	if g.Config.RetryQueueNums <= 0 {
+		return 0, nil // the group wants no retries
+	}
+	raw, err := svc.o.Store.ReadRecord(h.Offset, nil)
+	var rec codec.Record
+	if err == nil {
+		rec, err = codec.ParseRecord(raw, true)
+	}
+	if err != nil {
+		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d (%v)", h.Offset, err)
+	}
+	m, t, dead, err := svc.retryMessage(h, g, &rec)
+	if err != nil {
+		return 0, err
+	}
+	put, alive := svc.o.Delivery.Forward(m, string(rec.Topic), rec.PhyOffset)
+	if !alive {
+		return 0, nil // its topic was deleted
+	}
+	if put.Status != store.PutOK {
+		_, why := refusal.OfPut(&put)
+		return 0, refusal.New(codec.RespSystemError, put.Status.String()+": "+why)
+	}
+	svc.o.Delivery.CountPut(t, m, &put, 0)
+	from, ok := rec.Property(codec.PropRetryTopic)
+	if !ok {
+		from = rec.Topic
+	}
+	svc.o.Stats.SendBack(g.Name, string(from), owner, dead)
+	if dead {
+		svc.o.Log.Info("message is dead", "group", g.Name, "topic", string(from), "queueOffset", rec.QueueOffset,
+			"phyOffset", int64(rec.PhyOffset), "reconsumeTimes", rec.ReconsumeTimes)
+	}
+	return put.EndOffset, nil
+}
+
+// retryMessage builds the copy and returns the topic in which it will end up.
+func (svc *Service) retryMessage(h *codec.ConsumerSendMsgBackRequestHeader, g *group.Group,
+	rec *codec.Record) (m *codec.Message, t *topic.Topic, dead bool, err error) {
+	limit := g.Config.RetryMaxTimes
+	if h.MaxReconsumeTimes != nil {
+		limit = *h.MaxReconsumeTimes
+	}
+	level := int(h.DelayLevel)
+	dead = rec.ReconsumeTimes >= limit || level < 0
+	name, queues := codec.RetryTopic(g.Name), int(g.Config.RetryQueueNums)
+	if dead {
+		name, queues = codec.DLQTopic(g.Name), 1
+	}
+	t, err = svc.o.Topics.CreateInSendBack(name, queues, codec.PermRead|codec.PermWrite, h.UnitMode && !dead, false)
+	if err != nil {
+		return nil, nil, dead, refusal.Newf(codec.RespSystemError, "topic[%s] not exist: %v", name, err)
+	}
+	if t.Config.Perm&codec.PermWrite == 0 && !dead {
+		return nil, nil, dead, refusal.Newf(codec.RespNoPermission, "the topic[%s] sending message is forbidden", name)
+	}
+	m = rec.Message()
+	props := make([]byte, 0, len(rec.Properties)+256)
+	props = codec.RemoveProperty(props, rec.Properties, codec.PropDelayTimeLevel, codec.PropRealTopic,
+		codec.PropRealQueueID, msgprop.OriginGroup)
+	if _, ok := rec.Property(codec.PropRetryTopic); !ok {
+		props = codec.AppendProperty(props, codec.PropRetryTopic, rec.Topic)
+	}
+	if _, ok := rec.Property(codec.PropOriginMessageID); !ok {
+		props = codec.AppendProperty(props, codec.PropOriginMessageID, codec.AppendOffsetMsgID(nil, rec.StoreHost, rec.PhyOffset))
+	}
+	var fits bool
+	if m.Properties, fits = msgprop.Fit(props); !fits {
+		m.Properties = rec.Properties // the consumer gets it under the name of the retry topic
+	}
+	m.Topic, m.QueueID = t.Name, rand.Int32N(int32(queues))
+	m.ReconsumeTimes = rec.ReconsumeTimes + 1
+	m.StoreHost = svc.o.Self.Addr.Host
+	m.PreparedTransactionOffset = 0
+	if !dead {
+		if level == 0 {
+			level = retryDelayLevel + int(rec.ReconsumeTimes)
+		}
+		delayed := *m
+		svc.o.Delivery.Engines().Schedule.Rewrite(&delayed, level)
+		if delayed.Properties, fits = msgprop.Fit(delayed.Properties); fits { // else it is retried without a delay
+			*m = delayed
+		}
+	}
+	return m, t, dead, nil
+}

@@ -1,0 +1,96 @@
+// Package consume serves pull consumers: reads, long polling, flow control for cold data, consumer offsets, retries and
+// queue assignment.
+package consume
+
+import (
+	"log/slog"
+
+	"skylark/broker/coldctr"
+	"skylark/broker/conn"
+	"skylark/broker/consumerfilter"
+	"skylark/broker/group"
+	"skylark/broker/hold"
+	"skylark/broker/internal/clients"
+	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/retries"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/offset"
+	"skylark/broker/pop"
+	"skylark/broker/stats"
+	"skylark/broker/topic"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/internal/clock"
+	"skylark/internal/latency"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config        *config.Set
+	Clock         clock.Clock
+	Log           *slog.Logger
+	Self          *local.State
+	Tasks         *tasks.Group
+	Readers       *tasks.Pool
+	Latency       *latency.Recorder
+	Store         *store.MessageStore
+	Stats         *stats.Manager
+	Topics        *topic.Manager
+	Groups        *group.Manager
+	Offsets       *offset.Manager
+	Filters       *consumerfilter.Manager
+	Modes         *pop.ModeManager
+	Consumers     *conn.ConsumerManager
+	Subscriptions *conn.SubscriptionCache
+	Cold          *coldctr.Control
+	Clients       *clients.Service
+	Delivery      *delivery.Service
+	Retries       *retries.Filters
+
+	// Route asks the name servers.
+	Route   func(topic string) (*body.TopicRouteData, error)
+	Cluster Replica
+}
+
+// Replica is what a pull on a slave needs from replication.
+type Replica interface {
+	// Linked reports whether the slave is connected to its master.
+	Linked() bool
+	// AdoptTopic adds the queues of a topic that the log has and the table lacks.
+	AdoptTopic(name string)
+}
+
+// Service serves pull consumers.
+type Service struct {
+	o        Options
+	parked   *hold.PullRequestHoldService
+	coldHold coldHold
+}
+
+// New returns a Service.
+func New(o Options) *Service {
+	svc := &Service{o: o}
+	svc.parked = hold.New(hold.Options{Clock: o.Clock, MaxOffset: o.Store.MaxOffset, Expired: svc.expired})
+	return svc
+}
+
+// Start begins the periodic work.
+func (svc *Service) Start() {
+	svc.o.Tasks.Every(coldctr.Interval, svc.o.Cold.Step)
+	svc.o.Tasks.Every(coldHoldInterval, svc.releaseCold)
+	svc.o.Tasks.Every(protectInterval, svc.disableSlowGroups)
+}
+
+// Parked returns the table of long polls.
+func (svc *Service) Parked() *hold.PullRequestHoldService { return svc.parked }
+
+// Arrived wakes the long polls that want a new message.
+func (svc *Service) Arrived(a *store.Arrival) {
+	if a.TagsUnknown { // each pull has to look into the batch
+		svc.parked.WakeQueue(hold.Key{Topic: a.Topic, QueueID: a.QueueID})
+	} else {
+		svc.parked.Arrived(a.Topic, a.QueueID, a.QueueOffset, a.TagsCode, a.Properties)
+	}
+}

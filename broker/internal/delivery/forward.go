@@ -1,0 +1,117 @@
+package delivery
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"sync"
+
+	"skylark/broker/pop"
+	"skylark/codec"
+	"skylark/codec/fastjson"
+	"skylark/store"
+)
+
+// escapeStore is the store as the engines see it. On an acting master it sends messages to other brokers. If that is off
+// or fails, the messages wait.
+type escapeStore struct {
+	*store.MessageStore
+	svc *Service
+}
+
+// Append stores m. A successful result without EndOffset means that another broker has it.
+func (e *escapeStore) Append(m *codec.Message) store.PutResult {
+	svc := e.svc
+	if !svc.o.Self.IsSlave() {
+		return e.MessageStore.Append(m)
+	}
+	if !svc.o.Self.Escapes() {
+		return store.PutResult{Status: store.ServiceNotAvailable, Err: errEscapeOff}
+	}
+	if err := svc.o.SendDue(m); err != nil {
+		return store.PutResult{Status: store.ServiceNotAvailable, Err: err}
+	}
+	return store.PutResult{Status: store.PutOK, Count: 1}
+}
+
+var errEscapeOff = fmt.Errorf("broker: this slave delivers nothing (enableRemoteEscape)")
+
+// deletionGuard keeps waiting messages out of a topic while it is deleted. Without it, a service could find the topic alive
+// and append just after the deletion, into the next topic of that name.
+type deletionGuard struct {
+	mu     sync.RWMutex // read-locked around an append, locked only to change topics
+	topics map[string]int
+}
+
+var errBeingDeleted = errors.New("broker: the topic is being deleted")
+
+// BeginDeletion is called before the store deletes a topic, and end after it.
+func (svc *Service) BeginDeletion(topic string) (end func()) {
+	g := &svc.deleting
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.topics == nil {
+		g.topics = map[string]int{}
+	}
+	g.topics[topic]++
+	return func() {
+		g.mu.Lock()
+		if g.topics[topic]--; g.topics[topic] == 0 {
+			delete(g.topics, topic)
+		}
+		g.mu.Unlock()
+	}
+}
+
+// Forward appends m, a copy of the record at source that is meant for topic. It returns false, and appends nothing,
+// if that topic, or the one that the message is about, was deleted after source was stored.
+func (svc *Service) Forward(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool) {
+	about := svc.subjectTopic(m, topic)
+	g := &svc.deleting
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	switch {
+	case svc.outdated(m, topic, about, source):
+		return store.PutResult{}, false
+	case g.topics[topic] > 0 || g.topics[string(about)] > 0:
+		return store.PutResult{Status: store.ServiceNotAvailable, Err: errBeingDeleted}, true
+	}
+	return svc.o.Store.Append(m), true
+}
+
+// forwardOrEscape is Forward for the services that an acting master runs too.
+func (svc *Service) forwardOrEscape(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool) {
+	switch {
+	case !svc.o.Self.IsSlave():
+		return svc.Forward(m, topic, source)
+	case svc.outdated(m, topic, svc.subjectTopic(m, topic), source):
+		return store.PutResult{}, false
+	}
+	return (&escapeStore{svc.o.Store, svc}).Append(m), true
+}
+
+// subjectTopic names the topic that a retry, a check point or an ack is about. It is nil for other messages.
+func (svc *Service) subjectTopic(m *codec.Message, topic string) (name []byte) {
+	switch {
+	case codec.IsRetryTopic(topic):
+		name, _ = codec.LookupProperty(m.Properties, codec.PropRetryTopic)
+	case topic == svc.reviveTopic: // the key begins with the topic, also in Java
+		name, _ = codec.LookupProperty(m.Properties, codec.PropUniqKey)
+		name, _, _ = bytes.Cut(name, []byte(codec.TopicGroupSeparator))
+	}
+	return name
+}
+
+// outdated reports whether topic or about was deleted after source was stored.
+func (svc *Service) outdated(m *codec.Message, topic string, about []byte, source codec.PhyOffset) bool {
+	switch {
+	case source < svc.o.Store.DeletedBefore(topic):
+		return true
+	case about == nil || source >= svc.o.Store.DeletedBefore(string(about)):
+		return false
+	case topic != svc.reviveTopic:
+		return true
+	}
+	var ck pop.CheckPoint // that of an acting master is about its own topic
+	return fastjson.Unmarshal(m.Body, &ck) != nil || ck.BrokerName == "" || ck.BrokerName == svc.o.Config.Broker().BrokerName
+}

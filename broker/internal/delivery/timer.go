@@ -1,0 +1,68 @@
+package delivery
+
+import (
+	"fmt"
+	"time"
+
+	"skylark/broker/internal/tasks"
+	"skylark/codec"
+	"skylark/store"
+	"skylark/store/timer"
+)
+
+// loadTimer opens the timer's files. It returns nil without timerWheelEnable.
+func (svc *Service) loadTimer() (*timer.TimerMessageStore, error) {
+	c := svc.o.Config.Store()
+	if !c.TimerWheelEnable {
+		return nil, nil
+	}
+	o := svc.timerOptions()
+	o.Store, o.Forward, o.DeletedBefore = &escapeStore{svc.o.Store, svc}, svc.forwardOrEscape, svc.o.Store.DeletedBefore
+	o.NextRecord = svc.o.Store.NextRecord
+	t := timer.New(o)
+	return t, t.Load()
+}
+
+// CheckTimer compares the timer's files with the settings. It writes nothing and needs no store or tables in o.
+func CheckTimer(o Options) error {
+	svc := New(o)
+	if !svc.o.Config.Store().TimerWheelEnable {
+		return nil
+	}
+	return timer.Check(svc.timerOptions())
+}
+
+// timerOptions are the options that do not need the store.
+func (svc *Service) timerOptions() timer.Options {
+	c := svc.o.Config.Store()
+	return timer.Options{RootDir: c.StorePathRootDir, FS: svc.o.FS, WheelSlots: svc.o.TimerWheelSlots,
+		MappedFileSizeCommitLog: int64(c.MappedFileSizeCommitLog), MappedFileSizeTimerLog: int64(c.MappedFileSizeTimerLog),
+		Precision: tasks.Millis(c.TimerPrecisionMs), RollWindowSlot: c.TimerRollWindowSlot,
+		FlushInterval: tasks.Millis(c.TimerFlushIntervalMs), Warm: c.TimerWarmEnable, Clock: svc.o.Clock,
+		Log: svc.o.BaseLog.With("part", "timer"), Delivered: svc.countTimed,
+		Live: func() timer.Live {
+			c := svc.o.Config.Store()
+			return timer.Live{MaxDelay: time.Duration(c.TimerMaxDelaySec) * time.Second,
+				CongestNumEachSlot: c.TimerCongestNumEachSlot, StopEnqueue: c.TimerStopEnqueue || svc.o.Self.DeliveryPaused(),
+				StopDequeue: c.TimerStopDequeue || svc.o.Self.DeliveryPaused(), SkipUnknownError: c.TimerSkipUnknownError,
+				ProgressLogInterval: tasks.Millis(c.TimerProgressLogIntervalMs)}
+		}}
+}
+
+// RewriteTimed redirects a message with a delivery time to the timer topic. With a status other than PutOK, the error
+// gives the reason.
+func (svc *Service) RewriteTimed(m *codec.Message) (store.PutStatus, error) {
+	if svc.Engines().Timer == nil {
+		return store.WheelTimerNotEnable, fmt.Errorf("timerWheelEnable is false")
+	}
+	return svc.Engines().Timer.Rewrite(m)
+}
+
+// TimerIdle reports whether every due message has reached its queue.
+func (svc *Service) TimerIdle() bool {
+	if svc.Engines().Timer == nil {
+		return false
+	}
+	st := svc.Engines().Timer.Status()
+	return st.ReadBehindMillis == 0 && st.OffsetBehind == 0 && svc.o.Store.DispatchBehindBytes() == 0
+}

@@ -1,0 +1,48 @@
+// Package durable delays responses until what they acknowledge is flushed and replicated as the settings promise.
+package durable
+
+import (
+	"skylark/broker/internal/tasks"
+	"skylark/config"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config   *config.Set
+	InFlight *tasks.InFlight
+	Store    *store.MessageStore
+}
+
+// Waiter waits for the store's group commit.
+type Waiter struct {
+	o                    Options
+	replicated, required bool
+}
+
+// New returns a Waiter.
+func New(o Options) *Waiter {
+	c := o.Config.Snapshot()
+	replicated := c.Broker.EnableControllerMode || c.Store.BrokerRole == config.SyncMaster
+	return &Waiter{o: o, replicated: replicated, required: replicated || c.Store.FlushDiskType == config.SyncFlush}
+}
+
+// Required reports whether a response has to wait for more than the append.
+func (w *Waiter) Required() bool { return w.required }
+
+// Replicated reports whether a response may have to wait for slaves.
+func (w *Waiter) Replicated() bool { return w.replicated }
+
+// Await returns true if the log is already durable up to end. Otherwise it calls done once with the outcome, and a shutdown
+// waits for that call. Await does not block.
+func (w *Waiter) Await(end store.PhyOffset, done func(store.PutStatus)) bool {
+	w.o.InFlight.Add()
+	already := w.o.Store.Durable(end, tasks.Millis(w.o.Config.Store().SyncFlushTimeout), func(status store.PutStatus) {
+		defer w.o.InFlight.Done()
+		done(status)
+	})
+	if already {
+		w.o.InFlight.Done()
+	}
+	return already
+}

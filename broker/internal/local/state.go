@@ -1,0 +1,67 @@
+// Package local holds what a broker knows about itself: its addresses and its current role. Package cluster changes the
+// role; the services only read it.
+package local
+
+import (
+	"net/netip"
+	"sync/atomic"
+
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/store"
+)
+
+// State is the identity and role of this broker.
+type State struct {
+	// Addr and HAAddr are for clients and for slaves. They are set while the broker starts.
+	Addr, HAAddr Address
+	// StartMillis is when the broker was created.
+	StartMillis int64
+	// Ready is set once the broker accepts connections.
+	Ready atomic.Bool
+	// Acting is set while this slave acts as master.
+	Acting atomic.Bool
+	// Isolated is set while the broker must not appear in routes.
+	Isolated atomic.Bool
+
+	config *config.Set
+	store  *store.MessageStore
+}
+
+// New returns the state of a broker that is not ready yet.
+func New(set *config.Set, st *store.MessageStore, startMillis int64) *State {
+	return &State{config: set, store: st, StartMillis: startMillis}
+}
+
+// Advertise sets Addr and HAAddr for a broker that listens on port.
+func (s *State) Advertise(port int) (err error) {
+	if s.Addr, err = advertise(s.config, port); err != nil {
+		return err
+	}
+	return s.AdvertiseHA(s.config.Store().HaListenPort)
+}
+
+// AdvertiseHA sets HAAddr for a broker that accepts slaves on port.
+func (s *State) AdvertiseHA(port int) (err error) {
+	s.HAAddr, err = advertiseHA(s.config, s.Addr, port)
+	return err
+}
+
+// StoreHost returns the address that stored messages carry.
+func (s *State) StoreHost() netip.AddrPort { return s.Addr.Host }
+
+// IsSlave reports whether the log is a copy of a master's.
+func (s *State) IsSlave() bool { return s.store.Following() }
+
+// DeliveryPaused reports whether another replica is responsible for delayed and timed messages.
+func (s *State) DeliveryPaused() bool { return s.IsSlave() && !s.Acting.Load() }
+
+// Escapes reports whether this slave acts as master and sends what it would append to other brokers.
+func (s *State) Escapes() bool {
+	return s.IsSlave() && s.Acting.Load() && s.config.Broker().EnableRemoteEscape
+}
+
+// Queue returns the full name of a queue on this broker.
+func (s *State) Queue(topic string, id int32) body.MessageQueue {
+	return body.MessageQueue{BrokerName: s.config.Broker().BrokerName, QueueID: id, Topic: topic}
+}

@@ -1,0 +1,79 @@
+package manage
+
+import (
+	"skylark/broker/internal/refusal"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// UpdateGroups creates or changes subscription groups, all or none.
+func (svc *Service) UpdateGroups(list ...*body.SubscriptionGroupConfig) error {
+	for i, c := range list {
+		if c == nil {
+			return refusal.Newf(codec.RespInvalidParameter, "groupConfigList[%d] is null", i)
+		}
+	}
+	return svc.o.Groups.Update(list...)
+}
+
+// DeleteGroup removes a group with its filters and locks, and optionally its offsets.
+func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
+	if _, err := svc.o.Groups.Delete(name); err != nil {
+		return refusal.New(codec.RespSystemError, err.Error())
+	}
+	if withOffsets {
+		svc.o.Offsets.DeleteGroup(name)
+		if err := svc.o.Offsets.Persist(); err != nil {
+			return refusal.New(codec.RespSystemError, err.Error())
+		}
+		svc.o.Pop.Forget(func(_, group string) bool { return group == name })
+	}
+	if svc.o.Config.Broker().AutoDeleteUnusedStats {
+		svc.o.Stats.DeleteGroup(name)
+	}
+	svc.o.Filters.DeleteGroup(name)
+	svc.o.Locks.DeleteGroup(name)
+	return nil
+}
+
+// Groups returns all groups.
+func (svc *Service) Groups() body.SubscriptionGroupWrapper { return svc.o.Groups.Wrapper() }
+
+// Group returns a group. As in Java, it creates a missing one if the settings allow that.
+func (svc *Service) Group(name string) (*body.SubscriptionGroupConfig, error) {
+	g, err := svc.o.Groups.Find(name)
+	if err != nil {
+		return nil, refusal.New(codec.RespSubscriptionGroupNotExist, "No group in this broker. group: "+name)
+	}
+	return &g.Config, nil
+}
+
+// GroupAccess returns whether a group may read a topic. If allow is not nil, it sets that first.
+func (svc *Service) GroupAccess(group, topic string, allow *bool) (*body.GroupForbidden, error) {
+	if allow != nil {
+		if svc.o.Topics.Get(topic) == nil {
+			return nil, refusal.Newf(codec.RespTopicNotExist, "Topic %s not exist!", topic)
+		}
+		if err := svc.o.Groups.SetForbidden(group, topic, !*allow); err != nil {
+			return nil, err
+		}
+	}
+	readable := !svc.o.Groups.Forbidden(group, topic)
+	return &body.GroupForbidden{Group: group, Topic: topic, Readable: &readable}, nil
+}
+
+// TopicsOf returns the topics in which a group has offsets.
+func (svc *Service) TopicsOf(group string) *body.TopicList {
+	return &body.TopicList{TopicList: svc.o.Offsets.TopicsOf(group), BrokerAddr: svc.o.Self.Addr.Text}
+}
+
+// SysFlags returns the system flags of a topic and a group; nil for one that does not exist.
+func (svc *Service) SysFlags(topic, group string) (ofTopic, ofGroup *int32) {
+	if t := svc.o.Topics.Get(topic); t != nil {
+		ofTopic = new(t.Config.TopicSysFlag)
+	}
+	if g := svc.o.Groups.Get(group); g != nil {
+		ofGroup = new(g.Config.GroupSysFlag)
+	}
+	return ofTopic, ofGroup
+}

@@ -1,0 +1,58 @@
+package manage
+
+import (
+	"skylark/codec"
+	"skylark/store"
+)
+
+// MinOffset returns the first offset of a queue. As in Java it is 0 for an unknown queue, but -1 for an empty batch
+// queue.
+func (svc *Service) MinOffset(topicName string, queueID int32) codec.QueueOffset {
+	if t := svc.o.Topics.Get(topicName); t != nil && t.BatchCQ && svc.o.Store.MaxOffset(topicName, queueID) == 0 {
+		return -1
+	}
+	return svc.o.Store.MinOffset(topicName, queueID)
+}
+
+// MaxOffset returns the end of a queue.
+func (svc *Service) MaxOffset(topic string, queueID int32) codec.QueueOffset {
+	return svc.o.Store.MaxOffset(topic, queueID)
+}
+
+// SearchOffset returns the offset of the first message at or after a time, or with upper the last one at or before it.
+func (svc *Service) SearchOffset(topic string, queueID int32, timestamp int64, upper bool) codec.QueueOffset {
+	boundary := store.BoundaryLower
+	if upper {
+		boundary = store.BoundaryUpper
+	}
+	return svc.o.Store.OffsetByTime(topic, queueID, timestamp, boundary)
+}
+
+// EarliestStoreTime returns when the first message of a queue was stored, in ms.
+func (svc *Service) EarliestStoreTime(topic string, queueID int32) int64 {
+	return svc.o.Store.EarliestStoreTime(topic, queueID)
+}
+
+// QueryMessages returns the records that have a key, and how far the index reaches.
+func (svc *Service) QueryMessages(h *codec.QueryMessageRequestHeader, uniqueKey bool) (
+	records [][]byte, indexedMillis int64, indexedOffset store.PhyOffset) {
+	maxNum := int(h.MaxNum)
+	if uniqueKey {
+		maxNum = svc.o.Config.Store().DefaultQueryMaxNum
+	}
+	return svc.o.Store.QueryByKey(h.Topic, h.Key, maxNum, h.BeginTimestamp, h.EndTimestamp)
+}
+
+// Message returns the record at a log offset.
+func (svc *Service) Message(at store.PhyOffset) ([]byte, error) {
+	return svc.o.Store.ReadRecord(at, nil)
+}
+
+// CleanExpiredQueues deletes the queues whose messages have all expired, and returns their number.
+func (svc *Service) CleanExpiredQueues() int { return svc.o.Store.CleanExpiredConsumeQueues() }
+
+// DeleteExpiredFiles starts to delete expired log files in the background.
+func (svc *Service) DeleteExpiredFiles() { svc.o.Store.DeleteExpiredFiles() }
+
+// SetReadAhead turns reading ahead in the log on or off.
+func (svc *Service) SetReadAhead(on bool) { svc.o.Store.SetReadAhead(on) }

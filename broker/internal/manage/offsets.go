@@ -1,0 +1,132 @@
+package manage
+
+import (
+	"fmt"
+
+	"skylark/broker/conn"
+	"skylark/broker/hold"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/store"
+)
+
+// Reset is the result of ResetOffsets.
+type Reset struct {
+	Offsets map[body.MessageQueue]codec.QueueOffset
+	// Notify lists the clients to which the caller must send Offsets. It is empty with useServerSideResetOffset.
+	Notify []*conn.Client
+}
+
+// ResetOffsets moves a group to a time or an offset.
+func (svc *Service) ResetOffsets(h *codec.ResetOffsetRequestHeader) (*Reset, error) {
+	t := svc.o.Topics.Get(h.Topic)
+	if t == nil {
+		return nil, refusal.Newf(codec.RespTopicNotExist, "Topic %s does not exist", h.Topic)
+	}
+	if svc.o.Groups.Get(h.Group) == nil {
+		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "Group %s does not exist", h.Group)
+	}
+	if svc.o.Config.Broker().UseServerSideResetOffset {
+		return svc.resetInBroker(h, t)
+	}
+	return svc.resetInClients(h, t)
+}
+
+// resetInBroker moves the group's offsets here, whether it is online or not. isForce has no meaning, as in Java.
+func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.Topic) (*Reset, error) {
+	table := map[body.MessageQueue]codec.QueueOffset{}
+	if h.QueueID >= 0 {
+		at, err := svc.resetTarget(h, t)
+		if err != nil {
+			return nil, refusal.New(codec.RespSystemError, err.Error())
+		}
+		table[svc.o.Self.Queue(t.Name, h.QueueID)] = at
+	} else {
+		for id := range t.Config.ReadQueueNums {
+			table[svc.o.Self.Queue(t.Name, id)] = svc.offsetAt(t.Name, id, h.Timestamp)
+		}
+	}
+	for q, at := range table {
+		if err := svc.o.Offsets.AssignReset(q.Topic, h.Group, q.QueueID, at); err != nil {
+			return nil, err
+		}
+		svc.o.Pop.Moved(q.Topic, h.Group, q.QueueID, at)
+		svc.o.Hold.WakeQueue(hold.Key{Topic: q.Topic, QueueID: q.QueueID})
+	}
+	if err := svc.o.Offsets.Persist(); err != nil {
+		return nil, err
+	}
+	svc.o.Log.Info("offsets reset", "group", h.Group, "topic", t.Name, "queues", len(table), "timestamp",
+		h.Timestamp)
+	return &Reset{Offsets: table}, nil
+}
+
+// resetTarget returns the new offset of a single queue: the one in the request, or else the one at its time.
+func (svc *Service) resetTarget(h *codec.ResetOffsetRequestHeader,
+	t *topic.Topic) (codec.QueueOffset, error) {
+	if h.QueueID >= t.Config.ReadQueueNums {
+		return 0, fmt.Errorf("queue %d of topic %s does not exist, it has %d", h.QueueID, t.Name,
+			t.Config.ReadQueueNums)
+	}
+	if h.Offset == nil || *h.Offset == -1 {
+		return svc.offsetAt(t.Name, h.QueueID, h.Timestamp), nil
+	}
+	lo, hi := svc.o.Store.MinOffset(t.Name, h.QueueID), svc.o.Store.MaxOffset(t.Name, h.QueueID)
+	if *h.Offset < lo || *h.Offset > hi+1 {
+		return 0, fmt.Errorf("Target offset %d not in consume queue range [%d-%d]", *h.Offset, lo, hi)
+	}
+	return *h.Offset, nil
+}
+
+// offsetAt is the first message at or after a time; a negative time means the end.
+func (svc *Service) offsetAt(topicName string, id int32, timestamp int64) codec.QueueOffset {
+	if timestamp < 0 {
+		return svc.o.Store.MaxOffset(topicName, id)
+	}
+	return max(svc.o.Store.OffsetByTime(topicName, id, timestamp, store.BoundaryLower), 0)
+}
+
+// resetInClients computes the offsets that the members must adopt. Without IsForce an offset only moves back.
+func (svc *Service) resetInClients(h *codec.ResetOffsetRequestHeader, t *topic.Topic) (*Reset, error) {
+	table := map[body.MessageQueue]codec.QueueOffset{}
+	for id := range t.Config.WriteQueueNums {
+		now, ok := svc.o.Offsets.Query(h.Group, t.Name, id)
+		if !ok {
+			return nil, refusal.Newf(codec.RespSystemError, "THe consumer group <%s> not exist", h.Group) // sic
+		}
+		at := svc.offsetAt(t.Name, id, h.Timestamp)
+		if !h.IsForce {
+			at = min(at, now)
+		}
+		table[svc.o.Self.Queue(t.Name, id)] = at
+	}
+	cg := svc.o.Consumers.Get(h.Group)
+	if cg == nil {
+		return nil, refusal.Newf(codec.RespConsumerNotOnline, "Consumer not online, so can not reset offset, "+
+			"Group: %s Topic: %s Timestamp: %d", h.Group, h.Topic, h.Timestamp)
+	}
+	return &Reset{Offsets: table, Notify: cg.Clients()}, nil
+}
+
+// CopyOffsets gives one group the offsets of another and saves them.
+func (svc *Service) CopyOffsets(h *codec.CloneGroupOffsetRequestHeader) error {
+	topics, err := svc.CloneOffsets(h.SrcGroup, h.DestGroup, h.Topic, h.Offline)
+	if err == nil {
+		err = svc.o.Offsets.Persist()
+	}
+	if err != nil {
+		return err
+	}
+	svc.o.Log.Info("offsets cloned", "from", h.SrcGroup, "group", h.DestGroup, "topics", topics)
+	return nil
+}
+
+// ConsumerOffsets returns the offsets of all groups.
+func (svc *Service) ConsumerOffsets() body.ConsumerOffsetSerializeWrapper {
+	return svc.o.Offsets.Wrapper()
+}
+
+// ConsumerOffsetsMark returns a value that changes whenever ConsumerOffsets does.
+func (svc *Service) ConsumerOffsetsMark() string { return svc.o.Offsets.Mark() }

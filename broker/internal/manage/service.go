@@ -1,0 +1,78 @@
+// Package manage is what operators do with a broker: topics, groups, offsets, message queries and statistics.
+package manage
+
+import (
+	"log/slog"
+
+	"skylark/broker/conn"
+	"skylark/broker/consumeradmin"
+	"skylark/broker/consumerfilter"
+	"skylark/broker/group"
+	"skylark/broker/hold"
+	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/durable"
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/produce"
+	"skylark/broker/internal/retries"
+	"skylark/broker/lock"
+	"skylark/broker/offset"
+	"skylark/broker/pop"
+	"skylark/broker/statictopic"
+	"skylark/broker/stats"
+	"skylark/broker/topic"
+	"skylark/config"
+	"skylark/internal/clock"
+	"skylark/internal/vfs"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config    *config.Set
+	FS        vfs.FS
+	Clock     clock.Clock
+	Log       *slog.Logger
+	Self      *local.State
+	Durable   *durable.Waiter
+	Store     *store.MessageStore
+	Stats     *stats.Manager
+	Topics    *topic.Manager
+	Statics   *statictopic.Manager
+	Groups    *group.Manager
+	Offsets   *offset.Manager
+	Filters   *consumerfilter.Manager
+	Locks     *lock.RebalanceLockManager
+	Consumers *conn.ConsumerManager
+	Hold      *hold.PullRequestHoldService
+	Pop       *pop.Service
+	Delivery  *delivery.Service
+	Retries   *retries.Filters
+	Produce   *produce.Service
+
+	Cluster Replicas
+	// RegisterTopics tells the name servers.
+	RegisterTopics func(changed []*topic.Topic)
+	// Reporters add the figures of other parts to RuntimeInfo.
+	Reporters []func(info map[string]string)
+}
+
+// Replicas keeps the topics of a master and its slaves in step; see cluster.Node.
+type Replicas interface {
+	PushTopics(wait bool)
+	CatchUpTopics()
+}
+
+// Service administers one broker. The embedded Admin answers questions about the progress of groups.
+type Service struct {
+	*consumeradmin.Admin
+	o Options
+}
+
+// New returns a Service, which subscribes to changes of the topic table.
+func New(o Options) *Service {
+	svc := &Service{o: o, Admin: consumeradmin.New(consumeradmin.Options{BrokerName: o.Config.Broker().BrokerName,
+		Store: o.Store, Topics: o.Topics, Groups: o.Groups, Offsets: o.Offsets, Consumers: o.Consumers, Filters: o.Filters,
+		Popped: o.Pop.Position, GroupTPS: o.Stats.GroupTPS, Clock: o.Clock})}
+	o.Topics.OnChange(svc.topicsChanged)
+	return svc
+}

@@ -1,0 +1,187 @@
+package manage
+
+import (
+	"crypto/rand"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"skylark/broker/internal/refusal"
+	"skylark/codec"
+	"skylark/internal/vfs"
+	"skylark/store"
+)
+
+// DeleteTopic removes a topic with its POP retry topics, offsets, statistics and queues.
+func (svc *Service) DeleteTopic(name string) error {
+	if strings.TrimSpace(name) == "" {
+		return refusal.New(codec.RespInvalidParameter, "The specified topic is blank.")
+	}
+	if svc.o.Config.Broker().ValidateSystemTopicWhenUpdateTopic && svc.o.Topics.IsSystem(name) {
+		return refusal.Newf(codec.RespInvalidParameter, "The topic[%s] is conflict with system topic.",
+			name)
+	}
+	if err := svc.deleteTopics(svc.withRetryTopics(name)); err != nil {
+		return refusal.New(codec.RespSystemError, err.Error())
+	}
+	return nil
+}
+
+// withRetryTopics returns the name of a topic and those of its POP retry topics.
+func (svc *Service) withRetryTopics(name string) []string {
+	names := []string{name}
+	if !svc.o.Config.Broker().ClearRetryTopicWhenDeleteTopic {
+		return names
+	}
+	for _, g := range svc.o.Offsets.GroupsOf(name) {
+		for _, retry := range []string{codec.PopRetryTopicV1(name, g), codec.PopRetryTopicV2(name, g)} {
+			if svc.o.Topics.Get(retry) != nil && !svc.o.Retries.Shared(retry, g) {
+				names = append(names, retry)
+			}
+		}
+	}
+	return names
+}
+
+// deleteTopics removes topics with all that belongs to them, here and on the connected slaves.
+func (svc *Service) deleteTopics(names []string) error {
+	intent := path.Join(svc.intentDir(), intentPrefix+rand.Text()+intentSuffix)
+	if err := vfs.WriteFileAtomic(svc.o.FS, intent, []byte(strings.Join(names, "\n")), false); err != nil {
+		return err
+	}
+	defer svc.o.Cluster.PushTopics(true)
+	return svc.carryOutDeletion(intent, names)
+}
+
+// A deletion changes several files. Its intent file lists the topics until all of them are written.
+const intentPrefix, intentSuffix = "deleting-", ".topics"
+
+func (svc *Service) intentDir() string {
+	return path.Join(svc.o.Config.Store().StorePathRootDir, "config")
+}
+
+func (svc *Service) carryOutDeletion(intent string, names []string) error {
+	end, removed := svc.beginDeletions(names), false
+	_, err := svc.o.Topics.DeleteThen(names, func() (err error) {
+		removed = true
+		svc.o.Produce.Drain()
+		for _, name := range names {
+			svc.o.Produce.Duplicates().Forget(name)
+			err = errors.Join(err, svc.o.Store.DeleteTopic(name))
+		}
+		return err
+	})
+	if removed {
+		err = errors.Join(err, svc.forgetTopics(names))
+	}
+	if err = errors.Join(err, end()); err != nil {
+		return err
+	}
+	return errors.Join(svc.o.FS.Remove(intent), svc.o.FS.SyncDir(svc.intentDir()))
+}
+
+// ResumeDeletions finishes, at the start, those that had already taken their topics out of the table.
+func (svc *Service) ResumeDeletions() error {
+	files, err := svc.o.FS.List(svc.intentDir())
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		if !strings.HasPrefix(file, intentPrefix) || !strings.HasSuffix(file, intentSuffix) {
+			continue
+		}
+		intent := path.Join(svc.intentDir(), file)
+		data, err := vfs.ReadFile(svc.o.FS, intent)
+		if err != nil {
+			return err
+		}
+		names := slices.DeleteFunc(strings.Split(string(data), "\n"),
+			func(name string) bool { return svc.o.Topics.Get(name) != nil })
+		if err := svc.carryOutDeletion(intent, names); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (svc *Service) beginDeletions(names []string) (end func() error) {
+	var ends []func()
+	for _, name := range names {
+		ends = append(ends, svc.o.Delivery.BeginDeletion(name))
+	}
+	return func() (err error) {
+		for i, end := range ends {
+			svc.o.Produce.Duplicates().Forget(names[i])
+			end()
+			err = errors.Join(err, svc.o.Pop.SaveOrder())
+		}
+		return err
+	}
+}
+
+// forgetTopics drops what the broker keeps about deleted topics outside the store.
+func (svc *Service) forgetTopics(names []string) (err error) {
+	for _, name := range names {
+		svc.o.Filters.DeleteTopic(name)
+		err = errors.Join(err, svc.o.Statics.Set(name, nil))
+		if svc.o.Delivery.Engines().Timer != nil {
+			svc.o.Delivery.Engines().Timer.ForgetTopic(name)
+		}
+		svc.o.Pop.Forget(func(topic, _ string) bool { return topic == name })
+		svc.o.Offsets.DeleteTopic(name) // after the pops, which commit offsets
+		svc.o.Hold.WakeTopic(name)      // they are answered TOPIC_NOT_EXIST
+		if svc.o.Config.Broker().AutoDeleteUnusedStats {
+			svc.o.Stats.DeleteTopic(name)
+		}
+	}
+	return errors.Join(err, svc.o.Offsets.Persist()) // else a crash brings them back, for a topic made anew
+}
+
+// CleanUnusedTopics deletes the queues of topics that are not in the table, and returns how many topics that were.
+func (svc *Service) CleanUnusedTopics() (deleted int) {
+	if svc.o.Self.IsSlave() {
+		svc.o.Cluster.CatchUpTopics()
+	}
+	// No topic is created between the look at the table and the deletion. Without names there is no error.
+	_, _ = svc.o.Topics.DeleteThen(nil, func() error {
+		deleted = svc.o.Store.CleanUnusedTopics(func(name string) bool { return svc.o.Topics.Get(name) != nil })
+		return nil
+	})
+	svc.o.Cluster.PushTopics(true)
+	return deleted
+}
+
+// FollowDeletions applies the master's deletions on a slave, and reports whether any was new.
+func (svc *Service) FollowDeletions(deletions map[string]store.PhyOffset) (changed bool, err error) {
+	for name, end := range svc.o.Store.Deletions() {
+		if end > max(deletions[name], svc.o.Store.MaxPhyOffset()) { // it refers to a part of a log that was lost
+			if err := svc.o.Store.LimitDeletions(); err != nil {
+				return false, err
+			}
+			break
+		}
+	}
+	var names []string
+	for name, end := range deletions {
+		if end > max(svc.o.Store.DeletedBefore(name), svc.o.Store.MinPhyOffset()) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return false, nil
+	}
+	end := svc.beginDeletions(names)
+	defer func() { err = errors.Join(err, end()) }()
+	if err := svc.forgetTopics(names); err != nil { // first: the store's mark says that all is done
+		return true, err
+	}
+	for _, name := range names {
+		err = errors.Join(err, svc.o.Store.DeleteTopicBefore(name, deletions[name]))
+	}
+	svc.o.Log.Info("topics deleted as on the master", "topics", len(names), "first", names[0])
+	return true, err
+}
+
+// Deletions returns the end of the log at each topic's last deletion.
+func (svc *Service) Deletions() map[string]store.PhyOffset { return svc.o.Store.Deletions() }

@@ -1,0 +1,142 @@
+package manage
+
+import (
+	"errors"
+	"slices"
+
+	"skylark/broker/internal/refusal"
+	"skylark/broker/statictopic"
+	"skylark/broker/stats"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// UpdateTopic creates or changes a topic. attributes lists changes in the form "+key=value,-key".
+func (svc *Service) UpdateTopic(c body.TopicConfig, attributes string) (err error) {
+	if c.Attributes, err = svc.o.Topics.AlterAttributes(svc.o.Topics.Get(c.TopicName), attributes); err != nil {
+		return err
+	}
+	return svc.o.Topics.Update(c)
+}
+
+// UpdateTopics creates or changes several topics, all or none.
+func (svc *Service) UpdateTopics(configs []*body.TopicConfig) error {
+	list := make([]body.TopicConfig, 0, len(configs))
+	for _, c := range configs {
+		if c == nil {
+			continue
+		}
+		attributes, err := svc.o.Topics.MergeAttributes(svc.o.Topics.Get(c.TopicName), c.Attributes)
+		if err != nil {
+			return err
+		}
+		c.Attributes = attributes
+		list = append(list, *c)
+	}
+	return svc.o.Topics.Update(list...)
+}
+
+// UpdateStaticTopic creates or changes a static topic that lives on this broker alone. An error changes nothing.
+func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMappingDetail, force bool) error {
+	if d.Topic != c.TopicName {
+		return refusal.Newf(codec.RespInvalidParameter, "the mapping is for topic %q, the request for %q", d.Topic,
+			c.TopicName)
+	}
+	if n := min(c.ReadQueueNums, c.WriteQueueNums); d.TotalQueues > n {
+		return refusal.Newf(codec.RespInvalidParameter, "%d logical queues on %d physical ones", d.TotalQueues, n)
+	}
+	if old := svc.o.Topics.Get(c.TopicName); old != nil {
+		c.Attributes = old.Config.Attributes
+	}
+	if err := svc.storeStaticTopic(&c, d, force); err != nil {
+		if errors.Is(err, statictopic.ErrInvalid) || errors.Is(err, statictopic.ErrNotServed) {
+			return refusal.New(codec.RespInvalidParameter, err.Error())
+		}
+		return err
+	}
+	return nil
+}
+
+// storeStaticTopic stores the mapping first, because the topic's registration carries it.
+func (svc *Service) storeStaticTopic(c *body.TopicConfig, d *body.TopicQueueMappingDetail, force bool) error {
+	old, version := svc.o.Statics.Get(d.Topic), svc.o.Topics.DataVersion()
+	if err := svc.o.Statics.Update(d, force); err != nil {
+		return err
+	}
+	if err := svc.o.Topics.Update(*c); err != nil {
+		return errors.Join(err, svc.o.Statics.Set(d.Topic, old))
+	}
+	if svc.o.Topics.DataVersion() != version {
+		return nil
+	}
+	if err := svc.o.Topics.NextVersion(); err != nil { // else name servers would not look at the mapping
+		return err
+	}
+	svc.o.RegisterTopics([]*topic.Topic{svc.o.Topics.Get(d.Topic)})
+	return nil
+}
+
+// topicsChanged runs after topics were created or changed. It drops offsets left over from an earlier topic of the same
+// name, and wakes parked pulls, whose queue may be gone.
+func (svc *Service) topicsChanged(changed []*topic.Topic) {
+	all, empty := map[string]bool{}, map[string]bool{}
+	for _, t := range changed {
+		all[t.Name] = true
+		// a slave has its master's offsets, maybe before the messages
+		if !svc.o.Self.IsSlave() && len(svc.o.Store.Queues(t.Name)) == 0 {
+			empty[t.Name] = true
+		}
+	}
+	for _, name := range svc.o.Offsets.WithProgress(empty) {
+		svc.o.Log.Warn("consumer offsets of a former topic are forgotten", "topic", name)
+		svc.o.Offsets.DeleteTopic(name)
+	}
+	svc.o.Hold.WakeTopics(all)
+	svc.o.Cluster.PushTopics(svc.o.Durable.Replicated()) // before producers find the route
+	svc.o.RegisterTopics(changed)
+}
+
+// Topics returns all topics with their static mappings.
+func (svc *Service) Topics() body.TopicConfigAndMappingSerializeWrapper {
+	w := svc.o.Topics.Wrapper()
+	w.TopicQueueMappingDetailMap, w.MappingDataVersion = svc.o.Statics.Details()
+	return w
+}
+
+// Topic returns one topic. Its MappingDetail is nil unless it is static.
+func (svc *Service) Topic(name string) (*body.TopicConfigAndQueueMapping, error) {
+	t := svc.o.Topics.Get(name)
+	if t == nil {
+		return nil, refusal.New(codec.RespTopicNotExist, "No topic in this broker. topic: "+name)
+	}
+	return &body.TopicConfigAndQueueMapping{TopicConfig: t.Config, MappingDetail: svc.o.Statics.Get(t.Name)}, nil
+}
+
+// TopicStats returns the offset range of each queue of a topic.
+func (svc *Service) TopicStats(name string) (*body.TopicStatsTable, error) {
+	t := svc.o.Topics.Get(name)
+	if t == nil {
+		return nil, refusal.Newf(codec.RespTopicNotExist, "topic[%s] not exist", name)
+	}
+	table := body.TopicStatsTable{OffsetTable: map[body.MessageQueue]*body.TopicOffset{}}
+	for id := range max(t.Config.ReadQueueNums, t.Config.WriteQueueNums) {
+		lo, hi := max(svc.o.Store.MinOffset(t.Name, id), 0), max(svc.o.Store.MaxOffset(t.Name, id), 0)
+		o := &body.TopicOffset{MinOffset: lo, MaxOffset: hi}
+		if hi > lo {
+			o.LastUpdateTimestamp = max(svc.o.Store.StoreTimeOf(t.Name, id, hi-1), 0)
+		}
+		table.OffsetTable[svc.o.Self.Queue(t.Name, id)] = o
+	}
+	table.TopicPutTPS = svc.o.Stats.TPS(stats.TopicPutNums, t.Name)
+	return &table, nil
+}
+
+// GroupsOf returns the sorted names of the groups that subscribe to a topic or have offsets in it.
+func (svc *Service) GroupsOf(topicName string) []string {
+	groups := append(svc.o.Consumers.GroupsOf(topicName), svc.o.Offsets.GroupsOf(topicName)...)
+	return slices.Compact(slices.Sorted(slices.Values(groups)))
+}
+
+// SystemTopics returns the names of the broker's own topics.
+func (svc *Service) SystemTopics() []string { return svc.o.Topics.SystemNames() }

@@ -1,0 +1,247 @@
+package receive
+
+import (
+	"cmp"
+	"net/netip"
+	"sync"
+
+	"skylark/broker/conn"
+	"skylark/broker/group"
+	"skylark/broker/internal/clients"
+	"skylark/broker/internal/consume"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/pop"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/internal/budget"
+	"skylark/internal/clock"
+	"skylark/reactor"
+	"skylark/store"
+)
+
+// maxPopMsgs is the most messages of one pop (Java).
+const maxPopMsgs = 32
+
+// popSlack is how much later than its deadline a pop may come, in ms (Java isTimeoutTooMuch).
+const popSlack = 500
+
+// popDeadline returns when a long poll ends, in ms. That is 50 ms plus 1 % before the client's time is over, and at most
+// 200 ms, so that a proxy on a busy machine can still respond in time.
+func popDeadline(born, wait int64) int64 {
+	wait = min(wait, consume.MaxPollMillis)
+	return born + wait - min(50+wait/100, 200)
+}
+
+// Result is the outcome of a pop that was not refused. It is valid only during the callback.
+type Result struct {
+	// Code is success, POLLING_TIMEOUT or POLLING_FULL.
+	Code   int
+	Status store.GetStatus
+	*pop.Response
+}
+
+// poll is a pop while it is served and while it waits.
+type poll struct {
+	svc      *Service
+	conn     reactor.Conn
+	done     func(Result, error)
+	req      pop.Request
+	sub      *conn.Subscription
+	topic    *topic.Topic
+	group    *group.Group
+	deadline int64 // steady ms
+	bytes    int   // of memory while it waits
+}
+
+// Pop takes messages and makes them invisible, waiting up to h.PollTime for some to arrive. Unless it returns an error or
+// c closes, it calls done once, possibly before it returns. If done is nil, it only registers the subscription.
+func (svc *Service) Pop(h *codec.PopMessageRequestHeader, c reactor.Conn, done func(Result, error)) error {
+	now := svc.o.Clock.Millis()
+	born := cmp.Or(h.BornTime, now)
+	if now-born-h.PollTime > popSlack {
+		return refusal.Newf(codec.RespPollingTimeout, "the broker[%s] pop message is timeout too much", svc.o.Self.Addr.Text)
+	}
+	if h.MaxMsgNums > maxPopMsgs || h.MaxMsgNums < 1 || h.InvisibleTime < 0 {
+		return refusal.Newf(codec.RespInvalidParameter,
+			"the broker[%s] pop message's num is greater than 32, or maxMsgNums %d or invisibleTime %d is too small",
+			svc.o.Self.Addr.Text, h.MaxMsgNums, h.InvisibleTime)
+	}
+	if svc.o.Delivery.Engines().Timer == nil {
+		return refusal.Newf(codec.RespSystemError,
+			"the broker[%s] pop message is forbidden because timerWheelEnable is false", svc.o.Self.Addr.Text)
+	}
+	if limit := int64(svc.o.Config.Store().TimerMaxDelaySec) * 1000; h.InvisibleTime > limit {
+		return refusal.Newf(codec.RespInvalidParameter, "invisibleTime %d ms is more than timerMaxDelaySec allows: %d",
+			h.InvisibleTime, limit)
+	}
+	t, g, err := svc.resolve(h.Topic, h.ConsumerGroup, h.QueueID, c.RemoteAddr())
+	if err != nil {
+		return err
+	}
+	q := &poll{svc: svc, conn: c, done: done, topic: t, group: g, bytes: consume.ParkedBytes(len(h.AttemptID), len(h.Exp)),
+		deadline: popDeadline(min(born, now), h.PollTime) - now + clock.Steady(svc.o.Clock),
+		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),
+			MaxMsgs: int(h.MaxMsgNums), Invisible: h.InvisibleTime, FromMax: h.InitMode != codec.ConsumeInitModeMin,
+			Order: h.Order}}
+	sub, err := svc.o.Subscriptions.Get([]byte(h.Exp), []byte(h.ExpType))
+	if err != nil {
+		return refusal.New(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: "+err.Error())
+	}
+	if !sub.All() {
+		q.sub, q.req.Filter = sub, sub
+	}
+	svc.o.Consumers.Compensate(g.Name, t.Name, sub)
+	if done != nil {
+		q.serve(h.PollTime <= 0)
+	}
+	return nil
+}
+
+// resolve returns the topic and the group of a request, if the group may read the queue.
+func (svc *Service) resolve(topicName, groupName string, queueID int32, remote netip.AddrPort) (*topic.Topic,
+	*group.Group, error) {
+	if svc.o.Config.Broker().BrokerPermission&codec.PermRead == 0 {
+		return nil, nil, refusal.Newf(codec.RespNoPermission, "the broker[%s] pop message is forbidden", svc.o.Self.Addr.Text)
+	}
+	t := svc.o.Topics.Get(topicName)
+	switch {
+	case t == nil:
+		return nil, nil, refusal.Newf(codec.RespTopicNotExist, "topic[%s] not exist, apply first please! %s", topicName,
+			refusal.FAQ)
+	case t.Config.Perm&codec.PermRead == 0:
+		return nil, nil, refusal.Newf(codec.RespNoPermission, "the topic[%s] peeking message is forbidden", topicName)
+	case queueID >= t.Config.ReadQueueNums:
+		return nil, nil, refusal.Newf(codec.RespInvalidParameter,
+			"queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[%s]", queueID, topicName,
+			t.Config.ReadQueueNums, remote)
+	}
+	g, err := svc.o.Groups.Find(groupName)
+	switch {
+	case err != nil:
+		return nil, nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "subscription group [%s] does not exist, %s", groupName,
+			refusal.FAQ)
+	case !g.Config.ConsumeEnable:
+		return nil, nil, refusal.New(codec.RespNoPermission, "subscription group no permission, "+groupName)
+	}
+	return t, g, nil
+}
+
+// serve pops and responds. If there is no message and last is false, it parks the poll.
+func (q *poll) serve(last bool) {
+	svc := q.svc
+	if clients.Closed(q.conn) {
+		return // nobody would get the messages
+	}
+	began := clock.Steady(svc.o.Clock)
+	ends := svc.engine.Ends(q.req.Topic, q.req.Group, q.req.QueueID)
+	body := popBodies.Get().(*[]byte)
+	q.req.Buf = *body
+	resp, err := svc.engine.Pop(&q.req)
+	q.req.Buf = nil
+	defer func() { // the callback has copied it
+		if resp != nil && cap(resp.Body) <= maxKeptPopBody {
+			*body = resp.Body[:0]
+			popBodies.Put(body)
+		}
+	}()
+	switch {
+	case err != nil:
+		q.done(Result{}, popError(err))
+	case resp.Count > 0:
+		q.count(resp, began)
+		q.reply(codec.RespSuccess, store.GetFound, resp)
+		if resp.More {
+			svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID)
+		}
+	case last, began >= q.deadline:
+		q.reply(codec.RespPollingTimeout, store.GetNoMessageInQueue, resp)
+	default:
+		q.park(resp, ends)
+	}
+}
+
+// park parks the poll. ends is the state of its queues before they were read.
+func (q *poll) park(resp *pop.Response, ends int64) {
+	svc := q.svc
+	w := &pop.Waiter{Topic: q.req.Topic, Group: q.req.Group, QueueID: q.req.QueueID,
+		Deadline: q.deadline - clock.Steady(svc.o.Clock) + svc.o.Clock.Millis(), Conn: q.conn.ID(), Fire: q.fire}
+	if q.sub != nil {
+		w.Interested = q.sub.Interested
+	}
+	if !parkCharged(svc.engine.Polling(), w, budget.Of(q.conn), q.bytes) {
+		q.reply(codec.RespPollingFull, store.GetNoMessageInQueue, resp)
+		return
+	}
+	svc.o.Clients.ForgetIfClosed(q.conn)
+	switch {
+	case resp.More:
+		svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID)
+	case svc.engine.Ends(q.req.Topic, q.req.Group, q.req.QueueID) != ends:
+		svc.engine.Polling().Fire(w) // a message arrived since the read
+	}
+}
+
+// parkCharged parks w and takes n bytes for it from an account. w.Fire must return them.
+func parkCharged(p *pop.Polling, w *pop.Waiter, account *budget.Account, n int) bool {
+	if !account.Park(n) {
+		return false
+	}
+	if !p.Park(w) {
+		account.Unpark(n)
+		return false
+	}
+	return true
+}
+
+// fire serves a parked poll again, in a goroutine that may wait for the disk.
+func (q *poll) fire(expired bool) {
+	budget.Of(q.conn).Unpark(q.bytes)
+	svc := q.svc
+	svc.o.InFlight.Add()
+	if !svc.o.Readers.Submit(func() { defer svc.o.InFlight.Done(); q.wake(expired) }) {
+		defer svc.o.InFlight.Done()
+		q.done(Result{}, refusal.New(codec.RespSystemBusy, "too many pops are woken at once"))
+	}
+}
+
+func (q *poll) wake(expired bool) {
+	svc := q.svc
+	select {
+	case <-svc.o.Tasks.Stopping(): // the messages would be invisible for nothing
+		q.reply(codec.RespPollingTimeout, store.GetNoMessageInQueue, &pop.Response{PopTime: svc.o.Clock.Millis()})
+		return
+	default:
+	}
+	t, g := svc.o.Topics.Get(q.req.Topic), svc.o.Groups.Get(q.req.Group)
+	switch { // the permissions may have changed while it waited
+	case t == nil:
+		q.done(Result{}, refusal.Newf(codec.RespTopicNotExist, "topic[%s] not exist", q.req.Topic))
+	case t.Config.Perm&int32(svc.o.Config.Broker().BrokerPermission)&codec.PermRead == 0, g != nil && !g.Config.ConsumeEnable:
+		q.done(Result{}, refusal.New(codec.RespNoPermission, "popping was forbidden meanwhile"))
+	default:
+		q.serve(expired)
+	}
+}
+
+func (q *poll) reply(code int, status store.GetStatus, resp *pop.Response) {
+	q.done(Result{code, status, resp}, nil)
+}
+
+// popBodies are buffers of messages that were popped.
+var popBodies = sync.Pool{New: func() any { return new([]byte) }}
+
+// maxKeptPopBody bounds one of them.
+const maxKeptPopBody = 256 << 10
+
+func (q *poll) count(resp *pop.Response, began int64) {
+	svc := q.svc
+	for i := range resp.Taken {
+		n := &resp.Taken[i]
+		c := svc.o.Stats.GroupGet(q.group.Name, n.Topic)
+		c.Count(n.QueueID, n.Count, n.Bytes, clock.Steady(svc.o.Clock)-began)
+		if !q.req.Order {
+			c.CheckPoint()
+		}
+	}
+	svc.o.Stats.CountGet(resp.Count, q.topic.System)
+}

@@ -1,0 +1,221 @@
+// Package receive serves POP consumers: it validates pops, acks and changes of the invisible time, and runs their long
+// polls. Package pop keeps the check points and revives unacknowledged messages.
+package receive
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"path"
+	"sync/atomic"
+
+	"skylark/broker/conn"
+	"skylark/broker/group"
+	"skylark/broker/internal/clients"
+	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/retries"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/offset"
+	"skylark/broker/pop"
+	"skylark/broker/stats"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/config"
+	"skylark/internal/clock"
+	"skylark/internal/vfs"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config        *config.Set
+	FS            vfs.FS
+	Clock         clock.Clock
+	Log           *slog.Logger
+	BaseLog       *slog.Logger // for parts that log under their own name
+	Self          *local.State
+	Tasks         *tasks.Group
+	InFlight      *tasks.InFlight
+	Readers       *tasks.Pool
+	Store         *store.MessageStore
+	Stats         *stats.Manager
+	Topics        *topic.Manager
+	Groups        *group.Manager
+	Offsets       *offset.Manager
+	Consumers     *conn.ConsumerManager
+	Subscriptions *conn.SubscriptionCache
+	Clients       *clients.Service
+	Delivery      *delivery.Service
+	Retries       *retries.Filters
+
+	Escape Peers
+}
+
+// Peers stores the POP records of an acting master on other brokers; see escape.Bridge.
+type Peers interface {
+	SendRevive(name pop.RecordName, m *codec.Message, without ...string) error
+	FetchPopped(broker, topic string, queueID int32, at codec.QueueOffset) ([]byte, error)
+}
+
+// Service serves POP consumers.
+type Service struct {
+	o        Options
+	engine   *pop.Service
+	watchers *pop.Polling // calls of Watch that wait
+	started  atomic.Bool
+}
+
+// MaxOpen bounds the check points whose messages are invisible: about 300 MiB.
+const MaxOpen = 1 << 20
+
+// New returns a Service. Its Engine must be loaded before use.
+func New(o Options) *Service {
+	svc := &Service{o: o}
+	configDir := path.Join(svc.o.Config.Store().StorePathRootDir, "config")
+	bc := svc.o.Config.Broker()
+	svc.engine = pop.New(pop.Options{Store: svc.o.Store, Offsets: svc.o.Offsets, FS: svc.o.FS,
+		OrderFile:    path.Join(configDir, "consumerOrderInfo.json"),
+		ProgressFile: path.Join(configDir, "popProgress"), OffsetFile: path.Join(configDir, "consumerOffset.json"),
+		Cluster:    bc.BrokerClusterName,
+		BrokerName: bc.BrokerName, Clock: svc.o.Clock, Log: svc.o.BaseLog.With("part", "pop"), ReviveQueues: bc.ReviveQueueNum,
+		StoreHost: svc.o.Self.StoreHost, Settings: svc.settings, Timed: svc.o.Delivery.RewriteTimed,
+		TimerIdle: svc.o.Delivery.TimerIdle, Follower: svc.o.Self.IsSlave, Acting: svc.o.Self.Escapes,
+		Elsewhere:   func(name pop.RecordName, m *codec.Message) error { return svc.o.Escape.SendRevive(name, m) },
+		Fetch:       svc.o.Escape.FetchPopped,
+		TopicQueues: svc.readableQueues, RetryLimit: svc.retryLimit, MakeTopic: svc.createRetryTopic,
+		Stored: svc.countStored, Forward: svc.o.Delivery.Forward, DeletedBefore: svc.o.Store.DeletedBefore,
+		RetryFilter: svc.o.Retries.Extend, LastStoreTime: svc.lastPopTime})
+	svc.watchers = pop.NewPolling(svc.o.Clock, svc.settings)
+	return svc
+}
+
+// Engine returns the POP state.
+func (svc *Service) Engine() *pop.Service { return svc.engine }
+
+// Watchers returns the calls of Watch that wait.
+func (svc *Service) Watchers() *pop.Polling { return svc.watchers }
+
+// Start begins to revive messages; POP needs the timer. Later calls do nothing, because the engine follows role changes
+// itself. wasSlave says that the offsets were copied from another broker.
+func (svc *Service) Start(wasSlave bool) {
+	if svc.o.Delivery.Engines().Timer == nil || svc.started.Swap(true) {
+		return
+	}
+	svc.engine.Start(wasSlave)
+	svc.o.Tasks.Every(tasks.Millis(svc.o.Config.Broker().FlushConsumerOffsetInterval), func() {
+		if err := svc.engine.SaveOrder(); err != nil {
+			svc.o.Log.Error("orderly pops not written", "error", err)
+		}
+	})
+}
+
+func (svc *Service) settings() pop.Settings {
+	c := svc.o.Config.Broker()
+	s := pop.Settings{RetryV2: c.EnableRetryTopicV2, ReadRetryV1: c.RetrieveMessageFromPopRetryTopicV1,
+		FromRetryPercent: c.PopFromRetryProbability, InitByMemory: c.InitPopOffsetByCheckMsgInMem,
+		ReturnRetryTopic: c.PopResponseReturnActualRetryTopic, Buffer: c.EnablePopBufferMerge,
+		BatchAck: c.EnablePopBatchAck, BufferStay: tasks.Millis(int64(c.PopCkStayBufferTime)),
+		BufferHead: tasks.Millis(int64(c.PopCkStayBufferTimeOut)), BufferMax: c.PopCkMaxBufferSize,
+		OffsetQueueMax: c.PopCkOffsetMaxQueueSize, PollingSize: c.PopPollingSize, MaxPolling: int(c.MaxPopPollingSize),
+		MaxOpen: MaxOpen, ReviveInterval: tasks.Millis(c.ReviveInterval), SkipRePutMax: c.SkipWhenCKRePutReachMaxTimes,
+		Log: c.EnablePopLog}
+	if c.EnablePopMessageThreshold {
+		s.InflightThreshold = c.PopInflightMessageThreshold
+	}
+	return s
+}
+
+// FlushLog must run before consumer offsets are saved. It flushes the POP records that the offsets pass over, and what
+// pull consumers have read: after a power cut, an offset beyond the end of its queue would skip new messages.
+func (svc *Service) FlushLog() error {
+	end := svc.engine.LastPut()
+	if svc.o.Self.IsSlave() { // its log may have been cut since
+		end = 0
+	}
+	read := end
+	if svc.o.Config.Store().FlushDiskType != config.SyncFlush { // else consumers see only what is flushed
+		read = max(end, svc.o.Store.MaxPhyOffset())
+	}
+	if svc.o.Store.FlushedWhere() >= read {
+		return nil
+	}
+	if err := svc.o.Store.Flush(); err != nil {
+		return fmt.Errorf("broker: offsets not written, the log cannot be flushed: %w", err)
+	}
+	if at := svc.o.Store.FlushedWhere(); at < end { // in a write buffer of the transient store pool still
+		return fmt.Errorf("broker: offsets not written yet, the log is flushed up to %d only, not %d", at, end)
+	}
+	return nil
+}
+
+// lastPopTime is no earlier than the last pop in the log, in ms. The store's own last time is not enough: a start does not
+// take it over if it is far ahead of the clock.
+func (svc *Service) lastPopTime() int64 {
+	return max(svc.o.Store.LastStoreTime(), svc.o.Store.StoreTimeOf(codec.TimerTopic, 0,
+		svc.o.Store.MaxOffset(codec.TimerTopic, 0)-1))
+}
+
+func (svc *Service) readableQueues(topicName string) int32 {
+	if t := svc.o.Topics.Get(topicName); t != nil {
+		return t.Config.ReadQueueNums
+	}
+	return 0
+}
+
+func (svc *Service) retryLimit(groupName string) (int32, bool) {
+	if g := svc.o.Groups.Get(groupName); g != nil {
+		return g.Config.RetryMaxTimes, true
+	}
+	return 0, false
+}
+
+// createRetryTopic creates the topic for revived messages.
+func (svc *Service) createRetryTopic(name string) error {
+	_, err := svc.o.Topics.CreatePopRetry(name)
+	return err
+}
+
+// countStored counts a record that the engine appended.
+func (svc *Service) countStored(m *codec.Message, put *store.PutResult) {
+	if t := svc.o.Topics.Get(m.Topic); t != nil {
+		t.Put.Count(m.QueueID, put.Count, int(put.EndOffset-put.PhyOffset), 0)
+		svc.o.Stats.CountPut(put.Count, t.System)
+	}
+}
+
+// Arrived wakes pops that wait for a message.
+func (svc *Service) Arrived(a *store.Arrival) {
+	force := a.TagsUnknown || int64(a.QueueOffset)%max(svc.o.Config.Broker().PopLongPollingForceNotifyInterval, 1) == 0
+	svc.engine.Polling().Arrived(a.Topic, a.QueueID, force, a.TagsCode, a.Properties)
+	svc.watchers.Arrived(a.Topic, a.QueueID, true, a.TagsCode, a.Properties)
+}
+
+// Drop removes the long polls of a connection.
+func (svc *Service) Drop(connID uint64) {
+	svc.engine.Polling().Drop(connID)
+	svc.watchers.Drop(connID)
+}
+
+// ClosePolls responds to all long polls and refuses new ones.
+func (svc *Service) ClosePolls() {
+	svc.engine.Polling().Close()
+	svc.watchers.Close()
+}
+
+// popError gives an error of the engine its response code.
+func popError(err error) error {
+	var code int
+	switch {
+	case errors.Is(err, pop.ErrGarbled), errors.Is(err, pop.ErrMismatch):
+		code = codec.RespMessageIllegal
+	case errors.Is(err, pop.ErrLate), errors.Is(err, pop.ErrSettled):
+		code = codec.RespNoMessage
+	case errors.Is(err, pop.ErrFull):
+		code = codec.RespSystemBusy
+	default:
+		code = codec.RespSystemError
+	}
+	return refusal.New(code, err.Error())
+}

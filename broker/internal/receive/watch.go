@@ -1,0 +1,65 @@
+package receive
+
+import (
+	"cmp"
+	"net/netip"
+
+	"skylark/broker/internal/consume"
+	"skylark/broker/pop"
+	"skylark/codec"
+	"skylark/internal/budget"
+	"skylark/reactor"
+)
+
+// PollCount returns the number of pops that wait for a queue.
+func (svc *Service) PollCount(topicName, groupName string, queueID int32, remote netip.AddrPort) (int, error) {
+	if _, _, err := svc.resolve(topicName, groupName, queueID, remote); err != nil {
+		return 0, err
+	}
+	return svc.engine.Polling().Count(topicName, groupName, max(queueID, -1)), nil
+}
+
+// Watch waits up to h.PollTime until there is something to pop. Unless it returns an error or c closes, it calls done
+// once; full means that too many calls wait. It keeps h.
+func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, done func(has, full bool)) error {
+	if _, _, err := svc.resolve(h.Topic, h.ConsumerGroup, h.QueueID, c.RemoteAddr()); err != nil {
+		return err
+	}
+	now, queueID := svc.o.Clock.Millis(), max(h.QueueID, -1)
+	has := func() bool { return svc.engine.Has(h.Topic, h.ConsumerGroup, queueID, h.Order, h.AttemptID) }
+	deadline := popDeadline(min(cmp.Or(h.BornTime, now), now), h.PollTime)
+	if got := has(); got || h.PollTime <= 0 || now >= deadline {
+		done(got, false)
+		return nil
+	}
+	w := &pop.Waiter{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: queueID, Deadline: deadline, Conn: c.ID()}
+	account, size := budget.Of(c), consume.ParkedBytes(len(h.AttemptID), 0)
+	park := func() {
+		if !parkCharged(svc.watchers, w, account, size) {
+			done(false, true)
+			return
+		}
+		svc.o.Clients.ForgetIfClosed(c)
+		if has() {
+			svc.watchers.Fire(w)
+		}
+	}
+	w.Fire = func(expired bool) {
+		account.Unpark(size)
+		look := func() {
+			switch got := has(); {
+			case got, expired:
+				done(got, false)
+			default:
+				park() // another consumer took the message
+			}
+		}
+		svc.o.InFlight.Add()
+		if !svc.o.Readers.Submit(func() { defer svc.o.InFlight.Done(); look() }) {
+			defer svc.o.InFlight.Done()
+			done(false, false)
+		}
+	}
+	park()
+	return nil
+}

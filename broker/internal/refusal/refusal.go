@@ -1,0 +1,59 @@
+// Package refusal is the error type of the broker's services. A refusal has one of RocketMQ's response codes, which each
+// protocol maps to its own status, and a remark for the client.
+package refusal
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"skylark/broker/group"
+	"skylark/broker/offset"
+	"skylark/broker/topic"
+	"skylark/codec"
+)
+
+// FAQ is what Java appends to remarks about missing things.
+const FAQ = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."
+
+// ErrWouldBlock is returned to a caller that may not wait. Nothing was done, and the call can be repeated where it may wait.
+var ErrWouldBlock = errors.New("broker: the request would have to wait")
+
+// Error is a request that was not carried out.
+type Error struct {
+	Code   int // a codec.Resp constant
+	Remark string
+}
+
+// Error returns the remark.
+func (e *Error) Error() string { return e.Remark }
+
+// New returns an *Error.
+func New(code int, remark string) error { return &Error{code, remark} }
+
+// Newf returns an *Error with a formatted remark.
+func Newf(code int, format string, args ...any) error {
+	return &Error{code, fmt.Sprintf(format, args...)}
+}
+
+// Of returns the code and remark for an error of a service or a state table. For nil it returns success.
+func Of(err error) (code int, remark string) {
+	if err == nil {
+		return codec.RespSuccess, ""
+	}
+	var refused *Error
+	var badHeader *codec.HeaderError
+	var badName *codec.NameError
+	switch {
+	case errors.As(err, &refused):
+		return refused.Code, refused.Remark
+	case errors.As(err, &badHeader), errors.As(err, &badName), errors.Is(err, topic.ErrInvalid),
+		errors.Is(err, group.ErrInvalid), errors.Is(err, offset.ErrInvalid):
+		return codec.RespInvalidParameter, err.Error()
+	case errors.Is(err, topic.ErrSystem):
+		return codec.RespInvalidParameter, strings.TrimPrefix(err.Error(), topic.ErrSystem.Error()+": ")
+	case errors.Is(err, group.ErrNotExist):
+		return codec.RespSubscriptionGroupNotExist, err.Error()
+	}
+	return codec.RespSystemError, err.Error()
+}

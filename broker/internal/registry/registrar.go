@@ -1,0 +1,372 @@
+// Package registry registers a broker with the name servers and looks up routes there.
+package registry
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"log/slog"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/statictopic"
+	"skylark/broker/topic"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/internal/clock"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config  *config.Set
+	Clock   clock.Clock
+	Log     *slog.Logger
+	Dialer  client.Dialer
+	Self    *local.State
+	Topics  *topic.Manager
+	Statics *statictopic.Manager
+
+	// MasterFound receives the master that a name server reports.
+	MasterFound func(masterAddr, haAddr string)
+	// Handler serves requests that arrive on outgoing connections.
+	Handler func(*client.Conn, *codec.Command) *codec.Command
+	// LookupHost resolves host names; nil leaves host names to the dialer.
+	LookupHost func(ctx context.Context, host string) ([]string, error)
+}
+
+// Registrar registers all topics periodically, and changed topics at once in the caller's goroutine, so that a client
+// finds the route right after its response. An unreachable name server is retried every retryInterval and does not delay
+// the others.
+type Registrar struct {
+	o        Options
+	client   *client.Client
+	servers  *nameServers
+	period   time.Duration
+	ctx      context.Context // ends when the registrar stops
+	cancel   context.CancelFunc
+	done     chan struct{}
+	started  bool // guarded by mu
+	retries  sync.WaitGroup
+	mu       sync.Mutex
+	failing  map[string]bool // name servers whose failure has been logged
+	retrying map[string]int  // the number of retry requests for each name server
+	watched  map[*client.Conn]bool
+}
+
+// Bounds of registerNameServerPeriod (Java), and how long a changed topic may wait for name servers.
+const (
+	minRegisterPeriod   = 10 * time.Second
+	maxRegisterPeriod   = 60 * time.Second
+	topicChangedTimeout = 3 * time.Second
+	unregisterTimeout   = 3 * time.Second
+	// retryInterval is how often a name server is retried that was unreachable or lost its connection. A name server
+	// drops a broker's routes when that connection ends.
+	retryInterval = 250 * time.Millisecond
+)
+
+// New returns a Registrar that has not registered yet.
+func New(o Options) *Registrar {
+	r := &Registrar{o: o, done: make(chan struct{}),
+		servers: &nameServers{clock: o.Clock, lookup: o.LookupHost, resolved: map[string][]string{}},
+		period:  min(max(tasks.Millis(o.Config.Broker().RegisterNameServerPeriod), minRegisterPeriod), maxRegisterPeriod),
+		failing: map[string]bool{}, retrying: map[string]int{}, watched: map[*client.Conn]bool{}}
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	r.client = client.New(client.Options{Dialer: o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: o.Log,
+		Silent: r.retry, Handler: o.Handler})
+	r.loadServers()
+	return r
+}
+
+func (r *Registrar) loadServers() {
+	servers, err := config.SplitAddrs(r.o.Config.Broker().NamesrvAddr)
+	if err != nil {
+		r.o.Log.Error("namesrvAddr cannot be used, the broker is not registered", "error", err)
+	}
+	r.servers.configured.Store(&servers)
+}
+
+// Refresh applies a change of namesrvAddr or brokerPermission. Name servers that do not answer soon are retried later.
+func (r *Registrar) Refresh() {
+	r.loadServers()
+	ctx, cancel := context.WithTimeout(r.ctx, refreshTimeout)
+	defer cancel()
+	r.servers.refresh(ctx)
+	r.registerAt(ctx, r.servers.list()...)
+}
+
+// refreshTimeout is shorter than the time that admin tools wait for a response.
+const refreshTimeout = time.Second
+
+// Client returns the client for calls to other servers. Close closes it.
+func (r *Registrar) Client() *client.Client { return r.client }
+
+// Context returns a context that Close cancels.
+func (r *Registrar) Context() context.Context { return r.ctx }
+
+// Servers returns the current addresses of the name servers.
+func (r *Registrar) Servers() []string { return r.servers.list() }
+
+// Start begins the periodic registration.
+func (r *Registrar) Start() {
+	r.mu.Lock()
+	r.started = true
+	r.mu.Unlock()
+	go func() {
+		defer close(r.done)
+		t := r.o.Clock.NewTicker(r.period)
+		defer t.Stop()
+		for {
+			r.servers.refresh(r.ctx)
+			r.RegisterAll()
+			select {
+			case <-r.ctx.Done():
+				return
+			case <-t.C():
+			}
+		}
+	}()
+}
+
+// RegisterAll sends the whole table to every name server.
+func (r *Registrar) RegisterAll() { r.registerAt(r.ctx, r.servers.list()...) }
+
+func (r *Registrar) registerAt(ctx context.Context, servers ...string) {
+	w := r.o.Topics.Wrapper()
+	r.addMappings(&w)
+	ctx, cancel := context.WithTimeout(ctx, tasks.Millis(r.o.Config.Broker().RegisterBrokerTimeoutMills))
+	defer cancel()
+	r.send(ctx, servers, &w, true)
+}
+
+// RegisterTopics registers topics that were created or changed.
+func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
+	w := body.TopicConfigAndMappingSerializeWrapper{DataVersion: r.o.Topics.DataVersion(),
+		TopicConfigTable: map[string]*body.TopicConfig{}}
+	for _, t := range changed {
+		c := t.Config
+		w.TopicConfigTable[t.Name] = &c
+	}
+	r.addMappings(&w)
+	ctx, cancel := context.WithTimeout(r.ctx, topicChangedTimeout)
+	defer cancel()
+	r.send(ctx, r.servers.list(), &w, false)
+}
+
+// addMappings adds the queue mappings of static topics.
+func (r *Registrar) addMappings(w *body.TopicConfigAndMappingSerializeWrapper) {
+	_, w.MappingDataVersion = r.o.Statics.Details()
+	w.TopicQueueMappingInfoMap = map[string]*body.TopicQueueMappingInfo{}
+	for name := range w.TopicConfigTable {
+		if info := r.o.Statics.Info(name); info != nil {
+			w.TopicQueueMappingInfoMap[name] = info
+		}
+	}
+}
+
+func (r *Registrar) send(ctx context.Context, servers []string, w *body.TopicConfigAndMappingSerializeWrapper, whole bool) {
+	if len(servers) == 0 || r.o.Self.Isolated.Load() {
+		return
+	}
+	if perm := int32(r.o.Config.Broker().BrokerPermission); perm != codec.PermRead|codec.PermWrite {
+		restrict(w, perm)
+	}
+	data, err := body.Encode(&body.RegisterBrokerBody{FilterServerList: []string{},
+		TopicConfigSerializeWrapper: *w})
+	if err != nil {
+		r.o.Log.Error("topics cannot be encoded for registration", "error", err)
+		return
+	}
+	var wg sync.WaitGroup
+	for _, addr := range servers {
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			r.result(addr, r.register(ctx, addr, data, whole))
+		}()
+	}
+	wg.Wait()
+}
+
+// retry starts to retry the registration at one name server until it succeeds. It does not wait.
+func (r *Registrar) retry(addr string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.started || r.ctx.Err() != nil || !slices.Contains(r.servers.list(), addr) {
+		return
+	}
+	r.retrying[addr]++
+	if r.retrying[addr] == 1 {
+		r.retries.Go(func() { r.retryLoop(addr) })
+	}
+}
+
+func (r *Registrar) retryLoop(addr string) {
+	t := r.o.Clock.NewTicker(retryInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-r.ctx.Done():
+			return
+		case <-t.C():
+		}
+		r.retries.Go(r.discover)
+		r.mu.Lock()
+		n := r.retrying[addr]
+		gone := !slices.Contains(r.servers.list(), addr)
+		if gone {
+			delete(r.retrying, addr)
+			delete(r.failing, addr)
+		}
+		r.mu.Unlock()
+		if gone {
+			return
+		}
+		if r.o.Self.Isolated.Load() { // the broker registers when it comes online
+			continue
+		}
+		if _, err := r.client.Conn(r.ctx, addr); err != nil {
+			continue // before a table of many topics is encoded
+		}
+		r.registerAt(r.ctx, addr)
+		r.mu.Lock()
+		done := r.retrying[addr] == n
+		if done {
+			delete(r.retrying, addr)
+		}
+		r.mu.Unlock()
+		if done {
+			return
+		}
+	}
+}
+
+// discover registers at addresses that a name has gained.
+func (r *Registrar) discover() {
+	for _, addr := range r.servers.refresh(r.ctx) {
+		r.retry(addr)
+	}
+}
+
+// watch registers again when the connection of a registration ends: the name server has then restarted, or dropped us.
+func (r *Registrar) watch(addr string, conn *client.Conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.started || r.ctx.Err() != nil || r.watched[conn] {
+		return
+	}
+	r.watched[conn] = true
+	r.retries.Go(func() {
+		select {
+		case <-r.ctx.Done():
+		case <-conn.Done():
+			r.retry(addr)
+		}
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.watched, conn)
+	})
+}
+
+// restrict removes the permissions that brokerPermission does not grant.
+func restrict(w *body.TopicConfigAndMappingSerializeWrapper, perm int32) {
+	for name, c := range w.TopicConfigTable {
+		d := *c
+		d.Perm &= perm | codec.PermInherit
+		w.TopicConfigTable[name] = &d
+	}
+}
+
+func (r *Registrar) register(ctx context.Context, addr string, data []byte, whole bool) error {
+	c := r.o.Config.Broker()
+	req := codec.NewRequest(codec.ReqRegisterBroker)
+	heartbeat := int64(0)
+	acting := c.EnableSlaveActingMaster
+	h := codec.RegisterBrokerRequestHeader{BrokerName: c.BrokerName, BrokerAddr: r.o.Self.Addr.Text,
+		ClusterName: c.BrokerClusterName, HAServerAddr: r.o.Self.HAAddr.Text, BrokerID: r.o.Config.Broker().BrokerId,
+		EnableActingMaster: &acting, BodyCRC32: int32(crc32.ChecksumIEEE(data) & math.MaxInt32)}
+	if acting {
+		heartbeat = c.BrokerNotActiveTimeoutMillis
+		h.HeartbeatTimeoutMillis = &heartbeat
+	}
+	codec.EncodeHeader(req, &h)
+	req.Body = data
+	conn, err := r.client.Conn(ctx, addr)
+	if err != nil {
+		return err
+	}
+	r.watch(addr, conn)
+	answer, err := r.client.Do(ctx, addr, req)
+	if errors.Is(err, client.ErrClosed) && ctx.Err() == nil { // the link was dead, and may be back
+		answer, err = r.client.Do(ctx, addr, req)
+	}
+	if err != nil {
+		return err
+	}
+	var rh codec.RegisterBrokerResponseHeader
+	if err := codec.DecodeHeader(answer, &rh); err == nil {
+		r.o.MasterFound(rh.MasterAddr, rh.HAServerAddr)
+	}
+	if !whole || len(answer.Body) == 0 {
+		return nil
+	}
+	var order body.KVTable
+	if err := body.Decode(answer.Body, &order); err != nil {
+		return err
+	}
+	return r.o.Topics.UpdateOrderConfig(order.Table)
+}
+
+// result logs the first failure of a name server and its recovery, and schedules a retry unless the name server refused.
+func (r *Registrar) result(addr string, err error) {
+	var refused *client.ResponseError
+	if err != nil && !errors.As(err, &refused) {
+		r.retry(addr)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case err != nil && !r.failing[addr]:
+		r.failing[addr] = true
+		r.o.Log.Warn("not registered", "namesrv", addr, "error", err)
+	case err == nil && r.failing[addr]:
+		delete(r.failing, addr)
+		r.o.Log.Info("registered again", "namesrv", addr)
+	}
+}
+
+// Close takes the broker out of the routes.
+func (r *Registrar) Close(ctx context.Context) {
+	r.cancel()
+	r.mu.Lock() // no retry starts after this
+	started := r.started
+	r.mu.Unlock()
+	if !started {
+		return
+	}
+	r.retries.Wait()
+	<-r.done
+	ctx, cancel := context.WithTimeout(ctx, unregisterTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, addr := range r.servers.list() {
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			c := r.o.Config.Broker()
+			req := codec.NewRequest(codec.ReqUnregisterBroker)
+			codec.EncodeHeader(req, &codec.UnregisterBrokerRequestHeader{BrokerName: c.BrokerName,
+				BrokerAddr: r.o.Self.Addr.Text, ClusterName: c.BrokerClusterName, BrokerID: r.o.Config.Broker().BrokerId})
+			if _, err := r.client.Do(ctx, addr, req); err != nil {
+				r.o.Log.Warn("not unregistered", "namesrv", addr, "error", err)
+			}
+		}()
+	}
+	wg.Wait()
+	_ = r.client.Close()
+}

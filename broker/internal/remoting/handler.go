@@ -1,0 +1,58 @@
+package remoting
+
+import (
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/reqtable"
+	"skylark/reactor/rpc"
+)
+
+// handle builds a handler from a parser, which answers malformed requests itself, and a function that serves the result.
+func handle[A any](parse func(*rpc.Request, *A) bool, serve func(*rpc.Request, *A) response) reqtable.Handler {
+	return reqtable.Handler{
+		Parse: func(r *rpc.Request) (any, bool) {
+			args := new(A)
+			return args, parse(r, args)
+		},
+		Serve: func(r *rpc.Request, args any) bool {
+			serve(r, args.(*A)).send(r)
+			return true
+		},
+	}
+}
+
+// withHeader builds a handler whose arguments are the request's header.
+func withHeader[H any](serve func(*rpc.Request, *H) response) reqtable.Handler {
+	return handle(parseHeader, serve)
+}
+
+// withBody builds a handler whose arguments are the request's JSON body.
+func withBody[B any](serve func(*rpc.Request, *B) response) reqtable.Handler {
+	return handle(parseBody, serve)
+}
+
+// noArgs builds a handler for a request that needs no access to a particular topic or group.
+func noArgs(serve func(*rpc.Request) response) reqtable.Handler {
+	return reqtable.Processor(rpc.ProcessorFunc(func(r *rpc.Request) { serve(r).send(r) }))
+}
+
+func parseHeader[H any](r *rpc.Request, h *H) bool { return r.Decode(h, codec.RespInvalidParameter) }
+
+func parseBody[B any](r *rpc.Request, v *B) bool {
+	return decodeBody(r, v, codec.RespInvalidParameter, "request body")
+}
+
+func decodeBody(r *rpc.Request, v any, code int, what string) bool {
+	err := body.Decode(r.Cmd.Body, v)
+	if err != nil {
+		r.ReplyError(code, "the "+what+" cannot be read: "+err.Error())
+	}
+	return err == nil
+}
+
+// tagOf packs what a response needs from its request into the tag that services pass through.
+func tagOf(cmd *codec.Command) uint64 { return uint64(cmd.Type)<<32 | uint64(uint32(cmd.Opaque)) }
+
+func splitTag(tag uint64) (typ codec.SerializeType, opaque int32) {
+	return codec.SerializeType(tag >> 32), int32(tag)
+}

@@ -1,0 +1,96 @@
+package remoting
+
+import (
+	"strconv"
+
+	"skylark/broker/conn"
+	"skylark/broker/internal/clients"
+	"skylark/broker/lock"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/reactor"
+	"skylark/reactor/rpc"
+)
+
+// clientProcessor serves HEART_BEAT (34), UNREGISTER_CLIENT (35), CHECK_CLIENT_CONFIG (46),
+// GET_CONSUMER_LIST_BY_GROUP (38), LOCK_BATCH_MQ (41), UNLOCK_BATCH_MQ (42), GET_CONSUMER_CONNECTION_LIST (203),
+// GET_PRODUCER_CONNECTION_LIST (204), GET_ALL_PRODUCER_INFO (328). In Java: ClientManageProcessor and
+// AdminBrokerProcessor.
+type clientProcessor struct {
+	clients *clients.Service
+}
+
+// RebalanceNotifier returns a function that sends NOTIFY_CONSUMER_IDS_CHANGED (40).
+func RebalanceNotifier(server *rpc.Server) func(c reactor.Conn, group string) error {
+	return func(c reactor.Conn, group string) error {
+		req := codec.NewRequest(codec.ReqNotifyConsumerIDsChanged)
+		req.Set("consumerGroup", group)
+		return server.Oneway(c, req)
+	}
+}
+
+func parseHeartbeat(r *rpc.Request, hb *body.HeartbeatData) bool {
+	return decodeBody(r, hb, codec.RespSystemError, "heartbeat")
+}
+
+// parseClientBody is parseBody with the error code that Java gives to clients.
+func parseClientBody[B any](r *rpc.Request, v *B) bool {
+	return decodeBody(r, v, codec.RespSystemError, "request body")
+}
+
+func (p *clientProcessor) heartbeat(r *rpc.Request, hb *body.HeartbeatData) response {
+	cl := conn.Client{Conn: r.Conn(), Language: r.Cmd.Language, Version: r.Cmd.Version}
+	resend, err := p.clients.Heartbeat(cl, hb)
+	if err != nil {
+		return result(err)
+	}
+	return response{}.with(codec.ExtSubscriptionChanged, strconv.FormatBool(resend)).with(codec.ExtSupportHeartbeatV2, "true")
+}
+
+func (p *clientProcessor) unregister(r *rpc.Request, h *codec.UnregisterClientRequestHeader) response {
+	p.clients.Unregister(r.Conn(), h.ClientID, h.ProducerGroup, h.ConsumerGroup)
+	return response{}
+}
+
+func (p *clientProcessor) checkConfig(_ *rpc.Request, q *body.CheckClientRequestBody) response {
+	return result(p.clients.CheckSubscription(q.SubscriptionData))
+}
+
+func (p *clientProcessor) consumerIDs(_ *rpc.Request, h *codec.ConsumerGroupRequestHeader) response {
+	ids, err := p.clients.ConsumerIDs(h.ConsumerGroup)
+	return jsonResult(&body.GetConsumerListByGroupResponseBody{ConsumerIDList: ids}, err)
+}
+
+func parseLock(r *rpc.Request, req *lock.Request) bool {
+	var q body.LockBatchRequestBody
+	if !parseClientBody(r, &q) {
+		return false
+	}
+	if q.ConsumerGroup == "" || q.ClientID == "" {
+		r.ReplyError(codec.RespInvalidParameter, "consumerGroup or clientId is missing in the request body")
+		return false
+	}
+	*req = lock.Request{Group: q.ConsumerGroup, ClientID: q.ClientID, Queues: q.MQSet}
+	return true
+}
+
+func (p *clientProcessor) lock(r *rpc.Request, req *lock.Request) response {
+	return jsonBody(&body.LockBatchResponseBody{LockOKMQSet: p.clients.Lock(r.Conn(), *req)})
+}
+
+func (p *clientProcessor) unlock(r *rpc.Request, req *lock.Request) response {
+	p.clients.Unlock(r.Conn(), *req)
+	return response{}
+}
+
+func (p *clientProcessor) consumers(_ *rpc.Request, h *codec.ConsumerGroupRequestHeader) response {
+	return jsonResult(p.clients.ConsumerConnections(h.ConsumerGroup))
+}
+
+func (p *clientProcessor) producers(_ *rpc.Request, h *codec.ProducerGroupRequestHeader) response {
+	return jsonResult(p.clients.ProducerConnections(h.ProducerGroup))
+}
+
+func (p *clientProcessor) allProducers(*rpc.Request) response {
+	return jsonBody(p.clients.AllProducers())
+}

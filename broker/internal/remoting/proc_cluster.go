@@ -1,0 +1,54 @@
+package remoting
+
+import (
+	"skylark/broker/internal/cluster"
+	"skylark/codec"
+	"skylark/reactor/rpc"
+)
+
+// clusterProcessor serves GET_BROKER_HA_STATUS (907), GET_BROKER_EPOCH_CACHE (1007), NOTIFY_BROKER_ROLE_CHANGED (1008),
+// NOTIFY_MIN_BROKER_ID_CHANGE (905), EXCHANGE_BROKER_HA_INFO (906), RESET_MASTER_FLUSH_OFFSET (908),
+// SKYLARK_HANDOVER (31002), SKYLARK_READ_COMMIT_LOG (31003). In Java: AdminBrokerProcessor.
+type clusterProcessor struct {
+	node *cluster.Node
+}
+
+func (p *clusterProcessor) status(*rpc.Request) response {
+	return jsonBody(p.node.HAInfo())
+}
+
+func (p *clusterProcessor) epochs(*rpc.Request) response {
+	return jsonResult(p.node.Epochs())
+}
+
+func (p *clusterProcessor) roleChanged(r *rpc.Request, h *codec.NotifyBrokerRoleChangedRequestHeader) response {
+	return result(p.node.RoleChanged(h, r.Cmd.Body))
+}
+
+func (p *clusterProcessor) minIDChanged(_ *rpc.Request, h *codec.NotifyMinBrokerIDChangeRequestHeader) response {
+	p.node.MinBrokerIDChanged(h)
+	return response{}
+}
+
+func (p *clusterProcessor) exchange(_ *rpc.Request, h *codec.ExchangeHAInfoHeader) response {
+	if own := p.node.ExchangeHAInfo(h); own != nil {
+		return response{header: own}
+	}
+	return response{}
+}
+
+func (p *clusterProcessor) resetFlushOffset(_ *rpc.Request, h *codec.ResetMasterFlushOffsetRequestHeader) response {
+	p.node.SetMasterFlushedOffset(h.MasterFlushOffset)
+	return response{}
+}
+
+func (p *clusterProcessor) handOver(_ *rpc.Request, h *codec.HandoverRequestHeader) response {
+	if h.Prepare {
+		return result(p.node.CopyTables())
+	}
+	return headerResult(p.node.HandOver(h))
+}
+
+func (p *clusterProcessor) readLog(_ *rpc.Request, h *cluster.ReadLogHeader) response {
+	return bodyResult(p.node.ReadLog(h))
+}

@@ -1,0 +1,53 @@
+package remoting
+
+import (
+	"skylark/broker/internal/manage"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/reactor/rpc"
+)
+
+// groupProcessor serves UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200), UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225),
+// DELETE_SUBSCRIPTIONGROUP (207), GET_SUBSCRIPTIONGROUP_CONFIG (352), GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201),
+// UPDATE_AND_GET_GROUP_FORBIDDEN (353), CLONE_GROUP_OFFSET (314), QUERY_TOPICS_BY_CONSUMER (343),
+// QUERY_SUBSCRIPTION_BY_CONSUMER (345). In Java: AdminBrokerProcessor.
+type groupProcessor struct {
+	manage *manage.Service
+}
+
+func (p *groupProcessor) update(_ *rpc.Request, c *body.SubscriptionGroupConfig) response {
+	return result(p.manage.UpdateGroups(c))
+}
+
+func (p *groupProcessor) updateList(_ *rpc.Request, l *body.SubscriptionGroupList) response {
+	return result(p.manage.UpdateGroups(l.GroupConfigList...))
+}
+
+func (p *groupProcessor) delete(_ *rpc.Request, h *codec.DeleteSubscriptionGroupRequestHeader) response {
+	return result(p.manage.DeleteGroup(h.GroupName, h.RemovesOffsets()))
+}
+
+func (p *groupProcessor) get(_ *rpc.Request, h *codec.GroupRequestHeader) response {
+	return jsonResult(p.manage.Group(h.Group))
+}
+
+func (p *groupProcessor) all(*rpc.Request) response {
+	return jsonBody(p.manage.Groups())
+}
+
+func (p *groupProcessor) access(_ *rpc.Request, h *codec.UpdateGroupForbiddenRequestHeader) response {
+	return jsonResult(p.manage.GroupAccess(h.Group, h.Topic, h.Readable))
+}
+
+func (p *groupProcessor) cloneOffsets(_ *rpc.Request, h *codec.CloneGroupOffsetRequestHeader) response {
+	return result(p.manage.CopyOffsets(h))
+}
+
+func (p *groupProcessor) topics(_ *rpc.Request, h *codec.GroupRequestHeader) response {
+	return jsonBody(p.manage.TopicsOf(h.Group))
+}
+
+func (p *groupProcessor) subscription(_ *rpc.Request, h *codec.QuerySubscriptionByConsumerRequestHeader) response {
+	return jsonBody(&body.QuerySubscriptionResponseBody{Group: h.Group, Topic: h.Topic,
+		SubscriptionData: p.manage.Subscription(h.Group, h.Topic)})
+}

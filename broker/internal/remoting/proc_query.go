@@ -1,0 +1,70 @@
+package remoting
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"skylark/broker/consumeradmin"
+	"skylark/broker/internal/manage"
+	"skylark/codec"
+	"skylark/reactor/rpc"
+)
+
+// queryProcessor serves QUERY_MESSAGE (12), VIEW_MESSAGE_BY_ID (33), SEARCH_OFFSET_BY_TIMESTAMP (29),
+// GET_MAX_OFFSET (30), GET_MIN_OFFSET (31), GET_EARLIEST_MSG_STORETIME (32), QUERY_CONSUME_QUEUE (321). In Java:
+// QueryMessageProcessor and AdminBrokerProcessor.
+type queryProcessor struct {
+	manage *manage.Service
+}
+
+func (p *queryProcessor) byKey(r *rpc.Request, h *codec.QueryMessageRequestHeader) response {
+	records, indexedMillis, indexedOffset := p.manage.QueryMessages(h, r.Cmd.Get(codec.ExtUniqueKeyQuery) == "true")
+	resp := response{body: slices.Concat(records...), header: &codec.QueryMessageResponseHeader{
+		IndexLastUpdateTimestamp: indexedMillis, IndexLastUpdatePhyOffset: indexedOffset}}
+	if len(records) == 0 {
+		resp.code, resp.remark = codec.RespQueryNotFound, "can not find message, maybe time range not correct"
+	}
+	return resp
+}
+
+func (p *queryProcessor) byOffset(_ *rpc.Request, h *codec.ViewMessageRequestHeader) response {
+	record, err := p.manage.Message(h.Offset)
+	if err != nil {
+		return failure(codec.RespSystemError, fmt.Sprintf("can not find message by the offset, %d", h.Offset))
+	}
+	return response{body: record}
+}
+
+func offsetResponse(at codec.QueueOffset) response {
+	return response{header: &codec.OffsetResponseHeader{Offset: at}}
+}
+
+func (p *queryProcessor) searchOffset(_ *rpc.Request, h *codec.SearchOffsetRequestHeader) response {
+	return offsetResponse(p.manage.SearchOffset(h.Topic, h.QueueID, h.Timestamp, h.Upper()))
+}
+
+func (p *queryProcessor) maxOffset(_ *rpc.Request, h *codec.GetMaxOffsetRequestHeader) response {
+	return offsetResponse(p.manage.MaxOffset(h.Topic, h.QueueID))
+}
+
+func (p *queryProcessor) minOffset(_ *rpc.Request, h *codec.TopicQueueRequestHeader) response {
+	return offsetResponse(p.manage.MinOffset(h.Topic, h.QueueID))
+}
+
+func (p *queryProcessor) earliestTime(_ *rpc.Request, h *codec.TopicQueueRequestHeader) response {
+	at := p.manage.EarliestStoreTime(h.Topic, h.QueueID)
+	return response{header: &codec.GetEarliestMsgStoreTimeResponseHeader{Timestamp: at}}
+}
+
+func (p *queryProcessor) consumeQueue(_ *rpc.Request, h *codec.QueryConsumeQueueRequestHeader) response {
+	entries, err := p.manage.ConsumeQueue(h)
+	if errors.Is(err, consumeradmin.ErrNoQueue) {
+		return failure(codec.RespSystemError, fmt.Sprintf("%d@%s is not exist!", h.QueueID, h.Topic))
+	}
+	resp := jsonResult(entries, err)
+	if resp.code == codec.RespSuccess && len(entries.QueueData) == 0 {
+		resp.remark = fmt.Sprintf("Index %d of %d@%s is not exist!", h.Index, h.QueueID, h.Topic)
+	}
+	return resp
+}

@@ -1,0 +1,83 @@
+package remoting
+
+import (
+	"fmt"
+	"strings"
+
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/manage"
+	"skylark/broker/slave"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/reactor/rpc"
+)
+
+// statsProcessor serves GET_CONSUME_STATS (208), QUERY_CONSUME_TIME_SPAN (303), QUERY_CORRECTION_OFFSET (308),
+// GET_BROKER_CONSUME_STATS (317), VIEW_BROKER_STATS_DATA (315), GET_BROKER_RUNTIME_INFO (28),
+// GET_ALL_CONSUMER_OFFSET (43). In Java: AdminBrokerProcessor.
+type statsProcessor struct {
+	manage *manage.Service
+	self   *local.State
+}
+
+type consumeStatsArgs struct {
+	header codec.GetConsumeStatsRequestHeader
+	topics []string // from header.TopicList
+}
+
+func parseConsumeStats(r *rpc.Request, a *consumeStatsArgs) bool {
+	ok := parseHeader(r, &a.header)
+	a.topics = splitList(a.header.TopicList, ";")
+	return ok
+}
+
+// splitList splits text at sep and drops empty parts.
+func splitList(text, sep string) (out []string) {
+	for part := range strings.SplitSeq(text, sep) {
+		if part = strings.TrimSpace(part); part != "" {
+			out = append(out, part)
+		}
+	}
+	return out
+}
+
+func (p *statsProcessor) progress(_ *rpc.Request, a *consumeStatsArgs) response {
+	return jsonBody(p.manage.ConsumeStats(a.header.ConsumerGroup, a.header.Topic, a.topics))
+}
+
+func (p *statsProcessor) timeSpan(_ *rpc.Request, h *codec.QueryConsumeTimeSpanRequestHeader) response {
+	spans, err := p.manage.TimeSpan(h.Topic, h.Group)
+	if err != nil {
+		return failure(codec.RespTopicNotExist, fmt.Sprintf("topic[%s] not exist", h.Topic))
+	}
+	return jsonBody(spans)
+}
+
+func (p *statsProcessor) correction(_ *rpc.Request, h *codec.QueryCorrectionOffsetRequestHeader) response {
+	return jsonBody(p.manage.CorrectionOffsets(h.Topic, h.FilterGroups, h.CompareGroup))
+}
+
+func (p *statsProcessor) allProgress(_ *rpc.Request, h *codec.GetBrokerConsumeStatsRequestHeader) response {
+	return jsonBody(p.manage.BrokerConsumeStats(p.self.Addr.Text, h.IsOrder))
+}
+
+func (p *statsProcessor) statistic(_ *rpc.Request, h *codec.ViewBrokerStatsDataRequestHeader) response {
+	return jsonResult(p.manage.Statistic(h.StatsName, h.StatsKey))
+}
+
+func (p *statsProcessor) runtimeInfo(*rpc.Request) response {
+	return jsonBody(&body.KVTable{Table: p.manage.RuntimeInfo()})
+}
+
+// allOffsets omits the body for a slave whose mark shows that it has the current offsets.
+func (p *statsProcessor) allOffsets(r *rpc.Request) response {
+	has := r.Cmd.Get(slave.FieldMark)
+	if has == "" {
+		return jsonBody(p.manage.ConsumerOffsets())
+	}
+	mark := p.manage.ConsumerOffsetsMark() // before the table is read
+	if has == mark {
+		return response{}.with(slave.FieldMark, mark)
+	}
+	return jsonBody(p.manage.ConsumerOffsets()).with(slave.FieldMark, mark)
+}

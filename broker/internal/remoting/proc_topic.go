@@ -1,0 +1,113 @@
+package remoting
+
+import (
+	"encoding/json"
+
+	"skylark/broker/internal/cluster"
+	"skylark/broker/internal/manage"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/slave"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/reactor/rpc"
+)
+
+// topicProcessor serves UPDATE_AND_CREATE_TOPIC (17), UPDATE_AND_CREATE_TOPIC_LIST (18),
+// UPDATE_AND_CREATE_STATIC_TOPIC (513), DELETE_TOPIC_IN_BROKER (215), GET_TOPIC_CONFIG (351), GET_TOPIC_STATS_INFO (202),
+// QUERY_TOPIC_CONSUME_BY_WHO (300), GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305), GET_ALL_TOPIC_CONFIG (21). In Java:
+// AdminBrokerProcessor.
+type topicProcessor struct {
+	manage *manage.Service
+	node   *cluster.Node
+}
+
+// topicConfig is the topic of a request, without attributes.
+func topicConfig(h *codec.CreateTopicRequestHeader) (body.TopicConfig, error) {
+	c := body.TopicConfig{TopicName: h.Topic, ReadQueueNums: h.ReadQueueNums, WriteQueueNums: h.WriteQueueNums,
+		Perm: h.Perm, Order: h.Order}
+	if err := c.TopicFilterType.UnmarshalText([]byte(h.TopicFilterType)); err != nil || c.TopicFilterType == "" {
+		return c, refusal.Newf(codec.RespInvalidParameter, "topicFilterType is %q, not %s or %s", h.TopicFilterType,
+			body.SingleTag, body.MultiTag)
+	}
+	if h.TopicSysFlag != nil {
+		c.TopicSysFlag = *h.TopicSysFlag
+	}
+	return c, nil
+}
+
+func (p *topicProcessor) update(_ *rpc.Request, h *codec.CreateTopicRequestHeader) response {
+	c, err := topicConfig(h)
+	if err != nil {
+		return result(err)
+	}
+	return result(p.manage.UpdateTopic(c, h.Attributes))
+}
+
+func (p *topicProcessor) updateList(_ *rpc.Request, q *body.CreateTopicListRequestBody) response {
+	return result(p.manage.UpdateTopics(q.TopicConfigList))
+}
+
+type staticTopicArgs struct {
+	header  codec.CreateTopicRequestHeader
+	mapping body.TopicQueueMappingDetail
+}
+
+func parseStaticTopic(r *rpc.Request, a *staticTopicArgs) bool {
+	return parseHeader(r, &a.header) && parseBody(r, &a.mapping)
+}
+
+func (p *topicProcessor) updateStatic(_ *rpc.Request, a *staticTopicArgs) response {
+	c, err := topicConfig(&a.header)
+	if err != nil {
+		return result(err)
+	}
+	return result(p.manage.UpdateStaticTopic(c, &a.mapping, a.header.Force))
+}
+
+func (p *topicProcessor) delete(_ *rpc.Request, h *codec.TopicRequestHeader) response {
+	return result(p.manage.DeleteTopic(h.Topic))
+}
+
+func (p *topicProcessor) get(_ *rpc.Request, h *codec.TopicRequestHeader) response {
+	t, err := p.manage.Topic(h.Topic)
+	if err != nil {
+		return result(err)
+	}
+	if t.MappingDetail != nil && h.Logical != nil && *h.Logical {
+		return jsonBody(t)
+	}
+	return jsonBody(&t.TopicConfig)
+}
+
+func (p *topicProcessor) stats(_ *rpc.Request, h *codec.TopicRequestHeader) response {
+	return jsonResult(p.manage.TopicStats(h.Topic))
+}
+
+func (p *topicProcessor) groups(_ *rpc.Request, h *codec.TopicRequestHeader) response {
+	return jsonBody(&body.GroupList{GroupList: p.manage.GroupsOf(h.Topic)})
+}
+
+func (p *topicProcessor) system(*rpc.Request) response {
+	return jsonBody(&body.TopicList{TopicList: p.manage.SystemTopics()})
+}
+
+// allTopicsArgs names the replica group of a Skylark slave, which also gets the deletions and is told of later changes.
+type allTopicsArgs struct{ replicaOf string }
+
+func parseAllTopics(r *rpc.Request, a *allTopicsArgs) bool {
+	a.replicaOf = r.Cmd.Get(slave.FieldReplicaOf)
+	return true
+}
+
+func (p *topicProcessor) all(r *rpc.Request, a *allTopicsArgs) response {
+	if a.replicaOf != p.node.GroupName() {
+		return jsonBody(p.manage.Topics())
+	}
+	p.node.AddFollower(r.Conn()) // before the table is read, so that it misses no change
+	resp := jsonBody(p.manage.Topics())
+	deletions, err := json.Marshal(p.manage.Deletions())
+	if err != nil {
+		return result(err)
+	}
+	return resp.with(slave.FieldDeletions, string(deletions))
+}

@@ -1,0 +1,67 @@
+package remoting
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+
+	"skylark/broker/internal/durable"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/txn"
+	"skylark/broker/transaction"
+	"skylark/codec"
+	"skylark/reactor/rpc"
+)
+
+// transactionProcessor serves END_TRANSACTION (37), RESUME_CHECK_HALF_MESSAGE (323). In Java: EndTransactionProcessor.
+type transactionProcessor struct {
+	txn     *txn.Service
+	durable *durable.Waiter
+	log     *slog.Logger
+}
+
+var endHeaders = sync.Pool{New: func() any { return new(codec.EndTransactionHeader) }}
+
+// parseEnd returns a *codec.EndTransactionHeader.
+func parseEnd(r *rpc.Request) (any, bool) {
+	h := endHeaders.Get().(*codec.EndTransactionHeader)
+	if err := h.Decode(r.Cmd); err != nil {
+		r.ReplyError(codec.RespInvalidParameter, err.Error())
+		return nil, false
+	}
+	return h, true
+}
+
+func (p *transactionProcessor) end(r *rpc.Request, args any) bool {
+	h := args.(*codec.EndTransactionHeader)
+	defer func() {
+		*h = codec.EndTransactionHeader{}
+		endHeaders.Put(h)
+	}()
+	commit := h.CommitOrRollback == codec.SysFlagTransactionCommit
+	if !commit && h.CommitOrRollback != codec.SysFlagTransactionRollback { // no response, as in Java
+		p.txn.Unknown(h.TranStateTableOffset)
+		p.log.Debug("transaction stays open", "group", string(h.ProducerGroup), "msgId", string(h.MsgID), "state",
+			h.CommitOrRollback, "fromCheck", h.FromTransactionCheck, "remote", r.Conn().RemoteAddr(), "remark", r.Cmd.Remark)
+		return true
+	}
+	e := transaction.End{Group: h.ProducerGroup, QueueOffset: h.TranStateTableOffset, PhyOffset: h.CommitLogOffset,
+		Commit: commit, FromCheck: h.FromTransactionCheck, OnLoop: r.OnLoop()}
+	switch end, err := p.txn.End(&e, h.MsgID, r.Conn().RemoteAddr()); {
+	case errors.Is(err, refusal.ErrWouldBlock):
+		return false
+	case err == nil && p.durable.Required(): // also for a oneway request, to trigger the flush
+		whenDurable(r, p.durable, end, storedLocally).send(r)
+	default:
+		r.ReplyError(refusal.Of(err))
+	}
+	return true
+}
+
+func (p *transactionProcessor) resume(r *rpc.Request, h *codec.ResumeCheckHalfMessageRequestHeader) response {
+	end, err := p.txn.Resume(h.MsgID)
+	if err != nil {
+		return result(err)
+	}
+	return whenDurable(r, p.durable, end, storedLocally)
+}

@@ -1,0 +1,107 @@
+package remoting
+
+import (
+	"skylark/broker/internal/durable"
+	"skylark/broker/internal/refusal"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/reactor/rpc"
+	"skylark/store"
+)
+
+// response is what an adapter returns. The zero value is success without content.
+type response struct {
+	code   int
+	remark string
+	header any     // a header struct, or nil
+	fields []field // further header fields
+	body   []byte
+	none   bool
+}
+
+type field struct{ key, value string }
+
+// deferred is returned by an adapter that sends its response itself.
+var deferred = response{none: true}
+
+func failure(code int, remark string) response { return response{code: code, remark: remark} }
+
+// result is the response for the error of a service, which may be nil.
+func result(err error) response { return failure(refusal.Of(err)) }
+
+// The following functions return result(err) if err is not nil.
+
+func bodyResult(data []byte, err error) response {
+	if err != nil {
+		return result(err)
+	}
+	return response{body: data}
+}
+
+func jsonResult(v any, err error) response {
+	if err != nil {
+		return result(err)
+	}
+	return jsonBody(v)
+}
+
+func headerResult(header any, err error) response {
+	if err != nil {
+		return result(err)
+	}
+	return response{header: header}
+}
+
+func deferredResult(err error) response {
+	if err != nil {
+		return result(err)
+	}
+	return deferred
+}
+
+func jsonBody(v any) response { return bodyResult(body.Encode(v)) }
+
+func (resp response) with(key, value string) response {
+	resp.fields = append(resp.fields, field{key, value})
+	return resp
+}
+
+func (resp response) fill(cmd *codec.Command) *codec.Command {
+	if resp.header != nil {
+		codec.EncodeHeader(cmd, resp.header)
+	}
+	for _, f := range resp.fields {
+		cmd.Set(f.key, f.value)
+	}
+	cmd.Body = resp.body
+	return cmd
+}
+
+func (resp response) send(r *rpc.Request) {
+	if !resp.none {
+		r.Reply(resp.fill(codec.NewResponse(r.Cmd, resp.code, resp.remark)))
+	}
+}
+
+func (resp response) sendDeferred(d rpc.Deferred) {
+	_ = d.Reply(resp.fill(d.Response(resp.code, resp.remark))) // a closed connection needs no response
+}
+
+// whenDurable responds with outcome once the log is durable up to end, without blocking a worker.
+func whenDurable(r *rpc.Request, w *durable.Waiter, end store.PhyOffset, outcome func(store.PutStatus) response) response {
+	d := r.Defer()
+	if w.Await(end, func(status store.PutStatus) { outcome(status).sendDeferred(d) }) {
+		return outcome(store.PutOK)
+	}
+	return deferred
+}
+
+// storedLocally is an outcome that ignores late or missing slaves, as Java does. The message is stored, and a client that
+// got an error would store it again.
+func storedLocally(status store.PutStatus) response {
+	switch status {
+	case store.PutOK, store.FlushSlaveTimeout, store.SlaveNotAvailable:
+		return response{}
+	}
+	return failure(codec.RespSystemError, status.String())
+}

@@ -1,0 +1,130 @@
+// Package remoting serves RocketMQ's remoting protocol. table.go has a row for each request code. Each proc_*.go file is an
+// adapter: it parses a request into typed values, calls a service and encodes the result.
+package remoting
+
+import (
+	"fmt"
+	"log/slog"
+
+	"skylark/broker/coldctr"
+	"skylark/broker/forward"
+	"skylark/broker/group"
+	"skylark/broker/internal/clients"
+	"skylark/broker/internal/cluster"
+	"skylark/broker/internal/consume"
+	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/durable"
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/manage"
+	"skylark/broker/internal/produce"
+	"skylark/broker/internal/receive"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/internal/txn"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/config"
+	"skylark/config/update"
+	"skylark/internal/reqtable"
+	"skylark/reactor/rpc"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config   *config.Set
+	Log      *slog.Logger
+	Self     *local.State
+	InFlight *tasks.InFlight
+	Durable  *durable.Waiter
+	Topics   *topic.Manager
+	Groups   *group.Manager
+	Cold     *coldctr.Control
+	Clients  *clients.Service
+	Delivery *delivery.Service
+	Txn      *txn.Service
+	Produce  *produce.Service
+	Consume  *consume.Service
+	Receive  *receive.Service
+	Manage   *manage.Service
+	Cluster  *cluster.Node
+
+	Server   *rpc.Server
+	Settings *update.Settings
+	// PageCacheBusy reports that appends are stalled.
+	PageCacheBusy func() bool
+	// OutOfBuffers reports that the transient store pool is empty.
+	OutOfBuffers func() bool
+	// Interceptors run before forwarding and the role check.
+	Interceptors []reqtable.Interceptor
+}
+
+// Server is the broker's request table with its pools.
+type Server struct {
+	o       Options
+	table   reqtable.Table
+	pools   pools
+	vipPort uint16
+}
+
+// New registers the broker's requests with o.Server.
+func New(o Options) *Server {
+	s := &Server{o: o}
+	s.createPools()
+	s.Reconfigure()
+	s.addRows()
+	s.table.Use(o.Interceptors...)
+	s.table.Use(reqtable.Interceptor{Admit: s.forwardToMaster}, reqtable.RequireRole(s.roles),
+		reqtable.Interceptor{Admit: s.guardVIPPort})
+	s.table.Install(o.Server)
+	o.Server.SetListener(rpc.ConnListener{Opened: s.o.Clients.Connect, Closed: s.o.Clients.Disconnect})
+	return s
+}
+
+// Table returns the request table.
+func (s *Server) Table() *reqtable.Table { return &s.table }
+
+// SetVIPPort names the port that serves no reads. It must be called before connections are accepted.
+func (s *Server) SetVIPPort(port uint16) { s.vipPort = port }
+
+// forwardToMaster hands requests to the gate while the master role moves. They pass all checks first.
+func (s *Server) forwardToMaster(r *rpc.Request, row *reqtable.Row) bool {
+	gate := s.o.Cluster.Gate()
+	if !gate.On() || !forward.Concerns(row.Code) {
+		return true
+	}
+	return s.table.Check(r, row) && !gate.Take(r)
+}
+
+func (s *Server) roles() (roles reqtable.Roles) {
+	if !s.o.Self.IsSlave() {
+		return reqtable.Master
+	}
+	c := s.o.Config.Broker()
+	if c.SlaveReadEnable {
+		roles |= reqtable.ReadableSlave
+	}
+	if c.EnableSlaveActingMaster {
+		roles |= reqtable.StandbySlave
+	}
+	if s.o.Receive.Engine().Acting() {
+		roles |= reqtable.ActingMaster
+	}
+	return roles
+}
+
+// guardVIPPort keeps the requests of the pull pools off the VIP port, as Java does.
+func (s *Server) guardVIPPort(r *rpc.Request, row *reqtable.Row) bool {
+	reads := row.Pool == s.pools.pull || row.Pool == s.pools.litePull
+	if reads && s.vipPort != 0 && r.Conn().LocalAddr().Port() == s.vipPort {
+		r.ReplyError(codec.RespRequestCodeNotSupported, fmt.Sprintf(" request type %d not supported", row.Code))
+		return false
+	}
+	return true
+}
+
+// rejectSend is Java's SendMessageProcessor.rejectRequest.
+func (s *Server) rejectSend(*rpc.Request) string {
+	if s.o.PageCacheBusy() || s.o.OutOfBuffers() {
+		return rpc.RejectRequestRemark
+	}
+	return ""
+}

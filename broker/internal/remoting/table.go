@@ -1,0 +1,180 @@
+package remoting
+
+import (
+	"skylark/codec"
+	"skylark/internal/latency"
+	"skylark/internal/reqtable"
+	"skylark/reactor/rpc"
+)
+
+const topicAndGroup = reqtable.Topic | reqtable.Group
+
+// addRows fills the request table. A test compares it with docs/compat.md.
+func (s *Server) addRows() {
+	t, p, o := &s.table, &s.pools, &s.o
+	s.addSendRows(t, p, o)
+	addConsumeRows(t, p, o)
+	addClientRows(t, p, o)
+	addMetadataRows(t, p, o)
+	addQueryRows(t, p, o)
+	addClusterRows(t, p, o)
+}
+
+func refuseWith(code int, remark string) func(*rpc.Request) {
+	return func(r *rpc.Request) { r.ReplyError(code, remark) }
+}
+
+func (s *Server) addSendRows(t *reqtable.Table, p *pools, o *Options) {
+	send := &sendProcessor{o.Produce, o.Durable, o.Config, o.Self}
+	tryAnother := func(r *rpc.Request) { r.ReplyError(codec.RetryCode(r.Cmd), rpc.RejectRequestRemark) }
+	for _, code := range []int{codec.ReqSendMessage, codec.ReqSendMessageV2, codec.ReqSendBatchMessage} {
+		row := t.Add(code, p.send, reqtable.Topic, reqtable.Pub, reqtable.Handler{Parse: send.parse, Serve: send.serve})
+		row.OnlyIn(reqtable.Master|reqtable.StandbySlave, tryAnother) // on a standby slave the store refuses, as in Java
+		row.OnLoop, row.Reject, row.Class = o.Config.Own().SendOnLoop, s.rejectSend, latency.Send
+	}
+	isSlave := refuseWith(codec.RespSlaveNotAvailable, "this broker is a slave")
+	t.Add(codec.ReqSendReplyMessage, p.reply, reqtable.Topic, reqtable.Pub, handle(send.parseInto, send.reply))
+	t.Add(codec.ReqSendReplyMessageV2, p.reply, reqtable.Topic, reqtable.Pub, handle(send.parseInto, send.reply))
+	t.Add(codec.ReqRecallMessage, p.send, reqtable.Topic, reqtable.Pub, withHeader(send.recall)).OnlyIn(reqtable.Master,
+		isSlave)
+
+	tx := &transactionProcessor{o.Txn, o.Durable, o.Log}
+	t.Add(codec.ReqEndTransaction, p.endTransaction, reqtable.Topic, reqtable.Pub,
+		reqtable.Handler{Parse: parseEnd, Serve: tx.end}).
+		OnlyIn(reqtable.Master, isSlave).OnLoop = o.Config.Own().SendOnLoop
+	t.Add(codec.ReqResumeCheckHalfMessage, p.admin, reqtable.Topic, reqtable.Update, withHeader(tx.resume))
+}
+
+func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
+	pull := reqtable.Handler{Parse: parsePull, Serve: pullProcessor{o.Consume}.serve}
+	for _, row := range []*reqtable.Row{
+		t.Add(codec.ReqPullMessage, p.pull, topicAndGroup, reqtable.Sub, pull),
+		t.Add(codec.ReqLitePullMessage, p.litePull, topicAndGroup, reqtable.Sub, pull),
+	} {
+		row.OnlyIn(reqtable.Master|reqtable.ReadableSlave, refuseWith(codec.RespSystemBusy, rpc.RejectRequestRemark))
+		row.OnLoop, row.Class = o.Config.Own().PullOnLoop, latency.Pull
+	}
+
+	consumer := &consumerProcessor{o.Consume, o.Durable}
+	noMaster := func(r *rpc.Request) { // the consumer then sends the message to the retry topic itself
+		r.ReplyError(codec.RespSystemError, "no master available along with "+o.Self.Addr.Text)
+	}
+	t.Add(codec.ReqConsumerSendMsgBack, p.send, reqtable.Group, reqtable.Sub, withHeader(consumer.sendBack)).
+		OnlyIn(reqtable.Master, noMaster)
+	t.Add(codec.ReqUpdateConsumerOffset, p.consumerManage, topicAndGroup, reqtable.Sub|reqtable.Update,
+		withHeader(consumer.commit))
+	t.Add(codec.ReqQueryConsumerOffset, p.consumerManage, topicAndGroup, reqtable.Sub|reqtable.Get, withHeader(consumer.offset))
+	t.Add(codec.ReqQueryAssignment, p.loadBalance, topicAndGroup, reqtable.Sub, withBody(consumer.assign))
+	t.Add(codec.ReqSetMessageRequestMode, p.loadBalance, topicAndGroup, reqtable.Update, withBody(consumer.setMode))
+	t.Add(codec.ReqGetAllMessageRequestMode, p.admin, reqtable.Cluster, reqtable.Get, noArgs(consumer.modes))
+
+	pops, acks := &popProcessor{o.Receive}, &ackProcessor{o.Receive, o.Durable, o.Topics, o.Groups}
+	t.Add(codec.ReqPeekMessage, p.pull, topicAndGroup, reqtable.Sub, withHeader(pops.peek))
+	for _, row := range []*reqtable.Row{
+		t.Add(codec.ReqPopMessage, p.pull, topicAndGroup, reqtable.Sub, handle(parsePoll, pops.pop)),
+		t.Add(codec.ReqNotification, p.pull, topicAndGroup, reqtable.Sub, handle(parsePoll, pops.watch)),
+		t.Add(codec.ReqPollingInfo, p.pull, topicAndGroup, reqtable.Sub, withHeader(pops.pollCount)),
+		t.Add(codec.ReqAckMessage, p.ack, topicAndGroup, reqtable.Sub, handle(acks.parse, acks.ack)),
+		t.Add(codec.ReqBatchAckMessage, p.ack, topicAndGroup, reqtable.Sub, handle(parseBatchAck, acks.batch)),
+		t.Add(codec.ReqChangeMessageInvisibleTime, p.ack, topicAndGroup, reqtable.Sub, withHeader(acks.changeInvisible)),
+	} {
+		row.OnlyIn(reqtable.Master|reqtable.ActingMaster,
+			refuseWith(codec.RespSystemError, "this broker is a slave: POP is served by the master"))
+	}
+}
+
+func addClientRows(t *reqtable.Table, p *pools, o *Options) {
+	client := &clientProcessor{o.Clients}
+	t.Add(codec.ReqHeartBeat, p.heartbeat, topicAndGroup, reqtable.Sub, handle(parseHeartbeat, client.heartbeat))
+	t.Add(codec.ReqUnregisterClient, p.clientManage, reqtable.Group, reqtable.Sub, withHeader(client.unregister))
+	t.Add(codec.ReqCheckClientConfig, p.clientManage, topicAndGroup, reqtable.Sub, handle(parseClientBody, client.checkConfig))
+	t.Add(codec.ReqGetConsumerListByGroup, p.consumerManage, reqtable.Group, reqtable.Sub|reqtable.Get,
+		withHeader(client.consumerIDs))
+	t.Add(codec.ReqLockBatchMQ, p.admin, topicAndGroup, reqtable.Sub, handle(parseLock, client.lock))
+	t.Add(codec.ReqUnlockBatchMQ, p.admin, topicAndGroup, reqtable.Sub, handle(parseLock, client.unlock))
+	t.Add(codec.ReqGetConsumerConnectionList, p.admin, reqtable.Group, reqtable.Get, withHeader(client.consumers))
+	t.Add(codec.ReqGetProducerConnectionList, p.admin, reqtable.Cluster, reqtable.Get, withHeader(client.producers))
+	t.Add(codec.ReqGetAllProducerInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(client.allProducers))
+
+	relay := &relayProcessor{o.Manage, o.Clients.Consumers(), o.Server, o.InFlight, o.Config.Broker().BrokerName, o.Log}
+	t.Add(codec.ReqGetConsumerRunningInfo, p.admin, reqtable.Group, reqtable.Get, withHeader(relay.runningInfo))
+	t.Add(codec.ReqConsumeMessageDirectly, p.admin, topicAndGroup, reqtable.Sub, withHeader(relay.consumeDirectly))
+	t.Add(codec.ReqInvokeBrokerToGetConsumerStatus, p.admin, topicAndGroup, reqtable.Get, withHeader(relay.status))
+	t.Add(codec.ReqInvokeBrokerToResetOffset, p.admin, topicAndGroup, reqtable.Update, withHeader(relay.resetOffsets))
+}
+
+func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
+	topics := &topicProcessor{o.Manage, o.Cluster}
+	t.Add(codec.ReqUpdateAndCreateTopic, p.admin, reqtable.Topic, reqtable.Create, withHeader(topics.update))
+	t.Add(codec.ReqUpdateAndCreateTopicList, p.admin, reqtable.Topic, reqtable.Create, withBody(topics.updateList))
+	t.Add(codec.ReqUpdateAndCreateStaticTopic, p.admin, reqtable.Topic, reqtable.Create,
+		handle(parseStaticTopic, topics.updateStatic))
+	t.Add(codec.ReqDeleteTopicInBroker, p.admin, reqtable.Topic, reqtable.Delete, withHeader(topics.delete))
+	t.Add(codec.ReqGetTopicConfig, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.get))
+	t.Add(codec.ReqGetTopicStatsInfo, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.stats))
+	t.Add(codec.ReqQueryTopicConsumeByWho, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.groups))
+	t.Add(codec.ReqGetSystemTopicListFromBroker, p.admin, reqtable.Topic, reqtable.List, noArgs(topics.system))
+	// Not in the admin pool, whose workers wait for slaves to make this request.
+	t.Add(codec.ReqGetAllTopicConfig, p.clientManage, reqtable.Topic, reqtable.List, handle(parseAllTopics, topics.all))
+
+	groups := &groupProcessor{o.Manage}
+	t.Add(codec.ReqUpdateAndCreateSubscriptionGroup, p.admin, reqtable.Group, reqtable.Create, withBody(groups.update))
+	t.Add(codec.ReqUpdateAndCreateSubscriptionGroupList, p.admin, reqtable.Group, reqtable.Create, withBody(groups.updateList))
+	t.Add(codec.ReqDeleteSubscriptionGroup, p.admin, reqtable.Group, reqtable.Delete, withHeader(groups.delete))
+	t.Add(codec.ReqGetSubscriptionGroupConfig, p.admin, reqtable.Group, reqtable.Get, withHeader(groups.get))
+	t.Add(codec.ReqGetAllSubscriptionGroupConfig, p.admin, reqtable.Group, reqtable.List, noArgs(groups.all))
+	t.Add(codec.ReqUpdateAndGetGroupForbidden, p.admin, topicAndGroup, reqtable.Update, withHeader(groups.access))
+	t.Add(codec.ReqCloneGroupOffset, p.admin, topicAndGroup, reqtable.Update, withHeader(groups.cloneOffsets))
+	t.Add(codec.ReqQueryTopicsByConsumer, p.admin, reqtable.Group, reqtable.Get, withHeader(groups.topics))
+	t.Add(codec.ReqQuerySubscriptionByConsumer, p.admin, topicAndGroup, reqtable.Get, withHeader(groups.subscription))
+
+	settings := &configProcessor{o.Settings, o.Self.StartMillis}
+	t.Add(codec.ReqGetBrokerConfig, p.admin, reqtable.Cluster, reqtable.Get, noArgs(settings.get))
+
+	storage := &storageProcessor{o.Manage, o.Cold, o.Log}
+	t.Add(codec.ReqCleanExpiredConsumeQueue, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.cleanQueues))
+	t.Add(codec.ReqCleanUnusedTopic, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.cleanTopics))
+	t.Add(codec.ReqDeleteExpiredCommitLog, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.cleanLog))
+	t.Add(codec.ReqSetCommitLogReadMode, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.setReadMode))
+	t.Add(codec.ReqUpdateColdDataFlowCtrConfig, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.setColdLimits))
+	t.Add(codec.ReqRemoveColdDataFlowCtrConfig, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.removeColdLimit))
+	t.Add(codec.ReqGetColdDataFlowCtrInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(storage.coldInfo))
+}
+
+func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
+	query := &queryProcessor{o.Manage}
+	t.Add(codec.ReqQueryMessage, p.query, reqtable.Topic, reqtable.Sub|reqtable.Get, withHeader(query.byKey))
+	t.Add(codec.ReqViewMessageByID, p.query, reqtable.Topic, reqtable.Get, withHeader(query.byOffset))
+	t.Add(codec.ReqSearchOffsetByTimestamp, p.admin, reqtable.Topic, reqtable.Get, withHeader(query.searchOffset))
+	t.Add(codec.ReqGetMaxOffset, p.admin, reqtable.Topic, reqtable.Get, withHeader(query.maxOffset))
+	t.Add(codec.ReqGetMinOffset, p.admin, reqtable.Topic, reqtable.Get, withHeader(query.minOffset))
+	t.Add(codec.ReqGetEarliestMsgStoreTime, p.admin, reqtable.Topic, reqtable.Get, withHeader(query.earliestTime))
+	t.Add(codec.ReqQueryConsumeQueue, p.admin, topicAndGroup, reqtable.Get, withHeader(query.consumeQueue))
+
+	stats := &statsProcessor{o.Manage, o.Self}
+	t.Add(codec.ReqGetConsumeStats, p.admin, topicAndGroup, reqtable.Get, handle(parseConsumeStats, stats.progress))
+	t.Add(codec.ReqQueryConsumeTimeSpan, p.admin, topicAndGroup, reqtable.Get, withHeader(stats.timeSpan))
+	t.Add(codec.ReqQueryCorrectionOffset, p.admin, topicAndGroup, reqtable.Get, withHeader(stats.correction))
+	t.Add(codec.ReqGetBrokerConsumeStats, p.admin, reqtable.Cluster, reqtable.Get, withHeader(stats.allProgress))
+	t.Add(codec.ReqViewBrokerStatsData, p.admin, reqtable.Cluster, reqtable.Get, withHeader(stats.statistic))
+	t.Add(codec.ReqGetBrokerRuntimeInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(stats.runtimeInfo))
+	t.Add(codec.ReqGetAllConsumerOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(stats.allOffsets))
+
+	timers := &timerProcessor{o.Delivery}
+	t.Add(codec.ReqGetAllDelayOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.delayOffsets))
+	t.Add(codec.ReqGetTimerCheckPoint, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.checkpoint))
+	t.Add(codec.ReqGetTimerMetrics, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.metrics))
+}
+
+func addClusterRows(t *reqtable.Table, p *pools, o *Options) {
+	node := &clusterProcessor{o.Cluster}
+	t.Add(codec.ReqGetBrokerHAStatus, p.admin, reqtable.Cluster, reqtable.Get, noArgs(node.status))
+	t.Add(codec.ReqGetBrokerEpochCache, p.admin, reqtable.Cluster, reqtable.Get, noArgs(node.epochs))
+	t.Add(codec.ReqNotifyBrokerRoleChanged, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.roleChanged))
+	t.Add(codec.ReqNotifyMinBrokerIDChange, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.minIDChanged))
+	t.Add(codec.ReqExchangeBrokerHAInfo, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.exchange))
+	t.Add(codec.ReqResetMasterFlushOffset, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.resetFlushOffset))
+	t.Add(codec.ReqHandover, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.handOver))
+	// It returns the messages of every topic, so the right to read cluster state is not enough.
+	t.Add(codec.ReqReadCommitLog, p.query, reqtable.Cluster, reqtable.Update, withHeader(node.readLog))
+}

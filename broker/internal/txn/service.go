@@ -1,0 +1,81 @@
+// Package txn commits, rolls back and resumes transactions for clients. Package produce stores their half messages.
+package txn
+
+import (
+	"errors"
+	"log/slog"
+	"net/netip"
+
+	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/transaction"
+	"skylark/codec"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Log      *slog.Logger
+	Delivery *delivery.Service
+}
+
+// Service ends transactions.
+type Service struct{ o Options }
+
+// New returns a Service.
+func New(o Options) *Service { return &Service{o} }
+
+// End commits or rolls back a transaction, and returns the log offset that must be durable before the response. With
+// e.OnLoop it returns refusal.ErrWouldBlock instead of waiting. msgID and remote are for the log.
+func (svc *Service) End(e *transaction.End, msgID []byte, remote netip.AddrPort) (store.PhyOffset, error) {
+	put, served, err := svc.o.Delivery.Engines().Transactions.End(e)
+	switch {
+	case !served:
+		return 0, refusal.ErrWouldBlock
+	case err != nil:
+		svc.o.Log.Debug("transaction not ended", "group", string(e.Group), "msgId", string(msgID), "phyOffset",
+			int64(e.PhyOffset), "queueOffset", int64(e.QueueOffset), "remote", remote, "error", err)
+		return 0, endError(err)
+	case put.Status != store.PutOK:
+		code, remark := refusal.OfPut(&put)
+		svc.o.Log.Warn("transaction not ended", "group", string(e.Group), "msgId", string(msgID), "code", code, "remark", remark)
+		return 0, refusal.New(code, remark)
+	}
+	return put.EndOffset, nil
+}
+
+// endError gives an error of the transaction engine its response code.
+func endError(err error) error {
+	code := codec.RespSystemError
+	switch {
+	case errors.Is(err, transaction.ErrTooLate):
+		code = codec.RespIllegalOperation
+	case errors.Is(err, transaction.ErrLoading):
+		code = codec.RespSystemBusy
+	}
+	return refusal.New(code, err.Error())
+}
+
+// Unknown records that the producer of a half message does not know the outcome yet.
+func (svc *Service) Unknown(half codec.QueueOffset) {
+	svc.o.Delivery.Engines().Transactions.Unknown(half)
+}
+
+// Resume reopens a transaction that was given up, and returns the log offset that must be durable before the response.
+// Unlike Java, it accepts no other message, and each only once.
+func (svc *Service) Resume(msgID string) (store.PhyOffset, error) {
+	_, at, err := codec.ParseOffsetMsgID(msgID)
+	if err != nil {
+		return 0, refusal.New(codec.RespSystemError, "the header field \"msgId\" is no offset message id: "+err.Error())
+	}
+	put, err := svc.o.Delivery.Engines().Transactions.Resume(at)
+	switch {
+	case err != nil:
+		return 0, refusal.Newf(codec.RespSystemError, "Put message back to %s failed: %v", codec.HalfTopic, err)
+	case put.Status != store.PutOK:
+		code, remark := refusal.OfPut(&put)
+		return 0, refusal.New(code, remark)
+	default:
+		return put.EndOffset, nil
+	}
+}

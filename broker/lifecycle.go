@@ -1,0 +1,164 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"skylark/reactor"
+)
+
+// Start starts the store and the services, listens, and registers with the name servers.
+func (b *Broker) Start() error {
+	if err := errors.Join(b.store.Start(), b.topics.Persist()); err != nil {
+		return errors.Join(err, b.Close(context.Background()))
+	}
+	b.stats.Start()
+	b.slow.Start()
+	if err := b.manage.ResumeDeletions(); err != nil {
+		b.log.Error("an interrupted deletion of topics is not finished; delete them again", "error", err)
+	}
+	if err := b.cluster.StartDelivery(); err != nil {
+		return errors.Join(err, b.Close(context.Background()))
+	}
+	if err := errors.Join(b.listen(), b.listenForSlaves()); err != nil {
+		return errors.Join(err, b.Close(context.Background()))
+	}
+	b.cluster.Start()
+	b.savePeriodically(b.tasks, b.o.Config.Broker(), b.log)
+	b.clients.Start()
+	b.consume.Start()
+	b.retention.Start()
+	b.registrar.Start()
+	b.log.Info("broker started", "name", b.o.Config.Broker().BrokerName, "cluster", b.o.Config.Broker().BrokerClusterName,
+		"id", b.o.Config.Broker().BrokerId, "listen", fmt.Sprint(b.engine.Addrs()), "advertised", b.self.Addr.Text,
+		"because", b.self.Addr.Why, "haAdvertised", b.self.HAAddr.Text, "engine", b.engine.Name(),
+		"store", b.o.Config.Store().StorePathRootDir, "flushDiskType", string(b.o.Config.Store().FlushDiskType),
+		"sendOK", b.cluster.SendOKMeans(), "namesrv", b.o.Config.Broker().NamesrvAddr, "millis",
+		b.o.Clock.Millis()-b.self.StartMillis)
+	return nil
+}
+
+// listen binds the main and the VIP port and decides what is advertised.
+func (b *Broker) listen() error {
+	srv, own := b.o.Config.Server(), b.o.Config.Own()
+	listen := b.o.Listen
+	if listen == nil {
+		listen = []string{net.JoinHostPort(srv.BindAddress, strconv.Itoa(srv.ListenPort))}
+		if vip := srv.ListenPort - 2; vip > 0 {
+			listen = append(listen, net.JoinHostPort(srv.BindAddress, strconv.Itoa(vip)))
+		}
+	}
+	if err := b.self.Advertise(srv.ListenPort); err != nil {
+		return err
+	}
+	b.produce.Start()
+	engine := b.o.NewEngine(reactor.Options{Listen: listen, Loops: own.ReactorLoops,
+		MaxConnections: own.MaxConnections,
+		IdleTimeout:    time.Duration(srv.ServerChannelMaxIdleTimeSeconds) * time.Second,
+		MaxFrameBytes:  own.FrameMaxLength, HighWatermarkBytes: own.OutboundHighWatermark,
+		LowWatermarkBytes: own.OutboundLowWatermark, SocketSndBuf: srv.ServerSocketSndBufSize,
+		SocketRcvBuf: srv.ServerSocketRcvBufSize, Backlog: srv.ServerSocketBacklog, Log: b.log})
+	if err := engine.Start(b.server); err != nil {
+		return fmt.Errorf("broker: %w", err)
+	}
+	b.engine = engine
+	addrs := engine.Addrs()
+	if len(addrs) > 1 {
+		b.remoting.SetVIPPort(addrs[1].Port())
+	}
+	if b.o.Listen != nil { // the port was not known before
+		if err := b.self.Advertise(int(addrs[0].Port())); err != nil {
+			return err
+		}
+	}
+	b.self.Ready.Store(true) // from here on connections are taken, and see all of the above
+	return nil
+}
+
+// listenForSlaves binds the replication port.
+func (b *Broker) listenForSlaves() error {
+	addr := b.o.ListenHA
+	if addr == "" {
+		if b.o.Listen != nil {
+			return nil
+		}
+		addr = net.JoinHostPort(b.o.Config.Server().BindAddress, strconv.Itoa(b.o.Config.Store().HaListenPort))
+	}
+	listen := b.o.ListenOn
+	if listen == nil {
+		listen = func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+	}
+	l, err := listen(addr)
+	if err != nil {
+		return fmt.Errorf("broker: haListenPort %d: %w", b.o.Config.Store().HaListenPort, err)
+	}
+	b.cluster.Listen(l)
+	if b.o.ListenHA == "" {
+		return nil
+	}
+	_, port, err := net.SplitHostPort(l.Addr().String())
+	if err != nil {
+		return fmt.Errorf("broker: %w", err)
+	}
+	n, _ := strconv.Atoi(port) // the system's own number
+	return b.self.AdvertiseHA(n)
+}
+
+// drainTimeout bounds how long a stop waits for requests under way.
+const drainTimeout = 5 * time.Second
+
+// Close stops the broker without losing anything. It refuses new connections, unregisters, finishes running requests,
+// answers long polls, and then closes the delivery engines, the store and the tables. It may be called more than once,
+// and without Start.
+func (b *Broker) Close(ctx context.Context) (err error) {
+	b.closed.Do(func() {
+		b.log.Info("broker stops")
+		if b.engine != nil {
+			b.engine.StopAccepting()
+		}
+		b.cluster.StopRoleChanges()
+		b.registrar.Close(ctx)
+		b.tasks.Stop()
+		deadline := b.o.Clock.Now().Add(drainTimeout)
+		if !b.server.Drain(drainTimeout) {
+			b.log.Warn("some requests did not finish in time", "limit", drainTimeout)
+		}
+		b.consume.Parked().Close()
+		b.receive.ClosePolls()
+		b.cluster.StopHandover()
+		if !b.inFlight.Wait(b.o.Clock, deadline.Sub(b.o.Clock.Now())) {
+			b.log.Warn("some answers were not ready in time", "limit", drainTimeout)
+		}
+		err = b.locks.Close() // before the connections end: their owners shall find their queues again
+		if b.engine != nil {
+			err = errors.Join(err, b.engine.Stop(ctx))
+		}
+		b.tasks.Wait()
+		b.cluster.StopEscape()
+		err = errors.Join(err, b.closeServices())
+		b.log.Info("broker stopped", "error", err)
+	})
+	return err
+}
+
+// closeServices ends what Start began and New opened. The delay offsets are written when the store has
+// flushed what they skip.
+func (b *Broker) closeServices() error {
+	b.server.Close()
+	b.readers.Close()
+	b.stats.Close()
+	b.slow.Close()
+	s := b.delivery.Engines()
+	s.Transactions.Close()
+	s.Schedule.Close()
+	b.receive.Engine().Close() // what it puts last goes by way of the timer
+	s.Close()
+	err := errors.Join(b.cluster.Close(), b.store.Close())
+	err = errors.Join(err, s.Schedule.Save(), s.SaveTimer(), s.Transactions.Save(), b.receive.Engine().Save(),
+		b.offsets.Persist(), b.filters.Persist())
+	return errors.Join(err, b.receive.Engine().EndProgress(err == nil))
+}

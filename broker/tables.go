@@ -1,0 +1,129 @@
+package broker
+
+import (
+	"errors"
+	"log/slog"
+	"path"
+	"strconv"
+	"time"
+
+	"skylark/broker/coldctr"
+	"skylark/broker/conn"
+	"skylark/broker/consumerfilter"
+	"skylark/broker/group"
+	"skylark/broker/internal/tablefile"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/lock"
+	"skylark/broker/offset"
+	"skylark/broker/pop"
+	"skylark/broker/reply"
+	"skylark/broker/schedule"
+	"skylark/broker/statictopic"
+	"skylark/broker/stats"
+	"skylark/broker/topic"
+	"skylark/config"
+	"skylark/internal/vfs"
+	"skylark/store"
+)
+
+// tables are the broker's state outside the store.
+type tables struct {
+	stats         *stats.Manager
+	topics        *topic.Manager
+	statics       *statictopic.Manager
+	groups        *group.Manager
+	offsets       *offset.Manager
+	filters       *consumerfilter.Manager
+	locks         *lock.RebalanceLockManager
+	modes         *pop.ModeManager
+	producers     *conn.ProducerManager
+	requesters    *reply.Requesters
+	subscriptions *conn.SubscriptionCache
+	cold          *coldctr.Control
+}
+
+// loadTables creates the tables and loads those that the store's recovery needs.
+func (b *Broker) loadTables(fs vfs.FS, configDir string, levels schedule.Levels, crashed bool) (err error) {
+	bc, sc := b.o.Config.Broker(), b.o.Config.Store()
+	b.stats = stats.New(stats.Options{Clock: b.o.Clock, Cluster: bc.BrokerClusterName,
+		Detail: bc.EnableDetailStat, MergeLmq: func() bool { return sc.EnableLmq && !b.o.Config.Broker().EnableLmqStats }})
+	b.topics = topic.New(topic.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
+		ClusterName: bc.BrokerClusterName, BrokerName: bc.BrokerName, AutoCreateTopicEnable: bc.AutoCreateTopicEnable,
+		DefaultTopicQueueNums: bc.DefaultTopicQueueNums, ClusterTopicEnable: bc.ClusterTopicEnable,
+		BrokerTopicEnable: bc.BrokerTopicEnable, TraceTopicEnable: bc.TraceTopicEnable,
+		MsgTraceTopicName: bc.MsgTraceTopicName, TimerWheelEnable: sc.TimerWheelEnable,
+		ReviveQueueNum: bc.ReviveQueueNum, ValidateSystemTopic: bc.ValidateSystemTopicWhenUpdateTopic,
+		MixedMessageType: bc.EnableMixedMessageType, ScheduleQueues: levels.Max(), Stats: b.stats,
+		EnableLmq: sc.EnableLmq})
+	b.statics = statictopic.New(statictopic.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
+		BrokerName: bc.BrokerName})
+	b.groups = group.New(group.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
+		AutoCreateSubscriptionGroup: bc.AutoCreateSubscriptionGroup, EnableCreateSysGroup: bc.EnableCreateSysGroup,
+		EnableLmq: sc.EnableLmq})
+	b.offsets = offset.New(offset.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
+		VersionStep: offsetVersionStep(b.o.Config.Snapshot()), Durable: func() error { return b.receive.FlushLog() },
+		EnableLmq: sc.EnableLmq})
+	b.locks = lock.New(lock.Options{Clock: b.o.Clock, Log: b.log, MaxLive: tasks.Millis(b.o.Config.Own().LockMaxLiveTime),
+		FS: b.o.FS, File: path.Join(configDir, "queueLocks.json")})
+	b.modes = pop.NewModeManager(b.o.FS, configDir, b.log)
+	b.producers = conn.NewProducerManager(b.o.Clock)
+	b.requesters = reply.NewRequesters()
+	b.subscriptions = conn.NewSubscriptionCache()
+	b.cold = coldctr.New(bc, sc.ColdDataFlowControlEnable, b.o.Clock)
+	b.filters, err = consumerfilter.New(consumerfilter.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock,
+		Log: b.log, ErrorPercent: bc.MaxErrorRateOfBloomFilter, Expected: bc.ExpectConsumerNumUseFilter,
+		KeepDead: tasks.Millis(bc.FilterDataCleanTimeSpan), Stored: b.lastStoreTime, Unclean: crashed})
+	if err != nil {
+		return err
+	}
+	// As in Java, the Bloom filter decides the length of the bit maps.
+	b.o.Config.Override("bitMapLengthConsumeQueueExt", strconv.Itoa(b.filters.Bloom().BitCount()))
+	return errors.Join(tablefile.Load(b.log, "topics", b.topics.Load), tablefile.Load(b.log, "static topics", b.statics.Load),
+		tablefile.Load(b.log, "subscription groups", b.groups.Load),
+		tablefile.Load(b.log, "consumer offsets", b.offsets.Load), tablefile.Load(b.log, "SQL92 subscriptions", b.filters.Load))
+}
+
+// lastStoreTime is the store time (ms) of the last message whose filter bits may be computed.
+func (b *Broker) lastStoreTime() int64 {
+	if b.store == nil {
+		return 0
+	}
+	return b.store.LastStoreTime()
+}
+
+// offsetVersionStep returns how many commits make a new version of the consumer offsets. On a slave each does, so that a
+// returning master sees that consumers worked there.
+func offsetVersionStep(c *config.Snapshot) int64 {
+	if c.Store.BrokerRole == config.Slave {
+		return 1
+	}
+	return c.Broker.ConsumerOffsetUpdateVersionStep
+}
+
+// filterSaveInterval is how often consumerFilter.json is written if it has changed.
+const filterSaveInterval = 10 * time.Second
+
+// savePeriodically saves the tables that are not written at each change.
+func (t *tables) savePeriodically(g *tasks.Group, c *config.BrokerConfig, log *slog.Logger) {
+	g.Every(tasks.Millis(c.FlushConsumerOffsetInterval), func() {
+		if err := t.offsets.Persist(); err != nil {
+			log.Error("consumer offsets not written", "error", err)
+		}
+	})
+	g.Every(filterSaveInterval, func() {
+		if err := t.filters.Persist(); err != nil {
+			log.Error("SQL92 subscriptions not written", "error", err)
+		}
+	})
+}
+
+// queueType is store.Options.QueueType.
+func (t *tables) queueType(topicName string) store.CQType {
+	switch found := t.topics.Get(topicName); {
+	case found == nil:
+		return store.CQUnknown
+	case found.BatchCQ:
+		return store.BatchCQ
+	}
+	return store.SimpleCQ
+}
