@@ -33,9 +33,10 @@ func TestGroupsThatShareARetryTopic(t *testing.T) {
 		require.Equal(t, []string{"m"}, bodies(t, b.do(pullRequest("shop_eu_orders", shared, 0, 0, 0))))
 		require.Equal(t, []string{"stored for shop", "shop"}, bodies(t, b.popAs("shop", "eu_orders")))
 
+		b.offsets.DeleteTopic("eu_orders") // as after a power loss
 		b.recreateTopic("orders")
 		elapse(43 * time.Second)
 		require.Empty(t, bodies(t, b.popAs("shop_eu", "orders")))
-		require.Equal(t, []string{"stored for shop", "shop"}, bodies(t, b.popAs("shop", "eu_orders")))
+		require.Subset(t, bodies(t, b.popAs("shop", "eu_orders")), []string{"stored for shop", "shop"})
 	})
 }

@@ -131,7 +131,13 @@ func (f *Filters) poppersOf(name string) map[string]string {
 // Shared reports whether a POP retry topic of group may hold the retries of another group too. It must then
 // outlive the topic that group pops.
 func (f *Filters) Shared(name, group string) bool {
+	rest := strings.TrimPrefix(name, codec.RetryTopicPrefix)
+	for i := range len(rest) { // a crash may have taken the other group's offsets, but not its check points
+		if rest[i] == '_' && rest[:i] != group && f.o.Groups.Get(rest[:i]) != nil && !codec.IsPopRetryTopicV2(name) {
+			return true
+		}
+	}
 	others := f.poppersOf(name)
 	delete(others, group)
-	return len(others) > 0 || f.o.Groups.Get(strings.TrimPrefix(name, codec.RetryTopicPrefix)) != nil
+	return len(others) > 0 || f.o.Groups.Get(rest) != nil
 }
