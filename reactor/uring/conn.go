@@ -26,6 +26,8 @@ type conn struct {
 	cancelling bool   // its cancellation is
 	finishing  bool
 	ours       bool // we end it, not the peer
+	starved    bool // in the loop's line for a receive buffer
+	light      bool // its last receive was small
 	throttled  bool // not read until the budget has room
 	opened     bool // OnOpen succeeded
 	handedOver bool // to the TLS engine

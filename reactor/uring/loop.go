@@ -41,6 +41,7 @@ type loop struct {
 	boxes    []*reactor.Outbox
 	ops      []*sendOp // by number
 	freeOps  []*sendOp
+	starved  starved
 	wakeWord arena
 	opMem    []arena
 	inline   uint32 // answers of this turn in the ring: they complete while they are submitted
@@ -208,7 +209,7 @@ func (lp *loop) armWake() {
 // call: they are no reason to return.
 func (lp *loop) wait() {
 	var err error
-	if lp.ring.CQReady() > 0 || !lp.sleepy() {
+	if lp.ring.CQReady() > 0 || len(lp.starved.heavy) > 0 || !lp.sleepy() {
 		_, err = lp.ring.SubmitAndGetEvents()
 	} else {
 		wanted := 1 + lp.inline
@@ -252,4 +253,5 @@ func (lp *loop) complete() {
 	}
 	lp.ring.CQAdvance(n)
 	lp.ring.publish()
+	lp.starved.retry()
 }

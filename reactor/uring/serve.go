@@ -19,7 +19,7 @@ import (
 // receive puts a receive into the ring, unless there is one or none is wanted: a paused connection is not read
 // from, its peer's socket fills up.
 func (c *conn) receive() {
-	if c.receiving || c.finishing || c.throttled || c.Closing.Load() || c.Out.Paused() {
+	if c.receiving || c.finishing || c.throttled || c.starved || c.Closing.Load() || c.Out.Paused() {
 		return
 	}
 	e := c.lp.ring.entry()
@@ -45,6 +45,7 @@ func (c *conn) received(res int32, flags uint32) {
 		bid := uint16(flags >> giouring.CQEBufferShift)
 		if res > 0 && !c.finishing {
 			c.Touch()
+			c.light = res <= lightReceiveBytes
 			c.serve(c.lp.ring.buffer(bid, int(res)))
 		}
 		c.lp.ring.giveBack(bid)
@@ -58,8 +59,10 @@ func (c *conn) received(res int32, flags uint32) {
 		return
 	case res < 0:
 		switch err := syscall.Errno(-res); err {
-		case unix.ENOBUFS, unix.ECANCELED, unix.EAGAIN, unix.EINTR:
-			// buffers are given back before the next submission; a cancelled one was paused
+		case unix.ENOBUFS:
+			c.lp.starved.add(c)
+		case unix.ECANCELED, unix.EAGAIN, unix.EINTR:
+			// a cancelled one was paused
 		default:
 			c.finish(conns.Broken(err))
 			return
