@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/signature"
 )
 
 // Errors of a call. Errors of the network are wrapped in ErrClosed.
@@ -84,6 +85,8 @@ type Options struct {
 	Serialize     codec.SerializeType // of our headers
 	Handler       Handler             // nil: requests of the peer are passed over
 	Log           *slog.Logger
+	// Credentials sign the requests of Call, Go and Oneway, replacing any signature. Send and SendWith do not sign.
+	Credentials Credentials
 }
 
 func (o *Options) ensureDefaults() {
@@ -115,6 +118,7 @@ func (o *Options) ensureDefaults() {
 type Conn struct {
 	o        Options
 	nc       net.Conn
+	key      *signature.Key // nil without credentials
 	opaque   atomic.Int32
 	handlers atomic.Int32
 	heard    atomic.Uint64 // reads that brought something
@@ -149,6 +153,9 @@ func NewConn(nc net.Conn, o Options) *Conn {
 	o.ensureDefaults()
 	c := &Conn{o: o, nc: nc, pending: map[int32]func(*codec.Command, error){}, closed: make(chan struct{})}
 	c.room.L = &c.wmu
+	if o.Credentials.AccessKey != "" {
+		c.key = signature.NewKey(o.Credentials.SecretKey)
+	}
 	go c.read()
 	return c
 }
@@ -224,7 +231,7 @@ func (c *Conn) Go(req *codec.Command, done func(*codec.Command, error)) (opaque 
 	}
 	c.pending[opaque] = done
 	c.mu.Unlock()
-	if err := c.Send(req); err != nil && c.Forget(opaque) {
+	if err := c.Send(c.signed(req)); err != nil && c.Forget(opaque) {
 		return 0, err
 	}
 	return opaque, nil // after a failed write done has the error
@@ -258,7 +265,7 @@ func (c *Conn) Pending() int {
 // Oneway sends a request that gets no answer.
 func (c *Conn) Oneway(req *codec.Command) error {
 	req.Opaque, req.Flag, req.Type = c.opaque.Add(1), codec.FlagOneway, c.serializeFor(req)
-	return c.Send(req)
+	return c.Send(c.signed(req))
 }
 
 // Send writes a command as it is.

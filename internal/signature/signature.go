@@ -1,0 +1,154 @@
+// Package signature computes and verifies the request signatures of RocketMQ's ACL 1.0 and 2.0.
+//
+// A signature is the Base64 of the HMAC-SHA1 of the header's field values, ordered by field name, followed by the body.
+package signature
+
+import (
+	"bytes"
+	"crypto/sha1"
+	"crypto/subtle"
+	"encoding"
+	"encoding/base64"
+	"hash"
+	"slices"
+	"sync"
+
+	"skylark/codec"
+)
+
+// The header fields of a signed request.
+const (
+	FieldAccessKey = "AccessKey"
+	FieldSignature = "Signature"
+)
+
+// Size is the length of a signature.
+const Size = 28
+
+// maxKeptBytes is the largest buffer that a pooled hasher keeps.
+const maxKeptBytes = 64 << 10
+
+// Key is a prepared secret. It is safe for concurrent use. Unlike crypto/hmac it keeps no hash of its own, so that any
+// number of keys share a few hashers and no request allocates.
+type Key struct {
+	inner, outer []byte // SHA-1 states after the padded secret (RFC 2104, section 4)
+}
+
+// NewKey prepares a secret.
+func NewKey(secret string) *Key {
+	key := []byte(secret)
+	if len(key) > sha1.BlockSize {
+		sum := sha1.Sum(key)
+		key = sum[:]
+	}
+	state := func(pad byte) []byte {
+		block := bytes.Repeat([]byte{pad}, sha1.BlockSize)
+		subtle.XORBytes(block, block, key)
+		h := sha1.New()
+		h.Write(block)
+		b, _ := h.(encoding.BinaryMarshaler).MarshalBinary() // never fails
+		return b
+	}
+	return &Key{state(0x36), state(0x5c)}
+}
+
+// Equal reports in constant time whether two keys have the same secret.
+func (k *Key) Equal(other *Key) bool { return subtle.ConstantTimeCompare(k.inner, other.inner) == 1 }
+
+// Sum returns the signature of c. A Signature field in c is ignored.
+func (k *Key) Sum(c *codec.Command) [Size]byte {
+	h := hashers.Get().(*hasher)
+	defer h.release()
+	return h.sum(k, c)
+}
+
+// Verify reports whether c carries the right signature. The comparison takes constant time.
+func (k *Key) Verify(c *codec.Command) bool {
+	given := c.Lookup(FieldSignature)
+	if given == nil {
+		return false
+	}
+	h := hashers.Get().(*hasher)
+	defer h.release()
+	want := h.sum(k, c)
+	h.buf = given.AppendValue(h.buf[:0])
+	return subtle.ConstantTimeCompare(h.buf, want[:]) == 1
+}
+
+// Sign returns a copy of c that is signed as accessKey. It shares c's values and body.
+func (k *Key) Sign(c *codec.Command, accessKey string) *codec.Command {
+	signed := *c
+	signed.Fields = append(make([]codec.Field, 0, len(c.Fields)+2), c.Fields...)
+	signed.Set(FieldAccessKey, accessKey)
+	sum := k.Sum(&signed)
+	signed.Set(FieldSignature, string(sum[:]))
+	return &signed
+}
+
+type resumableHash interface {
+	hash.Hash
+	encoding.BinaryUnmarshaler
+}
+
+type hasher struct {
+	sha   resumableHash
+	order []uint64
+	buf   []byte
+}
+
+var hashers = sync.Pool{New: func() any { return &hasher{sha: sha1.New().(resumableHash)} }}
+
+func (h *hasher) release() {
+	if cap(h.buf) > maxKeptBytes {
+		h.buf = nil
+	}
+	hashers.Put(h)
+}
+
+func (h *hasher) sum(k *Key, c *codec.Command) (text [Size]byte) {
+	h.buf = h.appendValues(h.buf[:0], c)
+	_ = h.sha.UnmarshalBinary(k.inner) // the states come from MarshalBinary
+	h.sha.Write(h.buf)
+	h.sha.Write(c.Body)
+	h.buf = h.sha.Sum(h.buf[:0])
+	_ = h.sha.UnmarshalBinary(k.outer)
+	h.sha.Write(h.buf)
+	base64.StdEncoding.Encode(text[:], h.sha.Sum(h.buf[:0]))
+	return text
+}
+
+// appendValues appends the signed values. Of fields with the same name the last counts, as it does for the handlers.
+func (h *hasher) appendValues(dst []byte, c *codec.Command) []byte {
+	// An element of order holds the first four bytes of a name and the field's index, so most headers sort as integers.
+	order := h.order[:0]
+	for i := range c.Fields {
+		name := c.Fields[i].Key
+		if string(name) == FieldSignature || string(name) == "_UNIQUE_KEY_QUERY" && c.Version <= codec.Version493 {
+			continue
+		}
+		rank := uint64(i)
+		for j, b := range name[:min(len(name), 4)] {
+			rank |= uint64(b) << (56 - 8*j)
+		}
+		order = append(order, rank)
+	}
+	h.order = order
+	slices.Sort(order)
+	byName := func(a, b uint64) int { return bytes.Compare(c.Fields[uint32(a)].Key, c.Fields[uint32(b)].Key) }
+	for len(order) > 0 {
+		n := 1
+		for n < len(order) && order[n]>>32 == order[0]>>32 {
+			n++
+		}
+		if n > 1 {
+			slices.SortStableFunc(order[:n], byName)
+		}
+		for i, rank := range order[:n] {
+			if i == n-1 || byName(rank, order[i+1]) != 0 {
+				dst = c.Fields[uint32(rank)].AppendValue(dst)
+			}
+		}
+		order = order[n:]
+	}
+	return dst
+}
