@@ -17,6 +17,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/mapped"
 	"skylark/store/internal/queuefile"
 )
 
@@ -239,4 +240,25 @@ func readTree(t *testing.T, fs vfs.FS, dir string) map[string][]byte {
 		require.NoError(t, err)
 	}
 	return files
+}
+
+func TestOfflineToolsOnJavaStores(t *testing.T) {
+	for _, name := range []string{"java-5.3.3-clean", "java-5.3.3-killed"} {
+		fs := vfs.NewMem()
+		m := unpackJava(t, fs, "/store", name)
+		o, err := DetectOptions(javaOptions(fs, "/store"))
+		require.NoError(t, err)
+		tool := Offline{Options: o}
+		intact := func(r *Report, err error) {
+			t.Helper()
+			require.NoError(t, err)
+			require.Empty(t, r.Findings, name)
+			require.Positive(t, r.Records)
+		}
+		intact(tool.Verify())
+		require.NoError(t, fs.Corrupt("/store/consumequeue/GoldenOrders/0/"+mapped.OffsetFileName(0), 20, 20, zeroOut))
+		intact(tool.Repair(func(*Report) bool { return true }))
+		intact(tool.Rebuild())
+		checkJava(t, openStore(t, o), m)
+	}
 }
