@@ -21,7 +21,7 @@ type fileRun struct {
 	off       int64
 }
 
-// maxFileRuns bounds the sendfile calls of one batch: the holder of a socket's pen may be an event loop.
+// maxFileRuns bounds the sendfile calls of one batch: the writer may be an event loop.
 const maxFileRuns = 64
 
 // Add appends a run; false means that the batch is full. owner may be nil.

@@ -15,13 +15,12 @@ import (
 )
 
 type conn struct {
-	conns.Conn
+	conns.Socket
 
 	eng *Engine
 
 	// set once by the loop when it takes the connection, before anybody else sees it
 	g        gn.Conn
-	fd       int
 	loop     *loop
 	enrolled bool
 
@@ -33,42 +32,25 @@ type conn struct {
 	throttled   bool // not read until the budget has room
 
 	// guarded by Mu
-	cond    sync.Cond // the pen was put down
-	writing bool      // somebody has the pen
+	cond    sync.Cond // the last writer has returned
 	armed   bool      // the drainer waits for the socket
 	watched bool      // the drainer's epoll knows the descriptor
-	closed  bool      // the descriptor is about to be closed: nobody takes the pen any more
 }
 
 func newConn(e *Engine, remote, local netip.AddrPort) *conn {
 	c := &conn{eng: e}
+	c.Driver = c
 	c.Init(e.table, &e.opts, remote, local)
 	c.cond.L = &c.Mu
 	c.in.Init(e.opts.MaxFrameBytes)
 	return c
 }
 
-func (c *conn) Close(reason error) {
-	c.Mu.Lock()
-	c.closeLocked(reason)
-	c.Mu.Unlock()
-}
+// ScheduleClose implements conns.Driver. The loop calls finish.
+func (c *conn) ScheduleClose() { _ = c.g.Close() }
 
-func (c *conn) closeLocked(reason error) {
-	if !c.BeginCloseLocked(reason) {
-		return
-	}
-	_ = c.g.Close() // queued to the loop, which calls finish
-}
-
-// ResumeReading implements budget.Conn.
-func (c *conn) ResumeReading() {
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
-	if !c.Closing.Load() {
-		_ = c.g.Wake(nil) // fails only when the loop has ended
-	}
-}
+// ScheduleRead implements conns.Driver. Wake fails only when the loop has ended.
+func (c *conn) ScheduleRead() { _ = c.g.Wake(nil) }
 
 // finish is the end, on the loop; err is gnet's: nil when we closed, io.EOF when the peer did.
 func (c *conn) finish(err error) {
@@ -78,13 +60,13 @@ func (c *conn) finish(err error) {
 	if !ours && err != nil && !errors.Is(err, io.EOF) {
 		c.Reason = conns.Broken(err)
 	}
-	c.closed = true
-	for c.writing {
+	c.Closed = true
+	for c.Writing {
 		c.cond.Wait()
 	}
 	reason, pending := c.Reason, c.Out.Size()
 	if ours && !conns.IsBroken(reason) && !errors.Is(reason, reactor.ErrSlowReader) {
-		c.writeLast()
+		c.WriteLast()
 	}
 	c.Out.Release()
 	c.eng.drain.forget(c)

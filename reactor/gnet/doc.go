@@ -19,8 +19,8 @@
 //	system calls   one write or writev a turn
 //	locks          the connection's, twice, for some ten nanoseconds each; never held in a system call
 //
-// One goroutine at a time holds the pen of a connection (conn.writing). Who comes meanwhile leaves his bytes
-// in the queue; the holder takes them along after his system call. A lock around the call was the simpler
+// One goroutine at a time writes to a connection (conns.Socket). Others leave their bytes
+// in the queue, and the writer sends them after its system call. A lock around the call was the simpler
 // design: on a loopback socket a write takes about 10 µs, and an event loop would have waited for it behind
 // every business goroutine that answers on the same connection.
 //
@@ -30,7 +30,7 @@
 // # Why no write can hit a descriptor of somebody else
 //
 // gnet calls OnClose before it closes the descriptor. OnClose marks the connection closed, after which nobody
-// takes the pen, waits for him who has it (a non-blocking write), and takes the descriptor out of the
+// starts a write, waits for the current one (a non-blocking write), and takes the descriptor out of the
 // drainer's epoll, which knows connections by their number, not by their descriptor. A duplicate of the
 // descriptor would do no more, so there is none. Likewise nothing calls gnet for a closed connection: its
 // poller may be gone with the engine, and a wake-up would write 8 bytes into whatever has that descriptor

@@ -48,7 +48,7 @@ func (d *drainer) arm(c *conn) error {
 	if !c.watched {
 		op = unix.EPOLL_CTL_ADD
 	}
-	if err := unix.EpollCtl(d.epfd, op, c.fd, event(unix.EPOLLOUT|unix.EPOLLONESHOT, c.ID())); err != nil {
+	if err := unix.EpollCtl(d.epfd, op, c.FD, event(unix.EPOLLOUT|unix.EPOLLONESHOT, c.ID())); err != nil {
 		return fmt.Errorf("reactor: cannot watch a slow connection: %w", err)
 	}
 	c.watched = true
@@ -62,7 +62,7 @@ func (d *drainer) arm(c *conn) error {
 // forget is called with c.Mu before the descriptor is closed.
 func (d *drainer) forget(c *conn) {
 	if c.watched {
-		_ = unix.EpollCtl(d.epfd, unix.EPOLL_CTL_DEL, c.fd, nil)
+		_ = unix.EpollCtl(d.epfd, unix.EPOLL_CTL_DEL, c.FD, nil)
 		c.watched = false
 	}
 }

@@ -43,7 +43,7 @@ func newDrainer(t *conns.Table) (*drainer, error) {
 // arm has c.writable called once, when the socket takes bytes. c.Mu is held and c is not closed.
 func (d *drainer) arm(c *conn) error {
 	d.mu.Lock()
-	d.waiting[c.ID()] = c.fd
+	d.waiting[c.ID()] = c.FD
 	d.mu.Unlock()
 	d.start.Do(func() {
 		d.done = make(chan struct{})

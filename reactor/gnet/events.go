@@ -18,7 +18,7 @@ type events struct {
 // OnOpen is gnet's: the descriptor is in the loop's epoll now.
 func (ev *events) OnOpen(g gn.Conn) ([]byte, gn.Action) {
 	c := g.Context().(*conn)
-	c.g, c.fd, c.loop = g, g.Fd(), ev.eng.loopOf(g.EventLoop())
+	c.g, c.FD, c.loop = g, g.Fd(), ev.eng.loopOf(g.EventLoop())
 	c.enrolled = true
 	c.OpenAccount(ev.eng.opts.Budget, c)
 	ev.eng.table.Add(c)

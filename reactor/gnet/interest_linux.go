@@ -25,9 +25,9 @@ func (c *conn) setReadInterest(on bool) error {
 	if !v.CanInt() {
 		return nil
 	}
-	event := unix.EpollEvent{Fd: int32(c.fd)}
+	event := unix.EpollEvent{Fd: int32(c.FD)}
 	if on {
 		event.Events = unix.EPOLLIN | unix.EPOLLPRI
 	}
-	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(int(v.Int()), unix.EPOLL_CTL_MOD, c.fd, &event))
+	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(int(v.Int()), unix.EPOLL_CTL_MOD, c.FD, &event))
 }

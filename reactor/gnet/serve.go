@@ -39,8 +39,8 @@ func (c *conn) serve(p []byte) gn.Action {
 			if perr := c.eng.guard.Frames(c, frames, &lp.out); perr != nil {
 				err = perr
 			}
-			_ = c.send(&lp.out, true) // a closed connection is seen below
-			clear(frames)             // they would keep a released buffer alive
+			_ = c.SendResponses(&lp.out) // a closed connection is seen below
+			clear(frames)                // they would keep a released buffer alive
 		}
 		if err != nil {
 			return c.closeNow(err)
@@ -112,7 +112,7 @@ func (c *conn) handOver(head []byte) gn.Action {
 	if c.eng.opts.TLS == nil {
 		return c.closeNow(reactor.ErrTLSDisabled)
 	}
-	nc, err := duplicate(c.fd)
+	nc, err := duplicate(c.FD)
 	if err != nil {
 		return c.closeNow(fmt.Errorf("reactor: cannot hand a TLS connection over: %w", err))
 	}

@@ -11,11 +11,10 @@ import (
 )
 
 type conn struct {
-	conns.Conn
+	conns.Socket
 
 	eng     *Engine
 	lp      *loop
-	fd      int
 	posted  atomic.Bool // in the loop's mail
 	resumed atomic.Bool // the loop is to serve what was held back
 
@@ -35,38 +34,23 @@ type conn struct {
 	held       int // bytes received since the connection was paused
 
 	// guarded by Mu
-	writing bool // somebody has the pen: a goroutine in a system call, or the ring
-	inline  bool // the ring has the pen for an answer, until the loop sees its completion
-	closed  bool // nobody takes the pen any more
+	inline bool // the ring writes a response, until the loop sees its completion
 }
 
 func newConn(e *Engine, fd int, remote, local netip.AddrPort) *conn {
-	c := &conn{eng: e, fd: fd}
+	c := &conn{eng: e}
+	c.FD, c.Driver = fd, c
 	c.Init(e.table, &e.opts, remote, local)
 	c.in.Init(e.opts.MaxFrameBytes)
 	c.OpenAccount(e.opts.Budget, c)
 	return c
 }
 
-func (c *conn) Close(reason error) {
-	c.Mu.Lock()
-	c.closeLocked(reason)
-	c.Mu.Unlock()
-}
+// ScheduleClose implements conns.Driver. The loop calls finish.
+func (c *conn) ScheduleClose() { c.lp.post(c) }
 
-func (c *conn) closeLocked(reason error) {
-	if !c.BeginCloseLocked(reason) {
-		return
-	}
-	c.lp.post(c) // calls finish
-}
-
-// ResumeReading implements budget.Conn.
-func (c *conn) ResumeReading() {
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
-	if !c.Closing.Load() {
-		c.resumed.Store(true)
-		c.lp.post(c)
-	}
+// ScheduleRead implements conns.Driver.
+func (c *conn) ScheduleRead() {
+	c.resumed.Store(true)
+	c.lp.post(c)
 }

@@ -21,15 +21,15 @@
 //	mail      accepted connections, ends, and queues that others have left behind. Who posts wakes the loop by an
 //	          eventfd, but only while it waits.
 //
-// The methods of a Conn write directly in the caller, as in package gnet: one goroutine at a time holds the pen of a
-// connection, or a request in the ring does. Bytes that come meanwhile are queued; the holder takes them along.
+// The methods of a Conn write directly in the caller, as in package gnet: one goroutine at a time writes to a
+// connection, or a request in the ring does. Bytes that come meanwhile are queued; the writer sends them too.
 //
 // # Who keeps memory alive
 //
 // The kernel holds addresses, and the collector does not know. Rings, receive buffers, headers and vectors lie in
 // mappings of their own. What is sent is kept by the connection's queue or by the outbox in the send, and dropped by the
 // completion alone: a peer that vanishes, or a Close, cancels the request and then waits for it. A descriptor is closed
-// when no request names it and nobody has the pen, so no number is used again too early. Bounds of a loop: receiveBuffers,
+// when no request names it and nobody is writing, so no number is used again too early. Bounds of a loop: receiveBuffers,
 // and for each connection one send and one queue with the limits of package reactor.
 //
 // A paused connection has its receive cancelled, so the peer's socket fills up; what came before that is held.

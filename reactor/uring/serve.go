@@ -24,9 +24,9 @@ func (c *conn) receive() {
 	}
 	e := c.lp.ring.entry()
 	if c.opened {
-		e.PrepareRecvMultishot(c.fd, 0, 0, 0)
+		e.PrepareRecvMultishot(c.FD, 0, 0, 0)
 	} else {
-		e.PrepareRecv(c.fd, 0, 0, 0)
+		e.PrepareRecv(c.FD, 0, 0, 0)
 	}
 	e.Flags |= giouring.SqeBufferSelect
 	e.BufIG = bufferGroup
@@ -176,7 +176,7 @@ func (c *conn) handOver(head []byte) {
 		c.finish(reactor.ErrTLSDisabled)
 		return
 	}
-	f := os.NewFile(uintptr(c.fd), "tls")
+	f := os.NewFile(uintptr(c.FD), "tls")
 	nc, err := net.FileConn(f) // duplicates
 	if err != nil {
 		c.finish(fmt.Errorf("reactor: cannot hand a TLS connection over: %w", err))
@@ -200,31 +200,31 @@ func (c *conn) finish(reason error) {
 		c.Closing.Store(true)
 		c.Reason = reason
 	}
-	c.closed = true
+	c.Closed = true
 	c.Mu.Unlock()
 	if c.inflight > 0 { // sends of this turn go before it, and complete
 		e := c.lp.ring.entry()
-		e.PrepareCancelFd(c.fd, giouring.AsyncCancelAll)
+		e.PrepareCancelFd(c.FD, giouring.AsyncCancelAll)
 		e.UserData = tag(kindCancel, c.slot)
 		c.inflight++
 	}
 	c.tryEnd()
 }
 
-// tryEnd ends the connection if nothing of it is in the ring and nobody has the pen. Who has it posts c when he
-// puts it down.
+// tryEnd ends the connection if nothing of it is in the ring and nobody is writing. A writer posts c when it
+// returns.
 func (c *conn) tryEnd() {
 	if c.slot == 0 || c.inflight > 0 {
 		return
 	}
 	c.Mu.Lock()
-	if c.writing {
+	if c.Writing {
 		c.Mu.Unlock()
 		return
 	}
 	reason, pending := c.Reason, c.Out.Size()
 	if c.ours && !c.handedOver && !conns.IsBroken(reason) && !errors.Is(reason, reactor.ErrSlowReader) {
-		c.writeLast()
+		c.WriteLast()
 	}
 	c.Out.Release()
 	c.Mu.Unlock()
@@ -234,7 +234,7 @@ func (c *conn) tryEnd() {
 	c.lp.forget(c)
 	c.slot = 0
 	if !c.handedOver {
-		_ = unix.Close(c.fd)
+		_ = unix.Close(c.FD)
 		c.eng.journal.Closed(c, conns.End{Reason: reason, PendingBytes: pending, HeldBytes: held})
 		if c.opened {
 			c.eng.guard.Close(c, reason)

@@ -13,6 +13,7 @@ import (
 
 	"skylark/codec"
 	"skylark/reactor"
+	"skylark/reactor/internal/conns"
 )
 
 // watcher is a handler that tells of its connections.
@@ -44,10 +45,10 @@ func connect(t *testing.T) (*watcher, *conn, net.Conn) {
 	return w, (<-w.opened).(*conn), nc
 }
 
-// takePen does what a writer does before its system call.
-func takePen(c *conn) {
+// beginWrite does what a writer does before its system call.
+func beginWrite(c *conn) {
 	c.Mu.Lock()
-	c.writing = true
+	c.Writing = true
 	c.Mu.Unlock()
 }
 
@@ -59,10 +60,10 @@ func read(t *testing.T, nc net.Conn, n int) string {
 	return string(b)
 }
 
-// TestPenHolderWritesForOthers: who comes during a write does not wait, and the holder's own rest goes first.
-func TestPenHolderWritesForOthers(t *testing.T) {
+// TestWriterWritesForOthers: who comes during a write does not wait, and the holder's own rest goes first.
+func TestWriterWritesForOthers(t *testing.T) {
 	_, c, nc := connect(t)
-	takePen(c)
+	beginWrite(c)
 	require.NoError(t, c.Send([]byte("2nd ")))
 	var o reactor.Outbox
 	o.SetBuffer([]byte("3rd"))
@@ -70,44 +71,44 @@ func TestPenHolderWritesForOthers(t *testing.T) {
 	require.Equal(t, 7, c.PendingBytes())
 	c.Mu.Lock()
 	c.Out.PutBackBytes([]byte("1st "), 0) // what the socket did not take of the holder's
-	require.NoError(t, c.wroteUnlock(0, false, nil))
+	require.NoError(t, c.FinishWriteUnlock(0, false, nil))
 	require.Equal(t, "1st 2nd 3rd", read(t, nc, 11))
 	require.Zero(t, c.PendingBytes())
 }
 
-// TestPenHolderLeavesTheRestToTheDrainer: after some rounds somebody else goes on.
-func TestPenHolderLeavesTheRestToTheDrainer(t *testing.T) {
+// TestWriterLeavesTheRestToTheDrainer: after some rounds somebody else goes on.
+func TestWriterLeavesTheRestToTheDrainer(t *testing.T) {
 	_, c, nc := connect(t)
-	takePen(c)
-	const size = 2 * maxPenRounds * maxQueueWrite
+	beginWrite(c)
+	const size = 2 * conns.MaxWriteRounds * conns.MaxQueueWrite
 	block := strings.Repeat("0123456789abcdef", 4096)
 	for range size / len(block) {
 		require.NoError(t, c.Send([]byte(block)))
 	}
 	require.Equal(t, size, c.PendingBytes())
 	c.Mu.Lock()
-	require.NoError(t, c.wroteUnlock(0, false, nil))
+	require.NoError(t, c.FinishWriteUnlock(0, false, nil))
 	for range size / len(block) {
 		require.Equal(t, block, read(t, nc, len(block)))
 	}
 	require.Eventually(t, func() bool { return c.PendingBytes() == 0 }, 10*time.Second, time.Millisecond)
 }
 
-// TestCloseWaitsForThePen: gnet closes the descriptor when OnClose returns, so a write that is under way goes
+// TestCloseWaitsForTheWriter: gnet closes the descriptor when OnClose returns, so a write that is under way goes
 // first.
-func TestCloseWaitsForThePen(t *testing.T) {
+func TestCloseWaitsForTheWriter(t *testing.T) {
 	w, c, nc := connect(t)
-	takePen(c)
+	beginWrite(c)
 	require.NoError(t, nc.Close())
 	require.Eventually(t, func() bool {
 		c.Mu.Lock()
 		defer c.Mu.Unlock()
-		return c.closed
+		return c.Closed
 	}, 10*time.Second, time.Millisecond)
 	require.Empty(t, w.closed)
-	require.ErrorIs(t, c.Send([]byte("x")), reactor.ErrClosed, "nobody takes the pen any more")
+	require.ErrorIs(t, c.Send([]byte("x")), reactor.ErrClosed, "no write starts any more")
 	c.Mu.Lock()
-	require.ErrorIs(t, c.wroteUnlock(0, false, nil), reactor.ErrClosed)
+	require.ErrorIs(t, c.FinishWriteUnlock(0, false, nil), reactor.ErrClosed)
 	require.NoError(t, <-w.closed)
 }
 
