@@ -77,7 +77,7 @@ func TestCompareTellsDamageFromDivergence(t *testing.T) {
 	require.ErrorIs(t, compare(&uncutLog{FollowLog: s, unreadable: unreadable}, own, 100), vfs.ErrFault)
 	ours, theirs := net.Pipe()
 	defer theirs.Close()
-	p := pen{conn: ours}
+	p := frameWriter{conn: ours}
 	p.body(zerocopy.Segment{Bytes: unreadable})
 	require.ErrorIs(t, p.write(), vfs.ErrFault)
 }

@@ -12,23 +12,22 @@ import (
 )
 
 // HAConnection is one slave's connection on the master (Java DefaultHAConnection): a goroutine reads its reports, another
-// one pushes the log, see masterShell.
+// one pushes the log, see replicaConn.
 type HAConnection struct {
-	masterShell
+	replicaConn
 	s *HAService
 
 	ack atomic.Int64 // up to where the slave has the log; -1 before its first report
 
 	mu     sync.Mutex
 	link   masterLink
-	flow   flowBudget
 	closed bool
 }
 
 func newHAConnection(s *HAService, conn net.Conn) *HAConnection {
 	c := &HAConnection{s: s, link: newMasterLink(clock.Steady(s.o.Clock))}
 	c.ack.Store(-1)
-	c.setUp(conn, s.o.Live, c)
+	c.setUp(conn, s.o.Log, s.o.Clock, s.o.Live, c)
 	return c
 }
 
@@ -93,61 +92,33 @@ func (c *HAConnection) more() bool {
 	return c.link.started && c.link.next < c.s.o.Log.MaxPhyOffset()
 }
 
-// turn sends what is due: a heartbeat, or frames of batchBytes together.
-func (c *HAConnection) turn() (sent bool, wait time.Duration, err error) {
-	live, log := c.s.o.Live(), c.s.o.Log
-	now := clock.Steady(c.s.o.Clock)
-	heartbeat := live.HeartbeatInterval.Milliseconds()
+func (c *HAConnection) due(nowMillis, heartbeatMillis int64, logEnd store.PhyOffset) (SwitchSend, int64, bool) {
 	c.mu.Lock()
-	what, ok := c.link.due(now, heartbeat, log.MaxPhyOffset())
-	budget := live.budgetNow(&c.flow, now)
-	idleFor := heartbeat
+	defer c.mu.Unlock()
+	what, ok := c.link.due(nowMillis, heartbeatMillis, logEnd)
+	idle := heartbeatMillis
 	if c.link.started {
-		idleFor = c.link.wroteAt + heartbeat - now
+		idle += c.link.wroteAt - nowMillis
 	}
-	c.mu.Unlock()
-	switch {
-	case !ok:
-		return false, time.Duration(max(idleFor, 1)) * time.Millisecond, nil
-	case what.heartbeat:
-		c.out.head(header{phyOffset: what.from})
-	case budget <= 0:
-		return true, nextSecond(now), nil
-	}
-	defer c.out.reset()
-	n := 0
-	if !what.heartbeat {
-		n = c.gather(what.from, int(budget), live.frameBytes(int64(log.MaxPhyOffset()-what.from)))
-		if n == 0 {
-			if what.from < log.MinPhyOffset() {
-				return false, 0, errLeftBehind
-			}
-			return true, holeWait, nil // the file is deleted this moment, or lost
-		}
-	}
-	c.mu.Lock()
-	c.link.sent(n, now) // before it is written: the answer may be faster than we are
-	c.flow.count(now, n)
-	c.mu.Unlock()
-	if err := c.out.write(); err != nil {
-		return false, 0, err
-	}
-	if n < int(budget) && live.Rule == NoCopies && !what.heartbeat { // that was all, and nobody waits for the copies
-		return true, gatherTime, nil
-	}
-	return true, 0, nil
+	return SwitchSend{Heartbeat: what.heartbeat, From: what.from}, max(idle, 1), ok
 }
 
-// gather takes frames from an offset on.
-func (c *HAConnection) gather(from store.PhyOffset, budget, frame int) (n int) {
-	for n < budget && c.out.room() {
-		seg, ok := c.s.o.Log.ReadLog(from+store.PhyOffset(n), min(frame, budget-n))
-		if !ok {
-			break
-		}
-		c.out.head(header{phyOffset: from + store.PhyOffset(n), size: len(seg.Bytes)})
-		c.out.body(seg)
-		n += len(seg.Bytes)
-	}
-	return n
+func (c *HAConnection) control(s SwitchSend, nowMillis int64, _ store.PhyOffset) {
+	c.sent(c.frame(s.From, 0), nowMillis)
+}
+
+func (c *HAConnection) frame(from store.PhyOffset, size int) int {
+	c.out.head(header{phyOffset: from, size: size})
+	return size
+}
+
+func (c *HAConnection) sent(n int, nowMillis int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.link.sent(n, nowMillis)
+}
+
+// linger is true when the slave has caught up and no producer waits for it.
+func (c *HAConnection) linger(live *Live, n, _, budget int) bool {
+	return n < budget && live.Rule == NoCopies
 }

@@ -46,7 +46,7 @@
 //	SwitchFollower         follower with automatic switching         switchClient
 //	SyncSet, Epochs        who counts; who wrote what                AutoSwitchHAService: both roles, and Replicas
 //
-// Both protocols share what goes with a socket: masterShell (a reader, a sender), slaveShell (dial, read, report, again) and
+// Both protocols share what goes with a socket: replicaConn (a reader, a sender), slaveShell (dial, read, report, again) and
 // connections (who is there).
 //
 // # What differs from Java

@@ -12,19 +12,19 @@ import (
 
 // switchConnection is one slave's connection on a master whose role a controller decided (Java AutoSwitchHAConnection).
 type switchConnection struct {
-	masterShell
-	s *AutoSwitchHAService
+	replicaConn
+	s       *AutoSwitchHAService
+	confirm store.PhyOffset // of the current turn; used by push only
 
 	mu         sync.Mutex
 	link       *SwitchLink
-	flow       flowBudget
 	introduced bool
 	closed     bool
 }
 
 func newSwitchConnection(s *AutoSwitchHAService, conn net.Conn) *switchConnection {
 	c := &switchConnection{s: s, link: NewSwitchLink(s.o.Epochs, clock.Steady(s.o.Clock))}
-	c.setUp(conn, s.o.Live, c)
+	c.setUp(conn, s.o.Log, s.o.Clock, s.o.Live, c)
 	return c
 }
 
@@ -101,69 +101,39 @@ func (c *switchConnection) more() bool {
 	return c.link.Started() && c.link.Next() < c.s.o.Log.MaxPhyOffset()
 }
 
-// turn sends what is due: the handshake, a heartbeat, or frames of batchBytes together.
-func (c *switchConnection) turn() (sent bool, wait time.Duration, err error) {
-	live, log := c.s.o.Live(), c.s.o.Log
-	now, end, confirm := clock.Steady(c.s.o.Clock), log.MaxPhyOffset(), c.s.ConfirmOffset()
-	heartbeat := live.HeartbeatInterval.Milliseconds()
+func (c *switchConnection) due(nowMillis, heartbeatMillis int64, logEnd store.PhyOffset) (SwitchSend, int64, bool) {
+	c.confirm = c.s.ConfirmOffset()
 	c.mu.Lock()
-	what, ok := c.link.Due(now, heartbeat, end, confirm)
-	budget := live.budgetNow(&c.flow, now)
-	idle := c.link.IdleMillis(now, heartbeat)
-	c.mu.Unlock()
-	defer c.out.reset()
-	n, frame := 0, live.frameBytes(int64(end-what.From))
-	switch {
-	case !ok:
-		return false, time.Duration(idle) * time.Millisecond, nil
-	case what.Handshake:
-		return c.handshake(now, end)
-	case what.Heartbeat:
-		c.out.wrote(c.link.AppendHead(c.out.space(), what.From, 0, confirm))
-	case budget <= 0:
-		return true, nextSecond(now), nil
-	default:
-		if n = c.gather(what.From, int(budget), frame, confirm); n == 0 {
-			if what.From < log.MinPhyOffset() {
-				return false, 0, errLeftBehind
-			}
-			return true, holeWait, nil // the file is deleted this moment, or lost
-		}
-	}
-	c.mu.Lock()
-	c.link.Sent(n, confirm, now) // before it is written: the answer may be faster than we are
-	c.flow.count(now, n)
-	c.mu.Unlock()
-	if err := c.out.write(); err != nil {
-		return false, 0, err
-	}
-	if n < frame && !c.s.waits(live) && !what.Heartbeat { // nobody waits for the copies
-		return true, gatherTime, nil
-	}
-	return true, 0, nil
+	defer c.mu.Unlock()
+	what, ok := c.link.Due(nowMillis, heartbeatMillis, logEnd, c.confirm)
+	return what, c.link.IdleMillis(nowMillis, heartbeatMillis), ok
 }
 
-// handshake tells the slave the epochs.
-func (c *switchConnection) handshake(nowMillis int64, end store.PhyOffset) (sent bool, wait time.Duration, err error) {
+func (c *switchConnection) control(s SwitchSend, nowMillis int64, logEnd store.PhyOffset) {
 	c.mu.Lock()
-	frame := c.link.Handshake(nowMillis, end)
-	c.mu.Unlock()
-	c.out.wrote(frame)
-	return true, 0, c.out.write()
+	defer c.mu.Unlock()
+	if s.Handshake {
+		c.out.wrote(c.link.Handshake(nowMillis, logEnd))
+		return
+	}
+	c.out.wrote(c.link.AppendHead(c.out.space(), s.From, 0, c.confirm))
+	c.link.Sent(0, c.confirm, nowMillis)
 }
 
-// gather takes frames from an offset on. The link's epochs may be asked without its lock.
-func (c *switchConnection) gather(from store.PhyOffset, budget, frame int, confirm store.PhyOffset) (n int) {
-	for n < budget && c.out.room() {
-		at := from + store.PhyOffset(n)
-		seg, ok := c.s.o.Log.ReadLog(at, min(frame, budget-n))
-		if !ok {
-			break
-		}
-		seg.Bytes = seg.Bytes[:c.link.Limit(at, len(seg.Bytes))] // an epoch that begins from here on begins behind them
-		c.out.wrote(c.link.AppendHead(c.out.space(), at, len(seg.Bytes), confirm))
-		c.out.body(seg)
-		n += len(seg.Bytes)
-	}
-	return n
+// frame ends a frame where the next epoch begins. The link's epochs may be read without its lock.
+func (c *switchConnection) frame(from store.PhyOffset, size int) int {
+	size = c.link.Limit(from, size)
+	c.out.wrote(c.link.AppendHead(c.out.space(), from, size, c.confirm))
+	return size
+}
+
+func (c *switchConnection) sent(n int, nowMillis int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.link.Sent(n, c.confirm, nowMillis)
+}
+
+// linger is true when the turn did not fill a frame and no producer waits for the slave.
+func (c *switchConnection) linger(live *Live, n, frame, _ int) bool {
+	return n < frame && !c.s.waits(live)
 }

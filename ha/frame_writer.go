@@ -13,8 +13,8 @@ import (
 // maxFrames are the frames of one turn.
 const maxFrames = 48
 
-// pen writes frames to a socket: heads from a small array, bodies from where they lie.
-type pen struct {
+// frameWriter writes frames to a socket: heads from a small array, bodies from where they lie.
+type frameWriter struct {
 	conn  net.Conn
 	raw   syscall.RawConn // nil until the first write, and for connections without a descriptor
 	heads [maxFrames * switchHeaderBytes]byte
@@ -29,24 +29,24 @@ type part struct {
 	owner zerocopy.Owner
 }
 
-func (p *pen) room() bool { return p.used+switchHeaderBytes <= len(p.heads) }
+func (p *frameWriter) room() bool { return p.used+switchHeaderBytes <= len(p.heads) }
 
-func (p *pen) head(h header) { p.wrote(appendHeader(p.space(), h)) }
+func (p *frameWriter) head(h header) { p.wrote(appendHeader(p.space(), h)) }
 
 // space is where the next head goes, and wrote takes it from there.
-func (p *pen) space() []byte { return p.heads[p.used:p.used] }
+func (p *frameWriter) space() []byte { return p.heads[p.used:p.used] }
 
-func (p *pen) wrote(head []byte) {
+func (p *frameWriter) wrote(head []byte) {
 	p.used += len(head)
 	p.parts = append(p.parts, part{bytes: head})
 }
 
-func (p *pen) body(seg zerocopy.Segment) {
+func (p *frameWriter) body(seg zerocopy.Segment) {
 	p.parts = append(p.parts, part{bytes: seg.Bytes, owner: seg.Owner})
 }
 
 // reset gives the references back.
-func (p *pen) reset() {
+func (p *frameWriter) reset() {
 	for i := range p.parts {
 		if o := p.parts[i].owner; o != nil {
 			o.Release()
@@ -58,7 +58,7 @@ func (p *pen) reset() {
 }
 
 // write sends all parts; it waits while the socket is full.
-func (p *pen) write() error {
+func (p *frameWriter) write() error {
 	if p.raw == nil {
 		sc, ok := p.conn.(syscall.Conn)
 		if !ok {
@@ -99,7 +99,7 @@ func (p *pen) write() error {
 }
 
 // fill makes the batch of what lies behind the first skip bytes; more: it does not hold all of it.
-func (p *pen) fill(skip int) (more bool) {
+func (p *frameWriter) fill(skip int) (more bool) {
 	p.batch.Reset()
 	for i := range p.parts {
 		b := p.parts[i].bytes
@@ -116,7 +116,7 @@ func (p *pen) fill(skip int) (more bool) {
 }
 
 // copyOut is write for connections in memory.
-func (p *pen) copyOut() (err error) {
+func (p *frameWriter) copyOut() (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	for i := range p.parts {
 		// A fault on the mapping must happen in this copy: Write may hold locks, or copy in another goroutine.
