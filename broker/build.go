@@ -25,7 +25,6 @@ import (
 	"skylark/broker/reply"
 	"skylark/client"
 	"skylark/codec"
-	"skylark/config/update"
 	"skylark/internal/goruntime"
 	"skylark/internal/latency"
 	"skylark/reactor/rpc"
@@ -193,7 +192,7 @@ func (b *Broker) buildRemoting(h hooks) {
 		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,
 		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Txn: b.txn, Produce: b.produce,
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
-		Settings: &update.Settings{Set: b.o.Config}, PageCacheBusy: h.pageCacheBusy,
+		Settings: b.remoteSettings(), PageCacheBusy: h.pageCacheBusy,
 		OutOfBuffers: b.store.TransientStorePoolDeficient, Interceptors: h.interceptors,
 	})
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrDLedger refuses what DLedger wrote or would write: its CommitLog wraps every record in an entry of its own, so that
-// neither the files nor the offsets in them are those of a plain store (spec ha.md §7). docs/ha.md tells how to move.
+// neither the files nor the offsets in them are those of a plain store. docs/ha.md tells how to move.
 var ErrDLedger = errors.New("broker: DLedger is not supported")
 
 // howToMove ends every refusal.

@@ -78,8 +78,14 @@ func (b *Broker) storeOptions() store.Options {
 			signalFailure()
 		},
 	}
-	if c.EnableConsumeQueueExt && b.o.Config.Broker().EnableCalcFilterBitMap {
-		o.CalcFilterBitMap = b.filters.BitMaps()
+	if c.EnableConsumeQueueExt {
+		calc := b.filters.BitMaps()
+		o.CalcFilterBitMap = func(dst, topic, properties []byte) []byte {
+			if !b.o.Config.Snapshot().Broker.EnableCalcFilterBitMap {
+				return dst
+			}
+			return calc(dst, topic, properties)
+		}
 	}
 	o.QueueType = b.queueType
 	o.MaxLmqConsumeQueueNum = func() int { return b.o.Config.Store().MaxLmqConsumeQueueNum }

@@ -47,14 +47,10 @@ func (b *Broker) loadTables(fs vfs.FS, configDir string, levels schedule.Levels,
 	bc, sc := b.o.Config.Broker(), b.o.Config.Store()
 	b.stats = stats.New(stats.Options{Clock: b.o.Clock, Cluster: bc.BrokerClusterName,
 		Detail: bc.EnableDetailStat, MergeLmq: func() bool { return sc.EnableLmq && !b.o.Config.Broker().EnableLmqStats }})
-	b.topics = topic.New(topic.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
-		ClusterName: bc.BrokerClusterName, BrokerName: bc.BrokerName, AutoCreateTopicEnable: bc.AutoCreateTopicEnable,
-		DefaultTopicQueueNums: bc.DefaultTopicQueueNums, ClusterTopicEnable: bc.ClusterTopicEnable,
-		BrokerTopicEnable: bc.BrokerTopicEnable, TraceTopicEnable: bc.TraceTopicEnable,
-		MsgTraceTopicName: bc.MsgTraceTopicName, TimerWheelEnable: sc.TimerWheelEnable,
-		ReviveQueueNum: bc.ReviveQueueNum, ValidateSystemTopic: bc.ValidateSystemTopicWhenUpdateTopic,
-		MixedMessageType: bc.EnableMixedMessageType, ScheduleQueues: levels.Max(), Stats: b.stats,
-		EnableLmq: sc.EnableLmq})
+	b.topics = topic.New(withTopicSettings(bc, topic.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
+		ClusterName: bc.BrokerClusterName, BrokerName: bc.BrokerName, TraceTopicEnable: bc.TraceTopicEnable,
+		MsgTraceTopicName: bc.MsgTraceTopicName, TimerWheelEnable: sc.TimerWheelEnable, ReviveQueueNum: bc.ReviveQueueNum,
+		ScheduleQueues: levels.Max(), Stats: b.stats, EnableLmq: sc.EnableLmq}))
 	b.statics = statictopic.New(statictopic.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
 		BrokerName: bc.BrokerName})
 	b.groups = group.New(group.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
@@ -94,7 +90,7 @@ func (b *Broker) lastStoreTime() int64 {
 // offsetVersionStep returns how many commits make a new version of the consumer offsets. On a slave each does, so that a
 // returning master sees that consumers worked there.
 func offsetVersionStep(c *config.Snapshot) int64 {
-	if c.Store.BrokerRole == config.Slave {
+	if c.Store.BrokerRole == config.Slave && !c.Broker.EnableControllerMode {
 		return 1
 	}
 	return c.Broker.ConsumerOffsetUpdateVersionStep

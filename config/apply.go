@@ -77,10 +77,19 @@ func (s *Set) Apply(changes map[string]string, blackList []string) (Changes, err
 		s.check(next, rep)
 		s.checkSupport(next, rep)
 	}
+	running := s.running.Load().clone()
+	if len(rep.bad) == 0 {
+		for _, key := range keys {
+			if obj, f := next.field(key); f.live {
+				running.set(f.key, f.get(obj))
+			}
+		}
+		s.check(running, rep) // the live values must also fit those that stay until a restart
+	}
 	if len(rep.bad) > 0 {
 		return nil, rep.bad
 	}
-	return s.takeOver(keys, next), nil
+	return s.takeOver(keys, running, next), nil
 }
 
 func (s *Set) forbidden(keys, blackList []string) error {
@@ -91,7 +100,8 @@ func (s *Set) forbidden(keys, blackList []string) error {
 		for _, obj := range s.next {
 			if f, ok := schemaOf(obj).find(key); ok {
 				name = f.key
-				fixed = fixed || f.fixed
+				_, ofAuth := obj.(*AuthConfig)
+				fixed = fixed || f.fixed || f.secret || ofAuth
 			}
 		}
 		if fixed || slices.Contains(blackList, key) || slices.Contains(blackList, name) {
@@ -104,9 +114,8 @@ func (s *Set) forbidden(keys, blackList []string) error {
 	return nil
 }
 
-// takeOver publishes the live ones of keys and remembers the others.
-func (s *Set) takeOver(keys []string, next snapshot) Changes {
-	running := s.running.Load().clone()
+// takeOver publishes running, keeps next for the restart, and lists what changed.
+func (s *Set) takeOver(keys []string, running, next snapshot) Changes {
 	noEffect := map[string]string{}
 	for _, is := range s.idle(next) {
 		noEffect[is.key] = is.why
@@ -117,9 +126,6 @@ func (s *Set) takeOver(keys []string, next snapshot) Changes {
 		old, _ := s.next.field(key)
 		if f.get(obj) == f.get(old) {
 			continue
-		}
-		if f.live {
-			running.set(f.key, f.get(obj))
 		}
 		s.changed[f.key] = f.get(obj)
 		done = append(done, Change{Key: f.key, Old: f.shown(old), New: f.shown(obj), Live: f.live, NoEffect: noEffect[f.key]})

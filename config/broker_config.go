@@ -52,7 +52,7 @@ type BrokerConfig struct {
 	// AutoCreateSubscriptionGroup: make a consumer group when an unknown one asks.
 	AutoCreateSubscriptionGroup bool `prop:"autoCreateSubscriptionGroup" def:"true" is:"live"`
 	// MessageStorePlugIn: comma list of Java store plug-in classes.
-	MessageStorePlugIn string `prop:"messageStorePlugIn"`
+	MessageStorePlugIn string `prop:"messageStorePlugIn" is:"fixed"`
 	// MsgTraceTopicName: topic that message traces go to.
 	MsgTraceTopicName string `prop:"msgTraceTopicName" def:"RMQ_SYS_TRACE_TOPIC"`
 	// TraceTopicEnable: make the trace topic at start.
@@ -155,7 +155,7 @@ type BrokerConfig struct {
 	// (zero copy). Java's default is true.
 	TransferMsgByHeap bool `prop:"transferMsgByHeap" def:"false" is:"live"`
 	// RegionId: region written into trace properties.
-	RegionId string `prop:"regionId" def:"DefaultRegion"`
+	RegionId string `prop:"regionId" def:"DefaultRegion" is:"live"`
 	// RegisterBrokerTimeoutMills: milliseconds a registration with a name server may take; 4.9: 6000.
 	RegisterBrokerTimeoutMills int `prop:"registerBrokerTimeoutMills" def:"24000" is:"1.. live"`
 	// SendHeartbeatTimeoutMillis: milliseconds a broker heartbeat may take.
@@ -193,7 +193,7 @@ type BrokerConfig struct {
 	// Filters.
 
 	// EnableCalcFilterBitMap: compute SQL92 filter bits on dispatch; needs enableConsumeQueueExt.
-	EnableCalcFilterBitMap bool `prop:"enableCalcFilterBitMap"`
+	EnableCalcFilterBitMap bool `prop:"enableCalcFilterBitMap" is:"live"`
 	// RejectPullConsumerEnable: refuse clients of the pull consumer kind.
 	RejectPullConsumerEnable bool `prop:"rejectPullConsumerEnable" is:"live"`
 	// ExpectConsumerNumUseFilter: consumers the filter bits are sized for.
@@ -201,7 +201,7 @@ type BrokerConfig struct {
 	// MaxErrorRateOfBloomFilter: percent of false positives the filter bits may have.
 	MaxErrorRateOfBloomFilter int `prop:"maxErrorRateOfBloomFilter" def:"20" is:"1..100"`
 	// FilterDataCleanTimeSpan: milliseconds filters of gone consumers are kept.
-	FilterDataCleanTimeSpan int64 `prop:"filterDataCleanTimeSpan" def:"86400000" is:"1.."`
+	FilterDataCleanTimeSpan int64 `prop:"filterDataCleanTimeSpan" def:"86400000" is:"1.. live"`
 	// FilterSupportRetry: apply filters to retry topics too.
 	FilterSupportRetry bool `prop:"filterSupportRetry" is:"live"`
 	// EnablePropertyFilter: allow SQL92 subscriptions.
@@ -221,7 +221,7 @@ type BrokerConfig struct {
 	BrokerHeartbeatInterval int `prop:"brokerHeartbeatInterval" def:"1000" is:"1.."`
 	// BrokerNotActiveTimeoutMillis: milliseconds without heartbeat until name server or controller drops the
 	// broker.
-	BrokerNotActiveTimeoutMillis int64 `prop:"brokerNotActiveTimeoutMillis" def:"10000" is:"1.."`
+	BrokerNotActiveTimeoutMillis int64 `prop:"brokerNotActiveTimeoutMillis" def:"10000" is:"1.. live"`
 	// EnableNetWorkFlowControl: Java's netty back-pressure switch.
 	EnableNetWorkFlowControl bool `prop:"enableNetWorkFlowControl"`
 	// EnableBroadcastOffsetStore: keep offsets of broadcast consumers on the broker (proxy clients).
@@ -234,11 +234,11 @@ type BrokerConfig struct {
 	// POP.
 
 	// PopPollingSize: POP requests held per topic, group and queue.
-	PopPollingSize int `prop:"popPollingSize" def:"1024" is:"1.."`
+	PopPollingSize int `prop:"popPollingSize" def:"1024" is:"1.. live"`
 	// PopPollingMapSize: topic-group-queue combinations with held POP requests.
 	PopPollingMapSize int `prop:"popPollingMapSize" def:"100000" is:"1.."`
 	// MaxPopPollingSize: POP requests held in all.
-	MaxPopPollingSize int64 `prop:"maxPopPollingSize" def:"100000" is:"1.."`
+	MaxPopPollingSize int64 `prop:"maxPopPollingSize" def:"100000" is:"1.. live"`
 	// ReviveQueueNum: queues of the revive topic; fixed once the topic exists.
 	ReviveQueueNum int `prop:"reviveQueueNum" def:"8" is:"1.."`
 	// ReviveInterval: milliseconds between runs of the revive service.
@@ -254,15 +254,15 @@ type BrokerConfig struct {
 	// EnablePopLog: log every POP step.
 	EnablePopLog bool `prop:"enablePopLog" is:"live"`
 	// EnablePopBufferMerge: match checkpoints with acks in memory before they are stored.
-	EnablePopBufferMerge bool `prop:"enablePopBufferMerge"`
+	EnablePopBufferMerge bool `prop:"enablePopBufferMerge" is:"live"`
 	// PopCkStayBufferTime: milliseconds a checkpoint stays in memory.
 	PopCkStayBufferTime int `prop:"popCkStayBufferTime" def:"10000" is:"1.. live"`
 	// PopCkStayBufferTimeOut: milliseconds before its revive time at which a checkpoint is stored.
 	PopCkStayBufferTimeOut int `prop:"popCkStayBufferTimeOut" def:"3000" is:"1.. live"`
 	// PopCkMaxBufferSize: checkpoints held in memory.
-	PopCkMaxBufferSize int `prop:"popCkMaxBufferSize" def:"200000" is:"1.."`
+	PopCkMaxBufferSize int `prop:"popCkMaxBufferSize" def:"200000" is:"1.. live"`
 	// PopCkOffsetMaxQueueSize: checkpoints per queue waiting for their offset commit.
-	PopCkOffsetMaxQueueSize int `prop:"popCkOffsetMaxQueueSize" def:"20000" is:"1.."`
+	PopCkOffsetMaxQueueSize int `prop:"popCkOffsetMaxQueueSize" def:"20000" is:"1.. live"`
 	// EnablePopBatchAck: store acks of one checkpoint together.
 	EnablePopBatchAck bool `prop:"enablePopBatchAck" is:"live"`
 	// PopLongPollingForceNotifyInterval: messages after which a held POP with a filter is woken whatever the
@@ -321,17 +321,17 @@ type BrokerConfig struct {
 	// TransactionCheckInterval: milliseconds between check rounds; 4.9: 60000.
 	TransactionCheckInterval int64 `prop:"transactionCheckInterval" def:"30000" is:"1.. live"`
 	// TransactionMetricFlushInterval: milliseconds between writes of transactionMetrics.
-	TransactionMetricFlushInterval int64 `prop:"transactionMetricFlushInterval" def:"3000" is:"1.."`
+	TransactionMetricFlushInterval int64 `prop:"transactionMetricFlushInterval" def:"3000" is:"1.. live"`
 	// TransactionOpMsgMaxSize: bytes of one op message.
-	TransactionOpMsgMaxSize int `prop:"transactionOpMsgMaxSize" def:"4096" is:"1.."`
+	TransactionOpMsgMaxSize int `prop:"transactionOpMsgMaxSize" def:"4096" is:"1.. live"`
 	// TransactionOpBatchInterval: milliseconds op entries are gathered.
-	TransactionOpBatchInterval int `prop:"transactionOpBatchInterval" def:"3000" is:"1.."`
+	TransactionOpBatchInterval int `prop:"transactionOpBatchInterval" def:"3000" is:"1.. live"`
 	// AclEnable: ACL 1.x by plain_acl.yml; 5.3 ignores it.
-	AclEnable bool `prop:"aclEnable"`
+	AclEnable bool `prop:"aclEnable" is:"fixed"`
 	// StoreReplyMessageEnable: store reply messages.
 	StoreReplyMessageEnable bool `prop:"storeReplyMessageEnable" def:"true" is:"live"`
 	// EnableDetailStat: keep statistics by topic, queue and group.
-	EnableDetailStat bool `prop:"enableDetailStat" def:"true" is:"live"`
+	EnableDetailStat bool `prop:"enableDetailStat" def:"true"`
 	// AutoDeleteUnusedStats: drop statistics of deleted topics and groups; 4.9: false.
 	AutoDeleteUnusedStats bool `prop:"autoDeleteUnusedStats" def:"true" is:"live"`
 	// IsolateLogEnable: log into a directory per broker name and id.
@@ -344,7 +344,7 @@ type BrokerConfig struct {
 	// EnableSlaveActingMaster: let the slave with the smallest id take over when the master is gone.
 	EnableSlaveActingMaster bool `prop:"enableSlaveActingMaster"`
 	// EnableRemoteEscape: let an acting master send to other broker sets.
-	EnableRemoteEscape bool `prop:"enableRemoteEscape"`
+	EnableRemoteEscape bool `prop:"enableRemoteEscape" is:"live"`
 	// SkipPreOnline: go online without waiting for the other replicas.
 	SkipPreOnline bool `prop:"skipPreOnline"`
 	// AsyncSendEnable: serve sends without holding a worker until flush and replication are done.
@@ -352,7 +352,7 @@ type BrokerConfig struct {
 	// UseServerSideResetOffset: reset consumer offsets on the broker.
 	UseServerSideResetOffset bool `prop:"useServerSideResetOffset" def:"true" is:"live"`
 	// ConsumerOffsetUpdateVersionStep: offset commits per new data version.
-	ConsumerOffsetUpdateVersionStep int64 `prop:"consumerOffsetUpdateVersionStep" def:"500" is:"1.."`
+	ConsumerOffsetUpdateVersionStep int64 `prop:"consumerOffsetUpdateVersionStep" def:"500" is:"1.. live"`
 	// DelayOffsetUpdateVersionStep: delay offset updates per new data version.
 	DelayOffsetUpdateVersionStep int64 `prop:"delayOffsetUpdateVersionStep" def:"200" is:"1.."`
 	// LockInStrictMode: queue locks need all replicas of a quorum, not one.
@@ -362,9 +362,9 @@ type BrokerConfig struct {
 	// EnableControllerMode: let a controller choose the master.
 	EnableControllerMode bool `prop:"enableControllerMode"`
 	// ControllerAddr: controllers as "host:port;host:port".
-	ControllerAddr string `prop:"controllerAddr"`
+	ControllerAddr string `prop:"controllerAddr" is:"live"`
 	// FetchControllerAddrByDnsLookup: resolve controllerAddr by DNS again and again.
-	FetchControllerAddrByDnsLookup bool `prop:"fetchControllerAddrByDnsLookup"`
+	FetchControllerAddrByDnsLookup bool `prop:"fetchControllerAddrByDnsLookup" is:"live"`
 	// SyncBrokerMetadataPeriod: milliseconds between look-ups of the own role.
 	SyncBrokerMetadataPeriod int64 `prop:"syncBrokerMetadataPeriod" def:"5000" is:"1.."`
 	// CheckSyncStateSetPeriod: milliseconds between checks of the SyncStateSet.
@@ -373,11 +373,11 @@ type BrokerConfig struct {
 	SyncControllerMetadataPeriod int64 `prop:"syncControllerMetadataPeriod" def:"10000" is:"1.."`
 	// ControllerHeartBeatTimeoutMills: milliseconds without heartbeat until the controller drops this
 	// broker. Java: 10000.
-	ControllerHeartBeatTimeoutMills int64 `prop:"controllerHeartBeatTimeoutMills" def:"2500" is:"1.."`
+	ControllerHeartBeatTimeoutMills int64 `prop:"controllerHeartBeatTimeoutMills" def:"2500" is:"1.. live"`
 	// ValidateSystemTopicWhenUpdateTopic: refuse UPDATE_AND_CREATE_TOPIC for system topics.
 	ValidateSystemTopicWhenUpdateTopic bool `prop:"validateSystemTopicWhenUpdateTopic" def:"true" is:"live"`
 	// BrokerElectionPriority: the smallest value is elected first.
-	BrokerElectionPriority int `prop:"brokerElectionPriority" def:"2147483647"`
+	BrokerElectionPriority int `prop:"brokerElectionPriority" def:"2147483647" is:"live"`
 	// UseStaticSubscription: take subscriptions from the group's configuration, not from heartbeats.
 	UseStaticSubscription bool `prop:"useStaticSubscription" is:"live"`
 
@@ -409,7 +409,7 @@ type BrokerConfig struct {
 	// Clients, cold reads, registration.
 
 	// ChannelExpiredTimeout: milliseconds without heartbeat until a client is dropped.
-	ChannelExpiredTimeout int64 `prop:"channelExpiredTimeout" def:"120000" is:"1.. live"`
+	ChannelExpiredTimeout int64 `prop:"channelExpiredTimeout" def:"120000" is:"1.."`
 	// SubscriptionExpiredTimeout: milliseconds until the subscription of a gone consumer is dropped.
 	SubscriptionExpiredTimeout int64 `prop:"subscriptionExpiredTimeout" def:"600000" is:"1.. live"`
 	// EstimateAccumulation: estimate the lag of tag subscriptions instead of counting.
@@ -466,7 +466,7 @@ type BrokerConfig struct {
 	// EnableRegisterProducer: keep a table of producers.
 	EnableRegisterProducer bool `prop:"enableRegisterProducer" def:"true" is:"live"`
 	// EnableCreateSysGroup: make the system consumer groups at start.
-	EnableCreateSysGroup bool `prop:"enableCreateSysGroup" def:"true"`
+	EnableCreateSysGroup bool `prop:"enableCreateSysGroup" def:"true" is:"live"`
 
 	// After 5.3.3.
 

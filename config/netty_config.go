@@ -71,7 +71,7 @@ type NettyClientConfig struct {
 	// ClientCloseSocketIfTimeout: close an outgoing connection when a request on it times out.
 	ClientCloseSocketIfTimeout bool `prop:"clientCloseSocketIfTimeout" def:"true"`
 	// UseTLS: speak TLS to name servers and other brokers.
-	UseTLS bool `prop:"useTLS"`
+	UseTLS bool `prop:"useTLS" is:"fixed"`
 	// SocksProxyConfig: SOCKS proxies as JSON by address range.
 	SocksProxyConfig string `prop:"socksProxyConfig" def:"{}" is:"secret"`
 	// WriteBufferHighWaterMark: bytes waiting for a connection from which it counts as not writable; 0 =

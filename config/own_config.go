@@ -52,9 +52,9 @@ type OwnConfig struct {
 	// The scrubber, which checks the log and the queues in the background.
 
 	// ScrubBytesPerSecond: how fast the scrubber reads; 0 turns it off.
-	ScrubBytesPerSecond int64 `prop:"scrubBytesPerSecond" def:"8388608"`
+	ScrubBytesPerSecond int64 `prop:"scrubBytesPerSecond" def:"8388608" is:"live"`
 	// ScrubIntervalMillis: time from the start of one pass to the start of the next.
-	ScrubIntervalMillis int64 `prop:"scrubIntervalMillis" def:"3600000" is:"1..31536000000"`
+	ScrubIntervalMillis int64 `prop:"scrubIntervalMillis" def:"3600000" is:"1..31536000000 live"`
 
 	// Duplicate suppression: a message that is sent again under its unique id is answered with the first result.
 
@@ -79,7 +79,7 @@ type OwnConfig struct {
 	// AddressServerSubGroup: path below /rocketmq/ there.
 	AddressServerSubGroup string `prop:"rmqAddressServerSubGroup" def:"nsaddr"`
 	// LockMaxLiveTime: milliseconds a consumer's queue lock lives without renewal.
-	LockMaxLiveTime int64 `prop:"rocketmq.broker.rebalance.lockMaxLiveTime" def:"60000" is:"1.. live"`
+	LockMaxLiveTime int64 `prop:"rocketmq.broker.rebalance.lockMaxLiveTime" def:"60000" is:"1.."`
 	// QueueLockReleaseOnClose: free a consumer's queue locks when its connection ends. Without it they last until they
 	// expire, as in Java: a client that lives on and has only lost its connection then keeps its queues for itself.
 	QueueLockReleaseOnClose bool `prop:"queueLockReleaseOnClose"`

@@ -45,7 +45,7 @@ type MessageStoreConfig struct {
 	// TimerRollWindowSlot: slots a message may lie ahead before it is rolled over; 2 days of seconds.
 	TimerRollWindowSlot int `prop:"timerRollWindowSlot" def:"172800" is:"2.."`
 	// TimerFlushIntervalMs: milliseconds between flushes of the timer files.
-	TimerFlushIntervalMs int `prop:"timerFlushIntervalMs" def:"1000" is:"1.."`
+	TimerFlushIntervalMs int `prop:"timerFlushIntervalMs" def:"1000" is:"1.. live"`
 	// TimerGetMessageThreadNum: workers that read due messages.
 	TimerGetMessageThreadNum int `prop:"timerGetMessageThreadNum" def:"3" is:"1.."`
 	// TimerPutMessageThreadNum: workers that store due messages.
@@ -154,7 +154,7 @@ type MessageStoreConfig struct {
 	// CommitCommitLogLeastPages: the same for commits from the transient pool.
 	CommitCommitLogLeastPages int `prop:"commitCommitLogLeastPages" def:"4" is:"live"`
 	// FlushLeastPagesWhenWarmMapedFile: pages written between flushes while a new file is warmed.
-	FlushLeastPagesWhenWarmMapedFile int `prop:"flushLeastPagesWhenWarmMapedFile" def:"4096" is:"1.."`
+	FlushLeastPagesWhenWarmMapedFile int `prop:"flushLeastPagesWhenWarmMapedFile" def:"4096" is:"1.. live"`
 	// FlushConsumeQueueLeastPages: pages that make a flush of a ConsumeQueue worth while.
 	FlushConsumeQueueLeastPages int `prop:"flushConsumeQueueLeastPages" def:"2" is:"live"`
 	// FlushCommitLogThoroughInterval: milliseconds after which the CommitLog is flushed however little there
@@ -226,7 +226,7 @@ type MessageStoreConfig struct {
 	// CleanFileForciblyEnable: delete files before their time when the disk fills.
 	CleanFileForciblyEnable bool `prop:"cleanFileForciblyEnable" def:"true" is:"live"`
 	// WarmMapedFileEnable: touch every page of a new CommitLog file ahead.
-	WarmMapedFileEnable bool `prop:"warmMapedFileEnable"`
+	WarmMapedFileEnable bool `prop:"warmMapedFileEnable" is:"live"`
 	// OffsetCheckInSlave: a slave too checks the offsets of pulls.
 	OffsetCheckInSlave bool `prop:"offsetCheckInSlave" is:"live"`
 	// DebugLockEnable: log long waits for the put lock.
@@ -330,7 +330,7 @@ type MessageStoreConfig struct {
 	// DispatchFromSenderThread: unused in the default store.
 	DispatchFromSenderThread bool `prop:"dispatchFromSenderThread"`
 	// WakeCommitWhenPutMessage: wake the committer on each send.
-	WakeCommitWhenPutMessage bool `prop:"wakeCommitWhenPutMessage" def:"true"`
+	WakeCommitWhenPutMessage bool `prop:"wakeCommitWhenPutMessage" def:"true" is:"live"`
 	// WakeFlushWhenPutMessage: wake the flusher on each send.
 	WakeFlushWhenPutMessage bool `prop:"wakeFlushWhenPutMessage" is:"live"`
 	// EnableCleanExpiredOffset: delete queue offsets of topics that are gone.
@@ -343,7 +343,7 @@ type MessageStoreConfig struct {
 	// Replicas.
 
 	// TotalReplicas: replicas of the broker set.
-	TotalReplicas int `prop:"totalReplicas" def:"1" is:"1..64"`
+	TotalReplicas int `prop:"totalReplicas" def:"1" is:"1..64 live"`
 	// InSyncReplicas: replicas, master included, a SYNC_MASTER send waits for; 1 waits for none but the
 	// master.
 	InSyncReplicas int `prop:"inSyncReplicas" def:"1" is:"1..64 live"`
@@ -360,7 +360,7 @@ type MessageStoreConfig struct {
 	// HaMaxTimeSlaveNotCatchup: milliseconds a slave may lag before it leaves the SyncStateSet. Java: 15000.
 	HaMaxTimeSlaveNotCatchup int64 `prop:"haMaxTimeSlaveNotCatchup" def:"2000" is:"1.. live"`
 	// SyncMasterFlushOffsetWhenStartup: slave: take the flushed offset from the master at start.
-	SyncMasterFlushOffsetWhenStartup bool `prop:"syncMasterFlushOffsetWhenStartup"`
+	SyncMasterFlushOffsetWhenStartup bool `prop:"syncMasterFlushOffsetWhenStartup" is:"live"`
 	// MaxChecksumRange: bytes compared between master and slave in acting-master groups.
 	MaxChecksumRange int64 `prop:"maxChecksumRange" def:"1073741824" is:"1.."`
 	// ReplicasPerDiskPartition: stores that share a disk.
@@ -370,9 +370,9 @@ type MessageStoreConfig struct {
 	// MaxSlaveResendLength: bytes a slave may have more than the master's confirmed offset.
 	MaxSlaveResendLength int64 `prop:"maxSlaveResendLength" def:"268435456" is:"1.. live"`
 	// SyncFromLastFile: an empty slave starts at the master's last CommitLog file.
-	SyncFromLastFile bool `prop:"syncFromLastFile"`
+	SyncFromLastFile bool `prop:"syncFromLastFile" is:"live"`
 	// AsyncLearner: replica that never joins the SyncStateSet.
-	AsyncLearner bool `prop:"asyncLearner"`
+	AsyncLearner bool `prop:"asyncLearner" is:"live"`
 
 	// Estimates, cold data.
 
@@ -381,13 +381,13 @@ type MessageStoreConfig struct {
 	// SampleCountThreshold: matches found before a lag is estimated.
 	SampleCountThreshold int `prop:"sampleCountThreshold" def:"5000" is:"1.. live"`
 	// ColdDataFlowControlEnable: limit reads of cold data.
-	ColdDataFlowControlEnable bool `prop:"coldDataFlowControlEnable"`
+	ColdDataFlowControlEnable bool `prop:"coldDataFlowControlEnable" is:"live"`
 	// ColdDataScanEnable: scan which data is cold.
-	ColdDataScanEnable bool `prop:"coldDataScanEnable"`
+	ColdDataScanEnable bool `prop:"coldDataScanEnable" is:"live"`
 	// DataReadAheadEnable: let the kernel read ahead.
-	DataReadAheadEnable bool `prop:"dataReadAheadEnable" def:"true"`
+	DataReadAheadEnable bool `prop:"dataReadAheadEnable" def:"true" is:"live"`
 	// TimerColdDataCheckIntervalMs: milliseconds between scans.
-	TimerColdDataCheckIntervalMs int `prop:"timerColdDataCheckIntervalMs" def:"60000" is:"1.."`
+	TimerColdDataCheckIntervalMs int `prop:"timerColdDataCheckIntervalMs" def:"60000" is:"1.. live"`
 	// SampleSteps: samples per estimate.
 	SampleSteps int `prop:"sampleSteps" def:"32" is:"1.. live"`
 	// AccessMessageInMemoryHotRatio: percent of RAM that counts as hot.

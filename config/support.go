@@ -96,7 +96,7 @@ var declarations = []declaration{
 		pullBatchMaxMessageCount putMessageTimeout maxDelayTime sampleSteps clientChannelMaxIdleTimeSeconds
 		clientSocketSndBufSize clientSocketRcvBufSize maxReconnectIntervalTimeSeconds jRaftElectionTimeoutMs
 		jRaftSnapshotIntervalSecs`},
-	{unsupported, inBroker, "only name servers and controllers use it", `connectTimeoutMillis configBlackList`},
+	{unsupported, inBroker, "only name servers and controllers use it", `connectTimeoutMillis`},
 	{unsupported, inBroker | inController, "only name servers use it", `enableShutdownGracefully shutdownWaitTimeSeconds`},
 	{unsupported, inController, "a controller listens on its port in the list of peers", `listenPort`},
 	{unsupported, inNamesrv | inController, "only brokers use it",
@@ -106,7 +106,7 @@ var declarations = []declaration{
 		queueLockReleaseOnClose`},
 
 	{irrelevant, inAll, "Java sets it at the start to describe its installation",
-		`rocketmqHome brokerConfigPath configName clusterName authConfigPath`},
+		`rocketmqHome configName clusterName authConfigPath`},
 	{irrelevant, inAll, "tunes Netty",
 		`serverWorkerThreads serverCallbackExecutorThreads serverSelectorThreads serverOnewaySemaphoreValue
 		serverAsyncSemaphoreValue serverNettyWorkerGroupEnable serverPooledByteBufAllocatorEnable useEpollNativeSelector

@@ -73,7 +73,7 @@ func TestEveryKeyWithoutEffectIsNamed(t *testing.T) {
 					require.NoError(t, err)
 					require.Len(t, warnings, 1, key)
 					require.Equal(t, key, warnings[0].Key)
-				case key != "brokerConfigPath":
+				default:
 					require.NoError(t, err)
 					require.Empty(t, warnings)
 					require.Equal(t, []string{key}, set.IrrelevantKeys())
@@ -134,15 +134,12 @@ func TestDocumentedKeys(t *testing.T) {
 		row(state, d.why, strings.Fields(d.keys))
 	}
 	for _, name := range slices.Sorted(maps.Keys(setMakers)) {
-		set, keys := setMakers[name](), map[string]bool{}
-		for _, obj := range set.next {
-			for _, f := range schemaOf(obj).fields {
-				if declared(f.key, set.server).effect == works {
-					keys[f.key] = true
-				}
+		byChange := workingKeys(setMakers[name]())
+		for _, change := range []string{"live", "restart", "fixed"} {
+			if keys := byChange[change]; len(keys) > 0 {
+				row(change, name, keys)
 			}
 		}
-		row("works", name, slices.Sorted(maps.Keys(keys)))
 	}
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)

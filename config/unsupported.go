@@ -67,7 +67,7 @@ func (s *Set) checkSupport(sn snapshot, rep *report) {
 // IrrelevantKeys returns the keys that differ from their defaults but only tune Java's implementation.
 func (s *Set) IrrelevantKeys() (keys []string) {
 	for _, is := range s.idle(*s.running.Load()) {
-		if is.effect == irrelevant && is.key != "brokerConfigPath" {
+		if is.effect == irrelevant {
 			keys = append(keys, is.key)
 		}
 	}

@@ -36,9 +36,9 @@ var ErrTooManyGroups = errors.New("coldctr: too many groups have a cold read thr
 // Control is the tables.
 type Control struct {
 	clock    clock.Clock
-	cfg      *config.BrokerConfig // live keys are read when they are needed
+	cfg      atomic.Pointer[config.BrokerConfig] // live keys are read when they are needed
 	strategy strategy
-	enabled  bool
+	enabled  atomic.Bool
 
 	global atomic.Int64 // bytes since the last Step
 
@@ -57,8 +57,9 @@ type account struct {
 
 // New makes the tables. enabled is coldDataFlowControlEnable: without it nobody is limited.
 func New(cfg *config.BrokerConfig, enabled bool, c clock.Clock) *Control {
-	ctl := &Control{clock: c, cfg: cfg, enabled: enabled, reading: map[string]*account{}, config: map[string]int64{},
+	ctl := &Control{clock: c, reading: map[string]*account{}, config: map[string]int64{},
 		adaptive: map[string]int64{}}
+	ctl.Reconfigure(cfg, enabled)
 	ctl.strategy = simple{ctl}
 	if cfg.UsePIDColdCtrStrategy {
 		ctl.strategy = &pid{c: ctl, expected: cfg.GlobalColdReadThreshold / 10 * 8}
@@ -66,8 +67,14 @@ func New(cfg *config.BrokerConfig, enabled bool, c clock.Clock) *Control {
 	return ctl
 }
 
+// Reconfigure replaces the settings that New was given. The kind of strategy stays.
+func (c *Control) Reconfigure(cfg *config.BrokerConfig, enabled bool) {
+	c.cfg.Store(cfg)
+	c.enabled.Store(enabled)
+}
+
 // Enabled tells whether groups are limited at all.
-func (c *Control) Enabled() bool { return c.enabled }
+func (c *Control) Enabled() bool { return c.enabled.Load() }
 
 // Count adds cold bytes that a group has read.
 func (c *Control) Count(group string, bytes int64) {
@@ -101,14 +108,14 @@ func (c *Control) account(group string) *account {
 
 // Limited tells whether a group that wants cold data is to be slowed down (Java isCgNeedColdDataFlowCtr).
 func (c *Control) Limited(group string) bool {
-	if !c.enabled {
+	if !c.enabled.Load() {
 		return false
 	}
 	a := c.account(group)
 	if a == nil {
 		return false
 	}
-	return a.bytes.Load() >= c.Threshold(group) || c.global.Load() >= c.cfg.GlobalColdReadThreshold
+	return a.bytes.Load() >= c.Threshold(group) || c.global.Load() >= c.cfg.Load().GlobalColdReadThreshold
 }
 
 // Threshold is what a group may read in an Interval, in bytes: the administrator's, else the adaptive one, else
@@ -123,10 +130,10 @@ func (c *Control) thresholdLocked(group string) int64 {
 	if v, ok := c.config[group]; ok {
 		return v
 	}
-	if v, ok := c.adaptive[group]; ok && c.cfg.ColdCtrStrategyEnable {
+	if v, ok := c.adaptive[group]; ok && c.cfg.Load().ColdCtrStrategyEnable {
 		return v
 	}
-	return c.cfg.CgColdReadThreshold
+	return c.cfg.Load().CgColdReadThreshold
 }
 
 // Set gives a group a threshold of its own, until the broker stops.
@@ -148,11 +155,11 @@ func (c *Control) Remove(group string) {
 }
 
 // overGlobal is Java's isGlobalColdCtr.
-func (c *Control) overGlobal() bool { return c.global.Load() > c.cfg.GlobalColdReadThreshold }
+func (c *Control) overGlobal() bool { return c.global.Load() > c.cfg.Load().GlobalColdReadThreshold }
 
 // Step ends an interval: the thresholds are adapted, the counts cleared, groups that have caught up forgotten.
 func (c *Control) Step() {
-	now, adapt := c.clock.Millis(), c.cfg.ColdCtrStrategyEnable
+	now, adapt := c.clock.Millis(), c.cfg.Load().ColdCtrStrategyEnable
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if adapt {
@@ -190,7 +197,7 @@ func (c *Control) slowDownLocked() {
 		return cmp.Or(cmp.Compare(c.adaptive[b], c.adaptive[a]), cmp.Compare(a, b))
 	})
 	for _, group := range groups[:min(len(groups), maxSlowed)] {
-		c.adaptive[group] = max(c.adaptive[group]/10*8, c.cfg.CgColdReadThreshold)
+		c.adaptive[group] = max(c.adaptive[group]/10*8, c.cfg.Load().CgColdReadThreshold)
 	}
 }
 
@@ -216,8 +223,8 @@ func (c *Control) Info() Info {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	info := Info{RuntimeTable: map[string]GroupInfo{}, ConfigTable: map[string]int64{},
-		CgColdReadThreshold:     c.cfg.CgColdReadThreshold,
-		GlobalColdReadThreshold: c.cfg.GlobalColdReadThreshold, GlobalAcc: c.global.Load()}
+		CgColdReadThreshold:     c.cfg.Load().CgColdReadThreshold,
+		GlobalColdReadThreshold: c.cfg.Load().GlobalColdReadThreshold, GlobalAcc: c.global.Load()}
 	for group, a := range c.reading {
 		info.RuntimeTable[group] = GroupInfo{a.bytes.Load(), a.created, a.last.Load()}
 	}

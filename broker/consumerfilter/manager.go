@@ -416,3 +416,10 @@ func (m *Manager) Persist() error {
 	}
 	return err
 }
+
+// SetKeepDead changes Options.KeepDead.
+func (m *Manager) SetKeepDead(d time.Duration) {
+	m.save.Lock()
+	defer m.save.Unlock()
+	m.o.KeepDead = d
+}

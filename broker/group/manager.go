@@ -70,6 +70,8 @@ type Manager struct {
 	state   atomic.Pointer[state]
 	mu      sync.Mutex
 	version body.DataVersion
+
+	autoCreate, autoCreateSystem atomic.Bool
 }
 
 // systemGroups exist on every broker (Java init).
@@ -80,6 +82,7 @@ var systemGroups = []string{codec.ToolsConsumerGroup, codec.FilterServerConsumer
 // New makes the manager with the system groups.
 func New(o Options) *Manager {
 	m := &Manager{o: o}
+	m.SetAutoCreate(o.AutoCreateSubscriptionGroup, o.EnableCreateSysGroup)
 	m.version.Timestamp = o.Clock.Millis()
 	st := &state{groups: map[string]*Group{}, forbidden: map[string]map[string]int32{}}
 	for _, name := range systemGroups {
@@ -87,6 +90,12 @@ func New(o Options) *Manager {
 	}
 	m.state.Store(st)
 	return m
+}
+
+// SetAutoCreate changes Options.AutoCreateSubscriptionGroup and Options.EnableCreateSysGroup.
+func (m *Manager) SetAutoCreate(all, system bool) {
+	m.autoCreate.Store(all)
+	m.autoCreateSystem.Store(system)
 }
 
 func (m *Manager) file() string { return path.Join(m.o.ConfigDir, "subscriptionGroup.json") }
@@ -150,7 +159,7 @@ func (m *Manager) Find(name string) (*Group, error) {
 	if g := m.Get(name); g != nil {
 		return g, nil
 	}
-	if !m.o.AutoCreateSubscriptionGroup && !(m.o.EnableCreateSysGroup && codec.IsSystemGroup(name)) {
+	if !m.autoCreate.Load() && !(m.autoCreateSystem.Load() && codec.IsSystemGroup(name)) {
 		return nil, fmt.Errorf("%w: %s (autoCreateSubscriptionGroup is off)", ErrNotExist, name)
 	}
 	if err := codec.ValidateGroup(name); err != nil {
@@ -184,7 +193,7 @@ func (m *Manager) FindAll(names []string) {
 	st, made := m.state.Load().clone(), 0
 	for _, name := range names {
 		if m.isLight(name) || st.groups[name] != nil || codec.ValidateGroup(name) != nil || len(st.groups) >= MaxAutoGroups ||
-			!m.o.AutoCreateSubscriptionGroup && !(m.o.EnableCreateSysGroup && codec.IsSystemGroup(name)) {
+			!m.autoCreate.Load() && !(m.autoCreateSystem.Load() && codec.IsSystemGroup(name)) {
 			continue
 		}
 		st.groups[name] = &Group{Name: name, Config: *body.NewSubscriptionGroupConfig(name)}

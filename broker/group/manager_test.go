@@ -77,7 +77,7 @@ func TestFind(t *testing.T) {
 	require.ErrorContains(t, err, "autoCreateSubscriptionGroup")
 	_, err = off.Find("CID_RMQ_SYS_ANY")
 	require.NoError(t, err, "groups of the system's kind are made all the same")
-	off.o.EnableCreateSysGroup = false
+	off.autoCreateSystem.Store(false)
 	_, err = off.Find("CID_RMQ_SYS_OTHER")
 	require.ErrorIs(t, err, ErrNotExist)
 }
@@ -261,7 +261,7 @@ func TestFindAll(t *testing.T) {
 	require.NotNil(t, m.Get("a"))
 	require.NotNil(t, m.Get("b"))
 	require.Nil(t, m.Get("no group"))
-	m.o.AutoCreateSubscriptionGroup = false
+	m.autoCreate.Store(false)
 	m.FindAll([]string{"c"})
 	require.Nil(t, m.Get("c"))
 }

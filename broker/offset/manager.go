@@ -512,3 +512,10 @@ func (m *Manager) Persist() error {
 	m.saved, m.savedDrops = now, drops
 	return nil
 }
+
+// SetVersionStep changes Options.VersionStep.
+func (m *Manager) SetVersionStep(step int64) {
+	m.saving.Lock()
+	defer m.saving.Unlock()
+	m.o.VersionStep = step
+}

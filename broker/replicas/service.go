@@ -62,18 +62,19 @@ type ServiceOptions struct {
 
 // Service runs a Manager.
 type Service struct {
-	o       ServiceOptions
-	m       *Manager
-	events  chan func(now time.Time)
-	wake    chan struct{}
-	ctx     context.Context
-	cancel  context.CancelFunc
-	wg      sync.WaitGroup
-	senders map[string]chan job // the loop's own
-	status  atomic.Pointer[Status]
+	o         ServiceOptions
+	m         *Manager
+	events    chan func(now time.Time)
+	wake      chan struct{}
+	relistNow chan struct{}
+	ctx       context.Context
+	cancel    context.CancelFunc
+	wg        sync.WaitGroup
+	senders   map[string]chan job // the loop's own
+	status    atomic.Pointer[Status]
 
-	mu     sync.Mutex
-	wish   []int64 // of the replication, nil: none
+	mu     sync.Mutex // also guards the options that Reconfigure changes
+	wish   []int64    // of the replication, nil: none
 	closed bool
 }
 
@@ -95,7 +96,7 @@ type job struct {
 // NewService makes a service that does nothing before Start.
 func NewService(o ServiceOptions) *Service {
 	s := &Service{o: o, m: NewManager(o.Manager), events: make(chan func(time.Time), 256), wake: make(chan struct{}, 1),
-		senders: map[string]chan job{}}
+		senders: map[string]chan job{}, relistNow: make(chan struct{}, 1)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.status.Store(&Status{Stage: s.m.Stage(), ID: s.m.ID()})
 	return s
@@ -259,10 +260,12 @@ func (s *Service) sender(addr string, jobs chan job) {
 }
 
 func (s *Service) beat(addr string) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.o.SendTimeout)
+	s.mu.Lock()
+	timeout, sendTimeout, priority := s.o.Manager.HeartbeatTimeout.Milliseconds(), s.o.SendTimeout, s.o.Priority
+	s.mu.Unlock()
+	ctx, cancel := context.WithTimeout(s.ctx, sendTimeout)
 	defer cancel()
 	o, alive, id := &s.o.Manager, s.o.Alive(), s.Status().ID
-	timeout, priority := o.HeartbeatTimeout.Milliseconds(), s.o.Priority
 	req := codec.NewRequest(codec.ReqBrokerHeartbeat)
 	codec.EncodeHeader(req, &codec.BrokerHeartbeatRequestHeader{ClusterName: o.Cluster, BrokerAddr: o.Address,
 		BrokerName: o.Name, BrokerID: &id, Epoch: &alive.Epoch, MaxOffset: &alive.MaxOffset,
@@ -305,9 +308,23 @@ func (s *Service) relist() {
 			s.post(func(time.Time) { s.m.SetControllers(list) })
 		}
 		select {
+		case <-s.relistNow:
 		case <-s.ctx.Done():
 			return
 		case <-t.C():
 		}
+	}
+}
+
+// Reconfigure changes the options of the heartbeats, and lists the controllers again.
+func (s *Service) Reconfigure(heartbeatTimeout, sendTimeout time.Duration, priority int32) {
+	s.mu.Lock()
+	s.o.Manager.HeartbeatTimeout, s.o.SendTimeout, s.o.Priority = heartbeatTimeout, sendTimeout, priority
+	s.mu.Unlock()
+	// The manager stays silent for this long in order to count as dead, and a controller may still know the old value.
+	s.post(func(time.Time) { s.m.o.HeartbeatTimeout = max(s.m.o.HeartbeatTimeout, heartbeatTimeout) })
+	select {
+	case s.relistNow <- struct{}{}:
+	default:
 	}
 }

@@ -112,7 +112,7 @@ func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
 		return fmt.Errorf("%w: attempt to delete a nonexistent key: %s", ErrInvalid, key)
 	case sign == '+' && !slices.Contains(a.values, value):
 		return fmt.Errorf("%w: value of attribute %s is not in set %v: %s", ErrInvalid, key, a.values, value)
-	case sign == '+' && key == attributeMessageType && value == messageTypeMixed && !m.o.MixedMessageType:
+	case sign == '+' && key == attributeMessageType && value == messageTypeMixed && !m.live.Load().MixedMessageType:
 		return fmt.Errorf("%w: MIXED message type is not supported.", ErrInvalid)
 	}
 	return nil

@@ -76,6 +76,7 @@ type Options struct {
 // Manager is Java's TopicConfigManager.
 type Manager struct {
 	o        Options
+	live     atomic.Pointer[Options] // o with the changes of Reconfigure
 	table    atomic.Pointer[map[string]*Topic]
 	mu       sync.Mutex // changes
 	version  body.DataVersion
@@ -85,9 +86,10 @@ type Manager struct {
 // New makes the manager with the system topics.
 func New(o Options) *Manager {
 	m := &Manager{o: o, onChange: func([]*Topic) {}}
+	m.live.Store(&o)
 	m.version.Timestamp = o.Clock.Millis()
 	table := map[string]*Topic{}
-	for _, c := range m.systemTopics() {
+	for _, c := range systemTopics(&o) {
 		table[c.TopicName] = m.make(c)
 	}
 	m.table.Store(&table)
@@ -104,9 +106,8 @@ func simple(name string, queues int, perm int32) body.TopicConfig {
 }
 
 // systemTopics are created at every start (spec store.md §10).
-func (m *Manager) systemTopics() []body.TopicConfig {
+func systemTopics(o *Options) []body.TopicConfig {
 	const rw, rwx = codec.PermRead | codec.PermWrite, codec.PermRead | codec.PermWrite | codec.PermInherit
-	o := &m.o
 	list := []body.TopicConfig{
 		simple(codec.SelfTestTopic, 1, rw),
 		simple(codec.BenchmarkTopic, 1024, rw),
@@ -384,7 +385,7 @@ func (m *Manager) check(c *body.TopicConfig) error {
 	if err := codec.ValidateTopic(c.TopicName); err != nil {
 		return err
 	}
-	if m.o.ValidateSystemTopic && m.IsSystem(c.TopicName) {
+	if m.live.Load().ValidateSystemTopic && m.IsSystem(c.TopicName) {
 		return fmt.Errorf("%w: The topic[%s] is conflict with system topic.", ErrSystem, c.TopicName)
 	}
 	for name, n := range map[string]int32{"readQueueNums": c.ReadQueueNums, "writeQueueNums": c.WriteQueueNums} {

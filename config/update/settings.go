@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path"
+	"path/filepath"
 	"strings"
 	"sync"
 
@@ -22,6 +24,8 @@ type Settings struct {
 	// File is where the settings are saved, BlackList the keys of configBlackList. Both are asked at each change.
 	File      func() string
 	BlackList func() string
+	// Changed, if not nil, puts the new values into force in parts that keep a copy. Its calls do not overlap.
+	Changed func() error
 
 	changing sync.Mutex        // from a change to its file
 	unsaved  map[string]string // changes that are not in the file yet
@@ -70,8 +74,16 @@ func (s *Settings) Change(r *rpc.Request) {
 		}
 		s.Log.Info("setting changed", "key", c.Key, "old", c.Old, "new", c.New, "live", c.Live, "remote", r.Conn().RemoteAddr())
 	}
+	var applyErr error
+	if s.Changed != nil {
+		applyErr = s.Changed()
+	}
 	if err := s.save(); err != nil {
-		r.ReplyError(codec.RespSystemError, "the change is in force but could not be saved: "+err.Error())
+		r.ReplyError(codec.RespSystemError, "the change is in force but could not be saved: "+errors.Join(err, applyErr).Error())
+		return
+	}
+	if applyErr != nil { // unsaved stays, so that a repeated request tries again
+		r.ReplyError(codec.RespSystemError, "the change is saved but not fully in force: "+applyErr.Error())
 		return
 	}
 	clear(s.unsaved)
@@ -98,5 +110,41 @@ func (s *Settings) save() error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFileAtomic(s.FS, file, []byte(current.Edited(s.unsaved)), true)
+	return replaceFile(s.FS, file, []byte(current.Edited(s.unsaved)))
+}
+
+// replaceFile replaces an existing file atomically. On a real disk it follows symbolic links and keeps the permissions,
+// because the file may hold secrets.
+func replaceFile(fsys vfs.FS, name string, data []byte) (err error) {
+	if fsys == vfs.OS {
+		if name, err = filepath.EvalSymlinks(name); err != nil {
+			return err
+		}
+		info, err := os.Stat(name)
+		if err != nil {
+			return err
+		}
+		fsys = withMode{fsys, info.Mode().Perm()}
+	}
+	return vfs.WriteFileAtomic(fsys, name, data, true)
+}
+
+// withMode is the real file system with fixed permissions for new files.
+type withMode struct {
+	vfs.FS
+	mode fs.FileMode
+}
+
+func (w withMode) Create(name string) (vfs.File, error) {
+	if err := os.WriteFile(name, nil, 0o600); err != nil { // private from the start
+		return nil, err
+	}
+	f, err := w.FS.Create(name)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(name, w.mode); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
 }

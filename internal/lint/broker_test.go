@@ -1,11 +1,14 @@
 package lint
 
 import (
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"go/types"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -92,4 +95,20 @@ func TestNoTypeHoldsTheBroker(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestArchitectureGuideIsCurrent(t *testing.T) {
+	docs := filepath.Join(root(t), "docs")
+	page, err := os.ReadFile(filepath.Join(docs, "architecture.md"))
+	require.NoError(t, err)
+	for _, link := range regexp.MustCompile(`\]\(([^)#]+)`).FindAllSubmatch(page, -1) {
+		_, err := os.Stat(filepath.Join(docs, string(link[1])))
+		require.NoError(t, err)
+	}
+	for code, row := range compatTable(t) {
+		entry := fmt.Sprintf("%s (%d)", row.name, code)
+		if row.state == "done" && !slices.Contains(callbacks, code) && !strings.Contains(string(page), entry) {
+			t.Errorf("docs/architecture.md does not lead to %s", entry)
+		}
+	}
 }

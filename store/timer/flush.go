@@ -1,6 +1,7 @@
 package timer
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -40,7 +41,7 @@ func (s *TimerMessageStore) flushLoop() {
 		case <-s.stop:
 			return
 		case <-s.changed:
-			if !s.pause(s.o.FlushInterval) {
+			if !s.pause(cmp.Or(s.o.Live().FlushInterval, s.o.FlushInterval)) {
 				return
 			}
 			if err := s.flush(s.awaitFlushed); err != nil && !errors.Is(err, errStopped) {

@@ -46,6 +46,7 @@ type Live struct {
 	StopDequeue         bool          // timerStopDequeue: deliver nothing
 	SkipUnknownError    bool          // timerSkipUnknownError: drop what fails for a reason nobody knows
 	ProgressLogInterval time.Duration // timerProgressLogIntervalMs
+	FlushInterval       time.Duration // timerFlushIntervalMs; 0 keeps that of the Options
 }
 
 // Options of the service. RootDir holds timerwheel and timerlog, RootDir/config the two small files.

@@ -111,3 +111,25 @@ func (node *Node) warnOfIdleSyncMaster() {
 	}
 	node.o.Log.Warn("brokerRole=SYNC_MASTER waits for no replica, so a failover can lose acknowledged messages: " + remedy)
 }
+
+// Reconfigure applies changed settings. Replication itself reads them through haLive.
+func (node *Node) Reconfigure() {
+	c := node.o.Config.Snapshot()
+	if s := node.controlled; s != nil {
+		if m := s.manager.Load(); m != nil {
+			m.Reconfigure(tasks.Millis(c.Broker.ControllerHeartBeatTimeoutMills),
+				tasks.Millis(c.Broker.SendHeartbeatTimeoutMillis), int32(c.Broker.BrokerElectionPriority))
+		}
+	}
+	if node.client == nil {
+		return
+	}
+	if addr := c.Store.HaMasterAddress; addr != "" {
+		node.client.SetMaster(addr)
+	}
+	node.enginesMu.Lock()
+	defer node.enginesMu.Unlock()
+	if node.enginesStarted && c.Broker.EnableRemoteEscape {
+		node.o.Receive.Start(true)
+	}
+}

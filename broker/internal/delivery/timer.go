@@ -45,7 +45,7 @@ func (svc *Service) timerOptions() timer.Options {
 			return timer.Live{MaxDelay: time.Duration(c.TimerMaxDelaySec) * time.Second,
 				CongestNumEachSlot: c.TimerCongestNumEachSlot, StopEnqueue: c.TimerStopEnqueue || svc.o.Self.DeliveryPaused(),
 				StopDequeue: c.TimerStopDequeue || svc.o.Self.DeliveryPaused(), SkipUnknownError: c.TimerSkipUnknownError,
-				ProgressLogInterval: tasks.Millis(c.TimerProgressLogIntervalMs)}
+				FlushInterval: tasks.Millis(c.TimerFlushIntervalMs), ProgressLogInterval: tasks.Millis(c.TimerProgressLogIntervalMs)}
 		}}
 }
 
@@ -65,4 +65,11 @@ func (svc *Service) TimerIdle() bool {
 	}
 	st := svc.Engines().Timer.Status()
 	return st.ReadBehindMillis == 0 && st.OffsetBehind == 0 && svc.o.Store.DispatchBehindBytes() == 0
+}
+
+// Reconfigure wakes the timer, so that it reads its settings again.
+func (svc *Service) Reconfigure() {
+	if t := svc.Engines().Timer; t != nil {
+		t.Arrived()
+	}
 }

@@ -7,7 +7,7 @@ import (
 	"skylark/reactor/rpc"
 )
 
-// configProcessor serves GET_BROKER_CONFIG (26). In Java: AdminBrokerProcessor.
+// configProcessor serves UPDATE_BROKER_CONFIG (25), GET_BROKER_CONFIG (26). In Java: AdminBrokerProcessor.
 type configProcessor struct {
 	settings    *update.Settings
 	startMillis int64
@@ -20,4 +20,9 @@ func (p *configProcessor) get(*rpc.Request) response {
 	}
 	return response{header: &codec.GetBrokerConfigResponseHeader{Version: string(version)},
 		body: []byte(p.settings.Set.Describe())}
+}
+
+func (p *configProcessor) update(r *rpc.Request) response {
+	p.settings.Change(r)
+	return deferred
 }

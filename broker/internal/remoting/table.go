@@ -130,6 +130,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 
 	settings := &configProcessor{o.Settings, o.Self.StartMillis}
 	t.Add(codec.ReqGetBrokerConfig, p.admin, reqtable.Cluster, reqtable.Get, noArgs(settings.get))
+	t.Add(codec.ReqUpdateBrokerConfig, p.admin, reqtable.Cluster, reqtable.Update, noArgs(settings.update))
 
 	storage := &storageProcessor{o.Manage, o.Cold, o.Log}
 	t.Add(codec.ReqCleanExpiredConsumeQueue, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.cleanQueues))
