@@ -176,3 +176,26 @@ func TestForcedDeletionCanBeForbidden(t *testing.T) {
 	s.clean.Round()
 	require.Zero(t, d.count("commitlog"))
 }
+
+
+// Only the checkpoint knows where a queue ends whose records have expired and whose file is damaged.
+func TestExpiredQueueKeepsItsOffsetsThroughRepeatedDamage(t *testing.T) {
+	fs := vfs.NewMem()
+	s, _ := cleanStore(t, fs, nil)
+	mustPut(t, s, testMessage("idle", 0, "x"))
+	for range 200 {
+		mustPut(t, s, testMessage("busy", 0, strings.Repeat("x", 200)))
+	}
+	awaitDispatch(t, s)
+	age(t, s, 1)
+	s.DeleteExpiredFiles()
+	require.Eventually(t, func() bool { return s.MinPhyOffset() > 0 }, testutil.Wait, testutil.Tick)
+	closeStore(t, s)
+	for range 3 {
+		patch(t, fs, "/store/consumequeue/idle/0/00000000000000000000", 0, make([]byte, 20))
+		s, _ = cleanStore(t, fs, nil)
+		require.EqualValues(t, 1, s.queues.Open("idle", 0).Info().Next.Load())
+		require.NoError(t, s.queues.SaveMarks())
+		fs = killStore(t, fs, s)
+	}
+}

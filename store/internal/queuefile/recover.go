@@ -451,6 +451,9 @@ func (t *Table) rebuild(clean bool, shown codec.PhyOffset) error {
 			if err := cq.numberOn(mark); err != nil {
 				return err
 			}
+			if saved := cq.saved.Load(); saved == nil || saved.MaxOffset < mark.MaxOffset {
+				cq.saved.Store(&mark) // the log cannot tell it again
+			}
 		}
 	}
 	if t.deleted.limitTo(t.cl.MaxOffset()) {
