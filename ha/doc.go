@@ -55,4 +55,10 @@
 // nothing. A slave compares the end of its log with the master's each time it connects, by asking for bytes it has already;
 // where they differ it is cut there and follows the master, where Java's slave reconnects for ever or stores the wrong
 // bytes. Nothing of this needs the other side to be ours.
+//
+// # Costs
+//
+// The sender of an ASYNC_MASTER gathers for a millisecond; sending from the event loop would put the kernel's work for a whole
+// batch on it. Frames are small only where puts wait for them, because Java's slave reports after each; small frames slow a
+// catch-up down. A slave reports once for all that its socket had.
 package ha

@@ -1,7 +1,7 @@
 package zerocopy
 
 // MinSendfileBytes is the shortest run that goes by sendfile; everything shorter is gathered into one writev from the
-// mapping. Measured (docs/performance.md "Zero-copy rule"): a sendfile costs some µs for itself and saves the copy, so that
+// mapping. Measured (BenchmarkTrial): a sendfile costs some µs for itself and saves the copy, so that
 // a single range of 16 KiB is even and one of 32 KiB a third cheaper; of several ranges, those of 16 KiB lose. 32 KiB is one
 // pull of 32 messages of 1 KiB that follow each other in the log; runs of an interleaved log are a few KiB long and never
 // get here.

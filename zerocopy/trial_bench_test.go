@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The trials behind docs/performance.md "Zero-copy rule": one answer (a header of 200 bytes and ranges of a file in the
+// The trials behind the rule of package zerocopy: one answer (a header of 200 bytes and ranges of a file in the
 // page cache) goes over a loopback TCP connection in every way Linux offers. ns/answer is the CPU time of the sending
 // thread, which on loopback includes the receiving softirq; total-ns/answer adds the reader's. Wall time means little:
 // the reader may be the slower side.

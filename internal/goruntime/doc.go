@@ -12,5 +12,7 @@
 //
 // GOMAXPROCS needs no rule: since Go 1.25 the runtime takes the CPU limit of the container and follows its changes.
 //
-// Figures and what else was tried: docs/performance.md, "Latency and GC".
+// A ballast would do what GOGC does without following the heap, and GOGC=off lets a process without a limit grow. Locking
+// epoll loops to their threads makes every hand-over a thread switch. A timer slack for the runtime's monitor saves CPU at
+// low rates, but needs CAP_SYS_NICE and delays the hand-over of a blocked P.
 package goruntime

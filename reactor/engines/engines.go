@@ -17,7 +17,7 @@ import (
 type ring struct {
 	make  func(reactor.Options) reactor.Engine
 	probe func() error // why this kernel or container does not let it run
-	auto  bool         // reactor=auto takes it (docs/performance.md "Event loops")
+	auto  bool         // reactor=auto takes it
 }
 
 // ByName returns what makes the engine: auto, io_uring, epoll or std. auto, which is also the empty name, takes the
@@ -60,7 +60,7 @@ var spareProc = sync.OnceValue(func() (was int) {
 
 // withSpareProc gives the process one P more than it has CPUs. A loop that waits in its ring keeps its P until the
 // runtime's monitor takes it away, 20 µs later or much more, and a goroutine the loop has just woken waits with it. With
-// a P to spare it runs at once on another thread (docs/performance.md "Event loops"). Loops are still counted by CPUs.
+// a P to spare it runs at once on another thread. Loops are still counted by CPUs.
 func withSpareProc(make func(reactor.Options) reactor.Engine) func(reactor.Options) reactor.Engine {
 	return func(o reactor.Options) reactor.Engine {
 		if was := spareProc(); o.Loops <= 0 {

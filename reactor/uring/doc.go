@@ -1,6 +1,5 @@
 // Package uring is the engine on io_uring, by github.com/pawelgaczynski/giouring. It is compiled with the tag iouring on
 // Linux; the linker needs -checklinkname=0. Probe tells whether this kernel (6.1 or newer) and container let it run.
-// Figures, and what was tried and left out, stand in docs/performance.md "Event loops".
 //
 // # A turn
 //
@@ -40,4 +39,12 @@
 // accept in each ring, on sockets with SO_REUSEPORT, would spare its hand-over and spread connections by a hash: four of
 // them are on one of two loops once in eight times. Clients of a broker stay connected for hours, so the balance counts
 // and the hand-over does not. It also had to learn what the boss knows of EMFILE and of connections beyond the limit.
+//
+// # Alternatives that are slower
+//
+// BenchmarkEngines compares them. A few large receive buffers beat many small ones, which cut frames and pass more memory
+// through the cache; filling them bit by bit (IOU_PBUF_RING_INC) gains nothing. Spinning before the wait takes the core that
+// the peer needs. Giving the P up before each wait costs more than the runtime's monitor does, and so do shorter time slices.
+// SENDMSG_ZC needs more CPU than a copy. Registered descriptors would save one lookup a turn, and direct writes need the
+// descriptor anyway.
 package uring

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The trials behind docs/performance.md "Zero-copy rule" that need a ring: one answer (a header of 200 bytes and ranges of
+// The trials behind the rule of package zerocopy that need a ring: one answer (a header of 200 bytes and ranges of
 // a mapped file) over loopback TCP by writev, by SENDMSG and by SENDMSG_ZC. ns/answer is the CPU of the sending thread,
 // total-ns/answer that of the process with the reader.
 //
