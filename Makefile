@@ -16,7 +16,7 @@ REACTOR ?= auto
 export REACTOR
 # of `make sim`: how many seeds; make sim SEED=n runs one again with a trace
 SEEDS   ?= 2000
-OUT     ?= bin/bench
+OUT     ?= bench/results/latest
 SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum
 
 .PHONY: build run test promises race fuzz sim faultsim faultsim-mutations disk-faults interop interop-short failover failover-short failover-kills bench stall pgo lint vet-cross clean
@@ -63,8 +63,8 @@ faultsim-mutations:
 	GO='$(GO)' ./scripts/faultsim-mutations
 
 # A write error on ext4 and a full btrfs volume, on loop devices. Needs root.
-disk-faults: bin/skylark
-	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -v -run TestDisk ./test/crash
+disk-faults:
+	$(GO) test -tags interop -count=1 -v -run TestDisk ./test/crash
 
 interop: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' ./test/interop/run
