@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -26,7 +27,7 @@ type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// DialerFunc makes a function a Dialer: TLS, or the in-memory network of tests.
+// DialerFunc makes a function a Dialer, such as the in-memory network of tests.
 type DialerFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // DialContext calls f.
@@ -87,6 +88,8 @@ type Options struct {
 	Log           *slog.Logger
 	// Credentials sign the requests of Call, Go and Oneway, replacing any signature. Send and SendWith do not sign.
 	Credentials Credentials
+	// TLS makes Dial and Client encrypt their connections; see TLSDialer. NewConn ignores it.
+	TLS *tls.Config
 }
 
 func (o *Options) ensureDefaults() {
@@ -141,7 +144,7 @@ func Dial(ctx context.Context, addr string, o Options) (*Conn, error) {
 	o.ensureDefaults()
 	dctx, cancel := context.WithTimeout(ctx, o.ConnectTimeout)
 	defer cancel()
-	nc, err := o.Dialer.DialContext(dctx, "tcp", addr)
+	nc, err := TLSDialer(o.Dialer, o.TLS).DialContext(dctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("client: connect to %s: %w", addr, err)
 	}

@@ -1,0 +1,39 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+)
+
+// TLSDialer returns a Dialer that completes a TLS handshake on each connection of d. An empty cfg.ServerName means the
+// host that is dialed. If cfg is nil, TLSDialer returns d.
+func TLSDialer(d Dialer, cfg *tls.Config) Dialer {
+	if cfg == nil {
+		return d
+	}
+	return DialerFunc(func(ctx context.Context, network, address string) (net.Conn, error) {
+		nc, err := d.DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		named := cfg
+		if host, _, err := net.SplitHostPort(address); err == nil && cfg.ServerName == "" {
+			named = cfg.Clone()
+			named.ServerName = host
+		}
+		tc := tls.Client(nc, named)
+		if err := tc.HandshakeContext(ctx); err != nil {
+			_ = nc.Close()
+			return nil, fmt.Errorf("TLS handshake: %w", err)
+		}
+		return tlsConn{tc}, nil
+	})
+}
+
+type tlsConn struct{ *tls.Conn }
+
+// Close omits the closing alert, which can wait for seconds on a dead link. Frames carry their length, so the peer
+// notices a truncation without it.
+func (c tlsConn) Close() error { return c.NetConn().Close() }
