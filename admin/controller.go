@@ -14,6 +14,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec/body"
+	"skylark/internal/clientflags"
 )
 
 const controllerUsage = `usage: skylark admin controller list    --controller ADDRS [--json]
@@ -33,6 +34,7 @@ type controllerCommand struct {
 	wait                  time.Duration
 	json                  bool
 	client                *client.Client
+	access                client.Options // credentials and TLS
 }
 
 func controllerMain(ctx context.Context, args []string, stdout, stderr io.Writer) error {
@@ -40,7 +42,7 @@ func controllerMain(ctx context.Context, args []string, stdout, stderr io.Writer
 	if err != nil {
 		return err
 	}
-	c.client = client.New(client.Options{})
+	c.client = client.New(c.access)
 	defer c.client.Close()
 	return c.run(ctx, stdout, stderr)
 }
@@ -58,6 +60,7 @@ func parseControllerCommand(args []string, stderr io.Writer) (*controllerCommand
 	f.StringVar(&c.addr, "addr", "", "`HOST:PORT` of the new member (default for replace: the same)")
 	f.DurationVar(&c.wait, "wait", 30*time.Second, "how long a change may take")
 	f.BoolVar(&c.json, "json", false, "print the members as JSON")
+	security := clientflags.Add(f)
 	err := f.Parse(args)
 	if c.verb = f.Arg(0); err == nil && c.verb != "" {
 		err = f.Parse(f.Args()[1:])
@@ -82,6 +85,9 @@ func parseControllerCommand(args []string, stderr io.Writer) (*controllerCommand
 		err = errors.New("--wait must be positive")
 	default:
 		c.controllers, err = client.SplitAddrs(controllers)
+	}
+	if err == nil {
+		c.access.Credentials, c.access.TLS, err = security.Load()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUsage, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"skylark/client"
+	"skylark/internal/clientflags"
 )
 
 // ErrUsage is a wrong flag or argument.
@@ -41,6 +42,8 @@ type Options struct {
 	Client *client.Client
 	// Say prints a line of progress.
 	Say func(format string, args ...any)
+
+	access client.Options // credentials and TLS from the flags
 }
 
 // Main is the command: it reads the flags and runs. An ErrUsage names the wrong flag; flag.ErrHelp says that help was asked
@@ -64,7 +67,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	o.Say = func(format string, args ...any) { fmt.Fprintf(stdout, format+"\n", args...) }
-	o.Client = client.New(client.Options{})
+	o.Client = client.New(o.access)
 	defer o.Client.Close()
 	return Run(ctx, o)
 }
@@ -96,6 +99,7 @@ func parse(args []string, stderr io.Writer) (*Options, error) {
 	f.BoolVar(&o.Drain, "drain", false, "lead producers to other broker names and wait until the master can be stopped")
 	f.BoolVar(&o.Force, "force", false, "drain also if some topics are on no other broker name")
 	f.BoolVar(&o.Undo, "undo", false, "take --drain back")
+	security := clientflags.Add(f)
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return nil, err
@@ -109,6 +113,9 @@ func parse(args []string, stderr io.Writer) (*Options, error) {
 		return nil, fmt.Errorf("%w: --broker is missing", ErrUsage)
 	}
 	var err error
+	if o.access.Credentials, o.access.TLS, err = security.Load(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUsage, err)
+	}
 	if controller != "" {
 		if o.Controller, err = client.SplitAddrs(controller); err != nil {
 			return nil, fmt.Errorf("%w: --controller: %w", ErrUsage, err)

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -13,6 +14,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/clientflags"
 )
 
 // catchUpPause is between two questions to the master, queuesPause between two to the slave, which cost it more.
@@ -26,6 +28,10 @@ type CatchUpOptions struct {
 	Master, Slave       string        // --master, --slave: host:port, where clients connect
 	MasterPID, SlavePID int           // --master-pid, --slave-pid; 0: their CPU time is not known
 	Wait                time.Duration // --wait: how long the slave may take to answer, to begin, and to go on
+
+	Credentials client.Credentials // --access-key, --secret-key
+	TLS         *tls.Config        // --tls and its companions; nil for plain connections
+
 	// status and info ask the master for its slaves, and the slave for its runtime information (tests).
 	status func(ctx context.Context, addr string) (*body.HARuntimeInfo, error)
 	info   func(ctx context.Context, addr string) (map[string]string, error)
@@ -66,7 +72,8 @@ type look struct {
 // it runs.
 func CatchUp(ctx context.Context, o CatchUpOptions) (*CatchUpReport, error) {
 	if o.status == nil {
-		c := client.New(client.Options{CallTimeout: 5 * time.Second, ConnectTimeout: 5 * time.Second})
+		c := client.New(client.Options{CallTimeout: 5 * time.Second, ConnectTimeout: 5 * time.Second,
+			Credentials: o.Credentials, TLS: o.TLS})
 		defer c.Close() // nothing is under way
 		o.info = c.RuntimeInfo
 		o.status = func(ctx context.Context, addr string) (*body.HARuntimeInfo, error) {
@@ -185,6 +192,7 @@ func catchUpMain(ctx context.Context, args []string, stdout, stderr io.Writer) e
 	fs.IntVar(&o.SlavePID, "slave-pid", 0, "`PID` of the slave: report its CPU time")
 	fs.DurationVar(&o.Wait, "wait", time.Minute, "without progress for so long it fails")
 	asJSON := fs.Bool("json", false, "print JSON")
+	security := clientflags.Add(fs)
 	if err := fs.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			fmt.Fprint(stderr, "usage: skylark bench catchup --master ADDR --slave ADDR [flags]\n\n")
@@ -196,6 +204,10 @@ func catchUpMain(ctx context.Context, args []string, stdout, stderr io.Writer) e
 	}
 	if o.Master == "" || o.Slave == "" || fs.NArg() > 0 {
 		return fmt.Errorf("%w: catchup needs --master and --slave, and nothing else", ErrUsage)
+	}
+	var err error
+	if o.Credentials, o.TLS, err = security.Load(); err != nil {
+		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	r, err := CatchUp(ctx, o)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/clientflags"
 )
 
 // usageText is what -h tells before the flags.
@@ -46,7 +47,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err := c.parse(&o, args[1:], stderr); err != nil {
 		return err
 	}
-	o.Args = slices.Concat([]string{"skylark", "bench"}, args)
+	o.Args = slices.Concat([]string{"skylark", "bench"}, clientflags.Redact(args))
 	if !c.quiet {
 		o.Progress = func(line string) { fmt.Fprintln(stderr, line) }
 	}
@@ -79,6 +80,7 @@ func (c *command) parse(o *Options, args []string, stderr io.Writer) error {
 	if o.receives() {
 		consumerFlags(fs, o)
 	}
+	security := clientflags.Add(fs)
 	if err := fs.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			fmt.Fprint(stderr, usageText+"\n")
@@ -90,6 +92,10 @@ func (c *command) parse(o *Options, args []string, stderr io.Writer) error {
 	}
 	if fs.NArg() > 0 {
 		return fmt.Errorf("%w: %q is no flag", ErrUsage, fs.Arg(0))
+	}
+	var err error
+	if o.Credentials, o.TLS, err = security.Load(); err != nil {
+		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	if o.makes() && o.Duration == 0 && o.Count == 0 {
 		o.Duration = defaultDuration

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"time"
@@ -120,6 +121,9 @@ type Options struct {
 	Note   string   // --note: what the run's numbers depend on and cannot be asked: flush mode, disk, role
 	CPUPid int      // --cpu-pid: the broker's process
 	Args   []string // the command line, for the report
+
+	Credentials client.Credentials // --access-key, --secret-key
+	TLS         *tls.Config        // --tls and its companions; nil for plain connections
 
 	// Dialer makes the connections, net.Dialer if nil.
 	Dialer client.Dialer

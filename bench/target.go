@@ -11,6 +11,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/signature"
 )
 
 // routeWait is how long a topic that was just made may take to be known to a name server.
@@ -37,9 +38,12 @@ func dial(ctx context.Context, o *Options, addr string) (net.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
-	nc, err := d.DialContext(ctx, "tcp", addr)
+	nc, err := client.TLSDialer(d, o.TLS).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("bench: connect to %s: %w", addr, err)
+	}
+	if user := o.Credentials; user.AccessKey != "" {
+		return &signingConn{Conn: nc, accessKey: user.AccessKey, key: signature.NewKey(user.SecretKey)}, nil
 	}
 	return nc, nil
 }
@@ -47,7 +51,7 @@ func dial(ctx context.Context, o *Options, addr string) (net.Conn, error) {
 // connect finds the topic's queues, of which it makes the topic if it is unknown.
 func connect(ctx context.Context, o *Options) (*target, error) {
 	t := &target{o: o, c: client.New(client.Options{Dialer: o.Dialer, CallTimeout: o.Timeout, ConnectTimeout: o.Timeout,
-		Serialize: o.Serialize})}
+		Serialize: o.Serialize, Credentials: o.Credentials, TLS: o.TLS})}
 	find := t.fromBroker
 	if o.Broker == "" {
 		t.ns = client.NewNameServers(t.c, o.Namesrv)

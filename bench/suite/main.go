@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"skylark/internal/clientflags"
 )
 
 const usageText = `usage: skylark bench suite --targets NAME=HOST:PORT[@PID[+PID OF A SLAVE...]],... [flags]
@@ -26,7 +28,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err := c.parse(&o, args, stdout, stderr); err != nil || c.list {
 		return err
 	}
-	o.Args = slices.Concat([]string{"skylark", "bench", "suite"}, args)
+	o.Args = slices.Concat([]string{"skylark", "bench", "suite"}, clientflags.Redact(args))
 	if !c.quiet {
 		o.Progress = func(line string) { fmt.Fprintln(stderr, line) }
 	}
@@ -81,6 +83,7 @@ func (c *command) parse(o *Options, args []string, stdout, stderr io.Writer) err
 	fs.BoolVar(&c.json, "json", false, "print JSON in place of the table")
 	fs.BoolVar(&c.quiet, "quiet", false, "no line for each measurement")
 	fs.BoolVar(&c.list, "list", false, "print the workloads and end")
+	security := clientflags.Add(fs)
 	if err := fs.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			fmt.Fprint(stderr, usageText+"\n")
@@ -104,6 +107,10 @@ func (c *command) parse(o *Options, args []string, stdout, stderr io.Writer) err
 	}
 	if *rounds == 0 {
 		return usage("rounds", "0 is not in [1, %d]", maxRounds)
+	}
+	var err error
+	if o.Credentials, o.TLS, err = security.Load(); err != nil {
+		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	o.Scale, o.Rounds = *scale, *rounds
 	return o.Validate()

@@ -1,6 +1,7 @@
 package suite
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"strings"
 
 	"skylark/bench"
+	"skylark/client"
 )
 
 // Limits of options.
@@ -51,6 +53,9 @@ type Options struct {
 	Micro   string   // --micro: output of `go test -bench`, taken over into the report; empty: none
 	Note    string   // --note
 	Args    []string // the command line, for the report
+
+	Credentials client.Credentials // --access-key, --secret-key
+	TLS         *tls.Config        // --tls and its companions; nil for plain connections
 
 	// Progress gets a line for each measurement; nil: none.
 	Progress func(line string)

@@ -27,7 +27,8 @@ type target struct {
 	flush      string // flushDiskType, with the role and what else changes what an answer means; "" if it does not tell
 	logDir     string // of its commit log; "" if it does not tell
 	settings   []string
-	started    *process // nil: it was there before
+	access     client.Options // credentials and TLS
+	started    *process       // nil: it was there before
 
 	filled map[string]bool // topics that workloads have filled
 }
@@ -36,7 +37,7 @@ type target struct {
 func findTargets(ctx context.Context, o *Options) (all []*target, err error) {
 	for _, t := range o.Targets {
 		one := &target{name: t.Name, addr: t.Addr, pid: t.PID, replicas: t.Replicas, settings: t.Settings,
-			filled: map[string]bool{}}
+			filled: map[string]bool{}, access: client.Options{Credentials: o.Credentials, TLS: o.TLS}}
 		switch {
 		case t.toStart():
 			if one.started, err = startBroker(ctx, &t, o.Profile); err != nil {
@@ -71,7 +72,7 @@ func closeTargets(all []*target) (err error) {
 func (t *target) describe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	c := client.New(client.Options{})
+	c := client.New(t.access)
 	defer c.Close() // nothing is under way
 	info, err := c.RuntimeInfo(ctx, t.addr)
 	if err != nil {

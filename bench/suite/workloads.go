@@ -113,6 +113,7 @@ func (e *env) limit(d time.Duration) time.Duration { return max(e.time(d), short
 func (e *env) options(k bench.Kind, topic string) bench.Options {
 	o := bench.DefaultOptions(k)
 	o.Broker, o.CPUPid, o.Topic = e.t.addr, e.t.pid, "SkylarkSuite_"+topic
+	o.Credentials, o.TLS = e.t.access.Credentials, e.t.access.TLS
 	o.Group = o.Topic
 	o.Timeout = 10 * time.Second
 	return o

@@ -98,8 +98,9 @@ var layers = []struct {
 	{"controller/node", []string{"controller/replicas", "controller/wal", "internal/vfs"}},
 	{"controller", []string{"controller", "codec", "reactor", "client", "config", "internal/vfs", "internal/clock",
 		"internal/latest", "internal/reqtable"}},
-	{"admin", []string{"client", "codec"}},
-	{"bench", []string{"bench", "client", "codec", "broker", "config", "internal/freeport"}},
+	{"admin", []string{"client", "codec", "internal/clientflags"}},
+	{"bench", []string{"bench", "client", "codec", "broker", "config", "internal/freeport", "internal/clientflags",
+		"internal/signature"}},
 }
 
 // forbidden imports that no layer says already.

@@ -1,0 +1,131 @@
+// Package clientflags gives the command-line tools the same flags for credentials and TLS.
+package clientflags
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"skylark/client"
+	"skylark/config"
+)
+
+// ProfileEnv names the profile that is used without --profile.
+const ProfileEnv = "SKYLARK_PROFILE"
+
+// Flags holds the values of the flags. A profile is a properties file whose keys are the flags' names; flags override it.
+type Flags struct {
+	own, parent *flag.FlagSet
+
+	profile                   string
+	credentials               client.Credentials
+	tls, insecure             bool
+	ca, cert, key, serverName string
+}
+
+// Add defines the flags in fs.
+func Add(fs *flag.FlagSet) *Flags {
+	f := &Flags{own: flag.NewFlagSet("", flag.ContinueOnError), parent: fs}
+	f.own.StringVar(&f.credentials.AccessKey, "access-key", "", "`USER` who signs the requests")
+	f.own.StringVar(&f.credentials.SecretKey, "secret-key", "", "that user's `PASSWORD`; ps shows it, so prefer --profile")
+	f.own.BoolVar(&f.tls, "tls", false, "connect with TLS; the other --tls flags imply it")
+	f.own.StringVar(&f.ca, "tls-ca", "", "PEM `FILE` of the authorities to trust (default: the system's)")
+	f.own.StringVar(&f.cert, "tls-cert", "", "PEM `FILE` of the client certificate")
+	f.own.StringVar(&f.key, "tls-key", "", "PEM `FILE` of its key")
+	f.own.StringVar(&f.serverName, "tls-server-name", "", "`NAME` expected in the servers' certificates (default: the host)")
+	f.own.BoolVar(&f.insecure, "tls-insecure", false, "accept any server certificate, such as the test certificate")
+	f.own.VisitAll(func(one *flag.Flag) { fs.Var(one.Value, one.Name, one.Usage) })
+	fs.StringVar(&f.profile, "profile", "", "`FILE` with credentials and TLS flags as key=value (default $"+ProfileEnv+")")
+	return f
+}
+
+// Load reads the files that the parsed flags name. The TLS configuration is nil for plain connections.
+func (f *Flags) Load() (client.Credentials, *tls.Config, error) {
+	if name := cmp.Or(f.profile, os.Getenv(ProfileEnv)); name != "" {
+		if err := f.loadProfile(name); err != nil {
+			return client.Credentials{}, nil, fmt.Errorf("--profile: %w", err)
+		}
+	}
+	if (f.credentials.AccessKey == "") != (f.credentials.SecretKey == "") {
+		return client.Credentials{}, nil, errors.New("--access-key and --secret-key go together")
+	}
+	c, err := f.tlsConfig()
+	return f.credentials, c, err
+}
+
+func (f *Flags) loadProfile(name string) error {
+	file, err := config.LoadFile(name)
+	if err != nil {
+		return err
+	}
+	given := make(map[string]bool)
+	f.parent.Visit(func(one *flag.Flag) { given[one.Name] = true })
+	for _, e := range file.Entries {
+		if f.own.Lookup(e.Key) == nil { // not quoted: it may be a password on a line of its own
+			return fmt.Errorf("%s:%d: unknown key; the keys are access-key, secret-key and the tls flags", name, e.Line)
+		}
+		if given[e.Key] {
+			continue
+		}
+		value := strings.TrimSpace(e.Value)
+		if isPath := e.Key == "tls-ca" || e.Key == "tls-cert" || e.Key == "tls-key"; isPath && value != "" &&
+			!filepath.IsAbs(value) {
+			value = filepath.Join(filepath.Dir(name), value)
+		}
+		if err := f.own.Set(e.Key, value); err != nil {
+			return fmt.Errorf("%s:%d: %s must be true or false", name, e.Line, e.Key)
+		}
+	}
+	return nil
+}
+
+func (f *Flags) tlsConfig() (*tls.Config, error) {
+	switch {
+	case !f.tls && !f.insecure && f.ca+f.cert+f.key+f.serverName == "":
+		return nil, nil
+	case (f.cert == "") != (f.key == ""):
+		return nil, errors.New("--tls-cert and --tls-key go together")
+	}
+	c := &tls.Config{ServerName: f.serverName, InsecureSkipVerify: f.insecure}
+	if f.ca != "" {
+		pem, err := os.ReadFile(f.ca)
+		if err != nil {
+			return nil, fmt.Errorf("--tls-ca: %w", err)
+		}
+		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("--tls-ca: %s holds no PEM certificate", f.ca)
+		}
+	}
+	if f.cert != "" {
+		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
+		if err != nil {
+			return nil, fmt.Errorf("--tls-cert %s, --tls-key %s: %w", f.cert, f.key, err)
+		}
+		c.Certificates = []tls.Certificate{pair}
+	}
+	return c, nil
+}
+
+// Redact returns a copy of a command line without the value of --secret-key.
+func Redact(args []string) []string {
+	out := make([]string, len(args))
+	hideNext := false
+	for i, arg := range args {
+		name, _, joined := strings.Cut(arg, "=")
+		secret := name == "-secret-key" || name == "--secret-key"
+		switch {
+		case hideNext:
+			arg = "******"
+		case secret && joined:
+			arg = name + "=******"
+		}
+		out[i], hideNext = arg, secret && !joined
+	}
+	return out
+}
