@@ -51,6 +51,7 @@ func TestLiveSettingsTakeEffectAtOnce(t *testing.T) {
 	f("startAcceptSendRequestTimeStamp", "9999999999999", send(""), codec.RespSystemError)
 	f("rejectTransactionMessage", "true", send("TRAN_MSG\x01true\x02PGROUP\x01p"), codec.RespNoPermission)
 	f("timerMaxDelaySec", "60", send("TIMER_DELAY_SEC\x013600"), codec.RespMessageIllegal)
+	f("brokerRole", "SYNC_MASTER", send(""), codec.RespSlaveNotAvailable)
 	f("traceOn", "false", func() any { return b.mustSend("T", 1, "", "m").Get(codec.PropTraceSwitch) }, "false")
 	f("regionId", "eu", func() any {
 		n := len(b.all("T", 2))

@@ -80,7 +80,7 @@ func (s *Set) Apply(changes map[string]string, blackList []string) (Changes, err
 	running := s.running.Load().clone()
 	if len(rep.bad) == 0 {
 		for _, key := range keys {
-			if obj, f := next.field(key); f.live {
+			if obj, f := next.field(key); isLive(f, running, next) {
 				running.set(f.key, f.get(obj))
 			}
 		}
@@ -90,6 +90,13 @@ func (s *Set) Apply(changes map[string]string, blackList []string) (Changes, err
 		return nil, rep.bad
 	}
 	return s.takeOver(keys, running, next), nil
+}
+
+// isLive reports whether the value that next has for f can take effect at once. Without a controller, a master can change
+// whether it waits for its slaves.
+func isLive(f *field, running, next snapshot) bool {
+	return f.live || f.key == "brokerRole" && !pick[BrokerConfig](running).EnableControllerMode &&
+		pick[MessageStoreConfig](running).BrokerRole != Slave && pick[MessageStoreConfig](next).BrokerRole != Slave
 }
 
 func (s *Set) forbidden(keys, blackList []string) error {
@@ -128,7 +135,8 @@ func (s *Set) takeOver(keys []string, running, next snapshot) Changes {
 			continue
 		}
 		s.changed[f.key] = f.get(obj)
-		done = append(done, Change{Key: f.key, Old: f.shown(old), New: f.shown(obj), Live: f.live, NoEffect: noEffect[f.key]})
+		done = append(done, Change{Key: f.key, Old: f.shown(old), New: f.shown(obj), Live: isLive(f, running, next),
+			NoEffect: noEffect[f.key]})
 	}
 	s.next = next
 	s.publish(running)

@@ -179,7 +179,7 @@ type MessageStoreConfig struct {
 	// 10 less on a slave.
 	AccessMessageInMemoryMaxRatio int `prop:"accessMessageInMemoryMaxRatio" def:"40" is:"..100 live"`
 	// MessageIndexEnable: write index files.
-	MessageIndexEnable bool `prop:"messageIndexEnable" def:"true"`
+	MessageIndexEnable bool `prop:"messageIndexEnable" def:"true" is:"live"`
 	// MaxHashSlotNum: hash slots of one index file.
 	MaxHashSlotNum int `prop:"maxHashSlotNum" def:"5000000" is:"1.."`
 	// MaxIndexNum: entries of one index file.

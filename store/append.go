@@ -202,8 +202,8 @@ func (s *MessageStore) checkMessage(m *codec.Message) PutResult {
 	if why := s.flags.Refusal(base.FlagsThatStopWrites); why != nil {
 		return PutResult{Status: ServiceNotAvailable, Err: why}
 	}
-	if s.replicas != nil && m.WaitStoreMsgOK {
-		if status := s.replicas.Admit(); status != PutOK {
+	if r := s.replicas.Load(); r != nil && m.WaitStoreMsgOK {
+		if status := (*r).Admit(); status != PutOK {
 			return PutResult{Status: status}
 		}
 	}
@@ -279,7 +279,7 @@ func (s *MessageStore) CanAppend(sizeBytes int) bool { return s.cl.CanAppend(int
 // from a goroutine of the store and must not block; only when GroupCommitQueue is full or the store is closed already it
 // is called before Durable returns.
 func (s *MessageStore) Durable(end PhyOffset, timeout time.Duration, done func(PutStatus)) bool {
-	if s.replicas != nil {
+	if s.replicas.Load() != nil {
 		return s.durableOnReplicas(end, timeout, done)
 	}
 	return s.cl.Flusher.Durable(end, timeout, putWaiter(done))

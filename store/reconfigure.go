@@ -5,13 +5,16 @@ import "skylark/store/internal/base"
 // Reconfigure applies the options that can change while the store runs, all at once, and ignores the others. Those are:
 // message size and read limits, the memory ratios and cold data options, flush and commit intervals, pages and timeouts,
 // warming, FastFailIfNoBufferInStorePool, retention and disk marks, and the scrubber's rate and interval.
+// MessageIndexEnable pauses the index, or resumes it where it stopped.
 func (s *MessageStore) Reconfigure(o Options) {
 	o.EnsureDefaults()
 	s.o.Tune(o.tuning())
+	s.index.Reconfigured()
 }
 
 func (o *Options) tuning() base.Tuning {
 	return base.Tuning{
+		MessageIndexEnable:            o.MessageIndexEnable,
 		MaxMessageSize:                o.MaxMessageSize,
 		MaxMsgsNumBatch:               o.MaxMsgsNumBatch,
 		MaxFilterMessageSize:          o.MaxFilterMessageSize,
@@ -73,7 +76,6 @@ func (o *Options) settings() *base.Settings {
 		CalcFilterBitMap:                o.CalcFilterBitMap,
 		MaxHashSlotNum:                  o.MaxHashSlotNum,
 		MaxIndexNum:                     o.MaxIndexNum,
-		MessageIndexEnable:              o.MessageIndexEnable,
 		MessageIndexSafe:                o.MessageIndexSafe,
 		MaxTopicLength:                  o.MaxTopicLength,
 		CheckCRCOnRecover:               o.CheckCRCOnRecover,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec"
 	"skylark/internal/vfs"
 )
 
@@ -38,5 +39,24 @@ func TestReconfigureTakesEffectAtOnce(t *testing.T) {
 		s.Reconfigure(o)
 		elapse(3 * time.Second)
 		require.Positive(t, s.MinPhyOffset())
+	})
+}
+
+func TestIndexPausesAndCatchesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := testOptions(vfs.NewMem(), "/store")
+		o.MessageIndexEnable = false
+		s := openStore(t, o)
+		for i, want := range []int{0, 2, 2, 4} {
+			o.MessageIndexEnable = i%2 == 1
+			s.Reconfigure(o)
+			synctest.Wait()
+			m := testMessage("T", 0, "m")
+			m.Properties = codec.AppendProperty(nil, codec.PropKeys, "key")
+			mustPut(t, s, m)
+			elapse(time.Second)
+			recs, _, _ := s.QueryByKey("T", "key", 10, 0, 1<<60)
+			require.Len(t, recs, want)
+		}
 	})
 }

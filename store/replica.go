@@ -25,15 +25,19 @@ type Replicas interface {
 // replication is what a MessageStore keeps of its part in a group of replicas.
 type replication struct {
 	// replicas is nil on a broker that promises no copies: nothing is asked then. Set before Start.
-	replicas Replicas
+	replicas atomic.Pointer[Replicas]
 	// watch hears that the log grew; nil while nobody copies it.
 	watch atomic.Pointer[func()]
 	// appendMu is held by AppendLog, so that nobody ends the store or the role in the middle of it. It comes before putLock.
 	appendMu sync.Mutex
 }
 
-// SetReplicas makes puts wait for copies, from before Start on.
-func (s *MessageStore) SetReplicas(r Replicas) { s.replicas = r }
+// SetReplicas makes puts wait for copies from now on. nil is ignored.
+func (s *MessageStore) SetReplicas(r Replicas) {
+	if r != nil {
+		s.replicas.Store(&r)
+	}
+}
 
 // WatchLog has f called whenever there may be more to read with ReadLog, by whoever put it: it must not wait. nil ends it.
 func (s *MessageStore) WatchLog(f func()) {
@@ -135,7 +139,7 @@ func (s *MessageStore) durableOnReplicas(end PhyOffset, timeout time.Duration, d
 	w.left.Store(2)
 	s.cl.HurryCommit()
 	flushed := s.cl.Flusher.Durable(end, timeout, putWaiter(w.flushed))
-	copied := s.replicas.Copied(end, w.copied)
+	copied := (*s.replicas.Load()).Copied(end, w.copied)
 	switch {
 	case flushed && copied:
 		return true

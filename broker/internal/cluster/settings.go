@@ -120,6 +120,8 @@ func (node *Node) Reconfigure() {
 			m.Reconfigure(tasks.Millis(c.Broker.ControllerHeartBeatTimeoutMills),
 				tasks.Millis(c.Broker.SendHeartbeatTimeoutMillis), int32(c.Broker.BrokerElectionPriority))
 		}
+	} else if c.Store.BrokerRole == config.SyncMaster {
+		node.o.Store.SetReplicas(node.service) // it stays: for an ASYNC_MASTER the service waits for nobody
 	}
 	if node.client == nil {
 		return

@@ -15,23 +15,21 @@ type Options struct {
 }
 
 // Waiter waits for the store's group commit.
-type Waiter struct {
-	o                    Options
-	replicated, required bool
-}
+type Waiter struct{ o Options }
 
 // New returns a Waiter.
-func New(o Options) *Waiter {
-	c := o.Config.Snapshot()
-	replicated := c.Broker.EnableControllerMode || c.Store.BrokerRole == config.SyncMaster
-	return &Waiter{o: o, replicated: replicated, required: replicated || c.Store.FlushDiskType == config.SyncFlush}
-}
+func New(o Options) *Waiter { return &Waiter{o: o} }
 
 // Required reports whether a response has to wait for more than the append.
-func (w *Waiter) Required() bool { return w.required }
+func (w *Waiter) Required() bool {
+	return w.o.Config.Store().FlushDiskType == config.SyncFlush || w.Replicated()
+}
 
 // Replicated reports whether a response may have to wait for slaves.
-func (w *Waiter) Replicated() bool { return w.replicated }
+func (w *Waiter) Replicated() bool {
+	c := w.o.Config.Snapshot()
+	return c.Broker.EnableControllerMode || c.Store.BrokerRole == config.SyncMaster
+}
 
 // Await returns true if the log is already durable up to end. Otherwise it calls done once with the outcome, and a shutdown
 // waits for that call. Await does not block.

@@ -28,7 +28,6 @@ type Settings struct {
 	CalcFilterBitMap                func(dst, topic, properties []byte) []byte
 	MaxHashSlotNum                  int
 	MaxIndexNum                     int
-	MessageIndexEnable              bool
 	MessageIndexSafe                bool
 	MaxTopicLength                  int
 	CheckCRCOnRecover               bool
@@ -58,6 +57,7 @@ type Settings struct {
 
 // Tuning is an immutable snapshot of the options that can change while a store runs.
 type Tuning struct {
+	MessageIndexEnable            bool
 	MaxMessageSize                int
 	MaxMsgsNumBatch               int
 	MaxFilterMessageSize          int

@@ -26,7 +26,7 @@ func listIndexFiles(o *base.Settings) (paths []string, err error) {
 func AuditFiles(o *base.Settings, clean bool) (*Audit, error) {
 	x := &Audit{writer: new(sync.Mutex)}
 	names, err := listIndexFiles(o)
-	if err != nil || !o.MessageIndexEnable {
+	if err != nil || !o.Live().MessageIndexEnable {
 		return x, err
 	}
 	if !clean && len(names) > 0 {
@@ -48,7 +48,7 @@ func AuditFiles(o *base.Settings, clean bool) (*Audit, error) {
 func (x *Service) IndexAll(progress func(stage string, done, total int64)) error {
 	first, end := x.cl.MinOffset(), x.limit()
 	defer x.Walker.Release()
-	for x.dropDamaged(); x.o.MessageIndexEnable && x.indexedTo < end; {
+	for x.dropDamaged(); x.o.Live().MessageIndexEnable && x.indexedTo < end; {
 		if progress != nil {
 			progress("writing the index", int64(x.indexedTo-first), int64(end-first))
 		}

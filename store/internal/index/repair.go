@@ -12,7 +12,7 @@ import (
 func (x *Service) NewAudit() *Audit {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	if !x.o.MessageIndexEnable || x.dropFrom.Load() != nil {
+	if !x.o.Live().MessageIndexEnable || x.dropFrom.Load() != nil {
 		return &Audit{}
 	}
 	return &Audit{files: slices.Clone(x.files), writer: x.mu.RLocker(), To: x.indexedTo}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"path"
 	"slices"
 	"sync"
@@ -55,7 +56,8 @@ type Service struct {
 	flags      *base.Flags
 	checkpoint *checkpoint.Store
 	// limit is how far the dispatch has come.
-	limit func() codec.PhyOffset
+	limit  func() codec.PhyOffset
+	paused bool // run has seen that MessageIndexEnable is off
 
 	mu        sync.RWMutex
 	files     []*indexFile    // oldest first
@@ -102,7 +104,7 @@ func (x *Service) Load(clean bool, marks checkpoint.QueueMarks) error {
 	if base.IgnoreNotExist(err) != nil {
 		return fmt.Errorf("store: %w", err)
 	}
-	if x.o.Offline && !x.o.MessageIndexEnable { // files of an unknown shape are left alone
+	if x.o.Offline && !x.o.Live().MessageIndexEnable { // files of an unknown shape are left alone
 		x.indexedTo, x.savedMarks = min(marks.IndexedTo, x.cl.MaxOffset()), marks.Index
 		x.savedTo.Store(int64(x.indexedTo))
 		return nil
@@ -206,28 +208,35 @@ func (x *Service) startPosition(end codec.PhyOffset) codec.PhyOffset {
 	return min(from, end)
 }
 
-// Start begins to index, unless MessageIndexEnable is off.
+// active reports whether records are being indexed.
+func (x *Service) active() bool { return x.Started && x.o.Live().MessageIndexEnable }
+
+// Start begins to index. The service pauses while MessageIndexEnable is off.
 func (x *Service) Start() {
-	if !x.o.MessageIndexEnable {
-		return
-	}
 	x.Started = true
 	go x.run()
 }
 
 // Wake tells that the dispatch went on.
-func (x *Service) Wake() { x.signal.Raise() }
+func (x *Service) Wake() {
+	if x.o.Live().MessageIndexEnable {
+		x.signal.Raise()
+	}
+}
+
+// Reconfigured tells that MessageIndexEnable may have changed.
+func (x *Service) Reconfigured() { x.signal.Raise() }
 
 // Behind is how many bytes of dispatched records are not indexed.
 func (x *Service) Behind() int64 {
-	if !x.Started {
+	if !x.active() {
 		return 0
 	}
 	return max(0, int64(x.limit())-x.position.Load())
 }
 
 func (x *Service) work() bool {
-	return x.cutTo.Load() != 0 || x.dropFrom.Load() != nil || x.Behind() > 0
+	return x.cutTo.Load() != 0 || x.dropFrom.Load() != nil || x.Behind() > 0 || x.paused == x.active()
 }
 
 func (x *Service) run() {
@@ -236,6 +245,11 @@ func (x *Service) run() {
 	for x.signal.Await(x.work, x.stop) {
 		x.rewind()
 		x.dropDamaged()
+		if x.paused = !x.active(); x.paused {
+			x.Walker.Release() // or it would keep an expired log file
+			x.pace.reached(math.MaxInt64)
+			continue
+		}
 		x.gather()
 		if !x.IndexBatch() {
 			return
@@ -503,7 +517,7 @@ func (x *Service) Marks() ([]checkpoint.IndexMark, codec.PhyOffset) {
 }
 
 // Unsaved tells that a flush has something to do.
-func (x *Service) Unsaved() bool { return x.Started && x.position.Load() != x.savedTo.Load() }
+func (x *Service) Unsaved() bool { return x.active() && x.position.Load() != x.savedTo.Load() }
 
 // Query calls found with records that have a key of this hash and may have been stored in [begin, end], newest first,
 // until it returns false. end of the index: store time and offset of the last indexed record.

@@ -166,7 +166,7 @@ func (in *Inspection) start() int64 {
 		from = a.log.Files.FileStart(max(min(in.Mark.Durable, in.Mark.Dispatched), 0))
 	case in.Mark != nil:
 		from = 0
-	case in.o.MessageIndexEnable && in.o.MessageIndexSafe:
+	case in.o.Live().MessageIndexEnable && in.o.MessageIndexSafe:
 		from = in.lastFileFlushedBy(in.Checkpoint.MinTimestampIndex())
 	default:
 		from = in.lastFileFlushedBy(in.Checkpoint.MinTimestamp())

@@ -46,7 +46,7 @@ func InspectAll(o *base.Settings, onProgress ProgressFunc) (*Inspection, *Report
 		return nil, nil, err
 	}
 	defer keys.Close()
-	if in.Clean && in.Marks.Present && !in.Foreign && o.MessageIndexEnable {
+	if in.Clean && in.Marks.Present && !in.Foreign && o.Live().MessageIndexEnable {
 		keys.To = in.Marks.IndexedTo
 	}
 	a.visit = func(_ *codec.Record, d *record.Dispatch) bool {
