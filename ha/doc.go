@@ -58,7 +58,7 @@
 //
 // # Costs
 //
-// The sender of an ASYNC_MASTER gathers for a millisecond; sending from the event loop would put the kernel's work for a whole
-// batch on it. Frames are small only where puts wait for them, because Java's slave reports after each; small frames slow a
-// catch-up down. A slave reports once for all that its socket had.
+// The sender of an ASYNC_MASTER gathers for a millisecond; sending from the event loop would put the kernel's work for
+// a whole batch on it. Frames are small only where puts wait for them, because Java's slave reports after each; small
+// frames slow a catch-up down. A slave reports once for all that its socket had.
 package ha

@@ -177,7 +177,6 @@ func TestForcedDeletionCanBeForbidden(t *testing.T) {
 	require.Zero(t, d.count("commitlog"))
 }
 
-
 // Only the checkpoint knows where a queue ends whose records have expired and whose file is damaged.
 func TestExpiredQueueKeepsItsOffsetsThroughRepeatedDamage(t *testing.T) {
 	fs := vfs.NewMem()

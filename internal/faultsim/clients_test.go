@@ -40,7 +40,7 @@ func (w *world) insist(code int, header any) {
 
 func (w *world) createTopic(topic string) {
 	w.insist(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: topic,
-		DefaultTopic: codec.AutoCreateTopicKey,
+		DefaultTopic:  codec.AutoCreateTopicKey,
 		ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG"})
 }
 

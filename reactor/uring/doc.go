@@ -44,7 +44,7 @@
 //
 // BenchmarkEngines compares them. A few large receive buffers beat many small ones, which cut frames and pass more memory
 // through the cache; filling them bit by bit (IOU_PBUF_RING_INC) gains nothing. Spinning before the wait takes the core that
-// the peer needs. Giving the P up before each wait costs more than the runtime's monitor does, and so do shorter time slices.
-// SENDMSG_ZC needs more CPU than a copy. Registered descriptors would save one lookup a turn, and direct writes need the
-// descriptor anyway.
+// the peer needs. Giving the P up before each wait costs more than the runtime's monitor does, and so do shorter time
+// slices. SENDMSG_ZC needs more CPU than a copy. Registered descriptors would save one lookup a turn, and direct writes
+// need the descriptor anyway.
 package uring

@@ -34,8 +34,8 @@ const (
 // A consumer that catches up meets this wait once at its beginning: each piece of 256 KiB that it finds in memory has the
 // pieces up to ReadAheadBytes later asked for, so the next pulls are served on the event loop.
 //
-// Asking for megabytes at once fills the device's queue and raises the p99 of sends several times (bench/cold). Pages are not
-// dropped behind a consumer: another group may need them next.
+// Asking for megabytes at once fills the device's queue and raises the p99 of sends several times (bench/cold). Pages
+// are not dropped behind a consumer: another group may need them next.
 type ReadAheadService struct {
 	Ranges  chan ColdRange
 	readers sync.WaitGroup
