@@ -22,7 +22,7 @@ func New(o Options) *Waiter { return &Waiter{o: o} }
 
 // Required reports whether a response has to wait for more than the append.
 func (w *Waiter) Required() bool {
-	return w.o.Config.Store().FlushDiskType == config.SyncFlush || w.Replicated()
+	return w.o.Config.Snapshot().Store.FlushDiskType == config.SyncFlush || w.Replicated()
 }
 
 // Replicated reports whether a response may have to wait for slaves.
