@@ -40,12 +40,21 @@ const actingConf = "enableSlaveActingMaster=true\nenableRemoteEscape=true\ntotal
 // A slave acts as master while there is none: what is delayed goes to another broker, consumers read here and commit here;
 // the master comes online when the slave follows it and its progress was taken back (cases B31).
 func TestActingMaster(t *testing.T) {
+	for name, conf := range map[string]string{"open": "", "access control": aclConf} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testActingMaster(t, conf)
+		})
+	}
+}
+
+func testActingMaster(t *testing.T, accessConf string) {
 	ns := startNameServer(t)
-	at := func(conf string) string { return fmt.Sprintf("namesrvAddr=%s\n%s%s", ns, actingConf, conf) }
+	at := func(conf string) string { return fmt.Sprintf("namesrvAddr=%s\n%s%s", ns, actingConf+accessConf, conf) }
 	m := startReplica(t, at(""))
 	m.eventually(func() bool { return !m.self.Isolated.Load() })
 	s := startReplica(t, at("brokerRole=SLAVE\nbrokerId=1\n"))
-	other := startReplica(t, fmt.Sprintf("namesrvAddr=%s\nbrokerName=broker-b\n", ns))
+	other := startReplica(t, fmt.Sprintf("namesrvAddr=%s\nbrokerName=broker-b\n", ns)+accessConf)
 	for _, b := range []*testBroker{m, other} {
 		b.createTopic("T", 4, codec.PermRead|codec.PermWrite)
 	}

@@ -88,12 +88,19 @@ func newBroker(o Options, h hooks) (*Broker, error) {
 	if err := o.Config.Check(o.FS); err != nil {
 		return nil, err
 	}
+	var err error
+	if b.access, err = b.newAccess(); err != nil {
+		return nil, err
+	}
 	crashed, err := store.Aborted(o.FS, o.Config.Store().StorePathRootDir)
 	if err != nil {
 		return nil, err
 	}
 	if err := b.openStore(crashed); err != nil {
 		return nil, err
+	}
+	if err := b.access.Open(); err != nil {
+		return nil, errors.Join(err, b.store.Close())
 	}
 	b.buildShared(startMillis)
 	if err := b.buildServices(h, crashed); err != nil {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 
+	"skylark/broker/internal/access"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/consume"
@@ -33,6 +34,7 @@ import (
 
 // shared are the parts that several services use.
 type shared struct {
+	access      *access.Service
 	self        *local.State
 	tasks       *tasks.Group
 	inFlight    *tasks.InFlight
@@ -99,6 +101,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Store: b.store,
 		Stats: b.stats, Topics: b.topics, Offsets: b.offsets, TimerWheelSlots: b.o.TimerWheelSlots,
 		SendDue: b.escape.SendDue, LiveProducers: b.clients.LiveProducers, AskProducer: b.server.Oneway,
+		MayAskProducer: clients.MayPublish,
 	})
 	replies := reply.NewPusher(reply.Options{Find: b.clients.Requester, Call: b.server.CallAsync, StoreHost: b.self.StoreHost,
 		Clock: b.o.Clock, Log: b.o.Log.With("part", "reply")})
@@ -121,6 +124,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Self: b.self, Tasks: b.tasks, InFlight: b.inFlight, Store: b.store, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Modes: b.modes, Registrar: b.registrar, Escape: b.escape, Delivery: b.delivery,
 		Produce: b.produce, Receive: b.receive, Server: b.server, Crashed: crashed, StoreFailed: b.storeFailed,
+		Access:          b.access,
 		QueuedSends:     func() int { return b.remoting.QueuedSends() },
 		FollowDeletions: func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) },
 	})
@@ -166,7 +170,7 @@ func (b *Broker) buildPeers(h hooks) {
 	}
 	b.registrar = registry.New(registry.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Dialer: b.o.Dialer, Self: b.self, Topics: b.topics,
-		Statics: b.statics, LookupHost: h.lookupHost,
+		Statics: b.statics, LookupHost: h.lookupHost, Credentials: b.access.Credentials(),
 		MasterFound: func(addr, haAddr string) { b.cluster.MasterFound(addr, haAddr) },
 		Handler:     func(c *client.Conn, req *codec.Command) *codec.Command { return b.cluster.ServeMaster(c, req) },
 	})
@@ -193,7 +197,7 @@ func (b *Broker) buildRemoting(h hooks) {
 		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Txn: b.txn, Produce: b.produce,
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
 		Settings: b.remoteSettings(), PageCacheBusy: h.pageCacheBusy,
-		OutOfBuffers: b.store.TransientStorePoolDeficient, Interceptors: h.interceptors,
+		OutOfBuffers: b.store.TransientStorePoolDeficient, Interceptors: h.interceptors, Access: b.access, Retries: b.retries,
 	})
 }
 

@@ -168,7 +168,9 @@ type peer struct {
 	serve func(req *codec.Command) *codec.Command
 }
 
-func (b *testBroker) dial() *peer { return b.dialWith(client.Options{}) }
+func (b *testBroker) dial() *peer {
+	return b.dialWith(client.Options{Credentials: b.access.Credentials()})
+}
 
 func (b *testBroker) dialWith(o client.Options) *peer { return b.dialTo(b.Addr().String(), o) }
 

@@ -30,6 +30,7 @@ func (b *Broker) Start() error {
 	b.cluster.Start()
 	b.savePeriodically(b.tasks, b.o.Config.Broker(), b.log)
 	b.clients.Start()
+	b.access.Start(b.tasks)
 	b.consume.Start()
 	b.retention.Start()
 	b.registrar.Start()

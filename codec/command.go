@@ -202,7 +202,7 @@ func (c *Command) AppendHeader(dst []byte, bodyLen int) []byte {
 	return endHeader(dst, start, c.Type, bodyLen)
 }
 
-// String is for logs: code, opaque and the fields, values cut at 64 bytes.
+// String is for logs: code, opaque and the fields, values cut at 64 bytes and secrets hidden.
 func (c *Command) String() string {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "code=%d opaque=%d flag=%d version=%d", c.Code, c.Opaque, c.Flag, c.Version)
@@ -211,6 +211,10 @@ func (c *Command) String() string {
 	}
 	for i := range c.Fields {
 		v := c.Fields[i].Text()
+		switch string(c.Fields[i].Key) {
+		case "secretKey", ExtSignature, ExtSecurityToken:
+			v = "******"
+		}
 		if len(v) > 64 {
 			v = v[:64] + "…"
 		}

@@ -204,6 +204,8 @@ const (
 	ReqReadCommitLog = 31003
 	// ReqControllerMembers lists or changes the members of a group of controllers; Java has no such code.
 	ReqControllerMembers = 31004
+	// ReqSyncUsers copies users and policies between the replicas of a group; Java has no such code.
+	ReqSyncUsers = 31005
 )
 
 // Defined in Java but served nowhere: the answer is REQUEST_CODE_NOT_SUPPORTED.
@@ -363,6 +365,7 @@ var requestCodeNames = map[int]string{
 	ReqControllerRaft:                       "SKYLARK_CONTROLLER_RAFT",
 	ReqHandover:                             "SKYLARK_HANDOVER",
 	ReqReadCommitLog:                        "SKYLARK_READ_COMMIT_LOG",
+	ReqSyncUsers:                            "SKYLARK_SYNC_USERS",
 	ReqControllerMembers:                    "SKYLARK_CONTROLLER_MEMBERS",
 	ReqUpdateColdDataFlowCtrConfig:          "UPDATE_COLD_DATA_FLOW_CTR_CONFIG",
 	ReqRemoveColdDataFlowCtrConfig:          "REMOVE_COLD_DATA_FLOW_CTR_CONFIG",

@@ -11,11 +11,11 @@ type AuthConfig struct {
 	AuthConfigPath string `prop:"authConfigPath" is:"fixed"`
 	// AuthenticationEnabled: every request must be signed by a known user.
 	AuthenticationEnabled bool `prop:"authenticationEnabled" is:"fixed"`
-	// AuthenticationProvider: Java class; has no effect.
+	// AuthenticationProvider: blank or Java's default class.
 	AuthenticationProvider string `prop:"authenticationProvider" is:"fixed"`
-	// AuthenticationMetadataProvider: Java class; any value keeps users locally.
+	// AuthenticationMetadataProvider: blank or Java's local provider.
 	AuthenticationMetadataProvider string `prop:"authenticationMetadataProvider" is:"fixed"`
-	// AuthenticationStrategy: Java class; a name with Stateful checks a connection once, else each request.
+	// AuthenticationStrategy: blank or one of Java's two classes; each request is checked with either.
 	AuthenticationStrategy string `prop:"authenticationStrategy" is:"fixed"`
 	// AuthenticationWhitelist: request codes served unsigned, ',' between.
 	AuthenticationWhitelist string `prop:"authenticationWhitelist" is:"fixed"`
@@ -26,12 +26,11 @@ type AuthConfig struct {
 	InnerClientAuthenticationCredentials string `prop:"innerClientAuthenticationCredentials" is:"fixed secret"`
 	// AuthorizationEnabled: every request must be allowed by an ACL.
 	AuthorizationEnabled bool `prop:"authorizationEnabled" is:"fixed"`
-	// AuthorizationProvider: Java class; has no effect.
+	// AuthorizationProvider: blank or Java's default class.
 	AuthorizationProvider string `prop:"authorizationProvider" is:"fixed"`
-	// AuthorizationMetadataProvider: Java class; any value keeps ACLs locally.
+	// AuthorizationMetadataProvider: blank or Java's local provider.
 	AuthorizationMetadataProvider string `prop:"authorizationMetadataProvider" is:"fixed"`
-	// AuthorizationStrategy: Java class; a name with Stateful decides once per connection, else each
-	// request.
+	// AuthorizationStrategy: blank or one of Java's two classes; each request is checked with either.
 	AuthorizationStrategy string `prop:"authorizationStrategy" is:"fixed"`
 	// AuthorizationWhitelist: request codes served without an ACL, ',' between.
 	AuthorizationWhitelist string `prop:"authorizationWhitelist" is:"fixed"`

@@ -326,7 +326,7 @@ type BrokerConfig struct {
 	TransactionOpMsgMaxSize int `prop:"transactionOpMsgMaxSize" def:"4096" is:"1.. live"`
 	// TransactionOpBatchInterval: milliseconds op entries are gathered.
 	TransactionOpBatchInterval int `prop:"transactionOpBatchInterval" def:"3000" is:"1.. live"`
-	// AclEnable: ACL 1.x by plain_acl.yml; 5.3 ignores it.
+	// AclEnable: ACL 1.x by plain_acl.yml.
 	AclEnable bool `prop:"aclEnable" is:"fixed"`
 	// StoreReplyMessageEnable: store reply messages.
 	StoreReplyMessageEnable bool `prop:"storeReplyMessageEnable" def:"true" is:"live"`

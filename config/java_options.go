@@ -63,7 +63,7 @@ func readJavaOptions(src Sources, sn snapshot, rep *report) (java javaOptions) {
 			case known(ratioProperties[e.Key]):
 				overrides.Entries = append(overrides.Entries, Entry{Key: ratioProperties[e.Key], Value: percent(e.Value)})
 			case known(e.Key) && strings.Contains(e.Key, "."),
-				known(e.Key) && declared(e.Key, inAll).effect == protective && strings.EqualFold(e.Value, "true"):
+				known(e.Key) && isProtectionSwitch(e.Key) && strings.EqualFold(e.Value, "true"):
 				overrides.Entries = append(overrides.Entries, e)
 			case !jvmProperty.MatchString(e.Key):
 				rep.warnings = append(rep.warnings, Problem{File: variable, Key: "-D" + e.Key,
@@ -118,4 +118,9 @@ func readTLSFile(sn snapshot, args *File, rep *report) *File {
 			e.Key == "tls.enable" && !strings.EqualFold(e.Value, "true")
 	})
 	return f
+}
+
+// isProtectionSwitch reports whether ignoring key=true would leave a server open.
+func isProtectionSwitch(key string) bool {
+	return key == "aclEnable" || key == "authenticationEnabled" || key == "authorizationEnabled" || key == "useTLS"
 }

@@ -83,6 +83,8 @@ type OwnConfig struct {
 	// QueueLockReleaseOnClose: free a consumer's queue locks when its connection ends. Without it they last until they
 	// expire, as in Java: a client that lives on and has only lost its connection then keeps its queues for itself.
 	QueueLockReleaseOnClose bool `prop:"queueLockReleaseOnClose"`
+	// PlainACLFile: the main file of ACL 1.0, below rocketmqHome. A system property in Java.
+	PlainACLFile string `prop:"rocketmq.acl.plain.file" def:"conf/plain_acl.yml" is:"fixed"`
 
 	// TLS, system properties in Java.
 

@@ -32,18 +32,10 @@ type declaration struct {
 
 // declarations lists the keys that have no effect. Every other key works; TestDeclarationsMatchTheCode checks both.
 var declarations = []declaration{
-	{protective, inAll, "access control is not implemented, so every client would be let in",
-		`aclEnable authenticationEnabled authorizationEnabled`},
 	{protective, inAll, "TLS is not implemented, so all traffic would be plain text",
 		`useTLS tls.enable tls.server.mode ` + tlsDetails},
 
 	{unsupported, inAll, "TLS is not implemented", `tls.test.mode.enable tls.config.file`},
-	{unsupported, inAll, "access control is not implemented",
-		`authenticationProvider authenticationMetadataProvider authenticationStrategy authenticationWhitelist
-		initAuthenticationUser innerClientAuthenticationCredentials authorizationProvider authorizationMetadataProvider
-		authorizationStrategy authorizationWhitelist migrateAuthFromV1Enabled userCacheMaxNum userCacheExpiredSecond
-		userCacheRefreshSecond aclCacheMaxNum aclCacheExpiredSecond aclCacheRefreshSecond statefulAuthenticationCacheMaxNum
-		statefulAuthenticationCacheExpiredSecond statefulAuthorizationCacheMaxNum statefulAuthorizationCacheExpiredSecond`},
 	{unsupported, inAll, "no metrics are exported",
 		`metricsExporterType metricsOtelCardinalityLimit metricsGrpcExporterTarget metricsGrpcExporterHeader
 		metricGrpcExporterTimeOutInMills metricGrpcExporterIntervalInMills metricLoggingExporterIntervalInMills
@@ -103,10 +95,15 @@ var declarations = []declaration{
 		`advertiseAddr haAdvertiseAddr haAckRule controllerLeaseMillis handoverForwardMillis sendOnLoop pullOnLoop
 		slowRequestMillis scrubBytesPerSecond scrubIntervalMillis duplicateSuppressionEnable duplicateSuppressionTopics
 		duplicateWindowCount duplicateWindowMillis duplicateWindowMaxBytes rocketmq.broker.rebalance.lockMaxLiveTime
-		queueLockReleaseOnClose`},
+		queueLockReleaseOnClose rocketmq.acl.plain.file`},
 
 	{irrelevant, inAll, "Java sets it at the start to describe its installation",
-		`rocketmqHome configName clusterName authConfigPath`},
+		`configName clusterName`},
+	{irrelevant, inNamesrv | inController, "Java sets it at the start to describe its installation", `rocketmqHome`},
+	{irrelevant, inAll, "all users and policies are in memory, and decisions are not cached",
+		`userCacheMaxNum userCacheExpiredSecond userCacheRefreshSecond aclCacheMaxNum aclCacheExpiredSecond
+		aclCacheRefreshSecond statefulAuthenticationCacheMaxNum statefulAuthenticationCacheExpiredSecond
+		statefulAuthorizationCacheMaxNum statefulAuthorizationCacheExpiredSecond`},
 	{irrelevant, inAll, "tunes Netty",
 		`serverWorkerThreads serverCallbackExecutorThreads serverSelectorThreads serverOnewaySemaphoreValue
 		serverAsyncSemaphoreValue serverNettyWorkerGroupEnable serverPooledByteBufAllocatorEnable useEpollNativeSelector

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,6 +62,8 @@ type Options struct {
 	// Begun and Done are called for every request that is taken and when it is answered: a stop waits for them.
 	Begun, Done func()
 	MaxHold     time.Duration
+	// Sign, if not nil, returns what is sent for the request of a client. It must not modify cmd.
+	Sign func(cmd *codec.Command, from netip.Addr) *codec.Command
 }
 
 // Gate is what requests pass before anything else. Its methods may be called from any goroutine.
@@ -417,6 +420,9 @@ func (g *Gate) send(addr string, t *taken) {
 	conn, err := g.o.Client.Conn(g.ctx, addr)
 	if err == nil {
 		cmd := *t.cmd
+		if g.o.Sign != nil {
+			cmd = *g.o.Sign(t.cmd, t.d.Conn.RemoteAddr().Addr())
+		}
 		if t.d.Oneway {
 			if err = conn.Oneway(&cmd); err == nil {
 				g.back(t)

@@ -198,6 +198,15 @@ func (s *PullRequestHoldService) WakeTopics(topics map[string]bool) {
 	}
 }
 
+// WakeIf wakes the requests that match selects. match is called with a lock held.
+func (s *PullRequestHoldService) WakeIf(match func(Wait) bool) {
+	for _, e := range s.collect(never, func(l *line, out []entry) []entry {
+		return l.keep(out, func(e *entry) bool { return !match(e.wait) })
+	}) {
+		e.wait.Wake()
+	}
+}
+
 // Drop forgets what was parked for a connection that is gone; nothing is called.
 func (s *PullRequestHoldService) Drop(conn uint64) {
 	if s.parked.Load() == 0 {

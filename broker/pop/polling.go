@@ -23,6 +23,8 @@ type Waiter struct {
 	Interested func(tagsCode int64, properties []byte) bool
 	// Fire is called when a message may be there, or with expired when the time is up. It must not wait.
 	Fire func(expired bool)
+	// Owner is for the caller of FireIf.
+	Owner any
 
 	steady int64 // Deadline on the steady clock, from the first Park on
 }
@@ -177,6 +179,13 @@ func (p *Polling) Fire(w *Waiter) {
 	}
 	p.mu.Unlock()
 	if i >= 0 {
+		w.Fire(false)
+	}
+}
+
+// FireIf fires the waiters that match selects. match is called with a lock held.
+func (p *Polling) FireIf(match func(*Waiter) bool) {
+	for _, w := range p.collect(match) {
 		w.Fire(false)
 	}
 }

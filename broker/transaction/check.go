@@ -167,7 +167,7 @@ func (r *round) look(tx *transaction) Reason {
 		}
 		return NoGroup
 	}
-	client, why := r.producer(tx.group)
+	client, why := r.producer(tx.group, tx.topic)
 	if client == nil {
 		if s.behind(tx) {
 			return r.putBack(tx, tx.checks, why)
@@ -193,22 +193,24 @@ func (s *TransactionalMessageService) behind(tx *transaction) bool {
 }
 
 // producer is the next live member of a group in turn, nil with the reason when none can be asked.
-func (r *round) producer(group string) (*conn.Client, Reason) {
+func (r *round) producer(group, topic string) (*conn.Client, Reason) {
 	clients, ok := r.producers[group]
 	if !ok {
 		clients = r.s.o.Producers(group)
 		r.producers[group] = clients
 	}
-	if len(clients) == 0 {
-		return nil, NoProducer
-	}
+	why := NoProducer
 	for range clients {
 		c := clients[r.s.turns.Add(1)%uint64(len(clients))]
+		if mayAsk := r.s.o.MayAsk; mayAsk != nil && !mayAsk(c.Conn, topic) {
+			continue
+		}
 		if c.Conn.PendingBytes() < maxPendingBytes {
 			return c, Asked
 		}
+		why = Congested
 	}
-	return nil, Congested
+	return nil, why
 }
 
 // drop ends a transaction without a message.

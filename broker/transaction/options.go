@@ -96,6 +96,8 @@ type Options struct {
 	Producers func(group string) []*conn.Client
 	// Ask sends a oneway request to a client.
 	Ask func(c reactor.Conn, req *codec.Command) error
+	// MayAsk, if not nil, reports whether a client may see the half messages of a topic.
+	MayAsk func(c reactor.Conn, topic string) bool
 	// Delay makes a put one of the schedule topic.
 	Delay func(m *codec.Message, level int)
 	// Timed makes a put with one of the timer's properties one of the timer topic, if its time has not come. Another

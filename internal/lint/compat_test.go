@@ -50,6 +50,22 @@ var callbacks = []int{codec.ReqNotifyConsumerIDsChanged, codec.ReqResetConsumerC
 	codec.ReqGetConsumerStatusFromClient, codec.ReqPushReplyMessageToClient, codec.ReqNotifyMinBrokerIDChange,
 	codec.ReqCheckTransactionState, codec.ReqNotifyBrokerRoleChanged}
 
+// accessCodes returns the codes that a broker serves with ACL 1.0 or with ACL 2.0.
+func accessCodes(t *testing.T) (codes []int) {
+	for _, v1 := range []bool{true, false} {
+		set, mem := config.NewBrokerSet(), vfs.NewMem()
+		require.NoError(t, vfs.WriteSecret(mem, "/conf/plain_acl.yml", nil))
+		set.Store().StorePathRootDir, set.Broker().RocketmqHome = "/store", "/"
+		set.Broker().AclEnable, set.Auth().AuthenticationEnabled = v1, !v1
+		set.Auth().InitAuthenticationUser = `{"username":"u","password":"p"}`
+		b, err := broker.New(broker.Options{Config: set, FS: mem, Log: slog.New(slog.DiscardHandler), NewEngine: gnet.New})
+		require.NoError(t, err)
+		codes = append(codes, b.RequestCodes()...)
+		require.NoError(t, b.Close(t.Context()))
+	}
+	return codes
+}
+
 func TestCompatTableSaysWhatIsServed(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	mem := vfs.NewMem()
@@ -69,6 +85,7 @@ func TestCompatTableSaysWhatIsServed(t *testing.T) {
 	defer c.Close(t.Context())
 	served := map[string][]int{"broker": b.RequestCodes(), "name server": n.RequestCodes(),
 		"controller": c.RequestCodes()}
+	served["broker"] = append(served["broker"], accessCodes(t)...)
 	table := compatTable(t)
 	for who, codes := range served {
 		for _, c := range codes {

@@ -89,7 +89,7 @@ var layers = []struct {
 	{"metrics", []string{"codec"}},
 	{"store", []string{"store", "codec", "zerocopy", "internal/vfs", "internal/clock", "internal/bufpool",
 		"internal/cgroup"}},
-	{"client", []string{"codec", "reactor", "internal/clock"}},
+	{"client", []string{"codec", "reactor", "internal/clock", "internal/signature"}},
 	{"ha", []string{"ha", "store", "client", "reactor", "codec", "zerocopy", "internal/clock", "internal/vfs"}},
 	{"namesrv", []string{"codec", "reactor", "client", "config", "internal/vfs", "internal/clock", "internal/persist",
 		"internal/latest", "internal/reqtable"}},

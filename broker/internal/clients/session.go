@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	"skylark/broker/broadcast"
+	"skylark/broker/internal/access"
+	"skylark/broker/internal/acl"
 	"skylark/broker/stats"
 	"skylark/reactor"
 )
@@ -23,6 +25,14 @@ type Session struct {
 	closed atomic.Bool
 	// Begin holds the start offsets of new broadcasting consumers. It is nil once all have pulled.
 	Begin atomic.Pointer[broadcast.Begin]
+	// Caller sent the latest request, and Registrant the latest accepted heartbeat. Both are nil without access control.
+	Caller, Registrant atomic.Pointer[access.Caller]
+}
+
+// MayPublish reports whether the producer that registered on a connection may publish to a topic.
+func MayPublish(c reactor.Conn, topic string) bool {
+	s := SessionOf(c)
+	return s == nil || s.Registrant.Load().Topic(topic, acl.Pub) == nil
 }
 
 // SessionOf returns the session of a connection, or nil if it was not opened here.

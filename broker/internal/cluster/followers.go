@@ -76,10 +76,12 @@ func (node *Node) AddFollower(c reactor.Conn) {
 }
 
 // ServeMaster handles the requests that a master sends to its follower.
-func (node *Node) ServeMaster(_ *client.Conn, req *codec.Command) *codec.Command {
+func (node *Node) ServeMaster(c *client.Conn, req *codec.Command) *codec.Command {
 	switch {
 	case !node.o.Self.IsSlave():
 		return codec.NewResponse(req, codec.RespSystemError, "this broker is not a slave")
+	case node.o.Access.Enforced() && !node.isMasterConn(c):
+		return codec.NewResponse(req, codec.RespNoPermission, "only the master may ask this")
 	case req.Code == codec.ReqReadCommitLog:
 		return node.serveReadLog(req)
 	case req.Code != codec.ReqUpdateAndCreateTopicList:

@@ -21,7 +21,7 @@ func (node *Node) initHandover() {
 	c := node.o.Config.Broker()
 	node.gate = forward.New(forward.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "forward"),
 		Client: client.New(client.Options{Dialer: node.o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: node.o.Log}),
-		Serves: node.isMasterAt,
+		Serves: node.isMasterAt, Sign: node.o.Access.Delegate,
 		Master: func() bool { return !node.o.Self.IsSlave() }, Serve: node.o.Server.Serve, Begun: node.o.InFlight.Add,
 		Done: node.o.InFlight.Done})
 	node.handover = handover.New(handover.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "handover"),

@@ -12,6 +12,7 @@ import (
 	"skylark/broker/forward"
 	"skylark/broker/group"
 	"skylark/broker/handover"
+	"skylark/broker/internal/access"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/escape"
 	"skylark/broker/internal/local"
@@ -55,6 +56,7 @@ type Options struct {
 	Delivery  *delivery.Service
 	Produce   *produce.Service
 	Receive   *receive.Service
+	Access    *access.Service
 
 	// Server is for calls to slaves, and for requests that a handover gives back.
 	Server *rpc.Server
@@ -91,6 +93,8 @@ type Node struct {
 	sync       atomic.Pointer[slave.SlaveSynchronize]
 	wake       chan struct{} // asks for an immediate copy of the master's tables
 	followers  followers
+	userSync   userSync
+	askPending atomic.Bool // see AskController
 	topicSyncs topicSyncs
 	topicsAsOf atomic.Int64 // when a master last changed the topic table that this broker has, in ms
 

@@ -68,7 +68,7 @@ func (node *Node) wakeSync() {
 	}
 }
 
-// syncTables runs one copy. It returns false if there is no master or the copy failed.
+// syncTables copies the users and then runs f. It returns false if there is no master or the copy failed.
 func (node *Node) syncTables(ctx context.Context, f func(ctx context.Context, s *slave.SlaveSynchronize) bool) bool {
 	sync := node.sync.Load()
 	if s := node.controlled; s != nil {
@@ -83,7 +83,11 @@ func (node *Node) syncTables(ctx context.Context, f func(ctx context.Context, s 
 		}
 		sync = node.sync.Load()
 	}
-	return sync != nil && f(ctx, sync)
+	if sync == nil {
+		return false
+	}
+	usersCopied := node.syncUsers(ctx)
+	return f(ctx, sync) && usersCopied
 }
 
 // newSynchronize returns a copier for the current delivery engines.

@@ -6,6 +6,7 @@ import (
 	"skylark/broker/conn"
 	"skylark/broker/consumerfilter"
 	"skylark/broker/group"
+	"skylark/broker/internal/access"
 	"skylark/broker/internal/clients"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -21,6 +22,8 @@ type Origin struct {
 	Conn reactor.Conn
 	// Tag comes back in the Result.
 	Tag uint64
+	// Caller is checked again when the pull is woken.
+	Caller *access.Caller
 	// Lite marks a lite pull consumer.
 	Lite bool
 	// NewWriter provides the Responder for a pull that was parked.

@@ -3,6 +3,7 @@ package consume
 import (
 	"fmt"
 
+	"skylark/broker/internal/access"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/reactor"
@@ -12,6 +13,12 @@ import (
 // wait.
 func (q *Pull) check() (ok bool, outcome pullOutcome) {
 	svc, h := q.svc, &q.Header
+	if !q.first && q.Caller != nil {
+		if err := q.Caller.Resume(access.Borrow(h.Topic), access.Borrow(h.ConsumerGroup), q.Conn.RemoteAddr()); err != nil {
+			code, remark := refusal.Of(err)
+			return q.refuse(code, remark, 0)
+		}
+	}
 	if q.cfg.Broker.BrokerPermission&codec.PermRead == 0 {
 		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the broker[%s] pulling message is forbidden",
 			svc.o.Self.Addr.Text), codec.ForbiddenBroker)

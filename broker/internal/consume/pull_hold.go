@@ -7,6 +7,7 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/broker/hold"
+	"skylark/broker/internal/access"
 	"skylark/codec"
 	"skylark/internal/budget"
 	"skylark/internal/latency"
@@ -88,6 +89,14 @@ func (svc *Service) mayHold(q *Pull, key hold.Key) bool {
 		return false
 	}
 	return q.topic.Light || svc.o.Topics.Get(key.Topic) == q.topic
+}
+
+// WakeRevoked refuses the parked pulls whose callers have lost their rights.
+func (svc *Service) WakeRevoked() {
+	svc.parked.WakeIf(func(wait hold.Wait) bool {
+		w := wait.(*heldPull)
+		return w.Caller.Consume(access.Borrow(w.h.Topic), access.Borrow(w.h.ConsumerGroup)) != nil
+	})
 }
 
 // keep copies the request for parking.

@@ -48,6 +48,8 @@ type Options struct {
 	LiveProducers func(group string) []*conn.Client
 	// AskProducer is transaction.Options.Ask.
 	AskProducer func(reactor.Conn, *codec.Command) error
+	// MayAskProducer is transaction.Options.MayAsk.
+	MayAskProducer func(c reactor.Conn, topic string) bool
 }
 
 // Service owns the current Engines.
@@ -118,7 +120,7 @@ func (svc *Service) TransactionOptions(sched *schedule.ScheduleMessageService) t
 		LogFileSize: int64(sc.MappedFileSizeCommitLog), FS: svc.o.FS,
 		File:       path.Join(sc.StorePathRootDir, "config", "transactionMetrics"),
 		BrokerName: svc.o.Config.Broker().BrokerName, StoreHost: svc.o.Self.StoreHost,
-		Settings: svc.transactionSettings, Producers: svc.o.LiveProducers, Ask: svc.o.AskProducer,
+		Settings: svc.transactionSettings, Producers: svc.o.LiveProducers, Ask: svc.o.AskProducer, MayAsk: svc.o.MayAskProducer,
 		Delay: sched.Rewrite, Timed: svc.RewriteTimed, GiveUpTopic: svc.createGiveUpTopic, Stored: svc.countTransaction,
 		Forward: svc.Forward, DeletedBefore: svc.o.Store.DeletedBefore, NextRecord: svc.o.Store.NextRecord,
 		Clock: svc.o.Clock, Log: svc.o.BaseLog.With("part", "transaction")}

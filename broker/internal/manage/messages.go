@@ -1,6 +1,8 @@
 package manage
 
 import (
+	"time"
+
 	"skylark/codec"
 	"skylark/store"
 )
@@ -56,3 +58,28 @@ func (svc *Service) DeleteExpiredFiles() { svc.o.Store.DeleteExpiredFiles() }
 
 // SetReadAhead turns reading ahead in the log on or off.
 func (svc *Service) SetReadAhead(on bool) { svc.o.Store.SetReadAhead(on) }
+
+// maxDispatchWaits bounds, in milliseconds, how long QueuedRecord waits for a new record to reach its queue.
+const maxDispatchWaits = 3000
+
+// QueuedRecord returns the record at a log offset if its queue points to it. Bytes within a message body can look like a
+// record of any topic, and only the queue tells them apart.
+func (svc *Service) QueuedRecord(at store.PhyOffset) (rec codec.Record, ok bool) {
+	raw, err := svc.Message(at)
+	if err == nil {
+		rec, err = codec.ParseRecord(raw, false)
+	}
+	if err != nil {
+		return rec, false
+	}
+	if svc.o.Store.DispatchedWhere() <= at {
+		svc.o.Store.Dispatch()
+		t := svc.o.Clock.NewTicker(time.Millisecond)
+		defer t.Stop()
+		for i := 0; i < maxDispatchWaits && svc.o.Store.DispatchedWhere() <= at; i++ {
+			<-t.C()
+		}
+	}
+	entries := svc.o.Store.QueueEntries(string(rec.Topic), rec.QueueID, rec.QueueOffset, 1)
+	return rec, len(entries) == 1 && entries[0].PhyOffset == at
+}

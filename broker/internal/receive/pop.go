@@ -7,6 +7,7 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/broker/group"
+	"skylark/broker/internal/access"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/refusal"
@@ -44,6 +45,7 @@ type Result struct {
 type poll struct {
 	svc      *Service
 	conn     reactor.Conn
+	caller   *access.Caller // checked again when the poll is woken
 	done     func(Result, error)
 	req      pop.Request
 	sub      *conn.Subscription
@@ -55,7 +57,8 @@ type poll struct {
 
 // Pop takes messages and makes them invisible, waiting up to h.PollTime for some to arrive. Unless it returns an error or
 // c closes, it calls done once, possibly before it returns. If done is nil, it only registers the subscription.
-func (svc *Service) Pop(h *codec.PopMessageRequestHeader, c reactor.Conn, done func(Result, error)) error {
+func (svc *Service) Pop(h *codec.PopMessageRequestHeader, c reactor.Conn, caller *access.Caller,
+	done func(Result, error)) error {
 	now := svc.o.Clock.Millis()
 	born := cmp.Or(h.BornTime, now)
 	if now-born-h.PollTime > popSlack {
@@ -78,7 +81,8 @@ func (svc *Service) Pop(h *codec.PopMessageRequestHeader, c reactor.Conn, done f
 	if err != nil {
 		return err
 	}
-	q := &poll{svc: svc, conn: c, done: done, topic: t, group: g, bytes: consume.ParkedBytes(len(h.AttemptID), len(h.Exp)),
+	q := &poll{svc: svc, conn: c, done: done, topic: t, group: g, caller: caller,
+		bytes:    consume.ParkedBytes(len(h.AttemptID), len(h.Exp)),
 		deadline: popDeadline(min(born, now), h.PollTime) - now + clock.Steady(svc.o.Clock),
 		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),
 			MaxMsgs: int(h.MaxMsgNums), Invisible: h.InvisibleTime, FromMax: h.InitMode != codec.ConsumeInitModeMin,
@@ -164,7 +168,8 @@ func (q *poll) serve(last bool) {
 func (q *poll) park(resp *pop.Response, ends int64) {
 	svc := q.svc
 	w := &pop.Waiter{Topic: q.req.Topic, Group: q.req.Group, QueueID: q.req.QueueID,
-		Deadline: q.deadline - clock.Steady(svc.o.Clock) + svc.o.Clock.Millis(), Conn: q.conn.ID(), Fire: q.fire}
+		Deadline: q.deadline - clock.Steady(svc.o.Clock) + svc.o.Clock.Millis(), Conn: q.conn.ID(), Fire: q.fire,
+		Owner: q.caller}
 	if q.sub != nil {
 		w.Interested = q.sub.Interested
 	}
@@ -212,6 +217,11 @@ func (q *poll) wake(expired bool) {
 		return
 	default:
 	}
+	if err := q.caller.Resume(q.req.Topic, q.req.Group, q.conn.RemoteAddr()); err != nil {
+		q.done(Result{}, err)
+		svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID) // a message may have woken only this poll
+		return
+	}
 	t, g := svc.o.Topics.Get(q.req.Topic), svc.o.Groups.Get(q.req.Group)
 	switch { // the permissions may have changed while it waited
 	case t == nil:
@@ -222,6 +232,14 @@ func (q *poll) wake(expired bool) {
 		q.serve(expired)
 	}
 }
+
+// WakeRevoked ends the parked polls whose callers have lost their rights.
+func (svc *Service) WakeRevoked() {
+	svc.engine.Polling().FireIf(revoked)
+	svc.watchers.FireIf(revoked)
+}
+
+func revoked(w *pop.Waiter) bool { return w.Owner.(*access.Caller).Consume(w.Topic, w.Group) != nil }
 
 func (q *poll) reply(code int, status store.GetStatus, resp *pop.Response) {
 	q.done(Result{code, status, resp}, nil)

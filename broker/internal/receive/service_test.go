@@ -37,7 +37,7 @@ func TestOnlyUnacknowledgedMessagesReturn(t *testing.T) {
 		poll := func() {
 			h := codec.PopMessageRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: -1, MaxMsgNums: 32, InvisibleTime: 5000,
 				PollTime: 30000, InitMode: codec.ConsumeInitModeMin}
-			require.NoError(t, svc.Pop(&h, e.Connect(), func(res Result, err error) {
+			require.NoError(t, svc.Pop(&h, e.Connect(), nil, func(res Result, err error) {
 				require.NoError(t, err)
 				results <- popped{servicetest.Bodies(t, res.Body), body.BatchAck{ConsumerGroup: "g", Topic: "T", Retry: "0",
 					PopTime: res.PopTime, InvisibleTime: h.InvisibleTime, ReviveQueueID: res.ReviveQID}}
@@ -65,7 +65,7 @@ func TestWatchAndPeekTakeNothing(t *testing.T) {
 	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
 		svc, found := newService(t, e), make(chan bool, 1)
 		h := codec.NotificationRequestHeader{ConsumerGroup: "g", Topic: "T", QueueID: -1, PollTime: 5000}
-		require.NoError(t, svc.Watch(&h, e.Connect(), func(has, _ bool) { found <- has }))
+		require.NoError(t, svc.Watch(&h, e.Connect(), nil, func(has, _ bool) { found <- has }))
 		require.Empty(t, found)
 		e.Put("m")
 		require.True(t, <-found)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 
+	"skylark/broker/internal/access"
 	"skylark/broker/internal/consume"
 	"skylark/broker/pop"
 	"skylark/codec"
@@ -21,7 +22,8 @@ func (svc *Service) PollCount(topicName, groupName string, queueID int32, remote
 
 // Watch waits up to h.PollTime until there is something to pop. Unless it returns an error or c closes, it calls done
 // once; full means that too many calls wait. It keeps h.
-func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, done func(has, full bool)) error {
+func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, caller *access.Caller,
+	done func(has, full bool)) error {
 	if _, _, err := svc.resolve(h.Topic, h.ConsumerGroup, h.QueueID, c.RemoteAddr()); err != nil {
 		return err
 	}
@@ -32,7 +34,8 @@ func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, do
 		done(got, false)
 		return nil
 	}
-	w := &pop.Waiter{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: queueID, Deadline: deadline, Conn: c.ID()}
+	w := &pop.Waiter{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: queueID, Deadline: deadline, Conn: c.ID(),
+		Owner: caller}
 	account, size := budget.Of(c), consume.ParkedBytes(len(h.AttemptID), 0)
 	park := func() {
 		if !parkCharged(svc.watchers, w, account, size) {
@@ -48,6 +51,8 @@ func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, do
 		account.Unpark(size)
 		look := func() {
 			switch got := has(); {
+			case revoked(w):
+				done(false, false)
 			case got, expired:
 				done(got, false)
 			default:

@@ -24,13 +24,14 @@ import (
 
 // Options lists everything that the package uses.
 type Options struct {
-	Config  *config.Set
-	Clock   clock.Clock
-	Log     *slog.Logger
-	Dialer  client.Dialer
-	Self    *local.State
-	Topics  *topic.Manager
-	Statics *statictopic.Manager
+	Config      *config.Set
+	Clock       clock.Clock
+	Log         *slog.Logger
+	Dialer      client.Dialer
+	Credentials client.Credentials // sign every request
+	Self        *local.State
+	Topics      *topic.Manager
+	Statics     *statictopic.Manager
 
 	// MasterFound receives the master that a name server reports.
 	MasterFound func(masterAddr, haAddr string)
@@ -78,7 +79,7 @@ func New(o Options) *Registrar {
 		failing: map[string]bool{}, retrying: map[string]int{}, watched: map[*client.Conn]bool{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.client = client.New(client.Options{Dialer: o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: o.Log,
-		Silent: r.retry, Handler: o.Handler})
+		Silent: r.retry, Handler: o.Handler, Credentials: o.Credentials})
 	r.loadServers()
 	return r
 }

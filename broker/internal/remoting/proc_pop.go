@@ -12,6 +12,7 @@ import (
 // PopMessageProcessor, PeekMessageProcessor, NotificationProcessor and PollingInfoProcessor.
 type popProcessor struct {
 	receive *receive.Service
+	guard   guard
 }
 
 // parsePoll parses a header whose bornTime may be missing. The request stays as it was signed, since it may be forwarded.
@@ -31,9 +32,9 @@ func parsePoll[H any](r *rpc.Request, h *H) bool {
 func (p *popProcessor) pop(r *rpc.Request, h *codec.PopMessageRequestHeader) response {
 	d, invisible := r.Defer(), h.InvisibleTime
 	if d.Oneway { // nobody would get the messages
-		return result(p.receive.Pop(h, d.Conn, nil))
+		return result(p.receive.Pop(h, d.Conn, nil, nil))
 	}
-	return deferredResult(p.receive.Pop(h, d.Conn, func(res receive.Result, err error) {
+	return deferredResult(p.receive.Pop(h, d.Conn, p.guard.caller(r), func(res receive.Result, err error) {
 		if err != nil {
 			result(err).sendDeferred(d)
 			return
@@ -60,9 +61,10 @@ func sendPopped(d rpc.Deferred, res receive.Result, invisible int64) {
 }
 
 func (p *popProcessor) watch(r *rpc.Request, h *codec.NotificationRequestHeader) response {
-	d := r.Defer()
-	return deferredResult(p.receive.Watch(h, d.Conn, func(has, full bool) {
-		response{header: &codec.NotificationResponseHeader{HasMsg: has, PollingFull: full}}.sendDeferred(d)
+	d, caller := r.Defer(), p.guard.caller(r)
+	return deferredResult(p.receive.Watch(h, d.Conn, caller, func(has, full bool) {
+		err := caller.Resume(h.Topic, h.ConsumerGroup, d.Conn.RemoteAddr())
+		headerResult(&codec.NotificationResponseHeader{HasMsg: has, PollingFull: full}, err).sendDeferred(d)
 	}))
 }
 

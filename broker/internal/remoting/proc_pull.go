@@ -13,6 +13,7 @@ import (
 // pullProcessor serves PULL_MESSAGE (11), LITE_PULL_MESSAGE (361). In Java: PullMessageProcessor.
 type pullProcessor struct {
 	consume *consume.Service
+	guard   guard
 }
 
 // parsePull returns a *consume.Pull.
@@ -35,7 +36,7 @@ func (p pullProcessor) serve(r *rpc.Request, args any) bool {
 	defer q.Release()
 	q.Conn, q.Tag, q.Lite, q.NewWriter = r.Conn(), tagOf(r.Cmd), r.Cmd.Code == codec.ReqLitePullMessage, newPullWriter
 	q.Responder, q.Span, q.Millis = pullWriter{r.Out()}, r.Turn().Span(), r.Millis()
-	q.Oneway, q.MayWait = r.Cmd.IsOneway(), !r.OnLoop()
+	q.Oneway, q.MayWait, q.Caller = r.Cmd.IsOneway(), !r.OnLoop(), p.guard.caller(r)
 	return p.consume.Pull(q)
 }
 

@@ -34,10 +34,13 @@ const forwardTimeout = 10 * time.Second
 // statusTimeout bounds the wait for a client's offsets.
 const statusTimeout = 5 * time.Second
 
-// copyFields copies the header fields of src to dst.
+// copyFields copies the header fields of src to dst, except for credentials, which the receiver could replay.
 func copyFields(dst, src *codec.Command) {
 	for i := range src.Fields {
-		dst.Set(string(src.Fields[i].Key), src.Fields[i].Text())
+		if key := string(src.Fields[i].Key); key != codec.ExtAccessKey && key != codec.ExtSignature &&
+			key != codec.ExtSecurityToken {
+			dst.Set(key, src.Fields[i].Text())
+		}
 	}
 }
 

@@ -18,6 +18,7 @@ type transactionProcessor struct {
 	txn     *txn.Service
 	durable *durable.Waiter
 	log     *slog.Logger
+	guard   guard
 }
 
 var endHeaders = sync.Pool{New: func() any { return new(codec.EndTransactionHeader) }}
@@ -38,6 +39,15 @@ func (p *transactionProcessor) end(r *rpc.Request, args any) bool {
 		*h = codec.EndTransactionHeader{}
 		endHeaders.Put(h)
 	}()
+	if c := p.guard.caller(r); !c.Unrestricted() {
+		switch err := p.guard.authorizeEnd(c, h, r.OnLoop()); {
+		case errors.Is(err, refusal.ErrWouldBlock):
+			return false
+		case err != nil:
+			p.guard.deny(r, err).send(r)
+			return true
+		}
+	}
 	commit := h.CommitOrRollback == codec.SysFlagTransactionCommit
 	if !commit && h.CommitOrRollback != codec.SysFlagTransactionRollback { // no response, as in Java
 		p.txn.Unknown(h.TranStateTableOffset)

@@ -9,6 +9,7 @@ import (
 	"skylark/broker/coldctr"
 	"skylark/broker/forward"
 	"skylark/broker/group"
+	"skylark/broker/internal/access"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/consume"
@@ -18,6 +19,7 @@ import (
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
+	"skylark/broker/internal/retries"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/internal/txn"
 	"skylark/broker/topic"
@@ -46,6 +48,8 @@ type Options struct {
 	Receive  *receive.Service
 	Manage   *manage.Service
 	Cluster  *cluster.Node
+	Access   *access.Service
+	Retries  *retries.Filters
 
 	Server   *rpc.Server
 	Settings *update.Settings
@@ -71,6 +75,15 @@ func New(o Options) *Server {
 	s.createPools()
 	s.Reconfigure()
 	s.addRows()
+	g := guard{&s.o}
+	if o.Access.Enforced() {
+		s.table.Use(reqtable.Interceptor{Admit: g.admit, Check: g.check})
+	}
+	for _, row := range s.table.Rows() {
+		if (o.Access.Enforced() || o.Access.HasUsers()) && isAdministrative(row) {
+			g.audit(row)
+		}
+	}
 	s.table.Use(o.Interceptors...)
 	s.table.Use(reqtable.Interceptor{Admit: s.forwardToMaster}, reqtable.RequireRole(s.roles),
 		reqtable.Interceptor{Admit: s.guardVIPPort})

@@ -18,6 +18,7 @@ func (s *Server) addRows() {
 	addMetadataRows(t, p, o)
 	addQueryRows(t, p, o)
 	addClusterRows(t, p, o)
+	addAccessRows(t, p, o)
 }
 
 func refuseWith(code int, remark string) func(*rpc.Request) {
@@ -38,7 +39,7 @@ func (s *Server) addSendRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqRecallMessage, p.send, reqtable.Topic, reqtable.Pub, withHeader(send.recall)).OnlyIn(reqtable.Master,
 		isSlave)
 
-	tx := &transactionProcessor{o.Txn, o.Durable, o.Log}
+	tx := &transactionProcessor{o.Txn, o.Durable, o.Log, guard{o}}
 	t.Add(codec.ReqEndTransaction, p.endTransaction, reqtable.Topic, reqtable.Pub,
 		reqtable.Handler{Parse: parseEnd, Serve: tx.end}).
 		OnlyIn(reqtable.Master, isSlave).OnLoop = o.Config.Own().SendOnLoop
@@ -46,7 +47,7 @@ func (s *Server) addSendRows(t *reqtable.Table, p *pools, o *Options) {
 }
 
 func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
-	pull := reqtable.Handler{Parse: parsePull, Serve: pullProcessor{o.Consume}.serve}
+	pull := reqtable.Handler{Parse: parsePull, Serve: pullProcessor{o.Consume, guard{o}}.serve}
 	for _, row := range []*reqtable.Row{
 		t.Add(codec.ReqPullMessage, p.pull, topicAndGroup, reqtable.Sub, pull),
 		t.Add(codec.ReqLitePullMessage, p.litePull, topicAndGroup, reqtable.Sub, pull),
@@ -68,7 +69,7 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqSetMessageRequestMode, p.loadBalance, topicAndGroup, reqtable.Update, withBody(consumer.setMode))
 	t.Add(codec.ReqGetAllMessageRequestMode, p.admin, reqtable.Cluster, reqtable.Get, noArgs(consumer.modes))
 
-	pops, acks := &popProcessor{o.Receive}, &ackProcessor{o.Receive, o.Durable, o.Topics, o.Groups}
+	pops, acks := &popProcessor{o.Receive, guard{o}}, &ackProcessor{o.Receive, o.Durable, o.Topics, o.Groups}
 	t.Add(codec.ReqPeekMessage, p.pull, topicAndGroup, reqtable.Sub, withHeader(pops.peek))
 	for _, row := range []*reqtable.Row{
 		t.Add(codec.ReqPopMessage, p.pull, topicAndGroup, reqtable.Sub, handle(parsePoll, pops.pop)),
@@ -178,4 +179,31 @@ func addClusterRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqHandover, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.handOver))
 	// It returns the messages of every topic, so the right to read cluster state is not enough.
 	t.Add(codec.ReqReadCommitLog, p.query, reqtable.Cluster, reqtable.Update, withHeader(node.readLog))
+}
+
+// addAccessRows adds the requests of the ACL version that is in use.
+func addAccessRows(t *reqtable.Table, p *pools, o *Options) {
+	if o.Access.HasUsers() {
+		users := &userProcessor{guard{o}, o.Access, o.Cluster}
+		t.Add(codec.ReqAuthCreateUser, p.admin, reqtable.Cluster, reqtable.Update, handle(parseUser, users.create))
+		t.Add(codec.ReqAuthUpdateUser, p.admin, reqtable.Cluster, reqtable.Update, handle(parseUser, users.update))
+		t.Add(codec.ReqAuthDeleteUser, p.admin, reqtable.Cluster, reqtable.Update, withHeader(users.delete))
+		t.Add(codec.ReqAuthGetUser, p.admin, reqtable.Cluster, reqtable.Get, withHeader(users.get))
+		t.Add(codec.ReqAuthListUser, p.admin, reqtable.Cluster, reqtable.Get, withHeader(users.list))
+		t.Add(codec.ReqAuthCreateACL, p.admin, reqtable.Cluster, reqtable.Update, handle(parseACL, users.mergeACL))
+		t.Add(codec.ReqAuthUpdateACL, p.admin, reqtable.Cluster, reqtable.Update, handle(parseACL, users.mergeACL))
+		t.Add(codec.ReqAuthDeleteACL, p.admin, reqtable.Cluster, reqtable.Update, withHeader(users.deleteACL))
+		t.Add(codec.ReqAuthGetACL, p.admin, reqtable.Cluster, reqtable.Get, withHeader(users.getACL))
+		t.Add(codec.ReqAuthListACL, p.admin, reqtable.Cluster, reqtable.Get, withHeader(users.listACLs))
+		// Not in the admin pool, whose workers wait for slaves to make this request.
+		t.Add(codec.ReqSyncUsers, p.clientManage, reqtable.Cluster, reqtable.Update, withHeader(users.sync))
+	}
+	if o.Access.HasPlainFiles() {
+		plain := &plainACLProcessor{o.Access, o.Config, o.Self}
+		t.Add(codec.ReqUpdateAndCreateACLConfig, p.admin, reqtable.Cluster, reqtable.Update, withHeader(plain.update))
+		t.Add(codec.ReqDeleteACLConfig, p.admin, reqtable.Cluster, reqtable.Update, withHeader(plain.delete))
+		t.Add(codec.ReqUpdateGlobalWhiteAddrsConfig, p.admin, reqtable.Cluster, reqtable.Update, withHeader(plain.setTrusted))
+		t.Add(codec.ReqGetBrokerClusterACLInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(plain.versions))
+		t.Add(codec.ReqGetBrokerClusterACLConfig, p.admin, reqtable.Cluster, reqtable.Get, noArgs(plain.content))
+	}
 }

@@ -1,0 +1,84 @@
+package access
+
+import (
+	"net/netip"
+	"slices"
+
+	"skylark/broker/internal/refusal"
+	"skylark/codec"
+	"skylark/internal/signature"
+)
+
+// A broker that forwards a request names its client in these fields. They count only if a super user has signed them.
+const (
+	fieldForUser = "skylarkForUser"
+	fieldForAddr = "skylarkForAddress"
+)
+
+// unknownKey makes a request of an unknown user take as long as one with a wrong signature.
+var unknownKey = signature.NewKey("")
+
+// Authenticate identifies the sender of a request. It returns last, which may be nil, if that is the same caller, and then
+// allocates nothing. With an error it returns a caller who may do nothing.
+func (s *Service) Authenticate(cmd *codec.Command, from netip.Addr, last *Caller) (*Caller, error) {
+	state := s.state.Load()
+	c := Caller{svc: s, addr: from.Unmap().WithZone(""), exempt: slices.Contains(s.unauthorizedCodes, cmd.Code)}
+	var a *account
+	name := cmd.Lookup(signature.FieldAccessKey)
+	if name != nil && name.Escaped {
+		a = state.accounts[name.Text()]
+	} else if name != nil {
+		a = state.accounts[string(name.Value)]
+	}
+	switch {
+	case a != nil && a.key.Verify(cmd) && !a.Disabled:
+		c.name, c.key = a.Name, a.key
+	case a != nil && a.trusted.Contains(c.addr):
+		c.name = a.Name
+	case state.trusted.Contains(c.addr):
+	case slices.Contains(s.unsignedCodes, cmd.Code):
+		c.exempt = c.exempt || !s.authorizes
+	default:
+		return &Caller{svc: s, addr: c.addr}, s.authenticationError(cmd, a != nil)
+	}
+	if f := cmd.Lookup(fieldForAddr); f != nil && c.IsSuper() {
+		c.addr, _ = netip.ParseAddr(f.Text()) // the zero address matches no source
+		c.name, c.key = "", nil
+		if a := state.accounts[cmd.Get(fieldForUser)]; a != nil {
+			c.name, c.key = a.Name, a.key
+		}
+	}
+	if last != nil && *last == c {
+		return last, nil
+	}
+	return new(c), nil
+}
+
+// authenticationError does not reveal whether the user exists.
+func (s *Service) authenticationError(cmd *codec.Command, verified bool) error {
+	if !verified {
+		unknownKey.Verify(cmd)
+	}
+	switch name := cmd.Get(signature.FieldAccessKey); {
+	case name != "":
+		return refusal.Newf(s.denialCode(), "check signature failed for User:%.128s: the secret is wrong, "+
+			"or the user is not found or disabled.", name)
+	case s.plain:
+		return refusal.New(s.denialCode(), "No accessKey is configured")
+	}
+	return refusal.New(s.denialCode(), "username cannot be null.")
+}
+
+// Delegate returns a client's request as this broker forwards it: signed by the broker, on behalf of the client's user and
+// address. Without credentials of its own the broker passes the client's signature on.
+func (s *Service) Delegate(cmd *codec.Command, from netip.Addr) *codec.Command {
+	if !s.enforced || s.inner.AccessKey == "" {
+		return cmd
+	}
+	c, _ := s.Authenticate(cmd, from, nil) // the receiver refuses a caller who was revoked meanwhile
+	out := *cmd
+	out.Fields = slices.DeleteFunc(slices.Clone(cmd.Fields), func(f codec.Field) bool { return string(f.Key) == fieldForUser })
+	out.Set(fieldForUser, c.name)
+	out.Set(fieldForAddr, c.addr.String())
+	return s.innerKey.Sign(&out, s.inner.AccessKey)
+}

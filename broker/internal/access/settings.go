@@ -1,0 +1,105 @@
+package access
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"skylark/client"
+	"skylark/internal/signature"
+)
+
+// settings are fixed at the start.
+type settings struct {
+	enforced   bool // requests are authenticated
+	authorizes bool // and authorized
+	users      bool // ACL 2.0
+	plain      bool // ACL 1.0
+
+	unsignedCodes, unauthorizedCodes []int
+
+	initial, inner client.Credentials
+	innerKey       *signature.Key
+	dir            string // of the user table
+}
+
+func (s *Service) configure() error {
+	c, b := s.o.Config.Auth(), s.o.Config.Broker()
+	v2 := c.AuthenticationEnabled || c.AuthorizationEnabled
+	s.enforced, s.plain = v2 || b.AclEnable, b.AclEnable && !v2
+	s.authorizes = c.AuthorizationEnabled || b.AclEnable
+	s.users = v2 || !s.plain && c.AuthenticationMetadataProvider != ""
+	s.dir = cmp.Or(c.AuthConfigPath, path.Join(s.o.Config.Store().StorePathRootDir, "config"))
+	if !s.enforced && !s.users { // it may still have to sign for a master that is ahead in a rolling restart
+		s.inner, _ = parseCredentials("", c.InnerClientAuthenticationCredentials, "accessKey", "secretKey")
+		return nil
+	}
+	var errs [4]error
+	s.initial, errs[0] = parseCredentials("initAuthenticationUser", c.InitAuthenticationUser, "username", "password")
+	s.inner, errs[1] = parseCredentials("innerClientAuthenticationCredentials", c.InnerClientAuthenticationCredentials,
+		"accessKey", "secretKey")
+	if v2 {
+		s.unsignedCodes, errs[2] = parseCodes("authenticationWhitelist", c.AuthenticationWhitelist)
+		s.unauthorizedCodes, errs[3] = parseCodes("authorizationWhitelist", c.AuthorizationWhitelist)
+	}
+	s.innerKey = signature.NewKey(s.inner.SecretKey)
+	if v2 && b.AclEnable {
+		s.o.Log.Warn("aclEnable and ACL 2.0 are both on; only the users and policies of ACL 2.0 apply")
+	}
+	if s.inner.AccessKey == "" && (b.BrokerId != 0 || b.EnableControllerMode || b.EnableRemoteEscape) {
+		s.o.Log.Warn("innerClientAuthenticationCredentials is not set; other brokers may refuse this broker's requests")
+	}
+	return errors.Join(errors.Join(errs[:]...),
+		checkClass("authentication", "Provider", c.AuthenticationProvider, "Default"),
+		checkClass("authentication", "MetadataProvider", c.AuthenticationMetadataProvider, "Local"),
+		checkClass("authentication", "Strategy", c.AuthenticationStrategy, "Stateless", "Stateful"),
+		checkClass("authorization", "Provider", c.AuthorizationProvider, "Default"),
+		checkClass("authorization", "MetadataProvider", c.AuthorizationMetadataProvider, "Local"),
+		checkClass("authorization", "Strategy", c.AuthorizationStrategy, "Stateless", "Stateful"))
+}
+
+// checkClass accepts a blank value and the classes that come with RocketMQ.
+func checkClass(area, role, value string, variants ...string) error {
+	var names []string
+	for _, v := range variants {
+		pkg := strings.ToLower(strings.TrimPrefix(role, "Metadata"))
+		names = append(names, "org.apache.rocketmq.auth."+area+"."+pkg+"."+v+strings.ToUpper(area[:1])+area[1:]+role)
+	}
+	if value == "" || slices.Contains(names, value) {
+		return nil
+	}
+	return fmt.Errorf("%s%s=%s: Java classes cannot be loaded; remove the setting or use %s", area, role, value,
+		strings.Join(names, " or "))
+}
+
+func parseCredentials(key, text, nameField, secretField string) (c client.Credentials, err error) {
+	if text == "" {
+		return c, nil
+	}
+	var fields map[string]any
+	err = json.Unmarshal([]byte(text), &fields) // its message could quote the secret
+	c.AccessKey, _ = fields[nameField].(string)
+	c.SecretKey, _ = fields[secretField].(string)
+	if err != nil || c.AccessKey == "" || c.SecretKey == "" {
+		return client.Credentials{}, fmt.Errorf(`%s must have the form {%q:"...",%q:"..."}`, key, nameField, secretField)
+	}
+	return c, nil
+}
+
+func parseCodes(key, text string) (codes []int, err error) {
+	for item := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
+		code, err := strconv.Atoi(item)
+		if err != nil && !strings.HasPrefix(item, "apache.rocketmq.") { // a gRPC method, for Java's proxy
+			return nil, fmt.Errorf("%s: %q is not a request code", key, item)
+		}
+		if err == nil {
+			codes = append(codes, code)
+		}
+	}
+	return codes, nil
+}

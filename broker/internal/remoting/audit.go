@@ -1,0 +1,77 @@
+package remoting
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/internal/reqtable"
+	"skylark/reactor/rpc"
+)
+
+// isAdministrative reports whether a row changes topics, groups, accounts or the broker itself.
+func isAdministrative(row *reqtable.Row) bool {
+	switch row.Code {
+	case codec.ReqReadCommitLog, codec.ReqSyncUsers, codec.ReqExchangeBrokerHAInfo: // routine between replicas
+		return false
+	}
+	return row.Action&^(reqtable.Create|reqtable.Update|reqtable.Delete) == 0
+}
+
+// audit makes a row record each request with the response that its handler wrote.
+func (g guard) audit(row *reqtable.Row) {
+	serve := row.Handler.Serve
+	row.Handler.Serve = func(r *rpc.Request, args any) bool {
+		user, what := g.caller(r).Name(), describe(r.Cmd, row, args)
+		start := len(r.Out().Buffer())
+		if !serve(r, args) {
+			return false
+		}
+		written, outcome := r.Out().Buffer(), "no immediate response"
+		var resp codec.Command
+		f, _, _, err := codec.SplitFrame(written[min(start, len(written)):], len(written))
+		if err == nil && resp.Decode(f) == nil {
+			outcome = codec.ResponseCodeName(resp.Code)
+		}
+		g.o.Access.Audit.Change(user, r.Conn().RemoteAddr(), codec.RequestCodeName(row.Code), what, outcome)
+		return true
+	}
+}
+
+// describe says what a request changes, without secrets.
+func describe(cmd *codec.Command, row *reqtable.Row, args any) string {
+	switch a := args.(type) {
+	case nil: // the body, if any, has settings
+		f, err := config.Parse(string(cmd.Body), "body")
+		if err != nil {
+			return ""
+		}
+		return strings.Join(slices.Sorted(maps.Keys(f.Map())), ",")
+	case *body.UserInfo:
+		return fmt.Sprintf("User:%s type=%s status=%s newPassword=%t", a.Username, a.UserType, a.UserStatus, a.Password != "")
+	case *codec.CreateAccessConfigRequestHeader:
+		public := *a
+		public.SecretKey = ""
+		args = &public
+	}
+	targets, known := targetsOf(row, args)
+	if !known {
+		text, _ := json.Marshal(args) // plain structs
+		return string(text)
+	}
+	var names []string
+	for _, t := range targets {
+		if t.topic != "" {
+			names = append(names, "Topic:"+t.topic)
+		}
+		if t.group != "" {
+			names = append(names, "Group:"+t.group)
+		}
+	}
+	return strings.Join(names, ",")
+}

@@ -1,0 +1,113 @@
+package remoting
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+
+	"skylark/broker/internal/access"
+	"skylark/broker/internal/produce"
+	"skylark/broker/internal/refusal"
+	"skylark/codec"
+	"skylark/internal/reqtable"
+)
+
+var propertyBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// authorizeSend checks the topic and the light queues of a message or a batch. The broker overwrites the other properties
+// that name a destination.
+func authorizeSend(c *access.Caller, req *produce.Request) error {
+	h := &req.Header
+	if err := c.Topic(access.Borrow(h.Topic), reqtable.Pub); err != nil {
+		return err
+	}
+	props := h.Properties.Value
+	if h.Properties.Escaped {
+		buf := propertyBuffers.Get().(*[]byte)
+		defer propertyBuffers.Put(buf)
+		if props = h.Properties.AppendValue((*buf)[:0]); cap(props) <= 2*codec.MaxPropertiesBytes {
+			*buf = props
+		}
+	}
+	err := authorizeLightQueues(c, props)
+	if err == nil && (h.Batch || h.SysFlag&codec.SysFlagInnerBatch != 0) {
+		_ = codec.EachBatchEntry(req.Body, func(_ int, e codec.BatchEntry) error { // the handler refuses a malformed batch
+			err = authorizeLightQueues(c, e.Properties)
+			return err
+		})
+	}
+	return err
+}
+
+// authorizeLightQueues checks every occurrence of INNER_MULTI_DISPATCH, whichever of them the store will use.
+func authorizeLightQueues(c *access.Caller, props []byte) error {
+	for rest, found := access.Borrow(props), false; ; {
+		if _, rest, found = strings.Cut(rest, codec.PropInnerMultiDispatch+"\x01"); !found {
+			return nil
+		}
+		var names string
+		names, rest, _ = strings.Cut(rest, "\x02")
+		for name := range strings.SplitSeq(names, codec.LMQDispatchSeparator) {
+			if err := c.Topic(name, reqtable.Pub); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (g guard) authorizeMessageID(c *access.Caller, id, group string, action reqtable.Action) error {
+	_, at, err := codec.ParseOffsetMsgID(id)
+	if err != nil {
+		return c.Deny("the message", "msgId is not an offset message id")
+	}
+	return g.authorizeRecord(c, at, group, action)
+}
+
+// authorizeRecord checks the topic of the record at a log offset. group, if not empty, is the group that gets the message.
+// The refusal does not reveal what is at the offset. It may wait for the disk.
+func (g guard) authorizeRecord(c *access.Caller, at codec.PhyOffset, group string, action reqtable.Action) error {
+	if rec, ok := g.o.Manage.QueuedRecord(at); ok && g.mayAccess(c, &rec, group, action) {
+		return nil
+	}
+	return c.Deny(fmt.Sprintf("log offset %d", at), "no message of a permitted topic is there")
+}
+
+func (g guard) mayAccess(c *access.Caller, rec *codec.Record, group string, action reqtable.Action) bool {
+	topic := string(rec.Topic)
+	if access.IsInternalTopic(topic) {
+		if c.Topic(topic, reqtable.Sub) == nil {
+			return true
+		}
+		// A message that is not due or not committed may be looked at, but not consumed.
+		real, ok := rec.Property(codec.PropRealTopic)
+		return ok && action != reqtable.Sub && !access.IsInternalTopic(string(real)) && c.Topic(string(real), action) == nil
+	}
+	if c.Topic(topic, action) == nil {
+		return true
+	}
+	if codec.IsRetryTopic(topic) { // the name may be shared with other groups
+		filter := g.o.Retries.Extend(topic, group, nil)
+		return group != "" && filter != nil && filter.MatchRecord(rec) && ofReceipt(topic, group).check(c, action) == nil
+	}
+	queues, _ := rec.Property(codec.PropInnerMultiDispatch)
+	for name := range strings.SplitSeq(string(queues), codec.LMQDispatchSeparator) {
+		if codec.IsLMQ(name) && c.Topic(name, action) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// authorizeEnd checks the topic of the half message that a request commits or rolls back.
+func (g guard) authorizeEnd(c *access.Caller, h *codec.EndTransactionHeader, onLoop bool) error {
+	if onLoop {
+		return refusal.ErrWouldBlock
+	}
+	rec, ok := g.o.Manage.QueuedRecord(h.CommitLogOffset)
+	topic, _ := rec.Property(codec.PropRealTopic)
+	if ok && string(rec.Topic) == codec.HalfTopic && rec.QueueOffset == h.TranStateTableOffset &&
+		c.Topic(string(topic), reqtable.Pub) == nil {
+		return nil
+	}
+	return c.Deny(fmt.Sprintf("log offset %d", h.CommitLogOffset), "no half message of a permitted topic is there")
+}

@@ -1,0 +1,71 @@
+package remoting
+
+import (
+	"skylark/broker/internal/access"
+	"skylark/broker/internal/clients"
+	"skylark/codec"
+	"skylark/internal/reqtable"
+	"skylark/reactor/rpc"
+)
+
+// guard applies access control to requests. A request is authenticated on the event loop, so that strangers cannot fill the
+// pools. One that has waited in a pool is authenticated again, because its credentials may have been revoked meanwhile.
+type guard struct{ o *Options }
+
+func (g guard) admit(r *rpc.Request, row *reqtable.Row) bool {
+	session := clients.SessionOf(r.Conn())
+	last := session.Caller.Load()
+	c, err := g.o.Access.Authenticate(r.Cmd, r.Conn().RemoteAddr().Addr(), last)
+	if c != last {
+		session.Caller.Store(c)
+	}
+	if err == nil && row.Resource == reqtable.Cluster {
+		err = g.authorizeCluster(c, row)
+	}
+	if err == nil {
+		return true
+	}
+	if row.Code == codec.ReqNotifyBrokerRoleChanged { // controllers do not sign
+		g.o.Cluster.AskController()
+	}
+	g.deny(r, err).send(r)
+	return false
+}
+
+// caller returns the sender of a request that admit has accepted, or nil if access control is off.
+func (g guard) caller(r *rpc.Request) *access.Caller {
+	if !g.o.Access.Enforced() {
+		return nil
+	}
+	c, _ := g.identify(r) // after an error c has no rights
+	return c
+}
+
+func (g guard) identify(r *rpc.Request) (*access.Caller, error) {
+	last := clients.SessionOf(r.Conn()).Caller.Load()
+	if r.OnLoop() { // admit has just stored it, and only the loop does
+		return last, nil
+	}
+	return g.o.Access.Authenticate(r.Cmd, r.Conn().RemoteAddr().Addr(), last)
+}
+
+func (g guard) check(r *rpc.Request, row *reqtable.Row, args any) bool {
+	c, err := g.identify(r)
+	if err == nil && !c.Unrestricted() {
+		err = g.authorize(r, c, row, args)
+	}
+	if err != nil {
+		g.deny(r, err).send(r)
+		return false
+	}
+	if row.Code == codec.ReqHeartBeat {
+		clients.SessionOf(r.Conn()).Registrant.Store(c)
+	}
+	return true
+}
+
+// deny records a denial and returns its response.
+func (g guard) deny(r *rpc.Request, err error) response {
+	g.o.Access.Audit.Denial(r.Cmd.Get(codec.ExtAccessKey), r.Conn().RemoteAddr(), codec.RequestCodeName(r.Cmd.Code), err)
+	return result(err)
+}
