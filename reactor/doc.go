@@ -2,7 +2,7 @@
 // connections, reads, splits the bytes into remoting frames and hands the frames of one read to the Handler
 // together; answers leave in one write.
 //
-// The engines are in sub-packages: gnet (epoll, kqueue), std (net.Listener and TLS), mem (in memory, for
+// The engines are in sub-packages: gnet (epoll, kqueue), std (net.Listener), mem (in memory, for
 // tests). reactortest is the contract all of them pass.
 //
 // # Who owns which bytes

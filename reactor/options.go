@@ -22,6 +22,8 @@ const (
 	DefaultMaxPausedInboundBytes = 8 << 20
 	DefaultSlowReaderTimeout     = 30 * time.Second
 	DefaultBacklog               = 1024
+	DefaultMaxHandshakes         = 4096
+	DefaultHandshakeTimeout      = 10 * time.Second
 )
 
 // Options of every engine. Zero values are replaced by EnsureDefaults.
@@ -58,10 +60,15 @@ type Options struct {
 	Budget *budget.Budget
 	// SocketSndBuf and SocketRcvBuf set the kernel buffers when > 0. Backlog is the accept queue.
 	SocketSndBuf, SocketRcvBuf, Backlog int
-	// TLS takes over connections whose first byte is 0x16 (a TLS handshake); nil closes them with a reason.
+	// TLS wraps connections whose first byte is 0x16 (a TLS handshake); nil closes them with a reason. It runs off the
+	// event loops and returns the result of tls.Server, or a type that embeds it.
 	TLS func(net.Conn) net.Conn
 	// RequireTLS closes connections that begin without a TLS handshake (Java's tls.server.mode=enforcing).
 	RequireTLS bool
+	// MaxHandshakes bounds the unfinished TLS handshakes; one more closes the oldest.
+	MaxHandshakes int
+	// HandshakeTimeout closes a connection whose TLS handshake takes longer.
+	HandshakeTimeout time.Duration
 	// Log gets one line for every connection that is not ended by its peer, at most ten a second of each
 	// kind.
 	Log *slog.Logger
@@ -85,6 +92,10 @@ func (o *Options) EnsureDefaults() *Options {
 	set(&o.MaxPendingBytes, max(DefaultMaxPendingBytes, 4*o.HighWatermarkBytes))
 	set(&o.MaxPausedInboundBytes, DefaultMaxPausedInboundBytes)
 	set(&o.Backlog, DefaultBacklog)
+	set(&o.MaxHandshakes, DefaultMaxHandshakes)
+	if o.HandshakeTimeout <= 0 {
+		o.HandshakeTimeout = DefaultHandshakeTimeout
+	}
 	if o.IdleTimeout == 0 {
 		o.IdleTimeout = DefaultIdleTimeout
 	}
@@ -117,6 +128,7 @@ func (o *Options) Validate() error {
 		{"MaxPausedInboundBytes", o.MaxPausedInboundBytes, 1, 1 << 40},
 		{"SocketSndBuf", o.SocketSndBuf, 0, 1 << 30},
 		{"SocketRcvBuf", o.SocketRcvBuf, 0, 1 << 30},
+		{"MaxHandshakes", o.MaxHandshakes, 1, 1 << 24},
 		{"Backlog", o.Backlog, 1, 1 << 16},
 	} {
 		if l.value < l.lo || l.value > l.hi {

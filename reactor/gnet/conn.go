@@ -27,7 +27,6 @@ type conn struct {
 	// of the loop
 	in          reactor.Inbound
 	opened      bool // OnOpen succeeded
-	handedOver  bool // to the TLS engine
 	pausedBytes int  // received since the connection was paused
 	throttled   bool // not read until the budget has room
 
@@ -68,18 +67,16 @@ func (c *conn) finish(err error) {
 	if ours && !conns.IsBroken(reason) && !errors.Is(reason, reactor.ErrSlowReader) {
 		c.WriteLast()
 	}
-	c.Out.Release()
+	c.ReleaseLocked()
 	c.eng.drain.forget(c)
 	c.Mu.Unlock()
 	held := c.in.Buffered()
 	c.in.Release()
 	c.Account().Close()
-	if !c.handedOver {
-		c.eng.journal.Closed(c, conns.End{Reason: reason, PendingBytes: pending, HeldBytes: held})
-		if c.opened {
-			c.eng.guard.Close(c, reason)
-		}
-		c.eng.slots.Release()
+	c.eng.journal.Closed(c, conns.End{Reason: reason, PendingBytes: pending, HeldBytes: held})
+	if c.opened {
+		c.eng.guard.Close(c, reason)
 	}
+	c.eng.slots.Release()
 	c.eng.table.Remove(c.ID())
 }

@@ -17,7 +17,6 @@ import (
 	"skylark/reactor"
 	"skylark/reactor/internal/accept"
 	"skylark/reactor/internal/conns"
-	"skylark/reactor/std"
 )
 
 func init() {
@@ -30,14 +29,14 @@ func init() {
 type Engine struct {
 	accept.Front
 
-	opts    reactor.Options
-	slots   *conns.Slots
-	table   *conns.Table
-	journal *conns.Journal
-	guard   conns.Guarded
-	client  *gn.Client
-	drain   *drainer
-	tls     *std.Engine // serves what turns out to be TLS; nil without Options.TLS
+	opts       reactor.Options
+	slots      *conns.Slots
+	table      *conns.Table
+	journal    *conns.Journal
+	guard      conns.Guarded
+	client     *gn.Client
+	drain      *drainer
+	handshakes *conns.Handshakes
 
 	mu    sync.Mutex
 	loops map[gn.EventLoop]*loop
@@ -47,6 +46,7 @@ type Engine struct {
 type loop struct {
 	frames []codec.Frame
 	out    reactor.Outbox
+	plain  []byte // decrypted input
 }
 
 // New makes an engine.
@@ -96,10 +96,7 @@ func (e *Engine) Start(h reactor.Handler) (err error) {
 		return err
 	}
 	e.table = table
-	if e.opts.TLS != nil {
-		e.tls = std.NewShared(e.Name(), e.opts, e.slots)
-		e.tls.StartOn(nil, h)
-	}
+	e.handshakes = conns.NewHandshakes(&e.opts)
 	e.Open(listeners, e.slots, e.opts.Log, e.take)
 	return nil
 }
@@ -154,9 +151,7 @@ func (e *Engine) Stop(ctx context.Context) error {
 func (e *Engine) shutdown() {
 	e.table.CloseAll(reactor.ErrStopped)
 	_ = e.table.WaitEmpty(context.Background())
-	if e.tls != nil {
-		_ = e.tls.Stop(context.Background())
-	}
+	e.handshakes.Wait()
 	e.drain.close()
 	if err := e.client.Stop(); err != nil {
 		e.opts.Log.Warn("event loops ended with an error", "error", err)

@@ -3,15 +3,13 @@
 package gnet
 
 import (
+	"errors"
 	"fmt"
-	"net"
-	"os"
+	"io"
 
 	gn "github.com/panjf2000/gnet/v2"
-	"golang.org/x/sys/unix"
 
 	"skylark/reactor"
-	"skylark/reactor/internal/conns"
 )
 
 // serve is one turn of the loop: p is what was read, empty after a wake-up.
@@ -19,13 +17,32 @@ func (c *conn) serve(p []byte) gn.Action {
 	if len(p) > 0 {
 		c.Touch()
 	}
-	if !c.opened {
-		if len(p) == 0 {
-			return gn.None
+	if !c.opened && !c.UsesTLS() && len(p) > 0 {
+		if err := c.Sniff(p[0], c.eng.handshakes); err != nil {
+			return c.closeNow(err)
 		}
-		if action := c.begin(p); action != gn.None {
-			return action
+	}
+	if !c.UsesTLS() {
+		return c.serveFrames(p)
+	}
+	var err error
+	c.loop.plain, err = c.Decrypt(c.loop.plain[:0], p)
+	if action := c.serveFrames(c.loop.plain); err == nil {
+		return action
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return c.closeNow(err)
+}
+
+// serveFrames serves the frames that the plaintext p completes.
+func (c *conn) serveFrames(p []byte) gn.Action {
+	if !c.opened && len(p) > 0 {
+		if err := c.eng.guard.Open(c); err != nil {
+			return c.closeNow(err)
 		}
+		c.opened = true
 	}
 	lp := c.loop
 	for {
@@ -88,45 +105,4 @@ func (c *conn) keep(p []byte) gn.Action {
 		return c.closeNow(err)
 	}
 	return gn.None
-}
-
-// begin looks at the first bytes of a connection.
-func (c *conn) begin(p []byte) gn.Action {
-	if p[0] == conns.TLSHandshakeByte {
-		return c.handOver(p)
-	}
-	if c.eng.opts.RequireTLS {
-		return c.closeNow(reactor.ErrTLSRequired)
-	}
-	if err := c.eng.guard.Open(c); err != nil {
-		return c.closeNow(err)
-	}
-	c.opened = true
-	return gn.None
-}
-
-// handOver passes the connection to the TLS engine. Nobody but this loop knows it yet, so nothing can be
-// under way on it. The descriptor is duplicated; gnet closes its own without a shutdown, which the other does
-// not feel.
-func (c *conn) handOver(head []byte) gn.Action {
-	if c.eng.opts.TLS == nil {
-		return c.closeNow(reactor.ErrTLSDisabled)
-	}
-	nc, err := duplicate(c.FD)
-	if err != nil {
-		return c.closeNow(fmt.Errorf("reactor: cannot hand a TLS connection over: %w", err))
-	}
-	c.handedOver = true
-	c.eng.tls.Adopt(nc, append([]byte(nil), head...))
-	return gn.Close
-}
-
-func duplicate(fd int) (net.Conn, error) {
-	dup, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
-	if err != nil {
-		return nil, os.NewSyscallError("fcntl", err)
-	}
-	f := os.NewFile(uintptr(dup), "tls")
-	defer f.Close()
-	return net.FileConn(f) // duplicates once more
 }

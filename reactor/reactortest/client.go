@@ -90,7 +90,7 @@ func (c *client) expectEnd() {
 
 // abort closes without a farewell where that is possible.
 func (c *client) abort() {
-	if tc, ok := c.nc.(*net.TCPConn); ok {
+	if tc, ok := c.socket().(*net.TCPConn); ok {
 		_ = tc.SetLinger(0)
 	}
 	_ = c.nc.Close()

@@ -26,7 +26,7 @@ func smallSockets(o reactor.Options) reactor.Options {
 
 // slow makes c a peer whose socket takes little.
 func (c *client) slow() *client {
-	if tc, ok := c.nc.(*net.TCPConn); ok {
+	if tc, ok := c.socket().(*net.TCPConn); ok {
 		_ = tc.SetReadBuffer(32 << 10)
 	}
 	return c

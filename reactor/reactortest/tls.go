@@ -9,11 +9,13 @@ import (
 	"crypto/x509"
 	"math/big"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/internal/budget"
 	"skylark/reactor"
 )
 
@@ -113,4 +115,95 @@ func testTLSRequired(t *testing.T, h Harness) {
 	require.Empty(t, r.server.opens)
 	c, _ = r.dialTLS()
 	c.call("echo", nil)
+}
+
+// socket returns the connection below TLS, if any.
+func (c *client) socket() net.Conn {
+	if tc, ok := c.nc.(*tls.Conn); ok {
+		return tc.NetConn()
+	}
+	return c.nc
+}
+
+// testOverTLS repeats the tests of the data path with encrypted connections.
+func testOverTLS(t *testing.T, plain Harness) {
+	h, hook := plain, serverTLS(t)
+	h.New = func(o reactor.Options) reactor.Engine {
+		o.TLS, o.RequireTLS = hook, true
+		return plain.New(o)
+	}
+	var dials atomic.Uint32
+	h.Dial = func(e reactor.Engine) (net.Conn, error) {
+		nc, err := dialEngine(plain, e)
+		if err != nil {
+			return nil, err
+		}
+		version := []uint16{tls.VersionTLS12, tls.VersionTLS13}[dials.Add(1)%2]
+		tc := tls.Client(nc, &tls.Config{InsecureSkipVerify: true, MaxVersion: version})
+		return tc, tc.Handshake()
+	}
+	run := func(name string, test func(*testing.T, Harness)) { t.Run(name, func(t *testing.T) { test(t, h) }) }
+	run("BigFrames", testBigFrames)
+	run("Pipelining", testPipelining)
+	run("SentIsTold", testSentIsTold)
+	run("LastWords", testLastWords)
+	run("MappedRanges", testMappedRanges)
+	run("MappedToSlowReader", testMappedToSlowReader)
+	run("MappedToClosed", testMappedToClosed)
+	run("HeapIsCopied", testHeapIsCopied)
+	run("SlowReaderIsPaused", testSlowReaderIsPaused)
+	run("SlowReaderIsClosed", testSlowReaderIsClosed)
+	run("ManyWriters", testManyWriters)
+	run("StalledReaders", testStalledReaders)
+	run("LargeFramesTakeTurns", testLargeFramesTakeTurns)
+	run("UnreadableMapping", testUnreadableMapping)
+}
+
+func testHandshakeLimits(t *testing.T, h Harness) {
+	r := start(t, h, reactor.Options{TLS: serverTLS(t), HandshakeTimeout: 20 * time.Millisecond})
+	c := r.dial()
+	c.write([]byte{0x16})
+	c.expectEnd()
+	eventually(t, func() bool { return r.log.contains("handshake took too long") }, "logged")
+
+	b := budget.New(smallBudget)
+	r = start(t, h, reactor.Options{TLS: serverTLS(t), MaxHandshakes: 4, HandshakeTimeout: time.Hour, Budget: b})
+	for range 5 {
+		r.dial().write([]byte{0x16})
+	}
+	eventually(t, func() bool { return r.log.contains("too many unfinished") && r.engine.Connections() == 4 }, "one is closed")
+	eventually(t, func() bool { return b.Used() > 64<<10 }, "handshakes count in the budget")
+	c, _ = r.dialTLS()
+	c.call("echo", nil)
+}
+
+// A one-way request is served though the stream ends before the server has finished its handshake.
+func testRequestBehindHandshake(t *testing.T, h Harness) {
+	r := start(t, h, reactor.Options{TLS: serverTLS(t)})
+	if r.engine.Name() == "kqueue" {
+		t.Skip("this engine cannot stop reading")
+	}
+	for range 20 {
+		c, _ := r.dialTLS()
+		c.send("quiet", nil)
+		require.NoError(t, c.socket().(*net.TCPConn).CloseWrite())
+		require.NoError(t, r.closed())
+	}
+	require.EqualValues(t, 20, r.server.frames.Load())
+}
+
+func testBadRecords(t *testing.T, h Harness) {
+	r := start(t, h, reactor.Options{TLS: serverTLS(t)})
+	for _, record := range [][]byte{
+		append([]byte{0x17, 3, 3, 0, 32}, pattern(0, 32)...),
+		{0x17, 3, 3, 0xff, 0xff},
+		appendFrame(nil, "echo", nil),
+	} {
+		c, _ := r.dialTLS()
+		c.call("echo", nil)
+		_, err := c.socket().Write(record)
+		require.NoError(t, err)
+		require.ErrorContains(t, r.closed(), "tls:")
+	}
+	require.EqualValues(t, 3, r.server.frames.Load())
 }

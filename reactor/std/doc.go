@@ -1,5 +1,5 @@
 // Package std is the engine on net.Conn: a goroutine reads and serves each connection, another one writes
-// while something waits. It runs wherever Go does, carries TLS for all engines, and serves the in-memory
+// while something waits. It runs wherever Go does, and serves the in-memory
 // connections of package mem under virtual time.
 //
 // # A connection's goroutines

@@ -14,12 +14,13 @@ import (
 type Engine struct {
 	accept.Front
 
-	name    string
-	opts    reactor.Options
-	slots   *conns.Slots
-	table   *conns.Table
-	journal *conns.Journal
-	guard   conns.Guarded
+	name       string
+	opts       reactor.Options
+	slots      *conns.Slots
+	table      *conns.Table
+	journal    *conns.Journal
+	guard      conns.Guarded
+	handshakes *conns.Handshakes
 
 	mu       sync.Mutex
 	stopping bool
@@ -61,6 +62,7 @@ func (e *Engine) StartOn(listeners []net.Listener, h reactor.Handler) {
 	e.table = conns.NewTable(&e.opts)
 	e.journal = conns.NewJournal(e.opts.Log)
 	e.guard = conns.Guarded{Handler: h, Log: e.opts.Log}
+	e.handshakes = conns.NewHandshakes(&e.opts)
 	e.Open(listeners, e.slots, e.opts.Log, func(nc net.Conn) error {
 		e.Adopt(nc, nil)
 		return nil

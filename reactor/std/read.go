@@ -1,7 +1,6 @@
 package std
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -13,12 +12,8 @@ import (
 	"skylark/reactor/internal/conns"
 )
 
-const (
-	// maxReadBuffer is the most a connection's own read buffer takes: a TLS record is 16 KiB.
-	maxReadBuffer = 32 << 10
-	// handshakeTimeout bounds a TLS handshake.
-	handshakeTimeout = 10 * time.Second
-)
+// maxReadBuffer is the most a connection's own read buffer takes: a TLS record is 16 KiB.
+const maxReadBuffer = 32 << 10
 
 // errPeerEnd is the reader's reason when the peer closed in order; the handler gets nil.
 var errPeerEnd = errors.New("the peer closed")
@@ -154,14 +149,13 @@ func (c *conn) startTLS(head []byte) error {
 	if c.eng.opts.TLS == nil {
 		return reactor.ErrTLSDisabled
 	}
-	tc := c.eng.opts.TLS(&prefixed{Conn: c.raw, head: append([]byte(nil), head...)})
-	if h, ok := tc.(interface{ HandshakeContext(context.Context) error }); ok {
-		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
-		defer cancel()
-		if err := h.HandshakeContext(ctx); err != nil {
-			return conns.Broken(err)
-		}
+	_ = c.raw.SetWriteDeadline(time.Now().Add(c.eng.opts.HandshakeTimeout)) // Close interrupts only reads
+	tc, err := c.eng.handshakes.Run(c, &prefixed{Conn: c.raw, head: append([]byte(nil), head...)})
+	if err != nil {
+		return err
 	}
+	_ = c.raw.SetWriteDeadline(time.Time{})
+	c.SetTLS(tc)
 	c.nc = tc
 	return nil
 }

@@ -29,7 +29,6 @@ type conn struct {
 	light      bool // its last receive was small
 	throttled  bool // not read until the budget has room
 	opened     bool // OnOpen succeeded
-	handedOver bool // to the TLS engine
 	in         reactor.Inbound
 	held       int // bytes received since the connection was paused
 

@@ -10,22 +10,20 @@ import (
 	"skylark/reactor"
 	"skylark/reactor/internal/accept"
 	"skylark/reactor/internal/conns"
-	"skylark/reactor/std"
 )
 
 // Engine is a reactor.Engine on io_uring.
 type Engine struct {
 	accept.Front
 
-	opts    reactor.Options
-	slots   *conns.Slots
-	table   *conns.Table
-	journal *conns.Journal
-	guard   conns.Guarded
-	loops   []*loop
-	turn    atomic.Uint32 // of the loops
-	tls     *std.Engine   // serves what turns out to be TLS; nil without Options.TLS
-
+	opts       reactor.Options
+	slots      *conns.Slots
+	table      *conns.Table
+	journal    *conns.Journal
+	guard      conns.Guarded
+	loops      []*loop
+	turn       atomic.Uint32 // of the loops
+	handshakes *conns.Handshakes
 }
 
 var _ reactor.Engine = (*Engine)(nil)
@@ -68,10 +66,7 @@ func (e *Engine) Start(h reactor.Handler) error {
 		return err
 	}
 	e.table = conns.NewTable(&e.opts)
-	if e.opts.TLS != nil {
-		e.tls = std.NewShared(e.Name(), e.opts, e.slots)
-		e.tls.StartOn(nil, h)
-	}
+	e.handshakes = conns.NewHandshakes(&e.opts)
 	e.Open(listeners, e.slots, e.opts.Log, e.take)
 	return nil
 }
@@ -125,9 +120,7 @@ func (e *Engine) Stop(ctx context.Context) error {
 func (e *Engine) shutdown() {
 	e.table.CloseAll(reactor.ErrStopped)
 	_ = e.table.WaitEmpty(context.Background())
-	if e.tls != nil {
-		_ = e.tls.Stop(context.Background())
-	}
+	e.handshakes.Wait()
 	e.stopLoops()
 	e.table.Close()
 }

@@ -38,6 +38,7 @@ type loop struct {
 	cqes     []*giouring.CompletionQueueEvent
 	frames   []codec.Frame
 	out      *reactor.Outbox
+	plain    []byte // decrypted input
 	boxes    []*reactor.Outbox
 	ops      []*sendOp // by number
 	freeOps  []*sendOp
@@ -178,8 +179,8 @@ func (lp *loop) attend(c *conn) {
 	}
 }
 
-// adopt gives c a slot and begins to receive. The first receive is a single one, since the connection may turn
-// out to be another engine's.
+// adopt gives c a slot and begins to receive. The first receive is a single one, since a TLS handshake
+// reads only on demand.
 func (lp *loop) adopt(c *conn) {
 	if n := len(lp.free); n > 0 {
 		c.slot = lp.free[n-1]

@@ -5,8 +5,7 @@ package uring
 import (
 	"errors"
 	"fmt"
-	"net"
-	"os"
+	"io"
 	"syscall"
 
 	"github.com/pawelgaczynski/giouring"
@@ -94,10 +93,34 @@ func (c *conn) cancelled() {
 
 // serve is one turn: p is what was received, empty after a pause.
 func (c *conn) serve(p []byte) {
-	if !c.opened {
-		if len(p) == 0 || !c.begin(p) {
+	if !c.opened && !c.UsesTLS() && len(p) > 0 {
+		if err := c.Sniff(p[0], c.eng.handshakes); err != nil {
+			c.finish(err)
 			return
 		}
+	}
+	if !c.UsesTLS() {
+		c.serveFrames(p)
+		return
+	}
+	var err error
+	c.lp.plain, err = c.Decrypt(c.lp.plain[:0], p)
+	c.serveFrames(c.lp.plain)
+	if errors.Is(err, io.EOF) {
+		c.finish(nil)
+	} else if err != nil {
+		c.finish(err)
+	}
+}
+
+// serveFrames serves the frames that the plaintext p completes.
+func (c *conn) serveFrames(p []byte) {
+	if !c.opened && len(p) > 0 {
+		if err := c.eng.guard.Open(c); err != nil {
+			c.finish(err)
+			return
+		}
+		c.opened = true
 	}
 	lp := c.lp
 	for {
@@ -151,43 +174,6 @@ func (c *conn) keep(p []byte) {
 	}
 }
 
-// begin looks at the first bytes of a connection; false ends the turn.
-func (c *conn) begin(p []byte) bool {
-	if p[0] == conns.TLSHandshakeByte {
-		c.handOver(p)
-		return false
-	}
-	if c.eng.opts.RequireTLS {
-		c.finish(reactor.ErrTLSRequired)
-		return false
-	}
-	if err := c.eng.guard.Open(c); err != nil {
-		c.finish(err)
-		return false
-	}
-	c.opened = true
-	return true
-}
-
-// handOver passes the connection to the TLS engine. Nobody but this loop knows it yet and its only receive is
-// done, so nothing can be under way on it.
-func (c *conn) handOver(head []byte) {
-	if c.eng.opts.TLS == nil {
-		c.finish(reactor.ErrTLSDisabled)
-		return
-	}
-	f := os.NewFile(uintptr(c.FD), "tls")
-	nc, err := net.FileConn(f) // duplicates
-	if err != nil {
-		c.finish(fmt.Errorf("reactor: cannot hand a TLS connection over: %w", err))
-		return
-	}
-	c.handedOver = true
-	_ = f.Close()
-	c.eng.tls.Adopt(nc, append([]byte(nil), head...))
-	c.finish(nil)
-}
-
 // finish begins the end, on the loop. reason counts unless Close was called before; nil: the peer closed.
 func (c *conn) finish(reason error) {
 	if c.finishing {
@@ -223,23 +209,21 @@ func (c *conn) tryEnd() {
 		return
 	}
 	reason, pending := c.Reason, c.Out.Size()
-	if c.ours && !c.handedOver && !conns.IsBroken(reason) && !errors.Is(reason, reactor.ErrSlowReader) {
+	if c.ours && !conns.IsBroken(reason) && !errors.Is(reason, reactor.ErrSlowReader) {
 		c.WriteLast()
 	}
-	c.Out.Release()
+	c.ReleaseLocked()
 	c.Mu.Unlock()
 	held := c.in.Buffered()
 	c.in.Release()
 	c.Account().Close()
 	c.lp.forget(c)
 	c.slot = 0
-	if !c.handedOver {
-		_ = unix.Close(c.FD)
-		c.eng.journal.Closed(c, conns.End{Reason: reason, PendingBytes: pending, HeldBytes: held})
-		if c.opened {
-			c.eng.guard.Close(c, reason)
-		}
-		c.eng.slots.Release()
+	_ = unix.Close(c.FD)
+	c.eng.journal.Closed(c, conns.End{Reason: reason, PendingBytes: pending, HeldBytes: held})
+	if c.opened {
+		c.eng.guard.Close(c, reason)
 	}
+	c.eng.slots.Release()
 	c.eng.table.Remove(c.ID())
 }

@@ -4,6 +4,7 @@ package uring
 
 import (
 	"syscall"
+	"time"
 	"unsafe"
 
 	"github.com/pawelgaczynski/giouring"
@@ -15,6 +16,9 @@ import (
 
 // maxRingAnswer: longer answers of a turn are written at once, their copy would hold up all others of the turn.
 const maxRingAnswer = 64 << 10
+
+// halfClosedPause spaces the writes to a full socket whose peer has shut down its side, which ends every poll at once.
+const halfClosedPause = 20 * time.Millisecond
 
 // Queued implements conns.Driver.
 func (c *conn) Queued() {
@@ -37,7 +41,7 @@ func (c *conn) ScheduleWrite() error {
 func (c *conn) answer() {
 	lp := c.lp
 	size := lp.out.Size()
-	if size == 0 || size > maxRingAnswer || len(lp.freeOps) == 0 || lp.inline >= sendOps || lp.out.HasSegments() {
+	if size == 0 || size > maxRingAnswer || len(lp.freeOps) == 0 || lp.inline >= sendOps || lp.out.HasSegments() || c.UsesTLS() {
 		_ = c.SendResponses(lp.out) // a closed connection is seen by the caller
 		return
 	}
@@ -87,13 +91,28 @@ func (c *conn) writeOn() {
 	}
 	op := c.lp.takeOp(c)
 	c.Writing = true
-	c.Out.Fill(op, conns.MaxQueueWrite)
 	e := c.lp.ring.entry()
+	c.inflight++
+	if c.EncryptsLocked() {
+		e.PreparePollAdd(c.FD, unix.POLLOUT)
+		e.UserData = tag(kindSend, op.n)
+		return
+	}
+	c.Out.Fill(op, conns.MaxQueueWrite)
 	op.prepare(e, c.FD, unix.MSG_NOSIGNAL)
 	if op.mapped {
 		e.Flags |= giouring.SqeAsync
 	}
-	c.inflight++
+}
+
+// encryptQueue continues writeOn for a TLS connection whose socket has room. It runs off the loop, because it reads the
+// mapped ranges itself.
+func (c *conn) encryptQueue(events int, pollErr error) {
+	if events == unix.POLLRDHUP {
+		time.Sleep(halfClosedPause)
+	}
+	c.Mu.Lock()
+	_ = c.FinishWriteUnlock(0, false, pollErr) // errors close the connection
 }
 
 // addOps makes more sends. A send to a peer that does not read stays in the ring, so with a fixed number such peers would
@@ -132,6 +151,11 @@ func (lp *loop) sent(op *sendOp, res int32) {
 	op.reset()
 	lp.freeOps = append(lp.freeOps, op)
 	c.Mu.Lock()
+	if c.EncryptsLocked() {
+		c.Mu.Unlock()
+		go c.encryptQueue(n, err)
+		return
+	}
 	switch {
 	case box == nil:
 		c.AdvanceLocked(n)

@@ -2,6 +2,7 @@ package conns
 
 import (
 	"errors"
+	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ type Conn struct {
 	context       atomic.Pointer[any]
 	traffic       atomic.Uint32 // tick
 	account       *budget.Account
+	tls           net.Conn
 
 	// Closing is set once, under Mu, when nothing more is taken from callers.
 	Closing atomic.Bool
@@ -55,6 +57,13 @@ func (c *Conn) ChargeInput(in *reactor.Inbound) (wait bool, err error) {
 	}
 	return wait, nil
 }
+
+// TLS returns what Options.TLS made of the connection, or nil for a plain one. Handlers may inspect it, but neither read
+// nor write.
+func (c *Conn) TLS() net.Conn { return c.tls }
+
+// SetTLS records the result of the handshake, before OnOpen.
+func (c *Conn) SetTLS(tc net.Conn) { c.tls = tc }
 
 // ID implements reactor.Conn and Member.
 func (c *Conn) ID() uint64 { return c.id }

@@ -42,7 +42,13 @@ type Socket struct {
 	Writing bool
 	// Closed is set when the descriptor is about to be closed; no write starts afterwards. Mu guards it.
 	Closed bool
+
+	reader *tlsReader // nil without TLS
+	writer *tlsWriter // nil until the handshake is complete; set under Mu while nobody writes
 }
+
+// EncryptsLocked reports whether the queue holds plaintext that only FinishWriteUnlock may write.
+func (c *Socket) EncryptsLocked() bool { return c.writer != nil }
 
 // Close implements reactor.Conn.
 func (c *Socket) Close(reason error) {
@@ -83,12 +89,20 @@ func (c *Socket) Send(p []byte) error {
 	}
 	c.Writing = true
 	c.Mu.Unlock()
-	n, err := zerocopy.Write(c.FD, p)
+	n, full, err := c.writeBytes(p)
 	c.Mu.Lock()
 	if err == nil && n < len(p) {
 		c.Out.PutBackBytes(p[n:], c.table.Now())
 	}
-	return c.FinishWriteUnlock(n, n < len(p), err)
+	return c.FinishWriteUnlock(n, full, err)
+}
+
+func (c *Socket) writeBytes(p []byte) (n int, full bool, err error) {
+	if c.writer != nil {
+		return c.writer.writeBytes(p)
+	}
+	n, err = zerocopy.Write(c.FD, p)
+	return n, n < len(p), err
 }
 
 // SendOutbox implements reactor.Conn.
@@ -116,14 +130,22 @@ func (c *Socket) send(o *reactor.Outbox, last bool) error {
 	}
 	c.Writing = true
 	c.Mu.Unlock()
-	n, asked, err := WriteOutbox(c.FD, o)
+	n, full, err := c.writeOutbox(o)
 	c.Mu.Lock()
 	if err == nil && n < size {
 		c.Out.PutBack(o, n, c.table.Now())
 	} else {
 		o.Release()
 	}
-	return c.FinishWriteUnlock(n, n < asked, err)
+	return c.FinishWriteUnlock(n, full, err)
+}
+
+func (c *Socket) writeOutbox(o *reactor.Outbox) (n int, full bool, err error) {
+	if c.writer != nil {
+		return c.writer.writeOutbox(o)
+	}
+	n, asked, err := WriteOutbox(c.FD, o)
+	return n, n < asked, err
 }
 
 // BusyLocked reports whether new bytes must be queued: a write is in progress, or earlier bytes wait or were dropped.
@@ -179,14 +201,8 @@ func (c *Socket) FinishWriteUnlock(n int, full bool, err error) error {
 // writeQueueLocked writes the queue until it is empty, the socket is full, or MaxWriteRounds is reached. It releases
 // Mu for each system call.
 func (c *Socket) writeQueueLocked() error {
-	v := GetBatch()
-	defer PutBatch(v)
 	for round := 0; round < MaxWriteRounds && !c.Out.Empty() && !c.Closed; round++ {
-		c.Out.Fill(v, MaxQueueWrite)
-		c.Mu.Unlock()
-		n, err := v.Write(c.FD)
-		full := n < v.Size()
-		v.Reset()
+		n, full, err := c.writeFrontUnlock()
 		c.Mu.Lock()
 		c.AdvanceLocked(n)
 		if err != nil || full {
@@ -196,8 +212,27 @@ func (c *Socket) writeQueueLocked() error {
 	return nil
 }
 
+// writeFrontUnlock releases Mu and writes the front of the queue.
+func (c *Socket) writeFrontUnlock() (n int, full bool, err error) {
+	if c.writer != nil {
+		p := c.writer.frontLocked()
+		c.Mu.Unlock()
+		return c.writer.write(p)
+	}
+	v := GetBatch()
+	defer PutBatch(v)
+	c.Out.Fill(v, MaxQueueWrite)
+	c.Mu.Unlock()
+	n, err = v.Write(c.FD)
+	return n, n < v.Size(), err
+}
+
 // WriteLast tries once more to write the queue of a closed socket. The caller holds Mu, and no write is in progress.
 func (c *Socket) WriteLast() {
+	if c.writer != nil {
+		c.writer.writeLastLocked()
+		return
+	}
 	if c.Out.Empty() {
 		return
 	}
