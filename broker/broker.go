@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -20,6 +21,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/latency"
 	"skylark/internal/reqtable"
+	"skylark/internal/servertls"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/store"
@@ -56,6 +58,7 @@ type Broker struct {
 	shared
 	services
 	remoting *remoting.Server
+	tls      *servertls.TLS
 	engine   reactor.Engine
 	closed   sync.Once
 }
@@ -95,6 +98,9 @@ func newBroker(o Options, h hooks) (*Broker, error) {
 	crashed, err := store.Aborted(o.FS, o.Config.Store().StorePathRootDir)
 	if err != nil {
 		return nil, err
+	}
+	if b.tls, err = servertls.Load(o.Config, o.FS, b.log); err != nil {
+		return nil, fmt.Errorf("broker: %w", err)
 	}
 	if err := b.openStore(crashed); err != nil {
 		return nil, err

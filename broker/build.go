@@ -120,7 +120,8 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Delivery: b.delivery, Retries: b.retries, Escape: b.escape,
 	})
 	b.cluster, err = cluster.New(cluster.Options{
-		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Dialer: b.o.Dialer,
+		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log,
+		Dialer: b.tls.Dialer(b.o.Dialer), HADialer: b.tls.ReplicationDialer(b.o.Dialer),
 		Self: b.self, Tasks: b.tasks, InFlight: b.inFlight, Store: b.store, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Modes: b.modes, Registrar: b.registrar, Escape: b.escape, Delivery: b.delivery,
 		Produce: b.produce, Receive: b.receive, Server: b.server, Crashed: crashed, StoreFailed: b.storeFailed,
@@ -169,7 +170,7 @@ func (b *Broker) buildPeers(h hooks) {
 		h.lookupHost = net.DefaultResolver.LookupHost
 	}
 	b.registrar = registry.New(registry.Options{
-		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Dialer: b.o.Dialer, Self: b.self, Topics: b.topics,
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Dialer: b.tls.Dialer(b.o.Dialer), Self: b.self, Topics: b.topics,
 		Statics: b.statics, LookupHost: h.lookupHost, Credentials: b.access.Credentials(),
 		MasterFound: func(addr, haAddr string) { b.cluster.MasterFound(addr, haAddr) },
 		Handler:     func(c *client.Conn, req *codec.Command) *codec.Command { return b.cluster.ServeMaster(c, req) },

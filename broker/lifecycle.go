@@ -27,6 +27,7 @@ func (b *Broker) Start() error {
 	if err := errors.Join(b.listen(), b.listenForSlaves()); err != nil {
 		return errors.Join(err, b.Close(context.Background()))
 	}
+	b.warnOfOpenPorts()
 	b.cluster.Start()
 	b.savePeriodically(b.tasks, b.o.Config.Broker(), b.log)
 	b.clients.Start()
@@ -57,12 +58,12 @@ func (b *Broker) listen() error {
 		return err
 	}
 	b.produce.Start()
-	engine := b.o.NewEngine(reactor.Options{Listen: listen, Loops: own.ReactorLoops,
+	engine := b.o.NewEngine(b.tls.Listening(reactor.Options{Listen: listen, Loops: own.ReactorLoops,
 		MaxConnections: own.MaxConnections,
 		IdleTimeout:    time.Duration(srv.ServerChannelMaxIdleTimeSeconds) * time.Second,
 		MaxFrameBytes:  own.FrameMaxLength, HighWatermarkBytes: own.OutboundHighWatermark,
 		LowWatermarkBytes: own.OutboundLowWatermark, SocketSndBuf: srv.ServerSocketSndBufSize,
-		SocketRcvBuf: srv.ServerSocketRcvBufSize, Backlog: srv.ServerSocketBacklog, Log: b.log})
+		SocketRcvBuf: srv.ServerSocketRcvBufSize, Backlog: srv.ServerSocketBacklog, Log: b.log}))
 	if err := engine.Start(b.server); err != nil {
 		return fmt.Errorf("broker: %w", err)
 	}
@@ -97,7 +98,7 @@ func (b *Broker) listenForSlaves() error {
 	if err != nil {
 		return fmt.Errorf("broker: haListenPort %d: %w", b.o.Config.Store().HaListenPort, err)
 	}
-	b.cluster.Listen(l)
+	b.cluster.Listen(b.tls.ReplicationListener(l))
 	if b.o.ListenHA == "" {
 		return nil
 	}

@@ -118,4 +118,17 @@ type OwnConfig struct {
 	TlsClientTrustCertPath string `prop:"tls.client.trustCertPath" is:"fixed"`
 	// TlsConfigFile: file whose tls keys replace those here, mode and enable excepted, if it exists.
 	TlsConfigFile string `prop:"tls.config.file" def:"/etc/rocketmq/tls.properties" is:"fixed"`
+
+	// Mutual TLS between servers.
+
+	// TlsClusterMode: accept it, also connect with it, or also require it.
+	TlsClusterMode string `prop:"tls.cluster.mode" def:"off" one:"off|accept|connect|require" is:"fixed"`
+	// TlsClusterCertPath: PEM file of the certificate chain that other servers see.
+	TlsClusterCertPath string `prop:"tls.cluster.certPath" is:"fixed"`
+	// TlsClusterKeyPath: PEM file of its private key.
+	TlsClusterKeyPath string `prop:"tls.cluster.keyPath" is:"fixed"`
+	// TlsClusterKeyPassword: password of that key.
+	TlsClusterKeyPassword string `prop:"tls.cluster.keyPassword" is:"fixed secret"`
+	// TlsClusterTrustCertPath: PEM file of the authorities whose certificates belong to the cluster.
+	TlsClusterTrustCertPath string `prop:"tls.cluster.trustCertPath" is:"fixed"`
 }

@@ -32,10 +32,6 @@ type declaration struct {
 
 // declarations lists the keys that have no effect. Every other key works; TestDeclarationsMatchTheCode checks both.
 var declarations = []declaration{
-	{protective, inAll, "TLS is not implemented, so all traffic would be plain text",
-		`useTLS tls.enable tls.server.mode ` + tlsDetails},
-
-	{unsupported, inAll, "TLS is not implemented", `tls.test.mode.enable tls.config.file`},
 	{unsupported, inAll, "no metrics are exported",
 		`metricsExporterType metricsOtelCardinalityLimit metricsGrpcExporterTarget metricsGrpcExporterHeader
 		metricGrpcExporterTimeOutInMills metricGrpcExporterIntervalInMills metricLoggingExporterIntervalInMills
@@ -130,11 +126,6 @@ var declarations = []declaration{
 	{irrelevant, inAll, "the broker always resolves the host names in namesrvAddr", `fetchNameSrvAddrByDnsLookup`},
 	{irrelevant, inController, "a controller checks heartbeats every 100 ms", `scanNotActiveBrokerInterval`},
 }
-
-// tlsDetails are the keys that set TLS up without turning it on. With tls.server.mode=disabled they ask for nothing.
-const tlsDetails = `tls.server.keyPath tls.server.keyPassword tls.server.certPath tls.server.need.client.auth
-	tls.server.authClient tls.server.trustCertPath tls.client.keyPath tls.client.keyPassword tls.client.certPath
-	tls.client.authServer tls.client.trustCertPath`
 
 var declarationByKey = func() map[string]declaration {
 	m := map[string]declaration{}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"path"
-	"slices"
 	"strings"
 	"syscall"
 )
@@ -17,7 +16,6 @@ type idleSetting struct {
 
 // idle returns the settings of sn that differ from their defaults and have no effect.
 func (s *Set) idle(sn snapshot) (out []idleSetting) {
-	tlsOff := pick[OwnConfig](sn).TlsServerMode == "disabled"
 	for i, obj := range sn {
 		for _, f := range schemaOf(obj).fields {
 			def := f.get(s.defaults[i])
@@ -26,12 +24,7 @@ func (s *Set) idle(sn snapshot) (out []idleSetting) {
 			}
 			d := declared(f.key, s.server)
 			_, ofController := obj.(*ControllerConfig)
-			switch {
-			case tlsOff && f.key == "tls.server.mode":
-				continue
-			case tlsOff && isTLSDetail(f.key):
-				d = declaration{effect: unsupported, why: "TLS is not implemented"}
-			case ofController && s.server == inNamesrv && !pick[NamesrvConfig](sn).EnableControllerInNamesrv:
+			if ofController && s.server == inNamesrv && !pick[NamesrvConfig](sn).EnableControllerInNamesrv {
 				d = declaration{effect: unsupported, why: "enableControllerInNamesrv is false"}
 			}
 			if d.effect != works {
@@ -42,19 +35,14 @@ func (s *Set) idle(sn snapshot) (out []idleSetting) {
 	return out
 }
 
-func isTLSDetail(key string) bool { return slices.Contains(strings.Fields(tlsDetails), key) }
-
 // checkSupport warns of unsupported settings and refuses those that it would be dangerous to ignore.
 func (s *Set) checkSupport(sn snapshot, rep *report) {
+	checkTLS(sn, rep)
 	for _, is := range s.idle(sn) {
 		switch {
 		case is.effect == protective:
-			way := is.key + "=" + is.def
-			if isTLSDetail(is.key) || is.key == "tls.server.mode" {
-				way = "tls.server.mode=disabled"
-			}
 			rep.add(is.key, is.value, "not supported: "+is.why+". To run without this protection, on a trusted network, "+
-				"remove the setting or set "+way)
+				"remove the setting or set "+is.key+"="+is.def)
 		case is.key == "messageStorePlugIn":
 			rep.add(is.key, is.value, "not supported: "+is.why+", so messages that only the plug-in holds would not be "+
 				"seen. Consume them from the Java broker, then remove the setting")

@@ -149,7 +149,7 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 	p := loadProgram(t)
 	readToRefuse := []string{"enableDLegerCommitLog", "storePathDLedgerCommitLog"}
 	for name, set := range allSets() {
-		used := map[string]bool{}
+		used := map[string]bool{"tls.config.file": true} // by LoadSources
 		for _, obj := range set.next {
 			server := name
 			if _, ok := obj.(*ControllerConfig); ok {
@@ -161,7 +161,7 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 				used[f.key] = used[f.key] || slices.ContainsFunc(reads, func(r fieldRead) bool {
 					// The command reads these two only to set up a standalone system.
 					byCommand := r.pkg == "skylark/cmd/skylark" && f.key != "listenPort" && f.key != "advertiseAddr"
-					byServer := strings.HasPrefix(r.pkg, "skylark/"+server) ||
+					byServer := strings.HasPrefix(r.pkg, "skylark/"+server) || r.pkg == "skylark/internal/servertls" ||
 						server == "broker" && r.pkg == "skylark/internal/storeconf"
 					return (byCommand || byServer) && p.used(r, map[*types.Var]bool{})
 				})

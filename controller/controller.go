@@ -19,6 +19,7 @@ import (
 	"skylark/controller/replicas"
 	"skylark/internal/clock"
 	"skylark/internal/reqtable"
+	"skylark/internal/servertls"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -90,7 +91,7 @@ type Controller struct {
 	closeErr  error
 }
 
-// New makes a controller that does not run yet. It starts nothing and touches no file. Its errors name the keys.
+// New makes a controller that does not run yet. It starts nothing and writes no file. Its errors name the keys.
 func New(o Options) (*Controller, error) { return newController(o, false) }
 
 // newController is New; inline serves requests where they arrive, without pools.
@@ -106,6 +107,10 @@ func newController(o Options, inline bool) (*Controller, error) {
 	if err != nil {
 		return nil, err
 	}
+	secure, err := servertls.Load(o.Config, o.FS, o.Log)
+	if err != nil {
+		return nil, fmt.Errorf("controller: %w", err)
+	}
 	c := &Controller{o: o, members: members, links: map[uint64]*link{}, failed: make(chan struct{}),
 		started: o.Clock.Now(), bootMillis: o.Clock.Millis()}
 	c.view.Store(&peerView{members: members.members})
@@ -115,12 +120,13 @@ func newController(o Options, inline bool) (*Controller, error) {
 	c.server.SetListener(rpc.ConnListener{Closed: func(conn reactor.Conn, _ error) {
 		c.connClosed(conn.ID())
 	}})
-	c.client = client.New(client.Options{Dialer: o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: o.Log,
+	c.client = client.New(client.Options{Dialer: secure.Dialer(o.Dialer), LinkTimeout: client.ServerLinkTimeout, Log: o.Log,
 		WriteTimeout: notifyTimeout, ConnectTimeout: time.Duration(o.Config.Client().ConnectTimeoutMillis) * time.Millisecond})
 	c.notify = newNotifyService(c.client, o.Log)
 	c.sendNotice, c.sendRaft = c.notify.submit, c.sendByLink
+	c.table.Use(secure.MembersOnly(nil))
 	c.register(inline)
-	eo := c.engineOptions()
+	eo := secure.Listening(c.engineOptions())
 	if err := eo.EnsureDefaults().Validate(); err != nil {
 		return nil, fmt.Errorf("controller: %w", err)
 	}

@@ -1,7 +1,6 @@
 package ha
 
 import (
-	"bytes"
 	"fmt"
 	"net"
 	"syscall"
@@ -13,14 +12,18 @@ import (
 // maxFrames are the frames of one turn.
 const maxFrames = 48
 
+// copyBytes is the most that copyOut writes at once: one TLS record.
+const copyBytes = 16 << 10
+
 // frameWriter writes frames to a socket: heads from a small array, bodies from where they lie.
 type frameWriter struct {
-	conn  net.Conn
-	raw   syscall.RawConn // nil until the first write, and for connections without a descriptor
-	heads [maxFrames * switchHeaderBytes]byte
-	used  int // of heads
-	parts []part
-	batch zerocopy.Batch
+	conn   net.Conn
+	raw    syscall.RawConn // nil until the first write, and for connections without a descriptor
+	heads  [maxFrames * switchHeaderBytes]byte
+	used   int // of heads
+	parts  []part
+	batch  zerocopy.Batch
+	copied []byte // buffer of copyOut
 }
 
 // part is a head, or a piece of the log with its reference.
@@ -115,14 +118,32 @@ func (p *frameWriter) fill(skip int) (more bool) {
 	return false
 }
 
-// copyOut is write for connections in memory.
+// copyOut is write for TLS and for connections in memory.
 func (p *frameWriter) copyOut() (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	for i := range p.parts {
-		// A fault on the mapping must happen in this copy: Write may hold locks, or copy in another goroutine.
-		if _, err := p.conn.Write(bytes.Clone(p.parts[i].bytes)); err != nil {
-			return fmt.Errorf("ha: write to the slave: %w", err)
+		for b := p.parts[i].bytes; len(b) > 0; {
+			// A fault on the mapping must happen in this copy: Write may hold locks, or copy in another goroutine.
+			n := min(len(b), copyBytes-len(p.copied))
+			p.copied, b = append(p.copied, b[:n]...), b[n:]
+			if len(p.copied) == copyBytes {
+				if err := p.flushCopied(); err != nil {
+					return err
+				}
+			}
 		}
+	}
+	return p.flushCopied()
+}
+
+func (p *frameWriter) flushCopied() error {
+	if len(p.copied) == 0 {
+		return nil
+	}
+	_, err := p.conn.Write(p.copied)
+	p.copied = p.copied[:0]
+	if err != nil {
+		return fmt.Errorf("ha: write to the slave: %w", err)
 	}
 	return nil
 }

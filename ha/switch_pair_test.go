@@ -51,10 +51,14 @@ type gatedConn struct {
 }
 
 func (c gatedConn) Read(b []byte) (int, error) {
-	if gate := c.gate.Load(); gate != nil {
+	n, err := c.Conn.Read(b)
+	if gate := c.gate.Load(); gate != nil { // also holds a read that began before the gate was shut
 		<-*gate
+		if closed := c.SetWriteDeadline(time.Time{}); closed != nil {
+			return 0, closed
+		}
 	}
-	return c.Conn.Read(b)
+	return n, err
 }
 
 // switchGroup are replicas in one process, and a controller that answers at once.

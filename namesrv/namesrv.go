@@ -17,6 +17,7 @@ import (
 	"skylark/config/update"
 	"skylark/internal/clock"
 	"skylark/internal/reqtable"
+	"skylark/internal/servertls"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -32,7 +33,7 @@ type Options struct {
 	FS         vfs.FS       // vfs.OS
 	Clock      clock.Clock  // clock.System
 	Log        *slog.Logger // slog.Default()
-	// NewEngine makes the engine; the caller may add to its options, such as TLS. nil: package std.
+	// NewEngine makes the engine; the caller may add to its options. nil: package std.
 	NewEngine func(reactor.Options) reactor.Engine
 	// Dialer makes the connections to brokers that are notified. nil: net.Dialer.
 	Dialer client.Dialer
@@ -74,7 +75,7 @@ type NameServer struct {
 	closeErr  error
 }
 
-// New makes a name server that does not run yet. It starts nothing and touches no file.
+// New makes a name server that does not run yet. It starts nothing and writes no file.
 func New(o Options) (*NameServer, error) {
 	if o.Config == nil {
 		return nil, errors.New("namesrv: Options.Config is missing")
@@ -82,6 +83,10 @@ func New(o Options) (*NameServer, error) {
 	o.ensureDefaults()
 	if err := o.Config.Check(o.FS); err != nil {
 		return nil, err
+	}
+	secure, err := servertls.Load(o.Config, o.FS, o.Log)
+	if err != nil {
+		return nil, fmt.Errorf("namesrv: %w", err)
 	}
 	cfg := o.Config.Namesrv()
 	ns := &NameServer{o: o, routes: NewRouteInfoManager(o.Config.Namesrv)}
@@ -91,11 +96,12 @@ func New(o Options) (*NameServer, error) {
 	ns.server.SetListener(rpc.ConnListener{Opened: ns.peers.opened, Closed: ns.peers.closed})
 	ns.expiry = newExpiry(o.Clock, time.Duration(cfg.ScanNotActiveBrokerInterval)*time.Millisecond, ns.expire)
 	ns.notify = NewNotifyService(client.New(client.Options{
-		Dialer: o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: o.Log, WriteTimeout: notifyTimeout,
+		Dialer: secure.Dialer(o.Dialer), LinkTimeout: client.ServerLinkTimeout, Log: o.Log, WriteTimeout: notifyTimeout,
 		ConnectTimeout: time.Duration(o.Config.Client().ConnectTimeoutMillis) * time.Millisecond,
 	}), o.Log)
+	ns.table.Use(secure.MembersOnly(isPublic))
 	ns.register(cfg)
-	eo := engineOptions(&o)
+	eo := secure.Listening(engineOptions(&o))
 	if err := eo.EnsureDefaults().Validate(); err != nil {
 		return nil, fmt.Errorf("namesrv: %w", err)
 	}

@@ -36,12 +36,16 @@ type System struct {
 }
 
 // Start starts both. The broker is registered when it returns if it was reachable, which in one process it is.
+// The name server takes the broker's TLS settings where it has none of its own.
 func Start(o Options) (*System, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS
 	}
 	if err := o.Broker.Check(o.FS); err != nil {
 		return nil, err
+	}
+	if o.Namesrv != nil {
+		o.Namesrv.InheritTLS(o.Broker)
 	}
 	ns, err := namesrv.New(namesrv.Options{Config: o.Namesrv, FS: o.FS, Clock: o.Clock, Log: o.Log, NewEngine: o.NewEngine,
 		Listen: o.NamesrvListen})

@@ -80,12 +80,17 @@ var configInputs = []configInput{
 	{name: "data in two homes", javaOpt: "-Duser.home=data", dirs: []string{"store/x", "data/store/x"}, refuses: "both"},
 	{name: "ratio", javaOpt: "-Drocketmq.broker.diskSpaceWarningLevelRatio=0.88", prints: "diskSpaceWarningLevelRatio=88"},
 	{name: "other property", javaOpt: "-DbrokerName=x", warns: "-DbrokerName"},
-	{name: "TLS", file: "tls.server.mode=enforcing", refuses: "tls.server.mode"},
+	{name: "TLS", file: "tls.server.mode=enforcing", prints: "tls.server.mode=enforcing"},
 	{name: "TLS property", file: "tls.server.mode=permissive", javaOpt: "-Dtls.server.mode=enforcing",
-		refuses: "JAVA_OPT_EXT: tls.server.mode"},
-	{name: "quoted options", args: "namesrv", javaOpt: `"-Xmx1g -Dtls.enable=true -server"`, refuses: "tls.enable=true: not"},
+		prints: "tls.server.mode=enforcing"},
+	{name: "quoted options", args: "namesrv", javaOpt: `"-Xmx1g -Dtls.enable=true -server"`, prints: "tls.enable=true"},
 	{name: "TLS file", args: "controller", javaOpt: "-Dtls.config.file=conf", file: "tls.server.certPath=x",
-		refuses: "conf:1: tls.server.certPath"},
+		warns: "conf:1: tls.server.certPath"},
+	{name: "key password", javaOpt: "-Dtls.server.keyPassword=x", prints: "tls.server.keyPassword=******"},
+	{name: "cluster key password", file: "tls.cluster.keyPassword=x", prints: "tls.cluster.keyPassword=******"},
+	{name: "client certificates in test mode", file: "tls.server.need.client.auth=require", refuses: "tls.test.mode.enable"},
+	{name: "no certificate", file: "tls.server.mode=enforcing\ntls.test.mode.enable=false", refuses: "tls.server.certPath"},
+	{name: "no cluster certificate", file: "tls.cluster.mode=accept", refuses: "tls.cluster.certPath"},
 	{name: "TLS disabled", file: "tls.server.certPath=x\ntls.server.mode=disabled", warns: "tls.server.certPath"},
 	{name: "ACL", file: "aclEnable=true", prints: "aclEnable=true"},
 	{name: "pasted ACL", file: "\u00a0aclEnable=true", prints: "aclEnable=true"},
@@ -181,6 +186,7 @@ func TestEmbeddedServersRefuseProtection(t *testing.T) {
 	disk, log := vfs.NewMem(), slog.New(slog.DiscardHandler)
 	withTLS := func(set *config.Set) *config.Set {
 		set.Override("tls.server.mode", "enforcing")
+		set.Override("tls.test.mode.enable", "false")
 		return set
 	}
 	_, err := namesrv.New(namesrv.Options{Config: withTLS(config.NewNamesrvSet()), FS: disk, Log: log})

@@ -41,7 +41,8 @@ func (c *conn) ScheduleWrite() error {
 func (c *conn) answer() {
 	lp := c.lp
 	size := lp.out.Size()
-	if size == 0 || size > maxRingAnswer || len(lp.freeOps) == 0 || lp.inline >= sendOps || lp.out.HasSegments() || c.UsesTLS() {
+	if size == 0 || size > maxRingAnswer || len(lp.freeOps) == 0 || lp.inline >= sendOps ||
+		lp.out.HasSegments() || c.UsesTLS() {
 		_ = c.SendResponses(lp.out) // a closed connection is seen by the caller
 		return
 	}

@@ -43,6 +43,7 @@ type Options struct {
 	Log       *slog.Logger
 	BaseLog   *slog.Logger // for parts that log under their own name
 	Dialer    client.Dialer
+	HADialer  client.Dialer // for the replication port
 	Self      *local.State
 	Tasks     *tasks.Group
 	InFlight  *tasks.InFlight

@@ -25,8 +25,8 @@ func (node *Node) Linked() bool {
 // dialMaster connects to the master's HA port.
 func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error) {
 	node.refreshTopics(ctx) // the log is worth copying even if this fails
-	if node.o.Dialer != nil {
-		return node.o.Dialer.DialContext(ctx, "tcp", addr)
+	if node.o.HADialer != nil {
+		return node.o.HADialer.DialContext(ctx, "tcp", addr)
 	}
 	return client.NewDialer(client.ServerLinkTimeout).DialContext(ctx, "tcp", addr)
 }

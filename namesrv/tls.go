@@ -1,0 +1,12 @@
+package namesrv
+
+import (
+	"skylark/codec"
+	"skylark/internal/reqtable"
+)
+
+// isPublic reports whether clients without a cluster certificate may send a request: all reads but that of the settings.
+func isPublic(row *reqtable.Row) bool {
+	const writes = reqtable.Create | reqtable.Update | reqtable.Delete
+	return row.Action&writes == 0 && row.Code != codec.ReqGetNamesrvConfig
+}
