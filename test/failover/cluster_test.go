@@ -20,6 +20,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testcert"
 	"skylark/test/internal/rig"
 )
 
@@ -38,6 +39,7 @@ const (
 type shape struct {
 	controllers, brokers int
 	quorum, patient      bool
+	secure               bool // TLS, mutual TLS and access control
 }
 
 func (s shape) String() string {
@@ -68,13 +70,19 @@ type cluster struct {
 	brokers     []*server // of id 1, 2, ...
 	load        *netNode  // where clients are
 	ns          *client.NameServers
+	authority   *testcert.Cert
 }
 
 // newCluster starts everything and waits until the group is whole.
 func newCluster(t *testing.T, kind string, sh shape) *cluster {
 	t.Helper()
 	c := &cluster{t: t, ctx: context.Background(), dir: rig.Scratch(t, *flagKeep), kind: kind, shape: sh, net: newNetwork(t)}
-	c.client = client.New(client.Options{CallTimeout: 2 * time.Second, ConnectTimeout: time.Second})
+	c.authority = testcert.NewAuthority(t)
+	o := client.Options{CallTimeout: 2 * time.Second, ConnectTimeout: time.Second}
+	if sh.secure {
+		o.TLS, o.Credentials = c.authority.Issue(t).Client(), administrator
+	}
+	c.client = client.New(o)
 	t.Cleanup(func() { _ = c.client.Close() })
 	c.load = c.net.node(t, "clients")
 	c.namesrv = c.server("namesrv", "namesrv", namesrvPort, 0)
@@ -132,6 +140,9 @@ func (c *cluster) server(name, role string, port, id int) *server {
 			maps.Copy(s.props, map[string]string{"listenPort": fmt.Sprint(port), "brokerIP1": s.node.ip(),
 				"brokerIP2": s.node.ip(), "namesrvAddr": c.namesrv.addr(), "storePathRootDir": s.dir + "/store"})
 		}
+	}
+	if c.shape.secure {
+		c.secure(s)
 	}
 	return s
 }

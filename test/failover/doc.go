@@ -19,6 +19,9 @@
 //   - the CommitLogs of all replicas are equal byte by byte;
 //   - sends were refused no longer than the fault's limit.
 //
+// TestSecureFailover has rounds with TLS, mutual TLS and access control on. TestRollingMutualTLS turns mutual TLS on under
+// load.
+//
 // TestKills gives the times of failover of our group beside those of a group of Java brokers and controllers.
 //
 // Servers and clients of Java come from javaoracle (Maven fetches them once into INTEROP_WORK, test/interop/.work if that is

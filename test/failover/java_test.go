@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -47,6 +48,10 @@ func startJavaLoad(t *testing.T, c *cluster, r *record) *javaLoad {
 	j := &javaLoad{r: r, paused: make(chan struct{}, 1), done: make(chan error, 1)}
 	j.cmd = exec.Command("java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xms64m", "-Xmx256m", "-Duser.home="+c.dir,
 		"-cp", classes+":"+lib+"/*", "Load", c.namesrv.addr(), topic, javaGroup, javaThreads, javaInterval)
+	if c.shape.secure {
+		j.cmd.Args = slices.Insert(j.cmd.Args, 1, "-Dtls.enable=true", "-Dload.user="+application.AccessKey,
+			"-Dload.password="+application.SecretKey)
+	}
 	errors, err := os.Create(filepath.Join(c.dir, "clients-java.log"))
 	require.NoError(t, err)
 	defer errors.Close()

@@ -4,6 +4,7 @@ package failover
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -50,8 +51,12 @@ type target struct {
 func startLoad(c *cluster, r *record) *load {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &load{r: r, cancel: cancel}
-	l.client = client.New(client.Options{Dialer: client.DialerFunc(c.net.dialFrom(c.load)), CallTimeout: callPatience,
-		ConnectTimeout: time.Second})
+	o := client.Options{Dialer: client.DialerFunc(c.net.dialFrom(c.load)), CallTimeout: callPatience,
+		ConnectTimeout: time.Second}
+	if c.shape.secure {
+		o.TLS, o.Credentials = &tls.Config{InsecureSkipVerify: true}, application
+	}
+	l.client = client.New(o)
 	l.ns = client.NewNameServers(l.client, []string{c.namesrv.addr()})
 	first, end := context.WithCancel(ctx)
 	l.master.Store(&target{addr: c.master().addr(), ctx: first, end: end})

@@ -3,6 +3,8 @@ import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -33,11 +35,14 @@ public class Load {
     private static final ReentrantReadWriteLock GATE = new ReentrantReadWriteLock(true);
 
     public static void main(String[] args) throws Exception {
-        DefaultMQProducer producer = new DefaultMQProducer("P-java");
+        String user = System.getProperty("load.user");
+        AclClientRPCHook signer = user == null ? null
+            : new AclClientRPCHook(new SessionCredentials(user, System.getProperty("load.password")));
+        DefaultMQProducer producer = new DefaultMQProducer("P-java", signer);
         producer.setNamesrvAddr(args[0]);
         producer.setPollNameServerInterval(ROUTE_MILLIS);
         producer.start();
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(args[2]);
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(args[2], signer);
         consumer.setNamesrvAddr(args[0]);
         consumer.setPollNameServerInterval(ROUTE_MILLIS);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
