@@ -45,6 +45,8 @@ type Options struct {
 	ListenHA string
 	// ListenOn makes the listener for slaves; nil = TCP.
 	ListenOn func(addr string) (net.Listener, error)
+	// AwaitRegistration makes Start wait until the name servers have responded, or registerBrokerTimeoutMills has passed.
+	AwaitRegistration bool
 	// TimerWheelSlots is timer.Options.WheelSlots, for simulations.
 	TimerWheelSlots int64
 }

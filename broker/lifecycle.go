@@ -34,7 +34,9 @@ func (b *Broker) Start() error {
 	b.access.Start(b.tasks)
 	b.consume.Start()
 	b.retention.Start()
-	b.registrar.Start()
+	if registered := b.registrar.Start(); b.o.AwaitRegistration {
+		<-registered
+	}
 	b.log.Info("broker started", "name", b.o.Config.Broker().BrokerName, "cluster", b.o.Config.Broker().BrokerClusterName,
 		"id", b.o.Config.Broker().BrokerId, "listen", fmt.Sprint(b.engine.Addrs()), "advertised", b.self.Addr.Text,
 		"because", b.self.Addr.Why, "haAdvertised", b.self.HAAddr.Text, "engine", b.engine.Name(),

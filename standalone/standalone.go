@@ -58,7 +58,7 @@ func Start(o Options) (*System, error) {
 	s := &System{namesrv: ns}
 	o.Broker.Override("namesrvAddr", local(ns.Addr()).String())
 	if s.broker, err = broker.New(broker.Options{Config: o.Broker, NewEngine: o.NewEngine, FS: o.FS, Clock: o.Clock,
-		Log: o.Log, Listen: o.BrokerListen}); err == nil {
+		Log: o.Log, Listen: o.BrokerListen, AwaitRegistration: true}); err == nil {
 		err = s.broker.Start()
 	}
 	if err != nil {

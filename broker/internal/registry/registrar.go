@@ -113,8 +113,10 @@ func (r *Registrar) Context() context.Context { return r.ctx }
 // Servers returns the current addresses of the name servers.
 func (r *Registrar) Servers() []string { return r.servers.list() }
 
-// Start begins the periodic registration.
-func (r *Registrar) Start() {
+// Start begins the periodic registration. The channel is closed when the first round has ended.
+func (r *Registrar) Start() <-chan struct{} {
+	first := make(chan struct{})
+	endFirst := sync.OnceFunc(func() { close(first) })
 	r.mu.Lock()
 	r.started = true
 	r.mu.Unlock()
@@ -125,6 +127,7 @@ func (r *Registrar) Start() {
 		for {
 			r.servers.refresh(r.ctx)
 			r.RegisterAll()
+			endFirst()
 			select {
 			case <-r.ctx.Done():
 				return
@@ -132,6 +135,7 @@ func (r *Registrar) Start() {
 			}
 		}
 	}()
+	return first
 }
 
 // RegisterAll sends the whole table to every name server.
