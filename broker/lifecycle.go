@@ -61,9 +61,10 @@ func (b *Broker) listen() error {
 	}
 	b.produce.Start()
 	engine := b.o.NewEngine(b.tls.Listening(reactor.Options{Listen: listen, Loops: own.ReactorLoops,
-		MaxConnections: own.MaxConnections,
-		IdleTimeout:    time.Duration(srv.ServerChannelMaxIdleTimeSeconds) * time.Second,
-		MaxFrameBytes:  own.FrameMaxLength, HighWatermarkBytes: own.OutboundHighWatermark,
+		MaxConnections:  own.MaxConnections,
+		IdleTimeout:     time.Duration(srv.ServerChannelMaxIdleTimeSeconds) * time.Second,
+		LiveIdleTimeout: b.o.Config.IdleTimeout,
+		MaxFrameBytes:   own.FrameMaxLength, HighWatermarkBytes: own.OutboundHighWatermark,
 		LowWatermarkBytes: own.OutboundLowWatermark, SocketSndBuf: srv.ServerSocketSndBufSize,
 		SocketRcvBuf: srv.ServerSocketRcvBufSize, Backlog: srv.ServerSocketBacklog, Log: b.log}))
 	if err := engine.Start(b.server); err != nil {

@@ -1,5 +1,7 @@
 package config
 
+import "time"
+
 // NettyServerConfig is Java's org.apache.rocketmq.remoting.netty.NettyServerConfig: the listening side.
 // Thread counts of netty have no meaning here; they are read so that files load. See OwnConfig for what
 // has.
@@ -87,4 +89,9 @@ type NettyClientConfig struct {
 	MaxReconnectIntervalTimeSeconds int64 `prop:"maxReconnectIntervalTimeSeconds" def:"60" is:"1.."`
 	// EnableReconnectForGoAway: reconnect when the other side says GO_AWAY.
 	EnableReconnectForGoAway bool `prop:"enableReconnectForGoAway" def:"true"`
+}
+
+// IdleTimeout returns the current serverChannelMaxIdleTimeSeconds.
+func (s *Set) IdleTimeout() time.Duration {
+	return time.Duration(s.Server().ServerChannelMaxIdleTimeSeconds) * time.Second
 }

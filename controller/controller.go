@@ -141,6 +141,7 @@ func (c *Controller) engineOptions() reactor.Options {
 		Loops:              own.ReactorLoops,
 		MaxConnections:     own.MaxConnections,
 		IdleTimeout:        time.Duration(server.ServerChannelMaxIdleTimeSeconds) * time.Second,
+		LiveIdleTimeout:    c.o.Config.IdleTimeout,
 		MaxFrameBytes:      own.FrameMaxLength,
 		HighWatermarkBytes: own.OutboundHighWatermark,
 		LowWatermarkBytes:  own.OutboundLowWatermark,

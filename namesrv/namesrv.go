@@ -121,6 +121,7 @@ func engineOptions(o *Options) reactor.Options {
 		Loops:              own.ReactorLoops,
 		MaxConnections:     own.MaxConnections,
 		IdleTimeout:        time.Duration(server.ServerChannelMaxIdleTimeSeconds) * time.Second,
+		LiveIdleTimeout:    o.Config.IdleTimeout,
 		MaxFrameBytes:      own.FrameMaxLength,
 		HighWatermarkBytes: own.OutboundHighWatermark,
 		LowWatermarkBytes:  own.OutboundLowWatermark,

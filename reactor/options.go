@@ -39,6 +39,8 @@ type Options struct {
 	// IdleTimeout closes a connection without traffic in either direction (Java
 	// serverChannelMaxIdleTimeSeconds), up to an eighth later. Negative: never.
 	IdleTimeout time.Duration
+	// LiveIdleTimeout, if not nil, is asked at each sweep and replaces IdleTimeout.
+	LiveIdleTimeout func() time.Duration
 	// MaxFrameBytes includes the length field.
 	MaxFrameBytes int
 	// ReadBufferBytes is the loop's read buffer, one per loop.

@@ -149,3 +149,18 @@ func TestAddrPort(t *testing.T) {
 	f(&net.UnixAddr{Name: "x"}, "invalid AddrPort")
 	f(nil, "invalid AddrPort")
 }
+
+func TestIdleTimeoutChangesAtRunTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var minutes atomic.Int64
+		minutes.Store(60)
+		o := reactor.Options{LiveIdleTimeout: func() time.Duration { return time.Duration(minutes.Load()) * time.Minute }}
+		table := NewTable(o.EnsureDefaults())
+		defer table.Close()
+		m, began := newMember(table, true), time.Now()
+		<-time.After(5 * time.Minute)
+		minutes.Store(10)
+		require.ErrorIs(t, <-m.closed, reactor.ErrIdle)
+		require.Equal(t, 10*time.Minute, time.Since(began).Round(time.Minute))
+	})
+}

@@ -33,6 +33,7 @@ type Table struct {
 	tick      atomic.Uint32
 	idleTicks uint32 // 0 = never
 	slowTicks uint32
+	liveIdle  func() time.Duration
 	period    time.Duration
 	stop      chan struct{}
 	done      chan struct{}
@@ -45,10 +46,11 @@ type Table struct {
 // NewTable makes a table and starts its sweeper.
 func NewTable(o *reactor.Options) *Table {
 	t := &Table{
-		period:  sweepPeriod(o.IdleTimeout, o.SlowReaderTimeout),
-		stop:    make(chan struct{}),
-		done:    make(chan struct{}),
-		members: map[uint64]Member{},
+		period:   sweepPeriod(o.IdleTimeout, o.SlowReaderTimeout),
+		liveIdle: o.LiveIdleTimeout,
+		stop:     make(chan struct{}),
+		done:     make(chan struct{}),
+		members:  map[uint64]Member{},
 	}
 	t.idleTicks, t.slowTicks = t.ticks(o.IdleTimeout), t.ticks(o.SlowReaderTimeout)
 	go t.run()
@@ -153,6 +155,9 @@ func (t *Table) run() {
 		case <-t.stop:
 			return
 		case <-ticker.C:
+			if t.liveIdle != nil {
+				t.idleTicks = t.ticks(t.liveIdle())
+			}
 			scratch = t.snapshot(scratch[:0])
 			t.sweep(scratch, t.tick.Add(1))
 			clear(scratch)
