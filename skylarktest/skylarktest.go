@@ -13,20 +13,27 @@ package skylarktest
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"skylark/client"
 	"skylark/config"
 	"skylark/reactor/engines"
 	"skylark/standalone"
 )
 
 // System is a running name server and broker.
-type System struct{ sys *standalone.System }
+type System struct {
+	sys    *standalone.System
+	tls    *tls.Config
+	caFile string
+}
 
 // Option changes how a system is started.
 type Option func(*settings)
@@ -35,6 +42,8 @@ type settings struct {
 	dir   string
 	props map[string]string
 	log   bool
+	tls   bool
+	user  *client.Credentials
 }
 
 // WithProperty sets a key of Java's broker configuration, e.g. "autoCreateTopicEnable", "false". An unknown key or a
@@ -71,9 +80,16 @@ func Start(t testing.TB, options ...Option) *System {
 	}
 	s.props["storePathRootDir"] = s.dir + "/store"
 	broker, ns := config.NewBrokerSet(), config.NewNamesrvSet()
-	load(t, broker, s.props)
-	load(t, ns, map[string]string{"kvConfigPath": s.dir + "/namesrv/kvConfig.json",
+	out, secure := &System{}, map[string]string{}
+	if s.tls {
+		secure = out.setUpTLS(t)
+	}
+	load(t, ns, secure, map[string]string{"kvConfigPath": s.dir + "/namesrv/kvConfig.json",
 		"configStorePath": s.dir + "/namesrv/namesrv.properties"})
+	if s.user != nil {
+		maps.Copy(secure, aclProperties(s.user))
+	}
+	load(t, broker, secure, s.props)
 	log := slog.New(slog.DiscardHandler)
 	if s.log {
 		log = slog.New(slog.NewTextHandler(testWriter{t}, nil))
@@ -83,14 +99,16 @@ func Start(t testing.TB, options ...Option) *System {
 	if err != nil {
 		t.Fatalf("skylarktest: %v", err)
 	}
-	out := &System{sys: sys}
+	out.sys = sys
 	t.Cleanup(func() { out.stop(t) })
 	return out
 }
 
-func load(t testing.TB, set *config.Set, props map[string]string) {
+// load sets the values of literal, and then those of props, which may have the escapes of a properties file.
+func load(t testing.TB, set *config.Set, literal, props map[string]string) {
 	t.Helper()
 	var text strings.Builder
+	text.WriteString(new(config.File).Edited(literal))
 	for k, v := range props {
 		fmt.Fprintf(&text, "%s=%s\n", k, v)
 	}

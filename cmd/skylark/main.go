@@ -7,6 +7,7 @@
 //	skylark bench        load against any RocketMQ broker
 //	skylark admin        operations that mqadmin does not have: handover, controller
 //	skylark store        verify, dump, repair or rebuild the store of a stopped broker
+//	skylark secure init  certificates, an administrator and the configuration lines for them
 //	skylark version
 //
 // namesrv, broker and controller take the flags of Java's start scripts: -c FILE, -n ADDRS, -p, -m.
@@ -38,6 +39,7 @@ var commands = []command{
 	{"bench", "load against any RocketMQ broker", runBench},
 	{"admin", "operations that mqadmin does not have: handover, controller", runAdmin},
 	{"store", "verify, dump, repair or rebuild the store of a stopped broker", runStore},
+	{"secure", "init: certificates, an administrator and the configuration lines for them", runSecure},
 	{"version", "print the version", runVersion},
 }
 

@@ -1,0 +1,80 @@
+package secureinit
+
+import (
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/admin"
+	"skylark/bench"
+	"skylark/config"
+	"skylark/reactor/engines"
+	"skylark/standalone"
+)
+
+func TestFilesProtectASystem(t *testing.T) {
+	dir, data := filepath.Join(t.TempDir(), `käy s\密`), t.TempDir()
+	require.NoError(t, Write(Options{Dir: dir, Admin: "root", Days: 1}))
+	load := func(set *config.Set, name string, keysAndValues ...string) *config.Set {
+		file, err := config.LoadFile(filepath.Join(dir, name))
+		require.NoError(t, err)
+		warnings, err := set.Load(file)
+		require.NoError(t, err)
+		require.Empty(t, warnings)
+		for i := 0; i < len(keysAndValues); i += 2 {
+			set.Override(keysAndValues[i], keysAndValues[i+1])
+		}
+		return set
+	}
+	load(config.NewControllerSet(), "controller.conf")
+	log := slog.New(slog.NewTextHandler(t.Output(), nil))
+	sys, err := standalone.Start(standalone.Options{
+		Namesrv: load(config.NewNamesrvSet(), "namesrv.conf", "kvConfigPath", data+"/kv.json"),
+		Broker: load(config.NewBrokerSet(), "broker.conf", "storePathRootDir", data, "brokerName", "b",
+			"brokerIP1", "127.0.0.1", "brokerIP2", "127.0.0.1", "mappedFileSizeCommitLog", "16777216"),
+		NamesrvListen: []string{"127.0.0.1:0"}, BrokerListen: []string{"127.0.0.1:0"},
+		NewEngine: engines.ByName("std", log), Log: log})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, sys.Close(t.Context())) }()
+
+	produce := func(flags ...string) error {
+		args := []string{"produce", "-n", sys.NamesrvAddr(), "-count", "10"}
+		return bench.Main(t.Context(), append(args, flags...), io.Discard, io.Discard)
+	}
+	profile := "--profile=" + filepath.Join(dir, "admin.profile")
+	require.NoError(t, produce(profile))
+	require.Error(t, produce(), "without TLS")
+	require.Error(t, produce(profile, "--secret-key=wrong"))
+
+	undo := []string{"handover", "--broker=b", "-n", sys.NamesrvAddr(), "--undo", profile}
+	require.NoError(t, admin.Main(t.Context(), undo, io.Discard, io.Discard))
+	require.Error(t, admin.Main(t.Context(), append(undo, "--tls-cert=", "--tls-key="), io.Discard, io.Discard),
+		"a write at the name server needs a certificate")
+}
+
+func TestSecretsArePrivateAndNeverReplaced(t *testing.T) {
+	o := Options{Dir: t.TempDir(), Admin: "admin", Days: 1}
+	require.NoError(t, Write(o))
+	for _, name := range []string{"ca.key", "server.key", "admin.key", "broker.conf", "admin.profile", "tools.yml"} {
+		before, err := os.Stat(filepath.Join(o.Dir, name))
+		require.NoError(t, err)
+		require.EqualValues(t, 0o600, before.Mode().Perm(), name)
+	}
+	require.ErrorContains(t, Write(o), "is not empty")
+}
+
+func TestBadOptionsWriteNothing(t *testing.T) {
+	for want, o := range map[string]Options{
+		"--admin": {Admin: "a\naclEnable=false", Days: 1},
+		"--days":  {Admin: "a"},
+		"--hosts": {Admin: "a", Days: 1, Hosts: []string{"mq:9876"}},
+	} {
+		o.Dir = filepath.Join(t.TempDir(), "secure")
+		require.ErrorContains(t, Write(o), want)
+		require.NoDirExists(t, o.Dir)
+	}
+}
