@@ -21,7 +21,7 @@ type NettyServerConfig struct {
 	// ServerAsyncSemaphoreValue: asynchronous requests to clients under way.
 	ServerAsyncSemaphoreValue int `prop:"serverAsyncSemaphoreValue" def:"64" is:"1.."`
 	// ServerChannelMaxIdleTimeSeconds: seconds without traffic until a connection is closed.
-	ServerChannelMaxIdleTimeSeconds int `prop:"serverChannelMaxIdleTimeSeconds" def:"120" is:"1.."`
+	ServerChannelMaxIdleTimeSeconds int `prop:"serverChannelMaxIdleTimeSeconds" def:"120" is:"1.. live"`
 	// ServerSocketSndBufSize: bytes of the kernel's send buffer; 0 leaves it to the kernel.
 	ServerSocketSndBufSize int `prop:"serverSocketSndBufSize"`
 	// ServerSocketRcvBufSize: bytes of the kernel's receive buffer; 0 leaves it to the kernel.

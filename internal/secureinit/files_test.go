@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,14 +42,18 @@ func TestFilesProtectASystem(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, sys.Close(t.Context())) }()
 
+	var report strings.Builder
 	produce := func(flags ...string) error {
-		args := []string{"produce", "-n", sys.NamesrvAddr(), "-count", "10"}
-		return bench.Main(t.Context(), append(args, flags...), io.Discard, io.Discard)
+		report.Reset()
+		args := []string{"produce", "-n", sys.NamesrvAddr(), "-count", "10", "-json", "-"}
+		return bench.Main(t.Context(), append(args, flags...), &report, io.Discard)
 	}
 	profile := "--profile=" + filepath.Join(dir, "admin.profile")
 	require.NoError(t, produce(profile))
+	require.Contains(t, report.String(), `"failed_messages": 0,`)
 	require.Error(t, produce(), "without TLS")
-	require.Error(t, produce(profile, "--secret-key=wrong"))
+	require.NoError(t, produce(profile, "--secret-key=wrong"))
+	require.Contains(t, report.String(), `"failed_messages": 10,`)
 
 	undo := []string{"handover", "--broker=b", "-n", sys.NamesrvAddr(), "--undo", profile}
 	require.NoError(t, admin.Main(t.Context(), undo, io.Discard, io.Discard))
