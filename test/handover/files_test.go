@@ -210,6 +210,8 @@ func (b *ledger) indexLost(p codec.PhyOffset) bool {
 // notForeign matches what Skylark writes below the store's directory.
 var notForeign = regexp.MustCompile(`^(commitlog|consumequeue|consumequeue_ext|index|recovery|lock|abort|checkpoint)(/|$)|` +
 	`^(queueCheckpoint|batchconsumequeue|timerwheel|timerlog)(/|$)|` +
+	`^(logCheckpoint|queueCheckpoint\.bak|queueCheckpoint)(\.tmp)?$|` +
+	`^config/(timercheck\.copy|delayOffset\.json\.copy|(lmqC|c)onsumerOffset\.json\.crc)(\.tmp)?$|` +
 	`^config/(timercheck|timermetrics|transactionMetrics|popProgress)(\.bak)?(\.tmp)?$|` +
 	`^config/(topics|subscriptionGroup|consumerOffset|lmqConsumerOffset|delayOffset|consumerFilter|messageRequestMode|` +
 	`queueLocks)\.json(\.bak)?(\.tmp)?$`)
