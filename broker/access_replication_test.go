@@ -75,3 +75,13 @@ func TestForwardedRequestsKeepTheirCaller(t *testing.T) {
 	b.mustCall(codec.ReqAuthDeleteUser, &codec.UserRequestHeader{Username: "u"}, nil)
 	forbidden(t, await(t, poll))
 }
+
+// The slave of a Java master gets its users from mqadmin. When it is master, it must pass them on.
+func TestUsersWrittenToASlaveSpreadAfterPromotion(t *testing.T) {
+	first := startReplica(t, slaveConf+aclConf)
+	first.addUser("u", "Topic:T Pub")
+	first.stop()
+	promoted := first.s
+	promoted.conf = aclConf
+	startSlaveOf(t, start(t, promoted), aclConf).awaitUser("u", true)
+}

@@ -19,7 +19,7 @@ const (
 	tableFormat = 1
 	// maxTableBytes keeps the table within one frame.
 	maxTableBytes = 12 << 20
-	// Versions below firstEditedVersion belong to tables that no request has changed. Later versions are times in ms.
+	// Versions below firstEditedVersion belong to tables that no master has edited. Later versions are times in ms.
 	firstEditedVersion = 1 << 20
 )
 

@@ -54,6 +54,8 @@ func (s *Service) edit(c *Caller, name string, change func(u *user) error) error
 	}
 	if !s.o.IsSlave() { // a slave keeps its own changes until the master's version changes
 		next.version = max(next.version+1, s.o.Clock.Millis(), firstEditedVersion)
+	} else if next.version < firstEditedVersion-1 { // after a promotion it must be ahead of new replicas
+		next.version++
 	}
 	defer s.o.Changed()
 	return s.commit(&next)
