@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/broker/topic"
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -228,4 +229,19 @@ func TestAssignment(t *testing.T) {
 		require.Equal(t, []string{}, ask("c3", "AVG", body.Clustering), "not a member: nothing")
 		require.Nil(t, ask("c1", "MAGIC", body.Clustering))
 	})
+}
+
+// Concurrent changes of topics can both read the table's version after the later one.
+func TestRegistrationsOfOneVersionAllCount(t *testing.T) {
+	b := startBroker(t, "namesrvAddr="+startNameServer(t))
+	ns := b.dialTo(b.registrar.Servers()[0], client.Options{})
+	route := func(name string) string {
+		return string(ns.call(codec.ReqGetRouteInfoByTopic, &codec.TopicRequestHeader{Topic: name}, nil).Body)
+	}
+	b.eventually(func() bool { return route(codec.AutoCreateTopicKey) != "" })
+	b.createTopic("T", 3, 6)
+	c := b.topics.Get("T").Config
+	c.ReadQueueNums = 5
+	b.registrar.RegisterTopics([]*topic.Topic{{Name: "T", Config: c}})
+	require.Contains(t, route("T"), `"readQueueNums":5`)
 }

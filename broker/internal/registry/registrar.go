@@ -58,6 +58,12 @@ type Registrar struct {
 	failing  map[string]bool // name servers whose failure has been logged
 	retrying map[string]int  // the number of retry requests for each name server
 	watched  map[*client.Conn]bool
+
+	partial struct { // see partialVersion
+		sync.Mutex
+		last    body.DataVersion
+		repeats int64
+	}
 }
 
 // Bounds of registerNameServerPeriod (Java), and how long a changed topic may wait for name servers.
@@ -151,7 +157,7 @@ func (r *Registrar) registerAt(ctx context.Context, servers ...string) {
 
 // RegisterTopics registers topics that were created or changed.
 func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
-	w := body.TopicConfigAndMappingSerializeWrapper{DataVersion: r.o.Topics.DataVersion(),
+	w := body.TopicConfigAndMappingSerializeWrapper{DataVersion: r.partialVersion(),
 		TopicConfigTable: map[string]*body.TopicConfig{}}
 	for _, t := range changed {
 		c := t.Config
@@ -161,6 +167,22 @@ func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
 	ctx, cancel := context.WithTimeout(r.ctx, topicChangedTimeout)
 	defer cancel()
 	r.send(ctx, r.servers.list(), &w, false)
+}
+
+// partialVersion returns the version for a registration of some topics. Name servers, Java's too, ignore changes to known
+// topics if the version equals the previous one, and concurrent changes can read the same version. A repeated version
+// therefore gets a negative counter, which no other registration has.
+func (r *Registrar) partialVersion() body.DataVersion {
+	r.partial.Lock()
+	defer r.partial.Unlock()
+	v := r.o.Topics.DataVersion()
+	if v == r.partial.last {
+		r.partial.repeats++
+		v.Counter = -r.partial.repeats
+	} else {
+		r.partial.last = v
+	}
+	return v
 }
 
 // addMappings adds the queue mappings of static topics.
