@@ -106,6 +106,9 @@ func readTLSFile(sn snapshot, args *File, rep *report) *File {
 	}
 	f, err := LoadFile(name)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		if name != "" && name != DefaultOwnConfig().TlsConfigFile {
+			rep.warn(key, name, "there is no such file")
+		}
 		return nil
 	}
 	if err != nil {

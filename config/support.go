@@ -9,7 +9,7 @@ const (
 	works       effect = iota
 	irrelevant         // tunes the JVM or a mechanism that this design does not have
 	unsupported        // asks for a missing feature: a value other than the default gets a warning
-	protective         // asks for missing protection: a value other than the default is refused
+
 )
 
 // servers is a set of kinds of server.

@@ -62,7 +62,7 @@ func TestEveryKeyWithoutEffectIsNamed(t *testing.T) {
 				value := otherValue(obj, f)
 				warnings, err := set.Load(mustParse(t, key+"="+value))
 				switch {
-				case d.effect == protective || key == "messageStorePlugIn":
+				case key == "messageStorePlugIn":
 					require.ErrorContains(t, err, "broker.conf:1: "+key+"=")
 					require.ErrorContains(t, err, "remove the setting")
 					_, err = set.Apply(map[string]string{key: value}, nil)
@@ -130,7 +130,7 @@ func TestDocumentedKeys(t *testing.T) {
 		table += fmt.Sprintf("| %s | %s | `%s` |\n", state, why, strings.Join(keys, "`, `"))
 	}
 	for _, d := range declarations {
-		state := map[effect]string{irrelevant: "irrelevant", unsupported: "unsupported", protective: "refused"}[d.effect]
+		state := map[effect]string{irrelevant: "irrelevant", unsupported: "unsupported"}[d.effect]
 		row(state, d.why, strings.Fields(d.keys))
 	}
 	for _, name := range slices.Sorted(maps.Keys(setMakers)) {

@@ -40,9 +40,6 @@ func (s *Set) checkSupport(sn snapshot, rep *report) {
 	checkTLS(sn, rep)
 	for _, is := range s.idle(sn) {
 		switch {
-		case is.effect == protective:
-			rep.add(is.key, is.value, "not supported: "+is.why+". To run without this protection, on a trusted network, "+
-				"remove the setting or set "+is.key+"="+is.def)
 		case is.key == "messageStorePlugIn":
 			rep.add(is.key, is.value, "not supported: "+is.why+", so messages that only the plug-in holds would not be "+
 				"seen. Consume them from the Java broker, then remove the setting")

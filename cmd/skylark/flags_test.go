@@ -86,6 +86,7 @@ var configInputs = []configInput{
 	{name: "quoted options", args: "namesrv", javaOpt: `"-Xmx1g -Dtls.enable=true -server"`, prints: "tls.enable=true"},
 	{name: "TLS file", args: "controller", javaOpt: "-Dtls.config.file=conf", file: "tls.server.certPath=x",
 		warns: "conf:1: tls.server.certPath"},
+	{name: "no TLS file", javaOpt: "-Dtls.config.file=missing", warns: "no such file"},
 	{name: "key password", javaOpt: "-Dtls.server.keyPassword=x", prints: "tls.server.keyPassword=******"},
 	{name: "cluster key password", file: "tls.cluster.keyPassword=x", prints: "tls.cluster.keyPassword=******"},
 	{name: "client certificates in test mode", file: "tls.server.need.client.auth=require", refuses: "tls.test.mode.enable"},
