@@ -1,6 +1,7 @@
 package store
 
 import (
+	"runtime"
 	"sync"
 
 	"skylark/internal/vfs"
@@ -206,7 +207,9 @@ func (g *getter) scan(end QueueOffset) bool {
 	for i := range c.Entries {
 		e := &c.Entries[i]
 		g.index = c.Index + int64(i)
-		if i%touchEntries == 0 {
+		if g.req.Filter == nil && runtime.GOARCH == "amd64" {
+			g.prefetch(c.Entries, i)
+		} else if i%touchEntries == 0 {
 			g.touch(c.Entries[i:])
 		}
 		if g.res.NextOffset >= end || g.batchFull(e.Ref, int(e.Count)) {

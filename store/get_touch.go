@@ -2,6 +2,7 @@ package store
 
 import (
 	"skylark/codec"
+	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
 )
@@ -71,4 +72,33 @@ func (g *getter) touchCount() int {
 		return 0
 	}
 	return min(touchEntries, g.req.MaxMsgs-g.res.Count)
+}
+
+const (
+	// prefetchAhead is how many records a prefetch runs ahead of the checks. Eight were slower.
+	prefetchAhead = 2
+	// maxPrefetchBytes is the largest record that is prefetched whole. The CPU finds longer runs by itself.
+	maxPrefetchBytes = 2 << 10
+)
+
+// prefetch starts to load the records after entry i, so that their cache misses overlap with its check. Scattered records
+// are loaded whole, which speeds up the kernel's copy to the socket. Adjacent ones may leave by sendfile, without a copy.
+func (g *getter) prefetch(entries []queue.Entry, i int) {
+	from, to := i+prefetchAhead, min(i+prefetchAhead+1, len(entries))
+	if i == 0 && g.enter(entries[0].PhyOffset) {
+		from = 0
+	}
+	for ; from < to && g.mf != nil; from++ {
+		e, data := &entries[from], g.mf.Data()
+		pos, size := e.PhyOffset-g.mf.FileFrom, int64(e.Size)
+		if pos < 0 || size <= 0 || pos > int64(len(data))-size {
+			continue
+		}
+		b := data[pos : pos+size]
+		if size > maxPrefetchBytes || size > 2*maxTouchBytes && from > 0 && entries[from-1].End() == e.PhyOffset {
+			mapped.Prefetch(b[:record.BodyAt+4])
+			b = b[size-maxTouchBytes:]
+		}
+		mapped.Prefetch(b)
+	}
 }
