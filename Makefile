@@ -38,7 +38,7 @@ promises:
 	$(GO) test $(GOFLAGS_ALL) ./test/promises
 
 race:
-	$(GO) test -race -ldflags '-checklinkname=0' -tags '$(TAGS)' $(PKGS)
+	$(GO) test -race -timeout 30m -ldflags '-checklinkname=0' -tags '$(TAGS)' $(PKGS)
 
 fuzz:
 	GO='$(GO)' FUZZTIME='$(FUZZTIME)' ./scripts/fuzz
@@ -79,9 +79,9 @@ failover: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 60m -v ./test/failover \
 		-rounds $(ROUNDS) -seed $(SEED)
 
-# One fault, and the network itself; about a minute.
+# One fault, the network itself, and a failover with ACL and TLS; about two minutes.
 failover-short: bin/skylark
-	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 10m -v -run 'TestNetwork|TestRounds' \
+	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 10m -v -run 'TestNetwork|TestRounds|TestSecure' \
 		./test/failover -rounds 1 -seed $(SEED)
 
 # The time of failover of our brokers and controllers beside that of Java's; the table is in bin/failover-kills.md.
