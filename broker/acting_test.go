@@ -38,7 +38,7 @@ const actingConf = "enableSlaveActingMaster=true\nenableRemoteEscape=true\ntotal
 	"haSendHeartbeatInterval=200\nhaHousekeepingInterval=2000\ntransactionCheckInterval=300\ntransactionTimeOut=3600000\n"
 
 // A slave acts as master while there is none: what is delayed goes to another broker, consumers read here and commit here;
-// the master comes online when the slave follows it and its progress was taken back (cases B31).
+// the master comes online when the slave follows it and its progress was taken back.
 func TestActingMaster(t *testing.T) {
 	for name, conf := range map[string]string{"open": "", "access control": aclConf} {
 		t.Run(name, func(t *testing.T) {

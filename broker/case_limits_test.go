@@ -32,7 +32,7 @@ func batchRequest(topicName string, props string, data []byte) *codec.Command {
 // property makes a property with a value of n bytes.
 func property(name string, n int) string { return name + "\x01" + strings.Repeat("v", n) }
 
-// Case B05: every limit holds on every path, and nothing that was refused is found after a kill.
+// Every limit holds on every path, and nothing that was refused is found after a kill.
 func TestSizeLimits(t *testing.T) {
 	const limit = 4 << 20
 	b := start(t, setup{fs: vfs.NewMem(),
@@ -128,12 +128,12 @@ func offsetOf(t *testing.T, answer *codec.Command) codec.PhyOffset {
 	return at
 }
 
-// topicNames are the names of case B07 that no door may let in.
+// topicNames are names that no door may let in.
 var topicNames = []string{"", " ", "\t", strings.Repeat("n", 128), strings.Repeat("n", 70000), "a.b",
 	"../../x", "a/b",
 	`a\b`, "主题", "a\x00b", "a b", "a\nb", ".", "..", "a:b", "%00/../../y"}
 
-// Case B07: what one door refuses the other refuses with the same words, and nothing is left of it.
+// What one door refuses the other refuses with the same words, and nothing is left of it.
 func TestTopicNames(t *testing.T) {
 	fsys := vfs.NewMem()
 	b := start(t, setup{fs: fsys})
@@ -185,7 +185,7 @@ func TestTopicNames(t *testing.T) {
 	require.Equal(t, []string{"long"}, bodies(t, answer))
 }
 
-// Case B07, last: a group whose retry topic is longer than 127 bytes either works to the dead letters or is
+// A group whose retry topic is longer than 127 bytes either works to the dead letters or is
 // refused when it first shows up.
 func TestLongGroupNames(t *testing.T) { synctest.Test(t, longGroupNames) }
 

@@ -14,7 +14,7 @@ import (
 	"skylark/internal/vfs"
 )
 
-// Case B22 over a kill: what an answer promised about offsets is on the disk.
+// Over a kill: what an answer promised about offsets is on the disk.
 func TestOffsetPromisesSurviveKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := virtual(t, "flushConsumerOffsetInterval=3600000\nflushDiskType=SYNC_FLUSH\n")
@@ -52,7 +52,7 @@ func TestOffsetPromisesSurviveKill(t *testing.T) {
 	})
 }
 
-// Case B22: offsets that are left over from a topic that is gone, as Java's broker keeps them, are not inherited by
+// Offsets that are left over from a topic that is gone, as Java's broker keeps them, are not inherited by
 // one that is made anew; those of a topic with messages are not touched, whatever happens to its configuration.
 func TestLeftOverOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -24,7 +24,7 @@ func (p *peer) createTopic(name string, queues, perm int32) {
 		TopicFilterType: "SINGLE_TAG"}, nil)
 }
 
-// Case B09: a pull outside of the queue is told where to go on, never back to 0.
+// A pull outside of the queue is told where to go on, never back to 0.
 func TestOffsetsOutsideTheQueue(t *testing.T) {
 	b := startBroker(t, "")
 	for i := range 10 {
@@ -64,7 +64,7 @@ func TestOffsetsOutsideTheQueue(t *testing.T) {
 	require.Nil(t, b.topics.Get("unknown"), "a pull makes no topic")
 }
 
-// Case B09 after a clean-up: below the minimum a pull is told the minimum.
+// After a clean-up: below the minimum a pull is told the minimum.
 func TestOffsetBelowTheMinimum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, setup{fs: vfs.NewMem(), virtual: true,
@@ -100,7 +100,7 @@ func TestOffsetBelowTheMinimum(t *testing.T) {
 // maxSuspend is so long that nobody waits for its end: a test that overlooks an arrival fails.
 const maxSuspend = time.Hour
 
-// Case B10: a message that arrives between the miss and the parking of a pull is not overlooked. There is no
+// A message that arrives between the miss and the parking of a pull is not overlooked. There is no
 // rule that looks again after a while which could hide that.
 func TestArrivalWhileParking(t *testing.T) {
 	b := startBroker(t, "")
@@ -136,7 +136,7 @@ func TestArrivalWhileParking(t *testing.T) {
 	f("A || B", "B")
 }
 
-// Case B10, with a filter that few messages pass.
+// The same, with a filter that few messages pass.
 func TestArrivalOfFilteredMessages(t *testing.T) {
 	b := startBroker(t, "")
 	b.mustSend("T", 0, "", "first")
@@ -172,7 +172,7 @@ func TestArrivalOfFilteredMessages(t *testing.T) {
 	require.Zero(t, b.Parked())
 }
 
-// Case B10, last: a parked pull ends with its connection, or after the time it asked for.
+// A parked pull ends with its connection, or after the time it asked for.
 func TestParkedPullsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, setup{fs: vfs.NewMem(), virtual: true})
@@ -202,7 +202,7 @@ func TestParkedPullsEnd(t *testing.T) {
 	})
 }
 
-// Case B11 (a) to (d) and (f): the codes of subscriptions that are missing, old or broken.
+// The codes of subscriptions that are missing, old or broken.
 func TestSubscriptionVersions(t *testing.T) {
 	b := startBroker(t, "")
 	b.mustSend("T", 0, "TAGS\x01A", "a")
@@ -245,7 +245,7 @@ func TestSubscriptionVersions(t *testing.T) {
 	f("TAG", "", codec.RespSuccess)
 }
 
-// Case B11 (e): members of one group that subscribe to different topics take the subscription from each
+// Members of one group that subscribe to different topics take the subscription from each
 // other, as with a Java broker; the broker says so once per change and names both.
 func TestUnequalSubscriptions(t *testing.T) {
 	b := startBroker(t, "")

@@ -39,7 +39,7 @@ func (b *testBroker) reopen(change func(fsys *vfs.MemFS)) *testBroker {
 	return start(b.t, s)
 }
 
-// Case B14 at the broker: the last record is torn, by every kind of damage. What is whole is served, what is
+// The last record is torn, by every kind of damage. What is whole is served, what is
 // torn never, and its queue offset is given again.
 func TestTornLastRecord(t *testing.T) {
 	b := start(t, setup{fs: vfs.NewMem()})
@@ -94,7 +94,7 @@ func TestTornLastRecord(t *testing.T) {
 	}
 }
 
-// Case B15 at the broker: queue files that are missing or damaged are built again from the log.
+// Queue files that are missing or damaged are built again from the log.
 func TestDamagedQueueFiles(t *testing.T) {
 	b := start(t, setup{fs: vfs.NewMem(), conf: "mappedFileSizeConsumeQueue=400\n"}) // 20 entries a file
 	for _, topicName := range []string{"T1", "T2"} {
@@ -168,7 +168,7 @@ func create(t *testing.T, fsys vfs.FS, name string) {
 	require.NoError(t, f.Close())
 }
 
-// Case B22: offsets of deleted topics are gone, and commits that make no sense change nothing.
+// Offsets of deleted topics are gone, and commits that make no sense change nothing.
 func TestOffsetsOfDeletedTopics(t *testing.T) {
 	b := start(t, setup{fs: vfs.NewMem()})
 	b.beat("c1", consumer(t, "G", 1, "T *"))

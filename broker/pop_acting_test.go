@@ -12,7 +12,7 @@ import (
 )
 
 // A slave that acts as master serves POP: receipts of the master's are good once, what is popped and not acknowledged, there
-// or here, is returned by another broker of the topic, each message once, and the master goes on behind it (cases B31, B35).
+// or here, is returned by another broker of the topic, each message once, and the master goes on behind it.
 func TestPopOnActingMaster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes real time")

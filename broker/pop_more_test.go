@@ -233,7 +233,7 @@ func TestNotificationWaitsOn(t *testing.T) {
 	})
 }
 
-// Case B35 (g): the codes as they are, and cut to 16 bits as the binary header cuts them.
+// The codes as they are, and cut to 16 bits as the binary header cuts them.
 func TestPopCutCodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startPopBroker(t, "")

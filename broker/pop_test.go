@@ -143,7 +143,7 @@ func popTexts(list []popped) (out []string) {
 	return out
 }
 
-// Case B35 (a), (b) and (c): receipts that are good once, and those that are not.
+// Receipts that are good once, and those that are not.
 func TestPopReceipts(t *testing.T) {
 	for _, flush := range []string{"ASYNC_FLUSH", "SYNC_FLUSH"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -199,7 +199,7 @@ func TestPopReceipts(t *testing.T) {
 	}
 }
 
-// Case B35 (e): restart and kill -9 in the middle. What is acknowledged never comes again, the rest does, from where the
+// Restart and kill -9 in the middle. What is acknowledged never comes again, the rest does, from where the
 // group was.
 func TestPopRestart(t *testing.T) {
 	f := func(conf string, again func(b *testBroker) *testBroker, repeats bool) {
@@ -327,7 +327,7 @@ func TestPopRequests(t *testing.T) {
 	})
 }
 
-// Case B35 (f): a message goes to the dead letters once the group's retries are used up. With V1 and V2 retry topics.
+// A message goes to the dead letters once the group's retries are used up. With V1 and V2 retry topics.
 func TestPopRetriesEnd(t *testing.T) {
 	for _, conf := range []string{"", "enableRetryTopicV2=true\n"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -473,7 +473,7 @@ func TestPopOrderly(t *testing.T) {
 	})
 }
 
-// Case B35 (d): random pops, acks and changes under load, with kills. An acknowledged message never returns, each other
+// Random pops, acks and changes under load, with kills. An acknowledged message never returns, each other
 // does, none is lost.
 func TestPopRandom(t *testing.T) {
 	f := func(conf string, kills bool) {

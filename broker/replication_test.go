@@ -87,7 +87,7 @@ func TestSlaveReadDisabled(t *testing.T) {
 	require.Equal(t, codec.RespSystemBusy, s.do(pullRequest("G", "T", 0, 0, 0)).Code)
 }
 
-// The tables follow the master; what consumers did on the slave while the master was away is told to it (case B31).
+// The tables follow the master; what consumers did on the slave while the master was away is told to it.
 func TestSlaveTables(t *testing.T) {
 	m := startReplica(t, "")
 	m.createTopic("T", 4, codec.PermRead|codec.PermWrite)
@@ -162,7 +162,7 @@ func TestSyncMasterAnswers(t *testing.T) {
 	f("flushDiskType=SYNC_FLUSH", codec.RespSlaveNotAvailable)
 }
 
-// A slave that says nothing more: the first send waits for slaveTimeout, and is stored (case B30).
+// A slave that says nothing more: the first send waits for slaveTimeout, and is stored.
 func TestSyncMasterWithFrozenSlave(t *testing.T) {
 	m := startReplica(t, "brokerRole=SYNC_MASTER\nslaveTimeout=200\nhaHousekeepingInterval=1500")
 	m.createTopic("T", 4, codec.PermRead|codec.PermWrite)

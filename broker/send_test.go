@@ -98,7 +98,7 @@ func TestSendProperties(t *testing.T) {
 	require.Equal(t, "false", answer.Get("TRACE_ON"))
 }
 
-// Case B08: every value of a delay, and delays where none may be.
+// Every value of a delay, and delays where none may be.
 func TestDelayLevels(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, setup{fs: vfs.NewMem(), virtual: true, conf: "serverChannelMaxIdleTimeSeconds=1000000\n"})

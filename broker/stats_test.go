@@ -45,7 +45,7 @@ func (b *testBroker) stat(name, key string) *body.BrokerStatsData {
 	return &data
 }
 
-// Case B38: counters by name; delayed messages count; what is deleted is gone; totals survive nothing but
+// Counters by name; delayed messages count; what is deleted is gone; totals survive nothing but
 // stay sane.
 func TestCounters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

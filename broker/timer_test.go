@@ -78,7 +78,7 @@ func TestTimerMessages(t *testing.T) {
 	}
 }
 
-// Java's refusals, and case B08.
+// Java's refusals, and every value of a delay.
 func TestTimerRefusals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := start(t, setup{virtual: true, fs: vfs.NewMem(), conf: "timerMaxDelaySec=2592000\ntimerCongestNumEachSlot=2\n"})

@@ -15,7 +15,7 @@ import (
 	"skylark/internal/vfs"
 )
 
-// quickTransactions are the settings of case B23.
+// quickTransactions are settings for frequent checks.
 const quickTransactions = "transactionTimeOut=1000\ntransactionCheckInterval=1000\ntransactionCheckMax=3\n"
 
 // halfProps are those of a half message as the Java client sends it.
@@ -134,7 +134,7 @@ func TestTransaction(t *testing.T) {
 	f(t, "sendOnLoop=false\n")
 }
 
-// A question goes to a live producer, whichever of the group; an unknown state gets no answer (case B23 b, c, f).
+// A question goes to a live producer, whichever of the group; an unknown state gets no answer.
 func TestTransactionCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := virtualBroker(t, quickTransactions)
@@ -194,7 +194,7 @@ func TestTransactionGivenUp(t *testing.T) {
 	})
 }
 
-// What is wrong about an END_TRANSACTION is refused with 1 and the reason (case B24), also after a restart.
+// What is wrong about an END_TRANSACTION is refused with 1 and the reason, also after a restart.
 func TestTransactionRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := virtualBroker(t, quickTransactions)

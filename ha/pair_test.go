@@ -191,7 +191,7 @@ func TestPairCopies(t *testing.T) {
 	f(false)
 }
 
-// A slave that has what its master never had, or lost, is cut to the common point (case B28).
+// A slave that has what its master never had, or lost, is cut to the common point.
 func TestDivergedSlaveIsCut(t *testing.T) {
 	f := func(askRange bool, common, slaveMore, masterMore int) {
 		t.Helper()
@@ -241,7 +241,7 @@ func TestForeignSlaveIsCopiedAnew(t *testing.T) {
 	b.stop(t)
 }
 
-// A slave whose end has expired on the master is copied from the master's start on (case B28 c).
+// A slave whose end has expired on the master is copied from the master's start on.
 func TestLeftBehindSlaveIsCopiedAnew(t *testing.T) {
 	f := func(askRange bool) {
 		t.Helper()
@@ -284,7 +284,7 @@ func TestEmptyMasterLeavesTheSlaveAlone(t *testing.T) {
 	empty.stop(t)
 }
 
-// Strangers confirm nothing (case B28 a).
+// Strangers confirm nothing.
 func TestStrangersConfirmNothing(t *testing.T) {
 	g := newGroup(t, Live{Rule: OneSlave})
 	m := g.master("/m")
@@ -355,7 +355,7 @@ func TestRules(t *testing.T) {
 }
 
 // A frozen slave: the first put waits for slaveTimeout, and after haHousekeepingInterval the link is cut and puts are
-// answered at once (case B30).
+// answered at once.
 func TestFrozenSlave(t *testing.T) {
 	g := newGroup(t, Live{Rule: OneSlave, HeartbeatInterval: 100 * time.Millisecond,
 		HousekeepingInterval: 1500 * time.Millisecond})
@@ -375,7 +375,7 @@ func TestFrozenSlave(t *testing.T) {
 	require.Eventually(t, func() bool { return m.Put(waitMessage()).Status == store.PutOK }, testWait, testTick)
 }
 
-// An idle pair keeps its connection (case B30 a).
+// An idle pair keeps its connection.
 func TestIdlePairKeepsItsConnection(t *testing.T) {
 	g := newGroup(t, Live{HeartbeatInterval: 10 * time.Millisecond, HousekeepingInterval: 200 * time.Millisecond})
 	m := g.master("/m")

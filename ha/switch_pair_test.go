@@ -663,7 +663,7 @@ func TestSwitchFromLastFile(t *testing.T) {
 	f(false)
 }
 
-// Strangers confirm nothing (case B28 a).
+// Strangers confirm nothing.
 func TestSwitchStrangers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		live := switchLive()

@@ -125,7 +125,7 @@ func TestUnknownCodes(t *testing.T) {
 	})
 }
 
-// Case B03: headers without fields, with fields of the wrong kind, unknown languages and versions.
+// Headers without fields, with fields of the wrong kind, unknown languages and versions.
 func TestFaultyHeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil, "")

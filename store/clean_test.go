@@ -63,7 +63,6 @@ func age(t *testing.T, s *MessageStore, n int) {
 	}
 }
 
-// TestDeleteExpired is case B20 a and c.
 func TestDeleteExpired(t *testing.T) {
 	fs := vfs.NewMem()
 	s, d := cleanStore(t, fs, nil)

@@ -185,7 +185,7 @@ func TestRecoverSpareFile(t *testing.T) {
 	require.Len(t, bodies(t, s, "T", 0), 20)
 }
 
-// TestRecoverHole is case B20 b: a file in the middle of the log is missing.
+// TestRecoverHole: a file in the middle of the log is missing.
 func TestRecoverHole(t *testing.T) {
 	f := func(clean bool) {
 		t.Helper()

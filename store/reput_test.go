@@ -66,7 +66,7 @@ func (a *arrivals) get() []Arrival {
 }
 
 // TestArrivals: every message that can be consumed is announced once, in the order of the log, with what a parked pull
-// wants to know, and can be read by then (case B10).
+// wants to know, and can be read by then.
 func TestArrivals(t *testing.T) {
 	var got arrivals
 	o := testOptions(vfs.NewMem(), "/store")

@@ -104,7 +104,7 @@ func (h *harness) abort() {
 	require.NoError(h, f.Close())
 }
 
-// testOffsets is case B09: where a pull goes that is outside of the queue.
+// testOffsets: where a pull goes that is outside of the queue.
 func testOffsets(h *harness) {
 	f := func(queueID int32, q, next store.QueueOffset, status store.GetStatus, count int) {
 		h.Helper()

@@ -28,7 +28,7 @@ func (c *manualClock) set(millis int64) { c.millis.Store(millis) }
 func (c *manualClock) Millis() int64    { return c.millis.Load() }
 func (c *manualClock) Now() time.Time   { return time.UnixMilli(c.millis.Load()) }
 
-// testRetention is case B20 (a): the front of the log is deleted.
+// testRetention: the front of the log is deleted.
 func testRetention(h *harness) {
 	const queues, perQueue = 4, 60
 	topics := []string{"A", "B", "C"}
@@ -88,7 +88,7 @@ func testRetention(h *harness) {
 	}
 }
 
-// testReaderOfDeletedFile is case B20 (c): an answer is on its way to a slow reader while its file is deleted.
+// testReaderOfDeletedFile: an answer is on its way to a slow reader while its file is deleted.
 func testReaderOfDeletedFile(h *harness) {
 	putMany(h.T, h, "T", 0, 0, 400)
 	settle(h.T, h)
@@ -101,7 +101,7 @@ func testReaderOfDeletedFile(h *harness) {
 	}
 }
 
-// testHoleInLog is case B20 (b): somebody removed a log file in the middle. Everything before and after is delivered, and
+// testHoleInLog: somebody removed a log file in the middle. Everything before and after is delivered, and
 // consumers get over the hole in finite steps.
 func testHoleInLog(h *harness) {
 	const count = 500
@@ -144,7 +144,7 @@ func testHoleInLog(h *harness) {
 	require.EqualValues(h, count, mustPut(h.T, h, Message("T", 0, "next", "", "")).QueueOffset)
 }
 
-// testTornRecord is case B14: the last record reached the disk in part.
+// testTornRecord: the last record reached the disk in part.
 func testTornRecord(h *harness) {
 	variants := []struct {
 		name string
@@ -233,7 +233,7 @@ func (h *harness) edit(name string, pos int64, n int, change func(b []byte)) {
 	require.NoError(h, f.Close())
 }
 
-// testLostQueueFiles is case B15: queue files are missing, empty, cut or zero, after a clean stop and after a crash.
+// testLostQueueFiles: queue files are missing, empty, cut or zero, after a clean stop and after a crash.
 func testLostQueueFiles(h *harness) {
 	const queues, count = 4, 25
 	topics := []string{"A", "B"}
