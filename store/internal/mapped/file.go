@@ -290,17 +290,10 @@ func (mf *File) SetPosition(pos int64) {
 	mf.prewritten.Store(pos)
 }
 
-// cut makes pos the end and every byte behind it zero, without reading or writing them: the file is shortened and
+// CutLazily makes pos the end and every byte behind it zero, without reading or writing them: the file is shortened and
 // grown again, and mapped read-only until the next append. This is for recovery, while nobody else has a reference.
-// The new end is durable when cut returns.
-func (mf *File) cut(pos int64) error { return mf.cutFile(pos, vfs.File.Sync) }
-
-// CutLazily is cut whose new end is durable only after the next sync of the file.
+// The new end is durable after the next sync of the file.
 func (mf *File) CutLazily(pos int64) error {
-	return mf.cutFile(pos, func(vfs.File) error { return nil })
-}
-
-func (mf *File) cutFile(pos int64, sync func(f vfs.File) error) error {
 	if refs := mf.Refs.Load(); refs != 1 {
 		panic(fmt.Sprintf("store: BUG: cut of %s with %d references", mf.Path, refs))
 	}
@@ -311,7 +304,7 @@ func (mf *File) cutFile(pos int64, sync func(f vfs.File) error) error {
 			if err := f.Truncate(pos); err != nil {
 				return err
 			}
-			if err := errors.Join(f.Truncate(mf.Size), sync(f)); err != nil {
+			if err := f.Truncate(mf.Size); err != nil {
 				return err
 			}
 			return mf.mapView(f, mf.Size, false)
@@ -322,21 +315,6 @@ func (mf *File) cutFile(pos int64, sync func(f vfs.File) error) error {
 	}
 	mf.SetPosition(pos)
 	return nil
-}
-
-// clearTail moves the end back to pos while the store runs; what was written behind it is zeroed, on the disk too.
-// Nobody may append or flush meanwhile.
-func (mf *File) clearTail(pos int64) error {
-	wrote := mf.WrotePosition.Load()
-	if pos >= wrote {
-		return nil
-	}
-	if err := mf.Reserve(wrote); err != nil { // a file of an earlier run is mapped read-only
-		return err
-	}
-	mf.WrotePosition.Store(pos)
-	mf.FlushedPosition.Store(min(pos, mf.FlushedPosition.Load()))
-	return mf.Zero(pos, wrote)
 }
 
 // flush makes everything written, or committed, so far durable and moves FlushedPosition. One flusher at a time.
