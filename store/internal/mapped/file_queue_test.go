@@ -137,7 +137,7 @@ func TestMappedFileQueueTruncateDirty(t *testing.T) {
 		fs := vfs.NewMem()
 		q := newTestQueue(fs, true)
 		fill(t, q, 8)
-		require.NoError(t, q.EndAt(offset, (*File).cut))
+		require.NoError(t, q.EndAt(offset, (*File).CutLazily))
 		require.Len(t, q.List(), wantFiles)
 		require.Equal(t, offset, q.MaxOffset())
 		require.Equal(t, offset, q.FlushedWhere.Load())
