@@ -3,7 +3,6 @@ package ha
 import (
 	"errors"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +18,7 @@ type HAConnection struct {
 
 	ack atomic.Int64 // up to where the slave has the log; -1 before its first report
 
-	mu     sync.Mutex
+	// guarded by mu
 	link   masterLink
 	closed bool
 }

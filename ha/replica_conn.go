@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -50,11 +51,13 @@ type masterProtocol interface {
 type replicaConn struct {
 	conn     net.Conn
 	out      frameWriter
-	flow     flowBudget // used by push only
 	log      MasterLog
 	clock    clock.Clock
 	live     func() *Live
 	protocol masterProtocol
+
+	mu   sync.Mutex // guards flow and the protocol's state
+	flow flowBudget
 
 	idle   atomic.Bool
 	wakeup chan struct{}
@@ -159,7 +162,9 @@ func (c *replicaConn) turn() (sent bool, wait time.Duration, err error) {
 		c.protocol.control(what, now, end)
 		return true, 0, c.out.write()
 	}
+	c.mu.Lock()
 	budget, frame := int(live.budgetNow(&c.flow, now)), live.frameBytes(int64(end-what.From))
+	c.mu.Unlock()
 	if budget <= 0 {
 		return true, nextSecond(now), nil
 	}
@@ -171,7 +176,9 @@ func (c *replicaConn) turn() (sent bool, wait time.Duration, err error) {
 		return true, holeWait, nil // the file is being deleted, or is lost
 	}
 	c.protocol.sent(n, now) // before the write, because the slave's report may arrive before the write returns
+	c.mu.Lock()
 	c.flow.count(now, n)
+	c.mu.Unlock()
 	if err := c.out.write(); err != nil {
 		return false, 0, err
 	}

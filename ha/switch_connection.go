@@ -3,7 +3,6 @@ package ha
 import (
 	"errors"
 	"net"
-	"sync"
 	"time"
 
 	"skylark/internal/clock"
@@ -16,7 +15,7 @@ type switchConnection struct {
 	s       *AutoSwitchHAService
 	confirm store.PhyOffset // of the current turn; used by push only
 
-	mu         sync.Mutex
+	// guarded by mu
 	link       *SwitchLink
 	introduced bool
 	closed     bool
