@@ -394,9 +394,11 @@ func (x *Service) append(keys []indexKey) (rest []indexKey, err error) {
 // appendable is the file with room, made if there is none.
 func (x *Service) appendable() (*indexFile, error) {
 	var last *indexFile
+	x.mu.RLock()
 	if n := len(x.files); n > 0 { // only this goroutine adds files, and nobody deletes the last
 		last = x.files[n-1]
 	}
+	x.mu.RUnlock()
 	if last != nil && !last.full() {
 		x.mu.Lock()
 		defer x.mu.Unlock()
