@@ -42,7 +42,9 @@ func (b *testBroker) reopen(change func(fsys *vfs.MemFS)) *testBroker {
 // The last record is torn, by every kind of damage. What is whole is served, what is
 // torn never, and its queue offset is given again.
 func TestTornLastRecord(t *testing.T) {
-	b := start(t, setup{fs: vfs.NewMem()})
+	// Once flushed, the record would be damaged, not torn.
+	b := start(t, setup{fs: vfs.NewMem(), conf: "flushIntervalCommitLog=3600000\nflushConsumerOffsetInterval=3600000\n" +
+		"flushIntervalConsumeQueue=3600000\n"})
 	var last codec.PhyOffset
 	for i := range 100 {
 		last = offsetOf(t, b.mustSend("T", i%4, "", fmt.Sprintf("message %02d %s", i, strings.Repeat("x", 100))))
@@ -65,8 +67,11 @@ func TestTornLastRecord(t *testing.T) {
 			patch(t, fsys, firstLog, int64(last), []byte{0x7F, 0xFF, 0xFF, 0xF0})
 		},
 	}
+	reopened := make(map[string]*testBroker)
 	for kind, damage := range kinds {
-		c := b.reopen(func(fsys *vfs.MemFS) { damage(fsys) })
+		reopened[kind] = b.reopen(func(fsys *vfs.MemFS) { damage(fsys) })
+	}
+	for kind, c := range reopened {
 		require.Contains(t, c.log.String(), "recovery cut a file", kind)
 		for _, end := range []int{99, 109} {
 			messages := 0
