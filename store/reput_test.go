@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +13,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
 	"skylark/store/internal/queuefile"
 	"skylark/store/internal/testutil"
 )
@@ -235,5 +237,24 @@ func TestDispatchAllocatesNothing(t *testing.T) {
 	}
 	r.table.(*queuefile.Table).Each(func(cq *queuefile.Queue) {
 		require.Equal(t, s.MaxOffset(cq.Topic, cq.QueueID), QueueOffset(cq.MaxOffset.Load()))
+	})
+}
+
+// Retention and POP flush the log themselves, and may do so before the group commit has seen a put.
+func TestReputFollowsAFlushByOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := testOptions(vfs.NewMem(), "/store")
+		o.FlushDiskType = SyncFlush
+		s := openStore(t, o)
+		dirty := &s.cl.Flusher.(*commitlog.GroupCommitService).Dirty
+		synctest.Wait()
+		dirty.Idle.Store(false) // delays the wake-up
+		require.Equal(t, PutOK, s.Append(testMessage("Topic", 0, "x")).Status)
+		synctest.Wait()
+		require.NoError(t, s.cl.Files.Flush(0))
+		dirty.Idle.Store(true)
+		dirty.Raise()
+		synctest.Wait()
+		require.EqualValues(t, 1, s.MaxOffset("Topic", 0))
 	})
 }

@@ -30,6 +30,8 @@ type GroupCommitService struct {
 	flushed    func() // after each flush; set before start
 	Dirty      base.Signal
 	broken     atomic.Bool
+	// announced is FlushedWhere at the last call of flushed. Others flush the log too, and tell no reader.
+	announced atomic.Int64
 
 	mu       sync.Mutex
 	waiting  []flushRequest
@@ -68,7 +70,10 @@ func newGroupCommitService(q *mapped.FileQueue, o *base.Settings, c *checkpoint.
 		Dirty: base.NewSignal(), stop: make(chan struct{}), done: make(chan struct{})}
 }
 
-func (s *GroupCommitService) start() { go s.run() }
+func (s *GroupCommitService) start() {
+	s.announced.Store(s.files.FlushedWhere.Load())
+	go s.run()
+}
 
 // Appended starts a flush also for puts that do not wait, as Java does.
 func (s *GroupCommitService) Appended() { s.Dirty.Raise() }
@@ -151,7 +156,9 @@ func (s *GroupCommitService) work() bool {
 	s.mu.Lock()
 	queued := len(s.waiting) > 0
 	s.mu.Unlock()
-	return queued || !s.broken.Load() && min(s.files.FlushedWhere.Load(), s.files.MaxOffset()) < s.files.WroteEnd()
+	flushed := s.files.FlushedWhere.Load()
+	return queued || flushed != s.announced.Load() ||
+		!s.broken.Load() && min(flushed, s.files.MaxOffset()) < s.files.WroteEnd()
 }
 
 func (s *GroupCommitService) run() {
@@ -176,6 +183,7 @@ func (s *GroupCommitService) commit() {
 	for i := range s.inFlight {
 		s.answer(i, where)
 	}
+	s.announced.Store(where)
 	s.flushed() // behind the answers: a wake-up takes as long as several of them
 	s.mu.Lock()
 	clear(s.inFlight)
