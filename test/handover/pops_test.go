@@ -14,6 +14,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/codec/fastjson"
 )
 
 const (
@@ -282,10 +283,14 @@ func (c *popClient) awaitOffsets() {
 	require.True(c.r.t, poll(30*time.Second, func() bool {
 		var file body.ConsumerOffsetSerializeWrapper
 		c.r.decodeConfig("consumerOffset.json", &file)
+		answer, err := c.l.client.Do(c.l.ctx, c.l.addr, codec.NewRequest(codec.ReqGetAllConsumerOffset))
+		require.NoError(c.r.t, err)
+		var live body.ConsumerOffsetSerializeWrapper
+		require.NoError(c.r.t, fastjson.Unmarshal(answer.Body, &live))
 		same := func(group, topic string, id int32) bool {
-			at, err := c.l.client.ConsumerOffset(c.l.ctx, c.l.addr, group, topic, id)
+			at, committed := live.OffsetTable[topic+"@"+group][id]
 			got, ok := file.OffsetTable[topic+"@"+group][id]
-			return err != nil && !ok || err == nil && ok && got == at
+			return ok == committed && got == at
 		}
 		for id := range int32(8) {
 			if !same(codec.ReviveGroup, revive, id) {
