@@ -29,8 +29,9 @@ bin/skylark: $(SRC)
 run: bin/skylark
 	bin/skylark standalone --data '$(DATA)'
 
+# Many tests mostly wait, so four packages run at once even on two cores.
 test:
-	$(GO) test $(GOFLAGS_ALL) $(PKGS)
+	$(GO) test -p 4 $(GOFLAGS_ALL) $(PKGS)
 
 # Compatibility with the release: Go API, flags, keys, request codes and stored data. `make test` runs all but the first.
 promises:
