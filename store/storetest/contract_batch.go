@@ -293,11 +293,10 @@ func (h *harness) expireFiles(n int) {
 		require.NoError(h, h.fs.Chtimes(name, time.Now().Add(-1000*time.Hour)))
 		goal += LogFileBytes
 	}
-	for h.MinPhyOffset() < goal { // a round deletes ten
-		h.DeleteExpiredFiles()
-		was := h.MinPhyOffset()
-		require.Eventually(h, func() bool { return h.MinPhyOffset() > was }, waitLimit, waitTick)
-	}
+	require.Eventually(h, func() bool {
+		h.DeleteExpiredFiles() // a round deletes ten
+		return h.MinPhyOffset() >= goal
+	}, waitLimit, waitTick)
 	h.restart() // the least offsets follow in the background
 }
 
