@@ -92,11 +92,16 @@ func (s *Set) Apply(changes map[string]string, blackList []string) (Changes, err
 	return s.takeOver(keys, running, next), nil
 }
 
-// isLive reports whether the value that next has for f can take effect at once. Without a controller, a master can change
-// whether it waits for its slaves.
+// isLive reports whether the value that next has for f can take effect at once.
 func isLive(f *field, running, next snapshot) bool {
-	return f.live || f.key == "brokerRole" && !pick[BrokerConfig](running).EnableControllerMode &&
-		pick[MessageStoreConfig](running).BrokerRole != Slave && pick[MessageStoreConfig](next).BrokerRole != Slave
+	switch f.key {
+	case "brokerRole": // without a controller, a master can change whether it waits for its slaves
+		return !pick[BrokerConfig](running).EnableControllerMode &&
+			pick[MessageStoreConfig](running).BrokerRole != Slave && pick[MessageStoreConfig](next).BrokerRole != Slave
+	case "enableConsumeQueueExt": // only a start opens the files
+		return !pick[MessageStoreConfig](next).EnableConsumeQueueExt
+	}
+	return f.live
 }
 
 func (s *Set) forbidden(keys, blackList []string) error {

@@ -269,7 +269,7 @@ type MessageStoreConfig struct {
 	// EnableLmq: light message queues.
 	EnableLmq bool `prop:"enableLmq"`
 	// EnableMultiDispatch: 4.9: one message into several light queues.
-	EnableMultiDispatch bool `prop:"enableMultiDispatch"`
+	EnableMultiDispatch bool `prop:"enableMultiDispatch" is:"live"`
 	// MaxLmqConsumeQueueNum: light queues in all.
 	MaxLmqConsumeQueueNum int `prop:"maxLmqConsumeQueueNum" def:"20000" is:"1.. live"`
 	// EnableScheduleAsyncDeliver: deliver due messages without waiting for each.

@@ -5,7 +5,8 @@ import "skylark/store/internal/base"
 // Reconfigure applies the options that can change while the store runs, all at once, and ignores the others. Those are:
 // message size and read limits, the memory ratios and cold data options, flush and commit intervals, pages and timeouts,
 // warming, FastFailIfNoBufferInStorePool, retention and disk marks, and the scrubber's rate and interval.
-// MessageIndexEnable pauses the index, or resumes it where it stopped.
+// MessageIndexEnable pauses the index, or resumes it where it stopped. EnableMultiDispatch applies to the next record,
+// and so does EnableConsumeQueueExt if the store was opened with it.
 func (s *MessageStore) Reconfigure(o Options) {
 	o.EnsureDefaults()
 	s.o.Tune(o.tuning())
@@ -14,6 +15,8 @@ func (s *MessageStore) Reconfigure(o Options) {
 
 func (o *Options) tuning() base.Tuning {
 	return base.Tuning{
+		EnableMultiDispatch:           o.EnableMultiDispatch,
+		PauseConsumeQueueExt:          !o.EnableConsumeQueueExt,
 		MessageIndexEnable:            o.MessageIndexEnable,
 		MaxMessageSize:                o.MaxMessageSize,
 		MaxMsgsNumBatch:               o.MaxMsgsNumBatch,
@@ -68,7 +71,6 @@ func (o *Options) settings() *base.Settings {
 		MappedFileSizeConsumeQueue:      o.MappedFileSizeConsumeQueue,
 		MappedFileSizeBatchConsumeQueue: o.MappedFileSizeBatchConsumeQueue,
 		EnableLmq:                       o.EnableLmq,
-		EnableMultiDispatch:             o.EnableMultiDispatch,
 		MaxLmqConsumeQueueNum:           o.MaxLmqConsumeQueueNum,
 		EnableConsumeQueueExt:           o.EnableConsumeQueueExt,
 		MappedFileSizeConsumeQueueExt:   o.MappedFileSizeConsumeQueueExt,

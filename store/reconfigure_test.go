@@ -10,6 +10,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/vfs"
+	"skylark/store/internal/queue"
 )
 
 func TestReconfigureTakesEffectAtOnce(t *testing.T) {
@@ -59,4 +60,27 @@ func TestIndexPausesAndCatchesUp(t *testing.T) {
 			require.Len(t, recs, want)
 		}
 	})
+}
+
+func TestLightDispatchAndUnitsAreLive(t *testing.T) {
+	o := extOptions(vfs.NewMem())
+	o.EnableLmq = true
+	s := openStore(t, o)
+	put := func(light string) {
+		m := testMessage("T", 0, "m")
+		m.Properties = codec.AppendProperty(nil, codec.PropInnerMultiDispatch, light)
+		mustPut(t, s, m)
+		awaitDispatch(t, s)
+	}
+	put("%LMQ%before")
+	o.EnableMultiDispatch, o.EnableConsumeQueueExt = true, false
+	s.Reconfigure(o)
+	put("%LMQ%after")
+	require.Zero(t, s.MaxOffset("%LMQ%before", 0))
+	require.EqualValues(t, 1, s.MaxOffset("%LMQ%after", 0))
+	for q, hasUnit := range []bool{true, false} {
+		e, ok := fileQueues(s).Find("T", 0).Entry(int64(q))
+		require.True(t, ok)
+		require.Equal(t, hasUnit, queue.IsExtAddress(e.TagsCode))
+	}
 }

@@ -20,7 +20,6 @@ type Settings struct {
 	MappedFileSizeConsumeQueue      int64
 	MappedFileSizeBatchConsumeQueue int64
 	EnableLmq                       bool
-	EnableMultiDispatch             bool
 	MaxLmqConsumeQueueNum           func() int
 	EnableConsumeQueueExt           bool
 	MappedFileSizeConsumeQueueExt   int64
@@ -57,6 +56,8 @@ type Settings struct {
 
 // Tuning is an immutable snapshot of the options that can change while a store runs.
 type Tuning struct {
+	EnableMultiDispatch           bool
+	PauseConsumeQueueExt          bool // new entries get no units; older units are still read
 	MessageIndexEnable            bool
 	MaxMessageSize                int
 	MaxMsgsNumBatch               int
@@ -117,7 +118,7 @@ func (o *Settings) Tune(t Tuning) {
 func (t *Tuning) Outdated() <-chan struct{} { return t.replaced }
 
 // LightDispatch tells whether records go to light queues (Java MultiDispatchUtils.isNeedHandleMultiDispatch).
-func (o *Settings) LightDispatch() bool { return o.EnableLmq && o.EnableMultiDispatch }
+func (o *Settings) LightDispatch() bool { return o.EnableLmq && o.Live().EnableMultiDispatch }
 
 // ToolCommand is the command line of an offline tool for this store.
 func (o *Settings) ToolCommand(verb string) string {

@@ -475,6 +475,9 @@ func (t *Table) unitBytes() int64 {
 
 // appendWithUnit is Queue.append with the unit of the record before its entry. The caller holds writeMu.
 func (t *Table) appendWithUnit(cq *Queue, e queue.Ref, d *record.Dispatch) error {
+	if t.o.Live().PauseConsumeQueueExt {
+		return cq.append(e, int64(d.QueueOffset))
+	}
 	if e.End() <= cq.MaxPhy.Load() {
 		return nil
 	}
