@@ -108,7 +108,7 @@ func (s *Set) forbidden(keys, blackList []string) error {
 	var bad []string
 	for _, key := range keys {
 		name := key
-		fixed := slices.Contains(alwaysForbidden, key)
+		fixed := slices.Contains(alwaysForbidden, key) || s.server == inProxy // no command configures a proxy
 		for _, obj := range s.next {
 			if f, ok := schemaOf(obj).find(key); ok {
 				name = f.key

@@ -42,7 +42,9 @@ type Entry struct {
 }
 
 // LoadFile reads and parses path. Files over 1 MiB are refused.
-func LoadFile(path string) (*File, error) {
+func LoadFile(path string) (*File, error) { return loadWith(Parse, path) }
+
+func loadWith(parse func(text, name string) (*File, error), path string) (*File, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("config: %w", err)
@@ -55,7 +57,7 @@ func LoadFile(path string) (*File, error) {
 	if len(text) > maxFileBytes {
 		return nil, Problems{{File: path, Msg: fmt.Sprintf("file is larger than %d bytes", maxFileBytes)}}
 	}
-	return Parse(string(text), path)
+	return parse(string(text), path)
 }
 
 // Parse reads a Java .properties text; name is used in messages alone. The error is a Problems with every

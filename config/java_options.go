@@ -58,6 +58,7 @@ func readJavaOptions(src Sources, sn snapshot, rep *report) (java javaOptions) {
 			switch {
 			case e.Key == "user.home" && !src.IgnoreHome:
 				java.home = e.Value
+			case e.Key == proxyFileProperty: // read by LoadProxyFile
 			case known(defaultProperties[e.Key]):
 				defaults.Entries = append(defaults.Entries, Entry{Key: defaultProperties[e.Key], Value: e.Value})
 			case known(ratioProperties[e.Key]):

@@ -32,7 +32,7 @@ func sameFile(a, b string) bool {
 
 // moveHome moves the paths that no source sets into dir, Java's user.home. It never leaves existing data behind.
 func (s *Set) moveHome(sn snapshot, dir string, rep *report) {
-	if dir == "" {
+	if dir == "" || s.server == inProxy {
 		return
 	}
 	move := func(key, below string) {

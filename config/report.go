@@ -49,3 +49,9 @@ func lastEntry(sources []*File, key string) (*File, *Entry) {
 	}
 	return nil, nil
 }
+
+// given reports whether a source sets key.
+func (r *report) given(key string) bool {
+	f, _ := lastEntry(r.sources, key)
+	return f != nil
+}

@@ -19,7 +19,8 @@ const (
 	inBroker servers = 1 << iota
 	inNamesrv
 	inController
-	inAll = inBroker | inNamesrv | inController
+	inProxy
+	inAll = inBroker | inNamesrv | inController | inProxy
 )
 
 // declaration says why some keys have no effect in some servers.
@@ -84,20 +85,22 @@ var declarations = []declaration{
 		pullBatchMaxMessageCount putMessageTimeout maxDelayTime sampleSteps clientChannelMaxIdleTimeSeconds
 		clientSocketSndBufSize clientSocketRcvBufSize maxReconnectIntervalTimeSeconds jRaftElectionTimeoutMs
 		jRaftSnapshotIntervalSecs`},
-	{unsupported, inBroker, "only name servers and controllers use it", `connectTimeoutMillis`},
-	{unsupported, inBroker | inController, "only name servers use it", `enableShutdownGracefully shutdownWaitTimeSeconds`},
+	{unsupported, inBroker, "only name servers, controllers and proxies use it", `connectTimeoutMillis`},
+	{unsupported, inBroker | inController | inProxy, "only name servers use it", `enableShutdownGracefully shutdownWaitTimeSeconds`},
 	{unsupported, inController, "a controller listens on its port in the list of peers", `listenPort`},
-	{unsupported, inNamesrv | inController, "only brokers use it",
+	{unsupported, inNamesrv | inController | inProxy, "only brokers use it",
 		`advertiseAddr haAdvertiseAddr haAckRule controllerLeaseMillis handoverForwardMillis sendOnLoop pullOnLoop
 		slowRequestMillis scrubBytesPerSecond scrubIntervalMillis duplicateSuppressionEnable duplicateSuppressionTopics
 		duplicateWindowCount duplicateWindowMillis duplicateWindowMaxBytes rocketmq.broker.rebalance.lockMaxLiveTime
-		queueLockReleaseOnClose rocketmq.acl.plain.file`},
+		queueLockReleaseOnClose`},
+	{unsupported, inNamesrv | inController, "only brokers and proxies use it", `rocketmq.acl.plain.file`},
 
 	{irrelevant, inAll, "Java sets it at the start to describe its installation",
 		`configName clusterName`},
 	{irrelevant, inNamesrv | inController, "Java sets it at the start to describe its installation", `rocketmqHome`},
+	{irrelevant, inBroker, "a broker has all users and policies in memory", `userCacheMaxNum aclCacheMaxNum`},
 	{irrelevant, inAll, "all users and policies are in memory, and decisions are not cached",
-		`userCacheMaxNum userCacheExpiredSecond userCacheRefreshSecond aclCacheMaxNum aclCacheExpiredSecond
+		`userCacheExpiredSecond userCacheRefreshSecond aclCacheExpiredSecond
 		aclCacheRefreshSecond statefulAuthenticationCacheMaxNum statefulAuthenticationCacheExpiredSecond
 		statefulAuthorizationCacheMaxNum statefulAuthorizationCacheExpiredSecond`},
 	{irrelevant, inAll, "tunes Netty",
@@ -125,13 +128,50 @@ var declarations = []declaration{
 		enableLogConsumeQueueRepeatedlyBuildWhenRecover electMasterMaxRetryCount jRaftScanWaitTimeoutMs`},
 	{irrelevant, inAll, "the broker always resolves the host names in namesrvAddr", `fetchNameSrvAddrByDnsLookup`},
 	{irrelevant, inController, "a controller checks heartbeats every 100 ms", `scanNotActiveBrokerInterval`},
+
+	{irrelevant, inProxy, "tunes the threads of Java's proxy",
+		`heartbeatSyncerThreadPoolNums heartbeatSyncerThreadPoolQueueCapacity enablePrintJstack printJstackInMillis
+		printThreadPoolStatusInMillis grpcBossLoopNum grpcWorkerLoopNum enableGrpcEpoll grpcThreadPoolNums
+		grpcThreadPoolQueueCapacity rocketmqMQClientNum grpcProducerThreadPoolNums grpcProducerThreadQueueCapacity
+		grpcConsumerThreadPoolNums grpcConsumerThreadQueueCapacity grpcRouteThreadPoolNums grpcRouteThreadQueueCapacity
+		grpcClientManagerThreadPoolNums grpcClientManagerThreadQueueCapacity grpcTransactionThreadPoolNums
+		grpcTransactionThreadQueueCapacity producerProcessorThreadPoolNums producerProcessorThreadPoolQueueCapacity
+		consumerProcessorThreadPoolNums consumerProcessorThreadPoolQueueCapacity topicRouteServiceThreadPoolNums
+		topicRouteServiceThreadPoolQueueCapacity metadataThreadPoolNums metadataThreadPoolQueueCapacity
+		transactionHeartbeatThreadPoolNums transactionHeartbeatThreadPoolQueueCapacity renewThreadPoolNums
+		renewMaxThreadPoolNums renewThreadPoolQueueCapacity lockTimeoutMsInHandleGroup remotingHeartbeatThreadPoolNums
+		remotingTopicRouteThreadPoolNums remotingSendMessageThreadPoolNums remotingPullMessageThreadPoolNums
+		remotingUpdateOffsetThreadPoolNums remotingDefaultThreadPoolNums remotingHeartbeatThreadPoolQueueCapacity
+		remotingTopicRouteThreadPoolQueueCapacity remotingSendThreadPoolQueueCapacity
+		remotingPullThreadPoolQueueCapacity remotingUpdateOffsetThreadPoolQueueCapacity
+		remotingDefaultThreadPoolQueueCapacity remotingWaitTimeMillsInSendQueue remotingWaitTimeMillsInPullQueue
+		remotingWaitTimeMillsInHeartbeatQueue remotingWaitTimeMillsInUpdateOffsetQueue
+		remotingWaitTimeMillsInTopicRouteQueue remotingWaitTimeMillsInDefaultQueue`},
+	{unsupported, inProxy, "the proxy collects no metrics or traces",
+		`metricCollectorMode metricCollectorAddress regionId traceOn`},
+	{unsupported, inProxy, "the proxy finds name servers through namesrvAddr only",
+		`namesrvDomain namesrvDomainSubgroup`},
+	{unsupported, inProxy, "each protocol has its own port",
+		`enableRemotingLocalProxyGrpc localProxyConnectTimeoutMs`},
+	{unsupported, inProxy, "brokers are not ranked by latency",
+		`sendLatencyEnable startDetectorEnable detectTimeout detectInterval`},
+	{irrelevant, inProxy, "proxies share no state: clients and transactions are known to the brokers",
+		`proxyClusterName proxyName localServeAddr heartbeatSyncerTopicClusterName heartbeatSyncerTopicName
+		channelExpiredInSeconds contextExpiredInSeconds transactionHeartbeatPeriodSecond transactionHeartbeatBatchNum
+		transactionDataExpireScanPeriodMillis transactionDataMaxWaitClearMillis transactionDataExpireMillis
+		transactionDataMaxNum`},
+	{irrelevant, inProxy, "the proxy notices new certificates and combines writes by itself",
+		`tlsCertWatchIntervalMs enableBatchAck`},
+	{unsupported, inProxy, "a proxy listens on grpcServerPort and remotingListenPort", `listenPort`},
+	{unsupported, inProxy, "users and policies are kept by the brokers",
+		`authConfigPath initAuthenticationUser migrateAuthFromV1Enabled`},
 }
 
-var declarationByKey = func() map[string]declaration {
-	m := map[string]declaration{}
+var declarationsByKey = func() map[string][]declaration {
+	m := map[string][]declaration{}
 	for _, d := range declarations {
 		for key := range strings.FieldsSeq(d.keys) {
-			m[key] = d
+			m[key] = append(m[key], d)
 		}
 	}
 	return m
@@ -139,8 +179,10 @@ var declarationByKey = func() map[string]declaration {
 
 // declared returns the declaration of a key in one server. The zero value means that the key works.
 func declared(key string, server servers) declaration {
-	if d := declarationByKey[key]; d.in&server != 0 {
-		return d
+	for _, d := range declarationsByKey[key] {
+		if d.in&server != 0 {
+			return d
+		}
 	}
 	return declaration{}
 }

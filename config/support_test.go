@@ -18,7 +18,8 @@ import (
 
 var rewriteDocs = flag.Bool("rewrite-docs", false, "write the table of keys in docs/configuration.md")
 
-var setMakers = map[string]func() *Set{"broker": NewBrokerSet, "namesrv": NewNamesrvSet, "controller": NewControllerSet}
+var setMakers = map[string]func() *Set{"broker": NewBrokerSet, "namesrv": NewNamesrvSet, "controller": NewControllerSet,
+	"proxy": NewProxySet}
 
 func allSets() map[string]*Set {
 	sets := map[string]*Set{}
@@ -46,16 +47,16 @@ func otherValue(obj any, f *field) string {
 }
 
 func TestEveryKeyWithoutEffectIsNamed(t *testing.T) {
-	seen := map[string]bool{}
+	seen := map[string]servers{}
 	for _, d := range declarations {
 		for key := range strings.FieldsSeq(d.keys) {
-			require.False(t, seen[key], "%s is declared twice", key)
+			require.Zero(t, seen[key]&d.in, "%s is declared twice", key)
 			for name, set := range allSets() {
 				obj, f := set.next.field(key)
 				if f == nil || d.in&set.server == 0 {
 					continue
 				}
-				seen[key] = true
+				seen[key] |= set.server
 				if name == "namesrv" {
 					set.Override("enableControllerInNamesrv", "true")
 				}
@@ -79,7 +80,7 @@ func TestEveryKeyWithoutEffectIsNamed(t *testing.T) {
 					require.Equal(t, []string{key}, set.IrrelevantKeys())
 				}
 			}
-			require.True(t, seen[key], "no server has the key %s", key)
+			require.NotZero(t, seen[key]&d.in, "no server has the key %s", key)
 		}
 	}
 }
