@@ -1,6 +1,6 @@
 package broker
 
-import "skylark/broker/internal/access"
+import "skylark/internal/access"
 
 // newAccess checks the settings of access control. Its callbacks are not used before the services exist.
 func (b *Broker) newAccess() (*access.Service, error) {

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net"
 
-	"skylark/broker/internal/access"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/consume"
@@ -26,6 +25,7 @@ import (
 	"skylark/broker/reply"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/access"
 	"skylark/internal/goruntime"
 	"skylark/internal/latency"
 	"skylark/reactor/rpc"

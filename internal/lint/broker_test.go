@@ -18,8 +18,8 @@ import (
 
 // brokerLayers orders the packages under broker/internal. Each may import only those of earlier layers.
 var brokerLayers = [][]string{
-	{"msgprop", "refusal", "tasks", "local", "tablefile", "acl"},
-	{"durable", "retries", "registry", "access"},
+	{"msgprop", "refusal", "tasks", "local", "tablefile"},
+	{"durable", "retries", "registry"},
 	{"clients", "delivery", "escape"},
 	{"produce", "consume", "txn"},
 	{"receive"},

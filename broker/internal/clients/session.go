@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 
 	"skylark/broker/broadcast"
-	"skylark/broker/internal/access"
-	"skylark/broker/internal/acl"
 	"skylark/broker/stats"
+	"skylark/internal/access"
+	"skylark/internal/acl"
 	"skylark/reactor"
 )
 

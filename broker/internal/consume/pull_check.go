@@ -3,9 +3,9 @@ package consume
 import (
 	"fmt"
 
-	"skylark/broker/internal/access"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
+	"skylark/internal/access"
 	"skylark/reactor"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/broker/hold"
-	"skylark/broker/internal/access"
 	"skylark/codec"
+	"skylark/internal/access"
 	"skylark/internal/budget"
 	"skylark/internal/latency"
 	"skylark/reactor"

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"net/netip"
 
-	"skylark/broker/internal/access"
 	"skylark/broker/internal/consume"
 	"skylark/broker/pop"
 	"skylark/codec"
+	"skylark/internal/access"
 	"skylark/internal/budget"
 	"skylark/reactor"
 )

@@ -4,13 +4,13 @@ package refusal
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"skylark/broker/group"
 	"skylark/broker/offset"
 	"skylark/broker/topic"
 	"skylark/codec"
+	"skylark/internal/resperr"
 )
 
 // FAQ is what Java appends to remarks about missing things.
@@ -20,21 +20,13 @@ const FAQ = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for furth
 var ErrWouldBlock = errors.New("broker: the request would have to wait")
 
 // Error is a request that was not carried out.
-type Error struct {
-	Code   int // a codec.Resp constant
-	Remark string
-}
-
-// Error returns the remark.
-func (e *Error) Error() string { return e.Remark }
+type Error = resperr.Error
 
 // New returns an *Error.
-func New(code int, remark string) error { return &Error{code, remark} }
+func New(code int, remark string) error { return resperr.New(code, remark) }
 
 // Newf returns an *Error with a formatted remark.
-func Newf(code int, format string, args ...any) error {
-	return &Error{code, fmt.Sprintf(format, args...)}
-}
+func Newf(code int, format string, args ...any) error { return resperr.Newf(code, format, args...) }
 
 // Of returns the code and remark for an error of a service or a state table. For nil it returns success.
 func Of(err error) (code int, remark string) {

@@ -66,11 +66,11 @@ func describe(cmd *codec.Command, row *reqtable.Row, args any) string {
 	}
 	var names []string
 	for _, t := range targets {
-		if t.topic != "" {
-			names = append(names, "Topic:"+t.topic)
+		if t.Topic != "" {
+			names = append(names, "Topic:"+t.Topic)
 		}
-		if t.group != "" {
-			names = append(names, "Group:"+t.group)
+		if t.Group != "" {
+			names = append(names, "Group:"+t.Group)
 		}
 	}
 	return strings.Join(names, ",")

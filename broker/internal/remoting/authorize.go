@@ -1,14 +1,12 @@
 package remoting
 
 import (
-	"cmp"
-
-	"skylark/broker/internal/access"
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/produce"
 	"skylark/broker/lock"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/access"
 	"skylark/internal/reqtable"
 	"skylark/reactor/rpc"
 )
@@ -28,7 +26,7 @@ func (g guard) authorize(r *rpc.Request, c *access.Caller, row *reqtable.Row, ar
 	}
 	switch a := args.(type) {
 	case *produce.Request:
-		return authorizeSend(c, a)
+		return c.Send(&a.Header, a.Body)
 	case *consume.Pull:
 		return c.Consume(access.Borrow(a.Header.Topic), access.Borrow(a.Header.ConsumerGroup))
 	case *codec.EndTransactionHeader:
@@ -58,71 +56,40 @@ func (g guard) authorize(r *rpc.Request, c *access.Caller, row *reqtable.Row, ar
 		return c.Deny(codec.RequestCodeName(row.Code), "the request names no known resource")
 	}
 	for _, t := range targets {
-		if err := t.check(c, row.Action); err != nil {
+		if err := t.Check(c, row.Action); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// target is a topic, a group, or a group in a topic.
-type target struct {
-	kinds        reqtable.Resource
-	topic, group string
-}
-
-func ofTopic(name string) target        { return target{reqtable.Topic, name, ""} }
-func ofGroup(name string) target        { return target{reqtable.Group, "", name} }
-func ofBoth(topic, group string) target { return target{topicAndGroup, topic, group} }
-
-func (t target) check(c *access.Caller, action reqtable.Action) error {
-	switch t.kinds {
-	case reqtable.Topic:
-		return c.Topic(t.topic, action)
-	case reqtable.Group:
-		return c.Group(t.group, action)
-	}
-	return c.TopicAndGroup(t.topic, t.group, action)
-}
-
 // targetsOf lists the resources that the arguments name.
-func targetsOf(row *reqtable.Row, args any) (list []target, known bool) {
-	if t := cmp.Or(clientTarget(args), adminTarget(args)); t.kinds != 0 {
-		return []target{t}, true
+func targetsOf(row *reqtable.Row, args any) (list []access.Target, known bool) {
+	if list, known = access.ClientTargets(args); known {
+		return list, true
+	}
+	if t := adminTarget(args); t.Kinds != 0 {
+		return []access.Target{t}, true
 	}
 	switch a := args.(type) {
-	case *body.HeartbeatData: // producer groups are not resources
-		for _, cd := range a.ConsumerDataSet {
-			if cd != nil {
-				list = append(list, subscriptionTargets(cd.GroupName, cd.SubscriptionDataSet...)...)
-			}
-		}
-		return list, true
-	case *codec.UnregisterClientRequestHeader:
-		if a.ConsumerGroup == "" {
-			return nil, true
-		}
-		list = []target{ofGroup(a.ConsumerGroup)}
-	case *body.CheckClientRequestBody:
-		list = subscriptionTargets(a.Group, a.SubscriptionData)
 	case *lock.Request:
-		list = []target{ofGroup(a.Group)}
+		list = []access.Target{access.OfGroup(a.Group)}
 		for _, q := range a.Queues {
-			list = append(list, ofBoth(q.Topic, a.Group))
+			list = append(list, access.OfBoth(q.Topic, a.Group))
 		}
-	case *body.BatchAckMessageRequestBody:
-		list = eachTarget(a.Acks, func(a *body.BatchAck) target { return ofReceipt(a.Topic, a.ConsumerGroup) })
 	case *body.CreateTopicListRequestBody:
-		list = eachTarget(a.TopicConfigList, func(c *body.TopicConfig) target { return ofTopic(c.TopicName) })
+		list = access.EachTarget(a.TopicConfigList,
+			func(c *body.TopicConfig) access.Target { return access.OfTopic(c.TopicName) })
 	case *body.SubscriptionGroupList:
-		list = eachTarget(a.GroupConfigList, func(c *body.SubscriptionGroupConfig) target { return ofGroup(c.GroupName) })
+		list = access.EachTarget(a.GroupConfigList,
+			func(c *body.SubscriptionGroupConfig) access.Target { return access.OfGroup(c.GroupName) })
 	case *codec.CloneGroupOffsetRequestHeader:
-		list = []target{ofBoth(a.Topic, a.SrcGroup), ofGroup(a.DestGroup)}
+		list = []access.Target{access.OfBoth(a.Topic, a.SrcGroup), access.OfGroup(a.DestGroup)}
 	case *consumeStatsArgs:
-		list = []target{ofGroup(a.header.ConsumerGroup)}
+		list = []access.Target{access.OfGroup(a.header.ConsumerGroup)}
 		for _, topic := range append([]string{a.header.Topic}, a.topics...) {
 			if topic != "" {
-				list = append(list, ofBoth(topic, a.header.ConsumerGroup))
+				list = append(list, access.OfBoth(topic, a.header.ConsumerGroup))
 			}
 		}
 	default:
@@ -131,100 +98,47 @@ func targetsOf(row *reqtable.Row, args any) (list []target, known bool) {
 		}
 	}
 	if len(list) == 0 { // only a wildcard permits it
-		list = []target{{kinds: row.Resource}}
+		list = []access.Target{{Kinds: row.Resource}}
 	}
 	return list, true
 }
 
-func eachTarget[T any](items []*T, of func(*T) target) (list []target) {
-	for _, item := range items {
-		if item != nil {
-			list = append(list, of(item))
-		}
-	}
-	return list
-}
-
-func subscriptionTargets(group string, subs ...*body.SubscriptionData) []target {
-	return append(eachTarget(subs, func(s *body.SubscriptionData) target { return ofBoth(s.Topic, group) }), ofGroup(group))
-}
-
-// ofReceipt is the target of an ack, which may name the group's POP retry topic in place of the topic.
-func ofReceipt(topic, group string) target { return ofBoth(codec.NormalTopicOf(topic, group), group) }
-
-// clientTarget returns the one target of a request of producers or consumers, or the zero value.
-func clientTarget(args any) target {
-	switch a := args.(type) {
-	case *codec.PopMessageRequestHeader:
-		return ofBoth(a.Topic, a.ConsumerGroup)
-	case *codec.AckMessageRequestHeader:
-		return ofReceipt(a.Topic, a.ConsumerGroup)
-	case *codec.ChangeInvisibleTimeRequestHeader:
-		return ofReceipt(a.Topic, a.ConsumerGroup)
-	case *codec.PeekMessageRequestHeader:
-		return ofBoth(a.Topic, a.ConsumerGroup)
-	case *codec.NotificationRequestHeader:
-		return ofBoth(a.Topic, a.ConsumerGroup)
-	case *codec.PollingInfoRequestHeader:
-		return ofBoth(a.Topic, a.ConsumerGroup)
-	case *codec.UpdateConsumerOffsetRequestHeader:
-		return ofBoth(a.Topic, a.ConsumerGroup)
-	case *codec.QueryConsumerOffsetRequestHeader:
-		return ofBoth(a.Topic, a.ConsumerGroup)
-	case *body.QueryAssignmentRequestBody:
-		return ofBoth(a.Topic, a.ConsumerGroup)
-	case *codec.ConsumerGroupRequestHeader:
-		return ofGroup(a.ConsumerGroup)
-	case *codec.RecallMessageRequestHeader: // the handler compares the handle's topic with this one
-		return ofTopic(a.Topic)
-	case *codec.QueryMessageRequestHeader:
-		return ofTopic(a.Topic)
-	case *codec.SearchOffsetRequestHeader:
-		return ofTopic(a.Topic)
-	case *codec.GetMaxOffsetRequestHeader:
-		return ofTopic(a.Topic)
-	case *codec.TopicQueueRequestHeader:
-		return ofTopic(a.Topic)
-	}
-	return target{}
-}
-
 // adminTarget returns the one target of a request of tools, or the zero value.
-func adminTarget(args any) target {
+func adminTarget(args any) access.Target {
 	switch a := args.(type) {
 	case *codec.CreateTopicRequestHeader:
-		return ofTopic(a.Topic)
+		return access.OfTopic(a.Topic)
 	case *staticTopicArgs:
-		return ofTopic(a.header.Topic)
+		return access.OfTopic(a.header.Topic)
 	case *codec.TopicRequestHeader:
-		return ofTopic(a.Topic)
+		return access.OfTopic(a.Topic)
 	case *body.SubscriptionGroupConfig:
-		return ofGroup(a.GroupName)
+		return access.OfGroup(a.GroupName)
 	case *codec.DeleteSubscriptionGroupRequestHeader:
-		return ofGroup(a.GroupName)
+		return access.OfGroup(a.GroupName)
 	case *codec.GroupRequestHeader:
-		return ofGroup(a.Group)
+		return access.OfGroup(a.Group)
 	case *codec.GetConsumerRunningInfoRequestHeader:
-		return ofGroup(a.ConsumerGroup)
+		return access.OfGroup(a.ConsumerGroup)
 	case *body.SetMessageRequestModeRequestBody:
-		return ofBoth(a.Topic, a.ConsumerGroup)
+		return access.OfBoth(a.Topic, a.ConsumerGroup)
 	case *codec.GetConsumerStatusRequestHeader:
-		return ofBoth(a.Topic, a.Group)
+		return access.OfBoth(a.Topic, a.Group)
 	case *codec.ResetOffsetRequestHeader:
-		return ofBoth(a.Topic, a.Group)
+		return access.OfBoth(a.Topic, a.Group)
 	case *codec.UpdateGroupForbiddenRequestHeader:
-		return ofBoth(a.Topic, a.Group)
+		return access.OfBoth(a.Topic, a.Group)
 	case *codec.QuerySubscriptionByConsumerRequestHeader:
-		return ofBoth(a.Topic, a.Group)
+		return access.OfBoth(a.Topic, a.Group)
 	case *codec.QueryConsumeTimeSpanRequestHeader:
-		return ofBoth(a.Topic, a.Group)
+		return access.OfBoth(a.Topic, a.Group)
 	case *codec.QueryCorrectionOffsetRequestHeader:
-		return ofBoth(a.Topic, a.CompareGroup)
+		return access.OfBoth(a.Topic, a.CompareGroup)
 	case *codec.QueryConsumeQueueRequestHeader:
 		if a.ConsumerGroup == "" {
-			return ofTopic(a.Topic)
+			return access.OfTopic(a.Topic)
 		}
-		return ofBoth(a.Topic, a.ConsumerGroup)
+		return access.OfBoth(a.Topic, a.ConsumerGroup)
 	}
-	return target{}
+	return access.Target{}
 }

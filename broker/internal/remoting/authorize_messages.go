@@ -3,57 +3,12 @@ package remoting
 import (
 	"fmt"
 	"strings"
-	"sync"
 
-	"skylark/broker/internal/access"
-	"skylark/broker/internal/produce"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
+	"skylark/internal/access"
 	"skylark/internal/reqtable"
 )
-
-var propertyBuffers = sync.Pool{New: func() any { return new([]byte) }}
-
-// authorizeSend checks the topic and the light queues of a message or a batch. The broker overwrites the other properties
-// that name a destination.
-func authorizeSend(c *access.Caller, req *produce.Request) error {
-	h := &req.Header
-	if err := c.Topic(access.Borrow(h.Topic), reqtable.Pub); err != nil {
-		return err
-	}
-	props := h.Properties.Value
-	if h.Properties.Escaped {
-		buf := propertyBuffers.Get().(*[]byte)
-		defer propertyBuffers.Put(buf)
-		if props = h.Properties.AppendValue((*buf)[:0]); cap(props) <= 2*codec.MaxPropertiesBytes {
-			*buf = props
-		}
-	}
-	err := authorizeLightQueues(c, props)
-	if err == nil && (h.Batch || h.SysFlag&codec.SysFlagInnerBatch != 0) {
-		_ = codec.EachBatchEntry(req.Body, func(_ int, e codec.BatchEntry) error { // the handler refuses a malformed batch
-			err = authorizeLightQueues(c, e.Properties)
-			return err
-		})
-	}
-	return err
-}
-
-// authorizeLightQueues checks every occurrence of INNER_MULTI_DISPATCH, whichever of them the store will use.
-func authorizeLightQueues(c *access.Caller, props []byte) error {
-	for rest, found := access.Borrow(props), false; ; {
-		if _, rest, found = strings.Cut(rest, codec.PropInnerMultiDispatch+"\x01"); !found {
-			return nil
-		}
-		var names string
-		names, rest, _ = strings.Cut(rest, "\x02")
-		for name := range strings.SplitSeq(names, codec.LMQDispatchSeparator) {
-			if err := c.Topic(name, reqtable.Pub); err != nil {
-				return err
-			}
-		}
-	}
-}
 
 func (g guard) authorizeMessageID(c *access.Caller, id, group string, action reqtable.Action) error {
 	_, at, err := codec.ParseOffsetMsgID(id)
@@ -87,7 +42,8 @@ func (g guard) mayAccess(c *access.Caller, rec *codec.Record, group string, acti
 	}
 	if codec.IsRetryTopic(topic) { // the name may be shared with other groups
 		filter := g.o.Retries.Extend(topic, group, nil)
-		return group != "" && filter != nil && filter.MatchRecord(rec) && ofReceipt(topic, group).check(c, action) == nil
+		return group != "" && filter != nil && filter.MatchRecord(rec) &&
+			access.OfReceipt(topic, group).Check(c, action) == nil
 	}
 	queues, _ := rec.Property(codec.PropInnerMultiDispatch)
 	for name := range strings.SplitSeq(string(queues), codec.LMQDispatchSeparator) {

@@ -1,9 +1,9 @@
 package remoting
 
 import (
-	"skylark/broker/internal/access"
 	"skylark/broker/internal/clients"
 	"skylark/codec"
+	"skylark/internal/access"
 	"skylark/internal/reqtable"
 	"skylark/reactor/rpc"
 )

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"encoding/json"
 
-	"skylark/broker/internal/access"
-	"skylark/broker/internal/acl"
 	"skylark/broker/internal/local"
 	"skylark/codec"
 	"skylark/config"
+	"skylark/internal/access"
+	"skylark/internal/acl"
 	"skylark/reactor/rpc"
 )
 

@@ -3,10 +3,10 @@ package remoting
 import (
 	"cmp"
 
-	"skylark/broker/internal/access"
 	"skylark/broker/internal/cluster"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/access"
 	"skylark/reactor/rpc"
 )
 

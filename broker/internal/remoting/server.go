@@ -9,7 +9,6 @@ import (
 	"skylark/broker/coldctr"
 	"skylark/broker/forward"
 	"skylark/broker/group"
-	"skylark/broker/internal/access"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/consume"
@@ -26,6 +25,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/config/update"
+	"skylark/internal/access"
 	"skylark/internal/reqtable"
 	"skylark/reactor/rpc"
 )

@@ -7,12 +7,12 @@ package backend
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/budget"
+	"skylark/internal/resperr"
 )
 
 // Backend is all that the gRPC layer needs.
@@ -115,15 +115,7 @@ type Session interface {
 }
 
 // Error is a broker's refusal. The gRPC layer maps its code to a status.
-type Error struct {
-	Code   int // a codec.Resp constant
-	Remark string
-}
-
-// Error returns the remark.
-func (e *Error) Error() string { return e.Remark }
+type Error = resperr.Error
 
 // Errorf returns an *Error.
-func Errorf(code int, format string, args ...any) error {
-	return &Error{code, fmt.Sprintf(format, args...)}
-}
+func Errorf(code int, format string, args ...any) error { return resperr.Newf(code, format, args...) }

@@ -9,11 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"skylark/broker/internal/acl"
-	"skylark/broker/internal/tasks"
 	"skylark/client"
 	"skylark/codec"
 	"skylark/config"
+	"skylark/internal/acl"
 	"skylark/internal/clock"
 	"skylark/internal/signature"
 	"skylark/internal/vfs"
@@ -92,7 +91,7 @@ func (s *Service) Open() (err error) {
 }
 
 // Start starts the background work.
-func (s *Service) Start(g *tasks.Group) {
+func (s *Service) Start(g interface{ Every(time.Duration, func()) }) {
 	if s.plain {
 		g.Every(reloadInterval, s.reloadPlain)
 	}

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"skylark/broker/internal/acl"
+	"skylark/internal/acl"
 	"skylark/internal/vfs"
 )
 

@@ -10,9 +10,9 @@ import (
 	"errors"
 	"log/slog"
 
-	"skylark/broker/internal/refusal"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/resperr"
 )
 
 // SyncHeader is the header of SKYLARK_SYNC_USERS. The response has the master's table unless the slave has that version.
@@ -74,7 +74,7 @@ func (s *Service) ServeSync(h *SyncHeader, offered []byte) ([]byte, error) {
 	state := s.state.Load()
 	a := state.accounts[h.User]
 	if a == nil || !a.Super || a.Disabled {
-		return nil, refusal.New(codec.RespNoPermission, "only super users may copy the user table")
+		return nil, resperr.New(codec.RespNoPermission, "only super users may copy the user table")
 	}
 	if h.Version == state.version {
 		return nil, nil

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"skylark/broker/internal/refusal"
 	"skylark/codec"
+	"skylark/internal/resperr"
 	"skylark/internal/signature"
 )
 
@@ -61,12 +61,12 @@ func (s *Service) authenticationError(cmd *codec.Command, verified bool) error {
 	}
 	switch name := cmd.Get(signature.FieldAccessKey); {
 	case name != "":
-		return refusal.Newf(s.denialCode(), "check signature failed for User:%.128s: the secret is wrong, "+
+		return resperr.Newf(s.denialCode(), "check signature failed for User:%.128s: the secret is wrong, "+
 			"or the user is not found or disabled.", name)
 	case s.plain:
-		return refusal.New(s.denialCode(), "No accessKey is configured")
+		return resperr.New(s.denialCode(), "No accessKey is configured")
 	}
-	return refusal.New(s.denialCode(), "username cannot be null.")
+	return resperr.New(s.denialCode(), "username cannot be null.")
 }
 
 // Delegate returns a client's request as this broker forwards it: signed by the broker, on behalf of the client's user and

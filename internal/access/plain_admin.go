@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"skylark/broker/internal/acl"
+	"skylark/internal/acl"
 	"skylark/internal/vfs"
 )
 

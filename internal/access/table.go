@@ -9,9 +9,9 @@ import (
 	"path"
 	"slices"
 
-	"skylark/broker/internal/acl"
 	"skylark/client"
 	"skylark/codec/body"
+	"skylark/internal/acl"
 	"skylark/internal/vfs"
 )
 

@@ -7,10 +7,10 @@ import (
 	"maps"
 	"strings"
 
-	"skylark/broker/internal/acl"
-	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/acl"
+	"skylark/internal/resperr"
 	"skylark/internal/signature"
 )
 
@@ -18,11 +18,11 @@ const subjectPrefix = "User:"
 
 // These have Java's texts, which scripts look for.
 var (
-	errBlankName  = refusal.New(codec.RespInvalidParameter, "The username is blank")
-	errUserExists = refusal.New(codec.RespNoPermission, "The user is existed")
-	errNoUser     = refusal.New(codec.RespNoPermission, "The user is not exist")
-	errNoSubject  = refusal.New(codec.RespNoPermission, "The subject is not exist.")
-	errNeedsSuper = refusal.New(codec.RespNoPermission, "The super user can only be update by super user")
+	errBlankName  = resperr.New(codec.RespInvalidParameter, "The username is blank")
+	errUserExists = resperr.New(codec.RespNoPermission, "The user is existed")
+	errNoUser     = resperr.New(codec.RespNoPermission, "The user is not exist")
+	errNoSubject  = resperr.New(codec.RespNoPermission, "The subject is not exist.")
+	errNeedsSuper = resperr.New(codec.RespNoPermission, "The super user can only be update by super user")
 )
 
 // edit changes one user. change gets a zero user if there is none, and deletes the user by leaving a zero one.
@@ -41,7 +41,7 @@ func (s *Service) edit(c *Caller, name string, change func(u *user) error) error
 		return errNeedsSuper
 	}
 	if err := change(&u); err != nil {
-		return refusal.New(codec.RespNoPermission, err.Error()) // Java's code for invalid users and policies
+		return resperr.New(codec.RespNoPermission, err.Error()) // Java's code for invalid users and policies
 	}
 	if u.Super && !c.IsSuper() {
 		return errNeedsSuper
@@ -155,7 +155,7 @@ func (s *Service) Users(c *Caller, filter string) (list []*body.UserInfo) {
 func parseSubject(subject string) (name string, err error) {
 	kind, name, _ := strings.Cut(subject, ":")
 	if !strings.EqualFold(kind, "User") || name == "" {
-		return "", refusal.New(codec.RespNoPermission, fmt.Sprintf("the subject %q is not of the form User:name", subject))
+		return "", resperr.New(codec.RespNoPermission, fmt.Sprintf("the subject %q is not of the form User:name", subject))
 	}
 	return name, nil
 }

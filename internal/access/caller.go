@@ -6,9 +6,9 @@ import (
 	"strings"
 	"unsafe"
 
-	"skylark/broker/internal/acl"
-	"skylark/broker/internal/refusal"
 	"skylark/codec"
+	"skylark/internal/acl"
+	"skylark/internal/resperr"
 	"skylark/internal/signature"
 )
 
@@ -73,7 +73,7 @@ func (c *Caller) Unrestricted() bool {
 
 // Deny returns the refusal of a resource.
 func (c *Caller) Deny(resource, why string) error {
-	return refusal.Newf(c.svc.denialCode(), "User:%s has no permission to access %.300s from %s, %s.", c.name, resource,
+	return resperr.Newf(c.svc.denialCode(), "User:%s has no permission to access %.300s from %s, %s.", c.name, resource,
 		c.addr, why)
 }
 

@@ -1,0 +1,132 @@
+// Package remote carries out the gRPC layer's requests as remoting requests to a broker.
+package remote
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/internal/proxy/backend"
+	"skylark/internal/resperr"
+)
+
+// maxParallelAcks bounds the acks of one call that wait for the broker together.
+const maxParallelAcks = 32
+
+// Messages implements backend.Messages. It leaves all access checks to its caller and to the broker.
+type Messages struct {
+	// Invoke sends a request to the master of a broker name. The response is nil if the request is oneway.
+	Invoke func(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (*codec.Command, error)
+}
+
+// NewRequest returns a request with the fields of a header struct.
+func NewRequest(code int, header any) *codec.Command {
+	const usualFields = 12
+	req := codec.NewRequest(code)
+	req.Fields = make([]codec.Field, 0, usualFields)
+	codec.EncodeHeader(req, header)
+	return req
+}
+
+// Check turns a response other than SUCCESS into a *backend.Error.
+func Check(resp *codec.Command, err error) (*codec.Command, error) {
+	switch {
+	case err != nil || resp == nil || resp.Code == codec.RespSuccess:
+		return resp, err
+	case resp.Remark == "":
+		return nil, resperr.New(resp.Code, codec.ResponseCodeName(resp.Code))
+	}
+	return nil, resperr.New(resp.Code, resp.Remark)
+}
+
+// do invokes a request and decodes the response's header into result, unless that is nil.
+func (m Messages) do(ctx context.Context, c *backend.Call, broker string, req *codec.Command, result any) error {
+	resp, err := Check(m.Invoke(ctx, c, broker, req))
+	if err != nil || result == nil {
+		return err
+	}
+	return codec.DecodeHeader(resp, result)
+}
+
+// Send implements backend.Messages.
+func (m Messages) Send(ctx context.Context, c *backend.Call, broker string, h *codec.SendMessageHeader, body []byte) (
+	backend.Sent, error) {
+	var result codec.SendMessageResponseHeader
+	if err := m.do(ctx, c, broker, client.NewSend(h, body), &result); err != nil {
+		return backend.Sent{}, err
+	}
+	first, _, _ := strings.Cut(result.MsgID, ",")
+	_, at, err := codec.ParseOffsetMsgID(first)
+	if err != nil {
+		return backend.Sent{}, fmt.Errorf("response of broker %s: %w", broker, err)
+	}
+	return backend.Sent{QueueOffset: result.QueueOffset, PhyOffset: at, RecallHandle: result.RecallHandle}, nil
+}
+
+// Pop implements backend.Messages.
+func (m Messages) Pop(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader, _ []byte) (
+	popped backend.Popped, err error) {
+	resp, err := m.Invoke(ctx, c, broker, NewRequest(codec.ReqPopMessage, h))
+	if err == nil && (resp.Code == codec.RespPollingTimeout || resp.Code == codec.RespPullNotFound) {
+		return popped, nil
+	}
+	if resp, err = Check(resp, err); err != nil {
+		return popped, err
+	}
+	popped.Records = resp.Body
+	err = codec.DecodeHeader(resp, &popped.Header)
+	return popped, err
+}
+
+// Ack implements backend.Messages. It avoids BATCH_ACK_MESSAGE, whose response does not tell which acks failed.
+func (m Messages) Ack(ctx context.Context, c *backend.Call, broker string, acks []codec.AckMessageRequestHeader,
+	errs []error) {
+	work := func(first int) {
+		for i := first; i < len(acks); i += maxParallelAcks {
+			errs[i] = m.do(ctx, c, broker, NewRequest(codec.ReqAckMessage, &acks[i]), nil)
+		}
+	}
+	var others sync.WaitGroup
+	for first := 1; first < min(len(acks), maxParallelAcks); first++ {
+		others.Go(func() { work(first) })
+	}
+	work(0)
+	others.Wait()
+}
+
+// ChangeInvisible implements backend.Messages.
+func (m Messages) ChangeInvisible(ctx context.Context, c *backend.Call, broker string,
+	h *codec.ChangeInvisibleTimeRequestHeader) (*codec.ChangeInvisibleTimeResponseHeader, error) {
+	result := new(codec.ChangeInvisibleTimeResponseHeader)
+	if err := m.do(ctx, c, broker, NewRequest(codec.ReqChangeMessageInvisibleTime, h), result); err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// SendBack implements backend.Messages.
+func (m Messages) SendBack(ctx context.Context, c *backend.Call, broker string,
+	h *codec.ConsumerSendMsgBackRequestHeader) error {
+	return m.do(ctx, c, broker, NewRequest(codec.ReqConsumerSendMsgBack, h), nil)
+}
+
+// EndTransaction implements backend.Messages.
+func (m Messages) EndTransaction(ctx context.Context, c *backend.Call, broker string,
+	h *codec.EndTransactionRequestHeader) error {
+	req := NewRequest(codec.ReqEndTransaction, h)
+	if h.CommitOrRollback == codec.SysFlagTransactionNone { // brokers do not answer it
+		req.Flag = codec.FlagOneway
+	}
+	return m.do(ctx, c, broker, req, nil)
+}
+
+// Recall implements backend.Messages.
+func (m Messages) Recall(ctx context.Context, c *backend.Call, broker string, h *codec.RecallMessageRequestHeader) (
+	messageID string, err error) {
+	var result codec.RecallMessageResponseHeader
+	err = m.do(ctx, c, broker, NewRequest(codec.ReqRecallMessage, h), &result)
+	return result.MsgID, err
+}
