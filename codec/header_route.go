@@ -115,3 +115,13 @@ type GetBrokerMemberGroupRequestHeader struct {
 	ClusterName string `ext:"clusterName,required"`
 	BrokerName  string `ext:"brokerName,required"`
 }
+
+// Fields between Skylark's brokers and name servers. Java's ignore them.
+const (
+	// ExtPartialTopics marks a REGISTER_BROKER that holds only some of the topics.
+	ExtPartialTopics = "skylarkPartial"
+	// ExtDeletedTopics lists, by comma, topics that the broker of such a registration no longer has.
+	ExtDeletedTopics = "skylarkDeleted"
+	// ExtTopicCount, in QUERY_DATA_VERSION and its response, is how many of the broker's topics each side has.
+	ExtTopicCount = "skylarkTopics"
+)

@@ -3,6 +3,8 @@ package namesrv
 import (
 	"fmt"
 	"hash/crc32"
+	"strconv"
+	"strings"
 	"time"
 
 	"skylark/codec"
@@ -108,6 +110,8 @@ func decodeRegistration(r *rpc.Request) (*Registration, bool) {
 		Mappings:       w.TopicQueueMappingInfoMap,
 		FilterServers:  b.FilterServerList,
 		Conn:           r.Conn().ID(),
+		Partial:        isTrue(r.Cmd, codec.ExtPartialTopics),
+		Deleted:        strings.FieldsFunc(r.Cmd.Get(codec.ExtDeletedTopics), func(c rune) bool { return c == ',' }),
 	}
 	if ms := h.HeartbeatTimeoutMillis; ms != nil && *ms > 0 {
 		reg.Timeout = time.Duration(min(*ms, maxHeartbeatTimeout.Milliseconds())) * time.Millisecond
@@ -161,6 +165,9 @@ func (p *BrokerProcessor) queryDataVersion(r *rpc.Request) {
 	changed, known := p.ns.routes.QueryDataVersion(id, version, p.ns.o.Clock.Now())
 	answer := codec.NewResponse(r.Cmd, codec.RespSuccess, "")
 	codec.EncodeHeader(answer, &codec.QueryDataVersionResponseHeader{Changed: changed})
+	if r.Cmd.Lookup(codec.ExtTopicCount) != nil {
+		answer.Set(codec.ExtTopicCount, strconv.Itoa(p.ns.routes.topicCount(h.BrokerName)))
+	}
 	if known != nil {
 		text, err := body.Encode(known)
 		if err != nil {

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"skylark/codec"
@@ -45,7 +44,9 @@ type Registration struct {
 	Topics        map[string]*body.TopicConfig
 	Mappings      map[string]*body.TopicQueueMappingInfo
 	FilterServers []string
-	Conn          uint64 // the connection it came on
+	Conn          uint64   // the connection it came on
+	Partial       bool     // Topics are only some
+	Deleted       []string // topics that are gone, with Partial
 }
 
 // RegisterStatus is what became of a registration.
@@ -135,12 +136,11 @@ func (l *live) deadline() time.Time { return l.lastUpdate.Add(l.timeout) }
 
 // RouteInfoManager is the core of the name server (Java RouteInfoManager): who is registered, and which
 // topics it has. It does no I/O and starts nothing; changes return what is to be done. Safe for concurrent
-// use: changes take the write lock for as long as the registered topics take to compare, queries the read
-// lock, cached routes neither.
+// use: changes take the write lock, queries the read lock, cached routes neither.
 type RouteInfoManager struct {
 	settings func() *config.NamesrvConfig
 
-	mu               sync.RWMutex
+	mu               routeLock
 	topicQueueTable  map[string]map[string]body.QueueData // topic, broker name
 	topicMappings    map[string]map[string]*body.TopicQueueMappingInfo
 	brokerAddrTable  map[string]*broker             // broker name
@@ -334,17 +334,12 @@ func (m *RouteInfoManager) updateTopics(b *broker, r *Registration, first, chang
 	if r.ID != codec.MasterID && !primeSlave {
 		return
 	}
-	if m.settings().DeleteTopicWithBrokerRegistration && len(r.Mappings) == 0 && len(r.Topics) > 1 {
-		for _, topic := range slices.Sorted(maps.Keys(b.topics)) {
-			if _, still := r.Topics[topic]; !still {
-				m.deleteQueueData(topic, r.Name)
-				eff.note(slog.LevelInfo, "topic deleted", "topic", topic, "broker", r.Name)
-			}
-		}
+	if m.settings().DeleteTopicWithBrokerRegistration && len(r.Mappings) == 0 {
+		m.deleteMissing(b, r, eff)
 	}
 	written := 0
 	for key, c := range r.Topics {
-		if c == nil {
+		if m.mu.step(); c == nil {
 			continue
 		}
 		topic := cmp.Or(c.TopicName, key)
@@ -366,6 +361,25 @@ func (m *RouteInfoManager) updateTopics(b *broker, r *Registration, first, chang
 	if written > 0 {
 		eff.note(slog.LevelInfo, "topics registered", "broker", r.String(), "changed", written,
 			"of", len(r.Topics), "first", first)
+	}
+}
+
+// deleteMissing removes the topics that a broker no longer has.
+func (m *RouteInfoManager) deleteMissing(b *broker, r *Registration, eff *Effects) {
+	missing := slices.Clone(r.Deleted)
+	if !r.Partial && len(r.Topics) > 1 {
+		for topic := range b.topics {
+			m.mu.step()
+			if _, still := r.Topics[topic]; !still {
+				missing = append(missing, topic)
+			}
+		}
+	}
+	slices.Sort(missing)
+	for _, topic := range missing {
+		m.mu.step()
+		m.deleteQueueData(topic, r.Name)
+		eff.note(slog.LevelInfo, "topic deleted", "topic", topic, "broker", r.Name)
 	}
 }
 

@@ -28,10 +28,13 @@ func (m *RouteInfoManager) route(topic string) *body.TopicRouteData {
 	acting := m.settings().SupportActingMaster && !strings.HasPrefix(topic, codec.SyncBrokerMemberGroupPrefix)
 	for _, name := range slices.Sorted(maps.Keys(queues)) {
 		qd, data := queues[name], m.brokerAddrTable[name].data
+		if len(data.BrokerAddrs) == 0 { // its topics are being removed
+			continue
+		}
 		data.BrokerAddrs = maps.Clone(data.BrokerAddrs)
 		if m.filterServers > 0 {
 			for _, addr := range data.BrokerAddrs {
-				if l := m.brokerLiveTable[addr]; len(l.filterServers) > 0 {
+				if l := m.brokerLiveTable[addr]; l != nil && len(l.filterServers) > 0 {
 					r.FilterServerTable[addr] = slices.Clone(l.filterServers)
 				}
 			}
@@ -41,6 +44,9 @@ func (m *RouteInfoManager) route(topic string) *body.TopicRouteData {
 		}
 		r.QueueDatas = append(r.QueueDatas, &qd)
 		r.BrokerDatas = append(r.BrokerDatas, &data)
+	}
+	if len(r.QueueDatas) == 0 {
+		return nil
 	}
 	r.TopicQueueMappingByBroker = maps.Clone(m.topicMappings[topic])
 	return r
@@ -185,4 +191,14 @@ func (m *RouteInfoManager) Topics() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return len(m.topicQueueTable)
+}
+
+// topicCount is the number of topics of a broker name.
+func (m *RouteInfoManager) topicCount(name string) int {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if b := m.brokerAddrTable[name]; b != nil {
+		return len(b.topics)
+	}
+	return 0
 }

@@ -132,6 +132,7 @@ func (m *RouteInfoManager) disown(l *live) {
 func (m *RouteInfoManager) removeBroker(b *broker, eff *Effects) {
 	name, cluster := b.data.BrokerName, b.data.Cluster
 	for topic := range b.topics {
+		m.mu.step()
 		m.deleteQueueData(topic, name)
 	}
 	for topic, as := range b.mappings {
@@ -167,6 +168,7 @@ func (m *RouteInfoManager) deleteQueueData(topic, name string) {
 // setPerm changes the perm of all topics of a broker name and tells how many there are.
 func (m *RouteInfoManager) setPerm(b *broker, change func(perm int32) int32) int {
 	for topic := range b.topics {
+		m.mu.step()
 		of := m.topicQueueTable[topic]
 		qd := of[b.data.BrokerName]
 		qd.Perm = change(qd.Perm)
