@@ -13,7 +13,7 @@ import (
 
 // Start starts the store and the services, listens, and registers with the name servers.
 func (b *Broker) Start() error {
-	if err := errors.Join(b.store.Start(), b.topics.Persist()); err != nil {
+	if err := errors.Join(b.store.Start(), b.saveSystemTopics()); err != nil {
 		return errors.Join(err, b.Close(context.Background()))
 	}
 	b.stats.Start()
@@ -164,6 +164,6 @@ func (b *Broker) closeServices() error {
 	s.Close()
 	err := errors.Join(b.cluster.Close(), b.store.Close())
 	err = errors.Join(err, s.Schedule.Save(), s.SaveTimer(), s.Transactions.Save(), b.receive.Engine().Save(),
-		b.offsets.Persist(), b.filters.Persist())
+		b.offsets.Persist(), b.filters.Persist(), b.topics.Compact(), b.groups.Compact())
 	return errors.Join(err, b.receive.Engine().EndProgress(err == nil))
 }

@@ -39,6 +39,7 @@ func (b *Broker) reconfigure(old, now *config.Snapshot) error {
 		b.store.SetReadAhead(on)
 	}
 	b.groups.SetAutoCreate(c.AutoCreateSubscriptionGroup, c.EnableCreateSysGroup)
+	b.groups.SetLimit(now.Own.MaxGroupNum)
 	b.offsets.SetVersionStep(offsetVersionStep(now))
 	b.filters.SetKeepDead(tasks.Millis(c.FilterDataCleanTimeSpan))
 	b.cold.Reconfigure(c, now.Store.ColdDataFlowControlEnable)
@@ -47,7 +48,7 @@ func (b *Broker) reconfigure(old, now *config.Snapshot) error {
 	b.cluster.Reconfigure()
 	b.remoting.Reconfigure()
 
-	register, err := b.topics.Reconfigure(withTopicSettings(c, topic.Options{}))
+	register, err := b.topics.Reconfigure(withTopicSettings(now, topic.Options{}))
 	if c.BrokerPermission != old.Broker.BrokerPermission { // name servers ignore a table whose version they have
 		register, err = true, errors.Join(err, b.topics.NextVersion())
 	}
@@ -59,7 +60,9 @@ func (b *Broker) reconfigure(old, now *config.Snapshot) error {
 }
 
 // withTopicSettings fills in the live options of the topic table.
-func withTopicSettings(c *config.BrokerConfig, o topic.Options) topic.Options {
+func withTopicSettings(s *config.Snapshot, o topic.Options) topic.Options {
+	c := s.Broker
+	o.MaxTopics, o.MaxQueues = s.Own.MaxTopicNum, s.Own.MaxQueueNum
 	o.AutoCreateTopicEnable, o.DefaultTopicQueueNums = c.AutoCreateTopicEnable, c.DefaultTopicQueueNums
 	o.ClusterTopicEnable, o.BrokerTopicEnable = c.ClusterTopicEnable, c.BrokerTopicEnable
 	o.ValidateSystemTopic, o.MixedMessageType = c.ValidateSystemTopicWhenUpdateTopic, c.EnableMixedMessageType

@@ -22,6 +22,7 @@ import (
 	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/config"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -47,8 +48,9 @@ func (b *Broker) loadTables(fs vfs.FS, configDir string, levels schedule.Levels,
 	bc, sc := b.o.Config.Broker(), b.o.Config.Store()
 	b.stats = stats.New(stats.Options{Clock: b.o.Clock, Cluster: bc.BrokerClusterName,
 		Detail: bc.EnableDetailStat, MergeLmq: func() bool { return sc.EnableLmq && !b.o.Config.Broker().EnableLmqStats }})
-	b.topics = topic.New(withTopicSettings(bc, topic.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
-		ClusterName: bc.BrokerClusterName, BrokerName: bc.BrokerName, TraceTopicEnable: bc.TraceTopicEnable,
+	b.topics = topic.New(withTopicSettings(b.o.Config.Snapshot(), topic.Options{FS: fs, ConfigDir: configDir,
+		Clock: b.o.Clock, Log: b.log, ClusterName: bc.BrokerClusterName, BrokerName: bc.BrokerName,
+		TraceTopicEnable:  bc.TraceTopicEnable,
 		MsgTraceTopicName: bc.MsgTraceTopicName, TimerWheelEnable: sc.TimerWheelEnable, ReviveQueueNum: bc.ReviveQueueNum,
 		ScheduleQueues: levels.Max(), Stats: b.stats, EnableLmq: sc.EnableLmq}))
 	b.statics = statictopic.New(statictopic.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
@@ -56,6 +58,7 @@ func (b *Broker) loadTables(fs vfs.FS, configDir string, levels schedule.Levels,
 	b.groups = group.New(group.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
 		AutoCreateSubscriptionGroup: bc.AutoCreateSubscriptionGroup, EnableCreateSysGroup: bc.EnableCreateSysGroup,
 		EnableLmq: sc.EnableLmq})
+	b.groups.SetLimit(b.o.Config.Own().MaxGroupNum)
 	b.offsets = offset.New(offset.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
 		VersionStep: offsetVersionStep(b.o.Config.Snapshot()), Durable: func() error { return b.receive.FlushLog() },
 		EnableLmq: sc.EnableLmq})
@@ -102,7 +105,7 @@ const filterSaveInterval = 10 * time.Second
 // savePeriodically saves the tables that are not written at each change.
 func (t *tables) savePeriodically(g *tasks.Group, c *config.BrokerConfig, log *slog.Logger) {
 	g.Every(tasks.Millis(c.FlushConsumerOffsetInterval), func() {
-		if err := t.offsets.Persist(); err != nil {
+		if err := t.offsets.Save(); err != nil {
 			log.Error("consumer offsets not written", "error", err)
 		}
 	})
@@ -111,6 +114,14 @@ func (t *tables) savePeriodically(g *tasks.Group, c *config.BrokerConfig, log *s
 			log.Error("SQL92 subscriptions not written", "error", err)
 		}
 	})
+}
+
+// saveSystemTopics writes the topics that a start makes. A large table gets them with its next compaction.
+func (t *tables) saveSystemTopics() error {
+	if t.topics.Len() > tablelog.SmallTable {
+		return nil
+	}
+	return t.topics.Persist()
 }
 
 // queueType is store.Options.QueueType.

@@ -27,6 +27,15 @@ type OwnConfig struct {
 	// clients still send to its address; they look for the new one every 30 s.
 	HandoverForwardMillis int64 `prop:"handoverForwardMillis" def:"120000" is:"0..3600000 live"`
 
+	// Limits of a broker's tables.
+
+	// MaxTopicNum: topics beside the system's; no more are created. Retry and dead letter topics may exceed it by 100,000.
+	MaxTopicNum int `prop:"maxTopicNum" def:"1200000" is:"1..2000000 live"`
+	// MaxQueueNum: queues of those topics together.
+	MaxQueueNum int `prop:"maxQueueNum" def:"4000000" is:"1..1000000000 live"`
+	// MaxGroupNum: consumer groups beside the system's; no more are created.
+	MaxGroupNum int `prop:"maxGroupNum" def:"500000" is:"1..1000000 live"`
+
 	// Event loops.
 
 	// Reactor: engine of the event loops; auto takes the first that works here.

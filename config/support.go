@@ -90,7 +90,8 @@ var declarations = []declaration{
 	{unsupported, inController, "a controller listens on its port in the list of peers", `listenPort`},
 	{unsupported, inNamesrv | inController | inProxy, "only brokers use it",
 		`advertiseAddr haAdvertiseAddr haAckRule controllerLeaseMillis handoverForwardMillis sendOnLoop pullOnLoop
-		slowRequestMillis scrubBytesPerSecond scrubIntervalMillis duplicateSuppressionEnable duplicateSuppressionTopics
+		slowRequestMillis maxTopicNum maxQueueNum maxGroupNum
+		scrubBytesPerSecond scrubIntervalMillis duplicateSuppressionEnable duplicateSuppressionTopics
 		duplicateWindowCount duplicateWindowMillis duplicateWindowMaxBytes rocketmq.broker.rebalance.lockMaxLiveTime
 		queueLockReleaseOnClose`},
 	{unsupported, inNamesrv | inController, "only brokers and proxies use it", `rocketmq.acl.plain.file`},

@@ -14,6 +14,11 @@ type Offline struct {
 	Options Options
 	// Progress, unless nil, is told often how many bytes of the log a stage has done.
 	Progress func(stage string, done, total int64)
+	// Others, if not nil, stands for other files in the directory. Verify and Repair call it while the store is locked.
+	Others interface {
+		Check() []Finding
+		Repair() error
+	}
 }
 
 // ErrNotConfirmed is the answer of Repair when its plan was declined.
@@ -25,7 +30,7 @@ func (t *Offline) Verify() (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, report, err := recovery.InspectAll(s.o, t.Progress)
+	_, report, err := t.inspect(s)
 	return report, errors.Join(err, s.release())
 }
 
@@ -57,4 +62,12 @@ func DetectOptions(o Options) (Options, error) {
 	o.EnableLmq, o.EnableMultiDispatch = o.EnableLmq || found.LightQueues, o.EnableMultiDispatch || found.LightQueues
 	o.MessageIndexEnable = o.MessageIndexEnable && found.IndexFits
 	return o, err
+}
+
+func (t *Offline) inspect(s *MessageStore) (*recovery.Inspection, *Report, error) {
+	in, report, err := recovery.InspectAll(s.o, t.Progress)
+	if err == nil && t.Others != nil {
+		report.Findings = append(report.Findings, t.Others.Check()...)
+	}
+	return in, report, err
 }

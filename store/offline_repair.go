@@ -19,12 +19,17 @@ func (t *Offline) Repair(confirm func(plan *Report) bool) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, report, err := recovery.InspectAll(s.o, t.Progress)
+	in, report, err := t.inspect(s)
 	if err != nil || !report.NeedsRepair() {
 		return report, errors.Join(err, s.release())
 	}
 	if !confirm(report) {
 		return report, errors.Join(ErrNotConfirmed, s.release())
+	}
+	if t.Others != nil {
+		if err := t.Others.Repair(); err != nil {
+			return nil, errors.Join(err, s.release())
+		}
 	}
 	if err := t.recoverAndClose(s, in, func() error { return s.scrub.Pass(false) }); err != nil {
 		return nil, err

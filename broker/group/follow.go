@@ -2,9 +2,11 @@ package group
 
 import (
 	"maps"
+	"reflect"
+	"slices"
 
 	"skylark/codec/body"
-	"skylark/internal/persist"
+	"skylark/internal/tablelog"
 )
 
 // Follow takes over a master's table with its version (Java SlaveSynchronize.syncSubscriptionGroupConfig): groups that the
@@ -16,32 +18,43 @@ func (m *Manager) Follow(w *body.SubscriptionGroupWrapper, keep bool) error {
 	if m.version == w.DataVersion {
 		return nil
 	}
-	old := m.state.Load()
-	st := &state{groups: map[string]*Group{}, forbidden: map[string]map[string]int32{}}
-	if keep {
-		st = old.clone()
-	}
-	for _, name := range systemGroups {
-		if g := old.groups[name]; g != nil {
-			st.groups[name] = g
+	d := tablelog.GroupsOf(w)
+	for name := range m.names {
+		if _, ok := d.Set[name]; !ok {
+			d.Deleted = append(d.Deleted, name)
 		}
 	}
-	for name, c := range w.SubscriptionGroupTable {
-		if c != nil {
-			c.GroupName = name
-			st.groups[name] = &Group{Name: name, Config: *c}
+	return m.follow(d, keep)
+}
+
+// FollowChanges is Follow for a part of the master's table.
+func (m *Manager) FollowChanges(master *tablelog.Delta[tablelog.Group], keep bool) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.follow(master, keep)
+}
+
+func (m *Manager) follow(master *delta, keep bool) error {
+	d := delta{DataVersion: master.DataVersion}
+	if keep && m.version.Compare(d.DataVersion) > 0 {
+		d.DataVersion = m.version
+	}
+	for _, name := range master.Deleted {
+		if _, size := m.entry(name); size > 0 && !keep && !slices.Contains(systemGroups, name) {
+			d.Deleted = append(d.Deleted, name)
 		}
 	}
-	maps.Copy(st.forbidden, w.ForbiddenTable)
-	version := w.DataVersion
-	if keep && m.version.Compare(version) > 0 {
-		version = m.version
+	for name, e := range master.Set {
+		have, _ := m.entry(name)
+		if keep && e.Forbidden == nil {
+			e.Forbidden = have.Forbidden
+		}
+		if !reflect.DeepEqual(have.Config, e.Config) || !maps.Equal(have.Forbidden, e.Forbidden) {
+			d.Put(name, e)
+		}
 	}
-	file := m.wrap(st, version)
-	if err := persist.Save(m.o.FS, m.file(), &file); err != nil {
-		return err
+	if d.Len() == 0 && d.DataVersion == m.version {
+		return nil
 	}
-	m.version = version
-	m.state.Store(st)
-	return nil
+	return m.commit(&d)
 }

@@ -15,7 +15,8 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
-	"skylark/internal/persist"
+	"skylark/internal/cowtable"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
 
@@ -29,8 +30,7 @@ var (
 
 // Limits of the table.
 const (
-	// MaxAutoGroups is the number of groups from which none is made automatically any more; tools may go on. A
-	// group takes about 500 bytes.
+	// MaxAutoGroups is the number of groups from which none is made automatically, unless SetLimit gives a limit.
 	MaxAutoGroups = 100_000
 	// MaxRetryQueueNums bounds the queues of a retry topic. Java takes any number.
 	MaxRetryQueueNums = 65535
@@ -55,21 +55,20 @@ type Options struct {
 	EnableLmq bool
 }
 
-// state is all that a change replaces.
-type state struct {
-	groups    map[string]*Group
-	forbidden map[string]map[string]int32 // group → topic → bits
-}
-
 // readForbidden is the bit of "may not consume" (Java SubscriptionForbidden PERM_READ).
 const readForbidden = 1 << 2
 
 // Manager is Java's SubscriptionGroupManager.
 type Manager struct {
-	o       Options
-	state   atomic.Pointer[state]
-	mu      sync.Mutex
-	version body.DataVersion
+	o         Options
+	groups    cowtable.Table[Group]
+	forbidden cowtable.Table[map[string]int32] // group → topic → bits
+	mu        sync.Mutex
+	version   body.DataVersion
+	limit     int
+	journal   tablelog.Journal[tablelog.Group]
+	feed      tablelog.Feed[tablelog.Group]
+	unsaved   delta // automatic groups that could not be written
 
 	autoCreate, autoCreateSystem atomic.Bool
 }
@@ -84,11 +83,11 @@ func New(o Options) *Manager {
 	m := &Manager{o: o}
 	m.SetAutoCreate(o.AutoCreateSubscriptionGroup, o.EnableCreateSysGroup)
 	m.version.Timestamp = o.Clock.Millis()
-	st := &state{groups: map[string]*Group{}, forbidden: map[string]map[string]int32{}}
+	m.journal = tablelog.Journal[tablelog.Group]{FS: o.FS, Log: o.Log, File: path.Join(o.ConfigDir, tablelog.GroupsFile)}
+	m.feed = tablelog.Feed[tablelog.Group]{Keys: m.names, Get: m.entry}
 	for _, name := range systemGroups {
-		st.groups[name] = &Group{Name: name, Config: *body.NewSubscriptionGroupConfig(name)}
+		m.set(name, tablelog.Group{Config: body.NewSubscriptionGroupConfig(name)})
 	}
-	m.state.Store(st)
 	return m
 }
 
@@ -98,32 +97,23 @@ func (m *Manager) SetAutoCreate(all, system bool) {
 	m.autoCreateSystem.Store(system)
 }
 
-func (m *Manager) file() string { return path.Join(m.o.ConfigDir, "subscriptionGroup.json") }
-
-// Load reads subscriptionGroup.json.
-func (m *Manager) Load() error {
-	var w body.SubscriptionGroupWrapper
-	found, err := persist.Load(m.o.FS, m.file(), &w, m.o.Log)
-	if err != nil || !found {
-		return err
-	}
+// SetLimit limits the number of groups beside those that every broker has. 0 is no limit.
+func (m *Manager) SetLimit(groups int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st := m.state.Load().clone()
-	for name, c := range w.SubscriptionGroupTable {
-		if c != nil {
-			c.GroupName = name
-			st.groups[name] = &Group{Name: name, Config: *c}
-		}
-	}
-	maps.Copy(st.forbidden, w.ForbiddenTable)
-	m.state.Store(st)
-	m.version = w.DataVersion
-	return nil
+	m.limit = groups
 }
 
-func (s *state) clone() *state {
-	return &state{groups: maps.Clone(s.groups), forbidden: maps.Clone(s.forbidden)}
+// checkLimit refuses n more groups if they would exceed the limit.
+func (m *Manager) checkLimit(n int, automatic bool) error {
+	switch after := m.groups.Len() + n; {
+	case m.limit > 0 && n > 0 && after-len(systemGroups) > m.limit:
+		return fmt.Errorf("%w: the broker would have %d groups, and maxGroupNum is %d", ErrTooMany, after-len(systemGroups),
+			m.limit)
+	case m.limit == 0 && automatic && after > MaxAutoGroups:
+		return fmt.Errorf("%w: there are %d, none is made automatically", ErrTooMany, m.groups.Len())
+	}
+	return nil
 }
 
 // Lookup finds a group without allocating, unless it is one of light queues; nil when there is none.
@@ -131,7 +121,7 @@ func (m *Manager) Lookup(name []byte) *Group {
 	if m.o.EnableLmq && bytes.HasPrefix(name, lmqPrefix) {
 		return light(string(name))
 	}
-	return m.state.Load().groups[string(name)]
+	return m.groups.GetBytes(name)
 }
 
 // Get is Lookup by string.
@@ -139,7 +129,7 @@ func (m *Manager) Get(name string) *Group {
 	if m.isLight(name) {
 		return light(name)
 	}
-	return m.state.Load().groups[name]
+	return m.groups.Get(name)
 }
 
 var lmqPrefix = []byte(codec.LMQPrefix)
@@ -159,63 +149,75 @@ func (m *Manager) Find(name string) (*Group, error) {
 	if g := m.Get(name); g != nil {
 		return g, nil
 	}
-	if !m.autoCreate.Load() && !(m.autoCreateSystem.Load() && codec.IsSystemGroup(name)) {
-		return nil, fmt.Errorf("%w: %s (autoCreateSubscriptionGroup is off)", ErrNotExist, name)
-	}
-	if err := codec.ValidateGroup(name); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrNotExist, err)
+	if err := m.mayCreate(name); err != nil {
+		return nil, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if g := m.Get(name); g != nil {
-		return g, nil
+	if err := m.create([]string{name}); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrNotExist, err)
 	}
-	if n := len(m.state.Load().groups); n >= MaxAutoGroups {
-		return nil, fmt.Errorf("%w: %w: there are %d, none is made automatically", ErrNotExist, ErrTooMany, n)
-	}
-	st := m.state.Load().clone()
-	g := &Group{Name: name, Config: *body.NewSubscriptionGroupConfig(name)}
-	st.groups[name] = g
-	if err := m.publish(st); err != nil {
-		// Nobody has configured it, and whoever asks makes it again after a restart: consumers must not stand still
-		// because the disk is full.
-		m.o.Log.Error("subscription group not written", "group", name, "error", err)
-		m.state.Store(st)
-	}
-	m.o.Log.Info("subscription group created", "group", name)
-	return g, nil
+	return m.Get(name), nil
 }
 
-// FindAll makes those of many groups that Find would make; the file, which grows with the groups, is written once for all.
+func (m *Manager) mayCreate(name string) error {
+	if !m.autoCreate.Load() && !(m.autoCreateSystem.Load() && codec.IsSystemGroup(name)) {
+		return fmt.Errorf("%w: %s (autoCreateSubscriptionGroup is off)", ErrNotExist, name)
+	}
+	if err := codec.ValidateGroup(name); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotExist, err)
+	}
+	return nil
+}
+
+// FindAll makes those of many groups that Find would make, with one write.
 func (m *Manager) FindAll(names []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st, made := m.state.Load().clone(), 0
+	// Find tells why a group is missing.
+	_ = m.create(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return m.mayCreate(name) != nil }))
+}
+
+// create makes the groups that are missing, as far as the limit allows.
+func (m *Manager) create(names []string) (err error) {
+	var d delta
 	for _, name := range names {
-		if m.isLight(name) || st.groups[name] != nil || codec.ValidateGroup(name) != nil || len(st.groups) >= MaxAutoGroups ||
-			!m.autoCreate.Load() && !(m.autoCreateSystem.Load() && codec.IsSystemGroup(name)) {
+		if m.Get(name) != nil {
 			continue
 		}
-		st.groups[name] = &Group{Name: name, Config: *body.NewSubscriptionGroupConfig(name)}
-		made++
+		if err = m.checkLimit(d.Len()+1, true); err != nil {
+			break
+		}
+		m.configure(&d, *body.NewSubscriptionGroupConfig(name))
+		m.o.Log.Info("subscription group created", "group", name)
 	}
-	if made == 0 {
-		return
+	if d.Len() == 0 {
+		return err
 	}
-	if err := m.publish(st); err != nil { // as in Find
-		m.o.Log.Error("subscription groups not written", "groups", made, "error", err)
-		m.state.Store(st)
+	if err := m.publish(&d); err != nil {
+		// Nobody has configured them, and whoever asks makes them again after a restart: consumers must not stand still
+		// because the disk is full.
+		m.o.Log.Error("subscription groups not written", "groups", d.Len(), "error", err)
+		m.apply(&d)
+		m.unsaved.Apply(&d)
 	}
-	m.o.Log.Info("subscription groups created", "groups", made)
+	return err
+}
+
+// configure adds a group's new settings to d.
+func (m *Manager) configure(d *delta, c body.SubscriptionGroupConfig) {
+	e, _ := m.entry(c.GroupName)
+	e.Config = &c
+	d.Put(c.GroupName, e)
 }
 
 // All are the groups sorted by name.
 func (m *Manager) All() []*Group {
-	groups := m.state.Load().groups
-	out := make([]*Group, 0, len(groups))
-	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		out = append(out, groups[name])
+	out := make([]*Group, 0, m.groups.Len())
+	for _, g := range m.groups.All() {
+		out = append(out, g)
 	}
+	slices.SortFunc(out, func(a, b *Group) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
@@ -223,17 +225,7 @@ func (m *Manager) All() []*Group {
 func (m *Manager) Wrapper() body.SubscriptionGroupWrapper {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.wrap(m.state.Load(), m.version)
-}
-
-func (m *Manager) wrap(st *state, v body.DataVersion) body.SubscriptionGroupWrapper {
-	w := body.SubscriptionGroupWrapper{DataVersion: v, ForbiddenTable: st.forbidden,
-		SubscriptionGroupTable: make(map[string]*body.SubscriptionGroupConfig, len(st.groups))}
-	for name, g := range st.groups {
-		c := g.Config
-		w.SubscriptionGroupTable[name] = &c
-	}
-	return w
+	return *tablelog.WrapGroups(m.whole())
 }
 
 // NextState bumps the version for the time of another master: epoch is what the controllers count. Versions of this time are
@@ -242,23 +234,11 @@ func (m *Manager) NextState(epoch int32) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.version.StateVersion = max(m.version.StateVersion, int64(epoch))
-	return m.publish(m.state.Load())
+	return m.publish(&delta{})
 }
 
-// publish writes a state and then puts it in force; mu is held.
-func (m *Manager) publish(st *state) error {
-	next := m.version.Next(m.o.Clock.Millis(), m.version.StateVersion)
-	w := m.wrap(st, next)
-	if err := persist.Save(m.o.FS, m.file(), &w); err != nil {
-		return err
-	}
-	m.version = next
-	m.state.Store(st)
-	return nil
-}
-
-// Update creates or changes groups as a tool asks, all or none. The error is a *codec.NameError or
-// ErrInvalid.
+// Update creates or changes groups as a tool asks, all or none. The error is a *codec.NameError, ErrInvalid or
+// ErrTooMany.
 func (m *Manager) Update(list ...*body.SubscriptionGroupConfig) error {
 	for _, c := range list {
 		if err := codec.ValidateGroup(c.GroupName); err != nil {
@@ -274,14 +254,21 @@ func (m *Manager) Update(list ...*body.SubscriptionGroupConfig) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st := m.state.Load().clone()
+	d, added := &delta{}, 0
 	for _, c := range list {
-		if m.isLight(c.GroupName) {
-			continue
+		if !m.isLight(c.GroupName) {
+			m.configure(d, *c)
 		}
-		st.groups[c.GroupName] = &Group{Name: c.GroupName, Config: *c}
 	}
-	return m.publish(st)
+	for name := range d.Set {
+		if m.Get(name) == nil {
+			added++
+		}
+	}
+	if err := m.checkLimit(added, false); err != nil {
+		return err
+	}
+	return m.publish(d)
 }
 
 // Delete forgets a group; false when it did not exist.
@@ -291,16 +278,13 @@ func (m *Manager) Delete(name string) (bool, error) {
 	if m.Get(name) == nil {
 		return false, nil
 	}
-	st := m.state.Load().clone()
-	delete(st.groups, name)
-	delete(st.forbidden, name)
-	return true, m.publish(st)
+	return true, m.publish(&delta{Deleted: []string{name}})
 }
 
 // Forbidden tells whether the group may not consume the topic (request code 353).
 func (m *Manager) Forbidden(group, topic string) bool {
-	f := m.state.Load().forbidden
-	return len(f) > 0 && f[group][topic]&readForbidden != 0
+	f := m.forbidden.Get(group)
+	return f != nil && (*f)[topic]&readForbidden != 0
 }
 
 // SetForbidden changes that. The group must exist.
@@ -313,8 +297,8 @@ func (m *Manager) SetForbidden(group, topic string, forbidden bool) error {
 	if m.Forbidden(group, topic) == forbidden {
 		return nil
 	}
-	st := m.state.Load().clone()
-	topics := maps.Clone(st.forbidden[group])
+	e, _ := m.entry(group)
+	topics := maps.Clone(e.Forbidden)
 	if topics == nil {
 		topics = map[string]int32{}
 	}
@@ -323,11 +307,8 @@ func (m *Manager) SetForbidden(group, topic string, forbidden bool) error {
 	} else if topics[topic] &^= readForbidden; topics[topic] == 0 {
 		delete(topics, topic)
 	}
-	st.forbidden[group] = topics
-	if len(topics) == 0 {
-		delete(st.forbidden, group)
-	}
-	return m.publish(st)
+	e.Forbidden = topics
+	return m.publish(&delta{Set: map[string]tablelog.Group{group: e}})
 }
 
 // Disable switches a group's consumption off (Java disableConsume, protectBroker).
@@ -338,11 +319,10 @@ func (m *Manager) Disable(name string) error {
 	if g == nil || !g.Config.ConsumeEnable {
 		return nil
 	}
-	st := m.state.Load().clone()
-	c := g.Config
+	d, c := &delta{}, g.Config
 	c.ConsumeEnable = false
-	st.groups[name] = &Group{Name: name, Config: c}
-	return m.publish(st)
+	m.configure(d, c)
+	return m.publish(d)
 }
 
 // DataVersion is the version of the table.

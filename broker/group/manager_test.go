@@ -84,9 +84,8 @@ func TestFind(t *testing.T) {
 
 func TestAutomaticGroupsAreBounded(t *testing.T) {
 	m := open(t, newFS(t), true)
-	groups := m.state.Load().groups
-	for i := len(groups); i < MaxAutoGroups; i++ {
-		groups[fmt.Sprint("g", i)] = nil
+	for i := m.groups.Len(); i < MaxAutoGroups; i++ {
+		m.groups.Set(fmt.Sprint("g", i), &Group{})
 	}
 	_, err := m.Find("one-more")
 	require.ErrorIs(t, err, ErrTooMany)

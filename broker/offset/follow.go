@@ -49,14 +49,14 @@ func (m *Manager) Follow(before Table, w *body.ConsumerOffsetSerializeWrapper) (
 			}
 			if own != int64(at) {
 				c.committed.Store(int64(at))
-				m.commits.Add(1)
+				m.changed(c.pair)
 			}
 		}
 	}
 	for name := range before {
 		if _, ok := w.OffsetTable[name]; !ok {
 			if topic, group, ok := parseKey(name); ok {
-				m.drop(func(g, t string) bool { return g == group && t == topic })
+				m.drop(group, topic)
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func (m *Manager) TakeBack(w *body.ConsumerOffsetSerializeWrapper) (moved int) {
 			c, err := m.cell(group, topic, id)
 			if err == nil && int64(at) > c.committed.Load() {
 				c.committed.Store(int64(at))
-				m.commits.Add(1)
+				m.changed(c.pair)
 				moved++
 			}
 		}

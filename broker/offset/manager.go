@@ -4,10 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"net/netip"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,7 +16,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/clock"
 	"skylark/internal/cowtable"
-	"skylark/internal/persist"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
 
@@ -33,11 +31,6 @@ var (
 	// ErrLimit: MaxPairs are kept.
 	ErrLimit = errors.New("offset: too many groups and topics")
 )
-
-// topics are the offsets of one group: topic → queues, copy-on-write.
-type topics struct {
-	table atomic.Pointer[map[string]*queues]
-}
 
 func parseKey(s string) (topic, group string, ok bool) {
 	topic, group, ok = strings.Cut(s, codec.TopicGroupSeparator)
@@ -63,13 +56,18 @@ type Options struct {
 // Manager is Java's ConsumerOffsetManager.
 type Manager struct {
 	o       Options
-	groups  cowtable.Table[topics]
-	mu      sync.Mutex // changes of the tables; never held across I/O: commits on event loops may add a queue
+	byGroup cowtable.Nested[queues] // group, topic
+	byTopic cowtable.Nested[queues] // topic, group
+	mu      sync.Mutex              // changes of the tables; never held across I/O: commits on event loops may add a queue
 	pairs   int
-	saving  sync.Mutex // version and saved
+	saving  sync.Mutex // version, saved, unsaved, journal and feed
 	version body.DataVersion
 	commits atomic.Int64
 	saved   int64 // commits when it was written last
+	changes changes
+	unsaved map[string]bool // keys
+	journal tablelog.Journal[tablelog.Offsets]
+	feed    tablelog.Feed[tablelog.Offsets]
 	resets  atomic.Int64
 	joins   joins
 	// drops counts deletions of topics and groups, savedDrops those that file and backup have.
@@ -80,76 +78,14 @@ type Manager struct {
 
 // New makes an empty manager.
 func New(o Options) *Manager {
-	m := &Manager{o: o, born: rand.Uint64()}
+	m := &Manager{o: o, born: rand.Uint64(), unsaved: map[string]bool{}}
+	m.journal = tablelog.Journal[tablelog.Offsets]{FS: o.FS, Log: o.Log, File: m.file()}
+	m.feed = tablelog.Feed[tablelog.Offsets]{Keys: m.keys, Get: m.entry}
 	m.version.Timestamp = o.Clock.Millis()
 	return m
 }
 
-func (m *Manager) file() string {
-	if m.o.EnableLmq {
-		return path.Join(m.o.ConfigDir, "lmqConsumerOffset.json")
-	}
-	return m.plainFile()
-}
-
-func (m *Manager) plainFile() string { return path.Join(m.o.ConfigDir, "consumerOffset.json") }
-
-// Load reads the offsets. It is called before anything else. With EnableLmq for the first time it reads consumerOffset.json:
-// Java's broker forgets it then.
-func (m *Manager) Load() error {
-	var w body.ConsumerOffsetSerializeWrapper
-	found, err := persist.Load(m.o.FS, m.file(), &w, m.o.Log)
-	if err == nil && !found && m.o.EnableLmq {
-		found, err = persist.Load(m.o.FS, m.plainFile(), &w, m.o.Log)
-	}
-	if err != nil || !found {
-		return err
-	}
-	m.correct(&w)
-	if m.o.EnableLmq {
-		w.OffsetTable = withLight(w.OffsetTable, w.LmqOffsetTable)
-	}
-	tables := map[string]map[string]*queues{}
-	for name, offsets := range w.OffsetTable {
-		topic, group, ok := parseKey(name)
-		if !ok {
-			m.o.Log.Warn("consumer offsets of an unreadable key are left out", "file", m.file(), "key", name)
-			continue
-		}
-		if tables[group] == nil {
-			tables[group] = map[string]*queues{}
-		}
-		q := &queues{}
-		for id, at := range offsets {
-			if c := q.make(id); c != nil && at >= 0 {
-				c.committed.Store(int64(at))
-			} else {
-				m.o.Log.Warn("consumer offset is left out", "file", m.file(), "key", name, "queueId", id, "offset", at)
-			}
-		}
-		tables[group][topic] = q
-		m.pairs++
-	}
-	groups := make(map[string]*topics, len(tables))
-	for group, table := range tables {
-		t := &topics{}
-		t.table.Store(&table)
-		groups[group] = t
-	}
-	m.groups.Load(groups)
-	if w.DataVersion != nil {
-		m.version = *w.DataVersion
-	}
-	return nil
-}
-
-func (m *Manager) find(group, topic string) *queues {
-	t := m.groups.Get(group)
-	if t == nil {
-		return nil
-	}
-	return (*t.table.Load())[topic]
-}
+func (m *Manager) find(group, topic string) *queues { return m.byGroup.Get(group, topic) }
 
 // obtain finds or makes the queues of a pair; nil when there are too many pairs.
 func (m *Manager) obtain(group, topic string) *queues {
@@ -164,16 +100,14 @@ func (m *Manager) obtain(group, topic string) *queues {
 	if m.pairs >= MaxPairs {
 		return nil
 	}
-	t := m.groups.Get(group)
-	if t == nil {
-		t = &topics{}
-		t.table.Store(&map[string]*queues{})
-		m.groups.Set(group, t)
-	}
-	table := maps.Clone(*t.table.Load())
-	q := &queues{}
-	table[topic] = q
-	t.table.Store(&table)
+	return m.add(group, topic)
+}
+
+func (m *Manager) add(group, topic string) *queues {
+	q := &queues{key: topic + codec.TopicGroupSeparator + group}
+	topic, group = q.key[:len(topic)], q.key[len(q.key)-len(group):]
+	m.byGroup.Set(group, topic, q)
+	m.byTopic.Set(topic, group, q)
 	m.pairs++
 	return q
 }
@@ -184,18 +118,6 @@ func (m *Manager) light(group string, queueID int32) int32 {
 		return 0
 	}
 	return queueID
-}
-
-// withLight adds the offsets of groups of light queues to the others.
-func withLight(table map[string]map[int32]codec.QueueOffset, light map[string]codec.QueueOffset,
-) map[string]map[int32]codec.QueueOffset {
-	if table == nil {
-		table = map[string]map[int32]codec.QueueOffset{}
-	}
-	for key, at := range light {
-		table[key] = map[int32]codec.QueueOffset{0: at}
-	}
-	return table
 }
 
 func (m *Manager) cell(group, topic string, queueID int32) (*cell, error) {
@@ -226,7 +148,7 @@ func (m *Manager) Commit(from netip.AddrPort, group, topic string, queueID int32
 	}
 	old := c.committed.Swap(int64(at))
 	if old != int64(at) {
-		m.commits.Add(1)
+		m.changed(c.pair)
 	}
 	if old > int64(at) {
 		m.o.Log.Warn("consumer offset goes back", "group", group, "topic", topic, "queueId", queueID, "from", old,
@@ -275,49 +197,37 @@ func (q *queues) committed() (any bool) {
 
 // PulledTopics are the topics that a group has pulled since the start, sorted.
 func (m *Manager) PulledTopics(group string) (out []string) {
-	if t := m.groups.Get(group); t != nil {
-		out = slices.Sorted(maps.Keys(*t.table.Load()))
-	}
-	return out
+	return slices.Sorted(m.byGroup.Rows.Get(group).Names())
 }
 
 // TopicsOf are the topics in which a group has offsets, sorted.
 func (m *Manager) TopicsOf(group string) (out []string) {
-	if t := m.groups.Get(group); t != nil {
-		for topic, q := range *t.table.Load() {
-			if q.committed() {
-				out = append(out, topic)
-			}
-		}
-	}
-	slices.Sort(out)
-	return out
+	return withOffsets(m.byGroup.Rows.Get(group))
 }
 
 // GroupsOf are the groups with offsets in a topic, sorted.
 func (m *Manager) GroupsOf(topic string) (out []string) {
-	for group, t := range m.groups.All() {
-		if q := (*t.table.Load())[topic]; q.committed() {
-			out = append(out, group)
-		}
-	}
-	slices.Sort(out)
-	return out
+	return withOffsets(m.byTopic.Rows.Get(topic))
 }
 
-// WithProgress are those of some topics in which any group has come further than the begin of a queue. It looks at every
-// group once, however many topics there are.
-func (m *Manager) WithProgress(topics map[string]bool) (out []string) {
-	found := map[string]bool{}
-	for _, t := range m.groups.All() {
-		for name, q := range *t.table.Load() {
-			if topics[name] && !found[name] {
-				q.each(func(_ int32, at codec.QueueOffset) { found[name] = found[name] || at > 0 })
-			}
+func withOffsets(row *cowtable.Table[queues]) (names []string) {
+	for name, q := range row.All() {
+		if q.committed() {
+			names = append(names, name)
 		}
 	}
-	for name, any := range found {
-		if any {
+	slices.Sort(names)
+	return names
+}
+
+// WithProgress are those of some topics in which any group has come further than the begin of a queue.
+func (m *Manager) WithProgress(topics map[string]bool) (out []string) {
+	for name, wanted := range topics {
+		found := false
+		for _, q := range m.byTopic.Rows.Get(name).All() {
+			q.each(func(_ int32, at codec.QueueOffset) { found = found || at > 0 })
+		}
+		if wanted && found {
 			out = append(out, name)
 		}
 	}
@@ -351,47 +261,37 @@ func (m *Manager) Clone(src, dest, topic string) error {
 			m.resets.Add(-1)
 		}
 	}
-	m.commits.Add(1)
+	m.changed(to)
 	return nil
 }
 
 // DeleteGroup forgets a group's offsets, so that what is made anew under the name starts afresh.
 func (m *Manager) DeleteGroup(group string) {
-	m.drop(func(g, _ string) bool { return g == group })
+	for topic := range m.byGroup.Rows.Get(group).Names() {
+		m.drop(group, topic)
+	}
 }
 
 // DeleteTopic forgets all groups' offsets in a topic.
 func (m *Manager) DeleteTopic(topic string) {
-	m.drop(func(_, t string) bool { return t == topic })
+	for group := range m.byTopic.Rows.Get(topic).Names() {
+		m.drop(group, topic)
+	}
 }
 
-func (m *Manager) drop(match func(group, topic string) bool) {
+func (m *Manager) drop(group, topic string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	dropped := 0
-	for group, t := range m.groups.All() {
-		table := *t.table.Load()
-		rest := maps.Clone(table)
-		for topic, q := range table {
-			if match(group, topic) {
-				m.resets.Add(-q.pendingResets())
-				delete(rest, topic)
-			}
-		}
-		if len(rest) == len(table) {
-			continue
-		}
-		dropped += len(table) - len(rest)
-		t.table.Store(&rest)
-		if len(rest) == 0 {
-			m.groups.Set(group, nil)
-		}
+	q := m.find(group, topic)
+	if q == nil {
+		return
 	}
-	if dropped > 0 {
-		m.pairs -= dropped
-		m.drops.Add(1)
-		m.commits.Add(1)
-	}
+	m.byGroup.Set(group, topic, nil)
+	m.byTopic.Set(topic, group, nil)
+	m.resets.Add(-q.pendingResets())
+	m.pairs--
+	m.drops.Add(1)
+	m.changed(q)
 }
 
 // AssignReset has the next pull of the group start elsewhere (Java assignResetOffset, code 222): it is
@@ -408,7 +308,7 @@ func (m *Manager) AssignReset(topic, group string, queueID int32, at codec.Queue
 		m.resets.Add(1)
 	}
 	c.committed.Store(int64(at))
-	m.commits.Add(1)
+	m.changed(c.pair)
 	return nil
 }
 
@@ -442,30 +342,7 @@ func (m *Manager) TakeReset(topic, group string, queueID int32) (at codec.QueueO
 func (m *Manager) Wrapper() body.ConsumerOffsetSerializeWrapper {
 	m.saving.Lock()
 	defer m.saving.Unlock()
-	return m.wrap()
-}
-
-func (m *Manager) wrap() body.ConsumerOffsetSerializeWrapper {
-	v := m.version
-	w := body.ConsumerOffsetSerializeWrapper{DataVersion: &v,
-		OffsetTable: map[string]map[int32]codec.QueueOffset{}}
-	if m.o.EnableLmq {
-		w.LmqOffsetTable = map[string]codec.QueueOffset{}
-	}
-	for group, t := range m.groups.All() {
-		for topic, q := range *t.table.Load() {
-			offsets := map[int32]codec.QueueOffset{}
-			q.each(func(id int32, at codec.QueueOffset) { offsets[id] = at })
-			switch key := topic + codec.TopicGroupSeparator + group; {
-			case len(offsets) == 0:
-			case m.o.EnableLmq && codec.IsLMQ(group):
-				w.LmqOffsetTable[key] = offsets[0]
-			default:
-				w.OffsetTable[key] = offsets
-			}
-		}
-	}
-	return w
+	return *tablelog.WrapOffsets(m.whole(m.version), m.o.EnableLmq)
 }
 
 // Mark names the offsets as they are: what Wrapper gives after a Mark holds every change that this mark counts, and a change
@@ -481,36 +358,6 @@ func (m *Manager) NextState(epoch int32) {
 	defer m.saving.Unlock()
 	m.version = m.version.Next(m.o.Clock.Millis(), max(m.version.StateVersion, int64(epoch)))
 	m.commits.Add(1)
-}
-
-// Persist writes consumerOffset.json if something changed since the last time.
-func (m *Manager) Persist() error {
-	m.saving.Lock()
-	defer m.saving.Unlock()
-	now := m.commits.Load()
-	if now == m.saved {
-		return nil
-	}
-	next := m.version
-	if step := max(m.o.VersionStep, 1); now/step != m.saved/step {
-		next = next.Next(m.o.Clock.Millis(), next.StateVersion)
-	}
-	was := m.version
-	m.version = next
-	drops := m.drops.Load()
-	w := m.wrap()
-	if m.o.Durable != nil {
-		if err := m.o.Durable(); err != nil {
-			m.version = was
-			return err
-		}
-	}
-	if err := m.save(&w, drops != m.savedDrops); err != nil {
-		m.version = was
-		return err
-	}
-	m.saved, m.savedDrops = now, drops
-	return nil
 }
 
 // SetVersionStep changes Options.VersionStep.

@@ -12,12 +12,15 @@ const none = -1
 
 // queues are the offsets of one group in one topic: a copy-on-write slice by queue id.
 type queues struct {
-	mu   sync.Mutex
-	list atomic.Pointer[[]*cell]
+	key    string       // topic@group
+	listed atomic.Int64 // changes.round+1 when it was listed last
+	mu     sync.Mutex
+	list   atomic.Pointer[[]*cell]
 }
 
 // cell is one queue's progress.
 type cell struct {
+	pair      *queues
 	committed atomic.Int64
 	pulled    atomic.Int64 // of statistics only, not persisted
 	reset     atomic.Int64 // pending server-side reset
@@ -50,7 +53,7 @@ func (q *queues) make(id int32) *cell {
 		list = append(list, *l...)
 	}
 	for int(id) >= len(list) {
-		c := &cell{}
+		c := &cell{pair: q}
 		c.committed.Store(none)
 		c.pulled.Store(none)
 		c.reset.Store(none)

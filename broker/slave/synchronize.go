@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"strconv"
 	"sync"
@@ -22,6 +23,8 @@ import (
 	"skylark/codec/body"
 	"skylark/codec/fastjson"
 	"skylark/internal/clock"
+	"skylark/internal/tablelog"
+	"skylark/internal/tablelog/tablesync"
 	"skylark/store/timer"
 )
 
@@ -97,6 +100,10 @@ type SlaveSynchronize struct {
 	groups    body.DataVersion
 	failing   map[string]string // step → what was logged last
 	versions  map[string]bool   // steps that the master does not know
+
+	topicMirror  tablelog.Mirror[tablelog.Topic]
+	groupMirror  tablelog.Mirror[tablelog.Group]
+	offsetMirror tablelog.Mirror[tablelog.Offsets]
 }
 
 // New makes the service.
@@ -246,13 +253,13 @@ func fastAddr(addr string) (string, bool) {
 }
 
 func (s *SlaveSynchronize) syncTopics(ctx context.Context) error {
-	addr, req := s.o.Master(), codec.NewRequest(codec.ReqGetAllTopicConfig)
-	req.Set(FieldReplicaOf, s.o.Group)
+	addr := s.o.Master()
 	conn, err := s.o.Client.Conn(ctx, addr)
 	if err != nil {
 		return err
 	}
-	answer, err := s.o.Client.Do(ctx, addr, req)
+	answer, paged, err := tablesync.Fetch(ctx, s.o.Client, addr, codec.ReqGetAllTopicConfig, &s.topicMirror,
+		FieldReplicaOf, s.o.Group)
 	if err != nil {
 		return err
 	}
@@ -261,7 +268,9 @@ func (s *SlaveSynchronize) syncTopics(ctx context.Context) error {
 		return fmt.Errorf("slave: deleted topics: %w", err)
 	}
 	var w body.TopicConfigAndMappingSerializeWrapper
-	if err := body.Decode(answer.Body, &w); err != nil {
+	if paged {
+		w.DataVersion = s.topicMirror.Table().DataVersion
+	} else if err := body.Decode(answer.Body, &w); err != nil {
 		return fmt.Errorf("slave: topics: %w", err)
 	}
 	back := w.DataVersion.Compare(s.topics) < 0
@@ -274,20 +283,31 @@ func (s *SlaveSynchronize) syncTopics(ctx context.Context) error {
 	if err := s.applyDeletions(); err != nil {
 		return err
 	}
-	changed, err := s.o.Topics.Follow(&w, back)
+	changed := false
+	if paged {
+		err = s.topicMirror.Follow(s.o.Topics.Changes, func(d *tablelog.Delta[tablelog.Topic]) (err error) {
+			changed, err = s.o.Topics.FollowChanges(d, back)
+			return err
+		})
+	} else {
+		changed, err = s.o.Topics.Follow(&w, back)
+	}
 	if changed {
-		s.o.Log.Info("topics copied from the master", "remote", s.master, "topics", len(w.TopicConfigTable))
+		s.o.Log.Info("topics copied from the master", "remote", s.master, "topics", s.o.Topics.Len())
 	}
 	return err
 }
 
 func (s *SlaveSynchronize) syncGroups(ctx context.Context) error {
-	data, err := s.ask(ctx, codec.ReqGetAllSubscriptionGroupConfig, false)
+	answer, paged, err := tablesync.Fetch(ctx, s.o.Client, s.o.Master(), codec.ReqGetAllSubscriptionGroupConfig,
+		&s.groupMirror)
 	if err != nil {
 		return err
 	}
 	var w body.SubscriptionGroupWrapper
-	if err := body.Decode(data, &w); err != nil {
+	if paged {
+		w.DataVersion = s.groupMirror.Table().DataVersion
+	} else if err := body.Decode(answer.Body, &w); err != nil {
 		return fmt.Errorf("slave: subscription groups: %w", err)
 	}
 	back := w.DataVersion.Compare(s.groups) < 0
@@ -296,7 +316,12 @@ func (s *SlaveSynchronize) syncGroups(ctx context.Context) error {
 	} else {
 		s.groups = w.DataVersion
 	}
-	return s.o.Groups.Follow(&w, back)
+	if !paged {
+		return s.o.Groups.Follow(&w, back)
+	}
+	return s.groupMirror.Follow(s.o.Groups.Changes, func(d *tablelog.Delta[tablelog.Group]) error {
+		return s.o.Groups.FollowChanges(d, back)
+	})
 }
 
 // syncAllOffsets is syncOffsets whether they have changed on the master or not: they may have here.
@@ -304,17 +329,22 @@ func (s *SlaveSynchronize) syncAllOffsets(ctx context.Context) error {
 	if err := s.syncOffsets(ctx, noMark); err != nil {
 		return err
 	}
-	return s.o.Offsets.Persist()
+	return s.o.Offsets.Save()
 }
 
 // syncOffsets takes the master's offsets, unless their mark is the given one, and tells it those that are further here:
 // consumers worked here while it was away.
 func (s *SlaveSynchronize) syncOffsets(ctx context.Context, mark string) error {
-	req := codec.NewRequest(codec.ReqGetAllConsumerOffset)
-	req.Set(FieldMark, mark)
-	answer, err := s.o.Client.Do(ctx, s.o.Master(), req)
+	answer, paged, err := tablesync.Fetch(ctx, s.o.Client, s.o.Master(), codec.ReqGetAllConsumerOffset, &s.offsetMirror,
+		FieldMark, mark)
 	if err != nil {
 		return err
+	}
+	if paged {
+		s.mark = noMark
+		return s.offsetMirror.Follow(s.o.Offsets.Changes, func(d *tablelog.Delta[tablelog.Offsets]) error {
+			return s.tellMaster(ctx, s.followOffsets(d))
+		})
 	}
 	now := answer.Get(FieldMark)
 	if now == mark {
@@ -326,6 +356,26 @@ func (s *SlaveSynchronize) syncOffsets(ctx context.Context, mark string) error {
 	}
 	ahead := s.o.Offsets.Follow(s.before, &w)
 	s.before, s.mark = w.OffsetTable, now
+	return s.tellMaster(ctx, ahead)
+}
+
+// followOffsets takes a part of the master's offsets.
+func (s *SlaveSynchronize) followOffsets(d *tablelog.Delta[tablelog.Offsets]) []offset.Ahead {
+	before := offset.Table{}
+	if s.before == nil {
+		before, s.before = nil, offset.Table{}
+	}
+	for key := range d.Keys {
+		if offsets, ok := s.before[key]; ok {
+			before[key] = offsets
+			delete(s.before, key)
+		}
+	}
+	maps.Copy(s.before, d.Set)
+	return s.o.Offsets.Follow(before, tablelog.WrapOffsets(d, false))
+}
+
+func (s *SlaveSynchronize) tellMaster(ctx context.Context, ahead []offset.Ahead) error {
 	if len(ahead) > 0 {
 		s.o.Log.Warn("groups are further here than on the master, which is told", "remote", s.master, "queues", len(ahead))
 	}

@@ -11,29 +11,30 @@ const (
 
 type pair struct{ sum, times int64 }
 
-// windows are an item's notes, rings that turn with the manager's clock.
-type windows struct {
-	minute [minuteSamples]pair
-	hour   [hourSamples]pair
-	day    [daySamples]pair
+// note is the value of a counter from a tick on.
+type note struct {
+	tick int
+	pair
 }
 
 // item is one counter of one name and key. All but the counter belong to the manager's lock.
 type item struct {
 	Counter
-	topic, group string // whom it counts for, to be forgotten with them
-	base         pair   // what the counter was while win is nil
-	win          *windows
+	last pair // of the last note
+	// notes are the changes at which a window begins or will begin, the oldest first. An idle counter gets no new ones.
+	notes      []note
+	table      map[string]*item // that has it
+	key, group string
+	index      int // in Manager.all
 }
 
 // ticks are the positions in the rings and their times in ms, the same for all items. The slot at a position
 // is the oldest one.
 type ticks struct {
-	n                           int // of 10 s
-	minute, hour, day           int
-	minuteAt, hourAt            [7]int64
-	dayAt                       [daySamples]int64
-	turnedMinutes, turnedByHour bool
+	n                 int // of 10 s
+	minute, hour, day int
+	minuteAt, hourAt  [7]int64
+	dayAt             [daySamples]int64
 }
 
 func newTicks(now int64) *ticks {
@@ -52,43 +53,55 @@ func (t *ticks) turn(now int64) {
 	t.n++
 	t.minuteAt[t.minute] = now
 	t.minute = (t.minute + 1) % minuteSamples
-	if t.turnedMinutes = t.n%minutesPer == 0; t.turnedMinutes {
+	if t.n%minutesPer == 0 {
 		t.hourAt[t.hour] = now
 		t.hour = (t.hour + 1) % hourSamples
 	}
-	if t.turnedByHour = t.n%hoursPer == 0; t.turnedByHour {
+	if t.n%hoursPer == 0 {
 		t.dayAt[t.day] = now
 		t.day = (t.day + 1) % daySamples
 	}
 }
 
-func last(at, size int) int { return (at + size - 1) % size }
+// window is a span that moves in steps of so many ticks.
+type window struct{ step, samples int }
 
-// sample notes the item's counter at the slots that turn has just left.
+var minuteWindow, hourWindow, dayWindow = window{1, minuteSamples}, window{minutesPer, hourSamples},
+	window{hoursPer, daySamples}
+
+// begin is the tick of the oldest sample at tick now.
+func (w window) begin(now int) int { return (now/w.step - w.samples + 1) * w.step }
+
+// needs reports whether the window has a sample in the ticks [from, to).
+func (w window) needs(from, to, now int) bool { return (to-1)/w.step*w.step >= max(from, w.begin(now)) }
+
+// sample notes the item's counter at the tick that turn has just begun.
 func (it *item) sample(t *ticks) {
 	now := it.pair()
-	if it.win == nil {
-		if now == it.base {
-			return
+	if now == it.last {
+		return
+	}
+	kept := it.notes[:0]
+	for i, n := range it.notes {
+		to := t.n
+		if i+1 < len(it.notes) {
+			to = it.notes[i+1].tick
 		}
-		it.win = &windows{}
-		for i := range it.win.minute {
-			it.win.minute[i], it.win.hour[i] = it.base, it.base
-		}
-		for i := range it.win.day {
-			it.win.day[i] = it.base
+		if minuteWindow.needs(n.tick, to, t.n) || hourWindow.needs(n.tick, to, t.n) || dayWindow.needs(n.tick, to, t.n) {
+			kept = append(kept, n)
 		}
 	}
-	it.win.minute[last(t.minute, minuteSamples)] = now
-	if t.turnedMinutes {
-		it.win.hour[last(t.hour, hourSamples)] = now
-	}
-	if t.turnedByHour {
-		it.win.day[last(t.day, daySamples)] = now
-		if it.win.day[t.day] == now { // the oldest: nothing has moved for a day
-			it.base, it.win = now, nil
+	it.notes, it.last = append(kept, note{t.n, now}), now
+}
+
+// at is the counter's value at the begin of a window.
+func (it *item) at(w window, t *ticks) (p pair) {
+	for _, n := range it.notes {
+		if n.tick <= w.begin(t.n) {
+			p = n.pair
 		}
 	}
+	return p
 }
 
 // minSpanMillis keeps the rate of a counter that has just begun from being a spike.
@@ -106,10 +119,7 @@ func view(first, now pair, at, nowMillis int64) *body.BrokerStatsItem {
 
 func (it *item) data(t *ticks, now int64) body.BrokerStatsData {
 	p := it.pair()
-	minute, hour, day := it.base, it.base, it.base
-	if it.win != nil {
-		minute, hour, day = it.win.minute[t.minute], it.win.hour[t.hour], it.win.day[t.day]
-	}
+	minute, hour, day := it.at(minuteWindow, t), it.at(hourWindow, t), it.at(dayWindow, t)
 	return body.BrokerStatsData{
 		StatsMinute: view(minute, p, t.minuteAt[t.minute], now),
 		StatsHour:   view(hour, p, t.hourAt[t.hour], now),

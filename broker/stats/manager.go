@@ -1,7 +1,8 @@
 package stats
 
 import (
-	"maps"
+	"runtime"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/cowtable"
 )
 
 // Names of statistics (Java BrokerStatsManager, Stats) and their keys.
@@ -44,9 +46,15 @@ const (
 	hoursPer       = 360 // × 10 s = 1 h
 )
 
-// MaxItems bounds the counters, 200 bytes each and 700 more while they move; beyond it new keys share one
+// MaxItems bounds the counters, 250 bytes each and up to 1,000 more while they move; beyond it new keys share one
 // counter that is shown nowhere.
 const MaxItems = 1 << 20
+
+// maxDetailItems is the number of counters from which no more are made for the latency of single queues.
+const maxDetailItems = 1 << 15
+
+// sampleBatch is how many counters are sampled in one hold of the lock, for which an event loop may wait.
+const sampleBatch = 1024
 
 // Options of the manager.
 type Options struct {
@@ -64,27 +72,25 @@ type Manager struct {
 	o      Options
 	mu     sync.Mutex
 	items  map[string]map[string]*item // name → key
-	count  int
+	all    []*item
 	ticks  *ticks
 	spare  *item
 	totals totals
-	groups atomic.Pointer[map[string]*groupTopics]
+	groups cowtable.Nested[GroupGet] // group, topic
+
+	byTopic map[string][]*item
+	byGroup map[string]map[string]bool // the topics
 
 	put, get, putOwn, getOwn, ack, ck *Counter
 
 	stop, done chan struct{}
 }
 
-// groupTopics are a group's counters by topic, copy-on-write.
-type groupTopics struct {
-	table atomic.Pointer[map[string]*GroupGet]
-}
-
 // New makes the manager; Start begins to sample.
 func New(o Options) *Manager {
 	now := o.Clock.Millis()
 	m := &Manager{o: o, items: map[string]map[string]*item{}, spare: &item{}, ticks: newTicks(now)}
-	m.groups.Store(&map[string]*groupTopics{})
+	m.byTopic, m.byGroup = map[string][]*item{}, map[string]map[string]bool{}
 	m.put, m.get = m.Counter(BrokerPutNums, o.Cluster), m.Counter(BrokerGetNums, o.Cluster)
 	m.putOwn, m.getOwn = m.Counter(BrokerPutOwn, o.Cluster), m.Counter(BrokerGetOwn, o.Cluster)
 	m.ack, m.ck = m.Counter(BrokerAckNums, o.Cluster), m.Counter(BrokerCkNums, o.Cluster)
@@ -125,9 +131,11 @@ func (m *Manager) Sample() {
 	defer m.mu.Unlock()
 	now := m.o.Clock.Millis()
 	m.ticks.turn(now)
-	for _, table := range m.items {
-		for _, it := range table {
-			it.sample(m.ticks)
+	for i := 0; i < len(m.all); i++ {
+		if m.all[i].sample(m.ticks); i%sampleBatch == sampleBatch-1 {
+			m.mu.Unlock()
+			runtime.Gosched()
+			m.mu.Lock()
 		}
 	}
 	m.totals.sample(now, m.putOwn.Load(), m.getOwn.Load())
@@ -142,12 +150,20 @@ func (m *Manager) item(name, key, topic, group string) *item {
 	}
 	it := table[key]
 	if it == nil {
-		if m.count >= MaxItems {
+		if len(m.all) >= MaxItems {
 			return m.spare
 		}
-		m.count++
-		it = &item{topic: topic, group: group}
-		table[key] = it
+		it = &item{table: table, key: key, group: group, index: len(m.all)}
+		table[key], m.all = it, append(m.all, it)
+		if topic != "" {
+			m.byTopic[topic] = append(m.byTopic[topic], it)
+		}
+		if group != "" {
+			if m.byGroup[group] == nil {
+				m.byGroup[group] = map[string]bool{}
+			}
+			m.byGroup[group][topic] = true
+		}
 	}
 	return it
 }
@@ -165,6 +181,16 @@ func (m *Manager) of(name, key, topic, group string) *Counter {
 	return &m.item(name, key, topic, group).Counter
 }
 
+// detail is of for the latency of one queue.
+func (m *Manager) detail(name, key, topic, group string) *Counter {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.all) >= maxDetailItems && m.items[name][key] == nil {
+		return &m.spare.Counter
+	}
+	return &m.item(name, key, topic, group).Counter
+}
+
 func join(parts ...string) string {
 	out := parts[0]
 	for _, p := range parts[1:] {
@@ -178,6 +204,7 @@ type TopicPut struct {
 	m           *Manager
 	topic       string
 	once        sync.Once
+	detailed    bool // it has counters for its queues
 	nums, bytes *Counter
 	latency     queues
 }
@@ -194,6 +221,7 @@ func (m *Manager) merged(name string) string {
 }
 
 func (p *TopicPut) init() {
+	p.detailed = p.m.Items() < maxDetailItems
 	p.nums, p.bytes = p.m.of(TopicPutNums, p.topic, p.topic, ""), p.m.of(TopicPutSize, p.topic, p.topic, "")
 }
 
@@ -202,9 +230,7 @@ func (p *TopicPut) Count(queueID int32, messages, sizeBytes int, latencyMillis i
 	p.once.Do(p.init)
 	p.nums.Add(int64(messages))
 	p.bytes.Add(int64(sizeBytes))
-	p.latency.at(queueID, func() *Counter {
-		return p.m.of(TopicPutLatency, join(strconv.Itoa(int(queueID)), p.topic), p.topic, "")
-	}).Add(latencyMillis)
+	p.CountLatency(queueID, 1, latencyMillis)
 }
 
 // CountTurn counts so many puts of one message each, of sizeBytes together; their latencies are counted by CountLatency.
@@ -216,8 +242,11 @@ func (p *TopicPut) CountTurn(puts, sizeBytes int) {
 
 // CountLatency counts the latencies, together, of so many puts to a queue.
 func (p *TopicPut) CountLatency(queueID int32, puts int, latencyMillis int64) {
+	if p.once.Do(p.init); !p.detailed {
+		return
+	}
 	p.latency.at(queueID, func() *Counter {
-		return p.m.of(TopicPutLatency, join(strconv.Itoa(int(queueID)), p.topic), p.topic, "")
+		return p.m.detail(TopicPutLatency, join(strconv.Itoa(int(queueID)), p.topic), p.topic, "")
 	}).AddMany(latencyMillis, int64(puts))
 }
 
@@ -233,10 +262,8 @@ type GroupGet struct {
 // GroupGet finds or makes the counters of a group and a topic. It takes no lock and allocates nothing once
 // they are known.
 func (m *Manager) GroupGet(group, topic string) *GroupGet {
-	if t := (*m.groups.Load())[group]; t != nil {
-		if g := (*t.table.Load())[topic]; g != nil {
-			return g
-		}
+	if g := m.groups.Get(group, topic); g != nil {
+		return g
 	}
 	return m.addGroup(group, topic)
 }
@@ -247,27 +274,16 @@ func (m *Manager) addGroup(group, topic string) *GroupGet {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	groups := *m.groups.Load()
-	t := groups[group]
-	if t == nil {
-		t = &groupTopics{}
-		t.table.Store(&map[string]*GroupGet{})
-		next := maps.Clone(groups)
-		next[group] = t
-		m.groups.Store(&next)
-	}
-	if g := (*t.table.Load())[topic]; g != nil {
+	if g := m.groups.Get(group, topic); g != nil {
 		return g
 	}
 	key := join(topic, group)
 	g := &GroupGet{m: m, topic: topic, group: group, nums: &m.item(GroupGetNums, key, topic, group).Counter,
 		bytes: &m.item(GroupGetSize, key, topic, group).Counter}
-	if m.count >= MaxItems {
+	if len(m.all) >= MaxItems {
 		return g // what is shown nowhere is not remembered either
 	}
-	next := maps.Clone(*t.table.Load())
-	next[topic] = g
-	t.table.Store(&next)
+	m.groups.Set(group, topic, g)
 	return g
 }
 
@@ -283,7 +299,7 @@ func (g *GroupGet) Count(queueID int32, messages, sizeBytes int, latencyMillis i
 		if g.m.o.Detail {
 			key = join(strconv.Itoa(int(queueID)), key)
 		}
-		return g.m.of(GroupGetLatency, key, g.topic, g.group)
+		return g.m.detail(GroupGetLatency, key, g.topic, g.group)
 	}).Add(latencyMillis)
 }
 
@@ -384,37 +400,40 @@ func (m *Manager) GroupTPS(group, topic string) float64 {
 func (m *Manager) Items() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.count
+	return len(m.all)
 }
 
 // DeleteTopic forgets the counters of a topic that was deleted.
 func (m *Manager) DeleteTopic(topic string) {
-	m.forget(func(t, _ string) bool { return t == topic })
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.forget(topic, func(*item) bool { return true })
 }
 
 // DeleteGroup forgets a group's counters.
 func (m *Manager) DeleteGroup(group string) {
-	m.forget(func(_, g string) bool { return g == group })
-}
-
-func (m *Manager) forget(match func(topic, group string) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, table := range m.items {
-		for key, it := range table {
-			if it.topic != "" && match(it.topic, it.group) {
-				delete(table, key)
-				m.count--
-			}
+	for topic := range m.byGroup[group] {
+		m.forget(topic, func(it *item) bool { return it.group == group })
+	}
+}
+
+func (m *Manager) forget(topic string, match func(*item) bool) {
+	for _, it := range m.byTopic[topic] {
+		if !match(it) {
+			continue
+		}
+		delete(it.table, it.key)
+		last := len(m.all) - 1
+		m.all[it.index], m.all[last].index = m.all[last], it.index
+		m.all = slices.Delete(m.all, last, last+1)
+		m.groups.Set(it.group, topic, nil)
+		if delete(m.byGroup[it.group], topic); len(m.byGroup[it.group]) == 0 {
+			delete(m.byGroup, it.group)
 		}
 	}
-	groups := maps.Clone(*m.groups.Load())
-	for group, t := range groups {
-		rest := maps.Clone(*t.table.Load())
-		maps.DeleteFunc(rest, func(topic string, _ *GroupGet) bool { return match(topic, group) })
-		if t.table.Store(&rest); len(rest) == 0 {
-			delete(groups, group)
-		}
+	if m.byTopic[topic] = slices.DeleteFunc(m.byTopic[topic], match); len(m.byTopic[topic]) == 0 {
+		delete(m.byTopic, topic)
 	}
-	m.groups.Store(&groups)
 }

@@ -65,7 +65,7 @@ func TestWindows(t *testing.T) {
 		check(0, 0, 5)
 		time.Sleep(2 * time.Hour)
 		check(0, 0, 0)
-		require.Nil(t, m.items[TopicPutNums]["T"].win, "what stands still costs nothing")
+		require.LessOrEqual(t, len(m.items[TopicPutNums]["T"].notes), 2, "what stands still costs nothing")
 		p.Count(0, 5, 1, 0)
 		check(5, 5, 5)
 		time.Sleep(time.Minute)
@@ -152,7 +152,7 @@ func TestDeleted(t *testing.T) {
 	m.DeleteGroup("g2")
 	m.DeleteTopic("T2")
 	require.Equal(t, before, m.Items())
-	require.Empty(t, *m.groups.Load())
+	require.Zero(t, m.groups.Rows.Len())
 	m.TopicPut("T").Count(1, 3, 1, 1)
 	v, _ := m.View(TopicPutNums, "T")
 	require.EqualValues(t, 3, v.StatsMinute.Sum, "a topic that is made anew starts at 0")
@@ -160,12 +160,12 @@ func TestDeleted(t *testing.T) {
 
 func TestItemsAreBounded(t *testing.T) {
 	m := newManager()
-	m.count = MaxItems
+	m.all = make([]*item, MaxItems)
 	m.GroupGet("g", "T").Count(1, 1, 1, 1)
 	m.TopicPut("T").Count(1, 1, 1, 1)
 	_, ok := m.View(TopicPutNums, "T")
 	require.False(t, ok)
-	require.Empty(t, *(*m.groups.Load())["g"].table.Load())
+	require.Nil(t, m.groups.Rows.Get("g"))
 	var q queues
 	c := &Counter{}
 	require.Same(t, c, q.at(1<<30, func() *Counter { return c }))

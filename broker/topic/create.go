@@ -75,8 +75,7 @@ func (s *SendBack) config() body.TopicConfig {
 	return c
 }
 
-// CreateAllInSendBack is CreateInSendBack for many: the file, which grows with the topics, is written once for all that do
-// not exist. Without an error all exist.
+// CreateAllInSendBack is CreateInSendBack for many, with one write. Without an error all exist.
 func (m *Manager) CreateAllInSendBack(list []SendBack) error {
 	for i := range list {
 		if err := codec.ValidateTopic(list[i].Name); err != nil {
@@ -92,12 +91,8 @@ func (m *Manager) CreateAllInSendBack(list []SendBack) error {
 	}
 	var made []*Topic
 	var err error
-	switch {
-	case len(missing) == 0:
-	case m.Len()+len(missing) > MaxAutoTopics:
-		err = fmt.Errorf("%w: there are %d, none is made automatically", ErrTooMany, m.Len())
-	default:
-		made, err = m.put(missing...)
+	if len(missing) > 0 {
+		made, err = m.putAutomatic(missing...)
 	}
 	m.mu.Unlock()
 	if err != nil || len(made) == 0 {
@@ -130,12 +125,9 @@ func (m *Manager) create(name string, config func() (body.TopicConfig, error)) (
 		return t, nil
 	}
 	c, err := config()
-	if err == nil && m.Len() >= MaxAutoTopics {
-		err = fmt.Errorf("%w: there are %d, none is made automatically", ErrTooMany, m.Len())
-	}
 	var made []*Topic
 	if err == nil {
-		made, err = m.put(c)
+		made, err = m.putAutomatic(c)
 	}
 	m.mu.Unlock()
 	if err != nil {

@@ -1,10 +1,8 @@
 package topic
 
 import (
-	"maps"
-
 	"skylark/codec/body"
-	"skylark/internal/persist"
+	"skylark/internal/tablelog"
 )
 
 // Follow takes over a master's table with its version (Java SlaveSynchronize.syncTopicConfig): topics that the master does
@@ -16,35 +14,44 @@ func (m *Manager) Follow(w *body.TopicConfigAndMappingSerializeWrapper, keep boo
 	if m.version == w.DataVersion {
 		return false, nil
 	}
-	old := *m.table.Load()
-	table := map[string]*Topic{}
-	for name, t := range old {
-		if keep || t.System {
-			table[name] = t
+	d := delta{DataVersion: w.DataVersion, Set: w.TopicConfigTable}
+	for name := range m.table.Names() {
+		if d.Set[name] == nil {
+			d.Deleted = append(d.Deleted, name)
 		}
 	}
-	for name, c := range w.TopicConfigTable {
+	return m.follow(&d, keep)
+}
+
+// FollowChanges is Follow for a part of the master's table.
+func (m *Manager) FollowChanges(master *tablelog.Delta[tablelog.Topic], keep bool) (changed bool, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.follow(master, keep)
+}
+
+func (m *Manager) follow(master *delta, keep bool) (changed bool, err error) {
+	d := delta{DataVersion: master.DataVersion}
+	if keep && m.version.Compare(d.DataVersion) > 0 {
+		d.DataVersion = m.version
+	}
+	for _, name := range master.Deleted {
+		if t := m.table.Get(name); t != nil && !t.System && !keep {
+			d.Deleted = append(d.Deleted, name)
+		}
+	}
+	for name, c := range master.Set {
 		if c == nil {
 			continue
 		}
 		next := *c
 		next.TopicName = name
-		if have := old[name]; have != nil && equal(&have.Config, &next) {
-			table[name] = have
-			continue
+		if have := m.table.Get(name); have == nil || !equal(&have.Config, &next) {
+			d.Put(name, &next)
 		}
-		table[name] = m.make(next)
 	}
-	version := w.DataVersion
-	if keep && m.version.Compare(version) > 0 {
-		version = m.version
+	if d.Len() > 0 || d.DataVersion != m.version {
+		err = m.commit(&d)
 	}
-	file := body.TopicConfigSerializeWrapper{DataVersion: version, TopicConfigTable: configs(table)}
-	if err := persist.Save(m.o.FS, m.file(), &file); err != nil {
-		return false, err
-	}
-	m.version = version
-	changed = !maps.Equal(old, table)
-	m.table.Store(&table)
-	return changed, nil
+	return err == nil && d.Len() > 0, err
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -15,7 +16,8 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
-	"skylark/internal/persist"
+	"skylark/internal/cowtable"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
 
@@ -23,8 +25,8 @@ import (
 const (
 	// MaxQueueNums bounds the queues of a topic. Java takes any number.
 	MaxQueueNums = 65535
-	// MaxAutoTopics is the number of topics from which none is made automatically any more; tools may go on. A
-	// topic takes about 1 KiB.
+	// MaxAutoTopics is the number of topics from which none is made automatically if Options.MaxTopics is 0. It is also how
+	// far retry and dead letter topics may exceed the limits, so that consumers of a full broker go on.
 	MaxAutoTopics = 100_000
 )
 
@@ -71,28 +73,34 @@ type Options struct {
 	Stats                 *stats.Manager
 	// EnableLmq: every topic %LMQ%… exists, with one queue, and stands in no table (Java LmqTopicConfigManager).
 	EnableLmq bool
+	// MaxTopics and MaxQueues limit the topics that are not the system's, and their queues; 0 is no limit.
+	MaxTopics, MaxQueues int
 }
 
 // Manager is Java's TopicConfigManager.
 type Manager struct {
-	o        Options
-	live     atomic.Pointer[Options] // o with the changes of Reconfigure
-	table    atomic.Pointer[map[string]*Topic]
-	mu       sync.Mutex // changes
-	version  body.DataVersion
-	onChange func(changed []*Topic)
+	o          Options
+	live       atomic.Pointer[Options] // o with the changes of Reconfigure
+	table      cowtable.Table[Topic]
+	mu         sync.Mutex // changes
+	version    body.DataVersion
+	onChange   func(changed []*Topic)
+	journal    tablelog.Journal[tablelog.Topic]
+	feed       tablelog.Feed[tablelog.Topic]
+	usage      usage
+	replyTopic string
 }
 
 // New makes the manager with the system topics.
 func New(o Options) *Manager {
-	m := &Manager{o: o, onChange: func([]*Topic) {}}
+	m := &Manager{o: o, replyTopic: codec.ReplyTopic(o.ClusterName), onChange: func([]*Topic) {}}
 	m.live.Store(&o)
 	m.version.Timestamp = o.Clock.Millis()
-	table := map[string]*Topic{}
+	m.journal = tablelog.Journal[tablelog.Topic]{FS: o.FS, Log: o.Log, File: path.Join(o.ConfigDir, tablelog.TopicsFile)}
+	m.feed = tablelog.Feed[tablelog.Topic]{Keys: m.table.Names(), Get: m.entry}
 	for _, c := range systemTopics(&o) {
-		table[c.TopicName] = m.make(c)
+		m.set(c.TopicName, m.make(c))
 	}
-	m.table.Store(&table)
 	return m
 }
 
@@ -147,7 +155,7 @@ func (m *Manager) SystemNames() []string {
 	names := []string{codec.AutoCreateTopicKey, codec.ScheduleTopic, codec.BenchmarkTopic, codec.HalfTopic,
 		codec.TraceTopic, codec.OpHalfTopic, codec.TransCheckMaxTimeTopic, codec.SelfTestTopic,
 		codec.OffsetMovedEventTopic, codec.RocksDBOffsetTopic}
-	for _, t := range m.All() {
+	for _, t := range m.table.All() {
 		if t.System {
 			names = append(names, t.Name)
 		}
@@ -159,7 +167,7 @@ func (m *Manager) SystemNames() []string {
 // IsSystem tells whether a topic is the broker's own: it cannot be created or deleted by tools.
 func (m *Manager) IsSystem(name string) bool {
 	return codec.IsSystemTopic(name) || name == m.o.ClusterName || name == m.o.BrokerName ||
-		name == codec.ReplyTopic(m.o.ClusterName) || m.o.TraceTopicEnable && name == m.o.MsgTraceTopicName
+		name == m.replyTopic || m.o.TraceTopicEnable && name == m.o.MsgTraceTopicName
 }
 
 func (m *Manager) make(c body.TopicConfig) *Topic {
@@ -174,44 +182,12 @@ func (m *Manager) make(c body.TopicConfig) *Topic {
 	return t
 }
 
-func (m *Manager) file() string { return path.Join(m.o.ConfigDir, "topics.json") }
-
-// Load reads topics.json. Damage of file and backup is ErrDamaged of package persist; the system topics stay.
-func (m *Manager) Load() error {
-	var w body.TopicConfigSerializeWrapper
-	found, err := persist.Load(m.o.FS, m.file(), &w, m.o.Log)
-	if err != nil || !found {
-		return err
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	table := maps.Clone(*m.table.Load())
-	for name, c := range w.TopicConfigTable {
-		if c == nil {
-			continue
-		}
-		c.TopicName = name
-		if own := table[name]; own != nil && m.o.ValidateSystemTopic && name != codec.BenchmarkTopic {
-			// Nobody could change it but the options, and these count: Java goes on with what the file says, so that
-			// a new defaultTopicQueueNums or autoCreateTopicEnable has no effect.
-			continue
-		}
-		table[name] = m.make(*c)
-	}
-	if !m.o.AutoCreateTopicEnable {
-		delete(table, codec.AutoCreateTopicKey)
-	}
-	m.table.Store(&table)
-	m.version = w.DataVersion
-	return nil
-}
-
 // Lookup finds a topic without allocating, unless it is that of a light queue; nil when there is none.
 func (m *Manager) Lookup(name []byte) *Topic {
 	if m.o.EnableLmq && bytes.HasPrefix(name, lmqPrefix) {
 		return m.light(string(name))
 	}
-	return (*m.table.Load())[string(name)]
+	return m.table.GetBytes(name)
 }
 
 // Get is Lookup by string.
@@ -219,7 +195,7 @@ func (m *Manager) Get(name string) *Topic {
 	if m.o.EnableLmq && codec.IsLMQ(name) {
 		return m.light(name)
 	}
-	return (*m.table.Load())[name]
+	return m.table.Get(name)
 }
 
 var lmqPrefix = []byte(codec.LMQPrefix)
@@ -237,16 +213,16 @@ func (m *Manager) light(name string) *Topic {
 
 // All are the topics sorted by name.
 func (m *Manager) All() []*Topic {
-	table := *m.table.Load()
-	out := make([]*Topic, 0, len(table))
-	for _, name := range slices.Sorted(maps.Keys(table)) {
-		out = append(out, table[name])
+	out := make([]*Topic, 0, m.Len())
+	for _, t := range m.table.All() {
+		out = append(out, t)
 	}
+	slices.SortFunc(out, func(a, b *Topic) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
 // Len is the number of topics.
-func (m *Manager) Len() int { return len(*m.table.Load()) }
+func (m *Manager) Len() int { return m.table.Len() }
 
 // DataVersion is the version of the table as registered at the name servers.
 func (m *Manager) DataVersion() body.DataVersion {
@@ -259,7 +235,7 @@ func (m *Manager) DataVersion() body.DataVersion {
 func (m *Manager) NextVersion() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.publish(*m.table.Load())
+	return m.publish(&delta{})
 }
 
 // NextState bumps the version for the time of another master: epoch is what the controllers count. Versions of this time are
@@ -268,57 +244,31 @@ func (m *Manager) NextState(epoch int32) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.version.StateVersion = max(m.version.StateVersion, int64(epoch))
-	return m.publish(*m.table.Load())
+	return m.publish(&delta{})
 }
 
 // Wrapper is the table for registration and GET_ALL_TOPIC_CONFIG.
 func (m *Manager) Wrapper() body.TopicConfigAndMappingSerializeWrapper {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return body.TopicConfigAndMappingSerializeWrapper{DataVersion: m.version,
-		TopicConfigTable: configs(*m.table.Load())}
+	return body.TopicConfigAndMappingSerializeWrapper{DataVersion: m.version, TopicConfigTable: m.whole().Set}
 }
 
-func configs(table map[string]*Topic) map[string]*body.TopicConfig {
-	out := make(map[string]*body.TopicConfig, len(table))
-	for name, t := range table {
-		c := t.Config
-		out[name] = &c
-	}
-	return out
-}
-
-// publish writes the table and then puts it in force; mu is held. On an error nothing has changed.
-func (m *Manager) publish(table map[string]*Topic) error {
-	next := m.version.Next(m.o.Clock.Millis(), m.version.StateVersion)
-	w := body.TopicConfigSerializeWrapper{DataVersion: next, TopicConfigTable: configs(table)}
-	if err := persist.Save(m.o.FS, m.file(), &w); err != nil {
-		return err
-	}
-	m.version = next
-	m.table.Store(&table)
-	return nil
-}
-
-// Persist writes the table as it is (at the first start, at shutdown).
-func (m *Manager) Persist() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	w := body.TopicConfigSerializeWrapper{DataVersion: m.version, TopicConfigTable: configs(*m.table.Load())}
-	return persist.Save(m.o.FS, m.file(), &w)
-}
-
-// put adds or replaces topics in one change.
+// put adds or replaces topics in one change; mu is held.
 func (m *Manager) put(list ...body.TopicConfig) ([]*Topic, error) {
-	table := maps.Clone(*m.table.Load())
-	var changed []*Topic
-	for _, c := range list {
-		t := m.make(c)
-		table[c.TopicName] = t
-		changed = append(changed, t)
+	var d delta
+	for i := range list {
+		d.Put(list[i].TopicName, &list[i])
 	}
-	if err := m.publish(table); err != nil {
+	if err := m.checkLimits(&d); err != nil {
 		return nil, err
+	}
+	if err := m.publish(&d); err != nil {
+		return nil, err
+	}
+	changed := make([]*Topic, len(list))
+	for i := range list {
+		changed[i] = m.table.Get(list[i].TopicName)
 	}
 	return changed, nil
 }
@@ -332,12 +282,9 @@ func (m *Manager) Delete(names ...string) (bool, error) {
 func (m *Manager) DeleteThen(names []string, cleanUp func() error) (existed bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	table := maps.Clone(*m.table.Load())
-	for _, name := range names {
-		delete(table, name)
-	}
-	if existed = len(table) < m.Len(); existed {
-		if err := m.publish(table); err != nil {
+	d := delta{Deleted: slices.DeleteFunc(slices.Clone(names), func(name string) bool { return m.table.Get(name) == nil })}
+	if existed = d.Len() > 0; existed {
+		if err := m.publish(&d); err != nil {
 			return true, err
 		}
 	}

@@ -166,9 +166,8 @@ func TestLongestNames(t *testing.T) {
 
 func TestAutomaticTopicsAreBounded(t *testing.T) {
 	m := open(t, newFS(t))
-	table := *m.table.Load()
-	for i := len(table); i < MaxAutoTopics; i++ {
-		table[fmt.Sprint("t", i)] = nil
+	for i := m.Len(); i < MaxAutoTopics; i++ {
+		m.table.Set(fmt.Sprint("t", i), &Topic{})
 	}
 	_, err := m.CreateInSend(CreateRequest{Topic: "A", DefaultTopic: "TBW102", QueueNums: 4})
 	require.ErrorIs(t, err, ErrTooMany)

@@ -1,7 +1,6 @@
 package topic
 
 import (
-	"maps"
 	"reflect"
 	"slices"
 
@@ -10,8 +9,8 @@ import (
 )
 
 // Reconfigure applies AutoCreateTopicEnable, DefaultTopicQueueNums, ClusterTopicEnable, BrokerTopicEnable,
-// ValidateSystemTopic and MixedMessageType, and ignores the other options. It reports whether that changed a system topic;
-// OnChange is not called. After an error nothing has changed.
+// ValidateSystemTopic, MixedMessageType and the limits, and ignores the other options. It reports whether that changed a
+// system topic; OnChange is not called. After an error nothing has changed.
 func (m *Manager) Reconfigure(o Options) (changed bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -20,19 +19,19 @@ func (m *Manager) Reconfigure(o Options) (changed bool, err error) {
 	next.AutoCreateTopicEnable, next.DefaultTopicQueueNums = o.AutoCreateTopicEnable, o.DefaultTopicQueueNums
 	next.ClusterTopicEnable, next.BrokerTopicEnable = o.ClusterTopicEnable, o.BrokerTopicEnable
 	next.ValidateSystemTopic, next.MixedMessageType = o.ValidateSystemTopic, o.MixedMessageType
+	next.MaxTopics, next.MaxQueues = o.MaxTopics, o.MaxQueues
 
-	table, before := maps.Clone(*m.table.Load()), systemTopics(old)
+	d, before := &delta{}, systemTopics(old)
 	for _, c := range systemTopics(&next) {
 		if !slices.ContainsFunc(before, func(b body.TopicConfig) bool { return reflect.DeepEqual(b, c) }) {
-			table[c.TopicName], changed = m.make(c), true
+			d.Put(c.TopicName, &c)
 		}
 	}
 	if old.AutoCreateTopicEnable && !next.AutoCreateTopicEnable {
-		delete(table, codec.AutoCreateTopicKey)
-		changed = true
+		d.Deleted = []string{codec.AutoCreateTopicKey}
 	}
-	if changed {
-		if err := m.publish(table); err != nil {
+	if changed = d.Len() > 0; changed {
+		if err := m.publish(d); err != nil {
 			return false, err
 		}
 	}

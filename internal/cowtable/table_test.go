@@ -17,7 +17,7 @@ func TestTableIsAMap(t *testing.T) {
 			name := strconv.Itoa(rapid.IntRange(0, 20).Draw(t, "name"))
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
 			case 0:
-				table.Load(model)
+				table.Grow(step)
 			case 1, 2:
 				table.Set(name, nil)
 				delete(model, name)
@@ -27,6 +27,7 @@ func TestTableIsAMap(t *testing.T) {
 			}
 			require.Same(t, model[name], table.Get(name))
 			require.Same(t, table.Get(name), table.GetBytes([]byte(name)))
+			require.Len(t, model, table.Len())
 			require.Equal(t, model, maps.Collect(table.All()))
 		}
 		for name := range table.All() {

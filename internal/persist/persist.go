@@ -24,7 +24,7 @@ func Load(fsys vfs.FS, path string, v any, log *slog.Logger) (found bool, err er
 	in, err := inspect(fsys, path, v)
 	if errors.Is(err, ErrDamaged) {
 		for _, name := range []string{path, path + vfs.BackupSuffix} {
-			if err := keepAside(fsys, name, log); err != nil {
+			if err := KeepAside(fsys, name, log); err != nil {
 				return false, err
 			}
 		}
@@ -32,7 +32,7 @@ func Load(fsys vfs.FS, path string, v any, log *slog.Logger) (found bool, err er
 	if err != nil || in.damage == nil {
 		return in.data != nil, err
 	}
-	if err := keepAside(fsys, path, log); err != nil {
+	if err := KeepAside(fsys, path, log); err != nil {
 		return false, err
 	}
 	log.Error("config file is missing or damaged, its backup is in force and lacks the last change", "file", path,
@@ -95,8 +95,8 @@ func read(fsys vfs.FS, path string, v any) (content, error) {
 	return content{data: data}, nil
 }
 
-// keepAside copies a file, or moves it if it cannot be read. A missing file is no error.
-func keepAside(fsys vfs.FS, path string, log *slog.Logger) error {
+// KeepAside copies a file, or moves it if it cannot be read. A missing file is no error.
+func KeepAside(fsys vfs.FS, path string, log *slog.Logger) error {
 	if _, err := fsys.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/tablelog"
+	"skylark/internal/vfs"
 	"skylark/store"
 )
 
@@ -147,4 +149,17 @@ func TestWrongUsage(t *testing.T) {
 	out, _ := run(t, exitFailed, "", "repair", "-yes", "-json", dir)
 	require.Contains(t, out, "is no store")
 	require.Len(t, files(t, dir), 1)
+}
+
+func TestRepairMergesJournalsIntoJavasFiles(t *testing.T) {
+	dir, _ := newStore(t)
+	j := tablelog.Journal[tablelog.Topic]{FS: vfs.OS, File: filepath.Join(dir, "config", tablelog.TopicsFile)}
+	require.NoError(t, os.MkdirAll(filepath.Dir(j.File), 0o700))
+	change := tablelog.Delta[tablelog.Topic]{Set: map[string]tablelog.Topic{"late": {TopicName: "late"}}}
+	require.NoError(t, j.Save(&change, tablelog.SmallTable+1, nil))
+	require.Equal(t, []store.FindingKind{"incomplete-table"}, kinds(t, exitDamaged, "verify", dir))
+	run(t, exitDamaged, "no\n", "repair", dir)
+	require.NoFileExists(t, j.File)
+	run(t, exitIntact, "yes\n", "repair", dir)
+	require.Contains(t, files(t, dir)[j.File], `"topicName":"late"`)
 }

@@ -9,10 +9,9 @@ import (
 	"path/filepath"
 
 	"skylark/broker/schedule"
-	"skylark/codec/body"
-	"skylark/codec/fastjson"
 	"skylark/config"
 	"skylark/internal/storeconf"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -59,6 +58,7 @@ func (c *command) configure() (err error) {
 	if !c.quiet {
 		c.store.Progress = newProgress(c.stderr)
 	}
+	c.store.Others = tableJournals{path.Join(c.dir, "config"), slog.New(slog.NewTextHandler(c.stderr, nil))}
 	return nil
 }
 
@@ -70,21 +70,17 @@ func sameDirectory(a, b string) bool {
 
 // queueTypes is Options.QueueType by the store's table of topics, nil if that cannot be read.
 func queueTypes(dir string) func(topic string) store.CQType {
-	for _, name := range []string{"topics.json", "topics.json" + vfs.BackupSuffix} {
-		var table body.TopicConfigSerializeWrapper
-		data, err := os.ReadFile(path.Join(dir, "config", name))
-		if err != nil || fastjson.Unmarshal(data, &table) != nil {
-			continue
-		}
-		return func(topic string) store.CQType {
-			switch t, ok := table.TopicConfigTable[topic]; {
-			case !ok:
-				return store.CQUnknown
-			case t.Attributes["queue.type"] == store.BatchCQ.String():
-				return store.BatchCQ
-			}
-			return store.SimpleCQ
-		}
+	topics, err := tablelog.ReadTopics(vfs.OS, path.Join(dir, "config"))
+	if err != nil || topics == nil {
+		return nil
 	}
-	return nil
+	return func(topic string) store.CQType {
+		switch t := topics[topic]; {
+		case t == nil:
+			return store.CQUnknown
+		case t.Attributes["queue.type"] == store.BatchCQ.String():
+			return store.BatchCQ
+		}
+		return store.SimpleCQ
+	}
 }

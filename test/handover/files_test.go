@@ -214,7 +214,7 @@ var notForeign = regexp.MustCompile(`^(commitlog|consumequeue|consumequeue_ext|i
 	`^config/(timercheck\.copy|delayOffset\.json\.copy|(lmqC|c)onsumerOffset\.json\.crc)(\.tmp)?$|` +
 	`^config/(timercheck|timermetrics|transactionMetrics|popProgress)(\.bak)?(\.tmp)?$|` +
 	`^config/(topics|subscriptionGroup|consumerOffset|lmqConsumerOffset|delayOffset|consumerFilter|messageRequestMode|` +
-	`queueLocks)\.json(\.bak)?(\.tmp)?$`)
+	`queueLocks)\.json(\.bak|\.journal)?(\.tmp)?$`)
 
 // foreignFiles are the sums of the files that belong to what Skylark does not serve, as compaction.
 func (d *directory) foreignFiles(t *testing.T) map[string][sha256.Size]byte {

@@ -8,6 +8,8 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/ha"
+	"skylark/internal/tablelog"
+	"skylark/internal/tablelog/tablesync"
 	"skylark/store/timer"
 )
 
@@ -124,18 +126,22 @@ func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 		}
 		return answer.Body, nil
 	}
-	data, err := get(codec.ReqGetAllConsumerOffset)
+	var offsets tablelog.Mirror[tablelog.Offsets]
+	answer, paged, err := tablesync.Fetch(ctx, node.o.Registrar.Client(), addr, codec.ReqGetAllConsumerOffset, &offsets)
 	if err != nil {
 		return err
 	}
 	var w body.ConsumerOffsetSerializeWrapper
-	if err := body.Decode(data, &w); err != nil {
+	if paged {
+		w = *tablelog.WrapOffsets(offsets.Table(), false)
+	} else if err := body.Decode(answer.Body, &w); err != nil {
 		return err
 	}
 	if n := node.o.Offsets.TakeBack(&w); n > 0 {
 		node.o.Log.Warn("consumer offsets taken back from a slave", "remote", addr, "queues", n)
 	}
-	if data, err = get(codec.ReqGetAllDelayOffset); err != nil {
+	data, err := get(codec.ReqGetAllDelayOffset)
+	if err != nil {
 		return err
 	}
 	if err := node.o.Delivery.Engines().Schedule.Follow(data); err != nil {

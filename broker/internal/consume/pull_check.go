@@ -34,7 +34,7 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 		var err error
 		if q.group, err = svc.o.Groups.Find(string(h.ConsumerGroup)); err != nil {
 			return q.refuse(codec.RespSubscriptionGroupNotExist,
-				fmt.Sprintf("subscription group [%s] does not exist, %s", h.ConsumerGroup, refusal.FAQ), 0)
+				fmt.Sprintf("subscription group [%s] does not exist, %s", h.ConsumerGroup, refusal.GroupAdvice(err)), 0)
 		}
 	}
 	if !q.group.Config.ConsumeEnable {

@@ -23,7 +23,7 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 	}
 	if withOffsets {
 		svc.o.Offsets.DeleteGroup(name)
-		if err := svc.o.Offsets.Persist(); err != nil {
+		if err := svc.o.Offsets.Save(); err != nil {
 			return refusal.New(codec.RespSystemError, err.Error())
 		}
 		svc.o.Pop.Forget(func(_, group string) bool { return group == name })

@@ -55,7 +55,7 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 		svc.o.Pop.Moved(q.Topic, h.Group, q.QueueID, at)
 		svc.o.Hold.WakeQueue(hold.Key{Topic: q.Topic, QueueID: q.QueueID})
 	}
-	if err := svc.o.Offsets.Persist(); err != nil {
+	if err := svc.o.Offsets.Save(); err != nil {
 		return nil, err
 	}
 	svc.o.Log.Info("offsets reset", "group", h.Group, "topic", t.Name, "queues", len(table), "timestamp",
@@ -114,7 +114,7 @@ func (svc *Service) resetInClients(h *codec.ResetOffsetRequestHeader, t *topic.T
 func (svc *Service) CopyOffsets(h *codec.CloneGroupOffsetRequestHeader) error {
 	topics, err := svc.CloneOffsets(h.SrcGroup, h.DestGroup, h.Topic, h.Offline)
 	if err == nil {
-		err = svc.o.Offsets.Persist()
+		err = svc.o.Offsets.Save()
 	}
 	if err != nil {
 		return err

@@ -135,7 +135,7 @@ func (svc *Service) forgetTopics(names []string) (err error) {
 			svc.o.Stats.DeleteTopic(name)
 		}
 	}
-	return errors.Join(err, svc.o.Offsets.Persist()) // else a crash brings them back, for a topic made anew
+	return errors.Join(err, svc.o.Offsets.Save()) // else a crash brings them back, for a topic made anew
 }
 
 // CleanUnusedTopics deletes the queues of topics that are not in the table, and returns how many topics that were.

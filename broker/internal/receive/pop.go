@@ -123,7 +123,7 @@ func (svc *Service) resolve(topicName, groupName string, queueID int32, remote n
 	switch {
 	case err != nil:
 		return nil, nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "subscription group [%s] does not exist, %s", groupName,
-			refusal.FAQ)
+			refusal.GroupAdvice(err))
 	case !g.Config.ConsumeEnable:
 		return nil, nil, refusal.New(codec.RespNoPermission, "subscription group no permission, "+groupName)
 	}

@@ -40,7 +40,8 @@ func Of(err error) (code int, remark string) {
 	case errors.As(err, &refused):
 		return refused.Code, refused.Remark
 	case errors.As(err, &badHeader), errors.As(err, &badName), errors.Is(err, topic.ErrInvalid),
-		errors.Is(err, group.ErrInvalid), errors.Is(err, offset.ErrInvalid):
+		errors.Is(err, group.ErrInvalid), errors.Is(err, offset.ErrInvalid), errors.Is(err, topic.ErrTooMany),
+		errors.Is(err, group.ErrTooMany) && !errors.Is(err, group.ErrNotExist):
 		return codec.RespInvalidParameter, err.Error()
 	case errors.Is(err, topic.ErrSystem):
 		return codec.RespInvalidParameter, strings.TrimPrefix(err.Error(), topic.ErrSystem.Error()+": ")
@@ -48,4 +49,12 @@ func Of(err error) (code int, remark string) {
 		return codec.RespSubscriptionGroupNotExist, err.Error()
 	}
 	return codec.RespSystemError, err.Error()
+}
+
+// GroupAdvice ends the remark about a group that does not exist: with the limit that kept it from being made, else with FAQ.
+func GroupAdvice(err error) string {
+	if errors.Is(err, group.ErrTooMany) {
+		return err.Error()
+	}
+	return FAQ
 }

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"hash/crc32"
 	"log/slog"
+	"maps"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,6 +22,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/tablelog"
 )
 
 // Options lists everything that the package uses.
@@ -41,7 +44,7 @@ type Options struct {
 	LookupHost func(ctx context.Context, host string) ([]string, error)
 }
 
-// Registrar registers all topics periodically, and changed topics at once in the caller's goroutine, so that a client
+// Registrar registers the broker periodically, and changed topics at once in the caller's goroutine, so that a client
 // finds the route right after its response. An unreachable name server is retried every retryInterval and does not delay
 // the others.
 type Registrar struct {
@@ -58,6 +61,7 @@ type Registrar struct {
 	failing  map[string]bool // name servers whose failure has been logged
 	retrying map[string]int  // the number of retry requests for each name server
 	watched  map[*client.Conn]bool
+	progress map[string]*progress
 
 	partial struct { // see partialVersion
 		sync.Mutex
@@ -79,7 +83,7 @@ const (
 
 // New returns a Registrar that has not registered yet.
 func New(o Options) *Registrar {
-	r := &Registrar{o: o, done: make(chan struct{}),
+	r := &Registrar{o: o, done: make(chan struct{}), progress: map[string]*progress{},
 		servers: &nameServers{clock: o.Clock, lookup: o.LookupHost, resolved: map[string][]string{}},
 		period:  min(max(tasks.Millis(o.Config.Broker().RegisterNameServerPeriod), minRegisterPeriod), maxRegisterPeriod),
 		failing: map[string]bool{}, retrying: map[string]int{}, watched: map[*client.Conn]bool{}}
@@ -132,7 +136,7 @@ func (r *Registrar) Start() <-chan struct{} {
 		defer t.Stop()
 		for {
 			r.servers.refresh(r.ctx)
-			r.RegisterAll()
+			r.Renew()
 			endFirst()
 			select {
 			case <-r.ctx.Done():
@@ -148,25 +152,39 @@ func (r *Registrar) Start() <-chan struct{} {
 func (r *Registrar) RegisterAll() { r.registerAt(r.ctx, r.servers.list()...) }
 
 func (r *Registrar) registerAt(ctx context.Context, servers ...string) {
-	w := r.o.Topics.Wrapper()
-	r.addMappings(&w)
-	ctx, cancel := context.WithTimeout(ctx, tasks.Millis(r.o.Config.Broker().RegisterBrokerTimeoutMills))
-	defer cancel()
-	r.send(ctx, servers, &w, true)
+	for _, addr := range servers {
+		r.progressAt(addr).stale.Store(true)
+	}
+	r.renew(ctx, servers)
+}
+
+// Renew is the periodic registration.
+func (r *Registrar) Renew() { r.renew(r.ctx, r.servers.list()) }
+
+// renew sends a small table whole, and of a large one what each name server lacks.
+func (r *Registrar) renew(ctx context.Context, servers []string) {
+	r.atEach(servers, func(addr string) error {
+		if r.o.Topics.Len() > tablelog.SmallTable {
+			return r.registerPages(ctx, addr)
+		}
+		return r.registerTable(ctx, addr, r.o.Topics.Wrapper(), extent{})
+	})
 }
 
 // RegisterTopics registers topics that were created or changed.
 func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
-	w := body.TopicConfigAndMappingSerializeWrapper{DataVersion: r.partialVersion(),
-		TopicConfigTable: map[string]*body.TopicConfig{}}
-	for _, t := range changed {
-		c := t.Config
-		w.TopicConfigTable[t.Name] = &c
-	}
-	r.addMappings(&w)
 	ctx, cancel := context.WithTimeout(r.ctx, topicChangedTimeout)
 	defer cancel()
-	r.send(ctx, r.servers.list(), &w, false)
+	for topics := range slices.Chunk(changed, maxWholeTopics) {
+		w := body.TopicConfigAndMappingSerializeWrapper{DataVersion: r.partialVersion(),
+			TopicConfigTable: map[string]*body.TopicConfig{}}
+		for _, t := range topics {
+			w.TopicConfigTable[t.Name] = new(t.Config)
+		}
+		r.atEach(r.servers.list(), func(addr string) error {
+			return r.registerTable(ctx, addr, w, extent{partial: true, urgent: true})
+		})
+	}
 }
 
 // partialVersion returns the version for a registration of some topics. Name servers, Java's too, ignore changes to known
@@ -196,28 +214,39 @@ func (r *Registrar) addMappings(w *body.TopicConfigAndMappingSerializeWrapper) {
 	}
 }
 
-func (r *Registrar) send(ctx context.Context, servers []string, w *body.TopicConfigAndMappingSerializeWrapper, whole bool) {
-	if len(servers) == 0 || r.o.Self.Isolated.Load() {
-		return
-	}
-	if perm := int32(r.o.Config.Broker().BrokerPermission); perm != codec.PermRead|codec.PermWrite {
-		restrict(w, perm)
-	}
-	data, err := body.Encode(&body.RegisterBrokerBody{FilterServerList: []string{},
-		TopicConfigSerializeWrapper: *w})
-	if err != nil {
-		r.o.Log.Error("topics cannot be encoded for registration", "error", err)
+// atEach registers at several name servers at once.
+func (r *Registrar) atEach(servers []string, register func(addr string) error) {
+	if r.o.Self.Isolated.Load() {
 		return
 	}
 	var wg sync.WaitGroup
 	for _, addr := range servers {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
-			r.result(addr, r.register(ctx, addr, data, whole))
-		}()
+		wg.Go(func() { r.result(addr, register(addr)) })
 	}
 	wg.Wait()
+}
+
+// extent says how a registration relates to the broker's table. The zero value is the whole table.
+type extent struct {
+	partial bool
+	deleted []string
+	urgent  bool // a client waits, so the name server's ordered topics are not applied
+}
+
+func (r *Registrar) registerTable(ctx context.Context, addr string, w body.TopicConfigAndMappingSerializeWrapper, e extent,
+) error {
+	c := r.o.Config.Broker()
+	ctx, cancel := context.WithTimeout(ctx, tasks.Millis(c.RegisterBrokerTimeoutMills))
+	defer cancel()
+	r.addMappings(&w)
+	if perm := int32(c.BrokerPermission); perm != codec.PermRead|codec.PermWrite {
+		restrict(&w, perm)
+	}
+	data, err := body.Encode(&body.RegisterBrokerBody{FilterServerList: []string{}, TopicConfigSerializeWrapper: w})
+	if err != nil {
+		return err
+	}
+	return r.register(ctx, addr, data, e)
 }
 
 // retry starts to retry the registration at one name server until it succeeds. It does not wait.
@@ -302,6 +331,7 @@ func (r *Registrar) watch(addr string, conn *client.Conn) {
 
 // restrict removes the permissions that brokerPermission does not grant.
 func restrict(w *body.TopicConfigAndMappingSerializeWrapper, perm int32) {
+	w.TopicConfigTable = maps.Clone(w.TopicConfigTable)
 	for name, c := range w.TopicConfigTable {
 		d := *c
 		d.Perm &= perm | codec.PermInherit
@@ -309,7 +339,7 @@ func restrict(w *body.TopicConfigAndMappingSerializeWrapper, perm int32) {
 	}
 }
 
-func (r *Registrar) register(ctx context.Context, addr string, data []byte, whole bool) error {
+func (r *Registrar) register(ctx context.Context, addr string, data []byte, e extent) error {
 	c := r.o.Config.Broker()
 	req := codec.NewRequest(codec.ReqRegisterBroker)
 	heartbeat := int64(0)
@@ -323,6 +353,10 @@ func (r *Registrar) register(ctx context.Context, addr string, data []byte, whol
 	}
 	codec.EncodeHeader(req, &h)
 	req.Body = data
+	if e.partial {
+		req.Set(codec.ExtPartialTopics, "true")
+		req.Set(codec.ExtDeletedTopics, strings.Join(e.deleted, ","))
+	}
 	conn, err := r.client.Conn(ctx, addr)
 	if err != nil {
 		return err
@@ -339,7 +373,7 @@ func (r *Registrar) register(ctx context.Context, addr string, data []byte, whol
 	if err := codec.DecodeHeader(answer, &rh); err == nil {
 		r.o.MasterFound(rh.MasterAddr, rh.HAServerAddr)
 	}
-	if !whole || len(answer.Body) == 0 {
+	if e.urgent || len(answer.Body) == 0 {
 		return nil
 	}
 	var order body.KVTable

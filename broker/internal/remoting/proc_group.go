@@ -31,8 +31,8 @@ func (p *groupProcessor) get(_ *rpc.Request, h *codec.GroupRequestHeader) respon
 	return jsonResult(p.manage.Group(h.Group))
 }
 
-func (p *groupProcessor) all(*rpc.Request) response {
-	return jsonBody(p.manage.Groups())
+func (p *groupProcessor) all(r *rpc.Request) response {
+	return tableOrChanges(r, p.manage.Groups, p.manage.GroupChanges)
 }
 
 func (p *groupProcessor) access(_ *rpc.Request, h *codec.UpdateGroupForbiddenRequestHeader) response {

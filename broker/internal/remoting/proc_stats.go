@@ -9,6 +9,7 @@ import (
 	"skylark/broker/slave"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/tablelog/tablesync"
 	"skylark/reactor/rpc"
 )
 
@@ -72,8 +73,8 @@ func (p *statsProcessor) runtimeInfo(*rpc.Request) response {
 // allOffsets omits the body for a slave whose mark shows that it has the current offsets.
 func (p *statsProcessor) allOffsets(r *rpc.Request) response {
 	has := r.Cmd.Get(slave.FieldMark)
-	if has == "" {
-		return jsonBody(p.manage.ConsumerOffsets())
+	if has == "" || r.Cmd.Lookup(tablesync.FieldAfter) != nil {
+		return tableOrChanges(r, p.manage.ConsumerOffsets, p.manage.OffsetChanges)
 	}
 	mark := p.manage.ConsumerOffsetsMark() // before the table is read
 	if has == mark {

@@ -9,6 +9,8 @@ import (
 	"skylark/broker/slave"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/tablelog"
+	"skylark/internal/tablelog/tablesync"
 	"skylark/reactor/rpc"
 )
 
@@ -101,13 +103,22 @@ func parseAllTopics(r *rpc.Request, a *allTopicsArgs) bool {
 
 func (p *topicProcessor) all(r *rpc.Request, a *allTopicsArgs) response {
 	if a.replicaOf != p.node.GroupName() {
-		return jsonBody(p.manage.Topics())
+		return tableOrChanges(r, p.manage.Topics, p.manage.TopicChanges)
 	}
 	p.node.AddFollower(r.Conn()) // before the table is read, so that it misses no change
-	resp := jsonBody(p.manage.Topics())
+	resp := tableOrChanges(r, p.manage.Topics, p.manage.TopicChanges)
 	deletions, err := json.Marshal(p.manage.Deletions())
 	if err != nil {
 		return result(err)
 	}
 	return resp.with(slave.FieldDeletions, string(deletions))
+}
+
+// tableOrChanges answers with a page of changes if the request asks for one, and else with the whole table.
+func tableOrChanges[W, V any](r *rpc.Request, whole func() W, changes func(mark string) tablelog.Page[V]) response {
+	mark := r.Cmd.Get(tablesync.FieldAfter)
+	if mark == "" {
+		return jsonBody(whole())
+	}
+	return jsonBody(changes(mark)).with(tablesync.FieldAfter, mark)
 }

@@ -1,0 +1,50 @@
+package topic
+
+import (
+	"fmt"
+
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// usage counts the topics that are not the system's, and their queues.
+type usage struct{ topics, queues int }
+
+func (u *usage) add(c *body.TopicConfig, sign int) {
+	u.topics += sign
+	u.queues += sign * int(max(c.ReadQueueNums, c.WriteQueueNums))
+}
+
+// checkLimits refuses a change that grows the table past a limit.
+func (m *Manager) checkLimits(d *delta) error {
+	after, reserve := m.usage, MaxAutoTopics
+	for name, c := range d.Set {
+		if m.IsSystem(name) {
+			continue
+		}
+		if old := m.table.Get(name); old != nil {
+			after.add(&old.Config, -1)
+		}
+		after.add(c, 1)
+		if !codec.IsRetryTopic(name) && !codec.IsDLQTopic(name) {
+			reserve = 0
+		}
+	}
+	switch o := m.live.Load(); {
+	case o.MaxTopics > 0 && after.topics > max(o.MaxTopics+reserve, m.usage.topics):
+		return fmt.Errorf("%w: the broker would have %d topics, and maxTopicNum is %d", ErrTooMany, after.topics, o.MaxTopics)
+	case o.MaxQueues > 0 && after.queues > max(o.MaxQueues+reserve, m.usage.queues):
+		return fmt.Errorf("%w: the broker would have %d queues, and maxQueueNum is %d", ErrTooMany, after.queues, o.MaxQueues)
+	case o.MaxTopics > 0 && len(d.Set) > 0 && m.Len()-m.usage.topics > MaxAutoTopics: // clients can choose such names too
+		return fmt.Errorf("%w: more than %d have names of system topics", ErrTooMany, MaxAutoTopics)
+	}
+	return nil
+}
+
+// putAutomatic is put for topics that no tool has asked for.
+func (m *Manager) putAutomatic(list ...body.TopicConfig) ([]*Topic, error) {
+	if m.live.Load().MaxTopics == 0 && m.Len()+len(list) > MaxAutoTopics {
+		return nil, fmt.Errorf("%w: there are %d, none is made automatically", ErrTooMany, m.Len())
+	}
+	return m.put(list...)
+}
