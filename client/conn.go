@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,15 +57,15 @@ const ServerLinkTimeout = 3 * time.Second
 const (
 	// maxUnwritten bounds the bytes that wait behind a write under way; further callers wait.
 	maxUnwritten = 32 << 20
-	// maxKeptBytes is the largest buffer that is kept for the next frame: one big message does not stay for
-	// ever.
-	maxKeptBytes = 1 << 20
+	// maxKeptGrowth times BufferBytes is the largest buffer that is kept for the next frame: one big message does not stay
+	// for ever.
+	maxKeptGrowth = 16
 	// maxRounds is how many times a caller writes what others have appended before it leaves that to a
 	// goroutine.
 	maxRounds = 4
 	// writePieceBytes is how much a peer has to take within WriteTimeout.
 	writePieceBytes = 1 << 20
-	// readBytes is the read buffer to begin with.
+	// readBytes is the default of BufferBytes.
 	readBytes = 64 << 10
 )
 
@@ -90,6 +91,11 @@ type Options struct {
 	Credentials Credentials
 	// TLS makes Dial and Client encrypt their connections; see TLSDialer. NewConn ignores it.
 	TLS *tls.Config
+	// BufferBytes is the initial size of the read buffer, 64 KiB by default. Small values suit many quiet connections.
+	BufferBytes int
+	// CoalesceWrites leaves writing to a goroutine that lets other callers run first, so that they share a system call.
+	// Close drops what has not been written yet.
+	CoalesceWrites bool
 }
 
 func (o *Options) ensureDefaults() {
@@ -109,6 +115,7 @@ func (o *Options) ensureDefaults() {
 	orDuration(&o.ConnectTimeout, DefaultConnectTimeout)
 	orDuration(&o.CallTimeout, DefaultCallTimeout)
 	orDuration(&o.WriteTimeout, DefaultWriteTimeout)
+	orInt(&o.BufferBytes, readBytes)
 	orInt(&o.MaxPending, DefaultMaxPending)
 	orInt(&o.MaxHandlers, DefaultMaxHandlers)
 	orInt(&o.MaxFrameBytes, codec.MaxFrameBytes)
@@ -290,6 +297,14 @@ func (c *Conn) SendWith(appendFrame func(dst []byte) []byte) error {
 		return c.Err()
 	}
 	c.writing = true
+	if c.o.CoalesceWrites {
+		c.wmu.Unlock()
+		go func() {
+			runtime.Gosched()
+			c.writeRest()
+		}()
+		return c.Err()
+	}
 	err := c.writeLocked(maxRounds)
 	if err == nil && len(c.wbuf) > 0 {
 		go c.writeRest()
@@ -320,7 +335,7 @@ func (c *Conn) writeLocked(rounds int) (err error) {
 		c.wmu.Unlock()
 		err = c.write(buf)
 		c.wmu.Lock()
-		if c.wspare = buf; cap(buf) > maxKeptBytes {
+		if c.wspare = buf; cap(buf) > maxKeptGrowth*c.o.BufferBytes {
 			c.wspare = nil
 		}
 		c.room.Broadcast()

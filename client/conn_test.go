@@ -106,15 +106,15 @@ func TestBuffersShrink(t *testing.T) {
 	buf := make([]byte, 0, 64<<10)
 	part := make([]byte, 64<<10)
 	for len(buf) < 4<<20 {
-		buf = append(makeRoom(buf, 0, 4<<20), part...)
+		buf = append(makeRoom(buf, 0, 4<<20, readBytes), part...)
 		require.LessOrEqual(t, cap(buf), 2*len(buf)+2*readBytes, "grows with what came")
 	}
 	rest := []byte("abc")
 	buf = append(buf[:4<<20], rest...)
-	buf = makeRoom(buf, 4<<20, 100)
+	buf = makeRoom(buf, 4<<20, 100, readBytes)
 	require.Equal(t, rest, buf)
 	require.Greater(t, cap(buf), 4<<20)
-	require.Equal(t, readBytes, cap(makeRoom(buf, len(buf), 0)))
+	require.Equal(t, readBytes, cap(makeRoom(buf, len(buf), 0, readBytes)))
 	require.True(t, bytes.Equal(rest, buf))
 }
 

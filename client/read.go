@@ -10,12 +10,12 @@ import (
 
 // read splits what comes into frames and hands them out until the connection ends.
 func (c *Conn) read() {
-	buf := make([]byte, 0, readBytes)
+	buf := make([]byte, 0, c.o.BufferBytes)
 	var cmd codec.Command
 	for {
 		used, need, err := c.deliverAll(buf, &cmd)
 		if err == nil {
-			buf = makeRoom(buf, used, need)
+			buf = makeRoom(buf, used, need, c.o.BufferBytes)
 			var n int
 			n, err = c.nc.Read(buf[len(buf):cap(buf)])
 			buf = buf[:len(buf)+n]
@@ -48,11 +48,11 @@ func (c *Conn) deliverAll(buf []byte, cmd *codec.Command) (used, need int, err e
 // makeRoom moves what is left of buf to its front and has it hold need bytes, growing with what has come
 // rather than with what a length field claims. An empty buffer that has grown large is exchanged for a small
 // one.
-func makeRoom(buf []byte, used, need int) []byte {
+func makeRoom(buf []byte, used, need, initial int) []byte {
 	rest := buf[used:]
 	if len(rest) == 0 {
-		if cap(buf) > maxKeptBytes {
-			return make([]byte, 0, readBytes)
+		if cap(buf) > maxKeptGrowth*initial {
+			return make([]byte, 0, initial)
 		}
 		return buf[:0]
 	}
