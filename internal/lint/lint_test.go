@@ -92,15 +92,15 @@ var layers = []struct {
 	{"client", []string{"codec", "reactor", "internal/clock", "internal/signature"}},
 	{"ha", []string{"ha", "store", "client", "reactor", "codec", "zerocopy", "internal/clock", "internal/vfs"}},
 	{"namesrv", []string{"codec", "reactor", "client", "config", "internal/vfs", "internal/clock", "internal/persist",
-		"internal/latest", "internal/reqtable", "internal/servertls"}},
+		"internal/latest", "internal/reqtable", "internal/servertls", "internal/netconf"}},
 	{"controller/replicas", []string{"codec"}},
 	{"controller/wal", []string{"internal/vfs"}},
 	{"controller/node", []string{"controller/replicas", "controller/wal", "internal/vfs"}},
 	{"controller", []string{"controller", "codec", "reactor", "client", "config", "internal/vfs", "internal/clock",
-		"internal/latest", "internal/reqtable", "internal/servertls"}},
+		"internal/latest", "internal/reqtable", "internal/servertls", "internal/netconf"}},
 	{"admin", []string{"client", "codec", "internal/clientflags"}},
 	{"bench", []string{"bench", "client", "codec", "broker", "config", "internal/freeport", "internal/clientflags",
-		"internal/signature"}},
+		"internal/signature", "internal/grpcclient", "internal/goruntime", "internal/clock"}},
 }
 
 // forbidden imports that no layer says already.

@@ -1,0 +1,142 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/internal/clientflags"
+	"skylark/internal/grpcclient"
+)
+
+const grpcUsage = `usage: skylark bench grpc send|receive|idle|empty --endpoint ADDR [flags]
+
+  send      one message in each call, closed loop
+  receive   32 messages in each call and one call for each ack; ends early if the topic runs dry
+  idle      --conns producers with telemetry streams and heartbeats
+  empty     serve the other three on --endpoint without storing anything: the lower bound
+
+`
+
+// grpcOptions are the flags of `skylark bench grpc`.
+type grpcOptions struct {
+	grpcclient.Options
+	workload, broker    string
+	size, conns, window int
+	count               int64
+	duration            time.Duration
+	pids                []int
+}
+
+func grpcMain(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	var o grpcOptions
+	if err := o.parse(args, stderr); err != nil {
+		return err
+	}
+	if o.workload == "empty" {
+		return serveEmptyGRPC(ctx, &o, stdout)
+	}
+	if err := o.prepare(ctx); err != nil {
+		return fmt.Errorf("bench: -b: %w", err)
+	}
+	return runGRPC(ctx, &o, stdout)
+}
+
+func (o *grpcOptions) parse(args []string, stderr io.Writer) error {
+	fs := flag.NewFlagSet("skylark bench grpc", flag.ContinueOnError)
+	fs.SetOutput(io.Discard)
+	fs.StringVar(&o.Addr, "endpoint", "", "`ADDR` of the gRPC service")
+	fs.StringVar(&o.broker, "b", "", "`ADDR` of a broker on which to create the topic and the group if they are new")
+	fs.StringVar(&o.Topic, "t", "SkylarkBenchGRPC", "`TOPIC`")
+	fs.StringVar(&o.Group, "group", "skylark_bench", "`NAME` of the consumer group")
+	fs.IntVar(&o.size, "size", 1024, "`BYTES` of a body")
+	fs.IntVar(&o.conns, "conns", 4, "`N` clients, each with its own connection")
+	fs.IntVar(&o.window, "window", 32, "`N` sends or acks in progress on each connection")
+	fs.Int64Var(&o.count, "count", 0, "stop after `N` messages")
+	fs.DurationVar(&o.duration, "duration", defaultDuration, "stop after this time")
+	fs.DurationVar(&o.Timeout, "timeout", 10*time.Second, "a response that takes longer is a failure")
+	fs.Func("cpu-pid", "`PIDS` of the servers, by comma: report their CPU time and memory", func(v string) error {
+		for text := range strings.SplitSeq(v, ",") {
+			pid, err := strconv.Atoi(text)
+			if err != nil {
+				return fmt.Errorf("%q is not a process id", text)
+			}
+			o.pids = append(o.pids, pid)
+		}
+		return nil
+	})
+	security := clientflags.Add(fs)
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		o.workload, args = args[0], args[1:]
+	}
+	err := fs.Parse(args)
+	if err == nil {
+		o.Credentials, o.TLS, err = security.Load()
+	}
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		fmt.Fprint(stderr, grpcUsage)
+		fs.SetOutput(stderr)
+		fs.PrintDefaults()
+		return err
+	case err != nil:
+		return fmt.Errorf("%w: %w", ErrUsage, err)
+	case fs.NArg() > 0 || !slices.Contains([]string{"send", "receive", "idle", "empty"}, o.workload):
+		return fmt.Errorf("%w: give one of send, receive, idle and empty, and then flags", ErrUsage)
+	}
+	return o.validate()
+}
+
+func (o *grpcOptions) validate() error {
+	switch err := config.CheckAddr(o.Addr); {
+	case o.Addr == "" || err != nil && o.workload != "empty":
+		return usage("endpoint", "%v", err)
+	case o.size < 1 || o.size > maxSize:
+		return usage("size", "%d is not in [1, %d]", o.size, maxSize)
+	case o.conns < 1 || o.conns > maxConns:
+		return usage("conns", "%d is not in [1, %d]", o.conns, maxConns)
+	case o.window < 1 || o.window > maxWindow:
+		return usage("window", "%d is not in [1, %d]", o.window, maxWindow)
+	case o.count < 0:
+		return usage("count", "%d is negative", o.count)
+	case o.duration <= 0:
+		return usage("duration", "%v is not positive", o.duration)
+	case o.Timeout <= 0:
+		return usage("timeout", "%v is not positive", o.Timeout)
+	}
+	return nil
+}
+
+// prepare creates a new topic, and starts the group at its beginning: a new gRPC consumer would start at the end.
+func (o *grpcOptions) prepare(ctx context.Context) error {
+	if o.broker == "" {
+		return nil
+	}
+	c := client.New(client.Options{Credentials: o.Credentials, TLS: o.TLS, CallTimeout: o.Timeout})
+	defer c.Close()
+	if _, err := c.TopicConfig(ctx, o.broker, o.Topic); !client.IsResponse(err, codec.RespTopicNotExist) {
+		return err
+	}
+	var topic body.TopicConfig
+	topic.SetDefaults()
+	queues := int32(DefaultOptions(Produce).Queues)
+	topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = o.Topic, queues, queues
+	err := errors.Join(c.CreateTopic(ctx, o.broker, &topic),
+		c.CreateGroup(ctx, o.broker, body.NewSubscriptionGroupConfig(o.Group)))
+	for id := int32(0); id < queues && err == nil; id++ {
+		req := codec.NewRequest(codec.ReqUpdateConsumerOffset)
+		codec.EncodeHeader(req, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: o.Group, Topic: o.Topic, QueueID: id})
+		_, err = c.Do(ctx, o.broker, req)
+	}
+	return err
+}
