@@ -165,6 +165,8 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 					// The command reads these two only to set up a standalone system.
 					byCommand := r.pkg == "skylark/cmd/skylark" && f.key != "listenPort" && f.key != "advertiseAddr"
 					byServer := strings.HasPrefix(r.pkg, "skylark/"+server) || r.pkg == "skylark/internal/servertls" ||
+						r.pkg == "skylark/internal/netconf" ||
+						r.pkg == "skylark/internal/access" && (server == "broker" || server == "proxy") ||
 						server == "broker" && r.pkg == "skylark/internal/storeconf"
 					return (byCommand || byServer) && p.used(r, map[*types.Var]bool{})
 				})

@@ -18,6 +18,7 @@ import (
 	"skylark/config/update"
 	"skylark/controller/replicas"
 	"skylark/internal/clock"
+	"skylark/internal/netconf"
 	"skylark/internal/reqtable"
 	"skylark/internal/servertls"
 	"skylark/internal/vfs"
@@ -135,21 +136,7 @@ func newController(o Options, inline bool) (*Controller, error) {
 }
 
 func (c *Controller) engineOptions() reactor.Options {
-	server, own := c.o.Config.Server(), c.o.Config.Own()
-	return reactor.Options{
-		Listen:             []string{c.members.listenAddr(server.BindAddress)},
-		Loops:              own.ReactorLoops,
-		MaxConnections:     own.MaxConnections,
-		IdleTimeout:        time.Duration(server.ServerChannelMaxIdleTimeSeconds) * time.Second,
-		LiveIdleTimeout:    c.o.Config.IdleTimeout,
-		MaxFrameBytes:      own.FrameMaxLength,
-		HighWatermarkBytes: own.OutboundHighWatermark,
-		LowWatermarkBytes:  own.OutboundLowWatermark,
-		SocketSndBuf:       server.ServerSocketSndBufSize,
-		SocketRcvBuf:       server.ServerSocketRcvBufSize,
-		Backlog:            server.ServerSocketBacklog,
-		Log:                c.o.Log,
-	}
+	return netconf.EngineOptions(c.o.Config, c.o.Log, c.members.listenAddr(c.o.Config.Server().BindAddress))
 }
 
 // Start reads the log and begins to serve. An address or a directory in use, and a damaged log, are errors that name them.

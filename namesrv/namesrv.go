@@ -16,6 +16,7 @@ import (
 	"skylark/config"
 	"skylark/config/update"
 	"skylark/internal/clock"
+	"skylark/internal/netconf"
 	"skylark/internal/reqtable"
 	"skylark/internal/servertls"
 	"skylark/internal/vfs"
@@ -111,25 +112,12 @@ func New(o Options) (*NameServer, error) {
 
 // engineOptions translates Java's keys.
 func engineOptions(o *Options) reactor.Options {
-	server, own := o.Config.Server(), o.Config.Own()
+	server := o.Config.Server()
 	listen := o.Listen
 	if len(listen) == 0 {
 		listen = []string{net.JoinHostPort(server.BindAddress, strconv.Itoa(server.ListenPort))}
 	}
-	return reactor.Options{
-		Listen:             listen,
-		Loops:              own.ReactorLoops,
-		MaxConnections:     own.MaxConnections,
-		IdleTimeout:        time.Duration(server.ServerChannelMaxIdleTimeSeconds) * time.Second,
-		LiveIdleTimeout:    o.Config.IdleTimeout,
-		MaxFrameBytes:      own.FrameMaxLength,
-		HighWatermarkBytes: own.OutboundHighWatermark,
-		LowWatermarkBytes:  own.OutboundLowWatermark,
-		SocketSndBuf:       server.ServerSocketSndBufSize,
-		SocketRcvBuf:       server.ServerSocketRcvBufSize,
-		Backlog:            server.ServerSocketBacklog,
-		Log:                o.Log,
-	}
+	return netconf.EngineOptions(o.Config, o.Log, listen...)
 }
 
 // Start reads the KV configuration and begins to serve. An address in use or a damaged file is an error that

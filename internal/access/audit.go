@@ -18,7 +18,8 @@ const maxDenialsPerSecond = 20
 type Audit struct {
 	clock   clock.Clock
 	log     slog.Handler
-	denials atomic.Int64 // since the last refill
+	denials atomic.Int64      // since the last refill
+	denied  func(user string) // may be nil
 }
 
 func (a *Audit) write(level slog.Level, msg string, args ...any) {
@@ -35,6 +36,9 @@ func (a *Audit) Change(user string, remote netip.AddrPort, request, target, resu
 
 // Denial records a refused request. The user may be an unverified claim.
 func (a *Audit) Denial(user string, remote netip.AddrPort, request string, why error) {
+	if a.denied != nil {
+		a.denied(user)
+	}
 	if a.denials.Add(1) <= maxDenialsPerSecond {
 		a.write(slog.LevelWarn, "access denied", "user", fmt.Sprintf("%.128s", user), "remote", remote, "request", request,
 			"result", why.Error())

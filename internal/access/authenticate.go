@@ -76,9 +76,18 @@ func (s *Service) Delegate(cmd *codec.Command, from netip.Addr) *codec.Command {
 		return cmd
 	}
 	c, _ := s.Authenticate(cmd, from, nil) // the receiver refuses a caller who was revoked meanwhile
+	return s.sign(cmd, c)
+}
+
+// sign returns a copy of cmd with this server's signature. It names c as the client, unless c is nil.
+func (s *Service) sign(cmd *codec.Command, c *Caller) *codec.Command {
 	out := *cmd
-	out.Fields = slices.DeleteFunc(slices.Clone(cmd.Fields), func(f codec.Field) bool { return string(f.Key) == fieldForUser })
-	out.Set(fieldForUser, c.name)
-	out.Set(fieldForAddr, c.addr.String())
+	out.Fields = slices.DeleteFunc(slices.Clone(cmd.Fields), func(f codec.Field) bool {
+		return string(f.Key) == fieldForUser || string(f.Key) == fieldForAddr
+	})
+	if c != nil {
+		out.Set(fieldForUser, c.name)
+		out.Set(fieldForAddr, c.addr.String())
+	}
 	return s.innerKey.Sign(&out, s.inner.AccessKey)
 }

@@ -37,11 +37,11 @@ func sameFiles(a, b []plainFile) bool {
 }
 
 func (s *Service) plainDir() string {
-	return path.Join(s.o.Config.Broker().RocketmqHome, "conf", "acl")
+	return path.Join(s.home, "conf", "acl")
 }
 
 func (s *Service) mainPlainPath() string {
-	return path.Join(s.o.Config.Broker().RocketmqHome, s.o.Config.Own().PlainACLFile)
+	return path.Join(s.home, s.o.Config.Own().PlainACLFile)
 }
 
 func (s *Service) listPlain(dir string, depth int) (names []string, err error) {

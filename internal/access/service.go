@@ -30,9 +30,11 @@ type Options struct {
 	Consumes func(group, topic string) bool
 	// Changed is called after the accounts have changed, but not by Open.
 	Changed func()
+	// Denied, if not nil, is told the claimed user of each refused request. A proxy then reads that user again.
+	Denied func(user string)
 }
 
-// Service is the access control of one broker.
+// Service is the access control of one broker or proxy.
 type Service struct {
 	o Options
 	settings
@@ -65,11 +67,16 @@ func newAccount(u user) *account {
 	return &account{user: u, key: signature.NewKey(u.Password), rules: acl.Compile(u.Policies)}
 }
 
-// New checks the settings. It changes no file.
-func New(o Options) (*Service, error) {
-	s := &Service{o: o, Audit: &Audit{clock: o.Clock, log: o.Log.With("part", "audit").Handler()}}
+func newService(o Options) *Service {
+	s := &Service{o: o, Audit: &Audit{clock: o.Clock, log: o.Log.With("part", "audit").Handler(), denied: o.Denied}}
 	s.o.Log = o.Log.With("part", "access")
 	s.state.Store(&snapshot{})
+	return s
+}
+
+// New checks a broker's settings. It changes no file.
+func New(o Options) (*Service, error) {
+	s := newService(o)
 	if err := s.configure(); err != nil {
 		return nil, err
 	}

@@ -26,40 +26,55 @@ type settings struct {
 	initial, inner client.Credentials
 	innerKey       *signature.Key
 	dir            string // of the user table
+	home           string // contains conf/ with the files of ACL 1.0
+}
+
+// setMode chooses between ACL 2.0, ACL 1.0 and no checks.
+func (s *Service) setMode(v1 bool) {
+	c := s.o.Config.Auth()
+	v2 := c.AuthenticationEnabled || c.AuthorizationEnabled
+	s.enforced, s.plain = v2 || v1, v1 && !v2
+	s.authorizes = c.AuthorizationEnabled || v1
+	s.users = v2 || !s.plain && c.AuthenticationMetadataProvider != ""
+	if v2 && v1 {
+		s.o.Log.Warn("aclEnable and ACL 2.0 are both on; only the users and policies of ACL 2.0 apply")
+	}
 }
 
 func (s *Service) configure() error {
 	c, b := s.o.Config.Auth(), s.o.Config.Broker()
-	v2 := c.AuthenticationEnabled || c.AuthorizationEnabled
-	s.enforced, s.plain = v2 || b.AclEnable, b.AclEnable && !v2
-	s.authorizes = c.AuthorizationEnabled || b.AclEnable
-	s.users = v2 || !s.plain && c.AuthenticationMetadataProvider != ""
+	s.setMode(b.AclEnable)
+	s.home = b.RocketmqHome
 	s.dir = cmp.Or(c.AuthConfigPath, path.Join(s.o.Config.Store().StorePathRootDir, "config"))
 	if !s.enforced && !s.users { // it may still have to sign for a master that is ahead in a rolling restart
 		s.inner, _ = parseCredentials("", c.InnerClientAuthenticationCredentials, "accessKey", "secretKey")
 		return nil
 	}
+	err := s.parseSettings("Local")
+	if s.inner.AccessKey == "" && (b.BrokerId != 0 || b.EnableControllerMode || b.EnableRemoteEscape) {
+		s.o.Log.Warn("innerClientAuthenticationCredentials is not set; other brokers may refuse this broker's requests")
+	}
+	return err
+}
+
+// parseSettings reads credentials and whitelists. metadata is how the names of Java's metadata providers begin.
+func (s *Service) parseSettings(metadata string) error {
+	c := s.o.Config.Auth()
 	var errs [4]error
 	s.initial, errs[0] = parseCredentials("initAuthenticationUser", c.InitAuthenticationUser, "username", "password")
 	s.inner, errs[1] = parseCredentials("innerClientAuthenticationCredentials", c.InnerClientAuthenticationCredentials,
 		"accessKey", "secretKey")
-	if v2 {
+	if s.enforced && !s.plain {
 		s.unsignedCodes, errs[2] = parseCodes("authenticationWhitelist", c.AuthenticationWhitelist)
 		s.unauthorizedCodes, errs[3] = parseCodes("authorizationWhitelist", c.AuthorizationWhitelist)
 	}
 	s.innerKey = signature.NewKey(s.inner.SecretKey)
-	if v2 && b.AclEnable {
-		s.o.Log.Warn("aclEnable and ACL 2.0 are both on; only the users and policies of ACL 2.0 apply")
-	}
-	if s.inner.AccessKey == "" && (b.BrokerId != 0 || b.EnableControllerMode || b.EnableRemoteEscape) {
-		s.o.Log.Warn("innerClientAuthenticationCredentials is not set; other brokers may refuse this broker's requests")
-	}
 	return errors.Join(errors.Join(errs[:]...),
 		checkClass("authentication", "Provider", c.AuthenticationProvider, "Default"),
-		checkClass("authentication", "MetadataProvider", c.AuthenticationMetadataProvider, "Local"),
+		checkClass("authentication", "MetadataProvider", c.AuthenticationMetadataProvider, metadata),
 		checkClass("authentication", "Strategy", c.AuthenticationStrategy, "Stateless", "Stateful"),
 		checkClass("authorization", "Provider", c.AuthorizationProvider, "Default"),
-		checkClass("authorization", "MetadataProvider", c.AuthorizationMetadataProvider, "Local"),
+		checkClass("authorization", "MetadataProvider", c.AuthorizationMetadataProvider, metadata),
 		checkClass("authorization", "Strategy", c.AuthorizationStrategy, "Stateless", "Stateful"))
 }
 
@@ -67,8 +82,11 @@ func (s *Service) configure() error {
 func checkClass(area, role, value string, variants ...string) error {
 	var names []string
 	for _, v := range variants {
-		pkg := strings.ToLower(strings.TrimPrefix(role, "Metadata"))
-		names = append(names, "org.apache.rocketmq.auth."+area+"."+pkg+"."+v+strings.ToUpper(area[:1])+area[1:]+role)
+		pkg := "auth." + area + "." + strings.ToLower(strings.TrimPrefix(role, "Metadata"))
+		if v == "Proxy" {
+			pkg = "proxy.auth"
+		}
+		names = append(names, "org.apache.rocketmq."+pkg+"."+v+strings.ToUpper(area[:1])+area[1:]+role)
 	}
 	if value == "" || slices.Contains(names, value) {
 		return nil

@@ -1,0 +1,135 @@
+package relay
+
+import (
+	"cmp"
+	"strings"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/internal/resperr"
+)
+
+// forward passes a request to the one broker that it is meant for.
+func (s *session) forward(r *request) {
+	broker, topic := r.destination()
+	if broker = cmp.Or(broker, s.cluster.OnlyBroker()); broker == "" && topic != "" {
+		if brokers, _ := s.cluster.BrokersOf(s.ctx, topic); len(brokers) == 1 {
+			broker = brokers[0]
+		}
+	}
+	if broker == "" {
+		r.finish(nil, resperr.New(codec.RespVersionNotSupported,
+			"Request doesn't have field bname, so the proxy cannot tell which broker it is for; use a newer client"))
+		return
+	}
+	s.relay(r, broker, r.finish)
+}
+
+// destination returns the broker and the topic that a request names. Either may be empty.
+func (r *request) destination() (broker, topic string) {
+	switch a := r.args.(type) {
+	case *codec.SendMessageHeader:
+		return string(a.BrokerName), string(a.Topic)
+	case *codec.ConsumerSendMsgBackRequestHeader:
+		// Not OriginTopic: a retried message may be on another broker, where the offset would mean another message.
+		return a.BrokerName, ""
+	case *body.BatchAckMessageRequestBody:
+		return a.BrokerName, ""
+	case *body.QueryAssignmentRequestBody:
+		return "", a.Topic
+	case *body.CheckClientRequestBody:
+		if a.SubscriptionData != nil {
+			return "", a.SubscriptionData.Topic
+		}
+	case *body.LockBatchRequestBody:
+		if len(a.MQSet) > 0 {
+			return a.MQSet[0].BrokerName, ""
+		}
+	}
+	return r.cmd.Get(codec.ExtBrokerName), r.cmd.Get("topic")
+}
+
+func (s *session) send(r *request) {
+	if err := s.checkType(r.args.(*codec.SendMessageHeader)); err != nil {
+		r.finish(nil, err)
+		return
+	}
+	s.forward(r)
+}
+
+// checkType refuses a message that does not fit the type that its topic declares.
+func (s *session) checkType(h *codec.SendMessageHeader) error {
+	topic := string(h.Topic)
+	if !s.server.o.Config.EnableTopicMessageTypeCheck || codec.IsRetryTopic(topic) || codec.IsDLQTopic(topic) {
+		return nil
+	}
+	want, _ := s.cluster.MessageType(s.ctx, topic) // the broker decides about unknown topics
+	if want == "" || want == "MIXED" || want == "UNSPECIFIED" {
+		return nil
+	}
+	properties := h.Properties.AppendValue(nil)
+	_, transferred := codec.LookupProperty(properties, codec.PropTransferFlag)
+	if got := messageType(properties); got != want && !transferred {
+		s.cluster.RefreshTopic(topic)
+		return resperr.Newf(codec.RespMessageIllegal, "the topic %s takes messages of type %s, and this one is %s",
+			topic, want, got)
+	}
+	return nil
+}
+
+func messageType(properties []byte) string {
+	kind := "NORMAL"
+	for name, value := range codec.EachProperty(properties) {
+		switch string(name) {
+		case codec.PropTransactionPrepared:
+			if strings.EqualFold(string(value), "true") {
+				return "TRANSACTION"
+			}
+		case codec.PropDelayTimeLevel, codec.PropTimerDeliverMs, codec.PropTimerDelaySec, codec.PropTimerDelayMs:
+			kind = "DELAY"
+		case codec.PropShardingKey:
+			if kind == "NORMAL" {
+				kind = "FIFO"
+			}
+		}
+	}
+	return kind
+}
+
+// route asks the name servers each time: clients cache routes themselves, and the request may name a zone.
+func (s *session) route(r *request) {
+	s.routes.add(func() {
+		if err := s.ctx.Err(); err != nil {
+			r.finish(nil, err)
+			return
+		}
+		resp, err := s.cluster.AskNameServers(new(*r.cmd))
+		if err == nil {
+			resp.Body, err = s.rewriteRoute(r, resp.Body)
+		}
+		r.finish(resp, err)
+	})
+}
+
+// rewriteRoute puts the proxy's address in place of each broker's.
+func (s *session) rewriteRoute(r *request, data []byte) ([]byte, error) {
+	var route body.TopicRouteData
+	if err := body.Decode(data, &route); err != nil {
+		return nil, err
+	}
+	local := s.conn.LocalAddr()
+	addr := config.WithPort(cmp.Or(s.server.o.Config.RemotingAccessAddr, local.String()), int(local.Port()))
+	for _, b := range route.BrokerDatas {
+		if b == nil {
+			continue
+		}
+		_, _ = s.cluster.Addr(s.ctx, b.BrokerName) // OnlyBroker must know every broker that the client knows
+		for id := range b.BrokerAddrs {
+			b.BrokerAddrs[id] = addr
+		}
+	}
+	clear(route.FilterServerTable)
+	standard := r.args.(*codec.GetRouteInfoRequestHeader).AcceptStandardJSONOnly
+	return route.Encode(r.cmd.Version, standard != nil && *standard)
+}

@@ -1,0 +1,93 @@
+// Package relay is a proxy's remoting port. It answers route queries with its own address, and passes the other requests of
+// producers and consumers to the broker that they name.
+//
+// Each client connection has its own connections to the brokers. The brokers therefore see every client, and groups, queue
+// locks and check-backs work across any number of proxies that share nothing.
+//
+// The event loop only copies a request. The session's intake queue then authorizes it and finds its broker, and that
+// broker's lane connects and writes. Both keep the order of requests, and a broker that is down delays only its own lane.
+package relay
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"skylark/codec"
+	"skylark/config"
+	"skylark/internal/clock"
+	"skylark/internal/proxy/upstream"
+	"skylark/reactor"
+	"skylark/reactor/rpc"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config  *config.ProxyConfig
+	Cluster *upstream.Cluster
+	Engine  reactor.Engine // not started yet
+	Log     *slog.Logger
+}
+
+// Server serves the port.
+type Server struct {
+	o        Options
+	rpc      *rpc.Server
+	draining atomic.Bool
+	active   counter // requests other than long polls
+}
+
+// Start binds the port and serves it.
+func Start(o Options) (*Server, error) {
+	s := &Server{o: o, rpc: rpc.NewServer(clock.System, o.Log)}
+	for code, r := range rules {
+		s.rpc.Register(rpc.Route{Code: code, Processor: processor{s, r}, OnLoop: true})
+	}
+	s.rpc.SetListener(rpc.ConnListener{
+		Opened: func(c reactor.Conn) error {
+			c.SetContext(newSession(s, c))
+			return nil
+		},
+		Closed: func(c reactor.Conn, _ error) { go c.Context().(*session).close() },
+	})
+	return s, o.Engine.Start(s.rpc)
+}
+
+// Addr returns the bound address.
+func (s *Server) Addr() netip.AddrPort { return s.o.Engine.Addrs()[0] }
+
+// Close refuses new requests, waits for those in progress other than long polls, and closes the connections.
+func (s *Server) Close(ctx context.Context) error {
+	s.o.Engine.StopAccepting()
+	s.rpc.Drain(0)
+	s.draining.Store(true)
+	drain, cancel := context.WithTimeout(ctx, time.Duration(s.o.Config.GrpcShutdownTimeSeconds)*time.Second)
+	defer cancel()
+	s.active.waitForZero(drain)
+	defer s.rpc.Close()
+	return s.o.Engine.Stop(ctx)
+}
+
+// processor takes the requests of one code off the event loop.
+type processor struct {
+	server *Server
+	rule   *rule
+}
+
+func (p processor) Process(r *rpc.Request) { p.ProcessOnLoop(r) }
+
+func (p processor) ProcessOnLoop(r *rpc.Request) bool {
+	if p.server.draining.Load() {
+		r.ReplyError(codec.RetryCode(r.Cmd), "the proxy is stopping")
+		return true
+	}
+	s := r.Conn().Context().(*session)
+	if req := s.admit(r, p.rule); req != nil {
+		s.intake.add(func() { s.serve(req) })
+	} else {
+		r.ReplyError(codec.RetryCode(r.Cmd), "[OVERLOAD]the proxy's buffers have reached connectionBufferMaxBytes")
+	}
+	return true
+}

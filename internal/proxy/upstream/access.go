@@ -1,0 +1,120 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/access"
+	"skylark/internal/acl"
+	"skylark/internal/proxy/remote"
+	"skylark/internal/resperr"
+)
+
+// maxUserNameBytes keeps strangers from sending large lookups to the brokers.
+const maxUserNameBytes = 1024
+
+const failureLogInterval = 10 * time.Second
+
+var (
+	errNoSuchUser = missing{errors.New("no such user")}
+	// errUserLookup goes to a client that is not authenticated yet, so it gives no details.
+	errUserLookup = resperr.New(codec.RespServiceNotAvailable, "the proxy cannot read users from the brokers; see its log")
+)
+
+// PrepareUser gives Access a recent copy of a user, if there is such a user. Call it before each authentication.
+func (c *Cluster) PrepareUser(ctx context.Context, name string) error {
+	if c.Access.HasPlainFiles() || strings.TrimSpace(name) == "" || len(name) > maxUserNameBytes {
+		return nil
+	}
+	if _, err := c.users.get(ctx, name); err != nil && !errors.Is(err, errNoSuchUser) {
+		return errUserLookup
+	}
+	return nil
+}
+
+func (c *Cluster) loadUser(name string) (struct{}, error) {
+	found := false
+	brokers, err := c.Home(c.ctx)
+	if err == nil {
+		found, err = askAny(c, brokers, func(addr string) (bool, error) { return c.copyUser(addr, name) })
+	}
+	if err == nil && !found {
+		return struct{}{}, errNoSuchUser
+	}
+	if err != nil && !c.userFailureLogged.Swap(true) {
+		c.o.Log.Error("cannot read users from the brokers; innerClientAuthenticationCredentials must name a super user",
+			"error", err)
+	}
+	return struct{}{}, err
+}
+
+func (c *Cluster) copyUser(addr, name string) (found bool, err error) {
+	get := func(code int, header, into any) (found bool, err error) {
+		resp, err := c.own.Do(c.ctx, addr, remote.NewRequest(code, header))
+		if err != nil || len(resp.Body) == 0 {
+			return false, err
+		}
+		if body.Decode(resp.Body, into) != nil { // the error could quote a password
+			return false, fmt.Errorf("the response to %s is malformed", codec.RequestCodeName(code))
+		}
+		return true, nil
+	}
+	var user body.UserInfo
+	var policy body.ACLInfo
+	if found, err = get(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}, &user); err != nil {
+		return false, err
+	}
+	if !found {
+		return false, c.Access.Mirror(name, nil, nil)
+	}
+	if c.Access.Authorizes() {
+		if _, err = get(codec.ReqAuthGetACL, &codec.ACLRequestHeader{Subject: "User:" + name}, &policy); err != nil {
+			return false, err
+		}
+	}
+	return true, c.Access.Mirror(name, &user, policy.Policies)
+}
+
+// AuthorizeSendBack checks that a caller's group may consume the record that it sends back.
+func (c *Cluster) AuthorizeSendBack(ctx context.Context, caller *access.Caller, broker string,
+	h *codec.ConsumerSendMsgBackRequestHeader) error {
+	return c.authorizeRecord(ctx, caller, broker, h.Offset, func(rec *codec.Record) bool {
+		return access.OfReceipt(string(rec.Topic), h.Group).Check(caller, acl.Sub) == nil
+	})
+}
+
+// AuthorizeEnd checks that a caller may publish the half message that it commits or rolls back.
+func (c *Cluster) AuthorizeEnd(ctx context.Context, caller *access.Caller, broker string,
+	h *codec.EndTransactionRequestHeader) error {
+	return c.authorizeRecord(ctx, caller, broker, h.CommitLogOffset, func(rec *codec.Record) bool {
+		topic, _ := rec.Property(codec.PropRealTopic)
+		return string(rec.Topic) == codec.HalfTopic && rec.QueueOffset == h.TranStateTableOffset &&
+			caller.Topic(string(topic), acl.Pub) == nil
+	})
+}
+
+// authorizeRecord reads the record at an offset that a client chose. A Java broker would act on it with the proxy's rights.
+func (c *Cluster) authorizeRecord(ctx context.Context, caller *access.Caller, broker string, at codec.PhyOffset,
+	permitted func(*codec.Record) bool) error {
+	if caller.Unrestricted() {
+		return nil
+	}
+	addr, err := c.Addr(ctx, broker)
+	if err != nil {
+		return err
+	}
+	resp, err := c.own.Call(c.ctx, addr,
+		remote.NewRequest(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at}))
+	if err != nil {
+		return Refusal(err)
+	}
+	if rec, err := codec.ParseRecord(resp.Body, false); err == nil && rec.PhyOffset == at && permitted(&rec) {
+		return nil
+	}
+	return caller.Deny(fmt.Sprintf("log offset %d", at), "no message of a permitted topic is there")
+}

@@ -1,0 +1,154 @@
+package upstream
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/internal/resperr"
+)
+
+const (
+	// watchInterval is how soon the proxy follows a failover.
+	watchInterval = time.Second
+	// unlistedGrace keeps a broker usable while a restarted name server waits for its registration.
+	unlistedGrace = time.Minute
+	// defaultCluster is the default of rocketMQClusterName.
+	defaultCluster = "DefaultCluster"
+)
+
+// directory maps broker names to brokers. It is never modified once it is published.
+type directory map[string]broker
+
+type broker struct {
+	cluster  string
+	addr     string // of the member with the lowest id
+	master   bool
+	unlisted time.Time // when the name server stopped listing it, or zero
+}
+
+func (c *Cluster) watchBrokers() {
+	failing := false
+	c.Every(watchInterval, func() {
+		_, err := c.directories.reload(c.ctx, "")
+		if err != nil && !failing && c.ctx.Err() == nil {
+			c.o.Log.Warn("no name server answers; known routes stay in use", "error", err)
+		}
+		failing = err != nil
+	})
+}
+
+func (c *Cluster) loadDirectory(string) (directory, error) {
+	info, err := c.namesrv.ClusterInfo(c.ctx)
+	if err != nil {
+		return nil, Refusal(err)
+	}
+	old, next := *c.brokers.Load(), directory{}
+	for name, b := range old {
+		if b.unlisted.IsZero() {
+			b.unlisted = time.Now()
+		}
+		if time.Since(b.unlisted) < unlistedGrace {
+			next[name] = b
+		}
+	}
+	for name, b := range info.BrokerAddrTable {
+		if b == nil || len(b.BrokerAddrs) == 0 {
+			continue
+		}
+		id := slices.Min(slices.Collect(maps.Keys(b.BrokerAddrs)))
+		next[name] = broker{cluster: b.Cluster, addr: b.BrokerAddrs[id], master: id == codec.MasterID}
+		if next[name] != old[name] {
+			c.o.Log.Info("broker found", "broker", name, "addr", next[name].addr, "master", next[name].master)
+		}
+	}
+	c.brokers.Store(&next)
+	if !maps.Equal(old, next) {
+		c.routes.markAllStale()
+	}
+	return next, nil
+}
+
+// Addr returns the address of a broker name's master, or of a slave while there is no master.
+func (c *Cluster) Addr(ctx context.Context, name string) (addr string, err error) {
+	const reloads = 2 // the first may have begun before the broker registered
+	brokers := *c.brokers.Load()
+	for i := 0; ; i++ {
+		if b, ok := brokers[name]; ok {
+			return b.addr, nil
+		}
+		if i == reloads {
+			return "", resperr.Newf(codec.RespServiceNotAvailable, "the name servers know no broker %.128q", name)
+		}
+		if brokers, err = c.directories.reload(ctx, ""); err != nil {
+			return "", err
+		}
+	}
+}
+
+// Home returns the sorted broker names of rocketMQClusterName. Its default stands for the only cluster, whatever its name.
+func (c *Cluster) Home(ctx context.Context) ([]string, error) {
+	cluster := c.o.Config.Proxy().RocketMQClusterName
+	if names := c.brokers.Load().home(cluster); names != nil {
+		return names, nil
+	}
+	brokers, err := c.directories.reload(ctx, "")
+	if names := brokers.home(cluster); names != nil || err != nil {
+		return names, err
+	}
+	return nil, resperr.Newf(codec.RespServiceNotAvailable, "no broker of the cluster %s is registered (rocketMQClusterName)",
+		cluster)
+}
+
+func (d directory) home(cluster string) []string {
+	byCluster := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(d)) {
+		byCluster[d[name].cluster] = append(byCluster[d[name].cluster], name)
+	}
+	for name, brokers := range byCluster {
+		if name == cluster || len(byCluster) == 1 && cluster == defaultCluster {
+			return brokers
+		}
+	}
+	return nil
+}
+
+// OnlyBroker returns the broker name if the name servers know exactly one, and otherwise "".
+func (c *Cluster) OnlyBroker() string {
+	if brokers := *c.brokers.Load(); len(brokers) == 1 {
+		for name := range brokers {
+			return name
+		}
+	}
+	return ""
+}
+
+// askAny asks brokers in turn until one succeeds. If none does, a refusal counts more than a failure to reach a broker.
+func askAny[V any](c *Cluster, brokers []string, ask func(addr string) (V, error)) (value V, failure error) {
+	failure = resperr.New(codec.RespServiceNotAvailable, "there is no broker to ask")
+	for _, name := range brokers {
+		addr, err := c.Addr(c.ctx, name)
+		if err == nil {
+			if value, err = ask(addr); err == nil {
+				return value, nil
+			}
+		}
+		if Code(failure) == codec.RespServiceNotAvailable {
+			failure = Refusal(err)
+		}
+	}
+	return value, failure
+}
+
+// Connect returns via's connection to the current address of a broker name.
+func (c *Cluster) Connect(ctx context.Context, via *client.Client, name string) (*client.Conn, error) {
+	addr, err := c.Addr(ctx, name)
+	if err != nil {
+		return nil, Refusal(err)
+	}
+	conn, err := via.Conn(ctx, addr)
+	return conn, Refusal(err)
+}

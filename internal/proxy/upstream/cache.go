@@ -1,0 +1,148 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"skylark/codec"
+	"skylark/internal/resperr"
+)
+
+const (
+	// maxLoads bounds the lookups of one cache that are in progress.
+	maxLoads = 4096
+	// minReloadInterval is the least time between two reloads of a value that can still be used.
+	minReloadInterval = 500 * time.Millisecond
+)
+
+var errTooManyLoads = resperr.New(codec.RespSystemBusy, "the proxy is looking up too many names")
+
+// missing wraps the error of a load that found that the key does not exist.
+type missing struct{ error }
+
+func (m missing) Unwrap() error { return m.error }
+
+type cacheLimits struct{ refreshSeconds, expirySeconds, entries int }
+
+// cache reloads old values in the background, and serves them through failed reloads until they expire. It does not
+// remember missing keys, so whatever has just been created can be used at once.
+type cache[V any] struct {
+	load            func(key string) (V, error)
+	refresh, expiry time.Duration
+	maxEntries      int
+
+	mu      sync.RWMutex
+	entries map[string]cacheEntry[V]
+	loads   map[string]*cacheLoad[V]
+}
+
+type cacheEntry[V any] struct {
+	value         V
+	loaded, tried time.Time
+	stale         bool
+}
+
+type cacheLoad[V any] struct {
+	done  chan struct{}
+	value V
+	err   error
+	stale bool // the key was marked after the load began
+}
+
+func newCache[V any](l cacheLimits, load func(key string) (V, error)) *cache[V] {
+	return &cache[V]{load: load, refresh: time.Duration(l.refreshSeconds) * time.Second,
+		expiry: time.Duration(l.expirySeconds) * time.Second, maxEntries: l.entries,
+		entries: map[string]cacheEntry[V]{}, loads: map[string]*cacheLoad[V]{}}
+}
+
+// get waits only if there is no usable value. It does not keep key.
+func (c *cache[V]) get(ctx context.Context, key string) (value V, err error) {
+	c.mu.RLock()
+	e, ok := c.entries[key]
+	c.mu.RUnlock()
+	if age := time.Since(e.loaded); ok && age < c.expiry {
+		if (e.stale || age >= c.refresh) && time.Since(e.tried) >= minReloadInterval {
+			c.start(key)
+		}
+		return e.value, nil
+	}
+	return c.reload(ctx, key)
+}
+
+// reload waits for a new value, or for the load that is in progress.
+func (c *cache[V]) reload(ctx context.Context, key string) (value V, err error) {
+	l := c.start(key)
+	if l == nil {
+		return value, errTooManyLoads
+	}
+	select {
+	case <-l.done:
+		return l.value, l.err
+	case <-ctx.Done():
+		return value, ctx.Err()
+	}
+}
+
+// start returns the load of a key, or nil if there are too many.
+func (c *cache[V]) start(key string) *cacheLoad[V] {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l := c.loads[key]; l != nil || len(c.loads) >= maxLoads {
+		return l
+	}
+	l, kept := &cacheLoad[V]{done: make(chan struct{})}, strings.Clone(key)
+	c.loads[kept] = l
+	go func() {
+		l.value, l.err = c.load(kept)
+		c.finish(kept, l)
+		close(l.done)
+	}()
+	return l
+}
+
+func (c *cache[V]) finish(key string, l *cacheLoad[V]) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	e, had := c.entries[key]
+	delete(c.loads, key)
+	delete(c.entries, key)
+	switch {
+	case l.err == nil:
+		for other := range c.entries { // evicts at random
+			if len(c.entries) < c.maxEntries {
+				break
+			}
+			delete(c.entries, other)
+		}
+		c.entries[key] = cacheEntry[V]{value: l.value, loaded: now, tried: now, stale: l.stale}
+	case had && !errors.As(l.err, new(missing)):
+		e.tried = now
+		c.entries[key] = e
+	}
+}
+
+// markStale makes the next get of a key reload it.
+func (c *cache[V]) markStale(key string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e, ok := c.entries[key]; ok && !e.stale {
+		e.stale = true
+		c.entries[strings.Clone(key)] = e // an assignment also replaces the key
+	}
+}
+
+func (c *cache[V]) markAllStale() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, e := range c.entries {
+		e.stale = true
+		c.entries[key] = e
+	}
+	for _, l := range c.loads {
+		l.stale = true
+	}
+}

@@ -1,0 +1,133 @@
+package upstream
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/proxy/backend"
+)
+
+// Topic implements backend.Metadata. It creates no topics.
+func (c *Cluster) Topic(ctx context.Context, name string, _ bool) (*backend.Topic, error) {
+	r, err := c.routes.get(ctx, name)
+	if err != nil {
+		return nil, Refusal(err)
+	}
+	messageType, err := c.MessageType(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if messageType == "FIFO" || len(r.withMaster) == 0 { // message groups must not move during a failover
+		return &backend.Topic{Type: messageType, Brokers: r.all}, nil
+	}
+	return &backend.Topic{Type: messageType, Brokers: r.withMaster}, nil
+}
+
+// MessageType returns a topic's attribute message.type, or "" if it has none.
+func (c *Cluster) MessageType(ctx context.Context, topic string) (string, error) {
+	messageType, err := c.types.get(ctx, topic)
+	return messageType, Refusal(err)
+}
+
+// Group implements backend.Metadata.
+func (c *Cluster) Group(ctx context.Context, name string) (*body.SubscriptionGroupConfig, error) {
+	group, err := c.groups.get(ctx, name)
+	return group, Refusal(err)
+}
+
+// BrokersOf returns the sorted names of the brokers that have a topic. The result is read-only.
+func (c *Cluster) BrokersOf(ctx context.Context, topic string) ([]string, error) {
+	r, err := c.routes.get(ctx, topic)
+	return r.names, Refusal(err)
+}
+
+// BrokersOfAny returns the sorted names of the brokers that have one of the topics. It skips topics without a route.
+func (c *Cluster) BrokersOfAny(ctx context.Context, topics []string) (names []string) {
+	for _, topic := range topics {
+		more, _ := c.BrokersOf(ctx, topic)
+		names = append(names, more...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// SubscribedTopics lists the topics of a heartbeat's consumers.
+func SubscribedTopics(hb *body.HeartbeatData) (topics []string) {
+	for _, consumer := range hb.ConsumerDataSet {
+		if consumer == nil {
+			continue
+		}
+		for _, s := range consumer.SubscriptionDataSet {
+			if s != nil {
+				topics = append(topics, s.Topic)
+			}
+		}
+	}
+	return topics
+}
+
+// RefreshTopic has a topic looked up again soon, because a request for it has failed.
+func (c *Cluster) RefreshTopic(name string) {
+	c.routes.markStale(name)
+	c.types.markStale(name)
+}
+
+// route lists a topic's brokers, sorted by name.
+type route struct {
+	names           []string
+	all, withMaster []body.QueueData
+}
+
+func (c *Cluster) loadRoute(topic string) (r route, err error) {
+	data, err := c.namesrv.Route(c.ctx, topic)
+	if err != nil {
+		return r, missingIf(err, codec.RespTopicNotExist)
+	}
+	queues := slices.DeleteFunc(data.QueueDatas, func(q *body.QueueData) bool { return q == nil })
+	slices.SortFunc(queues, func(a, b *body.QueueData) int { return strings.Compare(a.BrokerName, b.BrokerName) })
+	for _, q := range queues {
+		r.names, r.all = append(r.names, q.BrokerName), append(r.all, *q)
+		if slices.ContainsFunc(data.BrokerDatas, func(b *body.BrokerData) bool {
+			return b != nil && b.BrokerName == q.BrokerName && b.MasterAddr() != ""
+		}) {
+			r.withMaster = append(r.withMaster, *q)
+		}
+	}
+	return r, nil
+}
+
+func (c *Cluster) loadType(topic string) (string, error) {
+	r, err := c.routes.get(c.ctx, topic)
+	if err != nil {
+		return "", err
+	}
+	t, err := askAny(c, r.names, func(addr string) (*body.TopicConfig, error) { return c.own.TopicConfig(c.ctx, addr, topic) })
+	switch code := Code(err); {
+	case err == nil:
+		return t.Attributes["message.type"], nil
+	case !c.Access.Enforced() && (code == codec.RespNoPermission || code == codec.RespSystemError):
+		return "", nil // the brokers check signatures, and the proxy only passes them on
+	}
+	return "", missingIf(err, codec.RespTopicNotExist)
+}
+
+func (c *Cluster) loadGroup(name string) (*body.SubscriptionGroupConfig, error) {
+	brokers, err := c.Home(c.ctx)
+	if err != nil {
+		return nil, err
+	}
+	group, err := askAny(c, brokers, func(addr string) (*body.SubscriptionGroupConfig, error) {
+		return c.own.GroupConfig(c.ctx, addr, name)
+	})
+	return group, missingIf(err, codec.RespSubscriptionGroupNotExist)
+}
+
+func missingIf(err error, code int) error {
+	if Code(err) == code {
+		return missing{err}
+	}
+	return err
+}

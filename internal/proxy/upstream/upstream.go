@@ -1,0 +1,146 @@
+// Package upstream is a proxy's view of the cluster behind it: brokers, routes, topics, groups and users. All of it is
+// cached from name servers and brokers. The gRPC backend and the remoting port share it.
+package upstream
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/internal/access"
+	"skylark/internal/clock"
+	"skylark/internal/resperr"
+	"skylark/internal/vfs"
+)
+
+// RequestTimeout bounds a request to a broker, not counting the wait of a long poll.
+const RequestTimeout = 30 * time.Second
+
+// maxCallbacks bounds a broker's requests to one client that are in progress. Check-backs come in bursts.
+const maxCallbacks = 4096
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config *config.Set
+	Dialer client.Dialer // nil means TCP
+	Log    *slog.Logger
+}
+
+// Cluster is the view. Its methods are safe for concurrent use.
+type Cluster struct {
+	Access *access.Service
+
+	o       Options
+	own     *client.Client // for the proxy's own requests, which it signs
+	namesrv *client.NameServers
+	ctx     context.Context // ends with Close
+	cancel  context.CancelFunc
+	tasks   sync.WaitGroup
+
+	brokers     atomic.Pointer[directory]
+	directories *cache[directory] // has one key; it joins concurrent reloads
+	routes      *cache[route]
+	types       *cache[string]
+	groups      *cache[*body.SubscriptionGroupConfig]
+	users       *cache[struct{}] // the users that Access has a copy of
+
+	userFailureLogged atomic.Bool // within the last failureLogInterval
+}
+
+// New checks the settings and begins to watch the name servers. It does not wait for them.
+func New(o Options) (*Cluster, error) {
+	p := o.Config.Proxy()
+	addrs, err := config.SplitAddrs(p.NamesrvAddr)
+	if len(addrs) == 0 {
+		return nil, errors.Join(errors.New("cluster mode needs name servers: set namesrvAddr, -n or NAMESRV_ADDR"), err)
+	}
+	c := &Cluster{o: o}
+	if c.Access, err = access.OpenForProxy(access.Options{Config: o.Config, FS: vfs.OS, Clock: clock.System,
+		Log: o.Log, Denied: func(user string) { c.users.markStale(user) }}); err != nil {
+		return nil, err
+	}
+	own := c.ClientOptions()
+	own.Credentials = c.Access.Credentials()
+	c.own = client.New(own)
+	c.namesrv = client.NewNameServers(c.own, addrs)
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.brokers.Store(&directory{})
+	c.directories = newCache(cacheLimits{}, c.loadDirectory)
+	c.routes = newCache(cacheLimits{p.TopicRouteServiceCacheRefreshSeconds, p.TopicRouteServiceCacheExpiredSeconds,
+		p.TopicRouteServiceCacheMaxNum}, c.loadRoute)
+	c.types = newCache(cacheLimits{p.TopicConfigCacheRefreshSeconds, p.TopicConfigCacheExpiredSeconds,
+		p.TopicConfigCacheMaxNum}, c.loadType)
+	c.groups = newCache(cacheLimits{p.SubscriptionGroupConfigCacheRefreshSeconds,
+		p.SubscriptionGroupConfigCacheExpiredSeconds, p.SubscriptionGroupConfigCacheMaxNum}, c.loadGroup)
+	c.users = newCache(cacheLimits{min(p.UserCacheRefreshSeconds, p.AclCacheRefreshSeconds),
+		min(p.UserCacheExpiredSeconds, p.AclCacheExpiredSeconds), min(p.UserCacheMaxNum, p.AclCacheMaxNum)}, c.loadUser)
+	c.Access.Start(c)
+	c.Every(failureLogInterval, func() { c.userFailureLogged.Store(false) })
+	c.watchBrokers()
+	return c, nil
+}
+
+// ClientOptions returns the options for connections to brokers. They sign nothing.
+func (c *Cluster) ClientOptions() client.Options {
+	return client.Options{Dialer: c.o.Dialer, Log: c.o.Log, LinkTimeout: client.ServerLinkTimeout,
+		ConnectTimeout: time.Duration(c.o.Config.Client().ConnectTimeoutMillis) * time.Millisecond,
+		MaxFrameBytes:  c.o.Config.Own().FrameMaxLength, MaxHandlers: maxCallbacks}
+}
+
+// Every calls f at intervals until Close.
+func (c *Cluster) Every(interval time.Duration, f func()) {
+	c.tasks.Go(func() {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ticker.C:
+				f()
+			case <-c.ctx.Done():
+				return
+			}
+		}
+	})
+}
+
+// Close ends the background work and the connections.
+func (c *Cluster) Close() {
+	c.cancel()
+	_ = c.own.Close() // never fails
+	c.tasks.Wait()
+}
+
+// AskNameServers returns the first successful response of a name server.
+func (c *Cluster) AskNameServers(req *codec.Command) (*codec.Command, error) {
+	resp, err := c.namesrv.Do(c.ctx, req)
+	return resp, Refusal(err)
+}
+
+// Refusal returns the error of a request to another server as a *resperr.Error. It returns nil for nil.
+func Refusal(err error) error {
+	if err == nil {
+		return nil
+	}
+	if refused, ok := errors.AsType[*resperr.Error](err); ok {
+		return refused
+	}
+	if refused, ok := errors.AsType[*client.ResponseError](err); ok {
+		return resperr.New(refused.Code, refused.Remark)
+	}
+	return resperr.New(codec.RespServiceNotAvailable, err.Error())
+}
+
+// Code returns the response code for an error.
+func Code(err error) int {
+	if refused, ok := errors.AsType[*resperr.Error](Refusal(err)); ok {
+		return refused.Code
+	}
+	return codec.RespSuccess
+}
