@@ -30,16 +30,11 @@ func (s *Service) Authenticate(cmd *codec.Command, from netip.Addr, last *Caller
 	} else if name != nil {
 		a = state.accounts[string(name.Value)]
 	}
-	switch {
-	case a != nil && a.key.Verify(cmd) && !a.Disabled:
-		c.name, c.key = a.Name, a.key
-	case a != nil && a.trusted.Contains(c.addr):
-		c.name = a.Name
-	case state.trusted.Contains(c.addr):
-	case slices.Contains(s.unsignedCodes, cmd.Code):
-		c.exempt = c.exempt || !s.authorizes
-	default:
-		return &Caller{svc: s, addr: c.addr}, s.authenticationError(cmd, a != nil)
+	if !c.admit(state, a, a != nil && a.key.Verify(cmd), slices.Contains(s.unsignedCodes, cmd.Code)) {
+		if a == nil {
+			unknownKey.Verify(cmd)
+		}
+		return &Caller{svc: s, addr: c.addr}, s.authenticationError(cmd.Get(signature.FieldAccessKey))
 	}
 	if f := cmd.Lookup(fieldForAddr); f != nil && c.IsSuper() {
 		c.addr, _ = netip.ParseAddr(f.Text()) // the zero address matches no source
@@ -54,12 +49,25 @@ func (s *Service) Authenticate(cmd *codec.Command, from netip.Addr, last *Caller
 	return new(c), nil
 }
 
-// authenticationError does not reveal whether the user exists.
-func (s *Service) authenticationError(cmd *codec.Command, verified bool) error {
-	if !verified {
-		unknownKey.Verify(cmd)
+// admit gives c its identity, and reports whether it has passed authentication. a is the account that it claims, or nil.
+func (c *Caller) admit(state *snapshot, a *account, signed, whitelisted bool) bool {
+	switch {
+	case a != nil && signed && !a.Disabled:
+		c.name, c.key = a.Name, a.key
+	case a != nil && a.trusted.Contains(c.addr):
+		c.name = a.Name
+	case state.trusted.Contains(c.addr):
+	case whitelisted:
+		c.exempt = c.exempt || !c.svc.authorizes
+	default:
+		return false
 	}
-	switch name := cmd.Get(signature.FieldAccessKey); {
+	return true
+}
+
+// authenticationError does not reveal whether the user exists.
+func (s *Service) authenticationError(name string) error {
+	switch {
 	case name != "":
 		return resperr.Newf(s.denialCode(), "check signature failed for User:%.128s: the secret is wrong, "+
 			"or the user is not found or disabled.", name)

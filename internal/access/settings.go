@@ -112,7 +112,7 @@ func parseCredentials(key, text, nameField, secretField string) (c client.Creden
 func parseCodes(key, text string) (codes []int, err error) {
 	for item := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
 		code, err := strconv.Atoi(item)
-		if err != nil && !strings.HasPrefix(item, "apache.rocketmq.") { // a gRPC method, for Java's proxy
+		if err != nil && !strings.HasPrefix(item, "apache.rocketmq.") { // a gRPC method
 			return nil, fmt.Errorf("%s: %q is not a request code", key, item)
 		}
 		if err == nil {

@@ -107,3 +107,19 @@ func (t *TLS) ReplicationDialer(base client.Dialer) client.Dialer {
 	}
 	return t.Dialer(base)
 }
+
+// AcceptHTTP2 applies the settings to a gRPC connection. If that begins with a TLS handshake, it completes the handshake.
+func (t *TLS) AcceptHTTP2(nc net.Conn, handshake bool) (net.Conn, error) {
+	switch {
+	case !handshake && t.settings.enforcing:
+		return nil, reactor.ErrTLSRequired
+	case !handshake:
+		return nc, nil
+	case !t.settings.listens:
+		return nil, reactor.ErrTLSDisabled
+	}
+	cfg := t.current().server.Clone()
+	cfg.NextProtos, cfg.GetConfigForClient, cfg.ClientAuth = []string{"h2"}, nil, min(cfg.ClientAuth, t.settings.clientAuth)
+	c := tls.Server(nc, cfg)
+	return c, c.Handshake()
+}

@@ -75,6 +75,14 @@ func (k *Key) Verify(c *codec.Command) bool {
 	return subtle.ConstantTimeCompare(h.buf, want[:]) == 1
 }
 
+// VerifyContent reports in constant time whether sum is the HMAC-SHA1 of content, which is how gRPC clients sign.
+func (k *Key) VerifyContent(content, sum []byte) bool {
+	h := hashers.Get().(*hasher)
+	defer h.release()
+	h.buf = h.buf[:0]
+	return subtle.ConstantTimeCompare(h.mac(k, content), sum) == 1
+}
+
 // Sign returns a copy of c that is signed as accessKey. It shares c's values and body.
 func (k *Key) Sign(c *codec.Command, accessKey string) *codec.Command {
 	signed := *c
@@ -107,14 +115,19 @@ func (h *hasher) release() {
 
 func (h *hasher) sum(k *Key, c *codec.Command) (text [Size]byte) {
 	h.buf = h.appendValues(h.buf[:0], c)
+	base64.StdEncoding.Encode(text[:], h.mac(k, c.Body))
+	return text
+}
+
+// mac returns the HMAC of h.buf followed by body. It overwrites h.buf.
+func (h *hasher) mac(k *Key, body []byte) []byte {
 	_ = h.sha.UnmarshalBinary(k.inner) // the states come from MarshalBinary
 	h.sha.Write(h.buf)
-	h.sha.Write(c.Body)
+	h.sha.Write(body)
 	h.buf = h.sha.Sum(h.buf[:0])
 	_ = h.sha.UnmarshalBinary(k.outer)
 	h.sha.Write(h.buf)
-	base64.StdEncoding.Encode(text[:], h.sha.Sum(h.buf[:0]))
-	return text
+	return h.sha.Sum(h.buf[:0])
 }
 
 // appendValues appends the signed values. Of fields with the same name the last counts, as it does for the handlers.

@@ -1,0 +1,195 @@
+package grpcserver
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"skylark/internal/proxy/backend"
+)
+
+const (
+	// maxLeases bounds the messages that are renewed, at about 400 bytes each, and maxClientLeases those of one client.
+	maxLeases, maxClientLeases = 1 << 18, 1 << 15
+	// renewTimeout bounds one change of an invisible time that no client waits for.
+	renewTimeout = 3 * time.Second
+)
+
+// lease keeps a message invisible while a push consumer works on it.
+type lease struct {
+	table     *leaseTable
+	origin    *backend.Call
+	first     delivery // as the client knows it
+	since     time.Time
+	retries   int32 // of the message
+	visibleAt atomic.Int64
+
+	mu        sync.Mutex // held during a renewal; taken before the table's
+	current   receipt
+	failures  int
+	suspended bool // the client has tried to settle the message, so it is not renewed any more
+}
+
+// leaseTable holds the leases of one client.
+type leaseTable struct {
+	total *atomic.Int64 // of all clients
+
+	mu     sync.Mutex
+	byKey  map[delivery]*lease
+	closed bool
+}
+
+func (t *leaseTable) checkRoom() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.byKey) >= maxClientLeases || t.total.Load() >= maxLeases {
+		return refuse(v2.Code_TOO_MANY_REQUESTS, "too many unacknowledged messages with auto_renew: max is %d for a client "+
+			"and %d in all", maxClientLeases, maxLeases)
+	}
+	return nil
+}
+
+func (t *leaseTable) add(origin *backend.Call, r *receiver, messages []outgoing) error {
+	origin, now := new(*origin), time.Now() // the original would keep its whole request alive
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed {
+		return refuse(v2.Code_MESSAGE_NOT_FOUND, "the client has left")
+	}
+	if t.byKey == nil {
+		t.byKey = map[delivery]*lease{}
+	}
+	before := len(t.byKey)
+	for i := range messages {
+		m := &messages[i]
+		l := &lease{table: t, origin: origin, first: r.delivery(m), since: now, retries: m.ReconsumeTimes, current: m.receipt}
+		l.visibleAt.Store(m.receipt.visibleAt())
+		t.byKey[l.first] = l
+	}
+	t.total.Add(int64(len(t.byKey) - before))
+	return nil
+}
+
+// appendDue appends the leases whose messages become visible by a time in ms.
+func (t *leaseTable) appendDue(dst []*lease, by int64) []*lease {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, l := range t.byKey {
+		if l.visibleAt.Load() <= by {
+			dst = append(dst, l)
+		}
+	}
+	return dst
+}
+
+// close refuses further leases and returns the present ones.
+func (t *leaseTable) close() []*lease {
+	t.mu.Lock()
+	t.closed = true
+	t.mu.Unlock()
+	return t.appendDue(nil, math.MaxInt64)
+}
+
+func (t *leaseTable) forgetUnrenewed() {
+	for _, l := range t.close() {
+		if l.visibleAt.Load() == l.first.visibleAt() {
+			l.finish(nil)
+		}
+	}
+}
+
+// suspendLease stops the renewal of a message and puts its current receipt into d. It returns nil if there is no lease.
+func (s *Server) suspendLease(c *call, d *delivery) *lease {
+	if s.leases.Load() == 0 {
+		return nil
+	}
+	cl := s.clients.find(c.key)
+	if cl == nil {
+		return nil
+	}
+	cl.leases.mu.Lock()
+	l := cl.leases.byKey[*d]
+	cl.leases.mu.Unlock()
+	if l != nil {
+		*d, _ = l.suspend()
+	}
+	return l
+}
+
+func (l *lease) suspend() (d delivery, wasActive bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	wasActive, l.suspended = !l.suspended, true
+	return l.delivery(), wasActive
+}
+
+func (l *lease) delivery() delivery { return delivery{l.first.topic, l.first.group, l.current} }
+
+// finish removes a lease, which may be nil. After an error that may pass, the lease stays for the next attempt.
+func (l *lease) finish(err error) {
+	if l == nil || err != nil && statusOf(err).Code != v2.Code_INVALID_RECEIPT_HANDLE {
+		return
+	}
+	t := l.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byKey[l.first] == l {
+		delete(t.byKey, l.first)
+		t.total.Add(-1)
+	}
+}
+
+func (s *Server) renewLeases() {
+	if s.leases.Load() == 0 {
+		return
+	}
+	var due []*lease
+	by := time.Now().Add(millis(s.cfg.RenewAheadTimeMillis)).UnixMilli()
+	for _, cl := range s.clients.all() {
+		due = cl.leases.appendDue(due, by)
+	}
+	inParallel(due, s.renew)
+}
+
+func (s *Server) renew(l *lease) {
+	ctx, cancel := context.WithTimeout(s.running, renewTimeout)
+	defer cancel()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch d, user := l.delivery(), l.origin.Principal; {
+	case d.visibleAt() <= time.Now().UnixMilli():
+		l.finish(nil)
+	case l.suspended, l.failures >= max(s.cfg.MaxRenewRetryTimes, 1), s.draining.Err() != nil:
+	case user != nil && user.Consume(d.topic, d.group) != nil:
+	case time.Since(l.since) >= millis(s.cfg.RenewMaxTimeMillis): // the attempt counts as failed
+		if g, err := s.o.Backend.Group(ctx, d.group); err == nil {
+			s.release(l.origin, &d, g.GroupRetryPolicy.NextDelay(l.retries).Milliseconds())
+		}
+		l.finish(nil)
+	default:
+		if err := s.changeInvisible(ctx, l.origin, &d, s.cfg.DefaultInvisibleTimeMills); err != nil {
+			s.o.Log.Debug("invisible time not renewed", "topic", d.topic, "group", d.group, "error", err)
+			l.failures++
+			l.finish(err)
+			return
+		}
+		l.current, l.failures = d.receipt, 0
+		l.visibleAt.Store(d.visibleAt())
+	}
+}
+
+// release makes a message visible after some ms. If that fails, it becomes visible when its receipt expires.
+func (s *Server) release(origin *backend.Call, d *delivery, after int64) {
+	ctx, cancel := context.WithTimeout(s.running, renewTimeout)
+	defer cancel()
+	if ctx.Err() != nil || d.visibleAt() <= time.Now().UnixMilli() {
+		return
+	}
+	if err := s.changeInvisible(ctx, origin, d, after); err != nil {
+		s.o.Log.Debug("message not released", "topic", d.topic, "group", d.group, "error", err)
+	}
+}

@@ -1,0 +1,235 @@
+package grpcserver
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/proxy/backend"
+)
+
+// maxReceived is the most messages that brokers return for one pop.
+const maxReceived = 32
+
+// Field numbers of ReceiveMessageResponse.
+const fieldReceivedMessage, fieldReceivedAt = 2, 3
+
+var (
+	statusNoMessage = &v2.Status{Code: v2.Code_MESSAGE_NOT_FOUND, Message: "no new message"}
+	recordBuffers   = sync.Pool{New: func() any { return new([]byte) }}
+	outgoingLists   = sync.Pool{New: func() any { return new([maxReceived]outgoing) }}
+)
+
+// receiver is a valid ReceiveMessageRequest.
+type receiver struct {
+	header     codec.PopMessageRequestHeader
+	broker     string
+	tags       []string
+	maxRetries int32
+	client     *client // for which the messages are renewed, or nil
+}
+
+// receiveMessage responds with a status, the messages and the time of delivery.
+func (s *Server) receiveMessage(c *call) error {
+	req := &v2.ReceiveMessageRequest{}
+	if err := c.receive(req); err != nil {
+		return err
+	}
+	r, err := s.newReceiver(c, req)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := s.untilDrain(c.ctx)
+	defer cancel()
+	buf := recordBuffers.Get().(*[]byte)
+	lent := cap(*buf)
+	c.conn.hold(lent)
+	popped, err := s.o.Backend.Pop(ctx, &c.Call, r.broker, &r.header, *buf)
+	c.conn.hold(cap(popped.Records) - lent)
+	defer c.conn.hold(-cap(popped.Records))
+	switch {
+	case statusOf(err).Code == v2.Code_ILLEGAL_FILTER_EXPRESSION:
+		return fmt.Errorf("filter_expression %.100q: %w", r.header.Exp, err)
+	case err != nil && ctx.Err() == nil:
+		return cmp.Or(c.mayConsume(r.header.Topic, r.header.ConsumerGroup), err)
+	case len(popped.Records) == 0:
+		err = c.sendStatus(statusNoMessage)
+	default:
+		err = s.deliver(c, r, &popped)
+		*buf = popped.Records
+		recycle(&recordBuffers, buf)
+	}
+	if err != nil {
+		return err
+	}
+	out := newOutput()
+	*out = appendTimestamp(*out, fieldReceivedAt, time.Now().UnixMilli())
+	return c.sendEncoded(out)
+}
+
+func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver, error) {
+	topic, group := req.MessageQueue.GetTopic().GetName(), req.Group.GetName()
+	if err := c.mayConsume(topic, group); err != nil {
+		return nil, err
+	}
+	r, renew, invisible := &receiver{}, req.AutoRenew && s.cfg.EnableProxyAutoRenew, s.cfg.DefaultInvisibleTimeMills
+	var invisibleErr error
+	if !renew && (!req.AutoRenew || req.InvisibleDuration != nil) {
+		invisible, invisibleErr = s.invisibleMillis(req.InvisibleDuration, s.cfg.MinInvisibleTimeMillsForRecv)
+	}
+	wait, waitErr := s.pollMillis(c, req.LongPollingTimeout)
+	sub, err := subscription(topic, req.FilterExpression)
+	if err = cmp.Or(invisibleErr, err, waitErr); err != nil {
+		return nil, err
+	}
+	if req.BatchSize < 1 {
+		return nil, refuse(v2.Code_BAD_REQUEST, "batch_size is %d, min is 1", req.BatchSize)
+	}
+	if n := len(req.GetAttemptId()); n > maxClientIDBytes {
+		return nil, refuse(v2.Code_BAD_REQUEST, "attempt_id has %d bytes, max is %d", n, maxClientIDBytes)
+	}
+	t, err := s.o.Backend.Topic(c.ctx, topic, false)
+	if err != nil {
+		return nil, err
+	}
+	if r.broker = readBroker(t, req.MessageQueue.Broker.GetName()); r.broker == "" {
+		return nil, refuse(v2.Code_FORBIDDEN, "no readable queue in topic %s", topic)
+	}
+	g, err := s.o.Backend.Group(c.ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	r.tags, r.maxRetries = sub.TagsSet, g.RetryMaxTimes
+	r.header = codec.PopMessageRequestHeader{ConsumerGroup: group, Topic: topic, QueueID: -1, InvisibleTime: invisible,
+		MaxMsgNums: min(req.BatchSize, maxReceived), PollTime: wait, BornTime: time.Now().UnixMilli(),
+		InitMode: codec.ConsumeInitModeMax, ExpType: sub.ExpressionType, Exp: sub.SubString, Order: g.ConsumeMessageOrderly,
+		AttemptID: req.GetAttemptId()}
+	if renew {
+		if r.client, err = s.client(c); err == nil {
+			err = r.client.leases.checkRoom()
+		}
+	}
+	return r, err
+}
+
+func subscription(topic string, f *v2.FilterExpression) (*body.SubscriptionData, error) {
+	kind := body.ExpressionTag
+	if f.GetType() == v2.FilterType_SQL {
+		kind = body.ExpressionSQL92
+	}
+	sub, err := body.NewSubscription(topic, f.GetExpression(), kind)
+	if err != nil {
+		return nil, refuse(v2.Code_ILLEGAL_FILTER_EXPRESSION, "filter_expression %.100q: %v", f.GetExpression(), err)
+	}
+	return sub, nil
+}
+
+func (s *Server) invisibleMillis(d *durationpb.Duration, least int64) (int64, error) {
+	switch ms := d.AsDuration().Milliseconds(); {
+	case ms < least:
+		return 0, refuse(v2.Code_ILLEGAL_INVISIBLE_TIME, "invisible_duration is %d ms, min is %d", ms, least)
+	case exceeds(ms, s.cfg.MaxInvisibleTimeMills):
+		return 0, refuse(v2.Code_ILLEGAL_INVISIBLE_TIME, "invisible_duration is %d ms, max is %d", ms, s.cfg.MaxInvisibleTimeMills)
+	default:
+		return ms, nil
+	}
+}
+
+// defaultPollMargin is how long before its deadline a receive without long_polling_timeout ends, in ms.
+const defaultPollMargin = 1500
+
+func (s *Server) pollMillis(c *call, asked *durationpb.Duration) (int64, error) {
+	least, left := s.cfg.GrpcClientConsumerMinLongPollingTimeoutMillis, int64(math.MaxInt64)
+	if deadline, ok := c.ctx.Deadline(); ok {
+		left = time.Until(deadline).Milliseconds()
+	}
+	if left < least {
+		return 0, refuse(v2.Code_ILLEGAL_POLLING_TIME, "the deadline leaves %d ms for long_polling_timeout, min is %d "+
+			"(grpcClientConsumerMinLongPollingTimeoutMillis)", left, least)
+	}
+	wait := left - defaultPollMargin
+	if asked != nil {
+		wait = asked.AsDuration().Milliseconds()
+	}
+	wait = min(max(wait, least), s.cfg.GrpcClientConsumerMaxLongPollingTimeoutMillis)
+	return max(min(wait, left-s.cfg.LongPollingReserveTimeInMillis), 0), nil
+}
+
+// deliver sends the status and the messages. If the client cannot get them, they become visible again soon.
+func (s *Server) deliver(c *call, r *receiver, popped *backend.Popped) error {
+	list := outgoingLists.Get().(*[maxReceived]outgoing)
+	messages, err := appendPopped(list[:0], popped, r.broker, r.header.Topic)
+	defer func() { clear(messages); outgoingLists.Put(list) }()
+	messages = s.screen(c, r, messages)
+	if err == nil && len(messages) == 0 {
+		return c.sendStatus(statusNoMessage)
+	}
+	err = cmp.Or(err, c.mayConsume(r.header.Topic, r.header.ConsumerGroup)) // the poll may have outlasted the right
+	if err == nil && r.client != nil {
+		err = r.client.leases.add(&c.Call, r, messages)
+	}
+	if err == nil {
+		err = c.sendStatus(statusOK)
+	}
+	for i, language := 0, c.language(); i < len(messages) && err == nil; i++ {
+		buf := newOutput()
+		out, start := beginNested(*buf, fieldReceivedMessage)
+		*buf = endNested(s.appendMessage(out, &messages[i], language), start)
+		err = c.sendEncoded(buf)
+	}
+	if err != nil { // SDKs discard an incomplete response
+		inParallel(messages, func(m outgoing) {
+			d := r.delivery(&m)
+			s.suspendLease(c, &d).finish(nil)
+			s.release(&c.Call, &d, s.cfg.InvisibleTimeMillisWhenClear)
+		})
+	}
+	return err
+}
+
+func (r *receiver) delivery(m *outgoing) delivery {
+	return delivery{r.header.Topic, r.header.ConsumerGroup, m.receipt}
+}
+
+// screen removes the messages that the client must not get. It acknowledges those whose tag only has the right hash, and
+// makes dead letters of those that have had all their attempts.
+func (s *Server) screen(c *call, r *receiver, messages []outgoing) []outgoing {
+	blocked := int32(-1) // a queue whose next messages would overtake one that stays
+	return slices.DeleteFunc(messages, func(m outgoing) bool {
+		err := m.damage
+		switch {
+		case m.QueueID == blocked, err != nil:
+		case !r.wants(&m.Record):
+			err = s.ack(c, new(r.delivery(&m)))
+		case m.ReconsumeTimes > max(r.maxRetries, 0) && !codec.IsDLQTopic(m.topic):
+			id, _ := m.Property(codec.PropUniqKey)
+			err = s.deadLetter(c, new(r.delivery(&m)), string(id))
+		default:
+			return false
+		}
+		if err != nil {
+			s.o.Log.Warn("message withheld until its invisible time ends", "topic", m.topic, "group", r.header.ConsumerGroup,
+				"broker", r.broker, "phyOffset", int64(m.PhyOffset), "error", err)
+			if r.header.Order {
+				blocked = m.QueueID
+			}
+		}
+		return true
+	})
+}
+
+func (r *receiver) wants(rec *codec.Record) bool {
+	if len(r.tags) == 0 {
+		return true
+	}
+	tag, _ := rec.Property(codec.PropTags)
+	return slices.Contains(r.tags, string(tag))
+}

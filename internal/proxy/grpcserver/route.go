@@ -1,0 +1,232 @@
+package grpcserver
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/proto"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/internal/proxy/backend"
+)
+
+// maxAddresses and maxHostBytes bound the endpoints of a request, which a route repeats for each queue.
+const maxAddresses, maxHostBytes = 64, 255
+
+func (s *Server) queryRoute(c *call, req *v2.QueryRouteRequest) (proto.Message, error) {
+	if err := c.mayRoute(req.Topic.GetName()); err != nil {
+		return nil, err
+	}
+	t, endpoints, err := s.route(c, req.Topic, req.Endpoints)
+	if err != nil {
+		return nil, err
+	}
+	resp, types := &v2.QueryRouteResponse{Status: statusOK}, acceptedTypes(t)
+	for _, q := range t.Brokers {
+		broker := &v2.Broker{Name: q.BrokerName, Endpoints: endpoints}
+		for id := range cmp.Or(max(readable(q), writable(q)), max(q.ReadQueueNums, q.WriteQueueNums, 1)) {
+			resp.MessageQueues = append(resp.MessageQueues, &v2.MessageQueue{Topic: req.Topic, Id: id, Broker: broker,
+				Permission: permission(q, id), AcceptMessageTypes: types})
+		}
+	}
+	return resp, nil
+}
+
+// queryAssignment gives every consumer all brokers, or all queues if its group consumes in order.
+func (s *Server) queryAssignment(c *call, req *v2.QueryAssignmentRequest) (proto.Message, error) {
+	if err := c.mayConsume(req.Topic.GetName(), req.Group.GetName()); err != nil {
+		return nil, err
+	}
+	t, endpoints, err := s.route(c, req.Topic, req.Endpoints)
+	if err != nil {
+		return nil, err
+	}
+	g, err := s.groupOrDefault(c.ctx, req.Group.Name)
+	if err != nil {
+		return nil, err
+	}
+	resp := &v2.QueryAssignmentResponse{Status: statusOK}
+	for _, q := range t.Brokers {
+		first, end := int32(0), readable(q)
+		if end > 0 && !g.ConsumeMessageOrderly {
+			first, end = -1, 0
+		}
+		for id := first; id < end; id++ {
+			resp.Assignments = append(resp.Assignments, &v2.Assignment{MessageQueue: &v2.MessageQueue{Topic: req.Topic, Id: id,
+				Permission: permission(q, 0), Broker: &v2.Broker{Name: q.BrokerName, Endpoints: endpoints}}})
+		}
+	}
+	if len(resp.Assignments) == 0 {
+		return nil, refuse(v2.Code_FORBIDDEN, "no readable queue in topic %s", req.Topic.Name)
+	}
+	return resp, nil
+}
+
+// groupOrDefault lets a consumer start before its group exists. Its receives report that.
+func (s *Server) groupOrDefault(ctx context.Context, name string) (*body.SubscriptionGroupConfig, error) {
+	g, err := s.o.Backend.Group(ctx, name)
+	if statusOf(err).Code == v2.Code_CONSUMER_GROUP_NOT_FOUND {
+		return body.NewSubscriptionGroupConfig(name), nil
+	}
+	return g, err
+}
+
+func (s *Server) route(c *call, topic *v2.Resource, dialled *v2.Endpoints) (*backend.Topic, *v2.Endpoints, error) {
+	if n := proto.Size(topic); n > 1<<10 {
+		return nil, nil, refuse(v2.Code_ILLEGAL_TOPIC, "topic has %d bytes with its resource_namespace, max is 1024", n)
+	}
+	endpoints, err := s.endpoints(c, dialled)
+	if err != nil {
+		return nil, nil, err
+	}
+	t, err := s.o.Backend.Topic(c.ctx, topic.Name, true)
+	return t, endpoints, err
+}
+
+// endpoints returns the address for routes: the configured one, or the one that the client dialled.
+func (s *Server) endpoints(c *call, dialled *v2.Endpoints) (*v2.Endpoints, error) {
+	switch n := len(dialled.GetAddresses()); {
+	case s.cfg.GrpcAccessAddr != "":
+		return parseEndpoints(config.WithPort(s.cfg.GrpcAccessAddr, s.port))
+	case n == 0:
+		return parseEndpoints(config.WithPort(c.metadata(":authority"), s.port))
+	case n > maxAddresses:
+		return nil, refuse(v2.Code_ILLEGAL_ACCESS_POINT, "endpoints has %d addresses, max is %d", n, maxAddresses)
+	}
+	out := &v2.Endpoints{Scheme: dialled.Scheme}
+	for _, a := range dialled.Addresses {
+		if a.Host == "" || len(a.Host) > maxHostBytes || a.Port < 0 || a.Port > math.MaxUint16 {
+			return nil, refuse(v2.Code_ILLEGAL_ACCESS_POINT, "endpoints has the bad address %.300q, port %d", a.Host, a.Port)
+		}
+		if a.Port == 0 || !s.cfg.UseEndpointPortFromRequest {
+			a.Port = int32(s.port)
+		}
+		out.Addresses = append(out.Addresses, &v2.Address{Host: a.Host, Port: a.Port})
+	}
+	return out, nil
+}
+
+func parseEndpoints(addr string) (*v2.Endpoints, error) {
+	host, portText, _ := net.SplitHostPort(addr) // both are empty after an error
+	port, err := strconv.ParseUint(portText, 10, 16)
+	if err != nil || host == "" || len(host) > maxHostBytes {
+		return nil, refuse(v2.Code_ILLEGAL_ACCESS_POINT, "endpoints is empty, and %.300q is not host:port", addr)
+	}
+	scheme := v2.AddressScheme_DOMAIN_NAME
+	if ip, _ := netip.ParseAddr(host); ip.Is4() {
+		scheme = v2.AddressScheme_IPv4
+	} else if ip.Is6() {
+		scheme = v2.AddressScheme_IPv6
+	}
+	return &v2.Endpoints{Scheme: scheme, Addresses: []*v2.Address{{Host: host, Port: int32(port)}}}, nil
+}
+
+func readable(q body.QueueData) int32 {
+	if q.Perm&codec.PermRead == 0 {
+		return 0
+	}
+	return max(q.ReadQueueNums, 0)
+}
+
+func writable(q body.QueueData) int32 {
+	if q.Perm&codec.PermWrite == 0 {
+		return 0
+	}
+	return max(q.WriteQueueNums, 0)
+}
+
+func permission(q body.QueueData, id int32) v2.Permission {
+	switch read, write := id < readable(q), id < writable(q); {
+	case read && write:
+		return v2.Permission_READ_WRITE
+	case read:
+		return v2.Permission_READ
+	case write:
+		return v2.Permission_WRITE
+	}
+	return v2.Permission_NONE
+}
+
+// messageTypes is indexed by the values of its elements.
+var messageTypes = []v2.MessageType{v2.MessageType_MESSAGE_TYPE_UNSPECIFIED, v2.MessageType_NORMAL, v2.MessageType_FIFO,
+	v2.MessageType_DELAY, v2.MessageType_TRANSACTION}
+
+func acceptedTypes(t *backend.Topic) []v2.MessageType {
+	if t.Type == "MIXED" {
+		return messageTypes[1:]
+	}
+	if i := int(v2.MessageType_value[cmp.Or(t.Type, "NORMAL")]); i < len(messageTypes) {
+		return messageTypes[i : i+1]
+	}
+	return messageTypes[:1]
+}
+
+func (s *Server) checkType(name string, t *backend.Topic, actual v2.MessageType) error {
+	if !s.cfg.EnableTopicMessageTypeCheck || slices.Contains(acceptedTypes(t), actual) || codec.IsRetryTopic(name) ||
+		codec.IsDLQTopic(name) {
+		return nil
+	}
+	return refuse(v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE, "the message.type of topic %s is %s, but the message is %v",
+		name, cmp.Or(t.Type, "NORMAL"), actual)
+}
+
+// turn returns the next number for a round robin over a topic's queues.
+func (s *Server) turn(topic string) uint32 {
+	return s.nextQueue[uint32(codec.JavaHash(topic))%uint32(len(s.nextQueue))].Add(1)
+}
+
+// writeQueue chooses the queue of a message group, or without one the queue whose turn it is. ok is false if there is none.
+func writeQueue(t *backend.Topic, messageGroup []byte, turn uint32) (broker string, id int32, ok bool) {
+	var n int32
+	for _, q := range t.Brokers {
+		n += writable(q)
+	}
+	if id = int32(turn % uint32(max(n, 1))); len(messageGroup) > 0 {
+		id = jumpHash(int64(codec.JavaHashBytes(messageGroup)), n)
+	}
+	for _, q := range t.Brokers {
+		if id < writable(q) {
+			return q.BrokerName, id, true
+		}
+		id -= writable(q)
+	}
+	return "", 0, false
+}
+
+// jumpHash is Lamping and Veach's consistent hash, rounded as in Java's proxy, so that both choose the same queue.
+func jumpHash(key int64, buckets int32) (bucket int32) {
+	for state := uint64(key); ; {
+		state = state*2862933555777941757 + 1
+		next := float64(bucket+1) / (float64(int32(state>>33)+1) / (1 << 31))
+		if next < 0 || next >= float64(buckets) {
+			return bucket
+		}
+		bucket = int32(next)
+	}
+}
+
+// readBroker returns the wanted broker if it is readable, otherwise a random one that is, otherwise "".
+func readBroker(t *backend.Topic, wanted string) (name string) {
+	seen := 0
+	for _, q := range t.Brokers {
+		if readable(q) == 0 {
+			continue
+		}
+		if q.BrokerName == wanted {
+			return wanted
+		}
+		if seen++; rand.IntN(seen) == 0 {
+			name = q.BrokerName
+		}
+	}
+	return name
+}

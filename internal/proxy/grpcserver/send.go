@@ -1,0 +1,246 @@
+package grpcserver
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/proto"
+
+	"skylark/codec"
+	"skylark/internal/proxy/backend"
+)
+
+const (
+	// maxEntries bounds the messages of a send and the receipts of an ack.
+	maxEntries = 1 << 14
+	// minSendLimitBytes is the size up to which a send is decoded, whatever maxMessageSize is.
+	minSendLimitBytes = 32 << 20
+	// maxBatchBytes bounds the records of one batch for a broker, and recordOverheadBytes is what it adds to each.
+	maxBatchBytes, recordOverheadBytes = 1 << 20, 384
+)
+
+// sendState is the reused memory of one send.
+type sendState struct {
+	topic     string
+	route     *backend.Topic
+	now       int64
+	room      int // for uncompressed bodies
+	malformed bool
+	current   incoming
+	messages  []prepared
+	props     []byte
+	batch     []byte
+	header    codec.SendMessageHeader
+}
+
+// prepared is a valid message in the form that brokers take.
+type prepared struct {
+	id, group, body, props []byte
+	born                   int64
+	sysFlag                int32
+	kind                   v2.MessageType
+}
+
+var (
+	sendStates   = sync.Pool{New: func() any { return new(sendState) }}
+	defaultTopic = []byte(codec.AutoCreateTopicKey)
+)
+
+func (st *sendState) release() {
+	if cap(st.props)+cap(st.batch) <= maxKeptBytes {
+		clear(st.messages)
+		st.current.decode(fieldReader{})
+		*st = sendState{topic: st.topic, current: st.current, messages: st.messages[:0], props: st.props[:0], batch: st.batch}
+		sendStates.Put(st)
+	}
+}
+
+// sendMessage validates all messages before it stores any. It stores none after one that failed, to keep their order.
+func (s *Server) sendMessage(c *call) error {
+	data, err := s.readSend(c)
+	if err != nil {
+		return err
+	}
+	st := sendStates.Get().(*sendState)
+	defer st.release()
+	if err := s.prepareAll(c, st, data); err != nil {
+		return err
+	}
+	resp, turn := &v2.SendMessageResponse{Entries: make([]*v2.SendResultEntry, 0, len(st.messages))}, s.turn(st.topic)
+	for rest := st.messages; len(rest) > 0; {
+		run := rest[:s.batchLength(rest)]
+		broker, queueID, ok := writeQueue(st.route, run[0].group, turn)
+		if !ok {
+			return refuse(v2.Code_FORBIDDEN, "no writable queue in topic %s", st.topic)
+		}
+		var sent backend.Sent
+		if err == nil {
+			sent, err = s.store(c, st, broker, queueID, run)
+		}
+		outcome := statusOf(err)
+		for i := range run {
+			e := &v2.SendResultEntry{Status: outcome, MessageId: string(run[i].id)}
+			if err == nil {
+				e.Offset, e.RecallHandle = int64(sent.QueueOffset)+int64(i), sent.RecallHandle
+				if run[i].kind == v2.MessageType_TRANSACTION {
+					e.TransactionId = transactionID{broker, sent.QueueOffset, sent.PhyOffset}.String()
+				}
+			}
+			resp.Entries = append(resp.Entries, e)
+		}
+		rest = rest[len(run):]
+	}
+	resp.Status = overall(resp.Entries)
+	return c.send(resp)
+}
+
+func (s *Server) readSend(c *call) ([]byte, error) {
+	select {
+	case c.conn.arriving <- struct{}{}:
+	case <-c.ctx.Done():
+		return nil, c.ctx.Err()
+	}
+	defer func() { <-c.conn.arriving }()
+	return c.read(max(minSendLimitBytes, s.cfg.MaxMessageSize+maxRequestBytes), v2.Code_MESSAGE_BODY_TOO_LARGE)
+}
+
+// prepareAll decodes and validates a SendMessageRequest.
+func (s *Server) prepareAll(c *call, st *sendState, data []byte) (err error) {
+	st.now, st.room = time.Now().UnixMilli(), codec.MaxDecompressedBytes
+	for r := (fieldReader{rest: data, malformed: &st.malformed}); err == nil && r.next(); {
+		if r.number == 1 && r.data != nil {
+			st.current.decode(r.nested())
+			err = s.prepare(c, st)
+		}
+	}
+	switch {
+	case st.malformed:
+		return refuse(v2.Code_BAD_REQUEST, "the request is no %sSendMessageRequest", protoPackage)
+	case err != nil:
+		return err
+	case len(st.messages) == 0:
+		return refuse(v2.Code_MESSAGE_CORRUPTED, "no message to send: messages is empty")
+	}
+	st.route, err = s.o.Backend.Topic(c.ctx, st.topic, true)
+	for i := 0; i < len(st.messages) && err == nil; i++ {
+		err = s.checkType(st.topic, st.route, st.messages[i].kind)
+	}
+	return err
+}
+
+// prepare adds st.current to st.messages.
+func (s *Server) prepare(c *call, st *sendState) (err error) {
+	m := &st.current
+	switch other := string(m.topic[1]) != st.topic; {
+	case len(st.messages) == 0:
+		if other {
+			st.topic = string(m.topic[1][:min(len(m.topic[1]), codec.MaxRetryTopicLength+1)])
+		}
+		err = c.mayPublish(st.topic)
+	case other:
+		err = refuse(v2.Code_MESSAGE_CORRUPTED, "the topic of message %d differs from the first", len(st.messages))
+	case len(st.messages) == maxEntries:
+		err = refuse(v2.Code_PAYLOAD_TOO_LARGE, "too many messages, max is %d", maxEntries)
+	}
+	if err = cmp.Or(err, m.check(s.cfg, st.now), c.mayDispatch(m)); err != nil {
+		return err
+	}
+	start := len(st.props)
+	st.props = m.appendProperties(st.props)
+	if delay := millis(m.delivery.millis() - st.now); delay > 0 && s.cfg.UseDelayLevel {
+		level := 1 + slices.IndexFunc(s.delayLevels, func(d time.Duration) bool { return d > delay })
+		st.props = appendNumberProperty(st.props, codec.PropDelayTimeLevel, int64(cmp.Or(level, len(s.delayLevels))))
+	}
+	p := prepared{id: m.id, group: m.group, body: m.body, props: st.props[start:], born: st.now,
+		kind: messageType(m.transactional, m.delivery.set, len(m.group) > 0)}
+	if len(p.props) > codec.MaxPropertiesBytes {
+		return refuse(v2.Code_MESSAGE_PROPERTIES_TOO_LARGE, "user_properties and system_properties have %d bytes, max is %d",
+			len(p.props), codec.MaxPropertiesBytes)
+	}
+	if m.born.set && m.born.valid() {
+		p.born = m.born.millis()
+	}
+	if m.gzip {
+		p.body, p.sysFlag, err = s.storedBody(m.body, &st.room)
+	}
+	if m.transactional {
+		p.sysFlag |= codec.SysFlagTransactionPrepared
+	}
+	st.messages = append(st.messages, p)
+	return err
+}
+
+// mayDispatch checks the light queues that a message asks to be copied to.
+func (c *call) mayDispatch(m *incoming) error {
+	for _, p := range m.user {
+		if c.Principal == nil || string(p[0]) != codec.PropInnerMultiDispatch {
+			continue
+		}
+		for name := range strings.SplitSeq(string(p[1]), codec.LMQDispatchSeparator) {
+			if err := c.Principal.Publish(name); err != nil {
+				return denied(err)
+			}
+		}
+	}
+	return nil
+}
+
+// batchLength returns how many of the first messages a broker can store as one batch, and at least 1.
+func (s *Server) batchLength(messages []prepared) int {
+	size := 0
+	for i := range messages {
+		m := &messages[i]
+		size += len(m.body) + len(m.props) + recordOverheadBytes
+		if size > maxBatchBytes || exceeds(size, s.cfg.MaxMessageSize) || m.sysFlag != 0 || m.kind == v2.MessageType_DELAY ||
+			!bytes.Equal(m.group, messages[0].group) {
+			return max(i, 1)
+		}
+	}
+	return len(messages)
+}
+
+func (s *Server) store(c *call, st *sendState, broker string, queueID int32, run []prepared) (backend.Sent, error) {
+	first, topic := &run[0], st.current.topic[1]
+	if first.kind == v2.MessageType_TRANSACTION {
+		s.expectCheckBack(c, st.topic)
+	}
+	st.header = codec.SendMessageHeader{ProducerGroup: topic, Topic: topic, DefaultTopic: defaultTopic,
+		DefaultTopicQueueNums: 4, QueueID: queueID, SysFlag: first.sysFlag, BornTimestamp: first.born, Batch: len(run) > 1}
+	if len(run) == 1 {
+		st.header.Properties.Value = first.props
+		return s.o.Backend.Send(c.ctx, &c.Call, broker, &st.header, first.body)
+	}
+	st.batch = st.batch[:0]
+	for i := range run { // the sizes have been checked
+		st.batch, _ = codec.AppendBatchEntry(st.batch, codec.BatchEntry{Body: run[i].body, Properties: run[i].props})
+	}
+	return s.o.Backend.Send(c.ctx, &c.Call, broker, &st.header, st.batch)
+}
+
+func (s *Server) recallMessage(c *call, req *v2.RecallMessageRequest) (proto.Message, error) {
+	name := req.Topic.GetName()
+	if err := c.mayPublish(name); err != nil {
+		return nil, err
+	}
+	t, err := s.o.Backend.Topic(c.ctx, name, false)
+	if err == nil {
+		err = s.checkType(name, t, v2.MessageType_DELAY)
+	}
+	if err != nil {
+		return nil, err
+	}
+	text, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(req.RecallHandle, "="))
+	parts := strings.SplitN(string(text), " ", 4) // version, topic and broker; the broker checks the rest
+	if err != nil || len(parts) < 4 {
+		return nil, refuse(v2.Code_BAD_REQUEST, "recall_handle %.100q is invalid", req.RecallHandle)
+	}
+	id, err := s.o.Backend.Recall(c.ctx, &c.Call, parts[2],
+		&codec.RecallMessageRequestHeader{ProducerGroup: name, Topic: name, RecallHandle: req.RecallHandle})
+	return &v2.RecallMessageResponse{Status: statusOK, MessageId: id}, err
+}

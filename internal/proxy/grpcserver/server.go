@@ -1,0 +1,199 @@
+// Package grpcserver serves the MessagingService of RocketMQ 5 over a backend.Backend. It keeps no durable state: receipts
+// and transaction ids carry all that another proxy needs. See docs/proxy.md.
+package grpcserver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/tap"
+
+	"skylark/config"
+	"skylark/internal/budget"
+	"skylark/internal/proxy/backend"
+	"skylark/internal/servertls"
+)
+
+const (
+	// maxStreams bounds the concurrent requests of a connection.
+	maxStreams = 2048
+	// streamWindowBytes is what a client may send of a request that nobody reads yet. Reading widens the window.
+	streamWindowBytes = 64 << 10
+	connWindowBytes   = 4 << 20
+	maxMetadataBytes  = 16 << 10
+	// streamWorkers keep their grown stacks between requests. Further requests get new goroutines.
+	streamWorkers    = 128
+	handshakeTimeout = 10 * time.Second
+	// A connection is pinged after pingInterval of silence, and closed if it stays silent for pingTimeout.
+	pingInterval, pingTimeout = time.Minute, 20 * time.Second
+	// maxInflations bounds the bodies that are decompressed at the same time.
+	maxInflations = 2
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Backend backend.Backend
+	// Config is a set of config.NewProxySet. It is read once.
+	Config *config.Set
+	TLS    *servertls.TLS
+	Log    *slog.Logger
+	// Budget defaults to budget.Process.
+	Budget *budget.Budget
+	// Healthy, if not nil, decides what the health service reports until the server stops.
+	Healthy func() bool
+}
+
+// Server is the gRPC port.
+type Server struct {
+	o           Options
+	cfg         *config.ProxyConfig
+	delayLevels []time.Duration
+	grpc        *grpc.Server
+	health      *health.Server
+	port        int
+
+	draining context.Context // ends when Close begins
+	drain    context.CancelFunc
+	running  context.Context // ends when Close has run out of time
+	abort    context.CancelFunc
+	tasks    sync.WaitGroup
+
+	connections atomic.Int64
+	clients     clientTable
+	leases      atomic.Int64
+	nextQueue   [64]atomic.Uint32 // by the hash of a topic
+	inflations  chan struct{}
+}
+
+// New returns a server. The caller must close it.
+func New(o Options) *Server {
+	o.Log, o.Budget = o.Log.With("part", "grpc"), cmp.Or(o.Budget, budget.Process)
+	s := &Server{o: o, cfg: o.Config.Proxy(), health: health.NewServer(), inflations: make(chan struct{}, maxInflations)}
+	s.delayLevels, _ = config.DelayLevels(s.cfg.MessageDelayLevel) // checked when it was loaded
+	s.clients.byKey = map[clientKey]*client{}
+	s.draining, s.drain = context.WithCancel(context.Background())
+	s.running, s.abort = context.WithCancel(context.Background())
+	s.grpc = grpc.NewServer(
+		grpc.Creds(acceptor{insecure.NewCredentials(), s}), grpc.ConnectionTimeout(handshakeTimeout),
+		grpc.ForceServerCodecV2(wireCodec{encoding.GetCodecV2("proto")}), grpc.InTapHandle(s.endOnDrain),
+		grpc.MaxRecvMsgSize(s.cfg.GrpcMaxInboundMessageSize), grpc.MaxHeaderListSize(maxMetadataBytes),
+		grpc.MaxConcurrentStreams(maxStreams), grpc.NumStreamWorkers(streamWorkers),
+		grpc.StaticStreamWindowSize(streamWindowBytes), grpc.StaticConnWindowSize(connWindowBytes),
+		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: millis(s.cfg.GrpcClientIdleTimeMills),
+			Time: pingInterval, Timeout: pingTimeout}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
+	)
+	s.grpc.RegisterService(s.service(), nil)
+	healthpb.RegisterHealthServer(s.grpc, s.health)
+	return s
+}
+
+// Start serves a TCP listener, which Close closes.
+func (s *Server) Start(l net.Listener) {
+	s.port = l.Addr().(*net.TCPAddr).Port
+	s.reportHealth()
+	s.tasks.Go(func() {
+		if err := s.grpc.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
+			s.o.Log.Error("the gRPC port accepts no more connections", "error", err)
+		}
+	})
+	s.every(time.Second, func() { s.reportHealth(); s.expireClients() })
+	s.every(millis(s.cfg.RenewSchedulePeriodMillis), s.renewLeases)
+}
+
+func (s *Server) every(period time.Duration, f func()) {
+	s.tasks.Go(func() {
+		t := time.NewTicker(period)
+		defer t.Stop()
+		for {
+			select {
+			case <-t.C:
+				f()
+			case <-s.draining.Done():
+				return
+			}
+		}
+	})
+}
+
+func (s *Server) reportHealth() {
+	state := healthpb.HealthCheckResponse_SERVING
+	if s.o.Healthy != nil && !s.o.Healthy() {
+		state = healthpb.HealthCheckResponse_NOT_SERVING
+	}
+	s.health.SetServingStatus("", state)
+	s.health.SetServingStatus(serviceName, state)
+}
+
+// endOnDrain lets Close end the streams that never end by themselves. That saves each of them a second goroutine.
+func (s *Server) endOnDrain(ctx context.Context, info *tap.Info) (context.Context, error) {
+	if name := info.FullMethodName; name != "/"+serviceName+"/Telemetry" && name != healthpb.Health_Watch_FullMethodName {
+		return ctx, nil
+	}
+	ctx, cancel := s.untilDrain(ctx)
+	context.AfterFunc(ctx, cancel)
+	return ctx, nil
+}
+
+// untilDrain returns a context that also ends when Close begins.
+func (s *Server) untilDrain(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(s.draining, cancel)
+	return ctx, func() { stop(); cancel() }
+}
+
+// Close tells clients to go elsewhere, answers long polls and finishes running requests. It cancels what is left after
+// grpcShutdownTimeSeconds, or after half of ctx's time, so that the caller can use the rest.
+func (s *Server) Close(ctx context.Context) {
+	limit := time.Duration(s.cfg.GrpcShutdownTimeSeconds) * time.Second
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	defer s.abort()
+	stop := context.AfterFunc(ctx, func() {
+		s.o.Log.Warn("some requests did not finish in time", "limit", limit)
+		s.abort()
+		s.grpc.Stop()
+	})
+	defer stop()
+	s.health.Shutdown()
+	s.tasks.Go(s.grpc.GracefulStop)
+	s.drain()
+	s.tasks.Wait()
+	inParallel(s.clients.all(), func(cl *client) {
+		cl.leases.forgetUnrenewed() // the client can still acknowledge these through another proxy
+		cl.leave()
+	})
+}
+
+// maxParallel bounds the goroutines of one background task.
+const maxParallel = 32
+
+func inParallel[T any](items []T, f func(T)) {
+	var g errgroup.Group
+	g.SetLimit(maxParallel)
+	for _, item := range items {
+		g.Go(func() error { f(item); return nil })
+	}
+	_ = g.Wait() // always nil
+}
+
+// millis converts a setting. It saturates at 100 years.
+func millis(n int64) time.Duration {
+	return time.Duration(min(n, 100*365*86_400_000)) * time.Millisecond
+}

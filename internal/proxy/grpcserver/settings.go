@@ -1,0 +1,129 @@
+package grpcserver
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"skylark/codec/body"
+)
+
+// maxTopics bounds the topics of one client.
+const maxTopics = 4096
+
+// exchangeSettings registers a client, and responds with its settings as the server has completed them.
+func (s *Server) exchangeSettings(t *telemetryStream, settings *v2.Settings, size int) (err error) {
+	c := t.call
+	var change func(*body.HeartbeatData)
+	switch pub, sub := settings.GetPublishing(), settings.GetSubscription(); {
+	case len(pub.GetTopics())+len(sub.GetSubscriptions()) > maxTopics:
+		err = refuse(v2.Code_BAD_REQUEST, "settings has too many topics, max is %d", maxTopics)
+	case pub != nil:
+		change, err = s.completeProducer(c, settings)
+	case sub != nil:
+		change, err = s.completeConsumer(c, settings)
+	default:
+		err = refuse(v2.Code_BAD_REQUEST, "settings has neither publishing nor subscription")
+	}
+	if err != nil {
+		return err
+	}
+	cl, err := s.clientOfSize(c, clientBytes+4*size)
+	if err != nil {
+		return err
+	}
+	select { // some SDKs expect the settings before any other command
+	case t.writing <- struct{}{}:
+		defer func() { <-t.writing }()
+	case <-c.ctx.Done():
+		return c.ctx.Err()
+	}
+	t.client = cl
+	cl.stream.Store(t)
+	if err := cl.register(c, change); err != nil { // its heartbeats try again, and report the error
+		s.o.Log.Warn("client not registered", "client", c.key.id, "remote", c.Remote, "error", err)
+	}
+	settings.Metric = &v2.Metric{}
+	return c.send(&v2.TelemetryCommand{Status: statusOK, Command: &v2.TelemetryCommand_Settings{Settings: settings}})
+}
+
+func (s *Server) completeProducer(c *call, settings *v2.Settings) (func(*body.HeartbeatData), error) {
+	pub, cfg := settings.GetPublishing(), s.cfg
+	for _, topic := range pub.Topics {
+		if err := c.mayPublish(topic.Name); err != nil {
+			return nil, err
+		}
+	}
+	pub.ValidateMessageType = cfg.EnableTopicMessageTypeCheck
+	pub.MaxBodySize = int32(cmp.Or(cfg.MaxMessageSize, minSendLimitBytes))
+	settings.BackoffPolicy = &v2.RetryPolicy{MaxAttempts: int32(cfg.GrpcClientProducerMaxAttempts),
+		Strategy: exponential(&body.ExponentialRetryPolicy{Initial: cfg.GrpcClientProducerBackoffInitialMillis,
+			Max: cfg.GrpcClientProducerBackoffMaxMillis, Multiplier: int64(cfg.GrpcClientProducerBackoffMultiplier)})}
+	return func(hb *body.HeartbeatData) {
+		for _, topic := range pub.Topics {
+			addProducer(hb, topic.Name)
+		}
+	}, nil
+}
+
+func (s *Server) completeConsumer(c *call, settings *v2.Settings) (func(*body.HeartbeatData), error) {
+	sub := settings.GetSubscription()
+	consumer := &body.ConsumerData{GroupName: sub.Group.GetName(), MessageModel: body.Clustering,
+		ConsumeFromWhere: body.FromLastOffset}
+	if err := c.mayJoin(consumer.GroupName); err != nil {
+		return nil, err
+	}
+	switch kind := settings.GetClientType(); kind {
+	case v2.ClientType_PUSH_CONSUMER:
+		consumer.ConsumeType = body.ConsumePassively
+	case v2.ClientType_SIMPLE_CONSUMER:
+		consumer.ConsumeType = body.ConsumeActively
+	default:
+		return nil, refuse(v2.Code_UNRECOGNIZED_CLIENT_TYPE, "client_type is %v, want PUSH_CONSUMER or SIMPLE_CONSUMER", kind)
+	}
+	for _, e := range sub.Subscriptions {
+		data, err := subscription(e.Topic.GetName(), e.Expression)
+		if err = cmp.Or(c.mayConsume(e.Topic.GetName(), consumer.GroupName), err); err != nil {
+			return nil, err
+		}
+		data.SubVersion = time.Now().UnixMilli()
+		consumer.SubscriptionDataSet = append(consumer.SubscriptionDataSet, data)
+	}
+	g, err := s.groupOrDefault(c.ctx, consumer.GroupName)
+	if err != nil {
+		return nil, err
+	}
+	sub.Fifo, sub.ReceiveBatchSize = new(g.ConsumeMessageOrderly), new(int32(s.cfg.GrpcClientConsumerLongPollingBatchSize))
+	sub.LongPollingTimeout = durationpb.New(millis(s.cfg.GrpcClientConsumerMaxLongPollingTimeoutMillis))
+	settings.BackoffPolicy = retryPolicy(g)
+	return func(hb *body.HeartbeatData) { hb.ConsumerDataSet = []*body.ConsumerData{consumer} }, nil
+}
+
+func retryPolicy(g *body.SubscriptionGroupConfig) *v2.RetryPolicy {
+	out := &v2.RetryPolicy{MaxAttempts: min(max(g.RetryMaxTimes, 0), math.MaxInt32-1) + 1}
+	policy := cmp.Or(g.GroupRetryPolicy, &body.GroupRetryPolicy{})
+	if policy.Type == body.RetryExponential {
+		defaults := &body.ExponentialRetryPolicy{}
+		defaults.SetDefaults()
+		out.Strategy = exponential(cmp.Or(policy.ExponentialRetryPolicy, defaults))
+		return out
+	}
+	table, backoff := policy.CustomizedRetryPolicy, &v2.CustomizedBackoff{}
+	if table == nil || len(table.Next) == 0 {
+		table = &body.CustomizedRetryPolicy{}
+		table.SetDefaults()
+	}
+	for _, ms := range table.Next {
+		backoff.Next = append(backoff.Next, durationpb.New(millis(ms)))
+	}
+	out.Strategy = &v2.RetryPolicy_CustomizedBackoff{CustomizedBackoff: backoff}
+	return out
+}
+
+func exponential(p *body.ExponentialRetryPolicy) *v2.RetryPolicy_ExponentialBackoff {
+	return &v2.RetryPolicy_ExponentialBackoff{ExponentialBackoff: &v2.ExponentialBackoff{
+		Initial: durationpb.New(millis(p.Initial)), Max: durationpb.New(millis(p.Max)), Multiplier: float32(p.Multiplier)}}
+}
