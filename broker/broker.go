@@ -49,6 +49,8 @@ type Options struct {
 	AwaitRegistration bool
 	// TimerWheelSlots is timer.Options.WheelSlots, for simulations.
 	TimerWheelSlots int64
+	// Proxy, if not nil, opens a gRPC port.
+	Proxy *ProxyOptions
 }
 
 // Broker is a running broker.
@@ -62,6 +64,7 @@ type Broker struct {
 	remoting *remoting.Server
 	tls      *servertls.TLS
 	engine   reactor.Engine
+	proxy    proxy
 	closed   sync.Once
 }
 
@@ -103,6 +106,9 @@ func newBroker(o Options, h hooks) (*Broker, error) {
 	}
 	if b.tls, err = servertls.Load(o.Config, o.FS, b.log); err != nil {
 		return nil, fmt.Errorf("broker: %w", err)
+	}
+	if err := b.configureProxy(); err != nil {
+		return nil, err
 	}
 	if err := b.openStore(crashed); err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/escape"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/localproxy"
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
@@ -28,6 +29,7 @@ import (
 	"skylark/internal/access"
 	"skylark/internal/goruntime"
 	"skylark/internal/latency"
+	"skylark/reactor"
 	"skylark/reactor/rpc"
 	"skylark/store"
 )
@@ -178,10 +180,17 @@ func (b *Broker) buildPeers(h hooks) {
 	b.escape = escape.New(escape.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Registrar: b.registrar,
 	})
+	notify := remoting.RebalanceNotifier(b.server)
 	b.clients = clients.New(clients.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store, Stats: b.stats,
 		Topics: b.topics, Groups: b.groups, Filters: b.filters, Locks: b.locks, Producers: b.producers,
-		Requesters: b.requesters, Notify: remoting.RebalanceNotifier(b.server),
+		Requesters: b.requesters,
+		Notify: func(c reactor.Conn, group string) error {
+			if localproxy.IsClient(c) { // gRPC consumers do not rebalance
+				return nil
+			}
+			return notify(c, group)
+		},
 		DropPolls: func(connID uint64) {
 			b.consume.Parked().Drop(connID)
 			b.receive.Drop(connID)

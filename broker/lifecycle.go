@@ -27,6 +27,9 @@ func (b *Broker) Start() error {
 	if err := errors.Join(b.listen(), b.listenForSlaves()); err != nil {
 		return errors.Join(err, b.Close(context.Background()))
 	}
+	if err := b.startProxy(); err != nil {
+		return errors.Join(err, b.Close(context.Background()))
+	}
 	b.warnOfOpenPorts()
 	b.cluster.Start()
 	b.savePeriodically(b.tasks, b.o.Config.Broker(), b.log)
@@ -127,6 +130,9 @@ func (b *Broker) Close(ctx context.Context) (err error) {
 		}
 		b.cluster.StopRoleChanges()
 		b.registrar.Close(ctx)
+		if b.proxy.server != nil {
+			b.proxy.server.Close(ctx)
+		}
 		b.tasks.Stop()
 		deadline := b.o.Clock.Now().Add(drainTimeout)
 		if !b.server.Drain(drainTimeout) {

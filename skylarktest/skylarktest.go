@@ -22,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"skylark/broker"
 	"skylark/client"
 	"skylark/config"
 	"skylark/reactor/engines"
@@ -44,11 +45,18 @@ type settings struct {
 	log   bool
 	tls   bool
 	user  *client.Credentials
+
+	proxyProps map[string]string
 }
 
 // WithProperty sets a key of Java's broker configuration, e.g. "autoCreateTopicEnable", "false". An unknown key or a
 // wrong value fails the test.
 func WithProperty(key, value string) Option { return func(s *settings) { s.props[key] = value } }
+
+// WithProxyProperty sets a key of rmq-proxy.json for the gRPC port, e.g. "minInvisibleTimeMillsForRecv", "100".
+func WithProxyProperty(key, value string) Option {
+	return func(s *settings) { s.proxyProps[key] = value }
+}
 
 // WithDir keeps the files in a directory of the caller's, so that a second system can be started on them.
 func WithDir(dir string) Option { return func(s *settings) { s.dir = dir } }
@@ -68,7 +76,7 @@ func Start(t testing.TB, options ...Option) *System {
 	// Small files: a test writes little, and real space is allocated for them.
 	s := settings{props: map[string]string{"brokerName": "broker-a", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
 		"mappedFileSizeCommitLog": "16777216", "mappedFileSizeConsumeQueue": "60000", "maxHashSlotNum": "10000",
-		"maxIndexNum": "40000", "diskMaxUsedSpaceRatio": "95", "reactor": "epoll"}}
+		"maxIndexNum": "40000", "diskMaxUsedSpaceRatio": "95", "reactor": "epoll"}, proxyProps: map[string]string{}}
 	if name := os.Getenv(reactorEnv); name != "" {
 		s.props["reactor"] = name
 	}
@@ -79,6 +87,8 @@ func Start(t testing.TB, options ...Option) *System {
 		s.dir = t.TempDir()
 	}
 	s.props["storePathRootDir"] = s.dir + "/store"
+	proxy := &broker.ProxyOptions{Config: config.NewProxySet(), Listen: "127.0.0.1:0", CreateTopics: true}
+	load(t, proxy.Config, s.proxyProps, nil)
 	broker, ns := config.NewBrokerSet(), config.NewNamesrvSet()
 	out, secure := &System{}, map[string]string{}
 	if s.tls {
@@ -95,7 +105,7 @@ func Start(t testing.TB, options ...Option) *System {
 		log = slog.New(slog.NewTextHandler(testWriter{t}, nil))
 	}
 	sys, err := standalone.Start(standalone.Options{Namesrv: ns, Broker: broker, NamesrvListen: []string{"127.0.0.1:0"},
-		BrokerListen: []string{"127.0.0.1:0"}, NewEngine: engines.ByName(broker.Own().Reactor, log), Log: log})
+		BrokerListen: []string{"127.0.0.1:0"}, NewEngine: engines.ByName(broker.Own().Reactor, log), Log: log, Proxy: proxy})
 	if err != nil {
 		t.Fatalf("skylarktest: %v", err)
 	}
@@ -133,6 +143,9 @@ func (s *System) NamesrvAddr() string { return s.sys.NamesrvAddr() }
 
 // BrokerAddr is host:port of the broker.
 func (s *System) BrokerAddr() string { return s.sys.BrokerAddr() }
+
+// GRPCAddr is the endpoint for the SDKs of RocketMQ 5. Their topics are created on first use and take all message types.
+func (s *System) GRPCAddr() string { return s.sys.GRPCAddr() }
 
 // Stop stops the system before the test's end, e.g. to start another on the same directory.
 func (s *System) Stop(t testing.TB) {

@@ -27,6 +27,8 @@ type Options struct {
 	FS            vfs.FS
 	Clock         clock.Clock
 	Log           *slog.Logger
+	// Proxy, if not nil, opens a gRPC port.
+	Proxy *broker.ProxyOptions
 }
 
 // System is a name server and a broker registered with it.
@@ -58,7 +60,7 @@ func Start(o Options) (*System, error) {
 	s := &System{namesrv: ns}
 	o.Broker.Override("namesrvAddr", local(ns.Addr()).String())
 	if s.broker, err = broker.New(broker.Options{Config: o.Broker, NewEngine: o.NewEngine, FS: o.FS, Clock: o.Clock,
-		Log: o.Log, Listen: o.BrokerListen, AwaitRegistration: true}); err == nil {
+		Log: o.Log, Listen: o.BrokerListen, AwaitRegistration: true, Proxy: o.Proxy}); err == nil {
 		err = s.broker.Start()
 	}
 	if err != nil {
@@ -80,6 +82,14 @@ func (s *System) NamesrvAddr() string { return local(s.namesrv.Addr()).String() 
 
 // BrokerAddr is the broker's address as clients get it.
 func (s *System) BrokerAddr() string { return s.broker.AdvertisedAddr() }
+
+// GRPCAddr is the endpoint for gRPC clients on this host, or "" if there is none.
+func (s *System) GRPCAddr() string {
+	if addr := s.broker.GRPCAddr(); addr.IsValid() {
+		return local(addr).String()
+	}
+	return ""
+}
 
 // Broker is the system's broker.
 func (s *System) Broker() *broker.Broker { return s.broker }

@@ -20,6 +20,7 @@ type flags struct {
 	print     bool
 	important bool
 	proxy     bool
+	proxyFile string
 	log       string
 	profile   string
 	pprof     string
@@ -43,7 +44,9 @@ func newFlags(name string) *flags {
 		f.set.Var(f.set.Lookup(short).Value, long, "the same as -"+short)
 	}
 	if name == "broker" || name == "standalone" {
-		f.set.BoolVar(&f.proxy, "enable-proxy", false, "not supported: there is no gRPC proxy")
+		f.set.BoolVar(&f.proxy, "enable-proxy", name == "standalone", "also serve gRPC clients, on grpcServerPort (8081)")
+		f.set.StringVar(&f.proxyFile, "pc", "", "`FILE` of the gRPC port's settings, like rmq-proxy.json")
+		f.set.StringVar(&f.proxyFile, "proxyConfigPath", "", "the same as -pc")
 	}
 	return f
 }
@@ -83,9 +86,8 @@ func (f *flags) parse(args []string) (log *slog.Logger, settings *config.File, e
 			return nil, nil, err
 		}
 	}
-	if f.proxy {
-		return nil, nil, errors.New("--enable-proxy is not supported: there is no built-in gRPC proxy. Leave the flag out; " +
-			"clients of the remoting protocol need no proxy")
+	if f.proxyFile != "" && !f.proxy {
+		return nil, nil, fmt.Errorf("%w: -pc needs --enable-proxy", errUsage)
 	}
 	if log, err = newLogger(os.Stderr, f.log); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", errUsage, err)

@@ -49,7 +49,7 @@ var configInputs = []configInput{
 		prints: "brokerName=x"},
 	{name: "long options", args: "broker --configFile conf --namesrvAddr=a:1 --printImportantConfig",
 		prints: "namesrvAddr=a:1"},
-	{name: "proxy", args: "broker --enable-proxy", refuses: "no built-in gRPC proxy"},
+	{name: "proxy", args: "broker --enable-proxy grpcServerPort=70000", refuses: "grpcServerPort"},
 	{name: "commas", file: "namesrvAddr=127.0.0.1:9876,127.0.0.1:9877", refuses: "semicolon"},
 	{name: "derived port", args: "broker -c conf listenPort=20911", prints: "haListenPort=20912"},
 	{name: "derived once", args: "broker -c conf brokerId=1", file: "brokerRole=SLAVE",

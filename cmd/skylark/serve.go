@@ -21,17 +21,36 @@ const stopTimeout = 30 * time.Second
 
 func runBroker(args []string) error {
 	f, set := newFlags("broker"), config.NewBrokerSet()
-	log, done, err := f.load(args, set)
-	if err != nil || done {
+	log, settings, err := f.parse(args)
+	if err != nil {
 		return err
 	}
+	proxySet, err := f.loadLocalProxy(settings, set, false, log)
+	if err != nil {
+		return err
+	}
+	if err := loadSources(set, f.file, config.Sources{Args: settings, Getenv: os.Getenv}, log); err != nil {
+		return err
+	}
+	if done, err := f.checkAndPrint(set); err != nil || done {
+		return err
+	}
+	return serveBroker(f, set, proxySet, log)
+}
+
+// serveBroker runs a broker, with a gRPC port unless proxySet is nil.
+func serveBroker(f *flags, set, proxySet *config.Set, log *slog.Logger) error {
 	end, err := f.startProcess(log, reservedBytes(set))
 	if err != nil {
 		return err
 	}
 	defer end()
 	limitBuffers(set, log)
-	b, err := broker.New(broker.Options{Config: set, NewEngine: newEngine(set, log), Log: log})
+	o := broker.Options{Config: set, NewEngine: newEngine(set, log), Log: log}
+	if proxySet != nil {
+		o.Proxy = &broker.ProxyOptions{Config: proxySet}
+	}
+	b, err := broker.New(o)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"flag"
 	"fmt"
 	"log/slog"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"unicode"
 
+	"skylark/broker"
 	"skylark/config"
 	"skylark/standalone"
 )
@@ -25,6 +27,10 @@ func runStandalone(args []string) error {
 		return err
 	}
 	set, ns := config.NewBrokerSet(), config.NewNamesrvSet()
+	proxySet, err := f.loadLocalProxy(settings, set, true, log)
+	if err != nil {
+		return err
+	}
 	if err := loadSources(set, f.file, config.Sources{Args: settings, Getenv: os.Getenv, IgnoreHome: true}, log); err != nil {
 		return err
 	}
@@ -58,12 +64,23 @@ func runStandalone(args []string) error {
 	}
 	defer end()
 	limitBuffers(set, log)
-	sys, err := standalone.Start(standalone.Options{Namesrv: ns, Broker: set, NewEngine: newEngine(set, log), Log: log})
+	sys, err := standalone.Start(standalone.Options{Namesrv: ns, Broker: set, NewEngine: newEngine(set, log), Log: log,
+		Proxy: f.standaloneProxy(proxySet)})
 	if err != nil {
 		return err
 	}
-	log.Info("ready", "namesrv", sys.NamesrvAddr(), "broker", sys.BrokerAddr(), "data", *data)
+	log.Info("ready", "namesrv", sys.NamesrvAddr(), "broker", sys.BrokerAddr(), "data", *data, "grpc", sys.GRPCAddr())
 	return f.serve(log, sys.Close)
+}
+
+// standaloneProxy lets the system start without its gRPC port, unless the user has asked for one.
+func (f *flags) standaloneProxy(set *config.Set) *broker.ProxyOptions {
+	if set == nil {
+		return nil
+	}
+	asked := set.Given("grpcServerPort") || f.proxyFile != ""
+	f.set.Visit(func(given *flag.Flag) { asked = asked || given.Name == "enable-proxy" })
+	return &broker.ProxyOptions{Config: set, Optional: !asked, CreateTopics: true}
 }
 
 // settleStandalone puts all files under the data directory and, unless told otherwise, advertises the loopback address:

@@ -25,6 +25,7 @@ var brokerLayers = [][]string{
 	{"receive"},
 	{"manage", "retention", "cluster"},
 	{"remoting"},
+	{"localproxy"},
 	{"servicetest"},
 }
 

@@ -2,8 +2,10 @@ package receive
 
 import (
 	"cmp"
+	"context"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 
 	"skylark/broker/conn"
 	"skylark/broker/group"
@@ -53,33 +55,84 @@ type poll struct {
 	group    *group.Group
 	deadline int64 // steady ms
 	bytes    int   // of memory while it waits
+
+	canceled <-chan struct{}            // nil except for AwaitPop
+	waiter   atomic.Pointer[pop.Waiter] // the latest
 }
 
 // Pop takes messages and makes them invisible, waiting up to h.PollTime for some to arrive. Unless it returns an error or
 // c closes, it calls done once, possibly before it returns. If done is nil, it only registers the subscription.
 func (svc *Service) Pop(h *codec.PopMessageRequestHeader, c reactor.Conn, caller *access.Caller,
 	done func(Result, error)) error {
+	q, err := svc.newPoll(h, c, caller, done)
+	if err == nil && done != nil {
+		q.serve(h.PollTime <= 0)
+	}
+	return err
+}
+
+// AwaitPop is Pop for a caller that waits, and whose c has no session. It calls found if it has taken messages. It takes
+// none after ctx has ended.
+func (svc *Service) AwaitPop(ctx context.Context, h *codec.PopMessageRequestHeader, c reactor.Conn, caller *access.Caller,
+	found func(Result)) error {
+	done := make(chan error, 1)
+	q, err := svc.newPoll(h, c, caller, func(res Result, err error) {
+		if res.Code == codec.RespPollingFull {
+			err = refusal.New(res.Code, "too many receives are waiting")
+		} else if err == nil && res.Count > 0 {
+			found(res)
+		}
+		done <- err
+	})
+	if err != nil || ctx.Err() != nil {
+		return err
+	}
+	q.canceled = ctx.Done()
+	q.serve(h.PollTime <= 0)
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	if w := q.waiter.Load(); w != nil {
+		svc.engine.Polling().Fire(w)
+	}
+	return <-done
+}
+
+func (q *poll) isCanceled() bool {
+	select {
+	case <-q.canceled:
+		return true
+	default:
+		return false
+	}
+}
+
+// newPoll validates a pop and registers its subscription.
+func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, caller *access.Caller,
+	done func(Result, error)) (*poll, error) {
 	now := svc.o.Clock.Millis()
 	born := cmp.Or(h.BornTime, now)
 	if now-born-h.PollTime > popSlack {
-		return refusal.Newf(codec.RespPollingTimeout, "the broker[%s] pop message is timeout too much", svc.o.Self.Addr.Text)
+		return nil, refusal.Newf(codec.RespPollingTimeout, "the broker[%s] pop message is timeout too much", svc.o.Self.Addr.Text)
 	}
 	if h.MaxMsgNums > maxPopMsgs || h.MaxMsgNums < 1 || h.InvisibleTime < 0 {
-		return refusal.Newf(codec.RespInvalidParameter,
+		return nil, refusal.Newf(codec.RespInvalidParameter,
 			"the broker[%s] pop message's num is greater than 32, or maxMsgNums %d or invisibleTime %d is too small",
 			svc.o.Self.Addr.Text, h.MaxMsgNums, h.InvisibleTime)
 	}
 	if svc.o.Delivery.Engines().Timer == nil {
-		return refusal.Newf(codec.RespSystemError,
+		return nil, refusal.Newf(codec.RespSystemError,
 			"the broker[%s] pop message is forbidden because timerWheelEnable is false", svc.o.Self.Addr.Text)
 	}
 	if limit := int64(svc.o.Config.Store().TimerMaxDelaySec) * 1000; h.InvisibleTime > limit {
-		return refusal.Newf(codec.RespInvalidParameter, "invisibleTime %d ms is more than timerMaxDelaySec allows: %d",
+		return nil, refusal.Newf(codec.RespInvalidParameter, "invisibleTime %d ms is more than timerMaxDelaySec allows: %d",
 			h.InvisibleTime, limit)
 	}
 	t, g, err := svc.resolve(h.Topic, h.ConsumerGroup, h.QueueID, c.RemoteAddr())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	q := &poll{svc: svc, conn: c, done: done, topic: t, group: g, caller: caller,
 		bytes:    consume.ParkedBytes(len(h.AttemptID), len(h.Exp)),
@@ -89,16 +142,13 @@ func (svc *Service) Pop(h *codec.PopMessageRequestHeader, c reactor.Conn, caller
 			Order: h.Order}}
 	sub, err := svc.o.Subscriptions.Get([]byte(h.Exp), []byte(h.ExpType))
 	if err != nil {
-		return refusal.New(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: "+err.Error())
+		return nil, refusal.New(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: "+err.Error())
 	}
 	if !sub.All() {
 		q.sub, q.req.Filter = sub, sub
 	}
 	svc.o.Consumers.Compensate(g.Name, t.Name, sub)
-	if done != nil {
-		q.serve(h.PollTime <= 0)
-	}
-	return nil
+	return q, nil
 }
 
 // resolve returns the topic and the group of a request, if the group may read the queue.
@@ -173,12 +223,15 @@ func (q *poll) park(resp *pop.Response, ends int64) {
 	if q.sub != nil {
 		w.Interested = q.sub.Interested
 	}
+	q.waiter.Store(w)
 	if !parkCharged(svc.engine.Polling(), w, budget.Of(q.conn), q.bytes) {
 		q.reply(codec.RespPollingFull, store.GetNoMessageInQueue, resp)
 		return
 	}
 	svc.o.Clients.ForgetIfClosed(q.conn)
 	switch {
+	case q.isCanceled():
+		svc.engine.Polling().Fire(w)
 	case resp.More:
 		svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID)
 	case svc.engine.Ends(q.req.Topic, q.req.Group, q.req.QueueID) != ends:
@@ -217,8 +270,8 @@ func (q *poll) wake(expired bool) {
 		return
 	default:
 	}
-	if err := q.caller.Resume(q.req.Topic, q.req.Group, q.conn.RemoteAddr()); err != nil {
-		q.done(Result{}, err)
+	if err := q.caller.Resume(q.req.Topic, q.req.Group, q.conn.RemoteAddr()); err != nil || q.isCanceled() {
+		q.done(Result{}, cmp.Or(err, context.Canceled))
 		svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID) // a message may have woken only this poll
 		return
 	}

@@ -67,3 +67,14 @@ func (g guard) authorizeEnd(c *access.Caller, h *codec.EndTransactionHeader, onL
 	}
 	return c.Deny(fmt.Sprintf("log offset %d", h.CommitLogOffset), "no half message of a permitted topic is there")
 }
+
+// AuthorizeEnd checks the half message of a transaction that is ended through another protocol.
+func (s *Server) AuthorizeEnd(c *access.Caller, h *codec.EndTransactionRequestHeader) error {
+	return guard{&s.o}.authorizeEnd(c, &codec.EndTransactionHeader{TranStateTableOffset: h.TranStateTableOffset,
+		CommitLogOffset: h.CommitLogOffset}, false)
+}
+
+// AuthorizeSendBack checks a record that is sent back through another protocol.
+func (s *Server) AuthorizeSendBack(c *access.Caller, h *codec.ConsumerSendMsgBackRequestHeader) error {
+	return guard{&s.o}.authorizeRecord(c, h.Offset, h.Group, reqtable.Sub)
+}

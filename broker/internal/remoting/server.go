@@ -85,7 +85,7 @@ func New(o Options) *Server {
 		}
 	}
 	s.table.Use(o.Interceptors...)
-	s.table.Use(reqtable.Interceptor{Admit: s.forwardToMaster}, reqtable.RequireRole(s.roles),
+	s.table.Use(reqtable.Interceptor{Admit: s.forwardToMaster}, reqtable.RequireRole(s.Roles),
 		reqtable.Interceptor{Admit: s.guardVIPPort})
 	s.table.Install(o.Server)
 	o.Server.SetListener(rpc.ConnListener{Opened: s.o.Clients.Connect, Closed: s.o.Clients.Disconnect})
@@ -107,7 +107,8 @@ func (s *Server) forwardToMaster(r *rpc.Request, row *reqtable.Row) bool {
 	return s.table.Check(r, row) && !gate.Take(r)
 }
 
-func (s *Server) roles() (roles reqtable.Roles) {
+// Roles returns the broker's current roles.
+func (s *Server) Roles() (roles reqtable.Roles) {
 	if !s.o.Self.IsSlave() {
 		return reqtable.Master
 	}
@@ -134,9 +135,12 @@ func (s *Server) guardVIPPort(r *rpc.Request, row *reqtable.Row) bool {
 	return true
 }
 
+// SendsStalled reports whether sends must be refused until the store has caught up.
+func (s *Server) SendsStalled() bool { return s.o.PageCacheBusy() || s.o.OutOfBuffers() }
+
 // rejectSend is Java's SendMessageProcessor.rejectRequest.
 func (s *Server) rejectSend(*rpc.Request) string {
-	if s.o.PageCacheBusy() || s.o.OutOfBuffers() {
+	if s.SendsStalled() {
 		return rpc.RejectRequestRemark
 	}
 	return ""

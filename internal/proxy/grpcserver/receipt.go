@@ -67,7 +67,8 @@ func (d *delivery) storedTopic() string {
 
 // receiptError reports a broker's objection to a receipt as such.
 func receiptError(err error) error {
-	if e, ok := errors.AsType[*backend.Error](err); ok && (e.Code == codec.RespNoMessage || e.Code == codec.RespMessageIllegal) {
+	e, ok := errors.AsType[*backend.Error](err)
+	if ok && (e.Code == codec.RespNoMessage || e.Code == codec.RespMessageIllegal) {
 		return refuse(v2.Code_INVALID_RECEIPT_HANDLE, "receipt_handle is not valid: %v", err)
 	}
 	return err

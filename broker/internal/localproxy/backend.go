@@ -1,0 +1,178 @@
+// Package localproxy is the backend of the gRPC layer in local mode. It calls the broker's services under the rules that
+// package remoting applies to its requests. Only while the master role moves does a request become a remoting command, so
+// that the gate can hold and forward it.
+package localproxy
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+
+	"skylark/broker/forward"
+	"skylark/broker/group"
+	"skylark/broker/internal/clients"
+	"skylark/broker/internal/consume"
+	"skylark/broker/internal/durable"
+	"skylark/broker/internal/produce"
+	"skylark/broker/internal/receive"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/remoting"
+	"skylark/broker/internal/txn"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/internal/access"
+	"skylark/internal/latency"
+	"skylark/internal/proxy/backend"
+	"skylark/internal/proxy/remote"
+	"skylark/internal/reqtable"
+	"skylark/reactor/rpc"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config   *config.Set
+	Latency  *latency.Recorder
+	Durable  *durable.Waiter
+	Access   *access.Service
+	Topics   *topic.Manager
+	Groups   *group.Manager
+	Clients  *clients.Service
+	Produce  *produce.Service
+	Txn      *txn.Service
+	Consume  *consume.Service
+	Receive  *receive.Service
+	Gate     *forward.Gate
+	Remoting *remoting.Server
+	Server   *rpc.Server
+	// CreateTopics creates topics on first use, and lets a topic without a type take messages of all types.
+	CreateTopics bool
+}
+
+// Backend implements backend.Backend.
+type Backend struct {
+	o     Options
+	name  string
+	gated remote.Messages
+}
+
+// New returns a Backend.
+func New(o Options) *Backend {
+	b := &Backend{o: o, name: o.Config.Broker().BrokerName}
+	b.gated.Invoke = b.invoke
+	return b
+}
+
+// Enforced implements backend.Backend.
+func (b *Backend) Enforced() bool { return b.o.Access.Enforced() }
+
+// Authenticate implements backend.Backend.
+func (b *Backend) Authenticate(_ context.Context, c backend.Credentials, from netip.AddrPort) (backend.Principal, error) {
+	return b.o.Access.AuthenticateContent(c, from)
+}
+
+// createdQueues is what remoting clients ask for when they create a topic.
+const createdQueues = 4
+
+// Topic implements backend.Metadata. As in Java, a route has only this broker.
+func (b *Backend) Topic(_ context.Context, name string, create bool) (_ *backend.Topic, err error) {
+	t := b.o.Topics.Get(name)
+	if t == nil {
+		err = errors.New("create it with updateTopic")
+		if create && b.o.CreateTopics && !codec.IsRetryTopic(name) && b.admit(b.name, reqtable.Master) == nil {
+			t, err = b.o.Topics.CreateInSend(topic.CreateRequest{Topic: name, DefaultTopic: codec.AutoCreateTopicKey,
+				QueueNums: createdQueues})
+		}
+		if err != nil {
+			return nil, refusal.Newf(codec.RespTopicNotExist, "topic %s does not exist on broker %s: %v", name, b.name, err)
+		}
+	}
+	kind := t.Config.Attributes["message.type"]
+	if kind == "" && b.o.CreateTopics {
+		kind = "MIXED"
+	}
+	return &backend.Topic{Type: kind, Brokers: []body.QueueData{{BrokerName: b.name, ReadQueueNums: t.Config.ReadQueueNums,
+		WriteQueueNums: t.Config.WriteQueueNums, Perm: t.Config.Perm & int32(b.o.Config.Broker().BrokerPermission)}}}, nil
+}
+
+// Group implements backend.Metadata.
+func (b *Backend) Group(_ context.Context, name string) (*body.SubscriptionGroupConfig, error) {
+	g, err := b.o.Groups.Find(name)
+	if err != nil {
+		return nil, refusal.New(refusal.Of(err))
+	}
+	return &g.Config, nil
+}
+
+// popRoles are the roles that serve POP.
+const popRoles = reqtable.Master | reqtable.ActingMaster
+
+// Healthy reports whether clients should come to this broker.
+func (b *Backend) Healthy() bool { return b.o.Remoting.Roles()&popRoles != 0 }
+
+// admit checks that a request is for this broker, and that the broker has one of the roles.
+func (b *Backend) admit(broker string, roles reqtable.Roles) error {
+	if broker != b.name {
+		return refusal.Newf(codec.RespMessageIllegal, "the request is for broker %.128q, but this is %s", broker, b.name)
+	}
+	if b.o.Remoting.Roles()&roles == 0 {
+		return refusal.New(codec.RespServiceNotAvailable, "this broker is a slave; connect to the master")
+	}
+	return nil
+}
+
+// moving reports whether a request must go through the gate.
+func (b *Backend) moving(broker string) bool { return b.o.Gate.On() && broker == b.name }
+
+// invoke serves a request as if the client had sent it over remoting.
+func (b *Backend) invoke(ctx context.Context, c *backend.Call, _ string, req *codec.Command) (*codec.Command, error) {
+	responses := make(chan *codec.Command, 1)
+	// The gRPC layer has charged the request, and the account would outlive this peer.
+	p := newPeer(c.Remote, func(resp *codec.Command) error {
+		select {
+		case responses <- resp:
+		default:
+		}
+		return nil
+	})
+	if err := b.o.Server.OnOpen(p); err != nil {
+		return nil, err
+	}
+	defer b.o.Server.OnClose(p, nil)
+	if err := p.submit(b.o.Server, access.CallerOf(c.Principal).Sign(req)); err != nil || req.IsOneway() {
+		return nil, err
+	}
+	select {
+	case resp := <-responses:
+		return resp, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// awaitStored waits until the log is durable up to end, unless err is set. As over remoting, a late slave is no error.
+func (b *Backend) awaitStored(end store.PhyOffset, err error) error {
+	if err != nil || end == 0 || !b.o.Durable.Required() {
+		return err
+	}
+	done := make(chan store.PutStatus, 1)
+	if b.o.Durable.Await(end, func(s store.PutStatus) { done <- s }) {
+		return nil
+	}
+	switch s := <-done; s {
+	case store.PutOK, store.FlushSlaveTimeout, store.SlaveNotAvailable:
+		return nil
+	default:
+		return refusal.New(refusal.PutCode(s), s.String())
+	}
+}
+
+// authorize runs a check for a caller whose rights are limited, and records its denial.
+func authorize(c *backend.Call, check func(*access.Caller) error) error {
+	if caller := access.CallerOf(c.Principal); !caller.Unrestricted() {
+		return c.Principal.(*access.Principal).Record(check(caller))
+	}
+	return nil
+}

@@ -1,0 +1,122 @@
+package localproxy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+
+	"skylark/broker/internal/produce"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/transaction"
+	"skylark/codec"
+	"skylark/internal/access"
+	"skylark/internal/latency"
+	"skylark/internal/proxy/backend"
+	"skylark/internal/reqtable"
+	"skylark/reactor/rpc"
+	"skylark/store"
+)
+
+// sender is the reused state of one send.
+type sender struct {
+	peer    peer
+	req     produce.Request
+	batch   produce.Batch
+	span    latency.Span
+	durable chan store.PutStatus
+	sent    backend.Sent
+	err     error
+}
+
+var senders = sync.Pool{New: func() any {
+	return &sender{peer: peer{id: nextPeerID()}, durable: make(chan store.PutStatus, 1)}
+}}
+
+// Respond implements produce.Responder.
+func (s *sender) Respond(_ uint64, resp *codec.SendResponse) {
+	s.sent = backend.Sent{QueueOffset: resp.QueueOffset, PhyOffset: resp.PhyOffset, RecallHandle: string(resp.RecallHandle)}
+	if s.err = nil; resp.Code != codec.RespSuccess {
+		s.err = refusal.New(resp.Code, cmp.Or(resp.Remark, codec.ResponseCodeName(resp.Code)))
+	}
+}
+
+var (
+	errMoving     = errors.New("the master role is moving")
+	errNoResponse = errors.New("the send has no result")
+)
+
+// Send implements backend.Messages.
+func (b *Backend) Send(ctx context.Context, c *backend.Call, broker string, h *codec.SendMessageHeader, payload []byte) (
+	backend.Sent, error) {
+	s := senders.Get().(*sender)
+	s.peer.remote, s.peer.account, s.req, s.err = c.Remote, c.Account, produce.Request{Header: *h, Body: payload}, errNoResponse
+	now := s.span.Begin(b.o.Latency, 0, 0, false)
+	s.span.Count(latency.Send, codec.ReqSendMessageV2)
+	s.batch.Begin(b.o.Produce, produce.Caller{Conn: &s.peer, Responder: s, Span: &s.span, Millis: now, MayWait: true})
+	err := b.admitSend(broker) // after Begin, so that a handover waits for this send or the send sees the gate
+	if err == nil {
+		err = s.batch.Add(&s.req)
+	}
+	if s.batch.Finish() > 0 {
+		s.span.Enter(latency.Flush)
+		outcome := store.PutOK
+		if !s.batch.AwaitDurable(func(st store.PutStatus) { s.durable <- st }) {
+			outcome = <-s.durable
+		}
+		s.batch.Complete(outcome)
+	}
+	s.span.End(c.Remote)
+	sent, err := s.sent, cmp.Or(err, s.err)
+	if s.req = (produce.Request{}); s.batch.Reset() {
+		senders.Put(s)
+	}
+	if errors.Is(err, errMoving) {
+		return b.gated.Send(ctx, c, broker, h, payload)
+	}
+	return sent, err
+}
+
+func (b *Backend) admitSend(broker string) error {
+	switch {
+	case b.moving(broker):
+		return errMoving
+	case b.o.Remoting.SendsStalled():
+		return refusal.New(codec.RespSystemBusy, rpc.RejectRequestRemark)
+	}
+	return b.admit(broker, reqtable.Master)
+}
+
+// EndTransaction implements backend.Messages.
+func (b *Backend) EndTransaction(ctx context.Context, c *backend.Call, broker string,
+	h *codec.EndTransactionRequestHeader) error {
+	if b.moving(broker) {
+		return b.gated.EndTransaction(ctx, c, broker, h)
+	}
+	if err := b.admit(broker, reqtable.Master); err != nil {
+		return err
+	}
+	if err := authorize(c, func(caller *access.Caller) error { return b.o.Remoting.AuthorizeEnd(caller, h) }); err != nil {
+		return err
+	}
+	if h.CommitOrRollback == codec.SysFlagTransactionNone {
+		b.o.Txn.Unknown(h.TranStateTableOffset)
+		return nil
+	}
+	return b.awaitStored(b.o.Txn.End(&transaction.End{Group: []byte(h.ProducerGroup), QueueOffset: h.TranStateTableOffset,
+		PhyOffset: h.CommitLogOffset, Commit: h.CommitOrRollback == codec.SysFlagTransactionCommit,
+		FromCheck: h.FromTransactionCheck}, []byte(h.MsgID), c.Remote))
+}
+
+// Recall implements backend.Messages.
+func (b *Backend) Recall(ctx context.Context, c *backend.Call, broker string, h *codec.RecallMessageRequestHeader) (
+	string, error) {
+	if b.moving(broker) {
+		return b.gated.Recall(ctx, c, broker, h)
+	}
+	if err := b.admit(broker, reqtable.Master); err != nil {
+		return "", err
+	}
+	id, end, err := b.o.Produce.Recall(h, c.Remote)
+	return id, b.awaitStored(end, err)
+}

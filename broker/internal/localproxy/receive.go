@@ -1,0 +1,82 @@
+package localproxy
+
+import (
+	"cmp"
+	"context"
+
+	"skylark/broker/internal/receive"
+	"skylark/broker/pop"
+	"skylark/codec"
+	"skylark/internal/access"
+	"skylark/internal/proxy/backend"
+	"skylark/internal/reqtable"
+)
+
+// Pop implements backend.Messages.
+func (b *Backend) Pop(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader, buf []byte) (
+	popped backend.Popped, err error) {
+	if b.moving(broker) {
+		return b.gated.Pop(ctx, c, broker, h, buf)
+	}
+	if err := b.admit(broker, popRoles); err != nil {
+		return popped, err
+	}
+	p := &peer{id: nextPeerID(), remote: c.Remote, account: c.Account}
+	err = b.o.Receive.AwaitPop(ctx, h, p, access.CallerOf(c.Principal), func(res receive.Result) {
+		out := &popped.Header
+		out.PopTime, out.InvisibleTime, out.ReviveQID = res.PopTime, h.InvisibleTime, res.ReviveQID
+		out.StartOffsetInfo, out.MsgOffsetInfo, out.OrderCountInfo = res.Info()
+		popped.Records = append(buf[:0], res.Body...)
+	})
+	return popped, err
+}
+
+// Ack implements backend.Messages.
+func (b *Backend) Ack(ctx context.Context, c *backend.Call, broker string, acks []codec.AckMessageRequestHeader,
+	errs []error) {
+	if b.moving(broker) {
+		b.gated.Ack(ctx, c, broker, acks, errs)
+		return
+	}
+	items, refused := make([]pop.AckItem, 0, len(acks)), b.admit(broker, popRoles)
+	for i := range acks {
+		item, err := b.o.Receive.CheckAck(&acks[i], c.Remote)
+		if errs[i] = cmp.Or(refused, err); errs[i] == nil {
+			items = append(items, item)
+		}
+	}
+	notStored := b.awaitStored(b.o.Receive.Ack(items), nil)
+	for i := range errs {
+		if errs[i] == nil {
+			errs[i], items = cmp.Or(items[0].Err, notStored), items[1:]
+		}
+	}
+}
+
+// ChangeInvisible implements backend.Messages.
+func (b *Backend) ChangeInvisible(ctx context.Context, c *backend.Call, broker string,
+	h *codec.ChangeInvisibleTimeRequestHeader) (*codec.ChangeInvisibleTimeResponseHeader, error) {
+	if b.moving(broker) {
+		return b.gated.ChangeInvisible(ctx, c, broker, h)
+	}
+	if err := b.admit(broker, popRoles); err != nil {
+		return nil, err
+	}
+	receipt, end, err := b.o.Receive.ChangeInvisible(h, c.Remote)
+	return receipt, b.awaitStored(end, err)
+}
+
+// SendBack implements backend.Messages.
+func (b *Backend) SendBack(ctx context.Context, c *backend.Call, broker string,
+	h *codec.ConsumerSendMsgBackRequestHeader) error {
+	if b.moving(broker) {
+		return b.gated.SendBack(ctx, c, broker, h)
+	}
+	if err := b.admit(broker, reqtable.Master); err != nil {
+		return err
+	}
+	if err := authorize(c, func(caller *access.Caller) error { return b.o.Remoting.AuthorizeSendBack(caller, h) }); err != nil {
+		return err
+	}
+	return b.awaitStored(b.o.Consume.SendBack(h, ""))
+}
