@@ -72,6 +72,7 @@ interop: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 20m -v ./test/handover
 	$(GO) test -tags interop -count=1 -timeout 20m -v ./test/ha
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 20m -v ./test/controller
+	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 20m -v ./test/proxy
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 20m -v ./test/failover -rounds 4
 
 # Processes in network namespaces that are killed, stopped, cut off, slowed down and run out of disk, under load. Root and

@@ -27,7 +27,8 @@ type emptyServer struct {
 
 var statusOK = &pb.Status{Code: pb.Code_OK, Message: "OK"}
 
-// serveEmptyGRPC prints its address and serves until ctx ends. It runs the garbage collector as the servers do.
+// serveEmptyGRPC prints its address and serves until ctx ends. Its workers, windows and garbage collector are tuned
+// like those of the real service.
 func serveEmptyGRPC(ctx context.Context, o *grpcOptions, stdout io.Writer) error {
 	l, err := net.Listen("tcp", o.Addr)
 	if err != nil {
@@ -40,7 +41,7 @@ func serveEmptyGRPC(ctx context.Context, o *grpcOptions, stdout io.Writer) error
 			MessageId: id, ReceiptHandle: &receipt, BodyDigest: &pb.Digest{Type: pb.DigestType_CRC32, Checksum: id[:8]},
 			BornTimestamp: now, StoreTimestamp: now, BornHost: "localhost", StoreHost: o.Addr,
 			InvisibleDuration: durationpb.New(o.duration)}}
-	s := grpc.NewServer()
+	s := grpc.NewServer(grpc.NumStreamWorkers(128), grpc.StaticStreamWindowSize(64<<10), grpc.StaticConnWindowSize(4<<20))
 	pb.RegisterMessagingServiceServer(s, &emptyServer{
 		sent:     &pb.SendMessageResponse{Status: statusOK, Entries: []*pb.SendResultEntry{{Status: statusOK, MessageId: id}}},
 		received: &pb.ReceiveMessageResponse{Content: &pb.ReceiveMessageResponse_Message{Message: message}},

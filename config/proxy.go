@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -73,8 +74,24 @@ func checkProxy(sn snapshot, rep *report) {
 	if port := p.GrpcServerPort; port != 0 && port == p.RemotingListenPort && p.ProxyMode == ProxyModeCluster {
 		rep.add("grpcServerPort", strconv.Itoa(port), "want a port other than remotingListenPort")
 	}
+	if p.ProxyMode == ProxyModeLocal {
+		warnOfClusterKeys(sn, rep)
+	}
 	if _, err := DelayLevels(p.MessageDelayLevel); err != nil {
 		rep.add("messageDelayLevel", p.MessageDelayLevel, err.Error())
+	}
+}
+
+// clusterKeys matches the keys of the remoting port and of the connections to brokers.
+var clusterKeys = regexp.MustCompile(`^(remoting|reactor|outbound|server|connect|innerClient|enableAclRpc)|Cache|Whitelist$`)
+
+func warnOfClusterKeys(sn snapshot, rep *report) {
+	for _, obj := range sn {
+		for _, f := range schemaOf(obj).fields {
+			if rep.given(f.key) && clusterKeys.MatchString(f.key) && declared(f.key, inProxy).effect == works {
+				rep.warn(f.key, f.shown(obj), "has no effect in local mode, where the broker's own ports and settings apply")
+			}
+		}
 	}
 }
 

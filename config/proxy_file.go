@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 )
 
 // proxyFileProperty is the system property that names the proxy's file.
@@ -40,7 +41,7 @@ func LoadProxyFile(path string) (*File, error) {
 		return loadWith(parseProxyFile, path)
 	}
 	f, err := loadWith(parseProxyFile, filepath.Join(ProxyHome(), "conf", "rmq-proxy.json"))
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
 	}
 	return f, err

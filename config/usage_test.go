@@ -9,6 +9,7 @@ import (
 	"go/token"
 	"go/types"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -149,9 +150,6 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 	p := loadProgram(t)
 	readToRefuse := []string{"enableDLegerCommitLog", "storePathDLedgerCommitLog"}
 	for name, set := range allSets() {
-		if name == "proxy" {
-			continue // the command does not run a proxy yet
-		}
 		used := map[string]bool{"tls.config.file": true} // by LoadSources
 		for _, obj := range set.next {
 			server := name
@@ -165,12 +163,19 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 					// The command reads these two only to set up a standalone system.
 					byCommand := r.pkg == "skylark/cmd/skylark" && f.key != "listenPort" && f.key != "advertiseAddr"
 					byServer := strings.HasPrefix(r.pkg, "skylark/"+server) || r.pkg == "skylark/internal/servertls" ||
-						r.pkg == "skylark/internal/netconf" ||
+						r.pkg == "skylark/internal/netconf" || strings.HasPrefix(r.pkg, "skylark/internal/"+server) ||
 						r.pkg == "skylark/internal/access" && (server == "broker" || server == "proxy") ||
 						server == "broker" && r.pkg == "skylark/internal/storeconf"
 					return (byCommand || byServer) && p.used(r, map[*types.Var]bool{})
 				})
 			}
+		}
+		if name == "proxy" {
+			maps.Copy(used, map[string]bool{
+				"tlsTestModeEnable": true, "tlsCertPath": true, "tlsKeyPath": true, // copied to tls.* by LoadSources
+				// Package access uses these only in a broker.
+				"authConfigPath": false, "initAuthenticationUser": false, "migrateAuthFromV1Enabled": false,
+			})
 		}
 		for key, isUsed := range used {
 			if declaredToWork := declared(key, set.server).effect == works; isUsed != declaredToWork &&

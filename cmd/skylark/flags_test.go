@@ -50,6 +50,11 @@ var configInputs = []configInput{
 	{name: "long options", args: "broker --configFile conf --namesrvAddr=a:1 --printImportantConfig",
 		prints: "namesrvAddr=a:1"},
 	{name: "proxy", args: "broker --enable-proxy grpcServerPort=70000", refuses: "grpcServerPort"},
+	{name: "proxy file", args: "proxy -pc conf -n b:2", file: `{"nameSrvAddr": "a:1"}`, prints: "namesrvAddr=b:2"},
+	{name: "proxy mode", args: "proxy --proxyMode remote", refuses: "proxyMode=remote: want one of"},
+	{name: "local proxy", args: "proxy -pm local -bc conf", file: "brokerName=x", prints: "brokerName=x"},
+	{name: "local proxy without its file", args: "proxy -pm local -bc none", refuses: "none: no such file"},
+	{name: "cluster key", args: "proxy -pm local -bc conf remotingListenPort=1", warns: "no effect in local mode"},
 	{name: "commas", file: "namesrvAddr=127.0.0.1:9876,127.0.0.1:9877", refuses: "semicolon"},
 	{name: "derived port", args: "broker -c conf listenPort=20911", prints: "haListenPort=20912"},
 	{name: "derived once", args: "broker -c conf brokerId=1", file: "brokerRole=SLAVE",
@@ -122,7 +127,7 @@ func redirect(t *testing.T, stream **os.File) func() string {
 
 func TestConfigInputs(t *testing.T) {
 	run := map[string]func([]string) error{"broker": runBroker, "namesrv": runNamesrv, "controller": runController,
-		"standalone": runStandalone}
+		"standalone": runStandalone, "proxy": runProxy}
 	for _, in := range configInputs {
 		t.Run(in.name, func(t *testing.T) {
 			home := t.TempDir()

@@ -4,6 +4,7 @@
 //	skylark namesrv      name server (also as mqnamesrv)
 //	skylark broker       broker (also as mqbroker)
 //	skylark controller   controller: broker ids and election of masters (also as mqcontroller)
+//	skylark proxy        gRPC service and one address for remoting clients (also as mqproxy)
 //	skylark bench        load against any RocketMQ broker
 //	skylark admin        operations that mqadmin does not have: handover, controller
 //	skylark store        verify, dump, repair or rebuild the store of a stopped broker
@@ -36,6 +37,7 @@ var commands = []command{
 	{"namesrv", "name server (also as mqnamesrv)", runNamesrv},
 	{"broker", "broker (also as mqbroker)", runBroker},
 	{"controller", "controller: broker ids and election of masters (also as mqcontroller)", runController},
+	{"proxy", "gRPC service and one address for remoting clients (also as mqproxy)", runProxy},
 	{"bench", "load against any RocketMQ broker", runBench},
 	{"admin", "operations that mqadmin does not have: handover, controller", runAdmin},
 	{"store", "verify, dump, repair or rebuild the store of a stopped broker", runStore},
@@ -44,7 +46,8 @@ var commands = []command{
 }
 
 // javaNames are the names under which the binary answers as Java's scripts do.
-var javaNames = map[string]string{"mqbroker": "broker", "mqnamesrv": "namesrv", "mqcontroller": "controller"}
+var javaNames = map[string]string{"mqbroker": "broker", "mqnamesrv": "namesrv", "mqcontroller": "controller",
+	"mqproxy": "proxy"}
 
 func main() {
 	args := os.Args[1:]

@@ -81,7 +81,7 @@ func (c *Cluster) Addr(ctx context.Context, name string) (addr string, err error
 			return b.addr, nil
 		}
 		if i == reloads {
-			return "", resperr.Newf(codec.RespServiceNotAvailable, "the name servers know no broker %.128q", name)
+			return "", resperr.Newf(codec.RespBrokerNotExist, "the name servers know no broker %.128q", name)
 		}
 		if brokers, err = c.directories.reload(ctx, ""); err != nil {
 			return "", err

@@ -1,0 +1,155 @@
+// Package cluster is the gRPC layer's backend in cluster mode. It reaches Skylark and Java brokers over three kinds of
+// connection:
+//
+//   - Sends, acks and other short requests of all clients share a few, so that one write carries many of them.
+//   - The long polls of each client connection have their own. Closing it is the only way to withdraw a poll.
+//   - Each client is registered over its own, because brokers identify a client by its connection.
+package cluster
+
+import (
+	"context"
+	"net/netip"
+	"runtime"
+	"time"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/internal/access"
+	"skylark/internal/proxy/backend"
+	"skylark/internal/proxy/remote"
+	"skylark/internal/proxy/upstream"
+)
+
+// coresPerConnection sets the number of shared connections to a broker.
+const coresPerConnection = 2
+
+// Backend implements backend.Backend.
+type Backend struct {
+	backend.Metadata
+	remote.Messages
+	cluster  *upstream.Cluster
+	shared   []*client.Client
+	polls    *pollLinks
+	registry *registry
+}
+
+// New returns a backend without connections.
+func New(cluster *upstream.Cluster) *Backend {
+	b := &Backend{Metadata: cluster, cluster: cluster, polls: newPollLinks(cluster.ClientOptions()),
+		registry: newRegistry(cluster.ClientOptions())}
+	b.Invoke = b.invoke
+	o := cluster.ClientOptions()
+	o.Serialize, o.CoalesceWrites, o.CallTimeout = codec.SerializeROCKETMQ, true, upstream.RequestTimeout
+	for range max(1, runtime.GOMAXPROCS(0)/coresPerConnection) {
+		b.shared = append(b.shared, client.New(o))
+	}
+	cluster.Every(pollLinkIdleTime, b.polls.closeIdle)
+	return b
+}
+
+// Close closes the connections. The gRPC layer must have stopped.
+func (b *Backend) Close() {
+	for _, c := range b.shared {
+		_ = c.Close() // never fails
+	}
+	b.polls.closeIf(func(*pollLink) bool { return true })
+}
+
+// Enforced implements backend.Backend.
+func (b *Backend) Enforced() bool { return b.cluster.Access.Enforced() }
+
+// Authenticate implements backend.Backend.
+func (b *Backend) Authenticate(ctx context.Context, c backend.Credentials, from netip.AddrPort) (backend.Principal, error) {
+	if err := b.cluster.PrepareUser(ctx, c.User); err != nil {
+		return nil, err
+	}
+	return b.cluster.Access.AuthenticateContent(c, from)
+}
+
+// Send implements backend.Messages.
+func (b *Backend) Send(ctx context.Context, c *backend.Call, broker string, h *codec.SendMessageHeader, body []byte) (
+	backend.Sent, error) {
+	sent, err := b.Messages.Send(ctx, c, broker, h, body)
+	if err != nil {
+		b.cluster.RefreshTopic(string(h.Topic))
+	}
+	return sent, err
+}
+
+// Pop implements backend.Messages.
+func (b *Backend) Pop(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader, buf []byte) (
+	backend.Popped, error) {
+	limited, cancel := context.WithTimeout(ctx, time.Duration(h.PollTime)*time.Millisecond+upstream.RequestTimeout)
+	defer cancel()
+	popped, err := remote.Messages{Invoke: b.poll}.Pop(limited, c, broker, h, buf)
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return backend.Popped{}, nil
+	case err != nil:
+		b.cluster.RefreshTopic(h.Topic)
+	}
+	return popped, err
+}
+
+// SendBack implements backend.Messages.
+func (b *Backend) SendBack(ctx context.Context, c *backend.Call, broker string,
+	h *codec.ConsumerSendMsgBackRequestHeader) error {
+	if err := b.cluster.AuthorizeSendBack(ctx, access.CallerOf(c.Principal), broker, h); err != nil {
+		return denial(c, err)
+	}
+	return b.Messages.SendBack(ctx, c, broker, h)
+}
+
+// EndTransaction implements backend.Messages.
+func (b *Backend) EndTransaction(ctx context.Context, c *backend.Call, broker string,
+	h *codec.EndTransactionRequestHeader) error {
+	if err := b.cluster.AuthorizeEnd(ctx, access.CallerOf(c.Principal), broker, h); err != nil {
+		return denial(c, err)
+	}
+	return b.Messages.EndTransaction(ctx, c, broker, h)
+}
+
+// denial records a refusal of access control. ACL 1.0 uses SYSTEM_ERROR for that. Other errors pass unchanged.
+func denial(c *backend.Call, err error) error {
+	p, ok := c.Principal.(*access.Principal)
+	if code := upstream.Code(err); !ok || code != codec.RespSystemError && code != codec.RespNoPermission {
+		return err
+	}
+	return p.Record(backend.Errorf(codec.RespNoPermission, "%v", err))
+}
+
+func (b *Backend) invoke(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (*codec.Command, error) {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) > upstream.RequestTimeout {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, upstream.RequestTimeout)
+		defer cancel()
+	}
+	// Linux gives outgoing connections even ports.
+	return b.call(ctx, b.shared[int(c.Remote.Port()/2)%len(b.shared)], c, broker, req)
+}
+
+func (b *Backend) poll(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (*codec.Command, error) {
+	key := pollKey{c.Remote, broker}
+	link := b.polls.acquire(key)
+	resp, err := b.call(ctx, link.client, c, broker, req)
+	b.polls.release(key, link, err != nil)
+	return resp, err
+}
+
+// call never repeats a request: the broker may have carried it out, and only the client knows whether to try again.
+func (b *Backend) call(ctx context.Context, via *client.Client, c *backend.Call, broker string, req *codec.Command) (
+	*codec.Command, error) {
+	conn, err := b.cluster.Connect(ctx, via, broker)
+	if upstream.Code(err) == codec.RespBrokerNotExist && req.Lookup("extraInfo") != nil { // the name came from a receipt
+		return nil, backend.Errorf(codec.RespMessageIllegal, "%v", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	req = b.cluster.Access.SignFor(access.CallerOf(c.Principal), req)
+	if req.IsOneway() {
+		return nil, upstream.Refusal(conn.Oneway(req))
+	}
+	resp, err := conn.Call(ctx, req)
+	return resp, upstream.Refusal(err)
+}

@@ -1,0 +1,84 @@
+// Package proxy assembles the proxy of cluster mode: the gRPC service and the remoting port in front of any brokers. It
+// keeps no durable state. See docs/proxy.md.
+package proxy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strconv"
+
+	"skylark/config"
+	"skylark/internal/netconf"
+	"skylark/internal/proxy/cluster"
+	"skylark/internal/proxy/grpcserver"
+	"skylark/internal/proxy/relay"
+	"skylark/internal/proxy/upstream"
+	"skylark/internal/servertls"
+	"skylark/internal/vfs"
+	"skylark/reactor"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config    *config.Set // from config.NewProxySet
+	NewEngine func(reactor.Options) reactor.Engine
+	Log       *slog.Logger
+}
+
+// Proxy is a running proxy.
+type Proxy struct {
+	cluster  *upstream.Cluster
+	backend  *cluster.Backend
+	grpc     *grpcserver.Server
+	remoting *relay.Server
+	listener net.Listener
+}
+
+// Start binds both ports and serves them. The name servers and brokers need not be running yet.
+func Start(o Options) (*Proxy, error) {
+	settings, log := o.Config.Proxy(), o.Log.With("part", "proxy")
+	secure, err := servertls.Load(o.Config, vfs.OS, log)
+	if err != nil {
+		return nil, err
+	}
+	p := &Proxy{}
+	if p.cluster, err = upstream.New(upstream.Options{Config: o.Config, Dialer: secure.Dialer(nil), Log: log}); err != nil {
+		return nil, err
+	}
+	addr := func(port int) string { return net.JoinHostPort(o.Config.Server().BindAddress, strconv.Itoa(port)) }
+	if p.listener, err = net.Listen("tcp", addr(settings.GrpcServerPort)); err != nil {
+		p.cluster.Close()
+		return nil, fmt.Errorf("grpcServerPort: %w", err)
+	}
+	network := secure.Listening(netconf.EngineOptions(o.Config, log, addr(settings.RemotingListenPort)))
+	p.remoting, err = relay.Start(relay.Options{Config: settings, Cluster: p.cluster, Engine: o.NewEngine(network), Log: log})
+	if err != nil {
+		p.cluster.Close()
+		return nil, errors.Join(fmt.Errorf("remotingListenPort: %w", err), p.listener.Close())
+	}
+	p.backend = cluster.New(p.cluster)
+	p.grpc = grpcserver.New(grpcserver.Options{Backend: p.backend, Config: o.Config, TLS: secure, Log: o.Log})
+	p.grpc.Start(p.listener)
+	log.Info("proxy started in cluster mode", "grpc", p.GRPCAddr(), "remoting", p.RemotingAddr(),
+		"namesrv", settings.NamesrvAddr)
+	return p, nil
+}
+
+// GRPCAddr returns the address that the gRPC service is bound to.
+func (p *Proxy) GRPCAddr() string { return p.listener.Addr().String() }
+
+// RemotingAddr returns the address that the remoting port is bound to.
+func (p *Proxy) RemotingAddr() string { return p.remoting.Addr().String() }
+
+// Close drains both ports at once, and then leaves the brokers.
+func (p *Proxy) Close(ctx context.Context) error {
+	defer p.cluster.Close()
+	defer p.backend.Close()
+	remoting := make(chan error, 1)
+	go func() { remoting <- p.remoting.Close(ctx) }()
+	p.grpc.Close(ctx)
+	return <-remoting
+}
