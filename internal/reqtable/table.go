@@ -46,6 +46,8 @@ type Handler struct {
 	Parse func(r *rpc.Request) (args any, ok bool)
 	// Serve answers the request. On the event loop it may do nothing and return false, to be called again in the pool.
 	Serve func(r *rpc.Request, args any) bool
+	// MaxLoopBytes, unless 0, is the longest body that is parsed on the event loop.
+	MaxLoopBytes int
 }
 
 // Processor returns a handler without typed arguments. On the event loop it calls ProcessOnLoop if p has that method.
@@ -163,6 +165,9 @@ func (e *entry) admit(r *rpc.Request) bool {
 func (e *entry) Process(r *rpc.Request) { e.ProcessOnLoop(r) }
 
 func (e *entry) ProcessOnLoop(r *rpc.Request) bool {
+	if limit := e.row.Handler.MaxLoopBytes; limit > 0 && len(r.Cmd.Body) > limit && r.OnLoop() {
+		return false
+	}
 	args, ok := e.table.parse(r, e.row)
 	return !ok || e.row.Handler.Serve(r, args)
 }

@@ -45,15 +45,16 @@ type loop struct {
 	starved  starved
 	wakeWord arena
 	opMem    []arena
-	inline   uint32 // answers of this turn in the ring: they complete while they are submitted
-	hurry    bool   // something waits for one of them
+	meanTurn time.Duration // over the last few, waits included
+	inline   uint32        // answers of this turn in the ring: they complete while they are submitted
+	hurry    bool          // something waits for one of them
 }
 
 // yieldEvery is how often a loop goes through Go's scheduler. The monitor (runtime.retake) takes its P from a goroutine
 // that the scheduler has not seen for 10 ms whenever it meets it in a system call, that is, at every look at a loop that
 // mostly waits, and each P it takes keeps it looking every 20 µs: 9 to 10 µs of CPU a message at 3,000 a second. A
-// yield of a locked goroutine costs two switches of threads, at 5 ms nothing that can be seen.
-const yieldEvery = 5 * time.Millisecond
+// yield of a locked goroutine costs two switches of threads, so it comes as late as is safe.
+const yieldEvery = 8 * time.Millisecond
 
 // startLoop returns when the loop runs, or why it cannot.
 func startLoop(e *Engine) (*loop, error) {
@@ -83,8 +84,11 @@ func (lp *loop) run(ready chan<- error) {
 	}
 	lp.armWake()
 	yielded := time.Now()
-	for lp.readMail() {
-		if now := time.Now(); now.Sub(yielded) > yieldEvery {
+	lp.meanTurn = 2 * sparseTurn
+	for last := yielded; lp.readMail(); {
+		now := time.Now()
+		lp.meanTurn, last = (3*lp.meanTurn+min(now.Sub(last), 3*sparseTurn))/4, now
+		if now.Sub(yielded) > yieldEvery {
 			runtime.Gosched()
 			yielded = now
 		}
@@ -217,7 +221,7 @@ func (lp *loop) wait() {
 		if lp.hurry {
 			wanted = 1
 		}
-		_, err = lp.ring.SubmitAndWait(wanted)
+		err = lp.submitAndWait(wanted)
 	}
 	lp.asleep.Store(false)
 	lp.inline, lp.hurry = 0, false

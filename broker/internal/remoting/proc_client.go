@@ -8,6 +8,7 @@ import (
 	"skylark/broker/lock"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/reqtable"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
 )
@@ -27,6 +28,17 @@ func RebalanceNotifier(server *rpc.Server) func(c reactor.Conn, group string) er
 		req.Set("consumerGroup", group)
 		return server.Oneway(c, req)
 	}
+}
+
+// heartbeats serves those of producers on the event loop. A consumer's may have to write a group or a topic.
+func (p *clientProcessor) heartbeats() reqtable.Handler {
+	h := handle(parseHeartbeat, p.heartbeat)
+	serve := h.Serve
+	h.Serve = func(r *rpc.Request, args any) bool {
+		return (!r.OnLoop() || len(args.(*body.HeartbeatData).ConsumerDataSet) == 0) && serve(r, args)
+	}
+	h.MaxLoopBytes = 384
+	return h
 }
 
 func parseHeartbeat(r *rpc.Request, hb *body.HeartbeatData) bool {
