@@ -119,7 +119,8 @@ var errBatchTooLong = errors.New("store: batch too long")
 // encodeBatch appends one record for each entry of a batch and returns where each starts.
 func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message) (starts []PhyOffset, err error) {
 	one := *m
-	var props []byte
+	props := make([]byte, 0, 256)
+	starts = make([]PhyOffset, 0, 32)
 	err = codec.EachBatchEntry(m.Body, func(_ int, e codec.BatchEntry) error {
 		one.Flag, one.Body, one.Properties = e.Flag, e.Body, e.Properties
 		if s.o.EnableLmq { // messages of a batch go to no light queue, as in Java, whatever they claim

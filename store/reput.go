@@ -195,6 +195,14 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	s.arrivals = s.arrivals[:0]
 	s.walker.Stay, s.walker.Hurried = s.pending, !s.mayWait
+	from, indexing := s.where(), s.o.Live().MessageIndexEnable
+	to, stored := from, s.dispatched.Load()
+	defer func() {
+		s.dispatched.Store(stored)
+		if s.position.Store(int64(to)); indexing {
+			s.index.Dispatched(from, to)
+		}
+	}()
 	for range s.limit {
 		if !s.pending {
 			ok, err := s.walker.Next(end, &s.record)
@@ -215,11 +223,12 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 				return err
 			}
 		}
-		s.pending = false
-		s.dispatched.Store(s.record.StoreTimestamp)
-		s.position.Store(int64(s.walker.At))
+		if indexing {
+			s.index.Note(&s.record)
+		}
+		s.pending, to, stored = false, s.walker.At, s.record.StoreTimestamp
 	}
-	s.position.Store(int64(s.walker.At))
+	to = s.walker.At
 	return nil
 }
 

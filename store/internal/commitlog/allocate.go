@@ -203,7 +203,7 @@ func (s *AllocateMappedFileService) create(from int64) (*mapped.File, error) {
 		}
 	}
 	mf.StartZeros(s.o)
-	mapped.PrepareAhead(mf, min(mf.Size, mapped.PopulateChunk), false, s.o)
+	mapped.PrepareAhead(mf, min(mf.Size, mapped.PopulateChunk), 0, s.o)
 	return mf, nil
 }
 

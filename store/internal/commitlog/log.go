@@ -147,7 +147,7 @@ func (cl *Log) Start() {
 			cl.Settings.Log.Warn("the rest of the last commit log file has no room on the disk", "file", last.Path, "err", err)
 		} else {
 			// First: blocks that an earlier run has written ahead are read, with read-ahead.
-			mapped.PrepareAhead(last, min(last.WrotePosition.Load()+mapped.PopulateChunk, last.Size), false, cl.Settings)
+			mapped.PrepareAhead(last, min(last.WrotePosition.Load()+mapped.PopulateChunk, last.Size), 0, cl.Settings)
 			last.StartZeros(cl.Settings)
 		}
 	}

@@ -17,13 +17,15 @@ const (
 	firstPopulateWindow = mapped.PopulateChunk
 	// spareFileShare is the part of a file that has to be used before the next one is made.
 	spareFileShare = 4
+	// A log gets large pieces of zeros after largePieceAfter bytes at largePieceFactor times the rate for small ones.
+	largePieceAfter, largePieceFactor = 32 << 20, 3
 )
 
 // PopulateAheadService keeps pages ahead of the write position in memory and writable, so that the writer, who may be an
 // event loop, meets no page fault. It also asks for the next file in time. The writer compares its position with one
 // number, wakeAt, and sends one wake-up when it passes it: once per step, not once per message.
 //
-// Per message: one atomic load. Per MiB at full speed: one wake-up, 16 writes of zeros and 4 madvise calls (see
+// Per message: one atomic load. Per MiB at full speed: one wake-up, 2 writes of zeros and 2 madvise calls (see
 // mapped.PopulateAhead). While a slave catches up its log is written with system calls (see copyPace), and only the
 // next file is asked for.
 type PopulateAheadService struct {
@@ -34,7 +36,8 @@ type PopulateAheadService struct {
 	o         *base.Settings
 	limit     int64 // largest window, bytes
 	window    int64 // owned by run, as is what follows
-	fast      bool  // the log grows by zeroRate or more
+	piece     int64 // of zeros, see mapped.PopulateAhead
+	streak    int64 // bytes that came at largePieceFactor times zeroRate, less those that came slower
 	lookedAt  time.Time
 	lookedEnd int64 // of the log, at lookedAt
 
@@ -119,13 +122,13 @@ func (s *PopulateAheadService) work(mf *mapped.File) {
 	s.measure(mf.End())
 	for {
 		pos := mf.WrotePosition.Load()
-		mapped.PrepareAhead(mf, min(pos+s.window, mf.Size), s.fast, s.o)
+		mapped.PrepareAhead(mf, min(pos+s.window, mf.Size), s.piece, s.o)
 		next := mf.FileFrom + mf.Size
 		if pos >= mf.Size/spareFileShare {
 			s.alloc.request(next)
 		}
 		if spare := s.alloc.Ready.Load(); spare != nil && pos+s.window > mf.Size && spare.Acquire() {
-			mapped.PrepareAhead(spare, min(pos+s.window-mf.Size, spare.Size), s.fast, s.o)
+			mapped.PrepareAhead(spare, min(pos+s.window-mf.Size, spare.Size), s.piece, s.o)
 			spare.Release()
 		}
 		at := s.nextWake(mf, pos)
@@ -142,7 +145,20 @@ func (s *PopulateAheadService) work(mf *mapped.File) {
 func (s *PopulateAheadService) measure(end int64) {
 	now := s.o.Clock.Now()
 	took, grown := now.Sub(s.lookedAt), end-s.lookedEnd
-	s.fast = grown > 0 && float64(grown) >= float64(s.o.ZeroRate)*took.Seconds()
+	least := max(float64(s.o.ZeroRate)*took.Seconds(), 1)
+	if float64(grown) >= largePieceFactor*least {
+		s.streak = min(s.streak+grown, 2*largePieceAfter)
+	} else {
+		s.streak = max(s.streak-grown, 0)
+	}
+	switch {
+	case float64(grown) < least:
+		s.piece = 0
+	case s.streak < largePieceAfter:
+		s.piece = mapped.ZeroPiece
+	default:
+		s.piece = mapped.LargeZeroPiece
+	}
 	s.lookedAt, s.lookedEnd = now, end
 }
 

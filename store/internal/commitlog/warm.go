@@ -28,7 +28,7 @@ func (s *AllocateMappedFileService) warm(mf *mapped.File) {
 			mapped.Prewrite(mf, pos, s.queue.Log)
 		case mf.Buffered:
 			pos = min(pos+mapped.PopulateChunk, mf.Size)
-			mapped.PopulateAhead(mf, pos, false, s.queue.Log)
+			mapped.PopulateAhead(mf, pos, 0, s.queue.Log)
 		default:
 			n := min(mapped.PopulateChunk, mf.Size-pos)
 			if err := mf.Populate(pos, n); err != nil {

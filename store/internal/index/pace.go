@@ -10,9 +10,11 @@ import (
 const (
 	// indexGather is how long records gather before they are indexed: a batch costs two goroutine switches and a
 	// pwrite however small it is, which at a few thousand messages a second is more than all the rest of a message.
-	indexGather = 10 * time.Millisecond
+	indexGather = 50 * time.Millisecond
 	// indexGatherBytes of dispatched log are indexed at once instead.
 	indexGatherBytes = 4 << 20
+	// indexQueryBytes is the largest backlog that a query waits for.
+	indexQueryBytes = 128 << 20
 	// indexQueryWait is how long a query waits for the keys of what was dispatched before it.
 	indexQueryWait = time.Second
 )
@@ -74,10 +76,10 @@ func (p *indexPace) reached(position int64) {
 }
 
 // CatchUp waits until what is dispatched now is indexed. It does not wait for a disk that is full, for a backlog of more
-// than indexGatherBytes, which a start after a crash leaves, or longer than indexQueryWait.
+// than indexQueryBytes, which a start after a crash leaves, or longer than indexQueryWait.
 func (x *Service) CatchUp() {
 	to := int64(x.limit())
-	if behind := x.Behind(); behind == 0 || behind > indexGatherBytes || x.flags.Has(base.FlagIndexFileError) {
+	if behind := x.Behind(); behind == 0 || behind > indexQueryBytes || x.flags.Has(base.FlagIndexFileError) {
 		return
 	}
 	w := indexWaiter{to: to, done: make(chan struct{})}

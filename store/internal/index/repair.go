@@ -58,6 +58,7 @@ func (x *Service) dropDamaged() {
 // Cut takes the index back to p before its next batch. Entries of what was cut stay; a query looks whether the record has
 // the key.
 func (x *Service) Cut(p codec.PhyOffset) {
+	x.handover.forget()
 	x.cutTo.Store(int64(p) + 1)
 	x.Wake()
 }

@@ -37,11 +37,9 @@ const (
 
 // Service keeps the IndexFiles (Java IndexService): which records have a key.
 //
-// It is not part of the dispatch, as it is in Java, but follows it: a goroutine of its own walks the records that already
-// have their ConsumeQueue entries. So a consumer never waits for a page of the index, a disk that is full stops the index
-// and not the delivery, and whatever is missing after a crash is made up for in the background, however much it is. The
-// price is that each record is parsed twice (0.1 µs), and that a message may be found by its key a moment after it can be
-// consumed.
+// It is not part of the dispatch, as it is in Java, but follows it: a goroutine of its own writes the keys that the
+// dispatch hands over, and reads from the log what it has missed. So a consumer never waits for a page of the index, a disk
+// that is full stops the index and not the delivery, and whatever is missing after a crash is made up for in the background.
 //
 // # Locks
 //
@@ -79,6 +77,7 @@ type Service struct {
 	Walker   commitlog.Walker
 	dropFrom atomic.Pointer[string] // see RebuildFrom
 	keyCollector
+	handover handover
 	deadline time.Time // owned by run: set at the stop
 	signal   base.Signal
 	pace     indexPace
@@ -316,7 +315,11 @@ func (x *Service) pause() bool {
 // collect gathers the keys of the next records.
 func (x *Service) collect() (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
-	x.keys = x.keys[:0]
+	var to codec.PhyOffset
+	if x.keys, to = x.handover.take(x.Walker.At, x.keys[:0]); to > x.Walker.At {
+		x.Walker.Seek(to)
+		return nil
+	}
 	end := x.limit()
 	var d record.Dispatch
 	for len(x.keys) < indexBatchKeys {
@@ -344,10 +347,15 @@ type keyCollector struct {
 
 // addKeys adds UNIQ_KEY and each of KEYS.
 func (x *keyCollector) addKeys(d *record.Dispatch) {
-	if uniq := record.Property(d.Properties, record.UniqKeyPattern); len(uniq) > 0 {
-		x.addKey(d, uniq)
+	d.Scan()
+	x.addScanned(d)
+}
+
+func (x *keyCollector) addScanned(d *record.Dispatch) {
+	if len(d.UniqKey) > 0 {
+		x.addKey(d, d.UniqKey)
 	}
-	for key := range record.EachKey(record.Property(d.Properties, record.KeysPattern)) {
+	for key := range record.EachKey(d.Keys) {
 		x.addKey(d, key)
 	}
 }
@@ -381,7 +389,7 @@ func (x *Service) append(keys []indexKey) (rest []indexKey, err error) {
 			return keys, err
 		}
 		x.mu.Lock()
-		n, err := f.append(keys)
+		n, err := f.append(keys[:min(len(keys), indexBatchKeys)])
 		x.mu.Unlock()
 		if err != nil {
 			return keys, err

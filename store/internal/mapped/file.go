@@ -323,11 +323,31 @@ func (mf *File) flush() error {
 	if from >= to {
 		return nil
 	}
+	mf.protect(from, to)
 	if err := mf.View.Load().Mapping.Sync(from, to-from); err != nil {
 		return fmt.Errorf("store: flush %s [%d,%d): %w", mf.Path, from, to, err)
 	}
 	mf.FlushedPosition.Store(to)
 	return nil
+}
+
+// protectStep is how much protect maps anew at a time, and minProtectBytes the least for which that pays.
+const protectStep, minProtectBytes = 2 << 20, 256 << 10
+
+// protect maps the whole pages of a written range anew, for reading; they stay dirty in the page cache. Write-back would
+// otherwise take the write permission from each page singly, and interrupt every core that runs the process for each.
+func (mf *File) protect(from, to int64) {
+	if to-from < minProtectBytes || mf.Buffered {
+		return
+	}
+	m := mf.View.Load().Mapping
+	for to = to / vfs.PageSize * vfs.PageSize; from < to; {
+		n := min(to, (from/protectStep+1)*protectStep) - from
+		if m.Advise(from, n, vfs.AdviseDontNeed) != nil || m.Advise(from, n, vfs.AdvisePopulateRead) != nil {
+			return // as for locked pages; the sync does not depend on it
+		}
+		from += n
+	}
 }
 
 // dirtyPages counts the pages between the flushed and the readable position, as Java does.

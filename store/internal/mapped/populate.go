@@ -11,24 +11,26 @@ import (
 const PopulateChunk = 1 << 20
 
 // PrepareAhead makes the pages up to end ready for the writer and, when puts wait for flushes, the blocks ready for
-// those. fast: the log grows fast, see PopulateAhead.
-func PrepareAhead(mf *File, end int64, fast bool, o *base.Settings) {
+// those. For piece, see PopulateAhead.
+func PrepareAhead(mf *File, end, piece int64, o *base.Settings) {
 	if o.SyncFlush && !o.NoPrewrite {
 		Prewrite(mf, end, o.Log)
 	}
-	PopulateAhead(mf, end, fast, o.Log)
+	PopulateAhead(mf, end, piece, o.Log)
 }
 
 // PopulateAhead faults pages in up to end. A refusal is no error: the writer then meets the faults itself.
 //
 // A page fault in a part of the file that has no pages yet would have the kernel make as many as the device's
 // read_ahead_kb says and clear them, up to 8 MiB and 10 ms in one go, in which nobody else gets the core. So a log file has
-// no read-ahead (StartZeros). With fast, zeros are written before the faults, zeroPiece at a time: the page cache takes
-// them in folios of that size, no page is cleared only to be overwritten, and nothing takes longer than half a millisecond.
-// A folio goes to the disk whole each time some of it was flushed and more is put into it, which counts only where little
-// is put: then single pages are brought in, PopulateChunk at a time.
-func PopulateAhead(mf *File, end int64, fast bool, log *slog.Logger) {
-	for fast && mf.zeroAhead(end, log) {
+// no read-ahead (StartZeros). Unless piece is 0, zeros are written before the faults, piece bytes at a time. The page cache
+// takes them in folios of that size, and its work is by the folio. But a folio goes to the disk whole each time some of it
+// was flushed and more is put into it, so the piece follows the rate, and a slow log gets single pages.
+//
+// One positioned write for each turn, in place of zeros and a copy, costs more: its folios are small and unaligned, and it
+// would hold the put lock across a system call that can wait for the file system's journal.
+func PopulateAhead(mf *File, end, piece int64, log *slog.Logger) {
+	for piece > 0 && mf.zeroAhead(end, piece, log) {
 	}
 	for {
 		from := mf.Populated.Load()

@@ -119,7 +119,7 @@ func (s *FileSet) DataEnd(offset int64) (int64, error) {
 		return 0, err
 	}
 	end := s.openFrom + vfs.DataEnd(f, offset-s.openFrom, s.FileSize)
-	buf := make([]byte, min(zeroPiece, end-offset))
+	buf := make([]byte, min(ZeroPiece, end-offset))
 	for end > offset {
 		part := buf[:min(int64(len(buf)), end-offset)]
 		end -= int64(len(part))

@@ -9,19 +9,21 @@ import (
 
 // Zeros that are written ahead of a writer who is fast: see PopulateAhead.
 const (
-	// zeroPiece is one write of zeros, zeroStep what is written and faulted in together, while a writer who got there has to
+	// ZeroPiece is one write of zeros, zeroStep what is written and faulted in together, while a writer who got there has to
 	// wait.
-	zeroPiece = 64 << 10
+	ZeroPiece = 64 << 10
 	zeroStep  = 256 << 10
+	// LargeZeroPiece is one write of zeros for a log that keeps growing fast. Huge pages save no more.
+	LargeZeroPiece = 512 << 10
 	// DefaultZeroRate is from when on, in bytes a second, zeros are written ahead.
 	DefaultZeroRate = 16 << 20
 )
 
-var ZeroBytes [zeroPiece]byte
+var ZeroBytes [LargeZeroPiece]byte
 
-// zeroAhead writes zeros to the next zeroStep bytes before end and faults them in. false: there are none, or zeros are not
+// zeroAhead writes zeros to the next step towards end and faults them in. false: end is reached, or zeros are not
 // written to this file.
-func (mf *File) zeroAhead(end int64, log *slog.Logger) bool {
+func (mf *File) zeroAhead(end, piece int64, log *slog.Logger) bool {
 	mf.aheadMu.Lock()
 	defer mf.aheadMu.Unlock()
 	from := mf.Populated.Load()
@@ -36,8 +38,11 @@ func (mf *File) zeroAhead(end int64, log *slog.Logger) bool {
 		return false
 	}
 	to := min(end, (from/zeroStep+1)*zeroStep)
+	if piece > zeroStep {
+		to = min(mf.Size, (from/piece+1)*piece)
+	}
 	for at := from; at < to; {
-		n := min(to, (at/zeroPiece+1)*zeroPiece) - at
+		n := min(to, (at/piece+1)*piece) - at
 		if _, err := mf.zeros.WriteAt(ZeroBytes[:n], at); err != nil {
 			log.Warn("zeros not written ahead", "file", mf.Path, "position", at, "err", err)
 			mf.endZeros()

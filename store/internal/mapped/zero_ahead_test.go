@@ -38,7 +38,8 @@ func TestZerosSpareTheWriter(t *testing.T) {
 	var done sync.WaitGroup
 	done.Go(func() {
 		for mf.Populated.Load() < size {
-			PopulateAhead(mf, min(mf.WrotePosition.Load()+300_000, size), true, logger)
+			PopulateAhead(mf, min(mf.WrotePosition.Load()+300_000, size),
+				[]int64{ZeroPiece, LargeZeroPiece}[mf.WrotePosition.Load()%2], logger)
 		}
 	})
 	rng, want := rand.New(rand.NewPCG(1, 2)), make([]byte, size)
@@ -65,7 +66,7 @@ func TestZerosNeedAClaim(t *testing.T) {
 	logger := slog.New(slog.NewTextHandler(log, nil))
 	copy(mf.Data(), "written")
 	mf.WrotePosition.Store(7)
-	PopulateAhead(mf, 1<<20, true, logger)
+	PopulateAhead(mf, 1<<20, ZeroPiece, logger)
 	require.Equal(t, "written", string(mf.Data()[:7]))
 	require.Equal(t, 1, log.Count("BUG"))
 	require.EqualValues(t, 1<<20, mf.Populated.Load(), "it is populated nevertheless")
@@ -78,7 +79,7 @@ func TestZerosEndWithTheFile(t *testing.T) {
 	log := &testlog.Text{}
 	mf.Claim(100)
 	mf.Fill(100)
-	PopulateAhead(mf, 1<<20, true, slog.New(slog.NewTextHandler(log, nil)))
+	PopulateAhead(mf, 1<<20, ZeroPiece, slog.New(slog.NewTextHandler(log, nil)))
 	require.False(t, mf.WritesZeros())
 	require.Empty(t, log.String())
 	mf.ReleaseNow()
@@ -97,7 +98,7 @@ func TestZerosStayInTheirFile(t *testing.T) {
 	want := strings.Repeat("a", 3000) + strings.Repeat("b", 400_000)
 	fresh.Claim(403_000)
 	copy(fresh.Data()[3000:], want[3000:])
-	PopulateAhead(mf, 1<<20, true, slog.New(slog.DiscardHandler))
+	PopulateAhead(mf, 1<<20, ZeroPiece, slog.New(slog.DiscardHandler))
 	require.Equal(t, want, string(fresh.Data()[:403_000]))
 	fresh.ReleaseNow()
 	mf.ReleaseNow()

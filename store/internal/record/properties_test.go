@@ -21,3 +21,13 @@ func TestInnerCount(t *testing.T) {
 	f("INNER_NUM\x01x\x02", 1)
 	f("XINNER_NUM\x0117\x02", 1)
 }
+
+func FuzzScan(f *testing.F) {
+	f.Add([]byte("XTAGS\x01no\x02TAGS\x01a\x02KEYS\x01k l\x02TAGS\x01\x02UNIQ_KEY\x011\x02UNIQ_KEY\x012"))
+	f.Fuzz(func(t *testing.T, props []byte) {
+		d := Dispatch{Properties: props}
+		require.Equal(t, Property(props, TagsPattern), d.Scan())
+		require.Equal(t, Property(props, KeysPattern), d.Keys)
+		require.Equal(t, Property(props, UniqKeyPattern), d.UniqKey)
+	})
+}

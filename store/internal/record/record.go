@@ -1,6 +1,7 @@
 package record
 
 import (
+	"bytes"
 	"encoding/binary"
 	"strconv"
 
@@ -20,6 +21,8 @@ type Dispatch struct {
 	StoreTimestamp int64
 	SysFlag        int32
 	Properties     []byte
+	// UniqKey and Keys are those properties, after Scan or SetTagsCode.
+	UniqKey, Keys []byte
 	// Lost tells that it is a tombstone which keeps the place of a message in its queue.
 	Lost bool
 }
@@ -78,6 +81,7 @@ func (d *Dispatch) From(rec *codec.Record, p codec.PhyOffset) {
 
 // SetTagsCode computes what the ConsumeQueue entry says of the tags.
 func (d *Dispatch) SetTagsCode(o *base.Settings) {
+	tags := d.Scan()
 	if !d.Consumable() {
 		return
 	}
@@ -88,7 +92,30 @@ func (d *Dispatch) SetTagsCode(o *base.Settings) {
 			return
 		}
 	}
-	if tags := Property(d.Properties, TagsPattern); len(tags) > 0 {
+	if len(tags) > 0 {
 		d.TagsCode = codec.TagsCode(tags)
 	}
+}
+
+// Scan finds the properties that queues and index need in one pass, and returns the tags.
+func (d *Dispatch) Scan() (tags []byte) {
+	const tagsName, keysName, uniqName = codec.PropTags + "\x01", codec.PropKeys + "\x01", codec.PropUniqKey + "\x01"
+	for rest := d.Properties; len(rest) > 0; {
+		entry := rest
+		if end := bytes.IndexByte(rest, codec.PropValueSeparator); end >= 0 {
+			entry, rest = rest[:end], rest[end+1:]
+		} else {
+			rest = nil
+		}
+		switch {
+		case len(entry) <= len(tagsName):
+		case string(entry[:len(tagsName)]) == tagsName:
+			tags = entry[len(tagsName):]
+		case string(entry[:len(keysName)]) == keysName:
+			d.Keys = entry[len(keysName):]
+		case len(entry) > len(uniqName) && string(entry[:len(uniqName)]) == uniqName:
+			d.UniqKey = entry[len(uniqName):]
+		}
+	}
+	return tags
 }
