@@ -19,7 +19,7 @@ SEEDS   ?= 2000
 OUT     ?= bench/results/latest
 SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum
 
-.PHONY: build run test promises race fuzz sim faultsim faultsim-mutations disk-faults interop interop-short failover failover-short failover-kills bench stall pgo lint vet-cross clean
+.PHONY: build run test promises race fuzz sim faultsim faultsim-mutations disk-faults interop interop-short failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
 
 build: bin/skylark
 
@@ -101,6 +101,10 @@ interop-short: bin/skylark
 bench: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' OUT='$(OUT)' TARGETS='$(TARGETS)' \
 		./scripts/bench $(BENCHFLAGS)
+
+# Skylark beside RocketMQ and Kafka from Maven; rewrites the table of docs/performance.md and the README's chart.
+compare: bin/skylark
+	GO='$(GO)' ./scripts/compare
 
 # The broker's private memory and its service to a healthy client while 2,000 connections stall; about 3 minutes.
 stall: bin/skylark
