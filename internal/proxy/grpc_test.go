@@ -65,6 +65,7 @@ func TestCheckBackThroughAnotherProxy(t *testing.T) {
 	m.SystemProperties.MessageType = pb.MessageType_TRANSACTION
 	_, err = sender.Send(ctx, m)
 	require.NoError(t, err)
+	require.NoError(t, checker.Heartbeat(ctx))
 	command, err := stream.Recv()
 	require.NoError(t, err)
 	check := command.GetRecoverOrphanedTransactionCommand()

@@ -45,7 +45,7 @@ func Start(o Options) (*Proxy, error) {
 		return nil, err
 	}
 	p := &Proxy{}
-	if p.cluster, err = upstream.New(upstream.Options{Config: o.Config, Dialer: secure.Dialer(nil), Log: log}); err != nil {
+	if p.cluster, err = upstream.New(upstream.Options{Config: o.Config, Dialer: secure.Dialer(nil), Log: o.Log}); err != nil {
 		return nil, err
 	}
 	addr := func(port int) string { return net.JoinHostPort(o.Config.Server().BindAddress, strconv.Itoa(port)) }

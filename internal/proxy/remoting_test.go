@@ -114,6 +114,21 @@ func TestRemotingCheckBack(t *testing.T) {
 	s.eventually(func() bool { end, _ := s.admin.MaxOffset(t.Context(), s.addr("a"), "T", 0); return end > 0 })
 }
 
+func TestEndOfTransactionFindsItsBroker(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	s.addBroker("b", "")
+	c := s.dial(s.addProxy("").RemotingAddr(), client.Options{})
+	_, err := c.send("a", "T", "UNIQ_KEY\x01other\x02") // also at offset 0
+	require.NoError(t, err)
+	_, err = c.send("b", "T", halfProperties)
+	require.NoError(t, err)
+	_, err = c.ask(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{ProducerGroup: "P", MsgID: "ID",
+		CommitOrRollback: codec.SysFlagTransactionCommit}, nil)
+	require.NoError(t, err)
+	s.awaitStored("b", 1)
+}
+
 func TestRemotingRequestsCountAgainstTheBudget(t *testing.T) {
 	t.Parallel()
 	s, memory := newSystem(t, ""), budget.New(1<<20)

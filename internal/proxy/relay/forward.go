@@ -10,20 +10,46 @@ import (
 	"skylark/internal/resperr"
 )
 
+var errNoBrokerName = resperr.New(codec.RespVersionNotSupported,
+	"Request doesn't have field bname, so the proxy cannot tell which broker it is for; use a newer client")
+
 // forward passes a request to the one broker that it is meant for.
 func (s *session) forward(r *request) {
 	broker, topic := r.destination()
 	if broker = cmp.Or(broker, s.cluster.OnlyBroker()); broker == "" && topic != "" {
-		if brokers, _ := s.cluster.BrokersOf(s.ctx, topic); len(brokers) == 1 {
+		isReply := r.cmd.Code == codec.ReqSendReplyMessage || r.cmd.Code == codec.ReqSendReplyMessageV2 // any broker will do
+		if brokers, _ := s.cluster.BrokersOf(s.ctx, topic); len(brokers) == 1 || isReply && len(brokers) > 0 {
 			broker = brokers[0]
 		}
 	}
-	if broker == "" {
-		r.finish(nil, resperr.New(codec.RespVersionNotSupported,
-			"Request doesn't have field bname, so the proxy cannot tell which broker it is for; use a newer client"))
+	if broker != "" {
+		s.relay(r, broker, r.finish)
 		return
 	}
-	s.relay(r, broker, r.finish)
+	switch h := r.args.(type) {
+	case *codec.EndTransactionRequestHeader:
+		s.searches.add(func() { s.forwardToHolder(r, h.CommitLogOffset, h.MsgID) })
+	case *codec.ConsumerSendMsgBackRequestHeader:
+		s.searches.add(func() { s.forwardToHolder(r, h.Offset, h.OriginMsgID) })
+	default:
+		r.finish(nil, errNoBrokerName)
+	}
+}
+
+// forwardToHolder passes a request to the broker that has the message id at a log offset. The Go client names no broker.
+func (s *session) forwardToHolder(r *request, at codec.PhyOffset, id string) {
+	for _, broker := range s.allBrokers() {
+		rec, _ := s.cluster.Record(s.ctx, broker, at) // another broker may have it
+		if rec == nil {
+			continue
+		}
+		key, ok := rec.Property(codec.PropUniqKey)
+		if ok && string(key) == id || string(codec.AppendOffsetMsgID(nil, rec.StoreHost, at)) == id {
+			s.relay(r, broker, r.finish)
+			return
+		}
+	}
+	r.finish(nil, errNoBrokerName)
 }
 
 // destination returns the broker and the topic that a request names. Either may be empty.

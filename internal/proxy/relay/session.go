@@ -30,10 +30,10 @@ type session struct {
 	active  counter // requests other than long polls
 
 	// Requests that wait for name servers or for several brokers leave intake for queues of their own.
-	intake, routes, groups queue
-	registration           atomic.Pointer[registration]  // nil before the first heartbeat
-	registrant             atomic.Pointer[access.Caller] // who sent the last heartbeat
-	owed                   map[string]*atomic.Int32      // unanswered requests of the groups queue, by broker name
+	intake, routes, groups, searches queue
+	registration                     atomic.Pointer[registration]  // nil before the first heartbeat
+	registrant                       atomic.Pointer[access.Caller] // who sent the last heartbeat
+	owed                             map[string]*atomic.Int32      // unanswered requests of the groups queue, by broker name
 
 	mu    sync.Mutex
 	lanes map[string]*lane // by broker name

@@ -104,17 +104,8 @@ func (c *Cluster) authorizeRecord(ctx context.Context, caller *access.Caller, br
 	if caller.Unrestricted() {
 		return nil
 	}
-	addr, err := c.Addr(ctx, broker)
-	if err != nil {
+	if rec, err := c.Record(ctx, broker, at); err != nil || rec != nil && permitted(rec) {
 		return err
-	}
-	resp, err := c.own.Call(c.ctx, addr,
-		remote.NewRequest(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at}))
-	if err != nil {
-		return Refusal(err)
-	}
-	if rec, err := codec.ParseRecord(resp.Body, false); err == nil && rec.PhyOffset == at && permitted(&rec) {
-		return nil
 	}
 	return caller.Deny(fmt.Sprintf("log offset %d", at), "no message of a permitted topic is there")
 }

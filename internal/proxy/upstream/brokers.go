@@ -8,6 +8,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/proxy/remote"
 	"skylark/internal/resperr"
 )
 
@@ -151,4 +152,23 @@ func (c *Cluster) Connect(ctx context.Context, via *client.Client, name string) 
 	}
 	conn, err := via.Conn(ctx, addr)
 	return conn, Refusal(err)
+}
+
+// Record reads the record at a log offset of a broker, with the proxy's rights. It returns nil if there is none.
+func (c *Cluster) Record(ctx context.Context, broker string, at codec.PhyOffset) (*codec.Record, error) {
+	conn, err := c.Connect(ctx, c.own, broker)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := conn.Call(ctx, remote.NewRequest(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at}))
+	if err != nil {
+		return nil, Refusal(err)
+	}
+	if resp.Code == codec.RespSystemBusy {
+		return nil, resperr.New(resp.Code, resp.Remark)
+	}
+	if rec, err := codec.ParseRecord(resp.Body, false); err == nil && rec.PhyOffset == at {
+		return &rec, nil
+	}
+	return nil, nil
 }

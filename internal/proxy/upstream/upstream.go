@@ -62,6 +62,7 @@ func New(o Options) (*Cluster, error) {
 		return nil, errors.Join(errors.New("cluster mode needs name servers: set namesrvAddr, -n or NAMESRV_ADDR"), err)
 	}
 	c := &Cluster{o: o}
+	c.o.Log = o.Log.With("part", "proxy")
 	if c.Access, err = access.OpenForProxy(access.Options{Config: o.Config, FS: vfs.OS, Clock: clock.System,
 		Log: o.Log, Denied: func(user string) { c.users.markStale(user) }}); err != nil {
 		return nil, err
