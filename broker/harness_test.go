@@ -44,6 +44,7 @@ type setup struct {
 	// prepare is called between New and Start.
 	prepare func(b *Broker)
 	hooks   hooks
+	proxy   *ProxyOptions
 }
 
 // testBroker is a broker of its own on free ports, with small files, and a client of it.
@@ -105,6 +106,7 @@ func tryStart(t testing.TB, s setup) (*testBroker, error) {
 	o := Options{Config: set, FS: s.fs, Clock: s.clock, Dialer: s.namesrv, Listen: []string{"127.0.0.1:0", "127.0.0.1:0"},
 		Log:       slog.New(slog.NewTextHandler(tb.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		NewEngine: engines.ByName(cmp.Or(os.Getenv("SKYLARK_REACTOR"), "epoll"), slog.Default())}
+	o.Proxy = s.proxy
 	if s.engine != nil {
 		o.NewEngine = s.engine
 	}
