@@ -11,6 +11,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -203,6 +205,27 @@ func TestGRPCBatches(t *testing.T) {
 	requireStatus(t, grpcclient.Check(acked, err), v2.Code_MULTIPLE_RESULTS, "")
 	for i, e := range acked.Entries {
 		require.Equal(t, []v2.Code{v2.Code_OK, v2.Code_INVALID_RECEIPT_HANDLE}[i%2], e.Status.Code)
+	}
+}
+
+func TestGRPCConcurrentAcksGetTheirOwnResults(t *testing.T) {
+	b := startGRPC(t, "")
+	c := b.sdk(inGroupG)
+	for range 64 {
+		c.send("x", nil)
+	}
+	var wg sync.WaitGroup
+	var accepted [64]atomic.Int32
+	for i, m := range slices.Repeat(c.receive(64, nil), 2) {
+		wg.Go(func() {
+			if c.Ack(c.ctx, m) == nil {
+				accepted[i%64].Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	for i := range accepted {
+		require.EqualValues(t, 1, accepted[i].Load(), "message %d", i)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"sync"
 
 	"skylark/broker/forward"
 	"skylark/broker/group"
@@ -56,6 +57,9 @@ type Backend struct {
 	o     Options
 	name  string
 	gated remote.Messages
+
+	roundMu sync.Mutex
+	round   *ackRound // that acks can still join
 }
 
 // New returns a Backend.

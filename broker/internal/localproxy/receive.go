@@ -45,7 +45,7 @@ func (b *Backend) Ack(ctx context.Context, c *backend.Call, broker string, acks 
 			items = append(items, item)
 		}
 	}
-	notStored := b.awaitStored(b.o.Receive.Ack(items), nil)
+	notStored := b.storeAcks(items)
 	for i := range errs {
 		if errs[i] == nil {
 			errs[i], items = cmp.Or(items[0].Err, notStored), items[1:]

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"time"
+	"unicode/utf8"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/proto"
@@ -33,15 +34,61 @@ func (d *delivery) ackHeader() codec.AckMessageRequestHeader {
 		ExtraInfo: d.String(), Offset: d.Offset}
 }
 
-func (s *Server) ackMessage(c *call, req *v2.AckMessageRequest) (proto.Message, error) {
-	if err := c.mayConsume(req.Topic.GetName(), req.Group.GetName()); err != nil {
-		return nil, err
+// ackEntry is an entry of an AckMessageRequest and of its response.
+type ackEntry struct {
+	fields [2][]byte // message id and receipt handle
+	lease  *lease
+	status *v2.Status
+}
+
+// GetStatus is for overall.
+func (e ackEntry) GetStatus() *v2.Status { return e.status }
+
+// decodeAck reads an AckMessageRequest.
+func decodeAck(data []byte) (topic, group string, entries []ackEntry, err error) {
+	var names [2][2][]byte // of the group and the topic
+	malformed := false
+	for r := (fieldReader{rest: data, malformed: &malformed}); len(entries) <= maxEntries && r.next(); {
+		if r.number <= 2 {
+			r.pair(&names[r.number-1])
+		} else if r.number == 3 && r.data != nil {
+			var e ackEntry
+			r.pair(&e.fields)
+			entries, malformed = append(entries, e), malformed || !utf8.Valid(e.fields[0]) || !utf8.Valid(e.fields[1])
+		}
 	}
-	n := len(req.Entries)
-	if n == 0 || n > maxEntries {
-		return nil, refuse(v2.Code_BAD_REQUEST, "the request has %d entries, want 1 to %d", n, maxEntries)
+	if malformed || len(entries) == 0 || len(entries) > maxEntries {
+		err = refuse(v2.Code_BAD_REQUEST, "want an AckMessageRequest with 1 to %d entries", maxEntries)
 	}
-	acks, errs, leases := make([]codec.AckMessageRequestHeader, n), make([]error, n), make([]*lease, n)
+	return string(names[1][1]), string(names[0][1]), entries, err
+}
+
+func (s *Server) ackMessage(c *call) error {
+	data, err := c.read(maxRequestBytes, v2.Code_PAYLOAD_TOO_LARGE)
+	if err != nil {
+		return err
+	}
+	topic, group, entries, err := decodeAck(data)
+	if err = cmp.Or(c.mayConsume(topic, group), err); err != nil {
+		return err
+	}
+	for i, err := range s.ackEntries(c, topic, group, entries) {
+		err = receiptError(err)
+		entries[i].lease.finish(err)
+		entries[i].status = statusOf(err)
+	}
+	buf := newOutput()
+	*buf = appendStatus(*buf, 1, overall(entries))
+	for _, e := range entries {
+		out, start := beginNested(*buf, 2)
+		*buf = endNested(appendStatus(appendBytes(appendBytes(out, 1, e.fields[0]), 2, e.fields[1]), 3, e.status), start)
+	}
+	return c.sendEncoded(buf)
+}
+
+// ackEntries sets the lease of each entry and returns their outcomes.
+func (s *Server) ackEntries(c *call, topic, group string, entries []ackEntry) []error {
+	acks, errs := make([]codec.AckMessageRequestHeader, len(entries)), make([]error, len(entries))
 	start, broker := 0, "" // of the valid entries that go to one broker together
 	flush := func(end int) {
 		if start < end {
@@ -49,9 +96,9 @@ func (s *Server) ackMessage(c *call, req *v2.AckMessageRequest) (proto.Message, 
 		}
 		start = end
 	}
-	for i, e := range req.Entries {
+	for i, e := range entries {
 		var d delivery
-		if d, leases[i], errs[i] = s.claim(c, req.Topic.Name, req.Group.Name, e.ReceiptHandle); errs[i] != nil {
+		if d, entries[i].lease, errs[i] = s.claim(c, topic, group, string(e.fields[1])); errs[i] != nil {
 			flush(i)
 			start++
 			continue
@@ -61,15 +108,8 @@ func (s *Server) ackMessage(c *call, req *v2.AckMessageRequest) (proto.Message, 
 		}
 		acks[i], broker = d.ackHeader(), d.Broker
 	}
-	flush(n)
-	resp, results := &v2.AckMessageResponse{Entries: make([]*v2.AckMessageResultEntry, n)}, make([]v2.AckMessageResultEntry, n)
-	for i, e := range req.Entries {
-		r, err := &results[i], receiptError(errs[i])
-		leases[i].finish(err)
-		r.MessageId, r.ReceiptHandle, r.Status, resp.Entries[i] = e.MessageId, e.ReceiptHandle, statusOf(err), r
-	}
-	resp.Status = overall(resp.Entries)
-	return resp, nil
+	flush(len(entries))
+	return errs
 }
 
 func (s *Server) ack(c *call, d *delivery) error {

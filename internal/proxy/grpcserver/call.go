@@ -112,7 +112,11 @@ func (c *call) send(resp proto.Message) (err error) {
 }
 
 // sendStatus sends a response that has only a status, which is field 1 of every response type.
-func (c *call) sendStatus(st *v2.Status) error { return c.send(&v2.HeartbeatResponse{Status: st}) }
+func (c *call) sendStatus(st *v2.Status) error {
+	buf := newOutput()
+	*buf = appendStatus(*buf, 1, st)
+	return c.sendEncoded(buf)
+}
 
 // sendEncoded takes over a buffer of newOutput.
 func (c *call) sendEncoded(buf *[]byte) error { return c.stream.SendMsg(c.conn.lend(buf)) }

@@ -83,6 +83,19 @@ func FuzzDecodeMessage(f *testing.F) {
 	})
 }
 
+func FuzzDecodeAck(f *testing.F) {
+	seed, _ := proto.Marshal(&v2.AckMessageRequest{Topic: &v2.Resource{Name: "T"}, Group: &v2.Resource{Name: "G"},
+		Entries: []*v2.AckMessageEntry{{MessageId: "id", ReceiptHandle: "r"}}})
+	f.Add(seed)
+	f.Fuzz(func(t *testing.T, data []byte) {
+		topic, group, entries, err := decodeAck(data)
+		if want := new(v2.AckMessageRequest); proto.Unmarshal(data, want) == nil && err == nil {
+			require.Equal(t, []any{want.Topic.GetName(), want.Group.GetName(), len(want.Entries), want.Entries[0].ReceiptHandle},
+				[]any{topic, group, len(entries), string(entries[0].fields[1])})
+		}
+	})
+}
+
 // Whatever a remoting client has stored, a gRPC client can decode it.
 func FuzzEncodeMessage(f *testing.F) {
 	f.Add([]byte("TAGS\x01\xff\x02\xc3\x01v\x02BORN_TIMESTAMP\x01-5\x02KEYS\x01  a"), []byte("x"), int32(1))

@@ -26,7 +26,7 @@ func (s *Server) service() *grpc.ServiceDesc {
 		s.method("QueryAssignment", unary(s.queryAssignment)),
 		s.method("Heartbeat", unary(s.heartbeat)),
 		s.method("NotifyClientTermination", unary(s.terminate)),
-		s.method("AckMessage", unary(s.ackMessage)),
+		s.method("AckMessage", s.ackMessage),
 		s.method("ChangeInvisibleDuration", unary(s.changeInvisibleDuration)),
 		s.method("ForwardMessageToDeadLetterQueue", unary(s.forwardToDeadLetters)),
 		s.method("EndTransaction", unary(s.endTransaction)),

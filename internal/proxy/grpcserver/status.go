@@ -10,6 +10,7 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"skylark/codec"
 	"skylark/internal/budget"
@@ -65,6 +66,11 @@ func statusOf(err error) *v2.Status {
 		code = v2.Code_PROXY_TIMEOUT
 	}
 	return &v2.Status{Code: code, Message: strings.ToValidUTF8(fmt.Sprintf("%.1000s", err), "\uFFFD")}
+}
+
+func appendStatus(dst []byte, field protowire.Number, st *v2.Status) []byte {
+	dst, start := beginNested(dst, field)
+	return endNested(appendBytes(appendInt(dst, 1, int64(st.Code)), 2, st.Message), start)
 }
 
 // overall returns the status of a response with at least one entry.

@@ -6,8 +6,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Messages are converted between protobuf and records directly. The generated types would cost about twenty allocations and
-// a copy of the body each way. Tests compare both directions with the generated code.
+// Messages and acks are read and written field by field. The generated types would cost a message about twenty allocations
+// and a copy of its body each way. Tests compare both directions with the generated code.
 
 // Field numbers of Message.
 const fieldTopic, fieldUserProperties, fieldSystemProperties, fieldBody = 1, 2, 3, 4
@@ -76,7 +76,7 @@ func (r *fieldReader) next() bool {
 // nested returns a reader of the current field.
 func (r *fieldReader) nested() fieldReader { return fieldReader{rest: r.data, malformed: r.malformed} }
 
-// pair reads a map entry or a Resource.
+// pair reads fields 1 and 2 of a map entry, a Resource or an AckMessageEntry.
 func (r *fieldReader) pair(into *[2][]byte) {
 	for f := r.nested(); f.next(); {
 		if f.number <= 2 && f.data != nil {
