@@ -97,7 +97,9 @@ func (t *Tuner) watch() {
 
 // step follows the live heap once it has moved GOGC by a quarter. A change stops all threads for some 20 µs.
 func (t *Tuner) step(live uint64) {
-	want := percentFor(live, uint64(max(budget.Process.Used(), 0)))
+	// Thousands of gRPC connections keep more in stacks than in the heap, and the runtime grants stacks headroom too.
+	stacks := readMetric("/memory/classes/heap/stacks:bytes")
+	want := percentFor(live, uint64(max(budget.Process.Used(), 0))+stacks/8)
 	if want*4 <= t.percent*5 && want*4 >= t.percent*3 {
 		return
 	}
@@ -107,8 +109,10 @@ func (t *Tuner) step(live uint64) {
 }
 
 // liveHeap is what the last collection found in use, in bytes.
-func liveHeap() uint64 {
-	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+func liveHeap() uint64 { return readMetric("/gc/heap/live:bytes") }
+
+func readMetric(name string) uint64 {
+	s := []metrics.Sample{{Name: name}}
 	metrics.Read(s)
 	return s[0].Value.Uint64()
 }
