@@ -10,9 +10,27 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/grpcclient"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func TestFirstGRPCMessageNeedsNoSetup(t *testing.T) {
+	user := client.Credentials{AccessKey: "tester", SecretKey: "a secret"}
+	sys := Start(t, WithTLS(), WithCredentials(user.AccessKey, user.SecretKey), WithProxyProperty("maxMessageSize", "5"))
+	c, err := grpcclient.New(grpcclient.Options{Addr: sys.GRPCAddr(), Topic: "New", Group: "G", Timeout: time.Minute,
+		TLS: sys.TLSConfig(), Credentials: user})
+	require.NoError(t, err)
+	defer c.Close()
+	_, err = c.Send(t.Context(), c.NewMessage([]byte("too long")))
+	require.ErrorContains(t, err, "maxMessageSize")
+	_, err = c.Send(t.Context(), c.NewMessage([]byte("hello")))
+	require.NoError(t, err)
+	got, err := c.Receive(t.Context(), "", 1, time.Minute)
+	require.NoError(t, err)
+	require.Len(t, got, 1)
+	require.Equal(t, "hello", string(got[0].Body))
+}
 
 func TestSystemServesAndKeepsItsDirectory(t *testing.T) {
 	dir := t.TempDir()

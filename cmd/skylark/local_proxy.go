@@ -40,5 +40,8 @@ func (f *flags) loadLocalProxy(args *config.File, brokerSet *config.Set, ignoreH
 	if err := loadSources(set, "", src, log); err != nil {
 		return nil, err
 	}
+	if addr := set.Proxy().NamesrvAddr; addr != "" && set.Given("namesrvAddr") { // as in Java, it overrides the broker's file
+		args.Entries = slices.Insert(args.Entries, 0, config.Entry{Key: "namesrvAddr", Value: addr})
+	}
 	return set, set.Check(vfs.OS)
 }

@@ -29,6 +29,9 @@ func (s *Server) identify(c *call, request string) error {
 	}
 	cred.Method, c.key.user = request, cred.User
 	c.Principal, err = s.o.Backend.Authenticate(c.ctx, cred, c.Remote)
+	if e, ok := errors.AsType[*backend.Error](err); ok && e.Code == codec.RespServiceNotAvailable {
+		return err // the users cannot be read now
+	}
 	if err != nil && cred.User == "" {
 		err = fmt.Errorf("the metadata has no authorization: %w", err)
 	}

@@ -34,15 +34,11 @@ func (d *delivery) ackHeader() codec.AckMessageRequestHeader {
 		ExtraInfo: d.String(), Offset: d.Offset}
 }
 
-// ackEntry is an entry of an AckMessageRequest and of its response.
+// ackEntry is an entry of an AckMessageRequest.
 type ackEntry struct {
 	fields [2][]byte // message id and receipt handle
 	lease  *lease
-	status *v2.Status
 }
-
-// GetStatus is for overall.
-func (e ackEntry) GetStatus() *v2.Status { return e.status }
 
 // decodeAck reads an AckMessageRequest.
 func decodeAck(data []byte) (topic, group string, entries []ackEntry, err error) {
@@ -72,17 +68,17 @@ func (s *Server) ackMessage(c *call) error {
 	if err = cmp.Or(c.mayConsume(topic, group), err); err != nil {
 		return err
 	}
-	for i, err := range s.ackEntries(c, topic, group, entries) {
-		err = receiptError(err)
-		entries[i].lease.finish(err)
-		entries[i].status = statusOf(err)
-	}
+	var overall *v2.Status
 	buf := newOutput()
-	*buf = appendStatus(*buf, 1, overall(entries))
-	for _, e := range entries {
+	for i, err := range s.ackEntries(c, topic, group, entries) {
+		e, err := &entries[i], receiptError(err)
+		e.lease.finish(err)
+		outcome := statusOf(err)
 		out, start := beginNested(*buf, 2)
-		*buf = endNested(appendStatus(appendBytes(appendBytes(out, 1, e.fields[0]), 2, e.fields[1]), 3, e.status), start)
+		*buf = endNested(appendStatus(appendBytes(appendBytes(out, 1, e.fields[0]), 2, e.fields[1]), 3, outcome), start)
+		overall = combine(overall, outcome)
 	}
+	*buf = appendStatus(*buf, 1, overall)
 	return c.sendEncoded(buf)
 }
 

@@ -2,6 +2,7 @@ package grpcserver
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"slices"
@@ -49,11 +50,8 @@ func (s *Server) receiveMessage(c *call) error {
 	}
 	ctx, cancel := s.untilDrain(c.ctx)
 	defer cancel()
-	buf := recordBuffers.Get().(*[]byte)
-	lent := cap(*buf)
-	c.conn.hold(lent)
-	popped, err := s.o.Backend.Pop(ctx, &c.Call, r.broker, &r.header, *buf)
-	c.conn.hold(cap(popped.Records) - lent)
+	popped, err := s.pop(ctx, c, r)
+	c.conn.hold(cap(popped.Records))
 	defer c.conn.hold(-cap(popped.Records))
 	switch {
 	case statusOf(err).Code == v2.Code_ILLEGAL_FILTER_EXPRESSION:
@@ -64,8 +62,7 @@ func (s *Server) receiveMessage(c *call) error {
 		err = c.sendStatus(statusNoMessage)
 	default:
 		err = s.deliver(c, r, &popped)
-		*buf = popped.Records
-		recycle(&recordBuffers, buf)
+		recycle(&recordBuffers, new(popped.Records))
 	}
 	if err != nil {
 		return err
@@ -73,6 +70,19 @@ func (s *Server) receiveMessage(c *call) error {
 	out := newOutput()
 	*out = appendTimestamp(*out, fieldReceivedAt, time.Now().UnixMilli())
 	return c.sendEncoded(out)
+}
+
+// maxLentBytes bounds the reused buffers that pops hold while they wait.
+const maxLentBytes = 4 << 20
+
+func (s *Server) pop(ctx context.Context, c *call, r *receiver) (backend.Popped, error) {
+	var buf []byte
+	if s.lentBytes.Load() < maxLentBytes {
+		buf = *recordBuffers.Get().(*[]byte)
+	}
+	s.lentBytes.Add(int64(cap(buf)))
+	defer s.lentBytes.Add(-int64(cap(buf)))
+	return s.o.Backend.Pop(ctx, &c.Call, r.broker, &r.header, buf)
 }
 
 func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver, error) {

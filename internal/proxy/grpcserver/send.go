@@ -72,7 +72,8 @@ func (s *Server) sendMessage(c *call) error {
 	if err := s.prepareAll(c, st, data); err != nil {
 		return err
 	}
-	resp, turn := &v2.SendMessageResponse{Entries: make([]*v2.SendResultEntry, 0, len(st.messages))}, s.turn(st.topic)
+	var overall *v2.Status
+	resp, turn := newOutput(), s.turn(st.topic)
 	for rest := st.messages; len(rest) > 0; {
 		run := rest[:s.batchLength(rest)]
 		broker, queueID, ok := writeQueue(st.route, run[0].group, turn)
@@ -85,19 +86,27 @@ func (s *Server) sendMessage(c *call) error {
 		}
 		outcome := statusOf(err)
 		for i := range run {
-			e := &v2.SendResultEntry{Status: outcome, MessageId: string(run[i].id)}
-			if err == nil {
-				e.Offset, e.RecallHandle = int64(sent.QueueOffset)+int64(i), sent.RecallHandle
-				if run[i].kind == v2.MessageType_TRANSACTION {
-					e.TransactionId = transactionID{broker, sent.QueueOffset, sent.PhyOffset}.String()
-				}
-			}
-			resp.Entries = append(resp.Entries, e)
+			*resp = appendSendResult(*resp, &run[i], outcome, broker, sent)
+			sent.QueueOffset++
 		}
-		rest = rest[len(run):]
+		rest, overall = rest[len(run):], combine(overall, outcome)
 	}
-	resp.Status = overall(resp.Entries)
-	return c.send(resp)
+	*resp = appendStatus(*resp, 1, overall)
+	return c.sendEncoded(resp)
+}
+
+// appendSendResult appends an entry of a SendMessageResponse.
+func appendSendResult(dst []byte, m *prepared, outcome *v2.Status, broker string, sent backend.Sent) []byte {
+	const fieldStatus, fieldID, fieldTransactionID, fieldOffset, fieldRecallHandle = 1, 2, 3, 4, 5
+	dst, start := beginNested(dst, 2)
+	dst = appendBytes(appendStatus(dst, fieldStatus, outcome), fieldID, m.id)
+	if outcome == statusOK {
+		dst = appendBytes(appendInt(dst, fieldOffset, int64(sent.QueueOffset)), fieldRecallHandle, sent.RecallHandle)
+		if m.kind == v2.MessageType_TRANSACTION {
+			dst = appendBytes(dst, fieldTransactionID, transactionID{broker, sent.QueueOffset, sent.PhyOffset}.String())
+		}
+	}
+	return endNested(dst, start)
 }
 
 func (s *Server) readSend(c *call) ([]byte, error) {

@@ -74,6 +74,7 @@ type Server struct {
 	connections atomic.Int64
 	clients     clientTable
 	leases      atomic.Int64
+	lentBytes   atomic.Int64
 	nextQueue   [64]atomic.Uint32 // by the hash of a topic
 	inflations  chan struct{}
 }

@@ -73,15 +73,12 @@ func appendStatus(dst []byte, field protowire.Number, st *v2.Status) []byte {
 	return endNested(appendBytes(appendInt(dst, 1, int64(st.Code)), 2, st.Message), start)
 }
 
-// overall returns the status of a response with at least one entry.
-func overall[E interface{ GetStatus() *v2.Status }](entries []E) *v2.Status {
-	first := entries[0].GetStatus()
-	for _, e := range entries[1:] {
-		if e.GetStatus().Code != first.Code {
-			return statusMixed
-		}
+// combine adds an entry's status to that of its response, which is nil at first.
+func combine(overall, entry *v2.Status) *v2.Status {
+	if overall != nil && overall.Code != entry.Code {
+		return statusMixed
 	}
-	return first
+	return cmp.Or(overall, entry)
 }
 
 // streamError ends a telemetry stream.
