@@ -30,6 +30,7 @@ const readyTimeout = 60 * time.Second
 // system is what the clients talk to.
 type system struct {
 	namesrv, cluster, brokerName, broker string
+	grpc                                 string // of a Skylark that was started here
 
 	stop  func() error
 	ended func() error    // not nil once the started process has ended by itself
@@ -88,8 +89,8 @@ func ports(t *testing.T) (ns, broker int) {
 	if *flagPort != 0 {
 		return *flagPort, *flagPort + brokerAbove
 	}
-	// The broker listens two below for clients of old, and one above for replication.
-	ns, err := freeport.Find(brokerAbove-2, brokerAbove, brokerAbove+1)
+	// The broker listens two below for clients of old, and one above for replication. gRPC is one above the name server.
+	ns, err := freeport.Find(1, brokerAbove-2, brokerAbove, brokerAbove+1)
 	require.NoError(t, err)
 	return ns, ns + brokerAbove
 }
@@ -106,11 +107,11 @@ func startSkylark(t *testing.T, w *work, sys *system) string {
 	}
 	require.NoError(t, os.WriteFile(conf, []byte(text), 0o644))
 	require.NoError(t, os.WriteFile(nsConf, []byte("orderMessageEnable=true\n"), 0o644))
-	sys.namesrv = rig.Local(nsPort)
+	sys.namesrv, sys.grpc = rig.Local(nsPort), rig.Local(nsPort+1)
 	sys.log = filepath.Join(w.sub("log"), "skylark.log")
 	require.NoError(t, os.RemoveAll(sys.log))
 	p, err := rig.Start(sys.log, rig.Binary(t), "standalone", "--data", filepath.Join(dir, "data"), "-c", conf,
-		"--namesrv-conf", nsConf, "--namesrv-port", strconv.Itoa(nsPort))
+		"--namesrv-conf", nsConf, "--namesrv-port", strconv.Itoa(nsPort), "grpcServerPort="+strconv.Itoa(nsPort+1))
 	require.NoError(t, err)
 	sys.done, sys.ended = p.Done(), p.Ended
 	stopped := false

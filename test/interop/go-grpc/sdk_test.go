@@ -1,0 +1,149 @@
+// Package sdk runs RocketMQ's Go SDK against ENDPOINT. TestGRPC in the parent directory creates the topics and groups, whose
+// names begin with PREFIX. The clients are not stopped, because each stop would wait for a long poll.
+package sdk
+
+import (
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	rmq "github.com/apache/rocketmq-clients/golang/v5"
+	"github.com/apache/rocketmq-clients/golang/v5/credentials"
+)
+
+const patience = 2 * time.Minute
+
+// scenario has a topic, a group and a producer of its own.
+type scenario struct {
+	*testing.T
+	topic    string
+	config   *rmq.Config
+	producer rmq.Producer
+}
+
+func begin(t *testing.T, name string) *scenario {
+	t.Parallel()
+	prefix := os.Getenv("PREFIX")
+	s := &scenario{T: t, topic: prefix + "_" + name, config: &rmq.Config{Endpoint: os.Getenv("ENDPOINT"),
+		ConsumerGroup: prefix + "_g_" + name, Credentials: &credentials.SessionCredentials{}}}
+	checker := &rmq.TransactionChecker{Check: func(m *rmq.MessageView) rmq.TransactionResolution {
+		if string(m.GetBody()) == "orphan" {
+			return rmq.COMMIT
+		}
+		return rmq.UNKNOWN
+	}}
+	var err error
+	s.producer, err = rmq.NewProducer(s.config, rmq.WithTopics(s.topic), rmq.WithTransactionChecker(checker))
+	s.must(err)
+	s.must(s.producer.Start())
+	return s
+}
+
+func (s *scenario) must(err error) {
+	if s.Helper(); err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *scenario) message(text string) *rmq.Message {
+	return &rmq.Message{Topic: s.topic, Body: []byte(text)}
+}
+
+func (s *scenario) send(text string, alter func(*rmq.Message)) {
+	m := s.message(text)
+	alter(m)
+	_, err := s.producer.Send(s.Context(), m)
+	s.must(err)
+}
+
+// expect receives and acknowledges the wanted bodies, in any order, and fails on any other.
+func (s *scenario) expect(filter string, want ...string) {
+	c, err := rmq.NewSimpleConsumer(s.config, rmq.WithSimpleAwaitDuration(10*time.Second),
+		rmq.WithSimpleSubscriptionExpressions(map[string]*rmq.FilterExpression{s.topic: rmq.NewFilterExpression(filter)}))
+	s.must(err)
+	s.must(c.Start())
+	for seen, end := map[string]bool{}, time.Now().Add(patience); len(seen) < len(want); {
+		messages, err := c.Receive(s.Context(), 16, 30*time.Second)
+		if time.Now().After(end) {
+			s.Fatalf("got %v, want %v; last error: %v", seen, want, err)
+		}
+		for _, m := range messages {
+			if seen[string(m.GetBody())] = true; !slices.Contains(want, string(m.GetBody())) {
+				s.Fatalf("got %q, want %v", m.GetBody(), want)
+			}
+			s.must(c.Ack(s.Context(), m))
+		}
+	}
+}
+
+// expectPushed checks the order of the bodies that a push consumer accepts. It refuses attempts before the given one.
+func (s *scenario) expectPushed(attempt int32, want ...string) {
+	accepted := make(chan string, len(want))
+	c, err := rmq.NewPushConsumer(s.config, rmq.WithPushAwaitDuration(10*time.Second),
+		rmq.WithPushSubscriptionExpressions(map[string]*rmq.FilterExpression{s.topic: rmq.SUB_ALL}),
+		rmq.WithPushMessageListener(&rmq.FuncMessageListener{Consume: func(m *rmq.MessageView) rmq.ConsumerResult {
+			if m.GetDeliveryAttempt() < attempt {
+				return rmq.FAILURE
+			}
+			accepted <- string(m.GetBody())
+			return rmq.SUCCESS
+		}}))
+	s.must(err)
+	s.must(c.Start())
+	for _, text := range want {
+		select {
+		case got := <-accepted:
+			if got != text {
+				s.Fatalf("got %q, want %q", got, text)
+			}
+		case <-time.After(patience):
+			s.Fatalf("%q did not arrive", text)
+		}
+	}
+}
+
+func TestFilter(t *testing.T) {
+	s := begin(t, "filter")
+	for _, tag := range []string{"a", "b", "c"} {
+		s.send(tag, func(m *rmq.Message) { m.SetTag(tag) })
+	}
+	s.expect("a || c", "a", "c")
+}
+
+func TestDelay(t *testing.T) {
+	s := begin(t, "delay")
+	due := time.Now().Add(4 * time.Second)
+	s.send("later", func(m *rmq.Message) { m.SetDelayTimestamp(due) })
+	if s.expect("*", "later"); time.Until(due) > 1500*time.Millisecond { // the timer's precision is a second
+		t.Fatalf("%v too early", time.Until(due))
+	}
+}
+
+func TestTransactions(t *testing.T) {
+	s := begin(t, "transaction")
+	open := func(text string) rmq.Transaction {
+		tx := s.producer.BeginTransaction()
+		_, err := s.producer.SendWithTransaction(t.Context(), s.message(text), tx)
+		s.must(err)
+		return tx
+	}
+	s.must(open("rolled back").RollBack())
+	s.must(open("committed").Commit())
+	open("orphan")
+	s.expect("*", "committed", "orphan")
+}
+
+func TestFIFO(t *testing.T) {
+	s, order := begin(t, "fifo"), []string{"1", "2", "3", "4", "5"}
+	for _, text := range order {
+		s.send(text, func(m *rmq.Message) { m.SetMessageGroup("one") })
+	}
+	s.expectPushed(1, order...)
+}
+
+func TestRetry(t *testing.T) {
+	s := begin(t, "push")
+	s.send("again", func(*rmq.Message) {})
+	s.expectPushed(2, "again")
+}
