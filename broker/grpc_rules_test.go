@@ -34,7 +34,8 @@ func TestGRPCAccessControl(t *testing.T) {
 			c.Ack(c.ctx, secret), c.giveUp(""), c.commit(half.TransactionId), errorOf(c.Announce(c.ctx)),
 			grpcclient.Check(c.API.RecallMessage(c.ctx, &v2.RecallMessageRequest{Topic: c.topic})),
 			grpcclient.Check(c.API.QueryAssignment(c.ctx, &v2.QueryAssignmentRequest{Topic: c.topic, Group: c.group})),
-			grpcclient.Check(c.API.ChangeInvisibleDuration(c.ctx, &v2.ChangeInvisibleDurationRequest{Topic: c.topic, Group: c.group})),
+			grpcclient.Check(c.API.ChangeInvisibleDuration(c.ctx,
+				&v2.ChangeInvisibleDurationRequest{Topic: c.topic, Group: c.group})),
 		} {
 			requireStatus(t, err, v2.Code_UNAUTHORIZED, "")
 		}
@@ -60,7 +61,8 @@ func TestGRPCRefusesAccessControlOfTheProxyAlone(t *testing.T) {
 }
 
 func TestGRPCTLSModes(t *testing.T) {
-	for mode, want := range map[string][2]bool{"permissive": {true, true}, "enforcing": {false, true}, "disabled": {true, false}} {
+	for mode, want := range map[string][2]bool{"permissive": {true, true}, "enforcing": {false, true},
+		"disabled": {true, false}} {
 		b := start(t, withGRPC(t, setup{}, "tls.server.mode="+mode))
 		for i, cfg := range []*tls.Config{nil, {InsecureSkipVerify: true}} {
 			_, err := b.sdk(grpcclient.Options{TLS: cfg}).trySend(strings.Repeat("x", 300<<10), nil)

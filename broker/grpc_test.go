@@ -160,7 +160,8 @@ func TestGRPCMessagesCrossProtocols(t *testing.T) {
 	require.NoError(t, errors.Join(errorOf(io.WriteString(z, text)), z.Close()))
 	c.send(zipped.String(), func(m *v2.Message) {
 		p := m.SystemProperties
-		p.BodyEncoding, p.Tag, p.Keys, m.UserProperties = v2.Encoding_GZIP, new("标签"), []string{"a", "b"}, map[string]string{"k": "v"}
+		p.BodyEncoding, p.Tag, p.Keys = v2.Encoding_GZIP, new("标签"), []string{"a", "b"}
+		m.UserProperties = map[string]string{"k": "v"}
 	})
 	for _, kind := range []int32{codec.SysFlagCompressionZlib, codec.SysFlagCompressionLZ4, codec.SysFlagCompressionZSTD} {
 		data, flags, err := codec.CompressBody([]byte(text), kind, 1)
@@ -371,7 +372,8 @@ func TestGRPCClientsAnswerTools(t *testing.T) {
 	cmd, err := stream.Recv()
 	require.NoError(t, err)
 	require.NoError(t, stream.Send(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_ThreadStackTrace{
-		ThreadStackTrace: &v2.ThreadStackTrace{Nonce: cmd.GetPrintThreadStackTraceCommand().Nonce, ThreadStackTrace: new("main()")}}}))
+		ThreadStackTrace: &v2.ThreadStackTrace{Nonce: cmd.GetPrintThreadStackTraceCommand().Nonce,
+			ThreadStackTrace: new("main()")}}}))
 	require.Contains(t, string(await(t, pending).Body), "main()")
 
 	pending = b.begin(request(codec.ReqConsumeMessageDirectly, &codec.ConsumeMessageDirectlyRequestHeader{ConsumerGroup: "G",

@@ -98,7 +98,7 @@ func (t *Tuner) watch() {
 // step follows the live heap once it has moved GOGC by a quarter. A change stops all threads for some 20 µs.
 func (t *Tuner) step(live uint64) {
 	// Thousands of gRPC connections keep more in stacks than in the heap, and the runtime grants stacks headroom too.
-	stacks := readMetric("/memory/classes/heap/stacks:bytes")
+	stacks := max(readMetric("/memory/classes/heap/stacks:bytes"), Headroom) - Headroom
 	want := percentFor(live, uint64(max(budget.Process.Used(), 0))+stacks/8)
 	if want*4 <= t.percent*5 && want*4 >= t.percent*3 {
 		return

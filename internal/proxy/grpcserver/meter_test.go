@@ -47,7 +47,8 @@ func (bottomless) Send(context.Context, *backend.Call, string, *codec.SendMessag
 	return backend.Sent{}, nil
 }
 
-func (b bottomless) Pop(context.Context, *backend.Call, string, *codec.PopMessageRequestHeader, []byte) (backend.Popped, error) {
+func (b bottomless) Pop(context.Context, *backend.Call, string, *codec.PopMessageRequestHeader, []byte) (
+	backend.Popped, error) {
 	return backend.Popped{Records: b.record}, nil
 }
 
