@@ -53,6 +53,7 @@ func (b *Broker) storeOptions() store.Options {
 	o, own := storeconf.Options(c), b.o.Config.Own()
 	o.TransientStorePoolEnable, o.ConfirmedOnly = transientStorePoolEnable(b.o.Config.Snapshot()),
 		b.o.Config.Broker().EnableControllerMode
+	o.FewQueues = own.MaxMappedQueues
 	o.ScrubBytesPerSecond, o.ScrubInterval = own.ScrubBytesPerSecond, tasks.Millis(own.ScrubIntervalMillis)
 	o.FS, o.Clock, o.Log = b.o.FS, b.o.Clock, b.o.Log.With("part", "store")
 	signalFailure := func() {

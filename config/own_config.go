@@ -65,6 +65,9 @@ type OwnConfig struct {
 	// ScrubIntervalMillis: time from the start of one pass to the start of the next.
 	ScrubIntervalMillis int64 `prop:"scrubIntervalMillis" def:"3600000" is:"1..31536000000 live"`
 
+	// MaxMappedQueues: up to so many queues are written through mappings and checked at a start; more are buffered.
+	MaxMappedQueues int `prop:"maxMappedQueues" def:"1024" is:"1..8192"`
+
 	// Duplicate suppression: a message that is sent again under its unique id is answered with the first result.
 
 	// DuplicateSuppressionEnable: recognise them.

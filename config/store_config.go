@@ -84,7 +84,7 @@ type MessageStoreConfig struct {
 
 	// Queues and indexes.
 
-	// StoreType: kind of ConsumeQueue store.
+	// StoreType: default keeps the queues in Java's files, defaultRocksDB in a key-value store (Pebble).
 	StoreType string `prop:"storeType" def:"default" one:"default|defaultRocksDB|combine"`
 	// MappedFileSizeConsumeQueue: bytes of one ConsumeQueue file, rounded up to a multiple of 20; 300000
 	// entries.

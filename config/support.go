@@ -44,8 +44,8 @@ var declarations = []declaration{
 		`commercialEnable commercialBaseCount commercialSizePerMsg commercialTimerCount commercialTransCount
 		commercialBigCount accountStatsEnable accountStatsPrintZeroValues maxStatsIdleTimeInMinutes diskFallRecorded
 		printChannelGroups printChannelGroupsMinNum timerEnableCheckMetrics timerCheckMetricsWhen timerMetricSmallThreshold`},
-	{unsupported, inAll, "RocksDB is not used: queues, tables and POP state are kept in files",
-		`storeType configManagerVersion popConsumerFSServiceInit popConsumerKVServiceLog popConsumerKVServiceInit
+	{unsupported, inAll, "RocksDB is not used: tables and POP state are kept in files, and queues in files or in Pebble",
+		`configManagerVersion popConsumerFSServiceInit popConsumerKVServiceLog popConsumerKVServiceInit
 		popConsumerKVServiceEnable popReviveMaxReturnSizePerRead popReviveMaxAttemptTimes cleanRocksDBDirtyCQIntervalMin
 		statRocksDBCQIntervalSec memTableFlushIntervalMs realTimePersistRocksDBConfig enableRocksDBLog
 		rocksdbCQDoubleWriteEnable bottomMostCompressionTypeForConsumeQueueStore rocksdbCompressionType
@@ -91,7 +91,7 @@ var declarations = []declaration{
 	{unsupported, inNamesrv | inController | inProxy, "only brokers use it",
 		`advertiseAddr haAdvertiseAddr haAckRule controllerLeaseMillis handoverForwardMillis sendOnLoop pullOnLoop
 		slowRequestMillis maxTopicNum maxQueueNum maxGroupNum
-		scrubBytesPerSecond scrubIntervalMillis duplicateSuppressionEnable duplicateSuppressionTopics
+		scrubBytesPerSecond scrubIntervalMillis maxMappedQueues duplicateSuppressionEnable duplicateSuppressionTopics
 		duplicateWindowCount duplicateWindowMillis duplicateWindowMaxBytes rocketmq.broker.rebalance.lockMaxLiveTime
 		queueLockReleaseOnClose`},
 	{unsupported, inNamesrv | inController, "only brokers and proxies use it", `rocketmq.acl.plain.file`},

@@ -27,6 +27,9 @@ func (s *Set) idle(sn snapshot) (out []idleSetting) {
 			if ofController && s.server == inNamesrv && !pick[NamesrvConfig](sn).EnableControllerInNamesrv {
 				d = declaration{effect: unsupported, why: "enableControllerInNamesrv is false"}
 			}
+			if f.key == "storeType" && f.get(obj) == "combine" {
+				d = declaration{effect: unsupported, why: "the queues are kept in one store, as with storeType=default"}
+			}
 			if d.effect != works {
 				out = append(out, idleSetting{d, f.key, f.shown(obj), def})
 			}
@@ -91,7 +94,7 @@ func checkUnseenData(sn snapshot, files Lister, rep *report) {
 			rep.add(key, f.shown(obj), err.Error())
 		case len(names) > 0:
 			rep.add(key, f.shown(obj), "not supported: the data in "+dir+" would not be seen. "+advice+
-				", then remove the setting")
+				", then move that directory away or remove the setting")
 		}
 	}
 	const export = "Export the Java broker's topics, groups and offsets to the JSON files in config/"

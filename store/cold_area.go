@@ -12,6 +12,9 @@ func (s *MessageStore) InColdArea(topic string, queueID int32, offset QueueOffse
 	if cq == nil || offset < 0 {
 		return false
 	}
+	if _, first := cq.Front(); first >= 0 && !s.inColdArea(first, int64(s.cl.MaxOffset())) {
+		return false // its entries may just not be loaded
+	}
 	g := s.newGetter(cq, new(GetRequest), new(GetResult))
 	defer g.finish()
 	status := g.read(int64(offset), 1)

@@ -15,6 +15,7 @@ import (
 	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/queuefile"
+	"skylark/store/internal/queuetable"
 	"skylark/store/internal/record"
 )
 
@@ -22,7 +23,7 @@ import (
 func extOptions(fs vfs.FS) Options {
 	o := testOptions(fs, "/store")
 	o.Log = slog.New(slog.DiscardHandler)
-	o.EnableConsumeQueueExt, o.MappedFileSizeConsumeQueueExt = true, 10*queuefile.ExtHeaderBytes+queuefile.ExtEndBytes
+	o.EnableConsumeQueueExt, o.MappedFileSizeConsumeQueueExt = true, 10*queue.UnitHeaderBytes+queuetable.ExtEndBytes
 	return o
 }
 
@@ -47,7 +48,7 @@ func requireUnits(t *testing.T, s *MessageStore, topic string, q int64) {
 		require.True(t, queue.IsExtAddress(e.TagsCode), "entry %d", q)
 		require.False(t, seen[e.TagsCode], "one unit for two messages")
 		seen[e.TagsCode] = true
-		u, ok := cq.Ext.Unit(queuefile.ExtOffset(e.TagsCode))
+		u, ok := cq.Ext().Unit(queue.ExtOffset(e.TagsCode))
 		require.True(t, ok, "unit of %d", q)
 		rec, err := readRecord(s, PhyOffset(e.PhyOffset))
 		require.NoError(t, err)
@@ -93,16 +94,16 @@ func TestExtUnitIsWrittenOnce(t *testing.T) {
 	s := openStore(t, extOptions(vfs.NewMem()))
 	extPut(t, s, "T", 0)
 	cq := fileQueues(s).Find("T", 0)
-	end := cq.Ext.Files.WroteEnd()
+	end := cq.Ext().End()
 	s.queues.Lock()
 	defer s.queues.Unlock()
 	d := record.Dispatch{Topic: []byte("T"), PhyOffset: 0, Size: 10}
 	err := s.queues.Add(&d, true, nil)
 	require.NoError(t, err)
-	require.Equal(t, end, cq.Ext.Files.WroteEnd())
-	first, _, err := cq.Ext.Put(1000, fileQueues(s).MakeUnit(&d))
+	require.Equal(t, end, cq.Ext().End())
+	first, err := cq.Ext().Put(1000, fileQueues(s).MakeUnit(&d))
 	require.NoError(t, err)
-	again, _, err := cq.Ext.Put(1000, fileQueues(s).MakeUnit(&d))
+	again, err := cq.Ext().Put(1000, fileQueues(s).MakeUnit(&d))
 	require.NoError(t, err)
 	require.Equal(t, first, again)
 }
@@ -183,7 +184,7 @@ func TestExtAfterALongPause(t *testing.T) {
 	extPut(t, s, "T", 0)
 	closeStore(t, s)
 	s = openStore(t, off)
-	for range queuefile.ExtSearchEntries {
+	for range queuetable.ExtSearchEntries {
 		mustPut(t, s, testMessage("T", 0, "x"))
 	}
 	awaitDispatch(t, s)
@@ -194,9 +195,9 @@ func TestExtAfterALongPause(t *testing.T) {
 		closeStore(t, s)
 	}
 	s = openStore(t, on)
-	extPut(t, s, "T", queuefile.ExtSearchEntries+1)
+	extPut(t, s, "T", queuetable.ExtSearchEntries+1)
 	require.Equal(t, []string{mapped.OffsetFileName(0), mapped.OffsetFileName(204)}, extFiles(t, fs, "T"))
-	requireUnits(t, s, "T", queuefile.ExtSearchEntries+1)
+	requireUnits(t, s, "T", queuetable.ExtSearchEntries+1)
 }
 
 // A unit spares the record: messages that it rules out are not read.
@@ -241,8 +242,7 @@ func TestExtExpires(t *testing.T) {
 	cq := fileQueues(s).Find("T", 0)
 	e, ok := cq.Entry(25)
 	require.True(t, ok)
-	_, err := cq.DeleteExpired(e.PhyOffset, 10)
-	require.NoError(t, err)
+	require.NoError(t, fileQueues(s).ExpireBefore(e.PhyOffset, nil))
 	require.EqualValues(t, 25, cq.MinOffset.Load())
 	require.Equal(t, []string{mapped.OffsetFileName(408), mapped.OffsetFileName(612), mapped.OffsetFileName(816)},
 		extFiles(t, fs, "T"))
@@ -259,15 +259,15 @@ func TestExtUnitOfTooManyBits(t *testing.T) {
 		s := openStore(t, o)
 		extPut(t, s, "T", 0)
 		requireUnits(t, s, "T", 0)
-		want := int64(queuefile.ExtHeaderBytes)
+		want := int64(queue.UnitHeaderBytes)
 		if stored {
 			want += int64(bits / 8)
 		}
-		require.Equal(t, want, fileQueues(s).Find("T", 0).Ext.Files.WroteEnd())
+		require.Equal(t, want, fileQueues(s).Find("T", 0).Ext().End())
 	}
 	f(8, true)
-	f(8*(queuefile.MaxExtUnitBytes-queuefile.ExtHeaderBytes), true)
-	f(8*(queuefile.MaxExtUnitBytes-queuefile.ExtHeaderBytes+1), false)
+	f(8*(queue.MaxUnitBytes-queue.UnitHeaderBytes), true)
+	f(8*(queue.MaxUnitBytes-queue.UnitHeaderBytes+1), false)
 }
 
 // A unit that no file has room for leaves the entry with its plain tags code.
@@ -304,14 +304,11 @@ func TestExtOfATruncatedQueue(t *testing.T) {
 		extPut(t, s, "T", n)
 	}
 	cq := fileQueues(s).Find("T", 0)
-	held := cq.Ext.Files.Last()
-	require.True(t, held.Acquire())
-	defer held.Release()
 	s.queues.Lock()
 	defer s.queues.Unlock()
 	last, ok := cq.Entry(8)
 	require.True(t, ok)
-	require.NoError(t, cq.TruncateLive(last.PhyOffset))
+	require.NoError(t, s.queues.Cut(PhyOffset(last.PhyOffset)))
 	require.EqualValues(t, 8, cq.MaxOffset.Load())
 	d := record.Dispatch{Topic: []byte("T"), QueueOffset: 8, PhyOffset: PhyOffset(last.PhyOffset), Size: int(last.Size),
 		TagsCode: 77, StoreTimestamp: 78}
@@ -320,7 +317,7 @@ func TestExtOfATruncatedQueue(t *testing.T) {
 	e, ok := cq.Entry(8)
 	require.True(t, ok)
 	require.NotEqual(t, last.TagsCode, e.TagsCode)
-	u, ok := cq.Ext.Unit(queuefile.ExtOffset(e.TagsCode))
+	u, ok := cq.Ext().Unit(queue.ExtOffset(e.TagsCode))
 	require.True(t, ok)
-	require.Equal(t, queue.Unit{TagsCode: 77, StoreTimestamp: 78}, u)
+	require.Equal(t, queue.Unit{TagsCode: 77, StoreTimestamp: 78, BitMap: []byte{}}, u)
 }

@@ -64,7 +64,7 @@ func TestAnyFailedSyncStopsAcknowledgements(t *testing.T) {
 		require.Eventually(t, func() bool { return s.index.Behind() == 0 }, testutil.Wait, testutil.Tick)
 		failOneSync(fs, file)
 		for range 2 {
-			require.ErrorIs(t, errors.Join(s.Flush(), s.flushQueues.thorough(false)), syscall.EIO, file)
+			require.ErrorIs(t, errors.Join(s.Flush(), s.flushQueues.thorough()), syscall.EIO, file)
 			r := s.Put(m)
 			require.Equal(t, ServiceNotAvailable, r.Status, file)
 			require.ErrorIs(t, r.Err, syscall.EIO)

@@ -19,6 +19,8 @@
 //	index/<17 digits>                    hash chains from keys to records (package index); the name is a local time
 //	queueCheckpoint                      ours: what queues and index hold for sure (checkpoint.QueueMarks)
 //	timerwheel, timerlog/                timer messages, see package timer
+//	consumequeue_kv/                     ours: all queues, in place of their files (package queuekv); KeyValueQueues
+//	queueDeletions                       ours: topics deleted since a large queueCheckpoint was written
 //	consumequeue_deleted/                ours: queues on their way out
 //	logCheckpoint                        ours: how far log and queues are durable (checkpoint.LogMark)
 //	recovery/<20 digits>.cut, .damaged   ours: what was removed from the log or overwritten in it
@@ -53,7 +55,7 @@
 //
 // # Locks, in the order in which they are taken
 //
-//	MessageStore.stateMu → MessageStore.appendMu → queue.Store → commitlog.Log.PutLock → queuefile.Table.createMu
+//	MessageStore.stateMu → MessageStore.appendMu → queue.Store → commitlog.Log.PutLock → queuetable.Table.createMu
 //	→ mapped.FileQueue.mu; PutLock → mapped.File.aheadMu, by a writer who is ahead of the populated pages only;
 //	FileQueue.CommitMu and FlushMu, GroupCommitService.mu and checkpoint.Store.mu stand alone.
 //

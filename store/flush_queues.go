@@ -3,12 +3,17 @@ package store
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"skylark/store/internal/base"
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/index"
 	"skylark/store/internal/queue"
 )
+
+// maxReplayBytes of the log without a checkpoint bring a thorough flush of many queues forward. That bounds the work of a
+// start after a crash.
+const maxReplayBytes = 512 << 20
 
 // flushConsumeQueueService flushes the ConsumeQueues (Java FlushConsumeQueueService): every
 // FlushIntervalConsumeQueue those with FlushConsumeQueueLeastPages dirty pages, and every
@@ -25,7 +30,8 @@ type flushConsumeQueueService struct {
 	reput      *reputMessageService
 	fail       func(error)
 	dirty      base.Signal
-	broken     error // owned by run, then by close
+	mu         sync.Mutex // held for a flush
+	broken     atomic.Pointer[error]
 	stop       chan struct{}
 	done       chan struct{}
 	once       sync.Once
@@ -44,8 +50,39 @@ func (s *flushConsumeQueueService) wrote() { s.dirty.Raise() }
 
 // work tells that the checkpoint is behind what was dispatched.
 func (s *flushConsumeQueueService) work() bool {
+	return s.broken.Load() == nil && (s.behind(s.reput.where()) > 0 || s.index.Unsaved() || s.table.Backlog().Changed)
+}
+
+// behind is how far the checkpoint is behind an offset.
+func (s *flushConsumeQueueService) behind(p PhyOffset) int64 {
 	mark, _ := s.checkpoint.Log.Current()
-	return s.broken == nil && (int64(s.reput.where()) > mark.Dispatched || s.index.Unsaved())
+	return int64(p) - mark.Dispatched
+}
+
+// cover saves the buffered entries of the log before end, which is about to be deleted and cannot tell their queue offsets
+// again.
+func (s *flushConsumeQueueService) cover(end int64) {
+	if s.table.Backlog().Buffered && s.behind(PhyOffset(end)) > 0 {
+		s.flush(s.thorough)
+	}
+}
+
+// mayPass tells a failure after which the same write can be tried again.
+func mayPass(err error) bool { return base.IsDiskFull(err) || base.IsKernelLimit(err) }
+
+// flush runs one flush and reports its failure.
+func (s *flushConsumeQueueService) flush(run func() error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.broken.Load() != nil {
+		return
+	}
+	if err := run(); err != nil {
+		if !mayPass(err) {
+			s.broken.Store(&err)
+		}
+		s.fail(err)
+	}
 }
 
 func (s *flushConsumeQueueService) run() {
@@ -71,31 +108,25 @@ func (s *flushConsumeQueueService) whileDirty() bool {
 			return true
 		case <-ticker.C():
 		}
-		var err error
-		if now := s.o.Clock.Now(); now.Sub(since) >= s.o.Live().FlushConsumeQueueThoroughPeriod {
+		early := s.table.Backlog().Pressing || s.table.Many() && s.behind(s.reput.where()) >= maxReplayBytes
+		if now := s.o.Clock.Now(); early || now.Sub(since) >= live.FlushConsumeQueueThoroughPeriod {
 			since = now
-			err = s.thorough(false)
+			s.flush(s.thorough)
 		} else {
-			err = s.table.FlushPages(s.o.Live().FlushConsumeQueueLeastPages)
-		}
-		if err != nil {
-			if !base.IsDiskFull(err) { // a checkpoint that found no room can be written later
-				s.broken = err
-			}
-			s.fail(err)
+			s.flush(func() error { return s.table.FlushPages(live.FlushConsumeQueueLeastPages) })
 		}
 	}
 	return true
 }
 
 // thorough makes everything dispatched so far durable and says so in the checkpoints.
-func (s *flushConsumeQueueService) thorough(urgent bool) error {
+func (s *flushConsumeQueueService) thorough() error {
 	cuts := s.reput.cl.Cuts.Load()
 	at, where := s.reput.dispatched.Load(), s.reput.where()
-	if err := errors.Join(s.table.FlushAll(at, urgent), s.index.Flush()); err != nil {
+	if err := errors.Join(s.table.FlushAll(at), s.index.Flush()); err != nil {
 		return err
 	}
-	// The marks first: they must never be older than the checkpoint (see queuefile.Table.usableMarks).
+	// The marks first: they must never be older than the checkpoint (see queuetable.Table.usableMarks).
 	if err := s.table.SaveMarks(); err != nil {
 		return err
 	}
@@ -117,8 +148,10 @@ func (s *flushConsumeQueueService) close() error {
 	s.once.Do(func() {
 		close(s.stop)
 		<-s.done
-		if err = s.broken; err == nil {
-			err = s.thorough(true)
+		if broken := s.broken.Load(); broken != nil {
+			err = *broken
+		} else {
+			err = s.thorough()
 		}
 	})
 	return err

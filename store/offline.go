@@ -60,12 +60,13 @@ func DetectOptions(o Options) (Options, error) {
 	o.MappedFileSizeConsumeQueueExt = cmp.Or(sizes.Ext, o.MappedFileSizeConsumeQueueExt)
 	o.EnableConsumeQueueExt = o.EnableConsumeQueueExt || found.Units
 	o.EnableLmq, o.EnableMultiDispatch = o.EnableLmq || found.LightQueues, o.EnableMultiDispatch || found.LightQueues
+	o.KeyValueQueues = found.KeyValueQueues
 	o.MessageIndexEnable = o.MessageIndexEnable && found.IndexFits
 	return o, err
 }
 
 func (t *Offline) inspect(s *MessageStore) (*recovery.Inspection, *Report, error) {
-	in, report, err := recovery.InspectAll(s.o, t.Progress)
+	in, report, err := recovery.InspectAll(s.o, s.backend, t.Progress)
 	if err == nil && t.Others != nil {
 		report.Findings = append(report.Findings, t.Others.Check()...)
 	}

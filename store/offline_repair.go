@@ -8,7 +8,7 @@ import (
 	"skylark/codec"
 	"skylark/store/internal/base"
 	"skylark/store/internal/index"
-	"skylark/store/internal/queuefile"
+	"skylark/store/internal/queuekv"
 	"skylark/store/internal/recovery"
 )
 
@@ -36,13 +36,15 @@ func (t *Offline) Repair(confirm func(plan *Report) bool) (*Report, error) {
 	}
 	report, err = t.Verify()
 	if err == nil && slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Kind == DamagedQueue }) {
-		return t.Rebuild() // entries are missing at an end of a queue
+		same := *t
+		_, same.Options.KeyValueQueues = s.backend.(*queuekv.DB)
+		return same.Rebuild() // entries are missing at an end of a queue
 	}
 	return report, err
 }
 
-// Rebuild makes all queues and the index anew from the log, with the file sizes of Options, and returns what a check
-// finds afterwards. Queue offsets stay. It refuses a damaged log, because the old queues are what tells where the damage
+// Rebuild makes all queues and the index anew from the log, with the sizes and queue store of Options. It returns what
+// a check finds afterwards. Queue offsets stay. It refuses a damaged log, because the old queues tell where the damage
 // ends. If it is interrupted, it can be repeated, and a start completes it too.
 func (t *Offline) Rebuild() (*Report, error) {
 	old, err := DetectOptions(t.Options)
@@ -54,7 +56,7 @@ func (t *Offline) Rebuild() (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, report, err := recovery.InspectAll(s.o, t.Progress)
+	in, report, err := recovery.InspectAll(s.o, s.backend, t.Progress)
 	if err == nil && slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Bytes > 0 && f.Repair != "" }) {
 		err = &base.Refusal{Cause: fmt.Errorf("%w: the commit log is damaged", ErrCorrupt),
 			Advice: "Run " + s.o.ToolCommand("repair") + " first"}
@@ -66,11 +68,13 @@ func (t *Offline) Rebuild() (*Report, error) {
 	if err := t.recoverAndClose(s, in, func() error { return t.forgetDeleted(s, report) }); err != nil {
 		return nil, err
 	}
-	if s, err = t.lock(t.Options); err != nil {
+	anew := t.Options
+	anew.removeQueues = true
+	if s, err = t.lock(anew); err != nil {
 		return nil, err
 	}
-	if err = errors.Join(index.RemoveFiles(s.o), queuefile.RemoveQueueFiles(s.o)); err == nil {
-		in, err = recovery.Inspect(s.o)
+	if err = index.RemoveFiles(s.o); err == nil {
+		in, err = recovery.Inspect(s.o, s.backend)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.release())
@@ -106,7 +110,7 @@ func (t *Offline) recoverAndClose(s *MessageStore, in *recovery.Inspection, work
 	if err := s.recover(in); err != nil {
 		return err
 	}
-	if err := errors.Join(s.abort.Write(), work(), s.index.IndexAll(t.Progress), s.flushQueues.thorough(true)); err != nil {
+	if err := errors.Join(s.abort.Write(), work(), s.index.IndexAll(t.Progress), s.flushQueues.thorough()); err != nil {
 		return err
 	}
 	if !in.Clean {

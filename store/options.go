@@ -34,13 +34,19 @@ type Options struct {
 	// QueueType tells the kind of a topic's queues; nil = of the kind that is found, and SimpleCQ. It must not call the store.
 	QueueType func(topic string) CQType
 
+	// KeyValueQueues keeps the queues of a new or rebuilt store in Pebble instead of Java's files (storeType=defaultRocksDB).
+	KeyValueQueues bool
+	// FewQueues is maxMappedQueues, 1024: up to so many queues are written through mappings and checked at a start. The entries
+	// of more are buffered and written in batches.
+	FewQueues int
+
 	// EnableLmq numbers messages in the light queues that they name, EnableMultiDispatch puts them there; one without the
 	// other makes no light queue. MaxLmqConsumeQueueNum tells how many there may be; nil = 20000.
 	EnableLmq             bool
 	EnableMultiDispatch   bool
 	MaxLmqConsumeQueueNum func() int
 
-	// EnableConsumeQueueExt keeps a unit with filter bits beside every ConsumeQueue entry (see queuefile.ConsumeQueueExt).
+	// EnableConsumeQueueExt keeps a unit with filter bits beside every ConsumeQueue entry (see queuetable.ConsumeQueueExt).
 	EnableConsumeQueueExt         bool
 	MappedFileSizeConsumeQueueExt int64 // bytes, 48 MiB
 	// BitMapLengthConsumeQueueExt is how many bits CalcFilterBitMap appends at most.
@@ -139,6 +145,8 @@ type Options struct {
 
 	// offline tells that an operator confirms the plan, so the file sizes are taken as meant.
 	offline bool
+	// removeQueues begins a rebuild.
+	removeQueues bool
 	// noPrewrite leaves the blocks of SYNC_FLUSH files as the file system made them; for measurements.
 	noPrewrite bool
 	// zeroRate, bytes a second, is from when on zeros are written ahead (see commitlog.PopulateAheadService); 0 is
@@ -237,6 +245,7 @@ func (o *Options) ensureQueueDefaults() {
 	if r := o.MappedFileSizeBatchConsumeQueue % queue.EntryBytes; r != 0 {
 		o.MappedFileSizeBatchConsumeQueue += queue.EntryBytes - r
 	}
+	setDefault(&o.FewQueues, 1024)
 	if o.QueueType == nil {
 		o.QueueType = func(string) CQType { return CQUnknown }
 	}

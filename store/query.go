@@ -99,7 +99,7 @@ func (s *MessageStore) EarliestMessageTime() int64 {
 // NextRecord is where the log goes on behind the record boundary p, at which a record, a blank, a tombstone, damage or a
 // missing file may stand. It is p at the end of the log, and if the files cannot be read. It may wait for the disk.
 func (s *MessageStore) NextRecord(p PhyOffset) PhyOffset {
-	return recovery.NextRecord(s.cl, p)
+	return recovery.NextRecord(s.cl, s.queues, p)
 }
 
 // QueryByKey returns copies of the records of a topic that have key as their UNIQ_KEY or as one of their KEYS and were

@@ -70,6 +70,8 @@ func (o *Options) settings() *base.Settings {
 		MappedFileSizeCommitLog:         o.MappedFileSizeCommitLog,
 		MappedFileSizeConsumeQueue:      o.MappedFileSizeConsumeQueue,
 		MappedFileSizeBatchConsumeQueue: o.MappedFileSizeBatchConsumeQueue,
+		KeyValueQueues:                  o.KeyValueQueues,
+		FewQueues:                       o.FewQueues,
 		EnableLmq:                       o.EnableLmq,
 		MaxLmqConsumeQueueNum:           o.MaxLmqConsumeQueueNum,
 		EnableConsumeQueueExt:           o.EnableConsumeQueueExt,

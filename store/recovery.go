@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"skylark/internal/vfs"
@@ -83,6 +84,12 @@ func (s *MessageStore) recoverQueues(in *recovery.Inspection) error {
 	s.setRecovered(&shown)
 	if err := s.setShown(&shown); err != nil {
 		return err
+	}
+	if s.clean.Unexpired = shown.Unexpired; len(in.RocksDB) > 0 {
+		if err := errors.Join(s.queues.FlushAll(0), s.queues.SaveMarks()); err != nil {
+			return err
+		}
+		return in.RetireRocksDB()
 	}
 	if shown.MarksMoved || s.index.MarksMoved || in.Foreign && in.Marks.Present || len(in.Ignored) > 0 {
 		return s.queues.SaveMarks()

@@ -11,6 +11,7 @@ import (
 	"skylark/internal/vfs"
 	"skylark/store/internal/index"
 	"skylark/store/internal/queuefile"
+	"skylark/store/internal/queuetable"
 )
 
 // benchMessage has what a Java producer sends.
@@ -44,7 +45,7 @@ func benchStore(tb testing.TB, index bool) *MessageStore {
 func secondDispatch(tb testing.TB, s *MessageStore) *reputMessageService {
 	options := DefaultOptions(tb.TempDir())
 	o := options.settings()
-	table := queuefile.New(o, s.cl, s.checkpoint, s.index.Marks)
+	table := queuetable.New(o, queuefile.New(o), s.cl, s.checkpoint, s.index.Marks)
 	r := newReputMessageService(o, s.cl, table, &s.flags, options.Listener.Arrived)
 	r.index = index.New(o, s.cl, &s.flags, s.checkpoint, r.where)
 	tb.Cleanup(func() {

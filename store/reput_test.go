@@ -14,7 +14,7 @@ import (
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/commitlog"
-	"skylark/store/internal/queuefile"
+	"skylark/store/internal/queuetable"
 	"skylark/store/internal/testutil"
 )
 
@@ -235,9 +235,9 @@ func TestDispatchAllocatesNothing(t *testing.T) {
 	for r.behind() > 0 {
 		require.NoError(t, r.dispatchRun())
 	}
-	r.table.(*queuefile.Table).Each(func(cq *queuefile.Queue) {
+	for cq := range r.table.(*queuetable.Table).Queues {
 		require.Equal(t, s.MaxOffset(cq.Topic, cq.QueueID), QueueOffset(cq.MaxOffset.Load()))
-	})
+	}
 }
 
 // Retention and POP flush the log themselves, and may do so before the group commit has seen a put.

@@ -22,12 +22,14 @@ func (s *MessageStore) commitAndFlush() error {
 }
 
 // expireEntries deletes the files of index and queues that point before the log, and moves the queues' least offsets.
-func (s *MessageStore) expireEntries() {
+func (s *MessageStore) expireEntries(stop <-chan struct{}) {
 	deleted, err := s.index.DeleteExpired(int64(s.cl.MinOffset()))
 	if err != nil {
 		s.log.Error("index files not deleted", "err", err)
 	}
-	for _, name := range append(deleted, s.queues.Expire()...) {
+	for _, name := range deleted {
 		s.o.FileDeleted(name)
 	}
+	s.queues.Expire(stop)
+	s.flushQueues.wrote()
 }

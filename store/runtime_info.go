@@ -2,10 +2,7 @@ package store
 
 import (
 	"fmt"
-	"path"
 	"strconv"
-
-	"skylark/store/internal/queuefile"
 )
 
 // CommitLogDiskRatio is the used share of the CommitLog's partition, 0..1, -1 if it cannot be told.
@@ -19,7 +16,7 @@ func (s *MessageStore) RuntimeInfo() map[string]string {
 	puts, bytes := st.putMessages.Load(), st.putBytes.Load()
 	average := float64(bytes) / float64(max(puts, 1))
 	logRatio := strconv.FormatFloat(s.CommitLogDiskRatio(), 'g', -1, 64)
-	queueRatio := s.clean.DiskRatio(path.Join(s.o.RootDir, queuefile.DirName))
+	queueRatio := s.clean.DiskRatio(s.backend.Dir())
 	info := map[string]string{
 		"bootTimestamp":            strconv.FormatInt(st.startMillis, 10),
 		"runtime":                  st.uptime(s.o.Clock.Millis()),

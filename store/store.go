@@ -15,7 +15,7 @@ import (
 	"skylark/store/internal/index"
 	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
-	"skylark/store/internal/queuefile"
+	"skylark/store/internal/queuetable"
 	"skylark/store/internal/recovery"
 	"skylark/store/internal/retention"
 )
@@ -38,6 +38,7 @@ type MessageStore struct {
 	checkpoint *checkpoint.Store
 	cl         *commitlog.Log
 	queues     queue.Store
+	backend    queue.Backend // of queues
 	index      *index.Service
 
 	reput           *reputMessageService
@@ -70,7 +71,7 @@ func Open(o Options) (*MessageStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	in, err := recovery.Inspect(s.o)
+	in, err := recovery.Inspect(s.o, s.backend)
 	if err == nil {
 		err = s.recover(in)
 	}
@@ -95,7 +96,14 @@ func lockStore(o Options) (*MessageStore, error) {
 	s.o.FS = s.fs
 	s.flags.Set(base.FlagClosed, nil)
 	s.stats.startMillis = o.Clock.Millis()
-	if err := s.lock.TakeExisting(s.o); err != nil {
+	err := s.lock.TakeExisting(s.o)
+	if err == nil && o.removeQueues {
+		err = recovery.RemoveQueues(s.o)
+	}
+	if err == nil {
+		s.backend, err = recovery.ChooseBackend(s.o)
+	}
+	if err != nil {
 		return nil, errors.Join(err, s.lock.Close())
 	}
 	s.wire(o.Listener.Arrived)
@@ -109,7 +117,8 @@ func (s *MessageStore) wire(arrived func([]Arrival)) {
 	s.abort = checkpoint.NewAbortFile(s.fs, o.RootDir)
 	s.checkpoint = checkpoint.NewStore(s.fs, o.RootDir)
 	s.cl = commitlog.New(o, &s.flags, s.checkpoint, s.logFailed)
-	s.queues = queuefile.New(o, s.cl, s.checkpoint, func() ([]checkpoint.IndexMark, PhyOffset) { return s.index.Marks() })
+	s.queues = queuetable.New(o, s.backend, s.cl, s.checkpoint,
+		func() ([]checkpoint.IndexMark, PhyOffset) { return s.index.Marks() })
 	s.reput = newReputMessageService(o, s.cl, s.queues, &s.flags, arrived)
 	s.index = index.New(o, s.cl, &s.flags, s.checkpoint, s.reput.where)
 	s.reput.index = s.index
@@ -122,15 +131,15 @@ func (s *MessageStore) wire(arrived func([]Arrival)) {
 		}
 	}
 	s.writeCheckpoint = checkpoint.NewService(s.checkpoint, o, s.logFailed)
-	s.clean = retention.New(o, s.cl.Files, &s.flags, retention.Hooks{QueueDir: queuefile.Dir(o, base.SimpleKind),
-		Flush: s.commitAndFlush, Expired: s.expireEntries,
+	s.clean = retention.New(o, s.cl.Files, &s.flags, retention.Hooks{QueueDir: s.backend.Dir(),
+		Flush: s.commitAndFlush, Deleting: s.flushQueues.cover, Expired: s.expireEntries,
 		Tick: func() { s.stats.sample(o.Clock.Now()) }})
 	s.repairs = recovery.NewRepairer(o, s.cl, s.queues, &s.flags, s.reput.where)
 	s.scrub = recovery.NewScrubber(s.repairs, s.index)
 	s.readAhead = mapped.NewReadAheadService()
 	s.showsAtOnce = s.cl.ShownAtOnce()
 	s.cl.OnVisible(s.reput.wake, s.grew)
-	s.cl.DamageEnd = func(from, limit int64) (int64, error) { return recovery.DamageEnd(s.cl, from, limit) }
+	s.cl.DamageEnd = func(from, limit int64) (int64, error) { return recovery.DamageEnd(s.cl, s.queues, from, limit) }
 }
 
 // Start writes `abort` and starts the services; from here on messages can be put.
@@ -211,17 +220,17 @@ func (s *MessageStore) stop() error {
 
 // release unmaps the files, as far as nobody reads them, and lets go of the directory.
 func (s *MessageStore) release() error {
-	s.queues.Close()
+	err := s.queues.Close()
 	s.cl.Release()
-	return errors.Join(s.index.Release(), s.checkpoint.Log.Close(), s.lock.Close())
+	return errors.Join(err, s.index.Release(), s.checkpoint.Log.Close(), s.lock.Close())
 }
 
 // logFailed makes the store read-only: a write to the log's disk failed and nobody knows what is on it.
 func (s *MessageStore) logFailed(err error) { s.writeFailed(base.FlagNotWritable, err) }
 
-// queuesFailed is the same for queues and index. A full disk is left to the disk watch and another try.
+// queuesFailed is the same for queues and index. A full disk or a lack of descriptors is left to another try.
 func (s *MessageStore) queuesFailed(err error) {
-	if base.IsDiskFull(err) {
+	if mayPass(err) {
 		s.log.Error("queues not flushed", "err", err)
 		s.o.WriteError(err)
 		return

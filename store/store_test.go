@@ -13,7 +13,7 @@ import (
 	"skylark/internal/vfs"
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/queue"
-	"skylark/store/internal/queuefile"
+	"skylark/store/internal/queuetable"
 	"skylark/store/internal/testutil"
 )
 
@@ -41,16 +41,11 @@ func openStore(t *testing.T, o Options) *MessageStore {
 	return s
 }
 
-// closeStore closes a store and waits until nothing of it is mapped any more.
+// closeStore closes a store and waits until nothing of its log is mapped any more.
 func closeStore(t *testing.T, s *MessageStore) {
 	t.Helper()
 	require.NoError(t, s.Close())
 	require.Eventually(t, func() bool {
-		for _, cq := range fileQueues(s).All() {
-			if cq.Files.Live.Load() != 0 {
-				return false
-			}
-		}
 		return s.cl.Files.Live.Load() == 0
 	}, testutil.Wait, testutil.Tick, "a mapping was not released")
 }
@@ -266,4 +261,4 @@ func TestStoreRuntimeInfo(t *testing.T) {
 }
 
 // fileQueues are the queues of a store as files.
-func fileQueues(s *MessageStore) *queuefile.Table { return s.queues.(*queuefile.Table) }
+func fileQueues(s *MessageStore) *queuetable.Table { return s.queues.(*queuetable.Table) }

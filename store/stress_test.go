@@ -68,7 +68,7 @@ func TestStress(t *testing.T) {
 				}); err != nil {
 					t.Error(err)
 				}
-				s.expireEntries()
+				s.expireEntries(nil)
 			}
 		})
 		require.Eventually(t, func() bool { return puts.Load() > 1000 }, 6*testutil.Wait, testutil.Tick) // the readers spin

@@ -7,7 +7,7 @@ import (
 
 	"skylark/codec"
 	"skylark/store/internal/base"
-	"skylark/store/internal/queuefile"
+	"skylark/store/internal/queue"
 	"skylark/zerocopy"
 )
 
@@ -233,4 +233,4 @@ type QueueUnit struct {
 }
 
 // ExtHeaderBytes is the size of a unit of ConsumeQueueExt without its bit map.
-const ExtHeaderBytes = queuefile.ExtHeaderBytes
+const ExtHeaderBytes = queue.UnitHeaderBytes

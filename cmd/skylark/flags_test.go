@@ -104,7 +104,7 @@ var configInputs = []configInput{
 	{name: "ACL 2", args: "standalone authenticationEnabled=true", prints: "authenticationEnabled=true"},
 	{name: "tiers", file: "messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore",
 		refuses: "messageStorePlugIn"},
-	{name: "RocksDB", file: "storeType=defaultRocksDB", warns: "storeType"},
+	{name: "RocksDB", file: "storeType=combine", warns: "storeType"},
 	{name: "checksum", file: "enabledAppendPropCRC=true", warns: "enabledAppendPropCRC"},
 	{name: "metrics", file: "metricsExporterType=PROM", warns: "metricsExporterType"},
 	{name: "controller off", args: "namesrv controllerDLegerGroup=g", warns: "enableControllerInNamesrv"},

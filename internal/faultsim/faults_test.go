@@ -193,7 +193,7 @@ func (w *world) damage() {
 // pickByte chooses a byte near one in use, in a file other than the log.
 func (w *world) pickByte() (name string, pos int64) {
 	for {
-		name = "/store/" + pick(w, []string{"consumequeue", "consumequeue", "consumequeue", "consumequeue", "index",
+		name = "/store/" + pick(w, []string{w.queues.dir, w.queues.dir, w.queues.dir, w.queues.dir, "index",
 			"timerwheel", "timerlog", "checkpoint", "queueCheckpoint", "logCheckpoint", "config/timercheck",
 			"config/popProgress", "config/delayOffset.json", "config/consumerOffset.json"})
 		for names, _ := w.fs.List(name); len(names) > 0; names, _ = w.fs.List(name) {

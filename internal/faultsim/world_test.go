@@ -54,6 +54,18 @@ reviveQueueNum=2
 `
 )
 
+// queueStore is a way to keep the queues.
+type queueStore struct{ dir, settings string }
+
+// queueStores take turns. Their number is odd, so that each meets both flush modes.
+var queueStores = []queueStore{
+	{"consumequeue", ""},
+	{"consumequeue_kv", "storeType=defaultRocksDB\n"},
+	{"consumequeue", "maxMappedQueues=4\n"},
+	{"consumequeue_kv", "storeType=defaultRocksDB\nmaxMappedQueues=4\n"},
+	{"consumequeue", ""},
+}
+
 // world is one run: a machine with a broker, a client of it, and the ledger.
 type world struct {
 	ledger
@@ -61,6 +73,7 @@ type world struct {
 	rnd       *rand.Rand
 	trace     trace
 	syncFlush bool
+	queues    queueStore
 
 	clock      *clock.Stepped
 	latestWall int64 // the highest time that the clock has shown
@@ -90,7 +103,8 @@ func (t *trace) Write(p []byte) (int, error) {
 
 func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{ledger: newLedger(), t: t, rnd: rand.New(rand.NewPCG(seed, 0)), syncFlush: seed%4 != 0,
-		clock: clock.NewStepped(clock.System), checks: make(chan *codec.Command, 1024)}
+		queues: queueStores[seed%uint64(len(queueStores))],
+		clock:  clock.NewStepped(clock.System), checks: make(chan *codec.Command, 1024)}
 	w.fs = vfs.NewMemWith(vfs.MemOptions{Now: func() time.Time { return time.UnixMilli(w.clock.Millis()) }})
 	return w
 }
@@ -107,7 +121,7 @@ func (w *world) close() {
 }
 
 func (w *world) start() {
-	text := settings
+	text := settings + w.queues.settings
 	if w.syncFlush {
 		text += "flushDiskType=SYNC_FLUSH\n"
 	}

@@ -30,9 +30,10 @@ func TestPercent(t *testing.T) {
 	f(8, 200)
 	f(10, 160)
 	f(16, 100)
-	f(1000, 100)
+	f(64, 100)
+	f(1000, 50)
 	require.Equal(t, 25, percentFor(200<<20, 150<<20), "mostly connection buffers")
-	require.Equal(t, 70, percentFor(1000<<20, 150<<20))
+	require.Equal(t, 40, percentFor(1000<<20, 300<<20))
 }
 
 // saved restores what Tune changes in this process.

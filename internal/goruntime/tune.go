@@ -17,6 +17,8 @@ import (
 const (
 	// Headroom is what the heap may grow by between two collections.
 	Headroom = 16 << 20
+	// largeHeadroom is where a heap of many topics and queues, which makes little garbage, stops doubling: it grows by half.
+	largeHeadroom = 96 << 20
 	// MaxPercent is GOGC of a tiny heap: 4 MiB, the runtime's least, times MaxPercent/100 is Headroom.
 	MaxPercent = 400
 	// minPercent is GOGC of a heap that is mostly connection buffers.
@@ -80,6 +82,7 @@ func percentFor(live, buffers uint64) int {
 		return MaxPercent
 	}
 	headroom := max(Headroom, live-min(2*buffers, live))
+	headroom = min(headroom, max(largeHeadroom, live/2))
 	return int(min(max(headroom*100/live, minPercent), MaxPercent))
 }
 

@@ -17,8 +17,10 @@ var storeParts = map[string]string{
 	"commitlog":  "base mapped record checkpoint",
 	"index":      "base mapped record checkpoint commitlog",
 	"queue":      "base mapped record checkpoint commitlog",
-	"queuefile":  "base mapped record checkpoint commitlog queue",
-	"recovery":   "base mapped record checkpoint commitlog queue queuefile index",
+	"queuefile":  "base mapped queue",
+	"queuekv":    "base mapped queue",
+	"queuetable": "base mapped record checkpoint commitlog queue",
+	"recovery":   "base mapped record checkpoint commitlog queue queuefile queuekv index",
 }
 
 func TestStoreImports(t *testing.T) {

@@ -8,6 +8,9 @@ import (
 	"skylark/store"
 )
 
+// KeyValueStoreType is the storeType that keeps the queues in Pebble.
+const KeyValueStoreType = "defaultRocksDB"
+
 // Options returns the options that follow from the store's keys alone.
 func Options(c *config.MessageStoreConfig) store.Options {
 	flush := store.AsyncFlush
@@ -62,6 +65,7 @@ func Options(c *config.MessageStoreConfig) store.Options {
 		CommitCommitLogThoroughInterval:  millis(c.CommitCommitLogThoroughInterval),
 
 		MappedFileSizeBatchConsumeQueue: int64(c.MapperFileSizeBatchConsumeQueue),
+		KeyValueQueues:                  c.StoreType == KeyValueStoreType,
 		EnableLmq:                       c.EnableLmq,
 		EnableMultiDispatch:             c.EnableMultiDispatch,
 		EnableConsumeQueueExt:           c.EnableConsumeQueueExt,

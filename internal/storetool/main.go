@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"skylark/internal/storeconf"
 	"skylark/store"
 )
 
@@ -28,7 +29,7 @@ DIR is the storePathRootDir of a stopped broker, Skylark's or Java's.
   verify   check every record, queue entry and index entry; writes nothing
   dump     print the records of the commit log; writes nothing
   repair   show what is damaged and what would be done, and do it after confirmation
-  rebuild  make all queues and the index anew from the commit log
+  rebuild  make all queues and the index anew from the commit log; -store-type converts the queues
 
 Exit codes: 0 intact, 1 damage remains, 2 wrong usage, 3 the command could not run.
 "skylark store COMMAND -h" lists the flags.
@@ -40,6 +41,7 @@ type command struct {
 	stdout, stderr io.Writer
 
 	dir, configFile, commitLogDir string
+	storeType                     string
 	json, quiet, yes              bool
 	dump                          dumpFilter
 
@@ -91,6 +93,14 @@ func (c *command) parse(verb string, args []string) error {
 	switch verb {
 	case "repair":
 		flags.BoolVar(&c.yes, "yes", false, "apply the plan without asking")
+	case "rebuild":
+		flags.Func("store-type", "convert the queues to this `storeType`: default (files) or defaultRocksDB (key-value)",
+			func(value string) error {
+				if c.storeType = value; value != "default" && value != storeconf.KeyValueStoreType {
+					return errors.New("want default or " + storeconf.KeyValueStoreType)
+				}
+				return nil
+			})
 	case "dump":
 		c.dump.declare(flags)
 	}

@@ -163,3 +163,22 @@ func TestRepairMergesJournalsIntoJavasFiles(t *testing.T) {
 	run(t, exitIntact, "yes\n", "repair", dir)
 	require.Contains(t, files(t, dir)[j.File], `"topicName":"late"`)
 }
+
+func TestRebuildConvertsTheQueueStore(t *testing.T) {
+	dir, conf := newStore(t)
+	before := files(t, dir+"/consumequeue")
+	_, errs := run(t, exitUsage, "", "rebuild", dir, "-store-type", "pebble")
+	require.Contains(t, errs, "want default or defaultRocksDB")
+	run(t, exitIntact, "", "rebuild", dir, "-c", conf, "-store-type", "defaultRocksDB")
+	out, _ := run(t, exitIntact, "", "dump", dir, "-topic", "T", "-queue", "1", "-json")
+	require.Equal(t, 50, strings.Count(out, "\n"))
+
+	zero(t, dir+"/consumequeue_kv/*.sst", 0, 50)
+	require.Contains(t, kinds(t, exitDamaged, "verify", dir), store.DamagedQueue)
+	run(t, exitIntact, "", "repair", dir, "-c", conf, "-yes")
+	require.NoDirExists(t, dir+"/consumequeue/T")
+
+	run(t, exitIntact, "", "rebuild", dir, "-c", conf)
+	require.NoDirExists(t, dir+"/consumequeue_kv")
+	require.Equal(t, before, files(t, dir+"/consumequeue"))
+}

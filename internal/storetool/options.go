@@ -54,6 +54,9 @@ func (c *command) configure() (err error) {
 			fmt.Fprintln(c.stderr, "The index is left out: its files do not have the default size. Pass -c FILE to include it.")
 		}
 	}
+	if c.storeType != "" {
+		o.KeyValueQueues = c.storeType == storeconf.KeyValueStoreType
+	}
 	c.store = store.Offline{Options: o}
 	if !c.quiet {
 		c.store.Progress = newProgress(c.stderr)

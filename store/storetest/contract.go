@@ -52,7 +52,14 @@ func Run(t *testing.T, newFS func(t *testing.T) (fs vfs.FS, rootDir string), ope
 	}
 	for _, scenario := range scenarios {
 		for _, mode := range Modes {
-			for _, flush := range []store.FlushDiskType{store.AsyncFlush, store.SyncFlush} {
+			flushes, o := []store.FlushDiskType{store.AsyncFlush, store.SyncFlush}, store.Options{}
+			if mode.Change(&o); o.KeyValueQueues && scenario.name == "LostQueueFiles" {
+				continue
+			}
+			if o.KeyValueQueues || o.FewQueues > 0 {
+				flushes = flushes[:1] // the queues do not depend on it
+			}
+			for _, flush := range flushes {
 				t.Run(fmt.Sprintf("%s/%s/flush%d", scenario.name, mode.Name, flush), func(t *testing.T) {
 					fs, dir := newFS(t)
 					h := &harness{T: t, fs: fs, open: open, o: TinyOptions(dir)}
@@ -405,7 +412,7 @@ func testDeleteTopic(h *harness) {
 	f()
 	h.abort()
 	f() // everything is dispatched again
-	require.NoError(h, h.fs.RemoveAll(path.Join(h.o.RootDir, "consumequeue")))
+	h.loseQueues("consumequeue")
 	f() // built anew
 	h.start()
 }

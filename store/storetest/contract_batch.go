@@ -12,6 +12,7 @@ import (
 
 	"skylark/codec"
 	"skylark/store"
+	"skylark/store/internal/base"
 )
 
 // BatchTopicPrefix begins the topics of a test store whose queues are of the kind BatchCQ.
@@ -152,7 +153,7 @@ func testInnerBatches(h *harness) {
 	settle(h.T, h)
 	want = append(want, "x", "y")
 	h.stop()
-	require.NoError(h, h.fs.RemoveAll(path.Join(h.o.RootDir, "batchconsumequeue")))
+	h.loseQueues("batchconsumequeue")
 	h.start()
 	requireInner(h, 1, 0, want)
 }
@@ -268,7 +269,7 @@ func testInnerExpiry(h *harness) {
 	require.EqualValues(h, len(want), h.MinOffset(batchTopic, 0))
 	require.EqualValues(h, len(want), h.MaxOffset(batchTopic, 0))
 	h.stop()
-	require.NoError(h, h.fs.RemoveAll(path.Join(h.o.RootDir, "batchconsumequeue", batchTopic)))
+	h.loseQueues("batchconsumequeue", batchTopic)
 	for range 2 { // the numbering goes on
 		h.start()
 		require.EqualValues(h, len(want), h.MaxOffset(batchTopic, 0))
@@ -306,7 +307,7 @@ func testInnerDelete(h *harness) {
 	require.NoError(h, h.DeleteTopic(batchTopic))
 	require.False(h, h.HasQueue(batchTopic, 0))
 	names, err := h.fs.List(path.Join(h.o.RootDir, "batchconsumequeue"))
-	require.NoError(h, err)
+	require.NoError(h, base.IgnoreNotExist(err))
 	require.Empty(h, names)
 	h.restart()
 	require.False(h, h.HasQueue(batchTopic, 0))

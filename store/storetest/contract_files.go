@@ -76,7 +76,7 @@ func testRetention(h *harness) {
 	h.start()
 	check()
 	h.stop()
-	require.NoError(h, h.fs.RemoveAll(path.Join(h.o.RootDir, "consumequeue")))
+	h.loseQueues("consumequeue")
 	h.start() // numbering goes on although neither queue nor log knows the messages
 	check()
 	for queueID := range int32(queues) {
@@ -138,7 +138,7 @@ func testHoleInLog(h *harness) {
 	h.start()
 	check()
 	h.stop()
-	require.NoError(h, h.fs.RemoveAll(path.Join(h.o.RootDir, "consumequeue")))
+	h.loseQueues("consumequeue")
 	h.start()
 	check()
 	require.EqualValues(h, count, mustPut(h.T, h, Message("T", 0, "next", "", "")).QueueOffset)
@@ -220,6 +220,14 @@ func (h *harness) tornRecord(name string, tear func(rec []byte)) {
 	h.stop()
 }
 
+// loseQueues removes a directory of queue files, or the database that stands for all of them.
+func (h *harness) loseQueues(dir ...string) {
+	if h.o.KeyValueQueues {
+		dir = []string{"consumequeue_kv"}
+	}
+	require.NoError(h, h.fs.RemoveAll(path.Join(h.o.RootDir, path.Join(dir...))))
+}
+
 // edit changes bytes of a closed file.
 func (h *harness) edit(name string, pos int64, n int, change func(b []byte)) {
 	f, err := h.fs.OpenReadWrite(name)
@@ -289,7 +297,9 @@ func testLostQueueFiles(h *harness) {
 			h.writeTree(root, saved)
 			h.lostQueueFiles(v.damage, crashed, func() {
 				h.Logf("%s, crashed %v", v.name, crashed)
-				require.Equal(h, h.below(saved, dir), h.readTree(dir))
+				if h.o.FewQueues == 0 { // else reads have rebuilt them, without the addresses of units
+					require.Equal(h, h.below(saved, dir), h.readTree(dir))
+				}
 			})
 			h.Logf("%s, crashed %v: passed", v.name, crashed)
 		}

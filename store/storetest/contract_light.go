@@ -2,7 +2,6 @@ package storetest
 
 import (
 	"fmt"
-	"path"
 	"strings"
 
 	"github.com/stretchr/testify/require"
@@ -89,12 +88,12 @@ func testLight(h *harness) {
 		check()
 	}
 	h.stop()
-	require.NoError(h, h.fs.RemoveAll(path.Join(h.o.RootDir, "consumequeue", a)))
+	h.loseQueues("consumequeue", a)
 	h.start()
 	check()
 	h.stop()
 	h.abort()
-	require.NoError(h, h.fs.RemoveAll(path.Join(h.o.RootDir, "consumequeue")))
+	h.loseQueues("consumequeue")
 	h.start()
 	check()
 	mustPut(h.T, h, LightMessage("T", 0, "on", a, b))

@@ -122,6 +122,9 @@ var Modes = []struct {
 	{"mapped", func(*store.Options) {}},
 	{"pool", UsePool},
 	{"units", UseUnits},
+	{"many", func(o *store.Options) { UseUnits(o); o.FewQueues = 1 }},
+	{"kv", func(o *store.Options) { UseUnits(o); o.KeyValueQueues = true }},
+	{"kv-many", func(o *store.Options) { o.KeyValueQueues, o.FewQueues = true, 1 }},
 }
 
 // UsePool makes the store write through a transient store pool that is often empty, and commit late.

@@ -77,3 +77,8 @@ var (
 	// ErrNotSlave answers AppendLog and TruncateLog while the store takes messages itself.
 	ErrNotSlave = errors.New("store: the store follows no master")
 )
+
+// IsKernelLimit tells that the process is out of descriptors or mappings. Nothing is lost, and a later try may succeed.
+func IsKernelLimit(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
+}

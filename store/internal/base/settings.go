@@ -19,6 +19,8 @@ type Settings struct {
 	MappedFileSizeCommitLog         int64
 	MappedFileSizeConsumeQueue      int64
 	MappedFileSizeBatchConsumeQueue int64
+	KeyValueQueues                  bool
+	FewQueues                       int
 	EnableLmq                       bool
 	MaxLmqConsumeQueueNum           func() int
 	EnableConsumeQueueExt           bool

@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"skylark/codec"
 	"skylark/internal/vfs"
@@ -30,6 +31,16 @@ type QueueMark struct {
 	// offset behind the last message.
 	Batch bool
 	Next  int64
+	// First is the queue offset at MinOffset of a batch queue; only complete marks store it.
+	First int64
+}
+
+// Kind is that of the queue.
+func (m QueueMark) Kind() base.QueueKind {
+	if m.Batch {
+		return base.BatchKind
+	}
+	return base.SimpleKind
 }
 
 // IndexMark says how much of an IndexFile is on the disk: the entries below count.
@@ -73,66 +84,95 @@ type QueueMarks struct {
 	IndexedTo  codec.PhyOffset
 	Index      []IndexMark
 	Deleted    map[string]codec.PhyOffset
-	Queues     map[base.QueueKey]QueueMark
+	// Queues is empty if the marks are complete; All yields either form.
+	Queues map[base.QueueKey]QueueMark
+	// Complete marks are those of many queues, which a start takes as they are. A line `table` and binary rows stand in
+	// place of the lines of the queues.
+	Complete bool
+	// Rows is the length of a table that was loaded.
+	Rows int
+
+	table       []byte
+	lastTopic   string                     // in table
+	void        map[string]codec.PhyOffset // topics whose rows do not count
+	sum, amends uint32                     // see DeletionsFile
 }
 
 // Queues is the file. Writers take turns.
 type Queues struct {
-	fs   vfs.FS
-	path string
-	mu   sync.Mutex
-	last []byte // as written, to spare equal writes
+	fs    vfs.FS
+	dir   string
+	saves atomic.Uint64
+
+	mu        sync.Mutex
+	last      []byte // as written, unless complete, to spare equal writes
+	amendment QueueMarks
 }
 
-func NewQueues(fs vfs.FS, rootDir string) *Queues {
-	return &Queues{fs: fs, path: path.Join(rootDir, QueuesFile)}
-}
+func NewQueues(fs vfs.FS, rootDir string) *Queues { return &Queues{fs: fs, dir: rootDir} }
 
 // Load reads the file; damaged says what was wrong with it.
 func (c *Queues) Load() (m QueueMarks, damaged, err error) {
-	data, err := vfs.ReadFile(c.fs, c.path)
-	if err != nil {
-		if base.IgnoreNotExist(err) != nil {
-			return m, nil, fmt.Errorf("store: %w", err)
-		}
+	if m, damaged, err = c.read(QueuesFile); !m.Complete {
+		return m, damaged, err
+	}
+	also, err := c.amend(&m)
+	return m, errors.Join(damaged, also), err
+}
+
+// read falls back on the second copy; no marks if that fails too.
+func (c *Queues) read(name string) (m QueueMarks, damaged, err error) {
+	name = path.Join(c.dir, name)
+	data, err := vfs.ReadFile(c.fs, name)
+	if base.IgnoreNotExist(err) != nil {
+		return m, nil, fmt.Errorf("store: %w", err)
+	} else if err != nil {
 		return m, nil, nil
 	}
-	m, err = parseQueueMarks(data)
-	if err != nil {
-		return c.loadCopy(), fmt.Errorf("store: %s: %w", c.path, err), nil
+	if m, damaged = parseQueueMarks(data); damaged == nil {
+		return m, nil, nil
 	}
-	c.last = data
-	return m, nil, nil
+	data, _ = vfs.ReadFile(c.fs, name+vfs.BackupSuffix) // no data does not parse
+	if m, err = parseQueueMarks(data); err != nil {
+		m = QueueMarks{}
+	}
+	return m, fmt.Errorf("store: %s: %w", name, damaged), nil
 }
 
-// loadCopy reads the second copy; no marks if that fails too.
-func (c *Queues) loadCopy() QueueMarks {
-	data, _ := vfs.ReadFile(c.fs, c.path+vfs.BackupSuffix) // no data does not parse
-	m, err := parseQueueMarks(data)
-	if err != nil {
-		return QueueMarks{}
-	}
-	return m
-}
-
-// Save makes m durable. make is called under the lock, so that an older state never replaces a newer one.
-func (c *Queues) Save(make func() QueueMarks) error {
+// Save makes marks durable. gather is called under the lock, so that an older state never replaces a newer one.
+func (c *Queues) Save(gather func() (QueueMarks, error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m := make()
+	defer c.saves.Add(1)
+	m, err := gather()
+	if err != nil {
+		return err
+	}
 	data := m.encode()
 	if bytes.Equal(data, c.last) {
 		return nil
 	}
-	for _, name := range []string{c.path, c.path + vfs.BackupSuffix} {
+	c.last, c.amendment = nil, QueueMarks{}
+	if err := c.write(QueuesFile, data); err != nil {
+		return err
+	}
+	if !m.Complete {
+		c.last = data
+	}
+	return c.beginAmendment(&m)
+}
+
+func (c *Queues) write(name string, data []byte) error {
+	name = path.Join(c.dir, name)
+	for _, name := range []string{name, name + vfs.BackupSuffix} {
 		if err := vfs.WriteFileAtomic(c.fs, name, data, false); err != nil {
 			return fmt.Errorf("store: write %s: %w", name, err)
 		}
 	}
-	c.last = data
 	return nil
 }
 
+// encode uses up the table of complete marks, which spares a copy.
 func (m *QueueMarks) encode() []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "skylark-queues %d\n", queueCheckpointVersion)
@@ -159,8 +199,18 @@ func (m *QueueMarks) encode() []byte {
 		}
 		fmt.Fprintf(&b, "queue %d %d %d %d %d %q\n", k.QueueID, q.MinOffset, q.MaxOffset, q.MinPhy, q.MaxPhy, k.Topic)
 	}
-	fmt.Fprintf(&b, "crc %08x\n", crc32.ChecksumIEEE(b.Bytes()))
-	return b.Bytes()
+	if m.amends != 0 {
+		fmt.Fprintf(&b, "amends %d\n", m.amends)
+	}
+	data := b.Bytes()
+	if m.Complete {
+		data, m.table = slices.Insert(m.table, 0, append(data, "table\n"...)...), nil
+	}
+	sum := crc32.ChecksumIEEE(data)
+	if m.Complete {
+		m.sum = sum
+	}
+	return fmt.Appendf(data, "crc %08x\n", sum)
 }
 
 func cmpString(a, b string) int {
@@ -181,7 +231,14 @@ func parseQueueMarks(data []byte) (QueueMarks, error) {
 	if string(data[tail:]) != fmt.Sprintf("crc %08x\n", crc32.ChecksumIEEE(data[:tail])) {
 		return m, fmt.Errorf("%w: checksum", errQueueMarks)
 	}
-	scanner := bufio.NewScanner(bytes.NewReader(data[:tail]))
+	text, table, complete := bytes.Cut(data[:tail], []byte("\ntable\n"))
+	if complete {
+		m.Complete, m.table, m.sum = true, table, crc32.ChecksumIEEE(data[:tail])
+		if err := readTable(table, func(base.QueueKey, QueueMark) bool { m.Rows++; return true }); err != nil {
+			return m, err
+		}
+	}
+	scanner := bufio.NewScanner(bytes.NewReader(text))
 	for number := 1; scanner.Scan(); number++ {
 		if err := m.parseLine(scanner.Text(), number); err != nil {
 			return m, fmt.Errorf("%w: line %d: %w", errQueueMarks, number, err)
@@ -202,6 +259,8 @@ func (m *QueueMarks) parseLine(line string, number int) error {
 		if _, err = fmt.Sscanf(line, "skylark-queues %d", &version); version != queueCheckpointVersion || number != 1 {
 			err = fmt.Errorf("version %d is not %d", version, queueCheckpointVersion)
 		}
+	case "amends":
+		_, err = fmt.Sscanf(line, "amends %d", &m.amends)
 	case "log":
 		_, err = fmt.Sscanf(line, "log %d", &m.LogEnd)
 	case "dispatched":

@@ -1,6 +1,10 @@
 package checkpoint
 
 import (
+	"errors"
+	"iter"
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -34,7 +38,7 @@ func TestQueueMarksRoundTrip(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, damaged)
 	require.False(t, m.Present)
-	require.NoError(t, c.Save(testMarks))
+	require.NoError(t, c.Save(func() (QueueMarks, error) { return testMarks(), nil }))
 	m, damaged, err = NewQueues(fs, "/").Load()
 	require.NoError(t, err)
 	require.NoError(t, damaged)
@@ -47,12 +51,12 @@ func TestQueueMarksRoundTrip(t *testing.T) {
 		_, err = parseQueueMarks(c.last[:i])
 		require.Error(t, err, "cut at %d", i)
 	}
-	require.NoError(t, vfs.WriteFileAtomic(fs, c.path, make([]byte, 100), false))
+	require.NoError(t, vfs.WriteFileAtomic(fs, "/"+QueuesFile, make([]byte, 100), false))
 	m, damaged, err = NewQueues(fs, "/").Load()
 	require.NoError(t, err)
 	require.ErrorContains(t, damaged, QueuesFile)
 	require.Equal(t, testMarks(), m, "from the second copy")
-	require.NoError(t, fs.Remove(c.path+vfs.BackupSuffix))
+	require.NoError(t, fs.Remove("/"+QueuesFile+vfs.BackupSuffix))
 	m, _, err = NewQueues(fs, "/").Load()
 	require.NoError(t, err)
 	require.False(t, m.Present)
@@ -69,8 +73,57 @@ func FuzzQueueMarks(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := parseQueueMarks(m.encode())
+		spent := m
+		spent.table = slices.Clone(m.table)
+		again, err := parseQueueMarks(spent.encode())
 		require.NoError(t, err)
 		require.Equal(t, m, again)
+	})
+}
+
+func completeMarks(marks iter.Seq2[base.QueueKey, QueueMark]) QueueMarks {
+	m := QueueMarks{Complete: true}
+	for k, q := range marks {
+		m.Add(k, q)
+	}
+	return m
+}
+
+func TestDeletionsAmendTheirOwnMarksOnly(t *testing.T) {
+	fs, want := vfs.NewMem(), testMarks().Queues
+	c := NewQueues(fs, "/")
+	save := func() {
+		require.NoError(t, c.Save(func() (QueueMarks, error) { return completeMarks(maps.All(want)), nil }))
+	}
+	check := func(deletedBefore codec.PhyOffset) {
+		m, damaged, err := NewQueues(fs, "/").Load()
+		require.NoError(t, errors.Join(damaged, err))
+		require.Equal(t, want, maps.Collect(m.All))
+		require.Equal(t, deletedBefore, m.Deleted["Topic"])
+	}
+	save()
+	for saves := range uint64(2) {
+		check(0)
+		done, err := c.SaveDeletion("Topic", 2000, saves)
+		require.NoError(t, err)
+		require.Equal(t, saves == c.Saves(), done)
+	}
+	maps.DeleteFunc(want, func(k base.QueueKey, _ QueueMark) bool { return k.Topic == "Topic" })
+	check(2000)
+	old, err := vfs.ReadFile(fs, "/"+DeletionsFile)
+	require.NoError(t, err)
+	want[base.QueueKey{Topic: "Topic"}] = QueueMark{MaxOffset: 1, MinPhy: 2000, MaxPhy: 2100}
+	save()
+	require.NoError(t, vfs.WriteFileAtomic(fs, "/"+DeletionsFile, old, false)) // a crash brings it back
+	check(0)
+}
+
+// FuzzQueueTable: the rows that can be read encode to rows that read the same.
+func FuzzQueueTable(f *testing.F) {
+	f.Add(completeMarks(maps.All(testMarks().Queues)).table)
+	f.Fuzz(func(t *testing.T, table []byte) {
+		m := QueueMarks{Complete: true, table: table}
+		again := completeMarks(m.All)
+		require.Equal(t, maps.Collect(m.All), maps.Collect(again.All))
 	})
 }

@@ -22,6 +22,9 @@ type Cursor struct {
 	// Resume is where a reader goes on after ReadGone.
 	Resume int64
 
+	// Raw is room for entries or units as they are stored.
+	Raw [CursorEntries * EntryBytes]byte
+
 	buf  [CursorEntries]Entry
 	bits []byte
 }

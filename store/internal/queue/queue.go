@@ -2,6 +2,7 @@ package queue
 
 import (
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 
@@ -35,6 +36,10 @@ type Finder interface {
 	Topics() []string
 	QueueIDs(topic string) []int32
 	LightQueues() int
+	// Many tells that there are more queues than Settings.FewQueues.
+	Many() bool
+	// Reader reads the entries as they are, for an audit. It may be called before Restore.
+	Reader() Reader
 	// Deletions maps each deleted topic to the end of the log at its last deletion. It must not be changed.
 	Deletions() map[string]codec.PhyOffset
 }
@@ -56,6 +61,8 @@ type Writer interface {
 	Add(d *record.Dispatch, mayWait bool, added AddedFunc) error
 	// Cut drops the entries of records behind p; if p is negative, all queues. The caller holds the lock.
 	Cut(p codec.PhyOffset) error
+	// Overwrite replaces entries durably; those of one queue stand together and ascend. The caller holds the lock.
+	Overwrite(patches []Patch) error
 	// ResumeNumbering has a former slave number messages behind all in its log, also those without entries yet.
 	ResumeNumbering(dispatched func() codec.PhyOffset) error
 
@@ -64,8 +71,8 @@ type Writer interface {
 	DeleteTopic(topic string) (hadQueues bool, err error)
 	DeleteBefore(topic string, end codec.PhyOffset) error
 	LimitDeletions() error
-	// Expire drops entries that point before the log, and returns the files that it has deleted.
-	Expire() []string
+	// Expire drops entries that point before the log, until stop is closed.
+	Expire(stop <-chan struct{})
 	// CleanExpired is MessageStore.CleanExpiredConsumeQueues.
 	CleanExpired(keep func(topic string) bool) (expired int, err error)
 }
@@ -77,18 +84,26 @@ type AddedFunc func(q *Head, offset int64)
 type Lifecycle interface {
 	// Restore loads the queues and brings them in line with the log, which has been recovered.
 	Restore(r Recovery) (Recovered, error)
-	// FlushPages flushes the queues that have so many dirty pages.
+	Backlog() Backlog
+	// FlushPages flushes the queues that have so many dirty pages, or writes the buffered entries of a few.
 	FlushPages(leastPages int) error
-	// FlushAll makes every entry durable; the last one is of a record stored at dispatchedMillis. Unless urgent it leaves
-	// the disk to the log.
-	FlushAll(dispatchedMillis int64, urgent bool) error
-	// SaveMarks records, durably, what has been flushed.
+	// FlushAll writes every entry; the last one is of a record stored at dispatchedMillis. One flush runs at a time.
+	FlushAll(dispatchedMillis int64) error
+	// SaveMarks makes what was written durable, and records that.
 	SaveMarks() error
-	Close()
+	Close() error
+}
+
+// Backlog is what waits for FlushAll.
+type Backlog struct {
+	Changed  bool // anything at all
+	Buffered bool // new entries are in the memory of the process only
+	Pressing bool // they take much of it
 }
 
 // Recovery is what the recovery of the log has found.
 type Recovery struct {
+	Marks   checkpoint.QueueMarks
 	Clean   bool // the last run flushed everything
 	Foreign bool // Java's broker was the last one here
 	Rebuild bool // the queues were removed on purpose
@@ -110,6 +125,8 @@ type Recovered struct {
 	LastTimestamp int64
 	// MarksMoved tells that SaveMarks must be called before anything is put.
 	MarksMoved bool
+	// Unexpired tells that Expire has work left.
+	Unexpired bool
 }
 
 // Queue maps the offsets of one queue to records of the log (Java ConsumeQueue). Its entries have indexes, which are
@@ -119,7 +136,7 @@ type Queue interface {
 	Info() *Head
 	Bounds() (minOffset, maxOffset int64)
 	// Read fills c with up to n entries from the one that holds a queue offset on. It waits only if c may, and allocates
-	// nothing.
+	// only to cache what it has waited for.
 	Read(c *Cursor, offset int64, n int) ReadStatus
 	// EntryOf is the entry that holds a queue offset.
 	EntryOf(offset int64) (Ref, bool)
@@ -131,10 +148,12 @@ type Queue interface {
 
 	// Indexes are those of the stored entries, expired ones included.
 	Indexes() base.Range
+	// Front is the index of the first entry that can be consumed and the start of its record, -1 if that is unknown.
+	Front() (index, phyOffset int64)
+	// Uncache has the next reads ask the backend again.
+	Uncache()
 	// At is the entry of an index, zeros if it cannot be read.
 	At(index int64) Entry
-	// Overwrite replaces entries, given in ascending order, durably. The caller holds the lock of the Store.
-	Overwrite(patches []Patch) error
 }
 
 // Head is what every queue keeps in memory.
@@ -155,3 +174,9 @@ var ErrLightLimit = errors.New("store: too many light queues")
 
 // ErrTopicName answers a record whose topic cannot have a queue.
 var ErrTopicName = errors.New("store: topic cannot be the name of a directory")
+
+// KindError answers stored queues of another kind than their topic.
+func KindError(location, topic string, want, found base.QueueKind) error {
+	return fmt.Errorf("store: %s: the queue type of the topic is %s, these are queues of %s (topic %s)", location, want, found,
+		topic)
+}

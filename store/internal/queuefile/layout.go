@@ -10,22 +10,34 @@ import (
 
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
-	"skylark/store/internal/mapped"
+	"skylark/store/internal/queue"
 )
 
-// RemoveQueueFiles does that for every queue of a store.
-func RemoveQueueFiles(o *base.Settings) (err error) {
-	for _, name := range []string{DirName, BatchQueuesDirName, ExtDirName} {
-		root := path.Join(o.RootDir, name)
-		keys, listErr := ListQueues(o.FS, root)
-		for _, k := range keys {
-			topic := path.Join(root, k.Topic)
-			err = errors.Join(err, mapped.RemoveOffsetFiles(o.FS, k.Dir(root)), mapped.RemoveOffsetFiles(o.FS, topic),
-				mapped.SyncDirs(o.FS, k.Dir(root), topic))
+// The directories below the store's.
+const (
+	DirName            = "consumequeue"
+	BatchQueuesDirName = "batchconsumequeue"
+	ExtDirName         = "consumequeue_ext"
+	// trashDirName takes the directories of deleted topics until their files are gone.
+	trashDirName = "consumequeue_deleted"
+)
+
+var dirNames = [...]string{queue.Entries: DirName, queue.BatchEntries: BatchQueuesDirName, queue.Units: ExtDirName}
+
+// Exists tells whether a store has queues in files.
+func Exists(o *base.Settings) (bool, error) {
+	for _, root := range []string{Dir(o, base.SimpleKind), Dir(o, base.BatchKind)} {
+		topics, err := o.FS.List(root)
+		if base.IgnoreNotExist(err) != nil {
+			return false, fmt.Errorf("store: %w", err)
 		}
-		err = errors.Join(err, listErr, mapped.SyncDirs(o.FS, root))
+		for _, topic := range topics {
+			if ids, err := ListQueueIDs(o.FS, path.Join(root, topic)); err != nil || len(ids) > 0 {
+				return err == nil, err
+			}
+		}
 	}
-	return err
+	return false, nil
 }
 
 // Dir is the directory of the queues of a kind.

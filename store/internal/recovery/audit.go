@@ -23,7 +23,11 @@ type Audit struct {
 	files  []int64 // where the log files start, in order
 	log    *commitlog.Reader
 	probe  *commitlog.Reader // for records away from the walk
-	queues queueReaders
+	queues *queueReaders
+	// live, unless nil, are the queues of the running store.
+	live queue.Finder
+	// withoutEntries leaves the entries of intact records unread.
+	withoutEntries bool
 
 	deleted map[string]codec.PhyOffset
 	// entriesTo is the offset below which every record should have its queue entry.
@@ -49,10 +53,9 @@ type Audit struct {
 	claims   []record.Lost // what the queues say of claimed
 }
 
-func newAudit(o *base.Settings, files []int64, deleted map[string]codec.PhyOffset, checkCRC bool) *Audit {
-	return &Audit{o: o, files: files, deleted: deleted, log: commitlog.NewReader(o, checkCRC),
-		probe:  commitlog.NewReader(o, false),
-		queues: queueReaders{o: o}, suspects: make(map[int64]seenRecord)}
+func newAudit(o *base.Settings, files []int64, queues queue.Reader, deleted map[string]codec.PhyOffset) *Audit {
+	return &Audit{o: o, files: files, deleted: deleted, log: commitlog.NewReader(o, o.CheckCRCOnRecover),
+		probe: commitlog.NewReader(o, false), queues: &queueReaders{source: queues}, suspects: make(map[int64]seenRecord)}
 }
 
 func (a *Audit) err() error { return cmp.Or(a.log.Err, a.probe.Err, a.queues.err) }
@@ -68,7 +71,9 @@ func (a *Audit) skipHole(p int64) (int64, bool) {
 
 // run walks from one record boundary to another; to is MaxInt64 with a tail rule. After an error nothing that it found
 // can be trusted.
-func (a *Audit) run(from, to int64) error {
+func (a *Audit) run(from, to int64) error { return cmp.Or(a.walk(from, to), a.judge()) }
+
+func (a *Audit) walk(from, to int64) error {
 	defer a.log.Files.Close()
 	defer a.probe.Files.Close()
 	a.end = from
@@ -77,6 +82,11 @@ func (a *Audit) run(from, to int64) error {
 			more = a.walkFile(min(to, a.log.Files.FileEnd(a.end)))
 		}
 	}
+	return a.err()
+}
+
+// judge follows a walk.
+func (a *Audit) judge() error {
 	a.judgeSuspects()
 	slices.SortFunc(a.damage, func(x, y *logDamage) int { return cmp.Compare(x.From, y.From) })
 	return a.err()
@@ -184,7 +194,7 @@ type tailRule struct {
 // and either no such sector explains them or that record is known to have been flushed.
 func (a *Audit) measureUnconfirmed(limit int64, cause error) *logDamage {
 	p, t := a.end, a.tail
-	if t.exact && t.clean || !a.dataFollows(p) {
+	if t.exact && t.clean || !a.dataFollows(p) || a.lastInLog(p) {
 		return nil
 	}
 	d := a.measure(p, limit, cause)
@@ -207,6 +217,13 @@ func (a *Audit) measureUnconfirmed(limit int64, cause error) *logDamage {
 		return d
 	}
 	return nil
+}
+
+// lastInLog tells cheaply that no intact record can follow the bytes at p, as after a kill in the middle of a put.
+func (a *Audit) lastInLog(p int64) bool {
+	end, err := a.log.Files.DataEnd(p)
+	return err == nil && end-p <= a.maxRecordBytes() && !a.dataFollows(a.log.Files.FileEnd(p)) &&
+		(end-p <= record.MinBytes || !bytes.Contains(a.log.Peek(p+record.MinBytes, end-p-record.MinBytes), magicPrefix))
 }
 
 // dataFollows tells whether anything but zeros stands at p or behind it.

@@ -42,7 +42,7 @@ type queueAudit struct {
 
 // checkEntries checks the entries of an intact record.
 func (a *Audit) checkEntries(d *record.Dispatch) {
-	if !d.Consumable() {
+	if !d.Consumable() || a.withoutEntries {
 		return
 	}
 	if int64(d.PhyOffset) < a.entriesTo {
@@ -71,7 +71,9 @@ func (a *Audit) checkEntry(d *record.Dispatch, topic []byte, queueID int32, offs
 	if d.Lost || d.SysFlag&codec.SysFlagInnerBatch != 0 || q.batch {
 		r.Place.Count = int64(record.InnerCount(d.Properties))
 	}
-	state.index = q.locate(r.Lost)
+	if state.index = q.locate(r.Lost); state.index < 0 {
+		state.index = a.frontIndex(q, p)
+	}
 	e := q.entry(state.index)
 	r.vouched = e.PhyOffset == p && int(e.Size) == d.Size && e.Base == offset
 	if r.vouched && (p >= a.entriesTo || a.detailsMatch(q, e, d)) || d.Lost && e.IsBlank() {
@@ -109,6 +111,19 @@ func (q *queueReader) locate(r record.Lost) int64 {
 		before, e := q.entry(i-1), q.entry(i)
 		if (i == 0 || before.Count > 0) && before.Next() == r.Place.Offset || e.Count > 0 && e.Base == r.Place.Offset {
 			return i
+		}
+	}
+	return -1
+}
+
+// frontIndex is locate for the first record of a batch queue that has lost all its entries.
+func (a *Audit) frontIndex(q *queueReader, p int64) int64 {
+	if a.live == nil {
+		return -1
+	}
+	if cq := a.live.Lookup(q.Topic, q.QueueID); cq != nil {
+		if index, first := cq.Front(); first == p {
+			return index
 		}
 	}
 	return -1

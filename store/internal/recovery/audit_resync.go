@@ -190,16 +190,18 @@ func (a *Audit) anchor(room base.Range) int64 {
 	return room.To
 }
 
+// magicPrefix is what MagicV1 and MagicV2 have in common.
+var magicPrefix = binary.BigEndian.AppendUint32(nil, codec.MagicV1)[:3]
+
 // search looks for the first record in (from, limit) that starts a run which cannot be the content of a message.
 func (a *Audit) search(from, limit int64) (int64, bool) {
-	magic := binary.BigEndian.AppendUint32(nil, codec.MagicV1)[:3] // MagicV2 differs in the last byte
 	dataEnd, err := a.log.Files.DataEnd(from)
 	a.log.Err = cmp.Or(a.log.Err, err)
 	for p := from + record.MinBytes; p+record.MinBytes <= limit && p < dataEnd && a.err() == nil; {
 		b := a.log.Peek(p+4, min(vfs.PageSize, limit-p-4))
-		i := bytes.Index(b, magic)
+		i := bytes.Index(b, magicPrefix)
 		if i < 0 {
-			p += int64(len(b) - len(magic) + 1)
+			p += int64(len(b) - len(magicPrefix) + 1)
 			continue
 		}
 		p += int64(i)

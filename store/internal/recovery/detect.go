@@ -11,12 +11,15 @@ import (
 	"skylark/store/internal/index"
 	"skylark/store/internal/mapped"
 	"skylark/store/internal/queuefile"
+	"skylark/store/internal/queuekv"
 )
 
 // StoreLayout is what the files of a store say of its settings.
 type StoreLayout struct {
 	Sizes                         checkpoint.FileSizes // 0 where there is no such file
 	Units, LightQueues, IndexFits bool
+	// KeyValueQueues is as configured if the store has no queues.
+	KeyValueQueues bool
 }
 
 // DetectLayout reads the layout of the store in o.RootDir.
@@ -51,13 +54,16 @@ func DetectLayout(o *base.Settings) (found StoreLayout, err error) {
 		sizes = in.Mark.Sizes
 	}
 	topics, err := o.FS.List(queuefile.Dir(o, base.SimpleKind))
-	for k := range in.Marks.Queues {
+	for k := range in.Marks.All {
 		topics = append(topics, k.Topic)
 	}
 	found.Sizes, found.LightQueues = sizes, slices.ContainsFunc(topics, codec.IsLMQ)
+	files, filesErr := queuefile.Exists(o)
+	database, databaseErr := queuekv.Exists(o)
+	found.KeyValueQueues = !files && (database || len(in.RocksDB) > 0 || o.KeyValueQueues)
 	var indexErr error
 	found.IndexFits, indexErr = index.Fits(o)
-	return found, cmp.Or(base.IgnoreNotExist(err), indexErr)
+	return found, cmp.Or(base.IgnoreNotExist(err), filesErr, databaseErr, indexErr)
 }
 
 // logFileSize is the most common length of the files, but no more than the distance between two names.

@@ -17,7 +17,8 @@ import (
 
 // Inspection is the first step of recovery: what the files of a store say, found without writing to any.
 type Inspection struct {
-	o *base.Settings
+	o      *base.Settings
+	queues queue.Backend
 
 	Clean      bool // the last run removed its `abort` file
 	Foreign    bool // Java's broker was the last one here
@@ -29,6 +30,12 @@ type Inspection struct {
 
 	// Rebuild has every record dispatched, because the queues were removed.
 	Rebuild bool
+	// RocksDB are the directories in which Java keeps queues that cannot be read. The whole log is dispatched then.
+	RocksDB []string
+
+	// lastMarked is the queue whose mark reaches furthest into the log.
+	lastMarked base.QueueKey
+	lastMark   checkpoint.QueueMark
 
 	logFiles []mapped.FoundFile
 	// missingTo is where the log ended if its last files are gone, else 0.
@@ -40,8 +47,8 @@ type Inspection struct {
 }
 
 // inspectFiles reads the checkpoints and holds the directories against the settings.
-func inspectFiles(o *base.Settings) (*Inspection, error) {
-	in := &Inspection{o: o, Checkpoint: checkpoint.NewStore(o.FS, o.RootDir),
+func inspectFiles(o *base.Settings, queues queue.Backend) (*Inspection, error) {
+	in := &Inspection{o: o, queues: queues, Checkpoint: checkpoint.NewStore(o.FS, o.RootDir),
 		lostEnds: make(map[base.QueueKey]checkpoint.QueueMark)}
 	if err := in.readCheckpoints(); err != nil {
 		return nil, err
@@ -53,7 +60,7 @@ func inspectFiles(o *base.Settings) (*Inspection, error) {
 	for i, f := range in.logFiles {
 		starts[i] = f.From
 	}
-	in.Audit = newAudit(o, starts, in.Marks.Deleted, o.CheckCRCOnRecover)
+	in.Audit = newAudit(o, starts, queues, in.Marks.Deleted)
 	in.Audit.tail = &tailRule{durable: in.durable(), exact: in.Mark != nil, clean: in.Clean,
 		flushedMillis: in.Checkpoint.PhysicMsgTimestamp.Load()}
 	defer in.Audit.log.Files.Close()
@@ -80,6 +87,8 @@ func (in *Inspection) readCheckpoints() error {
 	if in.ignore(checkpoint.QueuesFile, damaged); err != nil {
 		return err
 	}
+	in.findRocksDB()
+	in.findLastMarked()
 	content, err := vfs.ReadFile(fs, path.Join(root, checkpoint.LogFile))
 	if err != nil {
 		return base.IgnoreNotExist(err)
@@ -109,20 +118,17 @@ func (in *Inspection) durable() int64 {
 		return in.Mark.Durable
 	case in.Clean && !in.Foreign:
 		// Not marks.LogEnd: a slave may have stopped inside a record.
-		_, last := in.lastMarked()
-		return max(last.MaxPhy, 0)
+		return in.lastMark.MaxPhy
 	}
 	return 0
 }
 
-// lastMarked is the queue whose mark reaches furthest into the log.
-func (in *Inspection) lastMarked() (key base.QueueKey, last checkpoint.QueueMark) {
-	for k, m := range in.Marks.Queues {
-		if m.MaxPhy > last.MaxPhy {
-			key, last = k, m
+func (in *Inspection) findLastMarked() {
+	for k, m := range in.Marks.All {
+		if m.MaxPhy > in.lastMark.MaxPhy {
+			in.lastMarked, in.lastMark = k, m
 		}
 	}
-	return key, last
 }
 
 // findMissingEnd is missingTo. Going on without those files would number messages again, and they are usually not lost
@@ -133,7 +139,7 @@ func (in *Inspection) findMissingEnd() int64 {
 		return 0
 	}
 	if len(in.logFiles) == 0 {
-		for _, q := range a.queues.all() {
+		for q := range a.queues.all {
 			end = max(end, min(q.end, 1), q.entry(q.seek(toEndOfLog)-1).PhyOffset+min(q.end, 1))
 		}
 		return end
@@ -145,15 +151,18 @@ func (in *Inspection) findMissingEnd() int64 {
 }
 
 // start is where the walk begins. After a clean stop that is the last record, so such a start reads one record whatever
-// the size of the log. After a crash it is the start of the newest file before which log and queues were flushed.
+// the size of the log. After a crash it is the start of the newest file before which log and queues were flushed; with
+// many queues, where each record costs more, the very offset.
 func (in *Inspection) start() int64 {
 	a := in.Audit
 	if len(a.files) == 0 {
 		return 0
 	}
 	from := in.lastFileFlushedBy(math.MaxInt64)
-	key, last := in.lastMarked()
+	key, last := in.lastMarked, in.lastMark
 	switch {
+	case len(in.RocksDB) > 0:
+		from = 0
 	case in.Clean && !in.Foreign && last.MaxPhy > 0:
 		q := a.queues.get([]byte(key.Topic), key.QueueID)
 		from = a.log.Files.FileStart(max(min(last.MaxPhy, in.durable())-1, 0))
@@ -163,7 +172,9 @@ func (in *Inspection) start() int64 {
 		}
 	case in.Clean:
 	case in.Mark != nil && in.Marks.Present:
-		from = a.log.Files.FileStart(max(min(in.Mark.Durable, in.Mark.Dispatched), 0))
+		if from = max(min(in.Mark.Durable, in.Mark.Dispatched), 0); !in.Marks.Complete {
+			from = a.log.Files.FileStart(from)
+		}
 	case in.Mark != nil:
 		from = 0
 	case in.o.Live().MessageIndexEnable && in.o.MessageIndexSafe:
@@ -198,7 +209,13 @@ func (in *Inspection) walk(from int64) error {
 		return nil
 	}
 	a.tail.durable = max(a.tail.durable, in.From) // what lies before is never looked at for an end
-	return a.run(from, toEndOfLog)
+	switch {
+	case a.visit != nil:
+		return a.run(from, toEndOfLog)
+	case in.Mark == nil || in.Clean: // the marks may be outdated, or are not worth indexing
+		return a.runAtStart(from, toEndOfLog, &checkpoint.QueueMarks{})
+	}
+	return a.runAtStart(from, toEndOfLog, &in.Marks)
 }
 
 // refuseLoss is the error for losses that only an operator can accept.
@@ -225,13 +242,13 @@ func (in *Inspection) refuseLoss() error {
 
 // QueueRecovery is what the queues need to know.
 func (in *Inspection) QueueRecovery(repairLog func(from, to int64) error) queue.Recovery {
-	return queue.Recovery{Clean: in.Clean, Foreign: in.Foreign, Rebuild: in.Rebuild, Inspected: codec.PhyOffset(in.From),
-		LostEnds: in.lostEnds, RepairLog: repairLog}
+	return queue.Recovery{Marks: in.Marks, Clean: in.Clean && len(in.RocksDB) == 0, Foreign: in.Foreign, Rebuild: in.Rebuild,
+		Inspected: codec.PhyOffset(in.From), LostEnds: in.lostEnds, RepairLog: repairLog}
 }
 
 // Inspect is the part of Open that can refuse. It writes nothing.
-func Inspect(o *base.Settings) (*Inspection, error) {
-	in, err := inspectFiles(o)
+func Inspect(o *base.Settings, queues queue.Backend) (*Inspection, error) {
+	in, err := inspectFiles(o, queues)
 	if err != nil {
 		return nil, err
 	}

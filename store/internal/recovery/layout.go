@@ -16,9 +16,6 @@ import (
 // checkLayout refuses settings with which the files of the store cannot have been made.
 func (in *Inspection) checkLayout() error {
 	o := in.o
-	if err := in.checkRocksDB(); err != nil {
-		return err
-	}
 	if err := in.checkLogFiles(); err != nil {
 		return err
 	}
@@ -46,24 +43,13 @@ func (in *Inspection) checkLayout() error {
 			return wrongSize(f, c.key, c.want, ", or convert the queues with "+o.ToolCommand("rebuild -c FILE"))
 		}
 	}
-	return cmp.Or(in.checkQueueKind(base.SimpleKind), in.checkQueueKind(base.BatchKind))
+	return in.checkQueueKinds()
 }
 
 func wrongSize(f mapped.FoundFile, key string, want int64, otherwise string) error {
 	return &base.Refusal{Cause: &base.BadFileError{Path: f.Path, SizeBytes: f.Size,
 		Reason: fmt.Sprintf("length is not the configured %d bytes", want)},
 		Advice: fmt.Sprintf("Set %s=%d%s", key, f.Size, otherwise)}
-}
-
-// checkRocksDB refuses queues that this store would take for empty (storeType=defaultRocksDB).
-func (in *Inspection) checkRocksDB() error {
-	name := path.Join(in.o.RootDir, queuefile.DirName, "CURRENT")
-	if info, err := in.o.FS.Stat(name); err != nil || info.IsDir() {
-		return nil
-	}
-	return &base.Refusal{Cause: fmt.Errorf("store: %s: the queues are kept in RocksDB, which is not supported", name),
-		Advice: "Start the Java broker with storeType=default once, or move " + path.Dir(name) + " away and run " +
-			in.o.ToolCommand("rebuild")}
 }
 
 // checkLogFiles lists the log. A file of the wrong length is damage if the setting is known to be right, from the
@@ -133,23 +119,37 @@ func typicalFile(files []mapped.FoundFile) (typical mapped.FoundFile) {
 	return typical
 }
 
-// checkQueueKind refuses queues of another kind than their topic, as Java does. Those of a deleted topic are left to
-// queuefile.Table.loadQueue.
-func (in *Inspection) checkQueueKind(kind base.QueueKind) error {
-	o := in.o
-	topics, err := o.FS.List(queuefile.Dir(o, kind))
-	if base.IgnoreNotExist(err) != nil {
-		return fmt.Errorf("store: %w", err)
-	}
-	for _, topic := range topics {
-		want, dir := o.QueueType(topic), path.Join(queuefile.Dir(o, kind), topic)
-		if _, deleted := in.Marks.Deleted[topic]; deleted || want == kind || want == base.UnknownKind {
-			continue
+// checkQueueKinds refuses queues of another kind than their topic, as Java does. Those of a deleted topic are left to
+// queuetable.Table.loadQueue.
+func (in *Inspection) checkQueueKinds() (err error) {
+	checked := queue.Stream{}
+	check := func(k base.QueueKey, kind base.QueueKind) {
+		s := queue.Stream{QueueKey: k, Part: queue.PartOf(kind)}
+		if s.Topic == checked.Topic && s.Part == checked.Part {
+			return
 		}
-		if ids, err := queuefile.ListQueueIDs(o.FS, dir); err != nil || len(ids) > 0 {
-			return cmp.Or[error](err, &base.Refusal{Cause: queuefile.QueueKindError(dir, want, kind),
-				Advice: "Correct the topic's queue.type in config/topics.json, or run " + o.ToolCommand("rebuild")})
+		want := in.o.QueueType(k.Topic)
+		if _, deleted := in.Marks.Deleted[k.Topic]; !deleted && want != kind && want != base.UnknownKind {
+			err = &base.Refusal{Cause: queue.KindError(in.queues.Location(s), k.Topic, want, kind),
+				Advice: "Correct the topic's queue.type in config/topics.json, or run " + in.o.ToolCommand("rebuild")}
 		}
+		checked = s
 	}
-	return nil
+	if in.Marks.Complete && !in.Foreign {
+		for k, mark := range in.Marks.All {
+			check(k, mark.Kind())
+		}
+		if err == nil {
+			return nil
+		}
+		checked, err = queue.Stream{}, nil // a rebuild may have removed those queues
+	}
+	for _, kind := range []base.QueueKind{base.SimpleKind, base.BatchKind} {
+		keys, listErr := in.queues.List(queue.PartOf(kind))
+		for _, k := range keys {
+			check(k, kind)
+		}
+		err = cmp.Or(err, listErr)
+	}
+	return err
 }

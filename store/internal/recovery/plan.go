@@ -25,6 +25,7 @@ type Step struct {
 func (in *Inspection) Plan() (steps []Step, end int64, err error) {
 	a, w := in.Audit, newLogWriter(in.o)
 	defer a.log.Files.Close()
+	steps = in.planStaleDatabase()
 	for i, f := range in.logFiles {
 		if i > 0 && a.files[i-1]+w.FileSize < f.From {
 			hole := base.Range{From: a.files[i-1] + w.FileSize, To: f.From}
@@ -65,7 +66,7 @@ func (in *Inspection) noteLostEnds(missing base.Range) {
 	if in.Clean || missing.To <= in.From {
 		return // their entries stay
 	}
-	for _, q := range in.Audit.queues.all() {
+	for q := range in.Audit.queues.all {
 		q.each(missing, func(i int64, e queue.Entry) {
 			in.lostEnds[q.QueueKey] = checkpoint.QueueMark{MaxOffset: i + 1, MinPhy: -1, MaxPhy: e.End(), Batch: q.batch,
 				Next: e.Next()}

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"cmp"
-	"path"
 	"slices"
 	"sort"
 
@@ -10,7 +9,6 @@ import (
 	"skylark/store/internal/base"
 	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
-	"skylark/store/internal/queuefile"
 	"skylark/store/internal/record"
 )
 
@@ -21,13 +19,13 @@ const (
 	maxZeroEntries = 1024
 )
 
-// queueReader reads the entries of one queue from its files, trusting none of them.
+// queueReader reads the entries of one queue, trusting none of them.
 type queueReader struct {
 	base.QueueKey
 	batch      bool
 	unit       int64
-	first, end int64 // the indexes for which there are files
-	files, ext mapped.FileSet
+	first, end int64 // the indexes that may be stored
+	stream     queue.Stream
 	entries    mapped.Window
 	units      mapped.Window
 	audit      queueAudit
@@ -38,7 +36,7 @@ func (q *queueReader) entry(i int64) queue.Entry {
 	if i < q.first || i >= q.end {
 		return queue.Entry{}
 	}
-	b := q.entries.Bytes(i*q.unit, q.unit, q.files.FileEnd(i*q.unit))
+	b := q.entries.Bytes(i*q.unit, q.unit, q.end*q.unit)
 	if q.batch {
 		return queue.DecodeEntry(b)
 	}
@@ -47,13 +45,9 @@ func (q *queueReader) entry(i int64) queue.Entry {
 
 // unitTagsCode is the tags code in the unit of ConsumeQueueExt at an address; false if there is no such unit.
 func (q *queueReader) unitTagsCode(address int64) (int64, bool) {
-	at := queuefile.ExtOffset(address)
-	limit := q.ext.FileEnd(at)
-	if at > queuefile.MaxExtOffset || limit < at+queuefile.ExtHeaderBytes {
-		return 0, false
-	}
-	size := int64(queuefile.ExtUnitSize(q.units.Bytes(at, queuefile.ExtHeaderBytes, limit)))
-	u, ok := queuefile.DecodeExtUnit(q.units.Bytes(at, min(size, limit-at), limit))
+	at := queue.ExtOffset(address)
+	size := int64(queue.UnitSize(q.units.Bytes(at, queue.UnitHeaderBytes, queue.MaxExtOffset)))
+	u, ok := queue.DecodeUnit(q.units.Bytes(at, size, queue.MaxExtOffset))
 	return u.TagsCode, ok
 }
 
@@ -88,11 +82,14 @@ func (q *queueReader) each(in base.Range, f func(i int64, e queue.Entry)) {
 // queueReaders are the readers of all queues of a store, made on demand. They hold no descriptors. The caller looks at
 // err before it acts on what was read.
 type queueReaders struct {
-	o       *base.Settings
+	source  queue.Reader
 	err     error
 	byTopic map[string]map[int32]*queueReader
-	listed  []*queueReader
+	opened  int // readers in byTopic
+	listed  []base.QueueKey
 }
+
+func (r *queueReaders) forget() { r.byTopic, r.opened = nil, 0 }
 
 func (r *queueReaders) get(topic []byte, queueID int32) *queueReader {
 	if q := r.byTopic[string(topic)][queueID]; q != nil {
@@ -106,63 +103,60 @@ func (r *queueReaders) get(topic []byte, queueID int32) *queueReader {
 		r.byTopic[q.Topic] = make(map[int32]*queueReader)
 	}
 	r.byTopic[q.Topic][queueID] = q
+	r.opened++
 	return q
 }
 
 func (r *queueReaders) open(k base.QueueKey) *queueReader {
-	o := r.o
-	q := &queueReader{QueueKey: k, unit: queue.RefBytes,
-		files: mapped.FileSet{FS: o.FS, Dir: k.Dir(queuefile.Dir(o, base.SimpleKind)), FileSize: o.MappedFileSizeConsumeQueue},
-		ext: mapped.FileSet{FS: o.FS, Dir: k.Dir(path.Join(o.RootDir, queuefile.ExtDirName)),
-			FileSize: o.MappedFileSizeConsumeQueueExt}}
-	q.entries, q.units = r.window(&q.files), r.window(&q.ext)
+	q := &queueReader{QueueKey: k, unit: queue.RefBytes, stream: queue.Stream{QueueKey: k}}
 	if !base.IsTopicDirName(k.Topic) {
 		return q
 	}
-	found, err := mapped.ListOffsetFiles(o.FS, q.files.Dir)
-	if dir := k.Dir(queuefile.Dir(o, base.BatchKind)); err == nil && len(found) == 0 {
-		if found, err = mapped.ListOffsetFiles(o.FS, dir); len(found) > 0 {
-			q.batch, q.unit = true, queue.EntryBytes
-			q.files.Dir, q.files.FileSize = dir, o.MappedFileSizeBatchConsumeQueue
+	for _, part := range entryParts {
+		extent, err := r.source.Extent(queue.Stream{QueueKey: k, Part: part})
+		if r.err = cmp.Or(r.err, err); extent.To > 0 {
+			q.stream.Part, q.batch, q.unit = part, part == queue.BatchEntries, part.ItemBytes()
+			q.first, q.end = extent.From/q.unit, extent.To/q.unit
+			break
 		}
 	}
-	if r.err = cmp.Or(r.err, err); len(found) > 0 {
-		q.first, q.end = found[0].From/q.unit, q.files.FileEnd(found[len(found)-1].From)/q.unit
-	}
+	q.entries, q.units = r.window(q.stream), r.window(queue.Stream{QueueKey: k, Part: queue.Units})
 	return q
 }
 
-// window reads files of which a missing one is all zeros.
-func (r *queueReaders) window(files *mapped.FileSet) mapped.Window {
+var entryParts = []queue.Part{queue.Entries, queue.BatchEntries}
+
+func (r *queueReaders) window(s queue.Stream) mapped.Window {
 	return mapped.Window{MaxBytes: queueWindowBytes, Read: func(b []byte, offset int64) error {
-		defer files.Close()
-		if err := files.Read(b, offset); err != nil {
-			clear(b)
-			r.err = cmp.Or(r.err, base.IgnoreNotExist(err))
-		}
+		r.err = cmp.Or(r.err, r.source.ReadAt(s, b, offset))
 		return nil
 	}}
 }
 
-// all are the queues that have a directory.
-func (r *queueReaders) all() []*queueReader {
-	if r.listed != nil {
-		return r.listed
-	}
-	for _, kind := range []base.QueueKind{base.SimpleKind, base.BatchKind} {
-		keys, err := queuefile.ListQueues(r.o.FS, queuefile.Dir(r.o, kind))
-		r.err = cmp.Or(r.err, err)
-		for _, k := range keys {
-			r.listed = append(r.listed, r.get([]byte(k.Topic), k.QueueID))
+// list returns the queues that are stored.
+func (r *queueReaders) list() []base.QueueKey {
+	if r.listed == nil {
+		for _, part := range entryParts {
+			keys, err := r.source.List(part)
+			r.listed, r.err = append(r.listed, keys...), cmp.Or(r.err, err)
 		}
 	}
 	return r.listed
 }
 
+// all yields a reader of each, and keeps none.
+func (r *queueReaders) all(yield func(*queueReader) bool) {
+	for _, k := range r.list() {
+		if r.err != nil || !yield(r.open(k)) {
+			return
+		}
+	}
+}
+
 // claims returns what the queues say stands in a range of the log, in its order, as far as keep wants it. Light queues
 // are left out: they only repeat the entries of others.
 func (r *queueReaders) claims(in base.Range, keep func(phyOffset int64) bool) (claims []record.Lost) {
-	for _, q := range r.all() {
+	for q := range r.all {
 		if codec.IsLMQ(q.Topic) {
 			continue
 		}

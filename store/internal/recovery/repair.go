@@ -13,6 +13,7 @@ import (
 
 	"skylark/codec"
 	"skylark/store/internal/base"
+	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/commitlog"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
@@ -65,8 +66,8 @@ func (r *Repairer) RepairLog(from, to int64) error {
 	if r.ReplayedFrom = min(r.ReplayedFrom, from); from >= to {
 		return nil
 	}
-	a, w := auditOf(r.cl, r.queues.Deletions()), newLogWriter(r.o)
-	if err := a.run(from, to); err != nil {
+	a, w := auditOf(r.cl, r.queues), newLogWriter(r.o)
+	if err := a.runAtStart(from, to, &checkpoint.QueueMarks{}); err != nil {
 		return err
 	}
 	for _, d := range a.damage {
@@ -85,7 +86,7 @@ func (r *Repairer) RepairLog(from, to int64) error {
 // It returns how far it came, which is less than to if the audit's visit or maxPatches ended the walk.
 func (r *Repairer) check(from, to int64, prepare func(a *Audit)) (reached int64, err error) {
 	generation := r.queues.Version().Load()
-	a := auditOf(r.cl, r.queues.Deletions())
+	a := auditOf(r.cl, r.queues)
 	a.entriesTo, a.collect, a.storeTimestamp = to, true, r.cl.EarliestTimestamp()
 	if prepare != nil {
 		prepare(a)
@@ -156,6 +157,7 @@ func (r *Repairer) patchQueues(patches []queue.Patch) (err error) {
 	for _, p := range patches {
 		byQueue[p.QueueKey] = append(byQueue[p.QueueKey], p)
 	}
+	var fitting []queue.Patch
 	for k, patches := range byQueue {
 		cq := r.queues.Lookup(k.Topic, k.QueueID)
 		if cq == nil {
@@ -172,13 +174,13 @@ func (r *Repairer) patchQueues(patches []queue.Patch) (err error) {
 		if len(patches) == 0 {
 			continue
 		}
-		if patchErr := cq.Overwrite(patches); patchErr != nil {
-			err = errors.Join(err, patchErr)
-			continue
-		}
-		r.rebuiltEntries.Add(int64(len(patches)))
+		slices.SortStableFunc(patches, func(a, b queue.Patch) int { return cmp.Compare(a.Index, b.Index) })
+		fitting = append(fitting, patches...)
 		r.o.Log.Warn("damaged queue entries rebuilt from the commit log", "topic", k.Topic,
 			"queueId", k.QueueID, "queueOffset", patches[0].Entry.Base, "entries", len(patches))
+	}
+	if err = r.queues.Overwrite(fitting); err == nil {
+		r.rebuiltEntries.Add(int64(len(fitting)))
 	}
 	return err
 }

@@ -74,6 +74,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 		return checkErr
 	}
 	generation := t.Version().Load()
+	cq.Uncache()
 	var blanks []queue.Patch
 	before, _ := queue.Examine(r.cl, cq, entries.From-1, false)
 	for j := entries.From; j < entries.To; j++ {
@@ -87,7 +88,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 			if !before.IsBlank() {
 				e.PhyOffset = before.End()
 			}
-			blanks = append(blanks, queue.Patch{Index: j, Entry: e})
+			blanks = append(blanks, queue.Patch{QueueKey: cq.Info().QueueKey, Index: j, Entry: e})
 		}
 		before = e
 	}
@@ -103,7 +104,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 		}
 		r.o.Log.Warn("queue entries have no record in the commit log; consumers skip them", "topic", cq.Info().Topic,
 			"queueId", cq.Info().QueueID, "queueOffset", blanks[0].Entry.Base, "entries", len(blanks))
-		return cq.Overwrite(blanks)
+		return t.Overwrite(blanks)
 	})
 }
 

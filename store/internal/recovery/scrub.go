@@ -10,7 +10,6 @@ import (
 
 	"skylark/codec"
 	"skylark/store/internal/base"
-	"skylark/store/internal/commitlog"
 	"skylark/store/internal/index"
 	"skylark/store/internal/record"
 )
@@ -36,6 +35,9 @@ type Scrubber struct {
 	running sync.WaitGroup
 
 	passes, position atomic.Int64
+	// The end of the log and when it was first seen; owned by run.
+	logEnd  codec.PhyOffset
+	logGrew time.Time
 }
 
 func NewScrubber(repairs *Repairer, x *index.Service) *Scrubber {
@@ -102,64 +104,110 @@ func (c *Scrubber) Counters() map[string]int64 {
 }
 
 // Pass checks what is dispatched when it begins. Unless throttled it reads as fast as it can.
-func (c *Scrubber) Pass(throttled bool) (failed error) {
+func (c *Scrubber) Pass(throttled bool) error {
 	r := c.repairs
-	cuts := r.cl.Cuts.Load()
-	keys := c.index.NewAudit()
-	defer keys.Close()
-	at, end := int64(0), int64(r.dispatched())
-	for at < end && r.ctx.Err() == nil {
-		at = max(at, int64(r.cl.MinOffset()))
-		reached, err := r.check(at, end, func(a *Audit) {
-			if throttled {
-				c.throttle(a.log, cuts)
-			}
-			a.visit = func(_ *codec.Record, d *record.Dispatch) bool {
-				keys.Check(d)
-				return a.end < at+scrubChunkBytes && len(a.damage) == 0
-			}
-		})
-		switch {
-		case r.cl.Cuts.Load() != cuts:
-			return failed // at is no record boundary any more
-		case errors.Is(err, base.ErrStoreChanged):
-			err = r.checkAll(base.Range{From: at, To: reached})
-		case reached == at: // the file cannot be opened, or has just expired
-			reached, keys.Err = at-at%r.cl.Files.FileSize+r.cl.Files.FileSize, cmp.Or(err, base.ErrStoreChanged)
-		}
-		if !errors.Is(err, base.ErrStoreChanged) && at >= int64(r.cl.MinOffset()) {
-			failed = cmp.Or(failed, err)
-		}
-		at = reached
-		c.position.Store(at)
+	w := scrubWalk{pace: c.pacer(throttled), keys: c.index.NewAudit()}
+	defer w.keys.Close()
+	if w.To = int64(r.dispatched()); r.queues.Many() {
+		w.sums = &entrySums{o: r.o, byFile: make(map[int64]uint64)}
 	}
-	if at < end {
+	failed := c.walk(w)
+	if w.pace(0) == nil {
+		if w.keys.Finish(); w.keys.Cause != nil {
+			r.o.Log.Warn("damaged index is rebuilt from the commit log", "file", w.keys.Damaged, "reason", w.keys.Cause)
+			c.index.RebuildFrom(w.keys.Damaged)
+		}
+		if w.sums != nil {
+			failed = cmp.Or(failed, c.auditRemainders(w.sums, w.To, w.pace))
+		}
+	}
+	if w.pace(0) != nil {
 		return r.ctx.Err()
-	}
-	if keys.Finish(); keys.Cause != nil {
-		r.o.Log.Warn("damaged index is rebuilt from the commit log", "file", keys.Damaged, "reason", keys.Cause)
-		c.index.RebuildFrom(keys.Damaged)
 	}
 	c.passes.Add(1)
 	return failed
 }
 
-// throttle has a reader pause for as long as each read's bytes are worth, and fail once the log has been cut.
-func (c *Scrubber) throttle(log *commitlog.Reader, cuts uint64) {
-	read, owed := log.Read, time.Duration(0)
-	log.MaxBytes = scrubWindowBytes
-	log.Read = func(b []byte, offset int64) error {
-		bytesPerSecond := c.awaitRate()
-		if bytesPerSecond == 0 {
-			return c.repairs.ctx.Err()
-		}
-		if owed += time.Duration(len(b)) * time.Second / time.Duration(bytesPerSecond); owed >= time.Millisecond {
-			c.repairs.sleep(owed)
-			owed = 0
-		}
-		if c.repairs.cl.Cuts.Load() != cuts {
-			return base.ErrStoreChanged
+// scrubWalk is one walk over a range of the log.
+type scrubWalk struct {
+	base.Range
+	pace func(n int) error
+	keys *index.Audit // nil leaves the index out
+	sums *entrySums   // unless nil, it takes the place of reading entries
+}
+
+// prepare sets up the audit of the chunk that starts at an offset.
+func (w *scrubWalk) prepare(a *Audit, at int64) {
+	read := a.log.Read
+	a.log.MaxBytes, a.withoutEntries = scrubWindowBytes, w.sums != nil
+	a.log.Read = func(b []byte, offset int64) error {
+		if err := w.pace(len(b)); err != nil {
+			return err
 		}
 		return read(b, offset)
+	}
+	a.visit = func(_ *codec.Record, d *record.Dispatch) bool {
+		if w.keys != nil {
+			w.keys.Check(d)
+		}
+		if w.sums != nil {
+			w.sums.addRecord(d, a.deleted)
+		}
+		return a.end < at+scrubChunkBytes && len(a.damage) == 0
+	}
+}
+
+func (c *Scrubber) walk(w scrubWalk) (failed error) {
+	r := c.repairs
+	for at := w.From; at < w.To; c.position.Store(at) {
+		at = max(at, int64(r.cl.MinOffset()))
+		reached, err := r.check(at, w.To, func(a *Audit) { w.prepare(a, at) })
+		switch {
+		case w.pace(0) != nil:
+			return failed // after a cut, at is no record boundary any more
+		case errors.Is(err, base.ErrStoreChanged):
+			err = r.checkAll(base.Range{From: at, To: reached})
+		case reached == at: // the file cannot be opened, or has just expired
+			if reached = at - at%r.cl.Files.FileSize + r.cl.Files.FileSize; w.keys != nil {
+				w.keys.Err = cmp.Or(err, base.ErrStoreChanged)
+			}
+		}
+		if !errors.Is(err, base.ErrStoreChanged) && at >= int64(r.cl.MinOffset()) {
+			failed = cmp.Or(failed, err)
+		}
+		at = reached
+	}
+	return failed
+}
+
+// idleScrubPause is the least pause while nothing is put: a wake-up costs more than the work between two short ones.
+const idleScrubPause = 250 * time.Millisecond
+
+func (c *Scrubber) leastPause() time.Duration {
+	if end := c.repairs.dispatched(); c.logEnd != end {
+		c.logEnd, c.logGrew = end, c.repairs.o.Clock.Now()
+	}
+	if c.repairs.o.Clock.Now().Sub(c.logGrew) > time.Second {
+		return idleScrubPause
+	}
+	return time.Millisecond
+}
+
+// pacer returns a function that pauses for as long as n bytes are worth, and fails once the log has been cut or the store
+// closes.
+func (c *Scrubber) pacer(throttled bool) func(n int) error {
+	r := c.repairs
+	cuts, owed := r.cl.Cuts.Load(), time.Duration(0)
+	return func(n int) error {
+		if throttled && n > 0 {
+			if owed += time.Duration(n) * time.Second / time.Duration(max(c.awaitRate(), 1)); owed >= c.leastPause() {
+				r.sleep(owed)
+				owed = 0
+			}
+		}
+		if r.cl.Cuts.Load() != cuts {
+			return base.ErrStoreChanged
+		}
+		return r.ctx.Err()
 	}
 }

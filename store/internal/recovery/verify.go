@@ -3,11 +3,13 @@ package recovery
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"path"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
 	"skylark/store/internal/index"
+	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
 )
 
@@ -34,8 +36,8 @@ func (in *Inspection) progress(report ProgressFunc) func() {
 }
 
 // InspectAll is the inspection of a start, over the whole store.
-func InspectAll(o *base.Settings, onProgress ProgressFunc) (*Inspection, *Report, error) {
-	in, err := inspectFiles(o)
+func InspectAll(o *base.Settings, queues queue.Backend, onProgress ProgressFunc) (*Inspection, *Report, error) {
+	in, err := inspectFiles(o, queues)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -65,7 +67,12 @@ func InspectAll(o *base.Settings, onProgress ProgressFunc) (*Inspection, *Report
 // DumpLog is store.Offline.Dump.
 func DumpLog(o *base.Settings, from codec.PhyOffset, onProgress ProgressFunc, visit func(rec *codec.Record, lost bool) bool,
 ) (damage []Finding, err error) {
-	in, err := inspectFiles(o)
+	queues, err := ChooseBackend(o)
+	if err != nil {
+		return nil, err
+	}
+	defer queues.Close()
+	in, err := inspectFiles(o, queues)
 	if err != nil {
 		return nil, err
 	}
@@ -88,6 +95,8 @@ func DumpLog(o *base.Settings, from codec.PhyOffset, onProgress ProgressFunc, vi
 // entriesTo is the offset below which the queues should be complete.
 func (in *Inspection) entriesTo() int64 {
 	switch {
+	case len(in.RocksDB) > 0:
+		return 0
 	case in.Mark != nil:
 		return in.Mark.Dispatched
 	case !in.Clean:
@@ -100,7 +109,7 @@ func (in *Inspection) entriesTo() int64 {
 
 func (in *Inspection) report(keys *index.Audit) (*Report, error) {
 	a := in.Audit
-	r := &Report{CleanStop: in.Clean, MaxPhyOffset: codec.PhyOffset(a.end), Records: a.records, Queues: len(a.queues.all()),
+	r := &Report{CleanStop: in.Clean, MaxPhyOffset: codec.PhyOffset(a.end), Records: a.records, Queues: len(a.queues.list()),
 		Findings: append([]Finding{}, in.Ignored...)}
 	if len(a.files) > 0 {
 		r.MinPhyOffset = codec.PhyOffset(a.files[0])
@@ -112,10 +121,15 @@ func (in *Inspection) report(keys *index.Audit) (*Report, error) {
 	for _, l := range a.lost {
 		r.Findings = append(r.Findings, logFinding(a.log.Files, LostMessages, l.Range, "marked as lost", "").at(l.Place))
 	}
+	for _, dir := range in.RocksDB {
+		r.Findings = append(r.Findings, Finding{Kind: DamagedQueue, File: dir,
+			Detail: "the queues are in Java's RocksDB, which cannot be read", Repair: "rebuild them from the log"})
+	}
+	marks := maps.Collect(in.Marks.All)
 	for _, q := range a.stale {
-		f := Finding{Kind: DamagedQueue, File: q.files.Dir, Detail: "entries are missing or differ from the log",
-			Repair: "rebuild them from the log"}
-		_, marked := in.Marks.Queues[q.QueueKey]
+		f := Finding{Kind: DamagedQueue, File: in.queues.Location(q.stream),
+			Detail: "entries are missing or differ from the log", Repair: "rebuild them from the log"}
+		_, marked := marks[q.QueueKey]
 		if q.end == 0 && r.Queues > 0 && (!marked || in.Foreign) {
 			f.Kind, f.Detail, f.Repair = NoQueue, "the queue does not exist; unless its topic was deleted, run rebuild", ""
 		}

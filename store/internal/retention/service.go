@@ -46,6 +46,9 @@ func limitsOf(o *base.Settings) diskLimits {
 // DestroyMappedFileForcibly and then unmaps under the reader.
 type Service struct {
 	retention
+	// Unexpired, set before Start, has Hooks.Expired called at once.
+	Unexpired bool
+
 	o            *base.Settings
 	files        *mapped.FileQueue // of the log
 	flags        *base.Flags
@@ -60,10 +63,11 @@ type Service struct {
 
 // Hooks are what the service needs of the rest of the store.
 type Hooks struct {
-	QueueDir string       // its disk is watched too
-	Flush    func() error // makes all that was put durable
-	Expired  func()       // is called after log files were deleted
-	Tick     func()       // is called before each round
+	QueueDir string                     // its disk is watched too
+	Flush    func() error               // makes all that was put durable
+	Deleting func(end int64)            // is called before a log file is deleted
+	Expired  func(stop <-chan struct{}) // is called after log files were deleted
+	Tick     func()                     // is called before each round
 }
 
 func New(o *base.Settings, files *mapped.FileQueue, flags *base.Flags, hooks Hooks) *Service {
@@ -112,6 +116,9 @@ func (c *Service) lookSoon() {
 
 func (c *Service) run() {
 	defer close(c.done)
+	if c.Unexpired {
+		c.hooks.Expired(c.stop)
+	}
 	live := c.o.Live()
 	ticker := c.o.Clock.NewTicker(live.CleanResourceInterval)
 	defer func() { ticker.Stop() }()
@@ -153,7 +160,7 @@ func (c *Service) Round() {
 		return
 	}
 	if n := c.deleteLogFiles(atOnce && c.o.Live().CleanFileForciblyEnable); n > 0 {
-		c.hooks.Expired()
+		c.hooks.Expired(c.stop)
 	}
 }
 
@@ -212,6 +219,7 @@ func (c *Service) deleteLogFiles(regardlessOfAge bool) (n int) {
 		if len(files) < 2 || !regardlessOfAge && !c.expired(files[0]) {
 			return n
 		}
+		c.hooks.Deleting(files[0].FileFrom + files[0].Size)
 		waiting, unknown := c.waitingIn(files[0], regardlessOfAge)
 		if (waiting > 0 || unknown != nil) && !(regardlessOfAge && c.stillFull()) {
 			c.reportHeld(files[0], unknown)

@@ -21,6 +21,7 @@ func Settings(fs vfs.FS, dir string) *base.Settings {
 	o := &base.Settings{RootDir: dir, CommitLogDir: path.Join(dir, "commitlog"), FS: fs, Clock: clock.System,
 		Log:                     slog.Default(),
 		MappedFileSizeCommitLog: 16 << 10, MappedFileSizeConsumeQueue: 800, MappedFileSizeBatchConsumeQueue: 1840,
+		FewQueues: 1024, FileDeleted: func(string) {},
 		MaxHashSlotNum: 100, MaxIndexNum: 400, CheckCRCOnRecover: true, PopulateAheadBytes: 16 << 20, ZeroRate: 16 << 20,
 		GroupCommitQueue: 1 << 16, TransientStorePoolSize: 5, QueueType: func(string) base.QueueKind { return base.UnknownKind }}
 	o.Tune(base.Tuning{MaxMessageSize: 8 << 10, FlushIntervalCommitLog: 500 * time.Millisecond, FlushCommitLogLeastPages: 4,

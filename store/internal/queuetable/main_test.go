@@ -1,4 +1,4 @@
-package queuefile
+package queuetable
 
 import (
 	"testing"

@@ -1,9 +1,7 @@
-package queuefile
+package queuetable
 
 import (
-	"skylark/internal/vfs"
 	"skylark/store/internal/base"
-	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
 )
 
@@ -17,18 +15,18 @@ func (cq *Queue) Indexes() base.Range {
 
 func (cq *Queue) At(index int64) queue.Entry {
 	var b [queue.EntryBytes]byte
-	cq.readEntry(index, b[:cq.unit])
+	cq.readEntry(index, b[:cq.unit()])
 	if cq.batch != nil {
 		return queue.DecodeEntry(b[:])
 	}
 	return queue.Entry{Ref: queue.DecodeRef(b[:]), Base: index, Count: 1}
 }
 
+func (cq *Queue) Front() (index, phyOffset int64) { return cq.MinOffset.Load(), cq.minPhy.Load() }
+func (cq *Queue) Uncache()                        { cq.entries.uncache() }
+
 func (cq *Queue) UnitAt(address int64) (queue.Unit, bool) {
-	if cq.Ext == nil {
-		return queue.Unit{}, false
-	}
-	return cq.Ext.Unit(ExtOffset(address))
+	return cq.Ext().Unit(queue.ExtOffset(address))
 }
 
 func (cq *Queue) SearchOffset(reached func(e queue.Ref) bool, before bool) int64 {
@@ -36,37 +34,36 @@ func (cq *Queue) SearchOffset(reached func(e queue.Ref) bool, before bool) int64
 	if from >= to {
 		return cq.offsetAt(to)
 	}
+	t := cq.topic.table
+	failed := t.readErr.Load()
 	i := cq.search(from, to, reached)
 	if before {
 		i = max(i-1, from)
 	}
-	return cq.offsetAt(i)
+	offset := cq.offsetAt(i)
+	if t.readErrorSince(failed) != nil {
+		offset, _ = cq.Bounds() // nothing is skipped
+	}
+	return offset
 }
 
 // Read reads from one file. In a batch queue an offset without a message gets what is behind it (Java the batch before it,
 // again and again).
-func (cq *Queue) Read(c *queue.Cursor, offset int64, n int) (status queue.ReadStatus) {
+func (cq *Queue) Read(c *queue.Cursor, offset int64, n int) queue.ReadStatus {
 	if c.Reset(offset); cq.batch != nil {
 		if status := cq.seek(c, offset); status != queue.ReadOK {
 			return status
 		}
 	}
-	perFile := cq.Files.FileSize / cq.unit
+	perFile := cq.entries.part.FileBytes(cq.topic.table.o) / cq.unit()
 	fileEnd := c.Index - c.Index%perFile + perFile
 	count := min(int64(n), queue.CursorEntries, min(fileEnd, cq.MaxOffset.Load())-c.Index)
-	b, mf, ok := cq.Files.Slice(c.Index*cq.unit, max(count, 1)*cq.unit)
-	if !ok {
-		if c.Resume = fileEnd; cq.batch != nil {
-			c.Resume = max(offset, cq.batch.min.Load())
-		}
-		return queue.ReadGone
+	b := c.Raw[:max(count, 1)*cq.unit()]
+	if status := cq.entries.read(b, c.Index*cq.unit(), &c.Pages); status != queue.ReadOK {
+		start, _ := cq.Bounds()
+		c.Resume = max(offset, start)
+		return status
 	}
-	defer mf.Release()
-	if !c.Pages.InMemory(mf, c.Index*cq.unit-mf.FileFrom, int64(len(b))) {
-		return queue.ReadCold
-	}
-	status = queue.ReadSuspect // after a fault
-	defer vfs.CatchFault(vfs.ArmFault(), nil)
 	c.Entries, c.Last = c.Entries[:max(count, 1)], c.Index+count == fileEnd
 	for i := range c.Entries {
 		if e := &c.Entries[i]; cq.batch != nil {
@@ -83,17 +80,16 @@ func (cq *Queue) Read(c *queue.Cursor, offset int64, n int) (status queue.ReadSt
 
 // readUnits adds the units, and drops the entries from the first whose unit is not in memory.
 func (cq *Queue) readUnits(c *queue.Cursor) queue.ReadStatus {
-	r := extReader{x: cq.Ext}
-	defer r.release()
+	r := unitReader{x: cq.Ext(), pages: &c.Pages, buf: c.Raw[:0]}
 	for i := range c.Entries {
 		if !queue.IsExtAddress(c.Entries[i].TagsCode) {
 			continue
 		}
-		u, _, here := r.unit(&c.Pages, ExtOffset(c.Entries[i].TagsCode))
-		if !here && i == 0 {
+		u, status := r.unit(queue.ExtOffset(c.Entries[i].TagsCode))
+		if status == queue.ReadCold && i == 0 {
 			return queue.ReadCold
 		}
-		if !here {
+		if status == queue.ReadCold {
 			c.Entries, c.Last = c.Entries[:i], false
 			break
 		}
@@ -109,18 +105,14 @@ func (cq *Queue) seek(c *queue.Cursor, offset int64) queue.ReadStatus {
 	from, to := first, cq.MaxOffset.Load()
 	for from < to {
 		mid := from + (to-from)/2
-		b, mf, ok := cq.Files.Slice(mid*queue.EntryBytes, queue.EntryBytes)
-		if !ok {
+		var unit [queue.EntryBytes]byte
+		if status := cq.entries.read(unit[:], mid*queue.EntryBytes, &c.Pages); status == queue.ReadGone {
 			from = mid + 1
 			continue
+		} else if status != queue.ReadOK {
+			c.Index = mid
+			return status
 		}
-		if !c.Pages.InMemory(mf, mid*queue.EntryBytes-mf.FileFrom, queue.EntryBytes) {
-			mf.Release()
-			return queue.ReadCold
-		}
-		var unit [queue.EntryBytes]byte
-		_ = mapped.Copy(unit[:], b) // zeros are a damaged entry
-		mf.Release()
 		if e := queue.DecodeEntry(unit[:]); e.Valid(-1) && e.Next() <= offset {
 			from = mid + 1
 		} else {
@@ -133,7 +125,7 @@ func (cq *Queue) seek(c *queue.Cursor, offset int64) queue.ReadStatus {
 	if !c.Pages.MayWait {
 		return queue.ReadCold
 	}
-	if _, state := queue.Examine(cq.cl, cq, to-1, false); state == queue.EntrySuspect {
+	if _, state := queue.Examine(cq.topic.table.cl, cq, to-1, false); state == queue.EntrySuspect {
 		c.Index--
 		return queue.ReadSuspect
 	}

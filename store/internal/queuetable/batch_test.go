@@ -1,4 +1,4 @@
-package queuefile
+package queuetable
 
 import (
 	"testing"
@@ -15,7 +15,7 @@ import (
 func testBatchQueue(fs vfs.FS) *Queue {
 	o := testutil.Settings(vfs.NewMem(), "/store")
 	o.FS, o.MappedFileSizeBatchConsumeQueue = fs, 10*queue.EntryBytes
-	return newConsumeQueue(o, base.BatchKind, "Topic", 3)
+	return testTable(o).findOrCreateKind("Topic", 3, base.BatchKind)
 }
 
 func appendTestBatch(t *testing.T, cq *Queue, phyOffset, base int64, count int16) {
@@ -27,7 +27,7 @@ func appendTestBatch(t *testing.T, cq *Queue, phyOffset, base int64, count int16
 
 func TestBatchQueueFindsWhatHoldsAnOffset(t *testing.T) {
 	cq := testBatchQueue(vfs.NewMem())
-	defer cq.Files.Close()
+	defer cq.close()
 	for i := range int64(25) { // bases 0, 3, 6, … 36, and 50, 53, …
 		base := 3 * i
 		if i > 12 {
@@ -67,7 +67,7 @@ func TestBatchQueueFindsWhatHoldsAnOffset(t *testing.T) {
 
 func TestBatchQueueTakesWhatFits(t *testing.T) {
 	cq := testBatchQueue(vfs.NewMem())
-	defer cq.Files.Close()
+	defer cq.close()
 	appendTestBatch(t, cq, 0, 0, 3)
 	appendTestBatch(t, cq, 100, 3, 2)
 	appendTestBatch(t, cq, 100, 3, 2) // again
@@ -92,17 +92,18 @@ func TestBatchQueueRecoversUpToWhatIsNoEntry(t *testing.T) {
 		for i := range int64(25) {
 			appendTestBatch(t, cq, 100*i, 3*i, 3)
 		}
-		spoil(cq.Files.Last().Data()[2*queue.EntryBytes : 3*queue.EntryBytes])
-		require.NoError(t, cq.flush(true))
-		cq.Files.Close()
+		spoil(cq.entries.direct.file.Data()[2*queue.EntryBytes : 3*queue.EntryBytes])
+		cq.close()
 		cq = testBatchQueue(fs)
-		defer cq.Files.Close()
-		require.NoError(t, cq.load())
+		defer cq.close()
 		require.NoError(t, cq.recover(checkpoint.QueueMark{MinPhy: -1, MaxPhy: -1}, false))
 		_, end := cq.Bounds()
 		require.EqualValues(t, 66, end)
 		require.EqualValues(t, 2200, cq.MaxPhy.Load())
-		require.True(t, queue.DecodeRef(cq.Files.Last().Data()[2*queue.EntryBytes:]).IsZero())
+		require.NoError(t, cq.topic.table.tidy())
+		used, err := cq.topic.table.backend.DataEnd(cq.entries.stream(), 22*queue.EntryBytes)
+		require.NoError(t, err)
+		require.EqualValues(t, 22*queue.EntryBytes, used)
 	}
 	f(func(unit []byte) { clear(unit) })
 	f(func(unit []byte) { clear(unit[30:]) })                           // torn in the base

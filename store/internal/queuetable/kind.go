@@ -1,11 +1,11 @@
-package queuefile
+package queuetable
 
 import (
-	"fmt"
-	"path"
+	"errors"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
+	"skylark/store/internal/queue"
 )
 
 // kindOf is the kind of a topic's queues: of those that it has, else what the broker, and then the marks, know of it.
@@ -24,16 +24,19 @@ func (t *Table) kindOf(topic string) base.QueueKind {
 
 // loadKind finds the queues of a kind.
 func (t *Table) loadKind(kind base.QueueKind) error {
-	topics, err := t.fs.List(Dir(t.o, kind))
-	if base.IgnoreNotExist(err) != nil {
-		return fmt.Errorf("store: %w", err)
-	}
-	for _, topic := range topics {
-		if err := t.loadTopic(kind, topic); err != nil {
+	keys, err := t.backend.List(queue.PartOf(kind))
+	removed := ""
+	for _, k := range keys {
+		if k.Topic == removed {
+			continue
+		}
+		if stale, err := t.loadQueue(kind, k.Topic, k.QueueID); err != nil {
 			return err
+		} else if stale {
+			removed = k.Topic
 		}
 	}
-	return nil
+	return err
 }
 
 // loadQueue takes a queue in whose directory was found. A topic has queues of one kind, which the broker knows best: others
@@ -48,34 +51,24 @@ func (t *Table) loadQueue(kind base.QueueKind, topic string, queueID int32) (sta
 		t.findOrCreateKind(topic, queueID, kind)
 		return false, nil
 	}
-	dir := path.Join(Dir(t.o, kind), topic)
-	if stale, err = t.isStale(kind, topic, queueID); err != nil {
+	s := queue.Stream{QueueKey: base.QueueKey{Topic: topic, QueueID: queueID}, Part: queue.PartOf(kind)}
+	if stale, err = t.isStale(s); err != nil {
 		return false, err
 	} else if !stale {
-		return false, QueueKindError(dir, want, kind)
+		return false, queue.KindError(t.backend.Location(s), topic, want, kind)
 	}
-	t.log.Warn("queues of a deleted topic removed", "dir", dir)
-	if err := t.fs.RemoveAll(dir); err != nil {
-		return false, fmt.Errorf("store: %w", err)
-	}
-	return true, nil
+	t.log.Warn("queues of a deleted topic removed", "topic", topic)
+	return true, errors.Join(t.backend.RemoveTopic(topic, s.Part), t.backend.Purge())
 }
 
 // isStale tells whether a queue's messages are those of a topic that was deleted.
-func (t *Table) isStale(kind base.QueueKind, topic string, queueID int32) (bool, error) {
-	before, deleted := t.deleted.all()[topic]
-	if !deleted {
-		return false, nil
-	}
-	cq := newConsumeQueue(t.o, kind, topic, queueID)
-	if err := cq.load(); err != nil {
+func (t *Table) isStale(s queue.Stream) (bool, error) {
+	before, deleted := t.deleted.all()[s.Topic]
+	extent, err := t.backend.Extent(s)
+	if !deleted || err != nil {
 		return false, err
 	}
-	defer cq.close()
-	e, ok := cq.Entry(cq.firstStored())
-	return !ok || codec.PhyOffset(e.PhyOffset) < before, nil
-}
-
-func QueueKindError(dir string, want, found base.QueueKind) error {
-	return fmt.Errorf("store: %s: the queue type of the topic is %s, these are queues of %s", dir, want, found)
+	var first [queue.RefBytes]byte
+	err = t.backend.ReadAt(s, first[:], extent.From)
+	return codec.PhyOffset(queue.DecodeRef(first[:]).PhyOffset) < before, err
 }

@@ -1,4 +1,4 @@
-package queuefile
+package queuetable
 
 import (
 	"errors"
@@ -50,17 +50,15 @@ func (d *deletedTopics) expire(start codec.PhyOffset) {
 
 // detachBefore empties the queues of a topic that have no record behind end. The others were emptied when the first
 // record of the new topic, with queue offset 0, reached them.
-func (t *Table) detachBefore(topic string, end codec.PhyOffset) (trash string, err error) {
-	t.writeMu.Lock()
-	defer t.writeMu.Unlock()
+func (t *Table) detachBefore(topic string, end codec.PhyOffset) (whole bool, err error) {
+	defer t.lockAll()()
 	defer t.generation.Add(1)
 	t.deleted.set(topic, end)
 	tq := t.topic(topic)
 	if tq == nil {
-		return "", nil
+		return true, nil
 	}
 	var old []*Queue
-	whole := false
 	t.stopPuts(func() {
 		for _, cq := range tq.list() {
 			_, next := cq.Bounds()
@@ -74,22 +72,26 @@ func (t *Table) detachBefore(topic string, end codec.PhyOffset) (trash string, e
 		}
 	})
 	if whole {
-		return t.moveToTrash(tq)
+		return true, t.removeQueues(tq)
 	}
 	for _, cq := range old {
 		err = errors.Join(err, cq.reset())
 	}
-	return "", err
+	return false, err
 }
 
 func (t *Table) Deletions() map[string]codec.PhyOffset { return t.deleted.all() }
 
 func (t *Table) DeleteBefore(topic string, end codec.PhyOffset) error {
-	trash, err := t.detachBefore(topic, end)
+	saves := t.mark.Saves()
+	whole, err := t.detachBefore(topic, end)
 	if err != nil {
 		return err
 	}
-	return t.finishDeletion(trash)
+	if !whole {
+		return t.SaveMarks()
+	}
+	return t.finishDeletion(topic, end, saves)
 }
 
 func (t *Table) LimitDeletions() error {

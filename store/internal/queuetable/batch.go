@@ -1,8 +1,9 @@
-package queuefile
+package queuetable
 
 import (
 	"sync/atomic"
 
+	"skylark/store/internal/base"
 	"skylark/store/internal/queue"
 )
 
@@ -13,6 +14,8 @@ type batchRange struct {
 	min, max atomic.Int64
 	// from is where the numbering goes on when there is no entry.
 	from int64
+	// saved is the range of the saved mark.
+	saved base.Range
 }
 
 // Bounds are the offsets of the queue that can be consumed.
@@ -29,20 +32,26 @@ func (cq *Queue) renumber() {
 	if b == nil {
 		return
 	}
-	from, to := cq.MinOffset.Load(), cq.MaxOffset.Load()
-	end := b.from
-	if last, ok := cq.batchEntry(to - 1); ok {
-		end = last.Next()
+	if to := cq.MaxOffset.Load(); to <= cq.firstStored() {
+		b.max.Store(b.from)
+	} else if last, ok := cq.batchEntry(to - 1); ok && last.Valid(-1) {
+		b.max.Store(last.Next())
 	}
-	start := end
-	if first, ok := cq.batchEntry(from); ok && from < to {
-		start = min(max(first.Base, 0), end)
-	}
-	b.min.Store(start)
-	b.max.Store(end)
+	cq.renumberFront()
 }
 
-// queue.Entry reads the i-th entry; false when it is not there. It may wait for the disk.
+// renumberFront is renumber after MinOffset has moved.
+func (cq *Queue) renumberFront() {
+	if b, from := cq.batch, cq.MinOffset.Load(); b == nil {
+		return
+	} else if from >= cq.MaxOffset.Load() {
+		b.min.Store(b.max.Load())
+	} else if first, ok := cq.batchEntry(from); ok && first.Valid(-1) {
+		b.min.Store(min(first.Base, b.max.Load()))
+	}
+}
+
+// batchEntry reads the i-th entry; false when it is not there. It may wait for the disk.
 func (cq *Queue) batchEntry(i int64) (queue.Entry, bool) {
 	var b [queue.EntryBytes]byte
 	ok := cq.readEntry(i, b[:])
@@ -97,26 +106,20 @@ func (cq *Queue) appendBatch(e *queue.Entry) error {
 		if e.Base != 0 {
 			return orderError(cq, e.Base, end)
 		}
-		if err := cq.reset(); err != nil {
+		if err := cq.restart(); err != nil {
 			return err
 		}
 	}
 	i := cq.MaxOffset.Load()
 	var unit [queue.EntryBytes]byte
 	e.Put(unit[:])
-	if err := cq.write(i, unit[:]); err != nil {
+	if err := cq.entries.append(unit[:]); err != nil {
 		return err
 	}
 	if b.min.Load() == b.max.Load() {
 		b.min.Store(e.Base)
 	}
-	cq.MaxPhy.Store(e.End())
-	cq.MaxOffset.Store(i + 1)
+	cq.publish(e.Ref, i)
 	b.max.Store(e.Next())
 	return nil
-}
-
-// appendsBatchAtOnce is appendsAtOnce for a queue of the kind BatchCQ.
-func (cq *Queue) appendsBatchAtOnce(base int64) bool {
-	return base == cq.batch.max.Load() && (cq.MaxOffset.Load()+2)*queue.EntryBytes <= cq.readyTo
 }

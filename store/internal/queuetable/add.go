@@ -1,6 +1,7 @@
-package queuefile
+package queuetable
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
@@ -12,6 +13,11 @@ import (
 )
 
 func (t *Table) Add(d *record.Dispatch, mayWait bool, added queue.AddedFunc) error {
+	if mayWait && t.overfull() {
+		if err := t.writeAll(false); err != nil {
+			return err
+		}
+	}
 	cq, err := t.putTo(d.Topic, d.QueueID, int64(d.QueueOffset), d, mayWait)
 	if err == nil && t.o.LightDispatch() {
 		err = t.putLight(d, mayWait, added)
@@ -35,7 +41,9 @@ func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, 
 	if deleted := t.deleted.all(); len(deleted) > 0 && d.PhyOffset < deleted[string(topic)] {
 		return nil, nil
 	}
-	if !mayWait && (cq == nil || !cq.appendsAtOnce(q) || cq.Ext != nil && !cq.Ext.appendsAtOnce(t.unitBytes())) {
+	// Light queues have no units, as in Java.
+	withUnit := t.o.EnableConsumeQueueExt && !t.o.Live().PauseConsumeQueueExt && bytes.Equal(topic, d.Topic)
+	if !mayWait && (cq == nil || !cq.appendsAtOnce(q) || withUnit && !cq.Ext().appendsAtOnce(t.unitBytes())) {
 		return nil, base.ErrWouldWait
 	}
 	if cq == nil {
@@ -56,7 +64,7 @@ func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, 
 		return cq, cq.appendBatch(&e)
 	}
 	e := queue.Ref{PhyOffset: int64(d.PhyOffset), Size: int32(d.Size), TagsCode: d.TagsCode}
-	if cq.Ext != nil && len(topic) == len(d.Topic) && &topic[0] == &d.Topic[0] { // light queues have no units, as in Java
+	if withUnit {
 		return cq, t.appendWithUnit(cq, e, d)
 	}
 	return cq, cq.append(e, q)
@@ -100,7 +108,7 @@ func (t *Table) ResumeNumbering(dispatched func() codec.PhyOffset) (err error) {
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()
 	t.stopPuts(func() {
-		for _, cq := range t.All() {
+		for cq := range t.Queues {
 			_, end := cq.Bounds()
 			cq.Next.Store(end)
 		}

@@ -1,4 +1,4 @@
-package queuefile
+package queuetable
 
 import (
 	"bytes"
@@ -15,13 +15,22 @@ import (
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/commitlog"
 	"skylark/store/internal/queue"
+	"skylark/store/internal/queuefile"
 	"skylark/store/internal/testutil"
 )
+
+func testTable(o *base.Settings) *Table { return New(o, queuefile.New(o), &commitlog.Log{}, nil, nil) }
+
+func queueFiles(t *testing.T, fs vfs.FS) []string {
+	names, err := fs.List("/store/consumequeue/Topic/3")
+	require.NoError(t, err)
+	return names
+}
 
 // testQueue is a queue without a log; files have 40 entries.
 func testQueue(fs vfs.FS) *Queue {
 	o := testutil.Settings(fs, "/store")
-	return newConsumeQueue(o, base.SimpleKind, "Topic", 3)
+	return testTable(o).findOrCreateKind("Topic", 3, base.SimpleKind)
 }
 
 // Java takes phyOffset+size of the last entry for the end of the records that a queue has, and drops new ones before it
@@ -30,7 +39,7 @@ func TestQueueThatLostItsFilesEndsAsJavaReadsIt(t *testing.T) {
 	f := func(entries, q int64) {
 		t.Helper()
 		cq := testQueue(vfs.NewMem())
-		defer cq.Files.Close()
+		defer cq.close()
 		for at := range entries {
 			require.NoError(t, cq.append(queue.Ref{PhyOffset: 1000 * at, Size: 100, TagsCode: 0}, at))
 		}
@@ -58,7 +67,7 @@ func TestQueueThatLostItsFilesEndsAsJavaReadsIt(t *testing.T) {
 func TestConsumeQueueAppend(t *testing.T) {
 	fs := vfs.NewMem()
 	cq := testQueue(fs)
-	defer cq.Files.Close()
+	defer cq.close()
 	f := func(q, phyOffset int64, wantMax int64) {
 		t.Helper()
 		require.NoError(t, cq.append(queue.Ref{PhyOffset: phyOffset, Size: 100, TagsCode: q}, q))
@@ -88,7 +97,7 @@ func TestConsumeQueueAppend(t *testing.T) {
 		require.Equal(t, queue.Ref{PhyOffset: 89_100, Size: queue.BlankEntrySize, TagsCode: 0}, e)
 	}
 	f(0, 300_000, 1) // the topic was made anew
-	require.Len(t, cq.Files.List(), 1)
+	require.Len(t, queueFiles(t, fs), 1)
 	e, _ := cq.Entry(0)
 	require.Equal(t, queue.Ref{PhyOffset: 300_000, Size: 100, TagsCode: 0}, e)
 }
@@ -97,7 +106,7 @@ func TestConsumeQueueAppend(t *testing.T) {
 func TestConsumeQueueStartsInTheMiddle(t *testing.T) {
 	fs := vfs.NewMem()
 	cq := testQueue(fs)
-	defer cq.Files.Close()
+	defer cq.close()
 	require.NoError(t, cq.append(queue.Ref{PhyOffset: 5000, Size: 100, TagsCode: 7}, 45))
 	require.EqualValues(t, 45, cq.MinOffset.Load())
 	require.EqualValues(t, 46, cq.MaxOffset.Load())
@@ -116,7 +125,7 @@ func TestConsumeQueueStartsInTheMiddle(t *testing.T) {
 func TestConsumeQueueCorrectMin(t *testing.T) {
 	fs := vfs.NewMem()
 	cq := testQueue(fs)
-	defer cq.Files.Close()
+	defer cq.close()
 	for q := range int64(100) {
 		require.NoError(t, cq.append(queue.Ref{PhyOffset: 1000 * q, Size: 100, TagsCode: 0}, q))
 	}
@@ -137,9 +146,8 @@ func TestConsumeQueueCorrectMin(t *testing.T) {
 	f(99_001, 100)
 	f(1_000_000, 100)
 	f(50_000, 100) // the log's start never goes back
-	deleted, err := cq.DeleteExpired(1_000_000, 10)
-	require.NoError(t, err)
-	require.Len(t, deleted, 2, "never the last file")
+	require.NoError(t, cq.topic.table.ExpireBefore(1_000_000, nil))
+	require.Len(t, queueFiles(t, fs), 1, "never the last file")
 	require.EqualValues(t, 100, cq.MinOffset.Load())
 	require.EqualValues(t, 100, cq.MaxOffset.Load())
 	require.NoError(t, cq.append(queue.Ref{PhyOffset: 2_000_000, Size: 100, TagsCode: 0}, 100))
@@ -153,8 +161,8 @@ func TestConsumeQueueFullDisk(t *testing.T) {
 	fs := vfs.NewMem()
 	o := testutil.Settings(fs, "/store")
 	o.MappedFileSizeConsumeQueue = 400 * 20 // two pages
-	cq := newConsumeQueue(o, base.SimpleKind, "Topic", 3)
-	defer cq.Files.Close()
+	cq := testTable(o).findOrCreateKind("Topic", 3, base.SimpleKind)
+	defer cq.close()
 	fs.SetLimit(3 * vfs.PageSize)
 	q := int64(0)
 	var err error
@@ -177,8 +185,8 @@ func TestConsumeQueueFullDisk(t *testing.T) {
 func TestConsumeQueueAppendAllocatesNothing(t *testing.T) {
 	o := testutil.Settings(vfs.NewMem(), "/store")
 	o.MappedFileSizeConsumeQueue = 20 << 20
-	cq := newConsumeQueue(o, base.SimpleKind, "Topic", 3)
-	defer cq.Files.Close()
+	cq := testTable(o).findOrCreateKind("Topic", 3, base.SimpleKind)
+	defer cq.close()
 	q := int64(0)
 	put := func() {
 		if err := cq.append(queue.Ref{PhyOffset: 100 * q, Size: 100, TagsCode: 0}, q); err != nil {
@@ -192,7 +200,7 @@ func TestConsumeQueueAppendAllocatesNothing(t *testing.T) {
 
 func TestTableFinds(t *testing.T) {
 	o := testutil.Settings(vfs.NewMem(), "/store")
-	table := New(o, &commitlog.Log{}, nil, nil)
+	table := testTable(o)
 	require.Nil(t, table.Find("none", 0))
 	ids := []int32{0, 1, 7, denseQueueIDs - 1, denseQueueIDs, math.MaxInt32}
 	want := map[base.QueueKey]*Queue{}

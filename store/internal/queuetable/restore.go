@@ -1,6 +1,7 @@
-package queuefile
+package queuetable
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"math"
@@ -14,14 +15,16 @@ import (
 )
 
 // Restore gives every record that consumers may see (confirmScan) its entry. After a crash the queues first drop what they
-// have of the inspected part. A queue that lacks more, down to a deleted tree, is filled by a walk from its first missing
-// entry on.
+// have of the inspected part, unless complete marks vouch for it. A queue that lacks more, down to a deleted tree, is filled
+// by a walk from its first missing entry on.
 func (t *Table) Restore(r queue.Recovery) (none queue.Recovered, err error) {
-	t.foreign = r.Foreign
-	if err := t.load(); err != nil {
-		return none, err
+	defer func() { t.restored, err = true, cmp.Or(err, t.readErrorSince(nil)) }()
+	t.foreign, t.loaded, t.recovering = r.Foreign, r.Marks, true
+	t.deleted.replace(r.Marks.Deleted)
+	t.flushedTo.Store(r.Marks.Dispatched)
+	if err = t.backend.Purge(); err == nil && !t.adoptMarks(r) {
+		err = t.recover(r.Clean)
 	}
-	maxPhy, err := t.recover(r.Clean)
 	if err != nil {
 		return none, err
 	}
@@ -34,7 +37,7 @@ func (t *Table) Restore(r queue.Recovery) (none queue.Recovered, err error) {
 		checked = min(from, checked)
 		return r.RepairLog(int64(from), int64(to))
 	}
-	shown, err := t.dispatchEnd(r, maxPhy)
+	shown, err := t.dispatchEnd(r, t.maxPhyOffset())
 	if err != nil {
 		return none, err
 	}
@@ -46,8 +49,13 @@ func (t *Table) Restore(r queue.Recovery) (none queue.Recovered, err error) {
 		}
 	}
 	t.loaded.Queues = marks
-	if err = t.rebuild(r.Clean, shown.End); err == nil && len(r.LostEnds) > 0 {
-		err = t.flush(manyWorkers()) // the log cannot tell those ends again
+	if err := t.rebuild(r.Clean, shown.End); err != nil {
+		return none, err
+	}
+	shown.Unexpired = t.setOffsets()
+	t.preload()
+	if len(r.LostEnds) > 0 || r.Clean && t.bufferedBytes.Load() > 0 { // the next start would not make these entries again
+		err = t.FlushAll(0)
 	}
 	shown.MarksMoved = t.marksMoved.Swap(false) || len(r.LostEnds) > 0
 	return shown, err
@@ -61,9 +69,12 @@ func (t *Table) dispatchEnd(r queue.Recovery, maxPhy codec.PhyOffset) (none queu
 	}
 	if r.Clean || r.Rebuild {
 		scan.from, scan.End = maxPhy, max(min(r.Inspected, maxPhy), t.cl.MinOffset())
-	} else if err := t.truncate(r.Inspected); err != nil {
-		return none, err
+	} else if !t.complete.Load() {
+		if err := t.truncate(r.Inspected); err != nil {
+			return none, err
+		}
 	}
+	t.replayedAll = max(scan.End, scan.from) <= t.cl.MinOffset()
 	if err := t.replay(scan.End, t.cl.MaxOffset(), scan.record); err != nil {
 		return none, err
 	}
