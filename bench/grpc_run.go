@@ -18,7 +18,8 @@ import (
 const (
 	grpcHeartbeatInterval = 10 * time.Second // as in the SDKs
 	grpcParallelConnects  = 32
-	grpcRouteRetry        = 200 * time.Millisecond
+	grpcRouteRetry        = 500 * time.Millisecond
+	grpcRouteWait         = 40 * time.Second // Java's proxy remembers a missing topic for 20 s
 )
 
 // grpcRun is one gRPC workload in progress.
@@ -88,7 +89,10 @@ func (r *grpcRun) findQueues(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
-	for deadline := time.Now().Add(r.Timeout); ; <-time.After(grpcRouteRetry) {
+	for deadline := time.Now().Add(grpcRouteWait); ; {
+		if r.broker != "" {
+			<-time.After(grpcRouteRetry)
+		}
 		if r.queues, err = c.Route(ctx); err == nil && len(r.queues) == 0 {
 			return errors.New("the topic has no queues")
 		}

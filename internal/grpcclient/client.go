@@ -96,7 +96,7 @@ func New(o Options) (*Client, error) {
 		c.group, c.kind = &pb.Resource{Name: o.Group}, pb.ClientType_SIMPLE_CONSUMER
 	}
 	now := time.Now().UTC().Format("20060102T150405Z")
-	c.metadata = metadata.Pairs("x-mq-client-id", c.ID, "x-mq-language", "GOLANG", "x-mq-protocol", "v2",
+	c.metadata = metadata.Pairs("x-mq-client-id", c.ID, "x-mq-language", "GO", "x-mq-protocol", "v2",
 		"x-mq-client-version", "5.1.3", "x-mq-date-time", now)
 	if user := o.Credentials; user.AccessKey != "" {
 		mac := hmac.New(sha1.New, []byte(user.SecretKey))
