@@ -86,7 +86,8 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 
 func addClientRows(t *reqtable.Table, p *pools, o *Options) {
 	client := &clientProcessor{o.Clients}
-	t.Add(codec.ReqHeartBeat, p.heartbeat, topicAndGroup, reqtable.Sub, client.heartbeats()).OnLoop = true
+	heartbeats := t.Add(codec.ReqHeartBeat, p.heartbeat, topicAndGroup, reqtable.Sub, client.heartbeats())
+	heartbeats.OnLoop = true
 	t.Add(codec.ReqUnregisterClient, p.clientManage, reqtable.Group, reqtable.Sub, withHeader(client.unregister))
 	t.Add(codec.ReqCheckClientConfig, p.clientManage, topicAndGroup, reqtable.Sub, handle(parseClientBody, client.checkConfig))
 	t.Add(codec.ReqGetConsumerListByGroup, p.consumerManage, reqtable.Group, reqtable.Sub|reqtable.Get,
