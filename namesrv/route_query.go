@@ -87,15 +87,21 @@ func (m *RouteInfoManager) ClusterInfo() *body.ClusterInfo {
 	defer m.mu.RUnlock()
 	c := &body.ClusterInfo{BrokerAddrTable: map[string]*body.BrokerData{},
 		ClusterAddrTable: map[string][]string{}}
-	for name, b := range m.brokerAddrTable {
+	for _, b := range m.reachableBrokers() {
 		data := b.data
 		data.BrokerAddrs = maps.Clone(data.BrokerAddrs)
-		c.BrokerAddrTable[name] = &data
-	}
-	for cluster, names := range m.clusterAddrTable {
-		c.ClusterAddrTable[cluster] = slices.Sorted(maps.Keys(names))
+		c.BrokerAddrTable[data.BrokerName] = &data
+		c.ClusterAddrTable[data.Cluster] = append(c.ClusterAddrTable[data.Cluster], data.BrokerName)
 	}
 	return c
+}
+
+// reachableBrokers are sorted by name. One whose topics are being removed has no address and is left out.
+func (m *RouteInfoManager) reachableBrokers() []*broker {
+	all := slices.SortedFunc(maps.Values(m.brokerAddrTable), func(a, b *broker) int {
+		return cmp.Compare(a.data.BrokerName, b.data.BrokerName)
+	})
+	return slices.DeleteFunc(all, func(b *broker) bool { return len(b.data.BrokerAddrs) == 0 })
 }
 
 // MemberGroup is the members of a broker name (901); none if it is not known in that cluster.
@@ -170,11 +176,8 @@ func (m *RouteInfoManager) SystemTopics() *body.TopicList {
 	}
 	slices.Sort(list.TopicList)
 	list.TopicList = slices.Compact(list.TopicList)
-	if len(m.brokerAddrTable) > 0 {
-		first := slices.MinFunc(slices.Collect(maps.Values(m.brokerAddrTable)), func(a, b *broker) int {
-			return cmp.Compare(a.data.BrokerName, b.data.BrokerName)
-		})
-		list.BrokerAddr = first.data.BrokerAddrs[first.minID()]
+	if brokers := m.reachableBrokers(); len(brokers) > 0 {
+		list.BrokerAddr = brokers[0].data.BrokerAddrs[brokers[0].minID()]
 	}
 	return list
 }
