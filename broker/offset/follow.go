@@ -53,19 +53,33 @@ func (m *Manager) Follow(before Table, w *body.ConsumerOffsetSerializeWrapper) (
 			}
 		}
 	}
-	for name := range before {
-		if _, ok := w.OffsetTable[name]; !ok {
-			if topic, group, ok := parseKey(name); ok {
-				m.drop(group, topic)
-			}
-		}
-	}
+	m.dropMissing(before, w.OffsetTable)
 	if len(ahead) == 0 && w.DataVersion != nil {
 		m.saving.Lock()
 		m.version = *w.DataVersion
 		m.saving.Unlock()
 	}
 	return ahead
+}
+
+// dropMissing forgets the pairs that the master has lost, and its lost queues unless consumers have moved them here.
+func (m *Manager) dropMissing(before, now Table) {
+	for name, offsets := range before {
+		topic, group, _ := parseKey(name)
+		kept, ok := now[name]
+		if !ok {
+			m.drop(group, topic)
+			continue
+		}
+		for id, last := range offsets {
+			if _, ok := kept[id]; ok {
+				continue
+			}
+			if c := m.find(group, topic).cell(id); c != nil && c.committed.CompareAndSwap(int64(last), none) {
+				m.changed(c.pair)
+			}
+		}
+	}
 }
 
 // CloneTable copies what a table says, for the next Follow.

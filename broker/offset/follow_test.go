@@ -67,3 +67,13 @@ func TestTakeBack(t *testing.T) {
 	at, _ := m.Query("G", "T", 1)
 	require.EqualValues(t, 10, at, "never smaller")
 }
+
+// A group was deleted and made again between two rounds. Its old offsets would skip messages after a failover.
+func TestFollowDropsQueuesThatTheMasterLacks(t *testing.T) {
+	m := followManager(t)
+	first := Table{"T@G": {0: 10, 1: 20, 2: 30}}
+	m.Follow(nil, wrapper(7, first))
+	require.NoError(t, m.Commit(netip.AddrPort{}, "G", "T", 2, 35))
+	m.Follow(first, wrapper(8, Table{"T@G": {0: 1}}))
+	require.Equal(t, map[int32]codec.QueueOffset{0: 1, 2: 35}, m.Offsets("G", "T"))
+}

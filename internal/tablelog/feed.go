@@ -70,7 +70,7 @@ func (f *Feed[V]) compact() {
 		}
 		_, size := f.Get(e.key)
 		if size == 0 {
-			f.forgotten = e.seq
+			f.forgotten = max(f.forgotten, e.seq)
 		}
 		return size == 0
 	})

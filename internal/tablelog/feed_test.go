@@ -67,3 +67,16 @@ func TestMarkOfAnotherFeedStartsOver(t *testing.T) {
 	require.False(t, a.Read(a.Read("").Mark).Whole)
 	require.True(t, b.Read(a.Read("").Mark).Whole)
 }
+
+// Offsets are deleted first and noted later.
+func TestLateNoteHidesNoForgottenDeletion(t *testing.T) {
+	f := newFedTable()
+	f.values["a"], f.values["b"] = 1, 1
+	mark := f.Read("").Mark
+	require.NoError(t, f.apply(&Delta[int]{Deleted: []string{"b"}}))
+	f.compact()
+	f.compact()
+	delete(f.values, "a")
+	f.compact()
+	require.True(t, f.Read(mark).Whole)
+}
