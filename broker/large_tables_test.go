@@ -150,6 +150,7 @@ func TestLargeTableIsRegisteredInPages(t *testing.T) {
 
 	admin.call(codec.ReqDeleteTopicInNamesrv, &codec.TopicRequestHeader{Topic: "t3"}, nil)
 	require.NotContains(t, topics(), "t3")
+	b.createTopic("meanwhile", 1, codec.PermRead)
 	b.registrar.Renew()
 	require.Contains(t, topics(), "t3", "a name server that lacks topics gets all")
 }

@@ -55,11 +55,24 @@ func (r *Registrar) registerPages(ctx context.Context, addr string) error {
 	if p.stale.Swap(false) || len(answer.Body) == 0 {
 		p.mark = ""
 	}
-	page := r.o.Topics.Changes(p.mark)
-	if skylark && held < count && page.Changes.Len() == 0 && !r.o.Self.IsSlave() {
-		page = r.o.Topics.Changes("")
+	complete := p.mark == "" || !skylark || held >= count || r.o.Self.IsSlave()
+	if err := r.sendPages(ctx, addr, p); err != nil || complete {
+		return err
 	}
+	if answer, err = r.queryVersion(ctx, addr); err != nil {
+		return err
+	}
+	if held, err := strconv.Atoi(answer.Get(codec.ExtTopicCount)); err == nil && held >= min(count, r.o.Topics.Len()) {
+		return nil // it lacked only the changes
+	}
+	p.mark = ""
+	return r.sendPages(ctx, addr, p)
+}
+
+// sendPages registers what follows the mark. Even an empty page renews the registration.
+func (r *Registrar) sendPages(ctx context.Context, addr string, p *progress) error {
 	for {
+		page := r.o.Topics.Changes(p.mark)
 		w := body.TopicConfigAndMappingSerializeWrapper{DataVersion: r.partialVersion(), TopicConfigTable: page.Changes.Set}
 		if err := r.registerTable(ctx, addr, w, extent{partial: true, deleted: page.Changes.Deleted}); err != nil {
 			return err
@@ -67,7 +80,6 @@ func (r *Registrar) registerPages(ctx context.Context, addr string) error {
 		if p.mark = page.Mark; !page.More {
 			return nil
 		}
-		page = r.o.Topics.Changes(p.mark)
 	}
 }
 
