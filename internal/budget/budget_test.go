@@ -117,3 +117,21 @@ func TestLimitHasRoomForFrames(t *testing.T) {
 	require.EqualValues(t, 64*mib, New(0).SetLimit(mib, 16*mib))
 	require.EqualValues(t, 100*mib, New(0).SetLimit(100*mib, 16*mib))
 }
+
+func TestPauseOfTheProcessEvictsNobody(t *testing.T) {
+	defer func(old time.Time) { origin = old }(origin)
+	synctest.Test(t, func(t *testing.T) {
+		b := New(16 * mib)
+		holder, waiter := open(b), open(b)
+		defer waiter.Account.Close()
+		require.False(t, holder.receive(progressBytes))
+		require.True(t, waiter.receive(progressBytes))
+		b.mu.Lock()
+		origin = origin.Add(-time.Minute) // time passes while nothing runs
+		b.mu.Unlock()
+		time.Sleep(stallTimeout / 2)
+		require.False(t, holder.closed.Load())
+		time.Sleep(stallTimeout)
+		require.True(t, holder.closed.Load())
+	})
+}

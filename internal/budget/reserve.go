@@ -63,7 +63,7 @@ func (a *Account) reserve(n int) {
 	default:
 		a.waiting = b.waiters.PushBack(a)
 		if !b.contended.Swap(true) {
-			time.AfterFunc(stallCheckInterval, b.evictStalled)
+			b.scheduleStallCheck(time.Since(origin))
 		}
 	}
 	b.grantAndUnlock(a)
@@ -108,8 +108,13 @@ func (b *Budget) grantAndUnlock(caller *Account) {
 	}
 }
 
+func (b *Budget) scheduleStallCheck(now time.Duration) {
+	time.AfterFunc(stallCheckInterval, func() { b.evictStalled(now + stallCheckInterval) })
+}
+
 // evictStalled closes the holders of reservations that make no progress. It repeats while there are waiters.
-func (b *Budget) evictStalled() {
+// If it runs later than it was due, the process was paused and read nothing, so that time does not count against a sender.
+func (b *Budget) evictStalled(due time.Duration) {
 	b.mu.Lock()
 	if b.waiters.Len() == 0 {
 		b.contended.Store(false)
@@ -119,6 +124,8 @@ func (b *Budget) evictStalled() {
 	var stalled []*Account
 	now := time.Since(origin)
 	for a := range b.holders {
+		movedAt := a.movedAt.Load()
+		a.movedAt.CompareAndSwap(movedAt, min(movedAt+int64(now-due), int64(now)))
 		if now-time.Duration(a.movedAt.Load()) >= stallTimeout {
 			stalled = append(stalled, a)
 		}
@@ -127,5 +134,5 @@ func (b *Budget) evictStalled() {
 	for _, a := range stalled {
 		a.evict()
 	}
-	time.AfterFunc(stallCheckInterval, b.evictStalled)
+	b.scheduleStallCheck(now)
 }
