@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync/atomic"
 )
 
 const (
@@ -21,12 +22,21 @@ const (
 // ErrNone is that of a machine without free ports.
 var ErrNone = errors.New("freeport: no free port")
 
+// cursor counts the ports that Find has passed. A port stays free until its server starts, so Find must not come back to it
+// soon. The random start keeps processes apart.
+var (
+	cursor atomic.Int64
+	start  = rand.IntN(count)
+)
+
 // Find gives a port that is free, with those beside it: Find(-2, 1) is for a broker, which listens two ports below for
 // clients of old and one above for replication.
 func Find(beside ...int) (int, error) {
+	offsets := append([]int{0}, beside...)
+	first, last := slices.Min(offsets), slices.Max(offsets)
 	for range tries {
-		port := lowest + rand.IntN(count)
-		if isFree(port) && !slices.ContainsFunc(beside, func(d int) bool { return !isFree(port + d) }) {
+		port := lowest + (start+int(cursor.Add(int64(last-first+1)))-last)%count
+		if !slices.ContainsFunc(offsets, func(d int) bool { return !isFree(port + d) }) {
 			return port, nil
 		}
 	}

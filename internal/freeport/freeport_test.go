@@ -22,3 +22,15 @@ func TestFind(t *testing.T) {
 	_, err = Find(1 << 16)
 	require.ErrorIs(t, err, ErrNone)
 }
+
+func TestPortsAreNotGivenTwice(t *testing.T) {
+	given := map[int]bool{}
+	for range 300 {
+		port, err := Find(-2, 1)
+		require.NoError(t, err)
+		for _, p := range []int{port - 2, port, port + 1} {
+			require.False(t, given[p], "port %d", p)
+			given[p] = true
+		}
+	}
+}
