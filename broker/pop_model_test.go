@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"skylark/codec"
+	_ "skylark/internal/rapidseed"
 	"skylark/internal/vfs"
 )
 

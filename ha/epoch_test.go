@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	_ "skylark/internal/rapidseed"
 	"skylark/internal/vfs"
 	"skylark/internal/vfs/errorfs"
 	"skylark/store"

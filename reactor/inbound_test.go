@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"skylark/codec"
+	_ "skylark/internal/rapidseed"
 )
 
 // appendFrame appends a frame with that header and body.

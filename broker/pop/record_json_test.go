@@ -8,6 +8,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/fastjson"
+	_ "skylark/internal/rapidseed"
 )
 
 // The bodies that are written by hand are what fastjson writes.

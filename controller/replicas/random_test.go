@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	_ "skylark/internal/rapidseed"
 )
 
 // genEvent draws an event that often fits the state.

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
+	_ "skylark/internal/rapidseed"
 	"skylark/internal/vfs"
 	"skylark/internal/vfs/errorfs"
 )

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	_ "skylark/internal/rapidseed"
 )
 
 func TestTableIsAMap(t *testing.T) {

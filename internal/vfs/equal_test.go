@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	_ "skylark/internal/rapidseed"
 )
 
 // TestMemEqualsDisk runs one random script on the disk and on MemFS. Every call must answer the same: the

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	_ "skylark/internal/rapidseed"
 )
 
 // seeds is how many crashes a case draws; the chance to miss an outcome of probability 1/10 is below 1e-9.

@@ -1,7 +1,6 @@
 package timer
 
 import (
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -20,12 +19,7 @@ import (
 	"skylark/store"
 )
 
-func TestMain(m *testing.M) {
-	if err := flag.Set("rapid.seed", "1"); err != nil { // -rapid.seed=0 picks a random one
-		panic(err)
-	}
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // system is a store with the service on it, in memory and, inside a synctest bubble, in virtual time.
 type system struct {

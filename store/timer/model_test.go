@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"skylark/codec"
+	_ "skylark/internal/rapidseed"
 	"skylark/internal/vfs"
 )
 
