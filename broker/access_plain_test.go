@@ -57,7 +57,7 @@ func TestPlainFilesReload(t *testing.T) {
 		[]byte("accounts: [{accessKey: teammate, secretKey: hush-teammate, defaultTopicPerm: PUB}]")))
 	mate := b.as("teammate")
 	b.eventually(func() bool { return mate.maySend("Out") })
-	require.Contains(t, b.log.String(), "plain_acl.yml: line 9")
+	b.eventually(func() bool { return strings.Contains(b.log.String(), "plain_acl.yml: line 9") })
 	require.True(t, u.maySend("Out"))
 	require.NoError(t, vfs.WriteSecret(vfs.OS, file, []byte(strings.Replace(plainAccounts, "PUB", "DENY", 1))))
 	b.eventually(func() bool { return !u.maySend("Out") })

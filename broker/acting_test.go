@@ -34,8 +34,8 @@ func startNameServer(t *testing.T) string {
 }
 
 const actingConf = "enableSlaveActingMaster=true\nenableRemoteEscape=true\ntotalReplicas=2\nbrokerHeartbeatInterval=100\n" +
-	"syncBrokerMemberGroupPeriod=100\nbrokerNotActiveTimeoutMillis=1500\nslaveReadEnable=true\nmessageDelayLevel=1s 2s 3s\n" +
-	"haSendHeartbeatInterval=200\nhaHousekeepingInterval=2000\ntransactionCheckInterval=300\ntransactionTimeOut=3600000\n"
+	"syncBrokerMemberGroupPeriod=100\nbrokerNotActiveTimeoutMillis=9000\nslaveReadEnable=true\nmessageDelayLevel=1s 2s 3s\n" +
+	"haSendHeartbeatInterval=200\nhaHousekeepingInterval=9000\ntransactionCheckInterval=300\ntransactionTimeOut=3600000\n"
 
 // A slave acts as master while there is none: what is delayed goes to another broker, consumers read here and commit here;
 // the master comes online when the slave follows it and its progress was taken back.
@@ -90,6 +90,7 @@ func testActingMaster(t *testing.T, accessConf string) {
 	other.eventually(func() bool { return other.Transactions().Stats().Open == 1 })
 	s.eventually(func() bool { at, _ := s.offsets.Query(codec.TransGroup, codec.HalfTopic, 0); return at == 2 })
 	require.Equal(t, end, s.store.MaxPhyOffset(), "the slave's log stays the master's")
+	other.waitQueue(codec.HalfTopic, 0, 1)
 	require.Len(t, other.all(codec.HalfTopic, 0), 1)
 	half := other.all(codec.HalfTopic, 0)[0]
 	require.Equal(t, "open", string(half.Body))

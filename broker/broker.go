@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"time"
 
 	"skylark/broker/dedup"
 	"skylark/broker/internal/remoting"
@@ -73,6 +74,8 @@ type hooks struct {
 	pageCacheBusy func() bool
 	lookupHost    func(ctx context.Context, host string) ([]string, error)
 	interceptors  []reqtable.Interceptor
+
+	topicSyncTimeout time.Duration
 }
 
 // New loads the configuration files and recovers the store. Nothing is served yet.

@@ -127,7 +127,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Self: b.self, Tasks: b.tasks, InFlight: b.inFlight, Store: b.store, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Modes: b.modes, Registrar: b.registrar, Escape: b.escape, Delivery: b.delivery,
 		Produce: b.produce, Receive: b.receive, Server: b.server, Crashed: crashed, StoreFailed: b.storeFailed,
-		Access:          b.access,
+		Access: b.access, TopicSyncTimeout: h.topicSyncTimeout,
 		QueuedSends:     func() int { return b.remoting.QueuedSends() },
 		FollowDeletions: func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) },
 	})

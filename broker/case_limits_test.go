@@ -135,54 +135,57 @@ var topicNames = []string{"", " ", "\t", strings.Repeat("n", 128), strings.Repea
 
 // What one door refuses the other refuses with the same words, and nothing is left of it.
 func TestTopicNames(t *testing.T) {
-	fsys := vfs.NewMem()
-	b := start(t, setup{fs: fsys})
-	b.pull("T", 0, 0) // makes the group
-	before := b.topics.Len()
-	files := tree(t, fsys, "/")
-	create := func(name string) *codec.Command {
-		return b.call(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name,
-			DefaultTopic: codec.AutoCreateTopicKey, ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6,
-			TopicFilterType: "SINGLE_TAG"}, nil)
-	}
-	refusals := []int{codec.RespSystemError, codec.RespMessageIllegal, codec.RespInvalidParameter,
-		codec.RespNoPermission}
-	for _, name := range topicNames {
-		sent, created := b.send(name, 0, "", []byte("b")), create(name)
-		require.Contains(t, refusals, sent.Code, "%q", name)
-		require.Contains(t, refusals, created.Code, "%q", name)
-		require.Equal(t, created.Remark, sent.Remark, "%.20q", name)
-		require.NotEmpty(t, sent.Remark)
-		old := sendRequest(name, 0, "", []byte("b"))
-		old.Code = codec.ReqSendMessage
-		batch := b.do(batchRequest(name, "", batchEntry(t, "b", "")))
-		require.Contains(t, refusals, batch.Code, "%q", name)
-		list, err := body.Encode(&body.CreateTopicListRequestBody{TopicConfigList: []*body.TopicConfig{{TopicName: name,
-			ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: body.SingleTag}}})
-		require.NoError(t, err)
-		require.Contains(t, refusals, b.call(codec.ReqUpdateAndCreateTopicList, nil, list).Code, "%q", name)
-		require.NotEqual(t, codec.RespSuccess, b.do(pullRequest("g", name, 0, 0, 0)).Code)
-	}
-	system := []string{codec.ScheduleTopic, codec.HalfTopic, codec.OpHalfTopic, codec.TransCheckMaxTimeTopic,
-		codec.OffsetMovedEventTopic}
-	for _, name := range system {
-		answer := b.send(name, 0, "", []byte("b"))
-		require.Equal(t, codec.RespNoPermission, answer.Code, name)
-		require.Equal(t, "Sending message to topic["+name+"] is forbidden.", answer.Remark)
-		require.Equal(t, codec.RespInvalidParameter, create(name).Code, name)
-	}
-	require.Equal(t, before, b.topics.Len())
-	require.Equal(t, files, tree(t, fsys, "/"), "no file or directory")
+	synctest.Test(t, func(t *testing.T) {
+		fsys := vfs.NewMem()
+		b := start(t, setup{fs: fsys, virtual: true})
+		b.pull("T", 0, 0) // makes the group
+		synctest.Wait()
+		before := b.topics.Len()
+		files := tree(t, fsys, "/")
+		create := func(name string) *codec.Command {
+			return b.call(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name,
+				DefaultTopic: codec.AutoCreateTopicKey, ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6,
+				TopicFilterType: "SINGLE_TAG"}, nil)
+		}
+		refusals := []int{codec.RespSystemError, codec.RespMessageIllegal, codec.RespInvalidParameter,
+			codec.RespNoPermission}
+		for _, name := range topicNames {
+			sent, created := b.send(name, 0, "", []byte("b")), create(name)
+			require.Contains(t, refusals, sent.Code, "%q", name)
+			require.Contains(t, refusals, created.Code, "%q", name)
+			require.Equal(t, created.Remark, sent.Remark, "%.20q", name)
+			require.NotEmpty(t, sent.Remark)
+			old := sendRequest(name, 0, "", []byte("b"))
+			old.Code = codec.ReqSendMessage
+			batch := b.do(batchRequest(name, "", batchEntry(t, "b", "")))
+			require.Contains(t, refusals, batch.Code, "%q", name)
+			list, err := body.Encode(&body.CreateTopicListRequestBody{TopicConfigList: []*body.TopicConfig{{TopicName: name,
+				ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: body.SingleTag}}})
+			require.NoError(t, err)
+			require.Contains(t, refusals, b.call(codec.ReqUpdateAndCreateTopicList, nil, list).Code, "%q", name)
+			require.NotEqual(t, codec.RespSuccess, b.do(pullRequest("g", name, 0, 0, 0)).Code)
+		}
+		system := []string{codec.ScheduleTopic, codec.HalfTopic, codec.OpHalfTopic, codec.TransCheckMaxTimeTopic,
+			codec.OffsetMovedEventTopic}
+		for _, name := range system {
+			answer := b.send(name, 0, "", []byte("b"))
+			require.Equal(t, codec.RespNoPermission, answer.Code, name)
+			require.Equal(t, "Sending message to topic["+name+"] is forbidden.", answer.Remark)
+			require.Equal(t, codec.RespInvalidParameter, create(name).Code, name)
+		}
+		require.Equal(t, before, b.topics.Len())
+		require.Equal(t, files, tree(t, fsys, "/"), "no file or directory")
 
-	long := strings.Repeat("n", 127)
-	b.mustSend(long, 3, "", "long")
-	b.waitQueue(long, 3, 1)
-	answer, _ := b.pull(long, 3, 0)
-	require.Equal(t, []string{"long"}, bodies(t, answer))
-	require.Equal(t, codec.RespSuccess, create(strings.Repeat("m", 127)).Code)
-	b = b.restart()
-	answer, _ = b.pull(long, 3, 0)
-	require.Equal(t, []string{"long"}, bodies(t, answer))
+		long := strings.Repeat("n", 127)
+		b.mustSend(long, 3, "", "long")
+		b.waitQueue(long, 3, 1)
+		answer, _ := b.pull(long, 3, 0)
+		require.Equal(t, []string{"long"}, bodies(t, answer))
+		require.Equal(t, codec.RespSuccess, create(strings.Repeat("m", 127)).Code)
+		b = b.restart()
+		answer, _ = b.pull(long, 3, 0)
+		require.Equal(t, []string{"long"}, bodies(t, answer))
+	})
 }
 
 // A group whose retry topic is longer than 127 bytes either works to the dead letters or is

@@ -66,9 +66,17 @@ func startBroker(t testing.TB, conf string) *testBroker {
 	return start(t, setup{conf: conf})
 }
 
-// configText is smallFiles without what the test says itself.
+// patient keeps a busy machine from making the broker refuse requests. Tests in virtual time have the default limits.
+const patient = "brokerFastFailureEnable=false\nosPageCacheBusyTimeOutMills=60000\nsyncFlushTimeout=30000\n" +
+	"slaveTimeout=30000\n"
+
+// configText is smallFiles and patient without what the test says itself.
 func configText(s setup) (text string) {
-	for line := range strings.Lines(smallFiles + "storePathRootDir=" + s.dir + "\n") {
+	defaults := smallFiles + "storePathRootDir=" + s.dir + "\n"
+	if !s.virtual {
+		defaults += patient
+	}
+	for line := range strings.Lines(defaults) {
 		if key, _, _ := strings.Cut(line, "="); !strings.Contains("\n"+s.conf, "\n"+key+"=") {
 			text += line
 		}
@@ -113,6 +121,8 @@ func tryStart(t testing.TB, s setup) (*testBroker, error) {
 	if s.virtual {
 		tb.net = mem.NewNetwork()
 		o.NewEngine = func(o reactor.Options) reactor.Engine { return mem.NewOn(tb.net, o) }
+	} else {
+		s.hooks.topicSyncTimeout = 10 * time.Second
 	}
 	t.Cleanup(func() {
 		if tb.log.panicked.Load() {

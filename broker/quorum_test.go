@@ -56,6 +56,7 @@ func TestQuorum(t *testing.T) {
 	a = start(t, a.s)
 	g.inSync(b, 2)
 	send(b, a)
+	b.waitQueue("T", 0, sent)
 	var got []string
 	for _, rec := range b.all("T", 0) {
 		got = append(got, string(rec.Body))

@@ -159,7 +159,7 @@ func TestReplyBeforeTheFirstHeartbeat(t *testing.T) {
 
 // What the send checks refuse is not pushed either; what the store refuses is.
 func TestReplyChecks(t *testing.T) {
-	b := startBroker(t, "maxMessageSize=1000\n")
+	b := startBroker(t, "maxMessageSize=1000\nmessageDelayLevel=1h\n")
 	asks := b.dial()
 	asks.serve = confirms(codec.RespSuccess)
 	asks.produce("c1", "P")

@@ -361,6 +361,7 @@ func TestPipelinedOrder(t *testing.T) {
 	b := startBroker(t, "")
 	b.createTopic("T", 1, 6)
 	const n = 500
+	b.eventually(func() bool { return b.store.CanAppend(n << 10) }) // else the send pool would serve some
 	answers, order := pipeline(t, b, n, func(int) string { return "T" })
 	for i := range n {
 		require.EqualValues(t, i, order[i])

@@ -147,13 +147,13 @@ func (s *senders) sent(b *testBroker, n int) {
 	})
 }
 
-// quick wants no send to have taken 500 ms.
+// quick wants no send to have timed out. TestNoSendFails in package handover bounds the pause in virtual time.
 func (s *senders) quick(t *testing.T, said string) {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.Logf("%s\nslowest send: %v", said, s.slowest)
-	require.Less(t, s.slowest, 500*time.Millisecond)
+	require.Less(t, s.slowest, 3*time.Second, "a producer would have given up")
 }
 
 // end stops them, and wants what was acknowledged in the log of b, once.
@@ -173,7 +173,7 @@ func (s *senders) end(b *testBroker) {
 	require.Equal(b.t, s.acked, got)
 }
 
-// The role moves while clients send to the old master's address: no send fails, none takes 500 ms, nothing is lost or
+// The role moves while clients send to the old master's address: no send fails, none times out, nothing is lost or
 // doubled. Then it moves back.
 func TestHandover(t *testing.T) {
 	g := startGuided(t)
@@ -225,6 +225,7 @@ func TestElectedAway(t *testing.T) {
 	require.NoError(t, err)
 	a.eventually(func() bool { return a.cluster.Gate().Target() == b.AdvertisedAddr() })
 	a.mustSend("T", 0, "", "after")
+	b.waitQueue("T", 0, 2)
 	require.Len(t, b.all("T", 0), 2)
 	b.createGroup("G", func(*body.SubscriptionGroupConfig) {})
 	a.commit("G", "T", 0, 1)

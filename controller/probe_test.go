@@ -23,7 +23,9 @@ func TestProbe(t *testing.T) {
 		if again {
 			c.beats.hear(now, k, beat{conn: 8, addr: addr})
 		}
-		time.AfterFunc(200*time.Millisecond, cancel) // a live one says nothing
+		if !dead {
+			time.AfterFunc(200*time.Millisecond, cancel) // a live one says nothing
+		}
 		c.probe(k, addr, 7)
 		require.Equal(t, dead, len(c.beats.expire(now)) == 1)
 	}

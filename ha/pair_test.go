@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -8,9 +9,11 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -33,16 +36,24 @@ type group struct {
 	t    *testing.T
 	fs   vfs.FS
 	live atomic.Pointer[Live]
+	pipe *pipeListener // if set, it replaces TCP for the only master
 }
 
 func newGroup(t *testing.T, live Live) *group {
 	g := &group{t: t, fs: vfs.NewMem()}
 	if live.HeartbeatInterval == 0 {
-		live.HeartbeatInterval, live.HousekeepingInterval = 50*time.Millisecond, 500*time.Millisecond
+		live.HeartbeatInterval, live.HousekeepingInterval = 50*time.Millisecond, testWait
 	}
 	live.TransferBatchBytes = 1000
-	live.MaxGapNotInSync, live.SlaveTimeout = 1<<20, time.Second
+	live.MaxGapNotInSync, live.SlaveTimeout = 1<<20, cmp.Or(live.SlaveTimeout, testWait)
 	g.live.Store(&live)
+	return g
+}
+
+// newVirtualGroup returns a group for a synctest bubble.
+func newVirtualGroup(t *testing.T, live Live) *group {
+	g := newGroup(t, live)
+	g.pipe = &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	return g
 }
 
@@ -66,8 +77,11 @@ func (g *group) master(dir string) *testMaster {
 	g.t.Helper()
 	s, err := store.Open(g.options(dir))
 	require.NoError(g.t, err)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(g.t, err)
+	var l net.Listener = g.pipe
+	if g.pipe == nil {
+		l, err = net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(g.t, err)
+	}
 	h := NewHAService(Options{Log: s, Clock: clock.System, Slog: quietLog, Live: g.live.Load})
 	s.SetReplicas(h)
 	require.NoError(g.t, s.Start())
@@ -99,6 +113,9 @@ func (g *group) slave(dir string, of *testMaster, askRange bool) *testSlave {
 	ends := new(atomic.Pointer[Range])
 	o := ClientOptions{Log: s, Clock: clock.System, Slog: quietLog, Live: g.live.Load,
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			if g.pipe != nil {
+				return g.pipe.dial(ctx)
+			}
 			var d net.Dialer
 			return d.DialContext(ctx, "tcp", addr)
 		}}
@@ -286,7 +303,7 @@ func TestEmptyMasterLeavesTheSlaveAlone(t *testing.T) {
 
 // Strangers confirm nothing.
 func TestStrangersConfirmNothing(t *testing.T) {
-	g := newGroup(t, Live{Rule: OneSlave})
+	g := newGroup(t, Live{Rule: OneSlave, HeartbeatInterval: 50 * time.Millisecond, HousekeepingInterval: time.Second / 2})
 	m := g.master("/m")
 	defer m.stop(t)
 	f := func(said ...any) {
@@ -357,36 +374,42 @@ func TestRules(t *testing.T) {
 // A frozen slave: the first put waits for slaveTimeout, and after haHousekeepingInterval the link is cut and puts are
 // answered at once.
 func TestFrozenSlave(t *testing.T) {
-	g := newGroup(t, Live{Rule: OneSlave, HeartbeatInterval: 100 * time.Millisecond,
-		HousekeepingInterval: 1500 * time.Millisecond})
-	m := g.master("/m")
-	defer m.stop(t)
-	conn, err := net.Dial("tcp", m.addr())
-	require.NoError(t, err)
-	defer conn.Close()
-	require.NoError(t, binary.Write(conn, binary.BigEndian, int64(0)))
-	require.Eventually(t, func() bool { return m.ha.InSyncReplicas() == 2 }, testWait, testTick)
-	require.Equal(t, store.FlushSlaveTimeout, m.Put(waitMessage()).Status)
-	require.Eventually(t, func() bool { return m.ha.InSyncReplicas() == 1 }, testWait, testTick)
-	require.Equal(t, store.SlaveNotAvailable, m.Put(waitMessage()).Status, "it does not wait")
-	s := g.slave("/s", m, false)
-	defer s.stop(t)
-	same(t, m, s)
-	require.Eventually(t, func() bool { return m.Put(waitMessage()).Status == store.PutOK }, testWait, testTick)
+	synctest.Test(t, func(t *testing.T) {
+		g := newVirtualGroup(t, Live{Rule: OneSlave, HeartbeatInterval: 100 * time.Millisecond,
+			HousekeepingInterval: 1500 * time.Millisecond, SlaveTimeout: time.Second})
+		m := g.master("/m")
+		defer m.stop(t)
+		conn, err := g.pipe.dial(t.Context())
+		require.NoError(t, err)
+		defer conn.Close()
+		go io.Copy(io.Discard, conn) // as the buffer of a socket would
+		require.NoError(t, binary.Write(conn, binary.BigEndian, int64(0)))
+		require.Eventually(t, func() bool { return m.ha.InSyncReplicas() == 2 }, testWait, testTick)
+		require.Equal(t, store.FlushSlaveTimeout, m.Put(waitMessage()).Status)
+		require.Eventually(t, func() bool { return m.ha.InSyncReplicas() == 1 }, testWait, testTick)
+		require.Equal(t, store.SlaveNotAvailable, m.Put(waitMessage()).Status, "it does not wait")
+		s := g.slave("/s", m, false)
+		defer s.stop(t)
+		same(t, m, s)
+		require.Eventually(t, func() bool { return m.Put(waitMessage()).Status == store.PutOK }, testWait, testTick)
+	})
 }
 
 // An idle pair keeps its connection.
 func TestIdlePairKeepsItsConnection(t *testing.T) {
-	g := newGroup(t, Live{HeartbeatInterval: 10 * time.Millisecond, HousekeepingInterval: 200 * time.Millisecond})
-	m := g.master("/m")
-	defer m.stop(t)
-	s := g.slave("/s", m, false)
-	defer s.stop(t)
-	fill(t, m.MessageStore, 3, "a")
-	same(t, m, s)
-	first := m.ha.Slaves()[0].Remote
-	require.Never(t, func() bool { all := m.ha.Slaves(); return len(all) != 1 || all[0].Remote != first }, time.Second,
-		testTick)
+	synctest.Test(t, func(t *testing.T) {
+		g := newVirtualGroup(t, Live{HeartbeatInterval: 10 * time.Millisecond, HousekeepingInterval: 200 * time.Millisecond})
+		m := g.master("/m")
+		defer m.stop(t)
+		s := g.slave("/s", m, false)
+		defer s.stop(t)
+		fill(t, m.MessageStore, 3, "a")
+		same(t, m, s)
+		first := slices.Clone(m.ha.links.list())
+		require.Len(t, first, 1)
+		time.Sleep(time.Second)
+		require.True(t, slices.Equal(first, m.ha.links.list()), "the slave has connected again")
+	})
 }
 
 func TestFlowControl(t *testing.T) {

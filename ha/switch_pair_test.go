@@ -40,6 +40,18 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 	}
 }
 
+func (l *pipeListener) dial(ctx context.Context) (net.Conn, error) {
+	a, b := net.Pipe()
+	select {
+	case l.conns <- b:
+		return a, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
 func (l *pipeListener) Close() error { l.once.Do(func() { close(l.closed) }); return nil }
 
 func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe"} }
@@ -149,15 +161,11 @@ func (g *switchGroup) dial(ctx context.Context, r *switchReplica, addr string) (
 	if to == nil {
 		return nil, io.ErrClosedPipe
 	}
-	a, b := net.Pipe()
-	select {
-	case to.l.conns <- b:
-		return gatedConn{a, &r.gate}, nil
-	case <-to.l.closed:
-		return nil, net.ErrClosed
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	c, err := to.l.dial(ctx)
+	if err != nil {
+		return nil, err
 	}
+	return gatedConn{c, &r.gate}, nil
 }
 
 // alter is the controller's answer.

@@ -77,6 +77,8 @@ func Start(t testing.TB, options ...Option) *System {
 	s := settings{props: map[string]string{"brokerName": "broker-a", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
 		"mappedFileSizeCommitLog": "16777216", "mappedFileSizeConsumeQueue": "60000", "maxHashSlotNum": "10000",
 		"maxIndexNum": "40000", "diskMaxUsedSpaceRatio": "95", "reactor": "epoll"}, proxyProps: map[string]string{}}
+	// A test machine that is busy for a moment must not make sends fail.
+	s.props["waitTimeMillsInSendQueue"], s.props["osPageCacheBusyTimeOutMills"] = "60000", "60000"
 	if name := os.Getenv(reactorEnv); name != "" {
 		s.props["reactor"] = name
 	}

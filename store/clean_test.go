@@ -109,12 +109,14 @@ func TestDeleteExpired(t *testing.T) {
 
 func TestDeleteAtTheHourInBatches(t *testing.T) {
 	s, d := cleanStore(t, vfs.NewMem(), func(o *Options) {
-		o.DeleteWhen = fmt.Sprintf("%s;%d", otherHour(), time.Now().Hour())
+		hour := time.Now().Hour() // the next one may begin during the test
+		o.DeleteWhen = fmt.Sprintf("%s;%d;%d", otherHour(), hour, (hour+1)%24)
 		o.DeleteFileBatchMax = 3
 	})
 	for range 100 {
 		mustPut(t, s, testMessage("T", 0, strings.Repeat("x", 2000)))
 	}
+	awaitDispatch(t, s)
 	files := len(s.cl.Files.List())
 	age(t, s, files)
 	s.clean.Round()

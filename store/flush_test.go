@@ -61,7 +61,7 @@ func TestFailedFlushIsNeverSuccess(t *testing.T) {
 		require.Eventually(t, func() bool { ok, _ := s.Writable(); return !ok }, testutil.Wait, testutil.Tick)
 		_, why := s.Writable()
 		require.ErrorIs(t, why, ErrNotWritable)
-		require.Positive(t, events.Load())
+		require.Eventually(t, func() bool { return events.Load() > 0 }, testutil.Wait, testutil.Tick)
 		require.Equal(t, ServiceNotAvailable, s.Put(testMessage("T", 0, "refused")).Status)
 		require.Equal(t, where, s.FlushedWhere())
 		if flush == SyncFlush {
@@ -86,7 +86,14 @@ func TestFlushTimeout(t *testing.T) {
 		o.SyncFlushTimeout = 30 * time.Millisecond
 		o.GroupCommitQueue = 3
 	})
-	mustPut(t, s, testMessage("T", 0, "good"))
+	putGood := func() { // without the short timeout, which a busy machine can exceed
+		r, flushed := s.Append(testMessage("T", 0, "good")), make(chan PutStatus, 1)
+		require.Equal(t, PutOK, r.Status)
+		if !s.Durable(r.EndOffset, testutil.Wait, func(status PutStatus) { flushed <- status }) {
+			require.Equal(t, PutOK, <-flushed)
+		}
+	}
+	putGood()
 	first := s.Append(testMessage("T", 0, "hangs"))
 	answers := make(chan PutStatus, 10)
 	answer := func(status PutStatus) { answers <- status }
@@ -107,7 +114,7 @@ func TestFlushTimeout(t *testing.T) {
 	}
 	close(release)
 	require.Equal(t, PutOK, <-answers, "the second, in the next group")
-	mustPut(t, s, testMessage("T", 0, "good"))
+	putGood()
 }
 
 func TestDurableAfterClose(t *testing.T) {
@@ -141,8 +148,7 @@ func TestFlushSleepsWhileClean(t *testing.T) {
 			}
 			return false
 		}
-		require.Eventually(t, idle, testutil.Wait, testutil.Tick)
-		require.Equal(t, s.MaxPhyOffset(), s.FlushedWhere())
+		require.Eventually(t, func() bool { return s.FlushedWhere() == s.MaxPhyOffset() && idle() }, testutil.Wait, testutil.Tick)
 	}
 	f(AsyncFlush)
 	f(SyncFlush)

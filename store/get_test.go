@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -126,34 +127,37 @@ func TestGetAsksOnceASecond(t *testing.T) {
 
 // TestGetMergesRecords: records that follow each other in the log are one segment with one reference.
 func TestGetMergesRecords(t *testing.T) {
-	o := testOptions(vfs.NewMem(), "/store")
-	// References are counted: index and flusher, which take some as they come along, stay away.
-	o.MessageIndexEnable, o.FlushIntervalCommitLog = false, time.Hour
-	s := openStore(t, o)
-	for i := range 20 {
-		mustPut(t, s, testMessage("Topic", int32(i/15), fmt.Sprint(i))) // 15 of queue 0, 5 of queue 1
-	}
-	mustPut(t, s, testMessage("Topic", 0, "last"))
-	awaitDispatch(t, s)
-	mf := s.cl.Files.Last()
-	refs := mf.Refs.Load()
-	res := &GetResult{}
-	f := func(queueID int32, segments, count int) {
-		t.Helper()
-		s.Get(&GetRequest{Topic: "Topic", QueueID: queueID, MaxMsgs: 32}, res)
-		require.Equal(t, count, res.Count)
-		require.Len(t, res.Messages.Parts(), segments)
-		require.Equal(t, refs+int64(segments), mf.Refs.Load())
-		res.Messages.Release()
-		require.Equal(t, refs, mf.Refs.Load())
-	}
-	f(0, 2, 16)
-	f(1, 1, 5)
-	held := mf.Refs.Load()
-	s.Get(&GetRequest{Topic: "Topic", MaxMsgs: 32}, res)
-	s.Get(&GetRequest{Topic: "Topic", QueueID: 9, MaxMsgs: 32}, res) // gives back what the caller left
-	require.Equal(t, GetNoMatchedLogicQueue, res.Status)
-	require.Equal(t, held, mf.Refs.Load())
+	synctest.Test(t, func(t *testing.T) {
+		o := testOptions(vfs.NewMem(), "/store")
+		// References are counted: index and flusher, which take some as they come along, stay away.
+		o.MessageIndexEnable, o.FlushIntervalCommitLog = false, time.Hour
+		s := openStore(t, o)
+		for i := range 20 {
+			mustPut(t, s, testMessage("Topic", int32(i/15), fmt.Sprint(i))) // 15 of queue 0, 5 of queue 1
+		}
+		mustPut(t, s, testMessage("Topic", 0, "last"))
+		awaitDispatch(t, s)
+		synctest.Wait()
+		mf := s.cl.Files.Last()
+		refs := mf.Refs.Load()
+		res := &GetResult{}
+		f := func(queueID int32, segments, count int) {
+			t.Helper()
+			s.Get(&GetRequest{Topic: "Topic", QueueID: queueID, MaxMsgs: 32}, res)
+			require.Equal(t, count, res.Count)
+			require.Len(t, res.Messages.Parts(), segments)
+			require.Equal(t, refs+int64(segments), mf.Refs.Load())
+			res.Messages.Release()
+			require.Equal(t, refs, mf.Refs.Load())
+		}
+		f(0, 2, 16)
+		f(1, 1, 5)
+		held := mf.Refs.Load()
+		s.Get(&GetRequest{Topic: "Topic", MaxMsgs: 32}, res)
+		s.Get(&GetRequest{Topic: "Topic", QueueID: 9, MaxMsgs: 32}, res) // gives back what the caller left
+		require.Equal(t, GetNoMatchedLogicQueue, res.Status)
+		require.Equal(t, held, mf.Refs.Load())
+	})
 }
 
 // TestExtAddresses: where a tagsCode is an address of Java's ConsumeQueueExt, the record says what it stands for: a

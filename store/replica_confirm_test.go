@@ -133,6 +133,7 @@ func TestLeadShowsEverythingFirst(t *testing.T) {
 		t.Helper()
 		master := openStore(t, testOptions(vfs.NewMem(), "/master"))
 		fillStore(t, master, 20, "a")
+		awaitDispatch(t, master)
 		o := testOptions(vfs.OS, t.TempDir())
 		change(&o)
 		s := followerStore(t, o)

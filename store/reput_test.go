@@ -213,31 +213,34 @@ func TestReputSurvivesFullDisk(t *testing.T) {
 
 // TestDispatchAllocatesNothing in the steady state.
 func TestDispatchAllocatesNothing(t *testing.T) {
-	o := testOptions(vfs.NewMem(), "/store")
-	o.MappedFileSizeCommitLog = 4 << 20
-	o.MappedFileSizeConsumeQueue = 2 << 20
-	s := openStore(t, o)
-	const count = 5000
-	for i := range count {
-		m := testMessage("Topic", int32(i%3), fmt.Sprint(i))
-		m.Properties = codec.AppendProperty(m.Properties, codec.PropTags, "tag")
-		m.WaitStoreMsgOK = false
-		mustPut(t, s, m)
-	}
-	awaitDispatch(t, s)
-	r := secondDispatch(t, s)
-	require.NoError(t, r.dispatchRun())
-	require.Zero(t, testing.AllocsPerRun(2, func() {
-		if err := r.dispatchRun(); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		o := testOptions(vfs.NewMem(), "/store")
+		o.MappedFileSizeCommitLog = 4 << 20
+		o.MappedFileSizeConsumeQueue = 2 << 20
+		s := openStore(t, o)
+		const count = 5000
+		for i := range count {
+			m := testMessage("Topic", int32(i%3), fmt.Sprint(i))
+			m.Properties = codec.AppendProperty(m.Properties, codec.PropTags, "tag")
+			m.WaitStoreMsgOK = false
+			mustPut(t, s, m)
 		}
-	}))
-	for r.behind() > 0 {
+		awaitDispatch(t, s)
+		r := secondDispatch(t, s)
 		require.NoError(t, r.dispatchRun())
-	}
-	for cq := range r.table.(*queuetable.Table).Queues {
-		require.Equal(t, s.MaxOffset(cq.Topic, cq.QueueID), QueueOffset(cq.MaxOffset.Load()))
-	}
+		synctest.Wait() // the services of the store, which allocate, now rest until time passes
+		require.Zero(t, testing.AllocsPerRun(2, func() {
+			if err := r.dispatchRun(); err != nil {
+				t.Error(err)
+			}
+		}))
+		for r.behind() > 0 {
+			require.NoError(t, r.dispatchRun())
+		}
+		for cq := range r.table.(*queuetable.Table).Queues {
+			require.Equal(t, s.MaxOffset(cq.Topic, cq.QueueID), QueueOffset(cq.MaxOffset.Load()))
+		}
+	})
 }
 
 // Retention and POP flush the log themselves, and may do so before the group commit has seen a put.

@@ -27,6 +27,7 @@ func testOptions(fs vfs.FS, dir string) Options {
 	o.FlushIntervalCommitLog = 5 * time.Millisecond
 	o.FlushIntervalConsumeQueue = 5 * time.Millisecond
 	o.MaxMessageSize = 8 << 10
+	o.OSPageCacheBusyTimeout = testutil.Wait
 	o.zeroRate = 1 // zeros are written ahead whenever they may be
 	return o
 }

@@ -60,7 +60,7 @@ func testStalledReaders(t *testing.T, h Harness) {
 	}
 	require.ErrorIs(t, r.closed(), budget.ErrExhausted)
 	eventually(t, func() bool { return b.Used() <= smallBudget }, "the budget holds")
-	require.True(t, r.log.contains("connectionBufferMaxBytes"))
+	eventually(t, func() bool { return r.log.contains("connectionBufferMaxBytes") }, "logged")
 	r.requireEcho(100)
 }
 
@@ -114,6 +114,6 @@ func testUnreadableMapping(t *testing.T, h Harness) {
 	r := start(t, h, reactor.Options{})
 	_ = sendMapped(r.opened(r.dial()), unreadable) // some engines fail here, others later
 	require.Error(t, r.closed())
-	require.True(t, r.log.contains("level=ERROR"))
+	eventually(t, func() bool { return r.log.contains("level=ERROR") }, "logged")
 	r.requireEcho(100)
 }

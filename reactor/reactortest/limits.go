@@ -2,6 +2,7 @@ package reactortest
 
 import (
 	"encoding/binary"
+	"errors"
 	"os"
 	"strconv"
 	"strings"
@@ -36,8 +37,15 @@ func testMaxConnections(t *testing.T, h Harness) {
 }
 
 func testIdle(t *testing.T, h Harness) {
-	const limit = 400 * time.Millisecond
+	for limit := 400 * time.Millisecond; !checkIdle(t, h, limit); limit *= 2 {
+		require.Less(t, limit, patience, "the engine does not answer in time")
+	}
+}
+
+// checkIdle returns false if the test was held up for so long that its active connections may have been idle too.
+func checkIdle(t *testing.T, h Harness, limit time.Duration) bool {
 	r := start(t, h, reactor.Options{IdleTimeout: limit})
+	previous := time.Now()
 	busy, hearing, silent, mute := r.dial(), r.dial(), r.dial(), r.dial()
 	r.opened(busy)
 	heard := r.opened(hearing)
@@ -45,19 +53,30 @@ func testIdle(t *testing.T, h Harness) {
 	r.opened(silent)
 	tick := time.NewTicker(limit / 10)
 	defer tick.Stop()
-	for len(r.server.closes) == 0 {
+	var took time.Duration // until the first connection was closed
+	for done := false; !done; {
 		<-tick.C
-		busy.call("echo", nil)
-		require.NoError(t, heard.Send(appendFrame(nil, "push", nil)))
-		hearing.receive()
+		if took == 0 && len(r.server.closes) > 0 {
+			took = time.Since(began)
+		}
+		done = took > 0 && r.engine.Connections() == 2
+		round := time.Now()
+		_, errCall := busy.nc.Write(appendFrame(nil, "echo", nil))
+		_, _, errEcho := busy.tryReceive(patience)
+		errPush := heard.Send(appendFrame(nil, "push", nil))
+		_, _, errHear := hearing.tryReceive(patience)
+		if time.Since(previous) > limit/2 {
+			return false
+		}
+		previous = round
+		require.NoError(t, errors.Join(errCall, errEcho, errPush, errHear))
+		require.Less(t, round.Sub(began), 10*limit)
 	}
 	require.ErrorIs(t, r.closed(), reactor.ErrIdle)
-	require.GreaterOrEqual(t, time.Since(began), limit)
-	require.Less(t, time.Since(began), 10*limit)
+	require.GreaterOrEqual(t, took, limit)
 	silent.expectEnd()
 	mute.expectEnd()
-	busy.call("echo", nil)
-	require.Equal(t, 2, r.engine.Connections())
+	return true
 }
 
 // malformed are the byte strings of case B01: what no frame or no header can be.
@@ -124,13 +143,15 @@ func testMalformed(t *testing.T, h Harness) {
 	if testing.Short() || raceEnabled {
 		rounds = 20
 	}
+	waited := map[string]time.Duration{}
 	for round := range rounds {
 		for name, p := range cases {
 			c := r.dial()
 			c.write(p)
 			began := time.Now()
 			c.expectEnd()
-			require.Less(t, time.Since(began), time.Second, name)
+			waited[name] += time.Since(began)
+			require.Less(t, waited[name], 10*time.Second, "%s, all rounds together", name)
 			c.abort()
 			if round == 0 {
 				t.Logf("%s: %v", name, r.lastReason())

@@ -62,6 +62,7 @@ func start(t *testing.T, dir string, life int, more string) *process {
 	conf := filepath.Join(dir, "broker.conf")
 	require.NoError(t, os.WriteFile(conf, fmt.Appendf(nil, "brokerName=b\nbrokerIP1=127.0.0.1\nbindAddress=127.0.0.1\n"+
 		"listenPort=%d\nstorePathRootDir=%s/store\nmappedFileSizeCommitLog=1048576\n"+
+		"brokerFastFailureEnable=false\nosPageCacheBusyTimeOutMills=60000\n"+
 		"mappedFileSizeConsumeQueue=20000\nmaxHashSlotNum=1000\nmaxIndexNum=4000\ndiskMaxUsedSpaceRatio=95\n%s", port, dir, more),
 		0o644))
 	started, err := rig.Start(filepath.Join(dir, fmt.Sprint("log.", life)), binary, "broker", "-c", conf)

@@ -69,6 +69,7 @@ diskMaxUsedSpaceRatio=95
 flushConsumerOffsetInterval=100
 flushDelayOffsetInterval=100
 reviveInterval=100
+brokerFastFailureEnable=false
 `, l.broker, l.broker+1, l.namesrv, l.dir, l.controllers[0], l.controllers[1], l.controllers[2])
 }
 

@@ -8,6 +8,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"skylark/broker/forward"
 	"skylark/broker/group"
@@ -69,6 +70,8 @@ type Options struct {
 	QueuedSends func() int
 	// FollowDeletions applies the master's topic deletions.
 	FollowDeletions func(map[string]store.PhyOffset) (changed bool, err error)
+
+	TopicSyncTimeout time.Duration // 0 for the default
 }
 
 // Node is one member of a replica group.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -18,7 +19,9 @@ import (
 //   - If neither was in time, or the master is Java's, the slave derives the topic from the queues in its log.
 
 // topicSyncTimeout bounds how long a change of topics, or a replication connection, waits for the copy of the table.
-const topicSyncTimeout = time.Second
+func (node *Node) topicSyncTimeout() time.Duration {
+	return cmp.Or(node.o.TopicSyncTimeout, time.Second)
+}
 
 // PushTopics has the slaves copy the topics. It does not wait for one that was too slow the last time.
 func (node *Node) PushTopics(wait bool) {
@@ -33,7 +36,7 @@ func (node *Node) PushTopics(wait bool) {
 			continue
 		}
 		wg.Add(1)
-		node.o.Server.CallAsync(f.conn, req, topicSyncTimeout, func(resp *codec.Command, err error) {
+		node.o.Server.CallAsync(f.conn, req, node.topicSyncTimeout(), func(resp *codec.Command, err error) {
 			defer wg.Done()
 			if err == nil {
 				err = client.Check(req, resp)
@@ -84,7 +87,7 @@ func syncTopics(ctx context.Context, s *slave.SlaveSynchronize) bool { return s.
 
 // refreshTopics copies the master's topics now, and reports whether that succeeded in time.
 func (node *Node) refreshTopics(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, topicSyncTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.topicSyncTimeout())
 	defer cancel()
 	s := node.topicSyncs.request()
 	select {
