@@ -11,13 +11,10 @@ import (
 	"skylark/store/internal/queue"
 )
 
-// maxReplayBytes of the log without a checkpoint bring a thorough flush of many queues forward. That bounds the work of a
-// start after a crash.
-const maxReplayBytes = 512 << 20
-
 // flushConsumeQueueService flushes the ConsumeQueues (Java FlushConsumeQueueService): every
 // FlushIntervalConsumeQueue those with FlushConsumeQueueLeastPages dirty pages, and every
-// FlushConsumeQueueThoroughPeriod all of them and the index. After that the checkpoint says so.
+// FlushConsumeQueueThoroughPeriod all of them and the index. After that the checkpoint says so. Many queues can bring
+// that forward (queue.Backlog).
 //
 // While nothing is written it sleeps: an idle broker must not wake up every second for this. After a flush that failed for
 // another reason than a full disk nothing is declared durable any more (the kernel forgets which pages it could not
@@ -108,10 +105,10 @@ func (s *flushConsumeQueueService) whileDirty() bool {
 			return true
 		case <-ticker.C():
 		}
-		early := s.table.Backlog().Pressing || s.table.Many() && s.behind(s.reput.where()) >= maxReplayBytes
+		early := s.behind(s.reput.where()) >= s.table.Backlog().MaxLogBytes
 		if now := s.o.Clock.Now(); early || now.Sub(since) >= live.FlushConsumeQueueThoroughPeriod {
 			since = now
-			s.flush(s.thorough)
+			s.flush(func() error { return s.thoroughUnless(s.stop) })
 		} else {
 			s.flush(func() error { return s.table.FlushPages(live.FlushConsumeQueueLeastPages) })
 		}
@@ -120,11 +117,19 @@ func (s *flushConsumeQueueService) whileDirty() bool {
 }
 
 // thorough makes everything dispatched so far durable and says so in the checkpoints.
-func (s *flushConsumeQueueService) thorough() error {
+func (s *flushConsumeQueueService) thorough() error { return s.thoroughUnless(nil) }
+
+// thoroughUnless leaves the syncs out once stop is closed: the last flush is about to write the same files again.
+func (s *flushConsumeQueueService) thoroughUnless(stop <-chan struct{}) error {
 	cuts := s.reput.cl.Cuts.Load()
 	at, where := s.reput.dispatched.Load(), s.reput.where()
 	if err := errors.Join(s.table.FlushAll(at), s.index.Flush()); err != nil {
 		return err
+	}
+	select {
+	case <-stop:
+		return nil
+	default:
 	}
 	// The marks first: they must never be older than the checkpoint (see queuetable.Table.usableMarks).
 	if err := s.table.SaveMarks(); err != nil {

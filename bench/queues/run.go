@@ -64,6 +64,8 @@ func (r *run) steps() {
 	})
 	r.timed("start after a clean stop", r.start)
 	r.do(r.idle)
+	r.timed("clean stop when idle", r.stop)
+	r.do(r.start)
 
 	many := r.cpuPerSend(r.spread(max(1, messages*3/4/r.o.queues)))
 	r.note("CPU per send, all queues", "%.2f µs, %.2f times", many, many/few)

@@ -6,7 +6,7 @@
 // whenever another few MiB were allocated, each time with two stops of all threads; the heap that this saves is nothing
 // beside the rest of the process. So the heap may grow by a fixed Headroom before a collection: GOGC is Headroom over the
 // live heap, between 100 and MaxPercent, and follows the live heap after each collection. It goes below 100 while
-// connection buffers make up much of the heap. In a container, GOMEMLIMIT is
+// connection buffers make up much of the heap, and down to 50 for a large one. In a container, GOMEMLIMIT is
 // MemoryShare of its memory limit less what the process takes outside of the heap: the collector works harder before the
 // kernel ends the process. GOGC and GOMEMLIMIT of the environment are left alone.
 //

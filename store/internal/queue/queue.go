@@ -98,7 +98,8 @@ type Lifecycle interface {
 type Backlog struct {
 	Changed  bool // anything at all
 	Buffered bool // new entries are in the memory of the process only
-	Pressing bool // they take much of it
+	// MaxLogBytes is how much may be dispatched between two flushes, whatever their period; 0 asks for one now.
+	MaxLogBytes int64
 }
 
 // Recovery is what the recovery of the log has found.

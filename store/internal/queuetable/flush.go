@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"math"
 	"slices"
 
 	"skylark/internal/vfs"
@@ -16,13 +17,24 @@ const (
 	maxPromptTopics = 256
 	// maxNewStrips without a file ask for a flush: making files is too slow to be left to a stop.
 	maxNewStrips = 4096
+	// maxReplayBytes of the log between two flushes bound the work of a start with many queues after a crash.
+	maxReplayBytes = 512 << 20
 )
 
 func (t *Table) overfull() bool { return t.bufferedBytes.Load() >= maxBufferedBytes }
 
 func (t *Table) Backlog() queue.Backlog {
-	return queue.Backlog{Changed: t.changed.Load(), Buffered: t.buffered.Load(),
-		Pressing: t.bufferedBytes.Load() >= maxBufferedBytes/2 || t.mapper != nil && t.newStrips.Load() >= maxNewStrips}
+	b := queue.Backlog{Changed: t.changed.Load(), Buffered: t.buffered.Load()}
+	switch files := t.mapper != nil; {
+	case t.bufferedBytes.Load() >= maxBufferedBytes/2, files && t.newStrips.Load() >= maxNewStrips:
+	case !t.Many():
+		b.MaxLogBytes = math.MaxInt64
+	case files:
+		b.MaxLogBytes = 2 * maxReplayBytes // a write to a file costs several sends, so it has to carry more entries
+	default:
+		b.MaxLogBytes = maxReplayBytes
+	}
+	return b
 }
 
 // touch has the next flush look at the topic. The caller holds writeMu.

@@ -228,3 +228,27 @@ func TestTableFinds(t *testing.T) {
 	require.Zero(t, testing.AllocsPerRun(100, func() { table.findBytes(topic, 7) }))
 	require.Zero(t, testing.AllocsPerRun(100, func() { table.Find("Topic9", 7) }))
 }
+
+func TestCacheIsBounded(t *testing.T) {
+	const queues, files = maxPieces/maxStripPieces + 8, maxStripPieces + 2
+	fs := vfs.NewMem()
+	o := testutil.Settings(fs, "/store")
+	o.MappedFileSizeConsumeQueue = queue.RefBytes
+	table := testTable(o)
+	for id := range int32(queues) {
+		for q := range int64(files) {
+			require.NoError(t, table.findOrCreate("Topic", id).append(queue.Ref{PhyOffset: 100 * q, Size: 1 + id}, q))
+		}
+	}
+	for cq := range table.Queues {
+		for q := range int64(files) {
+			require.Equal(t, queue.Ref{PhyOffset: 100 * q, Size: 1 + cq.QueueID}, cq.At(q).Ref)
+		}
+	}
+	open, mappings := fs.Handles()
+	require.Zero(t, open)
+	require.LessOrEqual(t, mappings, maxPieces+queues)
+	require.NoError(t, table.Close())
+	_, mappings = fs.Handles()
+	require.Zero(t, mappings)
+}
