@@ -163,6 +163,33 @@ func TestQueuesLostUnderARunningStoreComeBack(t *testing.T) {
 	})
 }
 
+func TestCutOfLostQueuesKeepsWhatLiesBefore(t *testing.T) {
+	eachQueueStore(t, func(t *testing.T, sp *specimen, _ *vfs.MemFS, o Options) {
+		s := followerStore(t, o)
+		require.NoError(t, s.backend.RemoveAll())
+		for cq := range fileQueues(s).Queues {
+			cq.Uncache()
+		}
+		require.NoError(t, s.TruncateLog(sp.messages[100].PhyOffset))
+		for _, k := range specimenQueues {
+			require.Len(t, consume(t, s, k), 25)
+		}
+	})
+}
+
+func TestLeastOffsetSurvivesACrashAfterExpiry(t *testing.T) {
+	sp := newSpecimen(t, 200, nil)
+	o, _ := damageOptions(sp.stopped)
+	o.FewQueues = 2
+	closeStore(t, openStore(t, o))
+	require.NoError(t, fileQueues(openStore(t, o)).ExpireBefore(int64(sp.messages[160].PhyOffset), nil))
+	o.FS = sp.stopped.CloneAll()
+	s := openStore(t, o)
+	for _, k := range specimenQueues {
+		require.EqualValues(t, 40, s.MinOffset(k.Topic, k.QueueID))
+	}
+}
+
 func TestScrubberFindsAWrongTagInEachQueueStore(t *testing.T) {
 	eachQueueStore(t, func(t *testing.T, _ *specimen, _ *vfs.MemFS, o Options) {
 		s := openStore(t, o)

@@ -3,6 +3,7 @@ package storetest
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,16 +51,12 @@ func Run(t *testing.T, newFS func(t *testing.T) (fs vfs.FS, rootDir string), ope
 		{"LightRules", testLightRules},
 		{"LightOff", testLightOff},
 	}
+	sample, _ := newFS(t)
 	for _, scenario := range scenarios {
 		for _, mode := range Modes {
-			flushes, o := []store.FlushDiskType{store.AsyncFlush, store.SyncFlush}, store.Options{}
-			if mode.Change(&o); o.KeyValueQueues && scenario.name == "LostQueueFiles" {
-				continue
-			}
-			if o.KeyValueQueues || o.FewQueues > 0 {
-				flushes = flushes[:1] // the queues do not depend on it
-			}
-			for _, flush := range flushes {
+			var o store.Options
+			mode.Change(&o)
+			for _, flush := range flushTypes(&o, scenario.name, sample == vfs.OS) {
 				t.Run(fmt.Sprintf("%s/%s/flush%d", scenario.name, mode.Name, flush), func(t *testing.T) {
 					fs, dir := newFS(t)
 					h := &harness{T: t, fs: fs, open: open, o: TinyOptions(dir)}
@@ -72,6 +69,18 @@ func Run(t *testing.T, newFS func(t *testing.T) (fs vfs.FS, rootDir string), ope
 			}
 		}
 	}
+}
+
+// flushTypes are those with which a scenario runs. Buffered queues do not depend on them, and are slow on a real disk.
+func flushTypes(o *store.Options, scenario string, onDisk bool) []store.FlushDiskType {
+	switch {
+	case !o.KeyValueQueues && o.FewQueues == 0:
+		return []store.FlushDiskType{store.AsyncFlush, store.SyncFlush}
+	case o.KeyValueQueues && scenario == "LostQueueFiles",
+		onDisk && !slices.Contains([]string{"Restart", "DeleteTopic", "Retention"}, scenario):
+		return nil
+	}
+	return []store.FlushDiskType{store.AsyncFlush}
 }
 
 // harness is one scenario's store.

@@ -58,7 +58,7 @@ func (d *DB) Dir() string                     { return d.dir }
 func (d *DB) Purge() error                    { return nil }
 func (d *DB) Sync() error                     { return nil }
 
-func (d *DB) newOptions(fs *fileSystem, readOnly bool) *pebble.Options {
+func (d *DB) newOptions(fs *fileSystem, compactions *scheduler, readOnly bool) *pebble.Options {
 	o := &pebble.Options{FS: fs, ReadOnly: readOnly, DisableWAL: true, FormatMajorVersion: pebble.FormatVirtualSSTables,
 		CacheSize: cacheBytes, MemTableSize: 64 << 10, MaxOpenFiles: maxOpenFiles, MaxManifestFileSize: 1 << 20,
 		L0CompactionThreshold: 16, L0StopWritesThreshold: math.MaxInt32, Logger: logger{d.o.Log, fs},
@@ -66,7 +66,7 @@ func (d *DB) newOptions(fs *fileSystem, readOnly bool) *pebble.Options {
 			d.setDamaged(info.Details)
 			fs.fail(info.Details)
 		}}}
-	o.Experimental.CompactionScheduler = &scheduler{fs: fs}
+	o.Experimental.CompactionScheduler = compactions
 	o.Experimental.FileCacheShards = 1
 	o.Experimental.ReadSamplingMultiplier = -1
 	o.EnsureDefaults()
@@ -99,7 +99,9 @@ func (d *DB) open(readOnly bool) error {
 		return base.ErrClosed
 	}
 	fs := &fileSystem{FS: d.o.FS}
-	options := d.newOptions(fs, readOnly)
+	compactions := &scheduler{fs: fs}
+	compactions.running.Store(true) // an Open that fails panics if it has started one
+	options := d.newOptions(fs, compactions, readOnly)
 	db, err := pebble.Open(d.dir, options)
 	if exists, _ := Exists(d.o); readOnly && (errors.Is(err, pebble.ErrDBDoesNotExist) || !exists) {
 		err = nil
@@ -110,7 +112,9 @@ func (d *DB) open(readOnly bool) error {
 	if err := d.judge(err); err != nil {
 		return err
 	}
-	d.db, d.fs, d.options = db, fs, options
+	if d.db, d.fs, d.options = db, fs, options; db != nil && !readOnly {
+		compactions.Done()
+	}
 	return nil
 }
 

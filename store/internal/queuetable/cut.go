@@ -9,6 +9,18 @@ import (
 
 // Cut takes the entries of what is cut away, durably. The caller holds writeMu.
 func (t *Table) Cut(p codec.PhyOffset) error {
+	if err := t.cut(p); err != nil {
+		return err
+	}
+	from, damaged := t.takeDamaged(p)
+	if damaged == 0 {
+		return nil
+	}
+	t.log.Warn("rebuilding queues from the log", "queues", damaged, "phyOffset", from, "end", p)
+	return errors.Join(t.replay(from, p, t.dispatch), t.writeAll(false))
+}
+
+func (t *Table) cut(p codec.PhyOffset) error {
 	t.ioMu.Lock()
 	defer t.ioMu.Unlock()
 	if p < 0 {
@@ -32,6 +44,9 @@ func (t *Table) truncate(p codec.PhyOffset) error {
 			}
 			return e.End() > int64(p)
 		})
+		if e, ok := cq.Entry(end); ok && (e.Size <= 0 || e.End() <= int64(p)) {
+			cq.damaged = true // lost entries have misled the search, so some of those before p go too
+		}
 		if err := t.readErrorSince(failed); err != nil {
 			return err
 		}

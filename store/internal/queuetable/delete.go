@@ -38,9 +38,10 @@ func (t *Table) finishDeletion(topic string, end codec.PhyOffset, saves uint64) 
 func (t *Table) detachTopic(topic string) (tq *topicQueues, end codec.PhyOffset, err error) {
 	defer t.lockAll()()
 	defer t.generation.Add(1)
+	setDeleted := t.deleted.prepare(topic)
 	t.stopPuts(func() {
 		tq, end = t.forget(topic), t.cl.WroteEnd()
-		t.deleted.set(strings.Clone(topic), end)
+		setDeleted(end)
 	})
 	if tq != nil {
 		err = t.removeQueues(tq)

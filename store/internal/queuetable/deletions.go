@@ -3,6 +3,7 @@ package queuetable
 import (
 	"errors"
 	"maps"
+	"strings"
 	"sync/atomic"
 
 	"skylark/codec"
@@ -24,11 +25,14 @@ func (d *deletedTopics) all() map[string]codec.PhyOffset {
 
 func (d *deletedTopics) replace(table map[string]codec.PhyOffset) { d.table.Store(&table) }
 
-func (d *deletedTopics) set(topic string, before codec.PhyOffset) {
+// prepare copies the map, which may take a while, and returns the quick rest of a deletion.
+func (d *deletedTopics) prepare(topic string) (set func(before codec.PhyOffset)) {
 	table := make(map[string]codec.PhyOffset, len(d.all())+1)
 	maps.Copy(table, d.all())
-	table[topic] = before
-	d.replace(table)
+	return func(before codec.PhyOffset) {
+		table[strings.Clone(topic)] = before
+		d.replace(table)
+	}
 }
 
 // limitTo lowers the offsets to end, where the log was cut: what is written there next belongs to living topics.
@@ -53,7 +57,7 @@ func (d *deletedTopics) expire(start codec.PhyOffset) {
 func (t *Table) detachBefore(topic string, end codec.PhyOffset) (whole bool, err error) {
 	defer t.lockAll()()
 	defer t.generation.Add(1)
-	t.deleted.set(topic, end)
+	t.deleted.prepare(topic)(end)
 	tq := t.topic(topic)
 	if tq == nil {
 		return true, nil

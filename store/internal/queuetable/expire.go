@@ -2,6 +2,7 @@ package queuetable
 
 import (
 	"errors"
+	"slices"
 
 	"skylark/store/internal/queue"
 )
@@ -66,7 +67,7 @@ func (t *Table) ExpireBefore(minPhy int64, stop <-chan struct{}) (err error) {
 		if moves {
 			select {
 			case <-stop:
-				return errors.Join(err, t.dropExpired(shortened))
+				return nil
 			default:
 			}
 			cq.firstAlive(minPhy) // waits for the disk without the lock
@@ -78,11 +79,27 @@ func (t *Table) ExpireBefore(minPhy int64, stop <-chan struct{}) (err error) {
 		if moves && t.o.EnableConsumeQueueExt || first-cq.entries.from.Load() >= cq.entries.segmentBytes() {
 			shortened = append(shortened, cq)
 		}
-		if len(shortened) == expiryBatch {
-			err, shortened = errors.Join(err, t.dropExpired(shortened)), nil
+	}
+	if len(shortened) > 0 && t.complete.Load() {
+		err = t.saveFronts(shortened) // on a full disk the segments go all the same
+	}
+	for queues := range slices.Chunk(shortened, expiryBatch) {
+		err = errors.Join(err, t.dropExpired(queues))
+	}
+	return err
+}
+
+// saveFronts keeps complete marks from pointing into segments that are about to be deleted.
+func (t *Table) saveFronts(queues []*Queue) error {
+	unlock := t.lockAll()
+	for _, cq := range queues {
+		if now, saved := cq.mark(), cq.savedMark(); now.MinOffset <= saved.MaxOffset {
+			saved.MinOffset, saved.MinPhy, saved.First = now.MinOffset, now.MinPhy, min(now.First, saved.Next)
+			cq.setSaved(saved)
 		}
 	}
-	return errors.Join(err, t.dropExpired(shortened))
+	unlock()
+	return t.SaveMarks()
 }
 
 // dropExpired deletes the segments before the least offset of each queue.

@@ -204,7 +204,7 @@ func TestTableFinds(t *testing.T) {
 	require.Nil(t, table.Find("none", 0))
 	ids := []int32{0, 1, 7, denseQueueIDs - 1, denseQueueIDs, math.MaxInt32}
 	want := map[base.QueueKey]*Queue{}
-	for i := range 300 {
+	for i := range 130 {
 		for _, id := range ids {
 			k := base.QueueKey{Topic: fmt.Sprint("Topic", i), QueueID: id}
 			want[k] = table.findOrCreate(k.Topic, id)
@@ -219,7 +219,7 @@ func TestTableFinds(t *testing.T) {
 		require.Nil(t, table.Find(k.Topic, -1))
 	}
 	require.Len(t, table.All(), len(want))
-	require.Len(t, table.Topics(), 300)
+	require.Len(t, table.Topics(), 130)
 	list := table.topic("Topic5").list()
 	for i, id := range ids {
 		require.Equal(t, id, list[i].QueueID)

@@ -110,22 +110,26 @@ func (cq *Queue) checkFront(mark checkpoint.QueueMark, marked bool, minPhy int64
 	return cq.reset()
 }
 
+// takeDamaged returns where the log has the first entry that a damaged queue lacks, at most end, and their number.
+func (t *Table) takeDamaged(end codec.PhyOffset) (from codec.PhyOffset, n int) {
+	for cq := range t.Queues {
+		if cq.damaged {
+			end, n, cq.damaged = min(end, codec.PhyOffset(max(0, cq.MaxPhy.Load()))), n+1, false
+		}
+	}
+	return end, n
+}
+
 // verifyLogBytes is the largest log that is walked from its start when there are no marks, in a directory of Java's
 // broker: losses that left no trace are found then, too. It takes a second or two, once.
 const verifyLogBytes = 1 << 30
 
 func (t *Table) rebuildDamaged(end codec.PhyOffset) error {
 	t.recovering = false
-	from, damaged := end, 0
-	verify := !t.loaded.Present && !t.replayedAll && from-t.cl.MinOffset() <= verifyLogBytes
+	from, damaged := t.takeDamaged(end)
+	verify := !t.loaded.Present && !t.replayedAll && end-t.cl.MinOffset() <= verifyLogBytes
 	if verify {
 		from = t.cl.MinOffset()
-	}
-	for cq := range t.Queues {
-		if cq.damaged {
-			from = min(from, codec.PhyOffset(max(0, cq.MaxPhy.Load())))
-			damaged++
-		}
 	}
 	if damaged == 0 && !verify {
 		return nil

@@ -31,11 +31,11 @@ func (t *Table) Restore(r queue.Recovery) (none queue.Recovered, err error) {
 	if t.cl.Files.Last() == nil { // a new store, or a slave that has dropped its log
 		return none, errors.Join(t.destroy(), t.rebuild(false, 0))
 	}
-	checked := r.Inspected
+	checked, repairLog := r.Inspected, r.RepairLog
 	t.repairLog = func(from codec.PhyOffset) error {
 		to := checked
 		checked = min(from, checked)
-		return r.RepairLog(int64(from), int64(to))
+		return repairLog(int64(from), int64(to))
 	}
 	shown, err := t.dispatchEnd(r, t.maxPhyOffset())
 	if err != nil {
@@ -91,14 +91,19 @@ func (t *Table) replay(from, end codec.PhyOffset, f func(d *record.Dispatch) err
 		from = codec.PhyOffset(log.Files.FileStart(int64(from))) // it may come from a damaged entry
 	}
 	log.Files.Close()
-	if err := t.repairLog(from); err != nil {
-		return err
+	if !t.restored {
+		if err := t.repairLog(from); err != nil {
+			return err
+		}
 	}
 	w := t.cl.WalkFrom(from)
 	defer w.Release()
 	var d record.Dispatch
 	for {
 		ok, err := w.Next(end, &d)
+		if t.restored && base.IsCorrupt(err) {
+			continue // the scrubber deals with it
+		}
 		if err != nil || !ok {
 			return err
 		}

@@ -18,7 +18,7 @@ import (
 )
 
 // denseQueueIDs is how many queues of a topic are found by index; larger ids go through a map.
-const denseQueueIDs = 1 << 14
+const denseQueueIDs = 1 << 16
 
 // Table finds the queues of all topics (Java ConsumeQueueStore). Lookups take no lock and allocate nothing.
 type Table struct {
