@@ -55,7 +55,7 @@ func (m *Manager) correct(w *body.ConsumerOffsetSerializeWrapper) {
 	}
 	text[bit/8] ^= 1 << (bit % 8)
 	var good body.ConsumerOffsetSerializeWrapper
-	if fastjson.Unmarshal(text, &good) == nil {
+	if fastjson.UnmarshalTables(text, &good) == nil {
 		m.o.Log.Error("a flipped bit in the consumer offsets was corrected", "file", m.file(), "position", bit/8)
 		*w = good
 		m.commits.Add(1)

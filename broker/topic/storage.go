@@ -24,7 +24,9 @@ func (m *Manager) Load() error {
 		if c == nil || m.table.Get(name) != nil && m.o.ValidateSystemTopic && name != codec.BenchmarkTopic {
 			continue
 		}
-		c.TopicName = name
+		if c.TopicName = name; len(c.Attributes) == 0 {
+			c.Attributes = nil // saves a map
+		}
 		m.set(name, m.make(*c))
 	}
 	if !m.o.AutoCreateTopicEnable {

@@ -108,7 +108,7 @@ func absent(v *Value, elem reflect.Type) bool {
 
 // bindSelf serves types that read themselves.
 func bindSelf(v *Value, dst reflect.Value, t reflect.Type) (bool, error) {
-	if t.Kind() == reflect.Pointer {
+	if t.Kind() == reflect.Pointer || t.Kind() != reflect.Struct && t.PkgPath() == "" { // the latter has no methods
 		return false, nil
 	}
 	pt := reflect.PointerTo(t)
@@ -191,21 +191,27 @@ func bindMap(v *Value, dst reflect.Value, t reflect.Type) error {
 		dst.Set(reflect.MakeMapWithSize(t, min(v.Len(), 1024)))
 	}
 	for i := range v.Members() {
-		m := &v.node.members[i]
-		key := reflect.New(t.Key()).Elem()
-		skip, err := bindKey(&m.Key, key)
-		if err != nil {
-			return at(err, ".<key>")
+		if err := bindEntry(&v.node.members[i], dst, t); err != nil {
+			return err
 		}
-		if skip {
-			continue
-		}
-		elem := reflect.New(t.Elem()).Elem()
-		if err := bind(&m.Val, elem); err != nil {
-			return at(err, "."+m.Key.label())
-		}
-		dst.SetMapIndex(key, elem)
 	}
+	return nil
+}
+
+func bindEntry(m *Member, dst reflect.Value, t reflect.Type) error {
+	key := reflect.New(t.Key()).Elem()
+	skip, err := bindKey(&m.Key, key)
+	if err != nil {
+		return at(err, ".<key>")
+	}
+	if skip {
+		return nil
+	}
+	elem := reflect.New(t.Elem()).Elem()
+	if err := bind(&m.Val, elem); err != nil {
+		return at(err, "."+m.Key.label())
+	}
+	dst.SetMapIndex(key, elem)
 	return nil
 }
 

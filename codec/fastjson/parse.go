@@ -1,6 +1,9 @@
 package fastjson
 
-import "strings"
+import (
+	"reflect"
+	"strings"
+)
 
 // Limits bounds what one Parse may cost.
 type Limits struct {
@@ -37,6 +40,11 @@ func parseString(text string, lim Limits) (*Value, error) {
 		return nil, limitError("bytes", lim.MaxBytes)
 	}
 	p := parser{s: text, lim: lim}
+	return p.parse()
+}
+
+func (p *parser) parse() (*Value, error) {
+	text := p.s
 	p.s = strings.TrimPrefix(p.s, "\ufeff")
 	p.bom = len(text) - len(p.s)
 	root := new(Value)
@@ -47,7 +55,7 @@ func parseString(text string, lim Limits) (*Value, error) {
 		return nil, err
 	}
 	if p.refs > 0 {
-		if err := resolveRefs(root, lim, len(text)); err != nil {
+		if err := resolveRefs(root, p.lim, len(text)); err != nil {
 			return nil, err
 		}
 	}
@@ -62,6 +70,8 @@ type parser struct {
 	values int // values and keys so far
 	refs   int // "$ref" objects so far
 	lim    Limits
+	// tables is the struct of UnmarshalTables, and table its map that is being read.
+	tables, table reflect.Value
 }
 
 func (p *parser) fail(msg string) error { return &SyntaxError{Offset: p.i + p.bom, Msg: msg} }
@@ -217,8 +227,16 @@ func (p *parser) object(v *Value, depth int) error {
 			return p.fail("comma or } expected")
 		}
 		comma = false
+		if members == nil && p.table.IsValid() {
+			members = make([]Member, 0, 8) // short-lived
+		}
 		members = append(members, Member{})
-		if err := p.member(&members[len(members)-1], depth); err != nil {
+		err := p.member(&members[len(members)-1], depth)
+		if err == nil && depth == 2 && p.table.IsValid() {
+			err = p.storeEntry(&members[0])
+			members = members[:0]
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -250,6 +268,10 @@ func (p *parser) member(m *Member, depth int) error {
 		return p.fail("colon expected behind a key")
 	}
 	p.i++
+	if depth == 1 && p.tables.IsValid() {
+		p.beginTable(&m.Key)
+		defer func() { p.table = reflect.Value{} }()
+	}
 	return p.value(&m.Val, depth)
 }
 

@@ -98,10 +98,11 @@ func (n *node[V]) without(name string) (head *node[V], removed bool) {
 // Grow makes room for n more names. It counts as a change.
 func (t *Table[V]) Grow(n int) {
 	size := len(t.load())
-	if t.Len()+n <= size {
+	need := 2*(t.Len()+n) - 1 // each further node of a chain costs a lookup two cache misses
+	if need <= size {
 		return
 	}
-	for size < t.Len()+n {
+	for size < need {
 		size = max(2*size, 1)
 	}
 	next := make(buckets[V], size)

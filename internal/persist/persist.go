@@ -85,7 +85,7 @@ func read(fsys vfs.FS, path string, v any) (content, error) {
 	case len(data) == 0:
 		return content{damage: errEmpty}, nil
 	}
-	if err = fastjson.Unmarshal(data, v); err == nil {
+	if err = fastjson.UnmarshalTables(data, v); err == nil {
 		err = checkTableNames(data, v)
 	}
 	if err != nil {

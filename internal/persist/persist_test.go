@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec/fastjson"
 	"skylark/internal/vfs"
 	"skylark/internal/vfs/errorfs"
 )
@@ -245,4 +246,16 @@ func FuzzTableNames(f *testing.F) {
 		_ = checkTableNames([]byte(key), &table{})
 		require.NoError(t, checkTableNames([]byte(`{"other":{`+strconv.Quote(key)+`:1}}`), &table{}))
 	})
+}
+
+// A million topics have more values than a request may have.
+func TestFileBeyondTheLimitsOfARequestIsNotDamaged(t *testing.T) {
+	defer func(old fastjson.Limits) { fastjson.DefaultLimits = old }(fastjson.DefaultLimits)
+	fastjson.DefaultLimits.MaxValues, fastjson.DefaultLimits.MaxBytes = 3, 10
+	var got, want struct{ Table map[string]int }
+	want.Table = map[string]int{"a": 1, "b": 2}
+	fsys := vfs.NewMem()
+	require.NoError(t, Save(fsys, "/t.json", &want))
+	require.NoError(t, Check(fsys, "/t.json", &got))
+	require.Equal(t, want, got)
 }

@@ -131,7 +131,7 @@ func parse[V any](data []byte) (changes []*Delta[V], end int, damaged bool) {
 		if !bytes.Equal(line, last) {
 			sum, text, _ := bytes.Cut(line, []byte(" "))
 			c := &Delta[V]{}
-			if string(sum) != checksum(text) || fastjson.Unmarshal(text, c) != nil {
+			if string(sum) != checksum(text) || fastjson.UnmarshalTables(text, c) != nil {
 				damaged = true
 				continue
 			}
