@@ -102,7 +102,7 @@ func (a *Audit) walkFile(limit int64) bool {
 			err = fmt.Errorf("%w: its properties end in zeros", codec.ErrCorrupt)
 		}
 		if err != nil {
-			if !a.skipDamage(limit, err) {
+			if a.log.Err != nil || !a.skipDamage(limit, err) { // a read that was cancelled is no reason to ask every queue
 				return false
 			}
 			continue
