@@ -290,33 +290,6 @@ func (mf *File) SetPosition(pos int64) {
 	mf.prewritten.Store(pos)
 }
 
-// CutLazily makes pos the end and every byte behind it zero, without reading or writing them: the file is shortened and
-// grown again, and mapped read-only until the next append. This is for recovery, while nobody else has a reference.
-// The new end is durable after the next sync of the file.
-func (mf *File) CutLazily(pos int64) error {
-	if refs := mf.Refs.Load(); refs != 1 {
-		panic(fmt.Sprintf("store: BUG: cut of %s with %d references", mf.Path, refs))
-	}
-	err := mf.unmapViews()
-	if err == nil {
-		mf.Reserved = 0
-		err = mf.withFile(func(f vfs.File) error {
-			if err := f.Truncate(pos); err != nil {
-				return err
-			}
-			if err := f.Truncate(mf.Size); err != nil {
-				return err
-			}
-			return mf.mapView(f, mf.Size, false)
-		})
-	}
-	if err != nil {
-		return fmt.Errorf("store: cut %s at %d: %w", mf.Path, pos, err)
-	}
-	mf.SetPosition(pos)
-	return nil
-}
-
 // flush makes everything written, or committed, so far durable and moves FlushedPosition. One flusher at a time.
 func (mf *File) flush() error {
 	from, to := mf.FlushedPosition.Load(), mf.ReadPosition()
@@ -394,10 +367,4 @@ func Copy(dst, src []byte) (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	copy(dst, src)
 	return nil
-}
-
-// ZeroPage tells that the rest of a page, and a page more, is zero.
-func ZeroPage(mf *File, pos int64) bool {
-	end := min((pos/vfs.PageSize+2)*vfs.PageSize, mf.Size)
-	return LastNonZero(mf.Data()[pos:end]) == 0
 }

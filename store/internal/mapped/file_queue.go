@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path"
 	"slices"
 	"sort"
 	"sync"
@@ -135,18 +134,6 @@ func (q *FileQueue) grow(f *FoundFile) error {
 	return nil
 }
 
-// Holes are the ranges between two files that have no file.
-func (q *FileQueue) Holes() []base.Range {
-	var holes []base.Range
-	files := q.List()
-	for i := 1; i < len(files); i++ {
-		if end := files[i-1].FileFrom + q.FileSize; end != files[i].FileFrom {
-			holes = append(holes, base.Range{From: end, To: files[i].FileFrom})
-		}
-	}
-	return holes
-}
-
 // Find is the file that holds offset, nil when there is none. No lock, no allocation; the caller acquires the file.
 func (q *FileQueue) Find(offset int64) *File {
 	files := q.List()
@@ -266,25 +253,6 @@ func (q *FileQueue) Commit() error {
 		}
 	}
 	return nil
-}
-
-// Appendable is the file for the next need bytes. Without any file it makes the one that contains startOffset; when the
-// last has less than need bytes left it makes the one behind. The writer calls it.
-func (q *FileQueue) Appendable(startOffset, need int64) (*File, error) {
-	last := q.Last()
-	from := startOffset - startOffset%q.FileSize
-	if last != nil {
-		if last.Size-last.WrotePosition.Load() >= need {
-			return last, nil
-		}
-		from = last.FileFrom + q.FileSize
-	}
-	mf, err := q.create(path.Join(q.Dir, OffsetFileName(from)), from)
-	if err != nil {
-		return nil, err
-	}
-	q.Add(mf)
-	return mf, nil
 }
 
 // Add puts a new file at the end of the list. An empty queue starts with it: what lies before it counts as flushed.

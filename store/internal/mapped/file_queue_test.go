@@ -2,6 +2,7 @@ package mapped
 
 import (
 	"bytes"
+	"path"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,10 +21,22 @@ func newTestQueue(fs vfs.FS, reserve bool) *FileQueue {
 func fill(t *testing.T, q *FileQueue, n int) {
 	t.Helper()
 	for i := range n {
-		mf, err := q.Appendable(0, 4096)
-		require.NoError(t, err)
+		mf := q.Last()
+		if mf == nil {
+			mf = addFile(t, q, 0)
+		} else if mf.Size-mf.WrotePosition.Load() < 4096 {
+			mf = addFile(t, q, mf.FileFrom+mf.Size)
+		}
 		require.NoError(t, mf.Append(bytes.Repeat([]byte{byte(i + 1)}, 4096)))
 	}
+}
+
+func addFile(t *testing.T, q *FileQueue, from int64) *File {
+	t.Helper()
+	mf, err := q.create(path.Join(q.Dir, OffsetFileName(from)), from)
+	require.NoError(t, err)
+	q.Add(mf)
+	return mf
 }
 
 func closeQueue(t *testing.T, q *FileQueue) {
@@ -70,9 +83,7 @@ func TestMappedFileQueueAppendFindFlush(t *testing.T) {
 
 func TestMappedFileQueueStartOffset(t *testing.T) {
 	q := newTestQueue(vfs.NewMem(), false)
-	mf, err := q.Appendable(20000, 20)
-	require.NoError(t, err)
-	require.EqualValues(t, 16384, mf.FileFrom)
+	addFile(t, q, 16384)
 	require.EqualValues(t, 16384, q.FlushedWhere.Load())
 	closeQueue(t, q)
 }
@@ -124,7 +135,6 @@ func TestMappedFileQueueHole(t *testing.T) {
 	q = newTestQueue(fs, true)
 	_, err := q.Load()
 	require.NoError(t, err)
-	require.Equal(t, []base.Range{{From: 8192, To: 16384}}, q.Holes())
 	require.Nil(t, q.Find(8192))
 	require.EqualValues(t, 16384, q.After(8192).FileFrom)
 	require.EqualValues(t, 24576, q.Find(30000).FileFrom)
@@ -137,7 +147,7 @@ func TestMappedFileQueueTruncateDirty(t *testing.T) {
 		fs := vfs.NewMem()
 		q := newTestQueue(fs, true)
 		fill(t, q, 8)
-		require.NoError(t, q.EndAt(offset, (*File).CutLazily))
+		require.NoError(t, q.SetEnd(offset))
 		require.Len(t, q.List(), wantFiles)
 		require.Equal(t, offset, q.MaxOffset())
 		require.Equal(t, offset, q.FlushedWhere.Load())

@@ -80,28 +80,6 @@ func TestMappedFileDiskFull(t *testing.T) {
 	waitUnmapped(t, &live, 0)
 }
 
-func TestMappedFileCut(t *testing.T) {
-	f := func(fs vfs.FS, dir string) {
-		t.Helper()
-		var live atomic.Int64
-		mf, err := CreateMappedFile(fs, path.Join(dir, "0"), 0, 10000, true, &live)
-		require.NoError(t, err)
-		require.NoError(t, mf.Append(bytes.Repeat([]byte{9}, 9000)))
-		require.NoError(t, mf.flush())
-		require.NoError(t, mf.CutLazily(5000))
-		require.EqualValues(t, 5000, mf.WrotePosition.Load())
-		require.Equal(t, bytes.Repeat([]byte{9}, 5000), mf.Data()[:5000])
-		require.Equal(t, make([]byte, 5000), mf.Data()[5000:])
-		require.NoError(t, mf.Append([]byte{1, 2, 3}))
-		require.NoError(t, mf.flush())
-		require.Equal(t, []byte{9, 1, 2, 3, 0}, mf.Data()[4999:5004])
-		mf.Release()
-		waitUnmapped(t, &live, 0)
-	}
-	f(vfs.NewMem(), "/")
-	f(vfs.OS, t.TempDir())
-}
-
 func TestMappedFileAppendAllocatesNothing(t *testing.T) {
 	var live atomic.Int64
 	mf, err := CreateMappedFile(vfs.NewMem(), "/0", 0, 1<<20, true, &live)
