@@ -29,17 +29,19 @@ bin/skylark: $(SRC)
 run: bin/skylark
 	bin/skylark standalone --data '$(DATA)'
 
-# Many tests mostly wait, so four packages run at once even on two cores.
+# Many tests mostly wait, so four packages run at once even on two cores. `make test SHORT=` and `make race` add the long
+# runs, and `make lint` vets.
+SHORT ?= -short
 test:
-	$(GO) test -p 4 $(GOFLAGS_ALL) $(PKGS)
+	$(GO) test -p 4 -vet=off $(SHORT) $(GOFLAGS_ALL) $(PKGS)
 
 # Compatibility with the release: Go API, flags, keys, request codes and stored data. `make test` runs all but the first.
 promises:
 	GO='$(GO)' ./test/promises/check-api
-	$(GO) test $(GOFLAGS_ALL) ./test/promises
+	$(GO) test -vet=off $(SHORT) $(GOFLAGS_ALL) ./test/promises
 
 race:
-	$(GO) test -race -timeout 30m -ldflags '-checklinkname=0' -tags '$(TAGS)' $(PKGS)
+	$(GO) test -race -vet=off -timeout 30m -ldflags '-w -checklinkname=0' -tags '$(TAGS)' $(PKGS)
 
 fuzz:
 	GO='$(GO)' FUZZTIME='$(FUZZTIME)' ./scripts/fuzz
