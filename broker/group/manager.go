@@ -67,8 +67,8 @@ type Manager struct {
 	version   body.DataVersion
 	limit     int
 	journal   tablelog.Journal[tablelog.Group]
-	feed      tablelog.Feed[tablelog.Group]
-	unsaved   delta // automatic groups that could not be written
+	feed      *tablelog.Feed[tablelog.Group]
+	unsaved   *delta // automatic groups that could not be written
 
 	autoCreate, autoCreateSystem atomic.Bool
 }
@@ -80,11 +80,11 @@ var systemGroups = []string{codec.ToolsConsumerGroup, codec.FilterServerConsumer
 
 // New makes the manager with the system groups.
 func New(o Options) *Manager {
-	m := &Manager{o: o}
+	m := &Manager{o: o, unsaved: &delta{}}
 	m.SetAutoCreate(o.AutoCreateSubscriptionGroup, o.EnableCreateSysGroup)
 	m.version.Timestamp = o.Clock.Millis()
 	m.journal = tablelog.Journal[tablelog.Group]{FS: o.FS, Log: o.Log, File: path.Join(o.ConfigDir, tablelog.GroupsFile)}
-	m.feed = tablelog.Feed[tablelog.Group]{Keys: m.names, Get: m.entry}
+	m.feed = &tablelog.Feed[tablelog.Group]{Keys: m.names, Get: m.entry}
 	for _, name := range systemGroups {
 		m.set(name, tablelog.Group{Config: body.NewSubscriptionGroupConfig(name)})
 	}

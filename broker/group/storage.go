@@ -57,7 +57,7 @@ func (m *Manager) commit(d *delta) error {
 	if err := m.journal.Save(all, m.groups.Len(), m.writer(d)); err != nil {
 		return err
 	}
-	m.version, m.unsaved = d.DataVersion, delta{}
+	m.version, m.unsaved = d.DataVersion, &delta{}
 	m.apply(d)
 	return nil
 }

@@ -39,6 +39,7 @@ func TestWindows(t *testing.T) {
 		}
 		check := func(minute, hour, day int64) {
 			t.Helper()
+			synctest.Wait() // for a sample of the same instant
 			a, b, c := view()
 			require.Equal(t, []int64{minute, hour, day}, []int64{a, b, c})
 		}
