@@ -137,7 +137,8 @@ func (d *memData) writeAt(p []byte, off int64, now time.Time) (int, error) {
 	d.dirty(off, end)
 	d.mtime = now
 	done := 0
-	d.spans(off, end-off, func(piece []byte) { done += copy(piece, p[done:]) })
+	// As with the kernel, a write may meet readers of a mapping: a repair overwrites damage that they are checking.
+	d.spans(off, end-off, func(piece []byte) { done += copyUnseen(piece, p[done:]) })
 	return done, err
 }
 
