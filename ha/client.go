@@ -30,6 +30,7 @@ func (c *HAClient) SetMaster(address string) {
 
 func (c *HAClient) begin(nowMillis int64, known *Range) ([]byte, error) {
 	c.agreed.Store(false)
+	c.f.whole = c.o.Live().WholeLog
 	first, err := c.f.begin(nowMillis, known)
 	return binary.BigEndian.AppendUint64(c.out[:0], uint64(first)), err
 }

@@ -49,7 +49,8 @@ var errMasterEmpty = errors.New("ha: the master's log ends before the slave's be
 //
 // # Where it begins
 //
-// An empty log asks for 0 as Java's does and gets the master's last file. Any other one asks for bytes it has: the last
+// An empty log asks for 0 as Java's does and gets the master's last file, or with Live.WholeLog for the start of the
+// master's log. Any other one asks for bytes it has: the last
 // firstCompareBytes. What comes is compared; when all are equal it appends what follows. Records hold their offset, store
 // time and id, so logs that agree there agree before.
 //
@@ -68,6 +69,8 @@ type follower struct {
 	startAt store.PhyOffset // of an empty log, 0 = as the master says
 	master  Range           // as far as known; Max -1 = unknown
 	floor   store.PhyOffset // the master serves nothing from before it
+	whole   bool            // Live.WholeLog
+	first   []byte          // the start of the log, until its first byte is restored
 
 	begun    bool
 	stored   bool            // something of this connection
@@ -111,6 +114,11 @@ func (f *follower) begin(nowMillis int64, known *Range) (store.PhyOffset, error)
 			return 0, err
 		}
 		f.startAt, own = master.Min, Range{}
+	}
+	if f.first = nil; own.Max == 0 && f.startAt <= secondByte {
+		if f.startAt = 0; f.whole && master.Max != 0 {
+			f.startAt = secondByte
+		}
 	}
 	if own.Max == 0 && f.startAt > 0 {
 		f.startAt = max(f.startAt, master.Min) // files expire while the slave starts
@@ -171,6 +179,13 @@ func (f *follower) received(b []byte, nowMillis int64) error {
 func (f *follower) frame(h header) error {
 	empty := f.log.MaxPhyOffset() == 0
 	switch {
+	case empty && h.size == 0 && f.check == secondByte && h.phyOffset <= secondByte:
+		if f.quiet++; h.phyOffset > 0 && f.quiet < quietHeartbeats {
+			return nil
+		}
+		f.master = Range{} // it has no such byte, so it is asked for what it has
+	case empty && h.size == 0 && f.startAt > 0 && h.phyOffset == f.check:
+		return nil
 	case empty && h.size == 0 && f.startAt > 0 && h.phyOffset > f.startAt:
 		f.startAt = h.phyOffset
 	case empty && h.size == 0:
@@ -234,6 +249,16 @@ func (f *follower) take(b []byte) error {
 	}
 	if len(b) == 0 {
 		return nil
+	}
+	if f.first == nil && f.check == secondByte && f.startAt == secondByte && f.log.MaxPhyOffset() == 0 {
+		f.first = []byte{0}
+	}
+	if f.first != nil {
+		if f.first = append(f.first, b...); !restoreFirstByte(f.first) {
+			f.check += store.PhyOffset(len(b))
+			return nil
+		}
+		b, f.first, f.check = f.first, nil, 0
 	}
 	if err := f.log.AppendLog(f.check, b); err != nil {
 		return f.foreign(err)

@@ -53,6 +53,8 @@ type Live struct {
 	Refuse bool
 	// AliveReplicas are those of the group that the name server knows, the master among them; 0 = unknown.
 	AliveReplicas int
+	// WholeLog makes an empty slave with a fixed role copy all of the master's log, not only its last file.
+	WholeLog bool
 
 	// Only in groups with automatic switching (AutoSwitchHAService):
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -466,4 +467,33 @@ func TestSilentPeersDoNotKeepASlaveOut(t *testing.T) {
 	s := g.slave("/s", m, true)
 	defer s.stop(t)
 	same(t, m, s)
+}
+
+func TestNewSlaveCopiesTheWholeLog(t *testing.T) {
+	for _, askRange := range []bool{false, true} {
+		for _, messages := range []int{0, 200} {
+			g := newGroup(t, Live{WholeLog: true})
+			m := g.master("/m")
+			fill(t, m.MessageStore, messages, "old")
+			require.Equal(t, messages > 0, int64(m.MaxPhyOffset()) > m.LogFileBytes())
+			s := g.slave("/s", m, askRange)
+			fill(t, m.MessageStore, 3, "new")
+			same(t, m, s)
+			require.Zero(t, s.MinPhyOffset())
+			s.stop(t)
+			m.stop(t)
+		}
+	}
+}
+
+func TestRestoreFirstByte(t *testing.T) {
+	for _, size := range []int{0, 1<<24 - 20, 1 << 24} {
+		b, err := codec.AppendRecord(nil, &codec.Message{Topic: "T", Body: make([]byte, size),
+			BornHost: netip.MustParseAddrPort("[::1]:1")})
+		require.NoError(t, err)
+		head := append([]byte{0}, b[1:100]...)
+		require.False(t, restoreFirstByte(head[:99]))
+		require.True(t, restoreFirstByte(head))
+		require.Equal(t, b[0], head[0])
+	}
 }

@@ -76,6 +76,8 @@ type Options struct {
 
 // Node is one member of a replica group.
 type Node struct {
+	copyChosen bool // the settings name syncFromLastFile
+
 	o Options
 
 	service    *ha.HAService // nil in controller mode
@@ -108,7 +110,8 @@ type Node struct {
 
 // New returns a Node in its initial role. The store must be open and not yet started.
 func New(o Options) (*Node, error) {
-	node := &Node{o: o}
+	node := &Node{copyChosen: o.Config.Given("syncFromLastFile"),
+		o: o}
 	if err := node.initRole(); err != nil {
 		return nil, err
 	}

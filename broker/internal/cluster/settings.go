@@ -31,6 +31,7 @@ func (node *Node) haLive() *ha.Live {
 		AutoInSync: c.EnableAutoInSyncReplicas, Refuse: bc.EnableSlaveActingMaster, AliveReplicas: int(alive),
 		AllAckInSyncStateSet: c.AllAckInSyncStateSet, MaxTimeSlaveNotCatchup: tasks.Millis(c.HaMaxTimeSlaveNotCatchup),
 		SyncFromLastFile: c.SyncFromLastFile, AsyncLearner: c.AsyncLearner}}
+	l.WholeLog = !c.SyncFromLastFile && (bc.EnableSlaveActingMaster || node.copyChosen)
 	if c.HaFlowControlEnable {
 		l.MaxBytesInSecond = c.MaxHaTransferByteInSecond
 	}
