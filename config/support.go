@@ -52,7 +52,6 @@ var declarations = []declaration{
 		rocksdbFlushWalFrequency rocksdbWalFileRollingThreshold combineCQLoadingCQTypes combineCQPreferCQType
 		combineAssignOffsetCQType combineCQEnableCheckSelf combineCQMaxExtraSearchCommitLogFiles enableAcceleratedRecovery`},
 	{unsupported, inAll, "store plug-ins, such as tiered storage, cannot be loaded", `messageStorePlugIn`},
-	{unsupported, inAll, "the CommitLog has one directory", `readOnlyCommitLogStorePaths`},
 	{unsupported, inAll, "topics are not compacted",
 		`enableCompaction compactionMappedFileSize compactionCqMappedFileSize compactionScheduleInternal maxOffsetMapSize
 		compactionThreadNum`},

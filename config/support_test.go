@@ -115,13 +115,6 @@ func TestUnseenDataIsRefused(t *testing.T) {
 	f("configManagerVersion", "v2", "/s/config/rdb")
 	f("storeType", "defaultRocksDB", "/s/config/consumerOffsets")
 	f("popConsumerKVServiceEnable", "true", "/s/kvStore")
-	f("readOnlyCommitLogStorePaths", "/a,/b", "/b")
-
-	set, disk := NewBrokerSet(), vfs.NewMem()
-	set.Override("storePathCommitLog", "/a,/b")
-	require.ErrorContains(t, set.Check(disk), "one directory")
-	require.NoError(t, disk.MkdirAll("/a,/b"))
-	require.NoError(t, set.Check(disk), "a log under the literal name stays in use")
 }
 
 func TestDocumentedKeys(t *testing.T) {

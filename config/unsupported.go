@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"path"
-	"strings"
 	"syscall"
 )
 
@@ -113,16 +112,5 @@ func checkUnseenData(sn snapshot, files Lister, rep *report) {
 	} else if b.PopConsumerKVServiceInit {
 		refuse("popConsumerKVServiceInit", path.Join(root, "kvStore"), drain)
 	}
-	for dir := range strings.SplitSeq(store.ReadOnlyCommitLogStorePaths, ",") {
-		if dir = strings.TrimSpace(dir); dir != "" && path.Clean(dir) != path.Clean(store.StorePathCommitLog) {
-			refuse("readOnlyCommitLogStorePaths", dir, "Move its files into the CommitLog's directory")
-		}
-	}
-	// Java splits this key at commas. A log that already lies under the literal name stays in use.
-	if dirs := store.StorePathCommitLog; strings.Contains(dirs, ",") {
-		if _, err := files.List(dirs); err != nil {
-			rep.add("storePathCommitLog", dirs, "not supported: the CommitLog has one directory. Move the files of all "+
-				"these directories into one, and name that one")
-		}
-	}
+
 }

@@ -24,7 +24,9 @@ const (
 // Options of a store. The comment of each field names Java's key in MessageStoreConfig; the broker translates.
 type Options struct {
 	RootDir      string // storePathRootDir
-	CommitLogDir string // storePathCommitLog; default RootDir/commitlog
+	CommitLogDir string // storePathCommitLog, one or several with commas; default RootDir/commitlog
+	// ReadOnlyCommitLogDirs hold log files but get no new ones: readOnlyCommitLogStorePaths, with commas.
+	ReadOnlyCommitLogDirs string
 
 	MappedFileSizeCommitLog    int64 // bytes, 1 GiB
 	MappedFileSizeConsumeQueue int64 // bytes, 6 000 000; rounded up to a multiple of 20
@@ -256,7 +258,10 @@ func (o *Options) ensureQueueDefaults() {
 
 // Validate refuses sizes the formats cannot hold.
 func (o *Options) Validate() error {
+	logDirs := len(mapped.SplitDirs(o.CommitLogDir + "," + o.ReadOnlyCommitLogDirs))
 	switch {
+	case o.CommitLogDir != "" && logDirs != 1 && logDirs == len(mapped.SplitDirs(o.ReadOnlyCommitLogDirs)):
+		return fmt.Errorf("store: storePathCommitLog %q has no directory outside readOnlyCommitLogStorePaths", o.CommitLogDir)
 	case o.RootDir == "":
 		return fmt.Errorf("store: storePathRootDir is empty")
 	case o.MappedFileSizeCommitLog < 4096 || o.MappedFileSizeCommitLog > 1<<31-1:

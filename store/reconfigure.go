@@ -1,6 +1,9 @@
 package store
 
-import "skylark/store/internal/base"
+import (
+	"skylark/store/internal/base"
+	"skylark/store/internal/mapped"
+)
 
 // Reconfigure applies the options that can change while the store runs, all at once, and ignores the others. Those are:
 // message size and read limits, the memory ratios and cold data options, flush and commit intervals, pages and timeouts,
@@ -105,5 +108,6 @@ func (o *Options) settings() *base.Settings {
 		WriteError:  o.Listener.WriteError,
 	}
 	s.Tune(o.tuning())
+	mapped.JoinLogDirs(s, o.ReadOnlyCommitLogDirs)
 	return s
 }

@@ -36,18 +36,20 @@ func (s *MessageStore) RuntimeInfo() map[string]string {
 		"putLatency99":             fmt.Sprintf("%.2f", st.latency(0.99)),
 		"putLatency999":            fmt.Sprintf("%.2f", st.latency(0.999)),
 
-		"commitLogDiskRatio":                     logRatio,
-		"commitLogDiskRatio_" + s.o.CommitLogDir: logRatio,
-		"consumeQueueDiskRatio":                  strconv.FormatFloat(queueRatio, 'g', -1, 64),
-		"commitLogMinOffset":                     strconv.FormatInt(int64(s.MinPhyOffset()), 10),
-		"commitLogMaxOffset":                     strconv.FormatInt(int64(s.MaxPhyOffset()), 10),
-		"commitLogDirCapacity":                   s.capacityText(),
-		"dispatchBehindBytes":                    strconv.FormatInt(s.DispatchBehindBytes(), 10),
-		"pageCacheLockTimeMills":                 strconv.FormatInt(s.LockTimeMillis(), 10),
-		"earliestMessageTimeStamp":               strconv.FormatInt(s.cl.EarliestTimestamp(), 10),
-		"remainTransientStoreBufferNumbs":        strconv.Itoa(s.RemainTransientStoreBufferNumbs()),
-		"remainHowManyDataToFlush":               bytesText(s.cl.RemainToFlush()),
-		"writerPageFaults":                       strconv.FormatInt(s.WriterPageFaults(), 10), // ours
+		"commitLogDiskRatio":              logRatio,
+		"consumeQueueDiskRatio":           strconv.FormatFloat(queueRatio, 'g', -1, 64),
+		"commitLogMinOffset":              strconv.FormatInt(int64(s.MinPhyOffset()), 10),
+		"commitLogMaxOffset":              strconv.FormatInt(int64(s.MaxPhyOffset()), 10),
+		"commitLogDirCapacity":            s.capacityText(),
+		"dispatchBehindBytes":             strconv.FormatInt(s.DispatchBehindBytes(), 10),
+		"pageCacheLockTimeMills":          strconv.FormatInt(s.LockTimeMillis(), 10),
+		"earliestMessageTimeStamp":        strconv.FormatInt(s.cl.EarliestTimestamp(), 10),
+		"remainTransientStoreBufferNumbs": strconv.Itoa(s.RemainTransientStoreBufferNumbs()),
+		"remainHowManyDataToFlush":        bytesText(s.cl.RemainToFlush()),
+		"writerPageFaults":                strconv.FormatInt(s.WriterPageFaults(), 10), // ours
+	}
+	for _, dir := range s.o.LogDirs() {
+		info["commitLogDiskRatio_"+dir] = strconv.FormatFloat(s.clean.DiskRatio(dir), 'g', -1, 64)
 	}
 	for key, counter := range s.scrub.Counters() { // ours
 		info[key] = strconv.FormatInt(counter, 10)

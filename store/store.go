@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"strings"
 	"sync"
 
 	"skylark/internal/vfs"
@@ -87,12 +86,8 @@ func lockStore(o Options) (*MessageStore, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	if strings.Contains(o.CommitLogDir, ",") {
-		return nil, fmt.Errorf("store: storePathCommitLog %q: more than one directory is not supported; move the files "+
-			"into one and check it with `skylark store verify -commitlog DIR %s`", o.CommitLogDir, o.RootDir)
-	}
 	s := &MessageStore{o: o.settings(), log: o.Log}
-	s.fs = &mapped.SyncGuard{FS: o.FS, Fail: s.logFailed}
+	s.fs = &mapped.SyncGuard{FS: s.o.FS, Fail: s.logFailed}
 	s.o.FS = s.fs
 	s.flags.Set(base.FlagClosed, nil)
 	s.stats.startMillis = o.Clock.Millis()

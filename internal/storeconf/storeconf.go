@@ -18,7 +18,7 @@ func Options(c *config.MessageStoreConfig) store.Options {
 		flush = store.SyncFlush
 	}
 	return store.Options{
-		RootDir: c.StorePathRootDir, CommitLogDir: c.StorePathCommitLog,
+		RootDir: c.StorePathRootDir, CommitLogDir: c.StorePathCommitLog, ReadOnlyCommitLogDirs: c.ReadOnlyCommitLogStorePaths,
 		MappedFileSizeCommitLog: int64(c.MappedFileSizeCommitLog), MappedFileSizeConsumeQueue: int64(c.MappedFileSizeConsumeQueue),
 		MaxHashSlotNum: c.MaxHashSlotNum, MaxIndexNum: c.MaxIndexNum,
 		MessageIndexEnable: c.MessageIndexEnable, MessageIndexSafe: c.MessageIndexSafe,

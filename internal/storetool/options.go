@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 
 	"skylark/broker/schedule"
 	"skylark/config"
@@ -36,9 +37,13 @@ func (c *command) configure() (err error) {
 	o := storeconf.Options(sc)
 	// A log inside the configured root moves with it, so that a tool never reaches from a copy into the original.
 	inRoot, relErr := filepath.Rel(sc.StorePathRootDir, sc.StorePathCommitLog)
-	if relErr == nil && filepath.IsLocal(inRoot) {
+	several := strings.Contains(o.CommitLogDir, ",") || o.ReadOnlyCommitLogDirs != ""
+	if c.commitLogDir != "" {
+		o.ReadOnlyCommitLogDirs = ""
+	}
+	if relErr == nil && filepath.IsLocal(inRoot) && !several {
 		o.CommitLogDir = path.Join(c.dir, inRoot)
-	} else if o.CommitLogDir != "" && c.commitLogDir == "" && !sameDirectory(c.dir, sc.StorePathRootDir) {
+	} else if (o.CommitLogDir != "" || several) && c.commitLogDir == "" && !sameDirectory(c.dir, sc.StorePathRootDir) {
 		return fmt.Errorf("%s is not the storePathRootDir of %s; name its log with -commitlog", c.dir, c.configFile)
 	}
 	o.RootDir, o.CommitLogDir = c.dir, cmp.Or(c.commitLogDir, o.CommitLogDir)

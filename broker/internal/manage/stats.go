@@ -2,7 +2,6 @@ package manage
 
 import (
 	"fmt"
-	"path"
 	"strconv"
 
 	"skylark/broker/internal/refusal"
@@ -48,11 +47,6 @@ func (svc *Service) Statistic(name, key string) (*body.BrokerStatsData, error) {
 func (svc *Service) RuntimeInfo() map[string]string {
 	info := svc.o.Store.RuntimeInfo()
 	info["getTransferedTps"] = info["getTransferredTps"] // the spelling of mqadmin 4.9
-	dir := svc.o.Config.Store().StorePathCommitLog
-	if dir == "" {
-		dir = path.Join(svc.o.Config.Store().StorePathRootDir, "commitlog")
-	}
-	info["commitLogDiskRatio_"+dir] = info["commitLogDiskRatio"] // Java: one for each path
 	svc.o.Stats.RuntimeInfo(info)
 	goruntime.Read().RuntimeInfo(info)
 	info["brokerActive"] = "true"

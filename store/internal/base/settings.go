@@ -16,6 +16,7 @@ import (
 type Settings struct {
 	RootDir                         string
 	CommitLogDir                    string
+	JoinedLogDirs                   []string // what CommitLogDir stands for, if it is a list
 	MappedFileSizeCommitLog         int64
 	MappedFileSizeConsumeQueue      int64
 	MappedFileSizeBatchConsumeQueue int64
@@ -142,3 +143,16 @@ const (
 
 // String is Java's name.
 func (k QueueKind) String() string { return [...]string{"unknown", "SimpleCQ", "BatchCQ"}[k] }
+
+// LogDirs are the real directories of the log.
+func (o *Settings) LogDirs() []string {
+	if o.JoinedLogDirs != nil {
+		return o.JoinedLogDirs
+	}
+	return []string{o.CommitLogDir}
+}
+
+// ForciblyRatio is DiskSpaceCleanForciblyRatio as a share of 1, clamped as Java clamps it.
+func (t *Tuning) ForciblyRatio() float64 {
+	return float64(min(max(t.DiskSpaceCleanForciblyRatio, 30), 85)) / 100
+}

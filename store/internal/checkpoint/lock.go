@@ -24,14 +24,14 @@ const (
 
 // DirectoryLocks keep other brokers out of a store. The file `lock` has a record lock on byte 0, as with Java. The log may
 // lie elsewhere, so its directory is locked too; a lock file in it would keep Java from loading the log.
-type DirectoryLocks struct{ root, log io.Closer }
+type DirectoryLocks struct{ held map[string]io.Closer }
 
 // TakeExisting locks what exists and creates nothing. A store in use is ErrLocked.
 func (l *DirectoryLocks) TakeExisting(o *base.Settings) error { return l.take(o, false) }
 
 // Create makes the directories and locks what TakeExisting could not.
 func (l *DirectoryLocks) Create(o *base.Settings) error {
-	for _, dir := range []string{o.RootDir, o.CommitLogDir} {
+	for _, dir := range append([]string{o.RootDir}, o.LogDirs()...) {
 		if err := vfs.MkdirAllSync(o.FS, dir); err != nil {
 			return fmt.Errorf("store: directory %s: %w", dir, err)
 		}
@@ -40,24 +40,28 @@ func (l *DirectoryLocks) Create(o *base.Settings) error {
 }
 
 func (l *DirectoryLocks) take(o *base.Settings, create bool) error {
-	for _, c := range []struct {
-		lock      *io.Closer
-		name, key string
-	}{{&l.root, path.Join(o.RootDir, LockFileName), "storePathRootDir"}, {&l.log, o.CommitLogDir, "storePathCommitLog"}} {
-		if _, err := o.FS.Stat(c.name); *c.lock != nil || !create && errors.Is(err, iofs.ErrNotExist) {
+	if l.held == nil {
+		l.held = map[string]io.Closer{}
+	}
+	for i, name := range append([]string{path.Join(o.RootDir, LockFileName)}, o.LogDirs()...) {
+		key := "storePathCommitLog"
+		if i == 0 {
+			key = "storePathRootDir"
+		}
+		if _, err := o.FS.Stat(name); l.held[name] != nil || !create && errors.Is(err, iofs.ErrNotExist) {
 			continue
 		}
-		lock, err := o.FS.Lock(c.name)
+		lock, err := o.FS.Lock(name)
 		switch {
 		case err == nil:
-			*c.lock = lock
+			l.held[name] = lock
 		case errors.Is(err, vfs.ErrLocked):
 			return &base.Refusal{Cause: fmt.Errorf("%w: %w", base.ErrLocked, err),
-				Advice: "Stop that broker (`lslocks` shows its process), or give each broker its own " + c.key}
+				Advice: "Stop that broker (`lslocks` shows its process), or give each broker its own " + key}
 		case !create && (errors.Is(err, iofs.ErrPermission) || errors.Is(err, syscall.EROFS)):
 			// A read-only store can be inspected.
 		default:
-			return fmt.Errorf("store: lock %s: %w", c.name, err)
+			return fmt.Errorf("store: lock %s: %w", name, err)
 		}
 	}
 	return nil
@@ -77,10 +81,8 @@ func (l *DirectoryLocks) Sign(o *base.Settings, durably bool) error {
 
 // Close releases the locks.
 func (l *DirectoryLocks) Close() (err error) {
-	for _, lock := range []io.Closer{l.log, l.root} {
-		if lock != nil {
-			err = errors.Join(err, lock.Close())
-		}
+	for _, lock := range l.held {
+		err = errors.Join(err, lock.Close())
 	}
 	*l = DirectoryLocks{}
 	return err

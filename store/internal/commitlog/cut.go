@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"path"
+	"syscall"
 
 	"skylark/codec"
 	"skylark/internal/vfs"
@@ -63,7 +64,8 @@ func (cl *Log) KeepCut(p codec.PhyOffset) error {
 		var err error
 		if pos == 0 {
 			err = cl.Settings.FS.Rename(mf.Path, path.Join(dir, path.Base(mf.Path)))
-		} else {
+		}
+		if pos > 0 || errors.Is(err, syscall.EXDEV) { // the log may be on another disk
 			err = cl.copyTail(mf, pos, n, path.Join(dir, mapped.OffsetFileName(mf.FileFrom+pos)))
 		}
 		if err != nil {

@@ -9,6 +9,9 @@ import (
 	"skylark/internal/vfs"
 )
 
+// replacementPrefix begins the name of a file that is about to replace another.
+const replacementPrefix = "new."
+
 // Zero clears [from, to) behind the end of a file, on the disk too.
 func (mf *File) Zero(from, to int64) (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
@@ -68,7 +71,7 @@ func (q *FileQueue) ReplaceEnd(offset int64, all bool) error {
 // copyTo makes a file with the first pos bytes of mf and puts it in its place. All of it is durable but the name.
 func (mf *File) copyTo(pos int64, live *atomic.Int64) (*File, error) {
 	dir, name := path.Split(mf.Path)
-	temporary := path.Join(dir, "new."+name)
+	temporary := path.Join(dir, replacementPrefix+name)
 	fresh, err := CreateMappedFile(mf.FS, temporary, mf.FileFrom, mf.Size, true, live)
 	if err != nil {
 		return nil, err

@@ -85,6 +85,21 @@ func (in *Inspection) checkLogFiles() (err error) {
 				Advice: "Correct mappedFileSizeCommitLog or move the file away" + verify}
 		}
 	}
+	return in.checkLogDirs()
+}
+
+// checkLogDirs refuses a log with a hole while one of its directories is empty, as that of a volume that is not mounted is.
+func (in *Inspection) checkLogDirs() error {
+	o, n := in.o, len(in.logFiles)
+	if o.Offline || n == 0 || in.logFiles[n-1].From-in.logFiles[0].From == int64(n-1)*o.MappedFileSizeCommitLog {
+		return nil
+	}
+	for _, dir := range o.JoinedLogDirs {
+		if files, _ := mapped.ListOffsetFiles(o.FS, dir); len(files) == 0 {
+			return &base.Refusal{Cause: fmt.Errorf("%w: commit log files are missing, and %s has none", base.ErrCorrupt, dir),
+				Advice: "Mount its volume. To give up its messages, remove the directory from the settings"}
+		}
+	}
 	return nil
 }
 

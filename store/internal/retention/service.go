@@ -24,7 +24,7 @@ func limitsOf(o *base.Settings) diskLimits {
 	clamp := func(percent, low, high int) float64 { return float64(min(max(percent, low), high)) / 100 }
 	return diskLimits{
 		maxUsed:  clamp(o.Live().DiskMaxUsedSpaceRatio, 10, 95),
-		forcibly: clamp(o.Live().DiskSpaceCleanForciblyRatio, 30, 85),
+		forcibly: o.Live().ForciblyRatio(),
 		warning:  clamp(o.Live().DiskSpaceWarningLevelRatio, 35, 90),
 	}
 }
