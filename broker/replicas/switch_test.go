@@ -78,6 +78,7 @@ func TestOldMasterIsCut(t *testing.T) {
 			_ = i
 		}
 		s.eventually("another master", func() bool { return s.other() != nil && s.other().Replicas().Role.Master })
+		s.eventually("its route", func() bool { return s.route("T") != old.addr(0) }) // the old master would still take a send
 		s.client.Drop(old.addr(0))
 		s.outage("T")
 		s.mustSend("T", 20)
