@@ -17,6 +17,8 @@ var javaOptionVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JAV
 // defaultProperties maps the system properties that change the default of a key to that key.
 var defaultProperties = map[string]string{
 	"rocketmq.namesrv.addr":                        "namesrvAddr",
+	"rocketmq.namesrv.domain":                      "rmqAddressServerDomain",
+	"rocketmq.namesrv.domain.subgroup":             "rmqAddressServerSubGroup",
 	"rocketmq.home.dir":                            "rocketmqHome",
 	"com.rocketmq.remoting.socket.sndbuf.size":     "serverSocketSndBufSize",
 	"com.rocketmq.remoting.socket.rcvbuf.size":     "serverSocketRcvBufSize",

@@ -39,7 +39,8 @@ const readOnceByJava = `bindAddress bitMapLengthConsumeQueueExt brokerHeartbeatI
 	maxIndexNum maxTopicLength messageDelayLevel messageIndexSafe msgTraceTopicName registerNameServerPeriod
 	serverSocketBacklog serverSocketRcvBufSize serverSocketSndBufSize skipPreOnline syncBrokerMemberGroupPeriod
 	syncBrokerMetadataPeriod syncControllerMetadataPeriod timerRollWindowSlot timerWarmEnable traceTopicEnable
-	usePIDColdCtrStrategy mappedFileSizeTimerLog transientStorePoolSize channelExpiredTimeout storeType`
+	usePIDColdCtrStrategy mappedFileSizeTimerLog transientStorePoolSize channelExpiredTimeout storeType
+	fetchNamesrvAddrByAddressServer fetchNamesrvAddrInterval updateNameServerAddrPeriod`
 
 // A key of Java's needs a restart only if it does so there, or if the manual names it as a difference.
 func TestKeysThatJavaRereadsAreLive(t *testing.T) {

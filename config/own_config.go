@@ -86,7 +86,7 @@ type OwnConfig struct {
 
 	// The address server (fetchNamesrvAddrByAddressServer).
 
-	// AddressServerDomain: host of the address server.
+	// AddressServerDomain: host or host:port of the address server; the default, which is Java's, is not asked.
 	AddressServerDomain string `prop:"rmqAddressServerDomain" def:"jmenv.tbsite.net"`
 	// AddressServerSubGroup: path below /rocketmq/ there.
 	AddressServerSubGroup string `prop:"rmqAddressServerSubGroup" def:"nsaddr"`
@@ -143,4 +143,15 @@ type OwnConfig struct {
 	TlsClusterKeyPassword string `prop:"tls.cluster.keyPassword" is:"fixed secret"`
 	// TlsClusterTrustCertPath: PEM file of the authorities whose certificates belong to the cluster.
 	TlsClusterTrustCertPath string `prop:"tls.cluster.trustCertPath" is:"fixed"`
+
+	// The HTTP port.
+
+	// HttpListenAddr: "host:port" or ":port" for /healthz, /readyz, /metrics and the console; empty means none.
+	HttpListenAddr string `prop:"httpListenAddr" is:"fixed"`
+	// TlsHttpCertPath: PEM file of the certificate chain; with it the port speaks HTTPS only.
+	TlsHttpCertPath string `prop:"tls.http.certPath" is:"fixed"`
+	// TlsHttpKeyPath: PEM file of its private key.
+	TlsHttpKeyPath string `prop:"tls.http.keyPath" is:"fixed"`
+	// TlsHttpKeyPassword: password of that key.
+	TlsHttpKeyPassword string `prop:"tls.http.keyPassword" is:"fixed secret"`
 }

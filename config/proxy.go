@@ -66,10 +66,13 @@ func checkProxy(sn snapshot, rep *report) {
 	p := pick[ProxyConfig](sn)
 	rep.addrs("namesrvAddr", p.NamesrvAddr)
 	for _, e := range []Entry{{Key: "grpcAccessAddr", Value: p.GrpcAccessAddr},
-		{Key: "remotingAccessAddr", Value: p.RemotingAccessAddr}} {
+		{Key: "remotingAccessAddr", Value: p.RemotingAccessAddr}, {Key: "namesrvDomain", Value: p.NamesrvDomain}} {
 		if e.Value != "" && CheckAddr(WithPort(e.Value, 1)) != nil {
 			rep.add(e.Key, e.Value, "want one host or host:port")
 		}
+	}
+	if p.NamesrvDomain != "" && p.NamesrvAddr != "" && p.ProxyMode == ProxyModeCluster {
+		rep.warn("namesrvAddr", p.NamesrvAddr, "has no effect: the address server of namesrvDomain gives the list")
 	}
 	if port := p.GrpcServerPort; port != 0 && port == p.RemotingListenPort && p.ProxyMode == ProxyModeCluster {
 		rep.add("grpcServerPort", strconv.Itoa(port), "want a port other than remotingListenPort")
@@ -83,7 +86,7 @@ func checkProxy(sn snapshot, rep *report) {
 }
 
 // clusterKeys matches the keys of the remoting port and of the connections to brokers.
-var clusterKeys = regexp.MustCompile(`^(remoting|reactor|outbound|server|connect|innerClient|enableAclRpc)|Cache|Whitelist$`)
+var clusterKeys = regexp.MustCompile(`^(remoting|reactor|outbound|server|connect|innerClient|enableAclRpc)|Cache|Domain|Whitelist$`)
 
 func warnOfClusterKeys(sn snapshot, rep *report) {
 	for _, obj := range sn {

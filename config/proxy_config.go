@@ -8,6 +8,10 @@ type ProxyConfig struct {
 	BrokerConfigPath string `prop:"brokerConfigPath"`
 	// NamesrvAddr: name servers, separated by semicolons.
 	NamesrvAddr string `prop:"namesrvAddr"`
+	// NamesrvDomain: host or host:port of an address server, whose list replaces namesrvAddr.
+	NamesrvDomain string `prop:"namesrvDomain"`
+	// NamesrvDomainSubgroup: path below /rocketmq/ there; empty means nsaddr.
+	NamesrvDomainSubgroup string `prop:"namesrvDomainSubgroup"`
 	// RocketMQClusterName: the cluster whose brokers hold users, policies and consumer groups.
 	RocketMQClusterName string `prop:"rocketMQClusterName" def:"DefaultCluster"`
 
@@ -203,9 +207,6 @@ type idleProxyConfig struct {
 	MetricsPromExporterHost              string `prop:"metricsPromExporterHost"`
 	MetricsLabel                         string `prop:"metricsLabel"`
 	MetricsInDelta                       bool   `prop:"metricsInDelta"`
-
-	NamesrvDomain         string `prop:"namesrvDomain"`
-	NamesrvDomainSubgroup string `prop:"namesrvDomainSubgroup"`
 
 	EnableRemotingLocalProxyGrpc bool `prop:"enableRemotingLocalProxyGrpc" def:"true"`
 	LocalProxyConnectTimeoutMs   int  `prop:"localProxyConnectTimeoutMs" def:"3000"`

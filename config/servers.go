@@ -100,6 +100,7 @@ func checkBroker(sn snapshot, rep *report) {
 		rep.add("enableDLegerCommitLog", "true", "want false together with enableControllerMode=true")
 	}
 	checkQuorum(sn, rep)
+	checkAddressServer(sn, rep)
 	if b.EnableControllerMode && b.ControllerAddr == "" {
 		rep.add("controllerAddr", "", "want the addresses of the controllers for enableControllerMode=true")
 	}
@@ -136,6 +137,23 @@ func checkBroker(sn snapshot, rep *report) {
 	}
 }
 
+func checkAddressServer(sn snapshot, rep *report) {
+	const fetchKey, domainKey = "fetchNamesrvAddrByAddressServer", "rmqAddressServerDomain"
+	b, domain := pick[BrokerConfig](sn), pick[OwnConfig](sn).AddressServerDomain
+	switch {
+	case !b.FetchNamesrvAddrByAddressServer:
+		if domain != DefaultOwnConfig().AddressServerDomain {
+			rep.warn(domainKey, domain, "has no effect without "+fetchKey+"=true")
+		}
+	case b.NamesrvAddr != "":
+		rep.warn(fetchKey, "true", "has no effect while namesrvAddr is set")
+	case domain == DefaultOwnConfig().AddressServerDomain:
+		rep.warn(fetchKey, "true", "has no effect until "+domainKey+" names your server; the default is not asked")
+	case CheckAddr(WithPort(domain, 1)) != nil:
+		rep.add(domainKey, domain, "want one host or host:port")
+	}
+}
+
 // checkQuorum looks at what haAckRule=majority needs.
 func checkQuorum(sn snapshot, rep *report) {
 	b, store, own := pick[BrokerConfig](sn), pick[MessageStoreConfig](sn), pick[OwnConfig](sn)
@@ -152,6 +170,7 @@ func checkQuorum(sn snapshot, rep *report) {
 
 // checkServer looks at what all servers have.
 func checkServer(sn snapshot, rep *report) {
+	checkHTTP(sn, rep)
 	own, server := pick[OwnConfig](sn), pick[NettyServerConfig](sn)
 	for key, addr := range map[string]string{
 		"advertiseAddr": own.AdvertiseAddr, "haAdvertiseAddr": own.HaAdvertiseAddr,

@@ -59,9 +59,8 @@ var declarations = []declaration{
 		`enableDLegerCommitLog storePathDLedgerCommitLog dLegerGroup dLegerPeers dLegerSelfId preferredLeaderId
 		enableBatchPush`},
 	{unsupported, inAll, "the checksum of message properties is not implemented", `enabledAppendPropCRC forceVerifyPropCRC`},
-	{unsupported, inAll, "name servers are found through namesrvAddr only",
-		`fetchNamesrvAddrByAddressServer fetchNamesrvAddrInterval updateNameServerAddrPeriod
-		rmqAddressServerDomain rmqAddressServerSubGroup`},
+	{unsupported, inNamesrv | inController | inProxy, "only brokers use it; a proxy has namesrvDomain",
+		`rmqAddressServerDomain rmqAddressServerSubGroup`},
 	{unsupported, inAll, "the form of registrations and of table transfers cannot be chosen",
 		`compressedRegister forceRegister enableSingleTopicRegister enableSplitRegistration splitRegistrationSize
 		compatibleWithOldNameSrv enableSplitMetadata splitMetadataSize`},
@@ -149,8 +148,6 @@ var declarations = []declaration{
 		remotingWaitTimeMillsInTopicRouteQueue remotingWaitTimeMillsInDefaultQueue`},
 	{unsupported, inProxy, "the proxy collects no metrics or traces",
 		`metricCollectorMode metricCollectorAddress regionId traceOn`},
-	{unsupported, inProxy, "the proxy finds name servers through namesrvAddr only",
-		`namesrvDomain namesrvDomainSubgroup`},
 	{unsupported, inProxy, "each protocol has its own port",
 		`enableRemotingLocalProxyGrpc localProxyConnectTimeoutMs`},
 	{unsupported, inProxy, "brokers are not ranked by latency",

@@ -2,7 +2,6 @@ package namesrv
 
 import (
 	"strings"
-	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
@@ -26,12 +25,9 @@ func (p *RouteProcessor) Process(r *rpc.Request) { p.serve(r, true) }
 // allocation.
 func (p *RouteProcessor) serve(r *rpc.Request, mayWait bool) bool {
 	cfg := p.ns.settings()
-	if cfg.NeedWaitForService {
-		wait := time.Duration(cfg.WaitSecondsForService) * time.Second
-		if p.ns.o.Clock.Now().Sub(p.ns.started) < wait {
-			r.ReplyError(codec.RespSystemError, "name server not ready")
-			return true
-		}
+	if p.ns.awaitsBrokers(cfg) {
+		r.ReplyError(codec.RespSystemError, "name server not ready")
+		return true
 	}
 	field := r.Cmd.Lookup("topic")
 	if field == nil {

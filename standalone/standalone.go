@@ -94,6 +94,9 @@ func (s *System) GRPCAddr() string {
 // Broker is the system's broker.
 func (s *System) Broker() *broker.Broker { return s.broker }
 
+// NameServer is the system's name server.
+func (s *System) NameServer() *namesrv.NameServer { return s.namesrv }
+
 // Close stops the broker, then the name server.
 func (s *System) Close(ctx context.Context) error {
 	return errors.Join(s.broker.Close(ctx), s.namesrv.Close(ctx))

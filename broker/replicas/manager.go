@@ -139,6 +139,7 @@ type Manager struct {
 	quiet  time.Time // no heartbeats until then
 	heard  time.Time // a leader said last that this broker is master
 	fenced bool
+	inSync bool            // see Status
 	said   map[string]bool // complaints, once each
 }
 

@@ -85,6 +85,8 @@ type Status struct {
 	Leader string
 	Role   Role
 	Fenced bool
+	// InSync tells that the broker was in the SyncStateSet when it last asked the controllers.
+	InSync bool
 }
 
 // job is a heartbeat, or a request.
@@ -215,7 +217,8 @@ func (s *Service) work() {
 
 func (s *Service) publish() {
 	role, _ := s.m.Role()
-	s.status.Store(&Status{Stage: s.m.Stage(), ID: s.m.ID(), Leader: s.m.Leader(), Role: role, Fenced: s.m.Fenced()})
+	s.status.Store(&Status{Stage: s.m.Stage(), ID: s.m.ID(), Leader: s.m.Leader(), Role: role, Fenced: s.m.Fenced(),
+		InSync: s.m.inSync})
 }
 
 func (s *Service) takeRole(r *Role) {

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"skylark/codec"
@@ -128,6 +129,7 @@ func (m *Manager) informed(id uint64, a *Answer) {
 	switch v := &a.View; a.Code {
 	case codec.RespSuccess:
 		m.learn(v)
+		m.inSync = slices.Contains(v.SyncStateSet, m.id.ID)
 		if v.Master == m.id.ID && v.Epoch == m.role.Epoch {
 			m.heard = m.now
 			m.found(id)

@@ -26,7 +26,7 @@ func runController(args []string) error {
 		}
 		return errors.Join(c.RecoverAlone(), stopNow(c.Close))
 	}
-	end, err := f.startProcess(log, 0)
+	end, err := f.startProcess(set, log, 0)
 	if err != nil {
 		return err
 	}
@@ -36,6 +36,7 @@ func runController(args []string) error {
 	if err != nil {
 		return err
 	}
+	f.monitor.attach(nil, c)
 	return f.serveUntil(log, c.Failed(), func(ctx context.Context) error { return errors.Join(c.Err(), c.Close(ctx)) })
 }
 

@@ -24,6 +24,8 @@ type flags struct {
 	log       string
 	profile   string
 	pprof     string
+	jsonLog   bool
+	monitor   monitor
 	signals   <-chan os.Signal // since startProcess
 }
 
@@ -38,6 +40,12 @@ func newFlags(name string) *flags {
 	f.set.BoolVar(&f.print, "p", false, "print all configuration items and exit")
 	f.set.BoolVar(&f.important, "m", false, "print the important configuration items and exit")
 	f.set.StringVar(&f.log, "log", "info", "`LEVELS`, e.g. info,store=debug,broker=warn")
+	f.set.Func("log-format", "`FORMAT` of the log: text (default) or json", func(format string) error {
+		if f.jsonLog = strings.EqualFold(format, "json"); !f.jsonLog && !strings.EqualFold(format, "text") {
+			return errors.New("want text or json")
+		}
+		return nil
+	})
 	f.set.StringVar(&f.pprof, "pprof", "", "loopback `ADDR` to serve profiles on, e.g. 127.0.0.1:6060; off without")
 	f.set.StringVar(&f.profile, "cpuprofile", "", "`FILE` for a CPU profile of the whole run, written at the end")
 	for long, short := range longOptions {
@@ -89,8 +97,12 @@ func (f *flags) parse(args []string) (log *slog.Logger, settings *config.File, e
 	if f.proxyFile != "" && !f.proxy {
 		return nil, nil, fmt.Errorf("%w: -pc needs --enable-proxy", errUsage)
 	}
-	if log, err = newLogger(os.Stderr, f.log); err != nil {
+	if log, err = newLogger(os.Stderr, f.log, f.jsonLog); err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", errUsage, err)
+	}
+	if f.jsonLog {
+		slog.SetDefault(log)
+		exitLog = log
 	}
 	return log, settings, nil
 }

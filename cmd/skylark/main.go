@@ -18,6 +18,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -73,6 +74,9 @@ func main() {
 	os.Exit(2)
 }
 
+// exitLog, if set, gets the error that ends the process, so that every line of a JSON log is JSON.
+var exitLog *slog.Logger
+
 // exit ends the process: 0, 2 for wrong flags, 1 for everything else.
 func exit(name string, err error) {
 	switch {
@@ -81,6 +85,9 @@ func exit(name string, err error) {
 	case errors.Is(err, errUsage):
 		fmt.Fprintf(os.Stderr, "skylark %s: %v\n", name, err)
 		os.Exit(2)
+	case exitLog != nil:
+		exitLog.Error("skylark "+name+" failed", "error", err)
+		os.Exit(1)
 	default:
 		fmt.Fprintf(os.Stderr, "skylark %s: %v\n", name, err)
 		os.Exit(1)

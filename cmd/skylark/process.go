@@ -13,18 +13,24 @@ import (
 	"skylark/internal/goruntime"
 )
 
-// startProcess sets up what belongs to the process and not to a server in it: signals, collector, memory limit, profiles.
+// startProcess sets up what belongs to the process and not to a server in it: signals, collector, profiles, HTTP port.
 // A server is stopped cleanly also by a signal that comes while it starts. stop ends it with a line about what collector
 // and scheduler did.
-func (f *flags) startProcess(log *slog.Logger, reserved int64) (stop func(), err error) {
+func (f *flags) startProcess(set *config.Set, log *slog.Logger, reserved int64) (stop func(), err error) {
 	stopPprof, err := startPprof(f.pprof, log)
 	if err != nil {
+		return nil, err
+	}
+	if err := f.monitor.listen(set, log); err != nil {
+		stopPprof()
+		f.monitor.close()
 		return nil, err
 	}
 	tuner := goruntime.Tune(goruntime.Options{Clock: clock.System, Log: log, Reserved: reserved})
 	first, release := catchSignals()
 	f.signals = first
 	return func() {
+		f.monitor.close()
 		release()
 		tuner.Close()
 		stopPprof()

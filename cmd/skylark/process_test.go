@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/config"
 	"skylark/internal/testlog"
 )
 
@@ -18,13 +19,13 @@ func TestStartProcess(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "off")
 	var out testlog.Text
 	f := newFlags("broker")
-	end, err := f.startProcess(slog.New(slog.NewTextHandler(&out, nil)), 0)
+	end, err := f.startProcess(config.NewBrokerSet(), slog.New(slog.NewTextHandler(&out, nil)), 0)
 	require.NoError(t, err)
 	end()
 	require.Contains(t, out.String(), `msg="go runtime" gogc="GOGC=100"`)
 	require.Contains(t, out.String(), `msg="go runtime, whole run" gcCycles=`)
 	f.pprof = "0.0.0.0:1"
-	_, err = f.startProcess(slog.Default(), 0)
+	_, err = f.startProcess(config.NewBrokerSet(), slog.Default(), 0)
 	require.ErrorIs(t, err, errUsage)
 }
 
@@ -33,7 +34,7 @@ func TestSignalWhileStarting(t *testing.T) {
 	t.Setenv("GOGC", "100")
 	t.Setenv("GOMEMLIMIT", "off")
 	f := newFlags("broker")
-	end, err := f.startProcess(slog.Default(), 0)
+	end, err := f.startProcess(config.NewBrokerSet(), slog.Default(), 0)
 	require.NoError(t, err)
 	defer end()
 	require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGTERM))

@@ -29,7 +29,7 @@ func runProxy(args []string) error {
 	if set.Given("brokerConfigPath") {
 		log.Warn("configuration: brokerConfigPath has no effect in cluster mode")
 	}
-	end, err := f.startProcess(log, 0)
+	end, err := f.startProcess(set, log, 0)
 	if err != nil {
 		return err
 	}
@@ -39,6 +39,7 @@ func runProxy(args []string) error {
 	if err != nil {
 		return err
 	}
+	f.monitor.attach(p.NameServers, p)
 	return f.serve(log, func(context.Context) error {
 		drain := time.Duration(set.Proxy().GrpcShutdownTimeSeconds) * time.Second
 		ctx, cancel := context.WithTimeout(context.Background(), 2*drain+stopTimeout) // a drain takes at most half

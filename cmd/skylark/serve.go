@@ -40,7 +40,8 @@ func runBroker(args []string) error {
 
 // serveBroker runs a broker, with a gRPC port unless proxySet is nil.
 func serveBroker(f *flags, set, proxySet *config.Set, log *slog.Logger) error {
-	end, err := f.startProcess(log, reservedBytes(set))
+	inheritMonitoring(set, log, proxySet)
+	end, err := f.startProcess(set, log, reservedBytes(set))
 	if err != nil {
 		return err
 	}
@@ -57,6 +58,7 @@ func serveBroker(f *flags, set, proxySet *config.Set, log *slog.Logger) error {
 	if err := b.Start(); err != nil {
 		return err
 	}
+	f.monitor.attach(b.NameServers, b)
 	return f.serve(log, b.Close)
 }
 
@@ -66,7 +68,7 @@ func runNamesrv(args []string) error {
 	if err != nil || done {
 		return err
 	}
-	end, err := f.startProcess(log, 0)
+	end, err := f.startProcess(set, log, 0)
 	if err != nil {
 		return err
 	}
@@ -80,12 +82,14 @@ func runNamesrv(args []string) error {
 		return err
 	}
 	if !set.Namesrv().EnableControllerInNamesrv {
+		f.monitor.attach(itself(ns.Addr()), ns)
 		return f.serve(log, ns.Close)
 	}
 	c, err := startController(set, f.file, log)
 	if err != nil {
 		return errors.Join(err, stopNow(ns.Close))
 	}
+	f.monitor.attach(itself(ns.Addr()), ns, c)
 	// A controller that has failed leaves the routes alone: the name server goes on and answers for it with the reason.
 	return f.serve(log, func(ctx context.Context) error { return errors.Join(c.Close(ctx), ns.Close(ctx)) })
 }
@@ -122,13 +126,14 @@ func (f *flags) untilSignal(log *slog.Logger, failed <-chan struct{}, stop func(
 	case <-failed:
 		log.Error("stopping after a failure")
 	}
+	f.monitor.drain()
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	return stop(ctx)
 }
 
-// newLogger writes slog text to w, with a level for each part: "info,store=debug".
-func newLogger(w io.Writer, levels string) (*slog.Logger, error) {
+// newLogger writes text or JSON lines to w, with a level for each part: "info,store=debug".
+func newLogger(w io.Writer, levels string, asJSON bool) (*slog.Logger, error) {
 	h := &partHandler{parts: map[string]slog.Level{}}
 	for word := range strings.SplitSeq(levels, ",") {
 		part, text, hasPart := strings.Cut(strings.TrimSpace(word), "=")
@@ -147,7 +152,18 @@ func newLogger(w io.Writer, levels string) (*slog.Logger, error) {
 		lowest = min(lowest, l)
 	}
 	h.Handler = slog.NewTextHandler(w, &slog.HandlerOptions{Level: lowest})
+	if asJSON {
+		h.Handler = slog.NewJSONHandler(w, &slog.HandlerOptions{Level: lowest, ReplaceAttr: readable})
+	}
 	return slog.New(h), nil
+}
+
+// readable gives durations, addresses and enumerations the form that they have in a text log.
+func readable(_ []string, a slog.Attr) slog.Attr {
+	if _, ok := a.Value.Any().(fmt.Stringer); ok && a.Value.Kind() != slog.KindTime {
+		return slog.String(a.Key, a.Value.String())
+	}
+	return a
 }
 
 // partHandler gives loggers made With("part", name) the level of that part.

@@ -55,10 +55,14 @@ func runStandalone(args []string) error {
 	}
 	warnReplaced()
 	warnReplacedInNamesrv()
+	inheritMonitoring(set, log, ns, proxySet)
+	if f.monitor.optional = !set.Given("httpListenAddr") && set.Own().HttpListenAddr == ""; f.monitor.optional {
+		set.Override("httpListenAddr", standaloneHTTPAddr)
+	}
 	if done, err := f.checkAndPrint(set); err != nil || done {
 		return err
 	}
-	end, err := f.startProcess(log, reservedBytes(set))
+	end, err := f.startProcess(set, log, reservedBytes(set))
 	if err != nil {
 		return err
 	}
@@ -69,6 +73,7 @@ func runStandalone(args []string) error {
 	if err != nil {
 		return err
 	}
+	f.monitor.attach(sys.Broker().NameServers, sys.Broker(), sys.NameServer())
 	log.Info("ready", "namesrv", sys.NamesrvAddr(), "broker", sys.BrokerAddr(), "data", *data, "grpc", sys.GRPCAddr())
 	return f.serve(log, sys.Close)
 }

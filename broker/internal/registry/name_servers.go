@@ -1,90 +1,63 @@
 package registry
 
 import (
-	"context"
-	"net"
-	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
+	"fmt"
+	"strings"
 
-	"skylark/internal/clock"
+	"skylark/broker/internal/tasks"
+	"skylark/config"
+	"skylark/internal/discovery"
 )
 
-// lookupTimeout bounds one round of DNS queries, and lookupPause is the least time between two rounds.
-const lookupTimeout, lookupPause = 2 * time.Second, 500 * time.Millisecond
-
-// nameServers is namesrvAddr with each host name that has several addresses replaced by all of them. Name servers do not
-// talk to each other, so a broker must register at every one that a client may reach.
-type nameServers struct {
-	configured atomic.Pointer[[]string]
-	clock      clock.Clock
-	lookup     func(ctx context.Context, host string) ([]string, error) // nil: names are left to the dialer
-
-	mu         sync.Mutex
-	resolved   map[string][]string
-	nextLookup time.Time
+func newNameServers(o Options) *discovery.List {
+	var url string
+	// The default domain belongs to a third party, so it is not asked.
+	if own := o.Config.Own(); o.Config.Broker().FetchNamesrvAddrByAddressServer &&
+		own.AddressServerDomain != config.DefaultOwnConfig().AddressServerDomain {
+		url = discovery.AddressServerURL(own.AddressServerDomain, own.AddressServerSubGroup)
+	}
+	if _, err := config.SplitAddrs(o.Config.Broker().NamesrvAddr); err != nil {
+		o.Log.Error("namesrvAddr cannot be used, the broker is not registered", "error", err)
+	}
+	return discovery.New(discovery.Options{Configured: func() string { return o.Config.Broker().NamesrvAddr },
+		AddressServer: url, LookupHost: o.LookupHost, Clock: o.Clock, Log: o.Log})
 }
 
-// list returns the current addresses.
-func (n *nameServers) list() (addrs []string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, entry := range *n.configured.Load() {
-		found := n.resolved[entry]
-		if len(found) < 2 {
-			found = []string{entry}
+// followList looks for new name servers between the periodic registrations.
+func (r *Registrar) followList() {
+	c := r.o.Config.Broker()
+	period := tasks.Millis(c.UpdateNameServerAddrPeriod)
+	if c.FetchNamesrvAddrByAddressServer {
+		period = min(period, tasks.Millis(c.FetchNamesrvAddrInterval))
+	}
+	t := r.o.Clock.NewTicker(period)
+	defer t.Stop()
+	for {
+		select {
+		case <-r.ctx.Done():
+			return
+		case <-t.C():
+			r.discover()
 		}
-		for _, addr := range found {
-			if !slices.Contains(addrs, addr) {
-				addrs = append(addrs, addr)
-			}
+	}
+}
+
+// Registered returns how many name servers have the broker's routes.
+func (r *Registrar) Registered() (n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, addr := range r.Servers() {
+		if r.accepted[addr] {
+			n++
 		}
 	}
-	return addrs
+	return n
 }
 
-// refresh resolves the names again and returns the addresses that are new. A name that fails keeps those it had.
-func (n *nameServers) refresh(ctx context.Context) (added []string) {
-	if n.lookup == nil || !n.due() {
-		return nil
+// Ready returns why clients cannot find the broker, or nil. A broker may run without name servers.
+func (r *Registrar) Ready() error {
+	if addrs := r.Servers(); len(addrs) > 0 && r.Registered() == 0 {
+		return fmt.Errorf("not registered with any name server of %s", strings.Join(addrs, ";"))
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	before := n.list()
-	var wg sync.WaitGroup
-	for _, entry := range *n.configured.Load() {
-		wg.Go(func() { n.resolve(ctx, entry) })
-	}
-	wg.Wait()
-	return slices.DeleteFunc(n.list(), func(addr string) bool { return slices.Contains(before, addr) })
-}
-
-func (n *nameServers) due() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	now := n.clock.Now()
-	if now.Before(n.nextLookup) {
-		return false
-	}
-	n.nextLookup = now.Add(lookupPause)
-	return true
-}
-
-func (n *nameServers) resolve(ctx context.Context, entry string) {
-	host, port, err := net.SplitHostPort(entry)
-	if err != nil || host == "localhost" { // its two addresses are one server
-		return
-	}
-	hosts, err := n.lookup(ctx, host)
-	if err != nil {
-		return
-	}
-	var addrs []string
-	for _, h := range hosts {
-		addrs = append(addrs, net.JoinHostPort(h, port))
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.resolved[entry] = addrs
+	return r.servers.Missing()
 }

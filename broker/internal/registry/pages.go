@@ -26,7 +26,7 @@ func (r *Registrar) progressAt(addr string) *progress {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.progress[addr] == nil {
-		servers := r.servers.list()
+		servers := r.servers.Addrs()
 		maps.DeleteFunc(r.progress, func(addr string, _ *progress) bool { return !slices.Contains(servers, addr) })
 		r.progress[addr] = &progress{busy: make(chan struct{}, 1)}
 	}

@@ -22,6 +22,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/discovery"
 	"skylark/internal/tablelog"
 )
 
@@ -50,7 +51,7 @@ type Options struct {
 type Registrar struct {
 	o        Options
 	client   *client.Client
-	servers  *nameServers
+	servers  *discovery.List
 	period   time.Duration
 	ctx      context.Context // ends when the registrar stops
 	cancel   context.CancelFunc
@@ -59,6 +60,7 @@ type Registrar struct {
 	retries  sync.WaitGroup
 	mu       sync.Mutex
 	failing  map[string]bool // name servers whose failure has been logged
+	accepted map[string]bool // name servers that have the registration
 	retrying map[string]int  // the number of retry requests for each name server
 	watched  map[*client.Conn]bool
 	progress map[string]*progress
@@ -84,31 +86,21 @@ const (
 // New returns a Registrar that has not registered yet.
 func New(o Options) *Registrar {
 	r := &Registrar{o: o, done: make(chan struct{}), progress: map[string]*progress{},
-		servers: &nameServers{clock: o.Clock, lookup: o.LookupHost, resolved: map[string][]string{}},
+		servers: newNameServers(o), accepted: map[string]bool{},
 		period:  min(max(tasks.Millis(o.Config.Broker().RegisterNameServerPeriod), minRegisterPeriod), maxRegisterPeriod),
 		failing: map[string]bool{}, retrying: map[string]int{}, watched: map[*client.Conn]bool{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.client = client.New(client.Options{Dialer: o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: o.Log,
 		Silent: r.retry, Handler: o.Handler, Credentials: o.Credentials})
-	r.loadServers()
 	return r
-}
-
-func (r *Registrar) loadServers() {
-	servers, err := config.SplitAddrs(r.o.Config.Broker().NamesrvAddr)
-	if err != nil {
-		r.o.Log.Error("namesrvAddr cannot be used, the broker is not registered", "error", err)
-	}
-	r.servers.configured.Store(&servers)
 }
 
 // Refresh applies a change of namesrvAddr or brokerPermission. Name servers that do not answer soon are retried later.
 func (r *Registrar) Refresh() {
-	r.loadServers()
 	ctx, cancel := context.WithTimeout(r.ctx, refreshTimeout)
 	defer cancel()
-	r.servers.refresh(ctx)
-	r.registerAt(ctx, r.servers.list()...)
+	r.servers.Refresh(ctx)
+	r.registerAt(ctx, r.servers.Addrs()...)
 }
 
 // refreshTimeout is shorter than the time that admin tools wait for a response.
@@ -121,7 +113,7 @@ func (r *Registrar) Client() *client.Client { return r.client }
 func (r *Registrar) Context() context.Context { return r.ctx }
 
 // Servers returns the current addresses of the name servers.
-func (r *Registrar) Servers() []string { return r.servers.list() }
+func (r *Registrar) Servers() []string { return r.servers.Addrs() }
 
 // Start begins the periodic registration. The channel is closed when the first round has ended.
 func (r *Registrar) Start() <-chan struct{} {
@@ -129,13 +121,14 @@ func (r *Registrar) Start() <-chan struct{} {
 	endFirst := sync.OnceFunc(func() { close(first) })
 	r.mu.Lock()
 	r.started = true
+	r.retries.Go(r.followList)
 	r.mu.Unlock()
 	go func() {
 		defer close(r.done)
 		t := r.o.Clock.NewTicker(r.period)
 		defer t.Stop()
 		for {
-			r.servers.refresh(r.ctx)
+			r.servers.Refresh(r.ctx)
 			r.Renew()
 			endFirst()
 			select {
@@ -149,7 +142,7 @@ func (r *Registrar) Start() <-chan struct{} {
 }
 
 // RegisterAll sends the whole table to every name server.
-func (r *Registrar) RegisterAll() { r.registerAt(r.ctx, r.servers.list()...) }
+func (r *Registrar) RegisterAll() { r.registerAt(r.ctx, r.servers.Addrs()...) }
 
 func (r *Registrar) registerAt(ctx context.Context, servers ...string) {
 	for _, addr := range servers {
@@ -159,7 +152,7 @@ func (r *Registrar) registerAt(ctx context.Context, servers ...string) {
 }
 
 // Renew is the periodic registration.
-func (r *Registrar) Renew() { r.renew(r.ctx, r.servers.list()) }
+func (r *Registrar) Renew() { r.renew(r.ctx, r.servers.Addrs()) }
 
 // renew sends a small table whole, and of a large one what each name server lacks.
 func (r *Registrar) renew(ctx context.Context, servers []string) {
@@ -181,7 +174,7 @@ func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
 		for _, t := range topics {
 			w.TopicConfigTable[t.Name] = new(t.Config)
 		}
-		r.atEach(r.servers.list(), func(addr string) error {
+		r.atEach(r.servers.Addrs(), func(addr string) error {
 			return r.registerTable(ctx, addr, w, extent{partial: true, urgent: true})
 		})
 	}
@@ -253,9 +246,10 @@ func (r *Registrar) registerTable(ctx context.Context, addr string, w body.Topic
 func (r *Registrar) retry(addr string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.started || r.ctx.Err() != nil || !slices.Contains(r.servers.list(), addr) {
+	if !r.started || r.ctx.Err() != nil || !slices.Contains(r.servers.Addrs(), addr) {
 		return
 	}
+	delete(r.accepted, addr)
 	r.retrying[addr]++
 	if r.retrying[addr] == 1 {
 		r.retries.Go(func() { r.retryLoop(addr) })
@@ -274,10 +268,11 @@ func (r *Registrar) retryLoop(addr string) {
 		r.retries.Go(r.discover)
 		r.mu.Lock()
 		n := r.retrying[addr]
-		gone := !slices.Contains(r.servers.list(), addr)
+		gone := !slices.Contains(r.servers.Addrs(), addr)
 		if gone {
 			delete(r.retrying, addr)
 			delete(r.failing, addr)
+			delete(r.accepted, addr)
 		}
 		r.mu.Unlock()
 		if gone {
@@ -304,7 +299,7 @@ func (r *Registrar) retryLoop(addr string) {
 
 // discover registers at addresses that a name has gained.
 func (r *Registrar) discover() {
-	for _, addr := range r.servers.refresh(r.ctx) {
+	for _, addr := range r.servers.Refresh(r.ctx) {
 		r.retry(addr)
 	}
 }
@@ -391,6 +386,7 @@ func (r *Registrar) result(addr string, err error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.accepted[addr] = err == nil
 	switch {
 	case err != nil && !r.failing[addr]:
 		r.failing[addr] = true
@@ -415,7 +411,7 @@ func (r *Registrar) Close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, unregisterTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, addr := range r.servers.list() {
+	for _, addr := range r.servers.Addrs() {
 		wg.Add(1)
 		go func() {
 			defer wg.Done()

@@ -20,7 +20,7 @@ func (r *Registrar) Route(topicName string) (*body.TopicRouteData, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, QueryTimeout)
 	defer cancel()
 	err := ErrNoRoute
-	for _, addr := range r.servers.list() {
+	for _, addr := range r.servers.Addrs() {
 		req := codec.NewRequest(codec.ReqGetRouteInfoByTopic)
 		codec.EncodeHeader(req, &codec.GetRouteInfoRequestHeader{Topic: topicName})
 		var answer *codec.Command

@@ -1,9 +1,12 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"skylark/client"
@@ -43,7 +46,11 @@ func (c *Cluster) watchBrokers() {
 }
 
 func (c *Cluster) loadDirectory(string) (directory, error) {
-	info, err := c.namesrv.ClusterInfo(c.ctx)
+	ns, err := c.currentNameServers()
+	if err != nil {
+		return nil, err
+	}
+	info, err := ns.ClusterInfo(c.ctx)
 	if err != nil {
 		return nil, Refusal(err)
 	}
@@ -171,4 +178,23 @@ func (c *Cluster) Record(ctx context.Context, broker string, at codec.PhyOffset)
 		return &rec, nil
 	}
 	return nil, nil
+}
+
+// Brokers returns the number of broker names that the name servers listed last.
+func (c *Cluster) Brokers() (n int) {
+	for _, b := range *c.brokers.Load() {
+		if b.unlisted.IsZero() {
+			n++
+		}
+	}
+	return n
+}
+
+// Ready returns why the proxy has no broker to pass requests to, or nil. Known brokers outlast a loss of name servers.
+func (c *Cluster) Ready() error {
+	if len(*c.brokers.Load()) > 0 {
+		return nil
+	}
+	return cmp.Or(c.namesrv.list.Missing(),
+		fmt.Errorf("no name server of %s has listed a broker", strings.Join(c.NameServers(), ";")))
 }

@@ -82,7 +82,11 @@ type route struct {
 }
 
 func (c *Cluster) loadRoute(topic string) (r route, err error) {
-	data, err := c.namesrv.Route(c.ctx, topic)
+	ns, err := c.currentNameServers()
+	if err != nil {
+		return route{}, err
+	}
+	data, err := ns.Route(c.ctx, topic)
 	if err != nil {
 		return r, missingIf(err, codec.RespTopicNotExist)
 	}

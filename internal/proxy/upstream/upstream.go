@@ -39,7 +39,7 @@ type Cluster struct {
 
 	o       Options
 	own     *client.Client // for the proxy's own requests, which it signs
-	namesrv *client.NameServers
+	namesrv nameServers
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
 	tasks   sync.WaitGroup
@@ -54,15 +54,15 @@ type Cluster struct {
 	userFailureLogged atomic.Bool // within the last failureLogInterval
 }
 
-// New checks the settings and begins to watch the name servers. It does not wait for them.
+// New checks the settings and begins to watch the name servers. It waits only for the address server.
 func New(o Options) (*Cluster, error) {
 	p := o.Config.Proxy()
-	addrs, err := config.SplitAddrs(p.NamesrvAddr)
-	if len(addrs) == 0 {
-		return nil, errors.Join(errors.New("cluster mode needs name servers: set namesrvAddr, -n or NAMESRV_ADDR"), err)
-	}
 	c := &Cluster{o: o}
 	c.o.Log = o.Log.With("part", "proxy")
+	err := c.configureNameServers()
+	if err != nil {
+		return nil, err
+	}
 	if c.Access, err = access.OpenForProxy(access.Options{Config: o.Config, FS: vfs.OS, Clock: clock.System,
 		Log: o.Log, Denied: func(user string) { c.users.markStale(user) }}); err != nil {
 		return nil, err
@@ -70,7 +70,6 @@ func New(o Options) (*Cluster, error) {
 	own := c.ClientOptions()
 	own.Credentials = c.Access.Credentials()
 	c.own = client.New(own)
-	c.namesrv = client.NewNameServers(c.own, addrs)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.brokers.Store(&directory{})
 	c.directories = newCache(cacheLimits{}, c.loadDirectory)
@@ -84,6 +83,7 @@ func New(o Options) (*Cluster, error) {
 		min(p.UserCacheExpiredSeconds, p.AclCacheExpiredSeconds), min(p.UserCacheMaxNum, p.AclCacheMaxNum)}, c.loadUser)
 	c.Access.Start(c)
 	c.Every(failureLogInterval, func() { c.userFailureLogged.Store(false) })
+	c.watchNameServers()
 	c.watchBrokers()
 	return c, nil
 }
@@ -120,7 +120,11 @@ func (c *Cluster) Close() {
 
 // AskNameServers returns the first successful response of a name server.
 func (c *Cluster) AskNameServers(req *codec.Command) (*codec.Command, error) {
-	resp, err := c.namesrv.Do(c.ctx, req)
+	ns, err := c.currentNameServers()
+	if err != nil {
+		return nil, err
+	}
+	resp, err := ns.Do(c.ctx, req)
 	return resp, Refusal(err)
 }
 

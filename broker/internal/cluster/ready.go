@@ -1,0 +1,36 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+
+	"skylark/broker/replicas"
+)
+
+// Ready returns why the broker neither takes messages as a master nor follows one as a slave, or nil.
+func (node *Node) Ready() error {
+	if st := node.Replicas(); node.controlled != nil && st.Stage != replicas.StageRunning {
+		return fmt.Errorf("the controllers at %s have given the broker no role yet (stage %v)",
+			node.o.Config.Broker().ControllerAddr, st.Stage)
+	}
+	if node.o.Self.Isolated.Load() {
+		return errors.New("the broker stays out of the routes until it has caught up with its group")
+	}
+	if !node.o.Self.IsSlave() {
+		_, why := node.o.Store.Writable()
+		return why
+	}
+	if err := node.o.Store.NotDurable(); err != nil {
+		return err
+	}
+	switch link := node.clientStatus(); {
+	case node.o.Self.Acting.Load():
+	case link.Master == "":
+		return errors.New("this slave knows no master")
+	case !link.Activated:
+		return fmt.Errorf("this slave is not connected to its master at %s", link.Master)
+	case node.controlled != nil && !node.o.Config.Store().AsyncLearner && !node.Replicas().InSync:
+		return errors.New("this slave is not in the SyncStateSet")
+	}
+	return nil
+}
