@@ -2,7 +2,7 @@
 // properties, and by the bloom bits that ConsumeQueueExt keeps so that a condition need not be evaluated
 // twice.
 //
-// It is pure: values in, values out, no I/O, no clock, no goroutine, and no import from this module. Compiled
+// It is pure: values in, values out, no I/O, no clock and no goroutine. Compiled
 // filters never change after they are made, so any number of goroutines may use one.
 //
 // # Tags
@@ -24,6 +24,7 @@
 //	                    | [NOT] (CONTAINS | STARTSWITH | ENDSWITH) string }
 //	unary       = { "+" | "-" | NOT } primary
 //	primary     = string | integer | float | TRUE | FALSE | NULL | property | "(" or ")"
+//	            | JSON_VALUE "(" BODY "," string ")"      not in Java; see json_value.go
 //
 //	property    = [A-Za-z_$][A-Za-z0-9_$]*          exact case; keywords are of any case
 //	string      = 'it''s'                           two quotes stand for one

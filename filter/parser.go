@@ -59,6 +59,8 @@ type parser struct {
 	lexer
 	tok   token // the next one
 	depth int   // of nested calls of parse
+
+	jsonValues int // calls of JSON_VALUE so far
 }
 
 // advance returns the current token and reads the next.
@@ -116,6 +118,9 @@ func (p *parser) parsePrefix() (operand, error) {
 	}
 	switch t.kind {
 	case tokIdent:
+		if p.beginsJSONValue(t) {
+			return p.parseJSONValue(t)
+		}
 		return operand{expr: &property{p.text(t)}, class: classProperty, off: t.start}, nil
 	case tokString, tokInteger, tokFloat, tokTrue, tokFalse, tokNull:
 		v, err := p.literal(t)
@@ -261,6 +266,10 @@ func (p *parser) parseEquality(left operand, op token, b binding) (operand, erro
 		left.value.kind == kindBoolean && right.value.kind != kindBoolean {
 		return operand{}, p.fail(op.start, "a boolean cannot be compared with a literal of another type")
 	}
+	if left.value.kind == kindString || right.value.kind == kindString {
+		compareAsText(left)
+		compareAsText(right)
+	}
 	depth := max(left.depth, right.depth) + 1
 	var x expr = &equal{l: left.expr, r: right.expr, fail: p.evalError(op)}
 	if op.kind == tokNotEqual {
@@ -336,6 +345,7 @@ func (p *parser) parseIn(left operand, inverted bool) (operand, error) {
 	if _, err := p.expect(tokOpen); err != nil {
 		return operand{}, err
 	}
+	compareAsText(left)
 	x := &in{x: left.expr, inverted: inverted}
 	for {
 		t, err := p.expect(tokString)
@@ -368,6 +378,7 @@ func (p *parser) parseTextTest(left operand, op token, inverted bool) (operand, 
 	if err != nil {
 		return operand{}, err
 	}
+	compareAsText(left)
 	search := p.unquote(t)
 	if search == "" { // FALSE in Java without a look at the operand, and for the NOT forms too
 		return operand{expr: &constant{falseness}, class: classBoolean}, nil

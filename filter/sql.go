@@ -16,6 +16,8 @@ type SQL struct {
 	root     expr
 	test     test // root, made ready
 	trailing int  // byte offset in source where the ignored text starts
+
+	readsBody bool
 }
 
 // Compile reads an expression of the dialect in the package comment. Every error is a *SyntaxError over
@@ -36,17 +38,25 @@ func Compile(expression string) (*SQL, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &SQL{source: expression, root: root, test: testOf(root), trailing: p.tok.start}, nil
+	return &SQL{source: expression, root: root, test: testOf(root), trailing: p.tok.start, readsBody: p.jsonValues > 0}, nil
 }
 
 // Match says whether a message with these properties, which may be nil, fits the condition. It is false
 // for null. An error, always an *EvalError over ErrEvaluate, means that a property is not the number it
 // is compared with; then the message does not match either, whatever the rest of the condition says
-// (Java: ExpressionMessageFilter.isMatchedByCommitLog, which logs it).
+// (Java: ExpressionMessageFilter.isMatchedByCommitLog, which logs it). For a condition that reads the body
+// it is true, because properties cannot rule the message out.
 func (q *SQL) Match(props Properties) (matched bool, err error) {
 	if props == nil {
 		props = noProperties{}
 	}
+	if q.readsBody {
+		return true, nil
+	}
+	return q.judge(props)
+}
+
+func (q *SQL) judge(props Properties) (matched bool, err error) {
 	v := q.test.judge(props)
 	if v == failed {
 		_, err = q.root.eval(props)

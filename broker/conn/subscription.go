@@ -85,7 +85,13 @@ func (s *Subscription) MatchQueueEntry(tagsCode int64) bool {
 func (s *Subscription) NeedsRecord() bool { return s.sql != nil }
 
 // MatchRecord implements store.MessageFilter: an evaluation that fails does not match, as in Java.
-func (s *Subscription) MatchRecord(rec *codec.Record) bool { return s.matchSQL(&rec.Properties) }
+func (s *Subscription) MatchRecord(rec *codec.Record) bool {
+	if !s.sql.ReadsBody() {
+		return s.matchSQL(&rec.Properties)
+	}
+	ok, err := s.sql.MatchRecord(rec)
+	return err == nil && ok
+}
 
 // matchSQL takes a pointer because that is no allocation as a filter.Properties, which a slice is.
 func (s *Subscription) matchSQL(props *[]byte) bool {

@@ -1,0 +1,114 @@
+package filter
+
+import (
+	"strconv"
+	"strings"
+	"unsafe"
+
+	"github.com/tidwall/gjson"
+
+	"skylark/codec"
+)
+
+// JSON_VALUE is null for a body beyond these limits.
+const (
+	MaxJSONBytes = 4 << 20 // after decompression
+	MaxJSONDepth = 64
+)
+
+// ReadsBody reports whether the condition uses JSON_VALUE. Only MatchRecord can decide such a condition, and it may take
+// milliseconds.
+func (q *SQL) ReadsBody() bool { return q != nil && q.readsBody }
+
+// MatchRecord is Match for a whole message.
+func (q *SQL) MatchRecord(rec *codec.Record) (matched bool, err error) {
+	return q.judge(&message{rec: rec})
+}
+
+// message parses its body when it is first needed.
+type message struct {
+	rec    *codec.Record
+	parsed bool
+	root   gjson.Result // null if the body is not JSON
+}
+
+// Lookup implements Properties.
+func (m *message) Lookup(name string) ([]byte, bool) { return m.rec.Property(name) }
+
+func (m *message) document() gjson.Result {
+	if m.parsed {
+		return m.root
+	}
+	m.parsed = true
+	data, err := codec.DecompressBody(m.rec.Body, m.rec.SysFlag, MaxJSONBytes)
+	text := strings.TrimPrefix(unsafe.String(unsafe.SliceData(data), len(data)), "\ufeff")
+	if err == nil && len(data) <= MaxJSONBytes && isShallow(text) && gjson.Valid(text) { // Valid recurses
+		m.root = gjson.Parse(text)
+	}
+	return m.root
+}
+
+func isShallow(text string) bool {
+	depth, quoted := 0, false
+	for i := 0; i < len(text) && depth <= MaxJSONDepth; i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '{' || c == '[':
+			depth++
+		case c == '}' || c == ']':
+			depth--
+		}
+	}
+	return depth <= MaxJSONDepth
+}
+
+// jsonValue is the scalar at a path of the body, or null.
+type jsonValue struct {
+	path   []pathStep
+	asText bool
+}
+
+func (e *jsonValue) eval(p Properties) (value, error) {
+	m, ok := p.(*message)
+	if !ok {
+		return null, nil
+	}
+	at := m.document()
+	for _, step := range e.path {
+		at = step.child(at)
+	}
+	switch raw := strings.TrimSpace(at.Raw); {
+	case at.Type == gjson.Null, at.Type == gjson.JSON:
+		return null, nil
+	case at.Type == gjson.String:
+		return value{kind: kindString, str: []byte(at.Str)}, nil
+	case e.asText:
+		return value{kind: kindString, str: []byte(raw)}, nil
+	case at.IsBool():
+		return boolean(at.Bool()), nil
+	default:
+		if n, err := strconv.ParseInt(raw, 10, 64); err == nil {
+			return value{kind: kindLong, num: n}, nil
+		}
+		return double(at.Num), nil
+	}
+}
+
+// child takes the first of several members with one name.
+func (s pathStep) child(parent gjson.Result) (found gjson.Result) {
+	if s.index < 0 && !parent.IsObject() || s.index >= 0 && !parent.IsArray() {
+		return found
+	}
+	i := 0
+	for key, v := range parent.ForEach {
+		if i == s.index || s.index < 0 && key.Str == s.member {
+			return v
+		}
+		i++
+	}
+	return found
+}
