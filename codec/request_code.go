@@ -206,6 +206,12 @@ const (
 	ReqControllerMembers = 31004
 	// ReqSyncUsers copies users and policies between the replicas of a group; Java has no such code.
 	ReqSyncUsers = 31005
+	// These serve the console and the CLI; Java has no such codes.
+	ReqListGroups   = 31006
+	ReqInspectGroup = 31007
+	ReqListPending  = 31008
+	ReqGetAuditLog  = 31009
+	ReqResendToPop  = 31010
 )
 
 // Defined in Java but served nowhere: the answer is REQUEST_CODE_NOT_SUPPORTED.
@@ -366,6 +372,11 @@ var requestCodeNames = map[int]string{
 	ReqHandover:                             "SKYLARK_HANDOVER",
 	ReqReadCommitLog:                        "SKYLARK_READ_COMMIT_LOG",
 	ReqSyncUsers:                            "SKYLARK_SYNC_USERS",
+	ReqListGroups:                           "SKYLARK_LIST_GROUPS",
+	ReqInspectGroup:                         "SKYLARK_INSPECT_GROUP",
+	ReqListPending:                          "SKYLARK_LIST_PENDING",
+	ReqGetAuditLog:                          "SKYLARK_GET_AUDIT_LOG",
+	ReqResendToPop:                          "SKYLARK_RESEND_TO_POP",
 	ReqControllerMembers:                    "SKYLARK_CONTROLLER_MEMBERS",
 	ReqUpdateColdDataFlowCtrConfig:          "UPDATE_COLD_DATA_FLOW_CTR_CONFIG",
 	ReqRemoveColdDataFlowCtrConfig:          "REMOVE_COLD_DATA_FLOW_CTR_CONFIG",

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"skylark/internal/nearest"
 )
 
 // Set is the configuration of one server: several structs fed by one file (Java's Configuration). Its
@@ -165,43 +167,13 @@ func maskUnknown(key, value string) string {
 
 // hint names the nearest known key, if one is near.
 func (sn snapshot) hint(key string) string {
-	best, bestDist := "", max(2, len(key)/4)+1
+	var keys []string
 	for _, obj := range sn {
 		for _, f := range schemaOf(obj).fields {
-			d := distance(strings.ToLower(key), strings.ToLower(f.key))
-			if d < bestDist {
-				best, bestDist = f.key, d
-			}
+			keys = append(keys, f.key)
 		}
 	}
-	if best == "" {
-		return ""
-	}
-	return "; did you mean " + best + "?"
-}
-
-// distance is the number of bytes to insert, delete or replace to get from a to b. Keys are short.
-func distance(a, b string) int {
-	const maxKey = 100
-	if len(a) > maxKey {
-		return maxKey
-	}
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diag := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := 1
-			if a[i] == b[j] {
-				cost = 0
-			}
-			diag, row[j+1] = row[j+1], min(diag+cost, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
+	return nearest.Hint(key, keys)
 }
 
 // Describe is the answer to GET_BROKER_CONFIG and its kin: "key=value\n" lines of all structs, sorted, keys

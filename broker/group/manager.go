@@ -237,19 +237,27 @@ func (m *Manager) NextState(epoch int32) error {
 	return m.publish(&delta{})
 }
 
+// Check validates a configuration as Update gets it.
+func Check(c *body.SubscriptionGroupConfig) error {
+	if err := codec.ValidateGroup(c.GroupName); err != nil {
+		return err
+	}
+	if c.RetryQueueNums > MaxRetryQueueNums {
+		return fmt.Errorf("%w: retryQueueNums %d of group %s, at most %d", ErrInvalid, c.RetryQueueNums,
+			c.GroupName, MaxRetryQueueNums)
+	}
+	for key := range c.Attributes { // Java 5.3.3 knows none
+		return fmt.Errorf("%w: unsupported key: %s", ErrInvalid, strings.TrimLeft(key, "+-"))
+	}
+	return nil
+}
+
 // Update creates or changes groups as a tool asks, all or none. The error is a *codec.NameError, ErrInvalid or
 // ErrTooMany.
 func (m *Manager) Update(list ...*body.SubscriptionGroupConfig) error {
 	for _, c := range list {
-		if err := codec.ValidateGroup(c.GroupName); err != nil {
+		if err := Check(c); err != nil {
 			return err
-		}
-		if c.RetryQueueNums > MaxRetryQueueNums {
-			return fmt.Errorf("%w: retryQueueNums %d of group %s, at most %d", ErrInvalid, c.RetryQueueNums,
-				c.GroupName, MaxRetryQueueNums)
-		}
-		for key := range c.Attributes { // Java 5.3.3 knows none
-			return fmt.Errorf("%w: unsupported key: %s", ErrInvalid, strings.TrimLeft(key, "+-"))
 		}
 	}
 	m.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"skylark/codec"
+	"skylark/codec/body"
 )
 
 // none is the value of a number that was never set.
@@ -16,14 +17,17 @@ type queues struct {
 	listed atomic.Int64 // changes.round+1 when it was listed last
 	mu     sync.Mutex
 	list   atomic.Pointer[[]*cell]
+	// filter is the subscription of the last pull.
+	filter atomic.Pointer[body.SubscriptionData]
 }
 
 // cell is one queue's progress.
 type cell struct {
 	pair      *queues
 	committed atomic.Int64
-	pulled    atomic.Int64 // of statistics only, not persisted
-	reset     atomic.Int64 // pending server-side reset
+	pulled    atomic.Int64  // of statistics only, not persisted
+	puller    atomic.Uint64 // the connection of the last pull
+	reset     atomic.Int64  // pending server-side reset
 }
 
 // MaxQueueID bounds the queue ids of requests: a table slot is kept for each up to the highest.

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"skylark/codec/body"
 )
 
 // attribute tells which values an attribute may have (Java TopicAttributes).
@@ -116,4 +118,16 @@ func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
 		return fmt.Errorf("%w: MIXED message type is not supported.", ErrInvalid)
 	}
 	return nil
+}
+
+// CheckAttributes reports whether a broker with permissive settings would take a change, as MergeAttributes gets it. old is nil
+// for a new topic.
+func CheckAttributes(old *body.TopicConfig, change map[string]string) error {
+	var m Manager
+	var t *Topic
+	if m.live.Store(&Options{MixedMessageType: true}); old != nil {
+		t = &Topic{Config: *old}
+	}
+	_, err := m.MergeAttributes(t, change)
+	return err
 }

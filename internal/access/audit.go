@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"skylark/internal/clock"
+	"skylark/internal/insight"
 )
 
 // maxDenialsPerSecond bounds the denials that are recorded one by one.
@@ -20,6 +22,43 @@ type Audit struct {
 	log     slog.Handler
 	denials atomic.Int64      // since the last refill
 	denied  func(user string) // may be nil
+
+	// Separate, so that strangers cannot push the changes out.
+	recentChanges, recentDenials recent
+}
+
+// maxRecent bounds the changes, and the denials, that are kept in memory.
+const maxRecent = 1000
+
+// recent holds the latest records.
+type recent struct {
+	mu      sync.Mutex
+	records []insight.AuditRecord
+}
+
+func (r *recent) add(record insight.AuditRecord) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.records = append(r.records, record); len(r.records) > maxRecent {
+		r.records = r.records[1:]
+	}
+}
+
+func (r *recent) appendTo(list []insight.AuditRecord) []insight.AuditRecord {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return append(list, r.records...)
+}
+
+// Recent returns the latest changes, followed by the latest denials.
+func (a *Audit) Recent() []insight.AuditRecord {
+	return a.recentDenials.appendTo(a.recentChanges.appendTo(nil))
+}
+
+// Remember keeps an administrative request for Recent without logging it.
+func (a *Audit) Remember(user string, remote netip.AddrPort, request, target, result string) {
+	a.recentChanges.add(insight.AuditRecord{Time: a.clock.Millis(), User: user, Remote: remote.String(), Request: request,
+		Target: fmt.Sprintf("%.512s", target), Result: result})
 }
 
 func (a *Audit) write(level slog.Level, msg string, args ...any) {
@@ -30,6 +69,7 @@ func (a *Audit) write(level slog.Level, msg string, args ...any) {
 
 // Change records an administrative request.
 func (a *Audit) Change(user string, remote netip.AddrPort, request, target, result string) {
+	a.Remember(user, remote, request, target, result)
 	a.write(slog.LevelInfo, "administrative change", "user", user, "remote", remote, "request", request,
 		"target", fmt.Sprintf("%.4096s", target), "result", result)
 }
@@ -40,8 +80,10 @@ func (a *Audit) Denial(user string, remote netip.AddrPort, request string, why e
 		a.denied(user)
 	}
 	if a.denials.Add(1) <= maxDenialsPerSecond {
-		a.write(slog.LevelWarn, "access denied", "user", fmt.Sprintf("%.128s", user), "remote", remote, "request", request,
-			"result", why.Error())
+		user = fmt.Sprintf("%.128s", user)
+		a.recentDenials.add(insight.AuditRecord{Time: a.clock.Millis(), User: user, Remote: remote.String(), Request: request,
+			Result: why.Error(), Denied: true})
+		a.write(slog.LevelWarn, "access denied", "user", user, "remote", remote, "request", request, "result", why.Error())
 	}
 }
 

@@ -85,7 +85,7 @@ var layers = []struct {
 	{"filter", []string{"codec"}},
 	{"auth", []string{"codec"}},
 	{"config/update", []string{"config", "codec", "reactor", "internal/vfs"}},
-	{"config", []string{"codec"}},
+	{"config", []string{"codec", "internal/nearest"}},
 	{"metrics", []string{"codec"}},
 	{"store", []string{"store", "codec", "zerocopy", "internal/vfs", "internal/clock", "internal/bufpool",
 		"internal/cgroup",

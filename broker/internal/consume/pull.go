@@ -7,6 +7,7 @@ import (
 	"skylark/broker/consumerfilter"
 	"skylark/broker/group"
 	"skylark/broker/internal/clients"
+	"skylark/broker/offset"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/config"
@@ -142,6 +143,8 @@ func (q *Pull) serve() pullOutcome {
 		return outcome
 	case !ok:
 		return pullAnswered
+	case !q.MayWait && q.sub.SQL().ReadsBody(): // decompressing and parsing would hold up the event loop
+		return pullWouldWait
 	}
 	svc, h := q.svc, &q.Header
 	if svc.o.Cold.Enabled() {
@@ -190,7 +193,9 @@ func (q *Pull) filter() store.MessageFilter {
 		return q.sub
 	case q.byOrigin():
 		q.match.ForRetry(q.svc.o.Filters, codec.GroupOfRetryTopic(q.topic.Name))
-	case q.data != nil:
+	case q.sub.SQL().ReadsBody():
+		return q.sub
+	case q.data != nil && !q.data.SQL.ReadsBody():
 		q.match.ForEntry(q.svc.o.Filters, q.data)
 	default:
 		q.match.ForExpression(q.sub.SQL())
@@ -207,7 +212,8 @@ func (q *Pull) byOrigin() bool {
 func (q *Pull) answer() pullOutcome {
 	res, h := &q.res, &q.Header
 	if q.first || res.NextOffset != h.QueueOffset { // else it was noted before the pull was parked
-		q.svc.o.Offsets.CommitPull(q.group.Name, q.topic.Name, h.QueueID, res.NextOffset)
+		q.svc.o.Offsets.NotePull(q.group.Name, q.topic.Name, h.QueueID,
+			offset.Pull{Next: res.NextOffset, Conn: q.Conn.ID(), Filter: &q.sub.Data})
 	}
 	code := getStatusCode(res.Status, h.QueueOffset)
 	if q.svc.o.Self.IsSlave() {

@@ -3,6 +3,7 @@ package manage
 import (
 	"time"
 
+	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -82,4 +83,19 @@ func (svc *Service) QueuedRecord(at store.PhyOffset) (rec codec.Record, ok bool)
 	}
 	entries := svc.o.Store.QueueEntries(string(rec.Topic), rec.QueueID, rec.QueueOffset, 1)
 	return rec, len(entries) == 1 && entries[0].PhyOffset == at
+}
+
+// ResendToPop gives a dead letter back to its group, which pops. It returns the log offset that must become durable.
+func (svc *Service) ResendToPop(group string, at store.PhyOffset) (store.PhyOffset, error) {
+	rec, ok := svc.QueuedRecord(at)
+	if !ok || string(rec.Topic) != codec.DLQTopic(group) {
+		return 0, refusal.Newf(codec.RespInvalidParameter, "no dead letter of group %s is at log offset %d", group, at)
+	}
+	origin, _ := rec.Property(codec.PropRetryTopic)
+	topic := codec.NormalTopicOf(string(origin), group)
+	if len(svc.o.Offsets.Offsets(group, topic)) == 0 {
+		return 0, refusal.Newf(codec.RespTopicNotExist, "group %s does not consume the dead letter's topic %q", group, topic)
+	}
+	err := svc.o.Pop.Resend(&rec, topic, group)
+	return svc.o.Pop.LastPut(), err
 }

@@ -38,7 +38,11 @@ func (g guard) audit(row *reqtable.Row) {
 		if err == nil && resp.Decode(f) == nil {
 			outcome = codec.ResponseCodeName(resp.Code)
 		}
-		g.o.Access.Audit.Change(user, r.Conn().RemoteAddr(), codec.RequestCodeName(row.Code), what, outcome)
+		record := g.o.Access.Audit.Remember
+		if g.o.Access.Enforced() || g.o.Access.HasUsers() {
+			record = g.o.Access.Audit.Change
+		}
+		record(user, r.Conn().RemoteAddr(), codec.RequestCodeName(row.Code), what, outcome)
 		return true
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/access"
+	"skylark/internal/insight"
 	"skylark/internal/reqtable"
 	"skylark/reactor/rpc"
 )
@@ -116,6 +117,8 @@ func adminTarget(args any) access.Target {
 		return access.OfGroup(a.GroupName)
 	case *codec.DeleteSubscriptionGroupRequestHeader:
 		return access.OfGroup(a.GroupName)
+	case *insight.GroupHeader:
+		return access.OfGroup(a.Group)
 	case *codec.GroupRequestHeader:
 		return access.OfGroup(a.Group)
 	case *codec.GetConsumerRunningInfoRequestHeader:

@@ -80,7 +80,7 @@ func New(o Options) *Server {
 		s.table.Use(reqtable.Interceptor{Admit: g.admit, Check: g.check})
 	}
 	for _, row := range s.table.Rows() {
-		if (o.Access.Enforced() || o.Access.HasUsers()) && isAdministrative(row) {
+		if isAdministrative(row) {
 			g.audit(row)
 		}
 	}

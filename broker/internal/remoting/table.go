@@ -163,6 +163,14 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetBrokerRuntimeInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(stats.runtimeInfo))
 	t.Add(codec.ReqGetAllConsumerOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(stats.allOffsets))
 
+	tools := &insightProcessor{o.Manage, o.Access.Audit, o.Durable}
+	t.Add(codec.ReqListGroups, p.admin, reqtable.Group, reqtable.List, noArgs(tools.groups))
+	t.Add(codec.ReqInspectGroup, p.admin, reqtable.Group, reqtable.Get, withHeader(tools.group))
+	t.Add(codec.ReqListPending, p.admin, reqtable.Cluster, reqtable.Get, withHeader(tools.pending))
+	t.Add(codec.ReqGetAuditLog, p.admin, reqtable.Cluster, reqtable.Get, noArgs(tools.auditLog))
+	t.Add(codec.ReqResendToPop, p.admin, reqtable.Group, reqtable.Sub, withHeader(tools.resend)).
+		OnlyIn(reqtable.Master, refuseWith(codec.RespSlaveNotAvailable, "this broker is a slave"))
+
 	timers := &timerProcessor{o.Delivery}
 	t.Add(codec.ReqGetAllDelayOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.delayOffsets))
 	t.Add(codec.ReqGetTimerCheckPoint, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.checkpoint))

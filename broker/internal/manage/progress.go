@@ -1,0 +1,141 @@
+package manage
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"skylark/broker/internal/refusal"
+	"skylark/broker/pop"
+	"skylark/broker/stats"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/insight"
+)
+
+// unacked is the result of pop.Service.Unacked.
+type unacked = map[pop.GroupQueue]pop.Unacked
+
+// consumedTopics returns the topics in which a group can be behind, retry topics included.
+func (svc *Service) consumedTopics(group string) []string {
+	names := svc.o.Offsets.TopicsOf(group)
+	if members := svc.o.Consumers.Get(group); members != nil {
+		if members.Broadcasting() { // each member keeps its own offsets
+			return nil
+		}
+		names = slices.AppendSeq(names, maps.Keys(members.Subscriptions()))
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !codec.IsRetryTopic(name) && !svc.Subscribes(group, name)
+	})
+	for _, name := range names {
+		if !codec.IsRetryTopic(name) && svc.o.Pop.Pops(name, group, 0) {
+			names = append(names, svc.o.Pop.RetryTopics(name, group)...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// EachQueue visits the progress of a group in every queue that it consumes, without the owners. It may wait for the disk.
+func (svc *Service) EachQueue(group string, open unacked, visit func(insight.Queue)) {
+	now := svc.o.Clock.Millis()
+	for _, name := range svc.consumedTopics(group) {
+		if t := svc.o.Topics.Get(name); t != nil {
+			for id := range t.Config.ReadQueueNums {
+				visit(svc.progress(pop.GroupQueue{Topic: name, Group: group, QueueID: id}, open, now))
+			}
+		}
+	}
+}
+
+// progress counts as lag every stored message that the group has not finished. Expired messages do not count.
+func (svc *Service) progress(key pop.GroupQueue, open unacked, now int64) insight.Queue {
+	topic, group, id := key.Topic, key.Group, key.QueueID
+	q := insight.Queue{Topic: topic, ID: id, End: max(svc.MaxOffset(topic, id), 0), Popped: svc.o.Pop.Pops(topic, group, id)}
+	at, _ := svc.o.Offsets.Query(group, topic, id)
+	if q.Popped {
+		at, _ = svc.o.Pop.Position(topic, group, id)
+	}
+	if at < q.End {
+		at = max(at, svc.MinOffset(topic, id), 0)
+	}
+	q.Committed = min(at, q.End)
+	q.Delivered = min(max(svc.o.Offsets.LastPull(group, topic, id).Next, q.Committed), q.End)
+	q.Lag = int64(q.End - q.Committed)
+	oldest := q.Committed
+	if u, ok := open[key]; ok {
+		q.Popped, q.Ordered, q.FirstUnacked = true, u.Ordered, new(u.First)
+		if u.Ordered { // the offset waits for the acks
+			q.Delivered = min(max(q.Delivered, u.Last+1), q.End)
+		} else {
+			q.Lag += u.Count
+		}
+		oldest = min(oldest, u.First)
+	}
+	if q.Lag > 0 {
+		if stored := svc.o.Store.StoreTimeOf(topic, id, oldest); stored > 0 {
+			q.LagMillis = max(now-stored, 0)
+		}
+	}
+	return q
+}
+
+// GroupSummaries returns the members and the lag of every group.
+func (svc *Service) GroupSummaries() []insight.GroupSummary {
+	open, groups := svc.o.Pop.Unacked("", 0), svc.o.Groups.All()
+	list := make([]insight.GroupSummary, len(groups))
+	for i, g := range groups {
+		s, dead := &list[i], codec.DLQTopic(g.Name)
+		s.Name, s.DeadLetters = g.Name, int64(svc.o.Store.MaxOffset(dead, 0)-svc.o.Store.MinOffset(dead, 0))
+		if members := svc.o.Consumers.Get(g.Name); members != nil {
+			s.Members = len(members.IDs())
+		}
+		svc.EachQueue(g.Name, open, func(q insight.Queue) {
+			s.Lag, s.LagMillis = s.Lag+q.Lag, max(s.LagMillis, q.LagMillis)
+			if q.ID == 0 && !codec.IsRetryTopic(q.Topic) {
+				s.Topics = append(s.Topics, q.Topic)
+				s.Rate += svc.o.Stats.GroupTPS(g.Name, q.Topic)
+			}
+		})
+	}
+	return list
+}
+
+// InspectGroup returns the progress, owners and subscriptions of a group.
+func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error) {
+	if svc.o.Groups.Get(h.Group) == nil && len(svc.o.Offsets.TopicsOf(h.Group)) == 0 {
+		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "group %s does not exist", h.Group)
+	}
+	clientIDs := map[uint64]string{}
+	if members := svc.o.Consumers.Get(h.Group); members != nil {
+		for _, c := range members.Clients() {
+			clientIDs[c.Conn.ID()] = c.ID
+		}
+	}
+	g := &insight.Group{KnowsOwners: true, Subscriptions: map[string]insight.Subscription{}}
+	if configured := svc.o.Groups.Get(h.Group); configured != nil {
+		g.Config = &configured.Config
+	}
+	svc.EachQueue(h.Group, svc.o.Pop.Unacked(h.Group, h.From), func(q insight.Queue) {
+		last := svc.o.Offsets.LastPull(h.Group, q.Topic, q.ID)
+		q.Owner = clientIDs[last.Conn]
+		if holder := svc.o.Locks.Owner(h.Group, svc.o.Self.Queue(q.Topic, q.ID)); holder != "" {
+			q.Owner, q.Ordered = holder, true
+		}
+		if g.Queues = append(g.Queues, q); q.ID == 0 {
+			svc.inspectTopic(g, h.Group, q.Topic, last.Filter)
+		}
+	})
+	return g, nil
+}
+
+func (svc *Service) inspectTopic(g *insight.Group, group, topic string, lastPulled *body.SubscriptionData) {
+	if s := cmp.Or(svc.Subscription(group, topic), lastPulled); s != nil {
+		g.Subscriptions[topic] = insight.Subscription{Type: s.ExpressionType, Expression: s.SubString}
+	}
+	g.Rate += svc.o.Stats.GroupTPS(group, topic)
+	if v, ok := svc.o.Stats.View(stats.SendBackNums, topic+codec.TopicGroupSeparator+group); ok {
+		g.SentBack += v.StatsMinute.Sum
+	}
+}

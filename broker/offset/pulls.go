@@ -1,0 +1,40 @@
+package offset
+
+import (
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// Pull describes the last pull of a queue. It is kept in memory, for diagnosis.
+type Pull struct {
+	Next   codec.QueueOffset
+	Conn   uint64
+	Filter *body.SubscriptionData // shared and never changed
+}
+
+// NotePull is CommitPull that also remembers who pulled, and with which subscription.
+func (m *Manager) NotePull(group, topic string, queueID int32, p Pull) {
+	c, err := m.cell(group, topic, queueID)
+	if err != nil {
+		return
+	}
+	// A load is much cheaper than a store, and these seldom change.
+	if c.pulled.Load() != int64(p.Next) {
+		c.pulled.Store(int64(p.Next))
+	}
+	if c.puller.Load() != p.Conn {
+		c.puller.Store(p.Conn)
+	}
+	if c.pair.filter.Load() != p.Filter {
+		c.pair.filter.Store(p.Filter)
+	}
+}
+
+// LastPull returns what NotePull remembered, or the zero value.
+func (m *Manager) LastPull(group, topic string, queueID int32) Pull {
+	c := m.find(group, topic).cell(m.light(group, queueID))
+	if c == nil {
+		return Pull{}
+	}
+	return Pull{Next: codec.QueueOffset(max(c.pulled.Load(), 0)), Conn: c.puller.Load(), Filter: c.pair.filter.Load()}
+}

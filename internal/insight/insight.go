@@ -1,0 +1,102 @@
+// Package insight has the headers and JSON bodies of the requests with which the console and the CLI ask a Skylark broker
+// for what Java's requests do not tell. Times are milliseconds since 1970.
+package insight
+
+import (
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// GroupSummary is an element of the response to SKYLARK_LIST_GROUPS.
+type GroupSummary struct {
+	Name        string   `json:"name"`
+	Topics      []string `json:"topics,omitempty"`
+	Members     int      `json:"members,omitempty"`
+	Lag         int64    `json:"lag,omitempty"`
+	LagMillis   int64    `json:"lagMillis,omitempty"`
+	Rate        float64  `json:"rate,omitempty"`
+	DeadLetters int64    `json:"deadLetters,omitempty"`
+}
+
+// GroupHeader is the header of SKYLARK_INSPECT_GROUP.
+type GroupHeader struct {
+	Group string `ext:"group,required"`
+	// From is the lowest offset that counts for Queue.FirstUnacked.
+	From codec.QueueOffset `ext:"from"`
+}
+
+// Group is the response to SKYLARK_INSPECT_GROUP.
+type Group struct {
+	Config *body.SubscriptionGroupConfig `json:"config"` // nil if only offsets are left
+	Queues []Queue                       `json:"queues"`
+	// Subscriptions are by topic. An offline group keeps those of its last pulls until the broker restarts.
+	Subscriptions map[string]Subscription `json:"subscriptions"`
+	// KnowsOwners is false in a view that was derived from Java's requests.
+	KnowsOwners bool `json:"knowsOwners"`
+	// Rate is the messages delivered per second, and SentBack the number given back, both over the last minute.
+	Rate     float64 `json:"rate"`
+	SentBack int64   `json:"sentBack"`
+}
+
+// Subscription is a filter expression with its type, TAG or SQL92.
+type Subscription struct {
+	Type       string `json:"type"`
+	Expression string `json:"expression"`
+}
+
+// Queue is the progress of a group in one queue.
+type Queue struct {
+	Topic     string            `json:"topic"`
+	ID        int32             `json:"id"`
+	Committed codec.QueueOffset `json:"committed"` // never before the queue's first message
+	Delivered codec.QueueOffset `json:"delivered"`
+	End       codec.QueueOffset `json:"end"`
+	Lag       int64             `json:"lag"`
+	LagMillis int64             `json:"lagMillis"`
+	// Owner is the client id of the member that holds the queue's lock, or else pulled it last.
+	Owner   string `json:"owner,omitempty"`
+	Ordered bool   `json:"ordered,omitempty"`
+	Popped  bool   `json:"popped,omitempty"`
+	// FirstUnacked is the first popped message that is neither acknowledged nor returned.
+	FirstUnacked *codec.QueueOffset `json:"firstUnacked,omitempty"`
+}
+
+// The kinds of pending message.
+const (
+	Timers       = "timers"
+	Transactions = "transactions"
+)
+
+// MaxPending bounds the response to SKYLARK_LIST_PENDING.
+const MaxPending = 1000
+
+// PendingHeader is the header of SKYLARK_LIST_PENDING.
+type PendingHeader struct {
+	Kind  string `ext:"kind,required"`
+	Topic string `ext:"topic"` // "" for all
+	Limit int32  `ext:"limit,required"`
+}
+
+// Pending is a stored message that has not reached its topic yet.
+type Pending struct {
+	Topic    string `json:"topic"`
+	ID       string `json:"id"`
+	OffsetID string `json:"offsetId"`
+	// Time is when a timer is due, or when a transaction began.
+	Time    int64  `json:"time"`
+	Group   string `json:"group,omitempty"`
+	Checks  int    `json:"checks,omitempty"`
+	Reason  string `json:"reason,omitempty"`
+	GivenUp bool   `json:"givenUp,omitempty"`
+}
+
+// AuditRecord is an element of the response to SKYLARK_GET_AUDIT_LOG.
+type AuditRecord struct {
+	Time    int64  `json:"time"`
+	User    string `json:"user"`
+	Remote  string `json:"remote"`
+	Request string `json:"request"`
+	Target  string `json:"target"`
+	Result  string `json:"result"`
+	Denied  bool   `json:"denied"`
+}
