@@ -1,0 +1,146 @@
+package ops
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// BrokerStatus is a row of the cluster's overview. Rates are messages per second over the last 10 seconds.
+type BrokerStatus struct {
+	Broker
+	Role    string `json:"role"`
+	Version string `json:"version"`
+	// Replication is one of single, in sync, catching up and disconnected, or empty if the broker does not tell.
+	Replication   string    `json:"replication"`
+	BehindBytes   int64     `json:"behindBytes"`
+	InRate        float64   `json:"inRate"`
+	OutRate       float64   `json:"outRate"`
+	SendP99Millis float64   `json:"sendP99Millis"`
+	DiskUsed      float64   `json:"diskUsed"`
+	LogBytes      int64     `json:"logBytes" table:"-"`
+	Started       time.Time `json:"started,omitzero" table:"-"`
+	Error         string    `json:"error,omitempty" table:"-"`
+
+	logEnd int64
+	ha     *body.HARuntimeInfo
+}
+
+// RuntimeInfo is what a broker says about itself.
+type RuntimeInfo map[string]string
+
+// Number returns the first number of a value, or 0.
+func (r RuntimeInfo) Number(key string) float64 {
+	first, _, _ := strings.Cut(r[key], " ")
+	if n, err := strconv.ParseFloat(first, 64); err == nil && !math.IsNaN(n) && !math.IsInf(n, 0) {
+		return n
+	}
+	return 0
+}
+
+// OutRate covers the spellings of 4.x and 5.x.
+func (r RuntimeInfo) OutRate() float64 {
+	return max(r.Number("getTransferredTps"), r.Number("getTransferedTps"))
+}
+
+// sendP99Millis prefers Skylark's time of the whole request to the time of the append.
+func (r RuntimeInfo) sendP99Millis() float64 {
+	for field := range strings.FieldsSeq(r["latency_send"]) {
+		if d, err := time.ParseDuration(strings.TrimPrefix(field, "p99=")); err == nil {
+			return float64(d) / float64(time.Millisecond)
+		}
+	}
+	return r.Number("putLatency99")
+}
+
+// RuntimeInfo asks one broker.
+func (s *Session) RuntimeInfo(ctx context.Context, b Broker) (RuntimeInfo, error) {
+	table, err := Decode[body.KVTable](s.Call(ctx, b, Request(codec.ReqGetBrokerRuntimeInfo, nil)))
+	return table.Table, err
+}
+
+// ListBrokers describes every broker, also those that do not answer.
+func (s *Session) ListBrokers(ctx context.Context, _ *struct{}) (*Page[BrokerStatus], error) {
+	brokers, err := s.Brokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_, _ = s.Readers(ctx) // for its warnings
+	list, errs := make([]BrokerStatus, len(brokers)), make([]error, len(brokers))
+	parallel(len(list), func(i int) { list[i], errs[i] = s.brokerStatus(ctx, brokers[i]) })
+	if len(errs) > 0 && !slices.ContainsFunc(errs, func(err error) bool { return KindOf(err) != Denied }) {
+		return nil, errs[0]
+	}
+	for i, err := range errs {
+		if err != nil {
+			s.missing(err)
+			list[i].Role, list[i].Error = "unreachable", err.Error()
+		}
+	}
+	for i := range list {
+		list[i].judgeReplication(list)
+	}
+	return pageOf(ListArgs{}, list), nil
+}
+
+func (s *Session) brokerStatus(ctx context.Context, b Broker) (BrokerStatus, error) {
+	info, err := s.RuntimeInfo(ctx, b)
+	if err != nil {
+		return BrokerStatus{Broker: b}, err
+	}
+	st := BrokerStatus{Broker: b, Role: "slave", Version: info["brokerVersionDesc"], InRate: info.Number("putTps"),
+		OutRate: info.OutRate(), SendP99Millis: info.sendP99Millis(), DiskUsed: max(info.Number("commitLogDiskRatio"), 0),
+		Started: fromMillis(int64(info.Number("bootTimestamp"))), logEnd: int64(info.Number("commitLogMaxOffset"))}
+	st.LogBytes = st.logEnd - max(int64(info.Number("commitLogMinOffset")), 0)
+	if b.ID == codec.MasterID {
+		st.Role = "master"
+	}
+	st.ha, _ = Decode[*body.HARuntimeInfo](s.Call(ctx, b, Request(codec.ReqGetBrokerHAStatus, nil))) // 4.x has none
+	return st, nil
+}
+
+// inSyncBytes is how far behind a slave may be to count as in sync. The two logs are not measured at the same instant.
+const inSyncBytes = 16 << 20
+
+func (st *BrokerStatus) judgeReplication(all []BrokerStatus) {
+	peers := slices.DeleteFunc(slices.Clone(all), func(o BrokerStatus) bool { return o.Name != st.Name || o.ID == st.ID })
+	connected := false
+	switch {
+	case st.Error != "":
+		return
+	case st.ID != codec.MasterID:
+		if len(peers) > 0 && peers[0].Role == "master" {
+			st.BehindBytes = max(peers[0].logEnd-st.logEnd, 0)
+			connected = peers[0].ha == nil || len(peers[0].ha.HAConnectionInfo) > 0
+		}
+	case len(peers) == 0 && (st.ha == nil || len(st.ha.HAConnectionInfo) == 0):
+		st.Replication = "single"
+		return
+	case st.ha == nil:
+		return
+	default:
+		connected = len(st.ha.HAConnectionInfo) >= len(peers)
+		for _, c := range st.ha.HAConnectionInfo {
+			st.BehindBytes = max(st.BehindBytes, c.Diff)
+		}
+	}
+	switch {
+	case !connected:
+		st.Replication = "disconnected"
+	case st.BehindBytes > inSyncBytes:
+		st.Replication = "catching up"
+	default:
+		st.Replication = "in sync"
+	}
+}
+
+// ListStats lists the runtime figures of the selected brokers.
+func (s *Session) ListStats(ctx context.Context, a *ListArgs) (*Page[Setting], error) {
+	return s.listValues(ctx, a, func(b Broker) (map[string]string, error) { return s.RuntimeInfo(ctx, b) })
+}

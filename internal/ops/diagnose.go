@@ -1,0 +1,197 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// Cause is a reason for a group's lag.
+type Cause string
+
+// The causes, the most fundamental first.
+const (
+	Disabled             Cause = "disabled"
+	NoConsumer           Cause = "no-consumer"
+	UnequalSubscriptions Cause = "unequal-subscriptions"
+	UnownedQueue         Cause = "unowned-queue"
+	StuckOrderedMessage  Cause = "stuck-ordered-message"
+	RetryStorm           Cause = "retry-storm"
+	SlowConsumers        Cause = "slow-consumers"
+	CatchingUp           Cause = "catching-up"
+	Broadcasts           Cause = "broadcasts"
+	Healthy              Cause = "healthy"
+)
+
+var explanations = map[Cause]struct{ summary, advice string }{
+	Disabled:   {"Consumption is switched off", "Enable the group."},
+	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed."},
+	UnequalSubscriptions: {"The members subscribe differently",
+		"Give all members the same topics and filters, or use separate groups. Until then messages are skipped or left."},
+	UnownedQueue: {"A queue has no owner",
+		"Look for a frozen member, two members with one client id, or different allocation strategies."},
+	StuckOrderedMessage: {"An ordered message blocks its queue",
+		"Fix the handler for this message, or reset the queue's offset past it."},
+	RetryStorm:    {"Many messages fail and are retried", "Find out from the consumers' logs why the handler fails."},
+	SlowConsumers: {"The consumers are slower than the producers", "Speed up the handler, or add threads, members and queues."},
+	CatchingUp:    {"The group is catching up", "The lag is shrinking. Wait, or add members."},
+	Broadcasts:    {"The group broadcasts", "Each member keeps its own offsets, so the brokers know no lag."},
+	Healthy:       {"The group keeps up", ""},
+}
+
+// Finding is one cause with its evidence.
+type Finding struct {
+	Cause   Cause  `json:"cause"`
+	Summary string `json:"summary"`
+	Detail  string `json:"detail,omitempty"`
+	Advice  string `json:"advice,omitempty"`
+	// Queues are the affected ones. In a stuck queue, the blocking message is at the committed offset.
+	Queues []Progress `json:"queues,omitempty"`
+}
+
+// Diagnosis answers "why is this group behind?". The rates are messages per second during the observation.
+type Diagnosis struct {
+	Group    string    `json:"group"`
+	Lag      int64     `json:"lag"`
+	Members  int       `json:"members"`
+	InRate   float64   `json:"inRate"`
+	OutRate  float64   `json:"outRate"`
+	Findings []Finding `json:"findings" table:"detail"`
+}
+
+func (d *Diagnosis) add(cause Cause, queues []Progress, format string, args ...any) {
+	e := explanations[cause]
+	d.Findings = append(d.Findings, Finding{cause, e.summary, fmt.Sprintf(format, args...), e.advice, queues})
+}
+
+// DiagnoseArgs name a group to observe.
+type DiagnoseArgs struct {
+	GroupArgs
+	Window string `json:"window" default:"5s" help:"how long to observe a group that has members and lag"`
+}
+
+const (
+	maxWindow = time.Minute
+	// A retry storm is at least stormRetries in a minute, which make up at least stormShare of the deliveries.
+	stormRetries = 10
+	stormShare   = 0.1
+)
+
+// DiagnoseGroup looks at a group twice and names the causes of its lag.
+func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosis, error) {
+	window, err := time.ParseDuration(a.Window)
+	if err != nil || window <= 0 || window > maxWindow {
+		return nil, Invalidf("window %q is not a time of at most %v", a.Window, maxWindow)
+	}
+	began := time.Now()
+	before, err := s.GetGroup(ctx, &a.GroupArgs)
+	if err != nil {
+		return nil, err
+	}
+	after := before
+	if before.Lag > 0 && (len(before.Members) > 0 || before.OutRate > 0) { // some consumers send no heartbeat
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(window):
+		}
+		window = time.Since(began)
+		if after, err = s.GetGroup(ctx, &a.GroupArgs); err != nil {
+			return nil, err
+		}
+	}
+	return diagnose(before, after, window, max(after.sentBack, s.recentRetries(ctx, after))), nil
+}
+
+// recentRetries counts what has reached the group's retry topics in the last minute.
+func (s *Session) recentRetries(ctx context.Context, g *Group) (n int64) {
+	seen := map[string]bool{}
+	for _, p := range g.Queues {
+		if !codec.IsRetryTopic(p.Topic) || p.End == 0 || seen[p.Topic] {
+			continue
+		}
+		seen[p.Topic] = true
+		queues, _, _ := s.queues(ctx, s.Readers, p.Topic)
+		for _, q := range queues {
+			if from, err := s.OffsetAt(ctx, q, time.Now().Add(-time.Minute).UnixMilli()); err == nil {
+				n += int64(q.MaxOffset - from)
+			}
+		}
+	}
+	return n
+}
+
+// movement sorts the queues that still have messages of the first observation.
+type movement struct {
+	unowned, stuck, slow []Progress
+	in, out              int64 // all queues
+	slowIn, slowOut      int64
+}
+
+func compare(before, after *Group) (m movement) {
+	earlier := map[body.MessageQueue]Progress{}
+	for _, q := range before.Queues {
+		earlier[q.key()] = q
+	}
+	for _, q := range after.Queues {
+		was, ok := earlier[q.key()]
+		if !ok {
+			continue
+		}
+		in := int64(max(q.End-was.End, 0))
+		out := max(in-(q.Lag-was.Lag), 0)
+		m.in, m.out = m.in+in, m.out+out
+		switch {
+		case out >= was.Lag:
+		case out == 0 && q.Owner == "" && !q.Popped && after.ownersKnown:
+			m.unowned = append(m.unowned, q)
+		case out == 0 && q.Ordered:
+			m.stuck = append(m.stuck, q)
+		default:
+			m.slow, m.slowIn, m.slowOut = append(m.slow, q), m.slowIn+in, m.slowOut+out
+		}
+	}
+	return m
+}
+
+func diagnose(before, after *Group, window time.Duration, retries int64) *Diagnosis {
+	m := compare(before, after)
+	rate := func(n int64) float64 { return float64(n) / window.Seconds() }
+	d := &Diagnosis{Group: after.Name, Lag: after.Lag, Members: len(after.Members), InRate: rate(m.in), OutRate: rate(m.out)}
+	switch {
+	case after.Config.Enabled != nil && !*after.Config.Enabled:
+		d.add(Disabled, nil, "")
+		return d
+	case d.Members == 0 && m.out == 0:
+		d.add(NoConsumer, nil, "")
+		return d
+	}
+	if after.Conflict != "" {
+		d.add(UnequalSubscriptions, nil, "%s", after.Conflict)
+	}
+	if len(m.unowned) > 0 {
+		d.add(UnownedQueue, m.unowned, "")
+	}
+	if len(m.stuck) > 0 {
+		d.add(StuckOrderedMessage, m.stuck, "no progress for %v", window.Round(time.Second))
+	}
+	if retries >= stormRetries && float64(retries) >= stormShare*after.OutRate*time.Minute.Seconds() {
+		d.add(RetryStorm, nil, "%d retries in the last minute", retries)
+	}
+	if len(m.slow) > 0 {
+		cause := SlowConsumers
+		if m.slowOut > m.slowIn {
+			cause = CatchingUp
+		}
+		d.add(cause, m.slow, "these queues get %.1f and finish %.1f messages a second", rate(m.slowIn), rate(m.slowOut))
+	}
+	if after.Broadcasting {
+		d.add(Broadcasts, nil, "")
+	} else if len(d.Findings) == 0 {
+		d.add(Healthy, nil, "")
+	}
+	return d
+}

@@ -1,0 +1,73 @@
+package ops
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/internal/nearest"
+)
+
+// Kind classifies an error for exit codes and HTTP statuses.
+type Kind int
+
+// The kinds of error.
+const (
+	Failed Kind = iota
+	Invalid
+	NotFound
+	Denied
+)
+
+type kindError struct {
+	error
+	kind Kind
+}
+
+// Invalidf returns an error about the caller's input.
+func Invalidf(format string, args ...any) error {
+	return kindError{fmt.Errorf(format, args...), Invalid}
+}
+
+func notFoundf(format string, args ...any) error {
+	return kindError{fmt.Errorf(format, args...), NotFound}
+}
+
+func unknownName(what, name string, known []string) error {
+	return notFoundf("%s %q does not exist%s", what, name, nearest.Hint(name, known))
+}
+
+// KindOf returns the kind of an error of this package.
+func KindOf(err error) Kind {
+	if own, ok := errors.AsType[kindError](err); ok {
+		return own.kind
+	}
+	resp, ok := errors.AsType[*client.ResponseError](err)
+	if !ok {
+		return Failed
+	}
+	switch resp.Code {
+	case codec.RespNoPermission:
+		return Denied
+	case codec.RespTopicNotExist, codec.RespSubscriptionGroupNotExist, codec.RespQueryNotFound:
+		return NotFound
+	case codec.RespInvalidParameter, codec.RespMessageIllegal:
+		return Invalid
+	}
+	// ACL 1.0 has no response code of its own.
+	for _, phrase := range []string{"AclException", "No accessKey", "check signature failed", "has no permission"} {
+		if strings.Contains(resp.Remark, phrase) {
+			return Denied
+		}
+	}
+	return Failed
+}
+
+func isUnsupported(err error) bool { return client.IsResponse(err, codec.RespRequestCodeNotSupported) }
+
+func isResponse(err error) bool {
+	var resp *client.ResponseError
+	return errors.As(err, &resp)
+}

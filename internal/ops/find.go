@@ -1,0 +1,153 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"skylark/codec"
+)
+
+// KeyQuery searches the index for a key or a message id.
+type KeyQuery struct {
+	Topic, Key string
+	Span       Span
+	Limit      int
+	Extent     Extent
+}
+
+// Search returns the matching messages, the newest first.
+func (s *Session) Search(ctx context.Context, pick Selector, q KeyQuery) ([]*Message, error) {
+	req := Request(codec.ReqQueryMessage, &codec.QueryMessageRequestHeader{Topic: q.Topic, Key: q.Key, MaxNum: int32(q.Limit),
+		BeginTimestamp: q.Span.From, EndTimestamp: q.Span.To})
+	answers, err := Gather(ctx, s, pick, func(b Broker) (found []*Message, err error) {
+		resp, err := s.Call(ctx, b, req)
+		if KindOf(err) == NotFound {
+			return nil, nil
+		}
+		if err == nil {
+			err = s.messagesOf(b, resp.Body, q.Extent, collect(&found))
+		}
+		return found, err
+	})
+	var found []*Message
+	for _, r := range answers {
+		found = append(found, slices.DeleteFunc(r.Value, func(m *Message) bool { // the index knows only hashes
+			return m.Topic != q.Topic || m.ID != q.Key && !slices.Contains(strings.Split(m.Keys, codec.KeySeparator), q.Key)
+		})...)
+	}
+	slices.SortFunc(found, newestFirst)
+	return slices.CompactFunc(found, func(a, b *Message) bool { return a.OffsetID == b.OffsetID }), err
+}
+
+// maxCopies bounds the stored copies of one message that a search returns. Java allows no more.
+const maxCopies = 64
+
+func byID(topic, id string) KeyQuery {
+	return KeyQuery{Topic: topic, Key: id, Span: Always, Limit: maxCopies}
+}
+
+// IDArgs name a message.
+type IDArgs struct {
+	ID    string `json:"id" arg:"ID"`
+	Topic string `json:"topic" short:"t" help:"the message's topic; without it all are searched"`
+}
+
+// holdingTopics keep messages that have not reached their own topic.
+var holdingTopics = []string{codec.TimerTopic, codec.ScheduleTopic, codec.TransCheckMaxTimeTopic, codec.HalfTopic}
+
+// maxSearchedTopics bounds a search by id without a topic.
+const maxSearchedTopics = 20_000
+
+// GetMessage finds a message by the id that its producer gave it, or by its offset id.
+func (s *Session) GetMessage(ctx context.Context, a *IDArgs) (*Message, error) {
+	id := strings.TrimSpace(a.ID)
+	m, refused := s.byOffsetID(ctx, id, a.Topic)
+	if m != nil {
+		return m, nil
+	}
+	topics, err := s.topicsToSearch(ctx, a.Topic)
+	if err != nil {
+		return nil, cmp.Or(refused, err)
+	}
+	found, errs := make([][]*Message, len(topics)), make([]error, len(topics))
+	parallel(len(topics), func(i int) { found[i], errs[i] = s.Search(ctx, s.Readers, byID(topics[i], id)) })
+	copies := slices.DeleteFunc(slices.Concat(found...), func(m *Message) bool { return m.ID != id })
+	for _, topic := range holdingTopics {
+		if len(copies) == 0 {
+			copies, _ = s.Search(ctx, s.Readers, byID(topic, id)) // few users may read these
+			copies = slices.DeleteFunc(copies, func(m *Message) bool {
+				return m.ID != id || a.Topic != "" && m.Properties[codec.PropRealTopic] != a.Topic
+			})
+		}
+	}
+	if len(copies) == 0 {
+		return nil, cmp.Or(cmp.Or(errs...), notFoundf("no message has the id %q; it may have expired", id))
+	}
+	if m = slices.MinFunc(copies, oldestFirst); len(copies) > 1 {
+		s.warnf("%d stored messages have this id; this is the first", len(copies))
+	}
+	return s.whole(ctx, m)
+}
+
+// whole reads all of a message: from the log, or else through the index, which reaches further back.
+func (s *Session) whole(ctx context.Context, preview *Message) (*Message, error) {
+	if m, _ := s.view(ctx, preview.At, preview.Topic, preview.Record.PhyOffset); m != nil && m.ID == preview.ID {
+		return m, nil
+	}
+	q := byID(preview.Topic, preview.ID)
+	q.Limit, q.Extent = 1, Whole
+	found, err := s.Search(ctx, Only(preview.At), q)
+	if len(found) == 0 {
+		return nil, cmp.Or(err, notFoundf("message %s has expired", preview.ID))
+	}
+	return found[0], nil
+}
+
+func (s *Session) topicsToSearch(ctx context.Context, named string) (topics []string, err error) {
+	if named != "" {
+		if !slices.Contains(holdingTopics, named) {
+			_, err = s.Queues(ctx, named, nil)
+		}
+		return []string{named}, err
+	}
+	page, err := s.ListTopics(ctx, &NameListArgs{})
+	if page.Total > maxSearchedTopics {
+		return nil, Invalidf("name the topic: %d are too many to search", page.Total)
+	}
+	for _, t := range page.Items {
+		topics = append(topics, t.Name)
+	}
+	return topics, err
+}
+
+// byOffsetID returns nil if id is no offset id of a stored message. It asks the known brokers and never the address in the id,
+// which is the user's text, and may be that of a former master.
+func (s *Session) byOffsetID(ctx context.Context, id, topic string) (*Message, error) {
+	_, at, err := codec.ParseOffsetMsgID(id)
+	if err != nil || at < 0 {
+		return nil, nil
+	}
+	answers, err := Gather(ctx, s, s.Readers, func(b Broker) (*Message, error) {
+		m, err := s.view(ctx, b, topic, at)
+		if isResponse(err) || codec.IsCorrupt(err) {
+			return nil, nil
+		}
+		return m, err
+	})
+	for _, r := range present(answers) {
+		if strings.EqualFold(r.Value.OffsetID, id) {
+			return r.Value, nil
+		}
+	}
+	return nil, err
+}
+
+func (s *Session) view(ctx context.Context, b Broker, topic string, at codec.PhyOffset) (m *Message, err error) {
+	resp, err := s.Call(ctx, b, Request(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Topic: topic, Offset: at}))
+	if err == nil {
+		err = s.messagesOf(b, resp.Body, Whole, func(found *Message) error { m = found; return nil })
+	}
+	return m, err
+}

@@ -1,0 +1,150 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// MaxManifestBytes bounds a file of topics and groups.
+const MaxManifestBytes = 64 << 20
+
+// Manifest is the file that export writes and apply reads, in YAML or JSON.
+type Manifest struct {
+	Topics []TopicSpec `yaml:"topics"`
+	Groups []GroupSpec `yaml:"groups"`
+}
+
+// MarshalJSON uses the keys of the YAML form, so that apply reads both.
+func (m *Manifest) MarshalJSON() ([]byte, error) {
+	var node yaml.Node
+	var plain any
+	if err := cmp.Or(node.Encode(m), node.Decode(&plain)); err != nil {
+		return nil, err
+	}
+	return json.Marshal(plain)
+}
+
+// metadata is what one broker has.
+type metadata struct {
+	topics topicTable
+	groups groupTable
+}
+
+func (s *Session) metadata(ctx context.Context, pick Selector) ([]Answer[metadata], error) {
+	return Gather(ctx, s, pick, func(b Broker) (m metadata, err error) {
+		if m.topics, err = s.topicTable(ctx, b); err == nil {
+			m.groups, err = s.groupTable(ctx, b)
+		}
+		return m, err
+	})
+}
+
+// Export describes the users' topics and groups. An entry names its brokers only if they do not all have it alike.
+func (s *Session) Export(ctx context.Context, _ *struct{}) (*Manifest, error) {
+	answers, err := s.metadata(ctx, s.Readers)
+	var topics variants[TopicSpec]
+	var groups variants[GroupSpec]
+	for _, r := range answers {
+		for name, c := range r.Value.topics {
+			if isUserTopic(r.Broker, name) {
+				topics.add(r.Broker, topicSpecOf(c))
+			}
+		}
+		for name, c := range r.Value.groups {
+			if !isOwnGroup(name) {
+				groups.add(r.Broker, groupSpecOf(c))
+			}
+		}
+	}
+	all, _ := s.Readers(ctx)
+	some := func(brokers []string) []string {
+		if len(brokers) == len(all) {
+			return nil
+		}
+		return brokers
+	}
+	return &Manifest{topics.list(func(t *TopicSpec, brokers []string) { t.Brokers = some(brokers) }),
+		groups.list(func(g *GroupSpec, brokers []string) { g.Brokers = some(brokers) })}, err
+}
+
+// ApplyArgs hold the text of a manifest.
+type ApplyArgs struct {
+	Manifest string `json:"manifest" arg:"FILE"`
+}
+
+// maxProblems bounds the errors of a manifest that are reported.
+const maxProblems = 20
+
+// Apply creates and changes topics and groups, and deletes none. It checks every entry before it plans anything.
+func (s *Session) Apply(ctx context.Context, a *ApplyArgs) (*Plan, error) {
+	entries, problems := parseManifest(a.Manifest)
+	if len(entries) == 0 && len(problems) > 0 {
+		return nil, refuseManifest(problems)
+	}
+	answers, err := s.metadata(ctx, s.Masters)
+	if err = cmp.Or(err, s.requireComplete()); err != nil {
+		return nil, err
+	}
+	run := application{s: s, plan: &Plan{Steps: []Step{}}, current: map[Broker]metadata{}, seen: map[string]int{}}
+	for _, r := range answers {
+		run.current[r.Broker] = r.Value
+	}
+	for _, e := range entries {
+		if err := run.add(ctx, e); err != nil {
+			problems = append(problems, fmt.Errorf("line %d: %w", e.line, err))
+		}
+	}
+	if len(problems) > 0 {
+		return nil, refuseManifest(problems)
+	}
+	return run.plan, nil
+}
+
+func refuseManifest(problems []error) error {
+	if more := len(problems) - maxProblems; more > 0 {
+		problems = append(problems[:maxProblems], fmt.Errorf("and %d more", more))
+	}
+	return Invalidf("nothing was changed, because the file has errors:\n%v", errors.Join(problems...))
+}
+
+// application turns the entries of a manifest into a plan.
+type application struct {
+	s       *Session
+	plan    *Plan
+	current map[Broker]metadata
+	seen    map[string]int // the line of each name on each broker
+}
+
+func (run *application) add(ctx context.Context, e manifestEntry) error {
+	var what string
+	var names []string
+	var plan func(Broker) error
+	switch spec := e.spec.(type) {
+	case *TopicSpec:
+		what, names = "topic "+spec.Name, spec.Brokers
+		plan = func(b Broker) error { return run.s.planTopic(run.plan, b, spec, run.current[b].topics[spec.Name]) }
+	case *GroupSpec:
+		what, names = "group "+spec.Name, spec.Brokers
+		plan = func(b Broker) error { return run.s.planGroup(run.plan, b, spec, run.current[b].groups[spec.Name]) }
+	}
+	brokers, err := run.s.mastersNamed(names)(ctx)
+	if err = cmp.Or(checkParams(e.spec), err); err != nil {
+		return err
+	}
+	for _, b := range brokers {
+		place := what + " on " + b.Name
+		if line, twice := run.seen[place]; twice {
+			return fmt.Errorf("line %d already has %s", line, place)
+		}
+		run.seen[place] = e.line
+		if err := plan(b); err != nil {
+			return err
+		}
+	}
+	return nil
+}

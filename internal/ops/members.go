@@ -1,0 +1,140 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// memberTimeout bounds the wait for all members of a group. A frozen one must not hold up the page.
+const memberTimeout = 800 * time.Millisecond
+
+// Member is a connected producer or consumer.
+type Member struct {
+	ClientID string `json:"clientId"`
+	Address  string `json:"address"`
+	Language string `json:"language"`
+	Version  string `json:"version"`
+
+	via Broker
+}
+
+func memberOf(c *body.Connection, via Broker) Member {
+	return Member{c.ClientID, strings.TrimPrefix(c.ClientAddr, "/"), c.Language.String(), codec.VersionName(int(c.Version)), via}
+}
+
+// Connections returns the members of a group that one broker knows. An offline group is no error.
+func (s *Session) Connections(ctx context.Context, b Broker, group string) (body.ConsumerConnection, error) {
+	req := Request(codec.ReqGetConsumerConnectionList, &codec.ConsumerGroupRequestHeader{ConsumerGroup: group})
+	members, err := Decode[body.ConsumerConnection](s.Call(ctx, b, req))
+	if client.IsResponse(err, codec.RespConsumerNotOnline) {
+		err = nil
+	}
+	return members, err
+}
+
+// RunningInfo asks a consumer through a broker. A timeout says nothing about the broker, so the connection stays.
+func (s *Session) RunningInfo(ctx context.Context, b Broker, h *codec.GetConsumerRunningInfoRequestHeader,
+) (*body.ConsumerRunningInfo, error) {
+	conn, err := s.Client.Conn(ctx, b.Addr)
+	if err != nil {
+		return nil, err
+	}
+	req := s.signed(Request(codec.ReqGetConsumerRunningInfo, h))
+	resp, err := conn.Call(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	info, err := Decode[body.ConsumerRunningInfo](resp, client.Check(req, resp))
+	return &info, err
+}
+
+// addMembers lists the members, and corrects the brokers' view with what the members say themselves.
+func (s *Session) addMembers(ctx context.Context, g *Group) error {
+	answers, err := Gather(ctx, s, s.Readers, func(b Broker) (body.ConsumerConnection, error) {
+		return s.Connections(ctx, b, g.Name)
+	})
+	for _, r := range answers {
+		g.Broadcasting = g.Broadcasting || r.Value.MessageModel == body.Broadcasting
+		g.Conflict = cmp.Or(g.Conflict, r.Value.SubscriptionConflict)
+		for _, c := range r.Value.ConnectionSet {
+			g.Members = append(g.Members, memberOf(c, r.Broker))
+		}
+	}
+	slices.SortStableFunc(g.Members, func(a, b Member) int { return cmp.Compare(a.ClientID, b.ClientID) })
+	g.Members = slices.CompactFunc(g.Members, func(a, b Member) bool { return a.ClientID == b.ClientID })
+
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	reports := make([]*body.ConsumerRunningInfo, len(g.Members))
+	parallel(len(reports), func(i int) {
+		m := g.Members[i]
+		h := &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: g.Name, ClientID: m.ClientID}
+		if info, err := s.RunningInfo(ctx, m.via, h); err == nil {
+			reports[i] = info
+		} else if ctx.Err() != nil {
+			s.warnf("client %s did not report its state", m.ClientID)
+		}
+	})
+	g.applyReports(reports)
+	return err
+}
+
+// applyReports takes one report, or nil, for each member.
+func (g *Group) applyReports(reports []*body.ConsumerRunningInfo) {
+	firstID, firstText := "", ""
+	for i, info := range reports {
+		if info == nil {
+			continue
+		}
+		id, text := g.Members[i].ClientID, subscriptionText(info)
+		if firstText == "" {
+			firstID, firstText = id, text
+		} else if text != "" && text != firstText && g.Conflict == "" {
+			g.Conflict = fmt.Sprintf("clients %s [%s] and %s [%s]", firstID, firstText, id, text)
+		}
+		g.ownersKnown = g.ownersKnown || len(info.MQTable) > 0
+		for j := range g.Queues {
+			g.Queues[j].applyReport(id, info)
+		}
+	}
+}
+
+func (p *Progress) applyReport(clientID string, info *body.ConsumerRunningInfo) {
+	held := info.MQTable[p.key()]
+	if p.Popped = p.Popped || len(info.MQPopTable) > 0 && !codec.IsRetryTopic(p.Topic); p.Popped {
+		return
+	}
+	if held == nil || held.Dropped {
+		if p.Owner == clientID && len(info.MQTable) > 0 { // it pulled the queue last, but has given it up
+			p.Owner = ""
+		}
+		return
+	}
+	p.Owner, p.Ordered = clientID, p.Ordered || held.Locked
+	// Clients tell the broker their offsets only every few seconds.
+	if ahead := min(held.CommitOffset, int64(p.End)) - int64(p.Committed); ahead > 0 && p.InFlight > 0 {
+		p.Committed, p.Lag, p.InFlight = p.Committed+codec.QueueOffset(ahead), p.Lag-ahead, max(p.InFlight-ahead, 0)
+	}
+	if p.Lag == 0 {
+		p.LagSeconds = 0
+	}
+}
+
+func subscriptionText(info *body.ConsumerRunningInfo) string {
+	var parts []string
+	for _, sub := range info.SubscriptionSet {
+		if sub != nil && !codec.IsRetryTopic(sub.Topic) {
+			parts = append(parts, sub.Topic+" "+cmp.Or(sub.SubString, body.SubscribeAll))
+		}
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, "; ")
+}

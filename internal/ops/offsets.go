@@ -1,0 +1,188 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// ResetArgs say where a group is to go on.
+type ResetArgs struct {
+	GroupArgs
+	TopicArgs
+	To       string             `json:"to" help:"earliest, latest, an age such as 2h, or a time"`
+	Queue    *int32             `json:"queue" short:"q" help:"only this queue"`
+	ToOffset *codec.QueueOffset `json:"toOffset" help:"an offset of that queue, instead of a time"`
+	OnlyBack bool               `json:"onlyBack" help:"never skip messages"`
+}
+
+// OffsetChange is the effect of a reset on one queue.
+type OffsetChange struct {
+	Broker   string            `json:"broker"`
+	Queue    int32             `json:"queue"`
+	From     codec.QueueOffset `json:"from"`
+	To       codec.QueueOffset `json:"to"`
+	Replayed int64             `json:"replayed"`
+	Skipped  int64             `json:"skipped"`
+}
+
+// latest is the timestamp that stands for the end of a queue.
+const latest = -1
+
+func (a *ResetArgs) timestamp() (int64, error) {
+	switch {
+	case (a.To == "") == (a.ToOffset == nil):
+		return 0, Invalidf("say where to go: either to (earliest, latest or a time) or toOffset")
+	case a.ToOffset != nil && a.Queue == nil:
+		return 0, Invalidf("an offset needs a queue")
+	case a.ToOffset != nil, a.To == "earliest":
+		return 0, nil
+	case a.To == "latest", a.To == "now":
+		return latest, nil
+	}
+	t, err := ParseTime(a.To, time.Now())
+	return t.UnixMilli(), err
+}
+
+// OffsetAt returns the offset of the first message that was stored at or after a time, in milliseconds.
+func (s *Session) OffsetAt(ctx context.Context, q Queue, millis int64) (codec.QueueOffset, error) {
+	switch {
+	case millis == 0:
+		return q.MinOffset, nil
+	case millis == latest, q.MinOffset == q.MaxOffset, !q.LastWrite.IsZero() && millis > q.LastWrite.UnixMilli():
+		return q.MaxOffset, nil
+	}
+	h := &codec.SearchOffsetRequestHeader{Topic: q.Topic, QueueID: q.ID, Timestamp: millis}
+	at, err := decodeOffset(s.Call(ctx, q.At, Request(codec.ReqSearchOffsetByTimestamp, h)))
+	return min(max(at, q.MinOffset), q.MaxOffset), err
+}
+
+func decodeOffset(resp *codec.Command, err error) (codec.QueueOffset, error) {
+	var h codec.OffsetResponseHeader
+	if err == nil {
+		err = codec.DecodeHeader(resp, &h)
+	}
+	return h.Offset, err
+}
+
+// committed returns a group's offset in a queue, or the queue's first one.
+func (s *Session) committed(ctx context.Context, q Queue, group string) (codec.QueueOffset, error) {
+	h := &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: q.Topic, QueueID: q.ID,
+		SetZeroIfNotFound: new(false)}
+	at, err := decodeOffset(s.Call(ctx, q.At, Request(codec.ReqQueryConsumerOffset, h)))
+	if client.IsResponse(err, codec.RespQueryNotFound) {
+		err = nil
+	}
+	return min(max(at, q.MinOffset), q.MaxOffset), err
+}
+
+// Commit sets a group's offset in a queue.
+func (s *Session) Commit(ctx context.Context, b Broker, group string, q body.MessageQueue, at codec.QueueOffset) error {
+	h := &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, CommitOffset: at}
+	_, err := s.Call(ctx, b, Request(codec.ReqUpdateConsumerOffset, h))
+	return err
+}
+
+// ResetOffsets moves a group, online or not, in the queues of a topic.
+func (s *Session) ResetOffsets(ctx context.Context, a *ResetArgs) (*Plan, error) {
+	millis, err := a.timestamp()
+	if err != nil {
+		return nil, err
+	}
+	views, err := s.inspectAll(ctx, s.Masters, a.Group)
+	if err != nil {
+		return nil, err
+	}
+	queues, err := s.Queues(ctx, a.Topic, a.Queue)
+	if err != nil {
+		return nil, err
+	}
+	if a.ToOffset != nil && len(queues) > 1 {
+		return nil, Invalidf("%d brokers have queue %d; select one", len(queues), *a.Queue)
+	}
+	p := &Plan{Destructive: true}
+	for _, r := range views {
+		first := len(p.Offsets)
+		for _, q := range queues {
+			if q.At != r.Broker {
+				continue
+			}
+			change, err := s.previewReset(ctx, a, q, millis)
+			if err != nil {
+				return nil, err
+			}
+			p.Offsets = append(p.Offsets, change)
+		}
+		if changes := p.Offsets[first:]; len(changes) > 0 {
+			action := fmt.Sprintf("reset group %s in %d queues of %s", a.Group, len(changes), a.Topic)
+			p.add(r.Broker.String(), action, func(ctx context.Context) (string, error) {
+				return "", s.reset(ctx, r.Broker, a, millis, changes)
+			})
+		}
+	}
+	if len(p.Offsets) == 0 {
+		return nil, notFoundf("no broker has both group %q and topic %q", a.Group, a.Topic)
+	}
+	if left := len(queues) - len(p.Offsets); left > 0 {
+		s.warnf("%d queues are on brokers that do not know group %s", left, a.Group)
+	}
+	return p, s.requireComplete()
+}
+
+func (s *Session) previewReset(ctx context.Context, a *ResetArgs, q Queue, millis int64) (c OffsetChange, err error) {
+	c = OffsetChange{Broker: q.Broker, Queue: q.ID}
+	if c.From, err = s.committed(ctx, q, a.Group); err != nil {
+		return c, err
+	}
+	if c.To, err = s.OffsetAt(ctx, q, millis); err != nil {
+		return c, err
+	}
+	if setIf(&c.To, a.ToOffset); c.To < q.MinOffset || c.To > q.MaxOffset {
+		return c, Invalidf("offset %d is not in [%d, %d]", c.To, q.MinOffset, q.MaxOffset)
+	}
+	if a.OnlyBack {
+		c.To = min(c.To, c.From)
+	}
+	c.Replayed, c.Skipped = int64(max(c.From-c.To, 0)), int64(max(c.To-c.From, 0))
+	return c, nil
+}
+
+// reset sets exactly the previewed offsets where the broker can do that. Others can only send all queues to a time.
+func (s *Session) reset(ctx context.Context, b Broker, a *ResetArgs, millis int64, changes []OffsetChange) error {
+	h := codec.ResetOffsetRequestHeader{Topic: a.Topic, Group: a.Group, QueueID: -1, Timestamp: millis, IsForce: !a.OnlyBack}
+	send := func() error {
+		_, err := s.Call(ctx, b, Request(codec.ReqInvokeBrokerToResetOffset, &h))
+		return err
+	}
+	settings, unknown := s.BrokerSettings(ctx, b)
+	inBroker := settings["useServerSideResetOffset"] == "true"
+	members, err := s.Connections(ctx, b, a.Group)
+	switch {
+	case err != nil:
+		return err
+	case unknown != nil && (a.Queue != nil || a.OnlyBack):
+		return unknown
+	case inBroker, unknown == nil && len(members.ConnectionSet) == 0:
+	case a.Queue != nil:
+		return fmt.Errorf("%v resets a single queue only with useServerSideResetOffset, or while the group is offline", b)
+	default:
+		if err := send(); !client.IsResponse(err, codec.RespConsumerNotOnline) {
+			return err
+		}
+	}
+	for _, c := range changes {
+		if h.QueueID, h.Offset = c.Queue, &c.To; inBroker {
+			err = send()
+		} else {
+			err = s.Commit(ctx, b, a.Group, body.MessageQueue{Topic: a.Topic, QueueID: c.Queue}, c.To)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

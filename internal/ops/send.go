@@ -1,0 +1,136 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"skylark/client"
+	"skylark/codec"
+)
+
+// SendArgs describe a test message.
+type SendArgs struct {
+	TopicArgs
+	Body       string            `json:"body" arg:"BODY"`
+	Tag        string            `json:"tag" help:"the message's tag"`
+	Keys       string            `json:"keys" short:"k" help:"its keys, separated by spaces"`
+	Properties map[string]string `json:"properties" short:"p" help:"key=value"`
+	Queue      *int32            `json:"queue" short:"q" help:"its queue (default any)"`
+	Delay      string            `json:"delay" help:"deliver it after this time, such as 10m"`
+	Create     bool              `json:"create" help:"create the topic if it does not exist"`
+}
+
+// Sent is where a message was stored.
+type Sent struct {
+	ID       string            `json:"id"`
+	OffsetID string            `json:"offsetId"`
+	Broker   string            `json:"broker"`
+	Queue    int32             `json:"queue"`
+	Offset   codec.QueueOffset `json:"offset"`
+}
+
+var messageIDs = codec.NewUniqueIDGenerator(netip.AddrFrom4([4]byte{127, 0, 0, 1}), os.Getpid(), rand.Uint32(), time.Now)
+
+func (a *SendArgs) properties() (map[string]string, error) {
+	props := map[string]string{codec.PropTags: a.Tag, codec.PropKeys: a.Keys}
+	maps.Copy(props, a.Properties)
+	if a.Delay != "" {
+		d, err := time.ParseDuration(a.Delay)
+		if err != nil || d <= 0 {
+			return nil, Invalidf("delay %q is not a time such as 30s or 2h", a.Delay)
+		}
+		props[codec.PropTimerDelayMs] = strconv.FormatInt(d.Milliseconds(), 10)
+	}
+	for key, value := range props {
+		if key == "" || strings.ContainsAny(key+value, "\x01\x02") {
+			return nil, Invalidf("property %q has no name, or contains the byte 1 or 2", key)
+		}
+	}
+	maps.DeleteFunc(props, func(_, value string) bool { return value == "" })
+	return props, nil
+}
+
+// SendMessage sends one message.
+func (s *Session) SendMessage(ctx context.Context, a *SendArgs) (*Plan, error) {
+	props, err := a.properties()
+	if err != nil {
+		return nil, err
+	}
+	p := &Plan{}
+	if _, err = s.TopicConfigs(ctx, s.Masters, a.Topic); a.Create && KindOf(err) == NotFound {
+		p, err = s.CreateTopic(ctx, &TopicSpec{Name: a.Topic})
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.add("any master", fmt.Sprintf("send %d bytes to %s", len(a.Body), a.Topic), func(ctx context.Context) (string, error) {
+		b, id, err := s.writableQueue(ctx, a.Topic, a.Queue)
+		if err == nil {
+			p.Steps[len(p.Steps)-1].Server = b.String()
+			p.Sent, err = s.send(ctx, b, codec.SendMessageHeader{Topic: []byte(a.Topic), QueueID: id}, props, []byte(a.Body))
+		}
+		return "", err
+	}).needsEarlier = true
+	return p, nil
+}
+
+func (s *Session) writableQueue(ctx context.Context, topic string, wanted *int32) (Broker, int32, error) {
+	configs, err := s.TopicConfigs(ctx, s.Masters, topic)
+	if err != nil {
+		return Broker{}, 0, err
+	}
+	for _, i := range rand.Perm(len(configs)) {
+		c := configs[i].Value
+		id := rand.Int32N(max(c.WriteQueueNums, 1))
+		if setIf(&id, wanted); c.Perm&codec.PermWrite != 0 && id < c.WriteQueueNums {
+			return configs[i].Broker, id, nil
+		}
+	}
+	return Broker{}, 0, Invalidf("topic %q is read-only, or has no such queue", topic)
+}
+
+// send gives the message a new id. A send that is stored but not durable is an error.
+func (s *Session) send(ctx context.Context, b Broker, h codec.SendMessageHeader, props map[string]string, data []byte,
+) (*Sent, error) {
+	props[codec.PropUniqKey], props[codec.PropWaitStoreMsgOK] = messageIDs.Next(), "true"
+	h.Properties.Value = codec.EncodeProperties(props)
+	resp, err := s.Call(ctx, b, client.NewSend(&h, data))
+	if err != nil {
+		return nil, err
+	}
+	result, err := client.ParseSend(resp)
+	if err != nil {
+		return nil, err
+	}
+	return &Sent{props[codec.PropUniqKey], result.MsgIDs[0], b.Name, result.QueueID, result.QueueOffset}, nil
+}
+
+// deliveryProperties describe how one copy of a message was routed.
+var deliveryProperties = []string{codec.PropRetryTopic, codec.PropRealTopic, codec.PropRealQueueID, codec.PropDelayTimeLevel,
+	codec.PropTransactionPrepared, codec.PropReconsumeTime, codec.PropMaxReconsumeTimes, codec.PropPopCK,
+	codec.PropFirstPopTime, codec.PropDLQOriginTopic, codec.PropDLQOriginMessageID, codec.PropInnerMultiQueueOffset,
+	codec.PropCRC32, codec.PropTimerDelaySec, codec.PropTimerDeliverMs, codec.PropTimerDelayMs, codec.PropTimerOutMs,
+	codec.PropTimerEnqueueMs, codec.PropTimerDequeueMs, codec.PropTimerRollTimes}
+
+// Republish sends a message that was read whole to a topic again, as a new message.
+func (s *Session) Republish(ctx context.Context, m *Message, topic string) (*Sent, error) {
+	b, id, err := s.writableQueue(ctx, topic, nil)
+	if err != nil {
+		return nil, err
+	}
+	props := map[string]string{}
+	maps.Copy(props, m.Properties)
+	for _, name := range deliveryProperties {
+		delete(props, name)
+	}
+	h := codec.SendMessageHeader{Topic: []byte(topic), QueueID: id, Flag: m.Record.Flag,
+		SysFlag: m.Record.SysFlag & (codec.SysFlagCompressed | codec.SysFlagCompressionMask)}
+	return s.send(ctx, b, h, props, m.Record.Body)
+}

@@ -1,0 +1,100 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"skylark/codec"
+	"skylark/config"
+)
+
+// Setting is the value of a key at one broker.
+type Setting struct {
+	Broker  string `json:"broker"`
+	Address string `json:"address"`
+	Key     string `json:"key"`
+	Value   string `json:"value"`
+}
+
+// DecodeSettings reads a server's settings, which come as lines without escapes.
+func DecodeSettings(resp *codec.Command, err error) (map[string]string, error) {
+	if err != nil {
+		return nil, err
+	}
+	values := map[string]string{}
+	for line := range strings.Lines(string(resp.Body)) {
+		if key, value, ok := strings.Cut(strings.TrimRight(line, "\r\n"), "="); ok {
+			values[key] = value
+		}
+	}
+	return values, nil
+}
+
+// SettingRequest builds a request whose body sets one key.
+func SettingRequest(code int, key, value string) *codec.Command {
+	req := Request(code, nil)
+	req.Body = []byte(new(config.File).Edited(map[string]string{key: value}))
+	return req
+}
+
+// BrokerSettings asks one broker.
+func (s *Session) BrokerSettings(ctx context.Context, b Broker) (map[string]string, error) {
+	return DecodeSettings(s.Call(ctx, b, Request(codec.ReqGetBrokerConfig, nil)))
+}
+
+// secretKey matches the keys whose values Java's brokers fail to hide.
+var secretKey = regexp.MustCompile(`(?i)password|secret|credentials|initAuthenticationUser|ExporterHeader`)
+
+// ListSettings lists the settings of the selected brokers.
+func (s *Session) ListSettings(ctx context.Context, a *ListArgs) (*Page[Setting], error) {
+	return s.listValues(ctx, a, func(b Broker) (map[string]string, error) {
+		values, err := s.BrokerSettings(ctx, b)
+		for key, value := range values {
+			if value != "" && secretKey.MatchString(key) {
+				values[key] = "******"
+			}
+		}
+		return values, err
+	})
+}
+
+func (s *Session) listValues(ctx context.Context, a *ListArgs, read func(Broker) (map[string]string, error),
+) (*Page[Setting], error) {
+	answers, err := Gather(ctx, s, s.Brokers, read)
+	var list []Setting
+	for _, r := range answers {
+		for key, value := range r.Value {
+			if a.matches(key) {
+				list = append(list, Setting{r.Broker.Name, r.Broker.Addr, key, value})
+			}
+		}
+	}
+	slices.SortStableFunc(list, func(a, b Setting) int { return strings.Compare(a.Key, b.Key) })
+	return pageOf(*a, list), err
+}
+
+// SettingArgs name a new value.
+type SettingArgs struct {
+	Key   string  `json:"key" arg:"KEY"`
+	Value *string `json:"value" arg:"VALUE"`
+}
+
+// SetSetting changes a key at the selected masters and slaves.
+func (s *Session) SetSetting(ctx context.Context, a *SettingArgs) (*Plan, error) {
+	answers, err := Gather(ctx, s, s.Brokers, func(b Broker) (map[string]string, error) { return s.BrokerSettings(ctx, b) })
+	if err = cmp.Or(err, s.requireComplete()); err != nil {
+		return nil, err
+	}
+	_, known := config.NewBrokerSet().Lookup(a.Key) // brokers do not list unset keys
+	for _, r := range answers {
+		if _, listed := r.Value[a.Key]; !listed && !known { // Java would accept and ignore it
+			return nil, unknownName("setting", a.Key, slices.Collect(maps.Keys(r.Value)))
+		}
+	}
+	req := SettingRequest(codec.ReqUpdateBrokerConfig, a.Key, *a.Value)
+	return s.planRequests(ctx, s.Brokers, "set "+a.Key+"="+*a.Value, req)
+}

@@ -1,0 +1,86 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"skylark/codec"
+)
+
+// TailArgs ask for the messages that have arrived since the last call.
+type TailArgs struct {
+	TopicArgs
+	Cursor string `json:"cursor" help:"where an earlier call ended (default the end of the topic)"`
+	Limit  int    `json:"limit" default:"200" help:"most messages of one poll"`
+	Sample bool   `json:"sample" help:"skip messages rather than fall behind"`
+}
+
+// Tail is the result of one poll.
+type Tail struct {
+	Items   []*Message `json:"items"`
+	Skipped int64      `json:"skipped"`
+	Cursor  string     `json:"cursor"`
+}
+
+// cursor has the next offset by broker name and queue id. Zeros are left out.
+type cursor map[string]map[int32]codec.QueueOffset
+
+// TailMessages polls a topic. It keeps no state, and never waits for a message.
+func (s *Session) TailMessages(ctx context.Context, a *TailArgs) (*Tail, error) {
+	before, after := cursor{}, cursor{}
+	if a.Cursor != "" && json.Unmarshal([]byte(a.Cursor), &before) != nil {
+		return nil, Invalidf("the cursor is not one that an earlier call returned")
+	}
+	queues, err := s.Queues(ctx, a.Topic, nil)
+	if err = cmp.Or(checkLimit(a.Limit), err); err != nil {
+		return nil, err
+	}
+	var moved []Queue
+	for _, q := range queues {
+		if after[q.Broker] == nil {
+			after[q.Broker] = map[int32]codec.QueueOffset{}
+		}
+		if before[q.Broker] == nil { // seen for the first time
+			q.MinOffset = q.MaxOffset
+		}
+		if q.MinOffset = min(max(q.MinOffset, before[q.Broker][q.ID]), q.MaxOffset); q.MinOffset > 0 {
+			after[q.Broker][q.ID] = q.MinOffset
+		}
+		if q.MinOffset < q.MaxOffset {
+			moved = append(moved, q)
+		}
+	}
+	for name, offsets := range before {
+		if after[name] == nil { // unreachable for now
+			after[name] = offsets
+		}
+	}
+	return s.advance(ctx, a, moved, after)
+}
+
+// advance reads a share of each queue that has new messages, those that are furthest behind first.
+func (s *Session) advance(ctx context.Context, a *TailArgs, moved []Queue, at cursor) (*Tail, error) {
+	slices.SortFunc(moved, func(a, b Queue) int { return cmp.Compare(b.MaxOffset-b.MinOffset, a.MaxOffset-a.MinOffset) })
+	moved = moved[:min(len(moved), a.Limit)]
+	tail := &Tail{Items: []*Message{}}
+	var errs []error
+	for _, q := range moved {
+		if excess := max(q.MaxOffset-q.MinOffset-codec.QueueOffset(a.Limit/len(moved)), 0); a.Sample {
+			q.MinOffset, tail.Skipped = q.MinOffset+excess, tail.Skipped+int64(excess)
+		} else {
+			q.MaxOffset -= excess
+		}
+		var found []*Message
+		if err := s.Read(ctx, q, Preview, collect(&found)); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		tail.Items, at[q.Broker][q.ID] = append(tail.Items, found...), q.MaxOffset
+	}
+	slices.SortFunc(tail.Items, oldestFirst)
+	text, _ := json.Marshal(at) // maps of numbers
+	tail.Cursor = string(text)
+	return tail, s.tolerate(errs, len(tail.Items) > 0)
+}

@@ -1,0 +1,197 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+const (
+	messageTypeAttribute = "message.type"
+	// defaultQueues is mqadmin's number of queues on each broker.
+	defaultQueues = 8
+)
+
+// TopicSpec is the wanted state of a topic. A field that is not set keeps its value, or gets the default.
+type TopicSpec struct {
+	Name        string            `json:"topic" yaml:"name" arg:"TOPIC" table:"-"`
+	Brokers     []string          `json:"brokers,omitempty" yaml:"brokers,omitempty,flow" help:"broker names (default all)"`
+	Queues      *int32            `json:"queues,omitempty" yaml:"queues,omitempty" short:"q" help:"queues on each broker (8 at first)"`
+	WriteQueues *int32            `json:"writeQueues,omitempty" yaml:"writeQueues,omitempty" help:"those that take messages (default all)"`
+	Perm        string            `json:"perm,omitempty" yaml:"perm,omitempty" help:"RW, R, W or none"`
+	Type        string            `json:"type,omitempty" yaml:"type,omitempty" help:"message type, such as NORMAL, FIFO, DELAY or TRANSACTION"`
+	Order       *bool             `json:"order,omitempty" yaml:"order,omitempty" help:"the order flag of 4.x clients"`
+	Attributes  map[string]string `json:"attributes,omitempty" yaml:"attributes,omitempty" help:"key=value; an empty value removes the key"`
+}
+
+var permTexts = [...]string{0: "none", codec.PermWrite: "W", codec.PermRead: "R", readWrite: "RW"}
+
+const readWrite = codec.PermRead | codec.PermWrite
+
+func permText(perm int32) string { return permTexts[perm&readWrite] }
+
+func parsePerm(text string) (int32, error) {
+	for perm, name := range permTexts {
+		if name != "" && (strings.EqualFold(name, text) || text == fmt.Sprint(perm)) {
+			return int32(perm), nil
+		}
+	}
+	return 0, fmt.Errorf("perm %q is not RW, R, W or none", text)
+}
+
+func topicSpecOf(c *body.TopicConfig) TopicSpec {
+	spec := TopicSpec{Name: c.TopicName, Queues: &c.ReadQueueNums, WriteQueues: &c.WriteQueueNums, Perm: permText(c.Perm),
+		Order: &c.Order, Type: c.Attributes[messageTypeAttribute], Attributes: maps.Clone(c.Attributes)}
+	delete(spec.Attributes, messageTypeAttribute)
+	return spec
+}
+
+func setIf[T any](field, value *T) {
+	if value != nil {
+		*field = *value
+	}
+}
+
+// TopicHeader returns the request header that keeps a topic as c has it, or with nil creates it with the defaults.
+func TopicHeader(name string, c *body.TopicConfig) codec.CreateTopicRequestHeader {
+	c = cmp.Or(c, &body.TopicConfig{ReadQueueNums: defaultQueues, WriteQueueNums: defaultQueues, Perm: readWrite})
+	return codec.CreateTopicRequestHeader{Topic: name, DefaultTopic: codec.AutoCreateTopicKey, Perm: c.Perm, Order: c.Order,
+		ReadQueueNums: c.ReadQueueNums, WriteQueueNums: c.WriteQueueNums, TopicSysFlag: new(c.TopicSysFlag),
+		TopicFilterType: string(cmp.Or(c.TopicFilterType, body.SingleTag))}
+}
+
+// attributeChanges returns the differences from old, with keys that carry a sign as on the wire.
+func attributeChanges(old, wanted map[string]string) map[string]string {
+	changes := map[string]string{}
+	for key, value := range wanted {
+		if value == "" && old[key] != "" {
+			changes["-"+key] = ""
+		} else if value != old[key] {
+			changes["+"+key] = value
+		}
+	}
+	return changes
+}
+
+// applyTo changes h, which describes old.
+func (spec *TopicSpec) applyTo(h *codec.CreateTopicRequestHeader, old *body.TopicConfig) error {
+	setIf(&h.ReadQueueNums, spec.Queues)
+	setIf(&h.WriteQueueNums, cmp.Or(spec.WriteQueues, spec.Queues))
+	setIf(&h.Order, spec.Order)
+	for _, n := range []int32{h.ReadQueueNums, h.WriteQueueNums} {
+		if n < 1 || n > topic.MaxQueueNums {
+			return fmt.Errorf("%d queues are not in [1, %d]", n, topic.MaxQueueNums)
+		}
+	}
+	if spec.Perm != "" {
+		perm, err := parsePerm(spec.Perm)
+		if err != nil {
+			return err
+		}
+		h.Perm = h.Perm&^readWrite | perm
+	}
+	wanted := map[string]string{}
+	if maps.Copy(wanted, spec.Attributes); spec.Type != "" {
+		wanted[messageTypeAttribute] = strings.ToUpper(spec.Type)
+	}
+	changes := attributeChanges(cmp.Or(old, &body.TopicConfig{}).Attributes, wanted)
+	var parts []string
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		parts = append(parts, strings.TrimSuffix(key+"="+changes[key], "="))
+	}
+	h.Attributes = strings.Join(parts, ",")
+	return topic.CheckAttributes(old, changes)
+}
+
+// planTopic adds the step that brings one broker to spec, if it needs one. old is nil if the broker lacks the topic.
+func (s *Session) planTopic(p *Plan, b Broker, spec *TopicSpec, old *body.TopicConfig) error {
+	before := TopicHeader(spec.Name, old)
+	h := before
+	if err := cmp.Or(codec.ValidateTopic(spec.Name), spec.applyTo(&h, old)); err != nil {
+		return Invalidf("topic %q: %w", spec.Name, err)
+	}
+	if old != nil && h == before {
+		return nil
+	}
+	if isOwnTopic(b, spec.Name) {
+		return Invalidf("topic %q belongs to the broker", spec.Name)
+	}
+	action := fmt.Sprintf("create topic %s: %d queues, %s", spec.Name, h.ReadQueueNums, permText(h.Perm))
+	if old != nil {
+		action = "update topic " + spec.Name + ": " + differences(topicSpecOf(old), TopicSpec{Name: spec.Name,
+			Queues: &h.ReadQueueNums, WriteQueues: &h.WriteQueueNums, Perm: permText(h.Perm), Order: &h.Order})
+		p.Destructive = p.Destructive || h.ReadQueueNums < old.ReadQueueNums // hides the messages of the other queues
+	}
+	if h.WriteQueueNums > h.ReadQueueNums {
+		s.warnf("topic %s takes messages in %d queues, but only %d are read", spec.Name, h.WriteQueueNums, h.ReadQueueNums)
+	}
+	p.addRequest(s, b, strings.TrimSpace(action+" "+h.Attributes), Request(codec.ReqUpdateAndCreateTopic, &h))
+	return nil
+}
+
+// CreateTopic creates a topic where it is missing. It refuses to change an existing one.
+func (s *Session) CreateTopic(ctx context.Context, spec *TopicSpec) (*Plan, error) {
+	if err := codec.ValidateTopic(spec.Name); err != nil {
+		return nil, Invalidf("%w", err)
+	}
+	configs, err := s.topicConfigs(ctx, s.mastersNamed(spec.Brokers), spec.Name)
+	if err != nil {
+		return nil, err
+	}
+	return planCreation(s, configs, spec, s.planTopic)
+}
+
+// UpdateTopic changes a topic at the brokers that have it.
+func (s *Session) UpdateTopic(ctx context.Context, spec *TopicSpec) (*Plan, error) {
+	configs, err := s.TopicConfigs(ctx, s.mastersNamed(spec.Brokers), spec.Name)
+	if err != nil {
+		return nil, err
+	}
+	return planEach(s, configs, spec, s.planTopic)
+}
+
+// DeleteTopic deletes a topic with its messages.
+func (s *Session) DeleteTopic(ctx context.Context, a *TopicArgs) (*Plan, error) {
+	configs, err := s.TopicConfigs(ctx, s.Masters, a.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if isOwnTopic(configs[0].Broker, a.Topic) {
+		return nil, Invalidf("topic %q belongs to the broker", a.Topic)
+	}
+	p := &Plan{Destructive: true}
+	s.planDeletion(p, a.Topic, configs)
+	return p, s.requireComplete()
+}
+
+// planDeletion removes the route only after the brokers have agreed, because name servers check no rights.
+func (s *Session) planDeletion(p *Plan, name string, holders []Answer[*body.TopicConfig]) {
+	for _, r := range holders {
+		req := Request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: name})
+		p.addRequest(s, r.Broker, "delete topic "+name+" and its messages", req).needsEarlier = true
+	}
+	if len(holders) == 0 {
+		return
+	}
+	if s.Broker != "" || s.Direct != "" {
+		s.warnf("the route of %s is left to the name servers, since other brokers may have the topic", name)
+		return
+	}
+	for _, addr := range s.NameServers {
+		p.add("name server "+addr, "delete the route of "+name, func(ctx context.Context) (string, error) {
+			h := &codec.DeleteTopicInNamesrvRequestHeader{Topic: name, ClusterName: s.Cluster}
+			if _, err := s.Client.Do(ctx, addr, Request(codec.ReqDeleteTopicInNamesrv, h)); err != nil {
+				s.missing(fmt.Errorf("name server %s may still have the route of %s: %w", addr, name, err))
+				return "not confirmed", nil // the other name servers must still hear of it
+			}
+			return "", nil
+		}).needsEarlier = true
+	}
+}

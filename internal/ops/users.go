@@ -1,0 +1,126 @@
+package ops
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// User is an account of ACL 2.0, without its password.
+type User struct {
+	Name     string   `json:"name"`
+	Super    bool     `json:"super"`
+	Disabled bool     `json:"disabled"`
+	Brokers  []string `json:"brokers"`
+}
+
+// askAccounts lists users or policies. A broker without ACL 2.0 has none.
+func askAccounts[T any](ctx context.Context, s *Session, code int) ([]Answer[[]T], error) {
+	return Gather(ctx, s, s.Readers, func(b Broker) ([]T, error) {
+		list, err := Decode[[]T](s.Call(ctx, b, Request(code, nil)))
+		if isUnsupported(err) {
+			s.warnf("%v has no ACL 2.0; `skylark secure init` sets it up", b)
+			return nil, nil
+		}
+		return list, err
+	})
+}
+
+// ListUsers lists the users. One that differs between brokers has a row for each variant.
+func (s *Session) ListUsers(ctx context.Context, a *ListArgs) (*Page[User], error) {
+	answers, err := askAccounts[body.UserInfo](ctx, s, codec.ReqAuthListUser)
+	var rows variants[User]
+	for _, r := range answers {
+		for _, u := range r.Value {
+			if a.matches(u.Username) {
+				rows.add(r.Broker, User{Name: u.Username, Super: strings.EqualFold(u.UserType, "Super"),
+					Disabled: strings.EqualFold(u.UserStatus, "disable")})
+			}
+		}
+	}
+	return pageOf(*a, rows.list(func(u *User, brokers []string) { u.Brokers = brokers })), err
+}
+
+// UserArgs name a user.
+type UserArgs struct {
+	User string `json:"user" arg:"USER"`
+}
+
+// UserSpec is the wanted state of a user.
+type UserSpec struct {
+	UserArgs
+	Password string `json:"password" help:"the password; - reads it from standard input"`
+	Super    *bool  `json:"super" help:"the user may do everything"`
+	Disabled *bool  `json:"disabled" help:"the user may do nothing"`
+}
+
+func (a *UserSpec) request(code int) *codec.Command {
+	info := &body.UserInfo{Username: a.User, Password: a.Password}
+	if a.Super != nil {
+		info.UserType = map[bool]string{true: "Super", false: "Normal"}[*a.Super]
+	}
+	if a.Disabled != nil {
+		info.UserStatus = map[bool]string{true: "disable", false: "enable"}[*a.Disabled]
+	}
+	return BodyRequest(code, &codec.UserRequestHeader{Username: a.User}, info)
+}
+
+// AccountHolders selects the brokers that must be told of a change of users or policies: the masters, and Java's slaves, which
+// do not copy them.
+func (s *Session) AccountHolders(ctx context.Context) ([]Broker, error) {
+	if _, err := s.Masters(ctx); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(slices.Clone(s.brokers), func(b Broker) bool {
+		if b.ID == codec.MasterID {
+			return false
+		}
+		_, err := s.Call(ctx, b, Request(codec.ReqGetAuditLog, nil))
+		return err == nil
+	}), nil
+}
+
+func (s *Session) changeAccount(ctx context.Context, action string, req *codec.Command) (*Plan, error) {
+	return s.planRequests(ctx, s.AccountHolders, action, req)
+}
+
+// checkUser gives the nearest match for an unknown name. If the users cannot be listed, it leaves the check to the brokers.
+func (s *Session) checkUser(ctx context.Context, name string) error {
+	page, err := s.ListUsers(ctx, &ListArgs{})
+	var names []string
+	for _, u := range page.Items {
+		names = append(names, u.Name)
+	}
+	if err != nil || slices.Contains(names, name) {
+		return nil
+	}
+	return unknownName("user", name, names)
+}
+
+// CreateUser adds a user.
+func (s *Session) CreateUser(ctx context.Context, a *UserSpec) (*Plan, error) {
+	if a.Password == "" {
+		return nil, Invalidf("the password is missing")
+	}
+	return s.changeAccount(ctx, "create user "+a.User, a.request(codec.ReqAuthCreateUser))
+}
+
+// UpdateUser changes a user's password, type or status.
+func (s *Session) UpdateUser(ctx context.Context, a *UserSpec) (*Plan, error) {
+	if err := s.checkUser(ctx, a.User); err != nil {
+		return nil, err
+	}
+	return s.changeAccount(ctx, "update user "+a.User, a.request(codec.ReqAuthUpdateUser))
+}
+
+// DeleteUser deletes a user with its policies.
+func (s *Session) DeleteUser(ctx context.Context, a *UserArgs) (*Plan, error) {
+	if err := s.checkUser(ctx, a.User); err != nil {
+		return nil, err
+	}
+	req := Request(codec.ReqAuthDeleteUser, &codec.UserRequestHeader{Username: a.User})
+	return destructive(s.changeAccount(ctx, "delete user "+a.User+" and its policies", req))
+}
