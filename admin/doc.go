@@ -1,5 +1,4 @@
-// Package admin is what `skylark admin` does: operations that mqadmin does not have. Everything else works with Java's
-// mqadmin as it is.
+// Package admin has the commands of `skylark admin` that change the roles of servers.
 //
 //	handover   gives the role of master to another replica while clients send (SKYLARK_HANDOVER), or, in a group without
 //	           controllers, takes a broker out of use so that it can be stopped: --drain, and --undo

@@ -120,8 +120,8 @@ func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
 	return nil
 }
 
-// CheckAttributes reports whether a broker with permissive settings would take a change, as MergeAttributes gets it. old is nil
-// for a new topic.
+// CheckAttributes reports whether a broker with permissive settings would take a change, as MergeAttributes gets it.
+// old is nil for a new topic.
 func CheckAttributes(old *body.TopicConfig, change map[string]string) error {
 	var m Manager
 	var t *Topic

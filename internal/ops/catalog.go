@@ -16,7 +16,8 @@ type Operation struct {
 	Run     func(ctx context.Context, s *Session, args any) (any, error)
 }
 
-func operation[A, R any](name string, run func(*Session, context.Context, *A) (R, error), summary, example string) Operation {
+func operation[A, R any](name string, run func(*Session, context.Context, *A) (R, error), summary,
+	example string) Operation {
 	_, changes := any(*new(R)).(*Plan)
 	return Operation{Name: name, Summary: summary, Example: example, Changes: changes,
 		NewArgs: func() any {

@@ -122,8 +122,8 @@ func (s *Session) topicsToSearch(ctx context.Context, named string) (topics []st
 	return topics, err
 }
 
-// byOffsetID returns nil if id is no offset id of a stored message. It asks the known brokers and never the address in the id,
-// which is the user's text, and may be that of a former master.
+// byOffsetID returns nil if id is no offset id of a stored message. It asks the known brokers and never the address in
+// the id, which is the user's text, and may be that of a former master.
 func (s *Session) byOffsetID(ctx context.Context, id, topic string) (*Message, error) {
 	_, at, err := codec.ParseOffsetMsgID(id)
 	if err != nil || at < 0 {

@@ -76,13 +76,24 @@ func (s *Session) groupLists(ctx context.Context) ([]Answer[groupList], error) {
 	})
 }
 
+// GroupListArgs select groups.
+type GroupListArgs struct {
+	NameListArgs
+	DeadLetters bool `json:"deadLetters" help:"only groups that have a dead-letter topic"`
+}
+
 // ListGroups lists groups, those with the largest lag first.
-func (s *Session) ListGroups(ctx context.Context, a *NameListArgs) (*GroupPage, error) {
+func (s *Session) ListGroups(ctx context.Context, a *GroupListArgs) (*GroupPage, error) {
+	var topics []string
+	if a.DeadLetters {
+		topics = s.TopicNames(ctx, true)
+	}
 	lists, err := s.groupLists(ctx)
 	byName, page := map[string]*GroupSummary{}, &GroupPage{}
 	for _, r := range lists {
 		for _, part := range r.Value.groups {
-			if !a.matches(part.Name) || !a.System && isOwnGroup(part.Name) {
+			_, hasDead := slices.BinarySearch(topics, codec.DLQTopic(part.Name))
+			if !a.matches(part.Name) || !a.System && isOwnGroup(part.Name) || a.DeadLetters && !hasDead {
 				continue
 			}
 			if byName[part.Name] == nil {

@@ -10,10 +10,26 @@ import (
 	"skylark/client"
 )
 
-// RequiresLogin reports whether some broker refuses anonymous requests. It fails if no broker answers.
-func (s *Session) RequiresLogin(ctx context.Context) (bool, error) {
+// Protection says how many of the answering brokers refuse anonymous requests.
+type Protection int
+
+// None, some and all.
+const (
+	Open Protection = iota
+	PartlyProtected
+	Protected
+)
+
+// Protection probes the brokers. It fails if none answers.
+func (s *Session) Protection(ctx context.Context) (Protection, error) {
 	verdicts, err := s.tryUser(ctx, s.Brokers, client.Credentials{})
-	return slices.ContainsFunc(verdicts, func(r Answer[bool]) bool { return !r.Value }), err
+	switch {
+	case !slices.ContainsFunc(verdicts, func(r Answer[bool]) bool { return !r.Value }):
+		return Open, err
+	case slices.ContainsFunc(verdicts, func(r Answer[bool]) bool { return r.Value }):
+		return PartlyProtected, nil
+	}
+	return Protected, nil
 }
 
 // ErrWrongPassword says that the brokers do not vouch for a user.

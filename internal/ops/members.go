@@ -27,7 +27,8 @@ type Member struct {
 }
 
 func memberOf(c *body.Connection, via Broker) Member {
-	return Member{c.ClientID, strings.TrimPrefix(c.ClientAddr, "/"), c.Language.String(), codec.VersionName(int(c.Version)), via}
+	return Member{c.ClientID, strings.TrimPrefix(c.ClientAddr, "/"), c.Language.String(), codec.VersionName(int(c.Version)),
+		via}
 }
 
 // Connections returns the members of a group that one broker knows. An offline group is no error.

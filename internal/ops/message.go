@@ -107,7 +107,8 @@ func collect(list *[]*Message) func(*Message) error {
 }
 
 func oldestFirst(a, b *Message) int {
-	return cmp.Or(a.Stored.Compare(b.Stored), cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Record.PhyOffset, b.Record.PhyOffset))
+	return cmp.Or(a.Stored.Compare(b.Stored), cmp.Compare(a.Broker, b.Broker),
+		cmp.Compare(a.Record.PhyOffset, b.Record.PhyOffset))
 }
 
 func newestFirst(a, b *Message) int { return oldestFirst(b, a) }

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Param is a field of an operation's arguments, as a flag or a query parameter. The field's tags describe it: json is the name,
-// arg makes it required and positional, and help, short and default are what they say.
+// Param is a field of an operation's arguments, as a flag or a query parameter. The field's tags describe it: json is
+// the name, arg makes it required and positional, and help, short and default are what they say.
 type Param struct {
 	Name, Arg, Help, Short string
 

@@ -80,7 +80,8 @@ func (s *Session) SetPolicy(ctx context.Context, a *PolicySpec) (*Plan, error) {
 	info := &body.ACLInfo{Subject: userPrefix + a.User,
 		Policies: []*body.ACLPolicy{{PolicyType: a.policyType(), Entries: []*body.ACLEntry{entry}}}}
 	action := fmt.Sprintf("%s %s %s on %s", strings.ToLower(entry.Decision), a.User, strings.Join(a.Actions, ","), a.Resource)
-	return s.changeAccount(ctx, action, BodyRequest(codec.ReqAuthCreateACL, &codec.ACLRequestHeader{Subject: info.Subject}, info))
+	return s.changeAccount(ctx, action, BodyRequest(codec.ReqAuthCreateACL, &codec.ACLRequestHeader{Subject: info.Subject},
+		info))
 }
 
 // DeletePolicy removes the entry for a resource.
@@ -96,5 +97,6 @@ func (s *Session) DeletePolicy(ctx context.Context, a *PolicyArgs) (*Plan, error
 		return nil, cmp.Or(s.checkUser(ctx, a.User), unknownName("the entry for", a.Resource, resources))
 	}
 	h := &codec.ACLRequestHeader{Subject: userPrefix + a.User, PolicyType: a.policyType(), Resource: a.Resource}
-	return destructive(s.changeAccount(ctx, "delete the entry of "+a.User+" for "+a.Resource, Request(codec.ReqAuthDeleteACL, h)))
+	return destructive(s.changeAccount(ctx, "delete the entry of "+a.User+" for "+a.Resource,
+		Request(codec.ReqAuthDeleteACL, h)))
 }

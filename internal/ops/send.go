@@ -34,6 +34,7 @@ type Sent struct {
 	Broker   string            `json:"broker"`
 	Queue    int32             `json:"queue"`
 	Offset   codec.QueueOffset `json:"offset"`
+	Millis   float64           `json:"millis"` // from request to response
 }
 
 var messageIDs = codec.NewUniqueIDGenerator(netip.AddrFrom4([4]byte{127, 0, 0, 1}), os.Getpid(), rand.Uint32(), time.Now)
@@ -101,6 +102,7 @@ func (s *Session) send(ctx context.Context, b Broker, h codec.SendMessageHeader,
 ) (*Sent, error) {
 	props[codec.PropUniqKey], props[codec.PropWaitStoreMsgOK] = messageIDs.Next(), "true"
 	h.Properties.Value = codec.EncodeProperties(props)
+	began := time.Now()
 	resp, err := s.Call(ctx, b, client.NewSend(&h, data))
 	if err != nil {
 		return nil, err
@@ -109,7 +111,8 @@ func (s *Session) send(ctx context.Context, b Broker, h codec.SendMessageHeader,
 	if err != nil {
 		return nil, err
 	}
-	return &Sent{props[codec.PropUniqKey], result.MsgIDs[0], b.Name, result.QueueID, result.QueueOffset}, nil
+	return &Sent{props[codec.PropUniqKey], result.MsgIDs[0], b.Name, result.QueueID, result.QueueOffset,
+		time.Since(began).Seconds() * 1000}, nil
 }
 
 // deliveryProperties describe how one copy of a message was routed.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -29,9 +30,12 @@ const (
 	maxWarnings      = 100
 )
 
-// NewClient returns a client for sessions. tlsConfig may be nil.
-func NewClient(tlsConfig *tls.Config, timeout time.Duration) *client.Client {
-	return client.New(client.Options{TLS: tlsConfig, CallTimeout: timeout, ConnectTimeout: timeout,
+// Dialer returns a dialer with TLS, or with nil a plain one.
+func Dialer(tlsConfig *tls.Config) client.Dialer { return client.TLSDialer(&net.Dialer{}, tlsConfig) }
+
+// NewClient returns a client for sessions. dialer may be nil.
+func NewClient(dialer client.Dialer, timeout time.Duration) *client.Client {
+	return client.New(client.Options{Dialer: dialer, CallTimeout: timeout, ConnectTimeout: timeout,
 		MaxFrameBytes: maxResponseBytes, Log: slog.New(slog.DiscardHandler)})
 }
 

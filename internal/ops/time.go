@@ -23,7 +23,7 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 	if days, err := strconv.ParseUint(strings.TrimSuffix(age, "d"), 10, 14); err == nil {
 		return now.AddDate(0, 0, -int(days)), nil
 	}
-	if d, err := time.ParseDuration(age); err == nil && d >= 0 && age[0] != '+' {
+	if d, err := time.ParseDuration(age); err == nil && d >= 0 && age[0] != '+' && now.Add(-d).Unix() >= 0 {
 		return now.Add(-d), nil
 	}
 	date := strings.NewReplacer("#", "T", " ", "T").Replace(text)
@@ -35,7 +35,7 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, Invalidf("%q is not a time; use now, an age such as 2h, 2030-01-31 18:00, RFC 3339 or milliseconds", text)
+	return time.Time{}, Invalidf("%q is not a time; use now, an age like 2h, 2030-01-31 18:00, RFC 3339 or milliseconds", text)
 }
 
 // fromMillis returns the zero time for a timestamp that is not set.

@@ -68,8 +68,8 @@ func (a *UserSpec) request(code int) *codec.Command {
 	return BodyRequest(code, &codec.UserRequestHeader{Username: a.User}, info)
 }
 
-// AccountHolders selects the brokers that must be told of a change of users or policies: the masters, and Java's slaves, which
-// do not copy them.
+// AccountHolders selects the brokers that must be told of a change of users or policies: the masters, and Java's
+// slaves, which do not copy them.
 func (s *Session) AccountHolders(ctx context.Context) ([]Broker, error) {
 	if _, err := s.Masters(ctx); err != nil {
 		return nil, err

@@ -1,0 +1,59 @@
+package mqadmin
+
+import (
+	_ "embed"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"skylark/skylarktest"
+)
+
+// script has a command and a pattern of its output on each line. "?" waits for the pattern, and "!" wants a failure. ID
+// is the id of the last message that was sent.
+//
+//go:embed testdata/script
+var script string
+
+func TestCommands(t *testing.T) {
+	home, root := t.TempDir(), skylarktest.WithCredentials("root", "12345678")
+	sys, other := skylarktest.Start(t, root), skylarktest.Start(t, root)
+	require.NoError(t, os.CopyFS(home, fstest.MapFS{"conf/tools.yml": {Data: []byte("accessKey: root\nsecretKey: 12345678\n")},
+		"topics.json": {Data: []byte(`[{"topicName": "U"}]`)}}))
+	t.Setenv("ROCKETMQ_HOME", home)
+	t.Setenv("TMPDIR", home)
+	t.Setenv("NAMESRV_ADDR", sys.NamesrvAddr())
+	names, id := strings.NewReplacer("BROKER", sys.BrokerAddr(), "OTHER", other.BrokerAddr(), "HOME", home), ""
+	for line := range strings.SplitSeq(strings.TrimSpace(script), "\n") {
+		command, pattern, _ := strings.Cut(names.Replace(regexp.MustCompile(`\bID\b`).ReplaceAllString(line, id)), " | ")
+		args := append(strings.Fields(strings.TrimLeft(command, "?!")), "--timeoutMillis=60000")
+		check := func(report require.TestingT) {
+			var out strings.Builder
+			code := Main(t.Context(), args, &out, &out)
+			require.Regexp(report, "(?m)"+pattern, out.String(), command)
+			require.Equal(report, line[0] == '!', code != 0, out.String())
+			if words := strings.Fields(out.String()); args[0] == "sendMessage" {
+				id = words[len(words)-1]
+			}
+		}
+		if line[0] == '?' {
+			require.EventuallyWithT(t, func(c *assert.CollectT) { check(c) }, time.Minute, 5*time.Millisecond)
+		} else {
+			check(t)
+		}
+	}
+}
+
+func TestEveryCommandHasHelp(t *testing.T) {
+	for _, c := range commands() {
+		var out strings.Builder
+		require.Zero(t, Main(t.Context(), []string{"help", c.name}, &out, &out))
+		require.Contains(t, out.String(), "-n,--namesrvAddr <arg>")
+	}
+}

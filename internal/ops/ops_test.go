@@ -1,0 +1,74 @@
+package ops
+
+import (
+	"testing"
+	"time"
+
+	"skylark/codec"
+
+	"github.com/stretchr/testify/require"
+)
+
+var noon = time.Date(2030, 1, 31, 12, 0, 0, 0, time.FixedZone("", 8*3600))
+
+func TestParseTime(t *testing.T) {
+	for text, age := range map[string]time.Duration{"now": 0, "90m": 90 * time.Minute, "-2d": 48 * time.Hour,
+		"2030-01-31": 12 * time.Hour, "2030-01-31 11:00": time.Hour, "2030-01-31T03:00:00Z": time.Hour,
+		"2030-01-31#11:59:59:250": 750 * time.Millisecond, "1896062399000": time.Second} {
+		got, err := ParseTime(text, noon)
+		require.NoError(t, err, text)
+		require.Equal(t, age, noon.Sub(got), text)
+	}
+	for _, text := range []string{"", "-", "1896062399", "-5", "+1h", "yesterday", "2030-02-30", "1969-01-01", "900000h"} {
+		_, err := ParseTime(text, noon)
+		require.Equal(t, Invalid, KindOf(err), text)
+	}
+}
+
+// Brokers take a negative time for the end of a queue, so a reset to it would skip everything.
+func FuzzParseTime(f *testing.F) {
+	f.Add("2030-01-31#11:59:59:250")
+	f.Fuzz(func(t *testing.T, text string) {
+		if got, err := ParseTime(text, noon); err == nil {
+			require.GreaterOrEqual(t, got.UnixMilli(), int64(0))
+		}
+	})
+}
+
+func FuzzManifest(f *testing.F) {
+	f.Add("topics:\n- &a {name: a, queues: 2}\n- {<<: *a, name: b}\n---\ngroups: [{name: g}, ~]\n---\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		entries, _ := parseManifest(text)
+		for _, e := range entries {
+			require.Positive(t, e.line)
+		}
+	})
+}
+
+func TestDiagnose(t *testing.T) {
+	// The queue has a lag of 100, and then gets in and finishes out messages.
+	f := func(in, out, retries int64, change func(*Group, *Progress), want ...Cause) {
+		t.Helper()
+		before := &Group{Queues: []Progress{{End: 100, Lag: 100}}}
+		after := &Group{Members: []Member{{}}, ownersKnown: true, OutRate: float64(out),
+			Queues: []Progress{{End: codec.QueueOffset(100 + in), Lag: 100 + in - out, Owner: "c"}}}
+		change(after, &after.Queues[0])
+		var got []Cause
+		for _, finding := range diagnose(before, after, time.Second, retries).Findings {
+			got = append(got, finding.Cause)
+		}
+		require.Equal(t, want, got)
+	}
+	plain := func(*Group, *Progress) {}
+	f(500, 480, 20, plain, Healthy)
+	f(50, 10, 0, plain, SlowConsumers)
+	f(0, 10, 0, plain, CatchingUp)
+	f(0, 100, 5000, plain, RetryStorm)
+	f(5, 0, 0, func(g *Group, _ *Progress) { g.Members = nil }, NoConsumer)
+	f(0, 100, 0, func(g *Group, _ *Progress) { g.Members = nil }, Healthy)
+	f(5, 0, 0, func(g *Group, _ *Progress) { g.Config.Enabled = new(false) }, Disabled)
+	f(5, 0, 0, func(g *Group, q *Progress) { g.Conflict, q.Owner = "a and b", "" }, UnequalSubscriptions, UnownedQueue)
+	f(5, 0, 0, func(_ *Group, q *Progress) { q.Owner, q.Popped = "", true }, SlowConsumers)
+	f(5, 0, 0, func(_ *Group, q *Progress) { q.Ordered = true }, StuckOrderedMessage)
+	f(5, 1, 0, func(_ *Group, q *Progress) { q.Ordered = true }, SlowConsumers)
+}
