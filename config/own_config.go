@@ -148,6 +148,10 @@ type OwnConfig struct {
 
 	// HttpListenAddr: "host:port" or ":port" for /healthz, /readyz, /metrics and the console; empty means none.
 	HttpListenAddr string `prop:"httpListenAddr" is:"fixed"`
+	// ConsoleAllowRemote: the console serves other hosts even if the brokers have no access control.
+	ConsoleAllowRemote bool `prop:"consoleAllowRemote" is:"fixed"`
+	// ConsoleAllowedHosts: the console's DNS names, separated by commas. localhost and IP addresses need no entry.
+	ConsoleAllowedHosts string `prop:"consoleAllowedHosts" is:"fixed"`
 	// TlsHttpCertPath: PEM file of the certificate chain; with it the port speaks HTTPS only.
 	TlsHttpCertPath string `prop:"tls.http.certPath" is:"fixed"`
 	// TlsHttpKeyPath: PEM file of its private key.

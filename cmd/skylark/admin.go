@@ -2,23 +2,48 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"os"
 	"os/signal"
-	"strings"
+	"strconv"
 	"syscall"
 
-	"skylark/admin"
+	"golang.org/x/term"
+
+	"skylark/internal/cli"
+	"skylark/internal/mqadmin"
 )
 
-// runAdmin does what mqadmin does not have.
-func runAdmin(args []string) error {
+// exitStatus ends a command that has reported its outcome itself.
+type exitStatus int
+
+func (s exitStatus) Error() string { return "exit status " + strconv.Itoa(int(s)) }
+
+// interruptible runs a tool. The first signal cancels its context, and the second ends the process.
+func interruptible(tool func(context.Context) int) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	err := admin.Main(ctx, args, os.Stdout, os.Stderr)
-	if errors.Is(err, admin.ErrUsage) {
-		return fmt.Errorf("%w: %s", errUsage, strings.TrimPrefix(err.Error(), admin.ErrUsage.Error()+": "))
+	context.AfterFunc(ctx, stop)
+	return exitStatus(tool(ctx))
+}
+
+func runCLI(args []string, siblings ...string) error {
+	terminal := cli.Terminal{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Interactive: term.IsTerminal(int(os.Stdin.Fd()))}
+	return interruptible(func(ctx context.Context) int { return cli.Main(ctx, args, terminal, siblings...) })
+}
+
+func runAdmin(args []string) error { return runCLI(append([]string{"admin"}, args...)) }
+
+// runCompletion answers the script of `skylark admin completion`.
+func runCompletion(args []string) error {
+	var siblings []string
+	for _, c := range commands {
+		if c.name != "admin" {
+			siblings = append(siblings, c.name)
+		}
 	}
-	return err
+	return runCLI(args, siblings...)
+}
+
+func runMqadmin(args []string) error {
+	return interruptible(func(ctx context.Context) int { return mqadmin.Main(ctx, args, os.Stdout, os.Stderr) })
 }

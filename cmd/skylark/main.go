@@ -6,7 +6,9 @@
 //	skylark controller   controller: broker ids and election of masters (also as mqcontroller)
 //	skylark proxy        gRPC service and one address for remoting clients (also as mqproxy)
 //	skylark bench        load against any RocketMQ broker
-//	skylark admin        operations that mqadmin does not have: handover, controller
+//	skylark admin        topics, groups, messages, users and the diagnosis of lag
+//	skylark mqadmin      the same with the commands of Java's mqadmin (also as mqadmin)
+//	skylark console      the web console alone, also for a Java cluster
 //	skylark store        verify, dump, repair or rebuild the store of a stopped broker
 //	skylark secure init  certificates, an administrator and the configuration lines for them
 //	skylark version
@@ -40,7 +42,9 @@ var commands = []command{
 	{"controller", "controller: broker ids and election of masters (also as mqcontroller)", runController},
 	{"proxy", "gRPC service and one address for remoting clients (also as mqproxy)", runProxy},
 	{"bench", "load against any RocketMQ broker", runBench},
-	{"admin", "operations that mqadmin does not have: handover, controller", runAdmin},
+	{"admin", "topics, groups, messages, users and the diagnosis of lag", runAdmin},
+	{"mqadmin", "the same with the commands of Java's mqadmin (also as mqadmin)", runMqadmin},
+	{"console", "the web console alone, also for a Java cluster", runConsole},
 	{"store", "verify, dump, repair or rebuild the store of a stopped broker", runStore},
 	{"secure", "init: certificates, an administrator and the configuration lines for them", runSecure},
 	{"version", "print the version", runVersion},
@@ -48,7 +52,7 @@ var commands = []command{
 
 // javaNames are the names under which the binary answers as Java's scripts do.
 var javaNames = map[string]string{"mqbroker": "broker", "mqnamesrv": "namesrv", "mqcontroller": "controller",
-	"mqproxy": "proxy"}
+	"mqproxy": "proxy", "mqadmin": "mqadmin"}
 
 func main() {
 	args := os.Args[1:]
@@ -65,6 +69,9 @@ func main() {
 			exit(c.name, c.run(args))
 		}
 	}
+	if strings.HasPrefix(name, "__complete") {
+		exit(name, runCompletion(os.Args[1:]))
+	}
 	if name == "help" || name == "-h" || name == "--help" {
 		usage()
 		os.Exit(0)
@@ -79,6 +86,9 @@ var exitLog *slog.Logger
 
 // exit ends the process: 0, 2 for wrong flags, 1 for everything else.
 func exit(name string, err error) {
+	if status, ok := errors.AsType[exitStatus](err); ok {
+		os.Exit(int(status))
+	}
 	switch {
 	case err == nil, errors.Is(err, flag.ErrHelp):
 		os.Exit(0)

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/netip"
 	"syscall"
 
 	"skylark/config"
+	"skylark/internal/console"
 	"skylark/internal/httpserver"
 	"skylark/internal/servertls"
 )
@@ -28,6 +30,8 @@ type monitor struct {
 	set  *config.Set
 	log  *slog.Logger
 	http *httpserver.Server // nil without httpListenAddr
+
+	console *console.Console // nil without the port, and in a controller
 }
 
 // inheritMonitoring gives a broker's set the monitoring keys of the other servers in its process.
@@ -67,7 +71,13 @@ func (m *monitor) attach(nameServers func() []string, roles ...role) {
 	if m.http == nil {
 		return
 	}
+	var pages http.Handler
+	if nameServers != nil {
+		m.console = embeddedConsole(m.set, nameServers, roles[0], m.log)
+		pages = m.console
+	}
 	m.http.Mount(httpserver.Routes{
+		Other: pages,
 		Ready: func() error { return allReady(roles) },
 	})
 	m.log.Info("HTTP port open", "url", m.http.URL())
@@ -90,6 +100,9 @@ func (m *monitor) drain() {
 func (m *monitor) close() {
 	if m.http != nil {
 		m.http.Close()
+	}
+	if m.console != nil {
+		_ = m.console.Close() // only connections
 	}
 }
 

@@ -1,0 +1,40 @@
+// Live charts. The browser keeps the last minutes of each series; Prometheus is the place for history.
+import {h, tile} from './dom.js';
+import {duration} from './format.js';
+import {t} from './i18n.js';
+
+const keptMillis = 10 * 60 * 1000;
+const series = new Map();
+
+function svg(tag, attributes, ...children) {
+  const element = document.createElementNS('http://www.w3.org/2000/svg', tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  element.append(...children);
+  return element;
+}
+
+/** Adds a value to the series of that key and returns its tile. top fixes the scale. */
+export function chart(key, label, value, format, {tone = '', top} = {}) {
+  if (value === undefined) return tile(label, '–');
+  const now = Date.now();
+  const points = [...(series.get(key) ?? []).filter(p => p.at > now - keptMillis), {at: now, value}];
+  series.set(key, points);
+  const span = now - points[0].at;
+  const peak = Math.max(...points.map(p => p.value));
+  const y = v => 98 - 94 * v / (top ?? (peak || 1));
+  const line = span ? points.map(p => `${100 - 100 * (now - p.at) / span},${y(p.value)}`).join(' ') : `0,${y(value)} 100,${y(value)}`;
+  const plot = svg('svg', {class: `chart ${tone}`, viewBox: '0 0 100 100', preserveAspectRatio: 'none', role: 'img', 'aria-label': label},
+    svg('polygon', {points: `0,100 ${line} 100,100`}), svg('polyline', {points: line}));
+  const left = h('small', t('last {0}', duration(span / 1000)));
+  const right = h('small', t('peak {0}', format(peak)));
+  plot.onpointermove = event => {
+    const at = points[0].at + span * event.offsetX / plot.clientWidth;
+    const point = points.find(p => p.at >= at) ?? points.at(-1);
+    left.textContent = new Date(point.at).toLocaleTimeString('sv');
+    right.textContent = format(point.value);
+  };
+  return tile(label, format(value), plot, h('div.axis', left, right));
+}
+
+/** Marks a response as new, so that charts move on even if nothing has changed. */
+export const sampled = response => ({...response, data: response.data && {...response.data, sampled: Date.now()}});

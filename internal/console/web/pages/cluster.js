@@ -1,0 +1,76 @@
+// The brokers: overview, figures, settings and clients.
+import {call} from '../api.js';
+import {chart, sampled} from '../chart.js';
+import {badge, button, card, groupLink, h, heading, linkButton, live, notice} from '../dom.js';
+import {changeDialog} from '../form.js';
+import {bytes, count, millis, percent, rate} from '../format.js';
+import {t} from '../i18n.js';
+import {pagedTable, searchList, table} from '../table.js';
+import {groupColumns} from './groups.js';
+import {sendButton} from './messages.js';
+
+const tones = {'master': 'info', 'unreachable': 'bad', 'in sync': 'good', 'catching up': 'warn', 'disconnected': 'bad'};
+const diskTone = share => share > 0.85 ? 'bad' : share > 0.75 ? 'warn' : 'good';
+
+async function loadOverview() {
+  const [brokers, groups] = await Promise.all([call('cluster/list'), call('group/list', {limit: 5})]);
+  return sampled({...brokers, data: brokers.data && {brokers: brokers.data.items, groups: groups.data}});
+}
+
+function charts(brokers, groups) {
+  const answering = brokers.filter(b => !b.error);
+  const sum = (list, key) => list.length ? list.reduce((total, b) => total + b[key], 0) : undefined;
+  const worst = key => answering.length ? Math.max(...answering.map(b => b[key])) : undefined;
+  return h('div.tiles',
+    chart('in', t('Messages in'), sum(answering.filter(b => b.role === 'master'), 'inRate'), rate),
+    chart('out', t('Messages out'), sum(answering, 'outRate'), rate),
+    chart('latency', t('Send latency, p99'), worst('sendP99Millis'), millis),
+    chart('lag', t('Lag'), groups?.totalLag, count, {tone: 'warn'}),
+    chart('disk', t('Fullest disk'), worst('diskUsed'), percent, {tone: diskTone(worst('diskUsed')), top: 1}));
+}
+
+export function clusterPage() {
+  const known = content => b => b.error ? '' : content(b);
+  const brokerTable = pagedTable([
+    [t('Broker'), b => [h('b', b.name), ' ', h('small', b.cluster)]],
+    [t('Address'), b => h('code', b.address)],
+    [t('Role'), b => badge(t(b.role), tones[b.role])],
+    [t('Replication'), b => [b.replication && badge(t(b.replication), tones[b.replication]), ' ',
+      b.behindBytes > 0 && h('small', bytes(b.behindBytes))]],
+    [t('In'), known(b => rate(b.inRate)), 'number'],
+    [t('Out'), known(b => rate(b.outRate)), 'number'],
+    [t('Stored'), known(b => bytes(b.logBytes)), 'number'],
+    [t('Disk'), known(b => badge(percent(b.diskUsed), diskTone(b.diskUsed))), 'number'],
+  ], t('No broker is registered with the name servers.'));
+  return [heading(t('Cluster'), linkButton(t('All figures'), 'stats'), sendButton()), live(loadOverview, ({brokers, groups}) => [
+    brokers.length > 0 && brokers.every(b => !b.error && !b.logBytes) &&
+      notice('info', h('b', t('The cluster is ready, and has no messages yet.')), h('p', t('Send a test message to see one here.'))),
+    charts(brokers, groups),
+    card(t('Brokers'), brokerTable(brokers)),
+    groups && card(t('Groups with the most lag'), table(groupColumns, groups.items, t('No consumer group yet.'))),
+  ], 3)];
+}
+
+const valueColumns = [
+  [t('Key'), s => h('code', s.key)], [t('Value'), s => h('code', s.value), 'wrap'],
+  [t('Broker'), s => [s.broker, ' ', h('small', s.address)]],
+];
+
+export const statsPage = params =>
+  [heading(t('All figures')), searchList({path: 'cluster/stats', params, columns: valueColumns, seconds: 5})];
+
+function editSetting({key, value, address}) {
+  changeDialog({title: key, path: 'config/set', args: v => ({key, value: v.value ?? ''}), query: v => v.all ? {} : {broker: address},
+    fields: [{name: 'value', label: t('Value'), value}, {name: 'all', label: t('On all brokers'), type: 'checkbox'}]});
+}
+
+export const settingsPage = params => [heading(t('Settings')), searchList({path: 'config/list', params,
+  columns: [...valueColumns, ['', s => button(t('Edit'), () => editSetting(s)), 'number']]})];
+
+export const clientsPage = params => [heading(t('Clients')), searchList({path: 'client/list', params, seconds: 10,
+  empty: t('No client is connected.'),
+  columns: [
+    [t('Role'), c => badge(t(c.kind))], [t('Group'), c => c.kind === 'consumer' ? groupLink(c.group) : c.group],
+    [t('Client id'), c => h('code', c.clientId)], [t('Address'), c => h('code', c.address)],
+    [t('Version'), c => `${c.language} ${c.version}`],
+  ]})];

@@ -1,0 +1,115 @@
+// Consumer groups: lag, diagnosis and offsets.
+import {call} from '../api.js';
+import {chart, sampled} from '../chart.js';
+import {badge, button, card, facts, fill, go, groupLink, h, heading, link, linkButton, live, notice, topicLink} from '../dom.js';
+import {changed, changeDialog, instant} from '../form.js';
+import {count, duration, rate, yesNo} from '../format.js';
+import {t} from '../i18n.js';
+import {pagedTable, searchList, table} from '../table.js';
+
+const lagColumns = [
+  [t('Lag'), row => row.lag ? h('b', count(row.lag)) : h('span.soft', 0), 'number'],
+  [t('Oldest waiting'), row => row.lag > 0 && duration(row.lagSeconds), 'number'],
+];
+
+export const groupColumns = [
+  [t('Name'), g => groupLink(g.name)],
+  [t('Members'), g => g.members ? badge(t('{0} online', g.members), 'good') : badge(t('offline'), g.lag ? 'warn' : '')],
+  ...lagColumns,
+  [t('Out'), g => rate(g.outRate), 'number'],
+  [t('Dead letters'), g => g.deadLetters > 0 && link(badge(count(g.deadLetters), 'bad'), 'dead', {group: g.name}), 'number'],
+  [t('Topics'), g => g.topics.slice(0, 20).map((topic, i) => [i > 0 && ', ', topicLink(topic)])],
+];
+
+const settingFields = ({maxRetries = 16, enabled = true, ordered = false, broadcast = true}) => [
+  {name: 'maxRetries', label: t('Retries before a message is dead'), type: 'number', value: maxRetries, min: 0},
+  {name: 'enabled', label: t('May consume'), type: 'checkbox', value: enabled},
+  {name: 'ordered', label: t('In order (gRPC)'), type: 'checkbox', value: ordered},
+  {name: 'broadcast', label: t('May broadcast'), type: 'checkbox', value: broadcast},
+];
+
+function create() {
+  changeDialog({title: t('New group'), path: 'group/create', verb: t('Create'), done: ({group}) => go('group', {group}),
+    fields: [{name: 'group', label: t('Name'), required: true}, ...settingFields({})]});
+}
+
+export const groupsPage = params => [
+  heading(t('Groups'), button(t('New group'), create, 'primary')),
+  searchList({path: 'group/list', params, columns: groupColumns, seconds: 5, systemLabel: t('System groups'),
+    empty: t('No consumer group yet.')}),
+];
+
+function reset(group, topic) {
+  const {elements: {to, time}} = changeDialog({title: t('Reset offsets'), path: 'group/reset', verb: t('Preview'),
+    args: v => ({group, topic: v.topic, to: v.to === 'time' ? instant(v.time) : v.to}),
+    fields: [
+      {name: 'topic', label: t('Topic'), value: topic, required: true, suggest: 'topic/list'},
+      {name: 'to', label: t('Go on from'),
+        options: [['earliest', t('the oldest message')], ['latest', t('the end')], ['time', t('a time')]]},
+      {name: 'time', label: t('Time'), type: 'datetime-local', step: 1},
+    ]});
+  to.onchange = () => {
+    time.required = to.value === 'time';
+    time.parentNode.hidden = !time.required;
+  };
+  to.onchange();
+}
+
+const nextMessage = (text, q) => link(text, 'messages', {topic: q.topic, broker: q.broker, queue: q.queue, fromOffset: q.committed});
+
+function skip(group, {topic, broker, queue, committed}) {
+  changeDialog({title: t('Skip this message'), path: 'group/reset', verb: t('Preview'), query: () => ({broker}),
+    args: () => ({group, topic, queue, toOffset: committed + 1})});
+}
+
+function finding(group, {cause, summary, advice, detail, queues = []}) {
+  const tone = {'healthy': 'good', 'catching-up': 'info', 'broadcasts': 'info'}[cause] ?? 'warn';
+  const named = cause === 'stuck-ordered-message' || cause === 'unowned-queue' ? queues.slice(0, 8) : [];
+  return notice(tone, h('b', t(summary)), advice && h('p', t(advice)), detail && h('p.soft', detail),
+    named.map(q => h('p.row', nextMessage(`${q.topic} / ${q.broker} / ${q.queue} @ ${q.committed}`, q),
+      cause === 'stuck-ordered-message' && button(t('Skip this message'), () => skip(group, q)))));
+}
+
+function owner(q) {
+  if (q.popped) return badge(t('shared'));
+  return q.owner ? [h('code', q.owner), ' ', q.ordered && badge(t('ordered'))] : badge(t('none'), q.lag ? 'warn' : '');
+}
+
+export function groupPage({group}) {
+  const actions = h('div.row');
+  const queues = pagedTable([
+    [t('Topic'), q => topicLink(q.topic)], [t('Broker'), q => q.broker], [t('Queue'), q => q.queue, 'number'],
+    [t('Offset'), q => q.lag ? nextMessage(count(q.committed), q) : count(q.committed), 'number'], ...lagColumns,
+    [t('In flight'), q => count(q.inFlight), 'number'], [t('Owner'), owner],
+  ], t('The brokers have no offsets of this group.'));
+  const members = pagedTable([
+    [t('Client id'), m => h('code', m.clientId)], [t('Address'), m => h('code', m.address)],
+    [t('Version'), m => `${m.language} ${m.version}`],
+  ], t('No client is connected.'));
+  const remove = () => changeDialog({title: t('Delete {0}?', group), path: 'group/delete', verb: t('Delete'),
+    args: () => ({group}), done: () => go('groups')});
+  const edit = config => changeDialog({title: group, path: 'group/update', fields: settingFields(config),
+    args: v => ({...changed(config, v), group})});
+  // The details below report the same errors.
+  const diagnose = () => call('group/diagnose', {group}).then(({data}) => ({data: data?.findings}));
+  let diagnosis;
+  return [heading(group, actions), live(() => call('group/get', {group}).then(sampled), g => {
+    if (!diagnosis) {
+      diagnosis = live(diagnose, findings => findings.map(f => finding(group, f)), 5, t('Watching the group for a few seconds…'));
+      fill(actions, button(t('Delete'), remove, 'bad'), linkButton(t('Dead letters'), 'dead', {group}),
+        button(t('Edit'), () => edit(g.config)), button(t('Reset offsets'), () => reset(group, g.queues[0]?.topic), 'primary'));
+    }
+    return [
+      diagnosis,
+      h('div.tiles', chart(`lag ${group}`, t('Lag'), g.lag, count, {tone: 'warn'}),
+        chart(`age ${group}`, t('Oldest waiting'), g.lagSeconds, duration, {tone: 'warn'}),
+        chart(`out ${group}`, t('Messages out'), g.outRate, rate)),
+      card(t('Queues'), queues(g.queues)),
+      card(t('Members'), members(g.members)),
+      g.subscriptions.length > 0 && card(t('Subscriptions'), table([
+        [t('Topic'), s => topicLink(s.topic)], [t('Filter'), s => [badge(s.type), ' ', h('code', s.expression)], 'wrap'],
+      ], g.subscriptions)),
+      card(t('Settings'), facts(settingFields(g.config).map(f => [f.label, f.type === 'checkbox' ? yesNo(f.value) : f.value]))),
+    ];
+  }, 3)];
+}

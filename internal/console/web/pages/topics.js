@@ -1,0 +1,80 @@
+// Topics, and the export and import of topics and groups.
+import {call} from '../api.js';
+import {chart, sampled} from '../chart.js';
+import {badge, button, card, go, groupLink, h, heading, link, linkButton, live, toast, topicLink} from '../dom.js';
+import {changed, changeDialog, splitList} from '../form.js';
+import {count, rate, time} from '../format.js';
+import {t} from '../i18n.js';
+import {pagedTable, searchList, table} from '../table.js';
+import {download, sendButton} from './messages.js';
+
+const permissions = {RW: t('read and write'), R: t('read only'), W: t('write only'), none: t('closed')};
+const types = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION'];
+const permission = topic => badge(permissions[topic.perm], topic.perm === 'RW' ? '' : 'warn');
+
+const settingFields = ({queues = 8, type = '', perm = 'RW'}) => [
+  {name: 'queues', label: t('Queues on each broker'), type: 'number', value: queues, min: 1, required: true},
+  {name: 'type', label: t('Message type'), value: type, options: [...new Set([type, ...types])].map(v => [v, v || t('not set')])},
+  {name: 'perm', label: t('Permission'), value: perm, options: Object.entries(permissions)},
+  {name: 'brokers', label: t('Brokers'), placeholder: t('all, or names separated by commas')},
+];
+
+function create() {
+  changeDialog({title: t('New topic'), path: 'topic/create', verb: t('Create'), done: ({topic}) => go('topic', {topic}),
+    args: v => ({...v, brokers: splitList(v.brokers)}),
+    fields: [{name: 'topic', label: t('Name'), required: true}, ...settingFields({})]});
+}
+
+function edit(config) {
+  changeDialog({title: config.topic, path: 'topic/update', fields: settingFields(config),
+    args: v => ({...changed(config, v), topic: config.topic, brokers: splitList(v.brokers)})});
+}
+
+async function exportAll() {
+  const {data, error, warnings = []} = await call('export');
+  warnings.forEach(text => toast('warn', text));
+  if (error) toast('bad', error);
+  else download('cluster.json', JSON.stringify(data, null, 2));
+}
+
+function importAll() {
+  changeDialog({title: t('Import'), path: 'apply', verb: t('Preview'), preview: true, fields: [
+    {name: 'manifest', label: t('Topics and groups, in YAML or JSON'), type: 'textarea', rows: 10, required: true,
+      placeholder: 'topics:\n  - name: orders\n    queues: 8\ngroups:\n  - name: billing'},
+  ]});
+}
+
+export const topicsPage = params => [
+  heading(t('Topics'), button(t('Export'), exportAll), button(t('Import'), importAll), button(t('New topic'), create, 'primary')),
+  searchList({path: 'topic/list', params, systemLabel: t('System and retry topics'), empty: t('No topic yet.'), columns: [
+    [t('Name'), topic => topicLink(topic.name)], [t('Message type'), topic => topic.type],
+    [t('Queues'), topic => count(topic.queues), 'number'], [t('Permission'), permission],
+    [t('Brokers'), topic => topic.brokers.join(', ')], ['', topic => link(t('Messages'), 'messages', {topic: topic.name}), 'number'],
+  ]}),
+];
+
+export function topicPage({topic}) {
+  const remove = () => changeDialog({title: t('Delete {0}?', topic), path: 'topic/delete', verb: t('Delete'),
+    args: () => ({topic}), done: () => go('topics')});
+  const groups = pagedTable([[t('Name'), groupLink]], t('No group reads this topic.'));
+  const queues = pagedTable([
+    [t('Broker'), q => q.broker], [t('Queue'), q => link(q.queue, 'messages', {topic, broker: q.broker, queue: q.queue}), 'number'],
+    [t('First offset'), q => count(q.minOffset), 'number'], [t('End'), q => count(q.maxOffset), 'number'],
+    [t('Last message'), q => time(q.lastWrite)],
+  ]);
+  return [
+    heading(topic, button(t('Delete'), remove, 'bad'), linkButton(t('Messages'), 'messages', {topic}),
+      linkButton(t('Live tail'), 'tail', {topic}), sendButton(topic)),
+    live(() => call('topic/get', {topic}).then(sampled), data => [
+      h('div.tiles', chart(`stored ${topic}`, t('Stored messages'), data.messages, count),
+        chart(`in ${topic}`, t('Messages in'), data.inRate, rate)),
+      card(t('Settings'), table([
+        [t('Broker'), c => c.brokers], [t('Queues'), c => c.queues, 'number'], [t('Message type'), c => c.type],
+        [t('Permission'), permission], [t('Attributes'), c => Object.entries(c.attributes ?? {}).map(e => e.join('=')).join(', ')],
+        ['', c => button(t('Edit'), () => edit(c)), 'number'],
+      ], data.configs)),
+      card(t('Groups'), groups(data.groups)),
+      card(t('Queues'), queues(data.queues ?? [])),
+    ], 5),
+  ];
+}

@@ -1,0 +1,63 @@
+// Tables and lists with pages. A column is [label, row => content, optional class].
+import {call} from './api.js';
+import {button, card, fill, h, href, live} from './dom.js';
+import {count} from './format.js';
+import {t} from './i18n.js';
+
+const pageSize = 50;
+
+export function table(columns, rows, empty = t('Nothing here.')) {
+  if (!rows?.length) return h('div.empty', empty);
+  const cell = (content, style = '') => {
+    const td = h(`td.${style}`, content);
+    if (td.textContent.length > 30) td.title = td.textContent;
+    return td;
+  };
+  return h('div.scroll', h('table',
+    h('thead', h('tr', columns.map(([label, , style = '']) => h(`th.${style}`, {scope: 'col'}, label)))),
+    h('tbody', rows.map(row => h('tr', columns.map(([, content, style]) => cell(content(row), style)))))));
+}
+
+function pager(offset, total, move) {
+  const step = (text, to) => Object.assign(button(text, () => move(to)), {disabled: to < 0 || to > offset && to >= total});
+  return (total > pageSize || offset > 0) && h('div.row.end.pager',
+    h('span.soft', t('{0}–{1} of {2}', count(offset + 1), count(Math.min(offset + pageSize, total)), count(total))),
+    step(t('Previous'), offset - pageSize), step(t('Next'), offset + pageSize));
+}
+
+/** Returns a function that draws rows a page at a time, and keeps the page from one call to the next. */
+export function pagedTable(columns, empty) {
+  const element = h('div');
+  let offset = 0;
+  return function draw(rows) {
+    const move = to => { offset = to; draw(rows); };
+    return fill(element, table(columns, rows.slice(offset, offset + pageSize), empty), pager(offset, rows.length, move));
+  };
+}
+
+/** A list that the server searches and cuts into pages. The address bar keeps the search. */
+export function searchList({path, params, columns, empty, systemLabel, seconds}) {
+  const args = {search: params.search ?? '', offset: Number(params.offset) || 0, system: params.system ? true : undefined};
+  const results = h('div');
+  const page = location.hash.slice(1).split('?')[0];
+  function show() {
+    fill(results, live(() => call(path, {...args, limit: pageSize}), data => card('',
+      table(columns, data.items, args.search ? t('Nothing matches the search.') : empty),
+      pager(args.offset, data.total, offset => change({offset}))), seconds));
+  }
+  function change(changes) {
+    if (!results.isConnected) return;
+    Object.assign(args, {offset: 0}, changes);
+    history.replaceState(null, '', href(page, {...args, offset: args.offset || ''}));
+    show();
+  }
+  let typing;
+  const search = h('input', {type: 'search', name: 'search', value: args.search, placeholder: t('Search'), ariaLabel: t('Search')});
+  search.oninput = () => {
+    clearTimeout(typing);
+    typing = setTimeout(change, 200, {search: search.value.trim()});
+  };
+  const system = h('input', {type: 'checkbox', name: 'system', checked: args.system, onchange: () => change({system: system.checked})});
+  show();
+  return [h('div.row', search, systemLabel && h('label.check', system, systemLabel)), results];
+}

@@ -1,0 +1,7 @@
+// Package console tests the web console in headless Chromium, and its diagnosis with Apache's Go client. `make console` runs it.
+//
+//	SKYLARK      the binary
+//	CHROMIUM     the browser, if it is not on the PATH
+//	SCREENSHOTS  a directory for pictures of the pages
+//	NAMESRV      a running cluster, such as Java's, for TestDiagnosis
+package console
