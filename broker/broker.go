@@ -52,6 +52,8 @@ type Options struct {
 	TimerWheelSlots int64
 	// Proxy, if not nil, opens a gRPC port.
 	Proxy *ProxyOptions
+	// EmbeddedController promises that the caller runs the controller of Config.EmbeddedController, if there is one.
+	EmbeddedController bool
 }
 
 // Broker is a running broker.
@@ -93,7 +95,7 @@ func newBroker(o Options, h hooks) (*Broker, error) {
 	}
 	b := &Broker{o: o, log: o.Log.With("part", "broker")}
 	startMillis := o.Clock.Millis()
-	if err := refuseDLedger(o.FS, o.Config.Store()); err != nil {
+	if err := checkDLedger(&o); err != nil {
 		return nil, err
 	}
 	if err := o.Config.Check(o.FS); err != nil {

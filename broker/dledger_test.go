@@ -9,7 +9,7 @@ import (
 	"skylark/internal/vfs"
 )
 
-// A store of DLedger, or the wish for one, is refused with the way out; nothing of it is touched.
+// A store of DLedger is refused with the way out; nothing of it is touched.
 func TestDLedgerIsRefused(t *testing.T) {
 	f := func(conf string, dirs []string, want string) {
 		t.Helper()
@@ -25,11 +25,14 @@ func TestDLedgerIsRefused(t *testing.T) {
 		}
 		require.ErrorIs(t, err, ErrDLedger)
 		require.ErrorContains(t, err, want)
-		require.ErrorContains(t, err, "controller and haAckRule=majority")
+		require.ErrorContains(t, err, "skylark store import")
 		_, err = fs.Stat("/data/commitlog")
 		require.Error(t, err, "nothing was made before it refused")
 	}
-	f("enableDLegerCommitLog=true\ndLegerGroup=g\ndLegerSelfId=n0\n", nil, "enableDLegerCommitLog=true")
+	const member = "enableDLegerCommitLog=true\ndLegerGroup=g\ndLegerSelfId=n0\ndLegerPeers=n0-127.0.0.1:1\n"
+	_, err := tryStart(t, setup{conf: member})
+	require.ErrorContains(t, err, "needs the controller")
+	f(member, []string{"/data/dledger-n0/data"}, "/data/dledger-n0 has messages")
 	f("", []string{"/data/dledger-n0/data"}, "/data/dledger-n0 has messages")
 	f("storePathDLedgerCommitLog=/elsewhere/dledger\n", []string{"/elsewhere/dledger/data"},
 		"/elsewhere/dledger (storePathDLedger")

@@ -69,6 +69,7 @@ func settleBroker(sn snapshot, rep *report) {
 	if store.HaListenPort <= 0 {
 		store.HaListenPort = server.ListenPort + 1
 	}
+	settleDLedger(sn, rep)
 	if store.BrokerRole == Slave {
 		store.AccessMessageInMemoryMaxRatio = max(0, store.AccessMessageInMemoryMaxRatio-10)
 	} else if !b.EnableControllerMode {
@@ -96,9 +97,7 @@ func checkBroker(sn snapshot, rep *report) {
 	if store.BrokerRole == Slave && !b.EnableControllerMode && b.BrokerId <= 0 {
 		rep.add("brokerId", strconv.FormatInt(b.BrokerId, 10), "want a number above 0 for a slave")
 	}
-	if b.EnableControllerMode && store.EnableDLegerCommitLog {
-		rep.add("enableDLegerCommitLog", "true", "want false together with enableControllerMode=true")
-	}
+	checkDLedger(sn, rep)
 	checkQuorum(sn, rep)
 	checkAddressServer(sn, rep)
 	if b.EnableControllerMode && b.ControllerAddr == "" {
@@ -158,7 +157,7 @@ func checkAddressServer(sn snapshot, rep *report) {
 func checkQuorum(sn snapshot, rep *report) {
 	b, store, own := pick[BrokerConfig](sn), pick[MessageStoreConfig](sn), pick[OwnConfig](sn)
 	switch {
-	case own.HaAckRule != "majority":
+	case own.HaAckRule != "majority", store.EnableDLegerCommitLog:
 	case !b.EnableControllerMode:
 		rep.add("haAckRule", own.HaAckRule, "want enableControllerMode=true: who has the majority's messages is known by "+
 			"controllers")

@@ -249,7 +249,7 @@ type MessageStoreConfig struct {
 
 	// DLedger.
 
-	// EnableDLegerCommitLog: DLedger replication (4.x).
+	// EnableDLegerCommitLog: the broker is a replica of a quorum and runs one of its controllers.
 	EnableDLegerCommitLog bool `prop:"enableDLegerCommitLog" is:"fixed"`
 	// DLegerGroup: DLedger group.
 	DLegerGroup string `prop:"dLegerGroup" is:"fixed"`
@@ -258,7 +258,7 @@ type MessageStoreConfig struct {
 	// DLegerSelfId: own id among dLegerPeers.
 	DLegerSelfId string `prop:"dLegerSelfId" is:"fixed"`
 	// PreferredLeaderId: DLedger peer that should lead.
-	PreferredLeaderId string `prop:"preferredLeaderId"`
+	PreferredLeaderId string `prop:"preferredLeaderId" is:"live"`
 	// EnableBatchPush: DLedger sends entries in batches.
 	EnableBatchPush bool `prop:"enableBatchPush" old:"isEnableBatchPush"`
 

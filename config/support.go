@@ -55,9 +55,7 @@ var declarations = []declaration{
 	{unsupported, inAll, "topics are not compacted",
 		`enableCompaction compactionMappedFileSize compactionCqMappedFileSize compactionScheduleInternal maxOffsetMapSize
 		compactionThreadNum`},
-	{unsupported, inAll, "controller mode takes the place of DLedger",
-		`enableDLegerCommitLog storePathDLedgerCommitLog dLegerGroup dLegerPeers dLegerSelfId preferredLeaderId
-		enableBatchPush`},
+	{irrelevant, inAll, "replication always sends in batches", `enableBatchPush`},
 	{unsupported, inAll, "the checksum of message properties is not implemented", `enabledAppendPropCRC forceVerifyPropCRC`},
 	{unsupported, inNamesrv | inController | inProxy, "only brokers use it; a proxy has namesrvDomain",
 		`rmqAddressServerDomain rmqAddressServerSubGroup`},

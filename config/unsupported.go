@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"path"
+	"strings"
 	"syscall"
 )
 
@@ -25,6 +26,10 @@ func (s *Set) idle(sn snapshot) (out []idleSetting) {
 			_, ofController := obj.(*ControllerConfig)
 			if ofController && s.server == inNamesrv && !pick[NamesrvConfig](sn).EnableControllerInNamesrv {
 				d = declaration{effect: unsupported, why: "enableControllerInNamesrv is false"}
+			}
+			if (strings.HasPrefix(f.key, "dLeger") || f.key == "preferredLeaderId") &&
+				!pick[MessageStoreConfig](sn).EnableDLegerCommitLog {
+				d = declaration{effect: unsupported, why: "enableDLegerCommitLog is false"}
 			}
 			if f.key == "storeType" && f.get(obj) == "combine" {
 				d = declaration{effect: unsupported, why: "the queues are kept in one store, as with storeType=default"}

@@ -148,7 +148,7 @@ func (p *program) used(r fieldRead, seen map[*types.Var]bool) bool {
 // A key is declared to work in a server exactly if that server's code uses its value.
 func TestDeclarationsMatchTheCode(t *testing.T) {
 	p := loadProgram(t)
-	readToRefuse := []string{"enableDLegerCommitLog", "storePathDLedgerCommitLog"}
+	readElsewhere := []string{"dLegerPeers", "storePathDLedgerCommitLog"} // by this package and by package dledger
 	for name, set := range allSets() {
 		used := map[string]bool{"tls.config.file": true} // by LoadSources
 		for _, obj := range set.next {
@@ -179,7 +179,7 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 		}
 		for key, isUsed := range used {
 			if declaredToWork := declared(key, set.server).effect == works; isUsed != declaredToWork &&
-				!slices.Contains(readToRefuse, key) {
+				!slices.Contains(readElsewhere, key) {
 				t.Errorf("%s: %s: used by the code: %v; works according to support.go: %v", name, key, isUsed, declaredToWork)
 			}
 		}

@@ -40,6 +40,8 @@ type Options struct {
 	NewEngine func(reactor.Options) reactor.Engine
 	// Dialer makes the connections to other controllers and to brokers. nil: net.Dialer.
 	Dialer client.Dialer
+	// Embedded says that each member runs beside one replica of a broker group, which may bring a log from DLedger.
+	Embedded bool
 }
 
 func (o *Options) ensureDefaults() {

@@ -41,6 +41,8 @@ type site struct {
 	dark    atomic.Int32  // number, from 1 on, of a member that reaches nobody and that nobody reaches
 	client  *client.Client
 	log     *slog.Logger
+
+	embedded bool // Options.Embedded of the members that start from now on
 }
 
 func address(i int) string { return fmt.Sprintf("127.0.0.1:%d", 9000+i) }
@@ -122,7 +124,7 @@ func (s *site) peers() (list string) {
 }
 
 func (s *site) start(i int) {
-	c, err := New(Options{Config: s.config(i), FS: s.disks[i], Dialer: s.memberDialer(i), Log: s.log,
+	c, err := New(Options{Config: s.config(i), FS: s.disks[i], Dialer: s.memberDialer(i), Log: s.log, Embedded: s.embedded,
 		NewEngine: func(eo reactor.Options) reactor.Engine { return mem.NewOn(s.net, eo) }})
 	require.NoError(s.t, err)
 	require.NoError(s.t, c.Start())

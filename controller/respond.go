@@ -66,6 +66,10 @@ func (c *Controller) proposeWhen(r *rpc.Request, e *replicas.Event, ready func()
 			})
 			return
 		}
+		if err := c.checkFirstMaster(e); err != nil && l.node.Role().Ready {
+			c.answer(&d, d.Response(codec.RespControllerElectMasterFailed, err.Error()))
+			return
+		}
 		l.propose(e, func(res node.Result) {
 			if res.Err != nil {
 				c.answer(&d, d.Response(l.refusal(res.Err)))

@@ -9,7 +9,7 @@
 //	skylark admin        topics, groups, messages, users and the diagnosis of lag
 //	skylark mqadmin      the same with the commands of Java's mqadmin (also as mqadmin)
 //	skylark console      the web console alone, also for a Java cluster
-//	skylark store        verify, dump, repair or rebuild the store of a stopped broker
+//	skylark store        verify, dump, repair, rebuild or import the store of a stopped broker
 //	skylark secure init  certificates, an administrator and the configuration lines for them
 //	skylark version
 //
@@ -45,7 +45,7 @@ var commands = []command{
 	{"admin", "topics, groups, messages, users and the diagnosis of lag", runAdmin},
 	{"mqadmin", "the same with the commands of Java's mqadmin (also as mqadmin)", runMqadmin},
 	{"console", "the web console alone, also for a Java cluster", runConsole},
-	{"store", "verify, dump, repair or rebuild the store of a stopped broker", runStore},
+	{"store", "verify, dump, repair, rebuild or import the store of a stopped broker", runStore},
 	{"secure", "init: certificates, an administrator and the configuration lines for them", runSecure},
 	{"version", "print the version", runVersion},
 }

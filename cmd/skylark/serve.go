@@ -48,6 +48,7 @@ func serveBroker(f *flags, set, proxySet *config.Set, log *slog.Logger) error {
 	defer end()
 	limitBuffers(set, log)
 	o := broker.Options{Config: set, NewEngine: newEngine(set, log), Log: log}
+	o.EmbeddedController = true
 	if proxySet != nil {
 		o.Proxy = &broker.ProxyOptions{Config: proxySet}
 	}
@@ -58,8 +59,7 @@ func serveBroker(f *flags, set, proxySet *config.Set, log *slog.Logger) error {
 	if err := b.Start(); err != nil {
 		return err
 	}
-	f.monitor.attach(b.NameServers, b)
-	return f.serve(log, b.Close)
+	return f.serveWithController(set, log, b)
 }
 
 func runNamesrv(args []string) error {

@@ -84,7 +84,7 @@ func (g *Group) electFrom(ids []int64, e *Event) int64 {
 		if live == nil || e.Designate && n != e.BrokerID {
 			continue
 		}
-		if best == nil || better(live, best) < 0 {
+		if best == nil || live.Compare(*best) < 0 {
 			best = live
 		}
 	}
@@ -94,8 +94,8 @@ func (g *Group) electFrom(ids []int64, e *Event) int64 {
 	return best.ID
 }
 
-// better orders candidates: the newest epoch, then the longest log, then the lowest priority number, then the lowest id.
-func better(a, b *Live) int {
+// Compare orders candidates: the newest epoch, then the longest log, then the lowest priority number, then the lowest id.
+func (a Live) Compare(b Live) int {
 	return cmp.Or(cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(b.MaxOffset, a.MaxOffset),
 		cmp.Compare(a.Priority, b.Priority), cmp.Compare(a.ID, b.ID))
 }

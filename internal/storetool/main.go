@@ -23,6 +23,7 @@ const (
 )
 
 const usage = `usage: skylark store verify|dump|repair|rebuild [flags] DIR
+       skylark store import [flags] DIR NEW_DIR
 
 DIR is the storePathRootDir of a stopped broker, Skylark's or Java's.
 
@@ -30,6 +31,7 @@ DIR is the storePathRootDir of a stopped broker, Skylark's or Java's.
   dump     print the records of the commit log; writes nothing
   repair   show what is damaged and what would be done, and do it after confirmation
   rebuild  make all queues and the index anew from the commit log; -store-type converts the queues
+  import   convert a DLedger store into NEW_DIR; writes nothing to DIR
 
 Exit codes: 0 intact, 1 damage remains, 2 wrong usage, 3 the command could not run.
 "skylark store COMMAND -h" lists the flags.
@@ -41,7 +43,7 @@ type command struct {
 	stdout, stderr io.Writer
 
 	dir, configFile, commitLogDir string
-	storeType                     string
+	storeType, target             string
 	json, quiet, yes              bool
 	dump                          dumpFilter
 
@@ -52,7 +54,7 @@ type command struct {
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	c := &command{stdin: stdin, stdout: stdout, stderr: stderr}
 	verbs := map[string]func() (intact bool, err error){"verify": c.verify, "dump": c.dumpRecords, "repair": c.repair,
-		"rebuild": c.rebuild}
+		"rebuild": c.rebuild, "import": c.importDLedger}
 	if len(args) == 0 || verbs[args[0]] == nil {
 		fmt.Fprint(stderr, usage)
 		if len(args) > 0 && slices.Contains([]string{"-h", "--help", "help"}, args[0]) {
@@ -65,7 +67,11 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	} else if err != nil {
 		return exitUsage
 	}
-	intact, err := false, c.configure()
+	var intact bool
+	var err error
+	if args[0] != "import" {
+		err = c.configure()
+	}
 	if err == nil {
 		intact, err = verbs[args[0]]()
 	}
@@ -87,7 +93,9 @@ func (c *command) parse(verb string, args []string) error {
 	flags := flag.NewFlagSet("skylark store "+verb, flag.ContinueOnError)
 	flags.SetOutput(c.stderr)
 	flags.StringVar(&c.configFile, "c", "", "the broker's configuration `file`; without it, sizes are read from the store")
-	flags.StringVar(&c.commitLogDir, "commitlog", "", "`directory` of the commit log, if it is not DIR/commitlog")
+	if verb != "import" {
+		flags.StringVar(&c.commitLogDir, "commitlog", "", "`directory` of the commit log, if it is not DIR/commitlog")
+	}
 	flags.BoolVar(&c.json, "json", false, "print JSON")
 	flags.BoolVar(&c.quiet, "quiet", false, "print no progress")
 	switch verb {
@@ -114,12 +122,16 @@ func (c *command) parse(verb string, args []string) error {
 		}
 		dirs, args = append(dirs, flags.Arg(0)), flags.Args()[1:]
 	}
-	if len(dirs) != 1 {
-		err := fmt.Errorf("%s: want one directory, got %d", flags.Name(), len(dirs))
+	want, count := "one directory", 1
+	if verb == "import" {
+		want, count = "the source and the target directory", 2
+	}
+	if len(dirs) != count || slices.Contains(dirs, "") {
+		err := fmt.Errorf("%s: want %s, got %d", flags.Name(), want, len(dirs))
 		fmt.Fprintln(c.stderr, err)
 		return err
 	}
-	c.dir = dirs[0]
+	c.dir, c.target = dirs[0], dirs[count-1]
 	return nil
 }
 

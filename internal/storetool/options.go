@@ -11,23 +11,34 @@ import (
 
 	"skylark/broker/schedule"
 	"skylark/config"
+	"skylark/internal/dledger"
 	"skylark/internal/storeconf"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
 
-// configure makes the options of the store from the broker's configuration, or else from the files.
-func (c *command) configure() (err error) {
+// settings loads the broker's configuration. Without -c it returns the defaults.
+func (c *command) settings() (*config.Set, error) {
 	set := config.NewBrokerSet()
-	if c.configFile != "" {
-		file, err := config.LoadFile(c.configFile)
-		if err != nil {
-			return err
-		}
-		if _, err := set.Load(file); err != nil {
-			return err
-		}
+	if c.configFile == "" {
+		return set, nil
+	}
+	file, err := config.LoadFile(c.configFile)
+	if err == nil {
+		_, err = set.Load(file)
+	}
+	return set, err
+}
+
+// configure makes the options of the store from the broker's configuration, or else from the files.
+func (c *command) configure() error {
+	set, err := c.settings()
+	if err != nil {
+		return err
+	}
+	if err := dledger.CheckRoot(vfs.OS, c.dir, c.configFile); err != nil {
+		return err // a repair would take its log for lost
 	}
 	sc := set.Store()
 	levels, err := schedule.ParseLevels(sc.MessageDelayLevel)

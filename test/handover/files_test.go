@@ -210,6 +210,7 @@ func (b *ledger) indexLost(p codec.PhyOffset) bool {
 // notForeign matches what Skylark writes below the store's directory.
 var notForeign = regexp.MustCompile(`^(commitlog|consumequeue|consumequeue_ext|index|recovery|lock|abort|checkpoint)(/|$)|` +
 	`^(queueCheckpoint|batchconsumequeue|timerwheel|timerlog)(/|$)|` +
+	`^controller(/|$)|^dledgerImport\.json$|` +
 	`^consumequeue_kv(/|$)|^queueDeletions(\.bak)?(\.tmp)?$|` +
 	`^(logCheckpoint|queueCheckpoint\.bak|queueCheckpoint)(\.tmp)?$|` +
 	`^config/(timercheck\.copy|delayOffset\.json\.copy|(lmqC|c)onsumerOffset\.json\.crc)(\.tmp)?$|` +

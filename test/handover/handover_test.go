@@ -47,6 +47,9 @@ func TestHandover(t *testing.T) {
 		r.d.props["enableRetryTopicV2"] = "true"
 		r.pops(leg{java53, clean}, leg{skylark, clean}, leg{java53, clean}, leg{skylark, clean})
 	})
+	run("dledger", false, func(r *relay) { r.dledger(java53, clean) })
+	run("dledger-killed", false, func(r *relay) { r.dledger(java53, killedBusy) })
+	run("dledger-4.9", false, func(r *relay) { r.dledger(java49, clean) })
 	run("shrink", false, (*relay).shrink)
 	run("queues", false, (*relay).batchAndLight)
 	run("rebuild-java", testing.Short(), func(r *relay) { r.rebuilds(skylark, java53) })

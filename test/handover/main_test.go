@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	flagPort = flag.Int("port", 28000, "port of the name server; brokers take up to 100 above")
+	flagPort = flag.Int("port", 28000, "port of the name server; brokers take up to 900 above")
 	flagKeep = flag.String("keep", "", "directory for the stores and logs; they stay there")
 )
 

@@ -111,6 +111,9 @@ func (node *Node) startControlled() {
 	s, c := node.controlled, node.o.Config.Broker()
 	node.o.Tasks.Go(node.synchronize)
 	node.o.Tasks.Go(node.resignOnStoreFailure)
+	if node.o.Config.Store().EnableDLegerCommitLog {
+		node.o.Tasks.Every(reclaimInterval, node.reclaimRole)
+	}
 	m := replicas.NewService(replicas.ServiceOptions{
 		Manager: replicas.Options{Cluster: c.BrokerClusterName, Name: c.BrokerName, Address: node.o.Self.Addr.Text,
 			Controllers: node.controllerAddrs(), Identity: s.identity,
@@ -121,7 +124,7 @@ func (node *Node) startControlled() {
 			Lease: tasks.Millis(node.o.Config.Own().ControllerLeaseMillis)},
 		FS: node.o.FS, IdentityPath: node.identityPath(), Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "replicas"),
 		Call: node.o.Registrar.Client().Call, Oneway: node.o.Registrar.Client().Oneway, Controllers: node.lookUpControllers,
-		SendTimeout: tasks.Millis(c.SendHeartbeatTimeoutMillis), Priority: int32(c.BrokerElectionPriority),
+		SendTimeout: tasks.Millis(c.SendHeartbeatTimeoutMillis), Priority: node.electionPriority(),
 		Alive:    node.heartbeatState,
 		TakeRole: node.takeRole, SetChanged: s.ha.SetSyncStateSet, SetRefused: s.ha.AlterRefused,
 		Fence: node.o.Store.Fence})

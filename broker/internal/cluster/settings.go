@@ -119,7 +119,7 @@ func (node *Node) Reconfigure() {
 	if s := node.controlled; s != nil {
 		if m := s.manager.Load(); m != nil {
 			m.Reconfigure(tasks.Millis(c.Broker.ControllerHeartBeatTimeoutMills),
-				tasks.Millis(c.Broker.SendHeartbeatTimeoutMillis), int32(c.Broker.BrokerElectionPriority))
+				tasks.Millis(c.Broker.SendHeartbeatTimeoutMillis), node.electionPriority())
 		}
 	} else if c.Store.BrokerRole == config.SyncMaster {
 		node.o.Store.SetReplicas(node.service) // it stays: for an ASYNC_MASTER the service waits for nobody

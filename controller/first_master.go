@@ -1,0 +1,38 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+
+	"skylark/controller/replicas"
+)
+
+// checkFirstMaster refuses a replica that may lack acknowledged messages as the first master of an embedded group.
+// Otherwise whoever asks first is elected, but the members of a DLedger group arrive with logs of different lengths.
+//
+// DLedger acknowledged what a majority had, so the best log of any majority has it all. An empty store proves nothing: its
+// member may not have been imported. A majority without any log founds a new group after startGrace.
+func (c *Controller) checkFirstMaster(e *replicas.Event) error {
+	if !c.o.Embedded || e.Kind != replicas.KindElectMaster {
+		return nil
+	}
+	if g := c.loop.node.State().Group(e.Broker); g == nil || g.MasterEpoch > 0 {
+		return nil
+	}
+	c.loop.lookAround(e)
+	members, withLog := len(c.members.members), 0
+	for _, live := range e.Live {
+		if live.MaxOffset > 0 {
+			withLog++
+		}
+	}
+	founding := withLog == 0 && len(e.Live) > members/2 && c.o.Clock.Now().Sub(c.started) > startGrace
+	if len(e.Live) < members && withLog <= members/2 && !founding {
+		return fmt.Errorf("the first election waits for all %d members, or a majority with logs; %d are up, %d with a log",
+			members, len(e.Live), withLog)
+	}
+	if best := slices.MinFunc(e.Live, replicas.Live.Compare); best.ID != e.BrokerID {
+		return fmt.Errorf("replica %d goes first", best.ID)
+	}
+	return nil
+}
