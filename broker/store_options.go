@@ -88,7 +88,7 @@ func (b *Broker) storeOptions() store.Options {
 			return calc(dst, topic, properties)
 		}
 	}
-	o.QueueType = b.queueType
+	o.QueueType, o.Consumed = b.queueType, b.consumed
 	o.MaxLmqConsumeQueueNum = func() int { return b.o.Config.Store().MaxLmqConsumeQueueNum }
 	return o
 }

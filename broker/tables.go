@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"path"
 	"strconv"
+	"strings"
 	"time"
 
 	"skylark/broker/coldctr"
@@ -21,6 +22,7 @@ import (
 	"skylark/broker/statictopic"
 	"skylark/broker/stats"
 	"skylark/broker/topic"
+	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
@@ -133,4 +135,15 @@ func (t *tables) queueType(topicName string) store.CQType {
 		return store.BatchCQ
 	}
 	return store.SimpleCQ
+}
+
+// consumed is store.Options.Consumed.
+func (t *tables) consumed(visit func(topic string, queueID int32, next store.QueueOffset)) {
+	for key, queues := range tablelog.OffsetsOf(new(t.offsets.Wrapper())).Set {
+		if name, _, _ := strings.Cut(key, codec.TopicGroupSeparator); t.topics.Get(name) != nil {
+			for id, next := range queues {
+				visit(name, id, next)
+			}
+		}
+	}
 }

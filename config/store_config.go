@@ -446,6 +446,14 @@ type MessageStoreConfig struct {
 	CombineCQEnableCheckSelf bool `prop:"combineCQEnableCheckSelf"`
 	// CombineCQMaxExtraSearchCommitLogFiles: files searched when they differ.
 	CombineCQMaxExtraSearchCommitLogFiles int `prop:"combineCQMaxExtraSearchCommitLogFiles" def:"3"`
+	// TimerRocksDBEnable: Java 5.5 keeps timer messages in RocksDB.
+	TimerRocksDBEnable bool `prop:"timerRocksDBEnable"`
+	// TransRocksDBEnable: and open transactions.
+	TransRocksDBEnable bool `prop:"transRocksDBEnable"`
+	// IndexRocksDBEnable: and the index of keys.
+	IndexRocksDBEnable bool `prop:"indexRocksDBEnable"`
+	// TimerWheelSnapshotFlush: Java 5.5 saves the timer wheel as snapshots.
+	TimerWheelSnapshotFlush bool `prop:"timerWheelSnapshotFlush"`
 	// EnableAcceleratedRecovery: recover from RocksDB's own offset.
 	EnableAcceleratedRecovery bool `prop:"enableAcceleratedRecovery"`
 	// EnableLogConsumeQueueRepeatedlyBuildWhenRecover: log entries that recovery builds twice.

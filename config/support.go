@@ -50,7 +50,9 @@ var declarations = []declaration{
 		statRocksDBCQIntervalSec memTableFlushIntervalMs realTimePersistRocksDBConfig enableRocksDBLog
 		rocksdbCQDoubleWriteEnable bottomMostCompressionTypeForConsumeQueueStore rocksdbCompressionType
 		rocksdbFlushWalFrequency rocksdbWalFileRollingThreshold combineCQLoadingCQTypes combineCQPreferCQType
-		combineAssignOffsetCQType combineCQEnableCheckSelf combineCQMaxExtraSearchCommitLogFiles enableAcceleratedRecovery`},
+		combineAssignOffsetCQType combineCQEnableCheckSelf combineCQMaxExtraSearchCommitLogFiles enableAcceleratedRecovery
+		timerRocksDBEnable transRocksDBEnable indexRocksDBEnable`},
+	{irrelevant, inAll, "the timer wheel is saved in place", `timerWheelSnapshotFlush`},
 	{unsupported, inAll, "store plug-ins, such as tiered storage, cannot be loaded", `messageStorePlugIn`},
 	{unsupported, inAll, "topics are not compacted",
 		`enableCompaction compactionMappedFileSize compactionCqMappedFileSize compactionScheduleInternal maxOffsetMapSize

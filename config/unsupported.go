@@ -1,12 +1,6 @@
 package config
 
-import (
-	"errors"
-	"io/fs"
-	"path"
-	"strings"
-	"syscall"
-)
+import "strings"
 
 // idleSetting is a value other than the default that has no effect.
 type idleSetting struct {
@@ -78,44 +72,10 @@ func (s *Set) Check(files Lister) error {
 	sn, rep := *s.running.Load(), &report{}
 	s.checkSupport(sn, rep)
 	if s.server == inBroker {
-		checkUnseenData(sn, files, rep)
+		checkJavaState(sn, files, rep)
 	}
 	if len(rep.bad) > 0 {
 		return rep.bad
 	}
 	return nil
-}
-
-// checkUnseenData looks for the data that a Java broker with the same settings would open and this one would not.
-func checkUnseenData(sn snapshot, files Lister, rep *report) {
-	b, store := pick[BrokerConfig](sn), pick[MessageStoreConfig](sn)
-	refuse := func(key, dir, advice string) {
-		obj, f := sn.field(key)
-		names, err := files.List(dir)
-		switch {
-		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
-		case err != nil:
-			rep.add(key, f.shown(obj), err.Error())
-		case len(names) > 0:
-			rep.add(key, f.shown(obj), "not supported: the data in "+dir+" would not be seen. "+advice+
-				", then move that directory away or remove the setting")
-		}
-	}
-	const export = "Export the Java broker's topics, groups and offsets to the JSON files in config/"
-	root := store.StorePathRootDir
-	if b.ConfigManagerVersion != "v1" {
-		refuse("configManagerVersion", path.Join(root, "config", "rdb"), export)
-	}
-	if store.StoreType != "default" {
-		for _, table := range []string{"topics", "subscriptionGroups", "consumerOffsets"} {
-			refuse("storeType", path.Join(root, "config", table), export)
-		}
-	}
-	const drain = "Let consumers acknowledge their popped messages on the Java broker"
-	if b.PopConsumerKVServiceEnable {
-		refuse("popConsumerKVServiceEnable", path.Join(root, "kvStore"), drain)
-	} else if b.PopConsumerKVServiceInit {
-		refuse("popConsumerKVServiceInit", path.Join(root, "kvStore"), drain)
-	}
-
 }

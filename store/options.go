@@ -35,6 +35,8 @@ type Options struct {
 	MappedFileSizeBatchConsumeQueue int64
 	// QueueType tells the kind of a topic's queues; nil = of the kind that is found, and SimpleCQ. It must not call the store.
 	QueueType func(topic string) CQType
+	// Consumed, unless nil, lists the consumer offsets. They number expired queues when Java's RocksDB is replaced.
+	Consumed func(visit func(topic string, queueID int32, next QueueOffset))
 
 	// KeyValueQueues keeps the queues of a new or rebuilt store in Pebble instead of Java's files (storeType=defaultRocksDB).
 	KeyValueQueues bool

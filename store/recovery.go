@@ -86,7 +86,7 @@ func (s *MessageStore) recoverQueues(in *recovery.Inspection) error {
 		return err
 	}
 	if s.clean.Unexpired = shown.Unexpired; len(in.RocksDB) > 0 {
-		if err := errors.Join(s.queues.FlushAll(0), s.queues.SaveMarks()); err != nil {
+		if err := errors.Join(s.numberExpiredQueues(), s.queues.FlushAll(0), s.queues.SaveMarks()); err != nil {
 			return err
 		}
 		return in.RetireRocksDB()

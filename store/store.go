@@ -48,6 +48,8 @@ type MessageStore struct {
 	repairs         *recovery.Repairer
 	scrub           *recovery.Scrubber
 
+	consumed func(visit func(topic string, queueID int32, next QueueOffset)) // Options.Consumed
+
 	showsAtOnce bool // see commitlog.Log.shownAtOnce
 
 	replication
@@ -86,7 +88,7 @@ func lockStore(o Options) (*MessageStore, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &MessageStore{o: o.settings(), log: o.Log}
+	s := &MessageStore{o: o.settings(), log: o.Log, consumed: o.Consumed}
 	s.fs = &mapped.SyncGuard{FS: s.o.FS, Fail: s.logFailed}
 	s.o.FS = s.fs
 	s.flags.Set(base.FlagClosed, nil)

@@ -10,6 +10,7 @@
 //	skylark mqadmin      the same with the commands of Java's mqadmin (also as mqadmin)
 //	skylark console      the web console alone, also for a Java cluster
 //	skylark store        verify, dump, repair, rebuild or import the store of a stopped broker
+//	skylark migrate      check what the takeover of a Java broker needs, or export its RocksDB tables
 //	skylark secure init  certificates, an administrator and the configuration lines for them
 //	skylark version
 //
@@ -46,6 +47,7 @@ var commands = []command{
 	{"mqadmin", "the same with the commands of Java's mqadmin (also as mqadmin)", runMqadmin},
 	{"console", "the web console alone, also for a Java cluster", runConsole},
 	{"store", "verify, dump, repair, rebuild or import the store of a stopped broker", runStore},
+	{"migrate", "check what the takeover of a Java broker needs, or export its RocksDB tables", runMigrate},
 	{"secure", "init: certificates, an administrator and the configuration lines for them", runSecure},
 	{"version", "print the version", runVersion},
 }

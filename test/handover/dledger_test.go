@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -65,6 +66,9 @@ func (r *relay) dledger(java string, end ending) {
 	r.b.awaitDelayed(t, master, time.Now().Add(time.Minute))
 	r.write(master)
 	requireSameLogs(t, dirs)
+	for _, l := range lives { // slaves copy the groups every 10 s
+		require.True(t, poll(time.Minute, func() bool { return reflect.DeepEqual(master.groups(t), l.groups(t)) }))
+	}
 
 	master.kill(t)
 	master = awaitMaster(t, lives[:2]...)

@@ -50,6 +50,18 @@ func TestHandover(t *testing.T) {
 	run("dledger", false, func(r *relay) { r.dledger(java53, clean) })
 	run("dledger-killed", false, func(r *relay) { r.dledger(java53, killedBusy) })
 	run("dledger-4.9", false, func(r *relay) { r.dledger(java49, clean) })
+	run("rocksdb", false, func(r *relay) {
+		r.rocksDB(java53, map[string]string{"storeType": "defaultRocksDB", "popConsumerKVServiceEnable": "true",
+			"popConsumerKVServiceInit": "true"})
+	})
+	run("rocksdb-v2", false, func(r *relay) {
+		r.rocksDB(java55, map[string]string{"configManagerVersion": "v2", "timerWheelSnapshotFlush": "true",
+			"timerWheelSnapshotIntervalMs": "500"})
+	})
+	run("rocksdb-timers", false, func(r *relay) {
+		r.rocksDB(java55, map[string]string{"storeType": "defaultRocksDB", "useSingleRocksDBForAllConfigs": "true",
+			"timerRocksDBEnable": "true", "transRocksDBEnable": "true"})
+	})
 	run("shrink", false, (*relay).shrink)
 	run("queues", false, (*relay).batchAndLight)
 	run("rebuild-java", testing.Short(), func(r *relay) { r.rebuilds(skylark, java53) })

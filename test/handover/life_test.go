@@ -25,6 +25,7 @@ import (
 const (
 	skylark = "skylark"
 	java53  = javaoracle.Version53
+	java55  = "5.5.0"
 )
 
 const callTimeout = 20 * time.Second

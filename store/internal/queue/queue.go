@@ -82,6 +82,8 @@ type AddedFunc func(q *Head, offset int64)
 
 // Lifecycle opens, flushes and closes the queues.
 type Lifecycle interface {
+	// NumberEmpty gives their next offsets to those queues that Restore has left without any.
+	NumberEmpty(ends map[base.QueueKey]int64) error
 	// Restore loads the queues and brings them in line with the log, which has been recovered.
 	Restore(r Recovery) (Recovered, error)
 	Backlog() Backlog

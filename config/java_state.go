@@ -1,0 +1,92 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"path"
+	"strings"
+	"syscall"
+)
+
+// JavaState is data that a Java broker with the same settings would open, and that this one cannot read.
+type JavaState struct {
+	Key  string // the setting that puts it there
+	What string
+	Dirs []string
+	// Steps are shell commands and, behind "# ", what to do between them.
+	Steps []string
+}
+
+// JavaState returns what keeps a broker from starting on Java's store.
+func (s *Set) JavaState(files Lister) []JavaState { return javaState(*s.running.Load(), files) }
+
+func javaState(sn snapshot, files Lister) (found []JavaState) {
+	b, store := pick[BrokerConfig](sn), pick[MessageStoreConfig](sn)
+	root := store.StorePathRootDir
+	// moveAside keeps the files for a way back. names may be patterns.
+	moveAside := func(names string) string {
+		return "(cd " + shellWord(root) + " && mkdir -p java-state && mv " + names + " java-state/)"
+	}
+	look := func(key string, on bool, what, names string, steps ...string) {
+		state := JavaState{Key: key, What: what}
+		var present []string
+		for name := range strings.FieldsSeq(names) {
+			if on && mayHoldData(files, path.Join(root, name)) {
+				state.Dirs, present = append(state.Dirs, path.Join(root, name)), append(present, name)
+			}
+		}
+		if len(present) > 0 {
+			state.Steps = append(steps, "# stop the Java broker", moveAside(strings.Join(present, " ")))
+			found = append(found, state)
+		}
+	}
+	const quiet = "# stop the consumers, while the Java broker runs"
+	const tables = "topics, groups and consumer offsets in RocksDB"
+	export := "skylark migrate export -c " + shellWord(cmp.Or(b.BrokerConfigPath, "FILE"))
+	popKey := "popConsumerKVServiceInit"
+	if b.PopConsumerKVServiceEnable {
+		popKey = "popConsumerKVServiceEnable"
+	}
+	look(popKey, b.PopConsumerKVServiceEnable || b.PopConsumerKVServiceInit, "popped messages in RocksDB", "kvStore",
+		quiet, "mqadmin exportPopRecord -n NAMESRV -b BROKER")
+	look("configManagerVersion", b.ConfigManagerVersion != "v1", tables, "config/rdb", quiet, export)
+	look("storeType", store.StoreType != "default", tables,
+		"config/topics config/subscriptionGroups config/consumerOffsets config/metadata", quiet, export)
+	look("transRocksDBEnable", store.TransRocksDBEnable, "open transactions in RocksDB", "rocksdbstore",
+		"mqadmin updateBrokerConfig -n NAMESRV -b BROKER -k transWriteOriginTransHalfEnable -v true",
+		"# wait until the transactions that began before have ended")
+	look("timerRocksDBEnable", store.TimerRocksDBEnable, "timer messages in RocksDB", "rocksdbstore",
+		"mqadmin switchTimerEngine -n NAMESRV -b BROKER -e F",
+		"# wait until the timer messages that were sent before are delivered; docs/migration.md has a way without waiting")
+	names, _ := files.List(root) // the store reports what is wrong with its root
+	for _, name := range names {
+		if store.TimerWheelSnapshotFlush && strings.HasPrefix(name, "timerwheel.") {
+			return append(found, JavaState{"timerWheelSnapshotFlush", "snapshots of the timer wheel, which can be rebuilt",
+				[]string{path.Join(root, name)}, []string{"# stop the Java broker", moveAside("timerwheel*")}})
+		}
+	}
+	return found
+}
+
+// mayHoldData is true of a directory that is not empty, or cannot be read.
+func mayHoldData(files Lister, dir string) bool {
+	names, err := files.List(dir)
+	return len(names) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
+}
+
+// shellWord quotes text for a POSIX shell, if that is needed.
+func shellWord(text string) string {
+	if !strings.ContainsAny(text, " \t\n'\"\\$`&|;<>()*?[]{}~#!") {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+func checkJavaState(sn snapshot, files Lister, rep *report) {
+	for _, state := range javaState(sn, files) {
+		obj, f := sn.field(state.Key)
+		rep.add(state.Key, f.shown(obj), "not supported: the data in "+strings.Join(state.Dirs, ", ")+" would not be seen: "+
+			state.What+". To go on:\n    "+strings.Join(state.Steps, "\n    "))
+	}
+}
