@@ -1,9 +1,28 @@
 package broker
 
-import "cmp"
+import (
+	"cmp"
+
+	"skylark/broker/internal/collect"
+	"skylark/broker/internal/localproxy"
+	"skylark/internal/metrics"
+)
 
 // NameServers returns the current addresses of the broker's name servers.
 func (b *Broker) NameServers() []string { return b.registrar.Servers() }
 
 // Ready returns why a started broker cannot do the work of its role, or nil.
 func (b *Broker) Ready() error { return cmp.Or(b.cluster.Ready(), b.registrar.Ready()) }
+
+// Collect adds the metrics of a started broker, and of its gRPC port, to s.
+func (b *Broker) Collect(s *metrics.Scrape) metrics.Node {
+	if b.proxy.server != nil {
+		b.proxy.server.Collect(s, "local")
+	}
+	return collect.Broker(s, collect.Options{
+		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Self: b.self, Store: b.store, Stats: b.stats, Latency: b.latency,
+		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Producers: b.producers, Consumers: b.clients.Consumers(),
+		Pop: b.receive.Engine(), Delivery: b.delivery, Manage: b.manage, Cluster: b.cluster, Registrar: b.registrar,
+		Access: b.access, Queued: b.remoting.Queued(), IsGRPC: localproxy.IsClient,
+	})
+}

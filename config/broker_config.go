@@ -473,21 +473,21 @@ type BrokerConfig struct {
 	// PopPollingMapExpireTimeSeconds: seconds an idle combination of popPollingMapSize is kept. After 5.3.3.
 	PopPollingMapExpireTimeSeconds int `prop:"popPollingMapExpireTimeSeconds" def:"600" is:"1.."`
 	// EnableRemotingMetrics: export remoting metrics. After 5.3.3, as the next seven.
-	EnableRemotingMetrics bool `prop:"enableRemotingMetrics" def:"true"`
+	EnableRemotingMetrics bool `prop:"enableRemotingMetrics" def:"true" is:"live"`
 	// EnableMessageStoreMetrics: export store metrics.
-	EnableMessageStoreMetrics bool `prop:"enableMessageStoreMetrics" def:"true"`
+	EnableMessageStoreMetrics bool `prop:"enableMessageStoreMetrics" def:"true" is:"live"`
 	// EnablePopMetrics: export POP metrics.
-	EnablePopMetrics bool `prop:"enablePopMetrics" def:"true"`
+	EnablePopMetrics bool `prop:"enablePopMetrics" def:"true" is:"live"`
 	// EnableConnectionMetrics: export connection metrics.
-	EnableConnectionMetrics bool `prop:"enableConnectionMetrics" def:"true"`
+	EnableConnectionMetrics bool `prop:"enableConnectionMetrics" def:"true" is:"live"`
 	// EnableTransactionMetrics: export transaction metrics.
-	EnableTransactionMetrics bool `prop:"enableTransactionMetrics" def:"true"`
+	EnableTransactionMetrics bool `prop:"enableTransactionMetrics" def:"true" is:"live"`
 	// EnableStatsMetrics: export send and consume metrics.
-	EnableStatsMetrics bool `prop:"enableStatsMetrics" def:"true"`
+	EnableStatsMetrics bool `prop:"enableStatsMetrics" def:"true" is:"live"`
 	// EnableRequestMetrics: export request metrics.
-	EnableRequestMetrics bool `prop:"enableRequestMetrics" def:"true"`
+	EnableRequestMetrics bool `prop:"enableRequestMetrics" def:"true" is:"live"`
 	// EnableLagAndDlqMetrics: export lag and dead-letter metrics.
-	EnableLagAndDlqMetrics bool `prop:"enableLagAndDlqMetrics" def:"true"`
+	EnableLagAndDlqMetrics bool `prop:"enableLagAndDlqMetrics" def:"true" is:"live"`
 	// EnableSplitMetadata: slaves fetch topics and groups in parts. After 5.3.3.
 	EnableSplitMetadata bool `prop:"enableSplitMetadata" def:"true" is:"live"`
 	// SplitMetadataSize: entries per part of enableSplitMetadata. After 5.3.3.

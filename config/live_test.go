@@ -33,7 +33,7 @@ func workingKeys(set *Set) map[string][]string {
 	return out
 }
 
-// readOnceByJava are the keys that RocketMQ 5.3.3 uses only while it starts, besides the sizes of its pools.
+// readOnceByJava are the keys that RocketMQ 5.3.3 uses only while it starts, besides pool sizes and exporters.
 const readOnceByJava = `bindAddress bitMapLengthConsumeQueueExt brokerHeartbeatInterval checkCRCOnRecover enableDetailStat
 	expectConsumerNumUseFilter flushConsumerOffsetInterval flushDelayOffsetInterval maxErrorRateOfBloomFilter maxHashSlotNum
 	maxIndexNum maxTopicLength messageDelayLevel messageIndexSafe msgTraceTopicName registerNameServerPeriod
@@ -48,7 +48,7 @@ func TestKeysThatJavaRereadsAreLive(t *testing.T) {
 	require.NoError(t, err)
 	_, differences, _ := strings.Cut(string(page), "### Keys that Java rereads")
 	differences, _, _ = strings.Cut(differences, "\n## ")
-	set, pool := NewBrokerSet(), regexp.MustCompile(`Pool(Nums|QueueCapacity)$`)
+	set, pool := NewBrokerSet(), regexp.MustCompile(`Pool(Nums|QueueCapacity)$|^metric`)
 	keys := workingKeys(set)
 	for _, key := range keys["restart"] {
 		obj, _ := set.next.field(key)

@@ -37,7 +37,7 @@ func NewProxySet() *Set {
 	idle := new(idleProxyConfig)
 	fill(idle)
 	s := newSet(inProxy, DefaultNettyServerConfig(), DefaultNettyClientConfig(), DefaultAuthConfig(), DefaultOwnConfig(),
-		idle, DefaultProxyConfig())
+		idle, snapshot{}.metrics(), DefaultProxyConfig())
 	s.settle = settleProxy
 	s.check = checkProxy
 	return s

@@ -8,6 +8,10 @@ type ProxyConfig struct {
 	BrokerConfigPath string `prop:"brokerConfigPath"`
 	// NamesrvAddr: name servers, separated by semicolons.
 	NamesrvAddr string `prop:"namesrvAddr"`
+	// ProxyClusterName: the label cluster of its metrics.
+	ProxyClusterName string `prop:"proxyClusterName" def:"DefaultCluster"`
+	// ProxyName: the label node_id of its metrics; empty means the host name.
+	ProxyName string `prop:"proxyName"`
 	// NamesrvDomain: host or host:port of an address server, whose list replaces namesrvAddr.
 	NamesrvDomain string `prop:"namesrvDomain"`
 	// NamesrvDomainSubgroup: path below /rocketmq/ there; empty means nsaddr.
@@ -197,17 +201,6 @@ type idleProxyConfig struct {
 	RegionId               string `prop:"regionId"`
 	TraceOn                bool   `prop:"traceOn"`
 
-	MetricsExporterType                  string `prop:"metricsExporterType" def:"DISABLE"`
-	MetricsGrpcExporterTarget            string `prop:"metricsGrpcExporterTarget"`
-	MetricsGrpcExporterHeader            string `prop:"metricsGrpcExporterHeader" is:"secret"`
-	MetricGrpcExporterTimeOutInMills     int64  `prop:"metricGrpcExporterTimeOutInMills" def:"3000"`
-	MetricGrpcExporterIntervalInMills    int64  `prop:"metricGrpcExporterIntervalInMills" def:"60000"`
-	MetricLoggingExporterIntervalInMills int64  `prop:"metricLoggingExporterIntervalInMills" def:"10000"`
-	MetricsPromExporterPort              int    `prop:"metricsPromExporterPort" def:"5557"`
-	MetricsPromExporterHost              string `prop:"metricsPromExporterHost"`
-	MetricsLabel                         string `prop:"metricsLabel"`
-	MetricsInDelta                       bool   `prop:"metricsInDelta"`
-
 	EnableRemotingLocalProxyGrpc bool `prop:"enableRemotingLocalProxyGrpc" def:"true"`
 	LocalProxyConnectTimeoutMs   int  `prop:"localProxyConnectTimeoutMs" def:"3000"`
 
@@ -216,8 +209,6 @@ type idleProxyConfig struct {
 	DetectTimeout       int  `prop:"detectTimeout" def:"200"`
 	DetectInterval      int  `prop:"detectInterval" def:"2000"`
 
-	ProxyClusterName                      string `prop:"proxyClusterName" def:"DefaultCluster"`
-	ProxyName                             string `prop:"proxyName"`
 	LocalServeAddr                        string `prop:"localServeAddr"`
 	HeartbeatSyncerTopicClusterName       string `prop:"heartbeatSyncerTopicClusterName"`
 	HeartbeatSyncerTopicName              string `prop:"heartbeatSyncerTopicName" def:"DefaultHeartBeatSyncerTopic"`

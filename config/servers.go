@@ -170,6 +170,7 @@ func checkQuorum(sn snapshot, rep *report) {
 // checkServer looks at what all servers have.
 func checkServer(sn snapshot, rep *report) {
 	checkHTTP(sn, rep)
+	checkMetrics(sn, rep)
 	own, server := pick[OwnConfig](sn), pick[NettyServerConfig](sn)
 	for key, addr := range map[string]string{
 		"advertiseAddr": own.AdvertiseAddr, "haAdvertiseAddr": own.HaAdvertiseAddr,

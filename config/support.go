@@ -33,12 +33,8 @@ type declaration struct {
 
 // declarations lists the keys that have no effect. Every other key works; TestDeclarationsMatchTheCode checks both.
 var declarations = []declaration{
-	{unsupported, inAll, "no metrics are exported",
-		`metricsExporterType metricsOtelCardinalityLimit metricsGrpcExporterTarget metricsGrpcExporterHeader
-		metricGrpcExporterTimeOutInMills metricGrpcExporterIntervalInMills metricLoggingExporterIntervalInMills
-		metricsPromExporterPort metricsPromExporterHost metricsLabel metricsInDelta enableRemotingMetrics
-		enableMessageStoreMetrics enablePopMetrics enableConnectionMetrics enableTransactionMetrics enableStatsMetrics
-		enableRequestMetrics enableLagAndDlqMetrics estimateAccumulation maxConsumeQueueScan sampleCountThreshold
+	{irrelevant, inAll, "lag is computed from the offsets of all groups, not estimated",
+		`estimateAccumulation maxConsumeQueueScan sampleCountThreshold
 		enableNotifyBeforePopCalculateLag useStaticSubscription`},
 	{unsupported, inAll, "these statistics are not kept or cannot be tuned",
 		`commercialEnable commercialBaseCount commercialSizePerMsg commercialTimerCount commercialTransCount
@@ -146,14 +142,14 @@ var declarations = []declaration{
 		remotingDefaultThreadPoolQueueCapacity remotingWaitTimeMillsInSendQueue remotingWaitTimeMillsInPullQueue
 		remotingWaitTimeMillsInHeartbeatQueue remotingWaitTimeMillsInUpdateOffsetQueue
 		remotingWaitTimeMillsInTopicRouteQueue remotingWaitTimeMillsInDefaultQueue`},
-	{unsupported, inProxy, "the proxy collects no metrics or traces",
+	{unsupported, inProxy, "the proxy collects no metrics or traces of its clients",
 		`metricCollectorMode metricCollectorAddress regionId traceOn`},
 	{unsupported, inProxy, "each protocol has its own port",
 		`enableRemotingLocalProxyGrpc localProxyConnectTimeoutMs`},
 	{unsupported, inProxy, "brokers are not ranked by latency",
 		`sendLatencyEnable startDetectorEnable detectTimeout detectInterval`},
 	{irrelevant, inProxy, "proxies share no state: clients and transactions are known to the brokers",
-		`proxyClusterName proxyName localServeAddr heartbeatSyncerTopicClusterName heartbeatSyncerTopicName
+		`localServeAddr heartbeatSyncerTopicClusterName heartbeatSyncerTopicName
 		channelExpiredInSeconds contextExpiredInSeconds transactionHeartbeatPeriodSecond transactionHeartbeatBatchNum
 		transactionDataExpireScanPeriodMillis transactionDataMaxWaitClearMillis transactionDataExpireMillis
 		transactionDataMaxNum`},

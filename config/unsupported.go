@@ -18,6 +18,7 @@ func (s *Set) idle(sn snapshot) (out []idleSetting) {
 			}
 			d := declared(f.key, s.server)
 			_, ofController := obj.(*ControllerConfig)
+			ofController = ofController && !strings.HasPrefix(f.key, "metric") // the name server uses these too
 			if ofController && s.server == inNamesrv && !pick[NamesrvConfig](sn).EnableControllerInNamesrv {
 				d = declaration{effect: unsupported, why: "enableControllerInNamesrv is false"}
 			}

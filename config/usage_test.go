@@ -170,6 +170,12 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 				})
 			}
 		}
+		exporter := p.packages["skylark/config"].Scope().Lookup("MetricsConfig").Type().Underlying().(*types.Struct)
+		for _, f := range schemaOf(set.Metrics()).fields { // Set.Metrics copies these by key
+			used[f.key] = slices.ContainsFunc(p.reads[exporter.Field(f.index)], func(r fieldRead) bool {
+				return r.pkg != "skylark/config"
+			})
+		}
 		if name == "proxy" {
 			maps.Copy(used, map[string]bool{
 				"tlsTestModeEnable": true, "tlsCertPath": true, "tlsKeyPath": true, // copied to tls.* by LoadSources

@@ -18,6 +18,7 @@ import (
 	"skylark/config/update"
 	"skylark/controller/replicas"
 	"skylark/internal/clock"
+	"skylark/internal/latency"
 	"skylark/internal/netconf"
 	"skylark/internal/reqtable"
 	"skylark/internal/servertls"
@@ -78,6 +79,7 @@ type Controller struct {
 	failed  chan struct{}
 	started time.Time
 	tally   tally
+	appends *latency.Recorder // of proposals; nil in a Stepper
 
 	bootMillis  int64 // on the wall clock
 	endingLinks sync.WaitGroup
@@ -120,6 +122,10 @@ func newController(o Options, inline bool) (*Controller, error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.beats = newHeartbeats(o.Clock.Now())
 	c.server = rpc.NewServer(o.Clock, o.Log)
+	if !inline {
+		c.server.SetLatency(latency.NewRecorder(o.Clock, 0))
+		c.appends = latency.NewRecorder(o.Clock, 0)
+	}
 	c.server.SetListener(rpc.ConnListener{Closed: func(conn reactor.Conn, _ error) {
 		c.connClosed(conn.ID())
 	}})

@@ -21,6 +21,8 @@ type elections struct {
 	nextResign time.Time
 	checkAll   bool
 	running    map[string]bool // broker names with an election under way; at most node.MaxPending
+
+	counts map[string]electionCounts // by broker name
 }
 
 // tick looks at the broker names of which somebody died, and at all now and then. Every controller forgets the dead, the
@@ -135,11 +137,13 @@ func (e *elections) finished(name string, r node.Result) {
 	switch {
 	case r.Err != nil:
 		e.c.tally.electionsFailed.Add(1)
+		e.count(name, electionCounts{failed: 1})
 		e.c.o.Log.Warn("election came to nothing", "broker", name, "error", r.Err)
 	case r.Decision.Elected:
 		e.c.elected(r.Decision.Group)
 	case r.Decision.Code == codec.RespControllerMasterNotAvailable:
 		e.c.tally.electionsFailed.Add(1)
+		e.count(name, electionCounts{failed: 1})
 		e.c.o.Log.Error("no replica that has everything is alive: the broker name is without master", "broker", name,
 			"syncStateSet", r.Decision.Group.SyncStateSet)
 	}
@@ -148,6 +152,7 @@ func (e *elections) finished(name string, r node.Result) {
 // elected tells the log and, if notifyBrokerRoleChanged is on, the replicas.
 func (c *Controller) elected(g *replicas.Group) {
 	c.tally.mastersElected.Add(1)
+	c.loop.elections.count(g.Name, electionCounts{elected: 1})
 	c.o.Log.Info("new master", "broker", g.Name, "master", g.Master, "remote", g.Address(g.Master), "masterEpoch",
 		g.MasterEpoch)
 	c.tell(g)

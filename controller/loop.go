@@ -46,7 +46,7 @@ type loop struct {
 func newLoop(c *Controller, n *node.Node) *loop {
 	l := &loop{c: c, node: n, posts: make(chan func(), maxPosted), stop: make(chan struct{}), done: make(chan struct{}),
 		proposals: map[node.Ticket]func(node.Result){}, reads: map[node.Ticket]func(bool){}}
-	l.elections = elections{c: c, l: l, running: map[string]bool{}}
+	l.elections = elections{c: c, l: l, running: map[string]bool{}, counts: map[string]electionCounts{}}
 	l.role.Store(&node.Role{})
 	return l
 }
@@ -198,7 +198,7 @@ func (l *loop) propose(e *replicas.Event, done func(node.Result)) {
 		done(node.Result{Err: err})
 		return
 	}
-	l.proposals[t] = done
+	l.proposals[t] = l.c.timed(done)
 }
 
 func (l *loop) lookAround(e *replicas.Event) {

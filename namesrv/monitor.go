@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skylark/config"
+	"skylark/internal/metrics"
 )
 
 // Ready returns why a started name server gives no routes, or nil.
@@ -17,4 +18,27 @@ func (ns *NameServer) Ready() error {
 
 func (ns *NameServer) awaitsBrokers(cfg *config.NamesrvConfig) bool {
 	return cfg.NeedWaitForService && ns.o.Clock.Now().Sub(ns.started) < time.Duration(cfg.WaitSecondsForService)*time.Second
+}
+
+// Collect adds the name server's metrics to s.
+func (ns *NameServer) Collect(s *metrics.Scrape) metrics.Node {
+	n := s.Node("nameserver", metrics.Hostname())
+	n.Remoting(ns.server.Latency())
+	queued := n.Watermarks()
+	for _, p := range ns.server.Pools() {
+		queued.Add(int64(p.Size()), p.Name())
+	}
+	ns.routes.collect(n)
+	return n
+}
+
+func (m *RouteInfoManager) collect(n metrics.Node) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	n.Gauge("skylark_namesrv_topics", "Topics that have a route.").Add(int64(len(m.topicQueueTable)))
+	n.Gauge("skylark_namesrv_brokers", "Registered brokers.").Add(int64(len(m.brokerLiveTable)))
+	masters := n.Gauge("skylark_namesrv_has_master", "1 if the broker name has a registered master.", "cluster", "broker_set")
+	for name, b := range m.brokerAddrTable {
+		masters.Flag(b.data.MasterAddr() != "", b.data.Cluster, name)
+	}
 }

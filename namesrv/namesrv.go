@@ -16,6 +16,7 @@ import (
 	"skylark/config"
 	"skylark/config/update"
 	"skylark/internal/clock"
+	"skylark/internal/latency"
 	"skylark/internal/netconf"
 	"skylark/internal/reqtable"
 	"skylark/internal/servertls"
@@ -93,6 +94,7 @@ func New(o Options) (*NameServer, error) {
 	ns := &NameServer{o: o, routes: NewRouteInfoManager(o.Config.Namesrv)}
 	ns.kv = NewKVConfigManager(o.FS, cfg.KvConfigPath, o.Log)
 	ns.server = rpc.NewServer(o.Clock, o.Log)
+	ns.server.SetLatency(latency.NewRecorder(o.Clock, 0))
 	ns.peers = peers{remove: ns.connectionClosed, conns: map[uint64]reactor.Conn{}}
 	ns.server.SetListener(rpc.ConnListener{Opened: ns.peers.opened, Closed: ns.peers.closed})
 	ns.expiry = newExpiry(o.Clock, time.Duration(cfg.ScanNotActiveBrokerInterval)*time.Millisecond, ns.expire)

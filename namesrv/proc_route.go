@@ -75,6 +75,7 @@ func replyRoute(r *rpc.Request, text []byte) {
 	}
 	answer := codec.Command{Language: codec.LanguageJava, Version: codec.AnnouncedVersion,
 		Opaque: r.Cmd.Opaque, Flag: codec.FlagResponse, Type: r.Cmd.Type}
+	r.Answered(answer.Code)
 	out := r.Out()
 	out.SetBuffer(append(answer.AppendHeader(out.Buffer(), len(text)), text...))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 
+	"skylark/broker/stats"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -218,7 +219,7 @@ func (s *Service) putAck(e *open, r *Receipt, topic, group string, offsets []cod
 	if err != nil {
 		return store.PutResult{}, err
 	}
-	return s.put(m)
+	return s.putCounted(m, stats.AckWritten, a.key())
 }
 
 // ChangeInvisible gives a message another time to become visible, from now on. The receipt is used up; the answer has

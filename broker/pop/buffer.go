@@ -1,5 +1,7 @@
 package pop
 
+import "skylark/broker/stats"
+
 // With enablePopBufferMerge (Java PopBufferMergeService) a check point stays in memory for a while; when all its messages
 // are acknowledged by then, it is never written. The group's offset waits for it, so that a crash repeats its messages,
 // the acknowledged ones too, as with Java.
@@ -89,7 +91,7 @@ func (s *Service) unbuffer(e *open, batch bool) error {
 func (s *Service) putLateAck(e *open, a *ackRecord) {
 	m, err := s.ackRecord(a, e.reviveQID, e.ck.PopTime+e.ck.Invisible)
 	if err == nil {
-		_, err = s.put(m)
+		_, err = s.putCounted(m, stats.AckWritten, a.key())
 	}
 	if err != nil {
 		s.o.Log.Warn("ack not written, the message comes again after a restart", "topic", a.Topic, "group", a.Group, "error",

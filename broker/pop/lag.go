@@ -3,6 +3,7 @@ package pop
 import (
 	"strconv"
 
+	"skylark/broker/stats"
 	"skylark/codec"
 )
 
@@ -54,4 +55,10 @@ func (s *Service) RuntimeInfo(into map[string]string) {
 	into["popBufferedCheckPoints"] = strconv.FormatInt(s.buffered.Load(), 10)
 	into["popWaiting"] = strconv.Itoa(s.polling.Len())
 	into["popReviveBehindMillis"] = strconv.FormatInt(s.Behind().Milliseconds(), 10)
+}
+
+func (s *Service) count(e stats.Event, group, topic string) {
+	if s.o.Count != nil {
+		s.o.Count(e, group, topic)
+	}
 }

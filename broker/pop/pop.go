@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 
 	"skylark/broker/internal/msgprop"
+	"skylark/broker/stats"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -404,7 +405,16 @@ func (s *Service) putCheckPoint(ck *CheckPoint, reviveQID int32) (store.PutResul
 	if err != nil {
 		return store.PutResult{}, err
 	}
-	return s.put(m)
+	return s.putCounted(m, stats.CheckPointWritten, ck.key())
+}
+
+// putCounted stores a check point or an ack.
+func (s *Service) putCounted(m *codec.Message, e stats.Event, k key) (store.PutResult, error) {
+	put, err := s.put(m)
+	if err == nil {
+		s.count(e, k.group, k.topic)
+	}
+	return put, err
 }
 
 // put stores a message.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"skylark/broker/internal/msgprop"
+	"skylark/broker/stats"
 	"skylark/codec"
 	"skylark/codec/fastjson"
 	"skylark/store"
@@ -309,6 +310,7 @@ func (r *ReviveService) take(q *reviveQueue, rec *codec.Record) error {
 		if r.s.own(&c.ck) && !r.s.outdated(&c.ck, c.phy) {
 			c.entry = r.s.ledger.cameOut(c.ck.key())
 		}
+		r.s.count(stats.CheckPointRead, c.ck.Group, c.ck.Topic)
 		q.cks = append(q.cks, c)
 		q.byKey[r.s.brokerKey(c.ck.key(), c.ck.BrokerName)] = c
 	case tagAck, tagBatchAck:
@@ -316,6 +318,7 @@ func (r *ReviveService) take(q *reviveQueue, rec *codec.Record) error {
 		if err := fastjson.Unmarshal(rec.Body, &a); err != nil {
 			return err
 		}
+		r.s.count(stats.AckRead, a.Group, a.Topic)
 		c := q.byKey[r.s.brokerKey(a.key(), a.BrokerName)]
 		if c == nil {
 			return nil // its check point is done with
@@ -456,7 +459,9 @@ func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at code
 		m.Properties = codec.RemoveProperty(nil, m.Properties, codec.PropFirstPopTime)
 		m.Properties = codec.AppendProperty(m.Properties, codec.PropFirstPopTime, strconv.FormatInt(ck.PopTime, 10))
 	}
-	if dead := old.ReconsumeTimes >= limit; dead {
+	event := stats.Revived
+	if old.ReconsumeTimes >= limit {
+		event = stats.DeadLetter
 		m.Topic = codec.DLQTopic(ck.Group)
 		if _, ok := codec.LookupProperty(m.Properties, codec.PropRetryTopic); !ok {
 			m.Properties = codec.AppendProperty(m.Properties, codec.PropRetryTopic, normal)
@@ -470,7 +475,9 @@ func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at code
 		return err
 	}
 	if put, alive := s.o.Forward(m, normal, source); alive {
-		err = s.appended(m, &put)
+		if err = s.appended(m, &put); err == nil {
+			s.count(event, ck.Group, normal)
+		}
 	}
 	s.trace("returned", queueKey{ck.Topic, ck.Group, ck.QueueID}, "offset", int64(at), "popTime", ck.PopTime, "to", m.Topic,
 		"times", m.ReconsumeTimes, "error", err)

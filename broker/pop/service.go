@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"skylark/broker/offset"
+	"skylark/broker/stats"
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
@@ -95,6 +96,8 @@ type Options struct {
 	RetryFilter func(topic, group string, inner store.MessageFilter) store.MessageFilter
 	// LastStoreTime is the store time of the last record in the log, in ms. It may be nil.
 	LastStoreTime func() int64
+	// Count, if not nil, counts an event for the metrics.
+	Count func(e stats.Event, group, topic string)
 }
 
 // Service pops, and keeps what is popped.

@@ -1,6 +1,10 @@
 package stats
 
-import "skylark/codec/body"
+import (
+	"sync/atomic"
+
+	"skylark/codec/body"
+)
 
 // Sizes of the windows: Java keeps 7 samples of 10 s, 7 of 10 min and 25 of 1 h.
 const (
@@ -26,6 +30,8 @@ type item struct {
 	table      map[string]*item // that has it
 	key, group string
 	index      int // in Manager.all
+
+	series atomic.Pointer[Series] // only of TopicPutNums and GroupGetNums
 }
 
 // ticks are the positions in the rings and their times in ms, the same for all items. The slot at a position

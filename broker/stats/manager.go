@@ -207,6 +207,7 @@ type TopicPut struct {
 	detailed    bool // it has counters for its queues
 	nums, bytes *Counter
 	latency     queues
+	series      *Series
 }
 
 // TopicPut makes the counting of a topic, to be kept with it.
@@ -222,6 +223,7 @@ func (m *Manager) merged(name string) string {
 
 func (p *TopicPut) init() {
 	p.detailed = p.m.Items() < maxDetailItems
+	p.series = p.m.topicSeries(p.topic)
 	p.nums, p.bytes = p.m.of(TopicPutNums, p.topic, p.topic, ""), p.m.of(TopicPutSize, p.topic, p.topic, "")
 }
 
@@ -256,6 +258,7 @@ type GroupGet struct {
 	topic, group string
 	nums, bytes  *Counter
 	latency      queues
+	series       Series
 	acks, cks    atomic.Pointer[Counter]
 }
 
@@ -283,6 +286,8 @@ func (m *Manager) addGroup(group, topic string) *GroupGet {
 	if len(m.all) >= MaxItems {
 		return g // what is shown nowhere is not remembered either
 	}
+	g.series = Series{Topic: topic, Group: group, Messages: g.nums, Bytes: g.bytes}
+	m.item(GroupGetNums, key, topic, group).series.Store(&g.series)
 	m.groups.Set(group, topic, g)
 	return g
 }
@@ -346,6 +351,7 @@ func (m *Manager) SendBack(group, topic, owner string, dead bool) {
 	group, topic = m.merged(group), m.merged(topic)
 	m.of(SendBackNums, join(topic, group), topic, group).Add(1)
 	if dead {
+		m.GroupGet(group, topic).Series().Observe(DeadLetter, 0)
 		if owner == "" {
 			owner = "null" // as Java writes it
 		}
@@ -376,7 +382,8 @@ func (m *Manager) View(name, key string) (v body.BrokerStatsData, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	it := m.items[name][key]
-	if it == nil {
+	// A delayed message makes its topic's counters for the metrics before it counts in them.
+	if it == nil || (name == TopicPutNums || name == TopicPutSize) && it.times.Load() == 0 {
 		return v, false
 	}
 	return it.data(m.ticks, m.o.Clock.Millis()), true

@@ -97,6 +97,9 @@ func (c *metrics) correct(counts map[string]int64) {
 	}
 }
 
+// OpenByTopic returns the number of open transactions of each topic.
+func (s *TransactionalMessageService) OpenByTopic() map[string]int64 { return s.counts.counts() }
+
 // counts are the open half messages by topic.
 func (c *metrics) counts() map[string]int64 {
 	c.mu.Lock()

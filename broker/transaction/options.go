@@ -112,6 +112,8 @@ type Options struct {
 	DeletedBefore func(topic string) codec.PhyOffset
 	// NextRecord is the start of the first record after the blank or the lost range at p. nil means the next file.
 	NextRecord func(p codec.PhyOffset) codec.PhyOffset
+	// Ended, if not nil, is told of each commit and rollback, with the time at which the half message was born.
+	Ended func(topic string, committed bool, bornMillis int64)
 	// Stored is told what was put, for the statistics.
 	Stored func(m *codec.Message, put *store.PutResult)
 	Clock  clock.Clock

@@ -90,10 +90,14 @@ func (s *TransactionalMessageService) End(e *End) (put store.PutResult, served b
 	case tx == nil:
 		return put, true, ErrSettled
 	}
-	if !e.Commit {
-		return s.rollBack(tx, b), true, nil
+	if e.Commit {
+		put, err = s.commit(tx, &rec, &h, b)
+	} else {
+		put = s.rollBack(tx, b)
 	}
-	put, err = s.commit(tx, &rec, &h, b)
+	if err == nil && put.Status == store.PutOK && s.o.Ended != nil {
+		s.o.Ended(tx.topic, e.Commit, rec.BornTimestamp)
+	}
 	return put, true, err
 }
 

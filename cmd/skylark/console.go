@@ -19,6 +19,7 @@ import (
 	"skylark/internal/clientflags"
 	"skylark/internal/console"
 	"skylark/internal/httpserver"
+	"skylark/internal/metrics/export"
 	"skylark/internal/ops"
 	"skylark/internal/servertls"
 	"skylark/internal/vfs"
@@ -70,7 +71,7 @@ func runConsole(args []string) error {
 }
 
 // embeddedConsole is the console on a server's HTTP port. It reaches the cluster with that server's TLS settings.
-func embeddedConsole(set *config.Set, nameServers func() []string, first role, log *slog.Logger) *console.Console {
+func embeddedConsole(set *config.Set, nameServers func() []string, first export.Server, log *slog.Logger) *console.Console {
 	o := console.Options{NameServers: nameServers, AllowRemote: set.Own().ConsoleAllowRemote,
 		Hosts: ops.SplitList(set.Own().ConsoleAllowedHosts), Log: log}
 	if b, ok := first.(*broker.Broker); ok {

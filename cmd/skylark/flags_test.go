@@ -106,7 +106,7 @@ var configInputs = []configInput{
 		refuses: "messageStorePlugIn"},
 	{name: "RocksDB", file: "storeType=combine", warns: "storeType"},
 	{name: "checksum", file: "enabledAppendPropCRC=true", warns: "enabledAppendPropCRC"},
-	{name: "metrics", file: "metricsExporterType=PROM", warns: "metricsExporterType"},
+	{name: "metrics", file: "metricsExporterType=PROM", prints: "metricsExporterType=PROM"},
 	{name: "controller off", args: "namesrv controllerDLegerGroup=g", warns: "enableControllerInNamesrv"},
 }
 

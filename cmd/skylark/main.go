@@ -24,8 +24,9 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
+
+	"skylark/internal/buildinfo"
 )
 
 // command is one sub-command; it returns when it has stopped.
@@ -65,6 +66,9 @@ func main() {
 			os.Exit(2)
 		}
 		name, args = args[0], args[1:]
+	}
+	if len(os.Args) == 2 && (os.Args[1] == "--version" || os.Args[1] == "-version") {
+		name = "version"
 	}
 	for _, c := range commands {
 		if c.name == name {
@@ -117,15 +121,7 @@ func usage() {
 var errUsage = errors.New("wrong usage")
 
 func runVersion([]string) error {
-	version := "unknown"
-	if info, ok := debug.ReadBuildInfo(); ok {
-		version = info.Main.Version
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" {
-				version += " " + s.Value
-			}
-		}
-	}
-	fmt.Println("skylark", version, "speaks RocketMQ V5_3_3")
+	version, commit := buildinfo.Read()
+	fmt.Println("skylark", version, "commit", commit, "speaks RocketMQ V5_3_3")
 	return nil
 }

@@ -11,16 +11,12 @@ import (
 	"skylark/config"
 	"skylark/internal/console"
 	"skylark/internal/httpserver"
+	"skylark/internal/metrics/export"
 	"skylark/internal/servertls"
 )
 
 // standaloneHTTPAddr is the default of httpListenAddr in a standalone system.
 const standaloneHTTPAddr = "127.0.0.1:8082"
-
-// role is a started server.
-type role interface {
-	Ready() error
-}
 
 // monitor is what a process shows of its servers.
 type monitor struct {
@@ -31,7 +27,8 @@ type monitor struct {
 	log  *slog.Logger
 	http *httpserver.Server // nil without httpListenAddr
 
-	console *console.Console // nil without the port, and in a controller
+	console  *console.Console // nil without the port, and in a controller
+	exporter exporter
 }
 
 // inheritMonitoring gives a broker's set the monitoring keys of the other servers in its process.
@@ -46,6 +43,9 @@ func inheritMonitoring(set *config.Set, log *slog.Logger, others ...*config.Set)
 // listen binds the HTTP port, before the servers start.
 func (m *monitor) listen(set *config.Set, log *slog.Logger) error {
 	m.set, m.log = set, log
+	if err := m.exporter.listen(set, log); err != nil {
+		return err
+	}
 	own := set.Own()
 	secure, err := servertls.HTTPS(own.TlsHttpCertPath, own.TlsHttpKeyPath, own.TlsHttpKeyPassword, log)
 	if err != nil {
@@ -67,27 +67,21 @@ func (m *monitor) listen(set *config.Set, log *slog.Logger) error {
 }
 
 // attach begins to show the started servers. nameServers returns the current list; it is nil for a controller.
-func (m *monitor) attach(nameServers func() []string, roles ...role) {
+func (m *monitor) attach(nameServers func() []string, servers ...export.Server) {
+	source := m.exporter.start(m.set, m.log, servers)
 	if m.http == nil {
 		return
 	}
 	var pages http.Handler
 	if nameServers != nil {
-		m.console = embeddedConsole(m.set, nameServers, roles[0], m.log)
+		m.console = embeddedConsole(m.set, nameServers, servers[0], m.log)
 		pages = m.console
 	}
 	m.http.Mount(httpserver.Routes{
 		Other: pages,
-		Ready: func() error { return allReady(roles) },
+		Ready: source.Ready, Metrics: source,
 	})
 	m.log.Info("HTTP port open", "url", m.http.URL())
-}
-
-func allReady(roles []role) (err error) {
-	for _, r := range roles {
-		err = errors.Join(err, r.Ready())
-	}
-	return err
 }
 
 // drain runs before the servers stop.
@@ -95,9 +89,11 @@ func (m *monitor) drain() {
 	if m.http != nil {
 		m.http.Drain()
 	}
+	m.exporter.stop()
 }
 
 func (m *monitor) close() {
+	m.exporter.stop()
 	if m.http != nil {
 		m.http.Close()
 	}

@@ -109,6 +109,7 @@ func (f *flags) serveUntil(log *slog.Logger, failed <-chan struct{}, stop func(c
 		err = pprof.StartCPUProfile(file)
 	}
 	if err != nil {
+		f.monitor.drain()
 		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 		defer cancel()
 		return errors.Join(fmt.Errorf("-cpuprofile: %w", err), stop(ctx))

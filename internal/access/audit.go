@@ -21,6 +21,7 @@ type Audit struct {
 	clock   clock.Clock
 	log     slog.Handler
 	denials atomic.Int64      // since the last refill
+	total   atomic.Int64      // denials since the start
 	denied  func(user string) // may be nil
 
 	// Separate, so that strangers cannot push the changes out.
@@ -76,6 +77,7 @@ func (a *Audit) Change(user string, remote netip.AddrPort, request, target, resu
 
 // Denial records a refused request. The user may be an unverified claim.
 func (a *Audit) Denial(user string, remote netip.AddrPort, request string, why error) {
+	a.total.Add(1)
 	if a.denied != nil {
 		a.denied(user)
 	}
@@ -86,6 +88,9 @@ func (a *Audit) Denial(user string, remote netip.AddrPort, request string, why e
 		a.write(slog.LevelWarn, "access denied", "user", user, "remote", remote, "request", request, "result", why.Error())
 	}
 }
+
+// Denials returns the number of refused requests.
+func (a *Audit) Denials() int64 { return a.total.Load() }
 
 func (a *Audit) refill() {
 	if n := a.denials.Swap(0) - maxDenialsPerSecond; n > 0 {

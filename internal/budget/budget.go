@@ -50,6 +50,9 @@ func (b *Budget) SetLimit(limitBytes int64, maxFrameBytes int) int64 {
 	return limitBytes
 }
 
+// Limit returns the limit in force.
+func (b *Budget) Limit() int64 { return b.limit.Load() }
+
 // Used returns the bytes that all accounts hold.
 func (b *Budget) Used() int64 {
 	return b.reserved.Load() + b.queued.Load() + b.buffered.Load() + b.parked.Load()

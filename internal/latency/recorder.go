@@ -24,6 +24,8 @@ const (
 type shard struct {
 	total  [NumClasses]counters
 	stages [NumClasses][NumStages]counters
+
+	outcomes outcomeTable
 }
 
 // Recorder has the histograms of a broker and its slow requests. A nil Recorder records nothing.

@@ -26,6 +26,8 @@ type Span struct {
 	topic       string
 	counts      [NumClasses]int32
 	stages      [NumStages]int64
+	outcome     Outcome        // of the latest responses
+	answers     int64          // how many of them are not recorded yet
 	watch       *atomic.Uint32 // what it is in, for others to see; nil: nobody looks
 }
 
@@ -42,6 +44,7 @@ func (s *Span) Begin(r *Recorder, arrived int64, depth int, pooled bool) (millis
 		s.shard, s.turns = r.nextShard()
 	}
 	s.turns++
+	s.answers = 0
 	s.began, s.last, s.depth = now, now, int32(depth)
 	s.cur, s.class, s.code, s.topic = Serve, Other, 0, ""
 	s.known, s.always, s.sampled, s.counts = 0, 0, false, [NumClasses]int32{} // stages that are not known are not looked at
@@ -144,7 +147,7 @@ func (s *Span) Detach(to *Span, c Class, n int, st Stage) {
 		return
 	}
 	*to = *s
-	to.watch, to.counts = nil, [NumClasses]int32{}
+	to.watch, to.counts, to.answers = nil, [NumClasses]int32{}, 0
 	to.counts[c], to.class = int32(n), c
 	s.counts[c] -= int32(n)
 	now := s.rec.now()
@@ -168,6 +171,7 @@ func (s *Span) End(remote netip.AddrPort) {
 		s.watch.Store(0)
 	}
 	now := r.now()
+	s.recordAnswers(now)
 	total := now - s.began
 	requests := int32(0)
 	for c := range s.counts {

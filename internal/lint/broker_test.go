@@ -24,7 +24,7 @@ var brokerLayers = [][]string{
 	{"produce", "consume", "txn"},
 	{"receive"},
 	{"manage", "retention", "cluster"},
-	{"remoting"},
+	{"remoting", "collect"},
 	{"localproxy"},
 	{"servicetest"},
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"skylark/codec"
+	"skylark/internal/latency"
 	"skylark/reactor"
 	"skylark/zerocopy"
 )
@@ -30,12 +31,20 @@ func (r *Request) Millis() int64 { return r.turn.millis }
 
 // Reply puts the answer into the turn's outbox; a oneway request gets none.
 func (r *Request) Reply(c *codec.Command) {
+	r.Answered(c.Code)
 	switch t := r.turn; {
 	case r.Cmd.IsOneway():
 	case !t.onLoop && len(c.Body) >= maxUnsentBytes:
 		_ = sendLarge(t.conn, t.out, c) // a closed connection needs no answer
 	default:
 		t.out.SetBuffer(c.AppendTo(t.out.Buffer()))
+	}
+}
+
+// Answered counts a response for the metrics. Reply calls it; so does whoever writes to Out.
+func (r *Request) Answered(code int) {
+	if !r.Cmd.IsOneway() {
+		r.turn.span.Answered(r.Cmd.Code, code)
 	}
 }
 
@@ -100,11 +109,25 @@ type Deferred struct {
 	Type   codec.SerializeType
 	Oneway bool
 	Code   int // of the request
+
+	latency *latency.Recorder
+	began   int64
 }
 
 // Defer keeps what a later answer needs.
 func (r *Request) Defer() Deferred {
-	return Deferred{Conn: r.turn.conn, Opaque: r.Cmd.Opaque, Type: r.Cmd.Type, Oneway: r.Cmd.IsOneway(), Code: r.Cmd.Code}
+	return Deferred{Conn: r.turn.conn, Opaque: r.Cmd.Opaque, Type: r.Cmd.Type, Oneway: r.Cmd.IsOneway(), Code: r.Cmd.Code,
+		latency: r.turn.server.latency, began: r.turn.span.Began()}
+}
+
+// Answered counts a response for the metrics. Reply calls it; so does whoever writes to Conn.
+func (d *Deferred) Answered(code int) {
+	o := latency.Outcome{Request: int32(d.Code), Response: int32(code)}
+	switch d.Code {
+	case codec.ReqPullMessage, codec.ReqLitePullMessage, codec.ReqPopMessage, codec.ReqNotification:
+		o.Poll = true
+	}
+	d.latency.Answered(o, d.began)
 }
 
 // Response makes an empty answer for d.
@@ -118,6 +141,7 @@ func (d *Deferred) Reply(c *codec.Command) error {
 	if d.Oneway {
 		return nil
 	}
+	d.Answered(c.Code)
 	if len(c.Body) >= maxUnsentBytes {
 		return sendLarge(d.Conn, new(reactor.Outbox), c)
 	}

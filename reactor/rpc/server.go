@@ -154,6 +154,9 @@ func (s *Server) SetAuthenticator(a Authenticator) { s.auth = a }
 // SetLatency has all requests measured; it is called before the server is started.
 func (s *Server) SetLatency(l *latency.Recorder) { s.latency = l }
 
+// Latency returns what SetLatency was given.
+func (s *Server) Latency() *latency.Recorder { return s.latency }
+
 // OnOpen implements reactor.Handler.
 func (s *Server) OnOpen(c reactor.Conn) error {
 	if s.listener.Opened != nil {
@@ -208,6 +211,9 @@ func (s *Server) dispatch(t *Turn, f codec.Frame) {
 	r := &t.req
 	r.turn, r.Cmd = t, &t.cmd
 	t.span.Count(rt.class, t.cmd.Code)
+	if t.cmd.IsOneway() {
+		t.span.Answered(rt.code, latency.NoResponse)
+	}
 	if !s.serveOnLoop(rt, r) {
 		t.span.Uncount(rt.class)
 		t.queue(rt, f)

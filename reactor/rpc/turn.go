@@ -215,6 +215,7 @@ func (u *unit) answerFrom(i, code int, remark string) {
 	for ; i < len(u.frames); i++ {
 		if cmd.Decode(u.frame(i)) == nil && !cmd.IsOneway() {
 			out = codec.NewResponse(&cmd, code, remark).AppendTo(out)
+			u.pool.server.latency.Answered(latency.Outcome{Request: int32(u.frames[i].rt.code), Response: int32(code)}, u.arrived)
 		}
 	}
 	if len(out) > 0 {

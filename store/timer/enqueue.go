@@ -98,6 +98,7 @@ type batch struct {
 type topicCount struct {
 	topic string
 	n     int64
+	ahead int64 // ms until it is due
 }
 
 // plan adds one message to the batch; false when it has to begin the next one.
@@ -218,7 +219,8 @@ func (s *TimerMessageStore) planUnit(b *batch, w wish, e store.QueueEntry, out i
 	// Slots before readTime are not read any more.
 	u := unit{magic: magicDefault, enqueue: s.writeTime, due: max(s.floor(out), s.readTime), phy: e.PhyOffset,
 		size: e.Size, hash: codec.JavaHashBytes(w.topic)}
-	if ahead := u.due - s.writeTime; ahead >= s.window {
+	ahead := u.due - s.writeTime
+	if ahead >= s.window {
 		u.magic |= magicRoll
 		u.due = s.writeTime + s.window
 		if ahead-s.window < s.window/3 { // leave enough for the next roll
@@ -247,7 +249,7 @@ func (s *TimerMessageStore) planUnit(b *batch, w wish, e store.QueueEntry, out i
 	s.batch = appendUnit(s.batch, &u)
 	b.at += unitBytes
 	b.units++
-	b.count = append(b.count, topicCount{s.name(w.topic), change})
+	b.count = append(b.count, topicCount{s.name(w.topic), change, ahead})
 }
 
 // write stores the units of a batch, then makes them count.
@@ -272,6 +274,9 @@ func (s *TimerMessageStore) write(b *batch) error {
 	}
 	for _, c := range b.count {
 		s.metrics.add(c.topic, c.n, now)
+		if c.n > 0 && s.o.Enqueued != nil {
+			s.o.Enqueued(c.topic, c.ahead)
+		}
 	}
 	s.lateRecalls = nil
 	for _, key := range b.recalls {

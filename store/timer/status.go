@@ -49,6 +49,18 @@ func (s *TimerMessageStore) RuntimeInfo(into map[string]string) {
 	into["timerLateMillis"] = fmt.Sprintf("%d,%d", st.LateMillis, st.WorstLateMillis)
 }
 
+// Overdue returns the number of messages in slots that are over.
+func (s *TimerMessageStore) Overdue() (n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	end := s.floor(s.o.Clock.Millis())
+	for t := s.wheel.next(s.readTime, end); t < end; t = s.wheel.next(t+s.precision, end) {
+		sl, _ := s.wheel.get(t)
+		n += int64(max(sl.num, 0))
+	}
+	return n
+}
+
 // Congestion is how many messages wait in the slot of a time (ms).
 func (s *TimerMessageStore) Congestion(t int64) int64 {
 	s.mu.Lock()

@@ -66,6 +66,8 @@ type Options struct {
 	Log                     *slog.Logger
 	// Delivered counts; it is called by the service's goroutine. nil = nobody counts.
 	Delivered func(Delivery)
+	// Enqueued, if not nil, counts a message that enters the wheel. It must not call the service.
+	Enqueued func(topic string, delayMillis int64)
 	// Forward appends m, a copy of the record at source that is meant for topic. It returns false, and appends nothing, if
 	// the topic was deleted after source was stored. nil means Store.Append.
 	Forward func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)

@@ -254,7 +254,16 @@ func (q *Pull) respond(code int, remark string, messages *zerocopy.Segments) {
 	r.Messages, r.Copy = messages, q.cfg.Broker.TransferMsgByHeap
 	if err := q.Responder.Respond(r); err != nil && messages != nil {
 		q.refuse(codec.RespSystemError, err.Error(), 0)
+		return
 	}
+	q.Span.Answered(q.requestCode(), code)
+}
+
+func (o *Origin) requestCode() int {
+	if o.Lite {
+		return codec.ReqLitePullMessage
+	}
+	return codec.ReqPullMessage
 }
 
 // refuse responds with an error.

@@ -191,11 +191,7 @@ func (s *wake) add(w *heldPull, mayWait bool) bool {
 	defer q.Release()
 	q.svc, q.Header, q.Origin, q.Responder, q.Span, q.Millis = w.svc, w.h, w.Origin, s, &s.span, s.millis
 	q.MayWait, q.afterCold, s.newWriter = mayWait, w.cold, w.NewWriter
-	code := codec.ReqPullMessage
-	if w.Lite {
-		code = codec.ReqLitePullMessage
-	}
-	s.span.Count(latency.Wake, code)
+	s.span.Count(latency.Wake, w.requestCode())
 	if q.serve() == pullWouldWait {
 		w.woken = s.span.Began()
 		if w.svc.o.Readers.Submit(func() { w.serve(true) }) {

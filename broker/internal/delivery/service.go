@@ -123,7 +123,7 @@ func (svc *Service) TransactionOptions(sched *schedule.ScheduleMessageService) t
 		Settings: svc.transactionSettings, Producers: svc.o.LiveProducers, Ask: svc.o.AskProducer, MayAsk: svc.o.MayAskProducer,
 		Delay: sched.Rewrite, Timed: svc.RewriteTimed, GiveUpTopic: svc.createGiveUpTopic, Stored: svc.countTransaction,
 		Forward: svc.Forward, DeletedBefore: svc.o.Store.DeletedBefore, NextRecord: svc.o.Store.NextRecord,
-		Clock: svc.o.Clock, Log: svc.o.BaseLog.With("part", "transaction")}
+		Clock: svc.o.Clock, Log: svc.o.BaseLog.With("part", "transaction"), Ended: svc.countEnded}
 }
 
 func (svc *Service) transactionSettings() transaction.Settings {

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"skylark/broker/schedule"
+	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/store"
@@ -25,8 +26,23 @@ func (svc *Service) countDelayed(d schedule.Delivery) {
 // countTimed counts a message that came out of the timer for the topic it went to (Java TimerMessageStore.doPut).
 func (svc *Service) countTimed(d timer.Delivery) {
 	if t := svc.o.Topics.Get(d.Topic); t != nil {
+		t.Put.Series().Observe(stats.TimerDequeued, 0)
 		t.Put.Count(d.QueueID, 1, d.SizeBytes, 0)
 		svc.o.Stats.CountPut(1, t.System)
+	}
+}
+
+func (svc *Service) countEnqueued(topic string, delayMillis int64) {
+	if t := svc.o.Topics.Get(topic); t != nil {
+		t.Put.Series().Observe(stats.TimerEnqueued, delayMillis/1000)
+	}
+}
+
+func (svc *Service) countEnded(topic string, committed bool, bornMillis int64) {
+	if t := svc.o.Topics.Get(topic); t != nil && committed {
+		t.Put.Series().Observe(stats.Committed, (svc.o.Clock.Millis()-bornMillis)/1000)
+	} else if t != nil {
+		t.Put.Series().Observe(stats.RolledBack, 0)
 	}
 }
 

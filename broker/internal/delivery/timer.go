@@ -39,7 +39,7 @@ func (svc *Service) timerOptions() timer.Options {
 		MappedFileSizeCommitLog: int64(c.MappedFileSizeCommitLog), MappedFileSizeTimerLog: int64(c.MappedFileSizeTimerLog),
 		Precision: tasks.Millis(c.TimerPrecisionMs), RollWindowSlot: c.TimerRollWindowSlot,
 		FlushInterval: tasks.Millis(c.TimerFlushIntervalMs), Warm: c.TimerWarmEnable, Clock: svc.o.Clock,
-		Log: svc.o.BaseLog.With("part", "timer"), Delivered: svc.countTimed,
+		Log: svc.o.BaseLog.With("part", "timer"), Delivered: svc.countTimed, Enqueued: svc.countEnqueued,
 		Live: func() timer.Live {
 			c := svc.o.Config.Store()
 			return timer.Live{MaxDelay: time.Duration(c.TimerMaxDelaySec) * time.Second,

@@ -7,6 +7,7 @@ import (
 	"skylark/broker/dedup"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/internal/budget"
@@ -58,6 +59,8 @@ type Batch struct {
 	queueID     int32 // as reported to the client, before any redirection
 	inner       bool  // msg is an inner batch
 	generatedID bool  // the broker generated the unique id
+	event       stats.Event
+	dead        *stats.Series // nil unless msg is a dead letter
 	tickets     []dedup.Ticket
 
 	puts    store.Turn
@@ -80,6 +83,8 @@ type pendingSend struct {
 	storedIn       int32  // the queue it was put to
 	holdingTopic   string // the topic it was put to, if not its own
 	inner          bool   // an inner batch
+	event          stats.Event
+	dead           *stats.Series
 	recall         []byte // handle of a timer message
 	topic          *topic.Topic
 	put            store.PutResult
@@ -176,7 +181,7 @@ func (batch *Batch) pending(t *topic.Topic) pendingSend {
 	batch.ids = append(batch.ids, batch.resp.TransactionID...)
 	return pendingSend{tag: batch.req.Tag, oneway: batch.req.Oneway, wait: batch.msg.WaitStoreMsgOK,
 		queueID: batch.queueID, storedIn: batch.msg.QueueID, topic: t, holdingTopic: delivery.HoldingTopic(&batch.msg),
-		inner:  batch.inner,
+		inner: batch.inner, event: batch.event, dead: batch.dead,
 		recall: batch.resp.RecallHandle, idStart: start, idEnd: len(batch.ids)}
 }
 
@@ -233,6 +238,8 @@ func (batch *Batch) answer(w *pendingSend) {
 		return
 	}
 	latencyMillis := max(w.put.StoreTimestamp-batch.caller.Millis, 0)
+	batch.tally.sizes.count(w.topic, w.event, &w.put)
+	w.dead.Observe(stats.DeadLetter, 0)
 	if w.holdingTopic == "" && w.put.Count == 1 {
 		batch.tally.count(svc.o.Stats, w.topic, w.storedIn, int(w.put.EndOffset-w.put.PhyOffset), latencyMillis)
 	} else {

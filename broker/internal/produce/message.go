@@ -38,6 +38,10 @@ func (batch *Batch) buildMessage(t *topic.Topic, dead bool) error {
 	s := batch.copyProperties(dead)
 	m.Properties = batch.props
 	m.WaitStoreMsgOK = !s.noWait
+	batch.event, batch.dead = s.event(), nil
+	if dead {
+		batch.dead = svc.deadLetterSeries(t, m.Properties)
+	}
 	inner := s.isInner(h, t)
 	if why := s.illegal(h, t, inner); why != "" {
 		return refusal.New(codec.RespMessageIllegal, why)

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"skylark/broker/stats"
 	"skylark/codec"
 )
 
@@ -16,6 +17,7 @@ type propertySummary struct {
 	timer       bool // asks for a delivery time and is not out of the timer already
 	timerOut    bool
 	keys        bool
+	ordered     bool
 	innerNum    bool
 	noWait      bool
 	strip       bool // properties that only the broker sets
@@ -36,6 +38,8 @@ func (s *propertySummary) note(name, value []byte) {
 		s.timerOut = true
 	case codec.PropKeys:
 		s.keys = true
+	case codec.PropShardingKey:
+		s.ordered = true
 	case codec.PropInnerNum:
 		s.innerNum = true
 	case codec.PropReplyToClient:
@@ -45,6 +49,19 @@ func (s *propertySummary) note(name, value []byte) {
 	case codec.PropPopCK, codec.PropMsgRegion, codec.PropTraceSwitch, codec.PropCluster:
 		s.strip = true
 	}
+}
+
+// event returns the type under which the metrics count the message.
+func (s *propertySummary) event() stats.Event {
+	switch {
+	case s.transaction:
+		return stats.SentTransaction
+	case s.ordered:
+		return stats.SentFIFO
+	case s.timer || s.delay != nil && s.delayed():
+		return stats.SentDelay
+	}
+	return stats.SentNormal
 }
 
 // delayed reports whether DELAY is set to anything but a number that means no delay.

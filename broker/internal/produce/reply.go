@@ -8,6 +8,7 @@ import (
 
 	"skylark/broker/internal/refusal"
 	"skylark/broker/reply"
+	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/reactor"
@@ -81,6 +82,7 @@ func (svc *Service) storeReply(msg *reply.Reply, t *topic.Topic, w *pendingReply
 		w.done()
 		return
 	}
+	t.Put.Series().Observe(stats.SentNormal, int64(w.Put.EndOffset-w.Put.PhyOffset))
 	svc.o.Delivery.CountPut(t, m, &w.Put, w.Put.StoreTimestamp-began)
 	flushed := func(status store.PutStatus) {
 		w.Stored = status != store.ServiceNotAvailable

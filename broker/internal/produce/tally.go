@@ -1,8 +1,12 @@
 package produce
 
 import (
+	"strings"
+
 	"skylark/broker/stats"
 	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/store"
 )
 
 // tallyQueues is the number of queues that a tally counts before it has to flush them.
@@ -19,13 +23,14 @@ type sendTally struct {
 		puts    int
 		latency int64
 	}
-	used int
+	used  int
+	sizes sizeTally
 }
 
 // count adds one message; the counters of another topic are brought up to date first.
 func (y *sendTally) count(m *stats.Manager, t *topic.Topic, queueID int32, sizeBytes int, latencyMillis int64) {
 	if t != y.topic {
-		y.flush(m)
+		y.flushTopic(m)
 		y.topic = t
 	}
 	y.puts++
@@ -56,6 +61,11 @@ func (y *sendTally) flushQueues() {
 
 // flush brings the counters up to date and forgets the topic.
 func (y *sendTally) flush(m *stats.Manager) {
+	y.sizes.flush()
+	y.flushTopic(m)
+}
+
+func (y *sendTally) flushTopic(m *stats.Manager) {
 	if y.topic == nil {
 		return
 	}
@@ -63,4 +73,43 @@ func (y *sendTally) flush(m *stats.Manager) {
 	y.flushQueues()
 	m.CountPut(y.puts, y.topic.System)
 	y.topic, y.puts, y.bytes = nil, 0, 0
+}
+
+// sizeTally sums a run of messages of one topic, type and size bucket for the metrics.
+type sizeTally struct {
+	topic           *topic.Topic
+	event           stats.Event
+	bucket          int
+	messages, bytes int64
+}
+
+func (y *sizeTally) count(t *topic.Topic, e stats.Event, put *store.PutResult) {
+	bytes := int64(put.EndOffset - put.PhyOffset)
+	each := bytes
+	if put.Count > 1 {
+		each /= int64(put.Count)
+	}
+	if bucket := e.Bucket(each); t != y.topic || e != y.event || bucket != y.bucket {
+		y.flush()
+		y.topic, y.event, y.bucket = t, e, bucket
+	}
+	y.messages += int64(put.Count)
+	y.bytes += bytes
+}
+
+func (y *sizeTally) flush() {
+	if y.topic != nil {
+		y.topic.Put.Series().ObserveMany(y.event, y.bucket, y.messages, y.bytes)
+		*y = sizeTally{}
+	}
+}
+
+// deadLetterSeries returns where a dead letter counts that a consumer has sent itself.
+func (svc *Service) deadLetterSeries(dlq *topic.Topic, properties []byte) *stats.Series {
+	group := strings.TrimPrefix(dlq.Name, codec.DLQTopicPrefix)
+	name, _ := codec.LookupProperty(properties, codec.PropRetryTopic)
+	if origin := svc.o.Topics.Lookup(name); origin != nil {
+		return svc.o.Stats.GroupGet(group, origin.Name).Series()
+	}
+	return svc.o.Stats.GroupGet(group, codec.RetryTopic(group)).Series()
 }

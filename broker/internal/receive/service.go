@@ -86,9 +86,16 @@ func New(o Options) *Service {
 		Fetch:       svc.o.Escape.FetchPopped,
 		TopicQueues: svc.readableQueues, RetryLimit: svc.retryLimit, MakeTopic: svc.createRetryTopic,
 		Stored: svc.countStored, Forward: svc.o.Delivery.Forward, DeletedBefore: svc.o.Store.DeletedBefore,
-		RetryFilter: svc.o.Retries.Extend, LastStoreTime: svc.lastPopTime})
+		RetryFilter: svc.o.Retries.Extend, LastStoreTime: svc.lastPopTime, Count: svc.countEvent})
 	svc.watchers = pop.NewPolling(svc.o.Clock, svc.settings)
 	return svc
+}
+
+// countEvent skips records that have outlived their group or topic.
+func (svc *Service) countEvent(e stats.Event, group, topic string) {
+	if svc.o.Groups.Get(group) != nil && svc.o.Topics.Get(topic) != nil {
+		svc.o.Stats.GroupGet(group, topic).Series().Observe(e, 0)
+	}
 }
 
 // Engine returns the POP state.

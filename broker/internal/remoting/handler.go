@@ -51,8 +51,12 @@ func decodeBody(r *rpc.Request, v any, code int, what string) bool {
 }
 
 // tagOf packs what a response needs from its request into the tag that services pass through.
-func tagOf(cmd *codec.Command) uint64 { return uint64(cmd.Type)<<32 | uint64(uint32(cmd.Opaque)) }
+func tagOf(cmd *codec.Command) uint64 {
+	return uint64(cmd.Code)<<40 | uint64(cmd.Type)<<32 | uint64(uint32(cmd.Opaque))
+}
+
+func codeOfTag(tag uint64) int { return int(tag >> 40) }
 
 func splitTag(tag uint64) (typ codec.SerializeType, opaque int32) {
-	return codec.SerializeType(tag >> 32), int32(tag)
+	return codec.SerializeType(uint8(tag >> 32)), int32(tag)
 }

@@ -58,6 +58,15 @@ func (s *Server) Reconfigure() {
 // QueuedSends returns the number of requests that wait in the send pool.
 func (s *Server) QueuedSends() int { return s.pools.send.Size() }
 
+// Queued returns the number of requests that wait in each pool, under the names of Java's metrics.
+func (s *Server) Queued() map[string]int {
+	p := &s.pools
+	return map[string]int{"send": p.send.Size(), "pull": p.pull.Size(), "lite_pull": p.litePull.Size(), "ack": p.ack.Size(),
+		"query_message": p.query.Size(), "client_manager": p.clientManage.Size(), "heartbeat": p.heartbeat.Size(),
+		"transaction": p.endTransaction.Size(), "consumer_manager": p.consumerManage.Size(), "admin": p.admin.Size(),
+		"reply": p.reply.Size()}
+}
+
 // RuntimeInfo adds the state of the pools under Java's names.
 func (s *Server) RuntimeInfo(info map[string]string) {
 	p := &s.pools

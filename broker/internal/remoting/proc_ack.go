@@ -118,6 +118,7 @@ func writeAcks(out *reactor.Outbox, items []pop.AckItem, answers []rpc.Deferred,
 		case status == store.FlushDiskTimeout:
 			code, remark = codec.RespFlushDiskTimeout, status.String()
 		}
+		d.Answered(code)
 		out.SetBuffer(d.Response(code, remark).AppendTo(out.Buffer()))
 	}
 }

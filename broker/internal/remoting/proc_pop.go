@@ -54,6 +54,7 @@ func sendPopped(d rpc.Deferred, res receive.Result, invisible int64) {
 		_ = d.Reply(cmd)
 		return
 	}
+	d.Answered(cmd.Code)
 	out := outboxes.Get().(*reactor.Outbox)
 	defer outboxes.Put(out)
 	out.SetBuffer(cmd.AppendTo(out.Buffer()))

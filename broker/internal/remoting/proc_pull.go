@@ -24,6 +24,7 @@ func parsePull(r *rpc.Request) (any, bool) {
 		return q, true
 	}
 	q.Release()
+	r.Answered(codec.RespInvalidParameter)
 	if out := r.Out(); !r.Cmd.IsOneway() { // Java clients require the offsets with any code
 		out.SetBuffer(codec.AppendPullResponse(out.Buffer(), r.Cmd.Type, r.Cmd.Opaque, codec.RespInvalidParameter,
 			err.Error(), &codec.PullResponse{}, 0))

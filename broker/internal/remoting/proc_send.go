@@ -34,6 +34,7 @@ type sendTurn struct {
 	out   *reactor.Outbox // the turn's, or late
 	late  reactor.Outbox  // for responses that waited for durability
 	span  latency.Span    // of that wait
+	timed *latency.Span   // counts the responses: the turn's, or span
 
 	onDurable func(store.PutStatus) // complete, bound once
 }
@@ -71,7 +72,7 @@ func (p *sendProcessor) serve(r *rpc.Request, args any) bool {
 	t := r.Turn()
 	st := t.State.(*sendTurn)
 	if st.conn == nil {
-		st.conn, st.out = t.Conn(), t.Out()
+		st.conn, st.out, st.timed = t.Conn(), t.Out(), t.Span()
 		st.batch.Begin(p.produce, produce.Caller{Conn: st.conn, Responder: st, Span: t.Span(), Millis: t.Millis(),
 			MayWait: !r.OnLoop()})
 	}
@@ -95,11 +96,13 @@ func (p *sendProcessor) refuse(r *rpc.Request, err error) {
 	if resp.Code == codec.RespSystemBusy { // old clients need another code to try the next broker
 		resp.Code = codec.RetryCode(r.Cmd)
 	}
+	r.Answered(resp.Code)
 	r.Out().SetBuffer(codec.AppendSendResponse(r.Out().Buffer(), r.Cmd.Type, r.Cmd.Opaque, &resp))
 }
 
 // Respond implements produce.Responder.
 func (st *sendTurn) Respond(tag uint64, resp *codec.SendResponse) {
+	st.timed.Answered(codeOfTag(tag), resp.Code)
 	typ, opaque := splitTag(tag)
 	st.out.SetBuffer(codec.AppendSendResponse(st.out.Buffer(), typ, opaque, resp))
 }
@@ -127,7 +130,7 @@ func (st *sendTurn) FinishTurn(t *rpc.Turn) {
 
 func (st *sendTurn) complete(status store.PutStatus) {
 	st.span.Enter(latency.Write)
-	st.out = &st.late
+	st.out, st.timed = &st.late, &st.span
 	st.batch.Complete(status)
 	_ = st.conn.SendOutbox(st.out) // a closed connection needs no response
 	st.span.End(st.conn.RemoteAddr())
@@ -135,7 +138,7 @@ func (st *sendTurn) complete(status store.PutStatus) {
 }
 
 func (st *sendTurn) release() {
-	st.conn, st.out = nil, nil
+	st.conn, st.out, st.timed = nil, nil, nil
 	if st.batch.Reset() && cap(st.late.Buffer()) <= maxKeptOutbox {
 		sendTurns.Put(st)
 	}

@@ -3,6 +3,7 @@ package grpcserver
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/grpc"
@@ -34,6 +35,7 @@ type call struct {
 	input   mem.BufferSlice // set by wireCodec
 	request mem.Buffer
 	charged int
+	status  atomic.Int32 // the code that was sent, or 0
 }
 
 func newCall(stream grpc.ServerStream) *call {
@@ -119,7 +121,10 @@ func (c *call) sendStatus(st *v2.Status) error {
 }
 
 // sendEncoded takes over a buffer of newOutput.
-func (c *call) sendEncoded(buf *[]byte) error { return c.stream.SendMsg(c.conn.lend(buf)) }
+func (c *call) sendEncoded(buf *[]byte) error {
+	c.noteStatus(*buf)
+	return c.stream.SendMsg(c.conn.lend(buf))
+}
 
 // wireCodec passes the bytes of the MessagingService through, and leaves the health service to the embedded codec.
 type wireCodec struct{ encoding.CodecV2 }

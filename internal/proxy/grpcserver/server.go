@@ -23,6 +23,8 @@ import (
 
 	"skylark/config"
 	"skylark/internal/budget"
+	"skylark/internal/clock"
+	"skylark/internal/latency"
 	"skylark/internal/proxy/backend"
 	"skylark/internal/servertls"
 )
@@ -64,6 +66,8 @@ type Server struct {
 	grpc        *grpc.Server
 	health      *health.Server
 	port        int
+	latency     *latency.Recorder
+	methods     []string // by their request codes in latency
 
 	draining context.Context // ends when Close begins
 	drain    context.CancelFunc
@@ -84,6 +88,7 @@ func New(o Options) *Server {
 	o.Log, o.Budget = o.Log.With("part", "grpc"), cmp.Or(o.Budget, budget.Process)
 	s := &Server{o: o, cfg: o.Config.Proxy(), health: health.NewServer(), inflations: make(chan struct{}, maxInflations)}
 	s.delayLevels, _ = config.DelayLevels(s.cfg.MessageDelayLevel) // checked when it was loaded
+	s.latency = latency.NewRecorder(clock.System, 0)
 	s.clients.byKey = map[clientKey]*client{}
 	s.draining, s.drain = context.WithCancel(context.Background())
 	s.running, s.abort = context.WithCancel(context.Background())

@@ -3,6 +3,8 @@ package grpcserver
 import (
 	"runtime/debug"
 
+	"skylark/internal/latency"
+
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -40,10 +42,15 @@ func (s *Server) method(name string, serve func(*call) error) grpc.StreamDesc {
 	if endless {
 		request = protoPackage + "TelemetryCommand"
 	}
+	index, poll := int32(len(s.methods)), name == "ReceiveMessage"
+	s.methods = append(s.methods, name)
 	return grpc.StreamDesc{StreamName: name, Handler: func(_ any, stream grpc.ServerStream) (err error) {
-		c := newCall(stream)
+		c, began := newCall(stream), s.latency.Now()
 		defer func() {
 			c.releaseRequest()
+			if !endless {
+				s.latency.Answered(latency.Outcome{Request: index, Response: c.status.Load(), Poll: poll}, began)
+			}
 			if e := recover(); e != nil {
 				s.o.Log.Error("handler failed", "method", name, "remote", c.Remote, "panic", e, "stack", string(debug.Stack()))
 				err = status.Errorf(codes.Internal, "internal error in %s: %v", name, e)

@@ -18,6 +18,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/latency"
 	"skylark/internal/proxy/upstream"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -42,6 +43,7 @@ type Server struct {
 // Start binds the port and serves it.
 func Start(o Options) (*Server, error) {
 	s := &Server{o: o, rpc: rpc.NewServer(clock.System, o.Log)}
+	s.rpc.SetLatency(latency.NewRecorder(clock.System, 0))
 	for code, r := range rules {
 		s.rpc.Register(rpc.Route{Code: code, Processor: processor{s, r}, OnLoop: true})
 	}
@@ -54,6 +56,9 @@ func Start(o Options) (*Server, error) {
 	})
 	return s, o.Engine.Start(s.rpc)
 }
+
+// Latency returns the times of the requests.
+func (s *Server) Latency() *latency.Recorder { return s.rpc.Latency() }
 
 // Addr returns the bound address.
 func (s *Server) Addr() netip.AddrPort { return s.o.Engine.Addrs()[0] }

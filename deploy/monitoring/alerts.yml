@@ -1,0 +1,85 @@
+# Alert rules for Prometheus. SkylarkDown expects "skylark" in the name of the scrape job.
+groups:
+  - name: skylark
+    rules:
+      - alert: SkylarkDown
+        expr: up{job=~".*skylark.*"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} cannot be scraped."}
+      - alert: SkylarkNotReady
+        expr: skylark_ready == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} is not ready. Its page /readyz has the reason."}
+      - alert: SkylarkNoMaster
+        expr: max by (cluster, broker_set) (skylark_namesrv_has_master) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.broker_set }} has no master and takes no messages."}
+      - alert: SkylarkReplicaOutOfSync
+        expr: min by (cluster, broker_set) (skylark_controller_replicas - skylark_controller_in_sync_replicas) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "A replica of {{ $labels.broker_set }} cannot be elected."}
+      - alert: SkylarkReplicationLag
+        expr: skylark_replication_lag_seconds > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The slave {{ $labels.slave }} of {{ $labels.node_id }} is over 30 s behind."}
+      - alert: SkylarkNameServerMissed
+        expr: skylark_name_servers - skylark_name_servers_registered > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} is not registered with all name servers."}
+      - alert: SkylarkGroupBehind
+        expr: max by (cluster, consumer_group, topic) (rocketmq_consumer_lag_latency{is_system="false"}) > 300000
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.consumer_group }} is over 5 minutes behind in {{ $labels.topic }}."}
+      - alert: SkylarkDeadLetters
+        expr: sum by (cluster, consumer_group) (increase(rocketmq_send_to_dlq_messages_total[15m])) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.consumer_group }} has new dead letters."}
+      - alert: SkylarkUnequalSubscriptions
+        expr: skylark_subscription_conflicts > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "Members of a group on {{ $labels.node_id }} subscribe differently and skip messages."}
+      - alert: SkylarkDiskFilling
+        expr: max by (instance) (skylark_disk_used_ratio) > 0.8
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "The disk of {{ $labels.instance }} is over 80 % full. By default, messages are deleted early from 85 %."}
+      - alert: SkylarkDamage
+        expr: increase(skylark_damaged_records_total[1h]) + increase(skylark_rebuilt_queue_entries_total[1h]) > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} found damage in its store."}
+      - alert: SkylarkWaitingMessagesLost
+        expr: increase(skylark_waiting_messages_lost_total[1h]) > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} deleted messages before their delivery."}
+      - alert: SkylarkSlowSends
+        expr: histogram_quantile(0.99, sum by (le, instance) (rate(skylark_request_seconds_bucket{class="send"}[5m]))) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "One send in a hundred takes over 0.5 s on {{ $labels.instance }}."}
+      - alert: SkylarkTimerLate
+        expr: rocketmq_timer_dequeue_latency > 60000
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Timed messages on {{ $labels.node_id }} are over a minute late."}
+      - alert: SkylarkMemoryBudget
+        expr: increase(skylark_buffer_evictions_total[15m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} closes connections to stay within connectionBufferMaxBytes."}
+      - alert: SkylarkDenials
+        expr: rate(skylark_access_denied_total[5m]) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} keeps refusing requests. The audit log names the users."}
+      - alert: SkylarkSeriesLimit
+        expr: skylark_metrics_overflowed > 0
+        for: 30m
+        labels: {severity: info}
+        annotations: {summary: "{{ $labels.instance }} has more series than metricsOtelCardinalityLimit."}

@@ -1,0 +1,177 @@
+//go:build interop
+
+package deploy
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+
+	"skylark/internal/freeport"
+	"skylark/test/internal/rig"
+)
+
+const patience = 90 * time.Second
+
+// site runs processes on ports of their own.
+type site struct {
+	t       *testing.T
+	dir     string
+	taken   map[int]bool
+	targets []string
+}
+
+// port returns a free port, with the neighbors that a broker needs.
+func (s *site) port() int {
+	for {
+		p, err := freeport.Find(-2, 1)
+		require.NoError(s.t, err)
+		if !s.taken[p] && !s.taken[p-2] && !s.taken[p+1] {
+			s.taken[p], s.taken[p-2], s.taken[p+1] = true, true, true
+			return p
+		}
+	}
+}
+
+func (s *site) start(program, format string, args ...any) *rig.Process {
+	p, err := rig.Start(filepath.Join(s.t.TempDir(), "log"), program, strings.Fields(fmt.Sprintf(format, args...))...)
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() {
+		if _ = p.Kill(); s.t.Failed() {
+			s.t.Log(p.Tail())
+		}
+	})
+	return p
+}
+
+// server starts a server and returns its HTTP address.
+func (s *site) server(format string, args ...any) (string, *rig.Process) {
+	addr := rig.Local(s.port())
+	s.targets = append(s.targets, addr)
+	return addr, s.start(rig.Binary(s.t), format+" bindAddress=127.0.0.1 httpListenAddr=%s", append(args, addr)...)
+}
+
+// await waits until a page matches.
+func (s *site) await(addr, path, pattern string) {
+	s.t.Helper()
+	require.EventuallyWithT(s.t, func(c *assert.CollectT) {
+		resp, err := http.Get("http://" + addr + path)
+		require.NoError(c, err)
+		defer resp.Body.Close()
+		page, err := io.ReadAll(resp.Body)
+		require.NoError(c, err)
+		require.Regexp(c, pattern, string(page))
+	}, patience, 20*time.Millisecond, "%s", addr+path)
+}
+
+func (s *site) run(format string, args ...any) {
+	out, err := exec.Command(rig.Binary(s.t), strings.Fields(fmt.Sprintf(format, args...))...).CombinedOutput()
+	require.NoError(s.t, err, "%s", out)
+}
+
+// startCluster runs all four roles. The proxy finds the name server through an address server.
+func (s *site) startCluster() (namesrv string, slave *rig.Process) {
+	port, controller, prom := s.port(), rig.Local(s.port()), s.port()
+	namesrv = rig.Local(port)
+	s.start(rig.Binary(s.t), "namesrv bindAddress=127.0.0.1 listenPort=%d kvConfigPath=%s/kv.json metricsExporterType=PROM "+
+		"metricsPromExporterPort=%d", port, s.dir, prom)
+	s.targets = append(s.targets, rig.Local(prom))
+	addresses := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, namesrv) }))
+	s.t.Cleanup(addresses.Close)
+	proxy, _ := s.server("proxy namesrvDomain=%s grpcServerPort=%d remotingListenPort=%d", addresses.Listener.Addr(), s.port(),
+		s.port())
+	s.await(proxy, "/readyz", "has listed a broker")
+	broker := func() (string, *rig.Process) {
+		return s.server("broker -n %s brokerName=a brokerIP1=127.0.0.1 listenPort=%d storePathRootDir=%s "+
+			"mappedFileSizeCommitLog=16777216 enableControllerMode=true controllerAddr=%s syncBrokerMetadataPeriod=500 "+
+			"waitTimeMillsInSendQueue=60000", namesrv, s.port(), s.t.TempDir(), controller)
+	}
+	master, _ := broker()
+	s.await(master, "/readyz", "no role yet")
+	s.server("controller controllerDLegerGroup=g controllerDLegerPeers=n0-%s controllerDLegerSelfId=n0 controllerStorePath=%s",
+		controller, s.t.TempDir())
+	s.await(master, "/readyz", "^ok")
+	_, slave = broker()
+	for _, addr := range s.targets {
+		s.await(addr, "/readyz", "^ok")
+	}
+	return namesrv, slave
+}
+
+// queries returns those of the dashboard, and those of the alerts without their thresholds.
+func queries(t *testing.T) (all []string) {
+	type query struct{ Expr, Query string }
+	var files struct {
+		Panels     []struct{ Targets []query }
+		Templating struct{ List []query }
+		Groups     []struct{ Rules []query }
+	}
+	formats := map[string]func([]byte, any) error{"dashboard.json": json.Unmarshal, "alerts.yml": yaml.Unmarshal}
+	for name, decode := range formats {
+		text, err := os.ReadFile("../../deploy/monitoring/" + name)
+		require.NoError(t, err)
+		require.NoError(t, decode(text, &files))
+	}
+	variables := strings.NewReplacer("$__rate_interval", "5m", "$cluster", "DefaultCluster", "$topic", ".+", "$group", ".+")
+	for _, p := range files.Panels {
+		for _, q := range p.Targets {
+			all = append(all, variables.Replace(q.Expr))
+		}
+	}
+	for _, v := range files.Templating.List[1:] {
+		all = append(all, regexp.MustCompile(`label_values\((\w+), (\w+)\)`).ReplaceAllString(v.Query, `$1{$2!=""}`))
+	}
+	for _, r := range files.Groups[0].Rules {
+		all = append(all, regexp.MustCompile(` (>|==) [\d.]+$`).ReplaceAllString(r.Expr, ""))
+	}
+	require.Greater(t, len(all), 40)
+	return all
+}
+
+func TestEveryQueryReturnsData(t *testing.T) {
+	s := &site{t: t, dir: t.TempDir(), taken: map[int]bool{}}
+	namesrv, slave := s.startCluster()
+	rules, err := filepath.Abs("../../deploy/monitoring/alerts.yml")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(s.dir+"/prometheus.yml", fmt.Appendf(nil, `
+global: {scrape_interval: 1s, evaluation_interval: 1s}
+rule_files: [%q]
+scrape_configs: [{job_name: skylark, static_configs: [{targets: ["%s"]}]}]
+`, rules, strings.Join(s.targets, `","`)), 0o600))
+	prometheus := rig.Local(s.port())
+	s.start("prometheus", "--config.file=%s/prometheus.yml --storage.tsdb.path=%[1]s/tsdb --web.listen-address=%s", s.dir,
+		prometheus)
+	returnsData := func(query string) {
+		t.Helper()
+		s.await(prometheus, "/api/v1/query?query="+url.QueryEscape(query), `"value":\[[\d.]+,"\d`)
+	}
+	const produce = "bench produce -n %s -t Orders --count 1000 --size 100 --warmup 0s --timeout 1m "
+	s.run(produce, namesrv)
+	s.run("bench pop -n %s -t Orders", namesrv)
+	returnsData("sum(up) == 5")
+	returnsData("sum(rocketmq_messages_out_total) >= 1000")
+	s.run(produce+"--delay 1h", namesrv)
+	s.run(produce+"--transaction", namesrv)
+	for _, query := range append(queries(t), `sum(rocketmq_messages_in_total{topic="Orders"}) == 3000`,
+		"sum(rocketmq_consumer_lag_messages) == 1000", "role == 3", "active_broker_num == 2", "election_total == 1",
+		`request_total{request_type="controller_broker_heartbeat"} > 0`, "dledger_op_latency_count > 0",
+		"dledger_disk_usage > 0", "rocketmq_proxy_up == 1", `rocketmq_rpc_latency_count{node_type="nameserver"} > 0`) {
+		returnsData(query)
+	}
+	require.NoError(t, slave.Stop())
+	returnsData(`ALERTS{alertname="SkylarkDown"}`)
+}
