@@ -4,7 +4,9 @@ import (
 	"cmp"
 
 	"skylark/broker/internal/collect"
+	"skylark/broker/internal/local"
 	"skylark/broker/internal/localproxy"
+	"skylark/config"
 	"skylark/internal/metrics"
 )
 
@@ -26,3 +28,9 @@ func (b *Broker) Collect(s *metrics.Scrape) metrics.Node {
 		Access: b.access, Queued: b.remoting.Queued(), IsGRPC: localproxy.IsClient,
 	})
 }
+
+// Address is an advertised address and the reason why it was chosen.
+type Address = local.Address
+
+// Advertised returns what a broker with these settings would advertise to clients and to slaves.
+func Advertised(set *config.Set) (main, ha Address, err error) { return local.Addresses(set) }

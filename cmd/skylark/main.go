@@ -12,6 +12,7 @@
 //	skylark store        verify, dump, repair, rebuild or import the store of a stopped broker
 //	skylark migrate      check what the takeover of a Java broker needs, or export its RocksDB tables
 //	skylark secure init  certificates, an administrator and the configuration lines for them
+//	skylark doctor       check the host and the advertised addresses
 //	skylark version
 //
 // namesrv, broker and controller take the flags of Java's start scripts: -c FILE, -n ADDRS, -p, -m.
@@ -50,6 +51,7 @@ var commands = []command{
 	{"store", "verify, dump, repair, rebuild or import the store of a stopped broker", runStore},
 	{"migrate", "check what the takeover of a Java broker needs, or export its RocksDB tables", runMigrate},
 	{"secure", "init: certificates, an administrator and the configuration lines for them", runSecure},
+	{"doctor", "check limits, file system, io_uring, clock and advertised addresses", runDoctor},
 	{"version", "print the version", runVersion},
 }
 

@@ -3,6 +3,7 @@ package engines
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"runtime"
@@ -68,4 +69,12 @@ func withSpareProc(make func(reactor.Options) reactor.Engine) func(reactor.Optio
 		}
 		return make(o)
 	}
+}
+
+// ProbeUring returns why io_uring cannot be used here, or nil.
+func ProbeUring() error {
+	if uring == nil {
+		return errors.New("it is not part of this build")
+	}
+	return uring.probe()
 }

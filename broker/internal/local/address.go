@@ -32,6 +32,13 @@ func advertise(set *config.Set, port int) (Address, error) {
 	return resolve(net.JoinHostPort(ip.String(), strconv.Itoa(port)), why)
 }
 
+// Addresses returns what a broker with these settings would advertise to clients and to slaves.
+func Addresses(set *config.Set) (main, ha Address, err error) {
+	s := State{config: set}
+	err = s.Advertise(set.Server().ListenPort)
+	return s.Addr, s.HAAddr, err
+}
+
 // advertiseHA decides the replication address.
 func advertiseHA(set *config.Set, main Address, haPort int) (Address, error) {
 	own, b := set.Own(), set.Broker()
