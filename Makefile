@@ -19,7 +19,7 @@ SEEDS   ?= 2000
 OUT     ?= bench/results/latest
 SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum
 
-.PHONY: build run test promises race fuzz sim faultsim faultsim-mutations disk-faults interop interop-short failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
+.PHONY: dist deploy-test build run test promises race fuzz sim faultsim faultsim-mutations disk-faults interop interop-short failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
 
 build: bin/skylark
 
@@ -28,6 +28,18 @@ bin/skylark: $(SRC)
 
 run: bin/skylark
 	bin/skylark standalone --data '$(DATA)'
+
+# Archives, packages and images: see docs/install.md.
+PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+DIST ?= dist
+dist:
+	CGO_ENABLED=0 GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' $(GO) run -C deploy/dist -trimpath . -root '$(CURDIR)' \
+		-out '$(DIST)' -version '$(VERSION)' -platforms '$(PLATFORMS)'
+
+# The files in deploy/, with Prometheus and, if it is there, Helm. As root, DEPLOYFLAGS=-install also installs and purges the deb.
+deploy-test: bin/skylark
+	SKYLARK='$(CURDIR)/bin/skylark' CGO_ENABLED=0 $(GO) test -trimpath -vet=off -tags interop -count=1 -timeout 20m -v \
+		./test/deploy $(DEPLOYFLAGS)
 
 # Many tests mostly wait, so four packages run at once even on two cores. `make test SHORT=` and `make race` add the long
 # runs, and `make lint` vets.
@@ -128,4 +140,4 @@ vet-cross:
 	GOOS=linux GOARCH=arm64 $(GO) vet ./...
 
 clean:
-	rm -rf bin
+	rm -rf bin dist

@@ -5,83 +5,19 @@ package deploy
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
-	"skylark/internal/freeport"
 	"skylark/test/internal/rig"
 )
-
-const patience = 90 * time.Second
-
-// site runs processes on ports of their own.
-type site struct {
-	t       *testing.T
-	dir     string
-	taken   map[int]bool
-	targets []string
-}
-
-// port returns a free port, with the neighbors that a broker needs.
-func (s *site) port() int {
-	for {
-		p, err := freeport.Find(-2, 1)
-		require.NoError(s.t, err)
-		if !s.taken[p] && !s.taken[p-2] && !s.taken[p+1] {
-			s.taken[p], s.taken[p-2], s.taken[p+1] = true, true, true
-			return p
-		}
-	}
-}
-
-func (s *site) start(program, format string, args ...any) *rig.Process {
-	p, err := rig.Start(filepath.Join(s.t.TempDir(), "log"), program, strings.Fields(fmt.Sprintf(format, args...))...)
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() {
-		if _ = p.Kill(); s.t.Failed() {
-			s.t.Log(p.Tail())
-		}
-	})
-	return p
-}
-
-// server starts a server and returns its HTTP address.
-func (s *site) server(format string, args ...any) (string, *rig.Process) {
-	addr := rig.Local(s.port())
-	s.targets = append(s.targets, addr)
-	return addr, s.start(rig.Binary(s.t), format+" bindAddress=127.0.0.1 httpListenAddr=%s", append(args, addr)...)
-}
-
-// await waits until a page matches.
-func (s *site) await(addr, path, pattern string) {
-	s.t.Helper()
-	require.EventuallyWithT(s.t, func(c *assert.CollectT) {
-		resp, err := http.Get("http://" + addr + path)
-		require.NoError(c, err)
-		defer resp.Body.Close()
-		page, err := io.ReadAll(resp.Body)
-		require.NoError(c, err)
-		require.Regexp(c, pattern, string(page))
-	}, patience, 20*time.Millisecond, "%s", addr+path)
-}
-
-func (s *site) run(format string, args ...any) {
-	out, err := exec.Command(rig.Binary(s.t), strings.Fields(fmt.Sprintf(format, args...))...).CombinedOutput()
-	require.NoError(s.t, err, "%s", out)
-}
 
 // startCluster runs all four roles. The proxy finds the name server through an address server.
 func (s *site) startCluster() (namesrv string, slave *rig.Process) {
@@ -97,8 +33,8 @@ func (s *site) startCluster() (namesrv string, slave *rig.Process) {
 	s.await(proxy, "/readyz", "has listed a broker")
 	broker := func() (string, *rig.Process) {
 		return s.server("broker -n %s brokerName=a brokerIP1=127.0.0.1 listenPort=%d storePathRootDir=%s "+
-			"mappedFileSizeCommitLog=16777216 enableControllerMode=true controllerAddr=%s syncBrokerMetadataPeriod=500 "+
-			"waitTimeMillsInSendQueue=60000", namesrv, s.port(), s.t.TempDir(), controller)
+			"enableControllerMode=true controllerAddr=%s syncBrokerMetadataPeriod=500 "+
+			smallBroker, namesrv, s.port(), s.t.TempDir(), controller)
 	}
 	master, _ := broker()
 	s.await(master, "/readyz", "no role yet")
@@ -143,10 +79,9 @@ func queries(t *testing.T) (all []string) {
 }
 
 func TestEveryQueryReturnsData(t *testing.T) {
-	s := &site{t: t, dir: t.TempDir(), taken: map[int]bool{}}
+	s := newSite(t)
 	namesrv, slave := s.startCluster()
-	rules, err := filepath.Abs("../../deploy/monitoring/alerts.yml")
-	require.NoError(t, err)
+	rules := s.checkout("deploy/monitoring/alerts.yml")
 	require.NoError(t, os.WriteFile(s.dir+"/prometheus.yml", fmt.Appendf(nil, `
 global: {scrape_interval: 1s, evaluation_interval: 1s}
 rule_files: [%q]

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"archive/tar"
+	"cmp"
+	"compress/gzip"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// tarFile writes entries that depend only on the commit. It keeps the first error.
+type tarFile struct {
+	w    *tar.Writer
+	time time.Time
+	err  error
+}
+
+func (r release) newTar(w io.Writer) *tarFile { return &tarFile{w: tar.NewWriter(w), time: r.time} }
+
+func (t *tarFile) add(h tar.Header, content []byte) {
+	h.ModTime, h.Size = t.time, int64(len(content))
+	if t.err = cmp.Or(t.err, t.w.WriteHeader(&h)); t.err == nil {
+		_, t.err = t.w.Write(content)
+	}
+}
+
+// copy adds a file, or all files below a directory.
+func (t *tarFile) copy(from, to string, mode int64) {
+	err := filepath.WalkDir(from, func(file string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		content, err := os.ReadFile(file)
+		t.add(tar.Header{Name: path.Join(to, strings.TrimPrefix(file, from)), Mode: mode}, content)
+		return err
+	})
+	t.err = cmp.Or(t.err, err)
+}
+
+// programs adds the binary under all its names.
+func (t *tarFile) programs(binary, dir string) {
+	t.copy(binary, dir+"/skylark", 0o755)
+	for _, name := range scriptNames {
+		t.add(tar.Header{Typeflag: tar.TypeSymlink, Name: dir + "/" + name, Linkname: "skylark", Mode: 0o777}, nil)
+	}
+}
+
+func (t *tarFile) close() error { return cmp.Or(t.err, t.w.Close()) }
+
+func (r release) archive(w io.Writer) error {
+	zipped := gzip.NewWriter(w)
+	t := r.newTar(zipped)
+	t.programs(r.binary(), r.name()+"/bin")
+	for _, name := range []string{"LICENSE", "README.md", "CHANGELOG.md", "docs", "deploy/monitoring", "deploy/helm",
+		"deploy/compose.yaml"} {
+		t.copy(name, r.name()+"/"+name, 0o644)
+	}
+	return cmp.Or(t.close(), zipped.Close())
+}

@@ -1,0 +1,107 @@
+{{- $servers := dict "namesrv" (dict "remoting" 9876 "controller" 9878) "broker" (dict "remoting" 10911 "replication" 10912) "proxy" (dict "remoting" 8080 "grpc" 8081) }}
+{{- range $server, $ports := $servers }}
+{{- $values := get $.Values $server }}
+{{- $name := include "skylark.name" (list $ $server) }}
+{{- $labels := include "skylark.labels" (list $ $server) }}
+{{- $stateful := ne $server "proxy" }}
+{{- $scheme := ternary "HTTPS" "HTTP" (hasKey $values.config "tls.http.certPath") }}
+{{- $_ := set $ports "http" 8082 }}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: {{ $name }}, labels: {{ $labels }}}
+spec:
+  {{- if $stateful }}
+  # Members must find each other before they are ready.
+  clusterIP: None
+  publishNotReadyAddresses: true
+  {{- end }}
+  selector: {{ $labels }}
+  ports:
+    {{- range $port, $number := $ports }}
+    - {name: {{ $port }}, port: {{ $number }}}
+    {{- end }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: {{ $name }}, labels: {{ $labels }}}
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {{ $labels }}}
+---
+apiVersion: apps/v1
+kind: {{ ternary "StatefulSet" "Deployment" $stateful }}
+metadata: {name: {{ $name }}, labels: {{ $labels }}}
+spec:
+  replicas: {{ ternary 3 $values.replicas (eq $server "namesrv") }}
+  selector: {matchLabels: {{ $labels }}}
+  {{- if $stateful }}
+  serviceName: {{ $name }}
+  podManagementPolicy: Parallel
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ $values.storage }}}}
+        {{- with $.Values.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+  {{- end }}
+  template:
+    metadata:
+      labels: {{ $labels }}
+      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "8082", prometheus.io/scheme: {{ lower $scheme }}}
+    spec:
+      terminationGracePeriodSeconds: 120
+      automountServiceAccountToken: false
+      imagePullSecrets: {{ toJson $.Values.imagePullSecrets }}
+      nodeSelector: {{ toJson $.Values.nodeSelector }}
+      tolerations: {{ toJson $.Values.tolerations }}
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {{ $labels }}}}
+      {{- with $.Values.secretName }}
+      volumes: [{name: secret, secret: {secretName: {{ quote . }}, defaultMode: 288}}] # 0440
+      {{- end }}
+      containers:
+        - name: {{ $server }}
+          image: {{ quote $.Values.image }}
+          imagePullPolicy: {{ $.Values.imagePullPolicy }}
+          args:
+            - {{ $server }}
+            - --log-format=json
+            - httpListenAddr=:8082
+            {{- with $values.configFile }}
+            - -c=/etc/skylark/{{ . }}
+            {{- end }}
+            {{- include (print "skylark.args." $server) $ | nindent 12 }}
+            {{- range $key, $value := $values.config }}
+            {{- /* toJson keeps a large number out of scientific notation. */}}
+            - {{ printf "%s=%s" $key (ternary $value (toJson $value) (kindIs "string" $value)) | quote }}
+            {{- end }}
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_INDEX, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
+          ports:
+            {{- range $port, $number := $ports }}
+            - {name: {{ $port }}, containerPort: {{ $number }}}
+            {{- end }}
+          livenessProbe: {httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}, timeoutSeconds: 5, failureThreshold: 6}
+          readinessProbe: {httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}, timeoutSeconds: 5, periodSeconds: 5}
+          resources: {{ toJson $values.resources }}
+          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          volumeMounts:
+            {{- if $stateful }}
+            - {name: data, mountPath: /data}
+            {{- end }}
+            {{- if $.Values.secretName }}
+            - {name: secret, mountPath: /etc/skylark, readOnly: true}
+            {{- end }}
+{{- end }}
