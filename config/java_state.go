@@ -41,24 +41,25 @@ func javaState(sn snapshot, files Lister) (found []JavaState) {
 			found = append(found, state)
 		}
 	}
-	const quiet = "# stop the consumers, while the Java broker runs"
+	const quiet = "# stop consumers and create no topics, while the Java broker runs"
 	const tables = "topics, groups and consumer offsets in RocksDB"
 	export := "skylark migrate export -c " + shellWord(cmp.Or(b.BrokerConfigPath, "FILE"))
 	popKey := "popConsumerKVServiceInit"
 	if b.PopConsumerKVServiceEnable {
 		popKey = "popConsumerKVServiceEnable"
 	}
-	look(popKey, b.PopConsumerKVServiceEnable || b.PopConsumerKVServiceInit, "popped messages in RocksDB", "kvStore",
-		quiet, "mqadmin exportPopRecord -n NAMESRV -b BROKER")
-	look("configManagerVersion", b.ConfigManagerVersion != "v1", tables, "config/rdb", quiet, export)
-	look("storeType", store.StoreType != "default", tables,
-		"config/topics config/subscriptionGroups config/consumerOffsets config/metadata", quiet, export)
 	look("transRocksDBEnable", store.TransRocksDBEnable, "open transactions in RocksDB", "rocksdbstore",
 		"mqadmin updateBrokerConfig -n NAMESRV -b BROKER -k transWriteOriginTransHalfEnable -v true",
 		"# wait until the transactions that began before have ended")
 	look("timerRocksDBEnable", store.TimerRocksDBEnable, "timer messages in RocksDB", "rocksdbstore",
 		"mqadmin switchTimerEngine -n NAMESRV -b BROKER -e F",
 		"# wait until the timer messages that were sent before are delivered; docs/migration.md has a way without waiting")
+	// The exports come last, because they age.
+	look(popKey, b.PopConsumerKVServiceEnable || b.PopConsumerKVServiceInit, "popped messages in RocksDB", "kvStore",
+		quiet, "mqadmin exportPopRecord -n NAMESRV -b BROKER")
+	look("configManagerVersion", b.ConfigManagerVersion != "v1", tables, "config/rdb", quiet, export)
+	look("storeType", store.StoreType != "default", tables,
+		"config/topics config/subscriptionGroups config/consumerOffsets config/metadata", quiet, export)
 	names, _ := files.List(root) // the store reports what is wrong with its root
 	for _, name := range names {
 		if store.TimerWheelSnapshotFlush && strings.HasPrefix(name, "timerwheel.") {

@@ -104,7 +104,7 @@ func (k *checker) listMessages() {
 	k.carries("the messages of %s, with their queue offsets", k.root)
 	if k.has("consumequeue/CURRENT") || k.has("consumequeue_rocksdb/CURRENT") {
 		k.carries("queues in RocksDB: the first start rebuilds them from the whole log")
-		k.note("After the first start run `mqadmin cleanUnusedTopic`: the rebuild gives deleted topics their queues back.")
+		k.note("The rebuild gives deleted topics their queues back. If no topic is missing, run `mqadmin cleanUnusedTopic`.")
 	}
 	for _, part := range []struct {
 		what string

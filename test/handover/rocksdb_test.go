@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec"
 	"skylark/internal/javaoracle"
 	"skylark/test/internal/rig"
 )
@@ -70,6 +71,7 @@ func (r *relay) rocksDB(java string, props map[string]string) {
 	r.b.round(t, l)
 	pops := &popClient{r: r, l: l, done: map[string]bool{}}
 	pops.makeTopics()
+	w.topic(codec.PopRetryTopicV1(topicPop, groupPop), 1, nil) // not after the export
 	open := pops.popAll(topicPop, groupPop, "open", 2, 45*time.Second, false)
 	pops.ack(topicPop, groupPop, open[0])
 	require.Empty(t, pops.pop(topicPop, groupPop, 1, popHidden, false)) // with kvStore, the offset is one pop behind
@@ -96,5 +98,11 @@ func (r *relay) rocksDB(java string, props map[string]string) {
 	w.l, pops.l, r.b.mayTwice = l, l, true
 	require.EqualValues(t, 3, w.put(&message{queue: idle, body: []byte("next")}, nil).QueueOffset)
 	r.b.awaitDelayed(t, l, time.Now().Add(time.Minute))
-	pops.awaitBack([]string{open[1].name})
+	if props["timerRocksDBEnable"] != "" {
+		clear(pops.done) // check points that come again may return acknowledged messages
+	}
+	pops.until(popBack, open[1].name, func() bool {
+		return slices.ContainsFunc(pops.pop(topicPop, groupPop, 32, popHidden, false),
+			func(m popped) bool { return m.name == open[1].name })
+	})
 }
