@@ -13,6 +13,7 @@ import (
 	"skylark/broker/internal/escape"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/localproxy"
+	"skylark/broker/internal/logical"
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
@@ -53,6 +54,7 @@ type shared struct {
 type services struct {
 	registrar *registry.Registrar
 	escape    *escape.Bridge
+	logical   *logical.Service
 	clients   *clients.Service
 	delivery  *delivery.Service
 	produce   *produce.Service
@@ -110,7 +112,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 	b.produce = produce.New(produce.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, InFlight: b.inFlight,
 		Durable: b.durable, Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
-		Locks: b.locks, Replies: replies, Clients: b.clients, Delivery: b.delivery,
+		Locks: b.locks, Replies: replies, Statics: b.statics, Clients: b.clients, Delivery: b.delivery,
 	})
 	b.txn = txn.New(txn.Options{
 		Log: b.log, Delivery: b.delivery,
@@ -127,7 +129,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Self: b.self, Tasks: b.tasks, InFlight: b.inFlight, Store: b.store, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Modes: b.modes, Registrar: b.registrar, Escape: b.escape, Delivery: b.delivery,
 		Produce: b.produce, Receive: b.receive, Server: b.server, Crashed: crashed, StoreFailed: b.storeFailed,
-		Access: b.access, TopicSyncTimeout: h.topicSyncTimeout,
+		Access: b.access, TopicSyncTimeout: h.topicSyncTimeout, Statics: b.statics,
 		QueuedSends:     func() int { return b.remoting.QueuedSends() },
 		FollowDeletions: func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) },
 	})
@@ -147,7 +149,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions,
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
-		Cluster: b.cluster,
+		Cluster: b.cluster, Statics: b.statics, Logical: b.logical,
 	})
 	b.retention = retention.New(retention.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store,
@@ -159,7 +161,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
 		Locks: b.locks, Consumers: b.clients.Consumers(), Hold: b.consume.Parked(), Pop: b.receive.Engine(),
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
-		RegisterTopics: b.registrar.RegisterTopics,
+		RegisterTopics: b.registrar.RegisterTopics, Logical: b.logical,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,
 			func(info map[string]string) { b.remoting.RuntimeInfo(info) }},
 	})
@@ -179,6 +181,10 @@ func (b *Broker) buildPeers(h hooks) {
 	})
 	b.escape = escape.New(escape.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Registrar: b.registrar,
+	})
+	b.logical = logical.New(logical.Options{
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store, Statics: b.statics,
+		Offsets: b.offsets, Registrar: b.registrar,
 	})
 	notify := remoting.RebalanceNotifier(b.server)
 	b.clients = clients.New(clients.Options{
@@ -206,7 +212,7 @@ func (b *Broker) buildRemoting(h hooks) {
 		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,
 		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Txn: b.txn, Produce: b.produce,
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
-		Settings: b.remoteSettings(), PageCacheBusy: h.pageCacheBusy,
+		Settings: b.remoteSettings(), PageCacheBusy: h.pageCacheBusy, Statics: b.statics, Logical: b.logical,
 		OutOfBuffers: b.store.TransientStorePoolDeficient, Interceptors: h.interceptors, Access: b.access, Retries: b.retries,
 	})
 }

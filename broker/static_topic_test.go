@@ -86,7 +86,7 @@ func TestStaticTopic(t *testing.T) {
 		f(codec.RespInvalidParameter, staticRequest(t, "T", 30, 2,
 			func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) { d.Topic = "U" }))
 		f(codec.RespInvalidParameter, staticRequest(t, "T", 30, 2,
-			func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) { d.TotalQueues = 5 }))
+			func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) { d.TotalQueues = 1 }))
 		f(codec.RespInvalidParameter, staticRequest(t, codec.ScheduleTopic, 30, 2, nil))
 		broken := staticRequest(t, "T", 30, 2, nil)
 		broken.Body = []byte("{")

@@ -74,7 +74,7 @@ var declarations = []declaration{
 		enableCleanExpiredOffset flushCommitLogTimed wakeFlushWhenPutMessage writeWithoutMmap filterServerNums
 		clientCloseSocketIfTimeout enableReconnectForGoAway`},
 	{unsupported, inAll, "this interval or limit cannot be changed",
-		`broadcastOffsetExpireSecond broadcastOffsetExpireMaxSecond reviveAckWaitMs forwardTimeout checkSyncStateSetPeriod
+		`broadcastOffsetExpireSecond broadcastOffsetExpireMaxSecond reviveAckWaitMs checkSyncStateSetPeriod
 		loadBalancePollNameServerInterval delayOffsetUpdateVersionStep deleteConsumeQueueFilesInterval maxBatchDeleteFilesNum
 		pullBatchMaxMessageCount putMessageTimeout maxDelayTime sampleSteps clientChannelMaxIdleTimeSeconds
 		clientSocketSndBufSize clientSocketRcvBufSize maxReconnectIntervalTimeSeconds jRaftElectionTimeoutMs

@@ -17,6 +17,7 @@ import (
 	"skylark/broker/offset"
 	"skylark/broker/pop"
 	"skylark/broker/schedule"
+	"skylark/broker/statictopic"
 	"skylark/broker/topic"
 	"skylark/client"
 	"skylark/codec"
@@ -70,6 +71,7 @@ type Options struct {
 	// Master is the address of the master's broker, "" while it is unknown.
 	Master func() string
 
+	Statics  *statictopic.Manager // may be nil
 	Topics   *topic.Manager
 	Groups   *group.Manager
 	Offsets  *offset.Manager
@@ -283,6 +285,11 @@ func (s *SlaveSynchronize) syncTopics(ctx context.Context) error {
 	if err := s.applyDeletions(); err != nil {
 		return err
 	}
+	if !back {
+		if err := s.syncMappings(ctx, answer.Get(FieldMappings), &w); err != nil {
+			return err
+		}
+	}
 	changed := false
 	if paged {
 		err = s.topicMirror.Follow(s.o.Topics.Changes, func(d *tablelog.Delta[tablelog.Topic]) (err error) {
@@ -385,7 +392,7 @@ func (s *SlaveSynchronize) tellMaster(ctx context.Context, ahead []offset.Ahead)
 		}
 		req := codec.NewRequest(codec.ReqUpdateConsumerOffset)
 		codec.EncodeHeader(req, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: a.Group, Topic: a.Topic,
-			QueueID: a.QueueID, CommitOffset: a.Offset})
+			QueueID: a.QueueID, CommitOffset: a.Offset, TopicHeader: codec.TopicHeader{Logical: new(false)}})
 		if _, err := s.o.Client.Do(ctx, s.o.Master(), req); err != nil {
 			return fmt.Errorf("slave: offset of group %s told to the master: %w", a.Group, err)
 		}

@@ -1,10 +1,8 @@
 // Package statictopic keeps the mappings of static topics (Java TopicQueueMappingManager): which physical queue of this
 // broker is which logical queue of a topic. They are in config/topicQueueMapping.json, and in the routes of the topics.
 //
-// What is served is a topic that lives on this broker alone and was never moved, as `mqadmin updateStaticTopic -b` makes
-// it: there a logical queue and its offsets are the physical ones, and no request has to be translated. Other mappings
-// are refused with the reason; those in a directory of Java's are kept in the file, left out of the routes, and said in
-// the log.
+// A logical queue is a series of segments, each a physical queue of some broker. mqadmin moves it by adding a segment, whose
+// offsets begin behind a gap. The broker of the last segment leads the queue.
 package statictopic
 
 import (
@@ -15,6 +13,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"skylark/codec/body"
 	"skylark/internal/clock"
@@ -25,7 +24,9 @@ import (
 var (
 	// ErrInvalid refuses a mapping that contradicts itself or the one there is.
 	ErrInvalid = errors.New("statictopic: invalid mapping")
-	// ErrNotServed refuses a mapping of several brokers, or of a topic that was moved.
+	// ErrNotServed refused mappings of several brokers.
+	//
+	// Deprecated: nothing returns it.
 	ErrNotServed = errors.New("statictopic: only static topics on this broker alone are served")
 )
 
@@ -47,11 +48,15 @@ type Manager struct {
 	mu      sync.Mutex
 	table   map[string]*body.TopicQueueMappingDetail
 	version body.DataVersion
+	// arranged has the topics whose requests must be translated.
+	arranged atomic.Pointer[map[string]*Mapping]
 }
 
 // New makes an empty manager.
 func New(o Options) *Manager {
-	return &Manager{o: o, table: map[string]*body.TopicQueueMappingDetail{}}
+	m := &Manager{o: o, table: map[string]*body.TopicQueueMappingDetail{}}
+	m.arranged.Store(new(map[string]*Mapping))
+	return m
 }
 
 func (m *Manager) file() string { return path.Join(m.o.ConfigDir, "topicQueueMapping.json") }
@@ -65,40 +70,39 @@ func (m *Manager) Load() error {
 	if _, err := persist.Load(m.o.FS, m.file(), &w, m.o.Log); err != nil {
 		return err
 	}
-	for name, d := range w.TopicQueueMappingInfoMap {
-		if d == nil {
-			continue
-		}
-		m.table[name] = d
-		if err := m.served(d); err != nil {
-			m.o.Log.Warn("static topic without its mapping: clients see its physical queues", "topic", name, "error", err)
-		}
-	}
-	m.version = w.DataVersion
+	m.publish(w.TopicQueueMappingInfoMap, w.DataVersion)
 	return nil
 }
 
-// served tells why a mapping is not one that needs no translation; nil: it is.
-func (m *Manager) served(d *body.TopicQueueMappingDetail) error {
-	if d.BrokerName != m.o.BrokerName {
-		return fmt.Errorf("%w: the mapping is for broker %q, this is %q", ErrInvalid, d.BrokerName, m.o.BrokerName)
-	}
-	for _, id := range slices.Sorted(maps.Keys(d.HostedQueues)) {
-		items := d.HostedQueues[id]
-		switch {
-		case len(items) == 0:
-			return fmt.Errorf("%w: logical queue %d of %s has no items", ErrInvalid, id, d.Topic)
-		case len(items) > 1:
-			return fmt.Errorf("%w: logical queue %d of %s was moved %d times", ErrNotServed, id, d.Topic, len(items)-1)
+// publish puts a table in force; mu is held.
+func (m *Manager) publish(table map[string]*body.TopicQueueMappingDetail, version body.DataVersion) {
+	kept, arranged := map[string]*body.TopicQueueMappingDetail{}, map[string]*Mapping{}
+	for name, d := range table {
+		var mapping *Mapping
+		if d == nil {
+			continue
+		} else if kept[name] = d; d == m.table[name] {
+			mapping = m.Mappings()[name]
+		} else if err := m.validate(d); err != nil {
+			m.o.Log.Warn("static topic without its mapping: clients see its physical queues", "topic", name, "error", err)
+		} else {
+			mapping = arrange(d)
 		}
-		it := &items[0]
-		if it.BrokerName != m.o.BrokerName || it.QueueID != id || it.LogicOffset != 0 || it.StartOffset != 0 || it.EndOffset >= 0 {
-			return fmt.Errorf("%w: logical queue %d of %s is queue %d of %s, offsets %d to %d begin at %d", ErrNotServed, id,
-				d.Topic, it.QueueID, it.BrokerName, it.StartOffset, it.EndOffset, it.LogicOffset)
+		if mapping != nil {
+			arranged[name] = mapping
 		}
 	}
-	if n := int(d.TotalQueues); n != len(d.HostedQueues) {
-		return fmt.Errorf("%w: %s has %d logical queues, %d of them here", ErrNotServed, d.Topic, n, len(d.HostedQueues))
+	m.table, m.version = kept, version
+	m.arranged.Store(&arranged)
+}
+
+// Mappings returns the topics whose requests must be translated. The map must not be changed.
+func (m *Manager) Mappings() map[string]*Mapping { return *m.arranged.Load() }
+
+// Lookup returns one of Mappings, or nil. It neither waits nor allocates.
+func (m *Manager) Lookup(topicName []byte) *Mapping {
+	if all := m.Mappings(); len(all) > 0 {
+		return all[string(topicName)]
 	}
 	return nil
 }
@@ -106,7 +110,7 @@ func (m *Manager) served(d *body.TopicQueueMappingDetail) error {
 // Update takes over a mapping and writes the file; an error changes nothing. force leaves out the comparison with the
 // mapping there is (Java updateTopicQueueMapping).
 func (m *Manager) Update(d *body.TopicQueueMappingDetail, force bool) error {
-	if err := m.served(d); err != nil {
+	if err := m.validate(d); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -115,33 +119,52 @@ func (m *Manager) Update(d *body.TopicQueueMappingDetail, force bool) error {
 	switch {
 	case old == nil && len(m.table) >= MaxTopics:
 		return fmt.Errorf("%w: there are %d static topics, that is the limit", ErrInvalid, len(m.table))
-	case old != nil && !force:
-		if err := newer(d, old); err != nil {
-			return err
-		}
+	case old == nil:
+		return m.put(d.Topic, d)
+	}
+	merged, err := merge(d, old, force)
+	if err != nil {
+		return err
+	}
+	return m.putValid(merged)
+}
+
+func (m *Manager) putValid(d *body.TopicQueueMappingDetail) error {
+	if err := m.validate(d); err != nil {
+		return err
 	}
 	return m.put(d.Topic, d)
 }
 
-// newer tells why a mapping cannot follow another one.
-func newer(d, old *body.TopicQueueMappingDetail) error {
-	switch {
-	case d.Epoch < old.Epoch:
-		return fmt.Errorf("%w: Can't accept data with small epoch %d < %d", ErrInvalid, d.Epoch, old.Epoch)
-	case d.Scope != old.Scope:
-		return fmt.Errorf("%w: Can't accept data with unmatched scope %s != %s", ErrInvalid, d.Scope, old.Scope)
+// Amend replaces the segments of a logical queue by what change makes of a copy. The queue's leader must stay.
+func (m *Manager) Amend(topicName string, id int32,
+	change func([]body.LogicQueueMappingItem) []body.LogicQueueMappingItem) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.table[topicName] == nil {
+		return nil
 	}
-	for id, items := range old.HostedQueues {
-		if now := d.HostedQueues[id]; !slices.EqualFunc(items, now, sameStretch) {
-			return fmt.Errorf("%w: logical queue %d of %s is another one than before", ErrInvalid, id, d.Topic)
-		}
-	}
-	return nil
+	d := clone(m.table[topicName])
+	d.HostedQueues[id] = change(slices.Clone(d.HostedQueues[id]))
+	return m.putValid(d)
 }
 
-func sameStretch(a, b body.LogicQueueMappingItem) bool {
-	return a.BrokerName == b.BrokerName && a.QueueID == b.QueueID && a.LogicOffset == b.LogicOffset &&
-		a.StartOffset == b.StartOffset
+// Follow takes over the mappings of a slave's master.
+func (m *Manager) Follow(table map[string]*body.TopicQueueMappingDetail, version body.DataVersion) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if version == m.version || len(table)+len(m.table) == 0 {
+		m.version = version
+		return nil
+	}
+	return m.save(table, version)
+}
+
+// Version changes whenever a mapping does.
+func (m *Manager) Version() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return fmt.Sprintf("%d-%d", m.version.Timestamp, m.version.Counter)
 }
 
 // put writes the file with a topic's mapping, nil to remove it, and then puts it in force; mu is held.
@@ -150,12 +173,15 @@ func (m *Manager) put(topicName string, d *body.TopicQueueMappingDetail) error {
 	if next[topicName] = d; d == nil {
 		delete(next, topicName)
 	}
-	version := m.version.Next(m.o.Clock.Millis(), m.version.StateVersion)
+	return m.save(next, m.version.Next(m.o.Clock.Millis(), m.version.StateVersion))
+}
+
+func (m *Manager) save(next map[string]*body.TopicQueueMappingDetail, version body.DataVersion) error {
 	w := body.TopicQueueMappingSerializeWrapper{DataVersion: version, TopicQueueMappingInfoMap: next}
 	if err := persist.Save(m.o.FS, m.file(), &w); err != nil {
 		return err
 	}
-	m.table, m.version = next, version
+	m.publish(next, version)
 	return nil
 }
 
@@ -183,16 +209,18 @@ func (m *Manager) Details() (map[string]*body.TopicQueueMappingDetail, body.Data
 	return maps.Clone(m.table), m.version
 }
 
-// Info is what the routes of a topic say of its mapping, nil when there is none or it is not served.
+// Info is what the routes of a topic say of its mapping, nil when there is none or it is invalid.
 func (m *Manager) Info(topicName string) *body.TopicQueueMappingInfo {
 	d := m.Get(topicName)
-	if d == nil || m.served(d) != nil {
+	if d == nil || m.validate(d) != nil {
 		return nil
 	}
 	info := d.TopicQueueMappingInfo
 	info.CurrIDMap = map[int32]int32{}
 	for id, items := range d.HostedQueues {
-		info.CurrIDMap[id] = items[len(items)-1].QueueID
+		if head := items[len(items)-1]; head.BrokerName == d.BrokerName {
+			info.CurrIDMap[id] = head.QueueID
+		}
 	}
 	return &info
 }

@@ -61,16 +61,16 @@ func TestMappings(t *testing.T) {
 	require.NoError(t, m.Update(mapping("T", 5, 1), true), "force")
 }
 
-// What would have to be translated is refused, and kept as it is in a directory of Java's.
-func TestMappingsThatAreNotServed(t *testing.T) {
+// An invalid mapping is refused, and kept as it is in a directory of Java's.
+func TestInvalidMappings(t *testing.T) {
 	fsys := vfs.NewMem()
 	require.NoError(t, fsys.MkdirAll("/c"))
-	f := func(want error, alter func(d *body.TopicQueueMappingDetail)) {
+	f := func(alter func(d *body.TopicQueueMappingDetail)) {
 		t.Helper()
 		m := newManager(t, fsys)
 		d := mapping("T", 1, 2)
 		alter(d)
-		require.ErrorIs(t, m.Update(d, false), want)
+		require.ErrorIs(t, m.Update(d, false), ErrInvalid)
 		require.Nil(t, m.Get("T"))
 
 		dir := vfs.NewMem()
@@ -84,13 +84,38 @@ func TestMappingsThatAreNotServed(t *testing.T) {
 		require.Nil(t, m.Info("T"))
 		require.NotNil(t, m.Info("U"))
 	}
-	f(ErrInvalid, func(d *body.TopicQueueMappingDetail) { d.BrokerName = "a" })
-	f(ErrInvalid, func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0] = nil })
-	f(ErrNotServed, func(d *body.TopicQueueMappingDetail) { d.TotalQueues = 4 })
-	f(ErrNotServed, func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].QueueID = 1 })
-	f(ErrNotServed, func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].LogicOffset = 100 })
-	f(ErrNotServed, func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].BrokerName = "a" })
-	f(ErrNotServed, func(d *body.TopicQueueMappingDetail) {
+	f(func(d *body.TopicQueueMappingDetail) { d.BrokerName = "a" })
+	f(func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0] = nil })
+	f(func(d *body.TopicQueueMappingDetail) { d.TotalQueues = 1 })
+	f(func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].QueueID = 1 })
+	f(func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].LogicOffset = -1 })
+	f(func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].BrokerName = "" })
+	f(func(d *body.TopicQueueMappingDetail) {
 		d.HostedQueues[0] = append(d.HostedQueues[0], d.HostedQueues[0][0])
 	})
+}
+
+func TestSettledSegmentsStay(t *testing.T) {
+	fsys := vfs.NewMem()
+	require.NoError(t, fsys.MkdirAll("/c"))
+	m := newManager(t, fsys)
+	update := func(epoch int64, moves ...item) error {
+		d := mapping("T", epoch, 1)
+		d.HostedQueues[0] = append(d.HostedQueues[0], moves...)
+		return m.Update(d, false)
+	}
+	to := func(broker string, offset int64) item {
+		return item{Gen: 1, BrokerName: broker, LogicOffset: offset, EndOffset: -1}
+	}
+	require.NoError(t, update(1))
+	require.Nil(t, m.Lookup([]byte("T")), "nothing to translate")
+	require.ErrorIs(t, update(1, to("c", -1)), ErrInvalid, "a move needs a new epoch")
+	require.NoError(t, update(2, to("c", -1)))
+	require.NoError(t, update(2, to("c", 10000)))
+	require.ErrorIs(t, update(3, to("d", 10000)), ErrInvalid)
+	require.NoError(t, update(3, to("c", 20000)))
+	require.NoError(t, update(4))
+	require.Equal(t, to("c", 10000), m.Get("T").HostedQueues[0][1])
+	require.Empty(t, m.Info("T").CurrIDMap)
+	require.Equal(t, map[int32]int32{0: 0}, m.Lookup([]byte("T")).Retired)
 }

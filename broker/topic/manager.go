@@ -293,9 +293,14 @@ func (m *Manager) DeleteThen(names []string, cleanUp func() error) (existed bool
 
 // Update creates or changes topics as a tool asks: attributes are taken as the "+k=v,-k" text of the request
 // merged already. An equal configuration changes nothing.
-func (m *Manager) Update(list ...body.TopicConfig) error {
+func (m *Manager) Update(list ...body.TopicConfig) error { return m.update(1, list...) }
+
+// UpdateStatic is Update for a static topic, of which a broker may have no queue.
+func (m *Manager) UpdateStatic(c body.TopicConfig) error { return m.update(0, c) }
+
+func (m *Manager) update(minQueues int32, list ...body.TopicConfig) error {
 	for i := range list {
-		if err := m.check(&list[i]); err != nil {
+		if err := m.check(&list[i], minQueues); err != nil {
 			return err
 		}
 	}
@@ -328,7 +333,7 @@ func equal(a, b *body.TopicConfig) bool {
 		maps.Equal(a.Attributes, b.Attributes)
 }
 
-func (m *Manager) check(c *body.TopicConfig) error {
+func (m *Manager) check(c *body.TopicConfig, minQueues int32) error {
 	if err := codec.ValidateTopic(c.TopicName); err != nil {
 		return err
 	}
@@ -336,8 +341,8 @@ func (m *Manager) check(c *body.TopicConfig) error {
 		return fmt.Errorf("%w: The topic[%s] is conflict with system topic.", ErrSystem, c.TopicName)
 	}
 	for name, n := range map[string]int32{"readQueueNums": c.ReadQueueNums, "writeQueueNums": c.WriteQueueNums} {
-		if n < 1 || n > MaxQueueNums {
-			return fmt.Errorf("%w: %s %d of topic %s not in [1, %d]", ErrInvalid, name, n, c.TopicName, MaxQueueNums)
+		if n < minQueues || n > MaxQueueNums {
+			return fmt.Errorf("%w: %s %d of topic %s not in [%d, %d]", ErrInvalid, name, n, c.TopicName, minQueues, MaxQueueNums)
 		}
 	}
 	if c.Perm < 0 || c.Perm > 7 {

@@ -20,7 +20,7 @@ import (
 var brokerLayers = [][]string{
 	{"msgprop", "refusal", "tasks", "local", "tablefile"},
 	{"durable", "retries", "registry"},
-	{"clients", "delivery", "escape"},
+	{"clients", "delivery", "escape", "logical"},
 	{"produce", "consume", "txn"},
 	{"receive"},
 	{"manage", "retention", "cluster"},

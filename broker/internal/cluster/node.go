@@ -24,6 +24,7 @@ import (
 	"skylark/broker/offset"
 	"skylark/broker/pop"
 	"skylark/broker/slave"
+	"skylark/broker/statictopic"
 	"skylark/broker/topic"
 	"skylark/broker/transaction"
 	"skylark/client"
@@ -49,6 +50,7 @@ type Options struct {
 	Tasks     *tasks.Group
 	InFlight  *tasks.InFlight
 	Store     *store.MessageStore
+	Statics   *statictopic.Manager
 	Topics    *topic.Manager
 	Groups    *group.Manager
 	Offsets   *offset.Manager

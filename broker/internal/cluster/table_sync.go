@@ -97,7 +97,7 @@ func (node *Node) newSynchronize() *slave.SlaveSynchronize {
 		Log:    node.o.BaseLog.With("part", "slave"),
 		Master: node.master,
 		Topics: node.o.Topics, Groups: node.o.Groups, Offsets: node.o.Offsets, Schedule: s.Schedule, Modes: node.o.Modes,
-		Timer:  s.Timer,
+		Timer: s.Timer, Statics: node.o.Statics,
 		Acting: node.o.Self.Acting.Load, Group: node.GroupName(), TopicsCopied: node.TopicsCopied})
 }
 

@@ -29,6 +29,8 @@ type Origin struct {
 	Lite bool
 	// NewWriter provides the Responder for a pull that was parked.
 	NewWriter func() Writer
+
+	asked logicalPosition
 }
 
 // Result is the outcome of a pull. It is valid only during Respond.
@@ -78,6 +80,7 @@ type Pull struct {
 	sub   *conn.Subscription
 	data  *consumerfilter.Entry // of an SQL92 subscription from a heartbeat
 
+	static staticRead
 	match  consumerfilter.MessageFilter
 	get    store.GetRequest
 	res    store.GetResult
@@ -115,7 +118,7 @@ func (svc *Service) Pull(q *Pull) bool {
 
 // beginAt moves the first pull of a new broadcasting consumer to where the queue ended when it registered.
 func (q *Pull) beginAt(st *clients.Session) {
-	if begin := st.Begin.Load(); begin != nil {
+	if begin := st.Begin.Load(); begin != nil && q.svc.o.Statics.Lookup(q.Header.Topic) == nil {
 		q.Header.QueueOffset = begin.At(q.Header.ConsumerGroup, q.Header.Topic, q.Header.QueueID, q.Header.QueueOffset)
 	}
 }
@@ -143,6 +146,8 @@ func (q *Pull) serve() pullOutcome {
 		return outcome
 	case !ok:
 		return pullAnswered
+	case q.elsewhere():
+		return q.forward()
 	case !q.MayWait && q.sub.SQL().ReadsBody(): // decompressing and parsing would hold up the event loop
 		return pullWouldWait
 	}
@@ -222,6 +227,9 @@ func (q *Pull) answer() pullOutcome {
 	q.result.Header = codec.PullResponse{SuggestWhichBrokerID: q.suggest(), NextBeginOffset: res.NextOffset,
 		MinOffset: res.MinOffset, MaxOffset: res.MaxOffset, TopicSysFlag: &q.topic.Config.TopicSysFlag,
 		GroupSysFlag: &q.group.Config.GroupSysFlag}
+	if q.static.queue != nil {
+		code = q.static.toLogical(code, h.QueueOffset, &q.result.Header)
+	}
 	switch {
 	case code == codec.RespSuccess:
 		q.count()

@@ -41,6 +41,10 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 		return q.refuse(codec.RespNoPermission, "subscription group no permission, "+q.group.Name,
 			codec.ForbiddenGroup)
 	}
+	if err := q.toPhysical(); err != nil {
+		code, remark := refusal.Of(err)
+		return q.refuse(code, remark, 0)
+	}
 	t := svc.o.Topics.Lookup(h.Topic)
 	if (t == nil || h.QueueID >= t.Config.ReadQueueNums) && svc.o.Self.IsSlave() {
 		if !q.adoptQueue() {
@@ -55,7 +59,7 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 	case t.Config.Perm&codec.PermRead == 0:
 		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the topic[%s] pulling message is forbidden", t.Name),
 			codec.ForbiddenTopic)
-	case h.QueueID < 0 || h.QueueID >= t.Config.ReadQueueNums:
+	case h.QueueID < 0 || h.QueueID >= t.Config.ReadQueueNums && !q.elsewhere():
 		return q.refuse(codec.RespInvalidParameter, fmt.Sprintf(
 			"queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[%s]", h.QueueID, t.Name,
 			t.Config.ReadQueueNums, q.Conn.RemoteAddr()), 0)

@@ -13,10 +13,12 @@ import (
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/logical"
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
+	"skylark/broker/statictopic"
 	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec/body"
@@ -37,6 +39,8 @@ type Options struct {
 	Latency       *latency.Recorder
 	Store         *store.MessageStore
 	Stats         *stats.Manager
+	Statics       *statictopic.Manager
+	Logical       *logical.Service
 	Topics        *topic.Manager
 	Groups        *group.Manager
 	Offsets       *offset.Manager

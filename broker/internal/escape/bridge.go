@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"skylark/broker/internal/msgprop"
 	"skylark/broker/internal/registry"
 	"skylark/broker/pop"
 	"skylark/codec"
@@ -43,19 +44,15 @@ func (br *Bridge) SendDue(m *codec.Message) error {
 			return br.SendRevive(name, m, reviveDelayProperties...)
 		}
 	}
-	return br.sendToAny(m, delayProperties...)
+	return br.sendToAny(m, msgprop.Delays...)
 }
 
 // hostFlags tell the length of the hosts in a record; the other broker sets its own.
 const hostFlags = codec.SysFlagBornHostV6 | codec.SysFlagStoreHostV6
 
-// delayProperties are removed from a message that is due, so that it does not wait again.
-var delayProperties = []string{codec.PropDelayTimeLevel, codec.PropRealTopic, codec.PropRealQueueID, codec.PropTimerDelaySec,
-	codec.PropTimerDelayMs, codec.PropTimerDeliverMs, codec.PropTimerOutMs}
-
 // reviveDelayProperties are removed from a POP record. It keeps its delivery time, by which revive services measure their
 // progress.
-var reviveDelayProperties = slices.DeleteFunc(slices.Clone(delayProperties), func(name string) bool {
+var reviveDelayProperties = slices.DeleteFunc(slices.Clone(msgprop.Delays), func(name string) bool {
 	return name == codec.PropTimerDeliverMs
 })
 
@@ -74,6 +71,9 @@ func (br *Bridge) sendToAny(m *codec.Message, without ...string) error {
 		return fmt.Errorf("broker: no other broker takes messages of %s", m.Topic)
 	}
 	to := targets[rand.IntN(len(targets))]
+	if len(route.TopicQueueMappingByBroker) > 0 {
+		return br.sendTo(to.addr, -1, m, without...) // any logical queue that it leads
+	}
 	return br.sendTo(to.addr, rand.Int32N(to.queues), m, without...)
 }
 

@@ -12,6 +12,7 @@ import (
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/logical"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/retries"
 	"skylark/broker/lock"
@@ -36,6 +37,7 @@ type Options struct {
 	Durable   *durable.Waiter
 	Store     *store.MessageStore
 	Stats     *stats.Manager
+	Logical   *logical.Service
 	Topics    *topic.Manager
 	Statics   *statictopic.Manager
 	Groups    *group.Manager

@@ -30,6 +30,7 @@ func (svc *Service) ConsumeStats(group, topic string, topics []string) *body.Con
 			continue
 		}
 		svc.AddProgress(answer, group, name, t.Config.ReadQueueNums)
+		svc.markUnreached(answer, group, name)
 	}
 	return answer
 }
@@ -72,4 +73,19 @@ func (svc *Service) RuntimeInfo() map[string]string {
 func runtimeText(ms int64) string {
 	s := ms / 1000
 	return fmt.Sprintf("[ %d days, %d hours, %d minutes, %d seconds ]", s/86400, s/3600%24, s/60%60, s%60)
+}
+
+// markUnreached gives the offset -1 to the heads of moved queues that a group has not reached. mqadmin then looks at the
+// segment before.
+func (svc *Service) markUnreached(stats *body.ConsumeStats, group, topic string) {
+	m := svc.o.Statics.Lookup([]byte(topic))
+	if m == nil {
+		return
+	}
+	for id, q := range m.ByHead {
+		progress := stats.OffsetTable[svc.o.Self.Queue(topic, id)]
+		if _, reached := svc.o.Offsets.Query(group, topic, id); progress != nil && !reached && q.Segments[0] != q.Head {
+			progress.ConsumerOffset = -1
+		}
+	}
 }

@@ -37,25 +37,30 @@ func (svc *Service) UpdateTopics(configs []*body.TopicConfig) error {
 	return svc.o.Topics.Update(list...)
 }
 
-// UpdateStaticTopic creates or changes a static topic that lives on this broker alone. An error changes nothing.
+// UpdateStaticTopic creates or changes this broker's part of a static topic. A refusal changes nothing.
 func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMappingDetail, force bool) error {
 	if d.Topic != c.TopicName {
 		return refusal.Newf(codec.RespInvalidParameter, "the mapping is for topic %q, the request for %q", d.Topic,
 			c.TopicName)
 	}
-	if n := min(c.ReadQueueNums, c.WriteQueueNums); d.TotalQueues > n {
-		return refusal.Newf(codec.RespInvalidParameter, "%d logical queues on %d physical ones", d.TotalQueues, n)
+	for id, items := range d.HostedQueues {
+		for _, it := range items {
+			if n := min(c.ReadQueueNums, c.WriteQueueNums); it.BrokerName == d.BrokerName && it.QueueID >= n {
+				return refusal.Newf(codec.RespInvalidParameter, "logical queue %d needs the physical queue %d, and there are %d",
+					id, it.QueueID, n)
+			}
+		}
 	}
 	if old := svc.o.Topics.Get(c.TopicName); old != nil {
 		c.Attributes = old.Config.Attributes
 	}
 	if err := svc.storeStaticTopic(&c, d, force); err != nil {
-		if errors.Is(err, statictopic.ErrInvalid) || errors.Is(err, statictopic.ErrNotServed) {
+		if errors.Is(err, statictopic.ErrInvalid) {
 			return refusal.New(codec.RespInvalidParameter, err.Error())
 		}
 		return err
 	}
-	return nil
+	return svc.o.Logical.Seal(d.Topic)
 }
 
 // storeStaticTopic stores the mapping first, because the topic's registration carries it.
@@ -64,7 +69,7 @@ func (svc *Service) storeStaticTopic(c *body.TopicConfig, d *body.TopicQueueMapp
 	if err := svc.o.Statics.Update(d, force); err != nil {
 		return err
 	}
-	if err := svc.o.Topics.Update(*c); err != nil {
+	if err := svc.o.Topics.UpdateStatic(*c); err != nil {
 		return errors.Join(err, svc.o.Statics.Set(d.Topic, old))
 	}
 	if svc.o.Topics.DataVersion() != version {
@@ -73,24 +78,32 @@ func (svc *Service) storeStaticTopic(c *body.TopicConfig, d *body.TopicQueueMapp
 	if err := svc.o.Topics.NextVersion(); err != nil { // else name servers would not look at the mapping
 		return err
 	}
-	svc.o.RegisterTopics([]*topic.Topic{svc.o.Topics.Get(d.Topic)})
+	svc.announce([]*topic.Topic{svc.o.Topics.Get(d.Topic)})
 	return nil
 }
 
 // topicsChanged runs after topics were created or changed. It drops offsets left over from an earlier topic of the same
 // name, and wakes parked pulls, whose queue may be gone.
 func (svc *Service) topicsChanged(changed []*topic.Topic) {
-	all, empty := map[string]bool{}, map[string]bool{}
+	empty := map[string]bool{}
 	for _, t := range changed {
-		all[t.Name] = true
-		// a slave has its master's offsets, maybe before the messages
-		if !svc.o.Self.IsSlave() && len(svc.o.Store.Queues(t.Name)) == 0 {
+		// a slave has its master's offsets, maybe before the messages; those of a static topic may be elsewhere
+		if !svc.o.Self.IsSlave() && len(svc.o.Store.Queues(t.Name)) == 0 && svc.o.Statics.Lookup([]byte(t.Name)) == nil {
 			empty[t.Name] = true
 		}
 	}
 	for _, name := range svc.o.Offsets.WithProgress(empty) {
 		svc.o.Log.Warn("consumer offsets of a former topic are forgotten", "topic", name)
 		svc.o.Offsets.DeleteTopic(name)
+	}
+	svc.announce(changed)
+}
+
+// announce tells parked pulls, slaves and name servers of changed topics.
+func (svc *Service) announce(changed []*topic.Topic) {
+	all := map[string]bool{}
+	for _, t := range changed {
+		all[t.Name] = true
 	}
 	svc.o.Hold.WakeTopics(all)
 	svc.o.Cluster.PushTopics(svc.o.Durable.Replicated()) // before producers find the route

@@ -7,6 +7,7 @@ import (
 	"skylark/broker/dedup"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/statictopic"
 	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -62,6 +63,7 @@ type Batch struct {
 	event       stats.Event
 	dead        *stats.Series // nil unless msg is a dead letter
 	tickets     []dedup.Ticket
+	static      *statictopic.Mapping
 
 	puts    store.Turn
 	tally   sendTally
@@ -87,6 +89,7 @@ type pendingSend struct {
 	dead           *stats.Series
 	recall         []byte // handle of a timer message
 	topic          *topic.Topic
+	static         *statictopic.Mapping
 	put            store.PutResult
 	ticket         dedup.Ticket
 	idStart, idEnd int // of its transaction id in ids
@@ -112,6 +115,9 @@ func (batch *Batch) Begin(svc *Service, c Caller) {
 func (batch *Batch) Add(req *Request) error {
 	svc, h, m := batch.svc, &req.Header, &batch.msg
 	batch.req = req
+	if err := batch.toPhysical(h); err != nil {
+		return err
+	}
 	t, err := svc.admit(batch.cfg, req, &batch.caller, false)
 	if err != nil {
 		return err
@@ -181,7 +187,7 @@ func (batch *Batch) pending(t *topic.Topic) pendingSend {
 	batch.ids = append(batch.ids, batch.resp.TransactionID...)
 	return pendingSend{tag: batch.req.Tag, oneway: batch.req.Oneway, wait: batch.msg.WaitStoreMsgOK,
 		queueID: batch.queueID, storedIn: batch.msg.QueueID, topic: t, holdingTopic: delivery.HoldingTopic(&batch.msg),
-		inner: batch.inner, event: batch.event, dead: batch.dead,
+		inner: batch.inner, event: batch.event, dead: batch.dead, static: batch.static,
 		recall: batch.resp.RecallHandle, idStart: start, idEnd: len(batch.ids)}
 }
 
@@ -266,6 +272,9 @@ func (batch *Batch) respond(code int, remark string, w *pendingSend) {
 	rs.Code, rs.Remark = code, remark
 	rs.StoreHost = batch.svc.o.Self.Addr.Host
 	rs.PhyOffset, rs.QueueID, rs.QueueOffset = w.put.PhyOffset, w.queueID, w.put.QueueOffset
+	if w.static != nil {
+		w.toLogical(rs)
+	}
 	rs.MorePhyOffset = nil
 	if len(w.put.PhyOffsets) > 1 {
 		rs.MorePhyOffset = w.put.PhyOffsets[1:]

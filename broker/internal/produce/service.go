@@ -18,6 +18,7 @@ import (
 	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
 	"skylark/broker/reply"
+	"skylark/broker/statictopic"
 	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -39,6 +40,7 @@ type Options struct {
 	Latency  *latency.Recorder
 	Store    *store.MessageStore
 	Stats    *stats.Manager
+	Statics  *statictopic.Manager
 	Topics   *topic.Manager
 	Groups   *group.Manager
 	Locks    *lock.RebalanceLockManager

@@ -17,7 +17,8 @@ type responses map[uint64]codec.SendResponse
 func (rs responses) Respond(tag uint64, resp *codec.SendResponse) { rs[tag] = *resp }
 
 func begin(e *servicetest.Env, mayWait bool) (*Batch, responses) {
-	svc := New(Options{Config: e.Config, Clock: e.Clock, Log: e.Log, Self: e.Self, Tasks: e.Tasks, InFlight: e.InFlight,
+	svc := New(Options{Statics: e.Statics,
+		Config: e.Config, Clock: e.Clock, Log: e.Log, Self: e.Self, Tasks: e.Tasks, InFlight: e.InFlight,
 		Durable: e.Durable, Latency: e.Latency, Store: e.Store, Stats: e.Stats, Topics: e.Topics, Groups: e.Groups,
 		Locks: e.Locks, Clients: e.Clients, Delivery: e.Delivery})
 	svc.Start()

@@ -3,6 +3,7 @@ package remoting
 import (
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/durable"
+	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/reactor/rpc"
@@ -14,6 +15,7 @@ import (
 type consumerProcessor struct {
 	consume *consume.Service
 	durable *durable.Waiter
+	static  staticQueues
 }
 
 func (p *consumerProcessor) sendBack(r *rpc.Request, h *codec.ConsumerSendMsgBackRequestHeader) response {
@@ -28,12 +30,23 @@ func (p *consumerProcessor) sendBack(r *rpc.Request, h *codec.ConsumerSendMsgBac
 }
 
 func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) response {
-	return result(p.consume.CommitOffset(h, r.Conn().RemoteAddr()))
+	remote := r.Conn().RemoteAddr()
+	commit := func(h *codec.UpdateConsumerOffsetRequestHeader) error { return p.consume.CommitOffset(h, remote) }
+	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
+		return result(p.static.Commit(q, *h, commit))
+	}); ok {
+		return resp
+	}
+	return result(commit(h))
 }
 
-func (p *consumerProcessor) offset(_ *rpc.Request, h *codec.QueryConsumerOffsetRequestHeader) response {
-	at, err := p.consume.QueryOffset(h)
-	return headerResult(&codec.OffsetResponseHeader{Offset: at}, err)
+func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetRequestHeader) response {
+	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
+		return offsetResult(p.static.ConsumerOffset(q, *h, p.consume.QueryOffset))
+	}); ok {
+		return resp
+	}
+	return offsetResult(p.consume.QueryOffset(h))
 }
 
 func (p *consumerProcessor) assign(_ *rpc.Request, q *body.QueryAssignmentRequestBody) response {

@@ -7,6 +7,7 @@ import (
 
 	"skylark/broker/consumeradmin"
 	"skylark/broker/internal/manage"
+	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/reactor/rpc"
 )
@@ -16,6 +17,7 @@ import (
 // QueryMessageProcessor and AdminBrokerProcessor.
 type queryProcessor struct {
 	manage *manage.Service
+	static staticQueues
 }
 
 func (p *queryProcessor) byKey(r *rpc.Request, h *codec.QueryMessageRequestHeader) response {
@@ -40,19 +42,40 @@ func offsetResponse(at codec.QueueOffset) response {
 	return response{header: &codec.OffsetResponseHeader{Offset: at}}
 }
 
-func (p *queryProcessor) searchOffset(_ *rpc.Request, h *codec.SearchOffsetRequestHeader) response {
+func (p *queryProcessor) searchOffset(r *rpc.Request, h *codec.SearchOffsetRequestHeader) response {
+	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
+		return offsetResult(p.static.SearchOffset(q, h.Timestamp, h.Upper()))
+	}); ok {
+		return resp
+	}
 	return offsetResponse(p.manage.SearchOffset(h.Topic, h.QueueID, h.Timestamp, h.Upper()))
 }
 
-func (p *queryProcessor) maxOffset(_ *rpc.Request, h *codec.GetMaxOffsetRequestHeader) response {
+func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestHeader) response {
+	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
+		return offsetResult(p.static.MaxOffset(q))
+	}); ok {
+		return resp
+	}
 	return offsetResponse(p.manage.MaxOffset(h.Topic, h.QueueID))
 }
 
-func (p *queryProcessor) minOffset(_ *rpc.Request, h *codec.TopicQueueRequestHeader) response {
+func (p *queryProcessor) minOffset(r *rpc.Request, h *codec.TopicQueueRequestHeader) response {
+	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
+		return offsetResult(p.static.MinOffset(q))
+	}); ok {
+		return resp
+	}
 	return offsetResponse(p.manage.MinOffset(h.Topic, h.QueueID))
 }
 
-func (p *queryProcessor) earliestTime(_ *rpc.Request, h *codec.TopicQueueRequestHeader) response {
+func (p *queryProcessor) earliestTime(r *rpc.Request, h *codec.TopicQueueRequestHeader) response {
+	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
+		at, err := p.static.EarliestStoreTime(q)
+		return headerResult(&codec.GetEarliestMsgStoreTimeResponseHeader{Timestamp: at}, err)
+	}); ok {
+		return resp
+	}
 	at := p.manage.EarliestStoreTime(h.Topic, h.QueueID)
 	return response{header: &codec.GetEarliestMsgStoreTimeResponseHeader{Timestamp: at}}
 }

@@ -7,6 +7,7 @@ import (
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/slave"
+	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/tablelog"
@@ -19,8 +20,9 @@ import (
 // QUERY_TOPIC_CONSUME_BY_WHO (300), GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305), GET_ALL_TOPIC_CONFIG (21). In Java:
 // AdminBrokerProcessor.
 type topicProcessor struct {
-	manage *manage.Service
-	node   *cluster.Node
+	manage  *manage.Service
+	node    *cluster.Node
+	statics *statictopic.Manager
 }
 
 // topicConfig is the topic of a request, without attributes.
@@ -102,6 +104,11 @@ func parseAllTopics(r *rpc.Request, a *allTopicsArgs) bool {
 }
 
 func (p *topicProcessor) all(r *rpc.Request, a *allTopicsArgs) response {
+	if r.Cmd.Get(slave.FieldMappings) != "" {
+		var w body.TopicConfigAndMappingSerializeWrapper
+		w.TopicQueueMappingDetailMap, w.MappingDataVersion = p.statics.Details()
+		return jsonBody(&w)
+	}
 	if a.replicaOf != p.node.GroupName() {
 		return tableOrChanges(r, p.manage.Topics, p.manage.TopicChanges)
 	}
@@ -111,7 +118,7 @@ func (p *topicProcessor) all(r *rpc.Request, a *allTopicsArgs) response {
 	if err != nil {
 		return result(err)
 	}
-	return resp.with(slave.FieldDeletions, string(deletions))
+	return resp.with(slave.FieldDeletions, string(deletions)).with(slave.FieldMappings, p.statics.Version())
 }
 
 // tableOrChanges answers with a page of changes if the request asks for one, and else with the whole table.

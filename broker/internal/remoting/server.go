@@ -15,12 +15,14 @@ import (
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/logical"
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/internal/txn"
+	"skylark/broker/statictopic"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/config"
@@ -37,6 +39,8 @@ type Options struct {
 	Self     *local.State
 	InFlight *tasks.InFlight
 	Durable  *durable.Waiter
+	Statics  *statictopic.Manager
+	Logical  *logical.Service
 	Topics   *topic.Manager
 	Groups   *group.Manager
 	Cold     *coldctr.Control

@@ -56,7 +56,7 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 		row.OnLoop, row.Class = o.Config.Own().PullOnLoop, latency.Pull
 	}
 
-	consumer := &consumerProcessor{o.Consume, o.Durable}
+	consumer := &consumerProcessor{o.Consume, o.Durable, staticQueues{o.Logical}}
 	noMaster := func(r *rpc.Request) { // the consumer then sends the message to the retry topic itself
 		r.ReplyError(codec.RespSystemError, "no master available along with "+o.Self.Addr.Text)
 	}
@@ -106,7 +106,7 @@ func addClientRows(t *reqtable.Table, p *pools, o *Options) {
 }
 
 func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
-	topics := &topicProcessor{o.Manage, o.Cluster}
+	topics := &topicProcessor{o.Manage, o.Cluster, o.Statics}
 	t.Add(codec.ReqUpdateAndCreateTopic, p.admin, reqtable.Topic, reqtable.Create, withHeader(topics.update))
 	t.Add(codec.ReqUpdateAndCreateTopicList, p.admin, reqtable.Topic, reqtable.Create, withBody(topics.updateList))
 	t.Add(codec.ReqUpdateAndCreateStaticTopic, p.admin, reqtable.Topic, reqtable.Create,
@@ -145,7 +145,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 }
 
 func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
-	query := &queryProcessor{o.Manage}
+	query := &queryProcessor{o.Manage, staticQueues{o.Logical}}
 	t.Add(codec.ReqQueryMessage, p.query, reqtable.Topic, reqtable.Sub|reqtable.Get, withHeader(query.byKey))
 	t.Add(codec.ReqViewMessageByID, p.query, reqtable.Topic, reqtable.Get, withHeader(query.byOffset))
 	t.Add(codec.ReqSearchOffsetByTimestamp, p.admin, reqtable.Topic, reqtable.Get, withHeader(query.searchOffset))

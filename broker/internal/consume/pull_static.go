@@ -1,0 +1,114 @@
+package consume
+
+import (
+	"bytes"
+
+	"skylark/broker/internal/logical"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/statictopic"
+	"skylark/codec"
+	"skylark/zerocopy"
+)
+
+// logicalPosition is what a client asked for in a static topic. A woken pull is translated again, since its queue may
+// have moved.
+type logicalPosition struct {
+	offset codec.QueueOffset
+	id     int32
+	set    bool
+}
+
+// staticRead is the segment that a pull reads.
+type staticRead struct {
+	queue *statictopic.Queue // nil unless the pull was translated
+	index int
+	delta int64 // PullResponse.OffsetDelta points here
+}
+
+func (r *staticRead) segment() *statictopic.Segment { return r.queue.Segments[r.index] }
+
+// toPhysical makes the header name the physical queue and offsets, if the topic is a static one.
+func (q *Pull) toPhysical() error {
+	h := &q.Header
+	m := q.svc.o.Statics.Lookup(h.Topic)
+	if m == nil || h.Physical {
+		return nil
+	}
+	if !q.asked.set {
+		q.asked = logicalPosition{h.QueueOffset, h.QueueID, true}
+	}
+	queue, err := logical.Find(m, h.Topic, q.asked.id)
+	if err != nil {
+		return err
+	}
+	q.static = staticRead{queue: queue, index: queue.Find(q.asked.offset)}
+	s := q.static.segment()
+	if s != queue.Head {
+		h.SysFlag &^= codec.PullFlagSuspend
+	}
+	if h.CommitOffset < 0 || queue.Find(h.CommitOffset) != q.static.index { // the client's periodic commit stores it
+		h.SysFlag &^= codec.PullFlagCommitOffset
+	}
+	h.QueueID, h.QueueOffset, h.CommitOffset = s.QueueID, s.Physical(q.asked.offset), s.Physical(h.CommitOffset)
+	return nil
+}
+
+// elsewhere reports whether the pull is for a segment on another broker.
+func (q *Pull) elsewhere() bool {
+	return q.static.queue != nil && !q.svc.o.Logical.IsLocal(q.static.segment())
+}
+
+// toLogical translates the result of a read at a physical offset, and leads the client from one segment to the next.
+func (r *staticRead) toLogical(code int, at codec.QueueOffset, h *codec.PullResponse) int {
+	s := r.segment()
+	exhausted := code != codec.RespSuccess && at >= h.MaxOffset && s != r.queue.Head
+	if code == codec.RespPullOffsetMoved && at < h.MinOffset && r.index > 0 {
+		code = codec.RespPullRetryImmediately // a client that is told "moved" drops what it has of the segment before
+	}
+	r.delta = s.LogicOffset - s.StartOffset
+	h.OffsetDelta, h.NextBeginOffset, h.MinOffset = &r.delta, s.Logical(h.NextBeginOffset), s.Logical(h.MinOffset)
+	h.MaxOffset = max(s.Logical(h.MaxOffset), r.queue.Last().Start())
+	switch {
+	case s != r.queue.Last() && exhausted:
+		code, h.NextBeginOffset = codec.RespPullRetryImmediately, r.queue.Segments[r.index+1].Start()
+	case s != r.queue.Last(): // late messages may outgrow the gap that mqadmin leaves
+		h.NextBeginOffset = min(h.NextBeginOffset, r.queue.Segments[r.index+1].Start())
+	case exhausted: // the move is not finished
+		code, h.NextBeginOffset = codec.RespPullNotFound, s.Logical(at)
+	}
+	return code
+}
+
+// forward has the segment's broker serve the pull. That broker may not know the consumer, so the subscription goes along.
+func (q *Pull) forward() pullOutcome {
+	if q.Oneway {
+		return pullAnswered
+	}
+	svc, origin, read := q.svc, q.Origin, q.static
+	h := codec.PullMessageHeader{ConsumerGroup: []byte(q.group.Name), Topic: bytes.Clone(q.Header.Topic),
+		QueueID: q.Header.QueueID, QueueOffset: q.Header.QueueOffset, CommitOffset: q.Header.CommitOffset,
+		MaxMsgNums: q.Header.MaxMsgNums, MaxMsgBytes: q.Header.MaxMsgBytes, RequestSource: codec.RequestSourceSDK,
+		SysFlag: q.Header.SysFlag&codec.PullFlagCommitOffset | codec.PullFlagSubscription, SubVersion: q.Header.SubVersion,
+		Subscription: []byte(q.sub.Data.SubString), ExpressionType: []byte(q.sub.Data.ExpressionType)}
+	err := svc.o.Logical.Go(func() {
+		res := Result{Conn: origin.Conn, Tag: origin.Tag, Code: codec.RespSystemError}
+		if got, err := svc.o.Logical.Pull(read.segment(), &h); err != nil {
+			res.Remark = err.Error()
+		} else {
+			res.Header = codec.PullResponse{NextBeginOffset: got.NextBeginOffset, MinOffset: got.MinOffset, MaxOffset: got.MaxOffset}
+			if res.Code = read.toLogical(got.Code, h.QueueOffset, &res.Header); res.Code == codec.RespSuccess {
+				res.Messages = new(zerocopy.Segments)
+				res.Messages.Add(zerocopy.Segment{Bytes: got.Body})
+			}
+		}
+		w := origin.NewWriter()
+		_ = w.Respond(&res) // only mapped files can fail
+		w.Flush(origin.Conn)
+	})
+	if err != nil {
+		code, remark := refusal.Of(err)
+		q.refuse(code, remark, 0)
+		return pullAnswered
+	}
+	return pullParked
+}

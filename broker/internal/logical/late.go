@@ -1,0 +1,113 @@
+package logical
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"skylark/broker/internal/msgprop"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/store"
+)
+
+// Delayed messages and transactions that were open during a move arrive in the retired queue, which consumers may have
+// left for good. Java loses them. Here the former leader consumes that queue as lateGroup, and sends them on.
+const (
+	lateGroup = codec.SystemGroupPrefix + "STATIC_TOPIC"
+	// maxLateReads bounds the reads of one queue in a round, of up to lateBatch messages each.
+	maxLateReads, lateBatch = 64, 32
+)
+
+// Seal notes where the retired queues of a topic end. It is called before mqadmin lets consumers go beyond them.
+func (svc *Service) Seal(topic string) (err error) {
+	m, changed := svc.o.Statics.Lookup([]byte(topic)), false
+	if m == nil {
+		return nil
+	}
+	svc.sealing.Lock()
+	defer svc.sealing.Unlock()
+	for id := range m.Retired {
+		if _, sealed := svc.o.Offsets.Query(lateGroup, topic, id); !sealed {
+			changed, err = true, errors.Join(err, svc.passed(topic, id, svc.o.Store.MaxOffset(topic, id)))
+		}
+	}
+	if !changed {
+		return nil
+	}
+	return errors.Join(err, svc.o.Offsets.Save())
+}
+
+func (svc *Service) passed(topic string, id int32, next codec.QueueOffset) error {
+	return svc.o.Offsets.Commit(netip.AddrPort{}, lateGroup, topic, id, next)
+}
+
+// leader returns the broker that leads a logical queue, as clients see it.
+func (svc *Service) leader(topic string, id int32) (string, error) {
+	route, err := svc.route(topic)
+	if err != nil {
+		return "", err
+	}
+	var newest *body.TopicQueueMappingInfo
+	for _, info := range route.TopicQueueMappingByBroker {
+		if _, leads := info.CurrIDMap[id]; leads && (newest == nil || info.Epoch > newest.Epoch) {
+			newest = info
+		}
+	}
+	if newest == nil {
+		return "", fmt.Errorf("queue %d has no leader", id)
+	}
+	return newest.BrokerName, nil
+}
+
+// forwardLate sends what has arrived in a retired queue since its seal to the logical queue.
+func (svc *Service) forwardLate(topic string, retired, logicalID int32) error {
+	for range maxLateReads {
+		at, sealed := svc.o.Offsets.Query(lateGroup, topic, retired)
+		if !sealed || at >= svc.o.Store.MaxOffset(topic, retired) {
+			return nil
+		}
+		var res store.GetResult
+		svc.o.Store.Get(&store.GetRequest{Topic: topic, QueueID: retired, Offset: at, MaxMsgs: lateBatch, AllowCold: true}, &res)
+		records, err := res.Messages.TryAppendTo(nil)
+		if res.Messages.Release(); err != nil {
+			return err
+		}
+		err = client.EachRecord(records, func(rec *codec.Record) error {
+			if err := svc.resend(rec, logicalID); err != nil {
+				return err
+			}
+			return svc.passed(topic, retired, rec.QueueOffset+1)
+		})
+		if err == nil {
+			err = svc.passed(topic, retired, max(at, res.NextOffset))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (svc *Service) resend(rec *codec.Record, logicalID int32) error {
+	leader, err := svc.leader(string(rec.Topic), logicalID)
+	if err != nil {
+		return err
+	}
+	props := codec.RemoveProperty(nil, rec.Properties, msgprop.Delays...)
+	props = codec.RemoveProperty(nil, props, codec.PropTransactionPrepared, codec.PropWaitStoreMsgOK)
+	req := client.NewSend(&codec.SendMessageHeader{ProducerGroup: []byte(codec.InnerProducerGroup), Topic: rec.Topic,
+		QueueID: logicalID, Flag: rec.Flag, BornTimestamp: rec.BornTimestamp, ReconsumeTimes: rec.ReconsumeTimes,
+		SysFlag:    rec.SysFlag &^ (codec.SysFlagTransactionMask | codec.SysFlagBornHostV6 | codec.SysFlagStoreHostV6),
+		Properties: codec.Field{Value: props}}, rec.Body)
+	answer, err := svc.call(string(rec.Topic), leader, req)
+	if err != nil {
+		return err
+	}
+	switch answer.Code {
+	case codec.RespFlushDiskTimeout, codec.RespFlushSlaveTimeout, codec.RespSlaveNotAvailable: // it is stored
+		return nil
+	}
+	return client.Check(req, answer)
+}

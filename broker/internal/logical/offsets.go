@@ -1,0 +1,118 @@
+package logical
+
+import (
+	"math"
+	"slices"
+
+	"skylark/broker/internal/refusal"
+	"skylark/broker/statictopic"
+	"skylark/codec"
+)
+
+// The methods of this file take and return logical offsets. They may wait for other brokers if a queue has moved.
+
+// MaxOffset returns the offset behind the last message that can be read.
+func (svc *Service) MaxOffset(q *statictopic.Queue) (codec.QueueOffset, error) {
+	end, err := svc.segment(q, len(q.Segments)-1).end()
+	return q.Last().Logical(end), err
+}
+
+// oldest returns the first segment with messages, or else the last, and its first physical offset.
+func (svc *Service) oldest(q *statictopic.Queue) (segment, codec.QueueOffset, error) {
+	for i := 0; ; i++ {
+		s := svc.segment(q, i)
+		if first, end, err := s.bounds(); err != nil || first < end || i == len(q.Segments)-1 {
+			return s, first, err
+		}
+	}
+}
+
+// MinOffset returns the offset of the first message.
+func (svc *Service) MinOffset(q *statictopic.Queue) (codec.QueueOffset, error) {
+	s, first, err := svc.oldest(q)
+	return s.Logical(first), err
+}
+
+// EarliestStoreTime returns the store time of the first message.
+func (svc *Service) EarliestStoreTime(q *statictopic.Queue) (int64, error) {
+	s, _, err := svc.oldest(q)
+	if err != nil {
+		return 0, err
+	}
+	return s.earliestTime()
+}
+
+// SearchOffset returns the offset of the first message at or after a time, or with upper the last one at or before it.
+func (svc *Service) SearchOffset(q *statictopic.Queue, millis int64, upper bool) (codec.QueueOffset, error) {
+	if upper {
+		millis = min(millis, math.MaxInt64-1) + 1
+	}
+	before, after := codec.QueueOffset(-1), codec.QueueOffset(0)
+	for i := range q.Segments {
+		s := svc.segment(q, i)
+		first, end, err := s.bounds()
+		at := end
+		if err == nil && first < end {
+			at, err = s.search(millis)
+		}
+		if err != nil {
+			return 0, err
+		}
+		if after = s.Logical(at); at > first {
+			before = after - 1
+		}
+		if at < end {
+			break
+		}
+	}
+	if upper && before >= 0 {
+		return before, nil
+	}
+	return after, nil
+}
+
+// ConsumerOffset returns a group's offset in the newest segment in which it has one. Without any, the broker of the first
+// segment decides as for a plain queue; local does that here.
+func (svc *Service) ConsumerOffset(q *statictopic.Queue, h codec.QueryConsumerOffsetRequestHeader,
+	local func(*codec.QueryConsumerOffsetRequestHeader) (codec.QueueOffset, error)) (codec.QueueOffset, error) {
+	for i := range slices.Backward(q.Segments) {
+		s := svc.segment(q, i)
+		orStart := i == 0 && (h.SetZeroIfNotFound == nil || *h.SetZeroIfNotFound)
+		switch at, found, err := s.progress(h.ConsumerGroup, orStart); {
+		case err != nil:
+			return 0, err
+		case found:
+			return s.logicalProgress(at)
+		}
+	}
+	if s := svc.segment(q, 0); s.local {
+		h.QueueID = s.QueueID
+		at, err := local(&h)
+		return s.Logical(at), err
+	}
+	return 0, refusal.New(codec.RespQueryNotFound, "the group has no offset in this queue")
+}
+
+// logicalProgress translates a stored consumer offset. Java stores the one that comes with a pull untranslated; taken for
+// a physical one, it would make the group skip to the end.
+func (s segment) logicalProgress(stored codec.QueueOffset) (codec.QueueOffset, error) {
+	if s.Start() > 0 && stored >= s.Start() {
+		if end, err := s.end(); err != nil || stored > end {
+			return stored, err
+		}
+	}
+	return s.Logical(stored), nil
+}
+
+// Commit stores a group's offset with its segment; local does that here.
+func (svc *Service) Commit(q *statictopic.Queue, h codec.UpdateConsumerOffsetRequestHeader,
+	local func(*codec.UpdateConsumerOffsetRequestHeader) error) error {
+	s := svc.segment(q, q.Find(h.CommitOffset))
+	if h.QueueID = s.QueueID; h.CommitOffset >= 0 { // a negative one is refused
+		h.CommitOffset = s.Physical(h.CommitOffset)
+	}
+	if s.local {
+		return local(&h)
+	}
+	return s.commit(h.ConsumerGroup, h.CommitOffset)
+}

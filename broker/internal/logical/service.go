@@ -1,0 +1,154 @@
+// Package logical serves the queues of static topics, whose older segments may lie on other brokers.
+//
+// A queue's leader answers all requests for it. It asks the masters of the other segments with lo=false, which names their
+// physical queues, so Java and Skylark brokers can share a topic. Consumer offsets are kept with their segment.
+package logical
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/registry"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/offset"
+	"skylark/broker/statictopic"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/internal/clock"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config    *config.Set
+	Clock     clock.Clock
+	Log       *slog.Logger
+	Self      *local.State
+	Tasks     *tasks.Group
+	Store     *store.MessageStore
+	Statics   *statictopic.Manager
+	Offsets   *offset.Manager
+	Registrar *registry.Registrar
+}
+
+const (
+	// Limits of the requests that wait for other brokers. They have their own pool, so that two brokers that ask each other
+	// keep workers for the answers.
+	maxCalls, maxQueuedCalls = 32, 4096
+	// routeMillis is how long the route of a topic is reused.
+	routeMillis = 1000
+)
+
+// Service translates between logical and physical queues.
+type Service struct {
+	o       Options
+	calls   *tasks.Pool
+	sealing sync.Mutex
+
+	mu       sync.Mutex
+	routes   map[string]*body.TopicRouteData
+	routesAt int64
+}
+
+// New returns a service that does no background work before Start.
+func New(o Options) *Service {
+	return &Service{o: o, calls: tasks.NewPool(maxCalls, maxQueuedCalls), routes: map[string]*body.TopicRouteData{}}
+}
+
+// Close waits for what Go has accepted.
+func (svc *Service) Close() { svc.calls.Close() }
+
+// Go runs f, which may wait for other brokers, in the background.
+func (svc *Service) Go(f func()) error {
+	if !svc.calls.Submit(f) {
+		return refusal.New(codec.RespSystemBusy, "too many requests for static topics wait for other brokers")
+	}
+	return nil
+}
+
+// Find returns a queue of a mapping, or refuses a client whose route is out of date.
+func Find(m *statictopic.Mapping, topic []byte, id int32) (*statictopic.Queue, error) {
+	if q := m.Queues[id]; q != nil {
+		return q, nil
+	}
+	return nil, refusal.Newf(codec.RespNotLeaderForQueue, "this broker does not lead queue %d of the static topic %s", id,
+		string(topic))
+}
+
+// Resolve returns the logical queue that a request names. It is nil if the request needs no translation.
+func (svc *Service) Resolve(h *codec.TopicHeader, topic string, id int32) (*statictopic.Queue, error) {
+	m := svc.o.Statics.Lookup([]byte(topic))
+	if m == nil || h.Logical != nil && !*h.Logical {
+		return nil, nil
+	}
+	return Find(m, []byte(topic), id)
+}
+
+// IsLocal reports whether a segment is in this broker's store.
+func (svc *Service) IsLocal(s *statictopic.Segment) bool {
+	return s.BrokerName == svc.o.Config.Snapshot().Broker.BrokerName
+}
+
+func (svc *Service) route(topic string) (route *body.TopicRouteData, err error) {
+	svc.mu.Lock()
+	if now := svc.o.Clock.Millis(); now < svc.routesAt || now-svc.routesAt >= routeMillis {
+		clear(svc.routes)
+		svc.routesAt = now
+	}
+	route = svc.routes[topic]
+	svc.mu.Unlock()
+	if route != nil {
+		return route, nil
+	}
+	if route, err = svc.o.Registrar.Route(topic); err == nil {
+		svc.mu.Lock()
+		defer svc.mu.Unlock()
+		svc.routes[topic] = route
+	}
+	return route, err
+}
+
+// call sends a request to the master of a broker that has the topic. It returns the response whatever its code.
+func (svc *Service) call(topic, broker string, req *codec.Command) (*codec.Command, error) {
+	route, err := svc.route(topic)
+	if err != nil {
+		return nil, fmt.Errorf("route of the static topic %s: %w", topic, err)
+	}
+	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), tasks.Millis(svc.o.Config.Broker().ForwardTimeout))
+	defer cancel()
+	for _, b := range route.BrokerDatas {
+		if addr := b.BrokerAddrs[codec.MasterID]; b.BrokerName == broker && addr != "" {
+			return svc.o.Registrar.Client().Call(ctx, addr, req)
+		}
+	}
+	return nil, fmt.Errorf("%s, which has a part of the static topic %s, has no master", broker, topic)
+}
+
+// ask is call for a request that must succeed.
+func (svc *Service) ask(topic, broker string, code int, header any) (*codec.Command, error) {
+	req := codec.NewRequest(code)
+	codec.EncodeHeader(req, header)
+	answer, err := svc.call(topic, broker, req)
+	if err != nil {
+		return nil, err
+	}
+	return answer, client.Check(req, answer)
+}
+
+// Pull reads a segment on another broker. h names the physical queue.
+func (svc *Service) Pull(s *statictopic.Segment, h *codec.PullMessageHeader) (*client.PullResult, error) {
+	req := codec.NewRequest(codec.ReqPullMessage)
+	h.Physical, h.BrokerName = true, []byte(s.BrokerName)
+	h.Encode(req)
+	answer, err := svc.call(string(h.Topic), s.BrokerName, req)
+	if err != nil {
+		return nil, err
+	}
+	return client.ParsePull(answer)
+}

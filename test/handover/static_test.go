@@ -1,0 +1,84 @@
+//go:build interop
+
+package handover
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/javaoracle"
+	"skylark/test/internal/rig"
+)
+
+// Java's mqadmin moves a static topic between a Java broker and Skylark while Java's clients use it. Then Skylark takes the
+// Java broker over, and the topic moves again. It has its own name server, because mqadmin changes every broker there.
+func TestStaticTopic(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes minutes")
+	}
+	startNamesrv(t)
+	const topic = "HandoverStatic"
+	root, lives := t.TempDir(), map[string]*life{}
+	for i, kind := range []string{java53, skylark, skylark} {
+		name := string(rune('a' + i))
+		d := &directory{root: filepath.Join(root, name), port: *flagPort + 10*(i+1), props: maps.Clone(brokerProperties)}
+		d.props["brokerName"] = name
+		require.NoError(t, os.Mkdir(d.root, 0o755))
+		lives[name] = d.start(t, kind)
+	}
+	mqadmin := func(args ...string) string {
+		t.Helper()
+		args = append(args, "-n", namesrvAddr(), "-t", topic)
+		out, err := javaoracle.Mqadmin(t.Context(), rig.WorkDir(t), java53, root, args...)
+		require.NoError(t, err, out)
+		return out
+	}
+	awaitTraffic := func(l *life) {
+		t.Helper()
+		end := func() (sum codec.QueueOffset) {
+			for id := range int32(4) {
+				at, _ := l.client.MaxOffset(l.ctx, l.addr, topic, id) // 0 if it is not the leader
+				sum += at
+			}
+			return sum
+		}
+		before := end()
+		require.True(t, poll(2*time.Minute, func() bool { return end() > before+40 }), "%s gets no messages", l)
+	}
+	mqadmin("updateStaticTopic", "-b", "a,b", "-qn", "4")
+
+	lib, err := javaoracle.Jars(t.Context(), rig.WorkDir(t), java53)
+	require.NoError(t, err)
+	var out bytes.Buffer
+	load := exec.CommandContext(t.Context(), "java", "-Duser.home="+root, "-cp", lib+"/*", "testdata/StaticLoad.java",
+		namesrvAddr(), topic)
+	load.Stdout, load.Stderr = &out, &out
+	stop, err := load.StdinPipe()
+	require.NoError(t, errors.Join(err, load.Start()))
+	awaitTraffic(lives["a"])
+	for _, to := range []string{"c", "a", "takeover", "b,c", "a,b"} {
+		if to == "takeover" {
+			lives["a"].stop(t)
+			lives["a"], to = lives["a"].dir.start(t, skylark), "a"
+		} else {
+			mqadmin("remappingStaticTopic", "-b", to)
+		}
+		awaitTraffic(lives[to[:1]])
+	}
+	_, err = io.WriteString(stop, "\n")
+	require.NoError(t, errors.Join(err, load.Wait()), out.String())
+	require.Equal(t, 2, strings.Count(out.String(), ", missing 0\n"), out.String())
+	require.Equal(t, 4, strings.Count(mqadmin("topicStatus"), "__global__"))
+	t.Log(out.String())
+}
