@@ -19,7 +19,7 @@ SEEDS   ?= 2000
 OUT     ?= bench/results/latest
 SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum
 
-.PHONY: dist deploy-test build run test promises race fuzz sim faultsim faultsim-mutations disk-faults interop interop-short failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
+.PHONY: dist deploy-test build run test promises race fuzz sim faultsim faultsim-mutations disk-faults archives interop interop-short failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
 
 build: bin/skylark
 
@@ -76,6 +76,10 @@ endif
 
 faultsim-mutations:
 	GO='$(GO)' ./scripts/faultsim-mutations
+
+# Tiered storage against MinIO ($MINIO, or minio in the PATH), and the takeover of Java's compacted and tiered files.
+archives: bin/skylark
+	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 15m -v -run '$(RUN)' ./test/archives
 
 # A write error on ext4 and a full btrfs volume, on loop devices. Needs root.
 disk-faults:

@@ -21,6 +21,7 @@ import (
 	"skylark/ha"
 	"skylark/internal/clock"
 	"skylark/internal/latency"
+	"skylark/internal/objstore"
 	"skylark/internal/reqtable"
 	"skylark/internal/servertls"
 	"skylark/internal/vfs"
@@ -48,6 +49,8 @@ type Options struct {
 	ListenOn func(addr string) (net.Listener, error)
 	// AwaitRegistration makes Start wait until the name servers have responded, or registerBrokerTimeoutMills has passed.
 	AwaitRegistration bool
+	// OpenBucket connects to the S3 server of tiered storage; with nil, objectStoreEndpoint is refused.
+	OpenBucket func(objstore.Remote) (objstore.Bucket, error)
 	// TimerWheelSlots is timer.Options.WheelSlots, for simulations.
 	TimerWheelSlots int64
 	// Proxy, if not nil, opens a gRPC port.

@@ -38,6 +38,10 @@ func (b *Broker) openStore(crashed bool) error {
 	b.storeFailed = make(chan struct{}, 1)
 	o := b.storeOptions()
 	o.DelayTagsCode = levels.DueMillis
+	o.Compaction = b.compactionOptions()
+	if o.Tier, err = b.tierOptions(); err != nil {
+		return err
+	}
 	if b.store, err = store.Open(o); err != nil {
 		return err
 	}

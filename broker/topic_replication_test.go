@@ -185,13 +185,3 @@ func TestCrashDuringDeletion(t *testing.T) {
 		b.stop()
 	}
 }
-
-func TestCompactionWarnsByName(t *testing.T) {
-	b := startBroker(t, "")
-	b.mustCall(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "Prices", DefaultTopic: "TBW102",
-		ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG",
-		Attributes: "+cleanup.policy=COMPACTION"}, nil)
-	const warning = `level=WARN .*COMPACTION.* topic=Prices`
-	require.Regexp(t, warning, b.log.String())
-	require.Regexp(t, warning, b.restart().log.String())
-}

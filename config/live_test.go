@@ -40,7 +40,8 @@ const readOnceByJava = `bindAddress bitMapLengthConsumeQueueExt brokerHeartbeatI
 	serverSocketBacklog serverSocketRcvBufSize serverSocketSndBufSize skipPreOnline syncBrokerMemberGroupPeriod
 	syncBrokerMetadataPeriod syncControllerMetadataPeriod timerRollWindowSlot timerWarmEnable traceTopicEnable
 	usePIDColdCtrStrategy mappedFileSizeTimerLog transientStorePoolSize channelExpiredTimeout storeType
-	fetchNamesrvAddrByAddressServer fetchNamesrvAddrInterval updateNameServerAddrPeriod`
+	fetchNamesrvAddrByAddressServer fetchNamesrvAddrInterval updateNameServerAddrPeriod
+	compactionMappedFileSize compactionScheduleInternal enableCompaction maxOffsetMapSize tieredStoreDeleteFileInterval`
 
 // A key of Java's needs a restart only if it does so there, or if the manual names it as a difference.
 func TestKeysThatJavaRereadsAreLive(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 
 // pathKeys name the files and directories that hold a server's data.
 var pathKeys = []string{"storePathRootDir", "storePathCommitLog", "storePathDLedgerCommitLog", "storePathEpochFile",
-	"storePathBrokerIdentity", "readOnlyCommitLogStorePaths", "kvConfigPath", "configStorePath", "controllerStorePath"}
+	"storePathBrokerIdentity", "readOnlyCommitLogStorePaths", "kvConfigPath", "configStorePath", "controllerStorePath",
+	"tieredStoreFilePath"}
 
 func isPathKey(key string) bool { return slices.Contains(pathKeys, key) }
 

@@ -14,15 +14,17 @@ const (
 )
 
 // NewBrokerSet holds what a broker has: BrokerConfig, NettyServerConfig, NettyClientConfig,
-// MessageStoreConfig, AuthConfig, OwnConfig, with listenPort 10911. After Load, as in Java's BrokerStartup:
+// MessageStoreConfig, AuthConfig, OwnConfig, TieredConfig, with listenPort 10911. After Load, as in Java's BrokerStartup:
 // haListenPort 0 becomes listenPort + 1; a slave's accessMessageInMemoryMaxRatio is lowered by 10; without
 // controller mode a master has brokerId 0 and a slave must have a larger one.
 func NewBrokerSet() *Set {
 	server, store := DefaultNettyServerConfig(), DefaultMessageStoreConfig()
 	server.ListenPort = DefaultBrokerPort
 	store.HaListenPort = 0
+	tiered := new(TieredConfig)
+	fill(tiered)
 	s := newSet(inBroker, DefaultBrokerConfig(), server, DefaultNettyClientConfig(), store,
-		DefaultAuthConfig(), DefaultOwnConfig())
+		DefaultAuthConfig(), DefaultOwnConfig(), tiered)
 	s.settle = settleBroker
 	s.check = checkBroker
 	return s

@@ -49,10 +49,13 @@ var declarations = []declaration{
 		combineAssignOffsetCQType combineCQEnableCheckSelf combineCQMaxExtraSearchCommitLogFiles enableAcceleratedRecovery
 		timerRocksDBEnable transRocksDBEnable indexRocksDBEnable`},
 	{irrelevant, inAll, "the timer wheel is saved in place", `timerWheelSnapshotFlush`},
-	{unsupported, inAll, "store plug-ins, such as tiered storage, cannot be loaded", `messageStorePlugIn`},
-	{unsupported, inAll, "topics are not compacted",
-		`enableCompaction compactionMappedFileSize compactionCqMappedFileSize compactionScheduleInternal maxOffsetMapSize
-		compactionThreadNum`},
+	{irrelevant, inAll, "tunes Java's files, threads and cache for compaction and tiered storage",
+		`compactionCqMappedFileSize compactionThreadNum tieredMetadataServiceProvider recordGetMessageResult
+		tieredStoreCommitLogMaxSize tieredStoreConsumeQueueMaxSize tieredStoreIndexFileMaxHashSlotNum
+		tieredStoreIndexFileMaxIndexNum commitLogRollingInterval commitLogRollingMinimumSize
+		tieredStoreMaxGroupCommitCount readAheadCacheEnable readAheadMessageCountThreshold readAheadMessageSizeThreshold
+		readAheadCacheExpireDuration readAheadCacheSizeThresholdRate tieredStoreMaxPendingLimit
+		tieredStoreCrcCheckEnable`},
 	{irrelevant, inAll, "replication always sends in batches", `enableBatchPush`},
 	{unsupported, inAll, "the checksum of message properties is not implemented", `enabledAppendPropCRC forceVerifyPropCRC`},
 	{unsupported, inNamesrv | inController | inProxy, "only brokers use it; a proxy has namesrvDomain",

@@ -63,13 +63,6 @@ func TestEveryKeyWithoutEffectIsNamed(t *testing.T) {
 				value := otherValue(obj, f)
 				warnings, err := set.Load(mustParse(t, key+"="+value))
 				switch {
-				case key == "messageStorePlugIn":
-					require.ErrorContains(t, err, "broker.conf:1: "+key+"=")
-					require.ErrorContains(t, err, "remove the setting")
-					_, err = set.Apply(map[string]string{key: value}, nil)
-					require.ErrorContains(t, err, key)
-					set.Override(key, value)
-					require.ErrorContains(t, set.Check(vfs.NewMem()), key)
 				case d.effect == unsupported:
 					require.NoError(t, err)
 					require.Len(t, warnings, 1, key)

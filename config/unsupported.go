@@ -29,6 +29,9 @@ func (s *Set) idle(sn snapshot) (out []idleSetting) {
 			if f.key == "storeType" && f.get(obj) == "combine" {
 				d = declaration{effect: unsupported, why: "the queues are kept in one store, as with storeType=default"}
 			}
+			if _, ofTier := obj.(*TieredConfig); ofTier && d.effect == works && pick[BrokerConfig](sn).MessageStorePlugIn == "" {
+				d = declaration{effect: unsupported, why: "messageStorePlugIn is not " + TieredPlugIn}
+			}
 			if d.effect != works {
 				out = append(out, idleSetting{d, f.key, f.shown(obj), def})
 			}
@@ -40,12 +43,11 @@ func (s *Set) idle(sn snapshot) (out []idleSetting) {
 // checkSupport warns of unsupported settings and refuses those that it would be dangerous to ignore.
 func (s *Set) checkSupport(sn snapshot, rep *report) {
 	checkTLS(sn, rep)
+	if s.server == inBroker {
+		checkTiered(sn, rep)
+	}
 	for _, is := range s.idle(sn) {
-		switch {
-		case is.key == "messageStorePlugIn":
-			rep.add(is.key, is.value, "not supported: "+is.why+", so messages that only the plug-in holds would not be "+
-				"seen. Consume them from the Java broker, then remove the setting")
-		case is.effect == unsupported:
+		if is.effect == unsupported {
 			rep.warn(is.key, is.value, "not supported, has no effect: "+is.why)
 		}
 	}

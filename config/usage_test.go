@@ -176,6 +176,9 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 				return r.pkg != "skylark/config"
 			})
 		}
+		if name == "broker" { // by Set.Tiered and Set.Check
+			used["tieredStorageLevel"], used["tieredBackendServiceProvider"] = true, true
+		}
 		if name == "proxy" {
 			maps.Copy(used, map[string]bool{
 				"tlsTestModeEnable": true, "tlsCertPath": true, "tlsKeyPath": true, // copied to tls.* by LoadSources

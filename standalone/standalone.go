@@ -11,6 +11,7 @@ import (
 	"skylark/broker"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/objstore"
 	"skylark/internal/vfs"
 	"skylark/namesrv"
 	"skylark/reactor"
@@ -27,6 +28,8 @@ type Options struct {
 	FS            vfs.FS
 	Clock         clock.Clock
 	Log           *slog.Logger
+	// OpenBucket connects to the S3 server of tiered storage; with nil, objectStoreEndpoint is refused.
+	OpenBucket func(objstore.Remote) (objstore.Bucket, error)
 	// Proxy, if not nil, opens a gRPC port.
 	Proxy *broker.ProxyOptions
 }
@@ -59,7 +62,8 @@ func Start(o Options) (*System, error) {
 	}
 	s := &System{namesrv: ns}
 	o.Broker.Override("namesrvAddr", local(ns.Addr()).String())
-	if s.broker, err = broker.New(broker.Options{Config: o.Broker, NewEngine: o.NewEngine, FS: o.FS, Clock: o.Clock,
+	if s.broker, err = broker.New(broker.Options{OpenBucket: o.OpenBucket,
+		Config: o.Broker, NewEngine: o.NewEngine, FS: o.FS, Clock: o.Clock,
 		Log: o.Log, Listen: o.BrokerListen, AwaitRegistration: true, Proxy: o.Proxy}); err == nil {
 		err = s.broker.Start()
 	}

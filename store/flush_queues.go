@@ -56,10 +56,10 @@ func (s *flushConsumeQueueService) behind(p PhyOffset) int64 {
 	return int64(p) - mark.Dispatched
 }
 
-// cover saves the buffered entries of the log before end, which is about to be deleted and cannot tell their queue offsets
+// cover saves the entries of the log before end, which is about to be deleted and cannot tell their queue offsets
 // again.
 func (s *flushConsumeQueueService) cover(end int64) {
-	if s.table.Backlog().Buffered && s.behind(PhyOffset(end)) > 0 {
+	if s.behind(PhyOffset(end)) > 0 {
 		s.flush(s.thorough)
 	}
 }

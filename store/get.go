@@ -53,6 +53,7 @@ func (r *reads) setUp(o *base.Settings, end PhyOffset) {
 //	records are gone from the log    GetMessageWasRemoving  behind them
 //	an entry waits for its repair    GetNoMatchedMessage    that entry
 //	the range is not in memory       GetCold                offset (ours; only without AllowCold)
+//	an archive cannot be read        GetUnavailable         offset (ours)
 //	else                             GetFound               behind the last entry looked at
 //
 // A slave's rule, to answer the asked offset instead of a corrected one, is the broker's.
@@ -78,17 +79,25 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	}
 	start, end := cq.Bounds()
 	res.MaxOffset, res.MinOffset = QueueOffset(end), QueueOffset(start)
+	below := req.Offset < res.MinOffset
 	switch {
 	case res.MaxOffset == 0:
 		res.Status = GetNoMessageInQueue
-	case req.Offset < res.MinOffset:
+	case below:
 		res.Status, res.NextOffset = GetOffsetTooSmall, res.MinOffset
 	case req.Offset == res.MaxOffset:
 		res.Status, res.NextOffset = GetOffsetOverflowOne, req.Offset
 	case req.Offset > res.MaxOffset:
 		res.Status, res.NextOffset = GetOffsetOverflowBadly, res.MaxOffset
 	default:
-		s.getFrom(cq, req, res)
+		below = s.getFrom(cq, req, res) || res.Status == GetOffsetFoundNull
+	}
+	if a, first := s.archives.of(req.Topic, req.QueueID); a != nil {
+		if res.MinOffset = min(res.MinOffset, QueueOffset(first)); req.Offset < res.MinOffset {
+			res.NextOffset = res.MinOffset
+		} else if below {
+			s.getArchived(a, cq, req, res)
+		}
 	}
 	s.stats.got(res)
 }
@@ -98,19 +107,20 @@ const maxRepairs = 3
 
 // getFrom reads from an offset that the queue has. A read that cannot get past a suspect entry has it repaired, if it may
 // wait; otherwise it answers GetCold, and is repeated by somebody who may.
-func (s *MessageStore) getFrom(cq queue.Queue, req *GetRequest, res *GetResult) {
+// expired tells that it has passed over entries whose log file was deleted a moment ago.
+func (s *MessageStore) getFrom(cq queue.Queue, req *GetRequest, res *GetResult) (expired bool) {
 	for tries := 0; ; tries++ {
 		g := s.newGetter(cq, req, res)
 		fault := g.run()
 		if res.Count > 0 || !g.suspect && fault == nil {
-			return
+			return g.expired
 		}
 		if !req.AllowCold {
 			g.cold()
-			return
+			return false
 		}
 		if res.Status = GetNoMatchedMessage; tries == maxRepairs || !s.repairs.RepairEntry(cq, g.index) {
-			return
+			return g.expired
 		}
 	}
 }
@@ -135,6 +145,7 @@ type getter struct {
 	pulling  int64 // phyOffset of the last entry looked at
 
 	index   int64 // of the entry being looked at
+	expired bool  // see getFrom
 	suspect bool  // that entry has to be repaired before the read can go on
 
 	// knownFrom and knownTo are positions of mf between which it is known to be in memory, besides what is hot.

@@ -11,6 +11,7 @@ func (g *getter) skip(e queue.Ref, state queue.EntryState) bool {
 	if g.suspect = state != queue.EntryGone || g.s.repairs.AwaitsEntry(e); g.suspect {
 		return false
 	}
+	g.expired = g.expired || e.PhyOffset < int64(g.s.cl.MinOffset())
 	g.res.Status, g.pulling = GetMessageWasRemoving, e.PhyOffset
 	return true
 }
@@ -31,7 +32,7 @@ func (g *getter) skipUnreadable(e queue.Ref) bool {
 // out for what this process wrote and still has in memory.
 func (g *getter) checkRecord(b []byte, e *queue.Entry) queue.EntryState {
 	fresh := e.PhyOffset >= max(g.s.reads.recoveredTo, g.maxPhy-g.hotBytes) && !g.cursor.Pages.Fetched
-	checkCRC := g.s.o.CheckCRCOnRecover && !fresh
+	checkCRC := g.s.o.CheckCRCOnRecover && (!fresh || g.req.checked)
 	state := g.head.CheckEntry(b, e, checkCRC)
 	if state == queue.EntryShifted && g.head.Shifted.Load() {
 		return queue.EntryIntact

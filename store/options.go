@@ -147,6 +147,9 @@ type Options struct {
 	// ScrubInterval is the time from the start of one pass to the next (scrubIntervalMillis).
 	ScrubInterval time.Duration // 1 h
 
+	// Compaction and Tier, unless nil, keep messages when their log file is deleted: the last of each key, and all.
+	Compaction, Tier *ArchiveOptions
+
 	// offline tells that an operator confirms the plan, so the file sizes are taken as meant.
 	offline bool
 	// removeQueues begins a rebuild.

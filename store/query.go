@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"skylark/codec"
+	"skylark/store/internal/base"
 	"skylark/store/internal/index"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
@@ -18,6 +19,9 @@ const maxKeyReads = 4096
 func (s *MessageStore) MinOffset(topic string, queueID int32) QueueOffset {
 	if cq := s.queues.Lookup(topic, queueID); cq != nil {
 		start, _ := cq.Bounds()
+		if a, first := s.archives.of(topic, queueID); a != nil {
+			start = min(start, first)
+		}
 		return QueueOffset(start)
 	}
 	return 0
@@ -53,20 +57,20 @@ func (s *MessageStore) Topics() []string { return s.queues.Topics() }
 // have all expired max. A message whose record is missing counts as stored at the time of the next record that is there. It
 // may wait for the disk.
 func (s *MessageStore) OffsetByTime(topic string, queueID int32, timestampMillis int64, b Boundary) QueueOffset {
-	cq := s.queues.Lookup(topic, queueID)
-	if cq == nil {
-		return 0
+	offset, err := s.SearchByTime(topic, queueID, timestampMillis, b)
+	if err != nil {
+		s.log.Warn("search by time answers an earlier offset", "topic", topic, "queueId", queueID, "err", err)
 	}
-	reached := func(e queue.Ref) bool { return s.cl.TimeFrom(e.PhyOffset) >= timestampMillis }
-	if b == BoundaryUpper {
-		reached = func(e queue.Ref) bool { return s.cl.TimeFrom(e.PhyOffset) > timestampMillis }
-	}
-	return QueueOffset(cq.SearchOffset(reached, b == BoundaryUpper))
+	return offset
 }
 
 // StoreTimeOf is the store timestamp of one message, ms, -1 if it is not there. It may wait for the disk.
 func (s *MessageStore) StoreTimeOf(topic string, queueID int32, q QueueOffset) int64 {
 	_, e, ok := s.messageEntry(topic, queueID, q)
+	if a, _ := s.archives.of(topic, queueID); a != nil && (!ok || PhyOffset(e.PhyOffset) < s.cl.MinOffset()) &&
+		q < s.MaxOffset(topic, queueID) {
+		return a.StoreTime(base.QueueKey{Topic: topic, QueueID: queueID}, int64(q), int64(s.MaxOffset(topic, queueID)))
+	}
 	if !ok || e.IsBlank() || e.Size < record.TimeBytes {
 		return -1
 	}

@@ -100,12 +100,13 @@ func (o *Options) settings() *base.Settings {
 		Clock:                           o.Clock,
 		Log:                             o.Log,
 
-		SyncFlush:   o.FlushDiskType == SyncFlush,
-		QueueType:   func(topic string) base.QueueKind { return base.QueueKind(queueType(topic)) },
-		Truncated:   o.Listener.Truncated,
-		FileDeleted: o.Listener.FileDeleted,
-		DiskFull:    o.Listener.DiskFull,
-		WriteError:  o.Listener.WriteError,
+		KeepDeletions: o.Tier != nil,
+		SyncFlush:     o.FlushDiskType == SyncFlush,
+		QueueType:     func(topic string) base.QueueKind { return base.QueueKind(queueType(topic)) },
+		Truncated:     o.Listener.Truncated,
+		FileDeleted:   o.Listener.FileDeleted,
+		DiskFull:      o.Listener.DiskFull,
+		WriteError:    o.Listener.WriteError,
 	}
 	s.Tune(o.tuning())
 	mapped.JoinLogDirs(s, o.ReadOnlyCommitLogDirs)

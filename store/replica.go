@@ -87,6 +87,11 @@ func (s *MessageStore) Lead() error {
 	if err := s.queues.ResumeNumbering(s.reput.where); err != nil {
 		return err
 	}
+	for _, a := range s.archives.all {
+		if err := a.ResumeNumbering(true); err != nil {
+			return err
+		}
+	}
 	s.cl.Lead()
 	s.flags.Clear(base.FlagSlave)
 	return nil

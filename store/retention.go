@@ -32,4 +32,7 @@ func (s *MessageStore) expireEntries(stop <-chan struct{}) {
 	}
 	s.queues.Expire(stop)
 	s.flushQueues.wrote()
+	for _, a := range s.archives.all {
+		a.Wake()
+	}
 }

@@ -51,6 +51,9 @@ func (s *MessageStore) RuntimeInfo() map[string]string {
 	for _, dir := range s.o.LogDirs() {
 		info["commitLogDiskRatio_"+dir] = strconv.FormatFloat(s.clean.DiskRatio(dir), 'g', -1, 64)
 	}
+	for _, a := range s.archives.all {
+		a.RuntimeInfo(info)
+	}
 	for key, counter := range s.scrub.Counters() { // ours
 		info[key] = strconv.FormatInt(counter, 10)
 	}

@@ -47,6 +47,7 @@ type MessageStore struct {
 	readAhead       *mapped.ReadAheadService
 	repairs         *recovery.Repairer
 	scrub           *recovery.Scrubber
+	archives        archives
 
 	consumed func(visit func(topic string, queueID int32, next QueueOffset)) // Options.Consumed
 
@@ -104,6 +105,7 @@ func lockStore(o Options) (*MessageStore, error) {
 		return nil, errors.Join(err, s.lock.Close())
 	}
 	s.wire(o.Listener.Arrived)
+	s.wireArchives(&o)
 	s.SetReadAhead(!o.DataReadAheadDisable)
 	return s, nil
 }
@@ -129,7 +131,7 @@ func (s *MessageStore) wire(arrived func([]Arrival)) {
 	}
 	s.writeCheckpoint = checkpoint.NewService(s.checkpoint, o, s.logFailed)
 	s.clean = retention.New(o, s.cl.Files, &s.flags, retention.Hooks{QueueDir: s.backend.Dir(),
-		Flush: s.commitAndFlush, Deleting: s.flushQueues.cover, Expired: s.expireEntries,
+		Flush: s.commitAndFlush, Deleting: s.flushQueues.cover, Expired: s.expireEntries, Archive: s.secureArchives,
 		Tick: func() { s.stats.sample(o.Clock.Now()) }})
 	s.repairs = recovery.NewRepairer(o, s.cl, s.queues, &s.flags, s.reput.where)
 	s.scrub = recovery.NewScrubber(s.repairs, s.index)
@@ -162,8 +164,11 @@ func (s *MessageStore) Start() error {
 	s.flushQueues.start()
 	s.writeCheckpoint.Start()
 	s.clean.WatchDisk()
-	s.clean.Start()
 	s.readAhead.Start()
+	for _, a := range s.archives.all {
+		a.Start()
+	}
+	s.clean.Start()
 	s.scrub.Start()
 	s.flags.Clear(base.FlagClosed)
 	return nil
@@ -192,6 +197,9 @@ func (s *MessageStore) Close() error {
 
 // stop ends the services, each after those that feed it.
 func (s *MessageStore) stop() error {
+	for _, a := range s.archives.all {
+		a.Close()
+	}
 	s.clean.Close()
 	s.readAhead.Close()
 	err := s.stopCopying()

@@ -87,11 +87,13 @@ const (
 	GetNoMessageInQueue
 	GetOffsetReset
 	GetCold
+	// GetUnavailable is ours too: the messages are in an archive that cannot be read now; see GetResult.Err.
+	GetUnavailable
 )
 
 var getStatusNames = [...]string{"FOUND", "NO_MATCHED_MESSAGE", "MESSAGE_WAS_REMOVING", "OFFSET_FOUND_NULL",
 	"OFFSET_OVERFLOW_BADLY", "OFFSET_OVERFLOW_ONE", "OFFSET_TOO_SMALL", "NO_MATCHED_LOGIC_QUEUE",
-	"NO_MESSAGE_IN_QUEUE", "OFFSET_RESET", "COLD"}
+	"NO_MESSAGE_IN_QUEUE", "OFFSET_RESET", "COLD", "UNAVAILABLE"}
 
 // String is Java's enum name, the remark of every pull answer.
 func (s GetStatus) String() string {
@@ -133,6 +135,8 @@ type GetRequest struct {
 	// AllowCold lets the call wait for the disk. Without it (on an event loop) a range that is not resident gives
 	// GetCold and nothing is touched.
 	AllowCold bool
+
+	checked bool // the checksums of fresh records are compared too
 }
 
 // GetResult is reused from call to call; Messages keeps its capacity.
@@ -147,6 +151,8 @@ type GetResult struct {
 	SuggestSlave bool
 	// ColdBytes are records that came from the disk, of those in the cold area: see Options.ColdDataFlowControlEnable.
 	ColdBytes int64
+	// Err is the cause of GetUnavailable, and means nothing otherwise.
+	Err error
 }
 
 // QueueEntry is one entry of a ConsumeQueue.

@@ -273,7 +273,7 @@ func (s *Service) original(ck *CheckPoint, at codec.QueueOffset) ([]byte, error)
 	}
 	raw, err := s.o.Store.ReadRecord(entries[0].PhyOffset, nil)
 	if isGone(err) {
-		return nil, nil
+		return s.originalByGet(ck, at) // an archive may have it
 	}
 	return raw, err
 }
@@ -286,7 +286,10 @@ func (s *Service) originalByGet(ck *CheckPoint, at codec.QueueOffset) ([]byte, e
 	switch {
 	case at < res.MinOffset || at >= res.MaxOffset:
 		return nil, nil
-	case res.Count == 1 && res.NextOffset == at+1:
+	case res.NextOffset > at && res.Status != store.GetOffsetFoundNull:
+		if res.NextOffset-codec.QueueOffset(res.Count) > at { // it has expired, or compaction has removed it
+			return nil, nil
+		}
 		return res.Messages.TryAppendTo(nil)
 	}
 	return nil, fmt.Errorf("pop: offset %d of queue %d of %s cannot be read", at, ck.QueueID, ck.Topic)

@@ -169,6 +169,8 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 			resp.Rest += int64(max(res.MaxOffset-at, 0)) // nobody is woken for what cannot be had
 			return
 		}
+	case store.GetUnavailable:
+		resp.err = res.Err
 	case store.GetNoMatchedMessage, store.GetOffsetFoundNull, store.GetMessageWasRemoving, store.GetNoMatchedLogicQueue:
 		s.skip(q, req, at, res.NextOffset)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"skylark/codec/body"
@@ -28,6 +29,7 @@ const (
 )
 
 var attributes = map[string]attribute{
+	attributeReserveTime:   {},
 	attributeQueueType:     {values: []string{queueTypeBatch, "SimpleCQ"}, fixed: true},
 	attributeCleanupPolicy: {values: []string{"DELETE", policyCompaction}, fixed: true},
 	attributeMessageType: {values: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION",
@@ -91,8 +93,8 @@ func (m *Manager) MergeAttributes(t *Topic, change map[string]string) (map[strin
 }
 
 func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
-	if key == attributeReserveTime {
-		return fmt.Errorf("%w: Update topic reserveTime not supported", ErrInvalid) // it belongs to tiered storage
+	if key == attributeReserveTime && sign == '+' {
+		return m.checkReserveTime(value)
 	}
 	a, ok := attributes[key]
 	if !ok {
@@ -123,11 +125,27 @@ func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
 // CheckAttributes reports whether a broker with permissive settings would take a change, as MergeAttributes gets it.
 // old is nil for a new topic.
 func CheckAttributes(old *body.TopicConfig, change map[string]string) error {
-	var m Manager
+	m := Manager{o: Options{Tiered: true}}
 	var t *Topic
 	if m.live.Store(&Options{MixedMessageType: true}); old != nil {
 		t = &Topic{Config: *old}
 	}
 	_, err := m.MergeAttributes(t, change)
 	return err
+}
+
+func (m *Manager) checkReserveTime(value string) error {
+	if !m.o.Tiered {
+		return fmt.Errorf("%w: Update topic reserveTime not supported without tiered storage", ErrInvalid)
+	}
+	if hours, err := strconv.ParseInt(value, 10, 64); err != nil || hours < -1 {
+		return fmt.Errorf("%w: %s is %q; want hours, or -1 for the broker's default", ErrInvalid, attributeReserveTime, value)
+	}
+	return nil
+}
+
+// ReserveHours is how long tiered storage keeps the topic's messages; 0 leaves that to the broker.
+func (t *Topic) ReserveHours() int64 {
+	hours, _ := strconv.ParseInt(t.Config.Attributes[attributeReserveTime], 10, 64)
+	return max(hours, 0)
 }

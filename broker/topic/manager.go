@@ -68,6 +68,7 @@ type Options struct {
 	TimerWheelEnable      bool
 	ReviveQueueNum        int
 	ValidateSystemTopic   bool // validateSystemTopicWhenUpdateTopic
+	Tiered                bool // topics may have reserve.time
 	MixedMessageType      bool // enableMixedMessageType
 	ScheduleQueues        int  // delay levels
 	Stats                 *stats.Manager
@@ -89,6 +90,7 @@ type Manager struct {
 	feed       tablelog.Feed[tablelog.Topic]
 	usage      usage
 	replyTopic string
+	compacted  atomic.Bool
 }
 
 // New makes the manager with the system topics.
@@ -175,12 +177,14 @@ func (m *Manager) make(c body.TopicConfig) *Topic {
 		System: m.IsSystem(c.TopicName), Compaction: c.Attributes[attributeCleanupPolicy] == policyCompaction,
 		BatchCQ: c.Attributes[attributeQueueType] == queueTypeBatch}
 	if t.Compaction {
-		m.o.Log.Warn("cleanup.policy=COMPACTION is not implemented: the last value of a key expires with its log file",
-			"topic", t.Name)
+		m.compacted.Store(true)
 	}
 	t.Put = m.o.Stats.TopicPut(c.TopicName)
 	return t
 }
+
+// HadCompacted tells that a topic has had cleanup.policy=COMPACTION since the start.
+func (m *Manager) HadCompacted() bool { return m.compacted.Load() }
 
 // Lookup finds a topic without allocating, unless it is that of a light queue; nil when there is none.
 func (m *Manager) Lookup(name []byte) *Topic {

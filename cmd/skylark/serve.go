@@ -13,6 +13,7 @@ import (
 
 	"skylark/broker"
 	"skylark/config"
+	"skylark/internal/objstore/s3"
 	"skylark/namesrv"
 )
 
@@ -47,7 +48,7 @@ func serveBroker(f *flags, set, proxySet *config.Set, log *slog.Logger) error {
 	}
 	defer end()
 	limitBuffers(set, log)
-	o := broker.Options{Config: set, NewEngine: newEngine(set, log), Log: log}
+	o := broker.Options{Config: set, OpenBucket: s3.Open, NewEngine: newEngine(set, log), Log: log}
 	o.EmbeddedController = true
 	if proxySet != nil {
 		o.Proxy = &broker.ProxyOptions{Config: proxySet}

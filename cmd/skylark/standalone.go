@@ -13,6 +13,7 @@ import (
 
 	"skylark/broker"
 	"skylark/config"
+	"skylark/internal/objstore/s3"
 	"skylark/standalone"
 )
 
@@ -69,7 +70,7 @@ func runStandalone(args []string) error {
 	defer end()
 	limitBuffers(set, log)
 	sys, err := standalone.Start(standalone.Options{Namesrv: ns, Broker: set, NewEngine: newEngine(set, log), Log: log,
-		Proxy: f.standaloneProxy(proxySet)})
+		OpenBucket: s3.Open, Proxy: f.standaloneProxy(proxySet)})
 	if err != nil {
 		return err
 	}

@@ -41,6 +41,7 @@ func (w *world) insist(code int, header any) {
 func (w *world) createTopic(topic string) {
 	w.insist(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: topic,
 		DefaultTopic:  codec.AutoCreateTopicKey,
+		Attributes:    map[archiveKind]string{compacted: "+cleanup.policy=COMPACTION"}[w.archive],
 		ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG"})
 }
 
@@ -67,6 +68,9 @@ func (w *world) send() {
 	m.body = fmt.Sprintf("%0*d%s", idDigits, m.id, strings.Repeat("x", w.rnd.IntN(pick(w, []int{100, 1000, 9000}))))
 	w.messages = append(w.messages, m)
 	props := map[string]string{codec.PropUniqKey: fmt.Sprintf("%032X", m.id), "WAIT": "true"}
+	if w.archive == compacted {
+		props[codec.PropKeys] = m.key()
+	}
 	switch level := w.rnd.IntN(len(delays)); m.kind {
 	case "delay":
 		m.delay, props[codec.PropDelayTimeLevel] = delays[level], strconv.Itoa(level+1)
@@ -180,7 +184,7 @@ func (w *world) pullAll() {
 		}
 	}
 	for at, o := range w.slots {
-		if !seen[at] && !o.excused && o.phyOffset >= w.broker.Store().MinPhyOffset() && !w.ailing() {
+		if !seen[at] && !o.excused && w.mustStay(at, o) && !w.ailing() {
 			w.t.Fatalf("lost: %v, which was at %v", o.message, at)
 		}
 	}

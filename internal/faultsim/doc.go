@@ -15,7 +15,8 @@
 // The ledger demands that
 //   - every acknowledged message reaches a pull group, and a POP group until that acknowledges it;
 //   - a message that was sent back comes again;
-//   - a queue offset keeps its message until that expires;
+//   - a queue offset keeps its message until that expires: with tiered storage never, in a compacted topic only once its key
+//     has a later one;
 //   - nothing arrives early, rolled back, unparsable, in another topic, or in a later topic of the same name;
 //   - nothing is acknowledged after a sync of the log has failed, and the broker always starts again.
 //

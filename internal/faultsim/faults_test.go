@@ -143,8 +143,10 @@ func (w *world) expire() {
 	w.cure()
 	store := w.broker.Store()
 	end := store.DispatchedWhere()
-	w.pullAll()
-	w.popAll(0.5)
+	if w.archive != tiered { // a tier keeps what they have not read
+		w.pullAll()
+		w.popAll(0.5)
+	}
 	// A pop that a power loss undoes leaves an unconsumed message, which may expire.
 	require.NoError(w.t, store.Flush())
 	w.note("the log expires up to %d", end-end%logFileBytes)

@@ -48,6 +48,9 @@ func simulate(t *testing.T, seed uint64) {
 	for _, a := range actions {
 		choices = append(choices, slices.Repeat([]func(w *world){a.run}, a.weight)...)
 	}
+	if w.archive != noArchive {
+		choices = append(choices, slices.Repeat([]func(w *world){(*world).expireIntoFault}, 5)...)
+	}
 	for range stepsPerSeed {
 		pick(w, choices)(w)
 		if w.wait(time.Millisecond); w.afterCut.Load() != nil || w.rnd.IntN(5) == 0 && w.ailing() {

@@ -74,6 +74,7 @@ type world struct {
 	trace     trace
 	syncFlush bool
 	queues    queueStore
+	archive   archiveKind
 
 	clock      *clock.Stepped
 	latestWall int64 // the highest time that the clock has shown
@@ -103,8 +104,9 @@ func (t *trace) Write(p []byte) (int, error) {
 
 func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{ledger: newLedger(), t: t, rnd: rand.New(rand.NewPCG(seed, 0)), syncFlush: seed%4 != 0,
-		queues: queueStores[seed%uint64(len(queueStores))],
-		clock:  clock.NewStepped(clock.System), checks: make(chan *codec.Command, 1024)}
+		queues:  queueStores[seed%uint64(len(queueStores))],
+		archive: archiveKinds[seed%uint64(len(archiveKinds))],
+		clock:   clock.NewStepped(clock.System), checks: make(chan *codec.Command, 1024)}
 	w.fs = vfs.NewMemWith(vfs.MemOptions{Now: func() time.Time { return time.UnixMilli(w.clock.Millis()) }})
 	return w
 }
@@ -121,7 +123,7 @@ func (w *world) close() {
 }
 
 func (w *world) start() {
-	text := settings + w.queues.settings
+	text := settings + w.queues.settings + archiveSettings[w.archive]
 	if w.syncFlush {
 		text += "flushDiskType=SYNC_FLUSH\n"
 	}

@@ -88,7 +88,7 @@ var layers = []struct {
 	{"config", []string{"codec", "internal/nearest"}},
 	{"metrics", []string{"codec"}},
 	{"store", []string{"store", "codec", "zerocopy", "internal/vfs", "internal/clock", "internal/bufpool",
-		"internal/cgroup",
+		"internal/cgroup", "internal/objstore",
 		"internal/cowtable"}},
 	{"client", []string{"codec", "reactor", "internal/clock", "internal/signature"}},
 	{"ha", []string{"ha", "store", "client", "reactor", "codec", "zerocopy", "internal/clock", "internal/vfs"}},

@@ -211,14 +211,14 @@ func (b *ledger) indexLost(p codec.PhyOffset) bool {
 var notForeign = regexp.MustCompile(`^(commitlog|consumequeue|consumequeue_ext|index|recovery|lock|abort|checkpoint)(/|$)|` +
 	`^(queueCheckpoint|batchconsumequeue|timerwheel|timerlog)(/|$)|` +
 	`^controller(/|$)|^dledgerImport\.json$|` +
-	`^consumequeue_kv(/|$)|^queueDeletions(\.bak)?(\.tmp)?$|` +
+	`^(consumequeue_kv|compacted)(/|$)|^tiered\.used$|^queueDeletions(\.bak)?(\.tmp)?$|` +
 	`^(logCheckpoint|queueCheckpoint\.bak|queueCheckpoint)(\.tmp)?$|` +
 	`^config/(timercheck\.copy|delayOffset\.json\.copy|(lmqC|c)onsumerOffset\.json\.crc)(\.tmp)?$|` +
 	`^config/(timercheck|timermetrics|transactionMetrics|popProgress)(\.bak)?(\.tmp)?$|` +
 	`^config/(topics|subscriptionGroup|consumerOffset|lmqConsumerOffset|delayOffset|consumerFilter|messageRequestMode|` +
 	`queueLocks)\.json(\.bak|\.journal)?(\.tmp)?$`)
 
-// foreignFiles are the sums of the files that belong to what Skylark does not serve, as compaction.
+// foreignFiles are the sums of the files that only Java writes.
 func (d *directory) foreignFiles(t *testing.T) map[string][sha256.Size]byte {
 	t.Helper()
 	sums := map[string][sha256.Size]byte{}

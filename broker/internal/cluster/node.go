@@ -78,7 +78,9 @@ type Options struct {
 
 // Node is one member of a replica group.
 type Node struct {
-	copyChosen bool // the settings name syncFromLastFile
+	copyChosen   bool // the settings name syncFromLastFile
+	compacted    compactedFetch
+	compactedDue chan struct{}
 
 	o Options
 
@@ -112,7 +114,7 @@ type Node struct {
 
 // New returns a Node in its initial role. The store must be open and not yet started.
 func New(o Options) (*Node, error) {
-	node := &Node{copyChosen: o.Config.Given("syncFromLastFile"),
+	node := &Node{copyChosen: o.Config.Given("syncFromLastFile"), compactedDue: make(chan struct{}, 1),
 		o: o}
 	if err := node.initRole(); err != nil {
 		return nil, err

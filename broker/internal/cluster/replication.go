@@ -25,6 +25,9 @@ func (node *Node) Linked() bool {
 // dialMaster connects to the master's HA port.
 func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error) {
 	node.refreshTopics(ctx) // the log is worth copying even if this fails
+	if node.fetchCompacted() && node.o.Store.MaxPhyOffset() == 0 {
+		return nil, errFetchingCompacted
+	}
 	if node.o.HADialer != nil {
 		return node.o.HADialer.DialContext(ctx, "tcp", addr)
 	}

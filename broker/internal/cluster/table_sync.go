@@ -22,6 +22,7 @@ func (node *Node) synchronize() {
 	defer all.Stop()
 	defer timers.Stop()
 	defer offsets.Stop()
+	node.o.Tasks.Go(node.serveCompactedFetches)
 	var adoptedTo store.PhyOffset
 	for {
 		select {
@@ -38,6 +39,7 @@ func (node *Node) synchronize() {
 				node.client.SetMaster(addr) // it may have been set meanwhile
 			}
 			node.syncTables(ctx, syncTimer)
+			node.fetchCompacted()
 		case <-offsets.C():
 			if at := node.o.Store.DispatchedWhere(); at != adoptedTo && node.client != nil && !node.Linked() {
 				adoptedTo = at

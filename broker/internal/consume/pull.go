@@ -179,6 +179,10 @@ func (q *Pull) serve() pullOutcome {
 	if q.res.Status == store.GetCold {
 		return pullWouldWait
 	}
+	if q.res.Status == store.GetUnavailable {
+		_, outcome := q.refuse(codec.RespSystemError, q.res.Err.Error(), 0)
+		return outcome
+	}
 	if q.res.ColdBytes > 0 && !isSystemGroup(q.group.Name) {
 		svc.o.Cold.Count(q.group.Name, q.res.ColdBytes)
 	}

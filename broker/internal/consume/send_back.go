@@ -30,7 +30,7 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	if g.Config.RetryQueueNums <= 0 {
 		return 0, nil // the group wants no retries
 	}
-	raw, err := svc.o.Store.ReadRecord(h.Offset, nil)
+	raw, _, err := svc.o.Store.FindRecord(h.Offset)
 	var rec codec.Record
 	if err == nil {
 		rec, err = codec.ParseRecord(raw, true)

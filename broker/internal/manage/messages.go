@@ -23,12 +23,12 @@ func (svc *Service) MaxOffset(topic string, queueID int32) codec.QueueOffset {
 }
 
 // SearchOffset returns the offset of the first message at or after a time, or with upper the last one at or before it.
-func (svc *Service) SearchOffset(topic string, queueID int32, timestamp int64, upper bool) codec.QueueOffset {
+func (svc *Service) SearchOffset(topic string, queueID int32, timestamp int64, upper bool) (codec.QueueOffset, error) {
 	boundary := store.BoundaryLower
 	if upper {
 		boundary = store.BoundaryUpper
 	}
-	return svc.o.Store.OffsetByTime(topic, queueID, timestamp, boundary)
+	return svc.o.Store.SearchByTime(topic, queueID, timestamp, boundary)
 }
 
 // EarliestStoreTime returns when the first message of a queue was stored, in ms.
@@ -38,17 +38,26 @@ func (svc *Service) EarliestStoreTime(topic string, queueID int32) int64 {
 
 // QueryMessages returns the records that have a key, and how far the index reaches.
 func (svc *Service) QueryMessages(h *codec.QueryMessageRequestHeader, uniqueKey bool) (
-	records [][]byte, indexedMillis int64, indexedOffset store.PhyOffset) {
+	records [][]byte, indexedMillis int64, indexedOffset store.PhyOffset, err error) {
 	maxNum := int(h.MaxNum)
 	if uniqueKey {
 		maxNum = svc.o.Config.Store().DefaultQueryMaxNum
 	}
-	return svc.o.Store.QueryByKey(h.Topic, h.Key, maxNum, h.BeginTimestamp, h.EndTimestamp)
+	records, indexedMillis, indexedOffset = svc.o.Store.QueryByKey(h.Topic, h.Key, maxNum, h.BeginTimestamp, h.EndTimestamp)
+	if !uniqueKey || len(records) == 0 {
+		records, err = svc.o.Store.QueryArchived(records, h.Topic, h.Key, maxNum, h.BeginTimestamp, h.EndTimestamp)
+	}
+	if err != nil && len(records) > 0 {
+		svc.o.Log.Warn("a query by key may lack older messages", "topic", h.Topic, "error", err)
+		err = nil
+	}
+	return records, indexedMillis, indexedOffset, err
 }
 
 // Message returns the record at a log offset.
 func (svc *Service) Message(at store.PhyOffset) ([]byte, error) {
-	return svc.o.Store.ReadRecord(at, nil)
+	raw, _, err := svc.o.Store.FindRecord(at)
+	return raw, err
 }
 
 // CleanExpiredQueues deletes the queues whose messages have all expired, and returns their number.
@@ -66,12 +75,12 @@ const maxDispatchWaits = 3000
 // QueuedRecord returns the record at a log offset if its queue points to it. Bytes within a message body can look like a
 // record of any topic, and only the queue tells them apart.
 func (svc *Service) QueuedRecord(at store.PhyOffset) (rec codec.Record, ok bool) {
-	raw, err := svc.Message(at)
+	raw, archived, err := svc.o.Store.FindRecord(at)
 	if err == nil {
 		rec, err = codec.ParseRecord(raw, false)
 	}
-	if err != nil {
-		return rec, false
+	if err != nil || archived {
+		return rec, err == nil
 	}
 	if svc.o.Store.DispatchedWhere() <= at {
 		svc.o.Store.Dispatch()

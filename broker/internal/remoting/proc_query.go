@@ -21,7 +21,10 @@ type queryProcessor struct {
 }
 
 func (p *queryProcessor) byKey(r *rpc.Request, h *codec.QueryMessageRequestHeader) response {
-	records, indexedMillis, indexedOffset := p.manage.QueryMessages(h, r.Cmd.Get(codec.ExtUniqueKeyQuery) == "true")
+	records, indexedMillis, indexedOffset, err := p.manage.QueryMessages(h, r.Cmd.Get(codec.ExtUniqueKeyQuery) == "true")
+	if err != nil {
+		return failure(codec.RespSystemError, err.Error())
+	}
 	resp := response{body: slices.Concat(records...), header: &codec.QueryMessageResponseHeader{
 		IndexLastUpdateTimestamp: indexedMillis, IndexLastUpdatePhyOffset: indexedOffset}}
 	if len(records) == 0 {
@@ -48,7 +51,7 @@ func (p *queryProcessor) searchOffset(r *rpc.Request, h *codec.SearchOffsetReque
 	}); ok {
 		return resp
 	}
-	return offsetResponse(p.manage.SearchOffset(h.Topic, h.QueueID, h.Timestamp, h.Upper()))
+	return offsetResult(p.manage.SearchOffset(h.Topic, h.QueueID, h.Timestamp, h.Upper()))
 }
 
 func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestHeader) response {

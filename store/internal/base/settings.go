@@ -16,6 +16,7 @@ import (
 type Settings struct {
 	RootDir                         string
 	CommitLogDir                    string
+	KeepDeletions                   bool     // at a start: a tier may hold retries of their messages
 	JoinedLogDirs                   []string // what CommitLogDir stands for, if it is a list
 	MappedFileSizeCommitLog         int64
 	MappedFileSizeConsumeQueue      int64

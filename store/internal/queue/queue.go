@@ -65,12 +65,17 @@ type Writer interface {
 	Overwrite(patches []Patch) error
 	// ResumeNumbering has a former slave number messages behind all in its log, also those without entries yet.
 	ResumeNumbering(dispatched func() codec.PhyOffset) error
+	// StartAt makes next the first offset of an empty queue that ends before it, unless its topic was deleted when the
+	// log had reached asOf.
+	StartAt(k base.QueueKey, next int64, asOf codec.PhyOffset) error
 
 	// DeleteTopic, DeleteBefore and LimitDeletions are durable when they return; see MessageStore.DeleteTopic,
 	// DeleteTopicBefore and LimitDeletions.
 	DeleteTopic(topic string) (hadQueues bool, err error)
 	DeleteBefore(topic string, end codec.PhyOffset) error
 	LimitDeletions() error
+	// ForgetDeletions drops those that were made before the oldest record that is kept anywhere.
+	ForgetDeletions(before codec.PhyOffset)
 	// Expire drops entries that point before the log, until stop is closed.
 	Expire(stop <-chan struct{})
 	// CleanExpired is MessageStore.CleanExpiredConsumeQueues.

@@ -8,6 +8,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
+	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
 )
@@ -154,4 +155,29 @@ func (t *Table) numberBehind(d *record.Dispatch, topic []byte, queueID int32, ne
 	}
 	cq := t.findOrCreate(string(topic), queueID)
 	cq.Next.Store(max(next, cq.Next.Load()))
+}
+
+func (t *Table) StartAt(k base.QueueKey, next int64, asOf codec.PhyOffset) error {
+	t.writeMu.Lock()
+	defer t.writeMu.Unlock()
+	if t.deleted.all()[k.Topic] >= asOf {
+		return nil
+	}
+	cq := t.findOrCreate(k.Topic, k.QueueID)
+	t.ioMu.Lock()
+	var err error
+	unused := false
+	t.stopPuts(func() {
+		start, end := cq.Bounds()
+		if unused = start == end && end < next && (cq.Next.Load() == end || t.cl.Following.Load()); unused {
+			cq.Next.Store(next)
+		}
+	})
+	if _, end := cq.Bounds(); unused && end > 0 {
+		err = cq.reset()
+	}
+	if t.ioMu.Unlock(); !unused || err != nil {
+		return err
+	}
+	return cq.numberOn(checkpoint.QueueMark{MaxOffset: next, Next: next})
 }

@@ -107,3 +107,9 @@ func (t *Table) LimitDeletions() error {
 	}
 	return t.SaveMarks()
 }
+
+func (t *Table) ForgetDeletions(before codec.PhyOffset) {
+	t.writeMu.Lock()
+	defer t.writeMu.Unlock()
+	t.deleted.expire(before)
+}

@@ -65,7 +65,9 @@ func (t *Table) rebuild(clean bool, shown codec.PhyOffset) error {
 	if t.deleted.limitTo(t.cl.MaxOffset()) {
 		t.marksMoved.Store(true)
 	}
-	t.deleted.expire(codec.PhyOffset(minPhy))
+	if !t.o.KeepDeletions {
+		t.deleted.expire(codec.PhyOffset(minPhy))
+	}
 	t.loaded = checkpoint.QueueMarks{}
 	return t.tidy()
 }

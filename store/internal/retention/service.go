@@ -65,6 +65,7 @@ type Service struct {
 type Hooks struct {
 	QueueDir string                     // its disk is watched too
 	Flush    func() error               // makes all that was put durable
+	Archive  func(end int64) error      // fails while the log before end must stay, however full the disk is
 	Deleting func(end int64)            // is called before a log file is deleted
 	Expired  func(stop <-chan struct{}) // is called after log files were deleted
 	Tick     func()                     // is called before each round
@@ -217,6 +218,10 @@ func (c *Service) deleteLogFiles(regardlessOfAge bool) (n int) {
 		}
 		files := c.files.List()
 		if len(files) < 2 || !regardlessOfAge && !c.expired(files[0]) {
+			return n
+		}
+		if err := c.hooks.Archive(files[0].FileFrom + files[0].Size); err != nil {
+			c.reportHeld(files[0], err)
 			return n
 		}
 		c.hooks.Deleting(files[0].FileFrom + files[0].Size)

@@ -1,0 +1,83 @@
+package broker
+
+import (
+	"cmp"
+	"crypto/md5"
+	"errors"
+	"fmt"
+	"math"
+	"net/url"
+	"path"
+	"time"
+
+	"skylark/broker/internal/tasks"
+	"skylark/codec"
+	"skylark/internal/objstore"
+	"skylark/store"
+)
+
+// Segments are built in memory, so the settings for their size have limits.
+const maxCompactedSegmentBytes, maxTieredSegmentBytes = 8 << 20, 64 << 20
+
+// compactionOptions describe the archive of compacted topics.
+func (b *Broker) compactionOptions() *store.ArchiveOptions {
+	c := b.o.Config.Store()
+	return &store.ArchiveOptions{
+		Bucket:  objstore.Dir{FS: b.o.FS, Clock: b.o.Clock, Root: path.Join(c.StorePathRootDir, "compacted")},
+		JavaDir: path.Join(c.StorePathRootDir, "compaction", "compactionLog"),
+		Wanted:  func() bool { return c.EnableCompaction && b.topics.HadCompacted() },
+		Policy: func(name string) store.ArchivePolicy {
+			t := b.topics.Get(name)
+			return store.ArchivePolicy{Known: t != nil, Selected: t != nil && t.Compaction && c.EnableCompaction}
+		},
+		SegmentBytes:  min(c.CompactionMappedFileSize, maxCompactedSegmentBytes),
+		TidyInterval:  tasks.Millis(c.CompactionScheduleInternal),
+		KeyTableBytes: max(c.MaxOffsetMapSize, 1),
+	}
+}
+
+// tierOptions describe tiered storage; they are nil if it is off.
+func (b *Broker) tierOptions() (_ *store.ArchiveOptions, err error) {
+	c, bc := b.o.Config.Tiered(), b.o.Config.Broker()
+	if c == nil {
+		used := path.Join(b.o.Config.Store().StorePathRootDir, store.TierUsedFile)
+		if _, err := b.o.FS.Stat(used); err == nil {
+			b.log.Warn("tiered storage was in use and is off now: consumers skip the messages that only it holds", "file", used)
+		}
+		return nil, nil
+	}
+	prefix := path.Join("skylark", url.PathEscape(bc.BrokerClusterName), url.PathEscape(bc.BrokerName))
+	o := &store.ArchiveOptions{Policy: b.tierPolicy, Wanted: func() bool { return true },
+		SegmentBytes: min(c.TieredStoreGroupCommitSize, maxTieredSegmentBytes),
+		TidyInterval: tasks.Millis(c.TieredStoreDeleteFileInterval)}
+	if c.TieredStoreGroupCommit {
+		o.UploadCount, o.UploadDelay = int64(c.TieredStoreGroupCommitCount), tasks.Millis(c.TieredStoreGroupCommitTimeout)
+	}
+	if c.TieredStoreFilePath != "" {
+		sum := md5.Sum([]byte(bc.BrokerClusterName))
+		o.JavaDir = path.Join(c.TieredStoreFilePath, fmt.Sprintf("%x_%s", sum[:4], bc.BrokerClusterName), bc.BrokerName)
+	}
+	switch {
+	case c.ObjectStoreEndpoint == "":
+		o.Bucket = objstore.Dir{FS: b.o.FS, Clock: b.o.Clock, Root: path.Join(c.TieredStoreFilePath, prefix)}
+	case b.o.OpenBucket == nil:
+		err = errors.New("broker: objectStoreEndpoint needs the skylark program; an embedded broker takes tieredStoreFilePath")
+	default:
+		o.Bucket, err = b.o.OpenBucket(objstore.Remote{Endpoint: c.ObjectStoreEndpoint, Region: c.ObjectStoreRegion,
+			Bucket: c.ObjectStoreBucket, Prefix: prefix, AccessKey: c.ObjectStoreAccessKey, SecretKey: c.ObjectStoreSecretKey,
+			Timeout: tasks.Millis(c.ObjectStoreTimeoutMillis)})
+	}
+	return o, err
+}
+
+// tierPolicy leaves out system topics and light queues, as Java does, and compacted topics.
+func (b *Broker) tierPolicy(name string) store.ArchivePolicy {
+	c, t := b.o.Config.Tiered(), b.topics.Get(name)
+	p := store.ArchivePolicy{Known: t != nil, Selected: !b.topics.IsSystem(name) && !codec.IsLMQ(name) &&
+		!(t != nil && t.Compaction && b.o.Config.Store().EnableCompaction)}
+	if t != nil && c.TieredStoreDeleteFileEnable {
+		hours := min(cmp.Or(t.ReserveHours(), int64(c.TieredStoreFileReservedTime)), int64(math.MaxInt64/time.Hour))
+		p.Reserve = max(time.Duration(hours)*time.Hour, time.Millisecond)
+	}
+	return p
+}

@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"skylark/client"
+	"skylark/codec"
+)
+
+var errFetchingCompacted = errors.New("broker: the compacted topics are copied before the log")
+
+// compactedFetch is the state of a slave's copy of what its master has compacted. It uses pulls, which Java answers too.
+type compactedFetch struct {
+	// failures counts the attempts in a row that have failed.
+	failures atomic.Int32
+	// doneFor is 1 more than the start of the log for which it has succeeded.
+	doneFor atomic.Int64
+}
+
+// maxFetchFailures is when an empty slave goes on to copy the log: a topic that cannot be pulled must not stop replication.
+const maxFetchFailures = 3
+
+// fetchCompacted starts a copy in the background if one is due, and reports whether an empty slave should wait for it.
+// Waiting keeps it from being elected without those messages.
+func (node *Node) fetchCompacted() (wait bool) {
+	f, addr, state := &node.compacted, node.master(), int64(node.o.Store.MinPhyOffset())+1
+	if addr == "" || !node.o.Self.IsSlave() || !node.o.Topics.HadCompacted() || !node.o.Config.Store().EnableCompaction ||
+		f.doneFor.Load() == state {
+		return false
+	}
+	select {
+	case node.compactedDue <- struct{}{}:
+	default:
+	}
+	return f.failures.Load() < maxFetchFailures
+}
+
+// serveCompactedFetches makes the copies that fetchCompacted asks for.
+func (node *Node) serveCompactedFetches() {
+	for f := &node.compacted; ; {
+		select {
+		case <-node.o.Tasks.Stopping():
+			return
+		case <-node.compactedDue:
+		}
+		var err error
+		state := int64(node.o.Store.MinPhyOffset()) + 1
+		for _, t := range node.o.Topics.All() {
+			for id := int32(0); t.Compaction && id < t.Config.ReadQueueNums; id++ {
+				err = cmp.Or(err, node.fetchQueue(t.Name, id))
+			}
+		}
+		if err == nil {
+			f.doneFor.Store(state)
+			f.failures.Store(0)
+		} else if f.failures.Add(1) <= maxFetchFailures {
+			node.o.Log.Warn("compacted topics are not copied from the master yet", "error", err)
+		}
+	}
+}
+
+func (node *Node) fetchQueue(topic string, queueID int32) error {
+	ctx, addr := node.o.Registrar.Context(), node.master()
+	pull := func(offset int64) (*client.PullResult, error) {
+		if addr == "" || addr != node.master() {
+			return nil, errNoMaster
+		}
+		return node.o.Registrar.Client().Pull(ctx, addr, client.PullRequest{Group: codec.ToolsConsumerGroup, Topic: topic,
+			QueueID: queueID, QueueOffset: codec.QueueOffset(offset), MaxMsgNums: 1024})
+	}
+	ends, err := pull(0)
+	if err != nil {
+		return fmt.Errorf("topic %s: %w", topic, err)
+	}
+	log, err := node.masterRange(ctx)
+	if err != nil {
+		return err
+	}
+	return node.o.Store.FetchCompacted(topic, queueID, ends.MinOffset, ends.MaxOffset, log.Max,
+		func(offset int64) ([]byte, int64, error) {
+			r, err := pull(offset)
+			if err != nil {
+				return nil, 0, err
+			}
+			return r.Body, int64(r.NextBeginOffset), nil
+		})
+}

@@ -1,0 +1,87 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+
+	"skylark/store/internal/archive"
+	"skylark/store/internal/base"
+	"skylark/store/internal/queue"
+)
+
+// An archive keeps messages beyond the life of their log files; see Options.Compaction and Options.Tier.
+type (
+	// ArchiveOptions say where an archive is and what it keeps.
+	ArchiveOptions = archive.Options
+	// ArchivePolicy says what it keeps of one topic.
+	ArchivePolicy = archive.Policy
+)
+
+// TierUsedFile exists in the directory of a store that has used tiered storage.
+const TierUsedFile = archive.UsedName
+
+type archives struct {
+	compacted *archive.Archive // or nil
+	all       []*archive.Archive
+}
+
+func (s *MessageStore) wireArchives(o *Options) {
+	local := archive.Local{Settings: s.o, CommitLog: s.cl, Queues: s.queues, Dispatched: s.reput.where, Read: s.readToArchive}
+	if o.Compaction != nil {
+		s.archives.compacted = archive.New(*o.Compaction, local)
+		s.archives.all = append(s.archives.all, s.archives.compacted)
+	}
+	if o.Tier != nil {
+		s.archives.all = append(s.archives.all, archive.New(*o.Tier, local))
+	}
+}
+
+// of returns the archive that has, or may have, messages of a queue, and their first offset; or else nil.
+func (as *archives) of(topic string, queueID int32) (*archive.Archive, int64) {
+	for _, a := range as.all {
+		if a.Idle() {
+			continue
+		}
+		if first, ok := a.First(base.QueueKey{Topic: topic, QueueID: queueID}); ok {
+			return a, first
+		}
+	}
+	return nil, 0
+}
+
+// secureArchives returns nil if no archive needs the log before end any more.
+func (s *MessageStore) secureArchives(end int64) error {
+	for _, a := range s.archives.all {
+		if err := a.Secure(end); err != nil {
+			return fmt.Errorf("%s storage: %w", a.Kind(), err)
+		}
+		if s.flushQueues.cover(end); !a.Idle() && s.flushQueues.behind(PhyOffset(end)) > 0 {
+			return errors.New("store: the queues are not flushed, and a crash would give archived offsets again")
+		}
+	}
+	return nil
+}
+
+// readToArchive is archive.Local.Read.
+func (s *MessageStore) readToArchive(dst []byte, cq queue.Queue, offset int64) (_ []byte, first, next int64, err error) {
+	_, end := cq.Bounds()
+	res := GetResult{MaxOffset: QueueOffset(end)}
+	defer res.Messages.Release()
+	s.getFrom(cq, &GetRequest{Offset: QueueOffset(offset), MaxMsgs: 64, AllowCold: true, checked: true}, &res)
+	if next = int64(res.NextOffset); next <= offset || res.Status == GetOffsetFoundNull {
+		return nil, 0, 0, fmt.Errorf("store: offset %d of %s cannot be read now: %v", offset, cq.Info().Dir(""), res.Status)
+	}
+	dst, err = res.Messages.TryAppendTo(dst)
+	return dst, next - int64(res.Count), next, err
+}
+
+// FetchCompacted gives a replica the messages of a compacted queue that are older than its log. The master had the offsets
+// [from, to) before its log reached logEnd. pull returns its records from an offset on, and the offset behind them.
+func (s *MessageStore) FetchCompacted(topic string, queueID int32, from, to QueueOffset, logEnd PhyOffset,
+	pull func(offset int64) (records []byte, next int64, err error)) error {
+	if s.archives.compacted == nil || !base.IsTopicDirName(topic) || queueID < 0 {
+		return fmt.Errorf("store: queue %d of %q cannot be compacted here", queueID, topic)
+	}
+	return s.archives.compacted.Fetch(base.QueueKey{Topic: topic, QueueID: queueID},
+		base.Range{From: max(int64(from), 0), To: int64(to)}, int64(logEnd), pull)
+}

@@ -1,0 +1,120 @@
+package store
+
+import (
+	"errors"
+	"math"
+
+	"skylark/store/internal/archive"
+	"skylark/store/internal/queue"
+	"skylark/zerocopy"
+)
+
+// maxOffsetSpread bounds the distance between the offsets of one answer: POP keeps it in 32 bits.
+const maxOffsetSpread = 1 << 30
+
+// getArchived replaces the result of a local read that began below the log.
+func (s *MessageStore) getArchived(a *archive.Archive, cq queue.Queue, req *GetRequest, res *GetResult) {
+	end, _ := cq.Bounds()
+	if req.AllowCold {
+		end = a.Front(cq)
+	}
+	if req.AllowCold && int64(req.Offset) >= end {
+		return
+	}
+	res.Messages.Release()
+	res.Status, res.Count, res.NextOffset, res.SuggestSlave = GetCold, 0, req.Offset, false
+	g := s.newGetter(cq, req, res)
+	defer g.finish()
+	end = min(end, int64(req.Offset)+maxOffsetSpread)
+	for looked := 0; looked == 0 && int64(res.NextOffset) < end; {
+		c, err := a.Read(g.head.QueueKey, int64(res.NextOffset), end, req.AllowCold)
+		if err != nil {
+			if res.Status, res.NextOffset = GetCold, req.Offset; req.AllowCold {
+				res.Status, res.Err = GetUnavailable, err
+			}
+			return
+		}
+		if res.Status, looked = GetNoMatchedMessage, len(c.Records); g.takeArchived(c.Records) {
+			if c.Finish(); res.Count == 0 {
+				res.NextOffset = max(res.NextOffset, QueueOffset(c.Next))
+			}
+		}
+	}
+}
+
+// takeArchived adds the records that pass the filter, and returns false if the answer ends before the last one. They are in
+// memory, so those limits apply.
+func (g *getter) takeArchived(list []archive.Record) bool {
+	filter, res := g.req.Filter, g.res
+	for i, r := range list {
+		count := int(r.Next - r.Offset)
+		if i > max(g.tuning.MaxFilterMessageSize/queue.RefBytes, g.req.MaxMsgs) ||
+			g.batchFull(queue.Ref{PhyOffset: g.maxPhy, Size: int32(len(r.Bytes))}, count) {
+			return false
+		}
+		res.NextOffset = QueueOffset(r.Next)
+		if filter == nil || g.matchTags(filter, r.Bytes) && (!filter.NeedsRecord() || g.matchRecord(filter, r.Bytes)) {
+			res.Messages.Add(zerocopy.Segment{Bytes: r.Bytes, Owner: collected{}})
+			res.Status, res.Count, g.bytes = GetFound, res.Count+count, g.bytes+int64(len(r.Bytes))
+		}
+	}
+	return true
+}
+
+// collected owns heap memory. Only segments with an owner are merged.
+type collected struct{}
+
+func (collected) Release() {}
+
+// SearchByTime is OffsetByTime that reports an archive which cannot be read. The offset is then not behind the right one.
+func (s *MessageStore) SearchByTime(topic string, queueID int32, millis int64, b Boundary) (QueueOffset, error) {
+	cq := s.queues.Lookup(topic, queueID)
+	if cq == nil {
+		return 0, nil
+	}
+	upper := b == BoundaryUpper
+	if upper {
+		millis = min(millis, math.MaxInt64-1) + 1
+	}
+	reached := func(e queue.Ref) bool { return s.cl.TimeFrom(e.PhyOffset) >= millis }
+	a, _ := s.archives.of(topic, queueID)
+	if a == nil || cq.SearchOffset(reached, false) > a.Front(cq) || a.Front(cq) == 0 {
+		return QueueOffset(cq.SearchOffset(reached, upper)), nil
+	}
+	offset, err := a.OffsetByTime(cq.Info().QueueKey, millis, a.Front(cq))
+	if upper && err == nil {
+		offset, err = a.OffsetBefore(cq.Info().QueueKey, offset)
+	}
+	return QueueOffset(offset), err
+}
+
+// QueryArchived adds to the result of QueryByKey the older records that compaction or tiered storage has kept.
+func (s *MessageStore) QueryArchived(recs [][]byte, topic, key string, maxNum int, beginMillis, endMillis int64,
+) ([][]byte, error) {
+	for _, a := range s.archives.all {
+		room := min(maxNum, s.o.Live().MaxMsgsNumBatch) - len(recs)
+		if a.Idle() || room <= 0 || key == "" {
+			continue
+		}
+		older, err := a.Query(topic, key, room, beginMillis, endMillis, func(b []byte) bool {
+			return recordHasKey(b, topic, key, beginMillis, endMillis)
+		})
+		if recs = append(older, recs...); err != nil {
+			return recs, err
+		}
+	}
+	return recs, nil
+}
+
+// FindRecord is ReadRecord that also looks in the archives, and tells whether it found the record there.
+func (s *MessageStore) FindRecord(p PhyOffset) (rec []byte, archived bool, err error) {
+	if rec, err = s.ReadRecord(p, nil); !errors.Is(err, ErrNotFound) {
+		return rec, false, err
+	}
+	for _, a := range s.archives.all {
+		if rec, err := a.RecordAt(int64(p)); rec != nil || err != nil {
+			return rec, rec != nil, err
+		}
+	}
+	return nil, false, err
+}

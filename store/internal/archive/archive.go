@@ -1,0 +1,411 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"skylark/codec"
+	"skylark/internal/clock"
+	"skylark/internal/objstore"
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
+	"skylark/store/internal/queue"
+)
+
+const (
+	// maxWait bounds how long a start, a search or the deletion of a log file waits for an archive.
+	maxWait = 5 * time.Second
+	// roundInterval is the time between two rounds of background work.
+	roundInterval = time.Second
+	// slaveListInterval is how often a slave looks for its master's uploads.
+	slaveListInterval = time.Minute
+	// workers bounds the concurrent requests of one job. A writer holds one segment in memory.
+	workers = 4
+	// UsedName is an object that tells a tier from an unmounted volume, and a file in the store that demands it.
+	UsedName = "tiered.used"
+)
+
+// Generations below those of a master, which are times.
+const (
+	slaveGeneration = iota
+	importGeneration
+)
+
+var errBusy = errors.New("store: its messages are not archived yet")
+
+// Policy is what the broker says of a topic.
+type Policy struct {
+	Known    bool // the topic exists
+	Selected bool // its messages go to this archive
+	// Reserve is how long they stay, from their store time on; 0 is for ever.
+	Reserve time.Duration
+}
+
+// Options of an Archive.
+type Options struct {
+	Bucket objstore.Bucket
+	Policy func(topic string) Policy
+	// Wanted is false while no topic is selected.
+	Wanted func() bool
+	// JavaDir holds the files of Java's broker as topic/queue/...; it may be empty.
+	JavaDir      string
+	SegmentBytes int
+	// TidyInterval is the time between two compactions or searches for expired segments.
+	TidyInterval time.Duration
+	// KeyTableBytes, if not 0, makes this the archive of compacted topics. Otherwise it is a tier, which replicas share.
+	KeyTableBytes int
+	// A tier uploads a queue when UploadCount messages wait, or one has waited for UploadDelay.
+	UploadCount int64
+	UploadDelay time.Duration
+}
+
+// Local is the rest of the store.
+type Local struct {
+	*base.Settings
+	CommitLog  *commitlog.Log
+	Queues     queue.Store
+	Dispatched func() codec.PhyOffset
+	// Read appends checked records from an offset on to dst. They have the consecutive offsets [first, next).
+	Read func(dst []byte, cq queue.Queue, offset int64) (records []byte, first, next int64, err error)
+}
+
+// Archive serves one bucket. One goroutine does its background work.
+type Archive struct {
+	o        Options
+	local    Local
+	catalog  catalog
+	cache    cache
+	builders sync.Pool
+	skew     int64 // wall less steady time at the start, ms
+
+	// complete tells that the bucket was listed and Java's files were imported, so what the catalog lacks does not exist.
+	complete atomic.Bool
+	// outdated asks for a new listing.
+	outdated         atomic.Bool
+	failure          atomic.Pointer[error]
+	secured          atomic.Pointer[logPosition]
+	written, damaged atomic.Int64
+
+	work           sync.Mutex // held while the bucket is changed or listed, and for the next fields
+	listed, tidied time.Time
+	listedAsSlave  bool
+	markers        map[string]bool // objects other than segments
+	uploads        map[base.QueueKey]*upload
+	lagging        bool  // the last round of uploads was long
+	compactionErr  error // of the last compaction, which is not repeated before it is due
+	uploadedTo     logPosition
+
+	ctx      context.Context
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+	wake     chan struct{}
+	requests chan secureRequest
+}
+
+// logPosition is an offset in the log as it was after so many cuts.
+type logPosition struct {
+	offset int64
+	cuts   uint64
+}
+
+type secureRequest struct {
+	end  logPosition
+	done chan error
+}
+
+// New returns an Archive that does nothing before Start.
+func New(o Options, local Local) *Archive {
+	a := &Archive{o: o, local: local, wake: make(chan struct{}, 1), requests: make(chan secureRequest, 1),
+		skew: local.Clock.Millis() - clock.Steady(local.Clock), tidied: local.Clock.Now()}
+	a.catalog.deletedBefore = func(topic string) int64 { return int64(local.Queues.Deletions()[topic]) }
+	a.cache.parts = map[partKey]*part{}
+	a.builders.New = func() any { return new(builder) }
+	a.ctx, a.cancel = context.WithCancel(context.Background())
+	a.outdated.Store(true)
+	return a
+}
+
+func (a *Archive) compacts() bool { return a.o.KeyTableBytes > 0 }
+
+// guest tells that the bucket belongs to a master, whose segments this broker must neither hide nor delete.
+func (a *Archive) guest() bool { return !a.compacts() && a.local.CommitLog.Following.Load() }
+
+func (a *Archive) position(offset int64) logPosition {
+	return logPosition{offset, a.local.CommitLog.Cuts.Load()}
+}
+
+// within returns a context that ends after d, or with the archive.
+func (a *Archive) within(d time.Duration) (context.Context, func()) {
+	ctx, cancel := context.WithCancel(a.ctx)
+	timer := a.local.Clock.AfterFunc(d, cancel)
+	return ctx, func() {
+		timer.Stop()
+		cancel()
+	}
+}
+
+// Start begins the background work. It waits for the first listing, but not for a bucket that is down.
+func (a *Archive) Start() {
+	ctx, loaded := a.within(maxWait)
+	a.running.Go(func() {
+		_ = a.do(a.load) // reported, and tried again
+		loaded()
+		a.run()
+	})
+	<-ctx.Done()
+}
+
+// Close ends the work and all waits.
+func (a *Archive) Close() {
+	a.cache.mu.Lock() // no download starts after this
+	a.cancel()
+	a.cache.mu.Unlock()
+	a.running.Wait()
+}
+
+// Wake asks for a round of work.
+func (a *Archive) Wake() {
+	select {
+	case a.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Idle tells that the archive has nothing and is known to have nothing. It takes no lock.
+func (a *Archive) Idle() bool { return a.complete.Load() && !a.catalog.filled.Load() }
+
+func (a *Archive) run() {
+	for a.ctx.Err() == nil {
+		var timer clock.Timer
+		if !a.compacts() || !a.Idle() {
+			timer = a.local.Clock.AfterFunc(min(roundInterval, a.o.TidyInterval), a.Wake)
+		}
+		select {
+		case <-a.ctx.Done():
+		case r := <-a.requests:
+			r.done <- a.do(func() error { return a.secure(r.end) })
+		case <-a.wake:
+			_ = a.do(a.round)
+			a.cache.dropIdle(a.local.Clock.Now())
+		}
+		if timer != nil {
+			timer.Stop()
+		}
+	}
+}
+
+// do runs a job and logs when failures begin and end.
+func (a *Archive) do(job func() error) error {
+	a.work.Lock()
+	defer a.work.Unlock()
+	err := job()
+	switch {
+	case a.ctx.Err() != nil:
+	case err == nil && a.failure.Swap(nil) != nil:
+		a.local.Log.Info("archive works again", "archive", a.Kind())
+	case err != nil && a.failure.Swap(&err) == nil:
+		a.local.Log.Error("archive fails, log files are kept until it works", "archive", a.Kind(), "err", err)
+	}
+	return err
+}
+
+func (a *Archive) round() error {
+	now := a.local.Clock.Now()
+	if a.guest() && now.Sub(a.listed) >= slaveListInterval {
+		a.outdated.Store(true)
+	}
+	if err := a.load(); err != nil {
+		return err
+	}
+	due := now.Sub(a.tidied) >= a.o.TidyInterval
+	if due {
+		a.tidied = now
+	}
+	err := a.ResumeNumbering(!a.guest())
+	if due {
+		err = errors.Join(err, a.sweep())
+	}
+	if !a.compacts() {
+		return errors.Join(err, a.uploadAll())
+	}
+	if due || a.compactionErr == nil {
+		a.compactionErr = a.compactAll(due)
+	}
+	return errors.Join(err, a.compactionErr)
+}
+
+// load brings the catalog up to date.
+func (a *Archive) load() error {
+	if a.outdated.Swap(false) || a.listedAsSlave != a.guest() {
+		if err := a.list(); err != nil {
+			a.outdated.Store(true)
+			return err
+		}
+	}
+	if a.complete.Load() {
+		return nil
+	}
+	if err := errors.Join(a.importJava(), a.ResumeNumbering(!a.guest())); err != nil {
+		return err
+	}
+	a.complete.Store(true)
+	return nil
+}
+
+func (a *Archive) list() error {
+	var segments []*segment
+	markers, guest := map[string]bool{}, a.guest()
+	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
+		if s := parseName(name); s != nil {
+			s.stored, segments = size, append(segments, s)
+		} else if name == UsedName || strings.HasSuffix(name, importedSuffix) {
+			markers[name] = true
+		}
+	})
+	if err == nil && !a.compacts() {
+		err = a.claim(markers[UsedName] || len(segments) > 0)
+	}
+	if err != nil {
+		return err
+	}
+	a.catalog.replace(segments)
+	a.markers, a.listed, a.listedAsSlave = markers, a.local.Clock.Now(), guest
+	return nil
+}
+
+// claim refuses an empty tier if the store has used one: consumers would skip all that the right one holds.
+func (a *Archive) claim(used bool) error {
+	file := path.Join(a.local.RootDir, UsedName)
+	switch _, err := a.local.FS.Stat(file); {
+	case err == nil && !used:
+		return fmt.Errorf("store: tiered storage is empty, but was in use: mount it or correct the settings; to give up "+
+			"its messages, remove %s", file)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if err := a.o.Bucket.Put(a.ctx, UsedName, nil); err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(a.local.FS, file, nil, false)
+}
+
+// ResumeNumbering makes the queues whose messages are all older than this replica's log continue behind them. Only a
+// master does that for a tier, which may hold messages that a failover has lost.
+func (a *Archive) ResumeNumbering(master bool) (err error) {
+	if !master || a.Idle() {
+		return nil
+	}
+	for _, k := range a.catalog.keys() {
+		if cq := a.local.Queues.Lookup(k.Topic, k.QueueID); cq != nil {
+			_, end := cq.Bounds()
+			if _, more := a.catalog.from(k, end); !more || a.hadRecords(k) {
+				continue
+			}
+		}
+		spans := a.catalog.spans(k, math.MaxInt64)
+		if n := len(spans) - 1; n >= 0 && spans[n].endPhy <= int64(a.local.Dispatched()) && a.o.Policy(k.Topic).Known {
+			err = errors.Join(err, a.local.Queues.StartAt(k, spans[n].To, codec.PhyOffset(spans[n].endPhy)))
+		}
+	}
+	return err
+}
+
+// hadRecords is false if a queue's end is not known from a record. It may then be a guess, as after Java's RocksDB.
+func (a *Archive) hadRecords(k base.QueueKey) bool {
+	cq := a.local.Queues.Lookup(k.Topic, k.QueueID)
+	if cq == nil {
+		return false
+	}
+	start, end := cq.Bounds()
+	if stored := cq.Indexes(); start == end && stored.Len() > 0 {
+		return !cq.At(stored.To - 1).IsBlank()
+	}
+	return start < end
+}
+
+// put stores a segment. generation < 0 stands for a new highest one.
+func (a *Archive) put(b *builder, generation int64) error {
+	if a.guest() {
+		generation = slaveGeneration
+	} else if generation < 0 {
+		generation = a.catalog.nextGeneration(max(a.local.Clock.Millis(), importGeneration+1))
+	}
+	if err := a.ctx.Err(); err != nil {
+		return err
+	}
+	s, object := b.finish(generation)
+	if err := a.o.Bucket.Put(a.ctx, s.name(), object); err != nil {
+		b.data = nil           // a request that was given up may still read it
+		a.outdated.Store(true) // it may be there all the same
+		return fmt.Errorf("store: write %s: %w", s.name(), err)
+	}
+	a.written.Add(s.size())
+	a.catalog.add(s)
+	return nil
+}
+
+// remove deletes the segments of a queue that drop selects.
+func (a *Archive) remove(k base.QueueKey, drop func(s *segment, visible bool) bool) error {
+	for _, s := range a.catalog.take(k, drop) {
+		if err := a.o.Bucket.Delete(a.ctx, s.name()); err != nil {
+			a.outdated.Store(true)
+			return fmt.Errorf("store: delete %s: %w", s.name(), err)
+		}
+	}
+	return nil
+}
+
+// sweep deletes the segments of deleted topics, those that have expired, and those that a compaction has replaced.
+func (a *Archive) sweep() error {
+	now := min(a.local.Clock.Millis(), clock.Steady(a.local.Clock)+a.skew) // a step of the clock expires nothing
+	logStart, guest := int64(a.local.CommitLog.MinOffset()), a.guest()
+	return base.ForEach(a.catalog.keys(), workers, func(k base.QueueKey) error {
+		p, deleted := a.o.Policy(k.Topic), a.catalog.deletedBefore(k.Topic)
+		return a.remove(k, func(s *segment, visible bool) bool {
+			expired := p.Known && p.Reserve > 0 && now-s.maxTime > p.Reserve.Milliseconds() && s.endPhy <= logStart
+			return (!guest || s.generation == slaveGeneration) && (s.endPhy <= deleted || expired || !visible && a.compacts())
+		})
+	})
+}
+
+// Kind is "compacted" or "tiered".
+func (a *Archive) Kind() string {
+	if a.compacts() {
+		return "compacted"
+	}
+	return "tiered"
+}
+
+// RuntimeInfo adds the archive's figures, unless it is unused.
+func (a *Archive) RuntimeInfo(info map[string]string) {
+	if a.Idle() && !a.o.Wanted() {
+		return
+	}
+	var segments, size int64
+	for _, k := range a.catalog.keys() {
+		for _, sp := range a.catalog.spans(k, math.MaxInt64) {
+			segments, size = segments+1, size+sp.stored
+		}
+	}
+	for name, n := range map[string]int64{"Segments": segments, "Bytes": size, "WrittenBytes": a.written.Load(),
+		"DamagedBlocks": a.damaged.Load()} {
+		info[a.Kind()+name] = strconv.FormatInt(n, 10)
+	}
+	state := "ready"
+	if err := a.failure.Load(); err != nil {
+		state = "failing: " + (*err).Error()
+	} else if !a.complete.Load() {
+		state = "loading"
+	}
+	info[a.Kind()+"State"] = state
+}

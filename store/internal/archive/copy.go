@@ -1,0 +1,269 @@
+package archive
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"runtime"
+	"time"
+
+	"skylark/codec"
+	"skylark/store/internal/base"
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
+)
+
+const (
+	// An upload replaces the segment before it if that is smaller than mergeBytes and younger than mergeAge. Otherwise a
+	// slow queue would get thousands of objects a day.
+	mergeBytes = 128 << 10
+	mergeAge   = time.Hour
+	// roundSegments is how many segments of a queue one round uploads before other work gets its turn.
+	roundSegments = 16
+)
+
+// Front is the first offset of a queue whose record is still in the log. It may wait for the disk.
+func (a *Archive) Front(cq queue.Queue) int64 {
+	start, end := cq.Bounds()
+	logStart := int64(a.local.CommitLog.MinOffset())
+	if _, phyOffset := cq.Front(); start == end || phyOffset >= logStart {
+		start, _ = cq.Bounds()
+		return start
+	}
+	return cq.SearchOffset(func(e queue.Ref) bool { return e.PhyOffset >= logStart }, false)
+}
+
+func (a *Archive) frontOf(k base.QueueKey) int64 {
+	if cq := a.local.Queues.Lookup(k.Topic, k.QueueID); cq != nil {
+		return a.Front(cq)
+	}
+	return 0
+}
+
+func (a *Archive) selectedQueues() (queues []queue.Queue) {
+	for _, topic := range a.local.Queues.Topics() {
+		if !a.o.Policy(topic).Selected {
+			continue
+		}
+		for _, id := range a.local.Queues.QueueIDs(topic) {
+			if cq := a.local.Queues.Lookup(topic, id); cq != nil {
+				queues = append(queues, cq)
+			}
+		}
+	}
+	return queues
+}
+
+// settled is the end of the part of the log that is both confirmed and durable.
+func (a *Archive) settled() int64 {
+	return int64(min(a.local.Dispatched(), a.local.CommitLog.FlushedWhere()))
+}
+
+// Secure returns nil if the archive has all that it wants of the log before end. Otherwise it keeps working on that.
+func (a *Archive) Secure(end int64) error {
+	r := secureRequest{a.position(end), make(chan error, 1)}
+	if done := a.secured.Load(); done != nil && *done == r.end || a.Idle() && !a.o.Wanted() {
+		return nil
+	}
+	if a.settled() < end {
+		return errors.New("store: the log file is not yet confirmed and flushed")
+	}
+	select {
+	case a.requests <- r:
+	default:
+		return errBusy
+	}
+	ctx, cancel := a.within(maxWait)
+	defer cancel()
+	select {
+	case err := <-r.done:
+		return err
+	case <-ctx.Done():
+		return errBusy
+	}
+}
+
+func (a *Archive) secure(end logPosition) error {
+	if end != a.position(end.offset) {
+		return errBusy // the log was cut meanwhile
+	}
+	if a.guest() {
+		a.outdated.Store(true)
+	}
+	if err := a.load(); err != nil {
+		return err
+	}
+	err := errors.Join(a.sweep(),
+		base.ForEach(a.selectedQueues(), workers, func(cq queue.Queue) error { return a.secureQueue(cq, end.offset) }))
+	if err == nil && !a.compacts() {
+		a.local.Queues.ForgetDeletions(min(a.local.CommitLog.MinOffset(), codec.PhyOffset(a.catalog.oldest()-1)))
+	}
+	if err == nil {
+		a.secured.Store(&end)
+	}
+	return err
+}
+
+func (a *Archive) secureQueue(cq queue.Queue, end int64) error {
+	k := cq.Info().QueueKey
+	for at := a.Front(cq); ; {
+		sp, ok := a.matchingSpan(cq, at)
+		if ok && sp.firstPhy >= end {
+			return nil
+		}
+		if ok {
+			_, intact, err := a.readIndex(sp.segment)
+			if intact {
+				at = sp.To
+				continue
+			}
+			if base.IgnoreNotExist(err) != nil {
+				return err
+			}
+			a.local.Log.Warn("segment is missing or damaged, and is written again", "segment", sp.name())
+			if err != nil {
+				a.catalog.take(k, func(s *segment, _ bool) bool { return s == sp.segment })
+			}
+		}
+		next, err := a.copySegment(cq, at, end)
+		if err != nil || next <= at {
+			return err
+		}
+		at = next
+	}
+}
+
+// matchingSpan returns the span of an offset if its segment ends with the same record as the log has there. Logs that agree
+// in a record agree before it.
+func (a *Archive) matchingSpan(cq queue.Queue, offset int64) (span, bool) {
+	sp, ok := a.catalog.from(cq.Info().QueueKey, offset)
+	if _, end := cq.Bounds(); !ok || sp.From > offset || sp.next > end || sp.firstPhy == sp.endPhy {
+		return sp, false
+	}
+	e, ok := cq.EntryOf(sp.next - 1)
+	return sp, ok && e.End() == sp.endPhy && a.local.CommitLog.StoreTime(e.PhyOffset) == sp.maxTime
+}
+
+// copySegment writes one segment of the records from an offset on that lie before end, and returns where it stopped.
+func (a *Archive) copySegment(cq queue.Queue, from, end int64) (int64, error) {
+	k, b := cq.Info().QueueKey, a.builders.Get().(*builder)
+	defer a.builders.Put(b)
+	b.reset(k, from)
+	cuts, deleted := a.position(0), a.catalog.deletedBefore(k.Topic)
+	next, err := a.gather(b, cq, from, end)
+	switch {
+	case cuts != a.position(0) || deleted != a.catalog.deletedBefore(k.Topic):
+		err = fmt.Errorf("store: %s was cut or deleted while it was archived", k.Dir(""))
+	case err == nil && b.count > 0:
+		err = a.put(b, -1)
+	}
+	if err != nil {
+		return from, err
+	}
+	return next, nil
+}
+
+func (a *Archive) gather(b *builder, cq queue.Queue, at, end int64) (_ int64, err error) {
+	var buf []byte
+	for _, last := cq.Bounds(); at < last; {
+		var next int64
+		if buf, at, next, err = a.local.Read(buf[:0], cq, at); err != nil {
+			return 0, err
+		}
+		for r := range records(buf, b.QueueKey, false) {
+			phyOffset := record.PhyOffset(r.Bytes)
+			if phyOffset+int64(len(r.Bytes)) > end || len(b.data) >= a.o.SegmentBytes {
+				return at, nil
+			}
+			if b.count == 0 {
+				b.first, b.firstPhy = at, phyOffset
+			}
+			r.Offset, r.Next = at, at+1 // Java can leave records that name other offsets than they have
+			if cq.Info().Kind == base.BatchKind {
+				r.Next = at + int64(record.InnerCount(r.parsed().Properties))
+			}
+			b.add(r, phyOffset)
+			at, b.endPhy = r.Next, phyOffset+int64(len(r.Bytes))
+		}
+		if at != next {
+			return 0, fmt.Errorf("%w: the records of %s end at offset %d, not %d", base.ErrCorrupt, b.Dir(""), at, next)
+		}
+		runtime.Gosched() // requests come first
+	}
+	return at, nil
+}
+
+// upload is the progress of a queue. It only saves work: secure does not rely on it.
+type upload struct {
+	cq      queue.Queue
+	next    int64
+	waiting time.Time // since when there is more
+}
+
+// uploadAll copies new messages to a tier, long before their files expire.
+func (a *Archive) uploadAll() error {
+	end := a.position(a.settled())
+	if a.guest() || end.cuts != a.uploadedTo.cuts {
+		a.uploads, a.uploadedTo = nil, a.position(0)
+	}
+	if a.guest() || end == a.uploadedTo {
+		return nil
+	}
+	uploads := make(map[base.QueueKey]*upload, len(a.uploads))
+	var open []*upload
+	for _, cq := range a.selectedQueues() {
+		u := a.uploads[cq.Info().QueueKey]
+		if u == nil || u.cq != cq {
+			u = &upload{cq: cq}
+		}
+		uploads[cq.Info().QueueKey] = u
+		if _, last := cq.Bounds(); u.next < last {
+			open = append(open, u)
+		}
+	}
+	if a.uploads = uploads; len(open) == 0 {
+		a.uploadedTo = end
+	}
+	// One upload at a time disturbs sends least. More run only while that does not keep up.
+	began, n := a.local.Clock.Now(), 1
+	if a.lagging {
+		n = workers
+	}
+	err := base.ForEach(open, n, func(u *upload) error { return a.uploadQueue(u, end.offset) })
+	a.lagging = a.local.Clock.Now().Sub(began) > roundInterval
+	return err
+}
+
+func (a *Archive) uploadQueue(u *upload, end int64) error {
+	front, now := a.Front(u.cq), a.local.Clock.Now()
+	u.next, u.waiting = max(u.next, front), cmp.Or(u.waiting, now)
+	for range roundSegments {
+		for sp, ok := a.matchingSpan(u.cq, u.next); ok; sp, ok = a.matchingSpan(u.cq, u.next) {
+			u.next = sp.To
+		}
+		_, last := u.cq.Bounds()
+		if e, _ := u.cq.EntryOf(u.next); u.next >= last || !e.IsBlank() && e.End() > end {
+			u.waiting = time.Time{}
+			return nil
+		}
+		if last-u.next < a.o.UploadCount && now.Sub(u.waiting) < a.o.UploadDelay || len(a.requests) > 0 {
+			return nil
+		}
+		from := u.next
+		small, ok := a.matchingSpan(u.cq, from-1)
+		if ok && small.first >= front && small.dataBytes < int64(min(mergeBytes, a.o.SegmentBytes)) &&
+			a.local.Clock.Millis()-small.minTime < mergeAge.Milliseconds() {
+			from = small.first
+		}
+		next, err := a.copySegment(u.cq, from, end)
+		if err == nil && from < u.next {
+			err = a.remove(small.QueueKey, func(s *segment, visible bool) bool { return s == small.segment && !visible })
+		}
+		if err != nil || next <= u.next {
+			return err
+		}
+		u.next = next
+	}
+	a.Wake()
+	return nil
+}

@@ -1,0 +1,206 @@
+package archive
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"path"
+	"slices"
+
+	"skylark/internal/vfs"
+	"skylark/store/internal/base"
+	"skylark/store/internal/queuefile"
+)
+
+const (
+	importedSuffix     = ".imported"
+	importedOffsetBits = 38
+)
+
+// importedPhyOffset is the log offset that an imported record names. Java has replaced the real one by a position in its own
+// file, and a consumer that sent that back would get another message retried. This one lies beyond any log.
+func importedPhyOffset(k base.QueueKey, offset int64) int64 {
+	return 1<<62 + int64(checksum([]byte(k.Dir("")))>>8)<<importedOffsetBits + offset
+}
+
+// importer makes segments of records that do not come from the local log.
+type importer struct {
+	builder
+	segmentBytes int
+	end          int64 // of the offsets that are wanted
+	logOffset    int64 // lies behind the topic's last deletion, and not behind its next
+	phyBase      int64
+	put          func(*builder) error
+}
+
+func (a *Archive) newImporter(k base.QueueKey, want base.Range, logOffset int64, put func(*builder) error) *importer {
+	im := &importer{segmentBytes: a.o.SegmentBytes, end: want.To, logOffset: logOffset,
+		phyBase: importedPhyOffset(k, 0), put: put}
+	im.reset(k, want.From)
+	return im
+}
+
+// take adds the records in b that are new.
+func (im *importer) take(b []byte) error {
+	for r := range records(b, im.QueueKey, true) {
+		if r.Offset < im.next || r.Offset >= im.end {
+			continue
+		}
+		if im.add(r, im.phyBase+r.Offset); len(im.data) >= im.segmentBytes {
+			if err := im.flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (im *importer) flush() error {
+	if im.next <= im.first {
+		return nil
+	}
+	defer im.reset(im.QueueKey, im.next)
+	im.firstPhy, im.endPhy = im.logOffset, im.logOffset
+	return im.put(&im.builder)
+}
+
+// Fetch copies a queue from the master, as far as neither the log nor the archive has it. The queue had the offsets in want
+// before the master's log reached logEnd. pull returns records from an offset on, and the offset behind them.
+func (a *Archive) Fetch(k base.QueueKey, want base.Range, logEnd int64, pull func(int64) ([]byte, int64, error)) error {
+	if !a.complete.Load() {
+		return errLoading
+	}
+	if a.hadRecords(k) {
+		want.To = min(want.To, a.frontOf(k))
+	}
+	if a.catalog.gapFrom(k, want.From) >= want.To {
+		return nil
+	}
+	defer a.Wake()
+	// It starts at the beginning, because keys that are here may have been deleted in the gap.
+	im := a.newImporter(k, want, logEnd, func(b *builder) error { return a.do(func() error { return a.put(b, -1) }) })
+	for at := want.From; at < want.To; {
+		b, next, err := pull(at)
+		if err == nil && next <= at {
+			err = fmt.Errorf("store: the master has nothing at offset %d of %s", at, k.Dir(""))
+		}
+		if err == nil {
+			err = im.take(b)
+		}
+		if err != nil {
+			return err
+		}
+		at = next
+	}
+	im.next = max(im.next, want.To)
+	return im.flush()
+}
+
+// importJava copies what Java's broker has compacted or tiered and the log no longer has. Java's files stay as they are.
+func (a *Archive) importJava() error {
+	if a.o.JavaDir == "" || a.local.CommitLog.MaxOffset() == 0 {
+		return nil
+	}
+	keys, err := queuefile.ListQueues(a.local.FS, a.o.JavaDir)
+	if err != nil {
+		return err
+	}
+	return base.ForEach(keys, workers, a.importQueue)
+}
+
+// javaFile is a file of records of one queue.
+type javaFile struct {
+	path        string
+	size, first int64
+}
+
+// javaFiles lists those of a queue, and names an object that marks them, as they are now, as imported. Files that a
+// compaction was about to delete count too, because it may have been killed before their successors were in place.
+func (a *Archive) javaFiles(k base.QueueKey) (files []javaFile, marker string, err error) {
+	dir := k.Dir(a.o.JavaDir)
+	if !a.compacts() {
+		dir = path.Join(dir, "COMMIT_LOG")
+	}
+	names, err := a.local.FS.List(dir)
+	var state []byte
+	for _, name := range names {
+		info, err := a.local.FS.Stat(path.Join(dir, name))
+		if err != nil {
+			return nil, "", err
+		}
+		if !info.IsDir() && info.Size() > 0 {
+			files = append(files, javaFile{path.Join(dir, name), info.Size(), math.MaxInt64})
+			state = fmt.Appendln(state, name, info.Size(), info.ModTime().Unix())
+		}
+	}
+	return files, fmt.Sprintf("%s/%08x%s", k.Dir(""), checksum(state), importedSuffix), base.IgnoreNotExist(err)
+}
+
+func (a *Archive) importQueue(k base.QueueKey) error {
+	files, marker, err := a.javaFiles(k)
+	logStart := int64(a.local.CommitLog.MinOffset())
+	p, deleted := a.o.Policy(k.Topic), a.catalog.deletedBefore(k.Topic) > logStart
+	if err != nil || len(files) == 0 || a.markers[marker] || !p.Selected && !deleted && (p.Known || a.guest()) {
+		return err
+	}
+	if p.Known && !deleted && logStart > 0 {
+		if err := a.importFiles(k, files); err != nil {
+			return fmt.Errorf("store: import of %s: %w", k.Dir(a.o.JavaDir), err)
+		}
+		a.local.Log.Info("Java's files are imported", "archive", a.Kind(), "topic", k.Topic, "queueId", k.QueueID)
+	}
+	return a.o.Bucket.Put(a.ctx, marker, nil)
+}
+
+func (a *Archive) importFiles(k base.QueueKey, files []javaFile) error {
+	for i, f := range files {
+		err := a.withFile(f, func(b []byte) error {
+			for r := range records(b, k, true) {
+				files[i].first = max(r.Offset, 0)
+				break
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	slices.SortFunc(files, func(x, y javaFile) int { return cmp.Compare(x.first, y.first) })
+	want := base.Range{From: files[0].first, To: math.MaxInt64}
+	if a.compacts() {
+		want.From = 0 // Java serves a compacted queue from any offset on
+	}
+	if a.hadRecords(k) {
+		want.To = min(want.To, a.frontOf(k))
+	}
+	want.From = a.catalog.gapFrom(k, want.From)
+	im := a.newImporter(k, want, int64(a.local.CommitLog.MinOffset()), func(b *builder) error {
+		return a.put(b, importGeneration)
+	})
+	for _, f := range files {
+		if max(f.first, im.next) < want.To {
+			if err := a.withFile(f, im.take); err != nil {
+				return err
+			}
+		}
+	}
+	if a.compacts() && want.To < math.MaxInt64 {
+		im.next = max(im.next, want.To)
+	}
+	return im.flush()
+}
+
+func (a *Archive) withFile(f javaFile, read func([]byte) error) (err error) {
+	file, err := a.local.FS.Open(f.path)
+	if err != nil {
+		return err
+	}
+	m, err := file.Map(f.size, false)
+	if _ = file.Close(); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, m.Unmap()) }()
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	return cmp.Or(a.ctx.Err(), read(m.Bytes()))
+}

@@ -1,0 +1,133 @@
+package archive
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+	"sort"
+
+	"skylark/store/internal/base"
+)
+
+// blocksAhead is how many blocks are downloaded ahead of a consumer.
+const blocksAhead = 4
+
+var errLoading = errors.New("store: the archive is not loaded yet")
+
+// incomplete returns an error if the catalog may lack messages of a topic.
+func (a *Archive) incomplete(topic string) error {
+	if a.complete.Load() || !a.o.Policy(topic).Selected {
+		return nil
+	}
+	if cause := a.failure.Load(); cause != nil {
+		return *cause
+	}
+	return errLoading
+}
+
+// First is the first archived offset of a queue, and 0 while that is unknown. It does not wait.
+func (a *Archive) First(k base.QueueKey) (offset int64, ok bool) {
+	if a.incomplete(k.Topic) != nil {
+		return 0, true
+	}
+	sp, ok := a.catalog.from(k, 0)
+	return sp.From, ok
+}
+
+// Cursor is a run of archived records. There are no others between the offset that was asked for and Next.
+type Cursor struct {
+	Records []Record
+	Next    int64
+	part    *part
+}
+
+// Finish tells that the reader has passed all records.
+func (c Cursor) Finish() {
+	if c.part != nil {
+		c.part.spent.Store(true)
+	}
+}
+
+// Read returns the next records in [offset, end) for a consumer. Without wait it may answer base.ErrWouldWait.
+func (a *Archive) Read(k base.QueueKey, offset, end int64, wait bool) (Cursor, error) {
+	u := noWait
+	if wait {
+		u = mayWait
+	}
+	c, err := a.read(k, offset, end, u)
+	for i, at := 0, c.Next; err == nil && i < blocksAhead && at < end; i++ {
+		next, _ := a.read(k, at, end, ahead)
+		at = next.Next
+	}
+	return c, err
+}
+
+// read also sets Next if the records are not there yet.
+func (a *Archive) read(k base.QueueKey, offset, end int64, u urgency) (Cursor, error) {
+	for {
+		incomplete := a.incomplete(k.Topic)
+		sp, ok := a.catalog.from(k, offset)
+		switch {
+		case !ok:
+			return Cursor{Next: end}, incomplete
+		case sp.From > offset:
+			return Cursor{Next: min(sp.From, end)}, incomplete
+		}
+		c, err := a.readSpan(sp.segment, offset, min(sp.To, end), u)
+		if !errors.Is(err, fs.ErrNotExist) {
+			return c, err
+		}
+		if now, _ := a.catalog.from(k, offset); now == sp { // else it was replaced meanwhile
+			return c, err
+		}
+	}
+}
+
+func (a *Archive) indexOf(s *segment, u urgency) ([]blockRef, error) {
+	p := a.request(partKey{s, indexPart}, blockRef{}, u)
+	if err := a.await(p, u); err != nil {
+		return nil, err
+	}
+	return p.index, nil
+}
+
+func (a *Archive) readSpan(s *segment, offset, end int64, u urgency) (Cursor, error) {
+	index, err := a.indexOf(s, u)
+	i := slices.IndexFunc(index, func(ref blockRef) bool { return ref.next > offset })
+	if i < 0 {
+		return Cursor{Next: end}, err
+	}
+	c := Cursor{Next: min(end, index[i].next), part: a.request(partKey{s, i}, index[i], u)}
+	if err = a.await(c.part, u); err == nil && u != ahead {
+		c.Records = clip(c.part.records, offset, end)
+	}
+	return c, err
+}
+
+// clip returns the records that have offsets in [from, to).
+func clip(list []Record, from, to int64) []Record {
+	list = list[sort.Search(len(list), func(i int) bool { return list[i].Next > from }):]
+	return list[:sort.Search(len(list), func(i int) bool { return list[i].Offset >= to })]
+}
+
+// StoreTime is that of the first record in [offset, end), -1 if there is none or it cannot be read.
+func (a *Archive) StoreTime(k base.QueueKey, offset, end int64) int64 {
+	switch sp, ok := a.catalog.from(k, offset); {
+	case !ok || sp.From > offset:
+		return -1
+	case sp.count > 0 && offset == sp.first:
+		return sp.minTime
+	case sp.count > 0 && offset == sp.next-1:
+		return sp.maxTime
+	}
+	for offset < end {
+		c, err := a.read(k, offset, end, mayWait)
+		if c.Finish(); err != nil {
+			break
+		}
+		if offset = c.Next; len(c.Records) > 0 {
+			return c.Records[0].StoreTime()
+		}
+	}
+	return -1
+}

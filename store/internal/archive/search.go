@@ -1,0 +1,170 @@
+package archive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"skylark/store/internal/base"
+	"skylark/store/internal/record"
+)
+
+// searchWorkers is how many segments a search by key looks at together.
+const searchWorkers = 16
+
+// OffsetByTime is the first offset before end whose record was stored at millis or later, or else end. With an error it is
+// an offset that is not behind the right one.
+func (a *Archive) OffsetByTime(k base.QueueKey, millis, end int64) (int64, error) {
+	if err := a.incomplete(k.Topic); err != nil {
+		return 0, err
+	}
+	for _, sp := range a.catalog.spans(k, end) {
+		for at := sp.From; sp.maxTime >= millis && at < sp.To; {
+			index, err := a.indexOf(sp.segment, mayWait)
+			if err != nil {
+				return at, err
+			}
+			for i := 0; i < len(index) && index[i].maxTime < millis; i++ {
+				at = max(at, min(index[i].next, sp.To-1))
+			}
+			c, err := a.read(k, at, sp.To, mayWait)
+			if err != nil {
+				return at, err
+			}
+			if i := slices.IndexFunc(c.Records, func(r Record) bool { return r.StoreTime() >= millis }); i >= 0 {
+				return c.Records[i].Offset, nil
+			}
+			at = c.Next
+		}
+	}
+	return end, nil
+}
+
+// OffsetBefore is the offset of the last record before end, or end if there is none.
+func (a *Archive) OffsetBefore(k base.QueueKey, end int64) (int64, error) {
+	for _, sp := range slices.Backward(a.catalog.spans(k, end)) {
+		if sp.count == sp.next-sp.first {
+			return sp.To - 1, nil
+		}
+		last := end
+		if err := a.each(sp, func(r Record) { last = r.Offset }); err != nil {
+			return sp.From, err
+		}
+		if last < end {
+			return last, nil
+		}
+	}
+	return end, nil
+}
+
+// each visits the records of a span, past the cache.
+func (a *Archive) each(sp span, visit func(Record)) error {
+	index, _, err := a.readIndex(sp.segment)
+	for i := 0; i < len(index) && err == nil; i++ {
+		var list []Record
+		list, err = a.readBlock(sp.segment, index[i])
+		for _, r := range clip(list, sp.From, sp.To) {
+			visit(r)
+		}
+	}
+	return err
+}
+
+// Query returns the newest records of a topic below the log that have a key and satisfy match, oldest first. It reads the
+// key hashes of the segments in the time range, and only the blocks that they point to.
+func (a *Archive) Query(topic, key string, limit int, beginMillis, endMillis int64, match func([]byte) bool,
+) ([][]byte, error) {
+	var spans []span
+	for _, id := range a.local.Queues.QueueIDs(topic) {
+		k := base.QueueKey{Topic: topic, QueueID: id}
+		spans = append(spans, a.catalog.spans(k, a.frontOf(k))...)
+	}
+	spans = slices.DeleteFunc(spans, func(sp span) bool { return sp.maxTime < beginMillis || sp.minTime > endMillis })
+	found, err := a.search(spans, checksum([]byte(key)), limit, match)
+	return found, cmp.Or(err, a.incomplete(topic))
+}
+
+func (a *Archive) search(spans []span, hash uint32, limit int, match func([]byte) bool) (found [][]byte, err error) {
+	ctx, cancel := a.within(maxWait)
+	defer cancel()
+	slices.SortFunc(spans, func(x, y span) int { return cmp.Compare(y.maxTime, x.maxTime) })
+	var mu sync.Mutex
+	err = base.ForEach(spans, searchWorkers, func(sp span) error {
+		mu.Lock()
+		enough := len(found) == limit && record.StoreTimestamp(found[0]) > sp.maxTime
+		mu.Unlock()
+		if enough {
+			return nil
+		}
+		return a.searchSpan(ctx, sp, hash, func(r Record) {
+			if !match(r.Bytes) {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			i, _ := slices.BinarySearchFunc(found, r.Bytes, byAge)
+			found = slices.Insert(found, i, slices.Clone(r.Bytes))
+			found = found[max(len(found)-limit, 0):]
+		})
+	})
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("%w; a shorter time range may help", errSlow)
+	}
+	return found, err
+}
+
+func byAge(x, y []byte) int {
+	return cmp.Or(cmp.Compare(record.StoreTimestamp(x), record.StoreTimestamp(y)),
+		cmp.Compare(record.PhyOffset(x), record.PhyOffset(y)))
+}
+
+// searchSpan visits the records of the blocks that may have a hash.
+func (a *Archive) searchSpan(ctx context.Context, sp span, hash uint32, visit func(Record)) error {
+	tail, err := a.readRange(ctx, sp.segment, sp.dataBytes, sp.size()-sp.dataBytes)
+	if err != nil {
+		return err
+	}
+	index, intact := sp.parseIndex(tail[sp.keyBytes:])
+	if !intact {
+		return a.each(sp, visit)
+	}
+	for i, ref := range index {
+		keys := tail[ref.keys.From:ref.keys.To]
+		if checksum(keys) == ref.keySum && !bytes.Contains(keys, be.AppendUint32(nil, hash)) {
+			continue
+		}
+		p := a.request(partKey{sp.segment, i}, ref, mayWait)
+		if err := a.await(p, mayWait); err != nil {
+			return err
+		}
+		p.spent.Store(true)
+		for _, r := range clip(p.records, sp.From, sp.To) {
+			visit(r)
+		}
+	}
+	return nil
+}
+
+// RecordAt returns a copy of the record that names a log offset, or nil.
+func (a *Archive) RecordAt(phyOffset int64) ([]byte, error) {
+	var spans []span
+	for _, k := range a.catalog.keys() {
+		if offset := phyOffset - importedPhyOffset(k, 0); offset >= 0 && offset < 1<<importedOffsetBits {
+			if sp, ok := a.catalog.from(k, offset); ok {
+				spans = append(spans, sp)
+			}
+		} else if phyOffset < int64(a.local.CommitLog.MinOffset()) {
+			spans = append(spans, slices.DeleteFunc(a.catalog.spans(k, a.frontOf(k)), func(sp span) bool {
+				return phyOffset < sp.firstPhy || phyOffset >= sp.endPhy
+			})...)
+		}
+	}
+	found, err := a.search(spans, uint32(phyOffset), 2, func(b []byte) bool { return record.PhyOffset(b) == phyOffset })
+	if len(found) != 1 { // two imported queues may have the same hash
+		return nil, err
+	}
+	return found[0], nil
+}

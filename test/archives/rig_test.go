@@ -1,0 +1,227 @@
+//go:build interop
+
+package archives
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/stretchr/testify/require"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/internal/freeport"
+	"skylark/test/internal/rig"
+)
+
+const (
+	user, password, bucketName = "tester", "tester-password", "tier"
+	patience, tick             = 2 * time.Minute, 50 * time.Millisecond
+	logFileBytes               = 1 << 20
+)
+
+var lastPort = flag.Int("port", 0, "use the ports above this one instead of any free ones")
+
+func freePort(t testing.TB, beside ...int) int {
+	if *lastPort > 0 {
+		*lastPort += 4
+		return *lastPort
+	}
+	port, err := freeport.Find(beside...)
+	require.NoError(t, err)
+	return port
+}
+
+// server is a MinIO process with an empty bucket.
+type server struct {
+	addr   string
+	client *minio.Client
+}
+
+func startServer(t testing.TB) server {
+	dir, addr := t.TempDir(), rig.Local(freePort(t))
+	p, err := rig.Start(dir+"/log", "env", "MINIO_ROOT_USER="+user, "MINIO_ROOT_PASSWORD="+password, "MINIO_UPDATE=off",
+		"MINIO_BROWSER=off", "HOME="+dir, cmp.Or(os.Getenv("MINIO"), "minio"), "server", "--quiet", "--address", addr, dir+"/data")
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, p.Kill()) })
+	require.NoError(t, p.AwaitPort(addr))
+	c, err := minio.New(addr, &minio.Options{Creds: credentials.NewStaticV4(user, password, "")})
+	require.NoError(t, err)
+	await(t, func() bool { return c.MakeBucket(t.Context(), bucketName, minio.MakeBucketOptions{}) == nil })
+	return server{addr, c}
+}
+
+func tierAt(addr string) map[string]string {
+	return map[string]string{"messageStorePlugIn": config.TieredPlugIn, "objectStoreEndpoint": "http://" + addr,
+		"objectStoreBucket": bucketName, "objectStoreAccessKey": user, "objectStoreSecretKey": password}
+}
+
+func await(t testing.TB, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(patience); !done(); <-time.After(tick) {
+		require.True(t, time.Now().Before(deadline), "waited in vain")
+	}
+}
+
+// node is a broker's directory and a client of its port.
+type node struct {
+	t         testing.TB
+	dir, addr string
+	port      int
+	settings  map[string]string
+	client    *client.Client
+	process   *rig.Process
+}
+
+func newNode(t testing.TB, settings ...map[string]string) *node {
+	n := &node{t: t, dir: t.TempDir(), port: freePort(t, -2, 1), client: client.New(client.Options{CallTimeout: patience})}
+	t.Cleanup(func() { _ = n.client.Close() })
+	n.addr = rig.Local(n.port)
+	n.settings = map[string]string{"brokerName": "broker-a", "brokerIP1": "127.0.0.1", "bindAddress": "127.0.0.1",
+		"listenPort": fmt.Sprint(n.port), "storePathRootDir": n.dir + "/store", "storePathCommitLog": n.dir + "/log1",
+		"mappedFileSizeCommitLog": fmt.Sprint(logFileBytes), "cleanResourceInterval": "200", "brokerFastFailureEnable": "false",
+		"osPageCacheBusyTimeOutMills": "60000", "cleanFileForciblyEnable": "false"}
+	for _, more := range settings {
+		maps.Copy(n.settings, more)
+	}
+	require.NoError(t, os.Mkdir(n.dir+"/conf", 0o755))
+	require.NoError(t, os.WriteFile(n.dir+"/conf/broker.conf", rig.Properties(n.settings), 0o644))
+	return n
+}
+
+func (n *node) start() {
+	p, err := rig.Start(n.dir+"/skylark.log", rig.Binary(n.t), "broker", "-c", n.dir+"/conf/broker.conf")
+	require.NoError(n.t, err)
+	n.t.Cleanup(func() {
+		if require.NoError(n.t, p.Kill()); n.t.Failed() {
+			n.t.Log(p.Tail())
+		}
+	})
+	require.NoError(n.t, p.AwaitPort(n.addr))
+	n.process = p
+	n.awaitReady()
+}
+
+func (n *node) awaitReady() {
+	await(n.t, func() bool {
+		_, err := n.client.RuntimeInfo(n.t.Context(), n.addr)
+		return err == nil
+	})
+}
+
+func (n *node) info(key string) string {
+	info, err := n.client.RuntimeInfo(n.t.Context(), n.addr)
+	require.NoError(n.t, err)
+	return info[key]
+}
+
+func (n *node) number(key string) int64 {
+	v, err := strconv.ParseInt(n.info(key), 10, 64)
+	require.NoError(n.t, err)
+	return v
+}
+
+func (n *node) createTopic(name string, attributes map[string]string) {
+	require.NoError(n.t, n.client.CreateTopic(n.t.Context(), n.addr, &body.TopicConfig{TopicName: name, ReadQueueNums: 4,
+		WriteQueueNums: 4, Perm: 6, TopicFilterType: body.SingleTag, Attributes: attributes}))
+}
+
+func (n *node) trySend(topic string, queueID int32, key, value string) error {
+	_, err := n.client.Send(n.t.Context(), n.addr, &codec.SendMessageHeader{ProducerGroup: []byte("p"), Topic: []byte(topic),
+		QueueID: queueID, DefaultTopic: []byte(codec.AutoCreateTopicKey), BornTimestamp: 1,
+		Properties: codec.Field{Value: codec.AppendProperty(nil, codec.PropKeys, key)}}, []byte(value))
+	return err
+}
+
+// valueAt is the body of the message with a queue offset.
+func valueAt(offset int) string { return fmt.Sprintf("%01024d", offset) }
+
+// fill sends the messages [from, to) of queue 0, with so many different keys.
+func (n *node) fill(topic string, from, to, keys int) {
+	for i := from; i < to; i++ {
+		require.NoError(n.t, n.trySend(topic, 0, fmt.Sprint("k", i%keys), valueAt(i)))
+	}
+}
+
+// roll ends the log file, and returns where the log ended before.
+func (n *node) roll() int64 {
+	end := n.number("commitLogMaxOffset")
+	size, _ := strconv.Atoi(n.settings["mappedFileSizeCommitLog"])
+	for range size/500000 + 1 {
+		require.NoError(n.t, n.trySend(codec.BenchmarkTopic, 0, "k", strings.Repeat("x", 500000)))
+	}
+	return end
+}
+
+func (n *node) logFiles() []string {
+	files, err := filepath.Glob(n.dir + "/log?/0*")
+	require.NoError(n.t, err)
+	return files
+}
+
+func (n *node) askToExpire() {
+	for _, file := range n.logFiles() {
+		_ = os.Chtimes(file, time.Unix(1, 0), time.Unix(1, 0)) // it may just have been deleted
+	}
+	_, err := n.client.Do(n.t.Context(), n.addr, codec.NewRequest(codec.ReqDeleteExpiredCommitLog))
+	require.NoError(n.t, err)
+}
+
+// expire waits until all that was sent has left the log.
+func (n *node) expire() {
+	end := n.roll()
+	await(n.t, func() bool {
+		n.askToExpire()
+		return n.number("commitLogMinOffset") >= end
+	})
+}
+
+func (n *node) pull(topic string, queueID int32, at codec.QueueOffset) (*client.PullResult, error) {
+	return n.client.Pull(n.t.Context(), n.addr, client.PullRequest{Group: "g", Topic: topic, QueueID: queueID, QueueOffset: at})
+}
+
+// offsets reads queue 0 and checks each body. As a consumer does, it repeats a pull that fails.
+func (n *node) offsets(topic string) (offsets []int) {
+	for r := (&client.PullResult{MaxOffset: 1}); r.NextBeginOffset < r.MaxOffset; {
+		at := r.NextBeginOffset
+		await(n.t, func() bool {
+			r, _ = n.pull(topic, 0, at)
+			return r != nil && r.NextBeginOffset > at
+		})
+		require.NoError(n.t, client.EachRecord(r.Body, func(rec *codec.Record) error {
+			require.Equal(n.t, valueAt(int(rec.QueueOffset)), string(rec.Body))
+			offsets = append(offsets, int(rec.QueueOffset))
+			return nil
+		}))
+	}
+	return offsets
+}
+
+func (n *node) requireFound(topic, key string, offset int) {
+	req := codec.NewRequest(codec.ReqQueryMessage)
+	codec.EncodeHeader(req, &codec.QueryMessageRequestHeader{Topic: topic, Key: key, MaxNum: 8, EndTimestamp: math.MaxInt64})
+	await(n.t, func() bool {
+		answer, err := n.client.Do(n.t.Context(), n.addr, req)
+		return err == nil && strings.Contains(string(answer.Body), valueAt(offset))
+	})
+}
+
+func sequence(from, to int) (list []int) {
+	for i := from; i < to; i++ {
+		list = append(list, i)
+	}
+	return list
+}
