@@ -89,7 +89,7 @@ func TestMetricsOfSendsAndPulls(t *testing.T) {
 				"send_to_dlq_messages_total topic=T":             1,
 			})
 			require.InDelta(t, 7000, b.metric("rocketmq_consumer_lag_latency"), 200)
-			require.InDelta(t, 5000, b.metric("rocketmq_consumer_queueing_latency"), 200)
+			require.InDelta(t, 5000, b.metric("rocketmq_consumer_queueing_latency_milliseconds"), 200)
 			second := records(t, pulled.Body)[1]
 			require.Equal(t, second.StoreTimestamp, b.store.StoreTimeAfter(offsetOf(t, first)+1))
 

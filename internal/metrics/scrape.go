@@ -104,7 +104,7 @@ type Series struct {
 // keyEnd does not occur in UTF-8.
 const keyEnd = "\xff"
 
-// In sets the unit that OTLP reports.
+// In sets the unit, as Java declares it.
 func (f *Family) In(unit string) *Family {
 	f.Unit = unit
 	return f

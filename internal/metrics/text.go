@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -16,7 +17,7 @@ func (s *Scrape) WriteText(w io.Writer) error {
 	var out, labels []byte
 	last := ""
 	byName := func(a, b *Family) int { return strings.Compare(a.Name, b.Name) }
-	for _, f := range slices.SortedStableFunc(slices.Values(s.Families), byName) {
+	for _, f := range slices.SortedStableFunc(slices.Values(s.withUnitNames()), byName) {
 		if len(f.Series) > 0 && f.Name != last {
 			out, last = fmt.Appendf(out, "# HELP %s %s\n# TYPE %[1]s %[3]s\n", f.Name, f.Help, f.Kind), f.Name
 		}
@@ -38,6 +39,21 @@ func (s *Scrape) WriteText(w io.Writer) error {
 	}
 	_, err := w.Write(out)
 	return err
+}
+
+// withUnitNames returns the families, and again those to whose name Java's exporter appends the unit. Dashboards use
+// both that name and the instrument's own.
+func (s *Scrape) withUnitNames() []*Family {
+	all := slices.Clone(s.Families)
+	spelled := map[string]string{"ms": "milliseconds", "us": "microseconds"}
+	for _, f := range s.Families {
+		if unit := cmp.Or(spelled[f.Unit], f.Unit); !strings.Contains(f.Name, unit) {
+			alias := *f
+			alias.Name += "_" + unit
+			all = append(all, &alias)
+		}
+	}
+	return all
 }
 
 // boundLabels spells the bounds as Java does, with a decimal point, because queries match them as text.

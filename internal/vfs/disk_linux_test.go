@@ -35,7 +35,7 @@ func TestDiskAllocateOnFullDisk(t *testing.T) {
 		require.NoError(t, file.Allocate(512<<10, 256<<10)) // nothing of the failed attempt is left
 		usage, err := OS.Usage(file.Name())
 		require.NoError(t, err)
-		require.Equal(t, DiskUsage{TotalBytes: 1 << 20, FreeBytes: 256 << 10, UsedRatio: 0.75}, usage)
+		require.Equal(t, DiskUsage{TotalBytes: 1 << 20, FreeBytes: 256 << 10, UsedBytes: 768 << 10, UsedRatio: 0.75}, usage)
 	}
 	t.Run("fallocate", func(t *testing.T) {
 		f(t, func(file *diskFile, n int64) error { return file.Allocate(0, n) })

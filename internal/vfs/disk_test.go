@@ -250,7 +250,8 @@ func TestNewDiskUsage(t *testing.T) {
 	f := func(total, free, available uint64, ratio float64) {
 		t.Helper()
 		usage := NewDiskUsage(total, free, available)
-		require.Equal(t, DiskUsage{TotalBytes: total, FreeBytes: available, UsedRatio: ratio}, usage)
+		require.Equal(t, DiskUsage{TotalBytes: total, FreeBytes: available, UsedBytes: total - min(free, total),
+			UsedRatio: ratio}, usage)
 	}
 	f(1000, 1000, 1000, 0)
 	f(1000, 500, 500, 0.5)

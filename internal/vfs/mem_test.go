@@ -184,7 +184,7 @@ func TestMemFullDisk(t *testing.T) {
 	require.NoError(t, err)
 	usage, err := m.Usage("/")
 	require.NoError(t, err)
-	require.Equal(t, DiskUsage{TotalBytes: 10 * PageSize, UsedRatio: 1}, usage)
+	require.Equal(t, DiskUsage{TotalBytes: 10 * PageSize, UsedBytes: 10 * PageSize, UsedRatio: 1}, usage)
 
 	// A removed file keeps its space until it is closed.
 	mapping := mustMap(t, f, PageSize, true)

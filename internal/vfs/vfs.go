@@ -129,6 +129,7 @@ type DiskUsage struct {
 	TotalBytes uint64
 	// FreeBytes is what a non-root writer can still get.
 	FreeBytes uint64
+	UsedBytes uint64
 	UsedRatio float64 // 0..1
 }
 
@@ -137,6 +138,7 @@ type DiskUsage struct {
 func NewDiskUsage(total, free, available uint64) DiskUsage {
 	usage := DiskUsage{TotalBytes: total, FreeBytes: available}
 	used := total - min(free, total)
+	usage.UsedBytes = used
 	if entire := used + available; entire > 0 {
 		percent := math.Ceil(float64(used) / float64(entire) * 100)
 		usage.UsedRatio = percent / 100

@@ -112,7 +112,7 @@ func (c *collector) deadLetters() {
 
 func (c *collector) transactions() {
 	c.byTopic(stats.Committed, c.Counter("rocketmq_commit_messages_total", "Committed transactions.", "topic"),
-		c.Histogram("rocketmq_finish_message_latency", "Seconds until a commit.", bounds(stats.Committed), "topic").In("s"))
+		c.Histogram("rocketmq_finish_message_latency", "Seconds until a commit.", bounds(stats.Committed), "topic").In("ms"))
 	c.byTopic(stats.RolledBack, c.Counter("rocketmq_rollback_messages_total", "Transactions rolled back.", "topic"))
 	open := c.Gauge("rocketmq_half_messages", "Open transactions.", "topic")
 	for topic, n := range c.Delivery.Engines().Transactions.OpenByTopic() {
@@ -139,7 +139,8 @@ func (c *collector) pops() {
 	c.fromInfo("popBufferedCheckPoints", c.Gauge("rocketmq_pop_checkpoint_buffer_size", "Check points only in memory."))
 	c.fromInfo("popBufferedCheckPoints", c.Gauge("rocketmq_pop_offset_buffer_size", "Check points that hold back an offset."))
 
-	lag := c.Gauge("rocketmq_pop_revive_lag", "Due check points and acks that are not handled yet.", "queue_id")
+	lag := c.Gauge("rocketmq_pop_revive_lag", "Due check points and acks that are not handled yet.", "queue_id").
+		In("milliseconds") // as Java declares it
 	late := c.Gauge("rocketmq_pop_revive_latency", "Milliseconds that the oldest has waited.", "queue_id").In("milliseconds")
 	topic := codec.ReviveTopic(c.Config.Broker().BrokerClusterName)
 	for id := range int32(c.Config.Broker().ReviveQueueNum) {

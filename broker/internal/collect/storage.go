@@ -19,7 +19,7 @@ func (c *collector) storage() {
 	n, end := c.onDisk(), c.Store.MaxPhyOffset()
 	bytes := func(name, help string, v int64) { n.Gauge(name, help).In("bytes").Add(max(v, 0)) }
 	if disk, err := c.FS.Usage(c.Config.Store().StorePathRootDir); err == nil {
-		bytes("rocketmq_storage_size", "Used bytes of the store's file system.", int64(disk.TotalBytes-disk.FreeBytes))
+		bytes("rocketmq_storage_size", "Used bytes of the store's file system.", int64(disk.UsedBytes))
 	}
 	bytes("rocketmq_storage_flush_behind_bytes", "Bytes of the log that are not flushed.", int64(end-c.Store.FlushedWhere()))
 	bytes("rocketmq_storage_dispatch_behind_bytes", "Bytes of the log that are in no queue.", c.Store.DispatchBehindBytes())
