@@ -23,6 +23,9 @@ SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/de
 
 build: bin/skylark
 
+# Go's own stamp is missing in a linked work tree and with -buildvcs=false.
+bin/skylark: LDFLAGS += -X skylark/internal/buildinfo.commit=$(shell git rev-parse HEAD 2>/dev/null) \
+	-X skylark/internal/buildinfo.version=$(or $(VERSION),$(shell git describe --tags --always --dirty 2>/dev/null))
 bin/skylark: $(SRC)
 	CGO_ENABLED=0 $(GO) build -trimpath $(GOFLAGS_ALL) -o $@ ./cmd/skylark
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// version and commit are set by `make dist`.
+// version and commit are set by make.
 var version, commit string
 
 // Read returns the version and the commit. Either is "unknown" if the build was made without Git.
