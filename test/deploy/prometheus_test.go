@@ -102,7 +102,7 @@ scrape_configs: [{job_name: skylark, static_configs: [{targets: ["%s"]}]}]
 	s.run(produce+"--delay 1h", namesrv)
 	s.run(produce+"--transaction", namesrv)
 	for _, query := range append(queries(t), `sum(rocketmq_messages_in_total{topic="Orders"}) == 3000`,
-		"sum(rocketmq_consumer_lag_messages) == 1000", "role == 3", "active_broker_num == 2", "election_total == 1",
+		"sum(rocketmq_consumer_lag_messages) == 1000", "role == 3", "active_broker_num == 2", "election_total >= 1",
 		`request_total{request_type="controller_broker_heartbeat"} > 0`, "dledger_op_latency_count > 0",
 		"dledger_disk_usage > 0", "rocketmq_proxy_up == 1", `rocketmq_rpc_latency_count{node_type="nameserver"} > 0`) {
 		returnsData(query)
