@@ -94,7 +94,7 @@ func TestEveryRequestIsDeniedByDefault(t *testing.T) {
 	for b, denial := range map[*testBroker]int{v2: codec.RespNoPermission, v1: codec.RespSystemError} {
 		served, topics, prober := b.RequestCodes(), b.topics.DataVersion(), b.as("nobody1")
 		requests := map[int]*codec.Command{}
-		for _, span := range [][2]int{{0, 3100}, {31000, 31100}, {200000, 200200}} {
+		for _, span := range [][2]int{{0, 3100}, {5000, 5100}, {31000, 31100}, {200000, 200200}} {
 			for code := span[0]; code < span[1]; code++ {
 				if !strings.Contains(codec.RequestCodeName(code), fmt.Sprint(code)) || slices.Contains(served, code) {
 					requests[code] = wellFormed(prober, code)

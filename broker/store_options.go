@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"math"
 	"path"
 
 	"skylark/broker/internal/cluster"
@@ -93,7 +94,12 @@ func (b *Broker) storeOptions() store.Options {
 		}
 	}
 	o.QueueType, o.Consumed = b.queueType, b.consumed
-	o.MaxLmqConsumeQueueNum = func() int { return b.o.Config.Store().MaxLmqConsumeQueueNum }
+	o.MaxLmqConsumeQueueNum = func() int {
+		if c := b.o.Config.Store(); c.EnableLmqQuota {
+			return c.MaxLmqConsumeQueueNum
+		}
+		return math.MaxInt32
+	}
 	return o
 }
 

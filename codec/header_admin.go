@@ -195,3 +195,8 @@ type UpdateGlobalWhiteAddrsRequestHeader struct {
 	GlobalWhiteAddrs string `ext:"globalWhiteAddrs,required"` // joined by ","
 	ACLFileFullPath  string `ext:"aclFileFullPath"`
 }
+
+// SwitchTimerEngineRequestHeader is for SWITCH_TIMER_ENGINE (5001).
+type SwitchTimerEngineRequestHeader struct {
+	Engine string `ext:"E_T,required"` // F for files, R for RocksDB
+}

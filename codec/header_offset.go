@@ -78,7 +78,15 @@ type QueryMessageRequestHeader struct {
 	MaxNum         int32  `ext:"maxNum,required"`
 	BeginTimestamp int64  `ext:"beginTimestamp,required"`
 	EndTimestamp   int64  `ext:"endTimestamp,required"`
+	IndexType      string `ext:"indexType"`
 }
+
+// Values of QueryMessageRequestHeader.IndexType, which say what Key is. The default is IndexKey.
+const (
+	IndexKey       = "K"
+	IndexUniqueKey = "U"
+	IndexTag       = "T"
+)
 
 // QueryMessageResponseHeader answers QUERY_MESSAGE.
 type QueryMessageResponseHeader struct {

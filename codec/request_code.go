@@ -133,6 +133,9 @@ const (
 	ReqAuthDeleteACL                = 3008
 	ReqAuthGetACL                   = 3009
 	ReqAuthListACL                  = 3010
+	ReqSwitchTimerEngine            = 5001
+	ReqDeleteTopicInBrokerList      = 5002
+	ReqDeleteSubscriptionGroupList  = 5003
 )
 
 // Broker to client.
@@ -392,6 +395,9 @@ var requestCodeNames = map[int]string{
 	ReqAuthDeleteACL:                        "AUTH_DELETE_ACL",
 	ReqAuthGetACL:                           "AUTH_GET_ACL",
 	ReqAuthListACL:                          "AUTH_LIST_ACL",
+	ReqSwitchTimerEngine:                    "SWITCH_TIMER_ENGINE",
+	ReqDeleteTopicInBrokerList:              "DELETE_TOPIC_IN_BROKER_LIST",
+	ReqDeleteSubscriptionGroupList:          "DELETE_SUBSCRIPTION_GROUP_LIST",
 	ReqPopMessage:                           "POP_MESSAGE",
 	ReqAckMessage:                           "ACK_MESSAGE",
 	ReqPeekMessage:                          "PEEK_MESSAGE",

@@ -50,6 +50,7 @@ const (
 	RespBroadcastConsumption                 = 213
 	RespFlowControl                          = 215
 	RespNotLeaderForQueue                    = 501
+	RespLMQQuotaExceeded                     = 2017
 	RespIllegalOperation                     = 604
 	RespGoAway                               = 1500
 	RespControllerFencedMasterEpoch          = 2000
@@ -126,6 +127,7 @@ var responseCodeNames = map[int]string{
 	RespBroadcastConsumption:                 "BROADCAST_CONSUMPTION",
 	RespFlowControl:                          "FLOW_CONTROL",
 	RespNotLeaderForQueue:                    "NOT_LEADER_FOR_QUEUE",
+	RespLMQQuotaExceeded:                     "LMQ_QUOTA_EXCEEDED",
 	RespIllegalOperation:                     "ILLEGAL_OPERATION",
 	RespGoAway:                               "GO_AWAY",
 	RespControllerFencedMasterEpoch:          "CONTROLLER_FENCED_MASTER_EPOCH",

@@ -16,6 +16,7 @@ const (
 	Version530         = 473 // V5_3_0: producers retry SYSTEM_BUSY from here
 	Version531         = 475 // V5_3_1: GO_AWAY only above
 	Version533         = AnnouncedVersion
+	Version550         = 513 // V5_5_0: LMQ_QUOTA_EXCEEDED from here; a view by offset checks its topic above
 )
 
 // versionRun is a row of Java's MQVersion enum: the releases major.minor.first to major.minor.last, each

@@ -376,6 +376,24 @@ type BrokerConfig struct {
 	ControllerHeartBeatTimeoutMills int64 `prop:"controllerHeartBeatTimeoutMills" def:"2500" is:"1.. live"`
 	// ValidateSystemTopicWhenUpdateTopic: refuse UPDATE_AND_CREATE_TOPIC for system topics.
 	ValidateSystemTopicWhenUpdateTopic bool `prop:"validateSystemTopicWhenUpdateTopic" def:"true" is:"live"`
+	// UseMessageFilterForNotification: a notification waits for a message that passes its filter.
+	UseMessageFilterForNotification bool `prop:"useMessageFilterForNotification" def:"true" is:"live"`
+	// MaxMessageFilterNumForNotification: with more messages in a queue, it does not look at them.
+	MaxMessageFilterNumForNotification int `prop:"maxMessageFilterNumForNotification" def:"64" is:"0.. live"`
+	// PopReviveConcurrency: messages that are revived from RocksDB at a time.
+	PopReviveConcurrency int `prop:"popReviveConcurrency" def:"32"`
+	// PopReviveSkipIfGroupAbsent: drop those of deleted groups.
+	PopReviveSkipIfGroupAbsent bool `prop:"popReviveSkipIfGroupAbsent" def:"true"`
+	// TransactionCheckRocksdbCoreThreads: threads that check transactions in RocksDB.
+	TransactionCheckRocksdbCoreThreads int `prop:"transactionCheckRocksdbCoreThreads" def:"2"`
+	// TransactionCheckRocksdbMaxThreads: their maximum.
+	TransactionCheckRocksdbMaxThreads int `prop:"transactionCheckRocksdbMaxThreads" def:"5"`
+	// TransactionCheckRocksdbQueueCapacity: their queue.
+	TransactionCheckRocksdbQueueCapacity int `prop:"transactionCheckRocksdbQueueCapacity" def:"2000"`
+	// UseSingleRocksDBForAllConfigs: one database for topics, groups and offsets.
+	UseSingleRocksDBForAllConfigs bool `prop:"useSingleRocksDBForAllConfigs"`
+	// PersistConsumerOffsetIncrementally: write only changed offsets to it.
+	PersistConsumerOffsetIncrementally bool `prop:"persistConsumerOffsetIncrementally"`
 	// BrokerElectionPriority: the smallest value is elected first.
 	BrokerElectionPriority int `prop:"brokerElectionPriority" def:"2147483647" is:"live"`
 	// UseStaticSubscription: take subscriptions from the group's configuration, not from heartbeats.

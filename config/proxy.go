@@ -59,6 +59,7 @@ func settleProxy(sn snapshot, rep *report) {
 	}
 	take("tlsCertPath", p.TlsCertPath, &own.TlsServerCertPath)
 	take("tlsKeyPath", p.TlsKeyPath, &own.TlsServerKeyPath)
+	own.TlsServerKeyPassword = cmp.Or(own.TlsServerKeyPassword, p.TlsKeyPassword)
 }
 
 func checkProxy(sn snapshot, rep *report) {

@@ -36,6 +36,8 @@ type ProxyConfig struct {
 	TlsTestModeEnable bool `prop:"tlsTestModeEnable" def:"true"`
 	// TlsKeyPath: PEM file of the private key.
 	TlsKeyPath string `prop:"tlsKeyPath"`
+	// TlsKeyPassword: its password, if it is encrypted.
+	TlsKeyPassword string `prop:"tlsKeyPassword" is:"secret"`
 	// TlsCertPath: PEM file of the certificate chain.
 	TlsCertPath string `prop:"tlsCertPath"`
 	// EnableACL: check clients against plain_acl.yml (ACL 1.0).

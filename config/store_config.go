@@ -454,6 +454,54 @@ type MessageStoreConfig struct {
 	IndexRocksDBEnable bool `prop:"indexRocksDBEnable"`
 	// TimerWheelSnapshotFlush: Java 5.5 saves the timer wheel as snapshots.
 	TimerWheelSnapshotFlush bool `prop:"timerWheelSnapshotFlush"`
+	// EnableLmqQuota: apply maxLmqConsumeQueueNum, as 5.3 does. Java 5.5 defaults to false.
+	EnableLmqQuota bool `prop:"enableLmqQuota" def:"true" is:"live"`
+	// AppendTopicForTimerDeleteKey: store recalls as 5.3 does. Java 5.5 defaults to false. Both forms are read.
+	AppendTopicForTimerDeleteKey bool `prop:"appendTopicForTimerDeleteKey" def:"true" is:"live"`
+	// TimerWheelSnapshotIntervalMs: time between snapshots of the timer wheel.
+	TimerWheelSnapshotIntervalMs int `prop:"timerWheelSnapshotIntervalMs" def:"10000"`
+	// TimerRocksDBStopScan: put no new timers into RocksDB.
+	TimerRocksDBStopScan bool `prop:"timerRocksDBStopScan"`
+	// TimerRocksDBPrecisionMs: precision of timers in RocksDB.
+	TimerRocksDBPrecisionMs int64 `prop:"timerRocksDBPrecisionMs" def:"1000"`
+	// TimerRocksDBRollMaxTps: how many of them roll in a second.
+	TimerRocksDBRollMaxTps string `prop:"timerRocksDBRollMaxTps" def:"8000.0"`
+	// TimerRocksDBTimeExpiredMaxTps: how many are delivered in a second.
+	TimerRocksDBTimeExpiredMaxTps string `prop:"timerRocksDBTimeExpiredMaxTps" def:"200000.0"`
+	// TimerRocksDBRollIntervalHours: how often they roll.
+	TimerRocksDBRollIntervalHours int `prop:"timerRocksDBRollIntervalHours" def:"1"`
+	// TimerRocksDBRollRangeHours: how much rolls at once.
+	TimerRocksDBRollRangeHours int `prop:"timerRocksDBRollRangeHours" def:"2"`
+	// TimerRecallToTimeWheelEnable: pass recalls from RocksDB to the wheel.
+	TimerRecallToTimeWheelEnable bool `prop:"timerRecallToTimeWheelEnable" def:"true"`
+	// TimerRecallToTimelineEnable: and from the wheel to RocksDB.
+	TimerRecallToTimelineEnable bool `prop:"timerRecallToTimelineEnable" def:"true"`
+	// TimerReputServiceCorePoolSize: threads that deliver timers from RocksDB.
+	TimerReputServiceCorePoolSize int `prop:"timerReputServiceCorePoolSize" def:"6"`
+	// TimerReputServiceMaxPoolSize: their maximum.
+	TimerReputServiceMaxPoolSize int `prop:"timerReputServiceMaxPoolSize" def:"6"`
+	// TimerReputServiceQueueCapacity: their queue.
+	TimerReputServiceQueueCapacity int `prop:"timerReputServiceQueueCapacity" def:"10000"`
+	// TransWriteOriginTransHalfEnable: keep half messages in their usual topic with transRocksDBEnable.
+	TransWriteOriginTransHalfEnable bool `prop:"transWriteOriginTransHalfEnable" def:"true"`
+	// MaxRocksDBIndexQueryDays: reach of a query in RocksDB.
+	MaxRocksDBIndexQueryDays int `prop:"maxRocksDBIndexQueryDays" def:"7"`
+	// IndexFileWriteEnable: write index files beside RocksDB.
+	IndexFileWriteEnable bool `prop:"indexFileWriteEnable" def:"true"`
+	// IndexFileReadEnable: prefer them for queries.
+	IndexFileReadEnable bool `prop:"indexFileReadEnable" def:"true"`
+	// IteratorWhenUseRocksdbConsumeQueue: read queues in RocksDB with an iterator.
+	IteratorWhenUseRocksdbConsumeQueue bool `prop:"iteratorWhenUseRocksdbConsumeQueue" def:"true"`
+	// CombineCQUseRocksdbForLmq: keep only light queues in RocksDB.
+	CombineCQUseRocksdbForLmq bool `prop:"combineCQUseRocksdbForLmq"`
+	// UseSeparateStorePathForRocksdbCQ: keep that database in consumequeue_rocksdb.
+	UseSeparateStorePathForRocksdbCQ bool `prop:"useSeparateStorePathForRocksdbCQ" is:"fixed"`
+	// CommitLogRecoverMaxNum: log files that Java reads after a clean stop.
+	CommitLogRecoverMaxNum int `prop:"commitLogRecoverMaxNum" def:"10"`
+	// CheckCommitLogOffsetOnRecover: have Java compare each record's offset with its place.
+	CheckCommitLogOffsetOnRecover bool `prop:"checkCommitLogOffsetOnRecover"`
+	// SharedByteBufferNum: buffers of writeWithoutMmap.
+	SharedByteBufferNum int `prop:"sharedByteBufferNum" def:"16"`
 	// EnableAcceleratedRecovery: recover from RocksDB's own offset.
 	EnableAcceleratedRecovery bool `prop:"enableAcceleratedRecovery"`
 	// EnableLogConsumeQueueRepeatedlyBuildWhenRecover: log entries that recovery builds twice.

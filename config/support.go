@@ -47,8 +47,16 @@ var declarations = []declaration{
 		rocksdbCQDoubleWriteEnable bottomMostCompressionTypeForConsumeQueueStore rocksdbCompressionType
 		rocksdbFlushWalFrequency rocksdbWalFileRollingThreshold combineCQLoadingCQTypes combineCQPreferCQType
 		combineAssignOffsetCQType combineCQEnableCheckSelf combineCQMaxExtraSearchCommitLogFiles enableAcceleratedRecovery
-		timerRocksDBEnable transRocksDBEnable indexRocksDBEnable`},
-	{irrelevant, inAll, "the timer wheel is saved in place", `timerWheelSnapshotFlush`},
+		timerRocksDBEnable transRocksDBEnable indexRocksDBEnable
+		timerRocksDBStopScan timerRocksDBPrecisionMs timerRocksDBRollMaxTps timerRocksDBTimeExpiredMaxTps
+		timerRocksDBRollIntervalHours timerRocksDBRollRangeHours timerRecallToTimeWheelEnable
+		timerRecallToTimelineEnable timerReputServiceCorePoolSize timerReputServiceMaxPoolSize
+		timerReputServiceQueueCapacity transWriteOriginTransHalfEnable maxRocksDBIndexQueryDays indexFileWriteEnable
+		indexFileReadEnable iteratorWhenUseRocksdbConsumeQueue combineCQUseRocksdbForLmq
+		useSeparateStorePathForRocksdbCQ popReviveConcurrency popReviveSkipIfGroupAbsent
+		transactionCheckRocksdbCoreThreads transactionCheckRocksdbMaxThreads transactionCheckRocksdbQueueCapacity
+		useSingleRocksDBForAllConfigs persistConsumerOffsetIncrementally`},
+	{irrelevant, inAll, "the timer wheel is saved in place", `timerWheelSnapshotFlush timerWheelSnapshotIntervalMs`},
 	{irrelevant, inAll, "tunes Java's files, threads and cache for compaction and tiered storage",
 		`compactionCqMappedFileSize compactionThreadNum tieredMetadataServiceProvider recordGetMessageResult
 		tieredStoreCommitLogMaxSize tieredStoreConsumeQueueMaxSize tieredStoreIndexFileMaxHashSlotNum
@@ -123,7 +131,8 @@ var declarations = []declaration{
 		reviveScanTime cleanOfflineBrokerInterval maxRecoveryCommitlogFiles putMsgIndexHightWater recheckReputOffsetFromCq
 		travelCqFileNumWhenGetMessage correctLogicMinOffsetSleepInterval correctLogicMinOffsetForceInterval
 		searchBcqByCacheEnable maxChecksumRange maxSlaveResendLength enableRunningFlagsInFlush
-		enableLogConsumeQueueRepeatedlyBuildWhenRecover electMasterMaxRetryCount jRaftScanWaitTimeoutMs`},
+		enableLogConsumeQueueRepeatedlyBuildWhenRecover electMasterMaxRetryCount jRaftScanWaitTimeoutMs
+		commitLogRecoverMaxNum checkCommitLogOffsetOnRecover sharedByteBufferNum`},
 	{irrelevant, inAll, "the broker always resolves the host names in namesrvAddr", `fetchNameSrvAddrByDnsLookup`},
 	{irrelevant, inController, "a controller checks heartbeats every 100 ms", `scanNotActiveBrokerInterval`},
 

@@ -181,7 +181,7 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 		}
 		if name == "proxy" {
 			maps.Copy(used, map[string]bool{
-				"tlsTestModeEnable": true, "tlsCertPath": true, "tlsKeyPath": true, // copied to tls.* by LoadSources
+				"tlsTestModeEnable": true, "tlsCertPath": true, "tlsKeyPath": true, "tlsKeyPassword": true, // copied to tls.*
 				// Package access uses these only in a broker.
 				"authConfigPath": false, "initAuthenticationUser": false, "migrateAuthFromV1Enabled": false,
 			})

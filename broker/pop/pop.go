@@ -228,36 +228,7 @@ func (s *Service) initial(q *queue, req *Request, set *Settings) codec.QueueOffs
 
 // Has tells whether a group would find something in a queue, or in any.
 func (s *Service) Has(topic, group string, queueID int32, order bool, attemptID string) bool {
-	has := func(name string, id int32) bool {
-		k := queueKey{name, group, id}
-		if order && s.order.blocked(attemptID, k, 0) {
-			return false
-		}
-		at, _ := s.Position(name, group, id)
-		return s.o.Store.MaxOffset(name, id) > at
-	}
-	if queueID >= 0 {
-		if has(topic, queueID) {
-			return true
-		}
-	} else {
-		for id := range s.o.TopicQueues(topic) {
-			if has(topic, id) {
-				return true
-			}
-		}
-	}
-	if order {
-		return false
-	}
-	for _, name := range s.RetryTopics(topic, group) {
-		for id := range s.o.TopicQueues(name) {
-			if has(name, id) {
-				return true
-			}
-		}
-	}
-	return false
+	return s.Matches(&Request{Topic: topic, Group: group, QueueID: queueID, Order: order, AttemptID: attemptID}, 0)
 }
 
 // Ends sums up the ends of all queues that a group's pop looks at: it changes when a message arrives.

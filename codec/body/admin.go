@@ -112,3 +112,14 @@ type ACLEntry struct {
 	Resource  string   `json:"resource,omitnull"` // "Topic:foo*"
 	SourceIPs []string `json:"sourceIps,omitnull"`
 }
+
+// DeleteTopicListRequestBody is for DELETE_TOPIC_IN_BROKER_LIST (5002).
+type DeleteTopicListRequestBody struct {
+	TopicList []string `json:"topicList"`
+}
+
+// DeleteSubscriptionGroupListRequestBody is for DELETE_SUBSCRIPTION_GROUP_LIST (5003).
+type DeleteSubscriptionGroupListRequestBody struct {
+	CleanOffset   bool     `json:"cleanOffset"`
+	GroupNameList []string `json:"groupNameList"`
+}

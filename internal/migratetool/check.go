@@ -116,6 +116,9 @@ func (k *checker) listMessages() {
 		{"open transactions", !k.blockedBy("transRocksDBEnable")},
 		{"popped messages", k.has("config/timercheck") && !k.blockedBy("popConsumerKVServiceEnable", "popConsumerKVServiceInit")},
 		{"the mappings of static topics", k.has("config/topicQueueMapping.json")},
+		{"compacted topics: the first start copies compaction/, so it needs that much room", k.has("compaction/compactionLog")},
+		{"tiered messages: they are imported in the background, which takes their room again",
+			k.set.Broker().MessageStorePlugIn != ""},
 		{"the accounts of ACL 1.0", k.set.Broker().AclEnable},
 	} {
 		if part.kept {
@@ -124,6 +127,9 @@ func (k *checker) listMessages() {
 	}
 	if sc.TimerStopEnqueue && !k.blockedBy("timerRocksDBEnable") {
 		k.needs("timerStopEnqueue=true holds all new timer messages back. Remove it from the file")
+	}
+	if k.has("rocksdbstore") && !(k.set.Given("enableLmqQuota") && k.set.Given("appendTopicForTimerDeleteKey")) {
+		k.note("Java 5.5 wrote the store. To keep its defaults, set enableLmqQuota and appendTopicForTimerDeleteKey to false.")
 	}
 	if sc.IndexRocksDBEnable {
 		k.note("Keys that Java indexed only in RocksDB are found after `skylark store rebuild`.")

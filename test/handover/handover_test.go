@@ -62,6 +62,9 @@ func TestHandover(t *testing.T) {
 		r.rocksDB(java55, map[string]string{"storeType": "defaultRocksDB", "useSingleRocksDBForAllConfigs": "true",
 			"timerRocksDBEnable": "true", "transRocksDBEnable": "true"})
 	})
+	run("java-5.5", false, legs(leg{java55, clean}, leg{skylark, killedBusy}, leg{java55, killedBusy}, leg{skylark, clean},
+		leg{java55, killed}))
+	run("features-5.5", false, (*relay).newer)
 	run("shrink", false, (*relay).shrink)
 	run("queues", false, (*relay).batchAndLight)
 	run("rebuild-java", testing.Short(), func(r *relay) { r.rebuilds(skylark, java53) })

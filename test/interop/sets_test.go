@@ -30,10 +30,13 @@ var clients = []client{
 		sets: []string{"short", "core", "all"}},
 	{name: "java-5.3-binary", version: "5.3.3", mainClass: "interop.Main", sources: sources53,
 		jvmFlags: []string{"-Drocketmq.serialize.type=ROCKETMQ"}, sets: []string{"short", "core", "all"}},
+	{name: "java-5.5", version: "5.5.0", mainClass: "interop.Main", sources: sources53, sets: []string{"core", "all"}},
 	{name: "java-4.9", version: "4.9.8", mainClass: "interop.Main", sources: sources49,
 		sets: []string{"short", "core", "all"}},
 	{name: "go-remoting", sets: []string{"short", "core", "all"}},
 	{name: "mqadmin-5.3", version: "5.3.3", mainClass: "interop.Mqadmin",
+		sources: []string{"common", "client-5.3", "mqadmin"}, sets: []string{"core", "all"}, core: mqadminCommands},
+	{name: "mqadmin-5.5", version: "5.5.0", mainClass: "interop.Mqadmin",
 		sources: []string{"common", "client-5.3", "mqadmin"}, sets: []string{"core", "all"}, core: mqadminCommands},
 	{name: "mqadmin-4.9", version: "4.9.8", mainClass: "interop.Mqadmin",
 		sources: []string{"common", "client-4.9", "mqadmin"}, sets: []string{"all"}},
@@ -62,7 +65,7 @@ const mqadminCommands = `updateTopic.*|topic.*|clusterList.*|brokerStatus.*|send
 	`getNamesrvConfig|updateNamesrvConfig|updateKvConfig|deleteKvConfig|updateOrderConf.*|setConsumeMode|.*ColdData.*|` +
 	`setCommitLogReadAheadMode|cloneGroupOffset|queryCq.*|brokerConsumeStats|haStatus|updateStaticTopic.*|exportPopRecord|` +
 	`exportMetadata.*|exportConfigs|exportMetrics|deleteSubGroup|deleteTopic.*|` +
-	`wipeWritePerm.*|addWritePerm.*|cleanExpiredCQ|cleanUnusedTopic|deleteExpiredCommitLog|help`
+	`wipeWritePerm.*|addWritePerm.*|cleanExpiredCQ|cleanUnusedTopic|deleteExpiredCommitLog|switchTimerEngine|help`
 
 // popScenarios cannot be said in binary headers: their request codes do not fit its 16 bits.
 const popScenarios = `pop-.*|broker-rebalance-pop`

@@ -70,6 +70,9 @@ func (svc *Service) forwardLate(topic string, retired, logicalID int32) error {
 		}
 		var res store.GetResult
 		svc.o.Store.Get(&store.GetRequest{Topic: topic, QueueID: retired, Offset: at, MaxMsgs: lateBatch, AllowCold: true}, &res)
+		if res.Status == store.GetUnavailable {
+			return res.Err
+		}
 		records, err := res.Messages.TryAppendTo(nil)
 		if res.Messages.Release(); err != nil {
 			return err

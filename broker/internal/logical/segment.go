@@ -72,7 +72,7 @@ func (s segment) earliestTime() (int64, error) {
 // search returns the offset of the first message at or after a time, or the end.
 func (s segment) search(millis int64) (codec.QueueOffset, error) {
 	if s.local {
-		return s.svc.o.Store.OffsetByTime(s.topic, s.QueueID, millis, store.BoundaryLower), nil
+		return s.svc.o.Store.SearchByTime(s.topic, s.QueueID, millis, store.BoundaryLower)
 	}
 	return s.queryOffset(codec.ReqSearchOffsetByTimestamp, &codec.SearchOffsetRequestHeader{TopicHeader: physical,
 		Topic: s.topic, QueueID: s.QueueID, Timestamp: millis, BoundaryType: codec.BoundaryLower})

@@ -1,6 +1,9 @@
 package manage
 
 import (
+	"slices"
+	"strings"
+
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -35,6 +38,21 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 	svc.o.Locks.DeleteGroup(name)
 	return nil
 }
+
+// DeleteGroups is DeleteGroup for a list.
+func (svc *Service) DeleteGroups(names []string, withOffsets bool) error {
+	if len(names) == 0 || slices.ContainsFunc(names, isBlank) {
+		return refusal.New(codec.RespInvalidParameter, "groupNameList is empty, or has a blank name")
+	}
+	for _, name := range names {
+		if err := svc.DeleteGroup(name, withOffsets); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isBlank(name string) bool { return strings.TrimSpace(name) == "" }
 
 // Groups returns all groups.
 func (svc *Service) Groups() body.SubscriptionGroupWrapper { return svc.o.Groups.Wrapper() }

@@ -14,15 +14,20 @@ import (
 )
 
 // DeleteTopic removes a topic with its POP retry topics, offsets, statistics and queues.
-func (svc *Service) DeleteTopic(name string) error {
-	if strings.TrimSpace(name) == "" {
+//
+// Of several topics it deletes none if one name is refused.
+func (svc *Service) DeleteTopic(names ...string) error {
+	if len(names) == 0 || slices.ContainsFunc(names, isBlank) {
 		return refusal.New(codec.RespInvalidParameter, "The specified topic is blank.")
 	}
-	if svc.o.Config.Broker().ValidateSystemTopicWhenUpdateTopic && svc.o.Topics.IsSystem(name) {
-		return refusal.Newf(codec.RespInvalidParameter, "The topic[%s] is conflict with system topic.",
-			name)
+	var all []string
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if svc.o.Config.Broker().ValidateSystemTopicWhenUpdateTopic && svc.o.Topics.IsSystem(name) {
+			return refusal.Newf(codec.RespInvalidParameter, "The topic[%s] is conflict with system topic.", name)
+		}
+		all = append(all, svc.withRetryTopics(name)...)
 	}
-	if err := svc.deleteTopics(svc.withRetryTopics(name)); err != nil {
+	if err := svc.deleteTopics(all); err != nil {
 		return refusal.New(codec.RespSystemError, err.Error())
 	}
 	return nil

@@ -124,7 +124,11 @@ func (svc *Service) checkRecall(h *codec.RecallMessageRequestHeader) (rc recall,
 func (svc *Service) recallMessage(rc *recall, group string, remote netip.AddrPort) *codec.Message {
 	now := svc.o.Clock.Millis()
 	props := codec.AppendProperty(nil, codec.PropTags, recallTag)
-	props = codec.AppendProperty(props, codec.PropTimerDelUniqKey, timer.RecallKey(rc.topic, rc.uniqKey))
+	key := rc.uniqKey
+	if svc.o.Config.Store().AppendTopicForTimerDeleteKey {
+		key = timer.RecallKey(rc.topic, key)
+	}
+	props = codec.AppendProperty(props, codec.PropTimerDelUniqKey, key)
 	props = codec.AppendProperty(props, codec.PropUniqKey, rc.uniqKey)
 	props = codec.AppendProperty(props, codec.PropTimerDeliverMs, strconv.FormatInt(rc.at, 10))
 	props = codec.AppendProperty(props, codec.PropBornTimestamp, strconv.FormatInt(now, 10))

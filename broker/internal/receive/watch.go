@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"skylark/broker/internal/consume"
+	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/internal/access"
@@ -28,7 +29,18 @@ func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, ca
 		return err
 	}
 	now, queueID := svc.o.Clock.Millis(), max(h.QueueID, -1)
-	has := func() bool { return svc.engine.Has(h.Topic, h.ConsumerGroup, queueID, h.Order, h.AttemptID) }
+	cfg := svc.o.Config.Broker()
+	req := &pop.Request{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: queueID, Order: h.Order, AttemptID: h.AttemptID}
+	if cfg.UseMessageFilterForNotification && h.Exp != "" {
+		sub, err := svc.o.Subscriptions.Get([]byte(h.Exp), []byte(h.ExpType))
+		if err != nil {
+			return refusal.New(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: "+err.Error())
+		}
+		if !sub.All() {
+			req.Filter = sub
+		}
+	}
+	has := func() bool { return svc.engine.Matches(req, cfg.MaxMessageFilterNumForNotification) }
 	deadline := popDeadline(min(cmp.Or(h.BornTime, now), now), h.PollTime)
 	if got := has(); got || h.PollTime <= 0 || now >= deadline {
 		done(got, false)
@@ -36,7 +48,7 @@ func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, ca
 	}
 	w := &pop.Waiter{Topic: h.Topic, Group: h.ConsumerGroup, QueueID: queueID, Deadline: deadline, Conn: c.ID(),
 		Owner: caller}
-	account, size := budget.Of(c), consume.ParkedBytes(len(h.AttemptID), 0)
+	account, size := budget.Of(c), consume.ParkedBytes(len(h.AttemptID), len(h.Exp))
 	park := func() {
 		if !parkCharged(svc.watchers, w, account, size) {
 			done(false, true)

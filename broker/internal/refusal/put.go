@@ -56,6 +56,7 @@ func OfPut(put *store.PutResult) (code int, remark string) {
 	case store.WheelTimerNotEnable:
 		remark = "accurate timer message is not enabled on this broker"
 	case store.LmqConsumeQueueNumExceeded:
+		code = codec.RespLMQQuotaExceeded
 		remark = "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]broker config enableLmq and enableMultiDispatch, lmq consumeQueue num " +
 			"exceed maxLmqConsumeQueueNum config num, default limit 2w."
 	case store.InSyncReplicasNotEnough:

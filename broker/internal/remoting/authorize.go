@@ -84,6 +84,14 @@ func targetsOf(row *reqtable.Row, args any) (list []access.Target, known bool) {
 	case *body.SubscriptionGroupList:
 		list = access.EachTarget(a.GroupConfigList,
 			func(c *body.SubscriptionGroupConfig) access.Target { return access.OfGroup(c.GroupName) })
+	case *body.DeleteTopicListRequestBody:
+		for _, name := range a.TopicList {
+			list = append(list, access.OfTopic(name))
+		}
+	case *body.DeleteSubscriptionGroupListRequestBody:
+		for _, name := range a.GroupNameList {
+			list = append(list, access.OfGroup(name))
+		}
 	case *codec.CloneGroupOffsetRequestHeader:
 		list = []access.Target{access.OfBoth(a.Topic, a.SrcGroup), access.OfGroup(a.DestGroup)}
 	case *consumeStatsArgs:

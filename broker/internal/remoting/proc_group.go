@@ -10,7 +10,8 @@ import (
 // groupProcessor serves UPDATE_AND_CREATE_SUBSCRIPTIONGROUP (200), UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST (225),
 // DELETE_SUBSCRIPTIONGROUP (207), GET_SUBSCRIPTIONGROUP_CONFIG (352), GET_ALL_SUBSCRIPTIONGROUP_CONFIG (201),
 // UPDATE_AND_GET_GROUP_FORBIDDEN (353), CLONE_GROUP_OFFSET (314), QUERY_TOPICS_BY_CONSUMER (343),
-// QUERY_SUBSCRIPTION_BY_CONSUMER (345). In Java: AdminBrokerProcessor.
+// QUERY_SUBSCRIPTION_BY_CONSUMER (345),
+// DELETE_SUBSCRIPTION_GROUP_LIST (5003). In Java: AdminBrokerProcessor.
 type groupProcessor struct {
 	manage *manage.Service
 }
@@ -25,6 +26,10 @@ func (p *groupProcessor) updateList(_ *rpc.Request, l *body.SubscriptionGroupLis
 
 func (p *groupProcessor) delete(_ *rpc.Request, h *codec.DeleteSubscriptionGroupRequestHeader) response {
 	return result(p.manage.DeleteGroup(h.GroupName, h.RemovesOffsets()))
+}
+
+func (p *groupProcessor) deleteList(_ *rpc.Request, l *body.DeleteSubscriptionGroupListRequestBody) response {
+	return result(p.manage.DeleteGroups(l.GroupNameList, l.CleanOffset))
 }
 
 func (p *groupProcessor) get(_ *rpc.Request, h *codec.GroupRequestHeader) response {

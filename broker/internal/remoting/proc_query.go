@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"skylark/broker/consumeradmin"
 	"skylark/broker/internal/manage"
+	"skylark/broker/internal/refusal"
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/reactor/rpc"
@@ -21,24 +23,45 @@ type queryProcessor struct {
 }
 
 func (p *queryProcessor) byKey(r *rpc.Request, h *codec.QueryMessageRequestHeader) response {
-	records, indexedMillis, indexedOffset, err := p.manage.QueryMessages(h, r.Cmd.Get(codec.ExtUniqueKeyQuery) == "true")
-	if err != nil {
-		return failure(codec.RespSystemError, err.Error())
+	var records [][]byte
+	var indexed codec.QueryMessageResponseHeader
+	var err error
+	switch unique := r.Cmd.Get(codec.ExtUniqueKeyQuery) == "true"; {
+	case unique, h.IndexType == "", h.IndexType == codec.IndexKey, h.IndexType == codec.IndexUniqueKey:
+		records, indexed.IndexLastUpdateTimestamp, indexed.IndexLastUpdatePhyOffset, err = p.manage.QueryMessages(h, unique)
+	case h.IndexType == codec.IndexTag:
+		records, err = p.manage.QueryByTag(h)
+	default:
+		err = refusal.Newf(codec.RespInvalidParameter, "indexType is %.20q, want K, U or T", h.IndexType)
 	}
-	resp := response{body: slices.Concat(records...), header: &codec.QueryMessageResponseHeader{
-		IndexLastUpdateTimestamp: indexedMillis, IndexLastUpdatePhyOffset: indexedOffset}}
+	if err != nil {
+		return result(err)
+	}
+	resp := response{body: slices.Concat(records...), header: &indexed}
 	if len(records) == 0 {
 		resp.code, resp.remark = codec.RespQueryNotFound, "can not find message, maybe time range not correct"
 	}
 	return resp
 }
 
-func (p *queryProcessor) byOffset(_ *rpc.Request, h *codec.ViewMessageRequestHeader) response {
+func (p *queryProcessor) byOffset(r *rpc.Request, h *codec.ViewMessageRequestHeader) response {
 	record, err := p.manage.Message(h.Offset)
 	if err != nil {
 		return failure(codec.RespSystemError, fmt.Sprintf("can not find message by the offset, %d", h.Offset))
 	}
+	if r.Cmd.Version > codec.Version550 && h.Topic != "" && !belongsTo(record, h.Topic) { // older tools may name any topic
+		return failure(codec.RespNoPermission, fmt.Sprintf("the message at %d is not one of the topic %s", h.Offset, h.Topic))
+	}
 	return response{body: record}
+}
+
+// belongsTo reports whether a topic is a record's own, the one that it waits for, or one of its light queues.
+func belongsTo(record []byte, topic string) bool {
+	rec, _ := codec.ParseRecord(record, false) // the store has checked it
+	realTopic, _ := rec.Property(codec.PropRealTopic)
+	light, _ := rec.Property(codec.PropInnerMultiDispatch)
+	return string(rec.Topic) == topic || string(realTopic) == topic ||
+		codec.IsLMQ(topic) && slices.Contains(strings.Split(string(light), codec.LMQDispatchSeparator), topic)
 }
 
 func offsetResponse(at codec.QueueOffset) response {

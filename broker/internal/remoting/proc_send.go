@@ -36,6 +36,7 @@ type sendTurn struct {
 	span  latency.Span    // of that wait
 	timed *latency.Span   // counts the responses: the turn's, or span
 
+	before55  bool                  // the client is older than 5.5
 	onDurable func(store.PutStatus) // complete, bound once
 }
 
@@ -73,6 +74,7 @@ func (p *sendProcessor) serve(r *rpc.Request, args any) bool {
 	st := t.State.(*sendTurn)
 	if st.conn == nil {
 		st.conn, st.out, st.timed = t.Conn(), t.Out(), t.Span()
+		st.before55 = r.Cmd.Version < codec.Version550
 		st.batch.Begin(p.produce, produce.Caller{Conn: st.conn, Responder: st, Span: t.Span(), Millis: t.Millis(),
 			MayWait: !r.OnLoop()})
 	}
@@ -93,6 +95,7 @@ func (p *sendProcessor) refuse(r *rpc.Request, err error) {
 	c := p.config.Broker()
 	resp := codec.SendResponse{Region: c.RegionId, TraceOn: c.TraceOn}
 	resp.Code, resp.Remark = refusal.Of(err)
+	resp.Code = knownCode(resp.Code, r.Cmd.Version < codec.Version550)
 	if resp.Code == codec.RespSystemBusy { // old clients need another code to try the next broker
 		resp.Code = codec.RetryCode(r.Cmd)
 	}
@@ -100,10 +103,19 @@ func (p *sendProcessor) refuse(r *rpc.Request, err error) {
 	r.Out().SetBuffer(codec.AppendSendResponse(r.Out().Buffer(), r.Cmd.Type, r.Cmd.Opaque, &resp))
 }
 
+// knownCode replaces the code that 5.5 added for older clients, which try another broker only after the former one.
+func knownCode(code int, before55 bool) int {
+	if before55 && code == codec.RespLMQQuotaExceeded {
+		return codec.RespSystemError
+	}
+	return code
+}
+
 // Respond implements produce.Responder.
 func (st *sendTurn) Respond(tag uint64, resp *codec.SendResponse) {
 	st.timed.Answered(codeOfTag(tag), resp.Code)
 	typ, opaque := splitTag(tag)
+	resp.Code = knownCode(resp.Code, st.before55)
 	st.out.SetBuffer(codec.AppendSendResponse(st.out.Buffer(), typ, opaque, resp))
 }
 

@@ -7,7 +7,8 @@ import (
 	"skylark/reactor/rpc"
 )
 
-// timerProcessor serves GET_ALL_DELAY_OFFSET (45), GET_TIMER_CHECK_POINT (60), GET_TIMER_METRICS (61). In Java:
+// timerProcessor serves GET_ALL_DELAY_OFFSET (45), GET_TIMER_CHECK_POINT (60), GET_TIMER_METRICS (61),
+// SWITCH_TIMER_ENGINE (5001). In Java:
 // AdminBrokerProcessor.
 type timerProcessor struct {
 	delivery *delivery.Service
@@ -34,4 +35,14 @@ func (p *timerProcessor) metrics(*rpc.Request) response {
 		return timerDisabled
 	}
 	return bodyResult(fastjson.Marshal(new(t.Metrics())))
+}
+
+func (p *timerProcessor) switchEngine(_ *rpc.Request, h *codec.SwitchTimerEngineRequestHeader) response {
+	switch {
+	case p.delivery.Engines().Timer == nil:
+		return failure(codec.RespInvalidParameter, timerDisabled.remark)
+	case h.Engine != "F":
+		return failure(codec.RespInvalidParameter, "the only timer engine is F, the wheel in files")
+	}
+	return response{}
 }

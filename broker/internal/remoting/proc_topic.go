@@ -10,12 +10,13 @@ import (
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/codec/fastjson"
 	"skylark/internal/tablelog"
 	"skylark/internal/tablelog/tablesync"
 	"skylark/reactor/rpc"
 )
 
-// topicProcessor serves UPDATE_AND_CREATE_TOPIC (17), UPDATE_AND_CREATE_TOPIC_LIST (18),
+// topicProcessor serves UPDATE_AND_CREATE_TOPIC (17), UPDATE_AND_CREATE_TOPIC_LIST (18), DELETE_TOPIC_IN_BROKER_LIST (5002),
 // UPDATE_AND_CREATE_STATIC_TOPIC (513), DELETE_TOPIC_IN_BROKER (215), GET_TOPIC_CONFIG (351), GET_TOPIC_STATS_INFO (202),
 // QUERY_TOPIC_CONSUME_BY_WHO (300), GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305), GET_ALL_TOPIC_CONFIG (21). In Java:
 // AdminBrokerProcessor.
@@ -72,6 +73,10 @@ func (p *topicProcessor) delete(_ *rpc.Request, h *codec.TopicRequestHeader) res
 	return result(p.manage.DeleteTopic(h.Topic))
 }
 
+func (p *topicProcessor) deleteList(_ *rpc.Request, l *body.DeleteTopicListRequestBody) response {
+	return result(p.manage.DeleteTopic(l.TopicList...))
+}
+
 func (p *topicProcessor) get(_ *rpc.Request, h *codec.TopicRequestHeader) response {
 	t, err := p.manage.Topic(h.Topic)
 	if err != nil {
@@ -108,6 +113,9 @@ func (p *topicProcessor) all(r *rpc.Request, a *allTopicsArgs) response {
 		var w body.TopicConfigAndMappingSerializeWrapper
 		w.TopicQueueMappingDetailMap, w.MappingDataVersion = p.statics.Details()
 		return jsonBody(&w)
+	}
+	if r.Cmd.Version >= codec.Version550 && a.replicaOf == "" { // its parser cannot skip the unquoted keys of static topics
+		return bodyResult(fastjson.MarshalStandard(p.manage.Topics()))
 	}
 	if a.replicaOf != p.node.GroupName() {
 		return tableOrChanges(r, p.manage.Topics, p.manage.TopicChanges)

@@ -112,6 +112,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqUpdateAndCreateStaticTopic, p.admin, reqtable.Topic, reqtable.Create,
 		handle(parseStaticTopic, topics.updateStatic))
 	t.Add(codec.ReqDeleteTopicInBroker, p.admin, reqtable.Topic, reqtable.Delete, withHeader(topics.delete))
+	t.Add(codec.ReqDeleteTopicInBrokerList, p.admin, reqtable.Topic, reqtable.Delete, withBody(topics.deleteList))
 	t.Add(codec.ReqGetTopicConfig, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.get))
 	t.Add(codec.ReqGetTopicStatsInfo, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.stats))
 	t.Add(codec.ReqQueryTopicConsumeByWho, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.groups))
@@ -123,6 +124,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqUpdateAndCreateSubscriptionGroup, p.admin, reqtable.Group, reqtable.Create, withBody(groups.update))
 	t.Add(codec.ReqUpdateAndCreateSubscriptionGroupList, p.admin, reqtable.Group, reqtable.Create, withBody(groups.updateList))
 	t.Add(codec.ReqDeleteSubscriptionGroup, p.admin, reqtable.Group, reqtable.Delete, withHeader(groups.delete))
+	t.Add(codec.ReqDeleteSubscriptionGroupList, p.admin, reqtable.Group, reqtable.Delete, withBody(groups.deleteList))
 	t.Add(codec.ReqGetSubscriptionGroupConfig, p.admin, reqtable.Group, reqtable.Get, withHeader(groups.get))
 	t.Add(codec.ReqGetAllSubscriptionGroupConfig, p.admin, reqtable.Group, reqtable.List, noArgs(groups.all))
 	t.Add(codec.ReqUpdateAndGetGroupForbidden, p.admin, topicAndGroup, reqtable.Update, withHeader(groups.access))
@@ -175,6 +177,7 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetAllDelayOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.delayOffsets))
 	t.Add(codec.ReqGetTimerCheckPoint, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.checkpoint))
 	t.Add(codec.ReqGetTimerMetrics, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.metrics))
+	t.Add(codec.ReqSwitchTimerEngine, p.admin, reqtable.Cluster, reqtable.Update, withHeader(timers.switchEngine))
 }
 
 func addClusterRows(t *reqtable.Table, p *pools, o *Options) {

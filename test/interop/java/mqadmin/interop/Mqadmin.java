@@ -218,6 +218,14 @@ public final class Mqadmin {
                 a("sendMessage", "-t", t, "-p", "from mqadmin", "-b", n, "-i", "1"),
                 "^" + n + " +1 +SEND_OK");
         cmd("queryMsgByKey", a("queryMsgByKey", "-t", t, "-k", "mk3"), sent.get(3).getMsgId());
+        if (Harness.CLIENT.endsWith("5.5")) {
+            cmd(
+                    "queryMsgByKey-tag",
+                    a("queryMsgByKey", "-t", t, "-k", "TagA", "-p", "T"),
+                    sent.get(0).getMsgId(),
+                    sent.get(7).getMsgId());
+            cmd("switchTimerEngine", a("switchTimerEngine", "-b", b, "-e", "F"), "success");
+        }
         cmd(
                 "queryMsgById",
                 five

@@ -1,0 +1,36 @@
+package pop
+
+import "skylark/store"
+
+// Matches reports whether a group may have a message that passes a filter. A queue in which more than limit messages wait is
+// not read and counts as a match, so that a pop comes and moves the group on. It may wait for the disk.
+func (s *Service) Matches(req *Request, limit int) bool {
+	topics := []string{req.Topic}
+	if !req.Order {
+		topics = append(topics, s.RetryTopics(req.Topic, req.Group)...)
+	}
+	for _, topic := range topics {
+		for id := range s.o.TopicQueues(topic) {
+			if (topic != req.Topic || req.QueueID < 0 || req.QueueID == id) && s.queueMatches(req, topic, id, limit) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (s *Service) queueMatches(req *Request, topic string, id int32, limit int) bool {
+	at, _ := s.Position(topic, req.Group, id)
+	end := s.o.Store.MaxOffset(topic, id)
+	switch {
+	case end <= at, req.Order && s.order.blocked(req.AttemptID, queueKey{topic, req.Group, id}, 0):
+		return false
+	case req.Filter == nil, int64(end-at) > int64(limit):
+		return true
+	}
+	var res store.GetResult
+	s.o.Store.Get(&store.GetRequest{Topic: topic, QueueID: id, Offset: at, MaxMsgs: 1, Filter: req.Filter,
+		AllowCold: true}, &res)
+	res.Messages.Release()
+	return res.Status != store.GetNoMatchedMessage || res.NextOffset < end
+}
