@@ -24,7 +24,6 @@ const (
 	CheckPointRead
 	AckRead
 	Revived
-	NumEvents
 )
 
 const numBounds = 6

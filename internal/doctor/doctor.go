@@ -54,7 +54,8 @@ func failure(check string, err error, advice string) Finding {
 
 // Run checks this host against a broker's settings. With name servers, it asks them and their brokers through c.
 func Run(ctx context.Context, set *config.Set, c *client.Client) []Finding {
-	return slices.Concat(limits(set), directories(set), []Finding{uring(set)}, clocks(set), advertised(set), cluster(ctx, set, c))
+	return slices.Concat(limits(set), directories(set), []Finding{uring(set)}, clocks(set),
+		advertised(set), cluster(ctx, set, c))
 }
 
 func limits(set *config.Set) (all []Finding) {
@@ -67,7 +68,8 @@ func limits(set *config.Set) (all []Finding) {
 	}
 	var size syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_FSIZE, &size) == nil && size.Cur < uint64(set.Store().MappedFileSizeCommitLog) {
-		all = append(all, failure("file size", fmt.Errorf("the limit is %d bytes, less than a log file", size.Cur), "see ulimit -f"))
+		all = append(all, failure("file size", fmt.Errorf("the limit is %d bytes, less than a log file", size.Cur),
+			"see ulimit -f"))
 	}
 	if text, err := os.ReadFile("/proc/sys/vm/max_map_count"); err == nil {
 		n, _ := strconv.Atoi(strings.TrimSpace(string(text)))
