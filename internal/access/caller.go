@@ -35,6 +35,9 @@ func (c *Caller) Name() string {
 	return c.name
 }
 
+// Signed reports whether the caller has proved its name with a signature, rather than by its address.
+func (c *Caller) Signed() bool { return c != nil && c.key != nil }
+
 // account returns nil if the caller is anonymous or its credentials are no longer valid.
 func (c *Caller) account() (a *account, super bool) {
 	state := c.svc.state.Load()

@@ -91,6 +91,8 @@ func words(name string, separator rune) string {
 	return b.String()
 }
 
+var argumentShorthands = map[string]string{"topic": "t", "group": "g", "file": "f"}
+
 func (r *runner) newCommand(verb string, op ops.Operation) *cobra.Command {
 	cmd := &cobra.Command{Use: verb, Short: op.Summary,
 		Example: strings.TrimRight("  skylark admin "+op.Name+" "+op.Example, " ")}
@@ -99,6 +101,8 @@ func (r *runner) newCommand(verb string, op ops.Operation) *cobra.Command {
 	for _, p := range ops.Params(args) {
 		if p.Arg != "" {
 			cmd.Use, positional = cmd.Use+" "+p.Arg, append(positional, p)
+			name := strings.ToLower(p.Arg) // people who know mqadmin or kubectl expect flags
+			cmd.Flags().VarP(p, name, argumentShorthands[name], "instead of the argument "+p.Arg)
 		} else if f := cmd.Flags().VarPF(p, words(p.Name, '-'), p.Short, p.Help); p.Type() == "bool" {
 			f.NoOptDefVal = "true"
 		}
@@ -111,6 +115,7 @@ func (r *runner) newCommand(verb string, op ops.Operation) *cobra.Command {
 		return r.complete(cmd, positional[min(len(given), len(positional)):])
 	}
 	cmd.RunE = func(cmd *cobra.Command, given []string) error {
+		positional = slices.DeleteFunc(positional, func(p ops.Param) bool { return cmd.Flags().Changed(strings.ToLower(p.Arg)) })
 		if len(given) != len(positional) {
 			return ops.Invalidf("usage: %s\nfor example:\n%s", cmd.UseLine(), cmd.Example)
 		}

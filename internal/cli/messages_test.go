@@ -98,7 +98,7 @@ func TestPulledMessages(t *testing.T) {
 
 	s.client.Drop(s.sys.BrokerAddr())
 	s.await("group list", "^g +0 ")
-	s.ok("group reset g T --to latest --dry-run", "broker-a +0 +0 +3 +0 +3")
+	s.ok("group reset -g g T --to latest --dry-run", "broker-a +0 +0 +3 +0 +3")
 	s.ok("group reset g T -q 0 --to-offset 2 -y", "broker-a +0 +0 +2 ")
 	s.ok("group diagnose g --window 1ms", "lag: +1", "no-consumer")
 	s.ok("message track "+first.ID, "g +consumed")

@@ -104,6 +104,7 @@ func TestLoginAndRightsComeFromTheBrokers(t *testing.T) {
 	root := basic("root:secret")
 	v.expect(200, `user/create {"user":"ann","password":"sesame"}`, root)
 	v.expect(200, `policy/set {"user":"ann","resource":"Topic:*","actions":["List"]}`, root)
+	require.NotContains(t, v.expect(200, "audit/list", root).Body.String(), "signature failed")
 	v.expect(401, `login {"user":"ann","password":"wrong"}`)
 	v.expect(401, `login {"user":"x has no permission to x","password":"x"}`)
 

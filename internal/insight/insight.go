@@ -100,3 +100,6 @@ type AuditRecord struct {
 	Result  string `json:"result"`
 	Denied  bool   `json:"denied"`
 }
+
+// FieldVerifiedUser, in the response to GET_BROKER_RUNTIME_INFO or its denial, names the user whose signature was correct.
+const FieldVerifiedUser = "skylarkVerifiedUser"

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -8,6 +9,8 @@ import (
 	"strings"
 
 	"skylark/client"
+	"skylark/codec"
+	"skylark/internal/insight"
 )
 
 // Protection says how many of the answering brokers refuse anonymous requests.
@@ -24,9 +27,9 @@ const (
 func (s *Session) Protection(ctx context.Context) (Protection, error) {
 	verdicts, err := s.tryUser(ctx, s.Brokers, client.Credentials{})
 	switch {
-	case !slices.ContainsFunc(verdicts, func(r Answer[bool]) bool { return !r.Value }):
+	case !slices.ContainsFunc(verdicts, func(r Answer[verdict]) bool { return r.Value == refused }):
 		return Open, err
-	case slices.ContainsFunc(verdicts, func(r Answer[bool]) bool { return r.Value }):
+	case slices.ContainsFunc(verdicts, func(r Answer[verdict]) bool { return r.Value != refused }):
 		return PartlyProtected, nil
 	}
 	return Protected, nil
@@ -35,36 +38,47 @@ func (s *Session) Protection(ctx context.Context) (Protection, error) {
 // ErrWrongPassword says that the brokers do not vouch for a user.
 var ErrWrongPassword = errors.New("the user name or the password is wrong")
 
-// Verify checks s.User. A broker vouches for the user only if it also refuses a wrong password: it may have no ACL, or trust
-// this host's address. Java can remember a verdict for each connection, so both clients must be new.
+// verdict is what a broker makes of credentials, whatever rights they have.
+type verdict int
+
+const (
+	refused  verdict = iota
+	admitted         // perhaps because it has no ACL, or trusts this host's address
+	verified         // a Skylark broker has checked the signature
+)
+
+// Verify checks s.User. A broker that merely admits the user must also refuse a wrong password. Java can remember a
+// verdict for each connection, so both clients must be new.
 func (s *Session) Verify(ctx context.Context, second *client.Client) error {
 	verdicts, err := s.tryUser(ctx, s.Brokers, s.User)
-	if err != nil {
-		return err
-	}
 	control := NewSession(Target{Client: second})
 	for _, r := range verdicts {
-		if !r.Value {
-			continue
-		}
-		wrong, err := control.tryUser(ctx, Only(r.Broker), client.Credentials{AccessKey: s.User.AccessKey, SecretKey: rand.Text()})
-		if err == nil && !wrong[0].Value {
+		switch r.Value {
+		case verified:
 			return nil
+		case admitted:
+			guess := client.Credentials{AccessKey: s.User.AccessKey, SecretKey: rand.Text()}
+			if wrong, err := control.tryUser(ctx, Only(r.Broker), guess); err == nil && wrong[0].Value == refused {
+				return nil
+			}
 		}
 	}
-	return ErrWrongPassword
+	return cmp.Or(err, ErrWrongPassword)
 }
 
-// tryUser asks which brokers authenticate a user, whatever its rights are. There is at least one answer.
-func (s *Session) tryUser(ctx context.Context, pick Selector, user client.Credentials) ([]Answer[bool], error) {
-	as := NewSession(Target{Client: s.Client, User: user})
-	verdicts, err := Gather(ctx, s, pick, func(b Broker) (bool, error) {
-		_, err := as.RuntimeInfo(ctx, b)
-		resp, ok := errors.AsType[*client.ResponseError](err)
-		if !ok || KindOf(err) != Denied {
-			return err == nil, err
+// tryUser returns at least one verdict.
+func (s *Session) tryUser(ctx context.Context, pick Selector, user client.Credentials) ([]Answer[verdict], error) {
+	as, name := NewSession(Target{Client: s.Client, User: user}), user.AccessKey
+	verdicts, err := Gather(ctx, s, pick, func(b Broker) (verdict, error) {
+		switch resp, err := as.Call(ctx, b, Request(codec.ReqGetBrokerRuntimeInfo, nil)); {
+		case err != nil && KindOf(err) != Denied:
+			return refused, err
+		case name != "" && resp.Get(insight.FieldVerifiedUser) == name:
+			return verified, nil
+		case err == nil, name != "" && strings.HasPrefix(resp.Remark, userPrefix+name+" has no permission to "):
+			return admitted, nil
 		}
-		return user.AccessKey != "" && strings.HasPrefix(resp.Remark, userPrefix+user.AccessKey+" has no permission to "), nil
+		return refused, nil
 	})
 	if err == nil && len(verdicts) == 0 {
 		err = errNoBroker

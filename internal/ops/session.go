@@ -130,6 +130,8 @@ func (s *Session) Call(ctx context.Context, b Broker, req *codec.Command) (*code
 		return resp, nil
 	case isResponse(err), ctx.Err() != nil:
 		return resp, fmt.Errorf("%v: %w", b, err)
+	case errors.Is(err, client.ErrTimeout):
+		err = errors.New("it did not answer in time")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

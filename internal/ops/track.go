@@ -159,7 +159,7 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 	members, err := s.Connections(ctx, m.At, group)
 	sub, filterKnown := g.Subscriptions[m.Topic]
 	if filterKnown && !codec.IsRetryTopic(m.Topic) && !Matches(sub, m) {
-		return Delivery{State: FilteredOut, Detail: "the subscription is " + sub.Expression}, nil
+		return Delivery{State: FilteredOut, Detail: "filter: " + sub.Expression}, nil
 	}
 	i := slices.IndexFunc(g.Queues, func(q insight.Queue) bool { return q.Topic == m.Topic && q.ID == m.Queue })
 	if i < 0 {

@@ -115,6 +115,10 @@ func TestDiagnosis(t *testing.T) {
 	b.open("group?group=ledger")
 	b.see("An ordered message blocks its queue", `refunds \S+ \d 0 1 .*@ledger-paid ordered`)
 	b.picture("group")
+	b.click("Skip this message")
+	b.see("and 1 skipped")
+	b.click("Confirm")
+	b.see("The group keeps up")
 	b.click("Clients")
 	b.see("consumer billing", "producer shop")
 

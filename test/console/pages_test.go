@@ -172,6 +172,8 @@ func TestFailingCluster(t *testing.T) {
 	require.NoError(t, frozen.Signal(syscall.SIGSTOP))
 	b.see(`broker-b \(.*\) is unreachable`, "master in sync")
 	b.picture("failing")
+	require.NoError(t, frozen.Kill())
+	b.see("broker-b .* unregistered")
 	require.NoError(t, c.process.Kill())
 	b.see("no name server .* is reachable")
 }

@@ -4,6 +4,7 @@ import (
 	"skylark/broker/internal/clients"
 	"skylark/codec"
 	"skylark/internal/access"
+	"skylark/internal/insight"
 	"skylark/internal/reqtable"
 	"skylark/reactor/rpc"
 )
@@ -28,8 +29,16 @@ func (g guard) admit(r *rpc.Request, row *reqtable.Row) bool {
 	if row.Code == codec.ReqNotifyBrokerRoleChanged { // controllers do not sign
 		g.o.Cluster.AskController()
 	}
-	g.deny(r, err).send(r)
+	vouchFor(c, g.deny(r, err)).send(r)
 	return false
+}
+
+// vouchFor lets a console tell from a response that a password was right.
+func vouchFor(c *access.Caller, resp response) response {
+	if !c.Signed() {
+		return resp
+	}
+	return resp.with(insight.FieldVerifiedUser, c.Name())
 }
 
 // caller returns the sender of a request that admit has accepted, or nil if access control is off.

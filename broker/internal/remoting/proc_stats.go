@@ -19,6 +19,7 @@ import (
 type statsProcessor struct {
 	manage *manage.Service
 	self   *local.State
+	guard  guard
 }
 
 type consumeStatsArgs struct {
@@ -66,8 +67,8 @@ func (p *statsProcessor) statistic(_ *rpc.Request, h *codec.ViewBrokerStatsDataR
 	return jsonResult(p.manage.Statistic(h.StatsName, h.StatsKey))
 }
 
-func (p *statsProcessor) runtimeInfo(*rpc.Request) response {
-	return jsonBody(&body.KVTable{Table: p.manage.RuntimeInfo()})
+func (p *statsProcessor) runtimeInfo(r *rpc.Request) response {
+	return vouchFor(p.guard.caller(r), jsonBody(&body.KVTable{Table: p.manage.RuntimeInfo()}))
 }
 
 // allOffsets omits the body for a slave whose mark shows that it has the current offsets.

@@ -156,7 +156,7 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetEarliestMsgStoreTime, p.admin, reqtable.Topic, reqtable.Get, withHeader(query.earliestTime))
 	t.Add(codec.ReqQueryConsumeQueue, p.admin, topicAndGroup, reqtable.Get, withHeader(query.consumeQueue))
 
-	stats := &statsProcessor{o.Manage, o.Self}
+	stats := &statsProcessor{o.Manage, o.Self, guard{o}}
 	t.Add(codec.ReqGetConsumeStats, p.admin, topicAndGroup, reqtable.Get, handle(parseConsumeStats, stats.progress))
 	t.Add(codec.ReqQueryConsumeTimeSpan, p.admin, topicAndGroup, reqtable.Get, withHeader(stats.timeSpan))
 	t.Add(codec.ReqQueryCorrectionOffset, p.admin, topicAndGroup, reqtable.Get, withHeader(stats.correction))

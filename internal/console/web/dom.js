@@ -59,7 +59,7 @@ export function live(load, render, seconds = 0, waiting = t('Loading…')) {
     if (shownProblems !== (shownProblems = JSON.stringify(trouble))) fill(notices, problems(trouble));
     if (data && shown !== (shown = JSON.stringify(data))) fill(content, render(data));
     else if (!shown) fill(content);
-    if (seconds) setTimeout(tick, seconds * 1000);
+    if (seconds && !trouble.denied) setTimeout(tick, seconds * 1000); // each denial goes to the audit log
   }
   function tick() {
     const selecting = !getSelection().isCollapsed && content.contains(getSelection().anchorNode);

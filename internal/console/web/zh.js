@@ -204,6 +204,7 @@ export default {
   'master': '主节点',
   'slave': '从节点',
   'unreachable': '无法连接',
+  'unregistered': '已下线',
   'single': '单副本',
   'in sync': '已同步',
   'catching up': '追赶中',

@@ -9,12 +9,22 @@ import {pagedTable, searchList, table} from '../table.js';
 import {groupColumns} from './groups.js';
 import {sendButton} from './messages.js';
 
-const tones = {'master': 'info', 'unreachable': 'bad', 'in sync': 'good', 'catching up': 'warn', 'disconnected': 'bad'};
+const tones = {'master': 'info', 'unreachable': 'bad', 'unregistered': 'bad',
+  'in sync': 'good', 'catching up': 'warn', 'disconnected': 'bad'};
 const diskTone = share => share > 0.85 ? 'bad' : share > 0.75 ? 'warn' : 'good';
+
+// Name servers forget a dead broker at once. The page keeps those that it has seen, until it is reloaded.
+const seen = new Map();
+
+function withLost(brokers) {
+  for (const [address, b] of seen) seen.set(address, {...b, role: 'unregistered', replication: '', behindBytes: 0, error: true});
+  for (const b of brokers) seen.set(b.address, b);
+  return [...seen.values()];
+}
 
 async function loadOverview() {
   const [brokers, groups] = await Promise.all([call('cluster/list'), call('group/list', {limit: 5})]);
-  return sampled({...brokers, data: brokers.data && {brokers: brokers.data.items, groups: groups.data}});
+  return sampled({...brokers, data: brokers.data && {brokers: withLost(brokers.data.items), groups: groups.data}});
 }
 
 function charts(brokers, groups) {

@@ -55,6 +55,8 @@ export function messagesPage(params) {
     heading(t('Messages'), topic && linkButton(t('Live tail'), 'tail', {topic}), sendButton(topic)),
     form('row', fields, search, h('button.primary', t('Search'))),
     topic ? results(params) : card('', h('div.empty', t('Enter a topic, or the id of a message.'))),
+    !topic && live(() => call('topic/list', {limit: 20}),
+      ({items}) => h('div.row', items.map(({name}) => linkButton(name, 'messages', {topic: name})))),
   ];
 }
 
