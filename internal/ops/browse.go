@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -27,7 +26,7 @@ func (s *Session) Read(ctx context.Context, q Queue, extent Extent, visit func(*
 		req := codec.NewRequest(codec.ReqPullMessage)
 		h := codec.PullMessageHeader{ConsumerGroup: []byte(codec.ToolsConsumerGroup), Topic: []byte(q.Topic), QueueID: q.ID,
 			QueueOffset: at, MaxMsgNums: int32(min(q.MaxOffset-at, pullBatch)), SysFlag: codec.PullFlagSubscription,
-			Subscription: []byte(body.SubscribeAll), ExpressionType: []byte(body.ExpressionTag)}
+			Subscription: []byte(body.SubscribeAll), ExpressionType: []byte(body.ExpressionTag), Physical: true}
 		h.Encode(req)
 		resp, err := s.Call(ctx, q.At, req)
 		if resp == nil {
@@ -37,9 +36,8 @@ func (s *Session) Read(ctx context.Context, q Queue, extent Extent, visit func(*
 		if err != nil {
 			return fmt.Errorf("%v: %w", q.At, err)
 		}
-		delta, _ := strconv.ParseInt(resp.Get("offsetDelta"), 10, 64) // of a static topic
 		err = s.messagesOf(q.At, pulled.Body, extent, func(m *Message) error {
-			if m.Queue, m.Offset = q.ID, m.Offset+codec.QueueOffset(delta); m.Offset >= q.MaxOffset {
+			if m.Offset >= q.MaxOffset {
 				return nil
 			}
 			return visit(m)

@@ -41,7 +41,7 @@ func (s *Session) javaGroupDetails(ctx context.Context, b Broker, g *GroupSummar
 	for _, q := range dead {
 		part.DeadLetters += int64(q.MaxOffset - q.MinOffset)
 	}
-	for _, topic := range g.Topics {
+	for _, topic := range append([]string{codec.RetryTopic(g.Name)}, g.Topics...) {
 		if g.Lag == 0 {
 			break
 		}

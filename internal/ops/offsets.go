@@ -48,6 +48,9 @@ func (a *ResetArgs) timestamp() (int64, error) {
 	return t.UnixMilli(), err
 }
 
+// physical names the queues of a static topic as its brokers store and list them.
+var physical = codec.TopicHeader{Logical: new(false)}
+
 // OffsetAt returns the offset of the first message that was stored at or after a time, in milliseconds.
 func (s *Session) OffsetAt(ctx context.Context, q Queue, millis int64) (codec.QueueOffset, error) {
 	switch {
@@ -56,7 +59,7 @@ func (s *Session) OffsetAt(ctx context.Context, q Queue, millis int64) (codec.Qu
 	case millis == latest, q.MinOffset == q.MaxOffset, !q.LastWrite.IsZero() && millis > q.LastWrite.UnixMilli():
 		return q.MaxOffset, nil
 	}
-	h := &codec.SearchOffsetRequestHeader{Topic: q.Topic, QueueID: q.ID, Timestamp: millis}
+	h := &codec.SearchOffsetRequestHeader{TopicHeader: physical, Topic: q.Topic, QueueID: q.ID, Timestamp: millis}
 	at, err := decodeOffset(s.Call(ctx, q.At, Request(codec.ReqSearchOffsetByTimestamp, h)))
 	return min(max(at, q.MinOffset), q.MaxOffset), err
 }
@@ -71,7 +74,7 @@ func decodeOffset(resp *codec.Command, err error) (codec.QueueOffset, error) {
 
 // committed returns a group's offset in a queue, or the queue's first one.
 func (s *Session) committed(ctx context.Context, q Queue, group string) (codec.QueueOffset, error) {
-	h := &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: q.Topic, QueueID: q.ID,
+	h := &codec.QueryConsumerOffsetRequestHeader{TopicHeader: physical, ConsumerGroup: group, Topic: q.Topic, QueueID: q.ID,
 		SetZeroIfNotFound: new(false)}
 	at, err := decodeOffset(s.Call(ctx, q.At, Request(codec.ReqQueryConsumerOffset, h)))
 	if client.IsResponse(err, codec.RespQueryNotFound) {
@@ -82,7 +85,8 @@ func (s *Session) committed(ctx context.Context, q Queue, group string) (codec.Q
 
 // Commit sets a group's offset in a queue.
 func (s *Session) Commit(ctx context.Context, b Broker, group string, q body.MessageQueue, at codec.QueueOffset) error {
-	h := &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, CommitOffset: at}
+	h := &codec.UpdateConsumerOffsetRequestHeader{TopicHeader: physical, ConsumerGroup: group, Topic: q.Topic,
+		QueueID: q.QueueID, CommitOffset: at}
 	_, err := s.Call(ctx, b, Request(codec.ReqUpdateConsumerOffset, h))
 	return err
 }

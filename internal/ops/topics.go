@@ -10,6 +10,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/insight"
 )
 
 // NameListArgs select topics or groups.
@@ -125,7 +126,7 @@ type Queue struct {
 
 // queues returns nothing for an unknown topic. rate is in messages per second.
 func (s *Session) queues(ctx context.Context, pick Selector, topic string) (list []Queue, rate float64, err error) {
-	req := Request(codec.ReqGetTopicStatsInfo, &codec.TopicRequestHeader{Topic: topic})
+	req := Request(codec.ReqGetTopicStatsInfo, &codec.TopicRequestHeader{TopicHeader: physical, Topic: topic})
 	stats, err := Ask[body.TopicStatsTable](ctx, s, pick, req)
 	for _, r := range stats {
 		rate += r.Value.TopicPutTPS
@@ -159,7 +160,13 @@ func (s *Session) GroupsOf(ctx context.Context, pick Selector, topic string) ([]
 	answers, err := Ask[body.GroupList](ctx, s, pick, req)
 	groups := []string{}
 	for _, r := range answers {
-		groups = append(groups, slices.DeleteFunc(r.Value.GroupList, isOwnGroup)...)
+		groups = append(groups, slices.DeleteFunc(r.Value.GroupList, func(name string) bool {
+			if name != topic {
+				return isOwnGroup(name)
+			}
+			_, err := s.inspect(ctx, r.Broker, &insight.GroupHeader{Group: name}) // Java 5.3.3 lists the topic itself
+			return KindOf(err) == NotFound
+		})...)
 	}
 	slices.Sort(groups)
 	return slices.Compact(groups), err

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 )
@@ -21,8 +22,8 @@ type User struct {
 func askAccounts[T any](ctx context.Context, s *Session, code int) ([]Answer[[]T], error) {
 	return Gather(ctx, s, s.Readers, func(b Broker) ([]T, error) {
 		list, err := Decode[[]T](s.Call(ctx, b, Request(code, nil)))
-		if isUnsupported(err) {
-			s.warnf("%v has no ACL 2.0; `skylark secure init` sets it up", b)
+		if isUnsupported(err) || client.IsResponse(err, codec.RespSystemError) && KindOf(err) != Denied { // Java's way to say so
+			s.warnf("%v lists no accounts; it needs ACL 2.0, which `skylark secure init` sets up", b)
 			return nil, nil
 		}
 		return list, err
