@@ -11,6 +11,7 @@ import (
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/escape"
+	"skylark/broker/internal/lite"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/localproxy"
 	"skylark/broker/internal/logical"
@@ -24,6 +25,7 @@ import (
 	"skylark/broker/internal/tablefile"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/internal/txn"
+	"skylark/broker/pop"
 	"skylark/broker/reply"
 	"skylark/client"
 	"skylark/codec"
@@ -64,6 +66,7 @@ type services struct {
 	consume   *consume.Service
 	retention *retention.Service
 	manage    *manage.Service
+	lite      *lite.Service
 }
 
 // Limits of the pool that serves woken polls from the disk.
@@ -109,7 +112,15 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 	})
 	replies := reply.NewPusher(reply.Options{Find: b.clients.Requester, Call: b.server.CallAsync, StoreHost: b.self.StoreHost,
 		Clock: b.o.Clock, Log: b.o.Log.With("part", "reply")})
+	b.lite = lite.New(lite.Options{
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Store: b.store, Topics: b.topics, Groups: b.groups,
+		Offsets: b.offsets, Pop: func() *pop.Service { return b.receive.Engine() }, DrainSends: func() { b.produce.Drain() },
+		Evicted: func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader) {
+			remoting.NotifyEvicted(b.server, b.clients.Consumers(), via, h)
+		},
+	})
 	b.produce = produce.New(produce.Options{
+		Lite:   b.lite,
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, InFlight: b.inFlight,
 		Durable: b.durable, Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
 		Locks: b.locks, Replies: replies, Statics: b.statics, Clients: b.clients, Delivery: b.delivery,
@@ -121,7 +132,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
 		InFlight: b.inFlight, Readers: b.readers, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Clients: b.clients,
-		Delivery: b.delivery, Retries: b.retries, Escape: b.escape,
+		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite,
 	})
 	b.cluster, err = cluster.New(cluster.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log,

@@ -34,6 +34,7 @@ type SearchOffsetRequestHeader struct {
 	QueueID      int32  `ext:"queueId,required"`
 	Timestamp    int64  `ext:"timestamp,required"` // milliseconds
 	BoundaryType string `ext:"boundaryType"`
+	LiteTopic    string `ext:"liteTopic"`
 }
 
 // Upper tells whether the upper boundary is asked for: "upper" in any case; everything else is the lower one.

@@ -15,6 +15,8 @@ type PopMessageRequestHeader struct {
 	Exp           string `ext:"exp"`
 	Order         bool   `ext:"order"`
 	AttemptID     string `ext:"attemptId"`
+	// LiteClient makes it a pop of that client's lite topics. Java has POP_LITE_MESSAGE for that.
+	LiteClient string `ext:"skylarkLiteClient"`
 }
 
 // Values of PopMessageRequestHeader.InitMode (Java ConsumeInitMode): where a new group begins.
@@ -43,6 +45,7 @@ type AckMessageRequestHeader struct {
 	QueueID       int32       `ext:"queueId,required"`
 	ExtraInfo     string      `ext:"extraInfo,required"` // the receipt handle
 	Offset        QueueOffset `ext:"offset,required"`
+	LiteTopic     string      `ext:"liteTopic"`
 }
 
 // ChangeInvisibleTimeRequestHeader is for CHANGE_MESSAGE_INVISIBLETIME (200053).
@@ -54,6 +57,8 @@ type ChangeInvisibleTimeRequestHeader struct {
 	ExtraInfo     string      `ext:"extraInfo,required"` // the receipt handle
 	Offset        QueueOffset `ext:"offset,required"`
 	InvisibleTime int64       `ext:"invisibleTime,required"` // milliseconds from now
+	LiteTopic     string      `ext:"liteTopic"`
+	Suspend       *bool       `ext:"suspend"` // the next delivery is not counted as a retry
 }
 
 // ChangeInvisibleTimeResponseHeader answers CHANGE_MESSAGE_INVISIBLETIME; the client makes a new receipt

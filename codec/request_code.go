@@ -217,6 +217,19 @@ const (
 	ReqResendToPop  = 31010
 )
 
+// Lite topics, since RocketMQ 5.5.
+const (
+	ReqPopLiteMessage        = 200070
+	ReqLiteSubscriptionCtl   = 200071
+	ReqNotifyUnsubscribeLite = 200073
+	ReqGetBrokerLiteInfo     = 200074
+	ReqGetParentTopicInfo    = 200075
+	ReqGetLiteTopicInfo      = 200076
+	ReqGetLiteClientInfo     = 200077
+	ReqGetLiteGroupInfo      = 200078
+	ReqTriggerLiteDispatch   = 200079
+)
+
 // Defined in Java but served nowhere: the answer is REQUEST_CODE_NOT_SUPPORTED.
 const (
 	ReqQueryBrokerOffset             = 13
@@ -404,6 +417,15 @@ var requestCodeNames = map[int]string{
 	ReqChangeMessageInvisibleTime:           "CHANGE_MESSAGE_INVISIBLETIME",
 	ReqNotification:                         "NOTIFICATION",
 	ReqPollingInfo:                          "POLLING_INFO",
+	ReqPopLiteMessage:                       "POP_LITE_MESSAGE",
+	ReqLiteSubscriptionCtl:                  "LITE_SUBSCRIPTION_CTL",
+	ReqNotifyUnsubscribeLite:                "NOTIFY_UNSUBSCRIBE_LITE",
+	ReqGetBrokerLiteInfo:                    "GET_BROKER_LITE_INFO",
+	ReqGetParentTopicInfo:                   "GET_PARENT_TOPIC_INFO",
+	ReqGetLiteTopicInfo:                     "GET_LITE_TOPIC_INFO",
+	ReqGetLiteClientInfo:                    "GET_LITE_CLIENT_INFO",
+	ReqGetLiteGroupInfo:                     "GET_LITE_GROUP_INFO",
+	ReqTriggerLiteDispatch:                  "TRIGGER_LITE_DISPATCH",
 	ReqPopRollback:                          "POP_ROLLBACK",
 	ReqBatchAckMessage:                      "BATCH_ACK_MESSAGE",
 }

@@ -70,6 +70,7 @@ const (
 	RespControllerBrokerIDInvalid            = 2014
 	RespControllerJRaftInternalError         = 2015
 	RespControllerBrokerLiveInfoNotExists    = 2016
+	RespLiteSubscriptionQuotaExceeded        = 2018
 	RespUserNotExist                         = 3001
 	RespPolicyNotExist                       = 3002
 )
@@ -129,6 +130,7 @@ var responseCodeNames = map[int]string{
 	RespNotLeaderForQueue:                    "NOT_LEADER_FOR_QUEUE",
 	RespLMQQuotaExceeded:                     "LMQ_QUOTA_EXCEEDED",
 	RespIllegalOperation:                     "ILLEGAL_OPERATION",
+	RespLiteSubscriptionQuotaExceeded:        "LITE_SUBSCRIPTION_QUOTA_EXCEEDED",
 	RespGoAway:                               "GO_AWAY",
 	RespControllerFencedMasterEpoch:          "CONTROLLER_FENCED_MASTER_EPOCH",
 	RespControllerFencedSyncStateSetEpoch:    "CONTROLLER_FENCED_SYNC_STATE_SET_EPOCH",

@@ -278,6 +278,22 @@ type BrokerConfig struct {
 	RetrieveMessageFromPopRetryTopicV1 bool `prop:"retrieveMessageFromPopRetryTopicV1" def:"true" is:"live"`
 	// EnableRetryTopicV2: name POP retry topics with '+' between group and topic.
 	EnableRetryTopicV2 bool `prop:"enableRetryTopicV2" is:"live"`
+	// PriorityOrderAsc: the queue with the highest number has the highest priority.
+	PriorityOrderAsc bool `prop:"priorityOrderAsc" def:"true" is:"live"`
+	// PopFromRetryProbabilityForPriority: popFromRetryProbability for POPs by priority.
+	PopFromRetryProbabilityForPriority int `prop:"popFromRetryProbabilityForPriority" is:"..100 live"`
+	// UseSeparateRetryQueue: a retry queue for each queue.
+	UseSeparateRetryQueue bool `prop:"useSeparateRetryQueue"`
+	// MaxLiteSubscriptionCount: subscriptions to lite topics, of all clients.
+	MaxLiteSubscriptionCount int64 `prop:"maxLiteSubscriptionCount" def:"100000" is:"live"`
+	// LiteSubscriptionCheckInterval: ms between looks for lite subscriptions that were not repeated.
+	LiteSubscriptionCheckInterval int64 `prop:"liteSubscriptionCheckInterval" def:"120000" is:"1.. live"`
+	// LiteSubscriptionCheckTimeoutMills: ms after which such a subscription ends.
+	LiteSubscriptionCheckTimeoutMills int64 `prop:"liteSubscriptionCheckTimeoutMills" def:"180000" is:"live"`
+	// LiteTtlCheckInterval: ms between looks for idle lite topics.
+	LiteTtlCheckInterval int64 `prop:"liteTtlCheckInterval" def:"120000" is:"1.. live"`
+	// MinLiteTTl: ms for which an idle lite topic is kept at least.
+	MinLiteTTl int64 `prop:"minLiteTTl" def:"900000" is:"live"`
 	// PopFromRetryProbability: percent of POPs that look into the retry topic first.
 	PopFromRetryProbability int `prop:"popFromRetryProbability" def:"20" is:"..100 live"`
 	// PopConsumerFSServiceInit: start the file based POP service.

@@ -55,6 +55,8 @@ type ProxyConfig struct {
 	MaxUserPropertySize int `prop:"maxUserPropertySize" def:"16384"`
 	// UserPropertyMaxNum: user properties of a message.
 	UserPropertyMaxNum int `prop:"userPropertyMaxNum" def:"128"`
+	// MaxLiteTopicSize: bytes of a lite topic's name.
+	MaxLiteTopicSize int `prop:"maxLiteTopicSize" def:"64" is:"1.."`
 	// MaxMessageGroupSize: bytes of a FIFO message's group; 0 means no limit.
 	MaxMessageGroupSize int `prop:"maxMessageGroupSize" def:"64"`
 	// DefaultInvisibleTimeMills: invisible time of messages that the proxy renews.

@@ -36,6 +36,7 @@ var declarations = []declaration{
 	{irrelevant, inAll, "lag is computed from the offsets of all groups, not estimated",
 		`estimateAccumulation maxConsumeQueueScan sampleCountThreshold
 		enableNotifyBeforePopCalculateLag useStaticSubscription`},
+	{unsupported, inAll, "the retries of all priorities share one queue", `useSeparateRetryQueue`},
 	{unsupported, inAll, "these statistics are not kept or cannot be tuned",
 		`commercialEnable commercialBaseCount commercialSizePerMsg commercialTimerCount commercialTransCount
 		commercialBigCount accountStatsEnable accountStatsPrintZeroValues maxStatsIdleTimeInMinutes diskFallRecorded

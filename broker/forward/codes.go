@@ -15,7 +15,7 @@ func Concerns(code int) bool {
 		codec.ReqEndTransaction, codec.ReqRecallMessage,
 		codec.ReqPullMessage, codec.ReqLitePullMessage, codec.ReqPeekMessage,
 		codec.ReqPopMessage, codec.ReqAckMessage, codec.ReqBatchAckMessage, codec.ReqChangeMessageInvisibleTime,
-		codec.ReqNotification, codec.ReqPollingInfo,
+		codec.ReqNotification, codec.ReqPollingInfo, codec.ReqPopLiteMessage, codec.ReqLiteSubscriptionCtl,
 		codec.ReqQueryConsumerOffset, codec.ReqUpdateConsumerOffset, codec.ReqLockBatchMQ, codec.ReqUnlockBatchMQ,
 		codec.ReqSearchOffsetByTimestamp, codec.ReqGetMaxOffset, codec.ReqGetMinOffset:
 		return true
@@ -40,7 +40,7 @@ func notYet(code int, answer *codec.Command) bool {
 // waits tells that a request may wait for messages at the other broker: a stop does not wait for it.
 func waits(code int) bool {
 	switch code {
-	case codec.ReqPullMessage, codec.ReqLitePullMessage, codec.ReqPopMessage, codec.ReqNotification:
+	case codec.ReqPullMessage, codec.ReqLitePullMessage, codec.ReqPopMessage, codec.ReqPopLiteMessage, codec.ReqNotification:
 		return true
 	}
 	return false

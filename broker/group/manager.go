@@ -246,10 +246,7 @@ func Check(c *body.SubscriptionGroupConfig) error {
 		return fmt.Errorf("%w: retryQueueNums %d of group %s, at most %d", ErrInvalid, c.RetryQueueNums,
 			c.GroupName, MaxRetryQueueNums)
 	}
-	for key := range c.Attributes { // Java 5.3.3 knows none
-		return fmt.Errorf("%w: unsupported key: %s", ErrInvalid, strings.TrimLeft(key, "+-"))
-	}
-	return nil
+	return checkAttributes(c.Attributes)
 }
 
 // Update creates or changes groups as a tool asks, all or none. The error is a *codec.NameError, ErrInvalid or
@@ -265,7 +262,7 @@ func (m *Manager) Update(list ...*body.SubscriptionGroupConfig) error {
 	d, added := &delta{}, 0
 	for _, c := range list {
 		if !m.isLight(c.GroupName) {
-			m.configure(d, *c)
+			m.configure(d, merged(m.Get(c.GroupName), *c))
 		}
 	}
 	for name := range d.Set {

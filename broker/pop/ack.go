@@ -226,11 +226,23 @@ func (s *Service) putAck(e *open, r *Receipt, topic, group string, offsets []cod
 // the times of the new one.
 func (s *Service) ChangeInvisible(r *Receipt, topic, group string, queueID int32, at codec.QueueOffset,
 	invisible int64) (popTime, newInvisible int64, end codec.PhyOffset, err error) {
+	return s.change(r, queueKey{topic, group, queueID}, at, invisible, false)
+}
+
+// Suspend is ChangeInvisible after which the next delivery does not count as a retry.
+func (s *Service) Suspend(r *Receipt, topic, group string, queueID int32, at codec.QueueOffset,
+	invisible int64) (popTime, newInvisible int64, end codec.PhyOffset, err error) {
+	return s.change(r, queueKey{topic, group, queueID}, at, invisible, true)
+}
+
+func (s *Service) change(r *Receipt, place queueKey, at codec.QueueOffset, invisible int64, suspend bool,
+) (popTime, newInvisible int64, end codec.PhyOffset, err error) {
+	topic, group, queueID := place.topic, place.group, place.queueID
 	if err := s.check(r, topic, queueID, at); err != nil {
 		return 0, 0, 0, err
 	}
 	if r.Orderly() {
-		popTime, newInvisible, err = s.changeOrderly(r, topic, group, queueID, at, invisible)
+		popTime, newInvisible, err = s.changeOrderly(r, topic, group, queueID, at, invisible, suspend)
 		return popTime, newInvisible, 0, err
 	}
 	k := key{topic, group, queueID, r.StartOffset, r.PopTime}
@@ -251,6 +263,9 @@ func (s *Service) ChangeInvisible(r *Receipt, topic, group string, queueID int32
 		Group: group, Diffs: []int32{0}, Invisible: invisible, Num: 1, QueueID: queueID, StartOffset: at, Topic: topic}}
 	// Each receipt of a message has a time of its own, also when it is changed several times in a millisecond: records of
 	// check points and acks find each other by it.
+	if suspend {
+		e.ck.Suspend = &suspend
+	}
 	now := s.o.Clock.Millis()
 	e.ck.PopTime = max(now, r.PopTime+1)
 	for e.at += min(e.ck.PopTime-now, maxSameName); !s.ledger.add(e); e.at++ {

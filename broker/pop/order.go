@@ -21,6 +21,8 @@ type orderInfo struct {
 	Consumed    map[int64]int   `json:"oc,omitnull"`
 	NextVisible map[int64]int64 `json:"ot,omitnull"`
 	PopTime     int64           `json:"popTime"`
+
+	suspended uint64 // bits of the messages whose next delivery is not counted
 }
 
 // maxOrderly is how many messages an orderly pop can take: the bits of orderInfo.
@@ -209,8 +211,8 @@ func (t *orderTable) popped(in *infos, flag int, req *Request, k queueKey, popTi
 		} else {
 			o.Consumed = map[int64]int{}
 			for _, at := range offsets {
-				if old.index(int64(at)) >= 0 {
-					o.Consumed[int64(at)] = old.Consumed[int64(at)] + 1
+				if i := old.index(int64(at)); i >= 0 {
+					o.Consumed[int64(at)] = old.Consumed[int64(at)] + int(^old.suspended>>i&1)
 				}
 			}
 		}
@@ -254,6 +256,9 @@ func (t *orderTable) wakeLater(k queueKey, o *orderInfo) {
 
 // wakeQueue has one waiter of each kind look at a queue.
 func (s *Service) wakeQueue(k queueKey) {
+	if s.o.Freed != nil {
+		s.o.Freed(k.topic, k.group)
+	}
 	s.polling.Notify(k.topic, k.group, -1)
 	s.polling.Notify(k.topic, k.group, k.queueID)
 }
@@ -309,7 +314,10 @@ func (s *Service) commitOrderly(r *Receipt, q *queue, at codec.QueueOffset) (fre
 
 // changeOrderly has a message of an orderly pop come again at another time.
 func (s *Service) changeOrderly(r *Receipt, topic, group string, queueID int32, at codec.QueueOffset,
-	invisible int64) (popTime, newInvisible int64, err error) {
+	invisible int64, suspend bool) (popTime, newInvisible int64, err error) {
+	if invisible == 0 { // no timer is needed, so none wakes the waiters
+		defer s.wakeQueue(queueKey{topic, group, queueID})
+	}
 	q := s.queue(topic, group, queueID)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -319,7 +327,7 @@ func (s *Service) changeOrderly(r *Receipt, topic, group string, queueID int32, 
 	t := &s.order
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	o, _, err := t.find(r, q.queueKey, at)
+	o, i, err := t.find(r, q.queueKey, at)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -328,6 +336,9 @@ func (s *Service) changeOrderly(r *Receipt, topic, group string, queueID int32, 
 		o.NextVisible = map[int64]int64{}
 	}
 	o.NextVisible[int64(at)] = visible
+	if o.suspended &^= 1 << i; suspend {
+		o.suspended |= 1 << i
+	}
 	t.dirty = true
 	t.wakeLater(q.queueKey, o)
 	return r.PopTime, max(visible-r.PopTime, 0), nil

@@ -3,6 +3,7 @@ package pop
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 
 	"skylark/broker/internal/msgprop"
@@ -24,6 +25,10 @@ type Request struct {
 	Order                   bool
 	Filter                  store.MessageFilter // nil = all
 	Buf                     []byte              // memory for Response.Body
+	// Lite, if not nil, yields the light queues to pop in order, in place of those of Topic.
+	Lite iter.Seq[string]
+	// ByPriority reads the queues in the order of Settings.HighestFirst.
+	ByPriority bool
 }
 
 // Response is what was popped.
@@ -82,11 +87,16 @@ func (s *Service) pop(req *Request, popTime int64) (*Response, error) {
 		}
 	}
 	r := rand.IntN(100)
+	if req.ByPriority {
+		set.FromRetryPercent = set.PriorityRetryPercent
+	}
 	retryFirst := r < set.FromRetryPercent
 	if retryFirst && !req.Order {
 		s.popTopic(resp, &set, s.retryTopic(req, &set, r), r)
 	}
-	if req.QueueID < 0 {
+	if req.Lite != nil {
+		s.popLite(resp, &set)
+	} else if req.QueueID < 0 {
 		s.popTopic(resp, &set, req.Topic, r)
 	} else {
 		s.popQueue(resp, &set, req.Topic, req.QueueID)
@@ -115,7 +125,13 @@ func (s *Service) retryTopic(req *Request, set *Settings, r int) string {
 func (s *Service) popTopic(resp *Response, set *Settings, topic string, r int) {
 	n := s.o.TopicQueues(topic)
 	for i := range n {
-		s.popQueue(resp, set, topic, (int32(r)+i)%n)
+		switch {
+		case !resp.req.ByPriority:
+			i = (int32(r) + i) % n
+		case set.HighestFirst:
+			i = n - 1 - i
+		}
+		s.popQueue(resp, set, topic, i)
 	}
 }
 

@@ -33,6 +33,7 @@ type CheckPoint struct {
 	ReviveOffset int64             `json:"ro"`
 	RePut        string            `json:"rp,omitnull"`
 	StartOffset  codec.QueueOffset `json:"so"`
+	Suspend      *bool             `json:"sp"` // since 5.5: a return is not counted
 	Topic        string            `json:"t,omitnull"`
 }
 
@@ -112,6 +113,9 @@ func (ck *CheckPoint) appendJSON(b []byte) []byte {
 	b = appendNumber(b, "ro", ck.ReviveOffset)
 	b = appendText(b, "rp", ck.RePut)
 	b = appendNumber(b, "so", int64(ck.StartOffset))
+	if ck.Suspend != nil {
+		b = strconv.AppendBool(append(b, `,"sp":`...), *ck.Suspend)
+	}
 	b = appendText(b, "t", ck.Topic)
 	return append(b, '}')
 }

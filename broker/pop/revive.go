@@ -460,7 +460,9 @@ func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at code
 		m.Properties = codec.AppendProperty(m.Properties, codec.PropFirstPopTime, strconv.FormatInt(ck.PopTime, 10))
 	}
 	event := stats.Revived
-	if old.ReconsumeTimes >= limit {
+	if ck.Suspend != nil && *ck.Suspend {
+		m.ReconsumeTimes--
+	} else if old.ReconsumeTimes >= limit {
 		event = stats.DeadLetter
 		m.Topic = codec.DLQTopic(ck.Group)
 		if _, ok := codec.LookupProperty(m.Properties, codec.PropRetryTopic); !ok {
@@ -517,7 +519,8 @@ func (r *ReviveService) rePut(ck *CheckPoint, at codec.QueueOffset, reviveQID in
 		return nil
 	}
 	again := CheckPoint{BrokerName: ck.BrokerName, Group: ck.Group, Diffs: []int32{0}, Num: 1, PopTime: ck.PopTime,
-		Invisible: ck.Invisible, QueueID: ck.QueueID, RePut: strconv.Itoa(n + 1), StartOffset: at, Topic: ck.Topic}
+		Invisible: ck.Invisible, QueueID: ck.QueueID, RePut: strconv.Itoa(n + 1), StartOffset: at, Topic: ck.Topic,
+		Suspend: ck.Suspend}
 	if ck.PopTime+ck.Invisible <= s.o.Clock.Millis() {
 		again.Invisible += rePutSeconds[min(n, len(rePutSeconds)-1)] * 1000
 	}

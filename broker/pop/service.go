@@ -47,6 +47,8 @@ type Settings struct {
 	ReviveInterval         time.Duration
 	SkipRePutMax           bool
 	Log                    bool // enablePopLog: every step is logged
+	HighestFirst           bool // priorityOrderAsc
+	PriorityRetryPercent   int  // FromRetryPercent of pops by priority
 }
 
 // Options of the service. All are set, unless their comment says otherwise.
@@ -98,6 +100,8 @@ type Options struct {
 	LastStoreTime func() int64
 	// Count, if not nil, counts an event for the metrics.
 	Count func(e stats.Event, group, topic string)
+	// Freed is told that a group may pop an ordered queue again. It may be nil.
+	Freed func(topic, group string)
 }
 
 // Service pops, and keeps what is popped.

@@ -33,7 +33,8 @@ var attributes = map[string]attribute{
 	attributeQueueType:     {values: []string{queueTypeBatch, "SimpleCQ"}, fixed: true},
 	attributeCleanupPolicy: {values: []string{"DELETE", policyCompaction}, fixed: true},
 	attributeMessageType: {values: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION",
-		messageTypeMixed}},
+		messageTypeLite, messageTypePriority, messageTypeMixed}},
+	attributeLiteExpiry: {},
 }
 
 // AlterAttributes applies "+key=value,-key" (request code 17) to the attributes of the topic as it is, nil
@@ -114,6 +115,8 @@ func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
 	switch {
 	case sign == '-' && !has:
 		return fmt.Errorf("%w: attempt to delete a nonexistent key: %s", ErrInvalid, key)
+	case sign == '+' && key == attributeLiteExpiry:
+		return checkLiteExpiry(value)
 	case sign == '+' && !slices.Contains(a.values, value):
 		return fmt.Errorf("%w: value of attribute %s is not in set %v: %s", ErrInvalid, key, a.values, value)
 	case sign == '+' && key == attributeMessageType && value == messageTypeMixed && !m.live.Load().MixedMessageType:

@@ -2,6 +2,7 @@ package topic
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -207,11 +208,12 @@ var lmqPrefix = []byte(codec.LMQPrefix)
 // light is the topic of a light queue, nil if it cannot be one. It is made for whoever asks: there may be as many as
 // clients have names.
 func (m *Manager) light(name string) *Topic {
-	if codec.ValidateTopic(name) != nil {
+	parent, liteTopic, lite := codec.SplitLiteQueue(name)
+	if codec.ValidateTopic(cmp.Or(parent, name)) != nil || lite && codec.ValidateLiteTopic(liteTopic) != nil {
 		return nil
 	}
 	t := m.make(simple(name, 1, codec.PermRead|codec.PermWrite))
-	t.Light = true
+	t.Light, t.SendForbidden = true, lite // a lite topic gets its messages through the parent
 	return t
 }
 

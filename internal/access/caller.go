@@ -114,6 +114,9 @@ func (c *Caller) Group(name string, action acl.Action) error {
 
 // Topic checks an action on a topic. Only wildcards match the empty name.
 func (c *Caller) Topic(name string, action acl.Action) error {
+	if parent, _, ok := codec.SplitLiteQueue(name); ok {
+		name = parent
+	}
 	switch {
 	case codec.IsRetryTopic(name):
 		return c.retryTopic(name[len(codec.RetryTopicPrefix):], action)

@@ -20,7 +20,7 @@ import (
 var brokerLayers = [][]string{
 	{"msgprop", "refusal", "tasks", "local", "tablefile"},
 	{"durable", "retries", "registry"},
-	{"clients", "delivery", "escape", "logical"},
+	{"clients", "delivery", "escape", "lite", "logical"},
 	{"produce", "consume", "txn"},
 	{"receive"},
 	{"manage", "retention", "cluster"},
@@ -30,7 +30,7 @@ var brokerLayers = [][]string{
 }
 
 // brokerServices are the packages that must not know a wire protocol.
-var brokerServices = []string{"produce", "consume", "receive", "txn", "manage", "clients", "retention"}
+var brokerServices = []string{"produce", "consume", "receive", "txn", "manage", "clients", "lite", "retention"}
 
 // No package below the root imports it, so none can hold a *Broker.
 func TestBrokerImportsPointOneWay(t *testing.T) {

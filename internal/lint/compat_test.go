@@ -48,7 +48,7 @@ func compatTable(t *testing.T) map[int]compatRow {
 // callbacks are codes that we send and never serve.
 var callbacks = []int{codec.ReqNotifyConsumerIDsChanged, codec.ReqResetConsumerClientOffset,
 	codec.ReqGetConsumerStatusFromClient, codec.ReqPushReplyMessageToClient, codec.ReqNotifyMinBrokerIDChange,
-	codec.ReqCheckTransactionState, codec.ReqNotifyBrokerRoleChanged}
+	codec.ReqCheckTransactionState, codec.ReqNotifyBrokerRoleChanged, codec.ReqNotifyUnsubscribeLite}
 
 // accessCodes returns the codes that a broker serves with ACL 1.0 or with ACL 2.0.
 func accessCodes(t *testing.T) (codes []int) {

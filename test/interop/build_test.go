@@ -21,10 +21,11 @@ import (
 
 // work is the directory for builds, logs and data.
 type work struct {
-	dir   string
-	here  string // this package's directory
-	runID string // part of the names of topics and groups, so that runs against one system do not meet
-	runs  int
+	settings string // lines for the broker, besides brokerProperties
+	dir      string
+	here     string // this package's directory
+	runID    string // part of the names of topics and groups, so that runs against one system do not meet
+	runs     int
 }
 
 const noLogging = `<configuration><root level="OFF"/></configuration>` + "\n"

@@ -19,6 +19,7 @@ func TestGRPC(t *testing.T) {
 		t.Skip("it needs a Skylark of its own, and no other -clients than go-grpc")
 	}
 	w := newWork(t)
+	w.settings = "enableLmq=true\nenableMultiDispatch=true\n"
 	sys := startSystem(t, w)
 	port, err := freeport.Find()
 	require.NoError(t, err)
@@ -29,7 +30,7 @@ func TestGRPC(t *testing.T) {
 	require.NoError(t, proxy.AwaitPort(rig.Local(port)))
 	modes := map[string]string{"local": sys.grpc, "cluster": rig.Local(port)}
 	for mode := range modes {
-		prepareProxy(t, sys, mode)
+		prepareProxy(t, sys, mode, "lite", "priority")
 	}
 
 	t.Setenv("rocketmq.client.logRoot", w.sub("log"))

@@ -58,11 +58,13 @@ func TestProxy(t *testing.T) {
 
 // prepareProxy makes the topics and groups of the scenarios: the proxy wants types of messages, and no groups come by
 // themselves.
-func prepareProxy(t *testing.T, sys *system, prefix string) {
+func prepareProxy(t *testing.T, sys *system, prefix string, more ...string) {
 	c := remoting.New(remoting.Options{CallTimeout: 10 * time.Second})
 	defer c.Close()
-	types := map[string]string{"fifo": "FIFO", "delay": "DELAY", "transaction": "TRANSACTION"}
-	for _, name := range []string{"simple", "late", "change", "filter", "push", "dead", "fifo", "delay", "transaction"} {
+	types := map[string]string{"fifo": "FIFO", "delay": "DELAY", "transaction": "TRANSACTION", "lite": "LITE",
+		"priority": "PRIORITY"}
+	for _, name := range append([]string{"simple", "late", "change", "filter", "push", "dead", "fifo", "delay",
+		"transaction"}, more...) {
 		topic := &body.TopicConfig{}
 		topic.SetDefaults()
 		topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = prefix+"_"+name, 4, 4
@@ -72,6 +74,9 @@ func prepareProxy(t *testing.T, sys *system, prefix string) {
 		require.NoError(t, c.CreateTopic(t.Context(), sys.broker, topic), name)
 		group := body.NewSubscriptionGroupConfig(prefix + "_g_" + name)
 		group.ConsumeMessageOrderly = name == "fifo"
+		if name == "lite" {
+			group.Attributes = map[string]string{"+lite.bind.topic": topic.TopicName, "+lite.sub.model": "Exclusive"}
+		}
 		if name == "dead" {
 			group.RetryMaxTimes = 1
 		}

@@ -101,7 +101,7 @@ func startSkylark(t *testing.T, w *work, sys *system) string {
 	conf, nsConf := filepath.Join(dir, "broker.conf"), filepath.Join(dir, "namesrv.conf")
 	nsPort, brokerPort := ports(t)
 	name := "broker-" + w.runID
-	text := brokerProperties + "brokerName=" + name + "\nlistenPort=" + strconv.Itoa(brokerPort) + "\n"
+	text := brokerProperties + w.settings + "brokerName=" + name + "\nlistenPort=" + strconv.Itoa(brokerPort) + "\n"
 	if name := os.Getenv("REACTOR"); name != "" {
 		text += "reactor=" + name + "\n"
 	}

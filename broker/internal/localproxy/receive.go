@@ -7,6 +7,7 @@ import (
 	"skylark/broker/internal/receive"
 	"skylark/broker/pop"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/access"
 	"skylark/internal/proxy/backend"
 	"skylark/internal/reqtable"
@@ -79,4 +80,15 @@ func (b *Backend) SendBack(ctx context.Context, c *backend.Call, broker string,
 		return err
 	}
 	return b.awaitStored(b.o.Consume.SendBack(h, ""))
+}
+
+// SubscribeLite implements backend.Messages.
+func (b *Backend) SubscribeLite(ctx context.Context, c *backend.Call, broker string, change *body.LiteSubscription) error {
+	if b.moving(broker) {
+		return b.gated.SubscribeLite(ctx, c, broker, change)
+	}
+	if err := b.admit(broker, popRoles); err != nil {
+		return err
+	}
+	return b.o.Receive.Lite().Subscribe(change, nil)
 }

@@ -18,7 +18,10 @@ type unacked = map[pop.GroupQueue]pop.Unacked
 
 // consumedTopics returns the topics in which a group can be behind, retry topics included.
 func (svc *Service) consumedTopics(group string) []string {
-	names := svc.o.Offsets.TopicsOf(group)
+	names, liteParent := svc.o.Offsets.TopicsOf(group), ""
+	if g := svc.o.Groups.Get(group); g != nil {
+		liteParent = g.LiteParent()
+	}
 	if members := svc.o.Consumers.Get(group); members != nil {
 		if members.Broadcasting() { // each member keeps its own offsets
 			return nil
@@ -26,6 +29,9 @@ func (svc *Service) consumedTopics(group string) []string {
 		names = slices.AppendSeq(names, maps.Keys(members.Subscriptions()))
 	}
 	names = slices.DeleteFunc(names, func(name string) bool {
+		if _, _, isLite := codec.SplitLiteQueue(name); isLite || name == liteParent {
+			return !isLite // the group has no offsets in the parent
+		}
 		return !codec.IsRetryTopic(name) && !svc.Subscribes(group, name)
 	})
 	for _, name := range names {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"skylark/broker/internal/lite"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/internal/vfs"
@@ -33,9 +34,9 @@ func (svc *Service) DeleteTopic(names ...string) error {
 	return nil
 }
 
-// withRetryTopics returns the name of a topic and those of its POP retry topics.
+// withRetryTopics returns the name of a topic and those of its lite queues and POP retry topics.
 func (svc *Service) withRetryTopics(name string) []string {
-	names := []string{name}
+	names := append([]string{name}, lite.Queues(svc.o.Store, name)...)
 	if !svc.o.Config.Broker().ClearRetryTopicWhenDeleteTopic {
 		return names
 	}

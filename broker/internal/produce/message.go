@@ -46,6 +46,11 @@ func (batch *Batch) buildMessage(t *topic.Topic, dead bool) error {
 	if why := s.illegal(h, t, inner); why != "" {
 		return refusal.New(codec.RespMessageIllegal, why)
 	}
+	if s.priority || s.lite {
+		if err := batch.place(&s, t); err != nil {
+			return err
+		}
+	}
 	if !h.Batch && !batch.roomForRetry(len(m.Properties), t.Name) {
 		return refusal.New(codec.RespMessageIllegal, errNoRoomForRetry.Error())
 	}
@@ -53,7 +58,7 @@ func (batch *Batch) buildMessage(t *topic.Topic, dead bool) error {
 		svc.o.Clients.NoteRequester(s.replyTo, batch.caller.Conn)
 	}
 	if h.Batch || inner {
-		if err := batch.checkEntries(&s, m); err != nil || !inner {
+		if err := batch.checkEntries(&s, m, t); err != nil || !inner {
 			return err
 		}
 		return batch.markInnerBatch()
@@ -156,7 +161,7 @@ func (batch *Batch) routeTimed() error {
 }
 
 // checkEntries validates a client's batch and each of its entries.
-func (batch *Batch) checkEntries(s *propertySummary, m *codec.Message) error {
+func (batch *Batch) checkEntries(s *propertySummary, m *codec.Message, t *topic.Topic) error {
 	h := propertySummary{}
 	err := codec.EachBatchEntry(m.Body, func(i int, e codec.BatchEntry) error {
 		for rest := e.Properties; ; {
@@ -169,6 +174,9 @@ func (batch *Batch) checkEntries(s *propertySummary, m *codec.Message) error {
 		}
 		if h.delayed() || h.timer || h.transaction {
 			return fmt.Errorf("entry %d: a message of a batch can be neither delayed nor transactional", i)
+		}
+		if h.lite && t.IsLite() {
+			return fmt.Errorf("entry %d: a message of a batch cannot have a lite topic", i)
 		}
 		if !batch.roomForRetry(len(e.Properties)+len(m.Properties), m.Topic) {
 			return fmt.Errorf("entry %d: %w", i, errNoRoomForRetry)

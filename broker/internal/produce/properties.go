@@ -20,6 +20,8 @@ type propertySummary struct {
 	ordered     bool
 	innerNum    bool
 	noWait      bool
+	priority    bool
+	lite        bool
 	strip       bool // properties that only the broker sets
 }
 
@@ -40,6 +42,10 @@ func (s *propertySummary) note(name, value []byte) {
 		s.keys = true
 	case codec.PropShardingKey:
 		s.ordered = true
+	case codec.PropPriority:
+		s.priority = true
+	case codec.PropLiteTopic:
+		s.lite = true
 	case codec.PropInnerNum:
 		s.innerNum = true
 	case codec.PropReplyToClient:

@@ -14,6 +14,7 @@ import (
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
+	"skylark/broker/internal/lite"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
@@ -47,6 +48,7 @@ type Options struct {
 	Replies  *reply.Pusher
 	Clients  *clients.Service
 	Delivery *delivery.Service
+	Lite     *lite.Service
 }
 
 // Service accepts messages.

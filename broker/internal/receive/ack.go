@@ -19,14 +19,15 @@ var errNoTimer = refusal.New(codec.RespSystemError, "there is no POP, timerWheel
 
 // CheckAck validates an ack and parses its receipt, for Ack.
 func (svc *Service) CheckAck(h *codec.AckMessageRequestHeader, remote netip.AddrPort) (pop.AckItem, error) {
-	if err := svc.checkMessage(h.Topic, h.QueueID, h.Offset, remote); err != nil {
+	topic := codec.LiteQueue(h.Topic, h.LiteTopic)
+	if err := svc.checkMessage(topic, h.QueueID, h.Offset, remote); err != nil {
 		return pop.AckItem{}, err
 	}
 	receipt, err := pop.ParseReceipt(h.ExtraInfo)
 	if err != nil {
 		return pop.AckItem{}, popError(err)
 	}
-	return pop.AckItem{Receipt: receipt, Topic: h.Topic, Group: h.ConsumerGroup, QueueID: h.QueueID, Offset: h.Offset}, nil
+	return pop.AckItem{Receipt: receipt, Topic: topic, Group: h.ConsumerGroup, QueueID: h.QueueID, Offset: h.Offset}, nil
 }
 
 // Ack acknowledges messages, with one record for those of the same check point. It sets Err in each item whose receipt is
@@ -147,7 +148,8 @@ func (svc *Service) ackEntry(a *body.BatchAck, brokerName string) (end codec.Phy
 // durable before the response.
 func (svc *Service) ChangeInvisible(h *codec.ChangeInvisibleTimeRequestHeader, remote netip.AddrPort) (
 	*codec.ChangeInvisibleTimeResponseHeader, store.PhyOffset, error) {
-	if err := svc.checkMessage(h.Topic, h.QueueID, h.Offset, remote); err != nil {
+	topic := codec.LiteQueue(h.Topic, h.LiteTopic)
+	if err := svc.checkMessage(topic, h.QueueID, h.Offset, remote); err != nil {
 		return nil, 0, err
 	}
 	if limit := int64(svc.o.Config.Store().TimerMaxDelaySec) * 1000; h.InvisibleTime < 0 || h.InvisibleTime > limit {
@@ -158,7 +160,11 @@ func (svc *Service) ChangeInvisible(h *codec.ChangeInvisibleTimeRequestHeader, r
 	answer := codec.ChangeInvisibleTimeResponseHeader{ReviveQID: receipt.ReviveQID}
 	var end codec.PhyOffset
 	if err == nil {
-		answer.PopTime, answer.InvisibleTime, end, err = svc.engine.ChangeInvisible(&receipt, h.Topic, h.ConsumerGroup, h.QueueID,
+		change := svc.engine.ChangeInvisible
+		if h.Suspend != nil && *h.Suspend {
+			change = svc.engine.Suspend
+		}
+		answer.PopTime, answer.InvisibleTime, end, err = change(&receipt, topic, h.ConsumerGroup, h.QueueID,
 			h.Offset, h.InvisibleTime)
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package receive
 import (
 	"cmp"
 	"context"
+	"math/rand/v2"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/consume"
+	"skylark/broker/internal/lite"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
 	"skylark/broker/topic"
@@ -51,6 +53,7 @@ type poll struct {
 	done     func(Result, error)
 	req      pop.Request
 	sub      *conn.Subscription
+	lite     *lite.Reader // nil except for a pop of lite topics
 	topic    *topic.Topic
 	group    *group.Group
 	deadline int64 // steady ms
@@ -135,11 +138,18 @@ func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, ca
 		return nil, err
 	}
 	q := &poll{svc: svc, conn: c, done: done, topic: t, group: g, caller: caller,
-		bytes:    consume.ParkedBytes(len(h.AttemptID), len(h.Exp)),
+		bytes:    consume.ParkedBytes(len(h.AttemptID)+len(h.LiteClient), len(h.Exp)),
 		deadline: popDeadline(min(born, now), h.PollTime) - now + clock.Steady(svc.o.Clock),
 		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),
 			MaxMsgs: int(h.MaxMsgNums), Invisible: h.InvisibleTime, FromMax: h.InitMode != codec.ConsumeInitModeMin,
 			Order: h.Order}}
+	if h.LiteClient != "" {
+		if q.lite, err = svc.o.Lite.Reader(t.Name, g.Name, h.LiteClient); err == nil {
+			q.req.Lite, q.req.QueueID, q.req.Order, q.req.FromMax = q.lite.Queues, q.lite.WaitID(), true, false
+		}
+		return q, err
+	}
+	q.req.ByPriority = t.IsPriority() && !h.Order && rand.Int32N(100) < group.PriorityPercent(&g.Config)
 	sub, err := svc.o.Subscriptions.Get([]byte(h.Exp), []byte(h.ExpType))
 	if err != nil {
 		return nil, refusal.New(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: "+err.Error())
@@ -230,11 +240,11 @@ func (q *poll) park(resp *pop.Response, ends int64) {
 	}
 	svc.o.Clients.ForgetIfClosed(q.conn)
 	switch {
-	case q.isCanceled():
+	case q.isCanceled(), q.lite.HasReady():
 		svc.engine.Polling().Fire(w)
 	case resp.More:
 		svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID)
-	case svc.engine.Ends(q.req.Topic, q.req.Group, q.req.QueueID) != ends:
+	case q.lite == nil && svc.engine.Ends(q.req.Topic, q.req.Group, q.req.QueueID) != ends:
 		svc.engine.Polling().Fire(w) // a message arrived since the read
 	}
 }
@@ -308,6 +318,9 @@ func (q *poll) count(resp *pop.Response, began int64) {
 	svc := q.svc
 	for i := range resp.Taken {
 		n := &resp.Taken[i]
+		if q.lite != nil {
+			n.Topic = q.topic.Name
+		}
 		c := svc.o.Stats.GroupGet(q.group.Name, n.Topic)
 		c.Count(n.QueueID, n.Count, n.Bytes, clock.Steady(svc.o.Clock)-began)
 		if !q.req.Order {

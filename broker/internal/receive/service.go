@@ -8,11 +8,13 @@ import (
 	"log/slog"
 	"path"
 	"sync/atomic"
+	"time"
 
 	"skylark/broker/conn"
 	"skylark/broker/group"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/lite"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/retries"
@@ -49,6 +51,7 @@ type Options struct {
 	Clients       *clients.Service
 	Delivery      *delivery.Service
 	Retries       *retries.Filters
+	Lite          *lite.Service
 
 	Escape Peers
 }
@@ -86,7 +89,7 @@ func New(o Options) *Service {
 		Fetch:       svc.o.Escape.FetchPopped,
 		TopicQueues: svc.readableQueues, RetryLimit: svc.retryLimit, MakeTopic: svc.createRetryTopic,
 		Stored: svc.countStored, Forward: svc.o.Delivery.Forward, DeletedBefore: svc.o.Store.DeletedBefore,
-		RetryFilter: svc.o.Retries.Extend, LastStoreTime: svc.lastPopTime, Count: svc.countEvent})
+		RetryFilter: svc.o.Retries.Extend, LastStoreTime: svc.lastPopTime, Freed: o.Lite.Wake, Count: svc.countEvent})
 	svc.watchers = pop.NewPolling(svc.o.Clock, svc.settings)
 	return svc
 }
@@ -101,6 +104,9 @@ func (svc *Service) countEvent(e stats.Event, group, topic string) {
 // Engine returns the POP state.
 func (svc *Service) Engine() *pop.Service { return svc.engine }
 
+// Lite returns the service of lite topics.
+func (svc *Service) Lite() *lite.Service { return svc.o.Lite }
+
 // Watchers returns the calls of Watch that wait.
 func (svc *Service) Watchers() *pop.Polling { return svc.watchers }
 
@@ -111,6 +117,9 @@ func (svc *Service) Start(wasSlave bool) {
 		return
 	}
 	svc.engine.Start(wasSlave)
+	if svc.o.Config.Store().EnableLmq {
+		svc.o.Tasks.Every(time.Second, func() { svc.o.Lite.Tick(svc.o.Tasks.Stopping()) })
+	}
 	svc.o.Tasks.Every(tasks.Millis(svc.o.Config.Broker().FlushConsumerOffsetInterval), func() {
 		if err := svc.engine.SaveOrder(); err != nil {
 			svc.o.Log.Error("orderly pops not written", "error", err)
@@ -127,7 +136,7 @@ func (svc *Service) settings() pop.Settings {
 		BufferHead: tasks.Millis(int64(c.PopCkStayBufferTimeOut)), BufferMax: c.PopCkMaxBufferSize,
 		OffsetQueueMax: c.PopCkOffsetMaxQueueSize, PollingSize: c.PopPollingSize, MaxPolling: int(c.MaxPopPollingSize),
 		MaxOpen: MaxOpen, ReviveInterval: tasks.Millis(c.ReviveInterval), SkipRePutMax: c.SkipWhenCKRePutReachMaxTimes,
-		Log: c.EnablePopLog}
+		Log: c.EnablePopLog, HighestFirst: c.PriorityOrderAsc, PriorityRetryPercent: c.PopFromRetryProbabilityForPriority}
 	if c.EnablePopMessageThreshold {
 		s.InflightThreshold = c.PopInflightMessageThreshold
 	}
@@ -195,6 +204,9 @@ func (svc *Service) countStored(m *codec.Message, put *store.PutResult) {
 // Arrived wakes pops that wait for a message.
 func (svc *Service) Arrived(a *store.Arrival) {
 	force := a.TagsUnknown || int64(a.QueueOffset)%max(svc.o.Config.Broker().PopLongPollingForceNotifyInterval, 1) == 0
+	if codec.IsLMQ(a.Topic) {
+		svc.o.Lite.Wake(a.Topic, "")
+	}
 	svc.engine.Polling().Arrived(a.Topic, a.QueueID, force, a.TagsCode, a.Properties)
 	svc.watchers.Arrived(a.Topic, a.QueueID, true, a.TagsCode, a.Properties)
 }

@@ -81,6 +81,11 @@ func targetsOf(row *reqtable.Row, args any) (list []access.Target, known bool) {
 	case *body.CreateTopicListRequestBody:
 		list = access.EachTarget(a.TopicConfigList,
 			func(c *body.TopicConfig) access.Target { return access.OfTopic(c.TopicName) })
+	case *body.LiteSubscriptionCtlRequestBody:
+		list = access.EachTarget(a.SubscriptionSet,
+			func(s *body.LiteSubscription) access.Target { return access.OfBoth(s.Topic, s.Group) })
+	case *codec.LiteInfoRequestHeader:
+		list = []access.Target{{Kinds: row.Resource, Topic: a.ParentTopic, Group: a.Group}}
 	case *body.SubscriptionGroupList:
 		list = access.EachTarget(a.GroupConfigList,
 			func(c *body.SubscriptionGroupConfig) access.Target { return access.OfGroup(c.GroupName) })

@@ -153,6 +153,8 @@ func (p *ackProcessor) decodeAck(cmd *codec.Command, h *codec.AckMessageRequestH
 			h.QueueID = int32(n)
 			ok = ok && int64(h.QueueID) == n
 			seen |= 4
+		case "liteTopic":
+			h.LiteTopic = string(f.Value)
 		case "extraInfo":
 			h.ExtraInfo = string(f.Value)
 			seen |= 8

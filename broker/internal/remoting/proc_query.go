@@ -74,7 +74,7 @@ func (p *queryProcessor) searchOffset(r *rpc.Request, h *codec.SearchOffsetReque
 	}); ok {
 		return resp
 	}
-	return offsetResult(p.manage.SearchOffset(h.Topic, h.QueueID, h.Timestamp, h.Upper()))
+	return offsetResult(p.manage.SearchOffset(codec.LiteQueue(h.Topic, h.LiteTopic), h.QueueID, h.Timestamp, h.Upper()))
 }
 
 func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestHeader) response {

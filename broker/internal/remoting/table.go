@@ -14,6 +14,7 @@ func (s *Server) addRows() {
 	t, p, o := &s.table, &s.pools, &s.o
 	s.addSendRows(t, p, o)
 	addConsumeRows(t, p, o)
+	addLiteRows(t, p, liteProcessor{o.Receive.Lite()})
 	addClientRows(t, p, o)
 	addMetadataRows(t, p, o)
 	addQueryRows(t, p, o)
@@ -73,6 +74,7 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqPeekMessage, p.pull, topicAndGroup, reqtable.Sub, withHeader(pops.peek))
 	for _, row := range []*reqtable.Row{
 		t.Add(codec.ReqPopMessage, p.pull, topicAndGroup, reqtable.Sub, handle(parsePoll, pops.pop)),
+		t.Add(codec.ReqPopLiteMessage, p.pull, topicAndGroup, reqtable.Sub, handle(parseLitePop, pops.pop)),
 		t.Add(codec.ReqNotification, p.pull, topicAndGroup, reqtable.Sub, handle(parsePoll, pops.watch)),
 		t.Add(codec.ReqPollingInfo, p.pull, topicAndGroup, reqtable.Sub, withHeader(pops.pollCount)),
 		t.Add(codec.ReqAckMessage, p.ack, topicAndGroup, reqtable.Sub, handle(acks.parse, acks.ack)),
@@ -82,6 +84,16 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 		row.OnlyIn(reqtable.Master|reqtable.ActingMaster,
 			refuseWith(codec.RespSystemError, "this broker is a slave: POP is served by the master"))
 	}
+}
+
+func addLiteRows(t *reqtable.Table, p *pools, l liteProcessor) {
+	t.Add(codec.ReqLiteSubscriptionCtl, p.consumerManage, topicAndGroup, reqtable.Sub, withBody(l.subscribe))
+	t.Add(codec.ReqGetBrokerLiteInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(l.broker))
+	t.Add(codec.ReqGetParentTopicInfo, p.admin, reqtable.Topic, reqtable.Get, withHeader(l.parent))
+	t.Add(codec.ReqGetLiteTopicInfo, p.admin, reqtable.Topic, reqtable.Get, liteInfo(l.lite.TopicInfo))
+	t.Add(codec.ReqGetLiteClientInfo, p.admin, reqtable.Group, reqtable.Get, liteInfo(l.lite.ClientInfo))
+	t.Add(codec.ReqGetLiteGroupInfo, p.admin, reqtable.Group, reqtable.Get, liteInfo(l.lite.GroupInfo))
+	t.Add(codec.ReqTriggerLiteDispatch, p.admin, reqtable.Group, reqtable.Update, withHeader(l.dispatch))
 }
 
 func addClientRows(t *reqtable.Table, p *pools, o *Options) {

@@ -58,6 +58,8 @@ type Messages interface {
 	// EndTransaction ends a transaction, or reports that its outcome is unknown. The client chose the offsets.
 	EndTransaction(ctx context.Context, c *Call, broker string, h *codec.EndTransactionRequestHeader) error
 	Recall(ctx context.Context, c *Call, broker string, h *codec.RecallMessageRequestHeader) (messageID string, err error)
+	// SubscribeLite changes the lite topics of a client.
+	SubscribeLite(ctx context.Context, c *Call, broker string, change *body.LiteSubscription) error
 }
 
 // Call is the origin of a request.

@@ -14,6 +14,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/access"
 	"skylark/internal/proxy/backend"
 	"skylark/internal/proxy/remote"
@@ -152,4 +153,16 @@ func (b *Backend) call(ctx context.Context, via *client.Client, c *backend.Call,
 	}
 	resp, err := conn.Call(ctx, req)
 	return resp, upstream.Refusal(err)
+}
+
+// SubscribeLite implements backend.Messages. It prefers the connection of the client's heartbeats, because a Java
+// broker sends its notices back on the same one.
+func (b *Backend) SubscribeLite(ctx context.Context, c *backend.Call, broker string, change *body.LiteSubscription) error {
+	messages := b.Messages
+	if via := b.registry.clientOf(broker, change.ClientID); via != nil {
+		messages.Invoke = func(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (*codec.Command, error) {
+			return b.call(ctx, via, c, broker, req)
+		}
+	}
+	return messages.SubscribeLite(ctx, c, broker, change)
 }

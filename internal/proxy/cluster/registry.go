@@ -36,11 +36,12 @@ type registry struct {
 	ownLimit int
 	mu       sync.Mutex
 	links    map[linkKey]*link
+	byClient map[[2]string]*link // by broker and client id
 }
 
 func newRegistry(o client.Options) *registry {
 	o.BufferBytes = registryBufferBytes
-	r := &registry{options: o, ownLimit: maxOwnLinks, links: map[linkKey]*link{}}
+	r := &registry{options: o, ownLimit: maxOwnLinks, links: map[linkKey]*link{}, byClient: map[[2]string]*link{}}
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		r.ownLimit = int(min(files.Cur/4, maxOwnLinks))
@@ -62,12 +63,15 @@ func (r *registry) join(s *session, clientID, broker, groups string) *link {
 		o.Handler = func(_ *client.Conn, req *codec.Command) *codec.Command { return r.serve(l, req) }
 		l.client, r.links[key] = client.New(o), l
 	}
-	l.members[s] = clientID
+	l.members[s], r.byClient[[2]string{broker, clientID}] = clientID, l
 	return l
 }
 
 func (r *registry) leave(s *session, l *link) {
 	r.mu.Lock()
+	if key := [2]string{l.key.broker, l.members[s]}; r.byClient[key] == l {
+		delete(r.byClient, key)
+	}
 	delete(l.members, s)
 	last := len(l.members) == 0
 	if last {
@@ -97,6 +101,16 @@ func (r *registry) member(l *link, clientID string) *session {
 		if clientID == "" || clientID == id {
 			return s
 		}
+	}
+	return nil
+}
+
+// clientOf returns the connection on which a broker reaches a client, or nil.
+func (r *registry) clientOf(broker, clientID string) *client.Client {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if l := r.byClient[[2]string{broker, clientID}]; l != nil {
+		return l.client
 	}
 	return nil
 }

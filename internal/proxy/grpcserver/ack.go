@@ -31,7 +31,7 @@ func (s *Server) claim(c *call, topic, group, handle string) (d delivery, l *lea
 
 func (d *delivery) ackHeader() codec.AckMessageRequestHeader {
 	return codec.AckMessageRequestHeader{ConsumerGroup: d.group, Topic: d.storedTopic(), QueueID: d.QueueID,
-		ExtraInfo: d.String(), Offset: d.Offset}
+		ExtraInfo: d.String(), Offset: d.Offset, LiteTopic: d.liteTopic}
 }
 
 // ackEntry is an entry of an AckMessageRequest.
@@ -122,7 +122,7 @@ func (s *Server) changeInvisibleDuration(c *call, req *v2.ChangeInvisibleDuratio
 		d, l, err = s.claim(c, req.Topic.Name, req.Group.Name, req.ReceiptHandle)
 	}
 	if err == nil {
-		err = s.changeInvisible(c.ctx, &c.Call, &d, invisible)
+		err = s.changeInvisible(c.ctx, &c.Call, &d, invisible, req.Suspend)
 	}
 	if l.finish(err); err != nil { // SDKs adopt the response's handle even after an error
 		return &v2.ChangeInvisibleDurationResponse{Status: statusOf(err), ReceiptHandle: req.ReceiptHandle}, nil
@@ -131,9 +131,11 @@ func (s *Server) changeInvisibleDuration(c *call, req *v2.ChangeInvisibleDuratio
 }
 
 // changeInvisible replaces the receipt in d.
-func (s *Server) changeInvisible(ctx context.Context, origin *backend.Call, d *delivery, invisible int64) error {
+func (s *Server) changeInvisible(ctx context.Context, origin *backend.Call, d *delivery, invisible int64,
+	suspend *bool) error {
 	h, err := s.o.Backend.ChangeInvisible(ctx, origin, d.Broker, &codec.ChangeInvisibleTimeRequestHeader{ConsumerGroup: d.group,
-		Topic: d.storedTopic(), QueueID: d.QueueID, ExtraInfo: d.String(), Offset: d.Offset, InvisibleTime: invisible})
+		Topic: d.storedTopic(), QueueID: d.QueueID, ExtraInfo: d.String(), Offset: d.Offset, InvisibleTime: invisible,
+		LiteTopic: d.liteTopic, Suspend: suspend})
 	if err == nil {
 		d.StartOffset, d.PopTime, d.Invisible, d.ReviveQID = d.Offset, h.PopTime, h.InvisibleTime, h.ReviveQID
 	}

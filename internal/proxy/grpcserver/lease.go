@@ -171,7 +171,7 @@ func (s *Server) renew(l *lease) {
 		}
 		l.finish(nil)
 	default:
-		if err := s.changeInvisible(ctx, l.origin, &d, s.cfg.DefaultInvisibleTimeMills); err != nil {
+		if err := s.changeInvisible(ctx, l.origin, &d, s.cfg.DefaultInvisibleTimeMills, nil); err != nil {
 			s.o.Log.Debug("invisible time not renewed", "topic", d.topic, "group", d.group, "error", err)
 			l.failures++
 			l.finish(err)
@@ -189,7 +189,7 @@ func (s *Server) release(origin *backend.Call, d *delivery, after int64) {
 	if ctx.Err() != nil || d.visibleAt() <= time.Now().UnixMilli() {
 		return
 	}
-	if err := s.changeInvisible(ctx, origin, d, after); err != nil {
+	if err := s.changeInvisible(ctx, origin, d, after, nil); err != nil {
 		s.o.Log.Debug("message not released", "topic", d.topic, "group", d.group, "error", err)
 	}
 }

@@ -22,7 +22,9 @@ type incoming struct {
 	tag, id, bornHost, group, trace []byte
 	born, delivery, recovery        wireTime
 	gzip, transactional             bool
-	unsupported                     string // the name of a field
+	lite                            []byte
+	priority                        int32
+	prioritized                     bool
 }
 
 // maxListed bounds the keys and the properties that are decoded. So many do not fit into a record.
@@ -57,7 +59,7 @@ func (m *incoming) decodeSystemProperties(r fieldReader) {
 			case fieldMessageType:
 				m.transactional = v2.MessageType(r.value) == v2.MessageType_TRANSACTION
 			case fieldPriority:
-				m.unsupported = "priority"
+				m.priority, m.prioritized = int32(r.value), true
 			}
 			continue
 		}
@@ -83,15 +85,13 @@ func (m *incoming) decodeSystemProperties(r fieldReader) {
 		case fieldRecoveryDuration:
 			r.time(&m.recovery)
 		case fieldLiteTopic:
-			if len(r.data) > 0 {
-				m.unsupported = "lite_topic"
-			}
+			m.lite = r.data
 		}
 	}
 }
 
 // messageType derives the type from a message's properties, as Java does.
-func messageType(transactional, delayed, grouped bool) v2.MessageType {
+func messageType(transactional, delayed, grouped, prioritized, lite bool) v2.MessageType {
 	switch {
 	case transactional:
 		return v2.MessageType_TRANSACTION
@@ -99,6 +99,10 @@ func messageType(transactional, delayed, grouped bool) v2.MessageType {
 		return v2.MessageType_DELAY
 	case grouped:
 		return v2.MessageType_FIFO
+	case prioritized:
+		return v2.MessageType_PRIORITY
+	case lite:
+		return v2.MessageType_LITE
 	}
 	return v2.MessageType_NORMAL
 }
@@ -141,8 +145,12 @@ func (m *incoming) check(cfg *config.ProxyConfig, now int64) error {
 	case m.transactional && (!m.recovery.valid() || exceeds(m.recovery.seconds, cfg.MaxTransactionRecoverySecond)):
 		return refuse(v2.Code_BAD_REQUEST, "orphaned_transaction_recovery_duration must be 0 to %d s "+
 			"(maxTransactionRecoverySecond)", cfg.MaxTransactionRecoverySecond)
-	case m.unsupported != "":
-		return refuse(v2.Code_UNSUPPORTED, "%s is not supported", m.unsupported)
+	case m.priority < 0:
+		return refuse(v2.Code_BAD_REQUEST, "priority %d is negative", m.priority)
+	case len(m.lite) > 0:
+		if err := checkLiteTopic(cfg, string(m.lite)); err != nil {
+			return err
+		}
 	}
 	return cmp.Or(m.checkProperties(cfg), checkText(v2.Code_ILLEGAL_MESSAGE_TAG, "tag", m.tag),
 		checkText(v2.Code_ILLEGAL_MESSAGE_ID, "message_id", m.id),
@@ -200,6 +208,9 @@ func (m *incoming) appendProperties(dst []byte) []byte {
 	dst = codec.AppendProperty(dst, codec.PropShardingKey, m.group)
 	dst = codec.AppendProperty(dst, codec.PropTraceContext, m.trace)
 	dst = codec.AppendProperty(dst, codec.PropBornHost, m.bornHost)
+	if dst = codec.AppendProperty(dst, codec.PropLiteTopic, m.lite); m.prioritized {
+		dst = appendNumberProperty(dst, codec.PropPriority, int64(m.priority))
+	}
 	if m.born.set && m.born.valid() {
 		dst = appendNumberProperty(dst, codec.PropBornTimestamp, m.born.millis())
 	}
@@ -233,7 +244,7 @@ func isSystemProperty(name []byte) bool {
 		codec.PropReplyToClient, codec.PropMessageTTL, codec.PropReplyArriveTime, codec.PropPushReplyTime,
 		codec.PropDelayTimeLevel, codec.PropTimerDelayMs, codec.PropTimerDelaySec, codec.PropTimerDeliverMs,
 		codec.PropTimerEnqueueMs, codec.PropTimerDequeueMs, codec.PropTimerRollTimes, codec.PropTimerOutMs,
-		codec.PropTimerDelUniqKey, codec.PropTimerDelayLevel:
+		codec.PropTimerDelUniqKey, codec.PropTimerDelayLevel, codec.PropLiteTopic, codec.PropPriority:
 		return true
 	}
 	return false

@@ -29,6 +29,7 @@ type systemProperties struct {
 	deliverAt, timerOut                         []byte
 	deadTopic, deadID                           []byte
 	transactional, delayed                      bool
+	lite, priority                              []byte
 }
 
 // note reports whether a property is the system's.
@@ -40,6 +41,10 @@ func (p *systemProperties) note(name, value []byte) bool {
 		p.keys = value
 	case codec.PropUniqKey:
 		p.id = value
+	case codec.PropLiteTopic:
+		p.lite = value
+	case codec.PropPriority:
+		p.priority = value
 	case codec.PropShardingKey:
 		p.group = value
 	case codec.PropTraceContext:
@@ -101,7 +106,11 @@ func (p *systemProperties) appendTo(dst []byte, m *outgoing) []byte {
 	}
 	dst = appendOptional(dst, fieldBornHost, p.bornHost)
 	dst = appendBytes(dst, fieldMessageID, p.id)
-	dst = appendInt(dst, fieldMessageType, int64(messageType(p.transactional, p.delayed, p.group != nil)))
+	kind := messageType(p.transactional, p.delayed, p.group != nil, p.priority != nil, p.lite != nil)
+	dst = appendInt(dst, fieldMessageType, int64(kind))
+	if dst = appendOptional(dst, fieldLiteTopic, p.lite); p.priority != nil {
+		dst = appendInt(dst, fieldPriority, numberOrZero(p.priority))
+	}
 	dst = appendTimestamp(dst, fieldBornTimestamp, cmp.Or(numberOrZero(p.born), m.BornTimestamp))
 	dst = appendTimestamp(dst, fieldStoreTimestamp, m.StoreTimestamp)
 	dst = appendBytes(dst, fieldStoreHost, m.StoreHost.AppendTo(text[:0]))

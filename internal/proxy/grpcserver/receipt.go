@@ -19,6 +19,7 @@ import (
 type receipt struct {
 	pop.Receipt
 	phyOffset codec.PhyOffset // negative if unknown
+	liteTopic string          // a tenth field, if there is one
 }
 
 func (r *receipt) appendTo(dst []byte) []byte {
@@ -29,6 +30,9 @@ func (r *receipt) appendTo(dst []byte) []byte {
 	for _, n := range [...]int64{int64(r.QueueID), int64(r.Offset), int64(r.phyOffset)} {
 		dst = strconv.AppendInt(append(dst, ' '), n, 10)
 	}
+	if r.liteTopic != "" {
+		dst = append(append(dst, ' '), r.liteTopic...)
+	}
 	return dst
 }
 
@@ -37,6 +41,9 @@ func (r *receipt) String() string { return string(r.appendTo(make([]byte, 0, 128
 
 func parseReceipt(handle string) (r receipt, err error) {
 	r.phyOffset = -1
+	if last := strings.LastIndexByte(handle, ' '); strings.Count(handle, " ") == 9 {
+		handle, r.liteTopic = handle[:last], handle[last+1:]
+	}
 	if r.Receipt, err = pop.ParseReceipt(handle); err == nil && strings.Count(handle, " ") > 7 {
 		var n int64
 		n, err = strconv.ParseInt(handle[strings.LastIndexByte(handle, ' ')+1:], 10, 64)
@@ -104,7 +111,7 @@ func appendPopped(dst []outgoing, p *backend.Popped, broker, topic string) ([]ou
 			times = lookupInfo(h.OrderCountInfo, flag, fmt.Sprintf("qo%d%%%d", r.QueueID, r.Offset), times)
 			rec.ReconsumeTimes = cmp.Or(int32(times), rec.ReconsumeTimes)
 		}
-		dst = append(dst, outgoing{Record: rec, topic: topic, receipt: receipt{r, rec.PhyOffset}, damage: err})
+		dst = append(dst, outgoing{Record: rec, topic: topic, receipt: receipt{Receipt: r, phyOffset: rec.PhyOffset}, damage: err})
 	}
 	return dst, nil
 }

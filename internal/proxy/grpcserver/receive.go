@@ -122,6 +122,9 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 		MaxMsgNums: min(req.BatchSize, maxReceived), PollTime: wait, BornTime: time.Now().UnixMilli(),
 		InitMode: codec.ConsumeInitModeMax, ExpType: sub.ExpressionType, Exp: sub.SubString, Order: g.ConsumeMessageOrderly,
 		AttemptID: req.GetAttemptId()}
+	if isLite(g) {
+		r.header.LiteClient, r.header.Order = c.key.id, true
+	}
 	if renew {
 		if r.client, err = s.client(c); err == nil {
 			err = r.client.leases.checkRoom()
@@ -178,6 +181,9 @@ func (s *Server) deliver(c *call, r *receiver, popped *backend.Popped) error {
 	list := outgoingLists.Get().(*[maxReceived]outgoing)
 	messages, err := appendPopped(list[:0], popped, r.broker, r.header.Topic)
 	defer func() { clear(messages); outgoingLists.Put(list) }()
+	if r.header.LiteClient != "" {
+		placeInLiteTopics(messages, popped.Header.OrderCountInfo)
+	}
 	messages = s.screen(c, r, messages)
 	if err == nil && len(messages) == 0 {
 		return c.sendStatus(statusNoMessage)

@@ -31,6 +31,9 @@ func (cl *client) Serve(ctx context.Context, broker string, req *codec.Command) 
 		err = cl.checkTransaction(ctx, t, broker, req)
 	case req.Code == codec.ReqGetConsumerRunningInfo:
 		resp.Body, err = cl.runningInfo(ctx, t, req.Get("jstackEnable") == "true")
+	case req.Code == codec.ReqNotifyUnsubscribeLite:
+		err = t.write(ctx, &v2.TelemetryCommand{Command: &v2.TelemetryCommand_NotifyUnsubscribeLiteCommand{
+			NotifyUnsubscribeLiteCommand: &v2.NotifyUnsubscribeLiteCommand{LiteTopic: req.Get("liteTopic")}}})
 	case req.Code == codec.ReqConsumeMessageDirectly:
 		resp.Body, err = cl.verifyMessage(ctx, t, req)
 	default:

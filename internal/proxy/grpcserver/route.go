@@ -57,7 +57,7 @@ func (s *Server) queryAssignment(c *call, req *v2.QueryAssignmentRequest) (proto
 	resp := &v2.QueryAssignmentResponse{Status: statusOK}
 	for _, q := range t.Brokers {
 		first, end := int32(0), readable(q)
-		if end > 0 && !g.ConsumeMessageOrderly {
+		if end > 0 && (!g.ConsumeMessageOrderly || isLite(g)) {
 			first, end = -1, 0
 		}
 		for id := first; id < end; id++ {
@@ -158,11 +158,11 @@ func permission(q body.QueueData, id int32) v2.Permission {
 
 // messageTypes is indexed by the values of its elements.
 var messageTypes = []v2.MessageType{v2.MessageType_MESSAGE_TYPE_UNSPECIFIED, v2.MessageType_NORMAL, v2.MessageType_FIFO,
-	v2.MessageType_DELAY, v2.MessageType_TRANSACTION}
+	v2.MessageType_DELAY, v2.MessageType_TRANSACTION, v2.MessageType_LITE, v2.MessageType_PRIORITY}
 
 func acceptedTypes(t *backend.Topic) []v2.MessageType {
 	if t.Type == "MIXED" {
-		return messageTypes[1:]
+		return messageTypes[1:v2.MessageType_LITE] // the others need a topic of their type
 	}
 	if i := int(v2.MessageType_value[cmp.Or(t.Type, "NORMAL")]); i < len(messageTypes) {
 		return messageTypes[i : i+1]

@@ -167,7 +167,10 @@ func (s *Server) prepare(c *call, st *sendState) (err error) {
 		st.props = appendNumberProperty(st.props, codec.PropDelayTimeLevel, int64(cmp.Or(level, len(s.delayLevels))))
 	}
 	p := prepared{id: m.id, group: m.group, body: m.body, props: st.props[start:], born: st.now,
-		kind: messageType(m.transactional, m.delivery.set, len(m.group) > 0)}
+		kind: messageType(m.transactional, m.delivery.set, len(m.group) > 0, m.prioritized, len(m.lite) > 0)}
+	if len(p.group) == 0 {
+		p.group = m.lite // a lite topic stays on one broker
+	}
 	if len(p.props) > codec.MaxPropertiesBytes {
 		return refuse(v2.Code_MESSAGE_PROPERTIES_TOO_LARGE, "user_properties and system_properties have %d bytes, max is %d",
 			len(p.props), codec.MaxPropertiesBytes)
@@ -207,7 +210,7 @@ func (s *Server) batchLength(messages []prepared) int {
 		m := &messages[i]
 		size += len(m.body) + len(m.props) + recordOverheadBytes
 		if size > maxBatchBytes || exceeds(size, s.cfg.MaxMessageSize) || m.sysFlag != 0 || m.kind == v2.MessageType_DELAY ||
-			!bytes.Equal(m.group, messages[0].group) {
+			m.kind == v2.MessageType_LITE || m.kind == v2.MessageType_PRIORITY || !bytes.Equal(m.group, messages[0].group) {
 			return max(i, 1)
 		}
 	}

@@ -32,6 +32,7 @@ func (s *Server) service() *grpc.ServiceDesc {
 		s.method("ChangeInvisibleDuration", unary(s.changeInvisibleDuration)),
 		s.method("ForwardMessageToDeadLetterQueue", unary(s.forwardToDeadLetters)),
 		s.method("EndTransaction", unary(s.endTransaction)),
+		s.method("SyncLiteSubscription", unary(s.syncLiteSubscription)),
 		s.method("RecallMessage", unary(s.recallMessage)),
 	}}
 }

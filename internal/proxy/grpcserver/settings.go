@@ -77,9 +77,9 @@ func (s *Server) completeConsumer(c *call, settings *v2.Settings) (func(*body.He
 		return nil, err
 	}
 	switch kind := settings.GetClientType(); kind {
-	case v2.ClientType_PUSH_CONSUMER:
+	case v2.ClientType_PUSH_CONSUMER, v2.ClientType_LITE_PUSH_CONSUMER:
 		consumer.ConsumeType = body.ConsumePassively
-	case v2.ClientType_SIMPLE_CONSUMER:
+	case v2.ClientType_SIMPLE_CONSUMER, v2.ClientType_LITE_SIMPLE_CONSUMER:
 		consumer.ConsumeType = body.ConsumeActively
 	default:
 		return nil, refuse(v2.Code_UNRECOGNIZED_CLIENT_TYPE, "client_type is %v, want PUSH_CONSUMER or SIMPLE_CONSUMER", kind)
@@ -99,7 +99,7 @@ func (s *Server) completeConsumer(c *call, settings *v2.Settings) (func(*body.He
 	sub.Fifo, sub.ReceiveBatchSize = new(g.ConsumeMessageOrderly), new(int32(s.cfg.GrpcClientConsumerLongPollingBatchSize))
 	sub.LongPollingTimeout = durationpb.New(millis(s.cfg.GrpcClientConsumerMaxLongPollingTimeoutMillis))
 	settings.BackoffPolicy = retryPolicy(g)
-	return func(hb *body.HeartbeatData) { hb.ConsumerDataSet = []*body.ConsumerData{consumer} }, nil
+	return func(hb *body.HeartbeatData) { hb.ConsumerDataSet = []*body.ConsumerData{consumer} }, s.completeLite(settings, g)
 }
 
 func retryPolicy(g *body.SubscriptionGroupConfig) *v2.RetryPolicy {

@@ -38,19 +38,21 @@ var (
 
 // brokerCodes translates the response codes of brokers. Any other is an internal error.
 var brokerCodes = map[int]v2.Code{
-	codec.RespSystemBusy:                v2.Code_TOO_MANY_REQUESTS,
-	codec.RespPollingFull:               v2.Code_TOO_MANY_REQUESTS,
-	codec.RespRequestCodeNotSupported:   v2.Code_NOT_IMPLEMENTED,
-	codec.RespTopicNotExist:             v2.Code_TOPIC_NOT_FOUND,
-	codec.RespSubscriptionGroupNotExist: v2.Code_CONSUMER_GROUP_NOT_FOUND,
-	codec.RespSubscriptionParseFailed:   v2.Code_ILLEGAL_FILTER_EXPRESSION,
-	codec.RespFlushDiskTimeout:          v2.Code_MASTER_PERSISTENCE_TIMEOUT,
-	codec.RespFlushSlaveTimeout:         v2.Code_SLAVE_PERSISTENCE_TIMEOUT,
-	codec.RespSlaveNotAvailable:         v2.Code_HA_NOT_AVAILABLE,
-	codec.RespNoPermission:              v2.Code_FORBIDDEN,
-	codec.RespMessageIllegal:            v2.Code_BAD_REQUEST,
-	codec.RespInvalidParameter:          v2.Code_BAD_REQUEST,
-	codec.RespIllegalOperation:          v2.Code_BAD_REQUEST,
+	codec.RespSystemBusy:                    v2.Code_TOO_MANY_REQUESTS,
+	codec.RespLiteSubscriptionQuotaExceeded: v2.Code_LITE_SUBSCRIPTION_QUOTA_EXCEEDED,
+	codec.RespLMQQuotaExceeded:              v2.Code_LITE_TOPIC_QUOTA_EXCEEDED,
+	codec.RespPollingFull:                   v2.Code_TOO_MANY_REQUESTS,
+	codec.RespRequestCodeNotSupported:       v2.Code_NOT_IMPLEMENTED,
+	codec.RespTopicNotExist:                 v2.Code_TOPIC_NOT_FOUND,
+	codec.RespSubscriptionGroupNotExist:     v2.Code_CONSUMER_GROUP_NOT_FOUND,
+	codec.RespSubscriptionParseFailed:       v2.Code_ILLEGAL_FILTER_EXPRESSION,
+	codec.RespFlushDiskTimeout:              v2.Code_MASTER_PERSISTENCE_TIMEOUT,
+	codec.RespFlushSlaveTimeout:             v2.Code_SLAVE_PERSISTENCE_TIMEOUT,
+	codec.RespSlaveNotAvailable:             v2.Code_HA_NOT_AVAILABLE,
+	codec.RespNoPermission:                  v2.Code_FORBIDDEN,
+	codec.RespMessageIllegal:                v2.Code_BAD_REQUEST,
+	codec.RespInvalidParameter:              v2.Code_BAD_REQUEST,
+	codec.RespIllegalOperation:              v2.Code_BAD_REQUEST,
 }
 
 func statusOf(err error) *v2.Status {
@@ -62,6 +64,10 @@ func statusOf(err error) *v2.Status {
 		code = r.code
 	} else if e, ok := errors.AsType[*backend.Error](err); ok {
 		code = cmp.Or(brokerCodes[e.Code], code)
+		// Brokers keep the code of 5.5 from a cluster proxy, which announces an older version.
+		if e.Code == codec.RespSystemError && strings.Contains(e.Error(), "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]") {
+			code = v2.Code_LITE_TOPIC_QUOTA_EXCEEDED
+		}
 	} else if errors.Is(err, context.DeadlineExceeded) {
 		code = v2.Code_PROXY_TIMEOUT
 	}

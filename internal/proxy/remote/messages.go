@@ -9,6 +9,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/proxy/backend"
 	"skylark/internal/resperr"
 )
@@ -69,14 +70,16 @@ func (m Messages) Send(ctx context.Context, c *backend.Call, broker string, h *c
 // Pop implements backend.Messages.
 func (m Messages) Pop(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader, _ []byte) (
 	popped backend.Popped, err error) {
-	resp, err := m.Invoke(ctx, c, broker, NewRequest(codec.ReqPopMessage, h))
+	resp, err := m.Invoke(ctx, c, broker, popRequest(h))
 	if err == nil && (resp.Code == codec.RespPollingTimeout || resp.Code == codec.RespPullNotFound) {
 		return popped, nil
 	}
 	if resp, err = Check(resp, err); err != nil {
 		return popped, err
 	}
-	popped.Records = resp.Body
+	if popped.Records = resp.Body; h.LiteClient != "" {
+		resp.SetInt("restNum", 0) // which that response lacks
+	}
 	err = codec.DecodeHeader(resp, &popped.Header)
 	return popped, err
 }
@@ -129,4 +132,24 @@ func (m Messages) Recall(ctx context.Context, c *backend.Call, broker string, h 
 	var result codec.RecallMessageResponseHeader
 	err = m.do(ctx, c, broker, NewRequest(codec.ReqRecallMessage, h), &result)
 	return result.MsgID, err
+}
+
+func popRequest(h *codec.PopMessageRequestHeader) *codec.Command {
+	if h.LiteClient == "" {
+		return NewRequest(codec.ReqPopMessage, h)
+	}
+	return NewRequest(codec.ReqPopLiteMessage, &codec.PopLiteMessageRequestHeader{ClientID: h.LiteClient, Topic: h.Topic,
+		ConsumerGroup: h.ConsumerGroup, MaxMsgNum: h.MaxMsgNums, InvisibleTime: h.InvisibleTime, PollTime: h.PollTime,
+		BornTime: h.BornTime, AttemptID: h.AttemptID})
+}
+
+// SubscribeLite implements backend.Messages.
+func (m Messages) SubscribeLite(ctx context.Context, c *backend.Call, broker string,
+	change *body.LiteSubscription) (err error) {
+	req := codec.NewRequest(codec.ReqLiteSubscriptionCtl)
+	req.Body, err = body.Encode(&body.LiteSubscriptionCtlRequestBody{SubscriptionSet: []*body.LiteSubscription{change}})
+	if err != nil {
+		return err
+	}
+	return m.do(ctx, c, broker, req, nil)
 }

@@ -9,7 +9,7 @@ import {pagedTable, searchList, table} from '../table.js';
 import {download, sendButton} from './messages.js';
 
 const permissions = {RW: t('read and write'), R: t('read only'), W: t('write only'), none: t('closed')};
-const types = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION'];
+const types = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'PRIORITY', 'LITE'];
 const permission = topic => badge(permissions[topic.perm], topic.perm === 'RW' ? '' : 'warn');
 
 const settingFields = ({queues = 8, type = '', perm = 'RW'}) => [

@@ -1,0 +1,96 @@
+package lite
+
+import (
+	"cmp"
+	"slices"
+
+	"skylark/codec"
+	"skylark/internal/clock"
+)
+
+// expiryBatch is the number of lite topics that refuse sends at a time.
+const expiryBatch = 32
+
+// Tick expires subscriptions and lite topics when their intervals are over. Its calls must not overlap.
+func (svc *Service) Tick(stop <-chan struct{}) {
+	c, now := svc.o.Config.Broker(), clock.Steady(svc.o.Clock)
+	if now-svc.subscriptionsChecked >= c.LiteSubscriptionCheckInterval {
+		svc.subscriptionsChecked = now
+		svc.expireSubscriptions()
+	}
+	if now-svc.topicsChecked >= c.LiteTtlCheckInterval {
+		svc.topicsChecked = now
+		svc.expireTopics(stop)
+	}
+}
+
+func (svc *Service) isExpiring(queue string) bool {
+	names := svc.expiring.Load()
+	return names != nil && slices.Contains(*names, queue)
+}
+
+// isLive is false for a lite topic whose parent was deleted, and for one that is idle and that no group still has to finish.
+func (svc *Service) isLive(queue string) bool {
+	parent, _, ok := codec.SplitLiteQueue(queue)
+	t := svc.o.Topics.Get(parent)
+	if !ok || t == nil || t.LiteExpiry() <= 0 {
+		return !ok || t != nil || svc.o.Store.DeletedBefore(parent) == 0
+	}
+	first, end := svc.o.Store.MinOffset(queue, 0), svc.o.Store.MaxOffset(queue, 0)
+	if first >= end {
+		return false
+	}
+	last := svc.o.Store.StoreTimeOf(queue, 0, end-1)
+	if last <= 0 || svc.o.Clock.Millis()-last <= max(t.LiteExpiry().Milliseconds(), svc.o.Config.Broker().MinLiteTTl) {
+		return true
+	}
+	return slices.ContainsFunc(svc.o.Offsets.GroupsOf(queue), func(g string) bool { return svc.isBehind(g, queue) })
+}
+
+// expireTopics deletes the lite topics that are no longer live, until stop is closed. Slaves follow their master's
+// deletions.
+func (svc *Service) expireTopics(stop <-chan struct{}) {
+	if svc.o.Self.IsSlave() || svc.o.Store.LightQueues() == 0 {
+		return
+	}
+	for batch := range slices.Chunk(slices.DeleteFunc(svc.o.Store.Topics(), svc.isLive), expiryBatch) {
+		select {
+		case <-stop:
+			return
+		default:
+		}
+		if err := svc.expire(batch); err != nil {
+			svc.o.Log.Error("idle lite topics not deleted", "error", err)
+			return
+		}
+	}
+}
+
+func (svc *Service) expire(candidates []string) error {
+	svc.expiring.Store(&candidates)
+	defer func() {
+		svc.expiring.Store(nil)
+		for _, name := range candidates {
+			svc.Wake(name, "")
+		}
+	}()
+	svc.o.DrainSends()
+	end := svc.o.Store.MaxPhyOffset()
+	if err := svc.o.Store.Flush(); err != nil {
+		return err
+	}
+	if svc.o.Store.Dispatch(); svc.o.Store.DispatchedWhere() < end || svc.o.Self.IsSlave() {
+		return nil // a message may be on its way to one of the queues; the next round tries again
+	}
+	idle := slices.DeleteFunc(slices.Clone(candidates), svc.isLive)
+	// The offsets go first. After a crash, one that outlived its queue would skip the messages of a new one.
+	svc.o.Pop().Forget(func(queue, _ string) bool { return slices.Contains(idle, queue) })
+	for _, name := range idle {
+		svc.o.Offsets.DeleteTopic(name)
+	}
+	err := cmp.Or(svc.o.Offsets.Save(), svc.o.Pop().SaveOrder())
+	for i := 0; i < len(idle) && err == nil; i++ {
+		err = svc.o.Store.DeleteTopic(idle[i])
+	}
+	return err
+}

@@ -1,0 +1,120 @@
+// Package lite serves the lite topics of RocketMQ 5.5. A lite topic is a light queue under a parent topic of type LITE.
+// Single clients subscribe to it, and their group pops it in order.
+//
+// Each subscriber has a list of the queues that may have something for it, so a pop costs nothing for idle ones.
+// Subscriptions live in memory; clients repeat them every 30 seconds.
+package lite
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"skylark/broker/group"
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/offset"
+	"skylark/broker/pop"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/config"
+	"skylark/internal/clock"
+	"skylark/reactor"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config  *config.Set
+	Clock   clock.Clock
+	Log     *slog.Logger
+	Self    *local.State
+	Store   *store.MessageStore
+	Topics  *topic.Manager
+	Groups  *group.Manager
+	Offsets *offset.Manager
+
+	// Pop returns the engine, which is built after this service.
+	Pop func() *pop.Service
+	// DrainSends waits until the sends that were admitted are stored.
+	DrainSends func()
+	// Evicted tells a client that another has taken a lite topic over. via brought its subscription, and may be nil.
+	Evicted func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader)
+}
+
+// Service keeps the subscriptions and expires idle lite topics.
+type Service struct {
+	o        Options
+	expiring atomic.Pointer[[]string] // the queues that are being deleted
+	// When Tick last looked, in steady ms.
+	subscriptionsChecked, topicsChecked int64
+
+	mu          sync.Mutex
+	subscribers map[clientKey]*subscriber
+	// listeners are by queue. Those of wildcard groups are by parent topic.
+	listeners map[string]map[*subscriber]bool
+	count     int // of subscriptions
+}
+
+// New returns a Service.
+func New(o Options) *Service {
+	return &Service{o: o, subscribers: map[clientKey]*subscriber{}, listeners: map[string]map[*subscriber]bool{}}
+}
+
+func (svc *Service) checkEnabled() error {
+	if c := svc.o.Config.Store(); !c.EnableLmq || !c.EnableMultiDispatch {
+		return refusal.New(codec.RespNoPermission, "lite topics need enableLmq=true and enableMultiDispatch=true")
+	}
+	return nil
+}
+
+// Admit returns the light queue for a message that is being sent.
+func (svc *Service) Admit(parent, liteTopic string) (string, error) {
+	if err := codec.ValidateLiteTopic(liteTopic); err != nil {
+		return "", refusal.New(codec.RespMessageIllegal, err.Error())
+	}
+	name := codec.LiteQueue(parent, liteTopic)
+	if svc.isExpiring(name) {
+		return "", refusal.Newf(codec.RespSystemBusy, "lite topic %s is just expiring; send again", liteTopic)
+	}
+	return name, svc.checkEnabled()
+}
+
+func (svc *Service) parent(name string) (*topic.Topic, error) {
+	switch t := svc.o.Topics.Get(name); {
+	case t == nil:
+		return nil, refusal.Newf(codec.RespTopicNotExist, "Topic [%s] not exist.", name)
+	case !t.IsLite():
+		return nil, refusal.Newf(codec.RespInvalidParameter, "the message.type of topic %s is not LITE", name)
+	default:
+		return t, nil
+	}
+}
+
+// boundGroup returns a group that is bound to a parent topic, or with "" to any.
+func (svc *Service) boundGroup(name, parent string) (*group.Group, error) {
+	g := svc.o.Groups.Get(name)
+	if g == nil {
+		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "Group [%s] not exist.", name)
+	}
+	bound := g.LiteParent()
+	if bound == "" || parent != "" && parent != bound {
+		return nil, refusal.Newf(codec.RespInvalidParameter, "the attribute %s of group %s is %q; it must name the topic %s",
+			group.LiteBindTopic, name, bound, parent)
+	}
+	_, err := svc.parent(bound)
+	return g, cmp.Or(err, svc.checkEnabled())
+}
+
+// Queues returns the light queues of a parent topic.
+func Queues(s *store.MessageStore, parent string) []string {
+	if s.LightQueues() == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(s.Topics(), func(name string) bool {
+		own, _, ok := codec.SplitLiteQueue(name)
+		return !ok || own != parent
+	})
+}

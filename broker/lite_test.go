@@ -1,0 +1,175 @@
+package broker
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+func (p *peer) typedTopic(t *testing.T, name, attributes string) {
+	permitted(t, p.do(request(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name,
+		DefaultTopic: codec.AutoCreateTopicKey, ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: "SINGLE_TAG",
+		Attributes: attributes}, nil)))
+}
+
+func (p *peer) groupAttribute(key, value string) *codec.Command {
+	g := body.NewSubscriptionGroupConfig("g")
+	g.Attributes = map[string]string{key: value}
+	return p.callJSON(codec.ReqUpdateAndCreateSubscriptionGroup, nil, g)
+}
+
+// liteBroker has the parent topic P with the group g.
+type liteBroker struct {
+	*testBroker
+	t *testing.T
+}
+
+func withLiteBroker(t *testing.T, conf string, test func(*testing.T, liteBroker)) {
+	synctest.Test(t, func(t *testing.T) {
+		b := virtualBroker(t, popConf+"enableLmq=true\nenableMultiDispatch=true\n"+conf)
+		b.typedTopic(t, "P", "+message.type=LITE,+lite.topic.expiration=1")
+		permitted(t, b.groupAttribute("+lite.bind.topic", "P"))
+		test(t, liteBroker{b, t})
+	})
+}
+
+func (b liteBroker) publish(liteTopic, text string) {
+	b.mustSend("P", 1, codec.PropLiteTopic+"\x01"+liteTopic, text)
+	synctest.Wait()
+}
+
+func (b liteBroker) subscribe(id string, action body.LiteAction, from *body.OffsetOption, names ...string) *codec.Command {
+	list := []*body.LiteSubscription{{Action: action, ClientID: id, Group: "g", Topic: "P", LiteTopicSet: names,
+		OffsetOption: from}}
+	return b.callJSON(codec.ReqLiteSubscriptionCtl, nil, &body.LiteSubscriptionCtlRequestBody{SubscriptionSet: list})
+}
+
+func litePop(id string) *codec.Command {
+	return request(codec.ReqPopLiteMessage, &codec.PopLiteMessageRequestHeader{ClientID: id, ConsumerGroup: "g", Topic: "P",
+		MaxMsgNum: 10, InvisibleTime: 3000, PollTime: 2000}, nil)
+}
+
+func (b liteBroker) expect(id string, want ...string) *codec.Command {
+	b.t.Helper()
+	resp := b.do(litePop(id))
+	require.Equal(b.t, want, bodies(b.t, resp), resp.Remark)
+	return resp
+}
+
+// settle acknowledges the messages of a response, or with fields changes their invisible time.
+func (b liteBroker) settle(resp *codec.Command, code int, fields ...string) {
+	require.NoError(b.t, client.EachRecord(resp.Body, func(rec *codec.Record) error {
+		name, _ := rec.Property(codec.PropLiteTopic)
+		at := rec.OffsetIn(codec.LiteQueue("P", string(name)))
+		req := request(code, &codec.AckMessageRequestHeader{ConsumerGroup: "g", Topic: "P", LiteTopic: string(name), Offset: at,
+			ExtraInfo: fmt.Sprintf("0 %s 3000 999 0 %s 0 %d", resp.Get("popTime"), b.o.Config.Broker().BrokerName, at)}, nil)
+		for field := range slices.Chunk(fields, 2) {
+			req.Set(field[0], field[1])
+		}
+		permitted(b.t, b.do(req))
+		return nil
+	}))
+}
+
+func TestLiteTopicsGoToTheirSubscribersInOrder(t *testing.T) {
+	withLiteBroker(t, "", func(t *testing.T, b liteBroker) {
+		b.publish("a", "a1")
+		b.publish("b", "b1")
+		b.expect("one")
+		permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "a", "c"))
+		b.expect("one", "a1")
+		b.publish("a", "a2")
+		b.expect("one") // a1 is invisible for another second
+		again := b.expect("one", "a1", "a2")
+		require.Equal(t, "1;0", again.Get("orderCountInfo"))
+		b.settle(again, codec.ReqChangeMessageInvisibleTime, "invisibleTime", "0", "suspend", "true")
+		again = b.expect("one", "a1", "a2")
+		require.Equal(t, "1;0", again.Get("orderCountInfo"))
+		lag := b.do(request(codec.ReqGetLiteGroupInfo, &codec.LiteInfoRequestHeader{Group: "g", TopK: 1}, nil))
+		require.Contains(t, string(lag.Body), `"totalLagCount":2`)
+		b.settle(again, codec.ReqAckMessage)
+
+		parked, began := b.begin(litePop("one")), time.Now()
+		synctest.Wait()
+		b.publish("c", "c1")
+		require.Equal(t, []string{"c1"}, bodies(t, await(t, parked)))
+		require.Less(t, time.Since(began), time.Second)
+
+		permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "b"))
+		b.publish("a", "a3")
+		b.expect("one", "b1")
+		permitted(t, b.subscribe("two", body.LitePartialAdd, &body.OffsetOption{Type: "OFFSET", Value: 1}, "a"))
+		b.expect("two", "a2", "a3")
+	})
+}
+
+func TestLiteGroupAttributes(t *testing.T) {
+	withLiteBroker(t, "", func(t *testing.T, b liteBroker) {
+		require.Contains(t, b.groupAttribute("+lite.sub.model", "Odd").Remark, "Shared Exclusive")
+		permitted(t, b.groupAttribute("+lite.sub.model", "Exclusive"))
+		permitted(t, b.groupAttribute("+lite.sub.client.quota", "1"))
+		require.Equal(t, codec.RespLiteSubscriptionQuotaExceeded, b.subscribe("one", body.LitePartialAdd, nil, "a", "b").Code)
+		permitted(t, b.subscribe("one", body.LitePartialAdd, nil, "a"))
+		permitted(t, b.subscribe("two", body.LitePartialAdd, nil, "a"))
+		require.Equal(t, "one", await(t, b.requests).Get("clientId"))
+		b.publish("a", "a1")
+		b.expect("one")
+		b.settle(b.expect("two", "a1"), codec.ReqAckMessage)
+
+		permitted(t, b.groupAttribute("+lite.sub.wildcard", "true"))
+		b.publish("x", "x1")
+		permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil))
+		b.publish("y", "y1")
+		b.expect("two", "x1", "y1")
+		for _, props := range []string{"../x", "a,%LMQ%b", "a\x02DELAY\x011"} {
+			require.Equal(t, codec.RespMessageIllegal, b.send("P", 0, codec.PropLiteTopic+"\x01"+props, []byte("x")).Code)
+		}
+	})
+}
+
+func TestIdleLiteTopicsExpire(t *testing.T) {
+	withLiteBroker(t, "minLiteTTl=0\nliteTtlCheckInterval=10000\n", func(t *testing.T, b liteBroker) {
+		permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "done", "open"))
+		b.publish("done", "d1")
+		b.settle(b.expect("one", "d1"), codec.ReqAckMessage)
+		b.publish("open", "o1")
+		b.expect("one", "o1")
+		time.Sleep(75 * time.Second)
+		synctest.Wait()
+		require.Equal(t, 1, b.store.LightQueues())
+		b.publish("done", "d2")
+		b.expect("one", "o1", "d2")
+
+		permitted(t, b.do(request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "P"}, nil)))
+		require.Zero(t, b.store.LightQueues())
+	})
+}
+
+func TestPriorityAndSuspend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := virtualBroker(t, popConf)
+		b.typedTopic(t, "T", "+message.type=PRIORITY")
+		for _, priority := range []string{"1", "0", "99", "2"} {
+			b.mustSend("T", 1, codec.PropPriority+"\x01"+priority, priority)
+		}
+		synctest.Wait()
+		got, _ := popAnswer(t, b.do(popRequest("T", -1, 4, time.Hour, 0, nil)))
+		require.Equal(t, []string{"99", "2", "1", "0"}, []string{got[0].body, got[1].body, got[2].body, got[3].body})
+
+		r := got[0].receipt
+		permitted(t, b.do(request(codec.ReqChangeMessageInvisibleTime, &codec.ChangeInvisibleTimeRequestHeader{Topic: "T",
+			ConsumerGroup: "g", QueueID: 3, ExtraInfo: r.String(), InvisibleTime: 2000, Suspend: new(true)}, nil)))
+		time.Sleep(10 * time.Second)
+		got, _ = popAnswer(t, b.do(popRequest("T", -1, 4, time.Hour, 0, nil)))
+		require.Len(t, got, 1)
+		require.Zero(t, got[0].reconsume)
+	})
+}

@@ -1,0 +1,41 @@
+package pop
+
+import (
+	"strconv"
+	"strings"
+)
+
+// popLite takes from the light queues that req.Lite yields until the response is full. Its order information is one count of
+// earlier deliveries for each message.
+func (s *Service) popLite(resp *Response, set *Settings) {
+	req := resp.req
+	var counts []string
+	for name := range req.Lite {
+		before := resp.Count
+		if s.popQueue(resp, set, name, 0); resp.Count > before {
+			counts = s.order.appendCounts(counts, queueKey{name, req.Group, 0}, resp.Count-before)
+		}
+		if resp.More = resp.Count >= req.MaxMsgs || len(resp.Body) >= maxLiteBytes; resp.More {
+			break
+		}
+	}
+	resp.infos = infos{}
+	resp.infos.order.WriteString(strings.Join(counts, ";"))
+}
+
+// maxLiteBytes ends a response, so that large messages of many queues do not exceed a frame.
+const maxLiteBytes = 4 << 20
+
+func (t *orderTable) appendCounts(counts []string, k queueKey, messages int) []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	o := t.get(k)
+	for i := range messages {
+		n := 0
+		if o != nil && i < len(o.Offsets) { // else it was reset meanwhile
+			n = o.Consumed[o.offset(i)]
+		}
+		counts = append(counts, strconv.Itoa(n))
+	}
+	return counts
+}
