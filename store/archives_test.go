@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -416,6 +417,29 @@ func TestExpiryMakesQueueOffsetsDurable(t *testing.T) {
 		require.True(t, s.expire())
 		for seed := range uint64(8) {
 			require.EqualValues(t, 50, openArchived(t, disk.CrashClone(seed), "/s", tiering, plain).MaxOffset("T", 0))
+		}
+	})
+}
+
+func TestSegmentsOfSeveralBlocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openArchived(t, vfs.NewMem(), "/s", tiering, func(o *Options, _ *testBucket) {
+			o.MappedFileSizeCommitLog, o.MaxMessageSize, o.Tier.SegmentBytes = 1<<20, 1<<20, 2<<20
+		})
+		var want []string
+		for i := range 20 {
+			want = append(want, strings.Repeat(string(rune('a'+i)), 300<<10))
+			s.set("T", want[i][:1], want[i])
+			s.wait(time.Millisecond)
+		}
+		s.wait(3 * time.Second)
+		s.expire()
+		require.Greater(t, s.MinPhyOffset(), PhyOffset(4<<20))
+		for i, rec := range s.requireValues("T", want) {
+			require.EqualValues(t, i, s.OffsetByTime("T", 0, rec.StoreTimestamp, BoundaryLower))
+			raw, _, err := s.FindRecord(rec.PhyOffset)
+			require.NoError(t, err)
+			require.True(t, bytes.Contains(raw, rec.Body))
 		}
 	})
 }

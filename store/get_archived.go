@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"math"
 
@@ -42,20 +43,21 @@ func (s *MessageStore) getArchived(a *archive.Archive, cq queue.Queue, req *GetR
 	}
 }
 
-// takeArchived adds the records that pass the filter, and returns false if the answer ends before the last one. They are in
-// memory, so those limits apply.
+// takeArchived adds the records that pass the filter, and returns false if the answer ends before the last one. As in Java's
+// tiered storage, only the request limits their number.
 func (g *getter) takeArchived(list []archive.Record) bool {
 	filter, res := g.req.Filter, g.res
+	maxBytes := min(g.tuning.MaxTransferBytesInMemory, cmp.Or(max(g.req.MaxBytes, 0), maxPullBytes))
 	for i, r := range list {
 		count := int(r.Next - r.Offset)
 		if i > max(g.tuning.MaxFilterMessageSize/queue.RefBytes, g.req.MaxMsgs) ||
-			g.batchFull(queue.Ref{PhyOffset: g.maxPhy, Size: int32(len(r.Bytes))}, count) {
+			res.Count > 0 && (res.Count+count > g.req.MaxMsgs || res.Messages.Size()+len(r.Bytes) > maxBytes) {
 			return false
 		}
 		res.NextOffset = QueueOffset(r.Next)
 		if filter == nil || g.matchTags(filter, r.Bytes) && (!filter.NeedsRecord() || g.matchRecord(filter, r.Bytes)) {
 			res.Messages.Add(zerocopy.Segment{Bytes: r.Bytes, Owner: collected{}})
-			res.Status, res.Count, g.bytes = GetFound, res.Count+count, g.bytes+int64(len(r.Bytes))
+			res.Status, res.Count = GetFound, res.Count+count
 		}
 	}
 	return true

@@ -33,6 +33,8 @@ const (
 	logFileBytes               = 1 << 20
 )
 
+var batch = flag.Int("batch", 32, "messages of one pull")
+
 var lastPort = flag.Int("port", 0, "use the ports above this one instead of any free ones")
 
 func freePort(t testing.TB, beside ...int) int {
@@ -190,7 +192,8 @@ func (n *node) expire() {
 }
 
 func (n *node) pull(topic string, queueID int32, at codec.QueueOffset) (*client.PullResult, error) {
-	return n.client.Pull(n.t.Context(), n.addr, client.PullRequest{Group: "g", Topic: topic, QueueID: queueID, QueueOffset: at})
+	return n.client.Pull(n.t.Context(), n.addr, client.PullRequest{Group: "g", Topic: topic, QueueID: queueID, QueueOffset: at,
+		MaxMsgNums: int32(*batch)})
 }
 
 // offsets reads queue 0 and checks each body. As a consumer does, it repeats a pull that fails.

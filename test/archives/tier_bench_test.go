@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"time"
@@ -32,10 +33,11 @@ func inParallel(b *testing.B, f func(id int32) error) time.Duration {
 	return time.Since(began)
 }
 
-// A consumer of four queues pulls 32 messages of 1 KiB at a time. The plain download gets the same objects, one after the
-// other, as a copy tool does; the parallel one gets four at a time.
+// A consumer of four queues pulls -batch messages of 1 KiB at a time. The plain download gets the same objects one after
+// the other, and the parallel one four at a time.
 func BenchmarkTieredRead(b *testing.B) {
 	const messages = 80000
+	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the client allocates each answer on a tiny heap
 	s := startServer(b)
 	n, value := newNode(b, tierAt(s.addr), benchFiles), valueAt(0)
 	n.start()

@@ -42,6 +42,7 @@ type part struct {
 	records []Record
 	err     error
 
+	whole bool // an index that comes with all records of its segment
 	size  int64
 	used  time.Time   // guarded by cache.mu
 	spent atomic.Bool // it was read to its end
@@ -113,10 +114,16 @@ func (a *Archive) request(key partKey, ref blockRef, u urgency) *part {
 	p := c.parts[key]
 	if p == nil {
 		size := max(ref.data.Len(), minPartBytes)
+		// A request costs the server as much as several blocks, so a consumer gets whole segments while there is room.
+		whole := key.block == indexPart && (key.size() <= blockBytes ||
+			u == ahead && key.size() <= cacheBytes/8 && c.makeRoom(key.size(), cacheBytes/2, true))
+		if whole {
+			size = max(size, key.size())
+		}
 		if a.ctx.Err() != nil || !c.makeRoom(size, cacheBytes/2, true) && (u == ahead || !c.makeRoom(size, cacheBytes, false)) {
 			return nil
 		}
-		p = &part{ready: make(chan struct{}), size: size}
+		p = &part{ready: make(chan struct{}), size: size, whole: whole}
 		c.parts[key], c.size = p, c.size+size
 		a.running.Add(1)
 		go a.download(key, ref, p)
@@ -128,10 +135,13 @@ func (a *Archive) request(key partKey, ref blockRef, u urgency) *part {
 func (a *Archive) download(key partKey, ref blockRef, p *part) {
 	defer a.running.Done()
 	defer close(p.ready)
-	if key.block == indexPart {
+	switch {
+	case p.whole:
+		p.index, p.records, p.err = a.readWhole(key.segment)
+	case key.block == indexPart:
 		p.index, _, p.err = a.readIndex(key.segment)
 		p.spent.Store(true)
-	} else {
+	default:
 		p.records, p.err = a.readBlock(key.segment, ref)
 	}
 	if p.err == nil {
@@ -176,6 +186,9 @@ func (a *Archive) readRange(ctx context.Context, s *segment, from, n int64) ([]b
 	b := make([]byte, n)
 	if n = min(n, s.stored-from); n > 0 {
 		if err := a.o.Bucket.ReadAt(ctx, s.name(), b[:n], from); err != nil {
+			if errors.Is(err, io.EOF) {
+				a.outdated.Store(true) // it has shrunk
+			}
 			return nil, fmt.Errorf("store: read %s: %w", s.name(), err)
 		}
 	}
@@ -185,9 +198,6 @@ func (a *Archive) readRange(ctx context.Context, s *segment, from, n int64) ([]b
 // readIndex takes all records for one block if the index is damaged.
 func (a *Archive) readIndex(s *segment) (index []blockRef, intact bool, err error) {
 	b, err := a.readRange(a.ctx, s, s.dataBytes+s.keyBytes, s.blocks*indexEntryBytes)
-	if errors.Is(err, io.EOF) {
-		a.outdated.Store(true) // it has shrunk
-	}
 	if err != nil {
 		return nil, false, err
 	}
@@ -195,6 +205,20 @@ func (a *Archive) readIndex(s *segment) (index []blockRef, intact bool, err erro
 		index = []blockRef{{next: s.next, maxTime: s.maxTime, data: base.Range{To: s.dataBytes}}}
 	}
 	return index, intact, nil
+}
+
+// readWhole takes one request, unless something is damaged.
+func (a *Archive) readWhole(s *segment) (index []blockRef, list []Record, err error) {
+	b, err := a.readRange(a.ctx, s, 0, s.size())
+	if err != nil {
+		return nil, nil, err
+	}
+	index, intact := s.parseIndex(b[s.dataBytes+s.keyBytes:])
+	if intact && !slices.ContainsFunc(index, func(r blockRef) bool { return checksum(b[r.data.From:r.data.To]) != r.dataSum }) {
+		return index, slices.AppendSeq(make([]Record, 0, s.count), records(b[:s.dataBytes], s.QueueKey, false)), nil
+	}
+	err = a.each(span{base.Range{From: s.first, To: s.next}, s}, func(r Record) { list = append(list, r) })
+	return nil, list, err
 }
 
 // readBlock returns the intact records of a block. It believes in damage only if two reads give the same bytes.

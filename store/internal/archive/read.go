@@ -9,8 +9,8 @@ import (
 	"skylark/store/internal/base"
 )
 
-// blocksAhead is how many blocks are downloaded ahead of a consumer.
-const blocksAhead = 4
+// partsAhead is how many blocks or segments are downloaded ahead of a consumer.
+const partsAhead = 3
 
 var errLoading = errors.New("store: the archive is not loaded yet")
 
@@ -55,7 +55,7 @@ func (a *Archive) Read(k base.QueueKey, offset, end int64, wait bool) (Cursor, e
 		u = mayWait
 	}
 	c, err := a.read(k, offset, end, u)
-	for i, at := 0, c.Next; err == nil && i < blocksAhead && at < end; i++ {
+	for i, at := 0, c.Next; err == nil && i < partsAhead && at < end; i++ {
 		next, _ := a.read(k, at, end, ahead)
 		at = next.Next
 	}
@@ -83,25 +83,25 @@ func (a *Archive) read(k base.QueueKey, offset, end int64, u urgency) (Cursor, e
 	}
 }
 
-func (a *Archive) indexOf(s *segment, u urgency) ([]blockRef, error) {
+func (a *Archive) indexOf(s *segment, u urgency) (*part, error) {
 	p := a.request(partKey{s, indexPart}, blockRef{}, u)
-	if err := a.await(p, u); err != nil {
-		return nil, err
-	}
-	return p.index, nil
+	return p, a.await(p, u)
 }
 
 func (a *Archive) readSpan(s *segment, offset, end int64, u urgency) (Cursor, error) {
-	index, err := a.indexOf(s, u)
-	i := slices.IndexFunc(index, func(ref blockRef) bool { return ref.next > offset })
-	if i < 0 {
+	p, err := a.indexOf(s, u)
+	if err == nil && !p.whole {
+		i := slices.IndexFunc(p.index, func(ref blockRef) bool { return ref.next > offset })
+		if i < 0 {
+			return Cursor{Next: end}, nil
+		}
+		end, p = min(end, p.index[i].next), a.request(partKey{s, i}, p.index[i], u)
+		err = a.await(p, u)
+	}
+	if err != nil || u == ahead {
 		return Cursor{Next: end}, err
 	}
-	c := Cursor{Next: min(end, index[i].next), part: a.request(partKey{s, i}, index[i], u)}
-	if err = a.await(c.part, u); err == nil && u != ahead {
-		c.Records = clip(c.part.records, offset, end)
-	}
-	return c, err
+	return Cursor{clip(p.records, offset, end), end, p}, nil
 }
 
 // clip returns the records that have offsets in [from, to).

@@ -23,12 +23,12 @@ func (a *Archive) OffsetByTime(k base.QueueKey, millis, end int64) (int64, error
 	}
 	for _, sp := range a.catalog.spans(k, end) {
 		for at := sp.From; sp.maxTime >= millis && at < sp.To; {
-			index, err := a.indexOf(sp.segment, mayWait)
+			p, err := a.indexOf(sp.segment, mayWait)
 			if err != nil {
 				return at, err
 			}
-			for i := 0; i < len(index) && index[i].maxTime < millis; i++ {
-				at = max(at, min(index[i].next, sp.To-1))
+			for i := 0; i < len(p.index) && p.index[i].maxTime < millis; i++ {
+				at = max(at, min(p.index[i].next, sp.To-1))
 			}
 			c, err := a.read(k, at, sp.To, mayWait)
 			if err != nil {
