@@ -98,6 +98,7 @@ func TestNewSlaveGetsCompactedTopics(t *testing.T) {
 	m.rollAndExpire()
 	s := startSlaveOf(t, m, conf)
 	m.awaitCopy(s)
+	s.waitQueue("A", 0, 2)
 	s.stop()
 	promoted := start(t, setup{conf: conf, dir: s.s.dir})
 	promoted.waitQueue("A", 0, 2)

@@ -472,7 +472,7 @@ func TestSilentPeersDoNotKeepASlaveOut(t *testing.T) {
 func TestNewSlaveCopiesTheWholeLog(t *testing.T) {
 	for _, askRange := range []bool{false, true} {
 		for _, messages := range []int{0, 200} {
-			g := newGroup(t, Live{WholeLog: true})
+			g := newGroup(t, Live{WholeLog: true, HeartbeatInterval: 5 * time.Second, HousekeepingInterval: testWait})
 			m := g.master("/m")
 			fill(t, m.MessageStore, messages, "old")
 			require.Equal(t, messages > 0, int64(m.MaxPhyOffset()) > m.LogFileBytes())
