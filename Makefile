@@ -17,9 +17,10 @@ export REACTOR
 # of `make sim`: how many seeds; make sim SEED=n runs one again with a trace
 SEEDS   ?= 2000
 OUT     ?= bench/results/latest
-SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum
+SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum \
+	$(shell find internal/console/web -type f)
 
-.PHONY: dist deploy-test build run test promises race fuzz sim faultsim faultsim-mutations disk-faults archives interop interop-short failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
+.PHONY: console dist deploy-test build run test promises race fuzz sim faultsim faultsim-mutations disk-faults archives interop interop-short failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
 
 build: bin/skylark
 
@@ -84,6 +85,10 @@ faultsim-mutations:
 archives: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 15m -v -run '$(RUN)' ./test/archives
 
+# The console in headless Chromium.
+console: bin/skylark
+	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -C test/console -vet=off -count=1 -v .
+
 # A write error on ext4 and a full btrfs volume, on loop devices. Needs root.
 disk-faults:
 	$(GO) test -tags interop -count=1 -v -run TestDisk ./test/crash
@@ -140,6 +145,8 @@ lint: vet-cross
 	$(GO) vet -tags '$(TAGS) interop' ./...
 	$(GO) vet -race -tags '$(TAGS)' ./... # files for the race detector build too
 	$(GO) tool staticcheck -tags '$(TAGS) interop' ./...
+	for module in test/console deploy/dist; do \
+		check=$$($(GO) tool -n staticcheck) && (cd $$module && $(GO) vet ./... && "$$check" ./...) || exit 1; done
 	$(GO) test ./internal/lint
 
 vet-cross:

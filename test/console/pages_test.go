@@ -106,13 +106,13 @@ func TestTopicsGroupsAndSettings(t *testing.T) {
 	b.click("Confirm")
 	b.see("imported 8 read and write")
 
-	b.open("settings?search=fileReservedTime")
+	b.open("settings?search=maxTopicNum")
 	b.click("Edit")
 	b.enter("value", "96")
 	b.click("Save")
-	b.see("fileReservedTime 96")
+	b.see("maxTopicNum 96")
 	b.click("Audit log")
-	b.see("UPDATE_BROKER_CONFIG fileReservedTime SUCCESS", "DELETE_TOPIC_IN_BROKER Topic:orders")
+	b.see("UPDATE_BROKER_CONFIG maxTopicNum SUCCESS", "DELETE_TOPIC_IN_BROKER Topic:orders")
 }
 
 func TestLoginUsersAndPolicies(t *testing.T) {

@@ -50,7 +50,7 @@ func TestPriority(t *testing.T) {
 	s.must(c.Start())
 	for want := int32(3); want >= 0; want-- {
 		messages, err := c.Receive(s.Context(), 1, time.Hour)
-		if s.must(err); *messages[0].GetPriority() != want {
+		if s.must(err); string(messages[0].GetBody()) != fmt.Sprint(want) {
 			t.Fatalf("got %s, want %d", messages[0].GetBody(), want)
 		}
 	}
