@@ -292,6 +292,26 @@ type BrokerConfig struct {
 	LiteSubscriptionCheckTimeoutMills int64 `prop:"liteSubscriptionCheckTimeoutMills" def:"180000" is:"live"`
 	// LiteTtlCheckInterval: ms between looks for idle lite topics.
 	LiteTtlCheckInterval int64 `prop:"liteTtlCheckInterval" def:"120000" is:"1.. live"`
+	// EnableLiteEventMode: tell lite consumers which topics have messages.
+	EnableLiteEventMode bool `prop:"enableLiteEventMode" def:"true"`
+	// LiteEventCheckInterval: ms between looks at such events.
+	LiteEventCheckInterval int64 `prop:"liteEventCheckInterval" def:"10000"`
+	// MaxClientEventCount: events kept for one client.
+	MaxClientEventCount int `prop:"maxClientEventCount" def:"100"`
+	// LiteEventFullDispatchDelayTime: ms until the events of a client are made anew.
+	LiteEventFullDispatchDelayTime int64 `prop:"liteEventFullDispatchDelayTime" def:"10000"`
+	// LiteEventFullDispatchDelayTimeForWildcardGroup: the same for wildcard groups.
+	LiteEventFullDispatchDelayTimeForWildcardGroup int64 `prop:"liteEventFullDispatchDelayTimeForWildcardGroup" def:"10000"`
+	// EnableLitePopLog: log every POP of a lite topic.
+	EnableLitePopLog bool `prop:"enableLitePopLog"`
+	// LiteLagLatencyCollectEnable: keep the age of the backlog of lite topics.
+	LiteLagLatencyCollectEnable bool `prop:"liteLagLatencyCollectEnable"`
+	// LiteLagLatencyMetricsEnable: export that age.
+	LiteLagLatencyMetricsEnable bool `prop:"liteLagLatencyMetricsEnable"`
+	// LiteLagCountMetricsEnable: export the size of that backlog.
+	LiteLagCountMetricsEnable bool `prop:"liteLagCountMetricsEnable"`
+	// LiteLagLatencyTopK: lite topics for which the age is kept.
+	LiteLagLatencyTopK int `prop:"liteLagLatencyTopK" def:"50"`
 	// MinLiteTTl: ms for which an idle lite topic is kept at least.
 	MinLiteTTl int64 `prop:"minLiteTTl" def:"900000" is:"live"`
 	// PopFromRetryProbability: percent of POPs that look into the retry topic first.
@@ -437,6 +457,8 @@ type BrokerConfig struct {
 	MetricsPromExporterHost string `prop:"metricsPromExporterHost"`
 	// MetricsLabel: labels added to every metric as "k:v,k:v".
 	MetricsLabel string `prop:"metricsLabel"`
+	// MetricsExportBatchMaxDataPoints: data points in one export.
+	MetricsExportBatchMaxDataPoints int `prop:"metricsExportBatchMaxDataPoints" def:"1000"`
 	// MetricsInDelta: export differences instead of totals.
 	MetricsInDelta bool `prop:"metricsInDelta"`
 

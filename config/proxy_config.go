@@ -55,6 +55,14 @@ type ProxyConfig struct {
 	MaxUserPropertySize int `prop:"maxUserPropertySize" def:"16384"`
 	// UserPropertyMaxNum: user properties of a message.
 	UserPropertyMaxNum int `prop:"userPropertyMaxNum" def:"128"`
+	// GrpcMaxConcurrentCallsPerConnection: calls at a time on one connection.
+	GrpcMaxConcurrentCallsPerConnection int `prop:"grpcMaxConcurrentCallsPerConnection" def:"2147483647"`
+	// ReturnHandleGroupThreadPoolNums: threads that give back the messages of clients that left.
+	ReturnHandleGroupThreadPoolNums int `prop:"returnHandleGroupThreadPoolNums" def:"2"`
+	// MaxLiteRenewNumPerChannel: unacknowledged lite messages of one client.
+	MaxLiteRenewNumPerChannel int `prop:"maxLiteRenewNumPerChannel" def:"100"`
+	// MaxSyncLiteSubscriptionRate: changes of lite subscriptions per second.
+	MaxSyncLiteSubscriptionRate int `prop:"maxSyncLiteSubscriptionRate" def:"5000"`
 	// MaxLiteTopicSize: bytes of a lite topic's name.
 	MaxLiteTopicSize int `prop:"maxLiteTopicSize" def:"64" is:"1.."`
 	// MaxMessageGroupSize: bytes of a FIFO message's group; 0 means no limit.

@@ -37,10 +37,14 @@ var declarations = []declaration{
 		`estimateAccumulation maxConsumeQueueScan sampleCountThreshold
 		enableNotifyBeforePopCalculateLag useStaticSubscription`},
 	{unsupported, inAll, "the retries of all priorities share one queue", `useSeparateRetryQueue`},
+	{irrelevant, inAll, "tunes Java's queues of events for lite topics",
+		`enableLiteEventMode liteEventCheckInterval maxClientEventCount liteEventFullDispatchDelayTime
+		liteEventFullDispatchDelayTimeForWildcardGroup`},
 	{unsupported, inAll, "these statistics are not kept or cannot be tuned",
 		`commercialEnable commercialBaseCount commercialSizePerMsg commercialTimerCount commercialTransCount
 		commercialBigCount accountStatsEnable accountStatsPrintZeroValues maxStatsIdleTimeInMinutes diskFallRecorded
-		printChannelGroups printChannelGroupsMinNum timerEnableCheckMetrics timerCheckMetricsWhen timerMetricSmallThreshold`},
+		printChannelGroups printChannelGroupsMinNum timerEnableCheckMetrics timerCheckMetricsWhen timerMetricSmallThreshold
+		enableLitePopLog liteLagLatencyCollectEnable liteLagLatencyMetricsEnable liteLagCountMetricsEnable liteLagLatencyTopK`},
 	{unsupported, inAll, "RocksDB is not used: tables and POP state are kept in files, and queues in files or in Pebble",
 		`configManagerVersion popConsumerFSServiceInit popConsumerKVServiceLog popConsumerKVServiceInit
 		popConsumerKVServiceEnable popReviveMaxReturnSizePerRead popReviveMaxAttemptTimes cleanRocksDBDirtyCQIntervalMin
@@ -90,7 +94,8 @@ var declarations = []declaration{
 		loadBalancePollNameServerInterval delayOffsetUpdateVersionStep deleteConsumeQueueFilesInterval maxBatchDeleteFilesNum
 		pullBatchMaxMessageCount putMessageTimeout maxDelayTime sampleSteps clientChannelMaxIdleTimeSeconds
 		clientSocketSndBufSize clientSocketRcvBufSize maxReconnectIntervalTimeSeconds jRaftElectionTimeoutMs
-		jRaftSnapshotIntervalSecs`},
+		jRaftSnapshotIntervalSecs metricsExportBatchMaxDataPoints grpcMaxConcurrentCallsPerConnection
+		maxLiteRenewNumPerChannel maxSyncLiteSubscriptionRate`},
 	{unsupported, inBroker, "only name servers, controllers and proxies use it", `connectTimeoutMillis`},
 	{unsupported, inBroker | inController | inProxy, "only name servers use it", `enableShutdownGracefully shutdownWaitTimeSeconds`},
 	{unsupported, inController, "a controller listens on its port in the list of peers", `listenPort`},
@@ -147,6 +152,7 @@ var declarations = []declaration{
 		consumerProcessorThreadPoolNums consumerProcessorThreadPoolQueueCapacity topicRouteServiceThreadPoolNums
 		topicRouteServiceThreadPoolQueueCapacity metadataThreadPoolNums metadataThreadPoolQueueCapacity
 		transactionHeartbeatThreadPoolNums transactionHeartbeatThreadPoolQueueCapacity renewThreadPoolNums
+		returnHandleGroupThreadPoolNums
 		renewMaxThreadPoolNums renewThreadPoolQueueCapacity lockTimeoutMsInHandleGroup remotingHeartbeatThreadPoolNums
 		remotingTopicRouteThreadPoolNums remotingSendMessageThreadPoolNums remotingPullMessageThreadPoolNums
 		remotingUpdateOffsetThreadPoolNums remotingDefaultThreadPoolNums remotingHeartbeatThreadPoolQueueCapacity
