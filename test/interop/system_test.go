@@ -44,6 +44,7 @@ brokerIP1=127.0.0.1
 autoCreateTopicEnable=true
 autoCreateSubscriptionGroup=true
 enablePropertyFilter=true
+queueLockReleaseOnClose=true
 transactionTimeOut=3000
 transactionCheckInterval=3000
 traceTopicEnable=true
