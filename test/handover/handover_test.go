@@ -65,6 +65,7 @@ func TestHandover(t *testing.T) {
 	run("java-5.5", false, legs(leg{java55, clean}, leg{skylark, killedBusy}, leg{java55, killedBusy}, leg{skylark, clean},
 		leg{java55, killed}))
 	run("features-5.5", false, (*relay).newer)
+	run("lite-5.5", false, (*relay).liteAndPriority)
 	run("shrink", false, (*relay).shrink)
 	run("queues", false, (*relay).batchAndLight)
 	run("rebuild-java", testing.Short(), func(r *relay) { r.rebuilds(skylark, java53) })
