@@ -77,10 +77,11 @@ func SplitPairs(list string) (pairs []Entry, err error) {
 
 // MetricLabels is SplitPairs for metricsLabel. As in Java, dots and hyphens in names become underscores.
 func MetricLabels(list string) (labels []Entry, err error) {
+	name := regexp.MustCompile(`^_?[a-zA-Z]\w*$`)
 	pairs, err := SplitPairs(list)
 	for _, p := range pairs {
 		p.Key = strings.NewReplacer(".", "_", "-", "_").Replace(p.Key)
-		if valid, _ := regexp.MatchString(`^_?[a-zA-Z]\w*$`, p.Key); !valid ||
+		if !name.MatchString(p.Key) ||
 			slices.Contains([]string{"le", "otel_metric_overflow", "node_type", "node_id"}, p.Key) {
 			err = fmt.Errorf("%q is skipped: it is reserved, or no name for a label", p.Key)
 			continue
