@@ -101,6 +101,17 @@ func runtimeDeltas() func() []slog.Attr {
 	}
 }
 
+func (b *Broker) buildLite() {
+	b.lite = lite.New(lite.Options{
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Store: b.store, Topics: b.topics, Groups: b.groups,
+		Offsets: b.offsets, Pop: func() *pop.Service { return b.receive.Engine() }, DrainSends: func() { b.produce.Drain() },
+		PushDeletions: func() { b.cluster.PushTopics(true) },
+		Evicted: func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader) {
+			remoting.NotifyEvicted(b.server, b.clients.Consumers(), via, h)
+		},
+	})
+}
+
 // buildServices connects the services and loads their files.
 func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 	b.buildPeers(h)
@@ -112,18 +123,11 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 	})
 	replies := reply.NewPusher(reply.Options{Find: b.clients.Requester, Call: b.server.CallAsync, StoreHost: b.self.StoreHost,
 		Clock: b.o.Clock, Log: b.o.Log.With("part", "reply")})
-	b.lite = lite.New(lite.Options{
-		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Store: b.store, Topics: b.topics, Groups: b.groups,
-		Offsets: b.offsets, Pop: func() *pop.Service { return b.receive.Engine() }, DrainSends: func() { b.produce.Drain() },
-		Evicted: func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader) {
-			remoting.NotifyEvicted(b.server, b.clients.Consumers(), via, h)
-		},
-	})
+	b.buildLite()
 	b.produce = produce.New(produce.Options{
-		Lite:   b.lite,
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, InFlight: b.inFlight,
 		Durable: b.durable, Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
-		Locks: b.locks, Replies: replies, Statics: b.statics, Clients: b.clients, Delivery: b.delivery,
+		Locks: b.locks, Replies: replies, Statics: b.statics, Clients: b.clients, Delivery: b.delivery, Lite: b.lite,
 	})
 	b.txn = txn.New(txn.Options{
 		Log: b.log, Delivery: b.delivery,

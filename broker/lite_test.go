@@ -64,8 +64,8 @@ func (b liteBroker) expect(id string, want ...string) *codec.Command {
 	return resp
 }
 
-// settle acknowledges the messages of a response, or with fields changes their invisible time.
-func (b liteBroker) settle(resp *codec.Command, code int, fields ...string) {
+// respondTo acknowledges the messages of a response, or with fields changes their invisible time.
+func (b liteBroker) respondTo(resp *codec.Command, code int, fields ...string) {
 	require.NoError(b.t, client.EachRecord(resp.Body, func(rec *codec.Record) error {
 		name, _ := rec.Property(codec.PropLiteTopic)
 		at := rec.OffsetIn(codec.LiteQueue("P", string(name)))
@@ -90,12 +90,12 @@ func TestLiteTopicsGoToTheirSubscribersInOrder(t *testing.T) {
 		b.expect("one") // a1 is invisible for another second
 		again := b.expect("one", "a1", "a2")
 		require.Equal(t, "1;0", again.Get("orderCountInfo"))
-		b.settle(again, codec.ReqChangeMessageInvisibleTime, "invisibleTime", "0", "suspend", "true")
+		b.respondTo(again, codec.ReqChangeMessageInvisibleTime, "invisibleTime", "0", "suspend", "true")
 		again = b.expect("one", "a1", "a2")
 		require.Equal(t, "1;0", again.Get("orderCountInfo"))
 		lag := b.do(request(codec.ReqGetLiteGroupInfo, &codec.LiteInfoRequestHeader{Group: "g", TopK: 1}, nil))
 		require.Contains(t, string(lag.Body), `"totalLagCount":2`)
-		b.settle(again, codec.ReqAckMessage)
+		b.respondTo(again, codec.ReqAckMessage)
 
 		parked, began := b.begin(litePop("one")), time.Now()
 		synctest.Wait()
@@ -122,7 +122,7 @@ func TestLiteGroupAttributes(t *testing.T) {
 		require.Equal(t, "one", await(t, b.requests).Get("clientId"))
 		b.publish("a", "a1")
 		b.expect("one")
-		b.settle(b.expect("two", "a1"), codec.ReqAckMessage)
+		b.respondTo(b.expect("two", "a1"), codec.ReqAckMessage)
 
 		permitted(t, b.groupAttribute("+lite.sub.wildcard", "true"))
 		b.publish("x", "x1")
@@ -139,7 +139,7 @@ func TestIdleLiteTopicsExpire(t *testing.T) {
 	withLiteBroker(t, "minLiteTTl=0\nliteTtlCheckInterval=10000\n", func(t *testing.T, b liteBroker) {
 		permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "done", "open"))
 		b.publish("done", "d1")
-		b.settle(b.expect("one", "d1"), codec.ReqAckMessage)
+		b.respondTo(b.expect("one", "d1"), codec.ReqAckMessage)
 		b.publish("open", "o1")
 		b.expect("one", "o1")
 		time.Sleep(75 * time.Second)
@@ -150,6 +150,25 @@ func TestIdleLiteTopicsExpire(t *testing.T) {
 
 		permitted(t, b.do(request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "P"}, nil)))
 		require.Zero(t, b.store.LightQueues())
+	})
+}
+
+func TestLiteExpiryReachesTheSlaveBeforeNewMessages(t *testing.T) {
+	p := startClassicPair(t, "brokerRole=SYNC_MASTER\n",
+		expiringConf+"mappedFileSizeCommitLog=65536\nenableLmq=true\nenableMultiDispatch=true\nliteTtlCheckInterval=1\n")
+	m, queue, props := p.master, codec.LiteQueue("P", "a"), codec.PropLiteTopic+"\x01a"
+	m.typedTopic(t, "T", "")
+	m.typedTopic(t, "P", "+message.type=LITE,+lite.topic.expiration=1")
+	m.mustSend("P", 0, props, "old")
+	m.rollAndExpire()
+	m.eventually(func() bool { return m.store.DeletedBefore(queue) > 0 && m.send("P", 0, props, []byte("new")).Code == 0 })
+	require.Equal(t, m.store.DeletedBefore(queue), p.slave.store.DeletedBefore(queue))
+}
+
+func TestLiteMessageInABatchQueueIsRefused(t *testing.T) {
+	withLiteBroker(t, "", func(t *testing.T, b liteBroker) {
+		b.typedTopic(t, "B", "+message.type=LITE,+queue.type=BatchCQ")
+		require.Equal(t, codec.RespMessageIllegal, b.send("B", 0, codec.PropLiteTopic+"\x01a", []byte("x")).Code)
 	})
 }
 

@@ -2,11 +2,13 @@ package store
 
 import (
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/testutil"
 )
 
 func TestDeletionOfATopicWithoutQueuesIsRemembered(t *testing.T) {
@@ -40,4 +42,18 @@ func TestReplicaAppliesADeletionEarlyOrLate(t *testing.T) {
 			slave, _ = recoverStore(t, fs)
 		}
 	}
+}
+
+func TestDeletionOfALightQueueExpiresWithTheLog(t *testing.T) {
+	s, _ := cleanStore(t, vfs.NewMem(), nil)
+	for _, name := range []string{"%LMQ%old", "%LMQ%new"} {
+		mustPut(t, s, testMessage("T", 0, strings.Repeat("x", 10<<10)))
+		require.NoError(t, s.DeleteTopic(name))
+	}
+	awaitDispatch(t, s)
+	require.Len(t, s.Deletions(), 2)
+	age(t, s, 1)
+	s.DeleteExpiredFiles()
+	require.Eventually(t, func() bool { return s.DeletedBefore("%LMQ%old") == 0 }, testutil.Wait, testutil.Tick)
+	require.NotZero(t, s.DeletedBefore("%LMQ%new"))
 }

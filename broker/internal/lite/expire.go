@@ -11,6 +11,9 @@ import (
 // expiryBatch is the number of lite topics that refuse sends at a time.
 const expiryBatch = 32
 
+// maxDeletions bounds the deletions that the store remembers, because slaves fetch them in one frame.
+const maxDeletions = 40_000
+
 // Tick expires subscriptions and lite topics when their intervals are over. Its calls must not overlap.
 func (svc *Service) Tick(stop <-chan struct{}) {
 	c, now := svc.o.Config.Broker(), clock.Steady(svc.o.Clock)
@@ -59,6 +62,10 @@ func (svc *Service) expireTopics(stop <-chan struct{}) {
 			return
 		default:
 		}
+		if len(svc.o.Store.Deletions()) >= maxDeletions {
+			svc.o.Log.Warn("idle lite topics stay until log files expire: too many were deleted", "limit", maxDeletions)
+			return
+		}
 		if err := svc.expire(batch); err != nil {
 			svc.o.Log.Error("idle lite topics not deleted", "error", err)
 			return
@@ -92,5 +99,6 @@ func (svc *Service) expire(candidates []string) error {
 	for i := 0; i < len(idle) && err == nil; i++ {
 		err = svc.o.Store.DeleteTopic(idle[i])
 	}
+	svc.o.PushDeletions() // before sends go on: a slave's old offsets would skip them after a failover
 	return err
 }

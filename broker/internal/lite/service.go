@@ -40,6 +40,8 @@ type Options struct {
 	Pop func() *pop.Service
 	// DrainSends waits until the sends that were admitted are stored.
 	DrainSends func()
+	// PushDeletions waits until the slaves know of the deleted queues.
+	PushDeletions func()
 	// Evicted tells a client that another has taken a lite topic over. via brought its subscription, and may be nil.
 	Evicted func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader)
 }

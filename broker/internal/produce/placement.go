@@ -30,6 +30,9 @@ func (batch *Batch) place(s *propertySummary, t *topic.Topic) error {
 	if held || batch.req.Header.Batch {
 		return refusal.New(codec.RespMessageIllegal, "a message of a lite topic cannot be delayed, transactional or batched")
 	}
+	if t.BatchCQ {
+		return refusal.New(codec.RespMessageIllegal, "a topic with queue.type=BatchCQ cannot have lite topics")
+	}
 	queue, err := batch.svc.o.Lite.Admit(t.Name, string(name))
 	props := codec.RemoveProperty(make([]byte, 0, len(m.Properties)+len(queue)+64), m.Properties, codec.PropInnerMultiDispatch)
 	m.Properties = codec.AppendProperty(props, codec.PropInnerMultiDispatch, queue)

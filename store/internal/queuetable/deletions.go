@@ -113,3 +113,12 @@ func (t *Table) ForgetDeletions(before codec.PhyOffset) {
 	defer t.writeMu.Unlock()
 	t.deleted.expire(before)
 }
+
+// expireLightDeletions forgets deleted light queues with their records. They can be many, and no archive holds them.
+func (t *Table) expireLightDeletions() {
+	t.writeMu.Lock()
+	defer t.writeMu.Unlock()
+	table, start := maps.Clone(t.deleted.all()), t.cl.MinOffset()
+	maps.DeleteFunc(table, func(name string, before codec.PhyOffset) bool { return before <= start && codec.IsLMQ(name) })
+	t.deleted.replace(table)
+}

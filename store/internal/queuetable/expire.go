@@ -54,6 +54,7 @@ func (cq *Queue) correctMin(minPhy int64) {
 }
 
 func (t *Table) Expire(stop <-chan struct{}) {
+	t.expireLightDeletions()
 	if err := t.ExpireBefore(int64(t.cl.MinOffset()), stop); err != nil {
 		t.log.Error("expired queue entries not deleted", "err", err)
 	}
