@@ -158,7 +158,10 @@ func (s *MessageStore) place(run []byte, m *codec.Message) (commitlog.Placed, er
 		var next *atomic.Int64
 		if consumable {
 			if cq == nil {
-				cq = s.queues.Open(m.Topic, m.QueueID)
+				var err error
+				if cq, err = s.openQueue(m.Topic, m.QueueID); err != nil {
+					return commitlog.Placed{}, err
+				}
 			}
 			next = &cq.Info().Next
 		}

@@ -88,7 +88,11 @@ func (s *MessageStore) number(m *codec.Message) (*commitlog.Numbering, PutResult
 			return nil, PutResult{Status: LmqConsumeQueueNumExceeded, Err: err}
 		}
 	}
-	cq := s.queues.Open(m.Topic, m.QueueID).Info()
+	opened, err := s.openQueue(m.Topic, m.QueueID)
+	if err != nil {
+		return nil, s.putFailure(err)
+	}
+	cq := opened.Info()
 	x := &commitlog.Numbering{Own: &cq.Next, Step: 1}
 	switch {
 	case m.SysFlag&codec.SysFlagInnerBatch != 0:

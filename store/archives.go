@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"skylark/store/internal/archive"
 	"skylark/store/internal/base"
@@ -21,6 +22,7 @@ type (
 const TierUsedFile = archive.UsedName
 
 type archives struct {
+	drops     atomic.Int64
 	compacted *archive.Archive // or nil
 	all       []*archive.Archive
 }
@@ -36,18 +38,33 @@ func (s *MessageStore) wireArchives(o *Options) {
 	}
 }
 
-// of returns the archive that has, or may have, messages of a queue, and their first offset; or else nil.
-func (as *archives) of(topic string, queueID int32) (*archive.Archive, int64) {
+// next returns the first offset of a queue, from one on, that an archive has or may have, and that archive; or else nil.
+// Both can have parts of a queue if enableCompaction was changed.
+func (as *archives) next(topic string, queueID int32, from int64) (found *archive.Archive, first int64) {
 	for _, a := range as.all {
 		if a.Idle() {
 			continue
 		}
-		if first, ok := a.First(base.QueueKey{Topic: topic, QueueID: queueID}); ok {
-			return a, first
+		if at, ok := a.First(base.QueueKey{Topic: topic, QueueID: queueID}, from); ok && (found == nil || at < first) {
+			found, first = a, at
 		}
 	}
-	return nil, 0
+	return found, first
 }
+
+// openQueue makes a missing queue, unless it may have messages in a tier that could not be asked yet.
+func (s *MessageStore) openQueue(topic string, queueID int32) (queue.Queue, error) {
+	for _, a := range s.archives.all {
+		if !a.MayBegin(topic) && s.queues.Lookup(topic, queueID) == nil {
+			return nil, fmt.Errorf("%w: the next offset of %s/%d is unknown until tiered storage answers", ErrNotWritable,
+				topic, queueID)
+		}
+	}
+	return s.queues.Open(topic, queueID), nil
+}
+
+// LogDrops counts the calls of DropLog, after each of which FetchCompacted is due again.
+func (s *MessageStore) LogDrops() int64 { return s.archives.drops.Load() }
 
 // secureArchives returns nil if no archive needs the log before end any more.
 func (s *MessageStore) secureArchives(end int64) error {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math"
 	"math/rand/v2"
@@ -441,5 +442,76 @@ func TestSegmentsOfSeveralBlocks(t *testing.T) {
 			require.NoError(t, err)
 			require.True(t, bytes.Contains(raw, rec.Body))
 		}
+	})
+}
+
+func TestDroppedLogTakesCompactedMessagesAlong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openArchived(t, vfs.NewMem(), "/s", compacting)
+		s.fill("T", "old", 5)
+		require.True(t, s.expire())
+		s.Follow()
+		require.NoError(t, s.DropLog(false))
+		require.Empty(t, s.segments("T"))
+		pull := func(int64) ([]byte, int64, error) { return nil, 0, io.EOF }
+		require.ErrorIs(t, s.FetchCompacted("T", 0, 0, 3, 1, pull), io.EOF)
+	})
+}
+
+func TestPromotionInAnOutageReusesNoOffset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, down := vfs.NewMem(), func(_ *Options, b *testBucket) { b.down.Store(true) }
+		old := openArchived(t, disk, "/old", tiering)
+		old.fill("T", "m", 5)
+		require.True(t, old.expire())
+		next := openArchived(t, disk, "/next", tiering, down)
+		next.copyLog(old)
+		require.NoError(t, errors.Join(old.Close(), next.Lead()))
+		require.Equal(t, ServiceNotAvailable, next.Put(testMessage("T", 0, "m")).Status)
+		next.bucket.down.Store(false)
+		next.wait(time.Minute)
+		require.EqualValues(t, 5, next.set("T", "k", "m").QueueOffset)
+		require.NoError(t, next.Close())
+		openArchived(t, disk, "/next", tiering, down).set("U", "k", "a former master knows all its queues")
+	})
+}
+
+func TestQueueInBothArchives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		var want []string
+		for i := range 4 {
+			s := openArchived(t, disk, "/s", compacting, func(o *Options, b *testBucket) {
+				o.Tier = new(*o.Compaction)
+				o.Tier.KeyTableBytes, o.Tier.Bucket = 0, objstore.Dir{FS: disk, Clock: b.Clock, Root: "/tier"}
+				[]*ArchiveOptions{o.Compaction, o.Tier}[i%2].Policy = func(string) ArchivePolicy { return ArchivePolicy{} }
+			})
+			want = append(want, s.fill("T", fmt.Sprint(i), 3)...)
+			require.True(t, s.expire())
+			for _, rec := range s.requireValues("T", want) {
+				require.Equal(t, rec.QueueOffset, s.OffsetByTime("T", 0, rec.StoreTimestamp, BoundaryLower))
+				require.Equal(t, rec.QueueOffset, s.OffsetByTime("T", 0, rec.StoreTimestamp, BoundaryUpper))
+			}
+			require.NoError(t, s.Close())
+		}
+	})
+}
+
+func TestHangingTierHoldsUpOneLookup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openArchived(t, vfs.NewMem(), "/s", tiering)
+		read, unread := s.set("T", "k", "v").PhyOffset, s.set("U", "k", "v").PhyOffset
+		require.True(t, s.expire())
+		s.read("T")
+		s.bucket.down.Store(true)
+		go func() { _, _, _ = s.FindRecord(unread) }()
+		synctest.Wait()
+		began := time.Now()
+		_, _, err := s.FindRecord(read)
+		require.NoError(t, err)
+		_, _, err = s.FindRecord(unread)
+		require.Error(t, err)
+		require.Zero(t, time.Since(began))
+		s.wait(time.Minute)
 	})
 }

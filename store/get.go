@@ -92,7 +92,7 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	default:
 		below = s.getFrom(cq, req, res) || res.Status == GetOffsetFoundNull
 	}
-	if a, first := s.archives.of(req.Topic, req.QueueID); a != nil {
+	if a, first := s.archives.next(req.Topic, req.QueueID, 0); a != nil {
 		if res.MinOffset = min(res.MinOffset, QueueOffset(first)); req.Offset < res.MinOffset {
 			res.NextOffset = res.MinOffset
 		} else if below {

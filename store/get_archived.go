@@ -28,6 +28,9 @@ func (s *MessageStore) getArchived(a *archive.Archive, cq queue.Queue, req *GetR
 	defer g.finish()
 	end = min(end, int64(req.Offset)+maxOffsetSpread)
 	for looked := 0; looked == 0 && int64(res.NextOffset) < end; {
+		if nearest, _ := s.archives.next(req.Topic, req.QueueID, int64(res.NextOffset)); nearest != nil {
+			a = nearest
+		}
 		c, err := a.Read(g.head.QueueKey, int64(res.NextOffset), end, req.AllowCold)
 		if err != nil {
 			if res.Status, res.NextOffset = GetCold, req.Offset; req.AllowCold {
@@ -79,13 +82,22 @@ func (s *MessageStore) SearchByTime(topic string, queueID int32, millis int64, b
 		millis = min(millis, math.MaxInt64-1) + 1
 	}
 	reached := func(e queue.Ref) bool { return s.cl.TimeFrom(e.PhyOffset) >= millis }
-	a, _ := s.archives.of(topic, queueID)
+	a, _ := s.archives.next(topic, queueID, 0)
 	if a == nil || cq.SearchOffset(reached, false) > a.Front(cq) || a.Front(cq) == 0 {
 		return QueueOffset(cq.SearchOffset(reached, upper)), nil
 	}
-	offset, err := a.OffsetByTime(cq.Info().QueueKey, millis, a.Front(cq))
-	if upper && err == nil {
-		offset, err = a.OffsetBefore(cq.Info().QueueKey, offset)
+	k, offset := cq.Info().QueueKey, a.Front(cq)
+	var err error
+	for _, a := range s.archives.all {
+		if offset, err = a.OffsetByTime(k, millis, offset); err != nil {
+			return QueueOffset(offset), err
+		}
+	}
+	for i, end := 0, offset; upper && i < len(s.archives.all) && err == nil; i++ {
+		var before int64
+		if before, err = s.archives.all[i].OffsetBefore(k, end); before < end && (offset == end || before > offset) {
+			offset = before
+		}
 	}
 	return QueueOffset(offset), err
 }

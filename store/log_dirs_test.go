@@ -5,6 +5,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -80,4 +81,27 @@ func TestSeveralLogDirectories(t *testing.T) {
 	require.False(t, report.NeedsRepair(), "%+v", report)
 	require.NoError(t, vfs.WriteFileAtomic(fs, path.Join("/b", mapped.OffsetFileName(0)), nil, false))
 	requireRefused(t, o, "both /a and /b")
+}
+
+func TestVolumeWithTheOldestFilesIsMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		open := func(dirs, readOnly string) archived {
+			return openArchived(t, disk, "/s", tiering, func(o *Options, _ *testBucket) {
+				o.Tier, o.CommitLogDir, o.ReadOnlyCommitLogDirs = nil, dirs, readOnly
+			})
+		}
+		for _, dirs := range [][2]string{{"/a", ""}, {"/b", "/a"}} {
+			s := open(dirs[0], dirs[1])
+			s.fill("T", "m", 120)
+			require.NoError(t, s.Close())
+		}
+		o := testOptions(disk, "/s")
+		o.CommitLogDir = "/b,/unmounted"
+		requireRefused(t, o, "/unmounted", "Mount")
+		s := open("/b", "/a")
+		require.True(t, s.expire())
+		disk = disk.CrashClone(1)
+		require.Equal(t, s.MinPhyOffset(), open("/b", "/a").MinPhyOffset(), "a directory may run empty")
+	})
 }

@@ -19,7 +19,7 @@ const maxKeyReads = 4096
 func (s *MessageStore) MinOffset(topic string, queueID int32) QueueOffset {
 	if cq := s.queues.Lookup(topic, queueID); cq != nil {
 		start, _ := cq.Bounds()
-		if a, first := s.archives.of(topic, queueID); a != nil {
+		if a, first := s.archives.next(topic, queueID, 0); a != nil {
 			start = min(start, first)
 		}
 		return QueueOffset(start)
@@ -67,7 +67,8 @@ func (s *MessageStore) OffsetByTime(topic string, queueID int32, timestampMillis
 // StoreTimeOf is the store timestamp of one message, ms, -1 if it is not there. It may wait for the disk.
 func (s *MessageStore) StoreTimeOf(topic string, queueID int32, q QueueOffset) int64 {
 	_, e, ok := s.messageEntry(topic, queueID, q)
-	if a, _ := s.archives.of(topic, queueID); a != nil && (!ok || PhyOffset(e.PhyOffset) < s.cl.MinOffset()) &&
+	if a, _ := s.archives.next(topic, queueID, int64(q)); a != nil &&
+		(!ok || PhyOffset(e.PhyOffset) < s.cl.MinOffset()) &&
 		q < s.MaxOffset(topic, queueID) {
 		return a.StoreTime(base.QueueKey{Topic: topic, QueueID: queueID}, int64(q), int64(s.MaxOffset(topic, queueID)))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"skylark/internal/vfs"
 	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/recovery"
 )
@@ -149,6 +150,9 @@ func (s *MessageStore) finishRecovery(in *recovery.Inspection, end int64) error 
 		mark.Dispatched = min(in.Mark.Dispatched, int64(s.reput.where()))
 	}
 	if err := s.checkpoint.Log.Open(s.fs, s.o.RootDir, mark); err != nil {
+		return err
+	}
+	if err := mapped.RenewLogStart(s.o); err != nil {
 		return err
 	}
 	return s.lock.Sign(s.o, in.Foreign)

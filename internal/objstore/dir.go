@@ -127,3 +127,8 @@ func ignoreMissing(err error) error {
 	}
 	return err
 }
+
+// SetAside empties the bucket by giving its directory a longer name.
+func (d Dir) SetAside(suffix string) error {
+	return errors.Join(ignoreMissing(d.FS.Rename(d.Root, d.Root+suffix)), d.FS.SyncDir(path.Dir(d.Root)))
+}

@@ -16,8 +16,13 @@ var errFetchingCompacted = errors.New("broker: the compacted topics are copied b
 type compactedFetch struct {
 	// failures counts the attempts in a row that have failed.
 	failures atomic.Int32
-	// doneFor is 1 more than the start of the log for which it has succeeded.
-	doneFor atomic.Int64
+	// doneFor is the logState for which it has succeeded.
+	doneFor atomic.Value
+}
+
+// logState changes when the log's start moves, or the log is given up.
+func (node *Node) logState() [2]int64 {
+	return [2]int64{node.o.Store.LogDrops(), int64(node.o.Store.MinPhyOffset())}
 }
 
 // maxFetchFailures is when an empty slave goes on to copy the log: a topic that cannot be pulled must not stop replication.
@@ -26,7 +31,7 @@ const maxFetchFailures = 3
 // fetchCompacted starts a copy in the background if one is due, and reports whether an empty slave should wait for it.
 // Waiting keeps it from being elected without those messages.
 func (node *Node) fetchCompacted() (wait bool) {
-	f, addr, state := &node.compacted, node.master(), int64(node.o.Store.MinPhyOffset())+1
+	f, addr, state := &node.compacted, node.master(), node.logState()
 	if addr == "" || !node.o.Self.IsSlave() || !node.o.Topics.HadCompacted() || !node.o.Config.Store().EnableCompaction ||
 		f.doneFor.Load() == state {
 		return false
@@ -47,7 +52,7 @@ func (node *Node) serveCompactedFetches() {
 		case <-node.compactedDue:
 		}
 		var err error
-		state := int64(node.o.Store.MinPhyOffset()) + 1
+		state := node.logState()
 		for _, t := range node.o.Topics.All() {
 			for id := int32(0); t.Compaction && id < t.Config.ReadQueueNums; id++ {
 				err = cmp.Or(err, node.fetchQueue(t.Name, id))

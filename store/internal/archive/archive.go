@@ -90,6 +90,10 @@ type Archive struct {
 
 	// complete tells that the bucket was listed and Java's files were imported, so what the catalog lacks does not exist.
 	complete atomic.Bool
+	// numbered tells that a queue which the store lacks has nothing in the tier either. The store's UsedName is not empty
+	// once a master has known that.
+	numbered  atomic.Bool
+	lookingUp atomic.Bool // RecordAt is asking the bucket
 	// outdated asks for a new listing.
 	outdated         atomic.Bool
 	failure          atomic.Pointer[error]
@@ -156,6 +160,9 @@ func (a *Archive) within(d time.Duration) (context.Context, func()) {
 
 // Start begins the background work. It waits for the first listing, but not for a bucket that is down.
 func (a *Archive) Start() {
+	if !a.compacts() {
+		a.numbered.Store(a.wasNumbered())
+	}
 	ctx, loaded := a.within(maxWait)
 	a.running.Go(func() {
 		_ = a.do(a.load) // reported, and tried again
@@ -247,7 +254,11 @@ func (a *Archive) round() error {
 // load brings the catalog up to date.
 func (a *Archive) load() error {
 	if a.outdated.Swap(false) || a.listedAsSlave != a.guest() {
-		if err := a.list(); err != nil {
+		err := a.list()
+		if err == nil && !a.compacts() {
+			err = a.number()
+		}
+		if err != nil {
 			a.outdated.Store(true)
 			return err
 		}
@@ -318,6 +329,54 @@ func (a *Archive) ResumeNumbering(master bool) (err error) {
 		}
 	}
 	return err
+}
+
+func (a *Archive) wasNumbered() bool {
+	info, err := a.local.FS.Stat(path.Join(a.local.RootDir, UsedName))
+	return err == nil && info.Size() > 0
+}
+
+// number follows each listing of a tier. A slave resumes the numbering when it begins to lead.
+func (a *Archive) number() error {
+	master := !a.guest()
+	if err := a.ResumeNumbering(master); err != nil {
+		return err
+	}
+	if a.numbered.Store(true); !master || a.wasNumbered() {
+		return nil
+	}
+	return vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, UsedName), []byte("numbered\n"), false)
+}
+
+// MayBegin tells whether a queue that the store lacks may begin at offset 0.
+func (a *Archive) MayBegin(topic string) bool {
+	return a.compacts() || a.numbered.Load() || a.local.CommitLog.MinOffset() == 0 || !a.o.Policy(topic).Selected
+}
+
+// LogDropped is called before a slave gives up its log and queues. It may have missed deletions of topics, so its compacted
+// messages are set aside, to be fetched again.
+func (a *Archive) LogDropped() error {
+	a.work.Lock()
+	defer a.work.Unlock()
+	if !a.compacts() {
+		a.numbered.Store(false)
+		if a.outdated.Store(true); !a.wasNumbered() {
+			return nil
+		}
+		return vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, UsedName), nil, false)
+	}
+	dir, ok := a.o.Bucket.(interface{ SetAside(suffix string) error })
+	if !ok || a.complete.Load() && len(a.catalog.keys()) == 0 {
+		return nil
+	}
+	err := a.list() // for the markers, which must stay
+	if err == nil {
+		err = dir.SetAside(fmt.Sprint(".dropped-", a.local.Clock.Millis()))
+	}
+	for name := range a.markers {
+		err = errors.Join(err, a.o.Bucket.Put(a.ctx, name, nil))
+	}
+	return errors.Join(err, a.list())
 }
 
 // hadRecords is false if a queue's end is not known from a record. It may then be a guess, as after Java's RocksDB.

@@ -25,13 +25,13 @@ func (a *Archive) incomplete(topic string) error {
 	return errLoading
 }
 
-// First is the first archived offset of a queue, and 0 while that is unknown. It does not wait.
-func (a *Archive) First(k base.QueueKey) (offset int64, ok bool) {
+// First is the first archived offset of a queue from one on, and from itself while that is unknown. It does not wait.
+func (a *Archive) First(k base.QueueKey, from int64) (offset int64, ok bool) {
 	if a.incomplete(k.Topic) != nil {
-		return 0, true
+		return from, true
 	}
-	sp, ok := a.catalog.from(k, 0)
-	return sp.From, ok
+	sp, ok := a.catalog.from(k, from)
+	return max(sp.From, from), ok
 }
 
 // Cursor is a run of archived records. There are no others between the offset that was asked for and Next.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -148,7 +149,8 @@ func (a *Archive) searchSpan(ctx context.Context, sp span, hash uint32, visit fu
 	return nil
 }
 
-// RecordAt returns a copy of the record that names a log offset, or nil.
+// RecordAt returns a copy of the record that names a log offset, or nil. Retries call it on the workers that serve sends,
+// so only one call at a time waits for a tier. Their record is usually in the cache.
 func (a *Archive) RecordAt(phyOffset int64) ([]byte, error) {
 	var spans []span
 	for _, k := range a.catalog.keys() {
@@ -162,9 +164,41 @@ func (a *Archive) RecordAt(phyOffset int64) ([]byte, error) {
 			})...)
 		}
 	}
+	if len(spans) == 0 {
+		return nil, nil
+	}
+	if phyOffset < int64(a.local.CommitLog.MinOffset()) || len(spans) == 1 {
+		if b := a.cachedRecord(spans, phyOffset); b != nil {
+			return b, nil
+		}
+	}
+	if !a.compacts() {
+		if !a.lookingUp.CompareAndSwap(false, true) {
+			return nil, errors.New("store: another message is being looked up in tiered storage; try again")
+		}
+		defer a.lookingUp.Store(false)
+	}
 	found, err := a.search(spans, uint32(phyOffset), 2, func(b []byte) bool { return record.PhyOffset(b) == phyOffset })
 	if len(found) != 1 { // two imported queues may have the same hash
 		return nil, err
 	}
 	return found[0], nil
+}
+
+func (a *Archive) cachedRecord(spans []span, phyOffset int64) []byte {
+	for _, sp := range spans {
+		for block := indexPart; block < int(sp.blocks); block++ {
+			a.cache.mu.Lock()
+			p := a.cache.parts[partKey{sp.segment, block}]
+			if a.cache.mu.Unlock(); p == nil || !p.loaded() {
+				continue
+			}
+			for _, r := range clip(p.records, sp.From, sp.To) {
+				if record.PhyOffset(r.Bytes) == phyOffset {
+					return slices.Clone(r.Bytes)
+				}
+			}
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package mapped
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	iofs "io/fs"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"skylark/internal/vfs"
@@ -21,7 +23,12 @@ type logDirs struct {
 	o        *base.Settings
 	name     string
 	writable []string
+	startMu  sync.Mutex // for LogStartFile
 }
+
+// LogStartFile in the store names the first file of a log with several directories, so that a start misses the volume with
+// the oldest files. It is absent while a file is deleted, and if it cannot be written.
+const LogStartFile = "logStart"
 
 // SplitDirs returns the directories of a list with commas, sorted, each once.
 func SplitDirs(list string) (dirs []string) {
@@ -106,10 +113,46 @@ func (d *logDirs) Rename(from, to string) error            { return d.FS.Rename(
 // Remove is durable at once for a log file, because the next file of that name may be made on another disk.
 func (d *logDirs) Remove(name string) error {
 	located := d.locate(name)
-	if err := d.FS.Remove(located); err != nil || located == name {
+	if located == name {
+		return d.FS.Remove(name)
+	}
+	d.startMu.Lock()
+	defer d.startMu.Unlock()
+	defer d.noteStart()
+	if err := forgetLogStart(d.FS, d.o.RootDir); err != nil {
 		return err
 	}
-	return d.FS.SyncDir(path.Dir(located))
+	return cmp.Or(d.FS.Remove(located), d.FS.SyncDir(path.Dir(located)))
+}
+
+func forgetLogStart(fs vfs.FS, root string) error {
+	if _, err := fs.Stat(path.Join(root, LogStartFile)); err != nil {
+		return base.IgnoreNotExist(err)
+	}
+	return cmp.Or(fs.Remove(path.Join(root, LogStartFile)), fs.SyncDir(root))
+}
+
+// RenewLogStart makes LogStartFile true of a recovered log.
+func RenewLogStart(o *base.Settings) error {
+	if err := forgetLogStart(o.FS, o.RootDir); err != nil || o.JoinedLogDirs == nil {
+		return err
+	}
+	return o.FS.SyncDir(o.CommitLogDir)
+}
+
+// noteStart writes LogStartFile if it is absent. The caller holds startMu.
+func (d *logDirs) noteStart() {
+	file := path.Join(d.o.RootDir, LogStartFile)
+	if _, err := d.FS.Stat(file); err == nil {
+		return
+	}
+	names, err := d.List(d.o.CommitLogDir)
+	if i := slices.IndexFunc(names, func(name string) bool { return IsNumberName(name, offsetFileNameDigits) }); i >= 0 {
+		err = vfs.WriteFileAtomic(d.FS, file, []byte(names[i]), false)
+	}
+	if err != nil {
+		d.o.Log.Warn("the start of the log is not recorded", "err", err)
+	}
 }
 
 func (d *logDirs) MkdirAll(dir string) error {
@@ -121,6 +164,9 @@ func (d *logDirs) MkdirAll(dir string) error {
 
 func (d *logDirs) SyncDir(dir string) error {
 	if dir == d.o.CommitLogDir {
+		d.startMu.Lock()
+		defer d.startMu.Unlock()
+		defer d.noteStart()
 		return SyncDirs(d.FS, d.o.JoinedLogDirs...)
 	}
 	return d.FS.SyncDir(dir)

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strconv"
 
+	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/mapped"
@@ -88,10 +90,19 @@ func (in *Inspection) checkLogFiles() (err error) {
 	return in.checkLogDirs()
 }
 
-// checkLogDirs refuses a log with a hole while one of its directories is empty, as that of a volume that is not mounted is.
+// checkLogDirs refuses a log that has a hole or has lost its start while one of its directories is empty, as that of a
+// volume that is not mounted is. Java deletes files without telling where the log starts.
 func (in *Inspection) checkLogDirs() error {
 	o, n := in.o, len(in.logFiles)
-	if o.Offline || n == 0 || in.logFiles[n-1].From-in.logFiles[0].From == int64(n-1)*o.MappedFileSizeCommitLog {
+	if o.Offline || n == 0 || o.JoinedLogDirs == nil {
+		return nil
+	}
+	start := in.logFiles[0].From
+	text, _ := vfs.ReadFile(o.FS, path.Join(o.RootDir, mapped.LogStartFile)) // without it only holes are found
+	if noted, err := strconv.ParseInt(string(text), 10, 64); err == nil && !in.Foreign {
+		start = min(start, noted)
+	}
+	if in.logFiles[n-1].From-start == int64(n-1)*o.MappedFileSizeCommitLog {
 		return nil
 	}
 	for _, dir := range o.JoinedLogDirs {
