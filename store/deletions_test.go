@@ -47,7 +47,9 @@ func TestReplicaAppliesADeletionEarlyOrLate(t *testing.T) {
 func TestDeletionOfALightQueueExpiresWithTheLog(t *testing.T) {
 	s, _ := cleanStore(t, vfs.NewMem(), nil)
 	for _, name := range []string{"%LMQ%old", "%LMQ%new"} {
-		mustPut(t, s, testMessage("T", 0, strings.Repeat("x", 10<<10)))
+		for range 2 {
+			mustPut(t, s, testMessage("T", 0, strings.Repeat("x", 6<<10)))
+		}
 		require.NoError(t, s.DeleteTopic(name))
 	}
 	awaitDispatch(t, s)
