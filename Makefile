@@ -5,7 +5,8 @@ GO      ?= go
 TAGS    ?= iouring
 LDFLAGS ?= -s -w -checklinkname=0
 GOFLAGS_ALL = -tags '$(TAGS)' -ldflags '$(LDFLAGS)'
-PKGS    ?= ./...
+# Those that wait most come first, so that the others are compiled meanwhile.
+PKGS    ?= ./broker ./reactor/... ./test/crash ./...
 DATA    ?= data
 FUZZTIME ?= 10s
 # faults of `make failover`, and where they come from
@@ -145,8 +146,8 @@ lint: vet-cross
 	$(GO) vet -tags '$(TAGS) interop' ./...
 	$(GO) vet -race -tags '$(TAGS)' ./... # files for the race detector build too
 	$(GO) tool staticcheck -tags '$(TAGS) interop' ./...
-	for module in test/console deploy/dist; do \
-		check=$$($(GO) tool -n staticcheck) && (cd $$module && $(GO) vet ./... && "$$check" ./...) || exit 1; done
+	check=$$($(GO) tool -n staticcheck) && (cd test/console && $(GO) vet . && "$$check" .) && \
+		cd deploy/dist && export CGO_ENABLED=0 GOFLAGS="$$GOFLAGS -trimpath" && $(GO) vet . && "$$check" . # as make dist compiles it
 	$(GO) test ./internal/lint
 
 vet-cross:

@@ -72,10 +72,10 @@ func Run(t *testing.T, newFS func(t *testing.T) (fs vfs.FS, rootDir string), ope
 }
 
 // flushTypes are those with which a scenario runs. Buffered queues do not depend on them, and are slow on a real disk.
-// A short run keeps only a few scenarios there.
+// A short run has one of them, and keeps only a few scenarios on the disk.
 func flushTypes(o *store.Options, scenario string, onDisk bool) []store.FlushDiskType {
 	switch {
-	case !o.KeyValueQueues && o.FewQueues == 0 && !(onDisk && testing.Short()):
+	case !o.KeyValueQueues && o.FewQueues == 0 && !testing.Short():
 		return []store.FlushDiskType{store.AsyncFlush, store.SyncFlush}
 	case o.KeyValueQueues && scenario == "LostQueueFiles",
 		onDisk && !slices.Contains([]string{"Restart", "DeleteTopic", "Retention"}, scenario):

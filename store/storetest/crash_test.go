@@ -30,6 +30,8 @@ func TestCrash(t *testing.T) {
 	}
 	for i := range uint64(*scripts) {
 		f(*firstOne+i, store.SyncFlush)
-		f(*firstOne+i, store.AsyncFlush)
+		if !testing.Short() {
+			f(*firstOne+i, store.AsyncFlush)
+		}
 	}
 }

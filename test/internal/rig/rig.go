@@ -51,7 +51,7 @@ func FindBinary(work string) (string, error) {
 
 // Build builds the binary from the sources.
 func Build(bin string) error {
-	if out, err := exec.Command("go", "build", "-o", bin, "skylark/cmd/skylark").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", bin, "skylark/cmd/skylark").CombinedOutput(); err != nil {
 		return fmt.Errorf("go build: %w: %s", err, out)
 	}
 	return nil
