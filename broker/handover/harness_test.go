@@ -219,6 +219,11 @@ func (s *scene) electMaster(r *rpc.Request) {
 		require.Equal(s.t, s.end.Load(), s.copied.Load(), "elected without the whole log")
 		require.True(s.t, s.paused.Load(), "elected while the old master takes messages")
 		s.elected, s.epoch, s.inSync = h.BrokerID, s.epoch+1, []int64{h.BrokerID}
+		if s.electDelay == 0 { // two timers of the same instant would fire in any order
+			s.master.Store(false)
+			s.replicaLeads.Store(true)
+			break
+		}
 		time.AfterFunc(s.electDelay, func() { s.replicaLeads.Store(true) })
 		time.AfterFunc(s.electDelay/2, func() { s.master.Store(false) })
 	}
