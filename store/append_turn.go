@@ -94,8 +94,8 @@ func (t *Turn) Add(m *codec.Message) PutResult {
 	it := commitlog.BatchItem{Start: start, End: len(buf), Topic: m.Topic, QueueID: m.QueueID}
 	state := m.TransactionState()
 	if consumable := state == codec.SysFlagTransactionNone || state == codec.SysFlagTransactionCommit; consumable {
-		if it.Next = t.find(m.Topic, m.QueueID); it.Next == nil {
-			return s.stats.failed(s.putFailure(fmt.Errorf("%w: %q", queue.ErrTopicName, m.Topic)))
+		if it.Next, err = t.find(m.Topic, m.QueueID); err != nil {
+			return s.stats.failed(s.putFailure(err))
 		}
 	}
 	t.batch.Buf = buf
@@ -103,23 +103,25 @@ func (t *Turn) Add(m *codec.Message) PutResult {
 	return PutResult{Status: PutOK}
 }
 
-// find is the next offset of a queue, which is made if there is none; nil when the topic cannot have queues.
-func (t *Turn) find(topic string, queueID int32) *atomic.Int64 {
-	table := t.s.queues
+// find is the next offset of a queue, which is made if there is none.
+func (t *Turn) find(topic string, queueID int32) (*atomic.Int64, error) {
 	if t.queues == nil || t.topic != topic {
-		t.topic, t.queues = topic, table.Counters(topic)
+		t.topic, t.queues = topic, t.s.queues.Counters(topic)
 	}
 	if t.queues != nil {
 		if next := t.queues.Counter(queueID); next != nil {
-			return next
+			return next, nil
 		}
 	}
 	if !base.IsTopicDirName(topic) {
-		return nil
+		return nil, fmt.Errorf("%w: %q", queue.ErrTopicName, topic)
 	}
-	cq := table.Open(topic, queueID).Info()
+	cq, err := t.s.openQueue(topic, queueID)
+	if err != nil {
+		return nil, err
+	}
 	t.queues = nil // it may be another one now
-	return &cq.Next
+	return &cq.Info().Next, nil
 }
 
 // Commit puts all messages, in their order. It does not wait for the disk unless CanAppend said so of their Bytes together.
@@ -132,10 +134,10 @@ func (t *Turn) Commit() {
 	for first := t.done; first < len(t.batch.Items); {
 		at, n, err := s.cl.PutBatch(&t.batch, first)
 		first += n
-		switch {
-		case errors.Is(err, commitlog.ErrStaleQueue):
-			t.findAgain(first)
-		case err != nil:
+		if errors.Is(err, commitlog.ErrStaleQueue) {
+			err = t.findAgain(first)
+		}
+		if err != nil {
 			t.fail(first, err)
 			first = len(t.batch.Items)
 		}
@@ -163,14 +165,15 @@ func (t *Turn) addAlone(m *codec.Message) PutResult {
 }
 
 // findAgain looks the queues up that were found before some were taken away.
-func (t *Turn) findAgain(first int) {
+func (t *Turn) findAgain(first int) (err error) {
 	t.batch.Epoch = t.s.cl.Epoch.Load()
 	t.queues = nil
-	for i := range t.batch.Items[first:] {
-		if it := &t.batch.Items[first+i]; it.Next != nil {
-			it.Next = t.find(it.Topic, it.QueueID)
+	for i := first; i < len(t.batch.Items) && err == nil; i++ {
+		if it := &t.batch.Items[i]; it.Next != nil {
+			it.Next, err = t.find(it.Topic, it.QueueID)
 		}
 	}
+	return err
 }
 
 // fail answers all from first on.

@@ -468,6 +468,7 @@ func TestPromotionInAnOutageReusesNoOffset(t *testing.T) {
 		next.copyLog(old)
 		require.NoError(t, errors.Join(old.Close(), next.Lead()))
 		require.Equal(t, ServiceNotAvailable, next.Put(testMessage("T", 0, "m")).Status)
+		require.Equal(t, ServiceNotAvailable, next.PutAll([]*codec.Message{testMessage("T", 0, "m")})[0].Status, "in a turn")
 		next.bucket.down.Store(false)
 		next.wait(time.Minute)
 		require.EqualValues(t, 5, next.set("T", "k", "m").QueueOffset)
