@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"skylark/controller/replicas"
@@ -12,6 +14,9 @@ import (
 //
 // DLedger acknowledged what a majority had, so the best log of any majority has it all. An empty store proves nothing: its
 // member may not have been imported. A majority without any log founds a new group after startGrace.
+//
+// DLedger's last leader, which announces itself by the best priority, has the newest topics and groups. A majority without
+// it waits for startGrace too.
 func (c *Controller) checkFirstMaster(e *replicas.Event) error {
 	if !c.o.Embedded || e.Kind != replicas.KindElectMaster {
 		return nil
@@ -31,7 +36,13 @@ func (c *Controller) checkFirstMaster(e *replicas.Event) error {
 		return fmt.Errorf("the first election waits for all %d members, or a majority with logs; %d are up, %d with a log",
 			members, len(e.Live), withLog)
 	}
-	if best := slices.MinFunc(e.Live, replicas.Live.Compare); best.ID != e.BrokerID {
+	best, now := slices.MinFunc(e.Live, replicas.Live.Compare), c.o.Clock.Now()
+	if len(e.Live) < members && !founding && best.Priority != math.MinInt32 {
+		if c.loop.firstMajority = cmp.Or(c.loop.firstMajority, now); now.Sub(c.loop.firstMajority) < startGrace {
+			return fmt.Errorf("the first election waits up to %v for DLedger's last leader", startGrace)
+		}
+	}
+	if best.ID != e.BrokerID {
 		return fmt.Errorf("replica %d goes first", best.ID)
 	}
 	return nil

@@ -41,6 +41,8 @@ type loop struct {
 	proposals map[node.Ticket]func(node.Result)
 	reads     map[node.Ticket]func(ok bool)
 	elections elections
+	// firstMajority is when an embedded group could first have elected a master.
+	firstMajority time.Time
 }
 
 func newLoop(c *Controller, n *node.Node) *loop {
