@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec/body"
 	"skylark/internal/vfs"
 )
 
@@ -40,4 +41,37 @@ func TestDLedgerIsRefused(t *testing.T) {
 	f("storePathDLedgerCommitLog=/elsewhere/dledger\n", nil, "")
 	f("dLegerGroup=g\ndLegerSelfId=n0\n", []string{"/data/commitlog"}, "")
 	f("", nil, "")
+}
+
+// DLedger's followers copy the leader's tables only now and then, and one of them may become the first master.
+func TestLastLeaderBringsItsTopicsAndGroups(t *testing.T) {
+	for _, leader := range []bool{true, false} {
+		old := start(t, setup{})
+		require.Zero(t, old.createWithAttributes("Late", "+message.type=FIFO").Code)
+		old.createTopic("Deleted", 1, 6)
+		old.createTopic("Changed", 1, 6)
+		old.createGroup("late", func(c *body.SubscriptionGroupConfig) { c.RetryMaxTimes = 3 })
+		addr, receipt := old.Addr().String(), `{"logDir":"commitlog"}`
+		if old.stop(); leader {
+			receipt = `{"logDir":"commitlog","leader":"` + addr + `"}`
+		}
+		require.NoError(t, vfs.WriteFileAtomic(vfs.OS, path.Join(old.s.dir, "dledgerImport.json"), []byte(receipt), false))
+
+		g := startGuided(t)
+		m := g.broker("")
+		m.createTopic("Changed", 2, 6)
+		m.mustSend("Deleted", 0, "", "m")
+		m.removeTopic("Deleted")
+		s := start(t, setup{conf: m.s.conf + "advertiseAddr=" + addr, dir: old.s.dir, namesrv: g.dialer, prepare: m.s.prepare})
+		s.eventually(func() bool { return s.cluster.CopyTables() == nil })
+		for _, b := range []*testBroker{m, s} {
+			require.Nil(t, b.topics.Get("Deleted"))
+			require.EqualValues(t, 2, b.topics.Get("Changed").Config.ReadQueueNums)
+			require.Equal(t, leader, b.topics.Get("Late") != nil)
+			if require.Equal(t, leader, b.groups.Get("late") != nil); leader {
+				require.Equal(t, "FIFO", b.topics.Get("Late").Config.Attributes["message.type"])
+				require.EqualValues(t, 3, b.groups.Get("late").Config.RetryMaxTimes)
+			}
+		}
+	}
 }

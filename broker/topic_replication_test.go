@@ -85,6 +85,25 @@ func TestTopicReachesSlaveWithItsFirstMessage(t *testing.T) {
 	})
 }
 
+func TestGroupChangesReachSlaveBeforeTheAnswer(t *testing.T) {
+	inBothModes(t, "", func(t *testing.T, p *replicaPair) {
+		m, s := p.master, p.slave
+		m.createTopic("T", 1, 6)
+		m.createGroup("g", func(c *body.SubscriptionGroupConfig) { c.RetryMaxTimes = 3 })
+		require.NotNil(t, s.groups.Get("g"))
+		require.EqualValues(t, 3, s.groups.Get("g").Config.RetryMaxTimes)
+		m.mustCall(codec.ReqUpdateAndGetGroupForbidden,
+			&codec.UpdateGroupForbiddenRequestHeader{Group: "g", Topic: "T", Readable: new(false)}, nil)
+		require.True(t, s.groups.Forbidden("g", "T"))
+		mode := codec.NewRequest(codec.ReqSetMessageRequestMode)
+		mode.Body = []byte(`{"topic":"T","consumerGroup":"g","mode":"POP"}`)
+		require.Zero(t, m.do(mode).Code)
+		require.NotNil(t, s.modes.Get("T", "g"))
+		m.mustCall(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{GroupName: "g"}, nil)
+		require.Nil(t, s.groups.Get("g"))
+	})
+}
+
 // The slave knows only the replication port, so no table reaches it.
 func TestSlaveDerivesTopicsFromItsLog(t *testing.T) {
 	m := startReplica(t, "")

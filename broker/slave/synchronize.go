@@ -56,7 +56,8 @@ const FieldMark = "skylarkOffsetsMark"
 const (
 	// FieldReplicaOf, in the request, is Options.Group. The master reports later changes on the same connection.
 	FieldReplicaOf = "skylarkReplicaOf"
-	// FieldDeletions, in the response, is a JSON object: for each deleted topic, the end of the log at its deletion.
+	// FieldDeletions, in the response, is a JSON object: for each deleted topic, the end of the log at its deletion. In a
+	// request it asks for that without FieldReplicaOf.
 	FieldDeletions = "skylarkDeletions"
 )
 
@@ -80,6 +81,8 @@ type Options struct {
 	Timer    *timer.TimerMessageStore // nil without timerWheelEnable
 	// Acting tells that this broker delivers delayed and timed messages itself: their progress is ours then.
 	Acting func() bool
+	// LastLeader tells that the store was imported from a leader of a DLedger group.
+	LastLeader bool
 	// Group names the cluster and broker name of this replica.
 	Group string
 	// TopicsCopied, if not nil, gets the version and the deletions that come with the master's topics, before these take
@@ -139,9 +142,23 @@ func (s *SlaveSynchronize) SyncAll(ctx context.Context) bool {
 
 // SyncTopics copies only the topics and their deletions; false if that failed or there is no master.
 func (s *SlaveSynchronize) SyncTopics(ctx context.Context) bool {
+	return s.syncOne(ctx, "topics", s.syncTopics)
+}
+
+// SyncGroups is SyncTopics for the subscription groups.
+func (s *SlaveSynchronize) SyncGroups(ctx context.Context) bool {
+	return s.syncOne(ctx, "subscription groups", s.syncGroups)
+}
+
+// SyncModes is SyncTopics for the request modes.
+func (s *SlaveSynchronize) SyncModes(ctx context.Context) bool {
+	return s.syncOne(ctx, "request modes", s.syncModes)
+}
+
+func (s *SlaveSynchronize) syncOne(ctx context.Context, name string, f func(context.Context) error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.o.Master() != "" && s.step(ctx, "topics", s.syncTopics)
+	return s.o.Master() != "" && s.step(ctx, name, f)
 }
 
 // RepeatDeletions applies the master's last deletions again, without asking it. A cut of the log shortens them.
@@ -254,7 +271,17 @@ func fastAddr(addr string) (string, bool) {
 	return net.JoinHostPort(host, strconv.Itoa(n-2)), true
 }
 
+func deletionsOf(answer *codec.Command) (deletions map[string]codec.PhyOffset, err error) {
+	if err := json.Unmarshal([]byte(cmp.Or(answer.Get(FieldDeletions), "{}")), &deletions); err != nil {
+		return nil, fmt.Errorf("slave: deleted topics: %w", err)
+	}
+	return deletions, nil
+}
+
 func (s *SlaveSynchronize) syncTopics(ctx context.Context) error {
+	if err := s.offerImported(ctx); err != nil {
+		return err
+	}
 	addr := s.o.Master()
 	conn, err := s.o.Client.Conn(ctx, addr)
 	if err != nil {
@@ -265,9 +292,9 @@ func (s *SlaveSynchronize) syncTopics(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var deletions map[string]codec.PhyOffset
-	if err := json.Unmarshal([]byte(cmp.Or(answer.Get(FieldDeletions), "{}")), &deletions); err != nil {
-		return fmt.Errorf("slave: deleted topics: %w", err)
+	deletions, err := deletionsOf(answer)
+	if err != nil {
+		return err
 	}
 	var w body.TopicConfigAndMappingSerializeWrapper
 	if paged {
@@ -306,6 +333,9 @@ func (s *SlaveSynchronize) syncTopics(ctx context.Context) error {
 }
 
 func (s *SlaveSynchronize) syncGroups(ctx context.Context) error {
+	if err := s.offerImported(ctx); err != nil {
+		return err
+	}
 	answer, paged, err := tablesync.Fetch(ctx, s.o.Client, s.o.Master(), codec.ReqGetAllSubscriptionGroupConfig,
 		&s.groupMirror)
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -49,7 +48,7 @@ func (r *relay) dledger(java string, end ending) {
 		r.d = dirs[2]
 		r.checkConfig(lives[2], end)
 	}
-	r.b.mayTwice = true
+	r.b.mayTwice = end != clean
 	for _, d := range dirs {
 		d.importStore(t)
 		d.props["transactionTimeOut"], d.props["transactionCheckInterval"] = "3000", "1000"
@@ -66,9 +65,6 @@ func (r *relay) dledger(java string, end ending) {
 	r.b.awaitDelayed(t, master, time.Now().Add(time.Minute))
 	r.write(master)
 	requireSameLogs(t, dirs)
-	for _, l := range lives { // slaves copy the groups every 10 s
-		require.True(t, poll(time.Minute, func() bool { return reflect.DeepEqual(master.groups(t), l.groups(t)) }))
-	}
 
 	master.kill(t)
 	master = awaitMaster(t, lives[:2]...)

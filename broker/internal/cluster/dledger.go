@@ -21,12 +21,20 @@ func (node *Node) isPreferredLeader() bool {
 	return c.EnableDLegerCommitLog && c.PreferredLeaderId == c.DLegerSelfId
 }
 
+// leaderReceipt returns nil unless this store was imported from the member that wrote its last entry.
+func (node *Node) leaderReceipt() *dledger.Receipt {
+	r, _ := dledger.ReadReceipt(node.o.FS, node.o.Config.Store().StorePathRootDir) // checked before the start
+	if r == nil || r.Leader != node.o.Self.Addr.Host {
+		return nil
+	}
+	return r
+}
+
 // electionPriority decides among replicas with equal logs. After an import DLedger's last leader goes first, because the
 // others have older copies of its topics and consumer offsets.
 func (node *Node) electionPriority() int32 {
-	r, _ := dledger.ReadReceipt(node.o.FS, node.o.Config.Store().StorePathRootDir) // checked before the start
-	switch {
-	case r != nil && r.Term == node.controlled.ha.LastEpoch() && r.Leader == node.o.Self.Addr.Host:
+	switch r := node.leaderReceipt(); {
+	case r != nil && r.Term == node.controlled.ha.LastEpoch():
 		return math.MinInt32
 	case node.isPreferredLeader():
 		return 0

@@ -84,13 +84,13 @@ func (node *Node) ServeMaster(c *client.Conn, req *codec.Command) *codec.Command
 		return codec.NewResponse(req, codec.RespNoPermission, "only the master may ask this")
 	case req.Code == codec.ReqReadCommitLog:
 		return node.serveReadLog(req)
-	case req.Code != codec.ReqUpdateAndCreateTopicList:
+	case !node.topicSyncs.note(req.Code):
 		return codec.NewResponse(req, codec.RespRequestCodeNotSupported, "")
 	case req.IsOneway():
 		node.topicSyncs.request()
 		return nil
 	case !node.refreshTopics(node.o.Registrar.Context()):
-		return codec.NewResponse(req, codec.RespSystemError, "the topics could not be copied")
+		return codec.NewResponse(req, codec.RespSystemError, "the tables could not be copied")
 	}
 	return codec.NewResponse(req, codec.RespSuccess, "")
 }

@@ -31,7 +31,7 @@ func (node *Node) synchronize() {
 		case <-node.wake:
 			node.syncTables(ctx, syncAll)
 		case <-node.topicSyncs.wake:
-			node.topicSyncs.serve(func() bool { return node.syncTables(ctx, syncTopics) })
+			node.topicSyncs.serve(func() bool { return node.syncTables(ctx, node.topicSyncs.copyChanged) })
 		case <-all.C():
 			node.syncTables(ctx, syncAll)
 		case <-timers.C():
@@ -99,7 +99,7 @@ func (node *Node) newSynchronize() *slave.SlaveSynchronize {
 		Log:    node.o.BaseLog.With("part", "slave"),
 		Master: node.master,
 		Topics: node.o.Topics, Groups: node.o.Groups, Offsets: node.o.Offsets, Schedule: s.Schedule, Modes: node.o.Modes,
-		Timer: s.Timer, Statics: node.o.Statics,
+		Timer: s.Timer, Statics: node.o.Statics, LastLeader: node.controlled != nil && node.leaderReceipt() != nil,
 		Acting: node.o.Self.Acting.Load, Group: node.GroupName(), TopicsCopied: node.TopicsCopied})
 }
 

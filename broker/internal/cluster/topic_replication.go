@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"skylark/broker/slave"
@@ -23,14 +24,25 @@ func (node *Node) topicSyncTimeout() time.Duration {
 	return cmp.Or(node.o.TopicSyncTimeout, time.Second)
 }
 
-// PushTopics has the slaves copy the topics. It does not wait for one that was too slow the last time.
-func (node *Node) PushTopics(wait bool) {
+// PushTopics has the slaves copy the topics.
+func (node *Node) PushTopics(wait bool) { node.push(codec.ReqUpdateAndCreateTopicList, wait) }
+
+// PushGroups has them copy the subscription groups too.
+func (node *Node) PushGroups(wait bool) {
+	node.push(codec.ReqUpdateAndCreateSubscriptionGroupList, wait)
+}
+
+// PushModes has them copy the request modes too, and waits.
+func (node *Node) PushModes() { node.push(codec.ReqSetMessageRequestMode, true) }
+
+// push sends an empty request whose code names the table. It does not wait for a slave that was too slow the last time.
+func (node *Node) push(code int, wait bool) {
 	if node.o.Self.IsSlave() {
 		return
 	}
 	var wg sync.WaitGroup
 	for _, f := range node.followers.list() {
-		req := codec.NewRequest(codec.ReqUpdateAndCreateTopicList)
+		req := codec.NewRequest(code)
 		if !wait || f.late.Load() {
 			_ = node.o.Server.Oneway(f.conn, req) // a slave that has lost its connection copies the table with the next one
 			continue
@@ -43,7 +55,7 @@ func (node *Node) PushTopics(wait bool) {
 			}
 			if err != nil {
 				f.late.Store(true)
-				node.o.Log.Warn("a slave has not confirmed a change of topics", "remote", f.conn.RemoteAddr(), "error", err)
+				node.o.Log.Warn("a slave has not confirmed a change of tables", "remote", f.conn.RemoteAddr(), "error", err)
 			}
 		})
 	}
@@ -55,6 +67,21 @@ type topicSyncs struct {
 	wake chan struct{}
 	mu   sync.Mutex
 	next *topicSync
+	// These tables have changed on the master, and are copied along.
+	groups, modes atomic.Bool
+}
+
+// note takes the code of a master's push, and returns false if it is none.
+func (t *topicSyncs) note(code int) bool {
+	switch code {
+	case codec.ReqUpdateAndCreateSubscriptionGroupList:
+		t.groups.Store(true)
+	case codec.ReqSetMessageRequestMode:
+		t.modes.Store(true)
+	default:
+		return code == codec.ReqUpdateAndCreateTopicList
+	}
+	return true
 }
 
 type topicSync struct {
@@ -83,7 +110,9 @@ func (t *topicSyncs) serve(copyTopics func() bool) {
 	close(s.done)
 }
 
-func syncTopics(ctx context.Context, s *slave.SlaveSynchronize) bool { return s.SyncTopics(ctx) }
+func (t *topicSyncs) copyChanged(ctx context.Context, s *slave.SlaveSynchronize) bool {
+	return s.SyncTopics(ctx) && (!t.groups.Swap(false) || s.SyncGroups(ctx)) && (!t.modes.Swap(false) || s.SyncModes(ctx))
+}
 
 // refreshTopics copies the master's topics now, and reports whether that succeeded in time.
 func (node *Node) refreshTopics(ctx context.Context) bool {

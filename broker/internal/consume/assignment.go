@@ -152,6 +152,7 @@ func (svc *Service) SetRequestMode(mode *body.SetMessageRequestModeRequestBody, 
 	if err := svc.o.Modes.Set(mode); err != nil {
 		return err
 	}
+	svc.o.Cluster.PushModes()
 	svc.o.Log.Info("message request mode set", "topic", mode.Topic, "group", mode.ConsumerGroup, "mode", string(mode.Mode),
 		"popShareQueueNum", mode.PopShareQueueNum, "remote", remote)
 	return nil

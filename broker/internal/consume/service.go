@@ -64,6 +64,8 @@ type Replica interface {
 	Linked() bool
 	// AdoptTopic adds the queues of a topic that the log has and the table lacks.
 	AdoptTopic(name string)
+	// PushModes has a master's slaves copy the request modes.
+	PushModes()
 }
 
 // Service serves pull consumers.

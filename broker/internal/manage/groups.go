@@ -16,14 +16,18 @@ func (svc *Service) UpdateGroups(list ...*body.SubscriptionGroupConfig) error {
 			return refusal.Newf(codec.RespInvalidParameter, "groupConfigList[%d] is null", i)
 		}
 	}
+	defer svc.pushGroups()
 	return svc.o.Groups.Update(list...)
 }
+
+func (svc *Service) pushGroups() { svc.o.Cluster.PushGroups(svc.o.Durable.Replicated()) }
 
 // DeleteGroup removes a group with its filters and locks, and optionally its offsets.
 func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 	if _, err := svc.o.Groups.Delete(name); err != nil {
 		return refusal.New(codec.RespSystemError, err.Error())
 	}
+	defer svc.pushGroups()
 	if withOffsets {
 		svc.o.Offsets.DeleteGroup(name)
 		if err := svc.o.Offsets.Save(); err != nil {
@@ -75,6 +79,7 @@ func (svc *Service) GroupAccess(group, topic string, allow *bool) (*body.GroupFo
 		if err := svc.o.Groups.SetForbidden(group, topic, !*allow); err != nil {
 			return nil, err
 		}
+		svc.pushGroups()
 	}
 	readable := !svc.o.Groups.Forbidden(group, topic)
 	return &body.GroupForbidden{Group: group, Topic: topic, Readable: &readable}, nil

@@ -58,9 +58,10 @@ type Options struct {
 	Reporters []func(info map[string]string)
 }
 
-// Replicas keeps the topics of a master and its slaves in step; see cluster.Node.
+// Replicas keeps the tables of a master and its slaves in step; see cluster.Node.
 type Replicas interface {
 	PushTopics(wait bool)
+	PushGroups(wait bool)
 	CatchUpTopics()
 }
 

@@ -18,6 +18,7 @@ import (
 // peers records what slaves and name servers are told.
 type peers struct{ events []string }
 
+func (p *peers) PushGroups(bool) {}
 func (p *peers) PushTopics(bool) { p.events = append(p.events, "push") }
 func (p *peers) CatchUpTopics()  { p.events = append(p.events, "catch up") }
 func (p *peers) register(changed []*topic.Topic) {

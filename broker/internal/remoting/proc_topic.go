@@ -117,10 +117,11 @@ func (p *topicProcessor) all(r *rpc.Request, a *allTopicsArgs) response {
 	if r.Cmd.Version >= codec.Version550 && a.replicaOf == "" { // its parser cannot skip the unquoted keys of static topics
 		return bodyResult(fastjson.MarshalStandard(p.manage.Topics()))
 	}
-	if a.replicaOf != p.node.GroupName() {
+	if a.replicaOf == p.node.GroupName() {
+		p.node.AddFollower(r.Conn()) // before the table is read, so that it misses no change
+	} else if r.Cmd.Get(slave.FieldDeletions) == "" {
 		return tableOrChanges(r, p.manage.Topics, p.manage.TopicChanges)
 	}
-	p.node.AddFollower(r.Conn()) // before the table is read, so that it misses no change
 	resp := tableOrChanges(r, p.manage.Topics, p.manage.TopicChanges)
 	deletions, err := json.Marshal(p.manage.Deletions())
 	if err != nil {
