@@ -23,7 +23,7 @@ const maxCompactedSegmentBytes, maxTieredSegmentBytes = 8 << 20, 64 << 20
 func (b *Broker) compactionOptions() *store.ArchiveOptions {
 	c := b.o.Config.Store()
 	return &store.ArchiveOptions{
-		Bucket:  objstore.Dir{FS: b.o.FS, Clock: b.o.Clock, Root: path.Join(c.StorePathRootDir, "compacted")},
+		Bucket:  objstore.Dir{FS: b.o.FS, Clock: b.o.Clock, Root: path.Join(c.StorePathRootDir, store.CompactedDir)},
 		JavaDir: path.Join(c.StorePathRootDir, "compaction", "compactionLog"),
 		Wanted:  func() bool { return c.EnableCompaction && b.topics.HadCompacted() },
 		Policy: func(name string) store.ArchivePolicy {

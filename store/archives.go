@@ -21,6 +21,9 @@ type (
 // TierUsedFile exists in the directory of a store that has used tiered storage.
 const TierUsedFile = archive.UsedName
 
+// CompactedDir, in the directory of a store, is where Offline expects the bucket of Options.Compaction.
+const CompactedDir = archive.CompactedDir
+
 type archives struct {
 	drops     atomic.Int64
 	compacted *archive.Archive // or nil

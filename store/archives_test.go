@@ -158,9 +158,9 @@ func (s archived) requireValues(topic string, want []string) []codec.Record {
 }
 
 func (s archived) segments(topic string) (files []string) {
-	names, _ := s.bucket.FS.List("/archive/" + topic + "/0")
+	names, _ := s.bucket.FS.List(s.bucket.Root + "/" + topic + "/0")
 	for _, name := range names {
-		files = append(files, "/archive/"+topic+"/0/"+name)
+		files = append(files, s.bucket.Root+"/"+topic+"/0/"+name)
 	}
 	return files
 }
@@ -513,6 +513,39 @@ func TestHangingTierHoldsUpOneLookup(t *testing.T) {
 		_, _, err = s.FindRecord(unread)
 		require.Error(t, err)
 		require.Zero(t, time.Since(began))
+		s.bucket.down.Store(false)
+		_, _, err = s.AwaitRecord(unread)
+		require.NoError(t, err, "beside the one that hangs")
 		s.wait(time.Minute)
+	})
+}
+
+func TestVerifyAndRepairCompactedSegments(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, inStore := vfs.NewMem(), func(_ *Options, b *testBucket) { b.Root = "/s/" + CompactedDir }
+		s := openArchived(t, disk, "/s", compacting, inStore)
+		want := s.fill("T", "m", 80)
+		require.True(t, s.expire())
+		s.wait(time.Minute)
+		files, tool := s.segments("T"), Offline{Options: testOptions(disk, "/s")}
+		require.NoError(t, s.Close())
+		info, err := disk.Stat(files[1])
+		require.NoError(t, err)
+		require.NoError(t, disk.Corrupt(files[0], 0, 100, zeroOut))
+		require.NoError(t, disk.Corrupt(files[1], info.Size()-20, 20, zeroOut))
+		var damaged []string
+		report, err := tool.Repair(func(plan *Report) bool {
+			for _, f := range plan.Findings {
+				require.Equal(t, DamagedSegment, f.Kind)
+				damaged = append(damaged, f.File)
+			}
+			return true
+		})
+		require.NoError(t, err)
+		require.Equal(t, files[:2], damaged)
+		require.Empty(t, report.Findings)
+		_, err = disk.Stat("/s/recovery" + files[0][len("/s"):])
+		require.NoError(t, err)
+		openArchived(t, disk, "/s", compacting, inStore).requireValues("T", want[1:])
 	})
 }

@@ -31,4 +31,6 @@ const (
 	LostMessages = recovery.LostMessages
 	// NoQueue is records whose queue does not exist, usually because Java's broker deleted their topic.
 	NoQueue = recovery.NoQueue
+	// DamagedSegment is a file of a compacted topic that fails a checksum.
+	DamagedSegment FindingKind = "damaged-segment"
 )

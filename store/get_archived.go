@@ -120,13 +120,23 @@ func (s *MessageStore) QueryArchived(recs [][]byte, topic, key string, maxNum in
 	return recs, nil
 }
 
-// FindRecord is ReadRecord that also looks in the archives, and tells whether it found the record there.
+// FindRecord is ReadRecord that also looks in the archives, and tells whether it found the record there. It is for the
+// workers that serve sends: while one call waits for tiered storage, others find only what is cached.
 func (s *MessageStore) FindRecord(p PhyOffset) (rec []byte, archived bool, err error) {
+	return s.findAnywhere(p, true)
+}
+
+// AwaitRecord is FindRecord for callers that can afford to wait together.
+func (s *MessageStore) AwaitRecord(p PhyOffset) (rec []byte, archived bool, err error) {
+	return s.findAnywhere(p, false)
+}
+
+func (s *MessageStore) findAnywhere(p PhyOffset, hurried bool) (rec []byte, archived bool, err error) {
 	if rec, err = s.ReadRecord(p, nil); !errors.Is(err, ErrNotFound) {
 		return rec, false, err
 	}
 	for _, a := range s.archives.all {
-		if rec, err := a.RecordAt(int64(p)); rec != nil || err != nil {
+		if rec, err := a.RecordAt(int64(p), hurried); rec != nil || err != nil {
 			return rec, rec != nil, err
 		}
 	}

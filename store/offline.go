@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"skylark/codec"
+	"skylark/store/internal/archive"
 	"skylark/store/internal/recovery"
 )
 
@@ -24,7 +25,7 @@ type Offline struct {
 // ErrNotConfirmed is the answer of Repair when its plan was declined.
 var ErrNotConfirmed = errors.New("store: the plan was not confirmed, nothing was changed")
 
-// Verify checks every record, queue entry and index entry. It writes nothing.
+// Verify checks every record, queue entry, index entry and compacted segment. It writes nothing.
 func (t *Offline) Verify() (*Report, error) {
 	s, err := t.lock(t.Options)
 	if err != nil {
@@ -67,6 +68,15 @@ func DetectOptions(o Options) (Options, error) {
 
 func (t *Offline) inspect(s *MessageStore) (*recovery.Inspection, *Report, error) {
 	in, report, err := recovery.InspectAll(s.o, s.backend, t.Progress)
+	if err != nil {
+		return nil, nil, err
+	}
+	segments, err := archive.Audit(s.o)
+	for _, d := range segments {
+		report.Findings = append(report.Findings, Finding{Kind: DamagedSegment, File: d.File, Topic: d.Place.Topic,
+			QueueID: d.Place.QueueID, QueueOffset: QueueOffset(d.Place.Offset), Count: d.Place.Count,
+			Detail: "a checksum fails, so some of these messages may be lost", Repair: "keep its intact records"})
+	}
 	if err == nil && t.Others != nil {
 		report.Findings = append(report.Findings, t.Others.Check()...)
 	}

@@ -3,9 +3,11 @@ package store
 import (
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 
 	"skylark/codec"
+	"skylark/store/internal/archive"
 	"skylark/store/internal/base"
 	"skylark/store/internal/index"
 	"skylark/store/internal/queuekv"
@@ -31,7 +33,8 @@ func (t *Offline) Repair(confirm func(plan *Report) bool) (*Report, error) {
 			return nil, errors.Join(err, s.release())
 		}
 	}
-	if err := t.recoverAndClose(s, in, func() error { return s.scrub.Pass(false) }); err != nil {
+	work := func() error { return errors.Join(s.scrub.Pass(false), s.repairSegments()) }
+	if err := t.recoverAndClose(s, in, work); err != nil {
 		return nil, err
 	}
 	report, err = t.Verify()
@@ -41,6 +44,14 @@ func (t *Offline) Repair(confirm func(plan *Report) bool) (*Report, error) {
 		return same.Rebuild() // entries are missing at an end of a queue
 	}
 	return report, err
+}
+
+func (s *MessageStore) repairSegments() error {
+	segments, err := archive.Audit(s.o)
+	for _, d := range segments {
+		err = errors.Join(err, d.Repair(s.o, path.Join(s.o.RootDir, recovery.DirName)))
+	}
+	return err
 }
 
 // Rebuild makes all queues and the index anew from the log, with the sizes and queue store of Options. It returns what

@@ -56,7 +56,7 @@ func (svc *Service) QueryMessages(h *codec.QueryMessageRequestHeader, uniqueKey 
 
 // Message returns the record at a log offset.
 func (svc *Service) Message(at store.PhyOffset) ([]byte, error) {
-	raw, _, err := svc.o.Store.FindRecord(at)
+	raw, _, err := svc.o.Store.AwaitRecord(at)
 	return raw, err
 }
 
@@ -75,7 +75,7 @@ const maxDispatchWaits = 3000
 // QueuedRecord returns the record at a log offset if its queue points to it. Bytes within a message body can look like a
 // record of any topic, and only the queue tells them apart.
 func (svc *Service) QueuedRecord(at store.PhyOffset) (rec codec.Record, ok bool) {
-	raw, archived, err := svc.o.Store.FindRecord(at)
+	raw, archived, err := svc.o.Store.AwaitRecord(at)
 	if err == nil {
 		rec, err = codec.ParseRecord(raw, false)
 	}

@@ -149,9 +149,9 @@ func (a *Archive) searchSpan(ctx context.Context, sp span, hash uint32, visit fu
 	return nil
 }
 
-// RecordAt returns a copy of the record that names a log offset, or nil. Retries call it on the workers that serve sends,
-// so only one call at a time waits for a tier. Their record is usually in the cache.
-func (a *Archive) RecordAt(phyOffset int64) ([]byte, error) {
+// RecordAt returns a copy of the record that names a log offset, or nil. Of the hurried calls, only one at a time waits for
+// a tier.
+func (a *Archive) RecordAt(phyOffset int64, hurried bool) ([]byte, error) {
 	var spans []span
 	for _, k := range a.catalog.keys() {
 		if offset := phyOffset - importedPhyOffset(k, 0); offset >= 0 && offset < 1<<importedOffsetBits {
@@ -172,7 +172,7 @@ func (a *Archive) RecordAt(phyOffset int64) ([]byte, error) {
 			return b, nil
 		}
 	}
-	if !a.compacts() {
+	if hurried && !a.compacts() {
 		if !a.lookingUp.CompareAndSwap(false, true) {
 			return nil, errors.New("store: another message is being looked up in tiered storage; try again")
 		}

@@ -24,7 +24,7 @@ func (r *Repairer) report(f Finding) {
 	where := []any{"file", f.File, "position", pos, "phyOffset", f.PhyOffset, "sizeBytes", f.Bytes, "reason", f.Detail}
 	switch f.Kind {
 	case TornTail:
-		r.o.Log.Warn("unconfirmed end of the commit log is moved to "+recoveryDirName+"/", where...)
+		r.o.Log.Warn("unconfirmed end of the commit log is moved to "+DirName+"/", where...)
 		r.o.Truncated(f.File, pos, f.Bytes, f.Detail)
 	case LostMessages, MissingLog:
 		r.o.Log.Error("commit log files are missing; consumers skip what was there", where...)

@@ -64,7 +64,7 @@ func damageFindings(s *mapped.FileSet, d *logDamage) []Finding {
 	}
 	findings := make([]Finding, len(d.records))
 	for i, l := range d.records {
-		repair := "copy the bytes to " + recoveryDirName + "/ and mark the message as lost; later offsets stay"
+		repair := "copy the bytes to " + DirName + "/ and mark the message as lost; later offsets stay"
 		if l.Blank {
 			repair = "write the end mark of the file anew; no message is lost"
 		}

@@ -14,9 +14,9 @@ import (
 	"skylark/store/internal/record"
 )
 
-// recoveryDirName takes whatever is removed from the log or overwritten in it, as <offset>.cut and <offset>.damaged.
+// DirName takes whatever is removed from the log or overwritten in it, as <offset>.cut and <offset>.damaged.
 // These may be the only copies of messages, so nothing here deletes them.
-const recoveryDirName = "recovery"
+const DirName = "recovery"
 
 // logWriter changes log files in place, with system calls. Every change is durable when its method returns.
 type logWriter struct {
@@ -42,7 +42,7 @@ func copyRange(f vfs.File, origin int64, log *commitlog.Reader, r base.Range) (e
 
 // keep copies a range of one file to the recovery directory.
 func (w *logWriter) keep(r base.Range, suffix string) error {
-	dir := path.Join(w.o.RootDir, recoveryDirName)
+	dir := path.Join(w.o.RootDir, DirName)
 	if err := vfs.MkdirAllSync(w.FS, dir); err != nil {
 		return err
 	}

@@ -93,7 +93,7 @@ func (in *Inspection) planTail(w *logWriter) (steps []Step, err error) {
 		s := Step{apply: func() error { return w.removeTail(tail, from > a.end) }}
 		if tail.Len() > 0 {
 			s.Findings = []Finding{logFinding(&w.FileSet, TornTail, tail, cmp.Or(a.torn, commitlog.ErrNoRecord).Error(),
-				"move these bytes, which were never confirmed as flushed, to "+recoveryDirName+"/")}
+				"move these bytes, which were never confirmed as flushed, to "+DirName+"/")}
 		} else if in.Clean && from <= a.end {
 			continue
 		}
