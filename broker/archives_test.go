@@ -107,3 +107,15 @@ func TestNewSlaveGetsCompactedTopics(t *testing.T) {
 	promoted.eventually(func() bool { return len(bodies(t, promoted.do(pullRequest("g", "A", 0, 0, 0)))) == 2 })
 	require.Equal(t, []string{"c"}, bodies(t, promoted.do(pullRequest("g", "A", 0, 2, 0))))
 }
+
+func TestFailingTierShowsInMetrics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := startWaiting(t, expiringConf+tieredConf)
+		b.rollAndExpire()
+		b.rollAndExpire()
+		require.Zero(t, b.metric("skylark_archive_failing"))
+		require.Positive(t, b.metric("skylark_archive_bytes"))
+		b.s.conf = strings.Replace(b.s.conf, "=/tier", "=/not-mounted", 1)
+		require.EqualValues(t, 1, b.restart().metric("skylark_archive_failing"))
+	})
+}

@@ -55,6 +55,15 @@ groups:
         expr: increase(skylark_damaged_records_total[1h]) + increase(skylark_rebuilt_queue_entries_total[1h]) > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} found damage in its store."}
+      - alert: SkylarkArchiveFailing
+        expr: skylark_archive_failing > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations: {summary: "The {{ $labels.archive }} storage of {{ $labels.instance }} fails, so its log cannot expire."}
+      - alert: SkylarkArchiveDamage
+        expr: increase(skylark_archive_damaged_blocks_total[1h]) > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} read a damaged {{ $labels.archive }} segment."}
       - alert: SkylarkWaitingMessagesLost
         expr: increase(skylark_waiting_messages_lost_total[1h]) > 0
         labels: {severity: critical}

@@ -87,6 +87,7 @@ func Broker(s *metrics.Scrape, o Options) metrics.Node {
 	when(b.EnablePopMetrics, c.pops)
 	c.replication()
 	c.damage()
+	c.archives()
 	c.Denials(o.Access.Audit.Denials())
 	return c.Node
 }

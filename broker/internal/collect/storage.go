@@ -3,6 +3,7 @@ package collect
 import (
 	"net"
 	"strconv"
+	"strings"
 
 	"skylark/broker/stats"
 	"skylark/codec"
@@ -39,6 +40,22 @@ func (c *collector) damage() {
 	c.fromInfo("rebuiltQueueEntries", c.Counter("skylark_rebuilt_queue_entries_total", "Queue entries rebuilt from the log."))
 	c.fromInfo("scrubPasses", c.Counter("skylark_scrub_passes_total", "Complete checks of the store."))
 	c.fromInfo("waitingMessagesLost", c.Counter("skylark_waiting_messages_lost_total", "Messages deleted before delivery."))
+}
+
+func (c *collector) archives() {
+	failing := c.Gauge("skylark_archive_failing", "1 while compaction or tiered storage fails.", "archive")
+	size := c.Gauge("skylark_archive_bytes", "Size of the compacted or tiered segments.", "archive")
+	damaged := c.Counter("skylark_archive_damaged_blocks_total", "Reads that met a damaged segment.", "archive")
+	for _, kind := range []string{"compacted", "tiered"} {
+		var fails int64
+		if strings.HasPrefix(c.info[kind+"State"], "failing") {
+			fails = 1
+		}
+		failing.Add(fails, kind)
+		c.fromInfo(kind+"Bytes", size, kind)
+		damaged.Add(0, kind)
+		c.fromInfo(kind+"DamagedBlocks", damaged, kind)
+	}
 }
 
 func (c *collector) timer() {
