@@ -17,9 +17,12 @@ func (u *usage) add(c *body.TopicConfig, sign int) {
 
 // checkLimits refuses a change that grows the table past a limit.
 func (m *Manager) checkLimits(d *delta) error {
-	after, reserve := m.usage, MaxAutoTopics
+	after, reserve, newSystem := m.usage, MaxAutoTopics, 0
 	for name, c := range d.Set {
 		if m.IsSystem(name) {
+			if m.table.Get(name) == nil {
+				newSystem++
+			}
 			continue
 		}
 		if old := m.table.Get(name); old != nil {
@@ -35,8 +38,9 @@ func (m *Manager) checkLimits(d *delta) error {
 		return fmt.Errorf("%w: the broker would have %d topics, and maxTopicNum is %d", ErrTooMany, after.topics, o.MaxTopics)
 	case o.MaxQueues > 0 && after.queues > max(o.MaxQueues+reserve, m.usage.queues):
 		return fmt.Errorf("%w: the broker would have %d queues, and maxQueueNum is %d", ErrTooMany, after.queues, o.MaxQueues)
-	case o.MaxTopics > 0 && len(d.Set) > 0 && m.Len()-m.usage.topics > MaxAutoTopics: // clients can choose such names too
-		return fmt.Errorf("%w: more than %d have names of system topics", ErrTooMany, MaxAutoTopics)
+	case o.MaxTopics > 0 && newSystem > 0 && m.Len()-m.usage.topics+newSystem > MaxAutoTopics:
+		// Clients can choose such names too.
+		return fmt.Errorf("%w: more than %d would have names of system topics", ErrTooMany, MaxAutoTopics)
 	}
 	return nil
 }

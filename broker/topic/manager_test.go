@@ -455,3 +455,16 @@ func TestConcurrentCreation(t *testing.T) {
 	}
 	require.Equal(t, json(m), json(open(t, fsys)))
 }
+
+func TestSystemNamesAtTheirLimitRefuseOnlyMoreOfThem(t *testing.T) {
+	m := open(t, newFS(t), func(o *Options) { o.MaxTopics = 10 })
+	for i := m.Len(); i <= MaxAutoTopics; i++ {
+		m.table.Set(fmt.Sprint("rmq_sys_", i), &Topic{System: true})
+	}
+	_, err := m.CreateInSend(CreateRequest{Topic: "rmq_sys_new", DefaultTopic: "TBW102", QueueNums: 4})
+	require.ErrorIs(t, err, ErrTooMany)
+	require.NoError(t, m.Update(config("A", 4)))
+	require.NoError(t, m.SetOrder("A", codec.BenchmarkTopic))
+	_, err = m.CreateInSendBack("%RETRY%g", 1, 6, false, false)
+	require.NoError(t, err)
+}
