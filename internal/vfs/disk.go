@@ -62,12 +62,18 @@ func (diskFS) Create(name string) (File, error) {
 	return f, nil
 }
 
+// openDisk avoids os.OpenFile, which spends five system calls on offering each file to the poller. A flush of many queues
+// opens a file for each.
 func openDisk(name string, flag int) (*diskFile, error) {
-	f, err := os.OpenFile(name, flag, filePerm)
+	var fd int
+	err := retryInterrupted(func() (err error) {
+		fd, err = syscall.Open(name, flag|syscall.O_CLOEXEC, uint32(filePerm))
+		return err
+	})
 	if err != nil {
-		return nil, err
+		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
 	}
-	return &diskFile{f: f, writable: flag&os.O_RDWR != 0}, nil
+	return &diskFile{f: os.NewFile(uintptr(fd), name), writable: flag&os.O_RDWR != 0}, nil
 }
 
 // Remove implements FS.
