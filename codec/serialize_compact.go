@@ -108,7 +108,7 @@ func (c *Command) compactFields(b []byte, i int) (end int) {
 		if to < 0 || to+1 >= len(b) {
 			return -1
 		}
-		fields = append(fields, Field{Key: key, Value: b[i:to:to], Escaped: escaped})
+		fields = appendField(fields, key, b[i:to:to], escaped)
 		i = to + 2
 		if b[to+1] == ',' {
 			continue
@@ -119,6 +119,15 @@ func (c *Command) compactFields(b []byte, i int) (end int) {
 		c.Fields = fields
 		return i
 	}
+}
+
+// appendField fills the new element in place. A literal would be built on the stack in words and copied in wider ones, and
+// the CPU stalls at each of those loads.
+func appendField(fields []Field, key, value []byte, escaped bool) []Field {
+	fields = append(fields, Field{})
+	f := &fields[len(fields)-1]
+	f.Key, f.Value, f.Escaped = key, value, escaped
+	return fields
 }
 
 // compactEnd finds the quote that ends a string without escapes whose content starts at i; -1 if there is none.

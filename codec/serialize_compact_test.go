@@ -3,6 +3,7 @@ package codec
 import (
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -33,4 +34,16 @@ func TestCompactNumbers(t *testing.T) {
 	f("-", 0, false)
 	f("1.5", 0, false)
 	f(`"1"`, 0, false)
+}
+
+// Both functions read whole words, so each byte is tried in each place of one.
+func TestSpecialBytesAreFoundAnywhere(t *testing.T) {
+	for c := range 256 {
+		one := string([]byte{byte(c)})
+		for at := range 44 {
+			before, after := strings.Repeat("a", at), strings.Repeat("!", 43-at)
+			require.Equal(t, before+string(appendJSONEscaped(nil, one))+after, string(appendJSONEscaped(nil, before+one+after)))
+			require.Equal(t, c < 128, isASCII([]byte(before+one+after)))
+		}
+	}
 }

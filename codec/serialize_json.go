@@ -493,8 +493,15 @@ var jsonEscaped = func() (t [256]bool) {
 // appendJSONEscaped writes the content of a JSON string as fastjson does: control characters, quote and
 // backslash escaped, the rest raw.
 func appendJSONEscaped[T string | []byte](dst []byte, s T) []byte {
-	start := 0
-	for i := range len(s) {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	start, i := 0, 0
+	for ; i+8 <= len(s); i += 8 { // pass over plain text by words
+		w := binary.LittleEndian.Uint64([]byte(s[i : i+8]))
+		if (w|(w-ones*' ')|((w^ones*'"')-ones)|((w^ones*'\\')-ones))&highs != 0 {
+			break
+		}
+	}
+	for ; i < len(s); i++ {
 		c := s[i]
 		if !jsonEscaped[c] {
 			continue

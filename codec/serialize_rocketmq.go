@@ -69,7 +69,7 @@ func (c *Command) decodeROCKETMQFields(b []byte) error {
 			return fmt.Errorf("%w: more than %d extFields", ErrMalformed, MaxFields)
 		}
 		if keyLen > 0 && valueLen > 0 { // a zero length is Java's null
-			fields = append(fields, Field{Key: key, Value: value})
+			fields = appendField(fields, key, value, false)
 		}
 	}
 	c.Fields = fields
@@ -79,6 +79,11 @@ func (c *Command) decodeROCKETMQFields(b []byte) error {
 // isASCII tells whether no byte has its top bit set.
 func isASCII(b []byte) bool {
 	const highs = 0x8080808080808080
+	for le := binary.LittleEndian; len(b) >= 32; b = b[32:] {
+		if (le.Uint64(b)|le.Uint64(b[8:])|le.Uint64(b[16:])|le.Uint64(b[24:]))&highs != 0 {
+			return false
+		}
+	}
 	for ; len(b) >= 8; b = b[8:] {
 		if binary.LittleEndian.Uint64(b)&highs != 0 {
 			return false
