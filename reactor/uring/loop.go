@@ -88,7 +88,7 @@ func (lp *loop) run(ready chan<- error) {
 	for last := yielded; lp.readMail(); {
 		now := time.Now()
 		lp.meanTurn, last = (3*lp.meanTurn+min(now.Sub(last), 3*sparseTurn))/4, now
-		if now.Sub(yielded) > yieldEvery {
+		if now.Sub(yielded) > yieldEvery && lp.meanTurn < sparseTurn { // a sparse loop waits without a P
 			runtime.Gosched()
 			yielded = now
 		}
