@@ -3,6 +3,7 @@ package store
 import (
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
@@ -17,8 +18,8 @@ const (
 	maxPullBytes = 128 << 20
 	// minPullBytes is the smallest limit a request can set (Java).
 	minPullBytes = 100
-	// hotTailBytes before the end of the log count as resident if this process wrote them: that was moments ago.
-	hotTailBytes = 4 << 20
+	// hotTailBytes before the end of the log count as resident if they were written within about hotTailMillis.
+	hotTailBytes, hotTailMillis = 4 << 20, 30_000
 )
 
 // reads is what Get keeps from call to call.
@@ -29,6 +30,9 @@ type reads struct {
 	recoveredTo int64
 	records     sync.Pool // *codec.Record for filters
 	cursors     sync.Pool // *cursor
+
+	// A read at seenAt found the log to end at seenEnd. recentFrom is an earlier such end; see recent.
+	seenAt, seenEnd, recentFrom atomic.Int64
 }
 
 // setUp is called when the end of the log is known.
@@ -38,6 +42,23 @@ func (r *reads) setUp(o *base.Settings, end PhyOffset) {
 		memory = machineMemoryBytes()
 	}
 	r.memoryPercent, r.recoveredTo = memory/100, int64(end)
+	r.seenAt.Store(o.Clock.Millis())
+	r.seenEnd.Store(int64(end))
+	r.recentFrom.Store(int64(end))
+}
+
+// recent returns an offset from which on the log, which ends at end, was written moments ago. The tail of a quiet log may
+// have left the memory like any other part.
+func (r *reads) recent(nowMillis, end int64) int64 {
+	if age := nowMillis - r.seenAt.Load(); age > hotTailMillis/2 || age < -hotTailMillis {
+		from := r.seenEnd.Swap(end)
+		if age > hotTailMillis || age < 0 {
+			from = end
+		}
+		r.recentFrom.Store(from)
+		r.seenAt.Store(nowMillis)
+	}
+	return r.recentFrom.Load()
 }
 
 // Get reads messages of one queue from req.Offset on (Java DefaultMessageStore.getMessage):
@@ -377,7 +398,8 @@ func (g *getter) addRun(mf *mapped.File) {
 
 // hot tells that a position of a log file was written a moment ago.
 func (g *getter) hot(mf *mapped.File, pos int64) bool {
-	return mf.FileFrom+pos >= max(g.maxPhy-hotTailBytes, g.s.reads.recoveredTo)
+	at := mf.FileFrom + pos
+	return at >= g.maxPhy-hotTailBytes && at >= g.s.reads.recent(g.cursor.Pages.Millis(), g.maxPhy)
 }
 
 // known tells that a range of g.mf is in memory. One question answers for all of a piece of the file, and for those between

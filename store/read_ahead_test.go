@@ -4,6 +4,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,6 +18,8 @@ import (
 type askedFS struct {
 	*vfs.MemFS
 	asked atomic.Int64
+	// warmFrom, unless 0, is where the pages ahead of the writer begin, which are in memory.
+	warmFrom int64
 }
 
 // advisedFile and advisedMapping see the hints of the log's files.
@@ -51,7 +55,9 @@ func (m *advisedMapping) Advise(off, n int64, a vfs.Advice) error {
 	return m.Mapping.Advise(off, n, a)
 }
 
-func (m *advisedMapping) Resident(off, n int64) (bool, error) { return off+n <= m.fs.asked.Load(), nil }
+func (m *advisedMapping) Resident(off, n int64) (bool, error) {
+	return off+n <= m.fs.asked.Load() || m.fs.warmFrom > 0 && off >= m.fs.warmFrom, nil
+}
 
 // coldStore has 8 MiB of one queue that are cold.
 func coldStore(t *testing.T) (*MessageStore, *askedFS) {
@@ -63,7 +69,10 @@ func coldStore(t *testing.T) (*MessageStore, *askedFS) {
 		mustPut(t, s, testMessage("Topic", 0, strings.Repeat("x", 7000)))
 	}
 	awaitDispatch(t, s)
+	end := s.MaxPhyOffset()
 	closeStore(t, s)
+	fs.warmFrom = int64(end)
+	fs.asked.Store(0)
 	return openStore(t, o), fs
 }
 
@@ -143,4 +152,32 @@ func coldOptions(fs vfs.FS) Options {
 	o.MaxTransferBytesInMemory = 64 << 10
 	o.Clock = newTestClock()
 	return o
+}
+
+func TestTailOfAQuietLogCanBeCold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cold := func(name string, _, _ int64) (bool, error) { return !strings.Contains(name, "/commitlog/"), nil }
+		s := openStore(t, coldOptions(vfs.NewMemWith(vfs.MemOptions{Resident: cold})))
+		for offset, want := range []GetStatus{GetFound, GetCold} {
+			mustPut(t, s, testMessage("Topic", 0, "m"))
+			time.Sleep(time.Duration(offset) * time.Minute)
+			synctest.Wait()
+			var res GetResult
+			s.Get(&GetRequest{Topic: "Topic", Offset: QueueOffset(offset), MaxMsgs: 1}, &res)
+			res.Messages.Release()
+			require.Equal(t, want, res.Status)
+		}
+	})
+}
+
+func TestColdReadReloadsTheWritersPages(t *testing.T) {
+	old, _ := coldFile(t)
+	active, fs := coldFile(t)
+	active.WrotePosition.Store(15 << 20)
+	r := mapped.NewReadAheadService()
+	r.Active = func() *mapped.File { return active }
+	r.Start()
+	require.True(t, r.Ask(old, 0, 1))
+	r.Close()
+	require.Equal(t, active.Size, fs.asked.Load())
 }

@@ -136,6 +136,7 @@ func (s *MessageStore) wire(arrived func([]Arrival)) {
 	s.repairs = recovery.NewRepairer(o, s.cl, s.queues, &s.flags, s.reput.where)
 	s.scrub = recovery.NewScrubber(s.repairs, s.index)
 	s.readAhead = mapped.NewReadAheadService()
+	s.readAhead.Active = s.cl.Files.Last
 	s.showsAtOnce = s.cl.ShownAtOnce()
 	s.cl.OnVisible(s.reput.wake, s.grew)
 	s.cl.DamageEnd = func(from, limit int64) (int64, error) { return recovery.DamageEnd(s.cl, s.queues, from, limit) }

@@ -119,7 +119,9 @@ func (s *PopulateAheadService) work(mf *mapped.File) {
 		return
 	}
 	s.window = min(max(firstPopulateWindow, 2*s.window), s.limit)
-	s.measure(mf.End())
+	if s.measure(mf.End()); s.piece == 0 {
+		mf.ReloadAhead() // a slow log takes long to reach its pages
+	}
 	for {
 		pos := mf.WrotePosition.Load()
 		mapped.PrepareAhead(mf, min(pos+s.window, mf.Size), s.piece, s.o)

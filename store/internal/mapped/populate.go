@@ -43,6 +43,15 @@ func PopulateAhead(mf *File, end, piece int64, log *slog.Logger) {
 	}
 }
 
+// ReloadAhead asks the disk for the writer's next pages if the kernel has dropped them since they were populated. The writer
+// would read them back one by one, under the put lock. The caller holds a reference.
+func (mf *File) ReloadAhead() {
+	from := mf.WrotePosition.Load()
+	if to := min(from+2*PopulateChunk, mf.Populated.Load()); from < to && !mf.Buffered && !mf.Resident(from, to-from) {
+		(&ColdRange{mf, from, to}).read()
+	}
+}
+
 func (mf *File) fault(from, n int64, log *slog.Logger) {
 	if err := mf.Populate(from, n); err != nil {
 		log.Debug("pages not populated", "file", mf.Path, "err", err)

@@ -17,7 +17,7 @@ const (
 	// ReadAheadBytes is how far ahead of a consumer that reads on the disk is asked, readAheadStepBytes what one system
 	// call asks for: the kernel reads no more than the device's read_ahead_kb, which is 128 KiB by default, and forgets
 	// the rest.
-	ReadAheadBytes     = 512 << 10
+	ReadAheadBytes     = 1 << 20
 	readAheadStepBytes = 128 << 10
 	// A waiter looks after firstColdWait, then in steps twice as long up to maxColdWait each; after coldPatience it faults
 	// the range in itself.
@@ -34,12 +34,15 @@ const (
 // A consumer that catches up meets this wait once at its beginning: each piece of 256 KiB that it finds in memory has the
 // pieces up to ReadAheadBytes later asked for, so the next pulls are served on the event loop.
 //
-// Asking for megabytes at once fills the device's queue and raises the p99 of sends several times (bench/cold). Pages
-// are not dropped behind a consumer: another group may need them next.
+// Asking for more at once reads no faster and fills the device's queue; half as much costs a quarter of the rate
+// (bench/cold). Pages are not dropped behind a consumer: another group may need them next.
 type ReadAheadService struct {
 	Ranges  chan ColdRange
 	readers sync.WaitGroup
 	Off     atomic.Bool // only what is needed is read
+	// Active, unless nil, returns the file being written. Its next pages are reloaded before each read, since cold reads
+	// push them out of memory.
+	Active func() *File
 
 	mu      sync.Mutex
 	Serving bool
@@ -95,8 +98,19 @@ func (r *ReadAheadService) run() {
 	runtime.LockOSThread() // never unlocked: the thread ends with its priority
 	vfs.LowerIOPriority()
 	for c := range r.Ranges {
+		r.reloadWriter()
 		c.read()
 		c.mf.Release()
+	}
+}
+
+func (r *ReadAheadService) reloadWriter() {
+	if r.Active == nil {
+		return
+	}
+	if mf := r.Active(); mf != nil && mf.Acquire() {
+		mf.ReloadAhead()
+		mf.Release()
 	}
 }
 
