@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/broker/slave"
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -349,5 +350,17 @@ func BenchmarkSignedSend(b *testing.B) {
 	b.ResetTimer()
 	for n := 0; n < b.N; n += 32 {
 		p.turn()
+	}
+}
+
+func TestFieldsOfReplicasNeedASuperUser(t *testing.T) {
+	b := startBroker(t, aclConf)
+	reader := b.addUser("reader1", "Topic:* List,Get")
+	for _, field := range []string{slave.FieldReplicaOf, slave.FieldDeletions} {
+		req := codec.NewRequest(codec.ReqGetAllTopicConfig)
+		permitted(t, reader.do(req))
+		req.Set(field, "x")
+		forbidden(t, reader.do(req))
+		permitted(t, b.do(req))
 	}
 }

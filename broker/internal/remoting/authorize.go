@@ -48,7 +48,7 @@ func (g guard) authorize(r *rpc.Request, c *access.Caller, row *reqtable.Row, ar
 		}
 		return g.authorizeMessageID(c, a.MsgID, a.ConsumerGroup, row.Action)
 	case *allTopicsArgs:
-		if a.replicaOf != "" { // a follower is asked for log bytes in a repair
+		if a.replicaOf != "" || a.deletions { // a follower is asked for log bytes in a repair
 			return c.Deny("Topic:*", "only super users may act as replicas")
 		}
 	}

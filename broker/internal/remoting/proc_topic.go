@@ -101,10 +101,13 @@ func (p *topicProcessor) system(*rpc.Request) response {
 }
 
 // allTopicsArgs names the replica group of a Skylark slave, which also gets the deletions and is told of later changes.
-type allTopicsArgs struct{ replicaOf string }
+type allTopicsArgs struct {
+	replicaOf string
+	deletions bool // it wants those without being told of changes
+}
 
 func parseAllTopics(r *rpc.Request, a *allTopicsArgs) bool {
-	a.replicaOf = r.Cmd.Get(slave.FieldReplicaOf)
+	a.replicaOf, a.deletions = r.Cmd.Get(slave.FieldReplicaOf), r.Cmd.Get(slave.FieldDeletions) != ""
 	return true
 }
 
@@ -119,7 +122,7 @@ func (p *topicProcessor) all(r *rpc.Request, a *allTopicsArgs) response {
 	}
 	if a.replicaOf == p.node.GroupName() {
 		p.node.AddFollower(r.Conn()) // before the table is read, so that it misses no change
-	} else if r.Cmd.Get(slave.FieldDeletions) == "" {
+	} else if !a.deletions {
 		return tableOrChanges(r, p.manage.Topics, p.manage.TopicChanges)
 	}
 	resp := tableOrChanges(r, p.manage.Topics, p.manage.TopicChanges)
