@@ -75,7 +75,7 @@ const maxDispatchWaits = 3000
 // QueuedRecord returns the record at a log offset if its queue points to it. Bytes within a message body can look like a
 // record of any topic, and only the queue tells them apart.
 func (svc *Service) QueuedRecord(at store.PhyOffset) (rec codec.Record, ok bool) {
-	raw, archived, err := svc.o.Store.AwaitRecord(at)
+	raw, archived, err := svc.o.Store.FindRecord(at) // retries are authorized on the workers that serve sends
 	if err == nil {
 		rec, err = codec.ParseRecord(raw, false)
 	}
