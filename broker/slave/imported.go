@@ -3,11 +3,10 @@ package slave
 import (
 	"context"
 	"errors"
-	"maps"
 
+	"skylark/broker/topic"
 	"skylark/client"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/tablelog/tablesync"
 )
 
@@ -34,16 +33,11 @@ func (s *SlaveSynchronize) offerTopics(ctx context.Context) error {
 		case err != nil || deleted || s.o.Topics.IsSystem(name):
 		case theirs == nil:
 			err = s.offered("topic", name, s.o.Client.CreateTopic(ctx, s.o.Master(), own))
-		case differ(own, theirs):
+		case !topic.Equal(own, theirs):
 			s.o.Log.Warn("the master's settings of a topic replace the imported ones", "topic", name, "imported", *own)
 		}
 	}
 	return err
-}
-
-func differ(a, b *body.TopicConfig) bool {
-	return a.ReadQueueNums != b.ReadQueueNums || a.WriteQueueNums != b.WriteQueueNums || a.Perm != b.Perm ||
-		a.Order != b.Order || !maps.Equal(a.Attributes, b.Attributes)
 }
 
 func (s *SlaveSynchronize) offerGroups(ctx context.Context) error {

@@ -46,7 +46,7 @@ func (m *Manager) follow(master *delta, keep bool) (changed bool, err error) {
 		}
 		next := *c
 		next.TopicName = name
-		if have := m.table.Get(name); have == nil || !equal(&have.Config, &next) {
+		if have := m.table.Get(name); have == nil || !Equal(&have.Config, &next) {
 			d.Put(name, &next)
 		}
 	}

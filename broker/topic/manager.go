@@ -316,7 +316,7 @@ func (m *Manager) update(minQueues int32, list ...body.TopicConfig) error {
 		if m.o.EnableLmq && codec.IsLMQ(c.TopicName) {
 			continue
 		}
-		if old := m.Get(c.TopicName); old == nil || !equal(&old.Config, &c) {
+		if old := m.Get(c.TopicName); old == nil || !Equal(&old.Config, &c) {
 			differ = append(differ, c)
 		}
 	}
@@ -332,7 +332,8 @@ func (m *Manager) update(minQueues int32, list ...body.TopicConfig) error {
 	return err
 }
 
-func equal(a, b *body.TopicConfig) bool {
+// Equal reports whether two configurations agree in every setting.
+func Equal(a, b *body.TopicConfig) bool {
 	return a.TopicName == b.TopicName && a.Order == b.Order && a.Perm == b.Perm &&
 		a.ReadQueueNums == b.ReadQueueNums && a.WriteQueueNums == b.WriteQueueNums &&
 		a.TopicFilterType == b.TopicFilterType && a.TopicSysFlag == b.TopicSysFlag &&
