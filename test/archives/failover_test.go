@@ -18,7 +18,8 @@ import (
 func TestNewMasterContinuesOnS3(t *testing.T) {
 	s, dir, controller := startServer(t), t.TempDir(), rig.Local(freePort(t))
 	require.NoError(t, os.WriteFile(dir+"/conf", rig.Properties(map[string]string{"controllerDLegerGroup": "g",
-		"controllerDLegerPeers": "n0-" + controller, "controllerDLegerSelfId": "n0", "controllerStorePath": dir + "/data"}), 0o644))
+		"controllerDLegerPeers": "n0-" + controller, "controllerDLegerSelfId": "n0",
+		"controllerStorePath": dir + "/data"}), 0o644))
 	p, err := rig.Start(dir+"/log", rig.Binary(t), "controller", "-c", dir+"/conf")
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, p.Kill()) })

@@ -119,7 +119,8 @@ func (s *PopulateAheadService) work(mf *mapped.File) {
 		return
 	}
 	s.window = min(max(firstPopulateWindow, 2*s.window), s.limit)
-	if s.measure(mf.End()); s.piece == 0 {
+	starting := s.lookedAt.IsZero() // the pages were populated a moment ago
+	if s.measure(mf.End()); s.piece == 0 && !starting {
 		mf.ReloadAhead() // a slow log takes long to reach its pages
 	}
 	for {

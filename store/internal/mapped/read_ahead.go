@@ -34,7 +34,7 @@ const (
 // A consumer that catches up meets this wait once at its beginning: each piece of 256 KiB that it finds in memory has the
 // pieces up to ReadAheadBytes later asked for, so the next pulls are served on the event loop.
 //
-// Asking for more at once reads no faster and fills the device's queue; half as much costs a quarter of the rate
+// Asking for more at once gains little. Half as much costs a quarter of the rate, but disturbs sends less
 // (bench/cold). Pages are not dropped behind a consumer: another group may need them next.
 type ReadAheadService struct {
 	Ranges  chan ColdRange
