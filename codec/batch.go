@@ -10,7 +10,7 @@ import (
 // body length, properties length.
 const batchEntryFixedBytes = 5*4 + 2
 
-// ErrBadBatch marks a batch body whose lengths do not fit into it (case B05 c). The whole batch is refused.
+// ErrBadBatch marks a batch body whose lengths do not fit into it. The whole batch is refused.
 var ErrBadBatch = errors.New("codec: malformed batch body")
 
 // BatchEntry is one message of the body of a SEND_BATCH_MESSAGE request, or of a stored inner batch. Its
@@ -21,7 +21,7 @@ type BatchEntry struct {
 	Properties []byte
 }
 
-// NextBatchEntry takes the first entry off a batch body (spec messages.md §4):
+// NextBatchEntry takes the first entry off a batch body:
 //
 //	totalSize:4 | magic:4 | bodyCRC:4 | flag:4 | bodyLen:4 | body | propsLen:2 | props
 //
@@ -29,33 +29,37 @@ type BatchEntry struct {
 // bodyLen and propsLen. Negative or too large ones are ErrBadBatch. At the end of the body there is nothing
 // to take: call it only while bytes are left.
 func NextBatchEntry(body []byte) (e BatchEntry, rest []byte, err error) {
+	rest, err = e.cut(body)
+	return e, rest, err
+}
+
+// cut is NextBatchEntry into e, which an error leaves unchanged.
+func (e *BatchEntry) cut(body []byte) (rest []byte, err error) {
 	if len(body) < batchEntryFixedBytes {
-		return e, nil, fmt.Errorf("%w: %d bytes left, an entry has at least %d", ErrBadBatch, len(body),
-			batchEntryFixedBytes)
+		return nil, fmt.Errorf("%w: %d bytes left, an entry has at least %d", ErrBadBatch, len(body), batchEntryFixedBytes)
 	}
-	flag := int32(binary.BigEndian.Uint32(body[12:]))
 	n := int(int32(binary.BigEndian.Uint32(body[16:])))
 	rest = body[20:]
 	if n < 0 || n > len(rest)-2 {
-		return e, nil, fmt.Errorf("%w: message body of %d bytes in %d", ErrBadBatch, n, len(rest)-2)
+		return nil, fmt.Errorf("%w: message body of %d bytes in %d", ErrBadBatch, n, len(rest)-2)
 	}
-	e.Body, rest = rest[:n:n], rest[n:]
+	payload, rest := rest[:n:n], rest[n:]
 	n = int(int16(binary.BigEndian.Uint16(rest)))
 	rest = rest[2:]
 	if n < 0 || n > len(rest) {
-		return BatchEntry{}, nil, fmt.Errorf("%w: properties of %d bytes in %d", ErrBadBatch, n, len(rest))
+		return nil, fmt.Errorf("%w: properties of %d bytes in %d", ErrBadBatch, n, len(rest))
 	}
-	e.Properties, rest = rest[:n:n], rest[n:]
-	e.Flag = flag
-	return e, rest, nil
+	e.Flag, e.Body, e.Properties = int32(binary.BigEndian.Uint32(body[12:])), payload, rest[:n:n]
+	return rest[n:], nil
 }
 
 // EachBatchEntry calls fn for every entry of a batch body, i counting from 0, until fn or the body fails. An
 // empty body has no entries and is no error. To refuse a bad batch before anything of it is stored, call
 // CountBatch first.
 func EachBatchEntry(body []byte, fn func(i int, e BatchEntry) error) error {
+	var e BatchEntry
 	for i := 0; len(body) > 0; i++ {
-		e, rest, err := NextBatchEntry(body)
+		rest, err := e.cut(body)
 		if err != nil {
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
@@ -94,5 +98,5 @@ func AppendBatchEntry(dst []byte, e BatchEntry) ([]byte, error) {
 }
 
 // IsInnerBatch tells that the message is one record for several: its body is a batch body, it occupies as
-// many queue offsets as its property INNER_NUM says, from INNER_BASE on (spec messages.md §4).
+// many queue offsets as its property INNER_NUM says, from INNER_BASE on.
 func (r *Record) IsInnerBatch() bool { return r.SysFlag&SysFlagInnerBatch != 0 }

@@ -54,7 +54,10 @@ func (p *scratchPool) put(b *[]byte) {
 // so. The body and the properties are copied.
 //
 // A prepared or rolled back transaction message gets queue offset 0 and no place in its queue, as in Java.
-func (s *MessageStore) Append(m *codec.Message) PutResult {
+func (s *MessageStore) Append(m *codec.Message) PutResult { return s.wakeDispatch(s.appendOne(m)) }
+
+// appendOne is Append for a caller who sees to the dispatch.
+func (s *MessageStore) appendOne(m *codec.Message) PutResult {
 	if r := s.checkMessage(m); r.Status != PutOK {
 		return s.stats.failed(r)
 	}
@@ -85,6 +88,11 @@ func (s *MessageStore) Append(m *codec.Message) PutResult {
 // all in one file, all or none. Each entry's properties are followed by those of m. A batch with a delay level or
 // transaction bits is MESSAGE_ILLEGAL, as in Java.
 func (s *MessageStore) AppendBatch(m *codec.Message) PutResult {
+	return s.wakeDispatch(s.appendBatch(m))
+}
+
+// appendBatch is AppendBatch for a caller who sees to the dispatch.
+func (s *MessageStore) appendBatch(m *codec.Message) PutResult {
 	if r := s.checkBatch(m); r.Status != PutOK {
 		return s.stats.failed(r)
 	}
@@ -187,13 +195,18 @@ func (s *MessageStore) countPut(calls, messages, sizeBytes int, at commitlog.Pla
 	s.stats.put(messages, sizeBytes, clock.Steady(s.o.Clock)-at.SinceMillis, weight)
 }
 
-// appended tells those who work behind the log; the dispatch only if it can see the record already.
+// appended tells the flush and the replicas that the log grew.
 func (s *MessageStore) appended() {
 	s.cl.Flusher.Appended()
 	s.grew()
-	if s.showsAtOnce {
+}
+
+// wakeDispatch wakes the dispatch if it can see the result of a put already.
+func (s *MessageStore) wakeDispatch(r PutResult) PutResult {
+	if r.Status == PutOK && s.showsAtOnce {
 		s.reput.wake()
 	}
+	return r
 }
 
 // illegal is the answer to a message that no retry can save.

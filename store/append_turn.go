@@ -148,14 +148,25 @@ func (t *Turn) Commit() {
 		}
 	}
 	t.done = len(t.batch.Items)
-	s.cl.Flusher.Appended()
-	s.grew()
+	s.appended()
+}
+
+// Append is MessageStore.Append behind the messages that were added. It takes no place among the results. It saves the
+// wake-up of the ReputMessageService, so Dispatch must follow.
+func (t *Turn) Append(m *codec.Message) PutResult {
+	t.Commit()
+	return t.s.appendOne(m)
+}
+
+// AppendBatch is the same for MessageStore.AppendBatch.
+func (t *Turn) AppendBatch(m *codec.Message) PutResult {
+	t.Commit()
+	return t.s.appendBatch(m)
 }
 
 // addAlone is Add of a message that cannot be gathered (see appendNumbered): it is put at once, behind those added before.
 func (t *Turn) addAlone(m *codec.Message) PutResult {
-	t.Commit()
-	r := t.s.Append(m)
+	r := t.Append(m)
 	if r.Status == PutOK {
 		t.batch.Items = append(t.batch.Items, commitlog.BatchItem{Start: len(t.batch.Buf), End: len(t.batch.Buf)})
 		t.alone = append(t.alone, aloneResult{t.done, r})

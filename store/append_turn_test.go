@@ -51,6 +51,23 @@ func TestTurn(t *testing.T) {
 	}
 }
 
+// What a turn puts at once follows what it has gathered, and Dispatch shows all of it.
+func TestTurnAppendKeepsTheOrder(t *testing.T) {
+	s := openStore(t, testOptions(vfs.NewMem(), "/store"))
+	entry, err := codec.AppendBatchEntry(nil, codec.BatchEntry{Body: []byte("batch")})
+	require.NoError(t, err)
+	var turn Turn
+	turn.Reset(s)
+	require.Equal(t, PutOK, turn.Add(testMessage("T", 0, "first")).Status)
+	require.EqualValues(t, 1, turn.Append(testMessage("T", 0, "alone")).QueueOffset)
+	require.Equal(t, PutOK, turn.Add(testMessage("T", 0, "second")).Status)
+	require.EqualValues(t, 3, turn.AppendBatch(testMessage("T", 0, string(entry)+string(entry))).QueueOffset)
+	require.EqualValues(t, 2, turn.Result(1).QueueOffset)
+	s.Dispatch()
+	awaitDispatch(t, s)
+	require.Equal(t, []string{"first", "alone", "second", "batch", "batch"}, bodies(t, s, "T", 0))
+}
+
 // TestTurnRefusals: a message that cannot be stored leaves no trace in its turn, and a store that is closed refuses all.
 func TestTurnRefusals(t *testing.T) {
 	s := openStore(t, testOptions(vfs.NewMem(), "/store"))

@@ -235,13 +235,14 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 // noteArrival notes an entry of the current record for Listener.Arrived.
 func (s *reputMessageService) noteArrival(cq *queue.Head, offset int64) {
 	d := &s.record
-	a := Arrival{Topic: cq.Topic, QueueID: cq.QueueID, QueueOffset: QueueOffset(offset), TagsCode: d.TagsCode,
-		StoreTimestamp: d.StoreTimestamp, Properties: d.Properties}
+	s.arrivals = append(s.arrivals, Arrival{})
+	a := &s.arrivals[len(s.arrivals)-1]
+	a.Topic, a.QueueID, a.QueueOffset = cq.Topic, cq.QueueID, QueueOffset(offset)
+	a.TagsCode, a.StoreTimestamp, a.Properties = d.TagsCode, d.StoreTimestamp, d.Properties
 	if cq.Kind == base.BatchKind {
 		a.QueueOffset += QueueOffset(record.InnerCount(d.Properties)) - 1
 		a.TagsUnknown = d.TagsCode == 0 && d.SysFlag&codec.SysFlagInnerBatch != 0
 	}
-	s.arrivals = append(s.arrivals, a)
 }
 
 // pause waits after a failed write until the next try; false at the stop.

@@ -58,6 +58,7 @@ type Batch struct {
 	props       []byte
 	resp        codec.SendResponse
 	queueID     int32 // as reported to the client, before any redirection
+	entries     int   // of a client's batch; else 0
 	inner       bool  // msg is an inner batch
 	generatedID bool  // the broker generated the unique id
 	event       stats.Event
@@ -131,7 +132,7 @@ func (batch *Batch) Add(req *Request) error {
 	if err := batch.buildMessage(t, dead); err != nil {
 		return err
 	}
-	if !batch.caller.MayWait && !svc.o.Store.CanAppend(batch.puts.Bytes()+codec.RecordBytes(m)+batchSlack(h.Batch, m)) {
+	if !batch.caller.MayWait && !svc.o.Store.CanAppend(batch.puts.Bytes()+codec.RecordBytes(m)+batch.batchSlack()) {
 		return refusal.ErrWouldBlock
 	}
 	if svc.windows != nil {
@@ -166,9 +167,9 @@ func (batch *Batch) putAlone(t *topic.Topic) {
 	batch.caller.Span.Enter(latency.Append)
 	w := batch.pending(t)
 	if batch.req.Header.Batch && !batch.inner {
-		w.put = svc.o.Store.AppendBatch(m)
+		w.put = batch.puts.AppendBatch(m)
 	} else {
-		w.put = svc.o.Store.Append(m)
+		w.put = batch.puts.Append(m)
 	}
 	batch.stored(w.put.Waited, &w.put)
 	if len(batch.tickets) > 0 {
@@ -224,12 +225,9 @@ func (batch *Batch) stored(waited time.Duration, last *store.PutResult) {
 
 // batchSlack is what the records of a batch take beyond the bytes of its body, at most: every entry gets a
 // record head, the topic and the outer properties.
-func batchSlack(batch bool, m *codec.Message) int {
-	if !batch {
-		return 0
-	}
-	n, _ := codec.CountBatch(m.Body)
-	return n * (codec.MinRecordBytes + len(m.Topic) + len(m.Properties) + 32)
+func (batch *Batch) batchSlack() int {
+	m := &batch.msg
+	return batch.entries * (codec.MinRecordBytes + len(m.Topic) + len(m.Properties) + 32)
 }
 
 // answer reports a failed append, or counts a successful one and settles it.

@@ -19,7 +19,7 @@ func (batch *Batch) buildMessage(t *topic.Topic, dead bool) error {
 	if n := len(batch.req.Body); n == 0 || n > batch.cfg.Store.MaxMessageSize {
 		return bodySizeError(n, batch.cfg.Store.MaxMessageSize)
 	}
-	batch.resp.RecallHandle, batch.inner = nil, false
+	batch.resp.RecallHandle, batch.entries, batch.inner = nil, 0, false
 	*m = codec.Message{
 		Topic: t.Name, QueueID: h.QueueID, Flag: h.Flag, SysFlag: h.SysFlag &^ codec.SysFlagTransactionMask,
 		BornTimestamp: h.BornTimestamp, BornHost: batch.caller.Conn.RemoteAddr(), StoreHost: svc.o.Self.Addr.Host,
@@ -164,6 +164,7 @@ func (batch *Batch) routeTimed() error {
 func (batch *Batch) checkEntries(s *propertySummary, m *codec.Message, t *topic.Topic) error {
 	h := propertySummary{}
 	err := codec.EachBatchEntry(m.Body, func(i int, e codec.BatchEntry) error {
+		batch.entries++
 		for rest := e.Properties; ; {
 			name, value, next, ok := codec.NextProperty(rest)
 			if !ok {
@@ -200,13 +201,9 @@ func (s *propertySummary) isInner(h *codec.SendMessageHeader, t *topic.Topic) bo
 
 // markInnerBatch marks the message, whose entries have been checked, as an inner batch.
 func (batch *Batch) markInnerBatch() error {
-	m := &batch.msg
-	n, err := codec.CountBatch(m.Body)
-	if err == nil && (n < 1 || n > store.MaxInnerMessages) {
-		err = fmt.Errorf("an inner batch of %d messages, at most %d", n, store.MaxInnerMessages)
-	}
-	if err != nil {
-		return refusal.New(codec.RespMessageIllegal, err.Error())
+	m, n := &batch.msg, batch.entries
+	if n < 1 || n > store.MaxInnerMessages {
+		return refusal.Newf(codec.RespMessageIllegal, "an inner batch of %d messages, at most %d", n, store.MaxInnerMessages)
 	}
 	m.SysFlag |= codec.SysFlagNeedUnwrap | codec.SysFlagInnerBatch
 	if _, ok := codec.LookupProperty(m.Properties, codec.PropInnerNum); ok {

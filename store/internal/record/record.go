@@ -46,16 +46,11 @@ func (d *Dispatch) Read(b []byte, p codec.PhyOffset) bool {
 	if !ok || be.Uint32(b[FlagAt:]) == TombstoneFlag {
 		return false
 	}
-	*d = Dispatch{
-		Topic:          b[topicAt : propertiesAt-2 : propertiesAt-2],
-		QueueID:        int32(be.Uint32(b[QueueIDAt:])),
-		QueueOffset:    codec.QueueOffset(be.Uint64(b[QueueOffsetAt:])),
-		PhyOffset:      p,
-		Size:           size,
-		StoreTimestamp: int64(be.Uint64(b[recordStoreTimestampAt:])),
-		SysFlag:        int32(be.Uint32(b[SysFlagAt:])),
-		Properties:     b[propertiesAt:size:size],
-	}
+	*d = Dispatch{} // filled in place: the copy of a literal stalls the CPU
+	d.Topic, d.Properties = b[topicAt:propertiesAt-2:propertiesAt-2], b[propertiesAt:size:size]
+	d.QueueID, d.QueueOffset = int32(be.Uint32(b[QueueIDAt:])), codec.QueueOffset(be.Uint64(b[QueueOffsetAt:]))
+	d.StoreTimestamp, d.SysFlag = int64(be.Uint64(b[recordStoreTimestampAt:])), int32(be.Uint32(b[SysFlagAt:]))
+	d.PhyOffset, d.Size = p, size
 	return true
 }
 
