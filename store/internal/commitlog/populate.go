@@ -19,13 +19,15 @@ const (
 	spareFileShare = 4
 	// A log gets large pieces of zeros after largePieceAfter bytes at largePieceFactor times the rate for small ones.
 	largePieceAfter, largePieceFactor = 32 << 20, 3
+	// hugePieceFactor is the same for huge pieces.
+	hugePieceFactor = 12
 )
 
 // PopulateAheadService keeps pages ahead of the write position in memory and writable, so that the writer, who may be an
 // event loop, meets no page fault. It also asks for the next file in time. The writer compares its position with one
 // number, wakeAt, and sends one wake-up when it passes it: once per step, not once per message.
 //
-// Per message: one atomic load. Per MiB at full speed: one wake-up, 2 writes of zeros and 2 madvise calls (see
+// Per message: one atomic load. Per 2 MiB at full speed: one wake-up, one write of zeros and one madvise call (see
 // mapped.PopulateAhead). While a slave catches up its log is written with system calls (see copyPace), and only the
 // next file is asked for.
 type PopulateAheadService struct {
@@ -34,10 +36,11 @@ type PopulateAheadService struct {
 	bulk      *atomic.Bool                 // nobody stores into the mapping
 	active    *atomic.Pointer[mapped.File] // the file being written
 	o         *base.Settings
-	limit     int64 // largest window, bytes
-	window    int64 // owned by run, as is what follows
-	piece     int64 // of zeros, see mapped.PopulateAhead
-	streak    int64 // bytes that came at largePieceFactor times zeroRate, less those that came slower
+	limit     int64  // largest window, bytes
+	window    int64  // owned by run, as is what follows
+	piece     int64  // of zeros, see mapped.PopulateAhead
+	large     streak // at largePieceFactor times ZeroRate
+	huge      streak // at hugePieceFactor times ZeroRate
 	lookedAt  time.Time
 	lookedEnd int64 // of the log, at lookedAt
 
@@ -149,20 +152,31 @@ func (s *PopulateAheadService) measure(end int64) {
 	now := s.o.Clock.Now()
 	took, grown := now.Sub(s.lookedAt), end-s.lookedEnd
 	least := max(float64(s.o.ZeroRate)*took.Seconds(), 1)
-	if float64(grown) >= largePieceFactor*least {
-		s.streak = min(s.streak+grown, 2*largePieceAfter)
-	} else {
-		s.streak = max(s.streak-grown, 0)
-	}
+	s.large.note(grown, largePieceFactor*least)
+	s.huge.note(grown, hugePieceFactor*least)
 	switch {
 	case float64(grown) < least:
 		s.piece = 0
-	case s.streak < largePieceAfter:
-		s.piece = mapped.ZeroPiece
-	default:
+	case s.huge >= largePieceAfter:
+		s.piece = mapped.HugeZeroPiece
+	case s.large >= largePieceAfter:
 		s.piece = mapped.LargeZeroPiece
+	default:
+		s.piece = mapped.ZeroPiece
 	}
 	s.lookedAt, s.lookedEnd = now, end
+}
+
+// streak counts the bytes that came at a certain rate, less those that came slower.
+type streak int64
+
+// note counts grown bytes. At that rate they would have been least.
+func (k *streak) note(grown int64, least float64) {
+	if float64(grown) >= least {
+		*k = min(*k+streak(grown), 2*largePieceAfter)
+	} else {
+		*k = max(*k-streak(grown), 0)
+	}
 }
 
 // requestOnly asks for the next file in time, and populates nothing.

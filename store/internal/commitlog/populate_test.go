@@ -2,9 +2,11 @@ package commitlog
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/mapped"
@@ -22,6 +24,37 @@ func TestPagesTouched(t *testing.T) {
 	f(1, 4097, 1)
 	f(4096, 4097, 1)
 	f(4000, 12289, 3)
+}
+
+// manualClock shows the time that a test gives it.
+type manualClock struct {
+	clock.Clock
+	now time.Time
+}
+
+func (c *manualClock) Now() time.Time { return c.now }
+
+func TestPieceFollowsTheRate(t *testing.T) {
+	o, ck := testutil.Settings(vfs.NewMem(), "/store"), &manualClock{now: time.Unix(1, 0)}
+	o.Clock = ck
+	s := &PopulateAheadService{o: o}
+	f := func(mib, mibPerSecond int, want int64) {
+		t.Helper()
+		for range mib {
+			ck.now = ck.now.Add(time.Second / time.Duration(mibPerSecond))
+			s.measure(s.lookedEnd + 1<<20)
+		}
+		require.Equal(t, want, s.piece)
+	}
+	f(100, 10, 0)
+	f(100, 20, mapped.ZeroPiece)
+	f(8, 500, mapped.ZeroPiece)
+	f(100, 100, mapped.LargeZeroPiece)
+	f(8, 500, mapped.LargeZeroPiece)
+	f(100, 500, mapped.HugeZeroPiece)
+	f(8, 100, mapped.HugeZeroPiece)
+	f(100, 100, mapped.LargeZeroPiece)
+	f(1, 1, 0)
 }
 
 func TestWriterPageFaultsAreCounted(t *testing.T) {

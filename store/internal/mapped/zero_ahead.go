@@ -13,13 +13,15 @@ const (
 	// wait.
 	ZeroPiece = 64 << 10
 	zeroStep  = 256 << 10
-	// LargeZeroPiece is one write of zeros for a log that keeps growing fast. Huge pages save no more.
+	// LargeZeroPiece is one write of zeros for a log that keeps growing fast.
 	LargeZeroPiece = 512 << 10
+	// HugeZeroPiece is one for a log near its peak rate. The kernel maps it as one huge page.
+	HugeZeroPiece = 2 << 20
 	// DefaultZeroRate is from when on, in bytes a second, zeros are written ahead.
 	DefaultZeroRate = 16 << 20
 )
 
-var ZeroBytes [LargeZeroPiece]byte
+var ZeroBytes [HugeZeroPiece]byte
 
 // zeroAhead writes zeros to the next step towards end and faults them in. false: end is reached, or zeros are not
 // written to this file.
