@@ -71,6 +71,9 @@ func measureBatches(ctx context.Context, targets []suite.Target, jars string, ro
 // measure returns the broker's CPU time for each of n messages. Kafka gets no rate, because its tools would set it.
 func (w batchWorkload) measure(ctx context.Context, t suite.Target, kafka bool, jars string, n int64,
 ) (micros, perSecond float64, err error) {
+	if w.kind == bench.Produce {
+		touchMemory()
+	}
 	before, err := bench.ProcessCPU(t.PID)
 	if err != nil {
 		return 0, 0, err

@@ -104,7 +104,9 @@ func (res *Result) measure(ctx context.Context, o *Options, w *workload, targets
 			if out[t] {
 				continue
 			}
-			awaitQuiet(ctx, targets, t)
+			if awaitQuiet(ctx, targets, t); o.BeforeRound != nil {
+				o.BeforeRound()
+			}
 			begun := time.Now()
 			values, err := w.measure(ctx, &env{o: o, t: t, warn: res.problem})
 			if err != nil || ctx.Err() != nil {
