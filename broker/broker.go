@@ -81,6 +81,7 @@ type hooks struct {
 	interceptors  []reqtable.Interceptor
 
 	topicSyncTimeout time.Duration
+	maxLiteDeletions int
 }
 
 // New loads the configuration files and recovers the store. Nothing is served yet.

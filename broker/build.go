@@ -101,11 +101,11 @@ func runtimeDeltas() func() []slog.Attr {
 	}
 }
 
-func (b *Broker) buildLite() {
+func (b *Broker) buildLite(h hooks) {
 	b.lite = lite.New(lite.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Store: b.store, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Pop: func() *pop.Service { return b.receive.Engine() }, DrainSends: func() { b.produce.Drain() },
-		PushDeletions: func() { b.cluster.PushTopics(true) },
+		PushDeletions: func() { b.cluster.PushTopics(true) }, MaxDeletions: h.maxLiteDeletions,
 		Evicted: func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader) {
 			remoting.NotifyEvicted(b.server, b.clients.Consumers(), via, h)
 		},
@@ -123,7 +123,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 	})
 	replies := reply.NewPusher(reply.Options{Find: b.clients.Requester, Call: b.server.CallAsync, StoreHost: b.self.StoreHost,
 		Clock: b.o.Clock, Log: b.o.Log.With("part", "reply")})
-	b.buildLite()
+	b.buildLite(h)
 	b.produce = produce.New(produce.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, InFlight: b.inFlight,
 		Durable: b.durable, Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,

@@ -12,6 +12,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/vfs"
 )
 
 func (p *peer) typedTopic(t *testing.T, name, attributes string) {
@@ -150,6 +151,24 @@ func TestIdleLiteTopicsExpire(t *testing.T) {
 
 		permitted(t, b.do(request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "P"}, nil)))
 		require.Zero(t, b.store.LightQueues())
+	})
+}
+
+// Expiry stops after the batch that reaches the limit. The other lite topics keep their messages.
+func TestLiteExpiryStopsAtItsLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := liteBroker{start(t, setup{fs: vfs.NewMem(), virtual: true, hooks: hooks{maxLiteDeletions: 1},
+			conf: popConf + "enableLmq=true\nenableMultiDispatch=true\nminLiteTTl=0\nliteTtlCheckInterval=10000\n"}), t}
+		b.typedTopic(t, "P", "+message.type=LITE,+lite.topic.expiration=1")
+		permitted(t, b.groupAttribute("+lite.bind.topic", "P"))
+		for i := range 33 {
+			b.publish(fmt.Sprintf("t%02d", i), fmt.Sprint(i))
+		}
+		time.Sleep(100 * time.Second)
+		synctest.Wait()
+		require.Len(t, b.store.Deletions(), 32)
+		permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "t31", "t32"))
+		b.expect("one", "32")
 	})
 }
 

@@ -62,8 +62,8 @@ func (svc *Service) expireTopics(stop <-chan struct{}) {
 			return
 		default:
 		}
-		if len(svc.o.Store.Deletions()) >= maxDeletions {
-			svc.o.Log.Warn("idle lite topics stay until log files expire: too many were deleted", "limit", maxDeletions)
+		if limit := cmp.Or(svc.o.MaxDeletions, maxDeletions); len(svc.o.Store.Deletions()) >= limit {
+			svc.o.Log.Warn("idle lite topics stay until log files expire: too many were deleted", "limit", limit)
 			return
 		}
 		if err := svc.expire(batch); err != nil {

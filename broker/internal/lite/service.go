@@ -36,6 +36,8 @@ type Options struct {
 	Groups  *group.Manager
 	Offsets *offset.Manager
 
+	// MaxDeletions, unless 0, replaces maxDeletions.
+	MaxDeletions int
 	// Pop returns the engine, which is built after this service.
 	Pop func() *pop.Service
 	// DrainSends waits until the sends that were admitted are stored.
