@@ -18,8 +18,6 @@ import (
 const (
 	// batchMessages are sent in one round at scale 1. A round of reads takes readFactor times as many.
 	batchMessages, readFactor = 1_000_000, 3
-	// warmRounds are not counted.
-	warmRounds = 3
 	// kafkaBatchBytes hold 32 records of 1 KiB.
 	kafkaBatchBytes = 33_500
 	batchTopic      = "batches"
@@ -32,15 +30,16 @@ type batchWorkload struct {
 	title     string
 	kind      bench.Kind
 	batch     int
+	warm      int // rounds that are not counted; Kafka's compiler takes that long
 	kafkaTool string
 }
 
 var batchWorkloads = []batchWorkload{
-	{"Send in batches of 32", bench.Produce, 32, fmt.Sprint("ProducerPerformance --record-size 1024 --throughput -1 ",
+	{"Send in batches of 32", bench.Produce, 32, 7, fmt.Sprint("ProducerPerformance --record-size 1024 --throughput -1 ",
 		"--command-property acks=1 enable.idempotence=false linger.ms=5 batch.size=", kafkaBatchBytes)},
-	{"Read 32 at a time", bench.Consume, 32, fmt.Sprint("ConsumerPerformance --command-property fetch.max.bytes=",
+	{"Read 32 at a time", bench.Consume, 32, 3, fmt.Sprint("ConsumerPerformance --command-property fetch.max.bytes=",
 		kafkaBatchBytes)},
-	{"Read 1 MiB of a queue at a time", bench.Consume, 1000, "ConsumerPerformance"},
+	{"Read 1 MiB of a queue at a time", bench.Consume, 1000, 2, "ConsumerPerformance"},
 }
 
 // measureBatches runs those workloads on the brokers in turns. The last broker is Kafka.
@@ -51,14 +50,14 @@ func measureBatches(ctx context.Context, targets []suite.Target, jars string, ro
 		if w.kind == bench.Consume {
 			n *= readFactor
 		}
-		for round := range warmRounds + rounds {
+		for round := range w.warm + rounds {
 			for i, t := range targets {
 				micros, perSecond, err := w.measure(ctx, t, i == len(targets)-1, jars, n)
 				if err != nil {
 					return nil, fmt.Errorf("%s on %s: %w", w.title, t.Name, err)
 				}
-				fmt.Fprintf(os.Stderr, "%s, %s, round %d: %.2f µs\n", w.title, t.Name, round+1-warmRounds, micros)
-				if round >= warmRounds {
+				fmt.Fprintf(os.Stderr, "%s, %s, round %d: %.2f µs\n", w.title, t.Name, round+1-w.warm, micros)
+				if round >= w.warm {
 					cpu[t.Name], rate[t.Name] = append(cpu[t.Name], micros), append(rate[t.Name], perSecond)
 				}
 			}
@@ -72,7 +71,7 @@ func measureBatches(ctx context.Context, targets []suite.Target, jars string, ro
 func (w batchWorkload) measure(ctx context.Context, t suite.Target, kafka bool, jars string, n int64,
 ) (micros, perSecond float64, err error) {
 	if w.kind == bench.Produce {
-		touchMemory()
+		defer feedMemory()()
 	}
 	before, err := bench.ProcessCPU(t.PID)
 	if err != nil {

@@ -59,7 +59,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	res, err := suite.Run(ctx, suite.Options{Targets: targets[:2], Only: slices.Collect(maps.Keys(suiteRows)), Scale: *scale,
-		Rounds: *rounds, BeforeRound: touchMemory,
+		Rounds: *rounds, BeginRound: feedMemory,
 		Progress: func(line string) { fmt.Fprintln(os.Stderr, line) }})
 	if err != nil {
 		return err

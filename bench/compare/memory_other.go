@@ -2,5 +2,5 @@
 
 package main
 
-// touchMemory is needed on Linux only.
-func touchMemory() {}
+// feedMemory is needed on Linux only.
+func feedMemory() (stop func()) { return func() {} }

@@ -59,8 +59,8 @@ type Options struct {
 
 	// Progress gets a line for each measurement; nil: none.
 	Progress func(line string)
-	// BeforeRound, unless nil, is called before each measured round of a target.
-	BeforeRound func()
+	// BeginRound, unless nil, is called before each measured round of a target, and its result after it.
+	BeginRound func() (end func())
 }
 
 var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,31}$`)

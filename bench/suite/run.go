@@ -104,12 +104,11 @@ func (res *Result) measure(ctx context.Context, o *Options, w *workload, targets
 			if out[t] {
 				continue
 			}
-			if awaitQuiet(ctx, targets, t); o.BeforeRound != nil {
-				o.BeforeRound()
-			}
+			awaitQuiet(ctx, targets, t)
+			end := o.beginRound()
 			begun := time.Now()
 			values, err := w.measure(ctx, &env{o: o, t: t, warn: res.problem})
-			if err != nil || ctx.Err() != nil {
+			if end(); err != nil || ctx.Err() != nil {
 				if err := problem(t, err); err != nil {
 					return err
 				}
@@ -122,6 +121,13 @@ func (res *Result) measure(ctx context.Context, o *Options, w *workload, targets
 	}
 	row.settle(res.names())
 	return nil
+}
+
+func (o *Options) beginRound() (end func()) {
+	if o.BeginRound == nil {
+		return func() {}
+	}
+	return o.BeginRound()
 }
 
 func (o *Options) progress(format string, args ...any) {
