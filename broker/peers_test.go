@@ -68,6 +68,23 @@ func TestRegistrationAfterNamesrvRestart(t *testing.T) {
 	})
 }
 
+// A SYNC_MASTER refuses sends until its slave has found it.
+func TestSlaveSoonFindsAMasterThatStartsLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ns := newNamesrv(t)
+		ns.down["master:10911"], ns.down["master:10909"] = true, true
+		b := start(t, setup{fs: vfs.NewMem(), virtual: true, namesrv: ns,
+			conf: "namesrvAddr=ns:9876\nbrokerRole=SLAVE\nbrokerId=1\n"})
+		time.Sleep(10*time.Second + time.Millisecond)
+		ns.set(func() { ns.master = "master:10911" })
+		time.Sleep(time.Second)
+		require.Regexp(t, `master changed.* to=master:10911`, b.log.String())
+		ns.take()
+		time.Sleep(15 * time.Second)
+		require.Empty(t, ns.take())
+	})
+}
+
 func TestRegistrationAtEveryAddressOfAName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ns, hosts := newNamesrv(t), []string{"127.0.0.2", "127.0.0.3"}

@@ -27,6 +27,7 @@ type fakeNamesrv struct {
 	mute   bool            // nothing is answered
 	served []*codec.Command
 	order  map[string]string
+	master string // named in answers to registrations
 	route  *body.TopicRouteData
 	conns  []*client.Conn
 }
@@ -63,7 +64,9 @@ func (n *fakeNamesrv) serve(_ *client.Conn, req *codec.Command) *codec.Command {
 	var v any
 	switch req.Code {
 	case codec.ReqRegisterBroker:
-		v = &body.KVTable{Table: n.order}
+		if v = (&body.KVTable{Table: n.order}); n.master != "" {
+			codec.EncodeHeader(answer, &codec.RegisterBrokerResponseHeader{MasterAddr: n.master})
+		}
 	case codec.ReqGetRouteInfoByTopic:
 		if n.route == nil {
 			return codec.NewResponse(req, codec.RespTopicNotExist, "no route")

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"skylark/broker/internal/local"
@@ -65,6 +66,8 @@ type Registrar struct {
 	watched  map[*client.Conn]bool
 	progress map[string]*progress
 
+	masterNamed atomic.Bool // by any name server, since the start
+
 	partial struct { // see partialVersion
 		sync.Mutex
 		last    body.DataVersion
@@ -81,6 +84,8 @@ const (
 	// retryInterval is how often a name server is retried that was unreachable or lost its connection. A name server
 	// drops a broker's routes when that connection ends.
 	retryInterval = 250 * time.Millisecond
+	// seekInterval is how often a slave registers during its first period, until it learns of its master.
+	seekInterval = time.Second
 )
 
 // New returns a Registrar that has not registered yet.
@@ -127,10 +132,12 @@ func (r *Registrar) Start() <-chan struct{} {
 		defer close(r.done)
 		t := r.o.Clock.NewTicker(r.period)
 		defer t.Stop()
+		seek := sync.OnceFunc(r.seekMaster)
 		for {
 			r.servers.Refresh(r.ctx)
 			r.Renew()
 			endFirst()
+			seek()
 			select {
 			case <-r.ctx.Done():
 				return
@@ -139,6 +146,23 @@ func (r *Registrar) Start() <-chan struct{} {
 		}
 	}()
 	return first
+}
+
+// seekMaster spares a slave that starts before its master the wait for its second registration. Only the answer to one
+// names the master.
+func (r *Registrar) seekMaster() {
+	if c := r.o.Config.Broker(); c.EnableControllerMode || c.BrokerId == 0 {
+		return
+	}
+	t := r.o.Clock.NewTicker(seekInterval)
+	defer t.Stop()
+	for end := r.o.Clock.Now().Add(r.period - seekInterval); !r.masterNamed.Load() && r.o.Clock.Now().Before(end); r.Renew() {
+		select {
+		case <-r.ctx.Done():
+			return
+		case <-t.C():
+		}
+	}
 }
 
 // RegisterAll sends the whole table to every name server.
@@ -366,7 +390,9 @@ func (r *Registrar) register(ctx context.Context, addr string, data []byte, e ex
 	}
 	var rh codec.RegisterBrokerResponseHeader
 	if err := codec.DecodeHeader(answer, &rh); err == nil {
-		r.o.MasterFound(rh.MasterAddr, rh.HAServerAddr)
+		if r.o.MasterFound(rh.MasterAddr, rh.HAServerAddr); rh.MasterAddr != "" {
+			r.masterNamed.Store(true)
+		}
 	}
 	if e.urgent || len(answer.Body) == 0 {
 		return nil
