@@ -29,7 +29,7 @@ func (s *ScheduleMessageService) correctByCopy(f *offsetFile) {
 		return
 	}
 	var good offsetFile
-	if fastjson.Unmarshal(data[4:], &good) != nil || good.DataVersion != f.DataVersion {
+	if fastjson.Unmarshal(data[4:], &good) != nil || good.DataVersion != f.DataVersion || s.rewritten(f) {
 		return
 	}
 	for lv, at := range f.OffsetTable {
@@ -43,4 +43,12 @@ func (s *ScheduleMessageService) correctByCopy(f *offsetFile) {
 		f.OffsetTable = good.OffsetTable
 		s.dirty.Store(true)
 	}
+}
+
+// rewritten reports whether the file was written again without a new version, as Java does. Its backup then has that version
+// too.
+func (s *ScheduleMessageService) rewritten(f *offsetFile) bool {
+	var backup offsetFile
+	text, err := vfs.ReadFile(s.o.FS, s.o.File+vfs.BackupSuffix)
+	return err == nil && fastjson.Unmarshal(text, &backup) == nil && backup.DataVersion == f.DataVersion
 }
