@@ -364,6 +364,11 @@ final class RetryScenarios {
         DefaultMQProducer p = s.raw(Compat.traced(s.id("PID"), null));
         p.start();
         String id = s.send(p, t, "A", 1, "m").get(0);
+        Received stored = s.collect(s.group(), "RMQ_SYS_TRACE_TOPIC", "*");
+        until(
+                30000,
+                "the client to send its trace",
+                () -> String.join("\n", stored.bodies()).contains(id));
         until(
                 30000,
                 "query of RMQ_SYS_TRACE_TOPIC by message id",
