@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,7 +12,9 @@ import (
 	"skylark/internal/vfs"
 )
 
-func TestFlippedOffsetSkipsNothing(t *testing.T) {
+// restartAtOffset stops when "a" is delivered and "b" and "c" wait. It has write store the file with another offset, and
+// starts again. It returns what was delivered in both runs, and the log.
+func restartAtOffset(t *testing.T, digit byte, write func(vfs.FS, []byte) error) (delivered []string, log string) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := newFS(t)
 		s := open(t, setup{fs: fsys})
@@ -22,36 +25,33 @@ func TestFlippedOffsetSkipsNothing(t *testing.T) {
 		s.stop()
 		data, err := vfs.ReadFile(fsys, file)
 		require.NoError(t, err)
-		data[bytes.LastIndexByte(data, '1')] ^= 2
-		require.NoError(t, vfs.WriteFileAtomic(fsys, file, data, false))
+		data[bytes.LastIndexByte(data, '1')] = digit
+		require.NoError(t, write(fsys, data))
 		s = open(t, setup{fs: fsys})
 		after(2 * time.Second)
-		require.Equal(t, []string{"a", "b", "c"}, s.delivered())
-		require.Contains(t, s.log.String(), "differ from their copy")
+		delivered, log = s.delivered(), s.log.String()
 	})
+	return delivered, log
 }
 
-// Java keeps the data version for 200 deliveries, so the copy of an earlier run has the same.
+func TestFlippedOffsetSkipsNothing(t *testing.T) {
+	delivered, log := restartAtOffset(t, '1'^2, func(fsys vfs.FS, data []byte) error {
+		return vfs.WriteFileAtomic(fsys, file, data, false)
+	})
+	require.Equal(t, []string{"a", "b", "c"}, delivered)
+	require.Contains(t, log, "differ from their copy")
+}
+
+// Java has delivered "b". It keeps the data version for 200 deliveries, so the copy of an earlier run has the same.
 func TestOffsetsThatJavaWroteOutrankTheCopy(t *testing.T) {
 	for writes := 1; writes <= 2; writes++ {
-		synctest.Test(t, func(t *testing.T) {
-			fsys := newFS(t)
-			s := open(t, setup{fs: fsys})
-			s.put(1, "a", "")
-			after(2 * time.Second)
-			s.put(1, "delivered by Java", "")
-			s.put(1, "c", "")
-			s.stop()
-			data, err := vfs.ReadFile(fsys, file)
-			require.NoError(t, err)
-			data[bytes.LastIndexByte(data, '1')] = '2'
+		delivered, log := restartAtOffset(t, '2', func(fsys vfs.FS, data []byte) (err error) {
 			for range writes {
-				require.NoError(t, vfs.WriteFileAtomic(fsys, file, data, true))
+				err = errors.Join(err, vfs.WriteFileAtomic(fsys, file, data, true))
 			}
-			s = open(t, setup{fs: fsys})
-			after(2 * time.Second)
-			require.Equal(t, []string{"a", "c"}, s.delivered())
-			require.NotContains(t, s.log.String(), "differ from their copy")
+			return err
 		})
+		require.Equal(t, []string{"a", "c"}, delivered)
+		require.NotContains(t, log, "differ from their copy")
 	}
 }
