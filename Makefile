@@ -52,7 +52,8 @@ SHORT ?= -short
 test:
 	$(GO) test -p 4 -vet=off $(SHORT) $(GOFLAGS_ALL) $(PKGS)
 
-# Compatibility with the release: Go API, flags, keys, request codes and stored data. `make test` runs all but the first.
+# Compatibility with each release: Go API, commands, flags, keys, request codes, HTTP routes and stored data.
+# `make test` runs all but the first.
 promises:
 	GO='$(GO)' ./test/promises/check-api
 	$(GO) test -vet=off $(SHORT) $(GOFLAGS_ALL) ./test/promises

@@ -24,6 +24,11 @@ type layout struct {
 	dir             string
 	namesrv, broker int
 	controllers     [3]int
+	store           string // the broker's directory in dir
+	conf            string // further settings of the broker
+	user            client.Credentials
+	nextID          string // the first broker id that is still free
+	offsetsFile     string
 }
 
 func newLayout(t *testing.T) layout {
@@ -32,7 +37,8 @@ func newLayout(t *testing.T) layout {
 		require.NoError(t, err)
 		return p
 	}
-	return layout{t.TempDir(), port(), port(-2, 1), [3]int{port(), port(), port()}}
+	return layout{dir: t.TempDir(), namesrv: port(), broker: port(-2, 1), store: "store", nextID: "2",
+		controllers: [3]int{port(), port(), port()}, offsetsFile: "consumerOffset.json"}
 }
 
 func (l layout) namesrvConfig() string {
@@ -56,7 +62,7 @@ bindAddress=127.0.0.1
 listenPort=%d
 haListenPort=%d
 namesrvAddr=127.0.0.1:%d
-storePathRootDir=%s/store
+storePathRootDir=%s/%s
 enableControllerMode=true
 controllerAddr=127.0.0.1:%d;127.0.0.1:%d;127.0.0.1:%d
 mappedFileSizeCommitLog=16384
@@ -70,7 +76,8 @@ flushConsumerOffsetInterval=100
 flushDelayOffsetInterval=100
 reviveInterval=100
 brokerFastFailureEnable=false
-`, l.broker, l.broker+1, l.namesrv, l.dir, l.controllers[0], l.controllers[1], l.controllers[2])
+`, l.broker, l.broker+1, l.namesrv, l.dir, l.store,
+		l.controllers[0], l.controllers[1], l.controllers[2]) + l.conf
 }
 
 // session is a client of the servers in a layout.
@@ -83,7 +90,7 @@ type session struct {
 }
 
 func newSession(t *testing.T, l layout, millis func() int64, handler client.Handler) session {
-	c := client.New(client.Options{CallTimeout: waitLimit, Handler: handler})
+	c := client.New(client.Options{CallTimeout: waitLimit, Handler: handler, Credentials: l.user})
 	t.Cleanup(func() { c.Close() })
 	return session{c, t, l, rig.Local(l.broker), millis}
 }

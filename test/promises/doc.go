@@ -1,9 +1,10 @@
-// Package promises tests the two compatibility promises against the release, commit 843649d:
+// Package promises tests the two compatibility promises against each release, the commits 843649d and e9cae72:
 //
-//   - Its exported Go names, flags, configuration keys and request codes keep working.
+//   - Its exported Go names, commands, flags, configuration keys, request codes and HTTP routes keep working.
 //   - What it stored opens whole.
 //
-// The script check-api compares the Go API; `make promises` runs it and these tests. The release itself wrote everything
-// in testdata. The script record renews those files by running this package inside a checkout of the release, so the
-// package must keep compiling there.
+// The script check-api compares the Go API; `make promises` runs it and these tests. Each release has a
+// directory in testdata and wrote everything in it. The script record renews those files by running this
+// package inside a checkout of the release, so the package must keep compiling there. Files that test what
+// the first release lacks are left out there by the tag release_843649d.
 package promises

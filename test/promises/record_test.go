@@ -42,56 +42,77 @@ func (s session) epochs() []epoch {
 	return cache.EpochList
 }
 
-// recordFixture runs the servers as processes, fills them, ends them with end and archives their directories.
-func recordFixture(t *testing.T, archive string, end func(*rig.Process) error) {
-	binary, l := buildBinary(t), newLayout(t)
-	start := func(command, conf string, port int) *rig.Process {
-		file := filepath.Join(t.TempDir(), "conf")
-		require.NoError(t, os.WriteFile(file, []byte(conf), 0o644))
-		p, err := rig.Start(file+".log", binary, command, "-c", file)
-		require.NoError(t, err)
-		t.Cleanup(func() { p.Kill() })
-		require.NoError(t, p.AwaitPort(rig.Local(port)))
-		return p
-	}
-	others := []*rig.Process{start("namesrv", l.namesrvConfig(), l.namesrv)}
+func startProcess(t *testing.T, command, conf string, port int) *rig.Process {
+	file := filepath.Join(t.TempDir(), "conf")
+	require.NoError(t, os.WriteFile(file, []byte(conf), 0o600))
+	p, err := rig.Start(file+".log", buildBinary(t), command, "-c", file)
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		if p.Kill(); t.Failed() {
+			t.Log(p.Tail())
+		}
+	})
+	require.NoError(t, p.AwaitPort(rig.Local(port)))
+	return p
+}
+
+// recordCoordinators starts the name server and the controllers as processes.
+func recordCoordinators(t *testing.T, l layout) (session, []*rig.Process) {
+	all := []*rig.Process{startProcess(t, "namesrv", l.namesrvConfig(), l.namesrv)}
 	for i, port := range l.controllers {
-		others = append(others, start("controller", l.controllerConfig(i), port))
+		all = append(all, startProcess(t, "controller", l.controllerConfig(i), port))
 	}
 	s := newSession(t, l, func() int64 { return time.Now().UnixMilli() }, nil)
 	s.do(rig.Local(l.namesrv), request(codec.ReqPutKVConfig, "namespace", "space", "key", "key", "value", "value"))
+	return s, all
+}
 
-	b := start("broker", l.brokerConfig(), l.broker)
+// recordFixture runs the servers as processes, fills them, ends them with end and archives their directories.
+func recordFixture(t *testing.T, archive string, end func(*rig.Process) error) {
+	l := newLayout(t)
+	s, others := recordCoordinators(t, l)
+	b := startProcess(t, "broker", l.brokerConfig(), l.broker)
 	s.awaitMaster()
-	for i := range messageCount {
-		if i == messageCount/2 { // begin a second epoch
-			require.NoError(t, b.Stop())
-			s.await("the controller sees no master", func() bool {
-				return s.askController(codec.ReqControllerGetReplicaInfo, "brokerName", "b").Get("masterAddress") == ""
-			})
-			b = start("broker", l.brokerConfig(), l.broker)
-			s.awaitMaster()
-		}
-		s.send("plain", int32(i%queueCount), fmt.Sprint("message ", i), fmt.Sprint("KEYS=key", i), "TAGS=tag")
-	}
+	s.storePlain(0, messageCount/2)
+	require.NoError(t, b.Stop()) // begin a second epoch
+	s.await("the controller sees no master", func() bool {
+		return s.askController(codec.ReqControllerGetReplicaInfo, "brokerName", "b").Get("masterAddress") == ""
+	})
+	b = startProcess(t, "broker", l.brokerConfig(), l.broker)
+	s.awaitMaster()
+	s.storePlain(messageCount/2, messageCount)
 	s.storeGroup()
 	s.storeWaitingMessages()
-	m := manifest{Millis: s.millis(), Epochs: s.epochs()}
-	for q := range m.Queues {
-		m.Queues[q] = s.records("plain", int32(q))
-		require.Len(t, s.bodies(m.Queues[q]), messageCount/queueCount)
-	}
+	m := s.manifest()
 	require.Len(t, m.Epochs, 2)
 	for _, p := range append([]*rig.Process{b}, others...) {
 		require.NoError(t, end(p))
 	}
+	pack(t, archive, l.dir, m)
+}
 
+func (s session) storePlain(from, to int) {
+	for i := from; i < to; i++ {
+		s.send("plain", int32(i%queueCount), fmt.Sprint("message ", i), fmt.Sprint("KEYS=key", i), "TAGS=tag")
+	}
+}
+
+func (s session) manifest() manifest {
+	m := manifest{Millis: s.millis(), Epochs: s.epochs()}
+	for q := range m.Queues {
+		m.Queues[q] = s.records("plain", int32(q))
+		require.Len(s.t, s.bodies(m.Queues[q]), messageCount/queueCount)
+	}
+	return m
+}
+
+func pack(t *testing.T, archive, dir string, m manifest) {
 	data, err := json.Marshal(m)
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(l.dir, "manifest.json"), data, 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "manifest.json"), data, 0o644))
 	var packed bytes.Buffer
 	w := zip.NewWriter(&packed)
-	require.NoError(t, w.AddFS(os.DirFS(l.dir)))
+	require.NoError(t, w.AddFS(os.DirFS(dir)))
 	require.NoError(t, w.Close())
 	require.NoError(t, os.WriteFile(archive, packed.Bytes(), 0o644))
 }
@@ -101,13 +122,13 @@ func (s session) storeGroup() {
 	group.RetryMaxTimes = 5
 	require.NoError(s.t, s.CreateGroup(s.t.Context(), s.broker, group))
 	require.NoError(s.t, s.CommitOffset(s.t.Context(), s.broker, "readers", "plain", 1, consumerOffset))
-	s.awaitSaved("consumerOffset.json", `plain@readers`)
+	s.awaitSaved(s.layout.offsetsFile, `plain@readers`)
 }
 
 // awaitSaved waits for progress that the broker saves periodically. A kill before that would repeat messages.
 func (s session) awaitSaved(file, pattern string) {
 	s.await(file+" has "+pattern, func() bool {
-		data, _ := os.ReadFile(filepath.Join(s.layout.dir, "store", "config", file))
+		data, _ := os.ReadFile(filepath.Join(s.layout.dir, s.layout.store, "config", file))
 		return regexp.MustCompile(pattern).Match(data)
 	})
 }
@@ -138,5 +159,5 @@ func (s session) storeWaitingMessages() {
 	receipt := pop.Receipt{PopTime: h.PopTime, Invisible: h.InvisibleTime, ReviveQID: h.ReviveQID, Broker: "b"}
 	s.do(s.broker, request(codec.ReqAckMessage, "consumerGroup", "poppers", "topic", "popped", "queueId", 0, "offset", 0,
 		"extraInfo", receipt.String()))
-	s.awaitSaved("consumerOffset.json", `popped@poppers":\{\s*0:2`)
+	s.awaitSaved(s.layout.offsetsFile, `popped@poppers":\{\s*0:2`)
 }

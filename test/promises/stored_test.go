@@ -38,33 +38,55 @@ func clockAt(millis int64) shiftedClock {
 
 func (c shiftedClock) Millis() int64 { return c.Clock.Millis() + c.shiftMillis }
 
-func TestStoredDataOpensWhole(t *testing.T) {
+// eachFixture runs test for what each release left after a clean stop and after kill -9.
+func eachFixture(t *testing.T, releases []string, prefix string,
+	write func(t *testing.T, archive string, end func(*rig.Process) error), test func(*testing.T, string)) {
 	t.Parallel()
-	for name, end := range map[string]func(*rig.Process) error{"stopped": (*rig.Process).Stop, "killed": (*rig.Process).Kill} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			archive := filepath.Join("testdata", name+".zip")
-			if *record {
-				recordFixture(t, archive, end)
-			}
-			l := newLayout(t)
-			m := unpack(t, archive, l.dir)
-			startCoordinators(t, l)
-			t.Run("at once", func(t *testing.T) {
-				s := startBroker(t, l, m.Millis+1000, "transactionCheckInterval=3600000")
-				s.checkStored(m)
-				require.ElementsMatch(t, []string{"committed", "past delay", "past timer"}, s.bodies(s.records("waiting", 0)))
-				require.Empty(t, s.pop().Body)
+	ends := map[string]func(*rig.Process) error{"stopped": (*rig.Process).Stop, "killed": (*rig.Process).Kill}
+	for _, release := range releases {
+		for name, end := range ends {
+			t.Run(release+"-"+name, func(t *testing.T) {
+				t.Parallel()
+				archive := filepath.Join("testdata", release, prefix+name+".zip")
+				if *record != "" {
+					write(t, archive, end)
+				}
+				test(t, archive)
 			})
-			t.Run("when due", func(t *testing.T) {
-				s := startBroker(t, l, m.Millis+2*dueAfter.Milliseconds(),
-					"transactionCheckInterval=200\ntransactionCheckMax=1000")
-				s.checkStored(m)
-				s.checkDelivered()
-				require.EqualValues(t, messageCount/queueCount, s.send("plain", 0, "next").QueueOffset)
-			})
-		})
+		}
 	}
+}
+
+func TestStoredDataOpensWhole(t *testing.T) {
+	eachFixture(t, releases(t), "", recordFixture, func(t *testing.T, archive string) {
+		l := newLayout(t)
+		m := unpack(t, archive, l.dir)
+		startCoordinators(t, l)
+		t.Run("at once", func(t *testing.T) {
+			s := startBroker(t, l, m.Millis+1000, noChecks)
+			s.awaitMaster()
+			s.checkStored(m)
+			s.checkStillWaiting()
+		})
+		t.Run("when due", func(t *testing.T) {
+			s := startBroker(t, l, m.Millis+2*dueAfter.Milliseconds(), quickChecks)
+			s.awaitMaster()
+			s.checkStored(m)
+			s.checkDelivered()
+			require.EqualValues(t, messageCount/queueCount, s.send("plain", 0, "next").QueueOffset)
+		})
+	})
+}
+
+// How often the broker asks about open transactions.
+const (
+	noChecks    = "transactionCheckInterval=3600000"
+	quickChecks = "transactionCheckInterval=200\ntransactionCheckMax=1000"
+)
+
+func (s session) checkStillWaiting() {
+	require.ElementsMatch(s.t, []string{"committed", "past delay", "past timer"}, s.bodies(s.records("waiting", 0)))
+	require.Empty(s.t, s.pop().Body)
 }
 
 func unpack(t *testing.T, archive, dir string) (m manifest) {
@@ -106,7 +128,7 @@ func startCoordinators(t *testing.T, l layout) {
 	s := newSession(t, l, clock.System.Millis, nil)
 	kv := s.do(rig.Local(l.namesrv), request(codec.ReqGetKVConfig, "namespace", "space", "key", "key"))
 	require.Equal(t, "value", kv.Get("value"))
-	require.Equal(t, "2", s.nextBrokerID())
+	require.Equal(t, l.nextID, s.nextBrokerID())
 }
 
 func startBroker(t *testing.T, l layout, millis int64, conf string) session {
@@ -115,9 +137,7 @@ func startBroker(t *testing.T, l layout, millis int64, conf string) session {
 		Log: logger(t), NewEngine: gnet.New})
 	require.NoError(t, err)
 	serve(t, b)
-	s := newSession(t, l, c.Millis, commitWhenAsked)
-	s.awaitMaster()
-	return s
+	return newSession(t, l, c.Millis, commitWhenAsked)
 }
 
 func commitWhenAsked(c *client.Conn, req *codec.Command) *codec.Command {
@@ -146,7 +166,7 @@ func (s session) checkStored(m manifest) {
 	require.NoError(t, err)
 	require.EqualValues(t, 5, group.RetryMaxTimes)
 	require.Subset(t, s.epochs(), m.Epochs)
-	require.Equal(t, "2", s.nextBrokerID(), "the broker keeps its identity")
+	require.Equal(t, s.layout.nextID, s.nextBrokerID(), "the broker keeps its identity")
 }
 
 func (s session) checkDelivered() {

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,18 +25,54 @@ import (
 	"skylark/test/internal/rig"
 )
 
-var record = flag.Bool("record", false, "write testdata; only the script record sets this, in a checkout of the release")
+var record = flag.String("record", "", "write the testdata of this `release`; only the script record sets this")
 
-func buildBinary(t *testing.T) string {
-	binary := filepath.Join(t.TempDir(), "skylark")
-	require.NoError(t, rig.Build(binary))
-	return binary
+const firstRelease = "843649d"
+
+// releases lists the commits to test against. While one records, it is the only one.
+func releases(t *testing.T) (commits []string) {
+	if *record != "" {
+		return []string{*record}
+	}
+	dirs, err := os.ReadDir("testdata")
+	require.NoError(t, err)
+	for _, dir := range dirs {
+		commits = append(commits, dir.Name())
+	}
+	require.Subset(t, commits, []string{firstRelease, "e9cae72"})
+	return commits
 }
 
-// released returns the lines that the release wrote to a file in testdata. With -record it writes current there first.
-func released(t *testing.T, name string, current []string) []string {
-	file := filepath.Join("testdata", name)
-	if *record {
+// laterReleases is releases without the first.
+func laterReleases(t *testing.T) []string {
+	return slices.DeleteFunc(releases(t), func(r string) bool { return r == firstRelease })
+}
+
+var binaryDir string
+
+func TestMain(m *testing.M) {
+	err := flag.Set("test.parallel", "6") // most of the time goes into waiting for elections
+	if err != nil {
+		panic(err)
+	}
+	if binaryDir, err = os.MkdirTemp("", "promises"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(binaryDir)
+	m.Run()
+}
+
+var buildOnce = sync.OnceValue(func() error { return rig.Build(filepath.Join(binaryDir, "skylark")) })
+
+func buildBinary(t *testing.T) string {
+	require.NoError(t, buildOnce())
+	return filepath.Join(binaryDir, "skylark")
+}
+
+// released returns the lines that a release wrote to a file. With -record it writes current there first.
+func released(t *testing.T, release, name string, current []string) []string {
+	file := filepath.Join("testdata", release, name)
+	if *record != "" {
 		slices.Sort(current)
 		require.NoError(t, os.WriteFile(file, []byte(strings.Join(slices.Compact(current), "\n")+"\n"), 0o644))
 	}
@@ -44,9 +81,12 @@ func released(t *testing.T, name string, current []string) []string {
 	return strings.Split(strings.TrimSpace(string(data)), "\n")
 }
 
-func requireKept(t *testing.T, name string, current []string) {
-	missing := slices.DeleteFunc(released(t, name, current), func(s string) bool { return slices.Contains(current, s) })
-	require.Empty(t, missing, "the release has these")
+func requireKept(t *testing.T, releases []string, name string, current []string) {
+	for _, release := range releases {
+		missing := slices.DeleteFunc(released(t, release, name, current),
+			func(s string) bool { return slices.Contains(current, s) })
+		require.Empty(t, missing, "%s has these", release)
+	}
 }
 
 func TestFlags(t *testing.T) {
@@ -73,39 +113,44 @@ func TestFlags(t *testing.T) {
 			flags = append(flags, line)
 		}
 	}
-	requireKept(t, "flags.txt", flags)
+	requireKept(t, releases(t), "flags.txt", flags)
 	require.NoError(t, exec.Command(binary, "version").Run())
 }
 
-// TestKeys loads every key of the release with the value that it had there by default.
 func TestKeys(t *testing.T) {
 	t.Setenv("HOME", "/home/rocketmq")
+	for _, release := range releases(t) {
+		checkKeys(t, release, "broker", config.NewBrokerSet())
+		checkKeys(t, release, "namesrv", config.NewNamesrvSet())
+		checkKeys(t, release, "controller", config.NewControllerSet())
+	}
+}
+
+// checkKeys loads every key of a release with the value that it had there by default.
+func checkKeys(t *testing.T, release, server string, set *config.Set) {
 	// These defaults depend on the host or on each other.
 	pinned := map[string]string{"brokerName": "broker-a", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
-		"listenPort": "10911", "haListenPort": "10912"}
-	for server, set := range map[string]*config.Set{"broker": config.NewBrokerSet(), "namesrv": config.NewNamesrvSet(),
-		"controller": config.NewControllerSet()} {
-		var printed strings.Builder
-		require.NoError(t, set.Print(&printed, false))
-		var lines []string
-		seen := map[string]bool{} // a key that two structs share is printed twice
-		for line := range strings.SplitSeq(printed.String(), "\n") {
-			if key, value, ok := strings.Cut(line, "="); ok && !seen[key] {
-				seen[key] = true
-				lines = append(lines, key+"="+cmp.Or(pinned[key], value))
-			}
+		"listenPort": "10911", "haListenPort": "10912", "proxyName": "proxy", "localServeAddr": "127.0.0.1"}
+	var printed strings.Builder
+	require.NoError(t, set.Print(&printed, false))
+	var lines []string
+	seen := map[string]bool{} // a key that two structs share is printed twice
+	for line := range strings.SplitSeq(printed.String(), "\n") {
+		if key, value, ok := strings.Cut(line, "="); ok && !seen[key] {
+			seen[key] = true
+			lines = append(lines, key+"="+cmp.Or(pinned[key], value))
 		}
-		lines = released(t, server+".properties", lines)
-		load(t, set, strings.Join(lines, "\n"))
-		for _, line := range lines {
-			key, want, _ := strings.Cut(line, "=")
-			got, ok := set.Lookup(key)
-			if want == "" { // a key without a value is only printed
-				require.Contains(t, "\n"+printed.String(), "\n"+key+"=", server)
-			} else if key != "configStorePath" && key != "brokerConfigPath" { // those name the loaded file
-				require.True(t, ok, "%s: %s", server, key)
-				require.Equal(t, want, got, "%s: %s", server, key)
-			}
+	}
+	lines = released(t, release, server+".properties", lines)
+	load(t, set, strings.Join(lines, "\n"))
+	for _, line := range lines {
+		key, want, _ := strings.Cut(line, "=")
+		got, ok := set.Lookup(key)
+		if want == "" { // a key without a value is only printed
+			require.Contains(t, "\n"+printed.String(), "\n"+key+"=", "%s of %s", server, release)
+		} else if key != "configStorePath" && key != "brokerConfigPath" { // those name the loaded file
+			require.True(t, ok, "%s of %s: %s", server, release, key)
+			require.Equal(t, want, got, "%s of %s: %s", server, release, key)
 		}
 	}
 }
@@ -138,5 +183,5 @@ func TestRequestCodes(t *testing.T) {
 			routes = append(routes, fmt.Sprint(server, " ", code))
 		}
 	}
-	requireKept(t, "routes.txt", routes)
+	requireKept(t, releases(t), "routes.txt", routes)
 }
