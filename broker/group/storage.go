@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 
+	"skylark/internal/persist"
 	"skylark/internal/tablelog"
 )
 
@@ -67,15 +68,16 @@ func (m *Manager) writer(d *delta) tablelog.WriteFunc {
 	return func(both bool) error {
 		table := m.whole()
 		table.Apply(d)
-		return m.journal.WriteFile(tablelog.WrapGroups(table), both)
+		return persist.SaveChecked(m.journal.FS, m.journal.File, tablelog.WrapGroups(table), both)
 	}
 }
 
-// Compact writes subscriptionGroup.json if it lacks changes, which are then in its journal.
+// Compact writes subscriptionGroup.json if it lacks changes, which are then in its journal, or has a
+// flipped bit.
 func (m *Manager) Compact() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.journal.Pending() {
+	if !m.journal.Pending() && !persist.HasFlippedBit(m.journal.FS, m.journal.File) {
 		return nil
 	}
 	return m.journal.Compact(m.version, m.writer(&delta{DataVersion: m.version}))

@@ -5,6 +5,7 @@ import (
 	"path"
 
 	"skylark/codec/body"
+	"skylark/internal/persist"
 	"skylark/internal/tablelog"
 )
 
@@ -22,12 +23,10 @@ func (m *Manager) plainFile() string { return path.Join(m.o.ConfigDir, tablelog.
 // Load reads the offsets. It is called before anything else. With EnableLmq for the first time it reads consumerOffset.json:
 // Java's broker forgets it then.
 func (m *Manager) Load() error {
-	table, err := tablelog.Open(&m.journal, func(w *body.ConsumerOffsetSerializeWrapper) *delta {
-		if w.OffsetTable != nil {
-			m.correct(w)
-		}
-		return tablelog.OffsetsOf(w)
-	})
+	table, err := tablelog.Open(&m.journal, tablelog.OffsetsOf)
+	if persist.HasFlippedBit(m.o.FS, m.file()) {
+		m.commits.Add(1) // so that the file is written again
+	}
 	moved := err == nil && table.Set == nil && table.DataVersion == body.DataVersion{} && m.o.EnableLmq
 	if moved {
 		table, err = tablelog.Open(&tablelog.Journal[tablelog.Offsets]{FS: m.o.FS, Log: m.o.Log, File: m.plainFile()},
@@ -121,7 +120,9 @@ func (m *Manager) writer(v body.DataVersion) tablelog.WriteFunc {
 		if err := m.durable(); err != nil {
 			return err
 		}
-		if err := m.save(w, both || drops != m.savedDrops); err != nil {
+		// After a deletion the backup gets the new offsets too: those of a deleted topic would skip messages of
+		// the next one.
+		if err := persist.SaveChecked(m.o.FS, m.file(), w, both || drops != m.savedDrops); err != nil {
 			return err
 		}
 		m.savedDrops = drops

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"skylark/codec"
+	"skylark/internal/persist"
 	"skylark/internal/tablelog"
 )
 
@@ -74,7 +75,7 @@ func (m *Manager) writer(d *delta) tablelog.WriteFunc {
 	return func(both bool) error {
 		table := m.whole()
 		table.Apply(d)
-		return m.journal.WriteFile(tablelog.WrapTopics(table), both)
+		return persist.SaveChecked(m.journal.FS, m.journal.File, tablelog.WrapTopics(table), both)
 	}
 }
 
@@ -93,10 +94,10 @@ func (m *Manager) Persist() error {
 	return m.journal.Compact(m.version, m.writer(&delta{DataVersion: m.version}))
 }
 
-// Compact is Persist if topics.json lacks changes, which are then in its journal.
+// Compact is Persist if topics.json lacks changes, which are then in its journal, or has a flipped bit.
 func (m *Manager) Compact() error {
 	m.mu.Lock()
-	pending := m.journal.Pending()
+	pending := m.journal.Pending() || persist.HasFlippedBit(m.journal.FS, m.journal.File)
 	m.mu.Unlock()
 	if !pending {
 		return nil

@@ -29,6 +29,14 @@ func Load(fsys vfs.FS, path string, v any, log *slog.Logger) (found bool, err er
 			}
 		}
 	}
+	switch in.verdict {
+	case corrected:
+		log.Error("a flipped bit in a config file was corrected; if it was an edit, remove the checksum and restart",
+			"file", path, "checksum", path+ChecksumSuffix)
+	case foreign:
+		log.Warn("config file differs from its checksum and is used as it is; it was edited or is damaged",
+			"file", path)
+	}
 	if err != nil || in.damage == nil {
 		return in.data != nil, err
 	}
@@ -51,8 +59,9 @@ func Check(fsys vfs.FS, path string, v any) error {
 
 // content is what a file holds.
 type content struct {
-	data   []byte // the text that was decoded; nil if there is none
-	damage error  // why the file is of no use
+	data    []byte // the text that was decoded; nil if there is none
+	damage  error  // why the file is of no use
+	verdict verdict
 }
 
 // inspect decodes the file or else its backup. In the second case the result has the backup's data and the file's damage.
@@ -68,7 +77,7 @@ func inspect(fsys vfs.FS, path string, v any) (content, error) {
 	case backup.damage != nil:
 		return content{}, fmt.Errorf("%w: %s: %w; %s.bak: %w", ErrDamaged, path, file.damage, path, backup.damage)
 	}
-	return content{backup.data, file.damage}, nil
+	return content{data: backup.data, damage: file.damage}, nil
 }
 
 var errEmpty = errors.New("the file is empty")
@@ -85,6 +94,7 @@ func read(fsys vfs.FS, path string, v any) (content, error) {
 	case len(data) == 0:
 		return content{damage: errEmpty}, nil
 	}
+	verdict := verify(fsys, path, data)
 	if err = fastjson.UnmarshalTables(data, v); err == nil {
 		err = checkTableNames(data, v)
 	}
@@ -92,7 +102,7 @@ func read(fsys vfs.FS, path string, v any) (content, error) {
 		reflect.ValueOf(v).Elem().SetZero()
 		return content{damage: err}, nil
 	}
-	return content{data: data}, nil
+	return content{data: data, verdict: verdict}, nil
 }
 
 // KeepAside copies a file, or moves it if it cannot be read. A missing file is no error.
