@@ -15,6 +15,8 @@ const (
 	OffsetMovedEventTopic  = "OFFSET_MOVED_EVENT"
 	RocksDBOffsetTopic     = "CHECKPOINT_TOPIC"
 	TimerTopic             = SystemTopicPrefix + "wheel_timer"
+	// StateTopic holds the state records of the broker, which always have a checksum of all their bytes.
+	StateTopic = SystemTopicPrefix + "SKYLARK_STATE"
 	// HeartbeatSyncerTopic is what 5.x proxies create at start to share their clients' heartbeats.
 	HeartbeatSyncerTopic = "DefaultHeartBeatSyncerTopic"
 )

@@ -41,7 +41,8 @@ const readOnceByJava = `bindAddress bitMapLengthConsumeQueueExt brokerHeartbeatI
 	syncBrokerMetadataPeriod syncControllerMetadataPeriod timerRollWindowSlot timerWarmEnable traceTopicEnable
 	usePIDColdCtrStrategy mappedFileSizeTimerLog transientStorePoolSize channelExpiredTimeout storeType
 	fetchNamesrvAddrByAddressServer fetchNamesrvAddrInterval updateNameServerAddrPeriod
-	compactionMappedFileSize compactionScheduleInternal enableCompaction maxOffsetMapSize tieredStoreDeleteFileInterval`
+	compactionMappedFileSize compactionScheduleInternal enableCompaction maxOffsetMapSize tieredStoreDeleteFileInterval
+	enabledAppendPropCRC`
 
 // A key of Java's needs a restart only if it does so there, or if the manual names it as a difference.
 func TestKeysThatJavaRereadsAreLive(t *testing.T) {

@@ -295,9 +295,9 @@ type MessageStoreConfig struct {
 	MaxTopicLength int `prop:"maxTopicLength" def:"127" is:"1..32767"`
 	// AutoMessageVersionOnTopicLen: use record version 2 for topics beyond 127 bytes.
 	AutoMessageVersionOnTopicLen bool `prop:"autoMessageVersionOnTopicLen" def:"true" is:"live"`
-	// EnabledAppendPropCRC: append a CRC over body and properties to each message.
+	// EnabledAppendPropCRC: end each new record in a CRC of all its bytes.
 	EnabledAppendPropCRC bool `prop:"enabledAppendPropCRC"`
-	// ForceVerifyPropCRC: check that CRC on recovery.
+	// ForceVerifyPropCRC: write that CRC, and check it wherever the body's CRC is checked.
 	ForceVerifyPropCRC bool `prop:"forceVerifyPropCRC"`
 	// TravelCqFileNumWhenGetMessage: ConsumeQueue files a pull passes over when entries are gone from the
 	// CommitLog.

@@ -70,7 +70,6 @@ var declarations = []declaration{
 		readAheadCacheExpireDuration readAheadCacheSizeThresholdRate tieredStoreMaxPendingLimit
 		tieredStoreCrcCheckEnable`},
 	{irrelevant, inAll, "replication always sends in batches", `enableBatchPush`},
-	{unsupported, inAll, "the checksum of message properties is not implemented", `enabledAppendPropCRC forceVerifyPropCRC`},
 	{unsupported, inNamesrv | inController | inProxy, "only brokers use it; a proxy has namesrvDomain",
 		`rmqAddressServerDomain rmqAddressServerSubGroup`},
 	{unsupported, inAll, "the form of registrations and of table transfers cannot be chosen",

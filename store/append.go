@@ -66,14 +66,14 @@ func (s *MessageStore) appendOne(m *codec.Message) PutResult {
 	}
 	scratch := s.scratch.get(codec.RecordBytes(m))
 	defer s.scratch.put(scratch)
-	var err error
-	if *scratch, err = codec.AppendRecord((*scratch)[:0], m); err != nil {
+	run, seal, err := s.encode((*scratch)[:0], m)
+	if *scratch = run; err != nil {
 		return s.stats.failed(encodeFailure(err))
 	}
 	if len(*scratch) > s.o.Live().MaxMessageSize+record.Overhead {
 		return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), s.o.Live().MaxMessageSize+record.Overhead))
 	}
-	at, err := s.place(*scratch, m)
+	at, err := s.place(*scratch, m, seal)
 	if err != nil {
 		return s.stats.failed(s.putFailure(err))
 	}
@@ -98,15 +98,19 @@ func (s *MessageStore) appendBatch(m *codec.Message) PutResult {
 	}
 	scratch := s.scratch.get(len(m.Body) * 2)
 	defer s.scratch.put(scratch)
-	*scratch = (*scratch)[:0]
-	starts, err := s.encodeBatch(scratch, m)
+	seal := s.seals(m)
+	starts, err := s.encodeBatch(scratch, m, seal)
+	if errors.Is(err, errEntryHasChecksum) {
+		seal = true
+		starts, err = s.encodeBatch(scratch, m, seal)
+	}
 	if err != nil {
 		return s.stats.failed(encodeFailure(err))
 	}
 	if len(starts) == 0 {
 		return s.stats.failed(illegal("batch of %s has no messages", m.Topic))
 	}
-	at, err := s.place(*scratch, m)
+	at, err := s.place(*scratch, m, seal)
 	if err != nil {
 		return s.stats.failed(s.putFailure(err))
 	}
@@ -124,8 +128,12 @@ func (s *MessageStore) appendBatch(m *codec.Message) PutResult {
 // errBatchTooLong answers a batch whose records together are longer than a message may be.
 var errBatchTooLong = errors.New("store: batch too long")
 
-// encodeBatch appends one record for each entry of a batch and returns where each starts.
-func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message) (starts []PhyOffset, err error) {
+// errEntryHasChecksum asks for a batch to be encoded again with checksums; see seals.
+var errEntryHasChecksum = errors.New("store: an entry of the batch has a checksum")
+
+// encodeBatch fills scratch with one record for each entry of a batch and returns where each starts.
+func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message, seal bool) (starts []PhyOffset, err error) {
+	*scratch = (*scratch)[:0]
 	one := *m
 	props := make([]byte, 0, 256)
 	starts = make([]PhyOffset, 0, 32)
@@ -144,7 +152,14 @@ func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message) (starts []
 			one.Properties = props
 		}
 		starts = append(starts, PhyOffset(len(*scratch)))
-		*scratch, err = codec.AppendRecord(*scratch, &one)
+		switch {
+		case seal:
+			*scratch, err = record.AppendUnsealed(*scratch, &one)
+		case record.ClaimsChecksum(one.Properties):
+			err = errEntryHasChecksum
+		default:
+			*scratch, err = codec.AppendRecord(*scratch, &one)
+		}
 		if err == nil && len(*scratch) > s.o.Live().MaxMessageSize+record.Overhead {
 			err = fmt.Errorf("%w: more than %d bytes", errBatchTooLong, s.o.Live().MaxMessageSize+record.Overhead)
 		}
@@ -154,7 +169,7 @@ func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message) (starts []
 }
 
 // place finds the queue and puts the run. The queue is looked up again if queues were taken away meanwhile.
-func (s *MessageStore) place(run []byte, m *codec.Message) (commitlog.Placed, error) {
+func (s *MessageStore) place(run []byte, m *codec.Message, seal bool) (commitlog.Placed, error) {
 	state := m.TransactionState()
 	consumable := state == codec.SysFlagTransactionNone || state == codec.SysFlagTransactionCommit
 	for {
@@ -173,7 +188,7 @@ func (s *MessageStore) place(run []byte, m *codec.Message) (commitlog.Placed, er
 			}
 			next = &cq.Info().Next
 		}
-		at, err := s.cl.Put(run, next, epoch)
+		at, err := s.cl.Put(run, next, epoch, nil, seal)
 		if !errors.Is(err, commitlog.ErrStaleQueue) {
 			return at, err
 		}

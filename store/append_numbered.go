@@ -42,8 +42,8 @@ func (s *MessageStore) appendNumbered(m *codec.Message) PutResult {
 		}
 		one := *m
 		one.Properties = withSuffix(m.Properties, x.Suffix)
-		var err error
-		if *scratch, err = codec.AppendRecord((*scratch)[:0], &one); err != nil {
+		run, seal, err := s.encode((*scratch)[:0], &one)
+		if *scratch = run; err != nil {
 			return s.stats.failed(encodeFailure(err))
 		}
 		limit := s.o.Live().MaxMessageSize + record.Overhead
@@ -53,7 +53,7 @@ func (s *MessageStore) appendNumbered(m *codec.Message) PutResult {
 		if len(*scratch) > limit {
 			return s.stats.failed(illegal("record of %d bytes, at most %d", len(*scratch), limit))
 		}
-		at, err := s.cl.PutRun(*scratch, x.Own, epoch, x)
+		at, err := s.cl.Put(*scratch, x.Own, epoch, x, seal)
 		if errors.Is(err, commitlog.ErrStaleQueue) || errors.Is(err, commitlog.ErrOffsetWidth) {
 			continue
 		}

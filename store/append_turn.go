@@ -78,7 +78,7 @@ func (t *Turn) Add(m *codec.Message) PutResult {
 		return t.addAlone(m)
 	}
 	start := len(t.batch.Buf)
-	buf, err := codec.AppendRecord(t.batch.Buf, m)
+	buf, seal, err := s.encode(t.batch.Buf, m)
 	if err != nil {
 		return s.stats.failed(encodeFailure(err))
 	}
@@ -91,7 +91,7 @@ func (t *Turn) Add(m *codec.Message) PutResult {
 	if len(t.batch.Items) == t.done {
 		t.batch.Epoch = s.cl.Epoch.Load()
 	}
-	it := commitlog.BatchItem{Start: start, End: len(buf), Topic: m.Topic, QueueID: m.QueueID}
+	it := commitlog.BatchItem{Start: start, End: len(buf), Topic: m.Topic, QueueID: m.QueueID, Seal: seal}
 	state := m.TransactionState()
 	if consumable := state == codec.SysFlagTransactionNone || state == codec.SysFlagTransactionCommit; consumable {
 		if it.Next, err = t.find(m.Topic, m.QueueID); err != nil {

@@ -45,7 +45,7 @@ func TestNumberingStartsAnewWithAnotherDigit(t *testing.T) {
 	require.True(t, x.Fits())
 	fileQueues(s).Find("%LMQ%b", 0).Next.Store(10)
 	require.False(t, x.Fits())
-	_, err := s.cl.PutRun(make([]byte, 100), x.Own, s.cl.Epoch.Load(), x)
+	_, err := s.cl.Put(make([]byte, 100), x.Own, s.cl.Epoch.Load(), x, false)
 	require.ErrorIs(t, err, commitlog.ErrOffsetWidth)
 	put := mustPut(t, s, m)
 	rec, err := readRecord(s, put.PhyOffset)

@@ -1,6 +1,9 @@
 package store
 
-import "skylark/store/internal/queue"
+import (
+	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
+)
 
 // skip passes over the entry of a message that is gone, unless a replica may still supply it. An answer ends before such
 // an entry, so that its messages have consecutive offsets.
@@ -29,11 +32,14 @@ func (g *getter) skipUnreadable(e queue.Ref) bool {
 }
 
 // checkRecord checks a record before it is handed out. The checksum costs as much as the rest of a read, so it is left
-// out for what this process wrote and still has in memory.
+// out for what this process wrote and still has in memory, unless it is a state record.
 func (g *getter) checkRecord(b []byte, e *queue.Entry) queue.EntryState {
 	fresh := e.PhyOffset >= max(g.s.reads.recoveredTo, g.maxPhy-g.hotBytes) && !g.cursor.Pages.Fetched
-	checkCRC := g.s.o.CheckCRCOnRecover && (!fresh || g.req.checked)
-	state := g.head.CheckEntry(b, e, checkCRC)
+	check := record.CheckState
+	if !fresh || g.req.checked {
+		check = record.CheckOf(g.s.o)
+	}
+	state := g.head.CheckEntry(b, e, check)
 	if state == queue.EntryShifted && g.head.Shifted.Load() {
 		return queue.EntryIntact
 	}

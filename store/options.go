@@ -81,6 +81,11 @@ type Options struct {
 	MaxMsgsNumBatch    int // most messages of a query by key, 64
 	DefaultQueryMaxNum int // 32
 
+	// EnabledAppendPropCRC ends each new record in a checksum of all its bytes. ForceVerifyPropCRC does so too,
+	// and verifies that checksum wherever CheckCRCOnRecover verifies the body's.
+	EnabledAppendPropCRC bool
+	ForceVerifyPropCRC   bool
+
 	MaxTransferBytesInMemory int // 262144
 	MaxTransferCountInMemory int // 32
 	MaxTransferBytesOnDisk   int // 65536

@@ -86,6 +86,8 @@ func (o *Options) settings() *base.Settings {
 		MessageIndexSafe:                o.MessageIndexSafe,
 		MaxTopicLength:                  o.MaxTopicLength,
 		CheckCRCOnRecover:               o.CheckCRCOnRecover,
+		AppendPropCRC:                   o.EnabledAppendPropCRC || o.ForceVerifyPropCRC,
+		ForceVerifyPropCRC:              o.ForceVerifyPropCRC,
 		MemoryBytes:                     o.MemoryBytes,
 		PopulateAheadBytes:              o.PopulateAheadBytes,
 		TransientStorePoolEnable:        o.TransientStorePoolEnable,

@@ -31,6 +31,7 @@ func Options(c *config.MessageStoreConfig) store.Options {
 		SyncFlushTimeout:                millis(c.SyncFlushTimeout),
 		MaxMessageSize:                  c.MaxMessageSize, MaxTopicLength: c.MaxTopicLength,
 		TopicQueueLockNum: c.TopicQueueLockNum, CheckCRCOnRecover: c.CheckCRCOnRecover,
+		EnabledAppendPropCRC: c.EnabledAppendPropCRC, ForceVerifyPropCRC: c.ForceVerifyPropCRC,
 		MaxMsgsNumBatch: c.MaxMsgsNumBatch, DefaultQueryMaxNum: c.DefaultQueryMaxNum,
 		MaxTransferBytesInMemory:      c.MaxTransferBytesOnMessageInMemory,
 		MaxTransferCountInMemory:      c.MaxTransferCountOnMessageInMemory,

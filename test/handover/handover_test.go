@@ -68,6 +68,9 @@ func TestHandover(t *testing.T) {
 	run("lite-5.5", false, (*relay).liteAndPriority)
 	run("shrink", false, (*relay).shrink)
 	run("queues", false, (*relay).batchAndLight)
+	run("checksums", false, withChecksums(legs(leg{java53, killed}, leg{skylark, clean}, leg{java53, killed},
+		leg{skylark, killed}, leg{java53, killed}, leg{skylark, clean})))
+	run("checksums-queues", false, withChecksums((*relay).batchAndLight))
 	run("rebuild-java", testing.Short(), func(r *relay) { r.rebuilds(skylark, java53) })
 	run("rebuild-skylark", false, func(r *relay) { r.rebuilds(java53, skylark) })
 	run("rebuild-java-4.9", false, func(r *relay) { r.rebuilds(skylark, java49) })

@@ -165,6 +165,10 @@ func (b *builder) add(r Record, phyOffset int64) {
 	rec, at := r.parsed(), len(b.data)
 	b.data = append(b.data, r.Bytes...)
 	codec.PatchRecord(b.data[at:], codec.QueueOffset(r.Offset), codec.PhyOffset(phyOffset), rec.StoreTimestamp)
+	if moved := int64(rec.QueueOffset) != r.Offset || int64(rec.PhyOffset) != phyOffset; moved &&
+		record.IsSealed(&rec, r.Bytes) {
+		record.Seal(b.data[at:])
+	}
 	if b.count++; b.count == 1 {
 		b.minTime = max(rec.StoreTimestamp, 0)
 	}

@@ -34,6 +34,8 @@ type Settings struct {
 	MessageIndexSafe                bool
 	MaxTopicLength                  int
 	CheckCRCOnRecover               bool
+	AppendPropCRC                   bool
+	ForceVerifyPropCRC              bool
 	MemoryBytes                     int64
 	PopulateAheadBytes              int64
 	TransientStorePoolEnable        bool

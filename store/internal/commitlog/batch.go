@@ -7,6 +7,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/store/internal/base"
+	"skylark/store/internal/record"
 )
 
 // Batch is encoded records of any queues that are put with one lock and one clock read.
@@ -20,6 +21,7 @@ type Batch struct {
 type BatchItem struct {
 	Start, End int // in buf
 	QueueID    int32
+	Seal       bool // it ends in a placeholder for its checksum
 	Topic      string
 	Next       *atomic.Int64 // of the queue; nil: it gets no place in one
 
@@ -92,6 +94,9 @@ func (cl *Log) placeBatch(b *Batch, first int) (at Placed, n int, roll *rollNeed
 			it.Next.Store(int64(it.QueueOffset) + 1)
 		}
 		codec.PatchRecord(b.Buf[it.Start:it.End], it.QueueOffset, it.PhyOffset, it.StoreTimestamp)
+		if it.Seal {
+			record.Seal(b.Buf[it.Start:it.End])
+		}
 	}
 	if err := cl.write(mf, pos, b.Buf[start:items[n-1].End], at.StoreTimestamp); err != nil {
 		return Placed{}, 0, nil, err

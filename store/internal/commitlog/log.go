@@ -13,6 +13,7 @@ import (
 	"skylark/store/internal/base"
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/mapped"
+	"skylark/store/internal/record"
 )
 
 // Log is the run of files that holds every record (Java CommitLog).
@@ -183,13 +184,9 @@ type Placed struct {
 // Put places a run of encoded records, one behind the other in the same file, and fills their holes: physical offsets,
 // queue offsets from next on (all 0 if next is nil), one store timestamp; next moves on. All or nothing. Errors:
 // ErrLogBusy, ErrTooLongForFile, ErrStaleQueue (next was found before epoch changed), or whatever kept the next file from
-// being made, wrapped in ErrNoFile.
-func (cl *Log) Put(run []byte, next *atomic.Int64, epoch uint64) (Placed, error) {
-	return cl.PutRun(run, next, epoch, nil)
-}
-
-// PutRun is put of a run that may have a numbering, which can be refused with ErrOffsetWidth.
-func (cl *Log) PutRun(run []byte, next *atomic.Int64, epoch uint64, x *Numbering) (Placed, error) {
+// being made, wrapped in ErrNoFile. A run with a numbering x can also be refused with ErrOffsetWidth. With
+// seal, each record ends in a placeholder for its checksum.
+func (cl *Log) Put(run []byte, next *atomic.Int64, epoch uint64, x *Numbering, seal bool) (Placed, error) {
 	if int64(len(run))+codec.BlankRecordBytes > cl.Files.FileSize {
 		return Placed{}, ErrTooLongForFile
 	}
@@ -204,7 +201,7 @@ func (cl *Log) PutRun(run []byte, next *atomic.Int64, epoch uint64, x *Numbering
 			}
 			cl.PutLock.Lock()
 		}
-		at, roll, err := cl.place(run, next, epoch, x)
+		at, roll, err := cl.place(run, next, epoch, x, seal)
 		cl.PutLock.Unlock()
 		if err != nil {
 			return Placed{}, err
@@ -225,8 +222,9 @@ func (cl *Log) PutRun(run []byte, next *atomic.Int64, epoch uint64, x *Numbering
 	}
 }
 
-// place is PutRun under the lock.
-func (cl *Log) place(run []byte, next *atomic.Int64, epoch uint64, x *Numbering) (Placed, *rollNeeded, error) {
+// place is Put under the lock.
+func (cl *Log) place(run []byte, next *atomic.Int64, epoch uint64, x *Numbering,
+	seal bool) (Placed, *rollNeeded, error) {
 	now := clock.Steady(cl.Settings.Clock)
 	cl.lockedAt.Store(now)
 	defer cl.lockedAt.Store(0)
@@ -252,13 +250,16 @@ func (cl *Log) place(run []byte, next *atomic.Int64, epoch uint64, x *Numbering)
 		at.QueueOffset, step = codec.QueueOffset(next.Load()), 1
 	}
 	if x != nil {
-		x.fill(run)
+		x.fill(run, seal)
 		step = codec.QueueOffset(x.Step)
 	}
 	q := at.QueueOffset
 	for from := 0; from < len(run); q += step {
 		size, _ := codec.RecordSize(run[from:])
 		codec.PatchRecord(run[from:from+size], q, at.PhyOffset+codec.PhyOffset(from), at.StoreTimestamp)
+		if seal {
+			record.Seal(run[from : from+size])
+		}
 		from += size
 	}
 	if err := cl.write(mf, pos, run, at.StoreTimestamp); err != nil {

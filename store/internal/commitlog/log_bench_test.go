@@ -45,7 +45,7 @@ func benchmarkPut(b *testing.B, goroutines int, change func(o *base.Settings)) {
 			var buf []byte
 			for left.Add(-1) >= 0 {
 				buf, _ = codec.AppendRecord(buf[:0], m)
-				if _, err := tl.Put(buf, &next, 0); err != nil {
+				if _, err := tl.Put(buf, &next, 0, nil, false); err != nil {
 					b.Error(err)
 					return
 				}

@@ -65,7 +65,7 @@ func TestCommitLogPutRollsWithBlank(t *testing.T) {
 		perFile := (64<<10 - codec.BlankRecordBytes) / len(rec)
 		var last Placed
 		for i := range 2*perFile + 1 {
-			at, err := tl.Put(rec, &next, 0)
+			at, err := tl.Put(rec, &next, 0, nil, false)
 			require.NoError(t, err)
 			require.EqualValues(t, i, at.QueueOffset)
 			require.EqualValues(t, i/perFile*(64<<10)+i%perFile*len(rec), at.PhyOffset)
@@ -89,7 +89,7 @@ func TestCommitLogPutRollsWithBlank(t *testing.T) {
 		require.Equal(t, make([]byte, len(b)-8), b[8:])
 		mf.Release()
 
-		_, err := tl.Put(make([]byte, 64<<10), nil, 0)
+		_, err := tl.Put(make([]byte, 64<<10), nil, 0, nil, false)
 		require.ErrorIs(t, err, ErrTooLongForFile)
 		tl.stop(t)
 		names, err := fs.List(path.Join(dir, "commitlog"))
@@ -109,7 +109,7 @@ func TestCommitLogConcurrentPuts(t *testing.T) {
 		wg.Go(func() {
 			rec := testRecord(t, "T", make([]byte, 700+w))
 			for i := range each {
-				at, err := tl.Put(rec, &nexts[w], 0)
+				at, err := tl.Put(rec, &nexts[w], 0, nil, false)
 				if err != nil || int(at.QueueOffset) != i {
 					t.Errorf("put %d of %d: %v %v", i, w, at, err)
 					return
@@ -142,7 +142,7 @@ func TestCommitLogCanAppend(t *testing.T) {
 	rec := testRecord(t, "T", make([]byte, 20000))
 	for range 10 {
 		require.Eventually(t, func() bool { return tl.CanAppend(int64(len(rec))) }, testutil.Wait, testutil.Tick)
-		_, err := tl.Put(rec, &next, 0)
+		_, err := tl.Put(rec, &next, 0, nil, false)
 		require.NoError(t, err)
 	}
 	tl.stop(t)
@@ -154,10 +154,10 @@ func TestCommitLogDiskFull(t *testing.T) {
 	rec := testRecord(t, "T", make([]byte, 30000))
 	var next atomic.Int64
 	for range 2 {
-		_, err := tl.Put(rec, &next, 0)
+		_, err := tl.Put(rec, &next, 0, nil, false)
 		require.NoError(t, err)
 	}
-	_, err := tl.Put(rec, &next, 0)
+	_, err := tl.Put(rec, &next, 0, nil, false)
 	require.ErrorIs(t, err, ErrNoFile)
 	require.ErrorIs(t, err, syscall.ENOSPC)
 	require.True(t, base.IsDiskFull(err))
@@ -165,7 +165,7 @@ func TestCommitLogDiskFull(t *testing.T) {
 	fs.SetLimit(0)
 	var at Placed
 	require.Eventually(t, func() bool {
-		at, err = tl.Put(rec, &next, 0)
+		at, err = tl.Put(rec, &next, 0, nil, false)
 		return err == nil
 	}, testutil.Wait, testutil.Tick)
 	require.EqualValues(t, 64<<10, at.PhyOffset)
@@ -178,7 +178,7 @@ func TestCommitLogAsyncFlush(t *testing.T) {
 		testutil.Retune(o, func(t *base.Tuning) { t.FlushCommitLogThoroughInterval = 20 * time.Millisecond })
 	})
 	var next atomic.Int64
-	at, err := tl.Put(testRecord(t, "T", nil), &next, 0)
+	at, err := tl.Put(testRecord(t, "T", nil), &next, 0, nil, false)
 	require.NoError(t, err)
 	tl.Flusher.Appended()
 	require.Eventually(t, func() bool { return tl.FlushedWhere() == tl.MaxOffset() }, testutil.Wait, testutil.Tick)
@@ -195,7 +195,7 @@ func TestCommitLogSyncFlush(t *testing.T) {
 	rec := testRecord(t, "T", make([]byte, 1000))
 	var waiting sync.WaitGroup
 	for range 200 {
-		at, err := tl.Put(rec, &next, 0)
+		at, err := tl.Put(rec, &next, 0, nil, false)
 		require.NoError(t, err)
 		end := at.PhyOffset + codec.PhyOffset(len(rec))
 		waiting.Add(1)

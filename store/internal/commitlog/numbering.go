@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strconv"
 	"sync/atomic"
+
+	"skylark/store/internal/record"
 )
 
 // Some messages carry queue offsets in their properties, which are known under the put lock only:
@@ -62,9 +64,13 @@ func (x *Numbering) Fits() bool {
 	return true
 }
 
-// fill writes the offsets into a record, at whose end the suffix stands. The put lock is held.
-func (x *Numbering) fill(record []byte) {
-	suffix := record[len(record)-len(x.Suffix):]
+// fill writes the offsets into a record, which ends in the suffix and, with seal, a checksum. The put lock is
+// held.
+func (x *Numbering) fill(rec []byte, seal bool) {
+	if seal {
+		rec = rec[:len(rec)-record.ChecksumBytes]
+	}
+	suffix := rec[len(rec)-len(x.Suffix):]
 	for i := range x.holes {
 		h := &x.holes[i]
 		strconv.AppendInt(suffix[h.at:h.at:h.at+h.width], h.next.Load(), 10)

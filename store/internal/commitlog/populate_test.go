@@ -63,7 +63,7 @@ func TestWriterPageFaultsAreCounted(t *testing.T) {
 	tl.Populate.close() // the helper is late
 	tl.Populate.stop = make(chan struct{})
 	tl.Alloc.Ready.Load().Populated.Store(4096)
-	_, err := tl.Put(testRecord(t, "T", make([]byte, 10000)), nil, 0)
+	_, err := tl.Put(testRecord(t, "T", make([]byte, 10000)), nil, 0, nil, false)
 	require.NoError(t, err)
 	require.Positive(t, tl.WriterFaults.Load())
 	tl.stop(t)
@@ -81,7 +81,7 @@ func TestWarmFilesAreUnlocked(t *testing.T) {
 	}, testutil.Wait, testutil.Tick)
 	rec := testRecord(t, "T", make([]byte, 40000))
 	for range 2 {
-		_, err := tl.Put(rec, nil, 0)
+		_, err := tl.Put(rec, nil, 0, nil, false)
 		require.NoError(t, err)
 	}
 	require.False(t, first.Locked.Load(), "left")

@@ -32,7 +32,7 @@ func (cl *Log) ReadRecord(p codec.PhyOffset, buf []byte) (_ []byte, err error) {
 	}
 	cl.warm(mf, pos, int64(size))
 	rec := mf.Data()[pos : pos+int64(size)]
-	parsed, err := codec.ParseRecord(rec, cl.Settings.CheckCRCOnRecover)
+	parsed, err := record.Parse(rec, record.CheckOf(cl.Settings))
 	if err != nil || parsed.PhyOffset != p || record.IsTombstone(&parsed) {
 		return nil, fmt.Errorf("%w: no record at %d", base.ErrNotFound, p)
 	}
@@ -57,7 +57,7 @@ func (cl *Log) PeekRecord(p codec.PhyOffset, buf []byte) ([]byte, bool) {
 		return nil, false
 	}
 	rec := mf.Data()[pos : pos+int64(size)]
-	parsed, err := codec.ParseRecord(rec, cl.Settings.CheckCRCOnRecover)
+	parsed, err := record.Parse(rec, record.CheckOf(cl.Settings))
 	if err != nil || parsed.PhyOffset != p || record.IsTombstone(&parsed) {
 		return nil, false
 	}

@@ -27,15 +27,15 @@ var ErrNoRecord = errors.New("no record starts here")
 // what was read.
 type Reader struct {
 	mapped.Window
-	Files    *mapped.FileSet
-	checkCRC bool
+	Files *mapped.FileSet
+	check record.Check
 	// End bounds the reads ahead, for a source that has nothing behind it; 0 is no bound.
 	End int64
 }
 
-func NewReader(o *base.Settings, checkCRC bool) *Reader {
+func NewReader(o *base.Settings, check record.Check) *Reader {
 	files := &mapped.FileSet{FS: o.FS, Dir: o.CommitLogDir, FileSize: o.MappedFileSizeCommitLog}
-	return &Reader{Window: mapped.Window{Read: files.Read, MaxBytes: LogWindowBytes}, Files: files, checkCRC: checkCRC}
+	return &Reader{Window: mapped.Window{Read: files.Read, MaxBytes: LogWindowBytes}, Files: files, check: check}
 }
 
 // Peek returns up to n bytes at p, fewer at the end of the file.
@@ -64,12 +64,12 @@ func (r *Reader) Record(p int64) (rec codec.Record, err error) {
 		size > LogWindowBytes && r.Layout(p).Size != size: // a damaged size must not cost memory
 		return rec, fmt.Errorf("%w: size %d, magic code %#08x", codec.ErrCorrupt, size, magic)
 	}
-	rec, err = codec.ParseRecord(r.Peek(p, size), r.checkCRC)
+	rec, err = record.Parse(r.Peek(p, size), r.check)
 	switch {
 	case err != nil:
 	case int64(rec.PhyOffset) != p:
 		err = fmt.Errorf("%w: record of offset %d", codec.ErrCorrupt, rec.PhyOffset)
-	case len(rec.Topic) == 0 || bytes.IndexByte(rec.Topic, 0) >= 0: // the checksum covers the body only
+	case len(rec.Topic) == 0 || bytes.IndexByte(rec.Topic, 0) >= 0: // a checksum may cover the body only
 		err = fmt.Errorf("%w: record of topic %q", codec.ErrCorrupt, rec.Topic)
 	case len(r.Files.Unreadable) > 0 && r.Files.FailedIn(base.Range{From: p, To: p + size}):
 		err = errors.New("the disk cannot read it")

@@ -25,14 +25,15 @@ const (
 
 // checkRecord compares the entry of queue offset q with b, the bytes to which it points. It reads the header and the lengths
 // behind the body, which is all that a client needs to parse the record.
-func (cq *Head) checkRecord(b []byte, phyOffset, q int64, checkCRC bool) EntryState {
+func (cq *Head) checkRecord(b []byte, phyOffset, q int64, check record.Check) EntryState {
 	be := binary.BigEndian
 	var topic []byte
 	topicAt, propertiesAt, size, plain := record.Plain(b)
-	if plain && !checkCRC && be.Uint32(b[record.FlagAt:]) != record.TombstoneFlag {
+	unchecked := check == record.CheckLengths || check == record.CheckState && cq.Topic != codec.StateTopic
+	if plain && unchecked && be.Uint32(b[record.FlagAt:]) != record.TombstoneFlag {
 		topic = b[topicAt : propertiesAt-2]
 	} else {
-		rec, err := codec.ParseRecord(b, checkCRC)
+		rec, err := record.Parse(b, check)
 		if err != nil || rec.IsBlank() {
 			return EntrySuspect
 		}
@@ -55,8 +56,8 @@ func (cq *Head) checkRecord(b []byte, phyOffset, q int64, checkCRC bool) EntrySt
 }
 
 // CheckEntry is checkRecord for an entry of either kind of queue.
-func (cq *Head) CheckEntry(b []byte, e *Entry, checkCRC bool) EntryState {
-	state := cq.checkRecord(b, e.PhyOffset, e.Base, checkCRC)
+func (cq *Head) CheckEntry(b []byte, e *Entry, check record.Check) EntryState {
+	state := cq.checkRecord(b, e.PhyOffset, e.Base, check)
 	if cq.Kind != base.BatchKind || state != EntryIntact && state != EntryShifted {
 		return state
 	}
@@ -79,7 +80,7 @@ func CheckUnreadable(cl *commitlog.Log, e, before Ref) EntryState {
 }
 
 // Examine reads the i-th entry of a queue and its record. It may wait for the disk.
-func Examine(cl *commitlog.Log, cq Queue, i int64, checkCRC bool) (e Entry, state EntryState) {
+func Examine(cl *commitlog.Log, cq Queue, i int64, check record.Check) (e Entry, state EntryState) {
 	state = EntrySuspect
 	defer vfs.CatchFault(vfs.ArmFault(), nil)
 	if e = cq.At(i); !e.Valid(-1) {
@@ -88,7 +89,7 @@ func Examine(cl *commitlog.Log, cq Queue, i int64, checkCRC bool) (e Entry, stat
 	if e.Size >= record.MinBytes && !e.IsBlank() {
 		if b, mf, ok := cl.Slice(codec.PhyOffset(e.PhyOffset), int(e.Size)); ok {
 			defer mf.Release()
-			return e, cq.Info().CheckEntry(b, &e, checkCRC)
+			return e, cq.Info().CheckEntry(b, &e, check)
 		}
 	}
 	return e, CheckUnreadable(cl, e.Ref, cq.At(i-1).Ref)

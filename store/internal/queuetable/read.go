@@ -3,6 +3,7 @@ package queuetable
 import (
 	"skylark/store/internal/base"
 	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 )
 
 var _ queue.Queue = (*Queue)(nil)
@@ -125,7 +126,7 @@ func (cq *Queue) seek(c *queue.Cursor, offset int64) queue.ReadStatus {
 	if !c.Pages.MayWait {
 		return queue.ReadCold
 	}
-	if _, state := queue.Examine(cq.topic.table.cl, cq, to-1, false); state == queue.EntrySuspect {
+	if _, state := queue.Examine(cq.topic.table.cl, cq, to-1, record.CheckLengths); state == queue.EntrySuspect {
 		c.Index--
 		return queue.ReadSuspect
 	}

@@ -9,6 +9,7 @@ import (
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 )
 
 const (
@@ -113,13 +114,13 @@ func (t *Table) recover(clean bool) error {
 func (t *Table) dropSuspectEnd(cq *Queue, clean bool) error {
 	end := cq.MaxOffset.Load()
 	if cq.batch != nil && end > cq.firstStored() { // its first entry says where it begins
-		if _, state := queue.Examine(t.cl, cq, cq.firstStored(), false); state == queue.EntrySuspect {
+		if _, state := queue.Examine(t.cl, cq, cq.firstStored(), record.CheckLengths); state == queue.EntrySuspect {
 			cq.damaged = true
 			return cq.reset()
 		}
 	}
 	for ; end > cq.firstStored(); end-- {
-		e, state := queue.Examine(t.cl, cq, end-1, false)
+		e, state := queue.Examine(t.cl, cq, end-1, record.CheckLengths)
 		if state != queue.EntrySuspect {
 			break
 		}

@@ -86,7 +86,7 @@ func (t *Table) dispatchEnd(r queue.Recovery, maxPhy codec.PhyOffset) (none queu
 
 // replay calls f with the records of [from, end), after it has had their damage dealt with.
 func (t *Table) replay(from, end codec.PhyOffset, f func(d *record.Dispatch) error) error {
-	log := commitlog.NewReader(t.o, false)
+	log := commitlog.NewReader(t.o, record.CheckLengths)
 	if from = max(from, t.cl.MinOffset()); from < end && !log.Intact(int64(from)) {
 		from = codec.PhyOffset(log.Files.FileStart(int64(from))) // it may come from a damaged entry
 	}

@@ -42,8 +42,9 @@ type Lost struct {
 	Blank bool // it was the blank at the end of a file, and no message
 }
 
-// Tombstones calls write with the records that fill the range exactly.
-func (l Lost) Tombstones(storeTimestamp int64, write func(p int64, b []byte) error) error {
+// Tombstones calls write with the records that fill the range exactly. With seal they get a checksum where
+// there is room, since Java's broker with forceVerifyPropCRC cuts the log at a record without one.
+func (l Lost) Tombstones(storeTimestamp int64, seal bool, write func(p int64, b []byte) error) error {
 	if l.Blank {
 		return write(l.From, codec.AppendBlank(nil, int(l.Len())))
 	}
@@ -55,18 +56,25 @@ func (l Lost) Tombstones(storeTimestamp int64, write func(p int64, b []byte) err
 	if !l.Place.Known() || int64(codec.RecordBytes(&m)) > l.Len() {
 		m.Topic, m.Properties = unknownTopic, nil
 	}
-	overhead := int64(codec.RecordBytes(&m))
+	overhead, properties := int64(codec.RecordBytes(&m)), m.Properties
 	for p := l.From; p < l.To; {
 		size := l.To - p
 		if m.Topic == unknownTopic && size > maxTombstoneBytes {
 			size = min(maxTombstoneBytes, size-MinBytes)
 		}
-		m.Body = make([]byte, size-overhead)
+		sealed, bodyBytes := seal && size-overhead >= int64(ChecksumBytes), size-overhead
+		if m.Properties = properties; sealed {
+			m.Properties, bodyBytes = append(properties, placeholder...), bodyBytes-int64(ChecksumBytes)
+		}
+		m.Body = make([]byte, bodyBytes)
 		b, err := codec.AppendRecord(nil, &m)
 		if err != nil {
 			return err
 		}
 		codec.PatchRecord(b, codec.QueueOffset(l.Place.Offset), codec.PhyOffset(p), storeTimestamp)
+		if sealed {
+			Seal(b)
+		}
 		if err := write(p, b); err != nil {
 			return err
 		}

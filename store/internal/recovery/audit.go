@@ -54,8 +54,9 @@ type Audit struct {
 }
 
 func newAudit(o *base.Settings, files []int64, queues queue.Reader, deleted map[string]codec.PhyOffset) *Audit {
-	return &Audit{o: o, files: files, deleted: deleted, log: commitlog.NewReader(o, o.CheckCRCOnRecover),
-		probe: commitlog.NewReader(o, false), queues: &queueReaders{source: queues}, suspects: make(map[int64]seenRecord)}
+	return &Audit{o: o, files: files, deleted: deleted, log: commitlog.NewReader(o, record.CheckOf(o)),
+		probe: commitlog.NewReader(o, record.CheckLengths), queues: &queueReaders{source: queues},
+		suspects: make(map[int64]seenRecord)}
 }
 
 func (a *Audit) err() error { return cmp.Or(a.log.Err, a.probe.Err, a.queues.err) }

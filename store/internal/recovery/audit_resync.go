@@ -135,6 +135,9 @@ func (a *Audit) placeOf(r base.Range) record.Place {
 		!base.IsTopicDirName(string(d.Topic)) {
 		return record.Place{}
 	}
+	if codec.BodyCRC(rec.Body) == rec.BodyCRC && record.ClaimsChecksum(rec.Properties) {
+		return record.Place{} // the damage may be in the header
+	}
 	return record.Place{QueueKey: base.QueueKey{Topic: string(d.Topic), QueueID: d.QueueID}, Offset: int64(d.QueueOffset),
 		Count: int64(record.InnerCount(d.Properties))}
 }

@@ -25,7 +25,7 @@ type logWriter struct {
 }
 
 func newLogWriter(o *base.Settings) *logWriter {
-	return &logWriter{*commitlog.NewReader(o, false).Files, o}
+	return &logWriter{*commitlog.NewReader(o, record.CheckLengths).Files, o}
 }
 
 // copyRange writes a range of a log to f, whose first byte stands for the offset origin.
@@ -59,7 +59,7 @@ func (w *logWriter) keep(r base.Range, suffix string) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(copyRange(f, r.From, commitlog.NewReader(w.o, false), r), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(copyRange(f, r.From, commitlog.NewReader(w.o, record.CheckLengths), r), f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("keep %d bytes in %s: %w", r.Len(), dir, errors.Join(err, w.FS.Remove(name)))
 	}
 	return w.FS.SyncDir(dir)
@@ -100,7 +100,7 @@ func (w *logWriter) writeTombstones(d *logDamage) error {
 			return err
 		}
 		for _, l := range d.records {
-			err := l.Tombstones(d.storeTimestamp, func(p int64, b []byte) error {
+			err := l.Tombstones(d.storeTimestamp, w.o.AppendPropCRC, func(p int64, b []byte) error {
 				_, err := f.WriteAt(b, p-start)
 				return err
 			})
@@ -133,7 +133,7 @@ func (w *logWriter) overwrite(r base.Range, source *commitlog.Reader) error {
 // the bytes, the disk has not, and the kernel takes the pages for clean.
 func (w *logWriter) writeAgain(r base.Range) error {
 	for p := r.From; p < r.To; p = w.FileEnd(p) {
-		source := commitlog.NewReader(w.o, false)
+		source := commitlog.NewReader(w.o, record.CheckLengths)
 		source.Read = func(b []byte, offset int64) error {
 			if err := source.Files.Read(b, offset); err != nil || len(source.Files.Unreadable) == 0 {
 				return err

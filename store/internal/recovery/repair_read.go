@@ -7,6 +7,7 @@ import (
 
 	"skylark/store/internal/base"
 	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 )
 
 const (
@@ -76,9 +77,9 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	generation := t.Version().Load()
 	cq.Uncache()
 	var blanks []queue.Patch
-	before, _ := queue.Examine(r.cl, cq, entries.From-1, false)
+	before, _ := queue.Examine(r.cl, cq, entries.From-1, record.CheckLengths)
 	for j := entries.From; j < entries.To; j++ {
-		e, state := queue.Examine(r.cl, cq, j, r.o.CheckCRCOnRecover)
+		e, state := queue.Examine(r.cl, cq, j, record.CheckOf(r.o))
 		if state == queue.EntryShifted {
 			cq.Info().Shifted.Store(true)
 		}
@@ -93,7 +94,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 		before = e
 	}
 	if len(blanks) == 0 {
-		if e, state := queue.Examine(r.cl, cq, i, false); state == queue.EntryGone && r.AwaitsEntry(e.Ref) {
+		if e, state := queue.Examine(r.cl, cq, i, record.CheckLengths); state == queue.EntryGone && r.AwaitsEntry(e.Ref) {
 			return errAwaitsReplica
 		}
 		return nil
@@ -117,12 +118,12 @@ func (r *Repairer) surroundings(cq queue.Queue, i int64) (entries, log base.Rang
 	t.Unlock()
 	log.From = int64(r.cl.MinOffset())
 	for j := i - 1; j >= entries.From; j-- {
-		if e, state := queue.Examine(r.cl, cq, j, r.o.CheckCRCOnRecover); state == queue.EntryIntact {
+		if e, state := queue.Examine(r.cl, cq, j, record.CheckOf(r.o)); state == queue.EntryIntact {
 			entries.From, log.From = j+1, e.PhyOffset
 		}
 	}
 	for j := i + 1; j < entries.To; j++ {
-		if e, state := queue.Examine(r.cl, cq, j, r.o.CheckCRCOnRecover); state == queue.EntryIntact {
+		if e, state := queue.Examine(r.cl, cq, j, record.CheckOf(r.o)); state == queue.EntryIntact {
 			entries.To, log.To = j, e.End()
 		}
 	}

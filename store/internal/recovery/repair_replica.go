@@ -160,7 +160,7 @@ func (r *Repairer) restoreRange(source ReplicaSource, in base.Range) error {
 
 // replicaLog reads the log of the replica behind the first skip ones, up to end.
 func (r *Repairer) replicaLog(source ReplicaSource, skip int, end int64) *commitlog.Reader {
-	log := commitlog.NewReader(r.o, true)
+	log := commitlog.NewReader(r.o, record.FullCheck(r.o))
 	log.End = end
 	log.Read = func(b []byte, offset int64) error {
 		for part := range slices.Chunk(b, maxFetchBytes) {
