@@ -102,7 +102,7 @@ const (
 	gatherTime = time.Millisecond
 	// redialInterval is how long a slave waits before it connects again (Java: 5 s).
 	redialInterval = time.Second
-	// dialTimeout bounds a connection attempt and the question for the master's range.
+	// dialTimeout bounds a connection attempt, and separately the query for the master's range.
 	dialTimeout = 3 * time.Second
 	// maxAgain bounds the reconnections in a row that do not wait.
 	maxAgain = 16

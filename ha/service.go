@@ -26,6 +26,8 @@ type HAService struct {
 	closed bool
 	done   sync.WaitGroup
 	pushed atomic.Int64 // the largest offset ever confirmed (Java push2SlaveMaxOffset)
+	// copiedTo is the largest offset that ever had as many copies as a put needs.
+	copiedTo atomic.Int64
 }
 
 // NewHAService makes a service; Start begins to listen.
@@ -97,13 +99,16 @@ func (s *HAService) confirmed(slaves int) store.PhyOffset {
 
 // acked is called when a slave has more.
 func (s *HAService) acked(offset store.PhyOffset) {
-	for {
-		old := s.pushed.Load()
-		if int64(offset) <= old || s.pushed.CompareAndSwap(old, int64(offset)) {
-			break
-		}
-	}
+	raise(&s.pushed, offset)
+	raise(&s.copiedTo, s.confirmed(s.needed(s.o.Live(), s.o.Log.MaxPhyOffset())))
 	s.group.advance()
+}
+
+// raise sets v to offset if that is larger.
+func raise(v *atomic.Int64, offset store.PhyOffset) {
+	for old := v.Load(); int64(offset) > old && !v.CompareAndSwap(old, int64(offset)); {
+		old = v.Load()
+	}
 }
 
 // inSync is how many slaves are connected and not further behind end than MaxGapNotInSync.
@@ -163,7 +168,7 @@ func (s *HAService) Copied(end store.PhyOffset, done func(store.PutStatus)) bool
 	live := s.o.Live()
 	need := s.needed(live, end)
 	switch {
-	case need <= 0 || s.confirmed(need) >= end:
+	case need <= 0 || int64(end) <= s.copiedTo.Load() || s.confirmed(need) >= end:
 		return true
 	case s.inSync(end, live) < need:
 		done(store.SlaveNotAvailable)

@@ -161,17 +161,25 @@ func (c *slaveShell) explain(address string, err error) {
 	c.o.Slog.Warn("not connected with the master", "remote", address, "err", err)
 }
 
-// follow is one connection.
-func (c *slaveShell) follow(address string) error {
+// masterRange asks for the ends of the master's log. It returns nil if the master does not answer in time.
+func (c *slaveShell) masterRange() *Range {
+	if c.o.MasterRange == nil {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(c.ctx, dialTimeout)
 	defer cancel()
-	var known *Range
-	if c.o.MasterRange != nil {
-		var err error
-		if known, err = c.o.MasterRange(ctx); err != nil {
-			c.o.Slog.Debug("ends of the master's log unknown", "err", err)
-		}
+	known, err := c.o.MasterRange(ctx)
+	if err != nil {
+		c.o.Slog.Debug("ends of the master's log unknown", "err", err)
 	}
+	return known
+}
+
+// follow runs one connection until it ends.
+func (c *slaveShell) follow(address string) error {
+	known := c.masterRange()
+	ctx, cancel := context.WithTimeout(c.ctx, dialTimeout)
+	defer cancel()
 	conn, err := c.o.Dial(ctx, address)
 	if err != nil {
 		return fmt.Errorf("ha: connect: %w", err)

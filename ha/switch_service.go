@@ -49,6 +49,14 @@ type AutoSwitchHAService struct {
 	masters int32                       // the epoch of the last role, NoEpoch before the first
 	closed  bool
 
+	// copiedTo is the largest offset that is known to have had as many copies as a put needs.
+	copiedTo store.PhyOffset
+	// leftAt is where the log ended when this replica last stopped being master. Other bytes may have replaced those
+	// between copiedTo and leftAt.
+	leftAt store.PhyOffset
+	// followed is set once a master has sent a confirm offset, and cleared by a takeover.
+	followed atomic.Bool
+
 	inSync  atomic.Int32 // SyncSet.InSync of a master, 0 on a slave
 	confirm atomic.Int64 // shown of a master, and on a slave what its master says
 	done    sync.WaitGroup
@@ -165,6 +173,7 @@ func (s *AutoSwitchHAService) leadFirst(ctx context.Context, id int64, masterEpo
 	s.mu.Lock()
 	s.shown = -1 // publish says it anew
 	s.mu.Unlock()
+	s.confirm.Store(int64(min(max(store.PhyOffset(s.confirm.Load()), s.o.Log.DispatchedWhere()), end)))
 	if s.showsAll(id, set) {
 		s.o.Log.ConfirmTo(end)
 	}
@@ -217,10 +226,14 @@ func (s *AutoSwitchHAService) dispatched(ctx context.Context) error {
 func (s *AutoSwitchHAService) lead(id int64, masterEpoch int32, set []int64, setEpoch int32, first bool,
 	end store.PhyOffset) {
 	s.mu.Lock()
-	confirmed := min(max(store.PhyOffset(s.confirm.Load()), s.o.Log.DispatchedWhere()), s.o.Log.MaxPhyOffset())
+	known := store.PhyOffset(s.confirm.Load())
+	confirmed := min(max(known, s.o.Log.DispatchedWhere()), s.o.Log.MaxPhyOffset())
 	s.id, s.masters = id, masterEpoch
 	if first {
-		s.ledFrom = end
+		s.ledFrom, s.copiedTo = end, known
+		if s.followed.Swap(false) && s.showsAll(id, set) { // the previous master has a copy of the rest
+			s.copiedTo = end
+		}
 		s.group = newGroupTransferService(s.o.Clock, s.confirmed)
 	}
 	s.set.Lead(id, set, setEpoch, confirmed, clock.Steady(s.o.Clock))
@@ -264,6 +277,7 @@ func (s *AutoSwitchHAService) leave() {
 	s.set.Confirmed(end)
 	s.publish()
 	s.set.Leave()
+	s.leftAt = end
 	if s.shown == noEnd { // what comes from here on others confirm
 		s.shown = end
 		s.o.Log.ConfirmTo(end)
@@ -282,6 +296,7 @@ func (s *AutoSwitchHAService) leave() {
 
 // follows is told by a slave's master what is confirmed.
 func (s *AutoSwitchHAService) follows(confirmed store.PhyOffset) {
+	s.followed.Store(true)
 	s.confirm.Store(int64(confirmed))
 	s.o.Log.ConfirmTo(confirmed)
 }
@@ -345,6 +360,7 @@ func (s *AutoSwitchHAService) publish() {
 	} else {
 		s.confirm.Store(int64(bound))
 	}
+	s.copiedTo = max(s.copiedTo, s.copied(s.need(live), end))
 	if bound != s.shown {
 		s.shown = bound
 		s.o.Log.ConfirmTo(bound)

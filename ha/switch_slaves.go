@@ -141,29 +141,36 @@ func (s *AutoSwitchHAService) Admit() store.PutStatus {
 	return store.PutOK
 }
 
-// Copied implements store.Replicas. A put of an earlier time as master is answered FLUSH_SLAVE_TIMEOUT: nobody knows whether
-// it stayed. One that needs more slaves than the set has is answered SLAVE_NOT_AVAILABLE at once; Java waits for the whole
-// slaveTimeout then.
+// Copied implements store.Replicas. end may be any offset of the log, also one of an earlier epoch. A wait that needs more
+// slaves than the set has gets SLAVE_NOT_AVAILABLE at once, where Java waits for the whole slaveTimeout. A slave never
+// waits: it answers FLUSH_SLAVE_TIMEOUT unless end is confirmed.
 func (s *AutoSwitchHAService) Copied(end store.PhyOffset, done func(store.PutStatus)) bool {
 	live := s.o.Live()
 	need := s.need(live)
 	s.mu.Lock()
-	group := s.group
+	group, status := s.group, store.PutOK
 	switch {
-	case group == nil || end <= s.ledFrom:
-		s.mu.Unlock()
-		done(store.FlushSlaveTimeout)
-		return false
-	case need == 0 || s.copied(need, end) >= end:
+	case group == nil && s.copiedOnSlave(end), group != nil && (end <= s.copiedTo || s.copied(need, end) >= end):
 		s.mu.Unlock()
 		return true
-	case need%allOfSet > s.set.InSync()-1:
-		s.mu.Unlock()
-		done(store.SlaveNotAvailable)
-		return false
+	case group == nil:
+		status = store.FlushSlaveTimeout
+	case need%allOfSet > s.set.InSync()-1 && end > s.ledFrom: // older bytes wait for the slaves of a new master
+		status = store.SlaveNotAvailable
 	}
 	s.mu.Unlock()
+	if status != store.PutOK {
+		done(status)
+		return false
+	}
 	return group.wait(end, need, live.SlaveTimeout, done)
+}
+
+// copiedOnSlave reports whether end is confirmed, and cannot be the end of a put that this replica took as master and that
+// was cut since. The caller holds mu.
+func (s *AutoSwitchHAService) copiedOnSlave(end store.PhyOffset) bool {
+	confirmed := min(store.PhyOffset(s.confirm.Load()), s.o.Log.MaxPhyOffset())
+	return end <= confirmed && (end <= s.copiedTo || end > s.leftAt)
 }
 
 // SyncStateSet is what the controller said last.
