@@ -132,7 +132,8 @@ var errBatchTooLong = errors.New("store: batch too long")
 var errEntryHasChecksum = errors.New("store: an entry of the batch has a checksum")
 
 // encodeBatch fills scratch with one record for each entry of a batch and returns where each starts.
-func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message, seal bool) (starts []PhyOffset, err error) {
+func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message,
+	seal bool) (starts []PhyOffset, err error) {
 	*scratch = (*scratch)[:0]
 	one := *m
 	props := make([]byte, 0, 256)

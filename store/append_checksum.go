@@ -7,8 +7,8 @@ import (
 	"skylark/store/internal/record"
 )
 
-// seals reports whether the record of m gets a checksum of all its bytes. A message that arrives with one gets
-// a new one even with the keys off: the old one would make the record look damaged once they are on.
+// seals reports whether the record of m gets a checksum of all its bytes. A message that arrives with one
+// gets a new one even with the keys off: the old one would make the record look damaged once they are on.
 func (s *MessageStore) seals(m *codec.Message) bool {
 	return s.o.AppendPropCRC || m.Topic == codec.StateTopic || record.ClaimsChecksum(m.Properties)
 }

@@ -12,11 +12,11 @@ import (
 
 // ChecksumSuffix names the file that holds the checksum of a table's file.
 //
-// A flipped bit can turn a digit or a letter into another one, and the table still parses. Java's format has no
-// room for a checksum, so a file beside it holds the length, the CRC-32 and the CRC-32C of the last text that
-// SaveChecked wrote, 4 bytes each. The first CRC locates one flipped bit, and the second confirms it; earlier
-// releases left the second out. Any other difference is logged and accepted, because Java's broker, an earlier
-// release and an operator all write the table without its checksum.
+// A flipped bit can turn a digit or a letter into another one, and the table still parses. Java's format has
+// no room for a checksum, so a file beside it holds the length, the CRC-32 and the CRC-32C of the last text
+// that SaveChecked wrote, 4 bytes each. The first CRC locates one flipped bit, and the second confirms it;
+// earlier releases left the second out. Any other difference is logged and accepted, because Java's broker,
+// an earlier release and an operator all write the table without its checksum.
 const ChecksumSuffix = ".crc"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -27,8 +27,8 @@ func checksumOf(text []byte) []byte {
 	return binary.BigEndian.AppendUint32(sum, crc32.Checksum(text, castagnoli))
 }
 
-// SaveChecked is Save with a checksum, which Load and Check verify. With both, the backup gets the new content
-// too.
+// SaveChecked is Save with a checksum, which Load and Check verify. With both, the backup gets the new
+// content too.
 func SaveChecked(fsys vfs.FS, path string, v any, both bool) error {
 	text, err := fastjson.MarshalPretty(v)
 	if err == nil && both { // the newline tells verify that this is not the file's earlier content
@@ -93,8 +93,8 @@ func HasFlippedBit(fsys vfs.FS, path string) bool {
 	return err == nil && verify(fsys, path, text) == corrected
 }
 
-// flippedBit returns the bit of text whose flip gives it the checksum want, or -1. A CRC is linear: flipping the last bit
-// changes it by the polynomial, and flipping each earlier bit by one more shift of the register.
+// flippedBit returns the bit of text whose flip gives it the checksum want, or -1. A CRC is linear: flipping
+// the last bit changes it by the polynomial, and flipping each earlier bit by one more shift of the register.
 func flippedBit(text []byte, want uint32) int {
 	difference, change := crc32.ChecksumIEEE(text)^want, uint32(crc32.IEEE)
 	for bit := 8*len(text) - 1; bit >= 0 && difference != 0; bit-- {

@@ -31,7 +31,7 @@ func Load(fsys vfs.FS, path string, v any, log *slog.Logger) (found bool, err er
 	}
 	switch in.verdict {
 	case corrected:
-		log.Error("a flipped bit in a config file was corrected; if it was an edit, remove the checksum and restart",
+		log.Error("a flipped bit in a config file was corrected; if you edited it, remove the checksum",
 			"file", path, "checksum", path+ChecksumSuffix)
 	case foreign:
 		log.Warn("config file differs from its checksum and is used as it is; it was edited or is damaged",

@@ -24,10 +24,10 @@ type layout struct {
 	dir             string
 	namesrv, broker int
 	controllers     [3]int
-	store           string // the broker's directory in dir
-	conf            string // further settings of the broker
-	user            client.Credentials
-	nextID          string // the first broker id that is still free
+	store           string                // the broker's directory in dir
+	conf            string                // further settings of the broker
+	sign            func(*client.Options) // sets credentials, which the first release does not have
+	nextID          string                // the first broker id that is still free
 	offsetsFile     string
 }
 
@@ -90,7 +90,11 @@ type session struct {
 }
 
 func newSession(t *testing.T, l layout, millis func() int64, handler client.Handler) session {
-	c := client.New(client.Options{CallTimeout: waitLimit, Handler: handler, Credentials: l.user})
+	o := client.Options{CallTimeout: waitLimit, Handler: handler}
+	if l.sign != nil {
+		l.sign(&o)
+	}
+	c := client.New(o)
 	t.Cleanup(func() { c.Close() })
 	return session{c, t, l, rig.Local(l.broker), millis}
 }

@@ -1,4 +1,5 @@
-// Package promises tests the two compatibility promises against each release, the commits 843649d and e9cae72:
+// Package promises tests the two compatibility promises against each release, the commits 843649d and
+// e9cae72:
 //
 //   - Its exported Go names, commands, flags, configuration keys, request codes and HTTP routes keep working.
 //   - What it stored opens whole.

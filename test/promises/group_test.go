@@ -27,11 +27,15 @@ const tableRows = 510
 
 var shop = client.Credentials{AccessKey: "shop", SecretKey: "shop-password"}
 
+func signAs(user client.Credentials) func(*client.Options) {
+	return func(o *client.Options) { o.Credentials = user }
+}
+
 // newGroup lays out a master with key-value queues and a replica with queue files. Both have users, lite
 // topics, compaction and a shared tier.
 func newGroup(t *testing.T) (master, replica layout) {
 	l := newLayout(t)
-	l.user = client.Credentials{AccessKey: "admin", SecretKey: "admin-password"}
+	l.sign = signAs(client.Credentials{AccessKey: "admin", SecretKey: "admin-password"})
 	l.nextID, l.offsetsFile = "3", "lmqConsumerOffset.json"
 	l.conf = `authenticationEnabled=true
 authorizationEnabled=true
@@ -85,8 +89,9 @@ func TestStoredGroupOpensWhole(t *testing.T) {
 
 // awaitReplica waits until the name server lists the replica under its id and the controller may elect it.
 func (s session) awaitReplica(r session) {
+	namesrv := client.NewNameServers(s.Client, []string{rig.Local(s.layout.namesrv)})
 	s.await("the replica is in sync", func() bool {
-		info, err := client.NewNameServers(s.Client, []string{rig.Local(s.layout.namesrv)}).ClusterInfo(s.t.Context())
+		info, err := namesrv.ClusterInfo(s.t.Context())
 		if err != nil || info.BrokerAddrTable["b"] == nil || info.BrokerAddrTable["b"].BrokerAddrs[2] != r.broker {
 			return false
 		}
@@ -272,7 +277,7 @@ func (s session) checkGroup(m manifest) {
 		require.Equal(t, fmt.Sprint(rowOffset(i)), committed.Get("offset"), name)
 	}
 	asShop := s.layout
-	asShop.user = shop
+	asShop.sign = signAs(shop)
 	user := newSession(t, asShop, s.millis, nil)
 	_, err := user.TopicConfig(ctx, s.broker, "plain")
 	require.NoError(t, err)

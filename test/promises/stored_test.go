@@ -85,7 +85,8 @@ const (
 )
 
 func (s session) checkStillWaiting() {
-	require.ElementsMatch(s.t, []string{"committed", "past delay", "past timer"}, s.bodies(s.records("waiting", 0)))
+	require.ElementsMatch(s.t, []string{"committed", "past delay", "past timer"},
+		s.bodies(s.records("waiting", 0)))
 	require.Empty(s.t, s.pop().Body)
 }
 

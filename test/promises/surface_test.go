@@ -25,7 +25,7 @@ import (
 	"skylark/test/internal/rig"
 )
 
-var record = flag.String("record", "", "write the testdata of this `release`; only the script record sets this")
+var record = flag.String("record", "", "write the testdata of this `release`; for the script record")
 
 const firstRelease = "843649d"
 

@@ -9,7 +9,8 @@ import (
 	"skylark/store/internal/base"
 )
 
-// A record may end in a checksum of all its earlier bytes (Java enabledAppendPropCRC). It is the last property:
+// A record may end in a checksum of all its earlier bytes (Java enabledAppendPropCRC). It is the last
+// property:
 //
 //	__CRC32# \x01 dddddddddd \x02
 //
@@ -33,7 +34,8 @@ func ClaimsChecksum(props []byte) bool {
 	if end[0] != checksumName[0] && end[1] != checksumName[1] && end[ChecksumBytes-1] != 0 {
 		return false
 	}
-	return resembles(end[:len(checksumName)], checksumName) || len(bytes.TrimRight(end, "\x00")) < len(checksumName)
+	return resembles(end[:len(checksumName)], checksumName) ||
+		len(bytes.TrimRight(end, "\x00")) < len(checksumName)
 }
 
 // resembles reports whether b is name with at most one changed byte.

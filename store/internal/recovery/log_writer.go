@@ -59,7 +59,8 @@ func (w *logWriter) keep(r base.Range, suffix string) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(copyRange(f, r.From, commitlog.NewReader(w.o, record.CheckLengths), r), f.Sync(), f.Close()); err != nil {
+	source := commitlog.NewReader(w.o, record.CheckLengths)
+	if err := errors.Join(copyRange(f, r.From, source, r), f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("keep %d bytes in %s: %w", r.Len(), dir, errors.Join(err, w.FS.Remove(name)))
 	}
 	return w.FS.SyncDir(dir)

@@ -94,7 +94,8 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 		before = e
 	}
 	if len(blanks) == 0 {
-		if e, state := queue.Examine(r.cl, cq, i, record.CheckLengths); state == queue.EntryGone && r.AwaitsEntry(e.Ref) {
+		e, state := queue.Examine(r.cl, cq, i, record.CheckLengths)
+		if state == queue.EntryGone && r.AwaitsEntry(e.Ref) {
 			return errAwaitsReplica
 		}
 		return nil
