@@ -78,7 +78,7 @@ func (g *guided) inSync(m *testBroker, n int) {
 	g.t.Helper()
 	m.eventually(func() bool {
 		set, _ := m.cluster.AutoSwitchHA().SyncStateSet()
-		return len(set) == n
+		return len(set) == n && m.cluster.AutoSwitchHA().InSyncReplicas() == n
 	})
 }
 

@@ -27,6 +27,12 @@
 // on which one call was slow, and Java then elects at once. For [startGrace] after its start a controller says of
 // brokers it has never heard of that it does not know: they are neither elected nor replaced.
 //
+// # Elections by votes
+//
+// Heartbeats are too old to compare logs if a master confirms what only a majority has. Such a group gets its master in two
+// steps: one event deposes the old master, and a second elects the replica that the votes show to have everything
+// (votes.go). Both are ordinary election events, so a group of controllers may mix releases.
+//
 // # Messages between controllers
 //
 // Request SKYLARK_CONTROLLER_RAFT on the same port, with an answer: header group, from, to (member ids) and fromAddr;

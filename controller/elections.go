@@ -22,6 +22,8 @@ type elections struct {
 	checkAll   bool
 	running    map[string]bool // broker names with an election under way; at most node.MaxPending
 
+	polls map[string]*poll // elections by votes, by broker name
+
 	counts map[string]electionCounts // by broker name
 }
 
@@ -33,8 +35,10 @@ func (e *elections) tick(now time.Time) {
 		e.c.o.Log.Warn("broker is not heard of any more", "broker", k.name, "id", k.id)
 	}
 	if !e.l.node.Role().Ready {
+		e.dropPolls(node.ErrLostLeadership)
 		return
 	}
+	e.tickPolls(now)
 	if e.unknownToBrokers() {
 		if now.Sub(e.c.started) > startGrace && !now.Before(e.nextResign) {
 			e.nextResign = now.Add(resignInterval)
@@ -70,7 +74,7 @@ func (e *elections) unknownToBrokers() bool {
 		slices.ContainsFunc(state.Names(), func(name string) bool { return state.Group(name).Master != 0 })
 }
 
-// back looks at a broker name of which a replica came back.
+// back checks a broker name one of whose replicas has returned or voted.
 func (e *elections) back(name string) {
 	if e.l.node.Role().Ready {
 		e.check(e.l.node.State(), name)
@@ -93,15 +97,19 @@ func (e *elections) check(state *replicas.State, name string) {
 	}
 	ev := &replicas.Event{Kind: replicas.KindElectMaster, Cluster: g.Cluster, Broker: name, BrokerID: replicas.NoBroker,
 		MasterEpoch: g.MasterEpoch, Unclean: e.c.settings().EnableElectUncleanMaster}
-	e.l.lookAround(ev)
+	r := e.c.roll(g)
+	if e.checkVotes(g, r) {
+		return
+	}
+	ev.Live, ev.Unknown = r.live(), r.unknown
 	if !needsElection(g, ev) {
 		if unaware(g, ev.Live) {
-			e.c.tell(g)
+			e.c.notifyReplicas(g)
 		}
 		return
 	}
 	e.running[name] = true
-	e.l.propose(ev, func(r node.Result) { e.finished(name, r) })
+	e.l.submit(ev, func(r node.Result) { e.finished(name, r) })
 }
 
 // needsElection tells whether an election could change something.
@@ -155,21 +163,16 @@ func (c *Controller) elected(g *replicas.Group) {
 	c.loop.elections.count(g.Name, electionCounts{elected: 1})
 	c.o.Log.Info("new master", "broker", g.Name, "master", g.Master, "remote", g.Address(g.Master), "masterEpoch",
 		g.MasterEpoch)
-	c.tell(g)
+	c.notifyReplicas(g)
 }
 
-// tell sends the living replicas their master. Those who know already ignore it.
-func (c *Controller) tell(g *replicas.Group) {
+// notifyReplicas sends the current master to the living replicas.
+func (c *Controller) notifyReplicas(g *replicas.Group) {
 	if !c.settings().NotifyBrokerRoleChanged {
 		return
 	}
-	ids := make([]int64, len(g.Replicas))
-	for i := range g.Replicas {
-		ids[i] = g.Replicas[i].ID
-	}
-	live, _ := c.beats.look(c.o.Clock.Now(), g.Name, ids)
 	var addrs []string
-	for _, l := range live {
+	for _, l := range c.roll(g).live() {
 		addrs = append(addrs, g.Address(l.ID))
 	}
 	c.sendNotice(addrs, g)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skylark/controller/replicas"
+	"skylark/internal/ballot"
 )
 
 const (
@@ -36,6 +37,9 @@ type beat struct {
 	last    time.Time
 	conn    uint64
 	closed  time.Time // of conn; zero: open
+
+	totalReplicas int // 0 if the broker does not vote
+	vote          ballot.Vote
 }
 
 func (b *beat) alive(now time.Time) bool {
@@ -145,8 +149,14 @@ func (h *heartbeats) expire(now time.Time) (dead []brokerKey) {
 
 func (h *heartbeats) inGrace(now time.Time) bool { return now.Sub(h.started) < startGrace }
 
-// look tells which of a broker name's replicas live and of which nothing is known yet, in the order of ids.
+// look returns which of a broker name's replicas are alive, and of which nothing is known yet, in the order of ids.
 func (h *heartbeats) look(now time.Time, name string, ids []int64) (live []replicas.Live, unknown []int64) {
+	r := h.roll(now, name, ids)
+	return r.live(), r.unknown
+}
+
+// roll is look with the whole heartbeats.
+func (h *heartbeats) roll(now time.Time, name string, ids []int64) (r roll) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	inGrace := h.inGrace(now)
@@ -154,10 +164,10 @@ func (h *heartbeats) look(now time.Time, name string, ids []int64) (live []repli
 		k := brokerKey{name, id}
 		switch b := h.beats[k]; {
 		case b != nil && b.alive(now):
-			live = append(live, b.live)
+			r.beats = append(r.beats, *b)
 		case b == nil && inGrace && !h.died[k]:
-			unknown = append(unknown, id)
+			r.unknown = append(r.unknown, id)
 		}
 	}
-	return live, unknown
+	return r
 }

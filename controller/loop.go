@@ -48,7 +48,8 @@ type loop struct {
 func newLoop(c *Controller, n *node.Node) *loop {
 	l := &loop{c: c, node: n, posts: make(chan func(), maxPosted), stop: make(chan struct{}), done: make(chan struct{}),
 		proposals: map[node.Ticket]func(node.Result){}, reads: map[node.Ticket]func(bool){}}
-	l.elections = elections{c: c, l: l, running: map[string]bool{}, counts: map[string]electionCounts{}}
+	l.elections = elections{c: c, l: l, running: map[string]bool{}, counts: map[string]electionCounts{},
+		polls: map[string]*poll{}}
 	l.role.Store(&node.Role{})
 	return l
 }
@@ -179,6 +180,7 @@ func (l *loop) endAll(err error) {
 	for _, t := range slices.Sorted(maps.Keys(l.reads)) {
 		l.finishRead(t, false)
 	}
+	l.elections.dropPolls(err)
 }
 
 // resign gives the leadership away before a clean stop, so that the others need not miss this one first.
@@ -191,10 +193,15 @@ func (l *loop) resign() {
 	l.endAll(node.ErrLostLeadership)
 }
 
-// propose adds what is known of the living and proposes an event; done gets the outcome, on the loop, always.
+// propose adds the living replicas to an event and proposes it. done always gets the outcome, on the loop.
 func (l *loop) propose(e *replicas.Event, done func(node.Result)) {
-	l.c.tally.proposals.Add(1)
 	l.lookAround(e)
+	l.submit(e, done)
+}
+
+// submit is propose for an event whose Live and Unknown are set.
+func (l *loop) submit(e *replicas.Event, done func(node.Result)) {
+	l.c.tally.proposals.Add(1)
 	t, err := l.node.Propose(e)
 	if err != nil {
 		done(node.Result{Err: err})
@@ -203,16 +210,12 @@ func (l *loop) propose(e *replicas.Event, done func(node.Result)) {
 	l.proposals[t] = l.c.timed(done)
 }
 
+// lookAround sets Live and Unknown of an event.
 func (l *loop) lookAround(e *replicas.Event) {
-	g := l.node.State().Group(e.Broker)
-	if g == nil {
-		return
+	if g := l.node.State().Group(e.Broker); g != nil {
+		r := l.c.roll(g)
+		e.Live, e.Unknown = r.live(), r.unknown
 	}
-	ids := make([]int64, len(g.Replicas))
-	for i := range g.Replicas {
-		ids[i] = g.Replicas[i].ID
-	}
-	e.Live, e.Unknown = l.c.beats.look(l.c.o.Clock.Now(), e.Broker, ids)
 }
 
 // read calls done when the state may be read; ok is false if it is not this node's to tell.

@@ -8,6 +8,7 @@ import (
 	"skylark/codec/body"
 	"skylark/controller/node"
 	"skylark/controller/replicas"
+	"skylark/internal/ballot"
 	"skylark/reactor/rpc"
 )
 
@@ -55,7 +56,7 @@ func (p *BrokerProcessor) alterSyncStateSet(r *rpc.Request) {
 		p.c.o.Log.Info("SyncStateSet", "broker", dec.Group.Name, "syncStateSet", dec.Group.SyncStateSet, "epoch",
 			dec.Group.SyncStateSetEpoch)
 		header := &codec.AlterSyncStateSetResponseHeader{NewSyncStateSetEpoch: dec.Group.SyncStateSetEpoch}
-		return respond(d, dec.Code, "", header, syncStateSet(dec.Group))
+		return p.c.withVoters(respond(d, dec.Code, "", header, syncStateSet(dec.Group)), dec.Group)
 	})
 }
 
@@ -70,23 +71,39 @@ func (p *BrokerProcessor) electMaster(r *rpc.Request) {
 	}
 	e := &replicas.Event{Kind: replicas.KindElectMaster, Cluster: h.ClusterName, Broker: h.BrokerName, BrokerID: h.BrokerID,
 		Designate: h.DesignateElect, Unclean: p.c.settings().EnableElectUncleanMaster}
-	p.c.proposeWhen(r, e, p.heardOf(e), func(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
-		if !dec.OK() && dec.Code != codec.RespControllerMasterStillExist {
-			return respond(d, dec.Code, dec.Remark, nil, nil)
+	q := &electRequest{voter: ballot.Int(r.Cmd, ballot.TotalReplicas) > 0, startEpoch: ballot.Int(r.Cmd, ballot.StartEpoch)}
+	submit := func(e *replicas.Event, done func(node.Result)) {
+		q.event, q.done = e, done
+		p.c.loop.elections.request(q)
+	}
+	p.c.proposeWhen(r, e, p.heardOf(e), submit, func(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
+		if dec.Elected && !q.byVotes {
+			p.c.elected(dec.Group)
 		}
-		g := dec.Group
-		content := &body.ElectMasterResponseBody{SyncStateSet: g.SyncStateSet}
-		if dec.Elected {
-			addrs := map[int64]string{}
-			for _, rep := range g.Replicas {
-				addrs[rep.ID] = rep.Address
-			}
-			content.BrokerMemberGroup = &body.BrokerMemberGroup{Cluster: g.Cluster, BrokerName: g.Name, BrokerAddrs: addrs}
-			p.c.elected(g)
+		resp := electResponse(d, dec)
+		if g := dec.Group; g != nil && q.byVotes {
+			resp.SetInt(ballot.CurrentEpoch, int64(g.MasterEpoch))
+			resp.SetBool(ballot.Vacant, g.Master == 0)
 		}
-		return respond(d, dec.Code, dec.Remark, &codec.ElectMasterResponseHeader{MasterBrokerID: masterID(g),
-			MasterAddress: g.Address(g.Master), MasterEpoch: &g.MasterEpoch, SyncStateSetEpoch: &g.SyncStateSetEpoch}, content)
+		return resp
 	})
+}
+
+func electResponse(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
+	if !dec.OK() && dec.Code != codec.RespControllerMasterStillExist {
+		return respond(d, dec.Code, dec.Remark, nil, nil)
+	}
+	g := dec.Group
+	content := &body.ElectMasterResponseBody{SyncStateSet: g.SyncStateSet}
+	if dec.Elected {
+		addrs := map[int64]string{}
+		for _, rep := range g.Replicas {
+			addrs[rep.ID] = rep.Address
+		}
+		content.BrokerMemberGroup = &body.BrokerMemberGroup{Cluster: g.Cluster, BrokerName: g.Name, BrokerAddrs: addrs}
+	}
+	return respond(d, dec.Code, dec.Remark, &codec.ElectMasterResponseHeader{MasterBrokerID: masterID(g),
+		MasterAddress: g.Address(g.Master), MasterEpoch: &g.MasterEpoch, SyncStateSetEpoch: &g.SyncStateSetEpoch}, content)
 }
 
 // heardOf tells whether the one who wants to be the first master has been heard of. Java's brokers send the heartbeat that
@@ -109,6 +126,7 @@ func (p *BrokerProcessor) registerBroker(r *rpc.Request) {
 	}
 	e := &replicas.Event{Kind: replicas.KindRegisterBroker, Cluster: h.ClusterName, Broker: h.BrokerName, BrokerID: *h.BrokerID,
 		Address: h.BrokerAddress}
+	voter := ballot.Int(r.Cmd, ballot.TotalReplicas) > 0
 	p.c.propose(r, e, func(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
 		header := &codec.RegisterBrokerToControllerResponseHeader{ClusterName: e.Cluster, BrokerName: e.Broker}
 		if !dec.OK() {
@@ -120,7 +138,11 @@ func (p *BrokerProcessor) registerBroker(r *rpc.Request) {
 		} else {
 			p.c.loop.elections.missed(g)
 		}
-		return respond(d, dec.Code, "", header, syncStateSet(dec.Group))
+		resp := respond(d, dec.Code, "", header, syncStateSet(dec.Group))
+		if g := dec.Group; p.c.roll(g).byVotes(g, voter) {
+			resp.SetInt(ballot.CurrentEpoch, int64(g.MasterEpoch))
+		}
+		return resp
 	})
 }
 
@@ -134,8 +156,9 @@ func (p *BrokerProcessor) getReplicaInfo(r *rpc.Request) {
 		if g == nil {
 			return respond(d, codec.RespControllerBrokerMetadataNotExist, "Broker metadata is not existed", nil, nil)
 		}
-		return respond(d, codec.RespSuccess, "", &codec.GetReplicaInfoResponseHeader{MasterBrokerID: masterID(g),
-			MasterAddress: g.Address(g.Master), MasterEpoch: &g.MasterEpoch}, syncStateSet(g))
+		header := &codec.GetReplicaInfoResponseHeader{MasterBrokerID: masterID(g), MasterAddress: g.Address(g.Master),
+			MasterEpoch: &g.MasterEpoch}
+		return p.c.withVoters(respond(d, codec.RespSuccess, "", header, syncStateSet(g)), g)
 	})
 }
 
@@ -143,8 +166,11 @@ func (p *BrokerProcessor) getReplicaInfo(r *rpc.Request) {
 func (p *BrokerProcessor) getMetadata(r *rpc.Request) {
 	role := p.c.loop.role.Load()
 	leader := p.c.byRaftID(role.LeaderID)
-	r.ReplyHeader(&codec.GetMetadataResponseHeader{Group: p.c.members.group, ControllerLeaderID: leader.id,
+	resp := codec.NewResponse(r.Cmd, codec.RespSuccess, "")
+	codec.EncodeHeader(resp, &codec.GetMetadataResponseHeader{Group: p.c.members.group, ControllerLeaderID: leader.id,
 		ControllerLeaderAddress: leader.addr, IsLeader: role.Leader, Peers: p.c.peerList()})
+	resp.SetBool(ballot.Supported, true)
+	r.Reply(resp)
 }
 
 func (p *BrokerProcessor) getNextBrokerID(r *rpc.Request) {
@@ -229,6 +255,9 @@ func (p *HeartbeatProcessor) Process(r *rpc.Request) {
 	if h.HeartbeatTimeoutMillis != nil {
 		b.timeout = time.Duration(min(*h.HeartbeatTimeoutMillis, maxBeatTimeout.Milliseconds())) * time.Millisecond
 	}
+	if b.totalReplicas = int(ballot.Int(r.Cmd, ballot.TotalReplicas)); b.totalReplicas > 0 {
+		b.vote = ballot.ReadVote(r.Cmd)
+	}
 	p.c.tally.heartbeats.Add(1)
 	fresh, ok := p.c.beats.hear(p.c.o.Clock.Now(), brokerKey{h.BrokerName, *h.BrokerID}, b)
 	if !ok {
@@ -237,6 +266,8 @@ func (p *HeartbeatProcessor) Process(r *rpc.Request) {
 	}
 	if fresh {
 		p.c.o.Log.Info("broker is heard of", "broker", h.BrokerName, "id", *h.BrokerID, "remote", h.BrokerAddr)
+	}
+	if fresh || b.vote.Epoch > 0 {
 		p.c.loop.post(func() { p.c.loop.elections.back(h.BrokerName) })
 	}
 	r.ReplyError(codec.RespSuccess, heartbeatRemark)

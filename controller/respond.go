@@ -42,7 +42,7 @@ type replyFunc func(d *rpc.Deferred, dec *replicas.Decision) *codec.Command
 
 // propose posts an event and answers with what reply makes of the decision.
 func (c *Controller) propose(r *rpc.Request, e *replicas.Event, reply replyFunc) {
-	c.proposeWhen(r, e, func() bool { return true }, reply)
+	c.proposeWhen(r, e, func() bool { return true }, c.loop.propose, reply)
 }
 
 // An event that has to wait for something is looked at so often, after so long each time.
@@ -52,7 +52,9 @@ const (
 )
 
 // proposeWhen is propose that waits for a moment until ready, which is called on the loop, is true; then it goes on anyway.
-func (c *Controller) proposeWhen(r *rpc.Request, e *replicas.Event, ready func() bool, reply replyFunc) {
+// submit decides the event.
+func (c *Controller) proposeWhen(r *rpc.Request, e *replicas.Event, ready func() bool,
+	submit func(*replicas.Event, func(node.Result)), reply replyFunc) {
 	d := r.Defer()
 	l := c.loop
 	looks := 0
@@ -70,7 +72,7 @@ func (c *Controller) proposeWhen(r *rpc.Request, e *replicas.Event, ready func()
 			c.answer(&d, d.Response(codec.RespControllerElectMasterFailed, err.Error()))
 			return
 		}
-		l.propose(e, func(res node.Result) {
+		submit(e, func(res node.Result) {
 			if res.Err != nil {
 				c.answer(&d, d.Response(l.refusal(res.Err)))
 				return

@@ -50,9 +50,9 @@ func (c *HAClient) received(b []byte, nowMillis int64) error {
 // Agreed reports whether the slave is connected and has found its log to be a copy of the master's.
 func (c *HAClient) Agreed() bool { return c.State() == ClientTransfer && c.agreed.Load() }
 
-func (c *HAClient) due(nowMillis, heartbeatMillis int64) ([]byte, bool) {
+func (c *HAClient) due(nowMillis, heartbeatMillis int64) ([]byte, bool, error) {
 	offset, ok := c.f.report(nowMillis, heartbeatMillis)
-	return binary.BigEndian.AppendUint64(c.out[:0], uint64(offset)), ok
+	return binary.BigEndian.AppendUint64(c.out[:0], uint64(offset)), ok, nil
 }
 
 func (c *HAClient) unreported() int64 { return c.f.unreported() }

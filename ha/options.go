@@ -63,8 +63,8 @@ type Live struct {
 	SyncFromLastFile       bool          // syncFromLastFile: an empty slave begins with the master's last file
 	AsyncLearner           bool          // asyncLearner: this slave is never in a SyncStateSet
 	// Majority > 0 is the number of replicas of a group in quorum mode: a put waits for Majority/2 slaves of the
-	// SyncStateSet. The member of the set that is elected later has what the longest has, not what all have: to be safe
-	// against any election set AllAckInSyncStateSet and a MinInSyncReplicas of Majority/2+1 instead.
+	// SyncStateSet. That is safe only if elections compare the logs of a majority, so set AllAckInSyncStateSet too: the put
+	// then waits for the whole set unless all its members are voters (AutoSwitchHAService.SetVoters).
 	Majority int
 }
 

@@ -28,17 +28,17 @@ var (
 	errSilentMaster = errors.New("ha: the master has been silent for longer than haHousekeepingInterval")
 )
 
-// conversation is what a slave says to its master, and what it makes of what it hears. Times are ms. Only the goroutine of
-// the shell calls it.
-type conversation interface {
-	// begin prepares for a new connection and gives what is said first. known is the master's log, if somebody could ask.
+// slaveProtocol is the part of a slave that differs between classic and controller-mode replication. Times are ms. Only the
+// goroutine of the shell calls it.
+type slaveProtocol interface {
+	// begin prepares for a new connection and returns the first frame. known is the range of the master's log, or nil.
 	begin(nowMillis int64, known *Range) (first []byte, err error)
-	// begun is told that it was said.
+	// begun is called once that frame is sent.
 	begun(address string)
-	// received takes what the master says. An error ends the connection; with errAgain it is made again at once.
+	// received takes bytes from the master. An error ends the connection; with errAgain it is made again at once.
 	received(b []byte, nowMillis int64) error
 	// due is a report to make now, if there is something new or it is time. It is good until the next call.
-	due(nowMillis, heartbeatMillis int64) (frame []byte, ok bool)
+	due(nowMillis, heartbeatMillis int64) (frame []byte, ok bool, err error)
 	// unreported is how much was compared or appended since the last report.
 	unreported() int64
 	// nextReport is when due is to be asked though nothing came.
@@ -50,8 +50,8 @@ type conversation interface {
 // slaveShell is a slave's connection to its master, whatever they say to each other: one goroutine and a socket. It connects
 // again after redialInterval, for as long as it runs, and follows a change of address at once.
 type slaveShell struct {
-	o    ClientOptions
-	talk conversation
+	o        ClientOptions
+	protocol slaveProtocol
 
 	state  atomic.Int32
 	readAt atomic.Int64
@@ -70,8 +70,8 @@ type slaveShell struct {
 	done   chan struct{}
 }
 
-func (c *slaveShell) setUp(o ClientOptions, talk conversation) {
-	c.o, c.talk, c.changed, c.done = o, talk, make(chan struct{}), make(chan struct{})
+func (c *slaveShell) setUp(o ClientOptions, protocol slaveProtocol) {
+	c.o, c.protocol, c.changed, c.done = o, protocol, make(chan struct{}), make(chan struct{})
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 }
 
@@ -197,14 +197,14 @@ func (c *slaveShell) follow(address string) error {
 	if moved || c.ctx.Err() != nil {
 		return errMoved
 	}
-	first, err := c.talk.begin(clock.Steady(c.o.Clock), known)
+	first, err := c.protocol.begin(clock.Steady(c.o.Clock), known)
 	if err == nil {
-		err = c.say(conn, first)
+		err = c.write(conn, first)
 	}
 	if err != nil {
 		return err
 	}
-	c.talk.begun(address)
+	c.protocol.begun(address)
 	return c.transfer(conn)
 }
 
@@ -213,14 +213,14 @@ func (c *slaveShell) follow(address string) error {
 func (c *slaveShell) transfer(conn net.Conn) error {
 	buf := make([]byte, readBytes)
 	reader := newSocketReader(conn, func() error {
-		if c.talk.unreported() <= 0 {
+		if c.protocol.unreported() <= 0 {
 			return nil
 		}
 		return c.report(conn)
 	})
 	for {
 		live := c.o.Live()
-		wait := time.Duration(max(c.talk.nextReport(live)-clock.Steady(c.o.Clock), 1)) * time.Millisecond
+		wait := time.Duration(max(c.protocol.nextReport(live)-clock.Steady(c.o.Clock), 1)) * time.Millisecond
 		if err := conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
 			return fmt.Errorf("ha: %w", err)
 		}
@@ -231,19 +231,19 @@ func (c *slaveShell) transfer(conn net.Conn) error {
 			c.mu.Lock()
 			c.flow.count(now, n)
 			c.mu.Unlock()
-			if err := c.talk.received(buf[:n], now); err != nil {
+			if err := c.protocol.received(buf[:n], now); err != nil {
 				return err
 			}
 		}
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return fmt.Errorf("ha: read from the master: %w", err)
 		}
-		if now >= c.talk.nextReport(live) || c.talk.unreported() > maxUnreported || !reader.drains() {
+		if now >= c.protocol.nextReport(live) || c.protocol.unreported() > maxUnreported || !reader.drains() {
 			if err := c.report(conn); err != nil {
 				return err
 			}
 		}
-		if c.talk.expired(now, live.HousekeepingInterval.Milliseconds()) {
+		if c.protocol.expired(now, live.HousekeepingInterval.Milliseconds()) {
 			return errSilentMaster
 		}
 	}
@@ -251,15 +251,15 @@ func (c *slaveShell) transfer(conn net.Conn) error {
 
 // report tells the master what the slave has, if there is something to tell.
 func (c *slaveShell) report(conn net.Conn) error {
-	frame, ok := c.talk.due(clock.Steady(c.o.Clock), c.o.Live().HeartbeatInterval.Milliseconds())
+	frame, ok, err := c.protocol.due(clock.Steady(c.o.Clock), c.o.Live().HeartbeatInterval.Milliseconds())
 	if !ok {
-		return nil
+		return err
 	}
-	return c.say(conn, frame)
+	return c.write(conn, frame)
 }
 
-// say writes a frame.
-func (c *slaveShell) say(conn net.Conn, frame []byte) error {
+// write sends a frame.
+func (c *slaveShell) write(conn net.Conn, frame []byte) error {
 	if err := conn.SetWriteDeadline(time.Now().Add(c.o.Live().HousekeepingInterval)); err != nil {
 		return fmt.Errorf("ha: %w", err)
 	}

@@ -1,6 +1,8 @@
 package ha
 
 import (
+	"fmt"
+
 	"skylark/store"
 )
 
@@ -9,16 +11,20 @@ type switchClient struct {
 	slaveShell
 	log SwitchLog
 	f   *SwitchFollower
-	// confirmed is told what the master says that it is.
-	confirmed func(store.PhyOffset)
+	// confirmed receives the master's confirm offset.
+	confirmed  func(store.PhyOffset)
+	awaitFlush func(store.PhyOffset) store.PutStatus // nil without SYNC_FLUSH
+	witness    *witness
 
 	id     int64           // of this replica; under mu
 	remote string          // of the connection; this and told are the goroutine's own
 	told   store.PhyOffset // of confirmed, last
 }
 
-func startSwitchClient(o *SwitchOptions, id int64, address string, confirmed func(store.PhyOffset)) *switchClient {
-	c := &switchClient{log: o.Log, f: NewSwitchFollower(o.Log, o.Epochs, o.Slog), confirmed: confirmed, id: id}
+func startSwitchClient(o *SwitchOptions, id int64, address string, confirmed func(store.PhyOffset),
+	w *witness) *switchClient {
+	c := &switchClient{log: o.Log, f: NewSwitchFollower(o.Log, o.Epochs, o.Slog), confirmed: confirmed, id: id,
+		awaitFlush: o.AwaitFlush, witness: w}
 	c.setUp(ClientOptions{Log: o.Log, Clock: o.Clock, Slog: o.Slog, Live: o.Live, Dial: o.Dial, MasterRange: o.MasterRange}, c)
 	c.address = address
 	c.Start()
@@ -67,8 +73,23 @@ func (c *switchClient) received(b []byte, nowMillis int64) error {
 	return nil
 }
 
-func (c *switchClient) due(nowMillis, heartbeatMillis int64) ([]byte, bool) {
-	return c.f.Due(nowMillis, heartbeatMillis)
+// due returns the next report. In quorum mode with SYNC_FLUSH it first waits for the disk, so that one flush covers all that
+// has arrived since the last report.
+func (c *switchClient) due(nowMillis, heartbeatMillis int64) (frame []byte, ok bool, err error) {
+	if !c.f.Shaken() {
+		return nil, false, nil
+	}
+	have := c.f.f.check
+	if c.awaitFlush != nil && c.o.Live().Majority > 1 && (c.f.f.stored || c.log.MaxPhyOffset() > 0) {
+		if status := c.awaitFlush(have); status != store.PutOK {
+			return nil, false, fmt.Errorf("ha: the log is not flushed up to %d: %v", have, status)
+		}
+	}
+	if have >= c.f.masterEnd {
+		c.witness.intact.Store(true)
+	}
+	frame, ok = c.f.Due(nowMillis, heartbeatMillis)
+	return frame, ok, nil
 }
 
 func (c *switchClient) unreported() int64 { return c.f.Unreported() }

@@ -75,14 +75,15 @@ func (c gatedConn) Read(b []byte) (int, error) {
 
 // switchGroup are replicas in one process, and a controller that answers at once.
 type switchGroup struct {
-	t      *testing.T
-	fs     vfs.FS
-	dir    string
-	clock  *clock.Stepped
-	change func(*store.Options)
-	live   Live
-	all    []*switchReplica
-	thaws  []func() // of freeze
+	t        *testing.T
+	fs       vfs.FS
+	dir      string
+	clock    *clock.Stepped
+	change   func(*store.Options)
+	changeHA func(*SwitchOptions) // may be nil
+	live     Live
+	all      []*switchReplica
+	thaws    []func() // of freeze
 
 	mu       sync.Mutex
 	master   int64
@@ -136,9 +137,13 @@ func (g *switchGroup) start(id int64) *switchReplica {
 	require.NoError(g.t, err)
 	r := &switchReplica{MessageStore: s, id: id, l: &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	r.live.Store(&g.live)
-	r.ha, err = NewAutoSwitchHAService(SwitchOptions{Log: s, Clock: g.clock, Slog: quietLog, Live: r.live.Load,
+	so := SwitchOptions{Log: s, Clock: g.clock, Slog: quietLog, Live: r.live.Load,
 		Epochs: epochs, Dial: func(ctx context.Context, addr string) (net.Conn, error) { return g.dial(ctx, r, addr) },
-		AlterSyncStateSet: func(set []int64) { g.asking.Go(func() { g.alter(r, set) }) }})
+		AlterSyncStateSet: func(set []int64) { g.asking.Go(func() { g.alter(r, set) }) }}
+	if g.changeHA != nil {
+		g.changeHA(&so)
+	}
+	r.ha, err = NewAutoSwitchHAService(so)
 	require.NoError(g.t, err)
 	s.SetReplicas(r.ha)
 	require.NoError(g.t, s.Start())

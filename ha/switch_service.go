@@ -46,7 +46,7 @@ type AutoSwitchHAService struct {
 	id      int64                       // of this replica
 	address string                      // of the master
 	shown   store.PhyOffset             // to consumers, noEnd = no bound
-	masters int32                       // the epoch of the last role, NoEpoch before the first
+	epoch   int32                       // of the last role or vote, NoEpoch before the first
 	closed  bool
 
 	// copiedTo is the largest offset that is known to have had as many copies as a put needs.
@@ -56,6 +56,10 @@ type AutoSwitchHAService struct {
 	leftAt store.PhyOffset
 	// followed is set once a master has sent a confirm offset, and cleared by a takeover.
 	followed atomic.Bool
+	// deposedAt is where the log ended when this master learned that it was deposed, else noEnd. It confirms no more.
+	deposedAt store.PhyOffset
+	witness   *witness
+	unflushed chan struct{} // wakes confirmFlushed
 
 	inSync  atomic.Int32 // SyncSet.InSync of a master, 0 on a slave
 	confirm atomic.Int64 // shown of a master, and on a slave what its master says
@@ -67,14 +71,15 @@ type AutoSwitchHAService struct {
 // noEnd is no bound, and the end of the last epoch.
 const noEnd = store.PhyOffset(math.MaxInt64)
 
-// allOfSet as a number of slaves means all that count, and so many of them surely besides (see need).
+// allOfSet is added to a number of slaves if a put also waits for the whole SyncStateSet (see need).
 const allOfSet = 1 << 16
 
 // NewAutoSwitchHAService makes a service without a role: the log takes no messages from here on. It is made before the store
 // starts.
 func NewAutoSwitchHAService(o SwitchOptions) (*AutoSwitchHAService, error) {
-	s := &AutoSwitchHAService{o: o, byID: map[int64]*switchConnection{}, masters: NoEpoch, shown: noEnd,
-		stop: make(chan struct{}), look: make(chan struct{}, 1)}
+	s := &AutoSwitchHAService{o: o, byID: map[int64]*switchConnection{}, epoch: NoEpoch, shown: noEnd,
+		stop: make(chan struct{}), look: make(chan struct{}, 1), deposedAt: noEnd,
+		unflushed: make(chan struct{}, 1), witness: openWitness(&o)}
 	s.links.log = o.Log
 	s.confirm.Store(int64(o.Log.DispatchedWhere()))
 	if err := o.Epochs.TruncateSuffix(o.Log.MaxPhyOffset() + 1); err != nil { // what a crash took has no epoch either
@@ -87,6 +92,10 @@ func NewAutoSwitchHAService(o SwitchOptions) (*AutoSwitchHAService, error) {
 // Start accepts slaves while this replica is master; the listener belongs to the service from here on. nil: none can come.
 func (s *AutoSwitchHAService) Start(l net.Listener) {
 	s.listener = l
+	s.witness.save(running)
+	if s.o.AwaitFlush != nil {
+		s.done.Go(s.confirmFlushed)
+	}
 	if l != nil {
 		s.done.Go(func() { acceptSlaves(l, s.o.Slog, s.add) })
 	}
@@ -116,7 +125,7 @@ func (s *AutoSwitchHAService) BecomeMaster(ctx context.Context, id int64, master
 		return s.leadFirst(ctx, id, masterEpoch, set, setEpoch)
 	}
 	s.mu.Lock()
-	same := s.masters == masterEpoch
+	same := s.epoch == masterEpoch
 	s.mu.Unlock()
 	if same {
 		s.SetSyncStateSet(set, setEpoch)
@@ -134,20 +143,20 @@ func (s *AutoSwitchHAService) BecomeMaster(ctx context.Context, id int64, master
 	return nil
 }
 
-// current refuses what is over.
+// current refuses an epoch that is over.
 func (s *AutoSwitchHAService) current(masterEpoch int32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return errServiceClosed
 	}
-	if last := max(s.o.Epochs.Last(), s.masters); masterEpoch < last {
+	if last := max(s.o.Epochs.Last(), s.epoch); masterEpoch < last {
 		return fmt.Errorf("%w: %d, the last is %d", ErrOldEpoch, masterEpoch, last)
 	}
 	return nil
 }
 
-// beginEpoch labels what is written from p on. What is labelled with this epoch already was never anybody's but ours.
+// beginEpoch labels what is written from p on. If the label exists, this replica has restarted within its own epoch.
 func (s *AutoSwitchHAService) beginEpoch(masterEpoch int32, p store.PhyOffset) error {
 	if s.o.Epochs.Last() == masterEpoch {
 		return nil
@@ -159,19 +168,12 @@ func (s *AutoSwitchHAService) beginEpoch(masterEpoch int32, p store.PhyOffset) e
 func (s *AutoSwitchHAService) leadFirst(ctx context.Context, id int64, masterEpoch int32, set []int64,
 	setEpoch int32) error {
 	began := clock.Steady(s.o.Clock)
-	s.mu.Lock()
-	client := s.client
-	s.client = nil
-	s.mu.Unlock()
-	if client != nil {
-		client.Close()
-	}
-	end, err := s.o.Log.CutTail()
+	end, err := s.stopFollowing()
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
-	s.shown = -1 // publish says it anew
+	s.shown = -1 // makes publish pass it to the store again
 	s.mu.Unlock()
 	s.confirm.Store(int64(min(max(store.PhyOffset(s.confirm.Load()), s.o.Log.DispatchedWhere()), end)))
 	if s.showsAll(id, set) {
@@ -196,7 +198,19 @@ func (s *AutoSwitchHAService) leadFirst(ctx context.Context, id int64, masterEpo
 	return nil
 }
 
-// showsAll tells that a master with this set shows what nobody else has.
+// stopFollowing disconnects a slave from its master and returns the end of its last whole record.
+func (s *AutoSwitchHAService) stopFollowing() (store.PhyOffset, error) {
+	s.mu.Lock()
+	client := s.client
+	s.client = nil
+	s.mu.Unlock()
+	if client != nil {
+		client.Close()
+	}
+	return s.o.Log.CutTail()
+}
+
+// showsAll reports whether a new master with this set confirms the whole log that it starts with.
 func (s *AutoSwitchHAService) showsAll(id int64, set []int64) bool {
 	live := s.o.Live()
 	alone := !slices.ContainsFunc(set, func(other int64) bool { return other != id })
@@ -222,17 +236,21 @@ func (s *AutoSwitchHAService) dispatched(ctx context.Context) error {
 	return nil
 }
 
-// lead begins to count copies; first: this replica was no master before, its log ends at end.
+// lead begins to count copies. If first is set, this replica was a slave until now and its log ends at end.
 func (s *AutoSwitchHAService) lead(id int64, masterEpoch int32, set []int64, setEpoch int32, first bool,
 	end store.PhyOffset) {
 	s.mu.Lock()
 	known := store.PhyOffset(s.confirm.Load())
 	confirmed := min(max(known, s.o.Log.DispatchedWhere()), s.o.Log.MaxPhyOffset())
-	s.id, s.masters = id, masterEpoch
+	s.id, s.epoch, s.deposedAt = id, masterEpoch, noEnd
+	s.witness.intact.Store(true)
 	if first {
 		s.ledFrom, s.copiedTo = end, known
 		if s.followed.Swap(false) && s.showsAll(id, set) { // the previous master has a copy of the rest
 			s.copiedTo = end
+		}
+		if s.showsAll(id, set) { // no election can pick a log without these bytes, see vote.go
+			confirmed = end
 		}
 		s.group = newGroupTransferService(s.o.Clock, s.confirmed)
 	}
@@ -258,11 +276,11 @@ func (s *AutoSwitchHAService) BecomeSlave(_ context.Context, id int64, masterEpo
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	anew := masterEpoch != s.masters
-	s.masters = masterEpoch
+	anew := masterEpoch != s.epoch
+	s.epoch = masterEpoch
 	s.id = id
 	if s.client == nil {
-		s.client = startSwitchClient(&s.o, id, s.address, s.follows)
+		s.client = startSwitchClient(&s.o, id, s.address, s.follows, s.witness)
 	} else {
 		s.client.setMaster(id, s.address, anew)
 	}
@@ -274,7 +292,6 @@ func (s *AutoSwitchHAService) BecomeSlave(_ context.Context, id int64, masterEpo
 func (s *AutoSwitchHAService) leave() {
 	s.mu.Lock()
 	end := s.o.Log.MaxPhyOffset()
-	s.set.Confirmed(end)
 	s.publish()
 	s.set.Leave()
 	s.leftAt = end
@@ -294,7 +311,7 @@ func (s *AutoSwitchHAService) leave() {
 	}
 }
 
-// follows is told by a slave's master what is confirmed.
+// follows applies the confirm offset that a slave has received.
 func (s *AutoSwitchHAService) follows(confirmed store.PhyOffset) {
 	s.followed.Store(true)
 	s.confirm.Store(int64(confirmed))
@@ -311,63 +328,105 @@ func (s *AutoSwitchHAService) SetMaster(haAddr string) {
 	}
 }
 
-// SetSyncStateSet is the controller's word: an answer to AlterSyncStateSet, or to a question. What is older than the last
-// one has no effect.
+// SetSyncStateSet applies the controller's SyncStateSet. One that is older than the last has no effect.
 func (s *AutoSwitchHAService) SetSyncStateSet(set []int64, setEpoch int32) {
-	s.mu.Lock()
-	s.set.Word(set, setEpoch)
-	s.publish()
-	group := s.group
-	s.mu.Unlock()
-	if group != nil {
-		group.advance()
-	}
+	s.update(func() { s.set.Word(set, setEpoch) })
 	s.lookSoon()
 }
 
-// AlterRefused says that the controller's leader has refused the last AlterSyncStateSet for good, though it knows the epochs
-// of the request. It is not for a request that was sent twice, nor for FENCED_SYNC_STATE_SET_EPOCH: that may be the answer
-// to one whose first copy was carried out; then the set has to be asked for, and SetSyncStateSet told.
+// AlterRefused reports that the controller refused the last AlterSyncStateSet although its epochs were current. It must not
+// be called for a request that was sent twice, or for FENCED_SYNC_STATE_SET_EPOCH, because the first copy may have been
+// applied. In those cases, fetch the set and call SetSyncStateSet.
 func (s *AutoSwitchHAService) AlterRefused() {
-	s.mu.Lock()
-	s.set.Refused(clock.Steady(s.o.Clock))
-	s.publish()
-	group := s.group
-	s.mu.Unlock()
-	if group != nil {
-		group.advance()
-	}
+	s.update(func() { s.set.Refused(clock.Steady(s.o.Clock)) })
 }
 
-// publish says what is confirmed. The caller holds mu, and calls the group's advance when it has released it.
+// publish computes the confirm offset and passes it to the store. The caller holds mu, and calls the group's advance after
+// releasing it.
 func (s *AutoSwitchHAService) publish() {
 	if !s.set.Leading() {
 		return
 	}
-	s.inSync.Store(int32(s.set.InSync()))
 	live, end := s.o.Live(), s.o.Log.MaxPhyOffset()
-	bound := noEnd
+	s.set.quorum = live.Majority / 2
+	bound, inSync := noEnd, s.set.InSync()
 	switch {
+	case live.Majority > 1:
+		bound, inSync = s.confirmMajority(live, end), s.set.available()
+		if s.deposedAt != noEnd {
+			inSync = 1
+		}
 	case s.set.Alone():
 		s.set.Confirmed(end)
 	case live.AllAckInSyncStateSet:
 		bound = s.set.Confirmed(end)
-	case live.Majority > 1:
-		bound = max(s.set.Copies(live.Majority/2), store.PhyOffset(s.confirm.Load()))
 	}
+	s.inSync.Store(int32(inSync))
 	if bound == noEnd {
 		s.confirm.Store(max(int64(end), s.confirm.Load()))
 	} else {
 		s.confirm.Store(int64(bound))
 	}
-	s.copiedTo = max(s.copiedTo, s.copied(s.need(live), end))
+	if live.Majority <= 1 {
+		s.copiedTo = max(s.copiedTo, s.copied(s.need(live), end))
+	}
 	if bound != s.shown {
 		s.shown = bound
 		s.o.Log.ConfirmTo(bound)
 	}
 }
 
-// keepSet looks after the SyncStateSet and forgets epochs whose files have expired.
+// confirmMajority advances the confirm offset in quorum mode and returns it. The caller holds mu.
+func (s *AutoSwitchHAService) confirmMajority(live *Live, end store.PhyOffset) store.PhyOffset {
+	slaves, limit := s.need(live)%allOfSet, min(end, s.deposedAt)
+	copies := s.set.Copies(slaves)
+	if s.o.FlushedWhere != nil {
+		if flushed := s.o.FlushedWhere(); flushed < min(limit, copies) {
+			limit = flushed
+			signal(s.unflushed)
+		}
+	}
+	confirm := s.set.confirmMajority(limit, slaves, live.AllAckInSyncStateSet && !s.set.votes())
+	s.copiedTo = max(s.copiedTo, min(confirm, copies))
+	return confirm
+}
+
+// confirmFlushed advances the confirm offset when the master's disk was slower than the slaves.
+func (s *AutoSwitchHAService) confirmFlushed() {
+	for {
+		select {
+		case <-s.unflushed:
+		case <-s.stop:
+			return
+		}
+		next := min(s.o.FlushedWhere()+1, s.o.Log.MaxPhyOffset())
+		if s.o.AwaitFlush(next) == store.PutOK { // after a failure keepSet tries again
+			s.update(func() {})
+		}
+	}
+}
+
+// update calls change under mu, publishes the result, and completes the puts that are confirmed by it.
+func (s *AutoSwitchHAService) update(change func()) {
+	s.mu.Lock()
+	change()
+	s.publish()
+	group := s.group
+	s.mu.Unlock()
+	if group != nil {
+		group.advance()
+	}
+}
+
+// signal wakes the receiver of c without waiting.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// keepSet maintains the SyncStateSet and the witness file, and drops epochs whose log files have expired.
 func (s *AutoSwitchHAService) keepSet() {
 	tick := s.o.Clock.NewTicker(setInterval)
 	defer tick.Stop()
@@ -379,18 +438,14 @@ func (s *AutoSwitchHAService) keepSet() {
 			return
 		}
 		s.lookNow()
+		s.witness.save(running)
 		if err := s.o.Epochs.TruncatePrefix(s.o.Log.MinPhyOffset()); err != nil {
 			s.o.Slog.Error("epochs that have expired are kept", "err", err)
 		}
 	}
 }
 
-func (s *AutoSwitchHAService) lookSoon() {
-	select {
-	case s.look <- struct{}{}:
-	default:
-	}
-}
+func (s *AutoSwitchHAService) lookSoon() { signal(s.look) }
 
 // lookNow asks for a change of the SyncStateSet where it is due.
 func (s *AutoSwitchHAService) lookNow() {
@@ -409,7 +464,7 @@ func (s *AutoSwitchHAService) lookNow() {
 	}
 }
 
-// Close ends all connections and answers who waits. It may be called without Start.
+// Close ends all connections and fails the waiting puts. It may be called without Start.
 func (s *AutoSwitchHAService) Close() error {
 	s.role.Lock()
 	defer s.role.Unlock()
@@ -435,6 +490,9 @@ func (s *AutoSwitchHAService) Close() error {
 		c.close(errServiceClosed)
 	}
 	s.done.Wait()
+	if s.witness.saved != nil { // a service that never started changes nothing
+		s.witness.save(s.o.Log.MaxPhyOffset())
+	}
 	if group != nil {
 		group.close()
 	}

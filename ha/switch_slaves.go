@@ -34,6 +34,7 @@ func (s *AutoSwitchHAService) remove(c *switchConnection, id int64) {
 	if known {
 		delete(s.byID, id)
 		s.set.Closed(id)
+		s.publish()
 	}
 	ends := s.closed
 	s.mu.Unlock()
@@ -85,7 +86,7 @@ func (s *AutoSwitchHAService) acked(c *switchConnection, id int64, ack store.Phy
 func (s *AutoSwitchHAService) need(live *Live) (slaves int) {
 	switch {
 	case live.Majority > 1:
-		slaves = live.Majority / 2
+		slaves = max(live.Majority/2, live.MinInSyncReplicas-1)
 	case live.Rule == OneSlave:
 		slaves = 1
 	case live.Rule == InSyncReplicas:
@@ -104,13 +105,19 @@ func (s *AutoSwitchHAService) waits(live *Live) bool { return s.need(live) > 0 }
 func (s *AutoSwitchHAService) confirmed(slaves int) store.PhyOffset {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.copied(slaves, s.o.Log.MaxPhyOffset())
+	if !s.set.Leading() {
+		return -1
+	}
+	return max(s.copiedTo, s.copied(slaves, s.o.Log.MaxPhyOffset()))
 }
 
 // copied is confirmed under mu, with the end of the log.
 func (s *AutoSwitchHAService) copied(slaves int, end store.PhyOffset) store.PhyOffset {
 	if !s.set.Leading() {
 		return -1
+	}
+	if s.set.quorum > 0 {
+		return s.copiedTo
 	}
 	at := end
 	if slaves >= allOfSet {
@@ -155,7 +162,7 @@ func (s *AutoSwitchHAService) Copied(end store.PhyOffset, done func(store.PutSta
 		return true
 	case group == nil:
 		status = store.FlushSlaveTimeout
-	case need%allOfSet > s.set.InSync()-1 && end > s.ledFrom: // older bytes wait for the slaves of a new master
+	case need%allOfSet > s.InSyncReplicas()-1 && end > s.ledFrom: // older bytes wait for the slaves of a new master
 		status = store.SlaveNotAvailable
 	}
 	s.mu.Unlock()
@@ -181,6 +188,7 @@ func (s *AutoSwitchHAService) SyncStateSet() (set []int64, setEpoch int32) {
 }
 
 // InSyncReplicas is the number of replicas that are surely in the SyncStateSet, the master among them; 0 on a slave.
+// In quorum mode only those count that are connected and keep up.
 func (s *AutoSwitchHAService) InSyncReplicas() int { return int(s.inSync.Load()) }
 
 // ConfirmOffset is up to where the log is confirmed: on a master what consumers are shown at most, on a slave what its

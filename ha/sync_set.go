@@ -8,63 +8,68 @@ import (
 
 // Times of a SyncSet, ms.
 const (
-	// joinFreshMillis: a slave that had everything so long ago may be on its way into the set.
+	// joinFreshMillis is how recently a slave must have had the whole log to become a candidate for the set.
 	joinFreshMillis = 500
-	// joinMillis is how long it may need from there to its barrier; puts wait for it meanwhile.
+	// joinMillis is how long a candidate may take to reach its barrier. Puts may wait for it meanwhile.
 	joinMillis = 1000
 	// connectMillis is how long a new master waits for members that are not connected.
 	connectMillis = 3000
-	// unknownAskMillis after a request without an answer it is not carried out any more.
+	// unknownAskMillis is the age from which an unanswered request is assumed to be lost.
 	unknownAskMillis = 10_000
-	// refusedMillis is how long nothing is asked for after a refusal.
+	// refusedMillis is the pause after the controller has refused a request.
 	refusedMillis = 1000
 )
 
 // SyncSet is a master's view of its group (Java AutoSwitchHAService: syncStateSet, remoteSyncStateSet,
-// connectionCaughtUpTimeTable): which slaves must have a message before it counts as confirmed. Pure: the service drives it,
-// under a lock. Times are ms, sets are sorted ids.
+// connectionCaughtUpTimeTable). It decides which slaves must have a message before it is confirmed. It does no I/O; the
+// service calls it under a lock. Times are ms, sets are sorted ids.
 //
-// # What makes it safe
+// # Safety
 //
-// The controller elects one of the set as it knows it. So whatever was confirmed has to be on all members of that set, at
-// any time. The controller may have carried out any change that was asked for, whether or not the answer came back. So
-// everybody counts who is in the last set that the controller told, or in any that was asked for since: asking for one
-// without him does not make him count less. Java forgets the first of two open requests there (apache/rocketmq#5663).
+// The controller elects a member of the set as it knows it, so every member must have all that was confirmed. The
+// controller may have applied any requested change, whether or not its response arrived. The master therefore waits for
+// the members of the last known set and of every set requested since. Java forgets the first of two open requests
+// (apache/rocketmq#5663).
 //
-// A slave comes in like this: when it has had everything a moment ago it becomes a candidate: from then on puts wait for it,
-// and what was confirmed before ends at its barrier. When it has reached its barrier the controller is asked. Java asks when
-// a slave has everything that is confirmed: with a single replica that is the end of the log, which a slave under load
-// reaches by luck only.
+// A slave that recently had the whole log becomes a candidate. From then on puts wait for it, and its barrier marks the
+// end of what was confirmed without it. When it reaches the barrier, the master requests the larger set. Java requests it
+// when the slave has all that is confirmed, which under load happens only by luck.
+//
+// If the members are voters (see vote.go), the rule is weaker: a majority of the group must have what is confirmed, and
+// all of them must be members. The set then never shrinks below a majority.
 type SyncSet struct {
 	leading bool
 	self    int64
 	leadAt  int64
 
-	local []int64 // as the controller said last
+	local []int64 // the controller's last known set
 	epoch int32   // of local
 
-	mayBe   []int64 // in any set that was asked for since
-	surely  []int64 // in all of them
-	asks    int     // how many
-	wanted  []int64 // the last one
-	askedAt int64
-	// earlierAt is when the request before the last one was made.
-	earlierAt int64
-	quietTo   int64 // nobody joins before, after a refusal
+	union     []int64 // of local and all sets requested since
+	common    []int64 // their intersection
+	asks      int     // number of those requests
+	wanted    []int64 // the last of them
+	askedAt   int64
+	earlierAt int64 // time of the request before the last one
+	quietTo   int64 // end of the pause after a refusal
 
 	slaves  map[int64]*setSlave
-	confirm store.PhyOffset // never goes back
+	confirm store.PhyOffset // never decreases
+
+	quorum int     // slaves that form a majority with the master; 0 without the majority rule
+	voters []int64 // replicas that vote in elections
 }
 
-// setSlave is a slave that is connected, or of the set.
+// setSlave is a slave that is connected, or a member of the set.
 type setSlave struct {
 	connected bool
 	learner   bool
-	ack       store.PhyOffset // up to where it has the log, -1 = unknown
-	caughtUp  int64           // when it last had everything
-	mark      store.PhyOffset // the end of the log at markAt: an ack of it means that it had everything then
+	lagging   bool            // it was too far behind at the last Tick
+	ack       store.PhyOffset // end of its log, -1 = unknown
+	caughtUp  int64           // when it last had the whole log
+	mark      store.PhyOffset // the master's end at markAt: an ack of it means that the slave was caught up then
 	markAt    int64
-	barrier   store.PhyOffset // of a candidate, -1 = is none
+	barrier   store.PhyOffset // of a candidate, else -1
 	barrierAt int64
 }
 
@@ -75,11 +80,11 @@ func (s *SyncSet) Lead(self int64, set []int64, setEpoch int32, confirmed store.
 		slaves = map[int64]*setSlave{}
 	}
 	*s = SyncSet{leading: true, self: self, leadAt: nowMillis, local: sortedIDs(set), epoch: setEpoch, confirm: confirmed,
-		slaves: slaves}
-	s.answered()
+		slaves: slaves, quorum: s.quorum, voters: s.voters}
+	s.clearRequests()
 }
 
-// Leave ends that: nothing is confirmed any more.
+// Leave ends the time as master: nothing is confirmed any more.
 func (s *SyncSet) Leave() { s.leading = false }
 
 func sortedIDs(set []int64) []int64 {
@@ -93,9 +98,9 @@ func contains(set []int64, id int64) bool {
 	return found
 }
 
-// answered ends all requests.
-func (s *SyncSet) answered() {
-	s.mayBe, s.surely, s.wanted, s.asks = s.local, s.local, nil, 0
+// clearRequests forgets all open requests.
+func (s *SyncSet) clearRequests() {
+	s.union, s.common, s.wanted, s.asks = s.local, s.local, nil, 0
 	for id, x := range s.slaves {
 		x.barrier = -1
 		s.forget(id, x)
@@ -104,7 +109,7 @@ func (s *SyncSet) answered() {
 
 // forget drops a slave that is gone and does not count.
 func (s *SyncSet) forget(id int64, x *setSlave) {
-	if !x.connected && !contains(s.local, id) && !contains(s.mayBe, id) {
+	if !x.connected && !contains(s.local, id) && !contains(s.union, id) {
 		delete(s.slaves, id)
 	}
 }
@@ -150,23 +155,23 @@ func (s *SyncSet) Acked(id int64, ack, end store.PhyOffset, nowMillis int64) (lo
 		return false
 	}
 	x.mark, x.markAt = end, nowMillis
-	return !x.learner && s.asks == 0 && !contains(s.local, id) && x.ack >= x.barrier
+	return x.lagging || !x.learner && s.asks == 0 && !contains(s.local, id) && x.ack >= x.barrier
 }
 
-// Word is what the controller says. What it said before is known already, and older answers are void.
+// Word applies the controller's SyncStateSet, unless a newer one is known.
 func (s *SyncSet) Word(set []int64, setEpoch int32) {
 	if !s.leading || setEpoch <= s.epoch {
 		return
 	}
 	s.local, s.epoch = sortedIDs(set), setEpoch
-	s.answered()
+	s.clearRequests()
 }
 
-// Refused notes that the controller will not carry out the last request. Of earlier ones without an answer nobody knows.
+// Refused records that the controller refused the last request. Earlier unanswered ones may still have been applied.
 func (s *SyncSet) Refused(nowMillis int64) {
 	s.quietTo = nowMillis + refusedMillis
 	if s.asks == 1 || nowMillis-s.earlierAt > unknownAskMillis {
-		s.answered()
+		s.clearRequests()
 	}
 }
 
@@ -178,8 +183,15 @@ func (s *SyncSet) Tick(end store.PhyOffset, nowMillis, maxBehindMillis int64) (a
 	}
 	want := []int64{s.self}
 	for _, id := range s.local {
-		if id != s.self && s.stays(id, end, nowMillis, maxBehindMillis) {
+		if id == s.self {
+			continue
+		}
+		stays := s.stays(id, end, nowMillis, maxBehindMillis)
+		if stays {
 			want = append(want, id)
+		}
+		if x := s.slaves[id]; x != nil {
+			x.lagging = !stays
 		}
 	}
 	for id, x := range s.slaves {
@@ -187,7 +199,9 @@ func (s *SyncSet) Tick(end store.PhyOffset, nowMillis, maxBehindMillis int64) (a
 			want = append(want, id)
 		}
 	}
-	want = sortedIDs(want)
+	if want = sortedIDs(want); !s.keepsMajority(want) {
+		want = s.local
+	}
 	switch {
 	case s.asks > 0 && nowMillis-s.askedAt < askInterval.Milliseconds() || nowMillis < s.quietTo:
 		return nil
@@ -199,9 +213,66 @@ func (s *SyncSet) Tick(end store.PhyOffset, nowMillis, maxBehindMillis int64) (a
 	}
 	s.asks++
 	s.wanted, s.askedAt, s.earlierAt = want, nowMillis, s.askedAt
-	s.mayBe = sortedIDs(append(slices.Clone(s.mayBe), want...))
-	s.surely = slices.DeleteFunc(slices.Clone(s.surely), func(id int64) bool { return !contains(want, id) })
+	s.union = sortedIDs(append(slices.Clone(s.union), want...))
+	s.common = slices.DeleteFunc(slices.Clone(s.common), func(id int64) bool { return !contains(want, id) })
 	return want
+}
+
+// keepsMajority reports whether want may replace the set under the majority rule.
+func (s *SyncSet) keepsMajority(want []int64) bool {
+	if s.quorum == 0 {
+		return true
+	}
+	need := len(want) - 1 // a replica that does not vote is elected without a comparison of logs
+	if s.allVote(want) {
+		need = min(need, s.quorum)
+	}
+	shrinks := slices.ContainsFunc(s.local, func(id int64) bool { return !contains(want, id) })
+	if shrinks && len(want) <= s.quorum && s.allVote(s.local) {
+		return false
+	}
+	return need == 0 || s.copiesIn(want, need) >= s.confirm
+}
+
+// allVote reports whether all of ids are voters.
+func (s *SyncSet) allVote(ids []int64) bool {
+	for _, id := range ids {
+		if !contains(s.voters, id) {
+			return false
+		}
+	}
+	return true
+}
+
+// votes reports whether all members and candidates are voters, so that a majority is enough.
+func (s *SyncSet) votes() bool {
+	for id, x := range s.slaves {
+		if x.barrier >= 0 && !contains(s.voters, id) {
+			return false
+		}
+	}
+	return s.allVote(s.union)
+}
+
+// confirmMajority advances the confirm offset under the majority rule, to limit at most, and returns it. With waitForAll
+// every member must have the log too.
+func (s *SyncSet) confirmMajority(limit store.PhyOffset, slaves int, waitForAll bool) store.PhyOffset {
+	if waitForAll {
+		limit = s.onAll(limit)
+	}
+	s.confirm = max(s.confirm, min(limit, s.Copies(slaves)))
+	return s.confirm
+}
+
+// available is the number of members that are connected and keep up, the master among them.
+func (s *SyncSet) available() int {
+	n := 1
+	for _, id := range s.common {
+		if x := s.slaves[id]; x != nil && x.connected && !x.lagging {
+			n++
+		}
+	}
+	return n
 }
 
 // stays tells whether a member may stay.
@@ -230,48 +301,56 @@ func (s *SyncSet) joins(id int64, x *setSlave, end store.PhyOffset, nowMillis in
 	case x.barrier >= 0 && x.ack >= x.barrier:
 		return true
 	case x.barrier >= 0 && nowMillis-x.barrierAt > joinMillis:
-		if !contains(s.mayBe, id) {
+		if !contains(s.union, id) {
 			x.barrier = -1
 		}
 		return false
 	case x.barrier < 0 && s.asks == 0 && nowMillis >= s.quietTo && x.mark >= 0 && nowMillis-x.caughtUp <= joinFreshMillis:
-		x.barrier, x.barrierAt = max(s.Confirmed(end), end), nowMillis // what is confirmed so far is without it
+		if s.quorum == 0 {
+			s.Confirmed(end) // the log so far does not need the candidate
+		}
+		x.barrier, x.barrierAt = max(s.confirm, end), nowMillis
 		return x.ack >= x.barrier
 	}
 	return false
 }
 
-// Confirmed is up to where everybody who counts has the log, which ends at end here. It never goes back while this replica
-// leads.
+// Confirmed is the offset up to which all members and candidates have the log, which ends at end here. It never decreases
+// while this replica leads.
 func (s *SyncSet) Confirmed(end store.PhyOffset) store.PhyOffset {
-	if !s.leading {
-		return s.confirm
+	if s.leading {
+		s.confirm = max(s.confirm, s.onAll(end))
 	}
-	all := end
-	for _, id := range s.mayBe {
+	return s.confirm
+}
+
+// onAll is the smallest ack of the members and candidates, and end at most. It is -1 if one is unknown.
+func (s *SyncSet) onAll(end store.PhyOffset) store.PhyOffset {
+	for _, id := range s.union {
 		if id == s.self {
 			continue
 		}
 		x := s.slaves[id]
-		if x == nil || x.ack < 0 {
-			return s.confirm
+		if x == nil {
+			return -1
 		}
-		all = min(all, x.ack)
+		end = min(end, x.ack)
 	}
 	for _, x := range s.slaves {
 		if x.barrier >= 0 {
-			all = min(all, x.ack)
+			end = min(end, x.ack)
 		}
 	}
-	s.confirm = max(s.confirm, all)
-	return s.confirm
+	return end
 }
 
 // Copies is up to where at least n slaves that are surely in the set have the log, -1 = nowhere.
-func (s *SyncSet) Copies(n int) store.PhyOffset {
+func (s *SyncSet) Copies(n int) store.PhyOffset { return s.copiesIn(s.common, n) }
+
+func (s *SyncSet) copiesIn(ids []int64, n int) store.PhyOffset {
 	var acks [MaxSlaves]store.PhyOffset
 	have := 0
-	for _, id := range s.surely {
+	for _, id := range ids {
 		if x := s.slaves[id]; x != nil && id != s.self && x.ack >= 0 && have < len(acks) {
 			acks[have] = x.ack
 			have++
@@ -284,9 +363,9 @@ func (s *SyncSet) Copies(n int) store.PhyOffset {
 	return acks[have-n]
 }
 
-// Alone tells that nobody else counts.
+// Alone reports whether the set has no other member or candidate.
 func (s *SyncSet) Alone() bool {
-	if len(s.mayBe) > 1 {
+	if len(s.union) > 1 {
 		return false
 	}
 	for _, x := range s.slaves {
@@ -298,7 +377,7 @@ func (s *SyncSet) Alone() bool {
 }
 
 // InSync is the number of replicas that are surely in the set, this one among them.
-func (s *SyncSet) InSync() int { return len(s.surely) }
+func (s *SyncSet) InSync() int { return len(s.common) }
 
 // Has tells whether a replica is in the set as the controller said last.
 func (s *SyncSet) Has(id int64) bool { return contains(s.local, id) }

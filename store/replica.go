@@ -138,6 +138,19 @@ func (s *MessageStore) ConfirmTo(p PhyOffset) {
 	s.reput.wake()
 }
 
+// AwaitFlush waits, with SYNC_FLUSH, until the log is on this broker's disk up to end, for syncFlushTimeout at most. Unlike
+// Durable it does not wait for replicas. With ASYNC_FLUSH it returns PutOK at once.
+func (s *MessageStore) AwaitFlush(end PhyOffset) PutStatus {
+	if !s.o.SyncFlush || s.cl.FlushedWhere() >= end {
+		return PutOK
+	}
+	status := make(chan PutStatus, 1)
+	if s.cl.Flusher.Durable(end, 0, putWaiter(func(st PutStatus) { status <- st })) {
+		return PutOK
+	}
+	return <-status
+}
+
 // durableOnReplicas is Durable of a store with replicas: both must be true.
 func (s *MessageStore) durableOnReplicas(end PhyOffset, timeout time.Duration, done func(PutStatus)) bool {
 	w := &jointWait{done: done}

@@ -69,7 +69,7 @@ type Role struct {
 	SyncStateSetEpoch int32
 }
 
-// View is what somebody says of the group: an answer, or NOTIFY_BROKER_ROLE_CHANGED. Master 0: there is none.
+// View is the state of the group in a response or in NOTIFY_BROKER_ROLE_CHANGED. Master 0: there is none.
 type View struct {
 	Master            int64
 	Address           string
@@ -87,7 +87,7 @@ type Output struct {
 	Requests   []Request
 	// Role is to be taken, with RoleDone as the answer.
 	Role *Role
-	// Set is the controllers' word on the SyncStateSet of the role that the broker has.
+	// Set is the controllers' SyncStateSet for the broker's current role.
 	Set *View
 	// Refused tells that the controllers will not make the last wanted SyncStateSet so.
 	Refused bool
@@ -95,6 +95,9 @@ type Output struct {
 	Fence *bool
 	// Log are lines for the operator.
 	Log []Line
+
+	vote   int32    // an epoch without a master, in which the broker should vote; 0 = none
+	voters *[]int64 // the replicas that vote; nil = no change
 }
 
 // Line is a log line.
@@ -140,12 +143,14 @@ type Manager struct {
 	heard  time.Time // a leader said last that this broker is master
 	fenced bool
 	inSync bool            // see Status
-	said   map[string]bool // complaints, once each
+	logged map[string]bool // complaints, once each
+	votes  voting
 }
 
 // NewManager makes a manager; Tick begins.
 func NewManager(o Options) *Manager {
-	m := &Manager{o: o, id: o.Identity, looks: map[string]uint64{}, said: map[string]bool{}}
+	m := &Manager{o: o, id: o.Identity, looks: map[string]uint64{}, logged: map[string]bool{},
+		votes: voting{controllers: map[string]bool{}}}
 	switch {
 	case m.id.ID == 0:
 	case m.id.CheckCode != "":
@@ -191,6 +196,7 @@ func (m *Manager) SetControllers(list []string) {
 			delete(m.looks, addr)
 		}
 	}
+	m.publishVoters()
 }
 
 func (m *Manager) log(isError bool, text string, args ...any) {
@@ -199,8 +205,8 @@ func (m *Manager) log(isError bool, text string, args ...any) {
 
 // once logs an error that would come again and again.
 func (m *Manager) once(text string, args ...any) {
-	if !m.said[text] {
-		m.said[text] = true
+	if !m.logged[text] {
+		m.logged[text] = true
 		m.log(true, text, args...)
 	}
 }
@@ -276,6 +282,9 @@ func (m *Manager) lease() {
 
 // infoPeriod is how often the controllers are asked who is master.
 func (m *Manager) infoPeriod() time.Duration {
+	if m.awaitsElection() {
+		return electionPoll
+	}
 	if m.o.Lease > 0 {
 		return min(m.o.SyncBrokerMetadataPeriod, m.o.Lease/3)
 	}
@@ -322,13 +331,16 @@ func (m *Manager) WantSet(now time.Time, set []int64) {
 	set = slices.Sorted(slices.Values(set))
 	m.wanted = slices.Compact(set)
 	m.nextAlter = now
+	if m.votes.enabled && !m.controllersVote() { // a new member may have brought its controller
+		m.nextLook = now
+	}
 	m.alterSet()
 }
 
 // Notified is NOTIFY_BROKER_ROLE_CHANGED.
 func (m *Manager) Notified(now time.Time, v *View) {
 	m.setNow(now)
-	if m.stage < StageElect || v.Master == 0 { // not registered yet: the registration will tell
+	if m.stage < StageElect { // not registered yet: the registration will tell
 		return
 	}
 	m.learn(v)
@@ -340,6 +352,9 @@ func (m *Manager) LookNow(now time.Time) {
 	m.setNow(now)
 	if m.stage == StageRunning {
 		m.nextInfo = now
+		m.advance()
+	} else if m.stage == StageElect && m.votes.enabled {
+		m.nextStep = now
 		m.advance()
 	}
 }
@@ -379,7 +394,7 @@ func (m *Manager) began() {
 	}
 	if set { // it changed meanwhile
 		m.role = m.target
-		m.told()
+		m.publishSet()
 	}
 	if !m.role.Master && m.target.MasterAddress != m.role.MasterAddress {
 		return // to be taken once more, with the other address
@@ -387,19 +402,21 @@ func (m *Manager) began() {
 	m.target = Role{}
 }
 
-// told has the replication know the SyncStateSet.
-func (m *Manager) told() {
+// publishSet passes the SyncStateSet to the replication.
+func (m *Manager) publishSet() {
 	m.doubted = false
 	m.out.Set = &View{Master: m.role.MasterID, Epoch: m.role.Epoch, SyncStateSet: slices.Clone(m.role.SyncStateSet),
 		SyncStateSetEpoch: m.role.SyncStateSetEpoch}
 }
 
-// learn takes what somebody says of the group.
+// learn applies a view of the group from a response or a notification.
 func (m *Manager) learn(v *View) {
 	self := v.Master == m.id.ID
 	known := max(m.role.Epoch, m.target.Epoch)
 	switch {
 	case v.Master == 0:
+		m.vacant(v.Epoch)
+	case m.outdated(v):
 	case v.Epoch > known:
 		m.target = Role{Master: self, Epoch: v.Epoch, MasterID: v.Master, MasterAddress: v.Address,
 			SyncStateSet: slices.Clone(v.SyncStateSet), SyncStateSetEpoch: v.SyncStateSetEpoch}
@@ -408,7 +425,7 @@ func (m *Manager) learn(v *View) {
 		m.target.refresh(v)
 	case v.Epoch == m.role.Epoch && m.role.refresh(v):
 		if m.role.Master {
-			m.told()
+			m.publishSet()
 		} else {
 			m.target = m.role // its address is another one
 			m.next = m.now
@@ -463,7 +480,7 @@ func (m *Manager) advance() {
 	case StageElect:
 		if m.target.Epoch == 0 && !m.taking {
 			m.beat()
-			m.step = m.request(m.leader, Request{Kind: KindElect, BrokerID: m.id.ID})
+			m.askElection()
 		}
 	case StageRunning:
 		if !m.now.Before(m.nextInfo) {
@@ -536,6 +553,8 @@ func (m *Manager) metadata(addr string, a *Answer) {
 	if a.Err != nil || a.Code != codec.RespSuccess {
 		return
 	}
+	m.votes.controllers[addr] = a.electsByVotes
+	m.publishVoters()
 	leader := a.Leader
 	if a.IsLeader && leader != m.leader {
 		leader = addr

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/ha"
+	"skylark/internal/ballot"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
 )
@@ -33,7 +35,7 @@ type Alive struct {
 	ConfirmOffset codec.PhyOffset
 }
 
-// ServiceOptions are what the service needs of a broker. All are set.
+// ServiceOptions are what the service needs of a broker. All are set, except those for votes.
 type ServiceOptions struct {
 	Manager      Options
 	FS           vfs.FS
@@ -52,12 +54,18 @@ type ServiceOptions struct {
 
 	// TakeRole changes the broker's role and returns when it is done; one at a time. ctx ends when the service does.
 	TakeRole func(ctx context.Context, id int64, r *Role) error
-	// SetChanged is told the controllers' word on the SyncStateSet. It must not wait.
+	// SetChanged receives the controllers' SyncStateSet. It must not wait.
 	SetChanged func(set []int64, epoch int32)
 	// SetRefused is told that the last WantSet will not come true. It must not wait.
 	SetRefused func()
 	// Fence stops and starts the taking of messages. It must not wait.
 	Fence func(on bool)
+
+	// TotalReplicas is the size of the group if this broker votes in elections, else 0. If it is nil, the broker never votes.
+	TotalReplicas func() int
+	// Vote and SetVoters are those of ha.AutoSwitchHAService.
+	Vote      func(ctx context.Context, epoch int32) (ha.Vote, error)
+	SetVoters func(ids []int64)
 }
 
 // Service runs a Manager.
@@ -72,6 +80,7 @@ type Service struct {
 	wg        sync.WaitGroup
 	senders   map[string]chan job // the loop's own
 	status    atomic.Pointer[Status]
+	vote      atomic.Pointer[ballot.Vote] // sent with the heartbeats until the next role is taken
 
 	mu     sync.Mutex // also guards the options that Reconfigure changes
 	wish   []int64    // of the replication, nil: none
@@ -178,6 +187,7 @@ func (s *Service) run() {
 // work does what the manager says.
 func (s *Service) work() {
 	for {
+		s.m.votes.enabled = s.totalReplicas() > 0
 		out := s.m.Work()
 		for _, l := range out.Log {
 			if l.Error {
@@ -196,6 +206,12 @@ func (s *Service) work() {
 		}
 		if out.Fence != nil {
 			s.o.Fence(*out.Fence)
+		}
+		if out.voters != nil && s.o.SetVoters != nil {
+			s.o.SetVoters(*out.voters)
+		}
+		if out.vote > 0 {
+			s.castVote(out.vote)
 		}
 		if out.Set != nil {
 			s.o.SetChanged(out.Set.SyncStateSet, out.Set.SyncStateSetEpoch)
@@ -225,8 +241,42 @@ func (s *Service) takeRole(r *Role) {
 	id := s.m.ID()
 	s.wg.Go(func() {
 		err := s.o.TakeRole(s.ctx, id, r)
-		s.post(func(now time.Time) { s.m.RoleDone(now, err) })
+		s.post(func(now time.Time) {
+			if v := s.vote.Load(); v != nil && v.Epoch < r.Epoch {
+				s.vote.Store(nil)
+			}
+			s.m.RoleDone(now, err)
+		})
 	})
+}
+
+func (s *Service) totalReplicas() int {
+	if s.o.TotalReplicas == nil {
+		return 0
+	}
+	return s.o.TotalReplicas()
+}
+
+// castVote fences the replication and then sends its position to the controllers.
+func (s *Service) castVote(epoch int32) {
+	s.wg.Go(func() {
+		v, err := s.o.Vote(s.ctx, epoch)
+		s.post(func(now time.Time) {
+			if err == nil && epoch == s.m.votes.epoch && epoch > s.m.role.Epoch {
+				s.vote.Store(&ballot.Vote{Epoch: epoch, LogEpoch: v.LogEpoch, End: int64(v.End),
+					Confirmed: int64(v.Confirmed), Intact: v.Intact, Master: v.Master})
+				s.o.Log.Info("voted", "masterEpoch", epoch, "phyOffset", v.End, "logEpoch", v.LogEpoch, "intact", v.Intact)
+			}
+			s.m.voted(now, epoch, err)
+		})
+	})
+}
+
+// markVoter tells the controller in a request that this broker votes.
+func (s *Service) markVoter(req *codec.Command) {
+	if n := s.totalReplicas(); n > 0 {
+		req.SetInt(ballot.TotalReplicas, int64(n))
+	}
 }
 
 // send queues a job for a controller; false if there is no room.
@@ -273,6 +323,10 @@ func (s *Service) beat(addr string) {
 	codec.EncodeHeader(req, &codec.BrokerHeartbeatRequestHeader{ClusterName: o.Cluster, BrokerAddr: o.Address,
 		BrokerName: o.Name, BrokerID: &id, Epoch: &alive.Epoch, MaxOffset: &alive.MaxOffset,
 		ConfirmOffset: &alive.ConfirmOffset, HeartbeatTimeoutMillis: &timeout, ElectionPriority: &priority})
+	s.markVoter(req)
+	if v := s.vote.Load(); v != nil {
+		v.AddTo(req)
+	}
 	if err := s.o.Oneway(ctx, addr, req); err != nil {
 		s.o.Log.Debug("no heartbeat to a controller", "controller", addr, "error", err)
 	}
@@ -284,6 +338,7 @@ func (s *Service) call(r *Request) {
 	req, err := r.Command(s.o.Clock.Now())
 	var answer *codec.Command
 	if err == nil {
+		s.markVoter(req)
 		answer, err = s.o.Call(ctx, r.To, req)
 	}
 	a := &Answer{Kind: r.Kind, Err: err}

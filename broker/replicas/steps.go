@@ -85,7 +85,8 @@ func (m *Manager) registered(a *Answer) {
 		return // the controllers had forgotten the address
 	}
 	v := &a.View
-	if v.Master == m.id.ID && m.o.Unclean && len(v.SyncStateSet) > 1 && m.waitForOthers() {
+	m.votes.startEpoch = a.currentEpoch
+	if a.currentEpoch == 0 && v.Master == m.id.ID && m.o.Unclean && len(v.SyncStateSet) > 1 && m.waitForOthers() {
 		return
 	}
 	m.quiet = time.Time{}
@@ -109,6 +110,15 @@ func (m *Manager) waitForOthers() bool {
 // elected takes the outcome of an election.
 func (m *Manager) elected(a *Answer) {
 	switch {
+	case a.vacant:
+		m.vacant(a.currentEpoch)
+		if m.stage == StageElect && m.awaitsElection() {
+			m.nextStep = m.now.Add(electionPoll)
+		} else if m.stage == StageElect {
+			m.nextStep = m.now.Add(stepPause)
+		}
+	case m.stage == StageElect && a.currentEpoch == 0 && a.View.Master == m.id.ID && m.outdated(&a.View):
+		m.stage, m.nextStep = StageRegister, m.now.Add(stepPause) // the group no longer elects by votes
 	case (a.Code == codec.RespSuccess || a.Code == codec.RespControllerMasterStillExist) && a.View.Master != 0:
 		m.learn(&a.View)
 		if m.stage == StageElect && m.target.Epoch == 0 {
@@ -128,6 +138,7 @@ func (m *Manager) elected(a *Answer) {
 func (m *Manager) informed(id uint64, a *Answer) {
 	switch v := &a.View; a.Code {
 	case codec.RespSuccess:
+		m.noteVoters(a)
 		m.learn(v)
 		m.inSync = slices.Contains(v.SyncStateSet, m.id.ID)
 		if v.Master == m.id.ID && v.Epoch == m.role.Epoch {
@@ -135,7 +146,7 @@ func (m *Manager) informed(id uint64, a *Answer) {
 			m.found(id)
 		}
 		if v.Master == 0 && v.Epoch > max(m.role.Epoch, m.target.Epoch) {
-			m.step = m.request(m.leader, Request{Kind: KindElect, BrokerID: m.id.ID})
+			m.askElection()
 		}
 	case codec.RespControllerBrokerMetadataNotExist:
 		m.once("the controllers do not know this broker name (any more)", "name", m.o.Name)
@@ -151,6 +162,7 @@ func (m *Manager) altered(a *Answer) {
 	case codec.RespSuccess:
 		if a.MasterEpoch == m.role.Epoch && m.role.Master {
 			m.heard = m.now
+			m.noteVoters(a)
 			m.learn(&View{Master: m.role.MasterID, Epoch: m.role.Epoch, SyncStateSet: a.View.SyncStateSet,
 				SyncStateSetEpoch: a.View.SyncStateSetEpoch})
 		}

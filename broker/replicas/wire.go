@@ -6,6 +6,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/ballot"
 )
 
 // Kind is what a request asks.
@@ -47,6 +48,8 @@ type Request struct {
 	MasterEpoch       int32  // KindAlterSet, as what follows
 	SyncStateSet      []int64
 	SyncStateSetEpoch int32
+
+	startEpoch int32 // KindElect, see ballot.StartEpoch
 }
 
 // Answer is what a request brought.
@@ -61,6 +64,11 @@ type Answer struct {
 	BrokerID    int64 // KindNextID
 	MasterEpoch int32 // KindAlterSet: as asked with
 	View        View
+
+	// The fields of package ballot.
+	electsByVotes, vacant bool
+	currentEpoch          int32
+	voters, nonVoters     []int64
 }
 
 // Command is the request on the wire.
@@ -79,6 +87,9 @@ func (r *Request) Command(now time.Time) (*codec.Command, error) {
 	case KindElect:
 		codec.EncodeHeader(cmd, &codec.ElectMasterRequestHeader{ClusterName: r.Cluster, BrokerName: r.Name,
 			BrokerID: r.BrokerID, InvokeTime: invoke})
+		if r.startEpoch > 0 {
+			cmd.SetInt(ballot.StartEpoch, int64(r.startEpoch))
+		}
 	case KindReplicaInfo:
 		codec.EncodeHeader(cmd, &codec.GetReplicaInfoRequestHeader{BrokerName: r.Name})
 	case KindAlterSet:
@@ -95,7 +106,10 @@ func (r *Request) Command(now time.Time) (*codec.Command, error) {
 
 // ReadAnswer reads the answer to r. One that cannot be read is one with Err.
 func ReadAnswer(r *Request, cmd *codec.Command) *Answer {
-	a := &Answer{Kind: r.Kind, Code: cmd.Code, Remark: cmd.Remark, MasterEpoch: r.MasterEpoch}
+	a := &Answer{Kind: r.Kind, Code: cmd.Code, Remark: cmd.Remark, MasterEpoch: r.MasterEpoch,
+		electsByVotes: cmd.Get(ballot.Supported) == "true", vacant: cmd.Get(ballot.Vacant) == "true",
+		currentEpoch: ballot.Int(cmd, ballot.CurrentEpoch), voters: ballot.IDs(cmd, ballot.Voters),
+		nonVoters: ballot.IDs(cmd, ballot.NonVoters)}
 	if err := a.read(cmd); err != nil {
 		return &Answer{Kind: r.Kind, Err: fmt.Errorf("replicas: answer to %v: %w", r.Kind, err)}
 	}

@@ -105,7 +105,7 @@ func (s *State) alterSyncStateSet(g *Group, e *Event) Decision {
 }
 
 func (g *Group) setSyncStateSet(set []int64) {
-	g.SyncStateSet = set
+	g.SyncStateSet, g.Inherited = set, Inherited{}
 	g.SyncStateSetEpoch++
 }
 

@@ -34,6 +34,9 @@ func (s *State) electMaster(g *Group, e *Event) Decision {
 		g.skipEpochs(e)
 		g.setMaster(elected)
 		g.setSyncStateSet([]int64{elected})
+		if e.Inherited != nil {
+			g.Inherited = Inherited{MasterEpoch: g.MasterEpoch, LogEpoch: e.Inherited.LogEpoch, End: e.Inherited.End}
+		}
 		d := done(g)
 		d.Elected = true
 		return d

@@ -74,6 +74,8 @@ type Event struct {
 	// tell about yet: nobody is elected in the place of an unknown master, and no unknown replica is elected.
 	Live    []Live  `json:"live,omitempty"`
 	Unknown []int64 `json:"unknown,omitempty"`
+	// Inherited is the winner's log in an election by votes. Live then holds only the winner.
+	Inherited *Inherited `json:"inherited,omitempty"`
 }
 
 // Encode gives the bytes for the log.

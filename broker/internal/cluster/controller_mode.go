@@ -67,12 +67,17 @@ func (node *Node) initControlled() error {
 		return err
 	}
 	node.o.Store.Follow()
-	s.ha, err = ha.NewAutoSwitchHAService(ha.SwitchOptions{Log: node.o.Store, Clock: node.o.Clock, Slog: log, Live: node.haLive,
+	o := ha.SwitchOptions{Log: node.o.Store, Clock: node.o.Clock, Slog: log, Live: node.haLive,
+		Crashed: node.o.Crashed, Buffered: node.o.Config.Store().TransientStorePoolEnable,
 		Epochs: epochs, Dial: node.dialMaster, MasterRange: node.masterRange, AlterSyncStateSet: func(set []int64) {
 			if m := s.manager.Load(); m != nil {
 				m.WantSet(set)
 			}
-		}})
+		}}
+	if node.o.Config.Store().FlushDiskType == config.SyncFlush {
+		o.AwaitFlush, o.FlushedWhere = node.o.Store.AwaitFlush, node.o.Store.FlushedWhere
+	}
+	s.ha, err = ha.NewAutoSwitchHAService(o)
 	if err != nil {
 		return err
 	}
@@ -127,9 +132,18 @@ func (node *Node) startControlled() {
 		SendTimeout: tasks.Millis(c.SendHeartbeatTimeoutMillis), Priority: node.electionPriority(),
 		Alive:    node.heartbeatState,
 		TakeRole: node.takeRole, SetChanged: s.ha.SetSyncStateSet, SetRefused: s.ha.AlterRefused,
+		TotalReplicas: node.votingReplicas, Vote: s.ha.Vote, SetVoters: s.ha.SetVoters,
 		Fence: node.o.Store.Fence})
 	s.manager.Store(m)
 	m.Start()
+}
+
+// votingReplicas is the size of the group if this broker votes in elections, else 0.
+func (node *Node) votingReplicas() int {
+	if live := node.haLive(); live.Majority > 1 && !live.AsyncLearner {
+		return live.Majority
+	}
+	return 0
 }
 
 // heartbeatState returns what a heartbeat reports.

@@ -54,13 +54,12 @@ func (node *Node) haLive() *ha.Live {
 // ackMajority is the value of haAckRule for a quorum.
 const ackMajority = "majority"
 
-// quorumMaxLag is how long a member of a quorum may lag behind before it leaves the SyncStateSet: sends wait for it
-// meanwhile. haMaxTimeSlaveNotCatchup counts if it is shorter.
+// quorumMaxLag is how long a member of a quorum may lag behind before it leaves the SyncStateSet. Sends wait for it
+// meanwhile only if the group does not elect by votes. haMaxTimeSlaveNotCatchup counts if it is shorter.
 const quorumMaxLag = time.Second
 
-// applyQuorum implements haAckRule=majority: a send waits for the whole SyncStateSet, and is refused if that is not a
-// majority of totalReplicas. Waiting for any majority would not be enough, because the controllers elect by heartbeats
-// that may be a second old.
+// applyQuorum implements haAckRule=majority. A send waits for a majority of totalReplicas, and is refused without one. It
+// also waits for the whole SyncStateSet while a member or a controller cannot take part in an election by votes.
 func applyQuorum(l *ha.Live, c *config.MessageStoreConfig) {
 	l.Rule, l.Refuse = ha.InSyncReplicas, true
 	l.AllAckInSyncStateSet, l.Majority, l.AutoInSync = true, c.TotalReplicas, false
@@ -80,6 +79,9 @@ func (node *Node) SendOKMeans() string {
 		return "nothing here: a slave takes no sends"
 	}
 	if copies := node.awaitedCopies(); copies != "" {
+		if node.haLive().Majority > 1 && node.o.Config.Store().FlushDiskType == config.SyncFlush {
+			return local + " and flushed by " + copies
+		}
 		return local + " and received by " + copies
 	}
 	return local + "; no replica is awaited"
@@ -88,8 +90,10 @@ func (node *Node) SendOKMeans() string {
 // awaitedCopies names the replicas that a send waits for, "" if there are none.
 func (node *Node) awaitedCopies() string {
 	switch l := node.haLive(); {
+	case l.Majority > 1:
+		return fmt.Sprintf("%d of the slaves, a majority with the master", max(l.MinInSyncReplicas-1, l.Majority/2))
 	case node.o.Config.Broker().EnableControllerMode && l.AllAckInSyncStateSet:
-		return fmt.Sprintf("the whole SyncStateSet, of at least %d with the master", max(l.MinInSyncReplicas, l.Majority/2+1))
+		return fmt.Sprintf("the whole SyncStateSet, of at least %d with the master", max(l.MinInSyncReplicas, 1))
 	case l.Rule == ha.OneSlave:
 		return "1 slave"
 	case l.Rule != ha.InSyncReplicas || l.InSyncReplicas < 2:
