@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"skylark/broker/internal/registry"
@@ -33,7 +32,7 @@ func (node *Node) AskController() {
 
 // userSync is the outcome of the last copy of the users.
 type userSync struct {
-	mu          sync.Mutex
+	mu          slowMutex
 	master      string
 	problem     string
 	pausedUntil time.Time

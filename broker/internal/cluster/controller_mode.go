@@ -35,7 +35,7 @@ type controlled struct {
 	search   context.CancelFunc // ends the search for the master's HA address, nil = there is none
 
 	// syncing is held while tables are copied from the master; off ends that.
-	syncing sync.Mutex
+	syncing slowMutex
 	off     atomic.Bool
 	cancel  atomic.Pointer[context.CancelFunc]
 }
