@@ -14,6 +14,7 @@ const (
 	SelfTestTopic          = "SELF_TEST_TOPIC"
 	OffsetMovedEventTopic  = "OFFSET_MOVED_EVENT"
 	RocksDBOffsetTopic     = "CHECKPOINT_TOPIC"
+	TimerProgressTopic     = SystemTopicPrefix + "timer_progress" // Skylark only, see package store/timer
 	TimerTopic             = SystemTopicPrefix + "wheel_timer"
 	// StateTopic holds the state records of the broker, which always have a checksum of all their bytes.
 	StateTopic = SystemTopicPrefix + "SKYLARK_STATE"
@@ -288,7 +289,8 @@ func IsSystemTopic(topic string) bool {
 // IsSendForbidden tells whether clients may not send to topic: NO_PERMISSION (Java isNotAllowedSendTopic).
 func IsSendForbidden(topic string) bool {
 	switch topic {
-	case ScheduleTopic, HalfTopic, OpHalfTopic, TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedEventTopic:
+	case ScheduleTopic, HalfTopic, OpHalfTopic, TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedEventTopic,
+		TimerProgressTopic:
 		return true
 	}
 	return false

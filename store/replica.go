@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,8 @@ type replication struct {
 	watch atomic.Pointer[func()]
 	// appendMu is held by AppendLog, so that nobody ends the store or the role in the middle of it. It comes before putLock.
 	appendMu sync.Mutex
+	// lowestCut is the lowest offset at which the log was cut since the last TakeCut, or nil.
+	lowestCut atomic.Pointer[PhyOffset]
 }
 
 // SetReplicas makes puts wait for copies from now on. nil is ignored.
@@ -129,6 +132,23 @@ func (s *MessageStore) cutTail() (PhyOffset, error) {
 	}
 	s.reput.wake()
 	return end, nil
+}
+
+// TakeCut returns the lowest offset at which TruncateLog or DropLog has cut the log since the last call, or math.MaxInt64.
+// It serves one caller, who keeps an index of the log.
+func (s *MessageStore) TakeCut() PhyOffset {
+	if p := s.lowestCut.Swap(nil); p != nil {
+		return *p
+	}
+	return math.MaxInt64
+}
+
+// noteCut records a cut for TakeCut. Cuts do not overlap.
+func (s *MessageStore) noteCut(p PhyOffset) {
+	if earlier := s.lowestCut.Load(); earlier != nil {
+		p = min(p, *earlier)
+	}
+	s.lowestCut.Store(&p)
 }
 
 // ConfirmTo is a bound of what consumers are shown, besides what is there, on a master and on a slave: in a group with

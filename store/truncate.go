@@ -84,6 +84,7 @@ func (s *MessageStore) beginCut(p PhyOffset) error {
 func (s *MessageStore) voidChecks(p PhyOffset) {
 	s.repairs.Forget(base.Range{From: int64(p), To: math.MaxInt64})
 	s.cl.Cuts.Add(1)
+	s.noteCut(p)
 	s.queues.Version().Add(1)
 }
 

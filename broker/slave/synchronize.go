@@ -104,7 +104,8 @@ type SlaveSynchronize struct {
 	topics    body.DataVersion // as the master said last
 	groups    body.DataVersion
 	failing   map[string]string // step → what was logged last
-	versions  map[string]bool   // steps that the master does not know
+	timer     heldCheckpoint
+	versions  map[string]bool // steps that the master does not know
 
 	topicMirror  tablelog.Mirror[tablelog.Topic]
 	groupMirror  tablelog.Mirror[tablelog.Group]
@@ -462,7 +463,38 @@ func (s *SlaveSynchronize) syncTimer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.o.Timer.Follow(cp)
+	if data, err = s.ask(ctx, codec.ReqGetBrokerHAStatus, false); err != nil {
+		return err
+	}
+	var info body.HARuntimeInfo
+	if err := body.Decode(data, &info); err != nil || !info.Master {
+		return err
+	}
+	return s.followTimer(heldCheckpoint{cp, s.o.Master(), info.MasterCommitLogMaxOffset})
+}
+
+// heldCheckpoint is a master's timer checkpoint, with the end of its log after the checkpoint was copied.
+type heldCheckpoint struct {
+	cp     timer.Checkpoint
+	master string
+	end    codec.PhyOffset
+}
+
+// followTimer applies the newest checkpoint that the local log has reached, and holds one back until it has.
+func (s *SlaveSynchronize) followTimer(next heldCheckpoint) error {
+	applied, err := s.o.Timer.FollowAt(next.cp, next.end)
+	held := s.timer
+	switch {
+	case applied:
+		s.timer = heldCheckpoint{}
+	case held.master != next.master || held.end > next.end: // it is of another log
+		s.timer = next
+	default:
+		if applied, err = s.o.Timer.FollowAt(held.cp, held.end); applied {
+			s.timer = next
+		}
+	}
+	return err
 }
 
 func (s *SlaveSynchronize) syncTimerMetrics(ctx context.Context) error {

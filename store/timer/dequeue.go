@@ -231,6 +231,9 @@ func (s *TimerMessageStore) deliver(live *Live, p codec.PhyOffset, enqueue int64
 		change = 1
 	}
 	switch {
+	case s.copies.replaces(&rec): // an earlier master has rolled it
+		s.left(topic, change, 0)
+		return nil
 	case isRecall && rolls:
 		if value, _ := rec.Property(codec.PropTimerOutMs); s.isOver(value) {
 			s.noteRecall(&rec)

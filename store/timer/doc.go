@@ -35,6 +35,13 @@
 // kill -9 nothing is delivered twice. After a power cut, or behind a Java broker that was killed, the last interval may
 // be: at least once, as in Java.
 //
+// # Replicas
+//
+// A master appends its progress to the log (progress.go). A replica that may be elected keeps its own wheel by those
+// records (standby.go), so a takeover reads nothing and never skips a delivery that its log lacks. It repeats the
+// deliveries after the last record. A checkpoint that is copied from a master counts only once the local log has reached
+// that master's end (FollowAt).
+//
 // # Damage
 //
 // The checkpoint carries a checksum of all waiting units (seal), and each slot in memory one of its own. A mismatch, at a

@@ -29,6 +29,11 @@ func (s *TimerMessageStore) enqueue(live *Live) (more bool, err error) {
 		s.known, s.rolled = nil, nil
 		return false, nil
 	}
+	if s.standby != nil { // the master's progress says nothing about later messages
+		if entries = entries[:min(max(int(s.again.until-from), 0), len(entries))]; len(entries) == 0 {
+			return false, nil
+		}
+	}
 	if !s.windowOpen() {
 		return false, nil
 	}
@@ -130,6 +135,7 @@ func (s *TimerMessageStore) plan(b *batch, at codec.QueueOffset, e store.QueueEn
 		return true, nil
 	}
 	b.end = max(b.end, e.PhyOffset+codec.PhyOffset(rec.TotalSize))
+	s.noteStandby(at, &rec, w, out)
 	if at < s.again.until && out < s.again.before {
 		return true, nil // it was delivered before the log was lost
 	}
@@ -274,7 +280,7 @@ func (s *TimerMessageStore) write(b *batch) error {
 	}
 	for _, c := range b.count {
 		s.metrics.add(c.topic, c.n, now)
-		if c.n > 0 && s.o.Enqueued != nil {
+		if c.n > 0 && s.o.Enqueued != nil && s.standby == nil {
 			s.o.Enqueued(c.topic, c.ahead)
 		}
 	}

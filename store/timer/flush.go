@@ -28,6 +28,8 @@ type snapshot struct {
 	cp      Checkpoint
 	mark    mark
 	metrics Metrics
+	waiting int64 // slots in use
+	standby bool
 }
 
 // flushLoop writes the files FlushInterval after something changed.
@@ -44,7 +46,7 @@ func (s *TimerMessageStore) flushLoop() {
 			if !s.pause(cmp.Or(s.o.Live().FlushInterval, s.o.FlushInterval)) {
 				return
 			}
-			if err := s.flush(s.awaitFlushed); err != nil && !errors.Is(err, errStopped) {
+			if err := s.flush(s.awaitSafe); err != nil && !errors.Is(err, errStopped) {
 				if now := s.o.Clock.Now(); now.Sub(complained) >= complainInterval {
 					complained = now
 					s.o.Log.Error("timer files not written", "error", err)
@@ -72,6 +74,29 @@ func (s *TimerMessageStore) pause(d time.Duration) bool {
 
 var errStopped = errors.New("timer: stopped")
 
+// awaitSafe logs the progress of a snapshot for the replicas, and waits until what it covers is durable and confirmed.
+func (s *TimerMessageStore) awaitSafe(snap *snapshot) error {
+	if !s.appendProgress(snap) {
+		s.mu.Lock()
+		s.setDirty()
+		s.mu.Unlock()
+	}
+	for !s.confirmed(snap) {
+		if !s.pause(flushPoll) {
+			return errStopped
+		}
+	}
+	if snap.standby && s.o.Store.FlushedWhere() < snap.end {
+		return errStopped // try a new snapshot later, because the log may be cut during a wait
+	}
+	return s.awaitFlushed(snap.end)
+}
+
+// confirmed reports whether the log that a snapshot covers is confirmed. A standby reads nothing else.
+func (s *TimerMessageStore) confirmed(snap *snapshot) bool {
+	return s.o.Confirmed == nil || snap.standby || s.o.Confirmed() >= snap.end
+}
+
 // awaitFlushed waits until the CommitLog is durable up to end.
 func (s *TimerMessageStore) awaitFlushed(end codec.PhyOffset) error {
 	s.o.Store.Durable(end, 0, func(store.PutStatus) {}) // with SYNC_FLUSH nobody else may ask for these bytes
@@ -87,7 +112,7 @@ func (s *TimerMessageStore) awaitFlushed(end codec.PhyOffset) error {
 }
 
 // flush writes one state: log, wheel, counts, checkpoint, in this order (see the package comment).
-func (s *TimerMessageStore) flush(await func(end codec.PhyOffset) error) (err error) {
+func (s *TimerMessageStore) flush(await func(*snapshot) error) (err error) {
 	s.flushMu.Lock()
 	defer s.flushMu.Unlock()
 	snap := s.take()
@@ -102,7 +127,7 @@ func (s *TimerMessageStore) flush(await func(end codec.PhyOffset) error) (err er
 	if s.broken {
 		return fmt.Errorf("timer: a sync of the files failed, nothing is written any more until a restart")
 	}
-	if err := await(snap.end); err != nil {
+	if err := await(snap); err != nil {
 		return err
 	}
 	for _, f := range snap.files {
@@ -161,6 +186,7 @@ func (s *TimerMessageStore) take() *snapshot {
 		m.phy, m.quiet = s.o.Store.MaxPhyOffset(), !s.active
 	}
 	return &snapshot{end: s.end, files: s.log.unsynced(), pages: s.wheel.snapshot(), metrics: s.metrics.clone(), mark: m,
+		waiting: int64(s.wheel.used), standby: !s.delivers,
 		cp: Checkpoint{LastReadTimeMs: readTime, LastTimerLogFlushPos: s.log.end, LastTimerQueueOffset: offset,
 			MasterTimerQueueOffset: offset, DataVersion: version.Next(s.o.Clock.Millis(), version.StateVersion)}}
 }
@@ -182,7 +208,7 @@ func (s *TimerMessageStore) giveBack(snap *snapshot) {
 // deliveries after a crash. It is written once for each time that the service begins to be busy, and needs no sync: a
 // power cut that takes it leaves an older one, from which the look is longer.
 func (s *TimerMessageStore) begin() {
-	if s.marked {
+	if s.marked || s.standby != nil {
 		return
 	}
 	s.cpMu.Lock()
@@ -275,12 +301,18 @@ func (s *TimerMessageStore) Save() error {
 		return nil
 	}
 	s.loaded = false
-	err := s.flush(func(end codec.PhyOffset) error {
-		if flushed := s.o.Store.FlushedWhere(); flushed < end {
-			return fmt.Errorf("timer: files not written: messages up to %d were used, %d is flushed", end, flushed)
+	err := s.flush(func(snap *snapshot) error {
+		if !s.confirmed(snap) || snap.standby && s.o.Store.FlushedWhere() < snap.end {
+			return errStopped // the last checkpoint stays
+		}
+		if flushed := s.o.Store.FlushedWhere(); flushed < snap.end {
+			return fmt.Errorf("timer: files not written: messages up to %d were used, %d is flushed", snap.end, flushed)
 		}
 		return nil
 	})
+	if errors.Is(err, errStopped) {
+		err = nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return errors.Join(err, s.cf.close(), s.wf.close(), s.log.close())

@@ -6,10 +6,24 @@ import "skylark/codec"
 // loaded and not started: it has no TimerLog of its own, so the checkpoint it writes says that the log was lost, and Start
 // takes from the timer topic what the master has not delivered. Or it was started and is paused (Live.StopEnqueue and
 // StopDequeue), after this broker acted as master: what the master has delivered since leaves the wheel then.
+// The log must contain all that the master's had when it wrote cp; see FollowAt.
 func (s *TimerMessageStore) Follow(cp Checkpoint) error {
+	return s.follow(cp, s.o.Store.MaxPhyOffset())
+}
+
+// FollowAt is Follow for a checkpoint that was copied when the master's log ended at masterEnd or before. It returns false,
+// and does nothing, while the local log is shorter or not confirmed that far.
+func (s *TimerMessageStore) FollowAt(cp Checkpoint, masterEnd codec.PhyOffset) (bool, error) {
+	if s.o.Store.MaxPhyOffset() < masterEnd || s.o.Confirmed != nil && s.o.Confirmed() < masterEnd {
+		return false, nil
+	}
+	return true, s.follow(cp, masterEnd)
+}
+
+func (s *TimerMessageStore) follow(cp Checkpoint, end codec.PhyOffset) error {
 	s.mu.Lock()
 	if s.started {
-		s.followed = &lost{until: codec.QueueOffset(cp.LastTimerQueueOffset), before: s.floor(cp.LastReadTimeMs)}
+		s.followed = &progress{lost{until: codec.QueueOffset(cp.LastTimerQueueOffset), before: s.floor(cp.LastReadTimeMs)}, end}
 		s.mu.Unlock()
 		s.Arrived()
 		return nil
@@ -24,7 +38,7 @@ func (s *TimerMessageStore) Follow(cp Checkpoint) error {
 		s.mu.Unlock()
 		return nil
 	}
-	m := mark{seal: s.rebuildSeal(0)}
+	m := mark{phy: end, quiet: true, valid: true, seal: s.rebuildSeal(0)}
 	s.written, s.wroteMark = next, m
 	s.readTime, s.queueOffset = s.floor(next.LastReadTimeMs), codec.QueueOffset(next.LastTimerQueueOffset)
 	s.mu.Unlock()
@@ -62,14 +76,14 @@ func (s *TimerMessageStore) takeFollowed() {
 		}
 	})
 	s.readTime = max(s.readTime, f.before)
-	s.again = *f
+	s.again = f.lost
 	s.setDirty()
 }
 
 // FollowMetrics takes over a master's counts (Java SlaveSynchronize.syncTimerMetrics).
 func (s *TimerMessageStore) FollowMetrics(m Metrics) error {
 	s.mu.Lock()
-	if s.metrics.DataVersion == m.DataVersion {
+	if s.metrics.DataVersion == m.DataVersion || s.standingBy.Load() { // a standby counts for itself
 		s.mu.Unlock()
 		return nil
 	}

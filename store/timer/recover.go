@@ -54,6 +54,9 @@ func (s *TimerMessageStore) recover() error {
 	now := s.floor(s.o.Clock.Millis())
 	s.writeTime = now
 	s.catchUp = s.o.Store.MaxOffset(codec.TimerTopic, 0)
+	if m := &s.wroteMark; m.seal.rebuild && m.phy == 0 { // a copied checkpoint of an older release: nothing was delivered here
+		m.quiet = true
+	}
 	var added bool
 	var err error
 	if s.written == (Checkpoint{}) || s.wroteMark.seal.rebuild {

@@ -78,6 +78,13 @@ type Options struct {
 	// WheelSlots is the size of the wheel, rounded up to a multiple of 256. It is for simulations: 0 means Java's size, the
 	// only one that Java can read.
 	WheelSlots int64
+
+	// AppendProgress appends a record of the service's progress for the replicas. nil means that there are none.
+	AppendProgress func(m *codec.Message) store.PutResult
+	// Confirmed is how far the log is confirmed. The checkpoint never covers more. nil means the whole log.
+	Confirmed func() codec.PhyOffset
+	// TakeCut is MessageStore.TakeCut, for StartStandby. nil means that the log is never cut.
+	TakeCut func() codec.PhyOffset
 }
 
 // DefaultLive are Java 5.3.3's.
@@ -154,8 +161,9 @@ type TimerMessageStore struct {
 	running   sync.WaitGroup
 	closed    sync.Once
 	loaded    bool
-	started   bool  // guarded by mu
-	followed  *lost // what another broker has delivered meanwhile, see Follow; guarded by mu
+	started   bool      // guarded by mu
+	delivers  bool      // started, and not standing by; guarded by mu
+	followed  *progress // what another broker has delivered meanwhile, see Follow; guarded by mu
 
 	// mu guards what follows, up to the goroutine's own.
 	mu          sync.Mutex
@@ -189,10 +197,19 @@ type TimerMessageStore struct {
 	cf           checkpointFile
 	wf           wheelFile
 
+	// The last progress record, and the slots in use then; guarded by flushMu.
+	appended        lost
+	appendedWaiting int64
+
+	standingBy atomic.Bool
 	lateMillis atomic.Int64
 	worstLate  atomic.Int64
 
 	// The goroutine's own.
+	standby    *standby // nil unless the service follows a master
+	stoodBy    bool
+	pruned     int64 // ms, see pruneCopies
+	copies     rolls // later copies of messages that may still have a unit from the time of standby
 	cur        *slotRun
 	marked     bool // begin has nothing to do
 	units      reader
@@ -258,8 +275,13 @@ func (s *TimerMessageStore) Start() error {
 	if err := s.recover(); err != nil {
 		return err
 	}
+	s.startLoops()
+	return nil
+}
+
+func (s *TimerMessageStore) startLoops() {
 	s.mu.Lock()
-	s.started = true
+	s.started, s.delivers = true, s.standby == nil
 	s.mu.Unlock()
 	loops := []func(){s.run, s.flushLoop}
 	if s.o.Warm {
@@ -272,7 +294,6 @@ func (s *TimerMessageStore) Start() error {
 			loop()
 		}()
 	}
-	return nil
 }
 
 // Arrived is told by the reput service that a message came to the timer topic.
@@ -331,6 +352,12 @@ func (s *TimerMessageStore) turn() time.Duration {
 			}
 			s.retryAt = 0
 		}
+		if s.standby != nil {
+			if !s.followMaster(now, steady) {
+				return stepPoll // nobody announces a cut of the log
+			}
+			continue
+		}
 		s.takeFollowed()
 		s.setTime(s.floor(now))
 		live := s.o.Live()
@@ -358,6 +385,7 @@ func (s *TimerMessageStore) turn() time.Duration {
 		s.logProgress(steady, live.ProgressLogInterval)
 		if !more {
 			s.forgetOverdue(steady)
+			s.pruneCopies(s.readTime)
 			return s.idleFor(&live)
 		}
 	}

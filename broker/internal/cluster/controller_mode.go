@@ -138,6 +138,15 @@ func (node *Node) startControlled() {
 	m.Start()
 }
 
+// standBy has a slave keep its timer ready for a takeover. Without that, the takeover loads the timer from its files.
+func (node *Node) standBy() {
+	node.enginesMu.Lock()
+	defer node.enginesMu.Unlock()
+	if err := node.o.Delivery.StandBy(); err != nil {
+		node.o.Log.Error("the timer does not follow the log", "error", err)
+	}
+}
+
 // votingReplicas is the size of the group if this broker votes in elections, else 0.
 func (node *Node) votingReplicas() int {
 	if live := node.haLive(); live.Majority > 1 && !live.AsyncLearner {

@@ -97,6 +97,7 @@ func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) e
 	s.isMaster = false
 	node.publishRole(id, config.Slave)
 	s.stopSync()
+	node.standBy()
 	node.sync.Store(node.newSynchronize())
 	node.setMaster(r.MasterAddress)
 	s.off.Store(false)

@@ -3,7 +3,6 @@
 package delivery
 
 import (
-	"errors"
 	"log/slog"
 	"path"
 	"sync/atomic"
@@ -186,13 +185,7 @@ func (svc *Service) Promote() (err error) {
 		return err
 	}
 	s.Schedule.Start()
-	timerErr := old.SaveTimer()
-	if s.Timer, err = svc.loadTimer(); err == nil && s.Timer != nil {
-		err = s.Timer.Start()
-	}
-	if s.Timer == nil {
-		s.Timer = old.Timer
-	}
+	s.Timer, err = svc.promoteTimer(old)
 	svc.current.Store(s)
 	for lv := range s.Schedule.Levels().Max() { // what arrived meanwhile
 		s.Schedule.Arrived(int32(lv))
@@ -201,7 +194,7 @@ func (svc *Service) Promote() (err error) {
 		s.Timer.Arrived()
 	}
 	s.Transactions.Start()
-	return errors.Join(timerErr, err)
+	return err
 }
 
 // Arrived wakes the engine that reads the queue of a, and reports whether there is one.
@@ -209,7 +202,7 @@ func (svc *Service) Arrived(a *store.Arrival) bool {
 	switch {
 	case a.Topic == codec.ScheduleTopic:
 		svc.Engines().Schedule.Arrived(a.QueueID)
-	case a.Topic == codec.TimerTopic && svc.Engines().Timer != nil:
+	case (a.Topic == codec.TimerTopic || a.Topic == codec.TimerProgressTopic) && svc.Engines().Timer != nil:
 		svc.Engines().Timer.Arrived()
 	default:
 		return false

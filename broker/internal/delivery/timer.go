@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
@@ -19,8 +21,50 @@ func (svc *Service) loadTimer() (*timer.TimerMessageStore, error) {
 	o := svc.timerOptions()
 	o.Store, o.Forward, o.DeletedBefore = &escapeStore{svc.o.Store, svc}, svc.forwardOrEscape, svc.o.Store.DeletedBefore
 	o.NextRecord = svc.o.Store.NextRecord
+	if svc.o.Config.Broker().EnableControllerMode {
+		o.Confirmed, o.TakeCut = svc.o.Store.DispatchedWhere, svc.o.Store.TakeCut
+		o.AppendProgress = func(m *codec.Message) store.PutResult {
+			m.BornHost, m.StoreHost = svc.o.Self.StoreHost(), svc.o.Self.StoreHost()
+			return svc.o.Store.Append(m)
+		}
+	}
 	t := timer.New(o)
 	return t, t.Load()
+}
+
+// StandBy makes the timer of a slave in controller mode follow its log, unless it does already.
+func (svc *Service) StandBy() error {
+	s := *svc.Engines()
+	if s.Timer == nil || s.Timer.StandingBy() {
+		return nil
+	}
+	if err := s.SaveTimer(); err != nil {
+		return err
+	}
+	t, err := svc.loadTimer() // afresh, so that requests only see it started
+	if err != nil {
+		return err
+	}
+	if err := t.StartStandby(); err != nil {
+		return errors.Join(err, t.Save())
+	}
+	s.Timer = t
+	svc.current.Store(&s)
+	return nil
+}
+
+// promoteTimer returns the running timer of a new master, or old if none can be loaded.
+func (svc *Service) promoteTimer(old *Engines) (*timer.TimerMessageStore, error) {
+	if old.Timer != nil && old.Timer.StandingBy() {
+		old.Timer.Lead()
+		return old.Timer, nil
+	}
+	saveErr := old.SaveTimer()
+	t, err := svc.loadTimer()
+	if err == nil && t != nil {
+		err = t.Start()
+	}
+	return cmp.Or(t, old.Timer), errors.Join(saveErr, err)
 }
 
 // CheckTimer compares the timer's files with the settings. It writes nothing and needs no store or tables in o.
