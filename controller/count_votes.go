@@ -68,27 +68,22 @@ func longest(votes []beat) []beat {
 func (r roll) electable(g *replicas.Group, unclean bool) []beat {
 	votes := r.voted(g)
 	members := filter(votes, func(b beat) bool { return g.InSync(b.live.ID) })
-	total, intact, master := 0, 0, false
+	total := 0
 	for _, b := range votes {
 		total = max(total, b.totalReplicas)
 	}
-	for _, b := range members {
-		if master = master || b.vote.Master; b.vote.Intact {
-			intact++
-		}
-	}
+	// Each confirmed byte is on a majority, all of it in the set, so at most this many members lack it.
+	lacking := max(len(g.SyncStateSet)-(total/2+1), 0)
 	var found []beat
 	switch in := g.Inherited; {
 	case in.MasterEpoch > 0:
-		found = filter(votes, func(b beat) bool { return hasInherited(b, in) })
-		if heirs := filter(found, func(b beat) bool { return g.InSync(b.live.ID) }); len(heirs) > 0 {
-			found = heirs
-		}
+		found = heirs(g, votes)
 		// A later epoch without the inherited log is a dead branch.
 		votes = filter(votes, func(b beat) bool { return unclean || b.vote.LogEpoch <= in.LogEpoch })
-	case master, intact > max(len(g.SyncStateSet)-(total/2+1), 0):
-		// Each confirmed byte is on a majority, all of it in the set, so one of these intact members has it.
-		found = longest(members)
+	case slices.ContainsFunc(members, func(b beat) bool { return b.vote.Master }):
+		found = members
+	case countIntact(members) > lacking:
+		found = preferShared(members, total/2+1, lacking)
 	case allVoted(g, votes):
 		// No member can prove anything, but none is left to wait for.
 		found = filter(longest(members), func(m beat) bool {
@@ -101,9 +96,42 @@ func (r roll) electable(g *replicas.Group, unclean bool) []beat {
 	return longest(found)
 }
 
+func countIntact(votes []beat) int {
+	return len(filter(votes, func(b beat) bool { return b.vote.Intact }))
+}
+
+// preferShared drops the members whose logs are longer than what a majority has, if their tails cannot be confirmed. A master
+// confirms all that it was elected with, so a tail that only it has would make it irreplaceable until that is copied.
+func preferShared(members []beat, majority, lacking int) []beat {
+	if len(members) < majority {
+		return members
+	}
+	shared := slices.SortedFunc(slices.Values(members), compareLogs)[majority-1]
+	rest := filter(members, func(b beat) bool { return compareLogs(b, shared) >= 0 })
+	if countIntact(rest) <= lacking ||
+		slices.ContainsFunc(members, func(b beat) bool { return b.vote.Confirmed > shared.vote.End }) {
+		return members
+	}
+	return rest
+}
+
 // voted returns the beats that carry a vote for the current epoch of g.
 func (r roll) voted(g *replicas.Group) []beat {
 	return filter(r.beats, func(b beat) bool { return b.vote.Epoch == g.MasterEpoch })
+}
+
+// heirs returns the successors of a master that was alone in the set. It has confirmed nothing beyond the log that it
+// inherited, so the shortest log that contains that one is enough, and is on the most replicas.
+func heirs(g *replicas.Group, votes []beat) []beat {
+	found := filter(votes, func(b beat) bool { return hasInherited(b, g.Inherited) })
+	stays := filter(found, func(b beat) bool {
+		return g.InSync(b.live.ID) && (b.vote.Master || b.vote.Confirmed > g.Inherited.End)
+	})
+	if len(stays) > 0 || len(found) == 0 {
+		return stays
+	}
+	shortest := slices.MaxFunc(found, compareLogs)
+	return filter(found, func(b beat) bool { return compareLogs(b, shortest) == 0 })
 }
 
 // hasInherited reports whether a voter's log contains the one with which the last master was elected.

@@ -43,9 +43,13 @@ func TestElectable(t *testing.T) {
 	f(nil, ok(2, 10), wiped(4))
 	f([]int64{3}, wiped(1), ok(2, 10), ok(3, 20))
 	f([]int64{3}, lossy(2, 10), lossy(3, 20), wiped(4))
+	f([]int64{2}, ok(1, 30), ok(2, 20), ok(3, 10))
+	f([]int64{2, 3}, lossy(1, 30), ok(2, 20), ok(3, 20))
+	f([]int64{1}, ok(1, 30), lossy(2, 20), ok(3, 10))
 	master := ok(1, 30)
 	master.vote.Master = true
 	f([]int64{1}, master, lossy(2, 10))
+	f([]int64{1}, master, ok(2, 10), ok(3, 10))
 
 	g.SyncStateSet = []int64{1, 2}
 	f([]int64{2}, ok(2, 10))
@@ -56,6 +60,10 @@ func TestElectable(t *testing.T) {
 	g.SyncStateSet, g.Inherited = []int64{1}, replicas.Inherited{MasterEpoch: 7, LogEpoch: 5, End: 20}
 	f([]int64{1}, ok(1, 20), ok(2, 30))
 	f([]int64{2}, lossy(1, 19), ok(2, 30))
+	f([]int64{2}, voter(1, 7, 25, true), ok(2, 20)) // the tail of 1 is on no other replica
+	acked := voter(1, 7, 25, true)
+	acked.vote.Confirmed = 25 // it ran with another haAckRule
+	f([]int64{1}, acked, ok(2, 20))
 	f([]int64{2}, voter(2, 7, 25, true))
 	f(nil, ok(2, 19), ok(3, 10))
 	f(nil, ok(2, 19), voter(3, 6, 40, true))

@@ -86,7 +86,7 @@ func (c *switchClient) due(nowMillis, heartbeatMillis int64) (frame []byte, ok b
 		}
 	}
 	if have >= c.f.masterEnd {
-		c.witness.intact.Store(true)
+		c.witness.caughtUp()
 	}
 	frame, ok = c.f.Due(nowMillis, heartbeatMillis)
 	return frame, ok, nil

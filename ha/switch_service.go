@@ -239,11 +239,11 @@ func (s *AutoSwitchHAService) dispatched(ctx context.Context) error {
 // lead begins to count copies. If first is set, this replica was a slave until now and its log ends at end.
 func (s *AutoSwitchHAService) lead(id int64, masterEpoch int32, set []int64, setEpoch int32, first bool,
 	end store.PhyOffset) {
+	s.witness.caughtUp()
 	s.mu.Lock()
 	known := store.PhyOffset(s.confirm.Load())
 	confirmed := min(max(known, s.o.Log.DispatchedWhere()), s.o.Log.MaxPhyOffset())
 	s.id, s.epoch, s.deposedAt = id, masterEpoch, noEnd
-	s.witness.intact.Store(true)
 	if first {
 		s.ledFrom, s.copiedTo = end, known
 		if s.followed.Swap(false) && s.showsAll(id, set) { // the previous master has a copy of the rest

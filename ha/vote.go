@@ -13,8 +13,8 @@ import (
 //
 //  1. The controllers depose the master. That starts an epoch without one, and freezes the set.
 //  2. Each replica votes: it stops acknowledging earlier masters for good, and then reports where its log ends.
-//  3. The controllers wait for so many intact members that one of them must have every confirmed byte, and elect the
-//     longest log.
+//  3. The controllers wait for so many intact members that one of them must have every confirmed byte, and elect a
+//     log that is at least as long as theirs.
 //
 // The new master is alone in the set. It confirms the log that it was elected with at once, because the controllers record
 // that position and elect nobody who lacks it. It confirms nothing more until the set has a majority again.

@@ -156,6 +156,17 @@ func TestMajorityWaitsForDisks(t *testing.T) {
 	f(1)
 }
 
+// A replica that has joined the set is a witness at once, also after a power cut.
+func TestWitnessIsSavedBeforeTheFirstAck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := newQuorum(t, 1, 2, 3)
+		defer g.stop()
+		data, err := vfs.ReadFile(g.fs, "/r2/epochFileCheckpoint"+witnessSuffix)
+		require.NoError(t, err)
+		require.Contains(t, string(data), `"intact":true`)
+	})
+}
+
 // endLog is a log of which only the end is known.
 type endLog struct {
 	SwitchLog

@@ -27,8 +27,8 @@ type witness struct {
 	intact atomic.Bool
 	bootID string // "" if a crash of the process may lose part of the log
 
-	// Used by one goroutine at a time.
-	saved  *witnessFile // nil before the first save
+	saving chan struct{} // a lock for the file and what follows
+	saved  *witnessFile  // nil before the first save
 	failed bool
 }
 
@@ -44,7 +44,7 @@ type witnessFile struct {
 
 // openWitness judges the log by what the previous process left. It writes nothing.
 func openWitness(o *SwitchOptions) *witness {
-	w := &witness{o: o}
+	w := &witness{o: o, saving: make(chan struct{}, 1)}
 	if o.Epochs.path == "" {
 		return w
 	}
@@ -79,11 +79,21 @@ func readBootID(fsys vfs.FS) string {
 	return strings.TrimSpace(string(buf[:n]))
 }
 
+// caughtUp records that the log is as complete as a master's.
+func (w *witness) caughtUp() {
+	if !w.intact.Load() {
+		w.intact.Store(true)
+		w.save(running)
+	}
+}
+
 // save writes the file if its content has changed. end is running, or the end of the log at a stop.
 func (w *witness) save(end store.PhyOffset) {
 	if w.o.Epochs.path == "" {
 		return
 	}
+	w.saving <- struct{}{}
+	defer func() { <-w.saving }()
 	next := witnessFile{Intact: w.intact.Load(), Flushed: w.o.AwaitFlush != nil && w.o.Live().Majority > 1,
 		BootID: w.bootID, End: end}
 	if w.saved != nil && *w.saved == next {
