@@ -16,7 +16,7 @@ type OwnConfig struct {
 	// HaAckRule: what SYNC_MASTER waits for: java4 = any one slave; java5 = inSyncReplicas replicas, of which the master is
 	// one, so that 1, the default of inSyncReplicas, waits for nobody; auto = java5 if inSyncReplicas is above 1 or with
 	// enableSlaveActingMaster or enableControllerMode, else java4. majority is for those who come from DLedger: more than half
-	// of totalReplicas (at least 3), and all that the controllers may elect; it wants enableControllerMode.
+	// of totalReplicas (at least 3); it wants enableControllerMode.
 	HaAckRule string `prop:"haAckRule" def:"auto" one:"auto|java4|java5|majority" is:"live"`
 
 	// ControllerLeaseMillis: how long a master in controller mode takes messages without an answer of the controllers; then it
