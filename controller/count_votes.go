@@ -87,13 +87,18 @@ func (r roll) electable(g *replicas.Group, unclean bool) []beat {
 	case allVoted(g, votes):
 		// No member can prove anything, but none is left to wait for.
 		found = filter(longest(members), func(m beat) bool {
-			return m.vote.End > 0 && !slices.ContainsFunc(votes, func(b beat) bool { return b.vote.Confirmed > m.vote.End })
+			return m.vote.End > 0 && !confirmedBeyond(votes, m.vote.End)
 		})
 	}
-	if len(found) == 0 && (unclean || len(g.SyncStateSet) == 0 || allVoted(g, r.voted(g)) && len(r.voted(g)) >= total) {
+	everybody := allVoted(g, r.voted(g)) && len(r.voted(g)) >= total
+	if len(found) == 0 && (unclean || len(g.SyncStateSet) == 0 || everybody) {
 		return longest(votes)
 	}
 	return longest(found)
+}
+
+func confirmedBeyond(votes []beat, end int64) bool {
+	return slices.ContainsFunc(votes, func(b beat) bool { return b.vote.Confirmed > end })
 }
 
 func countIntact(votes []beat) int {
@@ -108,8 +113,7 @@ func preferShared(members []beat, majority, lacking int) []beat {
 	}
 	shared := slices.SortedFunc(slices.Values(members), compareLogs)[majority-1]
 	rest := filter(members, func(b beat) bool { return compareLogs(b, shared) >= 0 })
-	if countIntact(rest) <= lacking ||
-		slices.ContainsFunc(members, func(b beat) bool { return b.vote.Confirmed > shared.vote.End }) {
+	if countIntact(rest) <= lacking || confirmedBeyond(members, shared.vote.End) {
 		return members
 	}
 	return rest
