@@ -25,7 +25,8 @@ func TestQuorum(t *testing.T) {
 		to.mustSend("T", 0, "", fmt.Sprint(sent))
 		sent++
 		end := to.store.MaxPhyOffset()
-		require.True(t, slices.ContainsFunc(on, func(r *testBroker) bool { return r.store.MaxPhyOffset() >= end }),
+		require.True(t, slices.ContainsFunc(on,
+			func(r *testBroker) bool { return r.store.MaxPhyOffset() >= end }),
 			"acknowledged before a replica has it")
 	}
 	for range 50 {
@@ -119,8 +120,9 @@ func TestQuorumMovesTheRole(t *testing.T) {
 			g.inSync(c, 3)
 
 			req := codec.NewRequest(codec.ReqControllerElectMaster)
-			codec.EncodeHeader(req, &codec.ElectMasterRequestHeader{ClusterName: "DefaultCluster", BrokerName: "broker-a",
-				BrokerID: 2, DesignateElect: true})
+			codec.EncodeHeader(req, &codec.ElectMasterRequestHeader{ClusterName: "DefaultCluster",
+				BrokerName: "broker-a",
+				BrokerID:   2, DesignateElect: true})
 			_, err = g.client.Do(t.Context(), onlyController, req)
 			require.NoError(t, err)
 			b.eventually(func() bool { return !b.self.IsSlave() })

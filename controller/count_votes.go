@@ -32,9 +32,11 @@ func (r roll) alive(id int64) bool {
 	return slices.ContainsFunc(r.beats, func(b beat) bool { return b.live.ID == id })
 }
 
-// byVotes reports whether g elects by votes. voter says that the caller knows of a voter that may not be in r.
+// byVotes reports whether g elects by votes. voter says that the caller knows of a voter that may not be in
+// r.
 //
-// A master waits for the whole set if one member does not vote, so the ordinary election is safe if such a member is alive.
+// A master waits for the whole set if one member does not vote, so the ordinary election is safe if such a
+// member is alive.
 func (r roll) byVotes(g *replicas.Group, voter bool) bool {
 	for _, b := range r.beats {
 		if b.totalReplicas == 0 && g.InSync(b.live.ID) {
@@ -64,7 +66,8 @@ func longest(votes []beat) []beat {
 	return filter(votes, func(b beat) bool { return compareLogs(b, best) == 0 })
 }
 
-// electable returns the voters that may become the master of g, whose current epoch has none. unclean accepts a loss.
+// electable returns the voters that may become the master of g, whose current epoch has none. unclean
+// accepts a loss.
 func (r roll) electable(g *replicas.Group, unclean bool) []beat {
 	votes := r.voted(g)
 	members := filter(votes, func(b beat) bool { return g.InSync(b.live.ID) })
@@ -105,8 +108,9 @@ func countIntact(votes []beat) int {
 	return len(filter(votes, func(b beat) bool { return b.vote.Intact }))
 }
 
-// preferShared drops the members whose logs are longer than what a majority has, if their tails cannot be confirmed. A master
-// confirms all that it was elected with, so a tail that only it has would make it irreplaceable until that is copied.
+// preferShared drops the members whose logs are longer than what a majority has, if their tails cannot be
+// confirmed. A master confirms all that it was elected with, so a tail that only it has would make it
+// irreplaceable until that is copied.
 func preferShared(members []beat, majority, lacking int) []beat {
 	if len(members) < majority {
 		return members
@@ -124,8 +128,8 @@ func (r roll) voted(g *replicas.Group) []beat {
 	return filter(r.beats, func(b beat) bool { return b.vote.Epoch == g.MasterEpoch })
 }
 
-// heirs returns the successors of a master that was alone in the set. It has confirmed nothing beyond the log that it
-// inherited, so the shortest log that contains that one is enough, and is on the most replicas.
+// heirs returns the successors of a master that was alone in the set. It has confirmed nothing beyond the
+// log that it inherited, so the shortest log that contains that one is enough, and is on the most replicas.
 func heirs(g *replicas.Group, votes []beat) []beat {
 	found := filter(votes, func(b beat) bool { return hasInherited(b, g.Inherited) })
 	stays := filter(found, func(b beat) bool {
@@ -140,11 +144,12 @@ func heirs(g *replicas.Group, votes []beat) []beat {
 
 // hasInherited reports whether a voter's log contains the one with which the last master was elected.
 func hasInherited(b beat, in replicas.Inherited) bool {
-	return in.End == 0 || b.vote.End >= in.End && (b.vote.LogEpoch == in.LogEpoch || b.vote.LogEpoch >= in.MasterEpoch)
+	return in.End == 0 || b.vote.End >= in.End &&
+		(b.vote.LogEpoch == in.LogEpoch || b.vote.LogEpoch >= in.MasterEpoch)
 }
 
-// allVoted reports whether every member of the set has voted. A member whose store was wiped returns under a new id, so a
-// vote from its address stands for it.
+// allVoted reports whether every member of the set has voted. A member whose store was wiped returns under a
+// new id, so a vote from its address stands for it.
 func allVoted(g *replicas.Group, votes []beat) bool {
 	for _, id := range g.SyncStateSet {
 		if !slices.ContainsFunc(votes, func(b beat) bool { return g.Address(b.live.ID) == g.Address(id) }) {

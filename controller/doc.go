@@ -29,9 +29,10 @@
 //
 // # Elections by votes
 //
-// Heartbeats are too old to compare logs if a master confirms what only a majority has. Such a group gets its master in two
-// steps: one event deposes the old master, and a second elects the replica that the votes show to have everything
-// (votes.go). Both are ordinary election events, so a group of controllers may mix releases.
+// Heartbeats are too old to compare logs if a master confirms what only a majority has. Such a group gets
+// its master in two steps: one event deposes the old master, and a second elects the replica that the votes
+// show to have everything (votes.go). Both are ordinary election events, so a group of controllers may mix
+// releases.
 //
 // # Messages between controllers
 //

@@ -149,7 +149,8 @@ func (h *heartbeats) expire(now time.Time) (dead []brokerKey) {
 
 func (h *heartbeats) inGrace(now time.Time) bool { return now.Sub(h.started) < startGrace }
 
-// look returns which of a broker name's replicas are alive, and of which nothing is known yet, in the order of ids.
+// look returns which of a broker name's replicas are alive, and of which nothing is known yet, in the order
+// of ids.
 func (h *heartbeats) look(now time.Time, name string, ids []int64) (live []replicas.Live, unknown []int64) {
 	r := h.roll(now, name, ids)
 	return r.live(), r.unknown

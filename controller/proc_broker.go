@@ -71,22 +71,24 @@ func (p *BrokerProcessor) electMaster(r *rpc.Request) {
 	}
 	e := &replicas.Event{Kind: replicas.KindElectMaster, Cluster: h.ClusterName, Broker: h.BrokerName, BrokerID: h.BrokerID,
 		Designate: h.DesignateElect, Unclean: p.c.settings().EnableElectUncleanMaster}
-	q := &electRequest{voter: ballot.Int(r.Cmd, ballot.TotalReplicas) > 0, startEpoch: ballot.Int(r.Cmd, ballot.StartEpoch)}
+	q := &electRequest{voter: ballot.Int(r.Cmd, ballot.TotalReplicas) > 0,
+		startEpoch: ballot.Int(r.Cmd, ballot.StartEpoch)}
 	submit := func(e *replicas.Event, done func(node.Result)) {
 		q.event, q.done = e, done
 		p.c.loop.elections.request(q)
 	}
-	p.c.proposeWhen(r, e, p.heardOf(e), submit, func(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
-		if dec.Elected && !q.byVotes {
-			p.c.elected(dec.Group)
-		}
-		resp := electResponse(d, dec)
-		if g := dec.Group; g != nil && q.byVotes {
-			resp.SetInt(ballot.CurrentEpoch, int64(g.MasterEpoch))
-			resp.SetBool(ballot.Vacant, g.Master == 0)
-		}
-		return resp
-	})
+	p.c.proposeWhen(r, e, p.heardOf(e), submit,
+		func(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
+			if dec.Elected && !q.byVotes {
+				p.c.elected(dec.Group)
+			}
+			resp := electResponse(d, dec)
+			if g := dec.Group; g != nil && q.byVotes {
+				resp.SetInt(ballot.CurrentEpoch, int64(g.MasterEpoch))
+				resp.SetBool(ballot.Vacant, g.Master == 0)
+			}
+			return resp
+		})
 }
 
 func electResponse(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
@@ -100,10 +102,12 @@ func electResponse(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
 		for _, rep := range g.Replicas {
 			addrs[rep.ID] = rep.Address
 		}
-		content.BrokerMemberGroup = &body.BrokerMemberGroup{Cluster: g.Cluster, BrokerName: g.Name, BrokerAddrs: addrs}
+		content.BrokerMemberGroup = &body.BrokerMemberGroup{Cluster: g.Cluster, BrokerName: g.Name,
+			BrokerAddrs: addrs}
 	}
 	return respond(d, dec.Code, dec.Remark, &codec.ElectMasterResponseHeader{MasterBrokerID: masterID(g),
-		MasterAddress: g.Address(g.Master), MasterEpoch: &g.MasterEpoch, SyncStateSetEpoch: &g.SyncStateSetEpoch}, content)
+		MasterAddress: g.Address(g.Master), MasterEpoch: &g.MasterEpoch,
+		SyncStateSetEpoch: &g.SyncStateSetEpoch}, content)
 }
 
 // heardOf tells whether the one who wants to be the first master has been heard of. Java's brokers send the heartbeat that
@@ -156,8 +160,9 @@ func (p *BrokerProcessor) getReplicaInfo(r *rpc.Request) {
 		if g == nil {
 			return respond(d, codec.RespControllerBrokerMetadataNotExist, "Broker metadata is not existed", nil, nil)
 		}
-		header := &codec.GetReplicaInfoResponseHeader{MasterBrokerID: masterID(g), MasterAddress: g.Address(g.Master),
-			MasterEpoch: &g.MasterEpoch}
+		header := &codec.GetReplicaInfoResponseHeader{MasterBrokerID: masterID(g),
+			MasterAddress: g.Address(g.Master),
+			MasterEpoch:   &g.MasterEpoch}
 		return p.c.withVoters(respond(d, codec.RespSuccess, "", header, syncStateSet(g)), g)
 	})
 }
@@ -167,7 +172,8 @@ func (p *BrokerProcessor) getMetadata(r *rpc.Request) {
 	role := p.c.loop.role.Load()
 	leader := p.c.byRaftID(role.LeaderID)
 	resp := codec.NewResponse(r.Cmd, codec.RespSuccess, "")
-	codec.EncodeHeader(resp, &codec.GetMetadataResponseHeader{Group: p.c.members.group, ControllerLeaderID: leader.id,
+	codec.EncodeHeader(resp, &codec.GetMetadataResponseHeader{Group: p.c.members.group,
+		ControllerLeaderID:      leader.id,
 		ControllerLeaderAddress: leader.addr, IsLeader: role.Leader, Peers: p.c.peerList()})
 	resp.SetBool(ballot.Supported, true)
 	r.Reply(resp)

@@ -25,15 +25,15 @@ const (
 	maxWaiters = 16
 )
 
-// poll is an election by votes that is under way. Package ha explains the protocol. A poll holds nothing that safety depends
-// on: a new leader finds the vacant epoch in the log, and the votes in the heartbeats.
+// poll is an election by votes that is under way. Package ha explains the protocol. A poll holds nothing
+// that safety depends on: a new leader finds the vacant epoch in the log, and the votes in the heartbeats.
 type poll struct {
 	began      time.Time
 	decidable  time.Time // when a master could first have been elected
 	nextRemind time.Time
 	warned     bool
-	// first is a living master that is being replaced on request. It votes before the others, which meanwhile receive the
-	// rest of its log.
+	// first is a living master that is being replaced on request. It votes before the others, which
+	// meanwhile receive the rest of its log.
 	first   int64
 	waiters []*electRequest // the first names the preferred master
 }
@@ -56,12 +56,14 @@ func (q *electRequest) answer(g *replicas.Group, elected bool) {
 	case g.Master == 0:
 		d.Remark = "Failed to elect a new master: too few replicas with intact logs have voted"
 	case q.event.Designate && g.Master != id:
-		d.Remark = fmt.Sprintf("Failed to elect a new master: replica %d is not alive, or may lack confirmed messages", id)
+		d.Remark = fmt.Sprintf("Failed to elect a new master: replica %d is not alive, "+
+			"or may lack confirmed messages", id)
 	case elected:
 		d.Code, d.Elected = codec.RespSuccess, true
 	default:
 		d.Code = codec.RespControllerMasterStillExist
-		d.Remark = fmt.Sprintf("The old master %d is still alive, not need to elect new master for broker %s", g.Master, g.Name)
+		d.Remark = fmt.Sprintf("The old master %d is still alive, not need to elect new master for broker %s",
+			g.Master, g.Name)
 	}
 	q.done(node.Result{Decision: d})
 }
@@ -96,7 +98,8 @@ func (e *elections) decide(q *electRequest) {
 		return
 	}
 	restarted := g.Master == ev.BrokerID && g.MasterEpoch <= q.startEpoch
-	moves := ev.Designate && g.Master != ev.BrokerID && r.alive(ev.BrokerID) && (g.InSync(ev.BrokerID) || ev.Unclean)
+	moves := ev.Designate && g.Master != ev.BrokerID && r.alive(ev.BrokerID) &&
+		(g.InSync(ev.BrokerID) || ev.Unclean)
 	if g.Master != 0 && (restarted || moves) && !e.running[g.Name] {
 		if p := e.open(g.Name); moves && r.alive(g.Master) {
 			p.first = g.Master
@@ -122,7 +125,8 @@ func (e *elections) open(name string) *poll {
 	return e.polls[name]
 }
 
-// checkVotes advances the election of a group that elects by votes. It returns false if the ordinary check applies.
+// checkVotes advances the election of a group that elects by votes. It returns false if the ordinary check
+// applies.
 func (e *elections) checkVotes(g *replicas.Group, r roll) bool {
 	switch {
 	case !r.byVotes(g, false), g.Master != 0 && (r.alive(g.Master) || slices.Contains(r.unknown, g.Master)):
@@ -139,7 +143,8 @@ func (e *elections) checkVotes(g *replicas.Group, r roll) bool {
 
 // depose starts an epoch without a master: an election without any living replica does that.
 func (e *elections) depose(g *replicas.Group) {
-	e.c.o.Log.Warn("master is deposed, the replicas vote", "broker", g.Name, "master", g.Master, "masterEpoch", g.MasterEpoch)
+	e.c.o.Log.Warn("master is deposed, the replicas vote", "broker", g.Name, "master", g.Master,
+		"masterEpoch", g.MasterEpoch)
 	e.proposeStep(g, &replicas.Event{})
 }
 
@@ -170,7 +175,10 @@ func (e *elections) proposeStep(g *replicas.Group, ev *replicas.Event) {
 // countVotes elects a master if the votes allow it, and else reminds the replicas that have not voted.
 func (e *elections) countVotes(g *replicas.Group, r roll, p *poll) {
 	now := e.c.o.Clock.Now()
-	missing := filter(r.beats, func(b beat) bool { return b.totalReplicas > 0 && b.vote.Epoch != g.MasterEpoch })
+	missing := filter(r.beats, func(b beat) bool {
+		return b.totalReplicas > 0 &&
+			b.vote.Epoch != g.MasterEpoch
+	})
 	if first := filter(missing, func(b beat) bool { return b.live.ID == p.first }); len(first) > 0 &&
 		now.Sub(p.began) < voteWait {
 		e.remind(g, p, first)
@@ -196,8 +204,10 @@ func (e *elections) countVotes(g *replicas.Group, r roll, p *poll) {
 	if i := slices.IndexFunc(candidates, func(b beat) bool { return b.live.ID == wanted }); i >= 0 {
 		winner = candidates[i]
 	}
-	exact := slices.ContainsFunc(r.voted(g), func(b beat) bool { return b.vote.Master }) && winner.live.ID == wanted
-	if p.decidable = cmp.Or(p.decidable, now); len(missing) > 0 && !exact && now.Sub(p.decidable) < voteWait {
+	exact := slices.ContainsFunc(r.voted(g), func(b beat) bool { return b.vote.Master }) &&
+		winner.live.ID == wanted
+	if p.decidable = cmp.Or(p.decidable, now); len(missing) > 0 && !exact &&
+		now.Sub(p.decidable) < voteWait {
 		return
 	}
 	live := winner.live
@@ -267,7 +277,8 @@ func (e *elections) warnIfStuck(g *replicas.Group, p *poll, now time.Time) {
 	p.warned = true
 	e.c.tally.electionsFailed.Add(1)
 	e.count(g.Name, electionCounts{failed: 1})
-	e.c.o.Log.Error("too few replicas with intact logs have voted: the broker name is without master", "broker", g.Name,
+	e.c.o.Log.Error("too few replicas with intact logs have voted: the broker name is without master",
+		"broker", g.Name,
 		"syncStateSet", g.SyncStateSet, "votes", len(e.c.roll(g).voted(g)))
 }
 

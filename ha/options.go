@@ -62,9 +62,10 @@ type Live struct {
 	MaxTimeSlaveNotCatchup time.Duration // haMaxTimeSlaveNotCatchup, 15 s: then a slave leaves the SyncStateSet
 	SyncFromLastFile       bool          // syncFromLastFile: an empty slave begins with the master's last file
 	AsyncLearner           bool          // asyncLearner: this slave is never in a SyncStateSet
-	// Majority > 0 is the number of replicas of a group in quorum mode: a put waits for Majority/2 slaves of the
-	// SyncStateSet. That is safe only if elections compare the logs of a majority, so set AllAckInSyncStateSet too: the put
-	// then waits for the whole set unless all its members are voters (AutoSwitchHAService.SetVoters).
+	// Majority > 0 is the number of replicas of a group in quorum mode: a put waits for Majority/2 slaves of
+	// the SyncStateSet. That is safe only if elections compare the logs of a majority, so set
+	// AllAckInSyncStateSet too: the put then waits for the whole set unless all its members are voters
+	// (AutoSwitchHAService.SetVoters).
 	Majority int
 }
 

@@ -28,14 +28,16 @@ var (
 	errSilentMaster = errors.New("ha: the master has been silent for longer than haHousekeepingInterval")
 )
 
-// slaveProtocol is the part of a slave that differs between classic and controller-mode replication. Times are ms. Only the
-// goroutine of the shell calls it.
+// slaveProtocol is the part of a slave that differs between classic and controller-mode replication. Times
+// are ms. Only the goroutine of the shell calls it.
 type slaveProtocol interface {
-	// begin prepares for a new connection and returns the first frame. known is the range of the master's log, or nil.
+	// begin prepares for a new connection and returns the first frame. known is the range of the master's
+	// log, or nil.
 	begin(nowMillis int64, known *Range) (first []byte, err error)
 	// begun is called once that frame is sent.
 	begun(address string)
-	// received takes bytes from the master. An error ends the connection; with errAgain it is made again at once.
+	// received takes bytes from the master. An error ends the connection; with errAgain it is made again at
+	// once.
 	received(b []byte, nowMillis int64) error
 	// due is a report to make now, if there is something new or it is time. It is good until the next call.
 	due(nowMillis, heartbeatMillis int64) (frame []byte, ok bool, err error)
@@ -238,7 +240,8 @@ func (c *slaveShell) transfer(conn net.Conn) error {
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return fmt.Errorf("ha: read from the master: %w", err)
 		}
-		if now >= c.protocol.nextReport(live) || c.protocol.unreported() > maxUnreported || !reader.drains() {
+		if now >= c.protocol.nextReport(live) || c.protocol.unreported() > maxUnreported ||
+			!reader.drains() {
 			if err := c.report(conn); err != nil {
 				return err
 			}

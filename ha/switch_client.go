@@ -23,7 +23,8 @@ type switchClient struct {
 
 func startSwitchClient(o *SwitchOptions, id int64, address string, confirmed func(store.PhyOffset),
 	w *witness) *switchClient {
-	c := &switchClient{log: o.Log, f: NewSwitchFollower(o.Log, o.Epochs, o.Slog), confirmed: confirmed, id: id,
+	c := &switchClient{log: o.Log, f: NewSwitchFollower(o.Log, o.Epochs, o.Slog), confirmed: confirmed,
+		id:         id,
 		awaitFlush: o.AwaitFlush, witness: w}
 	c.setUp(ClientOptions{Log: o.Log, Clock: o.Clock, Slog: o.Slog, Live: o.Live, Dial: o.Dial, MasterRange: o.MasterRange}, c)
 	c.address = address
@@ -73,8 +74,8 @@ func (c *switchClient) received(b []byte, nowMillis int64) error {
 	return nil
 }
 
-// due returns the next report. In quorum mode with SYNC_FLUSH it first waits for the disk, so that one flush covers all that
-// has arrived since the last report.
+// due returns the next report. In quorum mode with SYNC_FLUSH it first waits for the disk, so that one flush
+// covers all that has arrived since the last report.
 func (c *switchClient) due(nowMillis, heartbeatMillis int64) (frame []byte, ok bool, err error) {
 	if !c.f.Shaken() {
 		return nil, false, nil

@@ -45,13 +45,14 @@ type SwitchOptions struct {
 	// is known, and the service asks again. It must not block.
 	AlterSyncStateSet func(set []int64)
 
-	// AwaitFlush waits until the log is on the disk up to end, and FlushedWhere is how far it is. Both are set with
-	// SYNC_FLUSH only. In quorum mode a replica then counts as a copy only what it has flushed.
+	// AwaitFlush waits until the log is on the disk up to end, and FlushedWhere is how far it is. Both are
+	// set with SYNC_FLUSH only. In quorum mode a replica then counts as a copy only what it has flushed.
 	AwaitFlush   func(end store.PhyOffset) store.PutStatus
 	FlushedWhere func() store.PhyOffset
 	// Crashed means that the previous process did not stop cleanly.
 	Crashed bool
-	// Buffered means that the log passes through process memory, so that a crash of the process can lose its end.
+	// Buffered means that the log passes through process memory, so that a crash of the process can lose its
+	// end.
 	Buffered bool
 }
 

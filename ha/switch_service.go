@@ -51,12 +51,13 @@ type AutoSwitchHAService struct {
 
 	// copiedTo is the largest offset that is known to have had as many copies as a put needs.
 	copiedTo store.PhyOffset
-	// leftAt is where the log ended when this replica last stopped being master. Other bytes may have replaced those
-	// between copiedTo and leftAt.
+	// leftAt is where the log ended when this replica last stopped being master. Other bytes may have
+	// replaced those between copiedTo and leftAt.
 	leftAt store.PhyOffset
 	// followed is set once a master has sent a confirm offset, and cleared by a takeover.
 	followed atomic.Bool
-	// deposedAt is where the log ended when this master learned that it was deposed, else noEnd. It confirms no more.
+	// deposedAt is where the log ended when this master learned that it was deposed, else noEnd. It confirms
+	// no more.
 	deposedAt store.PhyOffset
 	witness   *witness
 	unflushed chan struct{} // wakes confirmFlushed
@@ -156,7 +157,8 @@ func (s *AutoSwitchHAService) current(masterEpoch int32) error {
 	return nil
 }
 
-// beginEpoch labels what is written from p on. If the label exists, this replica has restarted within its own epoch.
+// beginEpoch labels what is written from p on. If the label exists, this replica has restarted within its
+// own epoch.
 func (s *AutoSwitchHAService) beginEpoch(masterEpoch int32, p store.PhyOffset) error {
 	if s.o.Epochs.Last() == masterEpoch {
 		return nil
@@ -334,15 +336,15 @@ func (s *AutoSwitchHAService) SetSyncStateSet(set []int64, setEpoch int32) {
 	s.lookSoon()
 }
 
-// AlterRefused reports that the controller refused the last AlterSyncStateSet although its epochs were current. It must not
-// be called for a request that was sent twice, or for FENCED_SYNC_STATE_SET_EPOCH, because the first copy may have been
-// applied. In those cases, fetch the set and call SetSyncStateSet.
+// AlterRefused reports that the controller refused the last AlterSyncStateSet although its epochs were
+// current. It must not be called for a request that was sent twice, or for FENCED_SYNC_STATE_SET_EPOCH,
+// because the first copy may have been applied. In those cases, fetch the set and call SetSyncStateSet.
 func (s *AutoSwitchHAService) AlterRefused() {
 	s.update(func() { s.set.Refused(clock.Steady(s.o.Clock)) })
 }
 
-// publish computes the confirm offset and passes it to the store. The caller holds mu, and calls the group's advance after
-// releasing it.
+// publish computes the confirm offset and passes it to the store. The caller holds mu, and calls the group's
+// advance after releasing it.
 func (s *AutoSwitchHAService) publish() {
 	if !s.set.Leading() {
 		return

@@ -148,21 +148,23 @@ func (s *AutoSwitchHAService) Admit() store.PutStatus {
 	return store.PutOK
 }
 
-// Copied implements store.Replicas. end may be any offset of the log, also one of an earlier epoch. A wait that needs more
-// slaves than the set has gets SLAVE_NOT_AVAILABLE at once, where Java waits for the whole slaveTimeout. A slave never
-// waits: it answers FLUSH_SLAVE_TIMEOUT unless end is confirmed.
+// Copied implements store.Replicas. end may be any offset of the log, also one of an earlier epoch. A wait
+// that needs more slaves than the set has gets SLAVE_NOT_AVAILABLE at once, where Java waits for the whole
+// slaveTimeout. A slave never waits: it answers FLUSH_SLAVE_TIMEOUT unless end is confirmed.
 func (s *AutoSwitchHAService) Copied(end store.PhyOffset, done func(store.PutStatus)) bool {
 	live := s.o.Live()
 	need := s.need(live)
 	s.mu.Lock()
 	group, status := s.group, store.PutOK
 	switch {
-	case group == nil && s.copiedOnSlave(end), group != nil && (end <= s.copiedTo || s.copied(need, end) >= end):
+	case group == nil && s.copiedOnSlave(end), group != nil &&
+		(end <= s.copiedTo || s.copied(need, end) >= end):
 		s.mu.Unlock()
 		return true
 	case group == nil:
 		status = store.FlushSlaveTimeout
-	case need%allOfSet > s.InSyncReplicas()-1 && end > s.ledFrom: // older bytes wait for the slaves of a new master
+	// Older bytes wait for the slaves of a new master.
+	case need%allOfSet > s.InSyncReplicas()-1 && end > s.ledFrom:
 		status = store.SlaveNotAvailable
 	}
 	s.mu.Unlock()
@@ -173,8 +175,8 @@ func (s *AutoSwitchHAService) Copied(end store.PhyOffset, done func(store.PutSta
 	return group.wait(end, need, live.SlaveTimeout, done)
 }
 
-// copiedOnSlave reports whether end is confirmed, and cannot be the end of a put that this replica took as master and that
-// was cut since. The caller holds mu.
+// copiedOnSlave reports whether end is confirmed, and cannot be the end of a put that this replica took as
+// master and that was cut since. The caller holds mu.
 func (s *AutoSwitchHAService) copiedOnSlave(end store.PhyOffset) bool {
 	confirmed := min(store.PhyOffset(s.confirm.Load()), s.o.Log.MaxPhyOffset())
 	return end <= confirmed && (end <= s.copiedTo || end > s.leftAt)

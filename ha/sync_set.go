@@ -21,22 +21,23 @@ const (
 )
 
 // SyncSet is a master's view of its group (Java AutoSwitchHAService: syncStateSet, remoteSyncStateSet,
-// connectionCaughtUpTimeTable). It decides which slaves must have a message before it is confirmed. It does no I/O; the
-// service calls it under a lock. Times are ms, sets are sorted ids.
+// connectionCaughtUpTimeTable). It decides which slaves must have a message before it is confirmed. It does
+// no I/O; the service calls it under a lock. Times are ms, sets are sorted ids.
 //
 // # Safety
 //
-// The controller elects a member of the set as it knows it, so every member must have all that was confirmed. The
-// controller may have applied any requested change, whether or not its response arrived. The master therefore waits for
-// the members of the last known set and of every set requested since. Java forgets the first of two open requests
-// (apache/rocketmq#5663).
+// The controller elects a member of the set as it knows it, so every member must have all that was
+// confirmed. The controller may have applied any requested change, whether or not its response arrived. The
+// master therefore waits for the members of the last known set and of every set requested since. Java
+// forgets the first of two open requests (apache/rocketmq#5663).
 //
-// A slave that recently had the whole log becomes a candidate. From then on puts wait for it, and its barrier marks the
-// end of what was confirmed without it. When it reaches the barrier, the master requests the larger set. Java requests it
-// when the slave has all that is confirmed, which under load happens only by luck.
+// A slave that recently had the whole log becomes a candidate. From then on puts wait for it, and its
+// barrier marks the end of what was confirmed without it. When it reaches the barrier, the master requests
+// the larger set. Java requests it when the slave has all that is confirmed, which under load happens only
+// by luck.
 //
-// If the members are voters (see vote.go), the rule is weaker: a majority of the group must have what is confirmed, and
-// all of them must be members. The set then never shrinks below a majority.
+// If the members are voters (see vote.go), the rule is weaker: a majority of the group must have what is
+// confirmed, and all of them must be members. The set then never shrinks below a majority.
 type SyncSet struct {
 	leading bool
 	self    int64
@@ -67,7 +68,8 @@ type setSlave struct {
 	lagging   bool            // it was too far behind at the last Tick
 	ack       store.PhyOffset // end of its log, -1 = unknown
 	caughtUp  int64           // when it last had the whole log
-	mark      store.PhyOffset // the master's end at markAt: an ack of it means that the slave was caught up then
+	// The master's end at markAt: an ack of it means that the slave was caught up then.
+	mark      store.PhyOffset
 	markAt    int64
 	barrier   store.PhyOffset // of a candidate, else -1
 	barrierAt int64
@@ -167,7 +169,8 @@ func (s *SyncSet) Word(set []int64, setEpoch int32) {
 	s.clearRequests()
 }
 
-// Refused records that the controller refused the last request. Earlier unanswered ones may still have been applied.
+// Refused records that the controller refused the last request. Earlier unanswered ones may still have been
+// applied.
 func (s *SyncSet) Refused(nowMillis int64) {
 	s.quietTo = nowMillis + refusedMillis
 	if s.asks == 1 || nowMillis-s.earlierAt > unknownAskMillis {
@@ -254,8 +257,8 @@ func (s *SyncSet) votes() bool {
 	return s.allVote(s.union)
 }
 
-// confirmMajority advances the confirm offset under the majority rule, to limit at most, and returns it. With waitForAll
-// every member must have the log too.
+// confirmMajority advances the confirm offset under the majority rule, to limit at most, and returns it.
+// With waitForAll every member must have the log too.
 func (s *SyncSet) confirmMajority(limit store.PhyOffset, slaves int, waitForAll bool) store.PhyOffset {
 	if waitForAll {
 		limit = s.onAll(limit)
@@ -315,8 +318,8 @@ func (s *SyncSet) joins(id int64, x *setSlave, end store.PhyOffset, nowMillis in
 	return false
 }
 
-// Confirmed is the offset up to which all members and candidates have the log, which ends at end here. It never decreases
-// while this replica leads.
+// Confirmed is the offset up to which all members and candidates have the log, which ends at end here. It
+// never decreases while this replica leads.
 func (s *SyncSet) Confirmed(end store.PhyOffset) store.PhyOffset {
 	if s.leading {
 		s.confirm = max(s.confirm, s.onAll(end))

@@ -8,18 +8,21 @@ import (
 	"skylark/store"
 )
 
-// In quorum mode a master confirms what a majority has, so a member of the SyncStateSet may lack confirmed bytes. An
-// election then works like Raft's:
+// In quorum mode a master confirms what a majority has, so a member of the SyncStateSet may lack confirmed
+// bytes. An election then works like Raft's:
 //
 //  1. The controllers depose the master. That starts an epoch without one, and freezes the set.
-//  2. Each replica votes: it stops acknowledging earlier masters for good, and then reports where its log ends.
-//  3. The controllers wait for so many intact members that one of them must have every confirmed byte, and elect a
-//     log that is at least as long as theirs.
+//  2. Each replica votes: it stops acknowledging earlier masters for good, and then reports where its
+//     log ends.
+//  3. The controllers wait for so many intact members that one of them must have every confirmed byte,
+//     and elect a log that is at least as long as theirs.
 //
-// The new master is alone in the set. It confirms the log that it was elected with at once, because the controllers record
-// that position and elect nobody who lacks it. It confirms nothing more until the set has a majority again.
+// The new master is alone in the set. It confirms the log that it was elected with at once, because the
+// controllers record that position and elect nobody who lacks it. It confirms nothing more until the set has
+// a majority again.
 //
-// A vote needs no file. A restarted replica learns the current epoch when it registers, and takes no older role.
+// A vote needs no file. A restarted replica learns the current epoch when it registers, and takes no older
+// role.
 
 // Limits of a deposed master's wait for its slaves, which lets the controllers choose any of them.
 const (
@@ -35,7 +38,8 @@ type Vote struct {
 	Confirmed store.PhyOffset
 	// Intact means that the log has not lost anything that the replica acknowledged.
 	Intact bool
-	// Master means that the replica is the deposed master and has run ever since: nothing after End is confirmed.
+	// Master means that the replica is the deposed master and has run ever since: nothing after End is
+	// confirmed.
 	Master bool
 }
 
@@ -44,8 +48,9 @@ func (s *AutoSwitchHAService) SetVoters(ids []int64) {
 	s.update(func() { s.set.voters = sortedIDs(ids) })
 }
 
-// Vote fences this replica for an epoch without a master, and returns its position. A slave disconnects; a master in quorum
-// mode refuses sends and confirms nothing that is appended later. Roles of earlier epochs get ErrOldEpoch from then on.
+// Vote fences this replica for an epoch without a master, and returns its position. A slave disconnects; a
+// master in quorum mode refuses sends and confirms nothing that is appended later. Roles of earlier epochs
+// get ErrOldEpoch from then on.
 func (s *AutoSwitchHAService) Vote(ctx context.Context, epoch int32) (v Vote, err error) {
 	s.role.Lock()
 	defer s.role.Unlock()
@@ -73,7 +78,8 @@ func (s *AutoSwitchHAService) Vote(ctx context.Context, epoch int32) (v Vote, er
 func (s *AutoSwitchHAService) awaitSlaves(ctx context.Context, end store.PhyOffset) {
 	tick := s.o.Clock.NewTicker(drainPoll)
 	defer tick.Stop()
-	for deadline := clock.Steady(s.o.Clock) + drainLimit.Milliseconds(); clock.Steady(s.o.Clock) < deadline; {
+	deadline := clock.Steady(s.o.Clock) + drainLimit.Milliseconds()
+	for clock.Steady(s.o.Clock) < deadline {
 		s.mu.Lock()
 		slaves := s.set.available() - 1
 		done := slaves == 0 || s.set.Copies(slaves) >= end

@@ -75,7 +75,8 @@ func TestVoteFences(t *testing.T) {
 			for _, i := range voters {
 				v, err := g.all[i].ha.Vote(t.Context(), g.epoch+1)
 				require.NoError(t, err)
-				require.Equal(t, Vote{End: end, LogEpoch: g.epoch, Confirmed: end, Intact: true, Master: i == 0}, v)
+				require.Equal(t, Vote{End: end, LogEpoch: g.epoch, Confirmed: end, Intact: true,
+					Master: i == 0}, v)
 				require.ErrorIs(t, g.all[i].ha.BecomeSlave(t.Context(), int64(i+1), g.epoch), ErrOldEpoch)
 			}
 			require.NotEqual(t, store.PutOK, putWait(m).Status)
@@ -184,7 +185,8 @@ func TestWitness(t *testing.T) {
 		if file != "" {
 			require.NoError(t, vfs.WriteFileAtomic(fsys, "/e"+witnessSuffix, []byte(file), false))
 		}
-		w := openWitness(&SwitchOptions{Log: endLog{end: end}, Epochs: &Epochs{fs: fsys, path: "/e"}, Crashed: crashed,
+		w := openWitness(&SwitchOptions{Log: endLog{end: end}, Epochs: &Epochs{fs: fsys, path: "/e"},
+			Crashed:  crashed,
 			Buffered: buffered})
 		require.Equal(t, want, w.intact.Load())
 	}

@@ -20,8 +20,9 @@ const (
 	running store.PhyOffset = -1
 )
 
-// witness tracks whether the log still has everything that this replica acknowledged. After a wipe, or a power cut with
-// ASYNC_FLUSH, it may not, and the replica's vote proves nothing until it has caught up with a master.
+// witness tracks whether the log still has everything that this replica acknowledged. After a wipe, or a
+// power cut with ASYNC_FLUSH, it may not, and the replica's vote proves nothing until it has caught up with
+// a master.
 type witness struct {
 	o      *SwitchOptions
 	intact atomic.Bool

@@ -134,8 +134,8 @@ func (s *MessageStore) cutTail() (PhyOffset, error) {
 	return end, nil
 }
 
-// TakeCut returns the lowest offset at which TruncateLog or DropLog has cut the log since the last call, or math.MaxInt64.
-// It serves one caller, who keeps an index of the log.
+// TakeCut returns the lowest offset at which TruncateLog or DropLog has cut the log since the last call, or
+// math.MaxInt64. It serves one caller, who keeps an index of the log.
 func (s *MessageStore) TakeCut() PhyOffset {
 	if p := s.lowestCut.Swap(nil); p != nil {
 		return *p
@@ -158,8 +158,8 @@ func (s *MessageStore) ConfirmTo(p PhyOffset) {
 	s.reput.wake()
 }
 
-// AwaitFlush waits, with SYNC_FLUSH, until the log is on this broker's disk up to end, for syncFlushTimeout at most. Unlike
-// Durable it does not wait for replicas. With ASYNC_FLUSH it returns PutOK at once.
+// AwaitFlush waits, with SYNC_FLUSH, until the log is on this broker's disk up to end, for syncFlushTimeout
+// at most. Unlike Durable it does not wait for replicas. With ASYNC_FLUSH it returns PutOK at once.
 func (s *MessageStore) AwaitFlush(end PhyOffset) PutStatus {
 	if !s.o.SyncFlush || s.cl.FlushedWhere() >= end {
 		return PutOK

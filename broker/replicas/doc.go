@@ -26,8 +26,8 @@
 // at first (Options.Unclean): either the controllers take it for dead and elect one of the others, or after the time that
 // takes it is master again. Java takes the role at once.
 //
-// In a group that elects by votes (votes.go) no process is master of an epoch that began before it registered. It asks for
-// a new election instead, which compares its log with the others.
+// In a group that elects by votes (votes.go) no process is master of an epoch that began before it
+// registered. It asks for a new election instead, which compares its log with the others.
 //
 // # Files, as Java has them
 //

@@ -61,7 +61,8 @@ type ServiceOptions struct {
 	// Fence stops and starts the taking of messages. It must not wait.
 	Fence func(on bool)
 
-	// TotalReplicas is the size of the group if this broker votes in elections, else 0. If it is nil, the broker never votes.
+	// TotalReplicas is the size of the group if this broker votes in elections, else 0. If it is nil, the
+	// broker never votes.
 	TotalReplicas func() int
 	// Vote and SetVoters are those of ha.AutoSwitchHAService.
 	Vote      func(ctx context.Context, epoch int32) (ha.Vote, error)
@@ -265,7 +266,8 @@ func (s *Service) castVote(epoch int32) {
 			if err == nil && epoch == s.m.votes.epoch && epoch > s.m.role.Epoch {
 				s.vote.Store(&ballot.Vote{Epoch: epoch, LogEpoch: v.LogEpoch, End: int64(v.End),
 					Confirmed: int64(v.Confirmed), Intact: v.Intact, Master: v.Master})
-				s.o.Log.Info("voted", "masterEpoch", epoch, "phyOffset", v.End, "logEpoch", v.LogEpoch, "intact", v.Intact)
+				s.o.Log.Info("voted", "masterEpoch", epoch, "phyOffset", v.End, "logEpoch", v.LogEpoch,
+					"intact", v.Intact)
 			}
 			s.m.voted(now, epoch, err)
 		})

@@ -86,7 +86,8 @@ func (m *Manager) registered(a *Answer) {
 	}
 	v := &a.View
 	m.votes.startEpoch = a.currentEpoch
-	if a.currentEpoch == 0 && v.Master == m.id.ID && m.o.Unclean && len(v.SyncStateSet) > 1 && m.waitForOthers() {
+	if a.currentEpoch == 0 && v.Master == m.id.ID && m.o.Unclean && len(v.SyncStateSet) > 1 &&
+		m.waitForOthers() {
 		return
 	}
 	m.quiet = time.Time{}

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// After a vote the manager asks for the outcome every electionPoll, for electionPollTime. A broker with access control
-// cannot rely on notifications.
+// After a vote the manager asks for the outcome every electionPoll, for electionPollTime. A broker with
+// access control cannot rely on notifications.
 const electionPoll, electionPollTime = 100 * time.Millisecond, 3 * time.Second
 
 // voting is the manager's state for elections by votes, which package ha explains.
 type voting struct {
 	enabled bool // this broker votes
-	// startEpoch is the group's epoch when this process registered, or 0 if the group does not elect by votes. An earlier
-	// process may have voted in it, or have been its master with a longer log.
+	// startEpoch is the group's epoch when this process registered, or 0 if the group does not elect by
+	// votes. An earlier process may have voted in it, or have been its master with a longer log.
 	startEpoch int32
 	epoch      int32 // of the last vote
 	votedAt    time.Time
@@ -25,7 +25,8 @@ type voting struct {
 
 // outdated reports whether a view names a role that this broker must not take any more.
 func (m *Manager) outdated(v *View) bool {
-	return v.Epoch < max(m.votes.startEpoch, m.votes.epoch) || v.Epoch == m.votes.startEpoch && v.Master == m.id.ID
+	return v.Epoch < max(m.votes.startEpoch, m.votes.epoch) || v.Epoch == m.votes.startEpoch &&
+		v.Master == m.id.ID
 }
 
 // vacant makes the broker vote in an epoch that has no master.
@@ -68,9 +69,11 @@ func (m *Manager) noteVoters(a *Answer) {
 	m.publishVoters()
 }
 
-// controllersVote reports whether every controller is known to elect by votes. Any of them may lead the next election.
+// controllersVote reports whether every controller is known to elect by votes. Any of them may lead the next
+// election.
 func (m *Manager) controllersVote() bool {
-	return !slices.ContainsFunc(m.o.Controllers, func(addr string) bool { return !m.votes.controllers[addr] })
+	return !slices.ContainsFunc(m.o.Controllers,
+		func(addr string) bool { return !m.votes.controllers[addr] })
 }
 
 // publishVoters passes the voters to the replication if they have changed.

@@ -20,8 +20,8 @@
 //   - members of the SyncStateSet are registered replicas;
 //   - an id below NextID is not handed out again, also after its replica was cleaned;
 //   - without unclean election the master is a member of the SyncStateSet of the master before it. The exceptions are the
-//     first master, the first one after an operator has cleaned every member of the set, and a winner of an election by
-//     votes, which package controller decides and proposes with [Event.Unclean] set.
+//     first master, the first one after an operator has cleaned every member of the set, and a winner of
+//     an election by votes, which package controller decides and proposes with [Event.Unclean] set.
 //
 // # Deviations from Java
 //

@@ -35,7 +35,8 @@ func (s *State) electMaster(g *Group, e *Event) Decision {
 		g.setMaster(elected)
 		g.setSyncStateSet([]int64{elected})
 		if e.Inherited != nil {
-			g.Inherited = Inherited{MasterEpoch: g.MasterEpoch, LogEpoch: e.Inherited.LogEpoch, End: e.Inherited.End}
+			g.Inherited = Inherited{MasterEpoch: g.MasterEpoch, LogEpoch: e.Inherited.LogEpoch,
+				End: e.Inherited.End}
 		}
 		d := done(g)
 		d.Elected = true

@@ -28,13 +28,13 @@ type Group struct {
 	MasterEpoch       int32   `json:"masterEpoch"`
 	SyncStateSet      []int64 `json:"syncStateSet"` // ascending
 	SyncStateSetEpoch int32   `json:"syncStateSetEpoch"`
-	// Inherited is set from an election by votes until the set changes. It influences no decision of Apply, so controllers
-	// of older releases, which drop it, stay in step.
+	// Inherited is set from an election by votes until the set changes. It influences no decision of Apply,
+	// so controllers of older releases, which drop it, stay in step.
 	Inherited Inherited `json:"inherited,omitzero"`
 }
 
-// Inherited is the log with which a master was elected by votes. While that master is alone in the SyncStateSet it confirms
-// nothing beyond it, so any replica that has this log may succeed it.
+// Inherited is the log with which a master was elected by votes. While that master is alone in the
+// SyncStateSet it confirms nothing beyond it, so any replica that has this log may succeed it.
 type Inherited struct {
 	MasterEpoch int32 `json:"masterEpoch"` // of the election; 0 = none
 	LogEpoch    int32 `json:"logEpoch"`    // of the byte before End

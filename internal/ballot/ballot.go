@@ -1,5 +1,5 @@
-// Package ballot holds the header fields with which brokers and controllers elect a master by votes (haAckRule=majority).
-// They extend Java's requests and responses. Java and older releases ignore them.
+// Package ballot holds the header fields with which brokers and controllers elect a master by votes
+// (haAckRule=majority). They extend Java's requests and responses. Java and older releases ignore them.
 package ballot
 
 import (
@@ -13,8 +13,8 @@ import (
 const (
 	// TotalReplicas marks a broker that votes, in its heartbeats and its other requests.
 	TotalReplicas = "totalReplicas"
-	// StartEpoch in ELECT_MASTER is the CurrentEpoch that the broker got when it registered. If it is the master of that
-	// epoch, it has restarted and must be elected again.
+	// StartEpoch in ELECT_MASTER is the CurrentEpoch that the broker got when it registered. If it is the
+	// master of that epoch, it has restarted and must be elected again.
 	StartEpoch = "startEpoch"
 )
 
@@ -26,7 +26,8 @@ const (
 	CurrentEpoch = "currentEpoch"
 	// Vacant in ELECT_MASTER says that CurrentEpoch has no master, so the broker should vote.
 	Vacant = "vacant"
-	// Voters and NonVoters in GET_REPLICA_INFO and ALTER_SYNC_STATE_SET list the living replicas of each kind.
+	// Voters and NonVoters in GET_REPLICA_INFO and ALTER_SYNC_STATE_SET list the living replicas of each
+	// kind.
 	Voters, NonVoters = "voters", "nonVoters"
 )
 

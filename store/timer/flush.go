@@ -74,7 +74,8 @@ func (s *TimerMessageStore) pause(d time.Duration) bool {
 
 var errStopped = errors.New("timer: stopped")
 
-// awaitSafe logs the progress of a snapshot for the replicas, and waits until what it covers is durable and confirmed.
+// awaitSafe logs the progress of a snapshot for the replicas, and waits until what it covers is durable and
+// confirmed.
 func (s *TimerMessageStore) awaitSafe(snap *snapshot) error {
 	if !s.appendProgress(snap) {
 		s.mu.Lock()
@@ -306,7 +307,8 @@ func (s *TimerMessageStore) Save() error {
 			return errStopped // the last checkpoint stays
 		}
 		if flushed := s.o.Store.FlushedWhere(); flushed < snap.end {
-			return fmt.Errorf("timer: files not written: messages up to %d were used, %d is flushed", snap.end, flushed)
+			return fmt.Errorf("timer: files not written: messages up to %d were used, %d is flushed",
+				snap.end, flushed)
 		}
 		return nil
 	})

@@ -11,8 +11,8 @@ func (s *TimerMessageStore) Follow(cp Checkpoint) error {
 	return s.follow(cp, s.o.Store.MaxPhyOffset())
 }
 
-// FollowAt is Follow for a checkpoint that was copied when the master's log ended at masterEnd or before. It returns false,
-// and does nothing, while the local log is shorter or not confirmed that far.
+// FollowAt is Follow for a checkpoint that was copied when the master's log ended at masterEnd or before. It
+// returns false, and does nothing, while the local log is shorter or not confirmed that far.
 func (s *TimerMessageStore) FollowAt(cp Checkpoint, masterEnd codec.PhyOffset) (bool, error) {
 	if s.o.Store.MaxPhyOffset() < masterEnd || s.o.Confirmed != nil && s.o.Confirmed() < masterEnd {
 		return false, nil
@@ -23,7 +23,8 @@ func (s *TimerMessageStore) FollowAt(cp Checkpoint, masterEnd codec.PhyOffset) (
 func (s *TimerMessageStore) follow(cp Checkpoint, end codec.PhyOffset) error {
 	s.mu.Lock()
 	if s.started {
-		s.followed = &progress{lost{until: codec.QueueOffset(cp.LastTimerQueueOffset), before: s.floor(cp.LastReadTimeMs)}, end}
+		s.followed = &progress{lost{until: codec.QueueOffset(cp.LastTimerQueueOffset),
+			before: s.floor(cp.LastReadTimeMs)}, end}
 		s.mu.Unlock()
 		s.Arrived()
 		return nil

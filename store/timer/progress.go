@@ -7,10 +7,11 @@ import (
 	"skylark/store"
 )
 
-// progress is a master's statement about its deliveries. It is true of every log that contains the master's up to end.
+// progress is a master's statement about its deliveries. It is true of every log that contains the master's
+// up to end.
 //
-// A master with replicas appends it to codec.TimerProgressTopic with each checkpoint, after the deliveries that it covers.
-// The body of that record is big-endian:
+// A master with replicas appends it to codec.TimerProgressTopic with each checkpoint, after the deliveries
+// that it covers. The body of that record is big-endian:
 //
 //	0  byte   1, the version
 //	1  int64  until
@@ -26,13 +27,14 @@ const (
 	progressBytes   = 25
 )
 
-// appendProgress logs the progress of a snapshot, unless the last record says the same. It returns false if the store
-// refuses the record. The caller holds flushMu.
+// appendProgress logs the progress of a snapshot, unless the last record says the same. It returns false if
+// the store refuses the record. The caller holds flushMu.
 func (s *TimerMessageStore) appendProgress(snap *snapshot) bool {
 	next := lost{until: codec.QueueOffset(snap.cp.LastTimerQueueOffset), before: snap.cp.LastReadTimeMs,
 		oldest: snap.mark.seal.oldest}
 	if s.o.AppendProgress == nil || snap.standby || next.until == 0 ||
-		next.until == s.appended.until && next.oldest == s.appended.oldest && snap.waiting == s.appendedWaiting {
+		next.until == s.appended.until && next.oldest == s.appended.oldest &&
+			snap.waiting == s.appendedWaiting {
 		return true
 	}
 	body := append(make([]byte, 0, progressBytes), progressVersion)
@@ -47,8 +49,8 @@ func (s *TimerMessageStore) appendProgress(snap *snapshot) bool {
 	return true
 }
 
-// lastProgress reads the last progress record that this replica has dispatched. ok is false if there is none, or if it is
-// damaged or of an unknown version.
+// lastProgress reads the last progress record that this replica has dispatched. ok is false if there is
+// none, or if it is damaged or of an unknown version.
 func (s *TimerMessageStore) lastProgress() (p progress, ok bool) {
 	last := s.o.Store.MaxOffset(codec.TimerProgressTopic, 0) - 1
 	if last < 0 {
@@ -60,7 +62,8 @@ func (s *TimerMessageStore) lastProgress() (p progress, ok bool) {
 			break
 		}
 		n := func(i int) int64 { return int64(binary.BigEndian.Uint64(rec.Body[1+8*i:])) }
-		return progress{lost{until: codec.QueueOffset(n(0)), before: s.floor(n(1)), oldest: codec.PhyOffset(n(2))},
+		return progress{lost{until: codec.QueueOffset(n(0)), before: s.floor(n(1)),
+			oldest: codec.PhyOffset(n(2))},
 			e.PhyOffset + codec.PhyOffset(rec.TotalSize)}, true
 	}
 	return p, false

@@ -54,7 +54,8 @@ func (s *TimerMessageStore) recover() error {
 	now := s.floor(s.o.Clock.Millis())
 	s.writeTime = now
 	s.catchUp = s.o.Store.MaxOffset(codec.TimerTopic, 0)
-	if m := &s.wroteMark; m.seal.rebuild && m.phy == 0 { // a copied checkpoint of an older release: nothing was delivered here
+	// A copied checkpoint of an older release: nothing was delivered here.
+	if m := &s.wroteMark; m.seal.rebuild && m.phy == 0 {
 		m.quiet = true
 	}
 	var added bool

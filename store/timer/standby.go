@@ -10,15 +10,16 @@ import (
 	"skylark/store"
 )
 
-// A replica that may become master keeps its wheel current, so that a takeover has nothing to load. It takes in the messages
-// that its master's last progress covers, and empties the slots that the master has passed. It delivers nothing.
+// A replica that may become master keeps its wheel current, so that a takeover has nothing to load. It takes
+// in the messages that its master's last progress covers, and empties the slots that the master has passed.
+// It delivers nothing.
 //
-// Replicas do not agree on the slot in which a message rolls. So a unit that rolls is dropped only if the timer topic has
-// the later copy; otherwise it moves to a later slot.
+// Replicas do not agree on the slot in which a message rolls. So a unit that rolls is dropped only if the
+// timer topic has the later copy; otherwise it moves to a later slot.
 
 const (
-	// staleProgress is by how much the local checkpoint must be newer than the last progress record to be preferred to it.
-	// The masters since then were ones that write no records.
+	// staleProgress is by how much the local checkpoint must be newer than the last progress record to be
+	// preferred to it. The masters since then were ones that write no records.
 	staleProgress = time.Minute
 	// keptProgress is how many earlier statements are kept for the case that the log is cut.
 	keptProgress = 64
@@ -33,14 +34,16 @@ type standby struct {
 	topics  map[int32]string // by hash, for the counts
 }
 
-// StartStandby is Start for a slave: the service follows the progress in its own log, and delivers nothing until Lead.
+// StartStandby is Start for a slave: the service follows the progress in its own log, and delivers nothing
+// until Lead.
 func (s *TimerMessageStore) StartStandby() error {
 	if !s.loaded {
 		return errors.New("timer: BUG: StartStandby without Load")
 	}
 	s.takeCut()
 	s.writeTime = s.floor(s.o.Clock.Millis())
-	own := progress{lost{until: s.queueOffset, before: s.readTime, oldest: s.wroteMark.seal.oldest}, s.o.Store.MaxPhyOffset()}
+	own := progress{lost{until: s.queueOffset, before: s.readTime, oldest: s.wroteMark.seal.oldest},
+		s.o.Store.MaxPhyOffset()}
 	s.standby = &standby{topics: map[int32]string{}, history: []progress{{}}}
 	logged, ok := s.lastProgress()
 	if ok {
@@ -117,7 +120,8 @@ func (s *TimerMessageStore) followMaster(now, steady int64) bool {
 	return true
 }
 
-// standbyTurn follows the master, and ends the standby after Lead. more reports that there is more to take in.
+// standbyTurn follows the master, and ends the standby after Lead. more reports that there is more to take
+// in.
 func (s *TimerMessageStore) standbyTurn(live Live) (more bool, err error) {
 	b, leads := s.standby, !s.standingBy.Load() // read first: the log is final once Lead is called
 	if cut := s.takeCut(); cut < b.current().end {
@@ -153,10 +157,12 @@ func (s *TimerMessageStore) standbyTurn(live Live) (more bool, err error) {
 	return s.enqueue(&live)
 }
 
-// advance puts p in force if it says something new. Only a record may move the time back, as a master's clock can.
+// advance puts p in force if it says something new. Only a record may move the time back, as a master's
+// clock can.
 func (b *standby) advance(p progress, record bool) {
 	now := b.current()
-	if p.until < now.until || p.until == now.until && p.before <= now.before || !record && p.before < now.before {
+	if p.until < now.until || p.until == now.until && p.before <= now.before || !record &&
+		p.before < now.before {
 		return
 	}
 	if len(b.history) > keptProgress {

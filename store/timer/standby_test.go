@@ -47,7 +47,8 @@ func newPair(t *testing.T, o setup) *pair {
 
 // copyLog gives the slave the master's log, and lets it read that.
 func (p *pair) copyLog() {
-	for at := p.slave.store.MaxPhyOffset(); at < p.master.store.MaxPhyOffset(); at = p.slave.store.MaxPhyOffset() {
+	for p.slave.store.MaxPhyOffset() < p.master.store.MaxPhyOffset() {
+		at := p.slave.store.MaxPhyOffset()
 		seg, ok := p.master.store.ReadLog(at, 1<<20)
 		require.True(p.slave.t, ok)
 		require.NoError(p.slave.t, p.slave.store.AppendLog(at, seg.Bytes))
@@ -120,7 +121,8 @@ func TestStandbyRolls(t *testing.T) {
 				}
 				p.failOver()
 				after(time.Minute)
-				require.Equal(t, []string{"far"}, p.slave.delivered(), "copied from %d, died at %d", firstCopy, death)
+				require.Equal(t, []string{"far"}, p.slave.delivered(), "copied from %d, died at %d",
+					firstCopy, death)
 				p.slave.stop()
 			})
 		}
@@ -149,13 +151,16 @@ func TestTakeoverReadsNoRecords(t *testing.T) {
 func TestStartAfterFollowSkipsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		counter := &readCounter{}
-		s := prepare(t, setup{fs: newFS(t), under: func(s Store) Store { counter.Store = s; return counter }})
+		s := prepare(t, setup{fs: newFS(t),
+			under: func(s Store) Store { counter.Store = s; return counter }})
 		require.NoError(t, s.Load())
 		s.put("a", time.Hour)
 		for range 100 {
-			require.Equal(t, store.PutOK, s.store.Put(&codec.Message{Topic: "U", Body: []byte("plain")}).Status)
+			require.Equal(t, store.PutOK,
+				s.store.Put(&codec.Message{Topic: "U", Body: []byte("plain")}).Status)
 		}
-		require.NoError(t, s.Follow(Checkpoint{LastReadTimeMs: time.Now().UnixMilli(), LastTimerQueueOffset: 1}))
+		require.NoError(t, s.Follow(Checkpoint{LastReadTimeMs: time.Now().UnixMilli(),
+			LastTimerQueueOffset: 1}))
 		require.NoError(t, s.Save())
 		s.TimerMessageStore = New(s.o)
 		require.NoError(t, s.Load())

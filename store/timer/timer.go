@@ -79,7 +79,8 @@ type Options struct {
 	// only one that Java can read.
 	WheelSlots int64
 
-	// AppendProgress appends a record of the service's progress for the replicas. nil means that there are none.
+	// AppendProgress appends a record of the service's progress for the replicas. nil means that there are
+	// none.
 	AppendProgress func(m *codec.Message) store.PutResult
 	// Confirmed is how far the log is confirmed. The checkpoint never covers more. nil means the whole log.
 	Confirmed func() codec.PhyOffset

@@ -138,7 +138,8 @@ func (node *Node) startControlled() {
 	m.Start()
 }
 
-// standBy has a slave keep its timer ready for a takeover. Without that, the takeover loads the timer from its files.
+// standBy has a slave keep its timer ready for a takeover. Without that, the takeover loads the timer from
+// its files.
 func (node *Node) standBy() {
 	node.enginesMu.Lock()
 	defer node.enginesMu.Unlock()

@@ -54,12 +54,14 @@ func (node *Node) haLive() *ha.Live {
 // ackMajority is the value of haAckRule for a quorum.
 const ackMajority = "majority"
 
-// quorumMaxLag is how long a member of a quorum may lag behind before it leaves the SyncStateSet. Sends wait for it
-// meanwhile only if the group does not elect by votes. haMaxTimeSlaveNotCatchup counts if it is shorter.
+// quorumMaxLag is how long a member of a quorum may lag behind before it leaves the SyncStateSet. Sends wait
+// for it meanwhile only if the group does not elect by votes. haMaxTimeSlaveNotCatchup counts if it is
+// shorter.
 const quorumMaxLag = time.Second
 
-// applyQuorum implements haAckRule=majority. A send waits for a majority of totalReplicas, and is refused without one. It
-// also waits for the whole SyncStateSet while a member or a controller cannot take part in an election by votes.
+// applyQuorum implements haAckRule=majority. A send waits for a majority of totalReplicas, and is refused
+// without one. It also waits for the whole SyncStateSet while a member or a controller cannot take part in
+// an election by votes.
 func applyQuorum(l *ha.Live, c *config.MessageStoreConfig) {
 	l.Rule, l.Refuse = ha.InSyncReplicas, true
 	l.AllAckInSyncStateSet, l.Majority, l.AutoInSync = true, c.TotalReplicas, false
@@ -91,9 +93,11 @@ func (node *Node) SendOKMeans() string {
 func (node *Node) awaitedCopies() string {
 	switch l := node.haLive(); {
 	case l.Majority > 1:
-		return fmt.Sprintf("%d of the slaves, a majority with the master", max(l.MinInSyncReplicas-1, l.Majority/2))
+		return fmt.Sprintf("%d of the slaves, a majority with the master",
+			max(l.MinInSyncReplicas-1, l.Majority/2))
 	case node.o.Config.Broker().EnableControllerMode && l.AllAckInSyncStateSet:
-		return fmt.Sprintf("the whole SyncStateSet, of at least %d with the master", max(l.MinInSyncReplicas, 1))
+		return fmt.Sprintf("the whole SyncStateSet, of at least %d with the master",
+			max(l.MinInSyncReplicas, 1))
 	case l.Rule == ha.OneSlave:
 		return "1 slave"
 	case l.Rule != ha.InSyncReplicas || l.InSyncReplicas < 2:
