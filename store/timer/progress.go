@@ -56,15 +56,16 @@ func (s *TimerMessageStore) lastProgress() (p progress, ok bool) {
 	if last < 0 {
 		return p, false
 	}
-	for _, e := range s.o.Store.QueueEntries(codec.TimerProgressTopic, 0, last, 1) {
-		rec, err := s.record(e.PhyOffset)
-		if err != nil || len(rec.Body) < progressBytes || rec.Body[0] != progressVersion {
-			break
-		}
-		n := func(i int) int64 { return int64(binary.BigEndian.Uint64(rec.Body[1+8*i:])) }
-		return progress{lost{until: codec.QueueOffset(n(0)), before: s.floor(n(1)),
-			oldest: codec.PhyOffset(n(2))},
-			e.PhyOffset + codec.PhyOffset(rec.TotalSize)}, true
+	entries := s.o.Store.QueueEntries(codec.TimerProgressTopic, 0, last, 1)
+	if len(entries) == 0 {
+		return p, false
 	}
-	return p, false
+	rec, err := s.record(entries[0].PhyOffset)
+	if err != nil || len(rec.Body) < progressBytes || rec.Body[0] != progressVersion {
+		return p, false
+	}
+	n := func(i int) int64 { return int64(binary.BigEndian.Uint64(rec.Body[1+8*i:])) }
+	p.lost = lost{until: codec.QueueOffset(n(0)), before: s.floor(n(1)), oldest: codec.PhyOffset(n(2))}
+	p.end = entries[0].PhyOffset + codec.PhyOffset(rec.TotalSize)
+	return p, true
 }
