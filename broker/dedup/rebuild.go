@@ -61,7 +61,7 @@ var waitingTopics = []string{codec.ScheduleTopic, codec.TimerTopic, codec.HalfTo
 
 // begin is the first place in the log of a message that was stored at or after a time, in ms, and may have a window.
 func (ws *Windows) begin(s *store.MessageStore, since int64, end codec.PhyOffset) codec.PhyOffset {
-	from := end
+	from := min(end, s.DispatchedWhere()) // the queues lack what is not confirmed yet
 	for _, topic := range append(s.Topics(), waitingTopics...) {
 		if !ws.wanted(topic) && !isWaiting(topic) {
 			continue
@@ -113,6 +113,10 @@ func (ws *Windows) remember(s *store.MessageStore, rec *codec.Record, since int6
 	if w == nil {
 		return false
 	}
-	w.Remember(id, f, rec.StoreTimestamp)
+	for name, id := range codec.EachProperty(rec.Properties) { // an entry of a batch has its own key and the batch's
+		if string(name) == codec.PropUniqKey && len(id) > 0 {
+			w.Remember(id, f, rec.StoreTimestamp)
+		}
+	}
 	return true
 }
