@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -305,6 +306,11 @@ func (r *ReviveService) take(q *reviveQueue, rec *codec.Record) error {
 		}
 		if len(c.ck.Diffs) > 0 && len(c.ck.Diffs) < int(c.ck.Num) {
 			return fmt.Errorf("pop: check point of %d messages has %d offsets", c.ck.Num, len(c.ck.Diffs))
+		}
+		// A new master's timer may deliver a record again. Acks find only one copy, and the other would return the messages.
+		if first := q.byKey[r.s.brokerKey(c.ck.key(), c.ck.BrokerName)]; first != nil && first.ck.RePut == c.ck.RePut &&
+			first.ck.Invisible == c.ck.Invisible && slices.Equal(first.ck.Diffs, c.ck.Diffs) && !r.s.outdated(&first.ck, first.phy) {
+			return nil
 		}
 		c.acked = (uint32(c.ck.BitMap) | r.s.returnedBefore[checkPointAt{q.id, c.at}]) & c.ck.all()
 		if r.s.own(&c.ck) && !r.s.outdated(&c.ck, c.phy) {
