@@ -382,7 +382,10 @@ func (m *Manager) RoleDone(now time.Time, err error) {
 func (m *Manager) began() {
 	set := m.target.Epoch == m.taken.Epoch && m.target.SyncStateSetEpoch > m.taken.SyncStateSetEpoch
 	m.role = m.taken
-	m.wanted, m.unknown, m.doubted = nil, 0, false
+	m.unknown, m.doubted = 0, false
+	if !m.role.Master {
+		m.wanted = nil
+	}
 	m.heard = m.now
 	m.fence(false)
 	if m.stage != StageRunning {
@@ -459,6 +462,7 @@ func (m *Manager) takeRole() {
 		return
 	}
 	m.taking, m.taken = true, m.target
+	m.wanted = nil // what is wanted from here on belongs to the new role
 	r := m.taken
 	m.out.Role = &r
 }
