@@ -68,6 +68,7 @@ type Manager struct {
 	limit     int
 	journal   tablelog.Journal[tablelog.Group]
 	feed      *tablelog.Feed[tablelog.Group]
+	dirty     tablelog.Dirty[string]
 	unsaved   *delta // automatic groups that could not be written
 
 	autoCreate, autoCreateSystem atomic.Bool

@@ -41,7 +41,9 @@ func (m *Manager) set(name string, e tablelog.Group) {
 func (m *Manager) apply(d *delta) {
 	for name := range d.Keys {
 		m.set(name, d.Set[name])
+		m.dirty.Add(name)
 	}
+	m.dirty.Add(tablelog.VersionKey)
 	m.feed.Note(d.Keys)
 }
 

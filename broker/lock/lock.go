@@ -10,6 +10,7 @@ import (
 
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
 
@@ -71,6 +72,8 @@ type RebalanceLockManager struct {
 	count     int
 	changes   int64 // of owners
 	frozen    bool  // Close was called
+
+	dirty tablelog.Dirty[place]
 
 	saving sync.Mutex
 	saved  int64 // changes that are on disk
@@ -144,6 +147,7 @@ func (m *RebalanceLockManager) Lock(r Request) (held []body.MessageQueue) {
 		}
 		h.conn, h.renewed = r.Conn, now
 		held = append(held, q)
+		m.dirty.Add(place{r.Group, q})
 	}
 	if len(locks) > 0 {
 		m.groups[r.Group] = locks
@@ -200,6 +204,7 @@ func (m *RebalanceLockManager) release(group string, q body.MessageQueue, h *hol
 		delete(m.groups, group)
 	}
 	delete(m.contested, place{group, q})
+	m.dirty.Add(place{group, q})
 	m.count--
 	m.changes++
 	return out

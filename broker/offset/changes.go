@@ -24,6 +24,7 @@ func (m *Manager) changed(q *queues) {
 		c.mu.Unlock()
 	}
 	m.commits.Add(1)
+	m.unshared.note(q)
 }
 
 // collect ends the round and hands its keys to the next save and to the feed; saving is held.

@@ -55,21 +55,22 @@ type Options struct {
 
 // Manager is Java's ConsumerOffsetManager.
 type Manager struct {
-	o       Options
-	byGroup cowtable.Nested[queues] // group, topic
-	byTopic cowtable.Nested[queues] // topic, group
-	mu      sync.Mutex              // changes of the tables; never held across I/O: commits on event loops may add a queue
-	pairs   int
-	saving  sync.Mutex // version, saved, unsaved, journal and feed
-	version body.DataVersion
-	commits atomic.Int64
-	saved   int64 // commits when it was written last
-	changes changes
-	unsaved map[string]bool // keys
-	journal tablelog.Journal[tablelog.Offsets]
-	feed    tablelog.Feed[tablelog.Offsets]
-	resets  atomic.Int64
-	joins   joins
+	o        Options
+	byGroup  cowtable.Nested[queues] // group, topic
+	byTopic  cowtable.Nested[queues] // topic, group
+	mu       sync.Mutex              // changes of the tables; never held across I/O: commits on event loops may add a queue
+	pairs    int
+	saving   sync.Mutex // version, saved, unsaved, journal and feed
+	version  body.DataVersion
+	commits  atomic.Int64
+	saved    int64 // commits when it was written last
+	changes  changes
+	unshared unshared
+	unsaved  map[string]bool // keys
+	journal  tablelog.Journal[tablelog.Offsets]
+	feed     tablelog.Feed[tablelog.Offsets]
+	resets   atomic.Int64
+	joins    joins
 	// drops counts deletions of topics and groups, savedDrops those that file and backup have.
 	drops      atomic.Int64
 	savedDrops int64
@@ -291,6 +292,7 @@ func (m *Manager) drop(group, topic string) {
 	m.resets.Add(-q.pendingResets())
 	m.pairs--
 	m.drops.Add(1)
+	q.dropped.Store(true)
 	m.changed(q)
 }
 
@@ -335,6 +337,7 @@ func (m *Manager) TakeReset(topic, group string, queueID int32) (at codec.QueueO
 		return 0, false
 	}
 	m.resets.Add(-1)
+	m.unshared.note(c.pair)
 	return codec.QueueOffset(v), true
 }
 

@@ -13,10 +13,12 @@ const none = -1
 
 // queues are the offsets of one group in one topic: a copy-on-write slice by queue id.
 type queues struct {
-	key    string       // topic@group
-	listed atomic.Int64 // changes.round+1 when it was listed last
-	mu     sync.Mutex
-	list   atomic.Pointer[[]*cell]
+	key      string       // topic@group
+	listed   atomic.Int64 // changes.round+1 when it was listed last
+	unshared atomic.Bool  // it is listed in Manager.unshared
+	dropped  atomic.Bool  // it has left the table
+	mu       sync.Mutex
+	list     atomic.Pointer[[]*cell]
 	// filter is the subscription of the last pull.
 	filter atomic.Pointer[body.SubscriptionData]
 }
@@ -28,6 +30,7 @@ type cell struct {
 	pulled    atomic.Int64  // of statistics only, not persisted
 	puller    atomic.Uint64 // the connection of the last pull
 	reset     atomic.Int64  // pending server-side reset
+	shared    progress      // as the replicas know it; belongs to the caller of Shared
 }
 
 // MaxQueueID bounds the queue ids of requests: a table slot is kept for each up to the highest.

@@ -7,6 +7,7 @@ import (
 
 	"skylark/codec/body"
 	"skylark/internal/persist"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
 
@@ -16,8 +17,9 @@ type ModeManager struct {
 	file string
 	log  *slog.Logger
 
-	mu    sync.Mutex // also held while the file is written
-	table map[string]map[string]*body.SetMessageRequestModeRequestBody
+	mu      sync.Mutex // also held while the file is written
+	table   map[string]map[string]*body.SetMessageRequestModeRequestBody
+	changed tablelog.Signal
 }
 
 // NewModeManager makes an empty table; Load follows.
@@ -70,6 +72,7 @@ func (m *ModeManager) Set(mode *body.SetMessageRequestModeRequestBody) error {
 		return err
 	}
 	m.table = next
+	m.changed.Raise()
 	return nil
 }
 

@@ -30,5 +30,6 @@ func (m *ModeManager) Follow(w *body.MessageRequestModeSerializeWrapper) error {
 		return err
 	}
 	m.table = next
+	m.changed.Raise()
 	return nil
 }

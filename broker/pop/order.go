@@ -9,6 +9,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/persist"
+	"skylark/internal/tablelog"
 )
 
 // orderInfo is what an orderly pop took from a queue (Java ConsumerOrderInfoManager.OrderInfo).
@@ -27,6 +28,10 @@ type orderInfo struct {
 
 // maxOrderly is how many messages an orderly pop can take: the bits of orderInfo.
 const maxOrderly = 64
+
+func (o *orderInfo) valid() bool {
+	return o != nil && len(o.Offsets) > 0 && len(o.Offsets) <= maxOrderly
+}
 
 func (o *orderInfo) offset(i int) int64 {
 	if i == 0 {
@@ -88,6 +93,8 @@ type orderTable struct {
 	skew   int64 // wall less steady time in ms, as the times in the table have it
 	closed bool
 	saving sync.Mutex
+
+	unshared tablelog.Dirty[queueKey]
 }
 
 func (t *orderTable) init(s *Service) {
@@ -107,7 +114,7 @@ func (t *orderTable) load() error {
 	defer t.mu.Unlock()
 	for name, queues := range f.Table {
 		for id, o := range queues {
-			if o == nil || len(o.Offsets) == 0 || len(o.Offsets) > maxOrderly {
+			if !o.valid() {
 				delete(queues, id)
 			}
 		}
@@ -160,15 +167,30 @@ func (o *orderInfo) shift(millis int64) {
 func (t *orderTable) forget(match func(topic, group string) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for name := range t.table {
+	for name, queues := range t.table {
 		if topic, group, _ := strings.Cut(name, codec.TopicGroupSeparator); match(topic, group) {
 			delete(t.table, name)
-			t.dirty = true
+			for id := range queues {
+				t.changed(queueKey{topic, group, id})
+			}
 		}
 	}
 }
 
 func (t *orderTable) get(k queueKey) *orderInfo { return t.table[tableKey(k)][k.queueID] }
+
+func (t *orderTable) set(k queueKey, o *orderInfo) {
+	if t.table[tableKey(k)] == nil {
+		t.table[tableKey(k)] = map[int32]*orderInfo{}
+	}
+	t.table[tableKey(k)][k.queueID] = o
+}
+
+// changed has the entry of a queue saved and replicated. Called with mu.
+func (t *orderTable) changed(k queueKey) {
+	t.dirty = true
+	t.unshared.Add(k)
+}
 
 // blocked tells whether messages of a queue are being consumed in order, by another attempt.
 func (t *orderTable) blocked(attemptID string, k queueKey, invisible int64) bool {
@@ -189,7 +211,7 @@ func (t *orderTable) clear(k queueKey) {
 	defer t.mu.Unlock()
 	if t.get(k) != nil {
 		delete(t.table[tableKey(k)], k.queueID)
-		t.dirty = true
+		t.changed(k)
 	}
 }
 
@@ -217,11 +239,8 @@ func (t *orderTable) popped(in *infos, flag int, req *Request, k queueKey, popTi
 			}
 		}
 	}
-	if t.table[tableKey(k)] == nil {
-		t.table[tableKey(k)] = map[int32]*orderInfo{}
-	}
-	t.table[tableKey(k)][k.queueID] = o
-	t.dirty = true
+	t.set(k, o)
+	t.changed(k)
 	least, known := 0, 0
 	for _, at := range offsets {
 		n := o.Consumed[int64(at)]
@@ -303,7 +322,7 @@ func (s *Service) commitOrderly(r *Receipt, q *queue, at codec.QueueOffset) (fre
 		return false, err
 	}
 	o.CommitBits |= 1 << i
-	t.dirty = true
+	t.changed(q.queueKey)
 	if !s.o.Offsets.HasReset(q.topic, q.group, q.queueID) {
 		s.commit(q, o.next())
 	}
@@ -339,7 +358,7 @@ func (s *Service) changeOrderly(r *Receipt, topic, group string, queueID int32, 
 	if o.suspended &^= 1 << i; suspend {
 		o.suspended |= 1 << i
 	}
-	t.dirty = true
+	t.changed(q.queueKey)
 	t.wakeLater(q.queueKey, o)
 	return r.PopTime, max(visible-r.PopTime, 0), nil
 }
@@ -365,6 +384,7 @@ func (t *orderTable) save() error {
 		for id, o := range queues {
 			if o.LastConsume < limit {
 				delete(queues, id)
+				t.unshared.Add(keyOf(name, id))
 				continue
 			}
 			out[id] = o.clone()

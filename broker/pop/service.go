@@ -155,6 +155,12 @@ func New(o Options) *Service {
 // Load reads the order information, and the offsets that a crash has kept out of consumerOffset.json.
 func (s *Service) Load() error { return errors.Join(s.order.load(), s.loadProgress()) }
 
+// LoadProgress is the second half of Load, for a caller that has replaced the offsets since.
+func (s *Service) LoadProgress() error {
+	s.restored, s.ring = nil, nil
+	return s.loadProgress()
+}
+
 // loadProgress takes over what a broker that was killed has left.
 func (s *Service) loadProgress() error {
 	s.lastPut.Store(int64(s.o.Store.MaxPhyOffset()))
@@ -271,6 +277,7 @@ func (s *Service) resign() {
 func (s *Service) takeOver() {
 	s.lastPut.Store(int64(s.o.Store.MaxPhyOffset()))
 	s.noteStart()
+	s.order.start()
 	s.revive.begin()
 }
 

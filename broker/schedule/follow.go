@@ -51,3 +51,20 @@ func (s *ScheduleMessageService) Version() body.DataVersion {
 	defer s.versionMu.Unlock()
 	return s.version
 }
+
+// Adopt sets the offsets of some levels as another replica has recorded them. The service must not be delivering. Save
+// writes them, so that they can be loaded again.
+func (s *ScheduleMessageService) Adopt(offsets map[int]int64) {
+	for lv, at := range offsets {
+		switch {
+		case lv < 1 || at < 0:
+		case lv < len(s.levels):
+			s.setOffset(&s.levels[lv], at)
+		case !s.began.Load():
+			s.versionMu.Lock()
+			s.beyond[lv] = at
+			s.versionMu.Unlock()
+			s.dirty.Store(true)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package schedule
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"time"
 
@@ -59,9 +60,9 @@ func (s *ScheduleMessageService) Load() error {
 // snapshot takes the offsets as they are. The ends are read after the offsets, so they cover them.
 func (s *ScheduleMessageService) snapshot() *snapshot {
 	snap := &snapshot{table: map[int]int64{}, since: s.o.Clock.Now()}
-	for lv, at := range s.beyond {
-		snap.table[lv] = at
-	}
+	s.versionMu.Lock()
+	maps.Copy(snap.table, s.beyond)
+	s.versionMu.Unlock()
 	for lv := 1; lv < len(s.levels); lv++ {
 		if at := s.levels[lv].offset.Load(); at > 0 {
 			snap.table[lv] = at

@@ -51,6 +51,8 @@ type Options struct {
 	Log           *slog.Logger
 	// Delivered counts; it is called by the service's goroutine.
 	Delivered func(Delivery)
+	// Moved, if not nil, is called after the offset of a level has changed.
+	Moved func()
 	// Paused tells that another broker delivers for now; asked every pausePoll. nil = never.
 	Paused func() bool
 	// Forward appends m, a copy of the record at source that is meant for topic. It returns false, and appends nothing, if
@@ -218,6 +220,9 @@ func (s *ScheduleMessageService) bounds(lv int) (lo, hi codec.QueueOffset) {
 func (s *ScheduleMessageService) setOffset(l *level, at int64) {
 	l.offset.Store(at)
 	s.dirty.Store(true)
+	if s.o.Moved != nil {
+		s.o.Moved()
+	}
 }
 
 // Arrived is told by the reput service that a message came to a queue of the schedule topic.

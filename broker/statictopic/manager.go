@@ -18,6 +18,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/clock"
 	"skylark/internal/persist"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
 
@@ -48,6 +49,7 @@ type Manager struct {
 	mu      sync.Mutex
 	table   map[string]*body.TopicQueueMappingDetail
 	version body.DataVersion
+	changed tablelog.Signal
 	// arranged has the topics whose requests must be translated.
 	arranged atomic.Pointer[map[string]*Mapping]
 }
@@ -94,6 +96,7 @@ func (m *Manager) publish(table map[string]*body.TopicQueueMappingDetail, versio
 	}
 	m.table, m.version = kept, version
 	m.arranged.Store(&arranged)
+	m.changed.Raise()
 }
 
 // Mappings returns the topics whose requests must be translated. The map must not be changed.

@@ -89,6 +89,7 @@ type Manager struct {
 	onChange   func(changed []*Topic)
 	journal    tablelog.Journal[tablelog.Topic]
 	feed       tablelog.Feed[tablelog.Topic]
+	dirty      tablelog.Dirty[string]
 	usage      usage
 	replyTopic string
 	compacted  atomic.Bool

@@ -67,6 +67,10 @@ func (m *Manager) commit(d *delta) error {
 	}
 	m.version = d.DataVersion
 	m.feed.Note(d.Keys)
+	for name := range d.Keys {
+		m.dirty.Add(name)
+	}
+	m.dirty.Add(tablelog.VersionKey)
 	return nil
 }
 

@@ -46,13 +46,17 @@ func seal(aead cipher.AEAD, state *snapshot) ([]byte, error) {
 	return aead.Seal(nil, nil, data, nil), nil
 }
 
-// adopt replaces the table with a sealed one if accept, which gets both versions, agrees.
-func (s *Service) adopt(aead cipher.AEAD, sealed []byte, accept func(own, other int64) bool) (bool, error) {
+func unseal(aead cipher.AEAD, sealed []byte) (*snapshot, error) {
 	data, err := aead.Open(nil, nil, sealed, nil)
 	if err != nil {
-		return false, errors.New("the user table was encrypted with another password")
+		return nil, errors.New("the user table was encrypted with another password")
 	}
-	state, err := decodeTable(data)
+	return decodeTable(data)
+}
+
+// adopt replaces the table with a sealed one if accept, which gets both versions, agrees.
+func (s *Service) adopt(aead cipher.AEAD, sealed []byte, accept func(own, other int64) bool) (bool, error) {
+	state, err := unseal(aead, sealed)
 	if err != nil {
 		return false, err
 	}

@@ -15,6 +15,7 @@ import (
 	"skylark/internal/acl"
 	"skylark/internal/clock"
 	"skylark/internal/signature"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
 
@@ -26,6 +27,8 @@ type Options struct {
 	Log    *slog.Logger
 	// IsSlave reports whether the broker is a slave now.
 	IsSlave func() bool
+	// Replicated, if not nil, reports whether other replicas share the user table.
+	Replicated func() bool
 	// Consumes reports whether a group has offsets in a topic.
 	Consumes func(group, topic string) bool
 	// Changed is called after the accounts have changed, but not by Open.
@@ -45,6 +48,11 @@ type Service struct {
 	mu    sync.Mutex  // serializes changes; held while files are written
 	files []plainFile // ACL 1.0
 	watch plainWatch
+
+	// configured are the users that Open has added; see RestoreConfigured.
+	configured []*account
+	edited     tablelog.Signal
+	sealed     sealedTable // belongs to the caller of Shared
 }
 
 // snapshot is never modified once it is published.

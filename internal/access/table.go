@@ -81,6 +81,7 @@ func (s *Service) commit(state *snapshot) error {
 	}
 	if err == nil {
 		s.state.Store(state)
+		s.edited.Raise()
 	}
 	return err
 }
@@ -115,7 +116,7 @@ func (s *Service) openUsers() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s: %w", s.tablePath(), err)
 	}
-	stored := len(state.accounts)
+	stored, before := len(state.accounts), maps.Clone(state.accounts)
 	for _, c := range []client.Credentials{s.initial, s.inner} {
 		if c.AccessKey != "" && state.accounts[c.AccessKey] == nil {
 			state.accounts[c.AccessKey] = newAccount(user{Name: c.AccessKey, Password: c.SecretKey, Super: true})
@@ -132,6 +133,11 @@ func (s *Service) openUsers() error {
 	if len(state.accounts) == stored {
 		s.state.Store(state)
 		return nil
+	}
+	for name, a := range state.accounts {
+		if before[name] == nil {
+			s.configured = append(s.configured, a)
+		}
 	}
 	state.version += int64(len(state.accounts) - stored)
 	return s.commit(state)

@@ -87,8 +87,8 @@ func (u *user) apply(info *body.UserInfo) error {
 	return errors.Join(errType, errStatus)
 }
 
-// CreateUser adds a user. A slave accepts a user that it already has in the same form, because mqadmin writes to each
-// replica and the master's copy may have arrived first.
+// CreateUser adds a user. A replica accepts a user that it already has in the same form, because mqadmin writes to each
+// member of a group.
 func (s *Service) CreateUser(c *Caller, info *body.UserInfo) error {
 	return s.edit(c, info.Username, func(u *user) error {
 		created := user{Name: info.Username}
@@ -97,7 +97,8 @@ func (s *Service) CreateUser(c *Caller, info *body.UserInfo) error {
 			return err
 		case u.Name == "":
 			*u = created
-		case !s.o.IsSlave(), *u.info() != *created.info(), !signature.NewKey(u.Password).Equal(signature.NewKey(created.Password)):
+		case !s.o.IsSlave() && (s.o.Replicated == nil || !s.o.Replicated()), *u.info() != *created.info(),
+			!signature.NewKey(u.Password).Equal(signature.NewKey(created.Password)):
 			return errUserExists
 		}
 		return nil
