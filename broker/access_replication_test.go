@@ -39,14 +39,18 @@ func TestReplicationWithAccessControl(t *testing.T) {
 	})
 }
 
-func TestEmptyMasterGetsUsersFromItsSlave(t *testing.T) {
+func TestEmptyMasterGetsItsTablesFromItsSlave(t *testing.T) {
 	p := startClassicPair(t, "", aclConf)
+	p.master.createTopic("T", 1, 6)
+	p.master.createGroup("g", func(*body.SubscriptionGroupConfig) {})
 	p.master.addUser("u", "Topic:T Pub")
 	p.slave.awaitUser("u", true)
 	p.master.stop()
 	p.master = startReplica(t, aclConf)
-	p.awaitLink()
+	p.slave.cluster.MasterFound(p.master.Addr().String(), p.master.HAAddr().String())
 	p.master.awaitUser("u", true)
+	p.master.eventually(func() bool { return p.master.topics.Get("T") != nil && p.master.groups.Get("g") != nil })
+	require.Zero(t, p.master.store.MaxPhyOffset(), "the slave must be able to tell that it has the only copy of the log")
 }
 
 // farSink is a connection from an address that no broker has.

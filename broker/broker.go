@@ -12,6 +12,7 @@ import (
 
 	"skylark/broker/dedup"
 	"skylark/broker/internal/remoting"
+	"skylark/broker/internal/state"
 	"skylark/broker/pop"
 	"skylark/broker/replicas"
 	"skylark/broker/transaction"
@@ -67,6 +68,7 @@ type Broker struct {
 	tables
 	shared
 	services
+	state    stateLog
 	remoting *remoting.Server
 	tls      *servertls.TLS
 	engine   reactor.Engine
@@ -113,6 +115,7 @@ func newBroker(o Options, h hooks) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
+	b.state.origin = state.ReadOrigin(o.FS, o.Config.Store().StorePathRootDir, crashed)
 	if b.tls, err = servertls.Load(o.Config, o.FS, b.log); err != nil {
 		return nil, fmt.Errorf("broker: %w", err)
 	}

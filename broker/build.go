@@ -76,8 +76,9 @@ func (b *Broker) buildShared(startMillis int64) {
 	b.self = local.New(b.o.Config, b.store, startMillis)
 	b.tasks, b.inFlight = tasks.NewGroup(b.o.Clock), &tasks.InFlight{}
 	b.readers = tasks.NewPool(readerGoroutines, readerQueueLength)
+	b.buildState()
 	b.durable = durable.New(durable.Options{
-		Config: b.o.Config, InFlight: b.inFlight, Store: b.store,
+		Config: b.o.Config, InFlight: b.inFlight, Store: b.store, State: b.state.Log,
 	})
 	b.retries = retries.New(retries.Options{
 		Store: b.store, Groups: b.groups, Offsets: b.offsets,
@@ -105,7 +106,7 @@ func (b *Broker) buildLite(h hooks) {
 	b.lite = lite.New(lite.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Store: b.store, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Pop: func() *pop.Service { return b.receive.Engine() }, DrainSends: func() { b.produce.Drain() },
-		PushDeletions: func() { b.cluster.PushTopics(true) }, MaxDeletions: h.maxLiteDeletions,
+		PushDeletions: func() { b.manage.NoteDeletions() }, MaxDeletions: h.maxLiteDeletions,
 		Evicted: func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader) {
 			remoting.NotifyEvicted(b.server, b.clients.Consumers(), via, h)
 		},
@@ -136,7 +137,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
 		InFlight: b.inFlight, Readers: b.readers, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Clients: b.clients,
-		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite,
+		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite, Durable: b.durable,
 	})
 	b.cluster, err = cluster.New(cluster.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log,
@@ -144,7 +145,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Self: b.self, Tasks: b.tasks, InFlight: b.inFlight, Store: b.store, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Modes: b.modes, Registrar: b.registrar, Escape: b.escape, Delivery: b.delivery,
 		Produce: b.produce, Receive: b.receive, Server: b.server, Crashed: crashed, StoreFailed: b.storeFailed,
-		Access: b.access, TopicSyncTimeout: h.topicSyncTimeout, Statics: b.statics,
+		Access: b.access, TopicSyncTimeout: h.topicSyncTimeout, Statics: b.statics, State: b.state.Log, Durable: b.durable,
 		QueuedSends:     func() int { return b.remoting.QueuedSends() },
 		FollowDeletions: func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) },
 	})
@@ -170,7 +171,10 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store,
 		Offsets: b.offsets, Pop: b.receive.Engine(), Delivery: b.delivery, UnlessStarting: b.cluster.UnlessStarting,
 	})
-	b.store.SetRetention(b.retention.WaitingBefore)
+	b.store.SetRetention(func(end store.PhyOffset, all bool) (int, error) {
+		n, err := b.retention.WaitingBefore(end, all)
+		return n, errors.Join(err, b.state.Cover(end))
+	})
 	b.manage = manage.New(manage.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, Self: b.self, Durable: b.durable, Store: b.store,
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
@@ -233,12 +237,15 @@ func (b *Broker) buildRemoting(h hooks) {
 }
 
 // arrived tells the services of messages that can be consumed now.
-func (s *services) arrived(batch []store.Arrival) {
-	s.produce.Dispatched()
+func (b *Broker) arrived(batch []store.Arrival) {
+	b.produce.Dispatched()
 	for i := range batch {
-		if a := &batch[i]; !s.delivery.Arrived(a) {
-			s.consume.Arrived(a)
-			s.receive.Arrived(a)
+		switch a := &batch[i]; {
+		case a.Topic == codec.StateTopic:
+			b.state.arrived(a, b.self.IsSlave())
+		case !b.delivery.Arrived(a):
+			b.consume.Arrived(a)
+			b.receive.Arrived(a)
 		}
 	}
 }

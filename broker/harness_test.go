@@ -32,8 +32,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // setup is what a test wants of its broker.
 type setup struct {
-	conf string
-	dir  string // "" = a temporary one
+	firstMessage int64 // where sendNumbered began in the log
+	conf         string
+	dir          string // "" = a temporary one
 	// fs replaces the disk; dir is /data then.
 	fs vfs.FS
 	// virtual has the network in memory, for synctest bubbles.

@@ -89,7 +89,7 @@ func TestSlaveFollowsLargeTables(t *testing.T) {
 	m.fillTables()
 	s := startSlaveOf(t, m, "")
 	s.eventually(func() bool { return len(s.offsets.GroupsOf("t1")) == 1 })
-	s.createGroup("local", func(*body.SubscriptionGroupConfig) {})
+	s.groups.FindAll([]string{"local"}) // as a consumer does
 	m.changeTables()
 	m.awaitCopy(s)
 	_ = s.cluster.CopyTables()

@@ -16,6 +16,10 @@ func (b *Broker) Start() error {
 	if err := errors.Join(b.store.Start(), b.saveSystemTopics()); err != nil {
 		return errors.Join(err, b.Close(context.Background()))
 	}
+	if err := b.openState(); err != nil {
+		return errors.Join(err, b.Close(context.Background()))
+	}
+	b.startState()
 	b.stats.Start()
 	b.slow.Start()
 	if err := b.manage.ResumeDeletions(); err != nil {
@@ -170,8 +174,8 @@ func (b *Broker) closeServices() error {
 	s.Schedule.Close()
 	b.receive.Engine().Close() // what it puts last goes by way of the timer
 	s.Close()
-	err := errors.Join(b.cluster.Close(), b.store.Close())
+	err := errors.Join(b.state.close(), b.cluster.Close(), b.store.Close())
 	err = errors.Join(err, s.Schedule.Save(), s.SaveTimer(), s.Transactions.Save(), b.receive.Engine().Save(),
 		b.offsets.Persist(), b.filters.Persist(), b.topics.Compact(), b.groups.Compact())
-	return errors.Join(err, b.receive.Engine().EndProgress(err == nil))
+	return errors.Join(err, b.receive.Engine().EndProgress(err == nil), b.state.Seal())
 }

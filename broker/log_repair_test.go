@@ -25,13 +25,15 @@ func (p *replicaPair) sendNumbered() (sent []string) {
 	}
 	for _, b := range []*testBroker{p.master, p.slave} {
 		b.waitQueue("T", 0, len(sent))
+		b.s.firstMessage = int64(b.store.QueueEntries("T", 0, 0, 1)[0].PhyOffset)
 		require.NoError(b.t, b.store.Flush())
 	}
 	return sent
 }
 
-// damageLog zeroes bytes of the first log file. It returns a function that waits until they are back.
+// damageLog zeroes bytes of the log; at counts from the first of sendNumbered. It returns a function that waits until they are back.
 func (b *testBroker) damageLog(at int64, n int) (awaitRepair func()) {
+	at += b.s.firstMessage
 	name := filepath.Join(b.s.dir, "commitlog", fmt.Sprintf("%020d", 0))
 	before, err := os.ReadFile(name)
 	require.NoError(b.t, err)
@@ -87,9 +89,10 @@ func TestRepairAfterRestart(t *testing.T) {
 
 func TestReadCommitLog(t *testing.T) {
 	b := startGuided(t).broker("")
-	b.mustSend("T", 0, "", "body")
+	at := logOffset(t, b.mustSend("T", 0, "", "body"))
 	require.ErrorIs(t, b.cluster.FetchLog(t.Context(), 0, 1, nil), store.ErrNoReplica)
-	good := cluster.ReadLogHeader{Group: b.cluster.GroupName(), Size: int32(b.store.MaxPhyOffset()), Epochs: "1-0"}
+	good := cluster.ReadLogHeader{Group: b.cluster.GroupName(), PhyOffset: at, Size: int32(b.store.MaxPhyOffset() - at),
+		Epochs: "1-0"}
 	require.Equal(t, []string{"body"}, bodies(t, b.mustCall(codec.ReqReadCommitLog, &good, nil)))
 	f := func(remark string, change func(*cluster.ReadLogHeader)) {
 		t.Helper()

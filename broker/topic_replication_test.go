@@ -88,19 +88,25 @@ func TestTopicReachesSlaveWithItsFirstMessage(t *testing.T) {
 func TestGroupChangesReachSlaveBeforeTheAnswer(t *testing.T) {
 	inBothModes(t, "", func(t *testing.T, p *replicaPair) {
 		m, s := p.master, p.slave
+		// The record is in the slave's log by then, and is applied when the slave learns that it is confirmed.
+		reached := func(applied func() bool) {
+			t.Helper()
+			require.Equal(t, m.store.MaxPhyOffset(), s.store.MaxPhyOffset())
+			s.eventually(applied)
+		}
 		m.createTopic("T", 1, 6)
 		m.createGroup("g", func(c *body.SubscriptionGroupConfig) { c.RetryMaxTimes = 3 })
-		require.NotNil(t, s.groups.Get("g"))
+		reached(func() bool { return s.groups.Get("g") != nil })
 		require.EqualValues(t, 3, s.groups.Get("g").Config.RetryMaxTimes)
 		m.mustCall(codec.ReqUpdateAndGetGroupForbidden,
 			&codec.UpdateGroupForbiddenRequestHeader{Group: "g", Topic: "T", Readable: new(false)}, nil)
-		require.True(t, s.groups.Forbidden("g", "T"))
+		reached(func() bool { return s.groups.Forbidden("g", "T") })
 		mode := codec.NewRequest(codec.ReqSetMessageRequestMode)
 		mode.Body = []byte(`{"topic":"T","consumerGroup":"g","mode":"POP"}`)
 		require.Zero(t, m.do(mode).Code)
-		require.NotNil(t, s.modes.Get("T", "g"))
+		reached(func() bool { return s.modes.Get("T", "g") != nil })
 		m.mustCall(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{GroupName: "g"}, nil)
-		require.Nil(t, s.groups.Get("g"))
+		reached(func() bool { return s.groups.Get("g") == nil })
 	})
 }
 
@@ -143,9 +149,19 @@ func TestDeletionReachesSlave(t *testing.T) {
 				}
 				const noWait = "WAIT\x01false\x02"
 				m.mustSend("T", 2, noWait, "old, and maybe not copied yet")
-				m.removeTopic("T")
-				m.removeTopic("Gone")
-				m.createTopic("T", 4, 6)
+				// Without its slave a SYNC_MASTER makes a change, and says that it is not confirmed.
+				for _, req := range []*codec.Command{
+					request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil),
+					request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "Gone"}, nil),
+					request(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "T", DefaultTopic: "TBW102",
+						ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: "SINGLE_TAG"}, nil),
+				} {
+					if resp := m.do(req); down && p.guided == nil {
+						require.Equal(t, "the change is not confirmed: SLAVE_NOT_AVAILABLE", resp.Remark)
+					} else {
+						require.Zero(t, resp.Code, resp.Remark)
+					}
+				}
 				m.mustSend("T", 0, noWait, "new")
 				if down {
 					p.slave = start(t, p.slave.s)

@@ -290,7 +290,7 @@ func IsSystemTopic(topic string) bool {
 func IsSendForbidden(topic string) bool {
 	switch topic {
 	case ScheduleTopic, HalfTopic, OpHalfTopic, TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedEventTopic,
-		TimerProgressTopic:
+		TimerProgressTopic, StateTopic:
 		return true
 	}
 	return false

@@ -215,6 +215,8 @@ const (
 	ReqListPending  = 31008
 	ReqGetAuditLog  = 31009
 	ReqResendToPop  = 31010
+	// ReqFollowState tells a master that a slave follows its state records, and asks for a snapshot.
+	ReqFollowState = 31020
 )
 
 // Lite topics, since RocketMQ 5.5.
@@ -393,6 +395,7 @@ var requestCodeNames = map[int]string{
 	ReqListPending:                          "SKYLARK_LIST_PENDING",
 	ReqGetAuditLog:                          "SKYLARK_GET_AUDIT_LOG",
 	ReqResendToPop:                          "SKYLARK_RESEND_TO_POP",
+	ReqFollowState:                          "SKYLARK_FOLLOW_STATE",
 	ReqControllerMembers:                    "SKYLARK_CONTROLLER_MEMBERS",
 	ReqUpdateColdDataFlowCtrConfig:          "UPDATE_COLD_DATA_FLOW_CTR_CONFIG",
 	ReqRemoveColdDataFlowCtrConfig:          "REMOVE_COLD_DATA_FLOW_CTR_CONFIG",

@@ -227,6 +227,9 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 			s.index.Note(&s.record)
 		}
 		s.pending, to, stored = false, s.walker.At, s.record.StoreTimestamp
+		if string(s.record.Topic) == codec.StateTopic && s.cl.Following.Load() {
+			break // it may define the topic of the next record
+		}
 	}
 	to = s.walker.At
 	return nil

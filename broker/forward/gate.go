@@ -308,13 +308,21 @@ func (g *Gate) sweep() {
 		return
 	}
 	now := g.o.Clock.Now()
-	if g.state == forwarding && (!now.Before(g.until) || g.o.Master()) {
+	if g.state == forwarding && g.o.Master() || g.state != holding && !now.Before(g.until.Add(g.settleTime())) {
 		g.o.Log.Info("requests are not forwarded any more", "to", g.addr, "forwarded", g.tally.Forwarded)
 		g.endLocked()
 		return
 	}
 	g.refuseAll(func(t *taken) bool { return now.Sub(t.at) >= g.o.MaxHold }, "the role of master moves to another broker")
 	g.sweepLater()
+}
+
+// settleTime is how long after the end of forwarding the gate still waits for a new master that has not served yet.
+func (g *Gate) settleTime() time.Duration {
+	if g.state == settling {
+		return g.o.MaxHold
+	}
+	return 0
 }
 
 // refuseAll refuses some of the queue; mu is held.

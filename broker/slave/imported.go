@@ -10,6 +10,15 @@ import (
 	"skylark/internal/tablelog/tablesync"
 )
 
+// OfferImported is offerImported for a slave that copies no tables.
+func (s *SlaveSynchronize) OfferImported(ctx context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return s.offerImported(ctx)
+}
+
 // offerImported gives the master the topics and groups that only DLedger's last leader has, before the master's tables
 // replace them. Where both have an entry, the master's stays: it may have been changed since the import. An elected master's
 // tables have a state version and DLedger's have none, so this happens once.
@@ -61,4 +70,17 @@ func (s *SlaveSynchronize) offered(kind, name string, err error) error {
 		s.o.Log.Info("imported "+kind+" given to the master", kind, name)
 	}
 	return err
+}
+
+// OfferIfOlder gives the master the topics and groups that it lacks, if its topics are older than these: it has lost them.
+func (s *SlaveSynchronize) OfferIfOlder(ctx context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, _, err := tablesync.Fetch(ctx, s.o.Client, s.o.Master(), codec.ReqGetAllTopicConfig, &s.topicMirror)
+	if err != nil || s.topicMirror.Table().DataVersion.Compare(s.o.Topics.DataVersion()) >= 0 {
+		return err
+	}
+	return errors.Join(s.offerTopics(ctx), s.offerGroups(ctx))
 }

@@ -81,6 +81,9 @@ type Options struct {
 	Timer    *timer.TimerMessageStore // nil without timerWheelEnable
 	// Acting tells that this broker delivers delayed and timed messages itself: their progress is ours then.
 	Acting func() bool
+	// AwaitLog, if not nil, is called between fetching progress and taking it over. It fails unless this replica has the
+	// log that the progress refers to.
+	AwaitLog func(ctx context.Context) error
 	// LastLeader tells that the store was imported from a leader of a DLedger group.
 	LastLeader bool
 	// Group names the cluster and broker name of this replica.
@@ -114,6 +117,9 @@ type SlaveSynchronize struct {
 
 // New makes the service.
 func New(o Options) *SlaveSynchronize {
+	if o.AwaitLog == nil {
+		o.AwaitLog = func(context.Context) error { return nil }
+	}
 	return &SlaveSynchronize{o: o, failing: map[string]string{}, versions: map[string]bool{}}
 }
 
@@ -144,6 +150,23 @@ func (s *SlaveSynchronize) SyncAll(ctx context.Context) bool {
 // SyncTopics copies only the topics and their deletions; false if that failed or there is no master.
 func (s *SlaveSynchronize) SyncTopics(ctx context.Context) bool {
 	return s.syncOne(ctx, "topics", s.syncTopics)
+}
+
+// PeekTopics adds the topics that this broker lacks, from a master that does not expect to be polled.
+func (s *SlaveSynchronize) PeekTopics(ctx context.Context) bool {
+	return s.syncOne(ctx, "topics", func(ctx context.Context) error {
+		var theirs tablelog.Mirror[tablelog.Topic]
+		if _, _, err := tablesync.Fetch(ctx, s.o.Client, s.o.Master(), codec.ReqGetAllTopicConfig, &theirs); err != nil {
+			return err
+		}
+		missing := theirs.Table()
+		maps.DeleteFunc(missing.Set, func(name string, _ tablelog.Topic) bool {
+			return s.o.Topics.Get(name) != nil || s.o.Topics.IsSystem(name)
+		})
+		missing.DataVersion = s.o.Topics.DataVersion()
+		_, err := s.o.Topics.FollowChanges(missing, true)
+		return err
+	})
 }
 
 // SyncGroups is SyncTopics for the subscription groups.
@@ -381,6 +404,11 @@ func (s *SlaveSynchronize) syncOffsets(ctx context.Context, mark string) error {
 	if paged {
 		s.mark = noMark
 		return s.offsetMirror.Follow(s.o.Offsets.Changes, func(d *tablelog.Delta[tablelog.Offsets]) error {
+			if d.Len() > 0 {
+				if err := s.o.AwaitLog(ctx); err != nil {
+					return err
+				}
+			}
 			return s.tellMaster(ctx, s.followOffsets(d))
 		})
 	}
@@ -391,6 +419,9 @@ func (s *SlaveSynchronize) syncOffsets(ctx context.Context, mark string) error {
 	var w body.ConsumerOffsetSerializeWrapper
 	if err := body.Decode(answer.Body, &w); err != nil {
 		return fmt.Errorf("slave: consumer offsets: %w", err)
+	}
+	if err := s.o.AwaitLog(ctx); err != nil {
+		return err
 	}
 	ahead := s.o.Offsets.Follow(s.before, &w)
 	s.before, s.mark = w.OffsetTable, now
@@ -434,6 +465,9 @@ func (s *SlaveSynchronize) tellMaster(ctx context.Context, ahead []offset.Ahead)
 func (s *SlaveSynchronize) syncDelayOffsets(ctx context.Context) error {
 	data, err := s.ask(ctx, codec.ReqGetAllDelayOffset, false)
 	if err != nil || len(data) == 0 {
+		return err
+	}
+	if err := s.o.AwaitLog(ctx); err != nil {
 		return err
 	}
 	return s.o.Schedule.Follow(data)

@@ -18,7 +18,7 @@ import (
 
 // brokerLayers orders the packages under broker/internal. Each may import only those of earlier layers.
 var brokerLayers = [][]string{
-	{"msgprop", "refusal", "tasks", "local", "tablefile"},
+	{"msgprop", "refusal", "tasks", "local", "tablefile", "state"},
 	{"durable", "retries", "registry"},
 	{"clients", "delivery", "escape", "lite", "logical"},
 	{"produce", "consume", "txn"},

@@ -15,11 +15,12 @@ import (
 	"skylark/reactor"
 )
 
-// follower is a Skylark slave, known by the connection on which it copies the topics. The master sends its own requests back
+// follower is a Skylark slave, known by the connection on which it asks for state. The master sends its own requests back
 // over that connection, so it needs no address of the slave and dials nothing that a request names.
 type follower struct {
-	conn reactor.Conn
-	late atomic.Bool // it has missed a change of topics and has not copied them since
+	conn  reactor.Conn
+	polls bool        // it is of an earlier release, and must be told to copy the tables
+	late  atomic.Bool // it has missed a change of topics and has not copied them since
 }
 
 // followers are the connected ones, the oldest first.
@@ -43,14 +44,14 @@ func (fs *followers) dropClosed() {
 	})
 }
 
-func (fs *followers) add(c reactor.Conn) {
+func (fs *followers) add(c reactor.Conn, polls bool) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	fs.dropClosed()
 	if i := slices.IndexFunc(fs.all, func(f *follower) bool { return f.conn == c }); i >= 0 {
-		fs.all[i].late.Store(false)
+		fs.all[i] = &follower{conn: c, polls: polls}
 	} else if len(fs.all) < ha.MaxSlaves {
-		fs.all = append(fs.all, &follower{conn: c})
+		fs.all = append(fs.all, &follower{conn: c, polls: polls})
 	}
 }
 
@@ -64,9 +65,11 @@ func (node *Node) replicatedPath() string {
 	return path.Join(node.o.Config.Store().StorePathRootDir, "config", "replicated")
 }
 
-// AddFollower registers the connection on which a Skylark slave copies the topics.
-func (node *Node) AddFollower(c reactor.Conn) {
-	node.followers.add(c)
+// AddFollower registers the connection on which a slave of an earlier release copies the topics.
+func (node *Node) AddFollower(c reactor.Conn) { node.addFollower(c, true) }
+
+func (node *Node) addFollower(c reactor.Conn, polls bool) {
+	node.followers.add(c, polls)
 	if !node.followers.seen.Swap(true) {
 		if err := vfs.WriteFileAtomic(node.o.FS, node.replicatedPath(), nil, false); err != nil {
 			node.o.Log.Warn("cannot record that this broker has a replica", "error", err)

@@ -28,7 +28,7 @@ func (node *Node) initHandover() {
 		Client: node.o.Registrar.Client(), Gate: node.gate, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName,
 		Self: func() string { return node.o.Self.Addr.Text }, Controllers: node.controllerAddrs,
 		Master: func() bool { return !node.o.Self.IsSlave() },
-		Quiet:  node.awaitSends, Pause: node.o.Store.PausePuts, Resume: node.o.Store.ResumePuts,
+		Quiet:  node.quiesce, Pause: node.o.Store.PausePuts, Resume: node.o.Store.ResumePuts,
 		MaxPhyOffset: node.o.Store.MaxPhyOffset,
 		ForwardTime:  func() time.Duration { return tasks.Millis(node.o.Config.Own().HandoverForwardMillis) }})
 }
@@ -46,6 +46,14 @@ func (node *Node) StopHandover() {
 	node.handover.Close()
 	if err := node.gate.Close(); err != nil {
 		node.o.Log.Warn("forwarded requests not ended", "error", err)
+	}
+}
+
+// quiesce puts all that was accepted into the log.
+func (node *Node) quiesce(ctx context.Context) {
+	node.awaitSends(ctx)
+	if err := node.o.State.Sync(); err != nil {
+		node.o.Log.Warn("the newest progress is not handed over", "error", err)
 	}
 }
 

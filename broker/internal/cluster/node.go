@@ -14,11 +14,13 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/handover"
 	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/durable"
 	"skylark/broker/internal/escape"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/registry"
+	"skylark/broker/internal/state"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/member"
 	"skylark/broker/offset"
@@ -61,6 +63,8 @@ type Options struct {
 	Produce   *produce.Service
 	Receive   *receive.Service
 	Access    *access.Service
+	State     *state.Log
+	Durable   *durable.Waiter
 
 	// Server is for calls to slaves, and for requests that a handover gives back.
 	Server *rpc.Server
@@ -102,6 +106,8 @@ type Node struct {
 
 	sync       atomic.Pointer[slave.SlaveSynchronize]
 	wake       chan struct{} // asks for an immediate copy of the master's tables
+	link       stateLink
+	passer     *client.Client // for requests that a slave passes on to its master
 	followers  followers
 	userSync   userSync
 	askPending atomic.Bool // see AskController
@@ -120,6 +126,7 @@ func New(o Options) (*Node, error) {
 		return nil, err
 	}
 	node.initHandover()
+	node.passer = client.New(client.Options{Dialer: o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: o.Log})
 	return node, nil
 }
 
@@ -252,6 +259,7 @@ func (node *Node) StopEscape() {
 
 // Close ends replication. No response may still wait for a slave.
 func (node *Node) Close() error {
+	_ = node.passer.Close() // its calls have ended
 	if s := node.controlled; s != nil {
 		return s.ha.Close()
 	}

@@ -90,6 +90,7 @@ func (node *Node) MasterFound(masterAddr, haAddr string) {
 	node.masterAddr = masterAddr
 	node.mu.Unlock()
 	if changed {
+		node.link.kind.Store(int32(unknownMaster))
 		node.o.Log.Info("master changed", "to", masterAddr, "haServerAddr", haAddr)
 		node.wakeSync()
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"skylark/broker/internal/tasks"
 	"skylark/broker/replicas"
 	"skylark/codec"
 	"skylark/config"
@@ -26,10 +27,15 @@ func (node *Node) takeRole(ctx context.Context, id int64, r *replicas.Role) erro
 	return nil
 }
 
+// inheritWait is how long a new master waits for its log to be confirmed, so that its queues hold what its tables refer to.
+const inheritWait = time.Second
+
 // becomeMaster makes the broker the master.
 func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) error {
 	s := node.controlled
 	if !s.isMaster {
+		node.gate.Hold() // until the tables have all that the log has
+		defer node.gate.Release()
 		s.stopSearch()
 		node.o.Self.Isolated.Store(true) // until it serves
 		s.stopSync()                     // the tables are ours from here on
@@ -42,10 +48,18 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 		}
 		node.o.Produce.RebuildDuplicates()
 	}
-	if err := node.advanceVersions(r.Epoch); err != nil {
+	if err := s.ha.BecomeMaster(ctx, id, r.Epoch, r.SyncStateSet, r.SyncStateSetEpoch); err != nil {
 		return err
 	}
-	if err := s.ha.BecomeMaster(ctx, id, r.Epoch, r.SyncStateSet, r.SyncStateSetEpoch); err != nil {
+	inherited := node.o.Store.MaxPhyOffset()
+	if !s.isMaster {
+		if err := node.o.State.Lead(); err != nil {
+			return err
+		}
+		node.o.Access.RestoreConfigured()
+		node.adoptTopics()
+	}
+	if err := node.advanceVersions(r.Epoch); err != nil {
 		return err
 	}
 	if s.isMaster {
@@ -53,9 +67,11 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 		return nil // only the epoch has changed
 	}
 	s.isMaster = true
-	node.adoptTopics()
 	node.publishRole(codec.MasterID, config.SyncMaster)
 	node.announce()
+	if err := node.awaitDispatched(ctx, inherited, inheritWait); err != nil {
+		node.o.Log.Warn("the new master serves before its slaves have confirmed its log", "error", err)
+	}
 	if err := node.startEngines(); err != nil {
 		node.o.Log.Error("timer not started", "error", err)
 	}
@@ -85,6 +101,10 @@ func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) e
 		defer node.holdRequests(r.MasterAddress)()
 		node.topicsAsOf.Store(node.o.Topics.DataVersion().Timestamp)
 	}
+	if to := node.gate.Target(); !s.isMaster && to != "" && to != r.MasterAddress { // its successor was replaced too
+		node.gate.Hold()
+		node.gate.Forward(r.MasterAddress, tasks.Millis(node.o.Config.Own().HandoverForwardMillis))
+	}
 	if node.master() != r.MasterAddress {
 		s.ha.SetMaster("") // the old master may be alive, know of no other, and take an old slave's reports for copies
 	}
@@ -95,9 +115,11 @@ func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) e
 		return fmt.Errorf("broker: special services: %w", err)
 	}
 	s.isMaster = false
+	node.o.State.Follow()
 	node.publishRole(id, config.Slave)
 	s.stopSync()
 	node.standBy()
+	node.link.kind.Store(int32(unknownMaster))
 	node.sync.Store(node.newSynchronize())
 	node.setMaster(r.MasterAddress)
 	s.off.Store(false)

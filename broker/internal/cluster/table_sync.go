@@ -9,7 +9,8 @@ import (
 	"skylark/store"
 )
 
-// synchronize copies the master's tables periodically, and at once when the master changes.
+// synchronize keeps a slave in touch with its master's state. It copies the tables of a master that writes no state
+// records, periodically and at once when the master changes.
 func (node *Node) synchronize() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -29,23 +30,23 @@ func (node *Node) synchronize() {
 		case <-node.o.Tasks.Stopping():
 			return
 		case <-node.wake:
-			node.syncTables(ctx, syncAll)
+			node.syncTables(ctx, true, syncAll)
 		case <-node.topicSyncs.wake:
-			node.topicSyncs.serve(func() bool { return node.syncTables(ctx, node.topicSyncs.copyChanged) })
+			node.topicSyncs.serve(func() bool { return node.syncTables(ctx, true, node.topicSyncs.copyChanged) })
 		case <-all.C():
-			node.syncTables(ctx, syncAll)
+			node.syncTables(ctx, true, syncAll)
 		case <-timers.C():
 			if addr := node.o.Config.Store().HaMasterAddress; addr != "" && node.client != nil {
 				node.client.SetMaster(addr) // it may have been set meanwhile
 			}
-			node.syncTables(ctx, syncTimer)
+			node.syncTables(ctx, false, syncTimer)
 			node.fetchCompacted()
 		case <-offsets.C():
 			if at := node.o.Store.DispatchedWhere(); at != adoptedTo && node.client != nil && !node.Linked() {
 				adoptedTo = at
 				node.adoptTopics()
 			}
-			node.syncTables(ctx, syncOffsets)
+			node.syncTables(ctx, false, syncOffsets)
 		}
 	}
 }
@@ -70,8 +71,9 @@ func (node *Node) wakeSync() {
 	}
 }
 
-// syncTables copies the users and then runs f. It returns false if there is no master or the copy failed.
-func (node *Node) syncTables(ctx context.Context, f func(ctx context.Context, s *slave.SlaveSynchronize) bool) bool {
+// syncTables copies the users and then runs f, unless the master writes state records. With ask it finds that out anew. It
+// returns false if there is no master or the copy failed.
+func (node *Node) syncTables(ctx context.Context, ask bool, f func(context.Context, *slave.SlaveSynchronize) bool) bool {
 	sync := node.sync.Load()
 	if s := node.controlled; s != nil {
 		s.syncing.Lock()
@@ -88,6 +90,23 @@ func (node *Node) syncTables(ctx context.Context, f func(ctx context.Context, s 
 	if sync == nil {
 		return false
 	}
+	var err error
+	switch {
+	case ask || node.link.is(unknownMaster):
+		if err = sync.OfferImported(ctx); err == nil {
+			err = node.catchUp(ctx)
+		}
+	case node.link.is(loggingMaster):
+		err = node.keepJoined(ctx)
+	}
+	if err != nil {
+		node.o.Log.Debug("no contact with the master's state", "error", err)
+		return false
+	}
+	if node.link.is(loggingMaster) {
+		// Until a snapshot comes, the topics say which format the queues have, and which are compacted.
+		return !ask || node.o.State.Status().Complete || sync.PeekTopics(ctx)
+	}
 	usersCopied := node.syncUsers(ctx)
 	return f(ctx, sync) && usersCopied
 }
@@ -100,14 +119,14 @@ func (node *Node) newSynchronize() *slave.SlaveSynchronize {
 		Master: node.master,
 		Topics: node.o.Topics, Groups: node.o.Groups, Offsets: node.o.Offsets, Schedule: s.Schedule, Modes: node.o.Modes,
 		Timer: s.Timer, Statics: node.o.Statics, LastLeader: node.controlled != nil && node.leaderReceipt() != nil,
-		Acting: node.o.Self.Acting.Load, Group: node.GroupName(), TopicsCopied: node.TopicsCopied})
+		Acting: node.o.Self.Acting.Load, Group: node.GroupName(), TopicsCopied: node.TopicsCopied, AwaitLog: node.awaitMasterLog})
 }
 
-// CopyTables copies all tables from the master now, as a slave does before it takes over.
+// CopyTables brings all tables to the state of the master now, as a slave does before it takes over.
 func (node *Node) CopyTables() error {
 	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), registry.QueryTimeout)
 	defer cancel()
-	if !node.o.Self.IsSlave() || !node.syncTables(ctx, syncAll) {
+	if !node.o.Self.IsSlave() || !node.syncTables(ctx, true, syncAll) || node.link.is(loggingMaster) && !node.Linked() {
 		return errors.New("this broker is no slave, or its master's tables cannot be copied: see its log")
 	}
 	return nil

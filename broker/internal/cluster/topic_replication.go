@@ -13,7 +13,7 @@ import (
 	"skylark/codec/body"
 )
 
-// Topics are not in the log, so they reach a slave in three other ways:
+// Without state records, that is with Java or an earlier release on either side, topics reach a slave in three ways:
 //
 //   - The slave copies the table and the deletions before each replication connection, and periodically.
 //   - After a change the master has its Skylark slaves copy them, and waits for that if sends wait for slaves too.
@@ -24,7 +24,7 @@ func (node *Node) topicSyncTimeout() time.Duration {
 	return cmp.Or(node.o.TopicSyncTimeout, time.Second)
 }
 
-// PushTopics has the slaves copy the topics.
+// PushTopics puts the changes of the tables into the log, and has the slaves that poll copy the topics.
 func (node *Node) PushTopics(wait bool) { node.push(codec.ReqUpdateAndCreateTopicList, wait) }
 
 // PushGroups has them copy the subscription groups too.
@@ -40,8 +40,14 @@ func (node *Node) push(code int, wait bool) {
 	if node.o.Self.IsSlave() {
 		return
 	}
+	if err := node.o.State.Sync(); err != nil {
+		node.o.Log.Warn("a change of tables is not in the log yet", "error", err)
+	}
 	var wg sync.WaitGroup
 	for _, f := range node.followers.list() {
+		if !f.polls {
+			continue
+		}
 		req := codec.NewRequest(code)
 		if !wait || f.late.Load() {
 			_ = node.o.Server.Oneway(f.conn, req) // a slave that has lost its connection copies the table with the next one
@@ -136,6 +142,7 @@ func (node *Node) TopicsCopied(version body.DataVersion, deletions map[string]co
 // CatchUpTopics completes a slave's topic table from its master and from its log.
 func (node *Node) CatchUpTopics() {
 	node.refreshTopics(node.o.Registrar.Context())
+	node.o.State.CatchUp()
 	node.adoptTopics()
 }
 
@@ -182,9 +189,13 @@ func (node *Node) topicFromLog(name string) (c body.TopicConfig, missing bool) {
 	} else if !codec.IsRetryTopic(name) && !codec.IsDLQTopic(name) {
 		queues = int32(node.o.Config.Broker().DefaultTopicQueueNums)
 	}
+	asOf := node.topicsAsOf.Load()
+	if node.link.is(loggingMaster) {
+		asOf = node.o.Topics.DataVersion().Timestamp
+	}
 	for _, id := range node.o.Store.Queues(name) {
 		if id >= max(c.ReadQueueNums, c.WriteQueueNums) &&
-			node.o.Store.StoreTimeOf(name, id, node.o.Store.MaxOffset(name, id)-1) >= node.topicsAsOf.Load() {
+			node.o.Store.StoreTimeOf(name, id, node.o.Store.MaxOffset(name, id)-1) >= asOf {
 			queues, missing = max(queues, id+1), true
 		}
 	}

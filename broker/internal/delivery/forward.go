@@ -76,7 +76,11 @@ func (svc *Service) Forward(m *codec.Message, topic string, source codec.PhyOffs
 	case g.topics[topic] > 0 || g.topics[string(about)] > 0:
 		return store.PutResult{Status: store.ServiceNotAvailable, Err: errBeingDeleted}, true
 	}
-	return svc.o.Store.Append(m), true
+	put := svc.o.Store.Append(m)
+	if topic == svc.reviveTopic && put.Status == store.PutOK {
+		svc.reviveEnd.Store(int64(put.EndOffset))
+	}
+	return put, true
 }
 
 // forwardOrEscape is Forward for the services that an acting master runs too.

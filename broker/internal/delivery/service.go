@@ -20,6 +20,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/store"
@@ -57,6 +58,9 @@ type Service struct {
 	current     atomic.Pointer[Engines]
 	deleting    deletionGuard
 	reviveTopic string
+	reviveEnd   atomic.Int64 // of the last check point or ack that the timer has delivered
+	delaysMoved tablelog.Signal
+	timer       sharedTimer
 }
 
 // Engines remember positions in one log. A change of role may replace the log, so it replaces them too. They are loaded on
@@ -69,7 +73,9 @@ type Engines struct {
 
 // New returns a Service. Load must be called before any other method.
 func New(o Options) *Service {
-	return &Service{o: o, reviveTopic: codec.ReviveTopic(o.Config.Broker().BrokerClusterName)}
+	svc := &Service{o: o, reviveTopic: codec.ReviveTopic(o.Config.Broker().BrokerClusterName)}
+	svc.timer.svc = svc
+	return svc
 }
 
 // Load creates the engines from their files.
@@ -108,7 +114,7 @@ func (svc *Service) loadSchedule() (*schedule.ScheduleMessageService, error) {
 	s := schedule.New(schedule.Options{Levels: levels, Store: &escapeStore{svc.o.Store, svc}, FS: svc.o.FS,
 		File:          path.Join(sc.StorePathRootDir, "config", "delayOffset.json"),
 		FlushInterval: tasks.Millis(sc.FlushDelayOffsetInterval), Clock: svc.o.Clock, Log: svc.o.Log, Delivered: svc.countDelayed,
-		Paused: svc.o.Self.DeliveryPaused, Forward: svc.forwardOrEscape})
+		Paused: svc.o.Self.DeliveryPaused, Forward: svc.forwardOrEscape, Moved: svc.delaysMoved.Raise})
 	return s, tablefile.Load(svc.o.Log, "delay offsets", s.Load)
 }
 
@@ -160,6 +166,7 @@ func (s *Engines) SaveTimer() error {
 func (svc *Service) Demote() error {
 	old := svc.Engines()
 	old.Close()
+	svc.reviveEnd.Store(0)
 	if err := old.SaveTimer(); err != nil {
 		svc.o.Log.Warn("timer files are left behind", "error", err) // its log is given up below
 	}
@@ -181,12 +188,16 @@ func (svc *Service) Demote() error {
 func (svc *Service) Promote() (err error) {
 	old := svc.Engines()
 	s := &Engines{Transactions: old.Transactions}
+	if err := old.Schedule.Save(); err != nil {
+		svc.o.Log.Error("delay offsets not written; delayed messages may come again", "error", err)
+	}
 	if s.Schedule, err = svc.loadSchedule(); err != nil {
 		return err
 	}
 	s.Schedule.Start()
 	s.Timer, err = svc.promoteTimer(old)
 	svc.current.Store(s)
+	svc.delaysMoved.Raise()
 	for lv := range s.Schedule.Levels().Max() { // what arrived meanwhile
 		s.Schedule.Arrived(int32(lv))
 	}

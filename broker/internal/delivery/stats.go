@@ -25,6 +25,7 @@ func (svc *Service) countDelayed(d schedule.Delivery) {
 
 // countTimed counts a message that came out of the timer for the topic it went to (Java TimerMessageStore.doPut).
 func (svc *Service) countTimed(d timer.Delivery) {
+	svc.timer.noteActivity()
 	if t := svc.o.Topics.Get(d.Topic); t != nil {
 		t.Put.Series().Observe(stats.TimerDequeued, 0)
 		t.Put.Count(d.QueueID, 1, d.SizeBytes, 0)
@@ -33,6 +34,7 @@ func (svc *Service) countTimed(d timer.Delivery) {
 }
 
 func (svc *Service) countEnqueued(topic string, delayMillis int64) {
+	svc.timer.noteActivity()
 	if t := svc.o.Topics.Get(topic); t != nil {
 		t.Put.Series().Observe(stats.TimerEnqueued, delayMillis/1000)
 	}

@@ -108,7 +108,8 @@ func (svc *Service) TimerIdle() bool {
 		return false
 	}
 	st := svc.Engines().Timer.Status()
-	return st.ReadBehindMillis == 0 && st.OffsetBehind == 0 && svc.o.Store.DispatchBehindBytes() == 0
+	return st.ReadBehindMillis == 0 && st.OffsetBehind == 0 && svc.o.Store.DispatchBehindBytes() == 0 &&
+		int64(svc.o.Store.DispatchedWhere()) >= svc.reviveEnd.Load() // it waits for the replicas otherwise
 }
 
 // Reconfigure wakes the timer, so that it reads its settings again.

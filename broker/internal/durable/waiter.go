@@ -2,7 +2,10 @@
 package durable
 
 import (
+	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/state"
 	"skylark/broker/internal/tasks"
+	"skylark/codec"
 	"skylark/config"
 	"skylark/store"
 )
@@ -12,6 +15,8 @@ type Options struct {
 	Config   *config.Set
 	InFlight *tasks.InFlight
 	Store    *store.MessageStore
+	// State may be nil.
+	State *state.Log
 }
 
 // Waiter waits for the store's group commit.
@@ -43,4 +48,64 @@ func (w *Waiter) Await(end store.PhyOffset, done func(store.PutStatus)) bool {
 		w.o.InFlight.Done()
 	}
 	return already
+}
+
+// Confirm is Await for a request that may have changed the shared tables: it also waits for the state record with those
+// changes. end is that of the request's own last record, or 0. done gets nil, or the error for the client.
+func (w *Waiter) Confirm(end store.PhyOffset, done func(error)) {
+	await := func(end store.PhyOffset) {
+		if end == 0 || w.Await(end, func(status store.PutStatus) { done(unconfirmed(status)) }) {
+			done(nil)
+		}
+	}
+	switch {
+	case !w.Confirms(end):
+		done(nil)
+	case !w.o.State.Logging() && end == 0: // its slaves copy the tables, and must have what those refer to
+		await(w.o.Store.MaxPhyOffset())
+	case !w.o.State.Logging():
+		await(end)
+	default:
+		w.o.InFlight.Add()
+		w.o.State.Append(end == 0, func(recorded store.PhyOffset, err error) {
+			defer w.o.InFlight.Done()
+			if err != nil {
+				done(refusal.New(codec.RespSystemError, "the change is not confirmed: "+err.Error()))
+				return
+			}
+			await(max(end, recorded))
+		})
+	}
+}
+
+// Confirms reports whether Confirm may have to wait.
+func (w *Waiter) Confirms(end store.PhyOffset) bool {
+	if w.o.Store.Following() && !w.o.Config.Broker().EnableControllerMode {
+		return false // a slave with a fixed role works for itself
+	}
+	return w.Replicated() || w.Required() && (end > 0 || w.o.State.Logging())
+}
+
+// Wait is Confirm for a caller that may block.
+func (w *Waiter) Wait(end store.PhyOffset) error {
+	if !w.Confirms(end) {
+		return nil
+	}
+	result := make(chan error, 1)
+	w.Confirm(end, func(err error) { result <- err })
+	return <-result
+}
+
+// ErrFlushTimeout means that the disk has not confirmed a change in time.
+var ErrFlushTimeout = refusal.New(codec.RespFlushDiskTimeout, store.FlushDiskTimeout.String())
+
+// unconfirmed returns nil for PutOK. Clients take the codes for late slaves as success, so those are not used.
+func unconfirmed(status store.PutStatus) error {
+	switch status {
+	case store.PutOK:
+		return nil
+	case store.FlushDiskTimeout:
+		return ErrFlushTimeout
+	}
+	return refusal.New(codec.RespSystemError, "the change is not confirmed: "+status.String())
 }

@@ -156,21 +156,12 @@ func (b *Backend) invoke(ctx context.Context, c *backend.Call, _ string, req *co
 	}
 }
 
-// awaitStored waits until the log is durable up to end, unless err is set. As over remoting, a late slave is no error.
+// awaitStored waits until the log up to end and the changes of the tables are confirmed, unless err is set.
 func (b *Backend) awaitStored(end store.PhyOffset, err error) error {
-	if err != nil || end == 0 || !b.o.Durable.Required() {
+	if err != nil {
 		return err
 	}
-	done := make(chan store.PutStatus, 1)
-	if b.o.Durable.Await(end, func(s store.PutStatus) { done <- s }) {
-		return nil
-	}
-	switch s := <-done; s {
-	case store.PutOK, store.FlushSlaveTimeout, store.SlaveNotAvailable:
-		return nil
-	default:
-		return refusal.New(refusal.PutCode(s), s.String())
-	}
+	return b.o.Durable.Wait(end)
 }
 
 // authorize runs a check for a caller whose rights are limited, and records its denial.

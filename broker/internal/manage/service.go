@@ -23,6 +23,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -63,12 +64,15 @@ type Replicas interface {
 	PushTopics(wait bool)
 	PushGroups(wait bool)
 	CatchUpTopics()
+	// Commit waits until the changes of the tables are confirmed.
+	Commit() error
 }
 
 // Service administers one broker. The embedded Admin answers questions about the progress of groups.
 type Service struct {
 	*consumeradmin.Admin
-	o Options
+	o       Options
+	deleted tablelog.Signal // queues were deleted
 }
 
 // New returns a Service, which subscribes to changes of the topic table.

@@ -19,6 +19,7 @@ import (
 type peers struct{ events []string }
 
 func (p *peers) PushGroups(bool) {}
+func (p *peers) Commit() error   { return nil }
 func (p *peers) PushTopics(bool) { p.events = append(p.events, "push") }
 func (p *peers) CatchUpTopics()  { p.events = append(p.events, "catch up") }
 func (p *peers) register(changed []*topic.Topic) {

@@ -52,11 +52,20 @@ func (svc *Service) withRetryTopics(name string) []string {
 
 // deleteTopics removes topics with all that belongs to them, here and on the connected slaves.
 func (svc *Service) deleteTopics(names []string) error {
+	// A master that may have been replaced must keep the queues: its deletion would be taken back.
+	if svc.o.Config.Broker().EnableControllerMode {
+		if _, err := svc.o.Topics.Delete(names...); err != nil {
+			return err
+		}
+		if err := svc.o.Cluster.Commit(); err != nil {
+			return err
+		}
+	}
 	intent := path.Join(svc.intentDir(), intentPrefix+rand.Text()+intentSuffix)
 	if err := vfs.WriteFileAtomic(svc.o.FS, intent, []byte(strings.Join(names, "\n")), false); err != nil {
 		return err
 	}
-	defer svc.o.Cluster.PushTopics(true)
+	defer svc.NoteDeletions()
 	return svc.carryOutDeletion(intent, names)
 }
 
@@ -107,6 +116,7 @@ func (svc *Service) ResumeDeletions() error {
 		if err := svc.carryOutDeletion(intent, names); err != nil {
 			return err
 		}
+		svc.deleted.Raise()
 	}
 	return nil
 }
@@ -154,7 +164,7 @@ func (svc *Service) CleanUnusedTopics() (deleted int) {
 		deleted = svc.o.Store.CleanUnusedTopics(func(name string) bool { return svc.o.Topics.Get(name) != nil })
 		return nil
 	})
-	svc.o.Cluster.PushTopics(true)
+	svc.NoteDeletions()
 	return deleted
 }
 
@@ -168,6 +178,11 @@ func (svc *Service) FollowDeletions(deletions map[string]store.PhyOffset) (chang
 			break
 		}
 	}
+	return svc.deleteBefore(deletions)
+}
+
+// deleteBefore deletes what each topic had before a log offset, unless that was done.
+func (svc *Service) deleteBefore(deletions map[string]store.PhyOffset) (changed bool, err error) {
 	var names []string
 	for name, end := range deletions {
 		if end > max(svc.o.Store.DeletedBefore(name), svc.o.Store.MinPhyOffset()) {

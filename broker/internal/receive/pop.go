@@ -213,7 +213,7 @@ func (q *poll) serve(last bool) {
 		q.done(Result{}, popError(err))
 	case resp.Count > 0:
 		q.count(resp, began)
-		q.reply(codec.RespSuccess, store.GetFound, resp)
+		q.replyConfirmed(resp)
 		if resp.More {
 			svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID)
 		}
@@ -306,6 +306,26 @@ func revoked(w *pop.Waiter) bool { return w.Owner.(*access.Caller).Consume(w.Top
 
 func (q *poll) reply(code int, status store.GetStatus, resp *pop.Response) {
 	q.done(Result{code, status, resp}, nil)
+}
+
+// replyConfirmed responds with messages once the replicas know that they are invisible. If they do not confirm that, the
+// messages come again after their time.
+func (q *poll) replyConfirmed(resp *pop.Response) {
+	w := q.svc.o.Durable
+	end := q.svc.engine.LastPut()
+	if !w.Replicated() || !w.Confirms(end) {
+		q.reply(codec.RespSuccess, store.GetFound, resp)
+		return
+	}
+	kept := *resp
+	resp.Body = nil // it is not reused
+	w.Confirm(end, func(err error) {
+		if err != nil {
+			q.done(Result{}, err)
+			return
+		}
+		q.reply(codec.RespSuccess, store.GetFound, &kept)
+	})
 }
 
 // popBodies are buffers of messages that were popped.

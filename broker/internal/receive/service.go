@@ -14,6 +14,7 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/durable"
 	"skylark/broker/internal/lite"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/refusal"
@@ -52,6 +53,7 @@ type Options struct {
 	Delivery      *delivery.Service
 	Retries       *retries.Filters
 	Lite          *lite.Service
+	Durable       *durable.Waiter
 
 	Escape Peers
 }
@@ -131,7 +133,8 @@ func (svc *Service) settings() pop.Settings {
 	c := svc.o.Config.Broker()
 	s := pop.Settings{RetryV2: c.EnableRetryTopicV2, ReadRetryV1: c.RetrieveMessageFromPopRetryTopicV1,
 		FromRetryPercent: c.PopFromRetryProbability, InitByMemory: c.InitPopOffsetByCheckMsgInMem,
-		ReturnRetryTopic: c.PopResponseReturnActualRetryTopic, Buffer: c.EnablePopBufferMerge,
+		ReturnRetryTopic: c.PopResponseReturnActualRetryTopic, Buffer: c.EnablePopBufferMerge && !svc.o.Durable.Replicated(),
+
 		BatchAck: c.EnablePopBatchAck, BufferStay: tasks.Millis(int64(c.PopCkStayBufferTime)),
 		BufferHead: tasks.Millis(int64(c.PopCkStayBufferTimeOut)), BufferMax: c.PopCkMaxBufferSize,
 		OffsetQueueMax: c.PopCkOffsetMaxQueueSize, PollingSize: c.PopPollingSize, MaxPolling: int(c.MaxPopPollingSize),

@@ -17,8 +17,8 @@ import (
 // isAdministrative reports whether a row changes topics, groups, accounts or the broker itself.
 func isAdministrative(row *reqtable.Row) bool {
 	switch row.Code {
-	case codec.ReqReadCommitLog, codec.ReqSyncUsers, codec.ReqExchangeBrokerHAInfo: // routine between replicas
-		return false
+	case codec.ReqReadCommitLog, codec.ReqSyncUsers, codec.ReqExchangeBrokerHAInfo, codec.ReqFollowState:
+		return false // routine between replicas
 	}
 	return row.Action&^(reqtable.Create|reqtable.Update|reqtable.Delete) == 0
 }

@@ -1,6 +1,8 @@
 package remoting
 
 import (
+	"cmp"
+
 	"skylark/broker/group"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/receive"
@@ -11,7 +13,6 @@ import (
 	"skylark/codec/body"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
-	"skylark/store"
 )
 
 // ackProcessor serves ACK_MESSAGE (200051), BATCH_ACK_MESSAGE (200151), CHANGE_MESSAGE_INVISIBLETIME (200053). In Java:
@@ -50,26 +51,13 @@ func parseBatchAck(r *rpc.Request, q *body.BatchAckMessageRequestBody) bool {
 func (p *ackProcessor) batch(r *rpc.Request, q *body.BatchAckMessageRequestBody) response {
 	flushAcks(r.Turn())
 	end, err := p.receive.AckBatch(q)
-	return p.afterFlush(r, end, result(err))
+	return whenConfirmed(r, p.durable, end, result(err))
 }
 
 func (p *ackProcessor) changeInvisible(r *rpc.Request, h *codec.ChangeInvisibleTimeRequestHeader) response {
 	flushAcks(r.Turn())
 	receipt, end, err := p.receive.ChangeInvisible(h, r.Conn().RemoteAddr())
-	return p.afterFlush(r, end, headerResult(receipt, err))
-}
-
-// afterFlush delays resp until the log is durable up to end.
-func (p *ackProcessor) afterFlush(r *rpc.Request, end store.PhyOffset, resp response) response {
-	if end == 0 || !p.durable.Required() {
-		return resp
-	}
-	return whenDurable(r, p.durable, end, func(status store.PutStatus) response {
-		if status == store.FlushDiskTimeout && resp.code == codec.RespSuccess {
-			return failure(codec.RespFlushDiskTimeout, status.String())
-		}
-		return resp
-	})
+	return whenConfirmed(r, p.durable, end, headerResult(receipt, err))
 }
 
 // ackTurn collects the acks of one turn, so that those of one check point share a record. Each gets its own response.
@@ -94,30 +82,26 @@ func (at *ackTurn) FinishTurn(t *rpc.Turn) {
 	p, c, items, answers := at.p, t.Conn(), at.items, at.answers
 	at.items, at.answers = nil, nil
 	end := p.receive.Ack(items)
-	if end == 0 || !p.durable.Required() || p.durable.Await(end, func(status store.PutStatus) {
+	if !p.durable.Confirms(end) {
+		writeAcks(t.Out(), items, answers, nil)
+		return
+	}
+	p.durable.Confirm(end, func(err error) {
 		out := outboxes.Get().(*reactor.Outbox)
 		defer outboxes.Put(out)
-		writeAcks(out, items, answers, status)
+		writeAcks(out, items, answers, err)
 		_ = c.SendOutbox(out) // a closed connection needs no response
-	}) {
-		writeAcks(t.Out(), items, answers, store.PutOK)
-	}
+	})
 }
 
-// writeAcks encodes the responses. status is the outcome of the flush.
-func writeAcks(out *reactor.Outbox, items []pop.AckItem, answers []rpc.Deferred, status store.PutStatus) {
+// writeAcks encodes the responses. unconfirmed is the outcome of the wait.
+func writeAcks(out *reactor.Outbox, items []pop.AckItem, answers []rpc.Deferred, unconfirmed error) {
 	for i := range answers {
 		d := &answers[i]
 		if d.Oneway {
 			continue
 		}
-		code, remark := codec.RespSuccess, ""
-		switch err := items[i].Err; {
-		case err != nil:
-			code, remark = refusal.Of(err)
-		case status == store.FlushDiskTimeout:
-			code, remark = codec.RespFlushDiskTimeout, status.String()
-		}
+		code, remark := refusal.Of(cmp.Or(items[i].Err, unconfirmed))
 		d.Answered(code)
 		out.SetBuffer(d.Response(code, remark).AppendTo(out.Buffer()))
 	}

@@ -8,7 +8,7 @@ import (
 
 // clusterProcessor serves GET_BROKER_HA_STATUS (907), GET_BROKER_EPOCH_CACHE (1007), NOTIFY_BROKER_ROLE_CHANGED (1008),
 // NOTIFY_MIN_BROKER_ID_CHANGE (905), EXCHANGE_BROKER_HA_INFO (906), RESET_MASTER_FLUSH_OFFSET (908),
-// SKYLARK_HANDOVER (31002), SKYLARK_READ_COMMIT_LOG (31003). In Java: AdminBrokerProcessor.
+// SKYLARK_HANDOVER (31002), SKYLARK_READ_COMMIT_LOG (31003), SKYLARK_FOLLOW_STATE (31020). In Java: AdminBrokerProcessor.
 type clusterProcessor struct {
 	node *cluster.Node
 }
@@ -51,4 +51,8 @@ func (p *clusterProcessor) handOver(_ *rpc.Request, h *codec.HandoverRequestHead
 
 func (p *clusterProcessor) readLog(_ *rpc.Request, h *cluster.ReadLogHeader) response {
 	return bodyResult(p.node.ReadLog(h))
+}
+
+func (p *clusterProcessor) followState(r *rpc.Request, h *cluster.FollowStateHeader) response {
+	return headerResult(p.node.ServeFollowState(r.Conn(), h))
 }

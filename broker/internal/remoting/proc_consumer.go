@@ -26,7 +26,7 @@ func (p *consumerProcessor) sendBack(r *rpc.Request, h *codec.ConsumerSendMsgBac
 	if err != nil || end == 0 {
 		return result(err)
 	}
-	return whenDurable(r, p.durable, end, storedLocally)
+	return whenConfirmed(r, p.durable, end, response{})
 }
 
 func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) response {

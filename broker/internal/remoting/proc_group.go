@@ -44,6 +44,17 @@ func (p *groupProcessor) access(_ *rpc.Request, h *codec.UpdateGroupForbiddenReq
 	return jsonResult(p.manage.GroupAccess(h.Group, h.Topic, h.Readable))
 }
 
+// accessIn returns the adapter of a request that is a change only if it has a new value.
+func (p *groupProcessor) accessIn(o *Options) func(*rpc.Request, *codec.UpdateGroupForbiddenRequestHeader) response {
+	change := administers(o, p.access)
+	return func(r *rpc.Request, h *codec.UpdateGroupForbiddenRequestHeader) response {
+		if h.Readable == nil {
+			return p.access(r, h)
+		}
+		return change(r, h)
+	}
+}
+
 func (p *groupProcessor) cloneOffsets(_ *rpc.Request, h *codec.CloneGroupOffsetRequestHeader) response {
 	return result(p.manage.CopyOffsets(h))
 }

@@ -48,5 +48,5 @@ func (p *insightProcessor) resend(r *rpc.Request, h *codec.ConsumerSendMsgBackRe
 	if err != nil {
 		return result(err)
 	}
-	return whenDurable(r, p.durable, end, storedLocally)
+	return whenConfirmed(r, p.durable, end, response{})
 }

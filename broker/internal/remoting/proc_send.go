@@ -188,7 +188,6 @@ func (p *sendProcessor) recall(r *rpc.Request, h *codec.RecallMessageRequestHead
 	if err != nil {
 		return result(err).with(codec.PropMsgRegion, region)
 	}
-	return whenDurable(r, p.durable, end, func(store.PutStatus) response { // a timeout is success too, as in Java
-		return response{header: &codec.RecallMessageResponseHeader{MsgID: id}}.with(codec.PropMsgRegion, region)
-	})
+	return whenConfirmed(r, p.durable, end,
+		response{header: &codec.RecallMessageResponseHeader{MsgID: id}}.with(codec.PropMsgRegion, region))
 }

@@ -61,7 +61,7 @@ func (p *transactionProcessor) end(r *rpc.Request, args any) bool {
 	case errors.Is(err, refusal.ErrWouldBlock):
 		return false
 	case err == nil && p.durable.Required(): // also for a oneway request, to trigger the flush
-		whenDurable(r, p.durable, end, storedLocally).send(r)
+		whenConfirmed(r, p.durable, end, response{}).send(r)
 	default:
 		r.ReplyError(refusal.Of(err))
 	}
@@ -73,5 +73,5 @@ func (p *transactionProcessor) resume(r *rpc.Request, h *codec.ResumeCheckHalfMe
 	if err != nil {
 		return result(err)
 	}
-	return whenDurable(r, p.durable, end, storedLocally)
+	return whenConfirmed(r, p.durable, end, response{})
 }

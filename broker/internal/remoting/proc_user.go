@@ -34,7 +34,7 @@ func parseACL(r *rpc.Request, info *body.ACLInfo) bool {
 	return ok
 }
 
-// replicated responds to a change once the connected slaves have it. They copy the users along with the topics.
+// replicated responds to a change once the slaves of earlier releases have it. They copy the users along with the topics.
 func (p *userProcessor) replicated(err error) response {
 	if err == nil {
 		p.node.PushTopics(true)

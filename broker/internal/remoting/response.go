@@ -1,12 +1,10 @@
 package remoting
 
 import (
-	"skylark/broker/internal/durable"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/reactor/rpc"
-	"skylark/store"
 )
 
 // response is what an adapter returns. The zero value is success without content.
@@ -85,23 +83,4 @@ func (resp response) send(r *rpc.Request) {
 
 func (resp response) sendDeferred(d rpc.Deferred) {
 	_ = d.Reply(resp.fill(d.Response(resp.code, resp.remark))) // a closed connection needs no response
-}
-
-// whenDurable responds with outcome once the log is durable up to end, without blocking a worker.
-func whenDurable(r *rpc.Request, w *durable.Waiter, end store.PhyOffset, outcome func(store.PutStatus) response) response {
-	d := r.Defer()
-	if w.Await(end, func(status store.PutStatus) { outcome(status).sendDeferred(d) }) {
-		return outcome(store.PutOK)
-	}
-	return deferred
-}
-
-// storedLocally is an outcome that ignores late or missing slaves, as Java does. The message is stored, and a client that
-// got an error would store it again.
-func storedLocally(status store.PutStatus) response {
-	switch status {
-	case store.PutOK, store.FlushSlaveTimeout, store.SlaveNotAvailable:
-		return response{}
-	}
-	return failure(codec.RespSystemError, status.String())
 }

@@ -64,10 +64,12 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqConsumerSendMsgBack, p.send, reqtable.Group, reqtable.Sub, withHeader(consumer.sendBack)).
 		OnlyIn(reqtable.Master, noMaster)
 	t.Add(codec.ReqUpdateConsumerOffset, p.consumerManage, topicAndGroup, reqtable.Sub|reqtable.Update,
-		withHeader(consumer.commit))
-	t.Add(codec.ReqQueryConsumerOffset, p.consumerManage, topicAndGroup, reqtable.Sub|reqtable.Get, withHeader(consumer.offset))
+		withHeader(progress(o, consumer.commit)))
+	t.Add(codec.ReqQueryConsumerOffset, p.consumerManage, topicAndGroup, reqtable.Sub|reqtable.Get,
+		withHeader(consumer.offset))
 	t.Add(codec.ReqQueryAssignment, p.loadBalance, topicAndGroup, reqtable.Sub, withBody(consumer.assign))
-	t.Add(codec.ReqSetMessageRequestMode, p.loadBalance, topicAndGroup, reqtable.Update, withBody(consumer.setMode))
+	t.Add(codec.ReqSetMessageRequestMode, p.loadBalance, topicAndGroup, reqtable.Update,
+		withBody(administers(o, consumer.setMode)))
 	t.Add(codec.ReqGetAllMessageRequestMode, p.admin, reqtable.Cluster, reqtable.Get, noArgs(consumer.modes))
 
 	pops, acks := &popProcessor{o.Receive, guard{o}}, &ackProcessor{o.Receive, o.Durable, o.Topics, o.Groups}
@@ -101,11 +103,12 @@ func addClientRows(t *reqtable.Table, p *pools, o *Options) {
 	heartbeats := t.Add(codec.ReqHeartBeat, p.heartbeat, topicAndGroup, reqtable.Sub, client.heartbeats())
 	heartbeats.OnLoop = true
 	t.Add(codec.ReqUnregisterClient, p.clientManage, reqtable.Group, reqtable.Sub, withHeader(client.unregister))
-	t.Add(codec.ReqCheckClientConfig, p.clientManage, topicAndGroup, reqtable.Sub, handle(parseClientBody, client.checkConfig))
+	t.Add(codec.ReqCheckClientConfig, p.clientManage, topicAndGroup, reqtable.Sub,
+		handle(parseClientBody, client.checkConfig))
 	t.Add(codec.ReqGetConsumerListByGroup, p.consumerManage, reqtable.Group, reqtable.Sub|reqtable.Get,
 		withHeader(client.consumerIDs))
-	t.Add(codec.ReqLockBatchMQ, p.admin, topicAndGroup, reqtable.Sub, handle(parseLock, client.lock))
-	t.Add(codec.ReqUnlockBatchMQ, p.admin, topicAndGroup, reqtable.Sub, handle(parseLock, client.unlock))
+	t.Add(codec.ReqLockBatchMQ, p.admin, topicAndGroup, reqtable.Sub, handle(parseLock, progress(o, client.lock)))
+	t.Add(codec.ReqUnlockBatchMQ, p.admin, topicAndGroup, reqtable.Sub, handle(parseLock, progress(o, client.unlock)))
 	t.Add(codec.ReqGetConsumerConnectionList, p.admin, reqtable.Group, reqtable.Get, withHeader(client.consumers))
 	t.Add(codec.ReqGetProducerConnectionList, p.admin, reqtable.Cluster, reqtable.Get, withHeader(client.producers))
 	t.Add(codec.ReqGetAllProducerInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(client.allProducers))
@@ -114,17 +117,20 @@ func addClientRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetConsumerRunningInfo, p.admin, reqtable.Group, reqtable.Get, withHeader(relay.runningInfo))
 	t.Add(codec.ReqConsumeMessageDirectly, p.admin, topicAndGroup, reqtable.Sub, withHeader(relay.consumeDirectly))
 	t.Add(codec.ReqInvokeBrokerToGetConsumerStatus, p.admin, topicAndGroup, reqtable.Get, withHeader(relay.status))
-	t.Add(codec.ReqInvokeBrokerToResetOffset, p.admin, topicAndGroup, reqtable.Update, withHeader(relay.resetOffsets))
+	t.Add(codec.ReqInvokeBrokerToResetOffset, p.admin, topicAndGroup, reqtable.Update,
+		withHeader(administers(o, relay.resetOffsets)))
 }
 
 func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 	topics := &topicProcessor{o.Manage, o.Cluster, o.Statics}
-	t.Add(codec.ReqUpdateAndCreateTopic, p.admin, reqtable.Topic, reqtable.Create, withHeader(topics.update))
-	t.Add(codec.ReqUpdateAndCreateTopicList, p.admin, reqtable.Topic, reqtable.Create, withBody(topics.updateList))
+	t.Add(codec.ReqUpdateAndCreateTopic, p.admin, reqtable.Topic, reqtable.Create, withHeader(administers(o, topics.update)))
+	t.Add(codec.ReqUpdateAndCreateTopicList, p.admin, reqtable.Topic, reqtable.Create,
+		withBody(administers(o, topics.updateList)))
 	t.Add(codec.ReqUpdateAndCreateStaticTopic, p.admin, reqtable.Topic, reqtable.Create,
-		handle(parseStaticTopic, topics.updateStatic))
-	t.Add(codec.ReqDeleteTopicInBroker, p.admin, reqtable.Topic, reqtable.Delete, withHeader(topics.delete))
-	t.Add(codec.ReqDeleteTopicInBrokerList, p.admin, reqtable.Topic, reqtable.Delete, withBody(topics.deleteList))
+		handle(parseStaticTopic, administers(o, topics.updateStatic)))
+	t.Add(codec.ReqDeleteTopicInBroker, p.admin, reqtable.Topic, reqtable.Delete, withHeader(administers(o, topics.delete)))
+	t.Add(codec.ReqDeleteTopicInBrokerList, p.admin, reqtable.Topic, reqtable.Delete,
+		withBody(administers(o, topics.deleteList)))
 	t.Add(codec.ReqGetTopicConfig, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.get))
 	t.Add(codec.ReqGetTopicStatsInfo, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.stats))
 	t.Add(codec.ReqQueryTopicConsumeByWho, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.groups))
@@ -133,14 +139,18 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetAllTopicConfig, p.clientManage, reqtable.Topic, reqtable.List, handle(parseAllTopics, topics.all))
 
 	groups := &groupProcessor{o.Manage}
-	t.Add(codec.ReqUpdateAndCreateSubscriptionGroup, p.admin, reqtable.Group, reqtable.Create, withBody(groups.update))
-	t.Add(codec.ReqUpdateAndCreateSubscriptionGroupList, p.admin, reqtable.Group, reqtable.Create, withBody(groups.updateList))
-	t.Add(codec.ReqDeleteSubscriptionGroup, p.admin, reqtable.Group, reqtable.Delete, withHeader(groups.delete))
-	t.Add(codec.ReqDeleteSubscriptionGroupList, p.admin, reqtable.Group, reqtable.Delete, withBody(groups.deleteList))
+	t.Add(codec.ReqUpdateAndCreateSubscriptionGroup, p.admin, reqtable.Group, reqtable.Create,
+		withBody(administers(o, groups.update)))
+	t.Add(codec.ReqUpdateAndCreateSubscriptionGroupList, p.admin, reqtable.Group, reqtable.Create,
+		withBody(administers(o, groups.updateList)))
+	t.Add(codec.ReqDeleteSubscriptionGroup, p.admin, reqtable.Group, reqtable.Delete,
+		withHeader(administers(o, groups.delete)))
+	t.Add(codec.ReqDeleteSubscriptionGroupList, p.admin, reqtable.Group, reqtable.Delete,
+		withBody(administers(o, groups.deleteList)))
 	t.Add(codec.ReqGetSubscriptionGroupConfig, p.admin, reqtable.Group, reqtable.Get, withHeader(groups.get))
 	t.Add(codec.ReqGetAllSubscriptionGroupConfig, p.admin, reqtable.Group, reqtable.List, noArgs(groups.all))
-	t.Add(codec.ReqUpdateAndGetGroupForbidden, p.admin, topicAndGroup, reqtable.Update, withHeader(groups.access))
-	t.Add(codec.ReqCloneGroupOffset, p.admin, topicAndGroup, reqtable.Update, withHeader(groups.cloneOffsets))
+	t.Add(codec.ReqUpdateAndGetGroupForbidden, p.admin, topicAndGroup, reqtable.Update, withHeader(groups.accessIn(o)))
+	t.Add(codec.ReqCloneGroupOffset, p.admin, topicAndGroup, reqtable.Update, withHeader(administers(o, groups.cloneOffsets)))
 	t.Add(codec.ReqQueryTopicsByConsumer, p.admin, reqtable.Group, reqtable.Get, withHeader(groups.topics))
 	t.Add(codec.ReqQuerySubscriptionByConsumer, p.admin, topicAndGroup, reqtable.Get, withHeader(groups.subscription))
 
@@ -175,7 +185,7 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetBrokerConsumeStats, p.admin, reqtable.Cluster, reqtable.Get, withHeader(stats.allProgress))
 	t.Add(codec.ReqViewBrokerStatsData, p.admin, reqtable.Cluster, reqtable.Get, withHeader(stats.statistic))
 	t.Add(codec.ReqGetBrokerRuntimeInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(stats.runtimeInfo))
-	t.Add(codec.ReqGetAllConsumerOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(stats.allOffsets))
+	t.Add(codec.ReqGetAllConsumerOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(polled(o, stats.allOffsets)))
 
 	tools := &insightProcessor{o.Manage, o.Access.Audit, o.Durable}
 	t.Add(codec.ReqListGroups, p.admin, reqtable.Group, reqtable.List, noArgs(tools.groups))
@@ -186,8 +196,8 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 		OnlyIn(reqtable.Master, refuseWith(codec.RespSlaveNotAvailable, "this broker is a slave"))
 
 	timers := &timerProcessor{o.Delivery}
-	t.Add(codec.ReqGetAllDelayOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.delayOffsets))
-	t.Add(codec.ReqGetTimerCheckPoint, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.checkpoint))
+	t.Add(codec.ReqGetAllDelayOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(polled(o, timers.delayOffsets)))
+	t.Add(codec.ReqGetTimerCheckPoint, p.admin, reqtable.Cluster, reqtable.Get, noArgs(polled(o, timers.checkpoint)))
 	t.Add(codec.ReqGetTimerMetrics, p.admin, reqtable.Cluster, reqtable.Get, noArgs(timers.metrics))
 	t.Add(codec.ReqSwitchTimerEngine, p.admin, reqtable.Cluster, reqtable.Update, withHeader(timers.switchEngine))
 }
@@ -201,6 +211,8 @@ func addClusterRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqExchangeBrokerHAInfo, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.exchange))
 	t.Add(codec.ReqResetMasterFlushOffset, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.resetFlushOffset))
 	t.Add(codec.ReqHandover, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.handOver))
+	// Not in the admin pool, whose workers wait for slaves.
+	t.Add(codec.ReqFollowState, p.clientManage, reqtable.Cluster, reqtable.Update, withHeader(node.followState))
 	// It returns the messages of every topic, so the right to read cluster state is not enough.
 	t.Add(codec.ReqReadCommitLog, p.query, reqtable.Cluster, reqtable.Update, withHeader(node.readLog))
 }
@@ -209,14 +221,18 @@ func addClusterRows(t *reqtable.Table, p *pools, o *Options) {
 func addAccessRows(t *reqtable.Table, p *pools, o *Options) {
 	if o.Access.HasUsers() {
 		users := &userProcessor{guard{o}, o.Access, o.Cluster}
-		t.Add(codec.ReqAuthCreateUser, p.admin, reqtable.Cluster, reqtable.Update, handle(parseUser, users.create))
-		t.Add(codec.ReqAuthUpdateUser, p.admin, reqtable.Cluster, reqtable.Update, handle(parseUser, users.update))
-		t.Add(codec.ReqAuthDeleteUser, p.admin, reqtable.Cluster, reqtable.Update, withHeader(users.delete))
+		t.Add(codec.ReqAuthCreateUser, p.admin, reqtable.Cluster, reqtable.Update,
+			handle(parseUser, administers(o, users.create)))
+		t.Add(codec.ReqAuthUpdateUser, p.admin, reqtable.Cluster, reqtable.Update,
+			handle(parseUser, administers(o, users.update)))
+		t.Add(codec.ReqAuthDeleteUser, p.admin, reqtable.Cluster, reqtable.Update, withHeader(administers(o, users.delete)))
 		t.Add(codec.ReqAuthGetUser, p.admin, reqtable.Cluster, reqtable.Get, withHeader(users.get))
 		t.Add(codec.ReqAuthListUser, p.admin, reqtable.Cluster, reqtable.Get, withHeader(users.list))
-		t.Add(codec.ReqAuthCreateACL, p.admin, reqtable.Cluster, reqtable.Update, handle(parseACL, users.mergeACL))
-		t.Add(codec.ReqAuthUpdateACL, p.admin, reqtable.Cluster, reqtable.Update, handle(parseACL, users.mergeACL))
-		t.Add(codec.ReqAuthDeleteACL, p.admin, reqtable.Cluster, reqtable.Update, withHeader(users.deleteACL))
+		t.Add(codec.ReqAuthCreateACL, p.admin, reqtable.Cluster, reqtable.Update,
+			handle(parseACL, administers(o, users.mergeACL)))
+		t.Add(codec.ReqAuthUpdateACL, p.admin, reqtable.Cluster, reqtable.Update,
+			handle(parseACL, administers(o, users.mergeACL)))
+		t.Add(codec.ReqAuthDeleteACL, p.admin, reqtable.Cluster, reqtable.Update, withHeader(administers(o, users.deleteACL)))
 		t.Add(codec.ReqAuthGetACL, p.admin, reqtable.Cluster, reqtable.Get, withHeader(users.getACL))
 		t.Add(codec.ReqAuthListACL, p.admin, reqtable.Cluster, reqtable.Get, withHeader(users.listACLs))
 		// Not in the admin pool, whose workers wait for slaves to make this request.

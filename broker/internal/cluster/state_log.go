@@ -1,0 +1,257 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/registry"
+	"skylark/broker/internal/state"
+	"skylark/broker/offset"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/reactor"
+	"skylark/store"
+)
+
+// ErrNotMaster refuses a change of the shared state.
+var ErrNotMaster = refusal.New(codec.RespSystemError, "this broker is not the master, and cannot pass the change on to one")
+
+const (
+	// passTimeout bounds a request that a slave passes on to its master.
+	passTimeout = 10 * time.Second
+	// maxOwnOffsets bounds the offsets that a slave gives to its master in one round.
+	maxOwnOffsets = 10_000
+)
+
+// FollowStateHeader is the header of SKYLARK_FOLLOW_STATE, with which a slave learns that its master writes state records.
+type FollowStateHeader struct {
+	Group    string          `ext:"group,required"`
+	Complete bool            `ext:"complete"`
+	ReadFrom store.PhyOffset `ext:"readFrom"`
+	LogEnd   store.PhyOffset `ext:"logEnd"`
+	// Offered means that the slave has dealt with FollowStateResponse.Blank.
+	Offered bool `ext:"offered"`
+}
+
+// FollowStateResponse is the header of its response.
+type FollowStateResponse struct {
+	LogEnd store.PhyOffset `ext:"logEnd"`
+	// Blank means that the master knows nothing of the state that the slave has. It may have lost its disk.
+	Blank bool `ext:"blank"`
+}
+
+// masterKind is how a slave gets its master's tables.
+type masterKind int32
+
+const (
+	unknownMaster masterKind = iota
+	loggingMaster            // through state records
+	polledMaster             // Java's, or an earlier release
+)
+
+// stateLink is what a slave has learned of its master.
+type stateLink struct {
+	kind atomic.Int32
+	// conn is the one on which the master knows this slave.
+	conn atomic.Pointer[client.Conn]
+}
+
+func (s *stateLink) is(kind masterKind) bool { return masterKind(s.kind.Load()) == kind }
+
+// ServeFollowState answers a slave. c is the connection on which the slave can be asked for parts of its log.
+func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*FollowStateResponse, error) {
+	if h.Group != node.GroupName() {
+		return nil, refusal.Newf(codec.RespNoPermission, "this broker is no replica of %q", h.Group)
+	}
+	if node.o.Self.IsSlave() {
+		return nil, ErrNotMaster
+	}
+	node.addFollower(c, false)
+	if h.Complete && !h.Offered && !node.o.State.Logging() {
+		return &FollowStateResponse{Blank: true}, nil
+	}
+	// A slave with a longer log has something to cut first, or this master has lost its disk and must stay empty.
+	if h.LogEnd <= node.o.Store.MaxPhyOffset() {
+		if err := node.o.State.Serve(state.Status{Complete: h.Complete, ReadFrom: h.ReadFrom}); err != nil {
+			return nil, refusal.New(codec.RespSystemError, err.Error())
+		}
+	}
+	return &FollowStateResponse{LogEnd: node.o.Store.MaxPhyOffset()}, nil
+}
+
+// joinMaster finds out how the master shares its state, and has it append a snapshot if this slave needs one. It returns
+// the end of a logging master's log.
+func (node *Node) joinMaster(ctx context.Context) (end store.PhyOffset, err error) {
+	h, err := node.askToFollow(ctx, false)
+	if err == nil && h.Blank {
+		node.syncUsers(ctx)
+		if err = node.sync.Load().OfferIfOlder(ctx); err == nil {
+			h, err = node.askToFollow(ctx, true)
+		}
+	}
+	return h.LogEnd, err
+}
+
+func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateResponse, err error) {
+	addr, c := node.master(), node.o.Registrar.Client()
+	if addr == "" {
+		return h, errNoMaster
+	}
+	ctx, cancel := context.WithTimeout(ctx, registry.QueryTimeout)
+	defer cancel()
+	conn, err := c.Conn(ctx, addr)
+	if err != nil {
+		return h, err
+	}
+	st, req := node.o.State.Status(), codec.NewRequest(codec.ReqFollowState)
+	codec.EncodeHeader(req, &FollowStateHeader{Group: node.GroupName(), Complete: st.Complete, ReadFrom: st.ReadFrom,
+		LogEnd: node.o.Store.MaxPhyOffset(), Offered: offered})
+	answer, err := c.Do(ctx, addr, req)
+	// Java's access control refuses a request that it does not know.
+	if client.IsResponse(err, codec.RespRequestCodeNotSupported) ||
+		client.IsResponse(err, codec.RespNoPermission) && node.link.is(unknownMaster) && !st.Complete {
+		node.link.kind.Store(int32(polledMaster))
+		return h, node.o.State.Leave()
+	}
+	if err == nil {
+		err = codec.DecodeHeader(answer, &h)
+	}
+	if err != nil {
+		return h, err
+	}
+	node.o.State.Join()
+	node.link.kind.Store(int32(loggingMaster))
+	node.link.conn.Store(conn)
+	return h, nil
+}
+
+// keepJoined is a slave's periodic work with a logging master.
+func (node *Node) keepJoined(ctx context.Context) error {
+	own, _ := node.o.State.OwnOffsets()
+	if conn := node.link.conn.Load(); conn != nil && conn.Err() == nil && len(own) == 0 && node.o.State.Status().Complete {
+		return nil
+	}
+	return node.catchUp(ctx)
+}
+
+// catchUp brings the tables of a linked slave to the master's present state.
+func (node *Node) catchUp(ctx context.Context) error {
+	end, err := node.joinMaster(ctx)
+	if err != nil || !node.Linked() || !node.link.is(loggingMaster) {
+		return err
+	}
+	if err := node.awaitDispatched(ctx, end, time.Second); err != nil {
+		return err
+	}
+	node.o.State.DropStrays()
+	return node.giveOwnOffsets(ctx) // only now: the master may have reset or deleted them
+}
+
+// giveOwnOffsets commits on the master what consumers have done here while it was away.
+func (node *Node) giveOwnOffsets(ctx context.Context) error {
+	own, logged := node.o.State.OwnOffsets()
+	ctx, cancel := context.WithTimeout(ctx, passTimeout)
+	defer cancel()
+	given := 0
+	for key, value := range own {
+		a, err := offset.ParseShared(key, value)
+		if theirs, _ := offset.ParseShared(key, logged[key]); err == nil && a.Offset > theirs.Offset {
+			req := codec.NewRequest(codec.ReqUpdateConsumerOffset)
+			codec.EncodeHeader(req, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: a.Group, Topic: a.Topic,
+				QueueID: a.QueueID, CommitOffset: a.Offset, TopicHeader: codec.TopicHeader{Logical: new(false)}})
+			_, err = node.o.Registrar.Client().Do(ctx, node.master(), req)
+			var refused *client.ResponseError
+			if err != nil && (!errors.As(err, &refused) || refused.Code == codec.RespSystemError ||
+				refused.Code == codec.RespSystemBusy) {
+				return fmt.Errorf("offset of group %s given to the master: %w", a.Group, err)
+			}
+			given++
+		}
+		if node.o.State.DropOwnOffset(key, value); given == maxOwnOffsets {
+			break
+		}
+	}
+	if given > 0 {
+		node.o.Log.Warn("groups were further here than on the master, which was told", "queues", given)
+	}
+	return nil
+}
+
+// dispatchPoll is how often awaitDispatched looks.
+const dispatchPoll = 2 * time.Millisecond
+
+// awaitDispatched waits until the log is confirmed and dispatched up to end.
+func (node *Node) awaitDispatched(ctx context.Context, end store.PhyOffset, limit time.Duration) error {
+	if !node.awaitFor(ctx, limit, func() bool { return node.o.Store.DispatchedWhere() >= end }) {
+		return fmt.Errorf("the confirmed log has not reached %d within %v", end, limit)
+	}
+	return nil
+}
+
+func (node *Node) awaitFor(ctx context.Context, limit time.Duration, cond func() bool) bool {
+	if cond() {
+		return true
+	}
+	deadline := node.o.Clock.Now().Add(limit)
+	t := node.o.Clock.NewTicker(dispatchPoll)
+	defer t.Stop()
+	for !cond() {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-t.C():
+		}
+		if !node.o.Clock.Now().Before(deadline) {
+			return cond()
+		}
+	}
+	return true
+}
+
+// Standby reports that controllers decide the role, and that this broker does not have the master's state.
+func (node *Node) Standby() bool {
+	return node.controlled != nil && (node.o.Self.IsSlave() || !node.o.State.Leading())
+}
+
+// PassToMaster has the master serve a tool's request that changes the shared tables. It returns neither a response nor an
+// error if this broker must serve the request itself. It may wait.
+func (node *Node) PassToMaster(cmd *codec.Command, from netip.Addr) (*codec.Command, error) {
+	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), passTimeout)
+	defer cancel()
+	if node.controlled != nil { // an election may just have ended
+		node.awaitFor(ctx, time.Second, func() bool { return !node.Standby() || node.Linked() })
+	}
+	linked, logging := node.Linked(), node.link.is(loggingMaster)
+	switch {
+	case !node.o.Self.IsSlave() && !node.Standby(), node.controlled == nil && !(linked && logging):
+		return nil, nil
+	case !linked: // only a master accepts the link, so a request is never passed round in a circle
+		return nil, ErrNotMaster
+	case !logging && cmd.Code >= codec.ReqAuthCreateUser && cmd.Code <= codec.ReqAuthListACL:
+		return nil, nil // Java does not replicate users, so mqadmin writes them to each broker
+	}
+	answer, err := node.passer.Call(ctx, node.master(), node.o.Access.Delegate(cmd.Clone(), from))
+	if err != nil {
+		return nil, refusal.Newf(codec.RespSystemError, "the master has not answered: %v", err)
+	}
+	if answer.Code == codec.RespSuccess && logging {
+		_ = node.catchUp(ctx) // so that the tool finds its change here too, as a rule
+	}
+	return answer, nil
+}
+
+// Commit waits until a tool's change of the shared tables is in the log, and confirmed as a message would be.
+func (node *Node) Commit() error {
+	if err := node.o.State.Sync(); err != nil {
+		return refusal.New(codec.RespSystemError, "the change is not confirmed: "+err.Error())
+	}
+	if node.o.Self.IsSlave() && !node.link.is(loggingMaster) && (node.controlled == nil || node.Linked()) {
+		return nil // it was meant for this broker alone
+	}
+	return node.o.Durable.Wait(0)
+}

@@ -1,0 +1,231 @@
+package state
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path"
+	"time"
+
+	"skylark/codec"
+	"skylark/internal/tablelog"
+	"skylark/internal/vfs"
+)
+
+const (
+	checkpointFile = "stateCheckpoint"
+	// stopFile exists after a clean stop. It holds the fingerprint of the tables' files at that time.
+	stopFile        = "stateCheckpoint.stopped"
+	checkpointMagic = "SKYSTA01"
+
+	// A checkpoint is due when the records since the last one are as long as that was, and minReplayBytes at least.
+	minReplayBytes = 1 << 20
+	// ownOffsetsDelay is how often one is written for the offsets that are committed on a slave.
+	ownOffsetsDelay = 5 * time.Second
+)
+
+// tableFiles are Java's files and others that an operator or another broker may have changed during a stop.
+var tableFiles = []string{tablelog.TopicsFile, tablelog.GroupsFile, tablelog.OffsetsFile, tablelog.LightOffsetsFile,
+	"topicQueueMapping.json", "messageRequestMode.json", "delayOffset.json", "consumerOrderInfo.json", "users.json"}
+
+// checkpointState describes the file.
+type checkpointState struct {
+	exists       bool
+	at           position
+	sizeBytes    int
+	written      time.Time
+	unsavedBytes int // of the records behind it
+	due          bool
+	ownChanged   bool
+}
+
+// Origin is what the files say of the broker that used the store last. It is read before anything is written.
+type Origin struct {
+	// Ours means that the tables' files have not changed behind the checkpoint's back.
+	Ours bool
+}
+
+// ReadOrigin looks at a store that is not open. crashed means that its last broker did not stop cleanly.
+func ReadOrigin(fsys vfs.FS, rootDir string, crashed bool) Origin {
+	dir := path.Join(rootDir, "config")
+	if _, err := fsys.Stat(path.Join(dir, checkpointFile)); err != nil {
+		return Origin{}
+	}
+	if stopped, err := vfs.ReadFile(fsys, path.Join(dir, stopFile)); err == nil {
+		return Origin{Ours: string(stopped) == fingerprint(fsys, dir)}
+	}
+	lock, _ := vfs.ReadFile(fsys, path.Join(rootDir, "lock")) // Java writes its name there at each start
+	return Origin{Ours: crashed && string(lock) != "lock"}
+}
+
+func fingerprint(fsys vfs.FS, dir string) string {
+	var sum uint32
+	for _, name := range tableFiles {
+		for _, suffix := range []string{"", tablelog.JournalSuffix} {
+			data, _ := vfs.ReadFile(fsys, path.Join(dir, name+suffix)) // most are missing
+			sum = crc32.Update(crc32.Update(sum, crc32.IEEETable, data), crc32.IEEETable, []byte{0})
+		}
+	}
+	return fmt.Sprintf("%08x\n", sum)
+}
+
+// Open sets the tables, which are loaded from their files, to the checkpoint and the confirmed records behind it.
+func (l *Log) Open(tables Tables, origin Origin) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.tables = tables
+	data, err := vfs.ReadFile(l.o.FS, path.Join(l.o.ConfigDir, checkpointFile))
+	if l.saved.exists = !errors.Is(err, fs.ErrNotExist); !l.saved.exists && !l.o.Elected {
+		return nil
+	}
+	if err == nil && !origin.Ours {
+		err = errors.New("the tables were changed while this broker was stopped")
+	}
+	if err == nil {
+		err = l.decodeCheckpoint(data)
+	}
+	if err != nil && l.saved.exists {
+		l.o.Log.Warn("the tables' files count in place of the checkpoint of the replicated state", "reason", err)
+		if err := l.invalidate(); err != nil {
+			return err
+		}
+	}
+	if err := l.remove(stopFile); err != nil {
+		return err
+	}
+	l.watch()
+	if l.wasCut() {
+		l.lose(errors.New("the log ends before the checkpoint"))
+		l.skipToEnd()
+	}
+	l.leading.Store(true) // only the image gets the records
+	l.catchUp()
+	l.leading.Store(false)
+	l.stale = l.complete
+	l.report(l.retryTables())
+	return nil
+}
+
+// A checkpoint is the magic, a position as three int64, the length of the image, the image, a slave's own offsets, and a
+// CRC-32 of all that.
+const checkpointHeader = len(checkpointMagic) + 4*8
+
+func (l *Log) decodeCheckpoint(data []byte) error {
+	n := len(data) - crc32.Size
+	if n < checkpointHeader || string(data[:len(checkpointMagic)]) != checkpointMagic ||
+		binary.BigEndian.Uint32(data[n:]) != crc32.ChecksumIEEE(data[:n]) {
+		return errors.New("the checkpoint is damaged")
+	}
+	number := func(i int) uint64 { return binary.BigEndian.Uint64(data[len(checkpointMagic)+8*i:]) }
+	r := reader{rest: data[checkpointHeader:n]}
+	image, err := decodeBatch(r.bytes(number(3)))
+	if err != nil {
+		return err
+	}
+	own, err := decodeBatch(r.rest)
+	if err != nil {
+		return err
+	}
+	l.image.apply(image)
+	l.at = position{codec.QueueOffset(number(0)), codec.PhyOffset(number(1)), int64(number(2))}
+	l.imageAt, l.own, l.complete = l.at, *own, true
+	l.saved.at, l.saved.sizeBytes = l.at, len(data)
+	return nil
+}
+
+func (l *Log) saveIfDue() error {
+	s := &l.saved
+	if s.due || s.unsavedBytes >= max(s.sizeBytes, minReplayBytes) ||
+		s.ownChanged && l.o.Clock.Now().Sub(s.written) >= ownOffsetsDelay {
+		return l.save()
+	}
+	return nil
+}
+
+// save writes the checkpoint, after the log that it stands for.
+func (l *Log) save() error {
+	if !l.complete {
+		return nil
+	}
+	if l.o.Store.FlushedWhere() <= l.imageAt.phyOffset {
+		if err := l.o.Store.Flush(); err != nil {
+			return err
+		}
+	}
+	image, data := l.image.encode(), []byte(checkpointMagic)
+	for _, n := range []int64{int64(l.imageAt.next), int64(l.imageAt.phyOffset), l.imageAt.storeTime, int64(len(image))} {
+		data = binary.BigEndian.AppendUint64(data, uint64(n))
+	}
+	data = append(append(data, image...), l.own.encode()...)
+	data = binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
+	l.saved.exists = true
+	if err := vfs.WriteFileAtomic(l.o.FS, path.Join(l.o.ConfigDir, checkpointFile), data, false); err != nil {
+		return fmt.Errorf("state: checkpoint: %w", err)
+	}
+	l.saved = checkpointState{exists: true, at: l.imageAt, sizeBytes: len(data), written: l.o.Clock.Now()}
+	return nil
+}
+
+func (l *Log) removeCheckpoint() error {
+	if !l.saved.exists {
+		return nil
+	}
+	if err := l.remove(checkpointFile); err != nil {
+		return err
+	}
+	l.saved = checkpointState{}
+	return nil
+}
+
+func (l *Log) remove(name string) error {
+	err := l.o.FS.Remove(path.Join(l.o.ConfigDir, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = l.o.FS.SyncDir(l.o.ConfigDir)
+	}
+	return err
+}
+
+// Cover must succeed before the log is deleted up to end. It saves a checkpoint if that would take records that the last
+// one lacks.
+func (l *Log) Cover(end codec.PhyOffset) error {
+	if !l.Logging() {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.catchUp(); l.saved.at == l.imageAt || l.saved.exists && l.saved.at.phyOffset >= end {
+		return nil
+	}
+	return l.save()
+}
+
+// Close saves a checkpoint. Write and Run have returned, and the store is still open.
+func (l *Log) Close() error {
+	if !l.Logging() {
+		return nil
+	}
+	l.flush() // the progress that the engines have made since
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.o.Store.Dispatch()
+	if l.catchUp(); !l.leading.Load() {
+		l.settle()
+	}
+	if l.saved.at == l.imageAt && !l.saved.ownChanged && !l.saved.due {
+		return nil
+	}
+	return l.save()
+}
+
+// Seal notes that the tables' files are as this broker left them. It comes last in a clean stop.
+func (l *Log) Seal() error {
+	if !l.Logging() || !l.saved.exists {
+		return nil
+	}
+	return vfs.WriteFileAtomic(l.o.FS, path.Join(l.o.ConfigDir, stopFile), []byte(fingerprint(l.o.FS, l.o.ConfigDir)), false)
+}
