@@ -446,7 +446,7 @@ func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at code
 	old := rec.Message()
 	m := &codec.Message{Topic: ck.Topic, Flag: old.Flag, SysFlag: old.SysFlag, BornTimestamp: old.BornTimestamp,
 		BornHost: s.o.StoreHost(), StoreHost: s.o.StoreHost(), ReconsumeTimes: old.ReconsumeTimes + 1, Body: old.Body,
-		Properties: old.Properties, WaitStoreMsgOK: true}
+		Properties: old.Properties, WaitStoreMsgOK: true, StoreTimestamp: rec.StoreTimestamp}
 	if rec.IsInnerBatch() { // as its consumers saw it: clients that pop do not take batches apart
 		m.SysFlag &^= codec.SysFlagInnerBatch | codec.SysFlagNeedUnwrap
 		m.Properties = codec.RemoveProperty(nil, m.Properties, codec.PropInnerNum, codec.PropInnerBase)

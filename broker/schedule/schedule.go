@@ -429,7 +429,7 @@ func original(rec *codec.Record) (*codec.Message, error) {
 	}
 	m := &codec.Message{Topic: string(topic), QueueID: int32(queueID), Flag: rec.Flag, SysFlag: rec.SysFlag,
 		BornTimestamp: rec.BornTimestamp, BornHost: rec.BornHost, StoreHost: rec.StoreHost,
-		ReconsumeTimes: rec.ReconsumeTimes, Body: rec.Body, Properties: rec.Properties}
+		ReconsumeTimes: rec.ReconsumeTimes, Body: rec.Body, Properties: rec.Properties, StoreTimestamp: rec.StoreTimestamp}
 	if tags, ok := rec.Property(codec.PropTags); ok {
 		m.TagsCode = codec.TagsCode(tags)
 	}

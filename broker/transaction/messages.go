@@ -164,7 +164,7 @@ func final(m *codec.Message, topic string, rec *codec.Record, h *half, b *scratc
 func message(rec *codec.Record) codec.Message {
 	m := codec.Message{Topic: codec.HalfTopic, QueueID: queue, Flag: rec.Flag, SysFlag: rec.SysFlag,
 		BornTimestamp: rec.BornTimestamp, BornHost: rec.BornHost, StoreHost: rec.StoreHost,
-		ReconsumeTimes: rec.ReconsumeTimes, Body: rec.Body, Properties: rec.Properties}
+		ReconsumeTimes: rec.ReconsumeTimes, Body: rec.Body, Properties: rec.Properties, StoreTimestamp: rec.StoreTimestamp}
 	if tags, ok := rec.Property(codec.PropTags); ok {
 		m.TagsCode = codec.TagsCode(tags)
 	}

@@ -393,7 +393,7 @@ func (s *TimerMessageStore) original(rec *codec.Record, topic string, enqueue in
 	m = &s.out
 	*m = codec.Message{Topic: topic, QueueID: int32(queueID), Flag: rec.Flag, SysFlag: rec.SysFlag,
 		BornTimestamp: rec.BornTimestamp, BornHost: rec.BornHost, StoreHost: rec.StoreHost,
-		ReconsumeTimes: rec.ReconsumeTimes, Body: rec.Body}
+		ReconsumeTimes: rec.ReconsumeTimes, Body: rec.Body, StoreTimestamp: rec.StoreTimestamp}
 	if rolls {
 		times++
 		m.Topic, m.QueueID = codec.TimerTopic, 0
