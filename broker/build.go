@@ -171,10 +171,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store,
 		Offsets: b.offsets, Pop: b.receive.Engine(), Delivery: b.delivery, UnlessStarting: b.cluster.UnlessStarting,
 	})
-	b.store.SetRetention(func(end store.PhyOffset, all bool) (int, error) {
-		n, err := b.retention.WaitingBefore(end, all)
-		return n, errors.Join(err, b.state.Cover(end))
-	})
+	b.store.SetRetention(b.holdsLog)
 	b.manage = manage.New(manage.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, Self: b.self, Durable: b.durable, Store: b.store,
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,

@@ -31,7 +31,8 @@ func (p *replicaPair) sendNumbered() (sent []string) {
 	return sent
 }
 
-// damageLog zeroes bytes of the log; at counts from the first of sendNumbered. It returns a function that waits until they are back.
+// damageLog zeroes bytes of the log; at counts from the first message of sendNumbered.
+// It returns a function that waits until they are back.
 func (b *testBroker) damageLog(at int64, n int) (awaitRepair func()) {
 	at += b.s.firstMessage
 	name := filepath.Join(b.s.dir, "commitlog", fmt.Sprintf("%020d", 0))

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"path"
 	"sync"
 
@@ -63,4 +64,10 @@ func (s *stateLog) arrived(a *store.Arrival, isSlave bool) {
 		s.CatchUp()
 	}
 	s.Arrived()
+}
+
+// holdsLog is asked before the log is deleted up to end; see store.SetRetention.
+func (b *Broker) holdsLog(end store.PhyOffset, all bool) (waiting int, err error) {
+	waiting, err = b.retention.WaitingBefore(end, all)
+	return waiting, errors.Join(err, b.state.Cover(end))
 }

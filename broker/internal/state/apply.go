@@ -42,11 +42,10 @@ type replica struct {
 	buf     []byte
 }
 
-// skipToEnd leaves out the records that are in the log: without an image nobody knows whether the tables are newer.
-func (l *Log) skipToEnd() {
-	if !l.complete {
-		l.at, l.parts = position{next: l.o.Store.MaxOffset(codec.StateTopic, 0)}, assembler{}
-	}
+// beginAtEnd gives the image up and leaves out the records that are in the log: the tables may be newer than those.
+func (l *Log) beginAtEnd() {
+	l.at, l.parts = position{next: l.o.Store.MaxOffset(codec.StateTopic, 0)}, assembler{}
+	l.report(l.invalidate())
 }
 
 // invalidate gives the image up. The tables stay as they are until a snapshot comes.
@@ -56,7 +55,11 @@ func (l *Log) invalidate() error {
 		l.writer.wantSnapshot = true
 		signal(l.changed)
 	}
-	return l.removeCheckpoint()
+	if l.imageAt = l.at; l.polling {
+		return l.removeCheckpoint()
+	}
+	l.saved.due = true // in case that it fails
+	return l.save()
 }
 
 // lose is invalidate for records that are missing or cannot be read.
@@ -102,13 +105,13 @@ func (l *Log) catchUp() {
 		return
 	}
 	if !l.leading.Load() && l.wasCut() {
+		l.at = position{next: st.MaxOffset(codec.StateTopic, 0)}
 		l.lose(errors.New("the log was cut before its last state record"))
-		l.skipToEnd()
 	}
 	for l.at.next < st.MaxOffset(codec.StateTopic, 0) {
 		if first := st.MinOffset(codec.StateTopic, 0); l.at.next < first {
-			l.lose(errors.New("the log begins after state records that were not applied"))
 			l.at = position{next: first}
+			l.lose(errors.New("the log begins after state records that were not applied"))
 		}
 		entries := st.QueueEntries(codec.StateTopic, 0, l.at.next, entriesPerRead)
 		if len(entries) == 0 {
@@ -286,7 +289,10 @@ func (l *Log) applyTail() error {
 		}
 		p = next
 	}
-	l.polling = false
+	if l.polling {
+		l.polling = false
+		l.beginAtEnd()
+	}
 	return nil
 }
 

@@ -88,18 +88,14 @@ func (l *Log) Open(tables Tables, origin Origin) error {
 	}
 	if err != nil && l.saved.exists {
 		l.o.Log.Warn("the tables' files count in place of the checkpoint of the replicated state", "reason", err)
-		if err := l.invalidate(); err != nil {
-			return err
-		}
+	}
+	if err != nil || l.wasCut() {
+		l.beginAtEnd()
 	}
 	if err := l.remove(stopFile); err != nil {
 		return err
 	}
 	l.watch()
-	if l.wasCut() {
-		l.lose(errors.New("the log ends before the checkpoint"))
-		l.skipToEnd()
-	}
 	l.leading.Store(true) // only the image gets the records
 	l.catchUp()
 	l.leading.Store(false)
@@ -109,7 +105,7 @@ func (l *Log) Open(tables Tables, origin Origin) error {
 }
 
 // A checkpoint is the magic, a position as three int64, the length of the image, the image, a slave's own offsets, and a
-// CRC-32 of all that.
+// CRC-32 of all that. Without an image it only says from where on the records are newer than the tables' files.
 const checkpointHeader = len(checkpointMagic) + 4*8
 
 func (l *Log) decodeCheckpoint(data []byte) error {
@@ -120,6 +116,11 @@ func (l *Log) decodeCheckpoint(data []byte) error {
 	}
 	number := func(i int) uint64 { return binary.BigEndian.Uint64(data[len(checkpointMagic)+8*i:]) }
 	r := reader{rest: data[checkpointHeader:n]}
+	at := position{codec.QueueOffset(number(0)), codec.PhyOffset(number(1)), int64(number(2))}
+	if len(r.rest) == 0 {
+		l.at, l.imageAt, l.saved.at = at, at, at
+		return nil
+	}
 	image, err := decodeBatch(r.bytes(number(3)))
 	if err != nil {
 		return err
@@ -129,8 +130,7 @@ func (l *Log) decodeCheckpoint(data []byte) error {
 		return err
 	}
 	l.image.apply(image)
-	l.at = position{codec.QueueOffset(number(0)), codec.PhyOffset(number(1)), int64(number(2))}
-	l.imageAt, l.own, l.complete = l.at, *own, true
+	l.at, l.imageAt, l.own, l.complete = at, at, *own, true
 	l.saved.at, l.saved.sizeBytes = l.at, len(data)
 	return nil
 }
@@ -146,7 +146,7 @@ func (l *Log) saveIfDue() error {
 
 // save writes the checkpoint, after the log that it stands for.
 func (l *Log) save() error {
-	if !l.complete {
+	if l.polling {
 		return nil
 	}
 	if l.o.Store.FlushedWhere() <= l.imageAt.phyOffset {
@@ -154,11 +154,15 @@ func (l *Log) save() error {
 			return err
 		}
 	}
-	image, data := l.image.encode(), []byte(checkpointMagic)
+	var image, own []byte
+	if l.complete {
+		image, own = l.image.encode(), l.own.encode()
+	}
+	data := []byte(checkpointMagic)
 	for _, n := range []int64{int64(l.imageAt.next), int64(l.imageAt.phyOffset), l.imageAt.storeTime, int64(len(image))} {
 		data = binary.BigEndian.AppendUint64(data, uint64(n))
 	}
-	data = append(append(data, image...), l.own.encode()...)
+	data = append(append(data, image...), own...)
 	data = binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
 	l.saved.exists = true
 	if err := vfs.WriteFileAtomic(l.o.FS, path.Join(l.o.ConfigDir, checkpointFile), data, false); err != nil {

@@ -85,7 +85,6 @@ func (l *Log) watch() {
 			}
 		})
 	}
-	l.skipToEnd()
 	l.logging.Store(true)
 }
 
@@ -201,8 +200,11 @@ type Status struct {
 func (l *Log) Join() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !l.logging.Load() || l.polling {
+		l.polling = false
+		l.beginAtEnd()
+	}
 	l.watch()
-	l.polling = false
 }
 
 // Status returns the state of the image.
@@ -218,13 +220,10 @@ func (l *Log) Status() Status {
 func (l *Log) Leave() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.leading.Load() || l.polling {
+	if l.leading.Load() || l.polling && !l.saved.exists {
 		return nil
 	}
 	l.catchUp()
-	if err := l.invalidate(); err != nil {
-		return err
-	}
 	l.polling = true
-	return nil
+	return l.invalidate()
 }

@@ -223,6 +223,9 @@ func (l *Log) Serve(slave Status) error {
 		l.mu.Unlock()
 		return ErrNotLeading
 	}
+	if !l.logging.Load() {
+		l.beginAtEnd()
+	}
 	l.watch()
 	w, st := &l.writer, l.o.Store
 	from := max(slave.ReadFrom, st.MinPhyOffset())
