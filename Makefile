@@ -15,11 +15,13 @@ SEED    ?= 1
 # the event loops of the interop scenarios: auto, io_uring, epoll or std
 REACTOR ?= auto
 export REACTOR
+# of `make sim`: how many seeds; make sim SEED=n runs one again with a trace
+SEEDS   ?= 5000
 OUT     ?= bench/results/latest
 SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum \
 	$(shell find internal/console/web -type f)
 
-.PHONY: console dist deploy-test build run test promises race fuzz faultsim faultsim-mutations disk-faults archives interop interop-short failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
+.PHONY: console dist deploy-test build run test promises race fuzz sim faultsim faultsim-mutations disk-faults archives interop interop-short failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
 
 build: bin/skylark
 
@@ -61,6 +63,14 @@ race:
 
 fuzz:
 	GO='$(GO)' FUZZTIME='$(FUZZTIME)' ./scripts/fuzz
+
+# Three brokers and their controllers on a faulty network: see internal/faultsim/group.
+sim:
+ifneq ($(origin SEED),command line)
+	$(GO) test ./internal/faultsim/group -count=1 -timeout 60m -seeds $(SEEDS)
+else
+	$(GO) test ./internal/faultsim/group -count=1 -v -run TestSeeds -seeds 1 -seed $(SEED) -show
+endif
 
 # A whole broker on a faulty disk and clock: see internal/faultsim.
 faultsim:

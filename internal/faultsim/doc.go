@@ -1,5 +1,6 @@
 // Package faultsim runs a whole broker, with its real store and its delay, timer, transaction and POP services, on a
 // faulty file system and clock, and checks every acknowledged message against a ledger. It consists of tests only.
+// Package group does the same for three brokers that replicate.
 //
 //	make faultsim             5,000 seeds; `make test` runs a few dozen
 //	make faultsim SEED=17     one seed, with its steps and the broker's log

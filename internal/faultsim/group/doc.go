@@ -1,0 +1,43 @@
+// Package group runs three real brokers and their controllers on a simulated network, with disks that can
+// crash, in virtual time. It talks to them only over the wire, and checks everything that they acknowledge
+// against a ledger. It consists of tests only.
+//
+//	make sim            5,000 seeds; `make test` runs a few dozen, and the directed tests
+//	make sim SEED=17    one seed, with every fault, request and log line
+//
+// A seed fixes the settings, the faults and the clients' choices. Goroutines that are ready at the same
+// instant run in any order, so a failure may need a few runs to show again; it always prints its trace.
+//
+// # Faults
+//
+// Most seeds use haAckRule=majority, the others allAckInSyncStateSet. Some add SYNC_FLUSH, access control or
+// duplicate suppression. Each has a few episodes, in which clients work while
+//   - links are delayed, cut or reset, in one direction or both, on all ports or on one;
+//   - brokers and controllers are paused, stopped, killed, isolated or wiped, or lose their power;
+//   - the master hands over, or a controller is replaced;
+//   - all machines lose their power, and one broker does not come back or comes back empty.
+//
+// At most one broker and one controller lose data in an episode. A power cut of all comes during an episode
+// only with SYNC_FLUSH. Without it the group must still serve again and agree on one state.
+//
+// # Checks
+//
+// An operation that got an error or no answer may or may not have happened. One that was acknowledged must
+// hold:
+//   - A message of any kind reaches a pull group and a POP group, never early or rolled back. It keeps its
+//     queue offset, and a repeated send stores it once. A message that was sent back comes again.
+//   - A popped message stays invisible for its time, and does not come again after its ack.
+//   - A queue lock and an orderly message have one holder, and orderly messages are not skipped.
+//   - Offsets, resets, topics, groups, request modes, users and policies have their last value, and nothing
+//     that was deleted comes back. A one-way commit counts as acknowledged after 100 ms on healthy links.
+//
+// Besides, each epoch has one master, each term of the controllers has one leader, and confirmed logs are
+// equal. A healthy majority must get a master that takes messages. In the end all tables and logs are equal,
+// and the log stops growing.
+//
+// # Virtual time
+//
+// Time passes only when all goroutines wait for channels or timers. It stands still if one waits for a
+// sync.Mutex whose holder waits for the network. The test then ends after the time of the flag -hang, and
+// prints that goroutine.
+package group

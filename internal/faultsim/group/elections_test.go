@@ -1,0 +1,156 @@
+package group
+
+import (
+	"testing"
+	"time"
+
+	"skylark/codec"
+)
+
+// underLoad runs faults as one episode of the simulation, with all its checks, in both modes of replication.
+func underLoad(t *testing.T, faults func(w *world, master *machine)) {
+	t.Parallel()
+	for name, settings := range map[string]string{"majority": majority, "allAck": allAck} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(2) {
+				run(t, seed, 3, settings, func(r *rig) {
+					w := newWorld(r)
+					w.setUp()
+					w.episode(func() { faults(w, w.awaitMaster()) })
+					w.finish()
+				})
+			}
+		})
+	}
+}
+
+// apache/rocketmq#10875: a master that hung with its connections open was never replaced.
+func TestHungMasterIsReplaced(t *testing.T) {
+	underLoad(t, func(w *world, master *machine) {
+		master.pause()
+		began := time.Now()
+		if w.awaitService(); time.Since(began) > 5*time.Second {
+			w.failf("slow: the election took %v", time.Since(began))
+		}
+	})
+}
+
+// apache/rocketmq#8380: the death of a slave caused an election.
+func TestDeadSlaveCausesNoElection(t *testing.T) {
+	underLoad(t, func(w *world, master *machine) {
+		before, slave := w.observer.lookUp(), w.others(master)[0]
+		pick(w.rnd, slave.kill, slave.pause, func() { w.cutPower(slave) })()
+		w.pass(15 * time.Second)
+		if after := w.observer.lookUp(); after.master != master || after.epoch != before.epoch {
+			w.failf("needless election: %v is master in epoch %d", after.master, after.epoch)
+		}
+	})
+}
+
+// apache/rocketmq#5663: the controllers take a slave into the SyncStateSet, and the master never hears their
+// answer. What it then acknowledged without that slave would be lost with it.
+func TestLostAnswerOfTheControllersLosesNothing(t *testing.T) {
+	underLoad(t, func(w *world, master *machine) {
+		slaves := w.others(master)
+		slaves[0].kill()
+		w.pass(3 * time.Second)
+		for _, c := range w.controllers {
+			w.net.add(linkFault{from: c, to: master, delay: forever})
+		}
+		slaves[0].start()
+		w.pass(500 * time.Millisecond)
+		w.net.add(linkFault{from: master, to: slaves[0], delay: forever})
+		w.pass(w.upTo(8 * time.Second))
+		master.kill()
+		w.pass(5 * time.Second)
+	})
+}
+
+// The master's log has lost its end. It must let a slave be elected, even if nobody has missed it.
+func TestMasterThatLostPowerComesBackAtOnce(t *testing.T) {
+	underLoad(t, func(w *world, master *machine) {
+		w.cutPower(master)
+		elapse(w.upTo(time.Second))
+		master.start()
+		w.pass(10 * time.Second)
+	})
+}
+
+func TestControllersAreReplacedOneByOne(t *testing.T) {
+	underLoad(t, func(w *world, _ *machine) {
+		for _, c := range w.controllers {
+			w.replace(c)
+			w.repairAll()
+			w.startClients()
+		}
+	})
+}
+
+// The next master has an empty log, and the old one has to put its message aside to follow it.
+func TestFirstMasterDiesWithTheFirstMessage(t *testing.T) {
+	t.Parallel()
+	run(t, 1, 1, majority, func(r *rig) {
+		master := r.awaitMaster()
+		r.delayLog(master, forever)
+		r.observer.begin(master, putTopic(topic, 1))
+		elapse(100 * time.Millisecond)
+		r.observer.begin(master, r.newMessage(plain, topic, 0).request())
+		elapse(100 * time.Millisecond)
+		master.kill()
+		r.net.heal()
+		next := r.awaitMaster()
+		for _, m := range r.others(master) {
+			if m != next {
+				m.kill()
+			}
+		}
+		master.start()
+		r.awaitService()
+	})
+}
+
+// The deposed master holds requests for a successor that it never reaches, and is then elected itself.
+func TestMasterThatIsElectedAgainStopsHoldingRequests(t *testing.T) {
+	scenario(t, majority, func(r *rig, old *machine) {
+		r.isolate(old)
+		var next *machine
+		r.await("another master is elected", func() bool { next = r.awaitMaster(); return next != old })
+		r.net.heal()
+		r.net.add(linkFault{from: old, to: next, port: brokerPort, delay: forever})
+		r.await("the old master steps down", func() bool { return r.epochs(old).BrokerID != codec.MasterID })
+		next.kill()
+		if r.net.heal(); r.awaitMaster() != old {
+			r.mustHandOver(r.awaitService())
+		}
+		r.awaitService()
+	})
+}
+
+// The winner has a message that nobody else has, and fails before it has passed that on.
+func TestMasterThatFailsRightAfterItsElectionIsReplaced(t *testing.T) {
+	scenario(t, majority, func(r *rig, master *machine) {
+		bodies := r.fill(master, plain, 10)
+		r.delayLog(master, forever)
+		r.observer.begin(master, r.newMessage(plain, topic, 0).request())
+		elapse(10 * time.Millisecond)
+		master.kill()
+		master.start()
+		master = r.failOver(r.awaitMaster())
+		r.expectAll(bodies, func() []delivery { return r.readQueue(master, consumers, queue) })
+	})
+}
+
+// The slaves have only just joined when the power goes.
+func TestNewMembersCountAfterAPowerCut(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(4) {
+		run(t, seed, 1, majority+syncFlush, func(r *rig) {
+			master := r.awaitService()
+			r.cutPower(r.servers()...)
+			for _, m := range append(r.others(master), r.controllers...) {
+				m.start()
+			}
+			r.awaitService()
+		})
+	}
+}

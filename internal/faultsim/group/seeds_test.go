@@ -1,0 +1,233 @@
+package group
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"skylark/codec"
+)
+
+const (
+	episodes    = 3
+	onewayGroup = "oneway"
+)
+
+// world is one run of the simulation: a group, its clients and their ledger.
+type world struct {
+	*rig
+	ledger
+	producer      *producer
+	popConsumer   *popConsumer
+	orderly       *orderlyConsumer
+	locker        *locker
+	administrator *administrator
+	workloads     []workload
+
+	working      sync.WaitGroup
+	resting      atomic.Bool
+	acknowledged chan struct{} // a client offers a value here after each success
+	// forgetful are the servers that have lost data since the group was last in sync.
+	forgetful []*machine
+}
+
+// workload is a client that takes one step after the other.
+type workload struct {
+	*session
+	step func()
+}
+
+func TestSeeds(t *testing.T) {
+	count := *seeds
+	if testing.Short() {
+		count = min(count, 24)
+	}
+	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			settings, controllers := settingsOf(seed)
+			run(t, seed, controllers, settings, func(r *rig) { newWorld(r).simulate() })
+		})
+	}
+}
+
+// settingsOf uses divisors without a common factor, so that all combinations occur.
+func settingsOf(seed uint64) (settings string, controllers int) {
+	settings, controllers = majority, 3
+	if seed%11 == 0 {
+		settings = allAck
+	}
+	if seed%2 == 0 {
+		settings += syncFlush
+	}
+	if seed%3 == 0 {
+		settings += guarded
+	}
+	if seed%5 < 2 {
+		settings += suppression
+	}
+	if seed%7 < 2 {
+		controllers = 1
+	}
+	return settings, controllers
+}
+
+func newWorld(r *rig) *world {
+	w := &world{rig: r, ledger: newLedger(), acknowledged: make(chan struct{})}
+	client := func(name string) *session {
+		s := r.newSession(r.clients, name)
+		s.acknowledged = w.acknowledged
+		return s
+	}
+	w.producer = &producer{world: w, session: client("producer"), answers: map[*message]*codec.Command{}}
+	w.popConsumer = &popConsumer{world: w, session: client("popper"), idleness: pick(r.rnd, 1, 2, 8)}
+	w.orderly = &orderlyConsumer{world: w, session: client("orderly")}
+	w.locker = &locker{world: w, session: client("locker")}
+	w.administrator = &administrator{world: w, session: client("admin"), stored: map[string][]string{},
+		gone: map[string]bool{}}
+	puller, committer := &puller{world: w, session: client("puller")}, &committer{w, client("offsets")}
+	w.workloads = []workload{{w.producer.session, w.producer.step}, {w.popConsumer.session, w.popConsumer.step},
+		{w.orderly.session, w.orderly.step}, {w.locker.session, w.locker.step}, {puller.session, puller.step},
+		{w.administrator.session, w.administrator.step}, {committer.session, committer.step}}
+	return w
+}
+
+func (w *world) setUp() {
+	master := w.awaitService()
+	w.must(master, putTopic(topic, queues))
+	w.must(master, putTopic(orderedTopic, 1))
+	for _, group := range []string{consumers, pullGroup, orderlyPops.group, onewayGroup, commitGroup + "0",
+		commitGroup + "1", resetGroup + "0", resetGroup + "1"} {
+		w.must(master, putGroup(group, 16))
+	}
+	if w.has(guarded) {
+		w.must(master, putUser(codec.ReqAuthCreateUser, policyUser, "hush-reader"))
+	}
+	var all []*outgoing
+	for range orderedCount {
+		all = append(all, w.newMessage(batch, orderedTopic, 0))
+	}
+	w.must(master, sendBatch(all, false))
+}
+
+func (w *world) simulate() {
+	w.setUp()
+	for range episodes {
+		w.episode(w.chooseFaults())
+	}
+	w.finish()
+	if w.has(majority) && !w.has(syncFlush) && w.rnd.IntN(4) == 0 && !w.t.Failed() {
+		// This may cost the latest changes, but the group must serve again and agree on one state.
+		w.confirmed = nil
+		w.must(w.awaitMaster(), putGroup("last", 1))
+		w.cutPower(w.servers()...)
+		w.expectEqualReplicas(w.repairAll())
+	}
+}
+
+func (w *world) chooseFaults() func() {
+	switch n := w.rnd.IntN(20); {
+	case n < 4 && w.has(majority) && w.has(syncFlush):
+		return w.powerCut
+	case n == 4:
+		return w.onewayCommit
+	case n == 5 && len(w.controllers) > 1:
+		return func() { w.replace(pick(w.rnd, w.controllers...)) }
+	case n >= 17:
+		return w.killWithLateLog
+	}
+	return w.mixedFaults
+}
+
+// episode lets the clients work during some faults, repairs everything and checks the ledger.
+func (w *world) episode(faults func()) {
+	defer w.stopClients()
+	w.startClients()
+	w.pass(w.upTo(1500 * time.Millisecond))
+	faults()
+	w.pass(w.upTo(500 * time.Millisecond))
+	if w.audit(w.repairAll()); w.t.Failed() {
+		w.t.FailNow()
+	}
+}
+
+// finish checks what must hold in the end.
+func (w *world) finish() {
+	master := w.awaitSync()
+	w.drain(master)
+	w.expectIdle(master, 11*time.Second, w.producer.serveChecks)
+	w.drain(master) // nothing that was acknowledged has come again meanwhile
+	w.audit(master)
+	w.expectEqualReplicas(master)
+}
+
+func (w *world) startClients() {
+	w.note("the clients start")
+	w.resting.Store(false)
+	for _, c := range w.workloads {
+		w.working.Go(func() {
+			for !w.resting.Load() {
+				if c.route() != nil {
+					c.step()
+				}
+				<-time.After(time.Duration(c.rnd.Int64N(int64(400 * time.Millisecond))))
+			}
+		})
+	}
+}
+
+func (w *world) stopClients() {
+	w.resting.Store(true)
+	w.working.Wait()
+}
+
+// audit checks the ledger against a group that is in sync, while the clients rest.
+func (w *world) audit(master *machine) {
+	w.note("audit at %v", master)
+	w.watch()
+	for _, c := range w.workloads {
+		c.master = master
+	}
+	if w.lastLostPop.After(time.Now()) {
+		w.lastLostPop = time.Now()
+	}
+	doubted := map[string]bool{}
+	for name := range w.administrator.stored {
+		doubted[name] = slices.Contains(w.entry("topic "+name).maybe, "")
+	}
+	w.auditTables(master)
+	w.administrator.audit(master, doubted)
+	w.auditQueues(master)
+	w.locker.audit()
+	w.orderly.popNext()
+}
+
+// drain lets the consumers finish, until every message has arrived as often as it must.
+func (w *world) drain(master *machine) {
+	w.note("drain")
+	for len(w.producer.open) > 0 {
+		w.producer.decide()
+	}
+	var owed []string
+	for end, p := time.Now().Add(2*time.Minute), w.popConsumer; ; elapse(time.Second) {
+		w.producer.serveChecks()
+		for empty := 0; empty < 2; p.held = nil {
+			if p.popSome(32) == 0 {
+				empty++
+			}
+			for _, h := range p.held {
+				p.acknowledge(h)
+			}
+		}
+		if owed = w.owed(w.auditQueues(master)); len(owed) == 0 {
+			return
+		}
+		if time.Now().After(end) {
+			w.fatalf("%s", strings.Join(owed, "; "))
+		}
+	}
+}
