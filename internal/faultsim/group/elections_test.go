@@ -66,6 +66,26 @@ func TestLostAnswerOfTheControllersLosesNothing(t *testing.T) {
 	})
 }
 
+// apache/rocketmq#7689: the master and the leading controller come back at once. New messages must not get
+// the queue offsets of those that only the old master has.
+func TestMasterAndLeaderRestartTogether(t *testing.T) {
+	underLoad(t, func(w *world, _ *machine) {
+		for range 3 {
+			master := w.awaitService()
+			w.await("the controllers have a leader", func() bool { return w.observer.leader() != nil })
+			leader := w.controllers[w.observer.controller]
+			w.delayLog(master, forever)
+			w.pass(w.upTo(time.Second))
+			master.kill()
+			leader.kill()
+			elapse(w.upTo(300 * time.Millisecond))
+			master.start()
+			leader.start()
+			w.net.heal()
+		}
+	})
+}
+
 // The master's log has lost its end. It must let a slave be elected, even if nobody has missed it.
 func TestMasterThatLostPowerComesBackAtOnce(t *testing.T) {
 	underLoad(t, func(w *world, master *machine) {
