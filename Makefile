@@ -107,7 +107,7 @@ interop: bin/skylark
 # iproute2; about 40 s a round.
 failover: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 60m -v ./test/failover \
-		-rounds $(ROUNDS) -seed $(SEED)
+		-rounds $(ROUNDS) -seed $(SEED) -release e9cae72
 
 # One fault, the network itself, and a failover with ACL and TLS; about two minutes.
 failover-short: bin/skylark

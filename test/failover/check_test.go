@@ -15,8 +15,8 @@ import (
 
 const (
 	catchUp = 40 * time.Second
-	// tablesEvery is how often a slave copies what consumers have committed, and a little more.
-	tablesEvery = 13 * time.Second
+	// javaPollsEvery is how often a Java slave copies its master's offsets, and a little more.
+	javaPollsEvery = 13 * time.Second
 	// maxShown bounds what an error lists.
 	maxShown = 5
 )
@@ -61,8 +61,8 @@ func check(c *cluster, r *record, epochs int, groups ...string) (findings, error
 	for _, g := range groups {
 		a.consumed(g)
 	}
-	a.progress()
-	return a.f, nil
+	a.receivedAgain()
+	return a.f, a.progress(m)
 }
 
 // acknowledged looks for every message where its answer said that it is.
@@ -160,17 +160,48 @@ func (a *audit) consumed(group string) {
 	}
 }
 
-// progress looks at what new masters said about offsets.
-func (a *audit) progress() {
+// receivedAgain looks for messages that the gRPC consumer got after it had acknowledged every stored copy.
+func (a *audit) receivedAgain() {
+	a.r.mu.Lock()
+	defer a.r.mu.Unlock()
+	copies := map[string]int{}
+	for _, key := range a.logs {
+		copies[key]++
+	}
+	var again []string
+	for key, r := range a.r.receipts {
+		if r.ackedBefore >= copies[key] {
+			again = append(again, fmt.Sprintf("%s (copies %d, acks %d)", key, copies[key], r.ackedBefore))
+			delete(a.r.receipts, key)
+		}
+	}
+	if len(again) > 0 && !a.c.hasJavaBroker() {
+		a.f.blame("%s had %d messages after their ack: %v", grpcGroup, len(again),
+			again[:min(len(again), maxShown)])
+	}
+}
+
+// progress checks that no master, the present one m included, has gone back behind an acknowledged commit.
+// Only a group with a Java broker may lose the last ones.
+func (a *audit) progress(m *server) error {
+	for q := range int32(queues) {
+		asked := time.Now()
+		next, err := a.c.client.ConsumerOffset(a.c.ctx, m.addr(), goGroup, topic, q)
+		if err != nil {
+			return fmt.Errorf("progress of queue %d on %s: %w", q, m, err)
+		}
+		a.r.found(q, int64(next), asked)
+	}
 	a.r.mu.Lock()
 	defer a.r.mu.Unlock()
 	for _, s := range a.r.setbacks {
 		a.f.setback = max(a.f.setback, s.lost)
-		if s.lost > tablesEvery {
+		if !a.c.hasJavaBroker() || s.lost > javaPollsEvery {
 			a.f.blame("the progress of queue %d went from %d back to %d, %v old", s.queue, s.had, s.got, s.lost)
 		}
 	}
 	a.r.setbacks = nil
+	return nil
 }
 
 // replicas waits until all have the master's log and compares the bytes.

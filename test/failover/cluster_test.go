@@ -40,6 +40,7 @@ type shape struct {
 	controllers, brokers int
 	quorum, patient      bool
 	secure               bool // TLS, mutual TLS and access control
+	released             bool // the servers begin as those of -release
 }
 
 func (s shape) String() string {
@@ -111,7 +112,10 @@ func newCluster(t *testing.T, kind string, sh shape) *cluster {
 // server describes one; its settings are the defaults but for sizes, addresses and what makes an acknowledgement safe.
 func (c *cluster) server(name, role string, port, id int) *server {
 	s := &server{c: c, role: role, kind: c.kind, node: c.net.node(c.t, name), id: id, port: port,
-		dir: filepath.Join(c.dir, name)}
+		dir: filepath.Join(c.dir, name), binary: os.Getenv(envBinary)}
+	if c.shape.released {
+		s.binary = os.Getenv(envRelease)
+	}
 	require.NoError(c.t, os.MkdirAll(s.dir, 0o755))
 	switch role {
 	case "namesrv":
@@ -153,7 +157,7 @@ var brokerSettings = map[string]string{
 	"brokerClusterName": "DefaultCluster", "brokerName": brokerName, "enableControllerMode": "true",
 	"allAckInSyncStateSet": "true", "inSyncReplicas": "2", "minInSyncReplicas": "1",
 	"mappedFileSizeCommitLog": "4194304", "mappedFileSizeConsumeQueue": "60000", "maxHashSlotNum": "1000",
-	"maxIndexNum": "4000", "timerWheelEnable": "false", "traceTopicEnable": "false", "autoCreateTopicEnable": "false",
+	"maxIndexNum": "4000", "traceTopicEnable": "false", "autoCreateTopicEnable": "false",
 	"fileReservedTime": "240", "cleanFileForciblyEnable": "false", "diskMaxUsedSpaceRatio": "98", "slaveReadEnable": "true",
 }
 
@@ -178,7 +182,7 @@ func (c *cluster) begin() {
 	config.TopicName, config.ReadQueueNums, config.WriteQueueNums = topic, queues, queues
 	m := c.master().addr()
 	c.eventually(readyTimeout, "the topic", func() bool { return c.client.CreateTopic(c.ctx, m, &config) == nil })
-	for _, g := range []string{goGroup, javaGroup} {
+	for _, g := range []string{goGroup, grpcGroup, javaGroup} {
 		require.NoError(t, c.client.CreateGroup(c.ctx, m, body.NewSubscriptionGroupConfig(g)))
 	}
 	for _, s := range c.brokers {
@@ -324,6 +328,11 @@ func (c *cluster) epoch() int {
 		return true
 	})
 	return epoch
+}
+
+// hasJavaBroker tells whether tables are copied beside the log, so a failover may lose changes.
+func (c *cluster) hasJavaBroker() bool {
+	return slices.ContainsFunc(c.brokers, func(s *server) bool { return s.kind == java })
 }
 
 // slaves are the brokers that are not master.

@@ -7,20 +7,24 @@
 // a network namespace each, joined by a router whose rules cut single directions between two nodes and whose queues make
 // links slow. Every broker has a small tmpfs as its disk.
 //
-// A cluster is loaded by producers and consumers of our own (package client) and by real Java ones. A round is one fault:
-// kill -9 or SIGSTOP of the master, of a slave, of the controllers' leader; partitions of the master from controllers, from
-// slaves, from everybody, in both directions or in one; slow links; a full disk. The seed picks shapes, faults, victims and
-// times. After each round, when the group has healed:
+// A cluster is loaded by producers and consumers of our own (package client), by real Java ones, and by a
+// gRPC consumer behind a proxy. A round is one fault: kill -9 or SIGSTOP of the master, of a slave, of the
+// controllers' leader; partitions of the master from controllers, from slaves, from everybody, in both
+// directions or in one; slow links; a full disk. The seed picks shapes, faults, victims and times. After each
+// round, when the group has healed:
 //
 //   - every message that was acknowledged is stored, in the queue and at the offset that the answer told;
 //   - acknowledgements went from one master to the next, no more often than the controllers elected one;
-//   - both groups of consumers have had every message that was acknowledged; what they had twice is counted;
-//   - progress that a group had committed long enough before the fault is still there;
+//   - each group of consumers has had every message that was acknowledged; what they had twice is counted;
+//   - the gRPC consumer has had no message again after its ack succeeded;
+//   - no acknowledged commit has gone back (with -mixed, the last acks and commits before a fault may);
 //   - the CommitLogs of all replicas are equal byte by byte;
 //   - sends were refused no longer than the fault's limit.
 //
 // TestSecureFailover has rounds with TLS, mutual TLS and access control on. TestRollingMutualTLS turns mutual TLS on under
 // load.
+//
+// TestRollingUpgrade replaces the servers of the commit -release under load, one by one.
 //
 // TestKills gives the times of failover of our group beside those of a group of Java brokers and controllers.
 //

@@ -50,7 +50,6 @@ func TestKills(t *testing.T) {
 				kills = append(kills, k)
 			}
 			l.pause()
-			r.setbacks = nil // masters die faster here than slaves copy progress
 			f, err := check(c, r, c.epoch()-epoch+1, goGroup)
 			l.resume()
 			require.NoError(t, err)

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	goGroup, javaGroup = "G-go", "G-java"
+	goGroup, javaGroup, grpcGroup = "G-go", "G-java", "G-grpc"
 
 	lanes        = 4
 	laneInterval = 10 * time.Millisecond
@@ -207,7 +207,7 @@ func (l *load) askProgress(m *target, queue int32) error {
 		got, err = 0, nil
 	}
 	if err == nil {
-		l.r.found(queue, int64(got))
+		l.r.found(queue, int64(got), time.Now())
 	} else {
 		l.drop(m, err)
 	}

@@ -46,6 +46,8 @@ type server struct {
 	props map[string]string
 	p     running
 	alive bool
+
+	binary string // if it is ours
 }
 
 func (s *server) addr() string   { return s.node.addr(s.port) }
@@ -63,7 +65,7 @@ func (s *server) start() error {
 		if err := os.WriteFile(conf, rig.Properties(s.props), 0o644); err != nil {
 			return err
 		}
-		p, err = rig.Start(filepath.Join(s.dir, s.role+".log"), os.Getenv(envBinary), s.role, "-c", conf)
+		p, err = rig.Start(filepath.Join(s.dir, s.role+".log"), s.binary, s.role, "-c", conf)
 		return err
 	})
 	if err != nil {

@@ -64,10 +64,25 @@ func TestSetbacks(t *testing.T) {
 	r.faultAt = now
 	r.commits = []commit{{0, 10, now.Add(-9 * time.Second)}, {0, 20, now.Add(-4 * time.Second)}, {0, 30, now.Add(time.Second)},
 		{1, 99, now.Add(-time.Minute)}}
-	r.found(0, 30)
+	r.found(0, 20, now)
+	r.found(0, 30, now.Add(time.Minute))
 	require.Empty(t, r.setbacks)
-	r.found(0, 12)
+	r.found(0, 12, now.Add(time.Minute))
 	require.Equal(t, []setback{{queue: 0, had: 30, got: 12, lost: 4 * time.Second}}, r.setbacks)
+}
+
+func TestReceivedAgain(t *testing.T) {
+	a := &audit{c: &cluster{}, r: newRecord(), logs: map[place]string{{0, 0}: "k", {0, 1}: "k"}}
+	a.r.receive("k") // its ack fails
+	for range 2 {
+		a.r.receive("k")
+		a.r.settle("k")
+	}
+	a.receivedAgain()
+	require.Empty(t, a.f.wrong)
+	a.r.receive("k")
+	a.receivedAgain()
+	require.Len(t, a.f.wrong, 1)
 }
 
 // Every fault comes before one comes twice, and a seed gives the same ones.

@@ -36,6 +36,12 @@ type setback struct {
 	lost     time.Duration // how long before the fault the oldest lost commit was
 }
 
+// receipt is what the gRPC consumer did with a key. A repeated send stores a key more than once.
+type receipt struct {
+	received, acked int
+	ackedBefore     int // acks that had succeeded when it was last received
+}
+
 // record is everything clients were told, in the order they were.
 type record struct {
 	mu        sync.Mutex
@@ -45,6 +51,7 @@ type record struct {
 	keys      map[string]map[string]bool  // by group
 	again     map[string]int              // by group: deliveries of what it had already had
 	changed   []string                    // by group: the key at a place was another one before
+	receipts  map[string]receipt          // of the gRPC consumer, by key
 	commits   []commit
 	setbacks  []setback
 	faultAt   time.Time
@@ -52,8 +59,8 @@ type record struct {
 
 func newRecord() *record {
 	r := &record{acks: map[string][]ack{}, delivered: map[string]map[place]string{}, keys: map[string]map[string]bool{},
-		again: map[string]int{}}
-	for _, g := range []string{goGroup, javaGroup} {
+		again: map[string]int{}, receipts: map[string]receipt{}}
+	for _, g := range []string{goGroup, javaGroup, grpcGroup} {
 		r.delivered[g], r.keys[g] = map[place]string{}, map[string]bool{}
 	}
 	return r
@@ -85,19 +92,48 @@ func (r *record) deliver(group, key string, at place) {
 	r.delivered[group][at] = key
 }
 
+// receive notes a delivery to the gRPC consumer, and returns how many the key has had.
+func (r *record) receive(key string) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.keys[grpcGroup][key] = true
+	k := r.receipts[key]
+	if k.received++; k.received > 1 {
+		r.again[grpcGroup]++
+	}
+	k.ackedBefore = k.acked
+	r.receipts[key] = k
+	return k.received
+}
+
+// settle notes an ack of the gRPC consumer that succeeded.
+func (r *record) settle(key string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	k := r.receipts[key]
+	k.acked++
+	r.receipts[key] = k
+}
+
+func (r *record) timesReceived(key string) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.receipts[key].received
+}
+
 func (r *record) committed(queue int32, next int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.commits = append(r.commits, commit{queue, next, time.Now()})
 }
 
-// found compares a new master's word on a queue's progress with what had been committed before the fault.
-func (r *record) found(queue int32, next int64) {
+// found compares a master's word on a queue's progress with what had been committed before it was asked.
+func (r *record) found(queue int32, next int64, asked time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := setback{queue: queue, got: next}
 	for _, c := range r.commits {
-		if c.queue != queue || c.next <= next {
+		if c.queue != queue || c.next <= next || c.at.After(asked) {
 			continue
 		}
 		s.had = max(s.had, c.next)

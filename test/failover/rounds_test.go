@@ -113,6 +113,7 @@ type session struct {
 	r      *record
 	ours   *load
 	java   *javaLoad
+	grpc   *grpcLoad
 	groups []string
 	epoch  int // when the load began
 	rounds int
@@ -121,8 +122,9 @@ type session struct {
 
 func startSession(t *testing.T, c *cluster, rng *rand.Rand) *session {
 	t.Helper()
-	s := &session{t: t, c: c, rng: rng, r: newRecord(), groups: []string{goGroup}}
+	s := &session{t: t, c: c, rng: rng, r: newRecord(), groups: []string{goGroup, grpcGroup}}
 	s.epoch = c.epoch()
+	s.grpc = startGRPCLoad(t, c, s.r)
 	s.ours = startLoad(c, s.r)
 	t.Cleanup(s.ours.stop)
 	if *flagJava {
@@ -167,6 +169,7 @@ func (s *session) round(f *fault) outcome {
 		o.javaWaited = gap(s.r.since(java, nJava), from, to)
 	}
 	s.ours.pause()
+	s.grpc.awaitReturns(s.ours)
 	o.findings, err = check(c, s.r, c.epoch()-s.epoch+1, s.groups...)
 	if err != nil {
 		o.blame("%v", err)

@@ -31,10 +31,12 @@ func (c *cluster) secure(s *server) {
 	maps.Copy(s.props, c.authority.Settings(c.t, "tls.cluster"))
 	maps.Copy(s.props, map[string]string{"tls.server.mode": "enforcing", "tls.test.mode.enable": "false",
 		"tls.cluster.mode": "require"})
-	if s.role == "broker" {
+	if s.role == "broker" || s.role == "proxy" {
 		name, secret := administrator.AccessKey, administrator.SecretKey
 		s.props["authenticationEnabled"], s.props["authorizationEnabled"] = "true", "true"
-		s.props["initAuthenticationUser"] = fmt.Sprintf(`{"username":%q,"password":%q}`, name, secret)
+		if s.role == "broker" {
+			s.props["initAuthenticationUser"] = fmt.Sprintf(`{"username":%q,"password":%q}`, name, secret)
+		}
 		s.props["innerClientAuthenticationCredentials"] = fmt.Sprintf(`{"accessKey":%q,"secretKey":%q}`, name, secret)
 	}
 }
@@ -105,7 +107,6 @@ func TestRollingMutualTLS(t *testing.T) {
 		}
 	}
 	l.pause()
-	r.setbacks = nil // masters change faster here than slaves copy progress
 	f, err := check(c, r, c.epoch()-epoch+1, goGroup)
 	require.NoError(t, err)
 	require.Empty(t, f.wrong)
