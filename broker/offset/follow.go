@@ -49,6 +49,7 @@ func (m *Manager) Follow(before Table, w *body.ConsumerOffsetSerializeWrapper) (
 			}
 			if own != int64(at) {
 				c.committed.Store(int64(at))
+				m.followed.Add(1)
 				m.changed(c.pair)
 			}
 		}
@@ -68,7 +69,10 @@ func (m *Manager) dropMissing(before, now Table) {
 		topic, group, _ := parseKey(name)
 		kept, ok := now[name]
 		if !ok {
-			m.drop(group, topic)
+			if m.find(group, topic) != nil {
+				m.followed.Add(1)
+				m.drop(group, topic)
+			}
 			continue
 		}
 		for id, last := range offsets {
@@ -76,6 +80,7 @@ func (m *Manager) dropMissing(before, now Table) {
 				continue
 			}
 			if c := m.find(group, topic).cell(id); c != nil && c.committed.CompareAndSwap(int64(last), none) {
+				m.followed.Add(1)
 				m.changed(c.pair)
 			}
 		}

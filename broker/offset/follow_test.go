@@ -77,3 +77,21 @@ func TestFollowDropsQueuesThatTheMasterLacks(t *testing.T) {
 	m.Follow(first, wrapper(8, Table{"T@G": {0: 1}}))
 	require.Equal(t, map[int32]codec.QueueOffset{0: 1, 2: 35}, m.Offsets("G", "T"))
 }
+
+// A slave that has only copied offsets must not take them for its own work after a restart.
+func TestCopiedOffsetsAreNotAheadAfterARestart(t *testing.T) {
+	o := Options{FS: vfs.NewMem(), ConfigDir: "/", Clock: clock.System, Log: slog.New(slog.DiscardHandler), VersionStep: 1}
+	master := func(at codec.QueueOffset) *body.ConsumerOffsetSerializeWrapper {
+		return &body.ConsumerOffsetSerializeWrapper{DataVersion: &body.DataVersion{Counter: 1, Timestamp: 1},
+			OffsetTable: Table{"T@g": {0: at}}}
+	}
+	m := New(o)
+	require.Empty(t, m.Follow(Table{}, master(100)))
+	require.NoError(t, m.Save())
+
+	m = New(o)
+	require.NoError(t, m.Load())
+	require.Empty(t, m.Follow(nil, master(10)), "the group was deleted and made again")
+	at, _ := m.Query("g", "T", 0)
+	require.EqualValues(t, 10, at)
+}

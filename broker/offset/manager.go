@@ -55,15 +55,19 @@ type Options struct {
 
 // Manager is Java's ConsumerOffsetManager.
 type Manager struct {
-	o        Options
-	byGroup  cowtable.Nested[queues] // group, topic
-	byTopic  cowtable.Nested[queues] // topic, group
-	mu       sync.Mutex              // changes of the tables; never held across I/O: commits on event loops may add a queue
-	pairs    int
-	saving   sync.Mutex // version, saved, unsaved, journal and feed
-	version  body.DataVersion
-	commits  atomic.Int64
-	saved    int64 // commits when it was written last
+	o       Options
+	byGroup cowtable.Nested[queues] // group, topic
+	byTopic cowtable.Nested[queues] // topic, group
+	mu      sync.Mutex              // changes of the tables; never held across I/O: commits on event loops may add a queue
+	pairs   int
+	saving  sync.Mutex // version, saved, unsaved, journal and feed
+	version body.DataVersion
+	commits atomic.Int64
+	saved   int64 // commits when it was written last
+	// followed counts the commits that were copied from a master. They make no new version, or a slave that was away
+	// would seem ahead of its master. savedOwn counts the others at the last write.
+	followed atomic.Int64
+	savedOwn int64
 	changes  changes
 	unshared unshared
 	unsaved  map[string]bool // keys

@@ -90,7 +90,8 @@ func (m *Manager) saveChanges() error {
 		return nil
 	}
 	d := delta{DataVersion: m.version}
-	if step := max(m.o.VersionStep, 1); now/step != m.saved/step {
+	own := now - m.followed.Load()
+	if step := max(m.o.VersionStep, 1); own/step > m.savedOwn/step {
 		d.DataVersion = m.version.Next(m.o.Clock.Millis(), m.version.StateVersion)
 	}
 	m.collect()
@@ -109,7 +110,7 @@ func (m *Manager) saveChanges() error {
 	if err := m.journal.Save(&d, pairs, m.writer(d.DataVersion)); err != nil {
 		return err
 	}
-	m.version, m.saved, m.unsaved = d.DataVersion, now, map[string]bool{}
+	m.version, m.saved, m.savedOwn, m.unsaved = d.DataVersion, now, max(own, m.savedOwn), map[string]bool{}
 	return nil
 }
 
