@@ -30,13 +30,13 @@ const onlyController = "127.0.0.1:1001"
 
 // guided is a broker name with a controller.
 type guided struct {
-	t      *testing.T
+	t      testing.TB
 	dialer client.Dialer
 	client *client.Client
 }
 
 // startGuided runs the controller.
-func startGuided(t *testing.T) *guided {
+func startGuided(t testing.TB) *guided {
 	t.Helper()
 	network := mem.NewNetwork()
 	set := config.NewControllerSet()

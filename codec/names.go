@@ -286,6 +286,9 @@ func IsSystemTopic(topic string) bool {
 	return strings.HasPrefix(topic, SystemTopicPrefix)
 }
 
+// IsReplicationTopic tells whether topic carries replicated state. Nobody may create, delete, read or write it.
+func IsReplicationTopic(topic string) bool { return topic == StateTopic || topic == TimerProgressTopic }
+
 // IsSendForbidden tells whether clients may not send to topic: NO_PERMISSION (Java isNotAllowedSendTopic).
 func IsSendForbidden(topic string) bool {
 	switch topic {

@@ -345,7 +345,7 @@ func (m *Manager) check(c *body.TopicConfig, minQueues int32) error {
 	if err := codec.ValidateTopic(c.TopicName); err != nil {
 		return err
 	}
-	if m.live.Load().ValidateSystemTopic && m.IsSystem(c.TopicName) {
+	if m.live.Load().ValidateSystemTopic && m.IsSystem(c.TopicName) || codec.IsReplicationTopic(c.TopicName) {
 		return fmt.Errorf("%w: The topic[%s] is conflict with system topic.", ErrSystem, c.TopicName)
 	}
 	for name, n := range map[string]int32{"readQueueNums": c.ReadQueueNums, "writeQueueNums": c.WriteQueueNums} {

@@ -35,6 +35,9 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	if err == nil {
 		rec, err = codec.ParseRecord(raw, true)
 	}
+	if err == nil && codec.IsReplicationTopic(string(rec.Topic)) {
+		err = store.ErrNotFound
+	}
 	if err != nil {
 		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d (%v)", h.Offset, err)
 	}

@@ -54,9 +54,12 @@ func (svc *Service) QueryMessages(h *codec.QueryMessageRequestHeader, uniqueKey 
 	return records, indexedMillis, indexedOffset, err
 }
 
-// Message returns the record at a log offset.
+// Message returns the record at a log offset, unless it is a state record.
 func (svc *Service) Message(at store.PhyOffset) ([]byte, error) {
 	raw, _, err := svc.o.Store.AwaitRecord(at)
+	if rec, bad := codec.ParseRecord(raw, false); bad == nil && codec.IsReplicationTopic(string(rec.Topic)) {
+		return nil, store.ErrNotFound
+	}
 	return raw, err
 }
 

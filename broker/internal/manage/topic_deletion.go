@@ -23,7 +23,8 @@ func (svc *Service) DeleteTopic(names ...string) error {
 	}
 	var all []string
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		if svc.o.Config.Broker().ValidateSystemTopicWhenUpdateTopic && svc.o.Topics.IsSystem(name) {
+		if svc.o.Config.Broker().ValidateSystemTopicWhenUpdateTopic && svc.o.Topics.IsSystem(name) ||
+			codec.IsReplicationTopic(name) {
 			return refusal.Newf(codec.RespInvalidParameter, "The topic[%s] is conflict with system topic.", name)
 		}
 		all = append(all, svc.withRetryTopics(name)...)
