@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
 
@@ -312,4 +313,24 @@ func (s *Service) inMemory(e *open) bool {
 	s.ledger.mu.Lock()
 	defer s.ledger.mu.Unlock()
 	return e.buffered
+}
+
+// held are the messages that a pop took from one queue.
+type held struct {
+	queueKey
+	start   codec.QueueOffset
+	offsets []codec.QueueOffset
+}
+
+// Release makes the messages of a response visible again that no consumer will get. That counts as no attempt.
+func (s *Service) Release(resp *Response) (err error) {
+	for _, h := range resp.held {
+		for _, at := range h.offsets {
+			r := Receipt{StartOffset: h.start, PopTime: resp.PopTime, Invisible: resp.req.Invisible, ReviveQID: resp.ReviveQID,
+				Flag: FlagOf(h.topic), QueueID: h.queueID, Offset: at}
+			_, _, _, changeErr := s.change(&r, h.queueKey, at, 0, true)
+			err = cmp.Or(err, changeErr)
+		}
+	}
+	return err
 }

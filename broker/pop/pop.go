@@ -44,6 +44,7 @@ type Response struct {
 	More  bool
 	infos infos
 	res   store.GetResult
+	held  []held
 	err   error // why something was not taken
 }
 
@@ -332,6 +333,7 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, at codec.QueueOf
 		}
 		resp.Body = append(resp.Body[:before], body...)
 	}
+	resp.held = append(resp.held, held{q.queueKey, at, offsets})
 	q.inflight.Add(int64(len(offsets)))
 	resp.Count += len(offsets)
 	resp.Taken = append(resp.Taken, Taken{q.topic, q.queueID, len(offsets), len(resp.Body) - before})

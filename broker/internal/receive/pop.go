@@ -196,6 +196,10 @@ func (q *poll) serve(last bool) {
 	if clients.Closed(q.conn) {
 		return // nobody would get the messages
 	}
+	if svc.awaitsReplicas() {
+		q.done(Result{}, errReplicasBehind)
+		return
+	}
 	began := clock.Steady(svc.o.Clock)
 	ends := svc.engine.Ends(q.req.Topic, q.req.Group, q.req.QueueID)
 	body := popBodies.Get().(*[]byte)
@@ -309,7 +313,7 @@ func (q *poll) reply(code int, status store.GetStatus, resp *pop.Response) {
 }
 
 // replyConfirmed responds with messages once the replicas know that they are invisible. If they do not confirm that, the
-// messages come again after their time.
+// messages are released.
 func (q *poll) replyConfirmed(resp *pop.Response) {
 	w := q.svc.o.Durable
 	end := q.svc.engine.LastPut()
@@ -321,11 +325,33 @@ func (q *poll) replyConfirmed(resp *pop.Response) {
 	resp.Body = nil // it is not reused
 	w.Confirm(end, func(err error) {
 		if err != nil {
+			q.svc.unconfirmed.Store(int64(end))
+			q.svc.o.Readers.Submit(func() { // otherwise they come again after their time
+				if err := q.svc.engine.Release(&kept); err != nil {
+					q.svc.o.Log.Warn("an unconfirmed pop counts as an attempt", "group", q.req.Group, "error", err)
+				}
+			})
 			q.done(Result{}, err)
 			return
 		}
 		q.reply(codec.RespSuccess, store.GetFound, &kept)
 	})
+}
+
+var errReplicasBehind = refusal.New(codec.RespSystemError, "no messages are popped until the replicas confirm earlier pops")
+
+// awaitsReplicas reports whether the last pop that failed is still not confirmed, so that another would fail too.
+func (svc *Service) awaitsReplicas() bool {
+	end := svc.unconfirmed.Load()
+	if end == 0 {
+		return false
+	}
+	if at := min(store.PhyOffset(end), svc.o.Store.MaxPhyOffset()); svc.o.Durable.Confirms(at) &&
+		!svc.o.Store.Durable(at, 0, func(store.PutStatus) {}) {
+		return true
+	}
+	svc.unconfirmed.CompareAndSwap(end, 0)
+	return false
 }
 
 // popBodies are buffers of messages that were popped.

@@ -70,6 +70,8 @@ type Service struct {
 	engine   *pop.Service
 	watchers *pop.Polling // calls of Watch that wait
 	started  atomic.Bool
+	// unconfirmed is the log offset of the last pop that the replicas did not confirm in time, or 0.
+	unconfirmed atomic.Int64
 }
 
 // MaxOpen bounds the check points whose messages are invisible: about 300 MiB.
