@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -68,7 +67,8 @@ type reviveQueue struct {
 	committed codec.QueueOffset // the last that is done with, -1 none
 	cks       []*reviving       // in the order of the queue
 	byKey     map[brokerKey]*reviving
-	endTime   int64 // ms, the latest time a record was due
+	seen      map[copyKey]struct{} // see repeats.go
+	endTime   int64                // ms, the latest time a record was due
 }
 
 // brokerKey names a check point among those of several brokers.
@@ -257,6 +257,7 @@ func (r *ReviveService) read(q *reviveQueue) (tail bool) {
 		s.o.Log.Warn("revive offset is outside its queue", "queueId", q.id, "offset", int64(q.next), "corrected", int64(end))
 		q.next, q.committed = end, end-1
 	}
+	r.watchRepeats(q)
 	var buf []byte
 	for n := 0; n < recordsPerTurn && len(q.cks) < maxReviving; {
 		entries := s.o.Store.QueueEntries(s.reviveTopic, q.id, q.next, entriesPerRead)
@@ -307,9 +308,7 @@ func (r *ReviveService) take(q *reviveQueue, rec *codec.Record) error {
 		if len(c.ck.Diffs) > 0 && len(c.ck.Diffs) < int(c.ck.Num) {
 			return fmt.Errorf("pop: check point of %d messages has %d offsets", c.ck.Num, len(c.ck.Diffs))
 		}
-		// A new master's timer may deliver a record again. Acks find only one copy, and the other would return the messages.
-		if first := q.byKey[r.s.brokerKey(c.ck.key(), c.ck.BrokerName)]; first != nil && first.ck.RePut == c.ck.RePut &&
-			first.ck.Invisible == c.ck.Invisible && slices.Equal(first.ck.Diffs, c.ck.Diffs) && !r.s.outdated(&first.ck, first.phy) {
+		if r.repeated(q, &c.ck) {
 			return nil
 		}
 		c.acked = (uint32(c.ck.BitMap) | r.s.returnedBefore[checkPointAt{q.id, c.at}]) & c.ck.all()

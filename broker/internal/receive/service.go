@@ -93,7 +93,8 @@ func New(o Options) *Service {
 		Fetch:       svc.o.Escape.FetchPopped,
 		TopicQueues: svc.readableQueues, RetryLimit: svc.retryLimit, MakeTopic: svc.createRetryTopic,
 		Stored: svc.countStored, Forward: svc.o.Delivery.Forward, DeletedBefore: svc.o.Store.DeletedBefore,
-		RetryFilter: svc.o.Retries.Extend, LastStoreTime: svc.lastPopTime, Freed: o.Lite.Wake, Count: svc.countEvent})
+		RetryFilter: svc.o.Retries.Extend, LastStoreTime: svc.lastPopTime, Freed: o.Lite.Wake, Count: svc.countEvent,
+		Elected: bc.EnableControllerMode})
 	svc.watchers = pop.NewPolling(svc.o.Clock, svc.settings)
 	return svc
 }

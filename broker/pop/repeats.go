@@ -1,0 +1,72 @@
+package pop
+
+import (
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/fastjson"
+)
+
+// The timer of a new master repeats the last deliveries of the old one. So a check point may come out a second time, after
+// its acks, and would return messages that are acknowledged. For a while the revive service remembers what has come out.
+const (
+	// repeatsTime is for how long after a takeover.
+	repeatsTime = time.Minute
+	// lookBack is how many records before the revive offset are read for that.
+	lookBack = 4096
+	// maxSeen bounds the check points of one revive queue that are remembered, about 150 bytes each.
+	maxSeen = 1 << 15
+)
+
+// copyKey is the same for all copies of one check point record.
+type copyKey struct {
+	brokerKey
+	invisible int64
+	messages  int8
+	rePut     string
+}
+
+func (s *Service) copyKey(ck *CheckPoint) copyKey {
+	return copyKey{s.brokerKey(ck.key(), ck.BrokerName), ck.Invisible, ck.Num, ck.RePut}
+}
+
+// watchRepeats is called before a revive queue is read.
+func (r *ReviveService) watchRepeats(q *reviveQueue) {
+	s := r.s
+	if !s.o.Elected || s.o.Clock.Now().Sub(r.since) >= repeatsTime {
+		q.seen = nil
+		return
+	}
+	if q.seen != nil {
+		return
+	}
+	q.seen = map[copyKey]struct{}{}
+	from := max(q.next-lookBack, s.o.Store.MinOffset(s.reviveTopic, q.id))
+	var buf []byte
+	for from < q.next {
+		entries := s.o.Store.QueueEntries(s.reviveTopic, q.id, from, int(q.next-from))
+		for _, e := range entries {
+			buf, _ = s.o.Store.ReadRecord(e.PhyOffset, buf) // what cannot be read may repeat its messages
+			rec, err := codec.ParseRecord(buf, false)
+			var ck CheckPoint
+			if tag, _ := rec.Property(codec.PropTags); err == nil && string(tag) == tagCheckPoint &&
+				fastjson.Unmarshal(rec.Body, &ck) == nil {
+				q.seen[s.copyKey(&ck)] = struct{}{}
+			}
+		}
+		from += codec.QueueOffset(max(len(entries), 1))
+	}
+}
+
+// repeated reports whether a check point has come out before, and remembers that it has now.
+func (r *ReviveService) repeated(q *reviveQueue, ck *CheckPoint) bool {
+	k := r.s.copyKey(ck)
+	if first := q.byKey[k.brokerKey]; first != nil && r.s.copyKey(&first.ck) == k && !r.s.outdated(&first.ck, first.phy) {
+		return true
+	}
+	_, seen := q.seen[k]
+	if q.seen != nil && len(q.seen) < maxSeen {
+		q.seen[k] = struct{}{}
+	}
+	return seen
+}
