@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"net/netip"
@@ -78,6 +79,7 @@ func BenchmarkTakeover(b *testing.B) {
 			put(&codec.Message{Topic: "t1", Body: data})
 		}
 	}
+	require.NoError(b, errors.Join(m.store.Flush(), s.store.Flush())) // or the epoch file waits behind the whole log
 	var longest time.Duration
 	for b.Loop() {
 		m.eventually(func() bool { return m.Timer().Status().OffsetBehind == 0 && s.cluster.CopyTables() == nil })

@@ -2,13 +2,17 @@ package broker
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/broker/internal/state"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/tablelog"
@@ -55,6 +59,17 @@ func TestClientsCannotUseStateRecords(t *testing.T) {
 			ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG"}, nil),
 	} {
 		require.NotZero(t, m.do(req).Code, codec.RequestCodeName(req.Code))
+	}
+
+	// The timer takes these two in order, and delivers what is overdue at once.
+	for _, topic := range []string{codec.StateTopic, "T"} {
+		m.mustSend(codec.TimerTopic, 0, "TIMER_OUT_MS\x011000\x02REAL_QID\x010\x02REAL_TOPIC\x01"+topic+"\x02", "forged")
+	}
+	m.waitQueue("T", 0, 1)
+	for _, e := range m.store.QueueEntries(codec.StateTopic, 0, 0, 100) {
+		raw, err := m.store.ReadRecord(e.PhyOffset, nil)
+		require.NoError(t, err)
+		require.NotContains(t, string(raw), "forged")
 	}
 }
 
@@ -123,4 +138,69 @@ func TestSlaveKeepsItsOwnOffsetsOverARestart(t *testing.T) {
 	p.master = start(t, p.master.s)
 	p.awaitLink()
 	p.master.eventually(func() bool { return p.master.committed("g", "T") == 20 })
+}
+
+// startLogging returns a master on a disk in memory whose slave has left.
+func startLogging(t *testing.T, conf string) *testBroker {
+	b := start(t, setup{fs: vfs.NewMem(), conf: conf})
+	b.createTopic("T", 1, 6)
+	b.createGroup("g", func(*body.SubscriptionGroupConfig) {})
+	b.commit("g", "T", 0, 1)
+	require.NoError(t, b.state.Serve(state.Status{}))
+	return b
+}
+
+func TestCommitsOnAFullDiskSurviveARestart(t *testing.T) {
+	b := startLogging(t, "cleanResourceInterval=20\n")
+	b.s.fs.(*vfs.MemFS).SetUsage(new(vfs.NewDiskUsage(100<<30, 1<<30, 1<<30)))
+	b.store.DeleteExpiredFiles()
+	b.eventually(func() bool { ok, _ := b.store.Writable(); return !ok })
+	b.commit("g", "T", 0, 5)
+	require.NoError(t, b.state.Sync())
+	require.EqualValues(t, 5, b.kill().committed("g", "T"))
+}
+
+func TestCommitsThatTheLogRefusesSurviveARestart(t *testing.T) {
+	b := startLogging(t, "")
+	b.store.PausePuts(errors.New("no space"))
+	b.commit("g", "T", 0, 5)
+	require.EqualValues(t, 5, b.restart().committed("g", "T"))
+}
+
+func TestTopicSurvivesAKillWithWriteBuffers(t *testing.T) {
+	b := startLogging(t, "transientStorePoolEnable=true\ntransientStorePoolSize=3\ncommitIntervalCommitLog=60000\n")
+	b.createTopic("New", 1, 6)
+	require.NotNil(t, b.kill().topics.Get("New"))
+}
+
+func TestUnconfirmedPopIsNoAttempt(t *testing.T) {
+	p := startClassicPair(t, "brokerRole=SYNC_MASTER\n", popConf)
+	m := p.master
+	m.createTopic("T", 1, 6)
+	m.createGroup("G", func(c *body.SubscriptionGroupConfig) { c.RetryMaxTimes = 0 })
+	m.mustSend("T", 0, "", "m")
+	p.slave.stop()
+	m.eventually(func() bool { return len(m.cluster.Slaves()) == 0 })
+	pop := func() *codec.Command {
+		return m.do(popRequest("T", -1, 1, time.Minute, 0, func(h *codec.PopMessageRequestHeader) { h.InitMode = 0 }))
+	}
+	require.Contains(t, pop().Remark, "not confirmed")
+	require.Contains(t, pop().Remark, "until the replicas confirm")
+	p.slave = start(t, p.slave.s)
+	p.awaitLink()
+	m.eventually(func() bool { return slices.Equal(bodies(t, pop()), []string{"m"}) })
+	require.Zero(t, m.store.MaxOffset(codec.DLQTopic("G"), 0))
+}
+
+func TestUnconfirmedDeletionLeavesTheTopicWhole(t *testing.T) {
+	g := startGuided(t)
+	const conf = "allAckInSyncStateSet=true\nminInSyncReplicas=2\n"
+	p := &replicaPair{g, g.broker(conf), g.broker(conf)}
+	p.awaitLink()
+	p.master.mustSend("T", 0, "", "kept")
+	p.slave.stop()
+	p.master.eventually(func() bool { return p.master.cluster.AutoSwitchHA().InSyncReplicas() == 1 })
+	resp := p.master.call(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+	require.Contains(t, resp.Remark, "not confirmed")
+	p.master.requireQueue("T", 0, "kept")
 }

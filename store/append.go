@@ -232,7 +232,10 @@ func illegal(format string, args ...any) PutResult {
 
 // checkMessage are the checks of Java's HookUtils.checkBeforePutMessage and of the encoder.
 func (s *MessageStore) checkMessage(m *codec.Message) PutResult {
-	if why := s.flags.Refusal(base.FlagsThatStopWrites); why != nil {
+	const diskLimits = base.FlagDiskFull | base.FlagLogicDiskFull
+	// The limit on disk use leaves room for state records: consumers must go on, so that files can expire.
+	if why := s.flags.Refusal(base.FlagsThatStopWrites); why != nil &&
+		(m.Topic != codec.StateTopic || s.flags.Refusal(base.FlagsThatStopWrites&^diskLimits) != nil) {
 		return PutResult{Status: ServiceNotAvailable, Err: why}
 	}
 	if r := s.replicas.Load(); r != nil && m.WaitStoreMsgOK {

@@ -139,7 +139,9 @@ func (s *reputMessageService) run() {
 // after it let go, and sees what those have put who found it taken.
 func (s *reputMessageService) assist() {
 	for round := 0; s.behind() > 0; round++ {
-		if round == maxAssistRuns || s.behind() > maxAssistBytes || s.flags.Has(base.FlagLogicsQueueError) {
+		// On a slave the listener may wait: it applies state records.
+		if round == maxAssistRuns || s.behind() > maxAssistBytes || s.flags.Has(base.FlagLogicsQueueError) ||
+			s.cl.Following.Load() {
 			s.wake()
 			return
 		}

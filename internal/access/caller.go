@@ -134,7 +134,7 @@ func IsInternalTopic(name string) bool {
 	case codec.ScheduleTopic, codec.HalfTopic, codec.OpHalfTopic, codec.TransCheckMaxTimeTopic, codec.TimerTopic:
 		return true
 	}
-	return strings.HasPrefix(name, codec.ReviveTopicPrefix)
+	return strings.HasPrefix(name, codec.ReviveTopicPrefix) || codec.IsReplicationTopic(name)
 }
 
 // retryTopic checks the groups that own a retry topic. %RETRY%a_b belongs to group a_b, and to group a if that consumes

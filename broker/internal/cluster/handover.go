@@ -74,12 +74,15 @@ func (node *Node) awaitSends(ctx context.Context) {
 	}
 }
 
+// forwardedKey is in the runtime information of every Skylark broker.
+const forwardedKey = "handoverForwardedTotal"
+
 // RuntimeInfo adds the counts of held and forwarded requests.
 func (node *Node) RuntimeInfo(info map[string]string) {
 	st := node.gate.Stats()
 	info["handoverForwardingTo"] = node.gate.Target()
 	info["handoverHeldTotal"] = strconv.FormatInt(st.Held, 10)
-	info["handoverForwardedTotal"] = strconv.FormatInt(st.Forwarded, 10)
+	info[forwardedKey] = strconv.FormatInt(st.Forwarded, 10)
 	info["handoverRefusedTotal"] = strconv.FormatInt(st.Refused, 10)
 }
 

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -25,6 +26,9 @@ func (node *Node) Linked() bool {
 // dialMaster connects to the master's HA port.
 func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error) {
 	node.refreshTopics(ctx) // the log is worth copying even if this fails
+	if node.controlled != nil && node.link.is(unknownMaster) && node.o.State.Polling() {
+		return nil, errors.New("broker: it is not known yet whether the new master writes state records")
+	}
 	if node.fetchCompacted() && node.o.Store.MaxPhyOffset() == 0 {
 		return nil, errFetchingCompacted
 	}

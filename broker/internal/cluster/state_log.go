@@ -112,9 +112,7 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 	codec.EncodeHeader(req, &FollowStateHeader{Group: node.GroupName(), Complete: st.Complete, ReadFrom: st.ReadFrom,
 		LogEnd: node.o.Store.MaxPhyOffset(), Offered: offered})
 	answer, err := c.Do(ctx, addr, req)
-	// Java's access control refuses a request that it does not know.
-	if client.IsResponse(err, codec.RespRequestCodeNotSupported) ||
-		client.IsResponse(err, codec.RespNoPermission) && node.link.is(unknownMaster) && !st.Complete {
+	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || node.refusedByJava(ctx, err) {
 		node.link.kind.Store(int32(polledMaster))
 		return h, node.o.State.Leave()
 	}
@@ -128,6 +126,16 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 	node.link.kind.Store(int32(loggingMaster))
 	node.link.conn.Store(conn)
 	return h, nil
+}
+
+// refusedByJava reports whether err is a Java master's denial of a request that it does not know.
+func (node *Node) refusedByJava(ctx context.Context, err error) bool {
+	var refused *client.ResponseError
+	if !errors.As(err, &refused) || refused.Remark == ErrNotMaster.Error() {
+		return false
+	}
+	info, err := node.o.Registrar.Client().RuntimeInfo(ctx, node.master())
+	return err == nil && info[forwardedKey] == ""
 }
 
 // keepJoined is a slave's periodic work with a logging master.

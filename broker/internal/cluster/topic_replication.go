@@ -155,8 +155,14 @@ func (node *Node) AdoptTopic(name string) {
 
 // adoptTopics adds the topics and queues that the log has and the table has not.
 func (node *Node) adoptTopics() {
+	// With state records, added queues are in the log before clients learn of them. Only a send that meets a topic while
+	// another creates it can come before the record.
+	recorded := node.o.State.Logging() && node.o.State.Status().Complete
 	var list []body.TopicConfig
 	for _, name := range node.o.Store.Topics() {
+		if recorded && node.o.Topics.Get(name) != nil {
+			continue
+		}
 		if c, ok := node.topicFromLog(name); ok {
 			list = append(list, c)
 		}

@@ -71,7 +71,7 @@ func (svc *Service) Forward(m *codec.Message, topic string, source codec.PhyOffs
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	switch {
-	case svc.outdated(m, topic, about, source):
+	case svc.outdated(m, topic, about, source), codec.IsReplicationTopic(m.Topic): // a client has forged the real topic
 		return store.PutResult{}, false
 	case g.topics[topic] > 0 || g.topics[string(about)] > 0:
 		return store.PutResult{Status: store.ServiceNotAvailable, Err: errBeingDeleted}, true

@@ -10,6 +10,7 @@ import (
 	"skylark/broker/internal/lite"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -55,10 +56,7 @@ func (svc *Service) withRetryTopics(name string) []string {
 func (svc *Service) deleteTopics(names []string) error {
 	// A master that may have been replaced must keep the queues: its deletion would be taken back.
 	if svc.o.Config.Broker().EnableControllerMode {
-		if _, err := svc.o.Topics.Delete(names...); err != nil {
-			return err
-		}
-		if err := svc.o.Cluster.Commit(); err != nil {
+		if err := svc.withdrawTopics(names); err != nil {
 			return err
 		}
 	}
@@ -68,6 +66,27 @@ func (svc *Service) deleteTopics(names []string) error {
 	}
 	defer svc.NoteDeletions()
 	return svc.carryOutDeletion(intent, names)
+}
+
+// withdrawTopics takes topics out of the table, and puts them back unless the replicas confirm that.
+func (svc *Service) withdrawTopics(names []string) error {
+	var before tablelog.Delta[tablelog.Topic]
+	for _, name := range names {
+		if t := svc.o.Topics.Get(name); t != nil && !t.Light {
+			before.Put(name, &t.Config)
+		}
+	}
+	if _, err := svc.o.Topics.Delete(names...); err != nil {
+		return err
+	}
+	err := svc.o.Cluster.Commit()
+	if err == nil || svc.o.Self.IsSlave() { // a deposed master goes back to its confirmed state
+		return err
+	}
+	v := svc.o.Topics.DataVersion()
+	before.DataVersion = v.Next(svc.o.Clock.Millis(), v.StateVersion)
+	_, undoErr := svc.o.Topics.FollowChanges(&before, false)
+	return errors.Join(err, undoErr)
 }
 
 // A deletion changes several files. Its intent file lists the topics until all of them are written.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -57,7 +58,8 @@ func ReadOrigin(fsys vfs.FS, rootDir string, crashed bool) Origin {
 		return Origin{Ours: string(stopped) == fingerprint(fsys, dir)}
 	}
 	lock, _ := vfs.ReadFile(fsys, path.Join(rootDir, "lock")) // Java writes its name there at each start
-	return Origin{Ours: crashed && string(lock) != "lock"}
+	abort, _ := vfs.ReadFile(fsys, path.Join(rootDir, "abort"))
+	return Origin{Ours: crashed && string(lock) != "lock" && bytes.HasSuffix(abort, []byte("\n"))}
 }
 
 func fingerprint(fsys vfs.FS, dir string) string {
@@ -146,7 +148,7 @@ func (l *Log) saveIfDue() error {
 
 // save writes the checkpoint, after the log that it stands for.
 func (l *Log) save() error {
-	if l.polling {
+	if l.polling || l.writer.behind {
 		return nil
 	}
 	if l.o.Store.FlushedWhere() <= l.imageAt.phyOffset {
@@ -214,9 +216,9 @@ func (l *Log) Close() error {
 		return nil
 	}
 	l.flush() // the progress that the engines have made since
+	l.o.Store.Dispatch()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.o.Store.Dispatch()
 	if l.catchUp(); !l.leading.Load() {
 		l.settle()
 	}

@@ -227,3 +227,10 @@ func (l *Log) Leave() error {
 	l.polling = true
 	return l.invalidate()
 }
+
+// Polling reports whether Leave was called last, so that records are ignored.
+func (l *Log) Polling() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.polling
+}

@@ -39,7 +39,10 @@ const TopicsTag = "topics"
 type writer struct {
 	pending      batch // read from the tables and not appended yet
 	wantSnapshot bool
-	end          codec.PhyOffset // of the last batch
+	// behind means that the log has refused changes that count all the same. There is no checkpoint meanwhile.
+	behind bool
+	last   codec.PhyOffset // of the last record
+	end    codec.PhyOffset // of the last batch
 	// snapshotAt and snapshotEnd enclose the last snapshot that this master has appended.
 	snapshotAt, snapshotEnd codec.PhyOffset
 }
@@ -182,14 +185,22 @@ func (l *Log) appendChanges(barrier bool) error {
 	}
 	start, tables := l.o.Store.MaxPhyOffset(), b.tables()
 	if err := l.appendBatch(b, flags); err != nil {
+		if !l.o.Elected && tables != 0 { // a restart must take the tables' files, which have the changes
+			w.behind = true
+			l.report(l.removeCheckpoint())
+		}
 		return err
 	}
+	l.saved.due, w.behind = l.saved.due || w.behind, false
 	if w.wantSnapshot {
 		w.snapshotAt, w.snapshotEnd = start, w.end
 	}
 	w.pending, w.wantSnapshot = batch{}, false
 	if tables&durableTables == 0 {
 		return nil
+	}
+	if _, err := l.read(w.last); err != nil { // which takes it out of a write buffer
+		return err
 	}
 	return l.o.Store.Flush()
 }
@@ -210,7 +221,7 @@ func (l *Log) appendBatch(b *batch, flags byte) error {
 		if put.Status != store.PutOK {
 			return errors.Join(fmt.Errorf("the log refuses the change: %v", put.Status), put.Err)
 		}
-		l.writer.end = put.EndOffset
+		l.writer.last, l.writer.end = put.PhyOffset, put.EndOffset
 	}
 	return nil
 }

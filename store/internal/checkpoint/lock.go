@@ -113,9 +113,10 @@ func (a AbortFile) Exists() (bool, error) {
 	return err == nil, err
 }
 
-// Write makes the file, durably: a power cut right after the start must leave it.
+// Write makes the file, durably: a power cut right after the start must leave it. Java and the releases that know no
+// state records write no newline, so the next start can tell who has crashed.
 func (a AbortFile) Write() error {
-	return vfs.WriteFileAtomic(a.fs, a.Path, []byte(strconv.Itoa(syscall.Getpid())), false)
+	return vfs.WriteFileAtomic(a.fs, a.Path, []byte(strconv.Itoa(syscall.Getpid())+"\n"), false)
 }
 
 func (a AbortFile) Remove() error {
