@@ -105,7 +105,7 @@ var configInputs = []configInput{
 	{name: "tiers", file: "messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore",
 		refuses: "messageStorePlugIn"},
 	{name: "RocksDB", file: "storeType=combine", warns: "storeType"},
-	{name: "checksum", file: "enabledAppendPropCRC=true", warns: "enabledAppendPropCRC"},
+	{name: "checksum", file: "enabledAppendPropCRC=true", prints: "enabledAppendPropCRC=true"},
 	{name: "metrics", file: "metricsExporterType=PROM", prints: "metricsExporterType=PROM"},
 	{name: "controller off", args: "namesrv controllerDLegerGroup=g", warns: "enableControllerInNamesrv"},
 }
