@@ -78,6 +78,7 @@ func TestTopicReachesSlaveWithItsFirstMessage(t *testing.T) {
 		m.mustSend("T", 11, "", "added queue")
 		m.mustSend("Auto", 0, "", "created by a send")
 		p.failOver()
+		s.waitQueue("T", 11, 1) // the topic is applied before its messages are dispatched
 		require.EqualValues(t, 20, s.topics.Get("T").Config.ReadQueueNums)
 		s.requireQueue("T", 0, "first")
 		s.requireQueue("T", 11, "added queue")

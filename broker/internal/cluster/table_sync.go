@@ -126,7 +126,8 @@ func (node *Node) newSynchronize() *slave.SlaveSynchronize {
 func (node *Node) CopyTables() error {
 	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), registry.QueryTimeout)
 	defer cancel()
-	if !node.o.Self.IsSlave() || !node.syncTables(ctx, true, syncAll) || node.link.is(loggingMaster) && !node.Linked() {
+	linked := node.Linked() // state records come only that way
+	if !node.o.Self.IsSlave() || !node.syncTables(ctx, true, syncAll) || node.link.is(loggingMaster) && !linked {
 		return errors.New("this broker is no slave, or its master's tables cannot be copied: see its log")
 	}
 	return nil
