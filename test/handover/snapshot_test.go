@@ -58,7 +58,10 @@ func (d *directory) queuesOnDisk(t *testing.T) (keys []queueKey) {
 // snapshot pulls every queue that is on disk, and those of an earlier snapshot. The offsets of each must be without gaps.
 func (l *life) snapshot(t *testing.T, earlier snapshot) snapshot {
 	t.Helper()
-	keys := l.dir.queuesOnDisk(t)
+	// State and timer progress records are for replicas, and no client can pull them.
+	keys := slices.DeleteFunc(l.dir.queuesOnDisk(t), func(k queueKey) bool {
+		return k.topic == codec.StateTopic || k.topic == codec.TimerProgressTopic
+	})
 	for k := range earlier {
 		if !slices.Contains(keys, k) {
 			keys = append(keys, k)
