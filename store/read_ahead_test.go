@@ -49,8 +49,10 @@ func (f *advisedFile) Map(size int64, writable bool) (vfs.Mapping, error) {
 }
 
 func (m *advisedMapping) Advise(off, n int64, a vfs.Advice) error {
-	if a == vfs.AdviseWillNeed {
-		m.fs.asked.Store(max(m.fs.asked.Load(), off+n))
+	for a == vfs.AdviseWillNeed { // several readers ask at once
+		if old := m.fs.asked.Load(); m.fs.asked.CompareAndSwap(old, max(old, off+n)) {
+			break
+		}
 	}
 	return m.Mapping.Advise(off, n, a)
 }
