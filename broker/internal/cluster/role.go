@@ -72,6 +72,7 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 	if err := node.awaitDispatched(ctx, inherited, inheritWait); err != nil {
 		node.o.Log.Warn("the new master serves before its slaves have confirmed its log", "error", err)
 	}
+	node.gate.Release() // a timer that did not stand by may take long to load
 	if err := node.startEngines(); err != nil {
 		node.o.Log.Error("timer not started", "error", err)
 	}
