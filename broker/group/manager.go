@@ -68,7 +68,7 @@ type Manager struct {
 	limit     int
 	journal   tablelog.Journal[tablelog.Group]
 	feed      *tablelog.Feed[tablelog.Group]
-	dirty     tablelog.Dirty[string]
+	dirty     *tablelog.Dirty[string]
 	unsaved   *delta // automatic groups that could not be written
 
 	autoCreate, autoCreateSystem atomic.Bool
@@ -81,7 +81,7 @@ var systemGroups = []string{codec.ToolsConsumerGroup, codec.FilterServerConsumer
 
 // New makes the manager with the system groups.
 func New(o Options) *Manager {
-	m := &Manager{o: o, unsaved: &delta{}}
+	m := &Manager{o: o, unsaved: &delta{}, dirty: new(tablelog.Dirty[string])}
 	m.SetAutoCreate(o.AutoCreateSubscriptionGroup, o.EnableCreateSysGroup)
 	m.version.Timestamp = o.Clock.Millis()
 	m.journal = tablelog.Journal[tablelog.Group]{FS: o.FS, Log: o.Log, File: path.Join(o.ConfigDir, tablelog.GroupsFile)}
