@@ -56,3 +56,22 @@ func TestPopFailover(t *testing.T) {
 	require.ElementsMatch(t, []string{"m3", "m4", "m5"}, back)
 	b.stop()
 }
+
+// A timer that did not stand by may take seconds to load.
+func TestNewMasterServesBeforeItsEnginesStart(t *testing.T) {
+	g := startGuided(t)
+	const conf = "allAckInSyncStateSet=true\n" + popConf
+	p := &replicaPair{g, g.broker(conf), g.broker(conf)}
+	p.awaitLink()
+	m, s := p.master, p.slave
+	m.createTopic("T", 1, 6)
+	m.mustSend("T", 0, "", "m")
+	m.waitQueue("T", 0, 1)
+	popped := m.popN("T", 1, time.Minute)
+	require.True(t, s.cluster.UnlessStarting(func() { // which keeps them from starting
+		p.failOver()
+		s.requireQueue("T", 0, "m")
+		s.mustAck(popped[0])
+		require.Equal(t, codec.RespNoMessage, s.ack(popped[0]).Code, "a receipt is good once")
+	}))
+}

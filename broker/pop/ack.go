@@ -184,10 +184,11 @@ func (s *Service) settled(e *open, bits uint32, ok bool) {
 
 // stranger judges a receipt that the ledger does not know: only one of the run before may be good still, once.
 func (s *Service) stranger(k key, r *Receipt, at codec.QueueOffset) error {
+	started := s.started.Load() // 0 on a new master that serves while its timer loads
 	switch {
 	case s.o.Clock.Millis() >= r.PopTime+r.Invisible:
 		return ErrLate
-	case r.PopTime >= s.started.Load(), s.ofDeletedTopic(k, at), !s.ledger.claimBefore(k, r.PopTime+r.Invisible, at):
+	case started > 0 && r.PopTime >= started, s.ofDeletedTopic(k, at), !s.ledger.claimBefore(k, r.PopTime+r.Invisible, at):
 		return ErrSettled
 	}
 	return nil
