@@ -121,7 +121,13 @@ func (t *Offline) recoverAndClose(s *MessageStore, in *recovery.Inspection, work
 	if err := s.recover(in); err != nil {
 		return err
 	}
-	if err := errors.Join(s.abort.Write(), work(), s.index.IndexAll(t.Progress), s.flushQueues.thorough()); err != nil {
+	// The broker must still learn who has crashed. Recovery has taken Java's word out of `lock`, so `abort` has to tell.
+	if in.Clean || in.Foreign {
+		if err := s.abort.WriteUnmarked(); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(work(), s.index.IndexAll(t.Progress), s.flushQueues.thorough()); err != nil {
 		return err
 	}
 	if !in.Clean {

@@ -115,8 +115,13 @@ func (a AbortFile) Exists() (bool, error) {
 
 // Write makes the file, durably: a power cut right after the start must leave it. Java and the releases that know no
 // state records write no newline, so the next start can tell who has crashed.
-func (a AbortFile) Write() error {
-	return vfs.WriteFileAtomic(a.fs, a.Path, []byte(strconv.Itoa(syscall.Getpid())+"\n"), false)
+func (a AbortFile) Write() error { return a.write("\n") }
+
+// WriteUnmarked is Write without the newline, for a tool, which cannot tell that the broker's tables fit its state records.
+func (a AbortFile) WriteUnmarked() error { return a.write("") }
+
+func (a AbortFile) write(mark string) error {
+	return vfs.WriteFileAtomic(a.fs, a.Path, []byte(strconv.Itoa(syscall.Getpid())+mark), false)
 }
 
 func (a AbortFile) Remove() error {
