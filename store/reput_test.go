@@ -261,3 +261,29 @@ func TestReputFollowsAFlushByOthers(t *testing.T) {
 		require.EqualValues(t, 1, s.MaxOffset("Topic", 0))
 	})
 }
+
+// A slave's listener applies state records, for which it may need a lock that the caller of Dispatch holds.
+func TestFollowerDoesNotDispatchInTheCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, heard := testOptions(vfs.NewMem(), "/store"), make(chan struct{})
+		o.Listener.Arrived = func([]Arrival) {
+			select {
+			case heard <- struct{}{}:
+			case <-time.After(time.Minute):
+				t.Error("Dispatch waits for the listener")
+			}
+		}
+		s := openStore(t, o)
+		mustPut(t, s, testMessage("T", 0, "makes the queue's file"))
+		<-heard
+		synctest.Wait()
+
+		var turn Turn // leaves the dispatch asleep
+		turn.Reset(s)
+		require.Equal(t, PutOK, turn.Append(testMessage("T", 0, "m")).Status)
+		s.cl.Following.Store(true)
+		if s.Dispatch(); !t.Failed() {
+			<-heard
+		}
+	})
+}
