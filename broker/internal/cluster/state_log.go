@@ -112,7 +112,7 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 	codec.EncodeHeader(req, &FollowStateHeader{Group: node.GroupName(), Complete: st.Complete, ReadFrom: st.ReadFrom,
 		LogEnd: node.o.Store.MaxPhyOffset(), Offered: offered})
 	answer, err := c.Do(ctx, addr, req)
-	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || node.refusedByJava(ctx, err) {
+	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || node.refusedByJava(ctx, addr, err) {
 		node.link.kind.Store(int32(polledMaster))
 		return h, node.o.State.Leave()
 	}
@@ -128,13 +128,13 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 	return h, nil
 }
 
-// refusedByJava reports whether err is a Java master's denial of a request that it does not know.
-func (node *Node) refusedByJava(ctx context.Context, err error) bool {
+// refusedByJava reports whether err, which came from addr, is a Java master's denial of a request that it does not know.
+func (node *Node) refusedByJava(ctx context.Context, addr string, err error) bool {
 	var refused *client.ResponseError
 	if !errors.As(err, &refused) || refused.Remark == ErrNotMaster.Error() {
 		return false
 	}
-	info, err := node.o.Registrar.Client().RuntimeInfo(ctx, node.master())
+	info, err := node.o.Registrar.Client().RuntimeInfo(ctx, addr)
 	return err == nil && info[forwardedKey] == ""
 }
 
