@@ -58,8 +58,13 @@ promises:
 	GO='$(GO)' ./test/promises/check-api
 	$(GO) test -vet=off $(SHORT) $(GOFLAGS_ALL) ./test/promises
 
+# Packages that use testing/synctest, as servicetest does, get one thread. The timers of a bubble share one context of the
+# race detector, which crashes when two threads run them at once (golang/go#78156).
+RACE     = $(GO) test -p 3 -race -vet=off -timeout 30m -ldflags '-w -checklinkname=0' -tags '$(TAGS)'
+IMPORTS  = $(GO) list -tags '$(TAGS)' -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(PKGS)
 race:
-	$(GO) test -race -vet=off -timeout 30m -ldflags '-w -checklinkname=0' -tags '$(TAGS)' $(PKGS)
+	$(IMPORTS) | awk '/synctest|servicetest/ { print $$1 }' | xargs -r $(RACE) -exec 'env GOMAXPROCS=1'
+	$(IMPORTS) | awk '!/synctest|servicetest/ { print $$1 }' | xargs -r $(RACE)
 
 fuzz:
 	GO='$(GO)' FUZZTIME='$(FUZZTIME)' ./scripts/fuzz
