@@ -70,34 +70,42 @@ func longest(votes []beat) []beat {
 // accepts a loss.
 func (r roll) electable(g *replicas.Group, unclean bool) []beat {
 	votes := r.voted(g)
-	members := filter(votes, func(b beat) bool { return g.InSync(b.live.ID) })
 	total := 0
 	for _, b := range votes {
 		total = max(total, b.totalReplicas)
 	}
-	// Each confirmed byte is on a majority, all of it in the set, so at most this many members lack it.
-	lacking := max(len(g.SyncStateSet)-(total/2+1), 0)
+	set := g.SyncStateSet
 	var found []beat
-	switch in := g.Inherited; {
-	case in.MasterEpoch > 0:
-		found = heirs(g, votes)
-		// A later epoch without the inherited log is a dead branch.
-		votes = filter(votes, func(b beat) bool { return unclean || b.vote.LogEpoch <= in.LogEpoch })
-	case slices.ContainsFunc(members, func(b beat) bool { return b.vote.Master }):
-		found = members
-	case countIntact(members) > lacking:
-		found = preferShared(members, total/2+1, lacking)
-	case allVoted(g, votes):
-		// No member can prove anything, but none is left to wait for.
-		found = filter(longest(members), func(m beat) bool {
-			return m.vote.End > 0 && !confirmedBeyond(votes, m.vote.End)
-		})
+	if in := g.Inherited; in.MasterEpoch > 0 {
+		// The last master confirmed nothing, so the set before it still holds all that is confirmed.
+		found, set = filter(votes, func(b beat) bool { return hasInherited(b, in) }), in.SyncStateSet
 	}
-	everybody := allVoted(g, r.voted(g)) && len(r.voted(g)) >= total
+	if len(found) == 0 {
+		found = complete(g, set, votes, total/2+1)
+	}
+	everybody := allVoted(g, g.SyncStateSet, votes) && len(votes) >= total
 	if len(found) == 0 && (unclean || len(g.SyncStateSet) == 0 || everybody) {
 		return longest(votes)
 	}
 	return longest(found)
+}
+
+// complete returns members of a set among which the longest log has every confirmed byte, or none if the
+// votes do not prove that.
+func complete(g *replicas.Group, set []int64, votes []beat, majority int) []beat {
+	members := filter(votes, func(b beat) bool { return slices.Contains(set, b.live.ID) })
+	// Each confirmed byte is on a majority, all of it in the set, so at most this many members lack it.
+	lacking := max(len(set)-majority, 0)
+	switch {
+	case slices.ContainsFunc(members, func(b beat) bool { return b.vote.Master }), countIntact(members) > lacking:
+		return members
+	case allVoted(g, set, votes):
+		// No member can prove anything, but none is left to wait for.
+		return filter(longest(members), func(m beat) bool {
+			return m.vote.End > 0 && !confirmedBeyond(votes, m.vote.End)
+		})
+	}
+	return nil
 }
 
 func confirmedBeyond(votes []beat, end int64) bool {
@@ -108,38 +116,9 @@ func countIntact(votes []beat) int {
 	return len(filter(votes, func(b beat) bool { return b.vote.Intact }))
 }
 
-// preferShared drops the members whose logs are longer than what a majority has, if their tails cannot be
-// confirmed. A master confirms all that it was elected with, so a tail that only it has would make it
-// irreplaceable until that is copied.
-func preferShared(members []beat, majority, lacking int) []beat {
-	if len(members) < majority {
-		return members
-	}
-	shared := slices.SortedFunc(slices.Values(members), compareLogs)[majority-1]
-	rest := filter(members, func(b beat) bool { return compareLogs(b, shared) >= 0 })
-	if countIntact(rest) <= lacking || confirmedBeyond(members, shared.vote.End) {
-		return members
-	}
-	return rest
-}
-
 // voted returns the beats that carry a vote for the current epoch of g.
 func (r roll) voted(g *replicas.Group) []beat {
 	return filter(r.beats, func(b beat) bool { return b.vote.Epoch == g.MasterEpoch })
-}
-
-// heirs returns the successors of a master that was alone in the set. It has confirmed nothing beyond the
-// log that it inherited, so the shortest log that contains that one is enough, and is on the most replicas.
-func heirs(g *replicas.Group, votes []beat) []beat {
-	found := filter(votes, func(b beat) bool { return hasInherited(b, g.Inherited) })
-	stays := filter(found, func(b beat) bool {
-		return g.InSync(b.live.ID) && (b.vote.Master || b.vote.Confirmed > g.Inherited.End)
-	})
-	if len(stays) > 0 || len(found) == 0 {
-		return stays
-	}
-	shortest := slices.MaxFunc(found, compareLogs)
-	return filter(found, func(b beat) bool { return compareLogs(b, shortest) == 0 })
 }
 
 // hasInherited reports whether a voter's log contains the one with which the last master was elected.
@@ -148,10 +127,10 @@ func hasInherited(b beat, in replicas.Inherited) bool {
 		(b.vote.LogEpoch == in.LogEpoch || b.vote.LogEpoch >= in.MasterEpoch)
 }
 
-// allVoted reports whether every member of the set has voted. A member whose store was wiped returns under a
+// allVoted reports whether every member of a set has voted. A member whose store was wiped returns under a
 // new id, so a vote from its address stands for it.
-func allVoted(g *replicas.Group, votes []beat) bool {
-	for _, id := range g.SyncStateSet {
+func allVoted(g *replicas.Group, set []int64, votes []beat) bool {
+	for _, id := range set {
 		if !slices.ContainsFunc(votes, func(b beat) bool { return g.Address(b.live.ID) == g.Address(id) }) {
 			return false
 		}

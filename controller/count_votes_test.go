@@ -43,8 +43,8 @@ func TestElectable(t *testing.T) {
 	f(nil, ok(2, 10), wiped(4))
 	f([]int64{3}, wiped(1), ok(2, 10), ok(3, 20))
 	f([]int64{3}, lossy(2, 10), lossy(3, 20), wiped(4))
-	f([]int64{2}, ok(1, 30), ok(2, 20), ok(3, 10))
-	f([]int64{2, 3}, lossy(1, 30), ok(2, 20), ok(3, 20))
+	f([]int64{1}, ok(1, 30), ok(2, 20), ok(3, 10))
+	f([]int64{1}, lossy(1, 30), ok(2, 20), ok(3, 20))
 	f([]int64{1}, ok(1, 30), lossy(2, 20), ok(3, 10))
 	master := ok(1, 30)
 	master.vote.Master = true
@@ -57,16 +57,19 @@ func TestElectable(t *testing.T) {
 	f(nil, wiped(1), wiped(2))
 	f([]int64{3}, wiped(1), wiped(2), ok(3, 5))
 
-	g.SyncStateSet, g.Inherited = []int64{1}, replicas.Inherited{MasterEpoch: 7, LogEpoch: 5, End: 20}
-	f([]int64{1}, ok(1, 20), ok(2, 30))
+	g.SyncStateSet = []int64{1}
+	g.Inherited = replicas.Inherited{MasterEpoch: 7, LogEpoch: 5, End: 20, SyncStateSet: []int64{1, 2, 3}}
+	f([]int64{2}, ok(1, 20), ok(2, 30))
 	f([]int64{2}, lossy(1, 19), ok(2, 30))
-	f([]int64{2}, voter(1, 7, 25, true), ok(2, 20)) // the tail of 1 is on no other replica
-	acked := voter(1, 7, 25, true)
-	acked.vote.Confirmed = 25 // it ran with another haAckRule
-	f([]int64{1}, acked, ok(2, 20))
+	f([]int64{1}, voter(1, 7, 25, true), ok(2, 20))
 	f([]int64{2}, voter(2, 7, 25, true))
-	f(nil, ok(2, 19), ok(3, 10))
-	f(nil, ok(2, 19), voter(3, 6, 40, true))
+	f([]int64{2}, ok(2, 19), ok(3, 10)) // the tail of 1 is on no other replica
+	f([]int64{3}, ok(2, 19), voter(3, 6, 40, true))
+	f(nil, ok(2, 19))
+	f(nil, ok(1, 19)) // a power cut took a part that 1 had never acknowledged
+	f(nil, ok(2, 19), lossy(3, 10))
 	f(nil, wiped(1), ok(2, 19))
-	f([]int64{2}, ok(2, 19), voter(3, 6, 40, true), wiped(4))
+	g.Inherited.SyncStateSet = []int64{1, 2}
+	f([]int64{2}, ok(2, 19), voter(3, 6, 40, true))
+	f(nil, voter(3, 6, 40, true))
 }

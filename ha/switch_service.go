@@ -111,10 +111,9 @@ func (s *AutoSwitchHAService) Addr() net.Addr {
 	return s.listener.Addr()
 }
 
-// BecomeMaster makes this replica the master of an epoch, with the SyncStateSet of the controller. As a slave before, it
-// follows no longer, and waits until consumers can be shown all that is confirmed: everything that it has, if it was elected
-// and so is alone in the set; a master that comes back keeps hidden what others of the set may lack. An error leaves a
-// replica without master and without slaves, which may be tried again.
+// BecomeMaster makes this replica the master of an epoch, with the controller's SyncStateSet. A slave first stops
+// following, and waits until consumers can be shown what is confirmed (see showsAll). After an error the replica has
+// neither master nor slaves, and the call may be repeated.
 func (s *AutoSwitchHAService) BecomeMaster(ctx context.Context, id int64, masterEpoch int32, set []int64,
 	setEpoch int32) error {
 	s.role.Lock()
@@ -212,11 +211,12 @@ func (s *AutoSwitchHAService) stopFollowing() (store.PhyOffset, error) {
 	return s.o.Log.CutTail()
 }
 
-// showsAll reports whether a new master with this set confirms the whole log that it starts with.
+// showsAll reports whether a new master with this set confirms the whole log that it starts with. In quorum
+// mode it does not: a majority that lacks the end of that log may still replace it (see vote.go).
 func (s *AutoSwitchHAService) showsAll(id int64, set []int64) bool {
 	live := s.o.Live()
 	alone := !slices.ContainsFunc(set, func(other int64) bool { return other != id })
-	return alone || !live.AllAckInSyncStateSet && live.Majority <= 1
+	return live.Majority <= 1 && (alone || !live.AllAckInSyncStateSet)
 }
 
 // dispatched waits until all that may be shown has its queue entries.
@@ -251,7 +251,7 @@ func (s *AutoSwitchHAService) lead(id int64, masterEpoch int32, set []int64, set
 		if s.followed.Swap(false) && s.showsAll(id, set) { // the previous master has a copy of the rest
 			s.copiedTo = end
 		}
-		if s.showsAll(id, set) { // no election can pick a log without these bytes, see vote.go
+		if s.showsAll(id, set) { // no election can pick a log without these bytes
 			confirmed = end
 		}
 		s.group = newGroupTransferService(s.o.Clock, s.confirmed)

@@ -17,9 +17,9 @@ import (
 //  3. The controllers wait for so many intact members that one of them must have every confirmed byte,
 //     and elect a log that is at least as long as theirs.
 //
-// The new master is alone in the set. It confirms the log that it was elected with at once, because the
-// controllers record that position and elect nobody who lacks it. It confirms nothing more until the set has
-// a majority again.
+// The new master is alone in the set. It confirms nothing, not even the end of the log that it was elected
+// with, until the set has a majority again. Until then the controllers keep the previous set, so that the
+// next election can count its members' votes in the same way.
 //
 // A vote needs no file. A restarted replica learns the current epoch when it registers, and takes no older
 // role.

@@ -68,6 +68,7 @@ func (r *reads) recent(nowMillis, end int64) int64 {
 //	the queue never had a message    GetNoMessageInQueue    0
 //	offset < min                     GetOffsetTooSmall      min
 //	offset = max                     GetOffsetOverflowOne   offset
+//	max < offset <= next to be put   GetOffsetOverflowOne   offset (ours: a master has not confirmed what is between)
 //	offset > max                     GetOffsetOverflowBadly max
 //	entry not readable               GetOffsetFoundNull     first offset of the next ConsumeQueue file
 //	nothing passed the filter        GetNoMatchedMessage    behind the last entry looked at
@@ -102,6 +103,8 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	res.MaxOffset, res.MinOffset = QueueOffset(end), QueueOffset(start)
 	below := req.Offset < res.MinOffset
 	switch {
+	case req.Offset > res.MaxOffset && int64(req.Offset) <= cq.Info().Next.Load() && !s.Following():
+		res.Status, res.NextOffset = GetOffsetOverflowOne, req.Offset
 	case res.MaxOffset == 0:
 		res.Status = GetNoMessageInQueue
 	case below:

@@ -31,12 +31,16 @@ func (s *State) electMaster(g *Group, e *Event) Decision {
 		return refuse(g, codec.RespControllerMasterStillExist,
 			"The old master %d is still alive, not need to elect new master for broker %s", elected, e.Broker)
 	case elected != 0:
+		before := g.SyncStateSet
+		if g.Inherited.MasterEpoch > 0 {
+			before = g.Inherited.SyncStateSet
+		}
 		g.skipEpochs(e)
 		g.setMaster(elected)
 		g.setSyncStateSet([]int64{elected})
 		if e.Inherited != nil {
 			g.Inherited = Inherited{MasterEpoch: g.MasterEpoch, LogEpoch: e.Inherited.LogEpoch,
-				End: e.Inherited.End}
+				End: e.Inherited.End, SyncStateSet: before}
 		}
 		d := done(g)
 		d.Elected = true

@@ -33,12 +33,15 @@ type Group struct {
 	Inherited Inherited `json:"inherited,omitzero"`
 }
 
-// Inherited is the log with which a master was elected by votes. While that master is alone in the
-// SyncStateSet it confirms nothing beyond it, so any replica that has this log may succeed it.
+// Inherited describes the election by votes of a master that is still alone in the SyncStateSet, and so has
+// confirmed nothing.
 type Inherited struct {
 	MasterEpoch int32 `json:"masterEpoch"` // of the election; 0 = none
-	LogEpoch    int32 `json:"logEpoch"`    // of the byte before End
-	End         int64 `json:"end"`
+	// LogEpoch and End are where the winner's log ended. It contained all that was confirmed.
+	LogEpoch int32 `json:"logEpoch"`
+	End      int64 `json:"end"`
+	// SyncStateSet is that of the last master that could confirm anything. It is never changed in place.
+	SyncStateSet []int64 `json:"syncStateSet,omitempty"`
 }
 
 // Replica finds a replica, nil if there is none with that id.

@@ -174,3 +174,48 @@ func TestNewMembersCountAfterAPowerCut(t *testing.T) {
 		})
 	}
 }
+
+// The winner's last message is on no other replica, and the two others must be enough to replace it.
+func TestMasterWithATailOfItsOwnIsReplacedByTheOthers(t *testing.T) {
+	scenario(t, majority, func(r *rig, master *machine) {
+		bodies, absent := r.fill(master, plain, 10), r.others(master)[0]
+		r.delayLog(master, forever)
+		r.observer.begin(master, r.newMessage(plain, topic, 0).request())
+		elapse(10 * time.Millisecond)
+		absent.stop()
+		master.kill()
+		if master.start(); r.awaitMaster() != master {
+			r.fatalf("wrong master: %v has the longest log", master)
+		}
+		elapse(3 * time.Second)
+		if got := r.readQueue(master, consumers, queue); len(got) > len(bodies) {
+			r.failf("shown early: %v is on one replica", got[len(bodies)])
+		}
+		master.kill()
+		r.net.heal()
+		absent.start()
+		master = r.awaitService()
+		r.expectAll(bodies, func() []delivery { return r.readQueue(master, consumers, queue) })
+	})
+}
+
+// The last confirm offset has not reached the only survivor. Consumers that are ahead of it wait.
+func TestMasterWithoutSlavesMovesNoConsumerBack(t *testing.T) {
+	scenario(t, majority, func(r *rig, master *machine) {
+		absent, survivor := r.others(master)[0], r.others(master)[1]
+		absent.stop()
+		elapse(3 * time.Second)
+		late, bodies := r.fill(master, delayed, 1), r.fill(master, plain, 10)
+		r.delayLog(master, forever)
+		master.kill()
+		if r.net.heal(); r.awaitMaster() != survivor {
+			r.fatalf("wrong master: only %v runs", survivor)
+		}
+		elapse(5 * time.Second)
+		if answer := r.observer.callAt(survivor, pull(consumers, at(10))); !foundNothing(answer) {
+			r.failf("moved back: a pull behind the last message gets %s", outcome(answer))
+		}
+		absent.start()
+		r.expectAll(append(bodies, late...), func() []delivery { return r.readQueue(survivor, consumers, queue) })
+	})
+}

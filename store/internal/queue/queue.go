@@ -168,7 +168,7 @@ type Queue interface {
 type Head struct {
 	base.QueueKey
 	Kind base.QueueKind
-	// Next is the queue offset of the next message put. It is read and moved under the put lock.
+	// Next is the queue offset of the next message put. It is moved under the put lock.
 	Next atomic.Int64
 	// Shifted tells that a repair found intact records at other offsets than they name, as Java's broker can leave them.
 	Shifted atomic.Bool
