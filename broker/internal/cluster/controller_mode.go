@@ -32,7 +32,7 @@ type controlled struct {
 
 	// Owned by takeRole, whose calls do not overlap.
 	isMaster bool
-	search   context.CancelFunc // ends the search for the master's HA address, nil = there is none
+	endTask  func() // see startTask; nil = there is none
 
 	// syncing is held while tables are copied from the master; off ends that.
 	syncing slowMutex
@@ -207,7 +207,7 @@ func (node *Node) StopRoleChanges() {
 	if m := s.manager.Load(); m != nil {
 		m.Close()
 	}
-	s.stopSearch()
+	s.stopTask()
 	s.tasks.Wait()
 }
 

@@ -27,7 +27,7 @@ func (node *Node) takeRole(ctx context.Context, id int64, r *replicas.Role) erro
 	return nil
 }
 
-// inheritWait is how long a new master waits for its log to be confirmed, so that its queues hold what its tables refer to.
+// inheritWait is how long a new master holds requests while the end of its log is not confirmed.
 const inheritWait = time.Second
 
 // becomeMaster makes the broker the master.
@@ -36,7 +36,7 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 	if !s.isMaster {
 		node.gate.Hold() // until the tables have all that the log has
 		defer node.gate.Release()
-		s.stopSearch()
+		s.stopTask()
 		node.o.Self.Isolated.Store(true) // until it serves
 		s.stopSync()                     // the tables are ours from here on
 		node.setMaster("")
@@ -69,14 +69,32 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 	s.isMaster = true
 	node.publishRole(codec.MasterID, config.SyncMaster)
 	node.announce()
-	if err := node.awaitDispatched(ctx, inherited, inheritWait); err != nil {
-		node.o.Log.Warn("the new master serves before its slaves have confirmed its log", "error", err)
+	if node.awaitDispatched(ctx, inherited, inheritWait) == nil {
+		node.finishTakeover(node.gate.Release)
+		return nil
 	}
-	node.gate.Release() // a timer that did not stand by may take long to load
+	node.o.Log.Warn("no slave confirms the new master's log yet; delays, timers and retries wait", "phyOffset", inherited)
+	s.startTask(node.o.Registrar.Context(), func(ctx context.Context) {
+		for ctx.Err() == nil {
+			if node.awaitDispatched(ctx, inherited, time.Minute) == nil {
+				node.finishTakeover(func() {})
+				return
+			}
+		}
+	})
+	return nil
+}
+
+// finishTakeover does what needs the whole inherited log confirmed and in the queues. It calls serve as soon as
+// requests may pass.
+func (node *Node) finishTakeover(serve func()) {
+	if err := node.o.FinishDeletions(); err != nil {
+		node.o.Log.Error("the previous master's topic deletions are not finished", "error", err)
+	}
+	serve() // a timer that did not stand by may take long to load
 	if err := node.startEngines(); err != nil {
 		node.o.Log.Error("timer not started", "error", err)
 	}
-	return nil
 }
 
 // advanceVersions gives the tables versions that are newer than those of any earlier master.
@@ -97,7 +115,7 @@ func (node *Node) advanceVersions(epoch int32) error {
 // becomeSlave makes the broker a slave. Sends are refused from the moment that the store follows.
 func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) error {
 	s := node.controlled
-	s.stopSearch()
+	s.stopTask()
 	if s.isMaster {
 		defer node.holdRequests(r.MasterAddress)()
 		node.topicsAsOf.Store(node.o.Topics.DataVersion().Timestamp)
@@ -125,9 +143,8 @@ func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) e
 	node.setMaster(r.MasterAddress)
 	s.off.Store(false)
 	node.wakeSync()
-	searching, stop := context.WithCancel(node.o.Registrar.Context())
-	s.search = stop
-	s.tasks.Go(func() { node.searchMaster(searching, r.MasterAddress) })
+	addr := r.MasterAddress
+	s.startTask(node.o.Registrar.Context(), func(ctx context.Context) { node.searchMaster(ctx, addr) })
 	node.announce()
 	return nil
 }
@@ -144,10 +161,19 @@ func (node *Node) publishRole(id int64, role config.BrokerRole) {
 	node.o.Config.Override("brokerRole", string(role))
 }
 
-func (s *controlled) stopSearch() {
-	if s.search != nil {
-		s.search()
-		s.search = nil
+// startTask runs the background task of the current role.
+func (s *controlled) startTask(ctx context.Context, task func(context.Context)) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	s.endTask = func() { cancel(); <-done }
+	go func() { defer close(done); task(ctx) }()
+}
+
+// stopTask cancels that task and waits for it.
+func (s *controlled) stopTask() {
+	if s.endTask != nil {
+		s.endTask()
+		s.endTask = nil
 	}
 }
 

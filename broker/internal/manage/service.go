@@ -3,6 +3,7 @@ package manage
 
 import (
 	"log/slog"
+	"sync"
 
 	"skylark/broker/conn"
 	"skylark/broker/consumeradmin"
@@ -71,8 +72,9 @@ type Replicas interface {
 // Service administers one broker. The embedded Admin answers questions about the progress of groups.
 type Service struct {
 	*consumeradmin.Admin
-	o       Options
-	deleted tablelog.Signal // queues were deleted
+	o         Options
+	deleted   tablelog.Signal // queues were deleted, or withdrawn has changed
+	withdrawn sync.Map        // the names of the topics that have left the table and still have their queues
 }
 
 // New returns a Service, which subscribes to changes of the topic table.

@@ -2,10 +2,14 @@ package manage
 
 import (
 	"encoding/binary"
+	"strings"
 
 	"skylark/internal/tablelog"
 	"skylark/store"
 )
+
+// withdrawnPrefix begins the key of a deletion that has not reached the queues. No topic's name begins so.
+const withdrawnPrefix = "/"
 
 // SharedDeletions returns the deletions of topics as the replicas of a group share them: for each topic, the end of the log
 // at its deletion as a uvarint. Each replica forgets a deletion with its own log files.
@@ -24,16 +28,32 @@ func (svc *Service) deletionEntries() tablelog.Entries {
 	for name, end := range svc.o.Store.Deletions() {
 		e[name] = binary.AppendUvarint(nil, uint64(end))
 	}
+	for name := range svc.withdrawn.Range {
+		e[withdrawnPrefix+name.(string)] = []byte{0}
+	}
 	return e
 }
 
 func (svc *Service) applyDeletions(changes tablelog.Entries) error {
 	deletions := map[string]store.PhyOffset{}
 	for name, value := range changes {
-		if end, n := binary.Uvarint(value); n > 0 {
+		if topic, ok := strings.CutPrefix(name, withdrawnPrefix); ok {
+			svc.setWithdrawn([]string{topic}, value != nil)
+		} else if end, n := binary.Uvarint(value); n > 0 {
 			deletions[name] = store.PhyOffset(end)
 		}
 	}
 	_, err := svc.deleteBefore(deletions)
 	return err
+}
+
+func (svc *Service) setWithdrawn(names []string, withdrawn bool) {
+	for _, name := range names {
+		if withdrawn {
+			svc.withdrawn.Store(name, nil)
+		} else {
+			svc.withdrawn.Delete(name)
+		}
+	}
+	svc.deleted.Raise()
 }

@@ -56,15 +56,44 @@ func (svc *Service) withRetryTopics(name string) []string {
 func (svc *Service) deleteTopics(names []string) error {
 	// A master that may have been replaced must keep the queues: its deletion would be taken back.
 	if svc.o.Config.Broker().EnableControllerMode {
+		svc.setWithdrawn(names, true)
 		if err := svc.withdrawTopics(names); err != nil {
+			if !svc.o.Self.IsSlave() { // a slave's entries are the master's
+				svc.setWithdrawn(names, false)
+			}
 			return err
 		}
 	}
+	return svc.removeTopics(names)
+}
+
+// FinishDeletions removes the topics that an earlier master withdrew.
+func (svc *Service) FinishDeletions() error {
+	var names []string
+	for key := range svc.withdrawn.Range {
+		if name := key.(string); svc.o.Topics.Get(name) == nil {
+			names = append(append(names, name), lite.Queues(svc.o.Store, name)...)
+		} else { // it has not left the table, or is a light queue
+			svc.setWithdrawn([]string{name}, false)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	if err := svc.o.Cluster.Commit(); err != nil {
+		return err
+	}
+	return svc.removeTopics(names)
+}
+
+// removeTopics makes a deletion on this broker, and tells the replicas.
+func (svc *Service) removeTopics(names []string) error {
 	intent := path.Join(svc.intentDir(), intentPrefix+rand.Text()+intentSuffix)
 	if err := vfs.WriteFileAtomic(svc.o.FS, intent, []byte(strings.Join(names, "\n")), false); err != nil {
 		return err
 	}
 	defer svc.NoteDeletions()
+	defer svc.setWithdrawn(names, false)
 	return svc.carryOutDeletion(intent, names)
 }
 

@@ -522,3 +522,26 @@ func TestIdleGroupWritesNothing(t *testing.T) {
 		r.expectIdle(r.mustHandOver(master), 2*time.Minute, func() {})
 	})
 }
+
+// The slaves have the record that withdraws a topic, and the master dies before it hears so.
+func TestDeletionThatItsMasterDidNotFinishLeavesNothing(t *testing.T) {
+	inBothModes(t, func(r *rig, master *machine) {
+		r.fill(master, plain, 10)
+		r.must(master, commit(consumers, at(7)))
+		r.net.add(linkFault{to: master, port: replicationPort, delay: forever})
+		r.observer.begin(master, deleteTopic(topic))
+		elapse(100 * time.Millisecond)
+		old := master
+		master = r.failOver(old)
+		r.must(master, putTopic(topic, 1))
+		bodies := r.fill(master, plain, 1)
+		old.start()
+		for range 2 {
+			if got := r.readQueue(master, consumers, queue); len(got) != 1 || got[0].body != bodies[0] {
+				r.failf("inherited: the new topic has %v", got)
+			}
+			r.expect(master, offsetKey(consumers, queue), "")
+			master = r.mustHandOver(r.awaitSync())
+		}
+	})
+}
