@@ -3,11 +3,9 @@ package cluster
 import (
 	"context"
 	"net"
-	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/ha"
 	"skylark/internal/tablelog"
 	"skylark/internal/tablelog/tablesync"
 	"skylark/store/timer"
@@ -46,7 +44,7 @@ func (node *Node) tryOnline() bool {
 		haAddr := node.askHAAddr(addrs[codec.MasterID])
 		if haAddr != "" {
 			node.MasterFound(addrs[codec.MasterID], haAddr)
-			if !node.await(func() bool { return node.client.State() == ha.ClientTransfer }) {
+			if !node.awaitFor(node.o.Registrar.Context(), handshakeTimeout, node.Linked) {
 				node.o.Log.Warn("not online yet: the master does not take the replication connection", "remote", haAddr)
 				return false
 			}
@@ -64,24 +62,6 @@ func (node *Node) tryOnline() bool {
 	return true
 }
 
-// await polls cond. It returns false after handshakeTimeout, or if the broker stops.
-func (node *Node) await(cond func() bool) bool {
-	deadline := node.o.Clock.Now().Add(handshakeTimeout)
-	t := node.o.Clock.NewTicker(50 * time.Millisecond)
-	defer t.Stop()
-	for !cond() {
-		if !node.o.Clock.Now().Before(deadline) {
-			return false
-		}
-		select {
-		case <-node.o.Tasks.Stopping():
-			return false
-		case <-t.C():
-		}
-	}
-	return true
-}
-
 // reconnectSlave tells a slave where its master is, waits for its connection and recovers its progress.
 func (node *Node) reconnectSlave(addr string) bool {
 	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), handshakeTimeout)
@@ -95,7 +75,7 @@ func (node *Node) reconnectSlave(addr string) bool {
 		return false
 	}
 	host, _, _ := net.SplitHostPort(addr)
-	if !node.await(func() bool { return node.hasSlaveOn(host) }) {
+	if !node.awaitFor(node.o.Registrar.Context(), handshakeTimeout, func() bool { return node.hasSlaveOn(host) }) {
 		node.o.Log.Warn("not online yet: a slave does not connect", "remote", addr)
 		return false
 	}
