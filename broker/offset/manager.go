@@ -68,13 +68,14 @@ type Manager struct {
 	// would seem ahead of its master. savedOwn counts the others at the last write.
 	followed atomic.Int64
 	savedOwn int64
-	changes  changes
-	unshared unshared
-	unsaved  map[string]bool // keys
-	journal  tablelog.Journal[tablelog.Offsets]
-	feed     tablelog.Feed[tablelog.Offsets]
-	resets   atomic.Int64
-	joins    joins
+	// These list the pairs that have changed since collect, and since the last Changes of Shared.
+	uncollected, unshared changeList
+
+	unsaved map[string]bool // keys
+	journal tablelog.Journal[tablelog.Offsets]
+	feed    tablelog.Feed[tablelog.Offsets]
+	resets  atomic.Int64
+	joins   joins
 	// drops counts deletions of topics and groups, savedDrops those that file and backup have.
 	drops      atomic.Int64
 	savedDrops int64
@@ -85,7 +86,8 @@ type Manager struct {
 func New(o Options) *Manager {
 	m := &Manager{o: o, born: rand.Uint64(), unsaved: map[string]bool{}}
 	m.journal = tablelog.Journal[tablelog.Offsets]{FS: o.FS, Log: o.Log, File: m.file()}
-	m.feed = tablelog.Feed[tablelog.Offsets]{Keys: m.keys, Get: m.entry}
+	m.feed = tablelog.Feed[tablelog.Offsets]{Keys: keysOf(m.allPairs), Get: m.entry}
+	m.uncollected.start(func() {})
 	m.version.Timestamp = o.Clock.Millis()
 	return m
 }
@@ -341,7 +343,7 @@ func (m *Manager) TakeReset(topic, group string, queueID int32) (at codec.QueueO
 		return 0, false
 	}
 	m.resets.Add(-1)
-	m.unshared.note(c.pair)
+	m.unshared.note(c.pair, &c.pair.unshared)
 	return codec.QueueOffset(v), true
 }
 

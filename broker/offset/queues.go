@@ -13,12 +13,12 @@ const none = -1
 
 // queues are the offsets of one group in one topic: a copy-on-write slice by queue id.
 type queues struct {
-	key      string       // topic@group
-	listed   atomic.Int64 // changes.round+1 when it was listed last
-	unshared atomic.Bool  // it is listed in Manager.unshared
-	dropped  atomic.Bool  // it has left the table
-	mu       sync.Mutex
-	list     atomic.Pointer[[]*cell]
+	key         string       // topic@group
+	uncollected atomic.Int64 // its mark for Manager.uncollected
+	unshared    atomic.Int64 // and for Manager.unshared
+	dropped     atomic.Bool  // it has left the table
+	mu          sync.Mutex
+	list        atomic.Pointer[[]*cell]
 	// filter is the subscription of the last pull.
 	filter atomic.Pointer[body.SubscriptionData]
 }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	"skylark/codec"
 	"skylark/internal/tablelog"
@@ -17,28 +15,6 @@ import (
 func (m *Manager) Shared() tablelog.Shared { return shared{m} }
 
 type shared struct{ m *Manager }
-
-// unshared lists the pairs that have changed since the last call of Changes.
-type unshared struct {
-	watched atomic.Bool
-	mu      sync.Mutex
-	pairs   []*queues
-	changed func()
-}
-
-// note is called after a change of q. It takes a lock only if q is not listed yet.
-func (u *unshared) note(q *queues) {
-	if !u.watched.Load() || q.unshared.Load() {
-		return
-	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if !q.unshared.Load() {
-		u.pairs = append(u.pairs, q)
-		u.changed()
-		q.unshared.Store(true)
-	}
-}
 
 // progress is what replicas share of a cell. The zero value is "no offset".
 type progress uint64
@@ -76,21 +52,9 @@ func (q *queues) sharedKey(id int) string {
 	return q.key + codec.TopicGroupSeparator + strconv.Itoa(id)
 }
 
-func (s shared) pairs(yield func(*queues) bool) {
-	for _, topics := range s.m.byGroup.Rows.All() {
-		for _, q := range topics.All() {
-			if !yield(q) {
-				return
-			}
-		}
-	}
-}
-
 func (s shared) Watch(changed func()) {
-	u := &s.m.unshared
-	u.changed = changed
-	u.watched.Store(true)
-	for q := range s.pairs {
+	s.m.unshared.start(changed)
+	for q := range s.m.allPairs {
 		for _, c := range q.cells() {
 			c.shared = c.progress()
 		}
@@ -98,16 +62,8 @@ func (s shared) Watch(changed func()) {
 }
 
 func (s shared) Changes() tablelog.Entries {
-	u := &s.m.unshared
-	u.mu.Lock()
-	pairs := u.pairs
-	u.pairs = nil
-	for _, q := range pairs {
-		q.unshared.Store(false)
-	}
-	u.mu.Unlock()
 	e := tablelog.Entries{}
-	for _, q := range pairs { // a deleted pair comes before its successor
+	for _, q := range s.m.unshared.take() { // a deleted pair comes before its successor
 		for id, c := range q.cells() {
 			now := c.progress()
 			if q.dropped.Load() {
@@ -123,7 +79,7 @@ func (s shared) Changes() tablelog.Entries {
 
 func (s shared) Snapshot() tablelog.Entries {
 	e := tablelog.Entries{}
-	for q := range s.pairs {
+	for q := range s.m.allPairs {
 		for id, c := range q.cells() {
 			if p := c.progress(); p != 0 {
 				e[q.sharedKey(id)] = p.encode()

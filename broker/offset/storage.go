@@ -59,7 +59,7 @@ func (m *Manager) Load() error {
 
 func (m *Manager) whole(v body.DataVersion) *delta {
 	d := &delta{DataVersion: v}
-	for key := range m.keys {
+	for key := range keysOf(m.allPairs) {
 		if offsets, size := m.entry(key); size > 0 {
 			d.Put(key, offsets)
 		}
