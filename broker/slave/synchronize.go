@@ -452,10 +452,7 @@ func (s *SlaveSynchronize) tellMaster(ctx context.Context, ahead []offset.Ahead)
 		if i == maxTellMaster {
 			return fmt.Errorf("slave: %d offsets are still to be told to the master", len(ahead)-i)
 		}
-		req := codec.NewRequest(codec.ReqUpdateConsumerOffset)
-		codec.EncodeHeader(req, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: a.Group, Topic: a.Topic,
-			QueueID: a.QueueID, CommitOffset: a.Offset, TopicHeader: codec.TopicHeader{Logical: new(false)}})
-		if _, err := s.o.Client.Do(ctx, s.o.Master(), req); err != nil {
+		if err := tablesync.GiveOffset(ctx, s.o.Client, s.o.Master(), a.Group, a.Topic, a.QueueID, a.Offset); err != nil {
 			return fmt.Errorf("slave: offset of group %s told to the master: %w", a.Group, err)
 		}
 	}

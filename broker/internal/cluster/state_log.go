@@ -14,6 +14,7 @@ import (
 	"skylark/broker/offset"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/tablelog/tablesync"
 	"skylark/reactor"
 	"skylark/store"
 )
@@ -169,10 +170,7 @@ func (node *Node) giveOwnOffsets(ctx context.Context) error {
 	for key, value := range own {
 		a, err := offset.ParseShared(key, value)
 		if theirs, _ := offset.ParseShared(key, logged[key]); err == nil && a.Offset > theirs.Offset {
-			req := codec.NewRequest(codec.ReqUpdateConsumerOffset)
-			codec.EncodeHeader(req, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: a.Group, Topic: a.Topic,
-				QueueID: a.QueueID, CommitOffset: a.Offset, TopicHeader: codec.TopicHeader{Logical: new(false)}})
-			_, err = node.o.Registrar.Client().Do(ctx, node.master(), req)
+			err = tablesync.GiveOffset(ctx, node.o.Registrar.Client(), node.master(), a.Group, a.Topic, a.QueueID, a.Offset)
 			var refused *client.ResponseError
 			if err != nil && (!errors.As(err, &refused) || refused.Code == codec.RespSystemError ||
 				refused.Code == codec.RespSystemBusy) {

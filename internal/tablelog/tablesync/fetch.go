@@ -1,4 +1,5 @@
-// Package tablesync copies a table from another broker, in pages of changes if that is a Skylark broker.
+// Package tablesync copies a table from another broker, in pages of changes if that is a Skylark broker. It also gives a
+// master the consumer offsets that are further on its slave.
 package tablesync
 
 import (
