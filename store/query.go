@@ -1,6 +1,7 @@
 package store
 
 import (
+	"iter"
 	"slices"
 
 	"skylark/codec"
@@ -47,6 +48,9 @@ func (s *MessageStore) Queues(topic string) []int32 { return s.queues.QueueIDs(t
 
 // Topics are the topics that have queues, sorted.
 func (s *MessageStore) Topics() []string { return s.queues.Topics() }
+
+// UnsortedTopics yields the topics that have queues. Those that come or go meanwhile may or may not be among them.
+func (s *MessageStore) UnsortedTopics() iter.Seq[string] { return s.queues.UnsortedTopics() }
 
 // OffsetByTime searches a queue by store time (Java ConsumeQueue.getOffsetInQueueByTime; request 29).
 //

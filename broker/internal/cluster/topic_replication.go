@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -159,7 +160,7 @@ func (node *Node) adoptTopics() {
 	// another creates it can come before the record.
 	recorded := node.o.State.Logging() && node.o.State.Status().Complete
 	var list []body.TopicConfig
-	for _, name := range node.o.Store.Topics() {
+	for name := range node.o.Store.UnsortedTopics() {
 		if recorded && node.o.Topics.Get(name) != nil {
 			continue
 		}
@@ -167,6 +168,7 @@ func (node *Node) adoptTopics() {
 			list = append(list, c)
 		}
 	}
+	slices.SortFunc(list, func(a, b body.TopicConfig) int { return cmp.Compare(a.TopicName, b.TopicName) })
 	node.adopt(list...)
 }
 

@@ -3,6 +3,7 @@ package queue
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"sync"
 	"sync/atomic"
 
@@ -35,6 +36,8 @@ type Finder interface {
 	// Topics are sorted, and so are QueueIDs.
 	Topics() []string
 	QueueIDs(topic string) []int32
+	// UnsortedTopics yields the same names as Topics.
+	UnsortedTopics() iter.Seq[string]
 	LightQueues() int
 	// Many tells that there are more queues than Settings.FewQueues.
 	Many() bool

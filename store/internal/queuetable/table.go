@@ -1,6 +1,7 @@
 package queuetable
 
 import (
+	"iter"
 	"log/slog"
 	"maps"
 	"math/bits"
@@ -211,6 +212,9 @@ func (t *Table) findOrCreateKind(topic string, queueID int32, kind base.QueueKin
 
 // Topics are all topics that have queues, sorted.
 func (t *Table) Topics() []string { return slices.Sorted(t.topics.Names()) }
+
+// UnsortedTopics yields the same names as Topics.
+func (t *Table) UnsortedTopics() iter.Seq[string] { return t.topics.Names() }
 
 // All are all queues.
 func (t *Table) All() []*Queue { return slices.Collect(t.Queues) }
