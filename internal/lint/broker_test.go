@@ -20,7 +20,7 @@ import (
 var brokerLayers = [][]string{
 	{"msgprop", "refusal", "tasks", "local", "tablefile", "state"},
 	{"durable", "retries", "registry"},
-	{"clients", "delivery", "escape", "lite", "logical"},
+	{"clients", "delivery", "escape", "lite", "logical", "polling"},
 	{"produce", "consume", "txn"},
 	{"receive"},
 	{"manage", "retention", "cluster"},

@@ -35,7 +35,7 @@ type controlled struct {
 	endTask  func() // see startTask; nil = there is none
 
 	// syncing is held while tables are copied from the master; off ends that.
-	syncing slowMutex
+	syncing tasks.SlowMutex
 	off     atomic.Bool
 	cancel  atomic.Pointer[context.CancelFunc]
 }

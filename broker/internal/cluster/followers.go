@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"net/netip"
 	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/polling"
 	"skylark/broker/internal/refusal"
 	"skylark/client"
 	"skylark/codec"
@@ -18,9 +20,8 @@ import (
 // follower is a Skylark slave, known by the connection on which it asks for state. The master sends its own requests back
 // over that connection, so it needs no address of the slave and dials nothing that a request names.
 type follower struct {
-	conn  reactor.Conn
-	polls bool        // it is of an earlier release, and must be told to copy the tables
-	late  atomic.Bool // it has missed a change of topics and has not copied them since
+	conn   reactor.Conn
+	poller *polling.Poller // nil if it follows the state records
 }
 
 // followers are the connected ones, the oldest first.
@@ -44,14 +45,23 @@ func (fs *followers) dropClosed() {
 	})
 }
 
-func (fs *followers) add(c reactor.Conn, polls bool) {
+func (fs *followers) pollers() (list []*polling.Poller) {
+	for _, f := range fs.list() {
+		if f.poller != nil {
+			list = append(list, f.poller)
+		}
+	}
+	return list
+}
+
+func (fs *followers) add(added *follower) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	fs.dropClosed()
-	if i := slices.IndexFunc(fs.all, func(f *follower) bool { return f.conn == c }); i >= 0 {
-		fs.all[i] = &follower{conn: c, polls: polls}
+	if i := slices.IndexFunc(fs.all, func(f *follower) bool { return f.conn == added.conn }); i >= 0 {
+		fs.all[i] = added
 	} else if len(fs.all) < ha.MaxSlaves {
-		fs.all = append(fs.all, &follower{conn: c, polls: polls})
+		fs.all = append(fs.all, added)
 	}
 }
 
@@ -66,10 +76,15 @@ func (node *Node) replicatedPath() string {
 }
 
 // AddFollower registers the connection on which a slave of an earlier release copies the topics.
-func (node *Node) AddFollower(c reactor.Conn) { node.addFollower(c, true) }
+func (node *Node) AddFollower(c reactor.Conn) {
+	node.addFollower(&follower{conn: c, poller: &polling.Poller{Conn: c}})
+}
 
-func (node *Node) addFollower(c reactor.Conn, polls bool) {
-	node.followers.add(c, polls)
+// AwaitSlaves holds a master's progress back until the slaves on the poller's host have the log that it refers to.
+func (node *Node) AwaitSlaves(poller netip.Addr) error { return node.polling.AwaitSlaves(poller) }
+
+func (node *Node) addFollower(f *follower) {
+	node.followers.add(f)
 	if !node.followers.seen.Swap(true) {
 		if err := vfs.WriteFileAtomic(node.o.FS, node.replicatedPath(), nil, false); err != nil {
 			node.o.Log.Warn("cannot record that this broker has a replica", "error", err)
@@ -87,15 +102,8 @@ func (node *Node) ServeMaster(c *client.Conn, req *codec.Command) *codec.Command
 		return codec.NewResponse(req, codec.RespNoPermission, "only the master may ask this")
 	case req.Code == codec.ReqReadCommitLog:
 		return node.serveReadLog(req)
-	case !node.topicSyncs.note(req.Code):
-		return codec.NewResponse(req, codec.RespRequestCodeNotSupported, "")
-	case req.IsOneway():
-		node.topicSyncs.request()
-		return nil
-	case !node.refreshTopics(node.o.Registrar.Context()):
-		return codec.NewResponse(req, codec.RespSystemError, "the tables could not be copied")
 	}
-	return codec.NewResponse(req, codec.RespSuccess, "")
+	return node.polling.ServePush(req)
 }
 
 func (node *Node) serveReadLog(req *codec.Command) *codec.Command {

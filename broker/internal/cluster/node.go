@@ -17,6 +17,7 @@ import (
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/escape"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/polling"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/registry"
@@ -111,9 +112,8 @@ type Node struct {
 	link       stateLink
 	passer     *client.Client // for requests that a slave passes on to its master
 	followers  followers
-	userSync   userSync
-	askPending atomic.Bool // see AskController
-	topicSyncs topicSyncs
+	polling    *polling.Member
+	askPending atomic.Bool  // see AskController
 	topicsAsOf atomic.Int64 // when a master last changed the topic table that this broker has, in ms
 
 	mu         sync.Mutex
@@ -124,6 +124,9 @@ type Node struct {
 func New(o Options) (*Node, error) {
 	node := &Node{copyChosen: o.Config.Given("syncFromLastFile"), compactedDue: make(chan struct{}, 1),
 		o: o}
+	node.polling = polling.New(polling.Options{Clock: o.Clock, Log: o.Log, Self: o.Self, Store: o.Store,
+		Registrar: o.Registrar, Access: o.Access, Server: o.Server, Master: node.master, MasterRange: node.masterRange,
+		Linked: node.Linked, Slaves: node.Slaves, TopicSyncTimeout: o.TopicSyncTimeout})
 	if err := node.initRole(); err != nil {
 		return nil, err
 	}
@@ -134,7 +137,6 @@ func New(o Options) (*Node, error) {
 
 // initRole sets up replication for the configured role.
 func (node *Node) initRole() error {
-	node.topicSyncs.wake = make(chan struct{}, 1)
 	if v := node.o.Topics.DataVersion(); v.Counter > 0 {
 		node.topicsAsOf.Store(v.Timestamp)
 	}

@@ -25,7 +25,7 @@ func (node *Node) Linked() bool {
 
 // dialMaster connects to the master's HA port.
 func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error) {
-	node.refreshTopics(ctx) // the log is worth copying even if this fails
+	node.polling.RefreshTopics(ctx) // the log is worth copying even if this fails
 	if node.controlled != nil && node.link.is(unknownMaster) && node.o.State.Polling() {
 		return nil, errors.New("broker: it is not known yet whether the new master writes state records")
 	}

@@ -11,6 +11,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/registry"
 	"skylark/broker/internal/state"
+	"skylark/broker/internal/tasks"
 	"skylark/broker/offset"
 	"skylark/client"
 	"skylark/codec"
@@ -72,7 +73,7 @@ func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*Follo
 	if node.o.Self.IsSlave() {
 		return nil, ErrNotMaster
 	}
-	node.addFollower(c, false)
+	node.addFollower(&follower{conn: c})
 	if h.Complete && !h.Offered && !node.o.State.Logging() {
 		return &FollowStateResponse{Blank: true}, nil
 	}
@@ -90,7 +91,7 @@ func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*Follo
 func (node *Node) joinMaster(ctx context.Context) (end store.PhyOffset, err error) {
 	h, err := node.askToFollow(ctx, false)
 	if err == nil && h.Blank {
-		node.syncUsers(ctx)
+		node.polling.CopyUsers(ctx)
 		if err = node.sync.Load().OfferIfOlder(ctx); err == nil {
 			h, err = node.askToFollow(ctx, true)
 		}
@@ -188,9 +189,6 @@ func (node *Node) giveOwnOffsets(ctx context.Context) error {
 	return nil
 }
 
-// dispatchPoll is how often awaitDispatched looks.
-const dispatchPoll = 2 * time.Millisecond
-
 // awaitDispatched waits until the log is confirmed and dispatched up to end.
 func (node *Node) awaitDispatched(ctx context.Context, end store.PhyOffset, limit time.Duration) error {
 	if !node.awaitFor(ctx, limit, func() bool { return node.o.Store.DispatchedWhere() >= end }) {
@@ -200,23 +198,7 @@ func (node *Node) awaitDispatched(ctx context.Context, end store.PhyOffset, limi
 }
 
 func (node *Node) awaitFor(ctx context.Context, limit time.Duration, cond func() bool) bool {
-	if cond() {
-		return true
-	}
-	deadline := node.o.Clock.Now().Add(limit)
-	t := node.o.Clock.NewTicker(dispatchPoll)
-	defer t.Stop()
-	for !cond() {
-		select {
-		case <-ctx.Done():
-			return false
-		case <-t.C():
-		}
-		if !node.o.Clock.Now().Before(deadline) {
-			return cond()
-		}
-	}
-	return true
+	return tasks.Await(ctx, node.o.Clock, limit, cond)
 }
 
 // Standby reports that controllers decide the role, and that this broker does not have the master's state.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"skylark/broker/internal/polling"
 	"skylark/broker/internal/registry"
 	"skylark/broker/slave"
 	"skylark/store"
@@ -30,37 +31,25 @@ func (node *Node) synchronize() {
 		case <-node.o.Tasks.Stopping():
 			return
 		case <-node.wake:
-			node.syncTables(ctx, true, syncAll)
-		case <-node.topicSyncs.wake:
-			node.topicSyncs.serve(func() bool { return node.syncTables(ctx, true, node.topicSyncs.copyChanged) })
+			node.syncTables(ctx, true, polling.All)
+		case <-node.polling.Requested():
+			node.polling.ServeRequested(func(r polling.Round) bool { return node.syncTables(ctx, true, r) })
 		case <-all.C():
-			node.syncTables(ctx, true, syncAll)
+			node.syncTables(ctx, true, polling.All)
 		case <-timers.C():
 			if addr := node.o.Config.Store().HaMasterAddress; addr != "" && node.client != nil {
 				node.client.SetMaster(addr) // it may have been set meanwhile
 			}
-			node.syncTables(ctx, false, syncTimer)
+			node.syncTables(ctx, false, polling.Timer)
 			node.fetchCompacted()
 		case <-offsets.C():
 			if at := node.o.Store.DispatchedWhere(); at != adoptedTo && node.client != nil && !node.Linked() {
 				adoptedTo = at
 				node.adoptTopics()
 			}
-			node.syncTables(ctx, false, syncOffsets)
+			node.syncTables(ctx, false, polling.Offsets)
 		}
 	}
-}
-
-func syncAll(ctx context.Context, s *slave.SlaveSynchronize) bool { return s.SyncAll(ctx) }
-
-func syncTimer(ctx context.Context, s *slave.SlaveSynchronize) bool {
-	s.SyncTimer(ctx)
-	return true
-}
-
-func syncOffsets(ctx context.Context, s *slave.SlaveSynchronize) bool {
-	s.SyncOffsets(ctx)
-	return true
 }
 
 // wakeSync asks for an immediate copy of the master's tables.
@@ -71,9 +60,9 @@ func (node *Node) wakeSync() {
 	}
 }
 
-// syncTables copies the users and then runs f, unless the master writes state records. With ask it finds that out anew. It
-// returns false if there is no master or the copy failed.
-func (node *Node) syncTables(ctx context.Context, ask bool, f func(context.Context, *slave.SlaveSynchronize) bool) bool {
+// syncTables copies the users and then runs round, unless the master writes state records. With ask it finds that out anew.
+// It returns false if there is no master or the copy failed.
+func (node *Node) syncTables(ctx context.Context, ask bool, round polling.Round) bool {
 	sync := node.sync.Load()
 	if s := node.controlled; s != nil {
 		s.syncing.Lock()
@@ -107,8 +96,8 @@ func (node *Node) syncTables(ctx context.Context, ask bool, f func(context.Conte
 		// Until a snapshot comes, the topics say which format the queues have, and which are compacted.
 		return !ask || node.o.State.Status().Complete || sync.PeekTopics(ctx)
 	}
-	usersCopied := node.syncUsers(ctx)
-	return f(ctx, sync) && usersCopied
+	usersCopied := node.polling.CopyUsers(ctx)
+	return round(ctx, sync) && usersCopied
 }
 
 // newSynchronize returns a copier for the current delivery engines.
@@ -119,7 +108,8 @@ func (node *Node) newSynchronize() *slave.SlaveSynchronize {
 		Master: node.master,
 		Topics: node.o.Topics, Groups: node.o.Groups, Offsets: node.o.Offsets, Schedule: s.Schedule, Modes: node.o.Modes,
 		Timer: s.Timer, Statics: node.o.Statics, LastLeader: node.controlled != nil && node.leaderReceipt() != nil,
-		Acting: node.o.Self.Acting.Load, Group: node.GroupName(), TopicsCopied: node.TopicsCopied, AwaitLog: node.awaitMasterLog})
+		Acting: node.o.Self.Acting.Load, Group: node.GroupName(), TopicsCopied: node.TopicsCopied,
+		AwaitLog: node.polling.AwaitMasterLog})
 }
 
 // CopyTables brings all tables to the state of the master now, as a slave does before it takes over.
@@ -127,7 +117,7 @@ func (node *Node) CopyTables() error {
 	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), registry.QueryTimeout)
 	defer cancel()
 	linked := node.Linked() // state records come only that way
-	if !node.o.Self.IsSlave() || !node.syncTables(ctx, true, syncAll) || node.link.is(loggingMaster) && !linked {
+	if !node.o.Self.IsSlave() || !node.syncTables(ctx, true, polling.All) || node.link.is(loggingMaster) && !linked {
 		return errors.New("this broker is no slave, or its master's tables cannot be copied: see its log")
 	}
 	return nil

@@ -1,0 +1,32 @@
+package tasks
+
+import (
+	"context"
+	"time"
+
+	"skylark/internal/clock"
+)
+
+// awaitInterval is how often Await looks.
+const awaitInterval = 2 * time.Millisecond
+
+// Await polls cond until it holds. It returns false if limit has passed or ctx has ended before that.
+func Await(ctx context.Context, c clock.Clock, limit time.Duration, cond func() bool) bool {
+	if cond() {
+		return true
+	}
+	deadline := c.Now().Add(limit)
+	t := c.NewTicker(awaitInterval)
+	defer t.Stop()
+	for !cond() {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-t.C():
+		}
+		if !c.Now().Before(deadline) {
+			return cond()
+		}
+	}
+	return true
+}
