@@ -1,9 +1,11 @@
 package store
 
 import (
+	"fmt"
 	"maps"
 
 	"skylark/codec"
+	"skylark/store/internal/base"
 )
 
 // DeleteTopic removes the queues of a topic and their files. Its records stay in the log until they expire, without a way
@@ -61,3 +63,43 @@ func (s *MessageStore) DeleteTopicBefore(topic string, end PhyOffset) error {
 
 // LimitDeletions lowers the deletions that a former master made beyond the end of this log.
 func (s *MessageStore) LimitDeletions() error { return s.queues.LimitDeletions() }
+
+// QueueEnd is the queue offset that a queue's next message gets.
+type QueueEnd struct {
+	Topic   string
+	QueueID int32
+	Next    QueueOffset
+}
+
+// QueueEnds yields the end of each queue that has had a message.
+func (s *MessageStore) QueueEnds(yield func(QueueEnd) bool) {
+	for _, topic := range s.queues.Topics() {
+		for _, id := range s.queues.QueueIDs(topic) {
+			cq := s.queues.Lookup(topic, id)
+			if cq == nil {
+				continue
+			}
+			_, next := cq.Bounds()
+			if !s.Following() {
+				next = max(next, cq.Info().Next.Load())
+			}
+			if next > 0 && !yield(QueueEnd{topic, id, QueueOffset(next)}) {
+				return
+			}
+		}
+	}
+}
+
+// ContinueQueue makes a queue without messages go on at an end that another replica had when its log ended at asOf.
+// It does nothing to a queue that has messages, is further already, or was deleted since.
+func (s *MessageStore) ContinueQueue(end QueueEnd, asOf PhyOffset) error {
+	if !base.IsTopicDirName(end.Topic) || end.QueueID < 0 || end.Next < 0 {
+		return fmt.Errorf("store: queue %d of %q cannot end at %d", end.QueueID, end.Topic, end.Next)
+	}
+	if cq := s.queues.Lookup(end.Topic, end.QueueID); cq != nil {
+		if first, next := cq.Bounds(); first < next || next >= int64(end.Next) {
+			return nil
+		}
+	}
+	return s.queues.StartAt(base.QueueKey{Topic: end.Topic, QueueID: end.QueueID}, int64(end.Next), asOf)
+}

@@ -25,10 +25,11 @@ import (
 // controlled is the state of a broker whose role the controllers decide. Until it gets its first role, it is a slave
 // without a master and has no routes.
 type controlled struct {
-	ha       *ha.AutoSwitchHAService
-	manager  atomic.Pointer[replicas.Service] // nil before Start
-	identity replicas.Identity
-	tasks    sync.WaitGroup
+	ha        *ha.AutoSwitchHAService
+	manager   atomic.Pointer[replicas.Service] // nil before Start
+	borrowing atomic.Pointer[borrowing]        // nil unless a new master waits for the state
+	identity  replicas.Identity
+	tasks     sync.WaitGroup
 
 	// Owned by takeRole, whose calls do not overlap.
 	isMaster bool

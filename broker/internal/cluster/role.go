@@ -48,11 +48,13 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 		}
 		node.o.Produce.RebuildDuplicates()
 	}
+	confirmed := node.o.Store.DispatchedWhere()
 	if err := s.ha.BecomeMaster(ctx, id, r.Epoch, r.SyncStateSet, r.SyncStateSetEpoch); err != nil {
 		return err
 	}
 	inherited := node.o.Store.MaxPhyOffset()
 	if !s.isMaster {
+		node.borrowState(ctx, confirmed)
 		if err := node.o.State.Lead(); err != nil {
 			return err
 		}

@@ -36,7 +36,7 @@ type FollowStateHeader struct {
 	Complete bool            `ext:"complete"`
 	ReadFrom store.PhyOffset `ext:"readFrom"`
 	LogEnd   store.PhyOffset `ext:"logEnd"`
-	// Offered means that the slave has dealt with FollowStateResponse.Blank.
+	// Offered means that the slave has dealt with FollowStateResponse.Blank. In controller mode the body is its image.
 	Offered bool `ext:"offered"`
 }
 
@@ -66,9 +66,14 @@ type stateLink struct {
 func (s *stateLink) is(kind masterKind) bool { return masterKind(s.kind.Load()) == kind }
 
 // ServeFollowState answers a slave. c is the connection on which the slave can be asked for parts of its log.
-func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*FollowStateResponse, error) {
+func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader, image []byte) (*FollowStateResponse, error) {
 	if h.Group != node.GroupName() {
 		return nil, refusal.Newf(codec.RespNoPermission, "this broker is no replica of %q", h.Group)
+	}
+	if s := node.controlled; s != nil {
+		if b := s.borrowing.Load(); b != nil {
+			return node.serveLender(b, h, image)
+		}
 	}
 	if node.o.Self.IsSlave() {
 		return nil, ErrNotMaster
@@ -90,7 +95,9 @@ func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*Follo
 // the end of a logging master's log.
 func (node *Node) joinMaster(ctx context.Context) (end store.PhyOffset, err error) {
 	h, err := node.askToFollow(ctx, false)
-	if err == nil && h.Blank {
+	if err == nil && h.Blank && node.controlled != nil {
+		h, err = node.askToFollow(ctx, true)
+	} else if err == nil && h.Blank {
 		node.polling.CopyUsers(ctx)
 		if err = node.sync.Load().OfferIfOlder(ctx); err == nil {
 			h, err = node.askToFollow(ctx, true)
@@ -113,6 +120,9 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 	st, req := node.o.State.Status(), codec.NewRequest(codec.ReqFollowState)
 	codec.EncodeHeader(req, &FollowStateHeader{Group: node.GroupName(), Complete: st.Complete, ReadFrom: st.ReadFrom,
 		LogEnd: node.o.Store.MaxPhyOffset(), Offered: offered})
+	if offered && node.controlled != nil {
+		req.Body = node.o.State.Image()
+	}
 	answer, err := c.Do(ctx, addr, req)
 	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || node.refusedByJava(ctx, addr, err) {
 		node.link.kind.Store(int32(polledMaster))

@@ -54,5 +54,5 @@ func (p *clusterProcessor) readLog(_ *rpc.Request, h *cluster.ReadLogHeader) res
 }
 
 func (p *clusterProcessor) followState(r *rpc.Request, h *cluster.FollowStateHeader) response {
-	return headerResult(p.node.ServeFollowState(r.Conn(), h))
+	return headerResult(p.node.ServeFollowState(r.Conn(), h, r.Cmd.Body))
 }

@@ -37,9 +37,11 @@ type replica struct {
 	stale bool
 	// polling means that the master writes no state records. Those in the log are older than the tables.
 	polling bool
-	saved   checkpointState
-	problem string
-	buf     []byte
+	// borrowed means that the image is another replica's, and its position may be outside this log.
+	borrowed bool
+	saved    checkpointState
+	problem  string
+	buf      []byte
 }
 
 // beginAtEnd gives the image up and leaves out the records that are in the log: the tables may be newer than those.
@@ -88,11 +90,8 @@ func isGone(err error) bool {
 // wasCut reports whether the log has lost the last record that was read, other than by expiry.
 func (l *Log) wasCut() bool {
 	st := l.o.Store
-	if l.at.storeTime == 0 {
+	if l.at.storeTime == 0 || l.at.phyOffset < st.MinPhyOffset() { // expiry keeps the end of a queue
 		return l.at.next > st.MaxOffset(codec.StateTopic, 0)
-	}
-	if l.at.phyOffset < st.MinPhyOffset() {
-		return false
 	}
 	rec, err := l.read(l.at.phyOffset)
 	return isGone(err) || err == nil && (rec.StoreTimestamp != l.at.storeTime || rec.QueueOffset != l.at.next-1)
@@ -144,6 +143,8 @@ func (l *Log) take(p codec.PhyOffset) error {
 	if b == nil || l.polling {
 		return nil
 	}
+	ends := b.take(queueEnds)
+	defer func() { l.report(l.startQueues(ends, p+1)) }() // after the tables: a topic decides the format of its queues
 	l.imageAt = l.at
 	l.saved.unsavedBytes += rec.TotalSize
 	follows := !l.leading.Load()
@@ -273,9 +274,9 @@ func (l *Log) applyTail() error {
 		}
 		if err == nil && string(rec.Topic) == codec.StateTopic && rec.QueueOffset >= l.at.next {
 			b, isSnapshot, _ := parts.add(rec.Body) // take reports a record that cannot be read
-			switch {
+			switch ends := b.take(queueEnds); {
 			case b != nil && isSnapshot:
-				err = l.restore(b)
+				err = errors.Join(l.restore(b), l.startQueues(ends, p+1))
 			case b != nil:
 				err = l.applyToTables(b)
 			}
@@ -289,8 +290,8 @@ func (l *Log) applyTail() error {
 		}
 		p = next
 	}
-	if l.polling {
-		l.polling = false
+	if l.polling || l.borrowed {
+		l.polling, l.borrowed = false, false
 		l.beginAtEnd()
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path"
+	"strings"
 	"time"
 
 	"skylark/codec"
@@ -17,7 +18,7 @@ import (
 
 const (
 	checkpointFile = "stateCheckpoint"
-	// stopFile exists after a clean stop. It holds the fingerprint of the tables' files at that time.
+	// stopFile exists after a clean stop. It holds the fingerprints of tableFiles and runFiles at that time.
 	stopFile        = "stateCheckpoint.stopped"
 	checkpointMagic = "SKYSTA01"
 
@@ -30,6 +31,9 @@ const (
 // tableFiles are Java's files and others that an operator or another broker may have changed during a stop.
 var tableFiles = []string{tablelog.TopicsFile, tablelog.GroupsFile, tablelog.OffsetsFile, tablelog.LightOffsetsFile,
 	"topicQueueMapping.json", "messageRequestMode.json", "delayOffset.json", "consumerOrderInfo.json", "users.json"}
+
+// runFiles change when Java's broker starts, when any broker stores a message, and when one becomes master.
+var runFiles = []string{"../lock", "../checkpoint", "../epochFileCheckpoint"}
 
 // checkpointState describes the file.
 type checkpointState struct {
@@ -46,6 +50,8 @@ type checkpointState struct {
 type Origin struct {
 	// Ours means that the tables' files have not changed behind the checkpoint's back.
 	Ours bool
+	// Edited means that they have, and that nothing shows that a broker has run since.
+	Edited bool
 }
 
 // ReadOrigin looks at a store that is not open. crashed means that its last broker did not stop cleanly.
@@ -55,22 +61,24 @@ func ReadOrigin(fsys vfs.FS, rootDir string, crashed bool) Origin {
 		return Origin{}
 	}
 	if stopped, err := vfs.ReadFile(fsys, path.Join(dir, stopFile)); err == nil {
-		return Origin{Ours: string(stopped) == fingerprint(fsys, dir)}
+		tables, others, _ := strings.Cut(string(stopped), "\n")
+		ours := tables == fingerprint(fsys, dir, tableFiles)
+		return Origin{Ours: ours, Edited: !ours && others == fingerprint(fsys, dir, runFiles)}
 	}
 	lock, _ := vfs.ReadFile(fsys, path.Join(rootDir, "lock")) // Java writes its name there at each start
 	abort, _ := vfs.ReadFile(fsys, path.Join(rootDir, "abort"))
 	return Origin{Ours: crashed && string(lock) != "lock" && bytes.HasSuffix(abort, []byte("\n"))}
 }
 
-func fingerprint(fsys vfs.FS, dir string) string {
+func fingerprint(fsys vfs.FS, dir string, files []string) string {
 	var sum uint32
-	for _, name := range tableFiles {
+	for _, name := range files {
 		for _, suffix := range []string{"", tablelog.JournalSuffix} {
 			data, _ := vfs.ReadFile(fsys, path.Join(dir, name+suffix)) // most are missing
 			sum = crc32.Update(crc32.Update(sum, crc32.IEEETable, data), crc32.IEEETable, []byte{0})
 		}
 	}
-	return fmt.Sprintf("%08x\n", sum)
+	return fmt.Sprintf("%08x", sum)
 }
 
 // Open sets the tables, which are loaded from their files, to the checkpoint and the confirmed records behind it.
@@ -82,11 +90,13 @@ func (l *Log) Open(tables Tables, origin Origin) error {
 	if l.saved.exists = !errors.Is(err, fs.ErrNotExist); !l.saved.exists && !l.o.Elected {
 		return nil
 	}
-	if err == nil && !origin.Ours {
+	if err == nil && !origin.Ours && !(origin.Edited && l.o.Elected) {
 		err = errors.New("the tables were changed while this broker was stopped")
-	}
-	if err == nil {
-		err = l.decodeCheckpoint(data)
+	} else if err == nil {
+		if err = l.load(data); err != nil && l.rewindToSnapshot() {
+			l.o.Log.Warn("the replicated state is rebuilt from the log", "reason", err)
+			err = nil
+		}
 	}
 	if err != nil && l.saved.exists {
 		l.o.Log.Warn("the tables' files count in place of the checkpoint of the replicated state", "reason", err)
@@ -110,30 +120,47 @@ func (l *Log) Open(tables Tables, origin Origin) error {
 // CRC-32 of all that. Without an image it only says from where on the records are newer than the tables' files.
 const checkpointHeader = len(checkpointMagic) + 4*8
 
-func (l *Log) decodeCheckpoint(data []byte) error {
+func encodeCheckpoint(at position, image, own []byte) []byte {
+	data := []byte(checkpointMagic)
+	for _, n := range []int64{int64(at.next), int64(at.phyOffset), at.storeTime, int64(len(image))} {
+		data = binary.BigEndian.AppendUint64(data, uint64(n))
+	}
+	data = append(append(data, image...), own...)
+	return binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
+}
+
+// decodeCheckpoint returns nil batches for a checkpoint without an image.
+func decodeCheckpoint(data []byte) (at position, image, own *batch, err error) {
 	n := len(data) - crc32.Size
 	if n < checkpointHeader || string(data[:len(checkpointMagic)]) != checkpointMagic ||
 		binary.BigEndian.Uint32(data[n:]) != crc32.ChecksumIEEE(data[:n]) {
-		return errors.New("the checkpoint is damaged")
+		return at, nil, nil, errors.New("the checkpoint is damaged")
 	}
 	number := func(i int) uint64 { return binary.BigEndian.Uint64(data[len(checkpointMagic)+8*i:]) }
 	r := reader{rest: data[checkpointHeader:n]}
-	at := position{codec.QueueOffset(number(0)), codec.PhyOffset(number(1)), int64(number(2))}
+	at = position{codec.QueueOffset(number(0)), codec.PhyOffset(number(1)), int64(number(2))}
 	if len(r.rest) == 0 {
-		l.at, l.imageAt, l.saved.at = at, at, at
-		return nil
+		return at, nil, nil, nil
 	}
-	image, err := decodeBatch(r.bytes(number(3)))
+	stored, err := decodeBatch(r.bytes(number(3)))
+	if err != nil {
+		return at, nil, nil, err
+	}
+	image = new(batch)
+	image.apply(stored)
+	own, err = decodeBatch(r.rest)
+	return at, image, own, err
+}
+
+// load sets the replica to a checkpoint.
+func (l *Log) load(data []byte) error {
+	at, image, own, err := decodeCheckpoint(data)
 	if err != nil {
 		return err
 	}
-	own, err := decodeBatch(r.rest)
-	if err != nil {
-		return err
+	if l.at, l.imageAt, l.saved.at = at, at, at; image != nil {
+		l.image, l.own, l.complete, l.saved.sizeBytes = *image, *own, true, len(data)
 	}
-	l.image.apply(image)
-	l.at, l.imageAt, l.own, l.complete = at, at, *own, true
-	l.saved.at, l.saved.sizeBytes = l.at, len(data)
 	return nil
 }
 
@@ -160,12 +187,7 @@ func (l *Log) save() error {
 	if l.complete {
 		image, own = l.image.encode(), l.own.encode()
 	}
-	data := []byte(checkpointMagic)
-	for _, n := range []int64{int64(l.imageAt.next), int64(l.imageAt.phyOffset), l.imageAt.storeTime, int64(len(image))} {
-		data = binary.BigEndian.AppendUint64(data, uint64(n))
-	}
-	data = append(append(data, image...), own...)
-	data = binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
+	data := encodeCheckpoint(l.imageAt, image, own)
 	l.saved.exists = true
 	if err := vfs.WriteFileAtomic(l.o.FS, path.Join(l.o.ConfigDir, checkpointFile), data, false); err != nil {
 		return fmt.Errorf("state: checkpoint: %w", err)
@@ -233,5 +255,6 @@ func (l *Log) Seal() error {
 	if !l.Logging() || !l.saved.exists {
 		return nil
 	}
-	return vfs.WriteFileAtomic(l.o.FS, path.Join(l.o.ConfigDir, stopFile), []byte(fingerprint(l.o.FS, l.o.ConfigDir)), false)
+	sums := fingerprint(l.o.FS, l.o.ConfigDir, tableFiles) + "\n" + fingerprint(l.o.FS, l.o.ConfigDir, runFiles)
+	return vfs.WriteFileAtomic(l.o.FS, path.Join(l.o.ConfigDir, stopFile), []byte(sums), false)
 }

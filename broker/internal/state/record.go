@@ -30,6 +30,8 @@ const (
 	Offsets
 	Order
 	tableCount
+	// queueEnds is part of a snapshot only. It is applied to the store, and not kept.
+	queueEnds = tableCount
 )
 
 // durableTables are those whose files are synced at each change. A start derives them from the log, so that is flushed too.
@@ -41,7 +43,7 @@ type tableSet uint32
 func (s tableSet) has(id TableID) bool { return s&(1<<id) != 0 }
 
 // batch holds entries of each table: changes, or the whole image.
-type batch [tableCount]tablelog.Entries
+type batch [tableCount + 1]tablelog.Entries
 
 func (b *batch) tables() (s tableSet) {
 	for id, e := range b {
@@ -59,6 +61,14 @@ func (b *batch) add(id TableID, changes tablelog.Entries) {
 	} else {
 		maps.Copy(b[id], changes)
 	}
+}
+
+// take removes a table from b and returns it.
+func (b *batch) take(id TableID) (e tablelog.Entries) {
+	if b != nil {
+		e, b[id] = b[id], nil
+	}
+	return e
 }
 
 // apply makes changes in the image b.
@@ -154,7 +164,7 @@ func decodeBatch(data []byte) (*batch, error) {
 				}
 			}
 		}
-		if id < tableCount {
+		if int(id) < len(b) {
 			b[id] = e
 		}
 	}

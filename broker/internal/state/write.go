@@ -180,6 +180,7 @@ func (l *Log) appendChanges(barrier bool) error {
 		for id := tableCount; id > 0; id-- {
 			b[id-1] = l.tables[id-1].Snapshot()
 		}
+		b[queueEnds] = l.readQueueEnds()
 	} else if b.tables() == 0 && !barrier {
 		return nil
 	}
@@ -245,7 +246,8 @@ func (l *Log) Serve(slave Status) error {
 	}
 	// A snapshot that spans files must serve for a while too, or each request would append another.
 	ahead := w.snapshotEnd > 0 && (w.snapshotAt >= from || slave.ReadFrom == 0 && w.snapshotEnd >= from)
-	w.wantSnapshot = w.wantSnapshot || !slave.Complete && !ahead
+	// A slave that ends before this log begins drops its own, with its queues.
+	w.wantSnapshot = w.wantSnapshot || (!slave.Complete || slave.ReadFrom < st.MinPhyOffset()) && !ahead
 	wanted := w.wantSnapshot
 	l.mu.Unlock()
 	if !wanted {
