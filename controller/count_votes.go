@@ -74,16 +74,15 @@ func (r roll) electable(g *replicas.Group, unclean bool) []beat {
 	for _, b := range votes {
 		total = max(total, b.totalReplicas)
 	}
-	set := g.SyncStateSet
-	var found []beat
-	if in := g.Inherited; in.MasterEpoch > 0 {
-		// The last master confirmed nothing, so the set before it still holds all that is confirmed.
-		found, set = filter(votes, func(b beat) bool { return hasInherited(b, in) }), in.SyncStateSet
-	}
-	if len(found) == 0 {
-		found = complete(g, set, votes, total/2+1)
-	}
 	everybody := allVoted(g, g.SyncStateSet, votes) && len(votes) >= total
+	var found []beat
+	if in := g.Inherited; in.MasterEpoch == 0 {
+		found = complete(g, g.SyncStateSet, votes, total/2+1)
+	} else if found = filter(votes, func(b beat) bool { return hasInherited(b, in) }); len(found) == 0 {
+		found = complete(g, in.SyncStateSet, votes, total/2+1)
+		// A later epoch without the inherited log is a dead branch.
+		votes = filter(votes, func(b beat) bool { return unclean || b.vote.LogEpoch <= in.LogEpoch })
+	}
 	if len(found) == 0 && (unclean || len(g.SyncStateSet) == 0 || everybody) {
 		return longest(votes)
 	}

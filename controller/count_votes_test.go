@@ -72,4 +72,9 @@ func TestElectable(t *testing.T) {
 	g.Inherited.SyncStateSet = []int64{1, 2}
 	f([]int64{2}, ok(2, 19), voter(3, 6, 40, true))
 	f(nil, voter(3, 6, 40, true))
+	g.Inherited.SyncStateSet = nil // 1 has shown its whole log
+	f([]int64{2}, ok(2, 20))
+	f(nil, ok(2, 19), ok(3, 10))
+	f(nil, ok(2, 19), voter(3, 6, 40, true))
+	f([]int64{2}, ok(2, 19), voter(3, 6, 40, true), wiped(4))
 }

@@ -215,7 +215,7 @@ func (e *elections) countVotes(g *replicas.Group, r roll, p *poll) {
 		live.Epoch = max(live.Epoch, b.live.Epoch) // the new epoch must exceed every known one
 	}
 	e.proposeStep(g, &replicas.Event{Live: []replicas.Live{live}, Unclean: !g.InSync(live.ID),
-		Inherited: &replicas.Inherited{LogEpoch: winner.vote.LogEpoch, End: winner.vote.End}})
+		Inherited: &replicas.Inherited{LogEpoch: winner.vote.LogEpoch, End: winner.vote.End}, Hides: winner.vote.Hides})
 }
 
 // remind sends replicas a notification without a master, which makes them vote.

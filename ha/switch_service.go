@@ -138,7 +138,7 @@ func (s *AutoSwitchHAService) BecomeMaster(ctx context.Context, id int64, master
 	if err != nil {
 		return err
 	}
-	s.lead(id, masterEpoch, set, setEpoch, false, 0)
+	s.lead(id, masterEpoch, set, setEpoch, nil)
 	s.o.Slog.Info("master again", "masterEpoch", masterEpoch, "syncStateSet", set, "syncStateSetEpoch", setEpoch)
 	return nil
 }
@@ -177,7 +177,8 @@ func (s *AutoSwitchHAService) leadFirst(ctx context.Context, id int64, masterEpo
 	s.shown = -1 // makes publish pass it to the store again
 	s.mu.Unlock()
 	s.confirm.Store(int64(min(max(store.PhyOffset(s.confirm.Load()), s.o.Log.DispatchedWhere()), end)))
-	if s.showsAll(id, set) {
+	showsAll := s.showsAll(id, set, end)
+	if showsAll {
 		s.o.Log.ConfirmTo(end)
 	}
 	if err := s.dispatched(ctx); err != nil {
@@ -189,7 +190,7 @@ func (s *AutoSwitchHAService) leadFirst(ctx context.Context, id int64, masterEpo
 	if err := s.beginEpoch(masterEpoch, end); err != nil {
 		return err
 	}
-	s.lead(id, masterEpoch, set, setEpoch, true, end)
+	s.lead(id, masterEpoch, set, setEpoch, &takeover{end, showsAll})
 	if err := s.o.Log.Lead(); err != nil {
 		s.leave()
 		return err
@@ -211,12 +212,14 @@ func (s *AutoSwitchHAService) stopFollowing() (store.PhyOffset, error) {
 	return s.o.Log.CutTail()
 }
 
-// showsAll reports whether a new master with this set confirms the whole log that it starts with. In quorum
-// mode it does not: a majority that lacks the end of that log may still replace it (see vote.go).
-func (s *AutoSwitchHAService) showsAll(id int64, set []int64) bool {
+// showsAll reports whether a new master with this set confirms the whole log that it starts with.
+func (s *AutoSwitchHAService) showsAll(id int64, set []int64, end store.PhyOffset) bool {
 	live := s.o.Live()
 	alone := !slices.ContainsFunc(set, func(other int64) bool { return other != id })
-	return live.Majority <= 1 && (alone || !live.AllAckInSyncStateSet)
+	if live.Majority > 1 {
+		return alone && !s.hidesTail(end)
+	}
+	return alone || !live.AllAckInSyncStateSet
 }
 
 // dispatched waits until all that may be shown has its queue entries.
@@ -238,21 +241,26 @@ func (s *AutoSwitchHAService) dispatched(ctx context.Context) error {
 	return nil
 }
 
-// lead begins to count copies. If first is set, this replica was a slave until now and its log ends at end.
-func (s *AutoSwitchHAService) lead(id int64, masterEpoch int32, set []int64, setEpoch int32, first bool,
-	end store.PhyOffset) {
-	s.witness.caughtUp()
+// takeover describes the log of a slave that becomes the master.
+type takeover struct {
+	end      store.PhyOffset
+	showsAll bool
+}
+
+// lead begins to count copies. first is nil if this replica is the master already.
+func (s *AutoSwitchHAService) lead(id int64, masterEpoch int32, set []int64, setEpoch int32, first *takeover) {
+	s.witness.leads(masterEpoch)
 	s.mu.Lock()
 	known := store.PhyOffset(s.confirm.Load())
 	confirmed := min(max(known, s.o.Log.DispatchedWhere()), s.o.Log.MaxPhyOffset())
 	s.id, s.epoch, s.deposedAt = id, masterEpoch, noEnd
-	if first {
-		s.ledFrom, s.copiedTo = end, known
-		if s.followed.Swap(false) && s.showsAll(id, set) { // the previous master has a copy of the rest
-			s.copiedTo = end
+	if first != nil {
+		s.ledFrom, s.copiedTo = first.end, known
+		if s.followed.Swap(false) && first.showsAll { // the previous master has a copy of the rest
+			s.copiedTo = first.end
 		}
-		if s.showsAll(id, set) { // no election can pick a log without these bytes
-			confirmed = end
+		if first.showsAll { // no election can pick a log without these bytes, see vote.go
+			confirmed = first.end
 		}
 		s.group = newGroupTransferService(s.o.Clock, s.confirmed)
 	}

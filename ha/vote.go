@@ -17,9 +17,10 @@ import (
 //  3. The controllers wait for so many intact members that one of them must have every confirmed byte,
 //     and elect a log that is at least as long as theirs.
 //
-// The new master is alone in the set. It confirms nothing, not even the end of the log that it was elected
-// with, until the set has a majority again. Until then the controllers keep the previous set, so that the
-// next election can count its members' votes in the same way.
+// The new master is alone in the set, and confirms nothing new until the set has a majority again. As a rule it
+// confirms the log that it was elected with at once: its previous master has a copy, and the controllers record
+// that position and elect nobody who lacks it. If the end of that log may be on no other replica, the new master
+// hides it instead, and the next election asks no more of a candidate than this one did.
 //
 // A vote needs no file. A restarted replica learns the current epoch when it registers, and takes no older
 // role.
@@ -41,6 +42,8 @@ type Vote struct {
 	// Master means that the replica is the deposed master and has run ever since: nothing after End is
 	// confirmed.
 	Master bool
+	// Hides means that the replica, if elected, confirms nothing beyond Confirmed before a slave has it.
+	Hides bool
 }
 
 // SetVoters names the replicas that vote. It must be empty unless every controller elects by votes.
@@ -71,7 +74,14 @@ func (s *AutoSwitchHAService) Vote(ctx context.Context, epoch int32) (v Vote, er
 	}
 	v.LogEpoch, v.Intact = s.o.Epochs.At(v.End-1).Epoch, s.witness.intact.Load()
 	v.Confirmed = min(s.o.Log.DispatchedWhere(), v.End)
+	v.Hides = s.hidesTail(v.End)
 	return v, nil
+}
+
+// hidesTail reports whether an intact majority may lack the end of this log: this replica wrote it as master, or
+// its master counts as intact with only what it had flushed.
+func (s *AutoSwitchHAService) hidesTail(end store.PhyOffset) bool {
+	return s.o.AwaitFlush != nil || s.witness.led.Load() >= s.o.Epochs.At(end-1).Epoch
 }
 
 // awaitSlaves waits until the available slaves have the log up to end, for drainLimit at most.

@@ -76,7 +76,7 @@ func TestVoteFences(t *testing.T) {
 				v, err := g.all[i].ha.Vote(t.Context(), g.epoch+1)
 				require.NoError(t, err)
 				require.Equal(t, Vote{End: end, LogEpoch: g.epoch, Confirmed: end, Intact: true,
-					Master: i == 0}, v)
+					Master: i == 0, Hides: i == 0}, v)
 				require.ErrorIs(t, g.all[i].ha.BecomeSlave(t.Context(), int64(i+1), g.epoch), ErrOldEpoch)
 			}
 			require.NotEqual(t, store.PutOK, putWait(m).Status)

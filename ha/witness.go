@@ -26,7 +26,8 @@ const (
 type witness struct {
 	o      *SwitchOptions
 	intact atomic.Bool
-	bootID string // "" if a crash of the process may lose part of the log
+	led    atomic.Int32 // the last epoch in which this replica may have been the master
+	bootID string       // "" if a crash of the process may lose part of the log
 
 	saving chan struct{} // a lock for the file and what follows
 	saved  *witnessFile  // nil before the first save
@@ -39,6 +40,7 @@ type witnessFile struct {
 	// Flushed means that the replica acknowledged only what was on its disk.
 	Flushed bool   `json:"flushed"`
 	BootID  string `json:"bootId"`
+	Led     int32  `json:"led"`
 	// End is the end of the log at the stop, or running.
 	End store.PhyOffset `json:"end"`
 }
@@ -52,7 +54,7 @@ func openWitness(o *SwitchOptions) *witness {
 	if !o.Buffered {
 		w.bootID = readBootID(o.Epochs.fs)
 	}
-	var last witnessFile
+	last := witnessFile{Led: o.Epochs.Last()}
 	end := o.Log.MaxPhyOffset()
 	data, err := vfs.ReadFile(o.Epochs.fs, o.Epochs.path+witnessSuffix)
 	switch {
@@ -65,6 +67,7 @@ func openWitness(o *SwitchOptions) *witness {
 		kept := last.Flushed || last.BootID != "" && last.BootID == w.bootID
 		w.intact.Store(kept && end > 0 && o.Crashed)
 	}
+	w.led.Store(last.Led)
 	return w
 }
 
@@ -88,6 +91,13 @@ func (w *witness) caughtUp() {
 	}
 }
 
+// leads records that this replica is the master of an epoch.
+func (w *witness) leads(epoch int32) {
+	w.intact.Store(true)
+	w.led.Store(epoch)
+	w.save(running)
+}
+
 // save writes the file if its content has changed. end is running, or the end of the log at a stop.
 func (w *witness) save(end store.PhyOffset) {
 	if w.o.Epochs.path == "" {
@@ -96,7 +106,7 @@ func (w *witness) save(end store.PhyOffset) {
 	w.saving <- struct{}{}
 	defer func() { <-w.saving }()
 	next := witnessFile{Intact: w.intact.Load(), Flushed: w.o.AwaitFlush != nil && w.o.Live().Majority > 1,
-		BootID: w.bootID, End: end}
+		BootID: w.bootID, Led: w.led.Load(), End: end}
 	if w.saved != nil && *w.saved == next {
 		return
 	}

@@ -265,7 +265,7 @@ func (s *Service) castVote(epoch int32) {
 		s.post(func(now time.Time) {
 			if err == nil && epoch == s.m.votes.epoch && epoch > s.m.role.Epoch {
 				s.vote.Store(&ballot.Vote{Epoch: epoch, LogEpoch: v.LogEpoch, End: int64(v.End),
-					Confirmed: int64(v.Confirmed), Intact: v.Intact, Master: v.Master})
+					Confirmed: int64(v.Confirmed), Intact: v.Intact, Master: v.Master, Hides: v.Hides})
 				s.o.Log.Info("voted", "masterEpoch", epoch, "phyOffset", v.End, "logEpoch", v.LogEpoch,
 					"intact", v.Intact)
 			}

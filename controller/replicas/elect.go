@@ -31,17 +31,11 @@ func (s *State) electMaster(g *Group, e *Event) Decision {
 		return refuse(g, codec.RespControllerMasterStillExist,
 			"The old master %d is still alive, not need to elect new master for broker %s", elected, e.Broker)
 	case elected != 0:
-		before := g.SyncStateSet
-		if g.Inherited.MasterEpoch > 0 {
-			before = g.Inherited.SyncStateSet
-		}
+		before := *g
 		g.skipEpochs(e)
 		g.setMaster(elected)
 		g.setSyncStateSet([]int64{elected})
-		if e.Inherited != nil {
-			g.Inherited = Inherited{MasterEpoch: g.MasterEpoch, LogEpoch: e.Inherited.LogEpoch,
-				End: e.Inherited.End, SyncStateSet: before}
-		}
+		g.inherit(&before, e)
 		d := done(g)
 		d.Elected = true
 		return d
@@ -52,6 +46,20 @@ func (s *State) electMaster(g *Group, e *Event) Decision {
 		return refuse(g, codec.RespControllerMasterNotAvailable, "Old master has down and failed to elect a new broker master")
 	default:
 		return refuse(g, codec.RespControllerElectMasterFailed, "Failed to elect a new master")
+	}
+}
+
+// inherit records what the successor of a master that was elected by votes must have.
+func (g *Group) inherit(before *Group, e *Event) {
+	switch {
+	case e.Inherited == nil:
+	case e.Hides && before.Inherited.MasterEpoch > 0:
+		g.Inherited = before.Inherited
+	default:
+		g.Inherited = Inherited{MasterEpoch: g.MasterEpoch, LogEpoch: e.Inherited.LogEpoch, End: e.Inherited.End}
+		if e.Hides {
+			g.Inherited.SyncStateSet = before.SyncStateSet
+		}
 	}
 }
 

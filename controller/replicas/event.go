@@ -76,6 +76,8 @@ type Event struct {
 	Unknown []int64 `json:"unknown,omitempty"`
 	// Inherited is the winner's log in an election by votes. Live then holds only the winner.
 	Inherited *Inherited `json:"inherited,omitempty"`
+	// Hides means that the winner does not confirm that log while it is alone.
+	Hides bool `json:"hides,omitempty"`
 }
 
 // Encode gives the bytes for the log.

@@ -33,14 +33,14 @@ type Group struct {
 	Inherited Inherited `json:"inherited,omitzero"`
 }
 
-// Inherited describes the election by votes of a master that is still alone in the SyncStateSet, and so has
-// confirmed nothing.
+// Inherited is the log with which a master was elected by votes. Nothing beyond it is confirmed until the
+// SyncStateSet grows, so any replica that has this log may become master.
 type Inherited struct {
 	MasterEpoch int32 `json:"masterEpoch"` // of the election; 0 = none
-	// LogEpoch and End are where the winner's log ended. It contained all that was confirmed.
-	LogEpoch int32 `json:"logEpoch"`
-	End      int64 `json:"end"`
-	// SyncStateSet is that of the last master that could confirm anything. It is never changed in place.
+	LogEpoch    int32 `json:"logEpoch"`    // of the byte before End
+	End         int64 `json:"end"`
+	// SyncStateSet is the set before the election, if the winner has hidden the end of that log. Its members
+	// still hold all that is confirmed, so they may vote again. It is never changed in place.
 	SyncStateSet []int64 `json:"syncStateSet,omitempty"`
 }
 

@@ -39,6 +39,7 @@ type Vote struct {
 	Confirmed int64 `ext:"voteConfirmed"`
 	Intact    bool  `ext:"voteIntact"`
 	Master    bool  `ext:"voteMaster"`
+	Hides     bool  `ext:"voteHides"`
 }
 
 // AddTo adds the vote to a heartbeat.
@@ -49,6 +50,7 @@ func (v *Vote) AddTo(cmd *codec.Command) {
 	cmd.SetInt("voteConfirmed", v.Confirmed)
 	cmd.SetBool("voteIntact", v.Intact)
 	cmd.SetBool("voteMaster", v.Master)
+	cmd.SetBool("voteHides", v.Hides)
 }
 
 // ReadVote returns the vote in a heartbeat. It is zero if there is none, or if it is malformed.

@@ -201,7 +201,7 @@ func TestMasterWithATailOfItsOwnIsReplacedByTheOthers(t *testing.T) {
 
 // The last confirm offset has not reached the only survivor. Consumers that are ahead of it wait.
 func TestMasterWithoutSlavesMovesNoConsumerBack(t *testing.T) {
-	scenario(t, majority, func(r *rig, master *machine) {
+	scenario(t, majority+syncFlush, func(r *rig, master *machine) {
 		absent, survivor := r.others(master)[0], r.others(master)[1]
 		absent.stop()
 		elapse(3 * time.Second)
