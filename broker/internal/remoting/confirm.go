@@ -12,7 +12,7 @@ import (
 
 // whenConfirmed sends resp once the log up to end and the changes of the tables are confirmed. It blocks no worker.
 func whenConfirmed(r *rpc.Request, w *durable.Waiter, end store.PhyOffset, resp response) response {
-	if !w.Confirms(end) {
+	if !w.Confirms(end) || end == 0 && resp.code != codec.RespSuccess { // a refusal promises nothing
 		return resp
 	}
 	d := r.Defer()
