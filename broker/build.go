@@ -146,9 +146,9 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Offsets: b.offsets, Modes: b.modes, Registrar: b.registrar, Escape: b.escape, Delivery: b.delivery,
 		Produce: b.produce, Receive: b.receive, Server: b.server, Crashed: crashed, StoreFailed: b.storeFailed,
 		Access: b.access, TopicSyncTimeout: h.topicSyncTimeout, Statics: b.statics, State: b.state.Log, Durable: b.durable,
-		QueuedSends:     func() int { return b.remoting.QueuedSends() },
-		FinishDeletions: func() error { return b.manage.FinishDeletions() },
-		FollowDeletions: func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) },
+		QueuedSends:      func() int { return b.remoting.QueuedSends() },
+		InheritDeletions: func() func() error { return b.manage.InheritDeletions() },
+		FollowDeletions:  func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) },
 	})
 	if err != nil {
 		return err

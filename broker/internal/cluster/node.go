@@ -75,8 +75,8 @@ type Options struct {
 	StoreFailed <-chan struct{}
 	// QueuedSends is the number of sends in the request pool.
 	QueuedSends func() int
-	// FinishDeletions completes the topic deletions that an earlier master began.
-	FinishDeletions func() error
+	// InheritDeletions returns what completes the topic deletions that an earlier master began.
+	InheritDeletions func() (finish func() error)
 	// FollowDeletions applies the master's topic deletions.
 	FollowDeletions func(map[string]store.PhyOffset) (changed bool, err error)
 

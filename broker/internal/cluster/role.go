@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	"skylark/broker/internal/tasks"
 	"skylark/broker/replicas"
 	"skylark/codec"
 	"skylark/config"
+	"skylark/store"
 )
 
 // takeRole makes the broker master or slave (Java ReplicasManager.changeToMaster, changeToSlave).
@@ -32,10 +34,10 @@ const inheritWait = time.Second
 
 // becomeMaster makes the broker the master.
 func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) error {
-	s := node.controlled
+	s, release := node.controlled, sync.OnceFunc(node.gate.Release)
 	if !s.isMaster {
 		node.gate.Hold() // until the tables have all that the log has
-		defer node.gate.Release()
+		defer release()
 		s.stopTask()
 		node.o.Self.Isolated.Store(true) // until it serves
 		s.stopSync()                     // the tables are ours from here on
@@ -69,34 +71,38 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 		return nil // only the epoch has changed
 	}
 	s.isMaster = true
+	node.startServing(ctx, inherited, release)
+	return nil
+}
+
+// startServing ends a takeover. What needs the inherited log in the queues waits until that is confirmed. release lets
+// the held requests go.
+func (node *Node) startServing(ctx context.Context, inherited store.PhyOffset, release func()) {
+	finishDeletions := node.o.InheritDeletions()
+	finish := func() {
+		if err := finishDeletions(); err != nil {
+			node.o.Log.Error("the previous master's topic deletions are not finished", "error", err)
+		}
+		release() // a timer that did not stand by may take long to load
+		if err := node.startEngines(); err != nil {
+			node.o.Log.Error("timer not started", "error", err)
+		}
+	}
 	node.publishRole(codec.MasterID, config.SyncMaster)
 	node.announce()
 	if node.awaitDispatched(ctx, inherited, inheritWait) == nil {
-		node.finishTakeover(node.gate.Release)
-		return nil
+		finish()
+		return
 	}
 	node.o.Log.Warn("no slave confirms the new master's log yet; delays, timers and retries wait", "phyOffset", inherited)
-	s.startTask(node.o.Registrar.Context(), func(ctx context.Context) {
+	node.controlled.startTask(node.o.Registrar.Context(), func(ctx context.Context) {
 		for ctx.Err() == nil {
 			if node.awaitDispatched(ctx, inherited, time.Minute) == nil {
-				node.finishTakeover(func() {})
+				finish()
 				return
 			}
 		}
 	})
-	return nil
-}
-
-// finishTakeover does what needs the whole inherited log confirmed and in the queues. It calls serve as soon as
-// requests may pass.
-func (node *Node) finishTakeover(serve func()) {
-	if err := node.o.FinishDeletions(); err != nil {
-		node.o.Log.Error("the previous master's topic deletions are not finished", "error", err)
-	}
-	serve() // a timer that did not stand by may take long to load
-	if err := node.startEngines(); err != nil {
-		node.o.Log.Error("timer not started", "error", err)
-	}
 }
 
 // advanceVersions gives the tables versions that are newer than those of any earlier master.

@@ -67,23 +67,27 @@ func (svc *Service) deleteTopics(names []string) error {
 	return svc.removeTopics(names)
 }
 
-// FinishDeletions removes the topics that an earlier master withdrew.
-func (svc *Service) FinishDeletions() error {
-	var names []string
-	for key := range svc.withdrawn.Range {
-		if name := key.(string); svc.o.Topics.Get(name) == nil {
-			names = append(append(names, name), lite.Queues(svc.o.Store, name)...)
-		} else { // it has not left the table, or is a light queue
-			svc.setWithdrawn([]string{name}, false)
+// InheritDeletions notes the topics that an earlier master has withdrawn. finish removes them, and is called once the
+// withdrawals are confirmed.
+func (svc *Service) InheritDeletions() (finish func() error) {
+	var withdrawn []string
+	for name := range svc.withdrawn.Range {
+		withdrawn = append(withdrawn, name.(string))
+	}
+	return func() error {
+		var names []string
+		for _, name := range withdrawn {
+			if svc.o.Topics.Get(name) == nil {
+				names = append(append(names, name), lite.Queues(svc.o.Store, name)...)
+			} else { // it has not left the table, or is a light queue
+				svc.setWithdrawn([]string{name}, false)
+			}
 		}
+		if len(names) == 0 {
+			return nil
+		}
+		return svc.removeTopics(names)
 	}
-	if len(names) == 0 {
-		return nil
-	}
-	if err := svc.o.Cluster.Commit(); err != nil {
-		return err
-	}
-	return svc.removeTopics(names)
 }
 
 // removeTopics makes a deletion on this broker, and tells the replicas.
