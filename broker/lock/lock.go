@@ -224,6 +224,18 @@ func (m *RebalanceLockManager) Unlock(r Request) (tell []Notice) {
 	return once(tell)
 }
 
+// Holds reports whether a client has a lock in a group.
+func (m *RebalanceLockManager) Holds(group, clientID string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, h := range m.groups[group] {
+		if h.clientID == clientID {
+			return true
+		}
+	}
+	return false
+}
+
 // ReleaseClient gives up all locks of a client that has left a group.
 func (m *RebalanceLockManager) ReleaseClient(group, clientID string) (tell []Notice) {
 	m.mu.Lock()

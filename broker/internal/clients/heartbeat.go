@@ -197,19 +197,21 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 	}
 }
 
-// Unregister removes a client from a producer group, a consumer group or both.
-func (svc *Service) Unregister(c reactor.Conn, clientID, producerGroup, consumerGroup string) {
+// Unregister removes a client from a producer group, a consumer group or both. It reports whether that freed queues.
+func (svc *Service) Unregister(c reactor.Conn, clientID, producerGroup, consumerGroup string) (unlocked bool) {
 	if producerGroup != "" {
 		svc.o.Producers.Unregister(producerGroup, c)
 	}
 	if consumerGroup != "" {
 		var tell []lock.Notice
 		if svc.o.Config.Own().QueueLockReleaseOnClose { // a client that left a queue locked may still consume it
+			unlocked = svc.o.Locks.Holds(consumerGroup, clientID)
 			tell = svc.o.Locks.ReleaseClient(consumerGroup, clientID)
 		}
 		svc.members.Unregister(consumerGroup, c, svc.wantsNotice(consumerGroup))
 		svc.tellToRebalance(tell)
 	}
+	return unlocked
 }
 
 // CheckSubscription returns an error if the broker cannot filter by sd, which may be nil.

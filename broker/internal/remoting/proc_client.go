@@ -5,6 +5,8 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/cluster"
+	"skylark/broker/internal/durable"
 	"skylark/broker/lock"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -19,6 +21,8 @@ import (
 // AdminBrokerProcessor.
 type clientProcessor struct {
 	clients *clients.Service
+	cluster *cluster.Node
+	durable *durable.Waiter
 }
 
 // RebalanceNotifier returns a function that sends NOTIFY_CONSUMER_IDS_CHANGED (40).
@@ -60,7 +64,10 @@ func (p *clientProcessor) heartbeat(r *rpc.Request, hb *body.HeartbeatData) resp
 }
 
 func (p *clientProcessor) unregister(r *rpc.Request, h *codec.UnregisterClientRequestHeader) response {
-	p.clients.Unregister(r.Conn(), h.ClientID, h.ProducerGroup, h.ConsumerGroup)
+	// Clients unregister at the slaves too, which hold copies of their locks.
+	if p.clients.Unregister(r.Conn(), h.ClientID, h.ProducerGroup, h.ConsumerGroup) && !p.cluster.Standby() {
+		return whenConfirmed(r, p.durable, 0, response{})
+	}
 	return response{}
 }
 

@@ -99,7 +99,7 @@ func addLiteRows(t *reqtable.Table, p *pools, l liteProcessor) {
 }
 
 func addClientRows(t *reqtable.Table, p *pools, o *Options) {
-	client := &clientProcessor{o.Clients}
+	client := &clientProcessor{o.Clients, o.Cluster, o.Durable}
 	heartbeats := t.Add(codec.ReqHeartBeat, p.heartbeat, topicAndGroup, reqtable.Sub, client.heartbeats())
 	heartbeats.OnLoop = true
 	t.Add(codec.ReqUnregisterClient, p.clientManage, reqtable.Group, reqtable.Sub, withHeader(client.unregister))

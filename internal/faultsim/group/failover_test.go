@@ -545,3 +545,14 @@ func TestDeletionThatItsMasterDidNotFinishLeavesNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestLockOfAClientThatHasLeftStaysFree(t *testing.T) {
+	scenario(t, majority+"queueLockReleaseOnClose=true\n", func(r *rig, master *machine) {
+		r.must(master, lockQueue(codec.ReqLockBatchMQ, consumers, "holder", queue))
+		r.must(master, request(codec.ReqUnregisterClient,
+			&codec.UnregisterClientRequestHeader{ClientID: "holder", ConsumerGroup: consumers}, nil))
+		if !granted(r.must(r.failOver(master), lockQueue(codec.ReqLockBatchMQ, consumers, "next", queue))) {
+			r.failf("lock stuck: it is back with the client that has left")
+		}
+	})
+}
