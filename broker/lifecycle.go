@@ -40,6 +40,7 @@ func (b *Broker) Start() error {
 	b.savePeriodically(b.tasks, b.o.Config.Broker(), b.log)
 	b.clients.Start()
 	b.access.Start(b.tasks)
+	b.cluster.StartKeyExchange()
 	b.consume.Start()
 	b.retention.Start()
 	if registered := b.registrar.Start(); b.o.AwaitRegistration {

@@ -24,6 +24,8 @@ type SyncHeader struct {
 	User    string `ext:"AccessKey"`
 	Version int64  `ext:"tableVersion,required"`
 	Salt    string `ext:"salt,required"`
+	// Keys makes it a request of ExchangeKeys, which has other bodies.
+	Keys bool `ext:"keys"`
 }
 
 func tableCipher(password, salt string) (cipher.AEAD, error) {
@@ -68,6 +70,7 @@ func (s *Service) adopt(aead cipher.AEAD, sealed []byte, accept func(own, other 
 	if err := s.commit(state); err != nil {
 		return false, err
 	}
+	s.ring.locked = nil
 	s.o.Changed()
 	s.Audit.write(slog.LevelInfo, "users copied from a replica", "version", state.version, "users", len(state.accounts))
 	return true, nil

@@ -51,8 +51,8 @@ type Service struct {
 
 	// configured are the users that Open has added; see RestoreConfigured.
 	configured []*account
-	edited     tablelog.Signal
-	sealed     sealedTable // belongs to the caller of Shared
+	edited     tablelog.Dirty[struct{}]
+	ring       keyring
 }
 
 // snapshot is never modified once it is published.
@@ -100,6 +100,9 @@ func (s *Service) Open() (err error) {
 		}
 		return s.publishPlain()
 	case s.users:
+		if err := s.loadKeys(); err != nil {
+			return err
+		}
 		return s.openUsers()
 	}
 	return nil

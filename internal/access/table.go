@@ -62,15 +62,23 @@ func decodeTable(data []byte) (state *snapshot, err error) {
 	}
 	state = &snapshot{version: t.Version, accounts: make(map[string]*account, len(t.Users))}
 	for _, u := range t.Users {
-		if u.Name == "" || u.Password == "" {
-			return nil, errors.New("a user has no name or no password")
+		if err := state.add(u); err != nil {
+			return nil, err
 		}
-		if u.Policies, err = acl.Merge(nil, u.Policies); err != nil {
-			return nil, fmt.Errorf("user %s: %w", u.Name, err)
-		}
-		state.accounts[u.Name] = newAccount(u)
 	}
 	return state, nil
+}
+
+// add checks a decoded user and enters it into a table that is not published yet.
+func (state *snapshot) add(u user) (err error) {
+	if u.Name == "" || u.Password == "" {
+		return errors.New("a user has no name or no password")
+	}
+	if u.Policies, err = acl.Merge(nil, u.Policies); err != nil {
+		return fmt.Errorf("user %s: %w", u.Name, err)
+	}
+	state.accounts[u.Name] = newAccount(u)
+	return nil
 }
 
 // commit makes a table durable and then publishes it. There is no backup file, which would bring revoked rights back.
@@ -81,7 +89,7 @@ func (s *Service) commit(state *snapshot) error {
 	}
 	if err == nil {
 		s.state.Store(state)
-		s.edited.Raise()
+		s.edited.Add(struct{}{})
 	}
 	return err
 }

@@ -57,6 +57,9 @@ func (s *Service) edit(c *Caller, name string, change func(u *user) error) error
 	} else if next.version < firstEditedVersion-1 { // after a promotion it must be ahead of new replicas
 		next.version++
 	}
+	if err := s.prepareKey(&next); err != nil {
+		return err
+	}
 	defer s.o.Changed()
 	return s.commit(&next)
 }

@@ -17,6 +17,7 @@ type userProcessor struct {
 	guard  guard
 	access *access.Service
 	node   *cluster.Node
+	keyed  cluster.KeyedSlaves
 }
 
 func parseUser(r *rpc.Request, info *body.UserInfo) bool {
@@ -34,8 +35,13 @@ func parseACL(r *rpc.Request, info *body.ACLInfo) bool {
 	return ok
 }
 
-// replicated responds to a change once the slaves of earlier releases have it. They copy the users along with the topics.
-func (p *userProcessor) replicated(err error) response {
+// change makes a change that the slaves can read. It responds once those of earlier releases have it, which copy the users
+// along with the topics.
+func (p *userProcessor) change(edit func() error) response {
+	err := p.node.AwaitKeys(&p.keyed)
+	if err == nil {
+		err = edit()
+	}
 	if err == nil {
 		p.node.PushTopics(true)
 	}
@@ -51,15 +57,15 @@ func optionalJSON(v any, found bool, err error) response {
 }
 
 func (p *userProcessor) create(r *rpc.Request, info *body.UserInfo) response {
-	return p.replicated(p.access.CreateUser(p.guard.caller(r), info))
+	return p.change(func() error { return p.access.CreateUser(p.guard.caller(r), info) })
 }
 
 func (p *userProcessor) update(r *rpc.Request, info *body.UserInfo) response {
-	return p.replicated(p.access.UpdateUser(p.guard.caller(r), info))
+	return p.change(func() error { return p.access.UpdateUser(p.guard.caller(r), info) })
 }
 
 func (p *userProcessor) delete(r *rpc.Request, h *codec.UserRequestHeader) response {
-	return p.replicated(p.access.DeleteUser(p.guard.caller(r), h.Username))
+	return p.change(func() error { return p.access.DeleteUser(p.guard.caller(r), h.Username) })
 }
 
 func (p *userProcessor) get(r *rpc.Request, h *codec.UserRequestHeader) response {
@@ -73,11 +79,11 @@ func (p *userProcessor) list(r *rpc.Request, h *codec.ListUsersRequestHeader) re
 }
 
 func (p *userProcessor) mergeACL(r *rpc.Request, info *body.ACLInfo) response {
-	return p.replicated(p.access.MergeACL(p.guard.caller(r), info))
+	return p.change(func() error { return p.access.MergeACL(p.guard.caller(r), info) })
 }
 
 func (p *userProcessor) deleteACL(r *rpc.Request, h *codec.ACLRequestHeader) response {
-	return p.replicated(p.access.DeleteACL(p.guard.caller(r), h))
+	return p.change(func() error { return p.access.DeleteACL(p.guard.caller(r), h) })
 }
 
 func (p *userProcessor) getACL(_ *rpc.Request, h *codec.ACLRequestHeader) response {
@@ -91,5 +97,8 @@ func (p *userProcessor) listACLs(_ *rpc.Request, h *codec.ListACLsRequestHeader)
 }
 
 func (p *userProcessor) sync(r *rpc.Request, h *access.SyncHeader) response {
+	if h.Keys {
+		return bodyResult(p.node.ServeKeys(&p.keyed, r.Conn(), r.Cmd.Body))
+	}
 	return bodyResult(p.access.ServeSync(h, r.Cmd.Body))
 }

@@ -220,7 +220,7 @@ func addClusterRows(t *reqtable.Table, p *pools, o *Options) {
 // addAccessRows adds the requests of the ACL version that is in use.
 func addAccessRows(t *reqtable.Table, p *pools, o *Options) {
 	if o.Access.HasUsers() {
-		users := &userProcessor{guard{o}, o.Access, o.Cluster}
+		users := &userProcessor{guard: guard{o}, access: o.Access, node: o.Cluster}
 		t.Add(codec.ReqAuthCreateUser, p.admin, reqtable.Cluster, reqtable.Update,
 			handle(parseUser, administers(o, users.create)))
 		t.Add(codec.ReqAuthUpdateUser, p.admin, reqtable.Cluster, reqtable.Update,

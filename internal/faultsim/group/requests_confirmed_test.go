@@ -1,0 +1,110 @@
+package group
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// preparing keeps users without enforcing them, and without a password that the replicas share.
+const preparing = "authenticationMetadataProvider=" +
+	"org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider\n"
+
+// singleRun is scenario for what does not depend on the moment.
+func singleRun(t *testing.T, settings string, f func(r *rig, master *machine)) {
+	run(t, 1, 1, settings, func(r *rig) {
+		master := r.awaitService()
+		r.must(master, putTopic(topic, 1))
+		r.must(master, putGroup(consumers, 16))
+		f(r, master)
+	})
+}
+
+func createUser(name, userType string) *codec.Command {
+	return request(codec.ReqAuthCreateUser, &codec.UserRequestHeader{Username: name},
+		&body.UserInfo{Password: "hush-" + name, UserType: userType})
+}
+
+func (r *rig) expectUsers(m *machine, names ...string) {
+	r.t.Helper()
+	got, want := tables{}, tables{}
+	r.addUsers(m, got)
+	for _, name := range names {
+		want["user "+name] = "enable"
+	}
+	if d := got.differences(want); len(d) > 0 {
+		r.failf("wrong state: at %v %q", m, d)
+	}
+}
+
+func (r *rig) expectRefusal(m *machine, req *codec.Command, remark string) {
+	r.t.Helper()
+	if a := r.observer.callFor(time.Minute, m, req); a == nil || succeeded(a) || !strings.Contains(a.Remark, remark) {
+		r.failf("not refused: request %d to %v: %s, want %q", req.Code, m, outcome(a), remark)
+	}
+}
+
+func TestUsersSurviveAFailoverWithoutASharedPassword(t *testing.T) {
+	scenario(t, majority+preparing, func(r *rig, master *machine) {
+		r.must(master, createUser("first", "Normal"))
+		for _, m := range r.brokers { // as mqadmin does
+			r.must(m, createUser("normal", "Normal"))
+			r.must(m, createUser("super", "Super"))
+		}
+		r.must(master, deleteUser("super"))
+		old := master
+		master = r.failOver(old)
+		r.expectUsers(master, "first", "normal")
+
+		old.wipe()
+		old.start()
+		r.must(r.awaitSync(), createUser("last", "Normal"))
+		for _, m := range r.brokers {
+			m.kill()
+		}
+		for _, m := range r.brokers {
+			m.start()
+		}
+		r.awaitService()
+		elapse(longEnough)
+		for _, m := range r.brokers {
+			r.expectUsers(m, "first", "normal", "last")
+		}
+	})
+}
+
+func TestUserThatTheReplicasCouldNotReadIsRefused(t *testing.T) {
+	singleRun(t, majority+preparing, func(r *rig, master *machine) {
+		r.net.ignore(codec.ReqSyncUsers)
+		slave := r.others(master)[0]
+		slave.wipe()
+		slave.start()
+		r.awaitSync()
+		r.expectRefusal(master, createUser("first", "Normal"), "innerClientAuthenticationCredentials")
+		r.expectUsers(master)
+	})
+}
+
+func TestChangeOfOneUserLogsOneUser(t *testing.T) {
+	singleRun(t, majority+guarded, func(r *rig, master *machine) {
+		names := []string{"root"}
+		for i := range 100 {
+			names = append(names, fmt.Sprint("user", i))
+			r.must(master, createUser(names[i+1], pick(r.rnd, "Normal", "Super")))
+		}
+		for _, req := range []*codec.Command{createUser("normal", "Normal"), createUser("super", "Super"),
+			putPolicy("normal", topic, "10.0.0.1"), deleteUser("normal")} {
+			before := r.epochs(master).MaxOffset
+			r.must(master, req)
+			if grown := r.epochs(master).MaxOffset - before; grown > 1024 {
+				r.failf("too much: request %d adds %d bytes to the log", req.Code, grown)
+			}
+		}
+		r.must(master, deleteUser("super")) // which changes the key
+		r.expectUsers(r.failOver(master), names...)
+	})
+}
