@@ -1,7 +1,7 @@
 package pop
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
 	"math/bits"
 
@@ -323,15 +323,28 @@ type held struct {
 	offsets []codec.QueueOffset
 }
 
-// Release makes the messages of a response visible again that no consumer will get. That counts as no attempt.
-func (s *Service) Release(resp *Response) (err error) {
-	for _, h := range resp.held {
-		for _, at := range h.offsets {
+// Held returns as much of a response as Release needs, without the messages and the request's filter.
+func (r *Response) Held() *Response {
+	return &Response{PopTime: r.PopTime, ReviveQID: r.ReviveQID, held: r.held, req: &Request{Invisible: r.req.Invisible}}
+}
+
+// Release makes the messages of a response visible again that no consumer will get. That counts as no attempt. After an
+// error, another call releases those that are left.
+func (s *Service) Release(resp *Response) error {
+	for ; len(resp.held) > 0; resp.held = resp.held[1:] {
+		for h := &resp.held[0]; len(h.offsets) > 0; h.offsets = h.offsets[1:] {
 			r := Receipt{StartOffset: h.start, PopTime: resp.PopTime, Invisible: resp.req.Invisible, ReviveQID: resp.ReviveQID,
-				Flag: FlagOf(h.topic), QueueID: h.queueID, Offset: at}
-			_, _, _, changeErr := s.change(&r, h.queueKey, at, 0, true)
-			err = cmp.Or(err, changeErr)
+				Flag: FlagOf(h.topic), QueueID: h.queueID, Offset: h.offsets[0]}
+			changed, _, _, err := s.change(&r, h.queueKey, r.Offset, 0, true)
+			if err != nil && changed == 0 && !isFinal(err) {
+				return err
+			}
 		}
 	}
-	return err
+	return nil
+}
+
+// isFinal reports whether err says that a receipt is of no use any more.
+func isFinal(err error) bool {
+	return errors.Is(err, ErrLate) || errors.Is(err, ErrSettled) || errors.Is(err, ErrMismatch) || errors.Is(err, ErrElsewhere)
 }

@@ -417,7 +417,11 @@ func (s *Service) put(m *codec.Message) (store.PutResult, error) {
 // appended accounts for the result of an append.
 func (s *Service) appended(m *codec.Message, put *store.PutResult) error {
 	if put.Status != store.PutOK {
-		return fmt.Errorf("pop: message of topic %s not stored: %v: %w", m.Topic, put.Status, errors.Join(put.Err))
+		err := fmt.Errorf("pop: message of topic %s not stored: %v", m.Topic, put.Status)
+		if put.Err != nil {
+			err = fmt.Errorf("%w: %w", err, put.Err)
+		}
+		return err
 	}
 	s.needDurable(put.EndOffset) // before any offset passes over it
 	s.o.Stored(m, put)

@@ -326,11 +326,7 @@ func (q *poll) replyConfirmed(resp *pop.Response) {
 	w.Confirm(end, func(err error) {
 		if err != nil {
 			q.svc.unconfirmed.Store(int64(end))
-			q.svc.o.Readers.Submit(func() { // otherwise they come again after their time
-				if err := q.svc.engine.Release(&kept); err != nil {
-					q.svc.o.Log.Warn("an unconfirmed pop counts as an attempt", "group", q.req.Group, "error", err)
-				}
-			})
+			q.svc.releaseSoon(&kept)
 			q.done(Result{}, err)
 			return
 		}

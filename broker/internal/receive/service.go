@@ -72,6 +72,7 @@ type Service struct {
 	started  atomic.Bool
 	// unconfirmed is the log offset of the last pop that the replicas did not confirm in time, or 0.
 	unconfirmed atomic.Int64
+	unreleased  chan *pop.Response // pops that have failed after they took messages
 }
 
 // MaxOpen bounds the check points whose messages are invisible: about 300 MiB.
@@ -79,7 +80,7 @@ const MaxOpen = 1 << 20
 
 // New returns a Service. Its Engine must be loaded before use.
 func New(o Options) *Service {
-	svc := &Service{o: o}
+	svc := &Service{o: o, unreleased: make(chan *pop.Response, maxUnreleased)}
 	configDir := path.Join(svc.o.Config.Store().StorePathRootDir, "config")
 	bc := svc.o.Config.Broker()
 	svc.engine = pop.New(pop.Options{Store: svc.o.Store, Offsets: svc.o.Offsets, FS: svc.o.FS,
@@ -122,6 +123,7 @@ func (svc *Service) Start(wasSlave bool) {
 		return
 	}
 	svc.engine.Start(wasSlave)
+	svc.o.Tasks.Go(svc.releaseFailed)
 	if svc.o.Config.Store().EnableLmq {
 		svc.o.Tasks.Every(time.Second, func() { svc.o.Lite.Tick(svc.o.Tasks.Stopping()) })
 	}

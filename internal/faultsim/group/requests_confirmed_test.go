@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 )
@@ -107,4 +108,35 @@ func TestChangeOfOneUserLogsOneUser(t *testing.T) {
 		r.must(master, deleteUser("super")) // which changes the key
 		r.expectUsers(r.failOver(master), names...)
 	})
+}
+
+func TestUnconfirmedPopIsReleasedAndCostsNoAttempt(t *testing.T) {
+	for name, settings := range map[string]string{"majority": majority, "allAck": allAck + "minInSyncReplicas=2\n"} {
+		for _, orderly := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ",orderly=", orderly), func(t *testing.T) {
+				singleRun(t, settings, func(r *rig, master *machine) {
+					bodies, p := r.fill(master, plain, 3), popper{consumers, topic, time.Hour, orderly}
+					r.delayLog(master, 8*time.Second)
+					r.expectRefusal(master, p.pop(3), "not confirmed")
+					elapse(2 * time.Second)
+					r.net.heal()
+					master = r.awaitSync()
+					r.expectAll(bodies, func() []delivery { return r.firstAttempts(r.observer.callAt(master, p.pop(3))) })
+				})
+			})
+		}
+	}
+}
+
+// firstAttempts is deliveries for messages that no consumer has had before.
+func (r *rig) firstAttempts(answer *codec.Command) []delivery {
+	if succeeded(answer) {
+		sure(0, client.EachRecord(answer.Body, func(rec *codec.Record) error {
+			if rec.ReconsumeTimes != 0 {
+				r.failf("attempt lost: %s comes as retry %d", rec.Body, rec.ReconsumeTimes)
+			}
+			return nil
+		}))
+	}
+	return r.deliveries(answer)
 }

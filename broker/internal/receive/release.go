@@ -1,0 +1,50 @@
+package receive
+
+import (
+	"time"
+
+	"skylark/broker/pop"
+)
+
+const (
+	// maxUnreleased bounds the failed pops that wait for the log, about 1 KiB each. The messages of further ones come again
+	// after their invisible time.
+	maxUnreleased = 1 << 14
+	// releasePause is the wait after the log has refused a release.
+	releasePause = 100 * time.Millisecond
+)
+
+// releaseSoon has the messages of a failed pop made visible again. It does not wait.
+func (svc *Service) releaseSoon(resp *pop.Response) {
+	select {
+	case svc.unreleased <- resp.Held():
+	default:
+		svc.o.Log.Warn("too many unconfirmed pops wait for the log; this one counts as an attempt", "limit", maxUnreleased)
+	}
+}
+
+// releaseFailed releases failed pops until the broker stops. The log that has not confirmed a pop often refuses its release
+// too, until the slaves are back.
+func (svc *Service) releaseFailed() {
+	for {
+		select {
+		case <-svc.o.Tasks.Stopping():
+			return
+		case resp := <-svc.unreleased:
+			for svc.engine.Release(resp) != nil && !svc.o.Self.IsSlave() && svc.pause(releasePause) {
+			}
+		}
+	}
+}
+
+// pause waits for d. It returns false if the broker stops first.
+func (svc *Service) pause(d time.Duration) bool {
+	over := make(chan struct{})
+	defer svc.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
+	select {
+	case <-over:
+		return true
+	case <-svc.o.Tasks.Stopping():
+		return false
+	}
+}
