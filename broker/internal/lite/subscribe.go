@@ -80,6 +80,24 @@ func (svc *Service) Subscribe(change *body.LiteSubscription, via reactor.Conn) e
 	return err
 }
 
+// MovesOffsets reports whether a change may move its group. Then the response must wait for the replicas, even if the group
+// is there already: an earlier request may have moved it and failed.
+func (svc *Service) MovesOffsets(change *body.LiteSubscription) bool {
+	g := svc.o.Groups.Get(change.Group)
+	if g == nil {
+		return false
+	}
+	attributes := g.Config.Attributes
+	switch change.Action {
+	case body.LitePartialAdd:
+		return change.OffsetOption != nil ||
+			attributes[group.LiteModel] == "Exclusive" && attributes[group.LiteResetOnTakeover] == "true"
+	case body.LitePartialRemove:
+		return attributes[group.LiteResetOnUnsubscribe] == "true"
+	}
+	return false
+}
+
 // checkChange returns the keys of Service.listeners that a change names.
 func checkChange(change *body.LiteSubscription, g *group.Group, key clientKey) (queues []string, err error) {
 	adds, option := change.Action == body.LitePartialAdd || change.Action == body.LiteCompleteAdd, change.OffsetOption

@@ -90,5 +90,9 @@ func (b *Backend) SubscribeLite(ctx context.Context, c *backend.Call, broker str
 	if err := b.admit(broker, popRoles); err != nil {
 		return err
 	}
-	return b.o.Receive.Lite().Subscribe(change, nil)
+	lite := b.o.Receive.Lite()
+	if err := lite.Subscribe(change, nil); err != nil || !lite.MovesOffsets(change) {
+		return err
+	}
+	return b.o.Durable.Wait(0)
 }

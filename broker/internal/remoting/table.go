@@ -14,7 +14,7 @@ func (s *Server) addRows() {
 	t, p, o := &s.table, &s.pools, &s.o
 	s.addSendRows(t, p, o)
 	addConsumeRows(t, p, o)
-	addLiteRows(t, p, liteProcessor{o.Receive.Lite()})
+	addLiteRows(t, p, o)
 	addClientRows(t, p, o)
 	addMetadataRows(t, p, o)
 	addQueryRows(t, p, o)
@@ -88,8 +88,9 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 	}
 }
 
-func addLiteRows(t *reqtable.Table, p *pools, l liteProcessor) {
-	t.Add(codec.ReqLiteSubscriptionCtl, p.consumerManage, topicAndGroup, reqtable.Sub, withBody(l.subscribe))
+func addLiteRows(t *reqtable.Table, p *pools, o *Options) {
+	l := liteProcessor{o.Receive.Lite()}
+	t.Add(codec.ReqLiteSubscriptionCtl, p.consumerManage, topicAndGroup, reqtable.Sub, withBody(l.subscribeIn(o)))
 	t.Add(codec.ReqGetBrokerLiteInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(l.broker))
 	t.Add(codec.ReqGetParentTopicInfo, p.admin, reqtable.Topic, reqtable.Get, withHeader(l.parent))
 	t.Add(codec.ReqGetLiteTopicInfo, p.admin, reqtable.Topic, reqtable.Get, liteInfo(l.lite.TopicInfo))

@@ -140,3 +140,39 @@ func (r *rig) firstAttempts(answer *codec.Command) []delivery {
 	}
 	return r.deliveries(answer)
 }
+
+func TestOffsetThatALiteSubscriptionMovesSurvivesAFailover(t *testing.T) {
+	singleRun(t, majority+"enableLmq=true\nenableMultiDispatch=true\n", func(r *rig, master *machine) {
+		parent, g := putTopic("parent", 1), body.NewSubscriptionGroupConfig("lite")
+		parent.Set("attributes", "+message.type=LITE,+lite.topic.expiration=60")
+		g.Attributes = map[string]string{"+lite.bind.topic": "parent"}
+		r.must(master, parent)
+		r.must(master, request(codec.ReqUpdateAndCreateSubscriptionGroup, nil, g))
+		for range 5 {
+			h := r.newMessage(plain, "parent", 0).header()
+			h.Properties.Value = codec.AppendProperty(h.Properties.Value, codec.PropLiteTopic, "a")
+			r.must(master, client.NewSend(h, []byte("body")))
+		}
+		end := slot{codec.LiteQueue("parent", "a"), 0, 5}
+		r.must(master, commit("lite", end))
+		subscribe := func(option *body.OffsetOption) *codec.Command {
+			return request(codec.ReqLiteSubscriptionCtl, nil, &body.LiteSubscriptionCtlRequestBody{
+				SubscriptionSet: []*body.LiteSubscription{{Action: body.LitePartialAdd, ClientID: "one", Group: "lite",
+					Topic: "parent", LiteTopicSet: []string{"a"}, OffsetOption: option}}})
+		}
+		fromFirst := &body.OffsetOption{Type: "POLICY", Value: 1}
+		elapse(time.Second)
+		r.expectRefusal(r.others(master)[0], subscribe(fromFirst), "not the master")
+		r.must(r.others(master)[0], subscribe(nil))
+
+		r.must(master, subscribe(fromFirst))
+		master = r.failOver(master)
+		r.expect(master, offsetKey("lite", end), "0")
+
+		r.must(master, commit("lite", end))
+		r.delayLog(master, forever)
+		for range 2 { // the second finds the offset moved, but no more confirmed than the first
+			r.expectRefusal(master, subscribe(fromFirst), "not confirmed")
+		}
+	})
+}
