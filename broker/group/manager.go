@@ -247,8 +247,14 @@ func Check(c *body.SubscriptionGroupConfig) error {
 		return fmt.Errorf("%w: retryQueueNums %d of group %s, at most %d", ErrInvalid, c.RetryQueueNums,
 			c.GroupName, MaxRetryQueueNums)
 	}
+	if n := len(tablelog.JSON(c)); n > maxConfigBytes {
+		return fmt.Errorf("%w: the settings of group %s take %d bytes, at most %d", ErrInvalid, c.GroupName, n, maxConfigBytes)
+	}
 	return checkAttributes(c.Attributes)
 }
+
+// maxConfigBytes bounds the JSON of a group's settings, with its subscriptions and its retry policy.
+const maxConfigBytes = 256 << 10
 
 // Update creates or changes groups as a tool asks, all or none. The error is a *codec.NameError, ErrInvalid or
 // ErrTooMany.

@@ -3,6 +3,7 @@ package statictopic
 import (
 	"io"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -87,6 +88,8 @@ func TestInvalidMappings(t *testing.T) {
 	f(func(d *body.TopicQueueMappingDetail) { d.BrokerName = "a" })
 	f(func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0] = nil })
 	f(func(d *body.TopicQueueMappingDetail) { d.TotalQueues = 1 })
+	f(func(d *body.TopicQueueMappingDetail) { d.Scope = strings.Repeat("s", 1025) })
+	f(func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].BrokerName = strings.Repeat("b", 1025) })
 	f(func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].QueueID = 1 })
 	f(func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].LogicOffset = -1 })
 	f(func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].BrokerName = "" })

@@ -18,11 +18,17 @@ func (m *Manager) validate(d *body.TopicQueueMappingDetail) error {
 	if d.BrokerName != m.o.BrokerName {
 		return fmt.Errorf("%w: the mapping is for broker %q, this is %q", ErrInvalid, d.BrokerName, m.o.BrokerName)
 	}
+	if n := len(d.Scope); n > maxNameBytes {
+		return fmt.Errorf("%w: the scope has %d bytes, at most %d", ErrInvalid, n, maxNameBytes)
+	}
 	used := map[int32]bool{}
 	for _, id := range slices.Sorted(maps.Keys(d.HostedQueues)) {
 		items := d.HostedQueues[id]
 		why := disorder(items)
 		for _, it := range items {
+			if len(it.BrokerName) > maxNameBytes {
+				why = fmt.Sprintf("has a broker name of more than %d bytes", maxNameBytes)
+			}
 			if it.BrokerName == d.BrokerName {
 				if used[it.QueueID] {
 					why = fmt.Sprintf("shares the physical queue %d", it.QueueID)
@@ -39,6 +45,9 @@ func (m *Manager) validate(d *body.TopicQueueMappingDetail) error {
 	}
 	return nil
 }
+
+// maxNameBytes bounds a mapping's scope and the names of its brokers.
+const maxNameBytes = 1024
 
 // disorder returns what is wrong with the segments of a queue, or "".
 func disorder(items []item) string {

@@ -94,6 +94,9 @@ func (m *Manager) MergeAttributes(t *Topic, change map[string]string) (map[strin
 }
 
 func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
+	if len(value) > maxAttributeBytes {
+		return fmt.Errorf("%w: attribute %.40s has %d bytes, at most %d", ErrInvalid, key, len(value), maxAttributeBytes)
+	}
 	if key == attributeReserveTime && sign == '+' {
 		return m.checkReserveTime(value)
 	}
@@ -152,3 +155,6 @@ func (t *Topic) ReserveHours() int64 {
 	hours, _ := strconv.ParseInt(t.Config.Attributes[attributeReserveTime], 10, 64)
 	return max(hours, 0)
 }
+
+// maxAttributeBytes bounds the value of an attribute. A number may have any count of leading zeros.
+const maxAttributeBytes = 1024

@@ -16,6 +16,16 @@ import (
 
 const subjectPrefix = "User:"
 
+// maxTextBytes bounds a new name, password or resource. Longer ones in a stored table stay valid.
+const maxTextBytes = 1024
+
+func checkLength(what, text string) error {
+	if len(text) > maxTextBytes {
+		return fmt.Errorf("the %s has %d bytes, at most %d", what, len(text), maxTextBytes)
+	}
+	return nil
+}
+
 // These have Java's texts, which scripts look for.
 var (
 	errBlankName  = resperr.New(codec.RespInvalidParameter, "The username is blank")
@@ -87,7 +97,7 @@ func (u *user) apply(info *body.UserInfo) error {
 	if u.Password == "" {
 		return errors.New("password can not be blank")
 	}
-	return errors.Join(errType, errStatus)
+	return errors.Join(errType, errStatus, checkLength("password", info.Password))
 }
 
 // CreateUser adds a user. A replica accepts a user that it already has in the same form, because mqadmin writes to each
@@ -95,7 +105,7 @@ func (u *user) apply(info *body.UserInfo) error {
 func (s *Service) CreateUser(c *Caller, info *body.UserInfo) error {
 	return s.edit(c, info.Username, func(u *user) error {
 		created := user{Name: info.Username}
-		switch err := created.apply(info); {
+		switch err := errors.Join(checkLength("username", info.Username), created.apply(info)); {
 		case err != nil:
 			return err
 		case u.Name == "":
@@ -183,6 +193,15 @@ func (s *Service) MergeACL(c *Caller, info *body.ACLInfo) error {
 	return s.editPolicies(c, info.Subject, func(old []*body.ACLPolicy) ([]*body.ACLPolicy, error) {
 		if len(info.Policies) == 0 {
 			return nil, errors.New("the request has no policies")
+		}
+		added, err := acl.Merge(nil, info.Policies)
+		for _, p := range added {
+			for _, e := range p.Entries {
+				err = cmp.Or(err, checkLength("resource", e.Resource))
+			}
+		}
+		if err != nil {
+			return nil, err
 		}
 		return acl.Merge(old, info.Policies)
 	})

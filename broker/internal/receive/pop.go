@@ -27,6 +27,9 @@ import (
 // maxPopMsgs is the most messages of one pop (Java).
 const maxPopMsgs = 32
 
+// maxAttemptIDBytes bounds the id of an orderly pop, which is in the state record of each of its acks.
+const maxAttemptIDBytes = 1024
+
 // popSlack is how much later than its deadline a pop may come, in ms (Java isTimeoutTooMuch).
 const popSlack = 500
 
@@ -124,6 +127,9 @@ func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, ca
 		return nil, refusal.Newf(codec.RespInvalidParameter,
 			"the broker[%s] pop message's num is greater than 32, or maxMsgNums %d or invisibleTime %d is too small",
 			svc.o.Self.Addr.Text, h.MaxMsgNums, h.InvisibleTime)
+	}
+	if n := len(h.AttemptID); n > maxAttemptIDBytes {
+		return nil, refusal.Newf(codec.RespInvalidParameter, "attemptId has %d bytes, at most %d", n, maxAttemptIDBytes)
 	}
 	if svc.o.Delivery.Engines().Timer == nil {
 		return nil, refusal.Newf(codec.RespSystemError,

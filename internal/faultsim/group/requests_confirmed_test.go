@@ -176,3 +176,31 @@ func TestOffsetThatALiteSubscriptionMovesSurvivesAFailover(t *testing.T) {
 		}
 	})
 }
+
+func TestStringsInStateRecordsAreBounded(t *testing.T) {
+	singleRun(t, majority+guarded, func(r *rig, master *machine) {
+		with := func(req *codec.Command, field, value string) *codec.Command {
+			req.Set(field, value)
+			return req
+		}
+		group := func(change func(*body.SubscriptionGroupConfig)) *codec.Command {
+			g := body.NewSubscriptionGroupConfig(consumers)
+			change(g)
+			return request(codec.ReqUpdateAndCreateSubscriptionGroup, nil, g)
+		}
+		long, p := strings.Repeat("0", 1024)+"1", popper{consumers, topic, time.Minute, true}
+		r.fill(master, plain, 1)
+		r.expectRefusal(master, with(p.pop(1), "attemptId", long), "1024")
+		r.must(master, with(p.pop(1), "attemptId", long[1:]))
+		r.expectRefusal(master, putUser(codec.ReqAuthCreateUser, long, "hush"), "1024")
+		r.expectRefusal(master, putUser(codec.ReqAuthCreateUser, "user", long), "1024")
+		r.expectRefusal(master, putPolicy("root", long, "10.0.0.1"), "1024")
+		r.expectRefusal(master, with(putTopic("lite", 1), "attributes", "+message.type=LITE,+lite.topic.expiration="+long), "1024")
+		r.expectRefusal(master, group(func(g *body.SubscriptionGroupConfig) {
+			g.Attributes = map[string]string{"+priority.factor": strings.Repeat(long[:1024], 256) + "1"}
+		}), "262144")
+		r.expectRefusal(master, group(func(g *body.SubscriptionGroupConfig) {
+			g.SubscriptionDataSet = []*body.SimpleSubscriptionData{{Topic: topic, Expression: strings.Repeat(long, 256)}}
+		}), "262144")
+	})
+}
