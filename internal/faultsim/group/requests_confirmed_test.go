@@ -1,6 +1,7 @@
 package group
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +10,8 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/access"
+	"skylark/internal/vfs"
 )
 
 // preparing keeps users without enforcing them, and without a password that the replicas share.
@@ -202,5 +205,38 @@ func TestStringsInStateRecordsAreBounded(t *testing.T) {
 		r.expectRefusal(master, group(func(g *body.SubscriptionGroupConfig) {
 			g.SubscriptionDataSet = []*body.SimpleSubscriptionData{{Topic: topic, Expression: strings.Repeat(long, 256)}}
 		}), "262144")
+	})
+}
+
+func TestKeyThatAnybodyCouldAskForIsReplacedOnceUsersAreEnforced(t *testing.T) {
+	singleRun(t, majority+preparing, func(r *rig, master *machine) {
+		r.must(master, createUser("prepared", "Normal"))
+		var given struct{ Secret string }
+		ask := request(codec.ReqSyncUsers, &access.SyncHeader{Salt: "salt", Keys: true}, nil)
+		ask.Body = []byte("{}")
+		sure(0, json.Unmarshal(r.must(master, ask).Body, &given))
+
+		r.settings += guarded
+		r.observer = r.newSession(r.observerMachine, "root")
+		for _, m := range r.brokers {
+			m.kill()
+		}
+		for _, m := range r.brokers {
+			m.start()
+		}
+		r.awaitService()
+		r.must(r.awaitSync(), createUser("later", "Normal"))
+		elapse(time.Second)
+		for _, m := range r.brokers {
+			r.expectUsers(m, "prepared", "root", "later")
+			var keys []struct{ Secret string }
+			sure(0, json.Unmarshal(sure(vfs.ReadFile(m.disk, "/store/config/usersKeys")), &keys))
+			if given.Secret == "" || keys[0].Secret == given.Secret {
+				r.failf("exposed: %v uses the key %q that anybody got", m, given.Secret)
+			}
+		}
+		if answer := r.must(r.awaitMaster(), ask.Clone()); len(answer.Body) > 0 {
+			r.failf("exposed: a master that enforces users answers %s", answer.Body)
+		}
 	})
 }
