@@ -77,6 +77,10 @@ func TestUsersSurviveAFailoverWithoutASharedPassword(t *testing.T) {
 		elapse(longEnough)
 		for _, m := range r.brokers {
 			r.expectUsers(m, "first", "normal", "last")
+			log := string(sure(vfs.ReadFile(m.disk, logDir+"/00000000000000000000")))
+			if !strings.Contains(log, "first") || strings.Contains(log, "hush-") {
+				r.failf("exposed: the log of %v lacks a user's name, or has a password", m)
+			}
 		}
 	})
 }
