@@ -103,7 +103,7 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	res.MaxOffset, res.MinOffset = QueueOffset(end), QueueOffset(start)
 	below := req.Offset < res.MinOffset
 	switch {
-	case req.Offset > res.MaxOffset && int64(req.Offset) <= cq.Info().Next.Load() && !s.Following():
+	case req.Offset > res.MaxOffset && req.Offset <= s.NextOffset(req.Topic, req.QueueID):
 		res.Status, res.NextOffset = GetOffsetOverflowOne, req.Offset
 	case res.MaxOffset == 0:
 		res.Status = GetNoMessageInQueue

@@ -38,6 +38,15 @@ func (s *MessageStore) MaxOffset(topic string, queueID int32) QueueOffset {
 	return 0
 }
 
+// NextOffset is MaxOffset, but on a master it also counts the messages that cannot be consumed yet.
+func (s *MessageStore) NextOffset(topic string, queueID int32) QueueOffset {
+	next := s.MaxOffset(topic, queueID)
+	if cq := s.queues.Lookup(topic, queueID); cq != nil && !s.Following() {
+		next = max(next, QueueOffset(cq.Info().Next.Load()))
+	}
+	return next
+}
+
 // HasQueue tells whether the queue exists: a message was put into it.
 func (s *MessageStore) HasQueue(topic string, queueID int32) bool {
 	return s.queues.Lookup(topic, queueID) != nil

@@ -75,15 +75,7 @@ type QueueEnd struct {
 func (s *MessageStore) QueueEnds(yield func(QueueEnd) bool) {
 	for _, topic := range s.queues.Topics() {
 		for _, id := range s.queues.QueueIDs(topic) {
-			cq := s.queues.Lookup(topic, id)
-			if cq == nil {
-				continue
-			}
-			_, next := cq.Bounds()
-			if !s.Following() {
-				next = max(next, cq.Info().Next.Load())
-			}
-			if next > 0 && !yield(QueueEnd{topic, id, QueueOffset(next)}) {
+			if next := s.NextOffset(topic, id); next > 0 && !yield(QueueEnd{topic, id, next}) {
 				return
 			}
 		}

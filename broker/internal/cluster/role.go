@@ -34,10 +34,14 @@ const inheritWait = time.Second
 
 // becomeMaster makes the broker the master.
 func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) error {
-	s, release := node.controlled, sync.OnceFunc(node.gate.Release)
+	s := node.controlled
 	if !s.isMaster {
 		node.gate.Hold() // until the tables have all that the log has
-		defer release()
+		defer func() {
+			if !s.isMaster { // else startServing lets them go
+				node.gate.Release()
+			}
+		}()
 		s.stopTask()
 		node.o.Self.Isolated.Store(true) // until it serves
 		s.stopSync()                     // the tables are ours from here on
@@ -71,14 +75,14 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 		return nil // only the epoch has changed
 	}
 	s.isMaster = true
-	node.startServing(ctx, inherited, release)
+	node.startServing(inherited)
 	return nil
 }
 
-// startServing ends a takeover. What needs the inherited log in the queues waits until that is confirmed. release lets
-// the held requests go.
-func (node *Node) startServing(ctx context.Context, inherited store.PhyOffset, release func()) {
-	finishDeletions := node.o.InheritDeletions()
+// startServing ends a takeover. What needs the inherited log in the queues waits until that is confirmed. That wait runs
+// in the background, because no slave can join the SyncStateSet during a change of role.
+func (node *Node) startServing(inherited store.PhyOffset) {
+	finishDeletions, release := node.o.InheritDeletions(), sync.OnceFunc(node.gate.Release)
 	finish := func() {
 		if err := finishDeletions(); err != nil {
 			node.o.Log.Error("the previous master's topic deletions are not finished", "error", err)
@@ -90,18 +94,19 @@ func (node *Node) startServing(ctx context.Context, inherited store.PhyOffset, r
 	}
 	node.publishRole(codec.MasterID, config.SyncMaster)
 	node.announce()
-	if node.awaitDispatched(ctx, inherited, inheritWait) == nil {
+	if node.o.Store.DispatchedWhere() >= inherited {
 		finish()
 		return
 	}
-	node.o.Log.Warn("no slave confirms the new master's log yet; delays, timers and retries wait", "phyOffset", inherited)
 	node.controlled.startTask(node.o.Registrar.Context(), func(ctx context.Context) {
-		for ctx.Err() == nil {
-			if node.awaitDispatched(ctx, inherited, time.Minute) == nil {
-				finish()
+		defer release()
+		for limit := inheritWait; node.awaitDispatched(ctx, inherited, limit) != nil; limit = time.Minute {
+			if release(); ctx.Err() != nil {
 				return
 			}
+			node.o.Log.Warn("no slave confirms the new master's log; delays, timers and retries wait", "phyOffset", inherited)
 		}
+		finish()
 	})
 }
 

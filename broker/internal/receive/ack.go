@@ -58,7 +58,7 @@ func (svc *Service) checkMessage(topicName string, queueID int32, at codec.Queue
 			"queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[%s]", queueID, topicName,
 			t.Config.ReadQueueNums, remote)
 	}
-	lo, hi := svc.o.Store.MinOffset(topicName, queueID), svc.o.Store.MaxOffset(topicName, queueID)
+	lo, hi := svc.o.Store.MinOffset(topicName, queueID), svc.o.Store.NextOffset(topicName, queueID)
 	if at < lo || at >= hi {
 		return refusal.Newf(codec.RespNoMessage, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d", topicName,
 			queueID, at, lo, hi)
@@ -117,7 +117,7 @@ func (svc *Service) ackEntry(a *body.BatchAck, brokerName string) (end codec.Phy
 		}
 		return 0, errs
 	}
-	lo, hi := svc.o.Store.MinOffset(topicName, a.QueueID), svc.o.Store.MaxOffset(topicName, a.QueueID)
+	lo, hi := svc.o.Store.MinOffset(topicName, a.QueueID), svc.o.Store.NextOffset(topicName, a.QueueID)
 	good := offsets[:0]
 	for _, at := range offsets {
 		if at < lo || at >= hi {

@@ -219,3 +219,15 @@ func TestMasterWithoutSlavesMovesNoConsumerBack(t *testing.T) {
 		r.expectAll(append(bodies, late...), func() []delivery { return r.readQueue(survivor, consumers, queue) })
 	})
 }
+
+// The winner needs a slave in its set before it can show the end of its log.
+func TestTakeoverWithAHiddenTailIsQuick(t *testing.T) {
+	scenario(t, majority+syncFlush, func(r *rig, master *machine) {
+		r.fill(master, plain, 10)
+		r.delayLog(master, forever)
+		began := time.Now()
+		if r.failOver(master); time.Since(began) > 200*time.Millisecond {
+			r.failf("slow: the takeover took %v", time.Since(began))
+		}
+	})
+}
