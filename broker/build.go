@@ -118,7 +118,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 	b.buildPeers(h)
 	b.delivery = delivery.New(delivery.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Store: b.store,
-		Stats: b.stats, Topics: b.topics, Offsets: b.offsets, TimerWheelSlots: b.o.TimerWheelSlots,
+		Durable: b.durable, Stats: b.stats, Topics: b.topics, Offsets: b.offsets, TimerWheelSlots: b.o.TimerWheelSlots,
 		SendDue: b.escape.SendDue, LiveProducers: b.clients.LiveProducers, AskProducer: b.server.Oneway,
 		MayAskProducer: clients.MayPublish,
 	})

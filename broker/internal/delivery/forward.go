@@ -83,9 +83,16 @@ func (svc *Service) Forward(m *codec.Message, topic string, source codec.PhyOffs
 	return put, true
 }
 
-// forwardOrEscape is Forward for the services that an acting master runs too.
+// forwardOrEscape is Forward for delays and timers, which an acting master runs too. It may wait for the replicas.
 func (svc *Service) forwardOrEscape(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool) {
 	switch {
+	case !svc.o.Self.IsSlave() && svc.o.Durable.Replicated():
+		svc.awaitWindow()
+		put, alive := svc.Forward(m, topic, source)
+		if alive && put.Status == store.PutOK {
+			svc.fillWindow(&put)
+		}
+		return put, alive
 	case !svc.o.Self.IsSlave():
 		return svc.Forward(m, topic, source)
 	case svc.outdated(m, topic, svc.subjectTopic(m, topic), source):

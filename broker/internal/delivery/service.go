@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skylark/broker/conn"
+	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/tablefile"
 	"skylark/broker/internal/tasks"
@@ -36,6 +37,7 @@ type Options struct {
 	BaseLog *slog.Logger // for parts that log under their own name
 	Self    *local.State
 	Store   *store.MessageStore
+	Durable *durable.Waiter
 	Stats   *stats.Manager
 	Topics  *topic.Manager
 	Offsets *offset.Manager
@@ -57,6 +59,7 @@ type Service struct {
 	o           Options
 	current     atomic.Pointer[Engines]
 	deleting    deletionGuard
+	pacer       pacer
 	reviveTopic string
 	reviveEnd   atomic.Int64 // of the last check point or ack that the timer has delivered
 	delaysMoved tablelog.Signal

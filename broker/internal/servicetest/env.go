@@ -112,7 +112,7 @@ func Open(t *testing.T, fs *vfs.MemFS, conf string) *Env {
 		Store: e.Store, Stats: e.Stats, Topics: e.Topics, Groups: e.Groups, Filters: e.Filters, Locks: e.Locks,
 		Producers: e.Producers, Requesters: e.Requesters, Notify: notify, DropPolls: func(uint64) {}})
 	e.Delivery = delivery.New(delivery.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,
-		Self: e.Self, Store: e.Store, Stats: e.Stats, Topics: e.Topics, Offsets: e.Offsets,
+		Self: e.Self, Store: e.Store, Durable: e.Durable, Stats: e.Stats, Topics: e.Topics, Offsets: e.Offsets,
 		LiveProducers: e.Clients.LiveProducers})
 	require.NoError(t, e.Delivery.Load())
 	require.NoError(t, e.Store.Start())

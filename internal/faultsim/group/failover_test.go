@@ -556,3 +556,30 @@ func TestLockOfAClientThatHasLeftStaysFree(t *testing.T) {
 		}
 	})
 }
+
+// A send would wait behind all that the engines have appended.
+func TestDueMessagesDoNotOutrunTheSlaves(t *testing.T) {
+	t.Parallel()
+	for _, k := range []kind{delayed, timed} {
+		run(t, 1, 1, allAck+"haMaxTimeSlaveNotCatchup=15000\n", func(r *rig) {
+			master := r.awaitService()
+			r.must(master, putTopic(topic, 1))
+			r.must(master, putGroup(consumers, 16))
+			var bodies []string
+			for range 1000 {
+				m := r.newMessage(k, topic, 0)
+				r.observer.begin(master, m.request())
+				bodies = append(bodies, m.body)
+			}
+			elapse(100 * time.Millisecond)
+			copied := r.epochs(master).MaxOffset
+			r.delayLog(master, forever)
+			elapse(3500 * time.Millisecond)
+			if ahead := r.epochs(master).MaxOffset - copied; ahead == 0 || ahead > 64<<10 {
+				r.failf("outrun: the master is %d bytes ahead with %s messages", ahead, k)
+			}
+			r.net.heal()
+			r.expectAll(bodies, func() []delivery { return r.readQueue(master, consumers, queue) })
+		})
+	}
+}
