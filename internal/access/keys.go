@@ -36,7 +36,7 @@ type keyring struct {
 
 // ErrNoSharedKey refuses a change of users that a failover would undo.
 var ErrNoSharedKey = resperr.New(codec.RespSystemError, "a replica lacks the key to the group's users: give all "+
-	"replicas the same innerClientAuthenticationCredentials, of a super user")
+	"replicas the same authenticationMetadataProvider, and innerClientAuthenticationCredentials of a super user")
 
 func (s *Service) keysPath() string { return path.Join(s.dir, "usersKeys") }
 
@@ -89,6 +89,15 @@ func (s *Service) keepKey(secret string, place int) error {
 	return s.saveKeys(keys[:min(len(keys), maxKeys)])
 }
 
+// replaceExposedKey comes before users are read for the log, so that a broker that enforces them logs none under a key
+// that anybody could get.
+func (s *Service) replaceExposedKey() error {
+	if !s.users || !s.enforced || s.ring.locked != nil || !s.ring.keys[0].Exposed || s.o.Leading == nil || !s.o.Leading() {
+		return nil
+	}
+	return s.keepKey(rand.Text(), 0)
+}
+
 // prepareKey comes before a master's change. It replaces a key that somebody knows who may not read the next table.
 func (s *Service) prepareKey(next *snapshot) error {
 	if s.o.IsSlave() || s.o.Replicated == nil || !s.o.Replicated() {
@@ -102,7 +111,7 @@ func (s *Service) prepareKey(next *snapshot) error {
 		_, found := slices.BinarySearch(kept, password)
 		return !found
 	})
-	if s.enforced && (revoked || s.ring.keys[0].Exposed) {
+	if s.enforced && revoked {
 		return s.keepKey(rand.Text(), 0)
 	}
 	return s.saveKeys(s.ring.keys)
@@ -135,10 +144,13 @@ func (s *Service) ServeKeys(request []byte) (response []byte, shared bool, err e
 	if json.Unmarshal(request, &theirs) != nil {
 		return nil, false, resperr.New(codec.RespInvalidParameter, "the request body is no offer of keys")
 	}
-	if s.enforced {
-		return nil, false, nil
-	}
 	s.mu.Lock()
+	if s.enforced {
+		defer s.mu.Unlock()
+		keys := slices.Clone(s.ring.keys) // a slave that shows a key gives it to anybody
+		keys[0].Exposed = keys[0].Exposed || keys[0].Secret == theirs.Secret
+		return nil, false, s.saveKeys(keys)
+	}
 	if s.ring.locked != nil && keyID(theirs.Secret) == string(s.ring.locked[idEntry]) {
 		err = s.learnKey(theirs.Secret)
 	}

@@ -29,6 +29,8 @@ type Options struct {
 	IsSlave func() bool
 	// Replicated, if not nil, reports whether other replicas share the user table.
 	Replicated func() bool
+	// Leading, if not nil, reports whether this broker writes the user table to their log.
+	Leading func() bool
 	// Consumes reports whether a group has offsets in a topic.
 	Consumes func(group, topic string) bool
 	// Changed is called after the accounts have changed, but not by Open.

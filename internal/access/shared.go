@@ -58,6 +58,10 @@ func (t *sharedUsers) Changes() tablelog.Entries {
 func (t *sharedUsers) Snapshot() tablelog.Entries {
 	t.s.mu.Lock()
 	defer t.s.mu.Unlock()
+	if err := t.s.replaceExposedKey(); err != nil {
+		t.s.o.Log.Error("users and policies are not given to the replicas", "error", err)
+		return maps.Clone(t.last)
+	}
 	return t.s.entries()
 }
 

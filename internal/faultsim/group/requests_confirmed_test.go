@@ -229,10 +229,10 @@ func TestKeyThatAnybodyCouldAskForIsReplacedOnceUsersAreEnforced(t *testing.T) {
 			m.start()
 		}
 		r.awaitService()
-		r.must(r.awaitSync(), createUser("later", "Normal"))
+		r.awaitSync()
 		elapse(time.Second)
 		for _, m := range r.brokers {
-			r.expectUsers(m, "prepared", "root", "later")
+			r.expectUsers(m, "prepared", "root")
 			var keys []struct{ Secret string }
 			sure(0, json.Unmarshal(sure(vfs.ReadFile(m.disk, "/store/config/usersKeys")), &keys))
 			if given.Secret == "" || keys[0].Secret == given.Secret {
@@ -241,6 +241,28 @@ func TestKeyThatAnybodyCouldAskForIsReplacedOnceUsersAreEnforced(t *testing.T) {
 		}
 		if answer := r.must(r.awaitMaster(), ask.Clone()); len(answer.Body) > 0 {
 			r.failf("exposed: a master that enforces users answers %s", answer.Body)
+		}
+	})
+}
+
+func TestKeyOfASlaveThatEnforcesNothingIsReplaced(t *testing.T) {
+	const inner = `innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"hush-root"}` + "\n"
+	singleRun(t, majority+guarded, func(r *rig, master *machine) {
+		keyOf := func(m *machine) string {
+			var keys []struct{ Secret string }
+			sure(0, json.Unmarshal(sure(vfs.ReadFile(m.disk, "/store/config/usersKeys")), &keys))
+			return keys[0].Secret
+		}
+		open := r.others(master)[0]
+		open.stop()
+		r.settings = majority + preparing + inner
+		open.start()
+		r.settings = majority + guarded
+		elapse(3 * time.Second)
+		exposed := keyOf(open)
+		open.stop()
+		if r.must(master, createUser("later", "Super")); keyOf(master) == exposed {
+			r.failf("exposed: the master uses the key that a slave gave to anybody")
 		}
 	})
 }
