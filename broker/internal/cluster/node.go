@@ -208,10 +208,10 @@ func (node *Node) startEngines() error {
 func (node *Node) stopEngines() error {
 	node.enginesMu.Lock()
 	defer node.enginesMu.Unlock()
+	node.o.Produce.Duplicates().Clear() // the end of the log may be cut, also if the engines never started
 	if !node.enginesStarted {
 		return nil
 	}
-	node.o.Produce.Duplicates().Clear()
 	if err := node.o.Delivery.Demote(); err != nil {
 		return err
 	}

@@ -231,3 +231,34 @@ func TestTakeoverWithAHiddenTailIsQuick(t *testing.T) {
 		}
 	})
 }
+
+// The first copy was in the hidden tail, which the next master did not have.
+func TestRepeatedSendThatADeposedMasterHasCutIsStored(t *testing.T) {
+	singleRun(t, majority+suppression, func(r *rig, master *machine) {
+		absent, cut := r.others(master)[0], r.newMessage(plain, topic, 0)
+		r.delayLog(master, forever)
+		r.observer.begin(master, cut.request())
+		elapse(10 * time.Millisecond)
+		absent.stop()
+		master.kill()
+		if master.start(); r.awaitMaster() != master {
+			r.fatalf("wrong master: %v has the longest log", master)
+		}
+		elapse(2 * time.Second)
+		master.pause()
+		absent.start()
+		next := r.awaitService()
+		r.net.heal()
+		r.fill(next, plain, 3)
+		master.resume()
+		r.awaitSync()
+		for _, m := range r.others(master) {
+			if m != next {
+				m.stop()
+				elapse(2 * time.Second)
+			}
+		}
+		r.must(r.mustHandOver(next), cut.request())
+		r.expectAll([]string{cut.body}, func() []delivery { return r.readQueue(master, consumers, queue) })
+	})
+}
