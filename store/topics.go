@@ -1,11 +1,14 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"maps"
+	"math"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
+	"skylark/store/internal/queue"
 )
 
 // DeleteTopic removes the queues of a topic and their files. Its records stay in the log until they expire, without a way
@@ -82,16 +85,25 @@ func (s *MessageStore) QueueEnds(yield func(QueueEnd) bool) {
 	}
 }
 
-// ContinueQueue makes a queue without messages go on at an end that another replica had when its log ended at asOf.
-// It does nothing to a queue that has messages, is further already, or was deleted since.
-func (s *MessageStore) ContinueQueue(end QueueEnd, asOf PhyOffset) error {
-	if !base.IsTopicDirName(end.Topic) || end.QueueID < 0 || end.Next < 0 {
-		return fmt.Errorf("store: queue %d of %q cannot end at %d", end.QueueID, end.Topic, end.Next)
-	}
-	if cq := s.queues.Lookup(end.Topic, end.QueueID); cq != nil {
-		if first, next := cq.Bounds(); first < next || next >= int64(end.Next) {
-			return nil
+// ContinueQueues makes queues without messages go on at the ends that another replica had, and waits for the disk. It
+// leaves out a queue that has messages, is further already, or was deleted when the log ended at asOf or later.
+func (s *MessageStore) ContinueQueues(ends []QueueEnd, asOf PhyOffset) (err error) {
+	changed := false
+	for _, end := range ends {
+		k := base.QueueKey{Topic: end.Topic, QueueID: end.QueueID}
+		if !base.IsTopicDirName(k.Topic) || k.QueueID < 0 || end.Next <= 0 || end.Next > math.MaxInt64/queue.EntryBytes {
+			err = errors.Join(err, fmt.Errorf("store: queue %d of %q cannot end at %d", k.QueueID, k.Topic, end.Next))
+			continue
 		}
+		if cq := s.queues.Lookup(k.Topic, k.QueueID); cq != nil {
+			if first, next := cq.Bounds(); first < next || next >= int64(end.Next) {
+				continue
+			}
+		}
+		changed, err = true, errors.Join(err, s.queues.StartAt(k, int64(end.Next), asOf))
 	}
-	return s.queues.StartAt(base.QueueKey{Topic: end.Topic, QueueID: end.QueueID}, int64(end.Next), asOf)
+	if changed { // the log cannot bring these ends back
+		err = errors.Join(err, s.queues.FlushAll(s.reput.dispatched.Load()), s.queues.SaveMarks())
+	}
+	return err
 }

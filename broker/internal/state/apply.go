@@ -144,7 +144,7 @@ func (l *Log) take(p codec.PhyOffset) error {
 		return nil
 	}
 	ends := b.take(queueEnds)
-	defer func() { l.report(l.startQueues(ends, p+1)) }() // after the tables: a topic decides the format of its queues
+	defer func() { l.report(l.startQueues(ends)) }() // after the tables: a topic decides the format of its queues
 	l.imageAt = l.at
 	l.saved.unsavedBytes += rec.TotalSize
 	follows := !l.leading.Load()
@@ -276,7 +276,7 @@ func (l *Log) applyTail() error {
 			b, isSnapshot, _ := parts.add(rec.Body) // take reports a record that cannot be read
 			switch ends := b.take(queueEnds); {
 			case b != nil && isSnapshot:
-				err = errors.Join(l.restore(b), l.startQueues(ends, p+1))
+				err = errors.Join(l.restore(b), l.startQueues(ends))
 			case b != nil:
 				err = l.applyToTables(b)
 			}

@@ -49,7 +49,7 @@ func (l *Log) Image() []byte {
 		return nil
 	}
 	image := l.image
-	image[queueEnds] = l.readQueueEnds()
+	image[queueEnds] = l.readQueueEnds(l.imageAt.phyOffset + 1)
 	return encodeCheckpoint(l.imageAt, image.encode(), new(batch).encode())
 }
 
@@ -76,7 +76,7 @@ func (l *Log) Borrow(data []byte, epochStart codec.PhyOffset) error {
 		return errors.New("the image belongs to another log")
 	}
 	l.image, l.imageAt, l.parts, l.complete, l.borrowed = *image, at, assembler{}, true, true
-	err = errors.Join(l.restore(&l.image), l.startQueues(ends, at.phyOffset+1))
+	err = errors.Join(l.restore(&l.image), l.startQueues(ends))
 	if first := l.o.Store.MinOffset(codec.StateTopic, 0); at.next < first {
 		l.o.Log.Error("state records between the image and this log are missing", "records", int64(first-at.next))
 		l.at = position{next: first}
@@ -87,25 +87,31 @@ func (l *Log) Borrow(data []byte, epochStart codec.PhyOffset) error {
 
 // readQueueEnds lists where each queue ends. A replica cannot learn that from its log if that begins behind the
 // queue's last message. As master it would number the queue from 0 again, below the groups' offsets.
-func (l *Log) readQueueEnds() tablelog.Entries {
-	e := tablelog.Entries{}
+//
+// The empty key holds asOf, the end of the log before any deletion that the list may not show.
+func (l *Log) readQueueEnds(asOf codec.PhyOffset) tablelog.Entries {
+	e := tablelog.Entries{"": binary.AppendUvarint(nil, uint64(asOf))}
 	for end := range l.o.Store.QueueEnds {
 		e[end.Topic+"@"+strconv.Itoa(int(end.QueueID))] = binary.AppendUvarint(nil, uint64(end.Next))
 	}
 	return e
 }
 
-// startQueues applies the queue ends that were read when the log ended at asOf.
-func (l *Log) startQueues(ends tablelog.Entries, asOf codec.PhyOffset) (err error) {
-	for key, value := range ends {
+// startQueues applies what readQueueEnds has listed.
+func (l *Log) startQueues(e tablelog.Entries) error {
+	asOf, _ := binary.Uvarint(e[""])
+	var ends []store.QueueEnd
+	for key, value := range e {
+		if key == "" {
+			continue
+		}
 		i := strings.LastIndexByte(key, '@')
-		id, idErr := strconv.ParseInt(key[i+1:], 10, 32)
+		id, err := strconv.ParseInt(key[i+1:], 10, 32)
 		next, n := binary.Uvarint(value)
-		if i < 0 || idErr != nil || n <= 0 {
+		if i < 0 || err != nil || n <= 0 {
 			return fmt.Errorf("%w: the end of queue %q", errMalformed, key)
 		}
-		end := store.QueueEnd{Topic: key[:i], QueueID: int32(id), Next: store.QueueOffset(next)}
-		err = errors.Join(err, l.o.Store.ContinueQueue(end, asOf))
+		ends = append(ends, store.QueueEnd{Topic: key[:i], QueueID: int32(id), Next: store.QueueOffset(next)})
 	}
-	return err
+	return l.o.Store.ContinueQueues(ends, codec.PhyOffset(asOf))
 }

@@ -180,7 +180,7 @@ func (l *Log) appendChanges(barrier bool) error {
 		for id := tableCount; id > 0; id-- {
 			b[id-1] = l.tables[id-1].Snapshot()
 		}
-		b[queueEnds] = l.readQueueEnds()
+		b[queueEnds] = l.readQueueEnds(l.o.Store.MaxPhyOffset())
 	} else if b.tables() == 0 && !barrier {
 		return nil
 	}

@@ -107,32 +107,46 @@ func TestMasterWithoutStateGetsItFromASlave(t *testing.T) {
 
 // The new master has never had a message of the queue. If it began at 0 again, the group would skip what comes.
 func TestQueueKeepsItsNumberingOnAReplicaWithoutItsMessages(t *testing.T) {
-	scenario(t, majority+"syncFromLastFile=true\n", func(r *rig, master *machine) {
-		r.fill(master, plain, 100)
-		r.must(master, commit(consumers, at(100)))
-		for range 400 {
-			r.must(master, r.newMessage(plain, probeTopic, 0).request())
-		}
-		empty, other := r.others(master)[0], r.others(master)[1]
-		empty.wipe()
+	f := func(name, settings, attributes string, count int) {
+		t.Run(name, func(t *testing.T) {
+			singleRun(t, majority+"syncFromLastFile=true\n"+settings, func(r *rig, master *machine) {
+				create, end := putTopic("idle", 1), slot{"idle", 0, codec.QueueOffset(count)}
+				create.Set("attributes", attributes)
+				r.must(master, create)
+				for range count {
+					r.must(master, r.newMessage(plain, end.topic, 0).request())
+				}
+				r.fill(master, plain, 400)
+				r.replaceMasterByAnEmptyReplica(master)
+				next := r.newMessage(plain, end.topic, 0)
+				r.must(r.awaitService(), next.request())
+				for range 3 {
+					master = r.awaitSync()
+					r.expectAll([]string{next.body}, func() []delivery { return r.readQueue(master, consumers, end) })
+					r.mustHandOver(master)
+				}
+			})
+		})
+	}
+	f("files", "", "", 100)
+	f("a whole file", "", "", 200)
+	f("batches", "", "+queue.type=BatchCQ", 100)
+	f("key-value", "storeType=defaultRocksDB\n", "", 100)
+}
+
+// replaceMasterByAnEmptyReplica also restarts that replica before it gets the role.
+func (r *rig) replaceMasterByAnEmptyReplica(master *machine) {
+	empty, other := r.others(master)[0], r.others(master)[1]
+	for _, end := range []func(){empty.wipe, empty.kill} {
+		end()
 		empty.start()
-		r.awaitSync()
-		elapse(time.Second)
-		empty.kill()
-		empty.start()
 		elapse(time.Second)
 		r.awaitSync()
-		other.stop()
-		elapse(time.Second)
-		r.mustHandOver(master)
-		other.start()
-		bodies := r.fill(r.awaitService(), plain, 3)
-		for range 3 {
-			master = r.awaitSync()
-			r.expectAll(bodies, func() []delivery { return r.readQueue(master, consumers, at(100)) })
-			r.mustHandOver(master)
-		}
-	})
+	}
+	other.stop()
+	elapse(time.Second)
+	r.mustHandOver(master)
+	other.start()
 }
 
 // The records that a slave has missed have expired, and no later one shows it the gap.

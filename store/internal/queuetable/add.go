@@ -8,7 +8,6 @@ import (
 	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
-	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
 )
@@ -179,5 +178,5 @@ func (t *Table) StartAt(k base.QueueKey, next int64, asOf codec.PhyOffset) error
 	if t.ioMu.Unlock(); !unused || err != nil {
 		return err
 	}
-	return cq.numberOn(checkpoint.QueueMark{MaxOffset: next, Next: next})
+	return t.endAt(cq, next)
 }

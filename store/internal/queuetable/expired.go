@@ -19,13 +19,21 @@ func (t *Table) NumberEmpty(ends map[base.QueueKey]int64) error {
 		if cq.Next.Load() > 0 {
 			continue
 		}
-		if err := cq.appendLastBlank(end); err != nil {
+		if err := t.endAt(cq, end); err != nil {
 			return err
 		}
-		cq.topic.touch()
-		cq.correctMin(int64(t.cl.MinOffset()))
 		cq.Next.Store(end)
 	}
+	return nil
+}
+
+// endAt makes an empty queue go on at an offset. The caller holds writeMu.
+func (t *Table) endAt(cq *Queue, end int64) error {
+	if err := cq.appendLastBlank(end); err != nil {
+		return err
+	}
+	cq.topic.touch()
+	cq.correctMin(int64(t.cl.MinOffset()))
 	return nil
 }
 
