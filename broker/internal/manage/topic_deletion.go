@@ -64,34 +64,6 @@ func (svc *Service) deleteTopics(names []string) error {
 			return err
 		}
 	}
-	return svc.removeTopics(names)
-}
-
-// InheritDeletions notes the topics that an earlier master has withdrawn. finish removes them, and is called once the
-// withdrawals are confirmed.
-func (svc *Service) InheritDeletions() (finish func() error) {
-	var withdrawn []string
-	for name := range svc.withdrawn.Range {
-		withdrawn = append(withdrawn, name.(string))
-	}
-	return func() error {
-		var names []string
-		for _, name := range withdrawn {
-			if svc.o.Topics.Get(name) == nil {
-				names = append(append(names, name), lite.Queues(svc.o.Store, name)...)
-			} else { // it has not left the table, or is a light queue
-				svc.setWithdrawn([]string{name}, false)
-			}
-		}
-		if len(names) == 0 {
-			return nil
-		}
-		return svc.removeTopics(names)
-	}
-}
-
-// removeTopics makes a deletion on this broker, and tells the replicas.
-func (svc *Service) removeTopics(names []string) error {
 	intent := path.Join(svc.intentDir(), intentPrefix+rand.Text()+intentSuffix)
 	if err := vfs.WriteFileAtomic(svc.o.FS, intent, []byte(strings.Join(names, "\n")), false); err != nil {
 		return err
@@ -99,6 +71,37 @@ func (svc *Service) removeTopics(names []string) error {
 	defer svc.NoteDeletions()
 	defer svc.setWithdrawn(names, false)
 	return svc.carryOutDeletion(intent, names)
+}
+
+// InheritDeletions notes the topics that an earlier master has withdrawn. finish removes them, and is called once the
+// withdrawals are confirmed.
+func (svc *Service) InheritDeletions() (finish func() error) {
+	var withdrawn []string
+	for key := range svc.withdrawn.Range {
+		if name := key.(string); svc.o.Topics.Get(name) == nil {
+			withdrawn = append(withdrawn, name)
+		} else { // it has not left the table, or is a light queue
+			svc.setWithdrawn([]string{name}, false)
+		}
+	}
+	end := svc.o.Store.MaxPhyOffset()
+	return func() error {
+		if len(withdrawn) == 0 {
+			return nil
+		}
+		deletions := map[string]store.PhyOffset{} // up to end only: a tool may have made the topic again
+		for _, name := range withdrawn {
+			for _, queue := range append(lite.Queues(svc.o.Store, name), name) {
+				deletions[queue] = end
+			}
+		}
+		if _, err := svc.deleteBefore(deletions); err != nil {
+			return err
+		}
+		svc.setWithdrawn(withdrawn, false)
+		svc.NoteDeletions()
+		return nil
+	}
 }
 
 // withdrawTopics takes topics out of the table, and puts them back unless the replicas confirm that.

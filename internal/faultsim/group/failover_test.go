@@ -3,6 +3,7 @@ package group
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -582,4 +583,44 @@ func TestDueMessagesDoNotOutrunTheSlaves(t *testing.T) {
 			r.expectAll(bodies, func() []delivery { return r.readQueue(master, consumers, queue) })
 		})
 	}
+}
+
+func TestDueMessagesFillALinkWithALongDelay(t *testing.T) {
+	singleRun(t, majority, func(r *rig, master *machine) {
+		const count = 1500
+		for range count {
+			m := r.newMessage(delayed, topic, 0)
+			m.body += strings.Repeat("x", 1000)
+			r.observer.begin(master, m.request())
+		}
+		elapse(100 * time.Millisecond)
+		r.delayLog(master, lateLog)
+		if elapse(5 * time.Second); len(r.readQueue(master, consumers, queue)) != count {
+			r.failf("slow: the messages have not all come due")
+		}
+	})
+}
+
+// A tool makes the topic again before the new master has a slave, and so before it can finish the deletion.
+func TestTopicThatIsMadeAgainDuringATakeoverInheritsNothing(t *testing.T) {
+	singleRun(t, majority+syncFlush, func(r *rig, master *machine) {
+		r.fill(master, plain, 10)
+		r.must(master, commit(consumers, at(7)))
+		r.net.add(linkFault{to: master, port: replicationPort, delay: forever})
+		r.observer.begin(master, deleteTopic(topic))
+		elapse(100 * time.Millisecond)
+		r.net.add(linkFault{port: replicationPort, delay: forever})
+		master.kill()
+		master = r.awaitMaster()
+		elapse(1500 * time.Millisecond)
+		r.observer.callAt(master, putTopic(topic, 1))
+		r.net.heal()
+		master = r.awaitService()
+		r.must(master, putTopic(topic, 1))
+		bodies := r.fill(master, plain, 1)
+		if got := r.readQueue(master, consumers, queue); len(got) != 1 || got[0].body != bodies[0] {
+			r.failf("inherited: the new topic has %v", got)
+		}
+		r.expect(master, offsetKey(consumers, queue), "")
+	})
 }
