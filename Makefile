@@ -114,10 +114,10 @@ failover: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 60m -v ./test/failover \
 		-rounds $(ROUNDS) -seed $(SEED) -release e9cae72
 
-# One fault, the network itself, and a failover with ACL and TLS; about two minutes.
+# One fault, the network itself, a failover with ACL and TLS, and an upgrade; about three minutes.
 failover-short: bin/skylark
-	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 10m -v -run 'TestNetwork|TestRounds|TestSecure' \
-		./test/failover -rounds 1 -seed $(SEED)
+	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -count=1 -timeout 10m -v ./test/failover \
+		-run 'TestNetwork|TestRounds|TestSecure|TestRollingUpgrade' -rounds 1 -seed $(SEED) -release e9cae72
 
 # The time of failover of our brokers and controllers beside that of Java's; the table is in bin/failover-kills.md.
 failover-kills: bin/skylark
