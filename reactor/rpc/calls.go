@@ -49,9 +49,12 @@ func (cs *calls) init(ck clock.Clock) {
 	cs.waiting = map[uint64]map[int32]*call{}
 }
 
+// serverLanguage is what a server's requests announce. Java's clients before 4.1 cannot decode a frame that says GO.
+const serverLanguage = codec.LanguageJava
+
 // Oneway sends a request that gets no answer.
 func (s *Server) Oneway(c reactor.Conn, cmd *codec.Command) error {
-	cmd.Opaque, cmd.Flag = s.calls.opaque.Add(1), codec.FlagOneway
+	cmd.Opaque, cmd.Flag, cmd.Language = s.calls.opaque.Add(1), codec.FlagOneway, serverLanguage
 	return c.Send(cmd.AppendTo(nil))
 }
 
@@ -59,7 +62,7 @@ func (s *Server) Oneway(c reactor.Conn, cmd *codec.Command) error {
 func (s *Server) CallAsync(c reactor.Conn, cmd *codec.Command, timeout time.Duration,
 	done func(*codec.Command, error)) {
 	cs := &s.calls
-	cmd.Opaque, cmd.Flag = cs.opaque.Add(1), 0
+	cmd.Opaque, cmd.Flag, cmd.Language = cs.opaque.Add(1), 0, serverLanguage
 	key := callKey{c.ID(), cmd.Opaque}
 	cl := &call{done: done}
 	cs.mu.Lock()

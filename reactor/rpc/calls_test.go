@@ -169,3 +169,19 @@ func TestDeferredAnswer(t *testing.T) {
 	require.Equal(t, codec.RespPullNotFound, sent[0].Code)
 	require.Equal(t, codec.SerializeROCKETMQ, sent[0].Type, "in the encoding of the request")
 }
+
+// Java's clients before 4.1 cannot decode a frame whose language is GO.
+func TestServerRequestsSayJava(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer()
+		defer s.Close()
+		c := newConn()
+		require.NoError(t, s.Oneway(c, codec.NewRequest(codec.ReqNotifyConsumerIDsChanged)))
+		s.CallAsync(c, codec.NewRequest(codec.ReqCheckTransactionState), time.Second, newOutcome().done)
+		sent, _ := c.take()
+		require.Len(t, sent, 2)
+		for _, req := range sent {
+			require.Equal(t, codec.LanguageJava, req.Language)
+		}
+	})
+}
