@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// maxConnections are served at a time. Further ones wait in the listen queue.
+	// maxConnections are served at a time. A further one replaces an idle one, or waits in the listen queue.
 	maxConnections = 512
 	maxHeaderBytes = 32 << 10
 	maxBodyBytes   = 64 << 20
@@ -65,6 +65,7 @@ func Listen(o Options) (*Server, error) {
 	s.http = http.Server{Handler: http.MaxBytesHandler(http.HandlerFunc(s.serve), maxBodyBytes),
 		MaxHeaderBytes: maxHeaderBytes, ReadHeaderTimeout: headerTimeout, ReadTimeout: ioTimeout, IdleTimeout: ioTimeout,
 		BaseContext: func(net.Listener) context.Context { return ctx },
+		ConnState:   new(connections).changed,
 		ErrorLog:    slog.NewLogLogger(o.Log.With("part", "http").Handler(), slog.LevelWarn)}
 	l = deadlineListener{netutil.LimitListener(l, maxConnections)}
 	if o.TLS != nil {

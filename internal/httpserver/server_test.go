@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"testing"
 
@@ -43,4 +44,29 @@ func TestLifecycle(t *testing.T) {
 	expect("POST", "page", 200, "canceled")
 	expect("GET", "readyz", 503, "stopping")
 	expect("GET", "healthz", 200, "ok")
+}
+
+// Kubernetes restarts a server whose probe gets no answer.
+func TestIdleConnectionsMakeRoomForAProbe(t *testing.T) {
+	f := func(request string) {
+		t.Helper()
+		s, err := Listen(Options{Addr: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)})
+		require.NoError(t, err)
+		defer s.Close()
+		for range maxConnections + 100 {
+			c, err := net.Dial("tcp", s.Addr().String())
+			require.NoError(t, err)
+			defer c.Close()
+			_, err = io.WriteString(c, request)
+			require.NoError(t, err)
+		}
+		probe := http.Client{Timeout: headerTimeout / 2, Transport: &http.Transport{DisableKeepAlives: true}}
+		resp, err := probe.Get(s.URL() + "healthz")
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+		require.Equal(t, http.StatusOK, resp.StatusCode)
+	}
+	f("")
+	f("GET /healthz HT")
+	f("GET /healthz HTTP/1.1\r\nHost: h\r\n\r\n")
 }
