@@ -179,3 +179,32 @@ func TestSendToRetryTopic(t *testing.T) {
 		require.Equal(t, codec.RespMessageIllegal, answer.Code)
 	})
 }
+
+// The retry topic keeps the queues that it was made with.
+func TestSendBackAfterRetryQueuesWereRaised(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := start(t, setup{fs: vfs.NewMem(), virtual: true})
+		b.createGroup("G", nil)
+		at := offsetOf(t, b.mustSend("T", 0, "", "again"))
+		require.Equal(t, codec.RespSuccess, b.sendBack("G", at, 1, nil).Code)
+		b.createGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryQueueNums = 4 })
+		for range 40 {
+			require.Equal(t, codec.RespSuccess, b.sendBack("G", at, 1, nil).Code)
+		}
+		time.Sleep(2 * time.Second)
+		require.Len(t, b.all(codec.RetryTopic("G"), 0), 41)
+	})
+}
+
+func TestGroupWithoutRetryQueuesKeepsDeadLetters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := start(t, setup{fs: vfs.NewMem(), virtual: true})
+		b.createGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryQueueNums = 0 })
+		at := offsetOf(t, b.mustSend("T", 0, "", "dead"))
+		require.Equal(t, codec.RespSuccess, b.sendBack("G", at, -1, nil).Code)
+		require.Equal(t, codec.RespSuccess, b.sendBack("G", at, 0,
+			func(h *codec.ConsumerSendMsgBackRequestHeader) { h.MaxReconsumeTimes = new(int32) }).Code)
+		synctest.Wait()
+		b.requireQueue(codec.DLQTopic("G"), 0, "dead", "dead")
+	})
+}

@@ -27,9 +27,6 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 		return 0, refusal.Newf(codec.RespNoPermission, "the broker[%s] sending message is forbidden",
 			svc.o.Self.Addr.Text)
 	}
-	if g.Config.RetryQueueNums <= 0 {
-		return 0, nil // the group wants no retries
-	}
 	raw, _, err := svc.o.Store.FindRecord(h.Offset)
 	var rec codec.Record
 	if err == nil {
@@ -41,7 +38,11 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	if err != nil {
 		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d (%v)", h.Offset, err)
 	}
-	m, t, dead, err := svc.retryMessage(h, g, &rec)
+	dead := isDead(h, g, &rec)
+	if !dead && g.Config.RetryQueueNums <= 0 {
+		return 0, nil // the group wants no retries
+	}
+	m, t, err := svc.retryMessage(h, g, &rec, dead)
 	if err != nil {
 		return 0, err
 	}
@@ -66,25 +67,29 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	return put.EndOffset, nil
 }
 
-// retryMessage builds the copy and returns the topic in which it will end up.
-func (svc *Service) retryMessage(h *codec.ConsumerSendMsgBackRequestHeader, g *group.Group,
-	rec *codec.Record) (m *codec.Message, t *topic.Topic, dead bool, err error) {
+// isDead reports whether a message has had its last attempt, or its client asks for the dead letters.
+func isDead(h *codec.ConsumerSendMsgBackRequestHeader, g *group.Group, rec *codec.Record) bool {
 	limit := g.Config.RetryMaxTimes
 	if h.MaxReconsumeTimes != nil {
 		limit = *h.MaxReconsumeTimes
 	}
+	return rec.ReconsumeTimes >= limit || h.DelayLevel < 0
+}
+
+// retryMessage builds the copy and returns the topic in which it will end up.
+func (svc *Service) retryMessage(h *codec.ConsumerSendMsgBackRequestHeader, g *group.Group, rec *codec.Record,
+	dead bool) (m *codec.Message, t *topic.Topic, err error) {
 	level := int(h.DelayLevel)
-	dead = rec.ReconsumeTimes >= limit || level < 0
 	name, queues := codec.RetryTopic(g.Name), int(g.Config.RetryQueueNums)
 	if dead {
 		name, queues = codec.DLQTopic(g.Name), 1
 	}
 	t, err = svc.o.Topics.CreateInSendBack(name, queues, codec.PermRead|codec.PermWrite, h.UnitMode && !dead, false)
 	if err != nil {
-		return nil, nil, dead, refusal.Newf(codec.RespSystemError, "topic[%s] not exist: %v", name, err)
+		return nil, nil, refusal.Newf(codec.RespSystemError, "topic[%s] not exist: %v", name, err)
 	}
 	if t.Config.Perm&codec.PermWrite == 0 && !dead {
-		return nil, nil, dead, refusal.Newf(codec.RespNoPermission, "the topic[%s] sending message is forbidden", name)
+		return nil, nil, refusal.Newf(codec.RespNoPermission, "the topic[%s] sending message is forbidden", name)
 	}
 	m = rec.Message()
 	props := make([]byte, 0, len(rec.Properties)+256)
@@ -100,7 +105,8 @@ func (svc *Service) retryMessage(h *codec.ConsumerSendMsgBackRequestHeader, g *g
 	if m.Properties, fits = msgprop.Fit(props); !fits {
 		m.Properties = rec.Properties // the consumer gets it under the name of the retry topic
 	}
-	m.Topic, m.QueueID = t.Name, rand.Int32N(int32(queues))
+	// The topic keeps the queues that it was made with, whatever the group says now.
+	m.Topic, m.QueueID = t.Name, rand.Int32N(max(min(int32(queues), t.Config.ReadQueueNums, t.Config.WriteQueueNums), 1))
 	m.ReconsumeTimes = rec.ReconsumeTimes + 1
 	m.StoreHost = svc.o.Self.Addr.Host
 	m.PreparedTransactionOffset = 0
@@ -114,5 +120,5 @@ func (svc *Service) retryMessage(h *codec.ConsumerSendMsgBackRequestHeader, g *g
 			*m = delayed
 		}
 	}
-	return m, t, dead, nil
+	return m, t, nil
 }
