@@ -110,7 +110,7 @@ func heapBytes() uint64 {
 // Consumers that do not read hold references to files, no memory; the files can be deleted meanwhile, and who reads
 // after all gets what was there.
 func TestSlowReadersHoldNoMemory(t *testing.T) {
-	const readers, messages, size = 6, 32, 1 << 20
+	const readers, messages, size = 12, 15, 1 << 20 // as many as fit a frame
 	b, e := startWatched(t, "mappedFileSizeCommitLog=8388608\ndeleteCommitLogFilesInterval=1\n")
 	for i := range messages {
 		b.mustSend("T", 0, "", string(bytes.Repeat([]byte{byte('a' + i%26)}, size)))
@@ -150,7 +150,7 @@ func TestSlowReadersHoldNoMemory(t *testing.T) {
 // What one connection can hold back is bounded: it is paused after the first answer, and closed when the answers of
 // requests that were read together exceed the limit.
 func TestSlowReaderIsBounded(t *testing.T) {
-	const messages, size = 32, 1 << 20
+	const messages, size = 15, 1 << 20
 	b, e := startWatched(t, "mappedFileSizeCommitLog=67108864\n")
 	for range messages {
 		b.mustSend("T", 0, "", string(make([]byte, size)))

@@ -10,6 +10,10 @@ import (
 // NettyDecoder, system property com.rocketmq.remoting.frameMaxLength).
 const MaxFrameBytes = 16 << 20
 
+// MaxRecordsBytes bounds the records of a response that has more than one. It leaves room in the frame for the header,
+// and for the properties that a pop adds.
+const MaxRecordsBytes = MaxFrameBytes - 256<<10
+
 // MaxFields is the most extFields a header may have; no client sends more than some thirty. A Command keeps room for
 // as many as it ever had, 56 bytes each.
 const MaxFields = 4096

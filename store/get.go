@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/mapped"
@@ -14,8 +15,8 @@ import (
 )
 
 const (
-	// maxPullBytes is Java's absolute bound of one answer.
-	maxPullBytes = 128 << 20
+	// maxPullBytes is the absolute bound of one answer. Java's is 128 MiB, which no client takes.
+	maxPullBytes = codec.MaxRecordsBytes
 	// minPullBytes is the smallest limit a request can set (Java).
 	minPullBytes = 100
 	// hotTailBytes before the end of the log count as resident if they were written within about hotTailMillis.

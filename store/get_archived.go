@@ -50,7 +50,7 @@ func (s *MessageStore) getArchived(a *archive.Archive, cq queue.Queue, req *GetR
 // tiered storage, only the request limits their number.
 func (g *getter) takeArchived(list []archive.Record) bool {
 	filter, res := g.req.Filter, g.res
-	maxBytes := min(g.tuning.MaxTransferBytesInMemory, cmp.Or(max(g.req.MaxBytes, 0), maxPullBytes))
+	maxBytes := min(g.tuning.MaxTransferBytesInMemory, maxPullBytes, cmp.Or(max(g.req.MaxBytes, 0), maxPullBytes))
 	for i, r := range list {
 		count := int(r.Next - r.Offset)
 		if i > max(g.tuning.MaxFilterMessageSize/queue.RefBytes, g.req.MaxMsgs) ||

@@ -15,16 +15,16 @@ func (s *Service) popLite(resp *Response, set *Settings) {
 		if s.popQueue(resp, set, name, 0); resp.Count > before {
 			counts = s.order.appendCounts(counts, queueKey{name, req.Group, 0}, resp.Count-before)
 		}
-		if resp.More = resp.Count >= req.MaxMsgs || len(resp.Body) >= maxLiteBytes; resp.More {
+		if resp.full { // the queue was not popped, so nothing else would make it ready again
+			s.wakeQueue(queueKey{name, req.Group, 0})
+		}
+		if resp.More = resp.full || resp.Count >= req.MaxMsgs; resp.More {
 			break
 		}
 	}
 	resp.infos = infos{}
 	resp.infos.order.WriteString(strings.Join(counts, ";"))
 }
-
-// maxLiteBytes ends a response, so that large messages of many queues do not exceed a frame.
-const maxLiteBytes = 4 << 20
 
 func (t *orderTable) appendCounts(counts []string, k queueKey, messages int) []string {
 	t.mu.Lock()

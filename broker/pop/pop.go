@@ -45,6 +45,7 @@ type Response struct {
 	infos infos
 	res   store.GetResult
 	held  []held
+	full  bool  // the next message would not fit the frame
 	err   error // why something was not taken
 }
 
@@ -155,14 +156,14 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 		}
 		q.inflight.Store(0)
 	}
-	if resp.Count >= req.MaxMsgs || len(q.wait) >= set.OffsetQueueMax {
+	if done := resp.full || resp.Count >= req.MaxMsgs; done || len(q.wait) >= set.OffsetQueueMax {
 		resp.Rest += int64(max(end-at, 0))
-		resp.More = resp.More || resp.Count >= req.MaxMsgs && end > at
+		resp.More = resp.More || done && end > at
 		return
 	}
 	res := &resp.res
 	get := store.GetRequest{Topic: topic, QueueID: queueID, Offset: at, MaxMsgs: req.MaxMsgs - resp.Count,
-		Filter: req.Filter, AllowCold: true}
+		MaxBytes: max(codec.MaxRecordsBytes-len(resp.Body), 1), Filter: req.Filter, AllowCold: true}
 	if s.o.RetryFilter != nil && codec.IsRetryTopic(topic) {
 		get.Filter = s.o.RetryFilter(topic, req.Group, req.Filter)
 	}
@@ -181,6 +182,11 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 	defer res.Messages.Release()
 	switch res.Status {
 	case store.GetFound:
+		if resp.Count > 0 && len(resp.Body)+res.Messages.Size() > codec.MaxRecordsBytes {
+			resp.Rest += int64(max(res.MaxOffset-at, 0))
+			resp.full, resp.More = true, true
+			return
+		}
 		if err := s.take(resp, set, q, at); err != nil {
 			resp.err = err
 			resp.Rest += int64(max(res.MaxOffset-at, 0)) // nobody is woken for what cannot be had

@@ -54,7 +54,12 @@ func (k *peek) queue(name string, queueID int32) {
 			return
 		}
 		svc.o.Store.Get(&store.GetRequest{Topic: name, QueueID: queueID, Offset: at, MaxMsgs: k.room, AllowCold: true,
-			Filter: svc.o.Retries.Extend(name, k.group, nil)}, &k.res)
+			MaxBytes: max(codec.MaxRecordsBytes-len(k.body), 1), Filter: svc.o.Retries.Extend(name, k.group, nil)}, &k.res)
+		if len(k.body) > 0 && len(k.body)+k.res.Messages.Size() > codec.MaxRecordsBytes {
+			k.res.Messages.Release()
+			k.room = 0
+			return
+		}
 		k.room -= k.res.Count
 		k.body, _ = k.res.Messages.TryAppendTo(k.body) // what cannot be read is left out
 		k.res.Messages.Release()

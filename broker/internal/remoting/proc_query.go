@@ -37,11 +37,22 @@ func (p *queryProcessor) byKey(r *rpc.Request, h *codec.QueryMessageRequestHeade
 	if err != nil {
 		return result(err)
 	}
-	resp := response{body: slices.Concat(records...), header: &indexed}
+	resp := response{body: slices.Concat(newestThatFit(records)...), header: &indexed}
 	if len(records) == 0 {
 		resp.code, resp.remark = codec.RespQueryNotFound, "can not find message, maybe time range not correct"
 	}
 	return resp
+}
+
+// newestThatFit returns the end of records that fits a frame, and one at least.
+func newestThatFit(records [][]byte) [][]byte {
+	size := 0
+	for i, record := range slices.Backward(records) {
+		if size += len(record); size > codec.MaxRecordsBytes && i+1 < len(records) {
+			return records[i+1:]
+		}
+	}
+	return records
 }
 
 func (p *queryProcessor) byOffset(r *rpc.Request, h *codec.ViewMessageRequestHeader) response {
