@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	"skylark/internal/clientflags"
 	"skylark/internal/doctor"
 	"skylark/internal/ops"
+	"skylark/internal/termjson"
 )
 
 // runDoctor takes a broker's command line. It fails if a check does.
@@ -58,7 +58,7 @@ func printFindings(format string, findings ...doctor.Finding) (err error) {
 		err = errors.New("a check has failed")
 	}
 	if format == "json" {
-		return errors.Join(err, json.NewEncoder(os.Stdout).Encode(findings))
+		return errors.Join(err, termjson.NewEncoder(os.Stdout).Encode(findings))
 	}
 	for _, f := range findings {
 		fmt.Printf("%-4s  %-11s  %s\n", f.Level, f.Check, f.Found)

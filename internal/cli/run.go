@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"skylark/internal/ops"
+	"skylark/internal/termjson"
 )
 
 const (
@@ -96,7 +96,7 @@ func (r *runner) progress() func(done, total int) {
 
 func (r *runner) print(result any) error {
 	if r.format == "json" {
-		e := json.NewEncoder(r.term.Out)
+		e := termjson.NewEncoder(r.term.Out)
 		e.SetIndent("", "  ")
 		e.SetEscapeHTML(false)
 		return e.Encode(result)
@@ -146,7 +146,7 @@ func (r *runner) follow(ctx context.Context, target ops.Target, a *ops.TailArgs)
 
 func (r *runner) printLine(m *ops.Message) error {
 	if r.format == "json" {
-		return json.NewEncoder(r.term.Out).Encode(m)
+		return termjson.NewEncoder(r.term.Out).Encode(m)
 	}
 	line := fmt.Sprintf("%s  %s  %s/%d/%d  %s  %s", m.Stored.Format(timeLayout), m.ID, m.Broker, m.Queue, m.Offset,
 		cmp.Or(m.Tag, "-"), m.Body)

@@ -1,7 +1,6 @@
 package migratetool
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"skylark/config"
 	"skylark/internal/persist"
 	"skylark/internal/tablelog"
+	"skylark/internal/termjson"
 	"skylark/internal/vfs"
 )
 
@@ -37,7 +37,7 @@ func (c *command) check() error {
 	}
 	if k.Ready = len(k.Steps) == 0; !c.json {
 		k.print(c.stdout)
-	} else if err := json.NewEncoder(c.stdout).Encode(k.report); err != nil {
+	} else if err := termjson.NewEncoder(c.stdout).Encode(k.report); err != nil {
 		return err
 	}
 	if !k.Ready {

@@ -2,7 +2,6 @@ package mqadmin
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"skylark/internal/cli"
 	"skylark/internal/nearest"
 	"skylark/internal/ops"
+	"skylark/internal/termjson"
 )
 
 func topicCommands() []command {
@@ -227,5 +227,5 @@ func allocateMQ(c *call) error {
 		}
 		queues = queues[share:]
 	}
-	return json.NewEncoder(c.out).Encode(map[string]any{"result": shares})
+	return termjson.NewEncoder(c.out).Encode(map[string]any{"result": shares})
 }

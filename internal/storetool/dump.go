@@ -3,7 +3,6 @@ package storetool
 import (
 	"bufio"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/termjson"
 )
 
 // dumpFilter chooses the records of a dump.
@@ -81,7 +81,7 @@ func (d dumpedRecord) String() string {
 // dumpRecords prints one line a record. Damage goes to standard error.
 func (c *command) dumpRecords() (intact bool, _ error) {
 	out, filter := bufio.NewWriter(c.stdout), &c.dump
-	encoder, printed := json.NewEncoder(out), uint64(0)
+	encoder, printed := termjson.NewEncoder(out), uint64(0)
 	var writeErr error
 	damage, err := c.store.Dump(codec.PhyOffset(min(filter.from, math.MaxInt64)), func(rec *codec.Record, lost bool) bool {
 		if filter.topic != "" && filter.topic != string(rec.Topic) || filter.queueID >= 0 && filter.queueID != int(rec.QueueID) {

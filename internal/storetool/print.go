@@ -1,11 +1,11 @@
 package storetool
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"time"
 
+	"skylark/internal/termjson"
 	"skylark/store"
 )
 
@@ -17,7 +17,7 @@ type jsonReport struct {
 }
 
 func (c *command) printJSON(v any) error {
-	encoder := json.NewEncoder(c.stdout)
+	encoder := termjson.NewEncoder(c.stdout)
 	encoder.SetIndent("", "  ")
 	return encoder.Encode(v)
 }
