@@ -364,3 +364,20 @@ func TestFieldsOfReplicasNeedASuperUser(t *testing.T) {
 		permitted(t, b.do(req))
 	}
 }
+
+// The retry topic of a group that pops holds the messages of one topic, and its consumers get them under that name.
+func TestPopRetryTopicNeedsTheRightToItsTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := virtualBroker(t, aclConf)
+		b.mustSend("B", 0, "", "secret")
+		b.createGroup("g", nil)
+		b.commit("g", "B", 0, 0)
+		stranger, reader := b.addUser("stranger", "Topic:A All", "Group:* All"), b.addUser("reader", "Topic:B Sub", "Group:* All")
+		for _, retry := range []string{codec.PopRetryTopicV1("B", "g"), codec.PopRetryTopicV2("B", "g")} {
+			forbidden(t, stranger.do(pullRequest("own", retry, 0, 0, 0)))
+			forbidden(t, stranger.send(retry, 0, "", []byte("forged")))
+			forbidden(t, reader.send(retry, 0, "", []byte("forged")))
+			require.Equal(t, codec.RespTopicNotExist, reader.do(pullRequest("own", retry, 0, 0, 0)).Code)
+		}
+	})
+}

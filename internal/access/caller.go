@@ -138,7 +138,7 @@ func IsInternalTopic(name string) bool {
 }
 
 // retryTopic checks the groups that own a retry topic. %RETRY%a_b belongs to group a_b, and to group a if that consumes
-// topic b.
+// topic b. It then holds messages of b, so it needs the right to that topic too.
 func (c *Caller) retryTopic(suffix string, action acl.Action) error {
 	if c.Unrestricted() {
 		return nil
@@ -146,16 +146,23 @@ func (c *Caller) retryTopic(suffix string, action acl.Action) error {
 	if len(suffix) > maxRetrySuffix {
 		return c.Deny("Group:"+suffix, "the name is too long")
 	}
+	ofGroup := action
 	if action == acl.Pub {
-		action = acl.Sub
+		ofGroup = acl.Sub
+	}
+	popped := func(group, topic string) error {
+		if err := c.Group(group, ofGroup); err != nil {
+			return err
+		}
+		return c.Topic(topic, action)
 	}
 	if group, topic, ok := strings.Cut(suffix, "+"); ok {
-		return c.TopicAndGroup(topic, group, action)
+		return popped(group, topic)
 	}
-	err := c.Group(suffix, action)
+	err := c.Group(suffix, ofGroup)
 	for i := 0; i < len(suffix) && err == nil; i++ {
 		if suffix[i] == '_' && c.svc.o.Consumes(suffix[:i], suffix[i+1:]) {
-			err = c.Group(suffix[:i], action)
+			err = popped(suffix[:i], suffix[i+1:])
 		}
 	}
 	return err
