@@ -624,3 +624,23 @@ func TestTopicThatIsMadeAgainDuringATakeoverInheritsNothing(t *testing.T) {
 		r.expect(master, offsetKey(consumers, queue), "")
 	})
 }
+
+// The new master finds the deletion behind messages of the topic that it has not put into their queue yet.
+func TestDeletionInAHiddenTailEmptiesTheQueue(t *testing.T) {
+	scenario(t, majority+syncFlush, func(r *rig, master *machine) {
+		r.fill(master, plain, 10)
+		elapse(longEnough)
+		r.fill(master, plain, 1)
+		r.must(master, deleteTopic(topic))
+		r.cutPower(r.brokers...)
+		for _, m := range r.others(master) {
+			m.start()
+		}
+		master = r.awaitService()
+		r.must(master, putTopic(topic, 1))
+		bodies := r.fill(master, plain, 1)
+		if got := r.readQueue(master, consumers, queue); len(got) != 1 || got[0].body != bodies[0] {
+			r.failf("inherited: the new topic has %v", got)
+		}
+	})
+}

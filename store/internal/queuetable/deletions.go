@@ -64,14 +64,17 @@ func (t *Table) detachBefore(topic string, end codec.PhyOffset) (whole bool, err
 	}
 	var old []*Queue
 	t.stopPuts(func() {
+		undispatched := false // a master has records of these queues that are not confirmed yet
 		for _, cq := range tq.list() {
-			_, next := cq.Bounds()
-			if cq.MaxPhy.Load() <= int64(end) && (t.cl.Following.Load() || cq.Next.Load() == next) {
+			if _, next := cq.Bounds(); cq.MaxPhy.Load() <= int64(end) {
+				undispatched = undispatched || !t.cl.Following.Load() && cq.Next.Load() != next
 				cq.Next.Store(0)
 				old = append(old, cq)
 			}
 		}
-		if whole = len(old) == len(tq.list()); whole {
+		if undispatched {
+			err = t.numberOn(end)
+		} else if whole = len(old) == len(tq.list()); whole {
 			t.forget(topic)
 		}
 	})
