@@ -181,7 +181,9 @@ func TestLiteExpiryReachesTheSlaveBeforeNewMessages(t *testing.T) {
 	m.mustSend("P", 0, props, "old")
 	m.rollAndExpire()
 	m.eventually(func() bool { return m.store.DeletedBefore(queue) > 0 && m.send("P", 0, props, []byte("new")).Code == 0 })
+	p.awaitState() // the slave applies the record beside its dispatch
 	require.Equal(t, m.store.DeletedBefore(queue), p.slave.store.DeletedBefore(queue))
+	p.slave.requireQueue(queue, 0, "new")
 }
 
 func TestLiteMessageInABatchQueueIsRefused(t *testing.T) {

@@ -17,8 +17,8 @@ const quorumConf = "haAckRule=majority\ntotalReplicas=3\n"
 func TestQuorum(t *testing.T) {
 	g := startGuided(t)
 	a, b, c := g.broker(quorumConf), g.broker(quorumConf), g.broker(quorumConf)
-	a.createTopic("T", 4, codec.PermRead|codec.PermWrite)
 	g.inSync(a, 3)
+	a.createTopic("T", 4, codec.PermRead|codec.PermWrite)
 	sent := 0
 	send := func(to *testBroker, on ...*testBroker) {
 		t.Helper()
@@ -79,8 +79,8 @@ func kill(b *testBroker) {
 func startQuorum(t *testing.T, conf string) (g *guided, a, b, c *testBroker) {
 	g = startGuided(t)
 	a, b, c = g.broker(quorumConf+conf), g.broker(quorumConf+conf), g.broker(quorumConf+conf)
-	a.createTopic("T", 4, codec.PermRead|codec.PermWrite)
 	g.inSync(a, 3)
+	a.createTopic("T", 4, codec.PermRead|codec.PermWrite)
 	a.mustSend("T", 0, "", "first")
 	return g, a, b, c
 }
@@ -108,8 +108,8 @@ func TestQuorumMovesTheRole(t *testing.T) {
 			g := startGuided(t)
 			conf := quorumConf + "flushDiskType=" + flush + "\n"
 			a, b, c := g.broker(conf), g.broker(conf), g.broker(conf)
-			a.createTopic("T", 4, codec.PermRead|codec.PermWrite)
 			g.inSync(a, 3)
+			a.createTopic("T", 4, codec.PermRead|codec.PermWrite)
 			s := g.send(a.Addr().String(), 4)
 			s.sent(a, 200)
 			said, err := g.handOver(3)
