@@ -68,7 +68,11 @@ func start(t *testing.T, dir string, life int, more string) *process {
 	started, err := rig.Start(filepath.Join(dir, fmt.Sprint("log.", life)), binary, "broker", "-c", conf)
 	require.NoError(t, err)
 	p := &process{started, rig.Local(port)}
-	t.Cleanup(p.kill)
+	t.Cleanup(func() {
+		if p.kill(); t.Failed() {
+			t.Logf("life %d:\n%s", life, p.Tail())
+		}
+	})
 	require.NoError(t, p.AwaitPort(p.addr))
 	return p
 }
