@@ -3,10 +3,10 @@
 package failover
 
 import (
-	"bufio"
+	"context"
+	"crypto/tls"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,29 +15,25 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/internal/grpcclient"
 	"skylark/test/internal/rig"
 )
 
 const (
-	grpcPort = 8081
+	grpcPort  = 8081
+	grpcBatch = 32
 	// invisible is longer than callPatience, so an ack that succeeds has come in time.
 	invisible = 5 * time.Second
 	// markerPrefix begins the key of a message whose first delivery is not acknowledged.
 	markerPrefix = "marker-"
 )
 
-// grpcLoad is a process with a simple consumer of the Go SDK, behind a proxy in cluster mode. Both run on the node of
-// the clients.
+// grpcLoad is a simple consumer behind a proxy in cluster mode. The proxy runs on the node of the clients.
 type grpcLoad struct {
 	c       *cluster
 	r       *record
+	client  *grpcclient.Client
 	markers int
-}
-
-// buildConsumer compiles that process, whose module keeps the SDK's dependencies out of ours.
-func buildConsumer(work string) (string, error) {
-	bin := filepath.Join(work, "grpc-consumer")
-	return bin, run("go", "build", "-C", "../interop/go-grpc", "-trimpath", "-o", bin, "./consumer")
 }
 
 // startGRPCLoad begins to consume. It all ends with the test.
@@ -46,32 +42,24 @@ func startGRPCLoad(t *testing.T, c *cluster, r *record) *grpcLoad {
 	for q := range int32(queues) { // a group without progress may begin at the end
 		require.NoError(t, c.client.CommitOffset(c.ctx, c.master().addr(), grpcGroup, topic, q, 0))
 	}
-	cmd := exec.Command(os.Getenv(envConsumer), "-endpoint", startProxy(t, c), "-topic", topic, "-group", grpcGroup,
-		"-timeout", callPatience.String(), "-invisible", invisible.String(), "-marker", markerPrefix)
+	o := grpcclient.Options{Addr: startProxy(t, c), Topic: topic, Group: grpcGroup, Timeout: callPatience}
 	if c.shape.secure {
-		cmd.Args = append(cmd.Args, "-user", application.AccessKey, "-password", application.SecretKey)
+		o.TLS, o.Credentials = &tls.Config{InsecureSkipVerify: true}, application
 	}
-	cmd.Env, cmd.Stderr = append(os.Environ(), "rocketmq.client.logRoot="+c.dir), os.Stderr
-	out, err := cmd.StdoutPipe()
+	client, err := grpcclient.New(o)
 	require.NoError(t, err)
-	c.net.inside(t, c.load, cmd.Start)
-	var reading sync.WaitGroup
-	reading.Go(func() {
-		for s := bufio.NewScanner(out); s.Scan(); {
-			switch event, key, _ := strings.Cut(s.Text(), " "); event {
-			case "received":
-				r.receive(key)
-			case "acked":
-				r.settle(key)
-			}
-		}
-	})
+	g := &grpcLoad{c: c, r: r, client: client}
+	ctx, cancel := context.WithCancel(c.ctx)
+	var wg sync.WaitGroup
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		reading.Wait()
-		_ = cmd.Wait() // it was killed
+		cancel()
+		wg.Wait()
+		client.Close()
 	})
-	return &grpcLoad{c: c, r: r}
+	_, err = client.Announce(ctx)
+	require.NoError(t, err)
+	wg.Go(func() { g.consume(ctx) })
+	return g
 }
 
 // startProxy returns the proxy's address once it listens.
@@ -100,6 +88,33 @@ func startProxy(t *testing.T, c *cluster) string {
 	addr := c.load.addr(grpcPort)
 	require.NoError(t, p.AwaitPort(addr))
 	return addr
+}
+
+// consume receives again only when all acks are answered, so the record has both in their true order.
+func (g *grpcLoad) consume(ctx context.Context) {
+	for wait(ctx, retryPause) {
+		got, err := g.client.Receive(ctx, brokerName, grpcBatch, invisible)
+		if err != nil {
+			continue
+		}
+		var acks []func()
+		for _, m := range got {
+			key := keyOf(m.Body)
+			if g.r.receive(key) == 1 && strings.HasPrefix(key, markerPrefix) {
+				continue
+			}
+			acks = append(acks, func() {
+				if g.client.Ack(ctx, m) == nil {
+					g.r.settle(key)
+				}
+			})
+		}
+		var wg sync.WaitGroup
+		for _, ack := range acks {
+			wg.Go(ack)
+		}
+		wg.Wait()
+	}
 }
 
 // awaitReturns waits until a message that is sent now has come twice. By then the messages are due whose acks

@@ -35,11 +35,10 @@ var (
 
 // The environment tells the binary in the namespaces what was found outside.
 const (
-	envInside   = "SKYLARK_FAILOVER_INSIDE"
-	envBinary   = "SKYLARK_FAILOVER_BINARY"
-	envRelease  = "SKYLARK_FAILOVER_RELEASE"
-	envConsumer = "SKYLARK_FAILOVER_CONSUMER"
-	envSkip     = "SKYLARK_FAILOVER_SKIP"
+	envInside  = "SKYLARK_FAILOVER_INSIDE"
+	envBinary  = "SKYLARK_FAILOVER_BINARY"
+	envRelease = "SKYLARK_FAILOVER_RELEASE"
+	envSkip    = "SKYLARK_FAILOVER_SKIP"
 )
 
 // TestMain runs the tests in new namespaces: whatever they do to the network or mount ends with their first process, and so
@@ -96,10 +95,6 @@ func outside() (code int, err error) {
 	if _, err := javaoracle.Jars(ctx, work, javaoracle.Version53); err != nil {
 		return 1, err
 	}
-	consumer, err := buildConsumer(work)
-	if err != nil {
-		return 1, err
-	}
 	var release string
 	if *flagRelease != "" {
 		if release, err = buildRelease(work, *flagRelease); err != nil {
@@ -108,7 +103,7 @@ func outside() (code int, err error) {
 	}
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
-	cmd.Env = append(os.Environ(), envInside+"=1", envBinary+"="+bin, envRelease+"="+release, envConsumer+"="+consumer)
+	cmd.Env = append(os.Environ(), envInside+"=1", envBinary+"="+bin, envRelease+"="+release)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL,
 		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID}

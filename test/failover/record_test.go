@@ -92,8 +92,8 @@ func (r *record) deliver(group, key string, at place) {
 	r.delivered[group][at] = key
 }
 
-// receive notes a delivery to the gRPC consumer.
-func (r *record) receive(key string) {
+// receive notes a delivery to the gRPC consumer, and returns how many the key has had.
+func (r *record) receive(key string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.keys[grpcGroup][key] = true
@@ -103,6 +103,7 @@ func (r *record) receive(key string) {
 	}
 	k.ackedBefore = k.acked
 	r.receipts[key] = k
+	return k.received
 }
 
 // settle notes an ack of the gRPC consumer that succeeded.
