@@ -94,7 +94,7 @@ func (node *Node) topicFromLog(name string) (c body.TopicConfig, missing bool) {
 		queues = int32(node.o.Config.Broker().DefaultTopicQueueNums)
 	}
 	asOf := node.topicsAsOf.Load()
-	if node.link.is(loggingMaster) {
+	if node.link.is(loggingMaster) || node.o.State.Logging() && node.o.State.Status().Complete {
 		asOf = node.o.Topics.DataVersion().Timestamp
 	}
 	for _, id := range node.o.Store.Queues(name) {

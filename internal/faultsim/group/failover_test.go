@@ -644,3 +644,22 @@ func TestDeletionInAHiddenTailEmptiesTheQueue(t *testing.T) {
 		}
 	})
 }
+
+// The new master has restarted, so it has heard of no master that writes state records.
+func TestWithdrawnTopicIsNotMadeAgainFromItsMessages(t *testing.T) {
+	singleRun(t, majority, func(r *rig, master *machine) {
+		r.fill(master, plain, 10)
+		elapse(time.Second)
+		r.net.add(linkFault{to: master, port: replicationPort, delay: forever})
+		r.observer.begin(master, deleteTopic(topic))
+		elapse(100 * time.Millisecond)
+		for _, m := range r.brokers {
+			m.kill()
+		}
+		r.net.heal()
+		for _, m := range r.others(master) {
+			m.start()
+		}
+		r.expect(r.awaitService(), "topic "+topic, "")
+	})
+}
