@@ -123,7 +123,8 @@ func (r roll) voted(g *replicas.Group) []beat {
 // hasInherited reports whether a voter's log contains the one with which the last master was elected.
 func hasInherited(b beat, in replicas.Inherited) bool {
 	return in.End == 0 || b.vote.End >= in.End &&
-		(b.vote.LogEpoch == in.LogEpoch || b.vote.LogEpoch >= in.MasterEpoch)
+		(b.vote.LogEpoch == in.LogEpoch || b.vote.LogEpoch >= in.MasterEpoch ||
+			in.SharedWith > 0 && b.vote.LogEpoch == in.SharedWith)
 }
 
 // allVoted reports whether every member of a set has voted. A member whose store was wiped returns under a

@@ -57,6 +57,9 @@ func (g *Group) inherit(before *Group, e *Event) {
 		g.Inherited = before.Inherited
 	default:
 		g.Inherited = Inherited{MasterEpoch: g.MasterEpoch, LogEpoch: e.Inherited.LogEpoch, End: e.Inherited.End}
+		if in := before.Inherited; in.LogEpoch == e.Inherited.LogEpoch && in.End >= e.Inherited.End {
+			g.Inherited.SharedWith = in.MasterEpoch
+		}
 		if e.Hides {
 			g.Inherited.SyncStateSet = before.SyncStateSet
 		}

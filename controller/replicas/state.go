@@ -39,6 +39,8 @@ type Inherited struct {
 	MasterEpoch int32 `json:"masterEpoch"` // of the election; 0 = none
 	LogEpoch    int32 `json:"logEpoch"`    // of the byte before End
 	End         int64 `json:"end"`
+	// SharedWith is an earlier epoch whose master was elected with this log or a longer one; 0 = none.
+	SharedWith int32 `json:"sharedWith,omitempty"`
 	// SyncStateSet is the set before the election, if the winner has hidden the end of that log. Its members
 	// still hold all that is confirmed, so they may vote again. It is never changed in place.
 	SyncStateSet []int64 `json:"syncStateSet,omitempty"`

@@ -262,3 +262,28 @@ func TestRepeatedSendThatADeposedMasterHasCutIsStored(t *testing.T) {
 		r.expectAll([]string{cut.body}, func() []delivery { return r.readQueue(master, consumers, queue) })
 	})
 }
+
+// The first winner has written behind the log that its successor shows, so it has all of that log.
+func TestEarlierWinnerSucceedsAMasterThatNoSlaveHasJoined(t *testing.T) {
+	singleRun(t, majority, func(r *rig, first *machine) {
+		second, behind := r.others(first)[0], r.others(first)[1]
+		r.net.add(linkFault{to: behind, port: replicationPort, delay: forever})
+		bodies := r.fill(first, plain, 10)
+		r.net.add(linkFault{port: replicationPort, delay: forever})
+		first.kill()
+		second.pause()
+		if first.start(); r.awaitMaster() != first {
+			r.fatalf("wrong master: %v has the longest log", first)
+		}
+		elapse(100 * time.Millisecond)
+		first.kill()
+		if second.resume(); r.awaitMaster() != second {
+			r.fatalf("wrong master: %v has the longest log", second)
+		}
+		second.kill()
+		r.net.heal()
+		first.start()
+		master := r.awaitService()
+		r.expectAll(bodies, func() []delivery { return r.readQueue(master, consumers, queue) })
+	})
+}
