@@ -190,8 +190,7 @@ func (s *Service) giveAway(e *open) error {
 		if acked&(1<<i) == 0 {
 			continue
 		}
-		a := ackRecord{Offset: ck.offset(i), BrokerName: ck.BrokerName, Group: ck.Group, PopTime: ck.PopTime,
-			QueueID: ck.QueueID, StartOffset: ck.StartOffset, Topic: ck.Topic}
+		a := ck.ack(ck.offset(i))
 		if err := s.ackAway(&a, ck.PopTime+ck.Invisible); err != nil {
 			s.o.Log.Warn("ack does not follow its check point, the message comes again", "topic", ck.Topic, "group", ck.Group,
 				"error", err)

@@ -69,8 +69,7 @@ func (s *Service) unbuffer(e *open, batch bool) error {
 		return err
 	}
 	e.buffered = false
-	a := ackRecord{BrokerName: ck.BrokerName, Group: ck.Group, PopTime: ck.PopTime, QueueID: ck.QueueID,
-		StartOffset: ck.StartOffset, Topic: ck.Topic}
+	a := ck.ack(0)
 	for i := range int(ck.Num) {
 		if e.acked&(1<<i) == 0 {
 			continue

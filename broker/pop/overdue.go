@@ -59,8 +59,8 @@ func (r *ReviveService) returnOpen(e *open, acked uint32, source codec.PhyOffset
 				return err
 			}
 		}
-		s.putLateAck(e, &ackRecord{Offset: ck.offset(i), BrokerName: ck.BrokerName, Group: ck.Group, PopTime: ck.PopTime,
-			QueueID: ck.QueueID, StartOffset: ck.StartOffset, Topic: ck.Topic})
+		a := ck.ack(ck.offset(i))
+		s.putLateAck(e, &a)
 		s.settled(e, 1<<i, true)
 	}
 	return nil

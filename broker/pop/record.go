@@ -104,6 +104,12 @@ type ackRecord struct {
 	Topic       string              `json:"t,omitnull"`
 }
 
+// ack returns the record that acknowledges one message of a check point.
+func (ck *CheckPoint) ack(at codec.QueueOffset) ackRecord {
+	return ackRecord{Offset: at, BrokerName: ck.BrokerName, Group: ck.Group, PopTime: ck.PopTime, QueueID: ck.QueueID,
+		StartOffset: ck.StartOffset, Topic: ck.Topic}
+}
+
 func (a *ackRecord) key() key { return key{a.Topic, a.Group, a.QueueID, a.StartOffset, a.PopTime} }
 
 // The bodies are written by hand: there is one for each message that is acknowledged, and reflection takes ten times as

@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"math/bits"
 	"time"
 
 	"skylark/broker/stats"
@@ -14,8 +15,10 @@ import (
 const (
 	// repeatsTime is for how long after a start or a takeover.
 	repeatsTime = time.Minute
-	// lookBack is how many records before the revive offset are read for that.
-	lookBack = 4096
+	// lookBack is how many records before the revive offset are read for that. They span lookBackTime at most: the timer
+	// saves its progress every few seconds, and older records may be cold.
+	lookBack     = 4096
+	lookBackTime = 2 * time.Minute
 	// maxSeen bounds the check points of one revive queue that are remembered, about 150 bytes each.
 	maxSeen = 1 << 15
 )
@@ -43,20 +46,24 @@ func (r *ReviveService) watchRepeats(q *reviveQueue) {
 		return
 	}
 	q.seen = map[copyKey]struct{}{}
-	from := max(q.next-lookBack, s.o.Store.MinOffset(s.reviveTopic, q.id))
 	var buf []byte
-	for from < q.next {
-		entries := s.o.Store.QueueEntries(s.reviveTopic, q.id, from, int(q.next-from))
-		for _, e := range entries {
-			buf, _ = s.o.Store.ReadRecord(e.PhyOffset, buf) // what cannot be read may repeat its messages
+	var newest int64
+	for at := q.next - 1; at >= max(q.next-lookBack, s.o.Store.MinOffset(s.reviveTopic, q.id)) && !r.stopping(); at-- {
+		for _, e := range s.o.Store.QueueEntries(s.reviveTopic, q.id, at, 1) {
+			buf, _ = s.o.Store.ReadRecord(e.PhyOffset, buf)
 			rec, err := codec.ParseRecord(buf, false)
+			if err != nil {
+				continue // what cannot be read may repeat its messages
+			}
+			if newest = max(newest, rec.StoreTimestamp); newest-rec.StoreTimestamp > lookBackTime.Milliseconds() {
+				return
+			}
 			var ck CheckPoint
-			if tag, _ := rec.Property(codec.PropTags); err == nil && string(tag) == tagCheckPoint &&
-				fastjson.Unmarshal(rec.Body, &ck) == nil {
+			if tag, _ := rec.Property(codec.PropTags); string(tag) == tagCheckPoint && fastjson.Unmarshal(rec.Body, &ck) == nil {
 				q.seen[s.copyKey(&ck)] = struct{}{}
 			}
 		}
-		from += codec.QueueOffset(max(len(entries), 1))
+		s.progress.touch(s.o.Clock.Millis())
 	}
 }
 
@@ -75,14 +82,15 @@ func (r *ReviveService) repeated(q *reviveQueue, ck *CheckPoint) bool {
 
 // markReturned acknowledges messages that were returned, for the replicas. The revive offset cannot pass their check point
 // while an earlier one is open, so without this record a new master would return them again.
-func (s *Service) markReturned(ck *CheckPoint, offsets []codec.QueueOffset, reviveQID int32) {
-	if len(offsets) == 0 || s.o.HasReplicas == nil || !s.o.HasReplicas() {
+func (s *Service) markReturned(ck *CheckPoint, returned uint32, reviveQID int32) {
+	if returned == 0 || s.o.HasReplicas == nil || !s.o.HasReplicas() {
 		return
 	}
-	a := ackRecord{Offset: offsets[0], BrokerName: ck.BrokerName, Group: ck.Group, PopTime: ck.PopTime, QueueID: ck.QueueID,
-		StartOffset: ck.StartOffset, Topic: ck.Topic}
-	if len(offsets) > 1 {
-		a.Offsets = offsets
+	a := ck.ack(ck.offset(bits.TrailingZeros32(returned)))
+	if bits.OnesCount32(returned) > 1 {
+		for ; returned != 0; returned &= returned - 1 {
+			a.Offsets = append(a.Offsets, ck.offset(bits.TrailingZeros32(returned)))
+		}
 	}
 	// It is due at once, and no later than the check point was: its time must not suggest that the timer is further.
 	m, err := s.ackRecord(&a, reviveQID, min(ck.PopTime+ck.Invisible-checkPointAhead, s.o.Clock.Millis()))

@@ -1,10 +1,12 @@
 package pop
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
@@ -17,6 +19,13 @@ type revivedStore struct {
 	records [][]byte
 	// returned are the popped messages that were read to be returned.
 	returned []codec.QueueOffset
+	marks    []string // the bodies of what was appended
+	reads    int
+}
+
+func (s *revivedStore) Append(m *codec.Message) store.PutResult {
+	s.marks = append(s.marks, string(m.Body))
+	return s.emptyStore.Append(m)
 }
 
 func (s *revivedStore) MaxOffset(string, int32) codec.QueueOffset {
@@ -35,61 +44,68 @@ func (s *revivedStore) QueueEntries(topic string, _ int32, from codec.QueueOffse
 }
 
 func (s *revivedStore) ReadRecord(p codec.PhyOffset, buf []byte) ([]byte, error) {
+	s.reads++
 	return append(buf[:0], s.records[p]...), nil
 }
 
+// runRevival runs a script with a letter for each step. The timer delivers the check point (c), its ack (a), another check
+// point (o), or one of the same name with another invisible time (i). A check point of two messages (d) may have the first
+// put again (r) and the second acknowledged (b). The revive service does a round (.), another broker takes over (!), the
+// revive offset is ahead of its queue (>), a killed broker has returned the first message (k), or an hour passes (h).
+func runRevival(t *testing.T, script string, replicas bool) *revivedStore {
+	st := &revivedStore{}
+	synctest.Test(t, func(t *testing.T) {
+		s := emptyService(t, func() bool { return false })
+		defer s.Close()
+		s.o.Store, s.o.HasReplicas = st, func() bool { return replicas }
+		deliver := func(m *codec.Message, err error) {
+			require.NoError(t, err)
+			m.StoreTimestamp = time.Now().UnixMilli()
+			raw, err := codec.AppendRecordV1(nil, m)
+			require.NoError(t, err)
+			st.records = append(st.records, raw)
+		}
+		r := &s.revive
+		r.begin()
+		for _, step := range script {
+			ck := &CheckPoint{BrokerName: "b", Topic: "T", Group: "g", StartOffset: 3, Num: 1, PopTime: 1000, Invisible: 1000}
+			switch step {
+			case 'o':
+				ck.StartOffset = 4
+			case 'i':
+				ck.Invisible = 1500
+			case 'd':
+				ck.Num = 2
+			case 'r':
+				ck.RePut = "1"
+			case 'a', 'b':
+				a := ck.ack(3 + codec.QueueOffset(step-'a'))
+				deliver(s.ackRecord(&a, 0, 2000))
+			case '>':
+				r.queues[0].next += 5
+			case 'k':
+				s.returnedBefore = map[checkPointAt]uint32{{}: 1}
+			case 'h':
+				time.Sleep(time.Hour)
+			case '!':
+				r.begin()
+			case '.':
+				r.caughtUp = true
+				r.reviveQueue(&r.queues[0])
+				require.Empty(t, r.queues[0].cks, "all are over")
+			}
+			if strings.ContainsRune("coidr", step) {
+				deliver(s.checkPointRecord(ck, 0))
+			}
+		}
+	})
+	return st
+}
+
 func TestRepeatedCheckPointReturnsNothing(t *testing.T) {
-	// A script has a letter for each step: the timer delivers the check point (c), its ack (a) or another check point (o),
-	// the revive service does a round (.), and another broker takes over (!). A check point of two messages (d) may
-	// have the first put again (r) and the second acknowledged (b).
 	f := func(script string, wantReturned ...codec.QueueOffset) {
 		t.Helper()
-		st := &revivedStore{}
-		synctest.Test(t, func(t *testing.T) {
-			s := emptyService(t, func() bool { return false })
-			defer s.Close()
-			s.o.Store = st
-			deliver := func(m *codec.Message, err error) {
-				require.NoError(t, err)
-				raw, err := codec.AppendRecordV1(nil, m)
-				require.NoError(t, err)
-				st.records = append(st.records, raw)
-			}
-			r, popTime := &s.revive, time.Now().UnixMilli()-60_000
-			checkPoint := func(at codec.QueueOffset) *CheckPoint {
-				return &CheckPoint{BrokerName: "b", Topic: "T", Group: "g", StartOffset: at, Num: 1, PopTime: popTime, Invisible: 1000}
-			}
-			r.begin()
-			for _, step := range script {
-				switch step {
-				case 'c':
-					deliver(s.checkPointRecord(checkPoint(3), 0))
-				case 'o':
-					deliver(s.checkPointRecord(checkPoint(4), 0))
-				case 'a':
-					deliver(s.ackRecord(&ackRecord{BrokerName: "b", Topic: "T", Group: "g", StartOffset: 3, Offset: 3,
-						PopTime: popTime}, 0, popTime+1000))
-				case 'd':
-					ck := checkPoint(3)
-					ck.Num = 2
-					deliver(s.checkPointRecord(ck, 0))
-				case 'r':
-					ck := checkPoint(3)
-					ck.RePut = "1"
-					deliver(s.checkPointRecord(ck, 0))
-				case 'b':
-					deliver(s.ackRecord(&ackRecord{BrokerName: "b", Topic: "T", Group: "g", StartOffset: 3, Offset: 4,
-						PopTime: popTime}, 0, popTime+1000))
-				case '!':
-					r.begin()
-				case '.':
-					r.caughtUp = true
-					r.reviveQueue(&r.queues[0])
-					require.Empty(t, r.queues[0].cks, "all are over")
-				}
-			}
-		})
-		require.Equal(t, wantReturned, st.returned, script)
+		assert.Equal(t, wantReturned, runRevival(t, script, false).returned, script)
 	}
 	f("c.", 3)
 	f("cca.")     // both copies wait at once
@@ -98,5 +114,28 @@ func TestRepeatedCheckPointReturnsNothing(t *testing.T) {
 	f("c.!c.", 3) // which has returned the message
 	f("c!ca.")    // or has not read it
 	f("ca.!co.", 4)
-	f("drb.", 3, 3) // the ack finds its check point behind another of that name
+	f("drb.", 3, 3)    // the ack finds its check point behind another of that name
+	f("cia.", 3)       // Java has changed the invisible time in the millisecond of the pop, and acknowledged the old receipt
+	f("c.!>.c.", 3, 3) // the log has lost its end, perhaps with the returned message
+}
+
+func TestStartReadsOnlyRecentCheckPoints(t *testing.T) {
+	const old = 100
+	script := strings.Repeat("a", old) + "hca."
+	before, after := runRevival(t, script, false), runRevival(t, script+"!c.", false)
+	require.Empty(t, after.returned)
+	require.Equal(t, 4, after.reads-before.reads, "the two recent records, one old one, and the repeat")
+}
+
+func TestReturnedMessagesAreMarkedForReplicas(t *testing.T) {
+	const rest = `"bn":"b","c":"g","pt":1000,"q":0,"so":3,"t":"T"}`
+	f := func(script string, want ...string) {
+		t.Helper()
+		assert.Equal(t, want, runRevival(t, script, true).marks, script)
+		assert.Empty(t, runRevival(t, script, false).marks, script)
+	}
+	f("ca.")
+	f("d.", `{"ao":-1,"aol":[3,4],`+rest)
+	f("db.", `{"ao":3,`+rest)
+	f("kd.", `{"ao":3,`+rest, `{"ao":4,`+rest)
 }

@@ -144,6 +144,15 @@ func (r *ReviveService) close() {
 	})
 }
 
+func (r *ReviveService) stopping() bool {
+	select {
+	case <-r.stop:
+		return true
+	default:
+		return false
+	}
+}
+
 func (r *ReviveService) run() {
 	defer close(r.done)
 	t := r.s.o.Clock.NewTicker(tick)
@@ -273,6 +282,7 @@ func (r *ReviveService) read(q *reviveQueue) (tail bool) {
 	if end := s.o.Store.MaxOffset(s.reviveTopic, q.id); q.next > end { // the log lost its end: what comes is new
 		s.o.Log.Warn("revive offset is outside its queue", "queueId", q.id, "offset", int64(q.next), "corrected", int64(end))
 		q.next, q.committed = end, end-1
+		q.seen = map[copyKey]struct{}{} // the retries of the last check points may be gone too
 	}
 	r.watchRepeats(q)
 	var buf []byte
@@ -328,14 +338,16 @@ func (r *ReviveService) take(q *reviveQueue, rec *codec.Record) error {
 		if r.repeated(q, &c.ck) {
 			return nil
 		}
-		c.acked = (uint32(c.ck.BitMap) | r.s.returnedBefore[checkPointAt{q.id, c.at}]) & c.ck.all()
+		returned := r.s.returnedBefore[checkPointAt{q.id, c.at}] & c.ck.all()
+		r.s.markReturned(&c.ck, returned, q.id) // the kill may have come before the mark
+		c.acked = uint32(c.ck.BitMap)&c.ck.all() | returned
 		if r.s.own(&c.ck) && !r.s.outdated(&c.ck, c.phy) {
 			c.entry = r.s.ledger.cameOut(c.ck.key())
 		}
 		r.s.count(stats.CheckPointRead, c.ck.Group, c.ck.Topic)
 		q.cks = append(q.cks, c)
 		k := r.s.brokerKey(c.ck.key(), c.ck.BrokerName)
-		if old := q.byKey[k]; old != nil && !old.done {
+		if old := q.byKey[k]; old != nil && !old.done && c.ck.rePuts() > old.ck.rePuts() {
 			c.earlier = old
 		}
 		q.byKey[k] = c
@@ -414,7 +426,7 @@ func (r *ReviveService) revive(q *reviveQueue, c *reviving) bool {
 		s.o.Log.Warn("check point passed over, its topic or group is gone", "topic", ck.Topic, "group", ck.Group)
 		return true
 	}
-	var returned []codec.QueueOffset
+	var returned uint32
 	defer func() { s.markReturned(ck, returned, q.id) }()
 	for i := range int(ck.Num) {
 		if c.acked&(1<<i) != 0 {
@@ -431,7 +443,7 @@ func (r *ReviveService) revive(q *reviveQueue, c *reviving) bool {
 				return false
 			}
 		} else {
-			returned = append(returned, ck.offset(i))
+			returned |= 1 << i
 		}
 		c.acked |= 1 << i
 		c.gave = true

@@ -74,7 +74,7 @@ type Options struct {
 	TimerIdle func() bool
 	// Follower tells that the log is a copy of a master's now: then nobody pops here, and nothing is returned.
 	Follower func() bool
-	// HasReplicas reports whether another broker may go on from a copy of the log. It may be nil.
+	// HasReplicas reports whether the log holds state records for replicas. It may be nil.
 	HasReplicas func() bool
 	// Acting tells that a follower acts as master and gives messages to other brokers, see acting.go. nil = never.
 	Acting func() bool
