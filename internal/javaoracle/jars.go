@@ -13,6 +13,9 @@ import (
 // Group is the Maven group of RocketMQ since 4.0.
 const Group = "org.apache.rocketmq"
 
+// SDK and VersionSDK name the gRPC SDK for Java that the tests run.
+const SDK, VersionSDK = "rocketmq-client-java", "5.2.2"
+
 // Jars returns the directory with the server jars of a version. It lets Maven fetch them when they are not in
 // cacheDir.
 func Jars(ctx context.Context, cacheDir, version string) (string, error) {
@@ -22,6 +25,11 @@ func Jars(ctx context.Context, cacheDir, version string) (string, error) {
 // ProxyJars is Jars for the proxy, which wants other versions of what servers share.
 func ProxyJars(ctx context.Context, cacheDir, version string) (string, error) {
 	return Fetch(ctx, cacheDir, "java-proxy", Group, version, "rocketmq-proxy")
+}
+
+// SDKJars is Jars for the gRPC SDK.
+func SDKJars(ctx context.Context, cacheDir string) (string, error) {
+	return Fetch(ctx, cacheDir, SDK, Group, VersionSDK, SDK)
 }
 
 // Fetch returns a directory below cacheDir with the jars of some artifacts and of their dependencies. The name and the

@@ -7,8 +7,8 @@
 // a network namespace each, joined by a router whose rules cut single directions between two nodes and whose queues make
 // links slow. Every broker has a small tmpfs as its disk.
 //
-// A cluster is loaded by producers and consumers of our own (package client), by real Java ones, and by a
-// gRPC consumer behind a proxy. A round is one fault: kill -9 or SIGSTOP of the master, of a slave, of the
+// A cluster is loaded by producers and consumers of our own (package client), by real Java ones, and by a consumer
+// of Java's gRPC SDK behind a proxy. A round is one fault: kill -9 or SIGSTOP of the master, of a slave, of the
 // controllers' leader; partitions of the master from controllers, from slaves, from everybody, in both
 // directions or in one; slow links; a full disk. The seed picks shapes, faults, victims and times. After each
 // round, when the group has healed:

@@ -3,36 +3,32 @@
 package failover
 
 import (
-	"context"
-	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"skylark/internal/grpcclient"
+	"skylark/internal/javaoracle"
 	"skylark/test/internal/rig"
 )
 
 const (
-	grpcPort  = 8081
-	grpcBatch = 32
+	grpcPort = 8081
 	// invisible is longer than callPatience, so an ack that succeeds has come in time.
 	invisible = 5 * time.Second
 	// markerPrefix begins the key of a message whose first delivery is not acknowledged.
 	markerPrefix = "marker-"
 )
 
-// grpcLoad is a simple consumer behind a proxy in cluster mode. The proxy runs on the node of the clients.
+// grpcLoad is a simple consumer of the Java SDK behind a proxy in cluster mode. Both run on the node of the clients.
 type grpcLoad struct {
 	c       *cluster
 	r       *record
-	client  *grpcclient.Client
+	started atomic.Bool
 	markers int
 }
 
@@ -42,23 +38,14 @@ func startGRPCLoad(t *testing.T, c *cluster, r *record) *grpcLoad {
 	for q := range int32(queues) { // a group without progress may begin at the end
 		require.NoError(t, c.client.CommitOffset(c.ctx, c.master().addr(), grpcGroup, topic, q, 0))
 	}
-	o := grpcclient.Options{Addr: startProxy(t, c), Topic: topic, Group: grpcGroup, Timeout: callPatience}
-	if c.shape.secure {
-		o.TLS, o.Credentials = &tls.Config{InsecureSkipVerify: true}, application
-	}
-	client, err := grpcclient.New(o)
+	g := &grpcLoad{c: c, r: r}
+	work, err := rig.FindWorkDir()
 	require.NoError(t, err)
-	g := &grpcLoad{c: c, r: r, client: client}
-	ctx, cancel := context.WithCancel(c.ctx)
-	var wg sync.WaitGroup
-	t.Cleanup(func() {
-		cancel()
-		wg.Wait()
-		client.Close()
-	})
-	_, err = client.Announce(ctx)
+	lib, err := javaoracle.SDKJars(c.ctx, work)
 	require.NoError(t, err)
-	wg.Go(func() { g.consume(ctx) })
+	startJVM(t, c, lib, "Receive", g.line, startProxy(t, c), topic, grpcGroup, fmt.Sprint(callPatience.Milliseconds()),
+		fmt.Sprint(invisible.Milliseconds()), markerPrefix)
+	c.eventually(readyTimeout, "the gRPC consumer starts", g.started.Load)
 	return g
 }
 
@@ -90,31 +77,17 @@ func startProxy(t *testing.T, c *cluster) string {
 	return addr
 }
 
-// consume receives again only when all acks are answered, so the record has both in their true order.
-func (g *grpcLoad) consume(ctx context.Context) {
-	for wait(ctx, retryPause) {
-		got, err := g.client.Receive(ctx, brokerName, grpcBatch, invisible)
-		if err != nil {
-			continue
-		}
-		var acks []func()
-		for _, m := range got {
-			key := keyOf(m.Body)
-			if g.r.receive(key) == 1 && strings.HasPrefix(key, markerPrefix) {
-				continue
-			}
-			acks = append(acks, func() {
-				if g.client.Ack(ctx, m) == nil {
-					g.r.settle(key)
-				}
-			})
-		}
-		var wg sync.WaitGroup
-		for _, ack := range acks {
-			wg.Go(ack)
-		}
-		wg.Wait()
+// line takes in one line of Receive.java.
+func (g *grpcLoad) line(w []string) error {
+	switch {
+	case w[0] == "started":
+		g.started.Store(true)
+	case w[0] == "R" && len(w) == 2:
+		g.r.receive(w[1])
+	case w[0] == "A" && len(w) == 2:
+		g.r.settle(w[1])
 	}
+	return nil
 }
 
 // awaitReturns waits until a message that is sent now has come twice. By then the messages are due whose acks

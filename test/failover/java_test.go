@@ -3,15 +3,9 @@
 package failover
 
 import (
-	"bufio"
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -24,17 +18,13 @@ import (
 const (
 	javaThreads  = "2"
 	javaInterval = "20" // ms
-	// javaPatience is how long a pause may take: a Java producer tries three times, 3 s each.
-	javaPatience = 30 * time.Second
 )
 
 // javaLoad is a JVM with real producers and a push consumer.
 type javaLoad struct {
+	*jvm
 	r      *record
-	cmd    *exec.Cmd
-	in     io.WriteCloser
 	paused chan struct{}
-	done   chan error
 }
 
 func startJavaLoad(t *testing.T, c *cluster, r *record) *javaLoad {
@@ -43,54 +33,14 @@ func startJavaLoad(t *testing.T, c *cluster, r *record) *javaLoad {
 	require.NoError(t, err)
 	lib, err := javaoracle.Jars(c.ctx, work, javaoracle.Version55)
 	require.NoError(t, err)
-	classes := filepath.Join(c.dir, "classes")
-	require.NoError(t, run("javac", "-nowarn", "-cp", lib+"/*", "-d", classes, filepath.Join("java", "Load.java")))
-	j := &javaLoad{r: r, paused: make(chan struct{}, 1), done: make(chan error, 1)}
-	j.cmd = exec.Command("java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xms64m", "-Xmx256m", "-Duser.home="+c.dir,
-		"-cp", classes+":"+lib+"/*", "Load", c.namesrv.addr(), topic, javaGroup, javaThreads, javaInterval)
-	if c.shape.secure {
-		j.cmd.Args = slices.Insert(j.cmd.Args, 1, "-Dtls.enable=true", "-Dload.user="+application.AccessKey,
-			"-Dload.password="+application.SecretKey)
-	}
-	errors, err := os.Create(filepath.Join(c.dir, "clients-java.log"))
-	require.NoError(t, err)
-	defer errors.Close()
-	j.cmd.Stderr = errors
-	j.in, err = j.cmd.StdinPipe()
-	require.NoError(t, err)
-	out, err := j.cmd.StdoutPipe()
-	require.NoError(t, err)
-	c.net.inside(t, c.load, j.cmd.Start)
-	go func() {
-		err := j.read(out, filepath.Join(c.dir, "clients-java.out"))
-		_ = j.cmd.Wait() // it is told to stop, or killed
-		j.done <- err
-	}()
+	j := &javaLoad{r: r, paused: make(chan struct{}, 1)}
+	j.jvm = startJVM(t, c, lib, "Load", j.line, c.namesrv.addr(), topic, javaGroup, javaThreads, javaInterval)
 	c.eventually(readyTimeout, "the Java producers send", func() bool { return len(r.since(java, 0)) > 100 })
 	return j
 }
 
-func (j *javaLoad) read(out io.Reader, file string) error {
-	f, err := os.Create(file)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	copied := bufio.NewWriter(f)
-	defer copied.Flush()
-	for s := bufio.NewScanner(io.TeeReader(out, copied)); s.Scan(); {
-		if err := j.line(strings.Fields(s.Text())); err != nil {
-			return fmt.Errorf("%q: %w", s.Text(), err)
-		}
-	}
-	return nil
-}
-
 // line takes in one line of Load.java.
 func (j *javaLoad) line(w []string) error {
-	if len(w) == 0 {
-		return nil
-	}
 	var nums [4]int64
 	number := func(i, at int) (err error) {
 		nums[i], err = strconv.ParseInt(w[at], 10, 64)
@@ -142,14 +92,4 @@ func (j *javaLoad) pause() error {
 func (j *javaLoad) resume() error {
 	_, err := io.WriteString(j.in, "resume\n")
 	return err
-}
-
-func (j *javaLoad) stop() error {
-	_, _ = io.WriteString(j.in, "stop\n") // it may have ended
-	select {
-	case err := <-j.done:
-		return err
-	case <-time.After(javaPatience):
-		return j.cmd.Process.Kill()
-	}
 }

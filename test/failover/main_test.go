@@ -23,7 +23,7 @@ var (
 	flagRounds = flag.Int("rounds", 4, "faults of TestRounds")
 	flagSeed   = flag.Uint64("seed", 1, "where the faults of TestRounds come from")
 	flagOnly   = flag.String("only", "", "faults that TestRounds may take, joined by semicolons; all if empty")
-	flagJava   = flag.Bool("java", true, "producers and consumers of Java beside ours")
+	flagJava   = flag.Bool("java", true, "remoting producers and consumers of Java beside ours")
 	flagMixed  = flag.Bool("mixed", false, "every second broker of TestRounds is Java's")
 	flagConf   = flag.String("conf", "", "further settings of brokers: key=value, joined by semicolons")
 	flagKills  = flag.Int("kills", 0, "kill -9 of the master for each group of TestKills; 0 skips it")
@@ -93,6 +93,9 @@ func outside() (code int, err error) {
 		return 1, err
 	}
 	if _, err := javaoracle.Jars(ctx, work, javaoracle.Version55); err != nil {
+		return 1, err
+	}
+	if _, err := javaoracle.SDKJars(ctx, work); err != nil {
 		return 1, err
 	}
 	var release string

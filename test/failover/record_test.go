@@ -92,8 +92,8 @@ func (r *record) deliver(group, key string, at place) {
 	r.delivered[group][at] = key
 }
 
-// receive notes a delivery to the gRPC consumer, and returns how many the key has had.
-func (r *record) receive(key string) int {
+// receive notes a delivery to the gRPC consumer.
+func (r *record) receive(key string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.keys[grpcGroup][key] = true
@@ -103,7 +103,6 @@ func (r *record) receive(key string) int {
 	}
 	k.ackedBefore = k.acked
 	r.receipts[key] = k
-	return k.received
 }
 
 // settle notes an ack of the gRPC consumer that succeeded.

@@ -130,7 +130,6 @@ func startSession(t *testing.T, c *cluster, rng *rand.Rand) *session {
 	if *flagJava {
 		s.java = startJavaLoad(t, c, s.r)
 		s.groups = append(s.groups, javaGroup)
-		t.Cleanup(func() { require.NoError(t, s.java.stop()) })
 	}
 	c.eventually(readyTimeout, "our producers send", func() bool { return len(s.r.since(ours, 0)) > 100 })
 	return s

@@ -16,8 +16,8 @@ import (
 )
 
 // grpcClient has the scenarios of the Java client for the gRPC protocol.
-var grpcClient = client{name: "java-grpc", version: "5.2.2", mainClass: "interop.GrpcMain",
-	sources: []string{"harness", "grpc"}, artifact: "rocketmq-client-java"}
+var grpcClient = client{name: "java-grpc", version: javaoracle.VersionSDK, mainClass: "interop.GrpcMain",
+	sources: []string{"harness", "grpc"}, artifact: javaoracle.SDK}
 
 const liteProperties = "enableLmq=true\nenableMultiDispatch=true\n"
 

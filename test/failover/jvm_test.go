@@ -1,0 +1,87 @@
+//go:build interop && linux
+
+package failover
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// javaPatience is how long a JVM may take to pause or stop: a Java producer tries three times, 3 s each.
+const javaPatience = 30 * time.Second
+
+// jvm is a program of the directory java, running on the node of the clients.
+type jvm struct {
+	cmd  *exec.Cmd
+	in   io.WriteCloser
+	done chan error
+}
+
+// startJVM compiles a class against the jars in lib and runs it. line gets the words of each line that it prints.
+func startJVM(t *testing.T, c *cluster, lib, class string, line func([]string) error, args ...string) *jvm {
+	t.Helper()
+	classes := filepath.Join(c.dir, "classes")
+	require.NoError(t, run("javac", "-nowarn", "-cp", lib+"/*", "-d", classes, filepath.Join("java", class+".java")))
+	flags := []string{"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xms64m", "-Xmx256m", "-Duser.home=" + c.dir}
+	if c.shape.secure {
+		flags = append(flags, "-Dtls.enable=true", "-Dload.user="+application.AccessKey, "-Dload.password="+application.SecretKey)
+	}
+	j := &jvm{done: make(chan error, 1)}
+	j.cmd = exec.Command("java", slices.Concat(flags, []string{"-cp", classes + ":" + lib + "/*", class}, args)...)
+	logs := filepath.Join(c.dir, "clients-"+strings.ToLower(class))
+	stderr, err := os.Create(logs + ".log")
+	require.NoError(t, err)
+	defer stderr.Close()
+	j.cmd.Stderr = stderr
+	j.in, err = j.cmd.StdinPipe()
+	require.NoError(t, err)
+	out, err := j.cmd.StdoutPipe()
+	require.NoError(t, err)
+	c.net.inside(t, c.load, j.cmd.Start)
+	go func() {
+		err := readLines(out, logs+".out", line)
+		_ = j.cmd.Wait() // it is told to stop, or killed
+		j.done <- err
+	}()
+	t.Cleanup(func() { require.NoError(t, j.stop()) })
+	return j
+}
+
+// readLines passes on the lines that are not empty, and keeps a copy in a file.
+func readLines(out io.Reader, file string, line func([]string) error) error {
+	f, err := os.Create(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	copied := bufio.NewWriter(f)
+	defer copied.Flush()
+	for s := bufio.NewScanner(io.TeeReader(out, copied)); s.Scan(); {
+		if words := strings.Fields(s.Text()); len(words) > 0 {
+			if err := line(words); err != nil {
+				return fmt.Errorf("%q: %w", s.Text(), err)
+			}
+		}
+	}
+	return nil
+}
+
+func (j *jvm) stop() error {
+	_, _ = io.WriteString(j.in, "stop\n") // it may have ended
+	select {
+	case err := <-j.done:
+		return err
+	case <-time.After(javaPatience):
+		return j.cmd.Process.Kill()
+	}
+}
