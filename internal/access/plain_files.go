@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -92,7 +91,7 @@ func (s *Service) readPlain() (files []plainFile, err error) {
 		names = append(names, s.mainPlainPath())
 	}
 	for _, name := range names {
-		data, err := readHead(s.o.FS, name, acl.MaxPlainBytes+1) // enough for the parser to refuse it
+		data, err := vfs.ReadHead(s.o.FS, name, acl.MaxPlainBytes+1) // enough for the parser to refuse it
 		if err == nil {
 			files = append(files, plainFile{name: name, data: data})
 		} else if !errors.Is(err, fs.ErrNotExist) {
@@ -103,25 +102,6 @@ func (s *Service) readPlain() (files []plainFile, err error) {
 		return nil, fmt.Errorf("ACL 1.0 (aclEnable) needs %s or a file in %s; check rocketmqHome", s.mainPlainPath(), s.plainDir())
 	}
 	return files, nil
-}
-
-// readHead reads a file, or its first limit bytes.
-func readHead(fsys vfs.FS, name string, limit int64) (data []byte, err error) {
-	f, err := fsys.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	info, err := f.Stat()
-	if err != nil {
-		return nil, err
-	}
-	data = make([]byte, min(info.Size(), limit))
-	n, err := f.ReadAt(data, 0)
-	if errors.Is(err, io.EOF) {
-		err = nil // it has shrunk
-	}
-	return data[:n], err
 }
 
 // loadPlain reads the files and fails if any is broken.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"path"
 )
 
@@ -23,6 +24,11 @@ const MaxReadFileBytes = 1 << 30
 // ReadFile returns the whole content of a file. A missing file is fs.ErrNotExist; one larger than
 // MaxReadFileBytes is refused before anything is allocated.
 func ReadFile(fsys FS, name string) (data []byte, err error) {
+	return ReadHead(fsys, name, math.MaxInt64)
+}
+
+// ReadHead is ReadFile for the first limit bytes of a file.
+func ReadHead(fsys FS, name string, limit int64) (data []byte, err error) {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return nil, err
@@ -32,11 +38,12 @@ func ReadFile(fsys FS, name string) (data []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if info.Size() > MaxReadFileBytes {
+	size := min(info.Size(), limit)
+	if size > MaxReadFileBytes {
 		return nil, fmt.Errorf("vfs: %s has %d bytes, the limit for reading whole is %d",
 			name, info.Size(), MaxReadFileBytes)
 	}
-	data = make([]byte, info.Size())
+	data = make([]byte, size)
 	n, err := f.ReadAt(data, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
