@@ -36,12 +36,6 @@ func handOver(t *testing.T, sh shape) {
 	l := startLoad(c, r)
 	t.Cleanup(l.stop)
 	j := startJavaLoad(t, c, r)
-	stopped := false
-	t.Cleanup(func() {
-		if !stopped {
-			_ = j.stop()
-		}
-	})
 	c.eventually(readyTimeout, "producers send", func() bool {
 		return len(r.since(ours, 0)) > 500 && len(r.since(java, 0)) > 500
 	})
@@ -71,8 +65,6 @@ func handOver(t *testing.T, sh shape) {
 	require.NoError(t, err)
 	require.Empty(t, f.wrong)
 	require.Zero(t, f.lost)
-	stopped = true
-	require.NoError(t, j.stop())
 	// Our producers give a send up, and send again, when the route names another master: those may be there twice.
 	t.Logf("acknowledged %d, stored twice %d, unsure %d", f.acked, f.twice, r.unsure)
 	require.Zero(t, r.unsure)

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"skylark/test/internal/rig"
 )
 
 // javaPatience is how long a JVM may take to pause or stop: a Java producer tries three times, 3 s each.
@@ -53,7 +55,12 @@ func startJVM(t *testing.T, c *cluster, lib, class string, line func([]string) e
 		_ = j.cmd.Wait() // it is told to stop, or killed
 		j.done <- err
 	}()
-	t.Cleanup(func() { require.NoError(t, j.stop()) })
+	t.Cleanup(func() {
+		require.NoError(t, j.stop())
+		if t.Failed() {
+			t.Logf("%s:\n%s\n%s", class, rig.Tail(logs+".out"), rig.Tail(logs+".log"))
+		}
+	})
 	return j
 }
 

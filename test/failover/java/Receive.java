@@ -8,7 +8,6 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
-import org.apache.rocketmq.client.apis.ClientException;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
 import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
@@ -65,7 +64,7 @@ public class Receive {
         try {
             Thread.sleep(20); // lets a batch gather, and paces the tries while the group has no master
             return consumer.receive(BATCH, invisible);
-        } catch (ClientException | InterruptedException e) {
+        } catch (Exception e) { // a missed deadline is no ClientException
             OUT.println("E " + e);
             return List.of();
         }

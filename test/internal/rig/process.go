@@ -110,8 +110,11 @@ func (p *Process) AwaitPort(addr string) error {
 }
 
 // Tail is the end of what the process has printed.
-func (p *Process) Tail() string {
-	b, err := os.ReadFile(p.log)
+func (p *Process) Tail() string { return Tail(p.log) }
+
+// Tail is the end of a log file.
+func Tail(log string) string {
+	b, err := os.ReadFile(log)
 	if err != nil {
 		return err.Error()
 	}
