@@ -25,6 +25,8 @@ type revivedStore struct {
 
 func (s *revivedStore) Append(m *codec.Message) store.PutResult {
 	s.marks = append(s.marks, string(m.Body))
+	raw, _ := codec.AppendRecordV1(nil, m) // a mark goes straight to the queue
+	s.records = append(s.records, raw)
 	return s.emptyStore.Append(m)
 }
 
@@ -50,8 +52,8 @@ func (s *revivedStore) ReadRecord(p codec.PhyOffset, buf []byte) ([]byte, error)
 
 // runRevival runs a script with a letter for each step. The timer delivers the check point (c), its ack (a), another check
 // point (o), or one of the same name with another invisible time (i). A check point of two messages (d) may have the first
-// put again (r) and the second acknowledged (b). The revive service does a round (.), another broker takes over (!), the
-// revive offset is ahead of its queue (>), a killed broker has returned the first message (k), or an hour passes (h).
+// put again (r) and the second acknowledged (b). The revive service does a round (.), another broker takes over (!), one
+// starts with a revive offset beyond its queue (>), a killed one has dealt with the first message (k), or an hour passes (h).
 func runRevival(t *testing.T, script string, replicas bool) *revivedStore {
 	st := &revivedStore{}
 	synctest.Test(t, func(t *testing.T) {
@@ -82,7 +84,9 @@ func runRevival(t *testing.T, script string, replicas bool) *revivedStore {
 				a := ck.ack(3 + codec.QueueOffset(step-'a'))
 				deliver(s.ackRecord(&a, 0, 2000))
 			case '>':
-				r.queues[0].next += 5
+				s.commit(&queue{queueKey: queueKey{s.reviveTopic, codec.ReviveGroup, 0}}, st.MaxOffset("", 0)+1)
+				require.NoError(t, s.Load())
+				r.begin()
 			case 'k':
 				s.returnedBefore = map[checkPointAt]uint32{{}: 1}
 			case 'h':
@@ -93,6 +97,8 @@ func runRevival(t *testing.T, script string, replicas bool) *revivedStore {
 				r.caughtUp = true
 				r.reviveQueue(&r.queues[0])
 				require.Empty(t, r.queues[0].cks, "all are over")
+				at, _ := s.o.Offsets.Query(codec.ReviveGroup, s.reviveTopic, 0)
+				require.Equal(t, r.queues[0].next-1, at, script)
 			}
 			if strings.ContainsRune("coidr", step) {
 				deliver(s.checkPointRecord(ck, 0))
@@ -114,9 +120,11 @@ func TestRepeatedCheckPointReturnsNothing(t *testing.T) {
 	f("c.!c.", 3) // which has returned the message
 	f("c!ca.")    // or has not read it
 	f("ca.!co.", 4)
-	f("drb.", 3, 3)    // the ack finds its check point behind another of that name
-	f("cia.", 3)       // Java has changed the invisible time in the millisecond of the pop, and acknowledged the old receipt
-	f("c.!>.c.", 3, 3) // the log has lost its end, perhaps with the returned message
+	f("drb.", 3, 3)       // the ack finds its check point behind another of that name
+	f("cia.", 3)          // Java has changed the invisible time in the millisecond of the pop, and acknowledged the old receipt
+	f("c.>.c.", 3, 3)     // the log has lost its end, perhaps with the returned message
+	f("c.>c.", 3, 3)      // the timer is quicker than the first round
+	f("c.>cbo.", 3, 3, 4) // and fills the queue up to the offset
 }
 
 func TestStartReadsOnlyRecentCheckPoints(t *testing.T) {
@@ -137,5 +145,6 @@ func TestReturnedMessagesAreMarkedForReplicas(t *testing.T) {
 	f("ca.")
 	f("d.", `{"ao":-1,"aol":[3,4],`+rest)
 	f("db.", `{"ao":3,`+rest)
-	f("kd.", `{"ao":3,`+rest, `{"ao":4,`+rest)
+	f("kd.", `{"ao":4,`+rest)
+	require.Equal(t, []codec.QueueOffset{3}, runRevival(t, "kcr..", true).returned, "what was put again has no mark")
 }

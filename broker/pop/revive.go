@@ -53,6 +53,8 @@ type ReviveService struct {
 	// skew is the most that the wall clock was ahead of the steady clock at an open pop; see returnOverdue.
 	skew     int64
 	searched time.Time // when returnOverdue last went through the ledger
+	// overruns are from Load, by queue, until it is first read.
+	overruns map[int32]overrun
 
 	mu     sync.Mutex
 	behind int64 // ms, of the oldest check point that is over
@@ -279,11 +281,7 @@ func (r *ReviveService) reviveQueue(q *reviveQueue) (behind int64, tail bool) {
 func (r *ReviveService) read(q *reviveQueue) (tail bool) {
 	s := r.s
 	q.next = max(q.next, s.o.Store.MinOffset(s.reviveTopic, q.id), 0)
-	if end := s.o.Store.MaxOffset(s.reviveTopic, q.id); q.next > end { // the log lost its end: what comes is new
-		s.o.Log.Warn("revive offset is outside its queue", "queueId", q.id, "offset", int64(q.next), "corrected", int64(end))
-		q.next, q.committed = end, end-1
-		q.seen = map[copyKey]struct{}{} // the retries of the last check points may be gone too
-	}
+	r.correctOffset(q)
 	r.watchRepeats(q)
 	var buf []byte
 	for n := 0; n < recordsPerTurn && len(q.cks) < maxReviving; {
@@ -338,9 +336,7 @@ func (r *ReviveService) take(q *reviveQueue, rec *codec.Record) error {
 		if r.repeated(q, &c.ck) {
 			return nil
 		}
-		returned := r.s.returnedBefore[checkPointAt{q.id, c.at}] & c.ck.all()
-		r.s.markReturned(&c.ck, returned, q.id) // the kill may have come before the mark
-		c.acked = uint32(c.ck.BitMap)&c.ck.all() | returned
+		c.acked = (uint32(c.ck.BitMap) | r.s.returnedBefore[checkPointAt{q.id, c.at}]) & c.ck.all()
 		if r.s.own(&c.ck) && !r.s.outdated(&c.ck, c.phy) {
 			c.entry = r.s.ledger.cameOut(c.ck.key())
 		}
