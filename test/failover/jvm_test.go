@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"skylark/test/internal/rig"
@@ -56,7 +57,7 @@ func startJVM(t *testing.T, c *cluster, lib, class string, line func([]string) e
 		j.done <- err
 	}()
 	t.Cleanup(func() {
-		require.NoError(t, j.stop())
+		assert.NoError(t, j.stop())
 		if t.Failed() {
 			t.Logf("%s:\n%s\n%s", class, rig.Tail(logs+".out"), rig.Tail(logs+".log"))
 		}
