@@ -2,7 +2,7 @@ package pop
 
 import "skylark/codec"
 
-// overrun is a revive offset beyond the end of its queue. A Java broker leaves one when a power cut takes the end of its log.
+// overrun is a revive offset beyond the end of its queue. Java leaves one when a power cut takes the end of its log.
 type overrun struct{ offset, end codec.QueueOffset }
 
 // noteOverruns runs before the timer starts, whose deliveries would hide them.

@@ -53,7 +53,8 @@ func (s *revivedStore) ReadRecord(p codec.PhyOffset, buf []byte) ([]byte, error)
 // runRevival runs a script with a letter for each step. The timer delivers the check point (c), its ack (a), another check
 // point (o), or one of the same name with another invisible time (i). A check point of two messages (d) may have the first
 // put again (r) and the second acknowledged (b). The revive service does a round (.), another broker takes over (!), one
-// starts with a revive offset beyond its queue (>), a killed one has dealt with the first message (k), or an hour passes (h).
+// starts with a revive offset beyond its queue (>), a killed one has dealt with the first message (k), or an hour
+// passes (h).
 func runRevival(t *testing.T, script string, replicas bool) *revivedStore {
 	st := &revivedStore{}
 	synctest.Test(t, func(t *testing.T) {
