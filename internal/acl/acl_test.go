@@ -117,6 +117,8 @@ func TestPlainLimitsAndEncodings(t *testing.T) {
 	f(account+strings.Repeat("T=PUB,", 5000)+"]}\n"+strings.Repeat("- *a\n", 4000), "2000000 values")
 	f(strings.Repeat("[", 100_000), "depth of 10000")
 	f(account+"\xca\xfd=PUB]}", "line 2 is not UTF-8")
+	f(account+"\x00=PUB]}", "acl.yml: line 2 contains NUL bytes")
+	f("\xff\xfe#\x00\n\x00a", "acl.yml: line 2 contains NUL bytes")
 	file, err := ParsePlain("acl.yml", []byte("# \xca\xfd\n"+account+"数据=PUB]} # \xca\xfd"))
 	require.NoError(t, err)
 	require.Equal(t, []string{"数据=PUB"}, file.Accounts[0].TopicPerms)

@@ -3,7 +3,6 @@ package textenc
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf16"
@@ -13,7 +12,7 @@ import (
 // NotUTF8 is said of a line in an encoding that cannot be told from its bytes.
 const NotUTF8 = "is not UTF-8 but another encoding, such as GBK or Latin-1; save the file as UTF-8"
 
-var errNotText = errors.New("contains NUL bytes or mixes UTF-16 or UTF-32 with other text; save it as UTF-8")
+const notText = "contains NUL bytes or mixes UTF-16 or UTF-32 with other text; save it as UTF-8"
 
 // DecodeWide converts UTF-16 with a byte order mark to UTF-8, and returns other text as it is. It refuses NUL bytes,
 // because a wide encoding read as bytes would turn every key into an unknown one.
@@ -29,17 +28,14 @@ func DecodeWide(text string) (string, error) {
 		order = binary.BigEndian
 	}
 	if order != nil {
-		if len(text)%2 != 0 {
-			return "", errNotText
-		}
 		units := make([]uint16, len(text)/2)
 		for i := range units {
 			units[i] = order.Uint16([]byte(text[2*i : 2*i+2]))
 		}
-		text = string(utf16.Decode(units))
+		text = string(utf16.Decode(units)) + strings.Repeat("\x00", len(text)%2) // half a unit is refused
 	}
-	if strings.Contains(text, "\x00") {
-		return "", errNotText
+	if before, _, found := strings.Cut(text, "\x00"); found {
+		return "", fmt.Errorf("line %d %s", strings.Count(before, "\n")+1, notText)
 	}
 	return text, nil
 }
