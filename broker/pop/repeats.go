@@ -1,7 +1,6 @@
 package pop
 
 import (
-	"math/bits"
 	"time"
 
 	"skylark/broker/stats"
@@ -82,15 +81,13 @@ func (r *ReviveService) repeated(q *reviveQueue, ck *CheckPoint) bool {
 
 // markReturned acknowledges messages that were returned, for the replicas. The revive offset cannot pass their check point
 // while an earlier one is open, so without this record a new master would return them again.
-func (s *Service) markReturned(ck *CheckPoint, returned uint32, reviveQID int32) {
-	if returned == 0 || s.o.HasReplicas == nil || !s.o.HasReplicas() {
+func (s *Service) markReturned(ck *CheckPoint, offsets []codec.QueueOffset, reviveQID int32) {
+	if len(offsets) == 0 || s.o.HasReplicas == nil || !s.o.HasReplicas() {
 		return
 	}
-	a := ck.ack(ck.offset(bits.TrailingZeros32(returned)))
-	if bits.OnesCount32(returned) > 1 {
-		for ; returned != 0; returned &= returned - 1 {
-			a.Offsets = append(a.Offsets, ck.offset(bits.TrailingZeros32(returned)))
-		}
+	a := ck.ack(offsets[0])
+	if len(offsets) > 1 {
+		a.Offsets = offsets
 	}
 	// It is due at once, and no later than the check point was: its time must not suggest that the timer is further.
 	m, err := s.ackRecord(&a, reviveQID, min(ck.PopTime+ck.Invisible-checkPointAhead, s.o.Clock.Millis()))

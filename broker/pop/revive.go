@@ -422,7 +422,7 @@ func (r *ReviveService) revive(q *reviveQueue, c *reviving) bool {
 		s.o.Log.Warn("check point passed over, its topic or group is gone", "topic", ck.Topic, "group", ck.Group)
 		return true
 	}
-	var returned uint32
+	var returned []codec.QueueOffset
 	defer func() { s.markReturned(ck, returned, q.id) }()
 	for i := range int(ck.Num) {
 		if c.acked&(1<<i) != 0 {
@@ -439,7 +439,7 @@ func (r *ReviveService) revive(q *reviveQueue, c *reviving) bool {
 				return false
 			}
 		} else {
-			returned |= 1 << i
+			returned = append(returned, ck.offset(i))
 		}
 		c.acked |= 1 << i
 		c.gave = true
