@@ -2,6 +2,8 @@ package broker
 
 import (
 	"fmt"
+	"net/netip"
+	"path"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +13,8 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/tablelog"
+	"skylark/internal/vfs"
 )
 
 // A pop with an SQL92 filter gets what matches, again when it comes back, and passes over the rest.
@@ -302,6 +306,21 @@ func TestPopChangedQuickly(t *testing.T) {
 			time.Sleep(time.Second)
 			require.Empty(t, b.popN("T", 1, time.Minute))
 		}
+		b.stop()
+	})
+}
+
+// Java leaves such an offset when a power cut takes the end of its log.
+func TestReviveOffsetBeyondItsQueueIsGoneForGood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startPopBroker(t, "")
+		revive := b.receive.Engine().ReviveTopic()
+		require.NoError(t, b.offsets.Commit(netip.AddrPort{}, codec.ReviveGroup, revive, 0, 5))
+		b = b.restart()
+		saved, err := vfs.ReadFile(b.o.FS, path.Join(b.o.Config.Store().StorePathRootDir, "config", tablelog.OffsetsFile))
+		require.NoError(t, err)
+		require.NotContains(t, string(saved), ":5}")
+		require.Empty(t, b.offsets.Offsets(codec.ReviveGroup, revive))
 		b.stop()
 	})
 }

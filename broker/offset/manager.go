@@ -158,6 +158,13 @@ func (m *Manager) Commit(from netip.AddrPort, group, topic string, queueID int32
 	return nil
 }
 
+// Clear removes a group's progress in a queue.
+func (m *Manager) Clear(group, topic string, queueID int32) {
+	if c := m.find(group, topic).cell(m.light(group, queueID)); c != nil && c.committed.Swap(none) != none {
+		m.changed(c.pair)
+	}
+}
+
 // Query is a group's progress in a queue; ok is false when there is none.
 func (m *Manager) Query(group, topic string, queueID int32) (at codec.QueueOffset, ok bool) {
 	if c := m.find(group, topic).cell(m.light(group, queueID)); c != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"skylark/broker/offset"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -53,8 +54,8 @@ func (s *revivedStore) ReadRecord(p codec.PhyOffset, buf []byte) ([]byte, error)
 // runRevival runs a script with a letter for each step. The timer delivers the check point (c), its ack (a), another check
 // point (o), or one of the same name with another invisible time (i). A check point of two messages (d) may have the first
 // put again (r) and the second acknowledged (b). The revive service does a round (.), another broker takes over (!), one
-// starts with a revive offset beyond its queue (>), a killed one has dealt with the first message (k), or an hour
-// passes (h).
+// starts with a revive offset beyond its queue (>), it is killed and starts again (x), a killed one has dealt with the first
+// message (k), or an hour passes (h).
 func runRevival(t *testing.T, script string, replicas bool) *revivedStore {
 	st := &revivedStore{}
 	synctest.Test(t, func(t *testing.T) {
@@ -86,6 +87,11 @@ func runRevival(t *testing.T, script string, replicas bool) *revivedStore {
 				deliver(s.ackRecord(&a, 0, 2000))
 			case '>':
 				s.commit(&queue{queueKey: queueKey{s.reviveTopic, codec.ReviveGroup, 0}}, st.MaxOffset("", 0)+1)
+				require.NoError(t, s.o.Offsets.Save())
+				fallthrough
+			case 'x':
+				s.o.Offsets = offset.New(offset.Options{FS: s.o.FS, ConfigDir: "/config", Clock: s.o.Clock, Log: s.o.Log})
+				require.NoError(t, s.o.Offsets.Load())
 				require.NoError(t, s.Load())
 				r.begin()
 			case 'k':
@@ -126,6 +132,8 @@ func TestRepeatedCheckPointReturnsNothing(t *testing.T) {
 	f("c.>.c.", 3, 3)     // the log has lost its end, perhaps with the returned message
 	f("c.>c.", 3, 3)      // the timer is quicker than the first round
 	f("c.>cbo.", 3, 3, 4) // and fills the queue up to the offset
+	f("c.>obbx.", 3, 4)   // the correction outlasts a kill
+	f(">cbox.", 3, 4)     // also that of an empty queue
 }
 
 func TestStartReadsOnlyRecentCheckPoints(t *testing.T) {

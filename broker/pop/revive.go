@@ -53,8 +53,8 @@ type ReviveService struct {
 	// skew is the most that the wall clock was ahead of the steady clock at an open pop; see returnOverdue.
 	skew     int64
 	searched time.Time // when returnOverdue last went through the ledger
-	// overruns are from Load, by queue, until it is first read.
-	overruns map[int32]overrun
+	// corrected are the revive offsets that were moved back, by queue, until it is read.
+	corrected map[int32]codec.QueueOffset
 
 	mu     sync.Mutex
 	behind int64 // ms, of the oldest check point that is over
@@ -100,6 +100,7 @@ type reviving struct {
 
 func (r *ReviveService) init(s *Service) {
 	r.s, r.stop, r.done = s, make(chan struct{}), make(chan struct{})
+	r.corrected = map[int32]codec.QueueOffset{}
 }
 
 func (r *ReviveService) start() {
