@@ -1,18 +1,27 @@
 package pop
 
-import "skylark/codec"
+import (
+	"slices"
 
-// correctOverruns moves revive offsets that lie beyond their queues back. Java leaves them when a power cut takes the end of
-// its log. They are saved before the timer starts, since its deliveries would hide them from the next start.
-func (r *ReviveService) correctOverruns() {
-	s := r.s
-	clear(r.corrected)
+	"skylark/codec"
+)
+
+// overrun is a revive offset that lay beyond its queue, and the last record of that queue then, -1 for none. Java leaves one
+// when a power cut takes the end of its log, and a slave may copy one from its master.
+type overrun struct{ offset, last codec.QueueOffset }
+
+// CorrectReviveOffsets moves the revive offsets back that lie beyond their queues, and saves them. A master calls it just
+// before its timer starts, whose deliveries would hide them.
+func (s *Service) CorrectReviveOffsets() {
+	corrected := false
 	for id := range s.ReviveQueues() {
-		if at, ok := s.o.Offsets.Query(codec.ReviveGroup, s.reviveTopic, id); ok {
-			r.correct(id, at)
+		if at, ok := s.o.Offsets.Query(codec.ReviveGroup, s.reviveTopic, id); ok && s.revive.noteOverrun(id, at) {
+			key := queueKey{s.reviveTopic, codec.ReviveGroup, id}
+			s.restored = slices.DeleteFunc(s.restored, func(e progressEntry) bool { return e.queueKey == key })
+			corrected = true
 		}
 	}
-	if len(r.corrected) == 0 {
+	if !corrected {
 		return
 	}
 	if err := s.o.Offsets.Save(); err != nil {
@@ -20,12 +29,14 @@ func (r *ReviveService) correctOverruns() {
 	}
 }
 
-// correct returns the revive offset at, or the last record of the queue if at lies beyond it: what comes next is new.
-func (r *ReviveService) correct(id int32, at codec.QueueOffset) codec.QueueOffset {
+// noteOverrun reports whether a revive offset lies beyond its queue, and then moves it back: what comes next is new.
+func (r *ReviveService) noteOverrun(id int32, at codec.QueueOffset) bool {
 	s := r.s
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	last := s.o.Store.MaxOffset(s.reviveTopic, id) - 1
 	if at <= last {
-		return at
+		return false
 	}
 	s.o.Log.Warn("revive offset is outside its queue", "queueId", id, "offset", int64(at), "corrected", int64(last))
 	if last < 0 {
@@ -33,17 +44,27 @@ func (r *ReviveService) correct(id int32, at codec.QueueOffset) codec.QueueOffse
 	} else {
 		s.commit(&queue{queueKey: queueKey{s.reviveTopic, codec.ReviveGroup, id}}, last)
 	}
-	r.corrected[id] = last
-	return last
+	r.overruns[id] = overrun{at, last}
+	return true
 }
 
-// correctOffset is called before a queue is read. A slave's offset, copied from its master, can be beyond its queue too.
+// correctOffset is called before a queue is read. A new master may have looked at its offset before or after the correction.
 func (r *ReviveService) correctOffset(q *reviveQueue) {
-	if last := r.correct(q.id, q.next-1); last < q.next-1 {
-		q.next, q.committed = last+1, last
+	o, ok := r.takeOverrun(q)
+	if !ok && r.noteOverrun(q.id, q.next-1) {
+		o, ok = r.takeOverrun(q)
 	}
-	if at, ok := r.corrected[q.id]; ok && at == q.committed {
+	if ok {
+		q.next, q.committed = o.last+1, o.last
 		q.seen = map[copyKey]struct{}{} // the retries of the last check points may be gone too
 	}
-	delete(r.corrected, q.id)
+}
+
+// takeOverrun forgets the overrun of a queue, and returns it unless the queue has moved on since.
+func (r *ReviveService) takeOverrun(q *reviveQueue) (overrun, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	o, ok := r.overruns[q.id]
+	delete(r.overruns, q.id)
+	return o, ok && (q.next-1 == o.offset || q.next-1 == o.last)
 }

@@ -54,8 +54,8 @@ func (s *revivedStore) ReadRecord(p codec.PhyOffset, buf []byte) ([]byte, error)
 // runRevival runs a script with a letter for each step. The timer delivers the check point (c), its ack (a), another check
 // point (o), or one of the same name with another invisible time (i). A check point of two messages (d) may have the first
 // put again (r) and the second acknowledged (b). The revive service does a round (.), another broker takes over (!), one
-// starts with a revive offset beyond its queue (>), it is killed and starts again (x), a killed one has dealt with the first
-// message (k), or an hour passes (h).
+// starts with a revive offset beyond its queue (>), is killed and starts again (x), or is promoted with such an offset (p).
+// A killed one has dealt with the first message (k), or an hour passes (h).
 func runRevival(t *testing.T, script string, replicas bool) *revivedStore {
 	st := &revivedStore{}
 	synctest.Test(t, func(t *testing.T) {
@@ -93,7 +93,12 @@ func runRevival(t *testing.T, script string, replicas bool) *revivedStore {
 				s.o.Offsets = offset.New(offset.Options{FS: s.o.FS, ConfigDir: "/config", Clock: s.o.Clock, Log: s.o.Log})
 				require.NoError(t, s.o.Offsets.Load())
 				require.NoError(t, s.Load())
+				s.CorrectReviveOffsets()
 				r.begin()
+			case 'p':
+				s.commit(&queue{queueKey: queueKey{s.reviveTopic, codec.ReviveGroup, 0}}, st.MaxOffset("", 0)+1)
+				r.begin()
+				s.CorrectReviveOffsets()
 			case 'k':
 				s.returnedBefore = map[checkPointAt]uint32{{}: 1}
 			case 'h':
@@ -134,6 +139,7 @@ func TestRepeatedCheckPointReturnsNothing(t *testing.T) {
 	f("c.>cbo.", 3, 3, 4) // and fills the queue up to the offset
 	f("c.>obbx.", 3, 4)   // the correction outlasts a kill
 	f(">cbox.", 3, 4)     // also that of an empty queue
+	f("c.pobb.", 3, 4)    // the revive service has seen the offset before it was corrected
 }
 
 func TestStartReadsOnlyRecentCheckPoints(t *testing.T) {

@@ -53,11 +53,11 @@ type ReviveService struct {
 	// skew is the most that the wall clock was ahead of the steady clock at an open pop; see returnOverdue.
 	skew     int64
 	searched time.Time // when returnOverdue last went through the ledger
-	// corrected are the revive offsets that were moved back, by queue, until it is read.
-	corrected map[int32]codec.QueueOffset
 
 	mu     sync.Mutex
 	behind int64 // ms, of the oldest check point that is over
+	// overruns are kept by queue, until it is read.
+	overruns map[int32]overrun
 }
 
 // reviveQueue is the state of one revive queue.
@@ -100,7 +100,7 @@ type reviving struct {
 
 func (r *ReviveService) init(s *Service) {
 	r.s, r.stop, r.done = s, make(chan struct{}), make(chan struct{})
-	r.corrected = map[int32]codec.QueueOffset{}
+	r.overruns = map[int32]overrun{}
 }
 
 func (r *ReviveService) start() {
@@ -281,8 +281,8 @@ func (r *ReviveService) reviveQueue(q *reviveQueue) (behind int64, tail bool) {
 // read takes what is new in a revive queue; tail tells that it has seen all of it.
 func (r *ReviveService) read(q *reviveQueue) (tail bool) {
 	s := r.s
-	q.next = max(q.next, s.o.Store.MinOffset(s.reviveTopic, q.id), 0)
 	r.correctOffset(q)
+	q.next = max(q.next, s.o.Store.MinOffset(s.reviveTopic, q.id), 0)
 	r.watchRepeats(q)
 	var buf []byte
 	for n := 0; n < recordsPerTurn && len(q.cks) < maxReviving; {

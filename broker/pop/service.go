@@ -172,9 +172,7 @@ func New(o Options) *Service {
 
 // Load reads the order information, and the offsets that a crash has kept out of consumerOffset.json.
 func (s *Service) Load() error {
-	err := errors.Join(s.order.load(), s.loadProgress())
-	s.revive.correctOverruns()
-	return err
+	return errors.Join(s.order.load(), s.loadProgress())
 }
 
 // LoadProgress is the second half of Load, for a caller that has replaced the offsets since.

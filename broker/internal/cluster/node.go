@@ -183,6 +183,9 @@ func (node *Node) startEngines() error {
 		return nil
 	}
 	node.enginesStarted = true
+	if !node.o.Self.IsSlave() {
+		node.o.Receive.Engine().CorrectReviveOffsets()
+	}
 	wasSlave := node.client != nil || node.sync.Load() != nil
 	if node.controlled != nil {
 		defer node.o.Receive.Start(wasSlave)
