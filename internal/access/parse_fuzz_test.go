@@ -3,10 +3,12 @@ package access
 import (
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 
 	"github.com/stretchr/testify/require"
@@ -52,4 +54,35 @@ func FuzzKeyOffer(f *testing.F) {
 		}
 		require.Empty(t, s.state.Load().accounts)
 	})
+}
+
+// Whatever a master has logged for a user, sealed or not, the table is refused or can be saved and read again.
+func FuzzSharedUsers(f *testing.F) {
+	f.Add("a", []byte(`{"username":"a","password":"p","policies":[{"entries":[null]}]}`), []byte("1"), true)
+	f.Add("a", []byte{}, []byte("1"), false)
+	s, c := &Service{}, cipherOf("secret")
+	s.state.Store(&snapshot{})
+	f.Fuzz(func(t *testing.T, name string, value, version []byte, sealed bool) {
+		if sealed {
+			value = c.seal(userPrefix+name, value)
+		}
+		state, err := s.decodeEntries(c, tablelog.Entries{versionEntry: c.seal(versionEntry, version), userPrefix + name: value}, nil)
+		if err != nil {
+			return
+		}
+		data, err := state.encode()
+		require.NoError(t, err)
+		again, err := decodeTable(data)
+		require.NoError(t, err)
+		require.Len(t, again.accounts, 1)
+	})
+}
+
+func TestTableOfTenTimesItsLimitIsRefused(t *testing.T) {
+	state, password := &snapshot{accounts: map[string]*account{}}, strings.Repeat("p", maxTableBytes/4)
+	for i := range 40 {
+		state.accounts[fmt.Sprint(i)] = &account{user: user{Name: fmt.Sprint(i), Password: password}}
+	}
+	_, err := state.encode()
+	require.ErrorContains(t, err, "12 MiB")
 }

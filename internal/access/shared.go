@@ -188,7 +188,7 @@ func (s *Service) decodeEntries(c entryCipher, e, own tablelog.Entries) (*snapsh
 		if !isUser {
 			continue
 		}
-		if bytes.Equal(sealed, own[key]) {
+		if known, ok := own[key]; ok && bytes.Equal(sealed, known) {
 			state.accounts[name] = present.accounts[name]
 			continue
 		}
