@@ -109,6 +109,7 @@ func (b *Broker) buildLite(h hooks) {
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Store: b.store, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Pop: func() *pop.Service { return b.receive.Engine() }, DrainSends: func() { b.produce.Drain() },
 		PushDeletions: func() { b.manage.NoteDeletions() }, MaxDeletions: h.maxLiteDeletions,
+		MayMove: func() error { return b.admit.PopProgress() },
 		Evicted: func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader) {
 			remoting.NotifyEvicted(b.server, b.clients.Consumers(), via, h)
 		},
@@ -228,7 +229,7 @@ func (b *Broker) buildRemoting(h hooks) {
 		h.pageCacheBusy = b.store.PageCacheBusy
 	}
 	b.admit = admit.New(admit.Options{Config: b.o.Config, Self: b.self, Gate: b.cluster.Gate(), Retries: b.retries,
-		Record: b.manage.QueuedRecord, ActsAsMaster: b.receive.Engine().Acting,
+		Record: b.manage.QueuedRecord, ActsAsMaster: b.receive.Engine().Acting, Standby: b.cluster.RefuseInStandby,
 		Stalled: func() bool { return h.pageCacheBusy() || b.store.TransientStorePoolDeficient() }})
 	b.remoting = remoting.New(remoting.Options{
 		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,

@@ -3,6 +3,7 @@ package broker
 import (
 	"crypto/tls"
 	"net"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/grpcclient"
+	"skylark/internal/proxy/backend"
 )
 
 func TestGRPCAccessControl(t *testing.T) {
@@ -159,4 +161,29 @@ func TestGRPCDrain(t *testing.T) {
 	requireStatus(t, <-parked, v2.Code_MESSAGE_NOT_FOUND, "")
 	require.Error(t, errorOf(stream.Recv()))
 	require.NotContains(t, b.log.String(), "did not finish in time")
+}
+
+// Only the step that calls package admit refuses a request for another broker.
+func TestEveryGRPCRequestPassesAdmission(t *testing.T) {
+	direct := reflect.ValueOf(startGRPC(t, "").localBackend())
+	for method := range reflect.TypeFor[backend.Messages]().Methods() {
+		errs := make([]error, 1)
+		given := map[reflect.Type]any{reflect.TypeFor[string](): "another", reflect.TypeOf(errs): errs,
+			reflect.TypeFor[[]codec.AckMessageRequestHeader](): make([]codec.AckMessageRequestHeader, 1)}
+		var args []reflect.Value
+		for in := range method.Type.Ins() {
+			switch value, ok := given[in]; {
+			case ok:
+				args = append(args, reflect.ValueOf(value))
+			case in.Kind() == reflect.Pointer:
+				args = append(args, reflect.New(in.Elem()))
+			default:
+				args = append(args, reflect.Zero(in))
+			}
+		}
+		if out := direct.MethodByName(method.Name).Call(args); len(out) > 0 {
+			errs[0], _ = out[len(out)-1].Interface().(error)
+		}
+		require.ErrorContains(t, errs[0], `the request is for broker "another"`, method.Name)
+	}
 }

@@ -7,11 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/grpcclient"
 	"skylark/internal/vfs"
 )
 
@@ -275,4 +277,20 @@ func TestRetriesKeepTheirPriority(t *testing.T) {
 		require.Equal(t, []string{"urgent"}, popTexts(b.popN("T", 1, time.Minute)))
 		b.stop()
 	})
+}
+
+// The next copy of the master's offsets would undo the move.
+func TestSlaveRefusesALiteSubscriptionThatMovesOffsets(t *testing.T) {
+	const conf = "enableLmq=true\nenableMultiDispatch=true\n"
+	master := startBroker(t, conf)
+	master.typedTopic(t, "P", "+message.type=LITE")
+	permitted(t, master.groupAttribute("+lite.bind.topic", "P"))
+	master.stop()
+	b := liteBroker{start(t, withGRPC(t, setup{conf: slaveConf + conf, dir: master.s.dir})), t}
+	permitted(t, b.subscribe("c", body.LitePartialAdd, nil, "a"))
+	require.Contains(t, b.subscribe("c", body.LitePartialAdd, &body.OffsetOption{Type: "OFFSET"}, "a").Remark, "slave")
+	c := b.sdk(grpcclient.Options{Topic: "P", Group: "g"})
+	require.ErrorContains(t, grpcclient.Check(c.API.SyncLiteSubscription(c.ctx, &v2.SyncLiteSubscriptionRequest{
+		Action: v2.LiteSubscriptionAction_PARTIAL_ADD, Topic: c.topic, Group: c.group, LiteTopicSet: []string{"a"},
+		OffsetOption: &v2.OffsetOption{OffsetType: &v2.OffsetOption_Offset{}}})), "slave")
 }

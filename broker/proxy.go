@@ -80,15 +80,19 @@ func (b *Broker) startProxy() error {
 	} else if err != nil {
 		return fmt.Errorf("broker: grpcServerPort: %w", err)
 	}
-	direct := localproxy.New(localproxy.Options{
-		Config: b.o.Config, Latency: b.latency, Durable: b.durable, Access: b.access, Topics: b.topics,
-		Groups: b.groups, Clients: b.clients, Produce: b.produce, Txn: b.txn, Consume: b.consume, Receive: b.receive,
-		Admit: b.admit, Self: b.self, Statics: b.statics, Server: b.server, CreateTopics: o.CreateTopics,
-	})
+	direct := b.localBackend()
 	p.server = grpcserver.New(grpcserver.Options{Backend: direct, Config: p.config, TLS: p.tls, Log: b.o.Log,
 		Healthy: direct.Healthy})
 	p.addr = l.Addr().(*net.TCPAddr).AddrPort()
 	p.server.Start(l)
 	b.log.Info("gRPC port open", "listen", p.addr)
 	return nil
+}
+
+func (b *Broker) localBackend() *localproxy.Backend {
+	return localproxy.New(localproxy.Options{
+		Config: b.o.Config, Latency: b.latency, Durable: b.durable, Access: b.access, Topics: b.topics,
+		Groups: b.groups, Clients: b.clients, Produce: b.produce, Txn: b.txn, Consume: b.consume, Receive: b.receive,
+		Admit: b.admit, Self: b.self, Statics: b.statics, Server: b.server, CreateTopics: b.o.Proxy.CreateTopics,
+	})
 }

@@ -45,7 +45,7 @@ func CallerOf(p backend.Principal) *Caller {
 	return &p.(*Principal).caller
 }
 
-// Route implements backend.Principal.
+// Route implements backend.Principal. As in Java, the right Get suffices only over remoting.
 func (p *Principal) Route(topic string) error {
 	if p.caller.Topic(topic, acl.Pub) == nil {
 		return nil

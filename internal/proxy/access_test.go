@@ -191,7 +191,7 @@ func TestChangedPasswordAppliesAtOnce(t *testing.T) {
 
 func TestForbiddenTopicLeavesTheOthersRegistered(t *testing.T) {
 	t.Parallel()
-	s := newSystem(t, enforcing)
+	s := newSystem(t, enforcing+" transactionTimeOut=100 transactionCheckInterval=100")
 	s.addAlice()
 	c := s.grpcClient(s.addProxy(enforcing), grpcclient.Options{Topic: "T", Credentials: alice})
 	stream, err := c.Announce(s.Context())
@@ -205,5 +205,30 @@ func TestForbiddenTopicLeavesTheOthersRegistered(t *testing.T) {
 			Group string `ext:"producerGroup"`
 		}{group}, nil)
 		require.Equal(t, registered, err == nil, "%s: %v", group, err)
+	}
+	half := c.NewMessage([]byte("half"))
+	half.SystemProperties.MessageType = pb.MessageType_TRANSACTION
+	_, err = c.Send(s.Context(), half)
+	require.NoError(t, err)
+	cmd, err := stream.Recv()
+	require.NoError(t, err)
+	require.Equal(t, half.Body, cmd.GetRecoverOrphanedTransactionCommand().GetMessage().GetBody())
+}
+
+func TestRightToALightQueueCoversItsSendBack(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing+" enableLmq=true enableMultiDispatch=true")
+	s.addAlice()
+	s.allow("Topic:%LMQ%own")
+	for _, addr := range []string{s.addr("a"), s.addProxy(enforcing).RemotingAddr()} {
+		for queue, permitted := range map[string]bool{"%LMQ%own": true, "%LMQ%other": false} {
+			sent, err := s.direct("a").send("a", "Secret", codec.PropInnerMultiDispatch+"\x01"+queue+"\x02")
+			require.NoError(t, err)
+			_, at, err := codec.ParseOffsetMsgID(sent.MsgIDs[0])
+			require.NoError(t, err)
+			_, err = s.dial(addr, client.Options{Credentials: alice}).ask(codec.ReqConsumerSendMsgBack,
+				&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G", OriginTopic: "T"}, nil)
+			require.Equal(t, permitted, err == nil, "%s: %v", queue, err)
+		}
 	}
 }

@@ -36,6 +36,8 @@ type Options struct {
 	Record func(at codec.PhyOffset) (codec.Record, bool)
 	// ActsAsMaster reports that this slave serves POP in place of its master.
 	ActsAsMaster func() bool
+	// Standby returns an error if controllers decide the role and this broker does not have the master's state.
+	Standby func() error
 	// Stalled reports that the store takes no messages for the moment.
 	Stalled func() bool
 }
@@ -93,6 +95,12 @@ func (l *Layer) slaveServes(code int) bool {
 	}
 	return true
 }
+
+// Progress refuses a change of offsets or locks on a broker that would lose it.
+func (l *Layer) Progress() error { return l.o.Standby() }
+
+// PopProgress is Progress for offsets that only pops use, and that only a broker which serves pops may move.
+func (l *Layer) PopProgress() error { return cmp.Or(l.Stay(codec.ReqPopMessage), l.Progress()) }
 
 // Limited reports whether Limit can refuse a code.
 func Limited(code int) bool {

@@ -216,6 +216,14 @@ func (node *Node) Standby() bool {
 	return node.controlled != nil && (node.o.Self.IsSlave() || !node.o.State.Leading())
 }
 
+// RefuseInStandby returns ErrNotMaster if Standby holds.
+func (node *Node) RefuseInStandby() error {
+	if node.Standby() {
+		return ErrNotMaster
+	}
+	return nil
+}
+
 // PassToMaster has the master serve a tool's request that changes the shared tables. It returns neither a response nor an
 // error if this broker must serve the request itself. It may wait.
 func (node *Node) PassToMaster(cmd *codec.Command, from netip.Addr) (*codec.Command, error) {

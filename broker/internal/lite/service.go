@@ -40,6 +40,8 @@ type Options struct {
 	MaxDeletions int
 	// Pop returns the engine, which is built after this service.
 	Pop func() *pop.Service
+	// MayMove refuses to move a group's offsets on this broker.
+	MayMove func() error
 	// DrainSends waits until the sends that were admitted are stored.
 	DrainSends func()
 	// PushDeletions waits until the slaves know of the deleted queues.

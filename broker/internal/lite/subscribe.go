@@ -45,6 +45,9 @@ func (svc *Service) Subscribe(change *body.LiteSubscription, via reactor.Conn) e
 	if err != nil {
 		return err
 	}
+	if err := svc.o.MayMove(); err != nil && svc.MovesOffsets(change) {
+		return err
+	}
 	key, attributes := keyOf(g, change.ClientID), g.Config.Attributes
 	queues, err := checkChange(change, g, key)
 	if err != nil || key.id == "" && change.Action != body.LiteCompleteAdd { // the other members stay

@@ -40,10 +40,16 @@ func (b *Backend) Ack(ctx context.Context, c *backend.Call, broker string, acks 
 			b.gated.Ack(ctx, c, broker, acks, errs)
 			return
 		}
+		if errs[i] = refused; refused != nil {
+			continue
+		}
 		item, err := b.o.Receive.CheckAck(&acks[i], c.Remote)
-		if errs[i] = cmp.Or(refused, err); errs[i] == nil {
+		if errs[i] = err; err == nil {
 			items = append(items, item)
 		}
+	}
+	if len(items) == 0 {
+		return
 	}
 	notStored := b.storeAcks(items)
 	for i := range errs {
@@ -84,9 +90,6 @@ func (b *Backend) SubscribeLite(ctx context.Context, c *backend.Call, broker str
 		return err
 	}
 	lite := b.o.Receive.Lite()
-	if err := b.o.Admit.Stay(codec.ReqPopMessage); err != nil && lite.MovesOffsets(change) { // as a pop does
-		return err
-	}
 	if err := lite.Subscribe(change, nil); err != nil || !lite.MovesOffsets(change) {
 		return err
 	}

@@ -29,6 +29,9 @@ func (b *Backend) Connect(c backend.Client) backend.Session { return &session{b:
 
 // Heartbeat implements backend.Session.
 func (s *session) Heartbeat(_ context.Context, c *backend.Call, language codec.LanguageCode, hb *body.HeartbeatData) error {
+	if _, err := s.b.admit(c, s.b.name, codec.ReqHeartBeat, hb); err != nil {
+		return err
+	}
 	if s.peer == nil {
 		p := newPeer(c.Remote, s.relay)
 		if err := s.b.o.Server.OnOpen(p); err != nil {

@@ -3,7 +3,6 @@ package remoting
 import (
 	"errors"
 
-	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/durable"
 	"skylark/codec"
 	"skylark/reactor/rpc"
@@ -32,8 +31,8 @@ func whenConfirmed(r *rpc.Request, w *durable.Waiter, end store.PhyOffset, resp 
 // progress wraps the adapter of a client's request that changes offsets or locks.
 func progress[A any](o *Options, serve func(*rpc.Request, *A) response) func(*rpc.Request, *A) response {
 	return func(r *rpc.Request, args *A) response {
-		if o.Cluster.Standby() {
-			return result(cluster.ErrNotMaster)
+		if err := o.Admit.Progress(); err != nil {
+			return result(err)
 		}
 		resp := serve(r, args)
 		if resp.none || resp.code != codec.RespSuccess || r.Cmd.IsOneway() {

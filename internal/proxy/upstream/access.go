@@ -108,7 +108,7 @@ func (c *Cluster) copyUser(addr, name string) (found bool, err error) {
 func (c *Cluster) AuthorizeSendBack(ctx context.Context, caller *access.Caller, broker string,
 	h *codec.ConsumerSendMsgBackRequestHeader) error {
 	return c.authorizeRecord(ctx, caller, broker, h.Offset, func(rec *codec.Record) bool {
-		return access.OfReceipt(string(rec.Topic), h.Group).Check(caller, acl.Sub) == nil
+		return caller.MayUse(rec, h.Group, acl.Sub, func() bool { return true }) // only a broker knows whose retry it is
 	})
 }
 
@@ -116,9 +116,7 @@ func (c *Cluster) AuthorizeSendBack(ctx context.Context, caller *access.Caller, 
 func (c *Cluster) AuthorizeEnd(ctx context.Context, caller *access.Caller, broker string,
 	h *codec.EndTransactionRequestHeader) error {
 	return c.authorizeRecord(ctx, caller, broker, h.CommitLogOffset, func(rec *codec.Record) bool {
-		topic, _ := rec.Property(codec.PropRealTopic)
-		return string(rec.Topic) == codec.HalfTopic && rec.QueueOffset == h.TranStateTableOffset &&
-			caller.Topic(string(topic), acl.Pub) == nil
+		return caller.MayEnd(rec, h.TranStateTableOffset)
 	})
 }
 
@@ -131,5 +129,5 @@ func (c *Cluster) authorizeRecord(ctx context.Context, caller *access.Caller, br
 	if rec, err := c.Record(ctx, broker, at); err != nil || rec != nil && permitted(rec) {
 		return err
 	}
-	return caller.Deny(fmt.Sprintf("log offset %d", at), "no message of a permitted topic is there")
+	return caller.DenyRecord(at, "message")
 }
