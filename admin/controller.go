@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"skylark/client"
 	"skylark/codec/body"
 	"skylark/internal/clientflags"
+	"skylark/internal/termjson"
 )
 
 const controllerUsage = `usage: skylark admin controller list    --controller ADDRS [--json]
@@ -118,7 +118,7 @@ func (c *controllerCommand) run(ctx context.Context, stdout, stderr io.Writer) e
 
 func (c *controllerCommand) print(w io.Writer, group *body.ControllerMembers) error {
 	if c.json {
-		return json.NewEncoder(w).Encode(group)
+		return termjson.NewEncoder(w).Encode(group)
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "ID\tADDRESS\tROLE\tSTATE")

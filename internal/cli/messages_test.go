@@ -58,6 +58,12 @@ func TestFindingMessages(t *testing.T) {
 	s.await("message track "+half.ID, "g +waiting +its transaction is open")
 }
 
+func TestJSONCannotControlATerminal(t *testing.T) {
+	s := newShell(t)
+	sent := s.send("T", "x --create -k a\u009b\u202eb")
+	require.Contains(t, s.ok("message get "+sent.OffsetID+" -o json"), `a\u009b\u202eb`)
+}
+
 func TestTail(t *testing.T) {
 	s := newShell(t)
 	s.send("T", "old --create")
