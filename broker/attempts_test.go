@@ -190,3 +190,24 @@ func TestCleanCloseCountsNoAttempt(t *testing.T) {
 		require.Empty(t, b.deadLetters(group))
 	}
 }
+
+func TestGRPCGroupWithoutRetryQueuesKeepsDeadLetters(t *testing.T) {
+	b := startGRPC(t, "")
+	b.createGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryQueueNums = 0 })
+	b.mustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "G", Topic: "T"}, nil)
+	c := b.sdk(inGroupG)
+	c.send("dead", nil)
+	require.NoError(t, c.giveUp(c.receive(1, nil)[0].SystemProperties.GetReceiptHandle()))
+	b.requireQueue(codec.DLQTopic("G"), 0, "dead")
+}
+
+func TestGRPCNamespacesInLocalMode(t *testing.T) {
+	b := startGRPC(t, "")
+	b.createTopic("live%T", 1, codec.PermRead|codec.PermWrite)
+	b.sdk(grpcclient.Options{Namespace: "live"}).send("own", nil)
+	require.NotContains(t, b.log.String(), "the namespace has no such topic")
+	b.sdk(grpcclient.Options{Namespace: "test"}).send("shared", nil)
+	require.Regexp(t, "the namespace has no such topic.*qualified=test%T", b.log.String())
+	b.requireQueue("live%T", 0, "own")
+	b.requireQueue("T", 0, "shared")
+}

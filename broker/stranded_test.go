@@ -200,6 +200,9 @@ func TestLagCountsHeldMessagesAfterARestart(t *testing.T) {
 func TestLagCountsRetriesWhileConsumersAreGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startWithRetries(t, "")
+		time.Sleep(11 * time.Minute) // the subscription of its pops expires
+		b.peer = b.dial()            // and so does an idle connection
+		require.EqualValues(t, 4, b.lagOf("g"))
 		b = b.restart()
 		b.createGroup("g_T", func(*body.SubscriptionGroupConfig) {}) // the name of the retry topic fits it too
 		require.EqualValues(t, 4, b.lagOf("g"))

@@ -47,7 +47,8 @@ func TestJSONValueLimits(t *testing.T) {
 		return `{"a":1,"b":` + strings.Repeat("[", depth-1) + strings.Repeat("]", depth-1) + "}"
 	}
 	for body, want := range map[string]bool{`{"a":1}`: true, `{"a":1`: false, `{"a":1}x`: false, "a=1": false,
-		nested(MaxJSONDepth): true, nested(MaxJSONDepth + 1): false, `{"a":1}` + strings.Repeat(" ", MaxJSONBytes): false} {
+		nested(MaxJSONDepth): true, nested(MaxJSONDepth + 1): false, `{"a":1}` + strings.Repeat(" ", MaxJSONBytes): false,
+		nested(10 * MaxJSONDepth): false, `{"a":1}` + strings.Repeat(" ", 10*MaxJSONBytes): false} {
 		require.Equal(t, !want, matchesBody(t, "@'$.a') IS NULL", []byte(body), 0), "%.40s", body)
 		for _, kind := range []int32{codec.SysFlagCompressionZlib, codec.SysFlagCompressionLZ4, codec.SysFlagCompressionZSTD} {
 			packed, sysFlag, err := codec.CompressBody([]byte(body), kind, 1)

@@ -173,6 +173,7 @@ func TestLimits(t *testing.T) {
 	bad(nested("", "a = 5", " <> TRUE", MaxDepth), "chained "+deep)
 	bad(strings.Repeat("a = ", MaxExpressionBytes/4), deep)
 	bad(strings.Repeat(" ", MaxExpressionBytes+1), "position 1: 131073 bytes, the limit is 131072")
+	bad(strings.Repeat("(", 10*MaxExpressionBytes), "the limit is 131072")
 	bad(strings.Repeat("'", MaxExpressionBytes-1), "is not closed")
 	bad("a /"+strings.Repeat("*", MaxExpressionBytes-3), "unexpected '/'")
 	bad("a = "+strings.Repeat("9", MaxExpressionBytes-4), "is above 9223372036854775807")

@@ -64,6 +64,7 @@ func TestParseTags(t *testing.T) {
 	bad("||", "separators only")
 	bad(strings.Repeat("|", 1000), "separators only")
 	bad(strings.Repeat("x", MaxTagExpressionBytes+1), "131073 bytes, the limit is 131072")
+	bad(strings.Repeat("x||", 10*MaxTagExpressionBytes/3), "the limit is 131072")
 }
 
 func TestTagsMatch(t *testing.T) {

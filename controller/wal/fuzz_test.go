@@ -49,3 +49,21 @@ func FuzzSegment(f *testing.F) {
 		require.NoError(t, w.Close())
 	})
 }
+
+// A changed mark is read as it was written, or as none.
+func FuzzSynced(f *testing.F) {
+	f.Add(uint64(7), uint8(3), []byte{1}, uint8(syncedBytes))
+	f.Fuzz(func(t *testing.T, sequence uint64, at uint8, damage []byte, length uint8) {
+		fsys := vfs.NewMem()
+		w := &WAL{o: Options{FS: fsys, Dir: dir, Log: slog.New(slog.DiscardHandler)}}
+		require.NoError(t, fsys.MkdirAll(dir))
+		require.NoError(t, w.markSynced(sequence))
+		data, err := vfs.ReadFile(fsys, path.Join(dir, syncedName))
+		require.NoError(t, err)
+		copy(data[at%syncedBytes:], damage[:min(len(damage), 4)]) // what a CRC-32 always notices
+		require.NoError(t, vfs.WriteFileAtomic(fsys, path.Join(dir, syncedName), data[:min(int(length), len(data))], false))
+		got, err := w.readSynced()
+		require.NoError(t, err)
+		require.Contains(t, []uint64{0, sequence}, got)
+	})
+}

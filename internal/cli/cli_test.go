@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"crypto/rand"
 	"encoding/json"
+	"io"
 	"net"
 	"strings"
 	"testing"
@@ -154,6 +156,12 @@ func TestApplyChecksTheWholeFile(t *testing.T) {
 		s.input = good + rest
 		s.expect(ExitUsage, "apply -", "line 3: .*"+want)
 	}
+	s.input = good + "- {name: b, brokers: [" + strings.Repeat("a,", 10_000) + "]}"
+	s.expect(ExitUsage, "apply -", "line 3: .*more than 1000 keys and values")
+	var stderr strings.Builder
+	endless := Terminal{rand.Reader, io.Discard, &stderr, false}
+	require.Equal(t, ExitUsage, Main(t.Context(), []string{"admin", "apply", "-", "-n", s.sys.NamesrvAddr()}, endless))
+	require.Contains(t, stderr.String(), "larger than 64 MiB")
 	s.expect(ExitNotFound, "topic get a")
 
 	s.input = good + "---\ngroups: [{name: 007, maxRetries: 0, retryPolicy: '{\"type\":\"EXPONENTIAL\"}'}]\n"

@@ -186,6 +186,7 @@ func TestRightsAndLimitsComeBeforeTheWork(t *testing.T) {
 	f(400, "apply"+apply, "line 1: want keys")
 	f(413, `topic/create {"brokers":[`+strings.Repeat(`"",`, 10*maxBodyValues), "10000 values")
 	f(413, `topic/create {"brokers":`+strings.Repeat("[", 10*maxBodyValues), "10000 values")
+	f(413, "apply "+strings.Repeat(" ", 10*maxBodyBytes), "16777216 bytes")
 	f(413, "apply "+strings.Repeat(" ", maxBodyBytes+1), "16777216 bytes")
 	f(413, "login "+strings.Repeat(" ", 10*maxLoginBytes), "4096 bytes")
 }

@@ -292,3 +292,16 @@ func BenchmarkImport(b *testing.B) {
 		b.StartTimer()
 	}
 }
+
+// Other text in DLedger's checkpoint does not hide the index that follows it.
+func FuzzCheckpoint(f *testing.F) {
+	f.Add("#Sat Jan 01\nendIndex=x\ncommittedIndex=3", int64(7))
+	name := filepath.Join(f.TempDir(), "checkpoint")
+	f.Fuzz(func(t *testing.T, other string, index int64) {
+		require.NoError(t, os.WriteFile(name, fmt.Appendf(nil, "%s\nendIndex=%d\r\n", other, index), 0o600))
+		var s source
+		require.NoError(t, s.readCheckpoint(name))
+		require.True(t, s.hasCheckpoint)
+		require.Equal(t, index, s.lastIndex)
+	})
+}

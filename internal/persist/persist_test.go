@@ -259,3 +259,26 @@ func TestFileBeyondTheLimitsOfARequestIsNotDamaged(t *testing.T) {
 	require.NoError(t, Check(fsys, "/t.json", &got))
 	require.Equal(t, want, got)
 }
+
+// Whatever the checksum file holds, a text changes only into one that has that checksum. One flipped bit is always corrected.
+func FuzzChecksum(f *testing.F) {
+	f.Add([]byte(`{"a":1}`), checksumOf([]byte(`{"a":3}`)), uint(41))
+	f.Fuzz(func(t *testing.T, text, sum []byte, bit uint) {
+		verified := func(text, sum []byte) ([]byte, verdict) {
+			fsys, got := vfs.NewMem(), bytes.Clone(text)
+			require.NoError(t, vfs.WriteFileAtomic(fsys, "/t"+ChecksumSuffix, sum, false))
+			return got, verify(fsys, "/t", got)
+		}
+		if got, v := verified(text, sum); v == corrected {
+			require.True(t, bytes.HasPrefix(checksumOf(got), sum))
+		} else {
+			require.Equal(t, text, got)
+		}
+		if len(text) > 0 {
+			flipped := bytes.Clone(text)
+			flipped[bit/8%uint(len(text))] ^= 1 << (bit % 8)
+			got, _ := verified(flipped, checksumOf(text))
+			require.Equal(t, text, got)
+		}
+	})
+}

@@ -3,10 +3,13 @@ package grpcserver
 import (
 	"bytes"
 	"compress/gzip"
+	"net"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
 
 	"skylark/codec"
 )
@@ -40,6 +43,20 @@ func FuzzStoredBody(f *testing.F) {
 		if stored, sysFlag, err := s.storedBody(data, new(limit)); err == nil {
 			_, err = codec.DecompressBody(stored, sysFlag, limit)
 			require.NoError(t, err)
+		}
+	})
+}
+
+// An accepted access point means the same when it is written and read again.
+func FuzzEndpoints(f *testing.F) {
+	f.Add("[fe80::1%eth0]:8081")
+	f.Add("proxy.example:08081")
+	f.Fuzz(func(t *testing.T, addr string) {
+		if got, err := parseEndpoints(addr); err == nil {
+			a := got.Addresses[0]
+			again, err := parseEndpoints(net.JoinHostPort(a.Host, strconv.Itoa(int(a.Port))))
+			require.NoError(t, err)
+			require.True(t, proto.Equal(got, again))
 		}
 	})
 }
