@@ -3,6 +3,7 @@ package ops
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -25,7 +26,7 @@ const (
 var listKey = regexp.MustCompile(`(?:^( *)|[{,]\s*)["']?(topics|groups)["']?\s*:\s*$`)
 
 // cutter cuts a manifest between the entries of its lists. It follows quotes and brackets only roughly. If it is wrong, a
-// document is too large or malformed; the limit does not depend on it.
+// document is too large, malformed or refused by checkSeam; the limit does not depend on it.
 type cutter struct {
 	text   string
 	out    strings.Builder
@@ -33,6 +34,8 @@ type cutter struct {
 	cuts   []int // the line in out of each separator
 	line   int
 	marks  int // in this document
+	// lastKey is that of the last document that checkSeam has seen.
+	lastKey string
 
 	lineStart    int
 	last         byte // of the line, apart from blanks
@@ -56,7 +59,7 @@ func cutManifest(text string, afterMarks int) (*cutter, error) {
 			}
 		}
 		switch {
-		case b == '\n':
+		case endsLine(text, i):
 			c.endLine(i)
 		case c.quote == '"' && b == '\\' && i+1 < len(text) && (text[i+1] == '"' || text[i+1] == '\\'):
 			i++
@@ -70,6 +73,21 @@ func cutManifest(text string, afterMarks int) (*cutter, error) {
 	}
 	c.out.WriteString(text[c.copied:])
 	return c, nil
+}
+
+// endsLine reports whether text[i] is the last byte of what the YAML library takes for a line break.
+func endsLine(text string, i int) bool {
+	switch head := text[:i+1]; text[i] {
+	case '\n':
+		return true
+	case '\r':
+		return !strings.HasPrefix(text[i+1:], "\n")
+	case 0x85:
+		return strings.HasSuffix(head, "\u0085")
+	case 0xa8, 0xa9:
+		return strings.HasSuffix(head, "\u2028") || strings.HasSuffix(head, "\u2029")
+	}
+	return false
 }
 
 func (c *cutter) endLine(i int) {
@@ -135,6 +153,19 @@ func (c *cutter) cut(from, to int, with string, below int) {
 	c.out.WriteString(with)
 	c.cuts = append(c.cuts, c.line+linesPerCut*len(c.cuts)+below)
 	c.copied, c.marks = to, 0
+}
+
+// checkSeam takes the documents in order. It refuses one that a cut has put under another key than the entries before it.
+func (c *cutter) checkSeam(doc *yaml.Node) error {
+	before := c.lastKey
+	if c.lastKey = ""; doc.Kind != yaml.MappingNode || len(doc.Content) == 0 {
+		return nil
+	}
+	c.lastKey = doc.Content[len(doc.Content)-2].Value
+	if _, afterCut := slices.BinarySearch(c.cuts, doc.Line-1); afterCut && doc.Content[0].Value != before {
+		return fmt.Errorf("line %d: a long list needs a plain key on a line of its own", c.original(doc.Line+1))
+	}
+	return nil
 }
 
 // original turns a line of the documents into one of the text.

@@ -56,6 +56,9 @@ func parseInCuts(text string, afterMarks int) ([]manifestEntry, []error) {
 		} else if err != nil {
 			return nil, append(r.problems, cut.restoreLine(err))
 		}
+		if err := cut.checkSeam(node.Content[0]); err != nil {
+			return nil, append(r.problems, err)
+		}
 		cut.restoreLines(&node)
 		if err := r.addDocument(node.Content[0]); err != nil {
 			return nil, append(r.problems, err)
@@ -143,6 +146,9 @@ func decodeStrictly(node *yaml.Node, into any) error {
 	if tag := node.ShortTag(); tag != "!!map" && tag != "!!null" {
 		return fmt.Errorf("line %d: want keys with values, such as %s", node.Line, keys[0])
 	}
+	if line := emptyKey(node); line > 0 {
+		return fmt.Errorf("line %d: a key is empty", line)
+	}
 	var fields map[string]yaml.Node // with merged keys resolved
 	if err := node.Decode(&fields); err != nil {
 		return err
@@ -160,4 +166,19 @@ func decodeStrictly(node *yaml.Node, into any) error {
 		return errors.New(strings.Join(wrong.Errors, "\n"))
 	}
 	return err
+}
+
+// emptyKey returns the line of a key that is null, also among merged keys and attributes, or 0. The library would drop it.
+func emptyKey(node *yaml.Node) int {
+	if node.Kind == yaml.AliasNode {
+		return 0 // its anchor is checked where it stands
+	}
+	for i, child := range node.Content {
+		if node.Kind == yaml.MappingNode && i%2 == 0 && child.ShortTag() == "!!null" {
+			return child.Line
+		} else if line := emptyKey(child); line > 0 {
+			return line
+		}
+	}
+	return 0
 }

@@ -34,6 +34,27 @@ func TestCutsChangeNoEntry(t *testing.T) {
 	require.ErrorContains(t, errors.Join(problems...), "line 5:")
 }
 
+func TestNoEntryIsDroppedOrPutIntoAnotherList(t *testing.T) {
+	f := func(text string, afterMarks int, want string) {
+		t.Helper()
+		_, problems := parseInCuts(text, afterMarks)
+		require.ErrorContains(t, errors.Join(problems...), want, text)
+	}
+	const entries = "\n- name: a\n- name: b\n"
+	for _, key := range []string{"~:", "null:", "&a :"} {
+		f("topics:\n"+key+entries, cutAfterMarks, "line 2: a key is empty")
+	}
+	f("topics: [{name: a, ~: 1}]", cutAfterMarks, "line 1: a key is empty")
+	for _, head := range []string{"topics:\n&a groups:", "topics:\n? groups\n:"} {
+		f(head+entries, 1, "a long list needs a plain key")
+	}
+	for _, lineBreak := range []string{"\r", "\r\n", "\u0085", "\u2028", "\u2029"} {
+		got, problems := parseInCuts("topics: #"+lineBreak+"groups:"+entries, 1)
+		require.Empty(t, problems)
+		require.Equal(t, []manifestEntry{{3, &GroupSpec{Name: "a"}}, {4, &GroupSpec{Name: "b"}}}, got, "%q", lineBreak)
+	}
+}
+
 // Cuts never change what a file means.
 func FuzzManifest(f *testing.F) {
 	for _, text := range manifestForms {
