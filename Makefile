@@ -24,8 +24,8 @@ SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/de
 # The black-box tests below test/.
 BLACKBOX = SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -vet=off -ldflags=-s -count=1 -v
 
-.PHONY: console dist deploy-test build run test test-all promises race fuzz sim faultsim faultsim-mutations disk-faults \
-	interop interop-clients interop-handover interop-ha interop-controller interop-proxy \
+.PHONY: console dist deploy-test build run test test-all promises race fuzz sim faultsim faultsim-mutations contract \
+	disk-faults interop interop-clients interop-handover interop-ha interop-controller interop-proxy \
 	archives interop-short rotation failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
 
 build: bin/skylark
@@ -60,8 +60,8 @@ test:
 # Every suite, with fewer seeds and rounds than the simulations and `make failover` take alone. It goes on after a failure, and a
 # missing tool is one. `.ci/run test-all` installs the tools first.
 test-all:
-	CI=true $(MAKE) -k -j1 SHORT= SEEDS=200 ROUNDS=8 FUZZTIME=3s interop archives failover console deploy-test disk-faults \
-		faultsim-mutations faultsim sim test race promises lint fuzz
+	CI=true $(MAKE) -k -j1 SHORT= SEEDS=200 ROUNDS=8 FUZZTIME=3s DEPLOYFLAGS=-install interop archives failover console \
+		deploy-test disk-faults faultsim-mutations faultsim sim contract test race promises lint fuzz
 
 # Compatibility with each release: Go API, commands, flags, keys, request codes, HTTP routes and stored data.
 # `make test` runs all but the first.
@@ -95,6 +95,10 @@ ifneq ($(origin SEED),command line)
 else
 	$(GO) test ./internal/faultsim -count=1 -v -seeds 1 -seed $(SEED)
 endif
+
+# Each seed gives the largest messages to another of the seven kinds of topic; `make test` runs the first.
+contract:
+	$(GO) test -vet=off -count=1 -timeout 30m ./test/contract -seeds 7
 
 faultsim-mutations:
 	GO='$(GO)' ./scripts/faultsim-mutations

@@ -83,6 +83,9 @@ func runSeed(t *testing.T, seed uint64) {
 			c.drain()
 		})
 	}
+	r.phase("backlog", (*cell).leaveBacklog)
+	sys.change(fmt.Sprintf("enableRetryTopicV2=%t enablePopBufferMerge=%t", seed%2 != 0, random.IntN(2) == 0))
+	r.phase("change", func(c *cell) { c.updateGroup(); c.drain() })
 }
 
 // begin lets the group read each queue once, and then consume the largest messages. Those of one kind of topic, which
@@ -104,7 +107,8 @@ func (c *cell) begin(seed uint64) {
 	if c.kind.name == "lite" { // as in Java, the limit is that of the whole record
 		largest -= 1 << 10
 	}
-	c.send(append(slices.Repeat([]int{2_200_000}, keys-1), largest), func(i int) int { return i })
+	// Six of them outgrow a frame: message groups leave some queues empty.
+	c.send(append(slices.Repeat([]int{2_900_000}, keys-1), largest), func(i int) int { return i })
 	c.awaitLag()
 	c.work(c.receive(32))
 	c.drain()

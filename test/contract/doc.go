@@ -1,9 +1,9 @@
 // Package contract checks what every consumer may rely on. A seeded model runs the same operations over pull, POP and gRPC
 // in both proxy modes, on each kind of topic, against real brokers in this process.
 //
-// The operations are sends of all sizes, acks, failures, repeated requests, restarts and changes of settings. The model
-// checks that each message comes until it is acknowledged and never after, in its order and with its attempt count; that
-// exactly the messages which keep failing become dead letters; and that lag is what the consumer would still get.
+// The operations are sends of all sizes, acks, failures, repeated requests, restarts and live changes of settings. The
+// model checks that each message comes until it is acknowledged and never after, in its order and with its attempt
+// count; that exactly the messages which keep failing become dead letters; and that lag is what would still come.
 //
 //	go test ./test/contract -seeds 20
 //	go test ./test/contract -seed 7 -cells grpc-cluster/fifo

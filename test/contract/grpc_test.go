@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
@@ -86,15 +87,17 @@ func (s *sdk) receive(broker, attemptID string, most int) (got []delivery) {
 func (s *sdk) delivery(broker string, m *v2.Message) delivery {
 	require.Equal(s.t, s.topic, m.Topic.Name)
 	p := m.SystemProperties
-	release := func() {
+	release := func(after time.Duration) {
 		c := s.clients[broker]
-		require.NoError(s.t, grpcclient.Check(c.API.ChangeInvisibleDuration(c.Context(s.t.Context()),
-			&v2.ChangeInvisibleDurationRequest{Group: &v2.Resource{Name: s.group}, Topic: m.Topic,
-				ReceiptHandle: p.GetReceiptHandle(), InvisibleDuration: durationpb.New(0)})))
+		s.sometimesAgain(func() error {
+			return grpcclient.Check(c.API.ChangeInvisibleDuration(c.Context(s.t.Context()),
+				&v2.ChangeInvisibleDurationRequest{Group: &v2.Resource{Name: s.group}, Topic: m.Topic,
+					ReceiptHandle: p.GetReceiptHandle(), InvisibleDuration: durationpb.New(after)}))
+		})
 	}
-	d := delivery{body: m.Body, queue: fmt.Sprint(p.QueueId), attempt: int(p.GetDeliveryAttempt()), skip: release,
-		fail: func() bool { release(); return true },
-		ack:  func() { require.NoError(s.t, s.clients[broker].Ack(s.t.Context(), m)) }}
+	d := delivery{body: m.Body, queue: fmt.Sprint(p.QueueId), attempt: int(p.GetDeliveryAttempt()), skip: func() { release(0) },
+		fail: func() bool { release(s.retryDelay()); return true },
+		ack:  func() { s.sometimesAgain(func() error { return s.clients[broker].Ack(s.t.Context(), m) }) }}
 	if p.LiteTopic != nil {
 		d.queue = *p.LiteTopic
 	}

@@ -81,6 +81,19 @@ func (c *cell) do(broker string, code int, header, content any) *codec.Command {
 	return c.sys.do(c.t, broker, code, header, content)
 }
 
+// retryDelay is the invisible time with which a consumer gives a failed message back. It comes again when that has run out.
+func (c *cell) retryDelay() time.Duration {
+	return time.Duration(c.rand.IntN(2)) * 200 * time.Millisecond
+}
+
+// sometimesAgain repeats a request as a client does whose response was lost. It may be refused, but must change nothing.
+func (c *cell) sometimesAgain(request func() error) {
+	c.t.Helper()
+	if require.NoError(c.t, request()); c.rand.IntN(4) == 0 {
+		_ = request()
+	}
+}
+
 // send adds a message of each size, and returns when the broker shows them all.
 func (c *cell) send(sizes []int, key func(i int) int) {
 	first := len(c.messages)

@@ -203,16 +203,23 @@ func (p popper) delivery(broker string, resp *codec.Command, rec codec.Record, i
 		failures, _ = strconv.Atoi(strings.Split(resp.Get("orderCountInfo"), ";")[index])
 	}
 	topic := pop.RealTopic(p.topic, p.group, strconv.Itoa(r.Flag))
+	settle := func(code int, header any) {
+		p.sometimesAgain(func() error {
+			_, err := p.sys.client.Do(p.t.Context(), p.sys.addr(broker), remote.NewRequest(code, header))
+			return err
+		})
+	}
 	ack := func() {
-		p.do(broker, codec.ReqAckMessage, &codec.AckMessageRequestHeader{ConsumerGroup: p.group, Topic: topic, QueueID: r.QueueID,
-			ExtraInfo: r.String(), Offset: r.Offset, LiteTopic: string(lite)}, nil)
+		settle(codec.ReqAckMessage, &codec.AckMessageRequestHeader{ConsumerGroup: p.group, Topic: topic, QueueID: r.QueueID,
+			ExtraInfo: r.String(), Offset: r.Offset, LiteTopic: string(lite)})
 	}
-	release := func() {
-		p.do(broker, codec.ReqChangeMessageInvisibleTime, &codec.ChangeInvisibleTimeRequestHeader{ConsumerGroup: p.group,
-			Topic: topic, QueueID: r.QueueID, ExtraInfo: r.String(), Offset: r.Offset, LiteTopic: string(lite)}, nil)
+	release := func(after time.Duration) {
+		settle(codec.ReqChangeMessageInvisibleTime, &codec.ChangeInvisibleTimeRequestHeader{ConsumerGroup: p.group, Topic: topic,
+			QueueID: r.QueueID, ExtraInfo: r.String(), Offset: r.Offset, LiteTopic: string(lite),
+			InvisibleTime: after.Milliseconds()})
 	}
-	d := delivery{body: rec.Body, queue: fmt.Sprint(r.QueueID, string(lite)), attempt: failures + 1, ack: ack, skip: release,
-		fail: func() bool { release(); return true }}
+	d := delivery{body: rec.Body, queue: fmt.Sprint(r.QueueID, string(lite)), attempt: failures + 1, ack: ack,
+		skip: func() { release(0) }, fail: func() bool { release(p.retryDelay()); return true }}
 	if p.kind.ordered && failures >= maxRetries {
 		d.fail = func() bool { p.sendBack(broker, &rec, true); ack(); return false }
 	}

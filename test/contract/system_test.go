@@ -56,7 +56,7 @@ type system struct {
 
 // load reads settings that are separated by white space.
 func load(t *testing.T, set *config.Set, settings string) *config.Set {
-	f, err := config.Parse(strings.Join(strings.Fields("reactorLoops=1 "+settings), "\n"), "test")
+	f, err := config.Parse(strings.Join(strings.Fields("reactorLoops=1 "+settings), "\n"), t.TempDir()+"/test.conf")
 	require.NoError(t, err)
 	_, err = set.Load(f)
 	require.NoError(t, err)
@@ -97,6 +97,16 @@ func (s *system) start(settings string) {
 	s.proxy, err = proxy.Start(proxy.Options{NewEngine: newEngine, Log: quiet,
 		Config: load(t, config.NewProxySet(), proxySettings+"namesrvAddr="+s.namesrv)})
 	require.NoError(t, err)
+}
+
+// change gives the running brokers other settings.
+func (s *system) change(settings string) {
+	for name := range s.brokers {
+		req := codec.NewRequest(codec.ReqUpdateBrokerConfig)
+		req.Body = []byte(strings.Join(strings.Fields(settings), "\n"))
+		_, err := s.client.Do(s.t.Context(), s.addr(name), req)
+		require.NoError(s.t, err)
+	}
 }
 
 func (s *system) closeAtStop(close func()) {
