@@ -19,7 +19,8 @@ func TestGRPCRequestsOfTenTimesTheirLimits(t *testing.T) {
 	send := func(list ...*v2.Message) error {
 		return grpcclient.Check(c.API.SendMessage(c.ctx, &v2.SendMessageRequest{Messages: list}))
 	}
-	requireStatus(t, send(slices.Repeat([]*v2.Message{c.NewMessage([]byte("x"))}, 10<<14)...), v2.Code_PAYLOAD_TOO_LARGE, "16384")
+	many := slices.Repeat([]*v2.Message{c.NewMessage([]byte("x"))}, 10<<14)
+	requireStatus(t, send(many...), v2.Code_PAYLOAD_TOO_LARGE, "16384")
 	requireStatus(t, send(c.NewMessage([]byte(text(4<<20)))), v2.Code_MESSAGE_BODY_TOO_LARGE, "33554432")
 	requireStatus(t, grpcclient.Check(c.API.AckMessage(c.ctx, &v2.AckMessageRequest{Group: c.group, Topic: c.topic,
 		Entries: slices.Repeat([]*v2.AckMessageEntry{{}}, 10<<14)})), v2.Code_BAD_REQUEST, "16384")

@@ -66,7 +66,8 @@ func FuzzSharedUsers(f *testing.F) {
 		if sealed {
 			value = c.seal(userPrefix+name, value)
 		}
-		state, err := s.decodeEntries(c, tablelog.Entries{versionEntry: c.seal(versionEntry, version), userPrefix + name: value}, nil)
+		entries := tablelog.Entries{versionEntry: c.seal(versionEntry, version), userPrefix + name: value}
+		state, err := s.decodeEntries(c, entries, nil)
 		if err != nil {
 			return
 		}

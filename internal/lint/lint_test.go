@@ -105,7 +105,7 @@ var layers = []struct {
 	{"controller", []string{"controller", "codec", "reactor", "client", "config", "internal/vfs", "internal/clock",
 		"internal/latest", "internal/reqtable", "internal/servertls", "internal/netconf", "internal/latency", "internal/metrics",
 		"internal/ballot", "internal/reqbody"}},
-	{"admin", []string{"client", "codec", "internal/clientflags"}},
+	{"admin", []string{"client", "codec", "internal/clientflags", "internal/termjson"}},
 	{"bench", []string{"bench", "client", "codec", "broker", "config", "internal/freeport", "internal/clientflags",
 		"internal/signature", "internal/grpcclient", "internal/goruntime", "internal/clock"}},
 }

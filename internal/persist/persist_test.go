@@ -260,7 +260,7 @@ func TestFileBeyondTheLimitsOfARequestIsNotDamaged(t *testing.T) {
 	require.Equal(t, want, got)
 }
 
-// Whatever the checksum file holds, a text changes only into one that has that checksum. One flipped bit is always corrected.
+// Whatever the checksum file holds, a text changes only into one that has that checksum. One flipped bit is corrected.
 func FuzzChecksum(f *testing.F) {
 	f.Add([]byte(`{"a":1}`), checksumOf([]byte(`{"a":3}`)), uint(41))
 	f.Fuzz(func(t *testing.T, text, sum []byte, bit uint) {

@@ -8,7 +8,7 @@
 //	java-5.3-binary                5.3.3 with binary headers
 //	java-4.0, java-3.5             4.0.0-incubating, and com.alibaba.rocketmq:rocketmq-client 3.5.8
 //	go-remoting                    github.com/apache/rocketmq-client-go/v2
-//	mqadmin-5.5, -5.3, -4.9        the commands of rocketmq-tools; 4.9 only with -set all
+//	mqadmin-5.5, -5.3, -4.9        the commands of rocketmq-tools
 //
 // TestInterop runs those. The gRPC SDKs, rocketmq-client-java 5.2.2 and rocketmq-clients/golang/v5, run against Skylark's
 // proxy in local and in cluster mode: in TestGRPC on open ports, in TestSecureGRPC with access control and enforced TLS.

@@ -74,8 +74,8 @@ const mqadminShort = `updateTopic-.*|topicRoute|topicStatus|clusterList|brokerSt
 // statistics and the name server.
 const mqadminCommands = `updateTopic.*|topic.*|clusterList.*|brokerStatus.*|sendMessage.*|sendMsgStatus|checkMsgSendRT|` +
 	`queryMsg.*|printMsg.*|consumeMessage.*|updateSubGroup.*|getConsumerConfig|consumerProgress.*|consumerConnection|` +
-	`producer.*|consumerStatus.*|statsAll.*|allocateMQ|resetOffsetByTime.*|skipAccumulatedMessage|getBrokerConfig|` +
-	`getNamesrvConfig|updateNamesrvConfig|updateKvConfig|deleteKvConfig|updateOrderConf.*|setConsumeMode|.*ColdData.*|` +
+	`producer.*|consumerStatus.*|statsAll.*|allocateMQ|resetOffsetByTime.*|skipAccumulatedMessage|` +
+	`(get|update)(Broker|Namesrv)Config.*|updateKvConfig|deleteKvConfig|updateOrderConf.*|setConsumeMode|.*ColdData.*|` +
 	`setCommitLogReadAheadMode|cloneGroupOffset|queryCq.*|brokerConsumeStats|haStatus|updateStaticTopic.*|exportPopRecord|` +
 	`exportMetadata.*|exportConfigs|exportMetrics|deleteSubGroup|deleteTopic.*|` +
 	`wipeWritePerm.*|addWritePerm.*|cleanExpiredCQ|cleanUnusedTopic|deleteExpiredCommitLog|switchTimerEngine|help`

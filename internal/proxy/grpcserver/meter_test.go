@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -50,6 +51,24 @@ func (bottomless) Send(context.Context, *backend.Call, string, *codec.SendMessag
 func (b bottomless) Pop(context.Context, *backend.Call, string, *codec.PopMessageRequestHeader, []byte) (
 	backend.Popped, error) {
 	return backend.Popped{Records: b.record}, nil
+}
+
+func TestRenewedMessagesAreBounded(t *testing.T) {
+	var total atomic.Int64
+	messages, accepted := make([]outgoing, 32), 0
+	for range 10 * maxLeases / maxClientLeases {
+		table := &leaseTable{total: &total}
+		for table.checkRoom() == nil {
+			for i := range messages {
+				messages[i].receipt.Offset = codec.QueueOffset(accepted + i)
+			}
+			require.NoError(t, table.add(&backend.Call{}, &receiver{}, messages))
+			accepted += len(messages)
+			require.LessOrEqual(t, len(table.byKey), maxClientLeases)
+		}
+		require.ErrorContains(t, table.checkRoom(), "32768 for a client and 262144 in all")
+	}
+	require.Equal(t, maxLeases, accepted)
 }
 
 func startMetered(t *testing.T, limit int64) (b *budget.Budget, c *grpcclient.Client) {
