@@ -10,23 +10,19 @@ import (
 // when a power cut takes the end of its log, and a slave may copy one from its master.
 type overrun struct{ offset, last codec.QueueOffset }
 
-// CorrectReviveOffsets moves the revive offsets back that lie beyond their queues, and saves them. A master calls it just
-// before its timer starts, whose deliveries would hide them.
-func (s *Service) CorrectReviveOffsets() {
-	corrected := false
+// CorrectReviveOffsets moves the revive offsets back that lie beyond their queues. It reports whether any has moved since its
+// last call. A master calls it, and saves them, before requests or the timer add records that would hide them.
+func (s *Service) CorrectReviveOffsets() (moved bool) {
 	for id := range s.ReviveQueues() {
 		if at, ok := s.o.Offsets.Query(codec.ReviveGroup, s.reviveTopic, id); ok && s.revive.noteOverrun(id, at) {
 			key := queueKey{s.reviveTopic, codec.ReviveGroup, id}
 			s.restored = slices.DeleteFunc(s.restored, func(e progressEntry) bool { return e.queueKey == key })
-			corrected = true
 		}
 	}
-	if !corrected {
-		return
-	}
-	if err := s.o.Offsets.Save(); err != nil {
-		s.o.Log.Error("corrected revive offsets not saved", "error", err)
-	}
+	s.revive.mu.Lock()
+	defer s.revive.mu.Unlock()
+	moved, s.revive.movedBack = s.revive.movedBack, false
+	return moved
 }
 
 // noteOverrun reports whether a revive offset lies beyond its queue, and then moves it back: what comes next is new.
@@ -44,7 +40,7 @@ func (r *ReviveService) noteOverrun(id int32, at codec.QueueOffset) bool {
 	} else {
 		s.commit(&queue{queueKey: queueKey{s.reviveTopic, codec.ReviveGroup, id}}, last)
 	}
-	r.overruns[id] = overrun{at, last}
+	r.overruns[id], r.movedBack = overrun{at, last}, true
 	return true
 }
 

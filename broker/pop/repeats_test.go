@@ -93,7 +93,9 @@ func runRevival(t *testing.T, script string, replicas bool) *revivedStore {
 				s.o.Offsets = offset.New(offset.Options{FS: s.o.FS, ConfigDir: "/config", Clock: s.o.Clock, Log: s.o.Log})
 				require.NoError(t, s.o.Offsets.Load())
 				require.NoError(t, s.Load())
-				s.CorrectReviveOffsets()
+				if s.CorrectReviveOffsets() {
+					require.NoError(t, s.o.Offsets.Save())
+				}
 				r.begin()
 			case 'p':
 				s.commit(&queue{queueKey: queueKey{s.reviveTopic, codec.ReviveGroup, 0}}, st.MaxOffset("", 0)+1)

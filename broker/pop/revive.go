@@ -57,7 +57,8 @@ type ReviveService struct {
 	mu     sync.Mutex
 	behind int64 // ms, of the oldest check point that is over
 	// overruns are kept by queue, until it is read.
-	overruns map[int32]overrun
+	overruns  map[int32]overrun
+	movedBack bool // since the last CorrectReviveOffsets
 }
 
 // reviveQueue is the state of one revive queue.

@@ -289,6 +289,9 @@ func (s *Service) resign() {
 	clear(s.ledger.before)
 	s.ledger.mu.Unlock()
 	s.returnedBefore = nil
+	s.revive.mu.Lock()
+	clear(s.revive.overruns)
+	s.revive.mu.Unlock()
 	s.progress.drop(func(_, _ string) bool { return true })
 	for _, w := range s.polling.collect(func(*Waiter) bool { return true }) {
 		w.Fire(false) // to be told where to go

@@ -4,6 +4,7 @@
 package cluster
 
 import (
+	"errors"
 	"log/slog"
 	"net"
 	"sync"
@@ -168,6 +169,7 @@ func (node *Node) initRole() error {
 // the downtime are delivered first.
 func (node *Node) StartDelivery() error {
 	node.initMembers()
+	node.correctReviveOffsets() // an isolated master takes requests too
 	if node.o.Self.IsSlave() || node.o.Self.Isolated.Load() {
 		return nil
 	}
@@ -183,9 +185,7 @@ func (node *Node) startEngines() error {
 		return nil
 	}
 	node.enginesStarted = true
-	if !node.o.Self.IsSlave() {
-		node.o.Receive.Engine().CorrectReviveOffsets()
-	}
+	node.correctReviveOffsets()
 	wasSlave := node.client != nil || node.sync.Load() != nil
 	if node.controlled != nil {
 		defer node.o.Receive.Start(wasSlave)
@@ -205,6 +205,16 @@ func (node *Node) startEngines() error {
 		node.o.Receive.Start(wasSlave)
 	}
 	return nil
+}
+
+// correctReviveOffsets must be durable before a master's revive queues grow.
+func (node *Node) correctReviveOffsets() {
+	if node.o.Self.IsSlave() || !node.o.Receive.Engine().CorrectReviveOffsets() {
+		return
+	}
+	if err := errors.Join(node.o.State.Sync(), node.o.Offsets.Save()); err != nil {
+		node.o.Log.Error("corrected revive offsets not saved", "error", err)
+	}
 }
 
 // stopEngines stops the delivery engines of a former master.

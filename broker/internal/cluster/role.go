@@ -87,6 +87,7 @@ func (node *Node) startServing(inherited store.PhyOffset) {
 		if err := finishDeletions(); err != nil {
 			node.o.Log.Error("the previous master's topic deletions are not finished", "error", err)
 		}
+		node.correctReviveOffsets()
 		release() // a timer that did not stand by may take long to load
 		if err := node.startEngines(); err != nil {
 			node.o.Log.Error("timer not started", "error", err)
