@@ -187,3 +187,13 @@ func TestEveryGRPCRequestPassesAdmission(t *testing.T) {
 		require.ErrorContains(t, errs[0], `the request is for broker "another"`, method.Name)
 	}
 }
+
+func TestGRPCHeartbeatNeedsTheRightToEachSubscribedTopic(t *testing.T) {
+	b := startGRPC(t, aclConf)
+	b.addUser("alice1", "Topic:T Sub", "Group:G Sub")
+	c := b.sdk(grpcclient.Options{Credentials: credentials("alice1"), Group: "G"})
+	c.announce()
+	require.NoError(t, c.Heartbeat(t.Context()))
+	permitted(t, b.call(codec.ReqAuthDeleteACL, &codec.ACLRequestHeader{Subject: "User:alice1", Resource: "Topic:T"}, nil))
+	require.ErrorContains(t, c.Heartbeat(t.Context()), "Topic:T")
+}

@@ -9,7 +9,7 @@ import (
 )
 
 // MayUse reports whether the caller has a right to a record that it has named by its log offset. group, if not empty, is the
-// group that gets the message. ownRetry tells whether the record of a retry topic, whose name groups may share, is group's.
+// group that gets the message. Only for a retry topic, whose name groups may share, ownRetry is asked whether it is group's.
 func (c *Caller) MayUse(rec *codec.Record, group string, action reqtable.Action, ownRetry func() bool) bool {
 	topic := string(rec.Topic)
 	if IsInternalTopic(topic) {

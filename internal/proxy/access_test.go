@@ -232,3 +232,20 @@ func TestRightToALightQueueCoversItsSendBack(t *testing.T) {
 		}
 	}
 }
+
+func TestSendBackOfAPopRetryNeedsTheRightToItsTopic(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, trusting)
+	s.addAlice()
+	s.allow("Group:G*")
+	c := s.dial(s.addProxy(enforcing).RemotingAddr(), client.Options{Credentials: alice})
+	for topic, permitted := range map[string]bool{"%RETRY%G_T": true, "%RETRY%G_Secret": false} {
+		sent, err := s.direct("a").send("a", topic, "")
+		require.NoError(t, err)
+		_, at, err := codec.ParseOffsetMsgID(sent.MsgIDs[0])
+		require.NoError(t, err)
+		_, err = c.ask(codec.ReqConsumerSendMsgBack,
+			&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G", OriginTopic: "T"}, nil)
+		require.Equal(t, permitted, err == nil, "%s: %v", topic, err)
+	}
+}

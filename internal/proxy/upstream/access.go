@@ -108,7 +108,10 @@ func (c *Cluster) copyUser(addr, name string) (found bool, err error) {
 func (c *Cluster) AuthorizeSendBack(ctx context.Context, caller *access.Caller, broker string,
 	h *codec.ConsumerSendMsgBackRequestHeader) error {
 	return c.authorizeRecord(ctx, caller, broker, h.Offset, func(rec *codec.Record) bool {
-		return caller.MayUse(rec, h.Group, acl.Sub, func() bool { return true }) // only a broker knows whose retry it is
+		if topic := string(rec.Topic); codec.IsRetryTopic(topic) { // only a broker knows which groups share it
+			return access.OfReceipt(topic, h.Group).Check(caller, acl.Sub) == nil
+		}
+		return caller.MayUse(rec, h.Group, acl.Sub, nil)
 	})
 }
 
