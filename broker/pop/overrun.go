@@ -10,7 +10,7 @@ import (
 // when a power cut takes the end of its log, and a slave may copy one from its master.
 type overrun struct{ offset, last codec.QueueOffset }
 
-// CorrectReviveOffsets moves the revive offsets back that lie beyond their queues. It reports whether any has moved since its
+// CorrectReviveOffsets moves the revive offsets back that lie beyond their queues. It reports whether any moved since its
 // last call. A master calls it, and saves them, before requests or the timer add records that would hide them.
 func (s *Service) CorrectReviveOffsets() (moved bool) {
 	for id := range s.ReviveQueues() {
