@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // wrongSeparators are what people write between the items of a list instead of a semicolon.
@@ -38,7 +39,8 @@ func CheckAddr(addr string) error {
 		return fmt.Errorf("%q is not host:port; in a list, separate addresses with a semicolon (;)", addr)
 	}
 	host, port, err := net.SplitHostPort(addr)
-	if err != nil || host == "" || strings.ContainsAny(host, "/\"'"+wrongSeparators) {
+	if err != nil || host == "" || strings.ContainsAny(host, ";/\"'"+wrongSeparators) ||
+		strings.ContainsFunc(host, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }) {
 		return fmt.Errorf("%q is not host:port", addr)
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {

@@ -13,6 +13,8 @@ import (
 // A member that is accepted fits into the list of peers that the next start reads.
 func FuzzMemberChange(f *testing.F) {
 	f.Add([]byte(`{"remove":"n0","add":"n1","address":"127.0.0.1:9878"}`))
+	f.Add([]byte(`{"add":"n1","address":"a;b:9878"}`))
+	f.Add([]byte(`{"add":"n1","address":"a\nb:9878"}`))
 	p := &membersProcessor{c: &Controller{o: Options{Config: config.NewControllerSet()}}}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if change, err := p.decode(data); err == nil && change.Add != "" {
