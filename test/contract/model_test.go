@@ -234,12 +234,19 @@ func (c *cell) deadLetters() (ids []int) {
 	return ids
 }
 
-func (c *cell) lag() (n int) {
+func (c *cell) lag() int { return c.sum(func(q insight.Queue) int64 { return q.Lag }) }
+
+// invisible counts the messages that an unordered group has popped and that are not settled.
+func (c *cell) invisible() int {
+	return c.sum(func(q insight.Queue) int64 { return q.Lag - int64(q.End-q.Committed) })
+}
+
+func (c *cell) sum(of func(insight.Queue) int64) (n int) {
 	for _, broker := range c.brokers() {
 		var g insight.Group
 		require.NoError(c.t, body.Decode(c.do(broker, codec.ReqInspectGroup, &insight.GroupHeader{Group: c.group}, nil).Body, &g))
 		for _, q := range g.Queues {
-			n += int(q.Lag)
+			n += int(of(q))
 		}
 	}
 	return n
@@ -268,6 +275,9 @@ func (c *cell) leaveBacklog() {
 	c.awaitLag()
 	for range len(c.brokers()) {
 		c.held = append(c.held, c.receive(4))
+	}
+	if !c.pulls && !c.kind.ordered { // a message on its way to the retry queue counts in both places for a moment
+		await(c.t, "the number of invisible messages", len(slices.Concat(c.held...)), c.invisible)
 	}
 	c.awaitLag()
 }
