@@ -239,13 +239,19 @@ func TestSendBackOfAPopRetryNeedsTheRightToItsTopic(t *testing.T) {
 	s.addAlice()
 	s.allow("Group:G*")
 	c := s.dial(s.addProxy(enforcing).RemotingAddr(), client.Options{Credentials: alice})
-	for topic, permitted := range map[string]bool{"%RETRY%G_T": true, "%RETRY%G_Secret": false} {
-		sent, err := s.direct("a").send("a", topic, "")
+	for _, tc := range []struct {
+		topic, group string
+		permitted    bool
+	}{
+		{"%RETRY%G_T", "G", true}, {"%RETRY%G_Secret", "G", false}, {"%RETRY%G_Secret", "G2", false},
+		{"%RETRY%G_2", "G_2", true},
+	} {
+		sent, err := s.direct("a").send("a", tc.topic, "")
 		require.NoError(t, err)
 		_, at, err := codec.ParseOffsetMsgID(sent.MsgIDs[0])
 		require.NoError(t, err)
 		_, err = c.ask(codec.ReqConsumerSendMsgBack,
-			&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G", OriginTopic: "T"}, nil)
-		require.Equal(t, permitted, err == nil, "%s: %v", topic, err)
+			&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: tc.group, OriginTopic: "T"}, nil)
+		require.Equal(t, tc.permitted, err == nil, "%+v: %v", tc, err)
 	}
 }

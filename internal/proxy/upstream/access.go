@@ -108,10 +108,13 @@ func (c *Cluster) copyUser(addr, name string) (found bool, err error) {
 func (c *Cluster) AuthorizeSendBack(ctx context.Context, caller *access.Caller, broker string,
 	h *codec.ConsumerSendMsgBackRequestHeader) error {
 	return c.authorizeRecord(ctx, caller, broker, h.Offset, func(rec *codec.Record) bool {
-		if topic := string(rec.Topic); codec.IsRetryTopic(topic) { // only a broker knows which groups share it
-			return access.OfReceipt(topic, h.Group).Check(caller, acl.Sub) == nil
+		topic := string(rec.Topic)
+		if !codec.IsRetryTopic(topic) {
+			return caller.MayUse(rec, h.Group, acl.Sub, nil)
 		}
-		return caller.MayUse(rec, h.Group, acl.Sub, nil)
+		// Only a broker knows which groups share a retry topic, so it has to be one of this group's.
+		own := topic == codec.RetryTopic(h.Group) || codec.NormalTopicOf(topic, h.Group) != topic
+		return own && access.OfReceipt(topic, h.Group).Check(caller, acl.Sub) == nil
 	})
 }
 
