@@ -15,6 +15,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
+	"skylark/store"
 )
 
 // A pop with an SQL92 filter gets what matches, again when it comes back, and passes over the rest.
@@ -323,4 +324,17 @@ func TestReviveOffsetBeyondItsQueueIsGoneForGood(t *testing.T) {
 		require.Empty(t, b.offsets.Offsets(codec.ReviveGroup, revive))
 		b.stop()
 	})
+}
+
+func TestCorrectedReviveOffsetIsInTheStateLog(t *testing.T) {
+	b := startLogging(t, popConf)
+	revive := b.receive.Engine().ReviveTopic()
+	require.NoError(t, b.offsets.Commit(netip.AddrPort{}, codec.ReviveGroup, revive, 0, 5))
+	require.NoError(t, b.state.Sync())
+	b = b.kill()
+	require.Empty(t, b.offsets.Offsets(codec.ReviveGroup, revive))
+	for range 8 { // these hide an offset that the next start would read again
+		require.Equal(t, store.PutOK, b.store.Put(&codec.Message{Topic: revive, Body: []byte("no check point")}).Status)
+	}
+	require.NotEqualValues(t, 5, b.kill().committed(codec.ReviveGroup, revive))
 }
