@@ -4,6 +4,7 @@ package handover
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,8 @@ const (
 	// popSoon is over soon after a Java broker has taken over from one that stops or dies at once. Not before: the timer of
 	// Java gives out what is overdue at its start in any order, acks before their check points, and forgets them.
 	popSoon = 12 * time.Second
+	// checkPointLead is how long before the end of an invisible time the timer gives out its check point.
+	checkPointLead = time.Second
 	// popBack is how long a message may take to come back.
 	popBack = 60 * time.Second
 	// fifoCount are the messages of an orderly pop.
@@ -55,6 +58,7 @@ func (r *relay) pops(legs ...leg) {
 	var back []string  // have to come back in the next life
 	var held []popped  // receipts that the next life gets
 	var order []string // of the orderly queue, what comes next
+	var due int64      // when the timer gives out the last check point of back, ms
 	for _, leg := range legs {
 		l := r.d.start(r.t, leg.kind)
 		c := &popClient{r: r, l: l, done: done}
@@ -66,11 +70,13 @@ func (r *relay) pops(legs ...leg) {
 		}
 		c.awaitBack(back)
 		c.awaitOrder(order)
-		back, held = c.write()
+		delivered := due
+		back, held, due = c.write()
 		order = c.writeOrder()
 		if leg.end == clean {
 			l.stop(r.t)
 		} else {
+			c.awaitTimer(delivered)
 			c.awaitOffsets()
 			l.kill(r.t)
 		}
@@ -198,7 +204,7 @@ func (c *popClient) popAll(topic, group, kind string, n int, invisible time.Dura
 }
 
 // write leaves messages of every kind: back come again in the next life, held are receipts that it gets.
-func (c *popClient) write() (back []string, held []popped) {
+func (c *popClient) write() (back []string, held []popped, due int64) {
 	c.r.t.Helper()
 	soon := c.popAll(topicPop, groupPop, "soon", 6, popSoon, false)
 	for i, m := range soon {
@@ -214,7 +220,8 @@ func (c *popClient) write() (back []string, held []popped) {
 		case 0:
 			c.ack(topicPop, groupPop, m)
 		case 1: // not for so long any more
-			c.change(groupPop, m, popSoon)
+			changed := c.change(groupPop, m, popSoon).receipt
+			due = changed.PopTime + changed.Invisible - checkPointLead.Milliseconds()
 			back = append(back, m.name)
 		case 2: // changed, then acknowledged by the new receipt
 			c.ack(topicPop, groupPop, c.change(groupPop, m, popSoon))
@@ -222,7 +229,7 @@ func (c *popClient) write() (back []string, held []popped) {
 			held = append(held, m)
 		}
 	}
-	return back, held
+	return back, held, due
 }
 
 // awaitBack waits until all that was left comes again, once each, and nothing else does.
@@ -276,6 +283,18 @@ func (c *popClient) awaitOrder(want []string) {
 		c.ack(topicFifo, groupFifo, m)
 	}
 	require.Equal(c.r.t, want, names, "%s", c.l)
+}
+
+// awaitTimer waits until the timer's position on the disk has reached a time: what is due behind it may come twice.
+func (c *popClient) awaitTimer(millis int64) {
+	c.r.t.Helper()
+	require.True(c.r.t, poll(30*time.Second, func() bool {
+		data, err := os.ReadFile(c.r.d.store("config", "timercheck"))
+		require.NoError(c.r.t, err)
+		saved, err := body.ParseTimerCheckpoint(data)
+		require.NoError(c.r.t, err)
+		return saved.LastReadTimeMillis >= millis
+	}), "%s: the timer's position on the disk", c.l)
 }
 
 // awaitOffsets waits until the offsets on the disk are those that the broker has: what they lag behind may come twice.
