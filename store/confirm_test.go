@@ -2,12 +2,14 @@ package store
 
 import (
 	"encoding/binary"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec"
 	"skylark/internal/vfs"
 )
 
@@ -208,5 +210,67 @@ func TestConfirmedOnlyOfAnotherDirectory(t *testing.T) {
 		s, err = Open(o)
 		require.NoError(t, err)
 		require.NoError(t, s.Close())
+	})
+}
+
+// A slave's listener applies state records, which may wait, so the caller of Dispatch leaves them to the service.
+func TestDispatchOnASlaveStopsAtAStateRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, err := Open(testOptions(vfs.NewMem(), "/master"))
+		require.NoError(t, err)
+		require.NoError(t, master.Start())
+		var ends []PhyOffset
+		for _, topic := range []string{"T", codec.StateTopic, "T", codec.StateTopic, "T", "T"} {
+			ends = append(ends, mustPut(t, master, testMessage(topic, 0, "x")).EndOffset)
+		}
+		o, applying := confirmedOptions(vfs.NewMem()), new(atomic.Bool)
+		applied := make(chan struct{})
+		o.Listener.Arrived = func(batch []Arrival) {
+			if batch[len(batch)-1].Topic == codec.StateTopic && applying.Load() {
+				<-applied
+			}
+		}
+		s := replicaOpen(t, o)
+		seg, _ := master.ReadLog(0, 1<<20)
+		require.NoError(t, s.AppendLog(0, seg.Bytes))
+		seg.Owner.Release()
+		require.NoError(t, master.Close())
+		s.ConfirmTo(ends[1]) // makes the queues
+		synctest.Wait()
+
+		applying.Store(true)
+		s.SetConfirmed(ends[4])
+		synctest.Wait()
+		require.EqualValues(t, 1, s.MaxOffset("T", 0))
+		s.Dispatch()
+		require.EqualValues(t, 2, s.MaxOffset("T", 0))
+		synctest.Wait()
+		s.Dispatch()
+		require.EqualValues(t, 2, s.MaxOffset("T", 0), "the state record may define the topic")
+		close(applied)
+		synctest.Wait()
+		require.EqualValues(t, 3, s.MaxOffset("T", 0))
+
+		require.NoError(t, s.Close())
+		s.SetConfirmed(ends[5])
+		s.Dispatch()
+		require.Equal(t, ends[4], s.DispatchedWhere())
+	})
+}
+
+func TestCutForgetsARecordThatWasLeftForTheService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, ends := unconfirmed(t, vfs.NewMem())
+		defer func() { require.NoError(t, s.Close()) }()
+		s.SetConfirmed(ends[5])
+		s.reput.mu.Lock()
+		s.reput.pending, _ = s.reput.walker.Next(ends[5], &s.reput.record)
+		s.reput.mu.Unlock()
+		require.True(t, s.reput.pending)
+		require.NoError(t, s.TruncateLog(ends[6]))
+		require.False(t, s.reput.pending, "its file was written anew")
+		s.ConfirmTo(ends[6])
+		synctest.Wait()
+		require.EqualValues(t, 7, s.MaxOffset("T", 0))
 	})
 }

@@ -154,9 +154,12 @@ func (s *MessageStore) noteCut(p PhyOffset) {
 // ConfirmTo is a bound of what consumers are shown, besides what is there, on a master and on a slave: in a group with
 // automatic switching only what all of the SyncStateSet have. math.MaxInt64 is none.
 func (s *MessageStore) ConfirmTo(p PhyOffset) {
-	s.cl.ConfirmTo.Store(int64(p))
+	s.SetConfirmed(p)
 	s.reput.wake()
 }
+
+// SetConfirmed is ConfirmTo without the wake-up of the ReputMessageService, so Dispatch must follow.
+func (s *MessageStore) SetConfirmed(p PhyOffset) { s.cl.ConfirmTo.Store(int64(p)) }
 
 // AwaitFlush waits, with SYNC_FLUSH, until the log is on this broker's disk up to end, for syncFlushTimeout
 // at most. Unlike Durable it does not wait for replicas. With ASYNC_FLUSH it returns PutOK at once.

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,9 @@ const (
 	// reputRetryInterval is how long a failed write of a ConsumeQueue waits for another try (Java).
 	reputRetryInterval = time.Second
 )
+
+// errListenerWaits ends an assistant's run before a state record, which a slave's listener applies.
+var errListenerWaits = errors.New("store: the listener may wait for this record")
 
 // reputMessageService gives the records of the CommitLog their ConsumeQueue entries and tells who waits for them (Java
 // ReputMessageService). It walks runs of records in the mapping up to confirmOffset: with SYNC_FLUSH only what is
@@ -58,6 +62,7 @@ type reputMessageService struct {
 
 	// mu is held for one run, by the service or by an assistant. What follows belongs to its holder.
 	mu       sync.Mutex
+	running  bool
 	walker   commitlog.Walker
 	record   record.Dispatch
 	pending  bool // record is parsed and has no entry yet
@@ -92,13 +97,19 @@ func (s *reputMessageService) recovered(phyOffset PhyOffset, lastTimestamp int64
 
 // start begins to dispatch. The log ends at end.
 func (s *reputMessageService) start(end PhyOffset) {
-	s.walker.Written = end
+	s.mu.Lock()
+	s.walker.Written, s.running = end, true
+	s.mu.Unlock()
 	s.started = true
 	go s.run()
 }
 
 // wake tells that the log, or what is confirmed of it, grew. It costs one atomic load while the service is awake.
-func (s *reputMessageService) wake() { s.signal.Raise() }
+func (s *reputMessageService) wake() {
+	if s.signal.Idle.Load() && s.work() {
+		s.signal.Raise()
+	}
+}
 
 // where is the offset before which every record has its entry.
 func (s *reputMessageService) where() PhyOffset { return PhyOffset(s.position.Load()) }
@@ -120,7 +131,12 @@ func (s *reputMessageService) work() bool { return s.behind() > 0 }
 
 func (s *reputMessageService) run() {
 	defer close(s.done)
-	defer s.walker.Release()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.running = false
+		s.walker.Release()
+	}()
 	for s.signal.Await(s.work, s.stop) {
 		s.mu.Lock()
 		err := s.dispatchRun()
@@ -134,14 +150,12 @@ func (s *reputMessageService) run() {
 	}
 }
 
-// assist dispatches in the caller's goroutine, an event loop, without ever waiting: nothing when somebody else is at it,
-// and what needs a file, a page or the disk is left to the service. Nothing is left behind: whoever has mu looks again
-// after it let go, and sees what those have put who found it taken.
+// assist dispatches in the caller's goroutine, an event loop or a replication link, without ever waiting: nothing when
+// somebody else is at it, and what needs a file, a page or the disk is left to the service. Nothing is left behind: whoever
+// has mu looks again after it let go, and sees what those have put who found it taken.
 func (s *reputMessageService) assist() {
 	for round := 0; s.behind() > 0; round++ {
-		// On a slave the listener may wait: it applies state records.
-		if round == maxAssistRuns || s.behind() > maxAssistBytes || s.flags.Has(base.FlagLogicsQueueError) ||
-			s.cl.Following.Load() {
+		if round == maxAssistRuns || s.behind() > maxAssistBytes || s.flags.Has(base.FlagLogicsQueueError) {
 			s.wake()
 			return
 		}
@@ -159,7 +173,7 @@ func (s *reputMessageService) assist() {
 
 // assistRun is one run of assist; false: the rest has to wait for something. The caller holds mu.
 func (s *reputMessageService) assistRun() bool {
-	if s.walker.At < s.walker.Written || !s.table.TryLock() {
+	if !s.running || s.walker.At < s.walker.Written || !s.table.TryLock() {
 		return false
 	}
 	s.limit, s.mayWait = maxAssistRecords, false
@@ -220,6 +234,10 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 			s.record.SetTagsCode(s.o)
 			s.pending, s.walker.Stay = true, true
 		}
+		applied := string(s.record.Topic) == codec.StateTopic && s.cl.Following.Load()
+		if applied && !s.mayWait {
+			return errListenerWaits
+		}
 		if s.record.Consumable() {
 			if err := s.table.Add(&s.record, s.mayWait, s.added); err != nil {
 				return err
@@ -229,7 +247,7 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 			s.index.Note(&s.record)
 		}
 		s.pending, to, stored = false, s.walker.At, s.record.StoreTimestamp
-		if string(s.record.Topic) == codec.StateTopic && s.cl.Following.Load() {
+		if applied {
 			break // it may define the topic of the next record
 		}
 	}
@@ -278,10 +296,13 @@ func (s *reputMessageService) close() int64 {
 
 // cut takes the dispatch back to p if it was further. The caller holds mu.
 func (s *reputMessageService) cut(p PhyOffset) {
+	if s.pending { // it points into a mapping that may be gone
+		s.walker.At, s.pending = s.where(), false
+	}
 	s.walker.Seek(s.walker.At)
 	s.needs.Store(0)
 	if s.walker.At > p || p == 0 {
-		s.walker.At, s.pending = p, false
+		s.walker.At = p
 		s.position.Store(int64(p))
 	}
 }

@@ -274,13 +274,13 @@ func TestFollowerDoesNotDispatchInTheCaller(t *testing.T) {
 			}
 		}
 		s := openStore(t, o)
-		mustPut(t, s, testMessage("T", 0, "makes the queue's file"))
+		mustPut(t, s, testMessage(codec.StateTopic, 0, "makes the queue's file"))
 		<-heard
 		synctest.Wait()
 
 		var turn Turn // leaves the dispatch asleep
 		turn.Reset(s)
-		require.Equal(t, PutOK, turn.Append(testMessage("T", 0, "m")).Status)
+		require.Equal(t, PutOK, turn.Append(testMessage(codec.StateTopic, 0, "m")).Status)
 		s.cl.Following.Store(true)
 		if s.Dispatch(); !t.Failed() {
 			<-heard
