@@ -55,7 +55,8 @@ func (c *HAClient) due(nowMillis, heartbeatMillis int64) ([]byte, bool, error) {
 	return binary.BigEndian.AppendUint64(c.out[:0], uint64(offset)), ok, nil
 }
 
-func (c *HAClient) unreported() int64 { return c.f.unreported() }
+// dispatch has nothing to do: AppendLog has woken the store's service.
+func (c *HAClient) dispatch() {}
 
 func (c *HAClient) nextReport(live *Live) int64 {
 	return c.f.nextReport(live.HeartbeatInterval.Milliseconds())

@@ -33,17 +33,17 @@ func newHAConnection(s *HAService, conn net.Conn) *HAConnection {
 // close ends the connection, once.
 func (c *HAConnection) close(why error) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return
-	}
+	closed, next := c.closed, c.link.next
 	c.closed = true
 	c.ack.Store(-1)
+	c.mu.Unlock() // puts take it
+	if closed {
+		return
+	}
 	c.s.remove(c)
 	c.end()
 	if !errors.Is(why, errServiceClosed) {
-		c.s.o.Slog.Warn("connection of a slave closed", "remote", c.conn.RemoteAddr(), "phyOffset", c.link.next,
-			"err", why)
+		c.s.o.Slog.Warn("connection of a slave closed", "remote", c.conn.RemoteAddr(), "phyOffset", next, "err", why)
 	}
 }
 
@@ -85,10 +85,10 @@ func (c *HAConnection) received(b []byte) error {
 
 func (c *HAConnection) begun() bool { return c.ack.Load() >= 0 }
 
-func (c *HAConnection) more() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.link.started && c.link.next < c.s.o.Log.MaxPhyOffset()
+func (c *HAConnection) awaited(live *Live) bool { return live.Rule != NoCopies }
+
+func (c *HAConnection) position() (next, ack store.PhyOffset, begun bool) {
+	return c.link.next, c.link.ack, c.link.started
 }
 
 func (c *HAConnection) due(nowMillis, heartbeatMillis int64, logEnd store.PhyOffset) (SwitchSend, int64, bool) {
@@ -119,5 +119,5 @@ func (c *HAConnection) sent(n int, nowMillis int64) {
 
 // linger is true when the slave has caught up and no producer waits for it.
 func (c *HAConnection) linger(live *Live, n, _, budget int) bool {
-	return n < budget && live.Rule == NoCopies
+	return n < budget && !c.awaited(live)
 }

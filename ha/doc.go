@@ -58,7 +58,8 @@
 //
 // # Costs
 //
-// The sender of an ASYNC_MASTER gathers for a millisecond; sending from the event loop would put the kernel's work for
-// a whole batch on it. Frames are small only where puts wait for them, because Java's slave reports after each; small
-// frames slow a catch-up down. A slave reports once for all that its socket had.
+// The sender of an ASYNC_MASTER gathers for a millisecond. Where puts wait, a message wakes no goroutine but those that
+// read a socket: whoever appends writes to the slaves (direct.go), the reader of the report dispatches and completes the
+// puts, and a slave appends, reports once for all that its socket had, and then dispatches. Frames are small only where puts
+// wait for them, because Java's slave reports after each; small frames slow a catch-up down.
 package ha

@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"syscall"
@@ -12,18 +13,26 @@ import (
 // maxFrames are the frames of one turn.
 const maxFrames = 48
 
+// maxCopiedBody is the longest body that goes by writev. A sendfile for each frame of the default size would wake the slave
+// once for each.
+const maxCopiedBody = 32 << 10
+
 // copyBytes is the most that copyOut writes at once: one TLS record.
 const copyBytes = 16 << 10
 
 // frameWriter writes frames to a socket: heads from a small array, bodies from where they lie.
 type frameWriter struct {
 	conn   net.Conn
-	raw    syscall.RawConn // nil until the first write, and for connections without a descriptor
+	raw    syscall.RawConn // nil for a connection without a descriptor
 	heads  [maxFrames * switchHeaderBytes]byte
 	used   int // of heads
 	parts  []part
 	batch  zerocopy.Batch
 	copied []byte // buffer of copyOut
+
+	written int              // bytes of parts that the socket has taken
+	attempt func(fd uintptr) // of tryWrite, bound once
+	done    bool             // its result
 }
 
 // part is a head, or a piece of the log with its reference.
@@ -56,49 +65,49 @@ func (p *frameWriter) reset() {
 		}
 	}
 	clear(p.parts)
-	p.parts, p.used = p.parts[:0], 0
+	p.parts, p.used, p.written = p.parts[:0], 0, 0
 	p.batch.Reset()
 }
 
-// write sends all parts; it waits while the socket is full.
+// pending reports whether parts wait to be written.
+func (p *frameWriter) pending() bool { return len(p.parts) > 0 }
+
+// write sends the parts, or what tryWrite has left of them. It waits while the socket is full.
 func (p *frameWriter) write() error {
 	if p.raw == nil {
-		sc, ok := p.conn.(syscall.Conn)
-		if !ok {
-			return p.copyOut()
-		}
-		raw, err := sc.SyscallConn()
-		if err != nil {
-			return fmt.Errorf("ha: %w", err)
-		}
-		p.raw = raw
+		return p.copyOut()
 	}
-	at := 0 // bytes of all parts that are out
 	var failed error
-	err := p.raw.Write(func(fd uintptr) bool {
-		for {
-			more := p.fill(at)
-			n, err := p.batch.Write(int(fd))
-			size := p.batch.Size()
-			at += n
-			switch {
-			case err != nil:
-				failed = err
-				return true
-			case n < size:
-				return false // full; called again when it is not
-			case !more:
-				return true
-			}
-		}
+	err := p.raw.Write(func(fd uintptr) (done bool) {
+		done, failed = p.writeSome(fd)
+		return done || failed != nil
 	})
-	if failed != nil {
-		err = failed
-	}
-	if err != nil {
+	if err = cmp.Or(failed, err); err != nil {
 		return fmt.Errorf("ha: write to the slave: %w", err)
 	}
 	return nil
+}
+
+// tryWrite sends what a socket takes at once, and reports whether that was all. It leaves errors for write to meet again.
+func (p *frameWriter) tryWrite() bool {
+	if p.attempt == nil {
+		p.attempt = func(fd uintptr) { p.done, _ = p.writeSome(fd) }
+	}
+	return p.raw.Control(p.attempt) == nil && p.done
+}
+
+// writeSome writes until all is done or the socket is full.
+func (p *frameWriter) writeSome(fd uintptr) (done bool, err error) {
+	for {
+		more := p.fill(p.written)
+		n, err := p.batch.Write(int(fd))
+		if p.written += n; err != nil || n < p.batch.Size() {
+			return false, err
+		}
+		if !more {
+			return true, nil
+		}
+	}
 }
 
 // fill makes the batch of what lies behind the first skip bytes; more: it does not hold all of it.
@@ -110,7 +119,11 @@ func (p *frameWriter) fill(skip int) (more bool) {
 			skip -= len(b)
 			continue
 		}
-		if !p.batch.Add(b[skip:], p.parts[i].owner) {
+		file := p.parts[i].owner
+		if len(b) <= maxCopiedBody {
+			file = nil
+		}
+		if !p.batch.Add(b[skip:], file) {
 			return true
 		}
 		skip = 0

@@ -18,7 +18,7 @@ type MasterLog interface {
 	LogFileBytes() int64
 	// ReadLog gives a piece of one file with a reference (MessageStore.ReadLog).
 	ReadLog(from store.PhyOffset, maxBytes int) (zerocopy.Segment, bool)
-	// WatchLog has f called when there may be more to read.
+	// WatchLog has f called when there may be more to read. f may call the other methods.
 	WatchLog(f func())
 }
 
@@ -109,8 +109,6 @@ const (
 	maxAgain = 16
 	// readBytes is the slave's buffer.
 	readBytes = 512 << 10
-	// maxUnreported is how much a slave takes before it reports though there is more to read: puts may wait for it.
-	maxUnreported = 64 << 10
 )
 
 // frameBytes is the longest body of a frame, as configured and as Java's slave can take it. A slave that is far behind, or

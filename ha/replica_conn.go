@@ -2,10 +2,8 @@ package ha
 
 import (
 	"errors"
-	"log/slog"
 	"net"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,27 +37,35 @@ type masterProtocol interface {
 	sent(n int, nowMillis int64)
 	// linger reports whether to let more bytes gather after a turn that sent n.
 	linger(live *Live, n, frame, budget int) bool
-	// more tells that the log has more than was sent.
-	more() bool
+	// awaited reports whether puts wait for slaves.
+	awaited(live *Live) bool
+	// position is where the next frame begins and what the slave has reported. The caller holds mu.
+	position() (next, ack store.PhyOffset, begun bool)
 	// close ends the connection, once.
 	close(why error)
 }
 
-// replicaConn is a master's connection with one slave, whatever they say to each other: a goroutine reads what the slave
-// says, another one pushes the log. The bytes go from the files of the log to the socket by sendfile, or in one writev from
-// their mappings, never through the heap.
+// replicaConn is a master's connection with one slave, whatever they say to each other. One goroutine reads what the slave
+// says. Another one, the sender, pushes the log, unless those who append do that themselves (see direct.go). The bytes go
+// from the files of the log to the socket by sendfile, or in one writev from their mappings, never through the heap.
 type replicaConn struct {
 	conn     net.Conn
-	out      frameWriter
 	log      MasterLog
 	clock    clock.Clock
 	live     func() *Live
 	protocol masterProtocol
+	labels   *sync.RWMutex // see AutoSwitchHAService; read-locked while frames are made
 
-	mu   sync.Mutex // guards flow and the protocol's state
-	flow flowBudget
+	sending  sync.Mutex // held for a turn, by the sender even while the socket is full; before mu
+	out      frameWriter
+	caughtUp bool // the last bytes sent were the log's last, and the sender has not seen that yet
 
-	idle   atomic.Bool
+	mu     sync.Mutex // guards these and the protocol's state
+	flow   flowBudget
+	near   bool      // a report has come within nearRoundTrip
+	sentAt time.Time // of the last frame, until then
+
+	sender atomic.Int32 // senderBusy, senderDozing or senderAsleep
 	wakeup chan struct{}
 	stop   chan struct{}
 }
@@ -67,7 +73,8 @@ type replicaConn struct {
 func (c *replicaConn) setUp(conn net.Conn, log MasterLog, clk clock.Clock, live func() *Live, protocol masterProtocol) {
 	c.conn, c.log, c.clock, c.live, c.protocol = conn, log, clk, live, protocol
 	c.wakeup, c.stop = make(chan struct{}, 1), make(chan struct{})
-	c.out.conn = conn
+	c.labels = new(sync.RWMutex)
+	c.out.conn, c.out.raw = conn, rawConn(conn)
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		_ = tcp.SetNoDelay(true)
 	}
@@ -77,13 +84,6 @@ func (c *replicaConn) setUp(conn net.Conn, log MasterLog, clk clock.Clock, live 
 func (c *replicaConn) end() {
 	close(c.stop)
 	_ = c.conn.Close()
-}
-
-// wake tells the pushing goroutine that there is more. One atomic load while it is awake.
-func (c *replicaConn) wake() {
-	if c.idle.Load() && c.idle.CompareAndSwap(true, false) {
-		c.wakeNow()
-	}
 }
 
 func (c *replicaConn) wakeNow() {
@@ -101,19 +101,16 @@ func (c *replicaConn) refuse(frame []byte) {
 
 // readReports takes what the slave says until the connection ends.
 func (c *replicaConn) readReports() {
-	buf := make([]byte, 4<<10)
+	sock, buf := newSocket(c.conn), make([]byte, 4<<10)
 	for {
 		limit := c.live().HousekeepingInterval
-		if err := c.conn.SetReadDeadline(time.Now().Add(limit)); err != nil {
-			c.protocol.close(err)
-			return
-		}
-		n, err := c.conn.Read(buf)
+		n, err := sock.read(buf, limit)
 		if n > 0 {
 			if err := c.protocol.received(buf[:n]); err != nil {
 				c.protocol.close(err)
 				return
 			}
+			c.reported()
 		}
 		if errors.Is(err, os.ErrDeadlineExceeded) || err == nil && c.protocol.expired(limit) {
 			err = errSilentSlave
@@ -129,63 +126,89 @@ func (c *replicaConn) readReports() {
 func (c *replicaConn) push() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
+	defer c.dropUnsent()
 	for {
-		sent, wait, err := c.turn()
+		next, err := c.turn()
 		if err != nil {
 			c.protocol.close(err)
 			return
 		}
-		if sent && wait == 0 {
-			select {
-			case <-c.stop:
-				return
-			default:
-				continue
-			}
-		}
-		if !c.sleep(timer, sent, wait) {
+		if !c.rest(timer, next) {
 			return
 		}
 	}
 }
 
-// turn sends what is due: the handshake, a heartbeat, or up to batchBytes of the log. If sent is true, the next turn
-// follows after wait. Otherwise it follows when the log grows, and after wait at the latest.
-func (c *replicaConn) turn() (sent bool, wait time.Duration, err error) {
-	live, now, end := c.live(), clock.Steady(c.clock), c.log.MaxPhyOffset()
+// pause is how the sender spends the time until its next turn.
+type pause struct {
+	state int32 // senderBusy: a growing log does not shorten it
+	limit time.Duration
+}
+
+// turn is one turn of the sender. It waits while the socket is full.
+func (c *replicaConn) turn() (next pause, err error) {
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	defer c.out.reset()
+	live := c.live()
+	if !c.out.pending() {
+		c.labels.RLock()
+		next, err = c.prepare(live)
+		c.labels.RUnlock()
+	}
+	if err == nil && c.out.pending() {
+		err = c.out.write()
+	}
+	if c.caughtUp && c.out.raw != nil && c.protocol.awaited(live) && (next.state == senderAsleep || next.limit == 0) {
+		next = pause{senderDozing, min(dozeTime, live.HeartbeatInterval)}
+	}
+	c.caughtUp = false
+	return next, err
+}
+
+// prepare queues the handshake, a heartbeat, or up to batchBytes of the log. The caller holds sending and labels.
+func (c *replicaConn) prepare(live *Live) (pause, error) {
+	now, end := clock.Steady(c.clock), c.log.MaxPhyOffset()
 	what, idle, ok := c.protocol.due(now, live.HeartbeatInterval.Milliseconds(), end)
 	if !ok {
-		return false, time.Duration(idle) * time.Millisecond, nil
+		return pause{senderAsleep, time.Duration(idle) * time.Millisecond}, nil
 	}
-	defer c.out.reset()
 	if what.Handshake || what.Heartbeat {
 		c.protocol.control(what, now, end)
-		return true, 0, c.out.write()
+		return pause{}, nil
 	}
 	c.mu.Lock()
 	budget, frame := int(live.budgetNow(&c.flow, now)), live.frameBytes(int64(end-what.From))
 	c.mu.Unlock()
 	if budget <= 0 {
-		return true, nextSecond(now), nil
+		return pause{limit: nextSecond(now)}, nil
 	}
 	n := c.gather(what.From, budget, frame)
 	if n == 0 {
 		if what.From < c.log.MinPhyOffset() {
-			return false, 0, errLeftBehind
+			return pause{}, errLeftBehind
 		}
-		return true, holeWait, nil // the file is being deleted, or is lost
+		return pause{limit: holeWait}, nil // the file is being deleted, or is lost
 	}
 	c.protocol.sent(n, now) // before the write, because the slave's report may arrive before the write returns
 	c.mu.Lock()
-	c.flow.count(now, n)
+	if c.flow.count(now, n); !c.near {
+		c.sentAt = c.clock.Now()
+	}
 	c.mu.Unlock()
-	if err := c.out.write(); err != nil {
-		return false, 0, err
-	}
+	c.caughtUp = what.From+store.PhyOffset(n) >= end
 	if c.protocol.linger(live, n, frame, budget) {
-		return true, gatherTime, nil
+		return pause{limit: gatherTime}, nil
 	}
-	return true, 0, nil
+	return pause{}, nil
+}
+
+// dropUnsent releases what a direct send has left for a sender that has ended.
+func (c *replicaConn) dropUnsent() {
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	c.sender.Store(senderBusy)
+	c.out.reset()
 }
 
 // gather queues frames of the log, starting at from, and returns the size of their bodies.
@@ -203,28 +226,30 @@ func (c *replicaConn) gather(from store.PhyOffset, budget, frame int) (n int) {
 	return n
 }
 
-// sleep waits until there may be something to send; false at the end.
-func (c *replicaConn) sleep(timer *time.Timer, sent bool, wait time.Duration) bool {
-	if sent { // a moment for more to come, whoever wakes us
-		timer.Reset(wait)
+// rest waits for the sender's next turn; false at the end.
+func (c *replicaConn) rest(timer *time.Timer, p pause) bool {
+	if p == (pause{}) {
 		select {
-		case <-timer.C:
+		case <-c.stop:
+			return false
+		default:
 			return true
-		case <-c.stop:
-			return false
 		}
 	}
-	c.idle.Store(true)
-	if !c.protocol.more() {
-		timer.Reset(wait)
-		select {
-		case <-c.wakeup:
-		case <-timer.C:
-		case <-c.stop:
-			return false
-		}
+	var wakeup chan struct{}
+	if p.state != senderBusy {
+		wakeup = c.wakeup
+		c.sender.Store(p.state)
+		defer c.sender.Store(senderBusy)
+		c.wake() // for what has come since the turn began
 	}
-	c.idle.Store(false)
+	timer.Reset(p.limit)
+	select {
+	case <-wakeup:
+	case <-timer.C:
+	case <-c.stop:
+		return false
+	}
 	return true
 }
 
@@ -239,75 +264,4 @@ func (l *Live) budgetNow(flow *flowBudget, nowMillis int64) int64 {
 // nextSecond is how long a sender waits whose budget is spent.
 func nextSecond(nowMillis int64) time.Duration {
 	return time.Duration(1000-nowMillis%1000) * time.Millisecond
-}
-
-// connections are those of a master with its slaves. They are copied on change: who wakes them takes no lock. Changes are
-// made under the lock of the service.
-type connections[C interface {
-	comparable
-	wake()
-	begun() bool
-	close(why error)
-}] struct {
-	log MasterLog
-	all atomic.Pointer[[]C]
-}
-
-// list is not to be changed.
-func (t *connections[C]) list() []C {
-	if all := t.all.Load(); all != nil {
-		return *all
-	}
-	return nil
-}
-
-func (t *connections[C]) add(c C) {
-	all := append(slices.Clone(t.list()), c)
-	t.all.Store(&all)
-	if len(all) == 1 {
-		t.log.WatchLog(t.grew)
-	}
-}
-
-// remove forgets a connection that ended.
-func (t *connections[C]) remove(c C) {
-	before := t.list()
-	all := slices.DeleteFunc(slices.Clone(before), func(x C) bool { return x == c })
-	t.all.Store(&all)
-	if len(before) > 0 && len(all) == 0 {
-		t.log.WatchLog(nil)
-	}
-}
-
-// makeRoom closes the oldest connection that has not asked for the log, if all places are taken. Otherwise silent peers
-// would keep the slaves out. The caller does not hold the lock of the service.
-func (t *connections[C]) makeRoom() {
-	if all := t.list(); len(all) >= MaxSlaves {
-		if i := slices.IndexFunc(all, func(c C) bool { return !c.begun() }); i >= 0 {
-			all[i].close(errDisplaced)
-		}
-	}
-}
-
-// grew wakes the senders that sleep.
-func (t *connections[C]) grew() {
-	for _, c := range t.list() {
-		c.wake()
-	}
-}
-
-// acceptSlaves gives connections to add until the listener is closed.
-func acceptSlaves(l net.Listener, log *slog.Logger, add func(net.Conn)) {
-	for {
-		conn, err := l.Accept()
-		switch {
-		case errors.Is(err, net.ErrClosed):
-			return
-		case err != nil: // as a rule clients have used up the descriptors, which passes
-			log.Error("cannot accept a slave", "err", err)
-			time.Sleep(redialInterval)
-		default:
-			add(conn)
-		}
-	}
 }

@@ -41,8 +41,8 @@ type slaveProtocol interface {
 	received(b []byte, nowMillis int64) error
 	// due is a report to make now, if there is something new or it is time. It is good until the next call.
 	due(nowMillis, heartbeatMillis int64) (frame []byte, ok bool, err error)
-	// unreported is how much was compared or appended since the last report.
-	unreported() int64
+	// dispatch shows consumers what received has confirmed. It follows the report, for which producers wait.
+	dispatch()
 	// nextReport is when due is to be asked though nothing came.
 	nextReport(live *Live) int64
 	// expired tells that the master has been silent for too long.
@@ -199,34 +199,25 @@ func (c *slaveShell) follow(address string) error {
 	if moved || c.ctx.Err() != nil {
 		return errMoved
 	}
+	sock := newSocket(conn)
 	first, err := c.protocol.begin(clock.Steady(c.o.Clock), known)
 	if err == nil {
-		err = c.write(conn, first)
+		err = c.write(sock, first)
 	}
 	if err != nil {
 		return err
 	}
 	c.protocol.begun(address)
-	return c.transfer(conn)
+	return c.transfer(sock)
 }
 
-// transfer reads until the connection ends. It reports when there is nothing more to read for now, after maxUnreported
-// bytes, and when it is time.
-func (c *slaveShell) transfer(conn net.Conn) error {
+// transfer reads until the connection ends. It reports once for all that a read has brought, and when it is time.
+func (c *slaveShell) transfer(sock *socket) error {
 	buf := make([]byte, readBytes)
-	reader := newSocketReader(conn, func() error {
-		if c.protocol.unreported() <= 0 {
-			return nil
-		}
-		return c.report(conn)
-	})
 	for {
 		live := c.o.Live()
 		wait := time.Duration(max(c.protocol.nextReport(live)-clock.Steady(c.o.Clock), 1)) * time.Millisecond
-		if err := conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
-			return fmt.Errorf("ha: %w", err)
-		}
-		n, err := reader.read(buf)
+		n, err := sock.read(buf, wait)
 		now := clock.Steady(c.o.Clock)
 		if n > 0 {
 			c.readAt.Store(c.o.Clock.Millis())
@@ -237,14 +228,13 @@ func (c *slaveShell) transfer(conn net.Conn) error {
 				return err
 			}
 		}
-		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			return fmt.Errorf("ha: read from the master: %w", err)
+		if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			err = c.report(sock)
+		} else {
+			err = fmt.Errorf("ha: read from the master: %w", err)
 		}
-		if now >= c.protocol.nextReport(live) || c.protocol.unreported() > maxUnreported ||
-			!reader.drains() {
-			if err := c.report(conn); err != nil {
-				return err
-			}
+		if c.protocol.dispatch(); err != nil {
+			return err
 		}
 		if c.protocol.expired(now, live.HousekeepingInterval.Milliseconds()) {
 			return errSilentMaster
@@ -253,20 +243,17 @@ func (c *slaveShell) transfer(conn net.Conn) error {
 }
 
 // report tells the master what the slave has, if there is something to tell.
-func (c *slaveShell) report(conn net.Conn) error {
+func (c *slaveShell) report(sock *socket) error {
 	frame, ok, err := c.protocol.due(clock.Steady(c.o.Clock), c.o.Live().HeartbeatInterval.Milliseconds())
 	if !ok {
 		return err
 	}
-	return c.write(conn, frame)
+	return c.write(sock, frame)
 }
 
 // write sends a frame.
-func (c *slaveShell) write(conn net.Conn, frame []byte) error {
-	if err := conn.SetWriteDeadline(time.Now().Add(c.o.Live().HousekeepingInterval)); err != nil {
-		return fmt.Errorf("ha: %w", err)
-	}
-	if _, err := conn.Write(frame); err != nil {
+func (c *slaveShell) write(sock *socket, frame []byte) error {
+	if err := sock.write(frame, c.o.Live().HousekeepingInterval); err != nil {
 		return fmt.Errorf("ha: report to the master: %w", err)
 	}
 	c.wrote.Store(c.o.Clock.Millis())

@@ -9,8 +9,9 @@ import (
 // switchClient is a slave's connection to its master (Java AutoSwitchHAClient).
 type switchClient struct {
 	slaveShell
-	log SwitchLog
-	f   *SwitchFollower
+	log       SwitchLog
+	consumers dispatcher
+	f         *SwitchFollower
 	// confirmed receives the master's confirm offset.
 	confirmed  func(store.PhyOffset)
 	awaitFlush func(store.PhyOffset) store.PutStatus // nil without SYNC_FLUSH
@@ -24,8 +25,7 @@ type switchClient struct {
 func startSwitchClient(o *SwitchOptions, id int64, address string, confirmed func(store.PhyOffset),
 	w *witness) *switchClient {
 	c := &switchClient{log: o.Log, f: NewSwitchFollower(o.Log, o.Epochs, o.Slog), confirmed: confirmed,
-		id:         id,
-		awaitFlush: o.AwaitFlush, witness: w}
+		consumers: dispatcherOf(o.Log), id: id, awaitFlush: o.AwaitFlush, witness: w}
 	c.setUp(ClientOptions{Log: o.Log, Clock: o.Clock, Slog: o.Slog, Live: o.Live, Dial: o.Dial, MasterRange: o.MasterRange}, c)
 	c.address = address
 	c.Start()
@@ -93,7 +93,7 @@ func (c *switchClient) due(nowMillis, heartbeatMillis int64) (frame []byte, ok b
 	return frame, ok, nil
 }
 
-func (c *switchClient) unreported() int64 { return c.f.Unreported() }
+func (c *switchClient) dispatch() { c.consumers.Dispatch() }
 
 // nextReport is when the master has been silent for too long, before the handshake: there is nothing to report then.
 func (c *switchClient) nextReport(live *Live) int64 {

@@ -13,7 +13,7 @@ import (
 type switchConnection struct {
 	replicaConn
 	s       *AutoSwitchHAService
-	confirm store.PhyOffset // of the current turn; used by push only
+	confirm store.PhyOffset // of the current turn; guarded by sending
 
 	// guarded by mu
 	link       *SwitchLink
@@ -24,6 +24,7 @@ type switchConnection struct {
 func newSwitchConnection(s *AutoSwitchHAService, conn net.Conn) *switchConnection {
 	c := &switchConnection{s: s, link: NewSwitchLink(s.o.Epochs, clock.Steady(s.o.Clock))}
 	c.setUp(conn, s.o.Log, s.o.Clock, s.o.Live, c)
+	c.labels = &s.labels
 	return c
 }
 
@@ -94,10 +95,10 @@ func (c *switchConnection) begun() bool {
 	return c.link.Started()
 }
 
-func (c *switchConnection) more() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.link.Started() && c.link.Next() < c.s.o.Log.MaxPhyOffset()
+func (c *switchConnection) awaited(live *Live) bool { return c.s.waits(live) }
+
+func (c *switchConnection) position() (next, ack store.PhyOffset, begun bool) {
+	return c.link.Next(), c.link.Ack(), c.link.Started()
 }
 
 func (c *switchConnection) due(nowMillis, heartbeatMillis int64, logEnd store.PhyOffset) (SwitchSend, int64, bool) {
@@ -134,5 +135,5 @@ func (c *switchConnection) sent(n int, nowMillis int64) {
 
 // linger is true when the turn did not fill a frame and no producer waits for the slave.
 func (c *switchConnection) linger(live *Live, n, frame, _ int) bool {
-	return n < frame && !c.s.waits(live)
+	return n < frame && !c.awaited(live)
 }

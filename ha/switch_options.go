@@ -26,6 +26,29 @@ type SwitchLog interface {
 	DispatchBehindBytes() int64
 }
 
+// dispatcher is a SwitchLog whose consumers are served by the goroutine that confirms, which saves a wake-up of another.
+type dispatcher interface {
+	// SetConfirmed is ConfirmTo, but Dispatch must follow.
+	SetConfirmed(p store.PhyOffset)
+	// Dispatch does not wait. It runs the store's listeners, so the caller holds no lock.
+	Dispatch()
+}
+
+var _ dispatcher = (*store.MessageStore)(nil)
+
+// selfDispatching is the dispatcher of any other SwitchLog.
+type selfDispatching struct{ SwitchLog }
+
+func (l selfDispatching) SetConfirmed(p store.PhyOffset) { l.ConfirmTo(p) }
+func (selfDispatching) Dispatch()                        {}
+
+func dispatcherOf(log SwitchLog) dispatcher {
+	if d, ok := log.(dispatcher); ok {
+		return d
+	}
+	return selfDispatching{log}
+}
+
 // SwitchOptions of an AutoSwitchHAService.
 type SwitchOptions struct {
 	Log   SwitchLog

@@ -31,10 +31,14 @@ var (
 //
 // What a put costs: one lock and a look at the acknowledgements of the set; see GroupTransferService for one that waits.
 type AutoSwitchHAService struct {
-	o        SwitchOptions
-	listener net.Listener // nil before Start
+	o         SwitchOptions
+	consumers dispatcher
+	listener  net.Listener // nil before Start
 
 	role sync.Mutex // one change of role at a time; before mu
+	// labels is held while a master's epochs change, which waits for the disk. No frame is made meanwhile, so none has bytes
+	// of a new epoch under the old one's number, and a put that would make one does not wait. After role, before mu.
+	labels sync.RWMutex
 
 	mu      sync.Mutex
 	set     SyncSet
@@ -81,7 +85,7 @@ func NewAutoSwitchHAService(o SwitchOptions) (*AutoSwitchHAService, error) {
 	s := &AutoSwitchHAService{o: o, byID: map[int64]*switchConnection{}, epoch: NoEpoch, shown: noEnd,
 		stop: make(chan struct{}), look: make(chan struct{}, 1), deposedAt: noEnd,
 		unflushed: make(chan struct{}, 1), witness: openWitness(&o)}
-	s.links.log = o.Log
+	s.links.log, s.consumers = o.Log, dispatcherOf(o.Log)
 	s.confirm.Store(int64(o.Log.DispatchedWhere()))
 	if err := o.Epochs.TruncateSuffix(o.Log.MaxPhyOffset() + 1); err != nil { // what a crash took has no epoch either
 		return nil, err
@@ -131,10 +135,12 @@ func (s *AutoSwitchHAService) BecomeMaster(ctx context.Context, id int64, master
 		s.SetSyncStateSet(set, setEpoch)
 		return nil
 	}
+	s.labels.Lock()
 	end, err := s.o.Log.RecordStart(s.o.Log.MaxPhyOffset()) // write buffers may be in the middle of a record
 	if err == nil {
 		err = s.beginEpoch(masterEpoch, end)
 	}
+	s.labels.Unlock()
 	if err != nil {
 		return err
 	}
@@ -321,11 +327,11 @@ func (s *AutoSwitchHAService) leave() {
 	}
 }
 
-// follows applies the confirm offset that a slave has received.
+// follows applies the confirm offset that a slave has received. The client dispatches after its report.
 func (s *AutoSwitchHAService) follows(confirmed store.PhyOffset) {
 	s.followed.Store(true)
 	s.confirm.Store(int64(confirmed))
-	s.o.Log.ConfirmTo(confirmed)
+	s.consumers.SetConfirmed(confirmed)
 }
 
 // SetMaster says where the master's HA port is, "" = nowhere for now.
@@ -354,8 +360,15 @@ func (s *AutoSwitchHAService) AlterRefused() {
 // publish computes the confirm offset and passes it to the store. The caller holds mu, and calls the group's
 // advance after releasing it.
 func (s *AutoSwitchHAService) publish() {
+	if s.confirmAnew() {
+		s.o.Log.ConfirmTo(s.shown)
+	}
+}
+
+// confirmAnew computes the confirm offset, and reports whether shown has changed. The caller holds mu.
+func (s *AutoSwitchHAService) confirmAnew() (changed bool) {
 	if !s.set.Leading() {
-		return
+		return false
 	}
 	live, end := s.o.Live(), s.o.Log.MaxPhyOffset()
 	s.set.quorum = live.Majority / 2
@@ -380,10 +393,8 @@ func (s *AutoSwitchHAService) publish() {
 	if live.Majority <= 1 {
 		s.copiedTo = max(s.copiedTo, s.copied(s.need(live), end))
 	}
-	if bound != s.shown {
-		s.shown = bound
-		s.o.Log.ConfirmTo(bound)
-	}
+	changed, s.shown = bound != s.shown, bound
+	return changed
 }
 
 // confirmMajority advances the confirm offset in quorum mode and returns it. The caller holds mu.
@@ -449,7 +460,10 @@ func (s *AutoSwitchHAService) keepSet() {
 		}
 		s.lookNow()
 		s.witness.save(running)
-		if err := s.o.Epochs.TruncatePrefix(s.o.Log.MinPhyOffset()); err != nil {
+		s.labels.Lock()
+		err := s.o.Epochs.TruncatePrefix(s.o.Log.MinPhyOffset())
+		s.labels.Unlock()
+		if err != nil {
 			s.o.Slog.Error("epochs that have expired are kept", "err", err)
 		}
 	}

@@ -74,8 +74,14 @@ func (s *AutoSwitchHAService) acked(c *switchConnection, id int64, ack store.Phy
 		return
 	}
 	look := s.set.Acked(id, ack, s.o.Log.MaxPhyOffset(), clock.Steady(s.o.Clock))
-	s.publish()
+	changed := s.confirmAnew()
+	if changed {
+		s.consumers.SetConfirmed(s.shown)
+	}
 	s.mu.Unlock()
+	if changed {
+		s.consumers.Dispatch()
+	}
 	group.advance()
 	if look {
 		s.lookSoon()
