@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"os"
@@ -160,7 +161,7 @@ func (c *replicaConn) turn() (next pause, err error) {
 		err = c.out.write()
 	}
 	if c.caughtUp && c.out.raw != nil && c.protocol.awaited(live) && (next.state == senderAsleep || next.limit == 0) {
-		next = pause{senderDozing, min(dozeTime, live.HeartbeatInterval)}
+		next = pause{senderDozing, min(dozeTime, cmp.Or(next.limit, live.HeartbeatInterval))}
 	}
 	c.caughtUp = false
 	return next, err

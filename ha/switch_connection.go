@@ -106,7 +106,11 @@ func (c *switchConnection) due(nowMillis, heartbeatMillis int64, logEnd store.Ph
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	what, ok := c.link.Due(nowMillis, heartbeatMillis, logEnd, c.confirm)
-	return what, c.link.IdleMillis(nowMillis, heartbeatMillis), ok
+	idle := c.link.IdleMillis(nowMillis, heartbeatMillis)
+	if left := c.link.wroteAt + confirmMillis - nowMillis; left > 0 && c.link.confirm < c.link.next {
+		idle = min(idle, left) // a put may have written the last frame a while ago
+	}
+	return what, idle, ok
 }
 
 func (c *switchConnection) control(s SwitchSend, nowMillis int64, logEnd store.PhyOffset) {
