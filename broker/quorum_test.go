@@ -119,13 +119,15 @@ func TestQuorumMovesTheRole(t *testing.T) {
 			s.end(c)
 			g.inSync(c, 3)
 
+			end := c.store.DispatchedWhere()
 			req := codec.NewRequest(codec.ReqControllerElectMaster)
 			codec.EncodeHeader(req, &codec.ElectMasterRequestHeader{ClusterName: "DefaultCluster",
 				BrokerName: "broker-a",
 				BrokerID:   2, DesignateElect: true})
 			_, err = g.client.Do(t.Context(), onlyController, req)
 			require.NoError(t, err)
-			b.eventually(func() bool { return !b.self.IsSlave() })
+			// With SYNC_FLUSH it holds requests back until a slave has confirmed the end of its log.
+			b.eventually(func() bool { return !b.self.IsSlave() && b.store.DispatchedWhere() >= end })
 			for q := range 4 {
 				require.Equal(t, c.store.MaxOffset("T", int32(q)), b.store.MaxOffset("T", int32(q)))
 			}
