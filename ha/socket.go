@@ -25,7 +25,7 @@ type socket struct {
 
 func newSocket(conn net.Conn) *socket {
 	s := &socket{conn: conn}
-	if haveRawCalls {
+	if _, bare := conn.(*net.TCPConn); bare && haveRawCalls { // a wrapper may hold bytes that it has read ahead
 		s.raw = rawConn(conn)
 	}
 	s.tryRead = func(fd uintptr) bool {

@@ -59,6 +59,26 @@ func TestSocket(t *testing.T) {
 	f(net.Pipe())
 }
 
+// sniffed is a socket of which a listener has read the beginning.
+type sniffed struct {
+	*net.TCPConn
+	all io.Reader
+}
+
+func (s sniffed) Read(p []byte) (int, error) { return s.all.Read(p) }
+
+func TestSocketKeepsWhatWasReadAhead(t *testing.T) {
+	a, b := socketPair(t)
+	_, err := a.Write([]byte("y"))
+	require.NoError(t, err)
+	s, buf := newSocket(sniffed{b.(*net.TCPConn), io.MultiReader(bytes.NewReader([]byte("x")), b)}), make([]byte, 1)
+	for _, want := range []string{"x", "y"} {
+		_, err = s.read(buf, testWait)
+		require.NoError(t, err)
+		require.Equal(t, want, string(buf))
+	}
+}
+
 func TestWriteToAFullSocketEnds(t *testing.T) {
 	_, b := socketPair(t)
 	require.ErrorIs(t, newSocket(b).write(make([]byte, 64<<20), time.Millisecond), os.ErrDeadlineExceeded)
