@@ -66,7 +66,7 @@ var truncated = regexp.MustCompile(`maxPhyOffsetOfConsumeQueue\((\d+)\) >= proce
 // being filled, a table that Java rewrites every few seconds and had moved to its backup.
 var afterCrash = regexp.MustCompile(`half message|illegal magic code|CRC check failed|commit log cut|recovery cut a file|` +
 	`removed bytes are kept|index file removed|maxPhyOffsetOfConsumeQueue|checkMessageAndReturnSize failed|` +
-	`its backup is in force.*/((delay|consumer)Offset\.json|transactionMetrics) |` +
+	`its backup is in force.*/((delayOffset|consumerOffset|consumerOrderInfo)\.json|transactionMetrics) |` +
 	`delay offset is outside|truncate|Maybe try to build consume queue repeatedly`)
 
 // requireQuiet checks that the life complained of nothing that was not to be expected.
