@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/broker/pop"
 	"skylark/codec"
 )
 
@@ -74,4 +75,29 @@ func TestNewMasterServesBeforeItsEnginesStart(t *testing.T) {
 		s.mustAck(popped[0])
 		require.Equal(t, codec.RespNoMessage, s.ack(popped[0]).Code, "a receipt is good once")
 	}))
+}
+
+// Popping them at once would give the messages a second check point, and the first would return them after their acks.
+func TestNewMasterAdoptsCheckPointsWithoutAStateRecord(t *testing.T) {
+	g := startGuided(t)
+	const conf = "allAckInSyncStateSet=true\n" + popConf
+	p := &replicaPair{g, g.broker(conf), g.broker(conf)}
+	p.awaitLink()
+	m, s := p.master, p.slave
+	m.createTopic("T", 1, 6)
+	for _, name := range []string{"m0", "m1", "m2", "m3", "m4", "m5"} {
+		m.mustSend("T", 0, "", name)
+	}
+	m.waitQueue("T", 0, 6)
+	m.mustAck(m.popN("T", 1, time.Minute)[0])
+	m.state.Follow() // it dies before its next state record
+	for range 2 {
+		resp, err := m.receive.Engine().Pop(&pop.Request{Topic: "T", Group: "g", MaxMsgs: 2,
+			Invisible: time.Minute.Milliseconds()})
+		require.NoError(t, err)
+		require.Equal(t, 2, resp.Count)
+	}
+	m.awaitCopy(s)
+	p.failOver()
+	require.Equal(t, []string{"m5"}, popTexts(s.popN("T", 32, time.Minute)))
 }

@@ -88,6 +88,7 @@ func (node *Node) startServing(inherited store.PhyOffset) {
 			node.o.Log.Error("the previous master's topic deletions are not finished", "error", err)
 		}
 		node.correctReviveOffsets()
+		node.o.Receive.Engine().AdoptCheckPoints(node.epochBefore(inherited), inherited)
 		release() // a timer that did not stand by may take long to load
 		if err := node.startEngines(); err != nil {
 			node.o.Log.Error("timer not started", "error", err)
@@ -109,6 +110,16 @@ func (node *Node) startServing(inherited store.PhyOffset) {
 		}
 		finish()
 	})
+}
+
+// epochBefore returns where the epoch of the byte before end begins.
+func (node *Node) epochBefore(end store.PhyOffset) (start store.PhyOffset) {
+	for _, e := range node.controlled.ha.EpochEntries() {
+		if e.StartOffset < end {
+			start = e.StartOffset
+		}
+	}
+	return start
 }
 
 // advanceVersions gives the tables versions that are newer than those of any earlier master.
