@@ -58,14 +58,20 @@ func TestPopFailover(t *testing.T) {
 	b.stop()
 }
 
-// A timer that did not stand by may take seconds to load.
-func TestNewMasterServesBeforeItsEnginesStart(t *testing.T) {
+// startPopPair returns two replicas under a controller, with a topic T of one queue.
+func startPopPair(t *testing.T) *replicaPair {
 	g := startGuided(t)
 	const conf = "allAckInSyncStateSet=true\n" + popConf
 	p := &replicaPair{g, g.broker(conf), g.broker(conf)}
 	p.awaitLink()
+	p.master.createTopic("T", 1, 6)
+	return p
+}
+
+// A timer that did not stand by may take seconds to load.
+func TestNewMasterServesBeforeItsEnginesStart(t *testing.T) {
+	p := startPopPair(t)
 	m, s := p.master, p.slave
-	m.createTopic("T", 1, 6)
 	m.mustSend("T", 0, "", "m")
 	m.waitQueue("T", 0, 1)
 	popped := m.popN("T", 1, time.Minute)
@@ -79,12 +85,8 @@ func TestNewMasterServesBeforeItsEnginesStart(t *testing.T) {
 
 // Popping them at once would give the messages a second check point, and the first would return them after their acks.
 func TestNewMasterAdoptsCheckPointsWithoutAStateRecord(t *testing.T) {
-	g := startGuided(t)
-	const conf = "allAckInSyncStateSet=true\n" + popConf
-	p := &replicaPair{g, g.broker(conf), g.broker(conf)}
-	p.awaitLink()
+	p := startPopPair(t)
 	m, s := p.master, p.slave
-	m.createTopic("T", 1, 6)
 	for _, name := range []string{"m0", "m1", "m2", "m3", "m4", "m5"} {
 		m.mustSend("T", 0, "", name)
 	}

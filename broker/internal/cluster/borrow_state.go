@@ -19,12 +19,7 @@ type borrowing struct {
 // borrowState gets the state from a slave if this broker was elected before it had a snapshot, or has lost its
 // checkpoint. confirmed is how far it knew its log to be confirmed as a slave.
 func (node *Node) borrowState(ctx context.Context, confirmed store.PhyOffset) {
-	s, b := node.controlled, borrowing{epochStart: -1}
-	for _, e := range s.ha.EpochEntries() {
-		if e.StartOffset < confirmed {
-			b.epochStart = e.StartOffset
-		}
-	}
+	s, b := node.controlled, borrowing{epochStart: node.epochBefore(confirmed)}
 	if b.epochStart < 0 || !node.o.State.LacksImage() {
 		return
 	}

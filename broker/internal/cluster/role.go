@@ -112,8 +112,9 @@ func (node *Node) startServing(inherited store.PhyOffset) {
 	})
 }
 
-// epochBefore returns where the epoch of the byte before end begins.
-func (node *Node) epochBefore(end store.PhyOffset) (start store.PhyOffset) {
+// epochBefore returns where the epoch of the byte before end begins, or -1 if it has none.
+func (node *Node) epochBefore(end store.PhyOffset) store.PhyOffset {
+	start := store.PhyOffset(-1)
 	for _, e := range node.controlled.ha.EpochEntries() {
 		if e.StartOffset < end {
 			start = e.StartOffset
