@@ -43,6 +43,7 @@ final class OrderlyMember {
 
     public static void main(String[] args) throws Exception {
         DefaultMQPushConsumer c = new DefaultMQPushConsumer(args[0]);
+        c.setHeartbeatBrokerInterval(Scenario.HEARTBEAT_MILLIS);
         c.setNamesrvAddr(Harness.NAMESRV);
         c.setInstanceName(Harness.uniq());
         c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);

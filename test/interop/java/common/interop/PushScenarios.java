@@ -137,9 +137,6 @@ final class PushScenarios {
             String g = s.group();
             DefaultMQPushConsumer c = s.push(g);
             Compat.broadcast(c);
-            // Its first rebalance raises the subscription's version just when the first periodic heartbeat may be under way.
-            // The client then leaves out the one that announces it, and any broker refuses its pulls until the next.
-            c.setHeartbeatBrokerInterval(5000);
             c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_LAST_OFFSET);
             c.subscribe(topic, "*");
             Received r = new Received(c);

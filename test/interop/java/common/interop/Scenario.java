@@ -18,6 +18,13 @@ import java.util.Map;
 
 /** What a scenario uses: topics and groups of its own, and clients that are closed after it. */
 final class Scenario {
+    /**
+     * A push consumer's first rebalance and its first periodic heartbeat both come after a second.
+     * If they meet, the client leaves out the heartbeat that announces its new subscription
+     * version, and any broker refuses its pulls until the next one. By default that takes 30 s.
+     */
+    static final int HEARTBEAT_MILLIS = 5000;
+
     private final String base;
     private final List<AutoCloseable> open = new ArrayList<>();
     private int names;
@@ -104,6 +111,7 @@ final class Scenario {
         c.setNamesrvAddr(Harness.NAMESRV);
         c.setInstanceName(Harness.uniq());
         c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        c.setHeartbeatBrokerInterval(HEARTBEAT_MILLIS);
         c.setConsumeThreadMin(2);
         c.setConsumeThreadMax(4);
         later(c::shutdown);
