@@ -3,9 +3,13 @@
 package handover
 
 import (
+	"bytes"
 	"os"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
 )
 
 // rebuilds compares the files that a broker wrote while it ran with those that the other one makes of the same CommitLog
@@ -24,9 +28,24 @@ func (r *relay) rebuilds(writer, rebuilder string) {
 	l := r.begin(writer)
 	r.write(l)
 	r.write(l)
+	r.awaitOpMessages(l, 4) // each round commits one transaction and rolls one back
 	r.finish(l, clean)
 	r.rebuild("clean", rebuilder, false)
 	r.rebuild("crashed", rebuilder, true)
+}
+
+// awaitOpMessages waits until op messages name as many transactions as have ended. Java writes them in batches, up to 6 s
+// later, and drops the last batch at a stop. Skylark then adds what is missing, and so has another log to compare.
+func (r *relay) awaitOpMessages(l *life, ended int) {
+	r.t.Helper()
+	require.Eventually(r.t, func() bool {
+		named := 0
+		for _, rec := range l.readQueue(r.t, queueKey{codec.OpHalfTopic, 0}).records {
+			named += len(bytes.FieldsFunc(rec.Body, func(c rune) bool { return c == ',' }))
+		}
+		return named == ended
+	}, time.Minute, 100*time.Millisecond, "%s: op messages for %d transactions", l, ended)
+	r.stored = l.snapshot(r.t, r.stored)
 }
 
 // rebuild lets a broker build the files anew in a copy of the directory, and compares them.
@@ -37,6 +56,13 @@ func (r *relay) rebuild(name, kind string, crashed bool) {
 	require.NoError(r.t, os.RemoveAll(d.store("index")))
 	if crashed {
 		require.NoError(r.t, os.WriteFile(d.store("abort"), nil, 0o644))
+	}
+	if crashed && kind != skylark {
+		// Java begins 3 s before the checkpoint's logicsMsgTimestamp, also if the queues that it speaks of are gone.
+		checkpoint, err := os.ReadFile(d.store("checkpoint"))
+		require.NoError(r.t, err)
+		clear(checkpoint[8:16])
+		require.NoError(r.t, os.WriteFile(d.store("checkpoint"), checkpoint, 0o644))
 	}
 	l := d.start(r.t, kind)
 	l.requireRecovery(r.t, !crashed)
@@ -63,7 +89,7 @@ func (r *relay) requireSameQueues(d *directory, name string) {
 	entries := 0
 	for k, q := range live {
 		entries += len(q.entries) / entryBytes
-		if stored := r.stored[k]; stored != nil { // Java writes the ends of transactions some seconds later
+		if stored := r.stored[k]; stored != nil {
 			require.GreaterOrEqual(r.t, len(q.entries), int(stored.max)*entryBytes, "%s: %s", name, k)
 		}
 	}
