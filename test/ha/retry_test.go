@@ -19,8 +19,8 @@ import (
 // A route still names a broker that has become a slave. The real producers must go on to the other broker.
 func TestProducersRetryElsewhere(t *testing.T) {
 	c := newCluster(t)
-	// The slave's next registration ends the stale one.
-	master, slave := c.node(ours, 0).start(), c.node(ours, 1, "registerNameServerPeriod=60000").start()
+	// The slave knows no name server: a registration of its own would end the stale one.
+	master, slave := c.node(ours, 0).start(), c.node(ours, 1, "namesrvAddr=").start()
 	topic := &body.TopicConfig{TopicName: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: body.SingleTag}
 	require.NoError(t, c.client.CreateTopic(t.Context(), master.addr, topic))
 	req := codec.NewRequest(codec.ReqRegisterBroker)
