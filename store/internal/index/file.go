@@ -17,6 +17,7 @@ const (
 	IndexHeaderBytes = 40
 	indexSlotBytes   = 4
 	indexEntryBytes  = 20
+	endTimestampAt   = 8 // in the header
 	// firstIndexNumber is the number of the first entry; 0 means "none".
 	firstIndexNumber = 1
 )
@@ -35,7 +36,7 @@ func decodeIndexHeader(b []byte) indexHeader {
 	be := binary.BigEndian
 	h := indexHeader{
 		beginTimestamp: int64(be.Uint64(b)),
-		endTimestamp:   int64(be.Uint64(b[8:])),
+		endTimestamp:   int64(be.Uint64(b[endTimestampAt:])),
 		beginPhyOffset: int64(be.Uint64(b[16:])),
 		endPhyOffset:   int64(be.Uint64(b[24:])),
 		slotsUsed:      int32(be.Uint32(b[32:])),
@@ -48,7 +49,7 @@ func decodeIndexHeader(b []byte) indexHeader {
 func (h *indexHeader) put(b []byte) {
 	be := binary.BigEndian
 	be.PutUint64(b, uint64(h.beginTimestamp))
-	be.PutUint64(b[8:], uint64(h.endTimestamp))
+	be.PutUint64(b[endTimestampAt:], uint64(h.endTimestamp))
 	be.PutUint64(b[16:], uint64(h.beginPhyOffset))
 	be.PutUint64(b[24:], uint64(h.endPhyOffset))
 	be.PutUint32(b[32:], uint32(h.slotsUsed))
@@ -214,7 +215,7 @@ func (f *indexFile) append(keys []indexKey) (n int, err error) {
 	if err := f.link(keys[:n]); err != nil {
 		f.unlink(keys[:f.header.count-before.count])
 		f.header = before
-		return 0, fmt.Errorf("store: write index file: %w", err)
+		return 0, fmt.Errorf("store: write index file: %w", errors.Join(err, f.writeHeader()))
 	}
 	return n, nil
 }
@@ -234,6 +235,8 @@ func (f *indexFile) link(keys []indexKey) (err error) {
 	be := binary.BigEndian
 	h, first := &f.header, f.header.count
 	f.buf = f.buf[:0]
+	// Until the header is written, the slots point at nothing. After a crash Java deletes a file that ends in the future.
+	be.PutUint64(f.mapping.Bytes()[endTimestampAt:], math.MaxInt64)
 	for _, k := range keys {
 		slot := f.slot(k.hash)
 		prev := int32(be.Uint32(slot))

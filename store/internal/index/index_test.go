@@ -111,3 +111,31 @@ func TestNextIndexName(t *testing.T) {
 	f("20261130235959998", "20261130235959999")
 	f("20261130235959999", "20261130235960000")
 }
+
+// watchedFile calls before ahead of each write.
+type watchedFile struct {
+	vfs.File
+	before func()
+}
+
+func (w watchedFile) WriteAt(b []byte, at int64) (int, error) {
+	w.before()
+	return w.File.WriteAt(b, at)
+}
+
+// After a crash Java keeps the files that end no later than the last full one, and goes on with their slots. A process that
+// is killed between the slots and the header of a batch must not leave such a file.
+func TestJavaDropsAFileWithHalfABatch(t *testing.T) {
+	const endOfLastFull = 5000
+	f := &indexFile{fs: vfs.NewMem(), path: "/index", slots: 7, maxEntries: 100}
+	require.NoError(t, f.create(800, endOfLastFull))
+	defer func() { require.NoError(t, f.close()) }()
+	var ends []int64
+	f.file = watchedFile{f.file, func() { ends = append(ends, decodeIndexHeader(f.mapping.Bytes()).endTimestamp) }}
+	for i := range int64(2) {
+		_, err := f.append([]indexKey{{hash: 3, phyOffset: 900 + i, storeTimestamp: endOfLastFull}})
+		require.NoError(t, err)
+		require.Greater(t, ends[i], int64(endOfLastFull))
+		require.Equal(t, f.header, decodeIndexHeader(f.mapping.Bytes()))
+	}
+}
