@@ -49,11 +49,11 @@ func decodeIndexHeader(b []byte) indexHeader {
 func (h *indexHeader) put(b []byte) {
 	be := binary.BigEndian
 	be.PutUint64(b, uint64(h.beginTimestamp))
-	be.PutUint64(b[endTimestampAt:], uint64(h.endTimestamp))
 	be.PutUint64(b[16:], uint64(h.beginPhyOffset))
 	be.PutUint64(b[24:], uint64(h.endPhyOffset))
 	be.PutUint32(b[32:], uint32(h.slotsUsed))
 	be.PutUint32(b[36:], uint32(h.count))
+	be.PutUint64(b[endTimestampAt:], uint64(h.endTimestamp)) // last: it ends markTorn
 }
 
 // indexKey is one key of one record on its way into the index.
@@ -129,6 +129,10 @@ func (f *indexFile) writeHeader() (err error) {
 	f.header.put(f.mapping.Bytes())
 	return nil
 }
+
+// markTorn comes before a change of slots, and holds until the header is written. After a crash Java deletes a file that
+// ends in the future; it would trust the slots of one that ends with the last full file.
+func (f *indexFile) markTorn() { binary.BigEndian.PutUint64(f.mapping.Bytes()[endTimestampAt:], math.MaxInt64) }
 
 // load reads the header of an existing file. Any other length than the configured one is ErrCorrupt.
 func (f *indexFile) load() (err error) {
@@ -235,8 +239,7 @@ func (f *indexFile) link(keys []indexKey) (err error) {
 	be := binary.BigEndian
 	h, first := &f.header, f.header.count
 	f.buf = f.buf[:0]
-	// Until the header is written, the slots point at nothing. After a crash Java deletes a file that ends in the future.
-	be.PutUint64(f.mapping.Bytes()[endTimestampAt:], math.MaxInt64)
+	f.markTorn()
 	for _, k := range keys {
 		slot := f.slot(k.hash)
 		prev := int32(be.Uint32(slot))
@@ -328,6 +331,7 @@ func (f *indexFile) restore(m checkpoint.IndexMark) (err error) {
 		return fmt.Errorf("store: open index file %s: %w", f.path, err)
 	}
 	be := binary.BigEndian
+	f.markTorn()
 	clear(f.mapping.Bytes()[IndexHeaderBytes:])
 	f.header = indexHeader{beginTimestamp: m.BeginTimestamp, endTimestamp: m.EndTimestamp,
 		beginPhyOffset: m.BeginPhyOffset, endPhyOffset: m.EndPhyOffset, count: m.Count}

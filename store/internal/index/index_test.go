@@ -8,6 +8,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
+	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/testutil"
 )
 
@@ -112,7 +113,7 @@ func TestNextIndexName(t *testing.T) {
 	f("20261130235959999", "20261130235960000")
 }
 
-// watchedFile calls before ahead of each write.
+// watchedFile calls before ahead of each read and write.
 type watchedFile struct {
 	vfs.File
 	before func()
@@ -123,9 +124,14 @@ func (w watchedFile) WriteAt(b []byte, at int64) (int, error) {
 	return w.File.WriteAt(b, at)
 }
 
+func (w watchedFile) ReadAt(b []byte, at int64) (int, error) {
+	w.before()
+	return w.File.ReadAt(b, at)
+}
+
 // After a crash Java keeps the files that end no later than the last full one, and goes on with their slots. A process that
-// is killed between the slots and the header of a batch must not leave such a file.
-func TestJavaDropsAFileWithHalfABatch(t *testing.T) {
+// is killed while it changes slots, for a batch or in its recovery, must not leave such a file.
+func TestJavaDropsAFileWithTornSlots(t *testing.T) {
 	const endOfLastFull = 5000
 	f := &indexFile{fs: vfs.NewMem(), path: "/index", slots: 7, maxEntries: 100}
 	require.NoError(t, f.create(800, endOfLastFull))
@@ -138,4 +144,7 @@ func TestJavaDropsAFileWithHalfABatch(t *testing.T) {
 		require.Greater(t, ends[i], int64(endOfLastFull))
 		require.Equal(t, f.header, decodeIndexHeader(f.mapping.Bytes()))
 	}
+	require.NoError(t, f.restore(checkpoint.IndexMark{Count: 2, EndTimestamp: endOfLastFull}))
+	require.Greater(t, ends[2], int64(endOfLastFull))
+	require.Equal(t, f.header, decodeIndexHeader(f.mapping.Bytes()))
 }
