@@ -85,7 +85,7 @@ func (r *Repairer) RepairLog(from, to int64) error {
 // check audits the log from one record boundary towards another and repairs what it finds. prepare may adjust the audit.
 // It returns how far it came, which is less than to if the audit's visit or maxPatches ended the walk.
 func (r *Repairer) check(from, to int64, prepare func(a *Audit)) (reached int64, err error) {
-	generation := r.queues.Version().Load()
+	generation, began := r.queues.Version().Load(), int64(r.dispatched())
 	a := auditOf(r.cl, r.queues)
 	a.entriesTo, a.collect, a.storeTimestamp = to, true, r.cl.EarliestTimestamp()
 	if prepare != nil {
@@ -103,7 +103,7 @@ func (r *Repairer) check(from, to int64, prepare func(a *Audit)) (reached int64,
 	if len(a.damage) == 0 && len(a.patches) == 0 {
 		return a.end, nil
 	}
-	return a.end, r.change(generation, func() error { return errors.Join(r.patchQueues(a.patches), r.markLost(a)) })
+	return a.end, r.change(generation, func() error { return errors.Join(r.patchQueues(a.patches, began), r.markLost(a)) })
 }
 
 // checkAll is check up to the end of a range.
@@ -151,8 +151,18 @@ func (r *Repairer) markLost(a *Audit) (err error) {
 	return err
 }
 
-// patchQueues writes entries. The caller holds the lock of the queues.
-func (r *Repairer) patchQueues(patches []queue.Patch) (err error) {
+// startsFrom tells that the first message of a queue, that of offset 0, lies at a position of the log or behind it.
+func (r *Repairer) startsFrom(cq queue.Queue, phyOffset int64) bool {
+	if e := cq.At(0); e.PhyOffset < phyOffset || e.Base != 0 {
+		return false
+	}
+	_, state := queue.Examine(r.cl, cq, 0, record.CheckLengths)
+	return state == queue.EntryIntact
+}
+
+// patchQueues writes the entries of an audit, which began when the dispatch was at an offset. The caller holds the lock of
+// the queues.
+func (r *Repairer) patchQueues(patches []queue.Patch, began int64) (err error) {
 	byQueue := make(map[base.QueueKey][]queue.Patch)
 	for _, p := range patches {
 		byQueue[p.QueueKey] = append(byQueue[p.QueueKey], p)
@@ -160,8 +170,8 @@ func (r *Repairer) patchQueues(patches []queue.Patch) (err error) {
 	var fitting []queue.Patch
 	for k, patches := range byQueue {
 		cq := r.queues.Lookup(k.Topic, k.QueueID)
-		if cq == nil {
-			continue // a topic that Java's broker deleted
+		if cq == nil || r.startsFrom(cq, began) {
+			continue // a topic that Java's broker deleted, and that may have been made again since the audit looked
 		}
 		all := len(patches)
 		patches = slices.DeleteFunc(patches, func(p queue.Patch) bool {
