@@ -25,9 +25,9 @@ const (
 	groupFifo = "GID_handover_fifo"
 	// popHidden outlives the relay.
 	popHidden = 10 * time.Minute
-	// popSoon is over soon after a Java broker has taken over from one that stops or dies at once. Not before: the timer of
-	// Java gives out what is overdue at its start in any order, acks before their check points, and forgets them.
-	popSoon = 12 * time.Second
+	// popSoon is over soon after the next broker has taken over. Java must be running by then, also on a busy machine: its
+	// timer gives out what is overdue at its start in any order, acks before their check points, and forgets them.
+	popSoon, popSoonForJava = 12 * time.Second, 50 * time.Second
 	// checkPointLead is how long before the end of an invisible time the timer gives out its check point.
 	checkPointLead = time.Second
 	// popBack is how long a message may take to come back.
@@ -49,6 +49,7 @@ type popClient struct {
 	l *life
 	// done are the messages that were acknowledged in any life: they must not come again.
 	done map[string]bool
+	soon time.Duration // the invisible time of what comes back in the next life
 }
 
 // pops hands a broker over in the middle of POP: what is acknowledged never comes again, what is not does, at its time,
@@ -59,9 +60,12 @@ func (r *relay) pops(legs ...leg) {
 	var held []popped  // receipts that the next life gets
 	var order []string // of the orderly queue, what comes next
 	var due int64      // when the timer gives out the last check point of back, ms
-	for _, leg := range legs {
+	for i, leg := range legs {
 		l := r.d.start(r.t, leg.kind)
-		c := &popClient{r: r, l: l, done: done}
+		c := &popClient{r: r, l: l, done: done, soon: popSoon}
+		if i+1 < len(legs) && legs[i+1].kind != skylark {
+			c.soon = popSoonForJava
+		}
 		if l.number == 1 {
 			c.makeTopics()
 		}
@@ -206,7 +210,7 @@ func (c *popClient) popAll(topic, group, kind string, n int, invisible time.Dura
 // write leaves messages of every kind: back come again in the next life, held are receipts that it gets.
 func (c *popClient) write() (back []string, held []popped, due int64) {
 	c.r.t.Helper()
-	soon := c.popAll(topicPop, groupPop, "soon", 6, popSoon, false)
+	soon := c.popAll(topicPop, groupPop, "soon", 6, c.soon, false)
 	for i, m := range soon {
 		if i%2 == 0 {
 			c.ack(topicPop, groupPop, m)
@@ -220,11 +224,11 @@ func (c *popClient) write() (back []string, held []popped, due int64) {
 		case 0:
 			c.ack(topicPop, groupPop, m)
 		case 1: // not for so long any more
-			changed := c.change(groupPop, m, popSoon).receipt
+			changed := c.change(groupPop, m, c.soon).receipt
 			due = changed.PopTime + changed.Invisible - checkPointLead.Milliseconds()
 			back = append(back, m.name)
 		case 2: // changed, then acknowledged by the new receipt
-			c.ack(topicPop, groupPop, c.change(groupPop, m, popSoon))
+			c.ack(topicPop, groupPop, c.change(groupPop, m, c.soon))
 		case 3:
 			held = append(held, m)
 		}
@@ -232,11 +236,19 @@ func (c *popClient) write() (back []string, held []popped, due int64) {
 	return back, held, due
 }
 
+// backLimit is popBack, and the longer time that messages for Java are invisible.
+func (c *popClient) backLimit() time.Duration {
+	if c.l.java() {
+		return popBack + popSoonForJava - popSoon
+	}
+	return popBack
+}
+
 // awaitBack waits until all that was left comes again, once each, and nothing else does.
 func (c *popClient) awaitBack(want []string) {
 	c.r.t.Helper()
 	var got []string
-	c.until(popBack, fmt.Sprint(want), func() bool {
+	c.until(c.backLimit(), fmt.Sprint(want), func() bool {
 		for _, m := range c.pop(topicPop, groupPop, 32, popHidden, false) {
 			require.EqualValues(c.r.t, 1, m.reconsume, "%s: %s", c.l, m.name)
 			got = append(got, m.name)
@@ -252,11 +264,11 @@ func (c *popClient) awaitBack(want []string) {
 // writeOrder leaves an orderly pop in its middle: the first is acknowledged, the last too, the second comes later.
 func (c *popClient) writeOrder() (next []string) {
 	c.r.t.Helper()
-	got := c.popAll(topicFifo, groupFifo, "fifo", fifoCount, popSoon, true)
+	got := c.popAll(topicFifo, groupFifo, "fifo", fifoCount, c.soon, true)
 	c.ack(topicFifo, groupFifo, got[0])
 	c.ack(topicFifo, groupFifo, got[fifoCount-1])
-	c.change(groupFifo, got[1], popSoon)
-	require.Empty(c.r.t, c.pop(topicFifo, groupFifo, 32, popSoon, true), "%s: the queue is blocked", c.l)
+	c.change(groupFifo, got[1], c.soon)
+	require.Empty(c.r.t, c.pop(topicFifo, groupFifo, 32, c.soon, true), "%s: the queue is blocked", c.l)
 	for _, m := range got[1:] {
 		next = append(next, m.name)
 	}
@@ -273,7 +285,7 @@ func (c *popClient) awaitOrder(want []string) {
 		want = want[:len(want)-1]
 	}
 	var got []popped
-	c.until(popBack, fmt.Sprint(want), func() bool {
+	c.until(c.backLimit(), fmt.Sprint(want), func() bool {
 		got = c.pop(topicFifo, groupFifo, 32, popHidden, true)
 		return len(got) > 0
 	})
