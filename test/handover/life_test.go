@@ -53,6 +53,8 @@ type directory struct {
 	port  int    // of its brokers
 	props map[string]string
 	lives int
+	// timerKilled tells that the last broker with a timer was killed.
+	timerKilled bool
 }
 
 // newDirectory makes an empty one. Directories with different slots can have brokers at the same time.
@@ -84,8 +86,10 @@ type life struct {
 
 	end       func(kill bool) error
 	logs      []logFile
-	afterKill bool   // what it found was killed
-	expected  string // part of a complaint that belongs to the scenario
+	afterKill bool // what it found was killed
+	// timerKilled tells that the last broker with a timer before it was.
+	timerKilled bool
+	expected    string // part of a complaint that belongs to the scenario
 }
 
 func (l *life) java() bool { return l.kind != skylark }
@@ -96,7 +100,8 @@ func (l *life) String() string { return fmt.Sprintf("life %d (%s)", l.number, l.
 func (d *directory) start(t *testing.T, kind string) *life {
 	t.Helper()
 	d.lives++
-	l := &life{dir: d, kind: kind, number: d.lives, addr: rig.Local(d.port), ctx: context.Background()}
+	l := &life{dir: d, kind: kind, number: d.lives, addr: rig.Local(d.port), ctx: context.Background(),
+		timerKilled: d.timerKilled}
 	if l.java() {
 		l.startJava(t)
 	} else {
@@ -172,6 +177,9 @@ func (l *life) finish(kill bool) error {
 	}
 	end := l.end
 	l.end = nil
+	if l.kind != java49 {
+		l.dir.timerKilled = kill
+	}
 	err := end(kill)
 	l.client.Close()
 	return err

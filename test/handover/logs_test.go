@@ -69,6 +69,9 @@ var afterCrash = regexp.MustCompile(`half message|illegal magic code|CRC check f
 	`its backup is in force.*/((delayOffset|consumerOffset|consumerOrderInfo)\.json|transactionMetrics) |` +
 	`delay offset is outside|truncate|Maybe try to build consume queue repeatedly`)
 
+// timerCut is what the timer says of units behind its checkpoint, after kill -9. Java 4.9 has no timer and leaves them.
+const timerCut = "the end of the timer log was cut off"
+
 // requireQuiet checks that the life complained of nothing that was not to be expected.
 func (l *life) requireQuiet(t *testing.T, afterKill bool) {
 	t.Helper()
@@ -78,7 +81,7 @@ func (l *life) requireQuiet(t *testing.T, afterKill bool) {
 			if !complaint.MatchString(line) || harmless.MatchString(line) || afterKill && afterCrash.MatchString(line) {
 				continue
 			}
-			if l.expected != "" && strings.Contains(line, l.expected) {
+			if l.expected != "" && strings.Contains(line, l.expected) || l.timerKilled && strings.Contains(line, timerCut) {
 				continue
 			}
 			if m := truncated.FindStringSubmatch(line); m != nil && m[1] == m[2] {
