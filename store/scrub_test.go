@@ -110,6 +110,22 @@ func TestScrubberLeavesATopicThatIsMadeAgain(t *testing.T) {
 	}
 }
 
+// The new queue need not begin at 0: it goes on behind what an archive has.
+func TestScrubberLeavesAQueueThatBeginsLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sp, again := newSpecimen(t, 400, nil), base.QueueKey{Topic: "U"}
+		require.NoError(t, sp.stopped.RemoveAll("/store/consumequeue/U"))
+		require.NoError(t, vfs.WriteFileAtomic(sp.stopped, "/store/lock", []byte(checkpoint.JavaLockContent), false))
+		s, _ := scrubbedStore(t, sp.stopped, nil)
+		elapse(5 * time.Second)
+		require.Equal(t, "0", s.RuntimeInfo()["scrubPasses"])
+		require.NoError(t, s.queues.StartAt(again, 90, s.MaxPhyOffset()))
+		mustPut(t, s, testMessage("U", 0, "new"))
+		elapse(3 * time.Minute)
+		require.Equal(t, "new", consume(t, s, again)[90])
+	})
+}
+
 func TestScrubberRebuildsTheIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sp, rnd := newSpecimen(t, 500, nil), rand.New(rand.NewPCG(5, 6))

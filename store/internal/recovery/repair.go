@@ -151,13 +151,16 @@ func (r *Repairer) markLost(a *Audit) (err error) {
 	return err
 }
 
-// startsFrom tells that the first message of a queue, that of offset 0, lies at a position of the log or behind it.
-func (r *Repairer) startsFrom(cq queue.Queue, phyOffset int64) bool {
-	if e := cq.At(0); e.PhyOffset < phyOffset || e.Base != 0 {
-		return false
+// overtaken tells that one of a queue's patches, which ascend, is for an entry that was appended after the dispatch was at
+// began. The queue is then not the one for which they were made. The caller holds the lock of the queues.
+func (r *Repairer) overtaken(cq queue.Queue, patches []queue.Patch, began int64) bool {
+	for _, p := range slices.Backward(patches) {
+		if p.Index < cq.Indexes().To { // appended entries are the last ones
+			e, state := queue.Examine(r.cl, cq, p.Index, record.CheckLengths)
+			return e.PhyOffset >= began && state != queue.EntrySuspect
+		}
 	}
-	_, state := queue.Examine(r.cl, cq, 0, record.CheckLengths)
-	return state == queue.EntryIntact
+	return false
 }
 
 // patchQueues writes the entries of an audit, which began when the dispatch was at an offset. The caller holds the lock of
@@ -170,7 +173,8 @@ func (r *Repairer) patchQueues(patches []queue.Patch, began int64) (err error) {
 	var fitting []queue.Patch
 	for k, patches := range byQueue {
 		cq := r.queues.Lookup(k.Topic, k.QueueID)
-		if cq == nil || r.startsFrom(cq, began) {
+		slices.SortStableFunc(patches, func(a, b queue.Patch) int { return cmp.Compare(a.Index, b.Index) })
+		if cq == nil || r.overtaken(cq, patches, began) {
 			continue // a topic that Java's broker deleted, and that may have been made again since the audit looked
 		}
 		all := len(patches)
@@ -184,7 +188,6 @@ func (r *Repairer) patchQueues(patches []queue.Patch, began int64) (err error) {
 		if len(patches) == 0 {
 			continue
 		}
-		slices.SortStableFunc(patches, func(a, b queue.Patch) int { return cmp.Compare(a.Index, b.Index) })
 		fitting = append(fitting, patches...)
 		r.o.Log.Warn("damaged queue entries rebuilt from the commit log", "topic", k.Topic,
 			"queueId", k.QueueID, "queueOffset", patches[0].Entry.Base, "entries", len(patches))

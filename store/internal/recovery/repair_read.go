@@ -74,7 +74,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	if checkErr != nil {
 		return checkErr
 	}
-	generation := t.Version().Load()
+	generation, began := t.Version().Load(), int64(r.dispatched())
 	cq.Uncache()
 	var blanks []queue.Patch
 	before, _ := queue.Examine(r.cl, cq, entries.From-1, record.CheckLengths)
@@ -101,7 +101,8 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 		return nil
 	}
 	return r.change(generation, func() error {
-		if t.Lookup(cq.Info().Topic, cq.Info().QueueID) != cq || entries.To > cq.Indexes().To {
+		if t.Lookup(cq.Info().Topic, cq.Info().QueueID) != cq || entries.To > cq.Indexes().To ||
+			r.overtaken(cq, blanks, began) {
 			return base.ErrStoreChanged
 		}
 		r.o.Log.Warn("queue entries have no record in the commit log; consumers skip them", "topic", cq.Info().Topic,
