@@ -132,7 +132,9 @@ func (f *indexFile) writeHeader() (err error) {
 
 // markTorn comes before a change of slots, and holds until the header is written. After a crash Java deletes a file that
 // ends in the future; it would trust the slots of one that ends with the last full file.
-func (f *indexFile) markTorn() { binary.BigEndian.PutUint64(f.mapping.Bytes()[endTimestampAt:], math.MaxInt64) }
+func (f *indexFile) markTorn() {
+	binary.BigEndian.PutUint64(f.mapping.Bytes()[endTimestampAt:], math.MaxInt64)
+}
 
 // load reads the header of an existing file. Any other length than the configured one is ErrCorrupt.
 func (f *indexFile) load() (err error) {
