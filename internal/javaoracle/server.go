@@ -18,7 +18,7 @@ import (
 
 // The releases of RocketMQ that the tests run.
 const (
-	Version55 = "5.5.0" // the default
+	Version55 = "5.5.1" // the default
 	Version53 = "5.3.3" // the source of the golden files
 	Version49 = "4.9.7" // the newest 4.9 whose server is published
 )

@@ -4,7 +4,7 @@
 // this repository. Each prints "PLAN client scenario" for what it is going to do and then one line "PASS|FAIL
 // client scenario detail" for each scenario; the tests turn these lines into subtests.
 //
-//	java-5.5, java-5.3, java-4.9   org.apache.rocketmq:rocketmq-client 5.5.0, 5.3.3 and 4.9.8
+//	java-5.5, java-5.3, java-4.9   org.apache.rocketmq:rocketmq-client 5.5.1, 5.3.3 and 4.9.8
 //	java-5.3-binary                5.3.3 with binary headers
 //	java-4.0, java-3.5             4.0.0-incubating, and com.alibaba.rocketmq:rocketmq-client 3.5.8
 //	go-remoting                    github.com/apache/rocketmq-client-go/v2
@@ -22,7 +22,7 @@
 //
 // Without a name server address a Skylark is started from the binary in SKYLARK (bin/skylark if that is
 // empty; built when missing). -namesrv host:port takes a running system instead, -target java the real Java
-// 5.5.0. Builds and logs are kept in INTEROP_WORK (test/interop/.work).
+// 5.5.1. Builds and logs are kept in INTEROP_WORK (test/interop/.work).
 //
 // sets_test.go says which scenarios are asked for: short for every push, core for what Skylark promises, all
 // for everything the programs know. known_test.go lists what the clients themselves get wrong. A scenario runs once.

@@ -33,7 +33,7 @@ var (
 )
 
 var clients = []client{
-	{name: "java-5.5", version: "5.5.0", mainClass: "interop.Main", sources: sources53, sets: everySet},
+	{name: "java-5.5", version: "5.5.1", mainClass: "interop.Main", sources: sources53, sets: everySet},
 	{name: "java-5.3", version: "5.3.3", mainClass: "interop.Main", sources: sources53, sets: []string{"core", "all"}},
 	{name: "java-5.3-binary", version: "5.3.3", mainClass: "interop.Main", sources: sources53,
 		jvmFlags: []string{"-Drocketmq.serialize.type=ROCKETMQ"}, sets: everySet},
@@ -43,7 +43,7 @@ var clients = []client{
 	{name: "java-3.5", version: "3.5.8", mainClass: "interop.Main", sources: sourcesOld,
 		artifact: "rocketmq-client", group: "com.alibaba.rocketmq", sets: everySet, only: everything},
 	{name: "go-remoting", sets: everySet},
-	{name: "mqadmin-5.5", version: "5.5.0", mainClass: "interop.Mqadmin",
+	{name: "mqadmin-5.5", version: "5.5.1", mainClass: "interop.Mqadmin",
 		sources: []string{"harness", "common", "client-5.3", "mqadmin"}, sets: everySet, only: mqadminOnly},
 	{name: "mqadmin-5.3", version: "5.3.3", mainClass: "interop.Mqadmin",
 		sources: []string{"harness", "common", "client-5.3", "mqadmin"}, sets: []string{"core", "all"}, only: mqadminOnly},
