@@ -38,13 +38,13 @@ func (r *relay) rebuilds(writer, rebuilder string) {
 // later, and drops the last batch at a stop. Skylark then adds what is missing, and so has another log to compare.
 func (r *relay) awaitOpMessages(l *life, ended int) {
 	r.t.Helper()
-	require.Eventually(r.t, func() bool {
+	require.True(r.t, poll(time.Minute, func() bool {
 		named := 0
 		for _, rec := range l.readQueue(r.t, queueKey{codec.OpHalfTopic, 0}).records {
 			named += len(bytes.FieldsFunc(rec.Body, func(c rune) bool { return c == ',' }))
 		}
 		return named == ended
-	}, time.Minute, 100*time.Millisecond, "%s: op messages for %d transactions", l, ended)
+	}), "%s: op messages for %d transactions", l, ended)
 	r.stored = l.snapshot(r.t, r.stored)
 }
 
