@@ -116,7 +116,7 @@ func (s *site) equalLogs() {
 // acknowledged stays, and what was not is cut on both sides.
 func TestMixedPair(t *testing.T) {
 	s := newSite(t)
-	// A master of 5.5.0 drops a disconnected slave from its SyncStateSet before a controller has agreed, and then
+	// A master of 5.5 drops a disconnected slave from its SyncStateSet before a controller has agreed, and then
 	// acknowledges what it alone has.
 	s.java = javaoracle.Version53
 	s.namesrv("")
