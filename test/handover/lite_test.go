@@ -37,12 +37,17 @@ func (r *relay) liteAndPriority() {
 			}
 			require.Equal(t, []string{"9", "2", "0"}, order, "%s", l)
 		}
+		l.subscribeLite(t, "c", "a")
+		l.subscribeLite(t, "idle", "b")
+		require.True(t, l.notifiedLite(t, "c", popBack), "%s: what was stored before the subscription", l)
 		require.Equal(t, fmt.Sprint(l.number-1), l.consumeLite(t, "a"), "%s", l)
 		if l.number == 3 {
 			return
 		}
 		w.put(&message{queue: queueKey{topicLite, 0}, body: fmt.Append(nil, l.number)},
 			map[string]string{codec.PropLiteTopic: "a"})
+		require.True(t, l.notifiedLite(t, "c", popBack), "%s: a new message", l)
+		require.False(t, l.notifiedLite(t, "idle", 0), "%s: another lite topic's message", l)
 		for _, priority := range []string{"0", "9", "2"} {
 			w.put(&message{queue: queueKey{topicPriority, 1}, body: []byte(priority)},
 				map[string]string{codec.PropPriority: priority})
@@ -86,14 +91,31 @@ func (l *life) popOne(t *testing.T, code int, header any) (answer *codec.Command
 	return answer, rec
 }
 
-// consumeLite subscribes to a lite topic, and acknowledges and returns its next message.
-func (l *life) consumeLite(t *testing.T, name string) string {
+func (l *life) subscribeLite(t *testing.T, clientID, name string) {
 	t.Helper()
 	req := codec.NewRequest(codec.ReqLiteSubscriptionCtl)
 	req.Body, _ = body.Encode(&body.LiteSubscriptionCtlRequestBody{SubscriptionSet: []*body.LiteSubscription{{
-		Action: body.LiteCompleteAdd, ClientID: "c", Group: groupLite, Topic: topicLite, LiteTopicSet: []string{name}}}})
+		Action: body.LiteCompleteAdd, ClientID: clientID, Group: groupLite, Topic: topicLite, LiteTopicSet: []string{name}}}})
 	_, err := l.client.Do(l.ctx, l.addr, req)
 	require.NoError(t, err, "%s", l)
+}
+
+// notifiedLite reports whether a notification tells a lite consumer of a message within limit.
+func (l *life) notifiedLite(t *testing.T, clientID string, limit time.Duration) bool {
+	t.Helper()
+	return poll(limit, func() bool {
+		req := codec.NewRequest(codec.ReqNotification)
+		codec.EncodeHeader(req, &codec.NotificationRequestHeader{ConsumerGroup: groupLite, Topic: topicLite, QueueID: -1,
+			PollTime: 500, BornTime: time.Now().UnixMilli(), IsLiteConsumer: new(true), ClientID: clientID})
+		answer, err := l.client.Do(l.ctx, l.addr, req)
+		require.NoError(t, err, "%s", l)
+		return answer.Get("hasMsg") == "true"
+	})
+}
+
+// consumeLite acknowledges and returns the next message of a lite topic.
+func (l *life) consumeLite(t *testing.T, name string) string {
+	t.Helper()
 	answer, rec := l.popOne(t, codec.ReqPopLiteMessage, &codec.PopLiteMessageRequestHeader{ClientID: "c",
 		ConsumerGroup: groupLite, Topic: topicLite, MaxMsgNum: 1, InvisibleTime: 60000, PollTime: 1000,
 		AttemptID: l.String()})
