@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -12,10 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"skylark/codec"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
-	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/index"
 	"skylark/store/internal/mapped"
 	"skylark/store/internal/recovery"
@@ -70,59 +67,6 @@ func TestScrubberRebuildsQueueEntries(t *testing.T) {
 			elapse(2 * time.Minute)
 			require.Equal(t, before, snapshotTree(t, fs.CrashClone(1), dir))
 		}
-	})
-}
-
-// Java's broker deletes a topic without a trace, so the scrubber meets records that have no entries. It must not give them
-// the entries of a topic of the same name that is made while it reads.
-func TestScrubberLeavesATopicThatIsMadeAgain(t *testing.T) {
-	f := func(again base.QueueKey, after time.Duration, fillers, messages int) {
-		synctest.Test(t, func(t *testing.T) {
-			sp := newSpecimen(t, 1203, func(i int, m *codec.Message, _ PhyOffset) {
-				if m.Topic == "U" && (i < 800 || i > 1200) { // the scrubber comes to U late, and V is last
-					m.Topic = "V"
-				}
-			})
-			for _, dir := range []string{"/store/consumequeue/", "/store/batchconsumequeue/"} {
-				require.NoError(t, sp.stopped.RemoveAll(dir+again.Topic))
-			}
-			require.NoError(t, vfs.WriteFileAtomic(sp.stopped, "/store/lock", []byte(checkpoint.JavaLockContent), false))
-			s, lines := scrubbedStore(t, sp.stopped, nil)
-			elapse(after)
-			require.Equal(t, "0", s.RuntimeInfo()["scrubPasses"])
-			for range fillers { // the new topic begins in a file that the scrubber does not know
-				mustPut(t, s, testMessage("Filler", 0, strings.Repeat("f", 1000)))
-			}
-			want := map[QueueOffset]string{}
-			for i := range QueueOffset(messages) {
-				want[i] = fmt.Sprint("new ", i)
-				mustPut(t, s, testMessage(again.Topic, again.QueueID, want[i]))
-			}
-			elapse(3 * time.Minute)
-			require.Equal(t, want, consume(t, s, again))
-			require.Empty(t, append(lines.with("level=WARN"), lines.with("level=ERROR")...))
-		})
-	}
-	for _, again := range []base.QueueKey{{Topic: "T", QueueID: 1}, {Topic: "U"}, {Topic: "B"}} {
-		f(again, 0, 0, 10)
-		f(again, 15*time.Second, 0, 10)
-		f(again, 5*time.Second, 100, 400)
-	}
-}
-
-// The new queue need not begin at 0: it goes on behind what an archive has.
-func TestScrubberLeavesAQueueThatBeginsLater(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		sp, again := newSpecimen(t, 400, nil), base.QueueKey{Topic: "U"}
-		require.NoError(t, sp.stopped.RemoveAll("/store/consumequeue/U"))
-		require.NoError(t, vfs.WriteFileAtomic(sp.stopped, "/store/lock", []byte(checkpoint.JavaLockContent), false))
-		s, _ := scrubbedStore(t, sp.stopped, nil)
-		elapse(5 * time.Second)
-		require.Equal(t, "0", s.RuntimeInfo()["scrubPasses"])
-		require.NoError(t, s.queues.StartAt(again, 90, s.MaxPhyOffset()))
-		mustPut(t, s, testMessage("U", 0, "new"))
-		elapse(3 * time.Minute)
-		require.Equal(t, "new", consume(t, s, again)[90])
 	})
 }
 

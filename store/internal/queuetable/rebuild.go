@@ -19,6 +19,33 @@ func (t *Table) dispatch(d *record.Dispatch) error {
 	return t.Add(d, true, nil)
 }
 
+// dispatchLiving is dispatch without the topics that Java's broker deleted, which it does without a trace: they have
+// neither queues nor a configuration, although the checkpoint says that their records were dispatched. gone gets the end of
+// the last record of each.
+func (t *Table) dispatchLiving(gone map[string]codec.PhyOffset) func(d *record.Dispatch) error {
+	configured := false
+	for topic := range t.topics.Names() {
+		if configured = t.o.QueueType(topic) != base.UnknownKind; configured {
+			break
+		}
+	}
+	if !configured { // the queues or the configuration are lost, so their silence means nothing
+		return t.dispatch
+	}
+	dispatched := t.checkpoint.LogicsMsgTimestamp.Load()
+	return func(d *record.Dispatch) error {
+		if t.topics.GetBytes(d.Topic) != nil || d.StoreTimestamp > dispatched {
+			return t.dispatch(d)
+		}
+		topic, light := string(d.Topic), d.LightEntries()
+		if t.o.QueueType(topic) != base.UnknownKind || codec.IsSystemTopic(topic) || codec.IsLMQ(topic) || light.Next() {
+			return t.dispatch(d)
+		}
+		gone[topic] = d.PhyOffset + codec.PhyOffset(d.Size)
+		return nil
+	}
+}
+
 // rebuild ends recovery: the log is whole from its start to its end. Queues that lack entries get them by a walk over the
 // log from the first one that is missing. clean tells that the
 // last stop was one: then a queue that ends before its mark lost a file, unless another broker used this directory since,
@@ -139,11 +166,12 @@ func (t *Table) rebuildDamaged(end codec.PhyOffset) error {
 	if damaged > 0 {
 		t.log.Warn("rebuilding queues from the log", "queues", damaged, "phyOffset", from, "end", end)
 	}
+	dispatch := t.dispatchLiving(make(map[string]codec.PhyOffset))
 	return t.replay(from, end, func(d *record.Dispatch) error {
 		if verify && damaged == 0 && t.findBytes(d.Topic, d.QueueID) == nil {
 			return nil // a topic that was deleted: its records are still there
 		}
-		return t.dispatch(d)
+		return dispatch(d)
 	})
 }
 

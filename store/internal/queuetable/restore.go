@@ -74,9 +74,17 @@ func (t *Table) dispatchEnd(r queue.Recovery, maxPhy codec.PhyOffset) (none queu
 			return none, err
 		}
 	}
+	gone := make(map[string]codec.PhyOffset)
+	if r.Foreign && r.Clean && !r.Rebuild {
+		scan.dispatch = t.dispatchLiving(gone)
+	}
 	t.replayedAll = max(scan.End, scan.from) <= t.cl.MinOffset()
 	if err := t.replay(scan.End, t.cl.MaxOffset(), scan.record); err != nil {
 		return none, err
+	}
+	for topic, end := range gone { // the next start meets these records again
+		t.deleted.prepare(topic)(max(end, t.deleted.all()[topic]))
+		t.marksMoved.Store(true)
 	}
 	if !scan.Withheld {
 		scan.End = t.cl.MaxOffset()

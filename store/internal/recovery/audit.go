@@ -36,6 +36,10 @@ type Audit struct {
 	tail *tailRule
 	// collect has the right entries gathered in patches.
 	collect bool
+	// restarts, unless nil, has the log searched for the first record of a queue whose first entry does not tell it, up to
+	// dispatched.
+	restarts   *restarts
+	dispatched int64
 	// visit, unless nil, gets every intact record; false ends the walk.
 	visit func(rec *codec.Record, d *record.Dispatch) bool
 

@@ -33,7 +33,7 @@ type seenRecord struct {
 type queueAudit struct {
 	last, beforeLast seenRecord
 	index            int64 // of the entry of last; -1 if unknown
-	// startsAt is the record of queue offset 0, if it is in the log. Earlier records are those of a deleted topic.
+	// startsAt is the first record of the queue, if that is known. Earlier records are those of a deleted topic.
 	startsAt int64
 	started  bool
 	// wrong counts the entries that differ from the log, from queue offset firstWrong on.
@@ -79,7 +79,7 @@ func (a *Audit) checkEntry(d *record.Dispatch, topic []byte, queueID int32, offs
 	if r.vouched && (p >= a.entriesTo || a.detailsMatch(q, e, d)) || d.Lost && e.IsBlank() {
 		return q, r
 	}
-	if p < a.firstRecord(q) {
+	if p < a.firstRecord(q, p) {
 		return nil, r
 	}
 	if r.displaced = !r.vouched && a.belongsToAnother(q, e, p); r.displaced || p >= a.entriesTo {
@@ -160,17 +160,6 @@ func (a *Audit) recordOf(q *queueReader, e queue.Entry) (offset int64, ok bool) 
 		}
 	}
 	return int64(rec.QueueOffset), string(rec.Topic) == q.Topic && rec.QueueID == q.QueueID
-}
-
-// firstRecord is queueAudit.startsAt. Java keeps no list of deleted topics, so this is how their records are known.
-func (a *Audit) firstRecord(q *queueReader) int64 {
-	if state := &q.audit; !state.started {
-		state.started = true
-		if offset, ok := a.recordOf(q, q.entry(0)); ok && offset == 0 {
-			state.startsAt = q.entry(0).PhyOffset
-		}
-	}
-	return q.audit.startsAt
 }
 
 // belongsToAnother tells whether an entry is the only way to a record other than the one at p.

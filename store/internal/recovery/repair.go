@@ -40,9 +40,10 @@ type Repairer struct {
 	// ReplayedFrom is the lowest offset that recovery has walked for the queues.
 	ReplayedFrom int64
 
-	mu     sync.Mutex
-	source ReplicaSource
-	wanted []wantedRange
+	mu       sync.Mutex
+	source   ReplicaSource
+	wanted   []wantedRange
+	restarts *restarts
 
 	damagedRecords, restoredBytes, rebuiltEntries atomic.Int64
 }
@@ -88,6 +89,7 @@ func (r *Repairer) check(from, to int64, prepare func(a *Audit)) (reached int64,
 	generation, began := r.queues.Version().Load(), int64(r.dispatched())
 	a := auditOf(r.cl, r.queues)
 	a.entriesTo, a.collect, a.storeTimestamp = to, true, r.cl.EarliestTimestamp()
+	a.restarts, a.dispatched = r.knownRestarts(), began
 	if prepare != nil {
 		prepare(a)
 	}
@@ -155,9 +157,11 @@ func (r *Repairer) markLost(a *Audit) (err error) {
 // began. The queue is then not the one for which they were made. The caller holds the lock of the queues.
 func (r *Repairer) overtaken(cq queue.Queue, patches []queue.Patch, began int64) bool {
 	for _, p := range slices.Backward(patches) {
-		if p.Index < cq.Indexes().To { // appended entries are the last ones
-			e, state := queue.Examine(r.cl, cq, p.Index, record.CheckLengths)
-			return e.PhyOffset >= began && state != queue.EntrySuspect
+		if p.Index >= cq.Indexes().To {
+			continue
+		}
+		if e, state := queue.Examine(r.cl, cq, p.Index, record.CheckLengths); state != queue.EntrySuspect {
+			return e.PhyOffset >= began // appended entries are the last ones
 		}
 	}
 	return false
@@ -165,7 +169,9 @@ func (r *Repairer) overtaken(cq queue.Queue, patches []queue.Patch, began int64)
 
 // patchQueues writes the entries of an audit, which began when the dispatch was at an offset. The caller holds the lock of
 // the queues.
-func (r *Repairer) patchQueues(patches []queue.Patch, began int64) (err error) {
+func (r *Repairer) patchQueues(patches []queue.Patch, began int64) error {
+	generation := r.queues.Version().Load()
+	var again error
 	byQueue := make(map[base.QueueKey][]queue.Patch)
 	for _, p := range patches {
 		byQueue[p.QueueKey] = append(byQueue[p.QueueKey], p)
@@ -173,9 +179,13 @@ func (r *Repairer) patchQueues(patches []queue.Patch, began int64) (err error) {
 	var fitting []queue.Patch
 	for k, patches := range byQueue {
 		cq := r.queues.Lookup(k.Topic, k.QueueID)
+		if cq == nil {
+			continue // a topic that Java's broker deleted
+		}
 		slices.SortStableFunc(patches, func(a, b queue.Patch) int { return cmp.Compare(a.Index, b.Index) })
-		if cq == nil || r.overtaken(cq, patches, began) {
-			continue // a topic that Java's broker deleted, and that may have been made again since the audit looked
+		if r.overtaken(cq, patches, began) { // it was made again since the audit looked
+			again = base.ErrStoreChanged
+			continue
 		}
 		all := len(patches)
 		patches = slices.DeleteFunc(patches, func(p queue.Patch) bool {
@@ -192,8 +202,12 @@ func (r *Repairer) patchQueues(patches []queue.Patch, began int64) (err error) {
 		r.o.Log.Warn("damaged queue entries rebuilt from the commit log", "topic", k.Topic,
 			"queueId", k.QueueID, "queueOffset", patches[0].Entry.Base, "entries", len(patches))
 	}
-	if err = r.queues.Overwrite(fitting); err == nil {
-		r.rebuiltEntries.Add(int64(len(fitting)))
+	if r.queues.Version().Load() != generation { // an entry could not be read
+		return base.ErrStoreChanged
 	}
-	return err
+	if err := r.queues.Overwrite(fitting); err != nil {
+		return err
+	}
+	r.rebuiltEntries.Add(int64(len(fitting)))
+	return again
 }
