@@ -127,7 +127,7 @@ func TestStartBringsNoTopicBackThatJavaDeleted(t *testing.T) {
 	fs := vfs.NewMem()
 	o := javaOptions(fs, "/store")
 	s := openStore(t, o)
-	for _, topic := range []string{"Early", "Last", "Stays", "Lost", "Early", "Stays", "Last", "Lost"} {
+	for _, topic := range []string{"Early", "Last", "Stays", "Lost", "Early", "Stays", "Lost", "Last"} {
 		mustPut(t, s, testMessage(topic, 0, "body"))
 	}
 	awaitDispatch(t, s)
@@ -152,4 +152,53 @@ func TestStartBringsNoTopicBackThatJavaDeleted(t *testing.T) {
 	deleteAsJava(t, fs, "Early", "Last")
 	f("Lost") // it is configured, so it was not deleted
 	f("Stays")
+	f("Early")
+}
+
+// A broker knows its system topics even without a table of topics, so they do not show that the table is whole.
+func TestStartWithoutQueuesAndTopicsTakesNothingForDeleted(t *testing.T) {
+	fs := vfs.NewMem()
+	o := javaOptions(fs, "/store")
+	s := openStore(t, o)
+	for _, topic := range []string{codec.OpHalfTopic, "T", "T"} {
+		mustPut(t, s, testMessage(topic, 0, "body"))
+	}
+	awaitDispatch(t, s)
+	closeStore(t, s)
+	deleteAsJava(t, fs, "T")
+	o.QueueType = func(topic string) CQType {
+		if codec.IsSystemTopic(topic) {
+			return SimpleCQ
+		}
+		return CQUnknown
+	}
+	s = openStore(t, o)
+	defer closeStore(t, s)
+	require.EqualValues(t, 2, s.MaxOffset("T", 0))
+}
+
+// A record whose queue id is damaged stands in another queue with an offset that is too high. That queue does not begin
+// again behind it.
+func TestStrayRecordIsNoNewTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, k := vfs.NewMem(), base.QueueKey{Topic: "T", QueueID: 1}
+		o, _ := damageOptions(fs)
+		s := openStore(t, o)
+		putNumbered(t, s, base.QueueKey{Topic: "T"}, 20)
+		want, stray := putNumbered(t, s, k, 3), testMessage("T", 0, "stray")
+		mustPut(t, s, stray)
+		for i := QueueOffset(3); i < 8; i++ {
+			want[i] = "later"
+			mustPut(t, s, testMessage("T", 1, "later"))
+		}
+		awaitDispatch(t, s)
+		closeStore(t, s)
+
+		s, _ = scrubbedStore(t, fs, nil)
+		const queueIDEnd = 16
+		at := extent(stray).From + queueIDEnd
+		corruptLog(t, fs, base.Range{From: at - 1, To: at}, func(b []byte) { b[0] = 1 })
+		require.NoError(t, fs.Corrupt("/store/consumequeue/T/1/"+mapped.OffsetFileName(0), 0, 5*queue.RefBytes, zeroOut))
+		require.Equal(t, want, consume(t, s, k))
+	})
 }

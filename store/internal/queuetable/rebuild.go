@@ -19,29 +19,35 @@ func (t *Table) dispatch(d *record.Dispatch) error {
 	return t.Add(d, true, nil)
 }
 
-// dispatchLiving is dispatch without the topics that Java's broker deleted, which it does without a trace: they have
-// neither queues nor a configuration, although the checkpoint says that their records were dispatched. gone gets the end of
-// the last record of each.
-func (t *Table) dispatchLiving(gone map[string]codec.PhyOffset) func(d *record.Dispatch) error {
+// livingDispatch returns dispatch without the topics that Java's broker deleted, which it does without a trace: they have
+// neither queues nor a configuration, although the checkpoint says that their records were dispatched. That is a guess, so
+// it is made anew at each start and is no deletion. It must be called before the first record is dispatched.
+func (t *Table) livingDispatch() func(d *record.Dispatch) error {
+	ordinary := func(topic string) bool { return !codec.IsSystemTopic(topic) && !codec.IsLMQ(topic) }
 	configured := false
 	for topic := range t.topics.Names() {
-		if configured = t.o.QueueType(topic) != base.UnknownKind; configured {
+		if configured = ordinary(topic) && t.o.QueueType(topic) != base.UnknownKind; configured {
 			break
 		}
 	}
 	if !configured { // the queues or the configuration are lost, so their silence means nothing
 		return t.dispatch
 	}
-	dispatched := t.checkpoint.LogicsMsgTimestamp.Load()
+	dispatched, named := t.checkpoint.LogicsMsgTimestamp.Load(), make(map[string]bool)
 	return func(d *record.Dispatch) error {
-		if t.topics.GetBytes(d.Topic) != nil || d.StoreTimestamp > dispatched {
+		if t.topics.GetBytes(d.Topic) != nil || d.StoreTimestamp > dispatched ||
+			d.PhyOffset < t.deleted.all()[string(d.Topic)] {
 			return t.dispatch(d)
 		}
 		topic, light := string(d.Topic), d.LightEntries()
-		if t.o.QueueType(topic) != base.UnknownKind || codec.IsSystemTopic(topic) || codec.IsLMQ(topic) || light.Next() {
+		if !ordinary(topic) || t.o.QueueType(topic) != base.UnknownKind || light.Next() {
 			return t.dispatch(d)
 		}
-		gone[topic] = d.PhyOffset + codec.PhyOffset(d.Size)
+		if !named[topic] {
+			named[topic] = true
+			t.log.Info("a topic without queues and configuration is taken for deleted", "topic", topic,
+				"phyOffset", d.PhyOffset)
+		}
 		return nil
 	}
 }
@@ -166,12 +172,11 @@ func (t *Table) rebuildDamaged(end codec.PhyOffset) error {
 	if damaged > 0 {
 		t.log.Warn("rebuilding queues from the log", "queues", damaged, "phyOffset", from, "end", end)
 	}
-	dispatch := t.dispatchLiving(make(map[string]codec.PhyOffset))
 	return t.replay(from, end, func(d *record.Dispatch) error {
 		if verify && damaged == 0 && t.findBytes(d.Topic, d.QueueID) == nil {
 			return nil // a topic that was deleted: its records are still there
 		}
-		return dispatch(d)
+		return t.dispatchLiving(d)
 	})
 }
 

@@ -28,6 +28,7 @@ func (t *Table) Restore(r queue.Recovery) (none queue.Recovered, err error) {
 	if err != nil {
 		return none, err
 	}
+	t.dispatchLiving = t.livingDispatch()
 	if t.cl.Files.Last() == nil { // a new store, or a slave that has dropped its log
 		return none, errors.Join(t.destroy(), t.rebuild(false, 0))
 	}
@@ -74,17 +75,12 @@ func (t *Table) dispatchEnd(r queue.Recovery, maxPhy codec.PhyOffset) (none queu
 			return none, err
 		}
 	}
-	gone := make(map[string]codec.PhyOffset)
-	if r.Foreign && r.Clean && !r.Rebuild {
-		scan.dispatch = t.dispatchLiving(gone)
+	if r.Clean && !r.Rebuild {
+		scan.dispatch = t.dispatchLiving
 	}
 	t.replayedAll = max(scan.End, scan.from) <= t.cl.MinOffset()
 	if err := t.replay(scan.End, t.cl.MaxOffset(), scan.record); err != nil {
 		return none, err
-	}
-	for topic, end := range gone { // the next start meets these records again
-		t.deleted.prepare(topic)(max(end, t.deleted.all()[topic]))
-		t.marksMoved.Store(true)
 	}
 	if !scan.Withheld {
 		scan.End = t.cl.MaxOffset()

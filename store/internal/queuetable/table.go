@@ -16,6 +16,7 @@ import (
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/commitlog"
 	"skylark/store/internal/queue"
+	"skylark/store/internal/record"
 )
 
 // denseQueueIDs is how many queues of a topic are found by index; larger ids go through a map.
@@ -64,6 +65,8 @@ type Table struct {
 	generation atomic.Uint64
 	// repairLog has the damage in the log from an offset on buried, before recovery walks there.
 	repairLog func(from codec.PhyOffset) error
+	// dispatchLiving is the livingDispatch of this start.
+	dispatchLiving func(d *record.Dispatch) error
 
 	foreign     bool                  // Java's broker was here since: what the marks miss it may have deleted
 	replayedAll bool                  // recovery has dispatched the whole log

@@ -84,10 +84,10 @@ func (a *Audit) restartBehind(q *queueReader, p int64) int64 {
 	return at
 }
 
-// lastRestart walks a part of the log. One damaged queue offset also looks like a step back, at its record or at the next;
-// then the offsets go on as if it had been right.
+// lastRestart walks a part of the log. A damaged queue offset also looks like a step back, so one counts only if it leads
+// to where a queue can begin, and the next record, if there is one, follows it.
 func (a *Audit) lastRestart(q *queueReader, in base.Range) (at int64) {
-	var last, before record.Place
+	var last record.Place
 	var stepBack int64 // the record of last, if its offset is one
 	walk := newAudit(a.o, a.files, a.queues.source, a.deleted)
 	walk.withoutEntries, walk.log.Read, walk.log.MaxBytes = true, a.log.Read, a.log.MaxBytes
@@ -100,14 +100,19 @@ func (a *Audit) lastRestart(q *queueReader, in base.Range) (at int64) {
 			at = stepBack
 		}
 		stepBack = 0
-		if last.Known() && place.Offset < last.Next() && !(before.Known() && place.Offset == before.Next()+last.Count) {
+		if last.Known() && place.Offset < last.Next() && q.mayBeginAt(place.Offset) {
 			stepBack = int64(d.PhyOffset)
 		}
-		before, last = last, place
+		last = place
 		return true
 	}
 	a.probe.Err = cmp.Or(a.probe.Err, walk.walk(in.From, in.To))
 	return max(at, stepBack)
+}
+
+// mayBeginAt is true of 0, and of the offset at which the queue goes on behind its archive.
+func (q *queueReader) mayBeginAt(offset int64) bool {
+	return offset == 0 || !q.batch && (offset == q.first || q.entry(offset-1).IsBlank())
 }
 
 // placeOf is where a record belongs in the queue, if it does.

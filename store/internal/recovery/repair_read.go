@@ -102,7 +102,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	}
 	return r.change(generation, func() error {
 		if t.Lookup(cq.Info().Topic, cq.Info().QueueID) != cq || entries.To > cq.Indexes().To ||
-			r.overtaken(cq, blanks, began) {
+			r.overtaken(cq, blanks[len(blanks)-1:], began) {
 			return base.ErrStoreChanged
 		}
 		r.o.Log.Warn("queue entries have no record in the commit log; consumers skip them", "topic", cq.Info().Topic,
