@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/javaoracle"
 	"skylark/test/internal/rig"
@@ -34,6 +35,10 @@ func TestStaticTopic(t *testing.T) {
 		require.NoError(t, os.Mkdir(d.root, 0o755))
 		lives[name] = d.start(t, kind)
 	}
+	require.True(t, poll(time.Minute, func() bool { // a broker listens before it registers
+		info, err := client.NewNameServers(lives["a"].client, []string{namesrvAddr()}).ClusterInfo(t.Context())
+		return err == nil && len(info.BrokerAddrTable) == len(lives)
+	}), "the name server lacks a broker")
 	mqadmin := func(args ...string) string {
 		t.Helper()
 		args = append(args, "-n", namesrvAddr(), "-t", topic)
