@@ -298,6 +298,8 @@ type BrokerConfig struct {
 	LiteEventCheckInterval int64 `prop:"liteEventCheckInterval" def:"10000"`
 	// MaxClientEventCount: events kept for one client.
 	MaxClientEventCount int `prop:"maxClientEventCount" def:"100"`
+	// LiteEventCapacityCacheTtlMs: ms for which Java caches a group's own limit.
+	LiteEventCapacityCacheTtlMs int64 `prop:"liteEventCapacityCacheTtlMs" def:"5000"`
 	// LiteEventFullDispatchDelayTime: ms until the events of a client are made anew.
 	LiteEventFullDispatchDelayTime int64 `prop:"liteEventFullDispatchDelayTime" def:"10000"`
 	// LiteEventFullDispatchDelayTimeForWildcardGroup: the same for wildcard groups.
@@ -430,6 +432,14 @@ type BrokerConfig struct {
 	UseSingleRocksDBForAllConfigs bool `prop:"useSingleRocksDBForAllConfigs"`
 	// PersistConsumerOffsetIncrementally: write only changed offsets to it.
 	PersistConsumerOffsetIncrementally bool `prop:"persistConsumerOffsetIncrementally"`
+	// BatchDeleteTopicMaxRate: topics of a list that Java deletes in a second.
+	BatchDeleteTopicMaxRate float64 `prop:"batchDeleteTopicMaxRate" def:"10.0"`
+	// BatchDeleteSubscriptionGroupMaxRate: the same for groups.
+	BatchDeleteSubscriptionGroupMaxRate float64 `prop:"batchDeleteSubscriptionGroupMaxRate" def:"10.0"`
+	// PopOrderLockTimerTickMs: ms of a step of Java's timer for ordered POP.
+	PopOrderLockTimerTickMs int64 `prop:"popOrderLockTimerTickMs" def:"100"`
+	// PopOrderLockTimerTicksPerWheel: its slots.
+	PopOrderLockTimerTicksPerWheel int `prop:"popOrderLockTimerTicksPerWheel" def:"512"`
 	// BrokerElectionPriority: the smallest value is elected first.
 	BrokerElectionPriority int `prop:"brokerElectionPriority" def:"2147483647" is:"live"`
 	// UseStaticSubscription: take subscriptions from the group's configuration, not from heartbeats.
@@ -459,6 +469,12 @@ type BrokerConfig struct {
 	MetricsLabel string `prop:"metricsLabel"`
 	// MetricsExportBatchMaxDataPoints: data points in one export.
 	MetricsExportBatchMaxDataPoints int `prop:"metricsExportBatchMaxDataPoints" def:"1000"`
+	// MetricsExportBatchSplitEnabled: split an export that has more.
+	MetricsExportBatchSplitEnabled bool `prop:"metricsExportBatchSplitEnabled" def:"true"`
+	// MetricsExportBatchMaxConcurrent: parts of an export that are under way at once.
+	MetricsExportBatchMaxConcurrent int `prop:"metricsExportBatchMaxConcurrent" def:"4"`
+	// MetricsExportOtelMemoryMode: whether Java's exporter reuses its objects.
+	MetricsExportOtelMemoryMode string `prop:"metricsExportOtelMemoryMode" def:"IMMUTABLE_DATA"`
 	// MetricsInDelta: export differences instead of totals.
 	MetricsInDelta bool `prop:"metricsInDelta"`
 

@@ -57,6 +57,10 @@ type ProxyConfig struct {
 	UserPropertyMaxNum int `prop:"userPropertyMaxNum" def:"128"`
 	// GrpcMaxConcurrentCallsPerConnection: calls at a time on one connection.
 	GrpcMaxConcurrentCallsPerConnection int `prop:"grpcMaxConcurrentCallsPerConnection" def:"2147483647"`
+	// GrpcServerPermitKeepAliveTimeMillis: least ms between a client's pings.
+	GrpcServerPermitKeepAliveTimeMillis int64 `prop:"grpcServerPermitKeepAliveTimeMillis" def:"30000"`
+	// GrpcServerPermitKeepAliveWithoutCalls: allow pings on a connection without calls.
+	GrpcServerPermitKeepAliveWithoutCalls bool `prop:"grpcServerPermitKeepAliveWithoutCalls" def:"true"`
 	// ReturnHandleGroupThreadPoolNums: threads that give back the messages of clients that left.
 	ReturnHandleGroupThreadPoolNums int `prop:"returnHandleGroupThreadPoolNums" def:"2"`
 	// MaxLiteRenewNumPerChannel: unacknowledged lite messages of one client.

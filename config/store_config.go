@@ -506,4 +506,16 @@ type MessageStoreConfig struct {
 	EnableAcceleratedRecovery bool `prop:"enableAcceleratedRecovery"`
 	// EnableLogConsumeQueueRepeatedlyBuildWhenRecover: log entries that recovery builds twice.
 	EnableLogConsumeQueueRepeatedlyBuildWhenRecover bool `prop:"enableLogConsumeQueueRepeatedlyBuildWhenRecover"`
+	// MaxCheckMessageReuseBufferSize: bytes of the buffer in which Java checks a record.
+	MaxCheckMessageReuseBufferSize int `prop:"maxCheckMessageReuseBufferSize" def:"1048576"`
+	// CorrectMinOffsetMadviseEnable: have Java search a queue's least offset without read-ahead.
+	CorrectMinOffsetMadviseEnable bool `prop:"correctMinOffsetMadviseEnable"`
+	// RocksdbCQSelectiveDoubleWriteEnable: rocksdbCQDoubleWriteEnable for some topics only.
+	RocksdbCQSelectiveDoubleWriteEnable bool `prop:"rocksdbCQSelectiveDoubleWriteEnable"`
+	// RocksdbMaxSizeAmplificationPercent: spare space that RocksDB may take.
+	RocksdbMaxSizeAmplificationPercent int `prop:"rocksdbMaxSizeAmplificationPercent" def:"25"`
+	// PopRocksdbBlockCacheSize: bytes of the cache for POP state in RocksDB.
+	PopRocksdbBlockCacheSize int64 `prop:"popRocksdbBlockCacheSize" def:"268435456"`
+	// PopRocksdbWriteBufferSize: bytes of its write buffer.
+	PopRocksdbWriteBufferSize int64 `prop:"popRocksdbWriteBufferSize" def:"33554432"`
 }

@@ -38,7 +38,7 @@ var declarations = []declaration{
 		enableNotifyBeforePopCalculateLag useStaticSubscription`},
 	{irrelevant, inAll, "tunes Java's queues of events for lite topics",
 		`enableLiteEventMode liteEventCheckInterval maxClientEventCount liteEventFullDispatchDelayTime
-		liteEventFullDispatchDelayTimeForWildcardGroup`},
+		liteEventFullDispatchDelayTimeForWildcardGroup liteEventCapacityCacheTtlMs`},
 	{unsupported, inAll, "these statistics are not kept or cannot be tuned",
 		`commercialEnable commercialBaseCount commercialSizePerMsg commercialTimerCount commercialTransCount
 		commercialBigCount accountStatsEnable accountStatsPrintZeroValues maxStatsIdleTimeInMinutes diskFallRecorded
@@ -59,7 +59,8 @@ var declarations = []declaration{
 		indexFileReadEnable iteratorWhenUseRocksdbConsumeQueue combineCQUseRocksdbForLmq
 		useSeparateStorePathForRocksdbCQ popReviveConcurrency popReviveSkipIfGroupAbsent
 		transactionCheckRocksdbCoreThreads transactionCheckRocksdbMaxThreads transactionCheckRocksdbQueueCapacity
-		useSingleRocksDBForAllConfigs persistConsumerOffsetIncrementally`},
+		useSingleRocksDBForAllConfigs persistConsumerOffsetIncrementally rocksdbCQSelectiveDoubleWriteEnable
+		rocksdbMaxSizeAmplificationPercent popRocksdbBlockCacheSize popRocksdbWriteBufferSize`},
 	{irrelevant, inAll, "the timer wheel is saved in place", `timerWheelSnapshotFlush timerWheelSnapshotIntervalMs`},
 	{irrelevant, inAll, "tunes Java's files, threads and cache for compaction and tiered storage",
 		`compactionCqMappedFileSize compactionThreadNum tieredMetadataServiceProvider recordGetMessageResult
@@ -86,14 +87,16 @@ var declarations = []declaration{
 		`enableBroadcastOffsetStore enableSkipLongAwaitingAck enableNotifyAfterPopOrderLockRelease timerInterceptDelayLevel
 		timerEnableRetryUntilSuccess disappearTimeAfterStart duplicationEnable readUnCommitted autoMessageVersionOnTopicLen
 		enableCleanExpiredOffset flushCommitLogTimed wakeFlushWhenPutMessage writeWithoutMmap filterServerNums
-		clientCloseSocketIfTimeout enableReconnectForGoAway`},
+		clientCloseSocketIfTimeout enableReconnectForGoAway metricsExportBatchSplitEnabled
+		grpcServerPermitKeepAliveWithoutCalls`},
 	{unsupported, inAll, "this interval or limit cannot be changed",
 		`broadcastOffsetExpireSecond broadcastOffsetExpireMaxSecond reviveAckWaitMs checkSyncStateSetPeriod
 		loadBalancePollNameServerInterval delayOffsetUpdateVersionStep deleteConsumeQueueFilesInterval maxBatchDeleteFilesNum
 		pullBatchMaxMessageCount putMessageTimeout maxDelayTime sampleSteps clientChannelMaxIdleTimeSeconds
 		clientSocketSndBufSize clientSocketRcvBufSize maxReconnectIntervalTimeSeconds jRaftElectionTimeoutMs
 		jRaftSnapshotIntervalSecs metricsExportBatchMaxDataPoints grpcMaxConcurrentCallsPerConnection
-		maxLiteRenewNumPerChannel maxSyncLiteSubscriptionRate`},
+		maxLiteRenewNumPerChannel maxSyncLiteSubscriptionRate metricsExportBatchMaxConcurrent
+		grpcServerPermitKeepAliveTimeMillis batchDeleteTopicMaxRate batchDeleteSubscriptionGroupMaxRate`},
 	{unsupported, inBroker, "only name servers, controllers and proxies use it", `connectTimeoutMillis`},
 	{unsupported, inBroker | inController | inProxy, "only name servers use it", `enableShutdownGracefully shutdownWaitTimeSeconds`},
 	{unsupported, inController, "a controller listens on its port in the list of peers", `listenPort`},
@@ -129,14 +132,16 @@ var declarations = []declaration{
 	{irrelevant, inAll, "tunes how Java maps and unmaps files",
 		`mappedFileSwapEnable commitLogForceSwapMapInterval commitLogSwapMapInterval commitLogSwapMapReserveFileNum
 		logicQueueForceSwapMapInterval logicQueueSwapMapInterval cleanSwapedMapInterval logicQueueSwapMapReserveFileNum
-		destroyMapedFileIntervalForcibly redeleteHangedFileInterval putConsumeQueueDataByFileChannel mappedFileSize`},
+		destroyMapedFileIntervalForcibly redeleteHangedFileInterval putConsumeQueueDataByFileChannel mappedFileSize
+		correctMinOffsetMadviseEnable`},
 	{irrelevant, inAll, "tunes a cache, scan or retry that this design does not have",
 		`flushConsumerOffsetHistoryInterval highSpeedMode popPollingMapSize popPollingMapExpireTimeSeconds reviveMaxSlow
 		reviveScanTime cleanOfflineBrokerInterval maxRecoveryCommitlogFiles putMsgIndexHightWater recheckReputOffsetFromCq
 		travelCqFileNumWhenGetMessage correctLogicMinOffsetSleepInterval correctLogicMinOffsetForceInterval
 		searchBcqByCacheEnable maxChecksumRange maxSlaveResendLength enableRunningFlagsInFlush
 		enableLogConsumeQueueRepeatedlyBuildWhenRecover electMasterMaxRetryCount jRaftScanWaitTimeoutMs
-		commitLogRecoverMaxNum checkCommitLogOffsetOnRecover sharedByteBufferNum`},
+		commitLogRecoverMaxNum checkCommitLogOffsetOnRecover sharedByteBufferNum maxCheckMessageReuseBufferSize
+		metricsExportOtelMemoryMode popOrderLockTimerTickMs popOrderLockTimerTicksPerWheel`},
 	{irrelevant, inAll, "the broker always resolves the host names in namesrvAddr", `fetchNameSrvAddrByDnsLookup`},
 	{irrelevant, inController, "a controller checks heartbeats every 100 ms", `scanNotActiveBrokerInterval`},
 
