@@ -64,8 +64,8 @@ var truncated = regexp.MustCompile(`maxPhyOffsetOfConsumeQueue\((\d+)\) >= proce
 
 // afterCrash are complaints that a recovery after kill -9 may make: half a record at the end, an index file that was
 // being filled, a table that Java rewrites every few seconds and had moved to its backup.
-var afterCrash = regexp.MustCompile(`half message|illegal magic code|CRC check failed|commit log cut|recovery cut a file|` +
-	`removed bytes are kept|index file removed|maxPhyOffsetOfConsumeQueue|checkMessageAndReturnSize failed|` +
+var afterCrash = regexp.MustCompile(`half message|illegal magic code|CRC check failed|recovery cut a file|` +
+	`unconfirmed end of the commit log|index file removed|maxPhyOffsetOfConsumeQueue|checkMessageAndReturnSize failed|` +
 	`its backup is in force.*/((delayOffset|consumerOffset|consumerOrderInfo)\.json|transactionMetrics) |` +
 	`delay offset is outside|truncate|Maybe try to build consume queue repeatedly`)
 
