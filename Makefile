@@ -116,7 +116,7 @@ disk-faults:
 	$(BLACKBOX) -run TestDisk ./test/crash
 
 # Real clients, takeovers from Java, and groups with Java's brokers and controllers.
-interop: interop-clients interop-handover interop-ha interop-controller interop-proxy
+interop: interop-handover interop-clients interop-ha interop-controller interop-proxy
 
 interop-clients: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' ./test/interop/run
