@@ -62,11 +62,15 @@ var harmless = regexp.MustCompile(`No resource file with name|Load default |Unkn
 // with >=: only different numbers mean anything.
 var truncated = regexp.MustCompile(`maxPhyOffsetOfConsumeQueue\((\d+)\) >= processOffset\((\d+)\)`)
 
+// rewrittenByJava are the tables that Java saves on a schedule. It moves the file to its backup and then writes it in
+// place, so a kill leaves it missing or empty.
+const rewrittenByJava = `(delayOffset|consumer(Offset|OrderInfo|Filter))\.json|transactionMetrics|timermetrics`
+
 // afterCrash are complaints that a recovery after kill -9 may make: half a record at the end, an index file that was
-// being filled, a table that Java rewrites every few seconds and had moved to its backup.
+// being filled, a table that Java was rewriting.
 var afterCrash = regexp.MustCompile(`half message|illegal magic code|CRC check failed|recovery cut a file|` +
 	`unconfirmed end of the commit log|index file removed|maxPhyOffsetOfConsumeQueue|checkMessageAndReturnSize failed|` +
-	`its backup is in force.*/((delayOffset|consumerOffset|consumerOrderInfo)\.json|transactionMetrics) |` +
+	`(its backup is in force|config file kept aside).*/config/(` + rewrittenByJava + `) |` +
 	`delay offset is outside|truncate|Maybe try to build consume queue repeatedly`)
 
 // timerCut is what the timer says of units behind its checkpoint, after kill -9. Java 4.9 has no timer and leaves them.
