@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
@@ -137,8 +138,10 @@ func (c *Client) Call(ctx context.Context, addr string, req *codec.Command) (*co
 	return answer, err
 }
 
-// silent gives a connection up.
+// silent gives a connection up, with what the peer has not taken: that would reach it when the link is back, long after
+// its callers were told of the failure.
 func (c *Client) silent(conn *Conn, addr string, silence time.Duration) {
+	resetAtClose(conn.nc)
 	if !conn.close(fmt.Errorf("%w: nothing came from %s for %v", ErrClosed, addr, silence)) {
 		return
 	}
@@ -146,6 +149,16 @@ func (c *Client) silent(conn *Conn, addr string, silence time.Duration) {
 		"silence", silence)
 	if c.o.Silent != nil {
 		c.o.Silent(addr)
+	}
+}
+
+// resetAtClose has the system drop what it still holds of a TCP connection when that is closed.
+func resetAtClose(nc net.Conn) {
+	if secure, ok := nc.(interface{ NetConn() net.Conn }); ok {
+		nc = secure.NetConn()
+	}
+	if tcp, ok := nc.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // it fails on one that is closed already
 	}
 }
 

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -365,4 +367,21 @@ func TestCheck(t *testing.T) {
 	require.Equal(t, codec.RespTopicNotExist, re.Code)
 	require.ErrorContains(t, err, "GET_ROUTEINFO_BY_TOPIC")
 	require.NoError(t, Check(req, ok(req)))
+}
+
+// A plain close leaves what was written with the system, which delivers it when the link is back: a failed send would be
+// stored half a minute later, behind the sends that followed it.
+func TestSilentConnectionIsReset(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	c := New(Options{CallTimeout: 2 * minSilence})
+	defer func() { require.NoError(t, c.Close()) }()
+	_, err = c.Call(t.Context(), l.Addr().String(), codec.NewRequest(1))
+	require.ErrorIs(t, err, ErrTimeout)
+	peer, err := l.Accept()
+	require.NoError(t, err)
+	defer peer.Close()
+	_, err = io.Copy(io.Discard, peer)
+	require.ErrorIs(t, err, syscall.ECONNRESET)
 }
