@@ -46,11 +46,25 @@ func check(c *cluster, r *record, epochs int, groups ...string) (findings, error
 	if err := a.replicas(); err != nil {
 		return a.f, err
 	}
+	for _, g := range groups {
+		a.awaitConsumed(g)
+	}
 	m := c.master()
+	if err := a.stored(m, epochs, groups); err != nil {
+		return a.f, err
+	}
+	return a.f, a.progress(m)
+}
+
+// stored compares what the master has with what clients know. They learn nothing meanwhile: a send that timed out during the
+// fault can still arrive, and be delivered after its queue was read.
+func (a *audit) stored(m *server, epochs int, groups []string) error {
+	a.r.mu.Lock()
+	defer a.r.mu.Unlock()
 	for q := range int32(queues) {
-		keys, err := scan(c.ctx, c.client, m.addr(), q)
+		keys, err := scan(a.c.ctx, a.c.client, m.addr(), q)
 		if err != nil {
-			return a.f, fmt.Errorf("read queue %d of %s: %w", q, m, err)
+			return fmt.Errorf("read queue %d of %s: %w", q, m, err)
 		}
 		for offset, key := range keys {
 			a.logs[place{q, offset}] = key
@@ -62,13 +76,11 @@ func check(c *cluster, r *record, epochs int, groups ...string) (findings, error
 		a.consumed(g)
 	}
 	a.receivedAgain()
-	return a.f, a.progress(m)
+	return nil
 }
 
 // acknowledged looks for every message where its answer said that it is.
 func (a *audit) acknowledged() {
-	a.r.mu.Lock()
-	defer a.r.mu.Unlock()
 	copies := map[string]int{}
 	for _, key := range a.logs {
 		copies[key]++
@@ -96,8 +108,6 @@ func (a *audit) acknowledged() {
 // masters checks that the brokers which acknowledged took turns, one turn for each epoch at most. An acknowledgement is at
 // some time between the send and the answer; the most turns that this allows to prove are counted.
 func (a *audit) masters(epochs int) {
-	a.r.mu.Lock()
-	defer a.r.mu.Unlock()
 	if turns, shown := turnsOf(slices.Concat(mapValues(a.r.acks)...)); turns > epochs {
 		a.f.blame("%d masters acknowledged one after the other in %d epochs: %s", turns, epochs, shown)
 	}
@@ -125,8 +135,8 @@ func turnsOf(acks []ack) (turns int, shown string) {
 	return turns, shown
 }
 
-// consumed waits until a group has had everything, and compares what it had with what is stored.
-func (a *audit) consumed(group string) {
+// awaitConsumed waits until a group has had everything.
+func (a *audit) awaitConsumed(group string) {
 	missing := func() (n int, example string) {
 		a.r.mu.Lock()
 		defer a.r.mu.Unlock()
@@ -144,8 +154,10 @@ func (a *audit) consumed(group string) {
 	if n, example := missing(); err != nil {
 		a.f.blame("%s has not had %d messages that were acknowledged, such as %s", group, n, example)
 	}
-	a.r.mu.Lock()
-	defer a.r.mu.Unlock()
+}
+
+// consumed compares what a group has had with what is stored.
+func (a *audit) consumed(group string) {
 	gone := 0
 	for at, key := range a.r.delivered[group] {
 		if a.logs[at] != key {
@@ -162,8 +174,6 @@ func (a *audit) consumed(group string) {
 
 // receivedAgain looks for messages that the gRPC consumer got after it had acknowledged every stored copy.
 func (a *audit) receivedAgain() {
-	a.r.mu.Lock()
-	defer a.r.mu.Unlock()
 	copies := map[string]int{}
 	for _, key := range a.logs {
 		copies[key]++
