@@ -47,6 +47,7 @@ type loop struct {
 	frames []codec.Frame
 	out    reactor.Outbox
 	plain  []byte // decrypted input
+	poller poller
 }
 
 // New makes an engine.
@@ -133,6 +134,7 @@ func (e *Engine) loopOf(el gn.EventLoop) *loop {
 	lp := e.loops[el]
 	if lp == nil {
 		lp = &loop{frames: make([]codec.Frame, 0, reactor.MaxBatchFrames)}
+		lp.poller.find(el)
 		e.loops[el] = lp
 	}
 	return lp

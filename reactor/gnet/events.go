@@ -28,7 +28,12 @@ func (ev *events) OnOpen(g gn.Conn) ([]byte, gn.Action) {
 // OnTraffic is called after a read, and by a wake-up without one.
 func (ev *events) OnTraffic(g gn.Conn) gn.Action {
 	p, _ := g.Next(-1) // all of the read; gnet's own inbound buffer stays empty, so this copies nothing
-	return g.Context().(*conn).serve(p)
+	c := g.Context().(*conn)
+	action := c.serve(p)
+	if action == gn.None {
+		c.loop.poller.endTurn()
+	}
+	return action
 }
 
 // OnClose comes before gnet closes the descriptor.

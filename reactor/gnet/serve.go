@@ -99,7 +99,7 @@ func (c *conn) keep(p []byte) gn.Action {
 	wait, err := c.ChargeInput(&c.in)
 	if err == nil && wait != c.throttled {
 		c.throttled = wait
-		err = c.setReadInterest(!wait)
+		err = c.loop.poller.setReadInterest(c.FD, !wait)
 	}
 	if err != nil {
 		return c.closeNow(err)

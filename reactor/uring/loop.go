@@ -14,6 +14,7 @@ import (
 
 	"skylark/codec"
 	"skylark/reactor"
+	"skylark/reactor/internal/idle"
 )
 
 // loop is one ring on one thread. A turn of it is a single io_uring_enter that submits what the last turn
@@ -45,9 +46,9 @@ type loop struct {
 	starved  starved
 	wakeWord arena
 	opMem    []arena
-	meanTurn time.Duration // over the last few, waits included
-	inline   uint32        // answers of this turn in the ring: they complete while they are submitted
-	hurry    bool          // something waits for one of them
+	pace     idle.Pace
+	inline   uint32 // answers of this turn in the ring: they complete while they are submitted
+	hurry    bool   // something waits for one of them
 }
 
 // yieldEvery is how often a loop goes through Go's scheduler. The monitor (runtime.retake) takes its P from a goroutine
@@ -84,11 +85,9 @@ func (lp *loop) run(ready chan<- error) {
 	}
 	lp.armWake()
 	yielded := time.Now()
-	lp.meanTurn = 2 * sparseTurn
-	for last := yielded; lp.readMail(); {
+	for lp.readMail() {
 		now := time.Now()
-		lp.meanTurn, last = (3*lp.meanTurn+min(now.Sub(last), 3*sparseTurn))/4, now
-		if now.Sub(yielded) > yieldEvery && lp.meanTurn < sparseTurn { // a sparse loop waits without a P
+		if lp.pace.Turn(now); now.Sub(yielded) > yieldEvery && !lp.pace.Sparse() { // a sparse loop waits without a P
 			runtime.Gosched()
 			yielded = now
 		}
