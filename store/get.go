@@ -21,6 +21,8 @@ const (
 	minPullBytes = 100
 	// hotTailBytes before the end of the log count as resident if they were written within about hotTailMillis.
 	hotTailBytes, hotTailMillis = 4 << 20, 30_000
+	// coldPercent of the memory is what reads from the disk may fill, see mapped.ColdShare.
+	coldPercent = 25
 )
 
 // reads is what Get keeps from call to call.

@@ -44,6 +44,7 @@ func (s *MessageStore) recover(in *recovery.Inspection) (err error) {
 		return err
 	}
 	s.reads.setUp(s.o, s.cl.MaxOffset())
+	s.readAhead.Share.Bytes, s.readAhead.Share.Millis = coldPercent*s.reads.memoryPercent, s.o.Clock.Millis
 	s.log.Info("store recovered", "clean", in.Clean, "scannedFrom", in.From, "end", end, "shownTo", s.reput.where(),
 		"minPhyOffset", s.cl.MinOffset(), "elapsed", s.o.Clock.Now().Sub(began))
 	return s.finishRecovery(in, end)

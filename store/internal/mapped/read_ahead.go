@@ -35,7 +35,7 @@ const (
 // pieces up to ReadAheadBytes later asked for, so the next pulls are served on the event loop.
 //
 // Asking for more at once gains little. Half as much costs a quarter of the rate, but disturbs sends less
-// (bench/cold). Pages are not dropped behind a consumer: another group may need them next.
+// (bench/cold).
 type ReadAheadService struct {
 	Ranges  chan ColdRange
 	readers sync.WaitGroup
@@ -43,6 +43,7 @@ type ReadAheadService struct {
 	// Active, unless nil, returns the file being written. Its next pages are reloaded before each read, since cold reads
 	// push them out of memory.
 	Active func() *File
+	Share  ColdShare
 
 	mu      sync.Mutex
 	Serving bool
@@ -99,6 +100,7 @@ func (r *ReadAheadService) run() {
 	vfs.LowerIOPriority()
 	for c := range r.Ranges {
 		r.reloadWriter()
+		r.Share.admit(c)
 		c.read()
 		c.mf.Release()
 	}

@@ -14,15 +14,16 @@ const ResidencyChunkBytes = 256 << 10
 // mincore for every record: a page the kernel takes away within a second of its last use is rare, and costs a page fault
 // on an event loop, not an error.
 //
-// Memory: 8 bytes a chunk, 32 KiB for 1 GiB, made when a file is first asked about.
+// Memory: 12 bytes a chunk, 48 KiB for 1 GiB, made when a file is first asked about.
 type ResidencyCache struct {
 	all atomic.Pointer[[]residencyChunk]
 }
 
 // residencyChunk is what is known of a chunk.
 type residencyChunk struct {
-	seen  atomic.Uint32 // the second it was found resident in
-	asked atomic.Uint32 // the second the disk was last asked for it in
+	seen    atomic.Uint32 // the second it was found resident in
+	asked   atomic.Uint32 // the second the disk was last asked for it in
+	counted atomic.Bool   // in the ColdShare
 }
 
 // Resident tells whether the written bytes [pos, pos+n) of mf are in memory. The caller holds a reference.
