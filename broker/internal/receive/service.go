@@ -215,11 +215,13 @@ func (svc *Service) countStored(m *codec.Message, put *store.PutResult) {
 
 // Arrived wakes pops that wait for a message.
 func (svc *Service) Arrived(a *store.Arrival) {
-	force := a.TagsUnknown || int64(a.QueueOffset)%max(svc.o.Config.Broker().PopLongPollingForceNotifyInterval, 1) == 0
 	if codec.IsLMQ(a.Topic) {
 		svc.o.Lite.Wake(a.Topic, "")
 	}
-	svc.engine.Polling().Arrived(a.Topic, a.QueueID, force, a.TagsCode, a.Properties)
+	if polls := svc.engine.Polling(); polls.Len() > 0 {
+		force := a.TagsUnknown || int64(a.QueueOffset)%max(svc.o.Config.Broker().PopLongPollingForceNotifyInterval, 1) == 0
+		polls.Arrived(a.Topic, a.QueueID, force, a.TagsCode, a.Properties)
+	}
 	svc.watchers.Arrived(a.Topic, a.QueueID, true, a.TagsCode, a.Properties)
 }
 
