@@ -67,10 +67,7 @@ func (a *Audit) checkEntry(d *record.Dispatch, topic []byte, queueID int32, offs
 	state := &q.audit
 	r := seenRecord{storeTimestamp: d.StoreTimestamp,
 		Lost: record.Lost{Range: base.Range{From: p, To: p + int64(d.Size)},
-			Place: record.Place{QueueKey: q.QueueKey, Offset: offset, Count: 1}}}
-	if d.Lost || d.SysFlag&codec.SysFlagInnerBatch != 0 || q.batch {
-		r.Place.Count = int64(record.InnerCount(d.Properties))
-	}
+			Place: record.Place{QueueKey: q.QueueKey, Offset: offset, Count: q.countOf(d)}}}
 	if state.index = q.locate(r.Lost); state.index < 0 {
 		state.index = a.frontIndex(q, p)
 	}
@@ -92,6 +89,14 @@ func (a *Audit) checkEntry(d *record.Dispatch, topic []byte, queueID int32, offs
 		a.patches = append(a.patches, queue.Patch{QueueKey: q.QueueKey, Index: state.index, Entry: queue.EntryFor(d)})
 	}
 	return q, r
+}
+
+// countOf is the number of queue offsets that a record takes.
+func (q *queueReader) countOf(d *record.Dispatch) int64 {
+	if d.Lost || d.SysFlag&codec.SysFlagInnerBatch != 0 || q.batch {
+		return int64(record.InnerCount(d.Properties))
+	}
+	return 1
 }
 
 // locate is the index of the entry that a record should have, -1 if that cannot be told.

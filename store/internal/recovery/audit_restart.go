@@ -125,9 +125,6 @@ func (q *queueReader) placeOf(d *record.Dispatch) (place record.Place, ok bool) 
 			return record.Place{QueueKey: q.QueueKey, Offset: l.Offset, Count: 1}, true
 		}
 	}
-	place = record.Place{QueueKey: q.QueueKey, Offset: int64(d.QueueOffset), Count: 1}
-	if d.Lost || d.SysFlag&codec.SysFlagInnerBatch != 0 || q.batch {
-		place.Count = int64(record.InnerCount(d.Properties))
-	}
+	place = record.Place{QueueKey: q.QueueKey, Offset: int64(d.QueueOffset), Count: q.countOf(d)}
 	return place, string(d.Topic) == q.Topic && d.QueueID == q.QueueID
 }
