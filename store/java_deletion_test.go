@@ -202,3 +202,30 @@ func TestStrayRecordIsNoNewTopic(t *testing.T) {
 		require.Equal(t, want, consume(t, s, k))
 	})
 }
+
+// A topic that Java's broker deleted and made again goes on behind its archive. A start after a kill dispatches the old
+// records again, also those that the archive never got.
+func TestKillHidesNothingOfATopicThatGoesOnBehindItsArchive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		oneFile := func(o *Options, _ *testBucket) { o.MappedFileSizeCommitLog = 1 << 20 }
+		s := openArchived(t, disk, "/store", tiering, oneFile)
+		s.fill("T", "archived", 30)
+		s.wait(5 * time.Second)
+		require.NotEmpty(t, s.segments("T"))
+		s.fill("T", "local", 3)
+		s.set("Other", "k", "last")
+		require.NoError(t, s.Close())
+		deleteAsJava(t, disk, "T")
+
+		s = openArchived(t, disk, "/store", tiering, oneFile)
+		s.wait(5 * time.Second)
+		require.Positive(t, s.MaxOffset("T", 0))
+		want := s.fill("T", "new", 2)
+		before, _ := s.read("T")
+		require.Equal(t, want, before[len(before)-2:])
+
+		after, _ := openArchived(t, disk.CloneAll(), "/store", tiering, oneFile).read("T")
+		require.Equal(t, want, after[len(after)-2:])
+	})
+}

@@ -318,27 +318,6 @@ func (a *Archive) claim(used bool) error {
 	return vfs.WriteFileAtomic(a.local.FS, file, nil, false)
 }
 
-// ResumeNumbering makes the queues whose messages are all older than this replica's log continue behind them. Only a
-// master does that for a tier, which may hold messages that a failover has lost.
-func (a *Archive) ResumeNumbering(master bool) (err error) {
-	if !master || a.Idle() {
-		return nil
-	}
-	for _, k := range a.catalog.keys() {
-		if cq := a.local.Queues.Lookup(k.Topic, k.QueueID); cq != nil {
-			_, end := cq.Bounds()
-			if _, more := a.catalog.from(k, end); !more || a.hadRecords(k) {
-				continue
-			}
-		}
-		spans := a.catalog.spans(k, math.MaxInt64)
-		if n := len(spans) - 1; n >= 0 && spans[n].endPhy <= int64(a.local.Dispatched()) && a.o.Policy(k.Topic).Known {
-			err = errors.Join(err, a.local.Queues.StartAt(k, spans[n].To, codec.PhyOffset(spans[n].endPhy)))
-		}
-	}
-	return err
-}
-
 func (a *Archive) wasNumbered() bool {
 	info, err := a.local.FS.Stat(path.Join(a.local.RootDir, UsedName))
 	return err == nil && info.Size() > 0
@@ -386,19 +365,6 @@ func (a *Archive) LogDropped() error {
 		err = errors.Join(err, a.o.Bucket.Put(a.ctx, name, nil))
 	}
 	return errors.Join(err, a.list())
-}
-
-// hadRecords is false if a queue's end is not known from a record. It may then be a guess, as after Java's RocksDB.
-func (a *Archive) hadRecords(k base.QueueKey) bool {
-	cq := a.local.Queues.Lookup(k.Topic, k.QueueID)
-	if cq == nil {
-		return false
-	}
-	start, end := cq.Bounds()
-	if stored := cq.Indexes(); start == end && stored.Len() > 0 {
-		return !cq.At(stored.To - 1).IsBlank()
-	}
-	return start < end
 }
 
 // put stores a segment. generation < 0 stands for a new highest one.
