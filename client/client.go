@@ -123,6 +123,7 @@ func (c *Client) dial(s *slot, addr string) {
 // Call sends a request to addr and waits for the answer. If time runs out and nothing at all came from the peer meanwhile,
 // the connection is closed (Java clientCloseSocketIfTimeout): its link may be dead without a sign, and the system would
 // repeat what was written at ever longer intervals. Other calls that wait on it fail with ErrClosed, the next one dials.
+// Oneway requests that have not left are dropped.
 func (c *Client) Call(ctx context.Context, addr string, req *codec.Command) (*codec.Command, error) {
 	conn, err := c.Conn(ctx, addr)
 	if err != nil {
