@@ -93,7 +93,7 @@ func (b *Broker) storeOptions() store.Options {
 			return calc(dst, topic, properties)
 		}
 	}
-	o.QueueType, o.Consumed = b.queueType, b.consumed
+	o.QueueType, o.SystemTopic, o.Consumed = b.queueType, b.systemTopic, b.consumed
 	o.MaxLmqConsumeQueueNum = func() int {
 		if c := b.o.Config.Store(); c.EnableLmqQuota {
 			return c.MaxLmqConsumeQueueNum

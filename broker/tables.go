@@ -136,6 +136,9 @@ func (t *tables) queueType(topicName string) store.CQType {
 	return store.SimpleCQ
 }
 
+// systemTopic is store.Options.SystemTopic.
+func (t *tables) systemTopic(topicName string) bool { return t.topics.IsSystem(topicName) }
+
 // consumed is store.Options.Consumed.
 func (t *tables) consumed(visit func(topic string, queueID int32, next store.QueueOffset)) {
 	for key, queues := range tablelog.OffsetsOf(new(t.offsets.Wrapper())).Set {

@@ -160,14 +160,15 @@ func TestStartWithoutQueuesAndTopicsTakesNothingForDeleted(t *testing.T) {
 	fs := vfs.NewMem()
 	o := javaOptions(fs, "/store")
 	s := openStore(t, o)
-	for _, topic := range []string{codec.OpHalfTopic, "T", "T"} {
+	for _, topic := range []string{codec.OpHalfTopic, "c_REPLY_TOPIC", "T", "T"} {
 		mustPut(t, s, testMessage(topic, 0, "body"))
 	}
 	awaitDispatch(t, s)
 	closeStore(t, s)
 	deleteAsJava(t, fs, "T")
+	o.SystemTopic = func(topic string) bool { return codec.IsSystemTopic(topic) || topic == "c_REPLY_TOPIC" }
 	o.QueueType = func(topic string) CQType {
-		if codec.IsSystemTopic(topic) {
+		if o.SystemTopic(topic) {
 			return SimpleCQ
 		}
 		return CQUnknown

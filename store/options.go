@@ -6,6 +6,7 @@ import (
 	"path"
 	"time"
 
+	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store/internal/mapped"
@@ -35,6 +36,8 @@ type Options struct {
 	MappedFileSizeBatchConsumeQueue int64
 	// QueueType tells the kind of a topic's queues; nil = of the kind that is found, and SimpleCQ. It must not call the store.
 	QueueType func(topic string) CQType
+	// SystemTopic tells the topics that QueueType knows even if the table of topics is lost; nil = codec.IsSystemTopic.
+	SystemTopic func(topic string) bool
 	// Consumed, unless nil, lists the consumer offsets. They number expired queues when Java's RocksDB is replaced.
 	Consumed func(visit func(topic string, queueID int32, next QueueOffset))
 
@@ -260,6 +263,9 @@ func (o *Options) ensureQueueDefaults() {
 	setDefault(&o.FewQueues, 1024)
 	if o.QueueType == nil {
 		o.QueueType = func(string) CQType { return CQUnknown }
+	}
+	if o.SystemTopic == nil {
+		o.SystemTopic = codec.IsSystemTopic
 	}
 	if o.MaxLmqConsumeQueueNum == nil {
 		o.MaxLmqConsumeQueueNum = func() int { return 20000 }

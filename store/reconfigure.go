@@ -105,6 +105,7 @@ func (o *Options) settings() *base.Settings {
 		KeepDeletions: o.Tier != nil,
 		SyncFlush:     o.FlushDiskType == SyncFlush,
 		QueueType:     func(topic string) base.QueueKind { return base.QueueKind(queueType(topic)) },
+		SystemTopic:   o.SystemTopic,
 		Truncated:     o.Listener.Truncated,
 		FileDeleted:   o.Listener.FileDeleted,
 		DiskFull:      o.Listener.DiskFull,

@@ -52,6 +52,7 @@ type Settings struct {
 
 	SyncFlush   bool
 	QueueType   func(topic string) QueueKind
+	SystemTopic func(topic string) bool
 	Truncated   func(file string, pos, bytes int64, reason string)
 	FileDeleted func(path string)
 	DiskFull    func(path string, usedRatio float64, refuse bool)

@@ -23,7 +23,7 @@ func (t *Table) dispatch(d *record.Dispatch) error {
 // neither queues nor a configuration, although the checkpoint says that their records were dispatched. That is a guess, so
 // it is made anew at each start and is no deletion. It must be called before the first record is dispatched.
 func (t *Table) livingDispatch() func(d *record.Dispatch) error {
-	ordinary := func(topic string) bool { return !codec.IsSystemTopic(topic) && !codec.IsLMQ(topic) }
+	ordinary := func(topic string) bool { return !t.o.SystemTopic(topic) && !codec.IsLMQ(topic) }
 	configured := false
 	for topic := range t.topics.Names() {
 		if configured = ordinary(topic) && t.o.QueueType(topic) != base.UnknownKind; configured {

@@ -5,6 +5,7 @@ import (
 	"path"
 	"time"
 
+	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
@@ -23,7 +24,8 @@ func Settings(fs vfs.FS, dir string) *base.Settings {
 		MappedFileSizeCommitLog: 16 << 10, MappedFileSizeConsumeQueue: 800, MappedFileSizeBatchConsumeQueue: 1840,
 		FewQueues: 1024, FileDeleted: func(string) {},
 		MaxHashSlotNum: 100, MaxIndexNum: 400, CheckCRCOnRecover: true, PopulateAheadBytes: 16 << 20, ZeroRate: 16 << 20,
-		GroupCommitQueue: 1 << 16, TransientStorePoolSize: 5, QueueType: func(string) base.QueueKind { return base.UnknownKind }}
+		GroupCommitQueue: 1 << 16, TransientStorePoolSize: 5, QueueType: func(string) base.QueueKind { return base.UnknownKind },
+		SystemTopic: codec.IsSystemTopic}
 	o.Tune(base.Tuning{MaxMessageSize: 8 << 10, FlushIntervalCommitLog: 500 * time.Millisecond, FlushCommitLogLeastPages: 4,
 		FlushCommitLogThoroughInterval: 10 * time.Second, SyncFlushTimeout: 5 * time.Second, OSPageCacheBusyTimeout: time.Second,
 		CommitIntervalCommitLog: 200 * time.Millisecond, CommitCommitLogThoroughInterval: 200 * time.Millisecond,
