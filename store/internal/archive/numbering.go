@@ -23,11 +23,8 @@ func (a *Archive) ResumeNumbering(master bool) error {
 		return nil
 	}
 	ends := a.missingEnds()
-	if len(ends) == 0 {
-		return nil
-	}
 	if err := a.passOrphans(ends); err != nil {
-		return err
+		a.local.Log.Warn("the log could not be searched for records of deleted topics", "err", err)
 	}
 	var err error
 	for k, end := range ends {
@@ -58,13 +55,23 @@ func (a *Archive) missingEnds() map[base.QueueKey]queueEnd {
 	return ends
 }
 
-// passOrphans moves ends behind the records that the log still has of their queues, as after Java's broker has deleted a
-// topic. A start after a crash dispatches those records again, and would leave out new ones with the same offsets. It
-// begins in the last file or, soon after a roll, in the one before.
+// passOrphans moves ends behind the records that the log still has of their queues. A start after a crash dispatches those
+// again, and would leave out new ones with the same offsets. It reads the log only behind an archived record that is there
+// without its queue, as after Java's broker has deleted a topic, so an ordinary takeover does not wait for it.
 func (a *Archive) passOrphans(ends map[base.QueueKey]queueEnd) (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
-	to, size := a.local.Dispatched(), codec.PhyOffset(a.local.MappedFileSizeCommitLog)
-	w := a.local.CommitLog.WalkFrom(max(to-to%size-size, a.local.CommitLog.MinOffset()))
+	to := a.local.Dispatched()
+	from := to
+	for _, end := range ends {
+		if end.asOf > a.local.CommitLog.MinOffset() {
+			from = min(from, end.asOf)
+		}
+	}
+	if from == to {
+		return nil
+	}
+	// After a failover no record need begin at from.
+	w := a.local.CommitLog.WalkFrom(from - from%codec.PhyOffset(a.local.MappedFileSizeCommitLog))
 	defer w.Release()
 	var d record.Dispatch
 	for {
