@@ -357,6 +357,30 @@ func TestNewMasterContinuesTheTier(t *testing.T) {
 	})
 }
 
+// A slave that lacks an archived queue may have its next record, which is not confirmed and so has no entry yet.
+func TestNewMasterNumbersBehindUnconfirmedRecordsOfAnArchivedQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		old := openArchived(t, disk, "/old", tiering)
+		want := old.fill("T", "a", 30)
+		require.True(t, old.expire())
+		confirmed := old.MaxPhyOffset()
+		old.bucket.refusing.Store(true)
+		want = append(want, old.fill("T", "unconfirmed", 1)...)
+		next := openArchived(t, disk, "/next", tiering, func(o *Options, _ *testBucket) { o.ConfirmedOnly = true })
+		next.copyLog(old)
+		require.NoError(t, old.Close())
+		next.ConfirmTo(confirmed)
+		next.wait(time.Second)
+
+		require.NoError(t, next.Lead())
+		require.EqualValues(t, 31, next.set("T", "k", "new").QueueOffset)
+		next.ConfirmTo(next.MaxPhyOffset())
+		next.wait(time.Second)
+		next.requireValues("T", append(want, "new"))
+	})
+}
+
 func TestSlaveUploadsOnlyWhatItMisses(t *testing.T) {
 	for _, root := range []string{"/archive", "/unshared"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -169,7 +169,7 @@ func (t *Table) StartAt(k base.QueueKey, next int64, asOf codec.PhyOffset) error
 	t.stopPuts(func() {
 		start, end := cq.Bounds()
 		if unused = start == end && end < next && (cq.Next.Load() == end || t.cl.Following.Load()); unused {
-			cq.Next.Store(next)
+			cq.Next.Store(max(next, cq.Next.Load())) // a new master may have records without entries
 		}
 	})
 	if _, end := cq.Bounds(); unused && end > 0 {
