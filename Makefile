@@ -152,7 +152,7 @@ bench: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' OUT='$(OUT)' TARGETS='$(TARGETS)' \
 		./scripts/bench $(BENCHFLAGS)
 
-# Skylark beside RocketMQ and Kafka from Maven; rewrites the table of docs/performance.md and the README's chart.
+# Skylark beside RocketMQ and Kafka from Maven; rewrites the tables and charts of docs/performance.md.
 compare: bin/skylark
 	GO='$(GO)' ./scripts/compare
 

@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"runtime"
@@ -12,9 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// clockTick is the unit of CPU times in /proc: USER_HZ, 100 on every Linux that Go runs on.
-const clockTick = 10 * time.Millisecond
-
 // ownCPU is the CPU time of this process.
 func ownCPU() time.Duration {
 	var u unix.Rusage
@@ -24,23 +20,14 @@ func ownCPU() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// processCPU is the user and system time of all threads of a process, to 10 ms.
+// processCPU is the user and system time of all threads of a process.
 func processCPU(pid int) (time.Duration, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
+	const schedulerClock = 2 // the clock's id is made as in clock_getcpuclockid(3)
+	var t unix.Timespec
+	if pid <= 0 || pid >= 1<<28 || unix.ClockGettime(int32(^pid<<3|schedulerClock), &t) != nil {
+		return 0, fmt.Errorf("there is no process %d", pid)
 	}
-	at := bytes.LastIndexByte(b, ')') // the name before it may contain anything
-	f := strings.Fields(string(b[at+1:]))
-	if at < 0 || len(f) < 13 {
-		return 0, fmt.Errorf("/proc/%d/stat: %d fields", pid, len(f))
-	}
-	user, err1 := strconv.ParseInt(f[11], 10, 64)
-	system, err2 := strconv.ParseInt(f[12], 10, 64)
-	if err1 != nil || err2 != nil {
-		return 0, fmt.Errorf("/proc/%d/stat: times %q and %q", pid, f[11], f[12])
-	}
-	return time.Duration(user+system) * clockTick, nil
+	return time.Duration(t.Nano()), nil
 }
 
 // processMemory is the resident memory of a process: anonymous, and with its mapped files.

@@ -147,5 +147,5 @@ func (w *watcher) used(r *Report, before memory) error {
 	return nil
 }
 
-// ProcessCPU is the CPU time of all threads of a process of this machine, to 10 ms.
+// ProcessCPU is the CPU time of all threads of a process of this machine.
 func ProcessCPU(pid int) (time.Duration, error) { return processCPU(pid) }

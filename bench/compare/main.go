@@ -1,5 +1,5 @@
-// Command compare measures Skylark beside RocketMQ and Kafka, and writes the figures into the docs. scripts/compare starts
-// the three brokers and runs it.
+// Command compare measures Skylark beside RocketMQ, Kafka and a lower bound, and writes the figures into the docs.
+// scripts/compare starts the servers, and runs it once for each part.
 package main
 
 import (
@@ -7,29 +7,25 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"maps"
 	"os"
-	"slices"
-	"strings"
 	"time"
 
 	"skylark/bench"
 	"skylark/bench/suite"
 )
 
-// row is a workload with the median CPU time for a message, in µs, and the messages a second, by broker.
-type row struct {
-	title     string
-	cpu, rate map[string]float64
-}
+// The names of targets that are treated in a way of their own. The first target is Skylark.
+const rocketMQ, kafka, floor, epoll = "RocketMQ", "Kafka", "floor", "epoll"
 
-// suiteRows are the workloads that only RocketMQ's protocol has.
-var suiteRows = map[string]string{
-	"send-1k":     "Send, 4 connections × 32 in flight",
-	"send-1k-1x1": "Send, one at a time",
-	"e2e-1":       "3,000 a second to a waiting consumer",
-	"transaction": "Half message and commit",
-	"pop-ack":     "POP and ack",
+// settings are the flags.
+type settings struct {
+	targets   []suite.Target
+	kafkaJars string
+	docs      string
+	rounds    int
+	scale     float64
+	curves    string
+	duration  time.Duration
 }
 
 func main() {
@@ -39,45 +35,40 @@ func main() {
 	}
 }
 
-func run(ctx context.Context) error {
-	list := flag.String("targets", "", "NAME=ADDR@PID of Skylark, RocketMQ and Kafka, by comma")
-	jars := flag.String("kafka-jars", "bin/peers/kafka", "`directory` with Kafka's tools")
-	docs := flag.String("docs", "docs", "`directory` of performance.md and cpu.svg")
-	rounds := flag.Int("rounds", 3, "measured rounds of each workload")
-	scale := flag.Float64("scale", 0.5, "factor of all counts")
+func run(ctx context.Context) (err error) {
+	var s settings
+	part := flag.String("part", "single", "single, replicas or flush for a table; latency or latency-flush for a curve; draw")
+	list := flag.String("targets", "", "NAME=ADDR@PID[+PID...] of Skylark and its peers, by comma")
+	flag.StringVar(&s.kafkaJars, "kafka-jars", "bin/peers/kafka", "`directory` with Kafka's tools")
+	flag.StringVar(&s.docs, "docs", "docs", "`directory` of performance.md and its charts")
+	flag.IntVar(&s.rounds, "rounds", 5, "measured rounds of each workload")
+	flag.Float64Var(&s.scale, "scale", 0.5, "factor of all counts")
+	flag.StringVar(&s.curves, "curves", "curves.jsonl", "`file` that collects the curves until they are drawn")
+	flag.DurationVar(&s.duration, "duration", 5*time.Minute, "of the load for one curve")
 	minutes := flag.Int("soak", 0, "run the soak test for so many `minutes` instead")
+	inSync := flag.Int("await-in-sync", 0, "only wait until the target, a controller, has so many `replicas` in sync")
 	flag.Parse()
-	targets, err := suite.ParseTargets(*list)
-	if err != nil || len(targets) != 3 || *rounds < 1 {
-		return errors.Join(errors.New("want three -targets and at least one round"), err)
+	if *part == "draw" {
+		return s.drawCurves()
 	}
-	if *minutes > 0 {
-		return soak(ctx, targets[:2], *minutes)
+	if s.targets, err = suite.ParseTargets(*list); err != nil || s.rounds < 1 {
+		return errors.Join(errors.New("want -targets and at least one round"), err)
 	}
-	rows, err := measureBatches(ctx, targets, *jars, *rounds, int64(*scale*batchMessages))
+	switch {
+	case *inSync > 0:
+		return awaitInSync(ctx, s.targets[0], *inSync)
+	case *minutes > 0:
+		return soak(ctx, s.targets[:min(len(s.targets), 2)], *minutes)
+	case *part == "latency", *part == "latency-flush":
+		return s.measureCurve(ctx, *part == "latency-flush")
+	case tables[*part] == nil:
+		return fmt.Errorf("there is no -part %q", *part)
+	}
+	t, err := s.measureTable(ctx, tables[*part])
 	if err != nil {
 		return err
 	}
-	res, err := suite.Run(ctx, suite.Options{Targets: targets[:2], Only: slices.Collect(maps.Keys(suiteRows)), Scale: *scale,
-		Rounds: *rounds, BeginRound: feedMemory,
-		Progress: func(line string) { fmt.Fprintln(os.Stderr, line) }})
-	if err != nil {
-		return err
-	}
-	if len(res.Problems) > 0 {
-		return errors.New(strings.Join(res.Problems, "\n"))
-	}
-	for _, w := range res.Workloads {
-		medians := map[string]map[string]float64{}
-		for _, f := range w.Figures {
-			medians[f.Name] = f.Median
-		}
-		rows = append(rows, row{suiteRows[w.Name], medians["broker CPU"], medians["throughput"]})
-	}
-	r := report{rows: rows, brokers: []string{targets[0].Name, targets[1].Name, targets[2].Name},
-		method: fmt.Sprintf("Medians of %d rounds on %d cores of %s.", *rounds, res.Host.Cores, res.Host.CPU)}
-	fmt.Print(r.table())
-	return r.write(*docs)
+	return t.write(s.docs, *part)
 }
 
 // options are those of a load on a broker that speaks RocketMQ's protocol.

@@ -1,91 +1,140 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"html"
-	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+
+	"skylark/bench/internal/rounds"
 )
 
-// The table stands between these lines of performance.md.
-const beginMark, endMark = "<!-- make compare: begin -->\n", "<!-- make compare: end -->\n"
+// event is something that the kernel counts. Unlike time, counts do not drift with the machine.
+type event string
 
-type report struct {
-	rows    []row
-	brokers []string
-	method  string
+const (
+	instructions event = "Instructions"
+	systemCalls  event = "System calls"
+	switches     event = "Context switches"
+)
+
+// table is the result of one part. The first column is compared with the others.
+type table struct {
+	columns     []string
+	rows        []row
+	rounds      int
+	disturbance rounds.Disturbance
 }
 
-func (r *report) write(docs string) error {
+type row struct {
+	title   string
+	also    []figure
+	samples map[string][]sample // by target and round
+	events  map[event]float64   // a message, in the first target
+}
+
+func (r *row) values(target string, f figure) (v []float64) {
+	for _, s := range r.samples[target] {
+		v = append(v, s[f])
+	}
+	return v
+}
+
+var (
+	columnTitles = map[string]string{floor: "Lower bound", epoll: "Skylark on epoll"}
+	figureTitles = map[figure]string{rate: "… thousand messages a second", p50: "… median latency, µs"}
+	// charts are the files and titles of the parts that have one.
+	charts = map[string][2]string{
+		"single":   {"cpu.svg", "One broker: CPU"},
+		"replicas": {"replicas.svg", "Three replicas: CPU of all three"},
+	}
+)
+
+func (t *table) write(docs, part string) error {
+	fmt.Print(t.markdown())
+	err := replaceSection(docs, part, t.markdown())
+	if c, ok := charts[part]; ok {
+		err = errors.Join(err, os.WriteFile(filepath.Join(docs, c[0]), []byte(t.chart(c[1])), 0o644))
+	}
+	return err
+}
+
+// replaceSection puts text between the two marks of a part in performance.md.
+func replaceSection(docs, part, text string) error {
 	page := filepath.Join(docs, "performance.md")
-	text, err := os.ReadFile(page)
+	old, err := os.ReadFile(page)
 	if err != nil {
 		return err
 	}
-	head, rest, _ := strings.Cut(string(text), beginMark)
-	_, tail, found := strings.Cut(rest, endMark)
+	begin, end := "<!-- make compare: "+part+" -->\n", "<!-- make compare: end -->\n"
+	head, rest, _ := strings.Cut(string(old), begin)
+	_, tail, found := strings.Cut(rest, end)
 	if !found {
-		return fmt.Errorf("%s lacks the lines %q and %q", page, beginMark, endMark)
+		return fmt.Errorf("%s lacks the lines %q and %q", page, begin, end)
 	}
-	return errors.Join(os.WriteFile(page, []byte(head+beginMark+r.table()+endMark+tail), 0o644),
-		os.WriteFile(filepath.Join(docs, "cpu.svg"), []byte(r.chart()), 0o644))
+	return os.WriteFile(page, []byte(head+begin+text+end+tail), 0o644)
 }
 
-func (r *report) table() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "| Broker CPU, µs a message (messages a second) | %s |\n| --- |%s\n", strings.Join(r.brokers, " | "),
-		strings.Repeat(" ---: |", len(r.brokers)))
-	for _, row := range r.rows {
-		fmt.Fprintf(&b, "| %s |", row.title)
-		for _, name := range r.brokers {
-			if cpu, ok := row.cpu[name]; ok {
-				b.WriteString(" " + micros(cpu))
-			}
-			if rate := row.rate[name]; rate > 0 {
-				fmt.Fprintf(&b, " (%.0fk)", rate/1000)
-			}
-			b.WriteString(" |")
+func (t *table) markdown() string {
+	events := slices.DeleteFunc([]event{instructions, systemCalls, switches}, func(e event) bool {
+		return t.rows[0].events[e] == 0
+	})
+	lines := [][]string{{"CPU, µs a message"}}
+	for _, name := range t.columns {
+		lines[0] = append(lines[0], cmp.Or(columnTitles[name], name))
+	}
+	for _, e := range events {
+		lines[0] = append(lines[0], string(e))
+	}
+	for _, r := range t.rows {
+		line := t.cells(r, cpu)
+		for _, e := range events {
+			line = append(line, number(r.events[e]))
 		}
-		b.WriteString("\n")
+		lines = append(lines, line)
+		for _, f := range r.also {
+			lines = append(lines, append(t.cells(r, f), make([]string, len(events))...))
+		}
 	}
-	return b.String() + "\n" + r.method + "\n"
+	return markdownTable(lines) + fmt.Sprintf("\nMedians of %d rounds on %d cores. %v\n", t.rounds, runtime.NumCPU(),
+		t.disturbance)
 }
 
-// micros writes two digits that count, or a whole number.
-func micros(v float64) string {
-	if v >= 10 {
+func (t *table) cells(r row, f figure) []string {
+	line := []string{cmp.Or(figureTitles[f], r.title)}
+	for i, name := range t.columns {
+		cell := ""
+		if v := r.values(name, f); len(v) > 0 {
+			cell = number(rounds.Median(v))
+			if ratio, ok := rounds.Paired(r.values(t.columns[0], f), v); ok && i > 0 {
+				cell += fmt.Sprintf(" (%.2f ±%.0f %%)", ratio.Mean, 100*(ratio.High/ratio.Mean-1))
+			}
+		}
+		line = append(line, cell)
+	}
+	return line
+}
+
+// markdownTable takes the first line as the heading, and aligns all columns but the first to the right.
+func markdownTable(lines [][]string) string {
+	var b strings.Builder
+	for i, line := range lines {
+		b.WriteString(strings.ReplaceAll("| "+strings.Join(line, " | ")+" |\n", "  ", " "))
+		if i == 0 {
+			b.WriteString("| --- |" + strings.Repeat(" ---: |", len(line)-1) + "\n")
+		}
+	}
+	return b.String()
+}
+
+// number writes two digits that count, or a whole number.
+func number(v float64) string {
+	if v >= 9.95 {
 		return fmt.Sprintf("%.0f", v)
 	}
 	return fmt.Sprintf("%#.2g", v)
-}
-
-// chart draws bars of CPU time, each workload on its own scale.
-func (r *report) chart() string {
-	const width, left, longest, step = 720, 260, 330, 17
-	colours := []string{"#1769c2", "#e08a2e", "#8a919a"}
-	var b strings.Builder
-	y := 44
-	for _, row := range r.rows {
-		most := slices.Max(slices.Collect(maps.Values(row.cpu)))
-		fmt.Fprintf(&b, `<text x="%d" y="%d" text-anchor="end">%s</text>`+"\n", left-10, y+12, html.EscapeString(row.title))
-		for i, name := range r.brokers {
-			if cpu, ok := row.cpu[name]; ok {
-				length := cpu / most * longest
-				fmt.Fprintf(&b, `<rect x="%d" y="%d" width="%.0f" height="14" fill="%s"/>`, left, y, length, colours[i])
-				fmt.Fprintf(&b, `<text x="%.0f" y="%d">%s %s</text>`+"\n", left+length+6, y+12, name, micros(cpu))
-				y += step
-			}
-		}
-		y += 12
-	}
-	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d"
- font-family="sans-serif" font-size="12">
-<rect width="100%%" height="100%%" fill="#fff"/>
-<text x="12" y="24" font-weight="bold">Broker CPU, µs for a message of 1 KiB. Each row has its own scale.</text>
-%s</svg>
-`, width, y, &b)
 }

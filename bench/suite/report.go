@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"skylark/bench/internal/rounds"
 )
 
 // SchemaVersion is Result.Schema; it grows when a member changes its meaning or goes.
@@ -46,6 +48,10 @@ type Workload struct {
 	Name    string    `json:"name"`
 	About   string    `json:"about"`
 	Figures []*Figure `json:"figures"`
+	// Stolen is the largest share of a round's CPU time that the host of a virtual machine took. A round with more than
+	// 3 % is Repeated, twice at most.
+	Stolen   float64 `json:"stolen"`
+	Repeated int     `json:"repeated"`
 }
 
 // Figure is one quantity of a workload, by target.
@@ -58,6 +64,8 @@ type Figure struct {
 	// Ratio compares the first target with each other one; above 1 the first is better. Targets whose median is
 	// 0, or the first's, have none.
 	Ratio map[string]float64 `json:"ratio"`
+	// Interval is the 95 % confidence interval of the geometric mean of the rounds' own ratios. It needs two rounds.
+	Interval map[string][2]float64 `json:"interval"`
 }
 
 func newResult(o *Options, targets []*target, micro []Micro) *Result {
@@ -98,7 +106,8 @@ func (w *Workload) add(target string, values []value) {
 		if i < 0 {
 			i = len(w.Figures)
 			w.Figures = append(w.Figures, &Figure{Name: v.name, Unit: v.unit, Better: v.better,
-				Values: map[string][]float64{}, Median: map[string]float64{}, Ratio: map[string]float64{}})
+				Values: map[string][]float64{}, Median: map[string]float64{}, Ratio: map[string]float64{},
+				Interval: map[string][2]float64{}})
 		}
 		w.Figures[i].Values[target] = append(w.Figures[i].Values[target], v.v)
 	}
@@ -110,29 +119,23 @@ func (w *Workload) settle(names []string) {
 	for _, f := range w.Figures {
 		for _, name := range names {
 			if v := f.Values[name]; len(v) > 0 {
-				f.Median[name] = median(v)
+				f.Median[name] = rounds.Median(v)
 			}
 		}
-		first := f.Median[names[0]]
 		for _, name := range names[1:] {
-			other := f.Median[name]
-			switch {
-			case first == 0 || other == 0:
-			case f.Better == Higher:
-				f.Ratio[name] = first / other
-			case f.Better == Lower:
-				f.Ratio[name] = other / first
+			above, below := names[0], name
+			if f.Better == Lower {
+				above, below = below, above
+			}
+			if f.Better == Neutral || f.Median[above] == 0 || f.Median[below] == 0 {
+				continue
+			}
+			f.Ratio[name] = f.Median[above] / f.Median[below]
+			if r, ok := rounds.Paired(f.Values[above], f.Values[below]); ok {
+				f.Interval[name] = [2]float64{r.Low, r.High}
 			}
 		}
 	}
-}
-
-func median(v []float64) float64 {
-	s := slices.Sorted(slices.Values(v))
-	if n := len(s); n%2 == 0 {
-		return (s[n/2-1] + s[n/2]) / 2
-	}
-	return s[len(s)/2]
 }
 
 // JSON is the result as indented JSON, with a newline.
@@ -207,7 +210,7 @@ func (r *Result) markdownSuite(p func(string, ...any)) {
 	p("compare within a row, and trust the CPU time first.")
 	names := r.names()
 	if len(names) > 1 {
-		p(" A ratio is above 1 where %s is better.", names[0])
+		p(" A ratio is above 1 where %s is better. In brackets: the 95 %% interval from paired rounds.", names[0])
 	}
 	p("\n\n| workload | figure |")
 	for _, n := range names {
@@ -228,16 +231,24 @@ func (r *Result) markdownSuite(p func(string, ...any)) {
 				p(" %s |", cell(f.Median, n, ""))
 			}
 			for _, n := range names[1:] {
-				p(" %s |", cell(f.Ratio, n, "×"))
+				p(" %s |", cell(f.Ratio, n, "×"+f.interval(n)))
 			}
 			p("\n")
 		}
 	}
 	p("\n")
 	for _, w := range r.Workloads {
-		p("- **%s**: %s\n", w.Name, w.About)
+		p("- **%s**: %s. %v\n", w.Name, w.About, rounds.Disturbance{Stolen: w.Stolen, Repeated: w.Repeated})
 	}
 	p("\n")
+}
+
+func (f *Figure) interval(name string) string {
+	v, ok := f.Interval[name]
+	if !ok {
+		return ""
+	}
+	return fmt.Sprintf(" (%s–%s)", number(v[0]), number(v[1]))
 }
 
 func cell(values map[string]float64, name, unit string) string {

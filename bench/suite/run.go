@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skylark/bench"
+	"skylark/bench/internal/rounds"
 )
 
 // env is what a workload gets: one target and the suite's options.
@@ -105,10 +106,9 @@ func (res *Result) measure(ctx context.Context, o *Options, w *workload, targets
 				continue
 			}
 			awaitQuiet(ctx, targets, t)
-			end := o.beginRound()
 			begun := time.Now()
-			values, err := w.measure(ctx, &env{o: o, t: t, warn: res.problem})
-			if end(); err != nil || ctx.Err() != nil {
+			values, err := row.round(ctx, w, &env{o: o, t: t, warn: res.problem})
+			if err != nil || ctx.Err() != nil {
 				if err := problem(t, err); err != nil {
 					return err
 				}
@@ -121,6 +121,18 @@ func (res *Result) measure(ctx context.Context, o *Options, w *workload, targets
 	}
 	row.settle(res.names())
 	return nil
+}
+
+// round measures one target once, and again if the host has disturbed it.
+func (w *Workload) round(ctx context.Context, load *workload, e *env) (values []value, err error) {
+	d := rounds.Disturbance{Stolen: w.Stolen, Repeated: w.Repeated}
+	err = d.Run(func() (err error) {
+		defer e.o.beginRound()()
+		values, err = load.measure(ctx, e)
+		return err
+	})
+	w.Stolen, w.Repeated = d.Stolen, d.Repeated
+	return values, err
 }
 
 func (o *Options) beginRound() (end func()) {

@@ -275,7 +275,10 @@ func TestFigures(t *testing.T) {
 	require.Equal(t, map[string]float64{"b": 2}, w.Figures[0].Ratio)
 	require.Equal(t, map[string]float64{"b": 2}, w.Figures[1].Ratio)
 	require.Empty(t, w.Figures[2].Ratio)
-	require.Equal(t, 2.0, median([]float64{9, 1, 2}))
+	require.Empty(t, w.Figures[1].Interval)
+	w.add("b", []value{{"cpu", "µs", Lower, 12}})
+	w.settle([]string{"a", "b"})
+	require.Equal(t, " (3.00–3.00)", w.Figures[1].interval("b"))
 
 	f := func(want string, v float64) {
 		t.Helper()

@@ -106,6 +106,7 @@ var layers = []struct {
 		"internal/latest", "internal/reqtable", "internal/servertls", "internal/netconf", "internal/latency", "internal/metrics",
 		"internal/ballot", "internal/reqbody"}},
 	{"admin", []string{"client", "codec", "internal/clientflags", "internal/termjson"}},
+	{"bench/floor", []string{"bench", "client", "codec", "reactor", "zerocopy"}},
 	{"bench", []string{"bench", "client", "codec", "broker", "config", "internal/freeport", "internal/clientflags",
 		"internal/signature", "internal/grpcclient", "internal/goruntime", "internal/clock"}},
 }

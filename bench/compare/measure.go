@@ -1,0 +1,181 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"skylark/bench"
+	"skylark/bench/internal/rounds"
+	"skylark/bench/suite"
+)
+
+// figure is something that a round measures.
+type figure int
+
+const (
+	cpu  figure = iota // µs a message, of all processes of a target, beyond what they use when idle
+	rate               // thousands of messages a second
+	p50                // µs
+	figures
+)
+
+// sample is one round of one target.
+type sample [figures]float64
+
+// A round that warms a Java server up has bodies of warmBytes. Batches are so cheap then that it takes warmBatchFactor
+// times as many.
+const warmBytes, warmBatchFactor = 64, 5
+
+// settleTime lets a broker finish the work of a round of sends, such as its flush.
+const settleTime = 700 * time.Millisecond
+
+func (s *settings) measureTable(ctx context.Context, workloads []workload) (*table, error) {
+	t := &table{rounds: s.rounds}
+	for _, target := range s.targets {
+		t.columns = append(t.columns, target.Name)
+	}
+	for _, w := range workloads {
+		r, err := s.measureRow(ctx, w, &t.disturbance)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", w.title, err)
+		}
+		t.rows = append(t.rows, r)
+	}
+	return t, nil
+}
+
+// measureRow warms the targets up and lets them take turns, beginning with another one in each round.
+func (s *settings) measureRow(ctx context.Context, w workload, d *rounds.Disturbance) (r row, err error) {
+	targets := slices.DeleteFunc(slices.Clone(s.targets), func(t suite.Target) bool {
+		return t.Name == kafka && w.kafkaTool == nil || t.Name == floor && !w.floor
+	})
+	for _, t := range targets {
+		if err := s.warmUp(ctx, w, t); err != nil {
+			return r, fmt.Errorf("%s: %w", t.Name, err)
+		}
+	}
+	idle := idleShares(targets)
+	r = row{title: w.title, also: w.also, samples: map[string][]sample{}}
+	for round := range s.rounds {
+		for i := range targets {
+			t := targets[(i+round)%len(targets)]
+			var got sample
+			if err := d.Run(func() (err error) { got, err = s.measure(ctx, w, t, idle[t.Name]); return }); err != nil {
+				return r, fmt.Errorf("%s: %w", t.Name, err)
+			}
+			fmt.Fprintf(os.Stderr, "%s, %s, round %d: %.2f µs\n", w.title, t.Name, round+1, got[cpu])
+			r.samples[t.Name] = append(r.samples[t.Name], got)
+		}
+	}
+	// Counting slows a process down, so it has a round of its own.
+	o, stop := s.options(w, targets[0]), countEvents(processes(targets[0]))
+	_, _, err = s.load(ctx, w, targets[0], o)
+	r.events = stop()
+	for name := range r.events {
+		r.events[name] /= float64(o.Count)
+	}
+	return r, err
+}
+
+func (s *settings) warmUp(ctx context.Context, w workload, t suite.Target) error {
+	for i := 0; i < w.warm && (t.Name == rocketMQ || t.Name == kafka); i++ {
+		o := s.options(w, t)
+		if w.kind == bench.Produce {
+			o.Topic, o.Size = "warm", warmBytes
+		}
+		if o.Batch > 1 {
+			o.Count *= warmBatchFactor
+		}
+		if _, _, err := s.load(ctx, w, t, o); err != nil {
+			return err
+		}
+	}
+	_, _, err := s.load(ctx, w, t, s.options(w, t))
+	return err
+}
+
+func (s *settings) options(w workload, t suite.Target) bench.Options {
+	o := options(w.kind, t, w.topic)
+	o.Count, o.CPUPid = max(int64(s.scale*float64(w.count)), 1), 0
+	w.shape(&o)
+	return o
+}
+
+// idleShares returns the least share of a core that each target uses without load. A round lasts longer than its load,
+// above all while Kafka's tools start, and Kafka's processes hold its controllers.
+func idleShares(targets []suite.Target) map[string]float64 {
+	const looks, look = 4, 500 * time.Millisecond
+	shares, before := map[string]float64{}, map[string]time.Duration{}
+	for i := range looks + 1 {
+		for _, t := range targets {
+			used, _ := usedCPU(t) // the rounds report a process that is gone
+			share := float64(used-before[t.Name]) / float64(look)
+			if before[t.Name] = used; i == 1 || share < shares[t.Name] {
+				shares[t.Name] = share
+			}
+		}
+		time.Sleep(look)
+	}
+	return shares
+}
+
+func (s *settings) measure(ctx context.Context, w workload, t suite.Target, idle float64) (got sample, err error) {
+	if w.kind == bench.Produce {
+		defer feedMemory()()
+	}
+	begun := time.Now()
+	before, errBefore := usedCPU(t)
+	got, messages, err := s.load(ctx, w, t, s.options(w, t))
+	if w.kind != bench.Consume {
+		time.Sleep(settleTime)
+	}
+	after, errAfter := usedCPU(t)
+	got[cpu] = (float64((after - before).Microseconds()) - idle*float64(time.Since(begun).Microseconds())) / float64(messages)
+	return got, errors.Join(errBefore, err, errAfter)
+}
+
+// load runs one round. Kafka gets no rate, because its tools would set it.
+func (s *settings) load(ctx context.Context, w workload, t suite.Target, o bench.Options) (sample, int64, error) {
+	if t.Name == kafka {
+		_, err := s.java(ctx, append(strings.Fields("org.apache.kafka.tools."+w.kafkaTool(o.Size)),
+			"--bootstrap-server", t.Addr, "--topic", o.Topic, "--num-records", fmt.Sprint(o.Count))...)
+		return sample{}, o.Count, err
+	}
+	r, err := bench.Run(ctx, o)
+	if err != nil {
+		return sample{}, 0, err
+	}
+	if r.Messages < o.Count*99/100 {
+		return sample{}, 0, fmt.Errorf("only %d of %d messages got through: %v", r.Messages, o.Count, r.Failures)
+	}
+	return sample{rate: r.MessagesPerSec / 1000, p50: r.Latency.P50}, r.Messages, nil
+}
+
+// java runs a program with Kafka's libraries. Kafka's tools report failures only in their output.
+func (s *settings) java(ctx context.Context, args ...string) ([]byte, error) {
+	out, err := exec.CommandContext(ctx, "java", append([]string{"-cp", s.kafkaJars + "/*"}, args...)...).CombinedOutput()
+	if err != nil || bytes.Contains(out, []byte("Exception")) || bytes.Contains(out, []byte("Exiting before")) {
+		return nil, errors.Join(err, errors.New(string(out)))
+	}
+	return out, nil
+}
+
+func processes(t suite.Target) []int { return append([]int{t.PID}, t.Replicas...) }
+
+func usedCPU(t suite.Target) (sum time.Duration, err error) {
+	for _, pid := range processes(t) {
+		used, err := bench.ProcessCPU(pid)
+		if err != nil {
+			return 0, err
+		}
+		sum += used
+	}
+	return sum, nil
+}

@@ -1,0 +1,36 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"skylark/bench/suite"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// awaitInSync waits until the controller at the target's address has n replicas in sync for the target's name.
+func awaitInSync(ctx context.Context, t suite.Target, n int) error {
+	c := client.New(client.Options{})
+	defer c.Close()
+	names, err := body.Encode([]string{t.Name})
+	if err != nil {
+		return err
+	}
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		req := codec.NewRequest(codec.ReqControllerGetSyncStateData)
+		req.Body = names
+		var answer *codec.Command
+		var data body.BrokerReplicasInfo
+		if answer, err = c.Do(ctx, t.Addr, req); err == nil {
+			err = body.Decode(answer.Body, &data)
+		}
+		if info := data.ReplicasInfoTable[t.Name]; info != nil && len(info.InSyncReplicas) == n {
+			return nil
+		}
+	}
+	return errors.Join(fmt.Errorf("%s does not get %d replicas in sync", t.Name, n), err)
+}

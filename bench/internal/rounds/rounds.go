@@ -1,0 +1,43 @@
+// Package rounds judges measurements that are repeated in turns on a noisy machine.
+package rounds
+
+import (
+	"math"
+	"slices"
+)
+
+// Median returns the middle of at least one value.
+func Median(v []float64) float64 {
+	s := slices.Sorted(slices.Values(v))
+	return (s[len(s)/2] + s[(len(s)-1)/2]) / 2
+}
+
+// Ratio is the geometric mean of the ratios of rounds, with its 95 % confidence interval.
+type Ratio struct{ Mean, Low, High float64 }
+
+// Paired divides each round of a by the same round of b, so that slow changes of the machine cancel out. It needs two or
+// more rounds of both, all positive.
+func Paired(a, b []float64) (r Ratio, ok bool) {
+	if len(a) != len(b) || len(a) < 2 || slices.Min(a) <= 0 || slices.Min(b) <= 0 {
+		return r, false
+	}
+	n := float64(len(a))
+	var mean, squares float64
+	for i := range a {
+		mean += math.Log(a[i]/b[i]) / n
+	}
+	for i := range a {
+		squares += math.Pow(math.Log(a[i]/b[i])-mean, 2)
+	}
+	half := studentT(len(a)-1) * math.Sqrt(squares/(n-1)/n)
+	return Ratio{math.Exp(mean), math.Exp(mean - half), math.Exp(mean + half)}, true
+}
+
+// studentT is the 97.5th percentile of Student's distribution, to 1 %.
+func studentT(degrees int) float64 {
+	if few := []float64{12.71, 4.30, 3.18}; degrees <= len(few) {
+		return few[degrees-1]
+	}
+	d := float64(degrees)
+	return 1.96 + 2.4/d + 3/(d*d)
+}
