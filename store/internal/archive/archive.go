@@ -100,6 +100,8 @@ type Archive struct {
 	secured          atomic.Pointer[logPosition]
 	written, damaged atomic.Int64
 	doubts           doubts
+	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
+	inherited atomic.Int64
 
 	work           sync.Mutex // held while the bucket is changed or listed, and for the next fields
 	listed, tidied time.Time
@@ -163,6 +165,7 @@ func (a *Archive) within(d time.Duration) (context.Context, func()) {
 
 // Start begins the background work. It waits for the first listing, but not for a bucket that is down.
 func (a *Archive) Start() {
+	a.inherited.Store(int64(a.local.CommitLog.WroteEnd()))
 	if !a.compacts() {
 		a.numbered.Store(a.wasNumbered())
 	}

@@ -3,6 +3,7 @@ package archive
 import (
 	"errors"
 	"math"
+	"slices"
 
 	"skylark/codec"
 	"skylark/internal/vfs"
@@ -23,8 +24,11 @@ func (a *Archive) ResumeNumbering(master bool) error {
 		return nil
 	}
 	ends := a.missingEnds()
-	if err := a.passOrphans(ends); err != nil {
-		a.local.Log.Warn("the log could not be searched for records of deleted topics", "err", err)
+	if len(ends) == 0 {
+		return nil
+	}
+	if err := errors.Join(a.passOrphans(ends), a.meetUnconfirmed(ends)); err != nil {
+		a.local.Log.Warn("the log could not be searched for records of archived queues", "err", err)
 	}
 	var err error
 	for k, end := range ends {
@@ -37,41 +41,71 @@ func (a *Archive) ResumeNumbering(master bool) error {
 func (a *Archive) missingEnds() map[base.QueueKey]queueEnd {
 	ends := make(map[base.QueueKey]queueEnd)
 	for _, k := range a.catalog.keys() {
+		var next int64
 		if cq := a.local.Queues.Lookup(k.Topic, k.QueueID); cq != nil {
-			_, end := cq.Bounds()
-			if _, more := a.catalog.from(k, end); !more || a.hadRecords(k) {
+			_, next = cq.Bounds()
+			if _, more := a.catalog.from(k, next); !more || a.hadRecords(k) {
 				continue
 			}
 		}
-		spans := a.catalog.spans(k, math.MaxInt64)
-		if len(spans) == 0 || !a.o.Policy(k.Topic).Known {
-			continue
-		}
-		last := spans[len(spans)-1]
-		if asOf := codec.PhyOffset(last.endPhy); asOf <= a.local.Dispatched() && asOf > a.local.Queues.Deletions()[k.Topic] {
-			ends[k] = queueEnd{last.To, asOf}
+		if end := a.endOf(k); end.next > next && a.o.Policy(k.Topic).Known && end.asOf > a.local.Queues.Deletions()[k.Topic] {
+			ends[k] = end
 		}
 	}
 	return ends
 }
 
-// passOrphans moves ends behind the records that the log still has of their queues. A start after a crash dispatches those
-// again, and would leave out new ones with the same offsets. It reads the log only behind an archived record that is there
-// without its queue, as after Java's broker has deleted a topic, so an ordinary takeover does not wait for it.
-func (a *Archive) passOrphans(ends map[base.QueueKey]queueEnd) (err error) {
-	defer vfs.CatchFault(vfs.ArmFault(), &err)
-	to := a.local.Dispatched()
-	from := to
+// endOf is the end of an archived queue without the segments that are ahead of the log, as after a failover. One that also
+// has messages from before the log counts as a whole, as of its first record.
+func (a *Archive) endOf(k base.QueueKey) queueEnd {
+	for _, sp := range slices.Backward(a.catalog.spans(k, math.MaxInt64)) {
+		if end := codec.PhyOffset(sp.endPhy); end <= a.local.Dispatched() {
+			return queueEnd{sp.To, end}
+		}
+		if first := codec.PhyOffset(sp.firstPhy); first < a.local.CommitLog.MinOffset() {
+			return queueEnd{sp.To, first + 1}
+		}
+	}
+	return queueEnd{}
+}
+
+// passOrphans moves ends behind the records that the log still has of their queues, as after Java's broker has deleted a
+// topic. A start after a crash dispatches those again, and would leave out new ones with the same offsets. It reads the last
+// two files, where such a start begins, and what follows an archived record that is in the log without its queue. It reads
+// nothing that this process has appended, so an ordinary takeover does not wait for it.
+func (a *Archive) passOrphans(ends map[base.QueueKey]queueEnd) error {
+	dispatched, size := a.local.Dispatched(), codec.PhyOffset(a.local.MappedFileSizeCommitLog)
+	logStart := a.local.CommitLog.MinOffset()
+	from, to := max(dispatched-size, logStart), min(dispatched, codec.PhyOffset(a.inherited.Load()))
 	for _, end := range ends {
-		if end.asOf > a.local.CommitLog.MinOffset() {
+		if end.asOf > logStart {
 			from = min(from, end.asOf)
 		}
 	}
-	if from == to {
-		return nil
-	}
-	// After a failover no record need begin at from.
-	w := a.local.CommitLog.WalkFrom(from - from%codec.PhyOffset(a.local.MappedFileSizeCommitLog))
+	// No record need begin at from.
+	return a.walk(from-from%size, to, func(k base.QueueKey, d *record.Dispatch) {
+		if end, ok := ends[k]; ok && d.PhyOffset >= end.asOf {
+			end.next = max(end.next, int64(d.QueueOffset)+int64(record.InnerCount(d.Properties)))
+			ends[k] = end
+		}
+	})
+}
+
+// meetUnconfirmed moves ends back to the records that have no entries yet, which would otherwise be left out of their
+// queues. The tier may have messages at their offsets that a failover has lost.
+func (a *Archive) meetUnconfirmed(ends map[base.QueueKey]queueEnd) error {
+	return a.walk(a.local.Dispatched(), a.local.CommitLog.WroteEnd(), func(k base.QueueKey, d *record.Dispatch) {
+		if end, ok := ends[k]; ok {
+			end.next = min(end.next, int64(d.QueueOffset))
+			ends[k] = end
+		}
+	})
+}
+
+// walk visits the consumable records of a part of the log, and passes over damage.
+func (a *Archive) walk(from, to codec.PhyOffset, visit func(base.QueueKey, *record.Dispatch)) (err error) {
+	defer vfs.CatchFault(vfs.ArmFault(), &err)
+	w := a.local.CommitLog.WalkFrom(from)
 	defer w.Release()
 	var d record.Dispatch
 	for {
@@ -82,10 +116,8 @@ func (a *Archive) passOrphans(ends map[base.QueueKey]queueEnd) (err error) {
 		if err != nil || !ok {
 			return err
 		}
-		k := base.QueueKey{Topic: string(d.Topic), QueueID: d.QueueID}
-		if end, ok := ends[k]; ok && d.Consumable() && d.PhyOffset >= end.asOf {
-			end.next = max(end.next, int64(d.QueueOffset)+int64(record.InnerCount(d.Properties)))
-			ends[k] = end
+		if d.Consumable() {
+			visit(base.QueueKey{Topic: string(d.Topic), QueueID: d.QueueID}, &d)
 		}
 	}
 }

@@ -1,0 +1,103 @@
+package store
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+)
+
+// The log may have records of a topic that Java's broker deleted although the archive's last one has expired.
+func TestKillHidesNothingBehindAnArchiveThatIsOlderThanTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/store", tiering)
+		s.fill("T", "archived", 30)
+		require.True(t, s.expire())
+		s.bucket.refusing.Store(true)
+		s.fill("T", "orphan", 3)
+		s.set("Other", "k", "last")
+		require.NoError(t, s.Close())
+		deleteAsJava(t, disk, "T")
+
+		s = openArchived(t, disk, "/store", tiering)
+		want := s.fill("T", "new", 2)
+		after, _ := openArchived(t, disk.CloneAll(), "/store", tiering).read("T")
+		require.Equal(t, want, after[len(after)-2:])
+	})
+}
+
+// The tier may end with messages that the failover has lost, in a segment of their own or merged with older ones.
+func TestNewMasterContinuesATierThatIsAheadOfItsLog(t *testing.T) {
+	for name, merged := range map[string]bool{"apart": false, "merged": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk := vfs.NewMem()
+				old := openArchived(t, disk, "/old", tiering)
+				want := old.fill("T", "a", 3)
+				if !merged {
+					require.True(t, old.expire())
+				}
+				for range 5 {
+					old.set("Other", "k", strings.Repeat("x", 8000))
+				}
+				end := old.MaxPhyOffset()
+				lost := old.fill("T", "lost", 2)
+				old.wait(5 * time.Second)
+				if merged {
+					require.Len(t, old.segments("T"), 1)
+					want = append(want, lost...)
+				}
+				next := openArchived(t, disk, "/next", tiering)
+				next.Follow()
+				from := end - end%PhyOffset(old.o.MappedFileSizeCommitLog)
+				seg, _ := old.ReadLog(from, 1<<20)
+				require.NoError(t, next.AppendLog(from, seg.Bytes[:end-from]))
+				seg.Owner.Release()
+				next.wait(time.Second)
+				require.NoError(t, old.Close())
+
+				require.NoError(t, next.Lead())
+				require.EqualValues(t, len(want), next.set("T", "k", "new").QueueOffset)
+				require.True(t, next.expire())
+				next.requireValues("T", append(want, "new"))
+			})
+		})
+	}
+}
+
+// The tier may have messages that an earlier failover has lost, at the offsets of a slave's unconfirmed records.
+func TestLostMessagesInTheTierHideNoUnconfirmedRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		first, second := openArchived(t, disk, "/first", tiering), openArchived(t, disk, "/second", tiering)
+		want := first.fill("T", "a", 30)
+		second.copyLog(first)
+		require.True(t, first.expire())
+		first.fill("T", "lost", 2)
+		first.wait(5 * time.Second)
+		require.NoError(t, first.Close())
+
+		require.NoError(t, second.Lead())
+		require.True(t, second.expire())
+		require.True(t, second.expire())
+		confirmed := second.MaxPhyOffset()
+		second.bucket.refusing.Store(true)
+		want = append(want, second.fill("T", "acknowledged", 3)...)
+		third := openArchived(t, disk, "/third", tiering, func(o *Options, _ *testBucket) { o.ConfirmedOnly = true })
+		third.copyLog(second)
+		require.NoError(t, second.Close())
+		third.ConfirmTo(confirmed)
+		third.wait(time.Second)
+
+		require.NoError(t, third.Lead())
+		want = append(want, third.fill("T", "new", 1)...)
+		third.ConfirmTo(third.MaxPhyOffset())
+		third.wait(time.Second)
+		third.requireValues("T", want)
+	})
+}
