@@ -1,12 +1,17 @@
 package broker
 
 import (
+	"bytes"
+	"net"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
 
 	"skylark/internal/budget"
 	"skylark/internal/grpcclient"
@@ -43,4 +48,51 @@ func TestGRPCRequestsOfTenTimesTheirSettings(t *testing.T) {
 	require.ErrorContains(t, errorOf(c.trySend(strings.Repeat("x", 50_000), nil)), "5000 (maxMessageSize)")
 	require.ErrorContains(t, errorOf(c.trySend(strings.Repeat("x", 1_000_000), nil)), "vs. 100000")
 	c.send("the connection still serves", nil)
+}
+
+// gRPC's own clients queue what exceeds the announced limit, so this one speaks plain HTTP/2.
+func TestGRPCStreamsOfTenTimesTheirLimit(t *testing.T) {
+	const limit = 2048
+	b := startGRPC(t, "")
+	held := budget.Process.Used()
+	conn, err := net.Dial("tcp", b.GRPCAddr().String())
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+	_, err = conn.Write([]byte(http2.ClientPreface))
+	require.NoError(t, err)
+	frames := http2.NewFramer(conn, conn)
+	require.NoError(t, frames.WriteSettings())
+	first, err := frames.ReadFrame()
+	require.NoError(t, err)
+	announced, _ := first.(*http2.SettingsFrame).Value(http2.SettingMaxConcurrentStreams)
+	require.EqualValues(t, limit, announced)
+
+	var block bytes.Buffer
+	encoder := hpack.NewEncoder(&block)
+	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":authority", "broker"},
+		{":path", "/apache.rocketmq.v2.MessagingService/Telemetry"}, {"content-type", "application/grpc"},
+		{"x-mq-client-id", "many"}} {
+		require.NoError(t, encoder.WriteField(hpack.HeaderField{Name: f[0], Value: f[1], Sensitive: true}))
+	}
+	for i := range uint32(10 * limit) {
+		id := 2*i + 1
+		require.NoError(t, frames.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: block.Bytes(),
+			EndHeaders: true}))
+		for i >= limit {
+			f, err := frames.ReadFrame()
+			require.NoError(t, err)
+			if reset, ok := f.(*http2.RSTStreamFrame); ok {
+				require.Equal(t, id, reset.StreamID)
+				require.Equal(t, http2.ErrCodeRefusedStream, reset.ErrCode)
+				break
+			}
+		}
+	}
+
+	c := b.sdk(inGroupG)
+	c.send("others are served meanwhile", nil)
+	c.Close()
+	require.NoError(t, conn.Close())
+	b.eventually(func() bool { return budget.Process.Used() <= held })
 }
