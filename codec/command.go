@@ -53,6 +53,10 @@ func (f *Field) text(scratch *[]byte) []byte {
 
 // int32Into reads a decimal number; want is "int32" if there is none.
 func (f *Field) int32Into(dst *int32) (want string) {
+	if len(f.Value) == 1 && f.Value[0]-'0' <= 9 {
+		*dst = int32(f.Value[0] - '0')
+		return ""
+	}
 	v, ok := f.int()
 	if !ok || v != int64(int32(v)) {
 		return "int32"

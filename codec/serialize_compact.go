@@ -104,7 +104,23 @@ func (c *Command) compactFields(b []byte, i int) (end int) {
 			return -1
 		}
 		i++
-		to, escaped := stringEnd(b, i)
+		to, escaped := -1, false
+		switch {
+		case i+16 > len(b):
+		case b[i+1] == '"' && b[i] > '"' && b[i] != '\\': // most values are one digit; a branch lets the CPU run ahead
+			to = i + 1
+		default:
+			n := plainBytes(binary.LittleEndian.Uint64(b[i:]))
+			if n == 8 {
+				n += plainBytes(binary.LittleEndian.Uint64(b[i+8:]))
+			}
+			if n < 16 && b[i+n] == '"' {
+				to = i + n
+			}
+		}
+		if to < 0 {
+			to, escaped = stringEnd(b, i)
+		}
 		if to < 0 || to+1 >= len(b) {
 			return -1
 		}
@@ -130,14 +146,18 @@ func appendField(fields []Field, key, value []byte, escaped bool) []Field {
 	return fields
 }
 
+// plainBytes counts the bytes of a little-endian word before its first quote or backslash.
+func plainBytes(w uint64) int {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	q, e := w^ones*'"', w^ones*'\\' // zero bytes where the character stands
+	return bits.TrailingZeros64(((q-ones)&^q|(e-ones)&^e)&highs) >> 3
+}
+
 // compactEnd finds the quote that ends a string without escapes whose content starts at i; -1 if there is none.
 func compactEnd(b []byte, i int) int {
-	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	for ; i+8 <= len(b); i += 8 {
-		w := binary.LittleEndian.Uint64(b[i:])
-		q, e := w^ones*'"', w^ones*'\\' // zero bytes where the character stands
-		if hit := ((q - ones) &^ q & highs) | ((e - ones) &^ e & highs); hit != 0 {
-			if i += bits.TrailingZeros64(hit) >> 3; b[i] == '"' {
+		if n := plainBytes(binary.LittleEndian.Uint64(b[i:])); n < 8 {
+			if i += n; b[i] == '"' {
 				return i
 			}
 			return -1

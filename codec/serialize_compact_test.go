@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"strings"
@@ -44,6 +45,23 @@ func TestSpecialBytesAreFoundAnywhere(t *testing.T) {
 			before, after := strings.Repeat("a", at), strings.Repeat("!", 43-at)
 			require.Equal(t, before+string(appendJSONEscaped(nil, one))+after, string(appendJSONEscaped(nil, before+one+after)))
 			require.Equal(t, c < 128, isASCII([]byte(before+one+after)))
+		}
+	}
+}
+
+// Values take different paths by their length and by where their escapes stand.
+func TestCompactValuesOfEveryShape(t *testing.T) {
+	for _, special := range []string{"", " ", `"`, `\`, `\\`, `\"`, "\x01", "é"} {
+		for before := range 20 {
+			for after := range 3 {
+				value := strings.Repeat("x", before) + special + strings.Repeat("y", after)
+				quoted, err := json.Marshal(value)
+				require.NoError(t, err)
+				var c Command
+				require.True(t, c.decodeCompact(fmt.Appendf(nil, `{"extFields":{"a":%s,"name":%[1]s},"code":1}`, quoted)), value)
+				require.Len(t, c.Fields, 2)
+				require.Equal(t, []string{value, value}, []string{c.Fields[0].Text(), c.Fields[1].Text()})
+			}
 		}
 	}
 }

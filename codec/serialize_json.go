@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"math/bits"
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -43,35 +42,23 @@ func (s *headerScanner) nextSlow() byte {
 	return 0
 }
 
-// stringEnd finds the quote that ends a string whose content starts at i; -1 if there is none. It looks at
-// eight bytes at a time: header values are mostly ids and properties of 16 to 200 bytes.
+// stringEnd finds the quote that ends a string whose content starts at i; -1 if there is none.
 func stringEnd(b []byte, i int) (end int, escaped bool) {
-	const ones, highs = 0x0101010101010101, 0x8080808080808080
-	for i+8 <= len(b) {
-		w := binary.LittleEndian.Uint64(b[i:])
-		q, e := w^ones*'"', w^ones*'\\' // zero bytes where the character stands
-		hit := ((q - ones) &^ q & highs) | ((e - ones) &^ e & highs)
-		if hit == 0 {
-			i += 8
-			continue
+	for end = i; end < len(b); end++ {
+		quote := bytes.IndexByte(b[end:], '"')
+		if quote < 0 {
+			break
 		}
-		i += bits.TrailingZeros64(hit) >> 3
-		if b[i] == '"' {
-			return i, escaped
+		end += quote
+		run := end // of the backslashes before it
+		for run > i && b[run-1] == '\\' {
+			run--
 		}
-		escaped = true
-		i += 2
-	}
-	for ; i < len(b); i++ {
-		switch b[i] {
-		case '"':
-			return i, escaped
-		case '\\':
-			escaped = true
-			i++
+		if (end-run)%2 == 0 {
+			return end, bytes.IndexByte(b[i:end], '\\') >= 0
 		}
 	}
-	return -1, escaped
+	return -1, false
 }
 
 // str takes a string and returns its raw content.

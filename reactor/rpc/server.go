@@ -201,7 +201,11 @@ func (s *Server) OnFrames(c reactor.Conn, frames []codec.Frame, out *reactor.Out
 
 // dispatch serves one decoded request of a loop turn or queues it.
 func (s *Server) dispatch(t *Turn, f codec.Frame) {
-	rt := s.routes[t.cmd.Code]
+	rt := t.lastRoute
+	if rt == nil || rt.code != t.cmd.Code {
+		rt = s.routes[t.cmd.Code]
+		t.lastRoute = rt
+	}
 	if rt == nil {
 		if rt = s.fallback; rt == nil {
 			t.reply(codec.NewResponse(&t.cmd, codeNotSupported, notSupported(t.cmd.Code)))

@@ -31,6 +31,8 @@ type Turn struct {
 	span   latency.Span
 	// State is a processor's own for the turn, nil at its begin (the send processor gathers its waiting puts here).
 	State any
+
+	lastRoute *route // saves the lookup for a run of requests with one code
 }
 
 func (t *Turn) begin(c reactor.Conn, out *reactor.Outbox) {
