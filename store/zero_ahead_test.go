@@ -53,7 +53,7 @@ func TestZerosWhileTheLogGrowsFast(t *testing.T) {
 	}
 	f(100*time.Microsecond, func(*Options) {}, true)                                  // 60 MB/s
 	f(time.Millisecond, func(*Options) {}, false)                                     // 6 MB/s
-	f(100*time.Microsecond, func(o *Options) { o.FlushDiskType = SyncFlush }, false)  // prewritten
+	f(100*time.Microsecond, func(o *Options) { o.FlushDiskType = SyncFlush }, true)   // in small pieces
 	f(100*time.Microsecond, func(o *Options) { o.WarmMapedFileEnable = true }, false) // warmed
 	f(time.Millisecond, func(o *Options) { o.zeroRate = 1 }, true)                    // as an option
 	f(100*time.Microsecond, func(o *Options) { o.zeroRate = 1 << 40 }, false)         // …

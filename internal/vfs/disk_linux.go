@@ -48,11 +48,14 @@ func prewrite(f *os.File, start, n int64) error {
 		if err != nil {
 			return err
 		}
+		// Read-ahead would make large folios, each of which goes to the disk whole with every flush that touches it.
+		_ = unix.Madvise(pages, unix.MADV_RANDOM)
 		err = unix.Madvise(pages, unix.MADV_POPULATE_WRITE)
 		switch {
 		case errors.Is(err, syscall.EINVAL):
 			err = nil
 		case err == nil:
+			_ = unix.Madvise(pages, unix.MADV_DONTNEED) // they stay dirty, and write-back need not protect each
 			err = unix.Msync(pages, unix.MS_SYNC)
 		}
 		return errors.Join(err, unix.Munmap(pages))

@@ -17,10 +17,8 @@ const (
 	firstPopulateWindow = mapped.PopulateChunk
 	// spareFileShare is the part of a file that has to be used before the next one is made.
 	spareFileShare = 4
-	// A log gets large pieces of zeros after largePieceAfter bytes at largePieceFactor times the rate for small ones.
-	largePieceAfter, largePieceFactor = 32 << 20, 3
-	// hugePieceFactor is the same for huge pieces.
-	hugePieceFactor = 12
+	// A log gets huge pieces of zeros after hugePieceAfter bytes at hugePieceFactor times the rate for small ones.
+	hugePieceAfter, hugePieceFactor = 32 << 20, 3
 )
 
 // PopulateAheadService keeps pages ahead of the write position in memory and writable, so that the writer, who may be an
@@ -39,7 +37,6 @@ type PopulateAheadService struct {
 	limit     int64  // largest window, bytes
 	window    int64  // owned by run, as is what follows
 	piece     int64  // of zeros, see mapped.PopulateAhead
-	large     streak // at largePieceFactor times ZeroRate
 	huge      streak // at hugePieceFactor times ZeroRate
 	lookedAt  time.Time
 	lookedEnd int64 // of the log, at lookedAt
@@ -152,15 +149,12 @@ func (s *PopulateAheadService) measure(end int64) {
 	now := s.o.Clock.Now()
 	took, grown := now.Sub(s.lookedAt), end-s.lookedEnd
 	least := max(float64(s.o.ZeroRate)*took.Seconds(), 1)
-	s.large.note(grown, largePieceFactor*least)
 	s.huge.note(grown, hugePieceFactor*least)
 	switch {
 	case float64(grown) < least:
 		s.piece = 0
-	case s.huge >= largePieceAfter:
+	case s.huge >= hugePieceAfter:
 		s.piece = mapped.HugeZeroPiece
-	case s.large >= largePieceAfter:
-		s.piece = mapped.LargeZeroPiece
 	default:
 		s.piece = mapped.ZeroPiece
 	}
@@ -173,7 +167,7 @@ type streak int64
 // note counts grown bytes. At that rate they would have been least.
 func (k *streak) note(grown int64, least float64) {
 	if float64(grown) >= least {
-		*k = min(*k+streak(grown), 2*largePieceAfter)
+		*k = min(*k+streak(grown), 2*hugePieceAfter)
 	} else {
 		*k = max(*k-streak(grown), 0)
 	}
@@ -213,14 +207,8 @@ func (s *PopulateAheadService) nextWake(mf *mapped.File, pos int64) int64 {
 	return at
 }
 
-// step is how much is populated at a time: little, because it takes a core from those who send and read. Blocks are
-// written ahead in larger pieces.
-func (s *PopulateAheadService) step() int64 {
-	if s.o.SyncFlush {
-		return s.window / 2
-	}
-	return min(mapped.PopulateChunk, s.window/2)
-}
+// step is how much is populated at a time: little, because it takes a core from those who send and read.
+func (s *PopulateAheadService) step() int64 { return min(mapped.PopulateChunk, s.window/2) }
 
 // pagesTouched is how many pages a write of [from, to) touches that one that ended at from did not.
 func pagesTouched(from, to int64) int64 {

@@ -49,11 +49,9 @@ func TestPieceFollowsTheRate(t *testing.T) {
 	f(100, 10, 0)
 	f(100, 20, mapped.ZeroPiece)
 	f(8, 500, mapped.ZeroPiece)
-	f(100, 100, mapped.LargeZeroPiece)
-	f(8, 500, mapped.LargeZeroPiece)
-	f(100, 500, mapped.HugeZeroPiece)
-	f(8, 100, mapped.HugeZeroPiece)
-	f(100, 100, mapped.LargeZeroPiece)
+	f(100, 100, mapped.HugeZeroPiece)
+	f(8, 20, mapped.HugeZeroPiece)
+	f(100, 20, mapped.ZeroPiece)
 	f(1, 1, 0)
 }
 

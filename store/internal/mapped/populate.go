@@ -13,10 +13,27 @@ const PopulateChunk = 1 << 20
 // PrepareAhead makes the pages up to end ready for the writer and, when puts wait for flushes, the blocks ready for
 // those. For piece, see PopulateAhead.
 func PrepareAhead(mf *File, end, piece int64, o *base.Settings) {
-	if o.SyncFlush && !o.NoPrewrite {
-		Prewrite(mf, end, o.Log)
+	if o.SyncFlush {
+		piece = min(piece, syncZeroPiece)
+	}
+	// Flushes queue behind the blocks that are written ahead, so those go in small steps.
+	for from := mf.prewritten.Load(); o.SyncFlush && !o.NoPrewrite && from < end; from = mf.prewritten.Load() {
+		to := min((from/PopulateChunk+1)*PopulateChunk, mf.Size)
+		if wrote := mf.WrotePosition.Load(); from < wrote { // its flushes write those blocks
+			mf.prewritten.CompareAndSwap(from, wrote)
+			continue
+		}
+		PopulateAhead(mf, to, piece, o.Log)
+		mf.unmapAhead(from, to)
+		Prewrite(mf, to, o.Log)
+		mf.fault(from, to-from, o.Log)
 	}
 	PopulateAhead(mf, end, piece, o.Log)
+}
+
+// unmapAhead takes pages out of the page table at once, before write-back would do it for each (see protect).
+func (mf *File) unmapAhead(from, to int64) {
+	_ = mf.View.Load().Mapping.Advise(from, to-from, vfs.AdviseDontNeed) // a hint
 }
 
 // PopulateAhead faults pages in up to end. A refusal is no error: the writer then meets the faults itself.

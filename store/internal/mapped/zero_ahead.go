@@ -13,10 +13,10 @@ const (
 	// wait.
 	ZeroPiece = 64 << 10
 	zeroStep  = 256 << 10
-	// LargeZeroPiece is one write of zeros for a log that keeps growing fast.
-	LargeZeroPiece = 512 << 10
-	// HugeZeroPiece is one for a log near its peak rate. The kernel maps it as one huge page.
+	// HugeZeroPiece is one write of zeros for a log that keeps growing fast. The kernel maps it as one huge page.
 	HugeZeroPiece = 2 << 20
+	// syncZeroPiece is the largest one with SYNC_FLUSH, where each group of puts sends the folios that it touches to the disk.
+	syncZeroPiece = 32 << 10
 	// DefaultZeroRate is from when on, in bytes a second, zeros are written ahead.
 	DefaultZeroRate = 16 << 20
 )
@@ -73,7 +73,7 @@ func (mf *File) Claim(end int64) {
 // StartZeros lets zeros be written ahead of the writer, if that is of use. It is called while the path is sure to lead to
 // the file: one that is cut gets a successor of the same name.
 func (mf *File) StartZeros(o *base.Settings) {
-	if mf.Buffered || o.SyncFlush || o.Live().WarmMapedFileEnable {
+	if mf.Buffered || o.Live().WarmMapedFileEnable {
 		return
 	}
 	out, err := mf.FS.OpenReadWrite(mf.Path)

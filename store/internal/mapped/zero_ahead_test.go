@@ -39,7 +39,7 @@ func TestZerosSpareTheWriter(t *testing.T) {
 	done.Go(func() {
 		for mf.Populated.Load() < size {
 			PopulateAhead(mf, min(mf.WrotePosition.Load()+300_000, size),
-				[]int64{ZeroPiece, LargeZeroPiece, HugeZeroPiece}[mf.WrotePosition.Load()%3], logger)
+				[]int64{ZeroPiece, syncZeroPiece, HugeZeroPiece}[mf.WrotePosition.Load()%3], logger)
 		}
 	})
 	rng, want := rand.New(rand.NewPCG(1, 2)), make([]byte, size)
