@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"os"
 
 	"skylark/codec"
 )
@@ -83,4 +84,13 @@ type Engine interface {
 	Connections() int
 	// Name is "epoll", "io_uring", "std" or "mem", for the start line.
 	Name() string
+}
+
+// StreamReader is an Engine whose loops also read sockets that carry no frames, such as a slave's reports.
+type StreamReader interface {
+	// ReadStream passes what a non-blocking TCP socket receives to receive, which runs on a loop and must not wait or keep
+	// the bytes. It returns the socket's error, io.EOF at its end, or nil if the caller has to read on by itself: receive has
+	// returned false, or the engine stops or cannot take the socket. No byte is lost then. The socket stays the caller's,
+	// who can end the call with shutdown(2).
+	ReadStream(socket *os.File, receive func([]byte) bool) error
 }

@@ -37,6 +37,7 @@ type Engine struct {
 	client     *gn.Client
 	drain      *drainer
 	handshakes *conns.Handshakes
+	streams    conns.Streams
 
 	mu    sync.Mutex
 	loops map[gn.EventLoop]*loop
@@ -98,6 +99,7 @@ func (e *Engine) Start(h reactor.Handler) (err error) {
 	}
 	e.table = table
 	e.handshakes = conns.NewHandshakes(&e.opts)
+	e.streams.Open()
 	e.Open(listeners, e.slots, e.opts.Log, e.take)
 	return nil
 }
@@ -108,15 +110,23 @@ var errNotEnrolled = errors.New("reactor: the event loop did not take the connec
 // take enrols an accepted connection into a loop. It runs on a boss and waits for the loop.
 func (e *Engine) take(nc net.Conn) error {
 	c := newConn(e, conns.AddrPort(nc.RemoteAddr()), conns.AddrPort(nc.LocalAddr()))
-	ownZone(nc.LocalAddr())
-	ownZone(nc.RemoteAddr())
-	if _, err := e.client.EnrollContext(nc, c); err != nil {
+	if _, err := e.enroll(nc, c); err != nil {
 		return err
 	}
 	if !c.enrolled {
 		return errNotEnrolled
 	}
 	return nil
+}
+
+// enroll gives a socket to a loop, with a *conn or a *stream as its context, and closes nc.
+func (e *Engine) enroll(nc net.Conn, context any) (gn.Conn, error) {
+	if nc.RemoteAddr() == nil { // reset by the peer
+		return nil, errors.Join(errNotEnrolled, nc.Close())
+	}
+	ownZone(nc.LocalAddr())
+	ownZone(nc.RemoteAddr())
+	return e.client.EnrollContext(nc, context)
 }
 
 // ownZone gives an address a zone string of its own. gnet recycles the zone's bytes as a buffer when the
@@ -154,6 +164,7 @@ func (e *Engine) shutdown() {
 	e.table.CloseAll(reactor.ErrStopped)
 	_ = e.table.WaitEmpty(context.Background())
 	e.handshakes.Wait()
+	e.streams.Close()
 	e.drain.close()
 	if err := e.client.Stop(); err != nil {
 		e.opts.Log.Warn("event loops ended with an error", "error", err)

@@ -17,6 +17,10 @@ type events struct {
 
 // OnOpen is gnet's: the descriptor is in the loop's epoll now.
 func (ev *events) OnOpen(g gn.Conn) ([]byte, gn.Action) {
+	if s, ok := g.Context().(*stream); ok {
+		s.loop = ev.eng.loopOf(g.EventLoop())
+		return nil, gn.None
+	}
 	c := g.Context().(*conn)
 	c.g, c.FD, c.loop = g, g.Fd(), ev.eng.loopOf(g.EventLoop())
 	c.enrolled = true
@@ -28,7 +32,10 @@ func (ev *events) OnOpen(g gn.Conn) ([]byte, gn.Action) {
 // OnTraffic is called after a read, and by a wake-up without one.
 func (ev *events) OnTraffic(g gn.Conn) gn.Action {
 	p, _ := g.Next(-1) // all of the read; gnet's own inbound buffer stays empty, so this copies nothing
-	c := g.Context().(*conn)
+	c, ok := g.Context().(*conn)
+	if !ok {
+		return g.Context().(*stream).serve(p)
+	}
 	action := c.serve(p)
 	if action == gn.None {
 		c.loop.poller.endTurn()
@@ -38,7 +45,12 @@ func (ev *events) OnTraffic(g gn.Conn) gn.Action {
 
 // OnClose comes before gnet closes the descriptor.
 func (ev *events) OnClose(g gn.Conn, err error) gn.Action {
-	g.Context().(*conn).finish(err)
+	switch c := g.Context().(type) {
+	case *conn:
+		c.finish(err)
+	case *stream:
+		c.ended <- err
+	}
 	return gn.None
 }
 

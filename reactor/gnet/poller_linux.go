@@ -12,7 +12,7 @@ import (
 	gn "github.com/panjf2000/gnet/v2"
 	"golang.org/x/sys/unix"
 
-	"skylark/reactor/internal/idle"
+	"skylark/internal/idle"
 )
 
 // poller is the epoll of a loop. gnet has no calls for what is done with it here, so it comes from unexported fields. If

@@ -23,7 +23,9 @@ type Engine struct {
 	guard      conns.Guarded
 	loops      []*loop
 	turn       atomic.Uint32 // of the loops
+	streamTurn atomic.Uint32
 	handshakes *conns.Handshakes
+	streams    conns.Streams
 }
 
 var _ reactor.Engine = (*Engine)(nil)
@@ -67,6 +69,7 @@ func (e *Engine) Start(h reactor.Handler) error {
 	}
 	e.table = conns.NewTable(&e.opts)
 	e.handshakes = conns.NewHandshakes(&e.opts)
+	e.streams.Open()
 	e.Open(listeners, e.slots, e.opts.Log, e.take)
 	return nil
 }
@@ -121,6 +124,7 @@ func (e *Engine) shutdown() {
 	e.table.CloseAll(reactor.ErrStopped)
 	_ = e.table.WaitEmpty(context.Background())
 	e.handshakes.Wait()
+	e.streams.Close()
 	e.stopLoops()
 	e.table.Close()
 }

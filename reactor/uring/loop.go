@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skylark/codec"
+	"skylark/internal/idle"
 	"skylark/reactor"
-	"skylark/reactor/internal/idle"
 )
 
 // loop is one ring on one thread. A turn of it is a single io_uring_enter that submits what the last turn
@@ -26,43 +26,41 @@ type loop struct {
 	// mail for the loop
 	mu     sync.Mutex
 	mail   []*conn
+	tasks  []func()
 	quit   bool
 	asleep atomic.Bool // in io_uring_enter, or about to be: mail needs a wake-up
 	wakefd int
 	done   chan struct{}
 
 	// of the thread
-	ring     ring
-	spare    []*conn // the mail being read
-	slots    []*conn // by number; 0 is nobody's
-	free     []uint32
-	cqes     []*giouring.CompletionQueueEvent
-	frames   []codec.Frame
-	out      *reactor.Outbox
-	plain    []byte // decrypted input
-	boxes    []*reactor.Outbox
-	ops      []*sendOp // by number
-	freeOps  []*sendOp
-	starved  starved
-	wakeWord arena
-	opMem    []arena
-	pace     idle.Pace
-	inline   uint32 // answers of this turn in the ring: they complete while they are submitted
-	hurry    bool   // something waits for one of them
+	ring       ring
+	spare      []*conn // the mail being read
+	slots      []*conn // by number; 0 is nobody's
+	free       []uint32
+	cqes       []*giouring.CompletionQueueEvent
+	frames     []codec.Frame
+	out        *reactor.Outbox
+	plain      []byte // decrypted input
+	boxes      []*reactor.Outbox
+	ops        []*sendOp // by number
+	freeOps    []*sendOp
+	streams    map[uint32]*stream // by number
+	lastStream uint32
+	starved    starved
+	wakeWord   arena
+	opMem      []arena
+	pace       idle.Pace
+	inline     uint32 // answers of this turn in the ring: they complete while they are submitted
+	hurry      bool   // something waits for one of them
 }
-
-// yieldEvery is how often a loop goes through Go's scheduler. The monitor (runtime.retake) takes its P from a goroutine
-// that the scheduler has not seen for 10 ms whenever it meets it in a system call, that is, at every look at a loop that
-// mostly waits, and each P it takes keeps it looking every 20 µs: 9 to 10 µs of CPU a message at 3,000 a second. A
-// yield of a locked goroutine costs two switches of threads, so it comes as late as is safe.
-const yieldEvery = 8 * time.Millisecond
 
 // startLoop returns when the loop runs, or why it cannot.
 func startLoop(e *Engine) (*loop, error) {
 	lp := &loop{
 		eng: e, slots: make([]*conn, 1), done: make(chan struct{}), out: &reactor.Outbox{},
-		cqes:   make([]*giouring.CompletionQueueEvent, maxBatch),
-		frames: make([]codec.Frame, 0, reactor.MaxBatchFrames),
+		cqes:    make([]*giouring.CompletionQueueEvent, maxBatch),
+		streams: map[uint32]*stream{},
+		frames:  make([]codec.Frame, 0, reactor.MaxBatchFrames),
 	}
 	ready := make(chan error, 1)
 	go lp.run(ready)
@@ -84,13 +82,9 @@ func (lp *loop) run(ready chan<- error) {
 		return
 	}
 	lp.armWake()
-	yielded := time.Now()
 	for lp.readMail() {
-		now := time.Now()
-		if lp.pace.Turn(now); now.Sub(yielded) > yieldEvery && !lp.pace.Sparse() { // a sparse loop waits without a P
-			runtime.Gosched()
-			yielded = now
-		}
+		lp.pace.Turn(time.Now())
+		lp.pace.Yield()
 		lp.wait()
 		lp.complete()
 	}
@@ -142,6 +136,14 @@ func (lp *loop) post(c *conn) {
 	lp.wake()
 }
 
+// do has the loop run a task.
+func (lp *loop) do(task func()) {
+	lp.mu.Lock()
+	lp.tasks = append(lp.tasks, task)
+	lp.mu.Unlock()
+	lp.wake()
+}
+
 func (lp *loop) wake() {
 	if lp.asleep.CompareAndSwap(true, false) {
 		one := [8]byte{1}
@@ -152,9 +154,12 @@ func (lp *loop) wake() {
 // readMail looks at all connections that were posted; false ends the loop.
 func (lp *loop) readMail() bool {
 	lp.mu.Lock()
-	mail, quit := lp.mail, lp.quit
-	lp.mail = lp.spare[:0]
+	mail, tasks, quit := lp.mail, lp.tasks, lp.quit
+	lp.mail, lp.tasks = lp.spare[:0], nil
 	lp.mu.Unlock()
+	for _, task := range tasks {
+		task()
+	}
 	for i, c := range mail {
 		mail[i] = nil
 		c.posted.Store(false)
@@ -234,7 +239,7 @@ func (lp *loop) sleepy() bool {
 	lp.asleep.Store(true)
 	lp.mu.Lock()
 	defer lp.mu.Unlock()
-	return len(lp.mail) == 0 && !lp.quit
+	return len(lp.mail) == 0 && len(lp.tasks) == 0 && !lp.quit
 }
 
 // complete serves the completions that are there, at most maxBatch.
@@ -251,6 +256,8 @@ func (lp *loop) complete() {
 			c := lp.slots[number]
 			c.inflight--
 			c.cancelled()
+		case kindStream:
+			lp.streams[number].received(cqe.Res)
 		case kindWake:
 			lp.armWake()
 		}

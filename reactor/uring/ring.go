@@ -32,7 +32,7 @@ const (
 	maxRegistered = 16
 )
 
-// kind is the top byte of a request's user data; the rest is a slot or the number of a send.
+// kind is the top byte of a request's user data; the rest is a slot or the number of a send or a stream.
 type kind uint8
 
 const (
@@ -40,6 +40,8 @@ const (
 	kindReceive
 	kindCancel
 	kindSend
+	kindStream
+	kindIgnored
 	kindShift = 56
 )
 

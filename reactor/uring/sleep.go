@@ -6,7 +6,7 @@ import (
 	"github.com/pawelgaczynski/giouring"
 	"golang.org/x/sys/unix"
 
-	"skylark/reactor/internal/idle"
+	"skylark/internal/idle"
 )
 
 // submitAndWait returns when the ring has so many completions.

@@ -5,15 +5,24 @@
 // For a busy loop it is cheaper than giving the P up before each wait.
 package idle
 
-import "time"
+import (
+	"runtime"
+	"time"
+)
 
 // sparseTurn is the mean length of a turn from which a loop is sparse.
 const sparseTurn = 3 * time.Millisecond
 
+// yieldEvery is how often a loop goes through Go's scheduler. The monitor (runtime.retake) takes its P from a goroutine
+// that the scheduler has not seen for 10 ms whenever it meets it in a system call, that is, at every look at a loop that
+// mostly waits, and each P it takes keeps it looking every 20 µs: 9 to 10 µs of CPU a message at 3,000 a second. A
+// yield of a locked goroutine costs two switches of threads, so it comes as late as is safe.
+const yieldEvery = 8 * time.Millisecond
+
 // Pace is how often a loop has work. A loop begins as a sparse one.
 type Pace struct {
-	last time.Time
-	mean time.Duration // of the last few turns, waits included
+	last, yielded time.Time
+	mean          time.Duration // of the last few turns, waits included
 }
 
 // Turn notes that a turn ends.
@@ -26,3 +35,11 @@ func (p *Pace) Turn(now time.Time) {
 
 // Sparse reports whether the loop should wait with Syscall.
 func (p *Pace) Sparse() bool { return p.mean >= sparseTurn }
+
+// Yield follows Turn in a loop that never parks, and goes through the scheduler when that is due.
+func (p *Pace) Yield() {
+	if p.last.Sub(p.yielded) > yieldEvery && !p.Sparse() {
+		runtime.Gosched()
+		p.yielded = p.last
+	}
+}
