@@ -97,6 +97,12 @@ func (b *Broker) listen() error {
 	return nil
 }
 
+// slaveListener has the event loops read the slaves' reports.
+type slaveListener struct {
+	net.Listener
+	reactor.StreamReader
+}
+
 // listenForSlaves binds the replication port.
 func (b *Broker) listenForSlaves() error {
 	addr := b.o.ListenHA
@@ -114,7 +120,11 @@ func (b *Broker) listenForSlaves() error {
 	if err != nil {
 		return fmt.Errorf("broker: haListenPort %d: %w", b.o.Config.Store().HaListenPort, err)
 	}
-	b.cluster.Listen(b.tls.ReplicationListener(l))
+	l = b.tls.ReplicationListener(l)
+	if loops, ok := b.engine.(reactor.StreamReader); ok {
+		l = slaveListener{l, loops}
+	}
+	b.cluster.Listen(l)
 	if b.o.ListenHA == "" {
 		return nil
 	}

@@ -26,7 +26,7 @@ type HAConnection struct {
 func newHAConnection(s *HAService, conn net.Conn) *HAConnection {
 	c := &HAConnection{s: s, link: newMasterLink(clock.Steady(s.o.Clock))}
 	c.ack.Store(-1)
-	c.setUp(conn, s.o.Log, s.o.Clock, s.o.Live, c)
+	c.setUp(conn, loopsOf(s.listener), s.o.Log, s.o.Clock, s.o.Live, c)
 	return c
 }
 
@@ -43,7 +43,7 @@ func (c *HAConnection) close(why error) {
 	c.s.remove(c)
 	c.end()
 	if !errors.Is(why, errServiceClosed) {
-		c.s.o.Slog.Warn("connection of a slave closed", "remote", c.conn.RemoteAddr(), "phyOffset", next, "err", why)
+		c.s.o.Slog.Warn("connection of a slave closed", "remote", c.remote, "phyOffset", next, "err", why)
 	}
 }
 
@@ -70,13 +70,13 @@ func (c *HAConnection) received(b []byte) error {
 	switch {
 	case err != nil:
 		if refused {
-			c.refuse(appendHeader(nil, refusal))
+			c.refusal = appendHeader(nil, refusal)
 		}
 		return err
 	case !acked:
 		return nil
 	case first:
-		c.s.o.Slog.Info("slave begins", "remote", c.conn.RemoteAddr(), "asked", ack, "phyOffset", from)
+		c.s.o.Slog.Info("slave begins", "remote", c.remote, "asked", ack, "phyOffset", from)
 		c.wakeNow()
 	}
 	c.s.acked(ack)

@@ -111,7 +111,7 @@ func TestSenderTakesOverWhatWouldWait(t *testing.T) {
 	f := func(live Live, bodyBytes int) {
 		t.Helper()
 		l := newDozingLink(t, true, live)
-		require.NoError(t, l.conn.(*net.TCPConn).SetWriteBuffer(4<<10))
+		require.NoError(t, l.out.conn.(*net.TCPConn).SetWriteBuffer(4<<10))
 		l.put(bodyBytes)
 		require.True(t, l.woken())
 		l.put(10)
@@ -130,7 +130,7 @@ func TestSenderTakesOverWhatWouldWait(t *testing.T) {
 
 func TestFailedDirectSendEndsTheConnection(t *testing.T) {
 	l := newDozingLink(t, true, Live{})
-	require.NoError(t, l.conn.(*net.TCPConn).CloseWrite())
+	require.NoError(t, l.out.conn.(*net.TCPConn).CloseWrite())
 	l.put(10)
 	require.True(t, l.woken())
 	l.push()

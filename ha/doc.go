@@ -58,8 +58,8 @@
 //
 // # Costs
 //
-// The sender of an ASYNC_MASTER gathers for a millisecond. Where puts wait, a message wakes no goroutine but those that
-// read a socket: whoever appends writes to the slaves (direct.go), the reader of the report dispatches and completes the
-// puts, and a slave appends, reports once for all that its socket had, and then dispatches. Frames are small only where puts
-// wait for them, because Java's slave reports after each; small frames slow a catch-up down.
+// The sender of an ASYNC_MASTER gathers for a millisecond. Where puts wait, a message wakes no goroutine: whoever appends
+// writes to the slaves (direct.go), the event loop that reads the report dispatches and completes the puts (reports.go), and
+// a slave appends, reports once for all that its socket had, and then dispatches. Links with TLS are read by goroutines.
+// Frames are small only where puts wait for them, because Java's slave reports after each; they slow a catch-up down.
 package ha

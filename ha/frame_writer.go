@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net"
-	"syscall"
 
 	"skylark/internal/vfs"
 	"skylark/zerocopy"
@@ -23,7 +22,7 @@ const copyBytes = 16 << 10
 // frameWriter writes frames to a socket: heads from a small array, bodies from where they lie.
 type frameWriter struct {
 	conn   net.Conn
-	raw    syscall.RawConn // nil for a connection without a descriptor
+	raw    rawWriter // nil for a connection without a descriptor
 	heads  [maxFrames * switchHeaderBytes]byte
 	used   int // of heads
 	parts  []part

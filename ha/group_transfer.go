@@ -79,7 +79,7 @@ func (g *GroupTransferService) advance() {
 		g.mu.Unlock()
 		return
 	}
-	var ready []func(store.PutStatus)
+	ready := make([]func(store.PutStatus), 0, 64) // on the stack
 	if g.mixed {
 		g.waiting = slices.DeleteFunc(g.waiting, func(r transferRequest) bool {
 			ok := g.confirmed(r.slaves) >= r.end

@@ -22,6 +22,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
+	"skylark/reactor"
 	"skylark/store"
 )
 
@@ -34,10 +35,11 @@ var quietLog = slog.New(slog.DiscardHandler)
 
 // group is a master and its slaves in one process, over TCP.
 type group struct {
-	t    *testing.T
-	fs   vfs.FS
-	live atomic.Pointer[Live]
-	pipe *pipeListener // if set, it replaces TCP for the only master
+	t       *testing.T
+	fs      vfs.FS
+	live    atomic.Pointer[Live]
+	pipe    *pipeListener // if set, it replaces TCP for the only master
+	reactor string        // the engine that reads a master's reports over TCP
 }
 
 func newGroup(t *testing.T, live Live) *group {
@@ -71,7 +73,8 @@ func (g *group) options(dir string) store.Options {
 // testMaster is a master with its HA port.
 type testMaster struct {
 	*store.MessageStore
-	ha *HAService
+	ha    *HAService
+	loops reactor.Engine
 }
 
 func (g *group) master(dir string) *testMaster {
@@ -79,15 +82,17 @@ func (g *group) master(dir string) *testMaster {
 	s, err := store.Open(g.options(dir))
 	require.NoError(g.t, err)
 	var l net.Listener = g.pipe
+	var loops reactor.Engine
 	if g.pipe == nil {
 		l, err = net.Listen("tcp", "127.0.0.1:0")
 		require.NoError(g.t, err)
+		l, loops = withLoops(g.t, l, g.reactor)
 	}
 	h := NewHAService(Options{Log: s, Clock: clock.System, Slog: quietLog, Live: g.live.Load})
 	s.SetReplicas(h)
 	require.NoError(g.t, s.Start())
 	h.Start(l)
-	return &testMaster{s, h}
+	return &testMaster{s, h, loops}
 }
 
 func (m *testMaster) stop(t *testing.T) {
@@ -442,7 +447,7 @@ func TestTransientPoolDoesNotHoldUpCopies(t *testing.T) {
 	s.SetReplicas(h)
 	require.NoError(t, s.Start())
 	h.Start(l)
-	m := &testMaster{s, h}
+	m := &testMaster{MessageStore: s, ha: h}
 	defer m.stop(t)
 	slave := g.slave(t.TempDir(), m, false)
 	defer slave.stop(t)

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"net"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"skylark/internal/clock"
+	"skylark/reactor"
 	"skylark/store"
 )
 
@@ -24,8 +24,10 @@ const holeWait = 100 * time.Millisecond
 
 // masterProtocol is the part of a connection that differs between classic and controller-mode replication.
 type masterProtocol interface {
-	// received takes what the slave says. An error ends the connection.
+	// received takes what the slave says. An error ends the connection. It does not wait once the slave has begun.
 	received(b []byte) error
+	// begun tells that the slave has asked for the log.
+	begun() bool
 	// expired tells that the slave has been silent for too long, or drips single bytes.
 	expired(limit time.Duration) bool
 	// due decides what to send next. If ok is false, nothing is due for idleMillis.
@@ -47,10 +49,14 @@ type masterProtocol interface {
 }
 
 // replicaConn is a master's connection with one slave, whatever they say to each other. One goroutine reads what the slave
-// says. Another one, the sender, pushes the log, unless those who append do that themselves (see direct.go). The bytes go
-// from the files of the log to the socket by sendfile, or in one writev from their mappings, never through the heap.
+// says, unless an event loop does (see reports.go). Another one, the sender, pushes the log, unless those who append do that
+// themselves (see direct.go). The bytes go from the files of the log to the socket by sendfile, or in one writev from their
+// mappings, never through the heap.
 type replicaConn struct {
-	conn     net.Conn
+	sock     socket
+	remote   net.Addr
+	loops    reactor.StreamReader
+	refusal  []byte // the last frame for a slave whose report was refused; of whoever reads
 	log      MasterLog
 	clock    clock.Clock
 	live     func() *Live
@@ -71,55 +77,31 @@ type replicaConn struct {
 	stop   chan struct{}
 }
 
-func (c *replicaConn) setUp(conn net.Conn, log MasterLog, clk clock.Clock, live func() *Live, protocol masterProtocol) {
-	c.conn, c.log, c.clock, c.live, c.protocol = conn, log, clk, live, protocol
+// setUp takes conn over. loops may be nil.
+func (c *replicaConn) setUp(conn net.Conn, loops reactor.StreamReader, log MasterLog, clk clock.Clock, live func() *Live,
+	protocol masterProtocol) {
+	c.remote, c.loops, c.log, c.clock, c.live, c.protocol = conn.RemoteAddr(), loops, log, clk, live, protocol
 	c.wakeup, c.stop = make(chan struct{}, 1), make(chan struct{})
 	c.labels = new(sync.RWMutex)
-	c.out.conn, c.out.raw = conn, rawConn(conn)
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		_ = tcp.SetNoDelay(true)
 	}
+	if c.sock = (netSocket{conn}); loops != nil {
+		c.sock = newSocket(conn)
+	}
+	c.out.conn, c.out.raw = conn, c.sock.writer()
 }
 
 // end is the part of close that is done once.
 func (c *replicaConn) end() {
 	close(c.stop)
-	_ = c.conn.Close()
+	_ = c.sock.Close()
 }
 
 func (c *replicaConn) wakeNow() {
 	select {
 	case c.wakeup <- struct{}{}:
 	default:
-	}
-}
-
-// refuse tells the slave why the connection ends, if it listens.
-func (c *replicaConn) refuse(frame []byte) {
-	_ = c.conn.SetWriteDeadline(time.Now().Add(time.Second))
-	_, _ = c.conn.Write(frame)
-}
-
-// readReports takes what the slave says until the connection ends.
-func (c *replicaConn) readReports() {
-	sock, buf := newSocket(c.conn), make([]byte, 4<<10)
-	for {
-		limit := c.live().HousekeepingInterval
-		n, err := sock.read(buf, limit)
-		if n > 0 {
-			if err := c.protocol.received(buf[:n]); err != nil {
-				c.protocol.close(err)
-				return
-			}
-			c.reported()
-		}
-		if errors.Is(err, os.ErrDeadlineExceeded) || err == nil && c.protocol.expired(limit) {
-			err = errSilentSlave
-		}
-		if err != nil {
-			c.protocol.close(err)
-			return
-		}
 	}
 }
 

@@ -39,6 +39,7 @@ func NewHAService(o Options) *HAService {
 }
 
 // Start accepts slaves; the listener belongs to the service from here on.
+// If it is also a reactor.StreamReader, those event loops read the reports.
 func (s *HAService) Start(l net.Listener) {
 	s.listener = l
 	s.done.Go(func() { acceptSlaves(l, s.o.Slog, s.add) })

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -61,7 +60,7 @@ type slaveShell struct {
 
 	mu      sync.Mutex
 	address string
-	conn    net.Conn
+	conn    socket
 	changed chan struct{} // closed and made anew with each change of the address
 	flow    flowBudget
 
@@ -186,9 +185,10 @@ func (c *slaveShell) follow(address string) error {
 	if err != nil {
 		return fmt.Errorf("ha: connect: %w", err)
 	}
-	defer conn.Close()
+	sock := newSocket(conn)
+	defer sock.Close()
 	c.mu.Lock()
-	c.conn = conn
+	c.conn = sock
 	moved := c.address != address
 	c.mu.Unlock()
 	defer func() {
@@ -199,7 +199,6 @@ func (c *slaveShell) follow(address string) error {
 	if moved || c.ctx.Err() != nil {
 		return errMoved
 	}
-	sock := newSocket(conn)
 	first, err := c.protocol.begin(clock.Steady(c.o.Clock), known)
 	if err == nil {
 		err = c.write(sock, first)
@@ -212,7 +211,7 @@ func (c *slaveShell) follow(address string) error {
 }
 
 // transfer reads until the connection ends. It reports once for all that a read has brought, and when it is time.
-func (c *slaveShell) transfer(sock *socket) error {
+func (c *slaveShell) transfer(sock socket) error {
 	buf := make([]byte, readBytes)
 	for {
 		live := c.o.Live()
@@ -243,7 +242,7 @@ func (c *slaveShell) transfer(sock *socket) error {
 }
 
 // report tells the master what the slave has, if there is something to tell.
-func (c *slaveShell) report(sock *socket) error {
+func (c *slaveShell) report(sock socket) error {
 	frame, ok, err := c.protocol.due(clock.Steady(c.o.Clock), c.o.Live().HeartbeatInterval.Milliseconds())
 	if !ok {
 		return err
@@ -252,7 +251,7 @@ func (c *slaveShell) report(sock *socket) error {
 }
 
 // write sends a frame.
-func (c *slaveShell) write(sock *socket, frame []byte) error {
+func (c *slaveShell) write(sock socket, frame []byte) error {
 	if err := sock.write(frame, c.o.Live().HousekeepingInterval); err != nil {
 		return fmt.Errorf("ha: report to the master: %w", err)
 	}

@@ -1,44 +1,51 @@
 package ha
 
 import (
-	"io"
 	"net"
+	"os"
 	"syscall"
 	"time"
 )
 
-// socket is a connection for one goroutine that reads frames and writes reports.
-//
-// On Linux its system calls are hidden from Go's scheduler. They never wait, and an ordinary one wakes the runtime's monitor
-// in a process that is otherwise idle, which costs a slave more than the message does.
-type socket struct {
-	conn net.Conn
-	raw  syscall.RawConn // nil without such calls
-
-	// The call under way. The functions are bound once, so that it allocates nothing.
-	buf      []byte
-	n        int
-	err      error
-	tryRead  func(fd uintptr) bool
-	tryWrite func(fd uintptr)
+// socket is a connection between a master and a slave. One goroutine at a time reads it. Close ends all waits.
+type socket interface {
+	// read returns os.ErrDeadlineExceeded if nothing comes within the limit.
+	read(buf []byte, limit time.Duration) (int, error)
+	// write sends all of b within the limit.
+	write(b []byte, limit time.Duration) error
+	// writer returns nil for a connection without a descriptor of its own: with TLS, or in memory.
+	writer() rawWriter
+	// file returns nil unless an event loop may read the socket.
+	file() *os.File
+	Close() error
 }
 
-func newSocket(conn net.Conn) *socket {
-	s := &socket{conn: conn}
-	if _, bare := conn.(*net.TCPConn); bare && haveRawCalls { // a wrapper may hold bytes that it has read ahead
-		s.raw = rawConn(conn)
-	}
-	s.tryRead = func(fd uintptr) bool {
-		s.n, s.err = rawRead(fd, s.buf)
-		return s.err != syscall.EAGAIN
-	}
-	s.tryWrite = func(fd uintptr) { s.n = rawWrite(fd, s.buf) }
-	return s
+// rawWriter is the part of syscall.RawConn that writes.
+type rawWriter interface {
+	Control(func(fd uintptr)) error
+	Write(func(fd uintptr) (done bool)) error
 }
 
-// rawConn returns nil for a connection without a descriptor of its own: with TLS, or in memory.
-func rawConn(conn net.Conn) syscall.RawConn {
-	if sc, ok := conn.(syscall.Conn); ok {
+// netSocket is a socket that waits in Go's poller.
+type netSocket struct{ net.Conn }
+
+func (s netSocket) read(buf []byte, limit time.Duration) (int, error) {
+	if err := s.SetReadDeadline(time.Now().Add(limit)); err != nil {
+		return 0, err
+	}
+	return s.Read(buf)
+}
+
+func (s netSocket) write(b []byte, limit time.Duration) error {
+	if err := s.SetWriteDeadline(time.Now().Add(limit)); err != nil {
+		return err
+	}
+	_, err := s.Write(b)
+	return err
+}
+
+func (s netSocket) writer() rawWriter {
+	if sc, ok := s.Conn.(syscall.Conn); ok {
 		if raw, err := sc.SyscallConn(); err == nil {
 			return raw
 		}
@@ -46,36 +53,4 @@ func rawConn(conn net.Conn) syscall.RawConn {
 	return nil
 }
 
-// read is net.Conn's Read with a time limit.
-func (s *socket) read(buf []byte, limit time.Duration) (int, error) {
-	if err := s.conn.SetReadDeadline(time.Now().Add(limit)); err != nil {
-		return 0, err
-	}
-	if s.raw == nil {
-		return s.conn.Read(buf)
-	}
-	s.buf = buf
-	if err := s.raw.Read(s.tryRead); err != nil {
-		return 0, err
-	}
-	if s.n == 0 && s.err == nil {
-		return 0, io.EOF
-	}
-	return s.n, s.err
-}
-
-// write sends all of b within a time limit.
-func (s *socket) write(b []byte, limit time.Duration) error {
-	if s.raw != nil {
-		s.buf, s.n = b, 0
-		if s.raw.Control(s.tryWrite) == nil && s.n == len(b) {
-			return nil
-		}
-		b = b[s.n:] // Write waits for room, or names the error
-	}
-	if err := s.conn.SetWriteDeadline(time.Now().Add(limit)); err != nil {
-		return err
-	}
-	_, err := s.conn.Write(b)
-	return err
-}
+func (netSocket) file() *os.File { return nil }

@@ -2,10 +2,6 @@
 
 package ha
 
-import "errors"
+import "net"
 
-const haveRawCalls = false
-
-func rawRead(uintptr, []byte) (int, error) { return 0, errors.ErrUnsupported }
-
-func rawWrite(uintptr, []byte) int { return 0 }
+func newSocket(conn net.Conn) socket { return netSocket{conn} }

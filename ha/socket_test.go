@@ -52,7 +52,7 @@ func TestSocket(t *testing.T) {
 		require.NoError(t, a.Close())
 		_, err = s.read(buf, testWait)
 		require.True(t, errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe), err)
-		require.NoError(t, b.Close())
+		require.NoError(t, s.Close())
 		require.Error(t, s.write(buf, testWait))
 	}
 	f(socketPair(t))
@@ -81,5 +81,23 @@ func TestSocketKeepsWhatWasReadAhead(t *testing.T) {
 
 func TestWriteToAFullSocketEnds(t *testing.T) {
 	_, b := socketPair(t)
-	require.ErrorIs(t, newSocket(b).write(make([]byte, 64<<20), time.Millisecond), os.ErrDeadlineExceeded)
+	s := newSocket(b)
+	defer s.Close()
+	require.ErrorIs(t, s.write(make([]byte, 64<<20), time.Millisecond), os.ErrDeadlineExceeded)
+}
+
+func TestCloseEndsTheWaitsOfASocket(t *testing.T) {
+	a, b := socketPair(t)
+	s, ended := newSocket(b), make(chan error)
+	out := frameWriter{raw: s.writer(), parts: []part{{bytes: make([]byte, 64<<20)}}}
+	go func() {
+		_, err := s.read(make([]byte, 1), time.Hour)
+		ended <- err
+	}()
+	go func() { ended <- out.write() }()
+	_, err := io.CopyN(io.Discard, a, 16<<20) // the writer has waited, and gone on
+	require.NoError(t, err)
+	require.NoError(t, s.Close())
+	require.Error(t, <-ended)
+	require.Error(t, <-ended)
 }

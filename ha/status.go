@@ -35,7 +35,7 @@ func (s *HAService) Slaves() []SlaveStatus {
 		ack := c.ack.Load()
 		if ack >= 0 {
 			behind := int64(end) - ack
-			all = append(all, SlaveStatus{Remote: c.conn.RemoteAddr().String(), Ack: store.PhyOffset(ack), Next: c.link.next,
+			all = append(all, SlaveStatus{Remote: c.remote.String(), Ack: store.PhyOffset(ack), Next: c.link.next,
 				Behind: max(behind, 0), InSync: behind < live.MaxGapNotInSync, BytesPerSecond: c.flow.perSecond(now)})
 		}
 		c.mu.Unlock()

@@ -23,7 +23,7 @@ type switchConnection struct {
 
 func newSwitchConnection(s *AutoSwitchHAService, conn net.Conn) *switchConnection {
 	c := &switchConnection{s: s, link: NewSwitchLink(s.o.Epochs, clock.Steady(s.o.Clock))}
-	c.setUp(conn, s.o.Log, s.o.Clock, s.o.Live, c)
+	c.setUp(conn, loopsOf(s.listener), s.o.Log, s.o.Clock, s.o.Live, c)
 	c.labels = &s.labels
 	return c
 }
@@ -41,7 +41,7 @@ func (c *switchConnection) close(why error) {
 	c.mu.Unlock()
 	c.end()
 	if !errors.Is(why, errServiceClosed) {
-		c.s.o.Slog.Warn("connection of a slave closed", "remote", c.conn.RemoteAddr(), "brokerId", id, "phyOffset", next,
+		c.s.o.Slog.Warn("connection of a slave closed", "remote", c.remote, "brokerId", id, "phyOffset", next,
 			"err", why)
 	}
 	c.s.remove(c, id)
@@ -69,7 +69,7 @@ func (c *switchConnection) received(b []byte) error {
 	c.mu.Unlock()
 	if err != nil {
 		if refused {
-			c.refuse(refusal)
+			c.refusal = refusal
 		}
 		return err
 	}
@@ -80,7 +80,7 @@ func (c *switchConnection) received(b []byte) error {
 		c.wakeNow()
 	}
 	if begins {
-		c.s.o.Slog.Info("slave begins", "remote", c.conn.RemoteAddr(), "brokerId", id, "asked", ack, "phyOffset", from)
+		c.s.o.Slog.Info("slave begins", "remote", c.remote, "brokerId", id, "asked", ack, "phyOffset", from)
 		c.wakeNow()
 	}
 	if ack > before {

@@ -95,6 +95,7 @@ func NewAutoSwitchHAService(o SwitchOptions) (*AutoSwitchHAService, error) {
 }
 
 // Start accepts slaves while this replica is master; the listener belongs to the service from here on. nil: none can come.
+// If it is also a reactor.StreamReader, those event loops read the reports.
 func (s *AutoSwitchHAService) Start(l net.Listener) {
 	s.listener = l
 	s.witness.save(running)

@@ -58,7 +58,7 @@ func (s *AutoSwitchHAService) introduced(c *switchConnection, id int64, learner 
 	s.byID[id] = c
 	s.set.Connected(id, learner, clock.Steady(s.o.Clock))
 	s.mu.Unlock()
-	s.o.Slog.Info("slave introduces itself", "remote", c.conn.RemoteAddr(), "brokerId", id, "asyncLearner", learner)
+	s.o.Slog.Info("slave introduces itself", "remote", c.remote, "brokerId", id, "asyncLearner", learner)
 	if old != nil {
 		old.close(errReplaced)
 	}
@@ -225,7 +225,7 @@ func (s *AutoSwitchHAService) Slaves() []SlaveStatus {
 	for _, c := range s.links.list() {
 		c.mu.Lock()
 		id, _, _ := c.link.Slave()
-		status := SlaveStatus{BrokerID: id, Remote: c.conn.RemoteAddr().String(), Ack: c.link.Ack(), Next: c.link.Next(),
+		status := SlaveStatus{BrokerID: id, Remote: c.remote.String(), Ack: c.link.Ack(), Next: c.link.Next(),
 			Behind: max(int64(end-c.link.Ack()), 0), BytesPerSecond: c.flow.perSecond(now)}
 		begun := c.link.Started()
 		c.mu.Unlock()
