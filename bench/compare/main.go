@@ -37,7 +37,7 @@ func main() {
 
 func run(ctx context.Context) (err error) {
 	var s settings
-	part := flag.String("part", "single", "single, replicas or flush for a table; latency or latency-flush for a curve; draw")
+	part := flag.String("part", "single", "single, grpc, replicas or flush: a table; latency or latency-flush: a curve; draw")
 	list := flag.String("targets", "", "NAME=ADDR@PID[+PID...] of Skylark and its peers, by comma")
 	flag.StringVar(&s.kafkaJars, "kafka-jars", "bin/peers/kafka", "`directory` with Kafka's tools")
 	flag.StringVar(&s.docs, "docs", "docs", "`directory` of performance.md and its charts")

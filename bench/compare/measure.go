@@ -30,8 +30,8 @@ const (
 type sample [figures]float64
 
 // A round that warms a Java server up has bodies of warmBytes. Batches are so cheap then that it takes warmBatchFactor
-// times as many.
-const warmBytes, warmBatchFactor = 64, 5
+// times as many. Kafka's followers fetch many batches at once, so their code needs warmFetchFactor times that again.
+const warmBytes, warmBatchFactor, warmFetchFactor = 64, 5, 6
 
 // settleTime lets a broker finish the work of a round of sends, such as its flush.
 const settleTime = 700 * time.Millisecond
@@ -93,6 +93,9 @@ func (s *settings) warmUp(ctx context.Context, w workload, t suite.Target) error
 		if o.Batch > 1 {
 			o.Count *= warmBatchFactor
 		}
+		if t.Name == kafka && len(t.Replicas) > 0 {
+			o.Count *= warmFetchFactor
+		}
 		if _, _, err := s.load(ctx, w, t, o); err != nil {
 			return err
 		}
@@ -148,6 +151,9 @@ func (s *settings) load(ctx context.Context, w workload, t suite.Target, o bench
 			"--bootstrap-server", t.Addr, "--topic", o.Topic, "--num-records", fmt.Sprint(o.Count))...)
 		return sample{}, o.Count, err
 	}
+	if w.grpc != "" {
+		return sample{}, o.Count, loadGRPC(ctx, w.grpc, o)
+	}
 	r, err := bench.Run(ctx, o)
 	if err != nil {
 		return sample{}, 0, err
@@ -156,6 +162,16 @@ func (s *settings) load(ctx context.Context, w workload, t suite.Target, o bench
 		return sample{}, 0, fmt.Errorf("only %d of %d messages got through: %v", r.Messages, o.Count, r.Failures)
 	}
 	return sample{rate: r.MessagesPerSec / 1000, p50: r.Latency.P50}, r.Messages, nil
+}
+
+func loadGRPC(ctx context.Context, workload string, o bench.Options) error {
+	var out strings.Builder
+	err := bench.Main(ctx, strings.Fields(fmt.Sprintf("grpc %s --endpoint %s --count %d --conns %d --window %d --duration 5m",
+		workload, o.Broker, o.Count, o.Conns, o.Window)), &out, &out)
+	if err == nil && !strings.Contains(out.String(), fmt.Sprintf(" 0 failures, %d messages", o.Count)) {
+		return fmt.Errorf("want %d messages: %s", o.Count, &out)
+	}
+	return err
 }
 
 // java runs a program with Kafka's libraries. Kafka's tools report failures only in their output.

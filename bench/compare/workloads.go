@@ -12,6 +12,7 @@ import (
 type workload struct {
 	title string
 	kind  bench.Kind
+	grpc  string // the workload of `skylark bench grpc` that runs instead
 	topic string
 	count int // messages of a round at scale 1
 	shape func(*bench.Options)
@@ -39,6 +40,10 @@ var tables = map[string][]workload{
 	"flush": {
 		{title: "Send, 4 connections × 32 in flight", kind: bench.Produce, topic: "sends", count: 60_000, warm: 12,
 			shape: inFlight(4, 32), also: []figure{rate}},
+	},
+	"grpc": { // enough is sent for each round of receives to be repeated twice
+		{title: "Send", kind: bench.Produce, grpc: "send", count: 120_000, shape: inFlight(4, 32), floor: true},
+		{title: "Receive and ack", kind: bench.Pop, grpc: "receive", count: 40_000, shape: inFlight(4, 32), floor: true},
 	},
 	"single": {
 		{title: "Send, 4 connections × 32 in flight", kind: bench.Produce, topic: "sends", count: 400_000, warm: 2,
