@@ -73,3 +73,22 @@ func TestReadStream(t *testing.T) {
 		require.Equal(t, 3, calls)
 	}
 }
+
+// The race detector notices an engine that uses the descriptor without holding it.
+func TestStreamThatIsClosedAsItBegins(t *testing.T) {
+	for _, name := range []string{"auto", "epoll"} {
+		s := newStreamTest(t, name)
+		require.ErrorIs(t, s.read(func() bool { return true }), io.EOF)
+		nc, err := net.FileConn(s.socket)
+		require.NoError(t, err)
+		defer nc.Close()
+		for range 100 {
+			socket, err := nc.(*net.TCPConn).File()
+			require.NoError(t, err)
+			ended := make(chan error)
+			go func() { ended <- s.Engine.(reactor.StreamReader).ReadStream(socket, nil) }()
+			require.NoError(t, socket.Close())
+			require.Error(t, <-ended)
+		}
+	}
+}

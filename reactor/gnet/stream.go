@@ -23,9 +23,14 @@ var _ reactor.StreamReader = (*Engine)(nil)
 // ReadStream implements reactor.StreamReader.
 func (e *Engine) ReadStream(socket *os.File, receive func([]byte) bool) error {
 	return e.streams.Serve(func(stopping <-chan struct{}) error {
-		nc, err := net.FileConn(socket)
+		raw, err := socket.SyscallConn()
 		if err != nil {
-			return nil
+			return err
+		}
+		var nc net.Conn
+		// FileConn does not keep the descriptor from being closed, and its number from being used again.
+		if closed := raw.Control(func(uintptr) { nc, err = net.FileConn(socket) }); closed != nil || err != nil {
+			return closed
 		}
 		s := &stream{receive: receive, ended: make(chan error, 1)}
 		g, err := e.enroll(nc, s)
