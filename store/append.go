@@ -312,8 +312,7 @@ func (s *MessageStore) CanAppend(sizeBytes int) bool { return s.cl.CanAppend(int
 // many replicas as promised (see SetReplicas), which may also answer SlaveNotAvailable or FlushSlaveTimeout. If not,
 // done is called exactly once: with PutOK after the flush, with FlushDiskTimeout after timeout (0 = SyncFlushTimeout;
 // the record is stored all the same), or with ServiceNotAvailable when a flush failed or the store closed. It is called
-// from a goroutine of the store and must not block; only when GroupCommitQueue is full or the store is closed already it
-// is called before Durable returns.
+// from any goroutine, also an event loop or this one before Durable returns, and must not block.
 func (s *MessageStore) Durable(end PhyOffset, timeout time.Duration, done func(PutStatus)) bool {
 	if s.replicas.Load() != nil {
 		return s.durableOnReplicas(end, timeout, done)

@@ -374,11 +374,11 @@ func (cl *Log) CanAppend(sizeBytes int64) bool {
 	if mf != nil {
 		end := mf.WrotePosition.Load() + sizeBytes
 		if end+codec.BlankRecordBytes <= mf.Size {
-			return end <= mf.Populated.Load()
+			return end <= mf.ReadyEnd()
 		}
 	}
 	next := cl.Alloc.Ready.Load()
-	return next != nil && sizeBytes <= next.Populated.Load()
+	return next != nil && sizeBytes <= next.ReadyEnd()
 }
 
 // Busy tells that a put has held the lock for too long: it waits for the disk in a page fault.

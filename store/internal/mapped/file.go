@@ -56,6 +56,8 @@ type File struct {
 	Populated atomic.Int64
 	// prewritten is the end of the blocks whose zeros are on the disk (see prewrite).
 	prewritten atomic.Int64
+	// prewriting is where the pages begin that are on their way there, or nil.
+	prewriting atomic.Pointer[int64]
 	// aheadMu orders zeros that are written ahead with a writer that got there first (see claim).
 	aheadMu sync.Mutex
 	zeros   vfs.File // where they are written, nil: they are not; guarded by aheadMu

@@ -23,17 +23,29 @@ func PrepareAhead(mf *File, end, piece int64, o *base.Settings) {
 			mf.prewritten.CompareAndSwap(from, wrote)
 			continue
 		}
-		PopulateAhead(mf, to, piece, o.Log)
-		mf.unmapAhead(from, to)
-		Prewrite(mf, to, o.Log)
-		mf.fault(from, to-from, o.Log)
+		mf.prewriteStep(from, to, piece, o.Log)
 	}
 	PopulateAhead(mf, end, piece, o.Log)
 }
 
-// unmapAhead takes pages out of the page table at once, before write-back would do it for each (see protect).
-func (mf *File) unmapAhead(from, to int64) {
+// prewriteStep makes the pages first, which decides the size of their folios, and then writes them. They leave the page table
+// together, before write-back would protect each (see protect).
+func (mf *File) prewriteStep(from, to, piece int64, log *slog.Logger) {
+	mf.prewriting.Store(&from)
+	defer mf.prewriting.Store(nil)
+	PopulateAhead(mf, to, piece, log)
 	_ = mf.View.Load().Mapping.Advise(from, to-from, vfs.AdviseDontNeed) // a hint
+	Prewrite(mf, to, log)
+	mf.fault(from, to-from, log)
+}
+
+// ReadyEnd is the end of the pages that the writer can store into without a fault.
+func (mf *File) ReadyEnd() int64 {
+	end := mf.Populated.Load()
+	if from := mf.prewriting.Load(); from != nil {
+		return min(end, *from)
+	}
+	return end
 }
 
 // PopulateAhead faults pages in up to end. A refusal is no error: the writer then meets the faults itself.

@@ -103,3 +103,26 @@ func TestZerosStayInTheirFile(t *testing.T) {
 	fresh.ReleaseNow()
 	mf.ReleaseNow()
 }
+
+// watchedFS calls opened before a file is opened for writing, as it is for each Prewrite.
+type watchedFS struct {
+	vfs.FS
+	opened func()
+}
+
+func (fs watchedFS) OpenReadWrite(name string) (vfs.File, error) {
+	fs.opened()
+	return fs.FS.OpenReadWrite(name)
+}
+
+func TestPagesOnTheirWayToTheDiskAreNotReady(t *testing.T) {
+	mf := zeroFile(t, vfs.NewMem(), 4<<20)
+	defer mf.ReleaseNow()
+	var ready []int64
+	mf.FS = watchedFS{mf.FS, func() { ready = append(ready, mf.ReadyEnd()) }}
+	o := testutil.Settings(mf.FS, "/")
+	o.SyncFlush = true
+	PrepareAhead(mf, 3<<20, ZeroPiece, o)
+	require.Equal(t, []int64{0, 1 << 20, 2 << 20}, ready)
+	require.EqualValues(t, 3<<20, mf.ReadyEnd())
+}
