@@ -10,8 +10,7 @@ import (
 	"skylark/store"
 )
 
-// HAConnection is one slave's connection on the master (Java DefaultHAConnection): a goroutine reads its reports, another
-// one pushes the log, see replicaConn.
+// HAConnection is one slave's connection on the master (Java DefaultHAConnection); see replicaConn.
 type HAConnection struct {
 	replicaConn
 	s *HAService

@@ -152,12 +152,13 @@ func (s *AutoSwitchHAService) BecomeMaster(ctx context.Context, id int64, master
 
 // current refuses an epoch that is over.
 func (s *AutoSwitchHAService) current(masterEpoch int32) error {
+	labelled := s.o.Epochs.Last() // it may wait for the disk, and event loops take mu
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return errServiceClosed
 	}
-	if last := max(s.o.Epochs.Last(), s.epoch); masterEpoch < last {
+	if last := max(labelled, s.epoch); masterEpoch < last {
 		return fmt.Errorf("%w: %d, the last is %d", ErrOldEpoch, masterEpoch, last)
 	}
 	return nil
