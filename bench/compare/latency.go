@@ -51,7 +51,11 @@ func flushTitle(fsync bool) string {
 func (s *settings) measureCurve(ctx context.Context, fsync bool) error {
 	c := curve{Target: s.targets[0].Name, Fsync: fsync, Seconds: s.duration.Seconds()}
 	var d rounds.Disturbance
-	if err := d.Run(func() (err error) { c.Latency, err = s.latency(ctx, fsync); return err }); err != nil {
+	run := d.Run
+	if fsync { // a busy disk makes the host steal time, in every try
+		run = d.Once
+	}
+	if err := run(func() (err error) { c.Latency, err = s.latency(ctx, fsync); return err }); err != nil {
 		return fmt.Errorf("%s %s: %w", c.Target, flushTitle(fsync), err)
 	}
 	c.Stolen = d.Stolen

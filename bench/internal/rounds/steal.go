@@ -41,6 +41,14 @@ type Disturbance struct {
 // Run calls round, and again, twice at most, while the host disturbs it. The last call is the one to count.
 func (d *Disturbance) Run(round func() error) error { return d.run(Now, round) }
 
+// Once is Run for a round that counts however much it is disturbed.
+func (d *Disturbance) Once(round func() error) error {
+	before := Now()
+	err := round()
+	d.Stolen = max(d.Stolen, Now().StolenSince(before))
+	return err
+}
+
 func (d *Disturbance) run(now func() Ticks, round func() error) error {
 	for repeats := 0; ; repeats++ {
 		before := now()
