@@ -28,8 +28,8 @@ func PrepareAhead(mf *File, end, piece int64, o *base.Settings) {
 	PopulateAhead(mf, end, piece, o.Log)
 }
 
-// prewriteStep makes the pages first, which decides the size of their folios, and then writes them. They leave the page table
-// together, before write-back would protect each (see protect).
+// prewriteStep makes the pages first, which decides the size of their folios, and then writes them. They leave the page
+// table together, before write-back would protect each (see protect).
 func (mf *File) prewriteStep(from, to, piece int64, log *slog.Logger) {
 	mf.prewriting.Store(&from)
 	defer mf.prewriting.Store(nil)
