@@ -153,8 +153,9 @@ bench: bin/skylark
 		./scripts/bench $(BENCHFLAGS)
 
 # Skylark beside RocketMQ and Kafka from Maven; rewrites the tables and charts of docs/performance.md.
+# COMPAREFLAGS='-duration 30s' shortens the latency curves.
 compare: bin/skylark
-	GO='$(GO)' ./scripts/compare
+	GO='$(GO)' ./scripts/compare $(COMPAREFLAGS)
 
 # The broker's private memory and its service to a healthy client while 2,000 connections stall; about 3 minutes.
 stall: bin/skylark

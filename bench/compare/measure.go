@@ -30,8 +30,8 @@ const (
 type sample [figures]float64
 
 // A round that warms a Java server up has bodies of warmBytes. Batches are so cheap then that it takes warmBatchFactor
-// times as many. Kafka's followers fetch many batches at once, so their code needs warmFetchFactor times that again.
-const warmBytes, warmBatchFactor, warmFetchFactor = 64, 5, 6
+// times as many.
+const warmBytes, warmBatchFactor = 64, 5
 
 // settleTime lets a broker finish the work of a round of sends, such as its flush.
 const settleTime = 700 * time.Millisecond
@@ -92,9 +92,6 @@ func (s *settings) warmUp(ctx context.Context, w workload, t suite.Target) error
 		}
 		if o.Batch > 1 {
 			o.Count *= warmBatchFactor
-		}
-		if t.Name == kafka && len(t.Replicas) > 0 {
-			o.Count *= warmFetchFactor
 		}
 		if _, _, err := s.load(ctx, w, t, o); err != nil {
 			return err
