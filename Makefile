@@ -19,7 +19,7 @@ export REACTOR
 SEEDS   ?= 5000
 OUT     ?= bench/results/latest
 SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum \
-	$(shell find internal/console/web -type f)
+	$(shell find internal/tool/console/web -type f)
 
 # The black-box tests below test/.
 BLACKBOX = SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -vet=off -ldflags=-s -count=1 -v
@@ -39,7 +39,7 @@ bin/skylark: $(SRC)
 run: bin/skylark
 	bin/skylark standalone --data '$(DATA)'
 
-# Archives, packages and images: see docs/install.md.
+# Archives, packages and images: see docs/manual/install.md.
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST ?= dist
 dist:
@@ -80,20 +80,20 @@ race:
 fuzz:
 	GO='$(GO)' FUZZTIME='$(FUZZTIME)' ./scripts/fuzz
 
-# Three brokers and their controllers on a faulty network: see internal/faultsim/group.
+# Three brokers and their controllers on a faulty network: see internal/testkit/faultsim/group.
 sim:
 ifneq ($(origin SEED),command line)
-	$(GO) test ./internal/faultsim/group -count=1 -timeout 60m -seeds $(SEEDS)
+	$(GO) test ./internal/testkit/faultsim/group -count=1 -timeout 60m -seeds $(SEEDS)
 else
-	$(GO) test ./internal/faultsim/group -count=1 -v -run TestSeeds -seeds 1 -seed $(SEED) -show
+	$(GO) test ./internal/testkit/faultsim/group -count=1 -v -run TestSeeds -seeds 1 -seed $(SEED) -show
 endif
 
-# A whole broker on a faulty disk and clock: see internal/faultsim.
+# A whole broker on a faulty disk and clock: see internal/testkit/faultsim.
 faultsim:
 ifneq ($(origin SEED),command line)
-	$(GO) test ./internal/faultsim -count=1 -timeout 60m -seeds $(SEEDS)
+	$(GO) test ./internal/testkit/faultsim -count=1 -timeout 60m -seeds $(SEEDS)
 else
-	$(GO) test ./internal/faultsim -count=1 -v -seeds 1 -seed $(SEED)
+	$(GO) test ./internal/testkit/faultsim -count=1 -v -seeds 1 -seed $(SEED)
 endif
 
 # Each seed gives the largest messages to another of the seven kinds of topic; `make test` runs the first.
@@ -152,7 +152,7 @@ bench: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' OUT='$(OUT)' TARGETS='$(TARGETS)' \
 		./scripts/bench $(BENCHFLAGS)
 
-# Skylark beside RocketMQ and Kafka from Maven; rewrites the tables and charts of docs/performance.md.
+# Skylark beside RocketMQ and Kafka from Maven; rewrites the tables and charts of docs/manual/performance.md.
 # COMPAREFLAGS='-duration 30s' shortens the latency curves.
 compare: bin/skylark
 	GO='$(GO)' ./scripts/compare $(COMPAREFLAGS)
@@ -172,7 +172,7 @@ lint: vet-cross
 	$(GO) tool staticcheck -tags '$(TAGS) interop' ./...
 	check=$$($(GO) tool -n staticcheck) && (cd test/console && $(GO) vet . && "$$check" .) && \
 		cd deploy/dist && export CGO_ENABLED=0 GOFLAGS="$$GOFLAGS -trimpath" && $(GO) vet . && "$$check" . # as make dist compiles it
-	$(GO) test ./internal/lint
+	$(GO) test ./test/lint
 
 vet-cross:
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...

@@ -13,8 +13,8 @@ import (
 
 	"skylark/client"
 	"skylark/codec/body"
-	"skylark/internal/clientflags"
-	"skylark/internal/termjson"
+	"skylark/internal/tool/clientflags"
+	"skylark/internal/tool/termjson"
 )
 
 const controllerUsage = `usage: skylark admin controller list    --controller ADDRS [--json]

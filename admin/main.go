@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"skylark/client"
-	"skylark/internal/clientflags"
+	"skylark/internal/tool/clientflags"
 )
 
 // ErrUsage is a wrong flag or argument.

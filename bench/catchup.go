@@ -14,7 +14,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/clientflags"
+	"skylark/internal/tool/clientflags"
 )
 
 // catchUpPause is between two questions to the master, queuesPause between two to the slave, which cost it more.

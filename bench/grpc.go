@@ -15,8 +15,8 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/clientflags"
-	"skylark/internal/grpcclient"
+	"skylark/internal/testkit/grpcclient"
+	"skylark/internal/tool/clientflags"
 )
 
 const grpcUsage = `usage: skylark bench grpc send|receive|idle|empty --endpoint ADDR [flags]

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skylark/internal/clock"
-	"skylark/internal/goruntime"
+	"skylark/internal/shared/goruntime"
 )
 
 // emptyServer answers the workloads with prepared responses of the usual size. It costs what grpc-go and protobuf cost.

@@ -12,7 +12,7 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
-	"skylark/internal/grpcclient"
+	"skylark/internal/testkit/grpcclient"
 )
 
 const (

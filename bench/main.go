@@ -12,7 +12,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/clientflags"
+	"skylark/internal/tool/clientflags"
 )
 
 // usageText is what -h tells before the flags.

@@ -1,6 +1,6 @@
 package broker
 
-import "skylark/internal/access"
+import "skylark/internal/shared/access"
 
 // newAccess checks the settings of access control. Its callbacks are not used before the services exist.
 func (b *Broker) newAccess() (*access.Service, error) {

@@ -14,8 +14,8 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 const configDir = "/data/config/"

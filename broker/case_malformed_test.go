@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/internal/badframes"
+	"skylark/internal/testkit/badframes"
 )
 
 // rawConn is a bare connection.

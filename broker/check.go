@@ -11,8 +11,8 @@ import (
 	"skylark/broker/schedule"
 	"skylark/config"
 	"skylark/internal/clock"
-	"skylark/internal/dledger"
-	"skylark/internal/servertls"
+	"skylark/internal/shared/dledger"
+	"skylark/internal/shared/servertls"
 	"skylark/internal/vfs"
 	"skylark/store"
 )

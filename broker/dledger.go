@@ -3,7 +3,7 @@ package broker
 import (
 	"fmt"
 
-	"skylark/internal/dledger"
+	"skylark/internal/shared/dledger"
 )
 
 // ErrDLedger refuses a store in DLedger's format, which `skylark store import` converts.

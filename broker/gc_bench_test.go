@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"skylark/codec"
-	"skylark/internal/goruntime"
+	"skylark/internal/shared/goruntime"
 )
 
 // BenchmarkCollector is what the collector does to a broker that takes sends of 1 KiB, 32 a turn, with Go's own GOGC and

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"skylark/internal/budget"
-	"skylark/internal/grpcclient"
+	"skylark/internal/testkit/grpcclient"
 )
 
 func TestGRPCRequestsOfTenTimesTheirLimits(t *testing.T) {

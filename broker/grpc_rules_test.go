@@ -16,8 +16,8 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/grpcclient"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
+	"skylark/internal/testkit/grpcclient"
 )
 
 func TestGRPCAccessControl(t *testing.T) {

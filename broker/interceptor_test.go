@@ -8,7 +8,7 @@ import (
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/produce"
 	"skylark/codec"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 

@@ -13,7 +13,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/grpcclient"
+	"skylark/internal/testkit/grpcclient"
 	"skylark/internal/vfs"
 )
 

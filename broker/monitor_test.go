@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/internal/grpcclient"
 	"skylark/internal/metrics"
+	"skylark/internal/testkit/grpcclient"
 )
 
 // metric sums the lines of Prometheus's page that match a query such as "name label=value". It is -1 without any.

@@ -9,7 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"skylark/codec"
-	_ "skylark/internal/rapidseed"
+	_ "skylark/internal/testkit/rapidseed"
 	"skylark/internal/vfs"
 )
 

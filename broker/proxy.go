@@ -12,7 +12,7 @@ import (
 	"skylark/broker/internal/localproxy"
 	"skylark/config"
 	"skylark/internal/proxy/grpcserver"
-	"skylark/internal/servertls"
+	"skylark/internal/shared/servertls"
 )
 
 // ProxyOptions make a broker serve gRPC clients itself, which RocketMQ calls local mode.

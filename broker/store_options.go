@@ -12,7 +12,7 @@ import (
 	"skylark/broker/internal/tasks"
 	"skylark/broker/schedule"
 	"skylark/config"
-	"skylark/internal/storeconf"
+	"skylark/internal/shared/storeconf"
 	"skylark/internal/vfs"
 	"skylark/store"
 )

@@ -11,7 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/insight"
+	"skylark/internal/shared/insight"
 )
 
 // startWithRetries returns a broker on which the group g has failed on the four messages of T.

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/internal/testcert"
+	"skylark/internal/testkit/testcert"
 )
 
 func clusterTLSConf(t *testing.T, ca *testcert.Cert, mode string) string {

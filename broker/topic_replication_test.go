@@ -9,8 +9,8 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 // replicaPair is a master and its slave, with or without a controller.

@@ -30,7 +30,7 @@
 // are reported at once, with file and line.
 //
 // [Set.LoadSources] also takes the command line and Java's -D options. support.go declares the keys that have no effect;
-// docs/configuration.md says which of them get a warning and which stop the start.
+// docs/manual/configuration.md says which of them get a warning and which stop the start.
 //
 // # Run time
 //

@@ -53,7 +53,7 @@ func javaState(sn snapshot, files Lister) (found []JavaState) {
 		"# wait until the transactions that began before have ended")
 	look("timerRocksDBEnable", store.TimerRocksDBEnable, "timer messages in RocksDB", "rocksdbstore",
 		"mqadmin switchTimerEngine -n NAMESRV -b BROKER -e F",
-		"# wait until the timer messages that were sent before are delivered; docs/migration.md has a way without waiting")
+		"# wait until the timer messages that were sent before are delivered; docs/manual/migration.md has a way without waiting")
 	// The exports come last, because they age.
 	look(popKey, b.PopConsumerKVServiceEnable || b.PopConsumerKVServiceInit, "popped messages in RocksDB", "kvStore",
 		quiet, "mqadmin exportPopRecord -n NAMESRV -b BROKER")

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// ourDefaults are the keys whose default differs from Java's on purpose: docs/compat.md.
+// ourDefaults are the keys whose default differs from Java's on purpose: docs/manual/compat.md.
 var ourDefaults = map[string]string{"transferMsgByHeap": "false", "controllerHeartBeatTimeoutMills": "2500",
 	"haMaxTimeSlaveNotCatchup": "2000"}
 

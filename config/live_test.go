@@ -46,7 +46,7 @@ const readOnceByJava = `bindAddress bitMapLengthConsumeQueueExt brokerHeartbeatI
 
 // A key of Java's needs a restart only if it does so there, or if the manual names it as a difference.
 func TestKeysThatJavaRereadsAreLive(t *testing.T) {
-	page, err := os.ReadFile("../docs/configuration.md")
+	page, err := os.ReadFile("../docs/manual/configuration.md")
 	require.NoError(t, err)
 	_, differences, _ := strings.Cut(string(page), "### Keys that Java rereads")
 	differences, _, _ = strings.Cut(differences, "\n## ")

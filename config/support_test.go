@@ -16,7 +16,7 @@ import (
 	"skylark/internal/vfs"
 )
 
-var rewriteDocs = flag.Bool("rewrite-docs", false, "write the table of keys in docs/configuration.md")
+var rewriteDocs = flag.Bool("rewrite-docs", false, "write the table of keys in docs/manual/configuration.md")
 
 var setMakers = map[string]func() *Set{"broker": NewBrokerSet, "namesrv": NewNamesrvSet, "controller": NewControllerSet,
 	"proxy": NewProxySet}
@@ -111,7 +111,7 @@ func TestUnseenDataIsRefused(t *testing.T) {
 }
 
 func TestDocumentedKeys(t *testing.T) {
-	const page, head = "../docs/configuration.md", "| State | Where or why | Keys |\n| --- | --- | --- |\n"
+	const page, head = "../docs/manual/configuration.md", "| State | Where or why | Keys |\n| --- | --- | --- |\n"
 	table := head
 	row := func(state, why string, keys []string) {
 		table += fmt.Sprintf("| %s | %s | `%s` |\n", state, why, strings.Join(keys, "`, `"))

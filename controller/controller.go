@@ -19,9 +19,9 @@ import (
 	"skylark/controller/replicas"
 	"skylark/internal/clock"
 	"skylark/internal/latency"
-	"skylark/internal/netconf"
-	"skylark/internal/reqtable"
-	"skylark/internal/servertls"
+	"skylark/internal/shared/netconf"
+	"skylark/internal/shared/reqtable"
+	"skylark/internal/shared/servertls"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -241,5 +241,5 @@ func (c *Controller) changeable() *update.Settings {
 		BlackList: func() string { return c.settings().ConfigBlackList }}
 }
 
-// RequestCodes are the codes that are served; docs/compat.md is checked against them.
+// RequestCodes are the codes that are served; docs/manual/compat.md is checked against them.
 func (c *Controller) RequestCodes() []int { return c.table.Codes() }

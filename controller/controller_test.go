@@ -18,8 +18,8 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/controller/node"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 	"skylark/reactor"
 	"skylark/reactor/mem"
 )

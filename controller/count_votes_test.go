@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/controller/replicas"
-	"skylark/internal/ballot"
+	"skylark/internal/shared/ballot"
 )
 
 func TestElectable(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"skylark/controller/replicas"
-	"skylark/internal/ballot"
+	"skylark/internal/shared/ballot"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"skylark/codec/body"
 	"skylark/controller/node"
 	"skylark/controller/replicas"
-	"skylark/internal/ballot"
 	"skylark/internal/reqbody"
+	"skylark/internal/shared/ballot"
 	"skylark/reactor/rpc"
 )
 

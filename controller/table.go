@@ -3,7 +3,7 @@ package controller
 import (
 	"skylark/codec"
 	"skylark/controller/node"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 

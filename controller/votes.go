@@ -10,7 +10,7 @@ import (
 	"skylark/codec"
 	"skylark/controller/node"
 	"skylark/controller/replicas"
-	"skylark/internal/ballot"
+	"skylark/internal/shared/ballot"
 )
 
 // Limits of an election by votes.

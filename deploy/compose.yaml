@@ -1,4 +1,4 @@
-# Three name servers with controllers, one broker with three replicas, and a proxy. See docs/install.md.
+# Three name servers with controllers, one broker with three replicas, and a proxy. See docs/manual/install.md.
 name: skylark
 
 x-server: &server

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/internal/badmap"
+	"skylark/internal/testkit/badmap"
 	"skylark/internal/vfs"
 	"skylark/store"
 	"skylark/zerocopy"

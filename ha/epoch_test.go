@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	_ "skylark/internal/rapidseed"
+	"skylark/internal/testkit/errorfs"
+	_ "skylark/internal/testkit/rapidseed"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 	"skylark/store"
 )
 

@@ -144,7 +144,7 @@ func TestSlowReplicaAsync(t *testing.T) {
 }
 
 // With allAckInSyncStateSet sends wait for a replica that hangs until it has left the SyncStateSet, and no answer takes more
-// than the bound of docs/ha.md; afterwards none waits for it.
+// than the bound of docs/manual/ha.md; afterwards none waits for it.
 func TestSlowReplicaSync(t *testing.T) {
 	f := func(live Live, patience time.Duration, meanwhile store.PutStatus) {
 		t.Helper()

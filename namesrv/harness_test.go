@@ -16,7 +16,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/testlog"
+	"skylark/internal/testkit/testlog"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/mem"

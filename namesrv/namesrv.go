@@ -17,9 +17,9 @@ import (
 	"skylark/config/update"
 	"skylark/internal/clock"
 	"skylark/internal/latency"
-	"skylark/internal/netconf"
-	"skylark/internal/reqtable"
-	"skylark/internal/servertls"
+	"skylark/internal/shared/netconf"
+	"skylark/internal/shared/reqtable"
+	"skylark/internal/shared/servertls"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -217,5 +217,5 @@ func (ns *NameServer) changeable() *update.Settings {
 		BlackList: func() string { return ns.settings().ConfigBlackList }}
 }
 
-// RequestCodes are the codes that are served; docs/compat.md is checked against them.
+// RequestCodes are the codes that are served; docs/manual/compat.md is checked against them.
 func (ns *NameServer) RequestCodes() []int { return ns.table.Codes() }

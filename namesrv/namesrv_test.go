@@ -18,9 +18,9 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/persist"
-	"skylark/internal/testlog"
+	"skylark/internal/testkit/errorfs"
+	"skylark/internal/testkit/testlog"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 	"skylark/reactor"
 	"skylark/reactor/mem"
 )

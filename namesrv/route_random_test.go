@@ -10,7 +10,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	_ "skylark/internal/rapidseed"
+	_ "skylark/internal/testkit/rapidseed"
 )
 
 // Whatever is registered, unregistered, closed and expired, in any order: the tables agree with each other,

@@ -3,7 +3,7 @@ package namesrv
 import (
 	"skylark/codec"
 	"skylark/config"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 

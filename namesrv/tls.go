@@ -2,7 +2,7 @@ package namesrv
 
 import (
 	"skylark/codec"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/reqtable"
 )
 
 // isPublic reports whether clients without a cluster certificate may send a request: all reads but that of the settings.

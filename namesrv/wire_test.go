@@ -15,7 +15,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/badframes"
+	"skylark/internal/testkit/badframes"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 )

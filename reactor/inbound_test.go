@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"skylark/codec"
-	_ "skylark/internal/rapidseed"
+	_ "skylark/internal/testkit/rapidseed"
 )
 
 // appendFrame appends a frame with that header and body.

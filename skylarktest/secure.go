@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"skylark/client"
-	"skylark/internal/secureinit"
+	"skylark/internal/tool/secureinit"
 )
 
 // WithCredentials turns on ACL 2.0, with one super user.

@@ -10,7 +10,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/grpcclient"
+	"skylark/internal/testkit/grpcclient"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

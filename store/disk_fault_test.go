@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/clock"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/mapped"

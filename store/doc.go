@@ -37,7 +37,7 @@
 //
 // An audit finds it, by reading only. Recovery runs one over the end of the log, the scrubber and Offline over all of it,
 // and a read around an entry that disagrees with its record. A damaged record becomes a tombstone until a replica supplies
-// it. See docs/durability.md.
+// it. See docs/manual/durability.md.
 //
 // # Goroutines
 //

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"skylark/internal/testlog"
+	"skylark/internal/testkit/errorfs"
+	"skylark/internal/testkit/testlog"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 	"skylark/store/internal/testutil"
 )
 

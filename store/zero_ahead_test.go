@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"skylark/internal/testlog"
+	"skylark/internal/testkit/errorfs"
+	"skylark/internal/testkit/testlog"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 // TestZerosWhileTheLogGrowsFast: zeros are written from zeroRate on only, and not where they would be of no use; a file that

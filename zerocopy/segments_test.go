@@ -3,7 +3,7 @@ package zerocopy
 import (
 	"testing"
 
-	"skylark/internal/badmap"
+	"skylark/internal/testkit/badmap"
 	"skylark/internal/vfs"
 
 	"github.com/stretchr/testify/require"

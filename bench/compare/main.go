@@ -40,7 +40,7 @@ func run(ctx context.Context) (err error) {
 	part := flag.String("part", "single", "single, grpc, replicas or flush: a table; latency or latency-flush: a curve; draw")
 	list := flag.String("targets", "", "NAME=ADDR@PID[+PID...] of Skylark and its peers, by comma")
 	flag.StringVar(&s.kafkaJars, "kafka-jars", "bin/peers/kafka", "`directory` with Kafka's tools")
-	flag.StringVar(&s.docs, "docs", "docs", "`directory` of performance.md and its charts")
+	flag.StringVar(&s.docs, "docs", "docs/manual", "`directory` of performance.md and its charts")
 	flag.IntVar(&s.rounds, "rounds", 5, "measured rounds of each workload")
 	flag.Float64Var(&s.scale, "scale", 0.4, "factor of all counts")
 	flag.StringVar(&s.curves, "curves", "curves.jsonl", "`file` that collects the curves until they are drawn")

@@ -57,7 +57,7 @@ func TestCurvesAreDrawn(t *testing.T) {
 }
 
 func TestDocsHaveEverySection(t *testing.T) {
-	text, err := os.ReadFile("../../docs/performance.md")
+	text, err := os.ReadFile("../../docs/manual/performance.md")
 	require.NoError(t, err)
 	docs, _ := writePage(t, string(text))
 	require.NoError(t, replaceSection(docs, "latency", ""))

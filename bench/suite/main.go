@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"skylark/internal/clientflags"
+	"skylark/internal/tool/clientflags"
 )
 
 const usageText = `usage: skylark bench suite --targets NAME=HOST:PORT[@PID[+PID OF A SLAVE...]],... [flags]

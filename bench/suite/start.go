@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"skylark/internal/freeport"
+	"skylark/internal/testkit/freeport"
 )
 
 // Limits of a started broker.

@@ -15,8 +15,8 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/clock"
 	"skylark/internal/persist"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 const file = "/config/subscriptionGroup.json"

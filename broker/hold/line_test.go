@@ -11,7 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
-	_ "skylark/internal/rapidseed"
+	_ "skylark/internal/testkit/rapidseed"
 )
 
 // TestLine: a line gives out who is asked for and keeps the others in their order, whatever was done to it before.

@@ -9,7 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
-	_ "skylark/internal/rapidseed"
+	_ "skylark/internal/testkit/rapidseed"
 )
 
 // world is a broker as far as parked pulls are concerned: queues with an end, topics that come and go. Property: when

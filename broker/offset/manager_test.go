@@ -16,8 +16,8 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/persist"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 var from = netip.MustParseAddrPort("10.0.0.1:4711")

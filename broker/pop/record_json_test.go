@@ -8,7 +8,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/fastjson"
-	_ "skylark/internal/rapidseed"
+	_ "skylark/internal/testkit/rapidseed"
 )
 
 // The bodies that are written by hand are what fastjson writes.

@@ -9,8 +9,8 @@ import (
 
 	"skylark/codec"
 	"skylark/ha"
-	"skylark/internal/ballot"
 	"skylark/internal/clock"
+	"skylark/internal/shared/ballot"
 	"skylark/internal/vfs"
 )
 

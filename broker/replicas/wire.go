@@ -6,7 +6,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/ballot"
+	"skylark/internal/shared/ballot"
 )
 
 // Kind is what a request asks.

@@ -7,7 +7,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/tablelog/tablesync"
+	"skylark/internal/shared/tablesync"
 )
 
 // OfferImported is offerImported for a slave that copies no tables.

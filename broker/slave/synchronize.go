@@ -24,8 +24,8 @@ import (
 	"skylark/codec/body"
 	"skylark/codec/fastjson"
 	"skylark/internal/clock"
+	"skylark/internal/shared/tablesync"
 	"skylark/internal/tablelog"
-	"skylark/internal/tablelog/tablesync"
 	"skylark/store/timer"
 )
 

@@ -16,8 +16,8 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/clock"
 	"skylark/internal/persist"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 const file = "/config/topics.json"

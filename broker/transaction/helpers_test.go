@@ -20,7 +20,7 @@ import (
 	"skylark/broker/offset"
 	"skylark/codec"
 	"skylark/internal/clock"
-	"skylark/internal/testlog"
+	"skylark/internal/testkit/testlog"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/store"

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/term"
 
-	"skylark/internal/cli"
-	"skylark/internal/mqadmin"
+	"skylark/internal/tool/cli"
+	"skylark/internal/tool/mqadmin"
 )
 
 // exitStatus ends a command that has reported its outcome itself.

@@ -13,10 +13,10 @@ import (
 
 	"skylark/client"
 	"skylark/config"
-	"skylark/internal/clientflags"
-	"skylark/internal/doctor"
-	"skylark/internal/ops"
-	"skylark/internal/termjson"
+	"skylark/internal/tool/clientflags"
+	"skylark/internal/tool/doctor"
+	"skylark/internal/tool/ops"
+	"skylark/internal/tool/termjson"
 )
 
 // runDoctor takes a broker's command line. It fails if a check does.

@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"skylark/config"
-	"skylark/internal/httpserver"
-	"skylark/internal/metrics/export"
+	"skylark/internal/shared/export"
+	"skylark/internal/shared/httpserver"
 )
 
 // exporter does what metricsExporterType asks for. Each field may be nil.

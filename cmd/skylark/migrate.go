@@ -3,7 +3,7 @@ package main
 import (
 	"os"
 
-	"skylark/internal/migratetool"
+	"skylark/internal/tool/migratetool"
 )
 
 // runMigrate ends the process itself, because its exit codes tell what was found.

@@ -9,10 +9,10 @@ import (
 	"syscall"
 
 	"skylark/config"
-	"skylark/internal/console"
-	"skylark/internal/httpserver"
-	"skylark/internal/metrics/export"
-	"skylark/internal/servertls"
+	"skylark/internal/shared/export"
+	"skylark/internal/shared/httpserver"
+	"skylark/internal/shared/servertls"
+	"skylark/internal/tool/console"
 )
 
 // standaloneHTTPAddr is the default of httpListenAddr in a standalone system.

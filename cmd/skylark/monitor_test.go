@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/config"
-	"skylark/internal/secureinit"
+	"skylark/internal/tool/secureinit"
 )
 
 func TestTakenHTTPPort(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"skylark/internal/testlog"
+	"skylark/internal/testkit/testlog"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

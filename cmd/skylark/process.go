@@ -10,7 +10,7 @@ import (
 
 	"skylark/config"
 	"skylark/internal/clock"
-	"skylark/internal/goruntime"
+	"skylark/internal/shared/goruntime"
 )
 
 // startProcess sets up what belongs to the process and not to a server in it: signals, collector, profiles, HTTP port.

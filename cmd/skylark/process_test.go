@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/config"
-	"skylark/internal/testlog"
+	"skylark/internal/testkit/testlog"
 )
 
 // What startProcess sets and says.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"skylark/internal/secureinit"
+	"skylark/internal/tool/secureinit"
 )
 
 const secureUsage = "skylark secure init [--dir DIR] [--hosts LIST] [--admin NAME] [--days N] [--group GROUP]"

@@ -13,7 +13,7 @@ import (
 
 	"skylark/broker"
 	"skylark/config"
-	"skylark/internal/objstore/s3"
+	"skylark/internal/shared/s3"
 	"skylark/namesrv"
 )
 

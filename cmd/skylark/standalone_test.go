@@ -11,7 +11,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/config"
-	"skylark/internal/ops"
+	"skylark/internal/tool/ops"
 	"skylark/reactor/engines"
 	"skylark/standalone"
 )

@@ -3,7 +3,7 @@ package main
 import (
 	"os"
 
-	"skylark/internal/storetool"
+	"skylark/internal/tool/storetool"
 )
 
 // runStore runs an offline tool. It ends the process itself, because its exit codes tell what was found.

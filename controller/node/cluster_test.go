@@ -17,8 +17,8 @@ import (
 	"go.uber.org/goleak"
 
 	"skylark/controller/replicas"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 // chaosSeeds: go test ./controller/node -run TestChaos -seeds 2000

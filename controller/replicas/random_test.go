@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	_ "skylark/internal/rapidseed"
+	_ "skylark/internal/testkit/rapidseed"
 )
 
 // genEvent draws an event that often fits the state.

@@ -14,9 +14,9 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
-	_ "skylark/internal/rapidseed"
+	"skylark/internal/testkit/errorfs"
+	_ "skylark/internal/testkit/rapidseed"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

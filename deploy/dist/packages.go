@@ -30,7 +30,9 @@ func (r release) contents() (all files.Contents, err error) {
 		add(files.TypeSymlink, "skylark", "/usr/bin/"+name, "root", 0o777)
 	}
 	add(files.TypeFile, "LICENSE", "/usr/share/doc/skylark/copyright", "root", 0o644)
-	add(files.TypeFile, "docs/*.md", "/usr/share/doc/skylark/", "root", 0o644)
+	for _, part := range []string{"manual", "reference", "internals"} {
+		add(files.TypeFile, "docs/"+part+"/*", "/usr/share/doc/skylark/"+part+"/", "root", 0o644)
+	}
 	add(files.TypeFile, "deploy/monitoring/*", "/usr/share/skylark/", "root", 0o644)
 	add(files.TypeDir, "", "/var/lib/skylark", "skylark", 0o750)
 	add(files.TypeDir, "", "/etc/skylark", "skylark", 0o750) // a server saves the settings that commands change

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	_ "skylark/internal/rapidseed"
+	_ "skylark/internal/testkit/rapidseed"
 )
 
 func TestTableIsAMap(t *testing.T) {

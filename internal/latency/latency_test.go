@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"skylark/internal/clock"
-	"skylark/internal/testlog"
+	"skylark/internal/testkit/testlog"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -1,5 +1,5 @@
 // Package metrics holds the values of one scrape. The servers keep their own counters and copy them into a Scrape on
-// demand, so there is no registry and no cost between scrapes. Package export sends them out. See docs/monitoring.md.
+// demand, so there is no registry and no cost between scrapes. Package export sends them out. See docs/manual/monitoring.md.
 package metrics
 
 import (

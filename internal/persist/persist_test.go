@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec/fastjson"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 type table struct {

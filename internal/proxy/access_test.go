@@ -12,7 +12,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/grpcclient"
+	"skylark/internal/testkit/grpcclient"
 )
 
 const (

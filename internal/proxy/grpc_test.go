@@ -12,8 +12,8 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/grpcclient"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
+	"skylark/internal/testkit/grpcclient"
 )
 
 func (s *system) receiveOne(c *grpcclient.Client) *pb.Message {

@@ -15,8 +15,8 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/grpcclient"
 	"skylark/internal/proxy/remote"
+	"skylark/internal/testkit/grpcclient"
 	"skylark/namesrv"
 	"skylark/reactor/engines"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/internal/grpcclient"
+	"skylark/internal/testkit/grpcclient"
 )
 
 func TestNamespacesWithTheirOwnTopicsAreIsolated(t *testing.T) {

@@ -1,5 +1,5 @@
 // Package proxy assembles the proxy of cluster mode: the gRPC service and the remoting port in front of any brokers. It
-// keeps no durable state. See docs/proxy.md.
+// keeps no durable state. See docs/manual/proxy.md.
 package proxy
 
 import (
@@ -11,12 +11,12 @@ import (
 	"strconv"
 
 	"skylark/config"
-	"skylark/internal/netconf"
 	"skylark/internal/proxy/cluster"
 	"skylark/internal/proxy/grpcserver"
 	"skylark/internal/proxy/relay"
 	"skylark/internal/proxy/upstream"
-	"skylark/internal/servertls"
+	"skylark/internal/shared/netconf"
+	"skylark/internal/shared/servertls"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 )

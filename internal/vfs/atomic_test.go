@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 // read reads a file, or says "missing".

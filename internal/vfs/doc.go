@@ -9,7 +9,7 @@
 //
 //	OS        the disk (disk*.go): fallocate, fdatasync, msync, madvise, mincore, fcntl record locks.
 //	MemFS     memory (mem*.go): CrashClone answers "what would be on the disk had the power gone now?".
-//	errorfs   (internal/vfs/errorfs) wraps either and makes chosen calls fail, written as small expressions.
+//	errorfs   (internal/testkit/errorfs) wraps either and makes chosen calls fail, written as small expressions.
 //
 // # SIGBUS
 //

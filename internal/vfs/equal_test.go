@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	_ "skylark/internal/rapidseed"
+	_ "skylark/internal/testkit/rapidseed"
 )
 
 // TestMemEqualsDisk runs one random script on the disk and on MemFS. Every call must answer the same: the

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"skylark/internal/badmap"
 	"skylark/internal/budget"
+	"skylark/internal/testkit/badmap"
 	"skylark/reactor"
 	"skylark/zerocopy"
 )

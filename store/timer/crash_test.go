@@ -15,8 +15,8 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 	"skylark/store"
 )
 

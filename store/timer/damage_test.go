@@ -14,8 +14,8 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
-	"skylark/internal/vfs/errorfs"
 )
 
 // overwrite changes up to n bytes of a file.

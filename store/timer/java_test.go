@@ -19,7 +19,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
-	"skylark/internal/testlog"
+	"skylark/internal/testkit/testlog"
 	"skylark/internal/vfs"
 	"skylark/store"
 )

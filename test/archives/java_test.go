@@ -16,7 +16,7 @@ import (
 
 	"skylark/codec"
 	"skylark/config"
-	"skylark/internal/javaoracle"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 

@@ -23,7 +23,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/freeport"
+	"skylark/internal/testkit/freeport"
 	"skylark/test/internal/rig"
 )
 

@@ -21,7 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/objstore"
-	"skylark/internal/objstore/s3"
+	"skylark/internal/shared/s3"
 )
 
 // The faults of a link.

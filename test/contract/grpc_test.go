@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"skylark/internal/grpcclient"
+	"skylark/internal/testkit/grpcclient"
 )
 
 // sdk is a gRPC producer and simple consumer. It leaves the dead letters to the server.

@@ -14,7 +14,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/insight"
+	"skylark/internal/shared/insight"
 )
 
 const (

@@ -16,9 +16,9 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/freeport"
 	"skylark/internal/proxy"
 	"skylark/internal/proxy/remote"
+	"skylark/internal/testkit/freeport"
 	"skylark/namesrv"
 	"skylark/reactor/engines"
 )

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
-	"skylark/internal/javaoracle"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"skylark/internal/freeport"
+	"skylark/internal/testkit/freeport"
 	"skylark/test/internal/rig"
 )
 

@@ -20,7 +20,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/testcert"
+	"skylark/internal/testkit/testcert"
 	"skylark/test/internal/rig"
 )
 

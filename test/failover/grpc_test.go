@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"skylark/internal/javaoracle"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 

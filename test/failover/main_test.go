@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
-	"skylark/internal/javaoracle"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 

@@ -72,7 +72,7 @@ func TestSyncMaster(t *testing.T) {
 	f(ours, ours)
 }
 
-// A Java pair becomes a Skylark pair, one node at a time on its own directory, and a Java pair again (docs/ha.md).
+// A Java pair becomes a Skylark pair, one node at a time on its own directory, and a Java pair again (docs/manual/ha.md).
 func TestLiveMigration(t *testing.T) {
 	c := newCluster(t)
 	m, s := c.node(java55, 0).start(), c.node(java55, 1).start()

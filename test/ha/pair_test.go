@@ -24,7 +24,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/javaoracle"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/namesrv"
 	"skylark/reactor/engines"
 	"skylark/test/internal/rig"

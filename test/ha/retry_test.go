@@ -12,7 +12,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/javaoracle"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/javaoracle"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 

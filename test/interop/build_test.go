@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	remoting "skylark/client"
-	"skylark/internal/javaoracle"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 

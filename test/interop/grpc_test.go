@@ -15,8 +15,8 @@ import (
 
 	remoting "skylark/client"
 	"skylark/codec"
-	"skylark/internal/freeport"
-	"skylark/internal/testcert"
+	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/testcert"
 	"skylark/test/internal/rig"
 )
 

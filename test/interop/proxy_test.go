@@ -10,8 +10,8 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/freeport"
-	"skylark/internal/javaoracle"
+	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	remoting "skylark/client"
 	"skylark/codec"
-	"skylark/internal/freeport"
-	"skylark/internal/javaoracle"
+	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 

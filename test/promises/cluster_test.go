@@ -10,7 +10,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/freeport"
+	"skylark/internal/testkit/freeport"
 	"skylark/test/internal/rig"
 )
 

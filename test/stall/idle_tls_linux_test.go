@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/internal/freeport"
+	"skylark/internal/testkit/freeport"
 	"skylark/test/internal/rig"
 )
 

@@ -20,7 +20,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/freeport"
+	"skylark/internal/testkit/freeport"
 	"skylark/test/internal/rig"
 )
 

@@ -2,8 +2,8 @@ package admit
 
 import (
 	"skylark/codec"
-	"skylark/internal/access"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/reqtable"
 )
 
 // AuthorizeMessageID is AuthorizeRecord for an offset message id.

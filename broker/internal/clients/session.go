@@ -6,8 +6,8 @@ import (
 
 	"skylark/broker/broadcast"
 	"skylark/broker/stats"
-	"skylark/internal/access"
-	"skylark/internal/acl"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/acl"
 	"skylark/reactor"
 )
 

@@ -9,7 +9,7 @@ import (
 	"skylark/broker/internal/clients"
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/access"
+	"skylark/internal/shared/access"
 	"skylark/reactor"
 )
 

@@ -19,7 +19,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/ha"
-	"skylark/internal/discovery"
+	"skylark/internal/shared/discovery"
 	"skylark/internal/vfs"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"skylark/codec"
-	"skylark/internal/dledger"
+	"skylark/internal/shared/dledger"
 )
 
 const (

@@ -1,6 +1,6 @@
 // Package cluster is a broker's part in its replica group: replication, role changes in controller mode, acting as master,
 // handover and repair of the log. It is the only package that changes the role. It records the role in local.State, and
-// starts and stops the services that depend on it. See docs/ha.md.
+// starts and stops the services that depend on it. See docs/manual/ha.md.
 package cluster
 
 import (
@@ -34,8 +34,8 @@ import (
 	"skylark/client"
 	"skylark/config"
 	"skylark/ha"
-	"skylark/internal/access"
 	"skylark/internal/clock"
+	"skylark/internal/shared/access"
 	"skylark/internal/vfs"
 	"skylark/reactor/rpc"
 	"skylark/store"

@@ -6,8 +6,8 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/tablesync"
 	"skylark/internal/tablelog"
-	"skylark/internal/tablelog/tablesync"
 	"skylark/store/timer"
 )
 

@@ -15,7 +15,7 @@ import (
 	"skylark/broker/offset"
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/tablelog/tablesync"
+	"skylark/internal/shared/tablesync"
 	"skylark/reactor"
 	"skylark/store"
 )

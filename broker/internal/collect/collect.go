@@ -1,5 +1,5 @@
 // Package collect copies a broker's counters into a scrape. Metrics that Java has keep its names and labels; the others
-// begin with skylark_. See docs/monitoring.md.
+// begin with skylark_. See docs/manual/monitoring.md.
 package collect
 
 import (
@@ -20,10 +20,10 @@ import (
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/config"
-	"skylark/internal/access"
 	"skylark/internal/clock"
 	"skylark/internal/latency"
 	"skylark/internal/metrics"
+	"skylark/internal/shared/access"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/store"

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"skylark/internal/insight"
 	"skylark/internal/metrics"
+	"skylark/internal/shared/insight"
 )
 
 // backlog is a group's lag in one topic.

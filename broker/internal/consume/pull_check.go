@@ -5,7 +5,7 @@ import (
 
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
-	"skylark/internal/access"
+	"skylark/internal/shared/access"
 	"skylark/reactor"
 )
 

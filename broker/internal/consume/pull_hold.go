@@ -8,9 +8,9 @@ import (
 	"skylark/broker/conn"
 	"skylark/broker/hold"
 	"skylark/codec"
-	"skylark/internal/access"
 	"skylark/internal/budget"
 	"skylark/internal/latency"
+	"skylark/internal/shared/access"
 	"skylark/reactor"
 )
 

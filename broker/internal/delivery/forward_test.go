@@ -8,7 +8,7 @@ import (
 	"skylark/broker/internal/local"
 	"skylark/codec"
 	"skylark/config"
-	"skylark/internal/storeconf"
+	"skylark/internal/shared/storeconf"
 	"skylark/internal/vfs"
 	"skylark/store"
 )

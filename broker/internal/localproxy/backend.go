@@ -26,10 +26,10 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/access"
 	"skylark/internal/latency"
-	"skylark/internal/proxy/backend"
 	"skylark/internal/proxy/remote"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/backend"
 	"skylark/reactor/rpc"
 	"skylark/store"
 )

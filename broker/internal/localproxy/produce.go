@@ -11,7 +11,7 @@ import (
 	"skylark/broker/transaction"
 	"skylark/codec"
 	"skylark/internal/latency"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 	"skylark/store"
 )
 

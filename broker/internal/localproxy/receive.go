@@ -8,8 +8,8 @@ import (
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/access"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/backend"
 )
 
 // Pop implements backend.Messages.

@@ -7,8 +7,8 @@ import (
 	"skylark/broker/internal/clients"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/access"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/backend"
 	"skylark/reactor"
 )
 

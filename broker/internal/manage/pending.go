@@ -7,7 +7,7 @@ import (
 
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
-	"skylark/internal/insight"
+	"skylark/internal/shared/insight"
 )
 
 // maxPendingScan bounds the records that one source reads in search of a topic's pending messages.

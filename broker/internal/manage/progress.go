@@ -10,7 +10,7 @@ import (
 	"skylark/broker/stats"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/insight"
+	"skylark/internal/shared/insight"
 )
 
 // unacked is the result of pop.Service.Unacked.

@@ -8,7 +8,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/budget"
-	"skylark/internal/goruntime"
+	"skylark/internal/shared/goruntime"
 )
 
 // ConsumeStats returns a group's progress in topics. If that list is empty, it covers topic, or else all topics with

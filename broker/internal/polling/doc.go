@@ -1,6 +1,6 @@
 // Package polling serves groups in which a member knows no state records: a Java broker, or an earlier release. The slaves
 // of such a group copy the master's tables beside the log. This package is Skylark's part in either role, and package slave
-// does the copying for it. See "Mixed groups" in docs/ha.md.
+// does the copying for it. See "Mixed groups" in docs/manual/ha.md.
 //
 // Progress that is copied beside the log must not pass the log, so both roles hold it back until the slave has caught up.
 //

@@ -9,8 +9,8 @@ import (
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/registry"
 	"skylark/ha"
-	"skylark/internal/access"
 	"skylark/internal/clock"
+	"skylark/internal/shared/access"
 	"skylark/reactor/rpc"
 	"skylark/store"
 )

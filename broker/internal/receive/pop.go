@@ -18,9 +18,9 @@ import (
 	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
-	"skylark/internal/access"
 	"skylark/internal/budget"
 	"skylark/internal/clock"
+	"skylark/internal/shared/access"
 	"skylark/reactor"
 	"skylark/store"
 )

@@ -8,8 +8,8 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
 	"skylark/codec"
-	"skylark/internal/access"
 	"skylark/internal/budget"
+	"skylark/internal/shared/access"
 	"skylark/reactor"
 )
 

@@ -10,7 +10,7 @@ import (
 	"skylark/broker/offset"
 	"skylark/broker/topic"
 	"skylark/codec"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/resperr"
 )
 
 // FAQ is what Java appends to remarks about missing things.

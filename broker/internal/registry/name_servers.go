@@ -6,7 +6,7 @@ import (
 
 	"skylark/broker/internal/tasks"
 	"skylark/config"
-	"skylark/internal/discovery"
+	"skylark/internal/shared/discovery"
 )
 
 func newNameServers(o Options) *discovery.List {

@@ -23,7 +23,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
-	"skylark/internal/discovery"
+	"skylark/internal/shared/discovery"
 	"skylark/internal/tablelog"
 )
 

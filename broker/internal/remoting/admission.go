@@ -6,7 +6,7 @@ import (
 	"skylark/broker/internal/admit"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 

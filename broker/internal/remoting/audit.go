@@ -10,7 +10,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 

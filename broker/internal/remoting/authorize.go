@@ -6,9 +6,9 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/access"
-	"skylark/internal/insight"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/insight"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 

@@ -3,9 +3,9 @@ package remoting
 import (
 	"skylark/broker/internal/clients"
 	"skylark/codec"
-	"skylark/internal/access"
-	"skylark/internal/insight"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/insight"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 

@@ -3,7 +3,7 @@ package remoting
 import (
 	"skylark/codec"
 	"skylark/internal/reqbody"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 

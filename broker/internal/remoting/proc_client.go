@@ -10,7 +10,7 @@ import (
 	"skylark/broker/lock"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
 )

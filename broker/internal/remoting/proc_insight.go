@@ -6,8 +6,8 @@ import (
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/manage"
 	"skylark/codec"
-	"skylark/internal/access"
-	"skylark/internal/insight"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/insight"
 	"skylark/reactor/rpc"
 )
 

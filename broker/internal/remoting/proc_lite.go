@@ -8,7 +8,7 @@ import (
 	"skylark/broker/internal/lite"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
 )

@@ -7,8 +7,8 @@ import (
 	"skylark/broker/internal/local"
 	"skylark/codec"
 	"skylark/config"
-	"skylark/internal/access"
-	"skylark/internal/acl"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/acl"
 	"skylark/reactor/rpc"
 )
 

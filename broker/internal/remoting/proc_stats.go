@@ -9,7 +9,7 @@ import (
 	"skylark/broker/slave"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/tablelog/tablesync"
+	"skylark/internal/shared/tablesync"
 	"skylark/reactor/rpc"
 )
 

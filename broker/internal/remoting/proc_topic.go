@@ -11,8 +11,8 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/codec/fastjson"
+	"skylark/internal/shared/tablesync"
 	"skylark/internal/tablelog"
-	"skylark/internal/tablelog/tablesync"
 	"skylark/reactor/rpc"
 )
 

@@ -6,8 +6,8 @@ import (
 	"skylark/broker/internal/cluster"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/access"
 	"skylark/internal/reqbody"
+	"skylark/internal/shared/access"
 	"skylark/reactor/rpc"
 )
 

@@ -26,8 +26,8 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/config/update"
-	"skylark/internal/access"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 

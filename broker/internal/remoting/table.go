@@ -2,15 +2,15 @@ package remoting
 
 import (
 	"skylark/codec"
-	"skylark/internal/access"
 	"skylark/internal/latency"
-	"skylark/internal/reqtable"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 
 const topicAndGroup = reqtable.Topic | reqtable.Group
 
-// addRows fills the request table. A test compares it with docs/compat.md.
+// addRows fills the request table. A test compares it with docs/manual/compat.md.
 func (s *Server) addRows() {
 	t, p, o := &s.table, &s.pools, &s.o
 	addSendRows(t, p, o)

@@ -35,7 +35,7 @@ import (
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/latency"
-	"skylark/internal/storeconf"
+	"skylark/internal/shared/storeconf"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/store"

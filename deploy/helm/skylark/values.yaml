@@ -15,7 +15,7 @@ envFrom: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# `config` takes the keys of docs/configuration.md. `configFile` names a file of the Secret, which `config` overrides.
+# `config` takes the keys of docs/manual/configuration.md. `configFile` names a file of the Secret, which `config` overrides.
 # Set `https` if that file has tls.http.certPath, so that Prometheus scrapes by HTTPS. The probes work either way.
 # There are always three name servers, since each is a member of the controllers' group.
 namesrv:

@@ -15,10 +15,10 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/access"
-	"skylark/internal/proxy/backend"
 	"skylark/internal/proxy/remote"
 	"skylark/internal/proxy/upstream"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/backend"
 )
 
 // coresPerConnection sets the number of shared connections to a broker.

@@ -10,9 +10,9 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/proxy/backend"
 	"skylark/internal/proxy/remote"
 	"skylark/internal/proxy/upstream"
+	"skylark/internal/shared/backend"
 )
 
 // heartbeatWait is how long a slow broker may delay a client's heartbeat, which times out after 3 s.

@@ -10,7 +10,7 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"skylark/codec"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 // identify reads the client's id and authenticates it.

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skylark/codec"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 var errExpired = refuse(v2.Code_INVALID_RECEIPT_HANDLE, "receipt_handle is expired")

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skylark/codec/body"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 const (

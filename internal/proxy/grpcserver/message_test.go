@@ -19,7 +19,7 @@ import (
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -22,9 +22,9 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/budget"
-	"skylark/internal/grpcclient"
-	"skylark/internal/proxy/backend"
-	"skylark/internal/servertls"
+	"skylark/internal/shared/backend"
+	"skylark/internal/shared/servertls"
+	"skylark/internal/testkit/grpcclient"
 	"skylark/internal/vfs"
 )
 

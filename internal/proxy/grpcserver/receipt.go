@@ -11,7 +11,7 @@ import (
 
 	"skylark/broker/pop"
 	"skylark/codec"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 // receipt is the receipt handle of Java's proxy: the broker's eight fields, and the log offset of the record.

@@ -14,7 +14,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 // maxReceived is the most messages that brokers return for one pop.

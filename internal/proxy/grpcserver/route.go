@@ -16,7 +16,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 // maxAddresses and maxHostBytes bound the endpoints of a request, which a route repeats for each queue.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skylark/codec"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 const (

@@ -1,5 +1,5 @@
 // Package grpcserver serves the MessagingService of RocketMQ 5 over a backend.Backend. It keeps no durable state: receipts
-// and transaction ids carry all that another proxy needs. See docs/proxy.md.
+// and transaction ids carry all that another proxy needs. See docs/manual/proxy.md.
 package grpcserver
 
 import (
@@ -25,8 +25,8 @@ import (
 	"skylark/internal/budget"
 	"skylark/internal/clock"
 	"skylark/internal/latency"
-	"skylark/internal/proxy/backend"
-	"skylark/internal/servertls"
+	"skylark/internal/shared/backend"
+	"skylark/internal/shared/servertls"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/budget"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 // refusal is an error with a status code of the API.

@@ -5,7 +5,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/acl"
+	"skylark/internal/shared/acl"
 )
 
 func (s *session) authenticate(r *request) (err error) {

@@ -7,7 +7,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/resperr"
 )
 
 var errNoBrokerName = resperr.New(codec.RespVersionNotSupported,

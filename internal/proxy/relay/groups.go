@@ -11,7 +11,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/proxy/remote"
 	"skylark/internal/proxy/upstream"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/resperr"
 )
 
 const (

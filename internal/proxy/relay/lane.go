@@ -9,7 +9,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/proxy/upstream"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/resperr"
 )
 
 const laneBufferBytes = 8 << 10

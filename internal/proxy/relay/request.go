@@ -6,8 +6,8 @@ import (
 	"unsafe"
 
 	"skylark/codec"
-	"skylark/internal/access"
 	"skylark/internal/proxy/upstream"
+	"skylark/internal/shared/access"
 	"skylark/reactor/rpc"
 )
 

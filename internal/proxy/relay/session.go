@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"skylark/codec"
-	"skylark/internal/access"
 	"skylark/internal/budget"
 	"skylark/internal/proxy/upstream"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/resperr"
 	"skylark/reactor"
 )
 

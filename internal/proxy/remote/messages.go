@@ -10,8 +10,8 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/proxy/backend"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/backend"
+	"skylark/internal/shared/resperr"
 )
 
 // maxParallelAcks bounds the acks of one call that wait for the broker together.

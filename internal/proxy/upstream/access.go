@@ -9,10 +9,10 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/access"
-	"skylark/internal/acl"
 	"skylark/internal/proxy/remote"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/acl"
+	"skylark/internal/shared/resperr"
 )
 
 // maxUserNameBytes keeps strangers from sending large lookups to the brokers.

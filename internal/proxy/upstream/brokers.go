@@ -12,7 +12,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/proxy/remote"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/resperr"
 )
 
 const (

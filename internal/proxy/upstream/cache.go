@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"skylark/codec"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/resperr"
 )
 
 const (

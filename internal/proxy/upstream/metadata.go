@@ -9,7 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/proxy/backend"
+	"skylark/internal/shared/backend"
 )
 
 // Topic implements backend.Metadata. It creates no topics.

@@ -10,7 +10,7 @@ import (
 	"skylark/client"
 	"skylark/config"
 	"skylark/internal/clock"
-	"skylark/internal/discovery"
+	"skylark/internal/shared/discovery"
 )
 
 // discoveryInterval is how often the address server and DNS are asked.

@@ -9,7 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/resperr"
 )
 
 // sharedFor is how long a namespace is taken to lack a topic. Without it each request would ask the name servers.

@@ -14,9 +14,9 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/access"
 	"skylark/internal/clock"
-	"skylark/internal/resperr"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/resperr"
 	"skylark/internal/vfs"
 )
 

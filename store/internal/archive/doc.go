@@ -10,5 +10,5 @@
 // Before a log file is deleted, Secure compares the segments that should cover it with the log, and writes what is missing.
 // It also removes the segments of deleted topics, because the store forgets a deletion once the log has passed it.
 //
-// docs/formats.md describes the bytes.
+// docs/internals/formats.md describes the bytes.
 package archive

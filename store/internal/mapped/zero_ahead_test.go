@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"skylark/internal/testlog"
+	"skylark/internal/testkit/testlog"
 	"skylark/internal/vfs"
 	"skylark/store/internal/testutil"
 )

@@ -1,0 +1,99 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"skylark/internal/clock"
+	"skylark/internal/shared/insight"
+)
+
+// maxDenialsPerSecond bounds the denials that are recorded one by one.
+const maxDenialsPerSecond = 20
+
+// Audit writes the audit records to the broker's log, whatever its level.
+type Audit struct {
+	clock   clock.Clock
+	log     slog.Handler
+	denials atomic.Int64      // since the last refill
+	total   atomic.Int64      // denials since the start
+	denied  func(user string) // may be nil
+
+	// Separate, so that strangers cannot push the changes out.
+	recentChanges, recentDenials recent
+}
+
+// maxRecent bounds the changes, and the denials, that are kept in memory.
+const maxRecent = 1000
+
+// recent holds the latest records.
+type recent struct {
+	mu      sync.Mutex
+	records []insight.AuditRecord
+}
+
+func (r *recent) add(record insight.AuditRecord) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.records = append(r.records, record); len(r.records) > maxRecent {
+		r.records = r.records[1:]
+	}
+}
+
+func (r *recent) appendTo(list []insight.AuditRecord) []insight.AuditRecord {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return append(list, r.records...)
+}
+
+// Recent returns the latest changes, followed by the latest denials.
+func (a *Audit) Recent() []insight.AuditRecord {
+	return a.recentDenials.appendTo(a.recentChanges.appendTo(nil))
+}
+
+// Remember keeps an administrative request for Recent without logging it.
+func (a *Audit) Remember(user string, remote netip.AddrPort, request, target, result string) {
+	a.recentChanges.add(insight.AuditRecord{Time: a.clock.Millis(), User: user, Remote: remote.String(), Request: request,
+		Target: fmt.Sprintf("%.512s", target), Result: result})
+}
+
+func (a *Audit) write(level slog.Level, msg string, args ...any) {
+	r := slog.NewRecord(time.UnixMilli(a.clock.Millis()), level, msg, 0)
+	r.Add(args...)
+	_ = a.log.Handle(context.Background(), r) // there is no other place to report it
+}
+
+// Change records an administrative request.
+func (a *Audit) Change(user string, remote netip.AddrPort, request, target, result string) {
+	a.Remember(user, remote, request, target, result)
+	a.write(slog.LevelInfo, "administrative change", "user", user, "remote", remote, "request", request,
+		"target", fmt.Sprintf("%.4096s", target), "result", result)
+}
+
+// Denial records a refused request. The user may be an unverified claim.
+func (a *Audit) Denial(user string, remote netip.AddrPort, request string, why error) {
+	a.total.Add(1)
+	if a.denied != nil {
+		a.denied(user)
+	}
+	if a.denials.Add(1) <= maxDenialsPerSecond {
+		user = fmt.Sprintf("%.128s", user)
+		a.recentDenials.add(insight.AuditRecord{Time: a.clock.Millis(), User: user, Remote: remote.String(), Request: request,
+			Result: why.Error(), Denied: true})
+		a.write(slog.LevelWarn, "access denied", "user", user, "remote", remote, "request", request, "result", why.Error())
+	}
+}
+
+// Denials returns the number of refused requests.
+func (a *Audit) Denials() int64 { return a.total.Load() }
+
+func (a *Audit) refill() {
+	if n := a.denials.Swap(0) - maxDenialsPerSecond; n > 0 {
+		a.write(slog.LevelWarn, "further denials were not recorded", "count", n)
+	}
+}

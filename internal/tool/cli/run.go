@@ -1,0 +1,155 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"skylark/internal/tool/ops"
+	"skylark/internal/tool/termjson"
+)
+
+const (
+	tailInterval     = 300 * time.Millisecond
+	progressInterval = time.Second
+)
+
+func (r *runner) run(ctx context.Context, target ops.Target, op ops.Operation, args any) error {
+	if a, ok := args.(*ops.TailArgs); ok {
+		return r.follow(ctx, target, a)
+	}
+	s := ops.NewSession(target)
+	slow := time.AfterFunc(progressInterval, func() {
+		if r.term.Interactive {
+			fmt.Fprintln(r.term.Err, "working…")
+		}
+	})
+	result, err := op.Run(ctx, s, args)
+	slow.Stop()
+	if plan, ok := result.(*ops.Plan); ok && !r.dryRun {
+		if err := r.confirm(ctx, s, plan); err != nil {
+			return err
+		}
+		err = plan.Run(ctx, r.progress())
+	}
+	if result != nil {
+		err = cmp.Or(err, r.print(result))
+	}
+	return cmp.Or(err, Warn(r.term.Err, s))
+}
+
+// Warn prints a session's warnings, and returns ErrPartial if a server's share is missing.
+func Warn(w io.Writer, s *ops.Session) error {
+	warnings, partial := s.Warnings()
+	for _, text := range warnings {
+		fmt.Fprintln(w, "warning:", Printable(text, ""))
+	}
+	if partial {
+		return ErrPartial
+	}
+	return nil
+}
+
+func (r *runner) confirm(ctx context.Context, s *ops.Session, plan *ops.Plan) error {
+	if !plan.Destructive || r.yes || len(plan.Steps) == 0 {
+		return nil
+	}
+	if err := printText(r.term.Err, plan); err != nil {
+		return err
+	}
+	_ = Warn(r.term.Err, s) // the user decides
+	if !r.term.Interactive {
+		return ops.Invalidf("this cannot be undone, and there is no terminal to ask; add --yes")
+	}
+	fmt.Fprint(r.term.Err, "This cannot be undone. Go on? [y/N] ")
+	answer := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(r.term.In).ReadString('\n') // an error means no
+		answer <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case <-ctx.Done():
+	case word := <-answer:
+		if word == "y" || word == "yes" {
+			return nil
+		}
+	}
+	return errors.New("nothing was changed")
+}
+
+func (r *runner) progress() func(done, total int) {
+	last := time.Now()
+	return func(done, total int) {
+		if time.Since(last) >= progressInterval && done < total {
+			last = time.Now()
+			fmt.Fprintf(r.term.Err, "%d of %d steps\n", done, total)
+		}
+	}
+}
+
+func (r *runner) print(result any) error {
+	if r.format == "json" {
+		e := termjson.NewEncoder(r.term.Out)
+		e.SetIndent("", "  ")
+		e.SetEscapeHTML(false)
+		return e.Encode(result)
+	}
+	if manifest, ok := result.(*ops.Manifest); ok {
+		e := yaml.NewEncoder(r.term.Out)
+		e.SetIndent(2)
+		return cmp.Or(e.Encode(manifest), e.Close())
+	}
+	return printText(r.term.Out, result)
+}
+
+// follow prints new messages, one a line, until it is interrupted. After the first poll it outlasts errors.
+func (r *runner) follow(ctx context.Context, target ops.Target, a *ops.TailArgs) error {
+	for lastTrouble, first := "", true; ctx.Err() == nil; first = false {
+		s, trouble := ops.NewSession(target), &strings.Builder{}
+		tail, err := s.TailMessages(ctx, a)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil && first:
+			return err
+		case err != nil:
+			tail = &ops.Tail{Cursor: a.Cursor}
+			fmt.Fprintln(trouble, "warning:", Printable(err.Error(), ""))
+		case first:
+			fmt.Fprintf(r.term.Err, "following %s; Ctrl-C stops\n", a.Topic)
+		}
+		if _ = Warn(trouble, s); trouble.String() != lastTrouble {
+			lastTrouble = trouble.String()
+			fmt.Fprint(r.term.Err, lastTrouble)
+		}
+		for _, m := range tail.Items {
+			if err := r.printLine(m); err != nil {
+				return err
+			}
+		}
+		if a.Cursor = tail.Cursor; len(tail.Items) == 0 || a.Sample {
+			select {
+			case <-ctx.Done():
+			case <-time.After(tailInterval):
+			}
+		}
+	}
+	return nil
+}
+
+func (r *runner) printLine(m *ops.Message) error {
+	if r.format == "json" {
+		return termjson.NewEncoder(r.term.Out).Encode(m)
+	}
+	line := fmt.Sprintf("%s  %s  %s/%d/%d  %s  %s", m.Stored.Format(timeLayout), m.ID, m.Broker, m.Queue, m.Offset,
+		cmp.Or(m.Tag, "-"), m.Body)
+	_, err := fmt.Fprintln(r.term.Out, Printable(line, ""))
+	return err
+}

@@ -1,0 +1,179 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/insight"
+)
+
+// resendMarker is the group whose offset in a dead-letter topic says how far bulk resends have come.
+const resendMarker = codec.ToolsConsumerGroup
+
+// DeadLetterArgs select dead letters.
+type DeadLetterArgs struct {
+	GroupArgs
+	To    string `json:"to" help:"only messages up to this time or age"`
+	Limit int    `json:"limit" default:"20" help:"most messages to show"`
+}
+
+// DeadLetter is a message that a group has given up.
+type DeadLetter struct {
+	Origin string `json:"origin"`
+	// Resent is true if a bulk resend has covered it.
+	Resent bool `json:"resent"`
+	Message
+}
+
+// originOf returns the topic to which a retry or a dead letter of a group was first sent.
+func originOf(m *Message, group string) string {
+	return codec.NormalTopicOf(cmp.Or(m.Properties[codec.PropRetryTopic], m.Properties[codec.PropDLQOriginTopic]), group)
+}
+
+// ListDeadLetters lists a group's dead letters, the newest first.
+func (s *Session) ListDeadLetters(ctx context.Context, a *DeadLetterArgs) (*Page[DeadLetter], error) {
+	span, err := ParseSpan("", a.To)
+	if err = cmp.Or(err, checkLimit(a.Limit)); err != nil {
+		return nil, err
+	}
+	queues, _, err := s.queues(ctx, s.Readers, codec.DLQTopic(a.Group))
+	if err == nil && len(queues) == 0 {
+		_, err = s.inspectAll(ctx, s.Readers, a.Group)
+	}
+	if err != nil {
+		return nil, err
+	}
+	found, err := s.browse(ctx, queues, span, &SearchArgs{Limit: a.Limit})
+	resent := map[body.MessageQueue]codec.QueueOffset{}
+	for _, q := range queues {
+		resent[body.MessageQueue{BrokerName: q.At.Name, QueueID: q.ID}], _ = s.committed(ctx, q, resendMarker)
+	}
+	page := &Page[DeadLetter]{Items: []DeadLetter{}, Total: found.Total}
+	for _, m := range found.Items {
+		mark := resent[body.MessageQueue{BrokerName: m.Broker, QueueID: m.Queue}]
+		page.Items = append(page.Items, DeadLetter{originOf(m, a.Group), m.Offset < mark, *m})
+	}
+	return page, err
+}
+
+// ResendArgs select the dead letters to deliver again.
+type ResendArgs struct {
+	GroupArgs
+	IDs     []string `json:"ids" help:"only these messages (default all that no bulk resend has covered)"`
+	ToTopic bool     `json:"toTopic" help:"publish them to their topic, where every group gets them again"`
+}
+
+const (
+	// resendChunk is the number of dead letters in one step, unless that makes more than maxResendSteps for a queue.
+	resendChunk    = 100
+	maxResendSteps = 1000
+)
+
+// ResendDeadLetters gives dead letters back to their group. An interrupted bulk resend goes on where it stopped.
+func (s *Session) ResendDeadLetters(ctx context.Context, a *ResendArgs) (*Plan, error) {
+	views, err := s.inspectAll(ctx, s.Masters, a.Group)
+	if err != nil {
+		return nil, err
+	}
+	resend, err := s.resender(a, views)
+	if err != nil {
+		return nil, err
+	}
+	p, topic := &Plan{Destructive: true, Steps: []Step{}}, codec.DLQTopic(a.Group)
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(a.IDs))) {
+		m, err := s.GetMessage(ctx, &IDArgs{ID: id, Topic: topic})
+		if err != nil {
+			return nil, err
+		}
+		if m.Topic != topic {
+			return nil, Invalidf("message %s is not a dead letter of group %s", id, a.Group)
+		}
+		q := Queue{At: m.At, Topic: topic, ID: m.Queue, MinOffset: m.Offset, MaxOffset: m.Offset + 1}
+		p.add(m.At.String(), "resend "+m.ID, func(ctx context.Context) (string, error) {
+			return "", s.Read(ctx, q, Whole, func(m *Message) error { return resend(ctx, m) })
+		})
+	}
+	if len(a.IDs) == 0 {
+		err = s.planBulkResend(ctx, p, topic, resend)
+	}
+	return p, err
+}
+
+type resendFunc func(context.Context, *Message) error
+
+func (s *Session) planBulkResend(ctx context.Context, p *Plan, topic string, resend resendFunc) error {
+	queues, _, err := s.queues(ctx, s.Masters, topic)
+	for _, q := range queues {
+		if q.MinOffset, err = s.committed(ctx, q, resendMarker); err != nil {
+			return err
+		}
+		size := max(resendChunk, (q.MaxOffset-q.MinOffset)/maxResendSteps)
+		for from := q.MinOffset; from < q.MaxOffset; from += size {
+			chunk := q
+			chunk.MinOffset, chunk.MaxOffset = from, min(from+size, q.MaxOffset)
+			action := fmt.Sprintf("resend %d dead letters from offset %d", chunk.MaxOffset-from, from)
+			p.add(q.At.String(), action, func(ctx context.Context) (string, error) {
+				return "", s.resendRange(ctx, chunk, resend)
+			}).needsEarlier = true
+		}
+	}
+	return err
+}
+
+func (s *Session) resendRange(ctx context.Context, q Queue, resend resendFunc) error {
+	next := q.MinOffset
+	err := s.Read(ctx, q, Whole, func(m *Message) error {
+		if err := resend(ctx, m); err != nil {
+			return fmt.Errorf("dead letter %s: %w", m.ID, err)
+		}
+		next = m.Offset + 1
+		return nil
+	})
+	place := body.MessageQueue{Topic: q.Topic, QueueID: q.ID}
+	return cmp.Or(err, s.Commit(context.WithoutCancel(ctx), q.At, resendMarker, place, next))
+}
+
+// resender chooses the way that reaches the group. Groups that pull and groups that pop read different retry topics.
+func (s *Session) resender(a *ResendArgs, views []Answer[*insight.Group]) (resendFunc, error) {
+	if a.ToTopic {
+		return func(ctx context.Context, m *Message) error {
+			_, err := s.Republish(ctx, m, originOf(m, a.Group))
+			return err
+		}, nil
+	}
+	const wayOut = "resend to the topic instead, where every group gets them"
+	var pops, pulls, ordered bool
+	for _, r := range views {
+		if c := r.Value.Config; c != nil && c.RetryQueueNums <= 0 {
+			return nil, Invalidf("group %s has no retry queue; %s", a.Group, wayOut)
+		} else if c != nil {
+			ordered = ordered || c.ConsumeMessageOrderly
+		}
+		for _, q := range r.Value.Queues {
+			pulls = pulls || q.Topic == codec.RetryTopic(a.Group)
+			pops = pops || q.Popped || codec.NormalTopicOf(q.Topic, a.Group) != q.Topic
+		}
+	}
+	code := codec.ReqConsumerSendMsgBack
+	switch {
+	case ordered && (pops || !pulls):
+		return nil, Invalidf("the ordered group %s reads no retries; %s", a.Group, wayOut)
+	case pops:
+		code = codec.ReqResendToPop
+	case !pulls:
+		s.warnf("no member of %s has read its retry topic yet; only remoting push consumers do", a.Group)
+	}
+	return func(ctx context.Context, m *Message) error {
+		_, err := s.Call(ctx, m.At, Request(code, &codec.ConsumerSendMsgBackRequestHeader{Group: a.Group, DelayLevel: 1,
+			Offset: m.Record.PhyOffset, OriginTopic: m.Topic, MaxReconsumeTimes: new(int32(math.MaxInt32))}))
+		if isUnsupported(err) {
+			return Invalidf("%v cannot resend to a group that pops; %s", m.At, wayOut)
+		}
+		return err
+	}, nil
+}

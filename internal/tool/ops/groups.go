@@ -1,0 +1,221 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/insight"
+)
+
+// GroupArgs name a consumer group.
+type GroupArgs struct {
+	Group string `json:"group" arg:"GROUP"`
+}
+
+// GroupSummary is a row of the list of groups.
+type GroupSummary struct {
+	Name        string   `json:"name"`
+	Members     int      `json:"members"`
+	Lag         int64    `json:"lag"`
+	LagSeconds  float64  `json:"lagSeconds"`
+	OutRate     float64  `json:"outRate"`
+	DeadLetters int64    `json:"deadLetters"`
+	Topics      []string `json:"topics"`
+}
+
+// GroupPage adds the lag of all matching groups to a page of them.
+type GroupPage struct {
+	Page[*GroupSummary]
+	TotalLag int64 `json:"totalLag" table:"-"`
+}
+
+func isOwnGroup(name string) bool {
+	return codec.IsSystemGroup(name) || codec.IsPredefinedGroup(name) && name != codec.DefaultConsumerGroup ||
+		name == "CID_"+codec.HeartbeatSyncerTopic
+}
+
+type groupTable = map[string]*body.SubscriptionGroupConfig
+
+func (s *Session) groupTable(ctx context.Context, b Broker) (groupTable, error) {
+	w, err := Decode[body.SubscriptionGroupWrapper](s.Call(ctx, b, Request(codec.ReqGetAllSubscriptionGroupConfig, nil)))
+	return w.SubscriptionGroupTable, err
+}
+
+// GroupNames returns the names that the user may list. It ignores errors, since it serves hints and completion.
+func (s *Session) GroupNames(ctx context.Context) (names []string) {
+	tables, _ := Gather(ctx, s, s.Readers, func(b Broker) (groupTable, error) { return s.groupTable(ctx, b) })
+	for _, r := range tables {
+		names = slices.AppendSeq(names, maps.Keys(r.Value))
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), isOwnGroup)
+}
+
+func (s *Session) unknownGroup(ctx context.Context, name string) error {
+	return unknownName("group", name, s.GroupNames(ctx))
+}
+
+// groupList is one broker's groups. Those of a Java broker lack members, dead letters and the lag in time.
+type groupList struct {
+	groups []insight.GroupSummary
+	java   bool
+}
+
+func (s *Session) groupLists(ctx context.Context) ([]Answer[groupList], error) {
+	return Gather(ctx, s, s.Readers, func(b Broker) (l groupList, err error) {
+		l.groups, err = decodeInsight[[]insight.GroupSummary](s.Call(ctx, b, Request(codec.ReqListGroups, nil)))
+		if l.java = isUnsupported(err); l.java {
+			l.groups, err = s.javaGroups(ctx, b)
+		}
+		return l, err
+	})
+}
+
+// GroupListArgs select groups.
+type GroupListArgs struct {
+	NameListArgs
+	DeadLetters bool `json:"deadLetters" help:"only groups that have a dead-letter topic"`
+}
+
+// ListGroups lists groups, those with the largest lag first.
+func (s *Session) ListGroups(ctx context.Context, a *GroupListArgs) (*GroupPage, error) {
+	var topics []string
+	if a.DeadLetters {
+		topics = s.TopicNames(ctx, true)
+	}
+	lists, err := s.groupLists(ctx)
+	byName, page := map[string]*GroupSummary{}, &GroupPage{}
+	for _, r := range lists {
+		for _, part := range r.Value.groups {
+			_, hasDead := slices.BinarySearch(topics, codec.DLQTopic(part.Name))
+			if !a.matches(part.Name) || !a.System && isOwnGroup(part.Name) || a.DeadLetters && !hasDead {
+				continue
+			}
+			if byName[part.Name] == nil {
+				byName[part.Name] = &GroupSummary{Name: part.Name, Topics: []string{}}
+			}
+			byName[part.Name].add(part)
+			page.TotalLag += part.Lag
+		}
+	}
+	page.Page = *pageOf(a.ListArgs, slices.SortedFunc(maps.Values(byName), func(a, b *GroupSummary) int {
+		return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Name, b.Name))
+	}))
+	for _, r := range lists {
+		if r.Value.java {
+			parallel(len(page.Items), func(i int) { page.Items[i].add(s.javaGroupDetails(ctx, r.Broker, page.Items[i])) })
+		}
+	}
+	return page, err
+}
+
+func (g *GroupSummary) add(part insight.GroupSummary) {
+	g.Members, g.LagSeconds = max(g.Members, part.Members), max(g.LagSeconds, seconds(part.LagMillis))
+	g.Lag, g.OutRate, g.DeadLetters = g.Lag+part.Lag, g.OutRate+part.Rate, g.DeadLetters+part.DeadLetters
+	g.Topics = append(g.Topics, part.Topics...)
+	slices.Sort(g.Topics)
+	g.Topics = slices.Compact(g.Topics)
+}
+
+// inspect returns one broker's view of a group, with an error of kind NotFound if it has none.
+func (s *Session) inspect(ctx context.Context, b Broker, h *insight.GroupHeader) (*insight.Group, error) {
+	g, err := decodeInsight[*insight.Group](s.Call(ctx, b, Request(codec.ReqInspectGroup, h)))
+	if isUnsupported(err) {
+		return s.inspectJava(ctx, b, h.Group)
+	}
+	return g, err
+}
+
+// inspectAll returns the views of the brokers that know a group. There is at least one.
+func (s *Session) inspectAll(ctx context.Context, pick Selector, group string) ([]Answer[*insight.Group], error) {
+	views, err := Gather(ctx, s, pick, func(b Broker) (*insight.Group, error) {
+		return s.inspect(ctx, b, &insight.GroupHeader{Group: group})
+	})
+	if err == nil && len(views) == 0 {
+		err = s.unknownGroup(ctx, group)
+	}
+	return views, err
+}
+
+// Progress is where a group stands in a queue.
+type Progress struct {
+	Topic      string            `json:"topic"`
+	Broker     string            `json:"broker"`
+	Queue      int32             `json:"queue"`
+	Committed  codec.QueueOffset `json:"committed"`
+	End        codec.QueueOffset `json:"end"`
+	Lag        int64             `json:"lag"`
+	InFlight   int64             `json:"inFlight"`
+	LagSeconds float64           `json:"lagSeconds"`
+	Owner      string            `json:"owner"`
+	Ordered    bool              `json:"ordered" table:"-"`
+	Popped     bool              `json:"popped" table:"-"`
+}
+
+func (p *Progress) key() body.MessageQueue {
+	return body.MessageQueue{Topic: p.Topic, BrokerName: p.Broker, QueueID: p.Queue}
+}
+
+// Subscription is a group's filter for a topic.
+type Subscription struct {
+	Topic string `json:"topic"`
+	insight.Subscription
+}
+
+// Group is everything about one consumer group.
+type Group struct {
+	Name          string         `json:"name"`
+	Lag           int64          `json:"lag"`
+	LagSeconds    float64        `json:"lagSeconds"`
+	OutRate       float64        `json:"outRate"`
+	Broadcasting  bool           `json:"broadcasting"`
+	Conflict      string         `json:"conflict,omitempty"`
+	Config        GroupSpec      `json:"config"`
+	Subscriptions []Subscription `json:"subscriptions"`
+	Members       []Member       `json:"members"`
+	Queues        []Progress     `json:"queues"`
+
+	sentBack    int64
+	ownersKnown bool
+}
+
+// GetGroup describes a group, with the owner and the lag of each queue.
+func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
+	views, err := s.inspectAll(ctx, s.Readers, a.Group)
+	if err != nil {
+		return nil, err
+	}
+	g := &Group{Name: a.Group, Subscriptions: []Subscription{}, Members: []Member{}, Queues: []Progress{}}
+	subscriptions := map[string]insight.Subscription{}
+	for _, r := range views {
+		if c := r.Value.Config; c != nil && (g.Config.Name == "" || !c.ConsumeEnable) {
+			g.Config = groupSpecOf(c)
+		}
+		maps.Copy(subscriptions, r.Value.Subscriptions)
+		g.OutRate, g.sentBack = g.OutRate+r.Value.Rate, g.sentBack+r.Value.SentBack
+		g.ownersKnown = g.ownersKnown || r.Value.KnowsOwners
+		for _, q := range r.Value.Queues {
+			g.Queues = append(g.Queues, Progress{q.Topic, r.Broker.Name, q.ID, q.Committed, q.End, q.Lag,
+				q.Lag - int64(q.End-q.Delivered), seconds(q.LagMillis), q.Owner, q.Ordered, q.Popped})
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(subscriptions)) {
+		if !codec.IsRetryTopic(topic) {
+			g.Subscriptions = append(g.Subscriptions, Subscription{topic, subscriptions[topic]})
+		}
+	}
+	slices.SortFunc(g.Queues, func(a, b Progress) int {
+		retriesLast := cmp.Compare(strings.Count(a.Topic, codec.RetryTopicPrefix), strings.Count(b.Topic, codec.RetryTopicPrefix))
+		return cmp.Or(retriesLast, cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Queue, b.Queue))
+	})
+	err = s.addMembers(ctx, g)
+	for _, q := range g.Queues {
+		g.Lag, g.LagSeconds = g.Lag+q.Lag, max(g.LagSeconds, q.LagSeconds)
+	}
+	return g, err
+}

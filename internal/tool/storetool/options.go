@@ -1,0 +1,105 @@
+package storetool
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"skylark/broker/schedule"
+	"skylark/config"
+	"skylark/internal/shared/dledger"
+	"skylark/internal/shared/storeconf"
+	"skylark/internal/tablelog"
+	"skylark/internal/vfs"
+	"skylark/store"
+)
+
+// settings loads the broker's configuration. Without -c it returns the defaults.
+func (c *command) settings() (*config.Set, error) {
+	set := config.NewBrokerSet()
+	if c.configFile == "" {
+		return set, nil
+	}
+	file, err := config.LoadFile(c.configFile)
+	if err == nil {
+		_, err = set.Load(file)
+	}
+	return set, err
+}
+
+// configure makes the options of the store from the broker's configuration, or else from the files.
+func (c *command) configure() error {
+	set, err := c.settings()
+	if err != nil {
+		return err
+	}
+	if err := dledger.CheckRoot(vfs.OS, c.dir, c.configFile); err != nil {
+		return err // a repair would take its log for lost
+	}
+	sc := set.Store()
+	levels, err := schedule.ParseLevels(sc.MessageDelayLevel)
+	if err != nil {
+		return err
+	}
+	o := storeconf.Options(sc)
+	// A log inside the configured root moves with it, so that a tool never reaches from a copy into the original.
+	inRoot, relErr := filepath.Rel(sc.StorePathRootDir, sc.StorePathCommitLog)
+	several := strings.Contains(o.CommitLogDir, ",") || o.ReadOnlyCommitLogDirs != ""
+	if c.commitLogDir != "" {
+		o.ReadOnlyCommitLogDirs = ""
+	}
+	if relErr == nil && filepath.IsLocal(inRoot) && !several {
+		o.CommitLogDir = path.Join(c.dir, inRoot)
+	} else if (o.CommitLogDir != "" || several) && c.commitLogDir == "" && !sameDirectory(c.dir, sc.StorePathRootDir) {
+		return fmt.Errorf("%s is not the storePathRootDir of %s; name its log with -commitlog", c.dir, c.configFile)
+	}
+	o.RootDir, o.CommitLogDir = c.dir, cmp.Or(c.commitLogDir, o.CommitLogDir)
+	o.DelayTagsCode, o.QueueType, o.CheckCRCOnRecover = levels.DueMillis, queueTypes(c.dir), true
+	o.ConfirmedOnly, o.Log = set.Broker().EnableControllerMode, slog.New(slog.DiscardHandler)
+	detected, err := store.DetectOptions(o)
+	if err != nil {
+		return err
+	}
+	if c.configFile == "" {
+		_, err := os.Stat(path.Join(c.dir, "epochFileCheckpoint"))
+		if o, o.ConfirmedOnly = detected, err == nil; !o.MessageIndexEnable {
+			fmt.Fprintln(c.stderr, "The index is left out: its files do not have the default size. Pass -c FILE to include it.")
+		}
+	}
+	if c.storeType != "" {
+		o.KeyValueQueues = c.storeType == storeconf.KeyValueStoreType
+	}
+	c.store = store.Offline{Options: o}
+	if !c.quiet {
+		c.store.Progress = newProgress(c.stderr)
+	}
+	c.store.Others = tableJournals{path.Join(c.dir, "config"), slog.New(slog.NewTextHandler(c.stderr, nil))}
+	return nil
+}
+
+func sameDirectory(a, b string) bool {
+	x, _ := os.Stat(a)
+	y, _ := os.Stat(b)
+	return os.SameFile(x, y)
+}
+
+// queueTypes is Options.QueueType by the store's table of topics, nil if that cannot be read.
+func queueTypes(dir string) func(topic string) store.CQType {
+	topics, err := tablelog.ReadTopics(vfs.OS, path.Join(dir, "config"))
+	if err != nil || topics == nil {
+		return nil
+	}
+	return func(topic string) store.CQType {
+		switch t := topics[topic]; {
+		case t == nil:
+			return store.CQUnknown
+		case t.Attributes["queue.type"] == store.BatchCQ.String():
+			return store.BatchCQ
+		}
+		return store.SimpleCQ
+	}
+}

@@ -1,0 +1,115 @@
+package lint
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// brokerLayers orders the packages under broker/internal. Each may import only those of earlier layers.
+var brokerLayers = [][]string{
+	{"msgprop", "refusal", "tasks", "local", "tablefile", "state"},
+	{"durable", "retries", "registry"},
+	{"clients", "delivery", "escape", "lite", "logical", "polling"},
+	{"produce", "consume", "txn"},
+	{"receive", "admit"},
+	{"manage", "retention", "cluster"},
+	{"remoting", "collect"},
+	{"localproxy"},
+	{"servicetest"},
+}
+
+// brokerServices are the packages that must not know a wire protocol.
+var brokerServices = []string{"produce", "consume", "receive", "txn", "manage", "clients", "lite", "retention"}
+
+// No package below the root imports it, so none can hold a *Broker.
+func TestBrokerImportsPointOneWay(t *testing.T) {
+	const internal = "skylark/broker/internal/"
+	layer := func(path string) int {
+		return slices.IndexFunc(brokerLayers, func(names []string) bool {
+			return slices.Contains(names, strings.TrimPrefix(path, internal))
+		})
+	}
+	for _, p := range packages(t) {
+		if !strings.HasPrefix(p.ImportPath, "skylark/broker/") {
+			continue
+		}
+		if strings.HasPrefix(p.ImportPath, internal) && layer(p.ImportPath) < 0 {
+			t.Errorf("%s is missing from brokerLayers", p.ImportPath)
+		}
+		for _, imp := range p.Imports {
+			// The state tables are in no layer, and may use only msgprop.
+			upward := strings.HasPrefix(imp, internal) && imp != internal+"msgprop" && layer(imp) >= layer(p.ImportPath)
+			if upward || imp == "skylark/broker" {
+				t.Errorf("%s imports %s, which is not below it", p.ImportPath, imp)
+			}
+		}
+	}
+}
+
+func inspectDir(t *testing.T, dir string, visit func(file string, n ast.Node)) {
+	files, err := filepath.Glob(filepath.Join(root(t), dir, "*.go"))
+	require.NoError(t, err)
+	require.NotEmpty(t, files, dir)
+	for _, file := range files {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
+		tree, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
+		require.NoError(t, err)
+		name := rel(t, file)
+		for n := range ast.Preorder(tree) {
+			visit(name, n)
+		}
+	}
+}
+
+func TestBrokerServicesKnowNoProtocol(t *testing.T) {
+	wire := []string{"codec.Command", "codec.Frame", "codec.NewRequest", "codec.NewResponse", "reactor.Outbox"}
+	for _, service := range brokerServices {
+		inspectDir(t, "broker/internal/"+service, func(file string, n ast.Node) {
+			pkg, name := selector(n)
+			if pkg == "rpc" || pkg == "reqtable" || pkg == "client" || slices.Contains(wire, pkg+"."+name) {
+				t.Errorf("%s uses %s.%s, which belongs in an adapter", file, pkg, name)
+			}
+		})
+	}
+}
+
+func TestNoTypeHoldsTheBroker(t *testing.T) {
+	inspectDir(t, "broker", func(file string, n ast.Node) {
+		if s, ok := n.(*ast.StructType); ok {
+			for _, f := range s.Fields.List {
+				if types.ExprString(f.Type) == "*Broker" {
+					t.Errorf("%s: a struct holds *Broker; give it the parts that it needs", file)
+				}
+			}
+		}
+	})
+}
+
+func TestArchitectureGuideIsCurrent(t *testing.T) {
+	docs := filepath.Join(root(t), "docs", "internals")
+	page, err := os.ReadFile(filepath.Join(docs, "architecture.md"))
+	require.NoError(t, err)
+	for _, link := range regexp.MustCompile(`\]\(([^)#]+)`).FindAllSubmatch(page, -1) {
+		_, err := os.Stat(filepath.Join(docs, string(link[1])))
+		require.NoError(t, err)
+	}
+	for code, row := range compatTable(t) {
+		entry := fmt.Sprintf("%s (%d)", row.name, code)
+		if row.state == "done" && !slices.Contains(callbacks, code) && !strings.Contains(string(page), entry) {
+			t.Errorf("docs/internals/architecture.md does not lead to %s", entry)
+		}
+	}
+}
