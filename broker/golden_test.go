@@ -160,7 +160,7 @@ func replay(t *testing.T, nc net.Conn, req *codec.Command) *codec.Command {
 func compareGolden(t *testing.T, name string, want, got *codec.Command) {
 	t.Helper()
 	if pullRefused := want.Code != codec.RespSuccess && len(want.Fields) < len(got.Fields); pullRefused {
-		require.Subset(t, fieldNames(got), fieldNames(want), name) // case B09: ours have the offsets with any code
+		require.Subset(t, fieldNames(got), fieldNames(want), name) // ours have the offsets with any code
 	} else {
 		require.Equal(t, fieldNames(want), fieldNames(got), "%s: fields of the answer %d", name, want.Code)
 	}

@@ -100,7 +100,7 @@ func TestInnerBatch(t *testing.T) {
 	require.NotContains(t, names, "B")
 }
 
-// Case B08: a batch with a delay inside is refused as a whole, also as an inner batch; so are others that cannot be.
+// A batch with a delay inside is refused as a whole, also as an inner batch; so are others that cannot be.
 func TestInnerBatchRefused(t *testing.T) {
 	b := startBroker(t, "")
 	b.createBatchTopic("B", 1)

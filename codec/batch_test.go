@@ -43,7 +43,7 @@ func TestBatchRoundTrip(t *testing.T) {
 	require.Equal(t, stop, EachBatchEntry(body, func(int, BatchEntry) error { return stop }))
 }
 
-// TestBatchRefuses is case B05 (c): one bad member refuses the whole batch.
+// One bad member refuses the whole batch.
 func TestBatchRefuses(t *testing.T) {
 	good := BatchEntry{Body: []byte("body"), Properties: []byte("a\x011\x02")}
 	f := func(name string, change func(second []byte) []byte) {

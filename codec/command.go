@@ -14,7 +14,7 @@ const (
 	FlagOneway   int32 = 1 << 1
 )
 
-// AnnouncedVersion is the MQVersion ordinal of V5_3_3 that every answer carries (spec wire.md §4).
+// AnnouncedVersion is the MQVersion ordinal of V5_3_3 that every answer carries.
 const AnnouncedVersion = 479
 
 // Field is one entry of a command's extFields. Decoded fields alias the frame.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestBinaryVector is the frame of spec wire.md §10.
+// TestBinaryVector is a frame as Java encodes it.
 func TestBinaryVector(t *testing.T) {
 	want := unhex(t,
 		"00000025 01000021 0069 00 01DF 00000007 00000000 00000000 0000000C 0005 746F706963 00000001 54")
@@ -25,7 +25,7 @@ func TestBinaryVector(t *testing.T) {
 	require.Equal(t, c.String(), d.String())
 }
 
-// TestJSONVector is the header of spec wire.md §2.
+// TestJSONVector is a header as Java encodes it.
 func TestJSONVector(t *testing.T) {
 	c := &Command{Code: 105, Version: 479}
 	c.Set("topic", "T")
@@ -33,7 +33,7 @@ func TestJSONVector(t *testing.T) {
 		`"serializeTypeCurrentRPC":"JSON","version":479}`, string(c.AppendTo(nil)[8:]))
 }
 
-// TestPopCodeInBinaryHeader is the truncation of spec wire.md §3 and its repair.
+// A binary header cuts the codes of POP to 16 bits, and decoding restores them.
 func TestPopCodeInBinaryHeader(t *testing.T) {
 	f := func(code, onWire int) {
 		t.Helper()
@@ -93,7 +93,7 @@ func decodeJSONHeader(header string) (*Command, error) {
 	return c, c.Decode(Frame{Header: []byte(header)})
 }
 
-// TestJSONTolerance is what a Java server takes (spec wire.md §2) and case B03 (b), (d), (f).
+// TestJSONTolerance is what a Java server takes.
 func TestJSONTolerance(t *testing.T) {
 	f := func(header string, check func(c *Command)) {
 		t.Helper()
@@ -145,7 +145,6 @@ func TestJSONTolerance(t *testing.T) {
 	})
 }
 
-// TestJSONRefuses has the headers of case B01 (e) among others.
 func TestJSONRefuses(t *testing.T) {
 	f := func(header string) {
 		t.Helper()
@@ -182,7 +181,6 @@ func TestJSONRefuses(t *testing.T) {
 	f(`{"a":"\`)
 }
 
-// TestBinaryRefuses has the headers of case B01 (d).
 func TestBinaryRefuses(t *testing.T) {
 	f := func(name, header string) {
 		t.Helper()

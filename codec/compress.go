@@ -11,8 +11,8 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// Only clients compress and decompress bodies; the broker stores what it gets (spec wire.md §7). This is for
-// our own client, the admin tools and the proxy.
+// Only clients compress and decompress bodies; the broker stores what it gets. This is for our own client, the admin
+// tools and the proxy.
 
 // MaxDecompressedBytes is the limit that callers of DecompressBody use unless they know a smaller one: no
 // producer sends a larger body.

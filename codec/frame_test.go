@@ -43,8 +43,7 @@ func TestSplitFrame(t *testing.T) {
 	}
 }
 
-// TestSplitFrameRefuses has the frames of case B01 (a) to (c): each is refused as soon as its first words are
-// there.
+// A frame with a wrong length or header type is refused as soon as its first words are there.
 func TestSplitFrameRefuses(t *testing.T) {
 	f := func(name, bytes string) {
 		t.Helper()

@@ -22,7 +22,7 @@ func TestJavaHash(t *testing.T) {
 	f("", 0)
 	f("A", 65)
 	f("TagA", 2598919)
-	f("a😀b中", 1793360527) // spec messages.md §16
+	f("a😀b中", 1793360527) // as Java computes it
 	f("abcdeü😀fghijklmnop", JavaHash("abcdeü😀fghijklmnop"))
 	f("polygenelubricants", -2147483648)
 	f("\xff", 0xFFFD)

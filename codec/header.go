@@ -9,7 +9,7 @@ import (
 )
 
 // HeaderError tells which field of a request's header is missing or unreadable. The broker answers it with
-// INVALID_PARAMETER and this text (case B03), where Java logs and then usually fails on a null.
+// INVALID_PARAMETER and this text, where Java logs and then usually fails on a null.
 type HeaderError struct {
 	Field  string
 	Letter string // the short name of a V2 send header under which the field travels, else ""

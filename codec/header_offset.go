@@ -14,7 +14,8 @@ type QueryConsumerOffsetRequestHeader struct {
 	ConsumerGroup string `ext:"consumerGroup,required"`
 	Topic         string `ext:"topic,required"`
 	QueueID       int32  `ext:"queueId,required"`
-	// SetZeroIfNotFound nil counts as true: the 0 rule of spec request-codes.md §4.
+	// SetZeroIfNotFound nil counts as true: a group without an offset gets 0 if the queue still has that
+	// message in memory.
 	SetZeroIfNotFound *bool `ext:"setZeroIfNotFound"`
 }
 

@@ -25,8 +25,8 @@ const (
 	ConsumeInitModeMax = 1
 )
 
-// PopMessageResponseHeader answers POP_MESSAGE and PEEK_MESSAGE. The info strings are described in spec
-// request-codes.md §3.
+// PopMessageResponseHeader answers POP_MESSAGE and PEEK_MESSAGE. The info strings have an entry for each queue,
+// separated by semicolons: a retry mark, the queue id, and its start offset, message offsets or count of attempts.
 type PopMessageResponseHeader struct {
 	PopTime         int64  `ext:"popTime,required"`
 	InvisibleTime   int64  `ext:"invisibleTime,required"`

@@ -27,7 +27,7 @@ func sendCommand(code int, t SerializeType) *Command {
 var sendCodes = []int{ReqSendMessage, ReqSendMessageV2, ReqSendBatchMessage, ReqSendReplyMessage,
 	ReqSendReplyMessageV2}
 
-// TestSendHeaderMinimal is case B03 (b): the mandatory fields are enough, absent flags are false or 0.
+// The mandatory fields are enough, absent flags are false or 0.
 func TestSendHeaderMinimal(t *testing.T) {
 	for _, code := range sendCodes {
 		for _, typ := range []SerializeType{SerializeJSON, SerializeROCKETMQ} {

@@ -86,8 +86,7 @@ func TestHeadersRoundTrip(t *testing.T) {
 	}
 }
 
-// TestHeadersNameWhatIsMissing is case B03 (a): a request without fields is refused with the first required
-// one.
+// A request without fields is refused with the first required one.
 func TestHeadersNameWhatIsMissing(t *testing.T) {
 	for _, prototype := range allHeaders {
 		plan := headerPlan(reflect.TypeOf(prototype))
@@ -110,7 +109,6 @@ func TestHeadersNameWhatIsMissing(t *testing.T) {
 	}
 }
 
-// TestHeaderBadNumbers is case B03 (e).
 func TestHeaderBadNumbers(t *testing.T) {
 	f := func(value, want string) {
 		t.Helper()
@@ -138,7 +136,6 @@ func TestHeaderBadNumbers(t *testing.T) {
 		`the header field "timestamp" has the value "9223372036854775808", which is no int64`)
 }
 
-// TestMisspeltField is case B03 (c).
 func TestMisspeltField(t *testing.T) {
 	c := &Command{}
 	c.Set("topic", "T")

@@ -6,7 +6,7 @@ import "strconv"
 // and treated as LanguageOther.
 type LanguageCode uint8
 
-// The codes in Java's order (spec wire.md §5).
+// The codes in Java's order.
 const (
 	LanguageJava LanguageCode = iota
 	LanguageCPP

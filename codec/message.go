@@ -9,8 +9,7 @@ import (
 	"net/netip"
 )
 
-// Limits of a record's variable parts in bytes (spec messages.md §2, §3). The limit of the body,
-// maxMessageSize, is the store's and the broker's.
+// Limits of a record's variable parts in bytes. The limit of the body, maxMessageSize, is the store's and the broker's.
 const (
 	// MaxPropertiesBytes is the largest properties string, the broker's additions included: the length is an
 	// int16.

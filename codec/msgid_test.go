@@ -21,7 +21,7 @@ func TestOffsetMsgID(t *testing.T) {
 		require.Equal(t, h.Addr().Unmap(), got.Addr())
 		require.Equal(t, h.Port(), got.Port())
 	}
-	f("10.0.0.1:10911", 0x1122334455, "0A00000100002A9F0000001122334455") // spec messages.md §16
+	f("10.0.0.1:10911", 0x1122334455, "0A00000100002A9F0000001122334455") // as Java computes it
 	f("[::ffff:10.0.0.1]:10911", 0, "0A00000100002A9F0000000000000000")
 	f("[2001:db8::1]:65535", -1, "20010DB80000000000000000000000010000FFFFFFFFFFFFFFFFFFFF")
 	require.Equal(t, strings.Repeat("0", 32), string(AppendOffsetMsgID(nil, netip.AddrPort{}, 0)))
@@ -42,7 +42,7 @@ func TestParseOffsetMsgIDRefuses(t *testing.T) {
 	f(strings.Repeat("0", 55))
 }
 
-// TestUniqueIDVector is the id of spec messages.md §16.
+// TestUniqueIDVector is an id as Java's client makes it.
 func TestUniqueIDVector(t *testing.T) {
 	u, err := ParseUniqueID("FD0000000000000000000000000000027CFE30946E0994E7AFA70000")
 	require.NoError(t, err)

@@ -2,7 +2,7 @@ package codec
 
 import "strings"
 
-// System topics (Java TopicValidator; spec messages.md §8).
+// System topics (Java TopicValidator).
 const (
 	AutoCreateTopicKey     = "TBW102" // the template of automatic creation
 	ScheduleTopic          = "SCHEDULE_TOPIC_XXXX"
@@ -37,7 +37,7 @@ const (
 	TopicGroupSeparator         = "@" // of the keys "topic@group" of offset tables and statistics
 )
 
-// System groups (Java MixAll, PopAckConstants; spec messages.md §7).
+// System groups (Java MixAll, PopAckConstants).
 const (
 	SystemGroupPrefix         = "CID_RMQ_SYS_"
 	TransGroup                = "CID_RMQ_SYS_TRANS"
@@ -79,7 +79,7 @@ const (
 	OrderTopicConfNamespace = "ORDER_TOPIC_CONFIG"
 )
 
-// Message property names (Java MessageConst; spec messages.md §3.1).
+// Message property names (Java MessageConst).
 const (
 	PropKeys                     = "KEYS"
 	PropTags                     = "TAGS"
@@ -170,7 +170,7 @@ func PermString(perm int) string {
 	return string(b)
 }
 
-// Bits of a message's sysFlag (Java MessageSysFlag; spec messages.md §5).
+// Bits of a message's sysFlag (Java MessageSysFlag).
 const (
 	SysFlagCompressed          int32 = 0x1
 	SysFlagMultiTags           int32 = 0x2

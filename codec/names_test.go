@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestValidateTopic is case B07 at the validators; the remarks are Java's (TopicValidator).
+// The remarks are Java's (TopicValidator).
 func TestValidateTopic(t *testing.T) {
 	f := func(topic, want string) {
 		t.Helper()
@@ -108,7 +108,7 @@ func TestCodeNames(t *testing.T) {
 	require.Equal(t, "999", ResponseCodeName(999))
 }
 
-// TestVersionNames are the ordinals of spec wire.md §4.
+// TestVersionNames has ordinals of Java's MQVersion.
 func TestVersionNames(t *testing.T) {
 	f := func(ordinal int, want string) {
 		t.Helper()

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestPropertyRules has the rules of spec messages.md §3.
+// TestPropertyRules has the rules of Java's MessageDecoder.
 func TestPropertyRules(t *testing.T) {
 	f := func(props string, want map[string]string) {
 		t.Helper()

@@ -2,8 +2,8 @@ package codec
 
 import "strconv"
 
-// Request codes (Java RequestCode; spec request-codes.md says what each carries). They are untyped, so that
-// they compare with Command.Code and go into a header of either width.
+// Request codes (Java RequestCode). They are untyped, so that they compare with Command.Code and
+// go into a header of either width.
 
 // Produce.
 const (
@@ -445,9 +445,9 @@ func RequestCodeName(code int) string {
 // popCodeHighBits is what a 16-bit code field loses of the POP codes 200050 to 200151.
 const popCodeHighBits = 0x30000
 
-// NormalizeRequestCode restores a POP code that was cut to 16 bits, as the binary header does it (200050 arrives as 3442;
-// spec wire.md §3). Java answers 3 to such a request; we serve it, in either header, for nothing else has these codes. All
-// other codes are returned unchanged.
+// NormalizeRequestCode restores a POP code that was cut to 16 bits, as the binary header does it (200050 arrives as
+// 3442). Java answers 3 to such a request; we serve it, in either header, for nothing else has these codes. All other
+// codes are returned unchanged.
 func NormalizeRequestCode(code int) int {
 	wide := code | popCodeHighBits
 	if wide >= ReqPopMessage && wide <= ReqPopRollback || wide == ReqBatchAckMessage {

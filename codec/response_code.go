@@ -2,8 +2,7 @@ package codec
 
 import "strconv"
 
-// Response codes (Java RemotingSysResponseCode and ResponseCode; spec request-codes.md §0). Untyped like the
-// request codes.
+// Response codes (Java RemotingSysResponseCode and ResponseCode). Untyped like the request codes.
 const (
 	RespRPCTimeOut                           = -1006
 	RespRPCSendToChannelFailed               = -1004

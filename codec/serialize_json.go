@@ -189,7 +189,7 @@ func (s *headerScanner) separator(end byte) (last bool, err error) {
 	return false, s.fail("',' or end expected")
 }
 
-// decodeJSON reads the JSON header (spec wire.md §2) in one pass.
+// decodeJSON reads the JSON header in one pass.
 func (c *Command) decodeJSON(h []byte) error {
 	if !isASCII(h) {
 		if err := validText(h, "JSON header"); err != nil {

@@ -9,7 +9,7 @@ import (
 // rocketmqFixedBytes is the binary header without remark and fields.
 const rocketmqFixedBytes = 21
 
-// decodeROCKETMQ reads the binary header (spec wire.md §3).
+// decodeROCKETMQ reads the binary header.
 func (c *Command) decodeROCKETMQ(h []byte) error {
 	if len(h) < rocketmqFixedBytes {
 		return fmt.Errorf("%w: binary header of %d bytes, at least %d", ErrMalformed, len(h),

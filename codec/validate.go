@@ -6,8 +6,8 @@ import (
 	"unicode"
 )
 
-// Length limits of names in characters (Java TopicValidator). The store refuses a topic beyond MaxTopicLength
-// unless it is a retry topic, whatever MaxRetryTopicLength says (spec messages.md §7).
+// Length limits of names in characters (Java TopicValidator). The store refuses a topic beyond MaxTopicLength unless it
+// is a retry topic, whatever MaxRetryTopicLength says.
 const (
 	MaxTopicLength      = 127
 	MaxRetryTopicLength = 255

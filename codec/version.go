@@ -2,7 +2,7 @@ package codec
 
 import "fmt"
 
-// MQVersion ordinals that change behaviour (spec wire.md §4).
+// MQVersion ordinals that change behaviour.
 const (
 	Version307Snapshot = 28  // V3_0_7_SNAPSHOT: clients below have no RESET_CONSUMER_CLIENT_OFFSET
 	Version3011        = 37  // V3_0_11: register body is a RegisterBrokerBody from here

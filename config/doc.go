@@ -1,6 +1,6 @@
-// Package config reads the .properties files of Java's broker, name server and controller under Java's own
-// keys, prints them as Java does, and changes them at run time as UPDATE_BROKER_CONFIG and its kin ask
-// (spec store-behaviour.md §10-§16, Java's MixAll.properties2Object and Configuration).
+// Package config reads the .properties files of Java's broker, name server and controller under Java's own keys, prints
+// them as Java does, and changes them at run time as UPDATE_BROKER_CONFIG and its kin ask (Java's
+// MixAll.properties2Object and Configuration).
 //
 // # Structs and tags
 //

@@ -1,7 +1,7 @@
-// Package controller is the controller: it hands out broker ids, knows who of a broker name is alive, which replicas have
-// everything (SyncStateSet), and elects a new master when one dies (Java module rocketmq-controller; spec ha.md §6). One
-// to five of them form a group on Raft, alone (skylark controller) or beside a name server (enableControllerInNamesrv).
-// Java's brokers of 5.x in controller mode and its mqadmin speak with it as with Java's.
+// Package controller is the controller: it hands out broker ids, knows who of a broker name is alive, which replicas
+// have everything (SyncStateSet), and elects a new master when one dies (Java module rocketmq-controller). One to five
+// of them form a group on Raft, alone (skylark controller) or beside a name server (enableControllerInNamesrv). Java's
+// brokers of 5.x in controller mode and its mqadmin speak with it as with Java's.
 //
 // # Parts
 //

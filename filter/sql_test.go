@@ -49,9 +49,8 @@ func TestMatch(t *testing.T) {
 	f("NOT t = TRUE", true, false) // (NOT t) = TRUE
 }
 
-// TestCaseB13 are parts (c) and (d) of case B13, "SQL filter edges" (apache/rocketmq#10877, #310, #427,
-// #11102).
-func TestCaseB13(t *testing.T) {
+// Odd conditions, and values that do not fit them (apache/rocketmq#10877, #310, #427, #11102).
+func TestOddConditions(t *testing.T) {
 	f := func(expression string, props mapProperties, matched, failed bool) {
 		t.Helper()
 		q, err := Compile(expression)

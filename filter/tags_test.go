@@ -20,7 +20,7 @@ func TestTagHash(t *testing.T) {
 	f("", 0, 0)
 	f("A", 65, 65)
 	f("TagA", 2598919, 2598919)
-	f("a😀b中", 1793360527, TagHashGo("a😀b中")) // messages.md section 16
+	f("a😀b中", 1793360527, TagHashGo("a😀b中")) // as Java computes it
 	f("é", 233, 31*0xC3+0xA9)
 	f("polygenelubricants", -2147483648, -2147483648)
 }

@@ -47,7 +47,7 @@ func TestHeaders(t *testing.T) {
 
 var testEnds = logEnds{min: 2000, max: 10_500, fileBytes: 1000}
 
-// What a first report leads to (Java DefaultHAConnection.WriteSocketService), and what no slave can say (case B28).
+// What a first report leads to (Java DefaultHAConnection.WriteSocketService), and what no slave can say.
 func TestFirstReport(t *testing.T) {
 	f := func(offset int64, next store.PhyOffset) {
 		t.Helper()

@@ -38,7 +38,7 @@ func switchLink(t *testing.T, epochs *Epochs, h slaveHandshake, ends LogEnds, fi
 
 var switchEnds = LogEnds{Min: 2000, Max: 10_500, FileBytes: 1000}
 
-// Where a transfer begins, and what no slave can say (case B28).
+// Where a transfer begins, and what no slave can say.
 func TestSwitchLinkBegins(t *testing.T) {
 	epochs := NewEpochs(EpochEntry{Epoch: 1}, EpochEntry{Epoch: 2, StartOffset: 5000})
 	f := func(h slaveHandshake, first int64, next store.PhyOffset) {

@@ -1,6 +1,6 @@
-// Package namesrv is the name server: brokers register their topics with it, clients ask it for routes (Java
-// module rocketmq-namesrv; spec namesrv.md). Its state is in memory, name servers do not talk to each other;
-// only the KV configuration and changed settings are kept in files.
+// Package namesrv is the name server: brokers register their topics with it, clients ask it for routes (Java module
+// rocketmq-namesrv). Its state is in memory, name servers do not talk to each other; only the KV configuration and
+// changed settings are kept in files.
 //
 // # Core and shell
 //

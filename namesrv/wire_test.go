@@ -52,7 +52,7 @@ func dialTCP(t *testing.T, ns *NameServer) *client.Conn {
 	return c
 }
 
-// Case B01: a malformed header behind a good length costs the guilty connection and nobody else.
+// A malformed header behind a good length costs the guilty connection and nobody else.
 func TestMalformedFrames(t *testing.T) {
 	ns := newTCP(t)
 	healthy := dialTCP(t, ns)
@@ -67,8 +67,8 @@ func TestMalformedFrames(t *testing.T) {
 	require.NoError(t, healthy.Err())
 }
 
-// Case B32 (a): a connection that dies late does not take what another one registered since. The gaps are
-// random, so that closing meets registering in every order.
+// A connection that dies late does not take what another one registered since. The gaps are random, so that closing
+// meets registering in every order.
 func TestLateCleanUp(t *testing.T) {
 	ns := newTCP(t)
 	watcher := dialTCP(t, ns)
@@ -182,7 +182,7 @@ func TestConcurrentUse(t *testing.T) {
 	require.Empty(t, ns.routes.ClusterInfo().ClusterAddrTable)
 }
 
-// Case B33 over the wire: two clusters with one broker name, registering and beating in turn.
+// Two clusters with one broker name, registering and beating in turn.
 func TestOneNameInTwoClusters(t *testing.T) {
 	r := newRig(t, nil, "")
 	cl, first, second := r.dial(), r.dial(), r.dial()

@@ -77,7 +77,7 @@ func TestConnectionOfManyGroups(t *testing.T) {
 	require.Equal(t, []string{"g2"}, m.Groups())
 }
 
-// B11 (b) to (d): a newer version replaces, an older one never.
+// A newer version replaces, an older one never.
 func TestSubscriptionVersions(t *testing.T) {
 	m := newManager(t)
 	version := func() int64 { return m.Get("g").Subscription([]byte("T")).Data.SubVersion }
@@ -92,7 +92,7 @@ func TestSubscriptionVersions(t *testing.T) {
 	require.Nil(t, m.Get("g").Subscription([]byte("T")), "a topic that is not named any more is gone")
 }
 
-// B11 (e): unequal subscriptions are reported once per change, naming both clients.
+// Unequal subscriptions are reported once per change, naming both clients.
 func TestConflictIsReportedOncePerChange(t *testing.T) {
 	m := newManager(t)
 	news := func() int {

@@ -31,10 +31,9 @@ var ErrExpressionType = errors.New("conn: unknown expression type")
 var everything = &Subscription{all: true, Data: body.SubscriptionData{SubString: body.SubscribeAll,
 	ExpressionType: body.ExpressionTag}}
 
-// NewSubscription compiles a subscription. One that cannot be compiled is returned too, with the reason in
-// Err and as err: the broker keeps what a heartbeat says and refuses the pull, as Java does. Tag hashes are
-// computed from the expression, whatever codes the client sent: clients in other languages leave them out or
-// hash other bytes than Java (spec client-quirks.md 12).
+// NewSubscription compiles a subscription. One that cannot be compiled is returned too, with the reason in Err and as
+// err: the broker keeps what a heartbeat says and refuses the pull, as Java does. Tag hashes are computed from the
+// expression, whatever codes the client sent: clients in other languages leave them out or hash other bytes than Java.
 func NewSubscription(data *body.SubscriptionData) (s *Subscription, err error) {
 	s = &Subscription{Data: *data}
 	if s.Data.ExpressionType == "" {

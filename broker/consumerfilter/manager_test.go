@@ -169,7 +169,7 @@ func TestPersistOnlyWhatChanged(t *testing.T) {
 	})
 }
 
-// B13 (e): an entry without bloom data, as some Java versions wrote it, is still there after a restart.
+// An entry without bloom data, as some Java versions wrote it, is still there after a restart.
 func TestEntryWithoutBloomData(t *testing.T) {
 	data, err := os.ReadFile("../../filter/testdata/consumerFilter.json")
 	require.NoError(t, err)

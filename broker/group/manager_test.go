@@ -188,7 +188,7 @@ func TestFailedWriteChangesNothing(t *testing.T) {
 	require.NotNil(t, open(t, mem, false).Get("auto"))
 }
 
-// B18 (a) to (d) for subscriptionGroup.json, and the file of 4.9, which lacks half the fields.
+// Damaged files, and the file of 4.9, which lacks half the fields.
 func TestFiles(t *testing.T) {
 	fsys := newFS(t)
 	m := open(t, fsys, false)

@@ -1,5 +1,5 @@
-// Package hold parks requests that found nothing until a message arrives or their time is up: long polling
-// (Java PullRequestHoldService, spec request-codes.md §2 "Long poll").
+// Package hold parks requests that found nothing until a message arrives or their time is up: long polling (Java
+// PullRequestHoldService).
 //
 // # No lost wake-up
 //

@@ -190,7 +190,7 @@ func TestCloseAnswersEverybody(t *testing.T) {
 	}
 }
 
-// Every message wakes the one who parked for it, however parking and arrival interleave (case B10).
+// Every message wakes the one who parked for it, however parking and arrival interleave.
 func TestNoLostWakeUp(t *testing.T) {
 	var end atomic.Int64
 	s := newService(func(string, int32) codec.QueueOffset { return codec.QueueOffset(end.Load()) })

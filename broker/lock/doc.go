@@ -1,6 +1,6 @@
-// Package lock is the table of queue locks of orderly consumers (Java RebalanceLockManager, spec
-// request-codes.md §4, codes 41 and 42): group → queue → the client that may consume it, for a minute after
-// its last renewal. Clients renew every 20 s and stop consuming by themselves 30 s after their last renewal.
+// Package lock is the table of queue locks of orderly consumers (Java RebalanceLockManager, codes 41 and 42): group →
+// queue → the client that may consume it, for a minute after its last renewal. Clients renew every 20 s and stop
+// consuming by themselves 30 s after their last renewal.
 //
 // # Hand-over
 //

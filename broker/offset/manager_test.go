@@ -74,7 +74,7 @@ func TestCommitAndQuery(t *testing.T) {
 	require.Equal(t, map[int32]codec.QueueOffset{0: math.MaxInt64, 3: 5}, m.Offsets("g", "T"))
 }
 
-// B22 (c): what cannot be an offset changes nothing and makes no entry.
+// What cannot be an offset changes nothing and makes no entry.
 func TestInvalidCommits(t *testing.T) {
 	m := open(t, newFS(t))
 	m.commit(t, "g", "T", 0, 7)
@@ -231,7 +231,6 @@ func TestLoadJavaFiles(t *testing.T) {
 	f(`{}`, 0, map[string]map[int32]codec.QueueOffset{})
 }
 
-// B18 (a) to (d).
 func TestDamagedFiles(t *testing.T) {
 	fsys := newFS(t)
 	m := open(t, fsys)

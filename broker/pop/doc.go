@@ -1,5 +1,5 @@
-// Package pop hands out messages one by one instead of queue by queue (Java PopMessageProcessor and its kin, spec
-// features.md 5): whoever pops gets messages that are invisible for a time, and acknowledges each by a receipt.
+// Package pop hands out messages one by one instead of queue by queue (Java PopMessageProcessor and its kin): whoever
+// pops gets messages that are invisible for a time, and acknowledges each by a receipt.
 //
 // # What is kept where
 //

@@ -1,5 +1,5 @@
-// Package replicas is a broker's side of the controller mode (Java ReplicasManager; spec ha.md §6): it finds the leading
-// controller, gets an id, registers, says every second that the broker is alive, and learns which role the broker has.
+// Package replicas is a broker's side of the controller mode (Java ReplicasManager): it finds the leading controller,
+// gets an id, registers, says every second that the broker is alive, and learns which role the broker has.
 //
 // # Core and shell
 //

@@ -1,4 +1,4 @@
-// Package reply brings answers of request-reply to whoever asked (Java ReplyMessageProcessor, spec features.md 13).
+// Package reply brings answers of request-reply to whoever asked (Java ReplyMessageProcessor).
 //
 // A requester sends an ordinary message with the properties REPLY_TO_CLIENT (its client id), CORRELATION_ID and TTL. Who
 // consumes it sends the answer as SEND_REPLY_MESSAGE to the reply topic of the requester's cluster, and the broker

@@ -1,5 +1,4 @@
-// Package schedule delivers messages with a delay level (Java ScheduleMessageService, spec features.md §1 and
-// messages.md §9).
+// Package schedule delivers messages with a delay level (Java ScheduleMessageService).
 //
 // A put with DELAY > 0 is rewritten to SCHEDULE_TOPIC_XXXX, queue level−1, with its real topic and queue in
 // properties; its ConsumeQueue entry has the due time in place of the tag hash. Since every message of a

@@ -245,8 +245,8 @@ func TestOffsetsAreWrittenWhenTheyChanged(t *testing.T) {
 	})
 }
 
-// B26: offsets beyond the queue, negative, and of levels that do not exist are corrected, in memory and on
-// disk; nothing that waits is skipped.
+// Offsets beyond the queue, negative, and of levels that do not exist are corrected, in memory and on disk; nothing that
+// waits is skipped.
 func TestWrongOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := newFS(t)
@@ -272,7 +272,6 @@ func TestWrongOffsets(t *testing.T) {
 	})
 }
 
-// B18 (a) to (d) for delayOffset.json.
 func TestDamagedFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := newFS(t)

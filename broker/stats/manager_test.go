@@ -19,7 +19,7 @@ func newManager() *Manager {
 	return New(Options{Clock: clock.System, Cluster: "C", Detail: true})
 }
 
-// B38: 60 plain and 30 delayed messages are 90 in every window, the rate is that of a minute.
+// 60 plain and 30 delayed messages are 90 in every window, the rate is that of a minute.
 func TestWindows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newManager()
@@ -123,7 +123,7 @@ func TestNames(t *testing.T) {
 	require.False(t, ok)
 }
 
-// B38: counters of what was deleted go, and their memory with them.
+// Counters of what was deleted go, and their memory with them.
 func TestDeleted(t *testing.T) {
 	m := newManager()
 	before := m.Items()

@@ -27,7 +27,7 @@ func (t *totals) sample(now, put, get int64) {
 	}
 }
 
-// RuntimeInfo adds the sums by day (spec store-behaviour.md §9).
+// RuntimeInfo adds the sums by day.
 func (m *Manager) RuntimeInfo(into map[string]string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

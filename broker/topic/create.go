@@ -18,7 +18,7 @@ type CreateRequest struct {
 }
 
 // CreateInSend makes a topic for its first message after the template that the client names (Java
-// createTopicInSendMessageMethod, spec messages.md §10). The error says why not.
+// createTopicInSendMessageMethod). The error says why not.
 func (m *Manager) CreateInSend(r CreateRequest) (*Topic, error) {
 	if err := codec.ValidateTopic(r.Topic); err != nil {
 		return nil, err

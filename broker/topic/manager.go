@@ -117,7 +117,7 @@ func simple(name string, queues int, perm int32) body.TopicConfig {
 		Perm: perm, TopicFilterType: body.SingleTag}
 }
 
-// systemTopics are created at every start (spec store.md §10).
+// systemTopics are created at every start.
 func systemTopics(o *Options) []body.TopicConfig {
 	const rw, rwx = codec.PermRead | codec.PermWrite, codec.PermRead | codec.PermWrite | codec.PermInherit
 	list := []body.TopicConfig{

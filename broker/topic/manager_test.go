@@ -120,7 +120,7 @@ func TestCreateInSend(t *testing.T) {
 	require.EqualValues(t, 4, m.DataVersion().Counter)
 }
 
-// The doors through which a topic must not come: case B07 and their kind. Nothing is made, nothing told.
+// A refused topic is neither created nor announced.
 func TestCreateInSendRefuses(t *testing.T) {
 	m := open(t, newFS(t))
 	m.OnChange(func([]*Topic) { t.Error("nothing has changed") })
@@ -232,7 +232,7 @@ func TestUpdate(t *testing.T) {
 	require.Equal(t, 2, told)
 }
 
-// B36: names, ranges and permissions; a list is taken whole or not at all.
+// Names, ranges and permissions; a list is taken whole or not at all.
 func TestUpdateRefuses(t *testing.T) {
 	m := open(t, newFS(t))
 	before := m.Len()
@@ -377,7 +377,6 @@ func TestFailedWriteChangesNothing(t *testing.T) {
 	require.NotNil(t, open(t, mem).Get("B"))
 }
 
-// B18 (a) to (d) for topics.json.
 func TestDamagedFiles(t *testing.T) {
 	fsys := newFS(t)
 	m := open(t, fsys)

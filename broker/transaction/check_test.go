@@ -94,7 +94,7 @@ func TestGiveUpAndResume(t *testing.T) {
 	})
 }
 
-// Without a producer no attempt is used up; one that comes is asked soon (case B23 b, c).
+// Without a producer no attempt is used up; one that comes is asked soon.
 func TestNoProducer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, setup{fs: newFS(t)})
@@ -150,8 +150,7 @@ func TestSpreadOverProducers(t *testing.T) {
 	})
 }
 
-// CHECK_IMMUNITY_TIME_IN_SECONDS: no question before, all of them after (case B23 d); no commit after it that is not an
-// answer.
+// CHECK_IMMUNITY_TIME_IN_SECONDS: no question before, all of them after; no commit after it that is not an answer.
 func TestImmunity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, setup{fs: newFS(t)})
@@ -186,7 +185,7 @@ func TestImmunity(t *testing.T) {
 	})
 }
 
-// Half messages that cannot be asked about do not hold up the others (case B23 e, B24).
+// Half messages that cannot be asked about do not hold up the others.
 func TestTroubleStaysWhereItIs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, setup{fs: newFS(t)})

@@ -1,6 +1,6 @@
 // Package transaction keeps half messages until their producer commits or rolls them back, and asks for what it forgot
 // to say (Java TransactionalMessageServiceImpl, TransactionalMessageBridge, TransactionalMessageCheckService,
-// TransactionalOpBatchService, DefaultTransactionalMessageCheckListener; spec features.md §4, messages.md §13).
+// TransactionalOpBatchService, DefaultTransactionalMessageCheckListener).
 //
 // # On disk, as Java has it
 //

@@ -74,7 +74,7 @@ type setup struct {
 	opened func(s *system)
 }
 
-// quick are the settings of case B23.
+// quick checks transactions after a second.
 var quick = Settings{Timeout: time.Second, CheckMax: 3, CheckInterval: time.Second, OpMaxBytes: 4096,
 	OpInterval: 3 * time.Second, ReservedTime: 72 * time.Hour, MetricsInterval: 3 * time.Second}
 

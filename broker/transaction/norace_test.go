@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// 20,000 half messages, all but ten settled, a restart in the middle: only the ten are asked about (case B23 a).
+// 20,000 half messages, all but ten settled, a restart in the middle: only the ten are asked about.
 func TestNoRaceRestartInTheMiddle(t *testing.T) {
 	f := func(t *testing.T, again func(s *system) *system) {
 		synctest.Test(t, func(t *testing.T) {

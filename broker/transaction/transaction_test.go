@@ -60,7 +60,7 @@ func TestCommitAndRollBack(t *testing.T) {
 	})
 }
 
-// What is wrong about an END_TRANSACTION (case B24).
+// What is wrong about an END_TRANSACTION.
 func TestRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, setup{fs: newFS(t)})

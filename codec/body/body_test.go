@@ -26,7 +26,7 @@ func requireShape(t *testing.T, v any, want string) {
 	require.Equal(t, want, string(again))
 }
 
-// TestShapes has the texts of spec bodies.md that Java classes were seen to write.
+// TestShapes has texts that Java classes were seen to write.
 func TestShapes(t *testing.T) {
 	f := func(v any, want string) { t.Helper(); requireShape(t, v, want) }
 	mq := body.MessageQueue{BrokerName: "b", QueueID: 3, Topic: "T"}

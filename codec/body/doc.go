@@ -1,6 +1,6 @@
-// Package body has the JSON bodies of the remoting protocol as Go structs (Java packages protocol.body,
-// route, heartbeat, admin, subscription and statictopic; spec bodies.md). Tags are Java's member names,
-// SetDefaults gives what Java's field initializers give, fields whose absence means something are pointers.
+// Package body has the JSON bodies of the remoting protocol as Go structs (Java packages protocol.body, route,
+// heartbeat, admin, subscription and statictopic). Tags are Java's member names, SetDefaults gives what Java's field
+// initializers give, fields whose absence means something are pointers.
 //
 // Encode writes the byte shape of fastjson's toJSONString, which hand-written readers of other languages rely
 // on (client-go splits the text of route and reset bodies by hand); Decode takes all that fastjson takes.

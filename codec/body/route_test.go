@@ -17,7 +17,7 @@ func testRoute() *body.TopicRouteData {
 	}
 }
 
-// TestRouteEncodings has the two texts of spec bodies.md §2.
+// TestRouteEncodings has a route in fastjson's legacy form and in standard JSON.
 func TestRouteEncodings(t *testing.T) {
 	f := func(version int, acceptStandard bool, addrs string) {
 		t.Helper()

@@ -1,6 +1,6 @@
-// Package fastjson reads and writes the JSON dialect of Alibaba fastjson 1.x, which Java RocketMQ uses for
-// every JSON body of the remoting protocol and for the files under store/config (spec bodies.md §1,
-// store.md §10). It imports the standard library only and does no I/O.
+// Package fastjson reads and writes the JSON dialect of Alibaba fastjson 1.x, which Java RocketMQ uses for every JSON
+// body of the remoting protocol and for the files under store/config. It imports the standard library only and does no
+// I/O.
 //
 // # What is read
 //

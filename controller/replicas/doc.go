@@ -1,8 +1,8 @@
 // Package replicas is what a group of controllers agrees on: who the replicas of each broker name are, which of them is
 // master, and which have everything that was confirmed (SyncStateSet). It is a pure state machine (Java
-// ReplicasInfoManager, BrokerReplicaInfo, SyncStateInfo, DefaultElectPolicy; spec ha.md §6): [State.Apply] takes an
-// [Event] and gives a [Decision]. There is no clock, no I/O, no goroutine and no random number in it, so every
-// controller that applies the same events in the same order has the same state and gave the same decisions.
+// ReplicasInfoManager, BrokerReplicaInfo, SyncStateInfo, DefaultElectPolicy): [State.Apply] takes an [Event] and gives a
+// [Decision]. There is no clock, no I/O, no goroutine and no random number in it, so every controller that applies the
+// same events in the same order has the same state and gave the same decisions.
 //
 // # Where a decision is made
 //

@@ -77,7 +77,7 @@ func TestSaveAndLoad(t *testing.T) {
 	require.Equal(t, int64(1), backup.Offsets["a"], "the backup is the state before")
 }
 
-// B18 (a) to (c): the backup is in force, the damage is kept aside, and it never becomes a backup itself.
+// The backup is in force, the damage is kept aside, and it never becomes a backup itself.
 func TestDamagedFileFallsBackToItsBackup(t *testing.T) {
 	const good = `{"offsets":{"a":7}}`
 	f := func(t *testing.T, damaged string) {
@@ -143,7 +143,6 @@ func TestBackupIsNotMixedWithTheDamage(t *testing.T) {
 	require.Equal(t, map[string]int64{"a": 7}, got.Offsets)
 }
 
-// B18 (d).
 func TestBothDamaged(t *testing.T) {
 	fsys := newFS(t)
 	write(t, fsys, file, "\x00\x00")
@@ -180,7 +179,7 @@ func TestWhatCannotBeKeptAside(t *testing.T) {
 	require.ErrorContains(t, err, file)
 }
 
-// B18 (e) and power cuts: whatever moment is taken, the file or its backup is a state that was saved, whole.
+// Whenever the power is cut, the file or its backup is a state that was saved, whole.
 func TestEveryCrashLeavesASavedState(t *testing.T) {
 	fsys := newFS(t)
 	require.NoError(t, fsys.SyncDir("/"))

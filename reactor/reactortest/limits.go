@@ -79,7 +79,7 @@ func checkIdle(t *testing.T, h Harness, limit time.Duration) bool {
 	return true
 }
 
-// malformed are the byte strings of case B01: what no frame or no header can be.
+// malformed are byte strings that are no frame, or have no valid header.
 func malformed() map[string][]byte {
 	raw := func(length, word uint32, rest string) []byte {
 		b := binary.BigEndian.AppendUint32(nil, length)
@@ -110,7 +110,7 @@ func malformed() map[string][]byte {
 	}
 }
 
-// testMalformed is case B01 at the level of the engine.
+// testMalformed checks that a malformed frame closes only its own connection.
 func testMalformed(t *testing.T, h Harness) {
 	r := start(t, h, reactor.Options{})
 	healthy := r.dial()

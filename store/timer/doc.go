@@ -1,4 +1,4 @@
-// Package timer keeps messages until a time of their own (Java TimerMessageStore, spec features.md §2, store.md §8).
+// Package timer keeps messages until a time of their own (Java TimerMessageStore).
 //
 // A put with TIMER_DELAY_SEC, TIMER_DELAY_MS or TIMER_DELIVER_MS is rewritten (Rewrite) to the topic rmq_sys_wheel_timer
 // with its real topic, queue and time in properties. From that queue it gets into the wheel, and when its time has come

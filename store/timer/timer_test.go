@@ -68,7 +68,7 @@ func TestDeliversWhenDue(t *testing.T) {
 	})
 }
 
-// Java HookUtils.transformTimerMessage, and case B08.
+// Java HookUtils.transformTimerMessage.
 func TestRewrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		live := DefaultLive()

@@ -70,7 +70,7 @@ func TestTables(t *testing.T) {
 	f(java55, ours)
 }
 
-// A slave of ours that has what its Java master never had is cut to the common point and follows (case B28).
+// A slave of ours that has what its Java master never had is cut to the common point and follows.
 func TestDiverged(t *testing.T) {
 	c := newCluster(t)
 	old := c.node(ours, 0).start()

@@ -232,7 +232,6 @@ func TestOffsetsOfDeletedTopics(t *testing.T) {
 	require.Equal(t, codec.RespPullOffsetMoved, answer.Code)
 	require.EqualValues(t, 10, h.NextBeginOffset)
 	require.EqualValues(t, 0, stats().lag)
-	// (e)
 	b.createTopic("fresh", 1, 6)
 	fresh := func() *codec.Command {
 		return b.call(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "new",

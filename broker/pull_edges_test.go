@@ -90,7 +90,7 @@ func TestOffsetBelowTheMinimum(t *testing.T) {
 		b.mustCall(codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: "T"}, nil)
 		answer, _ = b.pull("T", 0, lo)
 		require.Equal(t, codec.RespSuccess, answer.Code)
-		// B22 (e): a group that is new to a queue whose beginning is gone.
+		// A group that is new to a queue whose beginning is gone.
 		answer = b.call(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "new",
 			Topic: "T"}, nil)
 		require.Equal(t, codec.RespQueryNotFound, answer.Code)
@@ -228,7 +228,7 @@ func TestSubscriptionVersions(t *testing.T) {
 	require.Equal(t, []string{"b"}, bodies(t, pull(101)), "an older heartbeat changes nothing")
 	require.Equal(t, []string{"b"}, bodies(t, pull(100)))
 
-	// (f), each expression by the pull's own flag.
+	// Each expression by the pull's own flag.
 	f := func(typ, expression string, code int) {
 		t.Helper()
 		answer := b.do(pullWith("g", "T", 0, 0, func(h *codec.PullMessageHeader) {

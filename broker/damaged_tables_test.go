@@ -79,7 +79,7 @@ func (p *peer) commit(groupName, topicName string, queueID int32, at codec.Queue
 		Topic: topicName, QueueID: queueID, CommitOffset: at}, nil)
 }
 
-// Case B18 (a) to (c): a damaged table is read from its backup, and the damage is kept.
+// A damaged table is read from its backup, and the damage is kept.
 func TestDamagedTables(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		image := configImage(t)
@@ -137,8 +137,7 @@ func keptAside(t *testing.T, fsys vfs.FS, name string) (out [][]byte) {
 	return out
 }
 
-// Case B18 (d): both are damaged. The broker starts, says loudly which table is empty, and keeps both
-// originals.
+// Both are damaged. The broker starts, says loudly which table is empty, and keeps both originals.
 func TestDamagedTablesAndBackups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		image := configImage(t)
@@ -166,7 +165,7 @@ func TestDamagedTablesAndBackups(t *testing.T) {
 	})
 }
 
-// Case B18 (e): whoever copies the tables while they shrink gets a whole one each time.
+// Whoever copies the tables while they shrink gets a whole one each time.
 func TestCopiesOfShrinkingTables(t *testing.T) {
 	b := startBroker(t, "flushConsumerOffsetInterval=1\n")
 	const groups = 40

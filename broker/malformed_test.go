@@ -42,7 +42,7 @@ func readCommand(t *testing.T, r io.Reader) *codec.Command {
 	return c.Clone()
 }
 
-// Case B01: a malformed header behind a good length costs the guilty connection and nobody else.
+// A malformed header behind a good length costs the guilty connection and nobody else.
 func TestMalformedFrames(t *testing.T) {
 	b := startBroker(t, "")
 	rounds := 420 // 5,040 connections
@@ -58,8 +58,8 @@ func TestMalformedFrames(t *testing.T) {
 	require.NoError(t, b.peer.Err())
 }
 
-// Case B03: a header without fields, with missing or wrong ones, is refused with the name of the first bad
-// one; a header that is only unusual is served.
+// A header without fields, with missing or wrong ones, is refused with the name of the first bad one; a header that is
+// only unusual is served.
 func TestIncompleteHeaders(t *testing.T) {
 	b := startBroker(t, "")
 	b.mustSend("T", 0, "KEYS\x01k", "body")
@@ -82,7 +82,6 @@ func TestIncompleteHeaders(t *testing.T) {
 		require.Contains(t, []int{codec.RespSystemError, codec.RespInvalidParameter}, answer.Code, "%s", header)
 		require.Regexp(t, `"`+field+`"|"[A-Za-z]+" \(`+field+`\)`, answer.Remark, "%s", header)
 	}
-	// (a)
 	for code, field := range map[int]string{10: "producerGroup", 11: "consumerGroup", 12: "topic",
 		14: "consumerGroup", 15: "consumerGroup", 310: "a", 320: "a", 36: "offset", 33: "offset", 29: "topic",
 		30: "topic", 31: "topic", 32: "topic", 38: "consumerGroup", 17: "topic", 215: "topic", 202: "topic",
@@ -92,10 +91,8 @@ func TestIncompleteHeaders(t *testing.T) {
 			refused(fmt.Sprintf(`{"code":%d,"language":"JAVA","version":479%s}`, code, fields), field)
 		}
 	}
-	// (c)
 	refused(`{"code":12,"version":479,"extFields":{"topic":"T","key":"k","maxNum":"32","begin":"0","end":"9"}}`,
 		"beginTimestamp")
-	// (e)
 	for _, bad := range []string{"12x", "", "99999999999999999999"} {
 		refused(`{"code":310,"extFields":{"a":"pg","b":"T","c":"TBW102","d":"`+bad+
 			`","e":"0","f":"0","g":"1","h":"0"}}`, "d")
@@ -105,7 +102,6 @@ func TestIncompleteHeaders(t *testing.T) {
 			"maxMsgNums":"32","sysFlag":"4","commitOffset":"0","suspendTimeoutMillis":"0","subVersion":"0"}}`, "queueOffset")
 		refused(`{"code":30,"extFields":{"topic":"T","queueId":"`+bad+`"}}`, "queueId")
 	}
-	// (b), (d) in JSON, (f)
 	for _, rest := range []string{``, `,"language":"ZIG","version":479`, `,"language":"JAVA","version":0`,
 		`,"language":"JAVA","version":32767`} {
 		answer := ask(`{"code":310`+rest+`,"extFields":{"a":"pg","b":"T","c":"TBW102","d":"4","e":"0","f":"0","g":"1",
@@ -117,7 +113,6 @@ func TestIncompleteHeaders(t *testing.T) {
 		require.Zero(t, rec.ReconsumeTimes)
 		require.Zero(t, rec.SysFlag&codec.SysFlagTransactionMask)
 	}
-	// (d) in binary
 	req := pullRequest("g", "T", 0, 0, 0)
 	req.Type, req.Language, req.Opaque = codec.SerializeROCKETMQ, codec.LanguageCode(99), 7
 	_, err := nc.Write(req.AppendTo(nil))

@@ -29,7 +29,7 @@ func (p *peer) checkConfig(condition string) *codec.Command {
 	return p.call(codec.ReqCheckClientConfig, nil, data)
 }
 
-// Case B13 (a): without enablePropertyFilter a condition is refused by every door, with the reason.
+// Without enablePropertyFilter a condition is refused by every door, with the reason.
 func TestFilterNotEnabled(t *testing.T) {
 	b := startBroker(t, "")
 	b.mustSend("T", 0, "", "m")
@@ -48,7 +48,7 @@ func TestFilterNotEnabled(t *testing.T) {
 	require.Equal(t, codec.RespSuccess, answer.Code, "tags are not concerned")
 }
 
-// Case B13 (b), (c), (d): broken and odd conditions, and values they do not fit.
+// Broken and odd conditions, and values they do not fit.
 func TestFilterEdges(t *testing.T) {
 	b := startBroker(t, "enablePropertyFilter=true\n")
 	messages := map[string]string{"none": "", "a=3": "a\x013", "a=7": "a\x017", "a=abc": "a\x01abc",
@@ -161,8 +161,7 @@ func TestFilterWakes(t *testing.T) {
 	require.Equal(t, []string{"yes"}, bodies(t, await(t, pulled)))
 }
 
-// Case B13 (e): an entry of consumerFilter.json without bloom data survives a restart, and so do those of the
-// heartbeat.
+// An entry of consumerFilter.json without bloom data survives a restart, and so do those of the heartbeat.
 func TestFilterDataSurvivesRestart(t *testing.T) {
 	fsys := vfs.NewMem()
 	require.NoError(t, vfs.MkdirAllSync(fsys, "/data/config"))

@@ -51,17 +51,15 @@ func TestSizeLimits(t *testing.T) {
 		return answer
 	}
 	plain := func(props string, data []byte) *codec.Command { return sendRequest("T", 0, props, data) }
-	// (a)
 	largest = f("a", codec.RespSuccess, plain("", make([]byte, limit)))
 	f("a+1", codec.RespMessageIllegal, plain("", make([]byte, limit+1)))
-	// (b): what the broker adds counts: UNIQ_KEY, MSG_REGION, TRACE_ON and CLUSTER.
+	// What the broker adds counts: UNIQ_KEY, MSG_REGION, TRACE_ON and CLUSTER.
 	own := len("MSG_REGION\x01DefaultRegion\x02TRACE_ON\x01true\x02CLUSTER\x01DefaultCluster\x02") + len("UNIQ_KEY") + 32 + 2
 	f("b", codec.RespSuccess, plain(property("p", 32600), []byte("b")))
 	f("b max", codec.RespSuccess, plain(property("p", codec.MaxPropertiesBytes-own-3), []byte("b")))
 	f("b max+1", codec.RespMessageIllegal, plain(property("p", codec.MaxPropertiesBytes-own-2), []byte("b")))
 	f("b 32768", codec.RespMessageIllegal, plain(property("p", 32768-2), []byte("b")))
 	f("b 70000", codec.RespMessageIllegal, plain(property("p", 70000), []byte("b")))
-	// (c)
 	good := batchEntry(t, "one", "k\x01v")
 	at := func(e []byte, i int, v []byte) []byte { e = bytes.Clone(e); copy(e[i:], v); return e }
 	bodyLenAt, propsLenAt := 16, 20+len("one")
@@ -76,20 +74,17 @@ func TestSizeLimits(t *testing.T) {
 		f(name, codec.RespMessageIllegal, batchRequest("T", "", append(bytes.Clone(good), bad...)))
 		f(name+" first", codec.RespMessageIllegal, batchRequest("T", "", append(bytes.Clone(bad), good...)))
 	}
-	// (d), and the same with a sum that is just legal.
+	// A batch that is too large in sum, and one that is just legal.
 	f("d", codec.RespMessageIllegal, batchRequest("T", property("p", 20000), append(bytes.Clone(good),
 		batchEntry(t, "two", property("q", 20000))...)))
 	f("d legal", codec.RespSuccess, batchRequest("T", property("p", 10000), append(bytes.Clone(good),
 		batchEntry(t, "two", property("q", 20000))...)))
-	// (e)
 	entry := batchEntry(t, strings.Repeat("x", 1<<20), "")
 	f("e", codec.RespMessageIllegal, batchRequest("T", "", bytes.Repeat(entry, 4)))
 	f("e legal", codec.RespSuccess, batchRequest("T", "", bytes.Repeat(entry, 3)))
-	// (f)
 	f("f", codec.RespMessageIllegal, plain("", nil))
 	f("f batch", codec.RespMessageIllegal, batchRequest("T", "", nil))
 	f("f empty entry is one", codec.RespSuccess, batchRequest("T", "", batchEntry(t, "", "")))
-	// (g)
 	largestOffset := offsetOf(t, largest)
 	b.beat("c1", consumer(t, "G", 1, "T *"))
 	answer := b.call(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Offset: largestOffset,
