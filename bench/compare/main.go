@@ -42,7 +42,7 @@ func run(ctx context.Context) (err error) {
 	flag.StringVar(&s.kafkaJars, "kafka-jars", "bin/peers/kafka", "`directory` with Kafka's tools")
 	flag.StringVar(&s.docs, "docs", "docs/manual", "`directory` of performance.md and its charts")
 	flag.IntVar(&s.rounds, "rounds", 5, "measured rounds of each workload")
-	flag.Float64Var(&s.scale, "scale", 0.4, "factor of all counts")
+	flag.Float64Var(&s.scale, "scale", 0.5, "factor of all counts")
 	flag.StringVar(&s.curves, "curves", "curves.jsonl", "`file` that collects the curves until they are drawn")
 	flag.DurationVar(&s.duration, "duration", 5*time.Minute, "of the load for one curve")
 	minutes := flag.Int("soak", 0, "run the soak test for so many `minutes` instead")

@@ -30,8 +30,8 @@ const (
 type sample [figures]float64
 
 // A round that warms a Java server up has bodies of warmBytes. Batches are so cheap then that it takes warmBatchFactor
-// times as many.
-const warmBytes, warmBatchFactor = 64, 5
+// times as many. Kafka's followers fetch many batches at once, so their code needs warmFetchFactor times that again.
+const warmBytes, warmBatchFactor, warmFetchFactor = 64, 5, 6
 
 // settleTime lets a broker finish the work of a round of sends, such as its flush.
 const settleTime = 700 * time.Millisecond
@@ -41,8 +41,9 @@ func (s *settings) measureTable(ctx context.Context, workloads []workload) (*tab
 	for _, target := range s.targets {
 		t.columns = append(t.columns, target.Name)
 	}
+	idle := idleShares{}
 	for _, w := range workloads {
-		r, err := s.measureRow(ctx, w, &t.disturbance)
+		r, err := s.measureRow(ctx, w, idle, &t.disturbance)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", w.title, err)
 		}
@@ -52,7 +53,7 @@ func (s *settings) measureTable(ctx context.Context, workloads []workload) (*tab
 }
 
 // measureRow warms the targets up and lets them take turns, beginning with another one in each round.
-func (s *settings) measureRow(ctx context.Context, w workload, d *rounds.Disturbance) (r row, err error) {
+func (s *settings) measureRow(ctx context.Context, w workload, idle idleShares, d *rounds.Disturbance) (r row, err error) {
 	targets := slices.DeleteFunc(slices.Clone(s.targets), func(t suite.Target) bool {
 		return t.Name == kafka && w.kafkaTool == nil || t.Name == floor && !w.floor
 	})
@@ -61,7 +62,7 @@ func (s *settings) measureRow(ctx context.Context, w workload, d *rounds.Disturb
 			return r, fmt.Errorf("%s: %w", t.Name, err)
 		}
 	}
-	idle := idleShares(targets)
+	idle.watch(targets)
 	r = row{title: w.title, also: w.also, samples: map[string][]sample{}}
 	for round := range s.rounds {
 		for i := range targets {
@@ -93,6 +94,9 @@ func (s *settings) warmUp(ctx context.Context, w workload, t suite.Target) error
 		if o.Batch > 1 {
 			o.Count *= warmBatchFactor
 		}
+		if t.Name == kafka && len(t.Replicas) > 0 {
+			o.Count *= warmFetchFactor
+		}
 		if _, _, err := s.load(ctx, w, t, o); err != nil {
 			return err
 		}
@@ -108,22 +112,25 @@ func (s *settings) options(w workload, t suite.Target) bench.Options {
 	return o
 }
 
-// idleShares returns the least share of a core that each target uses without load. A round lasts longer than its load,
-// above all while Kafka's tools start, and Kafka's processes hold its controllers.
-func idleShares(targets []suite.Target) map[string]float64 {
+// idleShares are the least shares of a core that the targets have used without load. A round lasts longer than its load,
+// above all while Kafka's tools start, and Kafka's processes hold its controllers. The least of all rows counts, because a
+// Java broker is still busy for seconds after a warm-up with pops.
+type idleShares map[string]float64
+
+func (shares idleShares) watch(targets []suite.Target) {
 	const looks, look = 4, 500 * time.Millisecond
-	shares, before := map[string]float64{}, map[string]time.Duration{}
+	before := map[string]time.Duration{}
 	for i := range looks + 1 {
 		for _, t := range targets {
 			used, _ := usedCPU(t) // the rounds report a process that is gone
 			share := float64(used-before[t.Name]) / float64(look)
-			if before[t.Name] = used; i == 1 || share < shares[t.Name] {
+			if least, known := shares[t.Name]; i > 0 && (!known || share < least) {
 				shares[t.Name] = share
 			}
+			before[t.Name] = used
 		}
 		time.Sleep(look)
 	}
-	return shares
 }
 
 func (s *settings) measure(ctx context.Context, w workload, t suite.Target, idle float64) (got sample, err error) {
