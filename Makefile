@@ -26,7 +26,7 @@ BLACKBOX = SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -vet=off -ld
 
 .PHONY: console dist deploy-test build run test test-all promises race fuzz sim faultsim faultsim-mutations contract \
 	disk-faults interop interop-clients interop-handover interop-ha interop-controller interop-proxy \
-	archives interop-short rotation failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
+	reference api archives interop-short rotation failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
 
 build: bin/skylark
 
@@ -68,6 +68,14 @@ test-all:
 promises:
 	GO='$(GO)' ./test/promises/check-api
 	$(GO) test -vet=off $(SHORT) $(GOFLAGS_ALL) ./test/promises
+
+# docs/reference, from the declarations of keys and requests. `make test` fails while it is out of date.
+reference:
+	$(GO) test -vet=off $(GOFLAGS_ALL) -run TestReference ./config ./test/lint -generate
+
+# The list of exported names. Each must be kept for ever, so read the diff.
+api:
+	$(GO) test -vet=off $(GOFLAGS_ALL) -run TestExportedNames ./test/lint -generate
 
 # Packages that use testing/synctest, as servicetest does, get one thread. The timers of a bubble share one context of the
 # race detector, which crashes when two threads run them at once (golang/go#78156).

@@ -180,5 +180,5 @@ func (b *Broker) HAInfo() *body.HARuntimeInfo { return b.cluster.HAInfo() }
 // Replicas returns what the broker knows of its controllers. It is zero outside controller mode and before Start.
 func (b *Broker) Replicas() replicas.Status { return b.cluster.Replicas() }
 
-// RequestCodes are the codes this broker serves; docs/manual/compat.md is checked against them.
+// RequestCodes are the codes this broker serves; docs/reference/requests.md is checked against them.
 func (b *Broker) RequestCodes() []int { return b.remoting.Table().Codes() }

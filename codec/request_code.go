@@ -3,7 +3,7 @@ package codec
 import "strconv"
 
 // Request codes (Java RequestCode). They are untyped, so that they compare with Command.Code and
-// go into a header of either width.
+// go into a header of either width. A comment behind one is its note in docs/reference/requests.md.
 
 // Produce.
 const (
@@ -14,13 +14,13 @@ const (
 	ReqEndTransaction      = 37
 	ReqSendReplyMessage    = 324
 	ReqSendReplyMessageV2  = 325
-	ReqRecallMessage       = 370
+	ReqRecallMessage       = 370 // needs recallMessageEnable
 )
 
 // Consume: pull, pop, assignment.
 const (
 	ReqPullMessage                = 11
-	ReqLitePullMessage            = 361
+	ReqLitePullMessage            = 361 // needs litePullMessageEnable
 	ReqPopMessage                 = 200050
 	ReqAckMessage                 = 200051
 	ReqBatchAckMessage            = 200151
@@ -28,8 +28,8 @@ const (
 	ReqPeekMessage                = 200052
 	ReqNotification               = 200054
 	ReqPollingInfo                = 200055
-	ReqPopRollback                = 200056
-	ReqQueryAssignment            = 400
+	ReqPopRollback                = 200056 // RocksDB is not used
+	ReqQueryAssignment            = 400    // strategies AVG and AVG_BY_CIRCLE
 	ReqSetMessageRequestMode      = 401
 	ReqGetAllMessageRequestMode   = 402
 )
@@ -54,7 +54,7 @@ const (
 const (
 	ReqQueryMessage      = 12
 	ReqViewMessageByID   = 33
-	ReqQueryConsumeQueue = 321
+	ReqQueryConsumeQueue = 321 // at most 10,000 entries
 )
 
 // Topic and group administration at the broker.
@@ -79,7 +79,7 @@ const (
 	ReqCloneGroupOffset                     = 314
 	ReqCleanExpiredConsumeQueue             = 306
 	ReqCleanUnusedTopic                     = 316
-	ReqDeleteExpiredCommitLog               = 329
+	ReqDeleteExpiredCommitLog               = 329 // the next 20 rounds of the clean-up delete at any hour
 	ReqQueryCorrectionOffset                = 308
 )
 
@@ -96,24 +96,24 @@ const (
 	ReqInvokeBrokerToResetOffset       = 222
 	ReqInvokeBrokerToGetConsumerStatus = 223
 	ReqViewBrokerStatsData             = 315
-	ReqResumeCheckHalfMessage          = 323
+	ReqResumeCheckHalfMessage          = 323 // only a transaction that was given up, and once
 )
 
 // Broker configuration, runtime and what slaves copy.
 const (
 	ReqUpdateBrokerConfig          = 25
-	ReqGetBrokerConfig             = 26
+	ReqGetBrokerConfig             = 26 // secrets are hidden
 	ReqGetBrokerRuntimeInfo        = 28
 	ReqGetAllConsumerOffset        = 43
 	ReqGetAllDelayOffset           = 45
 	ReqGetTimerCheckPoint          = 60
 	ReqGetTimerMetrics             = 61
-	ReqUpdateColdDataFlowCtrConfig = 2001
+	ReqUpdateColdDataFlowCtrConfig = 2001 // one group=bytes a line; all or nothing
 	ReqRemoveColdDataFlowCtrConfig = 2002
 	ReqGetColdDataFlowCtrInfo      = 2003
-	ReqSetCommitLogReadMode        = 2004
-	ReqCheckRocksDBCQWriteProgress = 354
-	ReqExportRocksDBConfigToJSON   = 355
+	ReqSetCommitLogReadMode        = 2004 // 0 reads ahead of consumers, 1 does not
+	ReqCheckRocksDBCQWriteProgress = 354  // RocksDB is not used
+	ReqExportRocksDBConfigToJSON   = 355  // RocksDB is not used
 )
 
 // Accounts: ACL 1.0 (4.9 to 5.3.2) and ACL 2.0 (5.3).
@@ -133,18 +133,18 @@ const (
 	ReqAuthDeleteACL                = 3008
 	ReqAuthGetACL                   = 3009
 	ReqAuthListACL                  = 3010
-	ReqSwitchTimerEngine            = 5001
+	ReqSwitchTimerEngine            = 5001 // F is always in force; R is refused
 	ReqDeleteTopicInBrokerList      = 5002
 	ReqDeleteSubscriptionGroupList  = 5003
 )
 
 // Broker to client.
 const (
-	ReqCheckTransactionState       = 39
-	ReqNotifyConsumerIDsChanged    = 40
-	ReqResetConsumerClientOffset   = 220
-	ReqGetConsumerStatusFromClient = 221
-	ReqPushReplyMessageToClient    = 326
+	ReqCheckTransactionState       = 39  // a broker sends it to clients
+	ReqNotifyConsumerIDsChanged    = 40  // a broker sends it to clients
+	ReqResetConsumerClientOffset   = 220 // a broker sends it to clients
+	ReqGetConsumerStatusFromClient = 221 // a broker sends it to clients
+	ReqPushReplyMessageToClient    = 326 // a broker sends it to clients
 )
 
 // Name server.
@@ -179,9 +179,9 @@ const (
 	ReqNotifyMinBrokerIDChange = 905
 	ReqExchangeBrokerHAInfo    = 906
 	ReqGetBrokerHAStatus       = 907
-	ReqResetMasterFlushOffset  = 908
-	ReqAddBroker               = 902
-	ReqRemoveBroker            = 903
+	ReqResetMasterFlushOffset  = 908 // only stored and shown
+	ReqAddBroker               = 902 // a process runs one broker
+	ReqRemoveBroker            = 903 // a process runs one broker
 	ReqGetBrokerEpochCache     = 1007
 	ReqNotifyBrokerRoleChanged = 1008
 )
@@ -223,13 +223,13 @@ const (
 const (
 	ReqPopLiteMessage        = 200070
 	ReqLiteSubscriptionCtl   = 200071
-	ReqNotifyUnsubscribeLite = 200073
-	ReqGetBrokerLiteInfo     = 200074
+	ReqNotifyUnsubscribeLite = 200073 // a broker sends it to clients
+	ReqGetBrokerLiteInfo     = 200074 // without the sizes of the order and offset tables
 	ReqGetParentTopicInfo    = 200075
-	ReqGetLiteTopicInfo      = 200076
+	ReqGetLiteTopicInfo      = 200076 // shardingToBroker says whether the broker has the lite topic
 	ReqGetLiteClientInfo     = 200077
 	ReqGetLiteGroupInfo      = 200078
-	ReqTriggerLiteDispatch   = 200079
+	ReqTriggerLiteDispatch   = 200079 // for the whole group
 )
 
 // Defined in Java but served nowhere: the answer is REQUEST_CODE_NOT_SUPPORTED.

@@ -11,9 +11,10 @@ type AuthConfig struct {
 	AuthConfigPath string `prop:"authConfigPath" is:"fixed"`
 	// AuthenticationEnabled: every request must be signed by a known user.
 	AuthenticationEnabled bool `prop:"authenticationEnabled" is:"fixed"`
-	// AuthenticationProvider: blank or Java's default class.
+	// AuthenticationProvider: Java's class that authenticates; blank or its default.
 	AuthenticationProvider string `prop:"authenticationProvider" is:"fixed"`
-	// AuthenticationMetadataProvider: blank or Java's local provider.
+	// AuthenticationMetadataProvider: Java's class that stores users; its local one lets users be managed without enforcing
+	// them.
 	AuthenticationMetadataProvider string `prop:"authenticationMetadataProvider" is:"fixed"`
 	// AuthenticationStrategy: blank or one of Java's two classes; each request is checked with either.
 	AuthenticationStrategy string `prop:"authenticationStrategy" is:"fixed"`
@@ -26,9 +27,9 @@ type AuthConfig struct {
 	InnerClientAuthenticationCredentials string `prop:"innerClientAuthenticationCredentials" is:"fixed secret"`
 	// AuthorizationEnabled: every request must be allowed by an ACL.
 	AuthorizationEnabled bool `prop:"authorizationEnabled" is:"fixed"`
-	// AuthorizationProvider: blank or Java's default class.
+	// AuthorizationProvider: Java's class that authorizes; blank or its default.
 	AuthorizationProvider string `prop:"authorizationProvider" is:"fixed"`
-	// AuthorizationMetadataProvider: blank or Java's local provider.
+	// AuthorizationMetadataProvider: Java's class that stores policies; blank or its local one.
 	AuthorizationMetadataProvider string `prop:"authorizationMetadataProvider" is:"fixed"`
 	// AuthorizationStrategy: blank or one of Java's two classes; each request is checked with either.
 	AuthorizationStrategy string `prop:"authorizationStrategy" is:"fixed"`
@@ -36,14 +37,14 @@ type AuthConfig struct {
 	AuthorizationWhitelist string `prop:"authorizationWhitelist" is:"fixed"`
 	// MigrateAuthFromV1Enabled: take plain_acl.yml over at start.
 	MigrateAuthFromV1Enabled bool `prop:"migrateAuthFromV1Enabled" is:"fixed"`
-	// UserCacheMaxNum: users cached.
-	UserCacheMaxNum int `prop:"userCacheMaxNum" def:"1000" is:"1.."`
+	// UserCacheMaxNum: entries of the user cache.
+	UserCacheMaxNum int `prop:"userCacheMaxNum" def:"1000" is:"1.." unit:"count"`
 	// UserCacheExpiredSecond: seconds until a cached user is dropped.
 	UserCacheExpiredSecond int `prop:"userCacheExpiredSecond" def:"600" is:"1.."`
 	// UserCacheRefreshSecond: seconds until a cached user is read again.
 	UserCacheRefreshSecond int `prop:"userCacheRefreshSecond" def:"60" is:"1.."`
-	// AclCacheMaxNum: ACLs cached.
-	AclCacheMaxNum int `prop:"aclCacheMaxNum" def:"1000" is:"1.."`
+	// AclCacheMaxNum: entries of the policy cache.
+	AclCacheMaxNum int `prop:"aclCacheMaxNum" def:"1000" is:"1.." unit:"count"`
 	// AclCacheExpiredSecond: seconds until a cached ACL is dropped.
 	AclCacheExpiredSecond int `prop:"aclCacheExpiredSecond" def:"600" is:"1.."`
 	// AclCacheRefreshSecond: seconds until a cached ACL is read again.

@@ -11,9 +11,8 @@ type BrokerConfig struct {
 	BrokerName string `prop:"brokerName"`
 	// BrokerClusterName: cluster the broker registers in.
 	BrokerClusterName string `prop:"brokerClusterName" def:"DefaultCluster"`
-	// BrokerId: 0 is the master, larger numbers are slaves; without controller mode the role decides (see
-	// NewBrokerSet).
-	BrokerId int64 `prop:"brokerId" is:"-1.."`
+	// BrokerId: 0 is the master, larger numbers are slaves; ignored in controller mode.
+	BrokerId int64 `prop:"brokerId" is:"-1.." unit:"-"`
 	// IsBrokerContainer: true inside a Java broker container; always false here, listed because Java lists
 	// it.
 	IsBrokerContainer bool `prop:"isBrokerContainer" is:"fixed"`
@@ -28,7 +27,7 @@ type BrokerConfig struct {
 	NamesrvAddr string `prop:"namesrvAddr" is:"live"`
 	// ListenPort: port of a broker inside a container. A standalone broker listens on
 	// NettyServerConfig.ListenPort.
-	ListenPort int `prop:"listenPort" def:"6888" is:"..65535"`
+	ListenPort int `prop:"listenPort" def:"6888" is:"..65535" unit:"-"`
 	// BrokerIP1: address registered with the name servers and stored as storeHost; empty means the first
 	// local IPv4.
 	BrokerIP1 string `prop:"brokerIP1"`
@@ -40,9 +39,9 @@ type BrokerConfig struct {
 	// Topics, permissions, groups.
 
 	// BrokerPermission: sum of 4 read, 2 write, 1 inherit; 6 is normal, 4 read-only, 2 write-only.
-	BrokerPermission int `prop:"brokerPermission" def:"6" is:"..7 live"`
+	BrokerPermission int `prop:"brokerPermission" def:"6" is:"..7 live" unit:"-"`
 	// DefaultTopicQueueNums: queues of the template topic TBW102 and so of topics made on the fly.
-	DefaultTopicQueueNums int `prop:"defaultTopicQueueNums" def:"8" is:"1.. live"`
+	DefaultTopicQueueNums int `prop:"defaultTopicQueueNums" def:"8" is:"1.. live" unit:"count"`
 	// AutoCreateTopicEnable: make a topic when a message for an unknown one arrives.
 	AutoCreateTopicEnable bool `prop:"autoCreateTopicEnable" def:"true" is:"live"`
 	// ClusterTopicEnable: allow sending to the topic named like the cluster.
@@ -61,36 +60,36 @@ type BrokerConfig struct {
 	// Workers, one count per business pool.
 
 	// SendMessageThreadPoolNums: workers for sends; min(cpu, 4).
-	SendMessageThreadPoolNums int `prop:"sendMessageThreadPoolNums" is:"1.."`
+	SendMessageThreadPoolNums int `prop:"sendMessageThreadPoolNums" is:"1.." unit:"count"`
 	// PutMessageFutureThreadPoolNums: workers that finish sends after flush and replication; min(cpu, 4).
 	PutMessageFutureThreadPoolNums int `prop:"putMessageFutureThreadPoolNums" is:"1.."`
 	// PullMessageThreadPoolNums: workers for pulls and POP; 16 + 2 cpu.
-	PullMessageThreadPoolNums int `prop:"pullMessageThreadPoolNums" is:"1.."`
+	PullMessageThreadPoolNums int `prop:"pullMessageThreadPoolNums" is:"1.." unit:"count"`
 	// LitePullMessageThreadPoolNums: workers for lite pulls; 16 + 2 cpu.
-	LitePullMessageThreadPoolNums int `prop:"litePullMessageThreadPoolNums" is:"1.."`
+	LitePullMessageThreadPoolNums int `prop:"litePullMessageThreadPoolNums" is:"1.." unit:"count"`
 	// AckMessageThreadPoolNums: workers for acks and invisible-time changes.
-	AckMessageThreadPoolNums int `prop:"ackMessageThreadPoolNums" def:"16" is:"1.."`
+	AckMessageThreadPoolNums int `prop:"ackMessageThreadPoolNums" def:"16" is:"1.." unit:"count"`
 	// ProcessReplyMessageThreadPoolNums: workers for reply messages; 16 + 2 cpu.
-	ProcessReplyMessageThreadPoolNums int `prop:"processReplyMessageThreadPoolNums" is:"1.."`
+	ProcessReplyMessageThreadPoolNums int `prop:"processReplyMessageThreadPoolNums" is:"1.." unit:"count"`
 	// QueryMessageThreadPoolNums: workers for queries by key and id; 8 + cpu.
-	QueryMessageThreadPoolNums int `prop:"queryMessageThreadPoolNums" is:"1.."`
+	QueryMessageThreadPoolNums int `prop:"queryMessageThreadPoolNums" is:"1.." unit:"count"`
 	// AdminBrokerThreadPoolNums: workers for admin requests.
-	AdminBrokerThreadPoolNums int `prop:"adminBrokerThreadPoolNums" def:"16" is:"1.."`
+	AdminBrokerThreadPoolNums int `prop:"adminBrokerThreadPoolNums" def:"16" is:"1.." unit:"count"`
 	// ClientManageThreadPoolNums: workers for client registration.
-	ClientManageThreadPoolNums int `prop:"clientManageThreadPoolNums" def:"32" is:"1.."`
+	ClientManageThreadPoolNums int `prop:"clientManageThreadPoolNums" def:"32" is:"1.." unit:"count"`
 	// ConsumerManageThreadPoolNums: workers for consumer offsets.
-	ConsumerManageThreadPoolNums int `prop:"consumerManageThreadPoolNums" def:"32" is:"1.."`
+	ConsumerManageThreadPoolNums int `prop:"consumerManageThreadPoolNums" def:"32" is:"1.." unit:"count"`
 	// LoadBalanceProcessorThreadPoolNums: workers for QUERY_ASSIGNMENT.
-	LoadBalanceProcessorThreadPoolNums int `prop:"loadBalanceProcessorThreadPoolNums" def:"32" is:"1.."`
+	LoadBalanceProcessorThreadPoolNums int `prop:"loadBalanceProcessorThreadPoolNums" def:"32" is:"1.." unit:"count"`
 	// HeartbeatThreadPoolNums: workers for heartbeats; min(32, cpu).
-	HeartbeatThreadPoolNums int `prop:"heartbeatThreadPoolNums" is:"1.."`
+	HeartbeatThreadPoolNums int `prop:"heartbeatThreadPoolNums" is:"1.." unit:"count"`
 	// RecoverThreadPoolNums: workers for recoverConcurrently.
 	RecoverThreadPoolNums int `prop:"recoverThreadPoolNums" def:"32" is:"1.."`
 	// EndTransactionThreadPoolNums: workers for END_TRANSACTION; max(8 + 2 cpu, 4
 	// sendMessageThreadPoolNums).
-	EndTransactionThreadPoolNums int `prop:"endTransactionThreadPoolNums" is:"1.."`
+	EndTransactionThreadPoolNums int `prop:"endTransactionThreadPoolNums" is:"1.." unit:"count"`
 	// FlushConsumerOffsetInterval: milliseconds between writes of consumerOffset.json.
-	FlushConsumerOffsetInterval int `prop:"flushConsumerOffsetInterval" def:"5000" is:"1.."`
+	FlushConsumerOffsetInterval int `prop:"flushConsumerOffsetInterval" def:"5000" is:"1.." unit:"ms"`
 	// FlushConsumerOffsetHistoryInterval: milliseconds; unused since 4.x.
 	FlushConsumerOffsetHistoryInterval int `prop:"flushConsumerOffsetHistoryInterval" def:"60000" is:"1.."`
 	// RejectTransactionMessage: refuse half messages.
@@ -104,31 +103,31 @@ type BrokerConfig struct {
 	// Queue capacities, in requests waiting per pool.
 
 	// SendThreadPoolQueueCapacity: waiting sends; more are answered SYSTEM_BUSY.
-	SendThreadPoolQueueCapacity int `prop:"sendThreadPoolQueueCapacity" def:"10000" is:"1.."`
+	SendThreadPoolQueueCapacity int `prop:"sendThreadPoolQueueCapacity" def:"10000" is:"1.." unit:"count"`
 	// PutThreadPoolQueueCapacity: sends waiting for flush and replication.
 	PutThreadPoolQueueCapacity int `prop:"putThreadPoolQueueCapacity" def:"10000" is:"1.."`
 	// PullThreadPoolQueueCapacity: waiting pulls.
-	PullThreadPoolQueueCapacity int `prop:"pullThreadPoolQueueCapacity" def:"100000" is:"1.."`
+	PullThreadPoolQueueCapacity int `prop:"pullThreadPoolQueueCapacity" def:"100000" is:"1.." unit:"count"`
 	// LitePullThreadPoolQueueCapacity: waiting lite pulls.
-	LitePullThreadPoolQueueCapacity int `prop:"litePullThreadPoolQueueCapacity" def:"100000" is:"1.."`
+	LitePullThreadPoolQueueCapacity int `prop:"litePullThreadPoolQueueCapacity" def:"100000" is:"1.." unit:"count"`
 	// AckThreadPoolQueueCapacity: waiting acks.
-	AckThreadPoolQueueCapacity int `prop:"ackThreadPoolQueueCapacity" def:"100000" is:"1.."`
+	AckThreadPoolQueueCapacity int `prop:"ackThreadPoolQueueCapacity" def:"100000" is:"1.." unit:"count"`
 	// ReplyThreadPoolQueueCapacity: waiting reply messages.
-	ReplyThreadPoolQueueCapacity int `prop:"replyThreadPoolQueueCapacity" def:"10000" is:"1.."`
+	ReplyThreadPoolQueueCapacity int `prop:"replyThreadPoolQueueCapacity" def:"10000" is:"1.." unit:"count"`
 	// QueryThreadPoolQueueCapacity: waiting queries.
-	QueryThreadPoolQueueCapacity int `prop:"queryThreadPoolQueueCapacity" def:"20000" is:"1.."`
+	QueryThreadPoolQueueCapacity int `prop:"queryThreadPoolQueueCapacity" def:"20000" is:"1.." unit:"count"`
 	// ClientManagerThreadPoolQueueCapacity: waiting client registrations.
-	ClientManagerThreadPoolQueueCapacity int `prop:"clientManagerThreadPoolQueueCapacity" def:"1000000" is:"1.."`
+	ClientManagerThreadPoolQueueCapacity int `prop:"clientManagerThreadPoolQueueCapacity" def:"1000000" is:"1.." unit:"count"`
 	// ConsumerManagerThreadPoolQueueCapacity: waiting offset requests.
-	ConsumerManagerThreadPoolQueueCapacity int `prop:"consumerManagerThreadPoolQueueCapacity" is:"1.."`
+	ConsumerManagerThreadPoolQueueCapacity int `prop:"consumerManagerThreadPoolQueueCapacity" is:"1.." unit:"count"`
 	// HeartbeatThreadPoolQueueCapacity: waiting heartbeats.
-	HeartbeatThreadPoolQueueCapacity int `prop:"heartbeatThreadPoolQueueCapacity" def:"50000" is:"1.."`
+	HeartbeatThreadPoolQueueCapacity int `prop:"heartbeatThreadPoolQueueCapacity" def:"50000" is:"1.." unit:"count"`
 	// EndTransactionPoolQueueCapacity: waiting END_TRANSACTION requests.
-	EndTransactionPoolQueueCapacity int `prop:"endTransactionPoolQueueCapacity" def:"100000" is:"1.."`
+	EndTransactionPoolQueueCapacity int `prop:"endTransactionPoolQueueCapacity" def:"100000" is:"1.." unit:"count"`
 	// AdminBrokerThreadPoolQueueCapacity: waiting admin requests.
-	AdminBrokerThreadPoolQueueCapacity int `prop:"adminBrokerThreadPoolQueueCapacity" def:"10000" is:"1.."`
+	AdminBrokerThreadPoolQueueCapacity int `prop:"adminBrokerThreadPoolQueueCapacity" def:"10000" is:"1.." unit:"count"`
 	// LoadBalanceThreadPoolQueueCapacity: waiting QUERY_ASSIGNMENT requests.
-	LoadBalanceThreadPoolQueueCapacity int `prop:"loadBalanceThreadPoolQueueCapacity" def:"100000" is:"1.."`
+	LoadBalanceThreadPoolQueueCapacity int `prop:"loadBalanceThreadPoolQueueCapacity" def:"100000" is:"1.." unit:"count"`
 
 	// Pulling, statistics.
 
@@ -136,7 +135,7 @@ type BrokerConfig struct {
 	// shortPollingTimeMills.
 	LongPollingEnable bool `prop:"longPollingEnable" def:"true" is:"live"`
 	// ShortPollingTimeMills: milliseconds a pull is held when longPollingEnable is false.
-	ShortPollingTimeMills int64 `prop:"shortPollingTimeMills" def:"1000" is:"live"`
+	ShortPollingTimeMills int64 `prop:"shortPollingTimeMills" def:"1000" is:"live" unit:"ms"`
 	// NotifyConsumerIdsChangedEnable: tell consumers when members of their group come and go.
 	NotifyConsumerIdsChangedEnable bool `prop:"notifyConsumerIdsChangedEnable" def:"true" is:"live"`
 	// HighSpeedMode: unused in 5.x.
@@ -157,36 +156,36 @@ type BrokerConfig struct {
 	// RegionId: region written into trace properties.
 	RegionId string `prop:"regionId" def:"DefaultRegion" is:"live"`
 	// RegisterBrokerTimeoutMills: milliseconds a registration with a name server may take; 4.9: 6000.
-	RegisterBrokerTimeoutMills int `prop:"registerBrokerTimeoutMills" def:"24000" is:"1.. live"`
+	RegisterBrokerTimeoutMills int `prop:"registerBrokerTimeoutMills" def:"24000" is:"1.. live" unit:"ms"`
 	// SendHeartbeatTimeoutMillis: milliseconds a broker heartbeat may take.
-	SendHeartbeatTimeoutMillis int `prop:"sendHeartbeatTimeoutMillis" def:"1000" is:"1.. live"`
+	SendHeartbeatTimeoutMillis int `prop:"sendHeartbeatTimeoutMillis" def:"1000" is:"1.. live" unit:"ms"`
 	// SlaveReadEnable: send consumers that lag behind memory to the slave.
 	SlaveReadEnable bool `prop:"slaveReadEnable" is:"live"`
 	// DisableConsumeIfConsumerReadSlowly: disable groups that lag more than consumerFallbehindThreshold.
 	DisableConsumeIfConsumerReadSlowly bool `prop:"disableConsumeIfConsumerReadSlowly" is:"live"`
 	// ConsumerFallbehindThreshold: bytes of lag for disableConsumeIfConsumerReadSlowly; 16 GiB.
-	ConsumerFallbehindThreshold int64 `prop:"consumerFallbehindThreshold" def:"17179869184" is:"live"`
+	ConsumerFallbehindThreshold int64 `prop:"consumerFallbehindThreshold" def:"17179869184" is:"live" unit:"bytes"`
 
 	// Fast failure: how long a request may wait in its queue before it is answered SYSTEM_BUSY.
 
 	// BrokerFastFailureEnable: answer requests that waited too long instead of serving them.
 	BrokerFastFailureEnable bool `prop:"brokerFastFailureEnable" def:"true" is:"live"`
-	// WaitTimeMillsInSendQueue: milliseconds for sends; usually raised to 500 or more.
-	WaitTimeMillsInSendQueue int64 `prop:"waitTimeMillsInSendQueue" def:"200" is:"1.. live"`
-	// WaitTimeMillsInPullQueue: milliseconds for pulls.
-	WaitTimeMillsInPullQueue int64 `prop:"waitTimeMillsInPullQueue" def:"5000" is:"1.. live"`
-	// WaitTimeMillsInLitePullQueue: milliseconds for lite pulls.
-	WaitTimeMillsInLitePullQueue int64 `prop:"waitTimeMillsInLitePullQueue" def:"5000" is:"1.. live"`
-	// WaitTimeMillsInHeartbeatQueue: milliseconds for heartbeats.
-	WaitTimeMillsInHeartbeatQueue int64 `prop:"waitTimeMillsInHeartbeatQueue" def:"31000" is:"1.. live"`
-	// WaitTimeMillsInTransactionQueue: milliseconds for END_TRANSACTION.
-	WaitTimeMillsInTransactionQueue int64 `prop:"waitTimeMillsInTransactionQueue" def:"3000" is:"1.. live"`
-	// WaitTimeMillsInAckQueue: milliseconds for acks.
-	WaitTimeMillsInAckQueue int64 `prop:"waitTimeMillsInAckQueue" def:"3000" is:"1.. live"`
-	// WaitTimeMillsInAdminBrokerQueue: milliseconds for admin requests.
-	WaitTimeMillsInAdminBrokerQueue int64 `prop:"waitTimeMillsInAdminBrokerQueue" def:"5000" is:"1.. live"`
+	// WaitTimeMillsInSendQueue: how long a send may wait for a worker before it gets SYSTEM_BUSY.
+	WaitTimeMillsInSendQueue int64 `prop:"waitTimeMillsInSendQueue" def:"200" is:"1.. live" unit:"ms"`
+	// WaitTimeMillsInPullQueue: how long a pull may wait for a worker before it gets SYSTEM_BUSY.
+	WaitTimeMillsInPullQueue int64 `prop:"waitTimeMillsInPullQueue" def:"5000" is:"1.. live" unit:"ms"`
+	// WaitTimeMillsInLitePullQueue: how long a lite pull may wait for a worker before it gets SYSTEM_BUSY.
+	WaitTimeMillsInLitePullQueue int64 `prop:"waitTimeMillsInLitePullQueue" def:"5000" is:"1.. live" unit:"ms"`
+	// WaitTimeMillsInHeartbeatQueue: how long a heartbeat may wait for a worker before it gets SYSTEM_BUSY.
+	WaitTimeMillsInHeartbeatQueue int64 `prop:"waitTimeMillsInHeartbeatQueue" def:"31000" is:"1.. live" unit:"ms"`
+	// WaitTimeMillsInTransactionQueue: how long END_TRANSACTION may wait for a worker before it gets SYSTEM_BUSY.
+	WaitTimeMillsInTransactionQueue int64 `prop:"waitTimeMillsInTransactionQueue" def:"3000" is:"1.. live" unit:"ms"`
+	// WaitTimeMillsInAckQueue: how long an ack may wait for a worker before it gets SYSTEM_BUSY.
+	WaitTimeMillsInAckQueue int64 `prop:"waitTimeMillsInAckQueue" def:"3000" is:"1.. live" unit:"ms"`
+	// WaitTimeMillsInAdminBrokerQueue: how long an admin request may wait for a worker before it gets SYSTEM_BUSY.
+	WaitTimeMillsInAdminBrokerQueue int64 `prop:"waitTimeMillsInAdminBrokerQueue" def:"5000" is:"1.. live" unit:"ms"`
 	// StartAcceptSendRequestTimeStamp: Unix milliseconds before which sends are refused; 0 accepts at once.
-	StartAcceptSendRequestTimeStamp int64 `prop:"startAcceptSendRequestTimeStamp" is:"live"`
+	StartAcceptSendRequestTimeStamp int64 `prop:"startAcceptSendRequestTimeStamp" is:"live" unit:"Unix ms"`
 	// TraceOn: tell clients in the answer to send that traces are wanted.
 	TraceOn bool `prop:"traceOn" def:"true" is:"live"`
 
@@ -197,11 +196,11 @@ type BrokerConfig struct {
 	// RejectPullConsumerEnable: refuse clients of the pull consumer kind.
 	RejectPullConsumerEnable bool `prop:"rejectPullConsumerEnable" is:"live"`
 	// ExpectConsumerNumUseFilter: consumers the filter bits are sized for.
-	ExpectConsumerNumUseFilter int `prop:"expectConsumerNumUseFilter" def:"32" is:"1.."`
+	ExpectConsumerNumUseFilter int `prop:"expectConsumerNumUseFilter" def:"32" is:"1.." unit:"count"`
 	// MaxErrorRateOfBloomFilter: percent of false positives the filter bits may have.
-	MaxErrorRateOfBloomFilter int `prop:"maxErrorRateOfBloomFilter" def:"20" is:"1..100"`
+	MaxErrorRateOfBloomFilter int `prop:"maxErrorRateOfBloomFilter" def:"20" is:"1..100" unit:"%"`
 	// FilterDataCleanTimeSpan: milliseconds filters of gone consumers are kept.
-	FilterDataCleanTimeSpan int64 `prop:"filterDataCleanTimeSpan" def:"86400000" is:"1.. live"`
+	FilterDataCleanTimeSpan int64 `prop:"filterDataCleanTimeSpan" def:"86400000" is:"1.. live" unit:"ms"`
 	// FilterSupportRetry: apply filters to retry topics too.
 	FilterSupportRetry bool `prop:"filterSupportRetry" is:"live"`
 	// EnablePropertyFilter: allow SQL92 subscriptions.
@@ -214,14 +213,14 @@ type BrokerConfig struct {
 	// ForceRegister: register each period even when nothing changed.
 	ForceRegister bool `prop:"forceRegister" def:"true"`
 	// RegisterNameServerPeriod: milliseconds between registrations, held between 10000 and 60000.
-	RegisterNameServerPeriod int `prop:"registerNameServerPeriod" def:"30000" is:"1.."`
+	RegisterNameServerPeriod int `prop:"registerNameServerPeriod" def:"30000" is:"1.." unit:"ms"`
 	// UpdateNameServerAddrPeriod: milliseconds between look-ups of the name server address.
-	UpdateNameServerAddrPeriod int `prop:"updateNameServerAddrPeriod" def:"120000" is:"1.."`
+	UpdateNameServerAddrPeriod int `prop:"updateNameServerAddrPeriod" def:"120000" is:"1.." unit:"ms"`
 	// BrokerHeartbeatInterval: milliseconds between broker heartbeats (acting master and controller mode).
-	BrokerHeartbeatInterval int `prop:"brokerHeartbeatInterval" def:"1000" is:"1.."`
+	BrokerHeartbeatInterval int `prop:"brokerHeartbeatInterval" def:"1000" is:"1.." unit:"ms"`
 	// BrokerNotActiveTimeoutMillis: milliseconds without heartbeat until name server or controller drops the
 	// broker.
-	BrokerNotActiveTimeoutMillis int64 `prop:"brokerNotActiveTimeoutMillis" def:"10000" is:"1.. live"`
+	BrokerNotActiveTimeoutMillis int64 `prop:"brokerNotActiveTimeoutMillis" def:"10000" is:"1.. live" unit:"ms"`
 	// EnableNetWorkFlowControl: Java's netty back-pressure switch.
 	EnableNetWorkFlowControl bool `prop:"enableNetWorkFlowControl"`
 	// EnableBroadcastOffsetStore: keep offsets of broadcast consumers on the broker (proxy clients).
@@ -234,15 +233,15 @@ type BrokerConfig struct {
 	// POP.
 
 	// PopPollingSize: POP requests held per topic, group and queue.
-	PopPollingSize int `prop:"popPollingSize" def:"1024" is:"1.. live"`
+	PopPollingSize int `prop:"popPollingSize" def:"1024" is:"1.. live" unit:"count"`
 	// PopPollingMapSize: topic-group-queue combinations with held POP requests.
 	PopPollingMapSize int `prop:"popPollingMapSize" def:"100000" is:"1.."`
 	// MaxPopPollingSize: POP requests held in all.
-	MaxPopPollingSize int64 `prop:"maxPopPollingSize" def:"100000" is:"1.. live"`
-	// ReviveQueueNum: queues of the revive topic; fixed once the topic exists.
-	ReviveQueueNum int `prop:"reviveQueueNum" def:"8" is:"1.."`
+	MaxPopPollingSize int64 `prop:"maxPopPollingSize" def:"100000" is:"1.. live" unit:"count"`
+	// ReviveQueueNum: queues of the revive topic, which holds the check points of POP.
+	ReviveQueueNum int `prop:"reviveQueueNum" def:"8" is:"1.." unit:"count"`
 	// ReviveInterval: milliseconds between runs of the revive service.
-	ReviveInterval int64 `prop:"reviveInterval" def:"1000" is:"1.. live"`
+	ReviveInterval int64 `prop:"reviveInterval" def:"1000" is:"1.. live" unit:"ms"`
 	// ReviveMaxSlow: runs the revive service may fall behind before it logs.
 	ReviveMaxSlow int64 `prop:"reviveMaxSlow" def:"3" is:"live"`
 	// ReviveScanTime: milliseconds one revive scan may take.
@@ -256,18 +255,18 @@ type BrokerConfig struct {
 	// EnablePopBufferMerge: match checkpoints with acks in memory before they are stored.
 	EnablePopBufferMerge bool `prop:"enablePopBufferMerge" is:"live"`
 	// PopCkStayBufferTime: milliseconds a checkpoint stays in memory.
-	PopCkStayBufferTime int `prop:"popCkStayBufferTime" def:"10000" is:"1.. live"`
+	PopCkStayBufferTime int `prop:"popCkStayBufferTime" def:"10000" is:"1.. live" unit:"ms"`
 	// PopCkStayBufferTimeOut: milliseconds before its revive time at which a checkpoint is stored.
-	PopCkStayBufferTimeOut int `prop:"popCkStayBufferTimeOut" def:"3000" is:"1.. live"`
+	PopCkStayBufferTimeOut int `prop:"popCkStayBufferTimeOut" def:"3000" is:"1.. live" unit:"ms"`
 	// PopCkMaxBufferSize: checkpoints held in memory.
-	PopCkMaxBufferSize int `prop:"popCkMaxBufferSize" def:"200000" is:"1.. live"`
+	PopCkMaxBufferSize int `prop:"popCkMaxBufferSize" def:"200000" is:"1.. live" unit:"count"`
 	// PopCkOffsetMaxQueueSize: checkpoints per queue waiting for their offset commit.
-	PopCkOffsetMaxQueueSize int `prop:"popCkOffsetMaxQueueSize" def:"20000" is:"1.. live"`
+	PopCkOffsetMaxQueueSize int `prop:"popCkOffsetMaxQueueSize" def:"20000" is:"1.. live" unit:"count"`
 	// EnablePopBatchAck: store acks of one checkpoint together.
 	EnablePopBatchAck bool `prop:"enablePopBatchAck" is:"live"`
 	// PopLongPollingForceNotifyInterval: messages after which a held POP with a filter is woken whatever the
 	// filter says.
-	PopLongPollingForceNotifyInterval int64 `prop:"popLongPollingForceNotifyInterval" def:"800" is:"1.. live"`
+	PopLongPollingForceNotifyInterval int64 `prop:"popLongPollingForceNotifyInterval" def:"800" is:"1.. live" unit:"count"`
 	// EnableNotifyBeforePopCalculateLag: wake held POPs before the lag is computed.
 	EnableNotifyBeforePopCalculateLag bool `prop:"enableNotifyBeforePopCalculateLag" def:"true" is:"live"`
 	// EnableNotifyAfterPopOrderLockRelease: wake held POPs when an ordered queue is unlocked.
@@ -281,17 +280,17 @@ type BrokerConfig struct {
 	// PriorityOrderAsc: the queue with the highest number has the highest priority.
 	PriorityOrderAsc bool `prop:"priorityOrderAsc" def:"true" is:"live"`
 	// PopFromRetryProbabilityForPriority: popFromRetryProbability for POPs by priority.
-	PopFromRetryProbabilityForPriority int `prop:"popFromRetryProbabilityForPriority" is:"..100 live"`
+	PopFromRetryProbabilityForPriority int `prop:"popFromRetryProbabilityForPriority" is:"..100 live" unit:"%"`
 	// UseSeparateRetryQueue: a POP retry queue for each queue, so that a retry keeps its priority.
 	UseSeparateRetryQueue bool `prop:"useSeparateRetryQueue" is:"live"`
 	// MaxLiteSubscriptionCount: subscriptions to lite topics, of all clients.
-	MaxLiteSubscriptionCount int64 `prop:"maxLiteSubscriptionCount" def:"100000" is:"live"`
+	MaxLiteSubscriptionCount int64 `prop:"maxLiteSubscriptionCount" def:"100000" is:"live" unit:"count"`
 	// LiteSubscriptionCheckInterval: ms between looks for lite subscriptions that were not repeated.
-	LiteSubscriptionCheckInterval int64 `prop:"liteSubscriptionCheckInterval" def:"120000" is:"1.. live"`
-	// LiteSubscriptionCheckTimeoutMills: ms after which such a subscription ends.
-	LiteSubscriptionCheckTimeoutMills int64 `prop:"liteSubscriptionCheckTimeoutMills" def:"180000" is:"live"`
+	LiteSubscriptionCheckInterval int64 `prop:"liteSubscriptionCheckInterval" def:"120000" is:"1.. live" unit:"ms"`
+	// LiteSubscriptionCheckTimeoutMills: time after which a lite subscription ends unless it is repeated.
+	LiteSubscriptionCheckTimeoutMills int64 `prop:"liteSubscriptionCheckTimeoutMills" def:"180000" is:"live" unit:"ms"`
 	// LiteTtlCheckInterval: ms between looks for idle lite topics.
-	LiteTtlCheckInterval int64 `prop:"liteTtlCheckInterval" def:"120000" is:"1.. live"`
+	LiteTtlCheckInterval int64 `prop:"liteTtlCheckInterval" def:"120000" is:"1.. live" unit:"ms"`
 	// EnableLiteEventMode: tell lite consumers which topics have messages.
 	EnableLiteEventMode bool `prop:"enableLiteEventMode" def:"true"`
 	// LiteEventCheckInterval: ms between looks at such events.
@@ -315,9 +314,9 @@ type BrokerConfig struct {
 	// LiteLagLatencyTopK: lite topics for which the age is kept.
 	LiteLagLatencyTopK int `prop:"liteLagLatencyTopK" def:"50"`
 	// MinLiteTTl: ms for which an idle lite topic is kept at least.
-	MinLiteTTl int64 `prop:"minLiteTTl" def:"900000" is:"live"`
+	MinLiteTTl int64 `prop:"minLiteTTl" def:"900000" is:"live" unit:"ms"`
 	// PopFromRetryProbability: percent of POPs that look into the retry topic first.
-	PopFromRetryProbability int `prop:"popFromRetryProbability" def:"20" is:"..100 live"`
+	PopFromRetryProbability int `prop:"popFromRetryProbability" def:"20" is:"..100 live" unit:"%"`
 	// PopConsumerFSServiceInit: start the file based POP service.
 	PopConsumerFSServiceInit bool `prop:"popConsumerFSServiceInit" def:"true"`
 	// PopConsumerKVServiceLog: log every step of the RocksDB based POP service.
@@ -338,7 +337,7 @@ type BrokerConfig struct {
 	// LitePullMessageEnable: serve LITE_PULL_MESSAGE.
 	LitePullMessageEnable bool `prop:"litePullMessageEnable" def:"true" is:"live"`
 	// SyncBrokerMemberGroupPeriod: milliseconds between look-ups of the other members of the broker set.
-	SyncBrokerMemberGroupPeriod int `prop:"syncBrokerMemberGroupPeriod" def:"1000" is:"1.."`
+	SyncBrokerMemberGroupPeriod int `prop:"syncBrokerMemberGroupPeriod" def:"1000" is:"1.." unit:"ms"`
 	// LoadBalancePollNameServerInterval: milliseconds between route look-ups for QUERY_ASSIGNMENT.
 	LoadBalancePollNameServerInterval int64 `prop:"loadBalancePollNameServerInterval" def:"30000" is:"1.."`
 	// CleanOfflineBrokerInterval: milliseconds between clean-ups of gone brokers.
@@ -348,22 +347,22 @@ type BrokerConfig struct {
 	// DefaultMessageRequestMode: how groups without their own setting fetch.
 	DefaultMessageRequestMode MessageRequestMode `prop:"defaultMessageRequestMode" def:"PULL" is:"live"`
 	// DefaultPopShareQueueNum: queues a POP group shares per consumer; -1 means all.
-	DefaultPopShareQueueNum int `prop:"defaultPopShareQueueNum" def:"-1" is:"-1.. live"`
+	DefaultPopShareQueueNum int `prop:"defaultPopShareQueueNum" def:"-1" is:"-1.. live" unit:"count"`
 
 	// Transactions.
 
 	// TransactionTimeOut: milliseconds before a half message is checked first.
-	TransactionTimeOut int64 `prop:"transactionTimeOut" def:"6000" is:"1.. live"`
+	TransactionTimeOut int64 `prop:"transactionTimeOut" def:"6000" is:"1.. live" unit:"ms"`
 	// TransactionCheckMax: checks before a half message is given up (goes to TRANS_CHECK_MAX_TIME_TOPIC).
-	TransactionCheckMax int `prop:"transactionCheckMax" def:"15" is:"1.. live"`
+	TransactionCheckMax int `prop:"transactionCheckMax" def:"15" is:"1.. live" unit:"count"`
 	// TransactionCheckInterval: milliseconds between check rounds; 4.9: 60000.
-	TransactionCheckInterval int64 `prop:"transactionCheckInterval" def:"30000" is:"1.. live"`
+	TransactionCheckInterval int64 `prop:"transactionCheckInterval" def:"30000" is:"1.. live" unit:"ms"`
 	// TransactionMetricFlushInterval: milliseconds between writes of transactionMetrics.
-	TransactionMetricFlushInterval int64 `prop:"transactionMetricFlushInterval" def:"3000" is:"1.. live"`
+	TransactionMetricFlushInterval int64 `prop:"transactionMetricFlushInterval" def:"3000" is:"1.. live" unit:"ms"`
 	// TransactionOpMsgMaxSize: bytes of one op message.
-	TransactionOpMsgMaxSize int `prop:"transactionOpMsgMaxSize" def:"4096" is:"1.. live"`
+	TransactionOpMsgMaxSize int `prop:"transactionOpMsgMaxSize" def:"4096" is:"1.. live" unit:"bytes"`
 	// TransactionOpBatchInterval: milliseconds op entries are gathered.
-	TransactionOpBatchInterval int `prop:"transactionOpBatchInterval" def:"3000" is:"1.. live"`
+	TransactionOpBatchInterval int `prop:"transactionOpBatchInterval" def:"3000" is:"1.. live" unit:"ms"`
 	// AclEnable: ACL 1.x by plain_acl.yml.
 	AclEnable bool `prop:"aclEnable" is:"fixed"`
 	// StoreReplyMessageEnable: store reply messages.
@@ -375,7 +374,7 @@ type BrokerConfig struct {
 	// IsolateLogEnable: log into a directory per broker name and id.
 	IsolateLogEnable bool `prop:"isolateLogEnable"`
 	// ForwardTimeout: milliseconds for requests passed on to another broker.
-	ForwardTimeout int64 `prop:"forwardTimeout" def:"3000" is:"1.. live"`
+	ForwardTimeout int64 `prop:"forwardTimeout" def:"3000" is:"1.. live" unit:"ms"`
 
 	// Acting master, controller.
 
@@ -390,7 +389,7 @@ type BrokerConfig struct {
 	// UseServerSideResetOffset: reset consumer offsets on the broker.
 	UseServerSideResetOffset bool `prop:"useServerSideResetOffset" def:"true" is:"live"`
 	// ConsumerOffsetUpdateVersionStep: offset commits per new data version.
-	ConsumerOffsetUpdateVersionStep int64 `prop:"consumerOffsetUpdateVersionStep" def:"500" is:"1.. live"`
+	ConsumerOffsetUpdateVersionStep int64 `prop:"consumerOffsetUpdateVersionStep" def:"500" is:"1.. live" unit:"count"`
 	// DelayOffsetUpdateVersionStep: delay offset updates per new data version.
 	DelayOffsetUpdateVersionStep int64 `prop:"delayOffsetUpdateVersionStep" def:"200" is:"1.."`
 	// LockInStrictMode: queue locks need all replicas of a quorum, not one.
@@ -404,20 +403,20 @@ type BrokerConfig struct {
 	// FetchControllerAddrByDnsLookup: resolve controllerAddr by DNS again and again.
 	FetchControllerAddrByDnsLookup bool `prop:"fetchControllerAddrByDnsLookup" is:"live"`
 	// SyncBrokerMetadataPeriod: milliseconds between look-ups of the own role.
-	SyncBrokerMetadataPeriod int64 `prop:"syncBrokerMetadataPeriod" def:"5000" is:"1.."`
+	SyncBrokerMetadataPeriod int64 `prop:"syncBrokerMetadataPeriod" def:"5000" is:"1.." unit:"ms"`
 	// CheckSyncStateSetPeriod: milliseconds between checks of the SyncStateSet.
 	CheckSyncStateSetPeriod int64 `prop:"checkSyncStateSetPeriod" def:"5000" is:"1.."`
 	// SyncControllerMetadataPeriod: milliseconds between look-ups of the active controller.
-	SyncControllerMetadataPeriod int64 `prop:"syncControllerMetadataPeriod" def:"10000" is:"1.."`
+	SyncControllerMetadataPeriod int64 `prop:"syncControllerMetadataPeriod" def:"10000" is:"1.." unit:"ms"`
 	// ControllerHeartBeatTimeoutMills: milliseconds without heartbeat until the controller drops this
 	// broker. Java: 10000.
-	ControllerHeartBeatTimeoutMills int64 `prop:"controllerHeartBeatTimeoutMills" def:"2500" is:"1.. live"`
+	ControllerHeartBeatTimeoutMills int64 `prop:"controllerHeartBeatTimeoutMills" def:"2500" is:"1.. live" unit:"ms"`
 	// ValidateSystemTopicWhenUpdateTopic: refuse UPDATE_AND_CREATE_TOPIC for system topics.
 	ValidateSystemTopicWhenUpdateTopic bool `prop:"validateSystemTopicWhenUpdateTopic" def:"true" is:"live"`
 	// UseMessageFilterForNotification: a notification waits for a message that passes its filter.
 	UseMessageFilterForNotification bool `prop:"useMessageFilterForNotification" def:"true" is:"live"`
-	// MaxMessageFilterNumForNotification: with more messages in a queue, it does not look at them.
-	MaxMessageFilterNumForNotification int `prop:"maxMessageFilterNumForNotification" def:"64" is:"0.. live"`
+	// MaxMessageFilterNumForNotification: waiting messages of a queue above which a notification does not filter them.
+	MaxMessageFilterNumForNotification int `prop:"maxMessageFilterNumForNotification" def:"64" is:"0.. live" unit:"count"`
 	// PopReviveConcurrency: messages that are revived from RocksDB at a time.
 	PopReviveConcurrency int `prop:"popReviveConcurrency" def:"32"`
 	// PopReviveSkipIfGroupAbsent: drop those of deleted groups.
@@ -441,7 +440,7 @@ type BrokerConfig struct {
 	// PopOrderLockTimerTicksPerWheel: its slots.
 	PopOrderLockTimerTicksPerWheel int `prop:"popOrderLockTimerTicksPerWheel" def:"512"`
 	// BrokerElectionPriority: the smallest value is elected first.
-	BrokerElectionPriority int `prop:"brokerElectionPriority" def:"2147483647" is:"live"`
+	BrokerElectionPriority int `prop:"brokerElectionPriority" def:"2147483647" is:"live" unit:"-"`
 	// UseStaticSubscription: take subscriptions from the group's configuration, not from heartbeats.
 	UseStaticSubscription bool `prop:"useStaticSubscription" is:"live"`
 
@@ -450,19 +449,19 @@ type BrokerConfig struct {
 	// MetricsExporterType: how metrics leave; the numbers 0 to 3 are taken too.
 	MetricsExporterType MetricsExporterType `prop:"metricsExporterType" def:"DISABLE"`
 	// MetricsOtelCardinalityLimit: label sets per metric.
-	MetricsOtelCardinalityLimit int `prop:"metricsOtelCardinalityLimit" def:"50000" is:"1.."`
+	MetricsOtelCardinalityLimit int `prop:"metricsOtelCardinalityLimit" def:"50000" is:"1.." unit:"count"`
 	// MetricsGrpcExporterTarget: OTLP address.
 	MetricsGrpcExporterTarget string `prop:"metricsGrpcExporterTarget"`
 	// MetricsGrpcExporterHeader: OTLP headers as "k:v,k:v".
 	MetricsGrpcExporterHeader string `prop:"metricsGrpcExporterHeader" is:"secret"`
 	// MetricGrpcExporterTimeOutInMills: milliseconds an OTLP export may take.
-	MetricGrpcExporterTimeOutInMills int64 `prop:"metricGrpcExporterTimeOutInMills" def:"3000" is:"1.."`
+	MetricGrpcExporterTimeOutInMills int64 `prop:"metricGrpcExporterTimeOutInMills" def:"3000" is:"1.." unit:"ms"`
 	// MetricGrpcExporterIntervalInMills: milliseconds between OTLP exports.
-	MetricGrpcExporterIntervalInMills int64 `prop:"metricGrpcExporterIntervalInMills" def:"60000" is:"1.."`
+	MetricGrpcExporterIntervalInMills int64 `prop:"metricGrpcExporterIntervalInMills" def:"60000" is:"1.." unit:"ms"`
 	// MetricLoggingExporterIntervalInMills: milliseconds between metric log lines.
-	MetricLoggingExporterIntervalInMills int64 `prop:"metricLoggingExporterIntervalInMills" def:"10000" is:"1.."`
+	MetricLoggingExporterIntervalInMills int64 `prop:"metricLoggingExporterIntervalInMills" def:"10000" is:"1.." unit:"ms"`
 	// MetricsPromExporterPort: port of the Prometheus page.
-	MetricsPromExporterPort int `prop:"metricsPromExporterPort" def:"5557" is:"..65535"`
+	MetricsPromExporterPort int `prop:"metricsPromExporterPort" def:"5557" is:"..65535" unit:"-"`
 	// MetricsPromExporterHost: address of the Prometheus page; empty means brokerIP1.
 	MetricsPromExporterHost string `prop:"metricsPromExporterHost"`
 	// MetricsLabel: labels added to every metric as "k:v,k:v".
@@ -481,21 +480,21 @@ type BrokerConfig struct {
 	// Clients, cold reads, registration.
 
 	// ChannelExpiredTimeout: milliseconds without heartbeat until a client is dropped.
-	ChannelExpiredTimeout int64 `prop:"channelExpiredTimeout" def:"120000" is:"1.."`
+	ChannelExpiredTimeout int64 `prop:"channelExpiredTimeout" def:"120000" is:"1.." unit:"ms"`
 	// SubscriptionExpiredTimeout: milliseconds until the subscription of a gone consumer is dropped.
-	SubscriptionExpiredTimeout int64 `prop:"subscriptionExpiredTimeout" def:"600000" is:"1.. live"`
+	SubscriptionExpiredTimeout int64 `prop:"subscriptionExpiredTimeout" def:"600000" is:"1.. live" unit:"ms"`
 	// EstimateAccumulation: estimate the lag of tag subscriptions instead of counting.
 	EstimateAccumulation bool `prop:"estimateAccumulation" def:"true" is:"live"`
 	// ColdCtrStrategyEnable: adapt the cold-read limits.
 	ColdCtrStrategyEnable bool `prop:"coldCtrStrategyEnable" is:"live"`
-	// UsePIDColdCtrStrategy: adapt them by PID control.
+	// UsePIDColdCtrStrategy: adapt the limits of cold reads by PID control.
 	UsePIDColdCtrStrategy bool `prop:"usePIDColdCtrStrategy" def:"true"`
 	// CgColdReadThreshold: bytes of cold reads per second and group.
-	CgColdReadThreshold int64 `prop:"cgColdReadThreshold" def:"3145728" is:"1.. live"`
+	CgColdReadThreshold int64 `prop:"cgColdReadThreshold" def:"3145728" is:"1.. live" unit:"bytes/s"`
 	// GlobalColdReadThreshold: bytes of cold reads per second in all.
-	GlobalColdReadThreshold int64 `prop:"globalColdReadThreshold" def:"104857600" is:"1.. live"`
+	GlobalColdReadThreshold int64 `prop:"globalColdReadThreshold" def:"104857600" is:"1.. live" unit:"bytes/s"`
 	// FetchNamesrvAddrInterval: milliseconds between look-ups at the address server.
-	FetchNamesrvAddrInterval int64 `prop:"fetchNamesrvAddrInterval" def:"10000" is:"1.."`
+	FetchNamesrvAddrInterval int64 `prop:"fetchNamesrvAddrInterval" def:"10000" is:"1.." unit:"ms"`
 	// PopResponseReturnActualRetryTopic: POP answers name the retry topic instead of the original one.
 	PopResponseReturnActualRetryTopic bool `prop:"popResponseReturnActualRetryTopic" is:"live"`
 	// EnableSingleTopicRegister: register changed topics one by one.
@@ -505,7 +504,7 @@ type BrokerConfig struct {
 	// EnableSplitRegistration: register in several requests.
 	EnableSplitRegistration bool `prop:"enableSplitRegistration"`
 	// PopInflightMessageThreshold: unacked messages per topic and group for enablePopMessageThreshold.
-	PopInflightMessageThreshold int64 `prop:"popInflightMessageThreshold" def:"10000" is:"1.. live"`
+	PopInflightMessageThreshold int64 `prop:"popInflightMessageThreshold" def:"10000" is:"1.. live" unit:"count"`
 	// EnablePopMessageThreshold: stop POP when popInflightMessageThreshold is reached.
 	EnablePopMessageThreshold bool `prop:"enablePopMessageThreshold" is:"live"`
 	// EnableFastChannelEventProcess: handle connection events of clients on their own worker.
@@ -516,8 +515,7 @@ type BrokerConfig struct {
 	PrintChannelGroupsMinNum int `prop:"printChannelGroupsMinNum" def:"5" is:"1.. live"`
 	// SplitRegistrationSize: topics per request of enableSplitRegistration.
 	SplitRegistrationSize int `prop:"splitRegistrationSize" def:"800" is:"1.."`
-	// ConfigBlackList: keys, ';' between, that UPDATE_BROKER_CONFIG refuses besides the built-in ones (see
-	// BlackList).
+	// ConfigBlackList: keys, ';' between, that UPDATE_BROKER_CONFIG refuses besides the built-in ones.
 	ConfigBlackList string `prop:"configBlackList" def:"configBlackList;brokerConfigPath" is:"fixed"`
 	// SkipWhenCKRePutReachMaxTimes: drop a checkpoint stored again too often instead of going on.
 	SkipWhenCKRePutReachMaxTimes bool `prop:"skipWhenCKRePutReachMaxTimes" is:"live"`
@@ -544,7 +542,7 @@ type BrokerConfig struct {
 
 	// PopPollingMapExpireTimeSeconds: seconds an idle combination of popPollingMapSize is kept. After 5.3.3.
 	PopPollingMapExpireTimeSeconds int `prop:"popPollingMapExpireTimeSeconds" def:"600" is:"1.."`
-	// EnableRemotingMetrics: export remoting metrics. After 5.3.3, as the next seven.
+	// EnableRemotingMetrics: export remoting metrics.
 	EnableRemotingMetrics bool `prop:"enableRemotingMetrics" def:"true" is:"live"`
 	// EnableMessageStoreMetrics: export store metrics.
 	EnableMessageStoreMetrics bool `prop:"enableMessageStoreMetrics" def:"true" is:"live"`

@@ -10,13 +10,15 @@
 //	def:"text"    default as it would stand in a file; without it zero or set by the Default… functions
 //	one:"a|b"     the only values
 //	old:"key"     another key that is read as this one (name in 4.9, or Java's setter name)
+//	unit:"ms"     unit of a number that has an effect; "-" if it has none
 //	is:"…"        words, blank between:
 //	    lo..hi      range of a number; without it from 0 to the largest int or long
 //	    live        a change takes effect at once: whoever uses it asks the Set each time
 //	    fixed       never changed by command, whatever configBlackList says: paths, credentials, TLS
 //	    secret      printed as ******
 //
-// Numbers keep Java's units, said in each comment; int is Java's int (32 bits), int64 its long.
+// A field's comment is the key's text in docs/reference/keys.md, so it must make sense alone. Numbers keep Java's units;
+// int is Java's int (32 bits), int64 its long.
 //
 // # Files
 //

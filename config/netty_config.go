@@ -9,7 +9,7 @@ type NettyServerConfig struct {
 	// BindAddress: address to listen on.
 	BindAddress string `prop:"bindAddress" def:"0.0.0.0"`
 	// ListenPort: port to listen on; broker 10911, name server 9876. The broker's fast port is this minus 2.
-	ListenPort int `prop:"listenPort" is:"..65535"`
+	ListenPort int `prop:"listenPort" is:"..65535" unit:"-"`
 	// ServerWorkerThreads: Java: netty workers behind the selectors.
 	ServerWorkerThreads int `prop:"serverWorkerThreads" def:"8" is:"1.."`
 	// ServerCallbackExecutorThreads: Java: workers for callbacks; 0 means 4.
@@ -21,26 +21,26 @@ type NettyServerConfig struct {
 	// ServerAsyncSemaphoreValue: asynchronous requests to clients under way.
 	ServerAsyncSemaphoreValue int `prop:"serverAsyncSemaphoreValue" def:"64" is:"1.."`
 	// ServerChannelMaxIdleTimeSeconds: seconds without traffic until a connection is closed.
-	ServerChannelMaxIdleTimeSeconds int `prop:"serverChannelMaxIdleTimeSeconds" def:"120" is:"1.. live"`
+	ServerChannelMaxIdleTimeSeconds int `prop:"serverChannelMaxIdleTimeSeconds" def:"120" is:"1.. live" unit:"s"`
 	// ServerSocketSndBufSize: bytes of the kernel's send buffer; 0 leaves it to the kernel.
-	ServerSocketSndBufSize int `prop:"serverSocketSndBufSize"`
+	ServerSocketSndBufSize int `prop:"serverSocketSndBufSize" unit:"bytes"`
 	// ServerSocketRcvBufSize: bytes of the kernel's receive buffer; 0 leaves it to the kernel.
-	ServerSocketRcvBufSize int `prop:"serverSocketRcvBufSize"`
+	ServerSocketRcvBufSize int `prop:"serverSocketRcvBufSize" unit:"bytes"`
 	// WriteBufferHighWaterMark: bytes waiting for a connection from which it counts as not writable; 0 =
 	// netty's 64 KiB.
 	WriteBufferHighWaterMark int `prop:"writeBufferHighWaterMark"`
 	// WriteBufferLowWaterMark: bytes from which it counts as writable again; 0 = netty's 32 KiB.
 	WriteBufferLowWaterMark int `prop:"writeBufferLowWaterMark"`
 	// ServerSocketBacklog: connections waiting to be accepted.
-	ServerSocketBacklog int `prop:"serverSocketBacklog" def:"1024" is:"1.."`
+	ServerSocketBacklog int `prop:"serverSocketBacklog" def:"1024" is:"1.." unit:"count"`
 	// ServerNettyWorkerGroupEnable: Java: requests leave the selector threads.
 	ServerNettyWorkerGroupEnable bool `prop:"serverNettyWorkerGroupEnable" def:"true"`
 	// ServerPooledByteBufAllocatorEnable: Java: pooled buffers.
 	ServerPooledByteBufAllocatorEnable bool `prop:"serverPooledByteBufAllocatorEnable" def:"true"`
 	// EnableShutdownGracefully: tell clients to go away before the end (GO_AWAY).
 	EnableShutdownGracefully bool `prop:"enableShutdownGracefully"`
-	// ShutdownWaitTimeSeconds: seconds clients get for that.
-	ShutdownWaitTimeSeconds int `prop:"shutdownWaitTimeSeconds" def:"30"`
+	// ShutdownWaitTimeSeconds: time that clients get to leave with enableShutdownGracefully.
+	ShutdownWaitTimeSeconds int `prop:"shutdownWaitTimeSeconds" def:"30" unit:"s"`
 	// UseEpollNativeSelector: Java: native epoll. Here see reactor.
 	UseEpollNativeSelector bool `prop:"useEpollNativeSelector"`
 }
@@ -57,7 +57,7 @@ type NettyClientConfig struct {
 	// ClientAsyncSemaphoreValue: asynchronous requests under way.
 	ClientAsyncSemaphoreValue int `prop:"clientAsyncSemaphoreValue" def:"65535" is:"1.."`
 	// ConnectTimeoutMillis: milliseconds a connection may take to open.
-	ConnectTimeoutMillis int `prop:"connectTimeoutMillis" def:"3000" is:"1.."`
+	ConnectTimeoutMillis int `prop:"connectTimeoutMillis" def:"3000" is:"1.." unit:"ms"`
 	// ChannelNotActiveInterval: milliseconds; unused in 5.x.
 	ChannelNotActiveInterval int64 `prop:"channelNotActiveInterval" def:"60000" is:"1.."`
 	// IsScanAvailableNameSrv: keep testing which name servers answer.

@@ -14,29 +14,29 @@ type ProxyConfig struct {
 	ProxyName string `prop:"proxyName"`
 	// NamesrvDomain: host or host:port of an address server, whose list replaces namesrvAddr.
 	NamesrvDomain string `prop:"namesrvDomain"`
-	// NamesrvDomainSubgroup: path below /rocketmq/ there; empty means nsaddr.
+	// NamesrvDomainSubgroup: path below /rocketmq/ at the address server; empty means nsaddr.
 	NamesrvDomainSubgroup string `prop:"namesrvDomainSubgroup"`
 	// RocketMQClusterName: the cluster whose brokers hold users, policies and consumer groups.
 	RocketMQClusterName string `prop:"rocketMQClusterName" def:"DefaultCluster"`
 
 	// GrpcServerPort: port of the gRPC service; 0 takes a free one.
-	GrpcServerPort int `prop:"grpcServerPort" def:"8081" is:"..65535"`
+	GrpcServerPort int `prop:"grpcServerPort" def:"8081" is:"..65535" unit:"-"`
 	// GrpcAccessAddr: "host" or "host:port" in gRPC routes; empty means the address that the client dialled. Not in Java.
 	GrpcAccessAddr string `prop:"grpcAccessAddr"`
 	// UseEndpointPortFromRequest: false puts grpcServerPort in routes instead of the dialled port. Java's default is false.
 	UseEndpointPortFromRequest bool `prop:"useEndpointPortFromRequest" def:"true"`
 	// RemotingListenPort: port for remoting clients; 0 takes a free one.
-	RemotingListenPort int `prop:"remotingListenPort" def:"8080" is:"..65535"`
+	RemotingListenPort int `prop:"remotingListenPort" def:"8080" is:"..65535" unit:"-"`
 	// RemotingAccessAddr: "host" or "host:port" in remoting routes; empty means the address that the connection reached.
 	RemotingAccessAddr string `prop:"remotingAccessAddr"`
 	// GrpcShutdownTimeSeconds: how long a stop waits for requests in progress.
-	GrpcShutdownTimeSeconds int64 `prop:"grpcShutdownTimeSeconds" def:"30" is:"..86400"`
+	GrpcShutdownTimeSeconds int64 `prop:"grpcShutdownTimeSeconds" def:"30" is:"..86400" unit:"s"`
 
-	// TlsTestModeEnable: use a self-signed certificate instead of the two files below.
+	// TlsTestModeEnable: use a self-signed certificate instead of tlsCertPath and tlsKeyPath.
 	TlsTestModeEnable bool `prop:"tlsTestModeEnable" def:"true"`
 	// TlsKeyPath: PEM file of the private key.
 	TlsKeyPath string `prop:"tlsKeyPath"`
-	// TlsKeyPassword: its password, if it is encrypted.
+	// TlsKeyPassword: password of tlsKeyPath.
 	TlsKeyPassword string `prop:"tlsKeyPassword" is:"secret"`
 	// TlsCertPath: PEM file of the certificate chain.
 	TlsCertPath string `prop:"tlsCertPath"`
@@ -46,15 +46,15 @@ type ProxyConfig struct {
 	EnableAclRpcHookForClusterMode bool `prop:"enableAclRpcHookForClusterMode"`
 
 	// GrpcMaxInboundMessageSize: bytes of one gRPC request.
-	GrpcMaxInboundMessageSize int `prop:"grpcMaxInboundMessageSize" def:"136314880" is:"1.."`
+	GrpcMaxInboundMessageSize int `prop:"grpcMaxInboundMessageSize" def:"136314880" is:"1.." unit:"bytes"`
 	// MaxMessageSize: bytes of a message body; 0 means no limit.
-	MaxMessageSize int `prop:"maxMessageSize" def:"4194304"`
+	MaxMessageSize int `prop:"maxMessageSize" def:"4194304" unit:"bytes"`
 	// EnableMessageBodyEmptyCheck: refuse messages without a body.
 	EnableMessageBodyEmptyCheck bool `prop:"enableMessageBodyEmptyCheck" def:"true"`
 	// MaxUserPropertySize: bytes of all user properties of a message.
-	MaxUserPropertySize int `prop:"maxUserPropertySize" def:"16384"`
+	MaxUserPropertySize int `prop:"maxUserPropertySize" def:"16384" unit:"bytes"`
 	// UserPropertyMaxNum: user properties of a message.
-	UserPropertyMaxNum int `prop:"userPropertyMaxNum" def:"128"`
+	UserPropertyMaxNum int `prop:"userPropertyMaxNum" def:"128" unit:"count"`
 	// GrpcMaxConcurrentCallsPerConnection: calls at a time on one connection.
 	GrpcMaxConcurrentCallsPerConnection int `prop:"grpcMaxConcurrentCallsPerConnection" def:"2147483647"`
 	// GrpcServerPermitKeepAliveTimeMillis: least ms between a client's pings.
@@ -62,25 +62,25 @@ type ProxyConfig struct {
 	// GrpcServerPermitKeepAliveWithoutCalls: allow pings on a connection without calls.
 	GrpcServerPermitKeepAliveWithoutCalls bool `prop:"grpcServerPermitKeepAliveWithoutCalls" def:"true"`
 	// ReturnHandleGroupThreadPoolNums: threads that give back the messages of clients that left.
-	ReturnHandleGroupThreadPoolNums int `prop:"returnHandleGroupThreadPoolNums" def:"2"`
+	ReturnHandleGroupThreadPoolNums int `prop:"returnHandleGroupThreadPoolNums" def:"2" unit:"count"`
 	// MaxLiteRenewNumPerChannel: unacknowledged lite messages of one client.
 	MaxLiteRenewNumPerChannel int `prop:"maxLiteRenewNumPerChannel" def:"100"`
 	// MaxSyncLiteSubscriptionRate: changes of lite subscriptions per second.
 	MaxSyncLiteSubscriptionRate int `prop:"maxSyncLiteSubscriptionRate" def:"5000"`
 	// MaxLiteTopicSize: bytes of a lite topic's name.
-	MaxLiteTopicSize int `prop:"maxLiteTopicSize" def:"64" is:"1.."`
+	MaxLiteTopicSize int `prop:"maxLiteTopicSize" def:"64" is:"1.." unit:"bytes"`
 	// MaxMessageGroupSize: bytes of a FIFO message's group; 0 means no limit.
-	MaxMessageGroupSize int `prop:"maxMessageGroupSize" def:"64"`
+	MaxMessageGroupSize int `prop:"maxMessageGroupSize" def:"64" unit:"bytes"`
 	// DefaultInvisibleTimeMills: invisible time of messages that the proxy renews.
-	DefaultInvisibleTimeMills int64 `prop:"defaultInvisibleTimeMills" def:"60000" is:"1.."`
+	DefaultInvisibleTimeMills int64 `prop:"defaultInvisibleTimeMills" def:"60000" is:"1.." unit:"ms"`
 	// MinInvisibleTimeMillsForRecv: shortest invisible time of a receive.
-	MinInvisibleTimeMillsForRecv int64 `prop:"minInvisibleTimeMillsForRecv" def:"10000"`
+	MinInvisibleTimeMillsForRecv int64 `prop:"minInvisibleTimeMillsForRecv" def:"10000" unit:"ms"`
 	// MaxInvisibleTimeMills: longest invisible time; 0 means no limit.
-	MaxInvisibleTimeMills int64 `prop:"maxInvisibleTimeMills" def:"43200000"`
+	MaxInvisibleTimeMills int64 `prop:"maxInvisibleTimeMills" def:"43200000" unit:"ms"`
 	// MaxDelayTimeMills: longest delay of a message; 0 means no limit.
-	MaxDelayTimeMills int64 `prop:"maxDelayTimeMills" def:"86400000"`
+	MaxDelayTimeMills int64 `prop:"maxDelayTimeMills" def:"86400000" unit:"ms"`
 	// MaxTransactionRecoverySecond: longest time to the first check-back that a message may ask for.
-	MaxTransactionRecoverySecond int64 `prop:"maxTransactionRecoverySecond" def:"3600"`
+	MaxTransactionRecoverySecond int64 `prop:"maxTransactionRecoverySecond" def:"3600" unit:"s"`
 	// EnableTopicMessageTypeCheck: refuse a message whose type differs from its topic's.
 	EnableTopicMessageTypeCheck bool `prop:"enableTopicMessageTypeCheck" def:"true"`
 	// UseDelayLevel: round delivery times to messageDelayLevel instead of using the timer.
@@ -89,71 +89,71 @@ type ProxyConfig struct {
 	MessageDelayLevel string `prop:"messageDelayLevel"`
 
 	// GrpcClientProducerMaxAttempts: attempts that producers are told to make.
-	GrpcClientProducerMaxAttempts int `prop:"grpcClientProducerMaxAttempts" def:"3" is:"1.."`
-	// GrpcClientProducerBackoffInitialMillis: their first pause.
-	GrpcClientProducerBackoffInitialMillis int64 `prop:"grpcClientProducerBackoffInitialMillis" def:"10"`
-	// GrpcClientProducerBackoffMaxMillis: their longest pause.
-	GrpcClientProducerBackoffMaxMillis int64 `prop:"grpcClientProducerBackoffMaxMillis" def:"1000"`
-	// GrpcClientProducerBackoffMultiplier: growth of the pause.
-	GrpcClientProducerBackoffMultiplier int `prop:"grpcClientProducerBackoffMultiplier" def:"2"`
+	GrpcClientProducerMaxAttempts int `prop:"grpcClientProducerMaxAttempts" def:"3" is:"1.." unit:"count"`
+	// GrpcClientProducerBackoffInitialMillis: first pause between the attempts of a gRPC producer.
+	GrpcClientProducerBackoffInitialMillis int64 `prop:"grpcClientProducerBackoffInitialMillis" def:"10" unit:"ms"`
+	// GrpcClientProducerBackoffMaxMillis: longest pause between the attempts of a gRPC producer.
+	GrpcClientProducerBackoffMaxMillis int64 `prop:"grpcClientProducerBackoffMaxMillis" def:"1000" unit:"ms"`
+	// GrpcClientProducerBackoffMultiplier: growth of the pause between the attempts of a gRPC producer.
+	GrpcClientProducerBackoffMultiplier int `prop:"grpcClientProducerBackoffMultiplier" def:"2" unit:"-"`
 	// GrpcClientConsumerMinLongPollingTimeoutMillis: shortest long poll.
-	GrpcClientConsumerMinLongPollingTimeoutMillis int64 `prop:"grpcClientConsumerMinLongPollingTimeoutMillis" def:"5000"`
+	GrpcClientConsumerMinLongPollingTimeoutMillis int64 `prop:"grpcClientConsumerMinLongPollingTimeoutMillis" def:"5000" unit:"ms"`
 	// GrpcClientConsumerMaxLongPollingTimeoutMillis: longest long poll.
-	GrpcClientConsumerMaxLongPollingTimeoutMillis int64 `prop:"grpcClientConsumerMaxLongPollingTimeoutMillis" def:"20000"`
+	GrpcClientConsumerMaxLongPollingTimeoutMillis int64 `prop:"grpcClientConsumerMaxLongPollingTimeoutMillis" def:"20000" unit:"ms"`
 	// GrpcClientConsumerLongPollingBatchSize: messages that push consumers are told to ask for.
-	GrpcClientConsumerLongPollingBatchSize int `prop:"grpcClientConsumerLongPollingBatchSize" def:"32" is:"1.."`
+	GrpcClientConsumerLongPollingBatchSize int `prop:"grpcClientConsumerLongPollingBatchSize" def:"32" is:"1.." unit:"count"`
 	// LongPollingReserveTimeInMillis: how long before the client's deadline a long poll ends.
-	LongPollingReserveTimeInMillis int64 `prop:"longPollingReserveTimeInMillis" def:"100"`
+	LongPollingReserveTimeInMillis int64 `prop:"longPollingReserveTimeInMillis" def:"100" unit:"ms"`
 	// GrpcClientIdleTimeMills: time without calls until a gRPC connection is closed.
-	GrpcClientIdleTimeMills int64 `prop:"grpcClientIdleTimeMills" def:"120000" is:"1.."`
+	GrpcClientIdleTimeMills int64 `prop:"grpcClientIdleTimeMills" def:"120000" is:"1.." unit:"ms"`
 	// ChannelExpiredTimeout: milliseconds without a heartbeat until a client is dropped.
-	ChannelExpiredTimeout int64 `prop:"channelExpiredTimeout" def:"120000" is:"1.."`
+	ChannelExpiredTimeout int64 `prop:"channelExpiredTimeout" def:"120000" is:"1.." unit:"ms"`
 	// GrpcProxyRelayRequestTimeoutInSeconds: how long a client may take to answer a diagnostic request.
-	GrpcProxyRelayRequestTimeoutInSeconds int64 `prop:"grpcProxyRelayRequestTimeoutInSeconds" def:"5" is:"1..86400"`
+	GrpcProxyRelayRequestTimeoutInSeconds int64 `prop:"grpcProxyRelayRequestTimeoutInSeconds" def:"5" is:"1..86400" unit:"s"`
 
 	// EnableProxyAutoRenew: extend the invisible time of push consumers' messages.
 	EnableProxyAutoRenew bool `prop:"enableProxyAutoRenew" def:"true"`
 	// MaxRenewRetryTimes: failed renewals until a message is given up.
-	MaxRenewRetryTimes int `prop:"maxRenewRetryTimes" def:"3"`
+	MaxRenewRetryTimes int `prop:"maxRenewRetryTimes" def:"3" unit:"count"`
 	// RenewAheadTimeMillis: how long before its end an invisible time is extended.
-	RenewAheadTimeMillis int64 `prop:"renewAheadTimeMillis" def:"10000"`
+	RenewAheadTimeMillis int64 `prop:"renewAheadTimeMillis" def:"10000" unit:"ms"`
 	// RenewMaxTimeMillis: how long a message is renewed.
-	RenewMaxTimeMillis int64 `prop:"renewMaxTimeMillis" def:"10800000"`
+	RenewMaxTimeMillis int64 `prop:"renewMaxTimeMillis" def:"10800000" unit:"ms"`
 	// RenewSchedulePeriodMillis: time between scans for due renewals.
-	RenewSchedulePeriodMillis int64 `prop:"renewSchedulePeriodMillis" def:"5000" is:"1.."`
+	RenewSchedulePeriodMillis int64 `prop:"renewSchedulePeriodMillis" def:"5000" is:"1.." unit:"ms"`
 	// InvisibleTimeMillisWhenClear: invisible time left to the messages of a consumer that has gone.
-	InvisibleTimeMillisWhenClear int64 `prop:"invisibleTimeMillisWhenClear" def:"1000"`
+	InvisibleTimeMillisWhenClear int64 `prop:"invisibleTimeMillisWhenClear" def:"1000" unit:"ms"`
 
 	// TopicRouteServiceCacheRefreshSeconds: age at which a route is read again.
-	TopicRouteServiceCacheRefreshSeconds int `prop:"topicRouteServiceCacheRefreshSeconds" def:"20" is:"1.."`
-	// TopicRouteServiceCacheExpiredSeconds: age at which it is no longer used.
-	TopicRouteServiceCacheExpiredSeconds int `prop:"topicRouteServiceCacheExpiredSeconds" def:"300" is:"1.."`
-	// TopicRouteServiceCacheMaxNum: entries of that cache.
-	TopicRouteServiceCacheMaxNum int `prop:"topicRouteServiceCacheMaxNum" def:"20000" is:"1.."`
+	TopicRouteServiceCacheRefreshSeconds int `prop:"topicRouteServiceCacheRefreshSeconds" def:"20" is:"1.." unit:"s"`
+	// TopicRouteServiceCacheExpiredSeconds: age at which a cached route is no longer used.
+	TopicRouteServiceCacheExpiredSeconds int `prop:"topicRouteServiceCacheExpiredSeconds" def:"300" is:"1.." unit:"s"`
+	// TopicRouteServiceCacheMaxNum: entries of the route cache.
+	TopicRouteServiceCacheMaxNum int `prop:"topicRouteServiceCacheMaxNum" def:"20000" is:"1.." unit:"count"`
 	// TopicConfigCacheRefreshSeconds: age at which a topic's type is read again.
-	TopicConfigCacheRefreshSeconds int `prop:"topicConfigCacheRefreshSeconds" def:"20" is:"1.."`
-	// TopicConfigCacheExpiredSeconds: age at which it is no longer used.
-	TopicConfigCacheExpiredSeconds int `prop:"topicConfigCacheExpiredSeconds" def:"300" is:"1.."`
-	// TopicConfigCacheMaxNum: entries of that cache.
-	TopicConfigCacheMaxNum int `prop:"topicConfigCacheMaxNum" def:"20000" is:"1.."`
+	TopicConfigCacheRefreshSeconds int `prop:"topicConfigCacheRefreshSeconds" def:"20" is:"1.." unit:"s"`
+	// TopicConfigCacheExpiredSeconds: age at which a cached topic type is no longer used.
+	TopicConfigCacheExpiredSeconds int `prop:"topicConfigCacheExpiredSeconds" def:"300" is:"1.." unit:"s"`
+	// TopicConfigCacheMaxNum: entries of the topic type cache.
+	TopicConfigCacheMaxNum int `prop:"topicConfigCacheMaxNum" def:"20000" is:"1.." unit:"count"`
 	// SubscriptionGroupConfigCacheRefreshSeconds: age at which a consumer group is read again.
-	SubscriptionGroupConfigCacheRefreshSeconds int `prop:"subscriptionGroupConfigCacheRefreshSeconds" def:"20" is:"1.."`
-	// SubscriptionGroupConfigCacheExpiredSeconds: age at which it is no longer used.
-	SubscriptionGroupConfigCacheExpiredSeconds int `prop:"subscriptionGroupConfigCacheExpiredSeconds" def:"300" is:"1.."`
-	// SubscriptionGroupConfigCacheMaxNum: entries of that cache.
-	SubscriptionGroupConfigCacheMaxNum int `prop:"subscriptionGroupConfigCacheMaxNum" def:"20000" is:"1.."`
+	SubscriptionGroupConfigCacheRefreshSeconds int `prop:"subscriptionGroupConfigCacheRefreshSeconds" def:"20" is:"1.." unit:"s"`
+	// SubscriptionGroupConfigCacheExpiredSeconds: age at which a cached consumer group is no longer used.
+	SubscriptionGroupConfigCacheExpiredSeconds int `prop:"subscriptionGroupConfigCacheExpiredSeconds" def:"300" is:"1.." unit:"s"`
+	// SubscriptionGroupConfigCacheMaxNum: entries of the consumer group cache.
+	SubscriptionGroupConfigCacheMaxNum int `prop:"subscriptionGroupConfigCacheMaxNum" def:"20000" is:"1.." unit:"count"`
 	// UserCacheRefreshSeconds: age at which a user is read again.
-	UserCacheRefreshSeconds int `prop:"userCacheRefreshSeconds" def:"20" is:"1.."`
-	// UserCacheExpiredSeconds: age at which it is no longer used.
-	UserCacheExpiredSeconds int `prop:"userCacheExpiredSeconds" def:"300" is:"1.."`
-	// UserCacheMaxNum: entries of that cache.
-	UserCacheMaxNum int `prop:"userCacheMaxNum" def:"20000" is:"1.."`
+	UserCacheRefreshSeconds int `prop:"userCacheRefreshSeconds" def:"20" is:"1.." unit:"s"`
+	// UserCacheExpiredSeconds: age at which a cached user is no longer used.
+	UserCacheExpiredSeconds int `prop:"userCacheExpiredSeconds" def:"300" is:"1.." unit:"s"`
+	// UserCacheMaxNum: entries of the user cache.
+	UserCacheMaxNum int `prop:"userCacheMaxNum" def:"20000" is:"1.." unit:"count"`
 	// AclCacheRefreshSeconds: age at which a user's policy is read again.
-	AclCacheRefreshSeconds int `prop:"aclCacheRefreshSeconds" def:"20" is:"1.."`
-	// AclCacheExpiredSeconds: age at which it is no longer used.
-	AclCacheExpiredSeconds int `prop:"aclCacheExpiredSeconds" def:"300" is:"1.."`
-	// AclCacheMaxNum: entries of that cache.
-	AclCacheMaxNum int `prop:"aclCacheMaxNum" def:"20000" is:"1.."`
+	AclCacheRefreshSeconds int `prop:"aclCacheRefreshSeconds" def:"20" is:"1.." unit:"s"`
+	// AclCacheExpiredSeconds: age at which a cached policy is no longer used.
+	AclCacheExpiredSeconds int `prop:"aclCacheExpiredSeconds" def:"300" is:"1.." unit:"s"`
+	// AclCacheMaxNum: entries of the policy cache.
+	AclCacheMaxNum int `prop:"aclCacheMaxNum" def:"20000" is:"1.." unit:"count"`
 }
 
 // idleProxyConfig holds the other keys of Java's ProxyConfig. support.go says why each has no effect.

@@ -6,11 +6,11 @@ package config
 type MessageStoreConfig struct {
 	// Directories.
 
-	// StorePathRootDir: root of all files of the store; $HOME/store.
+	// StorePathRootDir: root of all files of the store.
 	StorePathRootDir string `prop:"storePathRootDir" is:"fixed"`
 	// StorePathCommitLog: CommitLog directory, or several separated by ','; empty means root/commitlog.
 	StorePathCommitLog string `prop:"storePathCommitLog" is:"fixed"`
-	// StorePathDLedgerCommitLog: DLedger's log.
+	// StorePathDLedgerCommitLog: directory of DLedger's log; files there refuse the start until they are imported.
 	StorePathDLedgerCommitLog string `prop:"storePathDLedgerCommitLog" is:"fixed"`
 	// StorePathEpochFile: file of master epochs; empty means root/epochFileCheckpoint.
 	StorePathEpochFile string `prop:"storePathEpochFile" is:"fixed"`
@@ -19,18 +19,18 @@ type MessageStoreConfig struct {
 	// ReadOnlyCommitLogStorePaths: directories of storePathCommitLog that get no new files, ',' between.
 	ReadOnlyCommitLogStorePaths string `prop:"readOnlyCommitLogStorePaths" is:"fixed"`
 	// MappedFileSizeCommitLog: bytes of one CommitLog file; 1 GiB. Must fit the files that are there.
-	MappedFileSizeCommitLog int `prop:"mappedFileSizeCommitLog" def:"1073741824" is:"4096.."`
+	MappedFileSizeCommitLog int `prop:"mappedFileSizeCommitLog" def:"1073741824" is:"4096.." unit:"bytes"`
 
 	// Compacted topics.
 
 	// CompactionMappedFileSize: bytes of one file of a compacted log.
-	CompactionMappedFileSize int `prop:"compactionMappedFileSize" def:"104857600" is:"4096.."`
+	CompactionMappedFileSize int `prop:"compactionMappedFileSize" def:"104857600" is:"4096.." unit:"bytes"`
 	// CompactionCqMappedFileSize: bytes of one file of a compacted ConsumeQueue.
 	CompactionCqMappedFileSize int `prop:"compactionCqMappedFileSize" def:"10485760" is:"400.."`
 	// CompactionScheduleInternal: milliseconds between compactions.
-	CompactionScheduleInternal int `prop:"compactionScheduleInternal" def:"900000" is:"1.."`
+	CompactionScheduleInternal int `prop:"compactionScheduleInternal" def:"900000" is:"1.." unit:"ms"`
 	// MaxOffsetMapSize: bytes for the table of keys of one compaction.
-	MaxOffsetMapSize int `prop:"maxOffsetMapSize" def:"104857600" is:"1.."`
+	MaxOffsetMapSize int `prop:"maxOffsetMapSize" def:"104857600" is:"1.." unit:"bytes"`
 	// CompactionThreadNum: compactions at a time.
 	CompactionThreadNum int `prop:"compactionThreadNum" def:"6" is:"1.."`
 	// EnableCompaction: compact topics with cleanup.policy=COMPACTION.
@@ -39,13 +39,13 @@ type MessageStoreConfig struct {
 	// Timer messages.
 
 	// MappedFileSizeTimerLog: bytes of one timer log file.
-	MappedFileSizeTimerLog int `prop:"mappedFileSizeTimerLog" def:"104857600" is:"4096.."`
-	// TimerPrecisionMs: milliseconds of one slot of the timer wheel; only 1000 is in use.
-	TimerPrecisionMs int `prop:"timerPrecisionMs" def:"1000" is:"100..1000"`
+	MappedFileSizeTimerLog int `prop:"mappedFileSizeTimerLog" def:"104857600" is:"4096.." unit:"bytes"`
+	// TimerPrecisionMs: length of one slot of the timer wheel; it cannot change while messages wait.
+	TimerPrecisionMs int `prop:"timerPrecisionMs" def:"1000" is:"100..1000" unit:"ms"`
 	// TimerRollWindowSlot: slots a message may lie ahead before it is rolled over; 2 days of seconds.
-	TimerRollWindowSlot int `prop:"timerRollWindowSlot" def:"172800" is:"2.."`
+	TimerRollWindowSlot int `prop:"timerRollWindowSlot" def:"172800" is:"2.." unit:"count"`
 	// TimerFlushIntervalMs: milliseconds between flushes of the timer files.
-	TimerFlushIntervalMs int `prop:"timerFlushIntervalMs" def:"1000" is:"1.. live"`
+	TimerFlushIntervalMs int `prop:"timerFlushIntervalMs" def:"1000" is:"1.. live" unit:"ms"`
 	// TimerGetMessageThreadNum: workers that read due messages.
 	TimerGetMessageThreadNum int `prop:"timerGetMessageThreadNum" def:"3" is:"1.."`
 	// TimerPutMessageThreadNum: workers that store due messages.
@@ -57,7 +57,7 @@ type MessageStoreConfig struct {
 	// TimerInterceptDelayLevel: deliver delay levels by the timer wheel.
 	TimerInterceptDelayLevel bool `prop:"timerInterceptDelayLevel" is:"live"`
 	// TimerMaxDelaySec: seconds a message may be delayed; longer is refused. 3 days.
-	TimerMaxDelaySec int `prop:"timerMaxDelaySec" def:"259200" is:"1.. live"`
+	TimerMaxDelaySec int `prop:"timerMaxDelaySec" def:"259200" is:"1.. live" unit:"s"`
 	// TimerWheelEnable: deliver messages at an arbitrary time.
 	TimerWheelEnable bool `prop:"timerWheelEnable" def:"true"`
 	// DisappearTimeAfterStart: milliseconds after start during which the broker does not register and
@@ -76,11 +76,11 @@ type MessageStoreConfig struct {
 	// TimerEnableRetryUntilSuccess: try a due message again for ever.
 	TimerEnableRetryUntilSuccess bool `prop:"timerEnableRetryUntilSuccess" is:"live"`
 	// TimerCongestNumEachSlot: messages per slot above which new ones are refused by chance.
-	TimerCongestNumEachSlot int `prop:"timerCongestNumEachSlot" def:"2147483647" is:"1.. live"`
+	TimerCongestNumEachSlot int `prop:"timerCongestNumEachSlot" def:"2147483647" is:"1.. live" unit:"count"`
 	// TimerMetricSmallThreshold: distance metrics below it are not broken down.
 	TimerMetricSmallThreshold int `prop:"timerMetricSmallThreshold" def:"1000000" is:"live"`
 	// TimerProgressLogIntervalMs: milliseconds between progress lines.
-	TimerProgressLogIntervalMs int `prop:"timerProgressLogIntervalMs" def:"10000" is:"1.. live"`
+	TimerProgressLogIntervalMs int `prop:"timerProgressLogIntervalMs" def:"10000" is:"1.. live" unit:"ms"`
 
 	// Queues and indexes.
 
@@ -88,41 +88,41 @@ type MessageStoreConfig struct {
 	StoreType string `prop:"storeType" def:"default" one:"default|defaultRocksDB|combine"`
 	// MappedFileSizeConsumeQueue: bytes of one ConsumeQueue file, rounded up to a multiple of 20; 300000
 	// entries.
-	MappedFileSizeConsumeQueue int `prop:"mappedFileSizeConsumeQueue" def:"6000000" is:"20.."`
+	MappedFileSizeConsumeQueue int `prop:"mappedFileSizeConsumeQueue" def:"6000000" is:"20.." unit:"bytes"`
 	// EnableConsumeQueueExt: keep filter bits beside the ConsumeQueue.
 	EnableConsumeQueueExt bool `prop:"enableConsumeQueueExt"`
 	// MappedFileSizeConsumeQueueExt: bytes of one file of filter bits.
-	MappedFileSizeConsumeQueueExt int `prop:"mappedFileSizeConsumeQueueExt" def:"50331648" is:"1024.."`
+	MappedFileSizeConsumeQueueExt int `prop:"mappedFileSizeConsumeQueueExt" def:"50331648" is:"1024.." unit:"bytes"`
 	// MapperFileSizeBatchConsumeQueue: bytes of one batch ConsumeQueue file, rounded up to a multiple of 46.
-	MapperFileSizeBatchConsumeQueue int `prop:"mapperFileSizeBatchConsumeQueue" def:"13800000" is:"46.."`
+	MapperFileSizeBatchConsumeQueue int `prop:"mapperFileSizeBatchConsumeQueue" def:"13800000" is:"46.." unit:"bytes"`
 	// BitMapLengthConsumeQueueExt: filter bits per entry.
-	BitMapLengthConsumeQueueExt int `prop:"bitMapLengthConsumeQueueExt" def:"64" is:"8.."`
+	BitMapLengthConsumeQueueExt int `prop:"bitMapLengthConsumeQueueExt" def:"64" is:"8.." unit:"bits"`
 
 	// Flushing.
 
 	// FlushIntervalCommitLog: milliseconds between flushes with ASYNC_FLUSH.
-	FlushIntervalCommitLog int `prop:"flushIntervalCommitLog" def:"500" is:"1.. live"`
+	FlushIntervalCommitLog int `prop:"flushIntervalCommitLog" def:"500" is:"1.. live" unit:"ms"`
 	// CommitIntervalCommitLog: milliseconds between commits from the transient pool to the file.
-	CommitIntervalCommitLog int `prop:"commitIntervalCommitLog" def:"200" is:"1.. live"`
+	CommitIntervalCommitLog int `prop:"commitIntervalCommitLog" def:"200" is:"1.. live" unit:"ms"`
 	// MaxRecoveryCommitlogFiles: files looked at on recovery of the RocksDB ConsumeQueue.
 	MaxRecoveryCommitlogFiles int `prop:"maxRecoveryCommitlogFiles" def:"30" is:"1.."`
 	// DiskSpaceWarningLevelRatio: percent of disk used from which the broker refuses to write.
-	DiskSpaceWarningLevelRatio int `prop:"diskSpaceWarningLevelRatio" def:"90" is:"1..100 live"`
+	DiskSpaceWarningLevelRatio int `prop:"diskSpaceWarningLevelRatio" def:"90" is:"1..100 live" unit:"%"`
 	// DiskSpaceCleanForciblyRatio: percent of disk used from which expired or not, files go.
-	DiskSpaceCleanForciblyRatio int `prop:"diskSpaceCleanForciblyRatio" def:"85" is:"1..100 live"`
+	DiskSpaceCleanForciblyRatio int `prop:"diskSpaceCleanForciblyRatio" def:"85" is:"1..100 live" unit:"%"`
 	// UseReentrantLockWhenPutMessage: put lock that parks (true) or spins (false) in Java.
 	UseReentrantLockWhenPutMessage bool `prop:"useReentrantLockWhenPutMessage" def:"true"`
 	// FlushCommitLogTimed: flush at fixed times instead of on wake-up.
 	FlushCommitLogTimed bool `prop:"flushCommitLogTimed" def:"true" is:"live"`
 	// FlushIntervalConsumeQueue: milliseconds between flushes of the ConsumeQueues.
-	FlushIntervalConsumeQueue int `prop:"flushIntervalConsumeQueue" def:"1000" is:"1.. live"`
+	FlushIntervalConsumeQueue int `prop:"flushIntervalConsumeQueue" def:"1000" is:"1.. live" unit:"ms"`
 
 	// Cleaning.
 
 	// CleanResourceInterval: milliseconds between cleaning rounds.
-	CleanResourceInterval int `prop:"cleanResourceInterval" def:"10000" is:"1.. live"`
+	CleanResourceInterval int `prop:"cleanResourceInterval" def:"10000" is:"1.. live" unit:"ms"`
 	// DeleteCommitLogFilesInterval: milliseconds between two deletions of CommitLog files.
-	DeleteCommitLogFilesInterval int `prop:"deleteCommitLogFilesInterval" def:"100" is:"live"`
+	DeleteCommitLogFilesInterval int `prop:"deleteCommitLogFilesInterval" def:"100" is:"live" unit:"ms"`
 	// DeleteConsumeQueueFilesInterval: milliseconds between two deletions of ConsumeQueue files.
 	DeleteConsumeQueueFilesInterval int `prop:"deleteConsumeQueueFilesInterval" def:"100" is:"live"`
 	// DestroyMapedFileIntervalForcibly: milliseconds after which a file still in use is unmapped all the
@@ -133,93 +133,93 @@ type MessageStoreConfig struct {
 	// DeleteWhen: hours of day, ';' between, at which expired files go: "04" or "04;16".
 	DeleteWhen string `prop:"deleteWhen" def:"04" is:"live"`
 	// DiskMaxUsedSpaceRatio: percent of disk used from which expired files go at any hour.
-	DiskMaxUsedSpaceRatio int `prop:"diskMaxUsedSpaceRatio" def:"75" is:"1..100 live"`
-	// FileReservedTime: hours a file is kept after its last write.
-	FileReservedTime int `prop:"fileReservedTime" def:"72" is:"1.. live"`
+	DiskMaxUsedSpaceRatio int `prop:"diskMaxUsedSpaceRatio" def:"75" is:"1..100 live" unit:"%"`
+	// FileReservedTime: retention: hours that a log file is kept after its last write.
+	FileReservedTime int `prop:"fileReservedTime" def:"72" is:"1.. live" unit:"h"`
 	// DeleteFileBatchMax: files deleted in one round.
-	DeleteFileBatchMax int `prop:"deleteFileBatchMax" def:"10" is:"1.. live"`
+	DeleteFileBatchMax int `prop:"deleteFileBatchMax" def:"10" is:"1.. live" unit:"count"`
 	// PutMsgIndexHightWater: unused.
 	PutMsgIndexHightWater int `prop:"putMsgIndexHightWater" def:"600000"`
 
 	// Limits and recovery.
 
 	// MaxMessageSize: bytes of one message body; 4 MiB.
-	MaxMessageSize int `prop:"maxMessageSize" def:"4194304" is:"1.. live"`
+	MaxMessageSize int `prop:"maxMessageSize" def:"4194304" is:"1.. live" unit:"bytes"`
 	// MaxFilterMessageSize: bytes of ConsumeQueue entries one filtered pull may pass over.
-	MaxFilterMessageSize int `prop:"maxFilterMessageSize" def:"16000" is:"20.. live"`
+	MaxFilterMessageSize int `prop:"maxFilterMessageSize" def:"16000" is:"20.. live" unit:"bytes"`
 	// CheckCRCOnRecover: check body CRCs on recovery.
 	CheckCRCOnRecover bool `prop:"checkCRCOnRecover" def:"true"`
 	// FlushCommitLogLeastPages: pages of 4 KiB that make a flush of the CommitLog worth while.
-	FlushCommitLogLeastPages int `prop:"flushCommitLogLeastPages" def:"4" is:"live"`
-	// CommitCommitLogLeastPages: the same for commits from the transient pool.
-	CommitCommitLogLeastPages int `prop:"commitCommitLogLeastPages" def:"4" is:"live"`
+	FlushCommitLogLeastPages int `prop:"flushCommitLogLeastPages" def:"4" is:"live" unit:"pages"`
+	// CommitCommitLogLeastPages: pages of 4 KiB that make a commit from the transient pool worth while.
+	CommitCommitLogLeastPages int `prop:"commitCommitLogLeastPages" def:"4" is:"live" unit:"pages"`
 	// FlushLeastPagesWhenWarmMapedFile: pages written between flushes while a new file is warmed.
-	FlushLeastPagesWhenWarmMapedFile int `prop:"flushLeastPagesWhenWarmMapedFile" def:"4096" is:"1.. live"`
+	FlushLeastPagesWhenWarmMapedFile int `prop:"flushLeastPagesWhenWarmMapedFile" def:"4096" is:"1.. live" unit:"pages"`
 	// FlushConsumeQueueLeastPages: pages that make a flush of a ConsumeQueue worth while.
-	FlushConsumeQueueLeastPages int `prop:"flushConsumeQueueLeastPages" def:"2" is:"live"`
+	FlushConsumeQueueLeastPages int `prop:"flushConsumeQueueLeastPages" def:"2" is:"live" unit:"pages"`
 	// FlushCommitLogThoroughInterval: milliseconds after which the CommitLog is flushed however little there
 	// is.
-	FlushCommitLogThoroughInterval int `prop:"flushCommitLogThoroughInterval" def:"10000" is:"1.. live"`
-	// CommitCommitLogThoroughInterval: the same for commits.
-	CommitCommitLogThoroughInterval int `prop:"commitCommitLogThoroughInterval" def:"200" is:"1.. live"`
-	// FlushConsumeQueueThoroughInterval: the same for ConsumeQueues.
-	FlushConsumeQueueThoroughInterval int `prop:"flushConsumeQueueThoroughInterval" def:"60000" is:"1.. live"`
+	FlushCommitLogThoroughInterval int `prop:"flushCommitLogThoroughInterval" def:"10000" is:"1.. live" unit:"ms"`
+	// CommitCommitLogThoroughInterval: milliseconds after which the transient pool is committed however little it has.
+	CommitCommitLogThoroughInterval int `prop:"commitCommitLogThoroughInterval" def:"200" is:"1.. live" unit:"ms"`
+	// FlushConsumeQueueThoroughInterval: milliseconds after which ConsumeQueues are flushed however little there is.
+	FlushConsumeQueueThoroughInterval int `prop:"flushConsumeQueueThoroughInterval" def:"60000" is:"1.. live" unit:"ms"`
 
 	// Reading.
 
 	// MaxTransferBytesOnMessageInMemory: bytes one pull gets from memory.
-	MaxTransferBytesOnMessageInMemory int `prop:"maxTransferBytesOnMessageInMemory" def:"262144" is:"1.. live"`
+	MaxTransferBytesOnMessageInMemory int `prop:"maxTransferBytesOnMessageInMemory" def:"262144" is:"1.. live" unit:"bytes"`
 	// MaxTransferCountOnMessageInMemory: messages one pull gets from memory.
-	MaxTransferCountOnMessageInMemory int `prop:"maxTransferCountOnMessageInMemory" def:"32" is:"1.. live"`
+	MaxTransferCountOnMessageInMemory int `prop:"maxTransferCountOnMessageInMemory" def:"32" is:"1.. live" unit:"count"`
 	// MaxTransferBytesOnMessageInDisk: bytes one pull gets from disk.
-	MaxTransferBytesOnMessageInDisk int `prop:"maxTransferBytesOnMessageInDisk" def:"65536" is:"1.. live"`
+	MaxTransferBytesOnMessageInDisk int `prop:"maxTransferBytesOnMessageInDisk" def:"65536" is:"1.. live" unit:"bytes"`
 	// MaxTransferCountOnMessageInDisk: messages one pull gets from disk.
-	MaxTransferCountOnMessageInDisk int `prop:"maxTransferCountOnMessageInDisk" def:"8" is:"1.. live"`
+	MaxTransferCountOnMessageInDisk int `prop:"maxTransferCountOnMessageInDisk" def:"8" is:"1.. live" unit:"count"`
 	// AccessMessageInMemoryMaxRatio: percent of RAM behind the end of the CommitLog that counts as memory;
 	// 10 less on a slave.
-	AccessMessageInMemoryMaxRatio int `prop:"accessMessageInMemoryMaxRatio" def:"40" is:"..100 live"`
+	AccessMessageInMemoryMaxRatio int `prop:"accessMessageInMemoryMaxRatio" def:"40" is:"..100 live" unit:"%"`
 	// MessageIndexEnable: write index files.
 	MessageIndexEnable bool `prop:"messageIndexEnable" def:"true" is:"live"`
 	// MaxHashSlotNum: hash slots of one index file.
-	MaxHashSlotNum int `prop:"maxHashSlotNum" def:"5000000" is:"1.."`
+	MaxHashSlotNum int `prop:"maxHashSlotNum" def:"5000000" is:"1.." unit:"count"`
 	// MaxIndexNum: entries of one index file.
-	MaxIndexNum int `prop:"maxIndexNum" def:"20000000" is:"1.."`
+	MaxIndexNum int `prop:"maxIndexNum" def:"20000000" is:"1.." unit:"count"`
 	// MaxMsgsNumBatch: messages one query by key returns.
-	MaxMsgsNumBatch int `prop:"maxMsgsNumBatch" def:"64" is:"1.. live"`
+	MaxMsgsNumBatch int `prop:"maxMsgsNumBatch" def:"64" is:"1.. live" unit:"count"`
 	// MessageIndexSafe: replay the index on recovery before anything else.
 	MessageIndexSafe bool `prop:"messageIndexSafe"`
 
 	// Replication.
 
 	// HaListenPort: port slaves connect to; 0 means listenPort + 1.
-	HaListenPort int `prop:"haListenPort" def:"10912" is:"-1..65535"`
+	HaListenPort int `prop:"haListenPort" def:"10912" is:"-1..65535" unit:"-"`
 	// HaSendHeartbeatInterval: milliseconds of silence after which an HA heartbeat is sent.
-	HaSendHeartbeatInterval int `prop:"haSendHeartbeatInterval" def:"5000" is:"1.. live"`
+	HaSendHeartbeatInterval int `prop:"haSendHeartbeatInterval" def:"5000" is:"1.. live" unit:"ms"`
 	// HaHousekeepingInterval: milliseconds of silence after which an HA connection is closed.
-	HaHousekeepingInterval int `prop:"haHousekeepingInterval" def:"20000" is:"1.. live"`
+	HaHousekeepingInterval int `prop:"haHousekeepingInterval" def:"20000" is:"1.. live" unit:"ms"`
 	// HaTransferBatchSize: bytes of one HA frame's body.
-	HaTransferBatchSize int `prop:"haTransferBatchSize" def:"32768" is:"1..4194304 live"`
+	HaTransferBatchSize int `prop:"haTransferBatchSize" def:"32768" is:"1..4194304 live" unit:"bytes"`
 	// HaMasterAddress: slave: "host:port" of the master's HA port, instead of the one from the name server.
 	HaMasterAddress string `prop:"haMasterAddress" is:"live"`
 	// HaMaxGapNotInSync: bytes a slave may lag and still count as in sync; 4.9: haSlaveFallbehindMax.
-	HaMaxGapNotInSync int `prop:"haMaxGapNotInSync" def:"268435456" old:"haSlaveFallbehindMax" is:"1.. live"`
+	HaMaxGapNotInSync int `prop:"haMaxGapNotInSync" def:"268435456" old:"haSlaveFallbehindMax" is:"1.. live" unit:"bytes"`
 	// BrokerRole: whether sends wait for slaves, or the broker is one.
 	BrokerRole BrokerRole `prop:"brokerRole" def:"ASYNC_MASTER"`
 	// FlushDiskType: whether sends wait for the disk.
 	FlushDiskType FlushDiskType `prop:"flushDiskType" def:"ASYNC_FLUSH"`
 	// SyncFlushTimeout: milliseconds a send waits for the disk.
-	SyncFlushTimeout int `prop:"syncFlushTimeout" def:"5000" is:"1.. live"`
+	SyncFlushTimeout int `prop:"syncFlushTimeout" def:"5000" is:"1.. live" unit:"ms"`
 	// PutMessageTimeout: milliseconds a send waits for disk and slaves together.
 	PutMessageTimeout int `prop:"putMessageTimeout" def:"8000" is:"1.. live"`
 	// SlaveTimeout: milliseconds a send waits for slaves.
-	SlaveTimeout int `prop:"slaveTimeout" def:"3000" is:"1.. live"`
+	SlaveTimeout int `prop:"slaveTimeout" def:"3000" is:"1.. live" unit:"ms"`
 
 	// Delay levels.
 
 	// MessageDelayLevel: delays by level, blanks between, units s m h d; the first is level 1.
 	MessageDelayLevel string `prop:"messageDelayLevel"`
 	// FlushDelayOffsetInterval: milliseconds between writes of delayOffset.json.
-	FlushDelayOffsetInterval int64 `prop:"flushDelayOffsetInterval" def:"10000" is:"1.."`
+	FlushDelayOffsetInterval int64 `prop:"flushDelayOffsetInterval" def:"10000" is:"1.." unit:"ms"`
 
 	// Odds and ends.
 
@@ -236,15 +236,15 @@ type MessageStoreConfig struct {
 	// DiskFallRecorded: record how far consumers are behind.
 	DiskFallRecorded bool `prop:"diskFallRecorded" def:"true" is:"live"`
 	// OsPageCacheBusyTimeOutMills: milliseconds the put lock may be held before the broker counts as busy.
-	OsPageCacheBusyTimeOutMills int64 `prop:"osPageCacheBusyTimeOutMills" def:"1000" is:"1.. live"`
+	OsPageCacheBusyTimeOutMills int64 `prop:"osPageCacheBusyTimeOutMills" def:"1000" is:"1.. live" unit:"ms"`
 	// DefaultQueryMaxNum: messages QUERY_MESSAGE by unique key returns.
-	DefaultQueryMaxNum int `prop:"defaultQueryMaxNum" def:"32" is:"1.. live"`
+	DefaultQueryMaxNum int `prop:"defaultQueryMaxNum" def:"32" is:"1.. live" unit:"count"`
 	// TransientStorePoolEnable: write to off-heap buffers first and to the file later; asynchronous masters
 	// only, loses more on a crash.
 	TransientStorePoolEnable bool `prop:"transientStorePoolEnable"`
-	// TransientStorePoolSize: buffers of mappedFileSizeCommitLog bytes in that pool.
-	TransientStorePoolSize int `prop:"transientStorePoolSize" def:"5" is:"1..256"`
-	// FastFailIfNoBufferInStorePool: refuse sends when the pool is empty.
+	// TransientStorePoolSize: buffers of mappedFileSizeCommitLog bytes in the transient pool.
+	TransientStorePoolSize int `prop:"transientStorePoolSize" def:"5" is:"1..256" unit:"count"`
+	// FastFailIfNoBufferInStorePool: refuse sends when the transient pool is empty.
 	FastFailIfNoBufferInStorePool bool `prop:"fastFailIfNoBufferInStorePool" is:"live"`
 
 	// DLedger.
@@ -268,10 +268,10 @@ type MessageStoreConfig struct {
 	EnableScheduleMessageStats bool `prop:"enableScheduleMessageStats" def:"true" is:"live"`
 	// EnableLmq: light message queues.
 	EnableLmq bool `prop:"enableLmq"`
-	// EnableMultiDispatch: 4.9: one message into several light queues.
+	// EnableMultiDispatch: put a message into each light queue that it names; needs enableLmq.
 	EnableMultiDispatch bool `prop:"enableMultiDispatch" is:"live"`
 	// MaxLmqConsumeQueueNum: light queues in all.
-	MaxLmqConsumeQueueNum int `prop:"maxLmqConsumeQueueNum" def:"20000" is:"1.. live"`
+	MaxLmqConsumeQueueNum int `prop:"maxLmqConsumeQueueNum" def:"20000" is:"1.. live" unit:"count"`
 	// EnableScheduleAsyncDeliver: deliver due messages without waiting for each.
 	EnableScheduleAsyncDeliver bool `prop:"enableScheduleAsyncDeliver"`
 	// ScheduleAsyncDeliverMaxPendingLimit: deliveries under way per level.
@@ -292,7 +292,7 @@ type MessageStoreConfig struct {
 	// RecheckReputOffsetFromCq: start dispatching at the smallest end of the ConsumeQueues.
 	RecheckReputOffsetFromCq bool `prop:"recheckReputOffsetFromCq"`
 	// MaxTopicLength: bytes of a topic name; only checked without autoMessageVersionOnTopicLen.
-	MaxTopicLength int `prop:"maxTopicLength" def:"127" is:"1..32767"`
+	MaxTopicLength int `prop:"maxTopicLength" def:"127" is:"1..32767" unit:"bytes"`
 	// AutoMessageVersionOnTopicLen: use record version 2 for topics beyond 127 bytes.
 	AutoMessageVersionOnTopicLen bool `prop:"autoMessageVersionOnTopicLen" def:"true" is:"live"`
 	// EnabledAppendPropCRC: end each new record in a CRC of all its bytes.
@@ -343,12 +343,12 @@ type MessageStoreConfig struct {
 	// Replicas.
 
 	// TotalReplicas: replicas of the broker set.
-	TotalReplicas int `prop:"totalReplicas" def:"1" is:"1..64 live"`
-	// InSyncReplicas: replicas, master included, a SYNC_MASTER send waits for; 1 waits for none but the
-	// master.
-	InSyncReplicas int `prop:"inSyncReplicas" def:"1" is:"1..64 live"`
-	// MinInSyncReplicas: smallest number enableAutoInSyncReplicas may go down to.
-	MinInSyncReplicas int `prop:"minInSyncReplicas" def:"1" is:"1..64 live"`
+	TotalReplicas int `prop:"totalReplicas" def:"1" is:"1..64 live" unit:"count"`
+	// InSyncReplicas: replicas, master included, that a send waits for; haAckRule says what 1 means.
+	InSyncReplicas int `prop:"inSyncReplicas" def:"1" is:"1..64 live" unit:"count"`
+	// MinInSyncReplicas: replicas in sync below which sends are refused, with allAckInSyncStateSet or
+	// enableAutoInSyncReplicas.
+	MinInSyncReplicas int `prop:"minInSyncReplicas" def:"1" is:"1..64 live" unit:"count"`
 	// AllAckInSyncStateSet: a send waits for all of the SyncStateSet (controller mode).
 	AllAckInSyncStateSet bool `prop:"allAckInSyncStateSet" is:"live"`
 	// EnableAutoInSyncReplicas: lower inSyncReplicas to the replicas that are there.
@@ -356,9 +356,9 @@ type MessageStoreConfig struct {
 	// HaFlowControlEnable: limit replication to maxHaTransferByteInSecond.
 	HaFlowControlEnable bool `prop:"haFlowControlEnable" is:"live"`
 	// MaxHaTransferByteInSecond: bytes per second and slave.
-	MaxHaTransferByteInSecond int64 `prop:"maxHaTransferByteInSecond" def:"104857600" is:"1.. live"`
+	MaxHaTransferByteInSecond int64 `prop:"maxHaTransferByteInSecond" def:"104857600" is:"1.. live" unit:"bytes/s"`
 	// HaMaxTimeSlaveNotCatchup: milliseconds a slave may lag before it leaves the SyncStateSet. Java: 15000.
-	HaMaxTimeSlaveNotCatchup int64 `prop:"haMaxTimeSlaveNotCatchup" def:"2000" is:"1.. live"`
+	HaMaxTimeSlaveNotCatchup int64 `prop:"haMaxTimeSlaveNotCatchup" def:"2000" is:"1.. live" unit:"ms"`
 	// SyncMasterFlushOffsetWhenStartup: slave: take the flushed offset from the master at start.
 	SyncMasterFlushOffsetWhenStartup bool `prop:"syncMasterFlushOffsetWhenStartup" is:"live"`
 	// MaxChecksumRange: bytes compared between master and slave in acting-master groups.
@@ -382,16 +382,16 @@ type MessageStoreConfig struct {
 	SampleCountThreshold int `prop:"sampleCountThreshold" def:"5000" is:"1.. live"`
 	// ColdDataFlowControlEnable: limit reads of cold data.
 	ColdDataFlowControlEnable bool `prop:"coldDataFlowControlEnable" is:"live"`
-	// ColdDataScanEnable: scan which data is cold.
+	// ColdDataScanEnable: count as cold only what was read from the disk, not all beyond accessMessageInMemoryHotRatio.
 	ColdDataScanEnable bool `prop:"coldDataScanEnable" is:"live"`
-	// DataReadAheadEnable: let the kernel read ahead.
+	// DataReadAheadEnable: read ahead of consumers of old data.
 	DataReadAheadEnable bool `prop:"dataReadAheadEnable" def:"true" is:"live"`
-	// TimerColdDataCheckIntervalMs: milliseconds between scans.
-	TimerColdDataCheckIntervalMs int `prop:"timerColdDataCheckIntervalMs" def:"60000" is:"1.. live"`
+	// TimerColdDataCheckIntervalMs: how long data that was read from the disk counts as cold.
+	TimerColdDataCheckIntervalMs int `prop:"timerColdDataCheckIntervalMs" def:"60000" is:"1.. live" unit:"ms"`
 	// SampleSteps: samples per estimate.
 	SampleSteps int `prop:"sampleSteps" def:"32" is:"1.. live"`
 	// AccessMessageInMemoryHotRatio: percent of RAM that counts as hot.
-	AccessMessageInMemoryHotRatio int `prop:"accessMessageInMemoryHotRatio" def:"26" is:"..100 live"`
+	AccessMessageInMemoryHotRatio int `prop:"accessMessageInMemoryHotRatio" def:"26" is:"..100 live" unit:"%"`
 	// EnableBuildConsumeQueueConcurrently: dispatch with several workers.
 	EnableBuildConsumeQueueConcurrently bool `prop:"enableBuildConsumeQueueConcurrently"`
 	// BatchDispatchRequestThreadPoolNums: workers for that.

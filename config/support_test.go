@@ -1,9 +1,7 @@
 package config
 
 import (
-	"flag"
 	"fmt"
-	"maps"
 	"os"
 	"reflect"
 	"slices"
@@ -15,8 +13,6 @@ import (
 
 	"skylark/internal/vfs"
 )
-
-var rewriteDocs = flag.Bool("rewrite-docs", false, "write the table of keys in docs/manual/configuration.md")
 
 var setMakers = map[string]func() *Set{"broker": NewBrokerSet, "namesrv": NewNamesrvSet, "controller": NewControllerSet,
 	"proxy": NewProxySet}
@@ -108,32 +104,4 @@ func TestUnseenDataIsRefused(t *testing.T) {
 	f("configManagerVersion", "v2", "/s/config/rdb")
 	f("storeType", "defaultRocksDB", "/s/config/consumerOffsets")
 	f("popConsumerKVServiceEnable", "true", "/s/kvStore")
-}
-
-func TestDocumentedKeys(t *testing.T) {
-	const page, head = "../docs/manual/configuration.md", "| State | Where or why | Keys |\n| --- | --- | --- |\n"
-	table := head
-	row := func(state, why string, keys []string) {
-		table += fmt.Sprintf("| %s | %s | `%s` |\n", state, why, strings.Join(keys, "`, `"))
-	}
-	for _, d := range declarations {
-		state := map[effect]string{irrelevant: "irrelevant", unsupported: "unsupported"}[d.effect]
-		row(state, d.why, strings.Fields(d.keys))
-	}
-	for _, name := range slices.Sorted(maps.Keys(setMakers)) {
-		byChange := workingKeys(setMakers[name]())
-		for _, change := range []string{"live", "restart", "fixed"} {
-			if keys := byChange[change]; len(keys) > 0 {
-				row(change, name, keys)
-			}
-		}
-	}
-	text, err := os.ReadFile(page)
-	require.NoError(t, err)
-	prose, _, _ := strings.Cut(string(text), head)
-	if *rewriteDocs {
-		require.NoError(t, os.WriteFile(page, []byte(prose+table), 0o644))
-		return
-	}
-	require.True(t, prose+table == string(text), "run go test ./config -run TestDocumentedKeys -rewrite-docs")
 }

@@ -20,34 +20,34 @@ type TieredConfig struct {
 	TieredStoreFilePath string `prop:"tieredStoreFilePath" old:"tieredStoreFilepath" is:"fixed"`
 	// ObjectStoreEndpoint: URL of an S3 server; https if it has no scheme.
 	ObjectStoreEndpoint string `prop:"objectStoreEndpoint" is:"fixed"`
-	// ObjectStoreBucket: a bucket that exists.
+	// ObjectStoreBucket: the S3 bucket of the tier, which must exist.
 	ObjectStoreBucket string `prop:"objectStoreBucket" is:"fixed"`
-	// ObjectStoreRegion: its region; empty asks the server.
+	// ObjectStoreRegion: region of the S3 bucket; empty asks the server.
 	ObjectStoreRegion string `prop:"objectStoreRegion" is:"fixed"`
 	// ObjectStoreAddressing: path or virtual-host, which puts the bucket into the host name. auto goes by the endpoint.
 	ObjectStoreAddressing string `prop:"objectStoreAddressing" def:"auto" one:"auto|path|virtual-host" is:"fixed"`
 	// ObjectStoreTrustCertPath: PEM file of the authorities of an https endpoint; empty means the system's.
 	ObjectStoreTrustCertPath string `prop:"objectStoreTrustCertPath" is:"fixed"`
-	// ObjectStoreAccessKey: empty takes AWS_ACCESS_KEY_ID.
+	// ObjectStoreAccessKey: access key for S3; empty takes AWS_ACCESS_KEY_ID.
 	ObjectStoreAccessKey string `prop:"objectStoreAccessKey" is:"fixed secret"`
-	// ObjectStoreSecretKey: empty takes AWS_SECRET_ACCESS_KEY.
+	// ObjectStoreSecretKey: secret key for S3; empty takes AWS_SECRET_ACCESS_KEY.
 	ObjectStoreSecretKey string `prop:"objectStoreSecretKey" is:"fixed secret"`
-	// ObjectStoreTimeoutMillis: limit of one request.
-	ObjectStoreTimeoutMillis int `prop:"objectStoreTimeoutMillis" def:"30000" is:"1.."`
+	// ObjectStoreTimeoutMillis: time limit of one request to S3.
+	ObjectStoreTimeoutMillis int `prop:"objectStoreTimeoutMillis" def:"30000" is:"1.." unit:"ms"`
 	// TieredStoreFileReservedTime: hours that a message stays, unless its topic has reserve.time.
-	TieredStoreFileReservedTime int `prop:"tieredStoreFileReservedTime" def:"72" is:"live"`
-	// TieredStoreDeleteFileEnable: delete what has expired.
+	TieredStoreFileReservedTime int `prop:"tieredStoreFileReservedTime" def:"72" is:"live" unit:"h"`
+	// TieredStoreDeleteFileEnable: delete expired objects from the tier.
 	TieredStoreDeleteFileEnable bool `prop:"tieredStoreDeleteFileEnable" def:"true" is:"live"`
-	// TieredStoreDeleteFileInterval: milliseconds between two searches for it.
-	TieredStoreDeleteFileInterval int64 `prop:"tieredStoreDeleteFileInterval" def:"3600000" is:"1..31536000000"`
+	// TieredStoreDeleteFileInterval: milliseconds between two searches for expired objects.
+	TieredStoreDeleteFileInterval int64 `prop:"tieredStoreDeleteFileInterval" def:"3600000" is:"1..31536000000" unit:"ms"`
 	// TieredStoreGroupCommit: gather messages for an upload; false uploads every second.
 	TieredStoreGroupCommit bool `prop:"tieredStoreGroupCommit" def:"true"`
-	// TieredStoreGroupCommitTimeout: milliseconds that they are gathered.
-	TieredStoreGroupCommitTimeout int `prop:"tieredStoreGroupCommitTimeout" def:"30000"`
-	// TieredStoreGroupCommitCount: messages of a queue that are uploaded without that wait.
-	TieredStoreGroupCommitCount int `prop:"tieredStoreGroupCommitCount" def:"4096"`
+	// TieredStoreGroupCommitTimeout: milliseconds that messages are gathered for an upload.
+	TieredStoreGroupCommitTimeout int `prop:"tieredStoreGroupCommitTimeout" def:"30000" unit:"ms"`
+	// TieredStoreGroupCommitCount: waiting messages of a queue that start an upload at once.
+	TieredStoreGroupCommitCount int `prop:"tieredStoreGroupCommitCount" def:"4096" unit:"count"`
 	// TieredStoreGroupCommitSize: bytes at which an object ends; at most 64 MiB count.
-	TieredStoreGroupCommitSize int `prop:"tieredStoreGroupCommitSize" def:"4194304" is:"1.."`
+	TieredStoreGroupCommitSize int `prop:"tieredStoreGroupCommitSize" def:"4194304" is:"1.." unit:"bytes"`
 
 	// These have no effect; see support.go.
 

@@ -241,5 +241,5 @@ func (c *Controller) changeable() *update.Settings {
 		BlackList: func() string { return c.settings().ConfigBlackList }}
 }
 
-// RequestCodes are the codes that are served; docs/manual/compat.md is checked against them.
+// RequestCodes are the codes that are served; docs/reference/requests.md is checked against them.
 func (c *Controller) RequestCodes() []int { return c.table.Codes() }

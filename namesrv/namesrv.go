@@ -217,5 +217,5 @@ func (ns *NameServer) changeable() *update.Settings {
 		BlackList: func() string { return ns.settings().ConfigBlackList }}
 }
 
-// RequestCodes are the codes that are served; docs/manual/compat.md is checked against them.
+// RequestCodes are the codes that are served; docs/reference/requests.md is checked against them.
 func (ns *NameServer) RequestCodes() []int { return ns.table.Codes() }

@@ -1,14 +1,11 @@
 package lint
 
 import (
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -65,7 +62,7 @@ func inspectDir(t *testing.T, dir string, visit func(file string, n ast.Node)) {
 		if strings.HasSuffix(file, "_test.go") {
 			continue
 		}
-		tree, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
+		tree, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
 		require.NoError(t, err)
 		name := rel(t, file)
 		for n := range ast.Preorder(tree) {
@@ -96,20 +93,4 @@ func TestNoTypeHoldsTheBroker(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestArchitectureGuideIsCurrent(t *testing.T) {
-	docs := filepath.Join(root(t), "docs", "internals")
-	page, err := os.ReadFile(filepath.Join(docs, "architecture.md"))
-	require.NoError(t, err)
-	for _, link := range regexp.MustCompile(`\]\(([^)#]+)`).FindAllSubmatch(page, -1) {
-		_, err := os.Stat(filepath.Join(docs, string(link[1])))
-		require.NoError(t, err)
-	}
-	for code, row := range compatTable(t) {
-		entry := fmt.Sprintf("%s (%d)", row.name, code)
-		if row.state == "done" && !slices.Contains(callbacks, code) && !strings.Contains(string(page), entry) {
-			t.Errorf("docs/internals/architecture.md does not lead to %s", entry)
-		}
-	}
 }

@@ -68,7 +68,8 @@ type listed struct {
 
 func packages(t *testing.T) (out []listed) {
 	cmd := exec.Command("go", "list", "-tags=iouring,interop", "-json=ImportPath,Imports,Doc,Name,GoFiles", "./...")
-	cmd.Dir = root(t)
+	cmd.Dir, cmd.Env = root(t), append(os.Environ(), "GOOS=linux")
+	sources(t) // go test repeats a test only if it has looked at what changed
 	data, err := cmd.Output()
 	require.NoError(t, err)
 	dec := json.NewDecoder(bytes.NewReader(data))

@@ -10,7 +10,7 @@ import (
 
 const topicAndGroup = reqtable.Topic | reqtable.Group
 
-// addRows fills the request table. A test compares it with docs/manual/compat.md.
+// addRows fills the request table. docs/reference/requests.md is generated from this file.
 func (s *Server) addRows() {
 	t, p, o := &s.table, &s.pools, &s.o
 	addSendRows(t, p, o)
