@@ -56,8 +56,8 @@ func (r release) archive(w io.Writer) error {
 	zipped := gzip.NewWriter(w)
 	t := r.newTar(zipped)
 	t.programs(r.binary(), r.name()+"/bin")
-	for _, name := range []string{"LICENSE", "README.md", "CHANGELOG.md", "docs", "deploy/monitoring", "deploy/helm",
-		"deploy/compose.yaml"} {
+	for _, name := range []string{"LICENSE", "README.md", "README.zh-CN.md", "SECURITY.md", "CHANGELOG.md", "docs",
+		"deploy/monitoring", "deploy/helm", "deploy/compose.yaml"} {
 		t.copy(name, r.name()+"/"+name, 0o644)
 	}
 	return cmp.Or(t.close(), zipped.Close())

@@ -50,6 +50,7 @@ func TestPackages(t *testing.T) {
 	s.output("tar", "xf", name+".tar.gz")
 	require.Contains(t, s.output(name+"/bin/mqbroker", "--version"), "skylark 1.2.3 commit")
 	s.tryImage(name + ".oci.tar")
+	s.tryGuide()
 	s.tryDeb(name + ".deb")
 }
 
