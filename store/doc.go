@@ -53,11 +53,7 @@
 //
 // All but the last two sleep while nothing is written.
 //
-// # Locks, in the order in which they are taken
-//
-//	MessageStore.stateMu → MessageStore.appendMu → queue.Store → commitlog.Log.PutLock → queuetable.Table.createMu
-//	→ mapped.FileQueue.mu; PutLock → mapped.File.aheadMu, by a writer who is ahead of the populated pages only;
-//	FileQueue.CommitMu and FlushMu, GroupCommitService.mu and checkpoint.Store.mu stand alone.
+// docs/internals/locks.md has the order of the locks.
 //
 // Every byte goes through internal/vfs, and every wait for time through internal/clock.
 package store

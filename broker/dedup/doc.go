@@ -1,6 +1,6 @@
 // Package dedup recognises a message that was sent again: its producer got no answer and sent it once more under the same
 // unique id (property UNIQ_KEY). It is ours, RocketMQ has nothing like it, and it is off unless a broker is told so
-// (duplicateSuppressionEnable); what it promises, and what not, stands in docs/manual/compat.md.
+// (duplicateSuppressionEnable); what it promises, and what not, stands in docs/manual/messages.md.
 //
 // # A window for each topic
 //

@@ -140,7 +140,7 @@ func TestListsCloneAndDelete(t *testing.T) {
 	require.Empty(t, m.GroupsOf("T"))
 	require.Zero(t, m.resets.Load(), "a reset of a deleted topic does not wait for ever")
 	_, ok := m.Query("g", "T", 1)
-	require.False(t, ok, "a topic that is made anew starts afresh (B22 a)")
+	require.False(t, ok, "a topic that is made anew starts afresh")
 	require.Equal(t, 2, m.pairs)
 	m.DeleteGroup("g")
 	require.Equal(t, []string{"h"}, m.GroupsOf("U"))

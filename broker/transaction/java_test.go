@@ -19,7 +19,8 @@ import (
 	"skylark/store"
 )
 
-// javaStore unpacks a directory that a Java 5.3.3 broker left (internal/testkit/javaoracle/makestore.sh): four transactions of
+// javaStore unpacks a directory that a Java 5.3.3 broker left (internal/testkit/javaoracle/makestore.sh):
+// four transactions of
 // GoldenTx by PID_golden_tx, two committed, one rolled back, one open.
 func javaStore(t *testing.T, name string) *vfs.MemFS {
 	t.Helper()

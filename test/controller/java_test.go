@@ -120,7 +120,7 @@ func shown(t *testing.T, a *codec.Command, addr string) string {
 	return b.String()
 }
 
-// The same questions to a Java controller and to ours give the same answers, but for what docs/manual/compat.md says.
+// The same questions to a Java controller and to ours give the same answers, except where a question notes otherwise.
 func TestAnswersLikeJava(t *testing.T) {
 	s := newSite(t)
 	java, err := javaoracle.Server{CacheDir: rig.WorkDir(t), Dir: filepath.Join(s.dir, "java"), HeapMiB: 256}.

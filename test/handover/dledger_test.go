@@ -21,7 +21,8 @@ import (
 	"skylark/test/internal/rig"
 )
 
-// dledger follows docs/manual/migration.md with a group of three Java brokers, of which n0 has fallen behind. Then it kills the
+// dledger follows docs/manual/migration.md with a group of three Java brokers, of which n0 has fallen behind.
+// Then it kills the
 // master and replaces its disk.
 func (r *relay) dledger(java string, end ending) {
 	t, dirs := r.t, r.dledgerGroup()
