@@ -78,7 +78,7 @@ func declaredCodes(t *testing.T) (codes map[string]int, notes map[int]string) {
 	codes, notes = map[string]int{}, map[int]string{}
 	inspectDir(t, "codec", func(file string, n ast.Node) {
 		if spec, ok := n.(*ast.ValueSpec); ok && file == "codec/request_code.go" && len(spec.Values) == 1 {
-			if number, ok := spec.Values[0].(*ast.BasicLit); ok {
+			if number, ok := spec.Values[0].(*ast.BasicLit); ok && spec.Names[0].IsExported() {
 				code, err := strconv.Atoi(number.Value)
 				require.NoError(t, err)
 				codes[spec.Names[0].Name], notes[code] = code, strings.TrimSpace(spec.Comment.Text())
