@@ -62,7 +62,7 @@ func (r *run) send(l load) error {
 	if wg.Wait(); cmp.Or(errs...) != nil {
 		return cmp.Or(errs...)
 	}
-	return r.await(func() bool {
+	return r.running.Await(r.ctx, func() bool {
 		info, _ := r.client.RuntimeInfo(r.ctx, r.addr)
 		return info["dispatchBehindBytes"] == "0"
 	})

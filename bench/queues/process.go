@@ -15,6 +15,7 @@ import (
 
 	"skylark/bench"
 	"skylark/client"
+	"skylark/internal/testkit/launch"
 )
 
 // process is a broker that can be started again on its store.
@@ -23,8 +24,7 @@ type process struct {
 	command   []string
 	dir, addr string
 	client    *client.Client
-	cmd       *exec.Cmd
-	ended     chan struct{}
+	running   *launch.Process
 }
 
 func (p *process) configure(o *options) error {
@@ -35,25 +35,15 @@ func (p *process) configure(o *options) error {
 }
 
 // start returns when the broker answers.
-func (p *process) start() error {
-	log, err := os.Create(p.dir + "/log")
-	if err != nil {
-		return err
-	}
-	defer log.Close()
+func (p *process) start() (err error) {
 	cmd := exec.CommandContext(p.ctx, p.command[0], slices.Concat(p.command[1:], []string{"-c", p.dir + "/broker.conf"})...)
 	cmd.Env = append(os.Environ(), "NAMESRV_ADDR=", "ROCKETMQ_HOME="+p.dir,
 		"JAVA_TOOL_OPTIONS=-Duser.home="+p.dir+" -Djava.io.tmpdir="+p.dir+" -XX:ErrorFile="+p.dir+"/crash")
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
+	if p.running, err = launch.Command(p.dir+"/log", cmd); err != nil {
 		return err
 	}
-	p.cmd, p.ended = cmd, make(chan struct{})
-	go func() {
-		_ = cmd.Wait() // Java's exit code is that of the signal
-		close(p.ended)
-	}()
-	return p.await(func() bool {
+	p.running.StopTimeout, p.running.AnyExit = time.Hour, true
+	return p.running.Await(p.ctx, func() bool {
 		_ = p.client.Close() // it would back off
 		p.client = client.New(client.Options{CallTimeout: time.Minute})
 		_, err := p.client.MaxOffset(p.ctx, p.addr, topicName(0), 0)
@@ -61,30 +51,15 @@ func (p *process) start() error {
 	})
 }
 
-// await polls until done, or until the broker has ended.
-func (p *process) await(done func() bool) error {
-	for !done() {
-		select {
-		case <-p.ended:
-			log, _ := os.ReadFile(p.dir + "/log")
-			return fmt.Errorf("the broker has ended: %s", log[max(0, len(log)-1000):])
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
-	return nil
-}
-
-func (p *process) signal(s syscall.Signal) error {
-	if p.cmd == nil {
+func (p *process) kill() error {
+	if p.running == nil {
 		return nil
 	}
-	err := p.cmd.Process.Signal(s)
-	<-p.ended
-	return err
+	return p.running.Kill()
 }
 
 func (p *process) stop() error {
-	err := p.signal(syscall.SIGTERM)
+	err := p.running.Stop()
 	if _, statErr := os.Stat(p.dir + "/store/abort"); statErr == nil {
 		return errors.New("the stop was not clean")
 	}
@@ -93,11 +68,11 @@ func (p *process) stop() error {
 
 // cpuOf is the broker's CPU time while f runs.
 func (p *process) cpuOf(f func() error) (time.Duration, error) {
-	before, err := bench.ProcessCPU(p.cmd.Process.Pid)
+	before, err := bench.ProcessCPU(p.running.Pid())
 	if err = cmp.Or(err, f()); err != nil {
 		return 0, err
 	}
-	after, err := bench.ProcessCPU(p.cmd.Process.Pid)
+	after, err := bench.ProcessCPU(p.running.Pid())
 	return after - before, err
 }
 

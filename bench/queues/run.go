@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"skylark/bench"
@@ -39,7 +38,7 @@ func measure(ctx context.Context, o *options, name string, command []string) *ru
 	}
 	r.err = r.configure(o)
 	r.steps()
-	_ = r.signal(syscall.SIGKILL) // it may have ended
+	_ = r.kill() // it may have ended
 	r.err = errors.Join(r.err, ctx.Err(), r.client.Close(), os.RemoveAll(r.dir))
 	return r
 }
@@ -70,7 +69,7 @@ func (r *run) steps() {
 	many := r.cpuPerSend(r.spread(max(1, messages*3/4/r.o.queues)))
 	r.note("CPU per send, all queues", "%.2f µs, %.2f times", many, many/few)
 	r.memory("private memory under load")
-	r.do(func() error { return r.signal(syscall.SIGKILL) })
+	r.do(r.kill)
 	r.timed(fmt.Sprintf("start after kill -9 under load, %g GiB of log", r.o.logGiB), r.start)
 	r.do(r.check)
 	r.do(func() error { return r.send(r.spread(1)) })
@@ -114,7 +113,7 @@ func (r *run) cpuPerSend(l load) float64 {
 func (r *run) memory(row string) {
 	var n int64
 	r.do(func() (err error) {
-		n, err = bench.AnonymousMemory(r.cmd.Process.Pid)
+		n, err = bench.AnonymousMemory(r.running.Pid())
 		return err
 	})
 	r.note(row, "%d MiB", n>>20)

@@ -176,7 +176,7 @@ func TestStart(t *testing.T) {
 	_, _, err := call(t, "--start=x="+script("dead", "echo no such setting >&2; exit 3\n"))
 	require.ErrorContains(t, err, "no such setting")
 	require.ErrorContains(t, err, "exit status 3")
-	require.Less(t, time.Since(begun), startTimeout/2)
+	require.Less(t, time.Since(begun), 15*time.Second)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()

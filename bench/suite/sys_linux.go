@@ -15,9 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownGroup keeps the terminal's signals from a started process.
-func ownGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
-
 // listenerPID finds the process of this machine that listens on the port; 0 if none is found, or it is another user's.
 func listenerPID(addr string) int {
 	if !(&target{addr: addr}).local() {

@@ -4,10 +4,7 @@ package suite
 
 import (
 	"errors"
-	"syscall"
 )
-
-func ownGroup() *syscall.SysProcAttr { return nil }
 
 func listenerPID(string) int { return 0 }
 

@@ -43,7 +43,7 @@ func findTargets(ctx context.Context, o *Options) (all []*target, err error) {
 			if one.started, err = startBroker(ctx, &t, o.Profile); err != nil {
 				return all, fmt.Errorf("suite: %s: %w", t.Name, err)
 			}
-			one.addr, one.pid = one.started.addr, one.started.pid()
+			one.addr, one.pid = one.started.addr, one.started.Pid()
 		case one.pid == 0:
 			one.pid = listenerPID(t.Addr)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -20,10 +21,10 @@ func TestNewMasterContinuesOnS3(t *testing.T) {
 	require.NoError(t, os.WriteFile(dir+"/conf", rig.Properties(map[string]string{"controllerDLegerGroup": "g",
 		"controllerDLegerPeers": "n0-" + controller, "controllerDLegerSelfId": "n0",
 		"controllerStorePath": dir + "/data"}), 0o644))
-	p, err := rig.Start(dir+"/log", rig.Binary(t), "controller", "-c", dir+"/conf")
+	p, err := launch.Start(dir+"/log", rig.Binary(t), "controller", "-c", dir+"/conf")
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, p.Kill()) })
-	require.NoError(t, p.AwaitPort(controller))
+	require.NoError(t, p.AwaitPort(t.Context(), controller))
 
 	l := startLink(t, s)
 	replica := map[string]string{"enableControllerMode": "true", "controllerAddr": controller, "allAckInSyncStateSet": "true",

@@ -17,6 +17,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -29,7 +30,7 @@ func TestTakeOverFromJava(t *testing.T) {
 		"tieredBackendServiceProvider": "org.apache.rocketmq.tieredstore.provider.PosixFileSegment",
 		"tieredStoreCommitLogMaxSize":  "200000", "compactionMappedFileSize": "100000", "compactionCqMappedFileSize": "9200",
 		"compactionScheduleInternal": "1000", "timerWheelEnable": "false"})
-	startJava := func() *javaoracle.Process {
+	startJava := func() *launch.Process {
 		p, err := javaoracle.Server{CacheDir: rig.WorkDir(t), Dir: n.dir, BrokerPort: n.port, NamesrvPort: freePort(t),
 			Properties: n.settings}.StartBroker(t.Context())
 		require.NoError(t, err)

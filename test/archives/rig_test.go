@@ -24,6 +24,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -55,11 +56,11 @@ type server struct {
 
 func startServer(t testing.TB) server {
 	dir, addr := t.TempDir(), rig.Local(freePort(t))
-	p, err := rig.Start(dir+"/log", "env", "MINIO_ROOT_USER="+user, "MINIO_ROOT_PASSWORD="+password, "MINIO_UPDATE=off",
+	p, err := launch.Start(dir+"/log", "env", "MINIO_ROOT_USER="+user, "MINIO_ROOT_PASSWORD="+password, "MINIO_UPDATE=off",
 		"MINIO_BROWSER=off", "HOME="+dir, cmp.Or(os.Getenv("MINIO"), "minio"), "server", "--quiet", "--address", addr, dir+"/data")
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, p.Kill()) })
-	require.NoError(t, p.AwaitPort(addr))
+	require.NoError(t, p.AwaitPort(t.Context(), addr))
 	c, err := minio.New(addr, &minio.Options{Creds: credentials.NewStaticV4(user, password, "")})
 	require.NoError(t, err)
 	await(t, func() bool { return c.MakeBucket(t.Context(), bucketName, minio.MakeBucketOptions{}) == nil })
@@ -85,7 +86,7 @@ type node struct {
 	port      int
 	settings  map[string]string
 	client    *client.Client
-	process   *rig.Process
+	process   *launch.Process
 }
 
 func newNode(t testing.TB, settings ...map[string]string) *node {
@@ -105,14 +106,14 @@ func newNode(t testing.TB, settings ...map[string]string) *node {
 }
 
 func (n *node) start() {
-	p, err := rig.Start(n.dir+"/skylark.log", rig.Binary(n.t), "broker", "-c", n.dir+"/conf/broker.conf")
+	p, err := launch.Start(n.dir+"/skylark.log", rig.Binary(n.t), "broker", "-c", n.dir+"/conf/broker.conf")
 	require.NoError(n.t, err)
 	n.t.Cleanup(func() {
 		if require.NoError(n.t, p.Kill()); n.t.Failed() {
 			n.t.Log(p.Tail())
 		}
 	})
-	require.NoError(n.t, p.AwaitPort(n.addr))
+	require.NoError(n.t, p.AwaitPort(n.t.Context(), n.addr))
 	n.process = p
 	n.awaitReady()
 }

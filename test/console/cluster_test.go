@@ -3,8 +3,6 @@ package console
 import (
 	"cmp"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -14,6 +12,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/launch"
 )
 
 const patience = 2 * time.Minute
@@ -23,20 +24,11 @@ func eventually(t *testing.T, check func(*assert.CollectT)) {
 	require.EventuallyWithT(t, check, patience, 50*time.Millisecond)
 }
 
-// freePorts returns the first of six, below the range from which the kernel picks.
-func freePorts() int {
-next:
-	for {
-		first := 25000 + rand.IntN(7000)
-		for port := first; port < first+6; port++ {
-			l, err := net.Listen("tcp", local(port))
-			if err != nil {
-				continue next
-			}
-			l.Close()
-		}
-		return first
-	}
+// freePorts returns the first of six.
+func freePorts(t *testing.T) int {
+	first, err := freeport.Find(1, 2, 3, 4, 5)
+	require.NoError(t, err)
+	return first
 }
 
 func local(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
@@ -46,14 +38,12 @@ func skylark(args ...string) *exec.Cmd {
 }
 
 // serve runs a server until the test ends, and waits for its HTTP port.
-func serve(t *testing.T, port int, args ...string) *os.Process {
-	cmd, log := skylark(args...), &strings.Builder{}
-	cmd.Stderr = log
-	require.NoError(t, cmd.Start())
+func serve(t *testing.T, port int, args ...string) *launch.Process {
+	p, err := launch.Command(t.TempDir()+"/log", skylark(args...))
+	require.NoError(t, err)
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		if _ = cmd.Wait(); t.Failed() {
-			t.Logf("%s: %.3000s", args[0], log)
+		if _ = p.Kill(); t.Failed() {
+			t.Logf("%s: %s", args[0], p.Tail())
 		}
 	})
 	eventually(t, func(t *assert.CollectT) {
@@ -62,13 +52,13 @@ func serve(t *testing.T, port int, args ...string) *os.Process {
 		resp.Body.Close()
 		require.Equal(t, http.StatusOK, resp.StatusCode)
 	})
-	return cmd.Process
+	return p
 }
 
 type cluster struct {
 	t            *testing.T
 	namesrv, url string
-	process      *os.Process
+	process      *launch.Process
 }
 
 func brokerSettings(port int, extra []string) []string {
@@ -79,22 +69,22 @@ func brokerSettings(port int, extra []string) []string {
 }
 
 func standalone(t *testing.T, settings ...string) *cluster {
-	port, dir := freePorts(), t.TempDir()
+	port, dir := freePorts(t), t.TempDir()
 	require.NoError(t, os.WriteFile(dir+"/namesrv.conf", fmt.Append(nil, "bindAddress=127.0.0.1\nlistenPort=", port+1), 0o600))
 	args := []string{"standalone", "--data", dir, "--enable-proxy=false", "--namesrv-conf", dir + "/namesrv.conf"}
 	return &cluster{t: t, namesrv: local(port + 1), url: "http://" + local(port) + "/",
 		process: serve(t, port, append(args, brokerSettings(port, settings)...)...)}
 }
 
-func (c *cluster) addBroker(settings ...string) *os.Process {
-	port := freePorts()
+func (c *cluster) addBroker(settings ...string) *launch.Process {
+	port := freePorts(c.t)
 	args := []string{"broker", "-n", c.namesrv, "storePathRootDir=" + c.t.TempDir()}
 	return serve(c.t, port, append(args, brokerSettings(port, settings)...)...)
 }
 
 // separateConsole replaces the embedded console by a process of its own.
 func (c *cluster) separateConsole(flags ...string) {
-	port := freePorts()
+	port := freePorts(c.t)
 	serve(c.t, port, append([]string{"console", "-n", c.namesrv, "--listen", local(port)}, flags...)...)
 	c.url = "http://" + local(port) + "/"
 }

@@ -14,6 +14,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -25,7 +26,7 @@ func TestOursWithJavaController(t *testing.T) {
 		StartController(t.Context(), *flagPort+1)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, java.Kill()) })
-	s.controllers[address(1)] = &rig.Process{} // the others of controllerAddr are down
+	s.controllers[address(1)] = &launch.Process{} // the others of controllerAddr are down
 	require.Eventually(t, func() bool { return s.leader() != "" }, readyTimeout, 100*time.Millisecond, "it leads")
 	s.startPair(s.startOurs, s.startOurs)
 

@@ -17,6 +17,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -27,8 +28,8 @@ type site struct {
 	t           *testing.T
 	dir         string
 	client      *client.Client
-	controllers map[string]*rig.Process // by address
-	brokers     map[int64]*broker       // by id
+	controllers map[string]*launch.Process // by address
+	brokers     map[int64]*broker          // by id
 	sent        int
 	java        string // the version of its Java brokers; the newest if empty
 }
@@ -37,14 +38,7 @@ type broker struct {
 	addr string
 	dir  string
 	port int
-	p    server
-}
-
-// server is a broker's process, Java's or ours.
-type server interface {
-	Pid() int
-	Kill() error
-	Stop() error
+	p    *launch.Process
 }
 
 func (s *site) ctx() (context.Context, context.CancelFunc) {
@@ -208,7 +202,7 @@ func (s *site) route() string {
 
 func newSite(t *testing.T) *site {
 	s := &site{t: t, dir: rig.Scratch(t, *flagKeep), client: client.New(client.Options{}),
-		controllers: map[string]*rig.Process{}, brokers: map[int64]*broker{}}
+		controllers: map[string]*launch.Process{}, brokers: map[int64]*broker{}}
 	t.Cleanup(func() { require.NoError(t, s.client.Close()) })
 	return s
 }
@@ -348,7 +342,7 @@ func TestControllerInNamesrv(t *testing.T) {
 	s.controllers[address(1)] = nil
 	s.namesrv(fmt.Sprintf("enableControllerInNamesrv=true\ncontrollerDLegerGroup=g\ncontrollerDLegerPeers=n0-%s\n"+
 		"controllerDLegerSelfId=n0\ncontrollerStorePath=%s\n", address(1), filepath.Join(s.dir, "c")))
-	s.controllers[address(1)] = &rig.Process{}
+	s.controllers[address(1)] = &launch.Process{}
 	s.startBroker(1, 60)
 	s.await("the broker is master", 1, 1)
 	require.Eventually(t, func() bool { return s.route() == s.brokers[1].addr }, readyTimeout, 50*time.Millisecond, "the route")

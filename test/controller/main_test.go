@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -40,11 +41,11 @@ const (
 func address(offset int) string { return rig.Local(*flagPort + offset) }
 
 // startSkylark writes a configuration and starts the binary with it.
-func startSkylark(t *testing.T, dir, command, name, conf string) *rig.Process {
+func startSkylark(t *testing.T, dir, command, name, conf string) *launch.Process {
 	t.Helper()
 	file := filepath.Join(dir, name+".conf")
 	require.NoError(t, os.WriteFile(file, []byte(conf), 0o644))
-	p, err := rig.Start(filepath.Join(dir, name+".log"), rig.Binary(t), command, "-c", file)
+	p, err := launch.Start(filepath.Join(dir, name+".log"), rig.Binary(t), command, "-c", file)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -67,7 +68,7 @@ func brokerProperties(name string) map[string]string {
 	}
 }
 
-func startBroker(t *testing.T, version, dir, name string, port int) *javaoracle.Process {
+func startBroker(t *testing.T, version, dir, name string, port int) *launch.Process {
 	t.Helper()
 	s := javaoracle.Server{Version: version, CacheDir: rig.WorkDir(t), Dir: dir, Namesrv: address(0),
 		BrokerPort: *flagPort + port, Properties: brokerProperties(name), HeapMiB: 256}

@@ -15,6 +15,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -33,7 +34,7 @@ func (s *site) startOurs(id int64, port int) {
 // again starts a broker that was killed.
 func (s *site) again(id int64) {
 	b := s.brokers[id]
-	if _, java := b.p.(*rig.Process); java {
+	if _, java := b.p.(*launch.Process); java {
 		s.startOurs(id, b.port)
 	} else {
 		b.p = startBroker(s.t, s.java, b.dir, group, b.port)

@@ -15,6 +15,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -48,7 +49,7 @@ func TestMain(m *testing.M) {
 
 // process is one life of the broker.
 type process struct {
-	*rig.Process
+	*launch.Process
 	addr string
 }
 
@@ -65,7 +66,7 @@ func start(t *testing.T, dir string, life int, more string) *process {
 		"brokerFastFailureEnable=false\nosPageCacheBusyTimeOutMills=60000\n"+
 		"mappedFileSizeConsumeQueue=20000\nmaxHashSlotNum=1000\nmaxIndexNum=4000\ndiskMaxUsedSpaceRatio=95\n%s", port, dir, more),
 		0o644))
-	started, err := rig.Start(filepath.Join(dir, fmt.Sprint("log.", life)), binary, "broker", "-c", conf)
+	started, err := launch.Start(filepath.Join(dir, fmt.Sprint("log.", life)), binary, "broker", "-c", conf)
 	require.NoError(t, err)
 	p := &process{started, rig.Local(port)}
 	t.Cleanup(func() {
@@ -73,7 +74,7 @@ func start(t *testing.T, dir string, life int, more string) *process {
 			t.Logf("life %d:\n%s", life, p.Tail())
 		}
 	})
-	require.NoError(t, p.AwaitPort(p.addr))
+	require.NoError(t, p.AwaitPort(t.Context(), p.addr))
 	return p
 }
 

@@ -16,11 +16,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
 // startCluster runs all four roles. The proxy finds the name server through an address server.
-func (s *site) startCluster() (namesrv string, slave *rig.Process) {
+func (s *site) startCluster() (namesrv string, slave *launch.Process) {
 	port, controller, prom := s.port(), rig.Local(s.port()), s.port()
 	namesrv = rig.Local(port)
 	s.start(rig.Binary(s.t), "namesrv bindAddress=127.0.0.1 listenPort=%d kvConfigPath=%s/kv.json metricsExporterType=PROM "+
@@ -31,7 +32,7 @@ func (s *site) startCluster() (namesrv string, slave *rig.Process) {
 	proxy, _ := s.server("proxy namesrvDomain=%s grpcServerPort=%d remotingListenPort=%d", addresses.Listener.Addr(), s.port(),
 		s.port())
 	s.await(proxy, "/readyz", "has listed a broker")
-	broker := func() (string, *rig.Process) {
+	broker := func() (string, *launch.Process) {
 		return s.server("broker -n %s brokerName=a brokerIP1=127.0.0.1 listenPort=%d storePathRootDir=%s "+
 			"enableControllerMode=true controllerAddr=%s syncBrokerMetadataPeriod=500 "+
 			smallBroker, namesrv, s.port(), s.t.TempDir(), controller)

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -37,8 +38,8 @@ func (s *site) port() int {
 	return p
 }
 
-func (s *site) start(program, format string, args ...any) *rig.Process {
-	p, err := rig.Start(filepath.Join(s.t.TempDir(), "log"), program, strings.Fields(fmt.Sprintf(format, args...))...)
+func (s *site) start(program, format string, args ...any) *launch.Process {
+	p, err := launch.Start(filepath.Join(s.t.TempDir(), "log"), program, strings.Fields(fmt.Sprintf(format, args...))...)
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() {
 		if _ = p.Kill(); s.t.Failed() {
@@ -49,7 +50,7 @@ func (s *site) start(program, format string, args ...any) *rig.Process {
 }
 
 // server starts a server and returns its HTTP address.
-func (s *site) server(format string, args ...any) (string, *rig.Process) {
+func (s *site) server(format string, args ...any) (string, *launch.Process) {
 	addr := rig.Local(s.port())
 	s.targets = append(s.targets, addr)
 	return addr, s.start(rig.Binary(s.t), format+" bindAddress=127.0.0.1 httpListenAddr=%s", append(args, addr)...)

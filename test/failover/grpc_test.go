@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -61,9 +62,9 @@ func startProxy(t *testing.T, c *cluster) string {
 	for key, value := range s.props {
 		args = append(args, key+"="+value)
 	}
-	var p *rig.Process
+	var p *launch.Process
 	c.net.inside(t, c.load, func() (err error) {
-		p, err = rig.Start(filepath.Join(c.dir, "proxy.log"), os.Getenv(envBinary), args...)
+		p, err = launch.Start(filepath.Join(c.dir, "proxy.log"), os.Getenv(envBinary), args...)
 		return err
 	})
 	t.Cleanup(func() {
@@ -73,7 +74,7 @@ func startProxy(t *testing.T, c *cluster) string {
 		_ = p.Kill()
 	})
 	addr := c.load.addr(grpcPort)
-	require.NoError(t, p.AwaitPort(addr))
+	require.NoError(t, p.AwaitPort(t.Context(), addr))
 	return addr
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"skylark/test/internal/rig"
+	"skylark/internal/testkit/launch"
 )
 
 // javaPatience is how long a JVM may take to pause or stop: a Java producer tries three times, 3 s each.
@@ -59,7 +59,7 @@ func startJVM(t *testing.T, c *cluster, lib, class string, line func([]string) e
 	t.Cleanup(func() {
 		assert.NoError(t, j.stop())
 		if t.Failed() {
-			t.Logf("%s:\n%s\n%s", class, rig.Tail(logs+".out"), rig.Tail(logs+".log"))
+			t.Logf("%s:\n%s\n%s", class, launch.Tail(logs+".out"), launch.Tail(logs+".log"))
 		}
 	})
 	return j

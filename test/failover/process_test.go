@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -27,13 +28,6 @@ const (
 	tick         = 20 * time.Millisecond
 )
 
-// running is a process of either kind.
-type running interface {
-	Pid() int
-	Kill() error
-	Stop() error
-}
-
 // server is one name server, controller or broker, which may be running.
 type server struct {
 	c     *cluster
@@ -44,7 +38,7 @@ type server struct {
 	dir   string
 	port  int
 	props map[string]string
-	p     running
+	p     *launch.Process
 	alive bool
 
 	binary string // if it is ours
@@ -55,7 +49,7 @@ func (s *server) String() string { return s.node.name }
 
 // start runs the server in its namespace. A Java server listens when it returns.
 func (s *server) start() error {
-	var p running
+	var p *launch.Process
 	err := s.c.net.within(s.node, func() (err error) {
 		if s.kind == java {
 			p, err = s.startJava()
@@ -65,7 +59,7 @@ func (s *server) start() error {
 		if err := os.WriteFile(conf, rig.Properties(s.props), 0o644); err != nil {
 			return err
 		}
-		p, err = rig.Start(filepath.Join(s.dir, s.role+".log"), s.binary, s.role, "-c", conf)
+		p, err = launch.Start(filepath.Join(s.dir, s.role+".log"), s.binary, s.role, "-c", conf)
 		return err
 	})
 	if err != nil {
@@ -75,7 +69,7 @@ func (s *server) start() error {
 	return nil
 }
 
-func (s *server) startJava() (running, error) {
+func (s *server) startJava() (*launch.Process, error) {
 	work, err := rig.FindWorkDir()
 	if err != nil {
 		return nil, err
@@ -150,21 +144,15 @@ func (s *server) autopsy() {
 	if s.role == "broker" {
 		_ = run("cp", "-a", "--sparse=always", filepath.Join(s.dir, "store"), filepath.Join(s.dir, "store-kept"))
 	}
-	if p, ok := s.p.(*rig.Process); ok {
+	if p := s.p; p != nil && s.kind == ours {
 		_ = s.signal(syscall.SIGCONT)
 		_ = s.signal(syscall.SIGQUIT)
 		select {
 		case <-p.Done():
-		case <-time.After(rig.StopTimeout):
+		case <-time.After(p.StopTimeout):
 		}
 	}
 }
 
 // logTail is the end of the server's log.
-func (s *server) logTail() string {
-	b, err := os.ReadFile(filepath.Join(s.dir, s.role+".log"))
-	if err != nil {
-		return err.Error()
-	}
-	return string(b[max(0, len(b)-3000):])
-}
+func (s *server) logTail() string { return launch.Tail(filepath.Join(s.dir, s.role+".log")) }

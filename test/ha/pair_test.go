@@ -25,6 +25,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
 	"skylark/namesrv"
 	"skylark/reactor/engines"
 	"skylark/test/internal/rig"
@@ -106,7 +107,7 @@ type node struct {
 	addr  string
 	dir   string
 	props map[string]string
-	java  *javaoracle.Process
+	java  *launch.Process
 	sky   *broker.Broker
 }
 

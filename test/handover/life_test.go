@@ -18,6 +18,7 @@ import (
 
 	"skylark/client"
 	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -198,11 +199,11 @@ func (l *life) kill(t *testing.T) {
 }
 
 // startProcess starts the binary and waits until it listens on addr.
-func startProcess(t *testing.T, log, addr string, args ...string) *rig.Process {
+func startProcess(t *testing.T, log, addr string, args ...string) *launch.Process {
 	t.Helper()
-	p, err := rig.Start(log, rig.Binary(t), args...)
+	p, err := launch.Start(log, rig.Binary(t), args...)
 	require.NoError(t, err)
-	if err := p.AwaitPort(addr); err != nil {
+	if err := p.AwaitPort(t.Context(), addr); err != nil {
 		require.NoError(t, errors.Join(err, p.Kill()))
 	}
 	return p

@@ -16,6 +16,7 @@ import (
 	remoting "skylark/client"
 	"skylark/codec"
 	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/launch"
 	"skylark/internal/testkit/testcert"
 	"skylark/test/internal/rig"
 )
@@ -73,7 +74,7 @@ func deniedEntries() (entries string) {
 type grpcSystem struct {
 	*work
 	sys       *system
-	proxy     *rig.Process
+	proxy     *launch.Process
 	endpoints map[string]string    // by the proxy's mode
 	user      remoting.Credentials // of the SDKs
 }
@@ -94,10 +95,10 @@ func startGRPC(t *testing.T, broker, proxy map[string]string, admin remoting.Opt
 	for key, value := range proxy {
 		args = append(args, key+"="+value)
 	}
-	g.proxy, err = rig.Start(filepath.Join(g.logs, "proxy.log"), rig.Binary(t), args...)
+	g.proxy, err = launch.Start(filepath.Join(g.logs, "proxy.log"), rig.Binary(t), args...)
 	require.NoError(t, err)
 	t.Cleanup(func() { g.proxy.Kill() })
-	require.NoError(t, g.proxy.AwaitPort(rig.Local(port)))
+	require.NoError(t, g.proxy.AwaitPort(t.Context(), rig.Local(port)))
 	g.endpoints = map[string]string{"local": g.sys.grpc, "cluster": rig.Local(port)}
 	return g
 }

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"skylark/internal/testkit/launch"
 )
 
 var (
@@ -115,7 +117,7 @@ func runClient(t *testing.T, w *work, sys *system, c client, program []string, o
 		r.take(lines.Text(), c.name)
 	}
 	if r.err = cmd.Wait(); r.err != nil {
-		r.err = fmt.Errorf("%w: %s", r.err, tailOf(errFile.Name()))
+		r.err = fmt.Errorf("%w: %s", r.err, launch.Tail(errFile.Name()))
 	}
 	if err := sys.ended(); err != nil {
 		r.err = errors.Join(err, r.err)
@@ -186,14 +188,4 @@ func (r *results) report(t *testing.T, clientName string, total tally) {
 	if r.err != nil {
 		t.Errorf("the client ended with %v", r.err)
 	}
-}
-
-// tailOf returns the end of a log.
-func tailOf(path string) string {
-	const limit = 4000
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return err.Error()
-	}
-	return string(b[max(0, len(b)-limit):])
 }

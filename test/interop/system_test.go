@@ -18,6 +18,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/testkit/freeport"
 	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -114,7 +115,7 @@ func startSkylark(t *testing.T, w *work, sys *system) string {
 	sys.namesrv, sys.grpc = rig.Local(nsPort), rig.Local(nsPort+1)
 	sys.log = filepath.Join(w.logs, "skylark.log")
 	require.NoError(t, os.RemoveAll(sys.log))
-	p, err := rig.Start(sys.log, rig.Binary(t), "standalone", "--data", filepath.Join(dir, "data"), "-c", conf,
+	p, err := launch.Start(sys.log, rig.Binary(t), "standalone", "--data", filepath.Join(dir, "data"), "-c", conf,
 		"--namesrv-conf", nsConf, "--namesrv-port", strconv.Itoa(nsPort), "grpcServerPort="+strconv.Itoa(nsPort+1))
 	require.NoError(t, err)
 	sys.done, sys.ended = p.Done(), p.Ended
@@ -151,7 +152,7 @@ func startJava(t *testing.T, w *work, sys *system) string {
 // showLog prints the end of the server's log.
 func (s *system) showLog() {
 	if s.log != "" {
-		fmt.Printf("--- end of %s\n%s\n---\n", s.log, tailOf(s.log))
+		fmt.Printf("--- end of %s\n%s\n---\n", s.log, launch.Tail(s.log))
 	}
 }
 

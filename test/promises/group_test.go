@@ -19,6 +19,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -101,7 +102,7 @@ func (s session) awaitReplica(r session) {
 	})
 }
 
-func recordGroup(t *testing.T, archive string, end func(*rig.Process) error) {
+func recordGroup(t *testing.T, archive string, end func(*launch.Process) error) {
 	master, replica := newGroup(t)
 	s, processes := recordCoordinators(t, master)
 	processes = append(processes, startProcess(t, "broker", master.brokerConfig(), master.broker))

@@ -16,6 +16,7 @@ import (
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -42,23 +43,23 @@ func (s session) epochs() []epoch {
 	return cache.EpochList
 }
 
-func startProcess(t *testing.T, command, conf string, port int) *rig.Process {
+func startProcess(t *testing.T, command, conf string, port int) *launch.Process {
 	file := filepath.Join(t.TempDir(), "conf")
 	require.NoError(t, os.WriteFile(file, []byte(conf), 0o600))
-	p, err := rig.Start(file+".log", buildBinary(t), command, "-c", file)
+	p, err := launch.Start(file+".log", buildBinary(t), command, "-c", file)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		if p.Kill(); t.Failed() {
 			t.Log(p.Tail())
 		}
 	})
-	require.NoError(t, p.AwaitPort(rig.Local(port)))
+	require.NoError(t, p.AwaitPort(t.Context(), rig.Local(port)))
 	return p
 }
 
 // recordCoordinators starts the name server and the controllers as processes.
-func recordCoordinators(t *testing.T, l layout) (session, []*rig.Process) {
-	all := []*rig.Process{startProcess(t, "namesrv", l.namesrvConfig(), l.namesrv)}
+func recordCoordinators(t *testing.T, l layout) (session, []*launch.Process) {
+	all := []*launch.Process{startProcess(t, "namesrv", l.namesrvConfig(), l.namesrv)}
 	for i, port := range l.controllers {
 		all = append(all, startProcess(t, "controller", l.controllerConfig(i), port))
 	}
@@ -68,7 +69,7 @@ func recordCoordinators(t *testing.T, l layout) (session, []*rig.Process) {
 }
 
 // recordFixture runs the servers as processes, fills them, ends them with end and archives their directories.
-func recordFixture(t *testing.T, archive string, end func(*rig.Process) error) {
+func recordFixture(t *testing.T, archive string, end func(*launch.Process) error) {
 	l := newLayout(t)
 	s, others := recordCoordinators(t, l)
 	b := startProcess(t, "broker", l.brokerConfig(), l.broker)
@@ -85,7 +86,7 @@ func recordFixture(t *testing.T, archive string, end func(*rig.Process) error) {
 	s.storeWaitingMessages()
 	m := s.manifest()
 	require.Len(t, m.Epochs, 2)
-	for _, p := range append([]*rig.Process{b}, others...) {
+	for _, p := range append([]*launch.Process{b}, others...) {
 		require.NoError(t, end(p))
 	}
 	pack(t, archive, l.dir, m)

@@ -21,6 +21,7 @@ import (
 	"skylark/config"
 	"skylark/controller"
 	"skylark/internal/clock"
+	"skylark/internal/testkit/launch"
 	"skylark/namesrv"
 	"skylark/reactor/gnet"
 	"skylark/test/internal/rig"
@@ -40,9 +41,9 @@ func (c shiftedClock) Millis() int64 { return c.Clock.Millis() + c.shiftMillis }
 
 // eachFixture runs test for what each release left after a clean stop and after kill -9.
 func eachFixture(t *testing.T, releases []string, prefix string,
-	write func(t *testing.T, archive string, end func(*rig.Process) error), test func(*testing.T, string)) {
+	write func(t *testing.T, archive string, end func(*launch.Process) error), test func(*testing.T, string)) {
 	t.Parallel()
-	ends := map[string]func(*rig.Process) error{"stopped": (*rig.Process).Stop, "killed": (*rig.Process).Kill}
+	ends := map[string]func(*launch.Process) error{"stopped": (*launch.Process).Stop, "killed": (*launch.Process).Kill}
 	for _, release := range releases {
 		for name, end := range ends {
 			t.Run(release+"-"+name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -29,14 +30,14 @@ const (
 type cluster struct {
 	*testing.T
 	admin      *client.Client
-	processes  map[string]*rig.Process // by address
+	processes  map[string]*launch.Process // by address
 	controller string
 	brokers    []string
 	proxies    []string
 }
 
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{T: t, admin: client.New(client.Options{}), processes: map[string]*rig.Process{}}
+	c := &cluster{T: t, admin: client.New(client.Options{}), processes: map[string]*launch.Process{}}
 	t.Cleanup(func() { _ = c.admin.Close() })
 	namesrv := c.start("namesrv listenPort=PORT kvConfigPath=DIR/kv.json")
 	c.controller = c.start(`controller controllerDLegerGroup=g controllerDLegerPeers=n0-127.0.0.1:PORT
@@ -58,7 +59,7 @@ func (c *cluster) start(command string) string {
 	require.NoError(c, err)
 	dir, addr := c.TempDir(), rig.Local(port)
 	args := strings.Fields(strings.NewReplacer("PORT", fmt.Sprint(port), "DIR", dir).Replace(command))
-	p, err := rig.Start(filepath.Join(dir, "log"), rig.Binary(c), append(args, "bindAddress=127.0.0.1")...)
+	p, err := launch.Start(filepath.Join(dir, "log"), rig.Binary(c), append(args, "bindAddress=127.0.0.1")...)
 	require.NoError(c, err)
 	c.Cleanup(func() {
 		require.NoError(c, p.Kill())
@@ -66,7 +67,7 @@ func (c *cluster) start(command string) string {
 			c.Logf("%s at %s:\n%s", args[0], addr, p.Tail())
 		}
 	})
-	require.NoError(c, p.AwaitPort(addr))
+	require.NoError(c, p.AwaitPort(c.Context(), addr))
 	c.processes[addr] = p
 	return addr
 }

@@ -12,6 +12,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -31,11 +32,11 @@ func holdIdleTLS(b *testing.B, engine string, connections int) {
 	port, err := freeport.Find(-2, 1, 2)
 	require.NoError(b, err)
 	dir := b.TempDir()
-	p, err := rig.Start(filepath.Join(dir, "log"), rig.Binary(b), "standalone", "-data", dir, "reactor="+engine,
+	p, err := launch.Start(filepath.Join(dir, "log"), rig.Binary(b), "standalone", "-data", dir, "reactor="+engine,
 		"-namesrv-port", fmt.Sprint(port+2), fmt.Sprint("listenPort=", port), "serverChannelMaxIdleTimeSeconds=3600")
 	require.NoError(b, err)
 	defer p.Kill()
-	require.NoError(b, p.AwaitPort(rig.Local(port+1))) // the last port that the broker opens
+	require.NoError(b, p.AwaitPort(b.Context(), rig.Local(port+1))) // the last port that the broker opens
 	b.ReportMetric(statusMiB(b, p.Pid(), "VmRSS:"), "MiB-before")
 
 	req := codec.NewRequest(codec.ReqGetMaxOffset)

@@ -21,6 +21,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -79,7 +80,7 @@ func BenchmarkStalledConnections(b *testing.B) {
 	}
 }
 
-func startBroker(b *testing.B, conf string) (p *rig.Process, port int) {
+func startBroker(b *testing.B, conf string) (p *launch.Process, port int) {
 	binary, dir := os.Getenv("SKYLARK"), b.TempDir()
 	if binary == "" {
 		b.Skip("SKYLARK does not name the binary; run make stall")
@@ -89,10 +90,10 @@ func startBroker(b *testing.B, conf string) (p *rig.Process, port int) {
 	file := filepath.Join(dir, "broker.conf")
 	require.NoError(b, os.WriteFile(file, fmt.Appendf(nil, "brokerIP1=127.0.0.1\nbindAddress=127.0.0.1\nlistenPort=%d\n"+
 		"storePathRootDir=%s/store\n%s\n", port, dir, conf), 0o644))
-	p, err = rig.Start(filepath.Join(dir, "log"), binary, "broker", "-c", file)
+	p, err = launch.Start(filepath.Join(dir, "log"), binary, "broker", "-c", file)
 	require.NoError(b, err)
 	b.Cleanup(func() { p.Kill() })
-	require.NoError(b, p.AwaitPort(rig.Local(port+1)))
+	require.NoError(b, p.AwaitPort(b.Context(), rig.Local(port+1)))
 	return p, port
 }
 

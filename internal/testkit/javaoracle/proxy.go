@@ -3,16 +3,16 @@ package javaoracle
 import (
 	"context"
 	"encoding/json"
-	"net"
 	"os"
 	"path/filepath"
-	"strconv"
+
+	"skylark/internal/testkit/launch"
 )
 
 // StartProxy starts the proxy for the 5.x gRPC clients in cluster mode, before the brokers that the name server knows, and
 // waits until it listens. It also takes remotingPort. It makes its heartbeat topic at its start: the brokers have to be
 // registered.
-func (s Server) StartProxy(ctx context.Context, cluster string, grpcPort, remotingPort int) (*Process, error) {
+func (s Server) StartProxy(ctx context.Context, cluster string, grpcPort, remotingPort int) (*launch.Process, error) {
 	version := s.Version
 	if version == "" {
 		version = Version55
@@ -41,9 +41,5 @@ func (s Server) StartProxy(ctx context.Context, cluster string, grpcPort, remoti
 		"-Dio.netty.tryReflectionSetAccessible=true"}
 	args = append(append(args, moduleFlags...), "-cp", filepath.Join(s.Dir, "conf")+":"+lib+"/*",
 		"org.apache.rocketmq.proxy.ProxyStartup", "-pc", confFile, "-pm", "cluster", "-n", s.Namesrv)
-	p := &Process{name: "proxy", log: filepath.Join(s.Dir, "proxy.log"), done: make(chan struct{})}
-	if err := p.run(s.Dir, args); err != nil {
-		return nil, err
-	}
-	return p, p.waitPort(ctx, net.JoinHostPort(s.bind(), strconv.Itoa(grpcPort)))
+	return s.run(ctx, "proxy", grpcPort, args)
 }

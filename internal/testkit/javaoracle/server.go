@@ -12,8 +12,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
+
+	"skylark/internal/testkit/launch"
 )
 
 // The releases of RocketMQ that the tests run.
@@ -53,14 +54,6 @@ type Server struct {
 	HeapMiB int
 }
 
-// Process is one running Java server.
-type Process struct {
-	cmd  *exec.Cmd
-	done chan struct{}
-	name string
-	log  string
-}
-
 // brokerProperties are the settings of a test broker: small files, quick transaction checks, every feature
 // on.
 var brokerProperties = map[string]string{
@@ -76,7 +69,7 @@ var brokerProperties = map[string]string{
 }
 
 // StartNamesrv starts the name server and waits until it listens.
-func (s Server) StartNamesrv(ctx context.Context) (*Process, error) {
+func (s Server) StartNamesrv(ctx context.Context) (*launch.Process, error) {
 	conf := map[string]string{
 		"listenPort": strconv.Itoa(s.NamesrvPort), "orderMessageEnable": "true",
 		"kvConfigPath":    filepath.Join(s.Dir, "kvConfig.json"),
@@ -87,7 +80,7 @@ func (s Server) StartNamesrv(ctx context.Context) (*Process, error) {
 }
 
 // StartBroker starts the broker and waits until it listens.
-func (s Server) StartBroker(ctx context.Context) (*Process, error) {
+func (s Server) StartBroker(ctx context.Context) (*launch.Process, error) {
 	conf := maps.Clone(brokerProperties)
 	advertise := s.Advertise
 	if advertise == "" {
@@ -109,7 +102,7 @@ func (s Server) StartBroker(ctx context.Context) (*Process, error) {
 
 // StartController starts a controller that is alone in its group, "g", as member n0, and waits until it listens on port. It
 // leads after some seconds. Properties go over its settings.
-func (s Server) StartController(ctx context.Context, port int) (*Process, error) {
+func (s Server) StartController(ctx context.Context, port int) (*launch.Process, error) {
 	conf := map[string]string{
 		"controllerDLegerGroup": "g", "controllerDLegerSelfId": "n0", "bindAddress": s.bind(),
 		"controllerDLegerPeers": "n0-" + net.JoinHostPort(s.bind(), strconv.Itoa(port)),
@@ -128,7 +121,7 @@ func (s Server) bind() string {
 }
 
 func (s Server) start(ctx context.Context, name, class string, conf map[string]string, port int) (
-	*Process, error,
+	*launch.Process, error,
 ) {
 	version := s.Version
 	if version == "" {
@@ -160,11 +153,7 @@ func (s Server) start(ctx context.Context, name, class string, conf map[string]s
 		"-Drocketmq.home.dir=" + s.Dir, noTLS, "-Dio.netty.tryReflectionSetAccessible=true"}
 	args = append(append(args, moduleFlags...), s.JVMFlags...)
 	args = append(args, "-cp", filepath.Join(s.Dir, "conf")+":"+lib+"/*", class, "-c", confFile)
-	p := &Process{name: name, log: filepath.Join(s.Dir, name+".log"), done: make(chan struct{})}
-	if err := p.run(s.Dir, args); err != nil {
-		return nil, err
-	}
-	return p, p.waitPort(ctx, net.JoinHostPort(s.bind(), strconv.Itoa(port)))
+	return s.run(ctx, name, port, args)
 }
 
 // noTLS saves a server the RSA keys of its self-signed certificates, which take most of its start.
@@ -177,78 +166,17 @@ var moduleFlags = []string{
 	"--add-opens=java.base/jdk.internal.ref=ALL-UNNAMED", "--add-exports=java.base/sun.nio.ch=ALL-UNNAMED",
 }
 
-func (p *Process) run(dir string, args []string) error {
-	out, err := os.Create(p.log)
+// run starts a JVM and waits until it listens.
+func (s Server) run(ctx context.Context, name string, port int, args []string) (*launch.Process, error) {
+	cmd := launch.Detached(exec.Command("java", args...))
+	cmd.Dir, cmd.Env = s.Dir, append(os.Environ(), "ROCKETMQ_HOME="+s.Dir)
+	p, err := launch.Command(filepath.Join(s.Dir, name+".log"), cmd)
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("javaoracle: start %s: %w", name, err)
 	}
-	defer out.Close()
-	p.cmd = exec.Command("java", args...)
-	p.cmd.Dir = dir
-	p.cmd.Env = append(os.Environ(), "ROCKETMQ_HOME="+dir)
-	p.cmd.Stdout, p.cmd.Stderr = out, out
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for our caller, who stops us
-	if err := p.cmd.Start(); err != nil {
-		return fmt.Errorf("javaoracle: start %s: %w", p.name, err)
+	p.ReadyTimeout, p.StopTimeout, p.AnyExit = startTimeout, stopTimeout, true
+	if err := p.AwaitPort(ctx, net.JoinHostPort(s.bind(), strconv.Itoa(port))); err != nil {
+		return p, errors.Join(fmt.Errorf("javaoracle: %s: %w", name, err), p.Kill())
 	}
-	go func() {
-		p.cmd.Wait()
-		close(p.done)
-	}()
-	return nil
-}
-
-// waitPort returns when addr accepts a connection, or with the end of the log when the process ends before.
-func (p *Process) waitPort(ctx context.Context, addr string) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		if c, err := net.DialTimeout("tcp", addr, time.Second); err == nil {
-			return c.Close()
-		}
-		select {
-		case <-tick.C:
-		case <-p.done:
-			return fmt.Errorf("javaoracle: %s ended: %s", p.name, tail(p.log))
-		case <-ctx.Done():
-			err := errors.Join(ctx.Err(), p.Kill())
-			return fmt.Errorf("javaoracle: %s does not listen on %s: %w", p.name, addr, err)
-		}
-	}
-}
-
-// Pid is the process id.
-func (p *Process) Pid() int { return p.cmd.Process.Pid }
-
-// Stop asks the process to shut down in order and kills it when it does not within stopTimeout.
-func (p *Process) Stop() error {
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return err
-	}
-	select {
-	case <-p.done:
-		return nil
-	case <-time.After(stopTimeout):
-		return errors.Join(fmt.Errorf("javaoracle: %s did not end on SIGTERM", p.name), p.Kill())
-	}
-}
-
-// Kill ends the process at once, as kill -9.
-func (p *Process) Kill() error {
-	if err := p.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return err
-	}
-	<-p.done
-	return nil
-}
-
-// tail returns the last lines of a log file.
-func tail(path string) string {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return err.Error()
-	}
-	return string(b[max(0, len(b)-2000):])
+	return p, nil
 }

@@ -35,7 +35,7 @@ const (
 // pieces up to ReadAheadBytes later asked for, so the next pulls are served on the event loop.
 //
 // Asking for more at once gains little. Half as much costs a quarter of the rate, but disturbs sends less
-// (bench/cold).
+// (the suite's cold-catchup).
 type ReadAheadService struct {
 	Ranges  chan ColdRange
 	readers sync.WaitGroup

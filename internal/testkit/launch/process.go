@@ -1,6 +1,8 @@
-package rig
+// Package launch starts, watches and ends the servers of tests and benchmarks.
+package launch
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -11,11 +13,6 @@ import (
 )
 
 const (
-	// ReadyTimeout is how long a process may take until it listens.
-	ReadyTimeout = 60 * time.Second
-	// StopTimeout is how long it may take to end on SIGTERM.
-	StopTimeout = 40 * time.Second
-
 	lookEvery = 5 * time.Millisecond
 	dialLimit = time.Second
 	tailBytes = 4000
@@ -23,6 +20,11 @@ const (
 
 // Process is a program that was started.
 type Process struct {
+	// ReadyTimeout is how long it may take until it listens, and StopTimeout how long to end on SIGTERM.
+	ReadyTimeout, StopTimeout time.Duration
+	// AnyExit makes Stop ignore the exit code. That of a JVM is not 0 after a signal.
+	AnyExit bool
+
 	log  string
 	cmd  *exec.Cmd
 	done chan struct{}
@@ -31,12 +33,23 @@ type Process struct {
 
 // Start starts a program whose output goes to the end of the file log. Nothing but Kill or Stop ends it.
 func Start(log, name string, args ...string) (*Process, error) {
+	return Command(log, exec.Command(name, args...))
+}
+
+// Detached keeps the terminal's signals from a command, so that after Ctrl-C the caller can stop it in order.
+func Detached(cmd *exec.Cmd) *exec.Cmd {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	return cmd
+}
+
+// Command is Start for a command with its own directory or environment.
+func Command(log string, cmd *exec.Cmd) (*Process, error) {
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, err
 	}
 	defer out.Close() // the process has its own
-	p := &Process{log: log, cmd: exec.Command(name, args...), done: make(chan struct{})}
+	p := &Process{ReadyTimeout: time.Minute, StopTimeout: 40 * time.Second, log: log, cmd: cmd, done: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = out, out
 	if err := p.cmd.Start(); err != nil {
 		return nil, err
@@ -64,9 +77,17 @@ func (p *Process) Ended() error {
 	}
 }
 
+// Signal sends a signal, unless the process has ended.
+func (p *Process) Signal(s os.Signal) error {
+	if err := p.cmd.Process.Signal(s); !errors.Is(err, os.ErrProcessDone) {
+		return err
+	}
+	return nil
+}
+
 // Kill ends the process as kill -9 does, and returns when it has ended. One that has ended already is fine.
 func (p *Process) Kill() error {
-	if err := p.cmd.Process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := p.Signal(os.Kill); err != nil {
 		return err
 	}
 	<-p.done
@@ -76,37 +97,48 @@ func (p *Process) Kill() error {
 // Stop ends the process by SIGTERM. The error is that of a process which did not end with 0 (exec.ExitError), or not within
 // StopTimeout: then it is killed.
 func (p *Process) Stop() error {
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	if err := p.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	late := time.NewTimer(StopTimeout)
+	late := time.NewTimer(p.StopTimeout)
 	defer late.Stop()
 	select {
 	case <-p.done:
+		if p.AnyExit {
+			return nil
+		}
 		return p.err
 	case <-late.C:
 		return errors.Join(fmt.Errorf("process %d did not end on SIGTERM, see %s", p.Pid(), p.log), p.Kill())
 	}
 }
 
-// AwaitPort waits until somebody listens on addr, no longer than the process lives and ReadyTimeout.
-func (p *Process) AwaitPort(addr string) error {
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
-	late := time.NewTimer(ReadyTimeout)
-	defer late.Stop()
-	for {
-		if c, err := net.DialTimeout("tcp", addr, dialLimit); err == nil {
-			return c.Close()
-		}
+// Await polls until done, no longer than the process and ctx last.
+func (p *Process) Await(ctx context.Context, done func() bool) error {
+	for !done() {
 		select {
-		case <-tick.C:
+		case <-time.After(lookEvery):
 		case <-p.done:
 			return p.Ended()
-		case <-late.C:
-			return fmt.Errorf("nobody listens on %s, see %s", addr, p.log)
+		case <-ctx.Done():
+			return fmt.Errorf("%w\n%s", ctx.Err(), p.Tail())
 		}
 	}
+	return nil
+}
+
+// AwaitPort waits until somebody listens on addr, for ReadyTimeout at most.
+func (p *Process) AwaitPort(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, p.ReadyTimeout)
+	defer cancel()
+	err := p.Await(ctx, func() bool {
+		c, err := net.DialTimeout("tcp", addr, dialLimit)
+		return err == nil && c.Close() == nil
+	})
+	if err != nil {
+		return fmt.Errorf("nobody listens on %s: %w", addr, err)
+	}
+	return nil
 }
 
 // Tail is the end of what the process has printed.
