@@ -39,6 +39,7 @@ type broker struct {
 	dir  string
 	port int
 	p    *launch.Process
+	ours bool // not Java
 }
 
 func (s *site) ctx() (context.Context, context.CancelFunc) {

@@ -15,14 +15,13 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/testkit/javaoracle"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
 // startOurs starts a Skylark broker with the settings of the Java ones.
 func (s *site) startOurs(id int64, port int) {
 	s.t.Helper()
-	b := &broker{addr: address(port), dir: filepath.Join(s.dir, fmt.Sprint("broker", id)), port: port}
+	b := &broker{addr: address(port), dir: filepath.Join(s.dir, fmt.Sprint("broker", id)), port: port, ours: true}
 	require.NoError(s.t, os.MkdirAll(b.dir, 0o755))
 	conf := fmt.Sprintf("brokerClusterName=DefaultCluster\nbrokerIP1=127.0.0.1\nbrokerIP2=127.0.0.1\nbindAddress=127.0.0.1\n"+
 		"listenPort=%d\nnamesrvAddr=%s\nstorePathRootDir=%s/store\nstorePathCommitLog=%[3]s/store/commitlog\n", *flagPort+port,
@@ -34,7 +33,7 @@ func (s *site) startOurs(id int64, port int) {
 // again starts a broker that was killed.
 func (s *site) again(id int64) {
 	b := s.brokers[id]
-	if _, java := b.p.(*launch.Process); java {
+	if b.ours {
 		s.startOurs(id, b.port)
 	} else {
 		b.p = startBroker(s.t, s.java, b.dir, group, b.port)
