@@ -14,7 +14,7 @@ exits() { # status command...
 }
 
 check_secured() {
-  exits 5 env -u SKYLARK_PROFILE skylark admin topic list
+  exits 1 env -u SKYLARK_PROFILE skylark admin topic list
   exits 4 env -u SKYLARK_PROFILE skylark admin user list --tls-ca /etc/skylark/secure/ca.pem
   exits 4 as_shop admin user list
   exits 1 ssh 10.0.0.1 test -e /etc/skylark/secure/ca.key
@@ -26,15 +26,16 @@ check_monitored() {
   curl -s 127.0.0.1:9090/api/v1/rules | grep -o SkylarkDown
 }
 
-load() { skylark bench "${@:2}" -t "$1" --timeout 1m --ledger "$1.ledger"; }
+load() { skylark bench "${@:2}" -n "$NAMESRV_ADDR" -t "$1" --timeout 1m --ledger "$1.ledger"; }
 
 fill() { load before produce --count 1000 --warmup 0s; }
 
-# Each replica is killed in turn, so one of them is the master.
+# Each replica is killed in turn, so one of them is the master. The last also loses its store.
 check_failover() {
   load after produce --count 1000 --warmup 0s
   for host in $HOSTS; do
     ssh $host systemctl kill skylark-broker
+    [ $host != 10.0.0.3 ] || ssh $host rm -r /var/lib/skylark/store
     ssh $host systemctl start skylark-broker
     for each in $HOSTS; do ready $each:8082; done
   done
