@@ -15,7 +15,6 @@ import (
 	"skylark/broker/internal/lite"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/localproxy"
-	"skylark/broker/internal/logical"
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
@@ -23,9 +22,9 @@ import (
 	"skylark/broker/internal/remoting"
 	"skylark/broker/internal/retention"
 	"skylark/broker/internal/retries"
+	"skylark/broker/internal/static"
 	"skylark/broker/internal/tablefile"
 	"skylark/broker/internal/tasks"
-	"skylark/broker/internal/txn"
 	"skylark/broker/pop"
 	"skylark/broker/reply"
 	"skylark/client"
@@ -55,20 +54,19 @@ type shared struct {
 
 // services are listed in the order in which they are built. One reaches a later one only through a function in its options.
 type services struct {
-	registrar *registry.Registrar
-	escape    *escape.Bridge
-	logical   *logical.Service
-	clients   *clients.Service
-	delivery  *delivery.Service
-	produce   *produce.Service
-	txn       *txn.Service
-	receive   *receive.Service
-	cluster   *cluster.Node
-	consume   *consume.Service
-	retention *retention.Service
-	manage    *manage.Service
-	lite      *lite.Service
-	admit     *admit.Layer
+	registrar    *registry.Registrar
+	escape       *escape.Bridge
+	staticQueues *static.Service
+	clients      *clients.Service
+	delivery     *delivery.Service
+	produce      *produce.Service
+	receive      *receive.Service
+	cluster      *cluster.Node
+	consume      *consume.Service
+	retention    *retention.Service
+	manage       *manage.Service
+	lite         *lite.Service
+	admit        *admit.Layer
 }
 
 // Limits of the pool that serves woken polls from the disk.
@@ -133,9 +131,6 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Durable: b.durable, Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
 		Locks: b.locks, Replies: replies, Statics: b.statics, Clients: b.clients, Delivery: b.delivery, Lite: b.lite,
 	})
-	b.txn = txn.New(txn.Options{
-		Log: b.log, Delivery: b.delivery,
-	})
 	b.receive = receive.New(receive.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
 		InFlight: b.inFlight, Readers: b.readers, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
@@ -169,7 +164,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions,
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
-		Cluster: b.cluster, Statics: b.statics, Logical: b.logical,
+		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues,
 	})
 	b.retention = retention.New(retention.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store,
@@ -181,7 +176,8 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
 		Locks: b.locks, Consumers: b.clients.Consumers(), Hold: b.consume.Parked(), Pop: b.receive.Engine(),
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
-		RegisterTopics: b.registrar.RegisterTopics, Logical: b.logical, FindInheritedPops: b.retention.FindInheritedPops,
+		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues,
+		FindInheritedPops: b.retention.FindInheritedPops,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,
 			func(info map[string]string) { b.remoting.RuntimeInfo(info) }},
 	})
@@ -202,7 +198,7 @@ func (b *Broker) buildPeers(h hooks) {
 	b.escape = escape.New(escape.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Registrar: b.registrar,
 	})
-	b.logical = logical.New(logical.Options{
+	b.staticQueues = static.New(static.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store, Statics: b.statics,
 		Offsets: b.offsets, Registrar: b.registrar,
 	})
@@ -233,9 +229,9 @@ func (b *Broker) buildRemoting(h hooks) {
 		Stalled: func() bool { return h.pageCacheBusy() || b.store.TransientStorePoolDeficient() }})
 	b.remoting = remoting.New(remoting.Options{
 		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,
-		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Txn: b.txn, Produce: b.produce,
+		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Produce: b.produce,
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
-		Settings: b.remoteSettings(), Statics: b.statics, Logical: b.logical,
+		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues,
 		Interceptors: h.interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.pageCacheBusy,
 	})
 }

@@ -2,6 +2,6 @@
 // itself.
 //
 // Imports point one way: from this package to the protocol adapters (internal/remoting), to the services (internal/produce,
-// consume, receive, txn, clients and manage), to the state tables (topic, group, offset and others), to the store.
+// consume, receive, delivery, clients and manage), to the state tables (topic, group, offset and others), to the store.
 // internal/cluster changes the broker's role. docs/internals/architecture.md is the guide.
 package broker

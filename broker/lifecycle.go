@@ -25,7 +25,7 @@ func (b *Broker) Start() error {
 	if err := b.manage.ResumeDeletions(); err != nil {
 		b.log.Error("an interrupted deletion of topics is not finished; delete them again", "error", err)
 	}
-	b.logical.Start()
+	b.staticQueues.Start()
 	if err := b.cluster.StartDelivery(); err != nil {
 		return errors.Join(err, b.Close(context.Background()))
 	}
@@ -181,7 +181,7 @@ func (b *Broker) Close(ctx context.Context) (err error) {
 func (b *Broker) closeServices() error {
 	b.server.Close()
 	b.readers.Close()
-	b.logical.Close()
+	b.staticQueues.Close()
 	b.stats.Close()
 	b.slow.Close()
 	s := b.delivery.Engines()

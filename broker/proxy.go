@@ -92,7 +92,7 @@ func (b *Broker) startProxy() error {
 func (b *Broker) localBackend() *localproxy.Backend {
 	return localproxy.New(localproxy.Options{
 		Config: b.o.Config, Latency: b.latency, Durable: b.durable, Access: b.access, Topics: b.topics,
-		Groups: b.groups, Clients: b.clients, Produce: b.produce, Txn: b.txn, Consume: b.consume, Receive: b.receive,
+		Groups: b.groups, Clients: b.clients, Produce: b.produce, Delivery: b.delivery, Consume: b.consume, Receive: b.receive,
 		Admit: b.admit, Self: b.self, Statics: b.statics, Server: b.server, CreateTopics: b.o.Proxy.CreateTopics,
 	})
 }

@@ -168,7 +168,7 @@ func TestEmptySegmentIsDroppedAndSlavesFollow(t *testing.T) {
 	c.beginMove(c.a, c.b)
 	c.place(c.b, 100)
 	c.send(c.b, "a")
-	require.NoError(t, c.b.logical.Trim(c.b.statics.Lookup([]byte("T")).Queues[1]))
+	require.NoError(t, c.b.staticQueues.Trim(c.b.statics.Lookup([]byte("T")).Queues[1]))
 	c.a.stop()
 	require.Equal(t, map[int32]codec.QueueOffset{2: 0}, c.b.offsets.Offsets("G", "T"))
 	slave.waitQueue("T", 2, 1)

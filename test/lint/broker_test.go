@@ -17,8 +17,8 @@ import (
 var brokerLayers = [][]string{
 	{"msgprop", "refusal", "tasks", "local", "tablefile", "state"},
 	{"durable", "retries", "registry"},
-	{"clients", "delivery", "escape", "lite", "logical", "polling"},
-	{"produce", "consume", "txn"},
+	{"clients", "delivery", "escape", "lite", "polling", "static"},
+	{"produce", "consume"},
 	{"receive", "admit"},
 	{"manage", "retention", "cluster"},
 	{"remoting", "collect"},
@@ -27,7 +27,7 @@ var brokerLayers = [][]string{
 }
 
 // brokerServices are the packages that must not know a wire protocol.
-var brokerServices = []string{"produce", "consume", "receive", "txn", "manage", "clients", "lite", "retention"}
+var brokerServices = []string{"produce", "consume", "receive", "manage", "clients", "lite", "retention"}
 
 // No package below the root imports it, so none can hold a *Broker.
 func TestBrokerImportsPointOneWay(t *testing.T) {

@@ -3,8 +3,8 @@ package consume
 import (
 	"bytes"
 
-	"skylark/broker/internal/logical"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/static"
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/zerocopy"
@@ -37,7 +37,7 @@ func (q *Pull) toPhysical() error {
 	if !q.asked.set {
 		q.asked = logicalPosition{h.QueueOffset, h.QueueID, true}
 	}
-	queue, err := logical.Find(m, h.Topic, q.asked.id)
+	queue, err := static.Find(m, h.Topic, q.asked.id)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (q *Pull) toPhysical() error {
 
 // elsewhere reports whether the pull is for a segment on another broker.
 func (q *Pull) elsewhere() bool {
-	return q.static.queue != nil && !q.svc.o.Logical.IsLocal(q.static.segment())
+	return q.static.queue != nil && !q.svc.o.StaticQueues.IsLocal(q.static.segment())
 }
 
 // toLogical translates the result of a read at a physical offset, and leads the client from one segment to the next.
@@ -90,9 +90,9 @@ func (q *Pull) forward() pullOutcome {
 		MaxMsgNums: q.Header.MaxMsgNums, MaxMsgBytes: q.Header.MaxMsgBytes, RequestSource: codec.RequestSourceSDK,
 		SysFlag: q.Header.SysFlag&codec.PullFlagCommitOffset | codec.PullFlagSubscription, SubVersion: q.Header.SubVersion,
 		Subscription: []byte(q.sub.Data.SubString), ExpressionType: []byte(q.sub.Data.ExpressionType)}
-	err := svc.o.Logical.Go(func() {
+	err := svc.o.StaticQueues.Go(func() {
 		res := Result{Conn: origin.Conn, Tag: origin.Tag, Code: codec.RespSystemError}
-		if got, err := svc.o.Logical.Pull(read.segment(), &h); err != nil {
+		if got, err := svc.o.StaticQueues.Pull(read.segment(), &h); err != nil {
 			res.Remark = err.Error()
 		} else {
 			res.Header = codec.PullResponse{NextBeginOffset: got.NextBeginOffset, MinOffset: got.MinOffset, MaxOffset: got.MaxOffset}

@@ -13,8 +13,8 @@ import (
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/local"
-	"skylark/broker/internal/logical"
 	"skylark/broker/internal/retries"
+	"skylark/broker/internal/static"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
@@ -40,7 +40,7 @@ type Options struct {
 	Store         *store.MessageStore
 	Stats         *stats.Manager
 	Statics       *statictopic.Manager
-	Logical       *logical.Service
+	StaticQueues  *static.Service
 	Topics        *topic.Manager
 	Groups        *group.Manager
 	Offsets       *offset.Manager

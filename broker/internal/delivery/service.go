@@ -1,5 +1,5 @@
 // Package delivery runs the engines that hold messages back and deliver them later: delay levels, the timer and
-// transactions. It replaces them when the broker's role changes.
+// transactions. It ends transactions for clients, and replaces the engines when the broker's role changes.
 package delivery
 
 import (

@@ -15,12 +15,12 @@ import (
 	"skylark/broker/internal/admit"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/consume"
+	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/refusal"
-	"skylark/broker/internal/txn"
 	"skylark/broker/statictopic"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -36,21 +36,21 @@ import (
 
 // Options lists everything that the package uses.
 type Options struct {
-	Config  *config.Set
-	Latency *latency.Recorder
-	Durable *durable.Waiter
-	Access  *access.Service
-	Topics  *topic.Manager
-	Groups  *group.Manager
-	Clients *clients.Service
-	Produce *produce.Service
-	Txn     *txn.Service
-	Consume *consume.Service
-	Receive *receive.Service
-	Admit   *admit.Layer
-	Self    *local.State
-	Statics *statictopic.Manager
-	Server  *rpc.Server
+	Config   *config.Set
+	Latency  *latency.Recorder
+	Durable  *durable.Waiter
+	Access   *access.Service
+	Topics   *topic.Manager
+	Groups   *group.Manager
+	Clients  *clients.Service
+	Produce  *produce.Service
+	Delivery *delivery.Service
+	Consume  *consume.Service
+	Receive  *receive.Service
+	Admit    *admit.Layer
+	Self     *local.State
+	Statics  *statictopic.Manager
+	Server   *rpc.Server
 	// CreateTopics creates topics on first use, and lets a topic without a type take messages of all types.
 	CreateTopics bool
 }

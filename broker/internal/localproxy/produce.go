@@ -81,12 +81,12 @@ func (b *Backend) EndTransaction(ctx context.Context, c *backend.Call, broker st
 		return err
 	}
 	if h.CommitOrRollback == codec.SysFlagTransactionNone {
-		b.o.Txn.Unknown(h.TranStateTableOffset)
+		b.o.Delivery.KeepTransactionOpen(h.TranStateTableOffset)
 		return nil
 	}
-	return b.awaitStored(b.o.Txn.End(&transaction.End{Group: []byte(h.ProducerGroup), QueueOffset: h.TranStateTableOffset,
-		PhyOffset: h.CommitLogOffset, Commit: h.CommitOrRollback == codec.SysFlagTransactionCommit,
-		FromCheck: h.FromTransactionCheck}, []byte(h.MsgID), c.Remote))
+	e := transaction.End{Group: []byte(h.ProducerGroup), QueueOffset: h.TranStateTableOffset, PhyOffset: h.CommitLogOffset,
+		Commit: h.CommitOrRollback == codec.SysFlagTransactionCommit, FromCheck: h.FromTransactionCheck}
+	return b.awaitStored(b.o.Delivery.EndTransaction(&e, []byte(h.MsgID), c.Remote))
 }
 
 // Recall implements backend.Messages.

@@ -13,9 +13,9 @@ import (
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
-	"skylark/broker/internal/logical"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/retries"
+	"skylark/broker/internal/static"
 	"skylark/broker/lock"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
@@ -31,27 +31,27 @@ import (
 
 // Options lists everything that the package uses.
 type Options struct {
-	Config    *config.Set
-	FS        vfs.FS
-	Clock     clock.Clock
-	Log       *slog.Logger
-	Self      *local.State
-	Durable   *durable.Waiter
-	Store     *store.MessageStore
-	Stats     *stats.Manager
-	Logical   *logical.Service
-	Topics    *topic.Manager
-	Statics   *statictopic.Manager
-	Groups    *group.Manager
-	Offsets   *offset.Manager
-	Filters   *consumerfilter.Manager
-	Locks     *lock.RebalanceLockManager
-	Consumers *conn.ConsumerManager
-	Hold      *hold.PullRequestHoldService
-	Pop       *pop.Service
-	Delivery  *delivery.Service
-	Retries   *retries.Filters
-	Produce   *produce.Service
+	Config       *config.Set
+	FS           vfs.FS
+	Clock        clock.Clock
+	Log          *slog.Logger
+	Self         *local.State
+	Durable      *durable.Waiter
+	Store        *store.MessageStore
+	Stats        *stats.Manager
+	StaticQueues *static.Service
+	Topics       *topic.Manager
+	Statics      *statictopic.Manager
+	Groups       *group.Manager
+	Offsets      *offset.Manager
+	Filters      *consumerfilter.Manager
+	Locks        *lock.RebalanceLockManager
+	Consumers    *conn.ConsumerManager
+	Hold         *hold.PullRequestHoldService
+	Pop          *pop.Service
+	Delivery     *delivery.Service
+	Retries      *retries.Filters
+	Produce      *produce.Service
 
 	Cluster Replicas
 	// FindInheritedPops completes what Pop knows of invisible messages.

@@ -85,7 +85,7 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 		}
 		return err
 	}
-	return svc.o.Logical.Seal(d.Topic)
+	return svc.o.StaticQueues.Seal(d.Topic)
 }
 
 // storeStaticTopic stores the mapping first, because the topic's registration carries it.

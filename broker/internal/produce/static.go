@@ -1,7 +1,7 @@
 package produce
 
 import (
-	"skylark/broker/internal/logical"
+	"skylark/broker/internal/static"
 	"skylark/codec"
 )
 
@@ -15,7 +15,7 @@ func (batch *Batch) toPhysical(h *codec.SendMessageHeader) error {
 			break
 		}
 	}
-	q, err := logical.Find(batch.static, h.Topic, h.QueueID)
+	q, err := static.Find(batch.static, h.Topic, h.QueueID)
 	if err == nil {
 		h.QueueID = q.Head.QueueID
 	}

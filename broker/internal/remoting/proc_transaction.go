@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"sync"
 
+	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/refusal"
-	"skylark/broker/internal/txn"
 	"skylark/broker/transaction"
 	"skylark/codec"
 	"skylark/reactor/rpc"
@@ -15,10 +15,10 @@ import (
 
 // transactionProcessor serves END_TRANSACTION (37), RESUME_CHECK_HALF_MESSAGE (323). In Java: EndTransactionProcessor.
 type transactionProcessor struct {
-	txn     *txn.Service
-	durable *durable.Waiter
-	log     *slog.Logger
-	guard   guard
+	delivery *delivery.Service
+	durable  *durable.Waiter
+	log      *slog.Logger
+	guard    guard
 }
 
 var endHeaders = sync.Pool{New: func() any { return new(codec.EndTransactionHeader) }}
@@ -44,14 +44,14 @@ func (p *transactionProcessor) end(r *rpc.Request, args any) bool {
 	}
 	commit := h.CommitOrRollback == codec.SysFlagTransactionCommit
 	if !commit && h.CommitOrRollback != codec.SysFlagTransactionRollback { // no response, as in Java
-		p.txn.Unknown(h.TranStateTableOffset)
+		p.delivery.KeepTransactionOpen(h.TranStateTableOffset)
 		p.log.Debug("transaction stays open", "group", string(h.ProducerGroup), "msgId", string(h.MsgID), "state",
 			h.CommitOrRollback, "fromCheck", h.FromTransactionCheck, "remote", r.Conn().RemoteAddr(), "remark", r.Cmd.Remark)
 		return true
 	}
 	e := transaction.End{Group: h.ProducerGroup, QueueOffset: h.TranStateTableOffset, PhyOffset: h.CommitLogOffset,
 		Commit: commit, FromCheck: h.FromTransactionCheck, OnLoop: r.OnLoop()}
-	switch end, err := p.txn.End(&e, h.MsgID, r.Conn().RemoteAddr()); {
+	switch end, err := p.delivery.EndTransaction(&e, h.MsgID, r.Conn().RemoteAddr()); {
 	case errors.Is(err, refusal.ErrWouldBlock):
 		return false
 	case err == nil && p.durable.Required(): // also for a oneway request, to trigger the flush
@@ -63,7 +63,7 @@ func (p *transactionProcessor) end(r *rpc.Request, args any) bool {
 }
 
 func (p *transactionProcessor) resume(r *rpc.Request, h *codec.ResumeCheckHalfMessageRequestHeader) response {
-	end, err := p.txn.Resume(h.MsgID)
+	end, err := p.delivery.ResumeTransaction(h.MsgID)
 	if err != nil {
 		return result(err)
 	}

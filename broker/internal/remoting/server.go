@@ -15,12 +15,11 @@ import (
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
-	"skylark/broker/internal/logical"
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
+	"skylark/broker/internal/static"
 	"skylark/broker/internal/tasks"
-	"skylark/broker/internal/txn"
 	"skylark/broker/statictopic"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -33,26 +32,25 @@ import (
 
 // Options lists everything that the package uses.
 type Options struct {
-	Config   *config.Set
-	Log      *slog.Logger
-	Self     *local.State
-	InFlight *tasks.InFlight
-	Durable  *durable.Waiter
-	Statics  *statictopic.Manager
-	Logical  *logical.Service
-	Topics   *topic.Manager
-	Groups   *group.Manager
-	Cold     *coldctr.Control
-	Clients  *clients.Service
-	Delivery *delivery.Service
-	Txn      *txn.Service
-	Produce  *produce.Service
-	Consume  *consume.Service
-	Receive  *receive.Service
-	Manage   *manage.Service
-	Cluster  *cluster.Node
-	Access   *access.Service
-	Admit    *admit.Layer
+	Config       *config.Set
+	Log          *slog.Logger
+	Self         *local.State
+	InFlight     *tasks.InFlight
+	Durable      *durable.Waiter
+	Statics      *statictopic.Manager
+	StaticQueues *static.Service
+	Topics       *topic.Manager
+	Groups       *group.Manager
+	Cold         *coldctr.Control
+	Clients      *clients.Service
+	Delivery     *delivery.Service
+	Produce      *produce.Service
+	Consume      *consume.Service
+	Receive      *receive.Service
+	Manage       *manage.Service
+	Cluster      *cluster.Node
+	Access       *access.Service
+	Admit        *admit.Layer
 
 	Server   *rpc.Server
 	Settings *update.Settings

@@ -1,14 +1,14 @@
 package remoting
 
 import (
-	"skylark/broker/internal/logical"
+	"skylark/broker/internal/static"
 	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/reactor/rpc"
 )
 
 // staticQueues serves the requests about offsets that name a queue of a static topic.
-type staticQueues struct{ *logical.Service }
+type staticQueues struct{ *static.Service }
 
 // serve returns false if the request names a physical queue. A queue that has moved is served in the background.
 func (s staticQueues) serve(r *rpc.Request, h *codec.TopicHeader, topic string, id int32,

@@ -39,7 +39,7 @@ func addSendRows(t *reqtable.Table, p *pools, o *Options) {
 	addShared(t, codec.ReqSendReplyMessageV2, p.reply, handle(send.parseInto, send.reply))
 	addShared(t, codec.ReqRecallMessage, p.send, withHeader(send.recall))
 
-	tx := &transactionProcessor{o.Txn, o.Durable, o.Log, guard{o}}
+	tx := &transactionProcessor{o.Delivery, o.Durable, o.Log, guard{o}}
 	end := addShared(t, codec.ReqEndTransaction, p.endTransaction, reqtable.Handler{Parse: parseEnd, Serve: tx.end})
 	end.OnLoop = o.Config.Own().SendOnLoop
 	t.Add(codec.ReqResumeCheckHalfMessage, p.admin, reqtable.Topic, reqtable.Update, withHeader(tx.resume))
@@ -54,7 +54,7 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 		row.OnLoop, row.Class = o.Config.Own().PullOnLoop, latency.Pull
 	}
 
-	consumer := &consumerProcessor{o.Consume, o.Durable, staticQueues{o.Logical}}
+	consumer := &consumerProcessor{o.Consume, o.Durable, staticQueues{o.StaticQueues}}
 	addShared(t, codec.ReqConsumerSendMsgBack, p.send, withHeader(consumer.sendBack))
 	addShared(t, codec.ReqUpdateConsumerOffset, p.consumerManage, withHeader(progress(o, consumer.commit)))
 	addShared(t, codec.ReqQueryConsumerOffset, p.consumerManage, withHeader(consumer.offset))
@@ -154,7 +154,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 }
 
 func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
-	query := &queryProcessor{o.Manage, staticQueues{o.Logical}}
+	query := &queryProcessor{o.Manage, staticQueues{o.StaticQueues}}
 	addShared(t, codec.ReqQueryMessage, p.query, withHeader(query.byKey))
 	t.Add(codec.ReqViewMessageByID, p.query, reqtable.Topic, reqtable.Get, withHeader(query.byOffset))
 	addShared(t, codec.ReqSearchOffsetByTimestamp, p.admin, withHeader(query.searchOffset))

@@ -1,34 +1,19 @@
-// Package txn commits, rolls back and resumes transactions for clients. Package produce stores their half messages.
-package txn
+package delivery
 
 import (
 	"errors"
-	"log/slog"
 	"net/netip"
 
-	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/transaction"
 	"skylark/codec"
 	"skylark/store"
 )
 
-// Options lists everything that the package uses.
-type Options struct {
-	Log      *slog.Logger
-	Delivery *delivery.Service
-}
-
-// Service ends transactions.
-type Service struct{ o Options }
-
-// New returns a Service.
-func New(o Options) *Service { return &Service{o} }
-
-// End commits or rolls back a transaction, and returns the log offset that must be durable before the response. With
+// EndTransaction commits or rolls back, and returns the log offset that must be durable before the response. With
 // e.OnLoop it returns refusal.ErrWouldBlock instead of waiting. msgID and remote are for the log.
-func (svc *Service) End(e *transaction.End, msgID []byte, remote netip.AddrPort) (store.PhyOffset, error) {
-	put, served, err := svc.o.Delivery.Engines().Transactions.End(e)
+func (svc *Service) EndTransaction(e *transaction.End, msgID []byte, remote netip.AddrPort) (store.PhyOffset, error) {
+	put, served, err := svc.Engines().Transactions.End(e)
 	switch {
 	case !served:
 		return 0, refusal.ErrWouldBlock
@@ -56,19 +41,19 @@ func endError(err error) error {
 	return refusal.New(code, err.Error())
 }
 
-// Unknown records that the producer of a half message does not know the outcome yet.
-func (svc *Service) Unknown(half codec.QueueOffset) {
-	svc.o.Delivery.Engines().Transactions.Unknown(half)
+// KeepTransactionOpen records that the producer of a half message does not know the outcome yet.
+func (svc *Service) KeepTransactionOpen(half codec.QueueOffset) {
+	svc.Engines().Transactions.Unknown(half)
 }
 
-// Resume reopens a transaction that was given up, and returns the log offset that must be durable before the response.
+// ResumeTransaction reopens one that was given up, and returns the log offset that must be durable before the response.
 // Unlike Java, it accepts no other message, and each only once.
-func (svc *Service) Resume(msgID string) (store.PhyOffset, error) {
+func (svc *Service) ResumeTransaction(msgID string) (store.PhyOffset, error) {
 	_, at, err := codec.ParseOffsetMsgID(msgID)
 	if err != nil {
 		return 0, refusal.New(codec.RespSystemError, "the header field \"msgId\" is no offset message id: "+err.Error())
 	}
-	put, err := svc.o.Delivery.Engines().Transactions.Resume(at)
+	put, err := svc.Engines().Transactions.Resume(at)
 	switch {
 	case err != nil:
 		return 0, refusal.Newf(codec.RespSystemError, "Put message back to %s failed: %v", codec.HalfTopic, err)

@@ -1,4 +1,4 @@
-package txn
+package delivery_test
 
 import (
 	"testing"
@@ -12,15 +12,14 @@ import (
 
 func TestOnlyACommitOfTheOwnerDelivers(t *testing.T) {
 	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
-		svc := New(Options{Log: e.Log, Delivery: e.Delivery})
 		end := func(group string, commit bool) error {
 			m := &codec.Message{Topic: "T", Body: []byte("m"), BornTimestamp: e.Clock.Millis(),
 				Properties: []byte("TRAN_MSG\x01true\x02PGROUP\x01owner\x02")}
 			transaction.Rewrite(m)
 			put := e.Store.Append(m)
 			e.Delivery.Engines().Transactions.Prepared(m, "T", &put)
-			_, err := svc.End(&transaction.End{Group: []byte(group), QueueOffset: put.QueueOffset, PhyOffset: put.PhyOffset,
-				Commit: commit}, nil, servicetest.Remote)
+			_, err := e.Delivery.EndTransaction(&transaction.End{Group: []byte(group), QueueOffset: put.QueueOffset,
+				PhyOffset: put.PhyOffset, Commit: commit}, nil, servicetest.Remote)
 			return err
 		}
 		require.NoError(t, end("owner", false))
@@ -33,8 +32,7 @@ func TestOnlyACommitOfTheOwnerDelivers(t *testing.T) {
 
 func TestResumeRefusesOrdinaryMessages(t *testing.T) {
 	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
-		svc := New(Options{Log: e.Log, Delivery: e.Delivery})
-		_, err := svc.Resume(string(codec.AppendOffsetMsgID(nil, e.Self.StoreHost(), e.Put("m").PhyOffset)))
+		_, err := e.Delivery.ResumeTransaction(string(codec.AppendOffsetMsgID(nil, e.Self.StoreHost(), e.Put("m").PhyOffset)))
 		servicetest.Refused(t, codec.RespSystemError, err)
 		require.Zero(t, e.Count(codec.HalfTopic, 0))
 	})

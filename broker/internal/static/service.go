@@ -1,8 +1,8 @@
-// Package logical serves the queues of static topics, whose older segments may lie on other brokers.
+// Package static serves the queues of static topics, whose older segments may lie on other brokers.
 //
 // A queue's leader answers all requests for it. It asks the masters of the other segments with lo=false, which names their
 // physical queues, so Java and Skylark brokers can share a topic. Consumer offsets are kept with their segment.
-package logical
+package static
 
 import (
 	"context"

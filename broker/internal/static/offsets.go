@@ -1,4 +1,4 @@
-package logical
+package static
 
 import (
 	"math"
