@@ -115,7 +115,7 @@ func (b *Broker) buildLite(h hooks) {
 }
 
 // buildServices connects the services and loads their files.
-func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
+func (b *Broker) buildServices(h hooks, crashed bool) error {
 	b.buildPeers(h)
 	b.delivery = delivery.New(delivery.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Store: b.store,
@@ -137,18 +137,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Offsets: b.offsets, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Clients: b.clients,
 		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite, Durable: b.durable,
 		HasReplicas: func() bool { return b.state.Logging() }})
-	b.cluster, err = cluster.New(cluster.Options{
-		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log,
-		Dialer: b.tls.Dialer(b.o.Dialer), HADialer: b.tls.ReplicationDialer(b.o.Dialer),
-		Self: b.self, Tasks: b.tasks, InFlight: b.inFlight, Store: b.store, Topics: b.topics, Groups: b.groups,
-		Offsets: b.offsets, Modes: b.modes, Registrar: b.registrar, Escape: b.escape, Delivery: b.delivery,
-		Produce: b.produce, Receive: b.receive, Server: b.server, Crashed: crashed, StoreFailed: b.storeFailed,
-		Access: b.access, TopicSyncTimeout: h.topicSyncTimeout, Statics: b.statics, State: b.state.Log, Durable: b.durable,
-		QueuedSends:      func() int { return b.remoting.QueuedSends() },
-		InheritDeletions: func() func() error { return b.manage.InheritDeletions() },
-		FollowDeletions:  func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) },
-	})
-	if err != nil {
+	if err := b.buildCluster(h, crashed); err != nil {
 		return err
 	}
 	if err := b.delivery.Load(); err != nil {
@@ -167,7 +156,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues,
 	})
 	b.retention = retention.New(retention.Options{
-		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store,
+		Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store,
 		Offsets: b.offsets, Pop: b.receive.Engine(), Delivery: b.delivery, UnlessStarting: b.cluster.UnlessStarting,
 	})
 	b.store.SetRetention(b.holdsLog)
@@ -182,6 +171,21 @@ func (b *Broker) buildServices(h hooks, crashed bool) (err error) {
 			func(info map[string]string) { b.remoting.RuntimeInfo(info) }},
 	})
 	return nil
+}
+
+func (b *Broker) buildCluster(h hooks, crashed bool) (err error) {
+	b.cluster, err = cluster.New(cluster.Options{
+		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
+		Store: b.store, State: b.state.Log, Registrar: b.registrar, Access: b.access, Crashed: crashed, StoreFailed: b.storeFailed,
+		Net: cluster.Network{Dialer: b.tls.Dialer(b.o.Dialer), HADialer: b.tls.ReplicationDialer(b.o.Dialer),
+			Server: b.server, InFlight: b.inFlight, TopicSyncTimeout: h.topicSyncTimeout},
+		Tables: cluster.Tables{Statics: b.statics, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes},
+		Services: cluster.Services{Delivery: b.delivery, Produce: b.produce, Receive: b.receive, Escape: b.escape,
+			Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
+			InheritDeletions: func() func() error { return b.manage.InheritDeletions() },
+			FollowDeletions:  func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) }},
+	})
+	return err
 }
 
 // buildPeers builds the parts that deal with name servers, other brokers and client connections.
@@ -204,9 +208,9 @@ func (b *Broker) buildPeers(h hooks) {
 	})
 	notify := remoting.RebalanceNotifier(b.server)
 	b.clients = clients.New(clients.Options{
-		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store, Stats: b.stats,
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Stats: b.stats,
 		Topics: b.topics, Groups: b.groups, Filters: b.filters, Locks: b.locks, Producers: b.producers,
-		Requesters: b.requesters,
+		Requesters: b.requesters, MaxOffset: b.store.MaxOffset,
 		Notify: func(c reactor.Conn, group string) error {
 			if localproxy.IsClient(c) { // gRPC consumers do not rebalance
 				return nil

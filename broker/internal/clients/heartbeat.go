@@ -192,7 +192,7 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 			continue
 		}
 		for id := range min(t.Config.ReadQueueNums, broadcast.MaxQueues) {
-			begin.Note(group, t.Name, id, max(svc.o.Store.MaxOffset(t.Name, id), 0))
+			begin.Note(group, t.Name, id, max(svc.o.MaxOffset(t.Name, id), 0))
 		}
 	}
 }

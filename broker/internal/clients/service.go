@@ -15,10 +15,10 @@ import (
 	"skylark/broker/reply"
 	"skylark/broker/stats"
 	"skylark/broker/topic"
+	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/reactor"
-	"skylark/store"
 )
 
 // Options lists everything that the package uses.
@@ -28,7 +28,6 @@ type Options struct {
 	Log        *slog.Logger
 	Self       *local.State
 	Tasks      *tasks.Group
-	Store      *store.MessageStore
 	Stats      *stats.Manager
 	Topics     *topic.Manager
 	Groups     *group.Manager
@@ -37,6 +36,8 @@ type Options struct {
 	Producers  *conn.ProducerManager
 	Requesters *reply.Requesters
 
+	// MaxOffset returns the end of a queue.
+	MaxOffset func(topic string, queueID int32) codec.QueueOffset
 	// Notify tells a consumer to rebalance; must not wait.
 	Notify func(c reactor.Conn, group string) error
 	// DropPolls removes the long polls of a connection.

@@ -38,9 +38,9 @@ func (node *Node) startMembers() {
 	}
 	node.o.Tasks.Every(tasks.Millis(node.o.Config.Broker().BrokerHeartbeatInterval), node.sendHeartbeat)
 	node.o.Tasks.Every(tasks.Millis(node.o.Config.Broker().SyncBrokerMemberGroupPeriod), node.refreshMembers)
+	d := node.o.Services.Delivery
 	node.halfEscape = transaction.NewEscapeService(transaction.EscapeOptions{
-		Options: node.o.Delivery.TransactionOptions(node.o.Delivery.Engines().Schedule), Acting: node.o.Self.Escapes,
-		Send: node.o.Escape.SendHalf})
+		Options: d.TransactionOptions(d.Engines().Schedule), Acting: node.o.Self.Escapes, Send: node.o.Services.Escape.SendHalf})
 	node.halfEscape.Start()
 	if node.o.Self.Isolated.Load() {
 		node.o.Log.Info("the broker comes online when the other replicas have connected")

@@ -32,8 +32,8 @@ const maxFetchFailures = 3
 // Waiting keeps it from being elected without those messages.
 func (node *Node) fetchCompacted() (wait bool) {
 	f, addr, state := &node.compacted, node.master(), node.logState()
-	if addr == "" || !node.o.Self.IsSlave() || !node.o.Topics.HadCompacted() || !node.o.Config.Store().EnableCompaction ||
-		f.doneFor.Load() == state {
+	if addr == "" || !node.o.Self.IsSlave() || !node.o.Tables.Topics.HadCompacted() ||
+		!node.o.Config.Store().EnableCompaction || f.doneFor.Load() == state {
 		return false
 	}
 	select {
@@ -53,7 +53,7 @@ func (node *Node) serveCompactedFetches() {
 		}
 		var err error
 		state := node.logState()
-		for _, t := range node.o.Topics.All() {
+		for _, t := range node.o.Tables.Topics.All() {
 			for id := int32(0); t.Compaction && id < t.Config.ReadQueueNums; id++ {
 				err = cmp.Or(err, node.fetchQueue(t.Name, id))
 			}

@@ -145,7 +145,7 @@ func (node *Node) startControlled() {
 func (node *Node) standBy() {
 	node.enginesMu.Lock()
 	defer node.enginesMu.Unlock()
-	if err := node.o.Delivery.StandBy(); err != nil {
+	if err := node.o.Services.Delivery.StandBy(); err != nil {
 		node.o.Log.Error("the timer does not follow the log", "error", err)
 	}
 }

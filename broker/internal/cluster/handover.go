@@ -20,10 +20,10 @@ const resignWait = 3 * time.Second
 func (node *Node) initHandover() {
 	c := node.o.Config.Broker()
 	node.gate = forward.New(forward.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "forward"),
-		Client: client.New(client.Options{Dialer: node.o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: node.o.Log}),
+		Client: client.New(client.Options{Dialer: node.o.Net.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: node.o.Log}),
 		Serves: node.isMasterAt, Sign: node.o.Access.Delegate,
-		Master: func() bool { return !node.o.Self.IsSlave() }, Serve: node.o.Server.Serve, Begun: node.o.InFlight.Add,
-		Done: node.o.InFlight.Done})
+		Master: func() bool { return !node.o.Self.IsSlave() }, Serve: node.o.Net.Server.Serve, Begun: node.o.Net.InFlight.Add,
+		Done: node.o.Net.InFlight.Done})
 	node.handover = handover.New(handover.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "handover"),
 		Client: node.o.Registrar.Client(), Gate: node.gate, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName,
 		Self: func() string { return node.o.Self.Addr.Text }, Controllers: node.controllerAddrs,
@@ -67,7 +67,7 @@ func (node *Node) awaitSends(ctx context.Context) {
 			return
 		case <-t.C():
 		}
-		n := int64(node.o.QueuedSends()) + node.o.Produce.OpenBatches()
+		n := int64(node.o.Services.QueuedSends()) + node.o.Services.Produce.OpenBatches()
 		if still++; n > 0 {
 			still = 0
 		}

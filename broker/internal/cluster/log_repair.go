@@ -75,7 +75,7 @@ func (node *Node) replicaCalls() (calls []replicaCall) {
 	}
 	for _, f := range node.followers.list() {
 		calls = append(calls, func(ctx context.Context, req *codec.Command) (*codec.Command, error) {
-			return node.o.Server.Call(ctx, f.conn, req, logReadTimeout)
+			return node.o.Net.Server.Call(ctx, f.conn, req, logReadTimeout)
 		})
 	}
 	return calls

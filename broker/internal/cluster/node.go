@@ -11,27 +11,26 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skylark/broker/dedup"
 	"skylark/broker/forward"
 	"skylark/broker/group"
 	"skylark/broker/handover"
 	"skylark/broker/internal/delivery"
-	"skylark/broker/internal/durable"
-	"skylark/broker/internal/escape"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/polling"
-	"skylark/broker/internal/produce"
-	"skylark/broker/internal/receive"
 	"skylark/broker/internal/registry"
 	"skylark/broker/internal/state"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/member"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
+	"skylark/broker/schedule"
 	"skylark/broker/slave"
 	"skylark/broker/statictopic"
 	"skylark/broker/topic"
 	"skylark/broker/transaction"
 	"skylark/client"
+	"skylark/codec"
 	"skylark/config"
 	"skylark/ha"
 	"skylark/internal/clock"
@@ -48,40 +47,68 @@ type Options struct {
 	Clock     clock.Clock
 	Log       *slog.Logger
 	BaseLog   *slog.Logger // for parts that log under their own name
-	Dialer    client.Dialer
-	HADialer  client.Dialer // for the replication port
 	Self      *local.State
 	Tasks     *tasks.Group
-	InFlight  *tasks.InFlight
 	Store     *store.MessageStore
-	Statics   *statictopic.Manager
-	Topics    *topic.Manager
-	Groups    *group.Manager
-	Offsets   *offset.Manager
-	Modes     *pop.ModeManager
-	Registrar *registry.Registrar
-	Escape    *escape.Bridge
-	Delivery  *delivery.Service
-	Produce   *produce.Service
-	Receive   *receive.Service
-	Access    *access.Service
 	State     *state.Log
-	Durable   *durable.Waiter
+	Registrar *registry.Registrar
+	Access    *access.Service
+	Net       Network
+	Tables    Tables
+	Services  Services
 
-	// Server is for calls to slaves, and for requests that a handover gives back.
-	Server *rpc.Server
 	// Crashed means that the previous process did not shut down cleanly.
 	Crashed bool
 	// StoreFailed signals that the disk is full or failing.
 	StoreFailed <-chan struct{}
+}
+
+// Network connects the node with the other members.
+type Network struct {
+	Dialer           client.Dialer
+	HADialer         client.Dialer   // for the replication port
+	Server           *rpc.Server     // for calls to slaves, and for requests that a handover gives back
+	InFlight         *tasks.InFlight // counts the requests that a handover holds
+	TopicSyncTimeout time.Duration   // 0 for the default
+}
+
+// Tables are what a slave copies from a master that writes no state records.
+type Tables struct {
+	Statics *statictopic.Manager
+	Topics  *topic.Manager
+	Groups  *group.Manager
+	Offsets *offset.Manager
+	Modes   *pop.ModeManager
+}
+
+// Services are what a change of role starts, stops or waits for.
+type Services struct {
+	Delivery interface {
+		Engines() *delivery.Engines
+		Promote() (err error)
+		Demote() error
+		StandBy() error
+		TransactionOptions(sched *schedule.ScheduleMessageService) transaction.Options
+	}
+	Produce interface {
+		OpenBatches() (n int64)
+		Duplicates() *dedup.Windows
+		RebuildDuplicates()
+	}
+	Receive interface {
+		Engine() *pop.Service
+		Start(wasSlave bool)
+	}
+	Escape  interface{ SendHalf(m *codec.Message) error }
+	Durable interface {
+		Wait(end store.PhyOffset) error
+	}
 	// QueuedSends is the number of sends in the request pool.
 	QueuedSends func() int
 	// InheritDeletions returns what completes the topic deletions that an earlier master began.
 	InheritDeletions func() (finish func() error)
 	// FollowDeletions applies the master's topic deletions.
 	FollowDeletions func(map[string]store.PhyOffset) (changed bool, err error)
-
-	TopicSyncTimeout time.Duration // 0 for the default
 }
 
 // Node is one member of a replica group.
@@ -126,19 +153,19 @@ func New(o Options) (*Node, error) {
 	node := &Node{copyChosen: o.Config.Given("syncFromLastFile"), compactedDue: make(chan struct{}, 1),
 		o: o}
 	node.polling = polling.New(polling.Options{Clock: o.Clock, Log: o.Log, Self: o.Self, Store: o.Store,
-		Registrar: o.Registrar, Access: o.Access, Server: o.Server, Master: node.master, MasterRange: node.masterRange,
-		Linked: node.Linked, Slaves: node.Slaves, TopicSyncTimeout: o.TopicSyncTimeout})
+		Registrar: o.Registrar, Access: o.Access, Server: o.Net.Server, Master: node.master, MasterRange: node.masterRange,
+		Linked: node.Linked, Slaves: node.Slaves, TopicSyncTimeout: o.Net.TopicSyncTimeout})
 	if err := node.initRole(); err != nil {
 		return nil, err
 	}
 	node.initHandover()
-	node.passer = client.New(client.Options{Dialer: o.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: o.Log})
+	node.passer = client.New(client.Options{Dialer: o.Net.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: o.Log})
 	return node, nil
 }
 
 // initRole sets up replication for the configured role.
 func (node *Node) initRole() error {
-	if v := node.o.Topics.DataVersion(); v.Counter > 0 {
+	if v := node.o.Tables.Topics.DataVersion(); v.Counter > 0 {
 		node.topicsAsOf.Store(v.Timestamp)
 	}
 	_, err := node.o.FS.Stat(node.replicatedPath())
@@ -188,10 +215,10 @@ func (node *Node) startEngines() error {
 	node.correctReviveOffsets()
 	wasSlave := node.client != nil || node.sync.Load() != nil
 	if node.controlled != nil {
-		defer node.o.Receive.Start(wasSlave)
-		return node.o.Delivery.Promote()
+		defer node.o.Services.Receive.Start(wasSlave)
+		return node.o.Services.Delivery.Promote()
 	}
-	s := node.o.Delivery.Engines()
+	s := node.o.Services.Delivery.Engines()
 	s.Schedule.Start()
 	if s.Timer != nil {
 		if err := s.Timer.Start(); err != nil {
@@ -202,17 +229,17 @@ func (node *Node) startEngines() error {
 		s.Transactions.Start()
 	}
 	if !node.o.Self.IsSlave() || node.o.Config.Broker().EnableRemoteEscape {
-		node.o.Receive.Start(wasSlave)
+		node.o.Services.Receive.Start(wasSlave)
 	}
 	return nil
 }
 
 // correctReviveOffsets must be durable before a master's revive queues grow.
 func (node *Node) correctReviveOffsets() {
-	if node.o.Self.IsSlave() || !node.o.Receive.Engine().CorrectReviveOffsets() {
+	if node.o.Self.IsSlave() || !node.o.Services.Receive.Engine().CorrectReviveOffsets() {
 		return
 	}
-	if err := errors.Join(node.o.State.Sync(), node.o.Offsets.Save()); err != nil {
+	if err := errors.Join(node.o.State.Sync(), node.o.Tables.Offsets.Save()); err != nil {
 		node.o.Log.Error("corrected revive offsets not saved", "error", err)
 	}
 }
@@ -221,11 +248,11 @@ func (node *Node) correctReviveOffsets() {
 func (node *Node) stopEngines() error {
 	node.enginesMu.Lock()
 	defer node.enginesMu.Unlock()
-	node.o.Produce.Duplicates().Clear() // the end of the log may be cut, also if the engines never started
+	node.o.Services.Produce.Duplicates().Clear() // the end of the log may be cut, also if the engines never started
 	if !node.enginesStarted {
 		return nil
 	}
-	if err := node.o.Delivery.Demote(); err != nil {
+	if err := node.o.Services.Delivery.Demote(); err != nil {
 		return err
 	}
 	node.enginesStarted = false

@@ -117,17 +117,17 @@ func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 	} else if err := body.Decode(answer.Body, &w); err != nil {
 		return err
 	}
-	if n := node.o.Offsets.TakeBack(&w); n > 0 {
+	if n := node.o.Tables.Offsets.TakeBack(&w); n > 0 {
 		node.o.Log.Warn("consumer offsets taken back from a slave", "remote", addr, "queues", n)
 	}
 	data, err := get(codec.ReqGetAllDelayOffset)
 	if err != nil {
 		return err
 	}
-	if err := node.o.Delivery.Engines().Schedule.Follow(data); err != nil {
+	if err := node.o.Services.Delivery.Engines().Schedule.Follow(data); err != nil {
 		return err
 	}
-	if node.o.Delivery.Engines().Timer == nil {
+	if node.o.Services.Delivery.Engines().Timer == nil {
 		return nil
 	}
 	if data, err = get(codec.ReqGetTimerCheckPoint); err != nil {
@@ -137,8 +137,8 @@ func (node *Node) recoverProgress(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	if own := node.o.Delivery.Engines().Timer.Checkpoint(); cp.DataVersion.Compare(own.DataVersion) < 0 {
+	if own := node.o.Services.Delivery.Engines().Timer.Checkpoint(); cp.DataVersion.Compare(own.DataVersion) < 0 {
 		return nil
 	}
-	return node.o.Delivery.Engines().Timer.Follow(cp)
+	return node.o.Services.Delivery.Engines().Timer.Follow(cp)
 }

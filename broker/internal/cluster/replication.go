@@ -32,8 +32,8 @@ func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error)
 	if node.fetchCompacted() && node.o.Store.MaxPhyOffset() == 0 {
 		return nil, errFetchingCompacted
 	}
-	if node.o.HADialer != nil {
-		return node.o.HADialer.DialContext(ctx, "tcp", addr)
+	if node.o.Net.HADialer != nil {
+		return node.o.Net.HADialer.DialContext(ctx, "tcp", addr)
 	}
 	return client.NewDialer(client.ServerLinkTimeout).DialContext(ctx, "tcp", addr)
 }

@@ -52,7 +52,7 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 				return err
 			}
 		}
-		node.o.Produce.RebuildDuplicates()
+		node.o.Services.Produce.RebuildDuplicates()
 	}
 	confirmed := node.o.Store.DispatchedWhere()
 	if err := s.ha.BecomeMaster(ctx, id, r.Epoch, r.SyncStateSet, r.SyncStateSetEpoch); err != nil {
@@ -82,13 +82,13 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 // startServing ends a takeover. What needs the inherited log in the queues waits until that is confirmed. That wait runs
 // in the background, because no slave can join the SyncStateSet during a change of role.
 func (node *Node) startServing(inherited store.PhyOffset) {
-	finishDeletions, release := node.o.InheritDeletions(), sync.OnceFunc(node.gate.Release)
+	finishDeletions, release := node.o.Services.InheritDeletions(), sync.OnceFunc(node.gate.Release)
 	finish := func() {
 		if err := finishDeletions(); err != nil {
 			node.o.Log.Error("the previous master's topic deletions are not finished", "error", err)
 		}
 		node.correctReviveOffsets()
-		node.o.Receive.Engine().AdoptCheckPoints(node.epochBefore(inherited), inherited)
+		node.o.Services.Receive.Engine().AdoptCheckPoints(node.epochBefore(inherited), inherited)
 		release() // a timer that did not stand by may take long to load
 		if err := node.startEngines(); err != nil {
 			node.o.Log.Error("timer not started", "error", err)
@@ -125,17 +125,17 @@ func (node *Node) epochBefore(end store.PhyOffset) store.PhyOffset {
 
 // advanceVersions gives the tables versions that are newer than those of any earlier master.
 func (node *Node) advanceVersions(epoch int32) error {
-	if err := node.o.Topics.NextState(epoch); err != nil {
+	if err := node.o.Tables.Topics.NextState(epoch); err != nil {
 		return err
 	}
-	if err := node.o.Groups.NextState(epoch); err != nil {
+	if err := node.o.Tables.Groups.NextState(epoch); err != nil {
 		return err
 	}
-	node.o.Offsets.NextState(epoch)
+	node.o.Tables.Offsets.NextState(epoch)
 	if node.controlled.isMaster {
 		return nil // the schedule is under way
 	}
-	return node.o.Delivery.Engines().Schedule.NextState(epoch)
+	return node.o.Services.Delivery.Engines().Schedule.NextState(epoch)
 }
 
 // becomeSlave makes the broker a slave. Sends are refused from the moment that the store follows.
@@ -144,7 +144,7 @@ func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) e
 	s.stopTask()
 	if s.isMaster {
 		defer node.holdRequests(r.MasterAddress)()
-		node.topicsAsOf.Store(node.o.Topics.DataVersion().Timestamp)
+		node.topicsAsOf.Store(node.o.Tables.Topics.DataVersion().Timestamp)
 	}
 	if to := node.gate.Target(); !s.isMaster && to != "" && to != r.MasterAddress { // its successor was replaced too
 		node.gate.Hold()

@@ -141,6 +141,6 @@ func (node *Node) Reconfigure() {
 	node.enginesMu.Lock()
 	defer node.enginesMu.Unlock()
 	if node.enginesStarted && c.Broker.EnableRemoteEscape {
-		node.o.Receive.Start(true)
+		node.o.Services.Receive.Start(true)
 	}
 }

@@ -259,5 +259,5 @@ func (node *Node) Commit() error {
 	if node.o.Self.IsSlave() && !node.link.is(loggingMaster) && (node.controlled == nil || node.Linked()) {
 		return nil // it was meant for this broker alone
 	}
-	return node.o.Durable.Wait(0)
+	return node.o.Services.Durable.Wait(0)
 }

@@ -102,12 +102,11 @@ func (node *Node) syncTables(ctx context.Context, ask bool, round polling.Round)
 
 // newSynchronize returns a copier for the current delivery engines.
 func (node *Node) newSynchronize() *slave.SlaveSynchronize {
-	s := node.o.Delivery.Engines()
+	s, t := node.o.Services.Delivery.Engines(), &node.o.Tables
 	return slave.New(slave.Options{Client: node.o.Registrar.Client(), Clock: node.o.Clock,
-		Log:    node.o.BaseLog.With("part", "slave"),
-		Master: node.master,
-		Topics: node.o.Topics, Groups: node.o.Groups, Offsets: node.o.Offsets, Schedule: s.Schedule, Modes: node.o.Modes,
-		Timer: s.Timer, Statics: node.o.Statics, LastLeader: node.controlled != nil && node.leaderReceipt() != nil,
+		Log: node.o.BaseLog.With("part", "slave"), Master: node.master,
+		Topics: t.Topics, Groups: t.Groups, Offsets: t.Offsets, Modes: t.Modes, Statics: t.Statics,
+		Schedule: s.Schedule, Timer: s.Timer, LastLeader: node.controlled != nil && node.leaderReceipt() != nil,
 		Acting: node.o.Self.Acting.Load, Group: node.GroupName(), TopicsCopied: node.TopicsCopied,
 		AwaitLog: node.polling.AwaitMasterLog})
 }

@@ -33,7 +33,7 @@ func (node *Node) push(code int, wait bool) {
 // TopicsCopied takes what came with the master's table; see slave.Options.
 func (node *Node) TopicsCopied(version body.DataVersion, deletions map[string]codec.PhyOffset) (deleted bool, err error) {
 	node.topicsAsOf.Store(version.Timestamp)
-	return node.o.FollowDeletions(deletions)
+	return node.o.Services.FollowDeletions(deletions)
 }
 
 // CatchUpTopics completes a slave's topic table from its master and from its log.
@@ -57,7 +57,7 @@ func (node *Node) adoptTopics() {
 	recorded := node.o.State.Logging() && node.o.State.Status().Complete
 	var list []body.TopicConfig
 	for name := range node.o.Store.UnsortedTopics() {
-		if recorded && node.o.Topics.Get(name) != nil {
+		if recorded && node.o.Tables.Topics.Get(name) != nil {
 			continue
 		}
 		if c, ok := node.topicFromLog(name); ok {
@@ -72,7 +72,7 @@ func (node *Node) adopt(list ...body.TopicConfig) {
 	if len(list) == 0 {
 		return
 	}
-	if err := node.o.Topics.Update(list...); err != nil {
+	if err := node.o.Tables.Topics.Update(list...); err != nil {
 		node.o.Log.Error("topics of the log that the table lacks are not made", "topics", len(list), "error", err)
 		return
 	}
@@ -83,19 +83,19 @@ func (node *Node) adopt(list ...body.TopicConfig) {
 // topicFromLog returns a configuration that covers the topic's queues, if the table lacks some. Only messages that are newer
 // than the table count: older ones belong to a topic or queue that was removed on purpose. It may wait for the disk.
 func (node *Node) topicFromLog(name string) (c body.TopicConfig, missing bool) {
-	if node.o.Topics.IsSystem(name) || codec.IsLMQ(name) || codec.ValidateTopic(name) != nil {
+	if node.o.Tables.Topics.IsSystem(name) || codec.IsLMQ(name) || codec.ValidateTopic(name) != nil {
 		return c, false
 	}
 	c = body.TopicConfig{TopicName: name, Perm: codec.PermRead | codec.PermWrite, TopicFilterType: body.SingleTag}
 	var queues int32
-	if t := node.o.Topics.Get(name); t != nil {
+	if t := node.o.Tables.Topics.Get(name); t != nil {
 		c = t.Config
 	} else if !codec.IsRetryTopic(name) && !codec.IsDLQTopic(name) {
 		queues = int32(node.o.Config.Broker().DefaultTopicQueueNums)
 	}
 	asOf := node.topicsAsOf.Load()
 	if node.link.is(loggingMaster) || node.o.State.Logging() && node.o.State.Status().Complete {
-		asOf = node.o.Topics.DataVersion().Timestamp
+		asOf = node.o.Tables.Topics.DataVersion().Timestamp
 	}
 	for _, id := range node.o.Store.Queues(name) {
 		if id >= max(c.ReadQueueNums, c.WriteQueueNums) &&

@@ -9,21 +9,20 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/broker/group"
-	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/local"
-	"skylark/broker/internal/manage"
-	"skylark/broker/internal/registry"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
 	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/config"
+	"skylark/ha"
 	"skylark/internal/clock"
 	"skylark/internal/latency"
 	"skylark/internal/metrics"
 	"skylark/internal/shared/access"
+	"skylark/internal/shared/insight"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/store"
@@ -35,7 +34,7 @@ type Options struct {
 	FS        vfs.FS
 	Clock     clock.Clock
 	Self      *local.State
-	Store     *store.MessageStore
+	Store     Store
 	Stats     *stats.Manager
 	Latency   *latency.Recorder
 	Topics    *topic.Manager
@@ -43,17 +42,37 @@ type Options struct {
 	Offsets   *offset.Manager
 	Producers *conn.ProducerManager
 	Consumers *conn.ConsumerManager
-	Pop       *pop.Service
-	Delivery  *delivery.Service
-	Manage    *manage.Service
-	Cluster   *cluster.Node
-	Registrar *registry.Registrar
-	Access    *access.Service
+	Pop       interface{ ReviveQueues() int32 }
+	Delivery  interface{ Engines() *delivery.Engines }
+	Manage    interface {
+		RuntimeInfo() map[string]string
+		Unacked(group string, from codec.QueueOffset) map[pop.GroupQueue]pop.Unacked
+		EachQueue(group string, open map[pop.GroupQueue]pop.Unacked, visit func(insight.Queue))
+	}
+	Cluster   interface{ Slaves() []ha.SlaveStatus }
+	Registrar interface {
+		Servers() []string
+		Registered() int
+	}
+	Access *access.Service
 
 	// Queued is the length of each request queue.
 	Queued map[string]int
 	// IsGRPC reports whether a client uses the broker's own gRPC port.
 	IsGRPC func(reactor.Conn) bool
+}
+
+// Store reports positions and times in the log and the queues.
+type Store interface {
+	MinPhyOffset() store.PhyOffset
+	MaxPhyOffset() store.PhyOffset
+	FlushedWhere() store.PhyOffset
+	DispatchBehindBytes() int64
+	MinOffset(topic string, queueID int32) store.QueueOffset
+	MaxOffset(topic string, queueID int32) store.QueueOffset
+	EarliestMessageTime() int64
+	StoreTimeAfter(p store.PhyOffset) int64
+	StoreTimeOf(topic string, queueID int32, q store.QueueOffset) int64
 }
 
 // collector is one scrape of a broker.

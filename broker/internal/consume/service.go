@@ -10,7 +10,6 @@ import (
 	"skylark/broker/consumerfilter"
 	"skylark/broker/group"
 	"skylark/broker/hold"
-	"skylark/broker/internal/clients"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/retries"
@@ -25,6 +24,7 @@ import (
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/latency"
+	"skylark/reactor"
 	"skylark/store"
 )
 
@@ -49,7 +49,7 @@ type Options struct {
 	Consumers     *conn.ConsumerManager
 	Subscriptions *conn.SubscriptionCache
 	Cold          *coldctr.Control
-	Clients       *clients.Service
+	Clients       interface{ ForgetIfClosed(c reactor.Conn) }
 	Delivery      *delivery.Service
 	Retries       *retries.Filters
 

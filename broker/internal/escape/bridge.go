@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"skylark/broker/internal/msgprop"
-	"skylark/broker/internal/registry"
 	"skylark/broker/pop"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
@@ -22,7 +22,11 @@ import (
 type Options struct {
 	Config    *config.Set
 	Clock     clock.Clock
-	Registrar *registry.Registrar
+	Registrar interface {
+		Client() *client.Client
+		Context() context.Context
+		Route(topicName string) (*body.TopicRouteData, error)
+	}
 }
 
 // Bridge sends messages to other brokers and reads messages from them.

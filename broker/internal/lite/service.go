@@ -31,7 +31,7 @@ type Options struct {
 	Clock   clock.Clock
 	Log     *slog.Logger
 	Self    *local.State
-	Store   *store.MessageStore
+	Store   Store
 	Topics  *topic.Manager
 	Groups  *group.Manager
 	Offsets *offset.Manager
@@ -48,6 +48,23 @@ type Options struct {
 	PushDeletions func()
 	// Evicted tells a client that another has taken a lite topic over. via brought its subscription, and may be nil.
 	Evicted func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader)
+}
+
+// Store lists, measures and deletes light queues.
+type Store interface {
+	Topics() []string
+	LightQueues() int
+	MinOffset(topic string, queueID int32) store.QueueOffset
+	MaxOffset(topic string, queueID int32) store.QueueOffset
+	OffsetByTime(topic string, queueID int32, timestampMillis int64, b store.Boundary) store.QueueOffset
+	StoreTimeOf(topic string, queueID int32, q store.QueueOffset) int64
+	MaxPhyOffset() store.PhyOffset
+	Flush() error
+	Dispatch()
+	DispatchedWhere() store.PhyOffset
+	DeleteTopic(topic string) error
+	DeletedBefore(topic string) store.PhyOffset
+	Deletions() map[string]store.PhyOffset
 }
 
 // Service keeps the subscriptions and expires idle lite topics.
@@ -115,7 +132,7 @@ func (svc *Service) boundGroup(name, parent string) (*group.Group, error) {
 }
 
 // Queues returns the light queues of a parent topic.
-func Queues(s *store.MessageStore, parent string) []string {
+func Queues(s Store, parent string) []string {
 	if s.LightQueues() == 0 {
 		return nil
 	}

@@ -11,10 +11,9 @@ import (
 	"slices"
 	"sync"
 
+	"skylark/broker/conn"
 	"skylark/broker/group"
 	"skylark/broker/internal/admit"
-	"skylark/broker/internal/clients"
-	"skylark/broker/internal/consume"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
@@ -36,21 +35,25 @@ import (
 
 // Options lists everything that the package uses.
 type Options struct {
-	Config   *config.Set
-	Latency  *latency.Recorder
-	Durable  *durable.Waiter
-	Access   *access.Service
-	Topics   *topic.Manager
-	Groups   *group.Manager
-	Clients  *clients.Service
+	Config  *config.Set
+	Latency *latency.Recorder
+	Durable *durable.Waiter
+	Access  *access.Service
+	Topics  *topic.Manager
+	Groups  *group.Manager
+	Clients interface {
+		Heartbeat(cl conn.Client, hb *body.HeartbeatData) (resend bool, err error)
+	}
 	Produce  *produce.Service
 	Delivery *delivery.Service
-	Consume  *consume.Service
-	Receive  *receive.Service
-	Admit    *admit.Layer
-	Self     *local.State
-	Statics  *statictopic.Manager
-	Server   *rpc.Server
+	Consume  interface {
+		SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner string) (store.PhyOffset, error)
+	}
+	Receive *receive.Service
+	Admit   *admit.Layer
+	Self    *local.State
+	Statics *statictopic.Manager
+	Server  *rpc.Server
 	// CreateTopics creates topics on first use, and lets a topic without a type take messages of all types.
 	CreateTopics bool
 }

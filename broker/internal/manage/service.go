@@ -8,14 +8,13 @@ import (
 	"skylark/broker/conn"
 	"skylark/broker/consumeradmin"
 	"skylark/broker/consumerfilter"
+	"skylark/broker/dedup"
 	"skylark/broker/group"
 	"skylark/broker/hold"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
-	"skylark/broker/internal/produce"
 	"skylark/broker/internal/retries"
-	"skylark/broker/internal/static"
 	"skylark/broker/lock"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
@@ -39,19 +38,29 @@ type Options struct {
 	Durable      *durable.Waiter
 	Store        *store.MessageStore
 	Stats        *stats.Manager
-	StaticQueues *static.Service
-	Topics       *topic.Manager
-	Statics      *statictopic.Manager
-	Groups       *group.Manager
-	Offsets      *offset.Manager
-	Filters      *consumerfilter.Manager
-	Locks        *lock.RebalanceLockManager
-	Consumers    *conn.ConsumerManager
-	Hold         *hold.PullRequestHoldService
-	Pop          *pop.Service
-	Delivery     *delivery.Service
-	Retries      *retries.Filters
-	Produce      *produce.Service
+	StaticQueues interface {
+		Seal(topic string) (err error)
+	}
+	Topics    *topic.Manager
+	Statics   *statictopic.Manager
+	Groups    *group.Manager
+	Offsets   *offset.Manager
+	Filters   *consumerfilter.Manager
+	Locks     *lock.RebalanceLockManager
+	Consumers *conn.ConsumerManager
+	Hold      *hold.PullRequestHoldService
+	Pop       *pop.Service
+	Delivery  interface {
+		Engines() *delivery.Engines
+		BeginDeletion(topic string) (end func())
+		RuntimeInfo(into map[string]string)
+	}
+	Retries *retries.Filters
+	Produce interface {
+		Drain()
+		Duplicates() *dedup.Windows
+		RuntimeInfo(into map[string]string)
+	}
 
 	Cluster Replicas
 	// FindInheritedPops completes what Pop knows of invisible messages.

@@ -7,10 +7,9 @@ import (
 	"time"
 
 	"skylark/broker/internal/local"
-	"skylark/broker/internal/registry"
+	"skylark/client"
 	"skylark/ha"
 	"skylark/internal/clock"
-	"skylark/internal/shared/access"
 	"skylark/reactor/rpc"
 	"skylark/store"
 )
@@ -23,9 +22,16 @@ type Options struct {
 	Clock     clock.Clock
 	Log       *slog.Logger
 	Self      *local.State
-	Store     *store.MessageStore
-	Registrar *registry.Registrar
-	Access    *access.Service
+	Store     interface{ MaxPhyOffset() store.PhyOffset }
+	Registrar interface {
+		Client() *client.Client
+		Context() context.Context
+	}
+	Access interface {
+		Credentials() client.Credentials
+		HasUsers() bool
+		Sync(ctx context.Context, c *client.Client, master string) error
+	}
 	// Server is for calls to slaves.
 	Server *rpc.Server
 

@@ -12,7 +12,6 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/broker/group"
-	"skylark/broker/internal/clients"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/lite"
@@ -28,6 +27,7 @@ import (
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
+	"skylark/reactor"
 	"skylark/store"
 )
 
@@ -49,11 +49,16 @@ type Options struct {
 	Offsets       *offset.Manager
 	Consumers     *conn.ConsumerManager
 	Subscriptions *conn.SubscriptionCache
-	Clients       *clients.Service
-	Delivery      *delivery.Service
-	Retries       *retries.Filters
-	Lite          *lite.Service
-	Durable       *durable.Waiter
+	Clients       interface{ ForgetIfClosed(c reactor.Conn) }
+	Delivery      interface {
+		Engines() *delivery.Engines
+		Forward(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
+		RewriteTimed(m *codec.Message) (store.PutStatus, error)
+		TimerIdle() bool
+	}
+	Retries *retries.Filters
+	Lite    *lite.Service
+	Durable *durable.Waiter
 
 	Escape Peers
 	// HasReplicas reports whether the broker shares its state through the log.

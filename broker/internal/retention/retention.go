@@ -18,7 +18,6 @@ import (
 	"skylark/broker/pop"
 	"skylark/broker/transaction"
 	"skylark/codec"
-	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/store"
 	"skylark/store/timer"
@@ -26,18 +25,30 @@ import (
 
 // Options lists everything that the package uses.
 type Options struct {
-	Config   *config.Set
 	Clock    clock.Clock
 	Log      *slog.Logger
 	Self     *local.State
 	Tasks    *tasks.Group
-	Store    *store.MessageStore
+	Store    Store
 	Offsets  *offset.Manager
 	Pop      *pop.Service
-	Delivery *delivery.Service
+	Delivery interface{ Engines() *delivery.Engines }
 
 	// UnlessStarting runs f and returns true, unless the engines are being started.
 	UnlessStarting func(f func()) bool
+}
+
+// Store reads the queues in which messages wait.
+type Store interface {
+	MinPhyOffset() store.PhyOffset
+	MaxPhyOffset() store.PhyOffset
+	DispatchBehindBytes() int64
+	DeletedBefore(topic string) store.PhyOffset
+	Queues(topic string) []int32
+	MinOffset(topic string, queueID int32) store.QueueOffset
+	MaxOffset(topic string, queueID int32) store.QueueOffset
+	QueueEntries(topic string, queueID int32, from store.QueueOffset, count int) []store.QueueEntry
+	ReadRecord(p store.PhyOffset, buf []byte) ([]byte, error)
 }
 
 // Service counts waiting messages.

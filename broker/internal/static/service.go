@@ -12,7 +12,6 @@ import (
 
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/refusal"
-	"skylark/broker/internal/registry"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/offset"
 	"skylark/broker/statictopic"
@@ -31,10 +30,23 @@ type Options struct {
 	Log       *slog.Logger
 	Self      *local.State
 	Tasks     *tasks.Group
-	Store     *store.MessageStore
+	Store     Store
 	Statics   *statictopic.Manager
 	Offsets   *offset.Manager
-	Registrar *registry.Registrar
+	Registrar interface {
+		Client() *client.Client
+		Context() context.Context
+		Route(topicName string) (*body.TopicRouteData, error)
+	}
+}
+
+// Store reads the physical queues of this broker.
+type Store interface {
+	Get(req *store.GetRequest, res *store.GetResult)
+	MinOffset(topic string, queueID int32) store.QueueOffset
+	MaxOffset(topic string, queueID int32) store.QueueOffset
+	EarliestStoreTime(topic string, queueID int32) int64
+	SearchByTime(topic string, queueID int32, millis int64, b store.Boundary) (store.QueueOffset, error)
 }
 
 const (
