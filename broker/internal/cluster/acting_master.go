@@ -10,7 +10,6 @@ import (
 	"skylark/broker/member"
 	"skylark/broker/transaction"
 	"skylark/codec"
-	"skylark/codec/body"
 )
 
 const (
@@ -71,35 +70,9 @@ func (node *Node) sendHeartbeat() {
 	wg.Wait()
 }
 
-// memberAddrs asks a name server for the members of the group (901).
-func (node *Node) memberAddrs() (map[int64]string, error) {
-	c := node.o.Config.Broker()
-	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), registry.QueryTimeout)
-	defer cancel()
-	err := registry.ErrNoRoute
-	for _, addr := range node.o.Registrar.Servers() {
-		req := codec.NewRequest(codec.ReqGetBrokerMemberGroup)
-		codec.EncodeHeader(req, &codec.GetBrokerMemberGroupRequestHeader{ClusterName: c.BrokerClusterName,
-			BrokerName: c.BrokerName})
-		var answer *codec.Command
-		if answer, err = node.o.Registrar.Client().Do(ctx, addr, req); err != nil {
-			continue
-		}
-		var g body.GetBrokerMemberGroupResponseBody
-		if err = body.Decode(answer.Body, &g); err != nil {
-			continue
-		}
-		if g.BrokerMemberGroup == nil {
-			return nil, nil
-		}
-		return g.BrokerMemberGroup.BrokerAddrs, nil
-	}
-	return nil, err
-}
-
 // refreshMembers asks a name server which members are alive.
 func (node *Node) refreshMembers() {
-	addrs, err := node.memberAddrs()
+	addrs, err := node.o.Registrar.Members()
 	if err != nil {
 		node.o.Log.Debug("members of the group unknown", "err", err)
 		return
@@ -155,18 +128,12 @@ func (node *Node) groupChanged(c *member.Change) {
 	}
 }
 
-// askHAAddr asks a master for its HA address (906), "" if it does not say.
+// askHAAddr asks a master for its HA address, "" if it does not say.
 func (node *Node) askHAAddr(addr string) string {
-	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), registry.QueryTimeout)
-	defer cancel()
-	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqExchangeBrokerHAInfo))
+	haAddr, err := node.haAddrOf(node.o.Registrar.Context(), addr, registry.QueryTimeout)
 	if err != nil {
 		node.o.Log.Warn("master does not say its HA address", "remote", addr, "err", err)
 		return ""
 	}
-	var h codec.ExchangeHAInfoHeader
-	if err := codec.DecodeHeader(answer, &h); err != nil {
-		return ""
-	}
-	return h.MasterHAAddress
+	return haAddr
 }

@@ -61,12 +61,7 @@ func (node *Node) quiesce(ctx context.Context) {
 func (node *Node) awaitSends(ctx context.Context) {
 	t := node.o.Clock.NewTicker(time.Millisecond)
 	defer t.Stop()
-	for still := 0; still < 2; { // between loop and pool a turn is in neither for a moment
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C():
-		}
+	for still := 0; still < 2 && tasks.Tick(t, ctx.Done()); { // between loop and pool a turn is in neither for a moment
 		n := int64(node.o.Services.QueuedSends()) + node.o.Services.Produce.OpenBatches()
 		if still++; n > 0 {
 			still = 0

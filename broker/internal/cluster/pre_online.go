@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 
+	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/tablesync"
@@ -17,17 +18,15 @@ func (node *Node) preOnline() {
 	t := node.o.Clock.NewTicker(preOnlineInterval)
 	defer t.Stop()
 	for !node.tryOnline() {
-		select {
-		case <-node.o.Tasks.Stopping():
+		if !tasks.Tick(t, node.o.Tasks.Stopping()) {
 			return
-		case <-t.C():
 		}
 	}
 }
 
 // tryOnline makes one attempt and reports whether the broker is online.
 func (node *Node) tryOnline() bool {
-	addrs, err := node.memberAddrs()
+	addrs, err := node.o.Registrar.Members()
 	if err != nil {
 		node.o.Log.Warn("not online yet: no name server says who is alive", "err", err)
 		return false

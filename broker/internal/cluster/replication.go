@@ -44,19 +44,15 @@ func (node *Node) masterRange(ctx context.Context) (*ha.Range, error) {
 	if addr == "" {
 		return nil, errNoMaster
 	}
-	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerRuntimeInfo))
+	info, err := node.o.Registrar.Client().RuntimeInfo(ctx, addr)
 	if err != nil {
-		return nil, err
-	}
-	var info body.KVTable
-	if err := body.Decode(answer.Body, &info); err != nil {
 		return nil, err
 	}
 	r := &ha.Range{}
 	for key, to := range map[string]*store.PhyOffset{"commitLogMinOffset": &r.Min, "commitLogMaxOffset": &r.Max} {
-		n, err := strconv.ParseInt(info.Table[key], 10, 64)
+		n, err := strconv.ParseInt(info[key], 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("broker: the master says %s=%q", key, info.Table[key])
+			return nil, fmt.Errorf("broker: the master says %s=%q", key, info[key])
 		}
 		*to = store.PhyOffset(max(n, 0)) // Java says -1 of a log without files
 	}

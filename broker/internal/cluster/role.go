@@ -223,7 +223,7 @@ func (node *Node) searchMaster(ctx context.Context, addr string) {
 	for {
 		on := node.Linked()
 		if !on {
-			if haAddr, err := node.haAddrOf(ctx, addr); err == nil && haAddr != "" && ctx.Err() == nil {
+			if haAddr, err := node.haAddrOf(ctx, addr, searchTimeout); err == nil && haAddr != "" && ctx.Err() == nil {
 				s.ha.SetMaster(haAddr)
 			}
 		}
@@ -238,17 +238,15 @@ func (node *Node) searchMaster(ctx context.Context, addr string) {
 			t.Stop()
 			t = node.o.Clock.NewTicker(searchInterval)
 		}
-		select {
-		case <-ctx.Done():
+		if !tasks.Tick(t, ctx.Done()) {
 			return
-		case <-t.C():
 		}
 	}
 }
 
 // haAddrOf asks a broker for its HA address (906), which only a master tells.
-func (node *Node) haAddrOf(ctx context.Context, addr string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+func (node *Node) haAddrOf(ctx context.Context, addr string, timeout time.Duration) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqExchangeBrokerHAInfo))
 	if err != nil {

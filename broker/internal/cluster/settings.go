@@ -63,7 +63,6 @@ const quorumMaxLag = time.Second
 // without one. It also waits for the whole SyncStateSet while a member or a controller cannot take part in
 // an election by votes.
 func applyQuorum(l *ha.Live, c *config.MessageStoreConfig) {
-	l.Rule, l.Refuse = ha.InSyncReplicas, true
 	l.AllAckInSyncStateSet, l.Majority, l.AutoInSync = true, c.TotalReplicas, false
 	l.MaxTimeSlaveNotCatchup = min(l.MaxTimeSlaveNotCatchup, quorumMaxLag)
 }

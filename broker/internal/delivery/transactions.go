@@ -58,8 +58,7 @@ func (svc *Service) ResumeTransaction(msgID string) (store.PhyOffset, error) {
 	case err != nil:
 		return 0, refusal.Newf(codec.RespSystemError, "Put message back to %s failed: %v", codec.HalfTopic, err)
 	case put.Status != store.PutOK:
-		code, remark := refusal.OfPut(&put)
-		return 0, refusal.New(code, remark)
+		return 0, refusal.New(refusal.OfPut(&put))
 	default:
 		return put.EndOffset, nil
 	}

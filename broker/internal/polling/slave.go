@@ -78,19 +78,9 @@ func (t *topicSyncs) request() *topicSync {
 	defer t.mu.Unlock()
 	if t.next == nil {
 		t.next = &topicSync{done: make(chan struct{})}
-		t.wake <- struct{}{} // has room: serve takes next only after the signal
+		t.wake <- struct{}{} // has room: ServeRequested takes next only after the signal
 	}
 	return t.next
-}
-
-// serve is called after a receive from wake.
-func (t *topicSyncs) serve(copyTopics func() bool) {
-	t.mu.Lock()
-	s := t.next
-	t.next = nil
-	t.mu.Unlock()
-	s.ok = copyTopics()
-	close(s.done)
 }
 
 func (t *topicSyncs) copyChanged(ctx context.Context, s *slave.SlaveSynchronize) bool {
@@ -102,7 +92,13 @@ func (m *Member) Requested() <-chan struct{} { return m.topicSyncs.wake }
 
 // ServeRequested calls run with the Round that was asked for, and tells the outcome to those who wait.
 func (m *Member) ServeRequested(run func(Round) bool) {
-	m.topicSyncs.serve(func() bool { return run(m.topicSyncs.copyChanged) })
+	t := &m.topicSyncs
+	t.mu.Lock()
+	s := t.next
+	t.next = nil
+	t.mu.Unlock()
+	s.ok = run(t.copyChanged)
+	close(s.done)
 }
 
 // ServePush answers a master's Push.

@@ -32,13 +32,8 @@ func (r *Registrar) followList() {
 	}
 	t := r.o.Clock.NewTicker(period)
 	defer t.Stop()
-	for {
-		select {
-		case <-r.ctx.Done():
-			return
-		case <-t.C():
-			r.discover()
-		}
+	for tasks.Tick(t, r.ctx.Done()) {
+		r.discover()
 	}
 }
 

@@ -138,10 +138,8 @@ func (r *Registrar) Start() <-chan struct{} {
 			r.Renew()
 			endFirst()
 			seek()
-			select {
-			case <-r.ctx.Done():
+			if !tasks.Tick(t, r.ctx.Done()) {
 				return
-			case <-t.C():
 			}
 		}
 	}()
@@ -157,10 +155,8 @@ func (r *Registrar) seekMaster() {
 	t := r.o.Clock.NewTicker(seekInterval)
 	defer t.Stop()
 	for end := r.o.Clock.Now().Add(r.period - seekInterval); !r.masterNamed.Load() && r.o.Clock.Now().Before(end); r.Renew() {
-		select {
-		case <-r.ctx.Done():
+		if !tasks.Tick(t, r.ctx.Done()) {
 			return
-		case <-t.C():
 		}
 	}
 }
@@ -283,12 +279,7 @@ func (r *Registrar) retry(addr string) {
 func (r *Registrar) retryLoop(addr string) {
 	t := r.o.Clock.NewTicker(retryInterval)
 	defer t.Stop()
-	for {
-		select {
-		case <-r.ctx.Done():
-			return
-		case <-t.C():
-		}
+	for tasks.Tick(t, r.ctx.Done()) {
 		r.retries.Go(r.discover)
 		r.mu.Lock()
 		n := r.retrying[addr]
@@ -438,9 +429,7 @@ func (r *Registrar) Close(ctx context.Context) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, addr := range r.servers.Addrs() {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			c := r.o.Config.Broker()
 			req := codec.NewRequest(codec.ReqUnregisterBroker)
 			codec.EncodeHeader(req, &codec.UnregisterBrokerRequestHeader{BrokerName: c.BrokerName,
@@ -448,7 +437,7 @@ func (r *Registrar) Close(ctx context.Context) {
 			if _, err := r.client.Do(ctx, addr, req); err != nil {
 				r.o.Log.Warn("not unregistered", "namesrv", addr, "error", err)
 			}
-		}()
+		})
 	}
 	wg.Wait()
 	_ = r.client.Close()

@@ -15,21 +15,37 @@ const QueryTimeout = 3 * time.Second
 // ErrNoRoute means that no name server could be asked.
 var ErrNoRoute = errors.New("broker: no route")
 
-// Route asks the name servers for a topic, one after the other.
+// Route returns the route of a topic.
 func (r *Registrar) Route(topicName string) (*body.TopicRouteData, error) {
+	return query[body.TopicRouteData](r, codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topicName})
+}
+
+// Members returns the addresses of the live members of this broker's group, by broker id.
+func (r *Registrar) Members() (map[int64]string, error) {
+	c := r.o.Config.Broker()
+	g, err := query[body.GetBrokerMemberGroupResponseBody](r, codec.ReqGetBrokerMemberGroup,
+		&codec.GetBrokerMemberGroupRequestHeader{ClusterName: c.BrokerClusterName, BrokerName: c.BrokerName})
+	if err != nil || g.BrokerMemberGroup == nil {
+		return nil, err
+	}
+	return g.BrokerMemberGroup.BrokerAddrs, nil
+}
+
+// query asks the name servers one after the other, until one responds with a body of type B.
+func query[B any](r *Registrar, code int, header any) (*B, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, QueryTimeout)
 	defer cancel()
 	err := ErrNoRoute
 	for _, addr := range r.servers.Addrs() {
-		req := codec.NewRequest(codec.ReqGetRouteInfoByTopic)
-		codec.EncodeHeader(req, &codec.GetRouteInfoRequestHeader{Topic: topicName})
+		req := codec.NewRequest(code)
+		codec.EncodeHeader(req, header)
 		var answer *codec.Command
 		if answer, err = r.client.Do(ctx, addr, req); err != nil {
 			continue
 		}
-		var route body.TopicRouteData
-		if err = body.Decode(answer.Body, &route); err == nil {
-			return &route, nil
+		var b B
+		if err = body.Decode(answer.Body, &b); err == nil {
+			return &b, nil
 		}
 	}
 	return nil, err

@@ -75,10 +75,6 @@ func belongsTo(record []byte, topic string) bool {
 		codec.IsLMQ(topic) && slices.Contains(strings.Split(string(light), codec.LMQDispatchSeparator), topic)
 }
 
-func offsetResponse(at codec.QueueOffset) response {
-	return response{header: &codec.OffsetResponseHeader{Offset: at}}
-}
-
 func (p *queryProcessor) searchOffset(r *rpc.Request, h *codec.SearchOffsetRequestHeader) response {
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
 		return offsetResult(p.static.SearchOffset(q, h.Timestamp, h.Upper()))
@@ -94,7 +90,7 @@ func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestH
 	}); ok {
 		return resp
 	}
-	return offsetResponse(p.manage.MaxOffset(h.Topic, h.QueueID))
+	return offsetResult(p.manage.MaxOffset(h.Topic, h.QueueID), nil)
 }
 
 func (p *queryProcessor) minOffset(r *rpc.Request, h *codec.TopicQueueRequestHeader) response {
@@ -103,7 +99,7 @@ func (p *queryProcessor) minOffset(r *rpc.Request, h *codec.TopicQueueRequestHea
 	}); ok {
 		return resp
 	}
-	return offsetResponse(p.manage.MinOffset(h.Topic, h.QueueID))
+	return offsetResult(p.manage.MinOffset(h.Topic, h.QueueID), nil)
 }
 
 func (p *queryProcessor) earliestTime(r *rpc.Request, h *codec.TopicQueueRequestHeader) response {

@@ -135,10 +135,8 @@ func (svc *Service) awaitDispatch() error {
 		if svc.o.Store.MaxPhyOffset()-codec.PhyOffset(svc.o.Store.DispatchBehindBytes()) >= end {
 			return nil
 		}
-		select {
-		case <-svc.o.Tasks.Stopping():
+		if !tasks.Tick(t, svc.o.Tasks.Stopping()) {
 			return errNotCounted
-		case <-t.C():
 		}
 	}
 	return errNotCounted

@@ -19,10 +19,8 @@ func Await(ctx context.Context, c clock.Clock, limit time.Duration, cond func() 
 	t := c.NewTicker(awaitInterval)
 	defer t.Stop()
 	for !cond() {
-		select {
-		case <-ctx.Done():
+		if !Tick(t, ctx.Done()) {
 			return false
-		case <-t.C():
 		}
 		if !c.Now().Before(deadline) {
 			return cond()

@@ -29,13 +29,8 @@ func (g *Group) Every(d time.Duration, f func()) {
 	t := g.clock.NewTicker(max(d, time.Millisecond))
 	g.Go(func() {
 		defer t.Stop()
-		for {
-			select {
-			case <-g.stop:
-				return
-			case <-t.C():
-				f()
-			}
+		for Tick(t, g.stop) {
+			f()
 		}
 	})
 }
@@ -48,3 +43,13 @@ func (g *Group) Stop() { close(g.stop) }
 
 // Wait waits until they have returned.
 func (g *Group) Wait() { g.wg.Wait() }
+
+// Tick waits for the next tick of t. It returns false if stop is closed first.
+func Tick(t clock.Ticker, stop <-chan struct{}) bool {
+	select {
+	case <-stop:
+		return false
+	case <-t.C():
+		return true
+	}
+}
