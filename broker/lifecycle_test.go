@@ -93,11 +93,11 @@ func TestStopWithoutPatience(t *testing.T) {
 
 // What New opened is closed without Start, and a start that fails closes everything.
 func TestStartFailure(t *testing.T) {
-	open := func(listen ...string) (*Broker, *vfs.MemFS) {
+	open := func(conf string, listen ...string) (*Broker, *vfs.MemFS) {
 		t.Helper()
 		fsys := vfs.NewMem()
 		set := config.NewBrokerSet()
-		f, err := config.Parse(configText(setup{dir: "/data"}), "test.conf")
+		f, err := config.Parse(configText(setup{dir: "/data", conf: conf}), "test.conf")
 		require.NoError(t, err)
 		_, err = set.Load(f)
 		require.NoError(t, err)
@@ -116,7 +116,7 @@ func TestStartFailure(t *testing.T) {
 		require.NoError(t, err, "the directory is free again")
 		require.NoError(t, l.Close())
 	}
-	b, fsys := open("127.0.0.1:0")
+	b, fsys := open("", "127.0.0.1:0")
 	require.NoError(t, b.Close(t.Context()))
 	closed(fsys)
 
@@ -125,10 +125,12 @@ func TestStartFailure(t *testing.T) {
 	defer taken.Close()
 	for _, listen := range [][]string{{taken.Addr().String()}, {"127.0.0.1:0", taken.Addr().String()},
 		{"no address"}} {
-		b, fsys = open(listen...)
-		require.Error(t, b.Start())
-		closed(fsys)
-		require.NoError(t, b.Close(t.Context()))
+		for _, conf := range []string{"", slaveConf} {
+			b, fsys = open(conf, listen...)
+			require.Error(t, b.Start())
+			closed(fsys)
+			require.NoError(t, b.Close(t.Context()))
+		}
 	}
 }
 

@@ -121,6 +121,7 @@ type Node struct {
 
 	service    *ha.HAService // nil in controller mode
 	client     *ha.HAClient  // only on a slave with a fixed role
+	clientRuns atomic.Bool   // closing a client that was not started would wait for ever
 	controlled *controlled   // only in controller mode
 	haAddr     net.Addr      // nil unless it listens for slaves
 	live       atomic.Pointer[liveSettings]
@@ -290,6 +291,7 @@ func (node *Node) Start() {
 		return
 	}
 	node.client.Start()
+	node.clientRuns.Store(true)
 	node.sync.Store(node.newSynchronize())
 	node.o.Tasks.Go(node.synchronize)
 }
@@ -307,7 +309,7 @@ func (node *Node) Close() error {
 	if s := node.controlled; s != nil {
 		return s.ha.Close()
 	}
-	if node.client != nil {
+	if node.clientRuns.Load() {
 		node.client.Close()
 	}
 	return node.service.Close()
