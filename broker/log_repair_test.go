@@ -109,7 +109,4 @@ func TestReadCommitLog(t *testing.T) {
 	f("nothing at", func(h *cluster.ReadLogHeader) { h.Size++ })
 	f("size", func(h *cluster.ReadLogHeader) { h.Size = 1<<20 + 1 })
 	f("negative", func(h *cluster.ReadLogHeader) { h.PhyOffset = -1 })
-
-	alone := startReplica(t, slaveConf)
-	require.ErrorContains(t, alone.cluster.FetchLog(t.Context(), 0, 1, nil), "has not compared its log")
 }

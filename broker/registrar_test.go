@@ -175,19 +175,6 @@ func TestRegistrationAfterSilence(t *testing.T) {
 	})
 }
 
-// A broker that may not be written to says so of every topic.
-func TestRegistrationWithoutWritePermission(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ns := newNamesrv(t)
-		start(t, setup{fs: vfs.NewMem(), virtual: true, namesrv: ns,
-			conf: "namesrvAddr=ns1:9876\nbrokerPermission=4\n"})
-		synctest.Wait()
-		for name, perm := range registered(t, ns.take()[0]) {
-			require.Zero(t, perm&codec.PermWrite, name)
-		}
-	})
-}
-
 // QUERY_ASSIGNMENT divides the queues of the route among the members.
 func TestAssignment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -2,8 +2,10 @@
 package servicetest
 
 import (
+	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"net/netip"
 	"sync/atomic"
 	"testing"
@@ -21,6 +23,7 @@ import (
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/registry"
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
@@ -30,6 +33,7 @@ import (
 	"skylark/broker/statictopic"
 	"skylark/broker/stats"
 	"skylark/broker/topic"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
@@ -204,6 +208,23 @@ func (c *Conn) Context() any { return c.session }
 
 // SetContext implements reactor.Conn.
 func (c *Conn) SetContext(v any) { c.session = v }
+
+// Registrar returns a registrar whose connections stay in memory. serve plays the server at every address.
+func (e *Env) Registrar(serve func(addr string, req, resp *codec.Command)) *registry.Registrar {
+	dial := func(_ context.Context, _, addr string) (net.Conn, error) {
+		ours, theirs := net.Pipe()
+		client.NewConn(theirs, client.Options{Handler: func(_ *client.Conn, req *codec.Command) *codec.Command {
+			resp := codec.NewResponse(req, codec.RespSuccess, "")
+			serve(addr, req.Clone(), resp)
+			return resp
+		}})
+		return ours, nil
+	}
+	r := registry.New(registry.Options{Config: e.Config, Clock: e.Clock, Log: e.Log, Dialer: client.DialerFunc(dial),
+		Self: e.Self, Topics: e.Topics, Statics: e.Statics, MasterFound: func(_, _ string) {}})
+	e.t.Cleanup(func() { _ = r.Client().Close() })
+	return r
+}
 
 // Refused fails the test unless err has the given response code.
 func Refused(t *testing.T, code int, err error) {

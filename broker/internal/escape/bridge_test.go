@@ -1,0 +1,57 @@
+package escape
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/broker/internal/servicetest"
+	"skylark/client"
+	"skylark/codec"
+)
+
+// Only b can take messages: a is this broker, c is read-only, and d has no master.
+const route = `{"queueDatas":[
+	{"brokerName":"a","perm":6,"writeQueueNums":1},{"brokerName":"b","perm":6,"writeQueueNums":1},
+	{"brokerName":"c","perm":4,"writeQueueNums":1},{"brokerName":"d","perm":6,"writeQueueNums":1}],"brokerDatas":[
+	{"brokerName":"a","brokerAddrs":{0:"a:1"}},{"brokerName":"b","brokerAddrs":{0:"b:1"}},
+	{"brokerName":"c","brokerAddrs":{0:"c:1"}},{"brokerName":"d","brokerAddrs":{1:"d:1"}}]}`
+
+// newBridge returns a bridge to brokers that refuse everything, and the address and properties of each request to them.
+func newBridge(e *servicetest.Env) (*Bridge, chan string) {
+	asked := make(chan string, 2)
+	r := e.Registrar(func(addr string, req, resp *codec.Command) {
+		if addr == "ns:1" {
+			resp.Body = []byte(route)
+			return
+		}
+		resp.Code = codec.RespSystemBusy
+		asked <- addr + " " + req.Get("i")
+	})
+	return New(Options{Config: e.Config, Clock: e.Clock, Registrar: r}), asked
+}
+
+func TestMessagesGoToAnotherWritableMaster(t *testing.T) {
+	servicetest.Run(t, "namesrvAddr=ns:1", func(t *testing.T, e *servicetest.Env) {
+		br, asked := newBridge(e)
+		m := &codec.Message{Topic: "T", Body: []byte("m"), Properties: []byte("DELAY\x013\x02TAGS\x01t\x02")}
+		for range 10 { // the choice is random
+			require.True(t, client.IsResponse(br.SendDue(m), codec.RespSystemBusy))
+			require.Equal(t, "b:1 TAGS\x01t\x02", <-asked, "a due message does not wait again")
+		}
+		require.True(t, client.IsResponse(br.SendHalf(m), codec.RespSystemBusy))
+		require.Equal(t, "b:1 DELAY\x013\x02TAGS\x01t\x02", <-asked)
+	})
+}
+
+func TestFailingBrokerIsNotAskedAgainAtOnce(t *testing.T) {
+	servicetest.Run(t, "namesrvAddr=ns:1", func(t *testing.T, e *servicetest.Env) {
+		br, asked := newBridge(e)
+		_, err := br.FetchPopped("d", "T", 0, 0)
+		require.True(t, client.IsResponse(err, codec.RespSystemBusy), err)
+		require.Equal(t, "d:1 ", <-asked)
+		_, err = br.FetchPopped("d", "T", 0, 0)
+		require.EqualError(t, err, "broker: d could not be asked a moment ago")
+		require.Empty(t, asked)
+	})
+}
