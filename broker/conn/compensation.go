@@ -1,6 +1,8 @@
 package conn
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -89,10 +91,7 @@ func (m *ConsumerManager) Find(group, topic string) *Subscription {
 func (m *ConsumerManager) PoppedTopics(group string) (out []string) {
 	m.requested.mu.RLock()
 	defer m.requested.mu.RUnlock()
-	for name := range m.requested.table[group] {
-		out = append(out, name)
-	}
-	return out
+	return slices.AppendSeq(out, maps.Keys(m.requested.table[group]))
 }
 
 // ExpireCompensated forgets subscriptions of pops that have not come again for a time in ms (Java

@@ -88,13 +88,7 @@ func (m *ConsumerManager) Lookup(group []byte) *Consumers { return m.groups.GetB
 func (m *ConsumerManager) Get(group string) *Consumers { return m.groups.Get(group) }
 
 // Groups are the names of the groups with members, sorted.
-func (m *ConsumerManager) Groups() (out []string) {
-	for name := range m.groups.All() {
-		out = append(out, name)
-	}
-	slices.Sort(out)
-	return out
-}
+func (m *ConsumerManager) Groups() []string { return slices.Sorted(m.groups.Names()) }
 
 // GroupsOf are the groups that subscribe a topic now.
 func (m *ConsumerManager) GroupsOf(topic string) (out []string) {

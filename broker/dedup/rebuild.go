@@ -2,6 +2,7 @@ package dedup
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 
 	"skylark/codec"
@@ -76,14 +77,7 @@ func (ws *Windows) begin(s *store.MessageStore, since int64, end codec.PhyOffset
 	return max(from, s.MinPhyOffset())
 }
 
-func isWaiting(topic string) bool {
-	for _, t := range waitingTopics {
-		if topic == t {
-			return true
-		}
-	}
-	return false
-}
+func isWaiting(topic string) bool { return slices.Contains(waitingTopics, topic) }
 
 // remember enters a record of the log.
 func (ws *Windows) remember(s *store.MessageStore, rec *codec.Record, since int64) bool {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"slices"
 
 	"skylark/broker/stats"
 	"skylark/codec"
@@ -105,11 +106,7 @@ func (s *Service) AckAll(items []AckItem) (end codec.PhyOffset) {
 func (s *Service) AckBatch(r *Receipt, topic, group string, offsets []codec.QueueOffset) (end codec.PhyOffset,
 	errs []error) {
 	if err := s.checkReviveQueue(r.ReviveQID); err != nil {
-		errs = make([]error, len(offsets))
-		for i := range errs {
-			errs[i] = err
-		}
-		return 0, errs
+		return 0, slices.Repeat([]error{err}, len(offsets))
 	}
 	if r.Orderly() {
 		for _, at := range offsets {

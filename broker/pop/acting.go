@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -242,11 +243,7 @@ func (s *Service) forgetAway() {
 			e.queue.visible(e.ck.all() &^ e.acked)
 		}
 	}
-	for k, u := range s.ledger.before {
-		if u.until < limit {
-			delete(s.ledger.before, k)
-		}
-	}
+	maps.DeleteFunc(s.ledger.before, func(_ key, u *used) bool { return u.until < limit })
 }
 
 // own tells that a check point is of this broker.

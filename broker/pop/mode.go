@@ -67,6 +67,11 @@ func (m *ModeManager) Set(mode *body.SetMessageRequestModeRequestBody) error {
 	defer m.mu.Unlock()
 	next := m.copy()
 	m.set(next, mode.Topic, mode.ConsumerGroup, mode)
+	return m.replace(next)
+}
+
+// replace writes a table and then puts it in force; mu is held.
+func (m *ModeManager) replace(next map[string]map[string]*body.SetMessageRequestModeRequestBody) error {
 	w := body.MessageRequestModeSerializeWrapper{MessageRequestModeMap: next}
 	if err := persist.Save(m.fs, m.file, &w); err != nil {
 		return err

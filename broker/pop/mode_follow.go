@@ -4,7 +4,6 @@ import (
 	"maps"
 
 	"skylark/codec/body"
-	"skylark/internal/persist"
 )
 
 // Follow takes over a master's table, the body of GET_ALL_MESSAGE_REQUEST_MODE (Java
@@ -26,10 +25,5 @@ func (m *ModeManager) Follow(w *body.MessageRequestModeSerializeWrapper) error {
 	if same {
 		return nil
 	}
-	if err := persist.Save(m.fs, m.file, &body.MessageRequestModeSerializeWrapper{MessageRequestModeMap: next}); err != nil {
-		return err
-	}
-	m.table = next
-	m.changed.Raise()
-	return nil
+	return m.replace(next)
 }

@@ -2,6 +2,8 @@ package topic
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"skylark/codec"
@@ -173,11 +175,7 @@ func (m *Manager) create(name string, config func() (body.TopicConfig, error)) (
 // UpdateOrderConfig sets the order flag of the topics that the name server's ORDER_TOPIC_CONFIG names (Java
 // updateOrderTopicConfig). It clears none: a tool may have set it on this broker.
 func (m *Manager) UpdateOrderConfig(table map[string]string) error {
-	var names []string
-	for name := range table {
-		names = append(names, name)
-	}
-	return m.SetOrder(names...)
+	return m.SetOrder(slices.Collect(maps.Keys(table))...)
 }
 
 // SetOrder marks topics as ordered; those that are, or do not exist, are passed over.

@@ -2,6 +2,7 @@ package topic
 
 import (
 	"iter"
+	"maps"
 	"slices"
 
 	"skylark/codec"
@@ -55,11 +56,7 @@ func (s shared) Apply(changes tablelog.Entries) error {
 	if err != nil {
 		return err
 	}
-	for name := range d.Set {
-		if s.configured(name) {
-			delete(d.Set, name)
-		}
-	}
+	maps.DeleteFunc(d.Set, func(name string, _ tablelog.Topic) bool { return s.configured(name) })
 	_, err = s.m.follow(d, false)
 	return err
 }

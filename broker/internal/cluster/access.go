@@ -23,7 +23,7 @@ func (node *Node) AskController() {
 	}
 	node.o.Clock.AfterFunc(askControllerDelay, func() {
 		defer node.askPending.Store(false)
-		if m := node.controlled.manager.Load(); m != nil {
+		if m := node.manager.Load(); m != nil {
 			m.LookNow()
 		}
 	})

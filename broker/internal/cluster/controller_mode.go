@@ -27,8 +27,7 @@ import (
 // without a master and has no routes.
 type controlled struct {
 	ha        *ha.AutoSwitchHAService
-	manager   atomic.Pointer[replicas.Service] // nil before Start
-	borrowing atomic.Pointer[borrowing]        // nil unless a new master waits for the state
+	borrowing atomic.Pointer[borrowing] // nil unless a new master waits for the state
 	identity  replicas.Identity
 	tasks     sync.WaitGroup
 
@@ -72,7 +71,7 @@ func (node *Node) initControlled() error {
 	o := ha.SwitchOptions{Log: node.o.Store, Clock: node.o.Clock, Slog: log, Live: node.haLive,
 		Crashed: node.o.Crashed, Buffered: node.o.Config.Store().TransientStorePoolEnable,
 		Epochs: epochs, Dial: node.dialMaster, MasterRange: node.masterRange, AlterSyncStateSet: func(set []int64) {
-			if m := s.manager.Load(); m != nil {
+			if m := node.manager.Load(); m != nil {
 				m.WantSet(set)
 			}
 		}}
@@ -136,7 +135,7 @@ func (node *Node) startControlled() {
 		TakeRole: node.takeRole, SetChanged: s.ha.SetSyncStateSet, SetRefused: s.ha.AlterRefused,
 		TotalReplicas: node.votingReplicas, Vote: s.ha.Vote, SetVoters: s.ha.SetVoters,
 		Fence: node.o.Store.Fence})
-	s.manager.Store(m)
+	node.manager.Store(m)
 	m.Start()
 }
 
@@ -200,7 +199,7 @@ func (node *Node) StopRoleChanges() {
 	if s == nil {
 		return
 	}
-	if m := s.manager.Load(); m != nil {
+	if m := node.manager.Load(); m != nil {
 		m.Close()
 	}
 	s.stopTask()
@@ -209,10 +208,8 @@ func (node *Node) StopRoleChanges() {
 
 // Replicas returns what the broker knows of its controllers. It is zero outside controller mode and before Start.
 func (node *Node) Replicas() (st replicas.Status) {
-	if s := node.controlled; s != nil {
-		if m := s.manager.Load(); m != nil {
-			return m.Status()
-		}
+	if m := node.manager.Load(); m != nil {
+		return m.Status()
 	}
 	return st
 }
@@ -223,10 +220,8 @@ func (node *Node) RoleChanged(h *codec.NotifyBrokerRoleChangedRequestHeader, syn
 	if err != nil {
 		return refusal.New(codec.RespInvalidParameter, err.Error())
 	}
-	if s := node.controlled; s != nil {
-		if m := s.manager.Load(); m != nil {
-			m.Notified(v)
-		}
+	if m := node.manager.Load(); m != nil {
+		m.Notified(v)
 	}
 	return nil
 }

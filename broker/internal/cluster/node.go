@@ -24,6 +24,7 @@ import (
 	"skylark/broker/member"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
+	"skylark/broker/replicas"
 	"skylark/broker/schedule"
 	"skylark/broker/slave"
 	"skylark/broker/statictopic"
@@ -119,11 +120,12 @@ type Node struct {
 
 	o Options
 
-	service    *ha.HAService // nil in controller mode
-	client     *ha.HAClient  // only on a slave with a fixed role
-	clientRuns atomic.Bool   // closing a client that was not started would wait for ever
-	controlled *controlled   // only in controller mode
-	haAddr     net.Addr      // nil unless it listens for slaves
+	service    *ha.HAService                    // nil in controller mode
+	client     *ha.HAClient                     // only on a slave with a fixed role
+	clientRuns atomic.Bool                      // closing a client that was not started would wait for ever
+	controlled *controlled                      // only in controller mode
+	haAddr     net.Addr                         // nil unless it listens for slaves
+	manager    atomic.Pointer[replicas.Service] // only in controller mode, from Start on
 	live       atomic.Pointer[liveSettings]
 
 	members    *member.Group // nil without enableSlaveActingMaster

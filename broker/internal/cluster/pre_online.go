@@ -3,10 +3,12 @@ package cluster
 import (
 	"context"
 	"net"
+	"slices"
 
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/ha"
 	"skylark/internal/shared/tablesync"
 	"skylark/internal/tablelog"
 	"skylark/store/timer"
@@ -87,12 +89,10 @@ func (node *Node) reconnectSlave(addr string) bool {
 
 // hasSlaveOn reports whether a slave on host is connected.
 func (node *Node) hasSlaveOn(host string) bool {
-	for _, s := range node.service.Slaves() {
-		if h, _, err := net.SplitHostPort(s.Remote); err == nil && (h == host || net.ParseIP(host) == nil) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(node.service.Slaves(), func(s ha.SlaveStatus) bool {
+		h, _, err := net.SplitHostPort(s.Remote)
+		return err == nil && (h == host || net.ParseIP(host) == nil)
+	})
 }
 
 // recoverProgress copies consumer offsets, delay offsets and the timer's progress from a slave where its version is not

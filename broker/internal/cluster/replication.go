@@ -67,10 +67,11 @@ func (node *Node) master() string {
 }
 
 // setMaster records the master's address.
-func (node *Node) setMaster(addr string) {
+func (node *Node) setMaster(addr string) (changed bool) {
 	node.mu.Lock()
 	defer node.mu.Unlock()
-	node.masterAddr = addr
+	changed, node.masterAddr = node.masterAddr != addr, addr
+	return changed
 }
 
 // MasterFound points a slave at the master that a name server reported. Both addresses are empty while there is no
@@ -85,11 +86,7 @@ func (node *Node) MasterFound(masterAddr, haAddr string) {
 	if node.client == nil || masterAddr == node.o.Self.Addr.Text {
 		return
 	}
-	node.mu.Lock()
-	changed := node.masterAddr != masterAddr
-	node.masterAddr = masterAddr
-	node.mu.Unlock()
-	if changed {
+	if node.setMaster(masterAddr) {
 		node.link.kind.Store(int32(unknownMaster))
 		node.o.Log.Info("master changed", "to", masterAddr, "haServerAddr", haAddr)
 		node.wakeSync()

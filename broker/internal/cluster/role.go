@@ -228,7 +228,7 @@ func (node *Node) searchMaster(ctx context.Context, addr string) {
 			}
 		}
 		if was && !on {
-			if m := s.manager.Load(); m != nil {
+			if m := node.manager.Load(); m != nil {
 				m.LookNow()
 			}
 		}

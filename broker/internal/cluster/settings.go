@@ -123,8 +123,8 @@ func (node *Node) warnOfIdleSyncMaster() {
 // Reconfigure applies changed settings. Replication itself reads them through haLive.
 func (node *Node) Reconfigure() {
 	c := node.o.Config.Snapshot()
-	if s := node.controlled; s != nil {
-		if m := s.manager.Load(); m != nil {
+	if node.controlled != nil {
+		if m := node.manager.Load(); m != nil {
 			m.Reconfigure(tasks.Millis(c.Broker.ControllerHeartBeatTimeoutMills),
 				tasks.Millis(c.Broker.SendHeartbeatTimeoutMillis), node.electionPriority())
 		}

@@ -163,13 +163,8 @@ func (batch *Batch) checkEntries(s *propertySummary, m *codec.Message, t *topic.
 	h := propertySummary{}
 	err := codec.EachBatchEntry(m.Body, func(i int, e codec.BatchEntry) error {
 		batch.entries++
-		for rest := e.Properties; ; {
-			name, value, next, ok := codec.NextProperty(rest)
-			if !ok {
-				break
-			}
+		for name, value := range codec.EachProperty(e.Properties) {
 			h.note(name, value)
-			rest = next
 		}
 		if h.delayed() || h.timer || h.transaction {
 			return fmt.Errorf("entry %d: a message of a batch can be neither delayed nor transactional", i)

@@ -90,13 +90,8 @@ var reservedProperties = []string{codec.PropPopCK, codec.PropMsgRegion, codec.Pr
 func (batch *Batch) copyProperties(dead bool) (s propertySummary) {
 	svc, h := batch.svc, &batch.req.Header
 	props := h.Properties.AppendValue(batch.props[:0])
-	for rest := props; ; {
-		name, value, next, ok := codec.NextProperty(rest)
-		if !ok {
-			break
-		}
+	for name, value := range codec.EachProperty(props) {
 		s.note(name, value)
-		rest = next
 	}
 	if s.strip || dead {
 		drop := reservedProperties[:len(reservedProperties)-1]

@@ -29,12 +29,9 @@ func result(err error) response { return failure(refusal.Of(err)) }
 
 // The following functions return result(err) if err is not nil.
 
-func bodyResult(data []byte, err error) response {
-	if err != nil {
-		return result(err)
-	}
-	return response{body: data}
-}
+func bodyResult(data []byte, err error) response  { return response{body: data}.unless(err) }
+func headerResult(header any, err error) response { return response{header: header}.unless(err) }
+func deferredResult(err error) response           { return deferred.unless(err) }
 
 func jsonResult(v any, err error) response {
 	if err != nil {
@@ -43,18 +40,11 @@ func jsonResult(v any, err error) response {
 	return jsonBody(v)
 }
 
-func headerResult(header any, err error) response {
+func (resp response) unless(err error) response {
 	if err != nil {
 		return result(err)
 	}
-	return response{header: header}
-}
-
-func deferredResult(err error) response {
-	if err != nil {
-		return result(err)
-	}
-	return deferred
+	return resp
 }
 
 func jsonBody(v any) response { return bodyResult(body.Encode(v)) }
