@@ -64,7 +64,7 @@ type Manager struct {
 	o         Options
 	groups    cowtable.Table[Group]
 	forbidden cowtable.Table[map[string]int32] // group → topic → bits
-	mu        sync.Mutex
+	mu        sync.Mutex                       // changes; held while the file is written
 	version   body.DataVersion
 	limit     int
 	journal   tablelog.Journal[tablelog.Group]

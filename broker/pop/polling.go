@@ -37,7 +37,7 @@ type Polling struct {
 	clock    clock.Clock
 	settings func() Settings
 
-	mu     sync.Mutex
+	mu     sync.Mutex                   // arrivals take it, so waiters are served after it is released
 	pairs  map[pair]map[int32][]*Waiter // by queue id, in the order of their deadlines
 	topics map[string][]pair            // who waits for messages of a topic, by it and by its retry topics
 	n      atomic.Int64

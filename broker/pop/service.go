@@ -502,7 +502,7 @@ func (s *Service) sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, q := range s.queues {
-		if q.used.Load() > limit || !q.mu.TryLock() {
+		if q.used.Load() > limit || !q.mu.TryLock() { // a pop takes the two locks in the other order
 			continue
 		}
 		if len(q.wait) == 0 && q.inflight.Load() <= 0 {

@@ -18,7 +18,7 @@ const (
 
 // Requesters are the connections that requests came in on, by the client id the requests name. The last one counts.
 type Requesters struct {
-	mu    sync.Mutex
+	mu    sync.Mutex // taken on event loops
 	byID  map[string]reactor.Conn
 	conns map[uint64][]string // connection → its client ids
 }

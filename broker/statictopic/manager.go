@@ -46,7 +46,7 @@ type Options struct {
 // Manager keeps topic → mapping. Mappings that it gives away are not changed any more.
 type Manager struct {
 	o       Options
-	mu      sync.Mutex
+	mu      sync.Mutex // changes; held while the file is written
 	table   map[string]*body.TopicQueueMappingDetail
 	version body.DataVersion
 	changed tablelog.Signal

@@ -84,7 +84,7 @@ type Manager struct {
 	o          Options
 	live       atomic.Pointer[Options] // o with the changes of Reconfigure
 	table      cowtable.Table[Topic]
-	mu         sync.Mutex // changes
+	mu         sync.Mutex // changes; held while the file is written, which no event loop may wait for
 	version    body.DataVersion
 	onChange   func(changed []*Topic)
 	journal    tablelog.Journal[tablelog.Topic]

@@ -31,6 +31,7 @@ func (node *Node) haLive() *ha.Live {
 		AutoInSync: c.EnableAutoInSyncReplicas, Refuse: bc.EnableSlaveActingMaster, AliveReplicas: int(alive),
 		AllAckInSyncStateSet: c.AllAckInSyncStateSet, MaxTimeSlaveNotCatchup: tasks.Millis(c.HaMaxTimeSlaveNotCatchup),
 		SyncFromLastFile: c.SyncFromLastFile, AsyncLearner: c.AsyncLearner}}
+	// A slave that may act as master may have to serve the whole log.
 	l.WholeLog = !c.SyncFromLastFile && (bc.EnableSlaveActingMaster || node.copyChosen)
 	if c.HaFlowControlEnable {
 		l.MaxBytesInSecond = c.MaxHaTransferByteInSecond
@@ -42,7 +43,7 @@ func (node *Node) haLive() *ha.Live {
 			applyQuorum(&l.Live, c)
 		}
 	case c.BrokerRole == config.SyncMaster:
-		l.Rule = ha.OneSlave
+		l.Rule = ha.OneSlave // as in 4.x; with its default settings, a SYNC_MASTER of Java 5 waits for no slave
 		if own.HaAckRule == "java5" || own.HaAckRule == "auto" && (c.InSyncReplicas > 1 || bc.EnableSlaveActingMaster) {
 			l.Rule = ha.InSyncReplicas
 		}

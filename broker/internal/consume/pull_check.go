@@ -70,7 +70,8 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 	return q.groupSubscription()
 }
 
-// ownSubscription uses the subscription in the request, even if the heartbeat's is older. Java refuses such a pull.
+// ownSubscription uses the subscription in the request, even if the heartbeat's is older. Java refuses such a pull,
+// which can stall a new consumer until its next heartbeat.
 func (q *Pull) ownSubscription() (ok bool, outcome pullOutcome) {
 	sub, err := q.svc.o.Subscriptions.Get(q.Header.Subscription, q.Header.ExpressionType)
 	if err != nil {

@@ -134,7 +134,7 @@ func (w *heldPull) Interested(tagsCode int64, properties []byte) bool {
 }
 
 // Wake implements hold.Wait. The pull runs again with all its checks, and moves to a reader goroutine if it needs the
-// disk.
+// disk. Its rights or its topic may have changed while it waited.
 func (w *heldPull) Wake() { w.serve(false) }
 
 // Expire implements hold.Wait.

@@ -144,6 +144,7 @@ func (svc *Service) Start(wasSlave bool) {
 
 func (svc *Service) settings() pop.Settings {
 	c := svc.o.Config.Broker()
+	// Acks are not buffered where sends wait for slaves: a failover would undo them.
 	s := pop.Settings{RetryV2: c.EnableRetryTopicV2, ReadRetryV1: c.RetrieveMessageFromPopRetryTopicV1,
 		FromRetryPercent: c.PopFromRetryProbability, InitByMemory: c.InitPopOffsetByCheckMsgInMem,
 		ReturnRetryTopic: c.PopResponseReturnActualRetryTopic, Buffer: c.EnablePopBufferMerge && !svc.o.Durable.Replicated(),

@@ -34,6 +34,7 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 func (s *Server) slaveRefusal(cmd *codec.Command) (code int, remark string) {
 	switch cmd.Code {
 	case codec.ReqSendMessage, codec.ReqSendMessageV2, codec.ReqSendBatchMessage:
+		// Java clients before 5.3.0 and the Go client do not retry SYSTEM_BUSY.
 		return codec.RetryCode(cmd), rpc.RejectRequestRemark
 	case codec.ReqPullMessage, codec.ReqLitePullMessage:
 		return codec.RespSystemBusy, rpc.RejectRequestRemark
