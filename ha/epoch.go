@@ -3,12 +3,12 @@ package ha
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"math"
 	"slices"
 	"sync"
 
+	"skylark/internal/persist"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -56,25 +56,25 @@ func NewEpochs(entries ...EpochEntry) *Epochs {
 // OpenEpochs reads the file of epochs; none is an empty list. For a damaged file it takes the .copy, or else the .bak, which
 // lacks the last change. It writes nothing: the next change, even an empty one, mends the files.
 func OpenEpochs(fsys vfs.FS, path string, log *slog.Logger) (*Epochs, error) {
-	list, err := readEpochs(fsys, path)
-	copied, copyErr := readEpochs(fsys, path+epochCopySuffix)
-	e := &Epochs{fs: fsys, path: path, list: list, stale: !slices.Equal(list, copied)}
-	if err == nil {
+	f := epochFile(fsys, path)
+	file, copied := f.Read(persist.Main), f.Read(persist.Copy)
+	e := &Epochs{fs: fsys, path: path, list: file.Value, stale: !slices.Equal(file.Value, copied.Value)}
+	if file.Err == nil {
 		return e, nil
 	}
-	backup, backupErr := readEpochs(fsys, path+vfs.BackupSuffix)
-	switch {
-	case errors.Is(err, fs.ErrNotExist) && errors.Is(backupErr, fs.ErrNotExist):
+	switch backup := f.Read(persist.Backup); {
+	case file.Missing() && backup.Missing():
 		return e, nil
-	case copyErr == nil && NewEpochs(copied...).Last() >= NewEpochs(backup...).Last(): // Java leaves the copy behind
-		log.Error("file of epochs is damaged, its copy is taken", "err", err)
-		e.list = copied
-	case backupErr == nil:
-		log.Error("file of epochs is damaged, the one before it is taken", "err", err)
-		e.list = backup
+	case copied.Err == nil && NewEpochs(copied.Value...).Last() >= NewEpochs(backup.Value...).Last(): // Java skips the copy
+		log.Error("file of epochs is damaged, its copy is taken", "err", file.Err)
+		e.list = copied.Value
+	case backup.Err == nil:
+		log.Error("file of epochs is damaged, the one before it is taken", "err", file.Err)
+		e.list = backup.Value
 	default:
-		return nil, fmt.Errorf("%w; without its epochs a replica cannot find what it has in common with its master: put the "+
-			"file of before, or move the directory of the store away to copy the replica anew", errors.Join(err, backupErr))
+		return nil, fmt.Errorf("ha: %w; without its epochs a replica cannot find what it has in common with its master: "+
+			"put the file of before, or move the directory of the store away to copy the replica anew",
+			errors.Join(file.Err, backup.Err))
 	}
 	e.stale = true
 	return e, nil

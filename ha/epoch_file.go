@@ -5,20 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io/fs"
 	"path/filepath"
 	"strconv"
 	"strings"
 
+	"skylark/internal/persist"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
 
 // maxEpochFileBytes is more than maxEpochEntries lines of any numbers have.
 const maxEpochFileBytes = 1 << 20
-
-// epochCopySuffix names a second file with the current epochs. Java does not know it.
-const epochCopySuffix = ".copy"
 
 // epochSum is Java's CRC32 of lines: without the highest bit.
 func epochSum(lines []byte) uint32 { return crc32.ChecksumIEEE(lines) & 0x7FFFFFFF }
@@ -64,41 +61,18 @@ func parseEpochs(b []byte) ([]EpochEntry, error) {
 	return linked(list), nil
 }
 
-func readEpochs(fsys vfs.FS, path string) ([]EpochEntry, error) {
-	info, err := fsys.Stat(path)
-	if err != nil {
-		return nil, fmt.Errorf("ha: %w", err)
-	}
-	if info.Size() > maxEpochFileBytes {
-		return nil, fmt.Errorf("ha: %s has %d bytes, a file of epochs has %d at most", path, info.Size(), maxEpochFileBytes)
-	}
-	b, err := vfs.ReadFile(fsys, path)
-	if err != nil {
-		return nil, fmt.Errorf("ha: %w", err)
-	}
-	list, err := parseEpochs(b)
-	if err != nil {
-		return nil, fmt.Errorf("ha: %s: %w", path, err)
-	}
-	return list, nil
+func epochFile(fsys vfs.FS, path string) persist.File[[]EpochEntry] {
+	return persist.File[[]EpochEntry]{FS: fsys, Path: path, Parse: parseEpochs, MaxBytes: maxEpochFileBytes}
 }
 
 // writeEpochs replaces the file. Without epochs there is none, nor a .bak, which Java would read then.
-func writeEpochs(fsys vfs.FS, path string, list []EpochEntry) error {
-	if len(list) > 0 {
-		for _, name := range []string{path, path + epochCopySuffix} {
-			if err := vfs.WriteFileAtomic(fsys, name, formatEpochs(list), name == path); err != nil {
-				return fmt.Errorf("ha: %s: %w", name, err)
-			}
-		}
-		return nil
+func writeEpochs(fsys vfs.FS, path string, list []EpochEntry) (err error) {
+	if f := epochFile(fsys, path); len(list) > 0 {
+		err = f.Rotate(formatEpochs(list), persist.Copy)
+	} else if err = f.Remove(persist.Copy, persist.Backup, persist.Main); err == nil {
+		err = fsys.SyncDir(filepath.Dir(path))
 	}
-	for _, name := range []string{path + epochCopySuffix, path + vfs.BackupSuffix, path} {
-		if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("ha: %w", err)
-		}
-	}
-	if err := fsys.SyncDir(filepath.Dir(path)); err != nil {
+	if err != nil {
 		return fmt.Errorf("ha: %w", err)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"skylark/internal/persist"
 	"skylark/internal/testkit/errorfs"
 	_ "skylark/internal/testkit/rapidseed"
 	"skylark/internal/vfs"
@@ -216,7 +217,7 @@ func TestDamageCostsNoEpoch(t *testing.T) {
 func TestEpochsAreWrittenAgainAfterAFailedSync(t *testing.T) {
 	disk, failing := vfs.NewMem(), true
 	writeTestFile(t, disk, epochsPath, "1\n0\n1-0\n")
-	writeTestFile(t, disk, epochsPath+epochCopySuffix, "1\n0\n1-0\n")
+	writeTestFile(t, disk, epochsPath+persist.Copy, "1\n0\n1-0\n")
 	e, err := OpenEpochs(errorfs.Wrap(disk, errorfs.Func(func(op errorfs.Op) error {
 		if failing && op.Kind == errorfs.OpSyncDir {
 			return errorfs.ErrInjected

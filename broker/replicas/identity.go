@@ -1,15 +1,14 @@
 package replicas
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"log/slog"
 	"strconv"
 	"strings"
 
+	"skylark/internal/persist"
 	"skylark/internal/vfs"
 )
 
@@ -18,9 +17,6 @@ var ErrIdentity = errors.New("replicas: the broker identity cannot be used")
 
 // TempSuffix is behind the path of brokerIdentity while an id is applied for.
 const TempSuffix = "-temp"
-
-// copySuffix names the copy of brokerIdentity that has a checksum.
-const copySuffix = ".copy"
 
 // Identity is the id that the controllers gave to a broker (Java BrokerMetadata, TempBrokerMetadata).
 type Identity struct {
@@ -46,30 +42,27 @@ func (i Identity) String() string {
 // that has one. The copy stands in for a file that cannot be read; if the two name different ids, the operator must choose.
 func LoadIdentity(fsys vfs.FS, path, cluster, name string) (Identity, error) {
 	id, err := readIdentity(fsys, path, cluster, name)
-	copied, ok := readIdentityCopy(fsys, path, cluster, name)
-	if _, statErr := fsys.Stat(path); !ok || errors.Is(statErr, fs.ErrNotExist) {
+	copied := identityFile(fsys, path, cluster, name).Read(persist.Copy)
+	if _, statErr := fsys.Stat(path); copied.Err != nil || errors.Is(statErr, fs.ErrNotExist) {
 		return id, err // removing the file is the way to ask for a new id
 	}
-	if err == nil && id.ID != 0 && id.ID != copied.ID {
+	if err == nil && id.ID != 0 && id.ID != copied.Value.ID {
 		return Identity{}, fmt.Errorf("%w: %s has id %d, but this broker last ran with id %d; write %q to that file, or run "+
-			"`rm %s` if the new id is intended", ErrIdentity, path, id.ID, copied.ID, copied, path+copySuffix)
+			"`rm %s` if the new id is intended", ErrIdentity, path, id.ID, copied.Value.ID, copied.Value, path+persist.Copy)
 	}
-	return copied, nil
+	return copied.Value, nil
 }
 
-// withChecksum is the content of the copy.
-func (i Identity) withChecksum() []byte {
-	return fmt.Appendf(nil, "%s\n%08x\n", i, crc32.ChecksumIEEE([]byte(i.String())))
-}
-
-func readIdentityCopy(fsys vfs.FS, path, cluster, name string) (Identity, bool) {
-	data, err := vfs.ReadFile(fsys, path+copySuffix)
-	if err != nil {
-		return Identity{}, false
+// identityFile is brokerIdentity. Only its copy is read this way, which must be spelled as Save writes it.
+func identityFile(fsys vfs.FS, path, cluster, name string) persist.File[Identity] {
+	parse := func(data []byte) (Identity, error) {
+		id, err := parseIdentity(string(data), cluster, name, false)
+		if err == nil && id.String() != string(data) {
+			err = ErrIdentity
+		}
+		return id, err
 	}
-	text, _, _ := strings.Cut(string(data), "\n")
-	id, err := parseIdentity(text, cluster, name, false)
-	return id, err == nil && bytes.Equal(data, id.withChecksum())
+	return persist.File[Identity]{FS: fsys, Path: path, Parse: parse, CopySeal: persist.HexLine}
 }
 
 // Mend saves a confirmed identity again if its file or the copy is damaged or missing.
@@ -79,7 +72,7 @@ func (i Identity) Mend(fsys vfs.FS, path string, log *slog.Logger) error {
 	}
 	if stored, err := readIdentity(fsys, path, i.Cluster, i.Name); stored != i {
 		log.Error("the broker identity is damaged, its copy is taken", "file", path, "err", err)
-	} else if _, ok := readIdentityCopy(fsys, path, i.Cluster, i.Name); ok {
+	} else if identityFile(fsys, path, i.Cluster, i.Name).Read(persist.Copy).Err == nil {
 		return nil
 	}
 	return i.Save(fsys, path)
@@ -132,17 +125,12 @@ func parseIdentity(text, cluster, name string, temp bool) (Identity, error) {
 
 // Save writes the file that i belongs in, durably; that of an id that was given takes the temporary one away.
 func (i Identity) Save(fsys vfs.FS, path string) error {
+	f := identityFile(fsys, path, i.Cluster, i.Name)
 	if i.CheckCode != "" {
-		return vfs.WriteFileAtomic(fsys, path+TempSuffix, []byte(i.String()), false)
+		return f.Write([]byte(i.String()), TempSuffix)
 	}
-	if err := vfs.WriteFileAtomic(fsys, path+copySuffix, i.withChecksum(), false); err != nil {
+	if err := f.Write([]byte(i.String()), persist.Copy, persist.Main); err != nil {
 		return err
 	}
-	if err := vfs.WriteFileAtomic(fsys, path, []byte(i.String()), false); err != nil {
-		return err
-	}
-	if err := fsys.Remove(path + TempSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("replicas: %w", err)
-	}
-	return nil
+	return f.Remove(TempSuffix)
 }

@@ -7,13 +7,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/internal/persist"
 	"skylark/internal/vfs"
 )
 
 // No changed bit makes a broker take the id of another one.
 func TestDamagedIdentity(t *testing.T) {
 	want := Identity{Cluster: "c", Name: "b", ID: 1}
-	for file, content := range map[string][]byte{"/id": []byte(want.String()), "/id" + copySuffix: want.withChecksum()} {
+	text := []byte(want.String())
+	for file, content := range map[string][]byte{"/id": text, "/id.copy": persist.HexLine.Wrap(text)} {
 		for bit := range 8 * len(content) {
 			fs, damaged := vfs.NewMem(), bytes.Clone(content)
 			damaged[bit/8] ^= 1 << (bit % 8)

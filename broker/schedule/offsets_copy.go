@@ -1,36 +1,39 @@
 package schedule
 
 import (
-	"encoding/binary"
-	"hash/crc32"
 	"maps"
 
 	"skylark/codec/fastjson"
-	"skylark/internal/vfs"
+	"skylark/internal/persist"
 )
 
-// One flipped bit can turn an offset in delayOffset.json into a larger one, which would skip messages. Java's file has no
-// checksum, so a copy lies beside it: the CRC-32 of the JSON text in 4 bytes, then the text.
-const copySuffix = ".copy"
+// file is delayOffset.json. It has no checksum, and one flipped bit can turn an offset into a larger one, which would skip
+// messages. So a sealed copy lies beside it.
+func (s *ScheduleMessageService) file() persist.File[offsetFile] {
+	parse := func(text []byte) (f offsetFile, err error) {
+		err = fastjson.Unmarshal(text, &f)
+		return f, err
+	}
+	return persist.File[offsetFile]{FS: s.o.FS, Path: s.o.File, Parse: parse, CopySeal: persist.Prefix32}
+}
 
 func (s *ScheduleMessageService) saveCopy(f *offsetFile) error {
 	text, err := fastjson.Marshal(f)
 	if err != nil {
 		return err
 	}
-	data := append(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(text)), text...)
-	return vfs.WriteFileAtomic(s.o.FS, s.o.File+copySuffix, data, false)
+	return s.file().Write(text, persist.Copy)
 }
 
 // correctByCopy corrects the offsets of f that are missing or beyond those of an intact copy of the same version.
 func (s *ScheduleMessageService) correctByCopy(f *offsetFile) {
-	data, err := vfs.ReadFile(s.o.FS, s.o.File+copySuffix)
-	if err != nil || len(data) < 4 || binary.BigEndian.Uint32(data) != crc32.ChecksumIEEE(data[4:]) {
+	copied := s.file().Read(persist.Copy)
+	good := copied.Value
+	if copied.Err != nil || good.DataVersion != f.DataVersion {
 		return
 	}
-	var good offsetFile
-	if fastjson.Unmarshal(data[4:], &good) != nil || good.DataVersion != f.DataVersion || s.rewritten(f) {
-		return
+	if backup := s.file().Read(persist.Backup); backup.Err == nil && backup.Value.DataVersion == f.DataVersion {
+		return // the file was written again without a new version, as Java does
 	}
 	for lv, at := range f.OffsetTable {
 		if want, ok := good.OffsetTable[lv]; ok && at < want { // this only repeats messages, and an operator may want that
@@ -43,12 +46,4 @@ func (s *ScheduleMessageService) correctByCopy(f *offsetFile) {
 		f.OffsetTable = good.OffsetTable
 		s.dirty.Store(true)
 	}
-}
-
-// rewritten reports whether the file was written again without a new version, as Java does. Its backup then has that version
-// too.
-func (s *ScheduleMessageService) rewritten(f *offsetFile) bool {
-	var backup offsetFile
-	text, err := vfs.ReadFile(s.o.FS, s.o.File+vfs.BackupSuffix)
-	return err == nil && fastjson.Unmarshal(text, &backup) == nil && backup.DataVersion == f.DataVersion
 }

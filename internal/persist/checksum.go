@@ -32,7 +32,7 @@ func checksumOf(text []byte) []byte {
 func SaveChecked(fsys vfs.FS, path string, v any, both bool) error {
 	text, err := fastjson.MarshalPretty(v)
 	if err == nil && both { // the newline tells verify that this is not the file's earlier content
-		err = vfs.WriteFileAtomic(fsys, path+vfs.BackupSuffix, append(text, '\n'), false)
+		err = vfs.WriteFileAtomic(fsys, path+Backup, append(text, '\n'), false)
 	}
 	if err == nil {
 		err = vfs.WriteFileAtomic(fsys, path, text, !both)
@@ -61,7 +61,7 @@ func verify(fsys vfs.FS, path string, text []byte) verdict {
 	if len(sum) != 8 && len(sum) != 12 || matches(text) {
 		return asWritten
 	}
-	backup, _ := vfs.ReadFile(fsys, path+vfs.BackupSuffix)
+	backup, _ := vfs.ReadFile(fsys, path+Backup)
 	if bytes.Equal(bytes.TrimSuffix(backup, []byte("\n")), text) || matches(backup) {
 		return asWritten // by Java's broker, or by one that crashed before the checksum
 	}
@@ -75,7 +75,7 @@ func verify(fsys vfs.FS, path string, text []byte) verdict {
 		}
 		text[bit/8] ^= 1 << (bit % 8)
 	}
-	if isNewer(fsys, path+vfs.BackupSuffix, path+ChecksumSuffix) {
+	if isNewer(fsys, path+Backup, path+ChecksumSuffix) {
 		return asWritten // only brokers write the backup, and this one does so before the checksum
 	}
 	return foreign

@@ -23,7 +23,7 @@ var ErrDamaged = errors.New("persist: damaged")
 func Load(fsys vfs.FS, path string, v any, log *slog.Logger) (found bool, err error) {
 	in, err := inspect(fsys, path, v)
 	if errors.Is(err, ErrDamaged) {
-		for _, name := range []string{path, path + vfs.BackupSuffix} {
+		for _, name := range []string{path, path + Backup} {
 			if err := KeepAside(fsys, name, log); err != nil {
 				return false, err
 			}
@@ -66,33 +66,34 @@ type content struct {
 
 // inspect decodes the file or else its backup. In the second case the result has the backup's data and the file's damage.
 func inspect(fsys vfs.FS, path string, v any) (content, error) {
-	file, err := read(fsys, path, v)
-	if err != nil || file.damage == nil {
-		return file, err
+	f := File[content]{FS: fsys, Path: path}
+	read := func(part string) Content[content] {
+		f.Parse = func(data []byte) (content, error) { return decode(fsys, path+part, data, v) }
+		return f.Read(part)
 	}
-	backup, err := read(fsys, path+vfs.BackupSuffix, v)
+	const unreadable = "persist: %w; make %s readable, or move it aside to go on without it"
+	file := read(Main)
+	if file.Unreadable() { // an older state must not take the place of an intact file
+		return content{}, fmt.Errorf(unreadable, file.Err, path)
+	} else if file.Err == nil {
+		return file.Value, nil
+	}
+	backup := read(Backup)
 	switch {
-	case err != nil, errors.Is(file.damage, fs.ErrNotExist) && errors.Is(backup.damage, fs.ErrNotExist):
-		return content{}, err
-	case backup.damage != nil:
-		return content{}, fmt.Errorf("%w: %s: %w; %s.bak: %w", ErrDamaged, path, file.damage, path, backup.damage)
+	case backup.Unreadable():
+		return content{}, fmt.Errorf(unreadable, backup.Err, path+Backup)
+	case file.Missing() && backup.Missing():
+		return content{}, nil
+	case backup.Err != nil:
+		return content{}, fmt.Errorf("%w: %w; %w", ErrDamaged, file.Err, backup.Err)
 	}
-	return content{data: backup.data, damage: file.damage}, nil
+	return content{data: backup.Value.data, damage: file.Err}, nil
 }
 
-var errEmpty = errors.New("the file is empty")
-
-// read leaves v zero when it fails. A file that cannot be read is an error and not damage: the cause may pass, and an
-// older state must not take the place of an intact file.
-func read(fsys vfs.FS, path string, v any) (content, error) {
-	data, err := vfs.ReadFile(fsys, path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return content{damage: err}, nil
-	case err != nil:
-		return content{}, fmt.Errorf("persist: %w; make %s readable, or move it aside to go on without it", err, path)
-	case len(data) == 0:
-		return content{damage: errEmpty}, nil
+// decode leaves v zero when it fails.
+func decode(fsys vfs.FS, path string, data []byte, v any) (_ content, err error) {
+	if len(data) == 0 {
+		return content{}, errors.New("the file is empty")
 	}
 	verdict := verify(fsys, path, data)
 	if err = fastjson.UnmarshalTables(data, v); err == nil {
@@ -100,9 +101,8 @@ func read(fsys vfs.FS, path string, v any) (content, error) {
 	}
 	if err != nil {
 		reflect.ValueOf(v).Elem().SetZero()
-		return content{damage: err}, nil
 	}
-	return content{data: data, verdict: verdict}, nil
+	return content{data: data, verdict: verdict}, err
 }
 
 // KeepAside copies a file, or moves it if it cannot be read. A missing file is no error.

@@ -156,3 +156,23 @@ func MkdirAllSync(fsys FS, dir string) error {
 	}
 	return nil
 }
+
+// OpenSized opens a file and makes it size bytes long, durably, if it is shorter.
+func OpenSized(fsys FS, name string, size int64) (File, error) {
+	f, err := fsys.OpenReadWrite(name)
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err == nil && info.Size() < size {
+		if err = f.Truncate(size); err == nil {
+			if err = f.Sync(); err == nil {
+				err = fsys.SyncDir(path.Dir(name))
+			}
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("vfs: %s: %w", name, err), f.Close())
+	}
+	return f, nil
+}

@@ -2,13 +2,11 @@ package timer
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"hash/crc32"
-	"io/fs"
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/persist"
 	"skylark/internal/vfs"
 )
 
@@ -74,33 +72,32 @@ const (
 	markEnd   = 88
 )
 
-// checkpointFile is the file; made at the first write.
-type checkpointFile struct {
-	fs     vfs.FS
-	name   string
-	f      vfs.File
-	second vfs.File
+// checkpointFile is the file; made at the first write. Its copy needs no sync: an older checkpoint only repeats messages.
+type checkpointFile struct{ persist.InPlace[[]byte] }
+
+func newCheckpointFile(fsys vfs.FS, name string) (cf checkpointFile) {
+	cf.FS, cf.Path, cf.Size = fsys, name, checkpointFileBytes
+	cf.Parse = func(b []byte) ([]byte, error) { return b, nil } // load judges numbers, mark and seal separately
+	return cf
 }
 
 // load reads the file. If Java's numbers are damaged, those of the seal or of the second copy count. A checkpoint that is
 // missing or damaged in all three places is zero.
 func (cf *checkpointFile) load() (c Checkpoint, m mark, damaged bool, err error) {
-	b, err := vfs.ReadFile(cf.fs, cf.name)
-	if errors.Is(err, fs.ErrNotExist) {
+	file := cf.Read(persist.Main)
+	if file.Missing() {
 		return c, m, false, nil
+	} else if file.Err != nil {
+		return c, m, false, fmt.Errorf("timer: %w", file.Err)
 	}
-	if err != nil {
-		return c, m, false, fmt.Errorf("timer: %w", err)
-	}
+	b := file.Value
 	if c, err = DecodeCheckpoint(b); err != nil || len(b) < checkpointBytes || !c.plausible() {
 		c = Checkpoint{}
 	}
 	m = parseMark(b)
 	sealed, sl := parseSeal(b)
 	if !sl.present {
-		if second, err := vfs.ReadFile(cf.fs, cf.name+copySuffix); err == nil {
-			sealed, sl = parseSeal(second)
-		}
+		sealed, sl = parseSeal(cf.Read(persist.Copy).Value)
 	}
 	if !sl.present || c != sealed && (m.valid || c.succeeds(&sealed)) {
 		return c, m, false, nil // written by a broker that knows no seals
@@ -111,21 +108,15 @@ func (cf *checkpointFile) load() (c Checkpoint, m mark, damaged bool, err error)
 
 func parseMark(b []byte) mark {
 	be := binary.BigEndian
-	if len(b) < markEnd || be.Uint64(b[56:]) != markMagic || be.Uint64(b[80:]) != uint64(crc32.ChecksumIEEE(b[:80])) {
+	_, intact := persist.Suffix64.Open(b[:min(len(b), markEnd)])
+	if len(b) < markEnd || be.Uint64(b[56:]) != markMagic || !intact {
 		return mark{}
 	}
 	return mark{phy: codec.PhyOffset(be.Uint64(b[64:])), quiet: be.Uint64(b[72:]) == 1, valid: true}
 }
 
-// write stores the checkpoint; sync makes it durable.
+// write stores the checkpoint; Sync makes it durable.
 func (cf *checkpointFile) write(c *Checkpoint, m mark) error {
-	if cf.f == nil {
-		f, err := openSized(cf.fs, cf.name, checkpointFileBytes)
-		if err != nil {
-			return err
-		}
-		cf.f = f
-	}
 	b := c.Encode()
 	be := binary.BigEndian
 	b = be.AppendUint64(b, markMagic)
@@ -135,42 +126,5 @@ func (cf *checkpointFile) write(c *Checkpoint, m mark) error {
 		quiet = 1
 	}
 	b = be.AppendUint64(b, quiet)
-	b = be.AppendUint64(b, uint64(crc32.ChecksumIEEE(b)))
-	b = appendSeal(b, c, m.seal)
-	if _, err := cf.f.WriteAt(b, 0); err != nil {
-		return fmt.Errorf("timer: %s: %w", cf.name, err)
-	}
-	return cf.writeCopy(b)
-}
-
-// writeCopy writes the second copy. It needs no sync: an older checkpoint only repeats messages.
-func (cf *checkpointFile) writeCopy(b []byte) (err error) {
-	if cf.second == nil {
-		if cf.second, err = openSized(cf.fs, cf.name+copySuffix, int64(len(b))); err != nil {
-			return err
-		}
-	}
-	if _, err := cf.second.WriteAt(b, 0); err != nil {
-		return fmt.Errorf("timer: %s: %w", cf.name+copySuffix, err)
-	}
-	return nil
-}
-
-func (cf *checkpointFile) sync() error {
-	if err := cf.f.Sync(); err != nil {
-		return fmt.Errorf("timer: %s: %w", cf.name, err)
-	}
-	return nil
-}
-
-func (cf *checkpointFile) close() error {
-	if cf.f == nil {
-		return nil
-	}
-	err := cf.f.Close()
-	if cf.second != nil {
-		err = errors.Join(err, cf.second.Close())
-	}
-	cf.f, cf.second = nil, nil
-	return err
+	return cf.Overwrite(appendSeal(persist.Suffix64.Wrap(b), c, m.seal))
 }

@@ -110,12 +110,12 @@ func TestCheckFindsJavasPrecision(t *testing.T) {
 
 // Java rewrites its own numbers only and leaves a stale seal behind.
 func TestJavasCheckpointOverridesTheSeal(t *testing.T) {
-	cf := checkpointFile{fs: newFS(t), name: "/data/config/timercheck"}
+	cf := newCheckpointFile(newFS(t), "/data/config/timercheck")
 	cp := Checkpoint{LastReadTimeMs: 5000}
 	require.NoError(t, cf.write(&cp, mark{seal: seal{present: true}}))
-	require.NoError(t, cf.close())
+	require.NoError(t, cf.Close())
 	cp.LastReadTimeMs, cp.DataVersion = 9000, cp.DataVersion.Next(9500, 0)
-	overwrite(t, cf.fs, "config/timercheck", 0, checkpointBytes, func(b []byte) { copy(b, cp.Encode()) })
+	overwrite(t, cf.FS, "config/timercheck", 0, checkpointBytes, func(b []byte) { copy(b, cp.Encode()) })
 	got, m, damaged, err := cf.load()
 	require.NoError(t, err)
 	require.Equal(t, cp, got)

@@ -150,7 +150,7 @@ func (s *TimerMessageStore) flush(await func(*snapshot) error) (err error) {
 	if err := s.writeCheckpoint(snap); err != nil {
 		return err
 	}
-	return s.cf.sync()
+	return s.cf.Sync()
 }
 
 func (s *TimerMessageStore) writeCheckpoint(snap *snapshot) error {
@@ -317,5 +317,5 @@ func (s *TimerMessageStore) Save() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return errors.Join(err, s.cf.close(), s.wf.close(), s.log.close())
+	return errors.Join(err, s.cf.Close(), s.wf.close(), s.log.close())
 }

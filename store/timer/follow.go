@@ -48,7 +48,7 @@ func (s *TimerMessageStore) follow(cp Checkpoint, end codec.PhyOffset) error {
 	if err := s.cf.write(&next, m); err != nil {
 		return err
 	}
-	return s.cf.sync()
+	return s.cf.Sync()
 }
 
 // takeFollowed does what Follow asked for, in the service's goroutine.

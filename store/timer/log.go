@@ -222,7 +222,7 @@ func (l *timerLog) create(from int64) (*logFile, error) {
 		return nil, fmt.Errorf("timer: %w", err)
 	}
 	name := path.Join(l.dir, fmt.Sprintf("%020d", from))
-	f, err := openSized(l.fs, name, l.fileSize)
+	f, err := vfs.OpenSized(l.fs, name, l.fileSize)
 	if err != nil {
 		return nil, err
 	}

@@ -1,13 +1,12 @@
 package timer
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 
 	"skylark/codec/body"
 	"skylark/codec/fastjson"
+	"skylark/internal/persist"
 	"skylark/internal/vfs"
 )
 
@@ -38,17 +37,15 @@ func (m *Metrics) add(topic string, n, nowMillis int64) {
 // loadMetrics reads the file, else its backup, which only has the names then: found is false, and the service counts
 // again. Counts that cannot be read are no reason not to start.
 func loadMetrics(fsys vfs.FS, name string) (m Metrics, found bool, err error) {
-	for i, file := range []string{name, name + vfs.BackupSuffix} {
-		data, err := vfs.ReadFile(fsys, file)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return m, false, fmt.Errorf("timer: %w", err)
-		}
-		m = Metrics{}
-		if len(data) > 0 && fastjson.Unmarshal(data, &m) == nil && m.TimingCount != nil {
-			return m, i == 0, nil
+	f := persist.File[Metrics]{FS: fsys, Path: name, Parse: func(data []byte) (m Metrics, err error) {
+		err = fastjson.Unmarshal(data, &m)
+		return m, err
+	}}
+	for _, part := range []string{persist.Main, persist.Backup} {
+		if c := f.Read(part); c.Unreadable() {
+			return m, false, fmt.Errorf("timer: %w", c.Err)
+		} else if c.Value.TimingCount != nil {
+			return c.Value, part == persist.Main, nil
 		}
 	}
 	return Metrics{TimingCount: map[string]Metric{}}, false, nil
@@ -59,10 +56,7 @@ func saveMetrics(fsys vfs.FS, name string, m *Metrics) error {
 	if err != nil {
 		return fmt.Errorf("timer: %s: %w", name, err)
 	}
-	if err := vfs.WriteFileAtomic(fsys, name, data, true); err != nil {
-		return fmt.Errorf("timer: %w", err)
-	}
-	return nil
+	return persist.File[Metrics]{FS: fsys, Path: name}.Rotate(data)
 }
 
 // rate counts events a second over the last full rateSeconds.

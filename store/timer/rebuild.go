@@ -70,7 +70,7 @@ func (s *TimerMessageStore) rebuildAtStart(cause error) error {
 	if cause != nil || beyond { // a crash must not leave the old checkpoint beside a new log or new messages
 		err := s.cf.write(&s.written, s.wroteMark)
 		if err == nil {
-			err = s.cf.sync()
+			err = s.cf.Sync()
 		}
 		if err != nil {
 			s.o.Log.Error("timer checkpoint not written", "error", err)

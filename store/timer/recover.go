@@ -21,7 +21,7 @@ func (s *TimerMessageStore) Load() (err error) {
 		return err
 	}
 	if damaged {
-		s.o.Log.Error("timer checkpoint is damaged, its copy is used", "file", s.cf.name)
+		s.o.Log.Error("timer checkpoint is damaged, its copy is used", "file", s.cf.Path)
 	}
 	s.written, s.wroteMark = cp, m
 	s.readTime, s.queueOffset, s.since = s.floor(cp.LastReadTimeMs), codec.QueueOffset(cp.LastTimerQueueOffset), -1

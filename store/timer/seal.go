@@ -2,10 +2,10 @@ package timer
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 	"math"
 
 	"skylark/codec"
+	"skylark/internal/persist"
 )
 
 // A seal describes the timer's files as of a checkpoint, so that a start can tell whether they are intact. Java's formats
@@ -27,25 +27,20 @@ type seal struct {
 	rebuild     bool // wheel and log do not belong to this checkpoint
 }
 
-const (
-	sealBytes = 104
-	// copySuffix names the second copy of the checkpoint.
-	copySuffix = ".copy"
-)
+const sealBytes = 104
 
 func appendSeal(b []byte, c *Checkpoint, s seal) []byte {
 	if !s.present {
 		return append(b, make([]byte, sealBytes)...)
 	}
-	start, rebuild := len(b), uint64(0)
+	content, rebuild := c.Encode(), uint64(0)
 	if s.rebuild {
 		rebuild = 1
 	}
-	b = append(b, c.Encode()...)
 	for _, n := range []uint64{s.digest, uint64(s.oldest), uint64(s.precision), uint64(s.logFileSize), rebuild} {
-		b = binary.BigEndian.AppendUint64(b, n)
+		content = binary.BigEndian.AppendUint64(content, n)
 	}
-	return binary.BigEndian.AppendUint64(b, uint64(crc32.ChecksumIEEE(b[start:])))
+	return append(b, persist.Suffix64.Wrap(content)...)
 }
 
 // parseSeal reads the seal of a checkpoint file. A missing or damaged seal is not present.
@@ -53,10 +48,10 @@ func parseSeal(file []byte) (Checkpoint, seal) {
 	if len(file) < markEnd+sealBytes {
 		return Checkpoint{}, seal{}
 	}
-	b := file[markEnd:]
+	b, intact := persist.Suffix64.Open(file[markEnd:][:sealBytes])
 	n := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[checkpointBytes+8*i:])) }
 	c, err := DecodeCheckpoint(b)
-	if err != nil || n(5) != int64(crc32.ChecksumIEEE(b[:sealBytes-8])) {
+	if err != nil || !intact {
 		return Checkpoint{}, seal{}
 	}
 	return c, seal{present: true, digest: uint64(n(0)), oldest: codec.PhyOffset(n(1)), precision: n(2), logFileSize: n(3),

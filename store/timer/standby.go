@@ -62,7 +62,7 @@ func (s *TimerMessageStore) StartStandby() error {
 		if err := s.cf.write(&s.written, s.wroteMark); err != nil {
 			return err
 		}
-		if err := s.cf.sync(); err != nil {
+		if err := s.cf.Sync(); err != nil {
 			return err
 		}
 	}

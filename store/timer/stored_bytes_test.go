@@ -18,11 +18,11 @@ func TestStoredBytes(t *testing.T) {
 		require.NoError(t, err)
 		return string(b)
 	}
-	cf := checkpointFile{fs: fsys, name: "/t"}
+	cf := newCheckpointFile(fsys, "/t")
 	cp := Checkpoint{LastReadTimeMs: 1, LastTimerLogFlushPos: 2, LastTimerQueueOffset: 3, MasterTimerQueueOffset: 4}
 	sl := seal{present: true, digest: 6, oldest: 7, precision: 8, logFileSize: 9, rebuild: true}
 	require.NoError(t, cf.write(&cp, mark{phy: 5, quiet: true, seal: sl}))
-	require.NoError(t, cf.close())
+	require.NoError(t, cf.Close())
 	java := int64s(1, 2, 3, 4, 0, 0, 0)
 	head := java + "SKYTIMER" + int64s(5, 1, 0x82fc21c8) + java + int64s(6, 7, 8, 9, 1, 0xed9f7a19)
 	for name, want := range map[string]string{

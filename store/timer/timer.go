@@ -257,7 +257,7 @@ func New(o Options) *TimerMessageStore {
 	s := &TimerMessageStore{o: o, precision: o.Precision.Milliseconds(), wake: make(chan struct{}, 1),
 		stop: make(chan struct{}), changed: make(chan struct{}, 1), overlay: map[int64]slot{}, scannedRolls: rolls{}}
 	s.window = int64(o.RollWindowSlot) * s.precision
-	s.cf = checkpointFile{fs: o.FS, name: path.Join(o.RootDir, "config", "timercheck")}
+	s.cf = newCheckpointFile(o.FS, path.Join(o.RootDir, "config", "timercheck"))
 	s.wf = wheelFile{fs: o.FS, name: path.Join(o.RootDir, "timerwheel"), size: o.WheelSlots * slotBytes}
 	return s
 }

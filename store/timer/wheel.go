@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"math"
-	"path"
 
 	"skylark/codec"
 	"skylark/internal/vfs"
@@ -271,7 +270,7 @@ func (w *wheelFile) write(pages map[int][]byte) error {
 		return nil
 	}
 	if w.f == nil {
-		f, err := openSized(w.fs, w.name, w.size)
+		f, err := vfs.OpenSized(w.fs, w.name, w.size)
 		if err != nil {
 			return err
 		}
@@ -295,24 +294,4 @@ func (w *wheelFile) close() error {
 	err := w.f.Close()
 	w.f = nil
 	return err
-}
-
-// openSized opens a file and makes it size bytes long if it is not.
-func openSized(fsys vfs.FS, name string, size int64) (vfs.File, error) {
-	f, err := fsys.OpenReadWrite(name)
-	if err != nil {
-		return nil, fmt.Errorf("timer: %w", err)
-	}
-	info, err := f.Stat()
-	if err == nil && info.Size() < size {
-		if err = f.Truncate(size); err == nil {
-			if err = f.Sync(); err == nil {
-				err = fsys.SyncDir(path.Dir(name))
-			}
-		}
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("timer: %s: %w", name, err), f.Close())
-	}
-	return f, nil
 }

@@ -4,12 +4,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"path"
 	"sync"
 
 	"skylark/codec"
+	"skylark/internal/persist"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 )
@@ -53,14 +53,14 @@ func (m *LogMark) put(file []byte) {
 	for _, field := range m.fields() {
 		b = binary.BigEndian.AppendUint64(b, uint64(*field))
 	}
-	copy(file[vfs.PageSize:], binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
+	copy(file[vfs.PageSize:], persist.Suffix32.Wrap(b))
 }
 
 // ParseLogMark returns the first intact copy, nil if there is none.
 func ParseLogMark(file []byte) *LogMark {
 	for ; len(file) >= logMarkBytes; file = file[min(len(file), vfs.PageSize):] {
-		b, sum := file[:logMarkBytes-4], binary.BigEndian.Uint32(file[logMarkBytes-4:])
-		if string(b[:len(logMarkMagic)]) != logMarkMagic || crc32.ChecksumIEEE(b) != sum {
+		b, intact := persist.Suffix32.Open(file[:logMarkBytes])
+		if string(b[:len(logMarkMagic)]) != logMarkMagic || !intact {
 			continue
 		}
 		m := new(LogMark)

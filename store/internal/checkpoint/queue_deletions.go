@@ -6,7 +6,7 @@ import (
 	"path"
 
 	"skylark/codec"
-	"skylark/internal/vfs"
+	"skylark/internal/persist"
 )
 
 const (
@@ -26,7 +26,7 @@ func (c *Queues) SaveDeletion(topic string, before codec.PhyOffset, saves uint64
 		return false, nil
 	}
 	c.amendment.Deleted[topic] = max(before, c.amendment.Deleted[topic])
-	return true, c.write(DeletionsFile, c.amendment.encode())
+	return true, c.file(DeletionsFile).Write(c.amendment.encode(), persist.Main, persist.Backup)
 }
 
 // Saves counts the calls of Save that have ended.
@@ -44,7 +44,7 @@ func (c *Queues) amend(m *QueueMarks) (damaged, err error) {
 
 // beginAmendment follows a Save.
 func (c *Queues) beginAmendment(m *QueueMarks) error {
-	for _, name := range []string{DeletionsFile, DeletionsFile + vfs.BackupSuffix} {
+	for _, name := range []string{DeletionsFile, DeletionsFile + persist.Backup} {
 		if _, err := c.fs.Stat(path.Join(c.dir, name)); err != nil {
 			continue
 		}

@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -13,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"skylark/codec"
+	"skylark/internal/persist"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 )
@@ -122,21 +124,14 @@ func (c *Queues) Load() (m QueueMarks, damaged, err error) {
 
 // read falls back on the second copy; no marks if that fails too.
 func (c *Queues) read(name string) (m QueueMarks, damaged, err error) {
-	name = path.Join(c.dir, name)
-	data, err := vfs.ReadFile(c.fs, name)
-	if base.IgnoreNotExist(err) != nil {
-		return m, nil, fmt.Errorf("store: %w", err)
-	} else if err != nil {
-		return m, nil, nil
+	file := c.file(name).Read(persist.Main)
+	switch {
+	case file.Unreadable():
+		return m, nil, fmt.Errorf("store: %w", file.Err)
+	case file.Damaged:
+		return c.file(name).Read(persist.Backup).Value, fmt.Errorf("store: %w", file.Err), nil
 	}
-	if m, damaged = parseQueueMarks(data); damaged == nil {
-		return m, nil, nil
-	}
-	data, _ = vfs.ReadFile(c.fs, name+vfs.BackupSuffix) // no data does not parse
-	if m, err = parseQueueMarks(data); err != nil {
-		m = QueueMarks{}
-	}
-	return m, fmt.Errorf("store: %s: %w", name, damaged), nil
+	return file.Value, nil, nil
 }
 
 // Save makes marks durable. gather is called under the lock, so that an older state never replaces a newer one.
@@ -153,7 +148,7 @@ func (c *Queues) Save(gather func() (QueueMarks, error)) error {
 		return nil
 	}
 	c.last, c.amendment = nil, QueueMarks{}
-	if err := c.write(QueuesFile, data); err != nil {
+	if err := c.file(QueuesFile).Write(data, persist.Main, persist.Backup); err != nil {
 		return err
 	}
 	if !m.Complete {
@@ -162,14 +157,8 @@ func (c *Queues) Save(gather func() (QueueMarks, error)) error {
 	return c.beginAmendment(&m)
 }
 
-func (c *Queues) write(name string, data []byte) error {
-	name = path.Join(c.dir, name)
-	for _, name := range []string{name, name + vfs.BackupSuffix} {
-		if err := vfs.WriteFileAtomic(c.fs, name, data, false); err != nil {
-			return fmt.Errorf("store: write %s: %w", name, err)
-		}
-	}
-	return nil
+func (c *Queues) file(name string) persist.File[QueueMarks] {
+	return persist.File[QueueMarks]{FS: c.fs, Path: path.Join(c.dir, name), Parse: parseQueueMarks}
 }
 
 // encode uses up the table of complete marks, which spares a copy.
@@ -185,10 +174,7 @@ func (m *QueueMarks) encode() []byte {
 		fmt.Fprintf(&b, "deleted %d %q\n", m.Deleted[topic], topic)
 	}
 	keys := slices.SortedFunc(maps.Keys(m.Queues), func(a, b base.QueueKey) int {
-		if a.Topic != b.Topic {
-			return cmpString(a.Topic, b.Topic)
-		}
-		return int(a.QueueID) - int(b.QueueID)
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))
 	})
 	for _, k := range keys {
 		q := m.Queues[k]
@@ -205,35 +191,22 @@ func (m *QueueMarks) encode() []byte {
 	data := b.Bytes()
 	if m.Complete {
 		data, m.table = slices.Insert(m.table, 0, append(data, "table\n"...)...), nil
+		m.sum = crc32.ChecksumIEEE(data)
 	}
-	sum := crc32.ChecksumIEEE(data)
-	if m.Complete {
-		m.sum = sum
-	}
-	return fmt.Appendf(data, "crc %08x\n", sum)
-}
-
-func cmpString(a, b string) int {
-	if a < b {
-		return -1
-	}
-	return 1
+	return persist.NamedLine.Wrap(data)
 }
 
 var errQueueMarks = errors.New("damaged")
 
 func parseQueueMarks(data []byte) (QueueMarks, error) {
 	m := QueueMarks{Present: true, Deleted: map[string]codec.PhyOffset{}, Queues: map[base.QueueKey]QueueMark{}}
-	tail := bytes.LastIndex(data, []byte("crc "))
-	if tail < 0 {
-		return m, fmt.Errorf("%w: no checksum", errQueueMarks)
-	}
-	if string(data[tail:]) != fmt.Sprintf("crc %08x\n", crc32.ChecksumIEEE(data[:tail])) {
+	data, intact := persist.NamedLine.Open(data)
+	if !intact {
 		return m, fmt.Errorf("%w: checksum", errQueueMarks)
 	}
-	text, table, complete := bytes.Cut(data[:tail], []byte("\ntable\n"))
+	text, table, complete := bytes.Cut(data, []byte("\ntable\n"))
 	if complete {
-		m.Complete, m.table, m.sum = true, table, crc32.ChecksumIEEE(data[:tail])
+		m.Complete, m.table, m.sum = true, table, crc32.ChecksumIEEE(data)
 		if err := readTable(table, func(base.QueueKey, QueueMark) bool { m.Rows++; return true }); err != nil {
 			return m, err
 		}

@@ -1,0 +1,44 @@
+package persist
+
+import (
+	"errors"
+	"fmt"
+
+	"skylark/internal/vfs"
+)
+
+// InPlace is a File whose content has a fixed length and is overwritten. Main and Copy stay open from the first write on.
+type InPlace[T any] struct {
+	File[T]
+	Size int64 // of Main, which is padded with zeros
+	open [2]vfs.File
+}
+
+// Overwrite stores data at the start of Main, and then in Copy.
+func (f *InPlace[T]) Overwrite(data []byte) (err error) {
+	sizes := [...]int64{f.Size, int64(len(data))}
+	for i, part := range [...]string{Main, Copy} {
+		if f.open[i] == nil {
+			if f.open[i], err = vfs.OpenSized(f.FS, f.Path+part, sizes[i]); err != nil {
+				return err
+			}
+		}
+		if _, err := f.open[i].WriteAt(data, 0); err != nil {
+			return fmt.Errorf("write %s: %w", f.Path+part, err)
+		}
+	}
+	return nil
+}
+
+// Sync makes the last Overwrite durable in Main. After a power cut, Copy may be older.
+func (f *InPlace[T]) Sync() error { return f.open[0].Sync() }
+
+// Close closes the parts. A later Overwrite opens them again.
+func (f *InPlace[T]) Close() (err error) {
+	for i, file := range f.open {
+		if file != nil {
+			f.open[i], err = nil, errors.Join(err, file.Close())
+		}
+	}
+	return err
+}
