@@ -98,12 +98,7 @@ func (c *replicaConn) end() {
 	_ = c.sock.Close()
 }
 
-func (c *replicaConn) wakeNow() {
-	select {
-	case c.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (c *replicaConn) wakeNow() { signal(c.wakeup) }
 
 // push sends the log and heartbeats until the connection ends.
 func (c *replicaConn) push() {

@@ -96,11 +96,6 @@ func sortedIDs(set []int64) []int64 {
 	return slices.Compact(set)
 }
 
-func contains(set []int64, id int64) bool {
-	_, found := slices.BinarySearch(set, id)
-	return found
-}
-
 // clearRequests forgets all open requests.
 func (s *SyncSet) clearRequests() {
 	s.union, s.common, s.wanted, s.asks = s.local, s.local, nil, 0
@@ -112,7 +107,7 @@ func (s *SyncSet) clearRequests() {
 
 // forget drops a slave that is gone and does not count.
 func (s *SyncSet) forget(id int64, x *setSlave) {
-	if !x.connected && !contains(s.local, id) && !contains(s.union, id) {
+	if !x.connected && !slices.Contains(s.local, id) && !slices.Contains(s.union, id) {
 		delete(s.slaves, id)
 	}
 }
@@ -125,7 +120,7 @@ func (s *SyncSet) Connected(id int64, learner bool, nowMillis int64) {
 	x := s.slaves[id]
 	if x == nil {
 		x = &setSlave{}
-		if contains(s.local, id) {
+		if slices.Contains(s.local, id) {
 			x.caughtUp = s.leadAt // it had everything for the controller
 		}
 		s.slaves[id] = x
@@ -158,7 +153,7 @@ func (s *SyncSet) Acked(id int64, ack, end store.PhyOffset, nowMillis int64) (lo
 		return false
 	}
 	x.mark, x.markAt = end, nowMillis
-	return x.lagging || !x.learner && s.asks == 0 && !contains(s.local, id) && x.ack >= x.barrier
+	return x.lagging || !x.learner && s.asks == 0 && !slices.Contains(s.local, id) && x.ack >= x.barrier
 }
 
 // Word applies the controller's SyncStateSet, unless a newer one is known.
@@ -199,7 +194,7 @@ func (s *SyncSet) Tick(end store.PhyOffset, nowMillis, maxBehindMillis int64) (a
 		}
 	}
 	for id, x := range s.slaves {
-		if !contains(s.local, id) && s.joins(id, x, end, nowMillis) {
+		if !slices.Contains(s.local, id) && s.joins(id, x, end, nowMillis) {
 			want = append(want, id)
 		}
 	}
@@ -221,7 +216,7 @@ func (s *SyncSet) Tick(end store.PhyOffset, nowMillis, maxBehindMillis int64) (a
 	s.asks++
 	s.wanted, s.askedAt, s.refused = want, nowMillis, false
 	s.union = sortedIDs(append(slices.Clone(s.union), want...))
-	s.common = slices.DeleteFunc(slices.Clone(s.common), func(id int64) bool { return !contains(want, id) })
+	s.common = slices.DeleteFunc(slices.Clone(s.common), func(id int64) bool { return !slices.Contains(want, id) })
 	return want
 }
 
@@ -234,7 +229,7 @@ func (s *SyncSet) keepsMajority(want []int64) bool {
 	if s.allVote(want) {
 		need = min(need, s.quorum)
 	}
-	shrinks := slices.ContainsFunc(s.local, func(id int64) bool { return !contains(want, id) })
+	shrinks := slices.ContainsFunc(s.local, func(id int64) bool { return !slices.Contains(want, id) })
 	if shrinks && len(want) <= s.quorum && s.allVote(s.local) {
 		return false
 	}
@@ -244,7 +239,7 @@ func (s *SyncSet) keepsMajority(want []int64) bool {
 // allVote reports whether all of ids are voters.
 func (s *SyncSet) allVote(ids []int64) bool {
 	for _, id := range ids {
-		if !contains(s.voters, id) {
+		if !slices.Contains(s.voters, id) {
 			return false
 		}
 	}
@@ -254,7 +249,7 @@ func (s *SyncSet) allVote(ids []int64) bool {
 // votes reports whether all members and candidates are voters, so that a majority is enough.
 func (s *SyncSet) votes() bool {
 	for id, x := range s.slaves {
-		if x.barrier >= 0 && !contains(s.voters, id) {
+		if x.barrier >= 0 && !slices.Contains(s.voters, id) {
 			return false
 		}
 	}
@@ -308,7 +303,7 @@ func (s *SyncSet) joins(id int64, x *setSlave, end store.PhyOffset, nowMillis in
 	case x.barrier >= 0 && x.ack >= x.barrier:
 		return true
 	case x.barrier >= 0 && nowMillis-x.barrierAt > joinMillis:
-		if !contains(s.union, id) {
+		if !slices.Contains(s.union, id) {
 			x.barrier = -1
 		}
 		return false
@@ -388,7 +383,7 @@ func (s *SyncSet) Alone() bool {
 func (s *SyncSet) InSync() int { return len(s.common) }
 
 // Has tells whether a replica is in the set as the controller said last.
-func (s *SyncSet) Has(id int64) bool { return contains(s.local, id) }
+func (s *SyncSet) Has(id int64) bool { return slices.Contains(s.local, id) }
 
 // Set is what the controller said last.
 func (s *SyncSet) Set() (set []int64, setEpoch int32) { return slices.Clone(s.local), s.epoch }

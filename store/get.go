@@ -42,7 +42,7 @@ type reads struct {
 func (r *reads) setUp(o *base.Settings, end PhyOffset) {
 	memory := o.MemoryBytes
 	if memory == 0 {
-		memory = machineMemoryBytes()
+		memory = machineMemory("/")
 	}
 	r.memoryPercent, r.recoveredTo = memory/100, int64(end)
 	r.seenAt.Store(o.Clock.Millis())

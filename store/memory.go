@@ -18,9 +18,6 @@ const (
 	memoryFileBytes = 256
 )
 
-// machineMemoryBytes is machineMemory of this machine.
-func machineMemoryBytes() int64 { return machineMemory("/") }
-
 // machineMemory is the memory that the page cache of this process can have: the machine's, or that of the process's control
 // group if that is less. root is where the file system begins.
 func machineMemory(root string) int64 {

@@ -24,5 +24,5 @@ func TestMachineMemory(t *testing.T) {
 	f(1<<20, "max\n")
 	f(1<<20, "2000000\n")
 	require.EqualValues(t, fallbackMemoryBytes, machineMemory(t.TempDir()))
-	require.Positive(t, machineMemoryBytes())
+	require.Positive(t, machineMemory("/"))
 }

@@ -81,14 +81,14 @@ func coldStore(t *testing.T) (*MessageStore, *askedFS) {
 // coldFile is a cold file that nobody else knows: the services of a store take references of its files now and then.
 func coldFile(t *testing.T) (*mapped.File, *askedFS) {
 	t.Helper()
-	fs, live := newAskedFS(), atomic.Int64{}
-	require.NoError(t, fs.MkdirAll("/commitlog"))
-	mf, err := mapped.CreateMappedFile(fs, "/commitlog/0", 0, 16<<20, true, &live)
+	fs := newAskedFS()
+	q := mapped.NewFileQueue(testutil.Settings(fs, "/"), "/commitlog", 16<<20)
+	mf, err := q.CreateFile("/commitlog/0", 0)
 	require.NoError(t, err)
 	mf.SetPosition(mf.Size)
 	t.Cleanup(func() {
 		mf.ReleaseNow()
-		require.Zero(t, live.Load())
+		require.Zero(t, q.Live.Load())
 	})
 	return mf, fs
 }

@@ -274,15 +274,7 @@ func (s *reputMessageService) pause(err error) bool {
 		s.log.Error("ConsumeQueue cannot be written; puts are refused until it can", "err", err)
 		s.o.WriteError(err)
 	}
-	again := make(chan struct{})
-	t := s.o.Clock.AfterFunc(reputRetryInterval, func() { close(again) })
-	defer t.Stop()
-	select {
-	case <-s.stop:
-		return false
-	case <-again:
-		return true
-	}
+	return base.Sleep(s.o.Clock, reputRetryInterval, nil, s.stop)
 }
 
 // close ends the dispatch after it has caught up. It returns how many bytes are left when the disk refuses.

@@ -7,6 +7,7 @@ import (
 
 	"skylark/codec"
 	"skylark/store"
+	"skylark/store/internal/base"
 )
 
 // enqueue takes up to a batch of messages from the timer topic into the log and the wheel, or puts them to late. more
@@ -79,10 +80,7 @@ func (s *TimerMessageStore) setQueueOffset(at codec.QueueOffset) {
 // setDirty makes flushLoop write; the caller holds mu.
 func (s *TimerMessageStore) setDirty() {
 	s.dirty = true
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	base.Notify(s.changed)
 }
 
 // batch is what enqueue is about to do.

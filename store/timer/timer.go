@@ -13,6 +13,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store"
+	"skylark/store/internal/base"
 )
 
 // Store is what the service needs of a message store.
@@ -298,12 +299,7 @@ func (s *TimerMessageStore) startLoops() {
 }
 
 // Arrived is told by the reput service that a message came to the timer topic.
-func (s *TimerMessageStore) Arrived() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *TimerMessageStore) Arrived() { base.Notify(s.wake) }
 
 func (s *TimerMessageStore) floor(t int64) int64 { return t / s.precision * s.precision }
 

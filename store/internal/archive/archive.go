@@ -187,12 +187,7 @@ func (a *Archive) Close() {
 }
 
 // Wake asks for a round of work.
-func (a *Archive) Wake() {
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
-}
+func (a *Archive) Wake() { base.Notify(a.wake) }
 
 // Idle tells that the archive has nothing and is known to have nothing. It takes no lock.
 func (a *Archive) Idle() bool { return a.complete.Load() && !a.catalog.filled.Load() }

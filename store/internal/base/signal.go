@@ -1,6 +1,11 @@
 package base
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+
+	"skylark/internal/clock"
+)
 
 // Signal lets a service sleep for as long as there is nothing to do and costs the writer one atomic load when the
 // service is awake.
@@ -17,10 +22,7 @@ func NewSignal() Signal { return Signal{wakeup: make(chan struct{}, 1)} }
 // Raise is called after work was published.
 func (d *Signal) Raise() {
 	if d.Idle.Load() && d.Idle.CompareAndSwap(true, false) {
-		select {
-		case d.wakeup <- struct{}{}:
-		default:
-		}
+		Notify(d.wakeup)
 	}
 }
 
@@ -39,4 +41,25 @@ func (d *Signal) Await(work func() bool, stop <-chan struct{}) bool {
 			return work()
 		}
 	}
+}
+
+// Notify wakes the receiver of c, which has a buffer of one. It does not wait.
+func Notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Sleep waits for d, or until early, which may be nil, is ready. It returns false if stop is closed first.
+func Sleep(c clock.Clock, d time.Duration, early, stop <-chan struct{}) bool {
+	over := make(chan struct{})
+	defer c.AfterFunc(d, func() { close(over) }).Stop()
+	select {
+	case <-over:
+	case <-early:
+	case <-stop:
+		return false
+	}
+	return true
 }

@@ -75,10 +75,7 @@ func (s *AllocateMappedFileService) request(from int64) {
 	s.mu.Lock()
 	s.wanted = from
 	s.mu.Unlock()
-	select {
-	case s.wakeup <- struct{}{}:
-	default:
-	}
+	base.Notify(s.wakeup)
 }
 
 // take is the spare file if it starts at from; it belongs to the caller then.
@@ -241,9 +238,6 @@ func (s *AllocateMappedFileService) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
-	select {
-	case s.wakeup <- struct{}{}:
-	default:
-	}
+	base.Notify(s.wakeup)
 	<-s.done
 }

@@ -59,10 +59,7 @@ func (s *commitRealTimeService) start() {
 func (s *commitRealTimeService) Appended() {
 	if s.files.WroteEnd() >= s.wakeAt.Load() {
 		s.wakeAt.Store(math.MaxInt64)
-		select {
-		case s.wakeup <- struct{}{}:
-		default:
-		}
+		base.Notify(s.wakeup)
 	}
 }
 
@@ -117,19 +114,11 @@ func (s *commitRealTimeService) threshold(where int64) int64 {
 // hurry commits what was put so far at once: slaves see only that, and a put waits for them.
 func (s *commitRealTimeService) hurry() {
 	s.urgent.Store(true)
-	select {
-	case s.wakeup <- struct{}{}:
-	default:
-	}
+	base.Notify(s.wakeup)
 }
 
 // cut tells that the log ends earlier now, with nothing to commit: what it waits for has moved.
-func (s *commitRealTimeService) cut() {
-	select {
-	case s.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (s *commitRealTimeService) cut() { base.Notify(s.wakeup) }
 
 func (s *commitRealTimeService) commit() {
 	s.urgent.Store(false)

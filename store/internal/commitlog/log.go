@@ -101,7 +101,7 @@ func New(o *base.Settings, flags *base.Flags, checkpoint *checkpoint.Store, fail
 	cl := &Log{Settings: o, flags: flags, fail: fail}
 	cl.confirmLimit.Store(math.MaxInt64)
 	cl.ConfirmTo.Store(math.MaxInt64)
-	cl.Files = mapped.NewFileQueue(o, o.CommitLogDir, o.MappedFileSizeCommitLog, true)
+	cl.Files = mapped.NewFileQueue(o, o.CommitLogDir, o.MappedFileSizeCommitLog)
 	cl.Files.Boundary = cl.RecordBoundary
 	cl.Files.Flushed = func(where, boundary int64) error {
 		defer checkpoint.Signal.Raise()

@@ -70,12 +70,7 @@ func (s *PopulateAheadService) passed(end int64) {
 }
 
 // Wake makes the service look at once: a new file was begun.
-func (s *PopulateAheadService) Wake() {
-	select {
-	case s.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (s *PopulateAheadService) Wake() { base.Notify(s.wakeup) }
 
 func (s *PopulateAheadService) run() {
 	defer close(s.done)

@@ -42,14 +42,7 @@ func (x *Service) gather() {
 	if x.Behind() >= indexGatherBytes || p.asked() {
 		return
 	}
-	over := make(chan struct{})
-	t := x.o.Clock.AfterFunc(indexGather, func() { close(over) })
-	defer t.Stop()
-	select {
-	case <-over:
-	case <-p.hurry:
-	case <-x.stop:
-	}
+	base.Sleep(x.o.Clock, indexGather, p.hurry, x.stop)
 }
 
 // asked tells that queries wait.
@@ -87,20 +80,10 @@ func (x *Service) CatchUp() {
 	x.pace.waiting = append(x.pace.waiting, w)
 	x.pace.mu.Unlock()
 	x.Wake()
-	select {
-	case x.pace.hurry <- struct{}{}:
-	default:
-	}
+	base.Notify(x.pace.hurry)
 	if x.position.Load() >= to { // it got there before it could see us
 		x.pace.reached(x.position.Load())
 		return
 	}
-	late := make(chan struct{})
-	t := x.o.Clock.AfterFunc(indexQueryWait, func() { close(late) })
-	defer t.Stop()
-	select {
-	case <-w.done:
-	case <-late:
-	case <-x.done:
-	}
+	base.Sleep(x.o.Clock, indexQueryWait, w.done, x.done)
 }

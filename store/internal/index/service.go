@@ -301,15 +301,7 @@ func (x *Service) IndexBatch() bool {
 
 // pause waits for the next try; false at the stop.
 func (x *Service) pause() bool {
-	timer := make(chan struct{})
-	t := x.o.Clock.AfterFunc(indexRetryInterval, func() { close(timer) })
-	defer t.Stop()
-	select {
-	case <-timer:
-		return true
-	case <-x.stop:
-		return false
-	}
+	return base.Sleep(x.o.Clock, indexRetryInterval, nil, x.stop)
 }
 
 // collect gathers the keys of the next records.

@@ -15,7 +15,7 @@ const testChunk, testShare, testCold, testLog = ResidencyChunkBytes, 4 << 20, 16
 
 // coldLog is a file on a real disk whose end alone is in memory. On tmpfs all of it stays there, and pinned is true.
 func coldLog(t *testing.T) (mf *File, pinned bool) {
-	mf, err := CreateMappedFile(vfs.OS, filepath.Join(t.TempDir(), "0"), 0, testLog, true, new(atomic.Int64))
+	mf, err := createMappedFile(vfs.OS, filepath.Join(t.TempDir(), "0"), 0, testLog, new(atomic.Int64))
 	require.NoError(t, err)
 	t.Cleanup(mf.ReleaseNow)
 	require.NoError(t, mf.View.Load().Mapping.Advise(0, testLog, vfs.AdviseRandom))

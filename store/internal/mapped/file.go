@@ -10,15 +10,11 @@ import (
 	"skylark/store/internal/base"
 )
 
-// Sizes of the pieces in which a sparse file (a ConsumeQueue) gets blocks: the first, and how much larger each next one
-// makes the reserved part. A 6 MB file takes five steps, and a queue of a few messages 64 KiB of disk.
+// The steps in which a file of an earlier run, which Java leaves sparse, gets blocks: the first, and the factor of growth.
 const (
 	firstReserveBytes = 64 << 10
 	reserveGrowth     = 4
 )
-
-// errFileFull answers an append that does not fit into the rest of the file.
-var errFileFull = errors.New("store: mapped file is full")
 
 // File is one file of a FileQueue (Java DefaultMappedFile): fixed size, named by the offset of its first
 // byte, read and written through shared mappings. The descriptor is closed once a mapping exists; sendfile has its own.
@@ -33,14 +29,13 @@ var errFileFull = errors.New("store: mapped file is full")
 //
 // One writer at a time appends: it copies behind WrotePosition and then moves it, so whoever loads WrotePosition may
 // read everything before it. FlushedPosition <= WrotePosition is durable. Every byte behind WrotePosition is zero:
-// recovery guarantees it (see cut), because a stale record left there could be taken for a new one after the next crash.
+// recovery guarantees it, because a stale record left there could be taken for a new one after the next crash.
 // With a write buffer there is CommittedPosition between the two, and it is what readers look at: see ReadPosition.
 //
 // # SIGBUS
 //
 // A store into a page without a block raises SIGBUS when the disk is full. So the writable mapping ends at reserved,
-// below which every byte has a block: all of a commit log file from its creation on, a growing part of a ConsumeQueue
-// file (thousands of queues with few entries must not cost 6 MB of disk each). Files found at the start are mapped
+// below which every byte has a block: all of a new file. Files found at the start are mapped
 // read-only until somebody appends. When the reserved part grows, a larger mapping of the same pages takes over as the
 // current view; readers may still be in the old one, so that one stays until the file goes: address space, not memory.
 // A copy-on-write or failing disk raises it all the same, so whoever touches the bytes runs under vfs.CatchFault.
@@ -81,9 +76,6 @@ type File struct {
 	Refs atomic.Int64
 	View atomic.Pointer[MappedView]
 	live *atomic.Int64 // mappings of the queue that exist; tests want it to reach zero
-	// sparse files are mapped without read-ahead: it would fill memory with pages of zeros, read_ahead_kb of them
-	// (8 MiB here, 2 ms) at the first touch of each of thousands of queues.
-	sparse bool
 
 	Reserved int64         // end of the writable view, 0 while mapped read-only; owned by the writer
 	old      []*MappedView // earlier views; owned by the writer, then by the last Release
@@ -95,22 +87,18 @@ type MappedView struct {
 	bytes   []byte
 }
 
-// CreateMappedFile makes a file of size zero bytes. With reserve it gets all its blocks now and its length is durable;
-// without it stays sparse. On failure nothing is left behind; a full disk is syscall.ENOSPC.
-func CreateMappedFile(fs vfs.FS, path string, from, size int64, reserve bool, live *atomic.Int64) (*File, error) {
-	mf := &File{FS: fs, Path: path, FileFrom: from, Size: size, sparse: !reserve, live: live}
+// createMappedFile makes a file of size zero bytes, with all its blocks and a durable length. On failure nothing is left
+// behind; a full disk is syscall.ENOSPC.
+func createMappedFile(fs vfs.FS, path string, from, size int64, live *atomic.Int64) (*File, error) {
+	mf := &File{FS: fs, Path: path, FileFrom: from, Size: size, live: live}
 	f, err := fs.Create(path) // what a crash brought back under this name is stale
 	if err == nil {
 		err = errors.Join(f.Truncate(size), f.Close())
 	}
-	switch {
-	case err != nil:
-	case reserve:
+	if err == nil {
 		if err = mf.Reserve(size); err == nil {
 			err = mf.withFile(vfs.File.Sync)
 		}
-	default:
-		err = mf.Reserve(1)
 	}
 	if err != nil {
 		if mf.View.Load() != nil {
@@ -124,8 +112,8 @@ func CreateMappedFile(fs vfs.FS, path string, from, size int64, reserve bool, li
 }
 
 // openMappedFile maps an existing file of exactly size bytes for reading, all of them taken as written and flushed.
-func openMappedFile(fs vfs.FS, path string, from, size int64, sparse bool, live *atomic.Int64) (*File, error) {
-	mf := &File{FS: fs, Path: path, FileFrom: from, Size: size, sparse: sparse, live: live}
+func openMappedFile(fs vfs.FS, path string, from, size int64, live *atomic.Int64) (*File, error) {
+	mf := &File{FS: fs, Path: path, FileFrom: from, Size: size, live: live}
 	err := mf.withFile(func(f vfs.File) error { return mf.mapView(f, size, false) })
 	if err != nil {
 		return nil, fmt.Errorf("store: map %s: %w", path, err)
@@ -151,9 +139,6 @@ func (mf *File) mapView(f vfs.File, size int64, writable bool) error {
 		return err
 	}
 	mf.live.Add(1)
-	if mf.sparse {
-		_ = mapping.Advise(0, size, vfs.AdviseRandom) // a hint
-	}
 	if v := mf.View.Load(); v != nil {
 		mf.old = append(mf.old, v)
 	}
@@ -264,24 +249,6 @@ func (mf *File) Slice(pos, n int64) (b []byte, ok bool) {
 		return nil, false
 	}
 	return mf.Data()[pos : pos+n : pos+n], true
-}
-
-// Append copies b behind the written part. errFileFull: it does not fit. One writer at a time; no allocation, and no
-// system call but when a sparse file needs its next blocks.
-func (mf *File) Append(b []byte) error {
-	pos := mf.WrotePosition.Load()
-	next := pos + int64(len(b))
-	if next > mf.Size {
-		return errFileFull
-	}
-	if next > mf.Reserved {
-		if err := mf.Reserve(next); err != nil {
-			return err
-		}
-	}
-	copy(mf.Data()[pos:next], b)
-	mf.WrotePosition.Store(next)
-	return nil
 }
 
 // SetPosition declares [0, pos) as written and flushed.

@@ -14,17 +14,13 @@ import (
 )
 
 // FileQueue is a directory of equally long files that form one endless run of bytes (Java MappedFileQueue): the
-// CommitLog, and each ConsumeQueue. Readers find a file without a lock: files is a copy-on-write list. Changes of the
+// CommitLog. Readers find a file without a lock: files is a copy-on-write list. Changes of the
 // list hold mu. Appending is for one writer at a time, flushing locks FlushMu.
 type FileQueue struct {
 	FS       vfs.FS
 	Log      *slog.Logger
 	Dir      string
 	FileSize int64
-	reserve  bool // files get all their blocks when they are made
-
-	// create makes the next file; the CommitLog takes it from its AllocateMappedFileService.
-	create func(filePath string, from int64) (*File, error)
 
 	mu    sync.Mutex
 	files atomic.Pointer[[]*File]
@@ -48,9 +44,8 @@ type FileQueue struct {
 }
 
 // NewFileQueue describes the files in dir; load or the first append brings them in.
-func NewFileQueue(o *base.Settings, dir string, fileSize int64, reserve bool) *FileQueue {
-	q := &FileQueue{FS: o.FS, Log: o.Log, Dir: dir, FileSize: fileSize, reserve: reserve}
-	q.create = q.CreateFile
+func NewFileQueue(o *base.Settings, dir string, fileSize int64) *FileQueue {
+	q := &FileQueue{FS: o.FS, Log: o.Log, Dir: dir, FileSize: fileSize}
 	q.files.Store(new([]*File))
 	return q
 }
@@ -66,7 +61,7 @@ func (q *FileQueue) CreateFile(filePath string, from int64) (*File, error) {
 	if err := q.FS.MkdirAll(q.Dir); err != nil {
 		return nil, fmt.Errorf("store: directory %s: %w", q.Dir, err)
 	}
-	return CreateMappedFile(q.FS, filePath, from, q.FileSize, q.reserve, &q.Live)
+	return createMappedFile(q.FS, filePath, from, q.FileSize, &q.Live)
 }
 
 // Load maps all files of the directory; a missing directory is an empty queue. Empty files at the end are removed, a
@@ -117,7 +112,7 @@ func (q *FileQueue) openFound(f FoundFile) (*File, error) {
 		return nil, &base.BadFileError{Path: f.Path, SizeBytes: f.Size,
 			Reason: fmt.Sprintf("name is not a multiple of %d", q.FileSize)}
 	}
-	return openMappedFile(q.FS, f.Path, f.From, q.FileSize, !q.reserve, &q.Live)
+	return openMappedFile(q.FS, f.Path, f.From, q.FileSize, &q.Live)
 }
 
 // grow extends a short last file with zeros.
@@ -316,13 +311,6 @@ func (q *FileQueue) flushFiles(leastPages int) error {
 // SetEnd declares everything below offset as written and flushed and everything behind it as unused: recovery, when it
 // has found the end and knows that the bytes behind it are zero. Files behind are deleted.
 func (q *FileQueue) SetEnd(offset int64) error {
-	return q.EndAt(offset, func(mf *File, pos int64) error {
-		mf.SetPosition(pos)
-		return nil
-	})
-}
-
-func (q *FileQueue) EndAt(offset int64, end func(mf *File, pos int64) error) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	var keep, drop []*File
@@ -343,7 +331,7 @@ func (q *FileQueue) EndAt(offset int64, end func(mf *File, pos int64) error) err
 	}
 	for _, mf := range keep {
 		if mf.Contains(offset) {
-			errs = append(errs, end(mf, offset-mf.FileFrom))
+			mf.SetPosition(offset - mf.FileFrom)
 		} else {
 			mf.SetPosition(mf.Size)
 		}
@@ -376,22 +364,6 @@ func (q *FileQueue) DeleteLeading(limit int, expired func(mf *File) bool) (delet
 		err = errors.Join(err, fmt.Errorf("store: %w", syncErr))
 	}
 	return deleted, err
-}
-
-// Destroy deletes all files, and the directory unless it holds foreign ones.
-func (q *FileQueue) Destroy() error {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	var errs []error
-	for _, mf := range q.List() {
-		errs = append(errs, mf.Destroy())
-	}
-	q.files.Store(new([]*File))
-	q.FlushedWhere.Store(0)
-	if err := RemoveOffsetFiles(q.FS, q.Dir); err != nil {
-		errs = append(errs, fmt.Errorf("store: delete %s: %w", q.Dir, err))
-	}
-	return errors.Join(errs...)
 }
 
 // Close drops the references of the queue; mappings go with their last reader.

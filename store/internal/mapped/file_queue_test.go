@@ -12,9 +12,9 @@ import (
 	"skylark/store/internal/testutil"
 )
 
-func newTestQueue(fs vfs.FS, reserve bool) *FileQueue {
+func newTestQueue(fs vfs.FS) *FileQueue {
 	o := testutil.Settings(fs, "/store")
-	return NewFileQueue(o, "/store/log", 8192, reserve)
+	return NewFileQueue(o, "/store/log", 8192)
 }
 
 // fill appends n blocks of 4096 bytes, block i full of byte i+1.
@@ -33,7 +33,7 @@ func fill(t *testing.T, q *FileQueue, n int) {
 
 func addFile(t *testing.T, q *FileQueue, from int64) *File {
 	t.Helper()
-	mf, err := q.create(path.Join(q.Dir, OffsetFileName(from)), from)
+	mf, err := q.CreateFile(path.Join(q.Dir, OffsetFileName(from)), from)
 	require.NoError(t, err)
 	q.Add(mf)
 	return mf
@@ -47,7 +47,7 @@ func closeQueue(t *testing.T, q *FileQueue) {
 
 func TestMappedFileQueueAppendFindFlush(t *testing.T) {
 	fs := vfs.NewMem()
-	q := newTestQueue(fs, true)
+	q := newTestQueue(fs)
 	repaired, err := q.Load()
 	require.NoError(t, err)
 	require.False(t, repaired)
@@ -70,7 +70,7 @@ func TestMappedFileQueueAppendFindFlush(t *testing.T) {
 	require.EqualValues(t, 5*4096, q.FlushedWhere.Load())
 	closeQueue(t, q)
 
-	q = newTestQueue(fs, true)
+	q = newTestQueue(fs)
 	_, err = q.Load()
 	require.NoError(t, err)
 	require.EqualValues(t, 3*8192, q.MaxOffset(), "recovery finds the end")
@@ -82,7 +82,7 @@ func TestMappedFileQueueAppendFindFlush(t *testing.T) {
 }
 
 func TestMappedFileQueueStartOffset(t *testing.T) {
-	q := newTestQueue(vfs.NewMem(), false)
+	q := newTestQueue(vfs.NewMem())
 	addFile(t, q, 16384)
 	require.EqualValues(t, 16384, q.FlushedWhere.Load())
 	closeQueue(t, q)
@@ -92,11 +92,11 @@ func TestMappedFileQueueLoad(t *testing.T) {
 	f := func(name string, damage func(fs *vfs.MemFS), wantMax int64, wantRepaired bool, wantErr string) {
 		t.Helper()
 		fs := vfs.NewMem()
-		q := newTestQueue(fs, true)
+		q := newTestQueue(fs)
 		fill(t, q, 5)
 		closeQueue(t, q)
 		damage(fs)
-		q = newTestQueue(fs, true)
+		q = newTestQueue(fs)
 		repaired, err := q.Load()
 		if wantErr != "" {
 			require.ErrorContains(t, err, wantErr, name)
@@ -128,11 +128,11 @@ func TestMappedFileQueueLoad(t *testing.T) {
 
 func TestMappedFileQueueHole(t *testing.T) {
 	fs := vfs.NewMem()
-	q := newTestQueue(fs, true)
+	q := newTestQueue(fs)
 	fill(t, q, 8)
 	closeQueue(t, q)
 	require.NoError(t, fs.Remove("/store/log/"+OffsetFileName(8192)))
-	q = newTestQueue(fs, true)
+	q = newTestQueue(fs)
 	_, err := q.Load()
 	require.NoError(t, err)
 	require.Nil(t, q.Find(8192))
@@ -145,7 +145,7 @@ func TestMappedFileQueueTruncateDirty(t *testing.T) {
 	f := func(offset int64, wantFiles int) {
 		t.Helper()
 		fs := vfs.NewMem()
-		q := newTestQueue(fs, true)
+		q := newTestQueue(fs)
 		fill(t, q, 8)
 		require.NoError(t, q.SetEnd(offset))
 		require.Len(t, q.List(), wantFiles)
@@ -165,7 +165,7 @@ func TestMappedFileQueueTruncateDirty(t *testing.T) {
 
 func TestMappedFileQueueDelete(t *testing.T) {
 	fs := vfs.NewMem()
-	q := newTestQueue(fs, true)
+	q := newTestQueue(fs)
 	fill(t, q, 8)
 	b, reader, ok := q.Slice(0, 4096)
 	require.True(t, ok)
@@ -178,7 +178,7 @@ func TestMappedFileQueueDelete(t *testing.T) {
 	deleted, err = q.DeleteLeading(10, func(*File) bool { return true })
 	require.NoError(t, err)
 	require.Len(t, deleted, 1, "never the last file")
-	require.NoError(t, q.Destroy())
+	q.Close()
 	waitUnmapped(t, &q.Live, 0)
 	require.EqualValues(t, 0, q.MaxOffset())
 }

@@ -32,7 +32,7 @@ func TestSyncFlushWritesLittleMoreThanItsRecords(t *testing.T) {
 	for _, piece := range []int64{0, HugeZeroPiece} {
 		o := testutil.Settings(vfs.OS, t.TempDir())
 		o.SyncFlush = true
-		mf, err := CreateMappedFile(o.FS, filepath.Join(o.RootDir, "log"), 0, size, true, new(atomic.Int64))
+		mf, err := createMappedFile(o.FS, filepath.Join(o.RootDir, "log"), 0, size, new(atomic.Int64))
 		require.NoError(t, err)
 		defer mf.ReleaseNow()
 		mf.StartZeros(o)

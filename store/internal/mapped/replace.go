@@ -72,7 +72,7 @@ func (q *FileQueue) ReplaceEnd(offset int64, all bool) error {
 func (mf *File) copyTo(pos int64, live *atomic.Int64) (*File, error) {
 	dir, name := path.Split(mf.Path)
 	temporary := path.Join(dir, replacementPrefix+name)
-	fresh, err := CreateMappedFile(mf.FS, temporary, mf.FileFrom, mf.Size, true, live)
+	fresh, err := createMappedFile(mf.FS, temporary, mf.FileFrom, mf.Size, live)
 	if err != nil {
 		return nil, err
 	}

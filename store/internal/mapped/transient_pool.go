@@ -19,9 +19,6 @@ import (
 // 2 GiB with the default sizes, and all TransientStorePoolSize only while commits fall behind. Java fills all of them at
 // the start. The buffers are locked in memory as far as RLIMIT_MEMLOCK allows; beyond it one warning is logged.
 type TransientStorePool struct {
-	sizeBytes int64
-	log       *slog.Logger
-
 	mu     sync.Mutex
 	free   []*WriteBuffer
 	closed bool
@@ -36,7 +33,7 @@ type WriteBuffer struct {
 
 // NewTransientStorePool reserves the address space of count buffers.
 func NewTransientStorePool(count int, sizeBytes int64, log *slog.Logger) (*TransientStorePool, error) {
-	p := &TransientStorePool{sizeBytes: sizeBytes, log: log}
+	p := &TransientStorePool{}
 	lock := true
 	for range count {
 		memory, err := vfs.NewMemory(sizeBytes)

@@ -21,7 +21,7 @@ func zeroFile(t *testing.T, fs vfs.FS, size int64) *File {
 	t.Helper()
 	require.NoError(t, fs.MkdirAll("/log"))
 	var live atomic.Int64
-	mf, err := CreateMappedFile(fs, "/log/00000000000000000000", 0, size, true, &live)
+	mf, err := createMappedFile(fs, "/log/00000000000000000000", 0, size, &live)
 	require.NoError(t, err)
 	o := testutil.Settings(vfs.NewMem(), "/")
 	mf.StartZeros(o)

@@ -106,8 +106,7 @@ type Lifecycle interface {
 
 // Backlog is what waits for FlushAll.
 type Backlog struct {
-	Changed  bool // anything at all
-	Buffered bool // new entries are in the memory of the process only
+	Changed bool // anything at all
 	// MaxLogBytes is how much may be dispatched between two flushes, whatever their period; 0 asks for one now.
 	MaxLogBytes int64
 }

@@ -107,7 +107,7 @@ func (t *Table) putLight(d *record.Dispatch, mayWait bool, added queue.AddedFunc
 func (t *Table) ResumeNumbering(dispatched func() codec.PhyOffset) (err error) {
 	t.writeMu.Lock()
 	defer t.writeMu.Unlock()
-	t.stopPuts(func() {
+	t.cl.StopPuts(func() {
 		for cq := range t.Queues {
 			_, end := cq.Bounds()
 			cq.Next.Store(end)
@@ -166,7 +166,7 @@ func (t *Table) StartAt(k base.QueueKey, next int64, asOf codec.PhyOffset) error
 	t.ioMu.Lock()
 	var err error
 	unused := false
-	t.stopPuts(func() {
+	t.cl.StopPuts(func() {
 		start, end := cq.Bounds()
 		if unused = start == end && end < next && (cq.Next.Load() == end || t.cl.Following.Load()); unused {
 			cq.Next.Store(max(next, cq.Next.Load())) // a new master may have records without entries

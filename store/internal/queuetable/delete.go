@@ -39,7 +39,7 @@ func (t *Table) detachTopic(topic string) (tq *topicQueues, end codec.PhyOffset,
 	defer t.lockAll()()
 	defer t.generation.Add(1)
 	setDeleted := t.deleted.prepare(topic)
-	t.stopPuts(func() {
+	t.cl.StopPuts(func() {
 		tq, end = t.forget(topic), t.cl.WroteEnd()
 		setDeleted(end)
 	})

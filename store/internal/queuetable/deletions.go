@@ -63,7 +63,7 @@ func (t *Table) detachBefore(topic string, end codec.PhyOffset) (whole bool, err
 		return true, nil
 	}
 	var old []*Queue
-	t.stopPuts(func() {
+	t.cl.StopPuts(func() {
 		undispatched := false // a master has records of these queues that are not confirmed yet
 		for _, cq := range tq.list() {
 			if _, next := cq.Bounds(); cq.MaxPhy.Load() <= int64(end) {

@@ -24,7 +24,7 @@ const (
 func (t *Table) overfull() bool { return t.bufferedBytes.Load() >= maxBufferedBytes }
 
 func (t *Table) Backlog() queue.Backlog {
-	b := queue.Backlog{Changed: t.changed.Load(), Buffered: t.buffered.Load()}
+	b := queue.Backlog{Changed: t.changed.Load()}
 	switch files := t.mapper != nil; {
 	case t.bufferedBytes.Load() >= maxBufferedBytes/2, files && t.newStrips.Load() >= maxNewStrips:
 	case !t.Many():

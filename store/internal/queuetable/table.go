@@ -58,9 +58,6 @@ type Table struct {
 	// markedBatch are the topics whose queues the marks know as of the kind BatchCQ; set by load.
 	markedBatch map[string]bool
 
-	// stopPuts is commitlog.Log.stopPuts.
-	stopPuts func(f func())
-
 	// generation changes, under writeMu, whenever entries or records go away or change: see repairer.change.
 	generation atomic.Uint64
 	// repairLog has the damage in the log from an offset on buried, before recovery walks there.
@@ -103,7 +100,7 @@ func New(o *base.Settings, backend queue.Backend, cl *commitlog.Log, c *checkpoi
 	indexMarks func() ([]checkpoint.IndexMark, codec.PhyOffset),
 ) *Table {
 	t := &Table{o: o, log: o.Log, cl: cl, backend: backend, mark: checkpoint.NewQueues(o.FS, o.RootDir), checkpoint: c,
-		indexMarks: indexMarks, repairLog: func(codec.PhyOffset) error { return nil }, stopPuts: cl.StopPuts}
+		indexMarks: indexMarks, repairLog: func(codec.PhyOffset) error { return nil }}
 	t.mapper, _ = backend.(queue.Mapper)
 	t.buffered.Store(t.mapper == nil)
 	return t

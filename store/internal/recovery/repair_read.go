@@ -43,16 +43,7 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64) bool {
 func (r *Repairer) sleep(d time.Duration) bool { return r.sleepUnless(nil, d) }
 
 func (r *Repairer) sleepUnless(early <-chan struct{}, d time.Duration) bool {
-	over := make(chan struct{})
-	defer r.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
-	select {
-	case <-early:
-		return true
-	case <-over:
-		return true
-	case <-r.ctx.Done():
-		return false
-	}
+	return base.Sleep(r.o.Clock, d, early, r.ctx.Done())
 }
 
 var errAwaitsReplica = errors.New("store: a replica may have a copy")

@@ -203,9 +203,4 @@ func (r *Repairer) AwaitsEntry(e queue.Ref) bool {
 }
 
 // wake tells that a range is wanted from the replicas.
-func (r *Repairer) wake() {
-	select {
-	case r.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (r *Repairer) wake() { base.Notify(r.wakeup) }

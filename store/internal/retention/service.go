@@ -90,10 +90,7 @@ func (c *Service) Close() {
 // DeleteNow asks for the next manualDeleteRounds rounds to delete at any hour, the first at once.
 func (c *Service) DeleteNow() {
 	c.manualRounds.Store(manualDeleteRounds)
-	select {
-	case c.wakeup <- struct{}{}:
-	default:
-	}
+	base.Notify(c.wakeup)
 }
 
 // lookInterval is how often the disk is looked at while messages are refused.
@@ -108,12 +105,7 @@ func (c *Service) LookNow() {
 	c.lookSoon()
 }
 
-func (c *Service) lookSoon() {
-	select {
-	case c.look <- struct{}{}:
-	default:
-	}
-}
+func (c *Service) lookSoon() { base.Notify(c.look) }
 
 func (c *Service) run() {
 	defer close(c.done)
@@ -252,16 +244,7 @@ func (c *Service) stillFull() bool {
 }
 
 // pause is false when the service has to stop.
-func (c *Service) pause(d time.Duration) bool {
-	over := make(chan struct{})
-	defer c.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
-	select {
-	case <-over:
-		return true
-	case <-c.stop:
-		return false
-	}
-}
+func (c *Service) pause(d time.Duration) bool { return base.Sleep(c.o.Clock, d, nil, c.stop) }
 
 // DiskRatio is the used share of the partition of a directory, 0..1; -1 if it cannot be told.
 func (c *Service) DiskRatio(dir string) float64 {
