@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"skylark/codec"
@@ -174,12 +173,12 @@ func (s *MessageStore) place(run []byte, m *codec.Message, seal bool) (commitlog
 	state := m.TransactionState()
 	consumable := state == codec.SysFlagTransactionNone || state == codec.SysFlagTransactionCommit
 	for {
-		epoch := s.cl.Epoch.Load()
+		epoch := s.cl.Epoch()
 		cq := s.queues.Lookup(m.Topic, m.QueueID)
 		if cq == nil && !base.IsTopicDirName(m.Topic) {
 			return commitlog.Placed{}, fmt.Errorf("%w: %q", queue.ErrTopicName, m.Topic)
 		}
-		var next *atomic.Int64
+		var next *commitlog.Counter
 		if consumable {
 			if cq == nil {
 				var err error

@@ -35,7 +35,7 @@ func (s *MessageStore) appendNumbered(m *codec.Message) PutResult {
 	scratch := s.scratch.get(size)
 	defer s.scratch.put(scratch)
 	for {
-		epoch := s.cl.Epoch.Load()
+		epoch := s.cl.Epoch()
 		x, r := s.number(m)
 		if r.Status != PutOK {
 			return s.stats.failed(r)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"skylark/codec"
@@ -89,7 +88,7 @@ func (t *Turn) Add(m *codec.Message) PutResult {
 		return s.stats.failed(s.putFailure(commitlog.ErrTooLongForFile))
 	}
 	if len(t.batch.Items) == t.done {
-		t.batch.Epoch = s.cl.Epoch.Load()
+		t.batch.Epoch = s.cl.Epoch()
 	}
 	it := commitlog.BatchItem{Start: start, End: len(buf), Topic: m.Topic, QueueID: m.QueueID, Seal: seal}
 	state := m.TransactionState()
@@ -104,7 +103,7 @@ func (t *Turn) Add(m *codec.Message) PutResult {
 }
 
 // find is the next offset of a queue, which is made if there is none.
-func (t *Turn) find(topic string, queueID int32) (*atomic.Int64, error) {
+func (t *Turn) find(topic string, queueID int32) (*commitlog.Counter, error) {
 	if t.queues == nil || t.topic != topic {
 		t.topic, t.queues = topic, t.s.queues.Counters(topic)
 	}
@@ -177,7 +176,7 @@ func (t *Turn) addAlone(m *codec.Message) PutResult {
 
 // findAgain looks the queues up that were found before some were taken away.
 func (t *Turn) findAgain(first int) (err error) {
-	t.batch.Epoch = t.s.cl.Epoch.Load()
+	t.batch.Epoch = t.s.cl.Epoch()
 	t.queues = nil
 	for i := first; i < len(t.batch.Items) && err == nil; i++ {
 		if it := &t.batch.Items[i]; it.Next != nil {

@@ -92,9 +92,9 @@ func TestDeleteExpired(t *testing.T) {
 	require.EqualValues(t, old*16<<10, s.MinPhyOffset())
 	check := func() {
 		for q := range int32(4) {
-			require.Eventually(t, func() bool { return fileQueues(s).Find("first", q).MinOffset.Load() == 100 }, testutil.Wait,
+			require.Eventually(t, func() bool { return fileQueues(s).Find("first", q).Mark().MinOffset == 100 }, testutil.Wait,
 				testutil.Tick)
-			require.EqualValues(t, 100, fileQueues(s).Find("first", q).MaxOffset.Load())
+			require.EqualValues(t, 100, fileQueues(s).Find("first", q).Mark().MaxOffset)
 			require.Empty(t, bodies(t, s, "first", q))
 			require.Len(t, bodies(t, s, "third", q), 100)
 		}

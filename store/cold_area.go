@@ -26,10 +26,10 @@ func (s *MessageStore) inColdArea(phyOffset, maxPhy int64) bool {
 }
 
 // SetReadAhead switches reading ahead of consumers on the disk (Java dataReadAheadEnable, SET_COMMITLOG_READ_MODE).
-func (s *MessageStore) SetReadAhead(on bool) { s.readAhead.Off.Store(!on) }
+func (s *MessageStore) SetReadAhead(on bool) { s.readAhead.Enable(on) }
 
 // ReadAhead tells whether it is on.
-func (s *MessageStore) ReadAhead() bool { return !s.readAhead.Off.Load() }
+func (s *MessageStore) ReadAhead() bool { return s.readAhead.Enabled() }
 
 // countCold adds a record that is to be sent or filtered to the cold ones if it is one.
 func (g *getter) countCold(e queue.Ref) {

@@ -42,7 +42,7 @@ func requireUnits(t *testing.T, s *MessageStore, topic string, q int64) {
 	cq := fileQueues(s).Find(topic, 0)
 	require.NotNil(t, cq)
 	seen := map[int64]bool{}
-	for ; q < cq.MaxOffset.Load(); q++ {
+	for ; q < cq.Mark().MaxOffset; q++ {
 		e, ok := cq.Entry(q)
 		require.True(t, ok)
 		require.True(t, queue.IsExtAddress(e.TagsCode), "entry %d", q)
@@ -95,17 +95,17 @@ func TestExtUnitIsWrittenOnce(t *testing.T) {
 	extPut(t, s, "T", 0)
 	cq := fileQueues(s).Find("T", 0)
 	end := cq.Ext().End()
-	s.queues.Lock()
-	defer s.queues.Unlock()
-	d := record.Dispatch{Topic: []byte("T"), PhyOffset: 0, Size: 10}
-	err := s.queues.Add(&d, true, nil)
-	require.NoError(t, err)
-	require.Equal(t, end, cq.Ext().End())
-	first, err := cq.Ext().Put(1000, fileQueues(s).MakeUnit(&d))
-	require.NoError(t, err)
-	again, err := cq.Ext().Put(1000, fileQueues(s).MakeUnit(&d))
-	require.NoError(t, err)
-	require.Equal(t, first, again)
+	s.queues.Exclusive(func() {
+		d := record.Dispatch{Topic: []byte("T"), PhyOffset: 0, Size: 10}
+		err := s.queues.Add(&d, true, nil)
+		require.NoError(t, err)
+		require.Equal(t, end, cq.Ext().End())
+		first, err := cq.Ext().Put(1000, fileQueues(s).MakeUnit(&d))
+		require.NoError(t, err)
+		again, err := cq.Ext().Put(1000, fileQueues(s).MakeUnit(&d))
+		require.NoError(t, err)
+		require.Equal(t, first, again)
+	})
 }
 
 // tagIs is a filter by tag that also wants a bit.
@@ -243,7 +243,7 @@ func TestExtExpires(t *testing.T) {
 	e, ok := cq.Entry(25)
 	require.True(t, ok)
 	require.NoError(t, fileQueues(s).ExpireBefore(e.PhyOffset, nil))
-	require.EqualValues(t, 25, cq.MinOffset.Load())
+	require.EqualValues(t, 25, cq.Mark().MinOffset)
 	require.Equal(t, []string{mapped.OffsetFileName(408), mapped.OffsetFileName(612), mapped.OffsetFileName(816)},
 		extFiles(t, fs, "T"))
 	requireUnits(t, s, "T", 25)
@@ -304,20 +304,20 @@ func TestExtOfATruncatedQueue(t *testing.T) {
 		extPut(t, s, "T", n)
 	}
 	cq := fileQueues(s).Find("T", 0)
-	s.queues.Lock()
-	defer s.queues.Unlock()
-	last, ok := cq.Entry(8)
-	require.True(t, ok)
-	require.NoError(t, s.queues.Cut(PhyOffset(last.PhyOffset)))
-	require.EqualValues(t, 8, cq.MaxOffset.Load())
-	d := record.Dispatch{Topic: []byte("T"), QueueOffset: 8, PhyOffset: PhyOffset(last.PhyOffset), Size: int(last.Size),
-		TagsCode: 77, StoreTimestamp: 78}
-	err := s.queues.Add(&d, true, nil)
-	require.NoError(t, err)
-	e, ok := cq.Entry(8)
-	require.True(t, ok)
-	require.NotEqual(t, last.TagsCode, e.TagsCode)
-	u, ok := cq.Ext().Unit(queue.ExtOffset(e.TagsCode))
-	require.True(t, ok)
-	require.Equal(t, queue.Unit{TagsCode: 77, StoreTimestamp: 78, BitMap: []byte{}}, u)
+	s.queues.Exclusive(func() {
+		last, ok := cq.Entry(8)
+		require.True(t, ok)
+		require.NoError(t, s.queues.Cut(PhyOffset(last.PhyOffset)))
+		require.EqualValues(t, 8, cq.Mark().MaxOffset)
+		d := record.Dispatch{Topic: []byte("T"), QueueOffset: 8, PhyOffset: PhyOffset(last.PhyOffset), Size: int(last.Size),
+			TagsCode: 77, StoreTimestamp: 78}
+		err := s.queues.Add(&d, true, nil)
+		require.NoError(t, err)
+		e, ok := cq.Entry(8)
+		require.True(t, ok)
+		require.NotEqual(t, last.TagsCode, e.TagsCode)
+		u, ok := cq.Ext().Unit(queue.ExtOffset(e.TagsCode))
+		require.True(t, ok)
+		require.Equal(t, queue.Unit{TagsCode: 77, StoreTimestamp: 78, BitMap: []byte{}}, u)
+	})
 }

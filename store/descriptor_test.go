@@ -36,7 +36,7 @@ func TestSegmentsNameTheirFile(t *testing.T) {
 	seg := res.Messages.Parts()[0]
 	owner, ok := seg.Owner.(zerocopy.FileOwner)
 	require.True(t, ok)
-	require.Zero(t, mapped.OpenDescriptors.Load(), "opened when needed")
+	require.Zero(t, mapped.OpenDescriptors(), "opened when needed")
 	f := func(b []byte) {
 		t.Helper()
 		fd, off := owner.File(b)
@@ -52,12 +52,12 @@ func TestSegmentsNameTheirFile(t *testing.T) {
 	f(seg.Bytes)
 	f(seg.Bytes[777:])
 	f(seg.Bytes[777:778])
-	require.EqualValues(t, 1, mapped.OpenDescriptors.Load())
+	require.EqualValues(t, 1, mapped.OpenDescriptors())
 	fd, _ := owner.File(make([]byte, 10))
 	require.Equal(t, -1, fd, "not of this file")
 	res.Messages.Release()
 	closeStore(t, s)
-	require.Eventually(t, func() bool { return mapped.OpenDescriptors.Load() == 0 }, testutil.Wait, testutil.Tick)
+	require.Eventually(t, func() bool { return mapped.OpenDescriptors() == 0 }, testutil.Wait, testutil.Tick)
 }
 
 // TestDescriptorOfDeletedFile: the descriptor lasts as long as the last reference; nothing is opened after the deletion.
@@ -77,27 +77,18 @@ func TestDescriptorOfDeletedFile(t *testing.T) {
 		require.Equal(t, openedBefore, fd >= 0)
 		res.Messages.Release()
 		_ = s.Close() // the checkpoint is written, the log's file is gone
-		require.Eventually(t, func() bool { return mapped.OpenDescriptors.Load() == 0 }, testutil.Wait, testutil.Tick)
+		require.Eventually(t, func() bool { return mapped.OpenDescriptors() == 0 }, testutil.Wait, testutil.Tick)
 	}
 	f(true)
 	f(false)
 }
 
-// TestNoDescriptorInMemory: a file in memory is sent from its mapping; so is one too many.
+// TestNoDescriptorInMemory: a file in memory is sent from its mapping.
 func TestNoDescriptorInMemory(t *testing.T) {
 	s := openStore(t, testOptions(vfs.NewMem(), "/store"))
 	mustPut(t, s, testMessage("Topic", 0, "x"))
 	mf := s.cl.Files.First()
 	fd, _ := mf.File(mf.Data()[:10])
 	require.Equal(t, -1, fd)
-	require.Zero(t, mapped.OpenDescriptors.Load())
-
-	disk, res := diskSegment(t)
-	mapped.OpenDescriptors.Add(mapped.MaxDescriptors)
-	seg := res.Messages.Parts()[0]
-	fd, _ = seg.Owner.(*mapped.File).File(seg.Bytes)
-	require.Equal(t, -1, fd)
-	mapped.OpenDescriptors.Add(-mapped.MaxDescriptors)
-	res.Messages.Release()
-	closeStore(t, disk)
+	require.Zero(t, mapped.OpenDescriptors())
 }

@@ -121,7 +121,7 @@ func (s *flushConsumeQueueService) thorough() error { return s.thoroughUnless(ni
 
 // thoroughUnless leaves the syncs out once stop is closed: the last flush is about to write the same files again.
 func (s *flushConsumeQueueService) thoroughUnless(stop <-chan struct{}) error {
-	cuts := s.reput.cl.Cuts.Load()
+	cuts := s.reput.cl.Cuts()
 	at, where := s.reput.dispatched.Load(), s.reput.where()
 	if err := errors.Join(s.table.FlushAll(at), s.index.Flush()); err != nil {
 		return err
@@ -135,15 +135,13 @@ func (s *flushConsumeQueueService) thoroughUnless(stop <-chan struct{}) error {
 	if err := s.table.SaveMarks(); err != nil {
 		return err
 	}
-	if at > s.checkpoint.LogicsMsgTimestamp.Load() {
-		s.checkpoint.LogicsMsgTimestamp.Store(at)
-	}
+	s.checkpoint.FlushedQueues(at)
 	var err error
-	s.table.Lock()
-	if s.reput.cl.Cuts.Load() == cuts {
-		err = s.checkpoint.Log.SetDispatched(where)
-	}
-	s.table.Unlock()
+	s.table.Exclusive(func() {
+		if s.reput.cl.Cuts() == cuts {
+			err = s.checkpoint.Log.SetDispatched(where)
+		}
+	})
 	return errors.Join(err, s.checkpoint.Flush())
 }
 

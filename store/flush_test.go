@@ -37,7 +37,7 @@ func faultyStore(t *testing.T, flush FlushDiskType, faults *errorfs.Rules, chang
 func closeAny(t *testing.T, s *MessageStore) {
 	t.Helper()
 	_ = s.Close() // what it says is up to the faults
-	require.Eventually(t, func() bool { return s.cl.Files.Live.Load() == 0 }, testutil.Wait, testutil.Tick)
+	require.Eventually(t, func() bool { return s.cl.Files.Mappings() == 0 }, testutil.Wait, testutil.Tick)
 }
 
 func TestFailedFlushIsNeverSuccess(t *testing.T) {
@@ -142,9 +142,9 @@ func TestFlushSleepsWhileClean(t *testing.T) {
 		idle := func() bool {
 			switch fl := s.cl.Flusher.(type) {
 			case *commitlog.FlushRealTimeService:
-				return fl.Dirty.Idle.Load()
+				return fl.Dirty.Idle()
 			case *commitlog.GroupCommitService:
-				return fl.Dirty.Idle.Load()
+				return fl.Dirty.Idle()
 			}
 			return false
 		}

@@ -40,7 +40,7 @@ func (g *getter) checkRecord(b []byte, e *queue.Entry) queue.EntryState {
 		check = record.CheckOf(g.s.o)
 	}
 	state := g.head.CheckEntry(b, e, check)
-	if state == queue.EntryShifted && g.head.Shifted.Load() {
+	if state == queue.EntryShifted && g.head.Shifted() {
 		return queue.EntryIntact
 	}
 	return state

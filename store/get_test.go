@@ -139,24 +139,24 @@ func TestGetMergesRecords(t *testing.T) {
 		awaitDispatch(t, s)
 		synctest.Wait()
 		mf := s.cl.Files.Last()
-		refs := mf.Refs.Load()
+		refs := mf.Refs()
 		res := &GetResult{}
 		f := func(queueID int32, segments, count int) {
 			t.Helper()
 			s.Get(&GetRequest{Topic: "Topic", QueueID: queueID, MaxMsgs: 32}, res)
 			require.Equal(t, count, res.Count)
 			require.Len(t, res.Messages.Parts(), segments)
-			require.Equal(t, refs+int64(segments), mf.Refs.Load())
+			require.Equal(t, refs+int64(segments), mf.Refs())
 			res.Messages.Release()
-			require.Equal(t, refs, mf.Refs.Load())
+			require.Equal(t, refs, mf.Refs())
 		}
 		f(0, 2, 16)
 		f(1, 1, 5)
-		held := mf.Refs.Load()
+		held := mf.Refs()
 		s.Get(&GetRequest{Topic: "Topic", MaxMsgs: 32}, res)
 		s.Get(&GetRequest{Topic: "Topic", QueueID: 9, MaxMsgs: 32}, res) // gives back what the caller left
 		require.Equal(t, GetNoMatchedLogicQueue, res.Status)
-		require.Equal(t, held, mf.Refs.Load())
+		require.Equal(t, held, mf.Refs())
 	})
 }
 

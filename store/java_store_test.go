@@ -98,8 +98,8 @@ func checkJava(t *testing.T, s *MessageStore, m javaManifest) {
 		for queueID, want := range queues {
 			cq := fileQueues(s).Find(topic, queueID)
 			require.NotNil(t, cq, "%s-%d", topic, queueID)
-			require.EqualValues(t, want.Min, cq.MinOffset.Load(), "%s-%d", topic, queueID)
-			require.EqualValues(t, want.Max, cq.MaxOffset.Load(), "%s-%d", topic, queueID)
+			require.EqualValues(t, want.Min, cq.Mark().MinOffset, "%s-%d", topic, queueID)
+			require.EqualValues(t, want.Max, cq.Mark().MaxOffset, "%s-%d", topic, queueID)
 			require.EqualValues(t, want.Max, cq.Next.Load(), "%s-%d", topic, queueID)
 			for _, msg := range want.Messages {
 				e, ok := cq.Entry(int64(msg.QueueOffset))
@@ -146,7 +146,7 @@ func TestStoreOpensJavaDirectory(t *testing.T) {
 		awaitDispatch(t, s)
 		closeStore(t, s)
 		s = openStore(t, javaOptions(fs, dir))
-		require.EqualValues(t, orders.Max+50, fileQueues(s).Find("GoldenOrders", 0).MaxOffset.Load())
+		require.EqualValues(t, orders.Max+50, fileQueues(s).Find("GoldenOrders", 0).Mark().MaxOffset)
 		queue := m.Topics["GoldenOrders"][0]
 		queue.Max += 50
 		m.Topics["GoldenOrders"][0] = queue

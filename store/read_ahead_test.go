@@ -88,7 +88,7 @@ func coldFile(t *testing.T) (*mapped.File, *askedFS) {
 	mf.SetPosition(mf.Size)
 	t.Cleanup(func() {
 		mf.ReleaseNow()
-		require.Zero(t, q.Live.Load())
+		require.Zero(t, q.Mappings())
 	})
 	return mf, fs
 }
@@ -118,11 +118,11 @@ func TestReadAheadWithoutReaders(t *testing.T) {
 	mf, _ := coldFile(t)
 	f := func(r *mapped.ReadAheadService) {
 		t.Helper()
-		refs := mf.Refs.Load()
+		refs := mf.Refs()
 		require.NoError(t, mf.Cache.Fetch(r, mf, 0, 100, 5000))
 		require.True(t, mf.Cache.Resident(mf, 0, 100, 5000))
 		require.False(t, mf.Cache.Resident(mf, 0, 100, 9000))
-		require.Equal(t, refs, mf.Refs.Load())
+		require.Equal(t, refs, mf.Refs())
 	}
 	idle := mapped.NewReadAheadService()
 	f(idle)
@@ -136,15 +136,15 @@ func TestReadAheadWithoutReaders(t *testing.T) {
 // TestReadAheadGivesReferencesBack: what waits when the store closes is asked for and let go.
 func TestReadAheadGivesReferencesBack(t *testing.T) {
 	mf, fs := coldFile(t)
-	refs := mf.Refs.Load()
+	refs := mf.Refs()
 	r := mapped.NewReadAheadService()
 	r.Serving = true
 	require.True(t, r.Ask(mf, 0, 1<<20))
 	require.True(t, r.Ask(mf, 1<<20, 3<<20))
-	require.Equal(t, refs+2, mf.Refs.Load())
+	require.Equal(t, refs+2, mf.Refs())
 	r.Start()
 	r.Close()
-	require.Equal(t, refs, mf.Refs.Load())
+	require.Equal(t, refs, mf.Refs())
 	require.EqualValues(t, 3<<20, fs.asked.Load())
 }
 
@@ -175,7 +175,7 @@ func TestTailOfAQuietLogCanBeCold(t *testing.T) {
 func TestColdReadReloadsTheWritersPages(t *testing.T) {
 	old, _ := coldFile(t)
 	active, fs := coldFile(t)
-	active.WrotePosition.Store(15 << 20)
+	active.Publish(15 << 20)
 	r := mapped.NewReadAheadService()
 	r.Active = func() *mapped.File { return active }
 	r.Start()

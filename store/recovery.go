@@ -55,9 +55,7 @@ func (s *MessageStore) claim(in *recovery.Inspection) error {
 	if err := s.lock.Create(s.o); err != nil {
 		return err
 	}
-	for i, field := range s.checkpoint.Fields() {
-		field.Store(in.Checkpoint.Fields()[i].Load())
-	}
+	s.checkpoint.Adopt(in.Checkpoint)
 	return nil
 }
 
@@ -102,9 +100,9 @@ func (s *MessageStore) recoverQueues(in *recovery.Inspection) error {
 // setShown has the dispatch go on where recovery has ended it. What may be shown from there on ConfirmTo says. The
 // checkpoint must not say more than there is: what will be written there one day is not confirmed.
 func (s *MessageStore) setShown(c *queue.Recovered) error {
-	at, last := s.cl.MaxOffset(), s.checkpoint.PhysicMsgTimestamp.Load()
+	at, last := s.cl.MaxOffset(), s.checkpoint.LogTime()
 	if c.Withheld {
-		at, last = c.End, cmp.Or(c.StoreTimestamp, s.checkpoint.LogicsMsgTimestamp.Load())
+		at, last = c.End, cmp.Or(c.StoreTimestamp, s.checkpoint.QueuesTime())
 	}
 	s.reput.recovered(at, last)
 	if !s.o.ConfirmedOnly {
@@ -113,10 +111,10 @@ func (s *MessageStore) setShown(c *queue.Recovered) error {
 	if c.Withheld {
 		s.log.Warn("the end of the log is shown to consumers when it is confirmed", "phyOffset", at, "end", s.cl.MaxOffset())
 	}
-	s.cl.ConfirmTo.Store(int64(at))
-	before := s.checkpoint.ConfirmPhyOffset.Swap(int64(at))
+	s.cl.ConfirmTo(at)
+	back := s.checkpoint.Confirm(at)
 	s.checkpoint.Shown = s.reput.where
-	if before <= int64(at) {
+	if !back {
 		return nil
 	}
 	return s.checkpoint.Flush()
@@ -129,18 +127,16 @@ func (s *MessageStore) setRecovered(scan *queue.Recovered) {
 		return
 	}
 	if !s.o.ConfirmedOnly {
-		s.checkpoint.ConfirmPhyOffset.Store(int64(scan.LastAt))
+		s.checkpoint.Confirm(scan.LastAt)
 	}
 	if now := s.o.Clock.Millis(); last-now <= maxTimestampLead.Milliseconds() {
-		s.cl.LastTimestamp = last
+		s.cl.ResumeTime(last)
 	} else {
 		last = now
 		s.checkpoint.Cut(now) // or it would vouch for records that are yet to be written
 	}
-	if last > s.checkpoint.PhysicMsgTimestamp.Load() {
-		s.checkpoint.PhysicMsgTimestamp.Store(last)
-	}
-	s.cl.Files.Last().StoreTimestamp.Store(last)
+	s.checkpoint.FlushedLog(last)
+	s.cl.Files.Last().Stamp(last)
 }
 
 // finishRecovery makes the checkpoints true of the recovered store, before anything is put.

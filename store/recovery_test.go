@@ -76,9 +76,9 @@ func requireGapless(t *testing.T, s *MessageStore, end PhyOffset) {
 	t.Helper()
 	for _, cq := range fileQueues(s).All() {
 		n := len(bodies(t, s, cq.Topic, cq.QueueID))
-		require.EqualValues(t, n, cq.MaxOffset.Load()-cq.MinOffset.Load())
-		require.Equal(t, cq.MaxOffset.Load(), cq.Next.Load())
-		require.LessOrEqual(t, cq.MaxPhy.Load(), int64(end))
+		require.EqualValues(t, n, cq.Mark().MaxOffset-cq.Mark().MinOffset)
+		require.Equal(t, cq.Mark().MaxOffset, cq.Next.Load())
+		require.LessOrEqual(t, cq.Mark().MaxPhy, int64(end))
 	}
 }
 
@@ -172,7 +172,7 @@ func TestRecoverSpareFile(t *testing.T) {
 	for range 20 {
 		mustPut(t, s, testMessage("T", 0, strings.Repeat("x", 400)))
 	}
-	require.Eventually(t, func() bool { return s.cl.Alloc.Ready.Load() != nil }, testutil.Wait, testutil.Tick)
+	require.Eventually(t, func() bool { return s.cl.Alloc.Ready() != nil }, testutil.Wait, testutil.Tick)
 	end := s.MaxPhyOffset()
 	fs = killStore(t, fs, s)
 	names, err := fs.List("/store/commitlog")
@@ -207,7 +207,7 @@ func TestRecoverHole(t *testing.T) {
 		require.Equal(t, end, s.MaxPhyOffset())
 		mustPut(t, s, testMessage("T", 0, "on it goes"))
 		awaitDispatch(t, s)
-		require.EqualValues(t, 151, fileQueues(s).Find("T", 0).MaxOffset.Load())
+		require.EqualValues(t, 151, fileQueues(s).Find("T", 0).Mark().MaxOffset)
 	}
 	f(true)
 	f(false)
@@ -278,9 +278,7 @@ func TestRecoverAfterPowerCut(t *testing.T) {
 func TestRecoverKeepsTimestampsMonotone(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openStore(t, testOptions(fs, "/store"))
-	s.cl.PutLock.Lock()
-	s.cl.LastTimestamp = s.o.Clock.Millis() + 30_000 // the clock goes back by half a minute
-	s.cl.PutLock.Unlock()
+	s.cl.ResumeTime(s.o.Clock.Millis() + 30_000) // the clock goes back by half a minute
 	first := mustPut(t, s, testMessage("T", 0, "x"))
 	awaitDispatch(t, s)
 	closeStore(t, s)

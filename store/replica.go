@@ -70,7 +70,7 @@ func (s *MessageStore) Follow() {
 }
 
 // Following tells that the store is a slave's.
-func (s *MessageStore) Following() bool { return s.cl.Following.Load() }
+func (s *MessageStore) Following() bool { return s.cl.Following() }
 
 // Lead makes a slave's store take messages. What it got of a last record that is not whole is cut off, and the queues go
 // on where they end, behind records that have no entries yet because they are not confirmed. Of those that are, the caller
@@ -159,7 +159,7 @@ func (s *MessageStore) ConfirmTo(p PhyOffset) {
 }
 
 // SetConfirmed is ConfirmTo without the wake-up of the ReputMessageService, so Dispatch must follow.
-func (s *MessageStore) SetConfirmed(p PhyOffset) { s.cl.ConfirmTo.Store(int64(p)) }
+func (s *MessageStore) SetConfirmed(p PhyOffset) { s.cl.ConfirmTo(p) }
 
 // AwaitFlush waits, with SYNC_FLUSH, until the log is on this broker's disk up to end, for syncFlushTimeout
 // at most. Unlike Durable it does not wait for replicas. With ASYNC_FLUSH it returns PutOK at once.

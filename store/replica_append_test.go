@@ -26,7 +26,7 @@ func TestFollowerWriteFails(t *testing.T) {
 		require.NoError(t, err)
 		s.Follow()
 		require.NoError(t, s.Start())
-		s.cl.Bulk.Store(true)
+		require.NoError(t, s.cl.SetBulk(true))
 		half := PhyOffset(0)
 		for at := PhyOffset(0); at < 4000; at = half {
 			seg, ok := master.ReadLog(at, 1000)
@@ -80,7 +80,7 @@ func TestLeadPopulatesAhead(t *testing.T) {
 	master := openStore(t, testOptions(mem, "/master"))
 	fillStore(t, master, 300, "a")
 	s := followerStore(t, testOptions(mem, "/slave"))
-	s.cl.Bulk.Store(true)
+	require.NoError(t, s.cl.SetBulk(true))
 	copyLog(t, master, s, 0, 5000, rand.New(rand.NewPCG(5, 5)))
 	awaitDispatch(t, s)
 	require.NoError(t, s.Lead())
@@ -100,8 +100,7 @@ func TestFollowerWritesBothWays(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(9, 9))
 		for range 20 {
 			fillStore(t, master, 20, "a")
-			s.cl.Bulk.Store(rnd.IntN(2) == 0)
-			s.cl.Populate.Wake()
+			require.NoError(t, s.cl.SetBulk(rnd.IntN(2) == 0))
 			copyLog(t, master, s, s.MaxPhyOffset(), 3000, rnd)
 		}
 		require.Equal(t, logBytes(master), logBytes(s))

@@ -68,6 +68,8 @@ type reputMessageService struct {
 	pending  bool // record is parsed and has no entry yet
 	arrivals []Arrival
 	added    queue.AddedFunc // noteArrival, bound once
+	writeRun func()          // writeEntries, bound once so that a run allocates nothing
+	runErr   error           // its result
 	limit    int             // records of the run at most
 	mayWait  bool            // for the disk, to make files and pages ready
 
@@ -84,6 +86,7 @@ func newReputMessageService(o *base.Settings, cl *commitlog.Log, table queue.Sto
 		arrivals: make([]Arrival, 0, maxRunRecords), signal: base.NewSignal(),
 		stop: make(chan struct{}), done: make(chan struct{})}
 	s.added = s.noteArrival
+	s.writeRun = func() { s.runErr = s.writeEntries(cl.ConfirmOffset()) }
 	return s
 }
 
@@ -106,7 +109,7 @@ func (s *reputMessageService) start(end PhyOffset) {
 
 // wake tells that the log, or what is confirmed of it, grew. It costs one atomic load while the service is awake.
 func (s *reputMessageService) wake() {
-	if s.signal.Idle.Load() && s.work() {
+	if s.signal.Idle() && s.work() {
 		s.signal.Raise()
 	}
 }
@@ -173,26 +176,21 @@ func (s *reputMessageService) assist() {
 
 // assistRun is one run of assist; false: the rest has to wait for something. The caller holds mu.
 func (s *reputMessageService) assistRun() bool {
-	if !s.running || s.walker.At < s.walker.Written || !s.table.TryLock() {
+	s.limit, s.mayWait = maxAssistRecords, false
+	if !s.running || s.walker.At < s.walker.Written || !s.table.TryExclusive(s.writeRun) {
 		return false
 	}
-	s.limit, s.mayWait = maxAssistRecords, false
-	err := s.writeEntries(s.cl.ConfirmOffset())
-	s.table.Unlock()
 	s.announce()
-	return err == nil
+	return s.runErr == nil
 }
 
 // dispatchRun dispatches one run and tells its consumers. On an error the record that has no entry stays pending. The
 // caller holds mu.
 func (s *reputMessageService) dispatchRun() error {
 	s.limit, s.mayWait = maxRunRecords, true
-	end := s.cl.ConfirmOffset()
-	s.table.Lock()
-	err := s.writeEntries(end)
-	s.table.Unlock()
+	s.table.Exclusive(s.writeRun)
 	s.announce()
-	return err
+	return s.runErr
 }
 
 // announce tells those who work behind the queues.
@@ -234,7 +232,7 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 			s.record.SetTagsCode(s.o)
 			s.pending, s.walker.Stay = true, true
 		}
-		applied := string(s.record.Topic) == codec.StateTopic && s.cl.Following.Load()
+		applied := string(s.record.Topic) == codec.StateTopic && s.cl.Following()
 		if applied && !s.mayWait {
 			return errListenerWaits
 		}

@@ -189,7 +189,7 @@ func TestReputSurvivesFullDisk(t *testing.T) {
 	s := openStore(t, o)
 	mustPut(t, s, testMessage("Topic", 0, "0"))
 	awaitDispatch(t, s)
-	require.Eventually(t, func() bool { return s.cl.Alloc.Ready.Load() != nil || s.MaxPhyOffset() < 4096 }, testutil.Wait,
+	require.Eventually(t, func() bool { return s.cl.Alloc.Ready() != nil || s.MaxPhyOffset() < 4096 }, testutil.Wait,
 		testutil.Tick)
 	fs.SetLimit(fs.UsedBytes())
 	for i := 1; i < 4; i++ { // queues of their own need files
@@ -238,10 +238,15 @@ func TestDispatchAllocatesNothing(t *testing.T) {
 			require.NoError(t, r.dispatchRun())
 		}
 		for cq := range r.table.(*queuetable.Table).Queues {
-			require.Equal(t, s.MaxOffset(cq.Topic, cq.QueueID), QueueOffset(cq.MaxOffset.Load()))
+			require.Equal(t, s.MaxOffset(cq.Topic, cq.QueueID), QueueOffset(cq.Mark().MaxOffset))
 		}
 	})
 }
+
+// deafFlusher does not hear of puts.
+type deafFlusher struct{ commitlog.Flusher }
+
+func (deafFlusher) Appended() {}
 
 // Retention and POP flush the log themselves, and may do so before the group commit has seen a put.
 func TestReputFollowsAFlushByOthers(t *testing.T) {
@@ -249,14 +254,14 @@ func TestReputFollowsAFlushByOthers(t *testing.T) {
 		o := testOptions(vfs.NewMem(), "/store")
 		o.FlushDiskType = SyncFlush
 		s := openStore(t, o)
-		dirty := &s.cl.Flusher.(*commitlog.GroupCommitService).Dirty
+		flusher := s.cl.Flusher
 		synctest.Wait()
-		dirty.Idle.Store(false) // delays the wake-up
+		s.cl.Flusher = deafFlusher{flusher} // delays the wake-up
 		require.Equal(t, PutOK, s.Append(testMessage("Topic", 0, "x")).Status)
 		synctest.Wait()
 		require.NoError(t, s.cl.Files.Flush(0))
-		dirty.Idle.Store(true)
-		dirty.Raise()
+		s.cl.Flusher = flusher
+		flusher.Appended()
 		synctest.Wait()
 		require.EqualValues(t, 1, s.MaxOffset("Topic", 0))
 	})
@@ -281,7 +286,7 @@ func TestFollowerDoesNotDispatchInTheCaller(t *testing.T) {
 		var turn Turn // leaves the dispatch asleep
 		turn.Reset(s)
 		require.Equal(t, PutOK, turn.Append(testMessage(codec.StateTopic, 0, "m")).Status)
-		s.cl.Following.Store(true)
+		s.cl.Follow()
 		if s.Dispatch(); !t.Failed() {
 			<-heard
 		}

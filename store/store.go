@@ -285,7 +285,7 @@ func (s *MessageStore) TransientStorePoolDeficient() bool { return s.cl.Alloc.De
 
 // WriterPageFaults is how many pages a put touched before they were populated ahead of it, since Start. Each is a page
 // fault under the put lock; it stays 0 while the helper keeps up.
-func (s *MessageStore) WriterPageFaults() int64 { return s.cl.WriterFaults.Load() }
+func (s *MessageStore) WriterPageFaults() int64 { return s.cl.WriterFaults() }
 
 // DispatchBehindBytes is how much of the log has no queue entries yet.
 func (s *MessageStore) DispatchBehindBytes() int64 { return s.reput.behind() }

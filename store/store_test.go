@@ -47,7 +47,7 @@ func closeStore(t *testing.T, s *MessageStore) {
 	t.Helper()
 	require.NoError(t, s.Close())
 	require.Eventually(t, func() bool {
-		return s.cl.Files.Live.Load() == 0
+		return s.cl.Files.Mappings() == 0
 	}, testutil.Wait, testutil.Tick, "a mapping was not released")
 }
 
@@ -76,7 +76,7 @@ func bodies(t *testing.T, s *MessageStore, topic string, queueID int32) []string
 		return nil
 	}
 	var out []string
-	for q := cq.MinOffset.Load(); q < cq.MaxOffset.Load(); q++ {
+	for q := cq.Mark().MinOffset; q < cq.Mark().MaxOffset; q++ {
 		e, ok := cq.Entry(q)
 		require.True(t, ok)
 		b, mf, ok := s.cl.Slice(PhyOffset(e.PhyOffset), int(e.Size))

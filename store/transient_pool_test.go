@@ -138,7 +138,7 @@ func TestPoolFilesHaveNothingStale(t *testing.T) {
 func mustLoad(t *testing.T, o Options) *mapped.FileQueue {
 	t.Helper()
 	o.EnsureDefaults()
-	q := mapped.NewFileQueue(o.settings(), path.Join(o.RootDir, "commitlog"), o.MappedFileSizeCommitLog, true)
+	q := mapped.NewFileQueue(o.settings(), path.Join(o.RootDir, "commitlog"), o.MappedFileSizeCommitLog)
 	_, err := q.Load()
 	require.NoError(t, err)
 	return q

@@ -71,9 +71,7 @@ func (s *MessageStore) DropLog(keep bool) error {
 // beginCut withdraws the promise that the log is durable behind p, or a crash during the cut would look like a loss.
 // Checks and repairs under way are void.
 func (s *MessageStore) beginCut(p PhyOffset) error {
-	s.queues.Lock()
-	s.voidChecks(p)
-	s.queues.Unlock()
+	s.queues.Exclusive(func() { s.voidChecks(p) })
 	if p <= s.cl.MinOffset() {
 		p = checkpoint.LogDropped
 	}
@@ -83,9 +81,9 @@ func (s *MessageStore) beginCut(p PhyOffset) error {
 // voidChecks is called under writeMu before and after the log is cut at p.
 func (s *MessageStore) voidChecks(p PhyOffset) {
 	s.repairs.Forget(base.Range{From: int64(p), To: math.MaxInt64})
-	s.cl.Cuts.Add(1)
+	s.cl.CountCut()
 	s.noteCut(p)
-	s.queues.Version().Add(1)
+	s.queues.Invalidate()
 }
 
 // cutLog makes p the end of everything; -1 is an empty store. before is the store time of the record before p, ms.
@@ -93,17 +91,16 @@ func (s *MessageStore) voidChecks(p PhyOffset) {
 // Everybody who works behind the log is held at the place where he takes the next record: the dispatch by its lock, the
 // flusher by flushMu, the index by a note that it reads before its next batch. Order of locks: reput.mu, writeMu, putLock,
 // flushMu, commitMu, mu.
-func (s *MessageStore) cutLog(p PhyOffset, before int64) error {
+func (s *MessageStore) cutLog(p PhyOffset, before int64) (err error) {
 	s.reput.mu.Lock()
 	defer s.reput.mu.Unlock()
-	s.queues.Lock()
-	err := s.queues.Cut(p)
-	if err == nil {
-		err = s.cl.CutFiles(max(p, 0), p < 0)
-	}
-	s.reput.cut(max(p, 0))
-	s.voidChecks(max(p, 0))
-	s.queues.Unlock()
+	s.queues.Exclusive(func() {
+		if err = s.queues.Cut(p); err == nil {
+			err = s.cl.CutFiles(max(p, 0), p < 0)
+		}
+		s.reput.cut(max(p, 0))
+		s.voidChecks(max(p, 0))
+	})
 	s.index.Cut(max(p, 0))
 	s.checkpoint.Cut(before)
 	return errors.Join(err, s.queues.SaveMarks(), s.checkpoint.Flush(), s.checkpoint.Log.Limit(math.MaxInt64))

@@ -147,10 +147,10 @@ func New(o Options, local Local) *Archive {
 func (a *Archive) compacts() bool { return a.o.KeyTableBytes > 0 }
 
 // guest tells that the bucket belongs to a master, whose segments this broker must neither hide nor delete.
-func (a *Archive) guest() bool { return !a.compacts() && a.local.CommitLog.Following.Load() }
+func (a *Archive) guest() bool { return !a.compacts() && a.local.CommitLog.Following() }
 
 func (a *Archive) position(offset int64) logPosition {
-	return logPosition{offset, a.local.CommitLog.Cuts.Load()}
+	return logPosition{offset, a.local.CommitLog.Cuts()}
 }
 
 // within returns a context that ends after d, or with the archive.

@@ -13,15 +13,18 @@ import (
 // The order that must hold: the writer publishes its work, then looks at idle; the service sets idle, then looks for
 // work. Both are sequentially consistent, so at least one of them sees the other.
 type Signal struct {
-	Idle   atomic.Bool
+	idle   atomic.Bool
 	wakeup chan struct{}
 }
 
 func NewSignal() Signal { return Signal{wakeup: make(chan struct{}, 1)} }
 
+// Idle reports whether the service needs Raise to see new work.
+func (d *Signal) Idle() bool { return d.idle.Load() }
+
 // Raise is called after work was published.
 func (d *Signal) Raise() {
-	if d.Idle.Load() && d.Idle.CompareAndSwap(true, false) {
+	if d.idle.Load() && d.idle.CompareAndSwap(true, false) {
 		Notify(d.wakeup)
 	}
 }
@@ -29,15 +32,15 @@ func (d *Signal) Raise() {
 // Await returns true as soon as there is work, false when stop is closed and there is none.
 func (d *Signal) Await(work func() bool, stop <-chan struct{}) bool {
 	for {
-		d.Idle.Store(true)
+		d.idle.Store(true)
 		if work() {
-			d.Idle.Store(false)
+			d.idle.Store(false)
 			return true
 		}
 		select {
 		case <-d.wakeup:
 		case <-stop:
-			d.Idle.Store(false)
+			d.idle.Store(false)
 			return work()
 		}
 	}

@@ -30,14 +30,14 @@ const (
 // the disk, and two offsets.
 //
 //	offset  int64
-//	0       PhysicMsgTimestamp   last record of the CommitLog that is flushed
-//	8       LogicsMsgTimestamp   last record whose ConsumeQueue entry is flushed
-//	16      IndexMsgTimestamp    last record of the last full IndexFile that is flushed
-//	24      MasterFlushedOffset
-//	32      ConfirmPhyOffset     up to where consumers were shown the log (Options.ConfirmedOnly), else the last record
+//	0       physicMsgTimestamp   last record of the CommitLog that is flushed
+//	8       logicsMsgTimestamp   last record whose ConsumeQueue entry is flushed
+//	16      indexMsgTimestamp    last record of the last full IndexFile that is flushed
+//	24      masterFlushedOffset
+//	32      confirmPhyOffset     up to where consumers were shown the log (Options.ConfirmedOnly), else the last record
 //	40…     zeros up to 4096
 //
-// Java moves LogicsMsgTimestamp with every entry and writes it every second, flushed or not; ours moves when the queues
+// Java moves logicsMsgTimestamp with every entry and writes it every second, flushed or not; ours moves when the queues
 // have been flushed, so abnormal recovery never starts behind an entry that was lost.
 //
 // The 40 bytes are in one sector, which a disk writes whole, and are rewritten in place followed by fdatasync: a rename
@@ -48,12 +48,12 @@ type Store struct {
 	Signal base.Signal
 	Log    Log // flushed with this file
 
-	PhysicMsgTimestamp  atomic.Int64
-	LogicsMsgTimestamp  atomic.Int64
-	IndexMsgTimestamp   atomic.Int64
-	MasterFlushedOffset atomic.Int64
-	ConfirmPhyOffset    atomic.Int64
-	// Shown is what ConfirmPhyOffset is at any time, nil where it does not move. Set before the services start.
+	physicMsgTimestamp  atomic.Int64
+	logicsMsgTimestamp  atomic.Int64
+	indexMsgTimestamp   atomic.Int64
+	masterFlushedOffset atomic.Int64
+	confirmPhyOffset    atomic.Int64
+	// Shown is what confirmPhyOffset is at any time, nil where it does not move. Set before the services start.
 	Shown func() codec.PhyOffset
 
 	mu      sync.Mutex
@@ -65,17 +65,54 @@ func NewStore(fs vfs.FS, rootDir string) *Store {
 	return &Store{fs: fs, path: path.Join(rootDir, StoreFile), Signal: base.NewSignal()}
 }
 
+func (c *Store) LogTime() int64       { return c.physicMsgTimestamp.Load() }
+func (c *Store) QueuesTime() int64    { return c.logicsMsgTimestamp.Load() }
+func (c *Store) IndexTime() int64     { return c.indexMsgTimestamp.Load() }
+func (c *Store) MasterFlushed() int64 { return c.masterFlushedOffset.Load() }
+func (c *Store) Confirmed() int64     { return c.confirmPhyOffset.Load() }
+
 // FlushedLog notes that the log is durable up to a store time.
 func (c *Store) FlushedLog(timestamp int64) {
-	if timestamp > c.PhysicMsgTimestamp.Load() {
-		c.PhysicMsgTimestamp.Store(timestamp)
+	if timestamp > c.physicMsgTimestamp.Load() {
+		c.physicMsgTimestamp.Store(timestamp)
 		c.Signal.Raise()
 	}
 }
 
-func (c *Store) Fields() [5]*atomic.Int64 {
-	return [5]*atomic.Int64{&c.PhysicMsgTimestamp, &c.LogicsMsgTimestamp, &c.IndexMsgTimestamp,
-		&c.MasterFlushedOffset, &c.ConfirmPhyOffset}
+// FlushedQueues does the same for the queues. The caller calls Flush.
+func (c *Store) FlushedQueues(timestamp int64) {
+	if timestamp > c.logicsMsgTimestamp.Load() {
+		c.logicsMsgTimestamp.Store(timestamp)
+	}
+}
+
+// FlushedIndex durably notes the store time at which the last full index file ends.
+func (c *Store) FlushedIndex(timestamp int64) error {
+	c.indexMsgTimestamp.Store(timestamp)
+	return c.Flush()
+}
+
+// SetMasterFlushed has the Service write the offset.
+func (c *Store) SetMasterFlushed(p codec.PhyOffset) {
+	c.masterFlushedOffset.Store(int64(p))
+	c.Signal.Raise()
+}
+
+// Confirm sets the confirmed offset and reports whether it has moved back.
+func (c *Store) Confirm(p codec.PhyOffset) (back bool) {
+	return c.confirmPhyOffset.Swap(int64(p)) > int64(p)
+}
+
+// Adopt takes the values that another Store has loaded.
+func (c *Store) Adopt(loaded *Store) {
+	for i, field := range c.fields() {
+		field.Store(loaded.fields()[i].Load())
+	}
+}
+
+func (c *Store) fields() [5]*atomic.Int64 {
+	return [5]*atomic.Int64{&c.physicMsgTimestamp, &c.logicsMsgTimestamp, &c.indexMsgTimestamp,
+		&c.masterFlushedOffset, &c.confirmPhyOffset}
 }
 
 // Load reads the file. A missing or damaged one counts as zeros, which makes abnormal recovery start at the first file:
@@ -99,7 +136,7 @@ func (c *Store) Load(nowMillis int64) (damaged error, err error) {
 			return fmt.Errorf("store: %s holds the time %d at byte %d", c.path, values[i], 8*i), nil
 		}
 	}
-	for i, field := range c.Fields() {
+	for i, field := range c.fields() {
 		field.Store(values[i])
 	}
 	c.mu.Lock()
@@ -110,17 +147,17 @@ func (c *Store) Load(nowMillis int64) (damaged error, err error) {
 
 // MinTimestamp is the store time up to which log and queues are surely on the disk, 0 if unknown.
 func (c *Store) MinTimestamp() int64 {
-	return max(0, min(c.PhysicMsgTimestamp.Load(), c.LogicsMsgTimestamp.Load())-checkpointMargin)
+	return max(0, min(c.physicMsgTimestamp.Load(), c.logicsMsgTimestamp.Load())-checkpointMargin)
 }
 
 // MinTimestampIndex also takes the index into account.
 func (c *Store) MinTimestampIndex() int64 {
-	return min(c.MinTimestamp(), c.IndexMsgTimestamp.Load())
+	return min(c.MinTimestamp(), c.indexMsgTimestamp.Load())
 }
 
 // values is what a flush would write now.
 func (c *Store) values() (v [5]int64) {
-	for i, field := range c.Fields() {
+	for i, field := range c.fields() {
 		v[i] = field.Load()
 	}
 	if c.Shown != nil {
@@ -213,10 +250,7 @@ func (s *Service) Close() {
 
 // Cut forgets times after before, which is of the last record; 0 = unknown. Recovery would start too late otherwise.
 func (c *Store) Cut(before int64) {
-	for _, field := range []interface {
-		Load() int64
-		Store(int64)
-	}{&c.PhysicMsgTimestamp, &c.LogicsMsgTimestamp, &c.IndexMsgTimestamp} {
+	for _, field := range []*atomic.Int64{&c.physicMsgTimestamp, &c.logicsMsgTimestamp, &c.indexMsgTimestamp} {
 		if field.Load() > before {
 			field.Store(before)
 		}

@@ -16,7 +16,7 @@ func TestCheckpointRoundTrip(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, damaged)
 	require.Zero(t, c.MinTimestamp())
-	for i, field := range c.Fields() {
+	for i, field := range c.fields() {
 		field.Store(int64(10_000 + i))
 	}
 	require.True(t, c.dirty())
@@ -28,16 +28,16 @@ func TestCheckpointRoundTrip(t *testing.T) {
 	for i := range 5 {
 		require.EqualValues(t, 10_000+i, binary.BigEndian.Uint64(data[8*i:]))
 	}
-	c.PhysicMsgTimestamp.Store(20_000)
+	c.physicMsgTimestamp.Store(20_000)
 	require.NoError(t, c.Flush())
 
 	c = NewStore(fs, "/")
 	damaged, err = c.Load(20_000)
 	require.NoError(t, err)
 	require.NoError(t, damaged)
-	require.EqualValues(t, 20_000, c.PhysicMsgTimestamp.Load())
+	require.EqualValues(t, 20_000, c.physicMsgTimestamp.Load())
 	require.EqualValues(t, 10_001-3000, c.MinTimestamp())
-	c.IndexMsgTimestamp.Store(5)
+	c.indexMsgTimestamp.Store(5)
 	require.EqualValues(t, 5, c.MinTimestampIndex())
 }
 

@@ -37,8 +37,8 @@ type AllocateMappedFileService struct {
 	o     *base.Settings
 	pool  *mapped.TransientStorePool // nil without; set before start
 
-	// Ready is the spare file, for CanAppend without a lock.
-	Ready atomic.Pointer[mapped.File]
+	// ready is the spare file, for CanAppend without a lock.
+	ready atomic.Pointer[mapped.File]
 
 	mu      sync.Mutex
 	wanted  int64 // start of the file to make, -1 = none
@@ -67,9 +67,11 @@ func (s *AllocateMappedFileService) start(last *mapped.File) {
 	go s.run()
 }
 
+func (s *AllocateMappedFileService) Ready() *mapped.File { return s.ready.Load() }
+
 // request asks for the file that starts at from; it does nothing when that one is there or being made.
 func (s *AllocateMappedFileService) request(from int64) {
-	if mf := s.Ready.Load(); mf != nil && mf.FileFrom == from {
+	if mf := s.ready.Load(); mf != nil && mf.FileFrom == from {
 		return
 	}
 	s.mu.Lock()
@@ -82,11 +84,11 @@ func (s *AllocateMappedFileService) request(from int64) {
 func (s *AllocateMappedFileService) take(from int64) *mapped.File {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	mf := s.Ready.Load()
+	mf := s.ready.Load()
 	if mf == nil || mf.FileFrom != from {
 		return nil
 	}
-	s.Ready.Store(nil)
+	s.ready.Store(nil)
 	s.taken = from
 	return mf
 }
@@ -95,11 +97,11 @@ func (s *AllocateMappedFileService) take(from int64) *mapped.File {
 func (s *AllocateMappedFileService) takeUnusedSpare(from int64) (spare *mapped.File, needed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	spare = s.Ready.Load()
+	spare = s.ready.Load()
 	if from <= s.taken || spare != nil && spare.FileFrom == from {
 		return nil, false
 	}
-	s.Ready.Store(nil)
+	s.ready.Store(nil)
 	return spare, true
 }
 
@@ -113,7 +115,7 @@ func (s *AllocateMappedFileService) wait(from int64) error {
 		changed, err, closed, taken := s.changed, s.err, s.closed, s.taken
 		recent := s.clock.Now().Sub(s.triedAt) < allocateRetryInterval
 		s.mu.Unlock()
-		mf := s.Ready.Load()
+		mf := s.ready.Load()
 		switch {
 		case from <= taken || mf != nil && mf.FileFrom == from:
 			return nil
@@ -145,7 +147,7 @@ func (s *AllocateMappedFileService) run() {
 			s.make(from)
 		}
 	}
-	if mf := s.Ready.Swap(nil); mf != nil {
+	if mf := s.ready.Swap(nil); mf != nil {
 		s.discard(mf)
 	}
 	s.announce(base.ErrClosed)
@@ -164,7 +166,7 @@ func (s *AllocateMappedFileService) make(from int64) {
 	mf, err := s.create(from)
 	warm := err == nil && s.o.Live().WarmMapedFileEnable && mf.Acquire()
 	if err == nil {
-		s.Ready.Store(mf)
+		s.ready.Store(mf)
 	}
 	s.announce(err)
 	if warm {

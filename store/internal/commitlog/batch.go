@@ -2,7 +2,6 @@ package commitlog
 
 import (
 	"fmt"
-	"sync/atomic"
 
 	"skylark/codec"
 	"skylark/internal/clock"
@@ -23,7 +22,7 @@ type BatchItem struct {
 	QueueID    int32
 	Seal       bool // it ends in a placeholder for its checksum
 	Topic      string
-	Next       *atomic.Int64 // of the queue; nil: it gets no place in one
+	Next       *Counter // of the queue; nil: it gets no place in one
 
 	// Where it went, or why it did not.
 	PhyOffset      codec.PhyOffset
@@ -37,17 +36,17 @@ type BatchItem struct {
 func (cl *Log) PutBatch(b *Batch, first int) (at Placed, n int, err error) {
 	since := int64(0)
 	for {
-		if !cl.PutLock.TryLock() {
+		if !cl.putLock.TryLock() {
 			if cl.Busy() {
 				return Placed{}, 0, ErrLogBusy
 			}
 			if since == 0 {
 				since = clock.Steady(cl.Settings.Clock)
 			}
-			cl.PutLock.Lock()
+			cl.putLock.Lock()
 		}
 		at, n, roll, err := cl.placeBatch(b, first)
-		cl.PutLock.Unlock()
+		cl.putLock.Unlock()
 		if roll == nil {
 			if since != 0 {
 				at.SinceMillis, at.Waited = since, true
@@ -71,7 +70,7 @@ func (cl *Log) placeBatch(b *Batch, first int) (at Placed, n int, roll *rollNeed
 	if err := cl.flags.Refusal(base.FlagsUnderLock); err != nil {
 		return Placed{}, 0, nil, err
 	}
-	if b.Epoch != cl.Epoch.Load() {
+	if b.Epoch != cl.epoch.Load() {
 		return Placed{}, 0, nil, ErrStaleQueue
 	}
 	items := b.Items[first:]
@@ -80,10 +79,10 @@ func (cl *Log) placeBatch(b *Batch, first int) (at Placed, n int, roll *rollNeed
 	if mf == nil {
 		return Placed{}, 0, roll, err
 	}
-	cl.LastTimestamp = max(cl.Settings.Clock.Millis(), cl.LastTimestamp)
-	pos := mf.WrotePosition.Load()
+	cl.lastTimestamp = max(cl.Settings.Clock.Millis(), cl.lastTimestamp)
+	pos := mf.WrotePosition()
 	origin := codec.PhyOffset(mf.FileFrom+pos) - codec.PhyOffset(start) // phyOffset of buf[0]
-	at = Placed{PhyOffset: origin + codec.PhyOffset(start), StoreTimestamp: cl.LastTimestamp, SinceMillis: now,
+	at = Placed{PhyOffset: origin + codec.PhyOffset(start), StoreTimestamp: cl.lastTimestamp, SinceMillis: now,
 		lockedMillis: now}
 	rest := mf.Size - pos - codec.BlankRecordBytes + int64(start) // where in buf the file ends
 	for n = 0; n < len(items) && int64(items[n].End) <= rest; n++ {
@@ -91,7 +90,7 @@ func (cl *Log) placeBatch(b *Batch, first int) (at Placed, n int, roll *rollNeed
 		it.PhyOffset, it.StoreTimestamp = origin+codec.PhyOffset(it.Start), at.StoreTimestamp
 		if it.Next != nil {
 			it.QueueOffset = codec.QueueOffset(it.Next.Load())
-			it.Next.Store(int64(it.QueueOffset) + 1)
+			it.Next.Set(int64(it.QueueOffset) + 1)
 		}
 		codec.PatchRecord(b.Buf[it.Start:it.End], it.QueueOffset, it.PhyOffset, it.StoreTimestamp)
 		if it.Seal {

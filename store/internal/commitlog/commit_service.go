@@ -72,14 +72,14 @@ func (s *commitRealTimeService) run() {
 	defer close(s.done)
 	for s.step() {
 	}
-	if !s.failed && s.files.CommittedWhere.Load() < s.files.WroteEnd() {
+	if !s.failed && s.files.CommittedWhere() < s.files.WroteEnd() {
 		s.commit()
 	}
 }
 
 // step commits, or waits for a reason to; false at the stop.
 func (s *commitRealTimeService) step() bool {
-	where, wrote := s.files.CommittedWhere.Load(), s.files.WroteEnd()
+	where, wrote := s.files.CommittedWhere(), s.files.WroteEnd()
 	switch rest := s.last.Add(s.o.Live().CommitCommitLogThoroughInterval).Sub(s.o.Clock.Now()); {
 	case s.failed:
 		s.urgent.Store(false)
@@ -99,7 +99,7 @@ func (s *commitRealTimeService) step() bool {
 	if s.o.Live().CommitCommitLogLeastPages <= 0 {
 		return true
 	}
-	where = s.files.CommittedWhere.Load()
+	where = s.files.CommittedWhere()
 	return s.sleep(where, where+mapped.CommitPieceBytes, CommitGatherTime)
 }
 
@@ -143,8 +143,8 @@ func (s *commitRealTimeService) sleep(where, end int64, limit time.Duration) boo
 	defer s.wakeAt.Store(math.MaxInt64)
 	for {
 		s.wakeAt.Store(end) // each time: a put that saw an earlier mark may have taken this one away
-		if s.files.WroteEnd() >= end || s.urgent.Load() && s.files.CommittedWhere.Load() < s.files.WroteEnd() ||
-			s.files.CommittedWhere.Load() < where {
+		if s.files.WroteEnd() >= end || s.urgent.Load() && s.files.CommittedWhere() < s.files.WroteEnd() ||
+			s.files.CommittedWhere() < where {
 			return true
 		}
 		select {

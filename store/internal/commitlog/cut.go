@@ -28,7 +28,7 @@ func (cl *Log) RecordStart(p codec.PhyOffset) (start codec.PhyOffset, before int
 		return 0, 0, fmt.Errorf("store: no commit log file holds %d", p)
 	}
 	defer mf.Release()
-	data, wrote := mf.Data(), mf.WrotePosition.Load()
+	data, wrote := mf.Data(), mf.WrotePosition()
 	for pos := int64(0); ; {
 		at := codec.PhyOffset(mf.FileFrom + pos)
 		if wrote-pos < codec.BlankRecordBytes {
@@ -57,7 +57,7 @@ func (cl *Log) KeepCut(p codec.PhyOffset) error {
 	for i := len(files) - 1; i >= 0; i-- { // the last first: what a crash leaves has no hole
 		mf := files[i]
 		pos := max(int64(p)-mf.FileFrom, 0)
-		n := mf.WrotePosition.Load() - pos
+		n := mf.WrotePosition() - pos
 		if n <= 0 {
 			continue
 		}
@@ -94,52 +94,33 @@ func (cl *Log) copyTail(mf *mapped.File, pos, n int64, name string) error {
 // CutFiles makes p the end of the files of the log and of those who write them; all: no file stays.
 func (cl *Log) CutFiles(p codec.PhyOffset, all bool) error {
 	q := cl.Files
-	cl.PutLock.Lock()
-	defer cl.PutLock.Unlock()
-	q.FlushMu.Lock()
-	defer q.FlushMu.Unlock()
-	q.CommitMu.Lock()
-	defer q.CommitMu.Unlock()
-	cl.active.Store(nil)
-	err := q.ReplaceEnd(int64(p), all)
-	last := q.Last()
-	cl.active.Store(last)
-	cl.Alloc.rewind(last)
-	cl.tail.next = p
-	cl.confirmLimit.Store(int64(p))
-	if cl.ConfirmTo.Load() != math.MaxInt64 {
-		cl.boundConfirmed(p)
-	}
-	cl.wasCut()
-	return err
+	cl.putLock.Lock()
+	defer cl.putLock.Unlock()
+	return q.StopFlushes(func() error {
+		cl.active.Store(nil)
+		err := q.ReplaceEnd(int64(p), all)
+		last := q.Last()
+		cl.active.Store(last)
+		cl.Alloc.rewind(last)
+		cl.tail.next = p
+		cl.confirmLimit.Store(int64(p))
+		if cl.confirmTo.Load() != math.MaxInt64 {
+			cl.boundConfirmed(p)
+		}
+		cl.wasCut()
+		return err
+	})
 }
 
 // CutInPlace takes back the last bytes of the last file, which are committed and were shown to nobody.
 func (cl *Log) CutInPlace(end codec.PhyOffset) error {
-	q := cl.Files
-	mf := q.Last()
-	cl.PutLock.Lock()
-	defer cl.PutLock.Unlock()
-	q.FlushMu.Lock()
-	defer q.FlushMu.Unlock()
-	q.CommitMu.Lock()
-	defer q.CommitMu.Unlock()
-	pos, wrote := int64(end)-mf.FileFrom, mf.WrotePosition.Load()
-	cl.Settings.Log.Info("what there is of the last record is cut", "phyOffset", end, "bytes", wrote-pos)
-	mf.WrotePosition.Store(pos)
-	mf.FlushedPosition.Store(min(pos, mf.FlushedPosition.Load()))
-	q.FlushedWhere.Store(min(int64(end), q.FlushedWhere.Load()))
-	q.CommittedWhere.Store(int64(end)) // also of a file without a buffer: it had committed all of it
-	cl.wasCut()
-	if mf.Buffered {
-		mf.CommittedPosition.Store(pos)
-		if _, err := mf.Out.WriteAt(make([]byte, wrote-pos), pos); err != nil {
-			return fmt.Errorf("store: clear %s from %d: %w", mf.Path, pos, err)
-		}
-		return nil
-	}
-	return mf.Zero(pos, wrote)
+	cl.putLock.Lock()
+	defer cl.putLock.Unlock()
+	return cl.Files.StopFlushes(func() error { return cl.Files.CutLast(int64(end), cl.wasCut) })
 }
+
+// CountCut changes Cuts. It is called before and after a cut, so that a reader that overlaps it notices.
+func (cl *Log) CountCut() { cl.cuts.Add(1) }
 
 // wasCut tells the commit service that the log ends earlier now.
 func (cl *Log) wasCut() {

@@ -38,7 +38,7 @@ func (s *FlushRealTimeService) Appended() { s.Dirty.Raise() }
 func (s *FlushRealTimeService) Durable(codec.PhyOffset, time.Duration, FlushWaiter) bool { return true }
 
 func (s *FlushRealTimeService) work() bool {
-	return !s.failed && s.files.FlushedWhere.Load() < s.files.MaxOffset()
+	return !s.failed && s.files.FlushedWhere() < s.files.MaxOffset()
 }
 
 func (s *FlushRealTimeService) run() {
@@ -84,7 +84,7 @@ func flushLog(q *mapped.FileQueue, leastPages int, c *checkpoint.Store) error {
 		return err
 	}
 	if leastPages == 0 {
-		c.FlushedLog(q.StoreTimestamp.Load())
+		c.FlushedLog(q.FlushedTime())
 	}
 	return nil
 }

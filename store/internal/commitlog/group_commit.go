@@ -71,7 +71,7 @@ func newGroupCommitService(q *mapped.FileQueue, o *base.Settings, c *checkpoint.
 }
 
 func (s *GroupCommitService) start() {
-	s.announced.Store(s.files.FlushedWhere.Load())
+	s.announced.Store(s.files.FlushedWhere())
 	go s.run()
 }
 
@@ -81,7 +81,7 @@ func (s *GroupCommitService) Appended() { s.Dirty.Raise() }
 // Durable queues done unless everything before end is flushed. When the queue is full, or the service stopped, done is
 // called before durable returns.
 func (s *GroupCommitService) Durable(end codec.PhyOffset, timeout time.Duration, done FlushWaiter) bool {
-	if s.files.FlushedWhere.Load() >= int64(end) {
+	if s.files.FlushedWhere() >= int64(end) {
 		return true
 	}
 	if timeout <= 0 {
@@ -156,7 +156,7 @@ func (s *GroupCommitService) work() bool {
 	s.mu.Lock()
 	queued := len(s.waiting) > 0
 	s.mu.Unlock()
-	flushed := s.files.FlushedWhere.Load()
+	flushed := s.files.FlushedWhere()
 	return queued || flushed != s.announced.Load() ||
 		!s.broken.Load() && min(flushed, s.files.MaxOffset()) < s.files.WroteEnd()
 }
@@ -179,7 +179,7 @@ func (s *GroupCommitService) commit() {
 			s.fail(err)
 		}
 	}
-	where := s.files.FlushedWhere.Load()
+	where := s.files.FlushedWhere()
 	for i := range s.inFlight {
 		s.answer(i, where)
 	}

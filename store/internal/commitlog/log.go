@@ -46,25 +46,25 @@ type Log struct {
 	Populate *PopulateAheadService
 	Flusher  Flusher
 	Pool     *mapped.TransientStorePool // nil without
-	// WriterFaults counts the pages that the writer touched before the PopulateAheadService did.
-	WriterFaults atomic.Int64
+	// writerFaults counts the pages that the writer touched before the PopulateAheadService did.
+	writerFaults atomic.Int64
 
 	active atomic.Pointer[mapped.File] // the file being written, nil before the first put
 
-	PutLock       sync.Mutex
-	LastTimestamp int64 // store timestamp of the last record, ms; guarded by PutLock
-	// Epoch counts the calls of stopPuts: a queue found in an earlier one may be gone.
-	Epoch atomic.Uint64
-	// Cuts counts how often a slave's log was cut.
-	Cuts atomic.Uint64
-	// Following tells that the log is a copy of a master's (see MessageStore.Follow).
-	Following atomic.Bool
-	// Bulk tells that a slave's log is written with system calls (see copyPace).
-	Bulk atomic.Bool
-	// confirmLimit bounds what consumers of a slave are shown to whole records, ConfirmTo what anybody's are (ConfirmTo);
+	putLock       sync.Mutex
+	lastTimestamp int64 // store timestamp of the last record, ms; guarded by putLock
+	// epoch counts the calls of StopPuts: a queue found in an earlier one may be gone.
+	epoch atomic.Uint64
+	// cuts counts how often a slave's log was cut.
+	cuts atomic.Uint64
+	// following tells that the log is a copy of a master's (see MessageStore.Follow).
+	following atomic.Bool
+	// bulk tells that a slave's log is written with system calls (see copyPace).
+	bulk atomic.Bool
+	// confirmLimit bounds what consumers of a slave are shown to whole records, confirmTo what anybody's are (ConfirmTo);
 	// MaxInt64 without a bound.
-	confirmLimit, ConfirmTo atomic.Int64
-	// lockedAt is when PutLock was taken, by clock.Steady; 0 while it is free (Java beginTimeInLock).
+	confirmLimit, confirmTo atomic.Int64
+	// lockedAt is when putLock was taken, by clock.Steady; 0 while it is free (Java beginTimeInLock).
 	lockedAt atomic.Int64
 
 	// The state of a slave's log, owned by whoever appends to it.
@@ -100,7 +100,7 @@ type rollNeeded struct{ from int64 }
 func New(o *base.Settings, flags *base.Flags, checkpoint *checkpoint.Store, fail func(error)) *Log {
 	cl := &Log{Settings: o, flags: flags, fail: fail}
 	cl.confirmLimit.Store(math.MaxInt64)
-	cl.ConfirmTo.Store(math.MaxInt64)
+	cl.confirmTo.Store(math.MaxInt64)
 	cl.Files = mapped.NewFileQueue(o, o.CommitLogDir, o.MappedFileSizeCommitLog)
 	cl.Files.Boundary = cl.RecordBoundary
 	cl.Files.Flushed = func(where, boundary int64) error {
@@ -111,7 +111,7 @@ func New(o *base.Settings, flags *base.Flags, checkpoint *checkpoint.Store, fail
 		return checkpoint.Log.Flushed(where, boundary)
 	}
 	cl.Alloc = newAllocateMappedFileService(cl.Files, o)
-	cl.Populate = newPopulateAheadService(cl.Alloc, &cl.active, &cl.Following, &cl.Bulk, o)
+	cl.Populate = newPopulateAheadService(cl.Alloc, &cl.active, &cl.following, &cl.bulk, o)
 	flush := func() *FlushRealTimeService { return newFlushRealTimeService(cl.Files, o, checkpoint, fail) }
 	switch {
 	case o.SyncFlush:
@@ -123,6 +123,11 @@ func New(o *base.Settings, flags *base.Flags, checkpoint *checkpoint.Store, fail
 	}
 	return cl
 }
+
+func (cl *Log) Epoch() uint64       { return cl.epoch.Load() }
+func (cl *Log) Cuts() uint64        { return cl.cuts.Load() }
+func (cl *Log) Following() bool     { return cl.following.Load() }
+func (cl *Log) WriterFaults() int64 { return cl.writerFaults.Load() }
 
 // UsePool makes the write buffers, before start. Recovery is over.
 func (cl *Log) UsePool() error {
@@ -148,7 +153,7 @@ func (cl *Log) Start() {
 			cl.Settings.Log.Warn("the rest of the last commit log file has no room on the disk", "file", last.Path, "err", err)
 		} else {
 			// First: blocks that an earlier run has written ahead are read, with read-ahead.
-			mapped.PrepareAhead(last, min(last.WrotePosition.Load()+mapped.PopulateChunk, last.Size), 0, cl.Settings)
+			mapped.PrepareAhead(last, min(last.WrotePosition()+mapped.PopulateChunk, last.Size), 0, cl.Settings)
 			last.StartZeros(cl.Settings)
 		}
 	}
@@ -162,9 +167,9 @@ func (cl *Log) ready(mf *mapped.File) error { return mf.Reserve(mf.Size) }
 
 // Close stops the services; what was written is flushed unless a flush failed before. Appends are refused by now.
 func (cl *Log) Close() {
-	cl.PutLock.Lock() // the last put is out
+	cl.putLock.Lock() // the last put is out
 	cl.active.Store(nil)
-	cl.PutLock.Unlock()
+	cl.putLock.Unlock()
 	cl.Populate.close()
 	cl.Alloc.close()
 	cl.Flusher.close()
@@ -186,23 +191,23 @@ type Placed struct {
 // ErrLogBusy, ErrTooLongForFile, ErrStaleQueue (next was found before epoch changed), or whatever kept the next file from
 // being made, wrapped in ErrNoFile. A run with a numbering x can also be refused with ErrOffsetWidth. With
 // seal, each record ends in a placeholder for its checksum.
-func (cl *Log) Put(run []byte, next *atomic.Int64, epoch uint64, x *Numbering, seal bool) (Placed, error) {
+func (cl *Log) Put(run []byte, next *Counter, epoch uint64, x *Numbering, seal bool) (Placed, error) {
 	if int64(len(run))+codec.BlankRecordBytes > cl.Files.FileSize {
 		return Placed{}, ErrTooLongForFile
 	}
 	since := int64(0)
 	for {
-		if !cl.PutLock.TryLock() {
+		if !cl.putLock.TryLock() {
 			if cl.Busy() {
 				return Placed{}, ErrLogBusy
 			}
 			if since == 0 {
 				since = clock.Steady(cl.Settings.Clock)
 			}
-			cl.PutLock.Lock()
+			cl.putLock.Lock()
 		}
 		at, roll, err := cl.place(run, next, epoch, x, seal)
-		cl.PutLock.Unlock()
+		cl.putLock.Unlock()
 		if err != nil {
 			return Placed{}, err
 		}
@@ -223,7 +228,7 @@ func (cl *Log) Put(run []byte, next *atomic.Int64, epoch uint64, x *Numbering, s
 }
 
 // place is Put under the lock.
-func (cl *Log) place(run []byte, next *atomic.Int64, epoch uint64, x *Numbering,
+func (cl *Log) place(run []byte, next *Counter, epoch uint64, x *Numbering,
 	seal bool) (Placed, *rollNeeded, error) {
 	now := clock.Steady(cl.Settings.Clock)
 	cl.lockedAt.Store(now)
@@ -231,7 +236,7 @@ func (cl *Log) place(run []byte, next *atomic.Int64, epoch uint64, x *Numbering,
 	if err := cl.flags.Refusal(base.FlagsUnderLock); err != nil {
 		return Placed{}, nil, err
 	}
-	if epoch != cl.Epoch.Load() {
+	if epoch != cl.epoch.Load() {
 		return Placed{}, nil, ErrStaleQueue
 	}
 	if x != nil && !x.Fits() {
@@ -241,9 +246,9 @@ func (cl *Log) place(run []byte, next *atomic.Int64, epoch uint64, x *Numbering,
 	if mf == nil {
 		return Placed{}, roll, err
 	}
-	cl.LastTimestamp = max(cl.Settings.Clock.Millis(), cl.LastTimestamp)
-	pos := mf.WrotePosition.Load()
-	at := Placed{PhyOffset: codec.PhyOffset(mf.FileFrom + pos), StoreTimestamp: cl.LastTimestamp, SinceMillis: now,
+	cl.lastTimestamp = max(cl.Settings.Clock.Millis(), cl.lastTimestamp)
+	pos := mf.WrotePosition()
+	at := Placed{PhyOffset: codec.PhyOffset(mf.FileFrom + pos), StoreTimestamp: cl.lastTimestamp, SinceMillis: now,
 		lockedMillis: now}
 	step := codec.QueueOffset(0)
 	if next != nil {
@@ -266,7 +271,7 @@ func (cl *Log) place(run []byte, next *atomic.Int64, epoch uint64, x *Numbering,
 		return Placed{}, nil, err
 	}
 	if next != nil {
-		next.Store(int64(q))
+		next.Set(int64(q))
 	}
 	if x != nil {
 		x.placed()
@@ -277,15 +282,15 @@ func (cl *Log) place(run []byte, next *atomic.Int64, epoch uint64, x *Numbering,
 // write copies finished records to the end of the log, which is at pos of mf. The caller holds the put lock.
 func (cl *Log) write(mf *mapped.File, pos int64, run []byte, storeTimestamp int64) error {
 	end := pos + int64(len(run))
-	if populated := mf.Populated.Load(); end > populated {
-		cl.WriterFaults.Add(pagesTouched(max(pos, populated), end))
+	if populated := mf.Populated(); end > populated {
+		cl.writerFaults.Add(pagesTouched(max(pos, populated), end))
 		mf.Claim(end)
 	}
 	if err := cl.store(mf, pos, run); err != nil {
 		return err
 	}
-	mf.WrotePosition.Store(end)
-	mf.StoreTimestamp.Store(storeTimestamp)
+	mf.Publish(end)
+	mf.Stamp(storeTimestamp)
 	cl.Populate.passed(mf.FileFrom + end)
 	return nil
 }
@@ -303,18 +308,21 @@ func (cl *Log) store(mf *mapped.File, pos int64, b []byte) error {
 
 // LastStoreTime is the store time (ms) of the last record.
 func (cl *Log) LastStoreTime() int64 {
-	cl.PutLock.Lock()
-	defer cl.PutLock.Unlock()
-	return cl.LastTimestamp
+	cl.putLock.Lock()
+	defer cl.putLock.Unlock()
+	return cl.lastTimestamp
 }
+
+// ResumeTime makes millis the least store time of later records. No put is under way.
+func (cl *Log) ResumeTime(millis int64) { cl.lastTimestamp = millis }
 
 // StopPuts runs f, which takes queues away, while no message is between its queue and the log. A put that has found its
 // queue before looks again.
 func (cl *Log) StopPuts(f func()) {
-	cl.PutLock.Lock()
-	defer cl.PutLock.Unlock()
+	cl.putLock.Lock()
+	defer cl.putLock.Unlock()
 	f()
-	cl.Epoch.Add(1)
+	cl.epoch.Add(1)
 }
 
 // room is the file that takes need bytes and the blank behind them. When the active file has less, the rest of it
@@ -333,7 +341,7 @@ func (cl *Log) room(need int64) (mf *mapped.File, roll *rollNeeded, err error) {
 			return nil, nil, fmt.Errorf("%w: %w", ErrNoFile, err)
 		}
 	}
-	pos := mf.WrotePosition.Load()
+	pos := mf.WrotePosition()
 	rest := mf.Size - pos
 	if need+codec.BlankRecordBytes <= rest {
 		return mf, nil, nil
@@ -360,7 +368,7 @@ func (cl *Log) room(need int64) (mf *mapped.File, roll *rollNeeded, err error) {
 // begin makes a new file the active one.
 func (cl *Log) begin(next *mapped.File) *mapped.File {
 	if left := cl.active.Load(); left != nil {
-		cl.unlockLater(left)
+		left.UnpinAfter(unlockDelay, cl.Settings)
 	}
 	cl.Files.Add(next)
 	cl.active.Store(next)
@@ -372,12 +380,12 @@ func (cl *Log) begin(next *mapped.File) *mapped.File {
 func (cl *Log) CanAppend(sizeBytes int64) bool {
 	mf := cl.active.Load()
 	if mf != nil {
-		end := mf.WrotePosition.Load() + sizeBytes
+		end := mf.WrotePosition() + sizeBytes
 		if end+codec.BlankRecordBytes <= mf.Size {
 			return end <= mf.ReadyEnd()
 		}
 	}
-	next := cl.Alloc.Ready.Load()
+	next := cl.Alloc.Ready()
 	return next != nil && sizeBytes <= next.ReadyEnd()
 }
 
@@ -416,17 +424,20 @@ func (cl *Log) RecordBoundary() int64 {
 func (cl *Log) WroteEnd() codec.PhyOffset { return codec.PhyOffset(cl.Files.WroteEnd()) }
 
 // FlushedWhere is the end of what is durable.
-func (cl *Log) FlushedWhere() codec.PhyOffset { return codec.PhyOffset(cl.Files.FlushedWhere.Load()) }
+func (cl *Log) FlushedWhere() codec.PhyOffset { return codec.PhyOffset(cl.Files.FlushedWhere()) }
 
 // ConfirmOffset is how far messages may be shown to consumers (Java 5 getConfirmOffset): with SYNC_FLUSH only what a
 // power cut cannot take back; on a slave only whole records; with ConfirmTo only what that says.
 func (cl *Log) ConfirmOffset() codec.PhyOffset {
-	limit := codec.PhyOffset(min(cl.confirmLimit.Load(), cl.ConfirmTo.Load()))
+	limit := codec.PhyOffset(min(cl.confirmLimit.Load(), cl.confirmTo.Load()))
 	if cl.Settings.SyncFlush {
 		return min(limit, cl.FlushedWhere())
 	}
 	return min(limit, cl.MaxOffset())
 }
+
+// ConfirmTo bounds ConfirmOffset; math.MaxInt64 is no bound.
+func (cl *Log) ConfirmTo(p codec.PhyOffset) { cl.confirmTo.Store(int64(p)) }
 
 // CommitNow shows readers what is in write buffers. A failure is left to the service whose work this is: it will meet it.
 func (cl *Log) CommitNow() {
@@ -453,7 +464,7 @@ func (cl *Log) RemainToCommit() int64 {
 }
 
 func (cl *Log) RemainToFlush() int64 {
-	return max(0, cl.Files.MaxOffset()-cl.Files.FlushedWhere.Load())
+	return max(0, cl.Files.MaxOffset()-cl.Files.FlushedWhere())
 }
 
 // OnVisible has visible called when a flush or a commit shows consumers more, and committed after each commit that no

@@ -41,7 +41,7 @@ func benchmarkPut(b *testing.B, goroutines int, change func(o *base.Settings)) {
 	for range goroutines {
 		wg.Go(func() {
 			m := &codec.Message{Topic: "BenchTopic", Body: make([]byte, 1024), Properties: []byte("UNIQ_KEY\x010123456789ABCDEF\x02")}
-			var next atomic.Int64
+			var next Counter
 			var buf []byte
 			for left.Add(-1) >= 0 {
 				buf, _ = codec.AppendRecord(buf[:0], m)
@@ -61,7 +61,7 @@ func benchmarkPut(b *testing.B, goroutines int, change func(o *base.Settings)) {
 	wg.Wait()
 	b.StopTimer()
 	b.ReportMetric(float64((processCPU(b)-began).Nanoseconds())/float64(b.N), "cpu-ns/op")
-	b.ReportMetric(float64(tl.WriterFaults.Load())/float64(b.N), "faults/op")
+	b.ReportMetric(float64(tl.writerFaults.Load())/float64(b.N), "faults/op")
 	require.Nil(b, tl.failed.Load())
 	tl.stop(b)
 }

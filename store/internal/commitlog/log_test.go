@@ -46,7 +46,7 @@ func (tl *testLog) stop(t testing.TB) {
 	if tl.Pool != nil {
 		tl.Pool.Close()
 	}
-	require.Eventually(t, func() bool { return tl.Files.Live.Load() == 0 }, testutil.Wait, testutil.Tick)
+	require.Eventually(t, func() bool { return tl.Files.Mappings() == 0 }, testutil.Wait, testutil.Tick)
 }
 
 func testRecord(t testing.TB, topic string, body []byte) []byte {
@@ -61,7 +61,7 @@ func TestCommitLogPutRollsWithBlank(t *testing.T) {
 		t.Helper()
 		tl := newTestLog(t, fs, dir, nil)
 		rec := testRecord(t, "T", make([]byte, 10000))
-		var next atomic.Int64
+		var next Counter
 		perFile := (64<<10 - codec.BlankRecordBytes) / len(rec)
 		var last Placed
 		for i := range 2*perFile + 1 {
@@ -103,7 +103,7 @@ func TestCommitLogPutRollsWithBlank(t *testing.T) {
 func TestCommitLogConcurrentPuts(t *testing.T) {
 	tl := newTestLog(t, vfs.NewMem(), "/store", nil)
 	const writers, each = 4, 500
-	var nexts [writers]atomic.Int64
+	var nexts [writers]Counter
 	var wg sync.WaitGroup
 	for w := range writers {
 		wg.Go(func() {
@@ -138,7 +138,7 @@ func TestCommitLogCanAppend(t *testing.T) {
 	require.Eventually(t, func() bool { return tl.CanAppend(1000) }, testutil.Wait, testutil.Tick,
 		"the first file is made at the start")
 	require.False(t, tl.CanAppend(1<<20))
-	var next atomic.Int64
+	var next Counter
 	rec := testRecord(t, "T", make([]byte, 20000))
 	for range 10 {
 		require.Eventually(t, func() bool { return tl.CanAppend(int64(len(rec))) }, testutil.Wait, testutil.Tick)
@@ -152,7 +152,7 @@ func TestCommitLogDiskFull(t *testing.T) {
 	fs := vfs.NewMemWith(vfs.MemOptions{LimitBytes: 100 << 10})
 	tl := newTestLog(t, fs, "/store", nil)
 	rec := testRecord(t, "T", make([]byte, 30000))
-	var next atomic.Int64
+	var next Counter
 	for range 2 {
 		_, err := tl.Put(rec, &next, 0, nil, false)
 		require.NoError(t, err)
@@ -177,21 +177,21 @@ func TestCommitLogAsyncFlush(t *testing.T) {
 		testutil.Retune(o, func(t *base.Tuning) { t.FlushIntervalCommitLog = time.Millisecond })
 		testutil.Retune(o, func(t *base.Tuning) { t.FlushCommitLogThoroughInterval = 20 * time.Millisecond })
 	})
-	var next atomic.Int64
+	var next Counter
 	at, err := tl.Put(testRecord(t, "T", nil), &next, 0, nil, false)
 	require.NoError(t, err)
 	tl.Flusher.Appended()
 	require.Eventually(t, func() bool { return tl.FlushedWhere() == tl.MaxOffset() }, testutil.Wait, testutil.Tick)
 	require.True(t, tl.Flusher.Durable(tl.MaxOffset(), 0, nil))
 	require.Eventually(t, func() bool {
-		return tl.Flusher.(*FlushRealTimeService).checkpoint.PhysicMsgTimestamp.Load() == at.StoreTimestamp
+		return tl.Flusher.(*FlushRealTimeService).checkpoint.LogTime() == at.StoreTimestamp
 	}, testutil.Wait, testutil.Tick)
 	tl.stop(t)
 }
 
 func TestCommitLogSyncFlush(t *testing.T) {
 	tl := newTestLog(t, vfs.NewMem(), "/store", func(o *base.Settings) { o.SyncFlush = true })
-	var next atomic.Int64
+	var next Counter
 	rec := testRecord(t, "T", make([]byte, 1000))
 	var waiting sync.WaitGroup
 	for range 200 {

@@ -2,11 +2,19 @@ package commitlog
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
 	"skylark/store/internal/record"
 )
+
+// Counter is the queue offset of a queue's next message. Puts advance it; others may set it only during recovery or
+// within StopPuts.
+type Counter struct{ n atomic.Int64 }
+
+func (c *Counter) Load() int64    { return c.n.Load() }
+func (c *Counter) Set(next int64) { c.n.Store(next) }
 
 // Some messages carry queue offsets in their properties, which are known under the put lock only:
 //
@@ -22,10 +30,10 @@ var ErrOffsetWidth = errors.New("store: a queue offset has got another digit")
 
 // Numbering is what the put lock does for such a record besides the usual.
 type Numbering struct {
-	Own   *atomic.Int64 // next offset of the message's queue
-	Step  int64         // queue offsets it takes
+	Own   *Counter // next offset of the message's queue
+	Step  int64    // queue offsets it takes
 	holes []offsetHole
-	Light []*atomic.Int64 // those of the light queues, each once
+	Light []*Counter // those of the light queues, each once
 	// Suffix is the properties that are added, with zeros in the holes.
 	Suffix []byte
 }
@@ -33,7 +41,7 @@ type Numbering struct {
 // offsetHole is a decimal number in the properties.
 type offsetHole struct {
 	at, width int
-	next      *atomic.Int64
+	next      *Counter
 }
 
 // decimalWidth is the number of digits of an offset.
@@ -46,7 +54,7 @@ func decimalWidth(v int64) int {
 }
 
 // AddHole appends a hole for the next offset of a queue to the suffix.
-func (x *Numbering) AddHole(next *atomic.Int64) {
+func (x *Numbering) AddHole(next *Counter) {
 	hole := offsetHole{at: len(x.Suffix), width: decimalWidth(next.Load()), next: next}
 	x.holes = append(x.holes, hole)
 	for range hole.width {
@@ -81,18 +89,15 @@ func (x *Numbering) fill(rec []byte, seal bool) {
 func (x *Numbering) placed() {
 	for _, next := range x.Light {
 		if next != x.Own {
-			next.Add(1)
+			next.n.Add(1)
 		}
 	}
 }
 
 // AddLight notes a light queue; one that is named twice gets the message once.
-func (x *Numbering) AddLight(next *atomic.Int64) {
+func (x *Numbering) AddLight(next *Counter) {
 	x.AddHole(next)
-	for _, other := range x.Light {
-		if other == next {
-			return
-		}
+	if !slices.Contains(x.Light, next) {
+		x.Light = append(x.Light, next)
 	}
-	x.Light = append(x.Light, next)
 }

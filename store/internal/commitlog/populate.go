@@ -119,13 +119,13 @@ func (s *PopulateAheadService) work(mf *mapped.File) {
 		mf.ReloadAhead() // a slow log takes long to reach its pages
 	}
 	for {
-		pos := mf.WrotePosition.Load()
+		pos := mf.WrotePosition()
 		mapped.PrepareAhead(mf, min(pos+s.window, mf.Size), s.piece, s.o)
 		next := mf.FileFrom + mf.Size
 		if pos >= mf.Size/spareFileShare {
 			s.alloc.request(next)
 		}
-		if spare := s.alloc.Ready.Load(); spare != nil && pos+s.window > mf.Size && spare.Acquire() {
+		if spare := s.alloc.ready.Load(); spare != nil && pos+s.window > mf.Size && spare.Acquire() {
 			mapped.PrepareAhead(spare, min(pos+s.window-mf.Size, spare.Size), s.piece, s.o)
 			spare.Release()
 		}
@@ -171,7 +171,7 @@ func (k *streak) note(grown int64, least float64) {
 // requestOnly asks for the next file in time, and populates nothing.
 func (s *PopulateAheadService) requestOnly(mf *mapped.File) {
 	s.window = 0
-	if at := mf.Size / spareFileShare; mf.WrotePosition.Load() < at && s.wakeLater(mf, at) {
+	if at := mf.Size / spareFileShare; mf.WrotePosition() < at && s.wakeLater(mf, at) {
 		return
 	}
 	s.alloc.request(mf.FileFrom + mf.Size)
@@ -180,7 +180,7 @@ func (s *PopulateAheadService) requestOnly(mf *mapped.File) {
 // wakeLater has the writer wake the service when it passes at; false: it is there already.
 func (s *PopulateAheadService) wakeLater(mf *mapped.File, at int64) bool {
 	s.wakeAt.Store(mf.FileFrom + at)
-	return mf.WrotePosition.Load() < at || !s.wakeAt.CompareAndSwap(mf.FileFrom+at, math.MaxInt64)
+	return mf.WrotePosition() < at || !s.wakeAt.CompareAndSwap(mf.FileFrom+at, math.MaxInt64)
 }
 
 // nextWake is the smallest position behind pos at which there is something to do.
@@ -192,7 +192,7 @@ func (s *PopulateAheadService) nextWake(mf *mapped.File, pos int64) int64 {
 		}
 	}
 	step := s.step()
-	if populated := mf.Populated.Load(); populated < mf.Size {
+	if populated := mf.Populated(); populated < mf.Size {
 		consider(max(populated-s.window+step, pos+1))
 	}
 	consider(mf.Size / spareFileShare)

@@ -60,10 +60,10 @@ func TestWriterPageFaultsAreCounted(t *testing.T) {
 	require.Eventually(t, func() bool { return tl.CanAppend(1000) }, testutil.Wait, testutil.Tick)
 	tl.Populate.close() // the helper is late
 	tl.Populate.stop = make(chan struct{})
-	tl.Alloc.Ready.Load().Populated.Store(4096)
+	tl.Alloc.ready.Load().SetPosition(0)
 	_, err := tl.Put(testRecord(t, "T", make([]byte, 10000)), nil, 0, nil, false)
 	require.NoError(t, err)
-	require.Positive(t, tl.WriterFaults.Load())
+	require.Positive(t, tl.writerFaults.Load())
 	tl.stop(t)
 }
 
@@ -74,14 +74,14 @@ func TestWarmFilesAreUnlocked(t *testing.T) {
 	})
 	var first *mapped.File
 	require.Eventually(t, func() bool {
-		first = tl.Alloc.Ready.Load()
-		return first != nil && first.Locked.Load()
+		first = tl.Alloc.ready.Load()
+		return first != nil && first.Pinned()
 	}, testutil.Wait, testutil.Tick)
 	rec := testRecord(t, "T", make([]byte, 40000))
 	for range 2 {
 		_, err := tl.Put(rec, nil, 0, nil, false)
 		require.NoError(t, err)
 	}
-	require.False(t, first.Locked.Load(), "left")
+	require.False(t, first.Pinned(), "left")
 	tl.stop(t)
 }

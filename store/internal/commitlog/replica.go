@@ -116,28 +116,33 @@ func (cl *Log) AppendCopy(at codec.PhyOffset, b []byte) error {
 		return err
 	}
 	pos := int64(at) - mf.FileFrom
-	bulk := cl.Bulk.Load() && !mf.Buffered
+	bulk := cl.bulk.Load() && !mf.Buffered
 	if bulk {
 		mf.Claim(pos + int64(len(b)))
 		if err := cl.CopyTo.writeAt(mf, pos, b); err != nil {
 			return cl.copyFailed(mf, pos, int64(len(b)), err)
 		}
 	}
-	cl.PutLock.Lock()
+	cl.putLock.Lock()
 	err = cl.showPiece(mf, pos, b, bulk)
-	cl.PutLock.Unlock()
+	cl.putLock.Unlock()
 	if err != nil {
 		return err
 	}
 	cl.Flusher.Appended()
 	if next := cl.pace.took(len(b), bulk, cl.Settings.Clock.Millis); next != bulk && !mf.Buffered {
-		cl.Bulk.Store(next)
-		cl.Populate.Wake()
-		if !next {
-			return cl.CopyTo.close()
-		}
+		return cl.SetBulk(next)
 	}
 	return nil
+}
+
+// SetBulk chooses how AppendCopy writes the next pieces (see copyPace).
+func (cl *Log) SetBulk(on bool) error {
+	cl.bulk.Store(on)
+	if cl.Populate.Wake(); on {
+		return nil
+	}
+	return cl.CopyTo.close()
 }
 
 // copyFailed takes back what a failed write may have left behind the end of the log, where a recovery would take it for
@@ -154,9 +159,9 @@ func (cl *Log) copyFailed(mf *mapped.File, pos, n int64, err error) error {
 // copyRoom is the file to which n bytes at an offset go; it waits until it is made.
 func (cl *Log) copyRoom(at codec.PhyOffset, n int) (*mapped.File, error) {
 	for {
-		cl.PutLock.Lock()
+		cl.putLock.Lock()
 		mf, roll, err := cl.fileAt(int64(at))
-		cl.PutLock.Unlock()
+		cl.putLock.Unlock()
 		switch {
 		case err != nil:
 			return nil, err
@@ -185,12 +190,12 @@ func (cl *Log) showPiece(mf *mapped.File, pos int64, b []byte, written bool) (er
 			return err
 		}
 	} else {
-		mf.WrotePosition.Store(end)
+		mf.Publish(end)
 		cl.Populate.passed(mf.FileFrom + end)
 	}
 	err = cl.tail.scan(mf, pos, b)
-	mf.StoreTimestamp.Store(cl.tail.storeTimestamp)
-	cl.LastTimestamp = max(cl.LastTimestamp, cl.tail.storeTimestamp)
+	mf.Stamp(cl.tail.storeTimestamp)
+	cl.lastTimestamp = max(cl.lastTimestamp, cl.tail.storeTimestamp)
 	cl.confirmLimit.Store(int64(cl.tail.next))
 	return err
 }
@@ -260,10 +265,10 @@ func (t *tailScan) scan(mf *mapped.File, from int64, b []byte) error {
 
 // Follow makes the log a copy of a master's. No put is under way.
 func (cl *Log) Follow() {
-	cl.Following.Store(true)
-	cl.PutLock.Lock()
-	defer cl.PutLock.Unlock()
-	cl.tail = tailScan{next: cl.WroteEnd(), storeTimestamp: cl.LastTimestamp}
+	cl.following.Store(true)
+	cl.putLock.Lock()
+	defer cl.putLock.Unlock()
+	cl.tail = tailScan{next: cl.WroteEnd(), storeTimestamp: cl.lastTimestamp}
 	cl.confirmLimit.Store(int64(cl.tail.next))
 	if cl.Settings.ConfirmedOnly {
 		cl.boundConfirmed(cl.tail.next)
@@ -277,20 +282,20 @@ func (cl *Log) Lead() {
 		cl.Settings.Log.Warn("file of the log not closed", "err", err)
 	}
 	cl.confirmLimit.Store(math.MaxInt64)
-	cl.Following.Store(false)
+	cl.following.Store(false)
 	cl.Populate.Wake()
 }
 
 // EndBulkCopy goes back to writing through the mapping.
 func (cl *Log) EndBulkCopy() error {
-	cl.Bulk.Store(false)
+	cl.bulk.Store(false)
 	return cl.CopyTo.close()
 }
 
 // boundConfirmed has nothing shown behind p that is not confirmed anew: the log ends there, or is somebody else's from
 // there on.
 func (cl *Log) boundConfirmed(p codec.PhyOffset) {
-	if to := cl.ConfirmTo.Load(); to > int64(p) {
-		cl.ConfirmTo.Store(int64(p))
+	if to := cl.confirmTo.Load(); to > int64(p) {
+		cl.confirmTo.Store(int64(p))
 	}
 }

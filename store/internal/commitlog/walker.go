@@ -88,7 +88,7 @@ func (w *Walker) enter() bool {
 }
 
 // cuts tells that a walk to limit would end within the record at pos, and notes where that record ends: what is confirmed
-// by others ends anywhere (ConfirmTo). wrote is the end of what can be read.
+// by others ends anywhere (confirmTo). wrote is the end of what can be read.
 func (w *Walker) cuts(pos, limit, wrote int64) bool {
 	if wrote-pos < codec.BlankRecordBytes {
 		return false

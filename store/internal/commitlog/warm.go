@@ -18,7 +18,7 @@ const unlockDelay = 6 * time.Second
 // With SYNC_FLUSH the zeros go to the disk, FlushLeastPagesWhenWarmMapedFile pages at a time, as in Java: see prewrite.
 func (s *AllocateMappedFileService) warm(mf *mapped.File) {
 	began := s.clock.Now()
-	for pos := mf.Populated.Load(); pos < mf.Size; {
+	for pos := mf.Populated(); pos < mf.Size; {
 		if s.stopping() {
 			return
 		}
@@ -47,9 +47,8 @@ func (s *AllocateMappedFileService) lock(mf *mapped.File) {
 	if mf.Buffered || s.lockRefused {
 		return
 	}
-	err := mf.View.Load().Mapping.Lock(0, mf.Size)
+	err := mf.Pin()
 	if err == nil {
-		mf.Locked.Store(true)
 		return
 	}
 	s.lockRefused = true
@@ -65,20 +64,4 @@ func (s *AllocateMappedFileService) stopping() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.closed
-}
-
-// unlockLater lets the kernel have the pages of a file again that the writer has left.
-func (cl *Log) unlockLater(mf *mapped.File) {
-	if !mf.Locked.CompareAndSwap(true, false) {
-		return
-	}
-	cl.Settings.Clock.AfterFunc(unlockDelay, func() {
-		if !mf.Acquire() {
-			return // unmapped, and so unlocked
-		}
-		defer mf.Release()
-		if err := mf.View.Load().Mapping.Unlock(0, mf.Size); err != nil {
-			cl.Settings.Log.Warn("commit log file not unlocked", "file", mf.Path, "err", err)
-		}
-	})
 }

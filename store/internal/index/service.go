@@ -182,7 +182,7 @@ func (x *Service) finished(f *indexFile) bool {
 	if n := len(x.loaded.Index); x.loaded.Present {
 		return n > 0 && f.full() && f.name() < x.loaded.Index[n-1].Name
 	}
-	return f.full() && f.header.endTimestamp <= x.checkpoint.IndexMsgTimestamp.Load()
+	return f.full() && f.header.endTimestamp <= x.checkpoint.IndexTime()
 }
 
 // startPosition is the offset below which every record is in the index.
@@ -454,8 +454,7 @@ func (x *Service) finish(f *indexFile) error {
 	if err := errors.Join(x.syncNames(), f.file.Sync()); err != nil {
 		return fmt.Errorf("store: flush index file %s: %w", f.path, err)
 	}
-	x.checkpoint.IndexMsgTimestamp.Store(f.header.endTimestamp)
-	if err := x.checkpoint.Flush(); err != nil {
+	if err := x.checkpoint.FlushedIndex(f.header.endTimestamp); err != nil {
 		return err
 	}
 	x.mu.Lock()

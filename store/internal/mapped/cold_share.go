@@ -77,7 +77,7 @@ func (c *ColdRange) evict() {
 		return
 	}
 	defer c.mf.Release()
-	_ = c.mf.View.Load().Mapping.Advise(c.from, c.to-c.from, vfs.AdviseDontNeed) // a hint
+	_ = c.mf.view.Load().Mapping.Advise(c.from, c.to-c.from, vfs.AdviseDontNeed) // a hint
 	if f, err := c.mf.FS.Open(c.mf.Path); err == nil {
 		vfs.Evict(f, c.from, c.to-c.from)
 		_ = f.Close() // opened for reading

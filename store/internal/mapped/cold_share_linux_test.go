@@ -18,10 +18,10 @@ func coldLog(t *testing.T) (mf *File, pinned bool) {
 	mf, err := createMappedFile(vfs.OS, filepath.Join(t.TempDir(), "0"), 0, testLog, new(atomic.Int64))
 	require.NoError(t, err)
 	t.Cleanup(mf.ReleaseNow)
-	require.NoError(t, mf.View.Load().Mapping.Advise(0, testLog, vfs.AdviseRandom))
+	require.NoError(t, mf.view.Load().Mapping.Advise(0, testLog, vfs.AdviseRandom))
 	require.NoError(t, mf.Populate(0, testLog))
 	mf.SetPosition(testLog)
-	require.NoError(t, mf.View.Load().Mapping.Sync(0, testLog))
+	require.NoError(t, mf.view.Load().Mapping.Sync(0, testLog))
 	(&ColdRange{mf, 0, testCold}).evict()
 	return mf, mf.Resident(0, testCold)
 }

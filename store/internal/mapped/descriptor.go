@@ -8,12 +8,14 @@ import (
 	"skylark/internal/vfs"
 )
 
-// MaxDescriptors bounds the files that stay open for sendfile, in the process. A broker that reads more files than this
+// maxDescriptors bounds the files that stay open for sendfile, in the process. A broker that reads more files than this
 // at once sends the rest from their mappings.
-const MaxDescriptors = 1024
+const maxDescriptors = 1024
 
-// OpenDescriptors counts them.
-var OpenDescriptors atomic.Int64
+var openDescriptors atomic.Int64
+
+// OpenDescriptors counts the files that are open for sendfile.
+func OpenDescriptors() int64 { return openDescriptors.Load() }
 
 // descriptor is the open file behind a mapped file, for sendfile. It is opened when a long run is sent for the first time
 // (some 2 µs), and closed with the mappings. A file without one, because it is in memory, deleted, or one too many, is
@@ -46,8 +48,8 @@ func (d *descriptor) get(mf *File) int {
 		return int(max(fd-1, -1))
 	}
 	d.fd.Store(-1)
-	if OpenDescriptors.Add(1) > MaxDescriptors {
-		OpenDescriptors.Add(-1)
+	if openDescriptors.Add(1) > maxDescriptors {
+		openDescriptors.Add(-1)
 		return -1
 	}
 	f, err := mf.FS.Open(mf.Path)
@@ -56,7 +58,7 @@ func (d *descriptor) get(mf *File) int {
 		d.fd.Store(int64(f.Fd()) + 1)
 		return f.Fd()
 	}
-	OpenDescriptors.Add(-1)
+	openDescriptors.Add(-1)
 	if err == nil {
 		_ = f.Close() // opened for reading: nothing can be lost
 	}
@@ -71,6 +73,6 @@ func (d *descriptor) close() {
 	if d.file != nil {
 		_ = d.file.Close()
 		d.file = nil
-		OpenDescriptors.Add(-1)
+		openDescriptors.Add(-1)
 	}
 }

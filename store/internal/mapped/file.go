@@ -27,10 +27,10 @@ const (
 //
 // # Positions
 //
-// One writer at a time appends: it copies behind WrotePosition and then moves it, so whoever loads WrotePosition may
-// read everything before it. FlushedPosition <= WrotePosition is durable. Every byte behind WrotePosition is zero:
+// One writer at a time appends: it copies behind wrotePosition and then moves it, so whoever loads wrotePosition may
+// read everything before it. flushedPosition <= wrotePosition is durable. Every byte behind wrotePosition is zero:
 // recovery guarantees it, because a stale record left there could be taken for a new one after the next crash.
-// With a write buffer there is CommittedPosition between the two, and it is what readers look at: see ReadPosition.
+// With a write buffer there is committedPosition between the two, and it is what readers look at: see ReadPosition.
 //
 // # SIGBUS
 //
@@ -45,10 +45,10 @@ type File struct {
 	FileFrom int64 // offset of the first byte in the queue
 	Size     int64
 
-	WrotePosition   atomic.Int64
-	FlushedPosition atomic.Int64
-	// Populated is the end of the pages, of the write buffer if there is one, that were faulted in ahead of the writer.
-	Populated atomic.Int64
+	wrotePosition   atomic.Int64
+	flushedPosition atomic.Int64
+	// populated is the end of the pages, of the write buffer if there is one, that were faulted in ahead of the writer.
+	populated atomic.Int64
 	// prewritten is the end of the blocks whose zeros are on the disk (see prewrite).
 	prewritten atomic.Int64
 	// prewriting is where the pages begin that are on their way there, or nil.
@@ -56,33 +56,33 @@ type File struct {
 	// aheadMu orders zeros that are written ahead with a writer that got there first (see claim).
 	aheadMu sync.Mutex
 	zeros   vfs.File // where they are written, nil: they are not; guarded by aheadMu
-	// StoreTimestamp is that of the last record written, ms.
-	StoreTimestamp atomic.Int64
+	// storeTimestamp is that of the last record written, ms.
+	storeTimestamp atomic.Int64
 
 	// A file with a write buffer (see TransientStorePool): the writer copies into it, readers see what commit wrote.
 	Buffered           bool                        // had one from the beginning; set before the file is shared
 	buffer             atomic.Pointer[WriteBuffer] // nil once everything is in the file
 	pool               *TransientStorePool
-	Out                vfs.File // where commit writes; owned by the committer, then by the last Release
-	CommittedPosition  atomic.Int64
-	committedTimestamp atomic.Int64 // storeTimestamp of a record before CommittedPosition
-	ContentEnd         int64        // of a full file: where its bytes end; published by WrotePosition
+	out                vfs.File // where commit writes; owned by the committer, then by the last Release
+	committedPosition  atomic.Int64
+	committedTimestamp atomic.Int64 // storeTimestamp of a record before committedPosition
+	ContentEnd         int64        // of a full file: where its bytes end; published by wrotePosition
 
-	Locked atomic.Bool // its pages are locked in memory (warmMapedFileEnable)
+	locked atomic.Bool // its pages are locked in memory (warmMapedFileEnable)
 
 	Cache ResidencyCache // which parts are in memory
 	desc  descriptor     // for sendfile
 
-	Refs atomic.Int64
-	View atomic.Pointer[MappedView]
+	refs atomic.Int64
+	view atomic.Pointer[mappedView]
 	live *atomic.Int64 // mappings of the queue that exist; tests want it to reach zero
 
 	Reserved int64         // end of the writable view, 0 while mapped read-only; owned by the writer
-	old      []*MappedView // earlier views; owned by the writer, then by the last Release
+	old      []*mappedView // earlier views; owned by the writer, then by the last Release
 }
 
-// MappedView is one mapping of [0, len(bytes)).
-type MappedView struct {
+// mappedView is one mapping of [0, len(bytes)).
+type mappedView struct {
 	Mapping vfs.Mapping
 	bytes   []byte
 }
@@ -101,13 +101,13 @@ func createMappedFile(fs vfs.FS, path string, from, size int64, live *atomic.Int
 		}
 	}
 	if err != nil {
-		if mf.View.Load() != nil {
+		if mf.view.Load() != nil {
 			err = errors.Join(err, mf.unmapViews())
 		}
 		err = errors.Join(err, base.IgnoreNotExist(fs.Remove(path)))
 		return nil, fmt.Errorf("store: create %s of %d bytes: %w", path, size, err)
 	}
-	mf.Refs.Store(1)
+	mf.refs.Store(1)
 	return mf, nil
 }
 
@@ -118,7 +118,7 @@ func openMappedFile(fs vfs.FS, path string, from, size int64, live *atomic.Int64
 	if err != nil {
 		return nil, fmt.Errorf("store: map %s: %w", path, err)
 	}
-	mf.Refs.Store(1)
+	mf.refs.Store(1)
 	mf.SetPosition(size)
 	return mf, nil
 }
@@ -139,10 +139,10 @@ func (mf *File) mapView(f vfs.File, size int64, writable bool) error {
 		return err
 	}
 	mf.live.Add(1)
-	if v := mf.View.Load(); v != nil {
+	if v := mf.view.Load(); v != nil {
 		mf.old = append(mf.old, v)
 	}
-	mf.View.Store(&MappedView{Mapping: mapping, bytes: mapping.Bytes()})
+	mf.view.Store(&mappedView{Mapping: mapping, bytes: mapping.Bytes()})
 	return nil
 }
 
@@ -172,11 +172,11 @@ func (mf *File) Reserve(end int64) error {
 // Acquire takes a reference; false means that the file is gone.
 func (mf *File) Acquire() bool {
 	for {
-		refs := mf.Refs.Load()
+		refs := mf.refs.Load()
 		if refs <= 0 {
 			return false
 		}
-		if mf.Refs.CompareAndSwap(refs, refs+1) {
+		if mf.refs.CompareAndSwap(refs, refs+1) {
 			return true
 		}
 	}
@@ -185,7 +185,7 @@ func (mf *File) Acquire() bool {
 // Release gives a reference back (zerocopy.Owner). The last one unmaps in a goroutine of its own: taking a GiB of
 // pages out of the page table lasts milliseconds, and the last reader may be an event loop. It happens once a file.
 func (mf *File) Release() {
-	switch refs := mf.Refs.Add(-1); {
+	switch refs := mf.refs.Add(-1); {
 	case refs == 0:
 		go mf.unmap()
 	case refs < 0:
@@ -196,7 +196,7 @@ func (mf *File) Release() {
 // ReleaseNow is Release that has unmapped when it returns, if it was the last reference. Close uses it: whoever opens the
 // directory next must be able to cut the file.
 func (mf *File) ReleaseNow() {
-	if mf.Refs.Add(-1) == 0 {
+	if mf.refs.Add(-1) == 0 {
 		mf.unmap()
 	}
 }
@@ -216,7 +216,7 @@ func (mf *File) unmap() {
 func (mf *File) unmapViews() error {
 	var errs []error
 	views := mf.old
-	if v := mf.View.Load(); v != nil { // nil after a cut that failed
+	if v := mf.view.Load(); v != nil { // nil after a cut that failed
 		views = append(views, v)
 	}
 	for _, v := range views {
@@ -224,18 +224,29 @@ func (mf *File) unmapViews() error {
 		mf.live.Add(-1)
 	}
 	mf.old = nil
-	mf.View.Store(nil)
+	mf.view.Store(nil)
 	return errors.Join(errs...)
 }
 
 // Data is the mapped part, which has at least the written bytes; the caller holds a reference.
-func (mf *File) Data() []byte { return mf.View.Load().bytes }
+func (mf *File) Data() []byte { return mf.view.Load().bytes }
+
+func (mf *File) WrotePosition() int64 { return mf.wrotePosition.Load() }
+func (mf *File) Populated() int64     { return mf.populated.Load() }
+func (mf *File) Refs() int64          { return mf.refs.Load() }
+func (mf *File) Pinned() bool         { return mf.locked.Load() }
+
+// Publish declares the bytes before end as written. Only the writer calls it.
+func (mf *File) Publish(end int64) { mf.wrotePosition.Store(end) }
+
+// Stamp notes the store time of the last record. It follows Publish, so that no flush vouches for a record it missed.
+func (mf *File) Stamp(millis int64) { mf.storeTimestamp.Store(millis) }
 
 // End is the offset in the queue behind the last written byte.
-func (mf *File) End() int64 { return mf.FileFrom + mf.WrotePosition.Load() }
+func (mf *File) End() int64 { return mf.FileFrom + mf.wrotePosition.Load() }
 
 // Full tells that nothing can be appended any more.
-func (mf *File) Full() bool { return mf.WrotePosition.Load() == mf.Size }
+func (mf *File) Full() bool { return mf.wrotePosition.Load() == mf.Size }
 
 // Contains tells whether the byte at a queue offset belongs to this file.
 func (mf *File) Contains(offset int64) bool {
@@ -253,23 +264,23 @@ func (mf *File) Slice(pos, n int64) (b []byte, ok bool) {
 
 // SetPosition declares [0, pos) as written and flushed.
 func (mf *File) SetPosition(pos int64) {
-	mf.WrotePosition.Store(pos)
-	mf.FlushedPosition.Store(pos)
-	mf.Populated.Store(pos)
+	mf.wrotePosition.Store(pos)
+	mf.flushedPosition.Store(pos)
+	mf.populated.Store(pos)
 	mf.prewritten.Store(pos)
 }
 
-// flush makes everything written, or committed, so far durable and moves FlushedPosition. One flusher at a time.
+// flush makes everything written, or committed, so far durable and moves flushedPosition. One flusher at a time.
 func (mf *File) flush() error {
-	from, to := mf.FlushedPosition.Load(), mf.ReadPosition()
+	from, to := mf.flushedPosition.Load(), mf.ReadPosition()
 	if from >= to {
 		return nil
 	}
 	mf.protect(from, to)
-	if err := mf.View.Load().Mapping.Sync(from, to-from); err != nil {
+	if err := mf.view.Load().Mapping.Sync(from, to-from); err != nil {
 		return fmt.Errorf("store: flush %s [%d,%d): %w", mf.Path, from, to, err)
 	}
-	mf.FlushedPosition.Store(to)
+	mf.flushedPosition.Store(to)
 	return nil
 }
 
@@ -282,7 +293,7 @@ func (mf *File) protect(from, to int64) {
 	if to-from < minProtectBytes || mf.Buffered {
 		return
 	}
-	m := mf.View.Load().Mapping
+	m := mf.view.Load().Mapping
 	for to = to / vfs.PageSize * vfs.PageSize; from < to; {
 		n := min(to, (from/protectStep+1)*protectStep) - from
 		if m.Advise(from, n, vfs.AdviseDontNeed) != nil || m.Advise(from, n, vfs.AdvisePopulateRead) != nil {
@@ -294,13 +305,13 @@ func (mf *File) protect(from, to int64) {
 
 // dirtyPages counts the pages between the flushed and the readable position, as Java does.
 func (mf *File) dirtyPages() int64 {
-	return mf.ReadPosition()/vfs.PageSize - mf.FlushedPosition.Load()/vfs.PageSize
+	return mf.ReadPosition()/vfs.PageSize - mf.flushedPosition.Load()/vfs.PageSize
 }
 
 // Resident tells whether all of [pos, pos+n) is in memory. Unknown counts as resident: where the system cannot say,
 // assuming "cold" would send every read to the slow path.
 func (mf *File) Resident(pos, n int64) bool {
-	in, err := mf.View.Load().Mapping.Resident(pos, n)
+	in, err := mf.view.Load().Mapping.Resident(pos, n)
 	return err != nil || in
 }
 
@@ -313,12 +324,12 @@ func (mf *File) Populate(pos, n int64) error {
 		}
 		return nil
 	}
-	return mf.View.Load().Mapping.Advise(pos, n, vfs.AdvisePopulateWrite)
+	return mf.view.Load().Mapping.Advise(pos, n, vfs.AdvisePopulateWrite)
 }
 
 // Prefetch faults the pages of [pos, pos+n) in for reading; it waits for the disk.
 func (mf *File) Prefetch(pos, n int64) error {
-	return mf.View.Load().Mapping.Advise(pos, n, vfs.AdvisePopulateRead)
+	return mf.view.Load().Mapping.Advise(pos, n, vfs.AdvisePopulateRead)
 }
 
 // Destroy unlinks the file and drops the owner's reference; readers keep the bytes until they release theirs.

@@ -15,7 +15,7 @@ import (
 
 // FileQueue is a directory of equally long files that form one endless run of bytes (Java MappedFileQueue): the
 // CommitLog. Readers find a file without a lock: files is a copy-on-write list. Changes of the
-// list hold mu. Appending is for one writer at a time, flushing locks FlushMu.
+// list hold mu. Appending is for one writer at a time, flushing locks flushMu.
 type FileQueue struct {
 	FS       vfs.FS
 	Log      *slog.Logger
@@ -24,23 +24,23 @@ type FileQueue struct {
 
 	mu    sync.Mutex
 	files atomic.Pointer[[]*File]
-	Live  atomic.Int64 // mappings that exist
+	live  atomic.Int64 // mappings that exist
 
 	// With a transient store pool commit moves the end that readers see; see committing.
 	buffers        bool // set before the services start
-	CommitMu       sync.Mutex
-	commitFrom     int64        // start of the first file that is not all committed; guarded by CommitMu
-	CommittedWhere atomic.Int64 // everything below is in the files, and readable
+	commitMu       sync.Mutex
+	commitFrom     int64        // start of the first file that is not all committed; guarded by commitMu
+	committedWhere atomic.Int64 // everything below is in the files, and readable
 
-	// Flushed, unless nil, hears after each flush how far it came. It is called under FlushMu, with what boundary returned
+	// Flushed, unless nil, hears after each flush how far it came. It is called under flushMu, with what boundary returned
 	// before the flush.
 	Flushed  func(where, boundary int64) error
 	Boundary func() int64
 
-	FlushMu      sync.Mutex
-	FlushedWhere atomic.Int64 // everything below is durable
-	// StoreTimestamp is that of the last record below FlushedWhere when everything was flushed, ms.
-	StoreTimestamp atomic.Int64
+	flushMu      sync.Mutex
+	flushedWhere atomic.Int64 // everything below is durable
+	// storeTimestamp is that of the last record below flushedWhere when everything was flushed, ms.
+	storeTimestamp atomic.Int64
 }
 
 // NewFileQueue describes the files in dir; load or the first append brings them in.
@@ -53,6 +53,11 @@ func NewFileQueue(o *base.Settings, dir string, fileSize int64) *FileQueue {
 // List is the files in order; it must not be changed.
 func (q *FileQueue) List() []*File { return *q.files.Load() }
 
+func (q *FileQueue) CommittedWhere() int64 { return q.committedWhere.Load() }
+func (q *FileQueue) FlushedWhere() int64   { return q.flushedWhere.Load() }
+func (q *FileQueue) FlushedTime() int64    { return q.storeTimestamp.Load() }
+func (q *FileQueue) Mappings() int64       { return q.live.Load() }
+
 // OffsetFileName is the name of the file that starts at an offset (Java UtilAll.offset2FileName).
 func OffsetFileName(offset int64) string { return fmt.Sprintf("%020d", offset) }
 
@@ -61,7 +66,7 @@ func (q *FileQueue) CreateFile(filePath string, from int64) (*File, error) {
 	if err := q.FS.MkdirAll(q.Dir); err != nil {
 		return nil, fmt.Errorf("store: directory %s: %w", q.Dir, err)
 	}
-	return createMappedFile(q.FS, filePath, from, q.FileSize, &q.Live)
+	return createMappedFile(q.FS, filePath, from, q.FileSize, &q.live)
 }
 
 // Load maps all files of the directory; a missing directory is an empty queue. Empty files at the end are removed, a
@@ -99,7 +104,7 @@ func (q *FileQueue) Load() (repaired bool, err error) {
 		files = append(files, mf)
 	}
 	q.files.Store(&files)
-	q.FlushedWhere.Store(q.MaxOffset())
+	q.flushedWhere.Store(q.MaxOffset())
 	return repaired, nil
 }
 
@@ -112,7 +117,7 @@ func (q *FileQueue) openFound(f FoundFile) (*File, error) {
 		return nil, &base.BadFileError{Path: f.Path, SizeBytes: f.Size,
 			Reason: fmt.Sprintf("name is not a multiple of %d", q.FileSize)}
 	}
-	return openMappedFile(q.FS, f.Path, f.From, q.FileSize, &q.Live)
+	return openMappedFile(q.FS, f.Path, f.From, q.FileSize, &q.live)
 }
 
 // grow extends a short last file with zeros.
@@ -193,7 +198,7 @@ func (q *FileQueue) MinOffset() int64 {
 // write buffers, of what was committed.
 func (q *FileQueue) MaxOffset() int64 {
 	if q.buffers {
-		return q.CommittedWhere.Load()
+		return q.committedWhere.Load()
 	}
 	return q.WroteEnd()
 }
@@ -208,8 +213,8 @@ func (q *FileQueue) WroteEnd() int64 {
 
 // UseBuffers makes commit decide what readers see. Recovery is over and nothing is written yet.
 func (q *FileQueue) UseBuffers() {
-	q.CommittedWhere.Store(q.WroteEnd())
-	q.commitFrom = q.CommittedWhere.Load()
+	q.committedWhere.Store(q.WroteEnd())
+	q.commitFrom = q.committedWhere.Load()
 	if mf := q.Last(); mf != nil {
 		q.commitFrom = mf.FileFrom
 	}
@@ -218,13 +223,13 @@ func (q *FileQueue) UseBuffers() {
 
 // Commit writes everything from the write buffers to the files and shows it to readers. Files without a buffer, those
 // for which the pool had none, wait for it as well: readers must not see what lies behind something they do not see. On
-// an error CommittedWhere stays before the bytes that are not in the files.
+// an error committedWhere stays before the bytes that are not in the files.
 func (q *FileQueue) Commit() error {
 	if !q.buffers {
 		return nil
 	}
-	q.CommitMu.Lock()
-	defer q.CommitMu.Unlock()
+	q.commitMu.Lock()
+	defer q.commitMu.Unlock()
 	files := q.List()
 	first := sort.Search(len(files), func(i int) bool { return files[i].FileFrom >= q.commitFrom })
 	for i, mf := range files[first:] {
@@ -242,7 +247,7 @@ func (q *FileQueue) Commit() error {
 			}
 		}
 		read := mf.ReadPosition()
-		q.CommittedWhere.Store(mf.FileFrom + read)
+		q.committedWhere.Store(mf.FileFrom + read)
 		if read < mf.Size {
 			break
 		}
@@ -256,18 +261,18 @@ func (q *FileQueue) Add(mf *File) {
 	defer q.mu.Unlock()
 	old := q.List()
 	if len(old) == 0 {
-		q.FlushedWhere.Store(mf.FileFrom)
-		q.CommittedWhere.Store(mf.FileFrom)
+		q.flushedWhere.Store(mf.FileFrom)
+		q.committedWhere.Store(mf.FileFrom)
 	}
 	files := append(slices.Clone(old), mf)
 	q.files.Store(&files)
 }
 
 // Flush makes written bytes durable. leastPages > 0 leaves a last part of fewer dirty pages alone; 0 flushes all. On an
-// error FlushedWhere stays before the bytes whose fate is unknown.
+// error flushedWhere stays before the bytes whose fate is unknown.
 func (q *FileQueue) Flush(leastPages int) error {
-	q.FlushMu.Lock()
-	defer q.FlushMu.Unlock()
+	q.flushMu.Lock()
+	defer q.flushMu.Unlock()
 	if q.Flushed == nil {
 		return q.flushFiles(leastPages)
 	}
@@ -275,12 +280,12 @@ func (q *FileQueue) Flush(leastPages int) error {
 	if err := q.flushFiles(leastPages); err != nil {
 		return err
 	}
-	return q.Flushed(q.FlushedWhere.Load(), boundary)
+	return q.Flushed(q.flushedWhere.Load(), boundary)
 }
 
 func (q *FileQueue) flushFiles(leastPages int) error {
 	for {
-		where := q.FlushedWhere.Load()
+		where := q.flushedWhere.Load()
 		mf := q.Find(where)
 		if mf == nil {
 			if mf = q.After(where); mf == nil {
@@ -293,14 +298,14 @@ func (q *FileQueue) flushFiles(leastPages int) error {
 			return nil
 		}
 		err := mf.flush()
-		flushed := mf.FileFrom + mf.FlushedPosition.Load()
+		flushed := mf.FileFrom + mf.flushedPosition.Load()
 		mf.Release()
 		if err != nil {
 			return err
 		}
-		q.FlushedWhere.Store(flushed)
+		q.flushedWhere.Store(flushed)
 		if leastPages == 0 && timestamp != 0 {
-			q.StoreTimestamp.Store(timestamp)
+			q.storeTimestamp.Store(timestamp)
 		}
 		if !full {
 			return nil
@@ -336,7 +341,7 @@ func (q *FileQueue) SetEnd(offset int64) error {
 			mf.SetPosition(mf.Size)
 		}
 	}
-	q.FlushedWhere.Store(min(offset, q.MaxOffset()))
+	q.flushedWhere.Store(min(offset, q.MaxOffset()))
 	return errors.Join(errs...)
 }
 

@@ -24,7 +24,7 @@ func fill(t *testing.T, q *FileQueue, n int) {
 		mf := q.Last()
 		if mf == nil {
 			mf = addFile(t, q, 0)
-		} else if mf.Size-mf.WrotePosition.Load() < 4096 {
+		} else if mf.Size-mf.wrotePosition.Load() < 4096 {
 			mf = addFile(t, q, mf.FileFrom+mf.Size)
 		}
 		require.NoError(t, mf.Append(bytes.Repeat([]byte{byte(i + 1)}, 4096)))
@@ -42,7 +42,7 @@ func addFile(t *testing.T, q *FileQueue, from int64) *File {
 func closeQueue(t *testing.T, q *FileQueue) {
 	t.Helper()
 	q.Close()
-	waitUnmapped(t, &q.Live, 0)
+	waitUnmapped(t, &q.live, 0)
 }
 
 func TestMappedFileQueueAppendFindFlush(t *testing.T) {
@@ -55,7 +55,7 @@ func TestMappedFileQueueAppendFindFlush(t *testing.T) {
 	fill(t, q, 5)
 	require.EqualValues(t, 0, q.MinOffset())
 	require.EqualValues(t, 5*4096, q.MaxOffset())
-	require.EqualValues(t, 0, q.FlushedWhere.Load())
+	require.EqualValues(t, 0, q.flushedWhere.Load())
 
 	b, mf, ok := q.Slice(3*4096, 4096)
 	require.True(t, ok)
@@ -65,9 +65,9 @@ func TestMappedFileQueueAppendFindFlush(t *testing.T) {
 	require.False(t, ok)
 
 	require.NoError(t, q.Flush(4))
-	require.EqualValues(t, 4*4096, q.FlushedWhere.Load(), "full files at once, one dirty page waits")
+	require.EqualValues(t, 4*4096, q.flushedWhere.Load(), "full files at once, one dirty page waits")
 	require.NoError(t, q.Flush(0))
-	require.EqualValues(t, 5*4096, q.FlushedWhere.Load())
+	require.EqualValues(t, 5*4096, q.flushedWhere.Load())
 	closeQueue(t, q)
 
 	q = newTestQueue(fs)
@@ -84,7 +84,7 @@ func TestMappedFileQueueAppendFindFlush(t *testing.T) {
 func TestMappedFileQueueStartOffset(t *testing.T) {
 	q := newTestQueue(vfs.NewMem())
 	addFile(t, q, 16384)
-	require.EqualValues(t, 16384, q.FlushedWhere.Load())
+	require.EqualValues(t, 16384, q.flushedWhere.Load())
 	closeQueue(t, q)
 }
 
@@ -150,7 +150,7 @@ func TestMappedFileQueueTruncateDirty(t *testing.T) {
 		require.NoError(t, q.SetEnd(offset))
 		require.Len(t, q.List(), wantFiles)
 		require.Equal(t, offset, q.MaxOffset())
-		require.Equal(t, offset, q.FlushedWhere.Load())
+		require.Equal(t, offset, q.flushedWhere.Load())
 		names, err := fs.List("/store/log")
 		require.NoError(t, err)
 		require.Len(t, names, wantFiles)
@@ -179,6 +179,6 @@ func TestMappedFileQueueDelete(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, deleted, 1, "never the last file")
 	q.Close()
-	waitUnmapped(t, &q.Live, 0)
+	waitUnmapped(t, &q.live, 0)
 	require.EqualValues(t, 0, q.MaxOffset())
 }

@@ -30,7 +30,7 @@ func TestMappedFileAppend(t *testing.T) {
 		for ; n+1000 <= size; n += 1000 {
 			require.NoError(t, mf.Append(record))
 		}
-		require.Equal(t, n, mf.WrotePosition.Load())
+		require.Equal(t, n, mf.wrotePosition.Load())
 		require.NoError(t, mf.Append(record[:size-n]))
 		require.True(t, mf.Full())
 
@@ -40,7 +40,7 @@ func TestMappedFileAppend(t *testing.T) {
 		_, ok = mf.Slice(size-10, 11)
 		require.False(t, ok, "behind the end")
 		require.NoError(t, mf.flush())
-		require.Equal(t, size, mf.FlushedPosition.Load())
+		require.Equal(t, size, mf.flushedPosition.Load())
 
 		// The reader keeps the bytes when the file is deleted.
 		require.NoError(t, mf.Destroy())
@@ -75,7 +75,7 @@ func TestMappedFileDiskFull(t *testing.T) {
 	mf.SetPosition(0)
 	require.NoError(t, mf.Append(make([]byte, firstReserveBytes)))
 	require.ErrorIs(t, mf.Append([]byte{1}), syscall.ENOSPC)
-	require.EqualValues(t, firstReserveBytes, mf.WrotePosition.Load())
+	require.EqualValues(t, firstReserveBytes, mf.wrotePosition.Load())
 	fs.SetLimit(0)
 	require.NoError(t, mf.Append([]byte{1}))
 	mf.Release()
@@ -84,10 +84,10 @@ func TestMappedFileDiskFull(t *testing.T) {
 
 // Append writes as the log does.
 func (mf *File) Append(b []byte) error {
-	pos := mf.WrotePosition.Load()
+	pos := mf.wrotePosition.Load()
 	if err := mf.Reserve(pos + int64(len(b))); err != nil {
 		return err
 	}
-	mf.WrotePosition.Store(pos + int64(copy(mf.Writable()[pos:], b)))
+	mf.wrotePosition.Store(pos + int64(copy(mf.Writable()[pos:], b)))
 	return nil
 }

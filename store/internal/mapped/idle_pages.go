@@ -16,11 +16,11 @@ const (
 // dropIdle does so for the whole chunks of [0, end). The caller holds a reference.
 func (mf *File) dropIdle(end, nowMillis int64) {
 	oldest := uint32(nowMillis/1000) - idlePagesSeconds
-	end = min(end, mf.FlushedPosition.Load()) / ResidencyChunkBytes * ResidencyChunkBytes
+	end = min(end, mf.flushedPosition.Load()) / ResidencyChunkBytes * ResidencyChunkBytes
 	from := int64(0) // of a run of chunks that nobody has read
 	drop := func(to int64) {
 		for ; from < to; from += idleStepBytes {
-			_ = mf.View.Load().Mapping.Advise(from, min(idleStepBytes, to-from), vfs.AdviseDontNeed) // a hint
+			_ = mf.view.Load().Mapping.Advise(from, min(idleStepBytes, to-from), vfs.AdviseDontNeed) // a hint
 		}
 	}
 	read := mf.Cache.all.Load() // nil: nobody has
@@ -43,7 +43,7 @@ func (q *FileQueue) DropIdlePages(nowMillis int64) {
 		if mf.FileFrom >= end {
 			return
 		}
-		if mf.Locked.Load() || !mf.Acquire() { // locked pages are to stay
+		if mf.locked.Load() || !mf.Acquire() { // locked pages are to stay
 			continue
 		}
 		mf.dropIdle(min(mf.Size, end-mf.FileFrom), nowMillis)

@@ -2,6 +2,7 @@ package mapped
 
 import (
 	"log/slog"
+	"time"
 
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
@@ -19,7 +20,7 @@ func PrepareAhead(mf *File, end, piece int64, o *base.Settings) {
 	// Flushes queue behind the blocks that are written ahead, so those go in small steps.
 	for from := mf.prewritten.Load(); o.SyncFlush && !o.NoPrewrite && from < end; from = mf.prewritten.Load() {
 		to := min((from/PopulateChunk+1)*PopulateChunk, mf.Size)
-		if wrote := mf.WrotePosition.Load(); from < wrote { // its flushes write those blocks
+		if wrote := mf.wrotePosition.Load(); from < wrote { // its flushes write those blocks
 			mf.prewritten.CompareAndSwap(from, wrote)
 			continue
 		}
@@ -34,14 +35,14 @@ func (mf *File) prewriteStep(from, to, piece int64, log *slog.Logger) {
 	mf.prewriting.Store(&from)
 	defer mf.prewriting.Store(nil)
 	PopulateAhead(mf, to, piece, log)
-	_ = mf.View.Load().Mapping.Advise(from, to-from, vfs.AdviseDontNeed) // a hint
+	_ = mf.view.Load().Mapping.Advise(from, to-from, vfs.AdviseDontNeed) // a hint
 	Prewrite(mf, to, log)
 	mf.fault(from, to-from, log)
 }
 
 // ReadyEnd is the end of the pages that the writer can store into without a fault.
 func (mf *File) ReadyEnd() int64 {
-	end := mf.Populated.Load()
+	end := mf.populated.Load()
 	if from := mf.prewriting.Load(); from != nil {
 		return min(end, *from)
 	}
@@ -62,21 +63,21 @@ func PopulateAhead(mf *File, end, piece int64, log *slog.Logger) {
 	for piece > 0 && mf.zeroAhead(end, piece, log) {
 	}
 	for {
-		from := mf.Populated.Load()
+		from := mf.populated.Load()
 		if from >= end {
 			return
 		}
 		n := min(end-from, PopulateChunk)
 		mf.fault(from, n, log)
-		mf.Populated.CompareAndSwap(from, from+n)
+		mf.populated.CompareAndSwap(from, from+n)
 	}
 }
 
 // ReloadAhead asks the disk for the writer's next pages if the kernel has dropped them since they were populated. The writer
 // would read them back one by one, under the put lock. The caller holds a reference.
 func (mf *File) ReloadAhead() {
-	from := mf.WrotePosition.Load()
-	if to := min(from+2*PopulateChunk, mf.Populated.Load()); from < to && !mf.Buffered && !mf.Resident(from, to-from) {
+	from := mf.wrotePosition.Load()
+	if to := min(from+2*PopulateChunk, mf.populated.Load()); from < to && !mf.Buffered && !mf.Resident(from, to-from) {
 		(&ColdRange{mf, from, to}).read()
 	}
 }
@@ -100,4 +101,27 @@ func Prewrite(mf *File, end int64, log *slog.Logger) {
 		log.Warn("blocks of a commit log file not written ahead", "file", mf.Path, "err", err)
 	}
 	mf.prewritten.CompareAndSwap(from, end)
+}
+
+// Pin locks the pages of the file in memory.
+func (mf *File) Pin() error {
+	err := mf.view.Load().Mapping.Lock(0, mf.Size)
+	mf.locked.Store(err == nil)
+	return err
+}
+
+// UnpinAfter undoes Pin, if it was called, after a delay.
+func (mf *File) UnpinAfter(delay time.Duration, o *base.Settings) {
+	if !mf.locked.CompareAndSwap(true, false) {
+		return
+	}
+	o.Clock.AfterFunc(delay, func() {
+		if !mf.Acquire() {
+			return // unmapped, and so unlocked
+		}
+		defer mf.Release()
+		if err := mf.view.Load().Mapping.Unlock(0, mf.Size); err != nil {
+			o.Log.Warn("commit log file not unlocked", "file", mf.Path, "err", err)
+		}
+	})
 }

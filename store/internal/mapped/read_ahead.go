@@ -39,7 +39,7 @@ const (
 type ReadAheadService struct {
 	Ranges  chan ColdRange
 	readers sync.WaitGroup
-	Off     atomic.Bool // only what is needed is read
+	off     atomic.Bool // only what is needed is read
 	// Active, unless nil, returns the file being written. Its next pages are reloaded before each read, since cold reads
 	// push them out of memory.
 	Active func() *File
@@ -48,6 +48,9 @@ type ReadAheadService struct {
 	mu      sync.Mutex
 	Serving bool
 }
+
+func (r *ReadAheadService) Enable(on bool) { r.off.Store(!on) }
+func (r *ReadAheadService) Enabled() bool  { return !r.off.Load() }
 
 // ColdRange is [from, to) of a file, with a reference.
 type ColdRange struct {

@@ -21,7 +21,7 @@ func (mf *File) Zero(from, to int64) (err error) {
 	if err := mf.Reserve(to); err != nil { // a file of an earlier run is mapped read-only
 		return err
 	}
-	v := mf.View.Load()
+	v := mf.view.Load()
 	clear(v.bytes[from:to])
 	if err := v.Mapping.Sync(from, to-from); err != nil {
 		return fmt.Errorf("store: clear %s from %d: %w", mf.Path, from, err)
@@ -29,9 +29,38 @@ func (mf *File) Zero(from, to int64) (err error) {
 	return nil
 }
 
+// StopFlushes runs f, which moves the end back, while nothing is flushed or committed.
+func (q *FileQueue) StopFlushes(f func() error) error {
+	q.flushMu.Lock()
+	defer q.flushMu.Unlock()
+	q.commitMu.Lock()
+	defer q.commitMu.Unlock()
+	return f()
+}
+
+// CutLast makes the last file end at end, calls moved, and clears the rest. It runs within StopFlushes.
+func (q *FileQueue) CutLast(end int64, moved func()) error {
+	mf := q.Last()
+	pos, wrote := end-mf.FileFrom, mf.wrotePosition.Load()
+	q.Log.Info("what there is of the last record is cut", "phyOffset", end, "bytes", wrote-pos)
+	mf.wrotePosition.Store(pos)
+	mf.flushedPosition.Store(min(pos, mf.flushedPosition.Load()))
+	q.flushedWhere.Store(min(end, q.flushedWhere.Load()))
+	q.committedWhere.Store(end) // also of a file without a buffer: it had committed all of it
+	moved()
+	if !mf.Buffered {
+		return mf.Zero(pos, wrote)
+	}
+	mf.committedPosition.Store(pos)
+	if _, err := mf.out.WriteAt(make([]byte, wrote-pos), pos); err != nil {
+		return fmt.Errorf("store: clear %s from %d: %w", mf.Path, pos, err)
+	}
+	return nil
+}
+
 // ReplaceEnd makes offset the end of the queue while it is read. The file in which it lies is copied up to there and takes
 // the place of the old one by its name, so that nobody sees bytes change; later files go, the last first: a crash in
-// between leaves a whole, longer log. The caller holds FlushMu and CommitMu.
+// between leaves a whole, longer log. It runs within StopFlushes.
 func (q *FileQueue) ReplaceEnd(offset int64, all bool) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -47,7 +76,7 @@ func (q *FileQueue) ReplaceEnd(offset int64, all bool) error {
 	keep := append([]*File(nil), files[:n]...)
 	if n > 0 && keep[n-1].Contains(offset) {
 		old := keep[n-1]
-		fresh, err := old.copyTo(offset-old.FileFrom, &q.Live)
+		fresh, err := old.copyTo(offset-old.FileFrom, &q.live)
 		if err != nil {
 			return err
 		}
@@ -58,11 +87,11 @@ func (q *FileQueue) ReplaceEnd(offset int64, all bool) error {
 	if n > 0 {
 		q.commitFrom = keep[n-1].FileFrom
 	}
-	q.CommittedWhere.Store(offset)
-	q.FlushedWhere.Store(min(offset, q.FlushedWhere.Load()))
+	q.committedWhere.Store(offset)
+	q.flushedWhere.Store(min(offset, q.flushedWhere.Load()))
 	if n == 0 {
-		q.FlushedWhere.Store(0)
-		q.CommittedWhere.Store(0)
+		q.flushedWhere.Store(0)
+		q.committedWhere.Store(0)
 		q.commitFrom = 0 // the next file may lie before those that are gone
 	}
 	return q.FS.SyncDir(q.Dir)
@@ -77,7 +106,7 @@ func (mf *File) copyTo(pos int64, live *atomic.Int64) (*File, error) {
 		return nil, err
 	}
 	if err = Copy(fresh.Data()[:pos], mf.Data()[:pos]); err == nil {
-		err = fresh.View.Load().Mapping.Sync(0, max(pos, 1))
+		err = fresh.view.Load().Mapping.Sync(0, max(pos, 1))
 	}
 	if err == nil {
 		err = mf.FS.Rename(temporary, mf.Path)
@@ -87,6 +116,6 @@ func (mf *File) copyTo(pos int64, live *atomic.Int64) (*File, error) {
 	}
 	fresh.Path = mf.Path
 	fresh.SetPosition(pos)
-	fresh.StoreTimestamp.Store(mf.StoreTimestamp.Load())
+	fresh.storeTimestamp.Store(mf.storeTimestamp.Load())
 	return fresh, nil
 }

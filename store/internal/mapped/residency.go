@@ -58,7 +58,7 @@ func (c *ResidencyCache) Piece(mf *File, pos, nowMillis int64) (from, to int64) 
 
 // ahead asks for what a reader at pos, which is in memory, will need soon: the chunk ReadAheadBytes later, once a second.
 func (c *ResidencyCache) ahead(r *ReadAheadService, mf *File, pos, nowMillis int64) {
-	if r.Off.Load() {
+	if r.off.Load() {
 		return
 	}
 	from := pos/ResidencyChunkBytes*ResidencyChunkBytes + ReadAheadBytes
@@ -101,7 +101,7 @@ func (c *ResidencyCache) fetchChunk(r *ReadAheadService, mf *File, from, nowMill
 	wrote := mf.ReadPosition()
 	n := min(ResidencyChunkBytes, wrote-from)
 	to := min(from+ReadAheadBytes, wrote)
-	if r.Off.Load() {
+	if r.off.Load() {
 		to = from + n
 	}
 	if r.Ask(mf, from, to) {
@@ -136,7 +136,7 @@ func (c *ResidencyCache) chunks(size int64) []residencyChunk {
 
 // willNeed starts to read [pos, pos+n) in and does not wait.
 func (mf *File) willNeed(pos, n int64) error {
-	return mf.View.Load().Mapping.Advise(pos, n, vfs.AdviseWillNeed)
+	return mf.view.Load().Mapping.Advise(pos, n, vfs.AdviseWillNeed)
 }
 
 // ReadWithin tells whether the chunk at pos was read from the disk in the last seconds.

@@ -19,9 +19,9 @@ func (mf *File) UseBuffer(b *WriteBuffer, pool *TransientStorePool) error {
 	if err != nil {
 		return fmt.Errorf("store: open %s: %w", mf.Path, err)
 	}
-	mf.Buffered, mf.pool, mf.Out = true, pool, out
+	mf.Buffered, mf.pool, mf.out = true, pool, out
 	mf.buffer.Store(b)
-	mf.Populated.Store(b.populated)
+	mf.populated.Store(b.populated)
 	return nil
 }
 
@@ -37,34 +37,34 @@ func (mf *File) Writable() []byte {
 // write buffer, what was written of any other.
 func (mf *File) ReadPosition() int64 {
 	if mf.Buffered {
-		return mf.CommittedPosition.Load()
+		return mf.committedPosition.Load()
 	}
-	return mf.WrotePosition.Load()
+	return mf.wrotePosition.Load()
 }
 
 // committed tells that nothing of the file is in a write buffer only, now or later.
-func (mf *File) committed() bool { return !mf.Buffered || mf.CommittedPosition.Load() == mf.Size }
+func (mf *File) committed() bool { return !mf.Buffered || mf.committedPosition.Load() == mf.Size }
 
 // readTimestamp is the store time of a record before ReadPosition, ms; load it first.
 func (mf *File) readTimestamp() int64 {
 	if mf.Buffered {
 		return mf.committedTimestamp.Load()
 	}
-	return mf.StoreTimestamp.Load()
+	return mf.storeTimestamp.Load()
 }
 
 // Fill ends the file at pos: the rest counts as written, and nothing of it is.
 func (mf *File) Fill(contentEnd int64) {
-	mf.ContentEnd = contentEnd // published by WrotePosition
-	mf.WrotePosition.Store(mf.Size)
+	mf.ContentEnd = contentEnd // published by wrotePosition
+	mf.wrotePosition.Store(mf.Size)
 }
 
 // commit writes what the buffer has to the file. When the file is full its buffer goes back. One committer at a time; it
 // holds a reference.
 func (mf *File) commit() error {
-	timestamp := mf.StoreTimestamp.Load()
-	wrote := mf.WrotePosition.Load()
-	pos := mf.CommittedPosition.Load()
+	timestamp := mf.storeTimestamp.Load()
+	wrote := mf.wrotePosition.Load()
+	pos := mf.committedPosition.Load()
 	if pos == wrote {
 		return nil
 	}
@@ -75,14 +75,14 @@ func (mf *File) commit() error {
 	data := mf.buffer.Load().memory.Bytes()
 	for pos < end {
 		n := min(end-pos, CommitPieceBytes)
-		if _, err := mf.Out.WriteAt(data[pos:pos+n], pos); err != nil {
+		if _, err := mf.out.WriteAt(data[pos:pos+n], pos); err != nil {
 			return fmt.Errorf("store: commit %s [%d,+%d): %w", mf.Path, pos, n, err)
 		}
 		pos += n
-		mf.CommittedPosition.Store(pos)
+		mf.committedPosition.Store(pos)
 	}
 	mf.committedTimestamp.Store(timestamp)
-	mf.CommittedPosition.Store(wrote)
+	mf.committedPosition.Store(wrote)
 	if wrote == mf.Size {
 		return mf.dropBuffer()
 	}
@@ -95,10 +95,10 @@ func (mf *File) dropBuffer() error {
 	if b == nil {
 		return nil
 	}
-	b.populated = max(b.populated, mf.Populated.Load())
+	b.populated = max(b.populated, mf.populated.Load())
 	mf.pool.GiveBack(b)
-	out := mf.Out
-	mf.Out = nil
+	out := mf.out
+	mf.out = nil
 	if err := out.Close(); err != nil {
 		return fmt.Errorf("store: close %s: %w", mf.Path, err)
 	}

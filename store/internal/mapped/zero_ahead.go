@@ -28,11 +28,11 @@ var ZeroBytes [HugeZeroPiece]byte
 func (mf *File) zeroAhead(end, piece int64, log *slog.Logger) bool {
 	mf.aheadMu.Lock()
 	defer mf.aheadMu.Unlock()
-	from := mf.Populated.Load()
+	from := mf.populated.Load()
 	if mf.zeros == nil || from >= end {
 		return false
 	}
-	if wrote := mf.WrotePosition.Load(); from < wrote {
+	if wrote := mf.wrotePosition.Load(); from < wrote {
 		if wrote < mf.Size { // else it is full, and what follows the last record is nobody's
 			log.Error("BUG: the writer is in pages that it has not claimed", "file", mf.Path, "position", from)
 		}
@@ -53,20 +53,20 @@ func (mf *File) zeroAhead(end, piece int64, log *slog.Logger) bool {
 		at += n
 	}
 	mf.fault(from, to-from, log)
-	mf.Populated.Store(to)
+	mf.populated.Store(to)
 	return true
 }
 
 // Claim makes everything before end the writer's: no zeros are written there any more. Whoever writes behind populated, to
 // the mapping or to the file, calls it before.
 func (mf *File) Claim(end int64) {
-	if end <= mf.Populated.Load() {
+	if end <= mf.populated.Load() {
 		return
 	}
 	mf.aheadMu.Lock()
 	defer mf.aheadMu.Unlock()
-	if mf.Populated.Load() < end {
-		mf.Populated.Store(end)
+	if mf.populated.Load() < end {
+		mf.populated.Store(end)
 	}
 }
 
@@ -85,12 +85,12 @@ func (mf *File) StartZeros(o *base.Settings) {
 	defer mf.aheadMu.Unlock()
 	mf.zeros = out
 	// What read-ahead had brought in once would be read ahead of for ever.
-	mf.AdviseReads(mf.Populated.Load(), vfs.AdviseRandom)
+	mf.AdviseReads(mf.populated.Load(), vfs.AdviseRandom)
 }
 
 // AdviseReads tells how much a fault in the mapping reads, from a position on.
 func (mf *File) AdviseReads(from int64, a vfs.Advice) {
-	v := mf.View.Load()
+	v := mf.view.Load()
 	if n := int64(len(v.bytes)) - from; n > 0 {
 		_ = v.Mapping.Advise(from, n, a) // a hint
 	}

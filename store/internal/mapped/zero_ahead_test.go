@@ -37,9 +37,9 @@ func TestZerosSpareTheWriter(t *testing.T) {
 	logger := slog.New(slog.NewTextHandler(log, nil))
 	var done sync.WaitGroup
 	done.Go(func() {
-		for mf.Populated.Load() < size {
-			PopulateAhead(mf, min(mf.WrotePosition.Load()+300_000, size),
-				[]int64{ZeroPiece, syncZeroPiece, HugeZeroPiece}[mf.WrotePosition.Load()%3], logger)
+		for mf.populated.Load() < size {
+			PopulateAhead(mf, min(mf.wrotePosition.Load()+300_000, size),
+				[]int64{ZeroPiece, syncZeroPiece, HugeZeroPiece}[mf.wrotePosition.Load()%3], logger)
 		}
 	})
 	rng, want := rand.New(rand.NewPCG(1, 2)), make([]byte, size)
@@ -50,7 +50,7 @@ func TestZerosSpareTheWriter(t *testing.T) {
 		}
 		mf.Claim(end)
 		copy(mf.Data()[pos:end], want[pos:end])
-		mf.WrotePosition.Store(end)
+		mf.wrotePosition.Store(end)
 		pos = end
 	}
 	done.Wait()
@@ -65,11 +65,11 @@ func TestZerosNeedAClaim(t *testing.T) {
 	log := &testlog.Text{}
 	logger := slog.New(slog.NewTextHandler(log, nil))
 	copy(mf.Data(), "written")
-	mf.WrotePosition.Store(7)
+	mf.wrotePosition.Store(7)
 	PopulateAhead(mf, 1<<20, ZeroPiece, logger)
 	require.Equal(t, "written", string(mf.Data()[:7]))
 	require.Equal(t, 1, log.Count("BUG"))
-	require.EqualValues(t, 1<<20, mf.Populated.Load(), "it is populated nevertheless")
+	require.EqualValues(t, 1<<20, mf.populated.Load(), "it is populated nevertheless")
 	mf.ReleaseNow()
 }
 
@@ -90,7 +90,7 @@ func TestZerosStayInTheirFile(t *testing.T) {
 	mf := zeroFile(t, vfs.NewMem(), 1<<20)
 	mf.Claim(5000)
 	copy(mf.Data(), strings.Repeat("a", 5000))
-	mf.WrotePosition.Store(5000)
+	mf.wrotePosition.Store(5000)
 	var live atomic.Int64
 	fresh, err := mf.copyTo(3000, &live)
 	require.NoError(t, err)

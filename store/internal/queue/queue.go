@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"sync"
 	"sync/atomic"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
 	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/commitlog"
 	"skylark/store/internal/record"
 )
 
@@ -49,15 +49,20 @@ type Finder interface {
 
 // TopicCounters finds Head.next of a topic's queues faster than lookup; nil if a queue does not exist.
 type TopicCounters interface {
-	Counter(queueID int32) *atomic.Int64
+	Counter(queueID int32) *commitlog.Counter
 }
 
 // Writer changes queues.
 type Writer interface {
-	sync.Locker
-	TryLock() bool
+	// Exclusive runs f under the lock. TryExclusive does so only if the lock is free.
+	Exclusive(f func())
+	TryExclusive(f func()) bool
 	// Version changes, under the lock, whenever entries or records go away or are overwritten.
-	Version() *atomic.Uint64
+	Version() uint64
+	// Invalidate changes the version. The caller holds the lock.
+	Invalidate()
+	// Change runs f under the lock with a new version, or returns base.ErrStoreChanged if version is outdated.
+	Change(version uint64, f func() error) error
 
 	// Add gives a consumable record its entries; doing so twice is harmless. added, unless nil, hears of each. Without
 	// mayWait it touches only memory, and answers base.ErrWouldWait if that is not enough. The caller holds the lock.
@@ -171,10 +176,13 @@ type Head struct {
 	base.QueueKey
 	Kind base.QueueKind
 	// Next is the queue offset of the next message put. It is moved under the put lock.
-	Next atomic.Int64
-	// Shifted tells that a repair found intact records at other offsets than they name, as Java's broker can leave them.
-	Shifted atomic.Bool
+	Next commitlog.Counter
+	// shifted tells that a repair found intact records at other offsets than they name, as Java's broker can leave them.
+	shifted atomic.Bool
 }
+
+func (h *Head) Shifted() bool { return h.shifted.Load() }
+func (h *Head) MarkShifted()  { h.shifted.Store(true) }
 
 // ErrLightName answers a light queue that cannot have files.
 var ErrLightName = errors.New("store: a light queue's name cannot be that of a directory")

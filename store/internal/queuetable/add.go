@@ -56,7 +56,7 @@ func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, 
 		cq.damaged = true
 		return cq, nil
 	}
-	if q == 0 && cq.MaxOffset.Load() > 0 { // the queue may be emptied
+	if q == 0 && cq.maxOffset.Load() > 0 { // the queue may be emptied
 		t.generation.Add(1)
 	}
 	if cq.batch != nil {
@@ -110,7 +110,7 @@ func (t *Table) ResumeNumbering(dispatched func() codec.PhyOffset) (err error) {
 	t.cl.StopPuts(func() {
 		for cq := range t.Queues {
 			_, end := cq.Bounds()
-			cq.Next.Store(end)
+			cq.Next.Set(end)
 		}
 		err = t.numberOn(dispatched())
 	})
@@ -153,7 +153,7 @@ func (t *Table) numberBehind(d *record.Dispatch, topic []byte, queueID int32, ne
 		return
 	}
 	cq := t.findOrCreate(string(topic), queueID)
-	cq.Next.Store(max(next, cq.Next.Load()))
+	cq.Next.Set(max(next, cq.Next.Load()))
 }
 
 func (t *Table) StartAt(k base.QueueKey, next int64, asOf codec.PhyOffset) error {
@@ -168,8 +168,8 @@ func (t *Table) StartAt(k base.QueueKey, next int64, asOf codec.PhyOffset) error
 	unused := false
 	t.cl.StopPuts(func() {
 		start, end := cq.Bounds()
-		if unused = start == end && end < next && (cq.Next.Load() == end || t.cl.Following.Load()); unused {
-			cq.Next.Store(max(next, cq.Next.Load())) // a new master may have records without entries
+		if unused = start == end && end < next && (cq.Next.Load() == end || t.cl.Following()); unused {
+			cq.Next.Set(max(next, cq.Next.Load())) // a new master may have records without entries
 		}
 	})
 	if _, end := cq.Bounds(); unused && end > 0 {

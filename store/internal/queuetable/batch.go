@@ -23,7 +23,7 @@ func (cq *Queue) Bounds() (minOffset, maxOffset int64) {
 	if b := cq.batch; b != nil {
 		return b.min.Load(), b.max.Load()
 	}
-	return cq.MinOffset.Load(), cq.MaxOffset.Load()
+	return cq.minOffset.Load(), cq.maxOffset.Load()
 }
 
 // renumber makes the range that of the entries, after these have changed other than by an append.
@@ -32,7 +32,7 @@ func (cq *Queue) renumber() {
 	if b == nil {
 		return
 	}
-	if to := cq.MaxOffset.Load(); to <= cq.firstStored() {
+	if to := cq.maxOffset.Load(); to <= cq.firstStored() {
 		b.max.Store(b.from)
 	} else if last, ok := cq.batchEntry(to - 1); ok && last.Valid(-1) {
 		b.max.Store(last.Next())
@@ -42,9 +42,9 @@ func (cq *Queue) renumber() {
 
 // renumberFront is renumber after MinOffset has moved.
 func (cq *Queue) renumberFront() {
-	if b, from := cq.batch, cq.MinOffset.Load(); b == nil {
+	if b, from := cq.batch, cq.minOffset.Load(); b == nil {
 		return
-	} else if from >= cq.MaxOffset.Load() {
+	} else if from >= cq.maxOffset.Load() {
 		b.min.Store(b.max.Load())
 	} else if first, ok := cq.batchEntry(from); ok && first.Valid(-1) {
 		b.min.Store(min(first.Base, b.max.Load()))
@@ -61,7 +61,7 @@ func (cq *Queue) batchEntry(i int64) (queue.Entry, bool) {
 // position is the index of the entry that holds the message at a queue offset, or of the first behind it; the number of
 // entries if there is none. It may wait for the disk.
 func (cq *Queue) position(q int64) int64 {
-	from, to := max(cq.MinOffset.Load(), cq.firstStored()), cq.MaxOffset.Load()
+	from, to := max(cq.minOffset.Load(), cq.firstStored()), cq.maxOffset.Load()
 	for from < to {
 		mid := from + (to-from)/2
 		// An entry that vanishes meanwhile is one of the oldest.
@@ -88,7 +88,7 @@ func (cq *Queue) offsetAt(i int64) int64 {
 	if cq.batch == nil {
 		return i
 	}
-	if e, ok := cq.batchEntry(i); ok && i < cq.MaxOffset.Load() {
+	if e, ok := cq.batchEntry(i); ok && i < cq.maxOffset.Load() {
 		return e.Base
 	}
 	return cq.batch.max.Load()
@@ -99,7 +99,7 @@ func (cq *Queue) offsetAt(i int64) int64 {
 // base beyond the end is taken.
 func (cq *Queue) appendBatch(e *queue.Entry) error {
 	b := cq.batch
-	if e.End() <= cq.MaxPhy.Load() {
+	if e.End() <= cq.maxPhy.Load() {
 		return nil
 	}
 	if end := b.max.Load(); e.Base < end {
@@ -110,7 +110,7 @@ func (cq *Queue) appendBatch(e *queue.Entry) error {
 			return err
 		}
 	}
-	i := cq.MaxOffset.Load()
+	i := cq.maxOffset.Load()
 	var unit [queue.EntryBytes]byte
 	e.Put(unit[:])
 	if err := cq.entries.append(unit[:]); err != nil {

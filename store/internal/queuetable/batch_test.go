@@ -72,7 +72,7 @@ func TestBatchQueueTakesWhatFits(t *testing.T) {
 	appendTestBatch(t, cq, 100, 3, 2)
 	appendTestBatch(t, cq, 100, 3, 2) // again
 	appendTestBatch(t, cq, 0, 0, 3)
-	require.EqualValues(t, 2, cq.MaxOffset.Load())
+	require.EqualValues(t, 2, cq.maxOffset.Load())
 	e := queue.Entry{Ref: queue.Ref{PhyOffset: 200, Size: 100, TagsCode: 0}, Base: 4, Count: 1}
 	require.ErrorIs(t, cq.appendBatch(&e), errQueueOrder)
 	appendTestBatch(t, cq, 200, 9, 1)
@@ -99,7 +99,7 @@ func TestBatchQueueRecoversUpToWhatIsNoEntry(t *testing.T) {
 		require.NoError(t, cq.recover(checkpoint.QueueMark{MinPhy: -1, MaxPhy: -1}, false))
 		_, end := cq.Bounds()
 		require.EqualValues(t, 66, end)
-		require.EqualValues(t, 2200, cq.MaxPhy.Load())
+		require.EqualValues(t, 2200, cq.maxPhy.Load())
 		require.NoError(t, cq.topic.table.tidy())
 		used, err := cq.topic.table.backend.DataEnd(cq.entries.stream(), 22*queue.EntryBytes)
 		require.NoError(t, err)

@@ -182,9 +182,7 @@ func (p *piece) read(dst []byte, pos, stored int64, pages *mapped.Pager) queue.R
 		return queue.ReadOK
 	}
 	defer mf.Release()
-	for end := mf.WrotePosition.Load(); end < at+n; end = mf.WrotePosition.Load() {
-		mf.WrotePosition.CompareAndSwap(end, min(stored, p.To)-p.From)
-	}
+	mf.Extend(at+n, min(stored, p.To)-p.From)
 	if pages == nil && !mf.Resident(at, n) {
 		_ = mf.Prefetch(at, n) // else the fault reads it in
 	} else if pages != nil && !pages.InMemory(mf, at, n) {

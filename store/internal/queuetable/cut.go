@@ -35,10 +35,10 @@ func (t *Table) cut(p codec.PhyOffset) error {
 func (t *Table) truncate(p codec.PhyOffset) error {
 	failed := t.readErr.Load()
 	for cq := range t.Queues {
-		if cq.MaxPhy.Load() <= int64(p) {
+		if cq.maxPhy.Load() <= int64(p) {
 			continue
 		}
-		end := cq.search(cq.firstStored(), cq.MaxOffset.Load(), func(e queue.Ref) bool {
+		end := cq.search(cq.firstStored(), cq.maxOffset.Load(), func(e queue.Ref) bool {
 			if e.IsBlank() {
 				return e.PhyOffset >= int64(p) && e.PhyOffset > 0
 			}
@@ -64,7 +64,7 @@ func (t *Table) tidy() error {
 	var changes []queue.Change
 	for cq := range t.Queues {
 		if cq.untidy {
-			cq.untidy, changes = false, append(changes, cq.entries.change(queue.DropFrom, cq.MaxOffset.Load()*cq.unit()))
+			cq.untidy, changes = false, append(changes, cq.entries.change(queue.DropFrom, cq.maxOffset.Load()*cq.unit()))
 		}
 	}
 	return t.backend.Apply(changes...)
@@ -74,8 +74,8 @@ func (t *Table) tidy() error {
 func (cq *Queue) endAt(end int64) {
 	from := cq.firstStored()
 	cq.entries.setEnd(end * cq.unit())
-	if end <= cq.MinOffset.Load() {
-		cq.MinOffset.Store(end)
+	if end <= cq.minOffset.Load() {
+		cq.minOffset.Store(end)
 		cq.minPhy.Store(-1)
 	}
 	if x := cq.ext.Load(); x != nil {
@@ -93,7 +93,7 @@ func (cq *Queue) endAt(end int64) {
 			q = from // blanks up to the front
 		}
 	}
-	cq.MaxPhy.Store(maxPhy)
-	cq.MaxOffset.Store(end)
+	cq.maxPhy.Store(maxPhy)
+	cq.maxOffset.Store(end)
 	cq.renumber()
 }

@@ -66,9 +66,9 @@ func (t *Table) detachBefore(topic string, end codec.PhyOffset) (whole bool, err
 	t.cl.StopPuts(func() {
 		undispatched := false // a master has records of these queues that are not confirmed yet
 		for _, cq := range tq.list() {
-			if _, next := cq.Bounds(); cq.MaxPhy.Load() <= int64(end) {
-				undispatched = undispatched || !t.cl.Following.Load() && cq.Next.Load() != next
-				cq.Next.Store(0)
+			if _, next := cq.Bounds(); cq.maxPhy.Load() <= int64(end) {
+				undispatched = undispatched || !t.cl.Following() && cq.Next.Load() != next
+				cq.Next.Set(0)
 				old = append(old, cq)
 			}
 		}

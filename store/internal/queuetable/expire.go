@@ -12,21 +12,21 @@ const expiryBatch = 1024
 
 // startsAtOrBehind tells, without reading, that no entry from MinOffset on points before an offset.
 func (cq *Queue) startsAtOrBehind(minPhy int64) bool {
-	return cq.minPhy.Load() >= minPhy || cq.MinOffset.Load() == cq.MaxOffset.Load()
+	return cq.minPhy.Load() >= minPhy || cq.minOffset.Load() == cq.maxOffset.Load()
 }
 
 // firstAlive is the first entry whose record starts at minPhy or later, or the end. Its Ref is zero unless it is an intact
 // entry of a record.
 func (cq *Queue) firstAlive(minPhy int64) (int64, queue.Ref) {
-	from, to := max(cq.MinOffset.Load(), cq.firstStored()), cq.MaxOffset.Load()
-	if from >= to || cq.MaxPhy.Load() <= minPhy {
+	from, to := max(cq.minOffset.Load(), cq.firstStored()), cq.maxOffset.Load()
+	if from >= to || cq.maxPhy.Load() <= minPhy {
 		return to, queue.Ref{}
 	}
 	alive := func(e queue.Ref) bool { return e.PhyOffset >= minPhy && (e.PhyOffset > 0 || !e.IsBlank()) }
 	if e, ok := cq.Entry(from); !ok || !alive(e) {
 		from = cq.search(from, to, alive)
 	}
-	if e, ok := cq.Entry(from); ok && !e.IsBlank() && e.End() <= cq.MaxPhy.Load() {
+	if e, ok := cq.Entry(from); ok && !e.IsBlank() && e.End() <= cq.maxPhy.Load() {
 		return from, e
 	}
 	return from, queue.Ref{}
@@ -47,7 +47,7 @@ func (cq *Queue) correctMin(minPhy int64) {
 	if e.Size <= 0 {
 		e.PhyOffset = -1
 	}
-	cq.MinOffset.Store(first)
+	cq.minOffset.Store(first)
 	cq.minPhy.Store(e.PhyOffset)
 	cq.renumberFront()
 	cq.topic.touch()
@@ -76,7 +76,7 @@ func (t *Table) ExpireBefore(minPhy int64, stop <-chan struct{}) (err error) {
 			cq.correctMin(minPhy)
 			t.writeMu.Unlock()
 		}
-		first := min(cq.MinOffset.Load(), cq.MaxOffset.Load()-1) * cq.unit()
+		first := min(cq.minOffset.Load(), cq.maxOffset.Load()-1) * cq.unit()
 		if moves && t.o.EnableConsumeQueueExt || first-cq.entries.from.Load() >= cq.entries.segmentBytes() {
 			shortened = append(shortened, cq)
 		}
@@ -94,7 +94,7 @@ func (t *Table) ExpireBefore(minPhy int64, stop <-chan struct{}) (err error) {
 func (t *Table) saveFronts(queues []*Queue) error {
 	unlock := t.lockAll()
 	for _, cq := range queues {
-		if now, saved := cq.mark(), cq.savedMark(); now.MinOffset <= saved.MaxOffset {
+		if now, saved := cq.Mark(), cq.savedMark(); now.MinOffset <= saved.MaxOffset {
 			saved.MinOffset, saved.MinPhy, saved.First = now.MinOffset, now.MinPhy, min(now.First, saved.Next)
 			cq.setSaved(saved)
 		}
@@ -114,7 +114,7 @@ func (t *Table) dropExpired(queues []*Queue) error {
 	defer t.ioMu.Unlock()
 	for _, cq := range queues {
 		if !cq.topic.deleted.Load() {
-			changes = cq.entries.dropBefore(cq.MinOffset.Load()*cq.unit(), cq.dropExpiredUnits(changes))
+			changes = cq.entries.dropBefore(cq.minOffset.Load()*cq.unit(), cq.dropExpiredUnits(changes))
 		}
 	}
 	t.writeMu.Unlock()
@@ -125,7 +125,7 @@ func (t *Table) dropExpired(queues []*Queue) error {
 func (t *Table) CleanExpired(keep func(topic string) bool) (expired int, err error) {
 	minPhy := int64(t.cl.MinOffset())
 	for cq := range t.Queues {
-		if maxPhy := cq.MaxPhy.Load(); maxPhy >= 0 && maxPhy <= minPhy && !keep(cq.Topic) {
+		if maxPhy := cq.maxPhy.Load(); maxPhy >= 0 && maxPhy <= minPhy && !keep(cq.Topic) {
 			expired++
 		}
 	}

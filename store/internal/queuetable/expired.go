@@ -22,7 +22,7 @@ func (t *Table) NumberEmpty(ends map[base.QueueKey]int64) error {
 		if err := t.endAt(cq, end); err != nil {
 			return err
 		}
-		cq.Next.Store(end)
+		cq.Next.Set(end)
 	}
 	return nil
 }
@@ -49,7 +49,7 @@ func (cq *Queue) appendLastBlank(end int64) error {
 	}
 	var b [queue.RefBytes]byte
 	blank.Put(b[:])
-	cq.MinOffset.Store(end)
-	cq.MaxOffset.Store(end)
+	cq.minOffset.Store(end)
+	cq.maxOffset.Store(end)
 	return cq.entries.append(b[:])
 }

@@ -95,7 +95,7 @@ func (x *ConsumeQueueExt) position() error {
 	if x.positioned {
 		return nil
 	}
-	if cq.MaxOffset.Load() == 0 {
+	if cq.maxOffset.Load() == 0 {
 		return x.reset()
 	}
 	extent, _, err := t.backend.Mend(x.units.stream())
@@ -104,7 +104,7 @@ func (x *ConsumeQueueExt) position() error {
 	}
 	nextFile := func(pos int64) int64 { return (pos + x.fileBytes() - 1) / x.fileBytes() * x.fileBytes() }
 	extent.To = nextFile(extent.To)
-	last, found := cq.findUnit(cq.MaxOffset.Load()-1, -1)
+	last, found := cq.findUnit(cq.maxOffset.Load()-1, -1)
 	if u, ok := x.Unit(last); found && ok {
 		if extent.To = last + queue.UnitHeaderBytes + int64(len(u.BitMap)); t.mapper != nil {
 			err = t.backend.Apply(x.units.change(queue.DropFrom, extent.To)) // Java would count what stands there
@@ -150,8 +150,8 @@ func (cq *Queue) dropExpiredUnits(changes []queue.Change) []queue.Change {
 	if x == nil || x.position() != nil {
 		return changes
 	}
-	before, found := cq.findUnit(cq.MinOffset.Load(), 1)
-	if !found && cq.MaxOffset.Load()-cq.MinOffset.Load() <= ExtSearchEntries {
+	before, found := cq.findUnit(cq.minOffset.Load(), 1)
+	if !found && cq.maxOffset.Load()-cq.minOffset.Load() <= ExtSearchEntries {
 		before = x.End()
 	}
 	return x.units.dropBefore(before, changes)
@@ -208,7 +208,7 @@ func (t *Table) unitBytes() int64 {
 
 // appendWithUnit is Queue.append with the unit of the record before its entry. The caller holds writeMu.
 func (t *Table) appendWithUnit(cq *Queue, e queue.Ref, d *record.Dispatch) error {
-	if e.End() <= cq.MaxPhy.Load() {
+	if e.End() <= cq.maxPhy.Load() {
 		return nil
 	}
 	if err := cq.makePlace(int64(d.QueueOffset)); err != nil {

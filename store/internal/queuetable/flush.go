@@ -56,7 +56,7 @@ type writeBatch struct {
 
 // add takes in what has changed in a queue. The caller holds writeMu and ioMu.
 func (b *writeBatch) add(cq *Queue) {
-	before, mark := len(b.changes), cq.mark()
+	before, mark := len(b.changes), cq.Mark()
 	if x := cq.ext.Load(); x != nil {
 		b.addStrip(&x.units)
 	}

@@ -8,10 +8,10 @@ import (
 // savedMark is the mark of what the backend has of a queue, without the fields of batch queues. It is guarded by ioMu.
 type savedMark struct{ minOffset, maxOffset, minPhy, maxPhy int64 }
 
-// mark is the state of the queue. The caller holds writeMu.
-func (cq *Queue) mark() checkpoint.QueueMark {
-	m := checkpoint.QueueMark{MinOffset: cq.MinOffset.Load(), MaxOffset: cq.MaxOffset.Load(), MinPhy: cq.minPhy.Load(),
-		MaxPhy: cq.MaxPhy.Load()}
+// Mark is the state of the queue. The caller holds writeMu.
+func (cq *Queue) Mark() checkpoint.QueueMark {
+	m := checkpoint.QueueMark{MinOffset: cq.minOffset.Load(), MaxOffset: cq.maxOffset.Load(), MinPhy: cq.minPhy.Load(),
+		MaxPhy: cq.maxPhy.Load()}
 	if b := cq.batch; b != nil {
 		m.Batch, m.First, m.Next = true, b.min.Load(), b.max.Load()
 	}
@@ -36,8 +36,8 @@ func (cq *Queue) setSaved(m checkpoint.QueueMark) {
 
 // lowerMark keeps the mark from vouching for entries that were cut off.
 func (cq *Queue) lowerMark() {
-	if cq.saved.maxOffset > cq.MaxOffset.Load() {
-		cq.setSaved(cq.mark())
+	if cq.saved.maxOffset > cq.maxOffset.Load() {
+		cq.setSaved(cq.Mark())
 		cq.topic.table.marksMoved.Store(true)
 	}
 }
@@ -45,10 +45,10 @@ func (cq *Queue) lowerMark() {
 // adopt makes a new queue what its mark says.
 func (cq *Queue) adopt(m checkpoint.QueueMark) {
 	cq.setSaved(m)
-	cq.MinOffset.Store(m.MinOffset)
-	cq.MaxOffset.Store(m.MaxOffset)
+	cq.minOffset.Store(m.MinOffset)
+	cq.maxOffset.Store(m.MaxOffset)
 	cq.minPhy.Store(m.MinPhy)
-	cq.MaxPhy.Store(m.MaxPhy)
+	cq.maxPhy.Store(m.MaxPhy)
 	cq.entries.from.Store(cq.entries.segmentStart(max(min(m.MinOffset, m.MaxOffset-1), 0) * cq.unit()))
 	cq.entries.stored.Store(m.MaxOffset * cq.unit())
 	if b := cq.batch; b != nil {

@@ -18,7 +18,7 @@ func (t *Table) Overwrite(patches []queue.Patch) error {
 	var changes []queue.Change
 	for i, p := range patches {
 		cq := t.Find(p.Topic, p.QueueID)
-		if cq == nil || p.Index < cq.firstStored() || p.Index >= cq.MaxOffset.Load() {
+		if cq == nil || p.Index < cq.firstStored() || p.Index >= cq.maxOffset.Load() {
 			return base.ErrStoreChanged
 		}
 		if i == 0 || p.QueueKey != patches[i-1].QueueKey {
@@ -50,8 +50,8 @@ func (s *strip) overwrite(entry []byte, pos int64, changes []queue.Change) []que
 func (cq *Queue) overwritten(first queue.Patch) {
 	cq.entries.direct.release() // its file may have been deleted
 	cq.entries.uncache()
-	if !first.Entry.IsBlank() && first.Index <= cq.MinOffset.Load() {
-		cq.MinOffset.Store(first.Index) // it may have been taken for expired
+	if !first.Entry.IsBlank() && first.Index <= cq.minOffset.Load() {
+		cq.minOffset.Store(first.Index) // it may have been taken for expired
 		cq.minPhy.Store(first.Entry.PhyOffset)
 	}
 	cq.renumberFront()

@@ -21,20 +21,20 @@ var errQueueOrder = errors.New("store: queue offset out of order")
 
 // Queue maps queue offsets of one topic and queue to records of the CommitLog (Java ConsumeQueue).
 //
-// One goroutine at a time writes (recovery, then the dispatch), under Table.writeMu. Readers load MaxOffset, which moves
+// One goroutine at a time writes (recovery, then the dispatch), under Table.writeMu. Readers load maxOffset, which moves
 // after the entry is in the strip.
 type Queue struct {
 	queue.Head
 	topic *topicQueues
 	batch *batchRange // of the kind base.BatchKind, whose entries are queue.Entry; else nil
 
-	// [MinOffset, MaxOffset) can be consumed.
-	MinOffset atomic.Int64
-	MaxOffset atomic.Int64
-	// MaxPhy is where the record of the last entry ends, -1 without entries: whatever lies before it is in the queue.
-	MaxPhy  atomic.Int64
+	// [minOffset, maxOffset) can be consumed.
+	minOffset atomic.Int64
+	maxOffset atomic.Int64
+	// maxPhy is where the record of the last entry ends, -1 without entries: whatever lies before it is in the queue.
+	maxPhy  atomic.Int64
 	entries strip
-	// minPhy is where the record at MinOffset starts, -1 if there is none or it is unknown.
+	// minPhy is where the record at minOffset starts, -1 if there is none or it is unknown.
 	minPhy atomic.Int64
 	ext    atomic.Pointer[ConsumeQueueExt]
 	saved  savedMark
@@ -50,7 +50,7 @@ func newQueue(tq *topicQueues, queueID int32) *Queue {
 		cq.batch = &batchRange{}
 	}
 	cq.minPhy.Store(-1)
-	cq.MaxPhy.Store(-1)
+	cq.maxPhy.Store(-1)
 	return cq
 }
 
@@ -61,7 +61,7 @@ func (cq *Queue) unit() int64 { return cq.entries.part.ItemBytes() }
 func (cq *Queue) perSegment() int64 { return cq.entries.segmentBytes() / cq.unit() }
 
 // absent tells that neither the backend nor the buffer has anything of the queue.
-func (cq *Queue) absent() bool { return !cq.untidy && cq.firstStored() == cq.MaxOffset.Load() }
+func (cq *Queue) absent() bool { return !cq.untidy && cq.firstStored() == cq.maxOffset.Load() }
 
 // close lets go of mappings and buffers; readers find nothing any more.
 func (cq *Queue) close() {
@@ -74,11 +74,11 @@ func (cq *Queue) close() {
 // append adds the entry of the message with queue offset q. One whose record ends before maxPhy is there already, and
 // nothing happens: dispatching a record twice is harmless.
 //
-// A q beyond the end leaves a hole of blank entries; in an empty queue the hole is everything before q and MinOffset
+// A q beyond the end leaves a hole of blank entries; in an empty queue the hole is everything before q and minOffset
 // becomes q. A q of 0 in a queue that has entries means that the topic was deleted and made again: the old entries go.
 // Any other q before the end is errQueueOrder (Java logs "repeatedly" and drops the message, too).
 func (cq *Queue) append(e queue.Ref, q int64) error {
-	if e.End() <= cq.MaxPhy.Load() {
+	if e.End() <= cq.maxPhy.Load() {
 		return nil
 	}
 	if err := cq.makePlace(q); err != nil {
@@ -89,7 +89,7 @@ func (cq *Queue) append(e queue.Ref, q int64) error {
 
 // makePlace makes q the next free place if it is not.
 func (cq *Queue) makePlace(q int64) error {
-	if end := cq.MaxOffset.Load(); q != end {
+	if end := cq.maxOffset.Load(); q != end {
 		return cq.align(q, end)
 	}
 	return nil
@@ -108,11 +108,11 @@ func (cq *Queue) appendEntry(e queue.Ref, q int64) error {
 
 // publish shows readers the i-th entry, which has just been appended.
 func (cq *Queue) publish(e queue.Ref, i int64) {
-	if cq.MinOffset.Load() == i {
+	if cq.minOffset.Load() == i {
 		cq.minPhy.Store(e.PhyOffset)
 	}
-	cq.MaxPhy.Store(e.End())
-	cq.MaxOffset.Store(i + 1)
+	cq.maxPhy.Store(e.End())
+	cq.maxOffset.Store(i + 1)
 }
 
 // appendsAtOnce tells whether the entry of queue offset q goes to the end without waiting.
@@ -132,7 +132,7 @@ func (cq *Queue) align(q, end int64) error {
 		return orderError(cq, q, end)
 	case cq.absent():
 		return cq.startAt(q)
-	case q-end > maxHoleEntries && cq.topic.table.foreign && cq.MaxPhy.Load() <= int64(cq.topic.table.cl.MinOffset()):
+	case q-end > maxHoleEntries && cq.topic.table.foreign && cq.maxPhy.Load() <= int64(cq.topic.table.cl.MinOffset()):
 		// Java has long kept this queue elsewhere, and all that the files know has expired.
 		if err := cq.restart(); err != nil {
 			return err
@@ -141,7 +141,7 @@ func (cq *Queue) align(q, end int64) error {
 	case q-end > maxHoleEntries:
 		return fmt.Errorf("%w: %s-%d: %d leaves a hole of %d", errQueueOrder, cq.Topic, cq.QueueID, q, q-end)
 	}
-	return cq.fill(end, q, max(0, cq.MaxPhy.Load()))
+	return cq.fill(end, q, max(0, cq.maxPhy.Load()))
 }
 
 // orderError says that a message comes too late for its offset.
@@ -154,8 +154,8 @@ func (cq *Queue) startAt(q int64) error {
 	if err := cq.fill(cq.moveTo(q), q, 0); err != nil {
 		return err
 	}
-	cq.MinOffset.Store(q)
-	cq.MaxOffset.Store(q)
+	cq.minOffset.Store(q)
+	cq.maxOffset.Store(q)
 	return nil
 }
 
@@ -165,7 +165,7 @@ func (cq *Queue) moveTo(q int64) int64 {
 	defer cq.topic.table.ioMu.Unlock()
 	q -= q % cq.perSegment()
 	cq.entries.setExtent(base.Range{From: q * queue.RefBytes, To: q * queue.RefBytes})
-	cq.MaxOffset.Store(q)
+	cq.maxOffset.Store(q)
 	cq.topic.touch()
 	return q
 }
@@ -204,7 +204,7 @@ func (cq *Queue) fill(from, to, phyOffset int64) error {
 			return err
 		}
 		q += count
-		cq.MaxOffset.Store(q)
+		cq.maxOffset.Store(q)
 	}
 	return nil
 }

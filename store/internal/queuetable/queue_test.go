@@ -43,18 +43,18 @@ func TestQueueThatLostItsFilesEndsAsJavaReadsIt(t *testing.T) {
 		for at := range entries {
 			require.NoError(t, cq.append(queue.Ref{PhyOffset: 1000 * at, Size: 100, TagsCode: 0}, at))
 		}
-		end := max(0, cq.MaxPhy.Load())
+		end := max(0, cq.maxPhy.Load())
 		require.NoError(t, cq.numberOn(checkpoint.QueueMark{MaxOffset: q}))
-		require.Equal(t, q, cq.MaxOffset.Load())
+		require.Equal(t, q, cq.maxOffset.Load())
 		e, ok := cq.Entry(q - 1)
 		require.True(t, ok)
 		require.True(t, e.IsBlank())
 		require.LessOrEqual(t, e.End(), end+1)
 		if entries == 0 {
-			require.Equal(t, q, cq.MinOffset.Load())
+			require.Equal(t, q, cq.minOffset.Load())
 		}
 		require.NoError(t, cq.append(queue.Ref{PhyOffset: 1000 * q, Size: 100, TagsCode: 0}, q))
-		require.Equal(t, q+1, cq.MaxOffset.Load())
+		require.Equal(t, q+1, cq.maxOffset.Load())
 	}
 	f(0, 1)
 	f(0, 10)
@@ -71,7 +71,7 @@ func TestConsumeQueueAppend(t *testing.T) {
 	f := func(q, phyOffset int64, wantMax int64) {
 		t.Helper()
 		require.NoError(t, cq.append(queue.Ref{PhyOffset: phyOffset, Size: 100, TagsCode: q}, q))
-		require.Equal(t, wantMax, cq.MaxOffset.Load())
+		require.Equal(t, wantMax, cq.maxOffset.Load())
 	}
 	for q := range int64(90) { // three files
 		f(q, 1000*q, q+1)
@@ -89,7 +89,7 @@ func TestConsumeQueueAppend(t *testing.T) {
 	require.ErrorIs(t, cq.append(queue.Ref{PhyOffset: 200_000, Size: 100, TagsCode: 0}, -1), errQueueOrder)
 	require.ErrorIs(t, cq.append(queue.Ref{PhyOffset: 200_000, Size: 100, TagsCode: 0}, 90+maxHoleEntries+1), errQueueOrder)
 	require.ErrorIs(t, cq.append(queue.Ref{PhyOffset: 200_000, Size: 100, TagsCode: 0}, math.MaxInt64), errQueueOrder)
-	require.EqualValues(t, 90, cq.MaxOffset.Load())
+	require.EqualValues(t, 90, cq.maxOffset.Load())
 
 	f(95, 200_000, 96) // a hole: its entries are blank and do not go back in the log
 	for q := int64(90); q < 95; q++ {
@@ -108,8 +108,8 @@ func TestConsumeQueueStartsInTheMiddle(t *testing.T) {
 	cq := testQueue(fs)
 	defer cq.close()
 	require.NoError(t, cq.append(queue.Ref{PhyOffset: 5000, Size: 100, TagsCode: 7}, 45))
-	require.EqualValues(t, 45, cq.MinOffset.Load())
-	require.EqualValues(t, 46, cq.MaxOffset.Load())
+	require.EqualValues(t, 45, cq.minOffset.Load())
+	require.EqualValues(t, 46, cq.maxOffset.Load())
 	names, err := fs.List("/store/consumequeue/Topic/3")
 	require.NoError(t, err)
 	require.Equal(t, []string{"00000000000000000800"}, names)
@@ -119,7 +119,7 @@ func TestConsumeQueueStartsInTheMiddle(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, bytes.Repeat(blank, 5), data[:5*queue.RefBytes])
 	cq.correctMin(0) // blank entries are not messages, whatever the log begins with
-	require.EqualValues(t, 45, cq.MinOffset.Load())
+	require.EqualValues(t, 45, cq.minOffset.Load())
 }
 
 func TestConsumeQueueCorrectMin(t *testing.T) {
@@ -132,8 +132,8 @@ func TestConsumeQueueCorrectMin(t *testing.T) {
 	f := func(minPhy, want int64) {
 		t.Helper()
 		cq.correctMin(minPhy)
-		require.Equal(t, want, cq.MinOffset.Load())
-		require.EqualValues(t, 100, cq.MaxOffset.Load())
+		require.Equal(t, want, cq.minOffset.Load())
+		require.EqualValues(t, 100, cq.maxOffset.Load())
 	}
 	f(0, 0)
 	f(1, 1)
@@ -148,12 +148,12 @@ func TestConsumeQueueCorrectMin(t *testing.T) {
 	f(50_000, 100) // the log's start never goes back
 	require.NoError(t, cq.topic.table.ExpireBefore(1_000_000, nil))
 	require.Len(t, queueFiles(t, fs), 1, "never the last file")
-	require.EqualValues(t, 100, cq.MinOffset.Load())
-	require.EqualValues(t, 100, cq.MaxOffset.Load())
+	require.EqualValues(t, 100, cq.minOffset.Load())
+	require.EqualValues(t, 100, cq.maxOffset.Load())
 	require.NoError(t, cq.append(queue.Ref{PhyOffset: 2_000_000, Size: 100, TagsCode: 0}, 100))
 	cq.correctMin(1_000_000)
-	require.EqualValues(t, 100, cq.MinOffset.Load())
-	require.EqualValues(t, 101, cq.MaxOffset.Load())
+	require.EqualValues(t, 100, cq.minOffset.Load())
+	require.EqualValues(t, 101, cq.maxOffset.Load())
 }
 
 // TestConsumeQueueFullDisk: an append fails and can be repeated; nothing is half there.
@@ -171,7 +171,7 @@ func TestConsumeQueueFullDisk(t *testing.T) {
 	}
 	q--
 	require.True(t, base.IsDiskFull(err), "%v", err)
-	require.Equal(t, q, cq.MaxOffset.Load())
+	require.Equal(t, q, cq.maxOffset.Load())
 	require.Error(t, cq.append(queue.Ref{PhyOffset: 100 * q, Size: 100, TagsCode: 0}, q))
 	fs.SetLimit(0)
 	require.NoError(t, cq.append(queue.Ref{PhyOffset: 100 * q, Size: 100, TagsCode: 0}, q))

@@ -11,7 +11,7 @@ var _ queue.Queue = (*Queue)(nil)
 func (cq *Queue) Info() *queue.Head { return &cq.Head }
 
 func (cq *Queue) Indexes() base.Range {
-	return base.Range{From: cq.firstStored(), To: cq.MaxOffset.Load()}
+	return base.Range{From: cq.firstStored(), To: cq.maxOffset.Load()}
 }
 
 func (cq *Queue) At(index int64) queue.Entry {
@@ -23,7 +23,7 @@ func (cq *Queue) At(index int64) queue.Entry {
 	return queue.Entry{Ref: queue.DecodeRef(b[:]), Base: index, Count: 1}
 }
 
-func (cq *Queue) Front() (index, phyOffset int64) { return cq.MinOffset.Load(), cq.minPhy.Load() }
+func (cq *Queue) Front() (index, phyOffset int64) { return cq.minOffset.Load(), cq.minPhy.Load() }
 func (cq *Queue) Uncache()                        { cq.entries.uncache() }
 
 func (cq *Queue) UnitAt(address int64) (queue.Unit, bool) {
@@ -31,7 +31,7 @@ func (cq *Queue) UnitAt(address int64) (queue.Unit, bool) {
 }
 
 func (cq *Queue) SearchOffset(reached func(e queue.Ref) bool, before bool) int64 {
-	from, to := cq.MinOffset.Load(), cq.MaxOffset.Load()
+	from, to := cq.minOffset.Load(), cq.maxOffset.Load()
 	if from >= to {
 		return cq.offsetAt(to)
 	}
@@ -58,7 +58,7 @@ func (cq *Queue) Read(c *queue.Cursor, offset int64, n int) queue.ReadStatus {
 	}
 	perFile := cq.entries.part.FileBytes(cq.topic.table.o) / cq.unit()
 	fileEnd := c.Index - c.Index%perFile + perFile
-	count := min(int64(n), queue.CursorEntries, min(fileEnd, cq.MaxOffset.Load())-c.Index)
+	count := min(int64(n), queue.CursorEntries, min(fileEnd, cq.maxOffset.Load())-c.Index)
 	b := c.Raw[:max(count, 1)*cq.unit()]
 	if status := cq.entries.read(b, c.Index*cq.unit(), &c.Pages); status != queue.ReadOK {
 		start, _ := cq.Bounds()
@@ -102,8 +102,8 @@ func (cq *Queue) readUnits(c *queue.Cursor) queue.ReadStatus {
 // seek is position for a reader. If the entry that it finds does not hold the offset, either no message has that offset,
 // or a damaged entry has misled the search, and that is the one before.
 func (cq *Queue) seek(c *queue.Cursor, offset int64) queue.ReadStatus {
-	first, holds := max(cq.MinOffset.Load(), cq.firstStored()), false
-	from, to := first, cq.MaxOffset.Load()
+	first, holds := max(cq.minOffset.Load(), cq.firstStored()), false
+	from, to := first, cq.maxOffset.Load()
 	for from < to {
 		mid := from + (to-from)/2
 		var unit [queue.EntryBytes]byte

@@ -33,7 +33,7 @@ func (t *Table) livingDispatch() func(d *record.Dispatch) error {
 	if !configured { // the queues or the configuration are lost, so their silence means nothing
 		return t.dispatch
 	}
-	dispatched, named := t.checkpoint.LogicsMsgTimestamp.Load(), make(map[string]bool)
+	dispatched, named := t.checkpoint.QueuesTime(), make(map[string]bool)
 	return func(d *record.Dispatch) error {
 		if t.topics.GetBytes(d.Topic) != nil || d.StoreTimestamp > dispatched ||
 			d.PhyOffset < t.deleted.all()[string(d.Topic)] {
@@ -66,7 +66,7 @@ func (t *Table) rebuild(clean bool, shown codec.PhyOffset) error {
 	for k, mark := range marks {
 		if mark.Batch != (t.kindOf(k.Topic) == base.BatchKind) {
 			delete(marks, k)
-		} else if cq := t.Find(k.Topic, k.QueueID); cq == nil || cq.MaxOffset.Load() < mark.MaxOffset {
+		} else if cq := t.Find(k.Topic, k.QueueID); cq == nil || cq.maxOffset.Load() < mark.MaxOffset {
 			t.findOrCreate(k.Topic, k.QueueID).damaged = true
 		}
 	}
@@ -107,8 +107,8 @@ func (t *Table) rebuild(clean bool, shown codec.PhyOffset) error {
 
 // endsBefore tells that the queue lacks the last entries of a mark, which may be blank ones.
 func (cq *Queue) endsBefore(mark checkpoint.QueueMark) bool {
-	maxPhy := cq.MaxPhy.Load()
-	return maxPhy < mark.MaxPhy || maxPhy == mark.MaxPhy && cq.MaxOffset.Load() < mark.MaxOffset
+	maxPhy := cq.maxPhy.Load()
+	return maxPhy < mark.MaxPhy || maxPhy == mark.MaxPhy && cq.maxOffset.Load() < mark.MaxOffset
 }
 
 // maxStartSearches bounds the queues that a start from complete marks reads to find their least offset.
@@ -125,7 +125,7 @@ func (t *Table) setOffsets() (unexpired bool) {
 			cq.correctMin(minPhy)
 		}
 		_, end := cq.Bounds()
-		cq.Next.Store(end)
+		cq.Next.Set(end)
 	}
 	return searches > maxStartSearches
 }
@@ -149,7 +149,7 @@ func (cq *Queue) checkFront(mark checkpoint.QueueMark, marked bool, minPhy int64
 func (t *Table) takeDamaged(end codec.PhyOffset) (from codec.PhyOffset, n int) {
 	for cq := range t.Queues {
 		if cq.damaged {
-			end, n, cq.damaged = min(end, codec.PhyOffset(max(0, cq.MaxPhy.Load()))), n+1, false
+			end, n, cq.damaged = min(end, codec.PhyOffset(max(0, cq.maxPhy.Load()))), n+1, false
 		}
 	}
 	return end, n
@@ -185,16 +185,16 @@ func (t *Table) rebuildDamaged(end codec.PhyOffset) error {
 // queue has, and drops new ones before it.
 func (cq *Queue) numberOn(mark checkpoint.QueueMark) error {
 	if cq.batch != nil {
-		if cq.batch.from = mark.Next; cq.MaxOffset.Load() == 0 || cq.batch.max.Load() >= mark.Next {
+		if cq.batch.from = mark.Next; cq.maxOffset.Load() == 0 || cq.batch.max.Load() >= mark.Next {
 			cq.renumber()
 			return nil
 		}
-		defer cq.MaxPhy.Store(cq.MaxPhy.Load())
-		return cq.appendBatch(&queue.Entry{Ref: queue.Ref{PhyOffset: cq.MaxPhy.Load(), Size: queue.LastBlankSize},
+		defer cq.maxPhy.Store(cq.maxPhy.Load())
+		return cq.appendBatch(&queue.Entry{Ref: queue.Ref{PhyOffset: cq.maxPhy.Load(), Size: queue.LastBlankSize},
 			Base: mark.Next - 1, Count: 1})
 	}
 	q := mark.MaxOffset
-	end, phyOffset := cq.MaxOffset.Load(), max(0, cq.MaxPhy.Load())
+	end, phyOffset := cq.maxOffset.Load(), max(0, cq.maxPhy.Load())
 	empty, perFile := cq.absent(), cq.perSegment()
 	switch {
 	case end >= q:
@@ -215,8 +215,8 @@ func (cq *Queue) numberOn(mark checkpoint.QueueMark) error {
 		return err
 	}
 	if empty {
-		cq.MinOffset.Store(q)
+		cq.minOffset.Store(q)
 	}
-	cq.MaxOffset.Store(q)
+	cq.maxOffset.Store(q)
 	return nil
 }

@@ -92,7 +92,7 @@ func (t *Table) recover(clean bool) error {
 		if err := cq.recover(mark, clean); err != nil {
 			return err
 		}
-		if mark.MaxPhy < 0 || cq.MaxPhy.Load() != mark.MaxPhy || cq.batch != nil {
+		if mark.MaxPhy < 0 || cq.maxPhy.Load() != mark.MaxPhy || cq.batch != nil {
 			if err := t.dropSuspectEnd(cq, clean); err != nil {
 				return err
 			}
@@ -101,7 +101,7 @@ func (t *Table) recover(clean bool) error {
 			cq.damaged = false
 			return cq.reset()
 		}
-		if mark.MaxPhy >= 0 && cq.MaxOffset.Load() >= mark.MaxOffset {
+		if mark.MaxPhy >= 0 && cq.maxOffset.Load() >= mark.MaxOffset {
 			mark.First, _ = cq.Bounds()
 			cq.setSaved(mark)
 		}
@@ -112,7 +112,7 @@ func (t *Table) recover(clean bool) error {
 // dropSuspectEnd drops the last entries of a queue that no mark vouches for, until one agrees with its record: the last
 // entry says which records the queue has.
 func (t *Table) dropSuspectEnd(cq *Queue, clean bool) error {
-	end := cq.MaxOffset.Load()
+	end := cq.maxOffset.Load()
 	if cq.batch != nil && end > cq.firstStored() { // its first entry says where it begins
 		if _, state := queue.Examine(t.cl, cq, cq.firstStored(), record.CheckLengths); state == queue.EntrySuspect {
 			cq.damaged = true
@@ -126,7 +126,7 @@ func (t *Table) dropSuspectEnd(cq *Queue, clean bool) error {
 		}
 		cq.damaged = cq.damaged || clean || e.PhyOffset < int64(t.cl.MaxOffset())
 	}
-	if end < cq.MaxOffset.Load() {
+	if end < cq.maxOffset.Load() {
 		cq.untidy = true
 		cq.endAt(end)
 	}
@@ -137,21 +137,21 @@ func (t *Table) dropSuspectEnd(cq *Queue, clean bool) error {
 // checkpoint, which says where that begins, is not newer than the marks. It is newer when Java's broker used the directory
 // meanwhile.
 func (t *Table) usableMarks() bool {
-	return t.loaded.Present && t.checkpoint.LogicsMsgTimestamp.Load() <= t.loaded.Dispatched
+	return t.loaded.Present && t.checkpoint.QueuesTime() <= t.loaded.Dispatched
 }
 
 // maxPhyOffset is the largest end of a record that has an entry, -1 without entries.
 func (t *Table) maxPhyOffset() codec.PhyOffset {
 	maxPhy := int64(-1)
 	for cq := range t.Queues {
-		maxPhy = max(maxPhy, cq.MaxPhy.Load())
+		maxPhy = max(maxPhy, cq.maxPhy.Load())
 	}
 	return codec.PhyOffset(maxPhy)
 }
 
 // startsBefore tells whether the first record of the queue lies before an offset.
 func (cq *Queue) startsBefore(phyOffset int64) bool {
-	from, to := cq.firstStored(), cq.MaxOffset.Load()
+	from, to := cq.firstStored(), cq.maxOffset.Load()
 	first := cq.search(from, to, func(e queue.Ref) bool { return !e.IsBlank() || e.PhyOffset > 0 })
 	e, ok := cq.Entry(first)
 	return ok && e.Size > 0 && e.PhyOffset < phyOffset
@@ -188,9 +188,9 @@ func (cq *Queue) recover(mark checkpoint.QueueMark, clean bool) error {
 	}
 	s.setEnd(end)
 	cq.untidy = cq.damaged || !clean
-	cq.MaxPhy.Store(maxPhy)
-	cq.MinOffset.Store(cq.firstStored())
-	cq.MaxOffset.Store(end / cq.unit())
+	cq.maxPhy.Store(maxPhy)
+	cq.minOffset.Store(cq.firstStored())
+	cq.maxOffset.Store(end / cq.unit())
 	if cq.renumber(); clean {
 		return nil
 	}

@@ -66,7 +66,7 @@ func (t *Table) Restore(r queue.Recovery) (none queue.Recovered, err error) {
 func (t *Table) dispatchEnd(r queue.Recovery, maxPhy codec.PhyOffset) (none queue.Recovered, err error) {
 	scan := confirmScan{Recovered: queue.Recovered{End: r.Inspected}, dispatch: t.dispatch, to: math.MaxInt64}
 	if t.o.ConfirmedOnly {
-		scan.to = max(maxPhy, codec.PhyOffset(t.checkpoint.ConfirmPhyOffset.Load()))
+		scan.to = max(maxPhy, codec.PhyOffset(t.checkpoint.Confirmed()))
 	}
 	if r.Clean || r.Rebuild {
 		scan.from, scan.End = maxPhy, max(min(r.Inspected, maxPhy), t.cl.MinOffset())

@@ -58,7 +58,7 @@ type Table struct {
 	// markedBatch are the topics whose queues the marks know as of the kind BatchCQ; set by load.
 	markedBatch map[string]bool
 
-	// generation changes, under writeMu, whenever entries or records go away or change: see repairer.change.
+	// generation changes, under writeMu, whenever entries or records go away or change: see Change.
 	generation atomic.Uint64
 	// repairLog has the damage in the log from an offset on buried, before recovery walks there.
 	repairLog func(from codec.PhyOffset) error
@@ -221,12 +221,34 @@ func (t *Table) All() []*Queue { return slices.Collect(t.Queues) }
 
 var _ queue.Store = (*Table)(nil)
 
-func (t *Table) Lock()                   { t.writeMu.Lock() }
-func (t *Table) TryLock() bool           { return t.writeMu.TryLock() }
-func (t *Table) Unlock()                 { t.writeMu.Unlock() }
-func (t *Table) Version() *atomic.Uint64 { return &t.generation }
-func (t *Table) LightQueues() int        { return int(t.lightTopics.Load()) }
-func (t *Table) Many() bool              { return t.count.Load() > int64(t.o.FewQueues) }
+func (t *Table) Exclusive(f func()) {
+	t.writeMu.Lock()
+	defer t.writeMu.Unlock()
+	f()
+}
+
+func (t *Table) TryExclusive(f func()) bool {
+	if !t.writeMu.TryLock() {
+		return false
+	}
+	defer t.writeMu.Unlock()
+	f()
+	return true
+}
+
+func (t *Table) Change(version uint64, f func() error) error {
+	t.writeMu.Lock()
+	defer t.writeMu.Unlock()
+	if !t.generation.CompareAndSwap(version, version+1) {
+		return base.ErrStoreChanged
+	}
+	return f()
+}
+
+func (t *Table) Version() uint64  { return t.generation.Load() }
+func (t *Table) Invalidate()      { t.generation.Add(1) }
+func (t *Table) LightQueues() int { return int(t.lightTopics.Load()) }
+func (t *Table) Many() bool       { return t.count.Load() > int64(t.o.FewQueues) }
 
 // Close drops the entries that were not flushed.
 func (t *Table) Close() error {
@@ -265,7 +287,7 @@ func (t *Table) Counters(topic string) queue.TopicCounters {
 	return nil
 }
 
-func (tq *topicQueues) Counter(queueID int32) *atomic.Int64 {
+func (tq *topicQueues) Counter(queueID int32) *commitlog.Counter {
 	if cq := tq.find(queueID); cq != nil {
 		return &cq.Next
 	}

@@ -29,7 +29,7 @@ type restarts struct {
 func (r *Repairer) knownRestarts() *restarts {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if cuts := r.cl.Cuts.Load(); r.restarts == nil || r.restarts.cuts != cuts {
+	if cuts := r.cl.Cuts(); r.restarts == nil || r.restarts.cuts != cuts {
 		r.restarts = &restarts{cuts: cuts, byQueue: make(map[base.QueueKey]restart)}
 	}
 	return r.restarts

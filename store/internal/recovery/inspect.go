@@ -62,7 +62,7 @@ func inspectFiles(o *base.Settings, queues queue.Backend) (*Inspection, error) {
 	}
 	in.Audit = newAudit(o, starts, queues, in.Marks.Deleted)
 	in.Audit.tail = &tailRule{durable: in.durable(), exact: in.Mark != nil, clean: in.Clean,
-		flushedMillis: in.Checkpoint.PhysicMsgTimestamp.Load()}
+		flushedMillis: in.Checkpoint.LogTime()}
 	defer in.Audit.log.Files.Close()
 	defer in.Audit.probe.Files.Close()
 	in.missingTo, in.From = in.findMissingEnd(), in.start()

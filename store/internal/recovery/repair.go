@@ -86,7 +86,7 @@ func (r *Repairer) RepairLog(from, to int64) error {
 // check audits the log from one record boundary towards another and repairs what it finds. prepare may adjust the audit.
 // It returns how far it came, which is less than to if the audit's visit or maxPatches ended the walk.
 func (r *Repairer) check(from, to int64, prepare func(a *Audit)) (reached int64, err error) {
-	generation, began := r.queues.Version().Load(), int64(r.dispatched())
+	generation, began := r.queues.Version(), int64(r.dispatched())
 	a := auditOf(r.cl, r.queues)
 	a.entriesTo, a.collect, a.storeTimestamp = to, true, r.cl.EarliestTimestamp()
 	a.restarts, a.dispatched = r.knownRestarts(), began
@@ -105,7 +105,9 @@ func (r *Repairer) check(from, to int64, prepare func(a *Audit)) (reached int64,
 	if len(a.damage) == 0 && len(a.patches) == 0 {
 		return a.end, nil
 	}
-	return a.end, r.change(generation, func() error { return errors.Join(r.patchQueues(a.patches, began), r.markLost(a)) })
+	return a.end, r.queues.Change(generation, func() error {
+		return errors.Join(r.patchQueues(a.patches, began), r.markLost(a))
+	})
 }
 
 // checkAll is check up to the end of a range.
@@ -118,17 +120,6 @@ func (r *Repairer) checkAll(in base.Range) error {
 		at = reached
 	}
 	return nil
-}
-
-// change runs f while nothing is dispatched, deleted or cut, unless that has happened since generation was read.
-func (r *Repairer) change(generation uint64, f func() error) error {
-	t := r.queues
-	t.Lock()
-	defer t.Unlock()
-	if !t.Version().CompareAndSwap(generation, generation+1) {
-		return base.ErrStoreChanged
-	}
-	return f()
 }
 
 // markLost reports the damage of an audit and writes tombstones over it. What the disk refused to read stays, because the
@@ -170,7 +161,7 @@ func (r *Repairer) overtaken(cq queue.Queue, patches []queue.Patch, began int64)
 // patchQueues writes the entries of an audit, which began when the dispatch was at an offset. The caller holds the lock of
 // the queues.
 func (r *Repairer) patchQueues(patches []queue.Patch, began int64) error {
-	generation := r.queues.Version().Load()
+	generation := r.queues.Version()
 	var again error
 	byQueue := make(map[base.QueueKey][]queue.Patch)
 	for _, p := range patches {
@@ -202,7 +193,7 @@ func (r *Repairer) patchQueues(patches []queue.Patch, began int64) error {
 		r.o.Log.Warn("damaged queue entries rebuilt from the commit log", "topic", k.Topic,
 			"queueId", k.QueueID, "queueOffset", patches[0].Entry.Base, "entries", len(patches))
 	}
-	if r.queues.Version().Load() != generation { // an entry could not be read
+	if r.queues.Version() != generation { // an entry could not be read
 		return base.ErrStoreChanged
 	}
 	if err := r.queues.Overwrite(fitting); err != nil {

@@ -65,14 +65,14 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 	if checkErr != nil {
 		return checkErr
 	}
-	generation, began := t.Version().Load(), int64(r.dispatched())
+	generation, began := t.Version(), int64(r.dispatched())
 	cq.Uncache()
 	var blanks []queue.Patch
 	before, _ := queue.Examine(r.cl, cq, entries.From-1, record.CheckLengths)
 	for j := entries.From; j < entries.To; j++ {
 		e, state := queue.Examine(r.cl, cq, j, record.CheckOf(r.o))
 		if state == queue.EntryShifted {
-			cq.Info().Shifted.Store(true)
+			cq.Info().MarkShifted()
 		}
 		if state == queue.EntrySuspect {
 			e = queue.Entry{Ref: queue.Ref{PhyOffset: before.PhyOffset, Size: queue.BlankEntrySize, TagsCode: 0},
@@ -91,7 +91,7 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 		}
 		return nil
 	}
-	return r.change(generation, func() error {
+	return r.queues.Change(generation, func() error {
 		if t.Lookup(cq.Info().Topic, cq.Info().QueueID) != cq || entries.To > cq.Indexes().To ||
 			r.overtaken(cq, blanks[len(blanks)-1:], began) {
 			return base.ErrStoreChanged
@@ -105,10 +105,9 @@ func (r *Repairer) repairAround(cq queue.Queue, i int64) error {
 // surroundings returns the entries between the nearest intact ones before and behind the i-th, and the part of the log
 // from the record of the one to that of the other.
 func (r *Repairer) surroundings(cq queue.Queue, i int64) (entries, log base.Range) {
-	t := r.queues
-	t.Lock() // the dispatch moves the end of a queue before its own position
-	entries, log = cq.Indexes(), base.Range{From: 0, To: int64(r.dispatched())}
-	t.Unlock()
+	r.queues.Exclusive(func() { // the dispatch moves the end of a queue before its own position
+		entries, log = cq.Indexes(), base.Range{From: 0, To: int64(r.dispatched())}
+	})
 	log.From = int64(r.cl.MinOffset())
 	for j := i - 1; j >= entries.From; j-- {
 		if e, state := queue.Examine(r.cl, cq, j, record.CheckOf(r.o)); state == queue.EntryIntact {

@@ -129,7 +129,7 @@ func (r *Repairer) restore(in base.Range) (left bool) {
 
 // restoreRange writes the first intact copy over a range and gives its records their entries again.
 func (r *Repairer) restoreRange(source ReplicaSource, in base.Range) error {
-	generation := r.queues.Version().Load()
+	generation := r.queues.Version()
 	if !r.isWanted(in) {
 		return nil // restored or cut meanwhile
 	}
@@ -144,7 +144,7 @@ func (r *Repairer) restoreRange(source ReplicaSource, in base.Range) error {
 			// Fetched before the lock is taken: the dispatch must not wait for the network.
 			part := base.Range{From: p, To: min(in.To, p+maxFetchBytes)}
 			copied.Peek(p, part.Len())
-			if err := r.change(generation, func() error { return newLogWriter(r.o).overwrite(part, copied) }); err != nil {
+			if err := r.queues.Change(generation, func() error { return newLogWriter(r.o).overwrite(part, copied) }); err != nil {
 				return err
 			}
 			generation++

@@ -197,7 +197,7 @@ func (c *Scrubber) leastPause() time.Duration {
 // closes.
 func (c *Scrubber) pacer(throttled bool) func(n int) error {
 	r := c.repairs
-	cuts, owed := r.cl.Cuts.Load(), time.Duration(0)
+	cuts, owed := r.cl.Cuts(), time.Duration(0)
 	return func(n int) error {
 		if throttled && n > 0 {
 			if owed += time.Duration(n) * time.Second / time.Duration(max(c.awaitRate(), 1)); owed >= c.leastPause() {
@@ -205,7 +205,7 @@ func (c *Scrubber) pacer(throttled bool) func(n int) error {
 				owed = 0
 			}
 		}
-		if r.cl.Cuts.Load() != cuts {
+		if r.cl.Cuts() != cuts {
 			return base.ErrStoreChanged
 		}
 		return r.ctx.Err()

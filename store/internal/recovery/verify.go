@@ -102,7 +102,7 @@ func (in *Inspection) entriesTo() int64 {
 	case !in.Clean:
 		return in.From
 	case in.o.ConfirmedOnly:
-		return in.Checkpoint.ConfirmPhyOffset.Load()
+		return in.Checkpoint.Confirmed()
 	}
 	return toEndOfLog
 }
