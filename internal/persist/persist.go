@@ -130,8 +130,5 @@ func Save(fsys vfs.FS, path string, v any) error {
 	if err != nil {
 		return fmt.Errorf("persist: %s: %w", path, err)
 	}
-	if err := vfs.WriteFileAtomic(fsys, path, data, true); err != nil {
-		return fmt.Errorf("persist: %w", err)
-	}
-	return nil
+	return File[any]{FS: fsys, Path: path}.Rotate(data)
 }

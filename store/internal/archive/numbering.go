@@ -105,21 +105,12 @@ func (a *Archive) meetUnconfirmed(ends map[base.QueueKey]queueEnd) error {
 // walk visits the consumable records of a part of the log, and passes over damage.
 func (a *Archive) walk(from, to codec.PhyOffset, visit func(base.QueueKey, *record.Dispatch)) (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
-	w := a.local.CommitLog.WalkFrom(from)
-	defer w.Release()
-	var d record.Dispatch
-	for {
-		ok, err := w.Next(to, &d)
-		if base.IsCorrupt(err) {
-			continue
-		}
-		if err != nil || !ok {
-			return err
-		}
+	return a.local.CommitLog.Each(from, to, true, func(d *record.Dispatch) error {
 		if d.Consumable() {
-			visit(base.QueueKey{Topic: string(d.Topic), QueueID: d.QueueID}, &d)
+			visit(base.QueueKey{Topic: string(d.Topic), QueueID: d.QueueID}, d)
 		}
-	}
+		return nil
+	})
 }
 
 // hadRecords is false if a queue's end is not known from a record. It may then be a guess, as after Java's RocksDB.

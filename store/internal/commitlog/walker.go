@@ -88,7 +88,7 @@ func (w *Walker) enter() bool {
 }
 
 // cuts tells that a walk to limit would end within the record at pos, and notes where that record ends: what is confirmed
-// by others ends anywhere (confirmTo). wrote is the end of what can be read.
+// by others ends anywhere (ConfirmTo). wrote is the end of what can be read.
 func (w *Walker) cuts(pos, limit, wrote int64) bool {
 	if wrote-pos < codec.BlankRecordBytes {
 		return false
@@ -160,4 +160,23 @@ func (w *Walker) SkipDamage(end codec.PhyOffset, cause error) error {
 func (w *Walker) Seek(p codec.PhyOffset) {
 	w.Release()
 	w.At, w.warmTo, w.Needs = p, 0, 0
+}
+
+// Each visits the records in [from, to) up to the first error. The caller catches faults.
+func (cl *Log) Each(from, to codec.PhyOffset, skipDamage bool, visit func(*record.Dispatch) error) error {
+	w := cl.WalkFrom(from)
+	defer w.Release()
+	var d record.Dispatch
+	for {
+		ok, err := w.Next(to, &d)
+		if skipDamage && base.IsCorrupt(err) {
+			continue
+		}
+		if err != nil || !ok {
+			return err
+		}
+		if err := visit(&d); err != nil {
+			return err
+		}
+	}
 }

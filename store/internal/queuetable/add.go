@@ -121,29 +121,18 @@ func (t *Table) ResumeNumbering(dispatched func() codec.PhyOffset) (err error) {
 // confirmed: the messages of a new master must not get their queue offsets. The caller holds writeMu and has stopped puts.
 func (t *Table) numberOn(from codec.PhyOffset) (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
-	end := t.cl.WroteEnd()
-	w := t.cl.WalkFrom(from)
-	defer w.Release()
-	var d record.Dispatch
-	for {
-		ok, err := w.Next(end, &d)
-		if base.IsCorrupt(err) {
-			continue
-		}
-		if err != nil || !ok {
-			return err
-		}
+	return t.cl.Each(from, t.cl.WroteEnd(), true, func(d *record.Dispatch) error {
 		if !d.Consumable() {
-			continue
+			return nil
 		}
-		t.numberBehind(&d, d.Topic, d.QueueID, int64(d.QueueOffset)+int64(record.InnerCount(d.Properties)))
-		if !t.o.LightDispatch() {
-			continue
+		t.numberBehind(d, d.Topic, d.QueueID, int64(d.QueueOffset)+int64(record.InnerCount(d.Properties)))
+		if t.o.LightDispatch() {
+			for l := d.LightEntries(); l.Next(); {
+				t.numberBehind(d, l.Name, record.LightQueueID, l.Offset+1)
+			}
 		}
-		for l := d.LightEntries(); l.Next(); {
-			t.numberBehind(&d, l.Name, record.LightQueueID, l.Offset+1)
-		}
-	}
+		return nil
+	})
 }
 
 // numberBehind makes next the least offset of the next message of a queue.

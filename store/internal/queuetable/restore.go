@@ -100,22 +100,10 @@ func (t *Table) replay(from, end codec.PhyOffset, f func(d *record.Dispatch) err
 			return err
 		}
 	}
-	w := t.cl.WalkFrom(from)
-	defer w.Release()
-	var d record.Dispatch
-	for {
-		ok, err := w.Next(end, &d)
-		if t.restored && base.IsCorrupt(err) {
-			continue // the scrubber deals with it
-		}
-		if err != nil || !ok {
-			return err
-		}
+	return t.cl.Each(from, end, t.restored, func(d *record.Dispatch) error { // after the start, damage is the scrubber's
 		d.SetTagsCode(t.o)
-		if err := f(&d); err != nil {
-			return err
-		}
-	}
+		return f(d)
+	})
 }
 
 // confirmScan dispatches of the records that recovery finds those that consumers saw before, and no others

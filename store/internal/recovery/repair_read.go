@@ -40,11 +40,7 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64) bool {
 }
 
 // sleep returns false if the store closes first.
-func (r *Repairer) sleep(d time.Duration) bool { return r.sleepUnless(nil, d) }
-
-func (r *Repairer) sleepUnless(early <-chan struct{}, d time.Duration) bool {
-	return base.Sleep(r.o.Clock, d, early, r.ctx.Done())
-}
+func (r *Repairer) sleep(d time.Duration) bool { return base.Sleep(r.o.Clock, d, nil, r.ctx.Done()) }
 
 var errAwaitsReplica = errors.New("store: a replica may have a copy")
 

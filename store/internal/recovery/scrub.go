@@ -75,7 +75,7 @@ func (c *Scrubber) run() {
 		}
 		for live := (*base.Tuning)(nil); live != o.Live(); {
 			live = o.Live()
-			r.sleepUnless(live.Outdated(), live.ScrubInterval-scrubDelay-o.Clock.Now().Sub(began))
+			base.Sleep(r.o.Clock, live.ScrubInterval-scrubDelay-o.Clock.Now().Sub(began), live.Outdated(), r.ctx.Done())
 		}
 	}
 }

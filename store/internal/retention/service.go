@@ -205,7 +205,7 @@ func hourMatches(list string, now time.Time) bool {
 // them: freeing a GiB keeps a file system's journal busy.
 func (c *Service) deleteLogFiles(regardlessOfAge bool) (n int) {
 	for n < c.o.Live().DeleteFileBatchMax {
-		if n > 0 && !c.pause(c.o.Live().DeleteCommitLogFilesInterval) {
+		if n > 0 && !base.Sleep(c.o.Clock, c.o.Live().DeleteCommitLogFilesInterval, nil, c.stop) {
 			return n
 		}
 		files := c.files.List()
@@ -242,9 +242,6 @@ func (c *Service) stillFull() bool {
 	_, atOnce := c.WatchDisk()
 	return atOnce
 }
-
-// pause is false when the service has to stop.
-func (c *Service) pause(d time.Duration) bool { return base.Sleep(c.o.Clock, d, nil, c.stop) }
 
 // DiskRatio is the used share of the partition of a directory, 0..1; -1 if it cannot be told.
 func (c *Service) DiskRatio(dir string) float64 {
