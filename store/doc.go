@@ -1,10 +1,13 @@
 // Package store keeps messages in the files of Java's RocketMQ broker: a directory that a Java 5.3 broker wrote can be
-// opened, used, and given back.
+// opened, used, and given back. Java ignores the files marked "ours"; key-value queues must be converted first.
 //
 // This package is the API, the paths of a put and a read, and the dispatch. Each file format has a package below internal/,
 // and each imports only those before it:
 //
-//	base → mapped, record, checkpoint → commitlog → queue → queuefile, index, retention → recovery → store
+//	base → mapped, record, checkpoint → commitlog → queue → queuefile, queuekv, queuetable, index, retention →
+//	archive, recovery → store
+//
+// They export no locks or atomics.
 //
 // # Files
 //
@@ -23,6 +26,8 @@
 //	queueDeletions                       ours: topics deleted since a large queueCheckpoint was written
 //	consumequeue_deleted/                ours: queues on their way out
 //	logCheckpoint                        ours: how far log and queues are durable (checkpoint.LogMark)
+//	compacted/, tiered.used              ours: compacted and tiered messages (package archive)
+//	diverged-<offset>-<ms>/              ours: what a slave had and its master had not
 //	recovery/<20 digits>.cut, .damaged   ours: what was removed from the log or overwritten in it
 //
 // # Durability
@@ -43,17 +48,17 @@
 //
 //	AllocateMappedFileService  makes the next log file
 //	PopulateAheadService       faults pages in ahead of the writer
-//	CommitRealTimeService      write buffers → log files, with a pool and ASYNC_FLUSH
+//	commitRealTimeService      write buffers → log files, with a pool and ASYNC_FLUSH
 //	GroupCommitService or FlushRealTimeService   flush the log; the first commits as well
-//	ReputMessageService        log → ConsumeQueues, then Listener.Arrived
+//	reputMessageService        log → ConsumeQueues, then Listener.Arrived; callers of Dispatch do the same
 //	index.Service              log → IndexFiles, behind the queues
-//	FlushConsumeQueueService, checkpoint.Service   flush the queues and the checkpoint
+//	flushConsumeQueueService, checkpoint.Service   flush the queues and the checkpoint
+//	mapped.ReadAheadService    reads cold parts of the log ahead of consumers
+//	archive.Archive            compacts, or uploads to the tier
 //	recovery.Scrubber          checks and repairs the whole store, slowly
-//	retention.Service          retention and disk watch, every 10 s
+//	retention.Service          retention and disk watch, every CleanResourceInterval
 //
-// All but the last two sleep while nothing is written.
+// All but the last three sleep while the store is idle. docs/internals/locks.md has the order of the locks.
 //
-// docs/internals/locks.md has the order of the locks.
-//
-// Every byte goes through internal/vfs, and every wait for time through internal/clock.
+// The store's files go through internal/vfs, and the time is read from internal/clock.
 package store

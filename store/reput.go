@@ -54,7 +54,7 @@ type reputMessageService struct {
 	flags *base.Flags
 	// wrote is called after entries were written.
 	wrote   func()
-	arrived func([]Arrival) // Listener.Arrived
+	arrived func([]Arrival) // Listener.Arrived; it runs under mu, so it must not wait for a put
 
 	position   atomic.Int64 // every record before it has its entry
 	needs      atomic.Int64 // end of the next record, when what may be shown ended within it

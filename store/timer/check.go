@@ -43,7 +43,7 @@ func (s *TimerMessageStore) check(cp *Checkpoint, sl seal) error {
 			return err
 		}
 	}
-	if precision != s.precision {
+	if precision != s.precision { // the slots would be misread
 		return fmt.Errorf("timer: %s: %w: messages wait in it with timerPrecisionMs=%d, the setting is %d; restore the "+
 			"setting until they are delivered", s.wf.name, store.ErrCorrupt, precision, s.precision)
 	}

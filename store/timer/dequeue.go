@@ -339,7 +339,7 @@ func (s *TimerMessageStore) put(live *Live, m *codec.Message, rec *codec.Record,
 			return nil
 		}
 		fallthrough
-	default:
+	default: // retried until it is stored; Java drops the message after three tries
 		return fmt.Errorf("timer: message at %d: %v: %w", rec.PhyOffset, put.Status, put.Err)
 	}
 	d := Delivery{Topic: m.Topic, QueueID: m.QueueID, SizeBytes: int(put.EndOffset - put.PhyOffset),

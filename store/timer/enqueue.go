@@ -127,7 +127,7 @@ func (s *TimerMessageStore) plan(b *batch, at codec.QueueOffset, e store.QueueEn
 	}
 	w := wishOf(rec.Properties)
 	out, err := strconv.ParseInt(string(w.out), 10, 64)
-	if err != nil || out < 0 || w.topic == nil {
+	if err != nil || out < 0 || w.topic == nil { // one bad record must not stop the timer, as it does in Java
 		s.o.Log.Error("timer message skipped: it has no time or topic", "queueOffset", int64(at), "phyOffset",
 			int64(e.PhyOffset), codec.PropTimerOutMs, string(w.out), codec.PropRealTopic, string(w.topic))
 		return true, nil

@@ -103,7 +103,7 @@ type Archive struct {
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
 	inherited atomic.Int64
 
-	work           sync.Mutex // held while the bucket is changed or listed, and for the next fields
+	work           sync.Mutex // held while the bucket is changed or listed, and for the next fields; readers never take it
 	listed, tidied time.Time
 	listedAsSlave  bool
 	relists        int // periodic listings since this broker became a slave

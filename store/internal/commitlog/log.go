@@ -28,6 +28,7 @@ import (
 // Java takes a topic-queue lock around the whole and encodes inside it, because the queue offset is part of the encoding.
 // Ours is a hole that is filled under the put lock, where the queue's next offset is read and moved as well: one lock
 // fewer, and the records of a queue are in the log in the order of their offsets all the same.
+// A refused put uses up no offset.
 //
 // The copy stays inside the put lock. Copying outside, into a claimed range that is published in order, was considered:
 // a 1 KiB copy takes 30 ns, less than the second handshake would, and two cores have one writer each at most.

@@ -37,7 +37,7 @@ type FileQueue struct {
 	Flushed  func(where, boundary int64) error
 	Boundary func() int64
 
-	flushMu      sync.Mutex
+	flushMu      sync.Mutex   // held across I/O; only a cut holds it together with commitMu or the put lock
 	flushedWhere atomic.Int64 // everything below is durable
 	// storeTimestamp is that of the last record below flushedWhere when everything was flushed, ms.
 	storeTimestamp atomic.Int64

@@ -43,6 +43,7 @@ type Table struct {
 	// createMu is held to change topics.
 	createMu sync.Mutex
 	// ioMu is held while a batch is written, which only appends may overlap. It guards the saved marks.
+	// No event loop takes it.
 	ioMu sync.Mutex
 	// writeMu is held by whoever adds entries or takes them away: the dispatch for one run, a deletion, the cleaners.
 	writeMu sync.Mutex
