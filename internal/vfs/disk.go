@@ -2,7 +2,6 @@ package vfs
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"sync"
@@ -164,13 +163,10 @@ func (l *liveMappings) allows(id fileID, size int64) bool {
 	return true
 }
 
-// idOf reads the identity out of what Stat of a real file returned.
-func idOf(info fs.FileInfo) (fileID, error) {
-	st, ok := info.Sys().(*syscall.Stat_t)
-	if !ok {
-		return fileID{}, fmt.Errorf("vfs: BUG: %s: stat has no inode (%T)", info.Name(), info.Sys())
-	}
-	return fileID{dev: uint64(st.Dev), ino: st.Ino}, nil
+// idOf reads the identity out of a result of package os, which always has a Stat_t on Unix.
+func idOf(info fs.FileInfo) fileID {
+	st := info.Sys().(*syscall.Stat_t)
+	return fileID{dev: uint64(st.Dev), ino: st.Ino}
 }
 
 // retryInterrupted repeats call while a signal stops it.

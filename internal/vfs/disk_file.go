@@ -69,14 +69,8 @@ func (f *diskFile) Truncate(size int64) error {
 	if size < 0 || !f.writable {
 		return f.pathError("truncate", syscall.EINVAL) // ftruncate's answer to both
 	}
-	if size < info.Size() {
-		id, err := idOf(info)
-		if err != nil {
-			return err
-		}
-		if !mapped.allows(id, size) {
-			return f.pathError("truncate", fmt.Errorf("to %d bytes: %w", size, ErrMapped))
-		}
+	if size < info.Size() && !mapped.allows(idOf(info), size) {
+		return f.pathError("truncate", fmt.Errorf("to %d bytes: %w", size, ErrMapped))
 	}
 	return f.f.Truncate(size)
 }
@@ -175,10 +169,7 @@ func (f *diskFile) Map(size int64, writable bool) (Mapping, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, err := idOf(info)
-	if err != nil {
-		return nil, err
-	}
+	id := idOf(info)
 	if writable && !f.writable {
 		return nil, f.pathError("mmap", syscall.EACCES)
 	}

@@ -49,10 +49,7 @@ func (t *lockTable) lock(name string) (io.Closer, error) {
 		if info.IsDir() {
 			return lockDirectory(name)
 		}
-		id, err := idOf(info)
-		if err != nil {
-			return nil, err
-		}
+		id := idOf(info)
 		if t.held[id] != nil {
 			return nil, lockError(name, fmt.Errorf("held by this process: %w", ErrLocked))
 		}
@@ -74,10 +71,7 @@ func (t *lockTable) lockOpen(f *os.File) (*diskLock, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, err := idOf(info)
-	if err != nil {
-		return nil, err
-	}
+	id := idOf(info)
 	if t.held[id] != nil { // the name was moved onto a file we hold since lock looked
 		return nil, fmt.Errorf("held by this process: %w", ErrLocked)
 	}
@@ -132,10 +126,7 @@ func (t *lockTable) closeLocked(f *os.File) error {
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	id, err := idOf(info)
-	if err != nil {
-		return errors.Join(err, f.Close())
-	}
+	id := idOf(info)
 	if l := t.held[id]; l != nil {
 		l.parked = append(l.parked, f)
 		return nil
