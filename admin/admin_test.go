@@ -30,6 +30,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const (
 	nsAddr     = "127.0.0.1:9876"
 	masterAddr = "127.0.0.1:10911"
+
+	// A drain waits for the clients' routes, and then for a quiet master.
+	routeTime, drainTime = 33 * time.Second, time.Minute
 )
 
 // site is a name server and a master that do as the test says, on virtual time.

@@ -5,16 +5,18 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"strconv"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/tool/clientflags"
+	"skylark/internal/tool/cmdline"
 )
 
 // catchUpPause is between two questions to the master, queuesPause between two to the slave, which cost it more.
@@ -181,39 +183,35 @@ func (o *CatchUpOptions) look(ctx context.Context) (end int64, l look, err error
 	return int64(info.MasterCommitLogMaxOffset), l, err
 }
 
-// catchUpMain is the command.
-func catchUpMain(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+func newCatchUpCommand() *cobra.Command {
+	var c command
 	var o CatchUpOptions
-	fs := flag.NewFlagSet("skylark bench catchup", flag.ContinueOnError)
-	fs.SetOutput(io.Discard) // the caller prints the error
+	cmd := cmdline.Leaf("catchup", "Watch a slave get what its master has",
+		func(cmd *cobra.Command) error { return c.catchUp(cmd.Context(), o, cmd.OutOrStdout()) })
+	fs := cmd.Flags()
 	fs.StringVar(&o.Master, "master", "", "`ADDR` of the master, host:port")
 	fs.StringVar(&o.Slave, "slave", "", "`ADDR` of the slave, host:port; it need not run yet")
 	fs.IntVar(&o.MasterPID, "master-pid", 0, "`PID` of the master: report its CPU time")
 	fs.IntVar(&o.SlavePID, "slave-pid", 0, "`PID` of the slave: report its CPU time")
 	fs.DurationVar(&o.Wait, "wait", time.Minute, "without progress for so long it fails")
-	asJSON := fs.Bool("json", false, "print JSON")
-	security := clientflags.Add(fs)
-	if err := fs.Parse(args); err != nil {
-		if errors.Is(err, flag.ErrHelp) {
-			fmt.Fprint(stderr, "usage: skylark bench catchup --master ADDR --slave ADDR [flags]\n\n")
-			fs.SetOutput(stderr)
-			fs.PrintDefaults()
-			return err
-		}
-		return fmt.Errorf("%w: %w", ErrUsage, err)
+	c.security = clientflags.Add(fs)
+	cmdline.Output(cmd, &c.json)
+	cmdline.JSONSwitch(cmd, &c.json)
+	return cmd
+}
+
+func (c *command) catchUp(ctx context.Context, o CatchUpOptions, stdout io.Writer) (err error) {
+	if o.Master == "" || o.Slave == "" {
+		return fmt.Errorf("%w: catchup needs --master and --slave", ErrUsage)
 	}
-	if o.Master == "" || o.Slave == "" || fs.NArg() > 0 {
-		return fmt.Errorf("%w: catchup needs --master and --slave, and nothing else", ErrUsage)
-	}
-	var err error
-	if o.Credentials, o.TLS, err = security.Load(); err != nil {
+	if o.Credentials, o.TLS, err = c.security.Load(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	r, err := CatchUp(ctx, o)
 	if err != nil {
 		return err
 	}
-	if *asJSON {
+	if c.json {
 		return json.NewEncoder(stdout).Encode(r)
 	}
 	_, err = io.WriteString(stdout, r.Text())

@@ -3,13 +3,12 @@ package bench
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"skylark/client"
 	"skylark/codec"
@@ -17,16 +16,8 @@ import (
 	"skylark/config"
 	"skylark/internal/testkit/grpcclient"
 	"skylark/internal/tool/clientflags"
+	"skylark/internal/tool/cmdline"
 )
-
-const grpcUsage = `usage: skylark bench grpc send|receive|idle|empty --endpoint ADDR [flags]
-
-  send      one message in each call, closed loop
-  receive   32 messages in each call and one call for each ack; ends early if the topic runs dry
-  idle      --conns producers with telemetry streams and heartbeats
-  empty     serve the other three on --endpoint without storing anything: the lower bound
-
-`
 
 // grpcOptions are the flags of `skylark bench grpc`.
 type grpcOptions struct {
@@ -36,28 +27,39 @@ type grpcOptions struct {
 	count               int64
 	duration            time.Duration
 	pids                []int
+	json                bool
+	security            *clientflags.Flags
 }
 
-func grpcMain(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	var o grpcOptions
-	if err := o.parse(args, stderr); err != nil {
+func (o *grpcOptions) run(cmd *cobra.Command) (err error) {
+	ctx, stdout := cmd.Context(), cmd.OutOrStdout()
+	o.workload = cmd.Name()
+	if o.Credentials, o.TLS, err = o.security.Load(); err != nil {
+		return fmt.Errorf("%w: %w", ErrUsage, err)
+	}
+	if err := o.validate(); err != nil {
 		return err
 	}
 	if o.workload == "empty" {
-		return serveEmptyGRPC(ctx, &o, stdout)
+		return serveEmptyGRPC(ctx, o, stdout)
 	}
 	if err := o.prepare(ctx); err != nil {
 		return fmt.Errorf("bench: -b: %w", err)
 	}
-	return runGRPC(ctx, &o, stdout)
+	return runGRPC(ctx, o, stdout)
 }
 
-func (o *grpcOptions) parse(args []string, stderr io.Writer) error {
-	fs := flag.NewFlagSet("skylark bench grpc", flag.ContinueOnError)
-	fs.SetOutput(io.Discard)
+func newGRPCCommand() *cobra.Command {
+	o := &grpcOptions{}
+	top := cmdline.Parent("grpc", "Put load on the gRPC service",
+		cmdline.Leaf("send", "Send one message in each call, in a closed loop", o.run),
+		cmdline.Leaf("receive", "Receive 32 messages in each call and acknowledge each; ends if the topic runs dry", o.run),
+		cmdline.Leaf("idle", "Keep --conns producers with telemetry streams and heartbeats", o.run),
+		cmdline.Leaf("empty", "Serve the other three on --endpoint without storing anything: the lower bound", o.run))
+	fs := top.PersistentFlags()
 	fs.StringVar(&o.Addr, "endpoint", "", "`ADDR` of the gRPC service")
-	fs.StringVar(&o.broker, "b", "", "`ADDR` of a broker on which to create the topic and the group if they are new")
-	fs.StringVar(&o.Topic, "t", "SkylarkBenchGRPC", "`TOPIC`")
+	fs.StringVarP(&o.broker, "broker", "b", "", "`ADDR` of a broker on which to create the topic and the group if they are new")
+	fs.StringVarP(&o.Topic, "topic", "t", "SkylarkBenchGRPC", "`TOPIC`")
 	fs.StringVar(&o.Group, "group", "skylark_bench", "`NAME` of the consumer group")
 	fs.IntVar(&o.size, "size", 1024, "`BYTES` of a body")
 	fs.IntVar(&o.conns, "conns", 4, "`N` clients, each with its own connection")
@@ -75,26 +77,9 @@ func (o *grpcOptions) parse(args []string, stderr io.Writer) error {
 		}
 		return nil
 	})
-	security := clientflags.Add(fs)
-	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		o.workload, args = args[0], args[1:]
-	}
-	err := fs.Parse(args)
-	if err == nil {
-		o.Credentials, o.TLS, err = security.Load()
-	}
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		fmt.Fprint(stderr, grpcUsage)
-		fs.SetOutput(stderr)
-		fs.PrintDefaults()
-		return err
-	case err != nil:
-		return fmt.Errorf("%w: %w", ErrUsage, err)
-	case fs.NArg() > 0 || !slices.Contains([]string{"send", "receive", "idle", "empty"}, o.workload):
-		return fmt.Errorf("%w: give one of send, receive, idle and empty, and then flags", ErrUsage)
-	}
-	return o.validate()
+	o.security = clientflags.Add(fs)
+	cmdline.Output(top, &o.json)
+	return top
 }
 
 func (o *grpcOptions) validate() error {

@@ -49,7 +49,11 @@ func serveEmptyGRPC(ctx context.Context, o *grpcOptions, stdout io.Writer) error
 			Entries: []*pb.AckMessageResultEntry{{Status: statusOK, MessageId: id, ReceiptHandle: receipt}}},
 	})
 	defer context.AfterFunc(ctx, s.Stop)()
-	fmt.Fprintln(stdout, l.Addr())
+	if o.json {
+		fmt.Fprintf(stdout, "{\"endpoint\":%q}\n", l.Addr())
+	} else {
+		fmt.Fprintln(stdout, l.Addr())
+	}
 	return s.Serve(l)
 }
 

@@ -13,6 +13,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"skylark/internal/testkit/grpcclient"
+	"skylark/internal/tool/termjson"
 )
 
 const (
@@ -192,34 +193,58 @@ func (r *grpcRun) usage() (cpu []time.Duration, memory []int64, err error) {
 	return cpu, memory, nil
 }
 
-// report prints one line. It fails if nothing got through, or if an idle client failed.
+// grpcReport is the result of a gRPC workload.
+type grpcReport struct {
+	Workload       string       `json:"workload"`
+	Clients        int          `json:"clients"`
+	Failures       int64        `json:"failures"`
+	FirstFailure   string       `json:"firstFailure,omitempty"`
+	Messages       int64        `json:"messages"`
+	MessagesPerSec float64      `json:"messagesPerSec"`
+	CPUUsPerMsg    float64      `json:"cpuUsPerMsg,omitempty"`
+	Servers        []grpcServer `json:"servers,omitempty"`
+}
+
+type grpcServer struct {
+	PID          int     `json:"pid"`
+	RSSAnonBytes int64   `json:"rssAnonBytes"`
+	CPUUsPerMsg  float64 `json:"cpuUsPerMsg"`
+}
+
+// report prints the result. It fails if nothing got through, or if an idle client failed.
 func (r *grpcRun) report(w io.Writer, start time.Time, before []time.Duration) error {
 	after, memory, err := r.usage()
-	done, failed := float64(r.done.Load()), r.failed.Load()
-	line := fmt.Sprintf("grpc %s: %d clients, %d failures", r.workload, r.conns, failed)
+	out := grpcReport{Workload: r.workload, Clients: r.conns, Failures: r.failed.Load(), Messages: r.done.Load()}
+	done, line := float64(out.Messages), fmt.Sprintf("grpc %s: %d clients, %d failures", r.workload, r.conns, out.Failures)
 	if done > 0 {
-		line += fmt.Sprintf(", %.0f messages, %.0f/s", done, done/time.Unix(0, r.lastDone.Load()).Sub(start).Seconds())
+		out.MessagesPerSec = done / time.Unix(0, r.lastDone.Load()).Sub(start).Seconds()
+		line += fmt.Sprintf(", %.0f messages, %.0f/s", done, out.MessagesPerSec)
 	}
-	var total float64
-	var each string
+	var details string
 	for i := range after {
-		each += fmt.Sprintf("; pid %d: %d MiB", r.pids[i], memory[i]>>20)
+		s := grpcServer{PID: r.pids[i], RSSAnonBytes: memory[i]}
+		details += fmt.Sprintf("; pid %d: %d MiB", s.PID, memory[i]>>20)
 		if done > 0 {
-			micros := float64((after[i] - before[i]).Microseconds()) / done
-			total, each = total+micros, each+fmt.Sprintf(", %.1f µs", micros)
+			s.CPUUsPerMsg = float64((after[i] - before[i]).Microseconds()) / done
+			details += fmt.Sprintf(", %.1f µs", s.CPUUsPerMsg)
 		}
+		out.Servers, out.CPUUsPerMsg = append(out.Servers, s), out.CPUUsPerMsg+s.CPUUsPerMsg
 	}
-	if total > 0 {
-		line += fmt.Sprintf(", %.1f µs of CPU per message", total)
+	if out.CPUUsPerMsg > 0 {
+		line += fmt.Sprintf(", %.1f µs of CPU per message", out.CPUUsPerMsg)
 	}
-	fmt.Fprintln(w, line+each)
 	switch first := r.firstError.Load(); {
 	case first != nil && done == 0:
-		return fmt.Errorf("bench: %w", *first)
+		out.FirstFailure, err = (*first).Error(), fmt.Errorf("bench: %w", *first)
 	case first != nil:
-		fmt.Fprintln(w, "first failure:", *first)
+		out.FirstFailure = (*first).Error()
+		details += "\nfirst failure: " + out.FirstFailure
 	case done == 0 && r.workload != "idle":
-		return errors.New("bench: no message got through")
+		err = errors.New("bench: no message got through")
 	}
+	if r.json {
+		return errors.Join(err, termjson.NewEncoder(w).Encode(out))
+	}
+	fmt.Fprintln(w, line+details)
 	return err
 }

@@ -32,7 +32,8 @@ func TestGRPCWorkloadsAgainstTheEmptyServer(t *testing.T) {
 	f("receive --count 100 --duration 1m", "0 failures, 100 messages")
 	f("idle --conns 3 --duration 1ms", "3 clients, 0 failures")
 	f("send --window 0", "--window: 0 is not in")
-	f("pull", "give one of send")
+	f("send --count 100 --duration 1m -o json", `"failures":0,"messages":100,`)
+	f("pull", "the commands are empty, idle, receive, send")
 	stop()
 	require.NoError(t, <-served)
 }

@@ -3,119 +3,90 @@ package bench
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/tool/clientflags"
+	"skylark/internal/tool/cmdline"
 )
 
-// usageText is what -h tells before the flags.
-const usageText = `usage: skylark bench produce|consume|e2e|pop|idle -n NAMESRV | -b BROKER [flags]
-       skylark bench suite --targets NAME=ADDR,... [flags]
-       skylark bench catchup --master ADDR --slave ADDR [flags]
-       skylark bench grpc send|receive|idle|empty --endpoint ADDR [flags]
-
-  produce   send; closed loop, or open loop with --rate
-  consume   pull: what there is, or for --duration or until --count
-  e2e       send at --rate to consumers that wait in long polls
-  pop       take messages with POP and acknowledge each, until there are no more
-  idle      keep --conns connections open that only send heartbeats
-  suite     a table of workloads against several brokers side by side
-  catchup   watch a slave get what its master has
-  grpc      workloads for the gRPC service
-`
+func init() { cmdline.Bench = newCommand }
 
 // Main is the command: it reads the flags, runs, prints the report to stdout and progress to stderr. An
 // ErrUsage names the wrong flag; flag.ErrHelp says that help was asked for and printed.
 func Main(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	if len(args) == 0 || args[0] == "-h" || args[0] == "--help" || args[0] == "help" {
-		fmt.Fprint(stderr, usageText)
-		if len(args) == 0 {
-			return fmt.Errorf("%w: say what to do: produce, consume, e2e, pop, idle, grpc, catchup or suite", ErrUsage)
-		}
-		return flag.ErrHelp
-	}
-	if args[0] == "catchup" {
-		return catchUpMain(ctx, args[1:], stdout, stderr)
-	}
-	if args[0] == "grpc" {
-		return grpcMain(ctx, args[1:], stdout, stderr)
-	}
-	o := DefaultOptions(Kind(args[0]))
-	var c command
-	if err := c.parse(&o, args[1:], stderr); err != nil {
-		return err
-	}
-	o.Args = slices.Concat([]string{"skylark", "bench"}, clientflags.Redact(args))
-	if !c.quiet {
-		o.Progress = func(line string) { fmt.Fprintln(stderr, line) }
-	}
-	report, err := Run(ctx, o)
-	if report == nil {
-		return err
-	}
-	return errors.Join(err, c.print(report, stdout, stderr))
+	return cmdline.Call(ctx, newCommand(), args, stdout, stderr, ErrUsage)
+}
+
+func newCommand() *cobra.Command {
+	return cmdline.Parent("bench", "Put load on any RocketMQ broker",
+		newLoadCommand(Produce, "Send in a closed loop, or in an open loop with --rate"),
+		newLoadCommand(Consume, "Pull what there is, or for --duration, or until --count"),
+		newLoadCommand(EndToEnd, "Send at --rate to consumers that wait in long polls"),
+		newLoadCommand(Pop, "Take messages with POP and acknowledge each, until there are no more"),
+		newLoadCommand(Idle, "Keep --conns connections open that only send heartbeats"),
+		newCatchUpCommand(), newGRPCCommand())
 }
 
 // command is what the flags say beside the options.
 type command struct {
-	json  string
-	quiet bool
+	jsonFile    string
+	json, quiet bool
+	security    *clientflags.Flags
 }
 
-// parse reads the flags into o and validates it.
-func (c *command) parse(o *Options, args []string, stderr io.Writer) error {
-	switch o.Kind {
-	case Produce, Consume, EndToEnd, Idle, Pop:
-	default:
-		return o.Validate()
-	}
-	fs := flag.NewFlagSet("skylark bench "+string(o.Kind), flag.ContinueOnError)
-	fs.SetOutput(io.Discard) // the caller prints the error; see ErrHelp below
-	c.common(fs, o)
+func newLoadCommand(kind Kind, about string) *cobra.Command {
+	c, o := &command{}, DefaultOptions(kind)
+	cmd := cmdline.Leaf(string(kind), about, func(cmd *cobra.Command) error { return c.run(cmd, o) })
+	c.common(cmd.Flags(), &o)
 	if o.sends() {
-		producerFlags(fs, o)
+		producerFlags(cmd.Flags(), &o)
 	}
 	if o.receives() {
-		consumerFlags(fs, o)
+		consumerFlags(cmd.Flags(), &o)
 	}
-	security := clientflags.Add(fs)
-	if err := fs.Parse(args); err != nil {
-		if errors.Is(err, flag.ErrHelp) {
-			fmt.Fprint(stderr, usageText+"\n")
-			fs.SetOutput(stderr)
-			fs.PrintDefaults()
-			return err
-		}
-		return fmt.Errorf("%w: %w", ErrUsage, err)
-	}
-	if fs.NArg() > 0 {
-		return fmt.Errorf("%w: %q is no flag", ErrUsage, fs.Arg(0))
-	}
-	var err error
-	if o.Credentials, o.TLS, err = security.Load(); err != nil {
+	c.security = clientflags.Add(cmd.Flags())
+	cmdline.Output(cmd, &c.json)
+	return cmd
+}
+
+func (c *command) run(cmd *cobra.Command, o Options) (err error) {
+	if o.Credentials, o.TLS, err = c.security.Load(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
 	if o.makes() && o.Duration == 0 && o.Count == 0 {
 		o.Duration = defaultDuration
 	}
-	return o.Validate()
+	if err := o.Validate(); err != nil {
+		return err
+	}
+	o.Args = clientflags.Redact(cmdline.Typed(cmd))
+	if !c.quiet {
+		o.Progress = func(line string) { cmd.PrintErrln(line) }
+	}
+	report, err := Run(cmd.Context(), o)
+	if report == nil {
+		return err
+	}
+	return errors.Join(err, c.print(report, cmd.OutOrStdout(), cmd.ErrOrStderr()))
 }
 
 // common are the flags of every kind.
-func (c *command) common(fs *flag.FlagSet, o *Options) {
-	fs.Func("n", "name server `ADDRS`, host:port separated by ;", func(v string) (err error) {
+func (c *command) common(fs *pflag.FlagSet, o *Options) {
+	fs.FuncP("namesrv", "n", "name server `ADDRS`, host:port separated by ;", func(v string) (err error) {
 		o.Namesrv, err = client.SplitAddrs(v)
 		return err
 	})
-	fs.StringVar(&o.Broker, "b", "", "`ADDR` of a broker, in place of name servers")
-	fs.StringVar(&o.Topic, "t", o.Topic, "`TOPIC`; all but consume make it if it is unknown")
+	fs.StringVarP(&o.Broker, "broker", "b", "", "`ADDR` of a broker, in place of name servers")
+	fs.StringVarP(&o.Topic, "topic", "t", o.Topic, "`TOPIC`; all but consume make it if it is unknown")
 	fs.IntVar(&o.Queues, "queues", o.Queues, "`N` queues at each broker, of a topic that is made")
 	fs.Func("serialize", "`TYPE` of headers: json or rocketmq (default json)", func(v string) error {
 		switch strings.ToLower(v) {
@@ -142,11 +113,11 @@ func (c *command) common(fs *flag.FlagSet, o *Options) {
 	fs.StringVar(&o.Ledger, "ledger", "", "`FILE` of acknowledged messages: produce and e2e write it, consume reads it")
 	fs.StringVar(&o.Note, "note", "", "`TEXT` for the report: flush mode, disk, whatever the numbers depend on")
 	fs.IntVar(&o.CPUPid, "cpu-pid", 0, "`PID` of the broker: report its CPU time and memory")
-	fs.StringVar(&c.json, "json", "", "`FILE` for the report as JSON; - is stdout")
+	fs.StringVar(&c.jsonFile, "json", "", "also write the report as JSON to `FILE`")
 	fs.BoolVar(&c.quiet, "quiet", false, "no line each second")
 }
 
-func producerFlags(fs *flag.FlagSet, o *Options) {
+func producerFlags(fs *pflag.FlagSet, o *Options) {
 	if o.Kind == Produce {
 		fs.IntVar(&o.Topics, "topics", o.Topics, "`N` topics to send to in turn: TOPIC_00000 and so on, made or changed")
 		fs.IntVar(&o.DelayLevel, "delay-level", 0, "`LEVEL` of each message's delay")
@@ -178,7 +149,7 @@ func producerFlags(fs *flag.FlagSet, o *Options) {
 	})
 }
 
-func consumerFlags(fs *flag.FlagSet, o *Options) {
+func consumerFlags(fs *pflag.FlagSet, o *Options) {
 	fs.IntVar(&o.PullBatch, "pull-batch", o.PullBatch, "most `N` messages of a pull")
 	fs.StringVar(&o.Group, "group", o.Group, "`NAME` of the consumer group, or what the names of several begin with")
 	if o.Kind == Pop {
@@ -202,7 +173,7 @@ func consumerFlags(fs *flag.FlagSet, o *Options) {
 
 // print writes the report: text to stdout and JSON to a file, or JSON to stdout and text to stderr.
 func (c *command) print(r *Report, stdout, stderr io.Writer) error {
-	if c.json == "" {
+	if !c.json && c.jsonFile == "" {
 		_, err := io.WriteString(stdout, r.Text())
 		return err
 	}
@@ -210,15 +181,17 @@ func (c *command) print(r *Report, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if c.json == "-" {
+	if c.jsonFile != "" && c.jsonFile != "-" {
+		if err := os.WriteFile(c.jsonFile, text, 0o644); err != nil {
+			return fmt.Errorf("bench: --json: %w", err)
+		}
+	}
+	if c.json || c.jsonFile == "-" {
 		_, err := stdout.Write(text)
 		if !c.quiet {
 			_, _ = io.WriteString(stderr, r.Text()) // a courtesy
 		}
 		return err
-	}
-	if err := os.WriteFile(c.json, text, 0o644); err != nil {
-		return fmt.Errorf("bench: --json: %w", err)
 	}
 	_, err = io.WriteString(stdout, r.Text())
 	return err

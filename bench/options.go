@@ -2,16 +2,16 @@ package bench
 
 import (
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"time"
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/tool/cmdline"
 )
 
 // ErrUsage marks options that cannot be; the error names the flag.
-var ErrUsage = errors.New("bench: wrong usage")
+var ErrUsage = cmdline.Usagef("bench: wrong usage")
 
 func usage(flag, format string, args ...any) error {
 	return fmt.Errorf("%w: --%s: %s", ErrUsage, flag, fmt.Sprintf(format, args...))

@@ -147,7 +147,7 @@ func TestFlagErrors(t *testing.T) {
 		require.ErrorContains(t, err, flag)
 		require.Empty(t, out.String())
 	}
-	f("produce, consume")
+	f("consume, e2e, grpc, idle, pop, produce")
 	f("nonsense", "nonsense")
 	f("-n", "produce")
 	f("-n", "consume", "-n", "a:1", "-b", "b:1")
@@ -189,7 +189,7 @@ func TestHelp(t *testing.T) {
 	for _, args := range [][]string{{"-h"}, {"help"}, {"produce", "-h"}, {"consume", "--help"}} {
 		var out, errs bytes.Buffer
 		require.ErrorIs(t, Main(t.Context(), args, &out, &errs), flag.ErrHelp)
-		require.Contains(t, errs.String(), "usage: skylark bench")
+		require.Contains(t, errs.String(), "Usage:\n  skylark bench")
 		require.Equal(t, len(args) > 1, strings.Contains(errs.String(), "-timeout"))
 	}
 }

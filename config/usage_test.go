@@ -161,7 +161,7 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 				reads := p.reads[typ.Underlying().(*types.Struct).Field(f.index)]
 				used[f.key] = used[f.key] || slices.ContainsFunc(reads, func(r fieldRead) bool {
 					// The command reads these two only to set up a standalone system.
-					byCommand := r.pkg == "skylark/cmd/skylark" && f.key != "listenPort" && f.key != "advertiseAddr"
+					byCommand := r.pkg == "skylark/internal/tool/serve" && f.key != "listenPort" && f.key != "advertiseAddr"
 					byServer := strings.HasPrefix(r.pkg, "skylark/"+server) || r.pkg == "skylark/internal/shared/servertls" ||
 						r.pkg == "skylark/internal/shared/netconf" || strings.HasPrefix(r.pkg, "skylark/internal/"+server) ||
 						r.pkg == "skylark/internal/shared/access" && (server == "broker" || server == "proxy") ||

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -169,10 +170,12 @@ func (s *settings) load(ctx context.Context, w workload, t suite.Target, o bench
 }
 
 func loadGRPC(ctx context.Context, workload string, o bench.Options) error {
-	var out strings.Builder
-	err := bench.Main(ctx, strings.Fields(fmt.Sprintf("grpc %s --endpoint %s --count %d --conns %d --window %d --duration 5m",
-		workload, o.Broker, o.Count, o.Conns, o.Window)), &out, &out)
-	if err == nil && !strings.Contains(out.String(), fmt.Sprintf(" 0 failures, %d messages", o.Count)) {
+	var out bytes.Buffer
+	line := fmt.Sprintf("grpc %s --endpoint %s --count %d --conns %d --window %d --duration 5m -o json",
+		workload, o.Broker, o.Count, o.Conns, o.Window)
+	err := bench.Main(ctx, strings.Fields(line), &out, os.Stderr)
+	var got struct{ Failures, Messages int64 }
+	if err == nil && (json.Unmarshal(out.Bytes(), &got) != nil || got.Failures > 0 || got.Messages != o.Count) {
 		return fmt.Errorf("want %d messages: %s", o.Count, &out)
 	}
 	return err

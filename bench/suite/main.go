@@ -2,35 +2,39 @@ package suite
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"skylark/internal/tool/clientflags"
+	"skylark/internal/tool/cmdline"
 )
 
-const usageText = `usage: skylark bench suite --targets NAME=HOST:PORT[@PID[+PID OF A SLAVE...]],... [flags]
-       skylark bench suite --start NAME=BINARY[,KEY=VALUE...] [--start ...] [flags]
-
-Runs workloads against the brokers in turns and prints medians and the ratios of the first to the others.
-`
+func init() { cmdline.BenchSuite = newCommand }
 
 // Main is the command: it reads the flags, runs, prints the table to stdout and progress to stderr. An ErrUsage names
 // the wrong flag; flag.ErrHelp says that help was asked for and printed.
 func Main(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	var o Options
-	var c command
-	if err := c.parse(&o, args, stdout, stderr); err != nil || c.list {
+	top := cmdline.Parent("bench", "", newCommand())
+	return cmdline.Call(ctx, top, append([]string{"suite"}, args...), stdout, stderr, ErrUsage)
+}
+
+func (c *command) run(cmd *cobra.Command, o Options) error {
+	if c.list {
+		return c.printWorkloads(cmd.OutOrStdout())
+	}
+	if err := c.complete(&o); err != nil {
 		return err
 	}
-	o.Args = slices.Concat([]string{"skylark", "bench", "suite"}, clientflags.Redact(args))
+	o.Args = clientflags.Redact(cmdline.Typed(cmd))
 	if !c.quiet {
-		o.Progress = func(line string) { fmt.Fprintln(stderr, line) }
+		o.Progress = func(line string) { cmd.PrintErrln(line) }
 	}
 	for _, dir := range []string{c.out, o.Profile} { // before the load, not after it
 		if dir != "" {
@@ -39,24 +43,26 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 			}
 		}
 	}
-	res, err := Run(ctx, o)
+	res, err := Run(cmd.Context(), o)
 	if res == nil {
 		return err
 	}
-	return errors.Join(err, c.print(res, stdout))
+	return errors.Join(err, c.print(res, cmd.OutOrStdout()))
 }
 
 // command is what the flags say beside the options.
 type command struct {
-	out   string
-	json  bool
-	quiet bool
-	list  bool
+	out               string
+	json, quiet, list bool
+	security          *clientflags.Flags
 }
 
-func (c *command) parse(o *Options, args []string, stdout, stderr io.Writer) error {
-	fs := flag.NewFlagSet("skylark bench suite", flag.ContinueOnError)
-	fs.SetOutput(io.Discard) // the caller prints the error
+func newCommand() *cobra.Command {
+	var c command
+	var o Options
+	cmd := cmdline.Leaf("suite", "Run workloads against several brokers in turns, and print medians and ratios",
+		func(cmd *cobra.Command) error { return c.run(cmd, o) })
+	fs := cmd.Flags()
 	fs.Func("targets", "`LIST` of NAME=HOST:PORT[@PID[+PID OF A SLAVE...]] by comma: brokers that run", func(v string) error {
 		list, err := ParseTargets(v)
 		o.Targets = append(o.Targets, list...)
@@ -74,45 +80,44 @@ func (c *command) parse(o *Options, args []string, stdout, stderr io.Writer) err
 		}
 		return nil
 	})
-	scale := fs.Float64("scale", 1, "`FACTOR` of all counts and durations")
-	rounds := fs.Int("rounds", 3, "`N` times that each workload is measured on each broker")
+	fs.Float64Var(&o.Scale, "scale", 1, "`FACTOR` of all counts and durations")
+	fs.IntVar(&o.Rounds, "rounds", 3, "`N` times that each workload is measured on each broker")
 	fs.StringVar(&o.Micro, "micro", "", "`FILE` with the output of go test -bench, for the report")
 	fs.StringVar(&o.Profile, "cpuprofile", "", "`DIR` for a CPU profile NAME.prof of each broker of --start")
 	fs.StringVar(&o.Note, "note", "", "`TEXT` for the report: disk, what else the machine does")
 	fs.StringVar(&c.out, "out", "", "`DIR` for suite.md and suite.json")
-	fs.BoolVar(&c.json, "json", false, "print JSON in place of the table")
 	fs.BoolVar(&c.quiet, "quiet", false, "no line for each measurement")
 	fs.BoolVar(&c.list, "list", false, "print the workloads and end")
-	security := clientflags.Add(fs)
-	if err := fs.Parse(args); err != nil {
-		if errors.Is(err, flag.ErrHelp) {
-			fmt.Fprint(stderr, usageText+"\n")
-			fs.SetOutput(stderr)
-			fs.PrintDefaults()
-			return err
-		}
-		return fmt.Errorf("%w: %w", ErrUsage, err)
-	}
-	if fs.NArg() > 0 {
-		return fmt.Errorf("%w: %q is no flag", ErrUsage, fs.Arg(0))
-	}
-	if c.list {
-		for _, w := range workloads {
+	c.security = clientflags.Add(fs)
+	cmdline.Output(cmd, &c.json)
+	cmdline.JSONSwitch(cmd, &c.json)
+	return cmd
+}
+
+func (c *command) printWorkloads(stdout io.Writer) error {
+	var list []map[string]string
+	for _, w := range workloads {
+		if list = append(list, map[string]string{"name": w.name, "about": w.about}); !c.json {
 			fmt.Fprintf(stdout, "%-16s %s\n", w.name, w.about)
 		}
-		return nil
 	}
-	if *scale == 0 { // Validate takes it for "not given"
+	if c.json {
+		return json.NewEncoder(stdout).Encode(list)
+	}
+	return nil
+}
+
+// complete adds the credentials to o and validates it.
+func (c *command) complete(o *Options) (err error) {
+	if o.Scale == 0 { // Validate takes it for "not given"
 		return usage("scale", "0 is not in [%g, %g]", minScale, float64(maxScale))
 	}
-	if *rounds == 0 {
+	if o.Rounds == 0 {
 		return usage("rounds", "0 is not in [1, %d]", maxRounds)
 	}
-	var err error
-	if o.Credentials, o.TLS, err = security.Load(); err != nil {
+	if o.Credentials, o.TLS, err = c.security.Load(); err != nil {
 		return fmt.Errorf("%w: %w", ErrUsage, err)
 	}
-	o.Scale, o.Rounds = *scale, *rounds
 	return o.Validate()
 }
 

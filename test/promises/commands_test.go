@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -24,13 +23,6 @@ func TestProxyKeys(t *testing.T) {
 	}
 }
 
-// The three styles of help: package flag, cobra and mqadmin. Each pattern finds the names and the value.
-var flagStyles = []*regexp.Regexp{
-	regexp.MustCompile(`(?m)^  (-[\w.-]+)( \w|\t|$)`),
-	regexp.MustCompile(`(?m)^  (-\w, --[\w.-]+|    --[\w.-]+)( \S)?`),
-	regexp.MustCompile(`(?m)^ (-\w+,--\w+)( <)?`),
-}
-
 var (
 	cobraCommands   = regexp.MustCompile(`(?s)Available Commands:\n(.*?)\n\n`)
 	mqadminCommands = regexp.MustCompile(`(?s)^The commands are listed below[^\n]*\n(.*)`)
@@ -39,20 +31,9 @@ var (
 
 // describe lists a command, its flags and the same for the commands that its help names.
 func describe(t *testing.T, command string) []string {
-	output, err := exec.Command(buildBinary(t), append(strings.Fields(command), "-h")...).CombinedOutput()
-	require.NoError(t, err, "%s: %s", command, output)
-	help, lines := string(output), []string{command}
-	for _, style := range flagStyles {
-		for _, m := range style.FindAllStringSubmatch(help, -1) {
-			value := ""
-			if strings.TrimSpace(m[2]) != "" {
-				value = " VALUE"
-			}
-			for name := range strings.SplitSeq(m[1], ",") {
-				lines = append(lines, command+" "+strings.TrimSpace(name)+value)
-			}
-		}
-	}
+	help, err := askHelp(t, command)
+	require.NoError(t, err, "%s: %s", command, help)
+	lines := append(flagsInHelp(command, help), command)
 	for _, list := range []*regexp.Regexp{cobraCommands, mqadminCommands} {
 		if m := list.FindStringSubmatch(help); m != nil {
 			for _, name := range firstWord.FindAllStringSubmatch(m[1], -1) {
@@ -76,7 +57,7 @@ func TestCommands(t *testing.T) {
 		require.Greater(t, len(described), 1, "%s has no flags", command)
 		lines = append(lines, described...)
 	}
-	requireKept(t, laterReleases(t), "commands.txt", lines)
+	requireKept(t, laterReleases(t), "commands.txt", addUnlisted(t, laterReleases(t), "commands.txt", lines))
 }
 
 // TestHTTPRoutes compares the routes of the API with their parameters, and the other paths with their status.

@@ -89,31 +89,76 @@ func requireKept(t *testing.T, releases []string, name string, current []string)
 	}
 }
 
+// The three styles of help: package flag, cobra and mqadmin. Each pattern finds the names and the value.
+var flagStyles = []*regexp.Regexp{
+	regexp.MustCompile(`(?m)^  (-[\w.-]+)( \w|\t|$)`),
+	regexp.MustCompile(`(?m)^  (-\w, --[\w.-]+|    --[\w.-]+)( \S)?`),
+	regexp.MustCompile(`(?m)^ (-\w+,--\w+)( <)?`),
+}
+
+func flagsInHelp(command, help string) (lines []string) {
+	for _, style := range flagStyles {
+		for _, m := range style.FindAllStringSubmatch(help, -1) {
+			value := ""
+			if strings.TrimSpace(m[2]) != "" {
+				value = " VALUE"
+			}
+			for name := range strings.SplitSeq(m[1], ",") {
+				lines = append(lines, command+" "+strings.TrimSpace(name)+value)
+			}
+		}
+	}
+	return lines
+}
+
+func askHelp(t *testing.T, command string, more ...string) (string, error) {
+	cmd := exec.Command(buildBinary(t), slices.Concat(strings.Fields(command), []string{"-h"}, more)...)
+	if strings.HasPrefix(command, "mq") && !strings.HasPrefix(command, "mqadmin") {
+		cmd.Args = cmd.Args[1:] // as if started through a link of that name
+	}
+	help, err := cmd.CombinedOutput()
+	return string(help), err
+}
+
+// addUnlisted adds the released spellings that the help omits but the binary takes. Each is tried as the last word behind
+// -h, where a switch passes and another flag lacks its value.
+func addUnlisted(t *testing.T, releases []string, file string, lines []string) []string {
+	strict := map[string]bool{}
+	for _, release := range releases {
+		for _, line := range released(t, release, file, slices.Clone(lines)) {
+			command, name, isFlag := strings.Cut(strings.TrimSuffix(line, " VALUE"), " -")
+			if !isFlag || slices.Contains(lines, line) {
+				continue
+			}
+			if !strict[command] {
+				_, err := askHelp(t, command, "-no-such-flag")
+				require.Error(t, err, "%s is not in the help, and cannot be tried", line)
+				strict[command] = true
+			}
+			if out, err := askHelp(t, command, "-"+name); err == nil {
+				lines = append(lines, command+" -"+name)
+			} else if strings.Contains(out, "flag needs an argument") {
+				lines = append(lines, command+" -"+name+" VALUE")
+			}
+		}
+	}
+	return lines
+}
+
 func TestFlags(t *testing.T) {
 	t.Parallel()
 	binary := buildBinary(t)
-	flagLine := regexp.MustCompile(`(?m)^  (-[\w.-]+)( \S)?`)
 	var flags []string
 	for _, command := range []string{"standalone", "namesrv", "broker", "controller", "admin handover", "bench produce",
 		"bench consume", "bench e2e", "bench pop", "bench idle", "bench suite", "bench catchup",
 		"mqbroker", "mqnamesrv", "mqcontroller"} {
-		cmd := exec.Command(binary, append(strings.Fields(command), "-h")...)
-		if strings.HasPrefix(command, "mq") {
-			cmd.Args = cmd.Args[1:] // as if started through a link of that name
-		}
-		help, err := cmd.CombinedOutput()
+		help, err := askHelp(t, command)
 		require.NoError(t, err, "%s: %s", command, help)
-		matches := flagLine.FindAllStringSubmatch(string(help), -1)
-		require.NotEmpty(t, matches, command)
-		for _, m := range matches {
-			line := command + " " + m[1]
-			if m[2] != "" {
-				line += " VALUE"
-			}
-			flags = append(flags, line)
-		}
+		listed := flagsInHelp(command, help)
+		require.NotEmpty(t, listed, command)
+		flags = append(flags, listed...)
 	}
-	requireKept(t, releases(t), "flags.txt", flags)
+	requireKept(t, releases(t), "flags.txt", addUnlisted(t, releases(t), "flags.txt", flags))
 	require.NoError(t, exec.Command(binary, "version").Run())
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/json"
 	"io"
@@ -14,6 +15,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/tool/cmdline"
 	"skylark/internal/tool/ops"
 	"skylark/skylarktest"
 )
@@ -35,10 +37,14 @@ func newShell(t *testing.T, options ...skylarktest.Option) *shell {
 	return s
 }
 
+func execute(ctx context.Context, args []string, term Terminal) int {
+	return cmdline.Main(ctx, cmdline.Root(Command(term)), args, term.Out, term.Err)
+}
+
 func (s *shell) try(line string) (code int, stdout, stderr string) {
 	var out, errs strings.Builder
 	args := strings.Fields("admin " + line + " --timeout 1m -n " + s.sys.NamesrvAddr() + s.flags)
-	code = Main(s.t.Context(), args, Terminal{strings.NewReader(s.input), &out, &errs, s.interactive})
+	code = execute(s.t.Context(), args, Terminal{strings.NewReader(s.input), &out, &errs, s.interactive})
 	s.input = ""
 	return code, out.String(), errs.String()
 }
@@ -140,7 +146,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		s.ok(op.Name+" --help", "Examples:\n  skylark admin "+op.Name)
 	}
 	var out strings.Builder
-	Main(t.Context(), []string{"__complete", "admin", "topic", "get", "--timeout=1m", "-n", s.sys.NamesrvAddr(), ""},
+	execute(t.Context(), []string{"__complete", "admin", "topic", "get", "--timeout=1m", "-n", s.sys.NamesrvAddr(), ""},
 		Terminal{Out: &out, Err: &out})
 	require.Regexp(t, "^orders\n", out.String())
 }
@@ -160,7 +166,7 @@ func TestApplyChecksTheWholeFile(t *testing.T) {
 	s.expect(ExitUsage, "apply -", "line 3: .*more than 1000 keys and values")
 	var stderr strings.Builder
 	endless := Terminal{rand.Reader, io.Discard, &stderr, false}
-	require.Equal(t, ExitUsage, Main(t.Context(), []string{"admin", "apply", "-", "-n", s.sys.NamesrvAddr()}, endless))
+	require.Equal(t, ExitUsage, execute(t.Context(), []string{"admin", "apply", "-", "-n", s.sys.NamesrvAddr()}, endless))
 	require.Contains(t, stderr.String(), "larger than 64 MiB")
 	s.expect(ExitNotFound, "topic get a")
 

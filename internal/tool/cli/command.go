@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -12,10 +11,10 @@ import (
 	"unicode"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"skylark/client"
 	"skylark/internal/tool/clientflags"
+	"skylark/internal/tool/cmdline"
 	"skylark/internal/tool/ops"
 )
 
@@ -33,39 +32,30 @@ func NameServers(flagValue string) ([]string, error) {
 
 // runner holds the flags that the commands share.
 type runner struct {
-	term                             Terminal
-	namesrv, cluster, broker, format string
-	timeout                          time.Duration
-	dryRun, yes                      bool
-	securityFlags                    *flag.FlagSet
-	security                         *clientflags.Flags
+	term                     Terminal
+	namesrv, cluster, broker string
+	timeout                  time.Duration
+	dryRun, yes, json        bool
+	dialer                   client.Dialer // of handover and controller; nil for TCP
+	security                 *clientflags.Flags
 }
-
-var formats = []string{"table", "json"}
 
 func (r *runner) addFlags(top *cobra.Command) {
 	f := top.PersistentFlags()
 	f.StringVarP(&r.namesrv, "namesrv", "n", "", "name server `ADDRS` (default $NAMESRV_ADDR, or "+DefaultNameServer+")")
 	f.StringVarP(&r.cluster, "cluster", "c", "", "only the brokers of the cluster `NAME`")
 	f.StringVarP(&r.broker, "broker", "b", "", "only the broker with this `NAME` or address")
-	f.StringVarP(&r.format, "output", "o", formats[0], "`FORMAT`: table or json")
 	f.DurationVar(&r.timeout, "timeout", ops.DefaultTimeout, "how long to wait for each response")
-	r.securityFlags = flag.NewFlagSet("", flag.ContinueOnError)
-	r.security = clientflags.Add(r.securityFlags)
-	f.AddGoFlagSet(r.securityFlags)
-	_ = top.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
+	r.security = clientflags.Add(f)
+	cmdline.Output(top, &r.json)
 }
 
 // connect returns a target whose client the caller closes.
-func (r *runner) connect(cmd *cobra.Command) (t ops.Target, err error) {
-	// Flags override a profile only if their own set has seen them. It refuses all other names.
-	cmd.Flags().Visit(func(f *pflag.Flag) { _ = r.securityFlags.Set(f.Name, f.Value.String()) })
+func (r *runner) connect() (t ops.Target, err error) {
 	user, tlsConfig, err := r.security.Load()
 	switch {
 	case err != nil:
 		return t, ops.Invalidf("%w", err)
-	case !slices.Contains(formats, r.format):
-		return t, ops.Invalidf("the output %q is neither table nor json", r.format)
 	case r.timeout <= 0:
 		return t, ops.Invalidf("the timeout must be positive")
 	}
@@ -77,6 +67,15 @@ func (r *runner) connect(cmd *cobra.Command) (t ops.Target, err error) {
 	}
 	t.Client = ops.NewClient(ops.Dialer(tlsConfig), r.timeout)
 	return t, nil
+}
+
+// newClient returns a client that signs all requests itself. The caller closes it.
+func (r *runner) newClient() (*client.Client, error) {
+	user, tlsConfig, err := r.security.Load()
+	if err != nil {
+		return nil, ops.Invalidf("%w", err)
+	}
+	return client.New(client.Options{Credentials: user, TLS: tlsConfig, Dialer: r.dialer}), nil
 }
 
 // words turns maxRetries into max-retries, with any separator.
@@ -114,7 +113,7 @@ func (r *runner) newCommand(verb string, op ops.Operation) *cobra.Command {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, given []string, _ string) ([]string, cobra.ShellCompDirective) {
 		return r.complete(cmd, positional[min(len(given), len(positional)):])
 	}
-	cmd.RunE = func(cmd *cobra.Command, given []string) error {
+	run := func(given []string) error {
 		positional = slices.DeleteFunc(positional, func(p ops.Param) bool { return cmd.Flags().Changed(strings.ToLower(p.Arg)) })
 		if len(given) != len(positional) {
 			return ops.Invalidf("usage: %s\nfor example:\n%s", cmd.UseLine(), cmd.Example)
@@ -127,13 +126,14 @@ func (r *runner) newCommand(verb string, op ops.Operation) *cobra.Command {
 		if err := r.readInput(args); err != nil {
 			return ops.Invalidf("%w", err)
 		}
-		target, err := r.connect(cmd)
+		target, err := r.connect()
 		if err != nil {
 			return err
 		}
 		defer target.Client.Close()
 		return r.run(cmd.Context(), target, op, args)
 	}
+	cmd.RunE = func(_ *cobra.Command, given []string) error { return withExitCode(run(given)) }
 	return cmd
 }
 
@@ -176,7 +176,7 @@ func (r *runner) read(name string) (string, error) {
 
 // complete offers values for the first of the arguments that are still missing.
 func (r *runner) complete(cmd *cobra.Command, missing []ops.Param) (names []string, _ cobra.ShellCompDirective) {
-	target, err := r.connect(cmd)
+	target, err := r.connect()
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}

@@ -73,7 +73,7 @@ func TestTail(t *testing.T) {
 	go func() {
 		defer write.Close()
 		args := strings.Fields("admin message tail T --limit 1 --timeout 1m -n " + s.sys.NamesrvAddr())
-		Main(ctx, args, Terminal{Out: write, Err: write})
+		execute(ctx, args, Terminal{Out: write, Err: write})
 	}()
 	lines := bufio.NewScanner(read)
 	require.True(t, lines.Scan(), "it says when it has begun")

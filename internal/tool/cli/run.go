@@ -12,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"skylark/internal/tool/cmdline"
 	"skylark/internal/tool/ops"
 	"skylark/internal/tool/termjson"
 )
@@ -49,7 +50,7 @@ func (r *runner) run(ctx context.Context, target ops.Target, op ops.Operation, a
 func Warn(w io.Writer, s *ops.Session) error {
 	warnings, partial := s.Warnings()
 	for _, text := range warnings {
-		fmt.Fprintln(w, "warning:", Printable(text, ""))
+		fmt.Fprintln(w, "warning:", cmdline.Printable(text, ""))
 	}
 	if partial {
 		return ErrPartial
@@ -95,7 +96,7 @@ func (r *runner) progress() func(done, total int) {
 }
 
 func (r *runner) print(result any) error {
-	if r.format == "json" {
+	if r.json {
 		e := termjson.NewEncoder(r.term.Out)
 		e.SetIndent("", "  ")
 		e.SetEscapeHTML(false)
@@ -121,7 +122,7 @@ func (r *runner) follow(ctx context.Context, target ops.Target, a *ops.TailArgs)
 			return err
 		case err != nil:
 			tail = &ops.Tail{Cursor: a.Cursor}
-			fmt.Fprintln(trouble, "warning:", Printable(err.Error(), ""))
+			fmt.Fprintln(trouble, "warning:", cmdline.Printable(err.Error(), ""))
 		case first:
 			fmt.Fprintf(r.term.Err, "following %s; Ctrl-C stops\n", a.Topic)
 		}
@@ -145,11 +146,11 @@ func (r *runner) follow(ctx context.Context, target ops.Target, a *ops.TailArgs)
 }
 
 func (r *runner) printLine(m *ops.Message) error {
-	if r.format == "json" {
+	if r.json {
 		return termjson.NewEncoder(r.term.Out).Encode(m)
 	}
 	line := fmt.Sprintf("%s  %s  %s/%d/%d  %s  %s", m.Stored.Format(timeLayout), m.ID, m.Broker, m.Queue, m.Offset,
 		cmp.Or(m.Tag, "-"), m.Body)
-	_, err := fmt.Fprintln(r.term.Out, Printable(line, ""))
+	_, err := fmt.Fprintln(r.term.Out, cmdline.Printable(line, ""))
 	return err
 }

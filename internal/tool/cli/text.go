@@ -13,9 +13,9 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
+	"skylark/internal/tool/cmdline"
 	"skylark/internal/tool/ops"
 )
 
@@ -24,19 +24,6 @@ const (
 	// maxCell bounds a table's cell, in characters.
 	maxCell = 260
 )
-
-// Printable escapes the characters with which users' text could control a terminal or forge a row, except those in keep.
-func Printable(text, keep string) string {
-	var b strings.Builder
-	for _, c := range text {
-		if unicode.IsGraphic(c) || strings.ContainsRune(keep, c) {
-			b.WriteRune(c)
-		} else {
-			b.WriteString(strings.Trim(strconv.QuoteRune(c), "'"))
-		}
-	}
-	return b.String()
-}
 
 // printText shows a result of package ops: fields as lines, and lists as tables. The tag table:"-" hides a field.
 // table:"detail" hides it in tables only, or shows a list one element after another.
@@ -148,11 +135,11 @@ func valueText(v reflect.Value) string {
 	case float64:
 		return strconv.FormatFloat(math.Round(x*100)/100, 'f', -1, 64)
 	case []string:
-		return Printable(strings.Join(x, ","), "")
+		return cmdline.Printable(strings.Join(x, ","), "")
 	case map[string]string:
-		return Printable(Pairs(x), "")
+		return cmdline.Printable(Pairs(x), "")
 	default:
-		return Printable(fmt.Sprint(x), "")
+		return cmdline.Printable(fmt.Sprint(x), "")
 	}
 }
 

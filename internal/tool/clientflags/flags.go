@@ -14,6 +14,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/spf13/pflag"
+
 	"skylark/client"
 	"skylark/config"
 	"skylark/internal/textenc"
@@ -24,7 +26,7 @@ const ProfileEnv = "SKYLARK_PROFILE"
 
 // Flags holds the values of the flags. A profile is a properties file whose keys are the flags' names; flags override it.
 type Flags struct {
-	own, parent *flag.FlagSet
+	own *pflag.FlagSet // those that a profile may set
 
 	profile                   string
 	credentials               client.Credentials
@@ -33,8 +35,8 @@ type Flags struct {
 }
 
 // Add defines the flags in fs.
-func Add(fs *flag.FlagSet) *Flags {
-	f := &Flags{own: flag.NewFlagSet("", flag.ContinueOnError), parent: fs}
+func Add(fs *pflag.FlagSet) *Flags {
+	f := &Flags{own: pflag.NewFlagSet("", pflag.ContinueOnError)}
 	f.own.StringVar(&f.credentials.AccessKey, "access-key", "", "`USER` who signs the requests")
 	f.own.StringVar(&f.credentials.SecretKey, "secret-key", "", "that user's `PASSWORD`; ps shows it, so prefer --profile")
 	f.own.BoolVar(&f.tls, "tls", false, "connect with TLS; the other --tls flags imply it")
@@ -43,8 +45,22 @@ func Add(fs *flag.FlagSet) *Flags {
 	f.own.StringVar(&f.key, "tls-key", "", "PEM `FILE` of its key")
 	f.own.StringVar(&f.serverName, "tls-server-name", "", "`NAME` expected in the servers' certificates (default: the host)")
 	f.own.BoolVar(&f.insecure, "tls-insecure", false, "accept any server certificate, such as the test certificate")
-	f.own.VisitAll(func(one *flag.Flag) { fs.Var(one.Value, one.Name, one.Usage) })
+	fs.AddFlagSet(f.own)
 	fs.StringVar(&f.profile, "profile", "", "`FILE` with credentials and TLS flags as key=value (default $"+ProfileEnv+")")
+	return f
+}
+
+// AddStandard is Add for a set of Go's package flag.
+func AddStandard(fs *flag.FlagSet) *Flags {
+	declared := pflag.NewFlagSet("", pflag.ContinueOnError)
+	f := Add(declared)
+	declared.VisitAll(func(one *pflag.Flag) {
+		define := fs.Func
+		if one.NoOptDefVal != "" {
+			define = fs.BoolFunc
+		}
+		define(one.Name, one.Usage, func(value string) error { return declared.Set(one.Name, value) })
+	})
 	return f
 }
 
@@ -96,13 +112,12 @@ func (f *Flags) loadProfile(name string) error {
 	if err != nil {
 		return err
 	}
-	given := make(map[string]bool)
-	f.parent.Visit(func(one *flag.Flag) { given[one.Name] = true })
 	for _, e := range file.Entries {
-		if f.own.Lookup(e.Key) == nil { // not quoted: it may be a password on a line of its own
+		one := f.own.Lookup(e.Key)
+		if one == nil { // not quoted: it may be a password on a line of its own
 			return fmt.Errorf("%s:%d: unknown key; the keys are access-key, secret-key and the tls flags", name, e.Line)
 		}
-		if given[e.Key] {
+		if one.Changed {
 			continue
 		}
 		value := strings.TrimSpace(e.Value)
@@ -110,7 +125,7 @@ func (f *Flags) loadProfile(name string) error {
 			!filepath.IsAbs(value) {
 			value = filepath.Join(filepath.Dir(name), value)
 		}
-		if err := f.own.Set(e.Key, value); err != nil {
+		if err := one.Value.Set(value); err != nil {
 			return fmt.Errorf("%s:%d: %s must be true or false", name, e.Line, e.Key)
 		}
 	}

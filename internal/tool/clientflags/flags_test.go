@@ -19,7 +19,7 @@ func parse(t *testing.T, profile string, args ...string) *Flags {
 	require.NoError(t, os.WriteFile(name, []byte(profile), 0o600))
 	t.Setenv(ProfileEnv, name)
 	fs := flag.NewFlagSet("", flag.ContinueOnError)
-	f := Add(fs)
+	f := AddStandard(fs)
 	require.NoError(t, fs.Parse(args))
 	return f
 }

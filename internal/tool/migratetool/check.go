@@ -14,11 +14,12 @@ import (
 	"skylark/config"
 	"skylark/internal/persist"
 	"skylark/internal/tablelog"
+	"skylark/internal/tool/cmdline"
 	"skylark/internal/tool/termjson"
 	"skylark/internal/vfs"
 )
 
-var errNotReady = errors.New("a step is needed")
+var errNotReady = cmdline.Exit(exitNotReady, cmdline.ErrReported)
 
 func (c *command) check() error {
 	set, warnings, err := c.load()

@@ -17,6 +17,7 @@ import (
 	"skylark/config"
 	"skylark/internal/persist"
 	"skylark/internal/tablelog"
+	"skylark/internal/tool/termjson"
 	"skylark/internal/vfs"
 )
 
@@ -64,14 +65,19 @@ func (c *command) export() error {
 		}
 	}
 	offsets = *tablelog.WrapOffsets(tablelog.OffsetsOf(&offsets), set.Store().EnableLmq)
+	var files []string
 	for _, t := range tables {
 		name := path.Join(set.Store().StorePathRootDir, "config", t.file)
 		if err := persist.Save(vfs.OS, name, t.value); err != nil {
 			return err
 		}
-		fmt.Fprintln(c.stdout, "wrote", name)
+		if files = append(files, name); !c.json {
+			fmt.Fprintln(c.stdout, "wrote", name)
+		}
 	}
-	if set.Store().EnableLmq && set.Broker().ConfigManagerVersion != "v1" {
+	if missing := set.Store().EnableLmq && set.Broker().ConfigManagerVersion != "v1"; c.json {
+		return termjson.NewEncoder(c.stdout).Encode(map[string]any{"files": files, "lightQueueOffsetsMissing": missing})
+	} else if missing {
 		fmt.Fprintln(c.stdout, "The offsets of light queues are missing: with configManagerVersion=v2 Java does not list them.")
 	}
 	return nil

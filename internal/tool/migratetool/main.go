@@ -3,34 +3,18 @@ package migratetool
 
 import (
 	"errors"
-	"flag"
-	"fmt"
 	"io"
 	"os"
-	"slices"
+
+	"github.com/spf13/cobra"
 
 	"skylark/config"
 	"skylark/internal/tool/clientflags"
+	"skylark/internal/tool/cmdline"
 )
 
 // Exit codes.
-const (
-	exitReady    = 0
-	exitNotReady = 1
-	exitUsage    = 2
-	exitFailed   = 3
-)
-
-const usage = `usage: skylark migrate check|export -c broker.conf [flags]
-
-Run it on the Java broker's machine, as its user and with its JAVA_OPT_EXT.
-
-  check    list what carries over and what needs a step first; writes nothing
-  export   save the topics, groups and offsets that a running broker keeps in RocksDB as JSON files in its store
-
-Exit codes: 0 ready or done, 1 a step is needed, 2 wrong usage, 3 the command could not run.
-"skylark migrate COMMAND -h" lists the flags.
-`
+const exitNotReady, exitFailed = 1, 3
 
 // command is one run.
 type command struct {
@@ -40,42 +24,33 @@ type command struct {
 	security         *clientflags.Flags
 }
 
-// Main runs the command and returns its exit code.
-func Main(args []string, stdout, stderr io.Writer) int {
-	if len(args) == 0 || args[0] != "check" && args[0] != "export" {
-		fmt.Fprint(stderr, usage)
-		if len(args) > 0 && slices.Contains([]string{"-h", "--help", "help"}, args[0]) {
-			return exitReady
+// Command returns `skylark migrate`.
+func Command() *cobra.Command {
+	c := &command{}
+	check := c.newVerb("check", "List what carries over and what needs a step first; writes nothing", c.check)
+	cmdline.JSONSwitch(check, &c.json)
+	export := c.newVerb("export", "Save the RocksDB tables of a running broker as JSON files in its store", c.export)
+	export.Flags().StringVarP(&c.addr, "broker", "b", "", "the broker's `HOST:PORT`, if it is not listenPort on this machine")
+	c.security = clientflags.Add(export.Flags())
+	top := cmdline.Parent("migrate", "Prepare the takeover of a Java broker", check, export)
+	top.Long = top.Short + ". Run it on that broker's machine, as its user and with its JAVA_OPT_EXT.\n\n" +
+		"Exit codes: 0 ready or done, 1 a step is needed, 2 wrong usage, 3 the command could not run."
+	top.PersistentFlags().StringVarP(&c.configFile, "configFile", "c", "", "the Java broker's configuration `FILE`")
+	cmdline.Output(top, &c.json)
+	return top
+}
+
+func (c *command) newVerb(name, about string, run func() error) *cobra.Command {
+	return cmdline.Leaf(name, about, func(cmd *cobra.Command) error {
+		if c.stdout = cmd.OutOrStdout(); c.configFile == "" {
+			return cmdline.Usagef("want -c FILE")
 		}
-		return exitUsage
-	}
-	c, flags := &command{stdout: stdout}, flag.NewFlagSet("skylark migrate "+args[0], flag.ContinueOnError)
-	flags.SetOutput(stderr)
-	flags.StringVar(&c.configFile, "c", "", "the Java broker's configuration `file`")
-	run := c.check
-	if args[0] == "check" {
-		flags.BoolVar(&c.json, "json", false, "print JSON")
-	} else {
-		flags.StringVar(&c.addr, "b", "", "the broker's `host:port`, if it is not listenPort on this machine")
-		run, c.security = c.export, clientflags.Add(flags)
-	}
-	switch err := flags.Parse(args[1:]); {
-	case errors.Is(err, flag.ErrHelp):
-		return exitReady
-	case err != nil:
-		return exitUsage
-	case c.configFile == "" || flags.NArg() > 0:
-		fmt.Fprintf(stderr, "%s: want -c FILE and no arguments\n", flags.Name())
-		return exitUsage
-	}
-	switch err := run(); {
-	case errors.Is(err, errNotReady):
-		return exitNotReady
-	case err != nil:
-		fmt.Fprintf(stderr, "%s: %v\n", flags.Name(), err)
-		return exitFailed
-	}
-	return exitReady
+		err := run()
+		if err == nil || errors.Is(err, errNotReady) {
+			return err
+		}
+		return cmdline.Exit(exitFailed, err)
+	})
 }
 
 // load reads the settings as a broker would.

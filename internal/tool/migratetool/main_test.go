@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -13,6 +14,8 @@ import (
 	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
+
+	"skylark/internal/tool/cmdline"
 )
 
 // javaStore makes a store with some files, and returns it with its configuration file.
@@ -39,10 +42,10 @@ func runCheck(t *testing.T, root, conf string) (r report) {
 		return all
 	}
 	var out bytes.Buffer
-	before, code := listing(), Main([]string{"check", "-json", "-c", conf}, &out, t.Output())
+	before, code := listing(), execute(t, []string{"check", "-json", "-c", conf}, &out, t.Output())
 	require.Equal(t, before, listing())
 	require.NoError(t, json.Unmarshal(out.Bytes(), &r))
-	require.Equal(t, r.Ready, code == exitReady)
+	require.Equal(t, r.Ready, code == 0)
 	return r
 }
 
@@ -98,10 +101,14 @@ func TestLastCommandOfAStepClearsIt(t *testing.T) {
 
 func TestWrongUse(t *testing.T) {
 	_, conf := javaStore(t, "", withTables())
-	for want, args := range map[string][]string{"usage": {}, "want -c": {"check"}, "no such file": {"check", "-c", conf + "x"},
+	for want, args := range map[string][]string{"Usage": {}, "want -c": {"check"}, "no such file": {"check", "-c", conf + "x"},
 		"nothing to export": {"export", "-c", conf}} {
 		var out strings.Builder
-		require.GreaterOrEqual(t, Main(args, &out, &out), exitUsage)
+		require.GreaterOrEqual(t, execute(t, args, &out, &out), cmdline.ExitUsage)
 		require.Contains(t, out.String(), want)
 	}
+}
+
+func execute(t *testing.T, args []string, stdout, stderr io.Writer) int {
+	return cmdline.Main(t.Context(), cmdline.Root(Command()), append([]string{"migrate"}, args...), stdout, stderr)
 }

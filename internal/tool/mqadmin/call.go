@@ -15,7 +15,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/codec/fastjson"
-	"skylark/internal/tool/cli"
+	"skylark/internal/tool/cmdline"
 	"skylark/internal/tool/ops"
 )
 
@@ -29,7 +29,7 @@ type call struct {
 
 // say prints one line.
 func (c *call) say(format string, args ...any) {
-	fmt.Fprintln(c.out, cli.Printable(fmt.Sprintf(format, args...), "\t"))
+	fmt.Fprintln(c.out, cmdline.Printable(fmt.Sprintf(format, args...), "\t"))
 }
 
 // table prints a header of names with widths, such as "Topic:64,QID:4", and returns the function that prints a row.
@@ -53,7 +53,7 @@ func (c *call) sayPairs(format string, pairs map[string]string) {
 
 func (c *call) sayJSON(v any) error {
 	text, err := fastjson.MarshalPretty(v)
-	fmt.Fprintln(c.out, cli.Printable(string(text), "\t\n"))
+	fmt.Fprintln(c.out, cmdline.Printable(string(text), "\t\n"))
 	return err
 }
 

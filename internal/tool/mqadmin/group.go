@@ -12,6 +12,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/tool/cli"
+	"skylark/internal/tool/cmdline"
 	"skylark/internal/tool/ops"
 )
 
@@ -157,7 +158,7 @@ func consumerStatus(c *call) error {
 		c.say("#Consumer RT&TPS#")
 		c.sayPairs("%-64s  %s", fieldsOf(info.StatusTable))
 		if info.Jstack != "" {
-			fmt.Fprintln(c.out, "#Consumer jstack#\n"+cli.Printable(info.Jstack, "\t\n"))
+			fmt.Fprintln(c.out, "#Consumer jstack#\n"+cmdline.Printable(info.Jstack, "\t\n"))
 		}
 	}
 	return failed

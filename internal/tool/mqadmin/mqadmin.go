@@ -13,9 +13,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"skylark/client"
 	"skylark/internal/nearest"
 	"skylark/internal/tool/cli"
+	"skylark/internal/tool/cmdline"
 	"skylark/internal/tool/ops"
 )
 
@@ -30,6 +33,35 @@ type command struct {
 func commands() []command {
 	return slices.Concat(topicCommands(), groupCommands(), offsetCommands(), messageCommands(), sendCommands(),
 		clusterCommands(), configCommands(), aclCommands())
+}
+
+// Command returns `skylark mqadmin`. The tree offers help and completion, and leaves Java's grammar to Main.
+func Command() *cobra.Command {
+	node := func(name, about string, path ...string) *cobra.Command {
+		cmd := &cobra.Command{Use: name, Short: about, DisableFlagParsing: true}
+		cmd.RunE = func(_ *cobra.Command, args []string) error {
+			code := Main(cmd.Context(), slices.Concat(path, args), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return cmdline.Exit(code, cmdline.ErrReported)
+		}
+		cmd.SetHelpFunc(func(*cobra.Command, []string) { _ = cmd.RunE(cmd, []string{"-h"}) })
+		return cmd
+	}
+	top := node("mqadmin", "Run the commands of Java's mqadmin (also as mqadmin)")
+	for _, c := range commands() {
+		cmd := node(c.name, c.about, c.name)
+		cmd.ValidArgsFunction = c.completeOption
+		top.AddCommand(cmd)
+	}
+	return top
+}
+
+func (cmd command) completeOption(_ *cobra.Command, _ []string, word string) (names []string, _ cobra.ShellCompDirective) {
+	for spec := range strings.FieldsSeq(cmd.allOptions()) {
+		if name := "--" + optionSyntax.FindStringSubmatch(spec)[2]; word != "" && strings.HasPrefix(name, word) {
+			names = append(names, name)
+		}
+	}
+	return names, cobra.ShellCompDirectiveDefault
 }
 
 // Main runs a command line and returns the exit code.
@@ -54,7 +86,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			err = fmt.Errorf("CODE: %d  DESC: %w", resp.Code, err)
 		}
 		if cli.ExitCode(err) != cli.ExitOK {
-			fmt.Fprintf(stderr, "%s command failed: %s\n", c.name, cli.Printable(err.Error(), "\n"))
+			fmt.Fprintf(stderr, "%s command failed: %s\n", c.name, cmdline.Printable(err.Error(), "\n"))
 		}
 		return cli.ExitCode(err)
 	}

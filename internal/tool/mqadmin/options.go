@@ -89,7 +89,7 @@ func (cmd command) parse(args []string, help io.Writer) (o options, t ops.Target
 	o = options{}
 	f := flag.NewFlagSet(cmd.name, flag.ContinueOnError)
 	f.SetOutput(io.Discard)
-	security := clientflags.Add(f)
+	security := clientflags.AddStandard(f)
 	usage, required := "usage: mqadmin "+cmd.name+"\n"+cmd.about+"\n", []string{}
 	for spec := range strings.FieldsSeq(cmd.allOptions()) {
 		m := optionSyntax.FindStringSubmatch(spec)

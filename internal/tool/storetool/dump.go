@@ -4,13 +4,14 @@ import (
 	"bufio"
 	"cmp"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	"skylark/codec"
 	"skylark/internal/tool/termjson"
@@ -24,11 +25,11 @@ type dumpFilter struct {
 	body        bool
 }
 
-func (d *dumpFilter) declare(flags *flag.FlagSet) {
-	flags.Uint64Var(&d.from, "from", 0, "begin at this log `offset`")
-	flags.Uint64Var(&d.limit, "limit", 0, "print at most `n` records")
-	flags.StringVar(&d.topic, "topic", "", "only records of this `topic`")
-	flags.IntVar(&d.queueID, "queue", -1, "only records of this queue `id`")
+func (d *dumpFilter) declare(flags *pflag.FlagSet) {
+	flags.Uint64Var(&d.from, "from", 0, "begin at this log `OFFSET`")
+	flags.Uint64Var(&d.limit, "limit", 0, "print at most `N` records")
+	flags.StringVar(&d.topic, "topic", "", "only records of this `TOPIC`")
+	flags.IntVar(&d.queueID, "queue", -1, "only records of this queue `ID`")
 	flags.BoolVar(&d.body, "body", false, "print bodies as stored; in JSON as base64")
 }
 

@@ -4,38 +4,20 @@ package storetool
 import (
 	"bufio"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"skylark/internal/shared/storeconf"
+	"skylark/internal/tool/cmdline"
 	"skylark/store"
 )
 
 // Exit codes.
-const (
-	exitIntact  = 0
-	exitDamaged = 1
-	exitUsage   = 2
-	exitFailed  = 3
-)
-
-const usage = `usage: skylark store verify|dump|repair|rebuild [flags] DIR
-       skylark store import [flags] DIR NEW_DIR
-
-DIR is the storePathRootDir of a stopped broker, Skylark's or Java's.
-
-  verify   check every record, queue entry and index entry; writes nothing
-  dump     print the records of the commit log; writes nothing
-  repair   show what is damaged and what would be done, and do it after confirmation
-  rebuild  make all queues and the index anew from the commit log; -store-type converts the queues
-  import   convert a DLedger store into NEW_DIR; writes nothing to DIR
-
-Exit codes: 0 intact, 1 damage remains, 2 wrong usage, 3 the command could not run.
-"skylark store COMMAND -h" lists the flags.
-`
+const exitDamaged, exitFailed = 1, 3
 
 // command is one run.
 type command struct {
@@ -50,89 +32,62 @@ type command struct {
 	store store.Offline
 }
 
-// Main runs the command and returns its exit code.
-func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	c := &command{stdin: stdin, stdout: stdout, stderr: stderr}
-	verbs := map[string]func() (intact bool, err error){"verify": c.verify, "dump": c.dumpRecords, "repair": c.repair,
-		"rebuild": c.rebuild, "import": c.importDLedger}
-	if len(args) == 0 || verbs[args[0]] == nil {
-		fmt.Fprint(stderr, usage)
-		if len(args) > 0 && slices.Contains([]string{"-h", "--help", "help"}, args[0]) {
-			return exitIntact
-		}
-		return exitUsage
+// Command returns `skylark store`.
+func Command(stdin io.Reader) *cobra.Command {
+	c := &command{stdin: stdin}
+	verify := c.newVerb("verify DIR", "Check every record, queue entry and index entry; writes nothing", c.verify)
+	dump := c.newVerb("dump DIR", "Print the records of the commit log; writes nothing", c.dumpRecords)
+	c.dump.declare(dump.Flags())
+	repair := c.newVerb("repair DIR", "Show the damage and the plan, and apply it after confirmation", c.repair)
+	repair.Flags().BoolVarP(&c.yes, "yes", "y", false, "apply the plan without asking")
+	rebuild := c.newVerb("rebuild DIR", "Make all queues and the index anew from the commit log", c.rebuild)
+	rebuild.Flags().Func("store-type", "convert the queues to this `TYPE`: default (files) or defaultRocksDB (key-value)",
+		func(value string) error {
+			if c.storeType = value; value != "default" && value != storeconf.KeyValueStoreType {
+				return errors.New("want default or " + storeconf.KeyValueStoreType)
+			}
+			return nil
+		})
+	top := cmdline.Parent("store", "Check, dump, repair or convert the store of a stopped broker", verify, dump, repair, rebuild)
+	for _, cmd := range top.Commands() {
+		cmd.Flags().StringVar(&c.commitLogDir, "commitlog", "", "`DIRECTORY` of the commit log, if it is not DIR/commitlog")
 	}
-	if err := c.parse(args[0], args[1:]); errors.Is(err, flag.ErrHelp) {
-		return exitIntact
-	} else if err != nil {
-		return exitUsage
-	}
-	var intact bool
-	var err error
-	if args[0] != "import" {
-		err = c.configure()
-	}
-	if err == nil {
-		intact, err = verbs[args[0]]()
-	}
-	switch {
-	case err != nil:
-		fmt.Fprintf(stderr, "skylark store %s: %v\n", args[0], err)
-		if c.json {
-			_ = c.printJSON(map[string]string{"error": err.Error()}) // the exit code tells it too
-		}
-		return exitFailed
-	case !intact:
-		return exitDamaged
-	}
-	return exitIntact
+	top.AddCommand(c.newVerb("import DIR NEW_DIR", "Convert a DLedger store; writes nothing to DIR", c.importDLedger))
+	top.Long = top.Short + ", Skylark's or Java's. DIR is its storePathRootDir.\n\n" +
+		"Exit codes: 0 intact, 1 damage remains, 2 wrong usage, 3 the command could not run."
+	f := top.PersistentFlags()
+	f.StringVarP(&c.configFile, "configFile", "c", "", "the broker's `FILE`; without it, sizes are read from the store")
+	f.BoolVar(&c.quiet, "quiet", false, "print no progress")
+	cmdline.Output(top, &c.json)
+	cmdline.JSONSwitch(top, &c.json)
+	return top
 }
 
-// parse reads flags before and behind the directory, and prints what is wrong with them.
-func (c *command) parse(verb string, args []string) error {
-	flags := flag.NewFlagSet("skylark store "+verb, flag.ContinueOnError)
-	flags.SetOutput(c.stderr)
-	flags.StringVar(&c.configFile, "c", "", "the broker's configuration `file`; without it, sizes are read from the store")
-	if verb != "import" {
-		flags.StringVar(&c.commitLogDir, "commitlog", "", "`directory` of the commit log, if it is not DIR/commitlog")
-	}
-	flags.BoolVar(&c.json, "json", false, "print JSON")
-	flags.BoolVar(&c.quiet, "quiet", false, "print no progress")
-	switch verb {
-	case "repair":
-		flags.BoolVar(&c.yes, "yes", false, "apply the plan without asking")
-	case "rebuild":
-		flags.Func("store-type", "convert the queues to this `storeType`: default (files) or defaultRocksDB (key-value)",
-			func(value string) error {
-				if c.storeType = value; value != "default" && value != storeconf.KeyValueStoreType {
-					return errors.New("want default or " + storeconf.KeyValueStoreType)
-				}
-				return nil
-			})
-	case "dump":
-		c.dump.declare(flags)
-	}
-	var dirs []string
-	for {
-		if err := flags.Parse(args); err != nil {
-			return err
+// newVerb returns a command that takes the directories which use names.
+func (c *command) newVerb(use, about string, run func() (intact bool, err error)) *cobra.Command {
+	return &cobra.Command{Use: use, Short: about, RunE: func(cmd *cobra.Command, dirs []string) (err error) {
+		if want := strings.Fields(use)[1:]; len(dirs) != len(want) || slices.Contains(dirs, "") {
+			return cmdline.Usagef("want %s, got %q", strings.Join(want, " and "), dirs)
 		}
-		if flags.NArg() == 0 {
-			break
+		c.dir, c.target, c.stdout, c.stderr = dirs[0], dirs[len(dirs)-1], cmd.OutOrStdout(), cmd.ErrOrStderr()
+		var intact bool
+		if cmd.Name() != "import" {
+			err = c.configure()
 		}
-		dirs, args = append(dirs, flags.Arg(0)), flags.Args()[1:]
-	}
-	want, count := "one directory", 1
-	if verb == "import" {
-		want, count = "the source and the target directory", 2
-	}
-	if len(dirs) != count || slices.Contains(dirs, "") {
-		err := fmt.Errorf("%s: want %s, got %d", flags.Name(), want, len(dirs))
-		fmt.Fprintln(c.stderr, err)
-		return err
-	}
-	c.dir, c.target = dirs[0], dirs[count-1]
-	return nil
+		if err == nil {
+			intact, err = run()
+		}
+		switch {
+		case err != nil:
+			if c.json {
+				_ = c.printJSON(map[string]string{"error": err.Error()}) // the exit code tells it too
+			}
+			return cmdline.Exit(exitFailed, err)
+		case !intact:
+			return cmdline.Exit(exitDamaged, cmdline.ErrReported)
+		}
+		return nil
+	}}
 }
 
 func (c *command) verify() (bool, error) { return c.conclude(c.store.Verify()) }
@@ -173,7 +128,7 @@ func (c *command) repair() (intact bool, _ error) {
 	})
 	declined := errors.Is(err, store.ErrNotConfirmed)
 	if declined {
-		fmt.Fprintln(c.stderr, "\nNothing was changed. Answer yes, or pass -yes, to apply the plan.")
+		fmt.Fprintln(c.stderr, "\nNothing was changed. Answer yes, or pass --yes, to apply the plan.")
 	} else if err != nil {
 		return false, err
 	}

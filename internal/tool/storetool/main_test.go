@@ -14,6 +14,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/tablelog"
+	"skylark/internal/tool/cmdline"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -48,10 +49,13 @@ func open(t *testing.T, dir string) *store.MessageStore {
 	return s
 }
 
+const exitIntact, exitUsage = 0, 2
+
 func run(t *testing.T, want int, input string, args ...string) (stdout, stderr string) {
 	t.Helper()
 	var out, errs strings.Builder
-	require.Equal(t, want, Main(args, strings.NewReader(input), &out, &errs), "%s%s", &out, &errs)
+	root := cmdline.Root(Command(strings.NewReader(input)))
+	require.Equal(t, want, cmdline.Main(t.Context(), root, append([]string{"store"}, args...), &out, &errs), "%s%s", &out, &errs)
 	return out.String(), errs.String()
 }
 

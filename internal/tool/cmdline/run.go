@@ -1,0 +1,58 @@
+package cmdline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+type typedKey struct{}
+
+// Typed returns the command line of a running command as the user spelt it.
+func Typed(cmd *cobra.Command) []string {
+	return append([]string{"skylark"}, cmd.Context().Value(typedKey{}).([]string)...)
+}
+
+func execute(ctx context.Context, root *cobra.Command, args []string, stdout, stderr io.Writer) (*cobra.Command, error) {
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	root.SetArgs(append([]string{}, normalize(root, args)...)) // for nil, cobra would read os.Args
+	return root.ExecuteContextC(context.WithValue(ctx, typedKey{}, args))
+}
+
+// Main runs a command line, prints its error and returns the exit code. A tree runs only once.
+func Main(ctx context.Context, root *cobra.Command, args []string, stdout, stderr io.Writer) int {
+	cmd, err := execute(ctx, root, args, stdout, stderr)
+	if err != nil && !errors.Is(err, ErrReported) {
+		text := err.Error()
+		for word := range strings.FieldsSeq(cmd.CommandPath()) {
+			text = strings.TrimPrefix(text, word+": ")
+		}
+		fmt.Fprintf(stderr, "%s: %s\n", cmd.CommandPath(), Printable(text, "\n"))
+	}
+	return ExitCode(err)
+}
+
+// Call runs one top-level command for a Go program. Help goes to stderr and returns flag.ErrHelp. A wrong flag or
+// argument returns an error that wraps errUsage.
+func Call(ctx context.Context, cmd *cobra.Command, args []string, stdout, stderr io.Writer, errUsage error) error {
+	var helped error
+	root := Root(cmd)
+	help := root.HelpFunc()
+	root.SetHelpFunc(func(about *cobra.Command, args []string) {
+		about.SetOut(stderr)
+		help(about, args)
+		helped = flag.ErrHelp
+	})
+	_, err := execute(ctx, root, append([]string{cmd.Name()}, args...), stdout, stderr)
+	if ExitCode(err) == ExitUsage && !errors.Is(err, errUsage) {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	return cmp.Or(err, helped)
+}

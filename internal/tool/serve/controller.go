@@ -1,0 +1,65 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/spf13/cobra"
+
+	"skylark/config"
+	"skylark/controller"
+)
+
+func newController() *cobra.Command {
+	f := newServer("controller", "Run a controller, which elects masters (also as mqcontroller)", runController)
+	f.set.Bool("recover-alone", false, "after the loss of a majority: make this stopped member a new group of one "+
+		"with the decisions it holds, and exit")
+	return f.cmd
+}
+
+// runController serves as one controller of a group. It ends with an error when its disk fails, so that whoever watches
+// the process starts it anew.
+func runController(f *flags, settings *config.File, log *slog.Logger) error {
+	set := config.NewControllerSet()
+	if done, err := f.load(set, settings, log); err != nil || done {
+		return err
+	}
+	if alone, _ := f.set.GetBool("recover-alone"); alone {
+		c, err := controller.New(controller.Options{Config: set, Log: log})
+		if err != nil {
+			return err
+		}
+		return errors.Join(c.RecoverAlone(), stopNow(c.Close))
+	}
+	end, err := f.startProcess(set, log, 0)
+	if err != nil {
+		return err
+	}
+	defer end()
+	limitBuffers(set, log)
+	c, err := startController(set, f.file, log)
+	if err != nil {
+		return err
+	}
+	f.monitor.attach(nil, c)
+	return f.serveUntil(log, c.Failed(), func(ctx context.Context) error { return errors.Join(c.Err(), c.Close(ctx)) })
+}
+
+func startController(set *config.Set, file string, log *slog.Logger) (*controller.Controller, error) {
+	c, err := controller.New(controller.Options{Config: set, ConfigFile: file, NewEngine: newEngine(set, log), Log: log})
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Start(); err != nil {
+		return nil, errors.Join(err, stopNow(c.Close))
+	}
+	return c, nil
+}
+
+// stopNow gives stop the time of a clean stop.
+func stopNow(stop func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	defer cancel()
+	return stop(ctx)
+}

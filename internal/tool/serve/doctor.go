@@ -1,0 +1,77 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"skylark/client"
+	"skylark/config"
+	"skylark/internal/tool/clientflags"
+	"skylark/internal/tool/doctor"
+	"skylark/internal/tool/ops"
+	"skylark/internal/tool/termjson"
+)
+
+type doctorFlags struct {
+	data, probe string
+	security    *clientflags.Flags
+}
+
+// Doctor returns `skylark doctor`, which takes a broker's command line and fails if a check does.
+func Doctor() *cobra.Command {
+	var d doctorFlags
+	f := newCommand("doctor", "Check a broker's host, and dial the name servers and their brokers", d.run)
+	f.set.StringVar(&d.data, "data", "", "the `DIR` of a standalone system, in place of storePathRootDir")
+	f.set.StringVar(&d.probe, "probe", "", "only ask this `URL`, such as http://127.0.0.1:8082/readyz")
+	d.security = clientflags.Add(f.set)
+	return f.cmd
+}
+
+func (d *doctorFlags) run(f *flags, settings *config.File, log *slog.Logger) error {
+	if strings.ContainsFunc(d.data, unicode.IsControl) {
+		return fmt.Errorf("%w: --data takes a directory", errUsage)
+	}
+	if d.probe != "" {
+		return printFindings(f.cmd.OutOrStdout(), f.json, doctor.Probe(d.probe))
+	}
+	user, secure, err := d.security.Load()
+	if err != nil {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	set := config.NewBrokerSet()
+	if err := loadSources(set, f.file, config.Sources{Args: settings, Getenv: os.Getenv}, log); err != nil {
+		return printFindings(f.cmd.OutOrStdout(), f.json, doctor.Finding{Level: doctor.Fail, Check: "settings", Found: err.Error()})
+	}
+	if d.data != "" {
+		set.Override("storePathRootDir", filepath.Join(d.data, "store"))
+	}
+	c := client.New(client.Options{Credentials: user, Dialer: ops.Dialer(secure), Log: log})
+	defer c.Close()
+	return printFindings(f.cmd.OutOrStdout(), f.json, doctor.Run(context.Background(), set, c)...)
+}
+
+func printFindings(w io.Writer, asJSON bool, findings ...doctor.Finding) (err error) {
+	if slices.ContainsFunc(findings, func(f doctor.Finding) bool { return f.Level == doctor.Fail }) {
+		err = errors.New("a check has failed")
+	}
+	if asJSON {
+		return errors.Join(err, termjson.NewEncoder(w).Encode(findings))
+	}
+	for _, f := range findings {
+		fmt.Fprintf(w, "%-4s  %-11s  %s\n", f.Level, f.Check, f.Found)
+		if f.Advice != "" {
+			fmt.Fprintf(w, "%19s%s\n", "", f.Advice)
+		}
+	}
+	return err
+}
