@@ -35,24 +35,49 @@ func commands() []command {
 		clusterCommands(), configCommands(), aclCommands())
 }
 
-// Command returns `skylark mqadmin`. The tree offers help and completion, and leaves Java's grammar to Main.
+// Command returns `skylark mqadmin`. Its commands parse their options themselves, in Java's grammar.
 func Command() *cobra.Command {
-	node := func(name, about string, path ...string) *cobra.Command {
-		cmd := &cobra.Command{Use: name, Short: about, DisableFlagParsing: true}
-		cmd.RunE = func(_ *cobra.Command, args []string) error {
-			code := Main(cmd.Context(), slices.Concat(path, args), cmd.OutOrStdout(), cmd.ErrOrStderr())
-			return cmdline.Exit(code, cmdline.ErrReported)
-		}
-		cmd.SetHelpFunc(func(*cobra.Command, []string) { _ = cmd.RunE(cmd, []string{"-h"}) })
-		return cmd
-	}
-	top := node("mqadmin", "Run the commands of Java's mqadmin (also as mqadmin)")
+	top := &cobra.Command{Use: "mqadmin", Short: "Run the commands of Java's mqadmin (also as mqadmin)",
+		DisableFlagParsing: true, RunE: runUnmatched}
+	top.SetHelpFunc(func(cmd *cobra.Command, _ []string) { _ = cmd.RunE(cmd, []string{"-h"}) })
 	for _, c := range commands() {
-		cmd := node(c.name, c.about, c.name)
-		cmd.ValidArgsFunction = c.completeOption
-		top.AddCommand(cmd)
+		top.AddCommand(&cobra.Command{Use: c.name, Short: c.about, DisableFlagParsing: true, RunE: c.runAndReport,
+			ValidArgsFunction: c.completeOption})
 	}
 	return top
+}
+
+// runUnmatched serves help, and the names of commands in another case, which Java takes too.
+func runUnmatched(top *cobra.Command, args []string) error {
+	if len(args) == 2 && args[0] == "help" {
+		args = []string{args[1], "-h"}
+	}
+	if len(args) == 0 || slices.Contains([]string{"help", "-h", "--help"}, args[0]) {
+		top.Println("The commands are listed below. `mqadmin help COMMAND` shows the options.")
+		for _, c := range commands() {
+			top.Printf("   %-35s %s\n", c.name, c.about)
+		}
+		return nil
+	}
+	var names []string
+	for _, c := range commands() {
+		if names = append(names, c.name); strings.EqualFold(c.name, args[0]) {
+			return c.runAndReport(top, args[1:])
+		}
+	}
+	top.PrintErrf("The sub command %s not exist%s\n", args[0], cmp.Or(nearest.Hint(args[0], names), "."))
+	return cmdline.Exit(cli.ExitUsage, cmdline.ErrReported)
+}
+
+func (cmd command) runAndReport(node *cobra.Command, args []string) error {
+	err := cmd.execute(node.Context(), args, node.OutOrStdout(), node.ErrOrStderr())
+	if resp, ok := errors.AsType[*client.ResponseError](err); ok {
+		err = fmt.Errorf("CODE: %d  DESC: %w", resp.Code, err)
+	}
+	if cli.ExitCode(err) != cli.ExitOK {
+		node.PrintErrf("%s command failed: %s\n", cmd.name, cmdline.Printable(err.Error(), "\n"))
+	}
+	return cmdline.Exit(cli.ExitCode(err), cmdline.ErrReported)
 }
 
 func (cmd command) completeOption(_ *cobra.Command, _ []string, word string) (names []string, _ cobra.ShellCompDirective) {
@@ -62,36 +87,6 @@ func (cmd command) completeOption(_ *cobra.Command, _ []string, word string) (na
 		}
 	}
 	return names, cobra.ShellCompDirectiveDefault
-}
-
-// Main runs a command line and returns the exit code.
-func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	if len(args) == 2 && args[0] == "help" {
-		args = []string{args[1], "-h"}
-	}
-	if len(args) == 0 || slices.Contains([]string{"help", "-h", "--help"}, args[0]) {
-		fmt.Fprintln(stdout, "The commands are listed below. `mqadmin help COMMAND` shows the options.")
-		for _, c := range commands() {
-			fmt.Fprintf(stdout, "   %-35s %s\n", c.name, c.about)
-		}
-		return cli.ExitOK
-	}
-	var names []string
-	for _, c := range commands() {
-		if names = append(names, c.name); !strings.EqualFold(c.name, args[0]) {
-			continue
-		}
-		err := c.execute(ctx, args[1:], stdout, stderr)
-		if resp, ok := errors.AsType[*client.ResponseError](err); ok {
-			err = fmt.Errorf("CODE: %d  DESC: %w", resp.Code, err)
-		}
-		if cli.ExitCode(err) != cli.ExitOK {
-			fmt.Fprintf(stderr, "%s command failed: %s\n", c.name, cmdline.Printable(err.Error(), "\n"))
-		}
-		return cli.ExitCode(err)
-	}
-	fmt.Fprintf(stderr, "The sub command %s not exist%s\n", args[0], cmp.Or(nearest.Hint(args[0], names), "."))
-	return cli.ExitUsage
 }
 
 func (cmd command) execute(ctx context.Context, args []string, stdout, stderr io.Writer) error {

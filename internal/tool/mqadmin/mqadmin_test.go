@@ -2,6 +2,7 @@ package mqadmin
 
 import (
 	_ "embed"
+	"io"
 	"os"
 	"regexp"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"skylark/internal/tool/cmdline"
 	"skylark/skylarktest"
 )
 
@@ -35,7 +37,7 @@ func TestCommands(t *testing.T) {
 		args := append(strings.Fields(strings.TrimLeft(command, "?!")), "--timeoutMillis=60000")
 		check := func(report require.TestingT) {
 			var out strings.Builder
-			code := Main(t.Context(), args, &out, &out)
+			code := execute(t, args, &out)
 			require.Regexp(report, "(?m)"+pattern, out.String(), command)
 			require.Equal(report, line[0] == '!', code != 0, out.String())
 			if words := strings.Fields(out.String()); args[0] == "sendMessage" {
@@ -53,7 +55,11 @@ func TestCommands(t *testing.T) {
 func TestEveryCommandHasHelp(t *testing.T) {
 	for _, c := range commands() {
 		var out strings.Builder
-		require.Zero(t, Main(t.Context(), []string{"help", c.name}, &out, &out))
+		require.Zero(t, execute(t, []string{"help", c.name}, &out))
 		require.Contains(t, out.String(), "-n,--namesrvAddr <arg>")
 	}
+}
+
+func execute(t *testing.T, args []string, out io.Writer) int {
+	return cmdline.Main(t.Context(), cmdline.Root(Command()), append([]string{"mqadmin"}, args...), out, out)
 }

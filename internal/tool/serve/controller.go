@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"skylark/broker"
 	"skylark/config"
 	"skylark/controller"
 )
@@ -37,13 +38,12 @@ func runController(f *flags, settings *config.File, log *slog.Logger) error {
 		return err
 	}
 	defer end()
-	limitBuffers(set, log)
 	c, err := startController(set, f.file, log)
 	if err != nil {
 		return err
 	}
 	f.monitor.attach(nil, c)
-	return f.serveUntil(log, c.Failed(), func(ctx context.Context) error { return errors.Join(c.Err(), c.Close(ctx)) })
+	return f.serve(log, c.Failed(), func(ctx context.Context) error { return errors.Join(c.Err(), c.Close(ctx)) })
 }
 
 func startController(set *config.Set, file string, log *slog.Logger) (*controller.Controller, error) {
@@ -62,4 +62,24 @@ func stopNow(stop func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	return stop(ctx)
+}
+
+// serveWithController serves a started broker, together with its controller if it is a member of a DLedger group.
+func (f *flags) serveWithController(set *config.Set, log *slog.Logger, b *broker.Broker) error {
+	embedded := set.EmbeddedController()
+	if embedded == nil {
+		f.monitor.attach(b.NameServers, b)
+		return f.serve(log, nil, b.Close)
+	}
+	c, err := controller.New(controller.Options{Config: embedded, Log: log, Embedded: true})
+	if err != nil {
+		return errors.Join(err, stopNow(b.Close))
+	}
+	// The controller stops last, so that it helps to elect the broker's successor.
+	stop := func(ctx context.Context) error { return errors.Join(c.Err(), b.Close(ctx), c.Close(ctx)) }
+	if err := c.Start(); err != nil {
+		return errors.Join(err, stopNow(stop))
+	}
+	f.monitor.attach(b.NameServers, b, c)
+	return f.serve(log, c.Failed(), stop)
 }

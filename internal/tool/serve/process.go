@@ -9,8 +9,11 @@ import (
 	"syscall"
 
 	"skylark/config"
+	"skylark/internal/budget"
 	"skylark/internal/clock"
 	"skylark/internal/shared/goruntime"
+	"skylark/reactor"
+	"skylark/reactor/engines"
 )
 
 // startProcess sets up what belongs to the process and not to a server in it: signals, collector, profiles, HTTP port.
@@ -27,6 +30,7 @@ func (f *flags) startProcess(set *config.Set, log *slog.Logger, reserved int64) 
 		return nil, err
 	}
 	tuner := goruntime.Tune(goruntime.Options{Clock: clock.System, Log: log, Reserved: reserved})
+	limitBuffers(set, log)
 	first, release := catchSignals()
 	f.signals = first
 	return func() {
@@ -68,5 +72,18 @@ func catchSignals() (first <-chan os.Signal, release func()) {
 	return kept, func() {
 		signal.Stop(raw)
 		close(done)
+	}
+}
+
+// newEngine makes the event loops that the key reactor names.
+func newEngine(set *config.Set, log *slog.Logger) func(reactor.Options) reactor.Engine {
+	return engines.ByName(set.Own().Reactor, log)
+}
+
+// limitBuffers sets the budget that the connections of all servers in the process share.
+func limitBuffers(set *config.Set, log *slog.Logger) {
+	own := set.Own()
+	if n := budget.Process.SetLimit(own.ConnectionBufferMaxBytes, own.FrameMaxLength); n != own.ConnectionBufferMaxBytes {
+		log.Warn("connectionBufferMaxBytes is raised to hold four frames of frameMaxLength", "bytes", n)
 	}
 }

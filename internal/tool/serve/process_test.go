@@ -39,6 +39,6 @@ func TestSignalWhileStarting(t *testing.T) {
 	defer end()
 	require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGTERM))
 	stopped := false
-	require.NoError(t, f.serve(slog.Default(), func(context.Context) error { stopped = true; return nil }))
+	require.NoError(t, f.serve(slog.Default(), nil, func(context.Context) error { stopped = true; return nil }))
 	require.True(t, stopped)
 }

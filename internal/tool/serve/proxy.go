@@ -61,13 +61,12 @@ func runProxy(f *flags, settings *config.File, log *slog.Logger) error {
 		return err
 	}
 	defer end()
-	limitBuffers(set, log)
 	p, err := proxy.Start(proxy.Options{Config: set, NewEngine: newEngine(set, log), Log: log})
 	if err != nil {
 		return err
 	}
 	f.monitor.attach(p.NameServers, p)
-	return f.serve(log, func(context.Context) error {
+	return f.serve(log, nil, func(context.Context) error {
 		drain := time.Duration(set.Proxy().GrpcShutdownTimeSeconds) * time.Second
 		ctx, cancel := context.WithTimeout(context.Background(), 2*drain+stopTimeout) // a drain takes at most half
 		defer cancel()
@@ -78,17 +77,15 @@ func runProxy(f *flags, settings *config.File, log *slog.Logger) error {
 // runLocalProxy runs a broker with a gRPC port. As in Java, the proxy's name servers replace those in the broker's file.
 func runLocalProxy(f *flags, proxySet *config.Set, log *slog.Logger) error {
 	p, set := proxySet.Proxy(), config.NewBrokerSet()
-	file, args := p.BrokerConfigPath, &config.File{Name: "the proxy's settings"}
-	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) && !proxySet.Given("brokerConfigPath") {
-		file = ""
+	args := &config.File{Name: "the proxy's settings"}
+	f.file = p.BrokerConfigPath
+	if _, err := os.Stat(f.file); errors.Is(err, fs.ErrNotExist) && !proxySet.Given("brokerConfigPath") {
+		f.file = ""
 	}
 	if p.NamesrvAddr != "" {
 		args.Entries = []config.Entry{{Key: "namesrvAddr", Value: p.NamesrvAddr}}
 	}
-	if err := loadSources(set, file, config.Sources{Args: args, Getenv: os.Getenv}, log); err != nil {
-		return err
-	}
-	if done, err := f.checkAndPrint(set); err != nil || done {
+	if done, err := f.load(set, args, log); err != nil || done {
 		return err
 	}
 	return serveBroker(f, set, proxySet, log)

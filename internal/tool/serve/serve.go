@@ -48,7 +48,6 @@ func serveBroker(f *flags, set, proxySet *config.Set, log *slog.Logger) error {
 		return err
 	}
 	defer end()
-	limitBuffers(set, log)
 	o := broker.Options{Config: set, OpenBucket: s3.Open, NewEngine: newEngine(set, log), Log: log}
 	o.EmbeddedController = true
 	if proxySet != nil {
@@ -74,7 +73,6 @@ func runNamesrv(f *flags, settings *config.File, log *slog.Logger) error {
 		return err
 	}
 	defer end()
-	limitBuffers(set, log)
 	ns, err := namesrv.New(namesrv.Options{Config: set, ConfigFile: f.file, NewEngine: newEngine(set, log), Log: log})
 	if err != nil {
 		return err
@@ -84,7 +82,7 @@ func runNamesrv(f *flags, settings *config.File, log *slog.Logger) error {
 	}
 	if !set.Namesrv().EnableControllerInNamesrv {
 		f.monitor.attach(itself(ns.Addr()), ns)
-		return f.serve(log, ns.Close)
+		return f.serve(log, nil, ns.Close)
 	}
 	c, err := startController(set, f.file, log)
 	if err != nil {
@@ -92,34 +90,23 @@ func runNamesrv(f *flags, settings *config.File, log *slog.Logger) error {
 	}
 	f.monitor.attach(itself(ns.Addr()), ns, c)
 	// A controller that has failed leaves the routes alone: the name server goes on and answers for it with the reason.
-	return f.serve(log, func(ctx context.Context) error { return errors.Join(c.Close(ctx), ns.Close(ctx)) })
+	return f.serve(log, nil, func(ctx context.Context) error { return errors.Join(c.Close(ctx), ns.Close(ctx)) })
 }
 
-// serve serves until a signal, with a profile if one is wanted.
-func (f *flags) serve(log *slog.Logger, stop func(context.Context) error) error {
-	return f.serveUntil(log, nil, stop)
-}
-
-// serveUntil serves until a signal or the end of failed, which may be nil.
-func (f *flags) serveUntil(log *slog.Logger, failed <-chan struct{}, stop func(context.Context) error) error {
-	if f.profile == "" {
-		return f.untilSignal(log, failed, stop)
+// serve waits for SIGTERM, SIGINT or the end of failed, which may be nil, and then stops cleanly. It writes the CPU profile.
+func (f *flags) serve(log *slog.Logger, failed <-chan struct{}, stop func(context.Context) error) (result error) {
+	if f.profile != "" {
+		file, err := os.Create(f.profile)
+		if err == nil {
+			err = pprof.StartCPUProfile(file)
+		}
+		if err != nil {
+			f.monitor.drain()
+			return errors.Join(fmt.Errorf("-cpuprofile: %w", err), stopNow(stop))
+		}
+		defer func() { result = errors.Join(result, file.Close()) }()
+		defer pprof.StopCPUProfile()
 	}
-	file, err := os.Create(f.profile)
-	if err == nil {
-		err = pprof.StartCPUProfile(file)
-	}
-	if err != nil {
-		f.monitor.drain()
-		return errors.Join(fmt.Errorf("-cpuprofile: %w", err), stopNow(stop))
-	}
-	err = f.untilSignal(log, failed, stop)
-	pprof.StopCPUProfile()
-	return errors.Join(err, file.Close())
-}
-
-// untilSignal serves until SIGTERM, SIGINT or the end of failed, then stops cleanly.
-func (f *flags) untilSignal(log *slog.Logger, failed <-chan struct{}, stop func(context.Context) error) error {
 	select {
 	case sig := <-f.signals:
 		log.Info("stopping", "signal", sig.String())

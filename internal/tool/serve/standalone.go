@@ -78,7 +78,6 @@ func (s *standaloneFlags) run(f *flags, settings *config.File, log *slog.Logger)
 		return err
 	}
 	defer end()
-	limitBuffers(set, log)
 	sys, err := standalone.Start(standalone.Options{Namesrv: ns, Broker: set, NewEngine: newEngine(set, log), Log: log,
 		OpenBucket: s3.Open, Proxy: f.standaloneProxy(proxySet)})
 	if err != nil {
@@ -86,7 +85,7 @@ func (s *standaloneFlags) run(f *flags, settings *config.File, log *slog.Logger)
 	}
 	f.monitor.attach(sys.Broker().NameServers, sys.Broker(), sys.NameServer())
 	log.Info("ready", "namesrv", sys.NamesrvAddr(), "broker", sys.BrokerAddr(), "data", s.data, "grpc", sys.GRPCAddr())
-	return f.serve(log, sys.Close)
+	return f.serve(log, nil, sys.Close)
 }
 
 // loadKept is loadSources. Without a file of the user it takes kept, which the first change by command creates.
