@@ -17,6 +17,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/tool/clientflags"
 	"skylark/internal/tool/cmdline"
+	"skylark/internal/tool/ops"
 )
 
 // catchUpPause is between two questions to the master, queuesPause between two to the slave, which cost it more.
@@ -79,12 +80,8 @@ func CatchUp(ctx context.Context, o CatchUpOptions) (*CatchUpReport, error) {
 		defer c.Close() // nothing is under way
 		o.info = c.RuntimeInfo
 		o.status = func(ctx context.Context, addr string) (*body.HARuntimeInfo, error) {
-			answer, err := c.Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
-			if err != nil {
-				return nil, err
-			}
-			info := &body.HARuntimeInfo{}
-			return info, body.Decode(answer.Body, info)
+			info, err := ops.Decode[body.HARuntimeInfo](c.Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerHAStatus)))
+			return &info, err
 		}
 	}
 	end, now, err := o.look(ctx)
@@ -97,7 +94,7 @@ func CatchUp(ctx context.Context, o CatchUpOptions) (*CatchUpReport, error) {
 	r, begin := &CatchUpReport{}, now
 	var seen []look
 	for deadline := time.Now().Add(o.Wait); ; {
-		if !wait(ctx, catchUpPause) {
+		if !ops.Wait(ctx, catchUpPause) {
 			return nil, ctx.Err()
 		}
 		last := now.end
@@ -151,7 +148,7 @@ func (r *CatchUpReport) finish(ctx context.Context, o *CatchUpOptions, seen []lo
 		if time.Now().After(deadline) {
 			return fmt.Errorf("bench: catchup: the queues of the slave are not complete after %v: %w", o.Wait, err)
 		}
-		if !wait(ctx, queuesPause) {
+		if !ops.Wait(ctx, queuesPause) {
 			return ctx.Err()
 		}
 	}

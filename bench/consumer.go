@@ -11,6 +11,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/tool/ops"
 )
 
 // consumer reads the topic with all groups.
@@ -159,14 +160,9 @@ func (t *target) makeGroups(ctx context.Context, addr string, names []string) er
 		for _, name := range names[from:min(from+createBatch, len(names))] {
 			list.GroupConfigList = append(list.GroupConfigList, body.NewSubscriptionGroupConfig(name))
 		}
-		text, err := body.Encode(&list)
-		if err != nil {
-			return err
-		}
-		req := codec.NewRequest(codec.ReqUpdateAndCreateSubscriptionGroupList)
-		req.Body = text
+		req := ops.BodyRequest(codec.ReqUpdateAndCreateSubscriptionGroupList, nil, &list)
 		long, cancel := context.WithTimeout(ctx, max(t.o.Timeout, routeWait))
-		_, err = t.c.Do(long, addr, req)
+		_, err := t.c.Do(long, addr, req)
 		cancel()
 		if client.IsResponse(err, codec.RespRequestCodeNotSupported) {
 			return nil

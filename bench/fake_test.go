@@ -17,6 +17,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/tool/ops"
 	"skylark/reactor"
 	"skylark/reactor/mem"
 	"skylark/reactor/rpc"
@@ -108,7 +109,7 @@ func (f *fake) options(k Kind) Options {
 		o.Dialer = client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return f.net.Dial(ctx, addr)
 		})
-		o.sleep = func(d time.Duration) { wait(context.Background(), d) }
+		o.sleep = func(d time.Duration) { ops.Wait(context.Background(), d) }
 	} else {
 		o.Timeout = time.Minute // a machine that does much else must not fail what looks at no times
 	}

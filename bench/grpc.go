@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,12 +87,6 @@ func (o *grpcOptions) validate() error {
 	switch err := config.CheckAddr(o.Addr); {
 	case o.Addr == "" || err != nil && o.workload != "empty":
 		return usage("endpoint", "%v", err)
-	case o.size < 1 || o.size > maxSize:
-		return usage("size", "%d is not in [1, %d]", o.size, maxSize)
-	case o.conns < 1 || o.conns > maxConns:
-		return usage("conns", "%d is not in [1, %d]", o.conns, maxConns)
-	case o.window < 1 || o.window > maxWindow:
-		return usage("window", "%d is not in [1, %d]", o.window, maxWindow)
 	case o.count < 0:
 		return usage("count", "%d is negative", o.count)
 	case o.duration <= 0:
@@ -99,7 +94,8 @@ func (o *grpcOptions) validate() error {
 	case o.Timeout <= 0:
 		return usage("timeout", "%v is not positive", o.Timeout)
 	}
-	return nil
+	return cmp.Or(inRange("size", o.size, 1, maxSize), inRange("conns", o.conns, 1, maxConns),
+		inRange("window", o.window, 1, maxWindow))
 }
 
 // prepare creates a new topic, and starts the group at its beginning: a new gRPC consumer would start at the end.
@@ -119,9 +115,7 @@ func (o *grpcOptions) prepare(ctx context.Context) error {
 	err := errors.Join(c.CreateTopic(ctx, o.broker, &topic),
 		c.CreateGroup(ctx, o.broker, body.NewSubscriptionGroupConfig(o.Group)))
 	for id := int32(0); id < queues && err == nil; id++ {
-		req := codec.NewRequest(codec.ReqUpdateConsumerOffset)
-		codec.EncodeHeader(req, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: o.Group, Topic: o.Topic, QueueID: id})
-		_, err = c.Do(ctx, o.broker, req)
+		err = c.CommitOffset(ctx, o.broker, o.Group, o.Topic, id, 0)
 	}
 	return err
 }

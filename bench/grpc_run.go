@@ -13,6 +13,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"skylark/internal/testkit/grpcclient"
+	"skylark/internal/tool/ops"
 	"skylark/internal/tool/termjson"
 )
 
@@ -62,10 +63,7 @@ func runGRPC(ctx context.Context, o *grpcOptions, stdout io.Writer) error {
 	case "receive":
 		inParallel(o.conns, o.conns, func(i int) { r.receive(ctx, clients[i]) })
 	default:
-		select {
-		case <-time.After(o.duration):
-		case <-ctx.Done():
-		}
+		ops.Wait(ctx, o.duration)
 	}
 	return r.report(stdout, start, before)
 }
@@ -117,13 +115,8 @@ func (r *grpcRun) connect(ctx context.Context, alive *sync.WaitGroup) *grpcclien
 	r.succeeded(err)
 	alive.Go(func() {
 		defer c.Close()
-		for {
-			select {
-			case <-time.After(grpcHeartbeatInterval):
-				r.succeeded(c.Heartbeat(ctx))
-			case <-ctx.Done():
-				return
-			}
+		for ops.Wait(ctx, grpcHeartbeatInterval) {
+			r.succeeded(c.Heartbeat(ctx))
 		}
 	})
 	return c

@@ -9,6 +9,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/tool/ops"
 )
 
 // idle keeps connections open that do nothing but say every 30 seconds that they are there, as those of waiting
@@ -34,7 +35,7 @@ func (r *run) idle(ctx context.Context) error {
 	err := r.watched([]*shard{sh}, nil, func() error {
 		end := r.tl.now() + int64(r.o.Warmup+r.o.Duration)
 		pause := max(heartbeatEvery/time.Duration(len(conns)), time.Microsecond)
-		for i := 0; r.tl.now() < end && wait(ctx, min(pause, time.Duration(end-r.tl.now()))); i++ {
+		for i := 0; r.tl.now() < end && ops.Wait(ctx, min(pause, time.Duration(end-r.tl.now()))); i++ {
 			r.beat(ctx, sh, conns[i%len(conns)], i%len(conns))
 		}
 		return nil
@@ -48,13 +49,9 @@ func (r *run) idle(ctx context.Context) error {
 
 // beat sends a heartbeat and waits for its answer.
 func (r *run) beat(ctx context.Context, sh *shard, c *client.Conn, i int) {
-	req := codec.NewRequest(codec.ReqHeartBeat)
-	text, err := body.Encode(&body.HeartbeatData{ClientID: fmt.Sprintf("bench@%d#idle%d", os.Getpid(), i),
+	req := ops.BodyRequest(codec.ReqHeartBeat, nil, &body.HeartbeatData{
+		ClientID:        fmt.Sprintf("bench@%d#idle%d", os.Getpid(), i),
 		ProducerDataSet: []*body.ProducerData{{GroupName: producerGroup}}})
-	if err != nil {
-		panic("BUG: bench: " + err.Error())
-	}
-	req.Body = text
 	sent := r.tl.now()
 	answer, err := c.Call(ctx, req)
 	now := r.tl.now()

@@ -8,6 +8,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/tool/ops"
 )
 
 // Limits of a lane.
@@ -89,7 +90,7 @@ func (l *lane) run(ctx context.Context, nc net.Conn) {
 		}
 		var err error
 		if nc, err = l.p.dial(ctx, l.addr); err != nil {
-			if !wait(ctx, pause) {
+			if !ops.Wait(ctx, pause) {
 				continue // over is true now
 			}
 			pause = min(2*pause, lastRedial)

@@ -65,9 +65,6 @@ func (c *command) run(cmd *cobra.Command, o Options) (err error) {
 	if o.makes() && o.Duration == 0 && o.Count == 0 {
 		o.Duration = defaultDuration
 	}
-	if err := o.Validate(); err != nil {
-		return err
-	}
 	o.Args = clientflags.Redact(cmdline.Typed(cmd))
 	if !c.quiet {
 		o.Progress = func(line string) { cmd.PrintErrln(line) }
@@ -134,10 +131,7 @@ func producerFlags(fs *pflag.FlagSet, o *Options) {
 	fs.IntVar(&o.Size, "size", o.Size, "`BYTES` of a body, before compression")
 	fs.IntVar(&o.Window, "window", 0, "`N` requests under way on each connection (default 32; with --rate no limit)")
 	fs.Float64Var(&o.Rate, "rate", 0, "`N` messages a second over all connections; latency counts from the time due")
-	fs.Func("mode", "`MODE` of sends: async, sync (window 1) or oneway (default async)", func(v string) error {
-		o.Mode = Mode(v)
-		return nil
-	})
+	fs.StringVar((*string)(&o.Mode), "mode", string(o.Mode), "`MODE` of sends: async, sync (window 1) or oneway")
 	fs.IntVar(&o.Batch, "batch", o.Batch, "`N` messages in each send request")
 	fs.IntVar(&o.Keys, "keys", 0, "`N` keys of each message")
 	fs.Func("compress", "`TYPE` of each body's compression: none, zlib, lz4, zstd (default none)", func(v string) error {
@@ -162,10 +156,7 @@ func consumerFlags(fs *pflag.FlagSet, o *Options) {
 	fs.DurationVar(&o.Suspend, "suspend", o.Suspend, "how long the broker may hold a pull; 0: not at all")
 	fs.BoolVar(&o.CheckCRC, "check-crc", false, "check the checksum of every body")
 	if o.Kind == Consume {
-		fs.Func("from", "`WHERE` to begin: first, last or group (default first)", func(v string) error {
-			o.From = From(v)
-			return nil
-		})
+		fs.StringVar((*string)(&o.From), "from", string(o.From), "`WHERE` to begin: first, last or group")
 		fs.BoolVar(&o.Loop, "loop", false, "at a queue's end begin again at its first message")
 		fs.IntVar(&o.Share, "share", 0, "`N` connections that all groups have together (default: --conns each)")
 	}

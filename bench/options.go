@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"time"
@@ -15,6 +16,13 @@ var ErrUsage = cmdline.Usagef("bench: wrong usage")
 
 func usage(flag, format string, args ...any) error {
 	return fmt.Errorf("%w: --%s: %s", ErrUsage, flag, fmt.Sprintf(format, args...))
+}
+
+func inRange[T cmp.Ordered](flag string, value, lo, hi T) error {
+	if value < lo || value > hi {
+		return usage(flag, "%v is not in [%v, %v]", value, lo, hi)
+	}
+	return nil
 }
 
 // Kind is what a run does.
@@ -166,25 +174,14 @@ func (o *Options) Validate() error {
 	if err := codec.ValidateTopic(o.Topic); err != nil {
 		return usage("t", "%v", err)
 	}
-	for _, l := range []struct {
-		flag          string
-		value, lo, hi int64
-	}{
-		{"queues", int64(o.Queues), 1, maxQueues},
-		{"topics", int64(o.Topics), 1, maxTopics},
-		{"timeout", int64(o.Timeout), int64(time.Millisecond), int64(maxTimeout)},
-		{"conns", int64(o.Conns), 1, maxConns},
-		{"duration", int64(o.Duration), 0, 1 << 62},
-		{"warmup", int64(o.Warmup), 0, 1 << 62},
-		{"drain", int64(o.Drain), 0, int64(maxTimeout)},
-		{"count", o.Count, 0, maxSeq},
-		{"cpu-pid", int64(o.CPUPid), 0, 1 << 31},
-	} {
-		if l.value < l.lo || l.value > l.hi {
-			return usage(l.flag, "%d is not in [%d, %d]", l.value, l.lo, l.hi)
-		}
-	}
+	err := cmp.Or(inRange("queues", o.Queues, 1, maxQueues), inRange("topics", o.Topics, 1, maxTopics),
+		inRange("timeout", o.Timeout, time.Millisecond, maxTimeout), inRange("conns", o.Conns, 1, maxConns),
+		inRange("duration", o.Duration, 0, 1<<62), inRange("warmup", o.Warmup, 0, 1<<62),
+		inRange("drain", o.Drain, 0, maxTimeout), inRange("count", o.Count, 0, maxSeq),
+		inRange("cpu-pid", int64(o.CPUPid), 0, 1<<31))
 	switch {
+	case err != nil:
+		return err
 	case o.Topics > 1 && o.Kind != Produce:
 		return usage("topics", "only producers spread their load over topics")
 	case o.Kind == Idle && o.Duration == 0:
@@ -202,19 +199,13 @@ func (o *Options) Validate() error {
 }
 
 func (o *Options) validateProducer() error {
+	err := cmp.Or(inRange("size", o.Size, 0, maxSize), inRange("window", o.Window, 0, maxWindow),
+		inRange("rate", o.Rate, 0, maxRate), inRange("batch", o.Batch, 1, maxBatch), inRange("keys", o.Keys, 0, maxKeys))
 	switch {
-	case o.Size < 0 || o.Size > maxSize:
-		return usage("size", "%d is not in [0, %d]", o.Size, maxSize)
-	case o.Window < 0 || o.Window > maxWindow:
-		return usage("window", "%d is not in [0, %d]", o.Window, maxWindow)
-	case o.Rate < 0 || o.Rate > maxRate:
-		return usage("rate", "%g is not in [0, %g]", o.Rate, float64(maxRate))
-	case o.Batch < 1 || o.Batch > maxBatch:
-		return usage("batch", "%d is not in [1, %d]", o.Batch, maxBatch)
+	case err != nil:
+		return err
 	case o.Batch*(o.Size+256) > maxSize:
 		return usage("batch", "%d messages of %d bytes exceed %d bytes", o.Batch, o.Size, maxSize)
-	case o.Keys < 0 || o.Keys > maxKeys:
-		return usage("keys", "%d is not in [0, %d]", o.Keys, maxKeys)
 	case len(o.Tags) > maxTags:
 		return usage("tags", "%d of them, at most %d", len(o.Tags), maxTags)
 	case o.Batch > 1 && o.Compress != 0:
@@ -250,8 +241,6 @@ func (o *Options) validateProducer() error {
 // validateKindOfMessage looks at what makes messages more than plain ones.
 func (o *Options) validateKindOfMessage() error {
 	switch {
-	case o.DelayLevel < 0 || o.DelayLevel > maxLevel:
-		return usage("delay-level", "%d is not in [0, %d]", o.DelayLevel, maxLevel)
 	case o.Delay < 0 || o.Delay > 0 && o.Delay < time.Millisecond:
 		return usage("delay", "%v is no delay of at least a millisecond", o.Delay)
 	case o.Delay > 0 && o.DelayLevel > 0:
@@ -263,7 +252,7 @@ func (o *Options) validateKindOfMessage() error {
 	case o.Property != "" && (len(o.Values) == 0 || len(o.Values) > maxValues):
 		return usage("property", "%d values, 1 to %d are allowed", len(o.Values), maxValues)
 	}
-	return nil
+	return inRange("delay-level", o.DelayLevel, 0, maxLevel)
 }
 
 func (o *Options) validateConsumer() error {
@@ -273,12 +262,6 @@ func (o *Options) validateConsumer() error {
 		return usage("from", "%q is none of first, last, group", o.From)
 	}
 	switch {
-	case o.PullBatch < 1 || o.PullBatch > maxBatch:
-		return usage("pull-batch", "%d is not in [1, %d]", o.PullBatch, maxBatch)
-	case o.Groups < 1 || o.Groups > maxGroups:
-		return usage("groups", "%d is not in [1, %d]", o.Groups, maxGroups)
-	case o.Suspend < 0 || o.Suspend > maxTimeout:
-		return usage("suspend", "%v is not in [0, %v]", o.Suspend, maxTimeout)
 	case o.Kind == Consume && o.Verify && o.Ledger == "":
 		return usage("verify", "name the producer's record with --ledger")
 	case o.Loop && (o.Verify || o.Kind == EndToEnd):
@@ -291,15 +274,14 @@ func (o *Options) validateConsumer() error {
 	if err := codec.ValidateGroup(o.Group); err != nil {
 		return usage("group", "%v", err)
 	}
-	return o.validateKindOfConsumer()
+	return cmp.Or(inRange("pull-batch", o.PullBatch, 1, maxBatch), inRange("groups", o.Groups, 1, maxGroups),
+		inRange("suspend", o.Suspend, 0, maxTimeout), inRange("share", o.Share, 0, maxConns), o.validateKindOfConsumer())
 }
 
 func (o *Options) validateKindOfConsumer() error {
 	switch {
 	case o.SQL != "" && len(o.Tags) > 0 && o.Kind != EndToEnd:
 		return usage("sql", "a subscription has either an expression or tags")
-	case o.Share < 0 || o.Share > maxConns:
-		return usage("share", "%d is not in [0, %d]", o.Share, maxConns)
 	case o.Share > 0 && (o.Kind != Consume || o.Verify):
 		return usage("share", "only consumers that do not verify share connections")
 	case o.Kind == Pop && o.PullBatch > maxPopped:
@@ -323,4 +305,12 @@ func (o *Options) window() int {
 		return maxWindow
 	}
 	return 32
+}
+
+// sleeper gives what an open loop waits with, for the calling goroutine, and what ends its use.
+func (o *Options) sleeper() (sleep func(time.Duration), done func()) {
+	if o.sleep != nil {
+		return o.sleep, func() {}
+	}
+	return preciseSleeper()
 }

@@ -3,7 +3,6 @@ package bench
 import (
 	"fmt"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -32,48 +31,29 @@ func processCPU(pid int) (time.Duration, error) {
 
 // processMemory is the resident memory of a process: anonymous, and with its mapped files.
 func processMemory(pid int) (anon, total int64, err error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0, 0, err
-	}
-	for line := range strings.Lines(string(b)) {
-		name, rest, _ := strings.Cut(line, ":")
-		if name != "RssAnon" && name != "VmRSS" {
-			continue
-		}
-		kib, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(rest), "kB")), 10, 64)
-		if err != nil {
-			return 0, 0, fmt.Errorf("/proc/%d/status: %s: %w", pid, name, err)
-		}
-		if name == "RssAnon" {
-			anon = kib << 10
-		} else {
-			total = kib << 10
-		}
-	}
-	return anon, total, nil
+	sizes, err := procSizes(pid, "status")
+	return sizes["RssAnon"], sizes["VmRSS"], err
 }
 
 // privateMemory is what a process alone has in memory: its anonymous pages and those pages of mapped files that no
 // other process maps, which for a broker is most of its log.
 func privateMemory(pid int) (int64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
-	if err != nil {
-		return 0, err
-	}
-	var sum int64
+	sizes, err := procSizes(pid, "smaps_rollup")
+	return sizes["Private_Clean"] + sizes["Private_Dirty"], err
+}
+
+// procSizes reads the lines "Name: N kB" of a process's file, in bytes.
+func procSizes(pid int, file string) (map[string]int64, error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+	sizes := map[string]int64{}
 	for line := range strings.Lines(string(b)) {
+		var kib int64
 		name, rest, _ := strings.Cut(line, ":")
-		if name != "Private_Clean" && name != "Private_Dirty" {
-			continue
+		if _, err := fmt.Sscanf(rest, "%d kB", &kib); err == nil {
+			sizes[name] = kib << 10
 		}
-		kib, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(rest), "kB")), 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("/proc/%d/smaps_rollup: %s: %w", pid, name, err)
-		}
-		sum += kib << 10
 	}
-	return sum, nil
+	return sizes, err
 }
 
 // affinity is the cores that a process may run on, as "0-3,6"; pid 0 is this one.
@@ -98,9 +78,4 @@ func affinity(pid int) string {
 		}
 	}
 	return strings.Join(out, ",")
-}
-
-func hostReport() HostReport {
-	return HostReport{OS: runtime.GOOS, Arch: runtime.GOARCH, Go: runtime.Version(), CPUs: runtime.NumCPU(),
-		Processors: runtime.GOMAXPROCS(0), Cores: affinity(0)}
 }

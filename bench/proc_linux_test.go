@@ -20,3 +20,13 @@ func TestUsedInAShortRun(t *testing.T) {
 		require.Less(t, *r.report.Broker.CPUUsPerMsg, 1e5)
 	}
 }
+
+func TestMemoryOfAProcess(t *testing.T) {
+	anon, total, err := processMemory(os.Getpid())
+	require.NoError(t, err)
+	require.Greater(t, anon, int64(1<<20))
+	require.Greater(t, total, anon)
+	private, err := privateMemory(os.Getpid())
+	require.NoError(t, err)
+	require.Greater(t, private, int64(1<<20))
+}

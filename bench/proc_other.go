@@ -4,7 +4,6 @@ package bench
 
 import (
 	"errors"
-	"runtime"
 	"time"
 )
 
@@ -20,8 +19,3 @@ func processMemory(int) (anon, total int64, err error) { return 0, 0, errNoProc 
 func privateMemory(int) (int64, error) { return 0, errNoProc }
 
 func affinity(int) string { return "unknown" }
-
-func hostReport() HostReport {
-	return HostReport{OS: runtime.GOOS, Arch: runtime.GOARCH, Go: runtime.Version(), CPUs: runtime.NumCPU(),
-		Processors: runtime.GOMAXPROCS(0), Cores: affinity(0)}
-}

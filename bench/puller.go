@@ -14,6 +14,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/tool/ops"
 )
 
 // Pauses of a puller.
@@ -103,11 +104,7 @@ func (p *puller) heartbeatBody(id int) []byte {
 			MessageModel: body.Clustering, ConsumeFromWhere: body.FromFirstOffset,
 			SubscriptionDataSet: []*body.SubscriptionData{sub}})
 	}
-	text, err := body.Encode(h)
-	if err != nil {
-		panic("BUG: bench: " + err.Error())
-	}
-	return text
+	return ops.BodyRequest(codec.ReqHeartBeat, nil, h).Body
 }
 
 // introduce tells the broker of the subscription before the first pull, which carries none.
@@ -157,7 +154,7 @@ func (p *puller) run(ctx context.Context, nc net.Conn) error {
 		}
 		var err error
 		if nc, err = dial(ctx, p.c.o, p.addr); err != nil {
-			wait(ctx, pause)
+			ops.Wait(ctx, pause)
 			pause = min(2*pause, lastRedial)
 		}
 	}

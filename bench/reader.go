@@ -1,10 +1,8 @@
 package bench
 
 import (
-	"context"
 	"errors"
 	"net"
-	"time"
 
 	"skylark/codec"
 )
@@ -54,17 +52,5 @@ func (r *reader) each(f func(codec.Frame) error) error {
 		if err := f(frame); err != nil {
 			return err
 		}
-	}
-}
-
-// wait is false if ctx ended before d was over.
-func wait(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

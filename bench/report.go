@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -320,4 +321,9 @@ func (v *Verdict) String() string {
 	}
 	return text + fmt.Sprintf("; %d seen again, %d not acknowledged, %d of other runs", v.Duplicates, v.Unacked,
 		v.Foreign)
+}
+
+func hostReport() HostReport {
+	return HostReport{OS: runtime.GOOS, Arch: runtime.GOARCH, Go: runtime.Version(), CPUs: runtime.NumCPU(),
+		Processors: runtime.GOMAXPROCS(0), Cores: affinity(0)}
 }

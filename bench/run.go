@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"skylark/internal/tool/ops"
 )
 
 // Run does what the options say and reports. When ctx ends it stops early and reports what was done until
@@ -153,7 +155,7 @@ func (r *run) awaitStored(ctx context.Context, before int64) error {
 		if now != last {
 			last, since = now, time.Now()
 		}
-		if got := now - before; got >= r.report.Messages || time.Since(since) >= r.o.Drain || !wait(ctx, routePause) {
+		if got := now - before; got >= r.report.Messages || time.Since(since) >= r.o.Drain || !ops.Wait(ctx, routePause) {
 			r.report.StoredMessages = &got
 			return nil
 		}
@@ -204,7 +206,7 @@ func (r *run) consume(ctx context.Context) error {
 func (r *run) awaitSeen(ctx context.Context, c *consumer, done func() bool) {
 	const pause = 50 * time.Millisecond
 	last, since := int64(-1), time.Now()
-	for !done() && wait(ctx, pause) {
+	for !done() && ops.Wait(ctx, pause) {
 		if now := c.received(); now != last {
 			last, since = now, time.Now()
 		} else if time.Since(since) >= r.o.Drain {

@@ -12,6 +12,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/signature"
+	"skylark/internal/tool/ops"
 )
 
 // routeWait is how long a topic that was just made may take to be known to a name server.
@@ -119,7 +120,7 @@ func (t *target) createEverywhere(ctx context.Context) (*body.TopicRouteData, er
 		if err == nil && len(t.usable(r)) > 0 {
 			return r, nil
 		}
-		if err != nil && !client.IsResponse(err, codec.RespTopicNotExist) || !wait(ctx, routePause) {
+		if err != nil && !client.IsResponse(err, codec.RespTopicNotExist) || !ops.Wait(ctx, routePause) {
 			return nil, fmt.Errorf("the topic was made, but no route to it appears: %w", errors.Join(err, ctx.Err()))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/tool/ops"
 )
 
 // createBatch is how many topics one request makes.
@@ -68,15 +69,10 @@ func (t *target) createTopics(ctx context.Context, addr string, c *body.TopicCon
 }
 
 func (t *target) createList(ctx context.Context, addr string, list []*body.TopicConfig) error {
-	text, err := body.Encode(&body.CreateTopicListRequestBody{TopicConfigList: list})
-	if err != nil {
-		return err
-	}
-	req := codec.NewRequest(codec.ReqUpdateAndCreateTopicList)
-	req.Body = text
+	req := ops.BodyRequest(codec.ReqUpdateAndCreateTopicList, nil, &body.CreateTopicListRequestBody{TopicConfigList: list})
 	ctx, cancel := context.WithTimeout(ctx, max(t.o.Timeout, routeWait))
 	defer cancel()
-	_, err = t.c.Do(ctx, addr, req)
+	_, err := t.c.Do(ctx, addr, req)
 	if err != nil && errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("making %d topics: %w", len(list), err)
 	}

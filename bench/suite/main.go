@@ -27,6 +27,7 @@ func Main(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 
 func (c *command) run(cmd *cobra.Command, o Options) error {
 	if c.list {
+		c.json = c.json && cmd.Flags().Changed("output") // --list --json was released printing text
 		return c.printWorkloads(cmd.OutOrStdout())
 	}
 	if err := c.complete(&o); err != nil {

@@ -230,3 +230,11 @@ func TestUsersAndRights(t *testing.T) {
 	s.ok("user delete shop -y")
 	s.expect(ExitNotFound, "user delete shop -y")
 }
+
+func TestHandoverPrintsOnlyItsResultAsJSON(t *testing.T) {
+	var out, errs strings.Builder
+	args := strings.Fields("admin handover -broker broker-a -undo -o json --n " + newShell(t).sys.NamesrvAddr())
+	require.Zero(t, execute(t.Context(), args, Terminal{Out: &out, Err: &errs}), errs.String())
+	require.JSONEq(t, `{"action": "undo", "broker": "broker-a"}`, out.String())
+	require.Contains(t, errs.String(), "producers come back")
+}

@@ -88,7 +88,7 @@ func (c *controllerCommand) run(ctx context.Context) (err error) {
 	if m := ops.FindController(group, cmp.Or(c.NewID, c.ID)); m != nil && m.Learner {
 		fmt.Fprintln(c.term.Err, m.ID, "does not answer yet. Start it with an empty directory; it votes once it has caught up.")
 	}
-	fmt.Fprintln(c.term.Err, "List these members in every controller's controllerDLegerPeers and every broker's controllerAddr.")
+	fmt.Fprintln(c.term.Err, "List these members in each controller's controllerDLegerPeers and each broker's controllerAddr.")
 	return c.print(c.term.Out, group)
 }
 

@@ -136,10 +136,7 @@ func (r *runner) follow(ctx context.Context, target ops.Target, a *ops.TailArgs)
 			}
 		}
 		if a.Cursor = tail.Cursor; len(tail.Items) == 0 || a.Sample {
-			select {
-			case <-ctx.Done():
-			case <-time.After(tailInterval):
-			}
+			ops.Wait(ctx, tailInterval)
 		}
 	}
 	return nil

@@ -100,10 +100,8 @@ func (cmd command) execute(ctx context.Context, args []string, stdout, stderr io
 		if err := cmp.Or(cmd.run(c), cli.Warn(stderr, c.Session)); !o.has("interval") || err != nil && err != cli.ErrPartial {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !ops.Wait(ctx, time.Duration(max(o.number("interval"), 1))*time.Second) {
 			return nil
-		case <-time.After(time.Duration(max(o.number("interval"), 1)) * time.Second):
 		}
 	}
 }

@@ -174,10 +174,8 @@ func (c *Controllers) Change(ctx context.Context, want MemberChange) (*body.Cont
 		if cause == nil || ctx.Err() == nil {
 			cause = err
 		}
-		select {
-		case <-ctx.Done():
+		if !Wait(ctx, memberPollInterval) {
 			return nil, fmt.Errorf("not finished within %v: %w", want.Wait, cause)
-		case <-time.After(memberPollInterval):
 		}
 	}
 }

@@ -93,10 +93,8 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 	}
 	after := before
 	if before.Lag > 0 && (len(before.Members) > 0 || before.OutRate > 0) { // some consumers send no heartbeat
-		select {
-		case <-ctx.Done():
+		if !Wait(ctx, window) {
 			return nil, ctx.Err()
-		case <-time.After(window):
 		}
 		window = time.Since(began)
 		if after, err = s.GetGroup(ctx, &a.GroupArgs); err != nil {

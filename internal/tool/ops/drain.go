@@ -70,10 +70,8 @@ func (o *Handover) drain(ctx context.Context, addr string) error {
 			return fmt.Errorf("admin: %s still gets messages (delayed ones and retries are its own); --undo takes the drain back",
 				addr)
 		}
-		select {
-		case <-ctx.Done():
+		if !Wait(ctx, lookInterval) {
 			return ctx.Err()
-		case <-time.After(lookInterval):
 		}
 	}
 }
@@ -117,12 +115,8 @@ func (o *Handover) progress(ctx context.Context, addr string) (end, behind int64
 // onlyHere are the topics with write permission that no other broker name takes messages of.
 func (o *Handover) onlyHere(ctx context.Context) (topics []string, err error) {
 	ns := client.NewNameServers(o.Client, o.Namesrv)
-	answer, err := ns.Do(ctx, codec.NewRequest(codec.ReqGetAllTopicListFromNameserver))
+	list, err := Decode[body.TopicList](ns.Do(ctx, codec.NewRequest(codec.ReqGetAllTopicListFromNameserver)))
 	if err != nil {
-		return nil, fmt.Errorf("admin: topics: %w", err)
-	}
-	var list body.TopicList
-	if err := body.Decode(answer.Body, &list); err != nil {
 		return nil, fmt.Errorf("admin: topics: %w", err)
 	}
 	for _, topic := range list.TopicList {

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"context"
 	"strconv"
 	"strings"
 	"time"
@@ -48,3 +49,13 @@ func fromMillis(millis int64) time.Time {
 }
 
 func seconds(millis int64) float64 { return float64(millis) / 1000 }
+
+// Wait reports whether d has passed before the end of ctx.
+func Wait(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -42,7 +41,7 @@ func (d *doctorFlags) run(f *flags, settings *config.File, log *slog.Logger) err
 		return fmt.Errorf("%w: --data takes a directory", errUsage)
 	}
 	if d.probe != "" {
-		return printFindings(f.cmd.OutOrStdout(), f.json, doctor.Probe(d.probe))
+		return printFindings(f, doctor.Probe(d.probe))
 	}
 	user, secure, err := d.security.Load()
 	if err != nil {
@@ -50,27 +49,27 @@ func (d *doctorFlags) run(f *flags, settings *config.File, log *slog.Logger) err
 	}
 	set := config.NewBrokerSet()
 	if err := loadSources(set, f.file, config.Sources{Args: settings, Getenv: os.Getenv}, log); err != nil {
-		return printFindings(f.cmd.OutOrStdout(), f.json, doctor.Finding{Level: doctor.Fail, Check: "settings", Found: err.Error()})
+		return printFindings(f, doctor.Finding{Level: doctor.Fail, Check: "settings", Found: err.Error()})
 	}
 	if d.data != "" {
 		set.Override("storePathRootDir", filepath.Join(d.data, "store"))
 	}
 	c := client.New(client.Options{Credentials: user, Dialer: ops.Dialer(secure), Log: log})
 	defer c.Close()
-	return printFindings(f.cmd.OutOrStdout(), f.json, doctor.Run(context.Background(), set, c)...)
+	return printFindings(f, doctor.Run(context.Background(), set, c)...)
 }
 
-func printFindings(w io.Writer, asJSON bool, findings ...doctor.Finding) (err error) {
+func printFindings(command *flags, findings ...doctor.Finding) (err error) {
 	if slices.ContainsFunc(findings, func(f doctor.Finding) bool { return f.Level == doctor.Fail }) {
 		err = errors.New("a check has failed")
 	}
-	if asJSON {
-		return errors.Join(err, termjson.NewEncoder(w).Encode(findings))
+	if command.json {
+		return errors.Join(err, termjson.NewEncoder(command.cmd.OutOrStdout()).Encode(findings))
 	}
 	for _, f := range findings {
-		fmt.Fprintf(w, "%-4s  %-11s  %s\n", f.Level, f.Check, f.Found)
+		command.cmd.Printf("%-4s  %-11s  %s\n", f.Level, f.Check, f.Found)
 		if f.Advice != "" {
-			fmt.Fprintf(w, "%19s%s\n", "", f.Advice)
+			command.cmd.Printf("%19s%s\n", "", f.Advice)
 		}
 	}
 	return err

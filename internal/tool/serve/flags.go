@@ -144,13 +144,9 @@ func (f *flags) checkAndPrint(set *config.Set) (done bool, err error) {
 	}
 	var text strings.Builder
 	err = set.Print(&text, f.important) // unlike Lookup, it masks passwords
-	for rest := text.String(); rest != ""; {
-		key, after, _ := strings.Cut(rest, "=")
-		value, _ := set.Lookup(key) // it may have several lines
-		if !strings.HasPrefix(after, value+"\n") {
-			value, _, _ = strings.Cut(after, "\n")
-		}
-		f.printed[key], rest = value, strings.TrimPrefix(after[len(value):], "\n")
+	for line := range strings.Lines(text.String()) {
+		key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
+		f.printed[key] = value
 	}
 	return true, err
 }

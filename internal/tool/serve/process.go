@@ -52,26 +52,18 @@ func reservedBytes(set *config.Set) int64 {
 
 // catchSignals takes SIGTERM and SIGINT. The first one is in first, the second ends the process at once.
 func catchSignals() (first <-chan os.Signal, release func()) {
-	raw, kept, done := make(chan os.Signal, 2), make(chan os.Signal, 1), make(chan struct{})
+	raw, kept := make(chan os.Signal, 2), make(chan os.Signal, 1)
 	signal.Notify(raw, syscall.SIGTERM, syscall.SIGINT)
 	go func() {
-		for n := 0; ; n++ {
-			select {
-			case sig := <-raw:
-				if n == 0 {
-					kept <- sig
-					continue
-				}
-				fmt.Fprintln(os.Stderr, "skylark: second signal, not waiting for a clean stop")
-				os.Exit(1)
-			case <-done:
-				return
-			}
+		kept <- <-raw
+		if _, second := <-raw; second {
+			fmt.Fprintln(os.Stderr, "skylark: second signal, not waiting for a clean stop")
+			os.Exit(1)
 		}
 	}()
 	return kept, func() {
 		signal.Stop(raw)
-		close(done)
+		close(raw)
 	}
 }
 

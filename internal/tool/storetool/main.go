@@ -48,7 +48,7 @@ func Command(stdin io.Reader) *cobra.Command {
 			}
 			return nil
 		})
-	top := cmdline.Parent("store", "Check, dump, repair or convert the store of a stopped broker", verify, dump, repair, rebuild)
+	top := cmdline.Parent("store", "Check, dump, repair or convert a stopped broker's store", verify, dump, repair, rebuild)
 	for _, cmd := range top.Commands() {
 		cmd.Flags().StringVar(&c.commitLogDir, "commitlog", "", "`DIRECTORY` of the commit log, if it is not DIR/commitlog")
 	}

@@ -55,7 +55,8 @@ func run(t *testing.T, want int, input string, args ...string) (stdout, stderr s
 	t.Helper()
 	var out, errs strings.Builder
 	root := cmdline.Root(Command(strings.NewReader(input)))
-	require.Equal(t, want, cmdline.Main(t.Context(), root, append([]string{"store"}, args...), &out, &errs), "%s%s", &out, &errs)
+	code := cmdline.Main(t.Context(), root, append([]string{"store"}, args...), &out, &errs)
+	require.Equal(t, want, code, "%s%s", &out, &errs)
 	return out.String(), errs.String()
 }
 
