@@ -15,10 +15,12 @@ import (
 
 	"skylark/client"
 	"skylark/config"
+	"skylark/internal/shared/servertls"
 	"skylark/internal/tool/clientflags"
 	"skylark/internal/tool/doctor"
 	"skylark/internal/tool/ops"
 	"skylark/internal/tool/termjson"
+	"skylark/internal/vfs"
 )
 
 type doctorFlags struct {
@@ -54,7 +56,15 @@ func (d *doctorFlags) run(f *flags, settings *config.File, log *slog.Logger) err
 	if d.data != "" {
 		set.Override("storePathRootDir", filepath.Join(d.data, "store"))
 	}
-	c := client.New(client.Options{Credentials: user, Dialer: ops.Dialer(secure), Log: log})
+	dialer := ops.Dialer(secure)
+	if secure == nil { // dial as the broker would
+		own, err := servertls.Load(set, vfs.OS, log)
+		if err != nil {
+			return printFindings(f, doctor.Finding{Level: doctor.Fail, Check: "settings", Found: err.Error()})
+		}
+		dialer = own.Dialer(dialer)
+	}
+	c := client.New(client.Options{Credentials: user, Dialer: dialer, Log: log})
 	defer c.Close()
 	return printFindings(f, doctor.Run(context.Background(), set, c)...)
 }
