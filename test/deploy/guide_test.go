@@ -26,7 +26,7 @@ func (s *site) tryGuide() {
 	backup, kit := s.blocks("backup.md"), s.checkout("test/deploy/testdata")
 	require.Len(s.t, backup, 2)
 	script := strings.Join([]string{". '" + kit + "/checks.sh'", strings.Join(s.blocks("production.md"), ""),
-		"check_secured; check_monitored; fill", backup[0], "check_failover", backup[1], "check_restored"}, "\n")
+		"check_secured; check_monitored; prepare_backup", backup[0], "check_failover", backup[1], "check_restored"}, "\n")
 	require.NoError(s.t, os.WriteFile(s.dir+"/guide.sh", []byte(script), 0o600))
 	s.output("timeout", "--signal=KILL", "8m", "unshare", "--net", "--pid", "--mount-proc", "--kill-child", kit+"/hosts",
 		"bash", "-ex", "-o", "pipefail", "guide.sh")

@@ -28,11 +28,19 @@ check_monitored() {
 
 load() { skylark bench "${@:2}" -n "$NAMESRV_ADDR" -t "$1" --timeout 1m --ledger "$1.ledger"; }
 
-fill() { load before produce --count 1000 --warmup 0s; }
+send() { load "$1" produce --count 1000 --warmup 0s | grep '^failed  *0 '; }
+
+prepare_backup() {
+  if skylark admin cluster list | grep '10.0.0.3:10911  *master'; then
+    skylark admin handover --broker broker-a
+    for host in $HOSTS; do ready $host:8082; done
+  fi
+  send before
+}
 
 # Each replica is killed in turn, so one of them is the master. The last also loses its store.
 check_failover() {
-  load after produce --count 1000 --warmup 0s
+  send after
   for host in $HOSTS; do
     ssh $host systemctl kill skylark-broker
     [ $host != 10.0.0.3 ] || ssh $host rm -r /var/lib/skylark/store
