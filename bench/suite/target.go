@@ -168,7 +168,7 @@ func (e *evicted) percent() float64 {
 // error: the broker does not tell where its files are, or they are on another machine.
 func (t *target) evict() (*evicted, error) {
 	dir := t.logDir
-	if t.started != nil {
+	if dir == "" && t.started != nil {
 		dir = filepath.Join(t.started.dir, "store", "commitlog")
 	}
 	if dir == "" {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skylark/bench"
+	"skylark/bench/internal/coldload"
 )
 
 // Better is the direction of a figure.
@@ -45,8 +46,6 @@ const (
 	pullCount  = 1_000_000
 	parkedTime = 20 * time.Second
 	idleTime   = 10 * time.Second
-	coldBytes  = 1 << 30
-	coldSize   = 16 << 10
 )
 
 const (
@@ -297,13 +296,13 @@ func (e *env) fillWith(ctx context.Context, topic string, o bench.Options) error
 }
 
 func fillCold(ctx context.Context, e *env) error {
-	return e.fill(ctx, "cold", coldSize, max(e.count(coldBytes/coldSize), 64))
+	return e.fill(ctx, "cold", coldload.Size, max(e.count(int(coldload.GiB*(1<<30))/coldload.Size), 64))
 }
 
 // coldCatchUp measures sends alone, then while a consumer reads what was pushed out of memory before.
 func coldCatchUp(ctx context.Context, e *env) ([]value, error) {
 	live := e.options(bench.Produce, "send")
-	live.Rate, live.Duration = 1000, e.time(openTime/2)
+	live.Rate, live.Duration = coldload.Rate, e.time(coldload.Alone)
 	alone, err := e.run(ctx, live)
 	if err != nil {
 		return nil, err
@@ -325,7 +324,7 @@ func coldCatchUp(ctx context.Context, e *env) ([]value, error) {
 		sending <- result{r, err}
 	}()
 	catchUp := e.options(bench.Consume, "cold")
-	catchUp.Conns, catchUp.CPUPid = 1, 0
+	catchUp.Conns, catchUp.CPUPid = coldload.Consumers, 0
 	least := time.NewTimer(max(e.time(openTime/8), shortestLive)) // a small catch-up is over before the first send
 	defer least.Stop()
 	r, err := e.run(ctx, catchUp)
