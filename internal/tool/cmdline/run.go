@@ -12,6 +12,8 @@ import (
 	"unicode"
 
 	"github.com/spf13/cobra"
+
+	"skylark/client"
 )
 
 type typedKey struct{}
@@ -53,7 +55,8 @@ func Call(ctx context.Context, cmd *cobra.Command, args []string, stdout, stderr
 		helped = flag.ErrHelp
 	})
 	_, err := execute(ctx, root, append([]string{cmd.Name()}, args...), stdout, stderr)
-	if ExitCode(err) == ExitUsage && !errors.Is(err, errUsage) {
+	_, refused := errors.AsType[*client.ResponseError](err)
+	if ExitCode(err) == ExitUsage && !refused && !errors.Is(err, errUsage) {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	return cmp.Or(err, helped)
