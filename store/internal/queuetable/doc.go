@@ -10,7 +10,7 @@
 //
 // Above that number, always with Pebble, and once the kernel has refused a mapping, new entries are buffered: they are read
 // from memory until a flush writes them in batches. The log is flushed first, so whatever a crash leaves behind a queue's
-// Mark is written again, identically, from the log. A start with many queues therefore takes the marks as they are and
+// mark is written again, identically, from the log. A start with many queues therefore takes the marks as they are and
 // reads no queue. Damage is left to reads and the scrubber.
 //
 // # Locks

@@ -8,7 +8,7 @@ import (
 // savedMark is the mark of what the backend has of a queue, without the fields of batch queues. It is guarded by ioMu.
 type savedMark struct{ minOffset, maxOffset, minPhy, maxPhy int64 }
 
-// Mark is the state of the queue. The caller holds writeMu.
+// Mark is the state of the queue. Its fields agree with each other only under writeMu.
 func (cq *Queue) Mark() checkpoint.QueueMark {
 	m := checkpoint.QueueMark{MinOffset: cq.minOffset.Load(), MaxOffset: cq.maxOffset.Load(), MinPhy: cq.minPhy.Load(),
 		MaxPhy: cq.maxPhy.Load()}
