@@ -5,6 +5,9 @@ GO      ?= go
 TAGS    ?= iouring
 LDFLAGS ?= -s -w -checklinkname=0
 GOFLAGS_ALL = -tags '$(TAGS)' -ldflags '$(LDFLAGS)'
+# The compiler takes a sixth less time with a lazier collector. The build cache stays the same.
+BUILDFLAGS ?= '-toolexec=env GOGC=400 GOMEMLIMIT=1GiB'
+export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS)
 # Those that wait most come first, so that the others are compiled meanwhile.
 PKGS    ?= ./broker ./reactor/... ./test/crash ./...
 DATA    ?= data
@@ -52,10 +55,14 @@ deploy-test: bin/skylark
 		./test/deploy $(DEPLOYFLAGS)
 
 # Many tests mostly wait, so four packages run at once even on two cores. `make test SHORT=` and `make race` add the long
-# runs, and `make lint` vets.
+# runs and the LONG packages, and `make lint` vets.
 SHORT ?= -short
+LONG   = skylark/test/crash skylark/test/contract skylark/internal/testkit/faultsim/group
+ifeq ($(origin PKGS)$(SHORT),file-short)
+TESTED = $(filter-out $(LONG),$(shell $(GO) list -e -tags '$(TAGS)' $(PKGS)))
+endif
 test:
-	$(GO) test -p 4 -vet=off $(SHORT) $(GOFLAGS_ALL) $(PKGS)
+	$(GO) test -p 4 -vet=off $(SHORT) $(GOFLAGS_ALL) $(or $(TESTED),$(PKGS))
 
 # Every suite, with fewer seeds and rounds than the simulations and `make failover` take alone. It goes on after a failure, and a
 # missing tool is one. `.ci/run test-all` installs the tools first.
@@ -104,7 +111,7 @@ else
 	$(GO) test ./internal/testkit/faultsim -count=1 -v -seeds 1 -seed $(SEED)
 endif
 
-# Each seed gives the largest messages to another of the seven kinds of topic; `make test` runs the first.
+# Each seed gives the largest messages to another of the seven kinds of topic; `make race` runs the first.
 contract:
 	$(GO) test -vet=off -count=1 -timeout 30m ./test/contract -seeds 7
 
