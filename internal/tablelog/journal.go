@@ -71,13 +71,10 @@ func (j *Journal[V]) WriteFile(wrapper any, both bool) error {
 		return persist.Save(j.FS, j.File, wrapper)
 	}
 	text, err := fastjson.MarshalPretty(wrapper)
-	if err == nil {
-		err = vfs.WriteFileAtomic(j.FS, j.File, text, false)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = vfs.WriteFileAtomic(j.FS, j.File+vfs.BackupSuffix, text, false)
-	}
-	return err
+	return persist.File[V]{FS: j.FS, Path: j.File}.Write(text, persist.Main, persist.Backup)
 }
 
 // replay applies the journal to the table and reports whether lines were damaged.
