@@ -50,7 +50,7 @@ type BrokerConfig struct {
 	BrokerTopicEnable bool `prop:"brokerTopicEnable" def:"true" is:"live"`
 	// AutoCreateSubscriptionGroup: make a consumer group when an unknown one asks.
 	AutoCreateSubscriptionGroup bool `prop:"autoCreateSubscriptionGroup" def:"true" is:"live"`
-	// MessageStorePlugIn: comma list of Java store plug-in classes.
+	// MessageStorePlugIn: the class name of TieredMessageStore turns tiered storage on; no other plug-in runs.
 	MessageStorePlugIn string `prop:"messageStorePlugIn" is:"fixed"`
 	// MsgTraceTopicName: topic that message traces go to.
 	MsgTraceTopicName string `prop:"msgTraceTopicName" def:"RMQ_SYS_TRACE_TOPIC"`
@@ -535,7 +535,7 @@ type BrokerConfig struct {
 	RecallMessageEnable bool `prop:"recallMessageEnable" is:"live"`
 	// EnableRegisterProducer: keep a table of producers.
 	EnableRegisterProducer bool `prop:"enableRegisterProducer" def:"true" is:"live"`
-	// EnableCreateSysGroup: make the system consumer groups at start.
+	// EnableCreateSysGroup: make groups named CID_RMQ_SYS_… even without autoCreateSubscriptionGroup.
 	EnableCreateSysGroup bool `prop:"enableCreateSysGroup" def:"true" is:"live"`
 
 	// After 5.3.3.

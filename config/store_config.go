@@ -69,7 +69,7 @@ type MessageStoreConfig struct {
 	TimerCheckMetricsWhen string `prop:"timerCheckMetricsWhen" def:"05" is:"live"`
 	// TimerSkipUnknownError: drop timer messages that cannot be read or stored.
 	TimerSkipUnknownError bool `prop:"timerSkipUnknownError" is:"live"`
-	// TimerWarmEnable: touch timer files ahead.
+	// TimerWarmEnable: read the messages of the next three slots ahead.
 	TimerWarmEnable bool `prop:"timerWarmEnable"`
 	// TimerStopDequeue: stop delivering timer messages.
 	TimerStopDequeue bool `prop:"timerStopDequeue" is:"live"`
@@ -239,7 +239,7 @@ type MessageStoreConfig struct {
 	OsPageCacheBusyTimeOutMills int64 `prop:"osPageCacheBusyTimeOutMills" def:"1000" is:"1.. live" unit:"ms"`
 	// DefaultQueryMaxNum: messages QUERY_MESSAGE by unique key returns.
 	DefaultQueryMaxNum int `prop:"defaultQueryMaxNum" def:"32" is:"1.. live" unit:"count"`
-	// TransientStorePoolEnable: write to off-heap buffers first and to the file later; asynchronous masters
+	// TransientStorePoolEnable: write to off-heap buffers first and to the file later; masters and controller mode
 	// only, loses more on a crash.
 	TransientStorePoolEnable bool `prop:"transientStorePoolEnable"`
 	// TransientStorePoolSize: buffers of mappedFileSizeCommitLog bytes in the transient pool.
@@ -291,7 +291,7 @@ type MessageStoreConfig struct {
 	EnableAsyncReput bool `prop:"enableAsyncReput" def:"true"`
 	// RecheckReputOffsetFromCq: start dispatching at the smallest end of the ConsumeQueues.
 	RecheckReputOffsetFromCq bool `prop:"recheckReputOffsetFromCq"`
-	// MaxTopicLength: bytes of a topic name; only checked without autoMessageVersionOnTopicLen.
+	// MaxTopicLength: bytes of a topic name that the store takes; retry topics may be longer.
 	MaxTopicLength int `prop:"maxTopicLength" def:"127" is:"1..32767" unit:"bytes"`
 	// AutoMessageVersionOnTopicLen: use record version 2 for topics beyond 127 bytes.
 	AutoMessageVersionOnTopicLen bool `prop:"autoMessageVersionOnTopicLen" def:"true" is:"live"`

@@ -50,6 +50,7 @@ func checkServerTLS(own *OwnConfig, rep *report) {
 	case own.TlsServerCertPath == "":
 		rep.warn("tls.test.mode.enable", "false", "without tls.server.certPath, clients cannot use TLS")
 	case asked && own.TlsServerAuthClient && own.TlsServerTrustCertPath == "":
+		// Java trusts the system's authorities here, so any public certificate would pass.
 		rep.add("tls.server.authClient", "true", "needs tls.server.trustCertPath")
 	case asked && !own.TlsServerAuthClient:
 		rep.warn(need, own.TlsClientAuth, "any certificate is accepted until tls.server.authClient=true")
