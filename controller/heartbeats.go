@@ -11,6 +11,7 @@ import (
 
 const (
 	// closeGrace is how long a broker whose connection ended may take to be heard of again.
+	// The end alone proves nothing: a living broker closes a connection on which one call was slow.
 	closeGrace = 1500 * time.Millisecond
 	// startGrace is how long after the start silence says nothing about a broker that was not heard of yet: Java's brokers
 	// look every 3 s which controllers are there.
