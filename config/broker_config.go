@@ -273,7 +273,7 @@ type BrokerConfig struct {
 	EnableNotifyAfterPopOrderLockRelease bool `prop:"enableNotifyAfterPopOrderLockRelease" def:"true" is:"live"`
 	// InitPopOffsetByCheckMsgInMem: start a new POP group at the end only if the oldest message left memory.
 	InitPopOffsetByCheckMsgInMem bool `prop:"initPopOffsetByCheckMsgInMem" def:"true" is:"live"`
-	// RetrieveMessageFromPopRetryTopicV1: also read POP retry topics named the old way.
+	// RetrieveMessageFromPopRetryTopicV1: with enableRetryTopicV2, false reads the old retry topics last.
 	RetrieveMessageFromPopRetryTopicV1 bool `prop:"retrieveMessageFromPopRetryTopicV1" def:"true" is:"live"`
 	// EnableRetryTopicV2: name POP retry topics with '+' between group and topic.
 	EnableRetryTopicV2 bool `prop:"enableRetryTopicV2" is:"live"`

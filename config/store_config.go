@@ -186,7 +186,7 @@ type MessageStoreConfig struct {
 	MaxIndexNum int `prop:"maxIndexNum" def:"20000000" is:"1.." unit:"count"`
 	// MaxMsgsNumBatch: messages one query by key returns.
 	MaxMsgsNumBatch int `prop:"maxMsgsNumBatch" def:"64" is:"1.. live" unit:"count"`
-	// MessageIndexSafe: replay the index on recovery before anything else.
+	// MessageIndexSafe: recovery begins no later than where the index was flushed.
 	MessageIndexSafe bool `prop:"messageIndexSafe"`
 
 	// Replication.
