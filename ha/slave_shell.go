@@ -66,18 +66,18 @@ type slaveShell struct {
 
 	failing string // what was logged last; the goroutine's own
 
-	ctx    context.Context
-	cancel context.CancelFunc
-	done   chan struct{}
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
 }
 
 func (c *slaveShell) setUp(o ClientOptions, protocol slaveProtocol) {
-	c.o, c.protocol, c.changed, c.done = o, protocol, make(chan struct{}), make(chan struct{})
+	c.o, c.protocol, c.changed = o, protocol, make(chan struct{})
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 }
 
 // Start begins to follow. The log must be a slave's (MessageStore.Follow).
-func (c *slaveShell) Start() { go c.run() }
+func (c *slaveShell) Start() { c.running.Go(c.run) }
 
 // move says where the master's HA port is, "" = nowhere for now. anew also ends a connection to the same address. The caller
 // holds mu.
@@ -120,11 +120,10 @@ func (c *slaveShell) Close() {
 		_ = c.conn.Close()
 	}
 	c.mu.Unlock()
-	<-c.done
+	c.running.Wait()
 }
 
 func (c *slaveShell) run() {
-	defer close(c.done)
 	for again := 0; c.ctx.Err() == nil; {
 		c.mu.Lock()
 		address, changed := c.address, c.changed

@@ -122,7 +122,6 @@ type Node struct {
 
 	service    *ha.HAService                    // nil in controller mode
 	client     *ha.HAClient                     // only on a slave with a fixed role
-	clientRuns atomic.Bool                      // closing a client that was not started would wait for ever
 	controlled *controlled                      // only in controller mode
 	haAddr     net.Addr                         // nil unless it listens for slaves
 	manager    atomic.Pointer[replicas.Service] // only in controller mode, from Start on
@@ -293,7 +292,6 @@ func (node *Node) Start() {
 		return
 	}
 	node.client.Start()
-	node.clientRuns.Store(true)
 	node.sync.Store(node.newSynchronize())
 	node.o.Tasks.Go(node.synchronize)
 }
@@ -311,7 +309,7 @@ func (node *Node) Close() error {
 	if s := node.controlled; s != nil {
 		return s.ha.Close()
 	}
-	if node.clientRuns.Load() {
+	if node.client != nil {
 		node.client.Close()
 	}
 	return node.service.Close()
