@@ -23,7 +23,7 @@ type MessageStoreConfig struct {
 
 	// Compacted topics.
 
-	// CompactionMappedFileSize: bytes of one file of a compacted log.
+	// CompactionMappedFileSize: bytes of one file of a compacted log; at most 8 MiB count.
 	CompactionMappedFileSize int `prop:"compactionMappedFileSize" def:"104857600" is:"4096.." unit:"bytes"`
 	// CompactionCqMappedFileSize: bytes of one file of a compacted ConsumeQueue.
 	CompactionCqMappedFileSize int `prop:"compactionCqMappedFileSize" def:"10485760" is:"400.."`
@@ -84,12 +84,13 @@ type MessageStoreConfig struct {
 
 	// Queues and indexes.
 
-	// StoreType: default keeps the queues in Java's files, defaultRocksDB in a key-value store (Pebble).
+	// StoreType: default keeps the queues in Java's files, defaultRocksDB in a key-value store (Pebble); combine acts
+	// as default, with a warning.
 	StoreType string `prop:"storeType" def:"default" one:"default|defaultRocksDB|combine"`
 	// MappedFileSizeConsumeQueue: bytes of one ConsumeQueue file, rounded up to a multiple of 20; 300000
 	// entries.
 	MappedFileSizeConsumeQueue int `prop:"mappedFileSizeConsumeQueue" def:"6000000" is:"20.." unit:"bytes"`
-	// EnableConsumeQueueExt: keep filter bits beside the ConsumeQueue.
+	// EnableConsumeQueueExt: keep filter bits beside the ConsumeQueue. Turning it off needs no restart.
 	EnableConsumeQueueExt bool `prop:"enableConsumeQueueExt"`
 	// MappedFileSizeConsumeQueueExt: bytes of one file of filter bits.
 	MappedFileSizeConsumeQueueExt int `prop:"mappedFileSizeConsumeQueueExt" def:"50331648" is:"1024.." unit:"bytes"`
@@ -106,9 +107,9 @@ type MessageStoreConfig struct {
 	CommitIntervalCommitLog int `prop:"commitIntervalCommitLog" def:"200" is:"1.. live" unit:"ms"`
 	// MaxRecoveryCommitlogFiles: files looked at on recovery of the RocksDB ConsumeQueue.
 	MaxRecoveryCommitlogFiles int `prop:"maxRecoveryCommitlogFiles" def:"30" is:"1.."`
-	// DiskSpaceWarningLevelRatio: percent of disk used from which the broker refuses to write.
+	// DiskSpaceWarningLevelRatio: percent of disk used from which the broker refuses to write; kept within 35 to 90.
 	DiskSpaceWarningLevelRatio int `prop:"diskSpaceWarningLevelRatio" def:"90" is:"1..100 live" unit:"%"`
-	// DiskSpaceCleanForciblyRatio: percent of disk used from which expired or not, files go.
+	// DiskSpaceCleanForciblyRatio: percent of disk used from which files go, expired or not; kept within 30 to 85.
 	DiskSpaceCleanForciblyRatio int `prop:"diskSpaceCleanForciblyRatio" def:"85" is:"1..100 live" unit:"%"`
 	// UseReentrantLockWhenPutMessage: put lock that parks (true) or spins (false) in Java.
 	UseReentrantLockWhenPutMessage bool `prop:"useReentrantLockWhenPutMessage" def:"true"`
@@ -132,7 +133,7 @@ type MessageStoreConfig struct {
 	RedeleteHangedFileInterval int `prop:"redeleteHangedFileInterval" def:"120000" is:"1.. live"`
 	// DeleteWhen: hours of day, ';' between, at which expired files go: "04" or "04;16".
 	DeleteWhen string `prop:"deleteWhen" def:"04" is:"live"`
-	// DiskMaxUsedSpaceRatio: percent of disk used from which expired files go at any hour.
+	// DiskMaxUsedSpaceRatio: percent of disk used from which expired files go at any hour; kept within 10 to 95.
 	DiskMaxUsedSpaceRatio int `prop:"diskMaxUsedSpaceRatio" def:"75" is:"1..100 live" unit:"%"`
 	// FileReservedTime: retention: hours that a log file is kept after its last write.
 	FileReservedTime int `prop:"fileReservedTime" def:"72" is:"1.. live" unit:"h"`
@@ -203,7 +204,8 @@ type MessageStoreConfig struct {
 	HaMasterAddress string `prop:"haMasterAddress" is:"live"`
 	// HaMaxGapNotInSync: bytes a slave may lag and still count as in sync; 4.9: haSlaveFallbehindMax.
 	HaMaxGapNotInSync int `prop:"haMaxGapNotInSync" def:"268435456" old:"haSlaveFallbehindMax" is:"1.. live" unit:"bytes"`
-	// BrokerRole: whether sends wait for slaves, or the broker is one.
+	// BrokerRole: whether sends wait for slaves, or the broker is one. Ignored in controller mode; otherwise a change
+	// between the two masters' roles needs no restart.
 	BrokerRole BrokerRole `prop:"brokerRole" def:"ASYNC_MASTER"`
 	// FlushDiskType: whether sends wait for the disk.
 	FlushDiskType FlushDiskType `prop:"flushDiskType" def:"ASYNC_FLUSH"`
@@ -346,7 +348,7 @@ type MessageStoreConfig struct {
 	TotalReplicas int `prop:"totalReplicas" def:"1" is:"1..64 live" unit:"count"`
 	// InSyncReplicas: replicas, master included, that a send waits for; haAckRule says what 1 means.
 	InSyncReplicas int `prop:"inSyncReplicas" def:"1" is:"1..64 live" unit:"count"`
-	// MinInSyncReplicas: replicas in sync below which sends are refused, with allAckInSyncStateSet or
+	// MinInSyncReplicas: replicas in sync below which sends are refused, in controller mode or with
 	// enableAutoInSyncReplicas.
 	MinInSyncReplicas int `prop:"minInSyncReplicas" def:"1" is:"1..64 live" unit:"count"`
 	// AllAckInSyncStateSet: a send waits for all of the SyncStateSet (controller mode).
