@@ -171,6 +171,7 @@ func (s *Server) renew(l *lease) {
 		}
 		l.finish(nil)
 	default:
+		// Unlike Java's, the period does not grow, so messages return sooner after a crash of the proxy.
 		if err := s.changeInvisible(ctx, l.origin, &d, s.cfg.DefaultInvisibleTimeMills, nil); err != nil {
 			s.o.Log.Debug("invisible time not renewed", "topic", d.topic, "group", d.group, "error", err)
 			l.failures++

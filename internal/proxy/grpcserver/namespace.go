@@ -39,6 +39,7 @@ func qualify(namespace, name string) string {
 }
 
 // unqualify returns a topic as the clients of a namespace spell it.
+// Any other name with a % stays whole, because the ack must name the same topic.
 func unqualify(namespace, topic string) (inNamespace, name string) {
 	prefix, rest := splitKind(topic)
 	if rest, ok := strings.CutPrefix(rest, namespace+"%"); ok && namespace != "" {

@@ -225,6 +225,7 @@ func (r *receiver) delivery(m *outgoing) delivery {
 func (s *Server) screen(c *call, r *receiver, messages []outgoing) []outgoing {
 	var blocked *receipt // of a message that stays, and that the next ones of its queue would overtake
 	return slices.DeleteFunc(messages, func(m outgoing) bool {
+		// A damaged body is withheld, because the digest that is computed on delivery would hide the damage.
 		err := m.damage
 		switch {
 		case blocked != nil && blocked.sameQueue(&m.receipt), err != nil:

@@ -219,6 +219,7 @@ func (c *call) mayDispatch(m *incoming) error {
 }
 
 // batchLength returns how many of the first messages a broker can store as one batch, and at least 1.
+// A batch goes to one queue, so it holds one message group: each group keeps its order only in its own queue.
 func (s *Server) batchLength(messages []prepared) int {
 	size := 0
 	for i := range messages {
