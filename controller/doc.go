@@ -22,7 +22,7 @@
 // # Who is alive
 //
 // Brokers send a heartbeat every second to every controller, so each has a table of its own, and a new leader knows who
-// is alive. A broker is dead when it was silent for the time it named itself (controllerHeartBeatTimeoutMills, 10 s), or
+// is alive. A broker is dead when it was silent for the time it named itself (controllerHeartBeatTimeoutMills), or
 // when its connection ended and it did not come back within [closeGrace]: a broker's client also closes a connection
 // on which one call was slow, and Java then elects at once. For [startGrace] after its start a controller says of
 // brokers it has never heard of that it does not know: they are neither elected nor replaced.

@@ -79,6 +79,7 @@ func (h *heartbeats) hear(now time.Time, k brokerKey, b beat) (fresh, ok bool) {
 		h.byConn[b.conn] = append(h.byConn[b.conn], k)
 	}
 	delete(h.died, k)
+	// The last offset counts, not the largest as in Java: a replica that has cut its log is behind.
 	h.beats[k] = &b
 	return old == nil || !old.alive(now), true
 }
