@@ -59,7 +59,7 @@ type Live struct {
 	// Only in groups with automatic switching (AutoSwitchHAService):
 
 	AllAckInSyncStateSet   bool          // allAckInSyncStateSet: a put waits for all of the SyncStateSet
-	MaxTimeSlaveNotCatchup time.Duration // haMaxTimeSlaveNotCatchup, 15 s: then a slave leaves the SyncStateSet
+	MaxTimeSlaveNotCatchup time.Duration // haMaxTimeSlaveNotCatchup, 2 s: then a slave leaves the SyncStateSet
 	SyncFromLastFile       bool          // syncFromLastFile: an empty slave begins with the master's last file
 	AsyncLearner           bool          // asyncLearner: this slave is never in a SyncStateSet
 	// Majority > 0 is the number of replicas of a group in quorum mode: a put waits for Majority/2 slaves of

@@ -348,6 +348,7 @@ func (s *SyncSet) onAll(end store.PhyOffset) store.PhyOffset {
 }
 
 // Copies is up to where at least n slaves that are surely in the set have the log, -1 = nowhere.
+// Other slaves, such as learners, do not count, because a clean election cannot choose them.
 func (s *SyncSet) Copies(n int) store.PhyOffset { return s.copiesIn(s.common, n) }
 
 func (s *SyncSet) copiesIn(ids []int64, n int) store.PhyOffset {
