@@ -100,7 +100,7 @@ type Command struct {
 	Opaque   int32
 	Flag     int32
 	Remark   string
-	Type     SerializeType // of the frame it came in; answers use the same
+	Type     SerializeType // of the frame it came in; answers use the same, since a peer can read what it writes
 	Fields   []Field       // extFields in wire order, duplicates kept (the last wins)
 	Body     []byte        // nil or empty when there is none
 }
