@@ -75,6 +75,7 @@ func (s *settings) clientConfig(f *files) (cfg *tls.Config, err error) {
 			return nil, err
 		}
 	}
+	// With the system's authorities the host name is checked too, because otherwise any public certificate would pass.
 	switch {
 	case !s.authServer:
 		cfg.InsecureSkipVerify = true
