@@ -233,6 +233,7 @@ func (m *RouteInfoManager) judge(b *broker, r *Registration, now time.Time, eff 
 	}()
 	refuse := func(why string) RegisterResult { return RegisterResult{Status: RegisterRefused, Remark: why} }
 	if b != nil && b.data.Cluster != r.Cluster {
+		// Routes go by broker name alone, so a shared name would put topics into the wrong cluster.
 		holder := b.data.BrokerAddrs[b.minID()]
 		why := fmt.Sprintf("register broker failed: broker name %s belongs to cluster %s at %s and cannot be "+
 			"registered for cluster %s at %s", r.Name, b.data.Cluster, holder, r.Cluster, r.Addr)
