@@ -7,7 +7,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -38,17 +37,9 @@ func TestRuleChoosesCalls(t *testing.T) {
 		require.Equal(t, want, pattern(rules, len(want), Op{Kind: OpSync}))
 	}
 	f(``, "xxxxxx")
-	f(`once`, "x.....")
-	f(`times 2`, "xx....")
 	f(`after 3`, "...xxx")
-	f(`after 3 once`, "...x..")
 	f(`nth 1`, "x.....")
 	f(`nth 4`, "...x..")
-	f(`every 2`, ".x.x.x")
-	f(`after 1 every 2`, "..x.x.")
-	f(`every 3 times 1`, "..x...")
-	f(`prob 1 seed 7`, "xxxxxx")
-	f(`prob 0.5 seed 7`, pattern(MustParse(`(sync prob 0.5 seed 7 err EIO)`), 40, Op{Kind: OpSync}))
 }
 
 func TestRuleMatchesKindAndPath(t *testing.T) {
@@ -88,11 +79,11 @@ func TestMatchGlob(t *testing.T) {
 	f("/a/*/c", "/a/b/d/c", true)
 }
 
+// The second rule counts the calls that the first one fails as well.
 func TestSeveralRules(t *testing.T) {
 	rules := MustParse(`
-		; the log loses its disk after two flushes, later the directory too
 		(sync "*log*" after 2 err ENOSPC)
-		(sync after 3 err EIO) ; sees the calls of the first rule as well
+		(sync after 3 err EIO)
 	`)
 	f := func(path string, want error) {
 		t.Helper()
@@ -136,18 +127,12 @@ func TestParseErrors(t *testing.T) {
 	f(`(sync after 9223372036854775807 err EIO)`, "want a number")
 	f(`(sync never err EIO)`, "no such clause")
 	f(`(sync err EIO err EIO)`, "clause given twice")
-	f(`(sync once times 2 err EIO)`, "exclude each other")
-	f(`(sync nth 2 once err EIO)`, "nth excludes")
+	f(`(sync nth 2 after 1 err EIO)`, "nth excludes")
 	f(`(sync)`, "rule does nothing")
 	f(`(sync late)`, "rule does nothing")
-	f(`(sync late delay 1s)`, "late and short need err")
+	f(`(sync late call slow)`, "late and short need err")
 	f(`(write late short 1 err EIO)`, "late and short exclude")
 	f(`(sync short 1 err EIO)`, "short is for write alone")
-	f(`(sync prob 2 seed 1 err EIO)`, "want a probability")
-	f(`(sync prob NaN seed 1 err EIO)`, "want a probability")
-	f(`(sync prob 0.5 err EIO)`, "want seed")
-	f(`(sync prob 0.5 seed x err EIO)`, "want a number")
-	f(`(sync delay 0s)`, "want a duration")
 	f(`(sync call slow)`, `hook "slow"`)
 	f(string(make([]byte, maxExpression+1)), "the limit is")
 	require.Panics(t, func() { MustParse("(") })
@@ -156,11 +141,10 @@ func TestParseErrors(t *testing.T) {
 // Property: Parse never panics, and what it accepts can be asked about any operation.
 func FuzzParse(f *testing.F) {
 	f.Add(`(sync|msync "*/commitlog/*" after 3 err EIO)`)
-	f.Add(`(write "a?b" nth 2 short 10 err ENOSPC) ; comment` + "\n(any once late err EINJECTED)")
-	f.Add(`(read every 2 prob 0.25 seed 9 times 4 err EOF)(open delay 5ms)`)
+	f.Add(`(write "a?b" nth 2 short 10 err ENOSPC)` + "\n(any late err EINJECTED)")
 	f.Add(`(sync "\x00\"" err EIO)`)
 	f.Fuzz(func(t *testing.T, text string) {
-		rules, err := Parse(text, WithSleep(func(time.Duration) {}))
+		rules, err := Parse(text)
 		if err != nil {
 			return
 		}
@@ -170,35 +154,29 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestDelayAndHook(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var asked []Op
-		rules := MustParse(`(sync "/f" once delay 3s)(write call watch err EIO)(read call veto)`,
-			WithHook("watch", func(op Op) error {
-				asked = append(asked, op)
-				return nil
-			}),
-			WithHook("veto", func(Op) error { return io.ErrUnexpectedEOF }))
-		fsys := Wrap(vfs.NewMem(), rules)
-		file, err := fsys.Create("/f")
-		require.NoError(t, err)
-		start := time.Now()
-		require.NoError(t, file.Sync())
-		require.NoError(t, file.Sync())
-		require.Equal(t, 3*time.Second, time.Since(start))
-		_, err = file.WriteAt([]byte("abc"), 7)
-		require.ErrorIs(t, err, syscall.EIO)
-		require.Equal(t, []Op{{Kind: OpWrite, Path: "/f", Off: 7, N: 3}}, asked)
-		_, err = file.ReadAt(make([]byte, 1), 0)
-		require.ErrorIs(t, err, io.ErrUnexpectedEOF)
-		require.NoError(t, file.Close())
-	})
+func TestHook(t *testing.T) {
+	var asked []Op
+	rules := MustParse(`(write call watch err EIO)(read call veto)`,
+		WithHook("watch", func(op Op) error {
+			asked = append(asked, op)
+			return nil
+		}),
+		WithHook("veto", func(Op) error { return io.ErrUnexpectedEOF }))
+	fsys := Wrap(vfs.NewMem(), rules)
+	file, err := fsys.Create("/f")
+	require.NoError(t, err)
+	_, err = file.WriteAt([]byte("abc"), 7)
+	require.ErrorIs(t, err, syscall.EIO)
+	require.Equal(t, []Op{{Kind: OpWrite, Path: "/f", Off: 7, N: 3}}, asked)
+	_, err = file.ReadAt(make([]byte, 1), 0)
+	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
+	require.NoError(t, file.Close())
 }
 
 func TestShortAndLate(t *testing.T) {
 	m := vfs.NewMem()
 	fsys := Wrap(m, MustParse(`
-		(write once short 3 err ENOSPC)
+		(write nth 1 short 3 err ENOSPC)
 		(rename late err EIO)
 		(create "/late" late err EIO)
 		(map late err ENOMEM)
@@ -321,7 +299,7 @@ func TestKindNames(t *testing.T) {
 }
 
 func TestRulesAreSafeForConcurrentUse(t *testing.T) {
-	rules := MustParse(`(sync times 100 prob 0.5 seed 1 err EIO)`)
+	rules := MustParse(`(sync after 700 err EIO)`)
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() { _ = pattern(rules, 200, Op{Kind: OpSync}) })

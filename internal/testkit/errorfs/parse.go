@@ -3,11 +3,9 @@ package errorfs
 import (
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // maxExpression is the longest text Parse takes, in bytes.
@@ -24,7 +22,7 @@ func MustParse(text string, options ...Option) *Rules {
 
 // Parse reads an expression; the package comment has the grammar. An error names the place by byte.
 func Parse(text string, options ...Option) (*Rules, error) {
-	rules := &Rules{hooks: make(map[string]Func), sleep: time.Sleep}
+	rules := &Rules{hooks: make(map[string]Func)}
 	for _, option := range options {
 		option(rules)
 	}
@@ -72,26 +70,11 @@ type parser struct {
 	pos  int
 }
 
-const wordEnds = "()\"; \t\r\n"
+const wordEnds = "()\" \t\r\n"
 
 // next reads a token.
 func (p *parser) next() (token, error) {
-	for p.pos < len(p.text) {
-		switch p.text[p.pos] {
-		case ' ', '\t', '\r', '\n':
-			p.pos++
-			continue
-		case ';':
-			end := strings.IndexByte(p.text[p.pos:], '\n')
-			if end < 0 {
-				p.pos = len(p.text)
-			} else {
-				p.pos += end
-			}
-			continue
-		}
-		break
-	}
+	p.pos = len(p.text) - len(strings.TrimLeft(p.text[p.pos:], " \t\r\n"))
 	tok := token{at: p.pos}
 	if p.pos == len(p.text) {
 		return tok, nil
@@ -127,7 +110,7 @@ func (p *parser) rule() (*rule, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &rule{times: -1, short: -1}
+	r := &rule{short: -1}
 	if r.kinds, err = parseKinds(head); err != nil {
 		return nil, err
 	}
@@ -181,23 +164,13 @@ func (p *parser) clause(r *rule, tok token) (err error) {
 	case "nth":
 		r.after, err = p.number(1)
 		r.after--
-		r.times = 1
-	case "every":
-		r.every, err = p.number(1)
-	case "once":
-		r.times = 1
-	case "times":
-		r.times, err = p.number(1)
-	case "prob":
-		err = p.probability(r)
+		r.once = true
 	case "err":
 		err = p.errorName(r)
 	case "late":
 		r.late = true
 	case "short":
 		r.short, err = p.number(0)
-	case "delay":
-		err = p.duration(r)
 	case "call":
 		var name token
 		if name, err = p.word(); err == nil {
@@ -230,30 +203,6 @@ func (p *parser) number(least int64) (int64, error) {
 	return n, nil
 }
 
-func (p *parser) probability(r *rule) error {
-	tok, err := p.word()
-	if err != nil {
-		return err
-	}
-	r.prob, err = strconv.ParseFloat(tok.text, 64)
-	if err != nil || !(r.prob > 0 && r.prob <= 1) {
-		return tok.errorf("want a probability above 0 and up to 1")
-	}
-	seedWord, err := p.word()
-	if err != nil {
-		return err
-	}
-	if !seedWord.is("seed") {
-		return seedWord.errorf("want seed: a random fault must be repeatable")
-	}
-	seed, err := p.number(0)
-	if err != nil {
-		return err
-	}
-	r.rng = rand.New(rand.NewPCG(uint64(seed), 0x9E3779B97F4A7C15))
-	return nil
-}
-
 func (p *parser) errorName(r *rule) error {
 	tok, err := p.word()
 	if err != nil {
@@ -270,32 +219,19 @@ func (p *parser) errorName(r *rule) error {
 	return nil
 }
 
-func (p *parser) duration(r *rule) error {
-	tok, err := p.word()
-	if err != nil {
-		return err
-	}
-	if r.delay, err = time.ParseDuration(tok.text); err != nil || r.delay <= 0 {
-		return tok.errorf("want a duration above 0, as 10ms")
-	}
-	return nil
-}
-
 // check refuses clauses that do not go together.
 func (r *rule) check(head token, seen map[string]bool) error {
 	switch {
-	case r.err == nil && r.delay == 0 && r.hook == "":
-		return head.errorf("rule does nothing: give it err, delay or call")
+	case r.err == nil && r.hook == "":
+		return head.errorf("rule does nothing: give it err or call")
 	case r.err == nil && (r.late || r.short >= 0):
 		return head.errorf("late and short need err")
 	case r.late && r.short >= 0:
 		return head.errorf("late and short exclude each other")
 	case r.short >= 0 && r.kinds != OpWrite:
 		return head.errorf("short is for write alone")
-	case seen["nth"] && (seen["after"] || seen["once"] || seen["times"] || seen["every"]):
-		return head.errorf("nth excludes after, every, once and times")
-	case seen["once"] && seen["times"]:
-		return head.errorf("once and times exclude each other")
+	case seen["nth"] && seen["after"]:
+		return head.errorf("nth excludes after")
 	}
 	return nil
 }

@@ -4,10 +4,8 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"math/rand/v2"
 	"sync"
 	"syscall"
-	"time"
 )
 
 // errorNames are the errors that expressions know.
@@ -27,7 +25,6 @@ var ErrInjected = errors.New("errorfs: injected fault")
 type Rules struct {
 	rules []*rule
 	hooks map[string]Func
-	sleep func(time.Duration)
 }
 
 // Option changes how an expression is carried out.
@@ -39,27 +36,18 @@ func WithHook(name string, hook Func) Option {
 	return func(r *Rules) { r.hooks[name] = hook }
 }
 
-// WithSleep replaces the wait of "delay"; the default takes real time (fake time under testing/synctest).
-func WithSleep(sleep func(time.Duration)) Option {
-	return func(r *Rules) { r.sleep = sleep }
-}
-
 // rule is one parenthesis. The text fields never change after parsing; the counters are guarded by mu.
 type rule struct {
 	kinds   Kind
 	pattern string // "" matches everything
 	after   int64
-	every   int64 // 0 is 1
-	times   int64 // -1 is no limit
-	prob    float64
+	once    bool
 	err     error
 	late    bool
 	short   int64 // -1 is not given
-	delay   time.Duration
 	hook    string
 
 	mu    sync.Mutex
-	rng   *rand.Rand // nil without prob
 	calls int64
 	fired int64
 }
@@ -87,9 +75,6 @@ func (r *Rules) Fired(index int) int {
 }
 
 func (r *Rules) carryOut(rule *rule, op Op) error {
-	if rule.delay > 0 {
-		r.sleep(rule.delay)
-	}
 	if rule.hook != "" {
 		if err := r.hooks[rule.hook](op); err != nil {
 			return err
@@ -119,11 +104,7 @@ func (r *rule) fires() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.calls++
-	left := r.calls - r.after
-	if left <= 0 || r.every > 1 && left%r.every != 0 || r.times >= 0 && r.fired >= r.times {
-		return false
-	}
-	if r.rng != nil && r.rng.Float64() >= r.prob {
+	if r.calls <= r.after || r.once && r.fired > 0 {
 		return false
 	}
 	r.fired++
