@@ -139,8 +139,6 @@ func adviseDefault(a Advice) (flag int, ok bool) {
 		return unix.MADV_NORMAL, true
 	case AdviseRandom:
 		return unix.MADV_RANDOM, true
-	case AdviseSequential:
-		return unix.MADV_SEQUENTIAL, true
 	case AdviseWillNeed:
 		return unix.MADV_WILLNEED, true
 	case AdviseDontNeed:

@@ -76,7 +76,6 @@ func TestDiskAdvise(t *testing.T) {
 	}
 	f(AdviseNormal)
 	f(AdviseRandom)
-	f(AdviseSequential)
 	f(AdviseWillNeed)
 	f(AdvisePopulateRead)
 	f(AdvisePopulateWrite)

@@ -16,10 +16,6 @@ import (
 type MemOptions struct {
 	// LimitBytes is the size of the partition; 0 is no limit. Files are charged by whole reserved pages.
 	LimitBytes int64
-	// RelaxedNames makes File.Sync and Mapping.Sync persist the file's name and those of the directories
-	// above it, as journaling file systems happen to do. The default is POSIX: a name is durable after
-	// SyncDir only.
-	RelaxedNames bool
 	// Now stamps modification times; nil is time.Now, which testing/synctest fakes.
 	Now func() time.Time
 	// Resident answers Mapping.Resident; nil is "always in memory". It must not call back into the MemFS.
@@ -34,7 +30,7 @@ type MemOptions struct {
 // MemFS is stricter than a disk, so that code which works here does not lean on luck:
 //   - Mapping.Sync copies the bytes it was asked for and nothing else of their pages (a disk rounds out to
 //     pages).
-//   - Sync of a file does not persist its name (see MemOptions.RelaxedNames).
+//   - Sync of a file does not persist its name; only SyncDir does.
 //   - A writable mapping over pages that nobody reserved is refused with ErrHole. On a disk it is allowed,
 //     and raises SIGBUS when the disk is full at the first store.
 //   - When the last mapping of a small file goes away its memory is overwritten with 0xDB, so that reading
@@ -66,9 +62,8 @@ var _ FS = (*MemFS)(nil)
 type memNode struct {
 	id     uint64
 	parent *memNode // nil for the root and for what was removed
-	name   string
-	opens  int  // open files and mappings; a removed file keeps its space until they are gone
-	locked bool // FS.Lock
+	opens  int      // open files and mappings; a removed file keeps its space until they are gone
+	locked bool     // FS.Lock
 	dir    *memDir
 	data   *memData // nil for a directory
 }
@@ -285,7 +280,7 @@ func (m *MemFS) unlink(parent *memNode, base string) {
 
 // detach marks a node as removed and frees its space when nobody has it open. The caller holds mu.
 func (m *MemFS) detach(node *memNode) {
-	node.parent, node.name = nil, ""
+	node.parent = nil
 	m.releaseIfGone(node)
 }
 
@@ -418,9 +413,6 @@ func (m *MemFS) SyncDir(dir string) error {
 		return memError("syncdir", dir, err)
 	}
 	persistNames(liveNames, node, math.MaxUint64)
-	if m.opts.RelaxedNames {
-		m.persistNameOf(node)
-	}
 	return nil
 }
 

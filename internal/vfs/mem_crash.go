@@ -139,7 +139,7 @@ func (m *MemFS) copyDir(c *crash, to, from *memNode, states map[*memNode]*nameSt
 	for _, name := range slices.Sorted(maps.Keys(durable)) {
 		node := durable[name]
 		child := m.newNode(node.isDir())
-		child.parent, child.name = to, name
+		child.parent = to
 		to.dir.entries[name], to.dir.durable[name] = child, child
 		if node.isDir() {
 			m.copyDir(c, child, node, states)

@@ -214,21 +214,6 @@ func TestCrashNewDirectoryNeedsItsParent(t *testing.T) {
 	requireOutcomes(t, m, func(c *MemFS) string { return get(t, c, "/a/b/f") }, "x")
 }
 
-func TestCrashRelaxedNames(t *testing.T) {
-	m := NewMemWith(MemOptions{RelaxedNames: true})
-	require.NoError(t, m.MkdirAll("/a/b"))
-	require.NoError(t, writeFileSync(m, "/a/b/f", []byte("x")))
-	put(t, m, "/a/b/later", "")
-	requireOutcomes(t, m, func(c *MemFS) string { return get(t, c, "/a/b/f") }, "x")
-	requireOutcomes(t, m, func(c *MemFS) string { return get(t, c, "/a/b/later") }, "", "missing")
-	require.NoError(t, m.MkdirAll("/c/d"))
-	require.NoError(t, m.SyncDir("/c/d"))
-	requireOutcomes(t, m, func(c *MemFS) string {
-		_, err := c.Stat("/c/d")
-		return fmt.Sprint(err == nil)
-	}, "true")
-}
-
 func TestCrashCloneIsAFunctionOfTheSeed(t *testing.T) {
 	m := NewMem()
 	for i := range 20 {

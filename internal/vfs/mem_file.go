@@ -105,17 +105,7 @@ func (f *memFile) Sync() error {
 		return err
 	}
 	f.node.data.syncAll()
-	f.fs.persistIfRelaxed(f.node)
 	return nil
-}
-
-// persistIfRelaxed makes the name durable where the options ask for it.
-func (m *MemFS) persistIfRelaxed(node *memNode) {
-	if m.opts.RelaxedNames {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.persistNameOf(node)
-	}
 }
 
 // Allocate implements File.
@@ -201,7 +191,6 @@ func (m *memMapping) Sync(off, n int64) error {
 		return err
 	}
 	m.node.data.syncRange(off, n, m.fs.opts.Now())
-	m.fs.persistIfRelaxed(m.node)
 	return nil
 }
 

@@ -52,7 +52,7 @@ func (m *MemFS) apply(effects ...nameEffect) {
 	for i, e := range effects {
 		setEntry(e.dir.dir.entries, e)
 		if e.node != nil {
-			e.node.parent, e.node.name = e.dir, e.name
+			e.node.parent = e.dir
 		}
 		e.dir.dir.mtime = now
 		if i == 0 || e.dir != effects[0].dir {
@@ -88,23 +88,4 @@ func persistNames(stateOf func(*memNode) *nameState, dir *memNode, upTo uint64) 
 			}
 		}
 	}
-}
-
-// persistNameOf makes the path of a node durable, as a journal does (MemOptions.RelaxedNames). The caller
-// holds mu.
-func (m *MemFS) persistNameOf(node *memNode) {
-	for ; node.parent != nil; node = node.parent {
-		pending := node.parent.dir.pending
-		for i := len(pending) - 1; i >= 0; i-- {
-			if pending[i].links(node.parent, node) {
-				persistNames(liveNames, node.parent, pending[i].seq)
-				break
-			}
-		}
-	}
-}
-
-// links tells whether the operation gives node a name in dir.
-func (op *nameOp) links(dir, node *memNode) bool {
-	return slices.ContainsFunc(op.effects, func(e nameEffect) bool { return e.dir == dir && e.node == node })
 }

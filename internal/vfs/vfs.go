@@ -96,7 +96,6 @@ type Advice int
 const (
 	AdviseNormal Advice = iota
 	AdviseRandom
-	AdviseSequential
 	AdviseWillNeed
 	AdviseDontNeed
 	// AdvisePopulateWrite faults the pages in for writing before anybody touches them (MADV_POPULATE_WRITE,
