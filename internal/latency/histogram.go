@@ -97,14 +97,6 @@ func (h *Histogram) Quantile(p float64) time.Duration {
 // Max is the upper bound of the longest; 0 of nothing.
 func (h *Histogram) Max() time.Duration { return h.Quantile(1) }
 
-// Mean is 0 of nothing.
-func (h *Histogram) Mean() time.Duration {
-	if n := h.Count(); n > 0 {
-		return time.Duration(h.Sum / n)
-	}
-	return 0
-}
-
 // String is "n=.. p50=.. p99=.. p999=.. max=..".
 func (h *Histogram) String() string {
 	return fmt.Sprintf("n=%d p50=%v p99=%v p999=%v max=%v", h.Count(), short(h.Quantile(0.5)), short(h.Quantile(0.99)),

@@ -60,7 +60,6 @@ func TestQuantile(t *testing.T) {
 	slices.Sort(all)
 	var h Histogram
 	require.Zero(t, h.Quantile(0.5))
-	require.Zero(t, h.Mean())
 	h.merge(&c)
 	require.EqualValues(t, len(all), h.Count())
 	for _, p := range []float64{0, 0.5, 0.9, 0.99, 0.999, 1} {
@@ -69,7 +68,7 @@ func TestQuantile(t *testing.T) {
 		require.Greater(t, got, exact, p)
 		require.LessOrEqual(t, got, exact+exact/8+128, p)
 	}
-	require.InDelta(t, 1e6, float64(h.Mean()), 3e4)
+	require.InDelta(t, 1e6, float64(h.Sum/h.Count()), 3e4)
 	earlier := h
 	c.add(int64(3*time.Second), 5)
 	h = Histogram{}
