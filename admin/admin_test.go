@@ -168,6 +168,12 @@ func TestDrain(t *testing.T) {
 	f(time.Hour, 0, "still gets messages", routeTime+drainTime)
 	f(0, 77, "still lacks 77 bytes", routeTime+drainTime)
 	run(t, func(s *site) {
+		s.answer = func(r *rpc.Request) { s.reply(r, &body.HARuntimeInfo{Master: true}) }
+		said, err := s.do(drain)
+		require.NoError(t, err)
+		require.Contains(t, said, "NO SLAVE IS CONNECTED")
+	})
+	run(t, func(s *site) {
 		s.others = false
 		_, err := s.do(drain)
 		require.ErrorIs(t, err, ErrOnlyHere)

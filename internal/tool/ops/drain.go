@@ -60,6 +60,10 @@ func (o *Handover) drain(ctx context.Context, addr string) error {
 		}
 		quiet := time.Since(since) >= quietTime
 		switch waited := time.Since(began); {
+		case waited >= routeTime && quiet && behind == noSlave:
+			o.Say("nothing comes any more, but NO SLAVE IS CONNECTED: only the broker at %s is sure to have all its messages, and "+
+				"they cannot be read while it is stopped. --undo brings producers back.", addr)
+			return nil
 		case waited >= routeTime && quiet && behind == 0:
 			o.Say("nothing comes any more and the slaves have everything: stop the broker at %s now. When it starts again, "+
 				"producers come back; --undo brings them back without.", addr)
@@ -96,7 +100,9 @@ func (o *Handover) writePerm(ctx context.Context, code int) error {
 	return nil
 }
 
-// progress is the end of the master's log and how many bytes its last slave lacks.
+const noSlave = -1
+
+// progress is the end of the master's log and how many bytes its last slave lacks, or noSlave.
 func (o *Handover) progress(ctx context.Context, addr string) (end, behind int64, err error) {
 	answer, err := o.Client.Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
 	if err != nil {
@@ -106,8 +112,9 @@ func (o *Handover) progress(ctx context.Context, addr string) (end, behind int64
 	if err := body.Decode(answer.Body, &info); err != nil {
 		return 0, 0, fmt.Errorf("admin: %s: %w", addr, err)
 	}
+	behind = noSlave
 	for _, c := range info.HAConnectionInfo {
-		behind = max(behind, c.Diff)
+		behind = max(behind, c.Diff, 0)
 	}
 	return int64(info.MasterCommitLogMaxOffset), behind, nil
 }
