@@ -102,6 +102,8 @@ func CatchUp(ctx context.Context, o CatchUpOptions) (*CatchUpReport, error) {
 			return nil, fmt.Errorf("bench: catchup: master: %w", err)
 		}
 		switch {
+		case begin.end < 0 && now.end >= end:
+			return nil, errors.New("bench: catchup: the slave had all of it when it was first seen; use a longer log")
 		case now.end > last:
 			deadline = time.Now().Add(o.Wait)
 		case time.Now().After(deadline):

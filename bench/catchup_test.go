@@ -57,5 +57,7 @@ func TestCatchUpStuck(t *testing.T) {
 		require.ErrorContains(t, err, "no progress for 2s: the slave is at 1000000 of 601000000")
 		_, err = CatchUp(t.Context(), fakePair(-1))
 		require.ErrorContains(t, err, "the slave has all of it already")
+		_, err = CatchUp(t.Context(), fakePair(208))
+		require.ErrorContains(t, err, "use a longer log")
 	})
 }
