@@ -5,9 +5,16 @@ GO      ?= go
 TAGS    ?= iouring
 LDFLAGS ?= -s -w -checklinkname=0
 GOFLAGS_ALL = -tags '$(TAGS)' -ldflags '$(LDFLAGS)'
-# The compiler takes a sixth less time with a lazier collector. The build cache stays the same.
-BUILDFLAGS ?= '-toolexec=env GOGC=400 GOMEMLIMIT=1GiB'
+# The compiler takes a fifth less time with a lazier collector and one thread, and without the debug information that the linker would drop.
+BUILDFLAGS ?= '-toolexec=env GOGC=400 GOMEMLIMIT=1GiB GOMAXPROCS=1' -gcflags=all=-dwarf=false
 export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS)
+export CGO_ENABLED := 0
+# For checks, the optimizer is left out except in the standard library and the data path. The tags reach the tests that run go.
+OPTIMIZED = std $(patsubst %,skylark/%/...,broker codec filter ha internal reactor store zerocopy)
+PLAIN     = $(patsubst %,skylark/internal/%/...,tool proxy)
+NOOPT     = -dwarf=false -N -l
+QUICK     = GOFLAGS="$$GOFLAGS '-tags=$(TAGS)' '-gcflags=all=$(NOOPT)' $(OPTIMIZED:%=-gcflags=%=-dwarf=false) \
+	$(foreach p,$(PLAIN),'-gcflags=$(p)=$(NOOPT)')" $(GO)
 # Those that wait most come first, so that the others are compiled meanwhile.
 PKGS    ?= ./broker ./reactor/... ./test/crash ./...
 DATA    ?= data
@@ -37,7 +44,7 @@ build: bin/skylark
 bin/skylark: LDFLAGS += -X skylark/internal/buildinfo.commit=$(shell git rev-parse HEAD 2>/dev/null) \
 	-X skylark/internal/buildinfo.version=$(or $(VERSION),$(shell git describe --tags --always --dirty 2>/dev/null))
 bin/skylark: $(SRC)
-	CGO_ENABLED=0 $(GO) build -trimpath $(GOFLAGS_ALL) -o $@ ./cmd/skylark
+	$(GO) build -trimpath $(GOFLAGS_ALL) -o $@ ./cmd/skylark
 
 run: bin/skylark
 	bin/skylark standalone --data '$(DATA)'
@@ -46,23 +53,24 @@ run: bin/skylark
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST ?= dist
 dist:
-	CGO_ENABLED=0 GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' $(GO) run -C deploy/dist -trimpath . -root '$(CURDIR)' \
+	GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' $(GO) run -C deploy/dist -trimpath . -root '$(CURDIR)' \
 		-out '$(DIST)' -version '$(VERSION)' -platforms '$(PLATFORMS)'
 
 # The files in deploy/, with Prometheus and, if it is there, Helm. As root, DEPLOYFLAGS=-install also installs and purges the deb.
 deploy-test: bin/skylark
-	SKYLARK='$(CURDIR)/bin/skylark' CGO_ENABLED=0 $(GO) test -trimpath -vet=off -tags interop -count=1 -timeout 20m -v \
+	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -trimpath -vet=off -tags interop -count=1 -timeout 20m -v \
 		./test/deploy $(DEPLOYFLAGS)
 
 # Many tests mostly wait, so four packages run at once even on two cores. `make test SHORT=` and `make race` add the long
-# runs and the LONG packages, and `make lint` vets.
+# runs, the LONG packages and the SWEEPS over many faults, and `make lint` vets.
 SHORT ?= -short
-LONG   = skylark/test/crash skylark/test/contract skylark/internal/testkit/faultsim/group
+LONG   = skylark/bench/suite skylark/test/promises skylark/test/crash skylark/test/contract skylark/internal/testkit/faultsim/group
+SWEEPS = AnyByteOfARecord.*|DamagedQueueEntriesCostNothing|ZeroedPages.*|Crash|StandbyRolls|Kill|PowerCut
 ifeq ($(origin PKGS)$(SHORT),file-short)
-TESTED = $(filter-out $(LONG),$(shell $(GO) list -e -tags '$(TAGS)' $(PKGS)))
+TESTED = -skip '^Test($(SWEEPS))$$|^TestContract$$/OverTLS' $(filter-out $(LONG),$(shell $(GO) list -e -tags '$(TAGS)' $(PKGS)))
 endif
 test:
-	$(GO) test -p 4 -vet=off $(SHORT) $(GOFLAGS_ALL) $(or $(TESTED),$(PKGS))
+	@$(QUICK) test -p 4 -vet=off $(SHORT) $(GOFLAGS_ALL) $(or $(TESTED),$(PKGS))
 
 # Every suite, with fewer seeds and rounds than the simulations and `make failover` take alone. It goes on after a failure, and a
 # missing tool is one. `.ci/run test-all` installs the tools first.
@@ -71,23 +79,24 @@ test-all:
 		deploy-test disk-faults faultsim-mutations faultsim sim contract test race promises lint fuzz
 
 # Compatibility with each release: Go API, commands, flags, keys, request codes, HTTP routes and stored data.
-# `make test` runs all but the first.
 promises:
 	GO='$(GO)' ./test/promises/check-api
-	$(GO) test -vet=off $(SHORT) $(GOFLAGS_ALL) ./test/promises
+	$(QUICK) test -vet=off $(SHORT) $(GOFLAGS_ALL) ./test/promises
 
 # docs/reference, from the declarations of keys and requests. `make test` fails while it is out of date.
 reference:
-	$(GO) test -vet=off $(GOFLAGS_ALL) -run TestReference ./config ./test/lint -generate
+	$(QUICK) test -vet=off $(GOFLAGS_ALL) -run TestReference ./config ./test/lint -generate
 
 # The list of exported names. Each must be kept for ever, so read the diff.
 api:
-	$(GO) test -vet=off $(GOFLAGS_ALL) -run TestExportedNames ./test/lint -generate
+	$(QUICK) test -vet=off $(GOFLAGS_ALL) -run TestExportedNames ./test/lint -generate
 
 # Packages that use testing/synctest, as servicetest does, get one thread. The timers of a bubble share one context of the
-# race detector, which crashes when two threads run them at once (golang/go#78156).
-RACE     = $(GO) test -p 3 -race -vet=off -timeout 30m -ldflags '-w -checklinkname=0' -tags '$(TAGS)'
+# race detector, which crashes when two threads run them at once (golang/go#78156). The detector needs cgo; the tag keeps
+# pebble from using that.
+RACE     = $(GO) test -p 3 -race -vet=off -timeout 30m -ldflags '-w -checklinkname=0' -tags '$(TAGS) pebblegozstd'
 IMPORTS  = $(GO) list -tags '$(TAGS)' -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(PKGS)
+race: CGO_ENABLED := 1
 race:
 	$(IMPORTS) | awk '/synctest|servicetest/ { print $$1 }' | xargs -r $(RACE) -exec 'env GOMAXPROCS=1'
 	$(IMPORTS) | awk '!/synctest|servicetest/ { print $$1 }' | xargs -r $(RACE)
@@ -183,15 +192,15 @@ pgo:
 lint: vet-cross
 	@out=$$(gofmt -l $$(git ls-files '*.go' | grep -v /testdata/)); [ -z "$$out" ] || { echo "not gofmt-ed:"; echo "$$out"; exit 1; }
 	$(GO) vet -tags '$(TAGS) interop' ./...
-	$(GO) vet -race -tags '$(TAGS)' ./... # files for the race detector build too
+	CGO_ENABLED=1 $(GO) vet -race -tags '$(TAGS) pebblegozstd' ./... # files for the race detector build too
 	$(GO) tool staticcheck -tags '$(TAGS) interop' ./...
 	check=$$($(GO) tool -n staticcheck) && (cd test/console && $(GO) vet . && "$$check" .) && \
-		cd deploy/dist && export CGO_ENABLED=0 GOFLAGS="$$GOFLAGS -trimpath" && $(GO) vet . && "$$check" . # as make dist compiles it
-	$(GO) test ./test/lint
+		cd deploy/dist && export GOFLAGS="$$GOFLAGS -trimpath" && $(GO) vet . && "$$check" . # as make dist compiles it
+	$(QUICK) test -vet=off ./test/lint
 
 vet-cross:
-	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
-	GOOS=linux GOARCH=arm64 $(GO) vet ./...
+	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=$(NOOPT)' ./...
+	GOOS=linux GOARCH=arm64 $(GO) vet -gcflags='all=$(NOOPT)' ./...
 
 clean:
 	rm -rf bin dist

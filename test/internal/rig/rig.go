@@ -51,7 +51,7 @@ func FindBinary(work string) (string, error) {
 
 // Build builds the binary from the sources. Without PGO it shares the build cache with the tests.
 func Build(bin string) error {
-	build := exec.Command("go", "build", "-pgo=off", "-ldflags=-s", "-o", bin, "skylark/cmd/skylark")
+	build := exec.Command("go", "build", "-pgo=off", "-ldflags=-s -checklinkname=0", "-o", bin, "skylark/cmd/skylark")
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("go build: %w: %s", err, out)
 	}
