@@ -316,7 +316,7 @@ func TestAccessSettingsRefuseTheStart(t *testing.T) {
 
 // signedSends returns a turn of 32 sends by a user who has 10,000 policy entries.
 func signedSends(t testing.TB) *loop {
-	b := startBroker(t, benchConf+aclConf)
+	b := startBroker(t, benchConf+aclConf+wideLimits)
 	b.createTopic("T", 4, 6)
 	grants := []string{"Topic:T* Pub"}
 	for i := range 5000 {

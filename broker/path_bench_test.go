@@ -240,6 +240,13 @@ func TestMessagePathsAllocateNothing(t *testing.T) {
 	f("sends of one turn", "", 0.1, topic, repeat(32, func(i int) *codec.Command {
 		return sendRequest("T", i%4, benchProps, data)
 	})...)
+	limits := func(b *testBroker) {
+		messages(b)
+		b.limitTopic("T", 4, "+max.send.rate=1000000000")
+		b.limitGroup("g", 1e9)
+	}
+	f("send within a limit", "", 0.1, limits, sendRequest("T", 0, benchProps, data))
+	f("pull within a limit", "", 0, limits, pullRequest("g", "T", 0, 0, 0))
 	f("delayed", "", 2.1, topic, sendRequest("T", 0, benchProps+"\x02DELAY\x0118", data))
 	f("timer", "", 4.1, topic, sendRequest("T", 0, benchProps+"\x02TIMER_DELAY_SEC\x013600", data))
 	f("pull", "", 0, messages, pullRequest("g", "T", 0, 0, 0))

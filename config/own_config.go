@@ -36,6 +36,15 @@ type OwnConfig struct {
 	// MaxGroupNum: consumer groups beside the system's; no more are created.
 	MaxGroupNum int `prop:"maxGroupNum" def:"500000" is:"1..1000000 live" unit:"count"`
 
+	// Limits of each user who has none of their own, other than super users.
+
+	// UserMaxSendRate: messages a second that a user may send to this broker; 0 = no limit.
+	UserMaxSendRate int64 `prop:"userMaxSendRate" is:"0..1000000000 live" unit:"count"`
+	// UserMaxSendBytes: bytes of bodies and properties a second that a user may send to this broker; 0 = no limit.
+	UserMaxSendBytes int64 `prop:"userMaxSendBytes" is:"0..1000000000000 live" unit:"bytes"`
+	// UserMaxConnections: connections of a user's producers and consumers to this broker, or to a proxy; 0 = no limit.
+	UserMaxConnections int64 `prop:"userMaxConnections" is:"0..1000000 live" unit:"count"`
+
 	// Event loops.
 
 	// Reactor: engine of the event loops; auto takes the first that works here.

@@ -102,11 +102,11 @@ var declarations = []declaration{
 	{unsupported, inController, "a controller listens on its port in the list of peers", `listenPort`},
 	{unsupported, inNamesrv | inController | inProxy, "only brokers use it",
 		`advertiseAddr haAdvertiseAddr haAckRule controllerLeaseMillis handoverForwardMillis sendOnLoop pullOnLoop
-		slowRequestMillis maxTopicNum maxQueueNum maxGroupNum
+		slowRequestMillis maxTopicNum maxQueueNum maxGroupNum userMaxSendRate userMaxSendBytes
 		scrubBytesPerSecond scrubIntervalMillis maxMappedQueues duplicateSuppressionEnable duplicateSuppressionTopics
 		duplicateWindowCount duplicateWindowMillis duplicateWindowMaxBytes rocketmq.broker.rebalance.lockMaxLiveTime
 		queueLockReleaseOnClose`},
-	{unsupported, inNamesrv | inController, "only brokers and proxies use it", `rocketmq.acl.plain.file`},
+	{unsupported, inNamesrv | inController, "only brokers and proxies use it", `rocketmq.acl.plain.file userMaxConnections`},
 
 	{irrelevant, inAll, "Java sets it at the start to describe its installation",
 		`configName clusterName`},

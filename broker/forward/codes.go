@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"skylark/codec"
+	"skylark/internal/rate"
 )
 
 // Concerns tells whether a request goes to the master: what clients send, read, acknowledge, lock and commit. What they
@@ -31,6 +32,9 @@ const notEnough = "in-sync replicas not enough"
 func notYet(code int, answer *codec.Command) bool {
 	switch code {
 	case codec.ReqSendMessage, codec.ReqSendMessageV2, codec.ReqSendBatchMessage:
+		if strings.HasPrefix(answer.Remark, rate.Remark) { // the producer has to slow down
+			return false
+		}
 		return answer.Code == codec.RespSystemBusy || answer.Code == codec.RespServiceNotAvailable ||
 			answer.Code == codec.RespSystemError && strings.Contains(answer.Remark, notEnough)
 	}

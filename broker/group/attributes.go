@@ -10,6 +10,8 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/nearest"
+	"skylark/internal/rate"
 )
 
 // The attributes of a group.
@@ -46,6 +48,10 @@ var attributeChecks = map[string]func(string) error{
 	PriorityFactor: within(0, 100), LiteBindTopic: codec.ValidateTopic, LiteModel: oneOf("Shared", "Exclusive"),
 	LiteClientQuota: within(-1, math.MaxInt32), liteMaxEvents: within(10, math.MaxInt64), LiteWildcard: oneOf("true"),
 	LiteResetOnTakeover: oneOf("true", "false"), LiteResetOnUnsubscribe: oneOf("true", "false"),
+	rate.ReceiveRate: func(value string) error {
+		_, err := rate.Parse(rate.ReceiveRate, value)
+		return err
+	},
 }
 
 // checkAttributes validates changes, whose keys begin with + or -. Tools that write back what they have read omit the sign.
@@ -54,7 +60,8 @@ func checkAttributes(changes map[string]string) error {
 		key := strings.TrimLeft(signed, "+-")
 		check := attributeChecks[key]
 		if check == nil {
-			return fmt.Errorf("%w: unsupported key: %s", ErrInvalid, key)
+			hint := nearest.Hint(key, slices.Sorted(maps.Keys(attributeChecks)))
+			return fmt.Errorf("%w: unsupported key: %s%s", ErrInvalid, key, hint)
 		}
 		if err := check(value); err != nil && signed[0] != '-' {
 			return fmt.Errorf("%w: attribute %s is %q: %v", ErrInvalid, key, value, err)

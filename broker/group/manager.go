@@ -17,6 +17,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/cowtable"
 	"skylark/internal/lightname"
+	"skylark/internal/rate"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
@@ -41,6 +42,8 @@ const (
 type Group struct {
 	Name   string
 	Config body.SubscriptionGroupConfig
+	// ReceiveLimit is nil without max.receive.rate.
+	ReceiveLimit *rate.Pacer
 }
 
 // Options of the manager; the names are Java's keys.
@@ -73,6 +76,8 @@ type Manager struct {
 	unsaved   *delta // automatic groups that could not be written
 
 	autoCreate, autoCreateSystem atomic.Bool
+
+	sharedAttributes map[string]map[string]string // by max.receive.rate; under mu
 }
 
 // systemGroups exist on every broker (Java init).

@@ -35,6 +35,7 @@ func (m *Manager) set(name string, e tablelog.Group) {
 		g = &Group{Name: name, Config: *e.Config}
 		g.Config.GroupName = name
 	}
+	m.passLimit(m.groups.Get(name), g)
 	m.groups.Set(name, g)
 }
 

@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,7 +17,7 @@ const pollTick = 20 * time.Millisecond
 // Waiter is a request that found nothing and waits. Exactly one call of Fire ends it, or Drop.
 type Waiter struct {
 	Topic, Group string
-	QueueID      int32 // -1: any
+	QueueID      int32 // -1: any; math.MinInt32: no message wakes it
 	Deadline     int64 // ms
 	Conn         uint64
 	// Interested tells whether a message that arrived may be for the waiter; nil = every one.
@@ -147,6 +148,9 @@ func (p *Polling) Arrived(topic string, queueID int32, force bool, tagsCode int6
 			continue
 		}
 		for id := range p.pairs[k] {
+			if id == math.MinInt32 {
+				continue
+			}
 			if w := p.first(k, id, match); w != nil {
 				wake = append(wake, w)
 				break

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"skylark/codec/body"
+	"skylark/internal/nearest"
+	"skylark/internal/rate"
 )
 
 // attribute tells which values an attribute may have (Java TopicAttributes).
@@ -35,6 +37,7 @@ var attributes = map[string]attribute{
 	attributeMessageType: {values: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION",
 		messageTypeLite, messageTypePriority, messageTypeMixed}},
 	attributeLiteExpiry: {},
+	rate.SendRate:       {},
 }
 
 // AlterAttributes applies "+key=value,-key" (request code 17) to the attributes of the topic as it is, nil
@@ -102,7 +105,7 @@ func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
 	}
 	a, ok := attributes[key]
 	if !ok {
-		return fmt.Errorf("%w: unsupported key: %s", ErrInvalid, key)
+		return fmt.Errorf("%w: unsupported key: %s%s", ErrInvalid, key, nearest.Hint(key, slices.Sorted(maps.Keys(attributes))))
 	}
 	if t == nil && sign == '-' {
 		return fmt.Errorf("%w: only add attribute is supported while creating topic. key: %s", ErrInvalid, key)
@@ -120,6 +123,10 @@ func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
 		return fmt.Errorf("%w: attempt to delete a nonexistent key: %s", ErrInvalid, key)
 	case sign == '+' && key == attributeLiteExpiry:
 		return checkLiteExpiry(value)
+	case sign == '+' && key == rate.SendRate:
+		if _, err := rate.Parse(key, value); err != nil {
+			return fmt.Errorf("%w: attribute %s is %q: %v", ErrInvalid, key, value, err)
+		}
 	case sign == '+' && !slices.Contains(a.values, value):
 		return fmt.Errorf("%w: value of attribute %s is not in set %v: %s", ErrInvalid, key, a.values, value)
 	case sign == '+' && key == attributeMessageType && value == messageTypeMixed && !m.live.Load().MixedMessageType:

@@ -18,6 +18,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/cowtable"
 	"skylark/internal/lightname"
+	"skylark/internal/rate"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
@@ -50,6 +51,7 @@ type Topic struct {
 	BatchCQ       bool // queue.type BatchCQ: may hold inner batches
 	Light         bool // that of a light queue: it exists by its name, and every look-up makes another one
 	Put           *stats.TopicPut
+	SendLimit     *rate.Limit // nil without max.send.rate
 }
 
 // Options of the manager. The names are Java's keys of BrokerConfig.
@@ -93,6 +95,7 @@ type Manager struct {
 	usage      usage
 	replyTopic string
 	compacted  atomic.Bool
+	limited    atomic.Bool // a topic has had a SendLimit since the start
 }
 
 // New makes the manager with the system topics.
@@ -182,6 +185,13 @@ func (m *Manager) make(c body.TopicConfig) *Topic {
 		m.compacted.Store(true)
 	}
 	t.Put = m.o.Stats.TopicPut(c.TopicName)
+	if n := rate.Of(c.Attributes, rate.SendRate); n > 0 {
+		m.limited.Store(true)
+		t.SendLimit = &rate.Limit{PerSecond: n, Bucket: &rate.Bucket{}}
+		if old := m.table.Get(t.Name); old != nil && old.SendLimit != nil {
+			t.SendLimit.Bucket = old.SendLimit.Bucket
+		}
+	}
 	return t
 }
 
@@ -215,6 +225,20 @@ func (m *Manager) light(name string) *Topic {
 	t := m.make(simple(name, 1, codec.PermRead|codec.PermWrite))
 	t.Light, t.SendForbidden = true, codec.ValidateTopic(name) != nil // such a queue is filled only by dispatch
 	return t
+}
+
+// Limited are the topics that have a SendLimit, sorted by name.
+func (m *Manager) Limited() (out []*Topic) {
+	if !m.limited.Load() {
+		return nil
+	}
+	for _, t := range m.table.All() {
+		if t.SendLimit != nil {
+			out = append(out, t)
+		}
+	}
+	slices.SortFunc(out, func(a, b *Topic) int { return strings.Compare(a.Name, b.Name) })
+	return out
 }
 
 // All are the topics sorted by name.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -254,4 +255,22 @@ func TestSendBackOfAPopRetryNeedsTheRightToItsTopic(t *testing.T) {
 			&codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: tc.group, OriginTopic: "T"}, nil)
 		require.Equal(t, tc.permitted, err == nil, "%+v: %v", tc, err)
 	}
+}
+
+func TestUserLimitsHoldThroughAProxy(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, enforcing+" userMaxConnections=2 userMaxSendBytes=1")
+	s.addAlice()
+	p := s.addProxy(enforcing)
+	c := s.dial(p.RemotingAddr(), client.Options{Credentials: alice})
+	_, err := c.send("a", "T", "padding\x01"+strings.Repeat("x", 3600))
+	require.NoError(t, err)
+	_, err = c.send("a", "T", "")
+	require.ErrorContains(t, err, "max.send.bytes")
+	require.Regexp(t, "TOO_MANY_REQUESTS.*max.send.bytes", s.grpcSend(p, alice, "T"))
+	require.Regexp(t, "TOO_MANY_REQUESTS.*max.connections", s.grpcSend(p, alice, "T"))
+	third := s.dial(p.RemotingAddr(), client.Options{Credentials: alice})
+	require.ErrorContains(t, third.join("third"), "max.connections")
+	require.NoError(t, c.Close())
+	s.eventually(func() bool { return third.join("third") == nil })
 }

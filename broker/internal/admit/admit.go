@@ -3,6 +3,7 @@
 //	Enter      handover and role, by the request code
 //	Limit      flow control
 //	Authorize  the caller's rights, with the parsed request
+//	Rates      the limits of topic and user, with the validated send
 //
 // A rule belongs here, or in the service that both protocols call. The protocols only put a refusal into their own words.
 package admit

@@ -27,6 +27,7 @@ type Session struct {
 	Begin atomic.Pointer[broadcast.Begin]
 	// Caller sent the latest request, and Registrant the latest accepted heartbeat. Both are nil without access control.
 	Caller, Registrant atomic.Pointer[access.Caller]
+	Connection         access.Connection
 }
 
 // MayPublish reports whether the producer that registered on a connection may publish to a topic.
@@ -71,6 +72,7 @@ func (svc *Service) Connect(c reactor.Conn) error {
 func (svc *Service) Disconnect(c reactor.Conn, reason error) {
 	if st, ok := c.Context().(*Session); ok {
 		st.closed.Store(true) // before the tables are looked at, see ForgetIfClosed
+		st.Connection.Close()
 	}
 	switch {
 	case reason == nil, errors.Is(reason, reactor.ErrStopped):

@@ -96,7 +96,7 @@ func Broker(s *metrics.Scrape, o Options) metrics.Node {
 			}
 		}
 	}
-	when(b.EnableStatsMetrics, c.tables)
+	when(b.EnableStatsMetrics, c.tables, c.limits)
 	when(b.EnableRequestMetrics, c.messagesIn, c.messagesOut, c.creations)
 	when(b.EnableRemotingMetrics, c.requests)
 	when(b.EnableConnectionMetrics, c.connections)

@@ -12,6 +12,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/latency"
+	"skylark/internal/rate"
 	"skylark/internal/shared/access"
 	"skylark/reactor"
 	"skylark/store"
@@ -74,6 +75,8 @@ type Pull struct {
 	first     bool // not woken: it commits its offset and may be parked
 	afterCold bool // it has been delayed for reading cold data
 	refused   bool
+	deadline  int64 // steady ms; 0 until a pull of a limited group is parked
+	grant     rate.Grant
 
 	topic *topic.Topic
 	group *group.Group
@@ -94,6 +97,7 @@ func NewPull() *Pull { return pulls.Get().(*Pull) }
 
 // Release returns q to the pool.
 func (q *Pull) Release() {
+	q.grant.Settle(0)
 	q.res.Messages.Release()
 	*q = Pull{Header: q.Header, res: store.GetResult{Messages: q.res.Messages}} // the scratch and the capacity stay
 	pulls.Put(q)
@@ -166,6 +170,11 @@ func (q *Pull) serve() pullOutcome {
 	}
 	q.get = store.GetRequest{Topic: q.topic.Name, QueueID: h.QueueID, Offset: h.QueueOffset,
 		MaxMsgs: int(h.MaxMsgNums), MaxBytes: int(h.MaxMsgBytes), AllowCold: q.MayWait}
+	if limit := q.group.ReceiveLimit; limit != nil {
+		if outcome, done := q.limitRate(limit); done {
+			return outcome
+		}
+	}
 	if !q.sub.All() {
 		q.get.Filter = q.filter()
 	}
@@ -186,13 +195,24 @@ func (q *Pull) serve() pullOutcome {
 	if q.res.ColdBytes > 0 && !isSystemGroup(q.group.Name) {
 		svc.o.Cold.Count(q.group.Name, q.res.ColdBytes)
 	}
-	if q.first && h.SysFlag&codec.PullFlagCommitOffset != 0 && h.CommitOffset >= 0 {
+	q.grant.Settle(q.res.Count)
+	q.commit()
+	return q.answer()
+}
+
+// commit takes the consumer offset that the request carries.
+func (q *Pull) commit() {
+	if svc, h := q.svc, &q.Header; q.first && h.SysFlag&codec.PullFlagCommitOffset != 0 && h.CommitOffset >= 0 {
 		if err := svc.o.Offsets.Commit(q.Conn.RemoteAddr(), q.group.Name, q.topic.Name, h.QueueID,
 			h.CommitOffset); err != nil {
 			svc.o.Log.Warn("consumer offset not taken", "group", q.group.Name, "topic", q.topic.Name, "error", err)
 		}
 	}
-	return q.answer()
+}
+
+func (q *Pull) notePull() {
+	q.svc.o.Offsets.NotePull(q.group.Name, q.topic.Name, q.Header.QueueID,
+		offset.Pull{Next: q.res.NextOffset, Conn: q.Conn.ID(), Filter: &q.sub.Data})
 }
 
 // filter returns the message filter for the subscription.
@@ -221,8 +241,7 @@ func (q *Pull) byOrigin() bool {
 func (q *Pull) answer() pullOutcome {
 	res, h := &q.res, &q.Header
 	if q.first || res.NextOffset != h.QueueOffset { // else it was noted before the pull was parked
-		q.svc.o.Offsets.NotePull(q.group.Name, q.topic.Name, h.QueueID,
-			offset.Pull{Next: res.NextOffset, Conn: q.Conn.ID(), Filter: &q.sub.Data})
+		q.notePull()
 	}
 	code := getStatusCode(res.Status, h.QueueOffset)
 	if q.svc.o.Self.IsSlave() {

@@ -9,7 +9,9 @@ import (
 	"skylark/broker/hold"
 	"skylark/codec"
 	"skylark/internal/budget"
+	"skylark/internal/clock"
 	"skylark/internal/latency"
+	"skylark/internal/rate"
 	"skylark/internal/shared/access"
 	"skylark/reactor"
 )
@@ -28,6 +30,10 @@ type heldPull struct {
 	matchAll bool // the subscription cannot rule a message out; see Pull.byOrigin
 	cold     bool // it has waited because its group reads too much cold data
 	charged  int  // bytes taken from the account of conn
+
+	deadline int64        // see Pull
+	ticket   *rate.Ticket // nil unless it waits for a rate limit
+	grant    rate.Grant   // while it moves to a reader goroutine
 }
 
 var heldPulls = sync.Pool{New: func() any { return &heldPull{} }}
@@ -57,19 +63,29 @@ func (w *heldPull) release() {
 	}
 }
 
+// pollMillis is how long the request may wait for messages.
+func (q *Pull) pollMillis() int64 {
+	switch {
+	case q.Header.SysFlag&codec.PullFlagSuspend == 0:
+		return 0
+	case !q.cfg.Broker.LongPollingEnable:
+		return min(q.cfg.Broker.ShortPollingTimeMills, MaxPollMillis)
+	}
+	return min(q.Header.SuspendTimeoutMillis, MaxPollMillis)
+}
+
 // park parks the request. It returns false if too many are parked or the broker is stopping.
 func (q *Pull) park() bool {
-	svc := q.svc
-	wait := q.Header.SuspendTimeoutMillis
-	if !q.cfg.Broker.LongPollingEnable {
-		wait = q.cfg.Broker.ShortPollingTimeMills
-	}
+	svc, wait := q.svc, q.pollMillis()
 	if wait <= 0 || q.Oneway {
 		return q.Oneway // nobody waits for an answer
 	}
+	if q.group.ReceiveLimit != nil {
+		q.deadline = clock.Steady(svc.o.Clock) + wait
+	}
 	hp := q.keep()
 	key := hold.Key{Topic: q.topic.Name, QueueID: q.Header.QueueID}
-	if !hp.charge() || !svc.parked.Park(key, q.Conn.ID(), svc.o.Clock.Millis()+min(wait, MaxPollMillis), hp) {
+	if !hp.charge() || !svc.parked.Park(key, q.Conn.ID(), svc.o.Clock.Millis()+wait, hp) {
 		hp.release()
 		return false
 	}
@@ -103,7 +119,7 @@ func (svc *Service) WakeRevoked() {
 func (q *Pull) keep() *heldPull {
 	hp := heldPulls.Get().(*heldPull)
 	hp.matchAll = q.byOrigin()
-	hp.svc, hp.sub, hp.Origin = q.svc, q.sub, q.Origin
+	hp.svc, hp.sub, hp.Origin, hp.deadline = q.svc, q.sub, q.Origin, q.deadline
 	hp.keepHeader(&q.Header)
 	return hp
 }
@@ -126,7 +142,12 @@ func (w *heldPull) keepHeader(h *codec.PullMessageHeader) {
 }
 
 // Want implements hold.Wait.
-func (w *heldPull) Want() codec.QueueOffset { return w.h.QueueOffset }
+func (w *heldPull) Want() codec.QueueOffset {
+	if w.ticket != nil {
+		return 0 // see endOf
+	}
+	return w.h.QueueOffset
+}
 
 // Interested implements hold.Wait.
 func (w *heldPull) Interested(tagsCode int64, properties []byte) bool {
@@ -191,13 +212,17 @@ func (s *wake) add(w *heldPull, mayWait bool) bool {
 	defer q.Release()
 	q.svc, q.Header, q.Origin, q.Responder, q.Span, q.Millis = w.svc, w.h, w.Origin, s, &s.span, s.millis
 	q.MayWait, q.afterCold, s.newWriter = mayWait, w.cold, w.NewWriter
+	if q.deadline, q.grant = w.deadline, w.grant; w.ticket != nil {
+		q.grant, w.ticket = w.ticket.Leave(), nil
+	}
 	s.span.Count(latency.Wake, w.requestCode())
 	if q.serve() == pullWouldWait {
-		w.woken = s.span.Began()
+		w.woken, w.grant, q.grant = s.span.Began(), q.grant, rate.Grant{}
 		if w.svc.o.Readers.Submit(func() { w.serve(true) }) {
 			s.span.Uncount(latency.Wake)
 			return false
 		}
+		w.grant.Settle(0)
 		q.refuse(codec.RespSystemBusy, "too many reads of cold data wait", 0)
 	}
 	w.release()

@@ -4,6 +4,7 @@ package consume
 
 import (
 	"log/slog"
+	"sync/atomic"
 
 	"skylark/broker/coldctr"
 	"skylark/broker/conn"
@@ -73,12 +74,13 @@ type Service struct {
 	o        Options
 	parked   *hold.PullRequestHoldService
 	coldHold coldHold
+	tickets  atomic.Uint32 // numbers the pulls that wait for a rate limit
 }
 
 // New returns a Service.
 func New(o Options) *Service {
 	svc := &Service{o: o}
-	svc.parked = hold.New(hold.Options{Clock: o.Clock, MaxOffset: o.Store.MaxOffset, Expired: svc.expired})
+	svc.parked = hold.New(hold.Options{Clock: o.Clock, MaxOffset: svc.endOf, Expired: svc.expired})
 	return svc
 }
 

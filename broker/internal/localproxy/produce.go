@@ -11,6 +11,7 @@ import (
 	"skylark/broker/transaction"
 	"skylark/codec"
 	"skylark/internal/latency"
+	"skylark/internal/shared/access"
 	"skylark/internal/shared/backend"
 	"skylark/store"
 )
@@ -45,6 +46,7 @@ func (b *Backend) Send(ctx context.Context, c *backend.Call, broker string, h *c
 	backend.Sent, error) {
 	s := senders.Get().(*sender)
 	s.peer.remote, s.peer.account, s.req, s.err = c.Remote, c.Account, produce.Request{Header: *h, Body: payload}, errNoResponse
+	s.req.Sender = access.CallerOf(c.Principal)
 	now := s.span.Begin(b.o.Latency, 0, 0, false)
 	s.span.Count(latency.Send, codec.ReqSendMessageV2)
 	s.batch.Begin(b.o.Produce, produce.Caller{Conn: &s.peer, Responder: s, Span: &s.span, Millis: now, MayWait: true})

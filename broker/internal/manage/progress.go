@@ -125,7 +125,8 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	}
 	g := &insight.Group{KnowsOwners: true, Subscriptions: map[string]insight.Subscription{}}
 	if configured := svc.o.Groups.Get(h.Group); configured != nil {
-		g.Config = &configured.Config
+		u := configured.ReceiveLimit.Usage()
+		g.Config, g.Limit, g.Held, g.Waiting = &configured.Config, u.PerSecond, u.Held, u.Waiting
 	}
 	svc.EachQueue(h.Group, svc.Unacked(h.Group, h.From), func(q insight.Queue) {
 		last := svc.o.Offsets.LastPull(h.Group, q.Topic, q.ID)

@@ -11,6 +11,16 @@ import (
 	"skylark/reactor"
 )
 
+// Limiter applies rate limits.
+type Limiter interface {
+	// Take counts a send that arrived at millis, or refuses it.
+	Take(t *topic.Topic, req *Request, messages int, millis int64) error
+	// Return undoes Take.
+	Return(t *topic.Topic, req *Request, messages int)
+}
+
+func mayBeLimited(t *topic.Topic, req *Request) bool { return t.SendLimit != nil || req.Sender != nil }
+
 // admit returns the topic of a send, which it creates if necessary. A reply may have an empty body.
 func (svc *Service) admit(cfg *settings, req *Request, c *Caller, isReply bool) (t *topic.Topic, err error) {
 	if at := cfg.Broker.StartAcceptSendRequestTimeStamp; c.Millis < at {

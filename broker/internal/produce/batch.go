@@ -13,6 +13,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/budget"
 	"skylark/internal/latency"
+	"skylark/internal/shared/access"
 	"skylark/reactor"
 	"skylark/store"
 )
@@ -25,6 +26,8 @@ type Request struct {
 	Tag uint64
 	// Oneway requests get no Result.
 	Oneway bool
+	// Sender is nil without access control.
+	Sender *access.Caller
 }
 
 // Caller describes the source of a batch.
@@ -141,10 +144,8 @@ func (batch *Batch) Add(req *Request) error {
 	if !batch.caller.MayWait && !svc.o.Store.CanAppend(batch.puts.Bytes()+codec.RecordBytes(m)+batch.batchSlack()) {
 		return refusal.ErrWouldBlock
 	}
-	if svc.windows != nil {
-		if fresh, err := batch.claim(t); !fresh {
-			return err
-		}
+	if fresh, err := batch.reserve(t); !fresh {
+		return err
 	}
 	batch.peakBytes = max(batch.peakBytes, batch.puts.Bytes()+len(m.Body)+len(m.Properties))
 	batch.caller.Span.About(m.Topic, m.QueueID)
@@ -164,6 +165,24 @@ func (batch *Batch) Add(req *Request) error {
 		batch.commit()
 	}
 	return nil
+}
+
+// reserve passes the rate limits and duplicate suppression, and reports whether the message is to be stored.
+func (batch *Batch) reserve(t *topic.Topic) (fresh bool, err error) {
+	svc, req, messages := batch.svc, batch.req, max(batch.entries, 1)
+	limited := mayBeLimited(t, req)
+	if limited {
+		if err := svc.o.Limiter.Take(t, req, messages, batch.caller.Millis); err != nil {
+			return false, err
+		}
+	}
+	if svc.windows == nil {
+		return true, nil
+	}
+	if fresh, err = batch.claim(t); !fresh && limited {
+		svc.o.Limiter.Return(t, req, messages)
+	}
+	return fresh, err
 }
 
 // putAlone appends what cannot be staged: a client's batch, or a half message, which the transaction engine must see.

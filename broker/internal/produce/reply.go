@@ -30,6 +30,9 @@ type ReplyResult struct {
 func (svc *Service) Reply(req *Request, c reactor.Conn, done func(*ReplyResult)) error {
 	h, caller := &req.Header, Caller{Conn: c, Millis: svc.o.Clock.Millis(), MayWait: true}
 	t, err := svc.admit(svc.settings(), req, &caller, true)
+	if err == nil && mayBeLimited(t, req) {
+		err = svc.o.Limiter.Take(t, req, 1, caller.Millis)
+	}
 	if err != nil {
 		return err
 	}

@@ -38,6 +38,7 @@ type Options struct {
 	Tasks    *tasks.Group
 	InFlight *tasks.InFlight
 	Durable  *durable.Waiter
+	Limiter  Limiter
 	Latency  *latency.Recorder
 	Store    *store.MessageStore
 	Stats    *stats.Manager

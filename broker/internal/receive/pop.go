@@ -20,6 +20,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/budget"
 	"skylark/internal/clock"
+	"skylark/internal/rate"
 	"skylark/internal/shared/access"
 	"skylark/reactor"
 	"skylark/store"
@@ -71,6 +72,10 @@ type poll struct {
 	deadline int64 // steady ms
 	bytes    int   // of memory while it waits
 
+	want         int          // messages
+	lineDeadline int64        // steady ms; ends the wait for a rate limit
+	ticket       *rate.Ticket // of that wait
+
 	canceled <-chan struct{}            // nil except for AwaitPop
 	waiter   atomic.Pointer[pop.Waiter] // the latest
 }
@@ -81,7 +86,7 @@ func (svc *Service) Pop(h *codec.PopMessageRequestHeader, c reactor.Conn, caller
 	done func(Result, error)) error {
 	q, err := svc.newPoll(h, c, caller, done)
 	if err == nil && done != nil {
-		q.serve(h.PollTime <= 0)
+		q.serve(h.PollTime <= 0, &rate.Grant{})
 	}
 	return err
 }
@@ -103,7 +108,7 @@ func (svc *Service) AwaitPop(ctx context.Context, h *codec.PopMessageRequestHead
 		return err
 	}
 	q.canceled = ctx.Done()
-	q.serve(h.PollTime <= 0)
+	q.serve(h.PollTime <= 0, &rate.Grant{})
 	select {
 	case err := <-done:
 		return err
@@ -162,6 +167,9 @@ func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, ca
 		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),
 			MaxMsgs: int(h.MaxMsgNums), Invisible: h.InvisibleTime, FromMax: h.InitMode != codec.ConsumeInitModeMin,
 			Order: h.Order}}
+	if q.want, q.lineDeadline = q.req.MaxMsgs, q.deadline; h.PollTime <= 0 {
+		q.lineDeadline += rate.ShortWaitMillis
+	}
 	if h.LiteClient != "" {
 		if q.lite, err = svc.o.Lite.Reader(t.Name, g.Name, h.LiteClient); err == nil {
 			q.req.Lite, q.req.QueueID, q.req.Order, q.req.FromMax = q.lite.Queues, q.lite.WaitID(), true, false
@@ -221,7 +229,7 @@ func (svc *Service) resolve(topicName, groupName string, queueID int32, remote n
 }
 
 // serve pops and responds. If there is no message and last is false, it parks the poll.
-func (q *poll) serve(last bool) {
+func (q *poll) serve(last bool, grant *rate.Grant) {
 	svc := q.svc
 	if clients.Closed(q.conn) {
 		return // nobody would get the messages
@@ -231,11 +239,19 @@ func (q *poll) serve(last bool) {
 		return
 	}
 	began := clock.Steady(svc.o.Clock)
+	if !q.limitRate(grant, began) {
+		return
+	}
 	ends := svc.engine.Ends(q.req.Topic, q.req.Group, q.req.QueueID)
 	body := popBodies.Get().(*[]byte)
 	q.req.Buf = *body
 	resp, err := svc.engine.Pop(&q.req)
 	q.req.Buf = nil
+	taken := 0
+	if err == nil {
+		taken = resp.Count
+	}
+	grant.Settle(taken)
 	defer func() { // the callback has copied it
 		if resp != nil && cap(resp.Body) <= maxKeptPopBody {
 			*body = resp.Body[:0]
@@ -298,15 +314,17 @@ func parkCharged(p *pop.Polling, w *pop.Waiter, account *budget.Account, n int) 
 // fire serves a parked poll again, in a goroutine that may wait for the disk.
 func (q *poll) fire(expired bool) {
 	budget.Of(q.conn).Unpark(q.bytes)
-	svc := q.svc
+	svc, grant := q.svc, q.ticket.Leave()
+	q.ticket = nil
 	svc.o.InFlight.Add()
-	if !svc.o.Readers.Submit(func() { defer svc.o.InFlight.Done(); q.wake(expired) }) {
+	if !svc.o.Readers.Submit(func() { defer svc.o.InFlight.Done(); q.wake(expired, grant) }) {
 		defer svc.o.InFlight.Done()
 		q.done(Result{}, refusal.New(codec.RespSystemBusy, "too many pops are woken at once"))
 	}
 }
 
-func (q *poll) wake(expired bool) {
+func (q *poll) wake(expired bool, grant rate.Grant) {
+	defer grant.Settle(0)
 	svc := q.svc
 	select {
 	case <-svc.o.Tasks.Stopping(): // the messages would be invisible for nothing
@@ -326,7 +344,8 @@ func (q *poll) wake(expired bool) {
 	case t.Config.Perm&int32(svc.o.Config.Broker().BrokerPermission)&codec.PermRead == 0, g != nil && !g.Config.ConsumeEnable:
 		q.done(Result{}, refusal.New(codec.RespNoPermission, "popping was forbidden meanwhile"))
 	default:
-		q.serve(expired)
+		q.group = cmp.Or(g, q.group) // for its limit
+		q.serve(expired, &grant)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/shared/insight"
 	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
@@ -56,8 +56,12 @@ func describe(cmd *codec.Command, row *reqtable.Row, args any) string {
 			return ""
 		}
 		return strings.Join(slices.Sorted(maps.Keys(f.Map())), ",")
-	case *body.UserInfo:
-		return fmt.Sprintf("User:%s type=%s status=%s newPassword=%t", a.Username, a.UserType, a.UserStatus, a.Password != "")
+	case *insight.User:
+		text := fmt.Sprintf("User:%s type=%s status=%s newPassword=%t", a.Username, a.UserType, a.UserStatus, a.Password != "")
+		for _, key := range slices.Sorted(maps.Keys(a.Attributes))[:min(len(a.Attributes), 8)] {
+			text += fmt.Sprintf(" %.40s=%.40s", key, a.Attributes[key])
+		}
+		return text
 	case *codec.CreateAccessConfigRequestHeader:
 		public := *a
 		public.SecretKey = ""

@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/produce"
 	"skylark/codec"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/insight"
@@ -26,13 +27,26 @@ func (g guard) admit(r *rpc.Request, row *reqtable.Row) bool {
 		err = c.Anywhere(bodyAction(row))
 	}
 	if err == nil {
-		return true
+		return countConnection(r, &session.Connection, c)
 	}
 	if row.Code == codec.ReqNotifyBrokerRoleChanged { // controllers do not sign
 		g.o.Cluster.AskController()
 	}
 	vouchFor(c, g.deny(r, err)).send(r)
 	return false
+}
+
+// countConnection applies max.connections. The connection stays open, because other users may share it and clients would dial
+// again at once. A gRPC client, which has no local address here, was counted by its own port.
+func countConnection(r *rpc.Request, n *access.Connection, c *access.Caller) bool {
+	if !access.NeedsConnection(r.Cmd.Code) || !r.Conn().LocalAddr().IsValid() {
+		return true
+	}
+	err := n.Admit(c)
+	if err != nil {
+		r.ReplyError(codec.RetryCode(r.Cmd), err.Error())
+	}
+	return err == nil
 }
 
 // maxUncheckedBodyBytes is the longest JSON body that is parsed for a user to whom no resource in it could be permitted.
@@ -80,7 +94,9 @@ func (g guard) check(r *rpc.Request, row *reqtable.Row, args any) bool {
 		g.deny(r, err).send(r)
 		return false
 	}
-	if row.Code == codec.ReqHeartBeat {
+	if send, ok := args.(*produce.Request); ok {
+		send.Sender = c
+	} else if row.Code == codec.ReqHeartBeat {
 		clients.SessionOf(r.Conn()).Registrant.Store(c)
 	}
 	return true

@@ -65,7 +65,7 @@ func (p *sendProcessor) parseInto(r *rpc.Request, req *produce.Request) bool {
 	if r.Cmd.Version < codec.Version349 {
 		req.Header.HasMax = false
 	}
-	req.Body, req.Tag, req.Oneway = r.Cmd.Body, tagOf(r.Cmd), r.Cmd.IsOneway()
+	req.Body, req.Tag, req.Oneway, req.Sender = r.Cmd.Body, tagOf(r.Cmd), r.Cmd.IsOneway(), nil
 	return true
 }
 

@@ -8,6 +8,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/reqbody"
 	"skylark/internal/shared/access"
+	"skylark/internal/shared/insight"
 	"skylark/reactor/rpc"
 )
 
@@ -21,7 +22,7 @@ type userProcessor struct {
 	keyed  cluster.KeyedSlaves
 }
 
-func parseUser(r *rpc.Request, info *body.UserInfo) bool {
+func parseUser(r *rpc.Request, info *insight.User) bool {
 	if reqbody.Decode(r.Cmd.Body, info) != nil { // the error could quote the password
 		r.ReplyError(codec.RespInvalidParameter, "the request body is not a user in JSON")
 		return false
@@ -57,11 +58,11 @@ func optionalJSON(v any, found bool, err error) response {
 	return jsonResult(v, err)
 }
 
-func (p *userProcessor) create(r *rpc.Request, info *body.UserInfo) response {
+func (p *userProcessor) create(r *rpc.Request, info *insight.User) response {
 	return p.change(func() error { return p.access.CreateUser(p.guard.caller(r), info) })
 }
 
-func (p *userProcessor) update(r *rpc.Request, info *body.UserInfo) response {
+func (p *userProcessor) update(r *rpc.Request, info *insight.User) response {
 	return p.change(func() error { return p.access.UpdateUser(p.guard.caller(r), info) })
 }
 
@@ -76,7 +77,7 @@ func (p *userProcessor) get(r *rpc.Request, h *codec.UserRequestHeader) response
 
 func (p *userProcessor) list(r *rpc.Request, h *codec.ListUsersRequestHeader) response {
 	list := p.access.Users(p.guard.caller(r), h.Filter)
-	return optionalJSON(list, len(list) > 0, nil)
+	return optionalJSON(list, len(list) > 0, nil).with(insight.FieldUserAttributes, "true")
 }
 
 func (p *userProcessor) mergeACL(r *rpc.Request, info *body.ACLInfo) response {

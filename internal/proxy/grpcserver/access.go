@@ -10,6 +10,7 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"skylark/codec"
+	"skylark/internal/shared/access"
 	"skylark/internal/shared/backend"
 )
 
@@ -35,7 +36,19 @@ func (s *Server) identify(c *call, request string, reachesBroker bool) error {
 	if err != nil && cred.User == "" {
 		err = fmt.Errorf("the metadata has no authorization: %w", err)
 	}
+	if err == nil && needsConnection(request) {
+		return c.conn.users.Admit(access.CallerOf(c.Principal))
+	}
 	return denied(err)
+}
+
+// needsConnection is access.NeedsConnection for the type of a request.
+func needsConnection(request string) bool {
+	switch strings.TrimPrefix(request, "apache.rocketmq.v2.") {
+	case "SendMessageRequest", "ReceiveMessageRequest", "HeartbeatRequest":
+		return true
+	}
+	return false
 }
 
 // parseAuthorization reads "MQv2-HMAC-SHA1 Credential=user/region/service, SignedHeaders=x-mq-date-time, Signature=hex".

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"skylark/internal/budget"
+	"skylark/internal/shared/access"
 )
 
 const (
@@ -53,6 +54,7 @@ type conn struct {
 	socket   syscall.RawConn
 	tlsInput []byte // nil for plain text
 	arriving chan struct{}
+	users    access.Connection
 }
 
 func (c *conn) handshake() (err error) {
@@ -129,6 +131,7 @@ func (c *conn) Write(p []byte) (int, error) {
 func (c *conn) Close() error {
 	if c.meter.close() {
 		c.s.connections.Add(-1)
+		c.users.Close()
 		if c.account.Evicted() {
 			c.s.o.Log.Warn("connection closed", "remote", c.remote, "reason", budget.ErrExhausted)
 		}

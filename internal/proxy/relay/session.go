@@ -28,6 +28,7 @@ type session struct {
 	ctx     context.Context // ends after the connection
 	cancel  context.CancelFunc
 	active  counter // requests other than long polls
+	users   access.Connection
 
 	// Requests that wait for name servers or for several brokers leave intake for queues of their own.
 	intake, routes, groups, searches queue
@@ -51,11 +52,17 @@ func (s *session) close() {
 	ctx, cancel := context.WithTimeout(s.ctx, closeGrace)
 	defer cancel()
 	s.active.waitForZero(ctx)
+	s.users.Close()
 	s.cancel()
 }
 
 func (s *session) serve(r *request) {
 	err := s.authenticate(r)
+	if err == nil && access.NeedsConnection(r.cmd.Code) {
+		if err = s.users.Admit(r.caller); err != nil {
+			err = resperr.New(codec.RetryCode(r.cmd), err.Error())
+		}
+	}
 	if err == nil {
 		if r.args, err = r.rule.parse(r.cmd); err != nil {
 			err = resperr.New(codec.RespInvalidParameter, err.Error())

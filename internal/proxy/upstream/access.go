@@ -12,6 +12,7 @@ import (
 	"skylark/internal/proxy/remote"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/acl"
+	"skylark/internal/shared/insight"
 	"skylark/internal/shared/resperr"
 )
 
@@ -88,7 +89,7 @@ func (c *Cluster) copyUser(addr, name string) (found bool, err error) {
 		}
 		return true, nil
 	}
-	var user body.UserInfo
+	var user insight.User
 	var policy body.ACLInfo
 	if found, err = get(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}, &user); err != nil {
 		return false, err

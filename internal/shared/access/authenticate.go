@@ -40,9 +40,9 @@ func (s *Service) Authenticate(cmd *codec.Command, from netip.Addr, last *Caller
 	}
 	if f := cmd.Lookup(fieldForAddr); f != nil && c.IsSuper() {
 		c.addr, _ = netip.ParseAddr(f.Text()) // the zero address matches no source
-		c.name, c.key = "", nil
+		c.name, c.key, c.limited, c.forwarded = "", nil, nil, true
 		if a := state.accounts[cmd.Get(fieldForUser)]; a != nil {
-			c.name = a.Name
+			c.name, c.limited = a.Name, a
 			if used := cmd.Lookup(fieldForKey); used == nil || string(used.Value) == a.key.Fingerprint() ||
 				!s.retired.has(a.Name, string(used.Value)) {
 				c.key = a.key
@@ -59,9 +59,9 @@ func (s *Service) Authenticate(cmd *codec.Command, from netip.Addr, last *Caller
 func (c *Caller) admit(state *snapshot, a *account, signed, whitelisted bool) bool {
 	switch {
 	case a != nil && signed && !a.Disabled:
-		c.name, c.key = a.Name, a.key
+		c.name, c.key, c.limited = a.Name, a.key, a
 	case a != nil && a.trusted.Contains(c.addr):
-		c.name = a.Name
+		c.name, c.limited = a.Name, a
 	case state.trusted.Contains(c.addr):
 	case whitelisted:
 		c.exempt = c.exempt || !c.svc.authorizes

@@ -22,6 +22,9 @@ type Caller struct {
 	key    *signature.Key // that signed the request, or nil
 	addr   netip.Addr
 	exempt bool // the request code needs no authorization
+
+	forwarded bool     // a proxy or a broker has sent the request in its name
+	limited   *account // as of the request, and only for its limits
 }
 
 // Borrow returns b as a string without copying it, as an argument for a check.

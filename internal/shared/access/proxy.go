@@ -14,7 +14,9 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/rate"
 	"skylark/internal/shared/acl"
+	"skylark/internal/shared/insight"
 	"skylark/internal/signature"
 	"skylark/internal/textenc"
 	"skylark/internal/vfs"
@@ -69,12 +71,17 @@ func (s *Service) readToolsAccount() error {
 func (s *Service) Authorizes() bool { return s.authorizes }
 
 // Mirror replaces the copy of a broker's user. It removes the user if info is nil or if it returns an error.
-func (s *Service) Mirror(name string, info *body.UserInfo, policies []*body.ACLPolicy) (err error) {
+func (s *Service) Mirror(name string, info *insight.User, policies []*body.ACLPolicy) (err error) {
 	u := user{Name: name}
 	if info != nil {
 		policies = slices.DeleteFunc(policies, func(p *body.ACLPolicy) bool { return p == nil || len(p.Entries) == 0 })
 		u.Policies, err = acl.Merge(nil, policies)
-		err = errors.Join(err, u.apply(info))
+		err = errors.Join(err, u.apply(&insight.User{UserInfo: info.UserInfo}))
+		if n := info.ConnectionLimit; n != nil { // the brokers apply the other limits
+			u.Attributes = map[string]string{rate.Connections: fmt.Sprint(*n)}
+		} else if info.Attributes[rate.Connections] == Unlimited {
+			u.Attributes = map[string]string{rate.Connections: Unlimited}
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

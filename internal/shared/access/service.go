@@ -49,6 +49,7 @@ type Service struct {
 
 	state   atomic.Pointer[snapshot]
 	retired retiredKeys
+	usages  sync.Map // of *Usage, by user name
 
 	mu    sync.Mutex  // serializes changes; held while files are written
 	files []plainFile // ACL 1.0
@@ -69,15 +70,17 @@ type snapshot struct {
 
 type account struct {
 	user
-	key   *signature.Key
-	rules *acl.Rules
+	key    *signature.Key
+	rules  *acl.Rules
+	limits Limits
+	usage  atomic.Pointer[Usage] // from Service.usages
 	// The rest is for ACL 1.0.
 	trusted acl.Addresses
 	admin   bool // may administer, even if rules limit its messages
 }
 
 func newAccount(u user) *account {
-	return &account{user: u, key: signature.NewKey(u.Password), rules: acl.Compile(u.Policies)}
+	return &account{user: u, key: signature.NewKey(u.Password), rules: acl.Compile(u.Policies), limits: u.ownLimits()}
 }
 
 func newService(o Options) *Service {
@@ -120,6 +123,7 @@ func (s *Service) Start(g interface{ Every(time.Duration, func()) }) {
 	}
 	if s.enforced {
 		g.Every(time.Second, s.Audit.refill)
+		g.Every(time.Minute, s.forgetUsages)
 	}
 }
 

@@ -36,6 +36,8 @@ type user struct {
 	Super    bool              `json:"super,omitempty"`
 	Disabled bool              `json:"disabled,omitempty"`
 	Policies []*body.ACLPolicy `json:"policies,omitempty"`
+	// Attributes set limits.
+	Attributes map[string]string `json:"attributes,omitempty"`
 }
 
 func (s *Service) tablePath() string { return path.Join(s.dir, "users.json") }

@@ -10,6 +10,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/acl"
+	"skylark/internal/shared/insight"
 	"skylark/internal/shared/resperr"
 	"skylark/internal/signature"
 )
@@ -86,7 +87,7 @@ func (u *user) info() *body.UserInfo {
 }
 
 // apply sets the fields that info has.
-func (u *user) apply(info *body.UserInfo) error {
+func (u *user) apply(info *insight.User) error {
 	old := u.info()
 	typ, errType := acl.OneOf("user type", cmp.Or(info.UserType, old.UserType), "Normal", "Super")
 	status, errStatus := acl.OneOf("user status", cmp.Or(info.UserStatus, old.UserStatus), "enable", "disable")
@@ -97,12 +98,14 @@ func (u *user) apply(info *body.UserInfo) error {
 	if u.Password == "" {
 		return errors.New("password can not be blank")
 	}
-	return errors.Join(errType, errStatus, checkLength("password", info.Password))
+	var errAttributes error
+	u.Attributes, errAttributes = MergeAttributes(u.Attributes, info.Attributes)
+	return errors.Join(errType, errStatus, errAttributes, checkLength("password", info.Password))
 }
 
 // CreateUser adds a user. A replica accepts a user that it already has in the same form, because mqadmin writes to each
 // member of a group.
-func (s *Service) CreateUser(c *Caller, info *body.UserInfo) error {
+func (s *Service) CreateUser(c *Caller, info *insight.User) error {
 	return s.edit(c, info.Username, func(u *user) error {
 		created := user{Name: info.Username}
 		switch err := errors.Join(checkLength("username", info.Username), created.apply(info)); {
@@ -111,6 +114,7 @@ func (s *Service) CreateUser(c *Caller, info *body.UserInfo) error {
 		case u.Name == "":
 			*u = created
 		case !s.o.IsSlave() && (s.o.Replicated == nil || !s.o.Replicated()), *u.info() != *created.info(),
+			created.Attributes != nil && !maps.Equal(u.Attributes, created.Attributes),
 			!signature.NewKey(u.Password).Equal(signature.NewKey(created.Password)):
 			return errUserExists
 		}
@@ -118,11 +122,14 @@ func (s *Service) CreateUser(c *Caller, info *body.UserInfo) error {
 	})
 }
 
-// UpdateUser changes the password, type or status of a user.
-func (s *Service) UpdateUser(c *Caller, info *body.UserInfo) error {
+// UpdateUser changes the password, type, status or limits of a user.
+func (s *Service) UpdateUser(c *Caller, info *insight.User) error {
 	return s.edit(c, info.Username, func(u *user) error {
 		if u.Name == "" {
 			return errNoUser
+		}
+		if u.Name == s.inner.AccessKey && len(info.Attributes) > 0 {
+			return errors.New("the brokers replicate with this account, so it cannot have limits")
 		}
 		return u.apply(info)
 	})
@@ -137,8 +144,8 @@ func (s *Service) DeleteUser(c *Caller, name string) error {
 }
 
 // infoFor includes the password only for super users, who need it for mqadmin copyUser and for Java's proxy.
-func (u *user) infoFor(c *Caller) *body.UserInfo {
-	info := u.info()
+func (u *user) infoFor(c *Caller) *insight.User {
+	info := &insight.User{UserInfo: *u.info(), Attributes: u.Attributes}
 	if c.IsSuper() {
 		info.Password = u.Password
 	}
@@ -146,18 +153,22 @@ func (u *user) infoFor(c *Caller) *body.UserInfo {
 }
 
 // User returns a user, or nil if there is none.
-func (s *Service) User(c *Caller, name string) (*body.UserInfo, error) {
+func (s *Service) User(c *Caller, name string) (*insight.User, error) {
 	if strings.TrimSpace(name) == "" {
 		return nil, errBlankName
 	}
 	if a := s.state.Load().accounts[name]; a != nil {
-		return a.infoFor(c), nil
+		info := a.infoFor(c)
+		if n := s.limitsOf(a).Connections; n > 0 {
+			info.ConnectionLimit = &n
+		}
+		return info, nil
 	}
 	return nil, nil
 }
 
 // Users returns the users whose names contain filter.
-func (s *Service) Users(c *Caller, filter string) (list []*body.UserInfo) {
+func (s *Service) Users(c *Caller, filter string) (list []*insight.User) {
 	for _, u := range s.state.Load().sorted() {
 		if strings.Contains(u.Name, filter) {
 			list = append(list, u.infoFor(c))

@@ -36,6 +36,10 @@ type Group struct {
 	// Rate is the messages delivered per second, and SentBack the number given back, both over the last minute.
 	Rate     float64 `json:"rate"`
 	SentBack int64   `json:"sentBack"`
+	// Limit is max.receive.rate, or 0. Held counts the requests that have waited for it, and Waiting says that some do now.
+	Limit   int64 `json:"limit,omitempty"`
+	Held    int64 `json:"held,omitempty"`
+	Waiting bool  `json:"waiting,omitempty"`
 }
 
 // Subscription is a filter expression with its type, TAG or SQL92.
@@ -103,3 +107,15 @@ type AuditRecord struct {
 
 // FieldVerifiedUser, in the response to GET_BROKER_RUNTIME_INFO or its denial, names the user whose signature was correct.
 const FieldVerifiedUser = "skylarkVerifiedUser"
+
+// User is Java's body of the requests for users, with two more fields.
+type User struct {
+	body.UserInfo
+	// Attributes set limits. In a change, an empty value removes its key.
+	Attributes map[string]string `json:"attributes,omitnull"`
+	// ConnectionLimit tells a proxy the limit that holds, which may be the broker's default.
+	ConnectionLimit *int64 `json:"connectionLimit,omitnull"`
+}
+
+// FieldUserAttributes, in the response to AUTH_LIST_USER, says that the broker does not ignore User.Attributes.
+const FieldUserAttributes = "skylarkUserAttributes"

@@ -27,6 +27,7 @@ type world struct {
 	locker        *locker
 	administrator *administrator
 	workloads     []workload
+	limited       bool // the clients work against rate limits
 
 	working      sync.WaitGroup
 	resting      atomic.Bool
@@ -50,7 +51,11 @@ func TestSeeds(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			settings, controllers := settingsOf(seed)
-			run(t, seed, controllers, settings, func(r *rig) { newWorld(r).simulate() })
+			run(t, seed, controllers, settings, func(r *rig) {
+				w := newWorld(r)
+				w.limited = seed%13 < 3
+				w.simulate()
+			})
 		})
 	}
 }
@@ -146,6 +151,9 @@ func (w *world) chooseFaults() func() {
 // episode lets the clients work during some faults, repairs everything and checks the ledger.
 func (w *world) episode(faults func()) {
 	defer w.stopClients()
+	if w.limited {
+		w.setLimits(w.awaitService(), "3")
+	}
 	w.startClients()
 	w.pass(w.upTo(1500 * time.Millisecond))
 	faults()
@@ -188,6 +196,9 @@ func (w *world) stopClients() {
 // audit checks the ledger against a group that is in sync, while the clients rest.
 func (w *world) audit(master *machine) {
 	w.note("audit at %v", master)
+	if w.limited {
+		w.setLimits(master, "1000000")
+	}
 	w.watch()
 	for _, c := range w.workloads {
 		c.master = master

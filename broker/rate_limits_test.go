@@ -1,0 +1,257 @@
+package broker
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/rate"
+	"skylark/internal/shared/insight"
+	"skylark/internal/testkit/grpcclient"
+)
+
+func (p *peer) limitTopic(name string, queues int32, attributes string) {
+	p.mustCall(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name, DefaultTopic: codec.AutoCreateTopicKey,
+		ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG", Attributes: attributes}, nil)
+}
+
+func (p *peer) limitGroup(name string, perSecond int) {
+	p.createGroup(name, func(g *body.SubscriptionGroupConfig) {
+		if g.Attributes = map[string]string{"+" + rate.ReceiveRate: fmt.Sprint(perSecond)}; perSecond == 0 {
+			g.Attributes = map[string]string{"-" + rate.ReceiveRate: ""}
+		}
+	})
+}
+
+func (p *peer) limitUser(name, attribute, value string) {
+	permitted(p.t, p.callJSON(codec.ReqAuthUpdateUser, &codec.UserRequestHeader{Username: name},
+		&insight.User{Attributes: map[string]string{attribute: value}}))
+}
+
+func limited(t *testing.T, resp *codec.Command, why string) {
+	t.Helper()
+	require.Equal(t, codec.RespSystemBusy, resp.Code, resp.Remark)
+	require.Contains(t, resp.Remark, why)
+}
+
+func batchOfSize(t *testing.T, queue, n int) *codec.Command {
+	return sendWith("T", bytes.Repeat(batchEntry(t, "m", ""), n), func(h *codec.SendMessageHeader) {
+		h.Batch, h.QueueID = true, int32(queue)
+	})
+}
+
+func TestTopicSendLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startPopBroker(t, "")
+		b.limitTopic("T", 1, "+max.send.rate=10")
+		require.Equal(t, codec.RespMessageIllegal, b.send("T", 0, "", nil).Code, "and takes no token")
+		permitted(t, b.do(batchOfSize(t, 0, 6)))
+		limited(t, b.do(batchOfSize(t, 0, 6)), "topic T is limited to 10 messages")
+		for range 4 {
+			b.mustSend("T", 0, "DELAY\x011\x02", "later")
+		}
+		b.limitTopic("T", 2, "") // no new burst
+		limited(t, b.send("T", 0, "", []byte("m")), rate.SendRate)
+		old := sendRequest("T", 0, "", []byte("m"))
+		old.Version = codec.Version349
+		require.Equal(t, codec.RespServiceNotAvailable, b.do(old).Code)
+		permitted(t, b.do(sendWith("T", []byte("due elsewhere"), func(h *codec.SendMessageHeader) {
+			h.ProducerGroup, h.QueueID = []byte(codec.InnerProducerGroup), 0
+		})))
+		b.limitTopic("T", 2, "+max.send.rate=1")
+		b.waitQueue("T", 0, 11)
+
+		b = b.restart()
+		permitted(t, b.do(batchOfSize(t, 0, 50)))
+		<-time.After(40 * time.Second)
+		limited(t, b.send("T", 0, "", []byte("m")), rate.SendRate)
+		b.limitTopic("T", 2, "-max.send.rate")
+		b.sendN("T", 0, 3)
+		require.EqualValues(t, 64, b.store.MaxOffset("T", 0))
+	})
+}
+
+func TestUserLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startPopBroker(t, aclConf+"userMaxSendRate=2\n")
+		b.limitTopic("T", 1, "+max.send.rate=10")
+		ann, bob := b.addUser("ann", "Topic:T Pub,Sub", "Group:g Sub"), b.addUser("bob", "Topic:T Pub")
+		permitted(t, ann.do(batchOfSize(t, 0, 2)))
+		for range 20 {
+			limited(t, b.as("ann").do(sendWith("T", []byte("m"), func(h *codec.SendMessageHeader) {
+				h.ProducerGroup = []byte(codec.InnerProducerGroup)
+			})), "user ann is limited to 2 messages")
+		}
+		ann.mustSend(codec.RetryTopic("g"), 0, "", "a retry")
+		b.limitUser("bob", rate.SendRate, "unlimited")
+		b.limitUser("bob", rate.SendBytes, "1000")
+		for range 3 {
+			permitted(t, bob.send("T", 0, "", make([]byte, 300)))
+		}
+		limited(t, bob.send("T", 0, "", make([]byte, 300)), rate.SendBytes)
+		permitted(t, b.do(batchOfSize(t, 0, 5)))
+		limited(t, bob.send("T", 0, "", []byte("m")), "topic T")
+		b.requireMetrics(map[string]float64{
+			"skylark_limit kind=user name=ann limit=max.send.rate":         2,
+			"skylark_limited_requests_total name=ann":                      20,
+			"skylark_limited_requests_total name=bob limit=max.send.bytes": 1,
+			"skylark_limited_requests_total kind=topic name=T":             1,
+		})
+
+		b.limitUser("ann", rate.Connections, "2")
+		b = b.restart()
+		first, second, third := b.as("ann"), b.as("ann"), b.as("ann")
+		pull := func(p *peer) *codec.Command { return p.do(pullRequest("g", "T", 0, 0, 0)) }
+		permitted(t, pull(first))
+		permitted(t, pull(second))
+		limited(t, pull(third), "user ann may have 2 connections")
+		first.Conn.Close()
+		synctest.Wait()
+		permitted(t, pull(third))
+		b.limitUser("ann", rate.Connections, "1")
+		limited(t, pull(second), rate.Connections)
+		permitted(t, pull(third))
+	})
+}
+
+// readFor runs each reader in a loop, and returns how many messages each has got in the time.
+func readFor(d time.Duration, readers ...func() int) []int {
+	got, end := make([]int, len(readers)), time.Now().Add(d)
+	var all sync.WaitGroup
+	for i, read := range readers {
+		all.Go(func() {
+			for n := read(); time.Now().Before(end); n = read() {
+				got[i] += n
+			}
+		})
+	}
+	all.Wait()
+	return got
+}
+
+func pullLoop(p *peer, queue int, hold time.Duration) func() int {
+	var at codec.QueueOffset
+	return func() int {
+		resp, h := p.pulled(<-p.begin(pullRequest("g", "T", queue, at, hold)))
+		n := len(bodies(p.t, resp))
+		assert.Contains(p.t, []int{codec.RespSuccess, codec.RespPullRetryImmediately}, resp.Code)
+		at += codec.QueueOffset(n)
+		assert.Equal(p.t, at, h.NextBeginOffset)
+		return n
+	}
+}
+
+func popLoop(p *peer, wait time.Duration) func() int {
+	return func() int {
+		got, _ := popAnswer(p.t, <-p.begin(popRequest("T", -1, 32, time.Hour, wait, nil)))
+		return len(got)
+	}
+}
+
+func startBacklog(t *testing.T, queues, each, perSecond int) *testBroker {
+	b := startPopBroker(t, "")
+	b.createTopic("T", int32(queues), 6)
+	for q := range queues {
+		for range each / 100 {
+			permitted(t, b.do(batchOfSize(t, q, 100)))
+		}
+		b.waitQueue("T", q, each)
+	}
+	b.limitGroup("g", perSecond)
+	return b
+}
+
+func TestQueuesShareTheReceiveRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBacklog(t, 3, 1000, 100)
+		readers := []func() int{pullLoop(b.peer, 0, 15*time.Second), pullLoop(b.peer, 1, 0), pullLoop(b.dial(), 2, time.Second)}
+		got := readFor(10*time.Second, readers...)
+		require.InEpsilon(t, 1000, got[0]+got[1]+got[2], 0.05)
+		got = readFor(3*time.Second, readers...)
+		require.InDeltaSlice(t, []int{100, 100, 100}, got, 4)
+	})
+}
+
+func TestMembersShareTheReceiveRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBacklog(t, 2, 1000, 100)
+		greedy := popLoop(b.dial(), 15*time.Second)
+		readers := []func() int{popLoop(b.peer, 0), greedy, greedy, greedy}
+		got := readFor(10*time.Second, readers...)
+		require.InEpsilon(t, 1000, got[0]+got[1]+got[2]+got[3], 0.05)
+		require.InDelta(t, 150, readFor(3*time.Second, readers...)[0], 6)
+	})
+}
+
+func TestNoQueueStarvesInALineLongerThanAPoll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBacklog(t, 12, 100, 1)
+		var readers []func() int
+		for q := range 12 {
+			readers = append(readers, pullLoop(b.peer, q, 3*time.Second))
+		}
+		require.GreaterOrEqual(t, slices.Min(readFor(50*time.Second, readers...)), 3)
+	})
+}
+
+func TestRequestsInTheLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBacklog(t, 1, 100, 1)
+		for range 5 { // polls that find nothing take nothing
+			require.Equal(t, codec.RespPullNotFound, b.do(pullRequest("g", "T", 0, 100, 0)).Code)
+		}
+		began := time.Now()
+		require.Len(t, bodies(t, b.do(pullRequest("g", "T", 0, 0, 0))), 1)
+		held := b.begin(pullWith("g", "T", 0, 1, func(h *codec.PullMessageHeader) {
+			h.SysFlag, h.CommitOffset = h.SysFlag|codec.PullFlagCommitOffset, 1
+		}))
+		synctest.Wait()
+		at, _ := b.offsets.Query("g", "T", 0)
+		require.EqualValues(t, 1, at, "the offset does not wait")
+		require.Empty(t, held)
+		b.requireMetrics(map[string]float64{"skylark_limited_requests_total kind=group name=g": 1})
+		b.limitGroup("g", 0)
+		require.Len(t, bodies(t, <-held), 32)
+		require.Less(t, time.Since(began), 100*time.Millisecond)
+
+		b.limitGroup("g", 1)
+		b.do(pullRequest("g", "T", 0, 0, 0))
+		pull, pop := b.begin(pullRequest("g", "T", 0, 1, time.Hour)), b.begin(popRequest("T", -1, 1, time.Hour, time.Hour, nil))
+		synctest.Wait()
+		b.stop()
+		require.Equal(t, codec.RespPullRetryImmediately, (<-pull).Code)
+		require.Equal(t, codec.RespPollingTimeout, (<-pop).Code)
+	})
+}
+
+func TestGRPCRateLimits(t *testing.T) {
+	b := startGRPC(t, aclConf)
+	b.addUser("ann", "Topic:T Pub,Sub", "Group:G Sub")
+	b.limitUser("ann", rate.SendBytes, "1")
+	b.limitUser("ann", rate.Connections, "1")
+	b.limitGroup("G", 1)
+	o := grpcclient.Options{Group: "G", Credentials: credentials("ann")}
+	c := b.sdk(o)
+	c.send(string(make([]byte, 3600)), nil)
+	requireStatus(t, errorOf(c.trySend("m", nil)), v2.Code_TOO_MANY_REQUESTS, rate.SendBytes)
+	b.sendN("T", 0, 5)
+	for range 2 {
+		got, err := c.tryReceive(nil)
+		require.NoError(t, err)
+		require.Len(t, got, 1)
+	}
+	other := b.sdk(o)
+	requireStatus(t, errorOf(other.tryReceive(nil)), v2.Code_TOO_MANY_REQUESTS, rate.Connections)
+	c.Close()
+	b.eventually(func() bool { return errorOf(other.tryReceive(nil)) == nil })
+}
