@@ -9,6 +9,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/nearest"
+	"skylark/internal/shared/insight"
 	"skylark/internal/tool/ops"
 )
 
@@ -43,7 +44,7 @@ func aclCommands() []command {
 	}
 }
 
-func userRequest(code int, u *body.UserInfo) *codec.Command {
+func userRequest(code int, u *insight.User) *codec.Command {
 	return ops.BodyRequest(code, &codec.UserRequestHeader{Username: u.Username}, u)
 }
 
@@ -53,8 +54,8 @@ func aclRequest(code int, info *body.ACLInfo) *codec.Command {
 
 func changeUser(verb string, code int) func(*call) error {
 	return func(c *call) error {
-		u := &body.UserInfo{Username: c.text("username"), Password: c.text("password"), UserType: c.text("userType"),
-			UserStatus: c.text("userStatus")}
+		u := &insight.User{UserInfo: body.UserInfo{Username: c.text("username"), Password: c.text("password"),
+			UserType: c.text("userType"), UserStatus: c.text("userStatus")}}
 		return c.change(c.AccountHolders, userRequest(code, u), verb+" user to ADDR success.")
 	}
 }
@@ -96,9 +97,9 @@ func fetch[T any](c *call, pick ops.Selector, req *codec.Command, wanted string,
 	return list, nil
 }
 
-func (c *call) users(pick ops.Selector, wanted string) ([]*body.UserInfo, error) {
+func (c *call) users(pick ops.Selector, wanted string) ([]*insight.User, error) {
 	req := ops.Request(codec.ReqAuthListUser, &codec.ListUsersRequestHeader{Filter: c.text("filter")})
-	return fetch(c, pick, req, wanted, func(u *body.UserInfo) string { return u.Username })
+	return fetch(c, pick, req, wanted, func(u *insight.User) string { return u.Username })
 }
 
 func (c *call) acls(pick ops.Selector, wanted string) ([]*body.ACLInfo, error) {
@@ -144,7 +145,7 @@ func copyUsers(c *call) error {
 			return errors.New("only a super user can read the passwords")
 		}
 		code := codec.ReqAuthCreateUser
-		if slices.ContainsFunc(existing, func(e *body.UserInfo) bool { return e.Username == u.Username }) {
+		if slices.ContainsFunc(existing, func(e *insight.User) bool { return e.Username == u.Username }) {
 			code = codec.ReqAuthUpdateUser
 		}
 		line := fmt.Sprintf("copy user of %s from %s to ADDR success.", u.Username, c.text("fromBroker"))

@@ -18,6 +18,7 @@ const (
 	NoConsumer           Cause = "no-consumer"
 	UnequalSubscriptions Cause = "unequal-subscriptions"
 	UnownedQueue         Cause = "unowned-queue"
+	RateLimited          Cause = "rate-limited"
 	StuckOrderedMessage  Cause = "stuck-ordered-message"
 	RetryStorm           Cause = "retry-storm"
 	SlowConsumers        Cause = "slow-consumers"
@@ -33,6 +34,7 @@ var explanations = map[Cause]struct{ summary, advice string }{
 		"Give all members the same topics and filters, or use separate groups. Until then messages are skipped or left."},
 	UnownedQueue: {"A queue has no owner",
 		"Look for a frozen member, two members with one client id, or different allocation strategies."},
+	RateLimited: {"A rate limit holds the group back", "Raise or remove the group attribute max.receive.rate."},
 	StuckOrderedMessage: {"An ordered message blocks its queue",
 		"Fix the handler for this message, or reset the queue's offset past it."},
 	RetryStorm:    {"Many messages fail and are retried", "Find out from the consumers' logs why the handler fails."},
@@ -124,9 +126,15 @@ func (s *Session) recentRetries(ctx context.Context, g *Group) (n int64) {
 
 // movement sorts the queues that still have messages of the first observation.
 type movement struct {
-	unowned, stuck, slow []Progress
-	in, out              int64 // all queues
-	slowIn, slowOut      int64
+	unowned, limited, stuck, slow []Progress
+	in, out                       int64 // all queues
+	slowIn, slowOut               int64
+}
+
+// heldBack reports whether requests have waited for a broker's limit between two observations.
+func heldBack(before, after *Group, broker string) bool {
+	was, is := before.limits[broker], after.limits[broker]
+	return is.Held > was.Held || is.Waiting && was.Waiting
 }
 
 func compare(before, after *Group) (m movement) {
@@ -146,6 +154,8 @@ func compare(before, after *Group) (m movement) {
 		case out >= was.Lag:
 		case out == 0 && q.Owner == "" && !q.Popped && after.ownersKnown:
 			m.unowned = append(m.unowned, q)
+		case heldBack(before, after, q.Broker) && (out > 0 || !q.Ordered || q.InFlight == 0 || was.InFlight == 0):
+			m.limited = append(m.limited, q)
 		case out == 0 && q.Ordered:
 			m.stuck = append(m.stuck, q)
 		default:
@@ -172,6 +182,10 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 	}
 	if len(m.unowned) > 0 {
 		d.add(UnownedQueue, m.unowned, "")
+	}
+	if len(m.limited) > 0 {
+		broker := m.limited[0].Broker
+		d.add(RateLimited, m.limited, "max.receive.rate is %d on %s", after.limits[broker].PerSecond, broker)
 	}
 	if len(m.stuck) > 0 {
 		d.add(StuckOrderedMessage, m.stuck, "no progress for %v", window.Round(time.Second))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"skylark/broker/group"
 	"skylark/codec"
@@ -80,7 +81,9 @@ func (s *Session) planGroup(p *Plan, b Broker, spec *GroupSpec, old *body.Subscr
 	}
 	action := "create group " + spec.Name
 	if old != nil {
-		changes := differences(groupSpecOf(old), groupSpecOf(&c))
+		after := groupSpecOf(&c)
+		after.Attributes = nil
+		changes := strings.TrimSpace(differences(groupSpecOf(old), after) + " " + attributeText(c.Attributes))
 		if changes == "" {
 			return nil
 		}

@@ -9,6 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/rate"
 	"skylark/internal/shared/insight"
 )
 
@@ -182,6 +183,7 @@ type Group struct {
 
 	sentBack    int64
 	ownersKnown bool
+	limits      map[string]rate.Usage // by broker
 }
 
 // GetGroup describes a group, with the owner and the lag of each queue.
@@ -190,7 +192,8 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &Group{Name: a.Group, Subscriptions: []Subscription{}, Members: []Member{}, Queues: []Progress{}}
+	g := &Group{Name: a.Group, Subscriptions: []Subscription{}, Members: []Member{}, Queues: []Progress{},
+		limits: map[string]rate.Usage{}}
 	subscriptions := map[string]insight.Subscription{}
 	for _, r := range views {
 		if c := r.Value.Config; c != nil && (g.Config.Name == "" || !c.ConsumeEnable) {
@@ -198,6 +201,7 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 		}
 		maps.Copy(subscriptions, r.Value.Subscriptions)
 		g.OutRate, g.sentBack = g.OutRate+r.Value.Rate, g.sentBack+r.Value.SentBack
+		g.limits[r.Broker.Name] = rate.Usage{PerSecond: r.Value.Limit, Held: r.Value.Held, Waiting: r.Value.Waiting}
 		g.ownersKnown = g.ownersKnown || r.Value.KnowsOwners
 		for _, q := range r.Value.Queues {
 			g.Queues = append(g.Queues, Progress{q.Topic, r.Broker.Name, q.ID, q.Committed, q.End, q.Lag,

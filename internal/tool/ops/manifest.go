@@ -15,8 +15,9 @@ const MaxManifestBytes = 64 << 20
 
 // Manifest is the file that export writes and apply reads, in YAML or JSON.
 type Manifest struct {
-	Topics []TopicSpec `yaml:"topics"`
-	Groups []GroupSpec `yaml:"groups"`
+	Topics []TopicSpec  `yaml:"topics"`
+	Groups []GroupSpec  `yaml:"groups"`
+	Users  []UserLimits `yaml:"users,omitempty"`
 }
 
 // MarshalJSON uses the keys of the YAML form, so that apply reads both.
@@ -33,6 +34,7 @@ func (m *Manifest) MarshalJSON() ([]byte, error) {
 type metadata struct {
 	topics topicTable
 	groups groupTable
+	users  limitTable // nil until it is needed
 }
 
 func (s *Session) metadata(ctx context.Context, pick Selector) ([]Answer[metadata], error) {
@@ -49,7 +51,9 @@ func (s *Session) Export(ctx context.Context, _ *struct{}) (*Manifest, error) {
 	answers, err := s.metadata(ctx, s.Readers)
 	var topics variants[TopicSpec]
 	var groups variants[GroupSpec]
+	var users variants[UserLimits]
 	for _, r := range answers {
+		s.exportLimits(ctx, r.Broker, &users)
 		for name, c := range r.Value.topics {
 			if isUserTopic(r.Broker, name) {
 				topics.add(r.Broker, topicSpecOf(c))
@@ -69,7 +73,8 @@ func (s *Session) Export(ctx context.Context, _ *struct{}) (*Manifest, error) {
 		return brokers
 	}
 	return &Manifest{topics.list(func(t *TopicSpec, brokers []string) { t.Brokers = some(brokers) }),
-		groups.list(func(g *GroupSpec, brokers []string) { g.Brokers = some(brokers) })}, err
+		groups.list(func(g *GroupSpec, brokers []string) { g.Brokers = some(brokers) }),
+		users.list(func(u *UserLimits, brokers []string) { u.Brokers = some(brokers) })}, err
 }
 
 // ApplyArgs hold the text of a manifest.
@@ -133,6 +138,9 @@ func (run *application) add(ctx context.Context, e manifestEntry) error {
 	case *GroupSpec:
 		what, names = "group "+spec.Name, spec.Brokers
 		plan = func(b Broker) error { return run.s.planGroup(run.plan, b, spec, run.current[b].groups[spec.Name]) }
+	case *UserLimits:
+		what, names = "user "+spec.Name, spec.Brokers
+		plan = func(b Broker) error { return run.planLimits(ctx, b, spec) }
 	}
 	brokers, err := run.s.mastersNamed(names)(ctx)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"skylark/internal/yamlsize"
 )
 
-// manifestEntry is a *TopicSpec or a *GroupSpec with its place in the file.
+// manifestEntry is a *TopicSpec, *GroupSpec or *UserLimits with its place in the file.
 type manifestEntry struct {
 	line int
 	spec any
@@ -66,10 +66,13 @@ func parseInCuts(text string, afterMarks int) ([]manifestEntry, []error) {
 		sections += len(node.Content[0].Content)
 	}
 	rank := func(e manifestEntry) int {
-		if _, isTopic := e.spec.(*TopicSpec); isTopic {
+		switch e.spec.(type) {
+		case *TopicSpec:
 			return 0
+		case *GroupSpec:
+			return 1
 		}
-		return 1
+		return 2
 	}
 	slices.SortStableFunc(r.entries, func(a, b manifestEntry) int { return rank(a) - rank(b) })
 	return r.entries, r.problems
@@ -80,19 +83,22 @@ func (r *manifestReader) addDocument(node *yaml.Node) error {
 		return fmt.Errorf("line %d: aliases stand for more values than the file has bytes", node.Line)
 	}
 	if node.Kind == yaml.MappingNode && len(node.Content) > maxEntryValues { // the library compares all keys with each other
-		return fmt.Errorf("line %d: want only the keys topics and groups", node.Line)
+		return fmt.Errorf("line %d: want only the keys topics, groups and users", node.Line)
 	}
 	var doc struct {
 		Topics []yaml.Node `yaml:"topics"`
 		Groups []yaml.Node `yaml:"groups"`
+		Users  []yaml.Node `yaml:"users"`
 	}
 	if err := decodeStrictly(node, &doc); err != nil {
 		return err
 	}
-	for i, item := range slices.Concat(doc.Topics, doc.Groups) {
+	for i, item := range slices.Concat(doc.Topics, doc.Groups, doc.Users) {
 		e := manifestEntry{item.Line, &GroupSpec{}}
 		if i < len(doc.Topics) {
 			e.spec = &TopicSpec{}
+		} else if i >= len(doc.Topics)+len(doc.Groups) {
+			e.spec = &UserLimits{}
 		}
 		if len(r.problems) > maxProblems {
 			break
@@ -116,6 +122,8 @@ func (e manifestEntry) String() string {
 		what, brokers = "topic "+spec.Name, spec.Brokers
 	case *GroupSpec:
 		what, brokers = "group "+spec.Name, spec.Brokers
+	case *UserLimits:
+		what, brokers = "user "+spec.Name, spec.Brokers
 	}
 	if len(brokers) == 0 {
 		return what

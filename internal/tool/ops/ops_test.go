@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/rate"
 
 	"github.com/stretchr/testify/require"
 )
@@ -60,6 +61,13 @@ func TestDiagnose(t *testing.T) {
 	f(5, 0, 0, func(g *Group, q *Progress) { g.Conflict, q.Owner = "a and b", "" }, UnequalSubscriptions, UnownedQueue)
 	f(5, 0, 0, func(_ *Group, q *Progress) { q.Owner, q.Popped = "", true }, SlowConsumers)
 	f(5, 0, 0, func(_ *Group, q *Progress) { q.Ordered = true }, StuckOrderedMessage)
+	held := func(g *Group, q *Progress) {
+		g.limits, q.Ordered = map[string]rate.Usage{"": {PerSecond: 10, Held: 1}}, true
+	}
+	f(50, 10, 0, held, RateLimited)
+	f(5, 0, 0, held, RateLimited)
+	f(0, 100, 0, held, Healthy)
+	f(50, 10, 0, func(g *Group, _ *Progress) { g.limits = map[string]rate.Usage{"": {PerSecond: 99}} }, SlowConsumers)
 	f(5, 1, 0, func(_ *Group, q *Progress) { q.Ordered = true }, SlowConsumers)
 }
 

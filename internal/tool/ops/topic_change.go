@@ -80,6 +80,15 @@ func attributeChanges(old, wanted map[string]string) map[string]string {
 	return changes
 }
 
+// attributeText writes changes as +key=value,-key.
+func attributeText(changes map[string]string) string {
+	var parts []string
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		parts = append(parts, strings.TrimSuffix(key+"="+changes[key], "="))
+	}
+	return strings.Join(parts, ",")
+}
+
 // applyTo changes h, which describes old.
 func (spec *TopicSpec) applyTo(h *codec.CreateTopicRequestHeader, old *body.TopicConfig) error {
 	setIf(&h.ReadQueueNums, spec.Queues)
@@ -102,11 +111,7 @@ func (spec *TopicSpec) applyTo(h *codec.CreateTopicRequestHeader, old *body.Topi
 		wanted[messageTypeAttribute] = strings.ToUpper(spec.Type)
 	}
 	changes := attributeChanges(cmp.Or(old, &body.TopicConfig{}).Attributes, wanted)
-	var parts []string
-	for _, key := range slices.Sorted(maps.Keys(changes)) {
-		parts = append(parts, strings.TrimSuffix(key+"="+changes[key], "="))
-	}
-	h.Attributes = strings.Join(parts, ",")
+	h.Attributes = attributeText(changes)
 	return topic.CheckAttributes(old, changes)
 }
 

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
 // User is an account of ACL 2.0, without its password.
@@ -16,13 +18,19 @@ type User struct {
 	Super    bool     `json:"super"`
 	Disabled bool     `json:"disabled"`
 	Brokers  []string `json:"brokers"`
+
+	Attributes map[string]string `json:"attributes,omitempty"`
+}
+
+func lacksAccounts(err error) bool {
+	return isUnsupported(err) || client.IsResponse(err, codec.RespSystemError) && KindOf(err) != Denied // Java's way to say so
 }
 
 // askAccounts lists users or policies. A broker without ACL 2.0 has none.
 func askAccounts[T any](ctx context.Context, s *Session, code int) ([]Answer[[]T], error) {
 	return Gather(ctx, s, s.Readers, func(b Broker) ([]T, error) {
 		list, err := Decode[[]T](s.Call(ctx, b, Request(code, nil)))
-		if isUnsupported(err) || client.IsResponse(err, codec.RespSystemError) && KindOf(err) != Denied { // Java's way to say so
+		if lacksAccounts(err) {
 			s.warnf("%v lists no accounts; it needs ACL 2.0, which `skylark secure init` sets up", b)
 			return nil, nil
 		}
@@ -32,13 +40,13 @@ func askAccounts[T any](ctx context.Context, s *Session, code int) ([]Answer[[]T
 
 // ListUsers lists the users. One that differs between brokers has a row for each variant.
 func (s *Session) ListUsers(ctx context.Context, a *ListArgs) (*Page[User], error) {
-	answers, err := askAccounts[body.UserInfo](ctx, s, codec.ReqAuthListUser)
+	answers, err := askAccounts[insight.User](ctx, s, codec.ReqAuthListUser)
 	var rows variants[User]
 	for _, r := range answers {
 		for _, u := range r.Value {
 			if a.matches(u.Username) {
 				rows.add(r.Broker, User{Name: u.Username, Super: strings.EqualFold(u.UserType, "Super"),
-					Disabled: strings.EqualFold(u.UserStatus, "disable")})
+					Disabled: strings.EqualFold(u.UserStatus, "disable"), Attributes: u.Attributes})
 			}
 		}
 	}
@@ -56,10 +64,12 @@ type UserSpec struct {
 	Password string `json:"password" help:"the password; - reads it from standard input"`
 	Super    *bool  `json:"super" help:"the user may do everything"`
 	Disabled *bool  `json:"disabled" help:"the user may do nothing"`
+
+	Attributes map[string]string `json:"attributes" help:"max.send.rate, max.send.bytes or max.connections=N, unlimited, or empty for the default"`
 }
 
 func (a *UserSpec) request(code int) *codec.Command {
-	info := &body.UserInfo{Username: a.User, Password: a.Password}
+	info := &insight.User{UserInfo: body.UserInfo{Username: a.User, Password: a.Password}, Attributes: a.Attributes}
 	if a.Super != nil {
 		info.UserType = map[bool]string{true: "Super", false: "Normal"}[*a.Super]
 	}
@@ -106,12 +116,15 @@ func (s *Session) CreateUser(ctx context.Context, a *UserSpec) (*Plan, error) {
 	if a.Password == "" {
 		return nil, Invalidf("the password is missing")
 	}
+	if err := s.checkLimits(ctx, a); err != nil {
+		return nil, err
+	}
 	return s.changeAccount(ctx, "create user "+a.User, a.request(codec.ReqAuthCreateUser))
 }
 
-// UpdateUser changes a user's password, type or status.
+// UpdateUser changes a user's password, type, status or limits.
 func (s *Session) UpdateUser(ctx context.Context, a *UserSpec) (*Plan, error) {
-	if err := s.checkUser(ctx, a.User); err != nil {
+	if err := cmp.Or(s.checkUser(ctx, a.User), s.checkLimits(ctx, a)); err != nil {
 		return nil, err
 	}
 	return s.changeAccount(ctx, "update user "+a.User, a.request(codec.ReqAuthUpdateUser))

@@ -55,6 +55,18 @@ export function form(style, fields, submit, ...rest) {
 export const splitList = (text = '') => text.split(',').map(item => item.trim()).filter(Boolean);
 /** Leaves out what the user has not changed, so that brokers that differ keep their values. */
 export const changed = (before, after) => Object.fromEntries(Object.entries(after).filter(([key, value]) => before[key] !== value));
+/** A field for an attribute. Its name has dots, which withAttributes goes by. */
+export const attributeField = (name, label, attributes, placeholder = t('no limit')) =>
+  ({name, label, value: attributes?.[name], placeholder});
+/** Moves the values of attribute fields to `attributes` if they have changed. An emptied field removes its attribute. */
+export function withAttributes(fields, values) {
+  const args = {...values, attributes: {...values.attributes}};
+  for (const {name, value} of fields.filter(f => f.name.includes('.'))) {
+    if (args[name] !== value) args.attributes[name] = args[name] ?? '';
+    delete args[name];
+  }
+  return args;
+}
 /** The server does not know the browser's time zone. */
 export const instant = local => local && (new Date(local).toJSON() ?? local);
 

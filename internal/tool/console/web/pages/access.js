@@ -1,6 +1,6 @@
 // Users, their policies and the audit log.
 import {badge, button, h, heading, link} from '../dom.js';
-import {changeDialog, splitList} from '../form.js';
+import {attributeField, changeDialog, splitList, withAttributes} from '../form.js';
 import {time} from '../format.js';
 import {t} from '../i18n.js';
 import {searchList} from '../table.js';
@@ -13,13 +13,19 @@ function rowButtons(edit, name, path, args) {
 }
 
 function editUser(user) {
-  changeDialog({title: user?.name ?? t('New user'), path: user ? 'user/update' : 'user/create', fields: [
+  const limit = (name, label) => attributeField(name, label, user?.attributes, t('default; a number, or unlimited'));
+  const fields = [
     {name: 'user', label: t('Name'), value: user?.name, readOnly: Boolean(user), required: true},
     {name: 'password', label: t('Password'), type: 'password', autocomplete: 'new-password', required: !user,
       placeholder: user ? t('unchanged') : ''},
+    limit('max.send.rate', t('Sent messages a second, on each broker')),
+    limit('max.send.bytes', t('Sent bytes a second, on each broker')),
+    limit('max.connections', t('Connections to each server')),
     {name: 'super', label: t('Super user'), type: 'checkbox', value: user?.super},
     {name: 'disabled', label: t('Disabled'), type: 'checkbox', value: user?.disabled},
-  ]});
+  ];
+  changeDialog({title: user?.name ?? t('New user'), path: user ? 'user/update' : 'user/create', fields,
+    args: v => withAttributes(fields, v)});
 }
 
 export const usersPage = params => [
@@ -28,6 +34,7 @@ export const usersPage = params => [
     [t('Name'), u => h('b', u.name)],
     [t('Rights'), u => u.super ? badge(t('Super user'), 'info') : link(t('Policies'), 'policies', {search: u.name})],
     [t('State'), u => u.disabled ? badge(t('Disabled'), 'bad') : badge(t('Active'), 'good')],
+    [t('Limits'), u => Object.entries(u.attributes ?? {}).map(e => e.join('=')).join(', '), 'wrap'],
     [t('Brokers'), u => u.brokers.join(', ')],
     ['', u => rowButtons(() => editUser(u), u.name, 'user/delete', {user: u.name})],
   ]}),

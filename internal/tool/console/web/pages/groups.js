@@ -2,7 +2,7 @@
 import {call} from '../api.js';
 import {chart, sampled} from '../chart.js';
 import {badge, button, card, facts, fill, go, groupLink, h, heading, link, linkButton, live, notice, topicLink} from '../dom.js';
-import {changed, changeDialog, instant} from '../form.js';
+import {attributeField, changed, changeDialog, instant, withAttributes} from '../form.js';
 import {count, duration, rate, yesNo} from '../format.js';
 import {t} from '../i18n.js';
 import {pagedTable, searchList, table} from '../table.js';
@@ -21,15 +21,17 @@ export const groupColumns = [
   [t('Topics'), g => g.topics.slice(0, 20).map((topic, i) => [i > 0 && ', ', topicLink(topic)])],
 ];
 
-const settingFields = ({maxRetries = 16, enabled = true, ordered = false, broadcast = true}) => [
+const settingFields = ({maxRetries = 16, enabled = true, ordered = false, broadcast = true, attributes}) => [
   {name: 'maxRetries', label: t('Retries before a message is dead'), type: 'number', value: maxRetries, min: 0},
+  attributeField('max.receive.rate', t('Received messages a second, on each broker'), attributes),
   {name: 'enabled', label: t('May consume'), type: 'checkbox', value: enabled},
   {name: 'ordered', label: t('In order (gRPC)'), type: 'checkbox', value: ordered},
   {name: 'broadcast', label: t('May broadcast'), type: 'checkbox', value: broadcast},
 ];
 
 function create() {
-  changeDialog({title: t('New group'), path: 'group/create', verb: t('Create'), done: ({group}) => go('group', {group}),
+  changeDialog({title: t('New group'), path: 'group/create', args: v => withAttributes(settingFields({}), v),
+    verb: t('Create'), done: ({group}) => go('group', {group}),
     fields: [{name: 'group', label: t('Name'), required: true}, ...settingFields({})]});
 }
 
@@ -89,7 +91,7 @@ export function groupPage({group}) {
   const remove = () => changeDialog({title: t('Delete {0}?', group), path: 'group/delete', verb: t('Delete'),
     args: () => ({group}), done: () => go('groups')});
   const edit = config => changeDialog({title: group, path: 'group/update', fields: settingFields(config),
-    args: v => ({...changed(config, v), group})});
+    args: v => withAttributes(settingFields(config), {...changed(config, v), group})});
   // The details below report the same errors.
   const diagnose = () => call('group/diagnose', {group}).then(({data}) => ({data: data?.findings}));
   let diagnosis;
@@ -109,7 +111,8 @@ export function groupPage({group}) {
       g.subscriptions.length > 0 && card(t('Subscriptions'), table([
         [t('Topic'), s => topicLink(s.topic)], [t('Filter'), s => [badge(s.type), ' ', h('code', s.expression)], 'wrap'],
       ], g.subscriptions)),
-      card(t('Settings'), facts(settingFields(g.config).map(f => [f.label, f.type === 'checkbox' ? yesNo(f.value) : f.value]))),
+      card(t('Settings'), facts(settingFields(g.config).map(f =>
+        [f.label, f.type === 'checkbox' ? yesNo(f.value) : f.value ?? f.placeholder]))),
     ];
   }, 3)];
 }
