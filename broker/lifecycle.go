@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"skylark/internal/shared/netconf"
 	"skylark/reactor"
 )
 
@@ -74,6 +75,7 @@ func (b *Broker) listen() error {
 		MaxConnections:  own.MaxConnections,
 		IdleTimeout:     time.Duration(srv.ServerChannelMaxIdleTimeSeconds) * time.Second,
 		LiveIdleTimeout: b.o.Config.IdleTimeout,
+		TrustsProxy:     netconf.TrustsProxy(b.o.Config),
 		MaxFrameBytes:   own.FrameMaxLength, HighWatermarkBytes: own.OutboundHighWatermark,
 		LowWatermarkBytes: own.OutboundLowWatermark, SocketSndBuf: srv.ServerSocketSndBufSize,
 		SocketRcvBuf: srv.ServerSocketRcvBufSize, Backlog: srv.ServerSocketBacklog, Log: b.log}))

@@ -12,13 +12,14 @@ import (
 	"skylark/broker/internal/localproxy"
 	"skylark/config"
 	"skylark/internal/proxy/grpcserver"
+	"skylark/internal/shared/netconf"
 	"skylark/internal/shared/servertls"
 )
 
 // ProxyOptions make a broker serve gRPC clients itself, which RocketMQ calls local mode.
 type ProxyOptions struct {
-	// Config is a set of config.NewProxySet; nil means the defaults. It takes bindAddress, maxConnections, maxMessageSize and
-	// the TLS settings from the broker where it has none of its own.
+	// Config is a set of config.NewProxySet; nil means the defaults. It takes bindAddress, maxConnections, maxMessageSize,
+	// proxyProtocolTrustedNetworks and the TLS settings from the broker where it has none of its own.
 	Config *config.Set
 	// Listen replaces bindAddress:grpcServerPort (tests: port 0).
 	Listen string
@@ -80,9 +81,12 @@ func (b *Broker) startProxy() error {
 	} else if err != nil {
 		return fmt.Errorf("broker: grpcServerPort: %w", err)
 	}
-	direct := b.localBackend()
+	direct, trust := b.localBackend(), b.o.Config
+	if p.config.Own().ProxyProtocolTrustedNetworks != "" {
+		trust = p.config
+	}
 	p.server = grpcserver.New(grpcserver.Options{Backend: direct, Config: p.config, TLS: p.tls, Log: b.o.Log,
-		Healthy: direct.Healthy})
+		Healthy: direct.Healthy, TrustsProxy: netconf.TrustsProxy(trust)})
 	p.addr = l.Addr().(*net.TCPAddr).AddrPort()
 	p.server.Start(l)
 	b.log.Info("gRPC port open", "listen", p.addr)

@@ -53,6 +53,9 @@ type OwnConfig struct {
 	ReactorLoops int `prop:"reactorLoops" is:"..1024" unit:"count"`
 	// MaxConnections: connections accepted at a time; further ones are closed at once.
 	MaxConnections int `prop:"maxConnections" def:"65536" is:"1.." unit:"count"`
+	// ProxyProtocolTrustedNetworks: IP addresses and CIDR networks, by comma, of the load balancers that may name a client
+	// in a PROXY protocol header. A header from elsewhere closes its connection.
+	ProxyProtocolTrustedNetworks string `prop:"proxyProtocolTrustedNetworks" is:"live"`
 	// SendOnLoop: append messages on the event loop; a send that would have to wait goes to the send pool.
 	SendOnLoop bool `prop:"sendOnLoop" def:"true"`
 	// PullOnLoop: answer pulls that find their messages in memory on the event loop.

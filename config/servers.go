@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"skylark/internal/proxyproto"
 )
 
 // Ports that Java's servers listen on unless told otherwise.
@@ -183,6 +185,9 @@ func checkServer(sn snapshot, rep *report) {
 		if err := CheckAddr(addr); err != nil {
 			rep.add(key, addr, err.Error())
 		}
+	}
+	if _, err := proxyproto.ParseNetworks(own.ProxyProtocolTrustedNetworks); err != nil {
+		rep.add("proxyProtocolTrustedNetworks", own.ProxyProtocolTrustedNetworks, err.Error())
 	}
 	if low := own.OutboundLowWatermark; low >= own.OutboundHighWatermark {
 		rep.add("outboundLowWatermark", strconv.Itoa(low),

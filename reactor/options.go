@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"runtime"
 	"time"
 
@@ -67,9 +68,12 @@ type Options struct {
 	TLS func(net.Conn) net.Conn
 	// RequireTLS closes connections that begin without a TLS handshake (Java's tls.server.mode=enforcing).
 	RequireTLS bool
-	// MaxHandshakes bounds the unfinished TLS handshakes; one more closes the oldest.
+	// TrustsProxy reports whether a peer may begin with a PROXY protocol header, which then gives Conn.RemoteAddr. Other
+	// peers that send one are closed; nil trusts nobody. It must not wait.
+	TrustsProxy func(peer netip.Addr) bool
+	// MaxHandshakes bounds the unfinished TLS handshakes and PROXY protocol headers; one more closes the oldest.
 	MaxHandshakes int
-	// HandshakeTimeout closes a connection whose TLS handshake takes longer.
+	// HandshakeTimeout closes a connection whose TLS handshake or PROXY protocol header takes longer.
 	HandshakeTimeout time.Duration
 	// Log gets one line for every connection that is not ended by its peer, at most ten a second of each
 	// kind.

@@ -35,7 +35,7 @@ const MaxBatchFrames = 128
 type Conn interface {
 	// ID is unique in the process and never reused.
 	ID() uint64
-	// RemoteAddr is the peer's address, IPv4 never in its IPv6-mapped form.
+	// RemoteAddr is the peer's address, or the source in its PROXY protocol header; IPv4 never in its IPv6-mapped form.
 	RemoteAddr() netip.AddrPort
 	LocalAddr() netip.AddrPort
 	// Send writes whole frames. p may be reused when it returns. The error is ErrClosed or ErrSlowReader.

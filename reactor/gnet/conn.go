@@ -72,6 +72,7 @@ func (c *conn) finish(err error) {
 	c.Mu.Unlock()
 	held := c.in.Buffered()
 	c.in.Release()
+	c.ReleaseProxyHeader()
 	c.Account().Close()
 	c.eng.journal.Closed(c, conns.End{Reason: reason, PendingBytes: pending, HeldBytes: held})
 	if c.opened {

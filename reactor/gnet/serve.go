@@ -17,15 +17,15 @@ func (c *conn) serve(p []byte) gn.Action {
 	if len(p) > 0 {
 		c.Touch()
 	}
+	var err error
 	if !c.opened && !c.UsesTLS() && len(p) > 0 {
-		if err := c.Sniff(p[0], c.eng.handshakes); err != nil {
+		if p, err = c.Sniff(p, c.eng.handshakes); err != nil {
 			return c.closeNow(err)
 		}
 	}
 	if !c.UsesTLS() {
 		return c.serveFrames(p)
 	}
-	var err error
 	c.loop.plain, err = c.Decrypt(c.loop.plain[:0], p)
 	if action := c.serveFrames(c.loop.plain); err == nil {
 		return action

@@ -95,6 +95,8 @@ func Run(t *testing.T, h Harness) {
 		{"RequestBehindHandshake", true, testRequestBehindHandshake},
 		{"BadRecords", true, testBadRecords},
 		{"OverTLS", true, testOverTLS},
+		{"ProxyHeader", false, testProxyHeader},
+		{"ProxyHeaderRefused", false, testProxyHeaderRefused},
 		{"NoDescriptors", true, testNoDescriptors},
 		{"ConnectCycles", true, testConnectCycles},
 		{"IdleCPU", true, testIdleCPU},

@@ -90,6 +90,7 @@ func (c *conn) finish(reason error) {
 	}
 	c.eng.journal.Closed(c, conns.End{Reason: reason, PendingBytes: pending, HeldBytes: c.in.Buffered()})
 	c.in.Release()
+	c.ReleaseProxyHeader()
 	c.Account().Close()
 	if c.opened {
 		c.eng.guard.Close(c, reason)

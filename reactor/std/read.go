@@ -31,11 +31,14 @@ func (c *conn) run(head []byte) {
 // serve reads until there is a reason to end.
 func (c *conn) serve(head []byte) error {
 	buf := make([]byte, min(c.eng.opts.ReadBufferBytes, maxReadBuffer))
-	p, err := head, error(nil)
-	if len(p) == 0 {
-		if p, err = c.read(buf); err != nil {
-			return err
+	p, err := c.StripProxyHeader(c, head, c.eng.handshakes)
+	for err == nil && len(p) == 0 {
+		if p, err = c.read(buf); err == nil {
+			p, err = c.StripProxyHeader(c, p, c.eng.handshakes)
 		}
+	}
+	if err != nil {
+		return err
 	}
 	if p[0] == conns.TLSHandshakeByte {
 		if err = c.startTLS(p); err != nil {

@@ -93,8 +93,9 @@ func (c *conn) cancelled() {
 
 // serve is one turn: p is what was received, empty after a pause.
 func (c *conn) serve(p []byte) {
+	var err error
 	if !c.opened && !c.UsesTLS() && len(p) > 0 {
-		if err := c.Sniff(p[0], c.eng.handshakes); err != nil {
+		if p, err = c.Sniff(p, c.eng.handshakes); err != nil {
 			c.finish(err)
 			return
 		}
@@ -103,7 +104,6 @@ func (c *conn) serve(p []byte) {
 		c.serveFrames(p)
 		return
 	}
-	var err error
 	c.lp.plain, err = c.Decrypt(c.lp.plain[:0], p)
 	c.serveFrames(c.lp.plain)
 	if errors.Is(err, io.EOF) {
@@ -216,6 +216,7 @@ func (c *conn) tryEnd() {
 	c.Mu.Unlock()
 	held := c.in.Buffered()
 	c.in.Release()
+	c.ReleaseProxyHeader()
 	c.Account().Close()
 	c.lp.forget(c)
 	c.slot = 0

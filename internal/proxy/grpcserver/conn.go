@@ -38,7 +38,7 @@ func (a acceptor) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 	c.meter.open(s.o.Budget, raw, s.cfg.MaxMessageSize)
 	c.onFirstFrame = context.AfterFunc(s.draining, func() { _ = raw.Close() }) // grpc-go would wait for the handshake
 	if err := c.handshake(); err != nil {
-		s.o.Log.Debug("connection refused", "remote", c.remote, "error", err)
+		c.logRefusal(err)
 		_ = c.Close()
 		return nil, nil, err
 	}
@@ -64,11 +64,11 @@ func (c *conn) handshake() (err error) {
 	if c.socket, err = c.Conn.(syscall.Conn).SyscallConn(); err != nil {
 		return err
 	}
+	if err := c.readProxyHeader(); err != nil {
+		return err
+	}
 	var first [1]byte
-	if err := c.socket.Read(func(fd uintptr) bool {
-		_, _, err := syscall.Recvfrom(int(fd), first[:], syscall.MSG_PEEK) // the next read reports other errors
-		return err != syscall.EAGAIN
-	}); err != nil {
+	if err := c.peek(first[:], func([]byte) bool { return true }); err != nil {
 		return err
 	}
 	secure := first[0] == tlsHandshakeRecord

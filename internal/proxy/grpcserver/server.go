@@ -8,6 +8,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,6 +57,8 @@ type Options struct {
 	Budget *budget.Budget
 	// Healthy, if not nil, decides what the health service reports until the server stops.
 	Healthy func() bool
+	// TrustsProxy is reactor.Options.TrustsProxy.
+	TrustsProxy func(netip.Addr) bool
 }
 
 // Server is the gRPC port.
@@ -83,6 +86,7 @@ type Server struct {
 	inflations  chan struct{}
 
 	nextSharedWarning atomic.Int64 // ms
+	lastHeaderWarning atomic.Int64 // s
 }
 
 // New returns a server. The caller must close it.

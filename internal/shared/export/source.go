@@ -8,11 +8,11 @@ import (
 	"syscall"
 	"time"
 
-	"skylark/internal/buildinfo"
-
 	"skylark/config"
 	"skylark/internal/budget"
+	"skylark/internal/buildinfo"
 	"skylark/internal/metrics"
+	"skylark/internal/proxyproto"
 	"skylark/internal/shared/goruntime"
 )
 
@@ -92,6 +92,10 @@ func (s *Source) collectProcess(n metrics.Node) {
 	n.Gauge("skylark_buffer_used_bytes", "Memory that the connections hold.").Add(budget.Process.Used())
 	n.Gauge("skylark_buffer_limit_bytes", "The memory budget, connectionBufferMaxBytes.").Add(budget.Process.Limit())
 	n.Counter("skylark_buffer_evictions_total", "Connections closed to keep the budget.").Add(budget.Process.Evictions())
+	headers := n.Counter("skylark_proxy_protocol_headers_total", "PROXY protocol headers on all ports.", "result")
+	for result, count := range proxyproto.Counts {
+		headers.Add(count, result)
+	}
 	r := goruntime.Read()
 	n.Gauge("skylark_memory_bytes", "Memory of the Go runtime, without mapped files.").Add(int64(r.HeldBytes))
 	n.Gauge("go_goroutines", "Goroutines that exist.").Add(int64(r.Goroutines))

@@ -3,9 +3,11 @@ package netconf
 
 import (
 	"log/slog"
+	"net/netip"
 	"time"
 
 	"skylark/config"
+	"skylark/internal/proxyproto"
 	"skylark/reactor"
 )
 
@@ -24,6 +26,15 @@ func EngineOptions(set *config.Set, log *slog.Logger, listen ...string) reactor.
 		SocketSndBuf:       server.ServerSocketSndBufSize,
 		SocketRcvBuf:       server.ServerSocketRcvBufSize,
 		Backlog:            server.ServerSocketBacklog,
+		TrustsProxy:        TrustsProxy(set),
 		Log:                log,
+	}
+}
+
+// TrustsProxy returns a test for the current proxyProtocolTrustedNetworks.
+func TrustsProxy(set *config.Set) func(netip.Addr) bool {
+	return func(peer netip.Addr) bool {
+		networks, _ := proxyproto.ParseNetworks(set.Own().ProxyProtocolTrustedNetworks) // checked when it was set
+		return networks.Contains(peer)
 	}
 }

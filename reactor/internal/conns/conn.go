@@ -21,6 +21,8 @@ type Conn struct {
 	traffic       atomic.Uint32 // tick
 	account       *budget.Account
 	tls           net.Conn
+	header        *partialHeader // of the reader, as is pastHeader
+	pastHeader    bool
 
 	// Closing is set once, under Mu, when nothing more is taken from callers.
 	Closing atomic.Bool

@@ -19,7 +19,7 @@ const handshakeBytes = 32 << 10
 
 var (
 	errHandshakeTimeout  = errors.New("reactor: the TLS handshake took too long")
-	errTooManyHandshakes = errors.New("reactor: too many unfinished TLS handshakes")
+	errTooManyHandshakes = errors.New("reactor: too many unfinished TLS handshakes or PROXY protocol headers")
 )
 
 // Handshakes limits the TLS handshakes of an engine. When too many are unfinished it closes the oldest, so that peers

@@ -24,8 +24,16 @@ type tlsReader struct {
 	busy bool
 }
 
-// Sniff looks at the first byte of a connection and starts a handshake if it asks for one. An error ends the connection.
-func (c *Socket) Sniff(first byte, h *Handshakes) error {
+// Sniff takes the first reads of a connection. It returns them without a PROXY protocol header, and starts a handshake if
+// the next byte asks for one. An error ends the connection.
+func (c *Socket) Sniff(p []byte, h *Handshakes) (rest []byte, err error) {
+	if rest, err = c.StripProxyHeader(c, p, h); err != nil || len(rest) == 0 {
+		return nil, err
+	}
+	return rest, c.sniffTLS(rest[0], h)
+}
+
+func (c *Socket) sniffTLS(first byte, h *Handshakes) error {
 	switch {
 	case first != TLSHandshakeByte && h.opts.RequireTLS:
 		return reactor.ErrTLSRequired
