@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"path"
 	"sync/atomic"
-	"time"
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/durable"
@@ -21,6 +20,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/shared/storeconf"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 	"skylark/reactor"
@@ -139,7 +139,7 @@ func (svc *Service) transactionSettings() transaction.Settings {
 	return transaction.Settings{Timeout: tasks.Millis(bc.TransactionTimeOut), CheckMax: bc.TransactionCheckMax,
 		CheckInterval: tasks.Millis(bc.TransactionCheckInterval), OpMaxBytes: bc.TransactionOpMsgMaxSize,
 		OpInterval:      tasks.Millis(bc.TransactionOpBatchInterval),
-		ReservedTime:    time.Duration(svc.o.Config.Store().FileReservedTime) * time.Hour,
+		ReservedTime:    storeconf.Hours(int64(svc.o.Config.Store().FileReservedTime)),
 		MetricsInterval: tasks.Millis(bc.TransactionMetricFlushInterval)}
 }
 

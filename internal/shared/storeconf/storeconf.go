@@ -2,6 +2,7 @@
 package storeconf
 
 import (
+	"math"
 	"time"
 
 	"skylark/config"
@@ -44,7 +45,7 @@ func Options(c *config.MessageStoreConfig) store.Options {
 		ColdDataCheckInterval:         millis(c.TimerColdDataCheckIntervalMs),
 		DataReadAheadDisable:          !c.DataReadAheadEnable,
 		MaxFilterMessageSize:          c.MaxFilterMessageSize,
-		DeleteWhen:                    c.DeleteWhen, FileReservedTime: time.Duration(c.FileReservedTime) * time.Hour,
+		DeleteWhen:                    c.DeleteWhen, FileReservedTime: Hours(int64(c.FileReservedTime)),
 		DiskMaxUsedSpaceRatio:        c.DiskMaxUsedSpaceRatio,
 		DiskSpaceCleanForciblyRatio:  c.DiskSpaceCleanForciblyRatio,
 		DiskSpaceWarningLevelRatio:   c.DiskSpaceWarningLevelRatio,
@@ -83,4 +84,9 @@ func coldRatio(percent int) int {
 		return -1
 	}
 	return percent
+}
+
+// Hours converts a retention. It saturates, since an overflow would make everything expire.
+func Hours(n int64) time.Duration {
+	return time.Duration(min(n, int64(math.MaxInt64/time.Hour))) * time.Hour
 }
