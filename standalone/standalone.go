@@ -41,7 +41,7 @@ type System struct {
 }
 
 // Start starts both. The broker is registered when it returns if it was reachable, which in one process it is.
-// The name server takes the broker's TLS settings where it has none of its own.
+// The name server takes the broker's TLS settings and proxyProtocolTrustedNetworks where it has none of its own.
 func Start(o Options) (*System, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS
@@ -51,6 +51,10 @@ func Start(o Options) (*System, error) {
 	}
 	if o.Namesrv != nil {
 		o.Namesrv.InheritTLS(o.Broker)
+		list := o.Broker.Own().ProxyProtocolTrustedNetworks
+		if list != "" && o.Namesrv.Own().ProxyProtocolTrustedNetworks == "" {
+			o.Namesrv.Override("proxyProtocolTrustedNetworks", list)
+		}
 	}
 	ns, err := namesrv.New(namesrv.Options{Config: o.Namesrv, FS: o.FS, Clock: o.Clock, Log: o.Log, NewEngine: o.NewEngine,
 		Listen: o.NamesrvListen})

@@ -1,0 +1,118 @@
+//go:build interop
+
+package interop
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/launch"
+	"skylark/test/internal/rig"
+)
+
+const (
+	// claimedSource is what HAProxy writes into its headers. Nothing connects to it.
+	claimedSource = "192.0.2.7"
+	trustLoopback = "proxyProtocolTrustedNetworks=127.0.0.1"
+	proxyV1       = "send-proxy"
+	proxyV2       = "send-proxy-v2 proxy-v2-options crc32c,unique-id check check-send-proxy"
+)
+
+func unusedPort(t *testing.T) int {
+	port, err := freeport.Find()
+	require.NoError(t, err)
+	return port
+}
+
+// startOnPort runs a program until the test ends, and returns its address once it listens.
+func startOnPort(t *testing.T, port int, program string, args ...string) string {
+	p, err := launch.Start(filepath.Join(t.TempDir(), "log"), program, args...)
+	require.NoError(t, err)
+	t.Cleanup(func() { p.Kill() })
+	require.NoError(t, p.AwaitPort(t.Context(), rig.Local(port)))
+	return rig.Local(port)
+}
+
+// sendProxy starts an HAProxy that leads from port to target.
+func sendProxy(t *testing.T, port int, target, version string) string {
+	conf := filepath.Join(t.TempDir(), "haproxy.cfg")
+	require.NoError(t, os.WriteFile(conf, fmt.Appendf(nil, `global
+  maxconn 400
+listen front
+  bind %s
+  timeout connect 1m
+  timeout client 5m
+  timeout server 5m
+  unique-id-format %%rt
+  tcp-request connection set-src ipv4(%s)
+  server back %s %s
+`, rig.Local(port), claimedSource, target, version), 0o600))
+	return startOnPort(t, port, "haproxy", "-db", "-f", conf)
+}
+
+// TestProxyProtocol puts HAProxy before every kind of port, and runs real clients through it.
+func TestProxyProtocol(t *testing.T) {
+	if *flagTarget != "skylark" || *flagNamesrv != "" || *flagClients != "" {
+		t.Skip("it needs a Skylark of its own, and no -clients")
+	}
+	if _, err := exec.LookPath("haproxy"); err != nil {
+		rig.Missing(t, "haproxy is not installed")
+	}
+	w, front, metrics := newWork(t), unusedPort(t), rig.Local(unusedPort(t))
+	w.settings = liteProperties + fmt.Sprintf("%s\nadvertiseAddr=%s\nhttpListenAddr=%s\n", trustLoopback, rig.Local(front), metrics)
+	sys := startSystem(t, w)
+	sendProxy(t, front, rig.Local(int(netip.MustParseAddrPort(sys.namesrv).Port())+brokerAbove), proxyV2)
+	behind := func(target, version string) string { return sendProxy(t, unusedPort(t), target, version) }
+	sys.namesrv = behind(sys.namesrv, proxyV1)
+	grpcPort, relayPort, controllerPort := unusedPort(t), unusedPort(t), unusedPort(t)
+	relay := startOnPort(t, relayPort, rig.Binary(t), "proxy", "-n", sys.namesrv, "bindAddress=127.0.0.1", trustLoopback,
+		"grpcServerPort="+strconv.Itoa(grpcPort), "remotingListenPort="+strconv.Itoa(relayPort))
+	controller := startOnPort(t, controllerPort, rig.Binary(t), "controller", "bindAddress=127.0.0.1", trustLoopback,
+		"controllerDLegerGroup=g", "controllerDLegerSelfId=n0", "controllerDLegerPeers=n0-"+rig.Local(controllerPort),
+		"controllerStorePath="+t.TempDir())
+
+	for _, c := range clients {
+		if c.name == "java-5.5" || c.name == "go-remoting" {
+			runClient(t, w, sys, c, w.build(t, c), "send-sync|push-clustering").report(t, c.name, tally{})
+		}
+	}
+	for mode, addr := range map[string]string{"local": behind(sys.grpc, proxyV2), "cluster": behind(rig.Local(grpcPort), proxyV1)} {
+		prepareProxy(t, sys, mode)
+		runClient(t, w, sys, grpcClient, w.build(t, grpcClient), "simple.*", "ENDPOINT="+addr, "PREFIX="+mode).
+			report(t, grpcClient.name, tally{})
+	}
+	_, err := sys.admin.Do(t.Context(), behind(controller, proxyV2), codec.NewRequest(codec.ReqControllerGetMetadataInfo))
+	require.NoError(t, err)
+	route := codec.NewRequest(codec.ReqGetRouteInfoByTopic)
+	route.Set("topic", "local_simple")
+	_, err = sys.admin.Do(t.Context(), behind(relay, proxyV2), route)
+	require.NoError(t, err)
+
+	view := codec.NewRequest(codec.ReqViewMessageByID)
+	view.Set("offset", "0")
+	first, err := sys.admin.Do(t.Context(), sys.broker, view)
+	require.NoError(t, err)
+	rec, err := codec.ParseRecord(first.Body, false)
+	require.NoError(t, err)
+	require.Equal(t, claimedSource, rec.BornHost.Addr().String())
+
+	resp, err := http.Get("http://" + metrics + "/metrics")
+	require.NoError(t, err)
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	for result, count := range map[string]string{"accepted": "[1-9]", "local": "[1-9]", "invalid": "0", "untrusted": "0"} {
+		require.Regexp(t, `skylark_proxy_protocol_headers_total\{.*result="`+result+`".*\} `+count, string(page))
+	}
+}
