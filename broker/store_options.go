@@ -8,6 +8,7 @@ import (
 
 	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/retention"
 	"skylark/broker/internal/tablefile"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/schedule"
@@ -38,6 +39,16 @@ func (b *Broker) openStore(crashed bool) error {
 	}
 	b.storeFailed = make(chan struct{}, 1)
 	o := b.storeOptions()
+	var slaves retention.Replicas
+	o.Replicated = func() store.PhyOffset {
+		switch {
+		case !b.self.Ready.Load():
+			return 0
+		case b.self.IsSlave():
+			return math.MaxInt64
+		}
+		return slaves.Confirmed(b.cluster.Slaves(), b.o.Clock.Now())
+	}
 	o.DelayTagsCode = levels.DueMillis
 	o.Compaction = b.compactionOptions()
 	if o.Tier, err = b.tierOptions(); err != nil {
@@ -59,6 +70,7 @@ func (b *Broker) storeOptions() store.Options {
 	o.TransientStorePoolEnable, o.ConfirmedOnly = transientStorePoolEnable(b.o.Config.Snapshot()),
 		b.o.Config.Broker().EnableControllerMode
 	o.FewQueues = own.MaxMappedQueues
+	o.LogMaxBytes, o.DeleteAtAnyHour = own.CommitLogMaxBytes, own.DeleteAtAnyHour
 	o.ScrubBytesPerSecond, o.ScrubInterval = own.ScrubBytesPerSecond, tasks.Millis(own.ScrubIntervalMillis)
 	o.FS, o.Clock, o.Log = b.o.FS, b.o.Clock, b.o.Log.With("part", "store")
 	signalFailure := func() {

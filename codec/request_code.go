@@ -215,6 +215,10 @@ const (
 	ReqListPending  = 31008
 	ReqGetAuditLog  = 31009
 	ReqResendToPop  = 31010
+	// The disk use of topics, and what a shorter retention would delete.
+	ReqGetTopicUsage    = 31030
+	ReqListTopicUsage   = 31031
+	ReqPreviewRetention = 31032
 	// ReqFollowState tells a master that a slave follows its state records, and asks for a snapshot.
 	ReqFollowState = 31020
 )
@@ -391,6 +395,9 @@ var requestCodeNames = map[int]string{
 	ReqReadCommitLog:                        "SKYLARK_READ_COMMIT_LOG",
 	ReqSyncUsers:                            "SKYLARK_SYNC_USERS",
 	ReqListGroups:                           "SKYLARK_LIST_GROUPS",
+	ReqGetTopicUsage:                        "SKYLARK_GET_TOPIC_USAGE",
+	ReqListTopicUsage:                       "SKYLARK_LIST_TOPIC_USAGE",
+	ReqPreviewRetention:                     "SKYLARK_PREVIEW_RETENTION",
 	ReqInspectGroup:                         "SKYLARK_INSPECT_GROUP",
 	ReqListPending:                          "SKYLARK_LIST_PENDING",
 	ReqGetAuditLog:                          "SKYLARK_GET_AUDIT_LOG",

@@ -70,6 +70,13 @@ type OwnConfig struct {
 	// in each stage; 0 switches the trace off.
 	SlowRequestMillis int64 `prop:"slowRequestMillis" def:"500" is:"0.. live" unit:"ms"`
 
+	// Retention of the log, beside fileReservedTime.
+
+	// CommitLogMaxBytes: length of the log above which its oldest files are deleted, read or not; 0 means no limit.
+	CommitLogMaxBytes int64 `prop:"commitLogMaxBytes" is:"0..1125899906842624 live" unit:"bytes"`
+	// DeleteAtAnyHour: delete each log file when it expires, instead of a day's files in the hours of deleteWhen.
+	DeleteAtAnyHour bool `prop:"deleteAtAnyHour" is:"live"`
+
 	// The scrubber, which checks the log and the queues in the background.
 
 	// ScrubBytesPerSecond: how fast the scrubber reads; 0 turns it off.

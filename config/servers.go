@@ -133,6 +133,10 @@ func checkBroker(sn snapshot, rep *report) {
 	if _, err := Hours(store.DeleteWhen); err != nil {
 		rep.add("deleteWhen", store.DeleteWhen, err.Error())
 	}
+	if n, least := pick[OwnConfig](sn).CommitLogMaxBytes, 2*int64(store.MappedFileSizeCommitLog); n > 0 && n < least {
+		rep.add("commitLogMaxBytes", strconv.FormatInt(n, 10), fmt.Sprintf("want 0 for no limit, or at least %d bytes, "+
+			"which is twice mappedFileSizeCommitLog", least))
+	}
 	if store.HaMasterAddress != "" {
 		if err := CheckAddr(store.HaMasterAddress); err != nil {
 			rep.add("haMasterAddress", store.HaMasterAddress, err.Error())

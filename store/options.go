@@ -119,6 +119,13 @@ type Options struct {
 	DestroyMappedFileForcibly    time.Duration // 120 s; without effect: a file is unlinked at once, unmapped by its last reader
 	DeleteFileBatchMax           int           // 10
 
+	// DeleteAtAnyHour deletes each log file when it expires, whatever DeleteWhen says.
+	DeleteAtAnyHour bool
+	// LogMaxBytes, if above 0, deletes the oldest files of a longer log, except those that are still needed.
+	LogMaxBytes int64
+	// Replicated, if not nil, returns the end of what the slaves have. LogMaxBytes deletes nothing behind it.
+	Replicated func() PhyOffset
+
 	OSPageCacheBusyTimeout time.Duration // 1 s: the put lock held longer refuses further puts
 	// PopulateAheadBytes are faulted in ahead of the write position by a helper, so that the writer meets no fault.
 	PopulateAheadBytes int64 // 16 MiB

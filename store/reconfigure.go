@@ -51,6 +51,8 @@ func (o *Options) tuning() base.Tuning {
 		FlushLeastPagesWhenWarmMapedFile: o.FlushLeastPagesWhenWarmMapedFile,
 
 		DeleteWhen:                   o.DeleteWhen,
+		DeleteAtAnyHour:              o.DeleteAtAnyHour,
+		LogMaxBytes:                  o.LogMaxBytes,
 		FileReservedTime:             o.FileReservedTime,
 		DiskMaxUsedSpaceRatio:        o.DiskMaxUsedSpaceRatio,
 		DiskSpaceCleanForciblyRatio:  o.DiskSpaceCleanForciblyRatio,

@@ -51,6 +51,7 @@ func (s *MessageStore) RuntimeInfo() map[string]string {
 	for _, dir := range s.o.LogDirs() {
 		info["commitLogDiskRatio_"+dir] = strconv.FormatFloat(s.clean.DiskRatio(dir), 'g', -1, 64)
 	}
+	s.clean.RuntimeInfo(info)
 	for _, a := range s.archives.all {
 		a.RuntimeInfo(info)
 	}

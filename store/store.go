@@ -17,6 +17,7 @@ import (
 	"skylark/store/internal/queuetable"
 	"skylark/store/internal/recovery"
 	"skylark/store/internal/retention"
+	"skylark/store/internal/usage"
 )
 
 // Aborted tells that the last run on a directory did not end by Close, or has not ended.
@@ -44,6 +45,7 @@ type MessageStore struct {
 	flushQueues     *flushConsumeQueueService
 	writeCheckpoint *checkpoint.Service
 	clean           *retention.Service
+	usage           *usage.Counter
 	readAhead       *mapped.ReadAheadService
 	repairs         *recovery.Repairer
 	scrub           *recovery.Scrubber
@@ -104,14 +106,14 @@ func lockStore(o Options) (*MessageStore, error) {
 	if err != nil {
 		return nil, errors.Join(err, s.lock.Close())
 	}
-	s.wire(o.Listener.Arrived)
+	s.wire(o.Listener.Arrived, o.Replicated)
 	s.wireArchives(&o)
 	s.SetReadAhead(!o.DataReadAheadDisable)
 	return s, nil
 }
 
 // wire makes the parts and tells them of each other.
-func (s *MessageStore) wire(arrived func([]Arrival)) {
+func (s *MessageStore) wire(arrived func([]Arrival), replicated func() PhyOffset) {
 	o := s.o
 	s.abort = checkpoint.NewAbortFile(s.fs, o.RootDir)
 	s.checkpoint = checkpoint.NewStore(s.fs, o.RootDir)
@@ -132,7 +134,18 @@ func (s *MessageStore) wire(arrived func([]Arrival)) {
 	s.writeCheckpoint = checkpoint.NewService(s.checkpoint, o, s.logFailed)
 	s.clean = retention.New(o, s.cl.Files, &s.flags, retention.Hooks{QueueDir: s.backend.Dir(),
 		Flush: s.commitAndFlush, Deleting: s.flushQueues.cover, Expired: s.expireEntries, Archive: s.secureArchives,
-		Tick: func() { s.stats.sample(o.Clock.Now()) }})
+		End: func() int64 { return int64(s.cl.MaxOffset()) }, StoreTime: s.cl.StoreTime,
+		Replicated: func() int64 {
+			if replicated == nil {
+				return int64(s.reput.where())
+			}
+			return int64(min(s.reput.where(), replicated()))
+		},
+		Tick: func() {
+			s.stats.sample(o.Clock.Now())
+			s.usage.KeepUp()
+		}})
+	s.usage = usage.New(o, s.cl, s.reput.where)
 	s.repairs = recovery.NewRepairer(o, s.cl, s.queues, &s.flags, s.reput.where)
 	s.scrub = recovery.NewScrubber(s.repairs, s.index)
 	s.readAhead = mapped.NewReadAheadService()
@@ -169,6 +182,7 @@ func (s *MessageStore) Start() error {
 	for _, a := range s.archives.all {
 		a.Start()
 	}
+	s.usage.Start()
 	s.clean.Start()
 	s.scrub.Start()
 	s.flags.Clear(base.FlagClosed)
@@ -202,6 +216,7 @@ func (s *MessageStore) stop() error {
 		a.Close()
 	}
 	s.clean.Close()
+	s.usage.Close()
 	s.readAhead.Close()
 	err := s.stopCopying()
 	s.cl.Close()

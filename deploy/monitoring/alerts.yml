@@ -51,6 +51,15 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "The disk of {{ $labels.instance }} is over 80 % full. By default, messages are deleted early from 85 %."}
+      - alert: SkylarkUnreadExpiring
+        expr: max by (cluster, consumer_group, topic) (skylark_unread_expiring) > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.consumer_group }} will soon lose unread messages of {{ $labels.topic }}. skylark admin group diagnose says when and why."}
+      - alert: SkylarkLogOverLimit
+        expr: skylark_commitlog_over_limit_bytes > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The log of {{ $labels.instance }} cannot shrink to commitLogMaxBytes. It is held by: {{ $labels.held_by }}."}
       - alert: SkylarkDamage
         expr: increase(skylark_damaged_records_total[1h]) + increase(skylark_rebuilt_queue_entries_total[1h]) > 0
         labels: {severity: critical}

@@ -19,6 +19,7 @@ var storeParts = map[string]string{
 	"checkpoint": "base",
 	"retention":  "base mapped",
 	"commitlog":  "base mapped record checkpoint",
+	"usage":      "base record commitlog",
 	"index":      "base mapped record checkpoint commitlog",
 	"queue":      "base mapped record checkpoint commitlog",
 	"queuefile":  "base mapped queue",

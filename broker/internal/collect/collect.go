@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"skylark/broker/conn"
 	"skylark/broker/group"
@@ -48,6 +49,7 @@ type Options struct {
 		RuntimeInfo() map[string]string
 		Unacked(group string, from codec.QueueOffset) map[pop.GroupQueue]pop.Unacked
 		EachQueue(group string, open map[pop.GroupQueue]pop.Unacked, visit func(insight.Queue))
+		Expiries() func(insight.Queue) insight.Expiry
 	}
 	Cluster   interface{ Slaves() []ha.SlaveStatus }
 	Registrar interface {
@@ -71,6 +73,7 @@ type Store interface {
 	MinOffset(topic string, queueID int32) store.QueueOffset
 	MaxOffset(topic string, queueID int32) store.QueueOffset
 	EarliestMessageTime() int64
+	TopicBytes(patience time.Duration, f func(log, archived map[string]int64)) (uncounted int64)
 	StoreTimeAfter(p store.PhyOffset) int64
 	StoreTimeOf(topic string, queueID int32, q store.QueueOffset) int64
 }
@@ -102,7 +105,7 @@ func Broker(s *metrics.Scrape, o Options) metrics.Node {
 	when(b.EnableConnectionMetrics, c.connections)
 	when(b.EnableLagAndDlqMetrics, c.lag, c.deadLetters)
 	when(b.EnableTransactionMetrics, c.transactions)
-	when(b.EnableMessageStoreMetrics, c.storage, c.timer)
+	when(b.EnableMessageStoreMetrics, c.storage, c.diskUse, c.timer)
 	when(b.EnablePopMetrics, c.pops)
 	c.replication()
 	c.damage()

@@ -16,6 +16,7 @@ type backlog struct {
 	lag, ready            int64
 	lagMillis, waitMillis int64
 	queues                []queueLag // those that are behind
+	expiry                insight.Expiry
 }
 
 type queueLag struct {
@@ -25,7 +26,7 @@ type queueLag struct {
 
 // backlogs returns the largest first, so that the limit of series hides the groups that matter least.
 func (c *collector) backlogs() (all []backlog) {
-	open := c.Manage.Unacked("", 0)
+	open, expiry := c.Manage.Unacked("", 0), c.Manage.Expiries()
 	for _, g := range c.Groups.All() {
 		c.Manage.EachQueue(g.Name, open, func(q insight.Queue) {
 			if q.ID == 0 {
@@ -40,6 +41,7 @@ func (c *collector) backlogs() (all []backlog) {
 			}
 			b.lag, b.ready = b.lag+q.Lag, b.ready+ready
 			b.lagMillis, b.waitMillis = max(b.lagMillis, q.LagMillis), max(b.waitMillis, waited)
+			b.expiry = b.expiry.Earlier(expiry(q))
 			b.queues = append(b.queues, queueLag{q.ID, q.Lag, q.LagMillis})
 		})
 	}
@@ -66,7 +68,8 @@ func (c *collector) lag() {
 	byQueue := []string{"topic", "consumer_group", "queue_id"}
 	queueLag := c.Gauge("skylark_queue_lag_messages", "Lag in a queue, if it has any.", byQueue...)
 	queueAge := c.Gauge("skylark_queue_lag_seconds", "Age of a queue's oldest unfinished message.", byQueue...)
-	for _, b := range c.backlogs() {
+	all := c.backlogs()
+	for _, b := range all {
 		v := c.groupValues(b.topic, b.group)
 		lag.Add(b.lag, v[:]...)
 		age.Max(float64(b.lagMillis), v[:]...)
@@ -79,4 +82,5 @@ func (c *collector) lag() {
 			queueAge.Max(float64(q.millis)/1000, b.topic, b.group, id)
 		}
 	}
+	c.expiries(all)
 }

@@ -19,6 +19,10 @@ func (progress) RuntimeInfo() map[string]string { return nil }
 
 func (progress) Unacked(string, codec.QueueOffset) map[pop.GroupQueue]pop.Unacked { return nil }
 
+func (progress) Expiries() func(insight.Queue) insight.Expiry {
+	return func(q insight.Queue) insight.Expiry { return q.Expiry }
+}
+
 func (p progress) EachQueue(group string, _ map[pop.GroupQueue]pop.Unacked, visit func(insight.Queue)) {
 	for _, q := range p[group] {
 		visit(q)

@@ -128,9 +128,10 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 		u := configured.ReceiveLimit.Usage()
 		g.Config, g.Limit, g.Held, g.Waiting = &configured.Config, u.PerSecond, u.Held, u.Waiting
 	}
+	expiry := svc.Expiries()
 	svc.EachQueue(h.Group, svc.Unacked(h.Group, h.From), func(q insight.Queue) {
 		last := svc.o.Offsets.LastPull(h.Group, q.Topic, q.ID)
-		q.Owner = clientIDs[last.Conn]
+		q.Owner, q.Expiry = clientIDs[last.Conn], expiry(q)
 		if holder := svc.o.Locks.Owner(h.Group, svc.o.Self.Queue(q.Topic, q.ID)); holder != "" {
 			q.Owner, q.Ordered = holder, true
 		}

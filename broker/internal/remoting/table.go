@@ -172,6 +172,11 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetBrokerRuntimeInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(stats.runtimeInfo))
 	t.Add(codec.ReqGetAllConsumerOffset, p.admin, reqtable.Cluster, reqtable.Get, noArgs(polled(o, stats.allOffsets)))
 
+	disk := &diskUseProcessor{o.Manage}
+	t.Add(codec.ReqGetTopicUsage, p.admin, reqtable.Topic, reqtable.Get, withHeader(disk.topic))
+	t.Add(codec.ReqListTopicUsage, p.admin, reqtable.Topic, reqtable.List, noArgs(disk.topics))
+	t.Add(codec.ReqPreviewRetention, p.admin, reqtable.Cluster, reqtable.Get, withHeader(disk.preview))
+
 	tools := &insightProcessor{o.Manage, o.Access.Audit, o.Durable}
 	t.Add(codec.ReqListGroups, p.admin, reqtable.Group, reqtable.List, noArgs(tools.groups))
 	t.Add(codec.ReqInspectGroup, p.admin, reqtable.Group, reqtable.Get, withHeader(tools.group))

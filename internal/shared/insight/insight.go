@@ -63,6 +63,8 @@ type Queue struct {
 	Popped  bool   `json:"popped,omitempty"`
 	// FirstUnacked is the first popped message that is neither acknowledged nor returned.
 	FirstUnacked *codec.QueueOffset `json:"firstUnacked,omitempty"`
+	// Expiry is only in the response to SKYLARK_INSPECT_GROUP.
+	Expiry Expiry `json:"expiry"`
 }
 
 // The kinds of pending message.

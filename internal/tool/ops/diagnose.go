@@ -24,6 +24,7 @@ const (
 	SlowConsumers        Cause = "slow-consumers"
 	CatchingUp           Cause = "catching-up"
 	Broadcasts           Cause = "broadcasts"
+	UnreadExpiring       Cause = "unread-expiring"
 	Healthy              Cause = "healthy"
 )
 
@@ -32,6 +33,8 @@ var explanations = map[Cause]struct{ summary, advice string }{
 	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed."},
 	UnequalSubscriptions: {"The members subscribe differently",
 		"Give all members the same topics and filters, or use separate groups. Until then messages are skipped or left."},
+	UnreadExpiring: {"Unread messages will soon be deleted",
+		"Let the group catch up, or keep messages longer."},
 	UnownedQueue: {"A queue has no owner",
 		"Look for a frozen member, two members with one client id, or different allocation strategies."},
 	RateLimited: {"A rate limit holds the group back", "Raise or remove the group attribute max.receive.rate."},
@@ -103,7 +106,9 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 			return nil, err
 		}
 	}
-	return diagnose(before, after, window, max(after.sentBack, s.recentRetries(ctx, after))), nil
+	d := diagnose(before, after, window, max(after.sentBack, s.recentRetries(ctx, after)))
+	d.addExpiry(after)
+	return d, nil
 }
 
 // recentRetries counts what has reached the group's retry topics in the last minute.

@@ -112,7 +112,7 @@ func (s *Session) topicsToSearch(ctx context.Context, named string) (topics []st
 		}
 		return []string{named}, err
 	}
-	page, err := s.ListTopics(ctx, &NameListArgs{})
+	page, _, err := s.listTopics(ctx, &NameListArgs{})
 	if page.Total > maxSearchedTopics {
 		return nil, Invalidf("name the topic: %d are too many to search", page.Total)
 	}

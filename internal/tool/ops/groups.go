@@ -181,6 +181,8 @@ type Group struct {
 	Members       []Member       `json:"members"`
 	Queues        []Progress     `json:"queues"`
 
+	expiring    []Progress // the queues whose unread messages go soon
+	expiry      insight.Expiry
 	sentBack    int64
 	ownersKnown bool
 	limits      map[string]rate.Usage // by broker
@@ -206,6 +208,9 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 		for _, q := range r.Value.Queues {
 			g.Queues = append(g.Queues, Progress{q.Topic, r.Broker.Name, q.ID, q.Committed, q.End, q.Lag,
 				q.Lag - int64(q.End-q.Delivered), seconds(q.LagMillis), q.Owner, q.Ordered, q.Popped})
+			if q.Expiry.Soon {
+				g.expiring, g.expiry = append(g.expiring, g.Queues[len(g.Queues)-1]), g.expiry.Earlier(q.Expiry)
+			}
 		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(subscriptions)) {

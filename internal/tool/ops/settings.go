@@ -83,7 +83,7 @@ type SettingArgs struct {
 	Value *string `json:"value" arg:"VALUE"`
 }
 
-// SetSetting changes a key at the selected masters and slaves.
+// SetSetting changes a key at the selected masters and slaves. A shorter retention needs confirmation.
 func (s *Session) SetSetting(ctx context.Context, a *SettingArgs) (*Plan, error) {
 	answers, err := Gather(ctx, s, s.Brokers, func(b Broker) (map[string]string, error) { return s.BrokerSettings(ctx, b) })
 	if err = cmp.Or(err, s.requireComplete()); err != nil {
@@ -93,8 +93,20 @@ func (s *Session) SetSetting(ctx context.Context, a *SettingArgs) (*Plan, error)
 	for _, r := range answers {
 		if _, listed := r.Value[a.Key]; !listed && !known { // Java would accept and ignore it
 			return nil, unknownName("setting", a.Key, slices.Collect(maps.Keys(r.Value)))
+		} else if !listed && (a.Key == keyLogBytes || a.Key == keyAnyHour) {
+			return nil, Invalidf("%s does not know %s; select the other brokers", r.Broker, a.Key)
 		}
 	}
-	req := SettingRequest(codec.ReqUpdateBrokerConfig, a.Key, *a.Value)
-	return s.planRequests(ctx, s.Brokers, "set "+a.Key+"="+*a.Value, req)
+	if len(answers) == 0 {
+		return nil, errNoBroker
+	}
+	p, req := &Plan{}, SettingRequest(codec.ReqUpdateBrokerConfig, a.Key, *a.Value)
+	for _, r := range answers {
+		action := "set " + a.Key + "=" + *a.Value
+		if limits, shorter := shortensLog(r.Value, a.Key, *a.Value); shorter {
+			p.Destructive, action = true, action+": "+s.previewLogLimits(ctx, r.Broker, &limits)
+		}
+		p.addRequest(s, r.Broker, action, req)
+	}
+	return p, nil
 }

@@ -31,6 +31,7 @@ type TopicSummary struct {
 	Queues  int32    `json:"queues"`
 	Perm    string   `json:"perm"`
 	Brokers []string `json:"brokers"`
+	DiskUse
 }
 
 type topicTable = map[string]*body.TopicConfig
@@ -52,6 +53,13 @@ func isUserTopic(b Broker, name string) bool {
 
 // ListTopics lists topics by name.
 func (s *Session) ListTopics(ctx context.Context, a *NameListArgs) (*Page[*TopicSummary], error) {
+	page, brokers, err := s.listTopics(ctx, a)
+	s.listDiskUse(ctx, brokers, page.Items)
+	return page, err
+}
+
+// listTopics leaves out the disk use, and returns the brokers that have answered.
+func (s *Session) listTopics(ctx context.Context, a *NameListArgs) (*Page[*TopicSummary], []Broker, error) {
 	tables, err := Gather(ctx, s, s.Readers, func(b Broker) (topicTable, error) { return s.topicTable(ctx, b) })
 	byName := map[string]*TopicSummary{}
 	for _, r := range tables {
@@ -68,12 +76,12 @@ func (s *Session) ListTopics(ctx context.Context, a *NameListArgs) (*Page[*Topic
 		}
 	}
 	byText := func(a, b *TopicSummary) int { return cmp.Compare(a.Name, b.Name) }
-	return pageOf(a.ListArgs, slices.SortedFunc(maps.Values(byName), byText)), err
+	return pageOf(a.ListArgs, slices.SortedFunc(maps.Values(byName), byText)), answerers(tables), err
 }
 
 // TopicNames returns the names that the user may list. It ignores errors, since it serves hints and completion.
 func (s *Session) TopicNames(ctx context.Context, system bool) (names []string) {
-	page, _ := s.ListTopics(ctx, &NameListArgs{System: system})
+	page, _, _ := s.listTopics(ctx, &NameListArgs{System: system})
 	for _, t := range page.Items {
 		names = append(names, t.Name)
 	}
@@ -174,12 +182,13 @@ func (s *Session) GroupsOf(ctx context.Context, pick Selector, topic string) ([]
 
 // Topic is everything about one topic.
 type Topic struct {
-	Name     string      `json:"name"`
-	Messages int64       `json:"messages"`
-	InRate   float64     `json:"inRate"`
-	Groups   []string    `json:"groups"`
-	Configs  []TopicSpec `json:"configs"`
-	Queues   []Queue     `json:"queues"`
+	Name     string `json:"name"`
+	Messages int64  `json:"messages"`
+	DiskUse
+	InRate  float64     `json:"inRate"`
+	Groups  []string    `json:"groups"`
+	Configs []TopicSpec `json:"configs"`
+	Queues  []Queue     `json:"queues"`
 }
 
 // GetTopic describes a topic.
@@ -200,6 +209,8 @@ func (s *Session) GetTopic(ctx context.Context, a *TopicArgs) (*Topic, error) {
 	for _, q := range t.Queues {
 		t.Messages += int64(q.MaxOffset - q.MinOffset)
 	}
+	req := Request(codec.ReqGetTopicUsage, &codec.TopicRequestHeader{Topic: a.Topic})
+	s.addDiskUse(ctx, answerers(configs), req, map[string]*DiskUse{a.Topic: &t.DiskUse})
 	t.Groups, err = s.GroupsOf(ctx, s.Readers, a.Topic)
 	return t, err
 }

@@ -96,6 +96,8 @@ type Tuning struct {
 	FlushLeastPagesWhenWarmMapedFile int
 
 	DeleteWhen                   string
+	DeleteAtAnyHour              bool
+	LogMaxBytes                  int64
 	FileReservedTime             time.Duration
 	DiskMaxUsedSpaceRatio        int
 	DiskSpaceCleanForciblyRatio  int

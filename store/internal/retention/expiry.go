@@ -3,6 +3,7 @@ package retention
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"skylark/codec"
 	"skylark/internal/clock"
@@ -15,7 +16,7 @@ type retention struct {
 	lost    atomic.Int64
 
 	mu       sync.Mutex             // for what follows
-	held     string                 // the file that was last reported as kept
+	held     hold                   // the file that was last reported as kept
 	skew     int64                  // wall less steady time in ms, at the last round
 	finished map[int64]finishedFile // by the first offset of the file
 }
@@ -44,18 +45,21 @@ func (c *Service) noteFinished() {
 	c.finished, c.skew = finished, skew
 }
 
-// expired reports whether a file is older than FileReservedTime. Steps of the wall clock since it was finished do not count.
-func (c *Service) expired(mf *mapped.File) bool {
+// age is the time since the last write to a finished file, or else 0. Steps of the wall clock since then do not count.
+func (c *Service) age(mf *mapped.File) time.Duration {
 	info, err := c.o.FS.Stat(mf.Path)
 	if err != nil {
 		c.o.Log.Error("age of a file unknown", "file", mf.Path, "err", err)
-		return false
+		return 0
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f, ok := c.finished[mf.FileFrom]
+	if !ok {
+		return 0
+	}
 	written := min(info.ModTime().UnixMilli()-f.skew, f.steady)
-	return ok && clock.Steady(c.o.Clock)-written >= c.o.Live().FileReservedTime.Milliseconds()
+	return time.Duration(min(clock.Steady(c.o.Clock)-written, Never.Milliseconds())) * time.Millisecond
 }
 
 // waitingIn counts the messages that need a file. If there are none, the copies that replaced them are durable.
@@ -72,16 +76,6 @@ func (c *Service) waitingIn(mf *mapped.File, all bool) (int, error) {
 		return 0, err
 	}
 	return (*waiting)(end, all) // a message may have been popped during the flush
-}
-
-// reportHeld says once for each file that it is kept.
-func (c *Service) reportHeld(mf *mapped.File, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.held != mf.Path {
-		c.held = mf.Path
-		c.o.Log.Info("expired commit log file is kept for messages that still wait", "file", mf.Path, "err", err)
-	}
 }
 
 // reportLost counts the messages that waited in a deleted file. With an error there may have been more.

@@ -42,6 +42,9 @@ func limitsOf(o *base.Settings) diskLimits {
 // and never the last one; then the files of queues and index that point before the log. A file in which messages
 // still wait goes only regardless of age (SetRetention).
 //
+// DeleteAtAnyHour makes every hour one of DeleteWhen. While the log is longer than LogMaxBytes its oldest files go at any
+// hour and age, but never one that is still needed or that is not replicated.
+//
 // A file that is being read is unlinked at once, so the space is free when its last reader lets go; Java waits for
 // DestroyMappedFileForcibly and then unmaps under the reader.
 type Service struct {
@@ -69,6 +72,10 @@ type Hooks struct {
 	Deleting func(end int64)            // is called before a log file is deleted
 	Expired  func(stop <-chan struct{}) // is called after log files were deleted
 	Tick     func()                     // is called before each round
+
+	End        func() int64        // of the log
+	Replicated func() int64        // the end of what is confirmed, dispatched and copied by the slaves
+	StoreTime  func(p int64) int64 // of the record at p in ms, or -1
 }
 
 func New(o *base.Settings, files *mapped.FileQueue, flags *base.Flags, hooks Hooks) *Service {
@@ -149,10 +156,9 @@ func (c *Service) Round() {
 	if manual {
 		c.manualRounds.Add(-1)
 	}
-	if !byDisk && !manual && !hourMatches(c.o.Live().DeleteWhen, time.UnixMilli(c.o.Clock.Millis())) {
-		return
-	}
-	if n := c.deleteLogFiles(atOnce && c.o.Live().CleanFileForciblyEnable); n > 0 {
+	live := c.o.Live()
+	byAge := byDisk || manual || live.DeleteAtAnyHour || hourMatches(live.DeleteWhen, time.UnixMilli(c.o.Clock.Millis()))
+	if n := c.deleteLogFiles(byAge, atOnce && live.CleanFileForciblyEnable); n > 0 {
 		c.hooks.Expired(c.stop)
 	}
 }
@@ -201,25 +207,34 @@ func hourMatches(list string, now time.Time) bool {
 	return false
 }
 
-// deleteLogFiles deletes the oldest log files that have expired, or any with regardlessOfAge. It pauses between two of
-// them: freeing a GiB keeps a file system's journal busy.
-func (c *Service) deleteLogFiles(regardlessOfAge bool) (n int) {
+// deleteLogFiles deletes the oldest log files that exceed LogMaxBytes, with byAge also those that have expired, and any with
+// regardlessOfAge. It pauses between two of them: freeing a GiB keeps a file system's journal busy.
+func (c *Service) deleteLogFiles(byAge, regardlessOfAge bool) (n int) {
+	replicated := c.hooks.Replicated() // in each round, so that a slave is known before it leaves
 	for n < c.o.Live().DeleteFileBatchMax {
 		if n > 0 && !base.Sleep(c.o.Clock, c.o.Live().DeleteCommitLogFilesInterval, nil, c.stop) {
 			return n
 		}
 		files := c.files.List()
-		if len(files) < 2 || !regardlessOfAge && !c.expired(files[0]) {
+		if len(files) < 2 {
+			return n
+		}
+		bySize := !regardlessOfAge && !(byAge && c.age(files[0]) >= c.o.Live().FileReservedTime)
+		if bySize && c.excess(files[0], c.o.Live().LogMaxBytes) == 0 {
+			return n
+		}
+		if bySize && replicated < files[0].FileFrom+files[0].Size {
+			c.reportHeld(files[0], "replication", nil)
 			return n
 		}
 		if err := c.hooks.Archive(files[0].FileFrom + files[0].Size); err != nil {
-			c.reportHeld(files[0], err)
+			c.reportHeld(files[0], "archive", err)
 			return n
 		}
 		c.hooks.Deleting(files[0].FileFrom + files[0].Size)
 		waiting, unknown := c.waitingIn(files[0], regardlessOfAge)
 		if (waiting > 0 || unknown != nil) && !(regardlessOfAge && c.stillFull()) {
-			c.reportHeld(files[0], unknown)
+			c.reportHeld(files[0], "waiting", unknown)
 			return n
 		}
 		deleted, err := c.files.DeleteLeading(1, func(mf *mapped.File) bool { return mf == files[0] })
@@ -231,7 +246,7 @@ func (c *Service) deleteLogFiles(regardlessOfAge bool) (n int) {
 		}
 		n++
 		c.reportLost(files[0], waiting, unknown)
-		c.o.Log.Info("commit log file deleted", "file", deleted[0], "regardlessOfAge", regardlessOfAge)
+		c.o.Log.Info("commit log file deleted", "file", deleted[0], "regardlessOfAge", regardlessOfAge, "bySize", bySize)
 		c.o.FileDeleted(deleted[0])
 	}
 	return n

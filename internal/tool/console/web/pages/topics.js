@@ -3,7 +3,7 @@ import {call} from '../api.js';
 import {chart, sampled} from '../chart.js';
 import {badge, button, card, go, groupLink, h, heading, link, linkButton, live, toast, topicLink} from '../dom.js';
 import {changed, changeDialog, splitList} from '../form.js';
-import {count, rate, time} from '../format.js';
+import {bytes, count, rate, time} from '../format.js';
 import {t} from '../i18n.js';
 import {pagedTable, searchList, table} from '../table.js';
 import {download, sendButton} from './messages.js';
@@ -49,6 +49,7 @@ export const topicsPage = params => [
   searchList({path: 'topic/list', params, systemLabel: t('System and retry topics'), empty: t('No topic yet.'), columns: [
     [t('Name'), topic => topicLink(topic.name)], [t('Message type'), topic => topic.type],
     [t('Queues'), topic => count(topic.queues), 'number'], [t('Permission'), permission],
+    [t('Disk use'), topic => 'logBytes' in topic ? bytes(topic.logBytes + topic.archiveBytes) : '', 'number'],
     [t('Brokers'), topic => topic.brokers.join(', ')], ['', topic => link(t('Messages'), 'messages', {topic: topic.name}), 'number'],
   ]}),
 ];
@@ -67,7 +68,9 @@ export function topicPage({topic}) {
       linkButton(t('Live tail'), 'tail', {topic}), sendButton(topic)),
     live(() => call('topic/get', {topic}).then(sampled), data => [
       h('div.tiles', chart(`stored ${topic}`, t('Stored messages'), data.messages, count),
-        chart(`in ${topic}`, t('Messages in'), data.inRate, rate)),
+        chart(`in ${topic}`, t('Messages in'), data.inRate, rate),
+        'logBytes' in data && chart(`log ${topic}`, t('In the log'), data.logBytes, bytes),
+        data.archiveBytes > 0 && chart(`archive ${topic}`, t('In archives'), data.archiveBytes, bytes)),
       card(t('Settings'), table([
         [t('Broker'), c => c.brokers], [t('Queues'), c => c.queues, 'number'], [t('Message type'), c => c.type],
         [t('Permission'), permission], [t('Attributes'), c => Object.entries(c.attributes ?? {}).map(e => e.join('=')).join(', ')],

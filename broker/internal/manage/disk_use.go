@@ -1,0 +1,90 @@
+package manage
+
+import (
+	"sync"
+	"time"
+
+	"skylark/broker/internal/refusal"
+	"skylark/broker/pop"
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+	"skylark/internal/shared/storeconf"
+)
+
+const (
+	// usagePatience is how long a request waits for the store to count its log.
+	usagePatience = time.Second
+	// expiryWarning is the earliest warning of a loss. A message must also have had half of its time, or else every group
+	// would be warned where the retention is short.
+	expiryWarning = 12 * time.Hour
+)
+
+// TopicUsage returns the disk use of topics.
+func (svc *Service) TopicUsage(names []string) (*insight.Usage, error) {
+	if len(names) > insight.MaxUsageTopics {
+		return nil, refusal.Newf(codec.RespInvalidParameter, "want at most %d topics", insight.MaxUsageTopics)
+	}
+	u := &insight.Usage{Topics: map[string]insight.TopicBytes{}}
+	u.UncountedBytes = svc.o.Store.TopicBytes(usagePatience, func(log, archived map[string]int64) {
+		for _, name := range names {
+			if log[name]+archived[name] > 0 {
+				u.Topics[name] = insight.TopicBytes{LogBytes: log[name], ArchiveBytes: archived[name]}
+			}
+		}
+	})
+	return u, nil
+}
+
+// Expiries returns a function that forecasts when a group begins to lose messages in one of the queues of EachQueue.
+func (svc *Service) Expiries() func(insight.Queue) insight.Expiry {
+	forecast := sync.OnceValue(svc.o.Store.ForecastDeletion)
+	return func(q insight.Queue) insight.Expiry {
+		if q.Lag == 0 {
+			return insight.Expiry{}
+		}
+		age := time.Duration(q.LagMillis) * time.Millisecond
+		left, cause := forecast()(q.Topic, q.ID, q.Committed, age)
+		if t := svc.o.Topics.Get(q.Topic); t != nil && t.ReserveHours() > 0 {
+			if own := max(storeconf.Hours(t.ReserveHours())-age, 0); own <= left {
+				left, cause = own, "reserve.time"
+			}
+		}
+		if cause == "" {
+			return insight.Expiry{}
+		}
+		return insight.Expiry{Millis: left.Milliseconds(), Cause: cause, Soon: left <= min(age, expiryWarning)}
+	}
+}
+
+// PreviewRetention counts the unread messages that other limits of the log would delete. It may wait for the disk.
+func (svc *Service) PreviewRetention(h *insight.RetentionHeader) (*insight.RetentionPreview, error) {
+	if h.Hours < 1 || h.MaxBytes < 0 {
+		return nil, refusal.Newf(codec.RespInvalidParameter, "hours is %d and maxBytes %d, want at least 1 and 0", h.Hours,
+			h.MaxBytes)
+	}
+	bytes, lost := svc.o.Store.PreviewRetention(storeconf.Hours(h.Hours), h.MaxBytes)
+	p := &insight.RetentionPreview{Bytes: bytes}
+	if bytes == 0 {
+		return p, nil
+	}
+	byQueue, worst := map[pop.GroupQueue]int64{}, int64(0)
+	for _, g := range svc.o.Groups.All() {
+		var sum int64
+		svc.EachQueue(g.Name, nil, func(q insight.Queue) {
+			if q.Lag > 0 {
+				k, n := pop.GroupQueue{Topic: q.Topic, QueueID: q.ID}, lost(q.Topic, q.ID, q.Committed)
+				byQueue[k], sum = max(byQueue[k], n), sum+n
+			}
+		})
+		if sum > 0 {
+			p.Groups++
+		}
+		if sum > worst {
+			p.Worst, worst = g.Name, sum
+		}
+	}
+	for _, n := range byQueue {
+		p.Unread += n
+	}
+	return p, nil
+}
