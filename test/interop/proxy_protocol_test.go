@@ -70,7 +70,8 @@ func TestProxyProtocol(t *testing.T) {
 		rig.Missing(t, "haproxy is not installed")
 	}
 	w, front, metrics := newWork(t), unusedPort(t), rig.Local(unusedPort(t))
-	w.settings = liteProperties + fmt.Sprintf("%s\nadvertiseAddr=%s\nhttpListenAddr=%s\n", trustLoopback, rig.Local(front), metrics)
+	w.settings = liteProperties + fmt.Sprintf("%s\nadvertiseAddr=%s\nhttpListenAddr=%s\n", trustLoopback, rig.Local(front),
+		metrics)
 	sys := startSystem(t, w)
 	sendProxy(t, front, rig.Local(int(netip.MustParseAddrPort(sys.namesrv).Port())+brokerAbove), proxyV2)
 	behind := func(target, version string) string { return sendProxy(t, unusedPort(t), target, version) }
@@ -87,7 +88,8 @@ func TestProxyProtocol(t *testing.T) {
 			runClient(t, w, sys, c, w.build(t, c), "send-sync|push-clustering").report(t, c.name, tally{})
 		}
 	}
-	for mode, addr := range map[string]string{"local": behind(sys.grpc, proxyV2), "cluster": behind(rig.Local(grpcPort), proxyV1)} {
+	endpoints := map[string]string{"local": behind(sys.grpc, proxyV2), "cluster": behind(rig.Local(grpcPort), proxyV1)}
+	for mode, addr := range endpoints {
 		prepareProxy(t, sys, mode)
 		runClient(t, w, sys, grpcClient, w.build(t, grpcClient), "simple.*", "ENDPOINT="+addr, "PREFIX="+mode).
 			report(t, grpcClient.name, tally{})
@@ -112,7 +114,8 @@ func TestProxyProtocol(t *testing.T) {
 	defer resp.Body.Close()
 	page, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
-	for result, count := range map[string]string{"accepted": "[1-9]", "local": "[1-9]", "invalid": "0", "untrusted": "0"} {
-		require.Regexp(t, `skylark_proxy_protocol_headers_total\{.*result="`+result+`".*\} `+count, string(page))
+	require.NotRegexp(t, `result="(invalid|untrusted|late)"`, string(page))
+	for _, result := range []string{"accepted", "local"} {
+		require.Regexp(t, `skylark_proxy_protocol_headers_total\{.*result="`+result+`".*\} [1-9]`, string(page))
 	}
 }

@@ -94,7 +94,9 @@ func (s *Source) collectProcess(n metrics.Node) {
 	n.Counter("skylark_buffer_evictions_total", "Connections closed to keep the budget.").Add(budget.Process.Evictions())
 	headers := n.Counter("skylark_proxy_protocol_headers_total", "PROXY protocol headers on all ports.", "result")
 	for result, count := range proxyproto.Counts {
-		headers.Add(count, result)
+		if count > 0 {
+			headers.Add(count, result)
+		}
 	}
 	r := goruntime.Read()
 	n.Gauge("skylark_memory_bytes", "Memory of the Go runtime, without mapped files.").Add(int64(r.HeldBytes))
