@@ -65,8 +65,8 @@ func answerers[T any](answers []Answer[T]) (brokers []Broker) {
 // The keys that can shorten the retention of the log.
 const keyLogHours, keyLogBytes, keyAnyHour = "fileReservedTime", "commitLogMaxBytes", "deleteAtAnyHour"
 
-// shortensLog reports whether a new value has a broker with these settings delete sooner, and returns its new limits. A value
-// that is not valid does not, since the broker refuses it.
+// shortensLog reports whether a new value has a broker with these settings delete sooner, and returns its new limits.
+// A value that is not valid does not, since the broker refuses it.
 func shortensLog(settings map[string]string, key, value string) (h insight.RetentionHeader, shorter bool) {
 	h.Hours, _ = strconv.ParseInt(settings[keyLogHours], 10, 64)
 	h.MaxBytes, _ = strconv.ParseInt(settings[keyLogBytes], 10, 64)
