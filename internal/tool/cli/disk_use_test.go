@@ -23,7 +23,7 @@ func TestDiskUseAndShorterRetention(t *testing.T) {
 	require.NotContains(t, s.ok("group diagnose billing"), "unread-expiring")
 
 	s.expect(ExitUsage, "config set commitLogMaxBytes 131072", "drops 196608 bytes with 3 unread messages of group billing")
-	s.expect(ExitUsage, "config set fileReservedTime 1", "0 unread messages", "--yes")
+	s.ok("config set fileReservedTime 1", "0 unread messages")
 	s.expect(ExitUsage, "config set deleteAtAnyHour true", "--yes")
 	s.ok("config list -s commitLogMaxBytes", " 0$")
 	s.ok("config set commitLogMaxBytes 131072 -y")

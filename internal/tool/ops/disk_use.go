@@ -86,22 +86,22 @@ func shortensLog(settings map[string]string, key, value string) (h insight.Reten
 
 // previewLogLimits describes what a broker would delete. It does not fail, so that a broker which is too busy to count can
 // still be given room.
-func (s *Session) previewLogLimits(ctx context.Context, b Broker, h *insight.RetentionHeader) string {
+func (s *Session) previewLogLimits(ctx context.Context, b Broker, h *insight.RetentionHeader) (text string, unread bool) {
 	p, err := decodeInsight[insight.RetentionPreview](s.Call(ctx, b, Request(codec.ReqPreviewRetention, h)))
 	if err != nil {
 		if !isUnsupported(err) {
 			s.warnf("unread messages were not counted: %v", err)
 		}
-		return "may drop unread messages; the broker did not count them"
+		return "may drop unread messages; the broker did not count them", false
 	}
-	text := fmt.Sprintf("drops %d bytes with %d unread messages", p.Bytes, p.Unread)
+	text = fmt.Sprintf("drops %d bytes with %d unread messages", p.Bytes, p.Unread)
 	if p.Groups > 0 {
 		text += " of group " + p.Worst
 	}
 	if p.Groups > 1 {
 		text += fmt.Sprintf(" and %d more", p.Groups-1)
 	}
-	return text
+	return text, p.Unread > 0
 }
 
 // expiryLimits name the setting behind each cause of an insight.Expiry.

@@ -104,7 +104,9 @@ func (s *Session) SetSetting(ctx context.Context, a *SettingArgs) (*Plan, error)
 	for _, r := range answers {
 		action := "set " + a.Key + "=" + *a.Value
 		if limits, shorter := shortensLog(r.Value, a.Key, *a.Value); shorter {
-			p.Destructive, action = true, action+": "+s.previewLogLimits(ctx, r.Broker, &limits)
+			loss, unread := s.previewLogLimits(ctx, r.Broker, &limits)
+			// Scripts for earlier releases set the hours without a confirmation.
+			p.Destructive, action = p.Destructive || unread || a.Key != keyLogHours, action+": "+loss
 		}
 		p.addRequest(s, r.Broker, action, req)
 	}
