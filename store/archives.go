@@ -87,7 +87,8 @@ func (s *MessageStore) readToArchive(dst []byte, cq queue.Queue, offset int64) (
 	_, end := cq.Bounds()
 	res := GetResult{MaxOffset: QueueOffset(end)}
 	defer res.Messages.Release()
-	s.getFrom(cq, &GetRequest{Offset: QueueOffset(offset), MaxMsgs: 64, AllowCold: true, checked: true}, &res)
+	s.getFrom(cq, &GetRequest{Offset: QueueOffset(offset), MaxMsgs: 64, AllowCold: true, checked: true,
+		toArchive: true}, &res)
 	if next = int64(res.NextOffset); next <= offset || res.Status == GetOffsetFoundNull {
 		return nil, 0, 0, fmt.Errorf("store: offset %d of %s cannot be read now: %v", offset, cq.Info().Dir(""), res.Status)
 	}
@@ -95,7 +96,7 @@ func (s *MessageStore) readToArchive(dst []byte, cq queue.Queue, offset int64) (
 	return dst, next - int64(res.Count), next, err
 }
 
-// FetchCompacted gives a replica the messages of a compacted queue that are older than its log. The master had the offsets
+// FetchCompacted gives a replica the messages of a locally archived queue that its log lacks. The master had the offsets
 // [from, to) before its log reached logEnd. pull returns its records from an offset on, and the offset behind them.
 func (s *MessageStore) FetchCompacted(topic string, queueID int32, from, to QueueOffset, logEnd PhyOffset,
 	pull func(offset int64) (records []byte, next int64, err error)) error {

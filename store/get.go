@@ -96,14 +96,15 @@ func (r *reads) recent(nowMillis, end int64) int64 {
 func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	res.Messages.Release()
 	res.Status, res.Count, res.SuggestSlave, res.ColdBytes = GetNoMatchedLogicQueue, 0, false, 0
-	res.NextOffset, res.MinOffset, res.MaxOffset = 0, 0, 0
+	res.NextOffset, res.MinOffset, res.MaxOffset, res.HiddenEnd = 0, 0, 0, 0
 	cq := s.queues.Lookup(req.Topic, req.QueueID)
 	if cq == nil {
 		s.stats.got(res)
 		return
 	}
 	start, end := cq.Bounds()
-	res.MaxOffset, res.MinOffset = QueueOffset(end), QueueOffset(start)
+	floor := s.floorOffset(cq, end)
+	res.MaxOffset, res.MinOffset, res.HiddenEnd = QueueOffset(end), QueueOffset(max(start, floor)), QueueOffset(floor)
 	below := req.Offset < res.MinOffset
 	switch {
 	case req.Offset > res.MaxOffset && req.Offset <= s.NextOffset(req.Topic, req.QueueID):
@@ -119,7 +120,7 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	default:
 		below = s.getFrom(cq, req, res) || res.Status == GetOffsetFoundNull
 	}
-	if a, first := s.archives.next(req.Topic, req.QueueID, 0); a != nil {
+	if a, first := s.archives.next(req.Topic, req.QueueID, floor); a != nil {
 		if res.MinOffset = min(res.MinOffset, QueueOffset(first)); req.Offset < res.MinOffset {
 			res.NextOffset = res.MinOffset
 		} else if below {
@@ -180,6 +181,9 @@ type getter struct {
 
 	filter PropertyFilter // of req, if it is one
 	look   lookAhead
+
+	horizon       Horizon
+	hiding, mixed bool // see watchHorizon
 }
 
 // newGetter prepares a read; finish ends it.
@@ -193,6 +197,7 @@ func (s *MessageStore) newGetter(cq queue.Queue, req *GetRequest, res *GetResult
 		maxPhy: int64(s.cl.MaxOffset())}
 	g.hotBytes = s.reads.memoryPercent * int64(g.tuning.AccessMessageInMemoryMaxRatio)
 	g.filter, _ = req.Filter.(PropertyFilter)
+	g.watchHorizon()
 	return g
 }
 
@@ -322,6 +327,9 @@ func (g *getter) take(entry *queue.Entry, u *queue.Unit) bool {
 		return g.skip(e, state)
 	}
 	g.pulling = e.PhyOffset
+	if g.hiding && g.hidden(b) {
+		return g.res.Count == 0 // the offsets of an answer have no gap without a filter
+	}
 	if g.tuning.ColdDataFlowControlEnable {
 		g.countCold(e)
 	}

@@ -57,7 +57,9 @@ func (g *getter) takeArchived(list []archive.Record) bool {
 			res.Count > 0 && (res.Count+count > g.req.MaxMsgs || res.Messages.Size()+len(r.Bytes) > maxBytes) {
 			return false
 		}
-		res.NextOffset = QueueOffset(r.Next)
+		if res.NextOffset = QueueOffset(r.Next); g.hiding && g.hidden(r.Bytes) {
+			continue
+		}
 		if filter == nil || g.matchTags(filter, r.Bytes) && (!filter.NeedsRecord() || g.matchRecord(filter, r.Bytes)) {
 			res.Messages.Add(zerocopy.Segment{Bytes: r.Bytes, Owner: collected{}})
 			res.Status, res.Count = GetFound, res.Count+count
@@ -77,12 +79,19 @@ func (s *MessageStore) SearchByTime(topic string, queueID int32, millis int64, b
 	if cq == nil {
 		return 0, nil
 	}
-	upper := b == BoundaryUpper
+	offset, err := s.searchByTime(cq, millis, b == BoundaryUpper)
+	if cq.Info().Floor.Load() != nil {
+		offset = max(offset, s.MinOffset(topic, queueID))
+	}
+	return offset, err
+}
+
+func (s *MessageStore) searchByTime(cq queue.Queue, millis int64, upper bool) (QueueOffset, error) {
 	if upper {
 		millis = min(millis, math.MaxInt64-1) + 1
 	}
 	reached := func(e queue.Ref) bool { return s.cl.TimeFrom(e.PhyOffset) >= millis }
-	a, _ := s.archives.next(topic, queueID, 0)
+	a, _ := s.archives.next(cq.Info().Topic, cq.Info().QueueID, 0)
 	if a == nil || cq.SearchOffset(reached, false) > a.Front(cq) || a.Front(cq) == 0 {
 		return QueueOffset(cq.SearchOffset(reached, upper)), nil
 	}
@@ -111,7 +120,7 @@ func (s *MessageStore) QueryArchived(recs [][]byte, topic, key string, maxNum in
 			continue
 		}
 		older, err := a.Query(topic, key, room, beginMillis, endMillis, func(b []byte) bool {
-			return recordHasKey(b, topic, key, beginMillis, endMillis)
+			return recordHasKey(b, topic, key, beginMillis, endMillis) && !s.hiddenBytes(b)
 		})
 		if recs = append(older, recs...); err != nil {
 			return recs, err

@@ -19,13 +19,19 @@ const maxKeyReads = 4096
 // all messages have expired.
 func (s *MessageStore) MinOffset(topic string, queueID int32) QueueOffset {
 	if cq := s.queues.Lookup(topic, queueID); cq != nil {
-		start, _ := cq.Bounds()
-		if a, first := s.archives.next(topic, queueID, 0); a != nil {
-			start = min(start, first)
-		}
-		return QueueOffset(start)
+		_, end := cq.Bounds()
+		return QueueOffset(s.firstFrom(cq, s.floorOffset(cq, end)))
 	}
 	return 0
+}
+
+// firstFrom is the first offset from one on that a queue or an archive has.
+func (s *MessageStore) firstFrom(cq queue.Queue, from int64) int64 {
+	start, _ := cq.Bounds()
+	if a, first := s.archives.next(cq.Info().Topic, cq.Info().QueueID, from); a != nil {
+		start = min(start, first)
+	}
+	return max(start, from)
 }
 
 // MaxOffset is one past the last offset that can be consumed, 0 for an unknown queue. Messages that were put and not
@@ -138,7 +144,7 @@ func (s *MessageStore) QueryByKey(topic, key string, maxNum int, beginMillis, en
 		// A record is met twice when its UNIQ_KEY is one of its KEYS, or when it was indexed again after a crash.
 		if !slices.Contains(found, phyOffset) && PhyOffset(phyOffset) >= s.DeletedBefore(topic) {
 			rec, err := s.ReadRecord(PhyOffset(phyOffset), nil)
-			if err == nil && recordHasKey(rec, topic, key, beginMillis, endMillis) {
+			if err == nil && recordHasKey(rec, topic, key, beginMillis, endMillis) && !s.hiddenBytes(rec) {
 				found = append(found, phyOffset)
 				recs = append(recs, rec)
 			}

@@ -50,6 +50,7 @@ type MessageStore struct {
 	repairs         *recovery.Repairer
 	scrub           *recovery.Scrubber
 	archives        archives
+	horizons        horizons
 
 	consumed func(visit func(topic string, queueID int32, next QueueOffset)) // Options.Consumed
 

@@ -136,7 +136,8 @@ type GetRequest struct {
 	// GetCold and nothing is touched.
 	AllowCold bool
 
-	checked bool // the checksums of fresh records are compared too
+	checked   bool // the checksums of fresh records are compared too
+	toArchive bool // horizons, which can be taken back, hide nothing
 }
 
 // GetResult is reused from call to call; Messages keeps its capacity.
@@ -151,6 +152,8 @@ type GetResult struct {
 	SuggestSlave bool
 	// ColdBytes are records that came from the disk, of those in the cold area: see Options.ColdDataFlowControlEnable.
 	ColdBytes int64
+	// HiddenEnd is an offset before which the topic's horizon hides all messages.
+	HiddenEnd QueueOffset
 	// Err is the cause of GetUnavailable, and means nothing otherwise.
 	Err error
 }

@@ -49,6 +49,10 @@ type Policy struct {
 	Selected bool // its messages go to this archive
 	// Reserve is how long they stay, from their store time on; 0 is for ever.
 	Reserve time.Duration
+	// Dropped covers the messages that nobody will read again.
+	Dropped base.Horizon
+	// Whole exempts the topic from compaction.
+	Whole bool
 }
 
 // Options of an Archive.
@@ -62,7 +66,7 @@ type Options struct {
 	SegmentBytes int
 	// TidyInterval is the time between two compactions or searches for expired segments.
 	TidyInterval time.Duration
-	// KeyTableBytes, if not 0, makes this the archive of compacted topics. Otherwise it is a tier, which replicas share.
+	// KeyTableBytes, if not 0, makes this the local archive, which compacts. Otherwise it is a tier, which replicas share.
 	KeyTableBytes int
 	// A tier uploads a queue when UploadCount messages wait, or one has waited for UploadDelay.
 	UploadCount int64
@@ -406,7 +410,8 @@ func (a *Archive) sweep() error {
 	return base.ForEach(a.catalog.keys(), workers, func(k base.QueueKey) error {
 		p, deleted := a.o.Policy(k.Topic), a.catalog.deletedBefore(k.Topic)
 		return a.remove(k, func(s *segment, visible bool) bool {
-			expired := p.Known && p.Reserve > 0 && now-s.maxTime > p.Reserve.Milliseconds() && s.endPhy <= logStart
+			old := p.Reserve > 0 && now-s.maxTime > p.Reserve.Milliseconds()
+			expired := p.Known && (old || s.behind(p.Dropped)) && s.endPhy <= logStart
 			return (!guest || s.generation == slaveGeneration) && (s.endPhy <= deleted || expired || !visible && a.compacts())
 		})
 	})

@@ -73,7 +73,7 @@ func (a *Archive) compactAll(all bool) (err error) {
 			r.done <- a.secure(r.end)
 		default:
 		}
-		if a.o.Policy(k.Topic).Selected {
+		if p := a.o.Policy(k.Topic); p.Selected && !p.Whole {
 			err = errors.Join(err, a.compactQueue(k, &table, all))
 		}
 	}

@@ -123,8 +123,11 @@ func nothingBefore(cq queue.Queue, offset, end int64) bool {
 }
 
 func (a *Archive) secureQueue(cq queue.Queue, end int64, current bool) error {
-	k := cq.Info().QueueKey
-	for at := a.Front(cq); ; {
+	k, at := cq.Info().QueueKey, a.Front(cq)
+	if kept, ok := queue.HiddenEnd(a.local.CommitLog, cq, a.o.Policy(k.Topic).Dropped, at); ok && a.compacts() {
+		at = kept
+	}
+	for {
 		sp, ok := a.matchingSpan(cq, at)
 		if ok && sp.firstPhy >= end {
 			return nil

@@ -1,5 +1,6 @@
 // Package archive keeps the messages of queues beyond the life of their log files. A store has up to two archives: one on
-// its own disk for compacted topics, and one in tiered storage. Reads come here only for offsets below the local log.
+// its own disk for compacted topics and long retentions, and one in tiered storage.
+// Reads come here only for offsets below the local log.
 //
 // An archive is a bucket of segments. A segment holds a range of offsets of one queue and never changes. Its name describes
 // it, so a listing is all the state there is: there is no manifest that a crash could tear or two brokers could fight over.

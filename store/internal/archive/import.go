@@ -21,7 +21,7 @@ const (
 // importedPhyOffset is the log offset that an imported record names. Java has replaced the real one by a position in its own
 // file, and a consumer that sent that back would get another message retried. This one lies beyond any log.
 func importedPhyOffset(k base.QueueKey, offset int64) int64 {
-	return 1<<62 + int64(checksum([]byte(k.Dir("")))>>8)<<importedOffsetBits + offset
+	return base.ImportedFrom + int64(checksum([]byte(k.Dir("")))>>8)<<importedOffsetBits + offset
 }
 
 // importer makes segments of records that do not come from the local log.
@@ -74,11 +74,28 @@ func (a *Archive) Fetch(k base.QueueKey, want base.Range, logEnd int64, pull fun
 	if a.hadRecords(k) {
 		want.To = min(want.To, a.frontOf(k))
 	}
-	if a.catalog.gapFrom(k, want.From) >= want.To {
+	gap := a.catalog.gapFrom(k, want.From)
+	if gap >= want.To {
 		return nil
 	}
 	defer a.Wake()
-	// It starts at the beginning, because keys that are here may have been deleted in the gap.
+	if !a.o.Policy(k.Topic).Whole { // from the beginning, because keys that are here may have been deleted in the gap
+		return a.fetchRange(k, want, logEnd, pull)
+	}
+	for gap < want.To {
+		end := want.To
+		if sp, ok := a.catalog.from(k, gap); ok {
+			end = min(end, max(sp.From, gap))
+		}
+		if err := a.fetchRange(k, base.Range{From: gap, To: end}, logEnd, pull); err != nil {
+			return err
+		}
+		gap = a.catalog.gapFrom(k, end)
+	}
+	return nil
+}
+
+func (a *Archive) fetchRange(k base.QueueKey, want base.Range, logEnd int64, pull func(int64) ([]byte, int64, error)) error {
 	im := a.newImporter(k, want, logEnd, func(b *builder) error { return a.do(func() error { return a.put(b, -1) }) })
 	for at := want.From; at < want.To; {
 		b, next, err := pull(at)
@@ -141,7 +158,7 @@ func (a *Archive) importQueue(k base.QueueKey) error {
 	files, marker, err := a.javaFiles(k)
 	logStart := int64(a.local.CommitLog.MinOffset())
 	p, deleted := a.o.Policy(k.Topic), a.catalog.deletedBefore(k.Topic) > logStart
-	if err != nil || len(files) == 0 || a.markers[marker] || !p.Selected && !deleted && (p.Known || a.guest()) {
+	if err != nil || len(files) == 0 || a.markers[marker] || (!p.Selected || p.Whole) && !deleted && (p.Known || a.guest()) {
 		return err
 	}
 	if p.Known && !deleted && logStart > 0 {

@@ -307,6 +307,12 @@ func (cl *Log) store(mf *mapped.File, pos int64, b []byte) error {
 	return nil
 }
 
+// RaiseTime gives later records a store time of at least millis, and returns the end of the earlier ones.
+func (cl *Log) RaiseTime(millis int64) (end codec.PhyOffset) {
+	cl.StopPuts(func() { cl.lastTimestamp, end = max(cl.lastTimestamp, millis), cl.WroteEnd() })
+	return end
+}
+
 // LastStoreTime is the store time (ms) of the last record.
 func (cl *Log) LastStoreTime() int64 {
 	cl.putLock.Lock()

@@ -120,11 +120,15 @@ func (cl *Log) TimeFrom(phyOffset int64) int64 {
 			cl.warm(mf, phyOffset-mf.FileFrom, record.TimeBytes)
 			var head [record.TimeBytes]byte
 			_ = mapped.Copy(head[:], b) // zeros are no record
-			_, magic := codec.RecordSize(head[:])
+			size, magic := codec.RecordSize(head[:])
 			timestamp := record.StoreTimestamp(head[:])
 			mf.Release()
 			if magic == codec.MagicV1 || magic == codec.MagicV2 {
-				return timestamp
+				if !record.BeginsTombstone(head[:]) || size < record.MinBytes {
+					return timestamp
+				}
+				phyOffset = min(phyOffset+int64(size), mf.FileFrom+mf.Size) // its time may be that of the start of the log
+				continue
 			}
 		}
 		phyOffset = mf.FileFrom + mf.Size

@@ -184,6 +184,7 @@ func (cq *Queue) reset() error {
 	}
 	cq.untidy = false
 	cq.endAt(0)
+	cq.Resets.Add(1)
 	cq.setSaved(checkpoint.QueueMark{})
 	return nil
 }

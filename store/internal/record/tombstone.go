@@ -1,6 +1,7 @@
 package record
 
 import (
+	"encoding/binary"
 	"strconv"
 
 	"skylark/codec"
@@ -23,6 +24,13 @@ const (
 func IsTombstone(rec *codec.Record) bool {
 	return rec.Flag == TombstoneFlag && rec.TransactionState() == codec.SysFlagTransactionRollback &&
 		rec.BornHost.Port() == 0 && rec.BornHost.Addr().IsUnspecified()
+}
+
+// BeginsTombstone is IsTombstone for the first TimeBytes of a record.
+func BeginsTombstone(head []byte) bool {
+	const flagAt, sysFlagAt = 16, 36
+	return binary.BigEndian.Uint32(head[flagAt:]) == TombstoneFlag &&
+		int32(binary.BigEndian.Uint32(head[sysFlagAt:]))&codec.SysFlagTransactionRollback == codec.SysFlagTransactionRollback
 }
 
 // Place is where a record stands in a queue: count messages from offset on. The zero value is an unknown place.
