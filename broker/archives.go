@@ -10,6 +10,7 @@ import (
 	"path"
 	"time"
 
+	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/internal/objstore"
@@ -19,17 +20,14 @@ import (
 // Segments are built in memory, so the settings for their size have limits.
 const maxCompactedSegmentBytes, maxTieredSegmentBytes = 8 << 20, 64 << 20
 
-// compactionOptions describe the archive of compacted topics.
+// compactionOptions describe the local archive, of compacted topics and those that outlast the log.
 func (b *Broker) compactionOptions() *store.ArchiveOptions {
 	c := b.o.Config.Store()
 	return &store.ArchiveOptions{
-		Bucket:  objstore.Dir{FS: b.o.FS, Clock: b.o.Clock, Root: path.Join(c.StorePathRootDir, store.CompactedDir)},
-		JavaDir: path.Join(c.StorePathRootDir, "compaction", "compactionLog"),
-		Wanted:  func() bool { return c.EnableCompaction && b.topics.HadCompacted() },
-		Policy: func(name string) store.ArchivePolicy {
-			t := b.topics.Get(name)
-			return store.ArchivePolicy{Known: t != nil, Selected: t != nil && t.Compaction && c.EnableCompaction}
-		},
+		Bucket:        objstore.Dir{FS: b.o.FS, Clock: b.o.Clock, Root: path.Join(c.StorePathRootDir, store.CompactedDir)},
+		JavaDir:       path.Join(c.StorePathRootDir, "compaction", "compactionLog"),
+		Wanted:        func() bool { return horizon.AnyArchived(b.o.Config, b.topics) },
+		Policy:        b.horizons.LocalPolicy,
 		SegmentBytes:  min(c.CompactionMappedFileSize, maxCompactedSegmentBytes),
 		TidyInterval:  tasks.Millis(c.CompactionScheduleInternal),
 		KeyTableBytes: max(c.MaxOffsetMapSize, 1),
@@ -79,6 +77,7 @@ func (b *Broker) tierPolicy(name string) store.ArchivePolicy {
 	if t != nil && c.TieredStoreDeleteFileEnable {
 		hours := min(cmp.Or(t.ReserveHours(), int64(c.TieredStoreFileReservedTime)), int64(math.MaxInt64/time.Hour))
 		p.Reserve = max(time.Duration(hours)*time.Hour, time.Millisecond)
+		p.Dropped = b.horizons.Dropped(name)
 	}
 	return p
 }

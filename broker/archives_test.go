@@ -72,7 +72,7 @@ func TestTierRetentionPerTopic(t *testing.T) {
 		b, wall := startWaiting(t, expiringConf+tieredConf+"tieredStoreDeleteFileInterval=1000\ntieredStoreFileReservedTime=2\n"+
 			"timerWheelEnable=false\n")
 		require.Contains(t, b.createWithAttributes("A", "+reserve.time=1h").Remark, "want hours")
-		hours := []string{"1", "-1", "9223372036854775807"}
+		hours := []string{"1", "-1", "876000"}
 		for _, h := range hours {
 			require.Zero(t, b.createWithAttributes("A"+h, "+reserve.time="+h).Code)
 			b.mustSend("A"+h, 0, "", "m")

@@ -166,7 +166,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
 		Locks: b.locks, Consumers: b.clients.Consumers(), Hold: b.consume.Parked(), Pop: b.receive.Engine(),
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
-		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues,
+		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
 		FindInheritedPops: b.retention.FindInheritedPops,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,
 			func(info map[string]string) { b.remoting.RuntimeInfo(info) }},

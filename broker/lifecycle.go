@@ -26,6 +26,7 @@ func (b *Broker) Start() error {
 	if err := b.manage.ResumeDeletions(); err != nil {
 		b.log.Error("an interrupted deletion of topics is not finished; delete them again", "error", err)
 	}
+	b.horizons.Start(b.tasks, b.self.IsSlave)
 	b.staticQueues.Start()
 	if err := b.cluster.StartDelivery(); err != nil {
 		return errors.Join(err, b.Close(context.Background()))

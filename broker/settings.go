@@ -62,7 +62,6 @@ func (b *Broker) reconfigure(old, now *config.Snapshot) error {
 // withTopicSettings fills in the live options of the topic table.
 func withTopicSettings(s *config.Snapshot, o topic.Options) topic.Options {
 	c := s.Broker
-	o.Tiered = c.MessageStorePlugIn != ""
 	o.MaxTopics, o.MaxQueues = s.Own.MaxTopicNum, s.Own.MaxQueueNum
 	o.AutoCreateTopicEnable, o.DefaultTopicQueueNums = c.AutoCreateTopicEnable, c.DefaultTopicQueueNums
 	o.ClusterTopicEnable, o.BrokerTopicEnable = c.ClusterTopicEnable, c.BrokerTopicEnable

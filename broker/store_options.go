@@ -8,6 +8,7 @@ import (
 
 	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/retention"
 	"skylark/broker/internal/tablefile"
 	"skylark/broker/internal/tasks"
@@ -37,6 +38,11 @@ func (b *Broker) openStore(crashed bool) error {
 	if err := b.loadTables(held, configDir, levels, crashed); err != nil {
 		return err
 	}
+	b.horizons, err = horizon.Load(horizon.Options{Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log,
+		Topics: b.topics})
+	if err != nil {
+		return err
+	}
 	b.storeFailed = make(chan struct{}, 1)
 	o := b.storeOptions()
 	var slaves retention.Replicas
@@ -57,6 +63,7 @@ func (b *Broker) openStore(crashed bool) error {
 	if b.store, err = store.Open(o); err != nil {
 		return err
 	}
+	b.horizons.Attach(b.store)
 	if err := errors.Join(vfs.MkdirAllSync(b.o.FS, configDir), held.Release()); err != nil {
 		return errors.Join(err, b.store.Close())
 	}

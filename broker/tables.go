@@ -11,6 +11,7 @@ import (
 	"skylark/broker/conn"
 	"skylark/broker/consumerfilter"
 	"skylark/broker/group"
+	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/tablefile"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
@@ -32,6 +33,7 @@ import (
 type tables struct {
 	stats         *stats.Manager
 	topics        *topic.Manager
+	horizons      *horizon.Service
 	statics       *statictopic.Manager
 	groups        *group.Manager
 	offsets       *offset.Manager

@@ -221,6 +221,10 @@ const (
 	ReqPreviewRetention = 31032
 	// ReqFollowState tells a master that a slave follows its state records, and asks for a snapshot.
 	ReqFollowState = 31020
+	// ReqPurgeTopic drops the older messages of a topic.
+	ReqPurgeTopic = 31021
+	// ReqPreviewLoss counts the messages that a purge or a new retention would drop.
+	ReqPreviewLoss = 31022
 )
 
 // Lite topics, since RocketMQ 5.5.
@@ -403,6 +407,8 @@ var requestCodeNames = map[int]string{
 	ReqGetAuditLog:                          "SKYLARK_GET_AUDIT_LOG",
 	ReqResendToPop:                          "SKYLARK_RESEND_TO_POP",
 	ReqFollowState:                          "SKYLARK_FOLLOW_STATE",
+	ReqPurgeTopic:                           "SKYLARK_PURGE_TOPIC",
+	ReqPreviewLoss:                          "SKYLARK_PREVIEW_LOSS",
 	ReqControllerMembers:                    "SKYLARK_CONTROLLER_MEMBERS",
 	ReqUpdateColdDataFlowCtrConfig:          "UPDATE_COLD_DATA_FLOW_CTR_CONFIG",
 	ReqRemoveColdDataFlowCtrConfig:          "REMOVE_COLD_DATA_FLOW_CTR_CONFIG",

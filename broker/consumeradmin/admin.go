@@ -54,6 +54,8 @@ type Options struct {
 	// GroupTPS is how many messages of a topic a group gets per second.
 	GroupTPS func(group, topic string) float64
 	Clock    clock.Clock
+	// Horizon, unless nil, tells which topics hide messages. Those do not count as lag.
+	Horizon func(topic string) store.Horizon
 }
 
 // Admin answers the questions. All methods may be called from any goroutine; most read the disk.
@@ -75,6 +77,9 @@ func (a *Admin) AddProgress(stats *body.ConsumeStats, groupName, topicName strin
 		pulled, _ := a.o.Offsets.QueryPull(groupName, topicName, id)
 		if next, ok := a.o.Popped(topicName, groupName, id); ok {
 			pulled = max(pulled, next) // its check point may be in memory only
+		}
+		if a.o.Horizon != nil && a.o.Horizon(topicName).Before > 0 {
+			at = max(at, a.o.Store.MinOffset(topicName, id))
 		}
 		at, pulled = min(at, end), min(pulled, end)
 		o := &body.OffsetWrapper{BrokerOffset: end, ConsumerOffset: at, PullOffset: max(pulled, at)}

@@ -280,6 +280,8 @@ func (s *Service) originalByGet(ck *CheckPoint, at codec.QueueOffset) ([]byte, e
 	s.o.Store.Get(&store.GetRequest{Topic: ck.Topic, QueueID: ck.QueueID, Offset: at, MaxMsgs: 1, AllowCold: true}, &res)
 	defer res.Messages.Release()
 	switch {
+	case at < res.HiddenEnd:
+		return nil, errHidden
 	case at < res.MinOffset || at >= res.MaxOffset:
 		return nil, nil
 	case res.NextOffset > at && res.Status != store.GetOffsetFoundNull:

@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,12 +11,17 @@ import (
 	"skylark/codec"
 )
 
+// errHidden stands for a message that was dropped on purpose, and is no loss to report.
+var errHidden = errors.New("pop: the message is behind its topic's horizon")
+
 // giveBack puts a message into the group's retry topic, or to the dead letters. The check point was valid when the log
 // ended at source.
 func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at codec.QueueOffset, limit int32) error {
 	s := r.s
 	raw, err := s.original(ck, at)
-	if err != nil {
+	if errors.Is(err, errHidden) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	rec, err := codec.ParseRecord(raw, true)
@@ -25,6 +31,9 @@ func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at code
 		return nil
 	}
 	if s.own(ck) {
+		if s.o.Hidden != nil && s.o.Hidden(&rec) {
+			return nil
+		}
 		source = min(source, rec.PhyOffset)
 	}
 	if !rec.IsInnerBatch() {

@@ -102,6 +102,8 @@ type Options struct {
 	Forward func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
 	// DeletedBefore is the end of the log at a topic's last deletion. nil means that no topic is ever deleted.
 	DeletedBefore func(topic string) codec.PhyOffset
+	// Hidden reports whether a message was purged or has outlived its topic's retention. It may be nil.
+	Hidden func(rec *codec.Record) bool
 	// RetryFilter extends a filter, which may be nil, so that it leaves out the messages of a retry topic that are not the
 	// group's. It may be nil itself.
 	RetryFilter func(topic, group string, inner store.MessageFilter) store.MessageFilter

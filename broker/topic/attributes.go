@@ -101,7 +101,7 @@ func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
 		return fmt.Errorf("%w: attribute %.40s has %d bytes, at most %d", ErrInvalid, key, len(value), maxAttributeBytes)
 	}
 	if key == attributeReserveTime && sign == '+' {
-		return m.checkReserveTime(value)
+		return checkReserveTime(value)
 	}
 	a, ok := attributes[key]
 	if !ok {
@@ -138,7 +138,7 @@ func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
 // CheckAttributes reports whether a broker with permissive settings would take a change, as MergeAttributes gets it.
 // old is nil for a new topic.
 func CheckAttributes(old *body.TopicConfig, change map[string]string) error {
-	m := Manager{o: Options{Tiered: true}}
+	var m Manager
 	var t *Topic
 	if m.live.Store(&Options{MixedMessageType: true}); old != nil {
 		t = &Topic{Config: *old}
@@ -147,19 +147,24 @@ func CheckAttributes(old *body.TopicConfig, change map[string]string) error {
 	return err
 }
 
-func (m *Manager) checkReserveTime(value string) error {
-	if !m.o.Tiered {
-		return fmt.Errorf("%w: Update topic reserveTime not supported without tiered storage", ErrInvalid)
-	}
-	if hours, err := strconv.ParseInt(value, 10, 64); err != nil || hours < -1 {
-		return fmt.Errorf("%w: %s is %q; want hours, or -1 for the broker's default", ErrInvalid, attributeReserveTime, value)
+// maxReserveHours is 100 years.
+const maxReserveHours = 876_000
+
+func checkReserveTime(value string) error {
+	if hours, err := strconv.ParseInt(value, 10, 64); err != nil || hours < -1 || hours > maxReserveHours {
+		return fmt.Errorf("%w: %s is %q; want hours from 1 to %d, or -1 for the broker's default", ErrInvalid,
+			attributeReserveTime, value, maxReserveHours)
 	}
 	return nil
 }
 
-// ReserveHours is how long tiered storage keeps the topic's messages; 0 leaves that to the broker.
+// ReserveHours is how long the topic's messages are kept; 0 leaves that to the broker.
 func (t *Topic) ReserveHours() int64 {
-	hours, _ := strconv.ParseInt(t.Config.Attributes[attributeReserveTime], 10, 64)
+	text, ok := t.Config.Attributes[attributeReserveTime]
+	if !ok {
+		return 0
+	}
+	hours, _ := strconv.ParseInt(text, 10, 64)
 	return max(hours, 0)
 }
 

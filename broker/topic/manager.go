@@ -71,7 +71,7 @@ type Options struct {
 	TimerWheelEnable      bool
 	ReviveQueueNum        int
 	ValidateSystemTopic   bool // validateSystemTopicWhenUpdateTopic
-	Tiered                bool // topics may have reserve.time
+	Tiered                bool // has no effect
 	MixedMessageType      bool // enableMixedMessageType
 	ScheduleQueues        int  // delay levels
 	Stats                 *stats.Manager
@@ -95,7 +95,8 @@ type Manager struct {
 	usage      usage
 	replyTopic string
 	compacted  atomic.Bool
-	limited    atomic.Bool // a topic has had a SendLimit since the start
+	limited    atomic.Bool  // a topic has had a SendLimit since the start
+	longest    atomic.Int64 // see LongestReserveHours
 }
 
 // New makes the manager with the system topics.
@@ -184,6 +185,9 @@ func (m *Manager) make(c body.TopicConfig) *Topic {
 	if t.Compaction {
 		m.compacted.Store(true)
 	}
+	if hours := t.ReserveHours(); hours > m.longest.Load() { // only changes of the table have attributes
+		m.longest.Store(hours)
+	}
 	t.Put = m.o.Stats.TopicPut(c.TopicName)
 	if n := rate.Of(c.Attributes, rate.SendRate); n > 0 {
 		m.limited.Store(true)
@@ -197,6 +201,9 @@ func (m *Manager) make(c body.TopicConfig) *Topic {
 
 // HadCompacted tells that a topic has had cleanup.policy=COMPACTION since the start.
 func (m *Manager) HadCompacted() bool { return m.compacted.Load() }
+
+// LongestReserveHours is the highest reserve.time that a topic has had since the start.
+func (m *Manager) LongestReserveHours() int64 { return m.longest.Load() }
 
 // Lookup finds a topic without allocating, unless it is that of a light queue; nil when there is none.
 func (m *Manager) Lookup(name []byte) *Topic {

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"skylark/broker/internal/horizon"
 	"skylark/client"
 	"skylark/codec"
 )
 
-var errFetchingCompacted = errors.New("broker: the compacted topics are copied before the log")
+var errFetchingCompacted = errors.New("broker: the archived topics are copied before the log")
 
-// compactedFetch is the state of a slave's copy of what its master has compacted. It uses pulls, which Java answers too.
+// compactedFetch is the state of a slave's copy of its master's local archive. It uses pulls, which Java answers too.
 type compactedFetch struct {
 	// failures counts the attempts in a row that have failed.
 	failures atomic.Int32
@@ -32,8 +33,8 @@ const maxFetchFailures = 3
 // Waiting keeps it from being elected without those messages.
 func (node *Node) fetchCompacted() (wait bool) {
 	f, addr, state := &node.compacted, node.master(), node.logState()
-	if addr == "" || !node.o.Self.IsSlave() || !node.o.Tables.Topics.HadCompacted() ||
-		!node.o.Config.Store().EnableCompaction || f.doneFor.Load() == state {
+	if addr == "" || !node.o.Self.IsSlave() || !horizon.AnyArchived(node.o.Config, node.o.Tables.Topics) ||
+		f.doneFor.Load() == state {
 		return false
 	}
 	select {
@@ -54,7 +55,7 @@ func (node *Node) serveCompactedFetches() {
 		var err error
 		state := node.logState()
 		for _, t := range node.o.Tables.Topics.All() {
-			for id := int32(0); t.Compaction && id < t.Config.ReadQueueNums; id++ {
+			for id := int32(0); horizon.Archived(node.o.Config, t) && id < t.Config.ReadQueueNums; id++ {
 				err = cmp.Or(err, node.fetchQueue(t.Name, id))
 			}
 		}
@@ -62,7 +63,7 @@ func (node *Node) serveCompactedFetches() {
 			f.doneFor.Store(state)
 			f.failures.Store(0)
 		} else if f.failures.Add(1) <= maxFetchFailures {
-			node.o.Log.Warn("compacted topics are not copied from the master yet", "error", err)
+			node.o.Log.Warn("archived topics are not copied from the master yet", "error", err)
 		}
 	}
 }

@@ -48,6 +48,7 @@ type Options struct {
 	Manage    interface {
 		RuntimeInfo() map[string]string
 		Unacked(group string, from codec.QueueOffset) map[pop.GroupQueue]pop.Unacked
+		EachHorizon(visit func(topic string, retention time.Duration, purgedBefore int64))
 		EachQueue(group string, open map[pop.GroupQueue]pop.Unacked, visit func(insight.Queue))
 		Expiries() func(insight.Queue) insight.Expiry
 	}
@@ -110,6 +111,7 @@ func Broker(s *metrics.Scrape, o Options) metrics.Node {
 	c.replication()
 	c.damage()
 	c.archives()
+	c.horizons()
 	c.Denials(o.Access.Audit.Denials())
 	return c.Node
 }

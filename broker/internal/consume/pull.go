@@ -243,6 +243,10 @@ func (q *Pull) answer() pullOutcome {
 	if q.first || res.NextOffset != h.QueueOffset { // else it was noted before the pull was parked
 		q.notePull()
 	}
+	if res.Status == store.GetOffsetTooSmall && max(h.QueueOffset, 0) < res.HiddenEnd {
+		// A client pauses after PULL_OFFSET_MOVED, and by then a retention has moved the first offset again.
+		res.Status, res.NextOffset = store.GetNoMatchedMessage, res.HiddenEnd
+	}
 	code := getStatusCode(res.Status, h.QueueOffset)
 	if q.svc.o.Self.IsSlave() {
 		code = q.onSlave(code)

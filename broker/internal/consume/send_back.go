@@ -39,6 +39,9 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	if err != nil {
 		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d (%v)", h.Offset, err)
 	}
+	if svc.o.Store.Hidden(&rec) {
+		return 0, nil // after an error, the client would send a copy itself
+	}
 	if rec.IsInnerBatch() && h.QueueOffset != nil {
 		var ok bool
 		if rec, ok = msgprop.Entry(&rec, *h.QueueOffset); !ok {

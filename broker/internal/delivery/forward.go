@@ -122,10 +122,16 @@ func (svc *Service) subjectTopic(m *codec.Message, topic string) (name []byte) {
 	return name
 }
 
-// outdated reports whether topic or about was deleted after source was stored.
+// hidden reports whether a retry that has waited at source lies behind the horizon of its topic.
+func (svc *Service) hidden(topic []byte, source codec.PhyOffset) bool {
+	h := svc.o.Store.Horizon(string(topic))
+	return source < h.End && h.Hides(svc.o.Store.StoreTimeAfter(source), int64(source))
+}
+
+// outdated reports whether topic or about was deleted after source was stored, or a retry is hidden.
 func (svc *Service) outdated(m *codec.Message, topic string, about []byte, source codec.PhyOffset) bool {
 	switch {
-	case source < svc.o.Store.DeletedBefore(topic):
+	case source < svc.o.Store.DeletedBefore(topic), about != nil && codec.IsRetryTopic(m.Topic) && svc.hidden(about, source):
 		return true
 	case about == nil || source >= svc.o.Store.DeletedBefore(string(about)):
 		return false

@@ -54,10 +54,11 @@ func (svc *Service) QueryMessages(h *codec.QueryMessageRequestHeader, uniqueKey 
 	return records, indexedMillis, indexedOffset, err
 }
 
-// Message returns the record at a log offset, unless it is a state record.
+// Message returns the record at a log offset, unless it is a state record or hidden.
 func (svc *Service) Message(at store.PhyOffset) ([]byte, error) {
 	raw, _, err := svc.o.Store.AwaitRecord(at)
-	if rec, bad := codec.ParseRecord(raw, false); bad == nil && codec.IsReplicationTopic(string(rec.Topic)) {
+	rec, bad := codec.ParseRecord(raw, false)
+	if bad == nil && (codec.IsReplicationTopic(string(rec.Topic)) || svc.o.Store.Hidden(&rec)) {
 		return nil, store.ErrNotFound
 	}
 	return raw, err
@@ -100,7 +101,7 @@ func (svc *Service) QueuedRecord(at store.PhyOffset) (rec codec.Record, ok bool)
 // ResendToPop gives a dead letter back to its group, which pops. It returns the log offset that must become durable.
 func (svc *Service) ResendToPop(group string, at store.PhyOffset) (store.PhyOffset, error) {
 	rec, ok := svc.QueuedRecord(at)
-	if !ok || string(rec.Topic) != codec.DLQTopic(group) {
+	if !ok || string(rec.Topic) != codec.DLQTopic(group) || svc.o.Store.Hidden(&rec) {
 		return 0, refusal.Newf(codec.RespInvalidParameter, "no dead letter of group %s is at log offset %d", group, at)
 	}
 	origin, _ := rec.Property(codec.PropRetryTopic)

@@ -74,7 +74,12 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, now int64) insigh
 	q.Delivered = min(max(svc.o.Offsets.LastPull(group, topic, id).Next, q.Committed), q.End)
 	q.Lag = int64(q.End - q.Committed)
 	oldest := q.Committed
-	if u, ok := open[key]; ok {
+	u, ok := open[key]
+	if ok && svc.o.Store.Horizon(topic).Before > 0 { // hidden messages do not return
+		first := svc.MinOffset(topic, id)
+		ok, u.Count, u.First = u.First >= first || u.Last >= first, unackedIn(u, first, q.End), max(u.First, first)
+	}
+	if ok {
 		q.Popped, q.Ordered, q.FirstUnacked = true, u.Ordered, new(u.First)
 		if u.Ordered { // the offset waits for the acks
 			q.Delivered, q.Lag = min(max(q.Delivered, u.Last+1), q.End), max(q.Lag-u.AckedAhead, 0)

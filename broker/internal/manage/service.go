@@ -13,6 +13,7 @@ import (
 	"skylark/broker/hold"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
+	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/retries"
 	"skylark/broker/lock"
@@ -42,6 +43,7 @@ type Options struct {
 		Seal(topic string) (err error)
 	}
 	Topics    *topic.Manager
+	Horizons  *horizon.Service
 	Statics   *statictopic.Manager
 	Groups    *group.Manager
 	Offsets   *offset.Manager
@@ -84,7 +86,7 @@ type Replicas interface {
 type Service struct {
 	*consumeradmin.Admin
 	o         Options
-	deleted   tablelog.Signal // queues were deleted, or withdrawn has changed
+	deleted   tablelog.Signal // queues were deleted, or withdrawn or a horizon has changed
 	withdrawn sync.Map        // the names of the topics that have left the table and still have their queues
 }
 
@@ -92,7 +94,8 @@ type Service struct {
 func New(o Options) *Service {
 	svc := &Service{o: o, Admin: consumeradmin.New(consumeradmin.Options{BrokerName: o.Config.Broker().BrokerName,
 		Store: o.Store, Topics: o.Topics, Groups: o.Groups, Offsets: o.Offsets, Consumers: o.Consumers, Filters: o.Filters,
-		Popped: o.Pop.Position, GroupTPS: o.Stats.GroupTPS, Clock: o.Clock})}
+		Popped: o.Pop.Position, GroupTPS: o.Stats.GroupTPS, Clock: o.Clock, Horizon: o.Store.Horizon})}
 	o.Topics.OnChange(svc.topicsChanged)
+	o.Horizons.Watch(svc.deleted.Raise)
 	return svc
 }

@@ -7,6 +7,7 @@ import (
 
 	"skylark/broker/hold"
 	"skylark/broker/internal/escape"
+	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/servicetest"
@@ -35,7 +36,10 @@ func newService(t *testing.T, e *servicetest.Env) (*Service, *peers) {
 		Subscriptions: e.Subscriptions, Clients: e.Clients, Delivery: e.Delivery, Retries: e.Retries,
 		Escape: &escape.Bridge{}}).Engine()
 	sends := produce.New(produce.Options{Config: e.Config})
-	return New(Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Self: e.Self, Durable: e.Durable,
+	horizons, err := horizon.Load(horizon.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Topics: e.Topics})
+	require.NoError(t, err)
+	horizons.Attach(e.Store)
+	return New(Options{Horizons: horizons, Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Self: e.Self, Durable: e.Durable,
 		Store: e.Store, Stats: e.Stats, Topics: e.Topics, Statics: e.Statics, Groups: e.Groups, Offsets: e.Offsets,
 		Filters: e.Filters, Locks: e.Locks, Consumers: e.Clients.Consumers(), Hold: parked, Pop: pops,
 		Delivery: e.Delivery, Retries: e.Retries, Produce: sends, Cluster: p, RegisterTopics: p.register}), p

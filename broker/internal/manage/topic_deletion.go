@@ -28,6 +28,9 @@ func (svc *Service) DeleteTopic(names ...string) error {
 			codec.IsReplicationTopic(name) {
 			return refusal.Newf(codec.RespInvalidParameter, "The topic[%s] is conflict with system topic.", name)
 		}
+		if strings.HasPrefix(name, withdrawnPrefix) { // its deletion would be read as another entry of the shared table
+			return refusal.Newf(codec.RespInvalidParameter, "%q is not the name of a topic", name)
+		}
 		all = append(all, svc.withRetryTopics(name)...)
 	}
 	if err := svc.deleteTopics(all); err != nil {

@@ -22,7 +22,7 @@ func (svc *Service) UpdateTopic(c body.TopicConfig, attributes string) (err erro
 
 // updateTopics warns of the messages that a smaller readQueueNums hides. They stay, and return with their queues.
 func (svc *Service) updateTopics(list ...body.TopicConfig) error {
-	if err := svc.o.Topics.Update(list...); err != nil {
+	if err := svc.o.Horizons.UpdateTopics(list, func() error { return svc.o.Topics.Update(list...) }); err != nil {
 		return err
 	}
 	for _, c := range list {

@@ -58,12 +58,20 @@ func (svc *Service) checkMessage(topicName string, queueID int32, at codec.Queue
 			"queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[%s]", queueID, topicName,
 			t.Config.ReadQueueNums, remote)
 	}
-	lo, hi := svc.o.Store.MinOffset(topicName, queueID), svc.o.Store.NextOffset(topicName, queueID)
+	lo, hi := svc.firstAckable(topicName, queueID), svc.o.Store.NextOffset(topicName, queueID)
 	if at < lo || at >= hi {
 		return refusal.Newf(codec.RespNoMessage, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d", topicName,
 			queueID, at, lo, hi)
 	}
 	return nil
+}
+
+// firstAckable lets consumers finish messages that were hidden in flight. An orderly queue waits for that.
+func (svc *Service) firstAckable(topicName string, queueID int32) codec.QueueOffset {
+	if svc.o.Store.Horizon(topicName).Before > 0 {
+		return 0
+	}
+	return svc.o.Store.MinOffset(topicName, queueID)
 }
 
 // hasQueue is also true for a queue that was taken from its topic while messages were in flight.
@@ -121,7 +129,7 @@ func (svc *Service) ackEntry(a *body.BatchAck, brokerName string) (end codec.Phy
 		}
 		return 0, errs
 	}
-	lo, hi := svc.o.Store.MinOffset(topicName, a.QueueID), svc.o.Store.NextOffset(topicName, a.QueueID)
+	lo, hi := svc.firstAckable(topicName, a.QueueID), svc.o.Store.NextOffset(topicName, a.QueueID)
 	good := offsets[:0]
 	for _, at := range offsets {
 		if at < lo || at >= hi {

@@ -64,7 +64,8 @@ func (k *peek) queue(name string, queueID int32) {
 		k.body, _ = k.res.Messages.TryAppendTo(k.body) // what cannot be read is left out
 		k.res.Messages.Release()
 		svc.o.Stats.GroupGet(k.group, name).Count(queueID, k.res.Count, 0, 0)
-		if k.res.Status != store.GetOffsetTooSmall && k.res.Status != store.GetOffsetOverflowBadly {
+		if k.res.Status != store.GetOffsetTooSmall && k.res.Status != store.GetOffsetOverflowBadly &&
+			k.res.Status != store.GetNoMatchedMessage {
 			return
 		}
 		at = k.res.NextOffset

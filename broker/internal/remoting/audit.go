@@ -62,6 +62,12 @@ func describe(cmd *codec.Command, row *reqtable.Row, args any) string {
 			text += fmt.Sprintf(" %.40s=%.40s", key, a.Attributes[key])
 		}
 		return text
+	case *insight.PurgeHeader:
+		return fmt.Sprintf("Topic:%s before=%d", a.Topic, a.Before)
+	case *codec.CreateTopicRequestHeader:
+		if strings.Contains(a.Attributes, "reserve.time") { // it can drop messages
+			return fmt.Sprintf("Topic:%s %.200s", a.Topic, a.Attributes)
+		}
 	case *codec.CreateAccessConfigRequestHeader:
 		public := *a
 		public.SecretKey = ""

@@ -107,6 +107,10 @@ func adminTarget(args any) access.Target {
 		return access.OfTopic(a.header.Topic)
 	case *codec.TopicRequestHeader:
 		return access.OfTopic(a.Topic)
+	case *insight.PurgeHeader:
+		return access.OfTopic(a.Topic)
+	case *insight.LossHeader:
+		return access.OfTopic(a.Topic)
 	case *body.SubscriptionGroupConfig:
 		return access.OfGroup(a.GroupName)
 	case *codec.DeleteSubscriptionGroupRequestHeader:

@@ -11,6 +11,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/codec/fastjson"
+	"skylark/internal/shared/insight"
 	"skylark/internal/shared/tablesync"
 	"skylark/internal/tablelog"
 	"skylark/reactor/rpc"
@@ -18,8 +19,8 @@ import (
 
 // topicProcessor serves UPDATE_AND_CREATE_TOPIC (17), UPDATE_AND_CREATE_TOPIC_LIST (18), DELETE_TOPIC_IN_BROKER_LIST (5002),
 // UPDATE_AND_CREATE_STATIC_TOPIC (513), DELETE_TOPIC_IN_BROKER (215), GET_TOPIC_CONFIG (351), GET_TOPIC_STATS_INFO (202),
-// QUERY_TOPIC_CONSUME_BY_WHO (300), GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305), GET_ALL_TOPIC_CONFIG (21). In Java:
-// AdminBrokerProcessor.
+// QUERY_TOPIC_CONSUME_BY_WHO (300), GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305), GET_ALL_TOPIC_CONFIG (21),
+// SKYLARK_PURGE_TOPIC (31021), SKYLARK_PREVIEW_LOSS (31022). In Java: AdminBrokerProcessor.
 type topicProcessor struct {
 	manage  *manage.Service
 	node    *cluster.Node
@@ -75,6 +76,14 @@ func (p *topicProcessor) delete(_ *rpc.Request, h *codec.TopicRequestHeader) res
 
 func (p *topicProcessor) deleteList(_ *rpc.Request, l *body.DeleteTopicListRequestBody) response {
 	return result(p.manage.DeleteTopic(l.TopicList...))
+}
+
+func (p *topicProcessor) purge(_ *rpc.Request, h *insight.PurgeHeader) response {
+	return result(p.manage.PurgeTopic(h))
+}
+
+func (p *topicProcessor) previewLoss(_ *rpc.Request, h *insight.LossHeader) response {
+	return standardJSON(p.manage.PreviewLoss(h))
 }
 
 func (p *topicProcessor) get(_ *rpc.Request, h *codec.TopicRequestHeader) response {

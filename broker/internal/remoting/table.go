@@ -114,6 +114,8 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqUpdateAndCreateStaticTopic, p.admin, reqtable.Topic, reqtable.Create,
 		handle(parseStaticTopic, administers(o, topics.updateStatic)))
 	t.Add(codec.ReqDeleteTopicInBroker, p.admin, reqtable.Topic, reqtable.Delete, withHeader(administers(o, topics.delete)))
+	t.Add(codec.ReqPurgeTopic, p.admin, reqtable.Topic, reqtable.Delete, withHeader(administers(o, topics.purge)))
+	t.Add(codec.ReqPreviewLoss, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.previewLoss))
 	t.Add(codec.ReqDeleteTopicInBrokerList, p.admin, reqtable.Topic, reqtable.Delete,
 		withBody(administers(o, topics.deleteList)))
 	t.Add(codec.ReqGetTopicConfig, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.get))

@@ -1,0 +1,107 @@
+package manage
+
+import (
+	"slices"
+	"time"
+
+	"skylark/broker/internal/lite"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/pop"
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+	"skylark/store"
+)
+
+func (svc *Service) purgeable(name string, before int64) (*topic.Topic, error) {
+	switch t := svc.o.Topics.Get(name); {
+	case svc.o.Topics.IsSystem(name):
+		return nil, refusal.Newf(codec.RespInvalidParameter, "topic %s belongs to the broker", name)
+	case t == nil:
+		return nil, refusal.Newf(codec.RespTopicNotExist, "topic[%s] not exist", name)
+	case t.Light:
+		return nil, refusal.Newf(codec.RespInvalidParameter, "%s is a light queue; purge its messages' topic, or delete it", name)
+	case before < 0:
+		return nil, refusal.Newf(codec.RespInvalidParameter, "before is %d; want milliseconds since 1970", before)
+	default:
+		return t, nil
+	}
+}
+
+// PurgeTopic drops the messages of a topic that were stored before a time. Its offsets go on.
+func (svc *Service) PurgeTopic(h *insight.PurgeHeader) error {
+	t, err := svc.purgeable(h.Topic, h.Before)
+	if err != nil {
+		return err
+	}
+	if svc.o.Self.IsSlave() {
+		return refusal.New(codec.RespNoPermission, "a slave cannot purge a topic; ask its master")
+	}
+	before := svc.o.Horizons.Limit(h.Before)
+	if err := svc.o.Horizons.Purge(t.Name, before, svc.o.Cluster.Commit); err != nil {
+		return err
+	}
+	svc.o.Log.Info("topic purged", "topic", t.Name, "before", time.UnixMilli(before))
+	return nil
+}
+
+// PreviewLoss counts the messages that a purge or a new reserve.time would drop. It may wait for tiered storage.
+func (svc *Service) PreviewLoss(h *insight.LossHeader) (*insight.Loss, error) {
+	t, err := svc.purgeable(h.Topic, h.Before)
+	if err != nil {
+		return nil, err
+	}
+	loss := &insight.Loss{Before: svc.o.Horizons.Limit(h.Before), Unread: map[string]int64{}}
+	if h.ReserveHours != nil {
+		loss.Before, loss.Shorter = svc.o.Horizons.Preview(t, max(*h.ReserveHours, 0))
+	}
+	if loss.Before <= svc.o.Store.Horizon(t.Name).Before {
+		return loss, nil
+	}
+	open := svc.Unacked("", 0)
+	for _, name := range append(lite.Queues(svc.o.Store, t.Name), t.Name) {
+		groups := svc.GroupsOf(name)
+		if name == t.Name {
+			groups = slices.DeleteFunc(groups, func(g string) bool { return !slices.Contains(svc.consumedTopics(g), name) })
+		}
+		for _, id := range svc.o.Store.Queues(name) {
+			first := svc.o.Store.MinOffset(name, id)
+			end, err := svc.o.Store.SearchByTime(name, id, loss.Before, store.BoundaryLower)
+			if err != nil {
+				return nil, err
+			}
+			if name == t.Name {
+				loss.Messages += int64(max(end-first, 0))
+			}
+			for _, g := range groups {
+				if n := svc.unfinished(pop.GroupQueue{Topic: name, Group: g, QueueID: id}, open, first, end); n > 0 {
+					loss.Unread[g] += n
+				}
+			}
+		}
+	}
+	return loss, nil
+}
+
+// unfinished counts the messages in [first, end) that a group has not finished.
+func (svc *Service) unfinished(key pop.GroupQueue, open unacked, first, end codec.QueueOffset) int64 {
+	at, _ := svc.o.Pop.Position(key.Topic, key.Group, key.QueueID)
+	n := int64(max(end-max(at, first), 0))
+	if u, ok := open[key]; ok && !u.Ordered {
+		n += unackedIn(u, first, end)
+	}
+	return n
+}
+
+// unackedIn is the most of u that can lie in [first, end).
+func unackedIn(u pop.Unacked, first, end codec.QueueOffset) int64 {
+	if first <= u.First && u.Last < end {
+		return u.Count
+	}
+	return min(u.Count, int64(max(min(u.Last+1, end)-max(u.First, first), 0)))
+}
+
+// EachHorizon is horizon.Service.Each.
+func (svc *Service) EachHorizon(visit func(topic string, retention time.Duration, purgedBefore int64)) {
+	svc.o.Horizons.Each(visit)
+}
