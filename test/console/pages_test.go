@@ -54,6 +54,24 @@ func TestMessages(t *testing.T) {
 	b.see("事务消息", "未决")
 }
 
+func TestPurgeAndRetention(t *testing.T) {
+	c := standalone(t)
+	c.admin("message send orders x --create")
+	c.await("topic get orders", "messages: +1")
+	b := browse(t, c.url+"#topic?topic=orders")
+	b.click("Edit")
+	b.enter("hours", "2")
+	b.click("Save")
+	b.see("0 messages will be dropped")
+	b.click("Confirm")
+	b.see("Settings .*reserve.time=2 Edit")
+	b.click("Purge")
+	b.click("Preview")
+	b.see("1 messages will be dropped, 0 of them unread")
+	b.click("Confirm")
+	c.await("topic get orders", "messages: +0")
+}
+
 func TestTopicsGroupsAndSettings(t *testing.T) {
 	c := standalone(t)
 	b := browse(t, c.url+"#topics")

@@ -51,6 +51,7 @@ func Catalog() []Operation {
 		operation("topic get", (*Session).GetTopic, "Show a topic's settings, queues and groups", "orders"),
 		operation("topic create", (*Session).CreateTopic, "Create a topic", "orders --queues 16 --type FIFO"),
 		operation("topic update", (*Session).UpdateTopic, "Change a topic", "orders --perm R"),
+		operation("topic purge", (*Session).PurgeTopic, "Drop a topic's messages and keep its offsets", "orders --before 2d"),
 		operation("topic delete", (*Session).DeleteTopic, "Delete a topic with its messages", "orders"),
 
 		operation("group list", (*Session).ListGroups, "List consumer groups, the largest lag first", "--limit 10"),

@@ -134,7 +134,7 @@ func (run *application) add(ctx context.Context, e manifestEntry) error {
 	switch spec := e.spec.(type) {
 	case *TopicSpec:
 		what, names = "topic "+spec.Name, spec.Brokers
-		plan = func(b Broker) error { return run.s.planTopic(run.plan, b, spec, run.current[b].topics[spec.Name]) }
+		plan = func(b Broker) error { return run.s.planTopic(ctx, run.plan, b, spec, run.current[b].topics[spec.Name]) }
 	case *GroupSpec:
 		what, names = "group "+spec.Name, spec.Brokers
 		plan = func(b Broker) error { return run.s.planGroup(run.plan, b, spec, run.current[b].groups[spec.Name]) }

@@ -15,6 +15,8 @@ type Plan struct {
 	Steps       []Step `json:"steps"`
 	// Offsets is the preview of an offset reset.
 	Offsets []OffsetChange `json:"offsets,omitempty"`
+	// Loss is the preview of a purge or a shorter retention.
+	Loss *Loss `json:"loss,omitempty" table:"-"`
 	// Sent is the result of a send.
 	Sent *Sent `json:"sent,omitempty"`
 }

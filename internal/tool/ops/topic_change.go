@@ -116,7 +116,7 @@ func (spec *TopicSpec) applyTo(h *codec.CreateTopicRequestHeader, old *body.Topi
 }
 
 // planTopic adds the step that brings one broker to spec, if it needs one. old is nil if the broker lacks the topic.
-func (s *Session) planTopic(p *Plan, b Broker, spec *TopicSpec, old *body.TopicConfig) error {
+func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicSpec, old *body.TopicConfig) error {
 	before := TopicHeader(spec.Name, old)
 	h := before
 	if err := cmp.Or(codec.ValidateTopic(spec.Name), spec.applyTo(&h, old)); err != nil {
@@ -137,8 +137,18 @@ func (s *Session) planTopic(p *Plan, b Broker, spec *TopicSpec, old *body.TopicC
 	if h.WriteQueueNums > h.ReadQueueNums {
 		s.warnf("topic %s takes messages in %d queues, but only %d are read", spec.Name, h.WriteQueueNums, h.ReadQueueNums)
 	}
-	p.addRequest(s, b, strings.TrimSpace(action+" "+h.Attributes), Request(codec.ReqUpdateAndCreateTopic, &h))
+	loss, err := s.planRetention(ctx, p, b, spec, old)
+	if err != nil {
+		return err
+	}
+	p.addRequest(s, b, strings.TrimSpace(action+" "+h.Attributes)+loss, Request(codec.ReqUpdateAndCreateTopic, &h))
 	return nil
+}
+
+func (s *Session) topicPlanner(ctx context.Context) planner[TopicSpec, body.TopicConfig] {
+	return func(p *Plan, b Broker, spec *TopicSpec, old *body.TopicConfig) error {
+		return s.planTopic(ctx, p, b, spec, old)
+	}
 }
 
 // CreateTopic creates a topic where it is missing. It refuses to change an existing one.
@@ -150,7 +160,7 @@ func (s *Session) CreateTopic(ctx context.Context, spec *TopicSpec) (*Plan, erro
 	if err != nil {
 		return nil, err
 	}
-	return planCreation(s, configs, spec, s.planTopic)
+	return planCreation(s, configs, spec, s.topicPlanner(ctx))
 }
 
 // UpdateTopic changes a topic at the brokers that have it.
@@ -159,7 +169,7 @@ func (s *Session) UpdateTopic(ctx context.Context, spec *TopicSpec) (*Plan, erro
 	if err != nil {
 		return nil, err
 	}
-	return planEach(s, configs, spec, s.planTopic)
+	return planEach(s, configs, spec, s.topicPlanner(ctx))
 }
 
 // DeleteTopic deletes a topic with its messages.

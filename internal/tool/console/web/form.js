@@ -74,6 +74,7 @@ function planView(plan) {
   const tones = {done: 'good', failed: 'bad'};
   const sum = key => count(plan.offsets.reduce((total, o) => total + o[key], 0));
   return [
+    plan.loss && notice('info', t('{0} messages will be dropped, {1} of them unread.', count(plan.loss.messages), count(plan.loss.unread))),
     plan.offsets && notice('info', t('{0} messages will be delivered again, and {1} skipped.', sum('replayed'), sum('skipped'))),
     plan.offsets && card('', pagedTable([
       [t('Broker'), o => o.broker], [t('Queue'), o => o.queue, 'number'],

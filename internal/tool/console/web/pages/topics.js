@@ -2,8 +2,8 @@
 import {call} from '../api.js';
 import {chart, sampled} from '../chart.js';
 import {badge, button, card, go, groupLink, h, heading, link, linkButton, live, toast, topicLink} from '../dom.js';
-import {changed, changeDialog, splitList} from '../form.js';
 import {bytes, count, rate, time} from '../format.js';
+import {changed, changeDialog, instant, splitList} from '../form.js';
 import {t} from '../i18n.js';
 import {pagedTable, searchList, table} from '../table.js';
 import {download, sendButton} from './messages.js';
@@ -12,22 +12,33 @@ const permissions = {RW: t('read and write'), R: t('read only'), W: t('write onl
 const types = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'PRIORITY', 'LITE'];
 const permission = topic => badge(permissions[topic.perm], topic.perm === 'RW' ? '' : 'warn');
 
-const settingFields = ({queues = 8, type = '', perm = 'RW'}) => [
+const hoursOf = attributes => attributes?.['reserve.time'] > 0 ? Number(attributes['reserve.time']) : undefined;
+/** An empty value removes the attribute. */
+const retention = (hours, was) => hours === was ? {} : {attributes: {'reserve.time': String(hours ?? '')}};
+
+const settingFields = ({queues = 8, type = '', perm = 'RW', attributes}) => [
   {name: 'queues', label: t('Queues on each broker'), type: 'number', value: queues, min: 1, required: true},
   {name: 'type', label: t('Message type'), value: type, options: [...new Set([type, ...types])].map(v => [v, v || t('not set')])},
   {name: 'perm', label: t('Permission'), value: perm, options: Object.entries(permissions)},
+  {name: 'hours', label: t('Retention in hours'), type: 'number', value: hoursOf(attributes), min: 1, placeholder: t('as the broker')},
   {name: 'brokers', label: t('Brokers'), placeholder: t('all, or names separated by commas')},
 ];
 
 function create() {
   changeDialog({title: t('New topic'), path: 'topic/create', verb: t('Create'), done: ({topic}) => go('topic', {topic}),
-    args: v => ({...v, brokers: splitList(v.brokers)}),
+    args: ({hours, ...v}) => ({...v, ...retention(hours), brokers: splitList(v.brokers)}),
     fields: [{name: 'topic', label: t('Name'), required: true}, ...settingFields({})]});
 }
 
 function edit(config) {
   changeDialog({title: config.topic, path: 'topic/update', fields: settingFields(config),
-    args: v => ({...changed(config, v), topic: config.topic, brokers: splitList(v.brokers)})});
+    args: ({hours, ...v}) => ({...changed(config, v), ...retention(hours, hoursOf(config.attributes)), topic: config.topic,
+      brokers: splitList(v.brokers)})});
+}
+
+function purge(topic) {
+  changeDialog({title: t('Purge {0}?', topic), path: 'topic/purge', verb: t('Preview'), args: v => ({topic, before: instant(v.before)}),
+    fields: [{name: 'before', label: t('Stored before (empty for all messages)'), type: 'datetime-local', step: 1}]});
 }
 
 async function exportAll() {
@@ -64,8 +75,8 @@ export function topicPage({topic}) {
     [t('Last message'), q => time(q.lastWrite)],
   ]);
   return [
-    heading(topic, button(t('Delete'), remove, 'bad'), linkButton(t('Messages'), 'messages', {topic}),
-      linkButton(t('Live tail'), 'tail', {topic}), sendButton(topic)),
+    heading(topic, button(t('Delete'), remove, 'bad'), button(t('Purge'), () => purge(topic), 'bad'),
+      linkButton(t('Messages'), 'messages', {topic}), linkButton(t('Live tail'), 'tail', {topic}), sendButton(topic)),
     live(() => call('topic/get', {topic}).then(sampled), data => [
       h('div.tiles', chart(`stored ${topic}`, t('Stored messages'), data.messages, count),
         chart(`in ${topic}`, t('Messages in'), data.inRate, rate),
