@@ -17,7 +17,7 @@ import (
 	"skylark/internal/vfs"
 )
 
-const everything = math.MaxInt64
+const everything = insight.Everything
 
 func (p *peer) purge(topicName string, before int64) *codec.Command {
 	return p.call(codec.ReqPurgeTopic, &insight.PurgeHeader{Topic: topicName, Before: before}, nil)
@@ -348,4 +348,43 @@ func TestSlaveKeepsAPurge(t *testing.T) {
 	s.eventually(func() bool { return s.store.MinOffset("A", 0) == 1 })
 	s.stop()
 	require.Equal(t, []string{"new"}, start(t, setup{dir: s.s.dir}).pullFromZero("A"))
+}
+
+// A start lets store times go back with the clock.
+func TestPurgeWithWrongClocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, wall := startWaiting(t, "timerWheelEnable=false\n")
+		permitted(t, b.createWithAttributes("A", ""))
+		var sent sentToA
+		sent.add(b, 2)
+		b = b.later(wall, -1000*time.Hour)
+		sent.add(b, 1)
+		require.EqualValues(t, 3, b.loss(insight.LossHeader{Topic: "A", Before: everything}).Messages)
+		permitted(t, b.purge("A", everything))
+		b = b.later(wall, -1000*time.Hour)
+		require.Empty(t, b.pullFromZero("A"))
+		sent.add(b, 1)
+		between := wall.Millis()
+		sent.add(b, 1)
+		require.Equal(t, []string{"m3", "m4"}, b.pullFromZero("A"))
+		permitted(t, b.purge("A", between))
+		require.Equal(t, []string{"m4"}, b.pullFromZero("A"))
+	})
+}
+
+func TestCutOfTheLogLowersAPurge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := startWaiting(t, "")
+		permitted(t, b.createWithAttributes("A", ""))
+		var sent sentToA
+		sent.add(b, 6)
+		permitted(t, b.purge("A", everything))
+		b.store.Follow()
+		require.NoError(t, b.store.TruncateLog(sent[2]))
+		require.NoError(t, b.store.Lead())
+		sent = sent[:2]
+		sent.add(b, 6)
+		require.Len(t, b.pullFromZero("A"), 6)
+		sent.requireFrom(b.kill(), 2)
+	})
 }

@@ -63,8 +63,7 @@ func (b *Broker) openStore(crashed bool) error {
 	if b.store, err = store.Open(o); err != nil {
 		return err
 	}
-	b.horizons.Attach(b.store)
-	if err := errors.Join(vfs.MkdirAllSync(b.o.FS, configDir), held.Release()); err != nil {
+	if err := errors.Join(vfs.MkdirAllSync(b.o.FS, configDir), held.Release(), b.horizons.Attach(b.store)); err != nil {
 		return errors.Join(err, b.store.Close())
 	}
 	return nil
@@ -88,6 +87,7 @@ func (b *Broker) storeOptions() store.Options {
 	}
 	o.Listener = store.Listener{
 		Arrived: b.arrived,
+		Cutting: b.horizons.Cut,
 		Truncated: func(file string, pos, bytes int64, reason string) {
 			b.log.Warn("recovery cut a file", "file", file, "position", pos, "bytes", bytes, "reason", reason)
 		},

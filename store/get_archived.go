@@ -80,7 +80,7 @@ func (s *MessageStore) SearchByTime(topic string, queueID int32, millis int64, b
 		return 0, nil
 	}
 	offset, err := s.searchByTime(cq, millis, b == BoundaryUpper)
-	if cq.Info().Floor.Load() != nil {
+	if cq.Info().Floor() != nil {
 		offset = max(offset, s.MinOffset(topic, queueID))
 	}
 	return offset, err

@@ -20,6 +20,7 @@ type Horizon = base.Horizon
 type horizons struct {
 	mu      sync.Mutex // for changes
 	byTopic cowtable.Table[Horizon]
+	cutting func(PhyOffset) error // Listener.Cutting
 }
 
 // SetHorizon hides the older messages of a topic from Get and the queries by key until the store is closed. It covers their
@@ -49,25 +50,38 @@ func (s *MessageStore) Horizon(topic string) Horizon {
 	return Horizon{}
 }
 
-// RaiseStoreTime gives every later put a store time of at least millis, whatever the clock says. It returns the end of the
-// earlier ones.
+// RaiseStoreTime gives the later puts of this run a store time of at least millis, whatever the clock says.
+// It returns the end of the earlier ones.
 func (s *MessageStore) RaiseStoreTime(millis int64) PhyOffset { return s.cl.RaiseTime(millis) }
 
 var retryPrefix = []byte(codec.RetryTopicPrefix)
 
-// Hidden reports whether a record lies behind a horizon. It takes no lock.
+// Hidden reports whether a record lies behind a horizon. It does not wait.
 func (s *MessageStore) Hidden(rec *codec.Record) bool {
 	if s.horizons.byTopic.Len() == 0 {
 		return false
 	}
 	hides := func(topic []byte) bool {
 		h := s.horizons.byTopic.GetBytes(topic)
-		return h != nil && h.Hides(rec.StoreTimestamp, int64(rec.PhyOffset))
+		return h != nil && s.hides(*h, rec)
 	}
 	if hidden := hides(rec.Topic); hidden || !bytes.HasPrefix(rec.Topic, retryPrefix) {
 		return hidden
 	}
 	return hides(retryOrigin(rec))
+}
+
+func (s *MessageStore) hides(h Horizon, rec *codec.Record) bool {
+	if rec.PhyOffset < base.ImportedFrom {
+		return h.Hides(rec.StoreTimestamp, int64(rec.PhyOffset))
+	}
+	k := base.QueueKey{Topic: string(rec.Topic), QueueID: rec.QueueID}
+	for _, a := range s.archives.all {
+		if hidden, ok := a.HidesImported(k, int64(rec.QueueOffset), rec.StoreTimestamp, h); ok {
+			return hidden
+		}
+	}
+	return rec.StoreTimestamp < h.Before // its segment has just been deleted
 }
 
 // originGroup is the property that names the group of a retry if the name of its topic does not tell.
@@ -115,7 +129,7 @@ func (g *getter) watchHorizon() {
 }
 
 func (g *getter) hidden(b []byte) bool {
-	if g.mixed {
+	if g.mixed || record.PhyOffset(b) >= base.ImportedFrom {
 		return g.s.hiddenBytes(b)
 	}
 	return g.horizon.Hides(record.StoreTimestamp(b), record.PhyOffset(b))
@@ -123,19 +137,20 @@ func (g *getter) hidden(b []byte) bool {
 
 // floor returns that of a queue if it still holds, and else the zero value.
 func (s *MessageStore) floor(head *queue.Head) queue.Floor {
-	if f := head.Floor.Load(); f != nil && f.Changes == s.changesOf(head) && f.Before <= s.Horizon(head.Topic).Before {
+	f, h := head.Floor(), s.Horizon(head.Topic)
+	if f != nil && f.Changes == s.changesOf(head) && f.Before <= h.Before && f.All <= h.All {
 		return *f
 	}
 	return queue.Floor{}
 }
 
 func (s *MessageStore) changesOf(head *queue.Head) uint64 {
-	return s.cl.Cuts() + uint64(head.Resets.Load())
+	return s.cl.Cuts() + head.Resets()
 }
 
 // floorOffset is the first offset that no horizon is known to hide, in a queue that ends at end.
 func (s *MessageStore) floorOffset(cq queue.Queue, end int64) int64 {
-	if head := cq.Info(); head.Floor.Load() != nil {
+	if head := cq.Info(); head.Floor() != nil {
 		return min(s.floor(head).Offset, end)
 	}
 	return 0
@@ -161,7 +176,7 @@ func (s *MessageStore) raiseFloor(cq queue.Queue, h Horizon, download bool) (err
 	f := queue.Floor{Horizon: h, Changes: s.changesOf(head), First: s.firstFrom(cq, 0),
 		Final: download && s.reput.where() >= h.End}
 	old := s.floor(head)
-	if old.Before > h.Before || old.Final && old.Horizon == h && old.First == f.First {
+	if old.Before > h.Before || old.All > h.All || old.Final && old.Horizon == h && old.First == f.First {
 		return nil
 	}
 	f.Offset = old.Offset
@@ -175,8 +190,8 @@ func (s *MessageStore) raiseFloor(cq queue.Queue, h Horizon, download bool) (err
 	}
 	f.Final = f.Final && err == nil
 	for { // another search may have ended meanwhile
-		was := head.Floor.Load()
-		if s.floor(head).Offset > f.Offset || head.Floor.CompareAndSwap(was, new(f)) {
+		was := head.Floor()
+		if s.floor(head).Offset > f.Offset || head.ReplaceFloor(was, new(f)) {
 			return err
 		}
 	}

@@ -109,6 +109,7 @@ func lockStore(o Options) (*MessageStore, error) {
 	}
 	s.wire(o.Listener.Arrived, o.Replicated)
 	s.wireArchives(&o)
+	s.horizons.cutting = o.Listener.Cutting
 	s.SetReadAhead(!o.DataReadAheadDisable)
 	return s, nil
 }

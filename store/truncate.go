@@ -72,8 +72,12 @@ func (s *MessageStore) DropLog(keep bool) error {
 // Checks and repairs under way are void.
 func (s *MessageStore) beginCut(p PhyOffset) error {
 	s.queues.Exclusive(func() { s.voidChecks(p) })
-	if p <= s.cl.MinOffset() {
-		p = checkpoint.LogDropped
+	kept := p
+	if p <= s.cl.MinOffset() { // the next log may begin anywhere
+		p, kept = checkpoint.LogDropped, 0
+	}
+	if err := s.horizons.cutting(kept); err != nil {
+		return err
 	}
 	return s.checkpoint.Log.Limit(int64(p))
 }

@@ -193,6 +193,8 @@ type Listener struct {
 	Arrived func(batch []Arrival)
 	// Truncated tells what recovery cut off: file, position, bytes and why.
 	Truncated func(file string, pos, bytes int64, reason string)
+	// Cutting is called before a slave's log is cut at an offset. An error prevents the cut.
+	Cutting func(at PhyOffset) error
 	// FileDeleted, DiskFull and WriteError report to the operator.
 	FileDeleted func(path string)
 	DiskFull    func(path string, usedRatio float64, refuse bool)
@@ -206,6 +208,9 @@ func (l *Listener) EnsureDefaults() {
 	}
 	if l.Truncated == nil {
 		l.Truncated = func(string, int64, int64, string) {}
+	}
+	if l.Cutting == nil {
+		l.Cutting = func(PhyOffset) error { return nil }
 	}
 	if l.FileDeleted == nil {
 		l.FileDeleted = func(string) {}

@@ -2,6 +2,7 @@ package collect
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,6 +17,8 @@ import (
 type progress map[string][]insight.Queue
 
 func (progress) RuntimeInfo() map[string]string { return nil }
+
+func (progress) EachHorizon(func(string, time.Duration, int64)) {}
 
 func (progress) Unacked(string, codec.QueueOffset) map[pop.GroupQueue]pop.Unacked { return nil }
 

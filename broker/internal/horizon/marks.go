@@ -14,9 +14,10 @@ import (
 
 // mark is what is kept of a topic beside its attributes.
 type mark struct {
-	// Before and End are the horizon that was fixed last.
+	// Before, End and All are the horizon that was fixed last.
 	Before int64           `json:"before,omitempty"`
 	End    store.PhyOffset `json:"end,omitempty"`
+	All    store.PhyOffset `json:"all,omitempty"`
 	// Expires means that reserve.time hides messages, unless it is still Inherited. In Java and in earlier releases it only
 	// limits tiered storage, and a takeover must not drop messages unasked.
 	Expires   bool  `json:"expires,omitempty"`
@@ -25,7 +26,12 @@ type mark struct {
 	Released bool `json:"released,omitempty"`
 }
 
-func (m mark) horizon() store.Horizon { return store.Horizon{Before: m.Before, End: m.End} }
+func (m mark) horizon() store.Horizon { return store.Horizon{Before: m.Before, End: m.End, All: m.All} }
+
+func (m mark) cutAt(end store.PhyOffset) mark {
+	m.End, m.All = min(m.End, end), min(m.All, end)
+	return m
+}
 
 // marks are by topic. Among changes, the zero mark is a deletion.
 type marks map[string]mark
@@ -77,7 +83,6 @@ func (svc *Service) commit(changes marks) error {
 	next := marks{}
 	maps.Copy(next, svc.all())
 	for name, m := range changes {
-		svc.store.RaiseStoreTime(m.Before)
 		if next[name] = m; m == (mark{}) {
 			delete(next, name)
 		}
@@ -110,7 +115,7 @@ func (svc *Service) Apply(e tablelog.Entries) error {
 	if len(e) == 0 {
 		return nil
 	}
-	changes := marks{}
+	changes, end := marks{}, svc.LogEnd()
 	for name, value := range e {
 		var m mark
 		if value != nil {
@@ -118,7 +123,7 @@ func (svc *Service) Apply(e tablelog.Entries) error {
 				return fmt.Errorf("broker: the horizon of topic %s: %w", name, err)
 			}
 		}
-		changes[name] = m
+		changes[name] = m.cutAt(end) // the state of another replica may be ahead of this log
 	}
 	svc.mu.Lock()
 	defer svc.mu.Unlock()

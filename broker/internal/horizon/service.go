@@ -51,12 +51,21 @@ func Load(o Options) (*Service, error) {
 }
 
 // Attach gives the horizons to a store that has not taken a message yet.
-func (svc *Service) Attach(s *store.MessageStore) {
+func (svc *Service) Attach(s *store.MessageStore) error {
 	svc.store = s
-	for _, m := range svc.all() {
-		s.RaiseStoreTime(m.Before)
-	}
 	svc.publishAll()
+	return svc.Cut(svc.LogEnd())
+}
+
+// Cut lowers the marks to the new end of the log. What is written there next was never purged.
+func (svc *Service) Cut(end store.PhyOffset) error {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	changes := marks{}
+	for name, m := range svc.all() {
+		changes[name] = m.cutAt(end)
+	}
+	return svc.commit(changes)
 }
 
 // Start moves the queues' first offsets, and keeps doing so.
@@ -114,14 +123,14 @@ func (svc *Service) publish(name string) {
 	h := svc.all()[name].horizon()
 	if d := svc.enforced(svc.o.Topics.Get(name)); d > 0 {
 		end := svc.store.MaxPhyOffset() // first, in case that the clock is set back
-		if before := svc.age.before(d); before > h.Before {
-			h = store.Horizon{Before: before, End: max(end, h.End)}
+		if before := svc.age.before(d); svc.replaces(before, h) {
+			h.Before, h.End = before, max(end, h.End)
 		}
 	}
 	svc.store.SetHorizon(name, h)
 }
 
-// skipHidden moves the first offsets of topics and their lite queues, until stop is closed. It downloads nothing for a moving
+// skipHidden moves the first offsets of topics and lite queues until stop is closed. It downloads nothing for a moving
 // horizon, which would fetch every tiered object just before its deletion.
 func (svc *Service) skipHidden(topics marks, download bool, stop <-chan struct{}) {
 	var err error
@@ -129,7 +138,8 @@ func (svc *Service) skipHidden(topics marks, download bool, stop <-chan struct{}
 		select {
 		case <-stop:
 		default:
-			err = cmp.Or(err, svc.store.SkipHidden(name, download && err == nil && svc.store.Horizon(name) == m.horizon()))
+			fixed := svc.store.Horizon(name) == m.horizon()
+			err = cmp.Or(err, svc.store.SkipHidden(name, download && fixed && err == nil))
 		}
 	}
 	for name, m := range topics {

@@ -37,8 +37,11 @@ func (svc *Service) PurgeTopic(h *insight.PurgeHeader) error {
 	if svc.o.Self.IsSlave() {
 		return refusal.New(codec.RespNoPermission, "a slave cannot purge a topic; ask its master")
 	}
-	before := svc.o.Horizons.Limit(h.Before)
-	if err := svc.o.Horizons.Purge(t.Name, before, svc.o.Cluster.Commit); err != nil {
+	before, all := svc.o.Horizons.Limit(h.Before), h.All
+	if h.Before == insight.Everything {
+		all = insight.Everything
+	}
+	if err := svc.o.Horizons.Purge(t.Name, before, all, svc.o.Cluster.Commit); err != nil {
 		return err
 	}
 	svc.o.Log.Info("topic purged", "topic", t.Name, "before", time.UnixMilli(before))
@@ -54,8 +57,10 @@ func (svc *Service) PreviewLoss(h *insight.LossHeader) (*insight.Loss, error) {
 	loss := &insight.Loss{Before: svc.o.Horizons.Limit(h.Before), Unread: map[string]int64{}}
 	if h.ReserveHours != nil {
 		loss.Before, loss.Shorter = svc.o.Horizons.Preview(t, max(*h.ReserveHours, 0))
+	} else if h.Before == insight.Everything {
+		loss.All = svc.o.Horizons.LogEnd()
 	}
-	if loss.Before <= svc.o.Store.Horizon(t.Name).Before {
+	if loss.Before == 0 || h.ReserveHours != nil && !loss.Shorter && loss.Before <= svc.o.Store.Horizon(t.Name).Before {
 		return loss, nil
 	}
 	open := svc.Unacked("", 0)
@@ -65,10 +70,11 @@ func (svc *Service) PreviewLoss(h *insight.LossHeader) (*insight.Loss, error) {
 			groups = slices.DeleteFunc(groups, func(g string) bool { return !slices.Contains(svc.consumedTopics(g), name) })
 		}
 		for _, id := range svc.o.Store.Queues(name) {
-			first := svc.o.Store.MinOffset(name, id)
-			end, err := svc.o.Store.SearchByTime(name, id, loss.Before, store.BoundaryLower)
-			if err != nil {
-				return nil, err
+			first, end := svc.o.Store.MinOffset(name, id), svc.o.Store.NextOffset(name, id)
+			if loss.All == 0 {
+				if end, err = svc.o.Store.SearchByTime(name, id, loss.Before, store.BoundaryLower); err != nil {
+					return nil, err
+				}
 			}
 			if name == t.Name {
 				loss.Messages += int64(max(end-first, 0))

@@ -38,11 +38,12 @@ func newService(t *testing.T, e *servicetest.Env) (*Service, *peers) {
 	sends := produce.New(produce.Options{Config: e.Config})
 	horizons, err := horizon.Load(horizon.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Topics: e.Topics})
 	require.NoError(t, err)
-	horizons.Attach(e.Store)
-	return New(Options{Horizons: horizons, Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Self: e.Self, Durable: e.Durable,
+	require.NoError(t, horizons.Attach(e.Store))
+	return New(Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Self: e.Self, Durable: e.Durable,
 		Store: e.Store, Stats: e.Stats, Topics: e.Topics, Statics: e.Statics, Groups: e.Groups, Offsets: e.Offsets,
 		Filters: e.Filters, Locks: e.Locks, Consumers: e.Clients.Consumers(), Hold: parked, Pop: pops,
-		Delivery: e.Delivery, Retries: e.Retries, Produce: sends, Cluster: p, RegisterTopics: p.register}), p
+		Delivery: e.Delivery, Retries: e.Retries, Produce: sends, Cluster: p, RegisterTopics: p.register,
+		Horizons: horizons}), p
 }
 
 func TestSlavesLearnOfATopicBeforeNameServers(t *testing.T) {

@@ -63,7 +63,7 @@ func describe(cmd *codec.Command, row *reqtable.Row, args any) string {
 		}
 		return text
 	case *insight.PurgeHeader:
-		return fmt.Sprintf("Topic:%s before=%d", a.Topic, a.Before)
+		return fmt.Sprintf("Topic:%s before=%d all=%d", a.Topic, a.Before, a.All)
 	case *codec.CreateTopicRequestHeader:
 		if strings.Contains(a.Attributes, "reserve.time") { // it can drop messages
 			return fmt.Sprintf("Topic:%s %.200s", a.Topic, a.Attributes)

@@ -1,10 +1,21 @@
 package insight
 
+import (
+	"math"
+
+	"skylark/codec"
+)
+
+// Everything, in place of a time, selects all messages whatever their store times.
+const Everything = math.MaxInt64
+
 // PurgeHeader is the header of SKYLARK_PURGE_TOPIC.
 type PurgeHeader struct {
 	Topic string `ext:"topic,required"`
 	// Before is the store time of the first message that stays. A future time stands for the present.
 	Before int64 `ext:"before,required"`
+	// All is a log offset before which messages go whatever their store times.
+	All codec.PhyOffset `ext:"all"`
 }
 
 // LossHeader is the header of SKYLARK_PREVIEW_LOSS.
@@ -18,9 +29,10 @@ type LossHeader struct {
 
 // Loss is the response to SKYLARK_PREVIEW_LOSS. It counts offsets, so it includes what compaction has removed.
 type Loss struct {
-	// Before is the store time before which messages would go.
-	Before   int64 `json:"before"`
-	Messages int64 `json:"messages"`
+	// Before and All select the same messages in a PurgeHeader.
+	Before   int64           `json:"before"`
+	All      codec.PhyOffset `json:"all,omitempty"`
+	Messages int64           `json:"messages"`
 	// Unread says how many of them each group has not finished, if any.
 	Unread map[string]int64 `json:"unread,omitempty"`
 	// Shorter means that the new reserve.time keeps messages for less long.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -62,7 +61,7 @@ func (s *Session) previewLoss(ctx context.Context, b Broker, h *insight.LossHead
 
 // PurgeTopic drops the messages of a topic and keeps its offsets. Messages that arrive after the plan was made stay.
 func (s *Session) PurgeTopic(ctx context.Context, a *PurgeArgs) (*Plan, error) {
-	h, action := &insight.LossHeader{Topic: a.Topic, Before: math.MaxInt64}, "purge topic "+a.Topic
+	h, action := &insight.LossHeader{Topic: a.Topic, Before: insight.Everything}, "purge topic "+a.Topic
 	if now := time.Now(); a.Before != "" {
 		before, err := ParseTime(a.Before, now)
 		if err != nil {
@@ -86,7 +85,7 @@ func (s *Session) PurgeTopic(ctx context.Context, a *PurgeArgs) (*Plan, error) {
 			return nil, err
 		}
 		p.addRequest(s, r.Broker, action+": "+p.addLoss(loss),
-			Request(codec.ReqPurgeTopic, &insight.PurgeHeader{Topic: a.Topic, Before: loss.Before}))
+			Request(codec.ReqPurgeTopic, &insight.PurgeHeader{Topic: a.Topic, Before: loss.Before, All: loss.All}))
 	}
 	return p, s.requireComplete()
 }
@@ -96,7 +95,8 @@ func reserveHours(attributes map[string]string) int64 {
 }
 
 // planRetention makes a plan destructive if spec shortens the retention of a topic, and returns what to add to the step.
-func (s *Session) planRetention(ctx context.Context, p *Plan, b Broker, spec *TopicSpec, old *body.TopicConfig) (string, error) {
+func (s *Session) planRetention(ctx context.Context, p *Plan, b Broker, spec *TopicSpec, old *body.TopicConfig,
+) (string, error) {
 	if _, set := spec.Attributes[reserveTimeAttribute]; !set || old == nil {
 		return "", nil
 	}

@@ -5,10 +5,25 @@ import (
 	"skylark/store/internal/record"
 )
 
-// behind reports whether a segment has records, and a horizon hides them all. One that came from elsewhere has no
-// range in the log.
+// behind reports whether a segment has records, and a horizon hides them all.
 func (s *segment) behind(h base.Horizon) bool {
-	return s.count > 0 && s.maxTime < h.Before && (s.endPhy <= int64(h.End) || s.firstPhy == s.endPhy)
+	return s.count > 0 && h.Hides(s.maxTime, max(s.endPhy-1, 0))
+}
+
+// hides judges a record of a segment. An imported one counts as lying where the log ended when it came, which is
+// within the segment's range.
+func (s *segment) hides(h base.Horizon, storeMillis, phyOffset int64) bool {
+	if phyOffset < base.ImportedFrom {
+		return h.Hides(storeMillis, phyOffset)
+	}
+	return s.behind(h) || storeMillis < h.Before && s.firstPhy <= int64(h.End)
+}
+
+// HidesImported judges the record at an offset of a queue, which came from elsewhere. ok is false if the archive lacks it.
+func (a *Archive) HidesImported(k base.QueueKey, offset, storeMillis int64, h base.Horizon) (hidden, ok bool) {
+	sp, ok := a.catalog.from(k, offset)
+	ok = ok && sp.From <= offset
+	return ok && sp.hides(h, storeMillis, base.ImportedFrom), ok
 }
 
 // HiddenEnd moves end behind the last record below the log that a horizon hides. With an error it may be too low,
@@ -21,12 +36,12 @@ func (a *Archive) HiddenEnd(k base.QueueKey, h base.Horizon, end int64, download
 	for at, front := end, a.frontOf(k); at < front; {
 		sp, ok := a.catalog.from(k, at)
 		switch {
-		case !ok || sp.From >= front || sp.count > 0 && sp.minTime >= h.Before:
+		case !ok || sp.From >= front || sp.count > 0 && !h.Hides(sp.minTime, max(sp.firstPhy-1, 0)):
 			return end, err
 		case sp.behind(h):
 			end = min(sp.To, front)
 		case sp.count > 0 && (download || a.compacts()):
-			return a.hiddenIn(k, h, base.Range{From: max(sp.From, at), To: min(sp.To, front)}, end)
+			return a.hiddenIn(sp.segment, h, base.Range{From: max(sp.From, at), To: min(sp.To, front)}, end)
 		case sp.count > 0:
 			return end, err
 		}
@@ -36,14 +51,14 @@ func (a *Archive) HiddenEnd(k base.QueueKey, h base.Horizon, end int64, download
 }
 
 // hiddenIn moves end behind the hidden records at the start of a range.
-func (a *Archive) hiddenIn(k base.QueueKey, h base.Horizon, r base.Range, end int64) (int64, error) {
+func (a *Archive) hiddenIn(s *segment, h base.Horizon, r base.Range, end int64) (int64, error) {
 	for at := r.From; at < r.To; {
-		c, err := a.read(k, at, r.To, mayWait)
+		c, err := a.read(s.QueueKey, at, r.To, mayWait)
 		if c.Finish(); err != nil {
 			return end, err
 		}
 		for _, rec := range c.Records {
-			if !h.Hides(rec.StoreTime(), record.PhyOffset(rec.Bytes)) {
+			if !s.hides(h, rec.StoreTime(), record.PhyOffset(rec.Bytes)) {
 				return end, nil
 			}
 			end = rec.Next

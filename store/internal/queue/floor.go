@@ -16,22 +16,44 @@ type Floor struct {
 	First int64
 }
 
-// HiddenEnd is the offset behind the last entry whose record a horizon hides. ok is false if that is not beyond from.
+// Floor is nil unless the topic has had a horizon.
+func (h *Head) Floor() *Floor { return h.floor.Load() }
+
+// ReplaceFloor sets the floor if it is still old.
+func (h *Head) ReplaceFloor(old, f *Floor) bool { return h.floor.CompareAndSwap(old, f) }
+
+// CountReset notes that the queue was emptied, to begin again at offset 0.
+func (h *Head) CountReset() { h.resets.Add(1) }
+
+// Resets counts the calls of CountReset.
+func (h *Head) Resets() uint64 { return uint64(h.resets.Load()) }
+
+// HiddenEnd is the offset behind the entries from an offset on whose records a horizon hides. ok is false if there are none.
 // It may wait for the disk.
 func HiddenEnd(cl *commitlog.Log, cq Queue, h base.Horizon, from int64) (offset int64, ok bool) {
-	shown := func(e Ref) bool { return e.PhyOffset >= int64(h.End) || cl.TimeFrom(e.PhyOffset) >= h.Before }
+	limit := int64(h.End)
+	shown := func(e Ref) bool {
+		return e.PhyOffset >= limit || e.PhyOffset >= int64(h.All) && cl.TimeFrom(e.PhyOffset) >= h.Before
+	}
 	start, end := cq.Bounds()
 	if from = max(from, start); from >= end || h.Before <= 0 {
 		return 0, false
 	}
-	if e, ok := cq.EntryOf(from); ok && shown(e) && cl.StoreTime(e.PhyOffset) > 0 {
-		return 0, false
+	// The search stays near the front, so that later records from a time when the clock was behind do not mislead it.
+	for step := int64(0); from+step < end; step = 2*step + 1 {
+		if e, ok := cq.EntryOf(from + step); ok && shown(e) {
+			if limit = min(limit, e.PhyOffset); step == 0 {
+				return 0, false
+			}
+			break
+		}
 	}
 	offset = cq.SearchOffset(shown, false)
 	// One damaged time must not hide the messages before it, so the entry before the last one has to agree.
 	if witness := cq.SearchOffset(shown, true) - 1; witness >= from {
 		if e, ok := cq.EntryOf(witness); !ok || shown(e) {
-			offset = cq.SearchOffset(func(x Ref) bool { return x.PhyOffset >= e.PhyOffset || shown(x) }, false)
+			limit = min(limit, e.PhyOffset)
+			offset = cq.SearchOffset(shown, false)
 		}
 	}
 	start, _ = cq.Bounds()

@@ -179,10 +179,8 @@ type Head struct {
 	Next commitlog.Counter
 	// shifted tells that a repair found intact records at other offsets than they name, as Java's broker can leave them.
 	shifted atomic.Bool
-	// Resets counts how often the queue was emptied, to begin again at offset 0.
-	Resets atomic.Uint32
-	// Floor is nil unless the topic has had a horizon.
-	Floor atomic.Pointer[Floor]
+	resets  atomic.Uint32
+	floor   atomic.Pointer[Floor]
 }
 
 func (h *Head) Shifted() bool { return h.shifted.Load() }

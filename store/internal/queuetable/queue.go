@@ -184,7 +184,7 @@ func (cq *Queue) reset() error {
 	}
 	cq.untidy = false
 	cq.endAt(0)
-	cq.Resets.Add(1)
+	cq.CountReset()
 	cq.setSaved(checkpoint.QueueMark{})
 	return nil
 }
