@@ -16,6 +16,7 @@ import (
 
 	"skylark/codec"
 	"skylark/config"
+	"skylark/internal/shared/insight"
 	"skylark/internal/testkit/javaoracle"
 	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
@@ -67,13 +68,22 @@ func TestTakeOverFromJava(t *testing.T) {
 	await(t, func() bool { return slices.Equal(last, n.offsets("Compacted")) })
 	n.requireFound("Tiered", "k7", 7)
 	n.fill("Tiered", 3000, 5000, math.MaxInt)
+	n.createTopic("Purged", map[string]string{"reserve.time": "1"})
+	n.fill("Purged", 0, 10, math.MaxInt)
+	purge := codec.NewRequest(codec.ReqPurgeTopic)
+	codec.EncodeHeader(purge, &insight.PurgeHeader{Topic: "Purged", Before: math.MaxInt64})
+	_, err := n.client.Do(t.Context(), n.addr, purge)
+	require.NoError(t, err)
 	require.NoError(t, n.process.Stop())
 
 	java = startJava()
 	require.Equal(t, sequence(0, 5000), n.offsets("Tiered"))
+	n.fill("Purged", 10, 20, math.MaxInt)
+	await(t, func() bool { return slices.Equal(sequence(0, 20), n.offsets("Purged")) })
 	require.NoError(t, java.Stop())
 
 	n.start()
+	require.Equal(t, sequence(10, 20), n.offsets("Purged"))
 	n.fill("Compacted", 1000, 1050, 50)
 	n.expire()
 	require.Equal(t, sequence(0, 5000), n.offsets("Tiered"))

@@ -14,15 +14,17 @@ const (
 	noArchive archiveKind = iota
 	tiered
 	compacted
+	retained // reserve.time is longer than the log's
 )
 
 // archiveKinds take turns. Their number has no factor in common with those of the queue stores and flush modes.
-var archiveKinds = []archiveKind{noArchive, tiered, compacted, noArchive, tiered, compacted, noArchive}
+var archiveKinds = []archiveKind{noArchive, tiered, compacted, noArchive, tiered, compacted, retained}
 
 var archiveSettings = map[archiveKind]string{
 	tiered: "messageStorePlugIn=" + config.TieredPlugIn + "\ntieredStoreFilePath=/tier\n" +
 		"tieredStoreGroupCommitTimeout=3000\ntieredStoreGroupCommitSize=8192\n",
 	compacted: "compactionMappedFileSize=8192\ncompactionScheduleInternal=3000\nmaxOffsetMapSize=128\n",
+	retained:  "compactionMappedFileSize=8192\ncompactionScheduleInternal=3000\n",
 }
 
 // key differs from the others in more than one bit.
@@ -36,6 +38,9 @@ func (w *world) mustStay(at slot, o occupant) bool {
 	if w.archive == noArchive || at.topic == retryTopic {
 		return false
 	}
+	if w.archive == retained {
+		return true
+	}
 	for later, other := range w.slots {
 		if later.topic == at.topic && later.queueID == at.queueID && later.offset > at.offset && other.key() == o.key() {
 			return false
@@ -48,7 +53,8 @@ func (w *world) mustStay(at slot, o occupant) bool {
 func (w *world) expireIntoFault() {
 	w.expire()
 	fs, seed, cut := w.fs, w.rnd.Uint64(), w.rnd.IntN(2) == 0
-	w.atComingSync(map[archiveKind]string{tiered: "/tier", compacted: "/compacted"}[w.archive], func(name string) error {
+	dirs := map[archiveKind]string{tiered: "/tier", compacted: "/compacted", retained: "/compacted"}
+	w.atComingSync(dirs[w.archive], func(name string) error {
 		if cut {
 			w.powerGoes(fs, seed)
 			return nil

@@ -41,7 +41,7 @@ func (w *world) insist(code int, header any) {
 func (w *world) createTopic(topic string) {
 	w.insist(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: topic,
 		DefaultTopic:  codec.AutoCreateTopicKey,
-		Attributes:    map[archiveKind]string{compacted: "+cleanup.policy=COMPACTION"}[w.archive],
+		Attributes:    map[archiveKind]string{compacted: "+cleanup.policy=COMPACTION", retained: "+reserve.time=2000"}[w.archive],
 		ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG"})
 }
 
@@ -53,6 +53,7 @@ func (w *world) recreateTopic() {
 		m.deleted = m.deleted || m.topic == topic
 	}
 	maps.DeleteFunc(w.slots, func(at slot, o occupant) bool { return o.deleted || at.topic == topic })
+	delete(w.purgedTo, topic)
 	w.createTopic(topic)
 }
 
@@ -184,7 +185,7 @@ func (w *world) pullAll() {
 		}
 	}
 	for at, o := range w.slots {
-		if !seen[at] && !o.excused && w.mustStay(at, o) && !w.ailing() {
+		if !seen[at] && !o.excused && !o.mayBePurged && w.mustStay(at, o) && !w.ailing() {
 			w.t.Fatalf("lost: %v, which was at %v", o.message, at)
 		}
 	}

@@ -26,6 +26,8 @@ type message struct {
 	acknowledged bool
 	excused      bool // nothing is promised for it any more
 	deleted      bool // with its topic: it must not arrive
+	// mayBePurged means that it need not arrive, and purged that it must not.
+	mayBePurged, purged bool
 
 	pulled, popped, popAcknowledged bool
 	sentBackAt                      time.Time // zero unless its retry is owed
@@ -55,11 +57,14 @@ type occupant struct {
 type ledger struct {
 	messages []*message
 	slots    map[slot]occupant
+	purgedTo map[string][queues]codec.QueueOffset // the ends of a topic's queues at its last purge
 	starts   int
 	stepped  bool // the clock has
 }
 
-func newLedger() ledger { return ledger{slots: make(map[slot]occupant)} }
+func newLedger() ledger {
+	return ledger{slots: make(map[slot]occupant), purgedTo: map[string][queues]codec.QueueOffset{}}
+}
 
 func (l *ledger) started() { l.starts++ }
 
@@ -102,7 +107,7 @@ func (l *ledger) excuseSince(horizon time.Time) {
 func (l *ledger) owed() (owed []string) {
 	for _, m := range l.messages {
 		switch {
-		case !m.acknowledged || m.excused || !m.visible():
+		case !m.acknowledged || m.excused || m.mayBePurged || !m.visible():
 		case !m.pulled:
 			owed = append(owed, m.String()+" by pull")
 		case !m.popAcknowledged:
@@ -116,6 +121,9 @@ func (l *ledger) owed() (owed []string) {
 
 // occupy notes that a message is in a slot.
 func (w *world) occupy(at slot, m *message, phyOffset codec.PhyOffset) {
+	if at.offset < w.purgedTo[at.topic][at.queueID] && !m.excused {
+		w.t.Fatalf("a purged offset is in use: %v has %v", at, m)
+	}
 	if old, ok := w.slots[at]; !ok {
 		w.slots[at] = occupant{m, phyOffset, time.Now()}
 	} else if old.message != m {
@@ -134,6 +142,8 @@ func (w *world) arrived(topic string, rec *codec.Record) *message {
 	}
 	switch {
 	case m.excused:
+	case m.purged:
+		w.t.Fatalf("came back after a purge: %v, in %s", m, rec.Topic)
 	case m.deleted:
 		w.t.Fatalf("came back from a deleted topic: %v, in %s", m, rec.Topic)
 	case topic != m.topic && topic != retryTopic, !m.visible():

@@ -55,6 +55,9 @@ func simulate(t *testing.T, seed uint64) {
 	if w.archive != noArchive {
 		choices = append(choices, slices.Repeat([]func(w *world){(*world).expireIntoFault}, 5)...)
 	}
+	if seed%3 == 0 { // purges excuse many messages, so most seeds have none
+		choices = append(choices, slices.Repeat([]func(w *world){(*world).purge}, 3)...)
+	}
 	for range stepsPerSeed {
 		pick(w, choices)(w)
 		if w.wait(time.Millisecond); w.afterCut.Load() != nil || w.rnd.IntN(5) == 0 && w.ailing() {

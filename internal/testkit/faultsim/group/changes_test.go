@@ -44,14 +44,14 @@ type administrator struct {
 	*session
 	counter int
 	// stored are the acknowledged messages of the topics that come and go, and gone those that were deleted
-	// with them.
+	// with them or purged.
 	stored map[string][]string
 	gone   map[string]bool
 }
 
 func (a *administrator) step() {
 	a.counter++
-	changes := []func(name string, remove bool){a.changeTopic, a.changeGroup, a.changeMode}
+	changes := []func(name string, remove bool){a.changeTopic, a.changeGroup, a.changeMode, a.purgeTopic}
 	if a.has(guarded) {
 		changes = append(changes, a.changeUser, a.changePolicy)
 	}
@@ -101,6 +101,16 @@ func (a *administrator) changeTopic(name string, remove bool) {
 	}
 }
 
+func (a *administrator) purgeTopic(name string, _ bool) {
+	if succeeded(a.call(purge(name), "purge "+name)) {
+		for _, body := range a.stored[name] {
+			a.gone[body] = true
+		}
+	}
+	a.stored[name] = nil
+	a.changeTopic(name, false)
+}
+
 func (a *administrator) changeGroup(name string, remove bool) {
 	to := slot{orderedTopic, 0, codec.QueueOffset(a.counter % orderedCount)}
 	if remove {
@@ -143,7 +153,7 @@ func (a *administrator) audit(master *machine, doubted map[string]bool) {
 		found := map[string]bool{}
 		for _, d := range a.readQueue(master, pullGroup, slot{topic: name}) {
 			if found[d.body] = true; a.gone[d.body] {
-				a.failf("came back: %s of the deleted topic %s", d.body, name)
+				a.failf("came back: %s of the deleted or purged topic %s", d.body, name)
 			}
 		}
 		for _, body := range bodies {

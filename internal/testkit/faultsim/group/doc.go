@@ -29,7 +29,8 @@
 //   - A popped message stays invisible for its time, and does not come again after its ack.
 //   - A queue lock and an orderly message have one holder, and orderly messages are not skipped.
 //   - Offsets, resets, topics, groups, request modes, users and policies have their last value, and nothing
-//     that was deleted comes back. A one-way commit counts as acknowledged after 100 ms on healthy links.
+//     that was deleted or purged comes back. A one-way commit counts as acknowledged after 100 ms on healthy
+//     links.
 //
 // Besides, each epoch has one master, each term of the controllers has one leader, and confirmed logs are
 // equal. A healthy majority must get a master that takes messages. In the end all tables and logs are equal,

@@ -199,6 +199,12 @@ func (r *rig) readQueue(m *machine, group string, from slot) (all []delivery) {
 	for {
 		answer := r.observer.callAt(m, pull(group, from))
 		got := r.deliveries(answer)
+		var h codec.PullMessageResponseHeader
+		if answer != nil && answer.Code == codec.RespPullRetryImmediately && codec.DecodeHeader(answer, &h) == nil &&
+			h.NextBeginOffset > from.offset { // past purged messages
+			from.offset = h.NextBeginOffset
+			continue
+		}
 		if len(got) == 0 {
 			if !foundNothing(answer) {
 				r.note("a pull from %v at %v: %s", from, m, outcome(answer))
