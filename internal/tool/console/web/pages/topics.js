@@ -2,8 +2,8 @@
 import {call} from '../api.js';
 import {chart, sampled} from '../chart.js';
 import {badge, button, card, go, groupLink, h, heading, link, linkButton, live, toast, topicLink} from '../dom.js';
+import {attributeField, changed, changeDialog, instant, splitList, withAttributes} from '../form.js';
 import {bytes, count, rate, time} from '../format.js';
-import {changed, changeDialog, instant, splitList} from '../form.js';
 import {t} from '../i18n.js';
 import {pagedTable, searchList, table} from '../table.js';
 import {download, sendButton} from './messages.js';
@@ -21,19 +21,20 @@ const settingFields = ({queues = 8, type = '', perm = 'RW', attributes}) => [
   {name: 'type', label: t('Message type'), value: type, options: [...new Set([type, ...types])].map(v => [v, v || t('not set')])},
   {name: 'perm', label: t('Permission'), value: perm, options: Object.entries(permissions)},
   {name: 'hours', label: t('Retention in hours'), type: 'number', value: hoursOf(attributes), min: 1, placeholder: t('as the broker')},
+  attributeField('max.send.rate', t('Sent messages a second, on each broker'), attributes),
   {name: 'brokers', label: t('Brokers'), placeholder: t('all, or names separated by commas')},
 ];
 
 function create() {
   changeDialog({title: t('New topic'), path: 'topic/create', verb: t('Create'), done: ({topic}) => go('topic', {topic}),
-    args: ({hours, ...v}) => ({...v, ...retention(hours), brokers: splitList(v.brokers)}),
+    args: ({hours, ...v}) => withAttributes(settingFields({}), {...v, ...retention(hours), brokers: splitList(v.brokers)}),
     fields: [{name: 'topic', label: t('Name'), required: true}, ...settingFields({})]});
 }
 
 function edit(config) {
   changeDialog({title: config.topic, path: 'topic/update', fields: settingFields(config),
-    args: ({hours, ...v}) => ({...changed(config, v), ...retention(hours, hoursOf(config.attributes)), topic: config.topic,
-      brokers: splitList(v.brokers)})});
+    args: ({hours, ...v}) => withAttributes(settingFields(config),
+      {...changed(config, v), ...retention(hours, hoursOf(config.attributes)), topic: config.topic, brokers: splitList(v.brokers)})});
 }
 
 function purge(topic) {
