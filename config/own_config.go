@@ -10,6 +10,12 @@ type OwnConfig struct {
 	AdvertiseAddr string `prop:"advertiseAddr"`
 	// HaAdvertiseAddr: "host:port" registered for slaves instead of brokerIP2:haListenPort.
 	HaAdvertiseAddr string `prop:"haAdvertiseAddr"`
+	// NetworkAddrs: this broker's addresses in other networks, as "outside=host:port;vpn=host:port".
+	NetworkAddrs string `prop:"networkAddrs" is:"live"`
+	// MasterAddrs: addresses that lead to whichever replica is master, as "default=host:port;outside=host:port".
+	MasterAddrs string `prop:"masterAddrs" is:"live"`
+	// NetworkPorts: further ports of a name server, as "outside=9877;vpn=9879"; each gives the addresses of its network.
+	NetworkPorts string `prop:"networkPorts"`
 
 	// Replication.
 
@@ -167,7 +173,7 @@ type OwnConfig struct {
 
 	// The HTTP port.
 
-	// HttpListenAddr: "host:port" or ":port" for /healthz, /readyz, /metrics and the console; empty means none.
+	// HttpListenAddr: "host:port" or ":port" for /healthz, /readyz, /masterz, /metrics and the console; empty means none.
 	HttpListenAddr string `prop:"httpListenAddr" is:"fixed"`
 	// ConsoleAllowRemote: the console serves other hosts even if the brokers have no access control.
 	ConsoleAllowRemote bool `prop:"consoleAllowRemote" is:"fixed"`

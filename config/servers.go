@@ -42,7 +42,7 @@ func NewNamesrvSet() *Set {
 	s := newSet(inNamesrv, DefaultControllerConfig(), DefaultNamesrvConfig(), server,
 		DefaultNettyClientConfig(), DefaultOwnConfig())
 	s.settle = settleConfigStorePath
-	s.check = checkServer
+	s.check = checkNamesrv
 	return s
 }
 
@@ -104,6 +104,7 @@ func checkBroker(sn snapshot, rep *report) {
 	checkDLedger(sn, rep)
 	checkQuorum(sn, rep)
 	checkAddressServer(sn, rep)
+	checkNetworkAddrs(sn, rep)
 	if b.EnableControllerMode && b.ControllerAddr == "" {
 		rep.add("controllerAddr", "", "want the addresses of the controllers for enableControllerMode=true")
 	}

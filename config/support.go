@@ -99,10 +99,11 @@ var declarations = []declaration{
 		grpcServerPermitKeepAliveTimeMillis batchDeleteTopicMaxRate batchDeleteSubscriptionGroupMaxRate`},
 	{unsupported, inBroker, "only name servers, controllers and proxies use it", `connectTimeoutMillis`},
 	{unsupported, inBroker | inController | inProxy, "only name servers use it", `enableShutdownGracefully shutdownWaitTimeSeconds`},
+	{unsupported, inBroker | inController | inProxy, "only name servers use it", `networkPorts`},
 	{unsupported, inController, "a controller listens on its port in the list of peers", `listenPort`},
 	{unsupported, inNamesrv | inController | inProxy, "only brokers use it",
 		`advertiseAddr haAdvertiseAddr haAckRule controllerLeaseMillis handoverForwardMillis sendOnLoop pullOnLoop
-		slowRequestMillis maxTopicNum maxQueueNum maxGroupNum userMaxSendRate userMaxSendBytes
+		slowRequestMillis maxTopicNum maxQueueNum maxGroupNum userMaxSendRate userMaxSendBytes networkAddrs masterAddrs
 		scrubBytesPerSecond scrubIntervalMillis maxMappedQueues duplicateSuppressionEnable duplicateSuppressionTopics
 		duplicateWindowCount duplicateWindowMillis duplicateWindowMaxBytes rocketmq.broker.rebalance.lockMaxLiveTime
 		queueLockReleaseOnClose commitLogMaxBytes deleteAtAnyHour`},

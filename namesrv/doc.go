@@ -6,7 +6,7 @@
 //
 // RouteInfoManager is the core: tables and their rules, no I/O, no goroutine, no clock. Its methods take the
 // time and return Effects: connections to close, brokers to notify, lines to log. NameServer is the shell: an
-// engine, the processors (proc_*.go, by Java's request families), one timer for silent brokers, a sender of
+// engine, the processors (proc_*.go, by Java's request families), timers for silent and lost brokers, a sender of
 // notifications. A name server without traffic and without brokers runs nothing at all.
 //
 // # Route queries
@@ -15,6 +15,11 @@
 // look-up under a lock that is held for nanoseconds and one copy, no allocation; it is served on the event
 // loop. An answer that is not there is built under the read lock if nobody waits for the write lock, else in
 // the pool.
+//
+// # Networks
+//
+// The tables know a broker by its registered address. Its addresses in other networks, and the fixed address of a master,
+// are put in when an answer is built (networks.go).
 //
 // # Who may register what
 //

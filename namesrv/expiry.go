@@ -7,8 +7,8 @@ import (
 	"skylark/internal/clock"
 )
 
-// expiry is the one timer of the name server: it goes off when the first broker can have been silent for too
-// long, and is not set while none is registered. Java scans every scanNotActiveBrokerInterval; here that is
+// expiry is a timer for the earliest of many deadlines. That of the brokers goes off when the first can have been silent for
+// too long, and is not set while none is registered. Java scans every scanNotActiveBrokerInterval; here that is
 // the least time between two scans.
 type expiry struct {
 	clock    clock.Clock

@@ -28,15 +28,22 @@ func (ns *NameServer) Collect(s *metrics.Scrape) metrics.Node {
 	for _, p := range ns.server.Pools() {
 		queued.Add(int64(p.Size()), p.Name())
 	}
-	ns.routes.collect(n)
+	ns.routes.collect(n, ns.networks)
 	return n
 }
 
-func (m *RouteInfoManager) collect(n metrics.Node) {
+func (m *RouteInfoManager) collect(n metrics.Node, networks map[uint16]string) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	n.Gauge("skylark_namesrv_topics", "Topics that have a route.").Add(int64(len(m.topicQueueTable)))
 	n.Gauge("skylark_namesrv_brokers", "Registered brokers.").Add(int64(len(m.brokerLiveTable)))
+	missing := n.Gauge("skylark_namesrv_brokers_without_address", "Brokers whose networkAddrs lack a network.", "network")
+	for _, network := range networks {
+		missing.Add(0, network)
+		for _, l := range m.brokerLiveTable {
+			missing.Flag(l.reach.own[network] == "", network)
+		}
+	}
 	masters := n.Gauge("skylark_namesrv_has_master", "1 if the broker name has a registered master.", "cluster", "broker_set")
 	for name, b := range m.brokerAddrTable {
 		masters.Flag(b.data.MasterAddr() != "", b.data.Cluster, name)

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -71,6 +73,9 @@ type NameServer struct {
 	peers   peers
 	started time.Time
 
+	networks  map[uint16]string // by port
+	vacancies *expiry
+
 	changing sync.Mutex // from a change of the routes to the queueing of its notifications
 
 	closeOnce sync.Once
@@ -91,13 +96,14 @@ func New(o Options) (*NameServer, error) {
 		return nil, fmt.Errorf("namesrv: %w", err)
 	}
 	cfg := o.Config.Namesrv()
-	ns := &NameServer{o: o, routes: NewRouteInfoManager(o.Config.Namesrv)}
+	ns := &NameServer{o: o, routes: NewRouteInfoManager(o.Config.Namesrv), networks: networkPorts(o.Config)}
 	ns.kv = NewKVConfigManager(o.FS, cfg.KvConfigPath, o.Log)
 	ns.server = rpc.NewServer(o.Clock, o.Log)
 	ns.server.SetLatency(latency.NewRecorder(o.Clock, 0))
 	ns.peers = peers{remove: ns.connectionClosed, conns: map[uint64]reactor.Conn{}}
 	ns.server.SetListener(rpc.ConnListener{Opened: ns.peers.opened, Closed: ns.peers.closed})
 	ns.expiry = newExpiry(o.Clock, time.Duration(cfg.ScanNotActiveBrokerInterval)*time.Millisecond, ns.expire)
+	ns.vacancies = newExpiry(o.Clock, 0, ns.routes.endVacancies)
 	ns.notify = NewNotifyService(client.New(client.Options{
 		Dialer: secure.Dialer(o.Dialer), LinkTimeout: client.ServerLinkTimeout, Log: o.Log, WriteTimeout: notifyTimeout,
 		ConnectTimeout: time.Duration(o.Config.Client().ConnectTimeoutMillis) * time.Millisecond,
@@ -118,6 +124,10 @@ func engineOptions(o *Options) reactor.Options {
 	listen := o.Listen
 	if len(listen) == 0 {
 		listen = []string{net.JoinHostPort(server.BindAddress, strconv.Itoa(server.ListenPort))}
+	}
+	host, _, _ := net.SplitHostPort(listen[0]) // the engine reports a bad address
+	for _, port := range slices.Sorted(maps.Keys(networkPorts(o.Config))) {
+		listen = append(slices.Clip(listen), net.JoinHostPort(host, strconv.Itoa(int(port))))
 	}
 	return netconf.EngineOptions(o.Config, o.Log, listen...)
 }
@@ -163,6 +173,7 @@ func (ns *NameServer) shutdown(ctx context.Context) error {
 	err := ns.engine.Stop(ctx)
 	ns.server.Close()
 	ns.expiry.close()
+	ns.vacancies.close()
 	ns.peers.wg.Wait()
 	ns.notify.Close()
 	if err != nil {
@@ -180,6 +191,9 @@ func (ns *NameServer) change(f func() Effects) {
 	eff := f()
 	ns.notify.Submit(eff.Changes)
 	ns.changing.Unlock()
+	if eff.vacated {
+		ns.vacancies.arm(ns.o.Clock.Now())
+	}
 	for _, conn := range eff.Close {
 		if c := ns.peers.get(conn); c != nil {
 			c.Close(errSilentBroker)

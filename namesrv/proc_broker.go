@@ -9,6 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/networks"
 	"skylark/internal/reqbody"
 	"skylark/reactor/rpc"
 )
@@ -37,7 +38,7 @@ func (p *BrokerProcessor) Process(r *rpc.Request) {
 	case codec.ReqGetBrokerMemberGroup:
 		p.memberGroup(r)
 	case codec.ReqGetBrokerClusterInfo:
-		replyJSON(r, p.ns.routes.ClusterInfo())
+		replyJSON(r, p.ns.routes.clusterInfo(p.ns.networkOf(r)))
 	case codec.ReqWipeWritePermOfBroker, codec.ReqAddWritePermOfBroker:
 		p.changePerm(r)
 	}
@@ -117,7 +118,8 @@ func decodeRegistration(r *rpc.Request) (*Registration, bool) {
 	if ms := h.HeartbeatTimeoutMillis; ms != nil && *ms > 0 {
 		reg.Timeout = time.Duration(min(*ms, maxHeartbeatTimeout.Milliseconds())) * time.Millisecond
 	}
-	return reg, true
+	return reg, decodeNetworks(r, networks.ExtAddrs, &reg.reach.own) &&
+		decodeNetworks(r, networks.ExtMasterAddrs, &reg.reach.master)
 }
 
 func identity(cluster, name, addr string, id int64) BrokerIdentity {

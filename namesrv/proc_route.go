@@ -5,6 +5,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/networks"
 	"skylark/reactor/rpc"
 )
 
@@ -41,6 +42,9 @@ func (p *RouteProcessor) serve(r *rpc.Request, mayWait bool) bool {
 	}
 	form := routeForm{acting: cfg.SupportActingMaster,
 		standard: r.Cmd.Version >= codec.Version494 || isTrue(r.Cmd, codec.ExtStandardJSONOnly)}
+	if r.Cmd.Lookup(networks.ExtDirect) == nil {
+		form.network = p.ns.networkOf(r)
+	}
 	if cfg.OrderMessageEnable {
 		form.order = p.ns.kv.orderConf(topic)
 	}
@@ -87,7 +91,7 @@ func replyNoRoute(r *rpc.Request, topic string) {
 
 // serveZone answers the brokers of a zone, always in the legacy form as Java does.
 func (p *RouteProcessor) serveZone(r *rpc.Request, topic, zone string, form routeForm) {
-	route := p.ns.routes.Route(topic)
+	route := p.ns.routes.routeIn(topic, form.network)
 	if route == nil {
 		replyNoRoute(r, topic)
 		return

@@ -20,7 +20,7 @@ func (p *TopicProcessor) Process(r *rpc.Request) {
 	case codec.ReqGetTopicsByCluster:
 		p.byCluster(r)
 	case codec.ReqGetSystemTopicListFromNS:
-		replyJSON(r, routes.SystemTopics())
+		replyJSON(r, routes.systemTopics(p.ns.networkOf(r)))
 	case codec.ReqGetUnitTopicList:
 		p.unit(r, func(flag int32) bool { return flag&codec.TopicFlagUnit != 0 })
 	case codec.ReqGetHasUnitSubTopicList:

@@ -2,8 +2,8 @@ package namesrv
 
 import (
 	"hash/maphash"
+	"slices"
 	"sync"
-	"sync/atomic"
 
 	"skylark/codec/body"
 	"skylark/codec/fastjson"
@@ -22,6 +22,7 @@ type routeForm struct {
 	standard bool   // standard JSON, for clients from 4.9.4 on; else the legacy form
 	acting   bool   // supportActingMaster was on when it was written
 	order    string // orderTopicConf
+	network  string // whose addresses it has
 }
 
 // routeCache keeps encoded routes by topic. A query of a cached route costs a hash, a read lock that nobody
@@ -38,49 +39,35 @@ type routeCache struct {
 
 type cacheShard struct {
 	mu    sync.RWMutex
-	byKey map[string]*cachedRoute
+	byKey map[string][]cachedRoute
 	bytes int
 	_     [16]byte // shards do not share cache lines
 }
 
-// cachedRoute is a route in up to two forms.
+// cachedRoute is a route in one form. A topic has up to two for each network.
 type cachedRoute struct {
-	acting           bool
-	order            string
-	standard, legacy atomic.Pointer[[]byte]
+	form routeForm
+	text []byte
 }
 
 func (c *routeCache) init() {
 	c.seed = maphash.MakeSeed()
 	for i := range c.shards {
-		c.shards[i].byKey = map[string]*cachedRoute{}
+		c.shards[i].byKey = map[string][]cachedRoute{}
 	}
-}
-
-func (e *cachedRoute) text(form routeForm) []byte {
-	if e.acting != form.acting || e.order != form.order {
-		return nil
-	}
-	p := &e.legacy
-	if form.standard {
-		p = &e.standard
-	}
-	if text := p.Load(); text != nil {
-		return *text
-	}
-	return nil
 }
 
 // get gives a cached route or nil. The bytes are not to be changed.
 func (c *routeCache) get(topic []byte, form routeForm) []byte {
 	s := &c.shards[maphash.Bytes(c.seed, topic)%cacheShards]
 	s.mu.RLock()
-	e := s.byKey[string(topic)]
-	s.mu.RUnlock()
-	if e == nil {
-		return nil
+	defer s.mu.RUnlock()
+	for _, e := range s.byKey[string(topic)] {
+		if e.form == form {
+			return e.text
+		}
 	}
-	return e.text(form)
+	return nil
 }
 
 // put is called with the tables' read lock held.
@@ -88,10 +75,10 @@ func (c *routeCache) put(topic string, form routeForm, text []byte) {
 	s := &c.shards[maphash.String(c.seed, topic)%cacheShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.byKey[topic]
-	if e == nil || e.acting != form.acting || e.order != form.order {
+	if slices.ContainsFunc(s.byKey[topic], func(e cachedRoute) bool {
+		return e.form == form || e.form.acting != form.acting || e.form.order != form.order
+	}) {
 		s.dropLocked(topic)
-		e = &cachedRoute{acting: form.acting, order: form.order}
 	}
 	if s.bytes+len(text) > maxCachedRouteBytes/cacheShards {
 		clear(s.byKey)
@@ -99,17 +86,9 @@ func (c *routeCache) put(topic string, form routeForm, text []byte) {
 		if len(text) > maxCachedRouteBytes/cacheShards {
 			return
 		}
-		e = &cachedRoute{acting: form.acting, order: form.order}
-	}
-	p := &e.legacy
-	if form.standard {
-		p = &e.standard
-	}
-	if old := p.Swap(&text); old != nil {
-		s.bytes -= len(*old)
 	}
 	s.bytes += len(text)
-	s.byKey[topic] = e
+	s.byKey[topic] = append(s.byKey[topic], cachedRoute{form, text})
 }
 
 // drop and clear are called with the tables' write lock held.
@@ -121,14 +100,8 @@ func (c *routeCache) drop(topic string) {
 }
 
 func (s *cacheShard) dropLocked(topic string) {
-	e := s.byKey[topic]
-	if e == nil {
-		return
-	}
-	for _, p := range []*[]byte{e.standard.Load(), e.legacy.Load()} {
-		if p != nil {
-			s.bytes -= len(*p)
-		}
+	for _, e := range s.byKey[topic] {
+		s.bytes -= len(e.text)
 	}
 	delete(s.byKey, topic)
 }
@@ -160,7 +133,7 @@ func (m *RouteInfoManager) EncodedRoute(topic string, form routeForm, mayWait bo
 		return nil, false, nil
 	}
 	defer m.mu.RUnlock()
-	r := m.route(topic)
+	r := m.route(topic, form.network)
 	if r == nil {
 		return nil, true, nil
 	}

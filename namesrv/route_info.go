@@ -47,6 +47,8 @@ type Registration struct {
 	Conn          uint64   // the connection it came on
 	Partial       bool     // Topics are only some
 	Deleted       []string // topics that are gone, with Partial
+
+	reach reach
 }
 
 // RegisterStatus is what became of a registration.
@@ -91,6 +93,8 @@ type Effects struct {
 	Gone    []string // addresses that are no longer registered
 	Changes []MinBrokerIDChange
 	Notes   []Note
+
+	vacated bool // endVacancies is due
 }
 
 func (e *Effects) note(level slog.Level, msg string, args ...any) {
@@ -102,6 +106,7 @@ type broker struct {
 	data     body.BrokerData
 	topics   map[string]struct{}
 	mappings map[string]string // topic to the name under which the mapping is kept
+	vacancy  vacancy
 }
 
 // minID is the smallest id, 0 when there is none (as Java counts for a new broker name).
@@ -130,6 +135,7 @@ type live struct {
 	conn          uint64
 	haServerAddr  string
 	filterServers []string
+	reach         reach
 }
 
 func (l *live) deadline() time.Time { return l.lastUpdate.Add(l.timeout) }
@@ -188,8 +194,10 @@ func (m *RouteInfoManager) Register(r *Registration, now time.Time) (res Registe
 		b = m.addBroker(r)
 	}
 	first := m.takeID(b, r, &eff)
+	var last Effects
+	l := m.updateLive(r, now, &last) // before updateTopics lets in queries, which need its addresses
 	m.updateTopics(b, r, first, first || versionChanged, &eff)
-	l := m.updateLive(r, now, &eff)
+	eff.Notes = append(eff.Notes, last.Notes...)
 	if r.ID != codec.MasterID {
 		if master := m.brokerLiveTable[b.data.MasterAddr()]; master != nil {
 			res.MasterAddr, res.HAServerAddr = master.Addr, master.haServerAddr
@@ -213,6 +221,7 @@ func (m *RouteInfoManager) voidOther(r *Registration, eff *Effects) (versionChan
 	}
 	eff.note(slog.LevelInfo, "broker address changes its role", "was", l.String(), "is", r.String())
 	if l.Cluster == r.Cluster && l.Name == r.Name {
+		m.brokerAddrTable[l.Name].vacate(l, eff)
 		m.dropLive(l) // the name stays, with its topics, even if this was the only member
 		delete(m.brokerAddrTable[l.Name].data.BrokerAddrs, l.ID)
 		m.cache.clear()
@@ -433,6 +442,7 @@ func (m *RouteInfoManager) updateLive(r *Registration, now time.Time, eff *Effec
 	l.conn, l.lastUpdate, l.timeout = r.Conn, now, cmp.Or(r.Timeout, DefaultHeartbeatTimeout)
 	l.version, l.haServerAddr = r.DataVersion, r.HAServerAddr
 	m.setFilterServers(l, r.FilterServers)
+	m.setReach(l, r.reach)
 	owned := m.byConn[l.conn]
 	if owned == nil {
 		owned = map[string]struct{}{}

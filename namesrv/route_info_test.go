@@ -303,21 +303,18 @@ func checkCache(t tester, m *RouteInfoManager) {
 	for i := range m.cache.shards {
 		s := &m.cache.shards[i]
 		bytes := 0
-		for topic, e := range s.byKey {
-			for standard, text := range map[bool]*[]byte{true: e.standard.Load(), false: e.legacy.Load()} {
-				if text == nil {
+		for topic, forms := range s.byKey {
+			for _, e := range forms {
+				bytes += len(e.text)
+				if e.form.acting != m.settings().SupportActingMaster {
 					continue
 				}
-				bytes += len(*text)
-				if e.acting != m.settings().SupportActingMaster {
-					continue
-				}
-				r := m.route(topic)
+				r := m.route(topic, e.form.network)
 				require.NotNil(t, r, topic)
-				r.OrderTopicConf = e.order
-				want, err := encodeRoute(r, standard)
+				r.OrderTopicConf = e.form.order
+				want, err := encodeRoute(r, e.form.standard)
 				require.NoError(t, err)
-				require.Equal(t, string(want), string(*text), "stale route of %s", topic)
+				require.Equal(t, string(want), string(e.text), "stale route of %s", topic)
 			}
 		}
 		require.Equal(t, bytes, s.bytes)

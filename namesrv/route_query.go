@@ -8,30 +8,42 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/networks"
 )
 
 // Route is what a client gets of a topic, nil if it is not known (Java pickupTopicRouteData). Lists are
 // sorted by broker name. The result is the caller's own; mappings are shared and not to be changed.
 func (m *RouteInfoManager) Route(topic string) *body.TopicRouteData {
+	return m.routeIn(topic, networks.Default)
+}
+
+func (m *RouteInfoManager) routeIn(topic, network string) *body.TopicRouteData {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.route(topic)
+	return m.route(topic, network)
 }
 
 // route is called with mu held for reading.
-func (m *RouteInfoManager) route(topic string) *body.TopicRouteData {
+func (m *RouteInfoManager) route(topic, network string) *body.TopicRouteData {
 	queues := m.topicQueueTable[topic]
 	if len(queues) == 0 {
 		return nil
 	}
 	r := &body.TopicRouteData{FilterServerTable: map[string][]string{}}
-	acting := m.settings().SupportActingMaster && !strings.HasPrefix(topic, codec.SyncBrokerMemberGroupPrefix)
+	acting := m.settings().SupportActingMaster
+	if strings.HasPrefix(topic, codec.SyncBrokerMemberGroupPrefix) { // Java's brokers find their peers by this route
+		acting, network = false, direct
+	}
 	for _, name := range slices.Sorted(maps.Keys(queues)) {
-		qd, data := queues[name], m.brokerAddrTable[name].data
+		b := m.brokerAddrTable[name]
+		qd, data := queues[name], b.data
 		if len(data.BrokerAddrs) == 0 { // its topics are being removed
 			continue
 		}
-		data.BrokerAddrs = maps.Clone(data.BrokerAddrs)
+		data.BrokerAddrs = m.replicaAddrs(b, network)
+		if addr := m.fixedMasterAddr(b, network); addr != "" {
+			data.BrokerAddrs[codec.MasterID] = addr
+		}
 		if m.filterServers > 0 {
 			for _, addr := range data.BrokerAddrs {
 				if l := m.brokerLiveTable[addr]; l != nil && len(l.filterServers) > 0 {
@@ -82,14 +94,17 @@ func FilterZone(r *body.TopicRouteData, zone string) {
 }
 
 // ClusterInfo is all clusters and brokers (106).
-func (m *RouteInfoManager) ClusterInfo() *body.ClusterInfo {
+func (m *RouteInfoManager) ClusterInfo() *body.ClusterInfo { return m.clusterInfo(direct) }
+
+// clusterInfo names no fixed master address: tools and proxies must know which replica they talk to.
+func (m *RouteInfoManager) clusterInfo(network string) *body.ClusterInfo {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	c := &body.ClusterInfo{BrokerAddrTable: map[string]*body.BrokerData{},
 		ClusterAddrTable: map[string][]string{}}
 	for _, b := range m.reachableBrokers() {
 		data := b.data
-		data.BrokerAddrs = maps.Clone(data.BrokerAddrs)
+		data.BrokerAddrs = m.replicaAddrs(b, network)
 		c.BrokerAddrTable[data.BrokerName] = &data
 		c.ClusterAddrTable[data.Cluster] = append(c.ClusterAddrTable[data.Cluster], data.BrokerName)
 	}
@@ -166,7 +181,9 @@ func (m *RouteInfoManager) UnitTopics(f func(topicSysFlag int32) bool) []string 
 
 // SystemTopics is the names of all clusters and brokers, which are topics too, and a broker to ask for more
 // (304).
-func (m *RouteInfoManager) SystemTopics() *body.TopicList {
+func (m *RouteInfoManager) SystemTopics() *body.TopicList { return m.systemTopics(direct) }
+
+func (m *RouteInfoManager) systemTopics(network string) *body.TopicList {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	list := &body.TopicList{TopicList: []string{}}
@@ -177,7 +194,7 @@ func (m *RouteInfoManager) SystemTopics() *body.TopicList {
 	slices.Sort(list.TopicList)
 	list.TopicList = slices.Compact(list.TopicList)
 	if brokers := m.reachableBrokers(); len(brokers) > 0 {
-		list.BrokerAddr = brokers[0].data.BrokerAddrs[brokers[0].minID()]
+		list.BrokerAddr = m.replicaAddrs(brokers[0], network)[brokers[0].minID()]
 	}
 	return list
 }

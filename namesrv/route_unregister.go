@@ -90,6 +90,7 @@ func (m *RouteInfoManager) QueryDataVersion(id BrokerIdentity, v *body.DataVersi
 func (m *RouteInfoManager) remove(l *live, why string, eff *Effects) {
 	b := m.brokerAddrTable[l.Name]
 	smallest := l.ID == b.minID()
+	b.vacate(l, eff)
 	m.dropLive(l)
 	delete(b.data.BrokerAddrs, l.ID)
 	m.cache.clear()
