@@ -169,7 +169,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
 		FindInheritedPops: b.retention.FindInheritedPops,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,
-			func(info map[string]string) { b.remoting.RuntimeInfo(info) }},
+			b.registrar.RuntimeInfo, func(info map[string]string) { b.remoting.RuntimeInfo(info) }},
 	})
 	return nil
 }
@@ -182,7 +182,8 @@ func (b *Broker) buildCluster(h hooks, crashed bool) (err error) {
 			Server: b.server, InFlight: b.inFlight, TopicSyncTimeout: h.topicSyncTimeout},
 		Tables: cluster.Tables{Statics: b.statics, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes},
 		Services: cluster.Services{Delivery: b.delivery, Produce: b.produce, Receive: b.receive, Escape: b.escape,
-			Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
+			RestartConsumers: b.clients.RestartConsumers,
+			Durable:          b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
 			InheritDeletions: func() func() error { return b.manage.InheritDeletions() },
 			FollowDeletions:  func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) }},
 	})
@@ -211,7 +212,7 @@ func (b *Broker) buildPeers(h hooks) {
 	b.clients = clients.New(clients.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Stats: b.stats,
 		Topics: b.topics, Groups: b.groups, Filters: b.filters, Locks: b.locks, Producers: b.producers,
-		Requesters: b.requesters, MaxOffset: b.store.MaxOffset,
+		Requesters: b.requesters, Offsets: b.offsets, MaxOffset: b.store.MaxOffset,
 		Notify: func(c reactor.Conn, group string) error {
 			if localproxy.IsClient(c) { // gRPC consumers do not rebalance
 				return nil

@@ -16,6 +16,9 @@ func (b *Broker) NameServers() []string { return b.registrar.Servers() }
 // Ready returns why a started broker cannot do the work of its role, or nil.
 func (b *Broker) Ready() error { return cmp.Or(b.cluster.Ready(), b.registrar.Ready()) }
 
+// Leads returns why a started broker is not the master that clients should reach, or nil.
+func (b *Broker) Leads() error { return b.cluster.Leads() }
+
 // Collect adds the metrics of a started broker, and of its gRPC port, to s.
 func (b *Broker) Collect(s *metrics.Scrape) metrics.Node {
 	if b.proxy.server != nil {

@@ -53,6 +53,7 @@ func (b *Broker) reconfigure(old, now *config.Snapshot) error {
 		register, err = true, errors.Join(err, b.topics.NextVersion())
 	}
 	if register || c.NamesrvAddr != old.Broker.NamesrvAddr ||
+		now.Own.NetworkAddrs != old.Own.NetworkAddrs || now.Own.MasterAddrs != old.Own.MasterAddrs ||
 		c.BrokerNotActiveTimeoutMillis != old.Broker.BrokerNotActiveTimeoutMillis {
 		b.registrar.Refresh()
 	}

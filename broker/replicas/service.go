@@ -97,6 +97,8 @@ type Status struct {
 	Fenced bool
 	// InSync tells that the broker was in the SyncStateSet when it last asked the controllers.
 	InSync bool
+	// Confirmed is when a controller last said that this broker is master.
+	Confirmed time.Time
 }
 
 // job is a heartbeat, or a request.
@@ -235,7 +237,7 @@ func (s *Service) work() {
 func (s *Service) publish() {
 	role, _ := s.m.Role()
 	s.status.Store(&Status{Stage: s.m.Stage(), ID: s.m.ID(), Leader: s.m.Leader(), Role: role, Fenced: s.m.Fenced(),
-		InSync: s.m.inSync})
+		InSync: s.m.inSync, Confirmed: s.m.heard})
 }
 
 func (s *Service) takeRole(r *Role) {

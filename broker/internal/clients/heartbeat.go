@@ -208,6 +208,7 @@ func (svc *Service) Unregister(c reactor.Conn, clientID, producerGroup, consumer
 			unlocked = svc.o.Locks.Holds(consumerGroup, clientID)
 			tell = svc.o.Locks.ReleaseClient(consumerGroup, clientID)
 		}
+		svc.unregisterElsewhere(c, clientID, consumerGroup)
 		svc.members.Unregister(consumerGroup, c, svc.wantsNotice(consumerGroup))
 		svc.tellToRebalance(tell)
 	}

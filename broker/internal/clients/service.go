@@ -4,6 +4,7 @@ package clients
 import (
 	"log/slog"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"skylark/broker/conn"
@@ -12,6 +13,7 @@ import (
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
+	"skylark/broker/offset"
 	"skylark/broker/reply"
 	"skylark/broker/stats"
 	"skylark/broker/topic"
@@ -31,6 +33,7 @@ type Options struct {
 	Stats      *stats.Manager
 	Topics     *topic.Manager
 	Groups     *group.Manager
+	Offsets    *offset.Manager
 	Filters    *consumerfilter.Manager
 	Locks      *lock.RebalanceLockManager
 	Producers  *conn.ProducerManager
@@ -50,6 +53,7 @@ type Service struct {
 	members  *conn.ConsumerManager
 	activity activity
 	notices  notices
+	restarts atomic.Pointer[restarts] // nil except just after an election
 }
 
 // New returns a Service without clients.

@@ -23,6 +23,8 @@ var (
 // Session is the broker's state for one connection.
 type Session struct {
 	closed atomic.Bool
+	// toMaster is set if the broker was master when the connection was opened.
+	toMaster bool
 	// Begin holds the start offsets of new broadcasting consumers. It is nil once all have pulled.
 	Begin atomic.Pointer[broadcast.Begin]
 	// Caller sent the latest request, and Registrant the latest accepted heartbeat. Both are nil without access control.
@@ -61,7 +63,7 @@ func (svc *Service) Connect(c reactor.Conn) error {
 	if !svc.o.Self.Ready.Load() {
 		return errNotReady
 	}
-	s := &Session{}
+	s := &Session{toMaster: !svc.o.Self.IsSlave()}
 	s.Begin.Store(&broadcast.Begin{})
 	c.SetContext(s)
 	svc.activity.connect.Add(1)

@@ -32,6 +32,7 @@ import (
 	"skylark/broker/transaction"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/config"
 	"skylark/ha"
 	"skylark/internal/clock"
@@ -106,6 +107,8 @@ type Services struct {
 	}
 	// QueuedSends is the number of sends in the request pool.
 	QueuedSends func() int
+	// RestartConsumers is called when this broker has been elected. It does not wait.
+	RestartConsumers func(route func(topic string) (*body.TopicRouteData, error))
 	// InheritDeletions returns what completes the topic deletions that an earlier master began.
 	InheritDeletions func() (finish func() error)
 	// FollowDeletions applies the master's topic deletions.

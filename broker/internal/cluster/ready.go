@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"skylark/broker/internal/tasks"
 	"skylark/broker/replicas"
 )
 
@@ -31,6 +32,27 @@ func (node *Node) Ready() error {
 		return fmt.Errorf("this slave is not connected to its master at %s", link.Master)
 	case node.controlled != nil && !node.o.Config.Store().AsyncLearner && !node.Replicas().InSync:
 		return errors.New("this slave is not in the SyncStateSet")
+	}
+	return nil
+}
+
+// Leads returns why a load balancer must not take this broker for the master, or nil. A master with a full disk leads, since
+// its consumers still need it.
+func (node *Node) Leads() error {
+	if node.o.Self.IsSlave() {
+		return errors.New("this broker is a slave")
+	}
+	if node.o.Self.Isolated.Load() || node.Standby() {
+		return errors.New("this broker does not serve as master yet")
+	}
+	st, c := node.Replicas(), node.o.Config.Broker()
+	if st.Fenced {
+		return errors.New("no controller has confirmed this master within controllerLeaseMillis")
+	}
+	overdue := tasks.Millis(c.SyncBrokerMetadataPeriod) + tasks.Millis(c.ControllerHeartBeatTimeoutMills)
+	if st.Role.Master && len(st.Role.SyncStateSet) > 1 && node.o.Clock.Now().Sub(st.Confirmed) > overdue &&
+		len(node.Slaves()) == 0 {
+		return errors.New("this master hears neither controllers nor slaves, and may have been replaced")
 	}
 	return nil
 }

@@ -95,6 +95,7 @@ func (node *Node) startServing(inherited store.PhyOffset) {
 		}
 	}
 	node.publishRole(codec.MasterID, config.SyncMaster)
+	node.o.Services.RestartConsumers(node.o.Registrar.Route)
 	node.announce()
 	if node.o.Store.DispatchedWhere() >= inherited {
 		finish()

@@ -9,6 +9,7 @@ import (
 	"skylark/codec"
 	"skylark/ha"
 	"skylark/internal/metrics"
+	"skylark/internal/networks"
 	"skylark/store/timer"
 )
 
@@ -90,6 +91,12 @@ func (c *collector) replication() {
 	c.Gauge("skylark_broker_master", "1 on a master, 0 on a slave.").Flag(!c.Self.IsSlave())
 	c.Gauge("skylark_name_servers", "Name servers in the broker's list.").Add(int64(len(c.Registrar.Servers())))
 	c.Gauge("skylark_name_servers_registered", "Name servers that have its routes.").Add(int64(c.Registrar.Registered()))
+	addrs := c.Gauge("skylark_broker_address_info", "1 for each of networkAddrs and masterAddrs.", "kind", "network", "address")
+	for kind, list := range map[string]string{"replica": c.Config.Own().NetworkAddrs, "master": c.Config.Own().MasterAddrs} {
+		for network, addr := range networks.Of(list) {
+			addrs.Add(1, kind, network, addr)
+		}
+	}
 	if c.Self.IsSlave() {
 		return
 	}

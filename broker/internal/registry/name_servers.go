@@ -56,3 +56,10 @@ func (r *Registrar) Ready() error {
 	}
 	return r.servers.Missing()
 }
+
+// RuntimeInfo adds the addresses in other networks to info.
+func (r *Registrar) RuntimeInfo(info map[string]string) {
+	if own := r.o.Config.Own(); own.NetworkAddrs != "" || own.MasterAddrs != "" {
+		info["networkAddrs"], info["masterAddrs"] = own.NetworkAddrs, own.MasterAddrs
+	}
+}

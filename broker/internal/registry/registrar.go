@@ -23,6 +23,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/networks"
 	"skylark/internal/shared/discovery"
 	"skylark/internal/tablelog"
 )
@@ -100,7 +101,7 @@ func New(o Options) *Registrar {
 	return r
 }
 
-// Refresh applies a change of namesrvAddr or brokerPermission. Name servers that do not answer soon are retried later.
+// Refresh applies a change of namesrvAddr or of what is registered. Name servers that do not answer soon are retried later.
 func (r *Registrar) Refresh() {
 	ctx, cancel := context.WithTimeout(r.ctx, refreshTimeout)
 	defer cancel()
@@ -363,6 +364,10 @@ func (r *Registrar) register(ctx context.Context, addr string, data []byte, e ex
 	}
 	codec.EncodeHeader(req, &h)
 	req.Body = data
+	if own := r.o.Config.Own(); own.NetworkAddrs != "" || own.MasterAddrs != "" {
+		req.Set(networks.ExtAddrs, own.NetworkAddrs)
+		req.Set(networks.ExtMasterAddrs, own.MasterAddrs)
+	}
 	if e.partial {
 		req.Set(codec.ExtPartialTopics, "true")
 		req.Set(codec.ExtDeletedTopics, strings.Join(e.deleted, ","))

@@ -7,6 +7,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/networks"
 )
 
 // QueryTimeout bounds a query to another server.
@@ -15,7 +16,7 @@ const QueryTimeout = 3 * time.Second
 // ErrNoRoute means that no name server could be asked.
 var ErrNoRoute = errors.New("broker: no route")
 
-// Route returns the route of a topic.
+// Route returns the route of a topic, with the registered address of each replica.
 func (r *Registrar) Route(topicName string) (*body.TopicRouteData, error) {
 	return query[body.TopicRouteData](r, codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topicName})
 }
@@ -39,6 +40,7 @@ func query[B any](r *Registrar, code int, header any) (*B, error) {
 	for _, addr := range r.servers.Addrs() {
 		req := codec.NewRequest(code)
 		codec.EncodeHeader(req, header)
+		req.Set(networks.ExtDirect, "true")
 		var answer *codec.Command
 		if answer, err = r.client.Do(ctx, addr, req); err != nil {
 			continue

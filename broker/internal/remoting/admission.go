@@ -3,6 +3,7 @@ package remoting
 import (
 	"errors"
 
+	"skylark/broker/forward"
 	"skylark/broker/internal/admit"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
@@ -12,6 +13,9 @@ import (
 
 // enter is the first step of package admit. A request passes all checks before the gate takes it.
 func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
+	if s.o.Self.IsSlave() && !s.o.Cluster.Gate().On() && forward.Concerns(row.Code) {
+		defer s.o.Clients.DismissFromSlave(r.Conn())
+	}
 	err := s.o.Admit.Enter(row.Code)
 	if err == nil {
 		return true

@@ -75,8 +75,8 @@ func (p *clientProcessor) checkConfig(_ *rpc.Request, q *body.CheckClientRequest
 	return result(p.clients.CheckSubscription(q.SubscriptionData))
 }
 
-func (p *clientProcessor) consumerIDs(_ *rpc.Request, h *codec.ConsumerGroupRequestHeader) response {
-	ids, err := p.clients.ConsumerIDs(h.ConsumerGroup)
+func (p *clientProcessor) consumerIDs(r *rpc.Request, h *codec.ConsumerGroupRequestHeader) response {
+	ids, err := p.clients.RebalanceIDs(r.Conn(), h.ConsumerGroup)
 	return jsonResult(&body.GetConsumerListByGroupResponseBody{ConsumerIDList: ids}, err)
 }
 

@@ -55,6 +55,14 @@ func (s *Source) Ready() (err error) {
 	return err
 }
 
+// Leads returns why the process is not the master of a broker group.
+func (s *Source) Leads() error {
+	if broker, ok := s.servers[0].(interface{ Leads() error }); ok {
+		return broker.Leads()
+	}
+	return errors.New("this server is no broker")
+}
+
 // Close waits until no scrape reads the servers, which may then stop.
 func (s *Source) Close() {
 	s.collecting.Lock()

@@ -15,7 +15,7 @@ import (
 // errProbeAnswered ends the TLS handshake of a connection that has brought a plain probe instead.
 var errProbeAnswered = errors.New("a probe without TLS was answered")
 
-// probeListener lies below TLS, and answers /healthz and /readyz in plain HTTP. Whoever writes a probe, such as the Helm
+// probeListener lies below TLS, and answers the probes in plain HTTP. Whoever writes a probe, such as the Helm
 // chart, may not see the file that turns TLS on.
 type probeListener struct {
 	net.Listener
@@ -49,9 +49,9 @@ func (c *probeConn) Read(p []byte) (int, error) {
 	}
 	status, text := http.StatusOK, "ok\n"
 	switch path := r.URL.Path; {
-	case path != "/healthz" && path != "/readyz":
+	case path != "/healthz" && path != "/readyz" && path != "/masterz":
 		status, text = http.StatusBadRequest, "this port speaks HTTPS\n"
-	case path == "/readyz" && c.server.notReady() != nil:
+	case path != "/healthz" && c.server.notReady(path) != nil:
 		status, text = http.StatusServiceUnavailable, "not ready\n"
 	}
 	resp := http.Response{StatusCode: status, ProtoMajor: 1, ProtoMinor: 1, Request: r, Close: true,

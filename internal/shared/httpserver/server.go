@@ -1,4 +1,4 @@
-// Package httpserver is the HTTP port of a process: /healthz, /readyz, /metrics and a handler for all other paths.
+// Package httpserver is the HTTP port of a process: /healthz, /readyz, /masterz, /metrics and a handler for all other paths.
 package httpserver
 
 import (
@@ -38,7 +38,9 @@ type Options struct {
 // Routes are what a started process serves. Each may be nil.
 type Routes struct {
 	// Ready returns why the process cannot serve clients.
-	Ready   func() error
+	Ready func() error
+	// Leads returns why the process is not the master of a broker group.
+	Leads   func() error
 	Metrics http.Handler
 	Other   http.Handler
 }
@@ -114,15 +116,15 @@ func (s *Server) Close() {
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	routes, path := s.routes.Load(), r.URL.Path
-	own := path == "/healthz" || path == "/readyz" || path == "/metrics"
+	own := path == "/healthz" || path == "/readyz" || path == "/masterz" || path == "/metrics"
 	switch {
 	case own && r.Method != http.MethodGet && r.Method != http.MethodHead:
 		w.Header().Set("Allow", "GET, HEAD")
 		http.Error(w, path+" takes GET", http.StatusMethodNotAllowed)
 	case path == "/healthz":
 		report(w, nil)
-	case path == "/readyz" || s.stopping.Load():
-		report(w, s.notReady())
+	case path == "/readyz" || path == "/masterz" || s.stopping.Load():
+		report(w, s.notReady(path))
 	case routes == nil:
 		report(w, errStarting)
 	case path == "/metrics" && routes.Metrics != nil:
@@ -136,13 +138,17 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 
 var errStarting = errors.New("the server is starting")
 
-// notReady returns why the process cannot serve clients.
-func (s *Server) notReady() error {
+// notReady returns why the probe at path fails.
+func (s *Server) notReady(path string) error {
 	switch routes := s.routes.Load(); {
 	case s.stopping.Load():
 		return errors.New("the server is stopping")
 	case routes == nil:
 		return errStarting
+	case path == "/masterz" && routes.Leads == nil:
+		return errors.New("this port belongs to no broker")
+	case path == "/masterz":
+		return routes.Leads()
 	case routes.Ready != nil:
 		return routes.Ready()
 	}

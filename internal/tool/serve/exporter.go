@@ -48,7 +48,7 @@ func (e *exporter) listen(set *config.Set, log *slog.Logger) (err error) {
 func (e *exporter) start(set *config.Set, log *slog.Logger, servers []export.Server) *export.Source {
 	e.source = export.NewSource(set.Metrics(), servers...)
 	if e.prometheus != nil { // Java serves the page under any path
-		e.prometheus.Mount(httpserver.Routes{Ready: e.source.Ready, Metrics: e.source, Other: e.source})
+		e.prometheus.Mount(httpserver.Routes{Ready: e.source.Ready, Leads: e.source.Leads, Metrics: e.source, Other: e.source})
 		log.Info("Prometheus port open", "url", e.prometheus.URL()+"metrics")
 	}
 	var err error

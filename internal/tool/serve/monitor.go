@@ -77,7 +77,7 @@ func (m *monitor) attach(nameServers func() []string, servers ...export.Server) 
 		m.console = embeddedConsole(m.set, nameServers, servers[0], m.log)
 		pages = m.console
 	}
-	m.http.Mount(httpserver.Routes{Ready: source.Ready, Metrics: source, Other: pages})
+	m.http.Mount(httpserver.Routes{Ready: source.Ready, Leads: source.Leads, Metrics: source, Other: pages})
 	m.log.Info("HTTP port open", "url", m.http.URL())
 }
 

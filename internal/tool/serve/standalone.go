@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -40,14 +41,19 @@ func (s *standaloneFlags) run(f *flags, settings *config.File, log *slog.Logger)
 	if err != nil {
 		return err
 	}
+	ports := takeEntries(settings, "networkPorts")
 	src := config.Sources{Args: settings, Getenv: os.Getenv, IgnoreHome: true}
 	if err := loadKept(set, f.file, filepath.Join(s.data, "broker.properties"), src, log); err != nil {
 		return err
 	}
-	nsSettings := &config.File{Name: "-namesrv-port"}
+	nsSettings := &config.File{Name: settings.Name}
 	if s.nsPort != 0 {
+		if len(ports) == 0 {
+			nsSettings.Name = "-namesrv-port"
+		}
 		nsSettings.Entries = []config.Entry{{Key: "listenPort", Value: strconv.Itoa(s.nsPort)}}
 	}
+	nsSettings.Entries = append(nsSettings.Entries, ports...)
 	src = config.Sources{Args: nsSettings}
 	if err := loadKept(ns, s.nsFile, filepath.Join(s.data, "namesrv", "namesrv.properties"), src, log); err != nil {
 		return err
@@ -86,6 +92,13 @@ func (s *standaloneFlags) run(f *flags, settings *config.File, log *slog.Logger)
 	f.monitor.attach(sys.Broker().NameServers, sys.Broker(), sys.NameServer())
 	log.Info("ready", "namesrv", sys.NamesrvAddr(), "broker", sys.BrokerAddr(), "data", s.data, "grpc", sys.GRPCAddr())
 	return f.serve(log, nil, sys.Close)
+}
+
+// takeEntries removes the entries of a key from f and returns them.
+func takeEntries(f *config.File, key string) []config.Entry {
+	taken := slices.DeleteFunc(slices.Clone(f.Entries), func(e config.Entry) bool { return e.Key != key })
+	f.Entries = slices.DeleteFunc(f.Entries, func(e config.Entry) bool { return e.Key == key })
+	return taken
 }
 
 // loadKept is loadSources. Without a file of the user it takes kept, which the first change by command creates.

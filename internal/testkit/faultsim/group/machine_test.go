@@ -47,6 +47,7 @@ type process struct {
 	machine *machine
 	net     *network
 	close   func(context.Context) error
+	leads   func() error // of a broker
 	// The rest is guarded by network.mu.
 	paused, dead bool
 	tickers      map[*ticker]struct{}
@@ -164,7 +165,7 @@ func (p *process) startBroker() error {
 	if err != nil {
 		return err
 	}
-	p.close = b.Close
+	p.close, p.leads = b.Close, b.Leads
 	return b.Start()
 }
 
