@@ -180,12 +180,13 @@ func TestLoginUsersAndPolicies(t *testing.T) {
 func TestFailingCluster(t *testing.T) {
 	c := standalone(t)
 	c.addBroker("brokerId=1", "brokerRole=SLAVE")
-	frozen := c.addBroker("brokerName=broker-b")
+	frozen := c.addBroker("brokerName=broker-b", "networkAddrs=vpn=b.invalid:1", "masterAddrs=vpn=m.invalid:1")
 	c.await("cluster list", "broker-b")
 	c.admin("topic create orders")
 	c.separateConsole("--timeout", "2s")
 	b := browse(t, c.url)
 	b.see("master in sync", "slave in sync", "broker-b .* master single")
+	b.see("b.invalid:1 vpn", "m.invalid:1 vpn, master", "has no address in the network vpn")
 
 	require.NoError(t, frozen.Signal(syscall.SIGSTOP))
 	b.see(`broker-b \(.*\) is unreachable`, "master in sync")

@@ -58,19 +58,30 @@ func printPlan(w io.Writer, plan *ops.Plan) {
 
 // column is a field that is shown.
 type column struct {
-	label  string
-	index  []int
-	detail bool
+	label    string
+	index    []int
+	detail   bool
+	optional bool // left out of a table where no row has a value
 }
 
 func columnsOf(t reflect.Type) (columns []column) {
 	for _, f := range reflect.VisibleFields(t) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name != "" && name != "-" && f.Tag.Get("table") != "-" {
-			columns = append(columns, column{words(name, '-'), f.Index, f.Tag.Get("table") == "detail"})
+			tag := f.Tag.Get("table")
+			columns = append(columns, column{words(name, '-'), f.Index, tag == "detail", tag == "optional"})
 		}
 	}
 	return columns
+}
+
+func (c column) emptyIn(list reflect.Value) bool {
+	for _, item := range list.Seq2() {
+		if !reflect.Indirect(item).FieldByIndex(c.index).IsZero() {
+			return false
+		}
+	}
+	return true
 }
 
 func printTable(w io.Writer, list reflect.Value, indent string) {
@@ -78,7 +89,7 @@ func printTable(w io.Writer, list reflect.Value, indent string) {
 	if row.Kind() == reflect.Pointer {
 		row = row.Elem()
 	}
-	columns := slices.DeleteFunc(columnsOf(row), func(c column) bool { return c.detail })
+	columns := slices.DeleteFunc(columnsOf(row), func(c column) bool { return c.detail || c.optional && c.emptyIn(list) })
 	line := func(cell func(column) string) {
 		cells := make([]string, len(columns))
 		for i, c := range columns {

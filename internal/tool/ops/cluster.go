@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/networks"
 )
 
 // BrokerStatus is a row of the cluster's overview. Rates are messages per second over the last 10 seconds.
@@ -27,6 +29,9 @@ type BrokerStatus struct {
 	LogBytes      int64     `json:"logBytes" table:"-"`
 	Started       time.Time `json:"started,omitzero" table:"-"`
 	Error         string    `json:"error,omitempty" table:"-"`
+	// NetworkAddrs are the broker's own addresses by network, and MasterAddrs those that follow its group's master.
+	NetworkAddrs map[string]string `json:"networkAddrs,omitempty" table:"optional"`
+	MasterAddrs  map[string]string `json:"masterAddrs,omitempty" table:"optional"`
 
 	logEnd int64
 	ha     *body.HARuntimeInfo
@@ -86,7 +91,31 @@ func (s *Session) ListBrokers(ctx context.Context, _ *struct{}) (*Page[BrokerSta
 	for i := range list {
 		list[i].judgeReplication(list)
 	}
+	s.compareAddrs(slices.DeleteFunc(slices.Clone(list), func(b BrokerStatus) bool { return b.Error != "" }))
 	return pageOf(ListArgs{}, list), nil
+}
+
+// compareAddrs warns of the mistakes in networkAddrs and masterAddrs that no broker can see by itself.
+func (s *Session) compareAddrs(list []BrokerStatus) {
+	for _, a := range list {
+		for _, b := range list {
+			if a.Name == b.Name && !maps.Equal(a.MasterAddrs, b.MasterAddrs) {
+				s.warnf("the replicas of %s differ in masterAddrs", a.Name)
+			}
+			for network, addr := range a.MasterAddrs {
+				if a.Name < b.Name && b.MasterAddrs[network] == addr {
+					s.warnf("%s and %s have the same master address %s", a.Name, b.Name, addr)
+				}
+			}
+			for network, addr := range a.NetworkAddrs {
+				if other := b.NetworkAddrs[network]; other == "" && a.Cluster == b.Cluster {
+					s.warnf("%v has no address in the network %s", b.Broker, network)
+				} else if other == addr && a.Broker != b.Broker {
+					s.warnf("several brokers have the address %s in the network %s", addr, network)
+				}
+			}
+		}
+	}
 }
 
 func (s *Session) brokerStatus(ctx context.Context, b Broker) (BrokerStatus, error) {
@@ -98,6 +127,7 @@ func (s *Session) brokerStatus(ctx context.Context, b Broker) (BrokerStatus, err
 		OutRate: info.OutRate(), SendP99Millis: info.sendP99Millis(), DiskUsed: max(info.Number("commitLogDiskRatio"), 0),
 		Started: fromMillis(int64(info.Number("bootTimestamp"))), logEnd: int64(info.Number("commitLogMaxOffset"))}
 	st.LogBytes = st.logEnd - max(int64(info.Number("commitLogMinOffset")), 0)
+	st.NetworkAddrs, st.MasterAddrs = networks.Of(info["networkAddrs"]), networks.Of(info["masterAddrs"])
 	if b.ID == codec.MasterID {
 		st.Role = "master"
 	}

@@ -96,6 +96,13 @@ func (s *Session) SetSetting(ctx context.Context, a *SettingArgs) (*Plan, error)
 		} else if !listed && (a.Key == keyLogBytes || a.Key == keyAnyHour) {
 			return nil, Invalidf("%s does not know %s; select the other brokers", r.Broker, a.Key)
 		}
+		switch first := answers[0].Broker; {
+		case *a.Value == "":
+		case a.Key == "networkAddrs" && r.Broker != first:
+			return nil, Invalidf("each broker needs its own networkAddrs; select one by its address")
+		case a.Key == "masterAddrs" && r.Broker.Name != first.Name:
+			return nil, Invalidf("each broker group needs its own masterAddrs; select one by its name")
+		}
 	}
 	if len(answers) == 0 {
 		return nil, errNoBroker

@@ -39,11 +39,18 @@ function charts(brokers, groups) {
     chart('disk', t('Fullest disk'), worst('diskUsed'), percent, {tone: diskTone(worst('diskUsed')), top: 1}));
 }
 
+function addresses(b) {
+  const lines = (addrs, note) => Object.entries(addrs ?? {})
+    .map(([network, address]) => h('div', h('code', address), ' ', h('small', network + note)));
+  return [h('code', b.address), ...lines(b.networkAddrs, ''),
+    ...b.role === 'master' ? lines(b.masterAddrs, `, ${t('master')}`) : []];
+}
+
 export function clusterPage() {
   const known = content => b => b.error ? '' : content(b);
   const brokerTable = pagedTable([
     [t('Broker'), b => [h('b', b.name), ' ', h('small', b.cluster)]],
-    [t('Address'), b => h('code', b.address)],
+    [t('Address'), addresses],
     [t('Role'), b => badge(t(b.role), tones[b.role])],
     [t('Replication'), b => [b.replication && badge(t(b.replication), tones[b.replication]), ' ',
       b.behindBytes > 0 && h('small', bytes(b.behindBytes))]],

@@ -1,0 +1,26 @@
+package ops
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/networks"
+)
+
+func TestAddressesThatDoNotFitAreNamed(t *testing.T) {
+	f := func(name, addrs, masterAddrs string, want ...string) {
+		t.Helper()
+		s := NewSession(Target{})
+		s.compareAddrs([]BrokerStatus{
+			{Broker: Broker{Name: "a", Addr: "h:1"}, NetworkAddrs: networks.Of("out=x:1"), MasterAddrs: networks.Of("out=m:1")},
+			{Broker: Broker{Name: name, Addr: "h:2"}, NetworkAddrs: networks.Of(addrs), MasterAddrs: networks.Of(masterAddrs)}})
+		got, _ := s.Warnings()
+		require.Equal(t, want, got)
+	}
+	f("a", "out=x:2", "out=m:1")
+	f("a", "out=x:2", "", "the replicas of a differ in masterAddrs")
+	f("a", "out=x:1", "out=m:1", "several brokers have the address x:1 in the network out")
+	f("b", "out=x:2", "out=m:1", "a and b have the same master address m:1")
+	f("b", "", "", "b (h:2) has no address in the network out")
+}
