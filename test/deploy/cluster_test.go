@@ -17,9 +17,11 @@ import (
 )
 
 // runContainers runs the command lines of containers, by host name, as processes. Each host gets a loopback address.
-func (s *site) runContainers(commands map[string][]string) {
-	namesrv, web := s.port(), s.port()
-	renames := []string{":9876", fmt.Sprint(":", namesrv), ":9878", fmt.Sprint(":", s.port())}
+// published are the addresses at which the brokers would be reached from outside.
+func (s *site) runContainers(commands map[string][]string, published []string) {
+	namesrv, web, outside := s.port(), s.port(), s.port()
+	renames := []string{":9876", fmt.Sprint(":", namesrv), ":9878", fmt.Sprint(":", s.port()),
+		"=9877", fmt.Sprint("=", outside)}
 	ips := map[string]string{}
 	for host := range commands {
 		ips[host] = fmt.Sprint("127.0.0.", len(ips)+2)
@@ -35,7 +37,7 @@ func (s *site) runContainers(commands map[string][]string) {
 		s.start("env", "HOME=%s %s %s %s %s bindAddress=%s httpListenAddr=%[6]s:%d", home, rig.Binary(s.t), args[0], line,
 			ports[args[0]], ips[host], web)
 		if args[0] == "namesrv" {
-			entry = fmt.Sprint(ips[host], ":", namesrv)
+			entry = ips[host]
 		}
 	}
 	for host, args := range commands {
@@ -45,7 +47,8 @@ func (s *site) runContainers(commands map[string][]string) {
 		s.await(addr, "/metrics", map[string]string{"namesrv": `in_sync_replicas\{.*\} 3`,
 			"broker": `name_servers_registered\{.*\} 3`, "proxy": `proxy_brokers\{.*\} 1`}[args[0]])
 	}
-	s.sendAndReceive(rig.Binary(s.t), entry)
+	s.sendAndReceive(rig.Binary(s.t), fmt.Sprint(entry, ":", namesrv))
+	require.ElementsMatch(s.t, published, s.advertised(fmt.Sprint(entry, ":", outside)))
 }
 
 func TestComposeFormsACluster(t *testing.T) {
@@ -53,14 +56,19 @@ func TestComposeFormsACluster(t *testing.T) {
 	text, err := os.ReadFile(s.checkout("deploy/compose.yaml"))
 	require.NoError(t, err)
 	var file struct {
-		Services map[string]struct{ Command []string }
+		Services map[string]struct{ Command, Ports []string }
 	}
 	require.NoError(t, yaml.Unmarshal(text, &file))
 	commands := map[string][]string{}
+	var published []string
 	for name, service := range file.Services {
 		commands[name] = service.Command
+		if addr, ok := strings.CutSuffix(service.Ports[0], ":10911"); ok {
+			require.Contains(t, service.Command, "networkAddrs=outside="+addr)
+			published = append(published, addr)
+		}
 	}
-	s.runContainers(commands)
+	s.runContainers(commands, published)
 }
 
 func TestChartFormsACluster(t *testing.T) {
@@ -70,19 +78,28 @@ func TestChartFormsACluster(t *testing.T) {
 	s := newSite(t)
 	chart := s.checkout("deploy/helm/skylark")
 	s.output("helm", "lint", "--strict", chart)
-	rendered := s.output("helm", "template", "mq", chart, "-n", "ns", "--set-json", "broker.config.maxMessageSize=8388608")
+	rendered := s.output("helm", "template", "mq", chart, "-n", "ns", "--set-json", "broker.config.maxMessageSize=8388608",
+		"--set", "outside.host=nodes.invalid")
+	var published []string
 	commands := map[string][]string{}
 	for text := range strings.SplitSeq(rendered, "\n---") {
 		var object struct {
 			Metadata struct{ Name string }
 			Spec     struct {
 				Replicas int
+				Ports    []struct {
+					Port     int
+					NodePort int `yaml:"nodePort"`
+				}
 				Template struct {
 					Spec struct{ Containers []struct{ Args []string } }
 				}
 			}
 		}
 		require.NoError(t, yaml.Unmarshal([]byte(text), &object))
+		if ports := object.Spec.Ports; len(ports) == 1 && ports[0].Port == 10911 {
+			published = append(published, fmt.Sprint("nodes.invalid:", ports[0].NodePort))
+		}
 		for i := range object.Spec.Replicas {
 			name, args := object.Metadata.Name, strings.Join(object.Spec.Template.Spec.Containers[0].Args, " ")
 			pod := fmt.Sprint(name, "-", i)
@@ -90,5 +107,5 @@ func TestChartFormsACluster(t *testing.T) {
 			commands[pod+"."+name+".ns.svc.cluster.local"] = strings.Fields(args)
 		}
 	}
-	s.runContainers(commands)
+	s.runContainers(commands, published)
 }

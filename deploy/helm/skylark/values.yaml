@@ -15,6 +15,14 @@ envFrom: []
 extraVolumes: []
 extraVolumeMounts: []
 
+# Node ports for clients outside the cluster. `host` turns them on: a name or an address at which those clients reach the nodes.
+# firstBrokerPort must end in 0; broker pod n gets that port + n.
+outside:
+  host: ""
+  namesrvPort: 30876
+  grpcPort: 30081
+  firstBrokerPort: 30910
+
 # `config` takes the keys of docs/manual/configuration.md. `configFile` names a file of the Secret, which `config` overrides.
 # Set `https` if that file has tls.http.certPath, so that Prometheus scrapes by HTTPS. The probes work either way.
 # There are always three name servers, since each is a member of the controllers' group.

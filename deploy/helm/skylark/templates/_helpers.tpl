@@ -26,6 +26,9 @@
 - controllerDLegerPeers={{ include "skylark.members" (list . "n%d-%s:9878") }}
 - controllerDLegerSelfId=n$(POD_INDEX)
 - controllerStorePath=/data/controller
+{{- if (.Values.outside).host }}
+- networkPorts=outside=9877
+{{- end }}
 {{- end }}
 
 {{- define "skylark.args.broker" -}}
@@ -37,6 +40,9 @@
 - enableControllerMode=true
 - totalReplicas={{ .Values.broker.replicas }}
 - brokerIP1=$(POD_NAME).{{ include "skylark.domain" (list . "broker") }}
+{{- with (.Values.outside).host }}
+- networkAddrs=outside={{ . }}:{{ div (int $.Values.outside.firstBrokerPort) 10 }}$(POD_INDEX)
+{{- end }}
 {{- end }}
 
 {{- define "skylark.args.proxy" -}}

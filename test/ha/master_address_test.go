@@ -1,0 +1,276 @@
+//go:build interop
+
+package ha
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
+	"skylark/test/internal/rig"
+)
+
+const balancedQueues = 4
+
+// balanced is three replicas whose network "outside" is HAProxy, with the configuration of the manual.
+type balanced struct {
+	*testing.T
+	admin            *client.Client
+	inside, outside  string // name servers
+	outsideProcess   *launch.Process
+	fixed, fixedGRPC int
+	logs             map[int]string // of the servers, by port
+	replicas         []*balancedReplica
+}
+
+type balancedReplica struct {
+	*launch.Process
+	port, outside, grpc, web int
+}
+
+// Real clients go on after a kill and after a handover, although their name server is gone.
+func TestMasterAddress(t *testing.T) {
+	if _, err := exec.LookPath("haproxy"); err != nil {
+		rig.Missing(t, "haproxy is not installed")
+	}
+	b := newBalanced(t)
+	clients := b.startClients()
+	b.checkToolsFromOutside(clients[0].name)
+	require.NoError(t, b.outsideProcess.Kill())
+	b.awaitFlow(clients, time.Now().Add(3*time.Second)) // until the JVMs have calmed down
+
+	master := b.master()
+	began := time.Now()
+	require.NoError(t, master.Kill())
+	b.logResumption(clients, "kill", began, time.Now())
+	log, err := os.ReadFile(b.logs[b.master().port])
+	require.NoError(t, err)
+	require.Regexp(t, `take their queues anew.* group=java4`, string(log))
+
+	master, began = b.master(), time.Now()
+	b.run("admin handover --broker broker-a -n %s", b.inside)
+	b.logResumption(clients, "handover", began, time.Now().Add(time.Second)) // by then HAProxy has cut the connections
+	require.NotSame(t, master, b.master())
+	end := time.Now()
+	for _, c := range clients {
+		b.await(c.name+" has every message", func() bool { _, missing, _ := c.tally(end); return missing == 0 })
+		sent, _, repeats := c.tally(end)
+		t.Logf("%s: %d acknowledged, none lost, %d repeated; %d sends failed", c.name, sent, repeats, len(c.failures()))
+	}
+}
+
+// Each kind of broker registers with each kind of name server.
+func TestNetworksWithJavaServers(t *testing.T) {
+	b := &balanced{T: t, logs: map[int]string{}, admin: client.New(client.Options{})}
+	defer b.admin.Close()
+	inside, outside, own := b.port(), b.port(), b.port()
+	java := javaoracle.Server{CacheDir: rig.WorkDir(t), Dir: t.TempDir(), NamesrvPort: b.port(), BrokerPort: b.port()}
+	java.Namesrv = rig.Local(java.NamesrvPort) + ";" + rig.Local(inside)
+	b.server(inside, "namesrv networkPorts=outside=%d", outside)
+	b.keep(java.StartNamesrv(t.Context()))
+	b.keep(java.StartBroker(t.Context()))
+	b.server(own, balancedBroker+`-n %s brokerName=own networkAddrs=outside=own.invalid:1
+		masterAddrs=outside=master.invalid:1`, java.Namesrv)
+	wanted := map[int]string{java.NamesrvPort: rig.Local(own), inside: rig.Local(own), outside: "master.invalid:1"}
+	for port, want := range wanted {
+		got := map[string]string{}
+		b.await("both brokers are registered", func() bool {
+			route, err := client.NewNameServers(b.admin, []string{rig.Local(port)}).Route(t.Context(), codec.AutoCreateTopicKey)
+			if err == nil {
+				for _, data := range route.BrokerDatas {
+					got[data.BrokerName] = data.MasterAddr()
+				}
+			}
+			return len(got) == 2
+		})
+		require.Equal(t, map[string]string{"broker-a": rig.Local(java.BrokerPort), "own": want}, got)
+	}
+}
+
+const balancedBroker = "broker brokerIP1=127.0.0.1 mappedFileSizeCommitLog=16777216 maxHashSlotNum=10000 maxIndexNum=400000 "
+
+func newBalanced(t *testing.T) *balanced {
+	b := &balanced{T: t, logs: map[int]string{}, admin: client.New(client.Options{})}
+	t.Cleanup(func() { _ = b.admin.Close() })
+	first, second, outside, controller := b.port(), b.port(), b.port(), rig.Local(b.port())
+	b.inside, b.outside, b.fixed, b.fixedGRPC = rig.Local(first), rig.Local(outside), b.port(), b.port()
+	b.server(first, `namesrv enableControllerInNamesrv=true controllerDLegerGroup=g controllerDLegerSelfId=n0
+		controllerDLegerPeers=n0-%s`, controller)
+	b.outsideProcess = b.server(second, "namesrv networkPorts=outside=%d", outside)
+	for range 3 {
+		r := &balancedReplica{port: b.port(), outside: b.port(), grpc: b.port(), web: b.port()}
+		r.Process = b.server(r.port, balancedBroker+`--enable-proxy grpcServerPort=%d httpListenAddr=%s -n %s;%s
+			brokerName=broker-a enableControllerMode=true controllerAddr=%s haAckRule=majority totalReplicas=3
+			controllerHeartBeatTimeoutMills=10000 networkAddrs=outside=%s`,
+			r.grpc, rig.Local(r.web), b.inside, rig.Local(second), controller, rig.Local(r.outside))
+		b.replicas = append(b.replicas, r)
+	}
+	for _, r := range b.replicas {
+		b.await("a replica is ready", func() bool { return r.passes("/readyz") })
+	}
+	// With a host name, Java's client sends no heartbeat on a new connection.
+	b.run("admin config set masterAddrs outside=localhost:%d -n %s --yes", b.fixed, b.inside)
+	b.startHAProxy()
+	return b
+}
+
+func (b *balanced) startHAProxy() {
+	page, err := os.ReadFile("../../docs/manual/network.md")
+	require.NoError(b, err)
+	_, text, _ := strings.Cut(string(page), "```haproxy\n")
+	text, _, _ = strings.Cut(text, "```")
+	renames := []string{"10.0.0.9:10911", rig.Local(b.fixed), "10.0.0.9:10909", rig.Local(b.fixed - 2),
+		"10.0.0.9:8081", rig.Local(b.fixedGRPC), "127.0.0.1:1 ", rig.Local(b.port()) + " "}
+	for i, r := range b.replicas {
+		host := fmt.Sprint("10.0.0.", i+1)
+		renames = append(renames, host+":8081", rig.Local(r.grpc),
+			host+":10911 check port 8082", fmt.Sprint(rig.Local(r.port), " check port ", r.web))
+		text += fmt.Sprintf("listen replica%d\n bind %s\n server own %s\n", i, rig.Local(r.outside), rig.Local(r.port))
+	}
+	text = strings.NewReplacer(renames...).Replace(text)
+	require.NotContains(b, text, "10.0.0.")
+	file := filepath.Join(b.TempDir(), "haproxy.cfg")
+	require.NoError(b, os.WriteFile(file, []byte(text), 0o644))
+	p := b.keep(launch.Start(file+".log", "haproxy", "-db", "-n", "500", "-f", file))
+	require.NoError(b, p.AwaitPort(b.Context(), rig.Local(b.fixed)))
+}
+
+// startClients returns when messages flow, and every replica has had the heartbeats of the remoting consumers.
+func (b *balanced) startClients() (clients []*steady) {
+	start := func(name, entry string, program ...string) {
+		b.run("admin topic create %s --type NORMAL --queues %d -n %s --yes", name, balancedQueues, b.outside)
+		master := rig.Local(b.master().port)
+		require.NoError(b, b.admin.CreateGroup(b.Context(), master, body.NewSubscriptionGroupConfig(name)))
+		for id := range int32(balancedQueues) {
+			require.NoError(b, b.admin.CommitOffset(b.Context(), master, name, name, id, 0))
+		}
+		clients = append(clients, startSteady(b.T, name, entry, program...))
+		b.awaitFlow(clients, time.Now())
+	}
+	java := func(artifact, version, source string) []string {
+		lib, err := javaoracle.Fetch(b.Context(), rig.WorkDir(b), artifact, javaoracle.Group, version, artifact)
+		require.NoError(b, err)
+		return []string{"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-Duser.home=" + b.TempDir(),
+			"-cp", lib + "/*", "testdata/steady/" + source}
+	}
+	bin := filepath.Join(b.TempDir(), "steady")
+	out, err := exec.Command("go", "build", "-C", "../interop/go-remoting", "-trimpath", "-o", bin, "./steady").CombinedOutput()
+	require.NoError(b, err, "%s", out)
+	start("java5", b.outside, java("rocketmq-tools", javaoracle.Version55, "Remoting.java")...)
+	start("java4", b.outside, java("rocketmq-tools", "4.9.8", "Remoting.java")...)
+	start("go", b.outside, bin)
+	for _, c := range clients {
+		for _, r := range b.replicas {
+			b.await("a replica knows "+c.name, func() bool {
+				req := codec.NewRequest(codec.ReqGetConsumerListByGroup)
+				codec.EncodeHeader(req, &codec.ConsumerGroupRequestHeader{ConsumerGroup: c.name})
+				_, err := b.admin.Do(b.Context(), rig.Local(r.port), req)
+				return err == nil
+			})
+		}
+	}
+	start("grpc", rig.Local(b.fixedGRPC), java(javaoracle.SDK, javaoracle.VersionSDK, "Grpc.java")...)
+	return clients
+}
+
+func (b *balanced) checkToolsFromOutside(topic string) {
+	list := b.run("admin cluster list -n %s", b.outside)
+	for _, r := range b.replicas {
+		const row = `%s +(master|slave) .* outside=%[1]s +outside=localhost:%d`
+		require.Regexp(b, fmt.Sprintf(row, rig.Local(r.outside), b.fixed), list)
+	}
+	require.NotContains(b, list, "warning")
+	refusal, err := b.command("admin config set networkAddrs outside=same.invalid:1 -y -n %s", b.outside).CombinedOutput()
+	require.Error(b, err)
+	require.Contains(b, string(refusal), "each broker needs its own")
+	found := b.run("admin message list %s --limit 1 -o json -n %s", topic, b.outside)
+	id := regexp.MustCompile(`"offsetId": *"(\w+)"`).FindStringSubmatch(found)
+	require.NotNil(b, id, found)
+	require.Contains(b, b.run("admin message get %s -n %s", id[1], b.outside), topic)
+}
+
+// awaitFlow waits until each client has sent and received messages after a time.
+func (b *balanced) awaitFlow(clients []*steady, after time.Time) {
+	for _, c := range clients {
+		b.await(c.name+" goes on", func() bool { _, _, ok := c.resumed(after); return ok })
+	}
+}
+
+// logResumption logs how long after the start of a fault each client had the first messages from after its end.
+func (b *balanced) logResumption(clients []*steady, fault string, began, ended time.Time) {
+	b.awaitFlow(clients, ended)
+	for _, c := range clients {
+		producer, consumer, _ := c.resumed(ended)
+		took := ended.Sub(began)
+		b.Logf("%s: %-7s producer %.2f s, consumer %.2f s", fault, c.name,
+			(took + producer).Seconds(), (took + consumer).Seconds())
+	}
+}
+
+func (b *balanced) master() *balancedReplica {
+	masters := slices.DeleteFunc(slices.Clone(b.replicas), func(r *balancedReplica) bool { return !r.passes("/masterz") })
+	require.Len(b, masters, 1)
+	return masters[0]
+}
+
+func (r *balancedReplica) passes(probe string) bool {
+	resp, err := http.Get("http://" + rig.Local(r.web) + probe)
+	return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+}
+
+func (b *balanced) await(what string, done func() bool) {
+	b.Helper()
+	require.Eventually(b, done, 2*time.Minute, 50*time.Millisecond, what)
+}
+
+func (b *balanced) port() int {
+	port, err := freeport.Find(-2, 1)
+	require.NoError(b, err)
+	return port
+}
+
+func (b *balanced) command(format string, args ...any) *exec.Cmd {
+	return exec.Command(rig.Binary(b), strings.Fields(fmt.Sprintf(format, args...))...)
+}
+
+func (b *balanced) run(format string, args ...any) string {
+	out, err := b.command(format, args...).CombinedOutput()
+	require.NoError(b, err, "%s", out)
+	return string(out)
+}
+
+func (b *balanced) server(port int, format string, args ...any) *launch.Process {
+	cmd := b.command(format+" bindAddress=127.0.0.1 listenPort=%d", append(args, port)...)
+	cmd.Dir = b.TempDir()
+	cmd.Env = append(cmd.Environ(), "HOME="+cmd.Dir)
+	b.logs[port] = filepath.Join(cmd.Dir, "log")
+	p := b.keep(launch.Command(b.logs[port], cmd))
+	require.NoError(b, p.AwaitPort(b.Context(), rig.Local(port)))
+	return p
+}
+
+// keep lets a process run until the test ends.
+func (b *balanced) keep(p *launch.Process, err error) *launch.Process {
+	require.NoError(b, err)
+	b.Cleanup(func() {
+		if _ = p.Kill(); b.Failed() {
+			b.Log(p.Tail())
+		}
+	})
+	return p
+}
