@@ -63,14 +63,16 @@ func TestMasterAddress(t *testing.T) {
 	require.Regexp(t, `take their queues anew.* group=java4`, string(log))
 
 	master, began = b.master(), time.Now()
-	b.run("admin handover --broker broker-a -n %s", b.inside)
+	t.Log(b.run("admin handover --broker broker-a -n %s", b.inside))
 	b.logResumption(clients, "handover", began, time.Now().Add(time.Second)) // by then HAProxy has cut the connections
 	require.NotSame(t, master, b.master())
 	end := time.Now()
 	for _, c := range clients {
 		b.await(c.name+" has every message", func() bool { _, missing, _ := c.tally(end); return missing == 0 })
 		sent, _, repeats := c.tally(end)
-		t.Logf("%s: %d acknowledged, none lost, %d repeated; %d sends failed", c.name, sent, repeats, len(c.failures()))
+		failed := c.failures()
+		t.Logf("%s: %d acknowledged, none lost, %d repeated; %d sends failed %.200q", c.name, sent, repeats, len(failed),
+			failed[:min(len(failed), 1)])
 	}
 }
 
