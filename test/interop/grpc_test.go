@@ -109,14 +109,19 @@ func (g *grpcSystem) env(mode string, more ...string) []string {
 		"rocketmq.client.logRoot="+g.logs)
 }
 
+func (g *grpcSystem) buildGoSDK(t *testing.T) string {
+	program := filepath.Join(g.tmp, "go-grpc")
+	g.execute(t, filepath.Join(g.here, "go-grpc"), "go", "test", "-c", "-trimpath", "-vet=off", "-ldflags=-s", "-o", program)
+	return program
+}
+
 // runSDKs runs both SDKs in both modes at once, since they mostly wait, and stops the system. Java's SDK runs the scenarios
 // that match only.
 func (g *grpcSystem) runSDKs(t *testing.T, only string) {
-	javaProgram, goProgram := g.build(t, grpcClient), filepath.Join(g.tmp, "go-grpc")
-	g.execute(t, filepath.Join(g.here, "go-grpc"), "go", "test", "-c", "-trimpath", "-vet=off", "-ldflags=-s", "-o", goProgram)
-	goArgs := []string{"-test.parallel=8", "-test.timeout=5m"}
+	javaProgram, goProgram := g.build(t, grpcClient), g.buildGoSDK(t)
+	goArgs := []string{"-test.parallel=8", "-test.timeout=5m", "-test.skip=TestLimited"}
 	if g.user.AccessKey == "" {
-		goArgs = append(goArgs, "-test.skip=TestDenied")
+		goArgs[2] += "|TestDenied"
 	}
 	var running sync.WaitGroup
 	for mode := range g.endpoints {

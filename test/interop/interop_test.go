@@ -143,6 +143,9 @@ var resultLine = regexp.MustCompile(`^(PLAN|PASS|FAIL) (\S+) (\S+) ?(.*)$`)
 func (r *results) take(line, clientName string) {
 	m := resultLine.FindStringSubmatch(line)
 	if m == nil || m[2] != clientName {
+		if strings.Contains(line, "_test.go:") { // the failure of a client that is a Go test
+			fmt.Println(line)
+		}
 		return
 	}
 	status, name, detail := m[1], m[3], m[4]

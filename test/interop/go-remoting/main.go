@@ -61,6 +61,9 @@ func main() {
 		os.Exit(2)
 	}
 	all := slices.Concat(sendScenarios, consumeScenarios, laterScenarios)
+	if os.Getenv("REFUSAL") != "" {
+		all = append(all, scenario{"limited", 5 * time.Minute, limited})
+	}
 	all = slices.DeleteFunc(all, func(sc scenario) bool { return !only.MatchString(sc.name) })
 	for _, sc := range all {
 		line("PLAN", sc.name, "")

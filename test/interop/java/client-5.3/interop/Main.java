@@ -9,6 +9,7 @@ public final class Main {
         Common.register();
         FiveScenarios.register();
         PopScenarios.register();
+        LimitScenarios.register("limited-pop", c -> c.setClientRebalance(false));
         Harness.main();
     }
 }

@@ -11,6 +11,7 @@ final class Common {
         GroupScenarios.register();
         PullScenarios.register();
         RetryScenarios.register();
+        LimitScenarios.register("limited", c -> {});
         AdminScenarios.register();
     }
 }

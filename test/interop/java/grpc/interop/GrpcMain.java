@@ -71,7 +71,24 @@ public final class GrpcMain {
         Harness.add("transaction", 120, GrpcMain::transaction);
         Harness.add("lite", 120, GrpcMain::lite);
         Harness.add("denied", 120, GrpcMain::denied);
+        if (!Limited.REFUSAL.isEmpty()) Harness.add("limited", 300, GrpcMain::limited);
         Harness.main();
+    }
+
+    private static String limited(Scenario s) throws Throwable {
+        s.attempts = 1;
+        Producer p = s.producer();
+        SimpleConsumer c = s.simple(FilterExpression.SUB_ALL);
+        Limited.Receiver receiver =
+                take ->
+                        () -> {
+                            for (MessageView m : c.receive(16, LONG)) {
+                                take.accept(text(m));
+                                c.ack(m);
+                            }
+                            return true;
+                        };
+        return new Limited().run(body -> p.send(s.message(body).build()), receiver);
     }
 
     /** Everything comes once and is acknowledged. */

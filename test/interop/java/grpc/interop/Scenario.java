@@ -27,6 +27,7 @@ final class Scenario {
     private static final ClientServiceProvider API = ClientServiceProvider.loadService();
 
     String password = env("SECRET_KEY", "");
+    int attempts = 3;
 
     private final String topic;
     private final String group;
@@ -59,6 +60,7 @@ final class Scenario {
                 API.newProducerBuilder()
                         .setClientConfiguration(conf())
                         .setTopics(topic)
+                        .setMaxAttempts(attempts)
                         .setTransactionChecker(m -> TransactionResolution.COMMIT)
                         .build());
     }

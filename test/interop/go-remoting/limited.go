@@ -1,0 +1,43 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+)
+
+// limited is the scenario of TestRateLimits.
+func limited(s *scope) string {
+	prefix, p, began := os.Getenv("PREFIX"), s.producer(), time.Now()
+	var want []string
+	refused := 0
+	until(2*time.Minute, "50 sends and a refusal", func() bool {
+		body := fmt.Sprint("m", len(want)+refused)
+		if _, err := p.SendSync(ctx, primitive.NewMessage(prefix+"_limited", []byte(body))); err == nil {
+			want = append(want, body)
+		} else {
+			check(strings.Contains(err.Error(), os.Getenv("REFUSAL")+" DESC: [RATE_LIMITED]"), "%v", err)
+			refused++
+		}
+		return len(want) >= 50 && refused > 0
+	})
+	acked, sent := len(want), time.Now()
+	backlog, err := strconv.Atoi(os.Getenv("BACKLOG"))
+	must(err)
+	for i := range backlog {
+		want = append(want, fmt.Sprint("b", i+1))
+	}
+	slices.Sort(want)
+	r := s.collect(prefix+"_g_limited", prefix+"_limited", all)
+	until(2*time.Minute, "all messages", func() bool { return len(r.set()) >= len(want) })
+	check(slices.Equal(want, r.set()), "got %v", r.set())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last := r.at[len(r.at)-1]
+	return fmt.Sprintf("acked=%d sending=%d receiving=%d flowing=%d", acked, sent.Sub(began), last.Sub(sent), last.Sub(r.at[0]))
+}
