@@ -137,6 +137,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		InFlight: b.inFlight, Readers: b.readers, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Clients: b.clients,
 		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite, Durable: b.durable,
+		Moved:       func() bool { return b.admit.Enter(codec.ReqPopMessage) != nil },
 		HasReplicas: func() bool { return b.state.Logging() }})
 	if err := b.buildCluster(h, crashed); err != nil {
 		return err

@@ -234,6 +234,60 @@ func TestRequestsInTheLine(t *testing.T) {
 	})
 }
 
+func orderlyPop(attempt string) *codec.Command {
+	return popRequest("T", -1, 32, time.Hour, time.Minute, func(h *codec.PopMessageRequestHeader) {
+		h.Order, h.AttemptID = true, attempt
+	})
+}
+
+// A queue that the repetition left out would stay blocked for the invisible time.
+func TestLimitDoesNotCutARepeatedPop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBacklog(t, 4, 0, 4)
+		for q := range 4 {
+			b.sendN("T", q, 1)
+		}
+		for range 2 {
+			got, _ := popAnswer(t, <-b.begin(orderlyPop("lost")))
+			require.Len(t, got, 4)
+		}
+	})
+}
+
+// The next master would not know that the queue is taken, and give it to a second member.
+func TestPopInTheLineTakesNothingDuringAHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBacklog(t, 2, 100, 1)
+		permitted(t, b.do(orderlyPop("first")))
+		held := b.begin(orderlyPop("second"))
+		synctest.Wait()
+		b.cluster.Gate().Hold()
+		defer b.cluster.Gate().Release()
+		require.Equal(t, codec.RespPollingTimeout, (<-held).Code)
+	})
+}
+
+func TestPopsInTheLineSeeNoErrorAfterAHandover(t *testing.T) {
+	g := startGuided(t)
+	a, b := g.broker("timerWheelEnable=true\n"), g.broker("timerWheelEnable=true\n")
+	a.createTopic("T", 1, 6)
+	g.inSync(a, 2)
+	a.limitGroup("g", 1)
+	permitted(t, a.do(batchOfSize(t, 0, 100)))
+	var held []<-chan *codec.Command
+	for range 30 {
+		held = append(held, a.begin(popRequest("T", -1, 1, time.Hour, time.Minute, nil)))
+	}
+	a.eventually(func() bool { return a.receive.Engine().Polling().Len() > 10 })
+	_, err := g.handOver(-1)
+	require.NoError(t, err)
+	b.limitGroup("g", 0)
+	for _, answer := range held {
+		resp := <-answer
+		require.Contains(t, []int{codec.RespSuccess, codec.RespPollingTimeout}, resp.Code, resp.Remark)
+	}
+}
+
 func TestGRPCRateLimits(t *testing.T) {
 	b := startGRPC(t, aclConf)
 	b.addUser("ann", "Topic:T Pub,Sub", "Group:G Sub")

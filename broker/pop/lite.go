@@ -12,7 +12,7 @@ func (s *Service) popLite(resp *Response, set *Settings) {
 		if s.popQueue(resp, set, name, 0); resp.full { // the queue was not popped, so nothing else would make it ready again
 			s.wakeQueue(queueKey{name, req.Group, 0})
 		}
-		if resp.More = resp.full || resp.Count >= req.MaxMsgs; resp.More {
+		if resp.More = resp.full || resp.room() <= 0; resp.More {
 			break
 		}
 	}

@@ -29,6 +29,8 @@ type Request struct {
 	Lite iter.Seq[string]
 	// ByPriority reads the queues in the order of Settings.HighestFirst.
 	ByPriority bool
+	// MaxNew, if not 0, lowers MaxMsgs unless the request repeats an orderly attempt.
+	MaxNew int
 }
 
 // Response is what was popped.
@@ -61,6 +63,14 @@ type Taken struct {
 // Info gives the three info strings of the answer.
 func (r *Response) Info() (start, msgs, order string) {
 	return r.infos.start.String(), r.infos.msgs.String(), r.infos.order.String()
+}
+
+// room is how many more messages the response may take.
+func (r *Response) room() int {
+	if r.req.MaxNew > 0 && !r.repeated {
+		return min(r.req.MaxNew, r.req.MaxMsgs) - r.Count
+	}
+	return r.req.MaxMsgs - r.Count
 }
 
 // errSameName: a check point of this queue, offset and pop time is open; a message whose invisible time was changed in
@@ -146,7 +156,7 @@ func (s *Service) popNew(resp *Response, set *Settings) {
 	} else {
 		s.popQueue(resp, set, req.Topic, req.QueueID)
 	}
-	if !retryFirst && resp.Count < req.MaxMsgs {
+	if !retryFirst && resp.room() > 0 {
 		s.popRetries(resp, set, r)
 	}
 }
@@ -201,7 +211,7 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 		}
 		q.inflight.Store(0)
 	}
-	if done := resp.full || resp.Count >= req.MaxMsgs; done || len(q.wait) >= set.OffsetQueueMax {
+	if done := resp.full || resp.room() <= 0; done || len(q.wait) >= set.OffsetQueueMax {
 		resp.Rest += int64(max(end-at, 0))
 		resp.More = resp.More || done && end > at
 		return
@@ -212,7 +222,7 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 // read takes messages from an offset on, or moves the group over those that it cannot have. Called with q.mu.
 func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOffset) {
 	req, res, topic, queueID := resp.req, &resp.res, q.topic, q.queueID
-	pick := selection{start: at, end: math.MaxInt64, room: req.MaxMsgs - resp.Count, filter: req.Filter}
+	pick := selection{start: at, end: math.MaxInt64, room: resp.room(), filter: req.Filter}
 	if req.Order {
 		pick.acked, pick.end = s.order.window(q.queueKey, at, resp.repeated)
 	} else if !q.unordered {

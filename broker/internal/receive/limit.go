@@ -9,7 +9,6 @@ import (
 	"skylark/internal/budget"
 	"skylark/internal/clock"
 	"skylark/internal/rate"
-	"skylark/store"
 )
 
 // inLine is the queue id under which a pop is parked while it waits for max.receive.rate.
@@ -19,13 +18,13 @@ const inLine = math.MinInt32
 func (q *poll) limitRate(grant *rate.Grant, now int64) bool {
 	limit := q.group.ReceiveLimit
 	if limit == nil {
-		q.req.MaxMsgs = q.want
+		q.req.MaxNew = 0
 		return true
 	}
 	if grant.N == 0 {
-		*grant = limit.Take(q.want, now)
+		*grant = limit.Take(q.req.MaxMsgs, now)
 	}
-	if q.req.MaxMsgs = grant.N; grant.N > 0 {
+	if q.req.MaxNew = grant.N; grant.N > 0 {
 		return true
 	}
 	code := codec.RespPollingTimeout
@@ -36,7 +35,7 @@ func (q *poll) limitRate(grant *rate.Grant, now int64) bool {
 		code = codec.RespPollingFull
 	}
 	q.svc.engine.Polling().Notify(q.req.Topic, q.req.Group, q.req.QueueID) // a message may have woken only this poll
-	q.reply(code, store.GetNoMessageInQueue, &pop.Response{PopTime: q.svc.o.Clock.Millis()})
+	q.replyEmpty(code)
 	return false
 }
 
@@ -45,7 +44,7 @@ func (q *poll) awaitTurn(limit *rate.Pacer) bool {
 	svc, c, polls, queueID := q.svc, q.conn, q.svc.engine.Polling(), q.req.QueueID
 	w := &pop.Waiter{Topic: q.req.Topic, Group: q.req.Group, QueueID: inLine, Conn: c.ID(), Fire: q.fire, Owner: q.caller,
 		Deadline: q.lineDeadline - clock.Steady(svc.o.Clock) + svc.o.Clock.Millis()}
-	t := &rate.Ticket{Want: q.want, Wake: func() { polls.Fire(w) }, Gone: func() bool { return clients.Closed(c) }}
+	t := &rate.Ticket{Want: q.req.MaxMsgs, Wake: func() { polls.Fire(w) }, Gone: func() bool { return clients.Closed(c) }}
 	q.ticket = t
 	q.waiter.Store(w)
 	limit.Join(rate.Flow{Client: c.RemoteAddr(), Topic: w.Topic, QueueID: queueID}, t)

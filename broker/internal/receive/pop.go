@@ -72,7 +72,6 @@ type poll struct {
 	deadline int64 // steady ms
 	bytes    int   // of memory while it waits
 
-	want         int          // messages
 	lineDeadline int64        // steady ms; ends the wait for a rate limit
 	ticket       *rate.Ticket // of that wait
 
@@ -167,7 +166,7 @@ func (svc *Service) newPoll(h *codec.PopMessageRequestHeader, c reactor.Conn, ca
 		req: pop.Request{Topic: t.Name, Group: g.Name, AttemptID: h.AttemptID, QueueID: max(h.QueueID, -1),
 			MaxMsgs: int(h.MaxMsgNums), Invisible: h.InvisibleTime, FromMax: h.InitMode != codec.ConsumeInitModeMin,
 			Order: h.Order}}
-	if q.want, q.lineDeadline = q.req.MaxMsgs, q.deadline; h.PollTime <= 0 {
+	if q.lineDeadline = q.deadline; h.PollTime <= 0 {
 		q.lineDeadline += rate.ShortWaitMillis
 	}
 	if h.LiteClient != "" {
@@ -259,6 +258,8 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 		}
 	}()
 	switch {
+	case err != nil && svc.o.Moved():
+		q.replyEmpty(codec.RespPollingTimeout)
 	case err != nil:
 		q.done(Result{}, popError(err))
 	case resp.Count > 0:
@@ -319,6 +320,8 @@ func (q *poll) fire(expired bool) {
 	svc.o.InFlight.Add()
 	if !svc.o.Readers.Submit(func() { defer svc.o.InFlight.Done(); q.wake(expired, grant) }) {
 		defer svc.o.InFlight.Done()
+		unused := grant
+		unused.Settle(0)
 		q.done(Result{}, refusal.New(codec.RespSystemBusy, "too many pops are woken at once"))
 	}
 }
@@ -328,7 +331,7 @@ func (q *poll) wake(expired bool, grant rate.Grant) {
 	svc := q.svc
 	select {
 	case <-svc.o.Tasks.Stopping(): // the messages would be invisible for nothing
-		q.reply(codec.RespPollingTimeout, store.GetNoMessageInQueue, &pop.Response{PopTime: svc.o.Clock.Millis()})
+		q.replyEmpty(codec.RespPollingTimeout)
 		return
 	default:
 	}
@@ -343,6 +346,8 @@ func (q *poll) wake(expired bool, grant rate.Grant) {
 		q.done(Result{}, refusal.Newf(codec.RespTopicNotExist, "topic[%s] not exist", q.req.Topic))
 	case t.Config.Perm&int32(svc.o.Config.Broker().BrokerPermission)&codec.PermRead == 0, g != nil && !g.Config.ConsumeEnable:
 		q.done(Result{}, refusal.New(codec.RespNoPermission, "popping was forbidden meanwhile"))
+	case svc.o.Moved(): // the client asks again, and reaches the master
+		q.replyEmpty(codec.RespPollingTimeout)
 	default:
 		q.group = cmp.Or(g, q.group) // for its limit
 		q.serve(expired, &grant)
@@ -359,6 +364,10 @@ func revoked(w *pop.Waiter) bool { return w.Owner.(*access.Caller).Consume(w.Top
 
 func (q *poll) reply(code int, status store.GetStatus, resp *pop.Response) {
 	q.done(Result{code, status, resp, q.svc}, nil)
+}
+
+func (q *poll) replyEmpty(code int) {
+	q.reply(code, store.GetNoMessageInQueue, &pop.Response{PopTime: q.svc.o.Clock.Millis()})
 }
 
 // replyConfirmed responds with messages once the replicas know that they are invisible. If they do not confirm that, the

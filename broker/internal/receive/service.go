@@ -63,6 +63,8 @@ type Options struct {
 	Escape Peers
 	// HasReplicas reports whether the broker shares its state through the log.
 	HasReplicas func() bool
+	// Moved reports that a new pop would not be served here, because the master role is moving or has moved.
+	Moved func() bool
 }
 
 // Peers stores the POP records of an acting master on other brokers; see escape.Bridge.
