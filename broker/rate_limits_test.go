@@ -204,6 +204,26 @@ func TestNoQueueStarvesInALineLongerThanAPoll(t *testing.T) {
 	})
 }
 
+// The last queue reaches the head of the line after one poll has ended, and before the next begins.
+func TestAQueueKeepsItsPlaceBetweenTwoPolls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBacklog(t, 3, 100, 1)
+		pull := func(queue int, hold time.Duration) <-chan *codec.Command {
+			defer synctest.Wait()
+			return b.begin(pullRequest("g", "T", queue, 0, hold))
+		}
+		<-pull(0, 0)
+		pull(0, time.Minute)
+		pull(1, time.Minute)
+		short := pull(2, 1200*time.Millisecond)
+		pull(0, time.Minute)
+		pull(1, time.Minute)
+		require.Equal(t, codec.RespPullRetryImmediately, (<-short).Code)
+		<-time.After(1100 * time.Millisecond)
+		permitted(t, <-pull(2, 1200*time.Millisecond))
+	})
+}
+
 func TestRequestsInTheLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startBacklog(t, 1, 100, 1)

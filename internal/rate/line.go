@@ -35,7 +35,11 @@ type Ticket struct {
 type flow struct {
 	key     Flow
 	tickets []*Ticket
+	backBy  int64 // steady ms; set when a request has ended without its turn
 }
+
+// returnMillis is how long a flow without requests can stay at the head of the line, where others pass it.
+const returnMillis = 5000
 
 // line serves its flows in a circle, and the tickets of each in their order.
 type line struct {
@@ -100,11 +104,14 @@ func (p *Pacer) hurry() {
 // serve gives out turns while the tokens last.
 func (p *Pacer) serve() {
 	var turns []*Ticket
+	var away []*flow
 	p.mu.Lock()
 	p.refill(clock.Steady(p.clock))
 	l := p.line
 	for len(l.ring) > 0 {
-		if f := l.ring[0]; !l.forgetIdle(f) {
+		if f := l.ring[0]; len(f.tickets) == 0 && p.refilled < f.backBy {
+			away = append(away, f)
+		} else if !l.forgetIdle(f) {
 			t := f.tickets[0]
 			n := p.share(t.Want)
 			if !p.has(n) {
@@ -112,7 +119,7 @@ func (p *Pacer) serve() {
 				break
 			}
 			p.spend(n)
-			t.granted, turns = int(n), append(turns, t)
+			t.granted, f.backBy, turns = int(n), 0, append(turns, t)
 			if f.tickets = slices.Delete(f.tickets, 0, 1); !l.forgetIdle(f) {
 				l.ring = append(l.ring, f)
 			}
@@ -121,6 +128,8 @@ func (p *Pacer) serve() {
 	}
 	if len(l.ring) == 0 {
 		p.line = nil
+	} else if away != nil {
+		l.ring = append(away, l.ring...)
 	}
 	p.mu.Unlock()
 	for _, t := range turns {
@@ -146,6 +155,7 @@ func (t *Ticket) Leave() (g Grant) {
 		g, t.granted = Grant{N: t.granted, pacer: t.pacer}, 0
 	} else if i := slices.Index(t.flow.tickets, t); i >= 0 {
 		t.flow.tickets = slices.Delete(t.flow.tickets, i, i+1)
+		t.flow.backBy = clock.Steady(t.pacer.clock) + returnMillis
 	}
 	return g
 }
