@@ -36,6 +36,9 @@ func (p *BrokerProcessor) Process(r *rpc.Request) {
 	}
 }
 
+// maxDoubtedSet exceeds every real SyncStateSet, and bounds the event.
+const maxDoubtedSet = 64
+
 func (p *BrokerProcessor) alterSyncStateSet(r *rpc.Request) {
 	var h codec.AlterSyncStateSetRequestHeader
 	if !r.Decode(&h, codec.RespInvalidParameter) || absent(r, "masterBrokerId", h.MasterBrokerID) ||
@@ -49,7 +52,14 @@ func (p *BrokerProcessor) alterSyncStateSet(r *rpc.Request) {
 	}
 	e := &replicas.Event{Kind: replicas.KindAlterSyncStateSet, Broker: h.BrokerName, BrokerID: *h.MasterBrokerID,
 		MasterEpoch: *h.MasterEpoch, SetEpoch: set.SyncStateSetEpoch, SyncStateSet: set.SyncStateSet}
-	p.c.propose(r, e, func(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
+	submit := p.c.loop.propose
+	if ballot.Int(r.Cmd, ballot.InDoubt) > 0 && len(e.SyncStateSet) <= maxDoubtedSet {
+		for _, id := range e.SyncStateSet {
+			e.Live = append(e.Live, replicas.Live{ID: id})
+		}
+		submit = p.c.loop.submit
+	}
+	p.c.proposeWhen(r, e, func() bool { return true }, submit, func(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
 		if !dec.OK() {
 			return respond(d, dec.Code, dec.Remark, &codec.AlterSyncStateSetResponseHeader{}, nil)
 		}

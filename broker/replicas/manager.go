@@ -506,7 +506,7 @@ func (m *Manager) alterSet() {
 	case m.settled():
 		m.wanted = nil
 	default:
-		m.alter = m.request(m.leader, Request{Kind: KindAlterSet, BrokerID: m.id.ID, MasterEpoch: m.role.Epoch,
+		m.alter = m.request(m.leader, Request{Kind: KindAlterSet, BrokerID: m.id.ID, MasterEpoch: m.role.Epoch, inDoubt: m.doubted,
 			SyncStateSet: slices.Clone(m.wanted), SyncStateSetEpoch: m.role.SyncStateSetEpoch})
 	}
 }

@@ -50,6 +50,7 @@ type Request struct {
 	SyncStateSetEpoch int32
 
 	startEpoch int32 // KindElect, see ballot.StartEpoch
+	inDoubt    bool  // KindAlterSet, see ballot.InDoubt
 }
 
 // Answer is what a request brought.
@@ -95,6 +96,9 @@ func (r *Request) Command(now time.Time) (*codec.Command, error) {
 	case KindAlterSet:
 		codec.EncodeHeader(cmd, &codec.AlterSyncStateSetRequestHeader{BrokerName: r.Name, MasterBrokerID: &r.BrokerID,
 			MasterEpoch: &r.MasterEpoch, InvokeTime: invoke})
+		if r.inDoubt {
+			cmd.SetInt(ballot.InDoubt, 1)
+		}
 		var err error
 		cmd.Body, err = body.Encode(&body.SyncStateSet{SyncStateSet: r.SyncStateSet, SyncStateSetEpoch: r.SyncStateSetEpoch})
 		if err != nil {

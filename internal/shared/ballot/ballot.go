@@ -16,6 +16,9 @@ const (
 	// StartEpoch in ELECT_MASTER is the CurrentEpoch that the broker got when it registered. If it is the
 	// master of that epoch, it has restarted and must be elected again.
 	StartEpoch = "startEpoch"
+	// InDoubt in ALTER_SYNC_STATE_SET says that an earlier request of this set epoch may still be applied. Only a new epoch
+	// ends that doubt, so the set is taken even if a member has died. The master counts on that outcome already.
+	InDoubt = "inDoubt"
 )
 
 // Fields of responses.

@@ -308,3 +308,21 @@ func TestMasterWhoseRequestIsLostWithItsSlaveTakesTheOtherSlave(t *testing.T) {
 		}
 	})
 }
+
+// The master cannot tell whether one slave has replaced the other in the set, so neither counts. Then the newcomer dies.
+func TestMasterWhoseExchangeOfSlavesIsInDoubtServesWithEither(t *testing.T) {
+	singleRun(t, majority, func(r *rig, master *machine) {
+		member, newcomer := r.others(master)[0], r.others(master)[1]
+		newcomer.kill()
+		r.await("the set has shrunk", func() bool { return len(r.observer.lookUp().inSync) == 2 })
+		r.net.ignore(codec.ReqControllerAlterSyncStateSet)
+		member.kill()
+		newcomer.start()
+		elapse(5 * time.Second)
+		newcomer.kill()
+		member.start()
+		elapse(5 * time.Second)
+		r.net.ignore(-1)
+		r.awaitService()
+	})
+}
