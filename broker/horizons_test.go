@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -387,4 +388,115 @@ func TestCutOfTheLogLowersAPurge(t *testing.T) {
 		require.Len(t, b.pullFromZero("A"), 6)
 		sent.requireFrom(b.kill(), 2)
 	})
+}
+
+// Store times stand still after a step back, so they cannot tell these messages apart.
+func TestPurgeKeepsWhatCameAfterItsPlan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, wall := startWaiting(t, "")
+		permitted(t, b.createWithAttributes("A", ""))
+		var sent sentToA
+		sent.add(b, 2)
+		wall.Step(-time.Minute)
+		plan, err := b.manage.PreviewLoss(&insight.LossHeader{Topic: "A", Before: everything})
+		require.NoError(t, err)
+		sent.add(b, 2)
+		require.NoError(t, b.manage.PurgeTopic(&insight.PurgeHeader{Topic: "A", Before: plan.Before, All: plan.All}))
+		sent.requireFrom(b, 2)
+	})
+}
+
+func TestOrderlyPopGoesOnAfterAPurge(t *testing.T) {
+	for _, ack := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			b, _ := startWaiting(t, "")
+			b.sendN("T", 0, 4)
+			held, _ := popAnswer(t, b.do(popRequest("T", 0, 2, 10*time.Second, 0,
+				func(h *codec.PopMessageRequestHeader) { h.Order = true })))
+			require.Len(t, held, 2)
+			permitted(t, b.purge("T", everything))
+			b.mustSend("T", 0, "", "new")
+			if ack {
+				b.mustAck(held[0])
+				b.mustAck(held[1])
+			} else {
+				b = b.restart()
+				elapse(10 * time.Second)
+			}
+			elapse(time.Second)
+			got := b.popOrdered("second", 8)
+			require.Equal(t, []string{"new"}, popTexts(got))
+			b.mustAck(got[0])
+			require.Zero(t, b.lagOf("g"))
+		})
+	}
+}
+
+func TestPurgeOfAStaticTopic(t *testing.T) {
+	c := newStaticCluster(t, "")
+	c.send(c.a, "a")
+	c.beginMove(c.a, c.b)
+	c.place(c.b, 100)
+	c.send(c.b, "b")
+	c.b.waitQueue("T", 2, 1)
+	permitted(t, c.a.purge("T", everything))
+	require.Equal(t, []string{"100:b"}, c.read(c.b, 0))
+	permitted(t, c.b.purge("T", everything))
+	c.send(c.b, "c")
+	c.b.waitQueue("T", 2, 2)
+	require.Equal(t, []string{"101:c"}, c.read(c.b, 0))
+}
+
+// Each topic has three unread messages that are 5 hours old, in three log files. The log keeps them for 72 hours.
+func TestForecastsFollowReserveTime(t *testing.T) {
+	f := func(hours string, inherited bool, cause string, lostBySize, lostByAge int64) {
+		t.Run(fmt.Sprint(hours, " inherited=", inherited), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, wall := startWaiting(t, "cleanResourceInterval=1000\ncompactionScheduleInternal=1000\n")
+				c := b.topics.Get("T").Config
+				if c.TopicName, c.Attributes = "A", map[string]string{"reserve.time": hours}; inherited {
+					require.NoError(t, b.topics.Update(c))
+				} else {
+					permitted(t, b.createWithAttributes("A", "+reserve.time="+hours))
+				}
+				b.fillFiles("A", 3)
+				b.fillFiles("T", 2)
+				b.placeGroup("g", "A", 0)
+				b = b.later(wall, 5*time.Hour)
+				expiry := func() (e insight.Expiry) {
+					b.manage.EachQueue("g", nil, func(q insight.Queue) { e = cmp.Or(e, b.manage.Expiries()(q)) })
+					return e
+				}
+				require.Equal(t, cause, expiry().Cause)
+				require.Equal(t, hours == "6" && !inherited, expiry().Soon)
+				require.Equal(t, lostBySize, b.previewLimit(2<<16).Unread)
+				p, err := b.manage.PreviewRetention(&insight.RetentionHeader{Hours: 2, MaxBytes: 2 << 16})
+				require.NoError(t, err)
+				require.Equal(t, lostByAge, p.Unread)
+
+				permitted(t, b.updateConfig("fileReservedTime=2\n"+twoFilesConf))
+				elapse(5 * time.Second)
+				require.Equal(t, 3, b.firstLogFile())
+				if require.Len(t, b.pullFromZero("A"), int(3-lostByAge)); lostByAge == 0 {
+					require.Equal(t, "reserve.time", expiry().Cause)
+					require.Greater(t, b.metric("skylark_topic_archive_bytes topic=A"), float64(0))
+				}
+				b.fillFiles("A", 2)
+				permitted(t, b.purge("A", everything))
+				require.Zero(t, expiry())
+				require.Zero(t, b.previewLimit(1).Unread)
+				elapse(5 * time.Second)
+				use, err := b.manage.TopicUsage([]string{"A"})
+				require.NoError(t, err)
+				require.Zero(t, use.Topics["A"].ArchiveBytes)
+				require.InDelta(t, 80<<10, use.Topics["A"].LogBytes, 1<<10)
+			})
+		})
+	}
+	f("6", false, "reserve.time", 3, 0)
+	f("200", false, "reserve.time", 0, 0)
+	f("1", true, "age", 3, 3)
+	f("4", true, "age", 3, 3)
+	f("6", true, "age", 3, 0)
+	f("200", true, "reserve.time", 0, 0)
 }

@@ -17,8 +17,8 @@ const forever = math.MaxInt64 / time.Hour * time.Hour
 
 func hours(n int64) time.Duration { return time.Duration(min(n, int64(forever/time.Hour))) * time.Hour }
 
-// enforced is the age from which the messages of a topic are hidden, or 0. t may be nil.
-func (svc *Service) enforced(t *topic.Topic) time.Duration {
+// Enforced is the age from which the messages of a topic are hidden, or 0. t may be nil.
+func (svc *Service) Enforced(t *topic.Topic) time.Duration {
 	if t == nil || t.System {
 		return 0
 	}
@@ -44,8 +44,12 @@ func (svc *Service) stored(t *topic.Topic, reserveHours int64) time.Duration {
 
 // Archived reports whether each replica keeps the messages of a topic in its local archive.
 func Archived(c *config.Set, t *topic.Topic) bool {
-	return t.Compaction && c.Store().EnableCompaction ||
-		!t.System && hours(t.ReserveHours()) > logTime(c) && c.Tiered() == nil
+	return t.Compaction && c.Store().EnableCompaction || Outlasts(c, t, logTime(c))
+}
+
+// Outlasts reports whether its reserve.time puts a topic into the local archive if the log is kept for that long.
+func Outlasts(c *config.Set, t *topic.Topic, log time.Duration) bool {
+	return !t.System && hours(t.ReserveHours()) > log && c.Tiered() == nil
 }
 
 // AnyArchived is false if no topic is Archived.
@@ -62,7 +66,7 @@ func (svc *Service) LocalPolicy(name string) store.ArchivePolicy {
 	}
 	p := store.ArchivePolicy{Known: true, Selected: Archived(svc.o.Config, t), Dropped: svc.Dropped(name),
 		Whole: !t.Compaction || !svc.o.Config.Store().EnableCompaction}
-	if !t.Compaction && svc.enforced(t) == 0 && (t.ReserveHours() > 0 || svc.all()[name].Released) {
+	if !t.Compaction && svc.Enforced(t) == 0 && (t.ReserveHours() > 0 || svc.all()[name].Released) {
 		p.Reserve = max(svc.stored(t, t.ReserveHours()), time.Millisecond)
 	}
 	return p
@@ -78,7 +82,7 @@ func (svc *Service) Preview(t *topic.Topic, reserveHours int64) (before int64, s
 
 func (svc *Service) preview(t *topic.Topic, reserveHours int64) (before int64, shorter bool) {
 	next := cmp.Or(hours(reserveHours), svc.stored(t, 0))
-	shorter = next < cmp.Or(svc.enforced(t), svc.stored(t, t.ReserveHours()))
+	shorter = next < cmp.Or(svc.Enforced(t), svc.stored(t, t.ReserveHours()))
 	if reserveHours == t.ReserveHours() || reserveHours == 0 && !shorter {
 		return 0, false
 	}
@@ -113,7 +117,7 @@ func (svc *Service) beginUpdate(list []body.TopicConfig) (drops map[string]int64
 			continue
 		}
 		m := svc.all()[name]
-		if d := svc.enforced(old); d > 0 {
+		if d := svc.Enforced(old); d > 0 {
 			m = svc.fix(m, svc.age.before(d))
 			m.Inherited = 0
 		} else {
@@ -148,7 +152,7 @@ func (svc *Service) warnOfInherited() {
 	}
 	var names []string
 	for _, t := range svc.o.Topics.All() {
-		if n := t.ReserveHours(); n > 0 && svc.enforced(t) == 0 && hours(n) < svc.stored(t, n) {
+		if n := t.ReserveHours(); n > 0 && svc.Enforced(t) == 0 && hours(n) < svc.stored(t, n) {
 			names = append(names, t.Name)
 		}
 	}

@@ -121,7 +121,7 @@ func (svc *Service) publishAll() {
 // publish gives the store the later one of a topic's mark and its retention. mu is held.
 func (svc *Service) publish(name string) {
 	h := svc.all()[name].horizon()
-	if d := svc.enforced(svc.o.Topics.Get(name)); d > 0 {
+	if d := svc.Enforced(svc.o.Topics.Get(name)); d > 0 {
 		end := svc.store.MaxPhyOffset() // first, in case that the clock is set back
 		if before := svc.age.before(d); svc.replaces(before, h) {
 			h.Before, h.End = before, max(end, h.End)
@@ -178,7 +178,7 @@ func (svc *Service) forgetDeleted() {
 func (svc *Service) Each(visit func(topic string, retention time.Duration, purgedBefore int64)) {
 	for name, m := range svc.all() {
 		if t := svc.o.Topics.Get(name); t != nil {
-			visit(name, svc.enforced(t), m.Before)
+			visit(name, svc.Enforced(t), m.Before)
 		}
 	}
 }

@@ -4,11 +4,13 @@ import (
 	"sync"
 	"time"
 
+	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/storeconf"
+	"skylark/store"
 )
 
 const (
@@ -44,10 +46,11 @@ func (svc *Service) Expiries() func(insight.Queue) insight.Expiry {
 		}
 		age := time.Duration(q.LagMillis) * time.Millisecond
 		left, cause := forecast()(q.Topic, q.ID, q.Committed, age)
-		if t := svc.o.Topics.Get(q.Topic); t != nil && t.ReserveHours() > 0 {
-			if own := max(storeconf.Hours(t.ReserveHours())-age, 0); own <= left {
-				left, cause = own, "reserve.time"
-			}
+		t := svc.o.Topics.Get(q.Topic)
+		if d := svc.o.Horizons.Enforced(t); d > 0 && d-age <= left {
+			left, cause = max(d-age, 0), "reserve.time"
+		} else if cause == "archive" && t != nil && t.ReserveHours() > 0 { // an inherited one limits only the archives
+			cause = "reserve.time"
 		}
 		if cause == "" {
 			return insight.Expiry{}
@@ -73,6 +76,9 @@ func (svc *Service) PreviewRetention(h *insight.RetentionHeader) (*insight.Reten
 		svc.EachQueue(g.Name, nil, func(q insight.Queue) {
 			if q.Lag > 0 {
 				k, n := pop.GroupQueue{Topic: q.Topic, QueueID: q.ID}, lost(q.Topic, q.ID, q.Committed)
+				if n > 0 {
+					n -= lost(q.Topic, q.ID, svc.archivedFrom(q, storeconf.Hours(h.Hours)))
+				}
 				byQueue[k], sum = max(byQueue[k], n), sum+n
 			}
 		})
@@ -87,4 +93,15 @@ func (svc *Service) PreviewRetention(h *insight.RetentionHeader) (*insight.Reten
 		p.Unread += n
 	}
 	return p, nil
+}
+
+// archivedFrom is the first unread offset that reserve.time would keep beyond a log with that retention, or the queue's end.
+func (svc *Service) archivedFrom(q insight.Queue, log time.Duration) codec.QueueOffset {
+	if t := svc.o.Topics.Get(q.Topic); t != nil && horizon.Outlasts(svc.o.Config, t, log) {
+		since := svc.o.Clock.Millis() - storeconf.Hours(t.ReserveHours()).Milliseconds()
+		if at, err := svc.o.Store.SearchByTime(q.Topic, q.ID, since, store.BoundaryLower); err == nil {
+			return max(at, q.Committed)
+		}
+	}
+	return q.End
 }

@@ -58,6 +58,8 @@ func (svc *Service) PreviewLoss(h *insight.LossHeader) (*insight.Loss, error) {
 	if h.ReserveHours != nil {
 		loss.Before, loss.Shorter = svc.o.Horizons.Preview(t, max(*h.ReserveHours, 0))
 	} else if h.Before == insight.Everything {
+		// Later messages can have the store time of the last one, for long if the clock was set back.
+		loss.Before = max(svc.o.Store.LastStoreTime(), svc.o.Clock.Millis())
 		loss.All = svc.o.Horizons.LogEnd()
 	}
 	if loss.Before == 0 || h.ReserveHours != nil && !loss.Shorter && loss.Before <= svc.o.Store.Horizon(t.Name).Before {
