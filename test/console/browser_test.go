@@ -73,7 +73,7 @@ func (b *browser) click(text string) {
 func (b *browser) enter(pairs ...string) {
 	b.t.Helper()
 	for pair := range slices.Chunk(pairs, 2) {
-		b.eval(`const e = root.querySelector('[name=%s]');
+		b.eval(`const e = root.querySelector('[name="%s"]');
 			if (e.type === 'checkbox') return e.click();
 			e.value = %q;
 			for (const kind of ['input', 'change']) e.dispatchEvent(new Event(kind, {bubbles: true}))`, pair[0], pair[1])

@@ -72,6 +72,50 @@ func TestPurgeAndRetention(t *testing.T) {
 	c.await("topic get orders", "messages: +0")
 }
 
+func TestLimitsInDialogs(t *testing.T) {
+	c := standalone(t, "authenticationEnabled=true", `initAuthenticationUser={"username":"admin","password":"secret"}`)
+	b := browse(t, c.url+"#topics")
+	submit := func(open, verb string, pairs ...string) {
+		b.click(open)
+		b.enter(pairs...)
+		b.click(verb)
+	}
+	b.enter("user", "admin", "password", "secret")
+	b.click("Log in")
+	submit("New topic", "Create", "topic", "orders", "hours", "2", "max.send.rate", "-5")
+	b.see(`max\.send\.rate`)
+	b.enter("max.send.rate", "50")
+	b.click("Create")
+	b.see("max.send.rate=50", "reserve.time=2")
+	submit("Edit", "Save", "queues", "9")
+	b.see("broker-a 9 read", "max.send.rate=50", "reserve.time=2")
+	submit("Edit", "Save", "hours", "3", "max.send.rate", "")
+	b.see("Settings [^=]*reserve.time=3 Edit")
+	submit("Edit", "Save", "hours", "", "max.send.rate", "60")
+	b.see("Settings [^=]*max.send.rate=60 Edit")
+
+	b.click("Groups")
+	submit("New group", "Create", "group", "billing", "max.receive.rate", "70")
+	b.see("Retries before a message is dead 16")
+	for i, step := range [][2]string{{"70", "70"}, {"70", ""}, {"", ""}} {
+		b.click("Edit")
+		require.Equal(t, step[0], b.eval(`return root.querySelector('[name="max.receive.rate"]').value`))
+		b.enter("maxRetries", fmt.Sprint(i+2), "max.receive.rate", step[1])
+		b.click("Save")
+		b.see(fmt.Sprint("Retries before a message is dead ", i+2))
+	}
+
+	b.open("users?search=shop")
+	submit("New user", "Save", "user", "shop", "password", "sesame", "max.send.rate", "80", "max.connections", "unlimited")
+	b.see("Active max.connections=unlimited, max.send.rate=80 broker-a")
+	submit("Edit", "Save", "disabled", "")
+	b.see("Disabled max.connections=unlimited, max.send.rate=80 broker-a")
+	submit("Edit", "Save", "max.connections", "", "max.send.bytes", "9000")
+	b.see("Disabled max.send.bytes=9000, max.send.rate=80 broker-a")
+	submit("Edit", "Save", "max.send.rate", "", "max.send.bytes", "")
+	b.see("Disabled broker-a")
+}
+
 func TestTopicsGroupsAndSettings(t *testing.T) {
 	c := standalone(t)
 	b := browse(t, c.url+"#topics")

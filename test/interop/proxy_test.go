@@ -54,7 +54,7 @@ func prepareProxy(t *testing.T, sys *system, prefix string) {
 	types := map[string]string{"fifo": "FIFO", "delay": "DELAY", "transaction": "TRANSACTION", "lite": "LITE",
 		"priority": "PRIORITY"}
 	for _, name := range []string{"simple", "late", "change", "filter", "push", "dead", "fifo", "delay",
-		"transaction", "lite", "priority", "denied", "forbidden"} {
+		"transaction", "lite", "priority", "denied", "forbidden", "purge"} {
 		topic := &body.TopicConfig{}
 		topic.SetDefaults()
 		topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = prefix+"_"+name, 4, 4

@@ -64,6 +64,9 @@ func main() {
 	if os.Getenv("REFUSAL") != "" {
 		all = append(all, scenario{"limited", 5 * time.Minute, limited})
 	}
+	if purgeWith != "" {
+		all = append(all, scenario{"purge", 150 * time.Second, purge})
+	}
 	all = slices.DeleteFunc(all, func(sc scenario) bool { return !only.MatchString(sc.name) })
 	for _, sc := range all {
 		line("PLAN", sc.name, "")

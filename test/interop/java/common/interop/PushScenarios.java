@@ -48,6 +48,7 @@ final class PushScenarios {
         add("filter-sql92", 120, PushScenarios::filterSql92);
         add("filter-sql92-bad", 120, PushScenarios::filterSql92Bad);
         add("order-push", 150, PushScenarios::orderPush);
+        if (Purge.available()) add("purge", 150, PushScenarios::purge);
         add("two-topics", 120, PushScenarios::twoTopics);
         add("subscription-change", 150, PushScenarios::subscriptionChange);
         add("batch-64-consume", 120, PushScenarios::batch64Consume);
@@ -168,6 +169,25 @@ final class PushScenarios {
         }
         check(worst < 800, "worst " + worst + " ms: the held pull is not woken");
         return "worst " + worst + " ms after idle";
+    }
+
+    private static String purge(Scenario s) throws Throwable {
+        String t = s.topic(1);
+        DefaultMQProducer p = s.producer();
+        Received running = s.collect(s.group(), t, "*");
+        s.send(p, t, "A", 1, "first");
+        running.await(1, 60000);
+        running.c.suspend();
+        s.send(p, t, "A", 32, "early"); // for the pull that is under way
+        s.send(p, t, "A", 1, "purged");
+        Purge.topic(t);
+        running.c.resume();
+        s.send(p, t, "A", 1, "new");
+        Received fresh = s.collect(s.group(), t, "*");
+        until(60000, "the new message", () -> running.set().contains("new0") && fresh.size() > 0);
+        check(!running.set().contains("purged0"), "got a purged message");
+        eq(List.of("new0"), fresh.bodies(), "new group");
+        return "both go on";
     }
 
     private static String filterTag(Scenario s) throws Throwable {

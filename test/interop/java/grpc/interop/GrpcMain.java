@@ -62,6 +62,7 @@ public final class GrpcMain {
     public static void main(String[] args) throws Throwable {
         Harness.add("simple", 120, GrpcMain::simple);
         Harness.add("late", 120, GrpcMain::late);
+        if (Purge.available()) Harness.add("purge", 120, GrpcMain::purge);
         Harness.add("change", 120, GrpcMain::change);
         Harness.add("filter", 120, GrpcMain::filter);
         Harness.add("push", 120, GrpcMain::push);
@@ -110,6 +111,24 @@ public final class GrpcMain {
         nothing(c, 16);
         check(new TreeSet<>(got).size() == 40, got.size() + " deliveries");
         return "40 once";
+    }
+
+    /** The group is new after the first purge, and has a message in flight at the second. */
+    private static String purge(Scenario s) throws Throwable {
+        Producer p = s.producer();
+        SimpleConsumer c = s.simple(FilterExpression.SUB_ALL);
+        List<MessageView> held = new ArrayList<>();
+        for (String body : List.of("first", "second")) {
+            for (int i = 0; i < 8; i++) p.send(s.message("purged").build());
+            Purge.topic(s.topic);
+            for (MessageView m : held) c.ack(m);
+            held.clear();
+            p.send(s.message(body).build());
+            until(40000, body, () -> held.addAll(c.receive(16, Duration.ofMinutes(2))));
+            check(held.size() == 1 && text(held.get(0)).equals(body), "got " + held);
+        }
+        nothing(c, 4);
+        return "goes on";
     }
 
     /** A receipt whose time is over is refused, that of the next delivery is good. */

@@ -29,7 +29,7 @@ final class Scenario {
     String password = env("SECRET_KEY", "");
     int attempts = 3;
 
-    private final String topic;
+    final String topic;
     private final String group;
     private final List<AutoCloseable> open = new ArrayList<>();
 
