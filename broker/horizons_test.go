@@ -500,3 +500,23 @@ func TestForecastsFollowReserveTime(t *testing.T) {
 	f("6", true, "age", 3, 0)
 	f("200", true, "reserve.time", 0, 0)
 }
+
+func TestNewSlaveGetsWhatAShorterLogArchived(t *testing.T) {
+	const conf = "mappedFileSizeCommitLog=65536\n"
+	m := startReplica(t, conf+expiringConf)
+	permitted(t, m.createWithAttributes("A", "+reserve.time=100"))
+	permitted(t, m.createWithAttributes("B", "+reserve.time=100"))
+	m.mustSend("A", 0, "", "archived")
+	m.rollAndExpire()
+	permitted(t, m.updateConfig("fileReservedTime=200"))
+	m.mustSend("A", 0, "", "logged")
+	m.mustSend("B", 0, "", "logged")
+	s := startSlaveOf(t, m, conf+"fileReservedTime=200\n")
+	m.awaitCopy(s)
+	s.waitQueue("A", 0, 2)
+	s.stop()
+	promoted := start(t, setup{conf: conf, dir: s.s.dir})
+	require.DirExists(t, s.s.dir+"/compacted/A")
+	require.NoDirExists(t, s.s.dir+"/compacted/B")
+	promoted.eventually(func() bool { return strings.Join(promoted.pullFromZero("A"), " ") == "archived logged" })
+}

@@ -33,8 +33,9 @@ const maxFetchFailures = 3
 // Waiting keeps it from being elected without those messages.
 func (node *Node) fetchCompacted() (wait bool) {
 	f, addr, state := &node.compacted, node.master(), node.logState()
-	if addr == "" || !node.o.Self.IsSlave() || !horizon.AnyArchived(node.o.Config, node.o.Tables.Topics) ||
-		f.doneFor.Load() == state {
+	c, topics := node.o.Config, node.o.Tables.Topics
+	wanted := horizon.AnyArchived(c, topics) || topics.LongestReserveHours() > 0 && c.Tiered() == nil
+	if addr == "" || !node.o.Self.IsSlave() || !wanted || f.doneFor.Load() == state {
 		return false
 	}
 	select {
@@ -54,9 +55,14 @@ func (node *Node) serveCompactedFetches() {
 		}
 		var err error
 		state := node.logState()
+		last, done := f.doneFor.Load().([2]int64)
+		newLog := !done || last[0] != state[0]
 		for _, t := range node.o.Tables.Topics.All() {
-			for id := int32(0); horizon.Archived(node.o.Config, t) && id < t.Config.ReadQueueNums; id++ {
-				err = cmp.Or(err, node.fetchQueue(t.Name, id))
+			// Any reserve.time may have been longer than an earlier fileReservedTime, so a new log asks for those too.
+			archived := horizon.Archived(node.o.Config, t)
+			wanted := archived || newLog && horizon.Outlasts(node.o.Config, t, 0) && t.Config.Perm&codec.PermRead != 0
+			for id := int32(0); wanted && id < t.Config.ReadQueueNums; id++ {
+				err = cmp.Or(err, node.fetchQueue(t.Name, id, archived))
 			}
 		}
 		if err == nil {
@@ -68,7 +74,8 @@ func (node *Node) serveCompactedFetches() {
 	}
 }
 
-func (node *Node) fetchQueue(topic string, queueID int32) error {
+// fetchQueue copies a queue that is archived, or whose first message the master has outside its log.
+func (node *Node) fetchQueue(topic string, queueID int32, archived bool) error {
 	ctx, addr := node.o.Registrar.Context(), node.master()
 	pull := func(offset int64) (*client.PullResult, error) {
 		if addr == "" || addr != node.master() {
@@ -84,6 +91,22 @@ func (node *Node) fetchQueue(topic string, queueID int32) error {
 	log, err := node.masterRange(ctx)
 	if err != nil {
 		return err
+	}
+	if !archived {
+		first := ends
+		for at := codec.QueueOffset(0); len(first.Body) == 0 && at < first.NextBeginOffset; {
+			at = first.NextBeginOffset
+			if first, err = pull(int64(at)); err != nil {
+				return fmt.Errorf("topic %s: %w", topic, err)
+			}
+		}
+		if len(first.Body) == 0 {
+			return nil
+		}
+		rec, err := codec.ParseRecord(first.Body, false)
+		if err != nil || log.Min <= rec.PhyOffset && rec.PhyOffset < log.Max {
+			return err
+		}
 	}
 	return node.o.Store.FetchCompacted(topic, queueID, ends.MinOffset, ends.MaxOffset, log.Max,
 		func(offset int64) ([]byte, int64, error) {
