@@ -140,6 +140,9 @@ func (svc *Service) mayRestart(group string, onlyHere func(topic string) bool) b
 	if cg == nil || cg.Broadcasting() || cg.Conflict() != "" || !svc.wantsNotice(group) {
 		return false
 	}
+	if g := svc.o.Groups.Get(group); g != nil && g.ReceiveLimit != nil { // its queues wait by design
+		return false
+	}
 	typ, from := cg.Type()
 	orderly := func(cl *conn.Client) bool { return svc.o.Locks.Holds(group, cl.ID) }
 	if typ != body.ConsumePassively || slices.ContainsFunc(cg.Clients(), orderly) {

@@ -36,6 +36,10 @@ func TestOnlyGroupsThatLoseNothingAreRestarted(t *testing.T) {
 		"broadcast":        func(c *restartCase) { c.consumer.MessageModel = body.Broadcasting },
 		"pull":             func(c *restartCase) { c.consumer.ConsumeType = body.ConsumeActively },
 		"two brokers":      func(c *restartCase) { c.brokers = append(c.brokers, &body.BrokerData{BrokerName: "b"}) },
+		"rate limit": func(c *restartCase) {
+			require.NoError(t, c.Groups.Update(&body.SubscriptionGroupConfig{GroupName: "g", ConsumeEnable: true,
+				NotifyConsumerIDsChangedEnable: true, Attributes: map[string]string{"+max.receive.rate": "1"}}))
+		},
 		"orderly": func(c *restartCase) {
 			c.Clients.Lock(c.Connect(), lock.Request{Group: "g", ClientID: "me", Queues: []body.MessageQueue{c.Self.Queue("T", 0)}})
 		},
