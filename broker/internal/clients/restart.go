@@ -145,7 +145,8 @@ func (svc *Service) mayRestart(group string, onlyHere func(topic string) bool) b
 	}
 	typ, from := cg.Type()
 	orderly := func(cl *conn.Client) bool { return svc.o.Locks.Holds(group, cl.ID) }
-	if typ != body.ConsumePassively || slices.ContainsFunc(cg.Clients(), orderly) {
+	if typ != body.ConsumePassively || slices.ContainsFunc(cg.Clients(), orderly) ||
+		from != body.FromFirstOffset && slices.ContainsFunc(cg.Clients(), mayMissOffset) {
 		return false
 	}
 	for name := range cg.Subscriptions() {
@@ -157,6 +158,11 @@ func (svc *Service) mayRestart(group string, onlyHere func(topic string) bool) b
 		}
 	}
 	return true
+}
+
+// mayMissOffset reports whether a client may take a failed query, such as at a busy broker, for "no offset". Java 4 does.
+func mayMissOffset(cl *conn.Client) bool {
+	return cl.Language != codec.LanguageGo && (cl.Language != codec.LanguageJava || cl.Version < codec.Version500)
 }
 
 func (svc *Service) hasOffsets(group, topic string) bool {

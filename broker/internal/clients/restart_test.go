@@ -20,6 +20,7 @@ type restartCase struct {
 	*servicetest.Env
 	consumer    body.ConsumerData
 	brokers     []*body.BrokerData
+	java4       bool
 	firstOffset int32 // the first queue that has one
 }
 
@@ -27,10 +28,12 @@ func TestOnlyGroupsThatLoseNothingAreRestarted(t *testing.T) {
 	for name, change := range map[string]func(*restartCase){
 		"restarted":                  func(*restartCase) {},
 		"restarted after a handover": func(c *restartCase) { c.pullAll(); c.Put("unread") },
+		"restarted java 4":           func(c *restartCase) { c.java4, c.consumer.ConsumeFromWhere = true, body.FromFirstOffset },
 		"returns by itself":          func(*restartCase) {},
 
 		"no fixed address": func(c *restartCase) { c.Config.Override("masterAddrs", "") },
 		"no notices":       func(c *restartCase) { c.Config.Override("notifyConsumerIdsChangedEnable", "false") },
+		"java 4":           func(c *restartCase) { c.java4 = true },
 		"no offset":        func(c *restartCase) { c.firstOffset = 1 },
 		"no retry offset":  func(c *restartCase) { c.consumer.ConsumeFromWhere = body.FromTimestamp },
 		"broadcast":        func(c *restartCase) { c.consumer.MessageModel = body.Broadcasting },
@@ -88,7 +91,11 @@ func TestOnlyGroupsThatLoseNothingAreRestarted(t *testing.T) {
 
 func (c *restartCase) join(t *testing.T) *servicetest.Conn {
 	member := c.Connect()
-	_, err := c.Clients.Heartbeat(conn.Client{Conn: member},
+	client := conn.Client{Conn: member, Language: codec.LanguageJava, Version: codec.Version500}
+	if c.java4 {
+		client.Version = codec.Version498
+	}
+	_, err := c.Clients.Heartbeat(client,
 		&body.HeartbeatData{ClientID: "me", ConsumerDataSet: []*body.ConsumerData{&c.consumer}})
 	require.NoError(t, err)
 	member.Rebalances = nil
