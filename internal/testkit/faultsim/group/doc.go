@@ -11,7 +11,8 @@
 // # Faults
 //
 // Most seeds use haAckRule=majority, the others allAckInSyncStateSet. Some add SYNC_FLUSH, access control, rate
-// limits or duplicate suppression. Each has a few episodes, in which clients work while
+// limits, the PROXY protocol or duplicate suppression.
+// Each has a few episodes, in which clients work while
 //   - links are delayed, cut or reset, in one direction or both, on all ports or on one;
 //   - brokers and controllers are paused, stopped, killed, isolated or wiped, or lose their power;
 //   - the master hands over, or a controller is replaced;

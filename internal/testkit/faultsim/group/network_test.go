@@ -118,6 +118,14 @@ func (n *network) disconnect(p *process) {
 // DialContext connects the process to addr. It waits for as long as the link is cut or the other machine has
 // no power.
 func (p *process) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
+	c, err := p.dial(ctx, addr)
+	if r := p.machine.rig; err == nil && p.machine == r.clients && r.has(balanced) && c.(*conn).port == brokerPort {
+		_, err = fmt.Fprintf(c, "PROXY TCP4 192.0.2.1 192.0.2.2 %d %d\r\n", c.(*conn).addr.Port(), brokerPort)
+	}
+	return c, err
+}
+
+func (p *process) dial(ctx context.Context, addr string) (net.Conn, error) {
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return nil, err

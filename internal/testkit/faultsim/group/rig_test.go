@@ -50,6 +50,7 @@ reviveQueueNum=2
 	allAck      = "allAckInSyncStateSet=true\n"
 	syncFlush   = "flushDiskType=SYNC_FLUSH\n"
 	suppression = "duplicateSuppressionEnable=true\nduplicateWindowCount=4096\nduplicateWindowMillis=3600000\n"
+	balanced    = "proxyProtocolTrustedNetworks=127.0.0.31/32\n" // the clients' machine, which then sends the header
 	guarded     = `authenticationEnabled=true
 authorizationEnabled=true
 innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"hush-root"}

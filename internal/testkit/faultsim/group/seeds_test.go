@@ -75,6 +75,9 @@ func settingsOf(seed uint64) (settings string, controllers int) {
 	if seed%5 < 2 {
 		settings += suppression
 	}
+	if seed%17 < 4 {
+		settings += balanced
+	}
 	if seed%7 < 2 {
 		controllers = 1
 	}
