@@ -39,3 +39,24 @@ func TestLimits(t *testing.T) {
 	s.input = "users: [{name: shpo}]"
 	s.expect(ExitUsage, "apply -", "line 1: .*did you mean shop")
 }
+
+func TestSettingsInAManifest(t *testing.T) {
+	s := newShell(t)
+	require.NotContains(t, s.ok("export"), "settings")
+	for text, want := range map[string]string{
+		"{name: userMaxSendRate, value: -1}":                 "userMaxSendRate.*-1",
+		"{name: userMaxSendRat, value: 1}":                   "did you mean userMaxSendRate",
+		"{name: userMaxSendRate}":                            "the value is missing",
+		"{name: proxyProtocolTrustedNetworks, value: lan}":   "proxyProtocolTrustedNetworks",
+		"{name: networkAddrs, value: 'a=b:1', brokers: [x]}": `broker "x" does not exist`,
+		"{name: deleteAtAnyHour, value: true}":               "--yes",
+	} {
+		s.input = "topics: [{name: orders}]\nsettings: [" + text + "]"
+		s.expect(ExitUsage, "apply -", want)
+	}
+	require.NotContains(t, s.ok("topic list"), "orders")
+	s.input = "settings: [{name: userMaxSendRate, value: 70}, {name: networkAddrs, value: 'out=mq:1'}]"
+	s.ok("apply -")
+	s.input = s.ok("export", `name: userMaxSendRate\s+value: "70"`, `value: out=mq:1\s+brokers: .*`+s.sys.BrokerAddr())
+	s.ok("apply -", "nothing to change")
+}

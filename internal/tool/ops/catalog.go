@@ -86,7 +86,7 @@ func Catalog() []Operation {
 		operation("policy delete", (*Session).DeletePolicy, "Delete the entry for a resource", "shop 'Topic:orders*'"),
 		operation("audit list", (*Session).ListAudit, "List the latest changes and denials", "--limit 20"),
 
-		operation("export", (*Session).Export, "Write topics, groups and the limits of users as YAML", "> cluster.yaml"),
+		operation("export", (*Session).Export, "Write topics, groups, limits and addresses as YAML", "> cluster.yaml"),
 		operation("apply", (*Session).Apply, "Create and change topics and groups from a file", "cluster.yaml --dry-run"),
 	}
 }

@@ -15,9 +15,10 @@ const MaxManifestBytes = 64 << 20
 
 // Manifest is the file that export writes and apply reads, in YAML or JSON.
 type Manifest struct {
-	Topics []TopicSpec  `yaml:"topics"`
-	Groups []GroupSpec  `yaml:"groups"`
-	Users  []UserLimits `yaml:"users,omitempty"`
+	Topics   []TopicSpec   `yaml:"topics"`
+	Groups   []GroupSpec   `yaml:"groups"`
+	Users    []UserLimits  `yaml:"users,omitempty"`
+	Settings []SettingSpec `yaml:"settings,omitempty"`
 }
 
 // MarshalJSON uses the keys of the YAML form, so that apply reads both.
@@ -74,7 +75,7 @@ func (s *Session) Export(ctx context.Context, _ *struct{}) (*Manifest, error) {
 	}
 	return &Manifest{topics.list(func(t *TopicSpec, brokers []string) { t.Brokers = some(brokers) }),
 		groups.list(func(g *GroupSpec, brokers []string) { g.Brokers = some(brokers) }),
-		users.list(func(u *UserLimits, brokers []string) { u.Brokers = some(brokers) })}, err
+		users.list(func(u *UserLimits, brokers []string) { u.Brokers = some(brokers) }), s.exportSettings(ctx)}, err
 }
 
 // ApplyArgs hold the text of a manifest.
@@ -121,10 +122,11 @@ func refuseManifest(problems []error) error {
 
 // application turns the entries of a manifest into a plan.
 type application struct {
-	s       *Session
-	plan    *Plan
-	current map[Broker]metadata
-	seen    map[string]int // the line of each name on each broker
+	s        *Session
+	plan     *Plan
+	current  map[Broker]metadata
+	seen     map[string]int   // the line of each name on each broker
+	settings []brokerSettings // nil until they are needed
 }
 
 func (run *application) add(ctx context.Context, e manifestEntry) error {
@@ -138,6 +140,8 @@ func (run *application) add(ctx context.Context, e manifestEntry) error {
 	case *GroupSpec:
 		what, names = "group "+spec.Name, spec.Brokers
 		plan = func(b Broker) error { return run.s.planGroup(run.plan, b, spec, run.current[b].groups[spec.Name]) }
+	case *SettingSpec:
+		return run.addSetting(ctx, e.line, spec)
 	case *UserLimits:
 		what, names = "user "+spec.Name, spec.Brokers
 		plan = func(b Broker) error { return run.planLimits(ctx, b, spec) }
@@ -147,14 +151,20 @@ func (run *application) add(ctx context.Context, e manifestEntry) error {
 		return err
 	}
 	for _, b := range brokers {
-		place := what + " on " + b.Name
-		if line, twice := run.seen[place]; twice {
-			return fmt.Errorf("line %d already has %s", line, place)
+		if err := run.claim(what+" on "+b.Name, e.line); err != nil {
+			return err
 		}
-		run.seen[place] = e.line
 		if err := plan(b); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+func (run *application) claim(place string, line int) error {
+	if first, twice := run.seen[place]; twice {
+		return fmt.Errorf("line %d already has %s", first, place)
+	}
+	run.seen[place] = line
 	return nil
 }

@@ -23,7 +23,7 @@ const (
 )
 
 // listKey matches the start of a line, or in JSON any text, that ends with the key of a list.
-var listKey = regexp.MustCompile(`(?:^( *)|[{,]\s*)["']?(topics|groups|users)["']?\s*:\s*$`)
+var listKey = regexp.MustCompile(`(?:^( *)|[{,]\s*)["']?(topics|groups|users|settings)["']?\s*:\s*$`)
 
 // cutter cuts a manifest between the entries of its lists. It follows quotes and brackets only roughly. If it is wrong, a
 // document is too large, malformed or refused by checkSeam; the limit does not depend on it.

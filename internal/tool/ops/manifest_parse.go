@@ -16,7 +16,7 @@ import (
 	"skylark/internal/yamlsize"
 )
 
-// manifestEntry is a *TopicSpec, *GroupSpec or *UserLimits with its place in the file.
+// manifestEntry is a *TopicSpec, *GroupSpec, *UserLimits or *SettingSpec with its place in the file.
 type manifestEntry struct {
 	line int
 	spec any
@@ -71,8 +71,10 @@ func parseInCuts(text string, afterMarks int) ([]manifestEntry, []error) {
 			return 0
 		case *GroupSpec:
 			return 1
+		case *UserLimits:
+			return 2
 		}
-		return 2
+		return 3
 	}
 	slices.SortStableFunc(r.entries, func(a, b manifestEntry) int { return rank(a) - rank(b) })
 	return r.entries, r.problems
@@ -83,21 +85,25 @@ func (r *manifestReader) addDocument(node *yaml.Node) error {
 		return fmt.Errorf("line %d: aliases stand for more values than the file has bytes", node.Line)
 	}
 	if node.Kind == yaml.MappingNode && len(node.Content) > maxEntryValues { // the library compares all keys with each other
-		return fmt.Errorf("line %d: want only the keys topics, groups and users", node.Line)
+		return fmt.Errorf("line %d: want only the keys topics, groups, users and settings", node.Line)
 	}
 	var doc struct {
-		Topics []yaml.Node `yaml:"topics"`
-		Groups []yaml.Node `yaml:"groups"`
-		Users  []yaml.Node `yaml:"users"`
+		Topics   []yaml.Node `yaml:"topics"`
+		Groups   []yaml.Node `yaml:"groups"`
+		Users    []yaml.Node `yaml:"users"`
+		Settings []yaml.Node `yaml:"settings"`
 	}
 	if err := decodeStrictly(node, &doc); err != nil {
 		return err
 	}
-	for i, item := range slices.Concat(doc.Topics, doc.Groups, doc.Users) {
-		e := manifestEntry{item.Line, &GroupSpec{}}
-		if i < len(doc.Topics) {
+	for i, item := range slices.Concat(doc.Topics, doc.Groups, doc.Users, doc.Settings) {
+		e := manifestEntry{item.Line, &SettingSpec{}}
+		switch i -= len(doc.Topics); {
+		case i < 0:
 			e.spec = &TopicSpec{}
-		} else if i >= len(doc.Topics)+len(doc.Groups) {
+		case i < len(doc.Groups):
+			e.spec = &GroupSpec{}
+		case i < len(doc.Groups)+len(doc.Users):
 			e.spec = &UserLimits{}
 		}
 		if len(r.problems) > maxProblems {
@@ -122,6 +128,8 @@ func (e manifestEntry) String() string {
 		what, brokers = "topic "+spec.Name, spec.Brokers
 	case *GroupSpec:
 		what, brokers = "group "+spec.Name, spec.Brokers
+	case *SettingSpec:
+		what, brokers = "setting "+spec.Name, spec.Brokers
 	case *UserLimits:
 		what, brokers = "user "+spec.Name, spec.Brokers
 	}

@@ -85,10 +85,22 @@ type SettingArgs struct {
 
 // SetSetting changes a key at the selected masters and slaves. A shorter retention needs confirmation.
 func (s *Session) SetSetting(ctx context.Context, a *SettingArgs) (*Plan, error) {
-	answers, err := Gather(ctx, s, s.Brokers, func(b Broker) (map[string]string, error) { return s.BrokerSettings(ctx, b) })
+	answers, err := s.allSettings(ctx)
 	if err = cmp.Or(err, s.requireComplete()); err != nil {
 		return nil, err
 	}
+	return s.planSetting(ctx, answers, a)
+}
+
+// brokerSettings are those of one broker.
+type brokerSettings = Answer[map[string]string]
+
+func (s *Session) allSettings(ctx context.Context) ([]brokerSettings, error) {
+	return Gather(ctx, s, s.Brokers, func(b Broker) (map[string]string, error) { return s.BrokerSettings(ctx, b) })
+}
+
+// planSetting plans one step for each of the brokers.
+func (s *Session) planSetting(ctx context.Context, answers []brokerSettings, a *SettingArgs) (*Plan, error) {
 	_, known := config.NewBrokerSet().Lookup(a.Key) // brokers do not list unset keys
 	for _, r := range answers {
 		if _, listed := r.Value[a.Key]; !listed && !known { // Java would accept and ignore it

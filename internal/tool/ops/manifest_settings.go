@@ -1,0 +1,106 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"skylark/config"
+	"skylark/internal/nearest"
+)
+
+// SettingSpec is a setting in a manifest.
+type SettingSpec struct {
+	Name  string  `json:"key" yaml:"name" arg:"KEY"`
+	Value *string `json:"value" yaml:"value" arg:"VALUE"`
+	// Brokers are names or the addresses of single replicas.
+	Brokers []string `json:"brokers,omitempty" yaml:"brokers,omitempty,flow"`
+}
+
+// manifestKeys are the settings that belong with topics and groups. The others describe a machine.
+var manifestKeys = []string{keyLogBytes, keyAnyHour, "networkAddrs", "masterAddrs", "proxyProtocolTrustedNetworks",
+	"userMaxConnections", "userMaxSendBytes", "userMaxSendRate"}
+
+// exportSettings lists those that are switched on. An address always names its replicas, so that it reaches no other cluster.
+func (s *Session) exportSettings(ctx context.Context) (specs []SettingSpec) {
+	own := NewSession(s.Target) // a slave that is down leaves no gap in topics and groups
+	answers, err := own.allSettings(ctx)
+	if warnings, _ := own.Warnings(); err != nil {
+		s.warnf("the settings are left out: %v", err)
+	} else if len(warnings) > 0 {
+		s.warnf("some settings are left out: %s", warnings[0])
+	}
+	for _, key := range manifestKeys {
+		holders := map[string][]string{}
+		for _, r := range answers {
+			if value := r.Value[key]; value != "" && value != "0" && value != "false" {
+				holders[value] = append(holders[value], r.Broker.Addr)
+			}
+		}
+		for _, value := range slices.Sorted(maps.Keys(holders)) {
+			spec := SettingSpec{key, &value, holders[value]}
+			if len(spec.Brokers) == len(answers) && !strings.HasSuffix(key, "Addrs") {
+				spec.Brokers = nil
+			}
+			specs = append(specs, spec)
+		}
+	}
+	return specs
+}
+
+// checkSetting tries a value on the settings of a broker.
+func checkSetting(current map[string]string, spec *SettingSpec) error {
+	values := map[string]string{}
+	for _, key := range append([]string{"mappedFileSizeCommitLog"}, manifestKeys...) {
+		if current[key] != "" {
+			values[key] = current[key]
+		}
+	}
+	values[spec.Name] = *spec.Value
+	file, err := config.Parse(new(config.File).Edited(values), "settings")
+	if err == nil {
+		_, err = config.NewBrokerSet().Load(file)
+	}
+	return err
+}
+
+func (run *application) addSetting(ctx context.Context, line int, spec *SettingSpec) (err error) {
+	if !slices.Contains(manifestKeys, spec.Name) {
+		return fmt.Errorf("setting %q is not one of %v%s", spec.Name, manifestKeys, nearest.Hint(spec.Name, manifestKeys))
+	}
+	if run.settings == nil {
+		if run.settings, err = run.s.allSettings(ctx); err != nil || run.s.requireComplete() != nil {
+			return cmp.Or(err, run.s.requireComplete())
+		}
+	}
+	var chosen []brokerSettings
+	var known []string
+	for _, r := range run.settings {
+		known = append(known, r.Broker.Name, r.Broker.Addr)
+		if len(spec.Brokers) == 0 || slices.Contains(spec.Brokers, r.Broker.Name) || slices.Contains(spec.Brokers, r.Broker.Addr) {
+			chosen = append(chosen, r)
+		}
+	}
+	for _, name := range spec.Brokers {
+		if !slices.Contains(known, name) {
+			return unknownName("broker", name, known)
+		}
+	}
+	p, err := run.s.planSetting(ctx, chosen, &SettingArgs{spec.Name, spec.Value})
+	if err != nil {
+		return err
+	}
+	for i, r := range chosen {
+		if err := cmp.Or(run.claim("setting "+spec.Name+" on "+r.Broker.Addr, line), checkSetting(r.Value, spec)); err != nil {
+			return err
+		}
+		if r.Value[spec.Name] != *spec.Value {
+			r.Value[spec.Name] = *spec.Value // for the checks of later entries
+			run.plan.Steps, run.plan.Destructive = append(run.plan.Steps, p.Steps[i]), run.plan.Destructive || p.Destructive
+		}
+	}
+	return nil
+}
