@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
 
 	"skylark/codec"
@@ -14,7 +15,19 @@ type Batch struct {
 	Buf   []byte // records one behind the other
 	Items []BatchItem
 	Epoch uint64 // in which the queues were looked up
+	// Copies, unless nil, has an element for each item. The items are of one queue then.
+	Copies []Copy
 }
+
+// Copy is the place and time that a record has in another broker.
+type Copy struct {
+	// After is the queue's next offset before the record, and Next that behind it. After -1 means any, and one more.
+	After, Offset, Next int64
+	StoreTimestamp      int64
+}
+
+// ErrQueueMoved says that a queue does not end where a Copy belongs.
+var ErrQueueMoved = errors.New("store: the queue does not end where the copy belongs")
 
 // BatchItem is one record of a Batch.
 type BatchItem struct {
@@ -74,6 +87,9 @@ func (cl *Log) placeBatch(b *Batch, first int) (at Placed, n int, roll *rollNeed
 		return Placed{}, 0, nil, ErrStaleQueue
 	}
 	items := b.Items[first:]
+	if b.Copies != nil && b.Copies[first].After >= 0 && b.Copies[first].After != items[0].Next.Load() {
+		return Placed{}, 0, nil, ErrQueueMoved
+	}
 	start := items[0].Start
 	mf, roll, err := cl.room(int64(items[0].End - start))
 	if mf == nil {
@@ -91,6 +107,13 @@ func (cl *Log) placeBatch(b *Batch, first int) (at Placed, n int, roll *rollNeed
 		if it.Next != nil {
 			it.QueueOffset = codec.QueueOffset(it.Next.Load())
 			it.Next.Set(int64(it.QueueOffset) + 1)
+		}
+		if b.Copies != nil {
+			c := &b.Copies[first+n]
+			if it.StoreTimestamp = c.StoreTimestamp; c.After >= 0 {
+				it.QueueOffset = codec.QueueOffset(c.Offset)
+				it.Next.Set(c.Next)
+			}
 		}
 		codec.PatchRecord(b.Buf[it.Start:it.End], it.QueueOffset, it.PhyOffset, it.StoreTimestamp)
 		if it.Seal {
