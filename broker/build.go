@@ -16,6 +16,7 @@ import (
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/localproxy"
 	"skylark/broker/internal/manage"
+	"skylark/broker/internal/mirror"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/registry"
@@ -59,6 +60,7 @@ type services struct {
 	staticQueues *static.Service
 	clients      *clients.Service
 	delivery     *delivery.Service
+	mirrors      *mirror.Service
 	produce      *produce.Service
 	receive      *receive.Service
 	cluster      *cluster.Node
@@ -114,6 +116,15 @@ func (b *Broker) buildLite(h hooks) {
 	})
 }
 
+func (b *Broker) buildMirrors() (err error) {
+	b.mirrors, err = mirror.New(mirror.Options{
+		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.o.Log.With("part", "mirror"), Dialer: b.o.Dialer, Self: b.self,
+		Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Delivery: b.delivery, Secrets: b.access,
+		Commit: func() error { return b.cluster.Commit() },
+	})
+	return err
+}
+
 // buildServices connects the services and loads their files.
 func (b *Broker) buildServices(h hooks, crashed bool) error {
 	b.buildPeers(h)
@@ -126,11 +137,14 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 	replies := reply.NewPusher(reply.Options{Find: b.clients.Requester, Call: b.server.CallAsync, StoreHost: b.self.StoreHost,
 		Clock: b.o.Clock, Log: b.o.Log.With("part", "reply")})
 	b.buildLite(h)
+	if err := b.buildMirrors(); err != nil {
+		return err
+	}
 	b.produce = produce.New(produce.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, InFlight: b.inFlight,
 		Durable: b.durable, Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
 		Locks: b.locks, Replies: replies, Statics: b.statics, Clients: b.clients, Delivery: b.delivery, Lite: b.lite,
-		Limiter: &admit.Rates{Clock: b.o.Clock},
+		Limiter: &admit.Rates{Clock: b.o.Clock}, Writable: b.mirrors.Writable,
 	})
 	b.receive = receive.New(receive.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
@@ -184,7 +198,7 @@ func (b *Broker) buildCluster(h hooks, crashed bool) (err error) {
 		Tables: cluster.Tables{Statics: b.statics, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes},
 		Services: cluster.Services{Delivery: b.delivery, Produce: b.produce, Receive: b.receive, Escape: b.escape,
 			RestartConsumers: b.clients.RestartConsumers,
-			Durable:          b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
+			Mirrors:          b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
 			InheritDeletions: func() func() error { return b.manage.InheritDeletions() },
 			FollowDeletions:  func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) }},
 	})
@@ -238,7 +252,7 @@ func (b *Broker) buildRemoting(h hooks) {
 		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,
 		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Produce: b.produce,
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
-		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues,
+		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues, Mirrors: b.mirrors,
 		Interceptors: h.interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.pageCacheBusy,
 	})
 }
@@ -250,7 +264,9 @@ func (b *Broker) arrived(batch []store.Arrival) {
 		switch a := &batch[i]; {
 		case a.Topic == codec.StateTopic:
 			b.state.arrived(a, b.self.IsSlave())
-		case !b.delivery.Arrived(a):
+		case b.delivery.Arrived(a):
+			b.consume.Arrived(a) // a mirror may wait for it
+		default:
 			b.consume.Arrived(a)
 			b.receive.Arrived(a)
 		}

@@ -39,7 +39,8 @@ type setup struct {
 	fs vfs.FS
 	// virtual has the network in memory, for synctest bubbles.
 	virtual bool
-	clock   clock.Clock // nil: the system's
+	network *mem.Network // of a virtual broker; nil: its own
+	clock   clock.Clock  // nil: the system's
 	namesrv client.Dialer
 	engine  func(reactor.Options) reactor.Engine // nil: gnet
 	// prepare is called between New and Start.
@@ -120,7 +121,7 @@ func tryStart(t testing.TB, s setup) (*testBroker, error) {
 		o.NewEngine = s.engine
 	}
 	if s.virtual {
-		tb.net = mem.NewNetwork()
+		tb.net = cmp.Or(s.network, mem.NewNetwork())
 		o.NewEngine = func(o reactor.Options) reactor.Engine { return mem.NewOn(tb.net, o) }
 	} else {
 		s.hooks.topicSyncTimeout = 10 * time.Second

@@ -45,6 +45,9 @@ func (b *Broker) Start() error {
 	b.cluster.StartKeyExchange()
 	b.consume.Start()
 	b.retention.Start()
+	if !b.o.Config.Broker().EnableControllerMode && !b.self.IsSlave() {
+		b.mirrors.Start()
+	}
 	if registered := b.registrar.Start(); b.o.AwaitRegistration {
 		<-registered
 	}
@@ -152,6 +155,7 @@ func (b *Broker) Close(ctx context.Context) (err error) {
 			b.engine.StopAccepting()
 		}
 		b.cluster.StopRoleChanges()
+		b.mirrors.Close()
 		b.registrar.Close(ctx)
 		if b.proxy.server != nil {
 			b.proxy.server.Close(ctx)

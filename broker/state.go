@@ -35,7 +35,7 @@ func (b *Broker) openState() error {
 		state.Deletions: b.manage.SharedDeletions(), state.Users: b.access.Shared(), state.Mappings: b.statics.Shared(),
 		state.Topics: b.topics.Shared(), state.Groups: b.groups.Shared(), state.Modes: b.modes.Shared(),
 		state.Locks: b.locks.Shared(), state.Delays: b.delivery.SharedDelays(), state.Timer: b.delivery.SharedTimer(),
-		state.Offsets: b.offsets.Shared(), state.Order: b.receive.Engine().SharedOrder(),
+		state.Offsets: b.offsets.Shared(), state.Order: b.receive.Engine().SharedOrder(), state.Mirrors: b.mirrors.Shared(),
 	}, b.state.origin)
 	if err != nil || b.self.IsSlave() {
 		return err

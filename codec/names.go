@@ -18,6 +18,8 @@ const (
 	TimerTopic             = SystemTopicPrefix + "wheel_timer"
 	// StateTopic holds the state records of the broker, which always have a checksum of all their bytes.
 	StateTopic = SystemTopicPrefix + "SKYLARK_STATE"
+	// MirrorTopic holds copies of the messages that wait in the sources of mirrors.
+	MirrorTopic = SystemTopicPrefix + "SKYLARK_MIRROR"
 	// HeartbeatSyncerTopic is what 5.x proxies create at start to share their clients' heartbeats.
 	HeartbeatSyncerTopic = "DefaultHeartBeatSyncerTopic"
 )
@@ -290,12 +292,14 @@ func IsSystemTopic(topic string) bool {
 }
 
 // IsReplicationTopic tells whether topic carries replicated state. Nobody may create, delete, read or write it.
-func IsReplicationTopic(topic string) bool { return topic == StateTopic || topic == TimerProgressTopic }
+func IsReplicationTopic(topic string) bool {
+	return topic == StateTopic || topic == TimerProgressTopic || topic == MirrorTopic
+}
 
 // IsSendForbidden tells whether clients may not send to topic: NO_PERMISSION (Java isNotAllowedSendTopic).
 func IsSendForbidden(topic string) bool {
 	switch topic {
-	case ScheduleTopic, HalfTopic, OpHalfTopic, TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedEventTopic,
+	case ScheduleTopic, HalfTopic, OpHalfTopic, TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedEventTopic, MirrorTopic,
 		TimerProgressTopic, StateTopic:
 		return true
 	}

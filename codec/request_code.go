@@ -219,6 +219,9 @@ const (
 	ReqGetTopicUsage    = 31030
 	ReqListTopicUsage   = 31031
 	ReqPreviewRetention = 31032
+	// ReqListMirrors and ReqChangeMirror manage the copying from other clusters.
+	ReqListMirrors  = 31040
+	ReqChangeMirror = 31041
 	// ReqFollowState tells a master that a slave follows its state records, and asks for a snapshot.
 	ReqFollowState = 31020
 	// ReqPurgeTopic drops the older messages of a topic.
@@ -404,6 +407,8 @@ var requestCodeNames = map[int]string{
 	ReqPreviewRetention:                     "SKYLARK_PREVIEW_RETENTION",
 	ReqInspectGroup:                         "SKYLARK_INSPECT_GROUP",
 	ReqListPending:                          "SKYLARK_LIST_PENDING",
+	ReqListMirrors:                          "SKYLARK_LIST_MIRRORS",
+	ReqChangeMirror:                         "SKYLARK_CHANGE_MIRROR",
 	ReqGetAuditLog:                          "SKYLARK_GET_AUDIT_LOG",
 	ReqResendToPop:                          "SKYLARK_RESEND_TO_POP",
 	ReqFollowState:                          "SKYLARK_FOLLOW_STATE",

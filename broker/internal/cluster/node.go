@@ -85,6 +85,10 @@ type Tables struct {
 
 // Services are what a change of role starts, stops or waits for.
 type Services struct {
+	Mirrors interface {
+		Start()
+		Stop()
+	}
 	Delivery interface {
 		Engines() *delivery.Engines
 		Promote() (err error)

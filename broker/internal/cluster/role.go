@@ -93,6 +93,7 @@ func (node *Node) startServing(inherited store.PhyOffset) {
 		if err := node.startEngines(); err != nil {
 			node.o.Log.Error("timer not started", "error", err)
 		}
+		node.o.Services.Mirrors.Start()
 	}
 	node.publishRole(codec.MasterID, config.SyncMaster)
 	node.o.Services.RestartConsumers(node.o.Registrar.Route)
@@ -157,6 +158,7 @@ func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) e
 	if err := s.ha.BecomeSlave(ctx, id, r.Epoch); err != nil {
 		return err
 	}
+	node.o.Services.Mirrors.Stop()
 	if err := node.stopEngines(); err != nil {
 		return fmt.Errorf("broker: special services: %w", err)
 	}

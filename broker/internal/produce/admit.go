@@ -94,6 +94,8 @@ func (svc *Service) checkTopic(cfg *settings, h *codec.SendMessageHeader, t *top
 		return refusal.Newf(codec.RespMessageIllegal, "message topic length too long %d", len(t.Name))
 	case h.Batch && codec.IsRetryTopic(t.Name):
 		return refusal.New(codec.RespMessageIllegal, "batch request does not support retry group "+t.Name)
+	case svc.o.Writable != nil:
+		return svc.o.Writable(t.Name)
 	}
 	return nil
 }

@@ -38,6 +38,7 @@ type Options struct {
 	Tasks    *tasks.Group
 	InFlight *tasks.InFlight
 	Durable  *durable.Waiter
+	Writable func(topic string) error // may be nil
 	Limiter  Limiter
 	Latency  *latency.Recorder
 	Store    *store.MessageStore

@@ -68,6 +68,10 @@ func describe(cmd *codec.Command, row *reqtable.Row, args any) string {
 		if strings.Contains(a.Attributes, "reserve.time") { // it can drop messages
 			return fmt.Sprintf("Topic:%s %.200s", a.Topic, a.Attributes)
 		}
+	case *insight.MirrorChange:
+		public := *a
+		public.Login = nil
+		args = &public
 	case *codec.CreateAccessConfigRequestHeader:
 		public := *a
 		public.SecretKey = ""

@@ -16,6 +16,7 @@ import (
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/manage"
+	"skylark/broker/internal/mirror"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/static"
@@ -48,6 +49,7 @@ type Options struct {
 	Consume      *consume.Service
 	Receive      *receive.Service
 	Manage       *manage.Service
+	Mirrors      *mirror.Service
 	Cluster      *cluster.Node
 	Access       *access.Service
 	Admit        *admit.Layer

@@ -145,6 +145,11 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqGetBrokerConfig, p.admin, reqtable.Cluster, reqtable.Get, noArgs(settings.get))
 	t.Add(codec.ReqUpdateBrokerConfig, p.admin, reqtable.Cluster, reqtable.Update, noArgs(settings.update))
 
+	mirrors := &mirrorProcessor{o.Mirrors}
+	t.Add(codec.ReqListMirrors, p.admin, reqtable.Cluster, reqtable.Get, withHeader(mirrors.list))
+	t.Add(codec.ReqChangeMirror, p.admin, reqtable.Cluster, reqtable.Update,
+		handle(parseMirrorChange, administers(o, mirrors.change)))
+
 	storage := &storageProcessor{o.Manage, o.Cold, o.Log}
 	t.Add(codec.ReqCleanExpiredConsumeQueue, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.cleanQueues))
 	t.Add(codec.ReqCleanUnusedTopic, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.cleanTopics))

@@ -86,6 +86,8 @@ func (l *Log) Open(tables Tables, origin Origin) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tables = tables
+	l.tables[queueEnds] = &tablelog.Small{Changed: new(tablelog.Signal), All: func() tablelog.Entries { return nil },
+		Set: func(tablelog.Entries) error { return nil }}
 	data, err := vfs.ReadFile(l.o.FS, path.Join(l.o.ConfigDir, checkpointFile))
 	if l.saved.exists = !errors.Is(err, fs.ErrNotExist); !l.saved.exists && !l.o.Elected {
 		return nil

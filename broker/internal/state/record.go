@@ -29,13 +29,14 @@ const (
 	Timer
 	Offsets
 	Order
-	tableCount
 	// queueEnds is part of a snapshot only. It is applied to the store, and not kept.
-	queueEnds = tableCount
+	queueEnds
+	Mirrors
+	tableCount
 )
 
 // durableTables are those whose files are synced at each change. A start derives them from the log, so that is flushed too.
-const durableTables tableSet = 1<<Locks - 1
+const durableTables tableSet = 1<<Locks - 1 | 1<<Mirrors
 
 // tableSet has a bit for each TableID.
 type tableSet uint32
@@ -43,7 +44,7 @@ type tableSet uint32
 func (s tableSet) has(id TableID) bool { return s&(1<<id) != 0 }
 
 // batch holds entries of each table: changes, or the whole image.
-type batch [tableCount + 1]tablelog.Entries
+type batch [tableCount]tablelog.Entries
 
 func (b *batch) tables() (s tableSet) {
 	for id, e := range b {

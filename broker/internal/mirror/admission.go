@@ -1,0 +1,229 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/insight"
+)
+
+// conflict says why a topic cannot be mirrored, or why a queue has stopped. Trying again is unlikely to help.
+type conflict struct{ error }
+
+func conflictf(format string, args ...any) error { return conflict{fmt.Errorf(format, args...)} }
+
+func isConflict(err error) bool {
+	_, ok := errors.AsType[conflict](err)
+	return ok
+}
+
+// admission decides which topics of the source a mirror takes in, and where their queues begin. It changes nothing.
+type admission struct {
+	svc *Service
+	src *source
+	*survey
+	name   string
+	record *record
+	cycles map[string]string
+}
+
+// newcomer is a topic that is new to a mirror, or has more queues.
+type newcomer struct {
+	name  string
+	state topicState
+	// refusal is a conflict or the source's refusal.
+	refusal error
+}
+
+// wanted returns the source's topics that belong to the mirror, with the state in which they begin.
+func (a *admission) wanted() map[string]insight.MirrorState {
+	all := map[string]insight.MirrorState{}
+	for name := range a.catalog.topics {
+		if _, known := a.record.topics[name]; a.src.wants(name) && (known || !a.record.Closed) {
+			all[name] = insight.Mirrored
+		}
+	}
+	for key := range a.offsets {
+		if name, group, _ := strings.Cut(key, codec.TopicGroupSeparator); all[name] == insight.Mirrored && isUserGroup(group) {
+			for _, companion := range companions(name, group) {
+				all[companion] = insight.Following
+			}
+		}
+	}
+	for name := range a.catalog.topics {
+		if everything := len(a.src.spec.Topics) == 0; everything && (codec.IsRetryTopic(name) || codec.IsDLQTopic(name)) {
+			all[name] = insight.Following
+		}
+	}
+	for _, name := range heldTopics {
+		all[name] = insight.Held
+	}
+	maps.DeleteFunc(all, func(name string, _ insight.MirrorState) bool { return a.catalog.topics[name] == nil })
+	return all
+}
+
+// newcomers examines the wanted topics that the mirror does not have in full, unless skip names them.
+func (a *admission) newcomers(ctx context.Context, skip map[string]error) (list []newcomer, err error) {
+	a.cycles = a.catalog.copiedFrom(a.svc.instance)
+	queues, wanted := 0, a.wanted()
+	for _, t := range a.record.topics {
+		queues += len(t.Queues)
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		state, known := a.record.topics[name]
+		if !known {
+			state = topicState{State: wanted[name], Since: a.svc.o.Store.MaxPhyOffset()}
+		}
+		more := int(a.catalog.topics[name].ReadQueueNums) - len(state.Queues)
+		if more <= 0 || !state.copies() || skip[name] != nil {
+			continue
+		}
+		n := newcomer{name, state, a.checkTopic(name, state)}
+		if n.refusal == nil && queues+more > maxQueues {
+			n.refusal = conflictf("a mirror copies at most %d queues of a broker", maxQueues)
+		} else if n.refusal == nil {
+			queues += more
+		}
+		list = append(list, n)
+	}
+	return list, each(ctx, list, func(i int, _ newcomer) error { return a.examine(ctx, &list[i]) })
+}
+
+func (a *admission) checkTopic(name string, state topicState) error {
+	c, o := a.catalog.topics[name], &a.svc.o
+	switch {
+	case state.State == insight.Held:
+		return nil
+	case c.ReadQueueNums > topic.MaxQueueNums:
+		return conflictf("it has more than %d queues", topic.MaxQueueNums)
+	case !state.ordinary():
+		return nil
+	case a.catalog.static[name] != nil, c.Attributes["message.type"] == "LITE":
+		return conflictf("static and lite topics cannot be mirrored")
+	case a.cycles[name] != "":
+		return conflictf("the mirrors would form a cycle: the source's mirror %s copies it from here; delete that first",
+			a.cycles[name])
+	case o.Topics.IsSystem(name):
+		return conflictf("the name belongs to this broker")
+	case codec.ValidateTopic(name) != nil:
+		return conflict{codec.ValidateTopic(name)}
+	}
+	for other, r := range a.svc.table.view.Load().mirrors {
+		if t, has := r.topics[name]; has && other != a.name && t.copies() {
+			return conflictf("the mirror %s copies it already", other)
+		}
+	}
+	if t := o.Topics.Get(name); t != nil && !a.src.asConsumer() && !sameKind(t, c) {
+		return conflictf("it exists here with another queue.type or cleanup.policy")
+	}
+	return nil
+}
+
+func sameKind(t *topic.Topic, c *body.TopicConfig) bool {
+	return t.BatchCQ == (c.Attributes["queue.type"] == "BatchCQ") && t.Compaction == (c.Attributes["cleanup.policy"] == "COMPACTION")
+}
+
+// examine adds the missing queues to a newcomer, or gives it a refusal.
+func (a *admission) examine(ctx context.Context, n *newcomer) error {
+	count, st := a.catalog.topics[n.name].ReadQueueNums, a.svc.o.Store
+	if n.state.exact() && len(n.state.Queues) == 0 {
+		n.state.Local = a.svc.o.Offsets.GroupsOf(n.name)
+		for _, id := range st.Queues(n.name) {
+			if id >= count && st.NextOffset(n.name, id) > st.MinOffset(n.name, id) {
+				n.refusal = cmp.Or(n.refusal, conflictf("it already has other messages here, in queue %d", id))
+			}
+		}
+	}
+	n.state.Queues = slices.Clone(n.state.Queues)
+	for id := int32(len(n.state.Queues)); id < count && n.refusal == nil; id++ {
+		q, err := a.begin(ctx, queueKey{n.name, id}, n.state)
+		if err != nil && !isConflict(err) && !isRefusal(err) {
+			return fmt.Errorf("topic %s: %w", n.name, err)
+		}
+		n.state.Queues, n.refusal = append(n.state.Queues, q), err
+	}
+	return nil
+}
+
+// begin finds where the copying of a queue begins.
+func (a *admission) begin(ctx context.Context, k queueKey, t topicState) (queueState, error) {
+	st, to := a.svc.o.Store, target(k, t)
+	first, end := max(st.MinOffset(to.topic, to.id), 0), st.NextOffset(to.topic, to.id)
+	res, err := a.src.pull(ctx, k, max(end-1, 0), 1) // which also tries the right
+	switch {
+	case err != nil:
+		return queueState{}, err
+	case t.State == insight.Held:
+		return queueState{Next: min(max(res.MinOffset, a.progress.first(k)), res.MaxOffset), Scan: end}, nil
+	case first >= end && end <= res.MinOffset && t.State != insight.Promoted:
+		return startAt(res.MinOffset), nil
+	}
+	own, err := a.svc.identityAt(ctx, to, end-1)
+	switch theirs, has := identityIn(res, end-1); {
+	case err != nil:
+		return queueState{}, err
+	case has && own == theirs:
+		return startAt(end), nil
+	case a.src.spec.AcceptDiverged && res.MinOffset <= end && end <= res.MaxOffset && a.leastOffset(k, end) >= end:
+		q := startAt(end)
+		q.Foreign = true
+		return q, nil
+	case !t.exact():
+		return queueState{Next: res.MinOffset, Scan: end}, nil
+	case a.src.spec.AcceptDiverged:
+		return queueState{}, conflictf("queue %d ends at %d here; the source must have that offset, and its groups must have "+
+			"passed it", k.id, end)
+	}
+	return queueState{}, conflictf("it already has other messages here: queue %d ends at %d, and the source has not the same "+
+		"message there; delete the topic here, or see --accept-diverged", k.id, end)
+}
+
+func startAt(at codec.QueueOffset) queueState {
+	return queueState{Start: at, Cut: at, Next: at, Scan: at}
+}
+
+// leastOffset is that of the slowest group of a queue at the source, or most if that is less.
+func (a *admission) leastOffset(k queueKey, most codec.QueueOffset) codec.QueueOffset {
+	for key, queues := range a.offsets {
+		if group, ok := strings.CutPrefix(key, offsetKey(k.topic, "")); ok && isUserGroup(group) {
+			most = min(most, queues[k.id])
+		}
+	}
+	return most
+}
+
+// warning words the refusal of a topic for the operator.
+func warning(name string, refusal error) string {
+	if kind := heldKinds[name]; kind != "" {
+		return fmt.Sprintf("the source does not let its %s be read, so promote --force would lose them, and status cannot count "+
+			"them: %v", kind, refusal)
+	}
+	if !strings.HasPrefix(name, groupPrefix) {
+		name = "topic " + name
+	}
+	return fmt.Sprintf("%s is not mirrored: %v", name, refusal)
+}
+
+// blindSpots warns of waiting messages in topics that the source does not list.
+func (s *source) blindSpots(c *catalog) (warnings []string) {
+	for _, name := range []string{codec.ScheduleTopic, codec.TimerTopic, codec.HalfTopic} {
+		if c.topics[name] == nil && (name != codec.TimerTopic || s.hasPop(c)) {
+			warnings = append(warnings, warning(name, fmt.Errorf("it shows no topic %s", name)))
+		}
+	}
+	if s.traits.hidesWaiting && c.mirrors.Instance == "" {
+		warnings = append(warnings, warning(codec.TimerTopic, errors.New("it keeps timers or transactions in RocksDB")))
+	}
+	return warnings
+}
+
+// hasPop is false for RocketMQ 4, which has no timers either.
+func (s *source) hasPop(c *catalog) bool { return s.asConsumer() || c.topics[s.reviveTopic()] != nil }

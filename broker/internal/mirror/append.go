@@ -1,0 +1,91 @@
+package mirror
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"skylark/codec"
+	"skylark/store"
+)
+
+// append stores the worker's messages, which lead from one position to end, and returns how far it came.
+func (w *worker) append(l *link, from, end position) (position, error) {
+	st := w.svc.o.Store
+	var n int
+	var err error
+	switch {
+	case l.exact:
+		return w.appendExactly(l, from, end)
+	case len(w.messages) == 0:
+	case l.to.topic == codec.MirrorTopic:
+		n, _, err = st.AppendCopies(w.messages, -1)
+	case w.svc.o.Topics.Get(l.to.topic) == nil:
+		err = errors.New("the topic was deleted here")
+	default: // offsets and times are kept for as long as nobody else writes
+		if n, _, err = st.AppendCopies(w.messages[:w.consecutive(from.next)], from.next); errors.Is(err, store.ErrQueueMoved) {
+			err = nil
+		}
+		for err == nil && n < len(w.messages) {
+			if err = putError(st.Append(&w.messages[n])); err == nil {
+				n++
+			}
+		}
+		w.count(l, n)
+	}
+	switch {
+	case n == len(w.messages):
+		return end, err
+	case n > 0:
+		return w.behind[n-1], err
+	}
+	return from, err
+}
+
+// consecutive counts the messages that follow an offset without a gap.
+func (w *worker) consecutive(next codec.QueueOffset) (n int) {
+	for ; n < len(w.messages) && w.messages[n].QueueOffset == next; n++ {
+		next = w.behind[n].next
+	}
+	return n
+}
+
+func (w *worker) appendExactly(l *link, from, end position) (position, error) {
+	list := w.messages
+	if len(list) == 0 && end.next > from.next { // only tombstones can take the queue there
+		list = []codec.Message{{Topic: l.to.topic, QueueID: l.to.id, QueueOffset: end.next - 1, StoreTimestamp: max(end.lastTime, 1),
+			PreparedTransactionOffset: stamp(w.Number, end.next-1)}}
+	}
+	n, next, err := w.svc.o.Store.AppendCopies(list, from.next)
+	if errors.Is(err, store.ErrQueueMoved) {
+		err = conflictf("something else has written to the queue here: it ends at %d, and the copy at %d",
+			w.svc.o.Store.NextOffset(l.to.topic, l.to.id), next)
+	}
+	if n = min(n, len(w.messages)); n > 0 {
+		w.count(l, n)
+		from = w.behind[n-1]
+	}
+	if next != from.next {
+		from.next, from.last = next, 0
+	}
+	return from, err
+}
+
+// count enters the first n messages into the statistics.
+func (w *worker) count(l *link, n int) {
+	w.copied.Add(int64(n))
+	put := store.PutResult{Count: n}
+	for i := range n {
+		put.EndOffset += store.PhyOffset(codec.RecordBytes(&w.messages[i]))
+	}
+	if t := w.svc.o.Topics.Get(l.to.topic); t != nil && n > 0 {
+		w.svc.o.Delivery.CountStored(t, "", l.to.id, &put, 0)
+	}
+}
+
+func putError(put store.PutResult) error {
+	if put.Status == store.PutOK {
+		return nil
+	}
+	return cmp.Or(put.Err, fmt.Errorf("the store answers %v", put.Status))
+}

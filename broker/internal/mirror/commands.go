@@ -1,0 +1,217 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"skylark/broker/internal/refusal"
+	"skylark/codec"
+	"skylark/internal/nearest"
+	"skylark/internal/shared/insight"
+)
+
+// commandTimeout bounds what a command asks of the source.
+const commandTimeout = 2 * time.Minute
+
+func invalidf(format string, args ...any) error {
+	return refusal.Newf(codec.RespInvalidParameter, format, args...)
+}
+
+// Change carries out a command on a master. The caller waits until the table is confirmed.
+func (svc *Service) Change(c *insight.MirrorChange) (*insight.MirrorReport, error) {
+	if err := checkChange(c); err != nil {
+		return nil, err
+	}
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	if svc.leading == nil {
+		return nil, refusal.New(codec.RespServiceNotAvailable, "this broker is not a master, or has not taken over yet")
+	}
+	ctx, cancel := context.WithTimeout(svc.leading, commandTimeout)
+	defer cancel()
+	switch c.Action {
+	case insight.ExploreSource:
+		return svc.explore(ctx, c)
+	case insight.CheckMirror, insight.CreateMirror:
+		return svc.create(ctx, c)
+	}
+	if svc.record(c.Name) == nil && c.Action == insight.DeleteMirror {
+		return &insight.MirrorReport{}, nil
+	} else if svc.record(c.Name) == nil {
+		return nil, invalidf("mirror %s does not exist%s", c.Name,
+			nearest.Hint(c.Name, slices.Collect(maps.Keys(svc.table.view.Load().mirrors))))
+	}
+	switch c.Action {
+	case insight.PauseMirror, insight.ResumeMirror:
+		return &insight.MirrorReport{}, svc.redefine(ctx, c)
+	case insight.PromoteMirror:
+		return svc.promote(ctx, c)
+	case insight.ForceMirror:
+		return svc.force(c)
+	case insight.DeleteMirror:
+		return &insight.MirrorReport{}, svc.delete(c.Name)
+	}
+	return nil, invalidf("%.40q is no action of a mirror", c.Action)
+}
+
+func (svc *Service) seal(l *insight.MirrorLogin) ([]byte, error) {
+	text, _ := json.Marshal(l) // a plain struct
+	return svc.o.Secrets.Seal(text)
+}
+
+// redefine pauses or resumes a mirror. A new login is tried first.
+func (svc *Service) redefine(ctx context.Context, c *insight.MirrorChange) error {
+	rec := svc.record(c.Name)
+	d := rec.definition
+	d.Paused = c.Action == insight.PauseMirror
+	for name, t := range rec.topics {
+		if d.Paused && t.State == insight.Promoting {
+			return invalidf("topic %s is being promoted, and would take sends nowhere", name)
+		}
+	}
+	if c.Rate != nil {
+		d.Spec.Rate = *c.Rate
+	}
+	if c.Login != nil {
+		src, err := svc.newSource(d.Spec, c.Login)
+		if err != nil {
+			return invalidf("%v", err)
+		}
+		defer src.close()
+		if _, err := svc.survey(ctx, src); err != nil {
+			return err
+		}
+		if d.Login, err = svc.seal(c.Login); err != nil {
+			return err
+		}
+	}
+	svc.halt(c.Name)
+	defer svc.run(c.Name)
+	return svc.table.change(func(_ *view, e edit) error {
+		e.put(definitionKey(c.Name), d)
+		return nil
+	})
+}
+
+func (svc *Service) delete(name string) error {
+	svc.halt(name)
+	defer svc.run(name)
+	return svc.table.change(func(v *view, e edit) error {
+		for topic, t := range v.mirrors[name].topics {
+			if t.opens() {
+				return invalidf("the promotion of topic %s is not finished", topic)
+			}
+			e[topicKey(name, topic)] = nil
+		}
+		e[definitionKey(name)], e[progressKey(name)] = nil, nil
+		return nil
+	})
+}
+
+// selected lists the ordinary topics that fit the patterns.
+func (r *record) selected(patterns []string) (names []string) {
+	for name, t := range r.topics {
+		if t.ordinary() && matches(patterns, name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// beginPromotion lets f change the states of topics. Without patterns the mirror takes no more.
+func (svc *Service) beginPromotion(c *insight.MirrorChange, names []string, f func(name string, t *topicState)) error {
+	return svc.table.change(func(v *view, e edit) error {
+		e.topics(v, c.Name, names, f)
+		d := v.mirrors[c.Name].definition
+		d.Closed = d.Closed || len(c.Topics) == 0
+		e.put(definitionKey(c.Name), d)
+		return nil
+	})
+}
+
+// promote takes the write permission away at the source, and leaves the rest to the runner.
+func (svc *Service) promote(ctx context.Context, c *insight.MirrorChange) (*insight.MirrorReport, error) {
+	r := svc.runner(c.Name)
+	if r.Paused {
+		return nil, invalidf("mirror %s is paused", c.Name)
+	}
+	if err := r.awaitRound(ctx); err != nil { // which finds the newest topics
+		return nil, fmt.Errorf("%w; for a source that is gone, use --force", err)
+	}
+	rec := r.record()
+	report := &insight.MirrorReport{Topics: rec.selected(c.Topics)}
+	names := slices.DeleteFunc(slices.Clone(report.Topics), func(name string) bool { return !rec.topics[name].exact() })
+	if len(names) > 0 {
+		if err := r.forbidWrites(ctx, names); err != nil {
+			return nil, err
+		}
+	}
+	defer r.hurry()
+	return report, svc.beginPromotion(c, names, func(_ string, t *topicState) {
+		if t.exact() {
+			t.State = insight.Promoting
+		}
+	})
+}
+
+// forbidWrites closes topics at the source, unless their promotion could not end. names are sorted.
+func (r *runner) forbidWrites(ctx context.Context, names []string) error {
+	c, err := r.src.catalog(ctx)
+	if err != nil {
+		return err
+	}
+	for _, t := range r.svc.status(r.name, r.record(), false).Topics {
+		_, chosen := slices.BinarySearch(names, t.Name)
+		for _, q := range t.Queues {
+			if (chosen || !(topicState{State: t.State}).ordinary()) && (q.Stopped && chosen || q.Next < q.SourceEnd) {
+				return invalidf("%v is not copied: %s", queueKey{t.Name, q.ID}, q.Problem)
+			}
+		}
+	}
+	return each(ctx, names, func(_ int, name string) error {
+		t := c.topics[name]
+		if t == nil || t.Perm&codec.PermWrite == 0 || r.src.asConsumer() {
+			return nil
+		}
+		if err := r.src.forbidWrites(ctx, t); err != nil {
+			return fmt.Errorf("topic %s still takes sends at the source, while others of %.200s may not: make it read-only there, "+
+				"and promote again: %w", name, strings.Join(names, ", "), err)
+		}
+		return nil
+	})
+}
+
+// force ends the copying of topics where it stands.
+func (svc *Service) force(c *insight.MirrorChange) (*insight.MirrorReport, error) {
+	r, st := svc.halt(c.Name), svc.o.Store
+	defer svc.run(c.Name)
+	if err := svc.table.change(func(_ *view, e edit) error {
+		e.put(progressKey(c.Name), r.progress)
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	report := &insight.MirrorReport{Topics: r.record().selected(c.Topics), Warnings: r.report.Warnings}
+	return report, svc.beginPromotion(c, report.Topics, func(name string, t *topicState) {
+		if !t.copies() {
+			return
+		}
+		for id := range int32(len(t.Queues)) {
+			q := &t.Queues[id]
+			if q.SourceEnd = -1; t.exact() {
+				q.Next = st.NextOffset(name, id)
+			}
+			if l := r.links[queueKey{name, id}]; l != nil {
+				s := l.status()
+				q.Next, q.SourceEnd, q.LastTime = s.next, s.sourceEnd, s.lastTime
+			}
+		}
+		t.State = insight.Releasing
+	})
+}

@@ -1,0 +1,208 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+)
+
+const (
+	maxMirrors  = 16
+	maxPatterns = 1000
+	maxRate     = 1_000_000_000
+	maxPopHold  = 24 * time.Hour
+	// maxLoginBytes has room for a bundle of authorities.
+	maxLoginBytes = 512 << 10
+)
+
+var validName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,64}$`)
+
+func checkPatterns(patterns []string) error {
+	if len(patterns) > maxPatterns {
+		return invalidf("%d patterns of topics, at most %d", len(patterns), maxPatterns)
+	}
+	for _, p := range patterns {
+		if err := codec.ValidateTopic(strings.ReplaceAll(p, "*", "x")); err != nil {
+			return invalidf("%.200q is not the name of a topic, with * for any text", p)
+		}
+	}
+	return nil
+}
+
+func checkRate(rate int64) error {
+	if rate < 0 || rate > maxRate {
+		return invalidf("the rate is %d; want 1 to %d messages a second, or 0 for no limit", rate, maxRate)
+	}
+	return nil
+}
+
+func checkChange(c *insight.MirrorChange) error {
+	l := cmp.Or(c.Login, &insight.MirrorLogin{})
+	switch {
+	case !validName.MatchString(c.Name):
+		return invalidf("the name %.100q is not 1 to 64 letters, digits, dots, hyphens and underscores", c.Name)
+	case (l.AccessKey == "") != (l.SecretKey == ""):
+		return invalidf("the source needs both an access key and a secret key, or neither")
+	case len(l.AccessKey)+len(l.SecretKey)+len(l.CA)+len(l.Cert)+len(l.Key)+len(l.ServerName) > maxLoginBytes:
+		return invalidf("credentials and certificates have more than %d bytes", maxLoginBytes)
+	}
+	return cmp.Or(checkRate(*cmp.Or(c.Rate, new(int64))), checkPatterns(c.Topics))
+}
+
+func checkSpec(s *insight.MirrorSpec) (err error) {
+	if s == nil || len(s.From) == 0 || len(strings.Join(s.From, ";")) > 4096 {
+		return invalidf("the source's name servers are missing, or have more than 4096 bytes")
+	}
+	if s.From, err = client.SplitAddrs(strings.Join(s.From, ";")); err != nil {
+		return invalidf("the source's name servers: %v", err)
+	}
+	for _, name := range append(slices.Clone(s.Groups), cmp.Or(s.PullGroup, codec.ToolsConsumerGroup)) {
+		if err := codec.ValidateGroup(name); err != nil {
+			return invalidf("%v", err)
+		}
+	}
+	switch {
+	case len(s.Groups) > 0 && (len(s.Topics) == 0 || strings.Contains(strings.Join(s.Topics, ""), "*")):
+		return invalidf("with --groups the source's topics cannot be listed, so --topics must name each")
+	case len(s.Groups)*len(s.Topics) > 10*maxPatterns:
+		return invalidf("more than %d pairs of topic and group; use several mirrors", 10*maxPatterns)
+	case s.PopHoldMillis < 0 || s.PopHoldMillis > maxPopHold.Milliseconds():
+		return invalidf("--pop-hold is not from 0 to %v", maxPopHold)
+	}
+	return cmp.Or(checkRate(s.Rate), checkPatterns(s.Topics))
+}
+
+// sourceOf returns the source that a command names. The caller closes it.
+func (svc *Service) sourceOf(c *insight.MirrorChange) (*source, error) {
+	if err := checkSpec(c.Spec); err != nil {
+		return nil, err
+	}
+	c.Login = cmp.Or(c.Login, &insight.MirrorLogin{})
+	src, err := svc.newSource(*c.Spec, c.Login)
+	if err != nil {
+		return nil, invalidf("%v", err)
+	}
+	return src, nil
+}
+
+// explore lists the broker names that need a counterpart: those with a matching topic.
+func (svc *Service) explore(ctx context.Context, c *insight.MirrorChange) (*insight.MirrorReport, error) {
+	src, err := svc.sourceOf(c)
+	if err != nil {
+		return nil, err
+	}
+	defer src.close()
+	brokers, err := src.brokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	report := &insight.MirrorReport{AllBrokers: slices.Sorted(maps.Keys(brokers))}
+	for _, src.spec.Broker = range report.AllBrokers {
+		src.master.Store(nil)
+		if err := src.locate(ctx); err != nil {
+			return nil, err
+		}
+		catalog, err := src.catalog(ctx)
+		if err != nil {
+			return nil, explain(err)
+		}
+		if slices.ContainsFunc(slices.Collect(maps.Keys(catalog.topics)), src.wants) {
+			report.Brokers = append(report.Brokers, src.spec.Broker)
+		}
+	}
+	return report, nil
+}
+
+func explain(err error) error {
+	if !isRefusal(err) {
+		return err
+	}
+	return invalidf("a right is missing: %v; a mirror lists topics, groups and offsets, unless --topics and --groups name them", err)
+}
+
+// create checks everything, and then stores the mirror with its first topics.
+func (svc *Service) create(ctx context.Context, c *insight.MirrorChange) (*insight.MirrorReport, error) {
+	src, err := svc.sourceOf(c)
+	if err != nil {
+		return nil, err
+	}
+	defer src.close()
+	if old := svc.record(c.Name); old != nil && reflect.DeepEqual(old.Spec, *c.Spec) && !old.Closed {
+		return &insight.MirrorReport{Topics: old.selected(nil)}, nil
+	} else if old != nil {
+		return nil, invalidf("mirror %s exists with other settings, or is promoted", c.Name)
+	}
+	if len(svc.table.view.Load().mirrors) >= maxMirrors {
+		return nil, invalidf("a broker has at most %d mirrors", maxMirrors)
+	}
+	a := admission{svc: svc, src: src, name: c.Name, record: &record{}}
+	list, report, err := a.check(ctx)
+	if err != nil || c.Action == insight.CheckMirror {
+		return report, err
+	}
+	login, err := svc.seal(c.Login)
+	if err != nil {
+		return nil, err
+	}
+	defer svc.run(c.Name)
+	return report, svc.table.change(func(v *view, e edit) error {
+		number := v.lastNumber%maxNumber + 1
+		e.put(numberKey, number)
+		e.put(definitionKey(c.Name), definition{Spec: *c.Spec, Number: number, Login: login})
+		e.put(progressKey(c.Name), a.progress)
+		for _, n := range list {
+			if n.refusal == nil {
+				e.put(topicKey(c.Name, n.name), n.state)
+			}
+		}
+		return nil
+	})
+}
+
+// check examines the source for a new mirror. Dead letters and waiting messages that it cannot read are warnings.
+func (a *admission) check(ctx context.Context) (list []newcomer, report *insight.MirrorReport, err error) {
+	if a.survey, err = a.svc.survey(ctx, a.src); err != nil {
+		return nil, nil, explain(err)
+	}
+	if a.catalog.mirrors.Instance == a.svc.instance || a.src.addr() == a.svc.o.Self.Addr.Text && a.catalog.mirrors.Instance == "" {
+		return nil, nil, invalidf("the mirror would form a cycle: its source is this broker")
+	}
+	if err := a.svc.awaitDispatch(ctx); err != nil {
+		return nil, nil, err
+	}
+	if list, err = a.newcomers(ctx, nil); err != nil {
+		return nil, nil, err
+	}
+	report = &insight.MirrorReport{Warnings: a.src.blindSpots(a.catalog)}
+	if reason, err := a.src.popBlindness(ctx, a.catalog); err != nil {
+		return nil, nil, err
+	} else if reason != nil {
+		report.Warnings = append(report.Warnings, a.src.popWarning(reason))
+	}
+	var problems []string
+	for _, n := range list {
+		switch {
+		case n.refusal == nil && n.state.ordinary():
+			report.Topics = append(report.Topics, n.name)
+		case n.refusal != nil && (n.state.ordinary() || codec.IsRetryTopic(n.name)):
+			problems = append(problems, fmt.Sprintf("topic %s: %v", n.name, n.refusal))
+		case n.refusal != nil:
+			report.Warnings = append(report.Warnings, warning(n.name, n.refusal))
+		}
+	}
+	if len(problems) > 0 {
+		return nil, nil, invalidf("%s", strings.Join(limitWarnings(problems), "\n"))
+	}
+	report.Warnings = limitWarnings(report.Warnings)
+	return list, report, nil
+}

@@ -1,0 +1,128 @@
+package mirror
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"skylark/broker/internal/tasks"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+)
+
+// link copies one queue. At any time it waits for a worker, is with one, or waits for a long poll or a pause.
+type link struct {
+	from, to queueKey
+	ordinary bool
+
+	// These belong to whoever has the link.
+	verified *client.Conn   // on which the source was seen to have the last copy
+	polled   *codec.Command // the response to a long poll
+	pause    time.Duration  // after the last failure
+
+	endPoll atomic.Pointer[func()] // gives the last long poll up, if that is still open
+
+	// writing is held from before an append until its position is noted. exact and dropped change only with it.
+	writing tasks.SlowMutex
+	exact   bool
+
+	mu sync.Mutex
+	linkStatus
+}
+
+type linkStatus struct {
+	next      codec.QueueOffset // at the source
+	last      identity          // of the message before next; 0 if unknown
+	lastTime  int64             // its store time
+	sourceEnd codec.QueueOffset // -1 if unknown
+	levelTime int64             // ms; when nothing was known to be missing
+	sentAt    time.Time         // when a message was copied that a producer had just sent
+	dropped   bool
+	problem   error
+}
+
+func (l *link) status() linkStatus {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.linkStatus
+}
+
+func (l *link) update(f func(*linkStatus)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f(&l.linkStatus)
+}
+
+// heardEnd notes the end of the source's queue.
+func (l *link) heardEnd(end codec.QueueOffset, millis int64) {
+	l.update(func(s *linkStatus) {
+		if s.sourceEnd = end; s.next >= end {
+			s.levelTime = millis
+		}
+	})
+}
+
+// reached reports whether all that can be copied before end is here.
+func (l *link) reached(end codec.QueueOffset) bool {
+	s := l.status()
+	return s.next >= end || s.dropped
+}
+
+func (l *link) drop() {
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	l.update(func(s *linkStatus) { s.dropped = true })
+}
+
+// target is the queue here that takes the copies.
+func target(k queueKey, t topicState) queueKey {
+	if t.State == insight.Held {
+		return heldQueue(k)
+	}
+	return k
+}
+
+// newLink finds the position of a queue in the log.
+func (r *runner) newLink(k queueKey, t topicState) (l *link, err error) {
+	st, q := r.svc.o.Store, t.Queues[k.id]
+	l = &link{from: k, to: target(k, t), ordinary: t.ordinary(), exact: t.exact()}
+	end := st.NextOffset(l.to.topic, l.to.id)
+	if l.sourceEnd = -1; l.exact {
+		l.next, l.lastTime = end, max(st.StoreTimeOf(k.topic, k.id, end-1), 0)
+		if end > q.Start || !q.Foreign {
+			l.last, err = r.svc.identityAt(r.ctx, k, end-1)
+		}
+		return l, err
+	}
+	l.next = q.Next
+	floor := max(q.Scan-1, st.MinOffset(l.to.topic, l.to.id))
+	for found, step := false, codec.QueueOffset(1); end > floor && !found && err == nil; end, step = end-step, min(4*step, 4096) {
+		err = r.svc.walk(r.ctx, l.to, max(end-step, floor), end, func(rec *codec.Record) error {
+			if at, ok := stamped(rec, r.Number); ok && (rec.QueueOffset >= q.Scan || at+span(rec) == q.Next) {
+				found, l.next, l.last, l.lastTime = true, at+span(rec), identify(rec), rec.StoreTimestamp
+			}
+			return nil
+		})
+	}
+	return l, err
+}
+
+// identityAt is that of the message at an offset here, or 0 if there is none.
+func (svc *Service) identityAt(ctx context.Context, k queueKey, at codec.QueueOffset) (id identity, err error) {
+	err = svc.walk(ctx, k, at, at+1, func(rec *codec.Record) error {
+		id = identify(rec)
+		return nil
+	})
+	return id, err
+}
+
+// identityIn is that of the message at an offset, if a pull of that offset has brought it.
+func identityIn(res *client.PullResult, at codec.QueueOffset) (id identity, ok bool) {
+	rec, err := codec.ParseRecord(res.Body, false)
+	if err != nil || rec.QueueOffset+span(&rec) != at+1 {
+		return 0, false
+	}
+	return identify(&rec), true
+}

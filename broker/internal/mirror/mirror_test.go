@@ -1,0 +1,57 @@
+package mirror
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+	"skylark/internal/tablelog"
+)
+
+func TestStampsTellMirrorsApart(t *testing.T) {
+	for _, number := range []int64{1, maxNumber} {
+		for _, at := range []codec.QueueOffset{0, 1<<offsetBits - 1} {
+			rec := &codec.Record{PreparedTransactionOffset: stamp(number, at)}
+			require.Negative(t, rec.PreparedTransactionOffset)
+			got, ok := stamped(rec, number)
+			require.True(t, ok)
+			require.Equal(t, at, got)
+			_, ok = stamped(rec, 2)
+			require.False(t, ok)
+			_, ok = stamped(&codec.Record{PreparedTransactionOffset: ^rec.PreparedTransactionOffset}, number)
+			require.False(t, ok, "a committed transaction")
+		}
+	}
+}
+
+func TestAgedOffsetsAreNeverYoungerThanTheHold(t *testing.T) {
+	var p popTracker
+	for second := range int64(600) {
+		got := p.aged(&survey{began: time.Unix(second, 0), offsets: offsetTable{"T@g": {0: codec.QueueOffset(second)}}}, time.Minute)
+		if second < 60 {
+			require.Empty(t, got)
+		} else {
+			require.InDelta(t, second-62, int64(got["T@g"][0]), 2)
+		}
+		require.Less(t, len(p.history), 20)
+	}
+}
+
+// No entry panics, or changes the view that it is applied to.
+func FuzzTableEntry(f *testing.F) {
+	f.Add("t/m/T", []byte(`{"state":"promoted","queues":[{"cut":3}]}`))
+	f.Add("m/m", []byte("null"))
+	f.Fuzz(func(t *testing.T, key string, value []byte) {
+		e := edit{}
+		e.put(definitionKey("m"), definition{Number: 1})
+		e.put(topicKey("m", "T"), topicState{State: insight.Mirrored})
+		old, err := (&view{}).with(tablelog.Entries(e))
+		require.NoError(t, err)
+		_, _ = old.with(tablelog.Entries{key: value})
+		require.Equal(t, &record{definition: definition{Number: 1}, topics: map[string]topicState{"T": {State: insight.Mirrored}}},
+			old.mirrors["m"])
+	})
+}

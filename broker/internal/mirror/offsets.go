@@ -1,0 +1,102 @@
+package mirror
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+)
+
+type groupQueue struct {
+	queueKey
+	group string
+}
+
+// eachOffset visits the offsets that users' groups have in the queues that are copied.
+func (r *runner) eachOffset(table offsetTable, visit func(k groupQueue, t topicState, at codec.QueueOffset) error) error {
+	rec := r.record()
+	for key, queues := range table {
+		name, group, _ := strings.Cut(key, codec.TopicGroupSeparator)
+		t, ok := rec.topics[name]
+		if !ok || !t.copies() || t.State == insight.Held || !isUserGroup(group) || r.svc.o.Groups.Get(group) == nil {
+			continue
+		}
+		for id, at := range queues {
+			if id < 0 || int(id) >= len(t.Queues) || at < 0 {
+				continue
+			}
+			if err := visit(groupQueue{queueKey{name, id}, group}, t, at); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r *runner) commit(k groupQueue, at codec.QueueOffset) error {
+	r.written[k] = at
+	return r.svc.o.Offsets.Commit(r.svc.o.Self.StoreHost(), k.group, k.topic, k.id, at)
+}
+
+// seedOffsets puts new groups at the beginning, until their offsets may follow. Without any, a consumer would start at the end.
+func (r *runner) seedOffsets(s *survey) error {
+	return r.eachOffset(s.offsets, func(k groupQueue, _ topicState, _ codec.QueueOffset) error {
+		if _, ok := r.svc.o.Offsets.Query(k.group, k.topic, k.id); ok {
+			return nil
+		}
+		return r.commit(k, max(r.svc.o.Store.MinOffset(k.topic, k.id), 0))
+	})
+}
+
+// applyOffsets moves the groups to where they are at the source. A group that consumes here is never moved back, and in a
+// promoted topic not at all.
+func (r *runner) applyOffsets(s *survey) error {
+	o, local := &r.svc.o, map[string][]string{}
+	err := r.eachOffset(s.safe, func(k groupQueue, t topicState, at codec.QueueOffset) (err error) {
+		own, _ := o.Offsets.Query(k.group, k.topic, k.id)
+		isLocal := slices.Contains(t.Local, k.group) || slices.Contains(local[k.topic], k.group)
+		if written, ok := r.written[k]; ok && written != own && t.ordinary() && !isLocal {
+			local[k.topic], isLocal = append(local[k.topic], k.group), true
+		}
+		switch r.written[k] = own; {
+		case t.exact():
+			at = min(at, o.Store.MaxOffset(k.topic, k.id))
+		case isLocal:
+			return nil
+		default:
+			at, err = r.passConsumed(k.queueKey, max(own, min(at, t.Queues[k.id].Cut)), at)
+		}
+		if now, _ := o.Offsets.Query(k.group, k.topic, k.id); err != nil || at == own || at < own && isLocal || now != own {
+			return err
+		}
+		return r.commit(k, at)
+	})
+	if err != nil {
+		return err
+	}
+	return r.editTopics(slices.Collect(maps.Keys(local)), func(name string, t *topicState) {
+		t.Local = slices.Concat(t.Local, local[name])
+	})
+}
+
+// passConsumed moves an offset here over the copies that a group has consumed at the source, up to any other message.
+func (r *runner) passConsumed(k queueKey, own, atSource codec.QueueOffset) (_ codec.QueueOffset, err error) {
+	end := r.svc.o.Store.MaxOffset(k.topic, k.id)
+	for _, to := range []codec.QueueOffset{min(own+1, end), end} { // mostly the first record decides
+		stopped := false
+		err = r.svc.walk(r.ctx, k, own, to, func(rec *codec.Record) error {
+			at, ok := stamped(rec, r.Number)
+			if stopped = !ok || at+span(rec) > atSource; stopped {
+				return errEnough
+			}
+			own = rec.QueueOffset + span(rec)
+			return nil
+		})
+		if stopped || err != nil {
+			break
+		}
+	}
+	return min(own, end), err
+}

@@ -1,0 +1,292 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"skylark/broker/internal/tasks"
+	"skylark/client"
+	"skylark/codec"
+)
+
+// A POP group's offset passes a message when it is popped. What is still open can be told only from the check points and acks,
+// which the source writes into its timer topic, and from there, when they are due, into its revive queues.
+
+const (
+	// maxOpenPops bounds the check points in memory, of about 200 bytes each.
+	maxOpenPops = 500_000
+	// maxPopScan bounds the time that one survey spends on them.
+	maxPopScan = 5 * time.Second
+)
+
+var errScanGoesOn = errors.New("mirror: the check points are not all read yet")
+
+// popRecord is the body of a check point or an ack.
+type popRecord struct {
+	Topic   string              `json:"t"`
+	Group   string              `json:"c"`
+	QueueID int32               `json:"q"`
+	Start   codec.QueueOffset   `json:"so"`
+	PopTime int64               `json:"pt"`
+	Count   int                 `json:"n"`
+	Diffs   []codec.QueueOffset `json:"d"`
+	Bits    int64               `json:"bm"`
+	Acked   codec.QueueOffset   `json:"ao"`
+	Batch   []codec.QueueOffset `json:"aol"`
+}
+
+type popKey struct {
+	groupQueue
+	start   codec.QueueOffset
+	popTime int64
+}
+
+// openPop is a check point with messages that are not acknowledged.
+type openPop struct {
+	offsets []codec.QueueOffset
+	// timerOffset and due place it in the timer.
+	timerOffset codec.QueueOffset
+	due         int64
+	// reviveOffset is -1 until it is seen in reviveQueue.
+	reviveQueue  int32
+	reviveOffset codec.QueueOffset
+}
+
+// popTracker follows the open pops of a source.
+type popTracker struct {
+	conn *client.Conn // on which the positions were reached
+	next map[queueKey]codec.QueueOffset
+	last map[queueKey]identity
+	open map[popKey]*openPop
+	// blind says why the pops cannot be followed. history then has the offsets of the hold time, the oldest first.
+	blind   error
+	history []*survey
+}
+
+// popBlindness returns the reason why a source's open pops cannot be read, or nil.
+func (s *source) popBlindness(ctx context.Context, c *catalog) (reason, err error) {
+	switch {
+	case !s.hasPop(c):
+		return nil, nil
+	case s.traits.hidesPops && c.mirrors.Instance == "": // Skylark ignores those keys
+		return errors.New("it keeps them in RocksDB"), nil
+	case c.topics[codec.TimerTopic] == nil, !s.traits.hasTimer:
+		return errors.New("it does not show its timer"), nil
+	}
+	for _, name := range []string{codec.TimerTopic, s.reviveTopic()} {
+		if _, err := s.pull(ctx, queueKey{name, 0}, 0, 1); isRefusal(err) {
+			return err, nil
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+func (s *source) popWarning(reason error) string {
+	return fmt.Sprintf("the source does not show which popped messages are open (%v), so consumer offsets follow %v late "+
+		"(--pop-hold)", reason, tasks.Millis(s.spec.PopHoldMillis))
+}
+
+// holdBack sets the survey's safe offsets. It leaves them nil while they cannot be told.
+func (r *runner) holdBack(s *survey) (err error) {
+	p := &r.pops
+	if !r.src.hasPop(s.catalog) {
+		s.safe = s.offsets
+		return nil
+	}
+	if p.blind == nil && p.open == nil || s.began.Equal(r.retriedAt) {
+		if p.blind, err = r.src.popBlindness(r.ctx, s.catalog); err != nil {
+			return err
+		}
+	}
+	if p.blind != nil {
+		s.safe = p.aged(s, tasks.Millis(r.Spec.PopHoldMillis))
+		return nil
+	}
+	if err := r.readPops(s); errors.Is(err, errScanGoesOn) {
+		r.hurry()
+		return nil
+	} else if err != nil {
+		return err
+	}
+	revived := s.offsets[offsetKey(r.src.reviveTopic(), codec.ReviveGroup)]
+	s.safe = offsetTable{}
+	for key, queues := range s.offsets {
+		s.safe[key] = maps.Clone(queues)
+	}
+	for k, pop := range p.open {
+		last, begun := revived[pop.reviveQueue]
+		if pop.reviveOffset >= 0 && begun && pop.reviveOffset <= last ||
+			pop.reviveOffset < 0 && s.progress.timerDone(pop.timerOffset, pop.due) {
+			delete(p.open, k) // its messages are in the retry topic
+		} else if queues := s.safe[offsetKey(k.topic, k.group)]; queues != nil {
+			queues[k.id] = min(queues[k.id], slices.Min(pop.offsets))
+		}
+	}
+	return nil
+}
+
+// aged returns the offsets as they were at least hold ago.
+func (p *popTracker) aged(s *survey, hold time.Duration) offsetTable {
+	const steps = 16
+	if n := len(p.history); n == 0 || s.began.Sub(p.history[n-1].began) >= hold/steps {
+		p.history = append(p.history, &survey{began: s.began, offsets: s.offsets})
+	}
+	for len(p.history) > 1 && s.began.Sub(p.history[1].began) >= hold {
+		p.history = slices.Delete(p.history, 0, 1)
+	}
+	if s.began.Sub(p.history[0].began) < hold {
+		return offsetTable{}
+	}
+	return p.history[0].offsets
+}
+
+// readPops reads the timer topic, and then the revive queues as far as they were before. So a check point is seen in that order.
+func (r *runner) readPops(s *survey) error {
+	p, reviveTopic := &r.pops, r.src.reviveTopic()
+	if err := r.checkPopPositions(); err != nil {
+		return err
+	}
+	revived := s.offsets[offsetKey(reviveTopic, codec.ReviveGroup)]
+	var queues []queueKey
+	for id := range min(s.catalog.topics[reviveTopic].ReadQueueNums, 1024) {
+		k := queueKey{reviveTopic, id}
+		if last, ok := revived[id]; ok && last >= p.next[k] {
+			p.next[k], p.last[k] = last+1, 0
+		}
+		queues = append(queues, k)
+	}
+	ends := make([]codec.QueueOffset, len(queues))
+	if err := each(r.ctx, queues, func(i int, k queueKey) (err error) {
+		ends[i], err = r.src.end(r.ctx, k)
+		return err
+	}); err != nil {
+		return err
+	}
+	deadline, timers := r.svc.o.Clock.Now().Add(maxPopScan), queueKey{codec.TimerTopic, 0}
+	end, err := r.src.end(r.ctx, timers)
+	if err == nil {
+		err = r.scanPops(timers, end, deadline, &s.progress)
+	}
+	for i := 0; i < len(queues) && err == nil; i++ {
+		err = r.scanPops(queues[i], ends[i], deadline, &s.progress)
+	}
+	return err
+}
+
+// checkPopPositions begins anew if the source has lost records that were read.
+func (r *runner) checkPopPositions() error {
+	p := &r.pops
+	conn, err := r.src.client.Conn(r.ctx, r.src.addr())
+	if err != nil || conn == p.conn && p.open != nil {
+		return err
+	}
+	for k, next := range p.next {
+		res, err := r.src.pull(r.ctx, k, max(next-1, 0), 1)
+		if err != nil {
+			return err
+		}
+		if theirs, has := identityIn(res, next-1); res.MaxOffset < next || has && p.last[k] != 0 && theirs != p.last[k] {
+			p.open = nil
+		}
+	}
+	if p.conn = conn; p.open == nil {
+		p.open, p.next, p.last = map[popKey]*openPop{}, map[queueKey]codec.QueueOffset{}, map[queueKey]identity{}
+	}
+	return nil
+}
+
+func (r *runner) scanPops(k queueKey, end codec.QueueOffset, deadline time.Time, done *progress) error {
+	p := &r.pops
+	for p.next[k] < end {
+		if r.svc.o.Clock.Now().After(deadline) {
+			return errScanGoesOn
+		}
+		if len(p.open) > maxOpenPops {
+			*p = popTracker{blind: fmt.Errorf("there are more than %d", maxOpenPops), history: p.history}
+			return errScanGoesOn
+		}
+		res, err := parsePull(p.conn.Call(r.ctx, r.src.pullRequest(k, p.next[k], int(min(end-p.next[k], batchMessages)), 0)))
+		if err != nil {
+			return fmt.Errorf("%v: %w", k, err)
+		}
+		if res.NextBeginOffset <= p.next[k] {
+			return errScanGoesOn
+		}
+		p.last[k] = 0
+		if err := client.EachRecord(res.Body, func(rec *codec.Record) error {
+			r.notePop(k, rec, done)
+			p.last[k] = identify(rec)
+			return nil
+		}); err != nil {
+			return fmt.Errorf("%v: %w", k, err)
+		}
+		p.next[k] = res.NextBeginOffset
+	}
+	return nil
+}
+
+// notePop applies a record of the timer topic or of a revive queue, if it is a check point or an ack.
+func (r *runner) notePop(from queueKey, rec *codec.Record, done *progress) {
+	inTimer, due := from.topic == codec.TimerTopic, number(rec, codec.PropTimerOutMs)
+	tag, _ := rec.Property(codec.PropTags)
+	if real, _ := rec.Property(codec.PropRealTopic); inTimer && string(real) != r.src.reviveTopic() {
+		return
+	}
+	if inTimer && done.timerDone(rec.QueueOffset, due+time.Minute.Milliseconds()) {
+		return // if it still matters, it is in its revive queue, and so are its acks
+	}
+	var v popRecord
+	if json.Unmarshal(rec.Body, &v) != nil || !r.src.wants(v.Topic) && !codec.IsRetryTopic(v.Topic) {
+		return
+	}
+	k := popKey{groupQueue{queueKey{v.Topic, v.QueueID}, v.Group}, v.Start, v.PopTime}
+	pop := r.pops.open[k]
+	switch string(tag) {
+	case "ack", "bAck":
+		if pop == nil {
+			return
+		}
+		pop.offsets = slices.DeleteFunc(pop.offsets, func(at codec.QueueOffset) bool {
+			return string(tag) == "ack" && at == v.Acked || slices.Contains(v.Batch, at)
+		})
+	case "ck":
+		if pop == nil && !inTimer && due+time.Minute.Milliseconds() >= done.TimerMillis && due > 0 {
+			return // it was seen in the timer, and acknowledged
+		}
+		if pop == nil {
+			pop = &openPop{}
+		}
+		if inTimer || pop.offsets == nil {
+			pop.offsets = append(pop.offsets, v.offsets()...)
+		}
+		if pop.reviveQueue, pop.reviveOffset = from.id, rec.QueueOffset; inTimer {
+			pop.timerOffset, pop.due, pop.reviveOffset = rec.QueueOffset, due, -1
+		}
+	default:
+		return
+	}
+	if r.pops.open[k] = pop; len(pop.offsets) == 0 {
+		delete(r.pops.open, k)
+	}
+}
+
+// offsets lists the messages of a check point that were open when it was written.
+func (v *popRecord) offsets() (list []codec.QueueOffset) {
+	for i := range min(v.Count, 32) {
+		diff := codec.QueueOffset(i)
+		if i < len(v.Diffs) {
+			diff = v.Diffs[i]
+		}
+		if v.Bits&(1<<i) == 0 {
+			list = append(list, max(v.Start+diff, 0))
+		}
+	}
+	return list
+}

@@ -1,0 +1,363 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"skylark/broker/internal/tasks"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/rate"
+	"skylark/internal/shared/insight"
+)
+
+const (
+	// Surveys are at least surveyInterval apart, and take at most one part in surveyShare of the time.
+	surveyInterval, maxSurveyInterval = time.Second, 30 * time.Second
+	surveyShare                       = 10
+	// catchUpTime is how long a round waits for the ends of its own survey.
+	catchUpTime = 200 * time.Millisecond
+	// saveInterval bounds the search for stamps after a restart.
+	saveInterval = 10 * time.Second
+	// retryInterval is when a refused topic is examined again.
+	retryInterval = 30 * time.Second
+)
+
+// runner runs a mirror. A change of its definition makes a new one.
+type runner struct {
+	svc *Service
+	definition
+	name   string
+	log    *slog.Logger
+	ctx    context.Context
+	cancel context.CancelFunc
+	done   sync.WaitGroup
+	wake   chan struct{}
+	asker  atomic.Pointer[chan error] // a command that waits for the next round
+	src    *source                    // nil until the login is decrypted
+
+	ready       chan *link   // has room for all that circulate
+	circulating atomic.Int64 // links, with the dropped ones that no worker has seen yet
+	polledBytes atomic.Int64
+	copied      atomic.Int64
+	fedByUs     atomic.Bool // the source mirrors this broker too
+	bucket      rate.Bucket
+
+	// These belong to the goroutine that makes the surveys.
+	idle                    []*link // not given to the workers yet
+	forOffsets, forProgress *survey // they wait for their ends
+	progress                progress
+	pops                    popTracker
+	written                 map[groupQueue]codec.QueueOffset
+	seenGroups              map[string]*body.SubscriptionGroupConfig
+	refused                 map[string]error
+	promoting               map[string]time.Time
+	savedAt, retriedAt      time.Time
+	copiedAtSave            int64
+	heldFrom                map[int32]codec.QueueOffset // in each queue of held messages, all before is done
+	released                map[codec.PhyOffset]bool    // held messages, while a forced promotion is not finished
+	created                 map[string]bool             // topics that the replicas know
+
+	mu     sync.Mutex
+	links  map[queueKey]*link // that goroutine reads it without mu
+	report insight.Mirror     // the fields that come from surveys
+	heard  int64              // ms; the last survey, or the start
+}
+
+func startRunner(svc *Service, name string, d definition) *runner {
+	r := &runner{svc: svc, definition: d, name: name, log: svc.o.Log.With("mirror", name), wake: make(chan struct{}, 1),
+		ready: make(chan *link, 2*maxQueues), links: map[queueKey]*link{}, progress: svc.record(name).progress,
+		written: map[groupQueue]codec.QueueOffset{}, seenGroups: map[string]*body.SubscriptionGroupConfig{},
+		refused: map[string]error{}, promoting: map[string]time.Time{}, heard: svc.o.Clock.Millis(),
+		created: map[string]bool{}, heldFrom: map[int32]codec.QueueOffset{}, released: map[codec.PhyOffset]bool{}}
+	r.ctx, r.cancel = context.WithCancel(svc.leading)
+	r.done.Go(r.run)
+	for range workers {
+		r.done.Go(r.work)
+	}
+	return r
+}
+
+func (r *runner) stop() {
+	r.cancel()
+	r.done.Wait()
+}
+
+func (r *runner) record() *record { return r.svc.record(r.name) }
+
+// hurry begins the next round at once.
+func (r *runner) hurry() {
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// awaitRound returns the result of a round that begins after the call.
+func (r *runner) awaitRound(ctx context.Context) error {
+	result := make(chan error, 1)
+	r.asker.Store(&result)
+	r.hurry()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (r *runner) run() {
+	for backOff := time.Duration(0); ; {
+		began := r.svc.o.Clock.Now()
+		asker := r.asker.Swap(nil)
+		err := r.round()
+		if asker != nil {
+			*asker <- err
+		}
+		if r.ctx.Err() != nil {
+			return
+		}
+		r.noteOutcome(err)
+		busy := r.svc.o.Clock.Now().Sub(began) - dispatchTime - catchUpTime
+		pause := min(max(surveyShare*busy, surveyInterval), maxSurveyInterval)
+		if backOff = min(max(2*backOff, 4*minPause), maxPause); err != nil {
+			pause = backOff
+		} else if backOff = 0; len(r.promoting) > 0 {
+			pause = minPause
+		}
+		if !r.svc.sleep(r.ctx, pause, r.wake) {
+			return
+		}
+	}
+}
+
+func (r *runner) noteOutcome(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case err != nil && r.report.Problem == "":
+		r.log.Warn("the mirror is interrupted; trying again", "error", err)
+	case err == nil && r.report.Problem != "":
+		r.log.Info("the mirror goes on")
+	}
+	if r.report.Connected, r.report.Problem = err == nil, ""; err != nil {
+		r.report.Problem, r.report.SourceIdle = shorten(err.Error()), false
+	} else {
+		r.heard = r.svc.o.Clock.Millis()
+	}
+}
+
+// round does the local work that is due, makes a survey, and acts on it.
+func (r *runner) round() error {
+	if err := errors.Join(r.forgetDeleted(), r.open()); err != nil || r.record().ended() {
+		return err
+	}
+	if err := errors.Join(r.addLinks(), r.save(), r.connect()); err != nil {
+		return err
+	}
+	s, err := r.svc.survey(r.ctx, r.src)
+	if err != nil {
+		return err
+	}
+	r.fedByUs.Store(slices.Contains(s.catalog.upstream(), r.svc.instance))
+	if !r.Paused {
+		if err := r.follow(s); err != nil {
+			return err
+		}
+	}
+	r.describe(s)
+	if err := r.readEnds(s); err != nil || r.Paused {
+		return err
+	}
+	if err := r.actOn(s); err != nil {
+		return err
+	}
+	return r.promote(s)
+}
+
+func (r *runner) connect() error {
+	if r.src != nil {
+		return nil
+	}
+	src, err := r.svc.openSource(&r.definition)
+	if err == nil {
+		r.src = src
+		r.done.Go(func() { <-r.ctx.Done(); src.close() })
+	}
+	return err
+}
+
+// follow takes in what is new at the source.
+func (r *runner) follow(s *survey) error {
+	if err := r.admit(s); err != nil {
+		return err
+	}
+	if err := errors.Join(r.followTopics(s), r.followGroups(s)); err != nil {
+		return err
+	}
+	if err := errors.Join(r.addLinks(), r.seedOffsets(s)); err != nil {
+		return err
+	}
+	for len(r.idle) > 0 && r.circulating.Load() < int64(cap(r.ready)) {
+		r.circulating.Add(1)
+		r.ready <- r.idle[0]
+		r.idle = r.idle[1:]
+	}
+	return r.holdBack(s)
+}
+
+// addLinks makes the links that the table calls for.
+func (r *runner) addLinks() error {
+	dispatched := sync.OnceValue(func() error { return r.svc.awaitDispatch(r.ctx) })
+	for name, t := range r.record().topics {
+		for id := range int32(len(t.Queues)) {
+			k := queueKey{name, id}
+			if r.links[k] != nil || !t.copies() {
+				continue
+			}
+			if err := dispatched(); err != nil {
+				return err
+			}
+			l, err := r.newLink(k, t)
+			if err != nil {
+				return fmt.Errorf("%v: %w", k, err)
+			}
+			r.mu.Lock()
+			r.links[k], r.idle = l, append(r.idle, l)
+			r.mu.Unlock()
+		}
+	}
+	return nil
+}
+
+func (r *runner) readEnds(s *survey) error {
+	for k, l := range r.links {
+		if c := s.catalog.topics[k.topic]; c != nil && k.id < c.ReadQueueNums {
+			s.ends = append(s.ends, linkEnd{link: l})
+		}
+	}
+	return each(r.ctx, s.ends, func(i int, e linkEnd) (err error) {
+		if s.ends[i].end, err = r.src.end(r.ctx, e.from); err != nil {
+			return fmt.Errorf("%v: %w", e.from, err)
+		}
+		e.heardEnd(s.ends[i].end, r.svc.o.Clock.Millis())
+		return nil
+	})
+}
+
+func anyLink(*link) bool       { return true }
+func isAuxiliary(l *link) bool { return !l.ordinary }
+
+// takePassed returns the newest survey whose selected ends are reached, or nil. It keeps one that is not in waiting, so that a
+// mirror which is always a little behind gets on too.
+func takePassed(waiting **survey, s *survey, selected func(*link) bool) (passed *survey) {
+	switch {
+	case s.passed(selected):
+		passed, *waiting = s, nil
+	case *waiting == nil || (*waiting).passed(selected):
+		passed, *waiting = *waiting, s
+	case s.began.Sub((*waiting).began) > time.Hour: // the source may have lost that end
+		*waiting = s
+	}
+	return passed
+}
+
+// actOn applies the progress of the surveys that the copy has caught up with.
+func (r *runner) actOn(s *survey) error {
+	tasks.Await(r.ctx, r.svc.o.Clock, catchUpTime, func() bool { return s.passed(anyLink) })
+	for _, e := range s.ends {
+		if end := e.endPoll.Load(); end != nil && !e.reached(e.end) { // not every source wakes every long poll
+			(*end)()
+		}
+	}
+	forOffsets, forProgress := takePassed(&r.forOffsets, s, isAuxiliary), takePassed(&r.forProgress, s, anyLink)
+	if err := r.svc.awaitDispatch(r.ctx); err != nil {
+		return err
+	}
+	if forOffsets != nil {
+		if err := r.applyOffsets(forOffsets); err != nil {
+			return err
+		}
+	}
+	if forProgress != nil {
+		r.progress = forProgress.progress
+	}
+	return r.judgeSource(forProgress == s)
+}
+
+// editTopics changes the states of those topics that the mirror has. f may modify the queues.
+func (r *runner) editTopics(names []string, f func(name string, t *topicState)) error {
+	return r.svc.table.change(func(v *view, e edit) error {
+		e.topics(v, r.name, names, f)
+		return nil
+	})
+}
+
+func (e edit) topics(v *view, mirror string, names []string, f func(name string, t *topicState)) {
+	for _, name := range names {
+		if t, ok := v.mirrors[mirror].topics[name]; ok {
+			t.Queues = slices.Clone(t.Queues)
+			f(name, &t)
+			e.put(topicKey(mirror, name), t)
+		}
+	}
+}
+
+// save stores positions and progress from time to time. An idle mirror stores nothing.
+func (r *runner) save() error {
+	now := r.svc.o.Clock.Now()
+	if now.Sub(r.savedAt) < saveInterval {
+		return nil
+	}
+	rec, moved := r.record(), map[string][]queueState{}
+	for k, l := range r.links {
+		if t := rec.topics[k.topic]; !t.exact() {
+			if q := r.place(l, t.Queues[k.id]); q != t.Queues[k.id] {
+				if moved[k.topic] == nil {
+					moved[k.topic] = slices.Clone(t.Queues)
+				}
+				moved[k.topic][k.id] = q
+			}
+		}
+	}
+	r.savedAt = now
+	login, copied := r.resealed(rec.Login), r.copied.Load()
+	return r.svc.table.change(func(v *view, e edit) error {
+		e.topics(v, r.name, slices.Collect(maps.Keys(moved)), func(name string, t *topicState) { t.Queues = moved[name] })
+		timeless := rec.progress
+		timeless.Millis, timeless.TimerMillis = r.progress.Millis, r.progress.TimerMillis
+		if copied != r.copiedAtSave || !reflect.DeepEqual(timeless, r.progress) {
+			e.put(progressKey(r.name), r.progress)
+		}
+		d := v.mirrors[r.name].definition
+		d.Login, r.copiedAtSave = login, copied
+		e.put(definitionKey(r.name), d)
+		return nil
+	})
+}
+
+// place returns q with the current position of its link.
+func (r *runner) place(l *link, q queueState) queueState {
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	q.Next, q.Scan = l.status().next, r.svc.o.Store.NextOffset(l.to.topic, l.to.id)
+	return q
+}
+
+// resealed returns the login under the current key, since replicas forget old ones.
+func (r *runner) resealed(login []byte) []byte {
+	if text, err := r.svc.o.Secrets.Unseal(login); err == nil {
+		if sealed, err := r.svc.o.Secrets.Seal(text); err == nil {
+			return sealed
+		}
+	}
+	return login
+}

@@ -1,0 +1,146 @@
+package mirror
+
+import (
+	"context"
+	"crypto/rand"
+	"log/slog"
+	"path"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"skylark/broker/group"
+	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/local"
+	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/tasks"
+	"skylark/broker/offset"
+	"skylark/broker/topic"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/config"
+	"skylark/internal/clock"
+	"skylark/internal/tablelog"
+	"skylark/internal/vfs"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config   *config.Set
+	FS       vfs.FS
+	Clock    clock.Clock
+	Log      *slog.Logger
+	Dialer   client.Dialer // nil for the system's
+	Self     *local.State
+	Store    *store.MessageStore
+	Topics   *topic.Manager
+	Groups   *group.Manager
+	Offsets  *offset.Manager
+	Delivery *delivery.Service
+	Secrets  interface {
+		Seal(secret []byte) ([]byte, error)
+		Unseal(sealed []byte) ([]byte, error)
+	}
+	// Commit waits until the changes of the tables so far are confirmed.
+	Commit func() error
+}
+
+// Service keeps the mirrors of a broker, and runs them while it is the master.
+type Service struct {
+	o        Options
+	instance string
+	table    table
+	cancel   atomic.Pointer[context.CancelFunc] // ends leading
+	runners  sync.Map                           // of *runner, by name
+
+	mu      tasks.SlowMutex // held during a command, Start and Stop
+	leading context.Context // nil on a slave
+	closed  bool
+}
+
+// New loads the mirrors.
+func New(o Options) (*Service, error) {
+	svc := &Service{o: o, instance: rand.Text()}
+	return svc, svc.table.load(o.FS, path.Join(o.Config.Store().StorePathRootDir, "config"), o.Store)
+}
+
+// Shared returns the table as the replicas of a group share it.
+func (svc *Service) Shared() tablelog.Shared { return svc.table.shared() }
+
+// Writable refuses a topic that is mirrored and not promoted. It takes no lock.
+func (svc *Service) Writable(topic string) error {
+	if readOnly := svc.table.view.Load().readOnly; len(readOnly) > 0 && readOnly[topic] != "" {
+		return refusal.Newf(codec.RespNoPermission, "topic %s is read-only until the mirror %s is promoted", topic, readOnly[topic])
+	}
+	return nil
+}
+
+// Start runs the mirrors of a broker that has become the master.
+func (svc *Service) Start() {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	if svc.leading != nil || svc.closed {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	svc.leading = ctx
+	svc.cancel.Store(&cancel)
+	for name := range svc.table.view.Load().mirrors {
+		svc.run(name)
+	}
+}
+
+// Stop returns when nothing is copied or changed any more.
+func (svc *Service) Stop() { svc.stop(false) }
+
+// Close is Stop for good.
+func (svc *Service) Close() { svc.stop(true) }
+
+func (svc *Service) stop(closed bool) {
+	if cancel := svc.cancel.Load(); cancel != nil {
+		(*cancel)() // first, so that a command gives up
+	}
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	svc.leading, svc.closed = nil, svc.closed || closed
+	for name := range svc.runners.Range {
+		svc.halt(name.(string))
+	}
+}
+
+func (svc *Service) record(name string) *record { return svc.table.view.Load().mirrors[name] }
+
+// runner returns nil unless the mirror runs.
+func (svc *Service) runner(name string) *runner {
+	found, _ := svc.runners.Load(name)
+	r, _ := found.(*runner)
+	return r
+}
+
+// run starts a mirror, if it exists. mu is held.
+func (svc *Service) run(name string) {
+	if rec := svc.record(name); rec != nil {
+		svc.runners.Store(name, startRunner(svc, name, rec.definition))
+	}
+}
+
+// halt stops a mirror that runs, and returns its runner. mu is held.
+func (svc *Service) halt(name string) *runner {
+	r := svc.runner(name)
+	r.stop()
+	svc.runners.Delete(name)
+	return r
+}
+
+// sleep waits for d, or until wake is ready. It returns false if ctx has ended.
+func (svc *Service) sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	over := make(chan struct{})
+	defer svc.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
+	select {
+	case <-over:
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

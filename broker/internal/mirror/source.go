@@ -1,0 +1,242 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/insight"
+)
+
+const (
+	callTimeout = 10 * time.Second
+	// maxQueues bounds the queues of a mirror at one broker.
+	maxQueues = 50_000
+	// parallelCalls bounds the small requests that are under way together.
+	parallelCalls = 32
+)
+
+// source is the client of one broker group of the other cluster.
+type source struct {
+	spec    insight.MirrorSpec
+	client  *client.Client
+	namesrv *client.NameServers
+	master  atomic.Pointer[body.BrokerData] // set by locate
+
+	withoutMirrors atomic.Pointer[string] // a master that lists none
+	traits         traits                 // of the goroutine that makes surveys
+}
+
+func tlsConfig(l *insight.MirrorLogin) (*tls.Config, error) {
+	if !l.TLS && !l.Insecure && l.CA+l.Cert+l.Key+l.ServerName == "" {
+		return nil, nil
+	}
+	c := &tls.Config{ServerName: l.ServerName, InsecureSkipVerify: l.Insecure}
+	if l.CA != "" {
+		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM([]byte(l.CA)) {
+			return nil, errors.New("the source's authority is no certificate in PEM")
+		}
+	}
+	if l.Cert+l.Key != "" {
+		pair, err := tls.X509KeyPair([]byte(l.Cert), []byte(l.Key))
+		if err != nil {
+			return nil, fmt.Errorf("the certificate for the source: %w", err)
+		}
+		c.Certificates = []tls.Certificate{pair}
+	}
+	return c, nil
+}
+
+// newSource connects to nothing yet. The caller closes the result.
+func (svc *Service) newSource(spec insight.MirrorSpec, l *insight.MirrorLogin) (*source, error) {
+	secure, err := tlsConfig(l)
+	if err != nil {
+		return nil, err
+	}
+	c := client.New(client.Options{Dialer: svc.o.Dialer, TLS: secure, Log: svc.o.Log, CallTimeout: callTimeout,
+		LinkTimeout: callTimeout, MaxPending: 2 * maxQueues, MaxFrameBytes: svc.o.Config.Own().FrameMaxLength,
+		Credentials: client.Credentials{AccessKey: l.AccessKey, SecretKey: l.SecretKey}})
+	return &source{spec: spec, client: c, namesrv: client.NewNameServers(c, spec.From)}, nil
+}
+
+// openSource is newSource for a stored mirror.
+func (svc *Service) openSource(d *definition) (*source, error) {
+	text, err := svc.o.Secrets.Unseal(d.Login)
+	var l insight.MirrorLogin
+	if err != nil || json.Unmarshal(text, &l) != nil {
+		return nil, errors.New("the source's credentials cannot be decrypted here; give them again with mirror resume")
+	}
+	return svc.newSource(d.Spec, &l)
+}
+
+func (s *source) close() { _ = s.client.Close() } // never fails
+
+// asConsumer reports whether the source allows only the requests of a consumer.
+func (s *source) asConsumer() bool { return len(s.spec.Groups) > 0 }
+
+// brokers returns the source's broker groups by name.
+func (s *source) brokers(ctx context.Context) (map[string]*body.BrokerData, error) {
+	if !s.asConsumer() {
+		info, err := s.namesrv.ClusterInfo(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("the source's name servers: %w", err)
+		}
+		return info.BrokerAddrTable, nil
+	}
+	routes, err := s.routes(ctx, s.spec.Topics)
+	all := map[string]*body.BrokerData{}
+	for _, route := range routes {
+		for _, b := range route.BrokerDatas {
+			if b != nil {
+				all[b.BrokerName] = b
+			}
+		}
+	}
+	return all, err
+}
+
+// routes has an empty route for each topic that does not exist.
+func (s *source) routes(ctx context.Context, topics []string) ([]body.TopicRouteData, error) {
+	routes := make([]body.TopicRouteData, len(topics))
+	return routes, each(ctx, topics, func(i int, topic string) error {
+		route, err := s.namesrv.Route(ctx, topic)
+		if err == nil {
+			routes[i] = *route
+		} else if !client.IsResponse(err, codec.RespTopicNotExist) {
+			return fmt.Errorf("the source's route of %s: %w", topic, err)
+		}
+		return nil
+	})
+}
+
+// locate finds the master. While the name servers fail, the last one counts.
+func (s *source) locate(ctx context.Context) error {
+	all, err := s.brokers(ctx)
+	old, b := s.master.Load(), all[s.spec.Broker]
+	switch {
+	case err != nil && old != nil:
+		return nil
+	case err != nil:
+		return err
+	case b == nil || b.MasterAddr() == "":
+		return fmt.Errorf("the source has no master of %s", s.spec.Broker)
+	}
+	if s.master.Store(b); old != nil && old.MasterAddr() != b.MasterAddr() {
+		s.client.Drop(old.MasterAddr()) // with its long polls
+	}
+	return nil
+}
+
+func (s *source) addr() string { return s.master.Load().MasterAddr() }
+
+func (s *source) reviveTopic() string { return codec.ReviveTopic(s.master.Load().Cluster) }
+
+func (s *source) do(ctx context.Context, code int, header any) ([]byte, error) {
+	req := codec.NewRequest(code)
+	if header != nil {
+		codec.EncodeHeader(req, header)
+	}
+	resp, err := s.client.Do(ctx, s.addr(), req)
+	if err != nil {
+		return nil, fmt.Errorf("source %s: %w", s.spec.Broker, err)
+	}
+	return resp.Body, nil
+}
+
+// ask decodes the body of a response.
+func ask[T any](ctx context.Context, s *source, code int) (v T, err error) {
+	data, err := s.do(ctx, code, nil)
+	if err == nil {
+		err = body.Decode(data, &v)
+	}
+	return v, err
+}
+
+// isRefusal reports whether the source will not serve a request, however often it is asked.
+func isRefusal(err error) bool {
+	e, ok := errors.AsType[*client.ResponseError](err)
+	if !ok {
+		return false
+	}
+	switch e.Code {
+	case codec.RespNoPermission, codec.RespRequestCodeNotSupported, codec.RespTopicNotExist:
+		return true
+	}
+	return e.Code == codec.RespSystemError && // of ACL 1.0
+		(strings.Contains(e.Remark, "AclException") || strings.Contains(e.Remark, "has no permission"))
+}
+
+// queueKey names a queue of the source.
+type queueKey struct {
+	topic string
+	id    int32
+}
+
+func (k queueKey) String() string { return fmt.Sprintf("queue %d of %s", k.id, k.topic) }
+
+// pullRequest asks for up to n messages, which the source may wait for.
+func (s *source) pullRequest(k queueKey, at codec.QueueOffset, n int, wait time.Duration) *codec.Command {
+	h := codec.PullMessageHeader{ConsumerGroup: []byte(cmp.Or(s.spec.PullGroup, codec.ToolsConsumerGroup)),
+		Topic: []byte(k.topic), QueueID: k.id, QueueOffset: at, MaxMsgNums: int32(n), SysFlag: codec.PullFlagSubscription,
+		SuspendTimeoutMillis: wait.Milliseconds(), Subscription: []byte(body.SubscribeAll),
+		ExpressionType: []byte(body.ExpressionTag), RequestSource: codec.RequestSourceSDK}
+	if wait > 0 {
+		h.SysFlag |= codec.PullFlagSuspend
+	}
+	req := codec.NewRequest(codec.ReqPullMessage)
+	h.Encode(req)
+	return req
+}
+
+func parsePull(resp *codec.Command, err error) (*client.PullResult, error) {
+	if err != nil {
+		return nil, err
+	}
+	return client.ParsePull(resp)
+}
+
+func (s *source) pull(ctx context.Context, k queueKey, at codec.QueueOffset, n int) (*client.PullResult, error) {
+	return parsePull(s.client.Call(ctx, s.addr(), s.pullRequest(k, at, n, 0)))
+}
+
+func (s *source) end(ctx context.Context, k queueKey) (codec.QueueOffset, error) {
+	return s.client.MaxOffset(ctx, s.addr(), k.topic, k.id)
+}
+
+// forbidWrites takes a topic out of the producers' routes.
+func (s *source) forbidWrites(ctx context.Context, c *body.TopicConfig) error {
+	_, err := s.do(ctx, codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: c.TopicName,
+		DefaultTopic: codec.AutoCreateTopicKey, ReadQueueNums: c.ReadQueueNums, WriteQueueNums: c.WriteQueueNums,
+		Perm: c.Perm &^ codec.PermWrite, Order: c.Order, TopicSysFlag: &c.TopicSysFlag,
+		TopicFilterType: string(cmp.Or(c.TopicFilterType, body.SingleTag))})
+	return err
+}
+
+// each calls f for the items, several at a time, until one fails.
+func each[T any](ctx context.Context, items []T, f func(i int, item T) error) error {
+	g, going := errgroup.WithContext(ctx)
+	var taken atomic.Int64
+	for range min(len(items), parallelCalls) {
+		g.Go(func() (err error) {
+			for i := int(taken.Add(1)) - 1; i < len(items) && err == nil; i = int(taken.Add(1)) - 1 {
+				if err = going.Err(); err == nil {
+					err = f(i, items[i])
+				}
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}

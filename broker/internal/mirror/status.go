@@ -1,0 +1,92 @@
+package mirror
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"skylark/internal/shared/insight"
+)
+
+// maxWarnings bounds the warnings of a mirror, and maxProblems the queues whose problem is spelt out.
+const maxWarnings, maxProblems = 20, 1000
+
+// shorten bounds a text that the source has had a part in.
+func shorten(text string) string { return fmt.Sprintf("%.500s", text) }
+
+func limitWarnings(list []string) []string {
+	if n := len(list) - maxWarnings; n > 0 {
+		list = append(list[:maxWarnings], fmt.Sprintf("and %d more", n))
+	}
+	for i := range list {
+		list[i] = shorten(list[i])
+	}
+	return list
+}
+
+// describe publishes what a survey has shown.
+func (r *runner) describe(s *survey) {
+	warnings := r.src.blindSpots(s.catalog)
+	if r.pops.blind != nil {
+		warnings = append(warnings, r.src.popWarning(r.pops.blind))
+	} else if s.safe == nil && !r.Paused {
+		warnings = append(warnings, "consumer offsets wait until the source's popped messages are read")
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.refused)) {
+		warnings = append(warnings, warning(name, r.refused[name]))
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.report.Warnings, r.report.Upstream = limitWarnings(warnings), s.catalog.upstream()
+}
+
+// List describes the mirrors. It waits for neither disk nor network.
+func (svc *Service) List(h *insight.MirrorHeader) *insight.MirrorList {
+	list := &insight.MirrorList{Instance: svc.instance, Mirrors: []insight.Mirror{}}
+	records := svc.table.view.Load().mirrors
+	for _, name := range slices.Sorted(maps.Keys(records)) {
+		if h.Name == "" || h.Name == name {
+			list.Mirrors = append(list.Mirrors, svc.status(name, records[name], h.Queues))
+		}
+	}
+	return list
+}
+
+func (svc *Service) status(name string, rec *record, allQueues bool) (m insight.Mirror) {
+	var links map[queueKey]*link
+	now, problems := svc.o.Clock.Millis(), 0
+	if r := svc.runner(name); r != nil {
+		r.mu.Lock()
+		m, links = r.report, maps.Clone(r.links)
+		if m.Copied = r.copied.Load(); !m.Connected {
+			m.LagMillis = max(now-r.heard, 0)
+		}
+		r.mu.Unlock()
+	}
+	m.Name, m.Spec, m.Paused, m.Closed, m.Ended = name, rec.Spec, rec.Paused, rec.Closed, rec.ended()
+	for _, topic := range slices.Sorted(maps.Keys(rec.topics)) {
+		state := rec.topics[topic]
+		t := insight.MirrorTopic{Name: topic, State: state.State}
+		for id, stored := range state.Queues {
+			q := insight.MirrorQueue{ID: int32(id), Next: stored.Next, SourceEnd: -1, LastTime: stored.LastTime}
+			if l := links[queueKey{topic, q.ID}]; l != nil {
+				s := l.status()
+				q.Next, q.SourceEnd, q.LastTime, q.Stopped = s.next, s.sourceEnd, s.lastTime, isConflict(s.problem)
+				if s.problem != nil && problems < maxProblems {
+					q.Problem, problems = shorten(s.problem.Error()), problems+1
+				}
+				t.Lag += int64(max(s.sourceEnd-s.next, 0))
+				if since := max(s.lastTime, s.levelTime); s.sourceEnd > s.next && since > 0 {
+					t.LagMillis = max(t.LagMillis, now-since)
+				}
+			} else if !state.copies() {
+				q.SourceEnd = stored.SourceEnd
+			}
+			if allQueues || q.Stopped || q.Problem != "" {
+				t.Queues = append(t.Queues, q)
+			}
+		}
+		m.Topics, m.Lag, m.LagMillis = append(m.Topics, t), m.Lag+t.Lag, max(m.LagMillis, t.LagMillis)
+	}
+	return m
+}

@@ -1,0 +1,153 @@
+package mirror
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/config"
+	"skylark/store/timer"
+)
+
+// progress says which of the source's waiting messages are done.
+type progress struct {
+	// Millis is when it was read.
+	Millis int64 `json:"millis"`
+	// Delays has the next offset of each level, and Levels is the source's messageDelayLevel if that is known.
+	Delays map[int32]codec.QueueOffset `json:"delays,omitempty"`
+	Levels string                      `json:"levels,omitempty"`
+	// A timer is done if it stands before TimerOffset and was due before TimerMillis.
+	TimerMillis int64             `json:"timerMillis,omitempty"`
+	TimerOffset codec.QueueOffset `json:"timerOffset,omitempty"`
+	// Half messages are done before Half, and if an op message in [Op, OpEnd) names them.
+	Half  codec.QueueOffset `json:"half,omitempty"`
+	Op    codec.QueueOffset `json:"op,omitempty"`
+	OpEnd codec.QueueOffset `json:"opEnd,omitempty"`
+}
+
+// first is the offset before which nothing in a queue of waiting messages matters.
+func (p *progress) first(k queueKey) codec.QueueOffset {
+	switch k.topic {
+	case codec.ScheduleTopic:
+		return p.Delays[k.id+1]
+	case codec.HalfTopic:
+		return p.Half
+	case codec.OpHalfTopic:
+		return p.Op
+	}
+	return 0
+}
+
+func (p *progress) timerDone(at codec.QueueOffset, dueMillis int64) bool {
+	return at < p.TimerOffset && dueMillis < p.TimerMillis
+}
+
+// survey is one look at the source; see the package comment.
+type survey struct {
+	began    time.Time
+	offsets  offsetTable
+	progress progress
+	catalog  *catalog
+	// safe are the offsets that pass no open pop. The runner adds them and the ends.
+	safe offsetTable
+	ends []linkEnd
+}
+
+type linkEnd struct {
+	*link
+	end codec.QueueOffset
+}
+
+// dispatchTime is what the source gets to show in its queues what it has acknowledged.
+const dispatchTime = 100 * time.Millisecond
+
+// survey reads the source's progress, and then its topics: a new retry topic is then among them.
+func (svc *Service) survey(ctx context.Context, src *source) (s *survey, err error) {
+	s = &survey{began: svc.o.Clock.Now(), progress: progress{Millis: svc.o.Clock.Millis()}}
+	if err := src.locate(ctx); err != nil {
+		return nil, err
+	}
+	if s.offsets, err = src.offsets(ctx); err != nil {
+		return nil, err
+	}
+	if err := src.readProgress(ctx, s); err != nil {
+		return nil, err
+	}
+	svc.sleep(ctx, dispatchTime, nil)
+	s.catalog, err = src.catalog(ctx)
+	return s, err
+}
+
+// traits is what changes only with a restart of the source.
+type traits struct {
+	addr     string
+	levels   string
+	hasTimer bool
+	// hidesPops says that check points are in RocksDB, and hidesWaiting that timers or transactions are.
+	hidesPops, hidesWaiting bool
+}
+
+func (s *source) readTraits(ctx context.Context) error {
+	t := traits{addr: s.addr(), hasTimer: true}
+	if s.traits.addr == t.addr {
+		return nil
+	}
+	text, err := s.do(ctx, codec.ReqGetBrokerConfig, nil)
+	if err != nil && !isRefusal(err) {
+		return err
+	}
+	if f, bad := config.Parse(string(text), "source"); err == nil && bad == nil {
+		keys := f.Map()
+		on := func(key string) bool { return strings.EqualFold(keys[key], "true") }
+		t.levels, t.hasTimer = keys["messageDelayLevel"], on("timerWheelEnable")
+		t.hidesWaiting = on("timerRocksDBEnable") || on("transRocksDBEnable")
+		t.hidesPops = on("popConsumerKVServiceEnable") || on("timerRocksDBEnable")
+	}
+	s.traits = t
+	return nil
+}
+
+// readProgress leaves at zero what the source does not tell. All such messages then count as waiting.
+func (s *source) readProgress(ctx context.Context, into *survey) error {
+	if s.asConsumer() {
+		return nil
+	}
+	if err := s.readTraits(ctx); err != nil {
+		return err
+	}
+	p := &into.progress
+	p.Half = into.offsets[offsetKey(codec.HalfTopic, codec.TransGroup)][0]
+	p.Op = into.offsets[offsetKey(codec.OpHalfTopic, codec.TransGroup)][0]
+	delays, err := ask[body.DelayOffsetSerializeWrapper](ctx, s, codec.ReqGetAllDelayOffset)
+	if p.Delays, p.Levels = delays.OffsetTable, s.traits.levels; err != nil && !isRefusal(err) {
+		return err
+	}
+	if p.OpEnd, err = s.end(ctx, queueKey{codec.OpHalfTopic, 0}); err != nil && !isRefusal(err) {
+		return err
+	}
+	if !s.traits.hasTimer {
+		return nil
+	}
+	data, err := s.do(ctx, codec.ReqGetTimerCheckPoint, nil)
+	if err != nil {
+		if s.traits.hasTimer = !isRefusal(err); s.traits.hasTimer {
+			return err
+		}
+		return nil
+	}
+	c, err := timer.DecodeCheckpoint(data)
+	p.TimerMillis, p.TimerOffset = c.LastReadTimeMs, codec.QueueOffset(c.LastTimerQueueOffset)
+	return err
+}
+
+// passed reports whether the selected queues are copied up to their ends.
+func (s *survey) passed(selected func(*link) bool) bool {
+	for _, e := range s.ends {
+		if selected(e.link) && !e.reached(e.end) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,271 @@
+package mirror
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+	"skylark/internal/tablelog"
+	"skylark/internal/vfs"
+	"skylark/store"
+)
+
+// definition is what an operator has said of a mirror.
+type definition struct {
+	Spec   insight.MirrorSpec `json:"spec"`
+	Number int64              `json:"number"` // in its stamps
+	Login  []byte             `json:"login"`  // sealed
+	Paused bool               `json:"paused,omitempty"`
+	Closed bool               `json:"closed,omitempty"`
+}
+
+// topicState is a topic of a mirror. Its slices are never modified.
+type topicState struct {
+	State insight.MirrorState `json:"state"`
+	// Since is the end of the log when the topic was taken in. A later deletion voids the rest.
+	Since  codec.PhyOffset `json:"since"`
+	Queues []queueState    `json:"queues"`
+	// Local are the groups that have moved their offsets here.
+	Local []string `json:"local,omitempty"`
+}
+
+type queueState struct {
+	// Start is where this mirror began to write.
+	Start codec.QueueOffset `json:"start,omitempty"`
+	// Foreign says that the messages before Start need not be the source's.
+	Foreign bool `json:"foreign,omitempty"`
+	// Cut is the offset up to which source and target count alike, once the queue takes other messages too.
+	Cut codec.QueueOffset `json:"cut,omitempty"`
+	// Next was the position when the queue here ended at Scan.
+	Next codec.QueueOffset `json:"next,omitempty"`
+	Scan codec.QueueOffset `json:"scan,omitempty"`
+	// SourceEnd and LastTime are the report of a forced promotion.
+	SourceEnd codec.QueueOffset `json:"sourceEnd,omitempty"`
+	LastTime  int64             `json:"lastTime,omitempty"`
+}
+
+// exact reports whether the mirror is the only writer, and keeps the source's offsets.
+func (t topicState) exact() bool { return t.State == insight.Mirrored || t.State == insight.Promoting }
+
+// opens reports whether the last step of a promotion is due.
+func (t topicState) opens() bool { return t.State == insight.Opening || t.State == insight.Releasing }
+
+func (t topicState) copies() bool { return t.State != insight.Releasing && t.State != insight.Detached }
+
+// ordinary is false for the topics that are not promoted by themselves.
+func (t topicState) ordinary() bool { return t.State != insight.Following && t.State != insight.Held }
+
+// record is all that is stored of a mirror. It is never modified once it is published.
+type record struct {
+	definition
+	progress progress
+	topics   map[string]topicState
+}
+
+// ended reports whether nothing more is wanted from the source.
+func (r *record) ended() bool {
+	for _, t := range r.topics {
+		if t.ordinary() && t.copies() {
+			return false
+		}
+	}
+	return r.Closed && r.hasOrdinary()
+}
+
+func (r *record) hasOrdinary() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(r.topics)), topicState.ordinary)
+}
+
+// view is the decoded table. It is never modified once it is published.
+type view struct {
+	entries    tablelog.Entries
+	lastNumber int64
+	mirrors    map[string]*record
+	readOnly   map[string]string // the mirror of each topic that takes no sends
+}
+
+// The keys of the entries; see docs/internals/formats.md.
+const numberKey = "n"
+
+func definitionKey(mirror string) string   { return "m/" + mirror }
+func progressKey(mirror string) string     { return "p/" + mirror }
+func topicKey(mirror, topic string) string { return "t/" + mirror + "/" + topic }
+
+// with returns v after changes.
+func (v *view) with(changes tablelog.Entries) (*view, error) {
+	next := &view{tablelog.Entries{}, v.lastNumber, map[string]*record{}, map[string]string{}}
+	maps.Copy(next.entries, v.entries)
+	maps.Copy(next.mirrors, v.mirrors)
+	next.entries.Apply(changes)
+	for key, value := range changes {
+		if err := next.set(v, key, value); err != nil {
+			return nil, fmt.Errorf("entry %q: %w", key, err)
+		}
+	}
+	for name, r := range next.mirrors {
+		if next.entries[definitionKey(name)] == nil {
+			delete(next.mirrors, name)
+			continue
+		}
+		for topic, t := range r.topics {
+			if t.exact() || t.opens() {
+				next.readOnly[topic] = name
+			}
+		}
+	}
+	return next, nil
+}
+
+func decode[T any](value []byte) (v T, err error) {
+	if value != nil {
+		err = json.Unmarshal(value, &v)
+	}
+	return v, err
+}
+
+// set decodes an entry into a view that shares its unchanged records with old.
+func (v *view) set(old *view, key string, value []byte) (err error) {
+	if key == numberKey {
+		v.lastNumber, err = decode[int64](value)
+		return err
+	}
+	kind, rest, _ := strings.Cut(key, "/")
+	name, topic, _ := strings.Cut(rest, "/")
+	r := v.mirrors[name]
+	if r == nil {
+		r = &record{topics: map[string]topicState{}}
+	} else if r == old.mirrors[name] {
+		r = &record{r.definition, r.progress, maps.Clone(r.topics)}
+	}
+	switch v.mirrors[name] = r; kind {
+	case "m":
+		r.definition, err = decode[definition](value)
+	case "p":
+		r.progress, err = decode[progress](value)
+	case "t":
+		if r.topics[topic], err = decode[topicState](value); value == nil {
+			delete(r.topics, topic)
+		}
+	}
+	return err
+}
+
+// table keeps the mirrors in a file, and shares them with the replicas.
+type table struct {
+	fs      vfs.FS
+	file    string
+	store   *store.MessageStore
+	mu      sync.Mutex // serializes changes
+	view    atomic.Pointer[view]
+	changed tablelog.Signal
+}
+
+func (t *table) load(fsys vfs.FS, dir string, st *store.MessageStore) error {
+	t.fs, t.file, t.store = fsys, path.Join(dir, "mirrors.json"), st
+	data, err := vfs.ReadFile(fsys, t.file)
+	var stored map[string]json.RawMessage
+	if err == nil {
+		err = json.Unmarshal(data, &stored)
+	}
+	entries := tablelog.Entries{}
+	for key, value := range stored {
+		entries[key] = value
+	}
+	v := &view{}
+	if err == nil {
+		v, err = v.with(entries)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s: %w; remove the file, and create the mirrors again unless a replica has them", t.file, err)
+	}
+	t.view.Store(v)
+	return nil
+}
+
+// edit is a set of changes.
+type edit tablelog.Entries
+
+func (e edit) put(key string, value any) { e[key], _ = json.Marshal(value) } // plain structs
+
+// change lets f derive changes from the current view, and makes them durable. The log is flushed first, because positions
+// pass over its records.
+func (t *table) change(f func(v *view, e edit) error) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	v, e := t.view.Load(), edit{}
+	if err := f(v, e); err != nil {
+		return err
+	}
+	maps.DeleteFunc(e, func(key string, value []byte) bool { return string(v.entries[key]) == string(value) })
+	if len(e) == 0 {
+		return nil
+	}
+	if err := t.store.Flush(); err != nil {
+		return err
+	}
+	defer t.changed.Raise()
+	return t.apply(tablelog.Entries(e))
+}
+
+// apply is called with mu.
+func (t *table) apply(changes tablelog.Entries) error {
+	next, err := t.view.Load().with(changes)
+	if err != nil {
+		return err
+	}
+	if err := t.startQueues(next, changes); err != nil {
+		return err
+	}
+	stored := make(map[string]json.RawMessage, len(next.entries))
+	for key, value := range next.entries {
+		stored[key] = value
+	}
+	data, err := json.Marshal(stored)
+	if err == nil {
+		err = vfs.WriteSecret(t.fs, t.file, data)
+	}
+	if err == nil {
+		t.view.Store(next)
+	}
+	return err
+}
+
+// startQueues makes the empty queues of changed topics begin where the source's do. No record may ever tell a replica that.
+func (t *table) startQueues(v *view, changes tablelog.Entries) (err error) {
+	ends := map[codec.PhyOffset][]store.QueueEnd{}
+	for name, r := range v.mirrors {
+		for topic, state := range r.topics {
+			if state.State == insight.Held || changes[topicKey(name, topic)] == nil {
+				continue
+			}
+			for id, q := range state.Queues {
+				if q.Start > 0 {
+					ends[state.Since] = append(ends[state.Since], store.QueueEnd{Topic: topic, QueueID: int32(id), Next: q.Start})
+				}
+			}
+		}
+	}
+	for since, list := range ends {
+		err = errors.Join(err, t.store.ContinueQueues(list, since+1))
+	}
+	return err
+}
+
+func (t *table) shared() tablelog.Shared {
+	return &tablelog.Small{Changed: &t.changed,
+		All: func() tablelog.Entries { return maps.Clone(t.view.Load().entries) },
+		Set: func(changes tablelog.Entries) error {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			return t.apply(changes)
+		}}
+}

@@ -1,0 +1,31 @@
+package remoting
+
+import (
+	"encoding/json"
+
+	"skylark/broker/internal/mirror"
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+	"skylark/reactor/rpc"
+)
+
+// mirrorProcessor serves SKYLARK_LIST_MIRRORS (31040), SKYLARK_CHANGE_MIRROR (31041).
+type mirrorProcessor struct{ mirrors *mirror.Service }
+
+const maxMirrorChangeBytes = 1 << 20
+
+func parseMirrorChange(r *rpc.Request, c *insight.MirrorChange) bool {
+	ok := len(r.Cmd.Body) <= maxMirrorChangeBytes && json.Unmarshal(r.Cmd.Body, c) == nil
+	if !ok { // the error could quote a secret
+		r.ReplyError(codec.RespInvalidParameter, "the request body is not a change of a mirror in at most 1 MiB of JSON")
+	}
+	return ok
+}
+
+func (p *mirrorProcessor) list(_ *rpc.Request, h *insight.MirrorHeader) response {
+	return standardJSON(p.mirrors.List(h), nil)
+}
+
+func (p *mirrorProcessor) change(_ *rpc.Request, c *insight.MirrorChange) response {
+	return standardJSON(p.mirrors.Change(c))
+}

@@ -1,0 +1,150 @@
+package insight
+
+import "skylark/codec"
+
+// MirrorSpec says what a broker group copies. See docs/manual/mirror.md.
+type MirrorSpec struct {
+	// From are the source's name servers, and Broker is the broker name there.
+	From   []string `json:"from"`
+	Broker string   `json:"broker"`
+	// Topics are names in which * stands for any text. None means all.
+	Topics []string `json:"topics,omitempty"`
+	// Groups, if any, makes the mirror use only the requests of a consumer, and names the groups that follow.
+	Groups []string `json:"groups,omitempty"`
+	// PullGroup is the group that the mirror pulls as. It commits no offsets.
+	PullGroup string `json:"pullGroup,omitempty"`
+	// Rate limits the messages a second, unless it is 0.
+	Rate int64 `json:"rate,omitempty"`
+	// PopHoldMillis delays consumer offsets if the source does not show which popped messages are open.
+	PopHoldMillis int64 `json:"popHoldMillis,omitempty"`
+	// AcceptDiverged continues behind other messages at the target, if all groups at the source have passed their offsets.
+	AcceptDiverged bool `json:"acceptDiverged,omitempty"`
+}
+
+// MirrorLogin is how a mirror connects. No response contains it.
+type MirrorLogin struct {
+	AccessKey string `json:"accessKey,omitempty"`
+	SecretKey string `json:"secretKey,omitempty"`
+	TLS       bool   `json:"tls,omitempty"`
+	// CA, Cert and Key are PEM. Without CA the system's authorities count.
+	CA         string `json:"ca,omitempty"`
+	Cert       string `json:"cert,omitempty"`
+	Key        string `json:"key,omitempty"`
+	ServerName string `json:"serverName,omitempty"`
+	Insecure   bool   `json:"insecure,omitempty"`
+}
+
+// MirrorAction is what a MirrorChange does. Each can be repeated.
+type MirrorAction string
+
+// The actions. The first two change nothing.
+const (
+	ExploreSource MirrorAction = "explore" // lists the source's broker names; Spec.Broker is ignored
+	CheckMirror   MirrorAction = "check"   // makes all checks of CreateMirror
+	CreateMirror  MirrorAction = "create"
+	PauseMirror   MirrorAction = "pause"
+	ResumeMirror  MirrorAction = "resume"  // also takes a new Login and Rate
+	PromoteMirror MirrorAction = "promote" // begins a promotion; the topics' states show its end
+	ForceMirror   MirrorAction = "force"   // the same for a dead source
+	DeleteMirror  MirrorAction = "delete"  // topics that were not promoted keep their permission R
+)
+
+// MirrorChange is the body of SKYLARK_CHANGE_MIRROR.
+type MirrorChange struct {
+	Action MirrorAction `json:"action"`
+	Name   string       `json:"name"`
+	Spec   *MirrorSpec  `json:"spec,omitempty"`
+	Login  *MirrorLogin `json:"login,omitempty"`
+	Rate   *int64       `json:"rate,omitempty"`
+	// Topics are the patterns to promote. None means all, after which no new topics are picked up.
+	Topics []string `json:"topics,omitempty"`
+}
+
+// MirrorReport is the response to SKYLARK_CHANGE_MIRROR.
+type MirrorReport struct {
+	// AllBrokers are the source's broker names, and Brokers those that have matching topics now.
+	AllBrokers []string `json:"allBrokers,omitempty"`
+	Brokers    []string `json:"brokers,omitempty"`
+	Topics     []string `json:"topics,omitempty"`
+	Warnings   []string `json:"warnings,omitempty"`
+}
+
+// MirrorHeader is the header of SKYLARK_LIST_MIRRORS.
+type MirrorHeader struct {
+	Name string `ext:"name"` // "" for all
+	// Queues asks for every queue. Otherwise only those with a problem are listed.
+	Queues bool `ext:"queues"`
+}
+
+// MirrorList is the response to SKYLARK_LIST_MIRRORS. Only a master knows lag and problems.
+type MirrorList struct {
+	// Instance identifies the broker's process.
+	Instance string   `json:"instance"`
+	Mirrors  []Mirror `json:"mirrors"`
+}
+
+// Mirror is the state of a mirror at one broker.
+type Mirror struct {
+	Name   string     `json:"name"`
+	Spec   MirrorSpec `json:"spec"`
+	Paused bool       `json:"paused,omitempty"`
+	// Closed means that all topics were told to be promoted.
+	Closed bool `json:"closed,omitempty"`
+	// Ended means that the source is no longer asked, since all topics are Detached.
+	Ended bool `json:"ended,omitempty"`
+	// Connected means that the last look at the source has succeeded. If not, Problem says why, unless there was none yet.
+	Connected bool     `json:"connected"`
+	Problem   string   `json:"problem,omitempty"`
+	Warnings  []string `json:"warnings,omitempty"`
+	// Lag and LagMillis include the waiting messages that are not copied yet. LagMillis grows while the source is silent.
+	Lag       int64 `json:"lag"`
+	LagMillis int64 `json:"lagMillis"`
+	// Copied counts messages since this master began.
+	Copied int64 `json:"copied"`
+	// Waiting counts delayed messages and open transactions at the source, once all topics are promoted.
+	Waiting int64 `json:"waiting"`
+	// SourceIdle means that the source may be switched off, apart from what Warnings name.
+	SourceIdle bool          `json:"sourceIdle"`
+	Topics     []MirrorTopic `json:"topics"`
+	// Upstream are the instances that the messages come from, over any number of mirrors.
+	Upstream []string `json:"upstream,omitempty"`
+}
+
+// MirrorState is the state of a mirrored topic.
+type MirrorState string
+
+// The states. A topic goes from Mirrored through Promoting and Opening to Promoted, or through Releasing to Detached.
+const (
+	Mirrored  MirrorState = "mirrored"
+	Promoting MirrorState = "promoting"
+	Opening   MirrorState = "opening"
+	Promoted  MirrorState = "promoted" // takes sends, and late messages of the source
+	Releasing MirrorState = "releasing"
+	Detached  MirrorState = "detached" // takes sends, and nothing of the source
+	// Following is the state of retry and dead letter topics, which are never read-only.
+	Following MirrorState = "following"
+	// Held is the state of the source's topics of waiting messages.
+	Held MirrorState = "held"
+)
+
+// MirrorTopic is one topic of a Mirror.
+type MirrorTopic struct {
+	Name      string        `json:"name"`
+	State     MirrorState   `json:"state"`
+	Lag       int64         `json:"lag,omitempty"`
+	LagMillis int64         `json:"lagMillis,omitempty"`
+	Queues    []MirrorQueue `json:"queues,omitempty"`
+}
+
+// MirrorQueue says how far a queue has come, in the source's offsets.
+type MirrorQueue struct {
+	ID   int32             `json:"id"`
+	Next codec.QueueOffset `json:"next"`
+	// SourceEnd is the last end that this master has heard of, or -1.
+	SourceEnd codec.QueueOffset `json:"sourceEnd"`
+	// LastTime is the store time of the last copy, or 0.
+	LastTime int64 `json:"lastTime,omitempty"`
+	// Stopped means that source and copy disagree. Other problems pass by themselves once their cause is gone.
+	Stopped bool   `json:"stopped,omitempty"`
+	Problem string `json:"problem,omitempty"`
+}
