@@ -191,7 +191,8 @@ func TestMirrorPauseAndRate(t *testing.T) {
 		source.sendN("T", 0, 200)
 		source.commit("g", "T", 0, 200)
 		elapse(settleTime)
-		require.EqualValues(t, 200, target.mirrorStatus().Lag)
+		target.requireMetrics(map[string]float64{"skylark_mirror_lag_messages mirror=m topic=T": 200, "skylark_mirror_up": 1,
+			"skylark_mirror_paused": 1, "skylark_mirror_failing_queues": 0})
 		require.InDelta(t, settleTime.Milliseconds(), target.mirrorStatus().LagMillis, 1500)
 		target.mirror(insight.MirrorChange{Action: insight.ResumeMirror, Rate: new(int64(10))})
 		copied := len(target.all("T", 0))

@@ -8,6 +8,7 @@ import (
 	"skylark/broker/internal/localproxy"
 	"skylark/config"
 	"skylark/internal/metrics"
+	"skylark/internal/shared/insight"
 )
 
 // NameServers returns the current addresses of the broker's name servers.
@@ -29,6 +30,7 @@ func (b *Broker) Collect(s *metrics.Scrape) metrics.Node {
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Producers: b.producers, Consumers: b.clients.Consumers(),
 		Pop: b.receive.Engine(), Delivery: b.delivery, Manage: b.manage, Cluster: b.cluster, Registrar: b.registrar,
 		Access: b.access, Queued: b.remoting.Queued(), IsGRPC: localproxy.IsClient,
+		Mirrors: b.mirrors.List(&insight.MirrorHeader{}).Mirrors,
 	})
 }
 

@@ -82,6 +82,16 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "One send in a hundred takes over 0.5 s on {{ $labels.instance }}."}
+      - alert: SkylarkMirrorBehind
+        expr: skylark_mirror_lag_seconds > 60 and skylark_mirror_paused == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "Mirror {{ $labels.mirror }} on {{ $labels.node_id }} is over a minute behind its source."}
+      - alert: SkylarkMirrorStopped
+        expr: skylark_mirror_failing_queues > 0 and skylark_mirror_up == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "Mirror {{ $labels.mirror }} on {{ $labels.node_id }} leaves queues out. Its status says why."}
       - alert: SkylarkTimerLate
         expr: rocketmq_timer_dequeue_latency > 60000
         for: 5m

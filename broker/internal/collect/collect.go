@@ -59,6 +59,8 @@ type Options struct {
 	}
 	Access *access.Service
 
+	// Mirrors list only the queues that have a problem.
+	Mirrors []insight.Mirror
 	// Queued is the length of each request queue.
 	Queued map[string]int
 	// IsGRPC reports whether a client uses the broker's own gRPC port.
@@ -109,6 +111,7 @@ func Broker(s *metrics.Scrape, o Options) metrics.Node {
 	when(b.EnableMessageStoreMetrics, c.storage, c.diskUse, c.timer)
 	when(b.EnablePopMetrics, c.pops)
 	c.replication()
+	c.mirrors()
 	c.damage()
 	c.archives()
 	c.horizons()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -28,20 +27,13 @@ type catalog struct {
 	mirrors insight.MirrorList // empty unless the source is Skylark
 }
 
-// matches reports whether a name fits one of the patterns, or there is none.
-func matches(patterns []string, name string) bool {
-	return len(patterns) == 0 || slices.ContainsFunc(patterns, func(p string) bool {
-		ok, _ := path.Match(p, name) // checkPatterns allows only the star
-		return ok
-	})
-}
-
 // wants reports whether an ordinary topic of the source belongs to the mirror.
 func (s *source) wants(topic string) bool {
 	b := s.master.Load()
 	own := codec.IsSystemTopic(topic) || topic == b.Cluster || topic == b.BrokerName || topic == codec.HeartbeatSyncerTopic ||
 		topic == b.Cluster+"_"+codec.ReplyTopicPostfix || strings.HasPrefix(topic, "RMQ_SYS_")
-	return !own && !codec.IsRetryTopic(topic) && !codec.IsDLQTopic(topic) && !codec.IsLMQ(topic) && matches(s.spec.Topics, topic)
+	return !own && !codec.IsRetryTopic(topic) && !codec.IsDLQTopic(topic) && !codec.IsLMQ(topic) &&
+		insight.Matches(s.spec.Topics, topic)
 }
 
 func isUserGroup(name string) bool {
@@ -118,6 +110,9 @@ func (s *source) catalogFromRoutes(ctx context.Context) (*catalog, error) {
 func (s *source) offsets(ctx context.Context) (offsetTable, error) {
 	if !s.asConsumer() {
 		all, err := ask[body.ConsumerOffsetSerializeWrapper](ctx, s, codec.ReqGetAllConsumerOffset)
+		if all.OffsetTable == nil {
+			return offsetTable{}, err
+		}
 		return all.OffsetTable, err
 	}
 	c, err := s.catalogFromRoutes(ctx)

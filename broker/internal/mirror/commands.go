@@ -116,7 +116,7 @@ func (svc *Service) delete(name string) error {
 // selected lists the ordinary topics that fit the patterns.
 func (r *record) selected(patterns []string) (names []string) {
 	for name, t := range r.topics {
-		if t.ordinary() && matches(patterns, name) {
+		if t.ordinary() && insight.Matches(patterns, name) {
 			names = append(names, name)
 		}
 	}
@@ -130,6 +130,7 @@ func (svc *Service) beginPromotion(c *insight.MirrorChange, names []string, f fu
 		e.topics(v, c.Name, names, f)
 		d := v.mirrors[c.Name].definition
 		d.Closed = d.Closed || len(c.Topics) == 0
+		d.Forced = d.Forced || len(c.Topics) == 0 && c.Action == insight.ForceMirror
 		e.put(definitionKey(c.Name), d)
 		return nil
 	})

@@ -16,6 +16,7 @@ import (
 type link struct {
 	from, to queueKey
 	ordinary bool
+	madeAt   int64 // ms
 
 	// These belong to whoever has the link.
 	verified *client.Conn   // on which the source was seen to have the last copy
@@ -87,7 +88,7 @@ func target(k queueKey, t topicState) queueKey {
 // newLink finds the position of a queue in the log.
 func (r *runner) newLink(k queueKey, t topicState) (l *link, err error) {
 	st, q := r.svc.o.Store, t.Queues[k.id]
-	l = &link{from: k, to: target(k, t), ordinary: t.ordinary(), exact: t.exact()}
+	l = &link{from: k, to: target(k, t), ordinary: t.ordinary(), exact: t.exact(), madeAt: r.svc.o.Clock.Millis()}
 	end := st.NextOffset(l.to.topic, l.to.id)
 	if l.sourceEnd = -1; l.exact {
 		l.next, l.lastTime = end, max(st.StoreTimeOf(k.topic, k.id, end-1), 0)

@@ -286,6 +286,9 @@ func (r *runner) actOn(s *survey) error {
 		if err := r.applyOffsets(forOffsets); err != nil {
 			return err
 		}
+		r.mu.Lock()
+		r.report.OffsetsFollow = forOffsets.safe != nil
+		r.mu.Unlock()
 	}
 	if forProgress != nil {
 		r.progress = forProgress.progress

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -76,7 +77,7 @@ func (svc *Service) status(name string, rec *record, allQueues bool) (m insight.
 					q.Problem, problems = shorten(s.problem.Error()), problems+1
 				}
 				t.Lag += int64(max(s.sourceEnd-s.next, 0))
-				if since := max(s.lastTime, s.levelTime); s.sourceEnd > s.next && since > 0 {
+				if since := cmp.Or(max(s.lastTime, s.levelTime), l.madeAt); s.sourceEnd > s.next {
 					t.LagMillis = max(t.LagMillis, now-since)
 				}
 			} else if !state.copies() {

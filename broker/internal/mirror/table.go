@@ -25,6 +25,7 @@ type definition struct {
 	Number int64              `json:"number"` // in its stamps
 	Login  []byte             `json:"login"`  // sealed
 	Paused bool               `json:"paused,omitempty"`
+	Forced bool               `json:"forced,omitempty"`
 	Closed bool               `json:"closed,omitempty"`
 }
 
@@ -78,7 +79,7 @@ func (r *record) ended() bool {
 			return false
 		}
 	}
-	return r.Closed && r.hasOrdinary()
+	return r.Forced || r.Closed && r.hasOrdinary()
 }
 
 func (r *record) hasOrdinary() bool {

@@ -1,6 +1,11 @@
 package insight
 
-import "skylark/codec"
+import (
+	"path"
+	"slices"
+
+	"skylark/codec"
+)
 
 // MirrorSpec says what a broker group copies. See docs/manual/mirror.md.
 type MirrorSpec struct {
@@ -19,6 +24,14 @@ type MirrorSpec struct {
 	PopHoldMillis int64 `json:"popHoldMillis,omitempty"`
 	// AcceptDiverged continues behind other messages at the target, if all groups at the source have passed their offsets.
 	AcceptDiverged bool `json:"acceptDiverged,omitempty"`
+}
+
+// Matches reports whether a name fits one of the patterns, or there is none.
+func Matches(patterns []string, name string) bool {
+	return len(patterns) == 0 || slices.ContainsFunc(patterns, func(p string) bool {
+		ok, _ := path.Match(p, name) // brokers allow only the star
+		return ok
+	})
 }
 
 // MirrorLogin is how a mirror connects. No response contains it.
@@ -99,6 +112,8 @@ type Mirror struct {
 	// Lag and LagMillis include the waiting messages that are not copied yet. LagMillis grows while the source is silent.
 	Lag       int64 `json:"lag"`
 	LagMillis int64 `json:"lagMillis"`
+	// OffsetsFollow means that consumer offsets have been copied since this master began.
+	OffsetsFollow bool `json:"offsetsFollow"`
 	// Copied counts messages since this master began.
 	Copied int64 `json:"copied"`
 	// Waiting counts delayed messages and open transactions at the source, once all topics are promoted.

@@ -54,7 +54,7 @@ var nouns = map[string]string{"cluster": "Brokers and their state", "topic": "To
 	"group":   "Consumer groups and their lag",
 	"message": "Find, follow and send messages", "dlq": "Dead letters", "timer": "Delayed messages",
 	"transaction": "Undecided transactions", "client": "Producers and consumers", "config": "The brokers' settings",
-	"user": "Users", "policy": "The users' rights", "audit": "The audit log"}
+	"user": "Users", "policy": "The users' rights", "audit": "The audit log", "mirror": "Copies of other clusters"}
 
 // Command returns `skylark admin`.
 func Command(term Terminal) *cobra.Command { return newAdmin(&runner{term: term}) }

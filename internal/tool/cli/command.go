@@ -147,10 +147,23 @@ func (r *runner) readInput(args any) (err error) {
 			a.Body, err = r.read("-")
 		}
 	case *ops.UserSpec:
-		if a.Password == "-" {
-			a.Password, err = r.read("-")
-			a.Password = strings.TrimRight(a.Password, "\r\n")
+		err = r.readSecret(&a.Password)
+	case interface{ Login() *ops.SourceLogin }:
+		l := a.Login()
+		err = r.readSecret(&l.SecretKey)
+		for _, file := range []*string{&l.CA, &l.Cert, &l.Key} {
+			if *file != "" && err == nil {
+				*file, err = r.read(*file)
+			}
 		}
+	}
+	return err
+}
+
+func (r *runner) readSecret(secret *string) (err error) {
+	if *secret == "-" {
+		*secret, err = r.read("-")
+		*secret = strings.TrimRight(*secret, "\r\n")
 	}
 	return err
 }

@@ -47,6 +47,10 @@ func printPlan(w io.Writer, plan *ops.Plan) {
 		fmt.Fprintln(w, "nothing to change")
 	case plan.Sent != nil:
 		printFields(w, reflect.ValueOf(*plan.Sent), "")
+	case len(plan.Queues) > 0:
+		printTable(w, reflect.ValueOf(plan.Queues), "")
+		fmt.Fprintln(w)
+		printTable(w, reflect.ValueOf(plan.Steps), "")
 	case len(plan.Offsets) > 0:
 		printTable(w, reflect.ValueOf(plan.Offsets), "")
 		fmt.Fprintln(w)

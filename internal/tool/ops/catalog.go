@@ -86,6 +86,15 @@ func Catalog() []Operation {
 		operation("policy delete", (*Session).DeletePolicy, "Delete the entry for a resource", "shop 'Topic:orders*'"),
 		operation("audit list", (*Session).ListAudit, "List the latest changes and denials", "--limit 20"),
 
+		operation("mirror list", (*Session).ListMirrors, "List the mirrors of other clusters", ""),
+		operation("mirror status", (*Session).GetMirror, "Show a mirror's lag, and whether its source is still needed", "move"),
+		operation("mirror create", (*Session).CreateMirror, "Copy topics, groups and offsets from another cluster",
+			"move --from old:9876 --topics 'orders*'"),
+		operation("mirror pause", (*Session).PauseMirror, "Stop copying for now", "move"),
+		operation("mirror resume", (*Session).ResumeMirror, "Go on copying, or change the rate or login", "move --rate 5000"),
+		operation("mirror promote", (*Session).PromoteMirror, "Close topics at the source, and open them here", "move"),
+		operation("mirror delete", (*Session).DeleteMirror, "End a mirror, and keep its topics", "move"),
+
 		operation("export", (*Session).Export, "Write topics, groups, limits and addresses as YAML", "> cluster.yaml"),
 		operation("apply", (*Session).Apply, "Create and change topics and groups from a file", "cluster.yaml --dry-run"),
 	}

@@ -17,6 +17,8 @@ type Plan struct {
 	Offsets []OffsetChange `json:"offsets,omitempty"`
 	// Loss is the preview of a purge or a shorter retention.
 	Loss *Loss `json:"loss,omitempty" table:"-"`
+	// Queues says how far each queue of a forced promotion has come.
+	Queues []MirrorQueue `json:"queues,omitempty"`
 	// Sent is the result of a send.
 	Sent *Sent `json:"sent,omitempty"`
 }

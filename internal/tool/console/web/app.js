@@ -8,6 +8,7 @@ import {clientsPage, clusterPage, settingsPage, statsPage} from './pages/cluster
 import {deadLettersPage} from './pages/dead-letters.js';
 import {groupPage, groupsPage} from './pages/groups.js';
 import {messagePage, messagesPage, tailPage} from './pages/messages.js';
+import {mirrorPage, mirrorsPage} from './pages/mirrors.js';
 import {timersPage, transactionsPage} from './pages/pending.js';
 import {topicPage, topicsPage} from './pages/topics.js';
 
@@ -20,6 +21,7 @@ const sections = [
   [t('Dead letters'), {dead: deadLettersPage}],
   [t('Timers'), {timers: timersPage}],
   [t('Transactions'), {transactions: transactionsPage}],
+  [t('Mirrors'), {mirrors: mirrorsPage, mirror: mirrorPage}],
   [t('Clients'), {clients: clientsPage}],
   [t('Settings'), {settings: settingsPage}],
   [t('Users'), {users: usersPage}],

@@ -2,7 +2,7 @@
 // properties of its input element.
 import {call} from './api.js';
 import {badge, button, card, fill, h, notice, problems, reload, toast} from './dom.js';
-import {count} from './format.js';
+import {count, time} from './format.js';
 import {t} from './i18n.js';
 import {pagedTable} from './table.js';
 
@@ -70,11 +70,18 @@ export function withAttributes(fields, values) {
 /** The server does not know the browser's time zone. */
 export const instant = local => local && (new Date(local).toJSON() ?? local);
 
+export const mirrorQueueColumns = [
+  [t('Queue'), q => `${q.topic} / ${q.broker} / ${q.queue}`], [t('Copied to'), q => count(q.copiedTo), 'number'],
+  [t('Last known end'), q => q.sourceEnd >= 0 && count(q.sourceEnd), 'number'], [t('Last message'), q => time(q.lastMessage)],
+  [t('Detail'), q => q.problem, 'wrap'],
+];
+
 function planView(plan) {
   const tones = {done: 'good', failed: 'bad'};
   const sum = key => count(plan.offsets.reduce((total, o) => total + o[key], 0));
   return [
     plan.loss && notice('info', t('{0} messages will be dropped, {1} of them unread.', count(plan.loss.messages), count(plan.loss.unread))),
+    plan.queues && card('', pagedTable(mirrorQueueColumns)(plan.queues)),
     plan.offsets && notice('info', t('{0} messages will be delivered again, and {1} skipped.', sum('replayed'), sum('skipped'))),
     plan.offsets && card('', pagedTable([
       [t('Broker'), o => o.broker], [t('Queue'), o => o.queue, 'number'],

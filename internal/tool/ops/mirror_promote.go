@@ -1,0 +1,173 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"skylark/internal/shared/insight"
+)
+
+const (
+	// mirrorLookInterval is the pause between two looks at a promotion.
+	mirrorLookInterval = 100 * time.Millisecond
+	// maxPromotionLag is how far a mirror may be behind when the source is closed. Sends stop for about that long.
+	maxPromotionLag = time.Second
+)
+
+// PromoteArgs name the topics that are to take sends here.
+type PromoteArgs struct {
+	MirrorArgs
+	Topics []string `json:"topics" help:"only these; * stands for any text (default all)"`
+	Force  bool     `json:"force" help:"the source is dead: open the topics with what was copied"`
+	Wait   string   `json:"wait" default:"5m" help:"how long to wait for each step; the brokers go on by themselves"`
+}
+
+// promotion is one run of PromoteMirror.
+type promotion struct {
+	s *Session
+	*PromoteArgs
+	patience time.Duration
+	parts    []Answer[*insight.Mirror] // of the last look
+}
+
+// PromoteMirror moves the producers of mirrored topics here. It can be repeated.
+func (s *Session) PromoteMirror(ctx context.Context, a *PromoteArgs) (_ *Plan, err error) {
+	run := &promotion{s: s, PromoteArgs: a}
+	if run.patience, err = time.ParseDuration(a.Wait); err != nil || run.patience <= 0 {
+		return nil, Invalidf("wait %q is not a time such as 5m", a.Wait)
+	}
+	if run.parts, err = s.mirrorParts(ctx, a.Mirror, a.Force); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(s.requireComplete(), run.check()); err != nil {
+		return nil, err
+	}
+	const everywhere = "all brokers"
+	p, begin := &Plan{Destructive: a.Force}, "take the write permission away at the source"
+	if a.Force {
+		p.Queues, begin = run.queues(), "stop copying; what was not copied is lost here"
+	} else {
+		p.add(everywhere, "catch up", func(ctx context.Context) (string, error) { return "", run.await(ctx, run.caughtUp) })
+	}
+	p.add(everywhere, begin, run.begin).needsEarlier = true
+	p.add(everywhere, "open the topics here", func(ctx context.Context) (string, error) {
+		err := run.await(ctx, run.opened)
+		if a.Force {
+			p.Queues = run.queues()
+		}
+		return "", err
+	}).needsEarlier = true
+	return p, nil
+}
+
+func (run *promotion) chosen(t insight.MirrorTopic) bool {
+	return isOrdinary(t) && insight.Matches(run.Topics, t.Name)
+}
+
+func (run *promotion) check() error {
+	var names []string
+	for _, r := range run.parts {
+		m := r.Value
+		run.s.warnOfMirror(r.Broker, m.Warnings)
+		switch {
+		case run.Force && m.Connected && !m.Ended:
+			run.s.warnf("the source broker %s answers, and will go on taking sends that never arrive here", m.Spec.Broker)
+		case run.Force:
+		case m.Paused:
+			return Invalidf("mirror %s is paused", m.Name)
+		case m.Problem != "":
+			return fmt.Errorf("%s: %s; for a source that is gone, use --force", r.Broker.Name, m.Problem)
+		case len(m.Spec.Groups) > 0:
+			run.s.warnf("with a consumer's rights the mirror cannot close the source; stop its producers yourself")
+		}
+		for _, t := range m.Topics {
+			if isOrdinary(t) {
+				names = append(names, t.Name)
+			}
+			for _, q := range t.Queues {
+				if q.Stopped && run.chosen(t) && !run.Force {
+					return fmt.Errorf("queue %d of %s on %s has stopped: %s", q.ID, t.Name, r.Broker.Name, q.Problem)
+				}
+			}
+		}
+	}
+	for _, pattern := range run.Topics {
+		if !slices.ContainsFunc(names, func(name string) bool { return insight.Matches([]string{pattern}, name) }) {
+			return unknownName("mirrored topic", pattern, names)
+		}
+	}
+	return nil
+}
+
+func (run *promotion) queues() (rows []MirrorQueue) {
+	for _, r := range run.parts {
+		for _, t := range r.Value.Topics {
+			if run.chosen(t) {
+				rows = append(rows, mirrorQueues(r.Broker, t)...)
+			}
+		}
+	}
+	return rows
+}
+
+func (run *promotion) caughtUp(m *insight.Mirror) error {
+	if !m.Connected || !m.Ended && !m.OffsetsFollow {
+		return errors.New(cmp.Or(m.Problem, "consumer offsets do not follow yet"))
+	}
+	for _, t := range m.Topics {
+		if (run.chosen(t) || !isOrdinary(t)) && t.Lag > 0 && t.LagMillis > maxPromotionLag.Milliseconds() {
+			return fmt.Errorf("%s is %d messages behind", t.Name, t.Lag)
+		}
+	}
+	return nil
+}
+
+func (run *promotion) opened(m *insight.Mirror) error {
+	for _, t := range m.Topics {
+		if run.chosen(t) && (!isOpen(t) || run.Force && t.State != insight.Detached) {
+			return errors.New(cmp.Or(m.Problem, fmt.Sprintf("topic %s is %s", t.Name, t.State)))
+		}
+	}
+	return nil
+}
+
+// begin tells all masters at once, so that the routes change together.
+func (run *promotion) begin(ctx context.Context) (string, error) {
+	c := insight.MirrorChange{Action: insight.PromoteMirror, Name: run.Mirror, Topics: run.Topics}
+	if run.Force {
+		c.Action = insight.ForceMirror
+	}
+	errs := make([]error, len(run.parts))
+	parallel(len(errs), func(i int) { _, errs[i] = run.s.changeMirror(ctx, run.parts[i].Broker, c) })
+	if err := errors.Join(errs...); err != nil {
+		return "", fmt.Errorf("%w; repeat the command, since some topics may take sends nowhere", err)
+	}
+	return "", nil
+}
+
+// await looks at the mirror until ready has no objection for any broker. It outlasts a failover.
+func (run *promotion) await(ctx context.Context, ready func(*insight.Mirror) error) error {
+	for deadline := time.Now().Add(run.patience); ; {
+		parts, err := NewSession(run.s.Target).mirrorParts(ctx, run.Mirror, run.Force)
+		if err == nil && len(parts) < len(run.parts) {
+			err = errors.New("a broker does not answer")
+		} else if err == nil {
+			run.parts = parts
+		}
+		for _, r := range parts {
+			if objection := ready(r.Value); objection != nil {
+				err = fmt.Errorf("%s: %w", r.Broker.Name, objection)
+			}
+		}
+		if err == nil {
+			return nil
+		}
+		if time.Now().After(deadline) || !Wait(ctx, mirrorLookInterval) {
+			return fmt.Errorf("not finished: %w; see mirror status", err)
+		}
+	}
+}
