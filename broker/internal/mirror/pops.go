@@ -63,6 +63,8 @@ type popTracker struct {
 	next map[queueKey]codec.QueueOffset
 	last map[queueKey]identity
 	open map[popKey]*openPop
+	// readUntil is the store time of the last record that was read of the timer topic.
+	readUntil int64
 	// blind says why the pops cannot be followed. history then has the offsets of the hold time, the oldest first.
 	blind   error
 	history []*survey
@@ -147,7 +149,8 @@ func (p *popTracker) aged(s *survey, hold time.Duration) offsetTable {
 	return p.history[0].offsets
 }
 
-// readPops reads the timer topic, and then the revive queues as far as they were before. So a check point is seen in that order.
+// readPops reads the timer topic, and then the revive queues. A change to a short invisible time writes its check point straight
+// to those, before it acknowledges the old one in the timer.
 func (r *runner) readPops(s *survey) error {
 	p, reviveTopic := &r.pops, r.src.reviveTopic()
 	if err := r.checkPopPositions(); err != nil {
@@ -162,6 +165,11 @@ func (r *runner) readPops(s *survey) error {
 		}
 		queues = append(queues, k)
 	}
+	deadline, timers := r.svc.o.Clock.Now().Add(maxPopScan), queueKey{codec.TimerTopic, 0}
+	end, err := r.src.end(r.ctx, timers)
+	if err != nil {
+		return err
+	}
 	ends := make([]codec.QueueOffset, len(queues))
 	if err := each(r.ctx, queues, func(i int, k queueKey) (err error) {
 		ends[i], err = r.src.end(r.ctx, k)
@@ -169,11 +177,7 @@ func (r *runner) readPops(s *survey) error {
 	}); err != nil {
 		return err
 	}
-	deadline, timers := r.svc.o.Clock.Now().Add(maxPopScan), queueKey{codec.TimerTopic, 0}
-	end, err := r.src.end(r.ctx, timers)
-	if err == nil {
-		err = r.scanPops(timers, end, deadline, &s.progress)
-	}
+	err = r.scanPops(timers, end, deadline, &s.progress)
 	for i := 0; i < len(queues) && err == nil; i++ {
 		err = r.scanPops(queues[i], ends[i], deadline, &s.progress)
 	}
@@ -234,46 +238,48 @@ func (r *runner) scanPops(k queueKey, end codec.QueueOffset, deadline time.Time,
 
 // notePop applies a record of the timer topic or of a revive queue, if it is a check point or an ack.
 func (r *runner) notePop(from queueKey, rec *codec.Record, done *progress) {
-	inTimer, due := from.topic == codec.TimerTopic, number(rec, codec.PropTimerOutMs)
+	p, inTimer, due := &r.pops, from.topic == codec.TimerTopic, number(rec, codec.PropTimerOutMs)
 	tag, _ := rec.Property(codec.PropTags)
-	if real, _ := rec.Property(codec.PropRealTopic); inTimer && string(real) != r.src.reviveTopic() {
+	// What was due long ago is skipped in the timer. If it still matters, it is in its revive queue.
+	old := due+time.Minute.Milliseconds() < done.TimerMillis
+	if inTimer {
+		p.readUntil = rec.StoreTimestamp
+		if real, _ := rec.Property(codec.PropRealTopic); string(real) != r.src.reviveTopic() || old && rec.QueueOffset < done.TimerOffset {
+			return
+		}
+	} else if string(tag) != "ck" { // such an ack may stand for a retry in a topic that this survey has not seen
 		return
-	}
-	if inTimer && done.timerDone(rec.QueueOffset, due+time.Minute.Milliseconds()) {
-		return // if it still matters, it is in its revive queue, and so are its acks
 	}
 	var v popRecord
 	if json.Unmarshal(rec.Body, &v) != nil || !r.src.wants(v.Topic) && !codec.IsRetryTopic(v.Topic) {
 		return
 	}
 	k := popKey{groupQueue{queueKey{v.Topic, v.QueueID}, v.Group}, v.Start, v.PopTime}
-	pop := r.pops.open[k]
-	switch string(tag) {
-	case "ack", "bAck":
-		if pop == nil {
-			return
-		}
+	pop := p.open[k]
+	switch {
+	case pop == nil && string(tag) != "ck":
+		return
+	case string(tag) != "ck":
 		pop.offsets = slices.DeleteFunc(pop.offsets, func(at codec.QueueOffset) bool {
 			return string(tag) == "ack" && at == v.Acked || slices.Contains(v.Batch, at)
 		})
-	case "ck":
-		if pop == nil && !inTimer && due+time.Minute.Milliseconds() >= done.TimerMillis && due > 0 {
-			return // it was seen in the timer, and acknowledged
-		}
-		if pop == nil {
-			pop = &openPop{}
-		}
-		if inTimer || pop.offsets == nil {
-			pop.offsets = append(pop.offsets, v.offsets()...)
-		}
-		if pop.reviveQueue, pop.reviveOffset = from.id, rec.QueueOffset; inTimer {
-			pop.timerOffset, pop.due, pop.reviveOffset = rec.QueueOffset, due, -1
-		}
+	case pop == nil && !inTimer && due > 0 && !old && rec.BornTimestamp <= p.readUntil && v.PopTime < p.readUntil:
+		return // it was seen in the timer, and acknowledged
 	default:
-		return
+		if pop == nil {
+			pop = &openPop{due: -1}
+		}
+		if pop.due != due { // it is new, or was put again
+			pop.offsets, pop.due, pop.reviveOffset = append(pop.offsets, v.offsets()...), due, -1
+		}
+		if inTimer {
+			pop.timerOffset = rec.QueueOffset
+		} else {
+			pop.reviveQueue, pop.reviveOffset = from.id, rec.QueueOffset
+		}
 	}
-	if r.pops.open[k] = pop; len(pop.offsets) == 0 {
-		delete(r.pops.open, k)
+	if p.open[k] = pop; len(pop.offsets) == 0 {
+		delete(p.open, k)
 	}
 }
 

@@ -115,7 +115,8 @@ func (r *runner) awaitRound(ctx context.Context) error {
 }
 
 func (r *runner) run() {
-	for backOff := time.Duration(0); ; {
+	var backOff, busyBefore time.Duration
+	for {
 		began := r.svc.o.Clock.Now()
 		asker := r.asker.Swap(nil)
 		err := r.round()
@@ -127,9 +128,11 @@ func (r *runner) run() {
 		}
 		r.noteOutcome(err)
 		busy := r.svc.o.Clock.Now().Sub(began) - dispatchTime - catchUpTime
-		pause := min(max(surveyShare*busy, surveyInterval), maxSurveyInterval)
+		pause := min(max(surveyShare*min(busy, busyBefore), surveyInterval), maxSurveyInterval) // one slow round says little
+		busyBefore = busy
 		if backOff = min(max(2*backOff, 4*minPause), maxPause); err != nil {
-			pause = backOff
+			pause, busyBefore = backOff, 0
+			r.forOffsets, r.forProgress = nil, nil // the source may have lost what they have seen
 		} else if backOff = 0; len(r.promoting) > 0 {
 			pause = minPause
 		}

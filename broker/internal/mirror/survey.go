@@ -2,6 +2,8 @@ package mirror
 
 import (
 	"context"
+	"errors"
+	"strconv"
 	"strings"
 	"time"
 
@@ -60,7 +62,7 @@ type linkEnd struct {
 	end codec.QueueOffset
 }
 
-// dispatchTime is what the source gets to show in its queues what it has acknowledged.
+// dispatchTime is what a source gets to show new messages in its queues, beside what it reports of that.
 const dispatchTime = 100 * time.Millisecond
 
 // survey reads the source's progress, and then its topics: a new retry topic is then among them.
@@ -75,9 +77,34 @@ func (svc *Service) survey(ctx context.Context, src *source) (s *survey, err err
 	if err := src.readProgress(ctx, s); err != nil {
 		return nil, err
 	}
-	svc.sleep(ctx, dispatchTime, nil)
+	if err := svc.awaitSource(ctx, src); err != nil {
+		return nil, err
+	}
 	s.catalog, err = src.catalog(ctx)
 	return s, err
+}
+
+// awaitSource returns when the source's queues show all that its log has now.
+func (svc *Service) awaitSource(ctx context.Context, src *source) error {
+	for goal, deadline := int64(-1), svc.o.Clock.Now().Add(callTimeout); !src.asConsumer() && !src.traits.hidesLog; {
+		info, err := src.client.RuntimeInfo(ctx, src.addr())
+		if err != nil && !isRefusal(err) {
+			return err
+		}
+		end, errEnd := strconv.ParseInt(info["commitLogMaxOffset"], 10, 64)
+		behind, errBehind := strconv.ParseInt(info["dispatchBehindBytes"], 10, 64)
+		if src.traits.hidesLog = errEnd != nil || errBehind != nil; goal < 0 {
+			goal = end
+		}
+		if end-behind >= goal {
+			break
+		}
+		if !svc.sleep(ctx, minPause, nil) || svc.o.Clock.Now().After(deadline) {
+			return errors.New("the source's queues stay behind its log")
+		}
+	}
+	svc.sleep(ctx, dispatchTime, nil)
+	return ctx.Err()
 }
 
 // traits is what changes only with a restart of the source.
@@ -85,6 +112,7 @@ type traits struct {
 	addr     string
 	levels   string
 	hasTimer bool
+	hidesLog bool
 	// hidesPops says that check points are in RocksDB, and hidesWaiting that timers or transactions are.
 	hidesPops, hidesWaiting bool
 }

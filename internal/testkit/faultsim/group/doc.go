@@ -37,6 +37,11 @@
 // equal. A healthy majority must get a master that takes messages. In the end all tables and logs are equal,
 // and the log stops growing.
 //
+// # Mirrors
+//
+// TestMirrorSeeds adds a second group that mirrors the first, and gives both the same kinds of fault. The copy must be exact
+// after each episode. In the end the mirror is promoted, by force for odd seeds, and the ledger must hold at the copy.
+//
 // # Virtual time
 //
 // Time passes only when all goroutines wait for channels or timers. It stands still if one waits for a

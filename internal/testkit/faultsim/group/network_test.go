@@ -40,7 +40,8 @@ type network struct {
 	conns     map[*conn]struct{}
 	changed   chan struct{} // closed and replaced when faults or processes change
 	nextPort  uint16
-	ignored   []byte // see ignore
+	ignored   []byte   // see ignore
+	machines  sync.Map // by address
 }
 
 func newNetwork() *network {

@@ -2,6 +2,7 @@ package group
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -62,6 +63,7 @@ type rig struct {
 	t               *testing.T
 	rnd             *rand.Rand // of the test's own goroutine
 	settings        string
+	source          *rig // of a group that mirrors another, whose network and trace it shares
 	net             *network
 	brokers         []*machine
 	controllers     []*machine
@@ -87,30 +89,34 @@ type rig struct {
 func run(t *testing.T, seed uint64, controllers int, settings string, f func(r *rig)) {
 	defer watchForHang(t).Stop()
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), settings: settings, net: newNetwork(),
-			began: time.Now(), masters: map[int32]string{}, leaders: map[string]string{}}
+		r := &rig{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), settings: settings, net: newNetwork(), began: time.Now()}
 		defer r.close()
-		for i := range byte(3) {
-			r.brokers = append(r.brokers, r.newMachine(fmt.Sprint("b", i+1), 11+i, brokerPort))
-		}
-		for i := range byte(controllers) {
-			r.controllers = append(r.controllers, r.newMachine(fmt.Sprint("c", i+1), 21+i, controllerPort))
-		}
-		r.clients = r.newMachine("clients", 31, 0)
-		r.observerMachine = r.newMachine("observer", 32, 0)
-		r.observerMachine.observer = true
-		r.observer = r.newSession(r.observerMachine, "observer")
-		for _, m := range r.controllers {
-			m.start()
-		}
-		r.await("the controllers have a leader", func() bool { return r.observer.leader() != nil })
-		for _, m := range r.brokers {
-			m.start()
-			elapse(r.upTo(300 * time.Millisecond)) // so that the brokers' timers do not fire together
-		}
-		r.awaitSync()
+		r.startGroup(controllers)
 		f(r)
 	})
+}
+
+func (r *rig) startGroup(controllers int) {
+	r.masters, r.leaders = map[int32]string{}, map[string]string{}
+	for i := range byte(3) {
+		r.brokers = append(r.brokers, r.newMachine(fmt.Sprint("b", i+1), 11+i, brokerPort))
+	}
+	for i := range byte(controllers) {
+		r.controllers = append(r.controllers, r.newMachine(fmt.Sprint("c", i+1), 21+i, controllerPort))
+	}
+	r.clients = r.newMachine("clients", 31, 0)
+	r.observerMachine = r.newMachine("observer", 32, 0)
+	r.observerMachine.observer = true
+	r.observer = r.newSession(r.observerMachine, "observer")
+	for _, m := range r.controllers {
+		m.start()
+	}
+	r.await("the controllers have a leader", func() bool { return r.observer.leader() != nil })
+	for _, m := range r.brokers {
+		m.start()
+		elapse(r.upTo(300 * time.Millisecond)) // so that the brokers' timers do not fire together
+	}
+	r.awaitSync()
 }
 
 // watchForHang ends the tests with an explanation if virtual time stands still. That happens when a
@@ -130,8 +136,12 @@ func watchForHang(t *testing.T) *time.Timer {
 }
 
 func (r *rig) newMachine(name string, host byte, port uint16) *machine {
-	return &machine{rig: r, name: name, ip: netip.AddrFrom4([4]byte{127, 0, 0, host}), port: port,
-		disk: r.newDisk()}
+	if r.source != nil {
+		name, host = "m"+name, host+100
+	}
+	m := &machine{rig: r, name: name, ip: netip.AddrFrom4([4]byte{127, 0, 0, host}), port: port, disk: r.newDisk()}
+	r.net.machines.Store(m.ip, m)
+	return m
 }
 
 // newDisk notices reads by the question that comes before each: whether the bytes are in memory.
@@ -147,12 +157,9 @@ func (r *rig) newDisk() *vfs.MemFS {
 func (r *rig) servers() []*machine { return slices.Concat(r.controllers, r.brokers) }
 
 func (r *rig) machineAt(ip netip.Addr) *machine {
-	for _, m := range r.servers() {
-		if m.ip == ip {
-			return m
-		}
-	}
-	return nil
+	found, _ := r.net.machines.Load(ip)
+	m, _ := found.(*machine)
+	return m
 }
 
 // others are the brokers but m.
@@ -189,12 +196,13 @@ func (r *rig) close() {
 	}
 	r.dying.Wait()
 	elapse(time.Minute) // for timeouts that nobody has cancelled
-	if *showTrace || r.t.Failed() {
+	if r.source == nil && (*showTrace || r.t.Failed()) {
 		r.t.Logf("settings: %q\n%s", r.settings, &r.trace)
 	}
 }
 
 func (r *rig) write(who, line string) {
+	r = cmp.Or(r.source, r)
 	r.traceMu.Lock()
 	defer r.traceMu.Unlock()
 	fmt.Fprintf(&r.trace, "%8.4f %-8s %s\n", time.Since(r.began).Seconds(), who, line)

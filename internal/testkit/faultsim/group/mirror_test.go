@@ -1,0 +1,187 @@
+package group
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"skylark/codec"
+	"skylark/config"
+	"skylark/internal/shared/insight"
+	"skylark/namesrv"
+)
+
+const (
+	sourceNameServer = "127.0.0.40:9876"
+	registers        = "namesrvAddr=" + sourceNameServer + "\n"
+	// seedsPerMirror is how many of -seeds count for one of TestMirrorSeeds.
+	seedsPerMirror = 16
+)
+
+// mirrored is a world and a group that mirrors it. The copy has no clients of its own.
+type mirrored struct {
+	*world
+	copy *world
+}
+
+func TestMirrorSeeds(t *testing.T) {
+	for seed := *firstSeed; seed <= *firstSeed+*seeds/seedsPerMirror; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			settings := majority + []string{"", syncFlush, guarded}[seed%3]
+			run(t, seed, 1, settings+registers, func(r *rig) {
+				defer r.startNameServer().end(false)
+				target := &rig{t: r.t, rnd: r.rnd, settings: settings, net: r.net, began: r.began, source: r}
+				defer target.close()
+				target.startGroup(1)
+				(&mirrored{newWorld(r), newWorld(target)}).simulate(seed%2 == 1)
+			})
+		})
+	}
+}
+
+func (r *rig) startNameServer() *machine {
+	m := r.newMachine("namesrv", 40, 9876)
+	p := m.newProcess()
+	ns := sure(namesrv.New(namesrv.Options{Config: config.NewNamesrvSet(), FS: m.disk, Clock: p, Log: p.logger(), Dialer: p,
+		NewEngine: p.newEngine}))
+	m.process, p.close = p, ns.Close
+	return sure(m, ns.Start())
+}
+
+func (w *mirrored) simulate(force bool) {
+	w.setUp()
+	for _, group := range []string{pullGroup, consumers} { // a group follows once it has an offset
+		w.must(w.awaitMaster(), commit(group, at(0)))
+	}
+	user := w.credentials()
+	w.tell(insight.MirrorChange{Action: insight.CreateMirror,
+		Login: &insight.MirrorLogin{AccessKey: user.AccessKey, SecretKey: user.SecretKey},
+		Spec:  &insight.MirrorSpec{From: []string{sourceNameServer}, Broker: brokerName, Topics: []string{topic, orderedTopic}}})
+	for range 2 {
+		w.episode(func() {
+			w.copy.strike()
+			w.mixedFaults()
+			w.copy.mixedFaults()
+		})
+		w.copy.repairAll()
+		w.await("the copy is exact", w.agree)
+	}
+	w.startClients()
+	w.pass(time.Second + w.upTo(3*time.Second))
+	w.stopClients()
+	if force {
+		w.loseSource()
+	} else {
+		w.leaveSource()
+	}
+	master := w.copy.repairAll()
+	w.copy.expectEqualReplicas(master)
+	w.moveClients(master)
+}
+
+// tell repeats a command until it succeeds, as an operator would.
+func (w *mirrored) tell(c insight.MirrorChange) {
+	c.Name = "m"
+	w.await("the mirror takes the command "+string(c.Action), func() bool {
+		req := request(codec.ReqChangeMirror, nil, nil)
+		req.Body = sure(json.Marshal(c))
+		answer := w.copy.observer.callFor(time.Minute, w.copy.awaitMaster(), req)
+		w.note("%s: %s", c.Action, outcome(answer))
+		return succeeded(answer)
+	})
+}
+
+func (w *mirrored) status() (m insight.Mirror) {
+	var list insight.MirrorList
+	if answer := w.copy.observer.callAt(w.copy.awaitMaster(), request(codec.ReqListMirrors, nil, nil)); succeeded(answer) {
+		m = sure(&list, json.Unmarshal(answer.Body, &list)).Mirrors[0]
+		w.note("%s", answer.Body)
+	}
+	return m
+}
+
+// agree reports whether the bodies of each queue agree on both sides.
+func (w *mirrored) agree() bool {
+	w.status()
+	for _, queue := range []slot{{topic, 0, 0}, {topic, 1, 0}, {orderedTopic, 0, 0}, retryQueue} {
+		var bodies [2][]string
+		for i, side := range []*world{w.world, w.copy} {
+			for _, d := range side.readQueue(side.awaitMaster(), codec.ToolsConsumerGroup, queue) {
+				if d.body != ownBody {
+					bodies[i] = append(bodies[i], d.body)
+				}
+			}
+		}
+		if !slices.Equal(bodies[0], bodies[1]) {
+			w.note("%v differs: %v", queue, bodies)
+			return false
+		}
+	}
+	return true
+}
+
+// ownBody is that of the messages that are sent to the promoted copy.
+const ownBody = "own"
+
+// leaveSource promotes the mirror under faults, while delayed messages and transactions are still open.
+func (w *mirrored) leaveSource() {
+	for i := range 12 {
+		m := w.newMessage(timed, orderedTopic, 0)
+		m.due = time.Now().Add(time.Duration(i+1) * time.Second)
+		w.must(w.awaitService(), m.request())
+	}
+	w.tell(insight.MirrorChange{Action: insight.PromoteMirror})
+	for range 3 {
+		w.pass(w.someTime())
+		own := w.newMessage(plain, orderedTopic, 0)
+		own.body = ownBody
+		w.copy.observer.callAt(w.copy.awaitMaster(), own.request())
+		w.copy.mixedFaults()
+		w.copy.repairAll()
+	}
+	for len(w.producer.open) > 0 {
+		w.producer.decide()
+	}
+	if !within(2*patience, func() bool { w.producer.serveChecks(); return w.status().SourceIdle }) {
+		w.fatalf("no progress: the source is still needed")
+	}
+	if !w.agree() {
+		w.fatalf("mirror: a gap or a duplicate")
+	}
+}
+
+// loseSource ends the source for good, just after the last acknowledged message could be copied.
+func (w *mirrored) loseSource() {
+	elapse(20 * time.Millisecond)
+	w.cutPower(w.servers()...)
+	w.copy.mixedFaults()
+	w.copy.repairAll()
+	w.tell(insight.MirrorChange{Action: insight.ForceMirror})
+	w.copy.mixedFaults()
+	for len(w.producer.open) > 0 {
+		w.producer.decide()
+	}
+	w.pass(2 * invisibleTime)
+}
+
+// moveClients lets the consumers finish at the copy. They may get again what they have acknowledged.
+func (w *mirrored) moveClients(master *machine) {
+	w.rig, w.lastLostPop = w.copy.rig, time.Now().Add(forever)
+	for _, c := range w.workloads {
+		c.rig, c.master = w.rig, master
+	}
+	clear(w.ackedCopies)
+	for at, body := range w.slots {
+		if m := w.messages[body]; m == nil || !m.single() || at.topic != topic {
+			delete(w.slots, at)
+		}
+	}
+	for _, m := range w.sent {
+		m.hiddenUntil = time.Time{}
+	}
+	w.popConsumer.held = nil
+	w.drain(master)
+}
