@@ -84,6 +84,14 @@ func (svc *Service) survey(ctx context.Context, src *source) (s *survey, err err
 	return s, err
 }
 
+// shownKey is the entry of a broker's runtime info with the log offset up to which its queues show messages.
+const shownKey = "dispatchedPhyOffset"
+
+// RuntimeInfo adds what the mirrors of other clusters need.
+func (svc *Service) RuntimeInfo(info map[string]string) {
+	info[shownKey] = strconv.FormatInt(int64(svc.o.Store.DispatchedWhere()), 10)
+}
+
 // awaitSource returns when the source's queues show all that its log has now.
 func (svc *Service) awaitSource(ctx context.Context, src *source) error {
 	for goal, deadline := int64(-1), svc.o.Clock.Now().Add(callTimeout); !src.asConsumer() && !src.traits.hidesLog; {
@@ -96,7 +104,11 @@ func (svc *Service) awaitSource(ctx context.Context, src *source) error {
 		if src.traits.hidesLog = errEnd != nil || errBehind != nil; goal < 0 {
 			goal = end
 		}
-		if end-behind >= goal {
+		shown, err := strconv.ParseInt(info[shownKey], 10, 64)
+		if err != nil { // Java's, which does not count what its slaves have not confirmed
+			shown = end - behind
+		}
+		if shown >= goal {
 			break
 		}
 		if !svc.sleep(ctx, minPause, nil) || svc.o.Clock.Now().After(deadline) {
