@@ -133,13 +133,12 @@ func (r *runner) batchSize(most int) int {
 
 // step stores the messages of resp, or if that is nil of a new pull.
 func (w *worker) step(l *link, resp *codec.Command) (err error) {
-	if resp == nil {
-		if err := w.verify(l); err != nil {
-			return err
-		}
-		resp, err = l.verified.Call(w.ctx, w.src.pullRequest(l.from, l.status().next, w.batchSize(batchMessages), 0))
+	var res *client.PullResult
+	if resp != nil {
+		res, err = client.ParsePull(resp)
+	} else if err = w.verify(l); err == nil {
+		res, err = w.src.pullOn(w.ctx, l.verified, l.from, l.status().next, w.batchSize(batchMessages))
 	}
-	res, err := parsePull(resp, err)
 	if err != nil {
 		return err
 	}
@@ -167,7 +166,7 @@ func (w *worker) verify(l *link) error {
 		return err
 	}
 	if s := l.status(); s.last != 0 {
-		res, err := parsePull(conn.Call(w.ctx, w.src.pullRequest(l.from, s.next-1, 1, 0)))
+		res, err := w.src.pullOn(w.ctx, conn, l.from, s.next-1, 1)
 		if err != nil {
 			return err
 		}

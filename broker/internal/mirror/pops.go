@@ -216,7 +216,7 @@ func (r *runner) scanPops(k queueKey, end codec.QueueOffset, deadline time.Time,
 			*p = popTracker{blind: fmt.Errorf("there are more than %d", maxOpenPops), history: p.history}
 			return errScanGoesOn
 		}
-		res, err := parsePull(p.conn.Call(r.ctx, r.src.pullRequest(k, p.next[k], int(min(end-p.next[k], batchMessages)), 0)))
+		res, err := r.src.pullOn(r.ctx, p.conn, k, p.next[k], int(min(end-p.next[k], batchMessages)))
 		if err != nil {
 			return fmt.Errorf("%v: %w", k, err)
 		}

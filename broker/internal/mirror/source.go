@@ -36,6 +36,7 @@ type source struct {
 	master  atomic.Pointer[body.BrokerData] // set by locate
 
 	withoutMirrors atomic.Pointer[string] // a master that lists none
+	ownersOnly     atomic.Bool            // it serves a retry topic only to the group of that name
 	traits         traits                 // of the goroutine that makes surveys
 }
 
@@ -171,7 +172,8 @@ func isRefusal(err error) bool {
 		return false
 	}
 	switch e.Code {
-	case codec.RespNoPermission, codec.RespRequestCodeNotSupported, codec.RespTopicNotExist:
+	case codec.RespNoPermission, codec.RespRequestCodeNotSupported, codec.RespTopicNotExist,
+		codec.RespSubscriptionGroupNotExist:
 		return true
 	}
 	return e.Code == codec.RespSystemError && // of ACL 1.0
@@ -186,9 +188,26 @@ type queueKey struct {
 
 func (k queueKey) String() string { return fmt.Sprintf("queue %d of %s", k.id, k.topic) }
 
+func (s *source) pullGroup(topic string) string {
+	if owner, isRetry := strings.CutPrefix(topic, codec.RetryTopicPrefix); isRetry && s.ownersOnly.Load() {
+		return owner
+	}
+	return cmp.Or(s.spec.PullGroup, codec.ToolsConsumerGroup)
+}
+
+// wantsOwner reports whether a pull must be repeated, because the authorization of Java 5.5 wants a retry topic's own group.
+// That is not the first choice, since it counts in the group's statistics, and makes a new group for the retries of POP.
+func (s *source) wantsOwner(err error) bool {
+	e, ok := errors.AsType[*client.ResponseError](err)
+	if ok = ok && strings.Contains(e.Remark, "retry topic does not match"); ok {
+		s.ownersOnly.Store(true)
+	}
+	return ok
+}
+
 // pullRequest asks for up to n messages, which the source may wait for.
 func (s *source) pullRequest(k queueKey, at codec.QueueOffset, n int, wait time.Duration) *codec.Command {
-	h := codec.PullMessageHeader{ConsumerGroup: []byte(cmp.Or(s.spec.PullGroup, codec.ToolsConsumerGroup)),
+	h := codec.PullMessageHeader{ConsumerGroup: []byte(s.pullGroup(k.topic)),
 		Topic: []byte(k.topic), QueueID: k.id, QueueOffset: at, MaxMsgNums: int32(n), SysFlag: codec.PullFlagSubscription,
 		SuspendTimeoutMillis: wait.Milliseconds(), Subscription: []byte(body.SubscribeAll),
 		ExpressionType: []byte(body.ExpressionTag), RequestSource: codec.RequestSourceSDK}
@@ -208,7 +227,23 @@ func parsePull(resp *codec.Command, err error) (*client.PullResult, error) {
 }
 
 func (s *source) pull(ctx context.Context, k queueKey, at codec.QueueOffset, n int) (*client.PullResult, error) {
-	return parsePull(s.client.Call(ctx, s.addr(), s.pullRequest(k, at, n, 0)))
+	conn, err := s.client.Conn(ctx, s.addr())
+	if err != nil {
+		return nil, err
+	}
+	return s.pullOn(ctx, conn, k, at, n)
+}
+
+func (s *source) pullOn(ctx context.Context, conn *client.Conn, k queueKey, at codec.QueueOffset, n int,
+) (*client.PullResult, error) {
+	res, err := parsePull(conn.Call(ctx, s.pullRequest(k, at, n, 0)))
+	if s.wantsOwner(err) {
+		res, err = parsePull(conn.Call(ctx, s.pullRequest(k, at, n, 0)))
+	}
+	if client.IsResponse(err, codec.RespSubscriptionGroupNotExist) {
+		err = fmt.Errorf("create the group %s at the source: %w", s.pullGroup(k.topic), err)
+	}
+	return res, err
 }
 
 func (s *source) end(ctx context.Context, k queueKey) (codec.QueueOffset, error) {
