@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"skylark/client"
@@ -354,5 +355,109 @@ func TestMirrorRefusesBadInput(t *testing.T) {
 		source.sendN("U", 0, 2)
 		target.mustSend("U", 0, "", "ours")
 		f("topic U: it already has other messages", func(*insight.MirrorChange) {})
+	})
+}
+
+const alterSystemTopics = "validateSystemTopicWhenUpdateTopic=false\n"
+
+func (s *site) alterTopic(name string, f func(c *body.TopicConfig)) {
+	c := s.topics.Get(name).Config
+	f(&c)
+	require.NoError(s.t, s.topics.Update(c))
+}
+
+func TestMirroredOffsetPassesNoRetryThatIsNotCopied(t *testing.T) {
+	retries := codec.RetryTopic("g")
+	for name, spoil := range map[string]func(source *site){
+		"unreadable": func(source *site) { source.createTopic(retries, 1, codec.PermWrite) },
+		"made anew": func(source *site) {
+			source.createTopic(retries, 1, 6)
+			source.sendN(retries, 0, 3)
+			elapse(settleTime)
+			source.mustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: retries}, nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoSites(t, "", func(t *testing.T, source, target *site) {
+				failed := logOffset(t, source.mustSend("T", 0, "", "fails"))
+				source.commit("g", "T", 0, 0)
+				target.mirror(source.creation())
+				spoil(source)
+				for range 5 { // until the queue is longer than its copy
+					permitted(t, source.sendBack("g", failed, 1, nil))
+					source.commit("g", "T", 0, 1)
+					elapse(settleTime)
+					require.Zero(t, target.offsetOf("T"))
+				}
+				source.createGroup("other", nil)
+				source.commit("other", "T", 0, 1)
+				elapse(settleTime)
+				at, _ := target.offsets.Query("other", "T", 0)
+				require.EqualValues(t, 1, at, "other groups go on")
+			})
+		})
+	}
+}
+
+func TestMirroredOffsetPassesNoMessageThatTheSourceHasLost(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		source.sendN("T", 0, 5)
+		source.commit("g", "T", 0, 1)
+		target.mirror(source.creation())
+		source.deleteT()
+		source.createTopic("T", 2, 6)
+		source.sendN("T", 0, 3)
+		source.commit("g", "T", 0, 3)
+		elapse(settleTime)
+		require.Equal(t, 1, target.offsetOf("T"))
+	})
+}
+
+func TestMirrorWarnsOfWhatStaysAtTheSource(t *testing.T) {
+	twoSites(t, alterSystemTopics, func(t *testing.T, source, target *site) {
+		target.mirror(source.creation())
+		target.mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		assert.False(t, target.mirrorStatus().SourceIdle, "a producer that seldom sends may still have the route")
+		permitted(t, source.call(codec.ReqUpdateBrokerConfig, nil, []byte("defaultMessageRequestMode=POP\n")))
+		source.sendN("Late", 0, 1)
+		source.alterTopic("T", func(c *body.TopicConfig) { c.WriteQueueNums = 3 })
+		source.alterTopic(codec.ScheduleTopic, func(c *body.TopicConfig) { c.ReadQueueNums = 2 }) // Java's are always 18
+		elapse(time.Minute)
+		for _, want := range []string{"topic Late is not mirrored", "topic T has 3 write queues", "delay levels above 2",
+			"defaultMessageRequestMode"} {
+			assert.Contains(t, fmt.Sprint(target.mirrorStatus().Warnings), want)
+		}
+	})
+}
+
+// A group that pulled here would never read the retries of its pops.
+func TestMirrorCopiesRequestModes(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		mode := &body.SetMessageRequestModeRequestBody{Topic: "T", ConsumerGroup: "g", Mode: body.ModePop, PopShareQueueNum: 2}
+		require.NoError(t, source.modes.Set(mode))
+		target.mirror(source.creation())
+		require.Equal(t, mode, target.modes.Get("T", "g"))
+		target.mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		later := *mode
+		later.Mode = body.ModePull
+		require.NoError(t, source.modes.Set(&later))
+		elapse(settleTime)
+		require.Equal(t, mode, target.modes.Get("T", "g"))
+	})
+}
+
+// RocketMQ 4 does not let the outcomes be read, and its checks may be minutes behind.
+func TestForcedPromotionRepeatsNoCommittedTransaction(t *testing.T) {
+	const conf = alterSystemTopics + "transactionCheckInterval=600000\ntransactionTimeOut=600000\n"
+	twoSites(t, conf, func(t *testing.T, source, target *site) {
+		source.alterTopic(codec.OpHalfTopic, func(c *body.TopicConfig) { c.Perm = codec.PermWrite })
+		target.mirror(source.creation())
+		source.sendHalf("T", "p", "open")
+		source.mustEnd(source.sendHalf("T", "p", "committed"), codec.SysFlagTransactionCommit)
+		elapse(90 * time.Second)
+		source.sendN("T", 1, 1)
+		elapse(time.Second)
+		target.mirror(insight.MirrorChange{Action: insight.ForceMirror})
+		require.Equal(t, []string{"open"}, texts(target.all(codec.HalfTopic, 0)))
 	})
 }

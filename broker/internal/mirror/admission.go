@@ -206,6 +206,9 @@ func warning(name string, refusal error) string {
 		return fmt.Sprintf("the source does not let its %s be read, so promote --force would lose them, and status cannot count "+
 			"them: %v", kind, refusal)
 	}
+	if codec.IsRetryTopic(name) {
+		return fmt.Sprintf("topic %s is not mirrored, so the offsets of its group do not follow: %v", name, refusal)
+	}
 	if !strings.HasPrefix(name, groupPrefix) {
 		name = "topic " + name
 	}
@@ -222,7 +225,29 @@ func (s *source) blindSpots(c *catalog) (warnings []string) {
 	if s.traits.hidesWaiting && c.mirrors.Instance == "" {
 		warnings = append(warnings, warning(codec.TimerTopic, errors.New("it keeps timers or transactions in RocksDB")))
 	}
+	if t := c.topics[codec.ScheduleTopic]; t != nil && len(strings.Fields(s.traits.levels)) > int(t.ReadQueueNums) {
+		warnings = append(warnings, warning(codec.ScheduleTopic, fmt.Errorf("it hides delay levels above %d", t.ReadQueueNums)))
+	}
 	return warnings
+}
+
+// omissions warns of all that a mirror leaves at the source, although nothing was refused.
+func (svc *Service) omissions(src *source, c *catalog, rec *record) (warnings []string) {
+	for name, t := range c.topics {
+		switch _, known := rec.topics[name]; {
+		case !src.wants(name):
+		case rec.Closed && !known:
+			warnings = append(warnings, warning(name, errors.New("the mirror was promoted without it")))
+		case t.WriteQueueNums > t.ReadQueueNums:
+			warnings = append(warnings, fmt.Sprintf("topic %s has %d write queues, of which the source lets only %d be read",
+				name, t.WriteQueueNums, t.ReadQueueNums))
+		}
+	}
+	slices.Sort(warnings)
+	if mode := src.traits.defaultMode; mode != "" && mode != fmt.Sprint(svc.o.Config.Broker().DefaultMessageRequestMode) {
+		warnings = append(warnings, fmt.Sprintf("set defaultMessageRequestMode=%s as at the source, or groups miss retries", mode))
+	}
+	return append(src.blindSpots(c), warnings...)
 }
 
 // hasPop is false for RocketMQ 4, which has no timers either.

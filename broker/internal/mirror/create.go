@@ -183,7 +183,7 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 	if list, err = a.newcomers(ctx, nil); err != nil {
 		return nil, nil, err
 	}
-	report = &insight.MirrorReport{Warnings: a.src.blindSpots(a.catalog)}
+	report = &insight.MirrorReport{Warnings: a.svc.omissions(a.src, a.catalog, a.record)}
 	if reason, err := a.src.popBlindness(ctx, a.catalog); err != nil {
 		return nil, nil, err
 	} else if reason != nil {

@@ -187,6 +187,27 @@ func (r *runner) followGroups(s *survey) error {
 	return nil
 }
 
+// followModes copies which groups pop a read-only topic. One that pulled here would never read the retries of its pops.
+func (r *runner) followModes(s *survey) error {
+	if r.src.asConsumer() || !r.src.hasPop(s.catalog) {
+		return nil
+	}
+	all, err := ask[body.MessageRequestModeSerializeWrapper](r.ctx, r.src, codec.ReqGetAllMessageRequestMode)
+	if isRefusal(err) {
+		return nil
+	}
+	rec, modes := r.record(), r.svc.o.Modes
+	for _, groups := range all.MessageRequestModeMap {
+		for _, m := range groups {
+			if err == nil && m != nil && rec.topics[m.Topic].exact() && r.svc.o.Groups.Get(m.ConsumerGroup) != nil &&
+				!reflect.DeepEqual(m, modes.Get(m.Topic, m.ConsumerGroup)) {
+				err = modes.Set(m)
+			}
+		}
+	}
+	return err
+}
+
 // groupPrefix marks a group among the refused topics.
 const groupPrefix = "group "
 

@@ -50,10 +50,29 @@ func (r *runner) seedOffsets(s *survey) error {
 	})
 }
 
+// stuck returns the test for the offsets that must not follow, because their queue or their group's retries are not copied.
+func (r *runner) stuck(s *survey) func(groupQueue) bool {
+	queues, topics := map[queueKey]bool{}, map[string]bool{}
+	for _, e := range s.ends {
+		if e.failing() || !e.ordinary && !e.reached(e.end) {
+			queues[e.from], topics[e.from.topic] = true, true
+		}
+	}
+	for name := range r.refused {
+		if codec.IsRetryTopic(name) { // dead letters are often unreadable, and nobody waits for them
+			topics[name] = true
+		}
+	}
+	return func(k groupQueue) bool {
+		return len(topics) > 0 && (queues[k.queueKey] || topics[codec.ScheduleTopic] ||
+			slices.ContainsFunc(companions(k.topic, k.group), func(name string) bool { return topics[name] }))
+	}
+}
+
 // applyOffsets moves the groups to where they are at the source. A group that consumes here is never moved back, and in a
 // promoted topic not at all.
 func (r *runner) applyOffsets(s *survey) error {
-	o, local := &r.svc.o, map[string][]string{}
+	o, local, stuck := &r.svc.o, map[string][]string{}, r.stuck(s)
 	err := r.eachOffset(s.safe, func(k groupQueue, t topicState, at codec.QueueOffset) (err error) {
 		own, _ := o.Offsets.Query(k.group, k.topic, k.id)
 		isLocal := slices.Contains(t.Local, k.group) || slices.Contains(local[k.topic], k.group)
@@ -61,6 +80,8 @@ func (r *runner) applyOffsets(s *survey) error {
 			local[k.topic], isLocal = append(local[k.topic], k.group), true
 		}
 		switch r.written[k] = own; {
+		case stuck(k):
+			return nil
 		case t.exact():
 			at = min(at, o.Store.MaxOffset(k.topic, k.id))
 		case isLocal:

@@ -34,7 +34,7 @@ func (r *runner) promote(s *survey) error {
 		if name := e.from.topic; ready[name] {
 			status := e.status()
 			quiet := s.began.Sub(status.sentAt) >= quietTime || s.began.Sub(r.promoting[name]) >= routeTime
-			if !quiet || status.next < e.end || status.problem != nil {
+			if !quiet || status.next < e.end || e.failing() {
 				delete(ready, name)
 			}
 		}
@@ -143,16 +143,19 @@ func (r *runner) judgeSource(level bool) error {
 		promoted = promoted && !t.exact() && !t.opens()
 		topics[name] = t.State == insight.Promoted
 	}
-	waiting, idle := 0, false
+	now, waiting, idle := r.svc.o.Clock.Now(), 0, false
+	if !promoted || r.promotedAt.IsZero() {
+		r.promotedAt = now
+	}
 	if promoted && (r.record().Closed || r.record().hasOrdinary()) {
 		w, err := r.findWaiting(topics)
 		if err != nil {
 			return err
 		}
-		waiting, idle = len(w.at), level && len(w.at) == 0
+		waiting, idle = len(w.at), level && len(w.at) == 0 && now.Sub(r.promotedAt) >= routeTime
 	}
 	for _, l := range r.links {
-		if s := l.status(); idle && (isConflict(s.problem) || l.ordinary && r.svc.o.Clock.Now().Sub(s.sentAt) < routeTime) {
+		if s := l.status(); idle && (isConflict(s.problem) || l.ordinary && now.Sub(s.sentAt) < routeTime) {
 			idle = false // a producer may still have the source's route
 		}
 	}

@@ -61,6 +61,7 @@ type runner struct {
 	refused                 map[string]error
 	promoting               map[string]time.Time
 	savedAt, retriedAt      time.Time
+	promotedAt              time.Time // since when this runner knows all topics as promoted
 	copiedAtSave            int64
 	heldFrom                map[int32]codec.QueueOffset // in each queue of held messages, all before is done
 	released                map[codec.PhyOffset]bool    // held messages, while a forced promotion is not finished
@@ -203,7 +204,7 @@ func (r *runner) follow(s *survey) error {
 	if err := r.admit(s); err != nil {
 		return err
 	}
-	if err := errors.Join(r.followTopics(s), r.followGroups(s)); err != nil {
+	if err := errors.Join(r.followTopics(s), r.followGroups(s), r.followModes(s)); err != nil {
 		return err
 	}
 	if err := errors.Join(r.addLinks(), r.seedOffsets(s)); err != nil {
@@ -248,16 +249,24 @@ func (r *runner) readEnds(s *survey) error {
 		}
 	}
 	return each(r.ctx, s.ends, func(i int, e linkEnd) (err error) {
+		copied := e.status().next
 		if s.ends[i].end, err = r.src.end(r.ctx, e.from); err != nil {
 			return fmt.Errorf("%v: %w", e.from, err)
 		}
+		s.ends[i].shrunk = s.ends[i].end < copied
 		e.heardEnd(s.ends[i].end, r.svc.o.Clock.Millis())
 		return nil
 	})
 }
 
-func anyLink(*link) bool       { return true }
-func isAuxiliary(l *link) bool { return !l.ordinary }
+func anyLink(*link) bool { return true }
+
+// holdsAllOffsets selects the queues of waiting messages, retries and dead letters. One of the latter two that has stopped holds
+// only its own group back.
+func holdsAllOffsets(l *link) bool {
+	problem := l.status().problem
+	return !l.ordinary && (l.to.topic == codec.MirrorTopic || !isConflict(problem) && !isRefusal(problem))
+}
 
 // takePassed returns the newest survey whose selected ends are reached, or nil. It keeps one that is not in waiting, so that a
 // mirror which is always a little behind gets on too.
@@ -277,11 +286,11 @@ func takePassed(waiting **survey, s *survey, selected func(*link) bool) (passed 
 func (r *runner) actOn(s *survey) error {
 	tasks.Await(r.ctx, r.svc.o.Clock, catchUpTime, func() bool { return s.passed(anyLink) })
 	for _, e := range s.ends {
-		if end := e.endPoll.Load(); end != nil && !e.reached(e.end) { // not every source wakes every long poll
+		if end := e.endPoll.Load(); end != nil && (e.shrunk || !e.reached(e.end)) { // a source may not wake a long poll
 			(*end)()
 		}
 	}
-	forOffsets, forProgress := takePassed(&r.forOffsets, s, isAuxiliary), takePassed(&r.forProgress, s, anyLink)
+	forOffsets, forProgress := takePassed(&r.forOffsets, s, holdsAllOffsets), takePassed(&r.forProgress, s, anyLink)
 	if err := r.svc.awaitDispatch(r.ctx); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/offset"
+	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/client"
 	"skylark/codec"
@@ -37,6 +38,7 @@ type Options struct {
 	Topics   *topic.Manager
 	Groups   *group.Manager
 	Offsets  *offset.Manager
+	Modes    *pop.ModeManager
 	Delivery *delivery.Service
 	Secrets  interface {
 		Seal(secret []byte) ([]byte, error)

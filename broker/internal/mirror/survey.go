@@ -60,7 +60,12 @@ type survey struct {
 type linkEnd struct {
 	*link
 	end codec.QueueOffset
+	// shrunk says that the copy was already past end.
+	shrunk bool
 }
+
+// failing reports whether the source's offsets may stand for other messages than those here.
+func (e linkEnd) failing() bool { return e.shrunk || e.status().problem != nil }
 
 // dispatchTime is what a source gets to show new messages in its queues, beside what it reports of that.
 const dispatchTime = 100 * time.Millisecond
@@ -119,19 +124,21 @@ func (svc *Service) awaitSource(ctx context.Context, src *source) error {
 	return ctx.Err()
 }
 
-// traits is what changes only with a restart of the source.
+// traits are settings of the source that seldom change.
 type traits struct {
-	addr     string
-	levels   string
-	hasTimer bool
-	hidesLog bool
+	readAt      time.Time
+	defaultMode string
+	addr        string
+	levels      string
+	hasTimer    bool
+	hidesLog    bool
 	// hidesPops says that check points are in RocksDB, and hidesWaiting that timers or transactions are.
 	hidesPops, hidesWaiting bool
 }
 
-func (s *source) readTraits(ctx context.Context) error {
-	t := traits{addr: s.addr(), hasTimer: true}
-	if s.traits.addr == t.addr {
+func (s *source) readTraits(ctx context.Context, now time.Time) error {
+	t := traits{readAt: now, addr: s.addr(), hasTimer: true}
+	if s.traits.addr == t.addr && now.Sub(s.traits.readAt) < retryInterval {
 		return nil
 	}
 	text, err := s.do(ctx, codec.ReqGetBrokerConfig, nil)
@@ -142,6 +149,7 @@ func (s *source) readTraits(ctx context.Context) error {
 		keys := f.Map()
 		on := func(key string) bool { return strings.EqualFold(keys[key], "true") }
 		t.levels, t.hasTimer = keys["messageDelayLevel"], on("timerWheelEnable")
+		t.defaultMode = keys["defaultMessageRequestMode"]
 		t.hidesWaiting = on("timerRocksDBEnable") || on("transRocksDBEnable")
 		t.hidesPops = on("popConsumerKVServiceEnable") || on("timerRocksDBEnable")
 	}
@@ -154,7 +162,7 @@ func (s *source) readProgress(ctx context.Context, into *survey) error {
 	if s.asConsumer() {
 		return nil
 	}
-	if err := s.readTraits(ctx); err != nil {
+	if err := s.readTraits(ctx, into.began); err != nil {
 		return err
 	}
 	p := &into.progress

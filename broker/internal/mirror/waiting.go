@@ -58,6 +58,8 @@ type waitingSet struct {
 	topics map[string]bool
 	// at has the log offset of the record that stands for each.
 	at map[waitingKey]codec.PhyOffset
+	// since is the earliest time at which one of them may have been delivered, in ms.
+	since int64
 }
 
 // eachHeld visits this mirror's copies from a topic of waiting messages that the progress has not passed.
@@ -95,7 +97,7 @@ func (w *waitingSet) keyOf(rec *codec.Record) (waitingKey, bool) {
 
 // findWaiting gathers the messages of some topics that the progress does not show as done.
 func (r *runner) findWaiting(topics map[string]bool) (*waitingSet, error) {
-	w := &waitingSet{r, topics, map[waitingKey]codec.PhyOffset{}}
+	w := &waitingSet{r, topics, map[waitingKey]codec.PhyOffset{}, r.progress.Millis}
 	if err := w.addTransactions(); err != nil {
 		return nil, err
 	}
@@ -146,11 +148,14 @@ func (w *waitingSet) addTransactions() error {
 	}); err != nil {
 		return err
 	}
+	_, hasOutcomes := w.record().topics[codec.OpHalfTopic] // RocketMQ 4 does not serve them
 	return w.eachHeld(codec.HalfTopic, func(rec *codec.Record, at codec.QueueOffset) error {
 		if key, ok := w.keyOf(rec); ok && settled[at] { // the last record of a transaction decides
 			delete(w.at, key)
 		} else if ok {
-			w.at[key] = rec.PhyOffset
+			if w.at[key] = rec.PhyOffset; !hasOutcomes {
+				w.since = min(w.since, rec.StoreTimestamp)
+			}
 		}
 		return nil
 	})
@@ -166,7 +171,7 @@ func (w *waitingSet) dropDelivered() error {
 		queues[key.to] = true
 	}
 	for k := range queues {
-		from := w.svc.o.Store.OffsetByTime(k.topic, k.id, w.progress.Millis-clockSlack.Milliseconds(), store.BoundaryLower)
+		from := w.svc.o.Store.OffsetByTime(k.topic, k.id, w.since-clockSlack.Milliseconds(), store.BoundaryLower)
 		if err := w.svc.walk(w.ctx, k, from, w.svc.o.Store.MaxOffset(k.topic, k.id), func(rec *codec.Record) error {
 			id := identify(rec)
 			delete(w.at, waitingKey{k, id})
