@@ -48,6 +48,7 @@ func twoSites(t *testing.T, conf string, f func(t *testing.T, source, target *si
 				conf: popConf + "serverChannelMaxIdleTimeSeconds=1000000\nnamesrvAddr=" + addr + "\n" + conf}), addr}
 		}
 		source, target := newSite("127.0.0.1:9876"), newSite("127.0.0.1:9877")
+		synctest.Wait() // for the first registration, which that of a topic must not overtake
 		source.createTopic("T", 2, 6)
 		source.createGroup("g", nil)
 		elapse(time.Second)
@@ -459,5 +460,39 @@ func TestForcedPromotionRepeatsNoCommittedTransaction(t *testing.T) {
 		elapse(time.Second)
 		target.mirror(insight.MirrorChange{Action: insight.ForceMirror})
 		require.Equal(t, []string{"open"}, texts(target.all(codec.HalfTopic, 0)))
+	})
+}
+
+// distantConn delays what it reads, until the test is over.
+type distantConn struct {
+	net.Conn
+	over <-chan struct{}
+}
+
+func (c distantConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	select {
+	case <-time.After(150 * time.Millisecond):
+	case <-c.over:
+	}
+	return n, err
+}
+
+func TestMirroredOffsetsFollowADistantSource(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		source.sendN("T", 0, 5)
+		target.mirror(source.creation())
+		near := target.s.namesrv
+		target.s.namesrv = client.DialerFunc(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			c, err := near.DialContext(ctx, network, addr)
+			return distantConn{c, t.Context().Done()}, err
+		})
+		target.testBroker = target.restart()
+		elapse(time.Minute)
+		for _, at := range []codec.QueueOffset{1, 2, 3, 4} {
+			require.NoError(t, source.offsets.Commit(sinkAddr, "g", "T", 0, at))
+			elapse(settleTime)
+			require.EqualValues(t, at, target.offsetOf("T"))
+		}
 	})
 }

@@ -23,6 +23,8 @@ const (
 	// Surveys are at least surveyInterval apart, and take at most one part in surveyShare of the time.
 	surveyInterval, maxSurveyInterval = time.Second, 30 * time.Second
 	surveyShare                       = 10
+	// pausePerEntry bounds that pause by the size of a survey. A small one is slow because the source is far, not busy.
+	pausePerEntry = 2 * time.Millisecond
 	// catchUpTime is how long a round waits for the ends of its own survey.
 	catchUpTime = 200 * time.Millisecond
 	// saveInterval bounds the search for stamps after a restart.
@@ -62,6 +64,7 @@ type runner struct {
 	promoting               map[string]time.Time
 	savedAt, retriedAt      time.Time
 	promotedAt              time.Time // since when this runner knows all topics as promoted
+	surveySize              int
 	copiedAtSave            int64
 	heldFrom                map[int32]codec.QueueOffset // in each queue of held messages, all before is done
 	released                map[codec.PhyOffset]bool    // held messages, while a forced promotion is not finished
@@ -129,7 +132,8 @@ func (r *runner) run() {
 		}
 		r.noteOutcome(err)
 		busy := r.svc.o.Clock.Now().Sub(began) - dispatchTime - catchUpTime
-		pause := min(max(surveyShare*min(busy, busyBefore), surveyInterval), maxSurveyInterval) // one slow round says little
+		longest := min(time.Duration(r.surveySize)*pausePerEntry, maxSurveyInterval)
+		pause := max(min(surveyShare*min(busy, busyBefore), longest), surveyInterval) // one slow round says little
 		busyBefore = busy
 		if backOff = min(max(2*backOff, 4*minPause), maxPause); err != nil {
 			pause, busyBefore = backOff, 0
@@ -171,6 +175,7 @@ func (r *runner) round() error {
 	if err != nil {
 		return err
 	}
+	r.surveySize = len(r.links) + len(s.offsets) + len(s.catalog.topics) + len(s.catalog.groups)
 	r.fedByUs.Store(slices.Contains(s.catalog.upstream(), r.svc.instance))
 	if !r.Paused {
 		if err := r.follow(s); err != nil {
