@@ -35,7 +35,7 @@ SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/de
 BLACKBOX = SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -vet=off -ldflags=-s -count=1 -v
 
 .PHONY: console dist deploy-test build run test test-all promises race fuzz sim faultsim faultsim-mutations contract \
-	disk-faults interop interop-clients interop-handover interop-ha interop-controller interop-proxy \
+	disk-faults interop interop-clients interop-handover interop-mirror interop-ha interop-controller interop-proxy \
 	reference api archives interop-short rotation failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
 
 build: bin/skylark
@@ -140,12 +140,12 @@ disk-faults:
 	$(BLACKBOX) -run TestDisk ./test/crash
 
 # Real clients, takeovers from Java, and groups with Java's brokers and controllers.
-interop: interop-handover interop-clients interop-ha interop-controller interop-proxy
+interop: interop-handover interop-clients interop-mirror interop-ha interop-controller interop-proxy
 
 interop-clients: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' ./test/interop/run
 
-interop-handover interop-ha interop-controller interop-proxy: interop-%: bin/skylark
+interop-handover interop-mirror interop-ha interop-controller interop-proxy: interop-%: bin/skylark
 	$(BLACKBOX) -timeout 40m ./test/$*
 
 # The items of `make interop` that test/rotation.txt names "always".

@@ -43,7 +43,7 @@ var mirrorAdvice = map[MirrorPhase]string{
 	MirrorCopying:     "Topics are read-only here until they are promoted.",
 	MirrorDraining:    "Keep the source running: messages still wait there, or a producer has just used it.",
 	MirrorDetached:    "The source is no longer asked. Delete the mirror when you have noted how far each queue came.",
-	MirrorFinished:    "The source may be switched off, once its consumers have moved. Then delete the mirror.",
+	MirrorFinished:    "Delete the mirror once the consumers have moved. Then the source may be switched off.",
 }
 
 func isOrdinary(t insight.MirrorTopic) bool {

@@ -222,7 +222,7 @@ export default {
   'Topics are read-only here until they are promoted.': '切换写入之前，主题在本集群只读。',
   'Keep the source running: messages still wait there, or a producer has just used it.': '请保持源集群运行：那里仍有待投递的消息，或刚有生产者写入。',
   'The source is no longer asked. Delete the mirror when you have noted how far each queue came.': '已不再访问源集群。记下各队列的复制位置后即可删除镜像。',
-  'The source may be switched off, once its consumers have moved. Then delete the mirror.': '消费者迁走后即可关闭源集群，然后删除镜像。',
+  'Delete the mirror once the consumers have moved. Then the source may be switched off.': '消费者迁走后删除镜像，然后即可关闭源集群。',
   'All that the source shows is here. Read the warnings before you switch it off.': '源集群可见的内容均已复制。关闭前请先阅读警告。',
   'Timers': '定时消息',
   'To': '结束时间',
