@@ -27,7 +27,8 @@ func logOffset(t *testing.T, r *client.SendResult) codec.PhyOffset {
 	return at
 }
 
-// leaveWaiting gives the topic Later messages of each kind that are done, and others that wait. It returns all that must arrive.
+// leaveWaiting gives the topic Later messages of each kind that are done, and others that wait. It returns all that must
+// arrive.
 func (s *site) leaveWaiting() []string {
 	failed := logOffset(s.t, s.mustSend("Later", "fails", nil))
 	require.NoError(s.t, s.client.CommitOffset(s.t.Context(), s.master(), "pull", "Later", 0, 1))

@@ -128,7 +128,8 @@ func (a *admission) checkTopic(name string, state topicState) error {
 }
 
 func sameKind(t *topic.Topic, c *body.TopicConfig) bool {
-	return t.BatchCQ == (c.Attributes["queue.type"] == "BatchCQ") && t.Compaction == (c.Attributes["cleanup.policy"] == "COMPACTION")
+	return t.BatchCQ == (c.Attributes["queue.type"] == "BatchCQ") &&
+		t.Compaction == (c.Attributes["cleanup.policy"] == "COMPACTION")
 }
 
 // examine adds the missing queues to a newcomer, or gives it a refusal.

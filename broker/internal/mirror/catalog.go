@@ -59,7 +59,8 @@ func (s *source) catalog(ctx context.Context) (*catalog, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &catalog{topics: topics.TopicConfigTable, static: topics.TopicQueueMappingDetailMap, groups: groups.SubscriptionGroupTable}
+	c := &catalog{topics: topics.TopicConfigTable, static: topics.TopicQueueMappingDetailMap,
+		groups: groups.SubscriptionGroupTable}
 	maps.DeleteFunc(c.topics, func(name string, t *body.TopicConfig) bool { return t == nil || t.TopicName != name })
 	return c, s.listMirrors(ctx, &c.mirrors)
 }

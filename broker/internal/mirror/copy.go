@@ -239,8 +239,8 @@ func (w *worker) store(l *link, res *client.PullResult) error {
 	return errors.Join(err, damage)
 }
 
-// decode fills the worker's buffers with the records to keep, up to a damaged one. fresh says that one of them has not waited
-// at the source. end is the position behind all.
+// decode fills the worker's buffers with the records to keep, up to a damaged one. fresh says that one of them has not
+// waited at the source. end is the position behind all.
 func (w *worker) decode(l *link, res *client.PullResult) (count int, fresh bool, end position, err error) {
 	s, host, keep := l.status(), w.svc.o.Self.StoreHost(), w.filter(l)
 	w.messages, w.behind, end = w.messages[:0], w.behind[:0], position{s.next, s.last, s.lastTime}

@@ -127,7 +127,8 @@ func explain(err error) error {
 	if !isRefusal(err) {
 		return err
 	}
-	return invalidf("a right is missing: %v; a mirror lists topics, groups and offsets, unless --topics and --groups name them", err)
+	return invalidf("a right is missing: %v; a mirror lists topics, groups and offsets, unless --topics and --groups name them",
+		err)
 }
 
 // create checks everything, and then stores the mirror with its first topics.
@@ -174,7 +175,7 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 	if a.survey, err = a.svc.survey(ctx, a.src); err != nil {
 		return nil, nil, explain(err)
 	}
-	if a.catalog.mirrors.Instance == a.svc.instance || a.src.addr() == a.svc.o.Self.Addr.Text && a.catalog.mirrors.Instance == "" {
+	if id := a.catalog.mirrors.Instance; id == a.svc.instance || id == "" && a.src.addr() == a.svc.o.Self.Addr.Text {
 		return nil, nil, invalidf("the mirror would form a cycle: its source is this broker")
 	}
 	if err := a.svc.awaitDispatch(ctx); err != nil {

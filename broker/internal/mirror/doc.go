@@ -2,17 +2,17 @@
 //
 // # Position
 //
-// Each copy carries a stamp: the number of its mirror and its offset at the source. So the position of a queue is in the same
-// record as the last message, and no crash or failover can part them. A read-only queue has the source's offsets, and its end
-// is the position. In a queue that also takes other messages, a new master searches backwards for the last stamp; the table
-// has a recent place at which that search ends.
+// Each copy carries a stamp: the number of its mirror and its offset at the source. So the position of a queue is in the
+// same record as the last message, and no crash or failover can part them. A read-only queue has the source's offsets, and
+// its end is the position. In a queue that also takes other messages, a new master searches backwards for the last stamp;
+// the table has a recent place at which that search ends.
 //
 // # Order
 //
-// Progress at the source means something only together with the messages that it implies: an offset passes a message once its
-// retry is written, and a timer is done once its message is in a queue. A survey therefore reads all progress first, and then
-// the end of every queue. Its consumer offsets count when retries and waiting messages are copied up to those ends, and its
-// progress of the waiting messages counts when everything is.
+// Progress at the source means something only together with the messages that it implies: an offset passes a message once
+// its retry is written, and a timer is done once its message is in a queue. A survey therefore reads all progress first,
+// and then the end of every queue. Its consumer offsets count when retries and waiting messages are copied up to those
+// ends, and its progress of the waiting messages counts when everything is.
 //
 // # Waiting messages
 //

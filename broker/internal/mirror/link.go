@@ -99,7 +99,8 @@ func (r *runner) newLink(k queueKey, t topicState) (l *link, err error) {
 	}
 	l.next = q.Next
 	floor := max(q.Scan-1, st.MinOffset(l.to.topic, l.to.id))
-	for found, step := false, codec.QueueOffset(1); end > floor && !found && err == nil; end, step = end-step, min(4*step, 4096) {
+	found := false
+	for step := codec.QueueOffset(1); end > floor && !found && err == nil; end, step = end-step, min(4*step, 4096) {
 		err = r.svc.walk(r.ctx, l.to, max(end-step, floor), end, func(rec *codec.Record) error {
 			if at, ok := stamped(rec, r.Number); ok && (rec.QueueOffset >= q.Scan || at+span(rec) == q.Next) {
 				found, l.next, l.last, l.lastTime = true, at+span(rec), identify(rec), rec.StoreTimestamp

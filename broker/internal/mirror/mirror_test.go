@@ -30,7 +30,8 @@ func TestStampsTellMirrorsApart(t *testing.T) {
 func TestAgedOffsetsAreNeverYoungerThanTheHold(t *testing.T) {
 	var p popTracker
 	for second := range int64(600) {
-		got := p.aged(&survey{began: time.Unix(second, 0), offsets: offsetTable{"T@g": {0: codec.QueueOffset(second)}}}, time.Minute)
+		got := p.aged(&survey{began: time.Unix(second, 0),
+			offsets: offsetTable{"T@g": {0: codec.QueueOffset(second)}}}, time.Minute)
 		if second < 60 {
 			require.Empty(t, got)
 		} else {

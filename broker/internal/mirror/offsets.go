@@ -40,7 +40,8 @@ func (r *runner) commit(k groupQueue, at codec.QueueOffset) error {
 	return r.svc.o.Offsets.Commit(r.svc.o.Self.StoreHost(), k.group, k.topic, k.id, at)
 }
 
-// seedOffsets puts new groups at the beginning, until their offsets may follow. Without any, a consumer would start at the end.
+// seedOffsets puts new groups at the beginning, until their offsets may follow. Without any, a consumer would start at the
+// end.
 func (r *runner) seedOffsets(s *survey) error {
 	return r.eachOffset(s.offsets, func(k groupQueue, _ topicState, _ codec.QueueOffset) error {
 		if _, ok := r.svc.o.Offsets.Query(k.group, k.topic, k.id); ok {

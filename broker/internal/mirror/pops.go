@@ -14,8 +14,8 @@ import (
 	"skylark/codec"
 )
 
-// A POP group's offset passes a message when it is popped. What is still open can be told only from the check points and acks,
-// which the source writes into its timer topic, and from there, when they are due, into its revive queues.
+// A POP group's offset passes a message when it is popped. What is still open can be told only from the check points and
+// acks, which the source writes into its timer topic, and from there, when they are due, into its revive queues.
 
 const (
 	// maxOpenPops bounds the check points in memory, of about 200 bytes each.
@@ -149,8 +149,8 @@ func (p *popTracker) aged(s *survey, hold time.Duration) offsetTable {
 	return p.history[0].offsets
 }
 
-// readPops reads the timer topic, and then the revive queues. A change to a short invisible time writes its check point straight
-// to those, before it acknowledges the old one in the timer.
+// readPops reads the timer topic, and then the revive queues. A change to a short invisible time writes its check point
+// straight to those, before it acknowledges the old one in the timer.
 func (r *runner) readPops(s *survey) error {
 	p, reviveTopic := &r.pops, r.src.reviveTopic()
 	if err := r.checkPopPositions(); err != nil {
@@ -244,7 +244,8 @@ func (r *runner) notePop(from queueKey, rec *codec.Record, done *progress) {
 	old := due+time.Minute.Milliseconds() < done.TimerMillis
 	if inTimer {
 		p.readUntil = rec.StoreTimestamp
-		if real, _ := rec.Property(codec.PropRealTopic); string(real) != r.src.reviveTopic() || old && rec.QueueOffset < done.TimerOffset {
+		real, _ := rec.Property(codec.PropRealTopic)
+		if string(real) != r.src.reviveTopic() || old && rec.QueueOffset < done.TimerOffset {
 			return
 		}
 	} else if string(tag) != "ck" { // such an ack may stand for a retry in a topic that this survey has not seen

@@ -266,15 +266,15 @@ func (r *runner) readEnds(s *survey) error {
 
 func anyLink(*link) bool { return true }
 
-// holdsAllOffsets selects the queues of waiting messages, retries and dead letters. One of the latter two that has stopped holds
-// only its own group back.
+// holdsAllOffsets selects the queues of waiting messages, retries and dead letters. One of the latter two that has stopped
+// holds only its own group back.
 func holdsAllOffsets(l *link) bool {
 	problem := l.status().problem
 	return !l.ordinary && (l.to.topic == codec.MirrorTopic || !isConflict(problem) && !isRefusal(problem))
 }
 
-// takePassed returns the newest survey whose selected ends are reached, or nil. It keeps one that is not in waiting, so that a
-// mirror which is always a little behind gets on too.
+// takePassed returns the newest survey whose selected ends are reached, or nil. It keeps one that is not in waiting, so
+// that a mirror which is always a little behind gets on too.
 func takePassed(waiting **survey, s *survey, selected func(*link) bool) (passed *survey) {
 	switch {
 	case s.passed(selected):

@@ -73,7 +73,8 @@ func (svc *Service) Shared() tablelog.Shared { return svc.table.shared() }
 // Writable refuses a topic that is mirrored and not promoted. It takes no lock.
 func (svc *Service) Writable(topic string) error {
 	if readOnly := svc.table.view.Load().readOnly; len(readOnly) > 0 && readOnly[topic] != "" {
-		return refusal.Newf(codec.RespNoPermission, "topic %s is read-only until the mirror %s is promoted", topic, readOnly[topic])
+		return refusal.Newf(codec.RespNoPermission, "topic %s is read-only until the mirror %s is promoted",
+			topic, readOnly[topic])
 	}
 	return nil
 }

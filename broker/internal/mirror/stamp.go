@@ -60,7 +60,8 @@ func identify(rec *codec.Record) identity {
 var errEnough = errors.New("mirror: enough records")
 
 // walk calls f with the records of a local queue in [from, to). They are valid only during the call.
-func (svc *Service) walk(ctx context.Context, k queueKey, from, to codec.QueueOffset, f func(*codec.Record) error) (err error) {
+func (svc *Service) walk(ctx context.Context, k queueKey, from, to codec.QueueOffset, f func(*codec.Record) error,
+) (err error) {
 	var res store.GetResult
 	var buf []byte
 	for from = max(from, 0); from < to && err == nil; from = res.NextOffset {

@@ -12,8 +12,8 @@ import (
 	"skylark/store"
 )
 
-// heldTopics are the source's topics of waiting messages, in the order of their queues in codec.MirrorTopic. The last has one
-// for each delay level.
+// heldTopics are the source's topics of waiting messages, in the order of their queues in codec.MirrorTopic. The last has
+// one for each delay level.
 var heldTopics = []string{codec.TimerTopic, codec.HalfTopic, codec.OpHalfTopic, codec.ScheduleTopic}
 
 var heldKinds = map[string]string{codec.TimerTopic: "timer messages", codec.HalfTopic: "open transactions",
@@ -234,8 +234,8 @@ func (r *runner) releaseOne(topic string, to queueKey, rec *codec.Record) error 
 	return putError(put)
 }
 
-// shortenDelay makes a timer of a delayed message, which has waited for a part of its time. If the timer refuses, it waits in
-// the first level that is long enough.
+// shortenDelay makes a timer of a delayed message, which has waited for a part of its time. If the timer refuses, it waits
+// in the first level that is long enough.
 func (r *runner) shortenDelay(m *codec.Message, to queueKey, level int) {
 	o := &r.svc.o
 	own := o.Delivery.Engines().Schedule.Levels()
@@ -249,7 +249,8 @@ func (r *runner) shortenDelay(m *codec.Message, to queueKey, level int) {
 	timed := *m
 	timed.Topic, timed.QueueID = to.topic, to.id
 	timed.Properties = codec.AppendProperty(slices.Clone(bare), codec.PropTimerDeliverMs, strconv.FormatInt(due, 10))
-	if status, _ := o.Delivery.RewriteTimed(&timed); status == store.PutOK && len(timed.Properties) <= codec.MaxPropertiesBytes {
+	status, _ := o.Delivery.RewriteTimed(&timed)
+	if status == store.PutOK && len(timed.Properties) <= codec.MaxPropertiesBytes {
 		*m = timed
 		return
 	}

@@ -117,7 +117,8 @@ func (s *Session) CreateMirror(ctx context.Context, a *CreateMirrorArgs) (*Plan,
 		s.addMirrorStep(p, b, fmt.Sprintf("mirror %d topics from %s", len(report.Topics), c.Spec.Broker), c)
 	}
 	for _, pattern := range a.Topics {
-		if !slices.ContainsFunc(slices.Collect(maps.Keys(taken)), func(t string) bool { return insight.Matches([]string{pattern}, t) }) {
+		matches := func(t string) bool { return insight.Matches([]string{pattern}, t) }
+		if !slices.ContainsFunc(slices.Collect(maps.Keys(taken)), matches) {
 			s.warnf("no topic of the source matches %s yet", pattern)
 		}
 	}
@@ -205,7 +206,8 @@ type ResumeMirrorArgs struct {
 
 // ResumeMirror goes on copying. It also changes the rate or login of a mirror that runs.
 func (s *Session) ResumeMirror(ctx context.Context, a *ResumeMirrorArgs) (*Plan, error) {
-	p, _, err := s.planMirror(ctx, insight.MirrorChange{Action: insight.ResumeMirror, Name: a.Mirror, Rate: a.Rate, Login: a.orNil()})
+	p, _, err := s.planMirror(ctx, insight.MirrorChange{Action: insight.ResumeMirror, Name: a.Mirror, Rate: a.Rate,
+		Login: a.orNil()})
 	return p, err
 }
 

@@ -32,8 +32,8 @@ const (
 	MirrorFinished    MirrorPhase = "finished"
 )
 
-var mirrorPhases = []MirrorPhase{MirrorInterrupted, MirrorStopped, MirrorPaused, MirrorStarting, MirrorPromoting, MirrorCopying,
-	MirrorDraining, MirrorDetached, MirrorFinished}
+var mirrorPhases = []MirrorPhase{MirrorInterrupted, MirrorStopped, MirrorPaused, MirrorStarting, MirrorPromoting,
+	MirrorCopying, MirrorDraining, MirrorDetached, MirrorFinished}
 
 var mirrorAdvice = map[MirrorPhase]string{
 	MirrorInterrupted: "The mirror cannot go on, and keeps trying. If the source is gone for good, promote by force.",
@@ -127,7 +127,8 @@ func (s *Session) ListMirrors(ctx context.Context, a *ListArgs) (*Page[MirrorSum
 			}
 		}
 	}
-	return pageOf(*a, slices.SortedFunc(maps.Values(byName), func(a, b MirrorSummary) int { return cmp.Compare(a.Name, b.Name) })), err
+	rows := slices.SortedFunc(maps.Values(byName), func(a, b MirrorSummary) int { return cmp.Compare(a.Name, b.Name) })
+	return pageOf(*a, rows), err
 }
 
 // mirrorParts returns a mirror as each broker has it. There is at least one.
