@@ -19,10 +19,16 @@ import (
 	"skylark/test/internal/rig"
 )
 
-func TestMoveFromJavaDLedger(t *testing.T) {
+func TestMoveFromJava4DLedger(t *testing.T) {
 	s := newScenario(t, javaoracle.Version49)
 	s.source.start(s.source.quorum()...)
 	s.move(s.source.failOver, func() {})
+}
+
+func TestMoveFromJava5DLedger(t *testing.T) {
+	s := newScenario(t, javaoracle.Version55)
+	s.source.start(s.source.quorum()...)
+	s.move(func() {}, s.target.failOver)
 }
 
 func TestMoveFromJavaPair(t *testing.T) {

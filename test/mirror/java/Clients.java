@@ -1,3 +1,4 @@
+import java.util.List;
 import java.util.Scanner;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
@@ -41,7 +42,9 @@ public class Clients {
 
     private static synchronized void send(int n) throws Exception {
         byte[] body = (n + " ".repeat(n % 7 * 1000)).getBytes(); // the longer ones are compressed
-        if (producer != null && producer.send(new Message("Java", "tag", "k" + n, body)).getSendStatus() == SendStatus.SEND_OK) {
+        Message m = new Message("Java", "tag", "k" + n, body);
+        List<Message> batch = List.of(new Message("Java", "other", body), m);
+        if (producer != null && (n % 10 == 3 ? producer.send(batch) : producer.send(m)).getSendStatus() == SendStatus.SEND_OK) {
             System.out.println("sent " + n);
         }
     }
@@ -54,6 +57,7 @@ public class Clients {
         if (!namesrv.equals("-")) {
             producer = new DefaultMQProducer("java-producer");
             producer.setNamesrvAddr(namesrv);
+            producer.setMqClientApiTimeout(20_000);
             producer.setPollNameServerInterval(1000);
             producer.start();
         }
@@ -66,6 +70,7 @@ public class Clients {
         }
         consumer = new DefaultMQPushConsumer("push");
         consumer.setNamesrvAddr(namesrv);
+        consumer.setMqClientApiTimeout(20_000);
         consumer.setPollNameServerInterval(1000);
         consumer.setHeartbeatBrokerInterval(1000); // a new master serves no pull before one
         consumer.setAwaitTerminationMillisWhenShutdown(5000);
