@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"skylark/codec"
+	"skylark/store/internal/base"
 	"skylark/store/internal/commitlog"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
@@ -13,18 +14,22 @@ import (
 // ErrQueueMoved is the error of AppendCopies for a queue that does not end where the caller expects.
 var ErrQueueMoved = commitlog.ErrQueueMoved
 
-// maxFillers bounds the tombstones of one call.
-const maxFillers = 1 << 16
+const (
+	// maxHole bounds the offsets between two copies. Each costs a queue entry, so these take 2 GB.
+	maxHole = 100_000_000
+	// maxFilled bounds the offsets that one call fills, since the dispatch of other messages waits meanwhile.
+	maxFilled = 2 * record.MaxFilled
+)
 
 // AppendCopies stores messages of one queue of another broker with their StoreTimestamp. Each must have a negative
 // PreparedTransactionOffset, which tells readers of the log that its time is not this broker's.
 //
 // If end is negative, the messages get the next offsets. Otherwise the queue must end at end, and they keep their
-// QueueOffset. An empty queue begins at the first, and other offsets that are left out get tombstones. A message without
+// QueueOffset. An empty queue begins at the first, and other offsets that are left out get fillers. A message without
 // a Body is one too.
 //
 // It returns how many messages are stored, and the queue's end behind them. That may be fewer than all without an error,
-// after many tombstones. It may wait for the disk.
+// after a long hole. It may wait for the disk.
 func (s *MessageStore) AppendCopies(messages []codec.Message, end QueueOffset) (n int, next QueueOffset, err error) {
 	scratch := s.scratch.get(maxKeptTurnBytes)
 	c := copier{Turn: Turn{s: s}, end: int64(end)}
@@ -33,20 +38,21 @@ func (s *MessageStore) AppendCopies(messages []codec.Message, end QueueOffset) (
 	var items []int // of each message
 	for i := range messages {
 		var added bool
-		if added, err = c.add(&messages[i]); !added {
+		if added, err = c.add(messages[i]); !added {
 			break
 		}
 		items = append(items, c.Len()-1)
 	}
+	s.copyTimes.note(s.cl.WroteEnd, s.o.Clock.Millis())
 	c.Commit()
 	s.Dispatch()
 	next = end
 	for i := range c.batch.Items {
-		if it := &c.batch.Items[i]; it.Err != nil {
+		it := &c.batch.Items[i]
+		if it.Err != nil {
 			return n, next, it.Err
-		} else if next = QueueOffset(c.batch.Copies[i].Next); end < 0 {
-			next = it.QueueOffset + 1
 		}
+		next = it.QueueOffset + QueueOffset(c.batch.Copies[i].Count)
 		if n < len(items) && items[n] == i {
 			n++
 		}
@@ -57,39 +63,46 @@ func (s *MessageStore) AppendCopies(messages []codec.Message, end QueueOffset) (
 // copier gathers the records of AppendCopies.
 type copier struct {
 	Turn
-	end     int64 // of the queue, behind what was gathered
-	fillers int
+	end    int64 // of the queue, behind what was gathered
+	filled int64
 }
 
-func (c *copier) add(m *codec.Message) (added bool, err error) {
-	s, at := c.s, int64(m.QueueOffset)
-	if m.PreparedTransactionOffset >= 0 || c.end >= 0 && (at < c.end || at > math.MaxInt64/queue.EntryBytes/2) {
+func (c *copier) add(m codec.Message) (added bool, err error) {
+	at := int64(m.QueueOffset)
+	fills := c.end > 0 // an empty queue begins anywhere
+	switch {
+	case m.PreparedTransactionOffset >= 0:
+		return false, illegal("the message at offset %d is not marked as a copy", at).Err
+	case c.Len() > 0 && (m.Topic != c.batch.Items[0].Topic || m.QueueID != c.batch.Items[0].QueueID):
+		return false, illegal("copies for more than one queue").Err
+	case c.end >= 0 && (at < c.end || at > math.MaxInt64/queue.EntryBytes/2):
 		return false, illegal("copy at offset %d of a queue that ends at %d", at, c.end).Err
+	case fills && at-c.end > maxHole:
+		return false, illegal("the copy at offset %d leaves out %d offsets, at most %d", at, at-c.end, maxHole).Err
 	}
-	if state := m.TransactionState(); state == codec.SysFlagTransactionPrepared || state == codec.SysFlagTransactionRollback {
-		m.Body = nil // Java serves a tombstone that it has inherited
-	}
-	filler := codec.Message{Topic: m.Topic, QueueID: m.QueueID, Flag: record.TombstoneFlag, Body: []byte{},
-		SysFlag: codec.SysFlagTransactionRollback, StoreTimestamp: m.StoreTimestamp, PreparedTransactionOffset: -1}
-	begins := c.Len() == 0 && c.end == 0
-	for ; c.end >= 0 && c.end < at && !begins; c.fillers++ {
-		if c.fillers == maxFillers {
+	for fills && c.end < at {
+		if c.filled >= maxFilled {
 			return false, nil
 		}
-		if err := c.gather(&filler, c.end); err != nil {
+		count := min(at-c.end, record.MaxFilled)
+		if err := c.gather(record.Filler(&m, count), c.end, count); err != nil {
 			return false, err
 		}
+		c.filled += count
 	}
-	if m.Body == nil {
-		m = &filler
-	} else if s.o.EnableLmq { // those are the other broker's light queues
-		m.Properties = record.DropProperty(m.Properties, record.MultiQueueOffsetPattern, codec.PropInnerMultiQueueOffset)
+	// Java serves a tombstone that it has inherited.
+	if state := m.TransactionState(); m.Body == nil || state == codec.SysFlagTransactionPrepared ||
+		state == codec.SysFlagTransactionRollback {
+		m = *record.Filler(&m, 1)
 	}
-	err = c.gather(m, at)
+	// Those are offsets in the other broker's light queues. A replica or a later run may have them enabled.
+	m.Properties = record.DropProperty(m.Properties, record.MultiQueueOffsetPattern, codec.PropInnerMultiQueueOffset)
+	err = c.gather(&m, at, 1)
 	return err == nil, err
 }
 
-func (c *copier) gather(m *codec.Message, at int64) error {
+// gather adds a record that takes count offsets, or in a batch queue as many as it says.
+func (c *copier) gather(m *codec.Message, at, count int64) error {
 	s, b := c.s, &c.batch
 	if r := s.checkMessage(m); r.Status != PutOK {
 		return errors.Join(errors.New(r.Status.String()), r.Err)
@@ -105,12 +118,14 @@ func (c *copier) gather(m *codec.Message, at int64) error {
 	if it.Next, err = c.find(m.Topic, m.QueueID); err != nil {
 		return err
 	}
-	place := commitlog.Copy{After: c.end, Offset: at, Next: at + 1, StoreTimestamp: m.StoreTimestamp}
-	if m.SysFlag&codec.SysFlagInnerBatch != 0 {
-		place.Next = at + int64(record.InnerCount(m.Properties))
+	if cq := s.queues.Lookup(m.Topic, m.QueueID); cq != nil && cq.Info().Kind == base.BatchKind {
+		count = int64(record.InnerCount(m.Properties))
+	} else if m.SysFlag&codec.SysFlagInnerBatch != 0 && c.end >= 0 {
+		return illegal("an inner batch, but the queue type of topic %s is not %s", m.Topic, base.BatchKind).Err
 	}
+	place := commitlog.Copy{After: c.end, Offset: at, Count: count, StoreTimestamp: m.StoreTimestamp}
 	if b.Buf, b.Items, b.Copies = buf, append(b.Items, it), append(b.Copies, place); c.end >= 0 {
-		c.end = place.Next
+		c.end = at + count
 	}
 	return nil
 }

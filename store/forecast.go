@@ -53,7 +53,7 @@ func (s *MessageStore) PreviewRetention(reserved time.Duration, maxBytes int64) 
 		}
 		first, _ := cq.Bounds()
 		stays := cq.SearchOffset(func(e queue.Ref) bool {
-			return e.PhyOffset >= start || kept > 0 && s.cl.TimeFrom(e.PhyOffset) >= now-kept.Milliseconds()
+			return e.PhyOffset >= start || kept > 0 && queue.TimeOf(s.cl, cq, e) >= now-kept.Milliseconds()
 		}, false)
 		return max(stays-max(first, int64(from)), 0)
 	}

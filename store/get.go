@@ -176,6 +176,8 @@ type getter struct {
 	expired bool  // see getFrom
 	suspect bool  // that entry has to be repaired before the read can go on
 
+	filledTo QueueOffset // end of the last filler looked at
+
 	// knownFrom and knownTo are positions of mf between which it is known to be in memory, besides what is hot.
 	knownFrom, knownTo int64
 
@@ -239,6 +241,9 @@ func (g *getter) run() (fault error) {
 			g.stop()
 		}
 		more = status == queue.ReadOK && g.scan(end) && !g.cursor.Last
+	}
+	if res.Count == 0 && res.Status == GetMessageWasRemoving {
+		res.NextOffset = max(res.NextOffset, min(g.filledTo, res.MaxOffset))
 	}
 	res.SuggestSlave = g.maxPhy-g.pulling > g.hotBytes
 	return nil
@@ -324,6 +329,7 @@ func (g *getter) take(entry *queue.Entry, u *queue.Unit) bool {
 		return false
 	}
 	if state := g.checkRecord(b, entry); state != queue.EntryIntact {
+		g.noteFiller(b, QueueOffset(entry.Base))
 		return g.skip(e, state)
 	}
 	g.pulling = e.PhyOffset

@@ -90,7 +90,7 @@ func (s *MessageStore) searchByTime(cq queue.Queue, millis int64, upper bool) (Q
 	if upper {
 		millis = min(millis, math.MaxInt64-1) + 1
 	}
-	reached := func(e queue.Ref) bool { return s.cl.TimeFrom(e.PhyOffset) >= millis }
+	reached := func(e queue.Ref) bool { return queue.TimeOf(s.cl, cq, e) >= millis }
 	a, _ := s.archives.next(cq.Info().Topic, cq.Info().QueueID, 0)
 	if a == nil || cq.SearchOffset(reached, false) > a.Front(cq) || a.Front(cq) == 0 {
 		return QueueOffset(cq.SearchOffset(reached, upper)), nil

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"skylark/codec"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
 )
@@ -17,6 +18,17 @@ func (g *getter) skip(e queue.Ref, state queue.EntryState) bool {
 	g.expired = g.expired || e.PhyOffset < int64(g.s.cl.MinOffset())
 	g.res.Status, g.pulling = GetMessageWasRemoving, e.PhyOffset
 	return true
+}
+
+// noteFiller lets a read without messages end behind the record b, if that is a filler which takes the offset at.
+func (g *getter) noteFiller(b []byte, at QueueOffset) {
+	if at < g.filledTo {
+		return
+	}
+	rec, err := codec.ParseRecord(b, false)
+	if err == nil && rec.QueueOffset <= at && rec.QueueID == g.head.QueueID && string(rec.Topic) == g.head.Topic {
+		g.filledTo = rec.QueueOffset + QueueOffset(record.Filled(&rec))
+	}
 }
 
 // skipUnreadable is skip for an entry whose bytes the log does not have.

@@ -244,7 +244,9 @@ func (s *reputMessageService) writeEntries(end PhyOffset) (err error) {
 		if indexing {
 			s.index.Note(&s.record)
 		}
-		s.pending, to, stored = false, s.walker.At, s.record.StoreTimestamp
+		if s.pending, to = false, s.walker.At; !s.record.Copied {
+			stored = s.record.StoreTimestamp
+		}
 		if applied {
 			break // it may define the topic of the next record
 		}

@@ -51,6 +51,7 @@ type MessageStore struct {
 	scrub           *recovery.Scrubber
 	archives        archives
 	horizons        horizons
+	copyTimes       copyTimes
 
 	consumed func(visit func(topic string, queueID int32, next QueueOffset)) // Options.Consumed
 
@@ -136,7 +137,7 @@ func (s *MessageStore) wire(arrived func([]Arrival), replicated func() PhyOffset
 	s.writeCheckpoint = checkpoint.NewService(s.checkpoint, o, s.logFailed)
 	s.clean = retention.New(o, s.cl.Files, &s.flags, retention.Hooks{QueueDir: s.backend.Dir(),
 		Flush: s.commitAndFlush, Deleting: s.flushQueues.cover, Expired: s.expireEntries, Archive: s.secureArchives,
-		End: func() int64 { return int64(s.cl.MaxOffset()) }, StoreTime: s.cl.StoreTime,
+		End: func() int64 { return int64(s.cl.MaxOffset()) }, StoreTime: s.cl.OwnTime,
 		Replicated: func() int64 {
 			if replicated == nil {
 				return int64(s.reput.where())

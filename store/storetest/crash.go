@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -38,7 +39,7 @@ type CrashOptions struct {
 func Crash(t *testing.T, o CrashOptions, open OpenFunc) {
 	c := &crashTest{T: t, rng: rand.New(rand.NewPCG(o.Seed, 1)), open: open, o: TinyOptions("/store"), sync: o.Flush ==
 		store.SyncFlush, queues: map[queueID]*queueModel{}, deletedAt: map[string]store.PhyOffset{}}
-	c.o.FlushDiskType = o.Flush
+	c.o.FlushDiskType, c.copiedTo = o.Flush, map[string]store.QueueOffset{}
 	if o.Change != nil {
 		o.Change(&c.o)
 	}
@@ -88,8 +89,9 @@ type crashTest struct {
 
 	queues    map[queueID]*queueModel
 	deletedAt map[string]store.PhyOffset // where the log ended when a topic was deleted last
-	recovered store.PhyOffset            // where the log ended after the crash, a large number without
-	grown     bool                       // a clone has messages that the model has not
+	copiedTo  map[string]store.QueueOffset
+	recovered store.PhyOffset // where the log ended after the crash, a large number without
+	grown     bool            // a clone has messages that the model has not
 }
 
 // The queues of the last topic are of the kind BatchCQ.
@@ -110,7 +112,11 @@ func (c *crashTest) start(fs vfs.FS) Store {
 // step does one random operation and names it.
 func (c *crashTest) step() string {
 	topic, id := crashTopics[c.rng.IntN(len(crashTopics))], int32(c.rng.IntN(3))
+	own, copies := c.s.(*store.MessageStore)
 	switch n := c.rng.IntN(100); {
+	case n < 12 && copies:
+		c.putCopies(own)
+		return "copies"
 	case n < 48:
 		c.put(topic, id, c.rng.IntN(300))
 		return "put"
@@ -332,10 +338,16 @@ func (c *crashTest) check(s Store, crashed bool) {
 	expected := map[queueID][]store.QueueEntry{}
 	first := map[queueID]store.QueueOffset{}
 	var keyed []*codec.Message
+	var copies []codec.Record
 	walkLog(c.T, s, func(rec *codec.Record) {
 		deleted := rec.PhyOffset < min(c.deletedAt[string(rec.Topic)], c.recovered)
 		if rec.TransactionState() != codec.SysFlagTransactionRollback && !deleted {
 			keyed = append(keyed, rec.Message())
+		}
+		if rec.PreparedTransactionOffset < 0 {
+			copies = append(copies, *rec)
+			copies[len(copies)-1].Topic = bytes.Clone(rec.Topic)
+			return
 		}
 		if rec.TransactionState() != codec.SysFlagTransactionNone {
 			return
@@ -367,6 +379,7 @@ func (c *crashTest) check(s Store, crashed bool) {
 	if c.sync || !crashed {
 		c.checkAcknowledged(s)
 	}
+	c.checkCopies(s, copies, c.sync || !crashed)
 	c.checkKeys(s, keyed)
 }
 
@@ -448,7 +461,7 @@ func (c *crashTest) checkKeys(s Store, keyed []*codec.Message) {
 			continue // put after a crash
 		}
 		find := func(key string) bool {
-			recs, _, _ := s.QueryByKey(m.Topic, key, 64, 0, 1<<60)
+			recs, _, _ := s.QueryByKey(m.Topic, key, 64, m.StoreTimestamp, m.StoreTimestamp)
 			for _, b := range recs {
 				if rec, err := codec.ParseRecord(b, true); err == nil && rec.PhyOffset == m.PhyOffset {
 					return true

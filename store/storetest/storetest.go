@@ -227,6 +227,11 @@ func walkLog(t *testing.T, s Store, f func(rec *codec.Record)) {
 		buf, err = s.ReadRecord(p, buf)
 		if err != nil {
 			require.ErrorIs(t, err, store.ErrNotFound)
+			if rec := fillerAt(s, p); rec != nil {
+				f(rec)
+				p += store.PhyOffset(rec.TotalSize)
+				continue
+			}
 			next := (p/LogFileBytes + 1) * LogFileBytes
 			require.LessOrEqual(t, next, s.MaxPhyOffset(), "no record at %d, before the end", p)
 			p = next

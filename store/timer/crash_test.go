@@ -432,3 +432,23 @@ type shiftedClock struct {
 
 func (c *shiftedClock) Now() time.Time { return c.Clock.Now().Add(-time.Duration(c.back.Load())) }
 func (c *shiftedClock) Millis() int64  { return c.Now().UnixMilli() }
+
+// A mirror holds a timer that its source has rolled, or has copied a delivery. Neither is the work of this wheel.
+func TestCopiesAreNoDeliveries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := newFS(t)
+		s := open(t, setup{fs: fsys})
+		m := *s.put("own", 2*time.Second)
+		s.put("busy", time.Second)
+		after(time.Second)
+		m.Body, m.PreparedTransactionOffset, m.QueueID = []byte("copy"), -1, 0
+		m.Properties = codec.AppendProperty(m.Properties, codec.PropTimerDequeueMs, "1")
+		for _, m.Topic = range []string{"T", codec.MirrorTopic} {
+			_, _, err := s.store.AppendCopies([]codec.Message{m}, -1)
+			require.NoError(t, err)
+		}
+		s = open(t, setup{fs: fsys.CloneAll()})
+		after(5 * time.Second)
+		require.Equal(t, []string{"busy", "own"}, s.delivered())
+	})
+}

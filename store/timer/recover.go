@@ -323,7 +323,7 @@ func (s *TimerMessageStore) findDone() error {
 			return err
 		}
 		p += codec.PhyOffset(rec.TotalSize)
-		if _, ok := rec.Property(codec.PropTimerDequeueMs); !ok {
+		if _, ok := rec.Property(codec.PropTimerDequeueMs); !ok || rec.PreparedTransactionOffset < 0 { // or a mirror's copy
 			continue
 		}
 		uniqKey, _ := rec.Property(codec.PropUniqKey)

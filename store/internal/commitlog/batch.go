@@ -21,9 +21,9 @@ type Batch struct {
 
 // Copy is the place and time that a record has in another broker.
 type Copy struct {
-	// After is the queue's next offset before the record, and Next that behind it. After -1 means any, and one more.
-	After, Offset, Next int64
-	StoreTimestamp      int64
+	// After is the queue's next offset before the record, which takes Count offsets. With -1 it goes to any end.
+	After, Offset, Count int64
+	StoreTimestamp       int64
 }
 
 // ErrQueueMoved says that a queue does not end where a Copy belongs.
@@ -112,8 +112,8 @@ func (cl *Log) placeBatch(b *Batch, first int) (at Placed, n int, roll *rollNeed
 			c := &b.Copies[first+n]
 			if it.StoreTimestamp = c.StoreTimestamp; c.After >= 0 {
 				it.QueueOffset = codec.QueueOffset(c.Offset)
-				it.Next.Set(c.Next)
 			}
+			it.Next.Set(int64(it.QueueOffset) + c.Count)
 		}
 		codec.PatchRecord(b.Buf[it.Start:it.End], it.QueueOffset, it.PhyOffset, it.StoreTimestamp)
 		if it.Seal {

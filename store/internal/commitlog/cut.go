@@ -39,7 +39,7 @@ func (cl *Log) RecordStart(p codec.PhyOffset) (start codec.PhyOffset, before int
 		if magic == codec.MagicBlank || size < codec.BlankRecordBytes || next > wrote || at+codec.PhyOffset(size) > p {
 			return at, before, nil
 		}
-		if size >= codec.MinRecordBytes {
+		if size >= codec.MinRecordBytes && !record.IsCopy(data[pos:wrote]) {
 			_, before = record.OffsetAndTime(data[pos:wrote])
 		}
 		pos = next

@@ -105,27 +105,42 @@ func (cl *Log) warm(mf *mapped.File, pos, n int64) {
 	}
 }
 
-// TimeFrom is the store timestamp of the first record at or behind an offset of the log, which grows with the offset also
-// where records are missing. Behind the last record it is larger than any.
-func (cl *Log) TimeFrom(phyOffset int64) int64 {
+// RecordTime is the store time of the record at an offset of the log.
+type RecordTime struct {
+	At, Millis int64
+	Copied     bool // the time is another broker's
+}
+
+// OwnTime is the time at which the log reached the record boundary p, or -1 if the record there does not tell.
+func (cl *Log) OwnTime(p int64) int64 {
+	if t := cl.TimeFrom(p); !t.Copied && t.At != math.MaxInt64 {
+		return t.Millis
+	}
+	return -1
+}
+
+// TimeFrom finds the first record at or behind an offset of the log that is not lost. Behind the last record, offset and
+// time are larger than any.
+func (cl *Log) TimeFrom(phyOffset int64) RecordTime {
 	for {
 		mf := cl.Files.Find(phyOffset)
 		if mf == nil {
 			if mf = cl.Files.After(phyOffset); mf == nil {
-				return math.MaxInt64
+				return RecordTime{At: math.MaxInt64, Millis: math.MaxInt64}
 			}
 			phyOffset = mf.FileFrom
 		}
-		if b, ok := mf.Slice(phyOffset-mf.FileFrom, record.TimeBytes); ok {
-			cl.warm(mf, phyOffset-mf.FileFrom, record.TimeBytes)
-			var head [record.TimeBytes]byte
+		pos := phyOffset - mf.FileFrom
+		if b, ok := mf.Slice(pos, min(max(mf.ReadPosition()-pos, record.TimeBytes), record.HeadBytes)); ok {
+			cl.warm(mf, pos, int64(len(b)))
+			var head [record.HeadBytes]byte
 			_ = mapped.Copy(head[:], b) // zeros are no record
 			size, magic := codec.RecordSize(head[:])
-			timestamp := record.StoreTimestamp(head[:])
+			t := RecordTime{phyOffset, record.StoreTimestamp(head[:]), record.IsCopy(head[:])}
 			mf.Release()
 			if magic == codec.MagicV1 || magic == codec.MagicV2 {
-				if !record.BeginsTombstone(head[:]) || size < record.MinBytes {
-					return timestamp
+				if t.Copied || !record.BeginsTombstone(head[:]) || size < record.MinBytes {
+					return t
 				}
 				phyOffset = min(phyOffset+int64(size), mf.FileFrom+mf.Size) // its time may be that of the start of the log
 				continue

@@ -257,7 +257,9 @@ func (t *tailScan) scan(mf *mapped.File, from int64, b []byte) error {
 			if phyOffset != t.next {
 				return fmt.Errorf("%w: the record at %d says that it is at %d", base.ErrForeignLog, t.next, phyOffset)
 			}
-			t.storeTimestamp = timestamp
+			if !record.IsCopy(raw) {
+				t.storeTimestamp = timestamp
+			}
 		}
 		t.next += codec.PhyOffset(size)
 	}

@@ -44,6 +44,7 @@ type Audit struct {
 	f       *indexFile
 	file    vfs.File
 	header  indexHeader
+	copies  copyRange
 	entries mapped.Window
 	number  int32 // of the next entry
 	balance uint64
@@ -75,13 +76,23 @@ func (x *Audit) Check(d *record.Dispatch) {
 			x.fail(x.matched, "a key of the record at %d is missing", d.PhyOffset)
 			return
 		}
-		// The first entry of a file counts its seconds from the end of the file before.
-		x.matched = x.f.path
-		first, last, h := x.number == firstIndexNumber+1, x.number == x.header.count, &x.header
-		if first && h.beginTimestamp != k.storeTimestamp || last && h.endTimestamp != k.storeTimestamp ||
-			!first && int32(be.Uint32(e[12:])) != h.secondsSince(k.storeTimestamp) {
+		if x.matched = x.f.path; !x.timeAgrees(k, int32(be.Uint32(e[12:]))) {
 			x.fail(x.f.path, "entry %d has the wrong time", x.number-1)
 		}
+	}
+}
+
+// timeAgrees holds the time of a key against that of the entry just read, and against those of its file.
+func (x *Audit) timeAgrees(k indexKey, stored int32) bool {
+	switch h := &x.header; {
+	case k.copied:
+		return stored == h.timeOf(k) && x.copies.matches(k.storeTimestamp, k.storeTimestamp)
+	case x.number == h.count && h.endTimestamp != k.storeTimestamp:
+		return false
+	case x.number == firstIndexNumber+1: // it counts its seconds from the end of the file before
+		return h.beginTimestamp == k.storeTimestamp
+	default:
+		return stored == h.timeOf(k)
 	}
 }
 
@@ -159,6 +170,7 @@ func (x *Audit) begin() error {
 		}
 		runtime.Gosched()
 	}
+	x.copies = decodeCopyRange(x.entries.Bytes(end, copyRangeBytes, 0))
 	return x.entries.Err
 }
 

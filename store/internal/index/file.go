@@ -59,6 +59,7 @@ func (h *indexHeader) put(b []byte) {
 // indexKey is one key of one record on its way into the index.
 type indexKey struct {
 	hash           int32
+	copied         bool
 	phyOffset      int64
 	storeTimestamp int64
 }
@@ -70,7 +71,7 @@ type indexKey struct {
 //	                          hashSlotCount 4, indexCount 4 (the number of the next entry, from 1 on)
 //	40              4·slots   the number of the newest entry with hash % slots = i, 0 for none
 //	40+4·slots      20·max    entries: hash 4, phyOffset 8, seconds since beginTimestamp 4, the entry before in the
-//	                          chain 4. Entry 0 is not used. Entries never change once written.
+//	                          chain 4. Entry 0 has the copyRange. Entries never change once written.
 //
 // # How it reaches the disk
 //
@@ -88,6 +89,7 @@ type indexFile struct {
 	slots      int32
 	maxEntries int32
 	header     indexHeader
+	copies     copyRange
 
 	file    vfs.File    // nil when the file is full or was loaded
 	mapping vfs.Mapping // header and slots, writable; with file
@@ -156,6 +158,10 @@ func (f *indexFile) load() (err error) {
 		return fmt.Errorf("store: %w", err)
 	}
 	f.header = decodeIndexHeader(b)
+	if _, err := file.ReadAt(b[:copyRangeBytes], f.entryAt(0)); err != nil {
+		return fmt.Errorf("store: %w", err)
+	}
+	f.copies = decodeCopyRange(b)
 	return nil
 }
 
@@ -239,7 +245,7 @@ func (f *indexFile) unlink(keys []indexKey) {
 func (f *indexFile) link(keys []indexKey) (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	be := binary.BigEndian
-	h, first := &f.header, f.header.count
+	h, first, copies := &f.header, f.header.count, f.copies
 	f.buf = f.buf[:0]
 	f.markTorn()
 	for _, k := range keys {
@@ -251,14 +257,25 @@ func (f *indexFile) link(keys []indexKey) (err error) {
 		}
 		f.buf = be.AppendUint32(f.buf, uint32(k.hash))
 		f.buf = be.AppendUint64(f.buf, uint64(k.phyOffset))
-		f.buf = be.AppendUint32(f.buf, uint32(h.secondsSince(k.storeTimestamp)))
+		f.buf = be.AppendUint32(f.buf, uint32(h.timeOf(k)))
 		f.buf = be.AppendUint32(f.buf, uint32(prev))
 		be.PutUint32(slot, uint32(h.count))
 		if h.count <= firstIndexNumber {
-			h.beginPhyOffset, h.beginTimestamp = k.phyOffset, k.storeTimestamp
+			h.beginPhyOffset = k.phyOffset
+		}
+		if k.copied {
+			copies = copies.with(copyTime(k.storeTimestamp))
+		} else if h.endTimestamp = k.storeTimestamp; h.count <= firstIndexNumber || h.beginTimestamp == 0 {
+			h.beginTimestamp = k.storeTimestamp
 		}
 		h.count++
-		h.endPhyOffset, h.endTimestamp = k.phyOffset, k.storeTimestamp
+		h.endPhyOffset = k.phyOffset
+	}
+	if copies != f.copies {
+		if _, err := f.file.WriteAt(copies.encode(), f.entryAt(0)); err != nil {
+			return err
+		}
+		f.copies = copies
 	}
 	if _, err := f.file.WriteAt(f.buf, f.entryAt(first)); err != nil {
 		return err
@@ -266,12 +283,15 @@ func (f *indexFile) link(keys []indexKey) (err error) {
 	return f.writeHeader()
 }
 
-// secondsSince is the time of an entry relative to the header's, as the entry stores it.
-func (h *indexHeader) secondsSince(storeTimestamp int64) int32 {
+// timeOf is the time that the entry of a key stores: for all but copies, the seconds since the header's.
+func (h *indexHeader) timeOf(k indexKey) int32 {
+	if k.copied {
+		return copyTime(k.storeTimestamp)
+	}
 	if h.beginTimestamp <= 0 {
 		return 0
 	}
-	return int32(min(max((storeTimestamp-h.beginTimestamp)/1000, 0), math.MaxInt32))
+	return int32(min(max((k.storeTimestamp-h.beginTimestamp)/1000, 0), math.MaxInt32))
 }
 
 // matches tells whether the file may hold records of [begin, end] (Java isTimeMatched).
@@ -306,12 +326,16 @@ func (f *indexFile) walk(hash int32, begin, end int64, steps *int, found func(ph
 			return nil
 		}
 		from := f.header.beginTimestamp + int64(seconds)*1000
-		if int32(be.Uint32(b[:])) == hash && from <= end && from+999 >= begin {
-			if !found(int64(be.Uint64(b[4:]))) {
-				return nil
-			}
+		if next == firstIndexNumber { // it counts from the end of the file before
+			from = f.header.beginTimestamp
 		}
-		if from+999 < begin {
+		inTime := from <= end && from+999 >= begin
+		if seconds >= copyBit && f.copies.last >= seconds {
+			inTime = copyRange{seconds, seconds}.matches(begin, end)
+		} else if from+999 < begin && !f.copies.matches(begin, end) {
+			return nil
+		}
+		if inTime && int32(be.Uint32(b[:])) == hash && !found(int64(be.Uint64(b[4:]))) {
 			return nil
 		}
 		next, limit = int32(be.Uint32(b[16:])), next

@@ -182,7 +182,8 @@ func (x *Service) finished(f *indexFile) bool {
 	if n := len(x.loaded.Index); x.loaded.Present {
 		return n > 0 && f.full() && f.name() < x.loaded.Index[n-1].Name
 	}
-	return f.full() && f.header.endTimestamp <= x.checkpoint.IndexTime()
+	// A file of copies alone begins and ends at the time of the one before, flushed or not.
+	return f.full() && f.header.beginTimestamp < f.header.endTimestamp && f.header.endTimestamp <= x.checkpoint.IndexTime()
 }
 
 // startPosition is the offset below which every record is in the index.
@@ -358,7 +359,7 @@ func (x *keyCollector) addKey(d *record.Dispatch, key []byte) {
 		x.topicHash = codec.JavaHashBytes(x.topic)
 		x.topic = x.topic[:len(d.Topic)]
 	}
-	x.keys = append(x.keys, indexKey{indexHashOn(x.topicHash, key), int64(d.PhyOffset), d.StoreTimestamp})
+	x.keys = append(x.keys, indexKey{indexHashOn(x.topicHash, key), d.Copied, int64(d.PhyOffset), d.StoreTimestamp})
 }
 
 // Hash is the hash of "topic#key": Java's, made positive (Integer.MIN_VALUE becomes 0).
@@ -536,13 +537,10 @@ func (x *Service) Query(hash int32, begin, end int64, found func(phyOffset int64
 	}
 	for i := len(x.files) - 1; i >= 0 && more; i-- {
 		f := x.files[i]
-		if f.header.matches(begin, end) {
+		if f.header.matches(begin, end) || f.copies.matches(begin, end) {
 			if err := f.walk(hash, begin, end, &steps, visit); err != nil {
 				return lastTimestamp, lastPhyOffset, err
 			}
-		}
-		if f.header.beginTimestamp < begin {
-			break
 		}
 	}
 	return lastTimestamp, lastPhyOffset, nil

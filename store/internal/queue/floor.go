@@ -33,7 +33,7 @@ func (h *Head) Resets() uint64 { return uint64(h.resets.Load()) }
 func HiddenEnd(cl *commitlog.Log, cq Queue, h base.Horizon, from int64) (offset int64, ok bool) {
 	limit := int64(h.End)
 	shown := func(e Ref) bool {
-		return e.PhyOffset >= limit || e.PhyOffset >= int64(h.All) && cl.TimeFrom(e.PhyOffset) >= h.Before
+		return e.PhyOffset >= limit || e.PhyOffset >= int64(h.All) && TimeOf(cl, cq, e) >= h.Before
 	}
 	start, end := cq.Bounds()
 	if from = max(from, start); from >= end || h.Before <= 0 {

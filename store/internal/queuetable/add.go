@@ -43,7 +43,8 @@ func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, 
 	}
 	// Light queues have no units, as in Java.
 	withUnit := t.o.EnableConsumeQueueExt && !t.o.Live().PauseConsumeQueueExt && bytes.Equal(topic, d.Topic)
-	if !mayWait && (cq == nil || !cq.appendsAtOnce(q) || withUnit && !cq.Ext().appendsAtOnce(t.unitBytes())) {
+	if !mayWait && (cq == nil || d.Filled > 1 || !cq.appendsAtOnce(q) ||
+		withUnit && !cq.Ext().appendsAtOnce(t.unitBytes())) {
 		return nil, base.ErrWouldWait
 	}
 	if cq == nil {
@@ -56,6 +57,11 @@ func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, 
 		cq.damaged = true
 		return cq, nil
 	}
+	if d.Copied {
+		if err := cq.beginWithCopy(q); err != nil {
+			return cq, err
+		}
+	}
 	if q == 0 && cq.maxOffset.Load() > 0 { // the queue may be emptied
 		t.generation.Add(1)
 	}
@@ -64,6 +70,9 @@ func (t *Table) putTo(topic []byte, queueID int32, q int64, d *record.Dispatch, 
 		return cq, cq.appendBatch(&e)
 	}
 	e := queue.Ref{PhyOffset: int64(d.PhyOffset), Size: int32(d.Size), TagsCode: d.TagsCode}
+	if d.Filled > 0 {
+		return cq, cq.appendFiller(e, q, q+int64(d.Filled))
+	}
 	if withUnit {
 		return cq, t.appendWithUnit(cq, e, d)
 	}

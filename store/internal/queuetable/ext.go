@@ -230,6 +230,9 @@ func (t *Table) appendWithUnit(cq *Queue, e queue.Ref, d *record.Dispatch) error
 // MakeUnit is the unit of a record, valid until the next call.
 func (t *Table) MakeUnit(d *record.Dispatch) []byte {
 	u := queue.Unit{TagsCode: d.TagsCode, StoreTimestamp: d.StoreTimestamp}
+	if d.Copied && (d.StoreTimestamp <= 0 || d.StoreTimestamp > t.o.Clock.Millis()) {
+		u.StoreTimestamp = 1 // or a filter that is born before that time would trust these bits
+	}
 	t.unit = queue.AppendUnit(t.unit[:0], u)
 	if calc := t.o.CalcFilterBitMap; calc != nil {
 		t.unit = calc(t.unit, d.Topic, d.Properties)

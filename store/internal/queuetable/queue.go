@@ -194,9 +194,14 @@ const blankBlock = 512
 
 // fill writes blank entries for the offsets [from, to).
 func (cq *Queue) fill(from, to, phyOffset int64) error {
+	return cq.repeat(queue.Ref{PhyOffset: phyOffset, Size: queue.BlankEntrySize}, from, to)
+}
+
+// repeat writes one entry for all offsets in [from, to).
+func (cq *Queue) repeat(e queue.Ref, from, to int64) error {
 	block := make([]byte, min(to-from, blankBlock)*queue.RefBytes)
 	for at := 0; at < len(block); at += queue.RefBytes {
-		queue.Ref{PhyOffset: phyOffset, Size: queue.BlankEntrySize}.Put(block[at:])
+		e.Put(block[at:])
 	}
 	perFile := cq.perSegment()
 	for q := from; q < to; {

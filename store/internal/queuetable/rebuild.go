@@ -35,7 +35,7 @@ func (t *Table) livingDispatch() func(d *record.Dispatch) error {
 	}
 	dispatched, named := t.checkpoint.QueuesTime(), make(map[string]bool)
 	return func(d *record.Dispatch) error {
-		if t.topics.GetBytes(d.Topic) != nil || d.StoreTimestamp > dispatched ||
+		if t.topics.GetBytes(d.Topic) != nil || d.Copied || d.StoreTimestamp > dispatched ||
 			d.PhyOffset < t.deleted.all()[string(d.Topic)] {
 			return t.dispatch(d)
 		}

@@ -236,16 +236,17 @@ func (cq *Queue) scan() (end, maxPhy int64, err error) {
 	w := mapped.Window{MaxBytes: maxScanBytes, Read: func(b []byte, pos int64) error {
 		return s.table().backend.ReadAt(s.stream(), b, pos)
 	}}
+	last, _ := cq.Entry(cq.scanStart() - 1)
 	for limit := s.end(); end < limit; end += cq.unit() {
 		b := w.Bytes(end, cq.unit(), limit)
 		e := queue.Entry{Ref: queue.DecodeRef(b), Base: end, Count: 1}
 		if cq.batch != nil {
 			e = queue.DecodeEntry(b)
 		}
-		if !e.Valid(after) || !e.IsBlank() && e.PhyOffset < maxPhy {
+		if !e.Valid(after) || !e.IsBlank() && e.PhyOffset < maxPhy && e.Ref != last { // a filler's entry repeats
 			break
 		}
-		if after = e.Next(); !e.IsBlank() {
+		if after, last = e.Next(), e.Ref; !e.IsBlank() {
 			maxPhy = e.End()
 		}
 	}

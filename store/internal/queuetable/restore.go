@@ -64,7 +64,8 @@ func (t *Table) Restore(r queue.Recovery) (none queue.Recovered, err error) {
 
 // dispatchEnd dispatches the end of the log. The queues have it up to maxPhy.
 func (t *Table) dispatchEnd(r queue.Recovery, maxPhy codec.PhyOffset) (none queue.Recovered, err error) {
-	scan := confirmScan{Recovered: queue.Recovered{End: r.Inspected}, dispatch: t.dispatch, to: math.MaxInt64}
+	scan := confirmScan{Recovered: queue.Recovered{End: r.Inspected}, dispatch: t.dispatch, to: math.MaxInt64,
+		flushedMillis: t.checkpoint.LogTime()}
 	if t.o.ConfirmedOnly {
 		scan.to = max(maxPhy, codec.PhyOffset(t.checkpoint.Confirmed()))
 	}
@@ -118,15 +119,23 @@ type confirmScan struct {
 	dispatch func(d *record.Dispatch) error
 	to       codec.PhyOffset // what may be shown
 	from     codec.PhyOffset // records before it have their entries, or belong to deleted topics
+	// flushedMillis is the checkpoint's time of the log, which stands in for that of a copy.
+	flushedMillis int64
 }
 
 func (c *confirmScan) record(d *record.Dispatch) error {
 	end := d.PhyOffset + codec.PhyOffset(d.Size)
-	c.LastAt, c.LastTimestamp = d.PhyOffset, d.StoreTimestamp
+	if c.LastAt = d.PhyOffset; d.Copied {
+		c.LastTimestamp = max(c.LastTimestamp, c.flushedMillis)
+	} else {
+		c.LastTimestamp = d.StoreTimestamp
+	}
 	if c.Withheld = c.Withheld || end > c.to; c.Withheld {
 		return nil
 	}
-	c.End, c.StoreTimestamp = end, d.StoreTimestamp
+	if c.End = end; !d.Copied {
+		c.StoreTimestamp = d.StoreTimestamp
+	}
 	if d.PhyOffset < c.from {
 		return nil
 	}

@@ -49,6 +49,7 @@ const (
 	TimeBytes              = recordStoreTimestampAt + 12 + 8
 	// BodyAt is behind store host, reconsume times and transaction offset, with IPv4 hosts.
 	BodyAt = recordStoreTimestampAt + 8 + 8 + 4 + 8
+	markAt = BodyAt - 8
 )
 
 // StoreTimestamp reads the store timestamp of a record of which b has at least TimeBytes.

@@ -25,6 +25,9 @@ type Dispatch struct {
 	UniqKey, Keys []byte
 	// Lost tells that it is a tombstone which keeps the place of a message in its queue.
 	Lost bool
+	// Copied tells that StoreTimestamp is another broker's. Filled is the number of offsets that it takes as a filler.
+	Copied bool
+	Filled int16
 }
 
 // Consumable tells that consumers see the record: half messages and rollbacks stay out of the ConsumeQueues.
@@ -50,7 +53,7 @@ func (d *Dispatch) Read(b []byte, p codec.PhyOffset) bool {
 	d.Topic, d.Properties = b[topicAt:propertiesAt-2:propertiesAt-2], b[propertiesAt:size:size]
 	d.QueueID, d.QueueOffset = int32(be.Uint32(b[QueueIDAt:])), codec.QueueOffset(be.Uint64(b[QueueOffsetAt:]))
 	d.StoreTimestamp, d.SysFlag = int64(be.Uint64(b[recordStoreTimestampAt:])), int32(be.Uint32(b[SysFlagAt:]))
-	d.PhyOffset, d.Size = p, size
+	d.PhyOffset, d.Size, d.Copied = p, size, int8(b[markAt]) < 0
 	return true
 }
 
@@ -71,6 +74,8 @@ func (d *Dispatch) From(rec *codec.Record, p codec.PhyOffset) {
 		SysFlag:        rec.SysFlag,
 		Properties:     rec.Properties,
 		Lost:           IsTombstone(rec) && string(rec.Topic) != unknownTopic,
+		Copied:         rec.PreparedTransactionOffset < 0,
+		Filled:         Filled(rec),
 	}
 }
 

@@ -46,7 +46,7 @@ type Audit struct {
 	end            int64 // where the walk ended
 	torn           error // what stands there, if the log ends with bytes that are no record
 	records        int64
-	storeTimestamp int64 // of the last intact record
+	storeTimestamp int64 // of the last intact record that is no copy
 	damage         []*logDamage
 	lost           []record.Lost  // tombstones
 	stale          []*queueReader // queues with wrong entries
@@ -117,8 +117,8 @@ func (a *Audit) walkFile(limit int64) bool {
 			continue
 		}
 		d.From(&rec, rec.PhyOffset)
-		a.checkEntries(&d)
-		if a.storeTimestamp = rec.StoreTimestamp; record.IsTombstone(&rec) {
+		a.storeTimestamp = cmp.Or(record.OwnTime(&rec), a.storeTimestamp)
+		if a.checkEntries(&d); record.IsLoss(&rec) {
 			a.noteTombstone(&d)
 		} else {
 			a.records++
@@ -216,8 +216,9 @@ func (a *Audit) measureUnconfirmed(limit int64, cause error) *logDamage {
 	if err != nil || !ok {
 		return nil
 	}
+	older := next.PreparedTransactionOffset >= 0 && next.StoreTimestamp < t.flushedMillis
 	// With SYNC_FLUSH only flushed records get queue entries.
-	flushed := t.clean || !t.exact && next.StoreTimestamp < t.flushedMillis || d.vouched && a.o.SyncFlush
+	flushed := t.clean || !t.exact && older || d.vouched && a.o.SyncFlush
 	if flushed || !a.looksTorn(d.Range) {
 		return d
 	}

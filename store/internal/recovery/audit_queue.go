@@ -50,6 +50,9 @@ func (a *Audit) checkEntries(d *record.Dispatch) {
 	}
 	if q, r := a.checkEntry(d, d.Topic, d.QueueID, int64(d.QueueOffset)); q != nil {
 		a.checkOrder(q, r)
+		for i := int64(1); i < int64(d.Filled) && !q.batch && r.From < a.entriesTo; i++ {
+			a.checkEntry(d, d.Topic, d.QueueID, int64(d.QueueOffset)+i)
+		}
 	}
 	if a.o.LightDispatch() {
 		for l := d.LightEntries(); l.Next(); {
@@ -65,7 +68,7 @@ func (a *Audit) checkEntry(d *record.Dispatch, topic []byte, queueID int32, offs
 	}
 	q, p := a.queues.get(topic, queueID), int64(d.PhyOffset)
 	state := &q.audit
-	r := seenRecord{storeTimestamp: d.StoreTimestamp,
+	r := seenRecord{storeTimestamp: a.storeTimestamp,
 		Lost: record.Lost{Range: base.Range{From: p, To: p + int64(d.Size)},
 			Place: record.Place{QueueKey: q.QueueKey, Offset: offset, Count: q.countOf(d)}}}
 	if state.index = q.locate(r.Lost); state.index < 0 {

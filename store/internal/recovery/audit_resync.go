@@ -229,7 +229,7 @@ func (a *Audit) outsideBodies(p, limit, dataEnd int64) (broken int64, ok bool) {
 			return p, a.tail != nil && p >= a.tail.durable
 		}
 		rec, err := a.log.Record(p)
-		end := p + int64(rec.TotalSize)
+		end, stored := p+int64(rec.TotalSize), cmp.Or(record.OwnTime(&rec), timestamp)
 		switch {
 		case err != nil:
 			return p, false
@@ -237,14 +237,14 @@ func (a *Audit) outsideBodies(p, limit, dataEnd int64) (broken int64, ok bool) {
 			return p, p+codec.BlankRecordBytes >= dataEnd
 		case end > limit || holdsTrailer(rec.Properties):
 			return p + 1, false
-		case rec.StoreTimestamp < timestamp && timestamp-rec.StoreTimestamp > maxClockStep.Milliseconds():
+		case stored < timestamp && timestamp-stored > maxClockStep.Milliseconds():
 			return p, false
 		}
 		k, q := base.QueueKey{Topic: string(rec.Topic), QueueID: rec.QueueID}, int64(rec.QueueOffset)
 		if before := last[k]; q > 0 && q < before.next {
 			return before.end, false
 		}
-		last[k], timestamp, p = seen{q + 1, end}, rec.StoreTimestamp, end
+		last[k], timestamp, p = seen{q + 1, end}, stored, end
 	}
 	return p, true
 }

@@ -195,7 +195,11 @@ func (in *Inspection) start() int64 {
 func (in *Inspection) lastFileFlushedBy(millis int64) int64 {
 	a := in.Audit
 	for _, from := range slices.Backward(a.files[1:]) {
-		if rec, err := a.log.Record(from); err == nil && rec.StoreTimestamp != 0 && rec.StoreTimestamp <= millis {
+		rec, err := a.log.Record(from)
+		if rec.PreparedTransactionOffset < 0 { // a copy may have come at any time
+			rec.StoreTimestamp = math.MaxInt64
+		}
+		if err == nil && rec.StoreTimestamp != 0 && rec.StoreTimestamp <= millis {
 			return from
 		}
 	}

@@ -160,8 +160,10 @@ func (r *queueReaders) claims(in base.Range, keep func(phyOffset int64) bool) (c
 		if codec.IsLMQ(q.Topic) {
 			continue
 		}
+		var last queue.Ref // the entries of a filler are all the same
 		q.each(in, func(_ int64, e queue.Entry) {
-			if e.Size >= record.MinBytes && keep(e.PhyOffset) {
+			if e.Ref != last && e.Size >= record.MinBytes && keep(e.PhyOffset) {
+				last = e.Ref
 				claims = append(claims, record.Lost{Range: base.Range{From: e.PhyOffset, To: e.End()},
 					Place: record.Place{QueueKey: q.QueueKey, Offset: e.Base, Count: int64(e.Count)}})
 			}

@@ -88,7 +88,7 @@ func (r *Repairer) RepairLog(from, to int64) error {
 func (r *Repairer) check(from, to int64, prepare func(a *Audit)) (reached int64, err error) {
 	generation, began := r.queues.Version(), int64(r.dispatched())
 	a := auditOf(r.cl, r.queues)
-	a.entriesTo, a.collect, a.storeTimestamp = to, true, r.cl.EarliestTimestamp()
+	a.entriesTo, a.collect, a.storeTimestamp = to, true, max(r.cl.OwnTime(int64(r.cl.MinOffset())), 0)
 	a.restarts, a.dispatched = r.knownRestarts(), began
 	if prepare != nil {
 		prepare(a)

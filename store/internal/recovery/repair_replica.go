@@ -181,12 +181,12 @@ func (r *Repairer) replicaLog(source ReplicaSource, skip int, end int64) *commit
 	return log
 }
 
-// holdsMessages tells whether intact records other than tombstones fill a range exactly.
+// holdsMessages tells whether intact records that mark no loss fill a range exactly.
 func holdsMessages(log *commitlog.Reader, in base.Range) bool {
 	p := in.From
 	for p < in.To {
 		rec, err := log.Record(p)
-		if err != nil || record.IsTombstone(&rec) {
+		if err != nil || record.IsLoss(&rec) {
 			return false
 		}
 		p += int64(rec.TotalSize)

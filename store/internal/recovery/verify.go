@@ -79,7 +79,7 @@ func DumpLog(o *base.Settings, from codec.PhyOffset, onProgress ProgressFunc, vi
 	a, progress := in.Audit, in.progress(onProgress)
 	a.visit = func(rec *codec.Record, _ *record.Dispatch) bool {
 		progress()
-		return rec.PhyOffset < from || visit(rec, record.IsTombstone(rec))
+		return rec.PhyOffset < from || visit(rec, record.IsLoss(rec))
 	}
 	if err := in.walk(a.log.Files.FileStart(int64(from))); err != nil {
 		return nil, err

@@ -40,7 +40,7 @@ func (c *Service) Forecast() *Forecast {
 		f.start = files[0].FileFrom
 	}
 	for _, mf := range slices.Backward(files) {
-		if began := c.hooks.StoreTime(mf.FileFrom); began > 0 {
+		if began := c.beganAt(mf.FileFrom); began > 0 {
 			span := max(f.now.Sub(time.UnixMilli(began)), shortestSpan)
 			if f.rate = max(f.rate, float64(f.end-mf.FileFrom)/span.Seconds()); span >= recent {
 				break
@@ -59,6 +59,17 @@ func (c *Service) Forecast() *Forecast {
 		f.roomToMaxUsed, f.roomToForcibly = room(limits.maxUsed), room(min(limits.forcibly, limits.warning))
 	}
 	return f
+}
+
+// beganAt is the time of the first write to a log file, or -1. Where its first record does not tell, the file before does.
+func (c *Service) beganAt(from int64) int64 {
+	began := c.hooks.StoreTime(from)
+	if before := c.files.Find(from - 1); began <= 0 && before != nil {
+		if info, err := c.o.FS.Stat(before.Path); err == nil {
+			return info.ModTime().UnixMilli()
+		}
+	}
+	return began
 }
 
 // Of returns when and why the file with the offset p goes. The cause is empty if that is Never.

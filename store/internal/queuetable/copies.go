@@ -1,0 +1,30 @@
+package queuetable
+
+import "skylark/store/internal/queue"
+
+// beginWithCopy lets a queue without records begin at q. It may have been begun elsewhere by a copy that was cut off.
+func (cq *Queue) beginWithCopy(q int64) error {
+	if end := cq.maxOffset.Load(); cq.batch != nil || cq.maxPhy.Load() >= 0 || end == q || end == 0 {
+		return nil
+	}
+	cq.topic.table.generation.Add(1)
+	return cq.restart()
+}
+
+// appendFiller gives the offsets [from, to) the entry of one record. Blank entries would do for this store, but Java cannot
+// read past them. After an error it can be called again.
+func (cq *Queue) appendFiller(e queue.Ref, from, to int64) error {
+	end := cq.maxOffset.Load()
+	if from < end && end < to && cq.At(end-1).Ref == e {
+		from = end
+	} else if e.End() <= cq.maxPhy.Load() {
+		return nil
+	}
+	if err := cq.makePlace(from); err != nil {
+		return err
+	}
+	if err := cq.appendEntry(e, from); err != nil {
+		return err
+	}
+	return cq.repeat(e, from+1, to)
+}
