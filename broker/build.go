@@ -120,7 +120,7 @@ func (b *Broker) buildMirrors() (err error) {
 	b.mirrors, err = mirror.New(mirror.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.o.Log.With("part", "mirror"), Dialer: b.o.Dialer, Self: b.self,
 		Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Delivery: b.delivery, Secrets: b.access,
-		Modes: b.modes, Commit: func() error { return b.cluster.Commit() },
+		Modes: b.modes, Horizons: b.horizons, Commit: func() error { return b.cluster.Commit() },
 	})
 	return err
 }

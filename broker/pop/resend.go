@@ -12,6 +12,7 @@ import (
 // Resend copies a dead letter into the retry topic that a group reads when it pops topic, with no attempts counted.
 func (s *Service) Resend(rec *codec.Record, topic, group string) error {
 	m := rec.Message()
+	m.PreparedTransactionOffset = 0 // it may be a mirror's stamp
 	m.Topic, m.QueueID, m.ReconsumeTimes = s.RetryTopics(topic, group)[0], 0, 0
 	m.BornHost, m.StoreHost = s.o.StoreHost(), s.o.StoreHost()
 	m.Properties = codec.RemoveProperty(nil, rec.Properties, codec.PropRetryTopic, codec.PropDLQOriginTopic,
@@ -92,6 +93,7 @@ func (s *Service) moveRetries(k queueKey, topic string) (more bool, err error) {
 
 func (s *Service) copyForPull(rec *codec.Record, topic, group string) error {
 	m := rec.Message()
+	m.PreparedTransactionOffset = 0
 	m.Topic, m.QueueID, m.BornHost, m.StoreHost = codec.RetryTopic(group), 0, s.o.StoreHost(), s.o.StoreHost()
 	m.Properties = codec.RemoveProperty(nil, rec.Properties, codec.PropRetryTopic)
 	m.Properties = codec.AppendProperty(m.Properties, codec.PropRetryTopic, topic)

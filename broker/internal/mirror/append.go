@@ -27,7 +27,11 @@ func (w *worker) append(l *link, from, end position) (position, error) {
 			err = nil
 		}
 		for err == nil && n < len(w.messages) {
-			if err = putError(st.Append(&w.messages[n])); err == nil {
+			m := w.messages[n]
+			if _, ok := m.Property(codec.PropInnerMultiQueueOffset); ok { // of the source's light queues
+				m.Properties = codec.RemoveProperty(nil, m.Properties, codec.PropInnerMultiQueueOffset)
+			}
+			if err = putError(st.Append(&m)); err == nil {
 				n++
 			}
 		}
@@ -52,14 +56,16 @@ func (w *worker) consecutive(next codec.QueueOffset) (n int) {
 
 func (w *worker) appendExactly(l *link, from, end position) (position, error) {
 	list := w.messages
-	if len(list) == 0 && end.next > from.next { // only tombstones can take the queue there
-		list = []codec.Message{{Topic: l.to.topic, QueueID: l.to.id, QueueOffset: end.next - 1, StoreTimestamp: max(end.lastTime, 1),
-			PreparedTransactionOffset: stamp(w.Number, end.next-1)}}
+	if len(list) == 0 && end.next > from.next { // only fillers can take the queue there
+		list = []codec.Message{{Topic: l.to.topic, QueueID: l.to.id, QueueOffset: end.next - 1,
+			StoreTimestamp: max(end.lastTime, 1), PreparedTransactionOffset: stamp(w.Number, end.next-1)}}
 	}
 	n, next, err := w.svc.o.Store.AppendCopies(list, from.next)
 	if errors.Is(err, store.ErrQueueMoved) {
 		err = conflictf("something else has written to the queue here: it ends at %d, and the copy at %d",
 			w.svc.o.Store.NextOffset(l.to.topic, l.to.id), next)
+	} else if err == nil && n < len(list) { // the entries of a long hole must not pile up in front of local sends
+		err = w.svc.awaitDispatch(w.ctx)
 	}
 	if n = min(n, len(w.messages)); n > 0 {
 		w.count(l, n)

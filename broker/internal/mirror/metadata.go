@@ -114,7 +114,7 @@ func (r *runner) followTopics(s *survey) (err error) {
 		}
 	}
 	if len(list) > 0 {
-		err = errors.Join(err, topics.Update(list...))
+		err = errors.Join(err, r.svc.o.Horizons.UpdateTopics(list, func() error { return topics.Update(list...) }))
 	}
 	if err != nil || len(list)+len(fresh) == 0 {
 		return err

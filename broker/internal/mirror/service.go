@@ -11,6 +11,7 @@ import (
 
 	"skylark/broker/group"
 	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/tasks"
@@ -36,6 +37,7 @@ type Options struct {
 	Self     *local.State
 	Store    *store.MessageStore
 	Topics   *topic.Manager
+	Horizons *horizon.Service
 	Groups   *group.Manager
 	Offsets  *offset.Manager
 	Modes    *pop.ModeManager
