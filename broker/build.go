@@ -22,6 +22,7 @@ import (
 	"skylark/broker/internal/registry"
 	"skylark/broker/internal/remoting"
 	"skylark/broker/internal/retention"
+	"skylark/broker/internal/retire"
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/static"
 	"skylark/broker/internal/tablefile"
@@ -61,6 +62,7 @@ type services struct {
 	clients      *clients.Service
 	delivery     *delivery.Service
 	mirrors      *mirror.Service
+	retire       *retire.Service
 	produce      *produce.Service
 	receive      *receive.Service
 	cluster      *cluster.Node
@@ -125,6 +127,24 @@ func (b *Broker) buildMirrors() (err error) {
 	return err
 }
 
+func (b *Broker) buildRetire() (err error) {
+	b.retire, err = retire.New(retire.Options{
+		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.o.Log.With("part", "retire"), Self: b.self, Store: b.store,
+		Delivery: b.delivery, Registrar: b.registrar, LocalProxy: b.o.Proxy != nil, NextVersion: b.topics.NextVersion,
+		DrainSends: func() { b.produce.Drain() }, Confirm: b.durable.Wait,
+		UnlessStarting: func(f func()) bool { return b.cluster.UnlessStarting(f) },
+	})
+	return err
+}
+
+// writable refuses a send to a retired broker or a mirrored topic.
+func (b *Broker) writable(topic string) error {
+	if err := b.retire.Writable(topic); err != nil {
+		return err
+	}
+	return b.mirrors.Writable(topic)
+}
+
 // buildServices connects the services and loads their files.
 func (b *Broker) buildServices(h hooks, crashed bool) error {
 	b.buildPeers(h)
@@ -133,18 +153,19 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		Durable: b.durable, Stats: b.stats, Topics: b.topics, Offsets: b.offsets, TimerWheelSlots: b.o.TimerWheelSlots,
 		SendDue: b.escape.SendDue, LiveProducers: b.clients.LiveProducers, AskProducer: b.server.Oneway,
 		MayAskProducer: clients.MayPublish,
+		Passed:         func(level int, topic string, at codec.PhyOffset) bool { return b.retire.Passed(level, topic, at) },
 	})
 	replies := reply.NewPusher(reply.Options{Find: b.clients.Requester, Call: b.server.CallAsync, StoreHost: b.self.StoreHost,
 		Clock: b.o.Clock, Log: b.o.Log.With("part", "reply")})
 	b.buildLite(h)
-	if err := b.buildMirrors(); err != nil {
+	if err := errors.Join(b.buildMirrors(), b.buildRetire()); err != nil {
 		return err
 	}
 	b.produce = produce.New(produce.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, InFlight: b.inFlight,
 		Durable: b.durable, Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
 		Locks: b.locks, Replies: replies, Statics: b.statics, Clients: b.clients, Delivery: b.delivery, Lite: b.lite,
-		Limiter: &admit.Rates{Clock: b.o.Clock}, Writable: b.mirrors.Writable,
+		Limiter: &admit.Rates{Clock: b.o.Clock}, Writable: b.writable, RecallElsewhere: b.retire.Recall,
 	})
 	b.receive = receive.New(receive.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
@@ -182,9 +203,9 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		Locks: b.locks, Consumers: b.clients.Consumers(), Hold: b.consume.Parked(), Pop: b.receive.Engine(),
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
 		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
-		FindInheritedPops: b.retention.FindInheritedPops,
-		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo, b.mirrors.RuntimeInfo,
-			b.registrar.RuntimeInfo, func(info map[string]string) { b.remoting.RuntimeInfo(info) }},
+		FindInheritedPops: b.retention.FindInheritedPops, Passed: b.retire.Passed,
+		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,
+			b.mirrors.RuntimeInfo, b.registrar.RuntimeInfo, func(info map[string]string) { b.remoting.RuntimeInfo(info) }},
 	})
 	return nil
 }
@@ -253,7 +274,7 @@ func (b *Broker) buildRemoting(h hooks) {
 		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Produce: b.produce,
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
 		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues, Mirrors: b.mirrors,
-		Interceptors: h.interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.pageCacheBusy,
+		Interceptors: h.interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.pageCacheBusy, Retire: b.retire,
 	})
 }
 

@@ -154,6 +154,7 @@ func (b *Broker) Close(ctx context.Context) (err error) {
 		if b.engine != nil {
 			b.engine.StopAccepting()
 		}
+		b.retire.Close()
 		b.cluster.StopRoleChanges()
 		b.mirrors.Close()
 		b.registrar.Close(ctx)

@@ -222,6 +222,10 @@ const (
 	// ReqListMirrors and ReqChangeMirror manage the copying from other clusters.
 	ReqListMirrors  = 31040
 	ReqChangeMirror = 31041
+	// ReqGetRetirement, ReqChangeRetirement and ReqPassMessages take a broker group out of its cluster.
+	ReqGetRetirement    = 31042
+	ReqChangeRetirement = 31043
+	ReqPassMessages     = 31044
 	// ReqFollowState tells a master that a slave follows its state records, and asks for a snapshot.
 	ReqFollowState = 31020
 	// ReqPurgeTopic drops the older messages of a topic.
@@ -409,6 +413,9 @@ var requestCodeNames = map[int]string{
 	ReqListPending:                          "SKYLARK_LIST_PENDING",
 	ReqListMirrors:                          "SKYLARK_LIST_MIRRORS",
 	ReqChangeMirror:                         "SKYLARK_CHANGE_MIRROR",
+	ReqGetRetirement:                        "SKYLARK_GET_RETIREMENT",
+	ReqChangeRetirement:                     "SKYLARK_CHANGE_RETIREMENT",
+	ReqPassMessages:                         "SKYLARK_PASS_MESSAGES",
 	ReqGetAuditLog:                          "SKYLARK_GET_AUDIT_LOG",
 	ReqResendToPop:                          "SKYLARK_RESEND_TO_POP",
 	ReqFollowState:                          "SKYLARK_FOLLOW_STATE",

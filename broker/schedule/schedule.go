@@ -55,6 +55,8 @@ type Options struct {
 	Moved func()
 	// Paused tells that another broker delivers for now; asked every pausePoll. nil = never.
 	Paused func() bool
+	// Passed, if not nil, tells that another broker has taken over the message for topic at an offset of the log.
+	Passed func(level int, topic string, at codec.PhyOffset) bool
 	// Forward appends m, a copy of the record at source that is meant for topic. It returns false, and appends nothing, if
 	// the topic was deleted after source was stored. nil means Store.Append.
 	Forward func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
@@ -397,6 +399,9 @@ func (s *ScheduleMessageService) deliver(lv int, l *level, rec *codec.Record, la
 	}
 	if m.Topic == codec.HalfTopic {
 		return skip("half messages have no delay", nil)
+	}
+	if s.o.Passed != nil && s.o.Passed(lv, m.Topic, rec.PhyOffset) {
+		return nil
 	}
 	put, alive := s.o.Forward(m, m.Topic, rec.PhyOffset)
 	if !alive {

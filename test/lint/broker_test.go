@@ -19,7 +19,7 @@ var brokerLayers = [][]string{
 	{"msgprop", "refusal", "tasks", "local", "tablefile", "state"},
 	{"durable", "retries", "registry", "horizon"},
 	{"clients", "delivery", "escape", "lite", "polling", "static"},
-	{"produce", "consume", "mirror"},
+	{"produce", "consume", "mirror", "retire"},
 	{"receive", "admit"},
 	{"manage", "retention", "cluster"},
 	{"remoting", "collect"},

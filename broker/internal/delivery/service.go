@@ -46,6 +46,8 @@ type Options struct {
 	TimerWheelSlots int64
 	// SendDue stores a message of an acting master on another broker.
 	SendDue func(m *codec.Message) error
+	// Passed is schedule.Options.Passed.
+	Passed func(level int, topic string, at codec.PhyOffset) bool
 	// LiveProducers is transaction.Options.Producers.
 	LiveProducers func(group string) []*conn.Client
 	// AskProducer is transaction.Options.Ask.
@@ -117,7 +119,7 @@ func (svc *Service) loadSchedule() (*schedule.ScheduleMessageService, error) {
 	s := schedule.New(schedule.Options{Levels: levels, Store: &escapeStore{svc.o.Store, svc}, FS: svc.o.FS,
 		File:          path.Join(sc.StorePathRootDir, "config", "delayOffset.json"),
 		FlushInterval: tasks.Millis(sc.FlushDelayOffsetInterval), Clock: svc.o.Clock, Log: svc.o.Log, Delivered: svc.countDelayed,
-		Paused: svc.o.Self.DeliveryPaused, Forward: svc.forwardOrEscape, Moved: svc.delaysMoved.Raise})
+		Paused: svc.o.Self.DeliveryPaused, Forward: svc.forwardOrEscape, Moved: svc.delaysMoved.Raise, Passed: svc.o.Passed})
 	return s, tablefile.Load(svc.o.Log, "delay offsets", s.Load)
 }
 

@@ -23,6 +23,8 @@ type State struct {
 	Acting atomic.Bool
 	// Isolated is set while the broker must not appear in routes.
 	Isolated atomic.Bool
+	// Retiring is set while routes must not lead producers here.
+	Retiring atomic.Bool
 
 	config *config.Set
 	store  *store.MessageStore

@@ -74,6 +74,9 @@ func (svc *Service) delayed(perLevel int) (list []insight.Pending) {
 		for _, e := range svc.o.Store.QueueEntries(codec.ScheduleTopic, id, from, min(perLevel, insight.MaxPending)) {
 			if rec, ok := svc.QueuedRecord(e.PhyOffset); ok {
 				topic, _ := rec.Property(codec.PropRealTopic)
+				if svc.o.Passed != nil && svc.o.Passed(level, string(topic), e.PhyOffset) {
+					continue
+				}
 				key, _ := rec.Property(codec.PropUniqKey)
 				list = append(list, insight.Pending{Topic: string(topic), ID: string(key), OffsetID: svc.offsetID(e.PhyOffset),
 					Time: levels.DueMillis(level, rec.StoreTimestamp)})

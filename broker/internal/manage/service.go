@@ -67,6 +67,8 @@ type Options struct {
 	Cluster Replicas
 	// FindInheritedPops completes what Pop knows of invisible messages.
 	FindInheritedPops func()
+	// Passed is schedule.Options.Passed.
+	Passed func(level int, topic string, at store.PhyOffset) bool
 	// RegisterTopics tells the name servers.
 	RegisterTopics func(changed []*topic.Topic)
 	// Reporters add the figures of other parts to RuntimeInfo.

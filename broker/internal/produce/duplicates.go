@@ -11,6 +11,7 @@ import (
 	"skylark/broker/internal/tasks"
 	"skylark/broker/topic"
 	"skylark/codec"
+	"skylark/internal/shared/insight"
 	"skylark/store"
 )
 
@@ -73,7 +74,8 @@ func (batch *Batch) claim(t *topic.Topic) (fresh bool, err error) {
 	svc := batch.svc
 	batch.tickets = batch.tickets[:0]
 	w := svc.windows.Of(t.Name)
-	if w == nil || batch.generatedID {
+	// Messages that a retiring broker passes on together may have been sent far apart.
+	if w == nil || batch.generatedID || string(batch.req.Header.ProducerGroup) == insight.PassingGroup {
 		return true, nil
 	}
 	one := batch.claimOne

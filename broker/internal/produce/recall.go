@@ -9,6 +9,7 @@ import (
 
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
+	"skylark/internal/shared/insight"
 	"skylark/store"
 	"skylark/store/timer"
 )
@@ -79,7 +80,12 @@ func (svc *Service) Recall(h *codec.RecallMessageRequestHeader, remote netip.Add
 	if t := svc.o.Topics.Get(codec.TimerTopic); t != nil {
 		svc.o.Delivery.CountStored(t, "", 0, &put, put.StoreTimestamp-began)
 	}
-	return rc.uniqKey, put.EndOffset, nil
+	if svc.o.RecallElsewhere != nil && h.ProducerGroup != insight.PassingGroup {
+		err = svc.o.RecallElsewhere(rc.topic, rc.at, func(broker string) string {
+			return string(recallHandle(rc.topic, broker, strconv.AppendInt(nil, rc.at-1, 10), []byte(rc.uniqKey)))
+		})
+	}
+	return rc.uniqKey, put.EndOffset, err
 }
 
 // recallForbidden returns a code other than 0 if the broker accepts no recalls.

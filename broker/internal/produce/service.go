@@ -51,6 +51,9 @@ type Options struct {
 	Clients  *clients.Service
 	Delivery *delivery.Service
 	Lite     *lite.Service
+
+	// RecallElsewhere, if not nil, repeats a recall at the brokers to which the message may have moved.
+	RecallElsewhere func(topic string, due int64, handle func(broker string) string) error
 }
 
 // Service accepts messages.

@@ -253,7 +253,11 @@ func (r *Registrar) registerTable(ctx context.Context, addr string, w body.Topic
 	ctx, cancel := context.WithTimeout(ctx, tasks.Millis(c.RegisterBrokerTimeoutMills))
 	defer cancel()
 	r.addMappings(&w)
-	if perm := int32(c.BrokerPermission); perm != codec.PermRead|codec.PermWrite {
+	perm := int32(c.BrokerPermission)
+	if r.o.Self.Retiring.Load() {
+		perm &^= codec.PermWrite
+	}
+	if perm != codec.PermRead|codec.PermWrite {
 		restrict(&w, perm)
 	}
 	data, err := body.Encode(&body.RegisterBrokerBody{FilterServerList: []string{}, TopicConfigSerializeWrapper: w})

@@ -19,6 +19,7 @@ import (
 	"skylark/broker/internal/mirror"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
+	"skylark/broker/internal/retire"
 	"skylark/broker/internal/static"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/statictopic"
@@ -50,6 +51,7 @@ type Options struct {
 	Receive      *receive.Service
 	Manage       *manage.Service
 	Mirrors      *mirror.Service
+	Retire       *retire.Service
 	Cluster      *cluster.Node
 	Access       *access.Service
 	Admit        *admit.Layer

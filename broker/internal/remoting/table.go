@@ -150,6 +150,12 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqChangeMirror, p.admin, reqtable.Cluster, reqtable.Update,
 		handle(parseMirrorChange, administers(o, mirrors.change)))
 
+	retirement := &retireProcessor{o.Retire}
+	t.Add(codec.ReqGetRetirement, p.admin, reqtable.Cluster, reqtable.Get, noArgs(retirement.get))
+	t.Add(codec.ReqChangeRetirement, p.admin, reqtable.Cluster, reqtable.Update, withHeader(administers(o, retirement.change)))
+	// It is polled, and only goes on with what the change has ordered.
+	t.Add(codec.ReqPassMessages, p.admin, reqtable.Cluster, reqtable.Get, noArgs(retirement.pass))
+
 	storage := &storageProcessor{o.Manage, o.Cold, o.Log}
 	t.Add(codec.ReqCleanExpiredConsumeQueue, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.cleanQueues))
 	t.Add(codec.ReqCleanUnusedTopic, p.admin, reqtable.Cluster, reqtable.Update, noArgs(storage.cleanTopics))

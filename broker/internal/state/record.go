@@ -32,11 +32,12 @@ const (
 	// queueEnds is part of a snapshot only. It is applied to the store, and not kept.
 	queueEnds
 	Mirrors
+	Retirement
 	tableCount
 )
 
 // durableTables are those whose files are synced at each change. A start derives them from the log, so that is flushed too.
-const durableTables tableSet = 1<<Locks - 1 | 1<<Mirrors
+const durableTables tableSet = 1<<Locks - 1 | 1<<Mirrors | 1<<Retirement
 
 // tableSet has a bit for each TableID.
 type tableSet uint32

@@ -1,0 +1,111 @@
+package retire
+
+import (
+	"cmp"
+	"slices"
+
+	"skylark/codec"
+	"skylark/store"
+)
+
+// maxSpans bounds the spans of a level. A span ends only before a message that is nearly due, so the oldest are history.
+const maxSpans = 256
+
+// Passed reports whether another broker delivers the delayed message for topic that is at an offset of the log.
+func (svc *Service) Passed(level int, topic string, at codec.PhyOffset) bool {
+	return slices.ContainsFunc(svc.table.get().Spans[level], func(s span) bool { return s.First <= at && at <= s.Last }) &&
+		movable(topic)
+}
+
+// levelRun is the part of a round for one delay level.
+type levelRun struct {
+	*round
+	level int
+	// open has the messages that were sent, from the time began on, and are not in the table yet.
+	open  span
+	sent  int
+	began int64
+	// joins is the Last of the span that open continues, or -1.
+	joins codec.PhyOffset
+}
+
+// passLevel sends in the order of the queue. After a failure it only counts, so that the spans stay few.
+func (r *round) passLevel(level int, from codec.QueueOffset) error {
+	l, failed := levelRun{round: r, level: level, joins: -1}, false
+	err := r.each(codec.ScheduleTopic, int32(level-1), from, func(rec *codec.Record, topic string, e store.QueueEntry) error {
+		// The entry has the due time, unless the level was shortened or the entry is damaged.
+		levels := r.engines.Schedule.Levels()
+		due := levels.DueMillis(levels.Clamp(level), rec.StoreTimestamp)
+		if e.TagsCode > rec.StoreTimestamp && (e.TagsCode < due || level > levels.Max()) {
+			due = e.TagsCode
+		}
+		switch {
+		case !movable(topic):
+			r.waiting[topic]++
+			return l.saveIfFull()
+		case r.Passed(level, topic, e.PhyOffset):
+			return l.endSpan(e.PhyOffset)
+		case !failed && !r.tooSoon(due):
+			to, err := r.choose(rec, topic, due)
+			if err == nil {
+				err = r.send(to, rec, due)
+			}
+			if err == nil {
+				return l.add(e.PhyOffset)
+			}
+			failed, r.problem = true, cmp.Or(r.problem, err)
+		}
+		r.waiting[topic]++
+		return l.endSpan(-1)
+	})
+	return cmp.Or(err, l.save())
+}
+
+func (l *levelRun) add(at codec.PhyOffset) error {
+	if l.sent == 0 {
+		l.open.First, l.began = at, l.o.Clock.Millis()
+	}
+	l.open.Last = at
+	l.sent++
+	return l.saveIfFull()
+}
+
+func (l *levelRun) saveIfFull() error {
+	if l.sent < batchSize && l.o.Clock.Millis()-l.began < batchTime.Milliseconds() {
+		return nil
+	}
+	return l.save()
+}
+
+func (l *levelRun) endSpan(joins codec.PhyOffset) error {
+	err := l.save()
+	l.joins = joins
+	return err
+}
+
+func (l *levelRun) save() error {
+	if l.sent == 0 {
+		return nil
+	}
+	err := l.table.change(func(s *state) error {
+		if !l.leads() {
+			return errInterrupted
+		}
+		spans := s.Spans[l.level]
+		if n := len(spans); n > 0 && spans[n-1].Last == l.joins {
+			spans[n-1].Last = l.open.Last
+		} else {
+			s.Spans[l.level] = append(spans[max(n+1-maxSpans, 0):], l.open)
+		}
+		return nil
+	})
+	if err != nil {
+		if l.leads() {
+			l.unfinished = l.save
+		}
+		return err
+	}
+	l.passed.Add(int64(l.sent))
+	l.sent, l.joins = 0, l.open.Last
+	return l.confirm()
+}

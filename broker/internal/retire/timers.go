@@ -1,0 +1,182 @@
+package retire
+
+import (
+	"cmp"
+	"fmt"
+	"hash/maphash"
+	"slices"
+	"strconv"
+	"strings"
+	"unique"
+
+	"skylark/codec"
+	"skylark/store"
+	"skylark/store/timer"
+)
+
+// timersPerScan bounds the memory of a round, at about 200 bytes each. More are taken in several scans.
+const timersPerScan = 1 << 19
+
+// timerKey is what a recall cancels.
+type timerKey struct {
+	topic unique.Handle[string]
+	id    string
+	slot  int64
+}
+
+// timerSet is the messages of one timerKey. There are several only if a producer has reused an id.
+type timerSet struct {
+	timerKey
+	recalled bool
+	records  []timerRecord
+}
+
+// timerRecord stands for a message and the copies that it has got by rolling.
+type timerRecord struct {
+	at      codec.PhyOffset
+	content uint64
+}
+
+var seed = maphash.MakeSeed()
+
+func contentOf(rec *codec.Record) uint64 {
+	props := codec.RemoveProperty(nil, rec.Properties, wayProperties...)
+	return maphash.Comparable(seed, [...]uint64{maphash.Bytes(seed, props), maphash.Bytes(seed, rec.Body),
+		uint64(rec.BornTimestamp), uint64(number(rec, codec.PropRealQueueID))})
+}
+
+func (r *round) passTimers(backlog timer.Backlog) error {
+	r.firstTimer = max(r.firstTimer, r.o.Store.MinOffset(codec.TimerTopic, 0))
+	for part, parts := uint64(0), uint64(1); part < parts; part++ {
+		sets, total, err := r.findTimers(backlog, part, parts)
+		if err == nil && parts == 1 && total > timersPerScan {
+			parts = total/timersPerScan + 1
+			sets, _, err = r.findTimers(backlog, part, parts)
+		}
+		if err != nil {
+			return err
+		}
+		for batch := range slices.Chunk(sets, batchSize) {
+			before := r.passed.Load()
+			for _, set := range batch {
+				if err = r.passSet(set); err != nil {
+					break
+				}
+			}
+			if r.passed.Load() > before {
+				err = cmp.Or(err, r.confirm())
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// findTimers returns a part of the timers that wait, in the order of their arrival, and the number of waiting records in all
+// parts. If there is one part and that number exceeds timersPerScan, the sets are incomplete.
+func (r *round) findTimers(backlog timer.Backlog, part, parts uint64) (sets []*timerSet, total uint64, err error) {
+	byKey, revive := map[timerKey]*timerSet{}, codec.ReviveTopic(r.o.Config.Broker().BrokerClusterName)
+	err = r.each(codec.TimerTopic, 0, r.firstTimer, func(rec *codec.Record, topic string, e store.QueueEntry) error {
+		slot := number(rec, codec.PropTimerOutMs)
+		if topic == revive || !backlog.Waits(rec.QueueOffset, slot) { // open pops count as lag
+			if total == 0 {
+				r.firstTimer = rec.QueueOffset + 1
+			}
+			return nil
+		}
+		key := timerKey{unique.Make(topic), property(rec, codec.PropUniqKey), slot}
+		id, recalls := rec.Property(codec.PropTimerDelUniqKey)
+		if recalls {
+			key.id = strings.TrimPrefix(string(id), topic+"+")
+		}
+		if total++; parts == 1 && total > timersPerScan || maphash.String(seed, key.id)%parts != part {
+			return nil
+		}
+		set := byKey[key]
+		if set == nil {
+			set = &timerSet{timerKey: key}
+			byKey[key], sets = set, append(sets, set)
+		}
+		if set.recalled = set.recalled || recalls; !set.recalled {
+			content := contentOf(rec)
+			if number(rec, codec.PropTimerRollTimes) > 0 {
+				set.records = slices.DeleteFunc(set.records, func(old timerRecord) bool { return old.content == content })
+			}
+			set.records = append(set.records, timerRecord{e.PhyOffset, content})
+		}
+		return nil
+	})
+	return slices.DeleteFunc(sets, func(set *timerSet) bool { return set.recalled }), total, err
+}
+
+// passSet returns only errors that end the round.
+func (r *round) passSet(set *timerSet) error {
+	if r.interrupted() {
+		return errInterrupted
+	}
+	topic := set.topic.Value()
+	if movable(topic) && set.id != "" && !r.tooSoon(set.slot) {
+		err := r.sendSet(set)
+		if err == nil {
+			return r.cancel(set)
+		}
+		r.problem = cmp.Or(r.problem, err)
+	}
+	r.waiting[topic] += int64(len(set.records))
+	return nil
+}
+
+func (r *round) sendSet(set *timerSet) error {
+	end := set.slot + int64(r.o.Config.Store().TimerPrecisionMs)
+	for _, record := range set.records {
+		if r.sent[record.at] {
+			continue
+		}
+		rec, err := r.read(record.at)
+		if err != nil {
+			return err
+		}
+		due := number(&rec, codec.PropTimerDeliverMs)
+		if due <= set.slot || due > end { // it has asked for a delay
+			due = end
+		}
+		to, err := r.choose(&rec, set.topic.Value(), due)
+		if err == nil {
+			err = r.send(to, &rec, due)
+		}
+		if err != nil {
+			return err
+		}
+		r.sent[record.at] = true
+	}
+	for _, record := range set.records {
+		delete(r.sent, record.at)
+	}
+	return nil
+}
+
+// cancel appends a recall. It does not go through the timer's checks, which may refuse a full slot.
+func (r *round) cancel(set *timerSet) error {
+	if !r.leads() {
+		return errInterrupted
+	}
+	host, key := r.o.Self.StoreHost(), set.id
+	if r.o.Config.Store().AppendTopicForTimerDeleteKey {
+		key = timer.RecallKey(set.topic.Value(), key)
+	}
+	m := &codec.Message{Topic: codec.TimerTopic, BornTimestamp: r.o.Clock.Millis(), BornHost: host, StoreHost: host,
+		Body: []byte("0")}
+	for _, p := range [][2]string{{codec.PropTimerDelUniqKey, key}, {codec.PropUniqKey, set.id},
+		{codec.PropTimerOutMs, strconv.FormatInt(set.slot, 10)}, {codec.PropRealTopic, set.topic.Value()},
+		{codec.PropRealQueueID, "0"}} {
+		m.Properties = codec.AppendProperty(m.Properties, p[0], p[1])
+	}
+	if put := r.o.Store.Append(m); put.Status != store.PutOK {
+		r.unfinished = func() error { return r.cancel(set) }
+		return fmt.Errorf("a message that was passed on cannot be cancelled here: %v: %w", put.Status, put.Err)
+	}
+	r.passed.Add(int64(len(set.records)))
+	return nil
+}
