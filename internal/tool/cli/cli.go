@@ -51,6 +51,7 @@ type Terminal struct {
 }
 
 var nouns = map[string]string{"cluster": "Brokers and their state", "topic": "Topics",
+	"broker":  "Grow and shrink the cluster",
 	"group":   "Consumer groups and their lag",
 	"message": "Find, follow and send messages", "dlq": "Dead letters", "timer": "Delayed messages",
 	"transaction": "Undecided transactions", "client": "Producers and consumers", "config": "The brokers' settings",

@@ -38,6 +38,7 @@ func (r *runner) run(ctx context.Context, target ops.Target, op ops.Operation, a
 		if err := r.confirm(ctx, s, plan); err != nil {
 			return err
 		}
+		plan.Waiting = func(reason string) { fmt.Fprintln(r.term.Err, "waiting:", cmdline.Printable(reason, "")) }
 		err = plan.Run(ctx, r.progress())
 	}
 	if result != nil {
@@ -66,10 +67,11 @@ func (r *runner) confirm(ctx context.Context, s *ops.Session, plan *ops.Plan) er
 		return err
 	}
 	_ = Warn(r.term.Err, s) // the user decides
+	why := cmp.Or(plan.Question, "this cannot be undone")
 	if !r.term.Interactive {
-		return ops.Invalidf("this cannot be undone, and there is no terminal to ask; add --yes")
+		return ops.Invalidf("%s, and there is no terminal to ask; add --yes", why)
 	}
-	fmt.Fprint(r.term.Err, "This cannot be undone. Go on? [y/N] ")
+	fmt.Fprint(r.term.Err, strings.ToUpper(why[:1]), why[1:], ". Go on? [y/N] ")
 	answer := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(r.term.In).ReadString('\n') // an error means no

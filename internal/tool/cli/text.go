@@ -51,6 +51,10 @@ func printPlan(w io.Writer, plan *ops.Plan) {
 		printTable(w, reflect.ValueOf(plan.Queues), "")
 		fmt.Fprintln(w)
 		printTable(w, reflect.ValueOf(plan.Steps), "")
+	case len(plan.Remains) > 0:
+		printTable(w, reflect.ValueOf(plan.Remains), "")
+		fmt.Fprintln(w)
+		printTable(w, reflect.ValueOf(plan.Steps), "")
 	case len(plan.Offsets) > 0:
 		printTable(w, reflect.ValueOf(plan.Offsets), "")
 		fmt.Fprintln(w)

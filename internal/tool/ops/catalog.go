@@ -46,6 +46,8 @@ func Catalog() []Operation {
 	return []Operation{
 		operation("cluster list", (*Session).ListBrokers, "Show the brokers with role, replication, rates and disk", ""),
 		operation("cluster stats", (*Session).ListStats, "Show the brokers' runtime figures", "--search latency"),
+		operation("broker join", (*Session).JoinBroker, "Give a new broker group the users, groups and topics", "broker-c"),
+		operation("broker retire", (*Session).RetireBroker, "Empty a broker group, so that it can be switched off", "broker-a"),
 
 		operation("topic list", (*Session).ListTopics, "List topics", "--search orders -o json"),
 		operation("topic get", (*Session).GetTopic, "Show a topic's settings, queues and groups", "orders"),

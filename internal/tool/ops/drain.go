@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"skylark/client"
@@ -37,12 +36,7 @@ func (o *Handover) drain(ctx context.Context, addr string) error {
 	case err != nil:
 		return err
 	case len(alone) > 0 && !o.Force:
-		more := ""
-		if len(alone) > maxTopicsNamed {
-			more = fmt.Sprintf(" and %d more", len(alone)-maxTopicsNamed)
-		}
-		return fmt.Errorf("%w: %s%s. Make them on another one, or say --force", ErrOnlyHere,
-			strings.Join(alone[:min(len(alone), maxTopicsNamed)], ", "), more)
+		return fmt.Errorf("%w: %s. Make them on another one, or say --force", ErrOnlyHere, someOf(alone))
 	}
 	if err := o.writePerm(ctx, codec.ReqWipeWritePermOfBroker); err != nil {
 		return err

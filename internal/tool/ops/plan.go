@@ -21,6 +21,12 @@ type Plan struct {
 	Queues []MirrorQueue `json:"queues,omitempty"`
 	// Sent is the result of a send.
 	Sent *Sent `json:"sent,omitempty"`
+	// Remains is what a retiring broker still has.
+	Remains []Remainder `json:"remains,omitempty"`
+	// Question, if set, says why a destructive plan needs confirmation.
+	Question string `json:"question,omitempty"`
+	// Waiting, if not nil, is told what a long step waits for.
+	Waiting func(reason string) `json:"-"`
 }
 
 // Status is how far a step has come.

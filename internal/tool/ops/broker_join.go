@@ -1,0 +1,272 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/insight"
+)
+
+// JoinArgs name a new broker group.
+type JoinArgs struct {
+	BrokerArgs
+	Topics      []string `json:"topics" help:"only these; * stands for any text (default all)"`
+	SkipOrdered bool     `json:"skipOrdered" help:"leave out the topics whose order depends on their queues"`
+	Grace       string   `json:"grace" default:"55s" help:"time for consumers to find the new queues before producers do"`
+}
+
+// joining plans one run of JoinBroker.
+type joining struct {
+	s *Session
+	*JoinArgs
+	plan   *Plan
+	own    *holdings
+	others []*holdings
+	// modes are the request modes that the new group lacks, by topic.
+	modes map[string][]*body.SetMessageRequestModeRequestBody
+}
+
+// JoinBroker gives a broker group what the others of its cluster have and it lacks. It can be repeated.
+func (s *Session) JoinBroker(ctx context.Context, a *JoinArgs) (*Plan, error) {
+	grace, err := parseSpan("grace", a.Grace)
+	if err != nil {
+		return nil, err
+	}
+	run := &joining{s: s, JoinArgs: a, plan: &Plan{Steps: []Step{}}}
+	if run.own, run.others, err = s.surveyCluster(ctx, a.Name); err != nil {
+		return nil, err
+	}
+	if r := run.own.retirement; r != nil && r.Phase != insight.Serving {
+		return nil, Invalidf("%s is retired; broker retire --undo brings it back", a.Name)
+	} else if !run.own.takesSends() {
+		s.warnf("%s gets no sends until its %s is 6", a.Name, keyPermission)
+	}
+	if err := cmp.Or(run.planAccounts(ctx), run.planGroups(), run.findModes(ctx), run.planTopics(ctx, grace)); err != nil {
+		return nil, err
+	}
+	return run.plan.inOrder(), nil
+}
+
+func (run *joining) add(action string, req *codec.Command) {
+	run.plan.addRequest(run.s, run.own.Broker, action, req)
+}
+
+func (run *joining) planGroups() error {
+	first := map[string]*holdings{}
+	for _, h := range run.others {
+		for _, name := range slices.DeleteFunc(sortedKeys(h.groups), isOwnGroup) {
+			spec := groupSpecOf(h.groups[name])
+			if model := first[name]; model != nil {
+				run.compare("group "+name, model, h, differences(groupSpecOf(model.groups[name]), spec))
+				continue
+			}
+			// A consumer that has found the broker may have created its group with the defaults.
+			first[name] = h
+			old, plain := run.own.groups[name], groupSpecOf(body.NewSubscriptionGroupConfig(name))
+			if old != nil && differences(plain, groupSpecOf(old)) != "" {
+				run.compare("group "+name, run.own, h, differences(groupSpecOf(old), spec))
+			} else if err := run.s.planGroup(run.plan, run.own.Broker, &spec, old); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (run *joining) compare(what string, used, other *holdings, difference string) {
+	if difference != "" {
+		run.s.warnf("%s is as on %s; on %s it differs: %s", what, used.Name, other.Name, difference)
+	}
+}
+
+func (run *joining) findModes(ctx context.Context) error {
+	run.modes = map[string][]*body.SetMessageRequestModeRequestBody{}
+	seen := map[[2]string]bool{}
+	for _, h := range append([]*holdings{run.own}, run.others...) {
+		req := Request(codec.ReqGetAllMessageRequestMode, nil)
+		w, err := Decode[body.MessageRequestModeSerializeWrapper](run.s.Call(ctx, h.Broker, req))
+		if isUnsupported(err) && h == run.own {
+			run.s.warnf("%s knows no request modes", h.Name)
+			return nil
+		} else if err != nil && !isUnsupported(err) {
+			return err
+		}
+		for _, topic := range sortedKeys(w.MessageRequestModeMap) {
+			for _, group := range sortedKeys(w.MessageRequestModeMap[topic]) {
+				mode, key := w.MessageRequestModeMap[topic][group], [2]string{topic, group}
+				if h != run.own && !seen[key] && mode != nil {
+					run.modes[topic] = append(run.modes[topic], mode)
+				}
+				seen[key] = true
+			}
+		}
+	}
+	return nil
+}
+
+func (run *joining) planModes(topic string) {
+	for _, mode := range run.modes[topic] {
+		run.add(fmt.Sprintf("set mode %s for group %s in %s", mode.Mode, mode.ConsumerGroup, topic),
+			BodyRequest(codec.ReqSetMessageRequestMode, nil, mode))
+	}
+}
+
+// models returns the chosen topics, each as the first broker has it that takes its messages.
+func (run *joining) models() (topicTable, error) {
+	models, from, barred := topicTable{}, map[string]*holdings{}, map[string]string{}
+	for _, h := range run.others {
+		for name, c := range h.topics {
+			switch old := models[name]; {
+			case !isUserTopic(h.Broker, name), !isUserTopic(run.own.Broker, name), !insight.Matches(run.Topics, name):
+			case old == nil, c.Perm&^old.Perm&codec.PermWrite != 0:
+				models[name], from[name] = c, h
+			case run.own.topics[name] == nil:
+				run.compare("topic "+name, from[name], h, differences(topicSpecOf(old), topicSpecOf(c)))
+			}
+		}
+	}
+	for _, h := range append([]*holdings{run.own}, run.others...) {
+		for name := range h.static {
+			barred[name] = "it is static; mqadmin remappingStaticTopic moves its queues"
+		}
+		for _, m := range h.mirrors {
+			for _, t := range m.Topics {
+				if !isOpen(t) {
+					barred[t.Name] = "the mirror " + m.Name + " still copies it; join again after the promotion"
+				}
+			}
+		}
+	}
+	names := sortedKeys(models)
+	for _, pattern := range run.Topics {
+		if !slices.ContainsFunc(names, func(name string) bool { return insight.Matches([]string{pattern}, name) }) {
+			return nil, unknownName("topic", pattern, names)
+		}
+	}
+	for _, name := range names {
+		if barred[name] != "" {
+			run.s.warnf("topic %s is left out: %s", name, barred[name])
+			delete(models, name)
+		}
+	}
+	return models, nil
+}
+
+// lacks reports whether a topic is missing, or as an interrupted run leaves it: not writable, and never written.
+func (run *joining) lacks(ctx context.Context, model *body.TopicConfig) (bool, error) {
+	old := run.own.topics[model.TopicName]
+	if old == nil || old.Perm&codec.PermWrite != 0 || model.Perm&^old.Perm&readWrite == 0 {
+		if old != nil {
+			if d := differences(topicSpecOf(old), topicSpecOf(model)); d != "" {
+				run.s.warnf("topic %s stays as it is on %s; elsewhere it differs: %s", model.TopicName, run.Name, d)
+			}
+		}
+		return old == nil, nil
+	}
+	queues, _, err := run.s.queues(ctx, Only(run.own.Broker), model.TopicName)
+	return !slices.ContainsFunc(queues, func(q Queue) bool { return q.MaxOffset > 0 }), err
+}
+
+// planTopics opens the new queues to consumers first, since one without an offset may start at the end. Groups get offsets.
+// Broadcasting consumers keep their own, so they get time.
+func (run *joining) planTopics(ctx context.Context, grace time.Duration) error {
+	models, err := run.models()
+	if err != nil {
+		return err
+	}
+	ordered, err := run.s.orderedTopics(ctx, run.others...)
+	if err != nil {
+		return err
+	}
+	readers, opening := readersOf(run.others...), &Plan{}
+	for _, name := range sortedKeys(models) {
+		model, old, action := models[name], run.own.topics[name], "open topic "+name+" for sends"
+		switch lacks, err := run.lacks(ctx, model); {
+		case err != nil:
+			return err
+		case !lacks:
+			run.planModes(name)
+			continue
+		case ordered[name] != "" && run.SkipOrdered:
+			run.s.warnf("topic %s is left out: %s", name, ordered[name])
+			continue
+		case ordered[name] != "":
+			run.plan.Destructive, run.plan.Question = true, "this changes the queues of ordered topics"
+			action += " (ordered: " + ordered[name] + ")"
+			run.s.warnf("keys of ordered topics move to other queues, where new messages can overtake unread ones; " +
+				"--skip-ordered leaves these topics out")
+		}
+		h := run.planReadable(model, old, readers[name])
+		if h.Perm = model.Perm; h.Perm&codec.PermWrite != 0 {
+			opening.addRequest(run.s, run.own.Broker, action, Request(codec.ReqUpdateAndCreateTopic, &h))
+		}
+	}
+	if len(opening.Steps) > 0 && grace > 0 {
+		run.plan.add("consumers", fmt.Sprintf("find the new queues, within %v", grace), func(ctx context.Context) (string, error) {
+			run.plan.waitsFor(fmt.Sprintf("%v for consumers to find the new queues", grace))
+			Wait(ctx, grace)
+			return "", ctx.Err()
+		})
+	}
+	run.plan.Steps = append(run.plan.Steps, opening.Steps...)
+	return nil
+}
+
+// planReadable brings a topic to where it lacks only the write permission. Brokers take request modes only for a topic that
+// exists, so one that has any is hidden from consumers at first.
+func (run *joining) planReadable(model, old *body.TopicConfig, readers []string) codec.CreateTopicRequestHeader {
+	name, readable := model.TopicName, model.Perm&^codec.PermWrite
+	h := TopicHeader(name, cmp.Or(old, model))
+	if old == nil {
+		if h.Perm = readable; len(run.modes[name]) > 0 {
+			h.Perm &^= codec.PermRead
+		}
+		creation := h
+		creation.Attributes = attributeText(attributeChanges(nil, model.Attributes))
+		run.add(fmt.Sprintf("create topic %s: %d queues, %s", name, h.ReadQueueNums, permText(h.Perm)),
+			Request(codec.ReqUpdateAndCreateTopic, &creation))
+	}
+	run.planModes(name)
+	run.planBans(name)
+	for _, group := range readers {
+		run.planOffsets(name, group, h.ReadQueueNums)
+	}
+	if h.Perm != readable {
+		h.Perm = readable
+		run.add("open topic "+name+" for consumers", Request(codec.ReqUpdateAndCreateTopic, &h))
+	}
+	return h
+}
+
+// planBans follows the creation of a topic, since brokers refuse a ban for an unknown one.
+func (run *joining) planBans(topic string) {
+	banned := map[string]bool{}
+	for _, h := range run.others {
+		for group, topics := range h.forbidden {
+			if topics[topic] != 0 && h.groups[group] != nil {
+				banned[group] = true
+			}
+		}
+	}
+	for _, group := range sortedKeys(banned) {
+		run.add("forbid group "+group+" to read "+topic, Request(codec.ReqUpdateAndGetGroupForbidden,
+			&codec.UpdateGroupForbiddenRequestHeader{Group: group, Topic: topic, Readable: new(false)}))
+	}
+}
+
+func (run *joining) planOffsets(topic, group string, queues int32) {
+	action := "start group " + group + " at the beginning of " + topic
+	run.plan.add(run.own.String(), action, func(ctx context.Context) (string, error) {
+		errs := make([]error, queues)
+		parallel(len(errs), func(i int) {
+			h := &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: topic, QueueID: int32(i)}
+			_, errs[i] = run.s.Call(ctx, run.own.Broker, Request(codec.ReqUpdateConsumerOffset, h))
+		})
+		return "", cmp.Or(errs...)
+	})
+}

@@ -1,0 +1,187 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+)
+
+// Remainder is messages that would be lost if a retiring broker were switched off.
+type Remainder struct {
+	Kind string `json:"kind"`
+	// Name is a group or a topic.
+	Name      string `json:"name"`
+	Messages  int64  `json:"messages"`
+	Abandoned bool   `json:"abandoned" table:"optional"`
+}
+
+// remainders leaves out those without messages.
+type remainders []Remainder
+
+func (list *remainders) add(kind, name string, messages int64) {
+	if messages > 0 {
+		*list = append(*list, Remainder{Kind: kind, Name: name, Messages: messages})
+	}
+}
+
+// report puts the list into the plan, and describes what the user has not given up.
+func (run *retiring) report(list remainders) string {
+	var needed []string
+	for i, r := range list {
+		list[i].Abandoned = len(run.Abandon) > 0 && r.Name != "" && insight.Matches(run.Abandon, r.Name)
+		if !list[i].Abandoned {
+			needed = append(needed, fmt.Sprintf("%s (%s: %d)", cmp.Or(r.Name, run.Name), r.Kind, r.Messages))
+		}
+	}
+	run.plan.Remains = list
+	return someOf(needed)
+}
+
+// emptied counts the waiting messages before and after the unread ones, since a failed message moves between the two.
+func (run *retiring) emptied(ctx context.Context, l *look) error {
+	before, err := run.waiting(ctx, l)
+	if err != nil {
+		return err
+	}
+	list, err := l.unread(ctx)
+	if err != nil {
+		return err
+	}
+	list.add("open transactions", "", before.Transactions)
+	for _, topic := range sortedKeys(before.Waiting) {
+		if codec.IsRetryTopic(topic) {
+			list.add("retries", codec.GroupOfRetryTopic(topic), before.Waiting[topic])
+		} else {
+			list.add("delayed", topic, before.Waiting[topic])
+		}
+	}
+	const counting = "the delayed messages are being looked through"
+	if text := run.report(list); text != "" || !before.Counted {
+		if text = cmp.Or(text, counting); before.Passed > 0 {
+			text += fmt.Sprintf("; %d passed on", before.Passed)
+		}
+		if before.Problem != "" {
+			text += "; " + before.Problem
+		}
+		return errors.New(text)
+	}
+	stored, err := l.stored(ctx)
+	if err != nil {
+		return err
+	}
+	// A check point that expires moves a message between two queues, which are not read at the same moment.
+	again, err := l.unread(ctx)
+	if text := run.report(again); err != nil || text != "" {
+		return cmp.Or(err, errors.New(text))
+	}
+	if after, err := run.waiting(ctx, l); err != nil || !after.Counted || after.Arrivals != before.Arrivals ||
+		after.Transactions > 0 {
+		return cmp.Or(err, errors.New(counting))
+	}
+	if text := run.report(append(list, stored...)); text != "" {
+		return finalError{fmt.Errorf("this would be left behind: %s; save what you need, and name the rest with --abandon", text)}
+	}
+	return nil
+}
+
+func (run *retiring) waiting(ctx context.Context, l *look) (*insight.Retirement, error) {
+	if run.java {
+		return l.javaWaiting(ctx)
+	}
+	r, err := decodeInsight[insight.Retirement](l.Call(ctx, l.master, Request(codec.ReqPassMessages, nil)))
+	if isUnsupported(err) || err == nil && r.Phase != insight.Closed {
+		err = errUndone
+	}
+	return &r, err
+}
+
+func (l *look) groups(ctx context.Context) ([]insight.GroupSummary, error) {
+	groups, err := decodeInsight[[]insight.GroupSummary](l.Call(ctx, l.master, Request(codec.ReqListGroups, nil)))
+	if isUnsupported(err) {
+		groups, err = l.javaGroups(ctx, l.master)
+		for i, g := range groups {
+			if g.Lag > 0 {
+				members, _ := l.Connections(ctx, l.master, g.Name) // it only chooses a word
+				groups[i].Members = len(members.ConnectionSet)
+			}
+		}
+	}
+	slices.SortFunc(groups, func(a, b insight.GroupSummary) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.DeleteFunc(groups, func(g insight.GroupSummary) bool { return isOwnGroup(g.Name) }), err
+}
+
+// unread lists the lag of the groups, which includes open pops and retries that are due.
+func (l *look) unread(ctx context.Context) (list remainders, _ error) {
+	groups, err := l.groups(ctx)
+	for _, g := range groups {
+		if g.Members == 0 {
+			list.add("unread, group offline", g.Name, g.Lag)
+		} else {
+			list.add("unread", g.Name, g.Lag)
+		}
+	}
+	return list, err
+}
+
+// stored lists the messages that no consumer is going to finish.
+func (l *look) stored(ctx context.Context) (list remainders, _ error) {
+	h, err := l.holdingsOf(ctx, l.master)
+	groups, groupErr := l.groups(ctx)
+	if err = cmp.Or(err, groupErr); err != nil {
+		return nil, err
+	}
+	read, readers := map[string][]string{}, readersOf(h)
+	for _, g := range groups {
+		for _, topic := range g.Topics {
+			read[topic] = append(read[topic], g.Name)
+		}
+	}
+	for _, topic := range sortedKeys(h.topics) {
+		kind, name := "read by no group", topic
+		switch {
+		case isCompacted(h.topics[topic]):
+			kind = "compacted"
+		case len(read[topic]) > 0:
+			// A broker counts no lag in a topic to which none of a group's present members subscribes.
+			for _, group := range readers[topic] {
+				if !slices.Contains(read[topic], group) {
+					n, err := l.behind(ctx, topic, h.offsets[topic+codec.TopicGroupSeparator+group], 0)
+					if err != nil {
+						return nil, err
+					}
+					list.add("unread, not subscribed to "+topic, group, n)
+				}
+			}
+			continue
+		case codec.IsDLQTopic(topic):
+			kind, name = "dead letters", topic[len(codec.DLQTopic("")):]
+		case codec.IsRetryTopic(topic) && len(readers[topic]) == 0:
+			kind, name = "retries", codec.GroupOfRetryTopic(topic)
+		case topic == codec.TransCheckMaxTimeTopic:
+			kind = "given-up transactions"
+		case !isUserTopic(l.master, topic):
+			continue
+		}
+		n, err := l.behind(ctx, topic, nil, 0)
+		if err != nil {
+			return nil, err
+		}
+		list.add(kind, name, n)
+	}
+	return list, nil
+}
+
+// behind counts the messages of a topic from some offsets on. That of queue 0 has the key firstKey.
+func (l *look) behind(ctx context.Context, topic string, done map[int32]codec.QueueOffset, firstKey int32,
+) (n int64, _ error) {
+	queues, _, err := l.queues(ctx, Only(l.master), topic)
+	for _, q := range queues {
+		n += int64(max(q.MaxOffset-max(done[q.ID+firstKey], q.MinOffset), 0))
+	}
+	return n, err
+}
