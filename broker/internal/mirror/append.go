@@ -54,6 +54,11 @@ func (w *worker) consecutive(next codec.QueueOffset) (n int) {
 	return n
 }
 
+// hasHole reports whether the messages leave out an offset between from and end.
+func (w *worker) hasHole(from, end codec.QueueOffset) bool {
+	return w.consecutive(from) < len(w.messages) || len(w.messages) == 0 && end > from
+}
+
 func (w *worker) appendExactly(l *link, from, end position) (position, error) {
 	list := w.messages
 	if len(list) == 0 && end.next > from.next { // only fillers can take the queue there

@@ -231,6 +231,12 @@ func (w *worker) store(l *link, res *client.PullResult) error {
 		return nil
 	}
 	reached, err := w.append(l, position{before.next, before.last, before.lastTime}, end)
+	if err == nil && l.ordinary && w.hasHole(before.next, end.next) {
+		if t := w.svc.o.Topics.Get(l.to.topic); t != nil && !t.Compaction {
+			w.log.Warn("the source has no message at some offsets; they stay empty here", "topic", l.from.topic,
+				"queueId", l.from.id, "from", before.next, "to", end.next)
+		}
+	}
 	l.update(func(s *linkStatus) {
 		if s.next, s.last, s.lastTime = reached.next, reached.last, reached.lastTime; fresh {
 			s.sentAt = w.svc.o.Clock.Now()
