@@ -42,7 +42,8 @@ func (s *site) consumeAll(n int, each func(*codec.Record)) {
 	for q := range mirroredQueues {
 		queues.Go(func() {
 			for at := codec.QueueOffset(0); int(at) < n && !s.t.Failed(); {
-				assert.NoError(s.t, client.EachRecord(p.do(pullRequest("g", "T", q, at, time.Second)).Body, func(rec *codec.Record) error {
+				resp := p.do(pullRequest("g", "T", q, at, time.Second))
+				assert.NoError(s.t, client.EachRecord(resp.Body, func(rec *codec.Record) error {
 					each(rec)
 					at++
 					return nil
@@ -53,7 +54,8 @@ func (s *site) consumeAll(n int, each func(*codec.Record)) {
 	queues.Wait()
 }
 
-// BenchmarkMirrorCatchUp reports the rate at which 512 MiB are copied, as a share of a consumer's. Run it with -benchtime 1x.
+// BenchmarkMirrorCatchUp reports the rate at which 512 MiB are copied, as a share of a consumer's. Run it with
+// -benchtime 1x.
 func BenchmarkMirrorCatchUp(b *testing.B) {
 	const each = 1 << 16
 	source, target := benchSites(b)
@@ -78,8 +80,8 @@ func BenchmarkMirrorCatchUp(b *testing.B) {
 	b.ReportMetric(mirroredQueues*each/time.Since(began).Seconds(), "messages/s")
 }
 
-// BenchmarkMirrorLag reports the time from the source's store to a consumer of the copy at 10,000 messages a second, and then
-// for how long a promotion stops sends. Run it with -benchtime 1x.
+// BenchmarkMirrorLag reports the time from the source's store to a consumer of the copy at 10,000 messages a second,
+// and then for how long a promotion stops sends. Run it with -benchtime 1x.
 func BenchmarkMirrorLag(b *testing.B) {
 	const total = 100_000
 	source, target := benchSites(b)
@@ -109,7 +111,8 @@ func BenchmarkMirrorLag(b *testing.B) {
 	b.ReportMetric(percentile(lags, 99)/1e6, "p99-ms")
 }
 
-// BenchmarkMirrorMemory reports what 10,000 mirrored queues add to heap and stacks of both brokers. Run it with -benchtime 1x.
+// BenchmarkMirrorMemory reports what 10,000 mirrored queues add to heap and stacks of both brokers. Run it with
+// -benchtime 1x.
 func BenchmarkMirrorMemory(b *testing.B) {
 	used := func() float64 {
 		var m runtime.MemStats

@@ -63,7 +63,9 @@ func BenchmarkLimitNotReached(b *testing.B) {
 	}
 	send := func(topic string) *codec.Command { return sendRequest(topic, 0, benchProps, make([]byte, 1024)) }
 	f("topic", "", send)
-	f("user", aclConf+wideLimits, func(user string) *codec.Command { return signature.NewKey("hush-"+user).Sign(send("T"), user) })
+	f("user", aclConf+wideLimits, func(user string) *codec.Command {
+		return signature.NewKey("hush-"+user).Sign(send("T"), user)
+	})
 	f("group", "", func(group string) *codec.Command { return pullRequest(group, "T", 0, 0, 0) })
 }
 

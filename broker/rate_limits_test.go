@@ -21,7 +21,8 @@ import (
 )
 
 func (p *peer) limitTopic(name string, queues int32, attributes string) {
-	p.mustCall(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name, DefaultTopic: codec.AutoCreateTopicKey,
+	p.mustCall(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name,
+		DefaultTopic:  codec.AutoCreateTopicKey,
 		ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG", Attributes: attributes}, nil)
 }
 

@@ -177,13 +177,14 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 			})
 		}
 		if name == "broker" { // by Set.Tiered and Set.Check
-			used["tieredStorageLevel"], used["tieredBackendServiceProvider"] = true, true
+			used["tieredStorageLevel"], used["tieredBackendServiceProvider"], used["messageStorePlugIn"] = true, true, true
 		}
 		if name == "proxy" {
 			maps.Copy(used, map[string]bool{
 				"tlsTestModeEnable": true, "tlsCertPath": true, "tlsKeyPath": true, "tlsKeyPassword": true, // copied to tls.*
 				// Package access uses these only in a broker.
 				"authConfigPath": false, "initAuthenticationUser": false, "migrateAuthFromV1Enabled": false,
+				"userMaxSendRate": false, "userMaxSendBytes": false,
 			})
 		}
 		for key, isUsed := range used {

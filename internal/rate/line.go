@@ -31,7 +31,8 @@ type Ticket struct {
 	granted int
 }
 
-// flow keeps its place while it has no tickets. Otherwise a line that takes longer than a long poll would never reach its end.
+// flow keeps its place while it has no tickets. Otherwise a line that takes longer than a long poll would never reach
+// its end.
 type flow struct {
 	key     Flow
 	tickets []*Ticket

@@ -23,7 +23,8 @@ type charge struct {
 	n, perSecond int64
 }
 
-// The limits, in the order in which they are asked. The user's come first, so that a flood takes nothing from a shared topic.
+// The limits, in the order in which they are asked. The user's come first, so that a flood takes nothing from a
+// shared topic.
 const (
 	userMessages = iota
 	userBytes

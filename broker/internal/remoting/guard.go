@@ -36,8 +36,8 @@ func (g guard) admit(r *rpc.Request, row *reqtable.Row) bool {
 	return false
 }
 
-// countConnection applies max.connections. The connection stays open, because other users may share it and clients would dial
-// again at once. A gRPC client, which has no local address here, was counted by its own port.
+// countConnection applies max.connections. The connection stays open, because other users may share it and clients
+// would dial again at once. A gRPC client, which has no local address here, was counted by its own port.
 func countConnection(r *rpc.Request, n *access.Connection, c *access.Caller) bool {
 	if !access.NeedsConnection(r.Cmd.Code) || !r.Conn().LocalAddr().IsValid() {
 		return true

@@ -8,6 +8,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/access"
+	"skylark/internal/shared/insight"
 	"skylark/internal/shared/reqtable"
 )
 
@@ -15,7 +16,7 @@ func TestAuditLogGetsNoSecrets(t *testing.T) {
 	row, cmd := &reqtable.Row{Action: reqtable.Update}, &codec.Command{Body: []byte("b=hush\na=hush")}
 	require.Equal(t, "a,b", describe(cmd, row, nil))
 	require.Equal(t, "User:u type= status= newPassword=true",
-		describe(cmd, row, &body.UserInfo{Username: "u", Password: "hush"}))
+		describe(cmd, row, &insight.User{UserInfo: body.UserInfo{Username: "u", Password: "hush"}}))
 	account := &codec.CreateAccessConfigRequestHeader{AccessKey: "alice", SecretKey: "hush"}
 	text := describe(cmd, row, account)
 	require.Contains(t, text, "alice")

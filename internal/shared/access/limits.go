@@ -75,7 +75,8 @@ func (s *Service) limitsOf(a *account) Limits {
 		return own
 	}
 	c, l := s.o.Config.Own(), &a.limits
-	return Limits{or(l.SendRate, c.UserMaxSendRate), or(l.SendBytes, c.UserMaxSendBytes), or(l.Connections, c.UserMaxConnections)}
+	return Limits{or(l.SendRate, c.UserMaxSendRate), or(l.SendBytes, c.UserMaxSendBytes),
+		or(l.Connections, c.UserMaxConnections)}
 }
 
 func (s *Service) usageOf(a *account) *Usage {

@@ -24,7 +24,8 @@ type SettingSpec struct {
 var manifestKeys = []string{keyLogBytes, keyAnyHour, "networkAddrs", "masterAddrs", "proxyProtocolTrustedNetworks",
 	"userMaxConnections", "userMaxSendBytes", "userMaxSendRate"}
 
-// exportSettings lists those that are switched on. An address always names its replicas, so that it reaches no other cluster.
+// exportSettings lists those that are switched on. An address always names its replicas, so that it reaches no other
+// cluster.
 func (s *Session) exportSettings(ctx context.Context) (specs []SettingSpec) {
 	own := NewSession(s.Target) // a slave that is down leaves no gap in topics and groups
 	answers, err := own.allSettings(ctx)
