@@ -325,6 +325,31 @@ func TestRetireKeepsWhatNoBrokerConfirms(t *testing.T) {
 	})
 }
 
+// New messages get the offsets of those that were passed on.
+func TestRetiredBrokerReturnsWithAnEmptyLog(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		const level, file = "DELAY\x015\x02", "/data/config/retirement.json"
+		f.must("broker join", "name=broker-b grace=0s")
+		for range 10 {
+			f.a.mustSend("T", 0, level, "old")
+		}
+		f.must("broker retire", "name=broker-a grace=0s")
+		f.must("broker retire", "name=broker-a undo=true")
+		kept, err := vfs.ReadFile(f.a.s.fs, file)
+		require.NoError(f, err)
+		f.a.s.fs = vfs.NewMem()
+		require.NoError(f, f.a.s.fs.MkdirAll("/data/config"))
+		require.NoError(f, vfs.WriteFileAtomic(f.a.s.fs, file, kept, false))
+		f.a = f.a.restart()
+		f.a.createTopic("T", 1, 6)
+		for range 20 {
+			f.a.mustSend("T", 0, level, "new")
+		}
+		elapse(time.Minute + time.Second)
+		require.Equal(f, slices.Repeat([]string{"new"}, 20), texts(f.a.all("T", 0)))
+	})
+}
+
 func TestRetireOutlastsAFailover(t *testing.T) {
 	g, network := startGuided(t), mem.NewNetwork()
 	others := g.dialer

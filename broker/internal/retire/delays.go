@@ -13,8 +13,9 @@ const maxSpans = 256
 
 // Passed reports whether another broker delivers the delayed message for topic that is at an offset of the log.
 func (svc *Service) Passed(level int, topic string, at codec.PhyOffset) bool {
-	return slices.ContainsFunc(svc.table.get().Spans[level], func(s span) bool { return s.First <= at && at <= s.Last }) &&
-		movable(topic)
+	return slices.ContainsFunc(svc.table.get().Spans[level], func(s span) bool {
+		return s.First <= at && at <= s.Last && movable(topic) && svc.o.Store.StoreTimeAfter(at) <= s.Stored
+	})
 }
 
 // levelRun is the part of a round for one delay level.
@@ -51,7 +52,7 @@ func (r *round) passLevel(level int, from codec.QueueOffset) error {
 				err = r.send(to, rec, due)
 			}
 			if err == nil {
-				return l.add(e.PhyOffset)
+				return l.add(e.PhyOffset, rec.StoreTimestamp)
 			}
 			failed, r.problem = true, cmp.Or(r.problem, err)
 		}
@@ -61,11 +62,11 @@ func (r *round) passLevel(level int, from codec.QueueOffset) error {
 	return cmp.Or(err, l.save())
 }
 
-func (l *levelRun) add(at codec.PhyOffset) error {
+func (l *levelRun) add(at codec.PhyOffset, stored int64) error {
 	if l.sent == 0 {
 		l.open.First, l.began = at, l.o.Clock.Millis()
 	}
-	l.open.Last = at
+	l.open.Last, l.open.Stored = at, max(l.open.Stored, stored)
 	l.sent++
 	return l.saveIfFull()
 }
@@ -93,7 +94,7 @@ func (l *levelRun) save() error {
 		}
 		spans := s.Spans[l.level]
 		if n := len(spans); n > 0 && spans[n-1].Last == l.joins {
-			spans[n-1].Last = l.open.Last
+			spans[n-1].Last, spans[n-1].Stored = l.open.Last, max(spans[n-1].Stored, l.open.Stored)
 		} else {
 			s.Spans[l.level] = append(spans[max(n+1-maxSpans, 0):], l.open)
 		}

@@ -32,6 +32,8 @@ type state struct {
 type span struct {
 	First codec.PhyOffset `json:"first"`
 	Last  codec.PhyOffset `json:"last"`
+	// Stored is their latest store time. A log that was emptied or cut gives the same offsets to later messages.
+	Stored int64 `json:"stored"`
 }
 
 func isPhase(p insight.Phase) bool {

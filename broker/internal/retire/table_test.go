@@ -16,7 +16,7 @@ const closedState = `{"phase":"closed","spans":{"3":[{"first":10,"last":20}]}}`
 
 func TestReplicaKeepsWhatItIsTold(t *testing.T) {
 	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
-		o := Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Self: e.Self}
+		o := Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Self: e.Self, Store: e.Store}
 		load := func() *Service {
 			svc, err := New(o)
 			require.NoError(t, err)
