@@ -192,6 +192,17 @@ func TestJoin(t *testing.T) {
 	})
 }
 
+func TestJoinCopiesBansOfATopicThatExists(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.b.createTopic("T", 1, 6)
+		f.a.mustCall(codec.ReqUpdateAndGetGroupForbidden,
+			&codec.UpdateGroupForbiddenRequestHeader{Group: "g", Topic: "T", Readable: new(false)}, nil)
+		f.must("broker join", "name=broker-b")
+		require.Contains(f, string(f.b.mustCall(codec.ReqGetAllSubscriptionGroupConfig, nil, nil).Body), `"T"`)
+		require.Empty(f, f.must("broker join", "name=broker-b").Steps)
+	})
+}
+
 func TestResizeLeavesMirroredAndStaticTopics(t *testing.T) {
 	twoSites(t, "", func(t *testing.T, source, target *site) {
 		target.mirror(source.creation("T"))

@@ -191,6 +191,7 @@ func (run *joining) planTopics(ctx context.Context, grace time.Duration) error {
 			return err
 		case !lacks:
 			run.planModes(name)
+			run.planBans(name)
 			continue
 		case ordered[name] != "" && run.SkipOrdered:
 			run.s.warnf("topic %s is left out: %s", name, ordered[name])
@@ -248,7 +249,7 @@ func (run *joining) planBans(topic string) {
 	banned := map[string]bool{}
 	for _, h := range run.others {
 		for group, topics := range h.forbidden {
-			if topics[topic] != 0 && h.groups[group] != nil {
+			if topics[topic] != 0 && h.groups[group] != nil && run.own.forbidden[group][topic] == 0 {
 				banned[group] = true
 			}
 		}
