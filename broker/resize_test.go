@@ -318,6 +318,28 @@ func TestRetireWaitsAndNamesWhatIsLeft(t *testing.T) {
 	})
 }
 
+func TestRetireCountsGroupsOfOtherBrokers(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.must("broker join", "name=broker-b grace=0s")
+		f.b.createGroup("away", nil)
+		f.b.commit("away", "T", 0, 0)
+		f.a.mustSend("T", 0, "", "x")
+		f.a.commit("g", "T", 0, 1)
+		f.fails("broker retire", "name=broker-a grace=0s", "left behind: away (unread")
+	})
+}
+
+func TestJoinGivesNoPoliciesToANamesake(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		f.a.addUser("shop", "Topic:T Pub")
+		permitted(f, f.b.callJSON(codec.ReqAuthCreateUser, &codec.UserRequestHeader{Username: "shop"},
+			&body.UserInfo{Username: "shop", Password: "another one"}))
+		f.must("broker join", "name=broker-b grace=0s")
+		require.Contains(f, f.warnings(), "user shop stays as it is")
+		require.NotContains(f, string(f.b.mustCall(codec.ReqAuthListACL, nil, nil).Body), "shop")
+	})
+}
+
 func TestRetireKeepsWhatNoBrokerConfirms(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
 		f.must("broker join", "name=broker-b grace=0s")

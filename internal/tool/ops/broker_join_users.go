@@ -97,6 +97,9 @@ func (run *joining) planUser(ctx context.Context, name string, model, own *accou
 		run.plan.addRequest(run.s, own.from, "create user "+name, BodyRequest(codec.ReqAuthCreateUser, h, &u))
 	} else if old.UserInfo != u.UserInfo {
 		run.s.warnf("user %s stays as it is on %s; on %s it differs", name, run.Name, model.from.Name)
+		if u.Password != "" && old.Password != u.Password { // it may be somebody else, who must not get the policies
+			return nil
+		}
 	} else if len(old.Attributes) == 0 && len(u.Attributes) > 0 && own.keepsLimits {
 		limits := UserSpec{UserArgs: UserArgs{name}, Attributes: u.Attributes}
 		run.plan.addRequest(run.s, own.from, "set the limits of "+name, limits.request(codec.ReqAuthUpdateUser))

@@ -70,7 +70,7 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 		}
 		return errors.New(text)
 	}
-	stored, err := l.stored(ctx)
+	stored, err := l.stored(ctx, run.others)
 	if err != nil {
 		return err
 	}
@@ -128,14 +128,15 @@ func (l *look) unread(ctx context.Context) (list remainders, _ error) {
 	return list, err
 }
 
-// stored lists the messages that no consumer is going to finish.
-func (l *look) stored(ctx context.Context) (list remainders, _ error) {
+// stored lists the messages that no consumer is going to finish. A group may have offsets only on the other brokers.
+func (l *look) stored(ctx context.Context, others []*holdings) (list remainders, _ error) {
 	h, err := l.holdingsOf(ctx, l.master)
 	groups, groupErr := l.groups(ctx)
 	if err = cmp.Or(err, groupErr); err != nil {
 		return nil, err
 	}
-	read, readers := map[string][]string{}, readersOf(h)
+	read, readers := map[string][]string{}, readersOf(append([]*holdings{h}, others...)...)
+	readersHere := readersOf(h)
 	for _, g := range groups {
 		for _, topic := range g.Topics {
 			read[topic] = append(read[topic], g.Name)
@@ -160,7 +161,7 @@ func (l *look) stored(ctx context.Context) (list remainders, _ error) {
 			continue
 		case codec.IsDLQTopic(topic):
 			kind, name = "dead letters", topic[len(codec.DLQTopic("")):]
-		case codec.IsRetryTopic(topic) && len(readers[topic]) == 0:
+		case codec.IsRetryTopic(topic) && len(readersHere[topic]) == 0:
 			kind, name = "retries", codec.GroupOfRetryTopic(topic)
 		case topic == codec.TransCheckMaxTimeTopic:
 			kind = "given-up transactions"

@@ -29,7 +29,8 @@ type retiring struct {
 	plan            *Plan
 	grace, patience time.Duration
 	// java is set for a master that knows only Java's requests.
-	java bool
+	java   bool
+	others []*holdings
 }
 
 // look is one attempt at a step. It has a session of its own, so it finds a new master.
@@ -56,7 +57,7 @@ func (s *Session) RetireBroker(ctx context.Context, a *RetireArgs) (*Plan, error
 	if err != nil {
 		return nil, err
 	}
-	run := &retiring{s, a, &Plan{}, grace, patience, state == nil}
+	run := &retiring{s: s, RetireArgs: a, plan: &Plan{}, grace: grace, patience: patience, java: state == nil}
 	if a.Undo {
 		if settings, err := s.BrokerSettings(ctx, replicas[0]); err == nil && !run.java && !permitsSends(settings) {
 			s.warnf("%s gets no sends until its %s is 6", a.Name, keyPermission)
@@ -91,6 +92,7 @@ func (run *retiring) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	run.others = others
 	ordered, err := run.s.orderedTopics(ctx, own)
 	if err != nil {
 		return err
@@ -113,7 +115,7 @@ func (run *retiring) check(ctx context.Context) error {
 	}
 	l := &look{Session: run.s, master: own.Broker}
 	unread, err := l.unread(ctx)
-	stored, storedErr := l.stored(ctx)
+	stored, storedErr := l.stored(ctx, others)
 	run.report(append(unread, stored...))
 	return cmp.Or(err, storedErr)
 }
