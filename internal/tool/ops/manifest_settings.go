@@ -29,7 +29,8 @@ var manifestKeys = []string{keyLogBytes, keyAnyHour, "networkAddrs", "masterAddr
 func (s *Session) exportSettings(ctx context.Context) (specs []SettingSpec) {
 	own := NewSession(s.Target) // a slave that is down leaves no gap in topics and groups
 	answers, err := own.allSettings(ctx)
-	if warnings, _ := own.Warnings(); err != nil {
+	warnings, partial := own.Warnings()
+	if err != nil {
 		s.warnf("the settings are left out: %v", err)
 	} else if len(warnings) > 0 {
 		s.warnf("some settings are left out: %s", warnings[0])
@@ -43,7 +44,7 @@ func (s *Session) exportSettings(ctx context.Context) (specs []SettingSpec) {
 		}
 		for _, value := range slices.Sorted(maps.Keys(holders)) {
 			spec := SettingSpec{key, &value, holders[value]}
-			if len(spec.Brokers) == len(answers) && !strings.HasSuffix(key, "Addrs") {
+			if !partial && len(spec.Brokers) == len(answers) && !strings.HasSuffix(key, "Addrs") {
 				spec.Brokers = nil
 			}
 			specs = append(specs, spec)
@@ -95,6 +96,9 @@ func (run *application) addSetting(ctx context.Context, line int, spec *SettingS
 		return err
 	}
 	for i, r := range chosen {
+		if _, ours := r.Value[keyLogBytes]; !ours {
+			return fmt.Errorf("%s does not know %s; name the other brokers", r.Broker, spec.Name)
+		}
 		if err := cmp.Or(run.claim("setting "+spec.Name+" on "+r.Broker.Addr, line), checkSetting(r.Value, spec)); err != nil {
 			return err
 		}
