@@ -249,6 +249,9 @@ func (a *Audit) judgeSuspects() {
 	for _, c := range a.queues.claims(base.Range{From: slices.Min(at), To: slices.Max(at) + 1}, suspect) {
 		r := a.suspects[c.From]
 		says, is := r.Place, c.Place
+		if says.QueueKey == is.QueueKey && says.Offset < is.Offset && is.Offset < says.Next() {
+			continue // a later entry of a filler
+		}
 		topic, queue, offset := says.Topic != is.Topic, says.QueueID != is.QueueID, says.Offset != is.Offset
 		oneField := topic != queue != offset && !(topic && queue)
 		// In a batch queue the offset is a field of the entry, which may be the damaged one.
