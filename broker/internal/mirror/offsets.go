@@ -74,6 +74,7 @@ func (r *runner) stuck(s *survey) func(groupQueue) bool {
 // promoted topic not at all.
 func (r *runner) applyOffsets(s *survey) error {
 	o, local, stuck := &r.svc.o, map[string][]string{}, r.stuck(s)
+	r.heldBack = map[string]bool{}
 	err := r.eachOffset(s.safe, func(k groupQueue, t topicState, at codec.QueueOffset) (err error) {
 		own, _ := o.Offsets.Query(k.group, k.topic, k.id)
 		isLocal := slices.Contains(t.Local, k.group) || slices.Contains(local[k.topic], k.group)
@@ -82,6 +83,7 @@ func (r *runner) applyOffsets(s *survey) error {
 		}
 		switch r.written[k] = own; {
 		case stuck(k):
+			r.heldBack[k.topic] = r.heldBack[k.topic] || at != own
 			return nil
 		case t.exact():
 			at = min(at, o.Store.MaxOffset(k.topic, k.id))

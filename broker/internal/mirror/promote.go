@@ -17,6 +17,8 @@ const (
 	// routeTime is how long producers keep a route, with some more. A broker takes their sends whatever the topic's permission,
 	// and some clients never stop. What they send after this time is copied behind the messages that are sent here.
 	routeTime = 35 * time.Second
+	// offsetTime is how long a topic stays closed for offsets that wait for a failing queue. It outlasts the back-off.
+	offsetTime = 2 * maxPause
 )
 
 // promote cuts the topics that are being promoted, once the survey shows that nothing is left.
@@ -26,7 +28,8 @@ func (r *runner) promote(s *survey) error {
 	for name, t := range rec.topics {
 		if since, seen := r.promoting[name]; t.State == insight.Promoting && !seen {
 			r.promoting[name] = r.svc.o.Clock.Now() // only a later survey counts
-		} else if seen && s.safe != nil && r.forOffsets == nil && !s.began.Before(since) {
+		} else if seen && s.safe != nil && r.forOffsets == nil && !s.began.Before(since) &&
+			(!r.heldBack[name] || s.began.Sub(since) >= offsetTime) {
 			ready[name] = true
 		}
 	}

@@ -59,6 +59,7 @@ type runner struct {
 	progress                progress
 	pops                    popTracker
 	written                 map[groupQueue]codec.QueueOffset
+	heldBack                map[string]bool // topics in which an offset could not follow the last time
 	seenGroups              map[string]*body.SubscriptionGroupConfig
 	refused                 map[string]error
 	promoting               map[string]time.Time
