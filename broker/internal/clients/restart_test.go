@@ -61,14 +61,14 @@ func TestOnlyGroupsThatLoseNothingAreRestarted(t *testing.T) {
 			})
 			<-time.After(1100 * time.Millisecond)
 			synctest.Wait()
-			require.Empty(t, member.Rebalances, name)
+			require.False(t, member.Notified(), name)
 			if name == "returns by itself" {
 				c.pullAll()
 			}
 			<-time.After(200 * time.Millisecond)
 			synctest.Wait()
 			restarted, quick, slow := strings.HasPrefix(name, "restarted"), e.Connect(), e.Connect()
-			require.Equal(t, restarted, len(member.Rebalances) > 0, name)
+			require.Equal(t, restarted, member.Notified(), name)
 			ask := func(on *servicetest.Conn, dropped bool) {
 				t.Helper()
 				on.Rebalances = nil

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -180,6 +181,7 @@ type Conn struct {
 	reactor.Conn
 	// Rebalances lists the groups for which the client was told to rebalance.
 	Rebalances []string
+	mu         sync.Mutex
 	id         uint64
 	session    any
 }
@@ -194,8 +196,18 @@ func (e *Env) Connect() *Conn {
 }
 
 func notify(c reactor.Conn, group string) error {
-	c.(*Conn).Rebalances = append(c.(*Conn).Rebalances, group)
+	to := c.(*Conn)
+	to.mu.Lock()
+	defer to.mu.Unlock()
+	to.Rebalances = append(to.Rebalances, group)
 	return nil
+}
+
+// Notified reports whether Rebalances has an entry, while a service may still add one.
+func (c *Conn) Notified() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.Rebalances) > 0
 }
 
 // ID implements reactor.Conn.
