@@ -13,7 +13,7 @@ export CGO_ENABLED := 0
 OPTIMIZED = std $(patsubst %,skylark/%/...,broker codec filter ha internal reactor store zerocopy)
 PLAIN     = $(patsubst %,skylark/internal/%/...,tool proxy)
 NOOPT     = -dwarf=false -N -l
-QUICK     = GOFLAGS="$$GOFLAGS '-tags=$(TAGS)' '-gcflags=all=$(NOOPT)' $(OPTIMIZED:%=-gcflags=%=-dwarf=false) \
+QUICK    ?= GOFLAGS="$$GOFLAGS '-tags=$(TAGS)' '-gcflags=all=$(NOOPT)' $(OPTIMIZED:%=-gcflags=%=-dwarf=false) \
 	$(foreach p,$(PLAIN),'-gcflags=$(p)=$(NOOPT)')" $(GO)
 # Those that wait most come first, so that the others are compiled meanwhile.
 PKGS    ?= ./broker ./reactor/... ./test/crash ./...
