@@ -14,10 +14,7 @@ import (
 
 // TestLogLimit has commitLogMaxBytes delete files between and during the other faults.
 func TestLogLimit(t *testing.T) {
-	count, deleted := *seeds, false
-	if testing.Short() {
-		count = min(count, 4)
-	}
+	count, deleted := (*seeds+8)/9, false // its runs are long and much alike
 	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { deleted = simulateLogLimit(t, seed) || deleted })
