@@ -30,12 +30,13 @@ func (m *Manager) passLimit(old, g *Group) {
 // share returns one map for all groups whose only attribute is the same rate. A map is larger than the rest of a group.
 func (m *Manager) share(attributes map[string]string) map[string]string {
 	value := attributes[rate.ReceiveRate]
-	if shared := m.sharedAttributes[value]; shared != nil {
+	known := *m.sharedAttributes
+	if shared := known[value]; shared != nil {
 		return shared
 	}
-	if m.sharedAttributes == nil || len(m.sharedAttributes) >= maxSharedAttributes {
-		m.sharedAttributes = map[string]map[string]string{}
+	if len(known) >= maxSharedAttributes {
+		clear(known)
 	}
-	m.sharedAttributes[value] = attributes
+	known[value] = attributes
 	return attributes
 }

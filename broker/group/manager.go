@@ -77,7 +77,7 @@ type Manager struct {
 
 	autoCreate, autoCreateSystem atomic.Bool
 
-	sharedAttributes map[string]map[string]string // by max.receive.rate; under mu
+	sharedAttributes *map[string]map[string]string // by max.receive.rate; under mu. The pointer keeps Manager comparable.
 }
 
 // systemGroups exist on every broker (Java init).
@@ -87,7 +87,8 @@ var systemGroups = []string{codec.ToolsConsumerGroup, codec.FilterServerConsumer
 
 // New makes the manager with the system groups.
 func New(o Options) *Manager {
-	m := &Manager{o: o, unsaved: &delta{}, dirty: new(tablelog.Dirty[string])}
+	m := &Manager{o: o, unsaved: &delta{}, dirty: new(tablelog.Dirty[string]),
+		sharedAttributes: &map[string]map[string]string{}}
 	m.SetAutoCreate(o.AutoCreateSubscriptionGroup, o.EnableCreateSysGroup)
 	m.version.Timestamp = o.Clock.Millis()
 	m.journal = tablelog.Journal[tablelog.Group]{FS: o.FS, Log: o.Log, File: path.Join(o.ConfigDir, tablelog.GroupsFile)}
