@@ -16,7 +16,7 @@ NOOPT     = -dwarf=false -N -l
 QUICK    ?= GOFLAGS="$$GOFLAGS '-tags=$(TAGS)' '-gcflags=all=$(NOOPT)' $(OPTIMIZED:%=-gcflags=%=-dwarf=false) \
 	$(foreach p,$(PLAIN),'-gcflags=$(p)=$(NOOPT)')" $(GO)
 # Those that wait most come first, so that the others are compiled meanwhile.
-PKGS    ?= ./broker ./reactor/... ./test/crash ./...
+PKGS    ?= ./broker ./reactor/... ./test/crash ./store/storetest ./...
 DATA    ?= data
 FUZZTIME ?= 10s
 # faults of `make failover`, and where they come from
