@@ -39,7 +39,10 @@ type CrashOptions struct {
 func Crash(t *testing.T, o CrashOptions, open OpenFunc) {
 	c := &crashTest{T: t, rng: rand.New(rand.NewPCG(o.Seed, 1)), open: open, o: TinyOptions("/store"), sync: o.Flush ==
 		store.SyncFlush, queues: map[queueID]*queueModel{}, deletedAt: map[string]store.PhyOffset{}}
-	c.o.FlushDiskType, c.copiedTo = o.Flush, map[string]store.QueueOffset{}
+	c.o.FlushDiskType = o.Flush
+	if o.Seed%3 == 1 { // most stores have no copies
+		c.copiedTo = map[string]store.QueueOffset{}
+	}
 	if o.Change != nil {
 		o.Change(&c.o)
 	}
@@ -114,7 +117,7 @@ func (c *crashTest) step() string {
 	topic, id := crashTopics[c.rng.IntN(len(crashTopics))], int32(c.rng.IntN(3))
 	own, copies := c.s.(*store.MessageStore)
 	switch n := c.rng.IntN(100); {
-	case n < 12 && copies:
+	case n < 12 && copies && c.copiedTo != nil:
 		c.putCopies(own)
 		return "copies"
 	case n < 48:
