@@ -29,7 +29,6 @@ type mirrored struct {
 func TestMirrorSeeds(t *testing.T) {
 	for seed := *firstSeed; seed <= *firstSeed+*seeds/seedsPerMirror; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			t.Parallel()
 			settings := majority + []string{"", syncFlush, guarded}[seed%3]
 			run(t, seed, 1, settings+registers, func(r *rig) {
 				defer r.startNameServer().end(false)
