@@ -40,7 +40,7 @@ func Crash(t *testing.T, o CrashOptions, open OpenFunc) {
 	c := &crashTest{T: t, rng: rand.New(rand.NewPCG(o.Seed, 1)), open: open, o: TinyOptions("/store"), sync: o.Flush ==
 		store.SyncFlush, queues: map[queueID]*queueModel{}, deletedAt: map[string]store.PhyOffset{}}
 	c.o.FlushDiskType = o.Flush
-	if o.Seed%3 == 1 { // most stores have no copies
+	if o.Seed%7%3 == 1 { // most stores have no copies; the 7 spreads them over the modes
 		c.copiedTo = map[string]store.QueueOffset{}
 	}
 	if o.Change != nil {
