@@ -49,6 +49,16 @@ func (s *site) startCluster() (namesrv string, slave *launch.Process) {
 	return namesrv, slave
 }
 
+// startMirror has the cluster copy a topic from a system that Prometheus does not watch.
+func (s *site) startMirror(namesrv string) {
+	port, status := s.port(), rig.Local(s.port())
+	s.start(rig.Binary(s.t), "standalone --data %s --namesrv-port %d --enable-proxy=false brokerName=a bindAddress=127.0.0.1 "+
+		"listenPort=%d httpListenAddr=%s"+smallBroker, s.t.TempDir(), port, s.port(), status)
+	s.await(status, "/readyz", "^ok")
+	s.run("admin topic create Copied -n %s", rig.Local(port))
+	s.run("admin mirror create standby --from %s --topics Copied -n %s", rig.Local(port), namesrv)
+}
+
 // queries returns those of the dashboard, and those of the alerts without their thresholds.
 func queries(t *testing.T) (all []string) {
 	type query struct{ Expr, Query string }
@@ -73,7 +83,7 @@ func queries(t *testing.T) (all []string) {
 		all = append(all, regexp.MustCompile(`label_values\((\w+), (\w+)\)`).ReplaceAllString(v.Query, `$1{$2!=""}`))
 	}
 	for _, r := range files.Groups[0].Rules {
-		all = append(all, regexp.MustCompile(` (>|==) [\d.]+$`).ReplaceAllString(r.Expr, ""))
+		all = append(all, regexp.MustCompile(` (>|==) [\d.]+( and |$)`).ReplaceAllString(r.Expr, "$2"))
 	}
 	require.Greater(t, len(all), 40)
 	return all
@@ -102,6 +112,7 @@ scrape_configs: [{job_name: skylark, static_configs: [{targets: ["%s"]}]}]
 	returnsData("sum(rocketmq_messages_out_total) >= 1000")
 	s.run(produce+"--delay 1h", namesrv)
 	s.run(produce+"--transaction", namesrv)
+	s.startMirror(namesrv)
 	for _, query := range append(queries(t), `sum(rocketmq_messages_in_total{topic="Orders"}) == 3000`,
 		"sum(rocketmq_consumer_lag_messages) == 1000", "role == 3", "active_broker_num == 2", "election_total >= 1",
 		`request_total{request_type="controller_broker_heartbeat"} > 0`, "dledger_op_latency_count > 0",
