@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"skylark/internal/clock"
 )
@@ -89,27 +90,38 @@ func (t *tokens) ranOut(wanted int64) {
 
 // Bucket is a token bucket that holds one second of its rate. The zero value is full. It is safe for concurrent use.
 type Bucket struct {
+	// spare are the whole tokens that are left. While stamp and rate stay the same, they are taken without the lock.
+	spare, stamp, spareRate atomic.Int64
+
 	mu sync.Mutex
 	tokens
-	stamp   int64
+	offered int64 // what spare was set to
 	refused int64
 }
 
 // Take takes n tokens and reports whether there were enough. More than one second's worth are taken from a full bucket,
 // which then has a debt. stamp is a recent reading of any clock in ms; while it stays the same, c is not read.
 func (b *Bucket) Take(n, perSecond int64, c clock.Clock, stamp int64) bool {
+	if spare := b.spare.Load(); spare > n && stamp == b.stamp.Load() && perSecond == b.spareRate.Load() &&
+		b.spare.CompareAndSwap(spare, spare-n) {
+		return true
+	}
 	need := min(n, perSecond)
 	b.mu.Lock()
+	b.collect()
 	if b.rate != perSecond {
 		b.setRate(perSecond)
+		b.spareRate.Store(perSecond)
 	}
-	if stamp != b.stamp || !b.has(need) {
-		b.stamp = stamp
+	if stamp != b.stamp.Load() || !b.has(need) {
+		b.stamp.Store(stamp)
 		b.refill(clock.Steady(c))
 	}
 	ok := b.has(need)
 	if ok {
 		b.spend(n)
+		b.offered = max(b.rate*second-b.used, 0) / second
+		b.spare.Store(b.offered)
 	} else {
 		b.ranOut(need)
 		b.refused++
@@ -118,10 +130,19 @@ func (b *Bucket) Take(n, perSecond int64, c clock.Clock, stamp int64) bool {
 	return ok
 }
 
+// collect spends what was taken without the lock.
+func (b *Bucket) collect() {
+	if b.offered > 0 {
+		b.spend(b.offered - b.spare.Swap(0))
+		b.offered = 0
+	}
+}
+
 // Return gives back tokens that were not used.
 func (b *Bucket) Return(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.collect()
 	b.spend(-n)
 }
 

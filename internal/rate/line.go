@@ -57,7 +57,7 @@ const minPrune = 1024
 func (p *Pacer) Join(key Flow, t *Ticket) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if need := p.share(t.Want); !p.has(need - p.reserved) { // else it waits only to learn what other readers have found
+	if need := p.share(t.Want); !p.has(need - int64(p.reserved)) { // else it waits only to learn what other readers have found
 		p.held++
 		p.ranOut(need)
 	}

@@ -16,8 +16,8 @@ type Pacer struct {
 
 	mu sync.Mutex
 	tokens
-	stamp    int64
-	reserved int64 // taken, and not settled yet
+	stamp    int32 // its low bits; these two keep a Pacer at 80 bytes
+	reserved int32 // taken, and not settled yet
 	held     int64
 	line     *line // nil while nobody waits
 }
@@ -38,14 +38,14 @@ type Grant struct {
 func (p *Pacer) Take(want int, stamp int64) Grant {
 	g := Grant{pacer: p, reserved: true}
 	p.mu.Lock()
-	if stamp != p.stamp || !p.has(int64(want)) {
-		p.stamp = stamp
+	if int32(stamp) != p.stamp || !p.has(int64(want)) {
+		p.stamp = int32(stamp)
 		p.refill(clock.Steady(p.clock))
 	}
 	if p.line == nil && p.has(p.share(want)) {
 		n := min(int64(max(want, 1)), (p.rate*second-p.used)/second)
 		p.spend(n)
-		g.N, p.reserved = int(n), p.reserved+n
+		g.N, p.reserved = int(n), p.reserved+int32(n)
 	}
 	p.mu.Unlock()
 	return g
@@ -64,7 +64,7 @@ func (g *Grant) Settle(used int) {
 func (p *Pacer) settle(g *Grant, used int) {
 	p.mu.Lock()
 	if p.spend(int64(used - g.N)); g.reserved {
-		p.reserved -= int64(g.N)
+		p.reserved -= int32(g.N)
 	}
 	if used < g.N {
 		p.hurry()

@@ -2,6 +2,8 @@ package rate
 
 import (
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,6 +36,26 @@ func TestBucketHoldsItsRate(t *testing.T) {
 			require.False(t, b.Take(1, c[0], clock.System, 1))
 		})
 	}
+}
+
+func TestBucketGivesEachTokenOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b Bucket
+		var got atomic.Int64
+		var senders sync.WaitGroup
+		for range 4 {
+			senders.Go(func() {
+				for i := int64(0); b.Take(1, 100_000, clock.System, 1+i/1000); i++ {
+					if got.Add(1); i%99 == 0 {
+						b.Return(1)
+						got.Add(-1)
+					}
+				}
+			})
+		}
+		senders.Wait()
+		require.EqualValues(t, 100_000, got.Load())
+	})
 }
 
 func TestBucketRefusesNothingWithinItsRate(t *testing.T) {
