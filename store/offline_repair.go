@@ -40,7 +40,7 @@ func (t *Offline) Repair(confirm func(plan *Report) bool) (*Report, error) {
 	report, err = t.Verify()
 	if err == nil && slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Kind == DamagedQueue }) {
 		same := *t
-		_, same.Options.KeyValueQueues = s.backend.(*queuekv.DB)
+		same.Options.KeyValueQueues = path.Base(s.backend.Dir()) == queuekv.DirName
 		return same.Rebuild() // entries are missing at an end of a queue
 	}
 	return report, err

@@ -70,8 +70,8 @@ type Manager struct {
 	mu        sync.Mutex                       // changes; held while the file is written
 	version   body.DataVersion
 	limit     int
-	journal   tablelog.Journal[tablelog.Group]
-	feed      *tablelog.Feed[tablelog.Group]
+	journal   tablelog.Journal
+	feed      *tablelog.Feed
 	dirty     *tablelog.Dirty[string]
 	unsaved   *delta // automatic groups that could not be written
 
@@ -91,8 +91,8 @@ func New(o Options) *Manager {
 		sharedAttributes: &map[string]map[string]string{}}
 	m.SetAutoCreate(o.AutoCreateSubscriptionGroup, o.EnableCreateSysGroup)
 	m.version.Timestamp = o.Clock.Millis()
-	m.journal = tablelog.Journal[tablelog.Group]{FS: o.FS, Log: o.Log, File: path.Join(o.ConfigDir, tablelog.GroupsFile)}
-	m.feed = &tablelog.Feed[tablelog.Group]{Keys: m.names, Get: m.entry}
+	m.journal = tablelog.Journal{FS: o.FS, Log: o.Log, File: path.Join(o.ConfigDir, tablelog.GroupsFile)}
+	m.feed = &tablelog.Feed{Keys: m.names}
 	for _, name := range systemGroups {
 		m.set(name, tablelog.Group{Config: body.NewSubscriptionGroupConfig(name)})
 	}

@@ -77,7 +77,7 @@ func (m *Manager) Changes(mark string) tablelog.Page[tablelog.Offsets] {
 	if !tablelog.Continues(mark) { // else busy consumers would keep a reader from ever reaching the last page
 		m.collect()
 	}
-	p := m.feed.Read(mark)
+	p := tablelog.Read(&m.feed, mark, m.entry)
 	p.Changes.DataVersion = m.version
 	return p
 }

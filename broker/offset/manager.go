@@ -66,8 +66,8 @@ type Manager struct {
 	uncollected, unshared changeList
 
 	unsaved map[string]bool // keys
-	journal tablelog.Journal[tablelog.Offsets]
-	feed    tablelog.Feed[tablelog.Offsets]
+	journal tablelog.Journal
+	feed    tablelog.Feed
 	resets  atomic.Int64
 	joins   joins
 	// drops counts deletions of topics and groups, savedDrops those that file and backup have.
@@ -79,8 +79,8 @@ type Manager struct {
 // New makes an empty manager.
 func New(o Options) *Manager {
 	m := &Manager{o: o, born: rand.Uint64(), unsaved: map[string]bool{}}
-	m.journal = tablelog.Journal[tablelog.Offsets]{FS: o.FS, Log: o.Log, File: m.file()}
-	m.feed = tablelog.Feed[tablelog.Offsets]{Keys: keysOf(m.allPairs), Get: m.entry}
+	m.journal = tablelog.Journal{FS: o.FS, Log: o.Log, File: m.file()}
+	m.feed = tablelog.Feed{Keys: keysOf(m.allPairs)}
 	m.uncollected.start(func() {})
 	m.version.Timestamp = o.Clock.Millis()
 	return m

@@ -30,7 +30,7 @@ func (m *Manager) Load() error {
 	}
 	moved := err == nil && table.Set == nil && table.DataVersion == body.DataVersion{} && m.o.EnableLmq
 	if moved {
-		table, err = tablelog.Open(&tablelog.Journal[tablelog.Offsets]{FS: m.o.FS, Log: m.o.Log, File: m.plainFile()},
+		table, err = tablelog.Open(&tablelog.Journal{FS: m.o.FS, Log: m.o.Log, File: m.plainFile()},
 			tablelog.OffsetsOf)
 	}
 	if table == nil {

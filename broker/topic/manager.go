@@ -89,8 +89,8 @@ type Manager struct {
 	mu         sync.Mutex // changes; held while the file is written, which no event loop may wait for
 	version    body.DataVersion
 	onChange   func(changed []*Topic)
-	journal    tablelog.Journal[tablelog.Topic]
-	feed       tablelog.Feed[tablelog.Topic]
+	journal    tablelog.Journal
+	feed       tablelog.Feed
 	dirty      tablelog.Dirty[string]
 	usage      usage
 	replyTopic string
@@ -104,8 +104,8 @@ func New(o Options) *Manager {
 	m := &Manager{o: o, replyTopic: codec.ReplyTopic(o.ClusterName), onChange: func([]*Topic) {}}
 	m.live.Store(&o)
 	m.version.Timestamp = o.Clock.Millis()
-	m.journal = tablelog.Journal[tablelog.Topic]{FS: o.FS, Log: o.Log, File: path.Join(o.ConfigDir, tablelog.TopicsFile)}
-	m.feed = tablelog.Feed[tablelog.Topic]{Keys: m.table.Names(), Get: m.entry}
+	m.journal = tablelog.Journal{FS: o.FS, Log: o.Log, File: path.Join(o.ConfigDir, tablelog.TopicsFile)}
+	m.feed = tablelog.Feed{Keys: m.table.Names()}
 	for _, c := range systemTopics(&o) {
 		m.set(c.TopicName, m.make(c))
 	}

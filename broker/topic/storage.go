@@ -113,7 +113,7 @@ func (m *Manager) Compact() error {
 func (m *Manager) Changes(mark string) tablelog.Page[tablelog.Topic] {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	p := m.feed.Read(mark)
+	p := tablelog.Read(&m.feed, mark, m.entry)
 	p.Changes.DataVersion = m.version
 	return p
 }

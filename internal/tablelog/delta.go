@@ -24,6 +24,8 @@ type Delta[V any] struct {
 // Len is the number of keys that change.
 func (d *Delta[V]) Len() int { return len(d.Set) + len(d.Deleted) }
 
+func (d *Delta[V]) version() body.DataVersion { return d.DataVersion }
+
 // Put sets a key.
 func (d *Delta[V]) Put(key string, v V) {
 	if d.Set == nil {

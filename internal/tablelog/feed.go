@@ -22,12 +22,11 @@ type Page[V any] struct {
 
 // Feed lists a table's keys in the order of their last change. It keeps nothing until it is first read. Its calls and the
 // changes of the table must not overlap.
-type Feed[V any] struct {
+type Feed struct {
 	// Keys yields all keys of the table.
 	Keys iter.Seq[string]
-	// Get returns a value and roughly its size as JSON, which is 0 if the key does not exist.
-	Get func(key string) (v V, size int)
 
+	exists    func(key string) bool
 	id        uint64 // tells marks of other processes apart
 	log       []feedEntry
 	seq       uint64 // of the last entry
@@ -42,7 +41,7 @@ type feedEntry struct {
 }
 
 // Note records that keys have changed in the table.
-func (f *Feed[V]) Note(keys iter.Seq[string]) {
+func (f *Feed) Note(keys iter.Seq[string]) {
 	if f.id == 0 {
 		return
 	}
@@ -51,7 +50,7 @@ func (f *Feed[V]) Note(keys iter.Seq[string]) {
 	}
 }
 
-func (f *Feed[V]) add(keys iter.Seq[string]) {
+func (f *Feed) add(keys iter.Seq[string]) {
 	for key := range keys {
 		f.seq++
 		f.log = append(f.log, feedEntry{f.seq, key})
@@ -59,7 +58,7 @@ func (f *Feed[V]) add(keys iter.Seq[string]) {
 }
 
 // compact keeps the last entry of each key, and drops deletions that the last compaction has kept.
-func (f *Feed[V]) compact() {
+func (f *Feed) compact() {
 	last := make(map[string]uint64, len(f.log)/2)
 	for _, e := range f.log {
 		last[e.key] = e.seq
@@ -68,18 +67,20 @@ func (f *Feed[V]) compact() {
 		if e.seq != last[e.key] || e.seq > f.compacted {
 			return e.seq != last[e.key]
 		}
-		_, size := f.Get(e.key)
-		if size == 0 {
+		gone := !f.exists(e.key)
+		if gone {
 			f.forgotten = max(f.forgotten, e.seq)
 		}
-		return size == 0
+		return gone
 	})
 	f.compacted, f.compactAt = f.seq, len(f.log)*3/2+SmallTable
 }
 
-// Read returns the page after a mark. The caller fills in the version.
-func (f *Feed[V]) Read(mark string) Page[V] {
+// Read returns the page after a mark. The caller fills in the version. get returns a value and roughly its size as JSON,
+// which is 0 if the key does not exist; it is the same in each call.
+func Read[V any](f *Feed, mark string, get func(key string) (v V, size int)) Page[V] {
 	if f.id == 0 {
+		f.exists = func(key string) bool { _, size := get(key); return size > 0 }
 		f.add(f.Keys)
 		f.id, f.compactAt = rand.Uint64()|1, 2*len(f.log)+SmallTable
 	}
@@ -90,7 +91,7 @@ func (f *Feed[V]) Read(mark string) Page[V] {
 	}
 	rest := f.log[sort.Search(len(f.log), func(i int) bool { return f.log[i].seq > seq }):]
 	for total := 0; len(rest) > 0 && total < pageBytes; rest = rest[1:] {
-		v, size := f.Get(rest[0].key)
+		v, size := get(rest[0].key)
 		p.Changes.Note(rest[0].key, v, size > 0)
 		seq, total = rest[0].seq, total+len(rest[0].key)+size
 	}

@@ -11,15 +11,18 @@ import (
 
 // fedTable has about ten entries to a page.
 type fedTable struct {
-	Feed[int]
+	Feed
 	values map[string]int
 }
 
 func newFedTable() *fedTable {
 	t := &fedTable{values: map[string]int{}}
 	t.Keys = maps.Keys(t.values)
-	t.Get = func(key string) (int, int) { return t.values[key], min(t.values[key], 1) * pageBytes / 10 }
 	return t
+}
+
+func (t *fedTable) Read(mark string) Page[int] {
+	return Read(&t.Feed, mark, func(key string) (int, int) { return t.values[key], min(t.values[key], 1) * pageBytes / 10 })
 }
 
 func (t *fedTable) apply(d *Delta[int]) error {

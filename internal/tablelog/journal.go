@@ -27,7 +27,7 @@ const maxJournalBytes = vfs.MaxReadFileBytes / 2
 // Each change is a line: the CRC-32 of the JSON text as 8 hex digits, a space, and the text. Every line is written twice,
 // between empty lines, so that a damaged byte loses nothing. The first change only gives the file's version. While a journal
 // exists, every change goes there before it goes to the file, so replaying it over a newer file does no harm.
-type Journal[V any] struct {
+type Journal struct {
 	FS   vfs.FS
 	Log  *slog.Logger
 	File string // the table's file
@@ -40,21 +40,27 @@ type Journal[V any] struct {
 	named   bool             // this process has synced the directory
 }
 
+// Change is a *Delta with the values of the journal's table.
+type Change interface {
+	Len() int
+	version() body.DataVersion
+}
+
 // WriteFunc writes a whole table to its file. With both, the backup gets the same content instead of the file's last one.
 type WriteFunc func(both bool) error
 
-func (j *Journal[V]) path() string { return j.File + JournalSuffix }
+func (j *Journal) path() string { return j.File + JournalSuffix }
 
 // Open reads the file, converts it with of, and applies the journal. With persist.ErrDamaged the table still has the
 // journal's entries; with any other error it is nil.
-func Open[W, V any](j *Journal[V], of func(*W) *Delta[V]) (*Delta[V], error) {
+func Open[W, V any](j *Journal, of func(*W) *Delta[V]) (*Delta[V], error) {
 	var w W
 	_, loadErr := persist.Load(j.FS, j.File, &w, j.Log)
 	if loadErr != nil && !errors.Is(loadErr, persist.ErrDamaged) {
 		return nil, loadErr
 	}
 	table := of(&w)
-	damaged, err := j.replay(table)
+	damaged, err := replay(j, table)
 	if damaged {
 		j.Log.Error("damaged lines of a journal are skipped", "file", j.path())
 		err = persist.KeepAside(j.FS, j.path(), j.Log)
@@ -66,7 +72,7 @@ func Open[W, V any](j *Journal[V], of func(*W) *Delta[V]) (*Delta[V], error) {
 }
 
 // WriteFile writes a table in Java's form, for a WriteFunc.
-func (j *Journal[V]) WriteFile(wrapper any, both bool) error {
+func (j *Journal) WriteFile(wrapper any, both bool) error {
 	if !both {
 		return persist.Save(j.FS, j.File, wrapper)
 	}
@@ -74,11 +80,11 @@ func (j *Journal[V]) WriteFile(wrapper any, both bool) error {
 	if err != nil {
 		return err
 	}
-	return persist.File[V]{FS: j.FS, Path: j.File}.Write(text, persist.Main, persist.Backup)
+	return persist.File[any]{FS: j.FS, Path: j.File}.Write(text, persist.Main, persist.Backup)
 }
 
 // replay applies the journal to the table and reports whether lines were damaged.
-func (j *Journal[V]) replay(table *Delta[V]) (damaged bool, err error) {
+func replay[V any](j *Journal, table *Delta[V]) (damaged bool, err error) {
 	j.base = table.DataVersion
 	data, err := vfs.ReadFile(j.FS, j.path())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -142,21 +148,21 @@ func parse[V any](data []byte) (changes []*Delta[V], end int, damaged bool) {
 func checksum(text []byte) string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) }
 
 // Pending reports whether there is a journal.
-func (j *Journal[V]) Pending() bool { return j.size > 0 || j.torn }
+func (j *Journal) Pending() bool { return j.size > 0 || j.torn }
 
 // Appends reports whether Save would put a change into the journal.
-func (j *Journal[V]) Appends(entries int) bool { return entries > SmallTable || j.Pending() }
+func (j *Journal) Appends(entries int) bool { return entries > SmallTable || j.Pending() }
 
 // Save makes a change of a table with so many entries durable. write must include the change.
-func (j *Journal[V]) Save(change *Delta[V], entries int, write WriteFunc) error {
+func (j *Journal) Save(change Change, entries int, write WriteFunc) error {
 	if !j.Appends(entries) {
-		return j.Compact(change.DataVersion, write)
+		return j.Compact(change.version(), write)
 	}
 	if err := j.append(change); err != nil {
 		return fmt.Errorf("tablelog: %s: %w", j.path(), err)
 	}
 	if entries <= SmallTable || j.entries > 2*entries || j.size > maxJournalBytes {
-		if err := j.Compact(change.DataVersion, write); err != nil {
+		if err := j.Compact(change.version(), write); err != nil {
 			j.Log.Warn("journal not compacted", "file", j.path(), "error", err)
 		}
 	}
@@ -164,7 +170,7 @@ func (j *Journal[V]) Save(change *Delta[V], entries int, write WriteFunc) error 
 }
 
 // Compact writes the table, whose version is v, and removes the journal.
-func (j *Journal[V]) Compact(v body.DataVersion, write WriteFunc) error {
+func (j *Journal) Compact(v body.DataVersion, write WriteFunc) error {
 	if err := write(j.Pending()); err != nil {
 		return err
 	}
@@ -182,10 +188,10 @@ func (j *Journal[V]) Compact(v body.DataVersion, write WriteFunc) error {
 	return nil
 }
 
-func (j *Journal[V]) append(change *Delta[V]) error {
-	changes := []*Delta[V]{change}
+func (j *Journal) append(change Change) error {
+	changes := []Change{change}
 	if !j.based {
-		changes = []*Delta[V]{{DataVersion: j.base}, change}
+		changes = []Change{&Delta[any]{DataVersion: j.base}, change}
 	}
 	var data []byte
 	for _, c := range changes {
@@ -205,7 +211,7 @@ func (j *Journal[V]) append(change *Delta[V]) error {
 	return nil
 }
 
-func (j *Journal[V]) write(data []byte) error {
+func (j *Journal) write(data []byte) error {
 	f, err := j.FS.OpenReadWrite(j.path())
 	if err != nil {
 		return err

@@ -20,13 +20,13 @@ const testFile = "/table.json"
 
 // counters is a table that always counts as large.
 type counters struct {
-	Journal[int]
+	Journal
 	table *Delta[int]
 }
 
 func openCounters(t *testing.T, fsys vfs.FS) *counters {
 	t.Helper()
-	c := &counters{Journal: Journal[int]{FS: fsys, Log: slog.New(slog.DiscardHandler), File: testFile}}
+	c := &counters{Journal: Journal{FS: fsys, Log: slog.New(slog.DiscardHandler), File: testFile}}
 	var err error
 	c.table, err = Open(&c.Journal, func(d *Delta[int]) *Delta[int] { return d })
 	require.NoError(t, err)

@@ -40,7 +40,7 @@ func Complete(fsys vfs.FS, dir string, log *slog.Logger) (err error) {
 }
 
 func complete[W, V any](fsys vfs.FS, file string, log *slog.Logger, of func(*W) *Delta[V], wrap func(*Delta[V]) *W) error {
-	j := Journal[V]{FS: fsys, Log: log, File: file}
+	j := Journal{FS: fsys, Log: log, File: file}
 	info, err := fsys.Stat(file)
 	if err != nil {
 		if info, err = fsys.Stat(j.path()); err != nil {
@@ -61,12 +61,12 @@ func complete[W, V any](fsys vfs.FS, file string, log *slog.Logger, of func(*W) 
 
 // ReadTopics returns the topics of a stopped broker and writes nothing.
 func ReadTopics(fsys vfs.FS, dir string) (map[string]Topic, error) {
-	j := Journal[Topic]{FS: fsys, Log: slog.New(slog.DiscardHandler), File: path.Join(dir, TopicsFile)}
+	j := Journal{FS: fsys, Log: slog.New(slog.DiscardHandler), File: path.Join(dir, TopicsFile)}
 	var w body.TopicConfigSerializeWrapper
 	if err := persist.Check(fsys, j.File, &w); err != nil {
 		return nil, err
 	}
 	table := TopicsOf(&w)
-	_, err := j.replay(table)
+	_, err := replay(&j, table)
 	return table.Set, err
 }

@@ -158,7 +158,7 @@ func TestWrongUsage(t *testing.T) {
 
 func TestRepairMergesJournalsIntoJavasFiles(t *testing.T) {
 	dir, _ := newStore(t)
-	j := tablelog.Journal[tablelog.Topic]{FS: vfs.OS, File: filepath.Join(dir, "config", tablelog.TopicsFile)}
+	j := tablelog.Journal{FS: vfs.OS, File: filepath.Join(dir, "config", tablelog.TopicsFile)}
 	require.NoError(t, os.MkdirAll(filepath.Dir(j.File), 0o700))
 	change := tablelog.Delta[tablelog.Topic]{Set: map[string]tablelog.Topic{"late": {TopicName: "late"}}}
 	require.NoError(t, j.Save(&change, tablelog.SmallTable+1, nil))

@@ -26,8 +26,6 @@ const (
 	maxOpenFiles = 256
 )
 
-var _ queue.Backend = (*DB)(nil)
-
 // DB is the backend. It opens the database read-only for the first read, and for writing at the first change.
 type DB struct {
 	o   *base.Settings
@@ -42,8 +40,8 @@ type DB struct {
 	damaged atomic.Bool
 }
 
-// New touches no file.
-func New(o *base.Settings) *DB { return &DB{o: o, dir: path.Join(o.RootDir, DirName)} }
+// New touches no file. With a *DB as its result, each caller would compile pebble's generic types again.
+func New(o *base.Settings) queue.Backend { return &DB{o: o, dir: path.Join(o.RootDir, DirName)} }
 
 // Exists tells whether a store has such a database.
 func Exists(o *base.Settings) (bool, error) {

@@ -23,7 +23,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func testDB(t *testing.T, fs vfs.FS) *DB {
 	o := testutil.Settings(fs, "/store")
 	o.Log = slog.New(slog.DiscardHandler)
-	d := New(o)
+	d := New(o).(*DB)
 	t.Cleanup(func() { require.NoError(t, d.Close()) })
 	return d
 }
