@@ -96,6 +96,8 @@ type Options struct {
 	// CoalesceWrites leaves writing to a goroutine that lets other callers run first, so that they share a system call.
 	// Close drops what has not been written yet.
 	CoalesceWrites bool
+	// NewBody, unless nil, returns the n bytes that take the body of a response, so that the caller can reuse them.
+	NewBody func(n int) []byte
 }
 
 func (o *Options) ensureDefaults() {

@@ -72,8 +72,21 @@ func (c *Conn) deliver(cmd *codec.Command) {
 	delete(c.pending, cmd.Opaque)
 	c.mu.Unlock()
 	if done != nil {
-		done(cmd.Clone(), nil)
+		done(c.detach(cmd), nil)
 	}
+}
+
+// detach copies a response out of the read buffer.
+func (c *Conn) detach(cmd *codec.Command) *codec.Command {
+	if c.o.NewBody == nil {
+		return cmd.Clone()
+	}
+	head := *cmd
+	head.Body = nil
+	own := head.Clone()
+	own.Body = c.o.NewBody(len(cmd.Body))
+	copy(own.Body, cmd.Body)
+	return own
 }
 
 // serve runs the handler of a request of the peer.

@@ -56,7 +56,7 @@ func (r *runner) work() {
 func (w *worker) serve(l *link) {
 	resp := l.polled
 	if l.polled = nil; resp != nil {
-		w.polledBytes.Add(-int64(len(resp.Body)))
+		w.polledBytes.Add(-int64(cap(resp.Body)))
 	}
 	before := l.status()
 	if before.dropped {
@@ -109,7 +109,7 @@ func (r *runner) poll(l *link, at codec.QueueOffset) {
 	done := func(resp *codec.Command, err error) {
 		if timeout.Stop(); err == nil && r.polledBytes.Load() < maxPolledBytes {
 			l.polled = resp
-			r.polledBytes.Add(int64(len(resp.Body)))
+			r.polledBytes.Add(int64(cap(resp.Body)))
 		}
 		if err == nil && len(resp.Body) == 0 && clock.Steady(ck)-began < minPause.Milliseconds() { // it holds no polls now
 			r.postpone(l)
@@ -142,6 +142,7 @@ func (w *worker) step(l *link, resp *codec.Command) (err error) {
 	if err != nil {
 		return err
 	}
+	defer bodies.Put(res.Body)
 	defer l.heardEnd(res.MaxOffset, w.svc.o.Clock.Millis())
 	switch next := l.status().next; {
 	case res.MaxOffset < next && res.Code != codec.RespSuccess:

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/panjf2000/gnet/v2/pkg/pool/byteslice"
 	"golang.org/x/sync/errgroup"
 
 	"skylark/client"
@@ -27,6 +28,9 @@ const (
 	// parallelCalls bounds the small requests that are under way together.
 	parallelCalls = 32
 )
+
+// bodies has the buffers of responses. The workers give theirs back.
+var bodies byteslice.Pool
 
 // source is the client of one broker group of the other cluster.
 type source struct {
@@ -68,6 +72,7 @@ func (svc *Service) newSource(spec insight.MirrorSpec, l *insight.MirrorLogin) (
 	}
 	c := client.New(client.Options{Dialer: svc.o.Dialer, TLS: secure, Log: svc.o.Log, CallTimeout: callTimeout,
 		LinkTimeout: callTimeout, MaxPending: 2 * maxQueues, MaxFrameBytes: svc.o.Config.Own().FrameMaxLength,
+		CoalesceWrites: true, BufferBytes: 512 << 10, NewBody: bodies.Get,
 		Credentials: client.Credentials{AccessKey: l.AccessKey, SecretKey: l.SecretKey}})
 	return &source{spec: spec, client: c, namesrv: client.NewNameServers(c, spec.From)}, nil
 }
