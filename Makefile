@@ -62,12 +62,13 @@ deploy-test: bin/skylark
 		./test/deploy $(DEPLOYFLAGS)
 
 # Many tests mostly wait, so four packages run at once even on two cores. `make test SHORT=` and `make race` add the long
-# runs, the LONG packages and the SWEEPS over many faults, and `make lint` vets.
+# runs, the LONG packages and the SWEEPS over many faults, and `make lint` checks the SOURCE.
 SHORT ?= -short
-LONG   = skylark/bench/suite skylark/test/promises skylark/test/crash skylark/test/contract skylark/internal/testkit/faultsim/group
+LONG   = $(addprefix skylark/,bench% test/promises test/crash test/contract test/lint test/stall internal/testkit/faultsim%)
 SWEEPS = AnyByteOfARecord.*|DamagedQueueEntriesCostNothing|ZeroedPages.*|Crash|StandbyRolls|Kill|PowerCut
+SOURCE = DeclarationsMatchTheCode
 ifeq ($(origin PKGS)$(SHORT),file-short)
-TESTED = -skip '^Test($(SWEEPS))$$|^TestContract$$/OverTLS' $(filter-out $(LONG),$(shell $(GO) list -e -tags '$(TAGS)' $(PKGS)))
+TESTED = -skip '^Test($(SWEEPS)|$(SOURCE))$$|^TestContract$$/OverTLS' $(filter-out $(LONG),$(shell $(GO) list -e -tags '$(TAGS)' $(PKGS)))
 endif
 test:
 	@$(QUICK) test -p 4 -vet=off $(SHORT) $(GOFLAGS_ALL) $(or $(TESTED),$(PKGS))
@@ -83,7 +84,7 @@ promises:
 	GO='$(GO)' ./test/promises/check-api
 	$(QUICK) test -vet=off $(SHORT) $(GOFLAGS_ALL) ./test/promises
 
-# docs/reference, from the declarations of keys and requests. `make test` fails while it is out of date.
+# docs/reference, from the declarations of keys and requests. `make lint` fails while it is out of date.
 reference:
 	$(QUICK) test -vet=off $(GOFLAGS_ALL) -run TestReference ./config ./test/lint -generate
 
@@ -196,7 +197,7 @@ lint: vet-cross
 	$(GO) tool staticcheck -tags '$(TAGS) interop' ./...
 	check=$$($(GO) tool -n staticcheck) && (cd test/console && $(GO) vet . && "$$check" .) && \
 		cd deploy/dist && export GOFLAGS="$$GOFLAGS -trimpath" && $(GO) vet . && "$$check" . # as make dist compiles it
-	$(QUICK) test -vet=off ./test/lint
+	$(QUICK) test -vet=off $(GOFLAGS_ALL) ./test/lint ./config
 
 vet-cross:
 	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=$(NOOPT)' ./...

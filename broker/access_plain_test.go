@@ -50,6 +50,7 @@ func TestPlainRightsSurviveMigration(t *testing.T) {
 }
 
 func TestPlainFilesReload(t *testing.T) {
+	t.Parallel()
 	b, file := startPlain(t, "")
 	u := b.as("service")
 	require.NoError(t, vfs.WriteSecret(vfs.OS, file, []byte(plainAccounts+"  admin: perhaps\n")))

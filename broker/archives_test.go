@@ -90,6 +90,7 @@ func TestTierRetentionPerTopic(t *testing.T) {
 }
 
 func TestNewSlaveGetsCompactedTopics(t *testing.T) {
+	t.Parallel()
 	const conf = "mappedFileSizeCommitLog=65536\n"
 	m := startReplica(t, conf+expiringConf)
 	require.Zero(t, m.createWithAttributes("A", "+cleanup.policy=COMPACTION").Code)

@@ -17,6 +17,7 @@ func (b *testBroker) recreateTopic(name string) {
 }
 
 func TestNothingWaitingReachesARecreatedTopic(t *testing.T) {
+	t.Parallel()
 	type when struct {
 		after time.Duration
 		kill  bool

@@ -45,6 +45,7 @@ func TestDLedgerIsRefused(t *testing.T) {
 
 // DLedger's followers copy the leader's tables only now and then, and one of them may become the first master.
 func TestLastLeaderBringsItsTopicsAndGroups(t *testing.T) {
+	t.Parallel()
 	for _, leader := range []bool{true, false} {
 		old := start(t, setup{})
 		require.Zero(t, old.createWithAttributes("Late", "+message.type=FIFO").Code)

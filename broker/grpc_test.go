@@ -298,6 +298,7 @@ func TestGRPCRoutesAndTypes(t *testing.T) {
 }
 
 func TestGRPCRenewsAndReleases(t *testing.T) {
+	t.Parallel()
 	b := startGRPC(t, "", "defaultInvisibleTimeMills=3600000", "renewAheadTimeMillis=3600000", "renewSchedulePeriodMillis=5",
 		"invisibleTimeMillisWhenClear=0")
 	c := b.sdk(inGroupG)

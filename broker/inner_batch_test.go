@@ -39,6 +39,7 @@ func unwrap(t testing.TB, answer *codec.Command) (out []string) {
 // A batch with an id becomes one record in a topic with queue.type=BatchCQ, without one a record for each message; single
 // messages and delayed ones are records of their own (Java SendMessageProcessor.sendBatchMessage).
 func TestInnerBatch(t *testing.T) {
+	t.Parallel()
 	b := start(t, setup{fs: vfs.NewMem(), conf: "messageDelayLevel=1s 5s\n"})
 	b.createBatchTopic("B", 2)
 	entries := func(bodies ...string) (data []byte) {
@@ -135,6 +136,7 @@ func TestInnerBatchRefused(t *testing.T) {
 // A consumer that waits with a tag gets an inner batch without a tag of its own that has one of its messages, and the
 // group's retries of single messages work (a batch cannot be given back, as in Java: clients send the message then).
 func TestInnerBatchConsumers(t *testing.T) {
+	t.Parallel()
 	b := startBroker(t, "")
 	b.createBatchTopic("B", 1)
 	wait := func(at codec.QueueOffset) <-chan *codec.Command {

@@ -175,6 +175,7 @@ func TestLiteExpiryStopsAtItsLimit(t *testing.T) {
 }
 
 func TestLiteExpiryReachesTheSlaveBeforeNewMessages(t *testing.T) {
+	t.Parallel()
 	p := startClassicPair(t, "brokerRole=SYNC_MASTER\n",
 		expiringConf+"mappedFileSizeCommitLog=65536\nenableLmq=true\nenableMultiDispatch=true\nliteTtlCheckInterval=1\n")
 	m, queue, props := p.master, codec.LiteQueue("P", "a"), codec.PropLiteTopic+"\x01a"

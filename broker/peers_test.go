@@ -116,6 +116,7 @@ func TestRegistrationAtEveryAddressOfAName(t *testing.T) {
 }
 
 func TestStartSaysWhatSendOKMeans(t *testing.T) {
+	t.Parallel()
 	f := func(b *testBroker, means string, warns bool) {
 		t.Helper()
 		require.Regexp(t, `broker started.* sendOK="[^"]*`+means, b.log.String())

@@ -66,6 +66,7 @@ func TestSlavePollsOnlyAMasterWithoutStateRecords(t *testing.T) {
 
 // A slave that polls ignores state records. It must not confirm any that its new master writes meanwhile.
 func TestPollingSlaveAsksANewMasterBeforeItConnects(t *testing.T) {
+	t.Parallel()
 	g := startGuided(t)
 	replica := func(o *oldMaster) *testBroker {
 		s := o.setup("enableControllerMode=true\ncontrollerAddr=" + onlyController + "\n")

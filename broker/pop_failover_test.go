@@ -70,6 +70,7 @@ func startPopPair(t *testing.T) *replicaPair {
 
 // A timer that did not stand by may take seconds to load.
 func TestNewMasterServesBeforeItsEnginesStart(t *testing.T) {
+	t.Parallel()
 	p := startPopPair(t)
 	m, s := p.master, p.slave
 	m.mustSend("T", 0, "", "m")
@@ -85,6 +86,7 @@ func TestNewMasterServesBeforeItsEnginesStart(t *testing.T) {
 
 // Popping them at once would give the messages a second check point, and the first would return them after their acks.
 func TestNewMasterAdoptsCheckPointsWithoutAStateRecord(t *testing.T) {
+	t.Parallel()
 	p := startPopPair(t)
 	m, s := p.master, p.slave
 	for _, name := range []string{"m0", "m1", "m2", "m3", "m4", "m5"} {

@@ -15,6 +15,7 @@ const quorumConf = "haAckRule=majority\ntotalReplicas=3\n"
 // What haAckRule=majority promises: every message that was acknowledged is on a majority of the replicas;
 // one of three may be lost, two may not, and whoever is elected has everything.
 func TestQuorum(t *testing.T) {
+	t.Parallel()
 	g := startGuided(t)
 	a, b, c := g.broker(quorumConf), g.broker(quorumConf), g.broker(quorumConf)
 	g.inSync(a, 3)
@@ -87,6 +88,7 @@ func startQuorum(t *testing.T, conf string) (g *guided, a, b, c *testBroker) {
 
 // The slaves stop one after the other, then the master. The slaves alone elect the one that has everything.
 func TestAnyMajorityElects(t *testing.T) {
+	t.Parallel()
 	g, a, b, c := startQuorum(t, "")
 	kill(b)
 	a.mustSend("T", 0, "", "second")
@@ -103,6 +105,7 @@ func TestAnyMajorityElects(t *testing.T) {
 
 // The role moves under load, by a handover and by mqadmin electMaster.
 func TestQuorumMovesTheRole(t *testing.T) {
+	t.Parallel()
 	for _, flush := range []string{"ASYNC_FLUSH", "SYNC_FLUSH"} {
 		t.Run(flush, func(t *testing.T) {
 			g := startGuided(t)

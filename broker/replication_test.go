@@ -133,6 +133,7 @@ func TestSlaveTables(t *testing.T) {
 
 // What a producer is answered by SYNC_MASTER.
 func TestSyncMasterAnswers(t *testing.T) {
+	t.Parallel()
 	f := func(conf string, alone int) {
 		t.Helper()
 		m := startReplica(t, "brokerRole=SYNC_MASTER\nslaveTimeout=20000\n"+conf)
@@ -164,6 +165,7 @@ func TestSyncMasterAnswers(t *testing.T) {
 
 // A slave that says nothing more: the first send waits for slaveTimeout, and is stored.
 func TestSyncMasterWithFrozenSlave(t *testing.T) {
+	t.Parallel()
 	m := startReplica(t, "brokerRole=SYNC_MASTER\nslaveTimeout=200\nhaHousekeepingInterval=1500")
 	m.createTopic("T", 4, codec.PermRead|codec.PermWrite)
 	conn, err := net.Dial("tcp", m.HAAddr().String())

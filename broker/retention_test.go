@@ -132,6 +132,7 @@ func (b *testBroker) expireFirstLogFile() {
 }
 
 func TestWaitingMessagesHoldTheirFile(t *testing.T) {
+	t.Parallel()
 	eachWaitingKind(t, []string{"running", "killed", "slave"}, func(t *testing.T, kind, state string) {
 		b, _ := startWaiting(t, "")
 		got := waitingKinds[kind](b, "")

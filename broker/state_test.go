@@ -108,6 +108,7 @@ func TestStartChoosesBetweenLogAndFiles(t *testing.T) {
 
 // The records that defined the topic are in a log file that the new slave does not copy.
 func TestLateSlaveGetsASnapshot(t *testing.T) {
+	t.Parallel()
 	const conf = "mappedFileSizeCommitLog=65536\n"
 	p := startClassicPair(t, "", conf)
 	m := p.master
@@ -126,6 +127,7 @@ func TestLateSlaveGetsASnapshot(t *testing.T) {
 }
 
 func TestSlaveKeepsItsOwnOffsetsOverARestart(t *testing.T) {
+	t.Parallel()
 	p := startClassicPair(t, "", "")
 	p.master.createTopic("T", 1, 6)
 	p.master.createGroup("g", func(*body.SubscriptionGroupConfig) {})
@@ -174,6 +176,7 @@ func TestTopicSurvivesAKillWithWriteBuffers(t *testing.T) {
 }
 
 func TestUnconfirmedPopIsNoAttempt(t *testing.T) {
+	t.Parallel()
 	p := startClassicPair(t, "brokerRole=SYNC_MASTER\n", popConf)
 	m := p.master
 	m.createTopic("T", 1, 6)
@@ -193,6 +196,7 @@ func TestUnconfirmedPopIsNoAttempt(t *testing.T) {
 }
 
 func TestUnconfirmedDeletionLeavesTheTopicWhole(t *testing.T) {
+	t.Parallel()
 	g := startGuided(t)
 	const conf = "allAckInSyncStateSet=true\nminInSyncReplicas=2\n"
 	p := &replicaPair{g, g.broker(conf), g.broker(conf)}

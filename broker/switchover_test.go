@@ -176,6 +176,7 @@ func (s *senders) end(b *testBroker) {
 // The role moves while clients send to the old master's address: no send fails, none times out, nothing is lost or
 // doubled. Then it moves back.
 func TestHandover(t *testing.T) {
+	t.Parallel()
 	g := startGuided(t)
 	a := g.broker("")
 	b := g.broker("")
@@ -213,6 +214,7 @@ func TestHandover(t *testing.T) {
 
 // Controllers that move the role themselves (mqadmin electMaster) leave the old master to find out; it passes on as well.
 func TestElectedAway(t *testing.T) {
+	t.Parallel()
 	g := startGuided(t)
 	a, b := g.broker("allAckInSyncStateSet=true\n"), g.broker("")
 	a.createTopic("T", 4, codec.PermRead|codec.PermWrite)

@@ -133,6 +133,7 @@ func TestSlaveDerivesTopicsFromItsLog(t *testing.T) {
 }
 
 func TestDeletionReachesSlave(t *testing.T) {
+	t.Parallel()
 	for _, down := range []bool{false, true} {
 		t.Run(fmt.Sprint("down=", down), func(t *testing.T) {
 			inBothModes(t, "", func(t *testing.T, p *replicaPair) {

@@ -1,4 +1,4 @@
-package servertls_test
+package standalone_test
 
 import (
 	"context"
@@ -134,7 +134,7 @@ func TestBadFilesAreNamed(t *testing.T) {
 		require.NotContains(t, err.Error(), "hunter2")
 	}
 	f("tls.cluster.certPath=missing", keys{"tls.cluster.certPath": "missing"})
-	f("not a complete PEM file", keys{"tls.cluster.keyPath": "settings.go"})
+	f("not a complete PEM file", keys{"tls.cluster.keyPath": "tls_test.go"})
 	f("does not match", keys{"tls.cluster.keyPath": ca.KeyPath})
 	f("no valid certificate", keys{"tls.cluster.trustCertPath": ca.KeyPath})
 	f("unknown authority", keys{"tls.cluster.trustCertPath": testcert.NewAuthority(t).CertPath})
