@@ -225,7 +225,7 @@ func (s *MessageStore) stop() error {
 	s.cl.Close()
 	behind := s.reput.close()
 	s.index.Close()
-	err = errors.Join(err, s.flushQueues.close())
+	err = errors.Join(err, s.queues.HideLastBlanks(), s.flushQueues.close())
 	s.writeCheckpoint.Close()
 	err = errors.Join(err, s.checkpoint.Flush())
 	switch {

@@ -65,6 +65,11 @@ func (w *worker) appendExactly(l *link, from, end position) (position, error) {
 		list = []codec.Message{{Topic: l.to.topic, QueueID: l.to.id, QueueOffset: end.next - 1,
 			StoreTimestamp: max(end.lastTime, 1), PreparedTransactionOffset: stamp(w.Number, end.next-1)}}
 	}
+	if len(list) > 0 { // the queue's beginning may have moved since the last survey
+		if err := w.padFor(l.to, list[0].QueueOffset); err != nil {
+			return from, err
+		}
+	}
 	n, next, err := w.svc.o.Store.AppendCopies(list, from.next)
 	if errors.Is(err, store.ErrQueueMoved) {
 		err = conflictf("something else has written to the queue here: it ends at %d, and the copy at %d",

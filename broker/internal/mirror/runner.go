@@ -213,7 +213,7 @@ func (r *runner) follow(s *survey) error {
 	if err := errors.Join(r.followTopics(s), r.followGroups(s), r.followModes(s)); err != nil {
 		return err
 	}
-	if err := errors.Join(r.addLinks(), r.seedOffsets(s)); err != nil {
+	if err := errors.Join(r.addLinks(), r.seedOffsets(s), r.padForStarts()); err != nil {
 		return err
 	}
 	for len(r.idle) > 0 && r.circulating.Load() < int64(cap(r.ready)) {

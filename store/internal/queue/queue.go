@@ -106,6 +106,9 @@ type Lifecycle interface {
 	FlushAll(dispatchedMillis int64) error
 	// SaveMarks makes what was written durable, and records that.
 	SaveMarks() error
+	// HideLastBlanks makes a plain blank of the one that ended a queue before its first record came. While the log begins
+	// at 0, Java would serve a byte for it, and a client would lose the messages behind that byte.
+	HideLastBlanks() error
 	Close() error
 }
 

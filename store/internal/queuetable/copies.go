@@ -28,3 +28,24 @@ func (cq *Queue) appendFiller(e queue.Ref, from, to int64) error {
 	}
 	return cq.repeat(e, from+1, to)
 }
+
+// HideLastBlanks implements queue.Lifecycle.
+func (t *Table) HideLastBlanks() error {
+	if t.cl.MinOffset() > 0 {
+		return nil
+	}
+	t.writeMu.Lock()
+	defer t.writeMu.Unlock()
+	var patches []queue.Patch
+	for cq := range t.Queues {
+		first := cq.minOffset.Load()
+		if first <= cq.firstStored() || first == cq.maxOffset.Load() {
+			continue
+		}
+		if e := cq.At(first - 1); e.Ref == (queue.Ref{Size: queue.LastBlankSize}) {
+			e.Size = queue.BlankEntrySize
+			patches = append(patches, queue.Patch{QueueKey: cq.QueueKey, Index: first - 1, Entry: e})
+		}
+	}
+	return t.Overwrite(patches)
+}
