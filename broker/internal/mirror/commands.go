@@ -213,6 +213,6 @@ func (svc *Service) force(c *insight.MirrorChange) (*insight.MirrorReport, error
 				q.Next, q.SourceEnd, q.LastTime = s.next, s.sourceEnd, s.lastTime
 			}
 		}
-		t.State = insight.Releasing
+		t.State, t.ForcedAt = insight.Releasing, st.MaxPhyOffset()
 	})
 }

@@ -114,7 +114,6 @@ func (r *runner) open() error {
 			return err
 		}
 	}
-	r.released = map[codec.PhyOffset]bool{}
 	r.log.Info("topics are promoted", "topics", len(names), "forced", len(forced))
 	return nil
 }

@@ -68,7 +68,6 @@ type runner struct {
 	surveySize              int
 	copiedAtSave            int64
 	heldFrom                map[int32]codec.QueueOffset // in each queue of held messages, all before is done
-	released                map[codec.PhyOffset]bool    // held messages, while a forced promotion is not finished
 	created                 map[string]bool             // topics that the replicas know
 
 	mu     sync.Mutex
@@ -82,7 +81,7 @@ func startRunner(svc *Service, name string, d definition) *runner {
 		ready: make(chan *link, 2*maxQueues), links: map[queueKey]*link{}, progress: svc.record(name).progress,
 		written: map[groupQueue]codec.QueueOffset{}, seenGroups: map[string]*body.SubscriptionGroupConfig{},
 		refused: map[string]error{}, promoting: map[string]time.Time{}, heard: svc.o.Clock.Millis(),
-		created: map[string]bool{}, heldFrom: map[int32]codec.QueueOffset{}, released: map[codec.PhyOffset]bool{}}
+		created: map[string]bool{}, heldFrom: map[int32]codec.QueueOffset{}}
 	r.ctx, r.cancel = context.WithCancel(svc.leading)
 	r.done.Go(r.run)
 	for range workers {

@@ -37,6 +37,8 @@ type topicState struct {
 	Queues []queueState    `json:"queues"`
 	// Local are the groups that have moved their offsets here.
 	Local []string `json:"local,omitempty"`
+	// ForcedAt is the end of the log when a forced promotion began.
+	ForcedAt codec.PhyOffset `json:"forcedAt,omitempty"`
 }
 
 type queueState struct {

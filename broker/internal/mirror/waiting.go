@@ -2,6 +2,8 @@ package mirror
 
 import (
 	"bytes"
+	"errors"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -184,11 +186,45 @@ func (w *waitingSet) dropDelivered() error {
 	return nil
 }
 
-// release hands the waiting messages of some topics to this broker's engines.
+// releaseMark stands in preparedTransactionOffset of a message that was released, and names its held copy. No record begins
+// there, so nobody takes it for the offset of a half message.
+func releaseMark(held codec.PhyOffset) codec.PhyOffset { return held + 1 }
+
+// dropReleased takes out the messages that an interrupted attempt has released.
+func (w *waitingSet) dropReleased() error {
+	st, marks := w.svc.o.Store, map[codec.PhyOffset]bool{}
+	end := st.MaxPhyOffset()
+	at := end
+	for name := range w.topics {
+		at = min(at, w.record().topics[name].ForcedAt)
+	}
+	var buf []byte
+	for at = max(at, st.MinPhyOffset()); at < end && len(w.at) > 0 && w.ctx.Err() == nil; {
+		var err error
+		if buf, err = st.ReadRecord(at, buf); errors.Is(err, store.ErrNotFound) { // the end of a file, or damage
+			next := st.NextRecord(at)
+			if next <= at {
+				break
+			}
+			at = next
+			continue
+		} else if err != nil {
+			return err
+		}
+		if rec, err := codec.ParseRecord(buf, false); err == nil && rec.PreparedTransactionOffset > 0 {
+			marks[rec.PreparedTransactionOffset] = true
+		}
+		at += codec.PhyOffset(len(buf))
+	}
+	maps.DeleteFunc(w.at, func(_ waitingKey, held codec.PhyOffset) bool { return marks[releaseMark(held)] })
+	return w.ctx.Err()
+}
+
+// release hands the waiting messages of some topics to this broker's engines. It can be repeated.
 func (r *runner) release(topics map[string]bool) error {
 	w, err := r.findWaiting(topics)
 	if err == nil {
-		err = w.dropDelivered()
+		err = errors.Join(w.dropDelivered(), w.dropReleased())
 	}
 	for _, topic := range []string{codec.ScheduleTopic, codec.TimerTopic, codec.HalfTopic} {
 		if err != nil {
@@ -196,12 +232,10 @@ func (r *runner) release(topics map[string]bool) error {
 		}
 		err = w.eachHeld(topic, func(rec *codec.Record, _ codec.QueueOffset) error {
 			key, _ := w.keyOf(rec)
-			if at, waits := w.at[key]; !waits || at != rec.PhyOffset || r.released[at] {
+			if at, waits := w.at[key]; !waits || at != rec.PhyOffset {
 				return nil
 			}
-			err := r.releaseOne(topic, key.to, rec)
-			r.released[rec.PhyOffset] = err == nil
-			return err
+			return r.releaseOne(topic, key.to, rec)
 		})
 	}
 	if err == nil {
@@ -220,7 +254,7 @@ func (r *runner) releaseOne(topic string, to queueKey, rec *codec.Record) error 
 			return err
 		}
 	}
-	m.Topic, m.QueueID, m.PreparedTransactionOffset, m.StoreHost = topic, 0, 0, o.Self.StoreHost()
+	m.Topic, m.QueueID, m.PreparedTransactionOffset, m.StoreHost = topic, 0, releaseMark(rec.PhyOffset), o.Self.StoreHost()
 	switch topic {
 	case codec.ScheduleTopic:
 		r.shortenDelay(m, to, int(rec.QueueID-heldQueue(queueKey{topic, 0}).id)+1)
