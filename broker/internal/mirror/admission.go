@@ -106,8 +106,8 @@ func (a *admission) checkTopic(name string, state topicState) error {
 		return conflictf("it has more than %d queues", topic.MaxQueueNums)
 	case !state.ordinary():
 		return nil
-	case a.catalog.static[name] != nil, c.Attributes["message.type"] == "LITE":
-		return conflictf("static and lite topics cannot be mirrored")
+	case a.catalog.specialKind(name) != "":
+		return conflictf("a %s topic cannot be mirrored; choose the others with --topics", a.catalog.specialKind(name))
 	case a.cycles[name] != "":
 		return conflictf("the mirrors would form a cycle: the source's mirror %s copies it from here; delete that first",
 			a.cycles[name])
@@ -236,7 +236,7 @@ func (s *source) blindSpots(c *catalog) (warnings []string) {
 func (svc *Service) omissions(src *source, c *catalog, rec *record) (warnings []string) {
 	for name, t := range c.topics {
 		switch _, known := rec.topics[name]; {
-		case !src.wants(name):
+		case !src.wants(name), c.specialKind(name) != "":
 		case rec.Closed && !known:
 			warnings = append(warnings, warning(name, errors.New("the mirror was promoted without it")))
 		case t.WriteQueueNums > t.ReadQueueNums:
@@ -248,7 +248,33 @@ func (svc *Service) omissions(src *source, c *catalog, rec *record) (warnings []
 	if mode := src.traits.defaultMode; mode != "" && mode != fmt.Sprint(svc.o.Config.Broker().DefaultMessageRequestMode) {
 		warnings = append(warnings, fmt.Sprintf("set defaultMessageRequestMode=%s as at the source, or groups miss retries", mode))
 	}
-	return append(src.blindSpots(c), warnings...)
+	return slices.Concat(src.leftBehind(c, rec), src.blindSpots(c), warnings)
+}
+
+// leftBehind warns of the data that no mirror can copy, whatever its patterns, and from the first promotion on of the topics
+// that they leave out. Each kind takes one line, so that the limit of warnings hides none.
+func (s *source) leftBehind(c *catalog, rec *record) (warnings []string) {
+	lists, leaving := map[string][]string{}, rec.leaving()
+	for name := range c.topics {
+		if kind := c.specialKind(name); kind != "" {
+			lists[kind+" topics"] = append(lists[kind+" topics"], name)
+		} else if leaving && s.isOrdinary(name) && !s.wants(name) {
+			lists["topics outside --topics"] = append(lists["topics outside --topics"], name)
+		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(lists)) {
+		slices.Sort(lists[kind])
+		warnings = append(warnings, fmt.Sprintf("this mirror leaves the %s at the source (%d): %s", kind, len(lists[kind]),
+			strings.Join(lists[kind], ", ")))
+	}
+	switch {
+	case s.asConsumer():
+		warnings = append(warnings, "the source does not show whether it has other topics, lite topics or light queues; "+
+			"they are not mirrored")
+	case s.traits.mayHaveLight:
+		warnings = append(warnings, "the source may have light queues (enableLmq); they and their offsets are not mirrored")
+	}
+	return warnings
 }
 
 // hasPop is false for RocketMQ 4, which has no timers either.

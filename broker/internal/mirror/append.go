@@ -11,6 +11,26 @@ import (
 
 // append stores the worker's messages, which lead from one position to end, and returns how far it came.
 func (w *worker) append(l *link, from, end position) (position, error) {
+	reached, err := w.appendMessages(l, from, end)
+	if l.ordinary && w.hasHole(from.next, end.next) {
+		err = errors.Join(err, w.noteSkipped(l, from.next, reached.next))
+	}
+	return reached, err
+}
+
+// noteSkipped counts the offsets in [from, to) that none of the worker's messages has.
+func (w *worker) noteSkipped(l *link, from, to codec.QueueOffset) error {
+	skipped := to - from
+	for i := 0; i < len(w.messages) && w.behind[i].next <= to; i++ {
+		skipped -= w.behind[i].next - w.messages[i].QueueOffset
+	}
+	if t := w.svc.o.Topics.Get(l.to.topic); skipped <= 0 || t == nil || t.Compaction {
+		return nil
+	}
+	return w.editTopics([]string{l.from.topic}, func(_ string, t *topicState) { t.Skipped += int64(skipped) })
+}
+
+func (w *worker) appendMessages(l *link, from, end position) (position, error) {
 	st := w.svc.o.Store
 	var n int
 	var err error

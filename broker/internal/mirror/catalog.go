@@ -29,11 +29,25 @@ type catalog struct {
 
 // wants reports whether an ordinary topic of the source belongs to the mirror.
 func (s *source) wants(topic string) bool {
+	return s.isOrdinary(topic) && insight.Matches(s.spec.Topics, topic)
+}
+
+func (s *source) isOrdinary(topic string) bool {
 	b := s.master.Load()
 	own := codec.IsSystemTopic(topic) || topic == b.Cluster || topic == b.BrokerName || topic == codec.HeartbeatSyncerTopic ||
 		topic == b.Cluster+"_"+codec.ReplyTopicPostfix || strings.HasPrefix(topic, "RMQ_SYS_")
-	return !own && !codec.IsRetryTopic(topic) && !codec.IsDLQTopic(topic) && !codec.IsLMQ(topic) &&
-		insight.Matches(s.spec.Topics, topic)
+	return !own && !codec.IsRetryTopic(topic) && !codec.IsDLQTopic(topic) && !codec.IsLMQ(topic)
+}
+
+// specialKind is "static" or "lite" for a topic that no mirror can copy, and otherwise empty.
+func (c *catalog) specialKind(name string) string {
+	switch {
+	case c.static[name] != nil:
+		return "static"
+	case c.topics[name].Attributes["message.type"] == "LITE":
+		return "lite"
+	}
+	return ""
 }
 
 func isUserGroup(name string) bool {
@@ -84,7 +98,7 @@ func (s *source) listMirrors(ctx context.Context, into *insight.MirrorList) erro
 
 // catalogFromRoutes knows neither attributes nor the settings of groups.
 func (s *source) catalogFromRoutes(ctx context.Context) (*catalog, error) {
-	c := &catalog{topics: map[string]*body.TopicConfig{}}
+	c := &catalog{topics: map[string]*body.TopicConfig{}, static: map[string]*body.TopicQueueMappingDetail{}}
 	names := slices.Clone(s.spec.Topics)
 	for _, group := range s.spec.Groups {
 		for _, topic := range s.spec.Topics {
@@ -98,6 +112,9 @@ func (s *source) catalogFromRoutes(ctx context.Context) (*catalog, error) {
 		return nil, err
 	}
 	for i, route := range routes {
+		if len(route.TopicQueueMappingByBroker) > 0 {
+			c.static[names[i]] = &body.TopicQueueMappingDetail{}
+		}
 		for _, q := range route.QueueDatas {
 			if q != nil && q.BrokerName == s.spec.Broker {
 				c.topics[names[i]] = &body.TopicConfig{TopicName: names[i], ReadQueueNums: q.ReadQueueNums,

@@ -64,6 +64,7 @@ type runner struct {
 	refused                 map[string]error
 	promoting               map[string]time.Time
 	savedAt, retriedAt      time.Time
+	listedAt                time.Time // of the source's brokers
 	promotedAt              time.Time // since when this runner knows all topics as promoted
 	surveySize              int
 	copiedAtSave            int64

@@ -36,9 +36,29 @@ func (r *runner) describe(s *survey) {
 	for _, name := range slices.Sorted(maps.Keys(r.refused)) {
 		warnings = append(warnings, warning(name, r.refused[name]))
 	}
+	brokers := r.report.SourceBrokers // only this goroutine writes it
+	if s.began.Sub(r.listedAt) >= retryInterval {
+		r.listedAt = s.began
+		if all, err := r.src.brokers(r.ctx); err == nil {
+			brokers = slices.Sorted(maps.Keys(all))
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.Warnings, r.report.Upstream = limitWarnings(warnings), s.catalog.upstream()
+	r.report.SourceBrokers = brokers
+}
+
+// skipWarnings need no survey, so they outlast the source.
+func (r *record) skipWarnings() (warnings []string) {
+	for name, t := range r.topics {
+		if t.Skipped > 0 {
+			warnings = append(warnings, fmt.Sprintf("the source had no message at %d offsets of topic %s; the log says where",
+				t.Skipped, name))
+		}
+	}
+	slices.Sort(warnings)
+	return limitWarnings(warnings)
 }
 
 // List describes the mirrors. It waits for neither disk nor network.
@@ -65,6 +85,7 @@ func (svc *Service) status(name string, rec *record, allQueues bool) (m insight.
 		r.mu.Unlock()
 	}
 	m.Name, m.Spec, m.Paused, m.Closed, m.Ended = name, rec.Spec, rec.Paused, rec.Closed, rec.ended()
+	m.Warnings = slices.Concat(m.Warnings, rec.skipWarnings())
 	for _, topic := range slices.Sorted(maps.Keys(rec.topics)) {
 		state := rec.topics[topic]
 		t := insight.MirrorTopic{Name: topic, State: state.State}

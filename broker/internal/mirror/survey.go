@@ -132,12 +132,14 @@ type traits struct {
 	levels      string
 	hasTimer    bool
 	hidesLog    bool
+	// mayHaveLight is false only if the source shows that light queues are off.
+	mayHaveLight bool
 	// hidesPops says that check points are in RocksDB, and hidesWaiting that timers or transactions are.
 	hidesPops, hidesWaiting bool
 }
 
 func (s *source) readTraits(ctx context.Context, now time.Time) error {
-	t := traits{readAt: now, addr: s.addr(), hasTimer: true}
+	t := traits{readAt: now, addr: s.addr(), hasTimer: true, mayHaveLight: true}
 	if s.traits.addr == t.addr && now.Sub(s.traits.readAt) < retryInterval {
 		return nil
 	}
@@ -149,7 +151,7 @@ func (s *source) readTraits(ctx context.Context, now time.Time) error {
 		keys := f.Map()
 		on := func(key string) bool { return strings.EqualFold(keys[key], "true") }
 		t.levels, t.hasTimer = keys["messageDelayLevel"], on("timerWheelEnable")
-		t.defaultMode = keys["defaultMessageRequestMode"]
+		t.defaultMode, t.mayHaveLight = keys["defaultMessageRequestMode"], on("enableLmq")
 		t.hidesWaiting = on("timerRocksDBEnable") || on("transRocksDBEnable")
 		t.hidesPops = on("popConsumerKVServiceEnable") || on("timerRocksDBEnable")
 	}

@@ -37,6 +37,8 @@ type topicState struct {
 	Queues []queueState    `json:"queues"`
 	// Local are the groups that have moved their offsets here.
 	Local []string `json:"local,omitempty"`
+	// Skipped counts the offsets at which the source has served no message.
+	Skipped int64 `json:"skipped,omitempty"`
 	// ForcedAt is the end of the log when a forced promotion began.
 	ForcedAt codec.PhyOffset `json:"forcedAt,omitempty"`
 }
@@ -82,6 +84,16 @@ func (r *record) ended() bool {
 		}
 	}
 	return r.Forced || r.Closed && r.hasOrdinary()
+}
+
+// leaving reports whether a promotion has begun.
+func (r *record) leaving() bool {
+	for _, t := range r.topics {
+		if t.ordinary() && t.State != insight.Mirrored {
+			return true
+		}
+	}
+	return r.Closed
 }
 
 func (r *record) hasOrdinary() bool {

@@ -121,6 +121,8 @@ type Mirror struct {
 	// SourceIdle means that the source may be switched off, apart from what Warnings name.
 	SourceIdle bool          `json:"sourceIdle"`
 	Topics     []MirrorTopic `json:"topics"`
+	// SourceBrokers are all broker names of the source.
+	SourceBrokers []string `json:"sourceBrokers,omitempty"`
 	// Upstream are the instances that the messages come from, over any number of mirrors.
 	Upstream []string `json:"upstream,omitempty"`
 }

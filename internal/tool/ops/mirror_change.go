@@ -214,6 +214,7 @@ func (s *Session) ResumeMirror(ctx context.Context, a *ResumeMirrorArgs) (*Plan,
 // DeleteMirror ends a mirror and keeps its topics. It asks first unless the source has nothing more to give.
 func (s *Session) DeleteMirror(ctx context.Context, a *MirrorArgs) (*Plan, error) {
 	p, parts, err := s.planMirror(ctx, insight.MirrorChange{Action: insight.DeleteMirror, Name: a.Mirror})
+	s.warnOfParts(parts)
 	for _, r := range parts {
 		if !r.Value.Ended && !r.Value.SourceIdle {
 			p.Destructive = true

@@ -70,9 +70,9 @@ func (run *promotion) chosen(t insight.MirrorTopic) bool {
 
 func (run *promotion) check() error {
 	var names []string
+	run.s.warnOfParts(run.parts)
 	for _, r := range run.parts {
 		m := r.Value
-		run.s.warnOfMirror(r.Broker, m.Warnings)
 		switch {
 		case run.Force && m.Connected && !m.Ended:
 			run.s.warnf("the source broker %s answers, and will go on taking sends that never arrive here", m.Spec.Broker)

@@ -221,14 +221,14 @@ func (s *Session) GetMirror(ctx context.Context, a *MirrorStatusArgs) (*MirrorSt
 	if err != nil {
 		return nil, err
 	}
-	st, waiting, doubts := &MirrorStatus{Topics: []MirrorTopic{}, Queues: []MirrorQueue{}}, int64(0), 0
+	st, waiting := &MirrorStatus{Topics: []MirrorTopic{}, Queues: []MirrorQueue{}}, int64(0)
+	warned := s.warnOfParts(parts)
 	for _, r := range parts {
 		m := r.Value
 		st.add(m)
 		st.Paused = st.Paused || m.Paused
-		st.Rate, waiting, doubts = m.Spec.Rate, waiting+m.Waiting, doubts+len(m.Warnings)
+		st.Rate, waiting = m.Spec.Rate, waiting+m.Waiting
 		st.Brokers = append(st.Brokers, MirrorBroker{r.Broker.Name, m.Spec.Broker, phaseOf(m), m.Lag, m.Problem})
-		s.warnOfMirror(r.Broker, m.Warnings)
 		for _, t := range m.Topics {
 			if st.Queues = append(st.Queues, mirrorQueues(r.Broker, t)...); t.State != insight.Held || t.Lag > 0 {
 				st.Topics = append(st.Topics, MirrorTopic{t.Name, r.Broker.Name, t.State, t.Lag, seconds(t.LagMillis)})
@@ -237,13 +237,33 @@ func (s *Session) GetMirror(ctx context.Context, a *MirrorStatusArgs) (*MirrorSt
 	}
 	if s.requireComplete() != nil {
 		st.State = MirrorInterrupted
-	} else if st.Advice = mirrorAdvice[st.State]; st.State == MirrorFinished && doubts > 0 {
-		st.Advice = "All that the source shows is here. Read the warnings before you switch it off."
+	} else if st.Advice = mirrorAdvice[st.State]; st.State == MirrorFinished && warned {
+		st.Advice = "The mirror has no more to copy, but the source may have more. Read the warnings before you switch it off."
 	}
 	if st.State == MirrorDraining || st.State == MirrorFinished {
 		st.Waiting = &waiting
 	}
 	return st, nil
+}
+
+// warnOfParts passes on the brokers' warnings, and names the source's brokers that none of them copies. It reports whether
+// there was a warning.
+func (s *Session) warnOfParts(parts []Answer[*insight.Mirror]) (warned bool) {
+	left := map[string]bool{}
+	for _, r := range parts {
+		s.warnOfMirror(r.Broker, r.Value.Warnings)
+		warned = warned || len(r.Value.Warnings) > 0
+		for _, name := range r.Value.SourceBrokers {
+			left[name] = true
+		}
+	}
+	for _, r := range parts {
+		delete(left, r.Value.Spec.Broker)
+	}
+	for _, name := range slices.Sorted(maps.Keys(left)) {
+		s.warnf("the source broker %s is mirrored by none of these brokers", name)
+	}
+	return warned || len(left) > 0
 }
 
 func (s *Session) warnOfMirror(b Broker, warnings []string) {
