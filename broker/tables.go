@@ -128,8 +128,10 @@ func (t *tables) saveSystemTopics() error {
 }
 
 // queueType is store.Options.QueueType.
-func (t *tables) queueType(topicName string) store.CQType {
-	switch found := t.topics.Get(topicName); {
+func (b *Broker) queueType(topicName string) store.CQType {
+	switch found := b.topics.Get(topicName); {
+	case found == nil && b.mirrors != nil && b.mirrors.StartsBatchQueues(topicName):
+		return store.BatchCQ
 	case found == nil:
 		return store.CQUnknown
 	case found.BatchCQ:

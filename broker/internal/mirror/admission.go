@@ -80,7 +80,7 @@ func (a *admission) newcomers(ctx context.Context, skip map[string]error) (list 
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		state, known := a.record.topics[name]
 		if !known {
-			state = topicState{State: wanted[name], Since: a.svc.o.Store.MaxPhyOffset()}
+			state = topicState{State: wanted[name], Since: a.svc.o.Store.MaxPhyOffset(), Batch: isBatch(a.catalog.topics[name])}
 		}
 		more := int(a.catalog.topics[name].ReadQueueNums) - len(state.Queues)
 		if more <= 0 || !state.copies() || skip[name] != nil {
@@ -127,9 +127,10 @@ func (a *admission) checkTopic(name string, state topicState) error {
 	return nil
 }
 
+func isBatch(c *body.TopicConfig) bool { return c.Attributes["queue.type"] == "BatchCQ" }
+
 func sameKind(t *topic.Topic, c *body.TopicConfig) bool {
-	return t.BatchCQ == (c.Attributes["queue.type"] == "BatchCQ") &&
-		t.Compaction == (c.Attributes["cleanup.policy"] == "COMPACTION")
+	return t.BatchCQ == isBatch(c) && t.Compaction == (c.Attributes["cleanup.policy"] == "COMPACTION")
 }
 
 // examine adds the missing queues to a newcomer, or gives it a refusal.

@@ -81,6 +81,19 @@ func (svc *Service) Writable(topic string) error {
 	return nil
 }
 
+// StartsBatchQueues reports whether a mirror is making queues of the type BatchCQ for a topic. It does that before the topic
+// exists here. It takes no lock.
+func (svc *Service) StartsBatchQueues(topic string) bool {
+	if v := svc.table.starting.Load(); v != nil {
+		for _, r := range v.mirrors {
+			if t := r.topics[topic]; t.Batch && t.exact() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Start runs the mirrors of a broker that has become the master.
 func (svc *Service) Start() {
 	svc.mu.Lock()

@@ -35,6 +35,8 @@ type topicState struct {
 	// Since is the end of the log when the topic was taken in. A later deletion voids the rest.
 	Since  codec.PhyOffset `json:"since"`
 	Queues []queueState    `json:"queues"`
+	// Batch is the queue.type BatchCQ at the source.
+	Batch bool `json:"batch,omitempty"`
 	// Local are the groups that have moved their offsets here.
 	Local []string `json:"local,omitempty"`
 	// Skipped counts the offsets at which the source has served no message.
@@ -176,12 +178,13 @@ func (v *view) set(old *view, key string, value []byte) (err error) {
 
 // table keeps the mirrors in a file, and shares them with the replicas.
 type table struct {
-	fs      vfs.FS
-	file    string
-	store   *store.MessageStore
-	mu      sync.Mutex // serializes changes
-	view    atomic.Pointer[view]
-	changed tablelog.Signal
+	fs       vfs.FS
+	file     string
+	store    *store.MessageStore
+	mu       sync.Mutex // serializes changes
+	view     atomic.Pointer[view]
+	starting atomic.Pointer[view] // the next view, while its queues are made
+	changed  tablelog.Signal
 }
 
 func (t *table) load(fsys vfs.FS, dir string, st *store.MessageStore) error {
@@ -256,6 +259,8 @@ func (t *table) apply(changes tablelog.Entries) error {
 
 // startQueues makes the empty queues of changed topics begin where the source's do. No record may ever tell a replica that.
 func (t *table) startQueues(v *view, changes tablelog.Entries) (err error) {
+	t.starting.Store(v)
+	defer t.starting.Store(nil)
 	ends := map[codec.PhyOffset][]store.QueueEnd{}
 	for name, r := range v.mirrors {
 		for topic, state := range r.topics {

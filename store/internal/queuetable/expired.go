@@ -42,6 +42,7 @@ func (t *Table) endAt(cq *Queue, end int64) error {
 func (cq *Queue) appendLastBlank(end int64) error {
 	blank := queue.Ref{Size: queue.LastBlankSize}
 	if cq.batch != nil {
+		defer cq.minPhy.Store(-1) // or it would count as a message while the log begins at 0
 		return cq.appendBatch(&queue.Entry{Ref: blank, Base: end - 1, Count: 1})
 	}
 	if err := cq.startAt(end - 1); err != nil {
