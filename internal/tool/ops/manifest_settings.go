@@ -25,7 +25,7 @@ var manifestKeys = []string{keyLogBytes, keyAnyHour, "networkAddrs", "masterAddr
 	"userMaxConnections", "userMaxSendBytes", "userMaxSendRate"}
 
 // exportSettings lists those that are switched on. An address always names its replicas, so that it reaches no other
-// cluster.
+// cluster. A setting that deletes messages always names its brokers, since name servers forget one that is down.
 func (s *Session) exportSettings(ctx context.Context) (specs []SettingSpec) {
 	own := NewSession(s.Target) // a slave that is down leaves no gap in topics and groups
 	answers, err := own.allSettings(ctx)
@@ -34,6 +34,10 @@ func (s *Session) exportSettings(ctx context.Context) (specs []SettingSpec) {
 		s.warnf("the settings are left out: %v", err)
 	} else if len(warnings) > 0 {
 		s.warnf("some settings are left out: %s", warnings[0])
+	}
+	names := map[string]bool{}
+	for _, r := range answers {
+		names[cmp.Or(r.Broker.Name, r.Broker.Addr)] = true
 	}
 	for _, key := range manifestKeys {
 		holders := map[string][]string{}
@@ -45,7 +49,9 @@ func (s *Session) exportSettings(ctx context.Context) (specs []SettingSpec) {
 		for _, value := range slices.Sorted(maps.Keys(holders)) {
 			spec := SettingSpec{key, &value, holders[value]}
 			if !partial && len(spec.Brokers) == len(answers) && !strings.HasSuffix(key, "Addrs") {
-				spec.Brokers = nil
+				if spec.Brokers = nil; key == keyLogBytes || key == keyAnyHour {
+					spec.Brokers = sortedKeys(names)
+				}
 			}
 			specs = append(specs, spec)
 		}
