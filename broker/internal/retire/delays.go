@@ -3,13 +3,20 @@ package retire
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
-// maxSpans bounds the spans of a level. A span ends only before a message that is nearly due, so the oldest are history.
-const maxSpans = 256
+const (
+	// maxSpans bounds the spans of a level. At most one ends in each spanSlack, so the oldest are history.
+	maxSpans = 256
+	// spanSlack shortens the margin for a message that continues a span. Without it, messages that come due faster than
+	// they can be sent would get a span each.
+	spanSlack = 5 * time.Second
+)
 
 // Passed reports whether another broker delivers the delayed message for topic that is at an offset of the log.
 func (svc *Service) Passed(level int, topic string, at codec.PhyOffset) bool {
@@ -25,7 +32,9 @@ type levelRun struct {
 	// open has the messages that were sent, from the time began on, and are not in the table yet.
 	open  span
 	sent  int
-	began int64
+	began int64 // steady ms
+	// saveMillis is how long the last save took.
+	saveMillis int64
 	// joins is the Last of the span that open continues, or -1.
 	joins codec.PhyOffset
 }
@@ -46,7 +55,7 @@ func (r *round) passLevel(level int, from codec.QueueOffset) error {
 			return l.saveIfFull()
 		case r.Passed(level, topic, e.PhyOffset):
 			return l.endSpan(e.PhyOffset)
-		case !failed && !r.tooSoon(due):
+		case !failed && !r.tooSoon(due+l.slackMillis()):
 			to, err := r.choose(rec, topic, due)
 			if err == nil {
 				err = r.send(to, rec, due)
@@ -62,17 +71,25 @@ func (r *round) passLevel(level int, from codec.QueueOffset) error {
 	return cmp.Or(err, l.save())
 }
 
+func (l *levelRun) slackMillis() int64 {
+	if l.sent == 0 && l.joins < 0 {
+		return 0
+	}
+	return spanSlack.Milliseconds()
+}
+
 func (l *levelRun) add(at codec.PhyOffset, stored int64) error {
 	if l.sent == 0 {
-		l.open.First, l.began = at, l.o.Clock.Millis()
+		l.open.First, l.began = at, clock.Steady(l.o.Clock)
 	}
 	l.open.Last, l.open.Stored = at, max(l.open.Stored, stored)
 	l.sent++
 	return l.saveIfFull()
 }
 
+// saveIfFull saves as often as half of the time allows, since a crash repeats what is not saved. A save syncs the disk.
 func (l *levelRun) saveIfFull() error {
-	if l.sent < batchSize && l.o.Clock.Millis()-l.began < batchTime.Milliseconds() {
+	if l.sent < batchSize && clock.Steady(l.o.Clock)-l.began < min(l.saveMillis, batchTime.Milliseconds()) {
 		return nil
 	}
 	return l.save()
@@ -88,6 +105,8 @@ func (l *levelRun) save() error {
 	if l.sent == 0 {
 		return nil
 	}
+	began := clock.Steady(l.o.Clock)
+	defer func() { l.saveMillis = clock.Steady(l.o.Clock) - began }()
 	err := l.table.change(func(s *state) error {
 		if !l.leads() {
 			return errInterrupted

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"skylark/broker/internal/msgprop"
 	"skylark/broker/internal/refusal"
 	"skylark/client"
@@ -23,6 +25,8 @@ import (
 const (
 	// callTimeout outlasts a broker's wait for its replicas, since a send without an answer is repeated.
 	callTimeout = 10 * time.Second
+	// recallTimeout is shorter than a producer's patience. A recall occupies a worker of the sends.
+	recallTimeout = 2 * time.Second
 	// peersTTL is how long routes and refusals are remembered.
 	peersTTL = time.Second
 	// doubtTime is how long a broker gets nothing after a send that it may have stored without confirming it.
@@ -53,15 +57,15 @@ type target struct {
 	peer
 }
 
-func (svc *Service) call(addr string, req *codec.Command) (*codec.Command, error) {
-	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), callTimeout)
+func (svc *Service) call(ctx context.Context, addr string, req *codec.Command) (*codec.Command, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return svc.o.Registrar.Client().Do(ctx, addr, req)
 }
 
 // examine asks a broker. One without a timer may deliver at once, and one with other slots would miss recalls.
 func (r *round) examine(addr string) peer {
-	resp, err := r.call(addr, codec.NewRequest(codec.ReqGetBrokerConfig))
+	resp, err := r.call(r.ctx, addr, codec.NewRequest(codec.ReqGetBrokerConfig))
 	if err != nil {
 		return peer{problem: err}
 	}
@@ -72,10 +76,11 @@ func (r *round) examine(addr string) peer {
 			return peer{problem: fmt.Errorf("it needs %s", want)}
 		}
 	}
+	// Java with authorization denies a request that it does not know. Skylark asks for the same right as above.
 	var theirs insight.Retirement
-	if resp, err = r.call(addr, codec.NewRequest(codec.ReqGetRetirement)); err == nil {
+	if resp, err = r.call(r.ctx, addr, codec.NewRequest(codec.ReqGetRetirement)); err == nil {
 		err = json.Unmarshal(resp.Body, &theirs)
-	} else if client.IsResponse(err, codec.RespRequestCodeNotSupported) {
+	} else if client.IsResponse(err, codec.RespRequestCodeNotSupported) || client.IsResponse(err, codec.RespNoPermission) {
 		err = nil
 	}
 	return peer{theirs.LastDue, err}
@@ -161,7 +166,9 @@ type doubt struct {
 
 // send returns nil if the other broker has stored the message as durably as it is set up to.
 func (r *round) send(to *target, rec *codec.Record, due int64) error {
-	if r.tooSoon(due + callTimeout.Milliseconds()) {
+	if r.interrupted() {
+		return errInterrupted
+	} else if r.tooSoon(due + callTimeout.Milliseconds()) {
 		return errors.New("other brokers answer too slowly")
 	}
 	props := codec.RemoveProperty(nil, rec.Properties, wayProperties...)
@@ -171,7 +178,7 @@ func (r *round) send(to *target, rec *codec.Record, due int64) error {
 		DefaultTopic: []byte(codec.AutoCreateTopicKey), DefaultTopicQueueNums: to.queues,
 		QueueID: int32(number(rec, codec.PropRealQueueID)) % to.queues, SysFlag: rec.SysFlag &^ ownFlags, Flag: rec.Flag,
 		BornTimestamp: rec.BornTimestamp, ReconsumeTimes: rec.ReconsumeTimes, Properties: codec.Field{Value: props}}
-	_, err := r.call(to.addr, client.NewSend(&h, rec.Body))
+	_, err := r.call(r.ctx, to.addr, client.NewSend(&h, rec.Body))
 	switch refused, answered := errors.AsType[*client.ResponseError](err); {
 	case err == nil:
 		return nil
@@ -201,23 +208,29 @@ func (svc *Service) Recall(topic string, due int64, handle func(broker string) s
 	if err != nil {
 		return failed("another broker", err)
 	}
+	ctx, cancel := context.WithTimeout(svc.o.Registrar.Context(), recallTimeout)
+	defer cancel()
+	var calls errgroup.Group // one that fails or hangs does not keep the recall from the others
 	for _, d := range route.BrokerDatas {
 		if d.BrokerName == self.BrokerName || d.Cluster != self.BrokerClusterName {
 			continue
 		}
-		if d.MasterAddr() == "" {
-			return failed(d.BrokerName, errors.New("it has no master"))
-		}
+		needed = slices.DeleteFunc(needed, func(name string) bool { return name == d.BrokerName })
 		req := codec.NewRequest(codec.ReqRecallMessage)
 		codec.EncodeHeader(req, &codec.RecallMessageRequestHeader{ProducerGroup: insight.PassingGroup, Topic: topic,
 			RecallHandle: handle(d.BrokerName)})
-		if _, err := svc.call(d.MasterAddr(), req); err != nil {
-			return failed(d.BrokerName, err)
-		}
-		needed = slices.DeleteFunc(needed, func(name string) bool { return name == d.BrokerName })
+		calls.Go(func() error {
+			if d.MasterAddr() == "" {
+				return failed(d.BrokerName, errors.New("it has no master"))
+			}
+			if _, err := svc.call(ctx, d.MasterAddr(), req); err != nil {
+				return failed(d.BrokerName, err)
+			}
+			return nil
+		})
 	}
-	if len(needed) > 0 {
-		return failed(needed[0], errors.New("it is not in the route"))
+	if err := calls.Wait(); err != nil || len(needed) == 0 {
+		return err
 	}
-	return nil
+	return failed(needed[0], errors.New("it is not in the route"))
 }

@@ -18,7 +18,7 @@ import (
 const (
 	// margin is how far ahead a message must be due to be passed on. It has to be cancelled by then.
 	margin = 30 * time.Second
-	// batchSize and batchTime bound the messages that are sent before their cancellation is confirmed.
+	// batchSize and batchTime bound the messages of a delay level that are sent before their cancellation is confirmed.
 	batchSize, batchTime = 64, time.Second
 	// maxRest bounds the pause after a round, which is as long as the round.
 	maxRest = 10 * time.Second

@@ -59,6 +59,9 @@ type Service struct {
 	passed   atomic.Int64
 	stopped  atomic.Bool
 	rounds   sync.WaitGroup
+	// ctx ends the calls of rounds.
+	ctx   context.Context
+	abort context.CancelFunc
 
 	// These belong to the round that runs.
 	doubts map[string]doubt // by address
@@ -78,15 +81,21 @@ type send struct {
 // New loads the phase.
 func New(o Options) (*Service, error) {
 	svc := &Service{o: o, doubts: map[string]doubt{}}
+	svc.ctx, svc.abort = context.WithCancel(context.Background())
 	svc.table.o, svc.table.file = &svc.o, path.Join(o.Config.Store().StorePathRootDir, "config", "retirement.json")
 	return svc, svc.table.load()
 }
 
-// Close returns when the messages that are on their way have been cancelled here.
+// closeTime is how long Close waits for another broker.
+const closeTime = 2 * time.Second
+
+// Close ends the round after its present message. If that gets no answer in time, it stays here too.
 func (svc *Service) Close() {
 	svc.mu.Lock()
 	svc.stopped.Store(true)
 	svc.mu.Unlock()
+	defer svc.abort()
+	defer svc.o.Clock.AfterFunc(closeTime, svc.abort).Stop()
 	svc.rounds.Wait()
 }
 

@@ -56,17 +56,8 @@ func (r *round) passTimers(backlog timer.Backlog) error {
 		if err != nil {
 			return err
 		}
-		for batch := range slices.Chunk(sets, batchSize) {
-			before := r.passed.Load()
-			for _, set := range batch {
-				if err = r.passSet(set); err != nil {
-					break
-				}
-			}
-			if r.passed.Load() > before {
-				err = cmp.Or(err, r.confirm())
-			}
-			if err != nil {
+		for _, set := range sets {
+			if err := r.passSet(set); err != nil {
 				return err
 			}
 		}
@@ -157,7 +148,7 @@ func (r *round) sendSet(set *timerSet) error {
 	return nil
 }
 
-// cancel appends a recall. It does not go through the timer's checks, which may refuse a full slot.
+// cancel appends a recall, and waits for the replicas. It skips the timer's checks, which may refuse a full slot.
 func (r *round) cancel(set *timerSet) error {
 	if !r.leads() {
 		return errInterrupted
@@ -178,5 +169,5 @@ func (r *round) cancel(set *timerSet) error {
 		return fmt.Errorf("a message that was passed on cannot be cancelled here: %v: %w", put.Status, put.Err)
 	}
 	r.passed.Add(int64(len(set.records)))
-	return nil
+	return r.confirm()
 }
