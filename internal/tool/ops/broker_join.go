@@ -210,8 +210,10 @@ func (run *joining) planTopics(ctx context.Context, grace time.Duration) error {
 	if len(opening.Steps) > 0 && grace > 0 {
 		run.plan.add("consumers", fmt.Sprintf("find the new queues, within %v", grace), func(ctx context.Context) (string, error) {
 			run.plan.waitsFor(fmt.Sprintf("%v for consumers to find the new queues", grace))
-			Wait(ctx, grace)
-			return "", ctx.Err()
+			if !Wait(ctx, grace) {
+				return "", fmt.Errorf("%w; repeat the command to go on", ctx.Err())
+			}
+			return "", nil
 		})
 	}
 	run.plan.Steps = append(run.plan.Steps, opening.Steps...)

@@ -103,13 +103,7 @@ func (run *retiring) waiting(ctx context.Context, l *look) (*insight.Retirement,
 func (l *look) groups(ctx context.Context) ([]insight.GroupSummary, error) {
 	groups, err := decodeInsight[[]insight.GroupSummary](l.Call(ctx, l.master, Request(codec.ReqListGroups, nil)))
 	if isUnsupported(err) {
-		groups, err = l.javaGroups(ctx, l.master)
-		for i, g := range groups {
-			if g.Lag > 0 {
-				members, _ := l.Connections(ctx, l.master, g.Name) // it only chooses a word
-				groups[i].Members = len(members.ConnectionSet)
-			}
-		}
+		groups, err = l.javaLags(ctx)
 	}
 	slices.SortFunc(groups, func(a, b insight.GroupSummary) int { return cmp.Compare(a.Name, b.Name) })
 	return slices.DeleteFunc(groups, func(g insight.GroupSummary) bool { return isOwnGroup(g.Name) }), err
@@ -151,7 +145,7 @@ func (l *look) stored(ctx context.Context, others []*holdings) (list remainders,
 			// A broker counts no lag in a topic to which none of a group's present members subscribes.
 			for _, group := range readers[topic] {
 				if !slices.Contains(read[topic], group) {
-					n, err := l.behind(ctx, topic, h.offsets[topic+codec.TopicGroupSeparator+group], 0)
+					n, err := l.behind(ctx, topic, h.topics[topic].ReadQueueNums, h.offsetsOf(group, topic), 0)
 					if err != nil {
 						return nil, err
 					}
@@ -168,7 +162,7 @@ func (l *look) stored(ctx context.Context, others []*holdings) (list remainders,
 		case !isUserTopic(l.master, topic):
 			continue
 		}
-		n, err := l.behind(ctx, topic, nil, 0)
+		n, err := l.behind(ctx, topic, h.topics[topic].ReadQueueNums, nil, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -177,10 +171,16 @@ func (l *look) stored(ctx context.Context, others []*holdings) (list remainders,
 	return list, nil
 }
 
-// behind counts the messages of a topic from some offsets on. That of queue 0 has the key firstKey.
-func (l *look) behind(ctx context.Context, topic string, done map[int32]codec.QueueOffset, firstKey int32,
+// behind counts the messages of a topic from some offsets on. That of queue 0 has the key firstKey. It covers at least count
+// queues: Java's statistics leave out the delay levels above 18, and in 4.x the queues that take no sends.
+func (l *look) behind(ctx context.Context, topic string, count int32, done map[int32]codec.QueueOffset, firstKey int32,
 ) (n int64, _ error) {
 	queues, _, err := l.queues(ctx, Only(l.master), topic)
+	for id := int32(len(queues)); id < count && err == nil; id++ {
+		first, firstErr := l.bound(ctx, codec.ReqGetMinOffset, topic, id)
+		end, endErr := l.bound(ctx, codec.ReqGetMaxOffset, topic, id)
+		queues, err = append(queues, Queue{ID: id, MinOffset: first, MaxOffset: end}), cmp.Or(firstErr, endErr)
+	}
 	for _, q := range queues {
 		n += int64(max(q.MaxOffset-max(done[q.ID+firstKey], q.MinOffset), 0))
 	}

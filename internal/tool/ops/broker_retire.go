@@ -87,7 +87,7 @@ func (s *Session) RetireBroker(ctx context.Context, a *RetireArgs) (*Plan, error
 func (run *retiring) check(ctx context.Context) error {
 	own, others, err := run.s.surveyCluster(ctx, run.Name)
 	if err == nil {
-		err = checkDispensable(own, others)
+		err = cmp.Or(checkDispensable(own, others), run.checkCountable(own))
 	}
 	if err != nil {
 		return err

@@ -43,6 +43,10 @@ func (h *holdings) takesSends() bool {
 	return permitsSends(h.settings) && (h.retirement == nil || h.retirement.Phase == insight.Serving)
 }
 
+func (h *holdings) offsetsOf(group, topic string) map[int32]codec.QueueOffset {
+	return h.offsets[topic+codec.TopicGroupSeparator+group]
+}
+
 func (s *Session) retirementOf(ctx context.Context, b Broker) (*insight.Retirement, error) {
 	r, err := decodeInsight[*insight.Retirement](s.Call(ctx, b, Request(codec.ReqGetRetirement, nil)))
 	if isUnsupported(err) {
