@@ -32,6 +32,7 @@ type admission struct {
 	*survey
 	name   string
 	record *record
+	peers  []string // the instances of this cluster, as far as they are known
 	cycles map[string]string
 }
 
@@ -72,7 +73,7 @@ func (a *admission) wanted() map[string]insight.MirrorState {
 
 // newcomers examines the wanted topics that the mirror does not have in full, unless skip names them.
 func (a *admission) newcomers(ctx context.Context, skip map[string]error) (list []newcomer, err error) {
-	a.cycles = a.catalog.copiedFrom(a.svc.instance)
+	a.cycles = a.catalog.copiedFrom(append(a.peers, a.svc.instance))
 	queues, wanted := 0, a.wanted()
 	for _, t := range a.record.topics {
 		queues += len(t.Queues)

@@ -186,11 +186,11 @@ func (c *catalog) upstream() (instances []string) {
 	return instances
 }
 
-// copiedFrom returns the ordinary topics that the source gets from an instance, with the name of its mirror.
-func (c *catalog) copiedFrom(instance string) map[string]string {
+// copiedFrom returns the ordinary topics that the source gets from some instances, with the name of its mirror.
+func (c *catalog) copiedFrom(instances []string) map[string]string {
 	topics := map[string]string{}
 	for _, m := range c.mirrors.Mirrors {
-		if !slices.Contains(m.Upstream, instance) {
+		if !slices.ContainsFunc(m.Upstream, func(id string) bool { return slices.Contains(instances, id) }) {
 			continue
 		}
 		for _, t := range m.Topics {

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -104,7 +105,7 @@ func (svc *Service) explore(ctx context.Context, c *insight.MirrorChange) (*insi
 	defer src.close()
 	brokers, err := src.brokers(ctx)
 	if err != nil {
-		return nil, err
+		return nil, hintAtTLS(err)
 	}
 	report := &insight.MirrorReport{AllBrokers: slices.Sorted(maps.Keys(brokers))}
 	for _, src.spec.Broker = range report.AllBrokers {
@@ -123,9 +124,17 @@ func (svc *Service) explore(ctx context.Context, c *insight.MirrorChange) (*insi
 	return report, nil
 }
 
+// hintAtTLS adds what a server does not say when it hangs up.
+func hintAtTLS(err error) error {
+	if errors.Is(err, client.ErrClosed) {
+		return fmt.Errorf("%w; a source that demands TLS needs --source-tls or --source-ca, and perhaps --source-cert", err)
+	}
+	return err
+}
+
 func explain(err error) error {
 	if !isRefusal(err) {
-		return err
+		return hintAtTLS(err)
 	}
 	return invalidf("a right is missing: %v; a mirror lists topics, groups and offsets, unless --topics and --groups name them",
 		err)
@@ -146,7 +155,7 @@ func (svc *Service) create(ctx context.Context, c *insight.MirrorChange) (*insig
 	if len(svc.table.view.Load().mirrors) >= maxMirrors {
 		return nil, invalidf("a broker has at most %d mirrors", maxMirrors)
 	}
-	a := admission{svc: svc, src: src, name: c.Name, record: &record{}}
+	a := admission{svc: svc, src: src, name: c.Name, record: &record{}, peers: c.Peers}
 	list, report, err := a.check(ctx)
 	if err != nil || c.Action == insight.CheckMirror {
 		return report, err
@@ -177,6 +186,8 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 	}
 	if id := a.catalog.mirrors.Instance; id == a.svc.instance || id == "" && a.src.addr() == a.svc.o.Self.Addr.Text {
 		return nil, nil, invalidf("the mirror would form a cycle: its source is this broker")
+	} else if id != "" && slices.Contains(a.peers, id) {
+		return nil, nil, invalidf("the mirror would form a cycle: its source is this cluster")
 	}
 	if err := a.svc.awaitDispatch(ctx); err != nil {
 		return nil, nil, err

@@ -69,6 +69,8 @@ type MirrorChange struct {
 	Spec   *MirrorSpec  `json:"spec,omitempty"`
 	Login  *MirrorLogin `json:"login,omitempty"`
 	Rate   *int64       `json:"rate,omitempty"`
+	// Peers are the instances of the target's masters. A new mirror must get its topics from none of them.
+	Peers []string `json:"peers,omitempty"`
 	// Topics are the patterns to promote. None means all, after which no new topics are picked up.
 	Topics []string `json:"topics,omitempty"`
 }

@@ -99,6 +99,9 @@ func (s *Session) CreateMirror(ctx context.Context, a *CreateMirrorArgs) (*Plan,
 	if err != nil {
 		return nil, err
 	}
+	if c.Peers, err = s.mirrorInstances(ctx, masters, a.Mirror); err != nil {
+		return nil, err
+	}
 	p, taken := &Plan{}, map[string][]string{} // the masters of each topic
 	for _, b := range masters {
 		if sources[b.Name] == "" {
@@ -125,6 +128,19 @@ func (s *Session) CreateMirror(ctx context.Context, a *CreateMirrorArgs) (*Plan,
 	return p, s.refuseStrayTopics(ctx, masters, taken)
 }
 
+// mirrorInstances lets each master see a cycle that leads through another one.
+func (s *Session) mirrorInstances(ctx context.Context, masters []Broker, name string) (instances []string, _ error) {
+	for _, b := range masters {
+		req := Request(codec.ReqListMirrors, &insight.MirrorHeader{Name: name})
+		if list, err := decodeInsight[insight.MirrorList](s.Call(ctx, b, req)); err == nil {
+			instances = append(instances, list.Instance)
+		} else if !isUnsupported(err) {
+			return nil, err
+		}
+	}
+	return instances, nil
+}
+
 // pairBrokers returns the source's broker name for each one here that has a counterpart.
 func (s *Session) pairBrokers(source *insight.MirrorReport, masters []Broker, explicit map[string]string,
 ) (map[string]string, error) {
@@ -132,7 +148,10 @@ func (s *Session) pairBrokers(source *insight.MirrorReport, masters []Broker, ex
 	for _, b := range masters {
 		names = append(names, b.Name)
 	}
-	for name := range explicit {
+	for name, target := range explicit {
+		if strings.Contains(target, "=") {
+			return nil, Invalidf("--map takes one pair; repeat the flag for each broker")
+		}
 		if !slices.Contains(source.AllBrokers, name) {
 			return nil, unknownName("source broker", name, source.AllBrokers)
 		}
