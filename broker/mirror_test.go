@@ -431,6 +431,56 @@ func TestMirrorWarnsOfWhatStaysAtTheSource(t *testing.T) {
 	})
 }
 
+func TestMirrorWarnsOfKindsThatItCannotCopy(t *testing.T) {
+	twoSites(t, "enableLmq=true\nenableMultiDispatch=true\n", func(t *testing.T, source, target *site) {
+		permitted(t, source.createWithAttributes("Lite", "+message.type=LITE"))
+		permitted(t, source.do(staticRequest(t, "Static", 1, 2, nil)))
+		source.createTopic("Other", 1, 6)
+		elapse(time.Second)
+		require.Regexp(t, "(?s)Lite: a lite topic cannot.*Static: a static topic cannot",
+			target.tryMirror(source.creation()).Remark)
+		hosted := source.creation("Static")
+		hosted.Spec.Groups = []string{"g"}
+		require.Contains(t, target.tryMirror(hosted).Remark, "a static topic cannot")
+
+		const want = "lite topics at the source .1.: Lite.*static topics at the source .1.: Static.*light queues"
+		require.Regexp(t, want, string(target.tryMirror(source.creation("T*")).Body))
+		target.mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		for i := range 30 { // more than the warnings that are shown
+			source.createTopic(fmt.Sprint("T", i), 1, 6)
+		}
+		elapse(time.Minute)
+		status := target.mirrorStatus()
+		require.True(t, status.SourceIdle)
+		require.Regexp(t, want, fmt.Sprint(status.Warnings))
+		require.Contains(t, status.Warnings, "this mirror leaves the topics outside --topics at the source (1): Other")
+	})
+}
+
+func TestMirrorPromotionWaitsForOffsetsThatAreHeldBack(t *testing.T) {
+	f := func(permLater int32, want int) {
+		twoSites(t, "", func(t *testing.T, source, target *site) {
+			retries := codec.RetryTopic("g")
+			source.createTopic(retries, 1, 6)
+			source.sendN("T", 0, 5)
+			source.commit("g", "T", 0, 1)
+			target.mirror(source.creation())
+			source.createTopic(retries, 1, codec.PermWrite)
+			elapse(time.Minute)
+			source.commit("g", "T", 0, 4)
+			target.tell(insight.PromoteMirror)
+			elapse(3 * time.Second)
+			require.Equal(t, insight.Promoting, target.mirrored("T").State)
+			source.createTopic(retries, 1, permLater)
+			elapse(settleTime)
+			require.Equal(t, insight.Promoted, target.mirrored("T").State)
+			require.Equal(t, want, target.offsetOf("T"))
+		})
+	}
+	f(codec.PermRead|codec.PermWrite, 4)
+	f(codec.PermWrite, 1)
+}
+
 // A group that pulled here would never read the retries of its pops.
 func TestMirrorCopiesRequestModes(t *testing.T) {
 	twoSites(t, "", func(t *testing.T, source, target *site) {

@@ -16,6 +16,7 @@ import (
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/checkpoint"
+	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/queuefile"
 )
@@ -289,6 +290,47 @@ func TestCopiesAndFillersAreRestoredFromAReplica(t *testing.T) {
 		require.Len(t, consume(t, s, base.QueueKey{Topic: "M"}), 3)
 		r.requireIntact(s)
 	}, -dayMillis)
+}
+
+func TestFillerOutlastsTheLossOfItsFirstEntries(t *testing.T) {
+	for _, lost := range []base.Range{{From: 5, To: 7}, {From: 5, To: 9}, {From: 6, To: 8}, {From: 8, To: 10}} {
+		withSkews(t, func(t *testing.T, r *copyRig) {
+			s := r.open(r.fs)
+			mustCopy(t, s, copyOf("M", 5, r.at))
+			for s.MaxPhyOffset() < PhyOffset(s.LogFileBytes()) { // the audit of the next file meets the filler first
+				mustPut(t, s, testMessage("T", 0, strings.Repeat("x", 1000)))
+			}
+			mustCopy(t, s, copyOf("M", 20, r.at))
+			closeStore(t, s)
+			require.NoError(t, r.fs.Remove(logFile(0)))
+			require.NoError(t, r.fs.Corrupt("/store/consumequeue/M/0/"+mapped.OffsetFileName(0), lost.From*queue.RefBytes,
+				lost.Len()*queue.RefBytes, zeroOut))
+			report, err := (&Offline{Options: r.o}).Verify()
+			require.NoError(t, err)
+			require.NotEmpty(t, report.Findings)
+			require.NotContains(t, fmt.Sprint(report.Findings), "queue offset is damaged")
+			require.Len(t, consume(t, r.open(r.fs), base.QueueKey{Topic: "M"}), 1)
+		}, 0)
+	}
+}
+
+func TestCopiesFollowNoBlankThatJavaWouldServe(t *testing.T) {
+	withSkews(t, func(t *testing.T, r *copyRig) {
+		s := r.open(r.fs)
+		require.NoError(t, s.ContinueQueues([]QueueEnd{{Topic: "M", Next: 7}, {Topic: "B", Next: 7}, {Topic: "E", Next: 7}}, 1))
+		mustCopy(t, s, copyOf("M", 7, r.at))
+		mustCopy(t, s, copyOf("B", 7, r.at))
+		r.requireIntact(s)
+		s = r.open(r.fs)
+		f := func(topic string, index int64, size int32, messages int) {
+			require.Equal(t, queue.Ref{Size: size}, s.queues.Lookup(topic, 0).At(index).Ref)
+			require.EqualValues(t, 7, s.MinOffset(topic, 0))
+			require.Len(t, consume(t, s, base.QueueKey{Topic: topic}), messages)
+		}
+		f("M", 6, queue.BlankEntrySize, 1)
+		f("B", 0, queue.BlankEntrySize, 1)
+		f("E", 6, queue.LastBlankSize, 0)
+	}, 0)
 }
 
 func TestCopiesBeginElsewhereAfterACut(t *testing.T) {

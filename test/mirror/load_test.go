@@ -128,10 +128,12 @@ func startJavaClients(t *testing.T, dir string) *javaClients {
 	return j
 }
 
+func (j *javaClients) printed(word string) []string { return printed(j.t, j.log, word) }
+
 // printed returns the rest of the lines that begin with a word.
-func (j *javaClients) printed(word string) (list []string) {
-	text, err := os.ReadFile(j.log)
-	assert.NoError(j.t, err)
+func printed(t *testing.T, log, word string) (list []string) {
+	text, err := os.ReadFile(log)
+	assert.NoError(t, err)
 	for line := range strings.Lines(string(text)) {
 		if rest, ok := strings.CutPrefix(line, word+" "); ok && strings.HasSuffix(rest, "\n") {
 			list = append(list, strings.TrimSpace(rest))

@@ -58,7 +58,7 @@ func eventually(t *testing.T, what string, f func(c *assert.CollectT)) {
 	t.Log(time.Now().Format(time.TimeOnly), what)
 }
 
-// site is a name server and one broker group.
+// site is a name server and its brokers. The methods that need a master expect one broker group.
 type site struct {
 	t       *testing.T
 	kind    string // skylark, or a version of Java
@@ -68,6 +68,8 @@ type site struct {
 	namesrv *launch.Process
 	brokers []*launch.Process
 	client  *client.Client
+	tls     props  // of all servers
+	flags   string // that skylark admin needs here
 }
 
 func newSite(t *testing.T, kind, dir string, port int) *site {
@@ -123,6 +125,7 @@ func (s *site) startBroker(i int) (err error) {
 }
 
 func (s *site) launch(server, dir string, port int, p props) (*launch.Process, error) {
+	maps.Copy(p, s.tls)
 	p["listenPort"] = strconv.Itoa(port)
 	write := func(name, text string) error {
 		return os.WriteFile(filepath.Join(dir, "conf", name), []byte(text), 0o644)

@@ -107,7 +107,7 @@ type Lifecycle interface {
 	// SaveMarks makes what was written durable, and records that.
 	SaveMarks() error
 	// HideLastBlanks makes a plain blank of the one that ended a queue before its first record came. While the log begins
-	// at 0, Java would serve a byte for it, and a client would lose the messages behind that byte.
+	// at 0, Java would read one byte for it, and fail each pull that begins there.
 	HideLastBlanks() error
 	Close() error
 }
