@@ -38,6 +38,9 @@ func (r *runner) run(ctx context.Context, target ops.Target, op ops.Operation, a
 		if err := r.confirm(ctx, s, plan); err != nil {
 			return err
 		}
+		if asked := plan.Destructive && !r.yes; !asked && strings.HasPrefix(op.Name, "broker ") {
+			_ = Warn(r.term.Err, s) // these run for long, and the user may have to act meanwhile
+		}
 		plan.Waiting = func(reason string) { fmt.Fprintln(r.term.Err, "waiting:", cmdline.Printable(reason, "")) }
 		err = plan.Run(ctx, r.progress())
 	}

@@ -65,7 +65,12 @@ func KindOf(err error) Kind {
 	return Failed
 }
 
-func isUnsupported(err error) bool { return client.IsResponse(err, codec.RespRequestCodeNotSupported) }
+// isUnsupported includes that Java 5.5 with authorization denies Skylark's own requests, even to a super user.
+func isUnsupported(err error) bool {
+	resp, ok := errors.AsType[*client.ResponseError](err)
+	return ok && (resp.Code == codec.RespRequestCodeNotSupported ||
+		resp.Request >= codec.ReqControllerRaft && resp.Remark == "authorization context is empty.")
+}
 
 func isResponse(err error) bool {
 	var resp *client.ResponseError

@@ -67,7 +67,7 @@ func (o *Handover) handOver(ctx context.Context, addr string, h *codec.HandoverR
 	defer cancel()
 	req := Request(codec.ReqHandover, &codec.HandoverRequestHeader{To: o.To, WaitMillis: o.Wait.Milliseconds()})
 	answer, err := o.Client.Do(ctx, addr, req)
-	if client.IsResponse(err, codec.RespRequestCodeNotSupported) {
+	if isUnsupported(err) {
 		return fmt.Errorf("admin: the master at %s is no Skylark: it can only be switched at once (mqadmin electMaster), which "+
 			"sends that are under way notice", addr)
 	}

@@ -119,7 +119,8 @@ func (p *Progress) applyReport(clientID string, info *body.ConsumerRunningInfo) 
 		}
 		return
 	}
-	p.Owner, p.Ordered = clientID, p.Ordered || held.Locked
+	// Java 5 calls every queue locked.
+	p.Owner, p.Ordered = clientID, p.Ordered || held.Locked && info.Properties[body.RunningConsumeOrderly] != "false"
 	// Clients tell the broker their offsets only every few seconds.
 	if ahead := min(held.CommitOffset, int64(p.End)) - int64(p.Committed); ahead > 0 && p.InFlight > 0 {
 		p.Committed, p.Lag, p.InFlight = p.Committed+codec.QueueOffset(ahead), p.Lag-ahead, max(p.InFlight-ahead, 0)
