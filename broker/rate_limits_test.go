@@ -93,7 +93,6 @@ func TestUserLimits(t *testing.T) {
 				h.ProducerGroup = []byte(codec.InnerProducerGroup)
 			})), "user ann is limited to 2 messages")
 		}
-		ann.mustSend(codec.RetryTopic("g"), 0, "", "a retry")
 		b.limitUser("bob", rate.SendRate, "unlimited")
 		b.limitUser("bob", rate.SendBytes, "1000")
 		for range 3 {
@@ -122,6 +121,28 @@ func TestUserLimits(t *testing.T) {
 		b.limitUser("ann", rate.Connections, "1")
 		limited(t, pull(second), rate.Connections)
 		permitted(t, pull(third))
+	})
+}
+
+// ownRetry is what Java's consumers send when a send-back has failed.
+func ownRetry(producerGroup, properties string) *codec.Command {
+	return sendWith(codec.RetryTopic("g"), []byte("m"), func(h *codec.SendMessageHeader) {
+		h.ProducerGroup, h.QueueID, h.Properties = []byte(producerGroup), 0, codec.Field{Value: []byte(properties)}
+	})
+}
+
+func TestOnlyRetriesPassTheLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startPopBroker(t, aclConf+"userMaxSendRate=1\nuserMaxConnections=1\n")
+		const origin = "RETRY_TOPIC\x01T\x02"
+		first, second := b.addUser("ann", "Topic:T Pub,Sub", "Group:g Sub"), b.as("ann")
+		first.mustSend("T", 0, "", "m")
+		for p, limit := range map[*peer]string{first: rate.SendRate, second: rate.Connections} {
+			limited(t, p.do(ownRetry("p", origin)), limit)
+			limited(t, p.do(ownRetry(codec.InnerProducerGroup, "")), limit)
+			permitted(t, p.do(ownRetry(codec.InnerProducerGroup, origin)))
+		}
+		require.EqualValues(t, 2, b.metric("skylark_limited_requests_total name=ann limit=max.connections"))
 	})
 }
 

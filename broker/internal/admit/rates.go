@@ -55,7 +55,7 @@ const javaEscapeGroup = "InnerProducerGroup_"
 func isRedelivery(req *produce.Request) bool {
 	group := req.Header.ProducerGroup
 	inner := string(group) == codec.InnerProducerGroup || bytes.HasPrefix(group, []byte(javaEscapeGroup))
-	return inner && req.Sender.MayBeBroker() || codec.IsRetryTopic(access.Borrow(req.Header.Topic))
+	return inner && req.Sender.MayBeBroker() || access.IsRetry(&req.Header)
 }
 
 // Take implements produce.Limiter. SYSTEM_BUSY makes remoting producers try another broker, and gRPC producers back off.

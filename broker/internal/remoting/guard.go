@@ -42,7 +42,7 @@ func countConnection(r *rpc.Request, n *access.Connection, c *access.Caller) boo
 	if !access.NeedsConnection(r.Cmd.Code) || !r.Conn().LocalAddr().IsValid() {
 		return true
 	}
-	err := n.Admit(c)
+	err := n.Admit(c, r.Cmd)
 	if err != nil {
 		r.ReplyError(codec.RetryCode(r.Cmd), err.Error())
 	}

@@ -37,7 +37,7 @@ func (s *Server) identify(c *call, request string, reachesBroker bool) error {
 		err = fmt.Errorf("the metadata has no authorization: %w", err)
 	}
 	if err == nil && needsConnection(request) {
-		return c.conn.users.Admit(access.CallerOf(c.Principal))
+		return c.conn.users.Admit(access.CallerOf(c.Principal), nil)
 	}
 	return denied(err)
 }

@@ -59,7 +59,7 @@ func (s *session) close() {
 func (s *session) serve(r *request) {
 	err := s.authenticate(r)
 	if err == nil && access.NeedsConnection(r.cmd.Code) {
-		if err = s.users.Admit(r.caller); err != nil {
+		if err = s.users.Admit(r.caller, r.cmd); err != nil {
 			err = resperr.New(codec.RetryCode(r.cmd), err.Error())
 		}
 	}

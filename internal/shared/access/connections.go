@@ -32,20 +32,28 @@ func NeedsConnection(code int) bool {
 }
 
 // Admit refuses a caller who has as many other connections as the limit allows. A request that a proxy or a broker has
-// forwarded was counted there.
-func (n *Connection) Admit(c *Caller) error {
+// forwarded was counted there. cmd is nil for gRPC.
+func (n *Connection) Admit(c *Caller, cmd *codec.Command) error {
 	l, u := c.Limits()
 	if l.Connections == 0 || c.forwarded || n.last.Load() == u && u.Connections.Load() <= l.Connections {
 		return nil
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.closed || n.count(u, l.Connections) {
+	if n.closed || n.count(u, l.Connections) || sendsRetry(cmd) {
 		return nil
 	}
 	u.RefusedConnections.Add(1)
 	return resperr.Newf(codec.RespSystemBusy, "%suser %s may have %d connections to this server (%s)", rate.Remark, c.name,
 		l.Connections, rate.Connections)
+}
+
+func sendsRetry(cmd *codec.Command) bool {
+	if cmd == nil || cmd.Code != codec.ReqSendMessage && cmd.Code != codec.ReqSendMessageV2 {
+		return false
+	}
+	var h codec.SendMessageHeader
+	return h.Decode(cmd) == nil && IsRetry(&h)
 }
 
 // count reports whether the connection is within the limit. After the limit was lowered, it takes just enough out.

@@ -34,6 +34,16 @@ func (c *Caller) Send(h *codec.SendMessageHeader, body []byte) error {
 	return err
 }
 
+// IsRetry reports whether a send has the form of the copy that a consumer makes when its send-back has failed. Nothing more
+// can be checked, since the message may be from a broker that is down. Java lets no application use that producer group.
+func IsRetry(h *codec.SendMessageHeader) bool {
+	if string(h.ProducerGroup) != codec.InnerProducerGroup || !codec.IsRetryTopic(Borrow(h.Topic)) {
+		return false
+	}
+	_, ok := codec.LookupProperty(h.Properties.AppendValue(nil), codec.PropRetryTopic)
+	return ok
+}
+
 // authorizeLightQueues checks every occurrence of INNER_MULTI_DISPATCH, whichever of them the store will use.
 func authorizeLightQueues(c *Caller, props []byte) error {
 	for rest, found := Borrow(props), false; ; {
