@@ -211,6 +211,60 @@ func TestPurgeReachesMessagesInFlight(t *testing.T) {
 	}
 }
 
+// The retries of both messages are younger than the cut-off, and lie in the opposite order.
+func TestRetryIsAsOldAsItsMessage(t *testing.T) {
+	for _, byAge := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			b, wall := startWaiting(t, "")
+			b = b.later(wall, -2*time.Hour)
+			permitted(t, b.createWithAttributes("A", ""))
+			old := offsetOf(t, b.mustSend("A", 0, "", "old"))
+			b = b.later(wall, 2*time.Hour)
+			between, young := wall.Millis(), offsetOf(t, b.mustSend("A", 0, "", "young"))
+			permitted(t, b.sendBack("puller", young, 1, nil))
+			permitted(t, b.sendBack("puller", old, 1, nil))
+			for elapse(time.Second); b.store.MaxOffset(codec.PopRetryTopicV1("A", "g"), 0) < 4; elapse(10 * time.Second) {
+				require.Len(t, b.popN("A", 2, 5*time.Second), 2)
+			}
+			for _, retry := range records(t, b.do(pullRequest("puller", "%RETRY%puller", 0, 0, 0)).Body) {
+				permitted(t, b.sendBack("puller", retry.PhyOffset, 1, nil))
+			}
+			if byAge {
+				permitted(t, b.createWithAttributes("A", "+reserve.time=1"))
+			} else {
+				permitted(t, b.purge("A", between))
+			}
+			elapse(3 * time.Second)
+			require.Equal(t, []string{"young", "young"}, b.pullFromZero("%RETRY%puller"))
+			require.Equal(t, []string{"young"}, popTexts(b.popN("A", 32, time.Minute)))
+		})
+	}
+}
+
+func TestPurgeSparesOtherRetries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, wall := startWaiting(t, "timerWheelEnable=false\n")
+		permitted(t, b.createWithAttributes("A", ""))
+		first := func(name string) codec.Record {
+			elapse(3 * time.Second)
+			return records(t, b.do(pullRequest("puller", name, 0, 0, 0)).Body)[0]
+		}
+		permitted(t, b.sendBack("puller", offsetOf(t, b.mustSend("A", 0, "", "dead")), 1, nil))
+		retry := first("%RETRY%puller")
+		permitted(t, b.sendBack("puller", retry.PhyOffset, -1, nil))
+		permitted(t, b.purge("A", everything))
+		permitted(t, b.sendBack("puller", first("%DLQ%puller").PhyOffset, 1,
+			func(h *codec.ConsumerSendMsgBackRequestHeader) { h.MaxReconsumeTimes = new(int32(math.MaxInt32)) }))
+		b.mustSend("%RETRY%puller", 0, string(retry.Properties), "with copied properties")
+		elapse(3 * time.Second)
+		b = b.later(wall, -1000*time.Hour)
+		permitted(t, b.sendBack("puller", offsetOf(t, b.mustSend("A", 0, "", "earlier by the clock")), 1, nil))
+		elapse(3 * time.Second)
+		require.ElementsMatch(t, []string{"dead", "with copied properties", "earlier by the clock"},
+			b.pullFromZero("%RETRY%puller"))
+	})
+}
+
 func TestPurgeReachesLightQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := startWaiting(t, "enableLmq=true\nenableMultiDispatch=true\n")

@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"errors"
+	"strconv"
 	"sync"
 
 	"skylark/codec"
@@ -24,8 +25,8 @@ type horizons struct {
 }
 
 // SetHorizon hides the older messages of a topic from Get and the queries by key until the store is closed. It covers their
-// entries in light queues, and copies in retry topics that are older than the horizon themselves. ReadRecord, FindRecord and
-// QueueEntries hide nothing; their callers ask Hidden. It does not wait.
+// entries in light queues, and their retries. ReadRecord, FindRecord and QueueEntries hide nothing; their callers ask
+// Hidden. It does not wait.
 func (s *MessageStore) SetHorizon(topic string, h Horizon) {
 	s.horizons.mu.Lock()
 	defer s.horizons.mu.Unlock()
@@ -68,7 +69,14 @@ func (s *MessageStore) Hidden(rec *codec.Record) bool {
 	if hidden := hides(rec.Topic); hidden || !bytes.HasPrefix(rec.Topic, retryPrefix) {
 		return hidden
 	}
-	return hides(retryOrigin(rec))
+	stamp, _ := rec.Property(originStored)
+	digits, topic, ok := bytes.Cut(stamp, []byte(" "))
+	if !ok {
+		return hides(retryOrigin(rec))
+	}
+	millis, err := strconv.ParseInt(string(digits), 10, 64)
+	h := s.horizons.byTopic.GetBytes(topic)
+	return h != nil && (err == nil && millis < h.Before || s.hides(*h, rec))
 }
 
 func (s *MessageStore) hides(h Horizon, rec *codec.Record) bool {
@@ -83,6 +91,9 @@ func (s *MessageStore) hides(h Horizon, rec *codec.Record) bool {
 	}
 	return rec.StoreTimestamp < h.Before // its segment has just been deleted
 }
+
+// originStored is the property with the store time and the topic of a retry's message. Java's retries lack it.
+const originStored = "ORIGIN_STORED"
 
 // originGroup is the property that names the group of a retry if the name of its topic does not tell.
 const originGroup = "ORIGIN_GROUP"

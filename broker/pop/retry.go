@@ -2,13 +2,13 @@ package pop
 
 import (
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
 
 	"skylark/broker/internal/msgprop"
 	"skylark/broker/stats"
 	"skylark/codec"
+	"skylark/store"
 )
 
 // errHidden stands for a message that was dropped on purpose, and is no loss to report.
@@ -56,7 +56,8 @@ func (s *Service) retry(ck *CheckPoint, rec *codec.Record, source codec.PhyOffse
 	failures, normal := msgprop.Failures(rec), codec.NormalTopicOf(ck.Topic, ck.Group)
 	m := &codec.Message{Topic: ck.Topic, Flag: rec.Flag, SysFlag: rec.SysFlag, BornTimestamp: rec.BornTimestamp,
 		BornHost: s.o.StoreHost(), StoreHost: s.o.StoreHost(), ReconsumeTimes: failures + 1, Body: rec.Body,
-		Properties: slices.Clone(rec.Properties), WaitStoreMsgOK: true, StoreTimestamp: rec.StoreTimestamp}
+		Properties: codec.RemoveProperty(nil, rec.Properties, msgprop.OriginStored), WaitStoreMsgOK: true,
+		StoreTimestamp: rec.StoreTimestamp}
 	if !codec.IsRetryTopic(ck.Topic) {
 		m.Topic = s.RetryTopics(ck.Topic, ck.Group)[0]
 	}
@@ -81,6 +82,9 @@ func (s *Service) retry(ck *CheckPoint, rec *codec.Record, source codec.PhyOffse
 		if _, ok := codec.LookupProperty(m.Properties, codec.PropRetryTopic); !ok {
 			m.Properties = codec.AppendProperty(m.Properties, codec.PropRetryTopic, normal)
 		}
+	}
+	if st, ok := s.o.Store.(*store.MessageStore); ok && event == stats.Revived && s.own(ck) {
+		m.Properties = msgprop.StampOrigin(m.Properties, rec, st.Horizon(string(rec.Topic)))
 	}
 	m.Properties = retryProperties(m, ck.Group, rec.Properties)
 	if tags, ok := codec.LookupProperty(m.Properties, codec.PropTags); ok {

@@ -112,8 +112,12 @@ func (svc *Service) retryMessage(h *codec.ConsumerSendMsgBackRequestHeader, g *g
 	m = rec.Message()
 	props := make([]byte, 0, len(rec.Properties)+256)
 	props = codec.RemoveProperty(props, rec.Properties, codec.PropDelayTimeLevel, codec.PropRealTopic,
-		codec.PropRealQueueID, msgprop.OriginGroup, codec.PropRetryTopic)
+		codec.PropRealQueueID, msgprop.OriginGroup, msgprop.OriginStored, codec.PropRetryTopic)
 	props = codec.AppendProperty(props, codec.PropRetryTopic, originTopic(h, rec))
+	// A dead letter that a tool resends begins a new life.
+	if read := string(rec.Topic); !dead && (!codec.IsDLQTopic(read) || read == originTopic(h, rec)) {
+		props = msgprop.StampOrigin(props, rec, svc.o.Store.Horizon(read))
+	}
 	if _, ok := rec.Property(codec.PropOriginMessageID); !ok {
 		props = codec.AppendProperty(props, codec.PropOriginMessageID, codec.AppendOffsetMsgID(nil, rec.StoreHost, rec.PhyOffset))
 	}

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"skylark/broker/internal/msgprop"
 	"skylark/broker/stats"
 	"skylark/codec"
 )
@@ -52,7 +53,7 @@ func (s *propertySummary) note(name, value []byte) {
 		s.replyTo = value
 	case codec.PropWaitStoreMsgOK:
 		s.noWait = !isTrue(value)
-	case codec.PropPopCK, codec.PropMsgRegion, codec.PropTraceSwitch, codec.PropCluster:
+	case codec.PropPopCK, codec.PropMsgRegion, codec.PropTraceSwitch, codec.PropCluster, msgprop.OriginStored:
 		s.strip = true
 	}
 }
@@ -84,7 +85,7 @@ func isTrue(value []byte) bool { return len(value) == 4 && strings.EqualFold(str
 
 // reservedProperties are removed from what a client sends; the last one only from dead letters.
 var reservedProperties = []string{codec.PropPopCK, codec.PropMsgRegion, codec.PropTraceSwitch, codec.PropCluster,
-	codec.PropDelayTimeLevel}
+	msgprop.OriginStored, codec.PropDelayTimeLevel}
 
 // copyProperties copies the request's properties into the scratch buffer and adds the broker's.
 func (batch *Batch) copyProperties(dead bool) (s propertySummary) {

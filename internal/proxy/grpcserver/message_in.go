@@ -244,7 +244,8 @@ func isSystemProperty(name []byte) bool {
 		codec.PropReplyToClient, codec.PropMessageTTL, codec.PropReplyArriveTime, codec.PropPushReplyTime,
 		codec.PropDelayTimeLevel, codec.PropTimerDelayMs, codec.PropTimerDelaySec, codec.PropTimerDeliverMs,
 		codec.PropTimerEnqueueMs, codec.PropTimerDequeueMs, codec.PropTimerRollTimes, codec.PropTimerOutMs,
-		codec.PropTimerDelUniqKey, codec.PropTimerDelayLevel, codec.PropLiteTopic, codec.PropPriority:
+		codec.PropTimerDelUniqKey, codec.PropTimerDelayLevel, codec.PropLiteTopic, codec.PropPriority,
+		"ORIGIN_STORED": // of Skylark's retries
 		return true
 	}
 	return false
