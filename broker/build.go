@@ -218,8 +218,8 @@ func (b *Broker) buildCluster(h hooks, crashed bool) (err error) {
 			Server: b.server, InFlight: b.inFlight, TopicSyncTimeout: h.topicSyncTimeout},
 		Tables: cluster.Tables{Statics: b.statics, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes},
 		Services: cluster.Services{Delivery: b.delivery, Produce: b.produce, Receive: b.receive, Escape: b.escape,
-			RestartConsumers: b.clients.RestartConsumers,
-			Mirrors:          b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
+			RestartConsumers: b.clients.RestartConsumers, Horizons: b.horizons,
+			Mirrors: b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
 			InheritDeletions: func() func() error { return b.manage.InheritDeletions() },
 			FollowDeletions:  func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) }},
 	})

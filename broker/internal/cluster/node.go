@@ -16,6 +16,7 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/handover"
 	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/polling"
 	"skylark/broker/internal/registry"
@@ -109,6 +110,7 @@ type Services struct {
 	Durable interface {
 		Wait(end store.PhyOffset) error
 	}
+	Horizons *horizon.Service
 	// QueuedSends is the number of sends in the request pool.
 	QueuedSends func() int
 	// RestartConsumers is called when this broker has been elected. It does not wait.

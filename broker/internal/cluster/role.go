@@ -46,6 +46,7 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 		node.o.Self.Isolated.Store(true) // until it serves
 		s.stopSync()                     // the tables are ours from here on
 		node.setMaster("")
+		_ = node.anticipate("", nil) // nothing to parse
 		s.ha.SetMaster("")
 		if tables := node.sync.Load(); tables != nil {
 			if err := tables.RepeatDeletions(); err != nil {
@@ -170,6 +171,7 @@ func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) e
 	node.link.kind.Store(int32(unknownMaster))
 	node.sync.Store(node.newSynchronize())
 	node.setMaster(r.MasterAddress)
+	_ = node.anticipate(r.MasterAddress, nil)
 	s.off.Store(false)
 	node.wakeSync()
 	addr := r.MasterAddress

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -61,6 +62,8 @@ type stateLink struct {
 	kind atomic.Int32
 	// conn is the one on which the master knows this slave.
 	conn atomic.Pointer[client.Conn]
+	// anticipating keeps a late answer from overtaking a change of master.
+	anticipating sync.Mutex
 }
 
 func (s *stateLink) is(kind masterKind) bool { return masterKind(s.kind.Load()) == kind }
@@ -126,10 +129,10 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 	answer, err := c.Do(ctx, addr, req)
 	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || node.refusedByJava(ctx, addr, err) {
 		node.link.kind.Store(int32(polledMaster))
-		return h, node.o.State.Leave()
+		return h, errors.Join(node.o.State.Leave(), node.anticipate(addr, nil))
 	}
 	if err == nil {
-		err = codec.DecodeHeader(answer, &h)
+		err = errors.Join(codec.DecodeHeader(answer, &h), node.anticipate(addr, answer.Body))
 	}
 	if err != nil {
 		return h, err
@@ -138,6 +141,20 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 	node.link.kind.Store(int32(loggingMaster))
 	node.link.conn.Store(conn)
 	return h, nil
+}
+
+// Horizons is the body of a FollowStateResponse.
+func (node *Node) Horizons() []byte { return node.o.Services.Horizons.Announce() }
+
+// anticipate takes the horizons of the broker at addr if that is still the master. Those of a former one could hide new
+// messages, so a change of master calls it with none.
+func (node *Node) anticipate(addr string, horizons []byte) error {
+	node.link.anticipating.Lock()
+	defer node.link.anticipating.Unlock()
+	if addr != node.master() {
+		return nil
+	}
+	return node.o.Services.Horizons.Anticipate(horizons)
 }
 
 // refusedByJava reports whether err, which came from addr, is a Java master's denial of a request that it does not know.

@@ -64,7 +64,8 @@ func (svc *Service) markPurged(name string, before int64, all store.PhyOffset) (
 
 // Dropped returns the horizon behind which archives may delete the messages of a topic. It does not wait.
 func (svc *Service) Dropped(name string) store.Horizon {
-	h := svc.store.Horizon(name)
+	own, _ := svc.own.Load(name)
+	h, _ := own.(store.Horizon)
 	if pending, ok := svc.unconfirmed.Load(name); ok && pending.(store.Horizon) == h {
 		return store.Horizon{}
 	}

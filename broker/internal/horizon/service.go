@@ -38,10 +38,13 @@ type Service struct {
 	due     chan struct{}
 	// unconfirmed maps topics to the horizon of a purge that a failover may yet take back.
 	unconfirmed sync.Map
+	// own maps topics to their horizons without what is anticipated.
+	own sync.Map
 
 	mu       sync.Mutex // for changes, and what follows; it is held while the file is written
 	age      ageClock
-	updating int // calls of UpdateTopics
+	ahead    marks // see Anticipate
+	updating int   // calls of UpdateTopics
 }
 
 // Load reads the marks and writes nothing. Attach follows.
@@ -127,7 +130,11 @@ func (svc *Service) publish(name string) {
 			h.Before, h.End = before, max(end, h.End)
 		}
 	}
-	svc.store.SetHorizon(name, h)
+	if svc.store.SetHorizon(name, svc.anticipated(name, h)); h.Before > 0 {
+		svc.own.Store(name, h)
+	} else {
+		svc.own.Delete(name)
+	}
 }
 
 // skipHidden moves the first offsets of topics and lite queues until stop is closed. It downloads nothing for a moving

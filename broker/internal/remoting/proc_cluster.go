@@ -54,5 +54,6 @@ func (p *clusterProcessor) readLog(_ *rpc.Request, h *cluster.ReadLogHeader) res
 }
 
 func (p *clusterProcessor) followState(r *rpc.Request, h *cluster.FollowStateHeader) response {
-	return headerResult(p.node.ServeFollowState(r.Conn(), h, r.Cmd.Body))
+	answer, err := p.node.ServeFollowState(r.Conn(), h, r.Cmd.Body)
+	return response{header: answer, body: p.node.Horizons()}.unless(err)
 }

@@ -40,8 +40,9 @@ type network struct {
 	conns     map[*conn]struct{}
 	changed   chan struct{} // closed and replaced when faults or processes change
 	nextPort  uint16
-	ignored   []byte   // see ignore
-	machines  sync.Map // by address
+	ignored   []byte        // see ignore
+	perByte   time.Duration // what each byte of a log takes on its link
+	machines  sync.Map      // by address
 }
 
 func newNetwork() *network {
@@ -321,7 +322,12 @@ func (c *conn) Write(p []byte) (int, error) {
 
 func (c *conn) send(data []byte) {
 	if to := c.peer; !to.closed {
-		if to.inbox = append(to.inbox, segment{data, time.Now(), c.owner.paused}); len(to.inbox) == 1 {
+		sent := time.Now()
+		if n := len(to.inbox); n > 0 && c.port == replicationPort {
+			last := to.inbox[n-1]
+			sent = sent.Add(max(0, last.sent.Sub(sent)+time.Duration(len(last.data))*c.owner.net.perByte))
+		}
+		if to.inbox = append(to.inbox, segment{data, sent, c.owner.paused}); len(to.inbox) == 1 {
 			to.wake()
 		}
 	}

@@ -53,6 +53,28 @@ func TestUnconfirmedPurgeIsTakenBack(t *testing.T) {
 	})
 }
 
+// A slave gets the messages long before the record of their purge.
+func TestSlaveThatCatchesUpHidesAPurge(t *testing.T) {
+	for _, fault := range []func(*machine){(*machine).wipe, (*machine).kill} {
+		t.Run("", func(t *testing.T) {
+			scenario(t, majority+"slaveReadEnable=true\n", func(r *rig, master *machine) {
+				slave := r.others(master)[0]
+				r.fill(master, plain, 20)
+				elapse(time.Second)
+				fault(slave)
+				r.fill(master, plain, 500)
+				r.must(master, purge(topic))
+				want := r.fill(master, plain, 3)
+				r.net.change(func() { r.net.perByte = 20 * time.Microsecond })
+				slave.start()
+				elapse(200 * time.Millisecond)
+				r.await("the slave serves messages", func() bool { return len(r.readQueue(slave, consumers, queue)) > 0 })
+				r.expectOnly(slave, want)
+			})
+		})
+	}
+}
+
 func TestEmptiedReplicasKeepALongRetention(t *testing.T) {
 	scenario(t, majority+"deleteCommitLogFilesInterval=1\n", func(r *rig, master *machine) {
 		r.must(master, request(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: topic, Perm: 6,
