@@ -41,7 +41,7 @@ func (w *world) insist(code int, header any) {
 func (w *world) createTopic(topic string) {
 	w.insist(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: topic,
 		DefaultTopic:  codec.AutoCreateTopicKey,
-		Attributes:    map[archiveKind]string{compacted: "+cleanup.policy=COMPACTION", retained: "+reserve.time=2000"}[w.archive],
+		Attributes:    w.topicAttributes(),
 		ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG"})
 }
 
@@ -65,7 +65,7 @@ func (w *world) sendSome() {
 
 func (w *world) send() {
 	m := &message{id: len(w.messages), kind: pick(w, []string{"plain", "plain", "plain", "delay", "timer", "half"}),
-		topic: pick(w, topics), sentAt: time.Now(), starts: w.starts}
+		topic: pick(w, topics), sentAt: time.Now(), starts: w.starts, storedFrom: w.clock.Millis(), storedBy: w.latestWall}
 	m.body = fmt.Sprintf("%0*d%s", idDigits, m.id, strings.Repeat("x", w.rnd.IntN(pick(w, []int{100, 1000, 9000}))))
 	w.messages = append(w.messages, m)
 	props := map[string]string{codec.PropUniqKey: fmt.Sprintf("%032X", m.id), "WAIT": "true"}

@@ -11,7 +11,7 @@
 //
 // The faults are: kill -9; power loss, at rest or at one of the next syncs; a failed sync, after which pages count as clean
 // as on Linux; a flipped bit or a zeroed page in any binary file or offset table; a full disk; clock steps; expiry of log
-// files; deletion and re-creation of a topic; purges.
+// files; deletion and re-creation of a topic; purges; downtime beyond a short reserve.time.
 //
 // The ledger demands that
 //   - every acknowledged message reaches a pull group, and a POP group until that acknowledges it;
@@ -19,6 +19,7 @@
 //   - a queue offset keeps its message until that expires: with tiered storage or a long reserve.time never, in a compacted
 //     topic only once its key has a later one;
 //   - a purged message does not come again, not even as a retry, and its offset is not given again;
+//   - a message is served until its reserve.time is over, and after that not even as a retry;
 //   - nothing arrives early, rolled back, unparsable, in another topic, or in a later topic of the same name;
 //   - nothing is acknowledged after a sync of the log has failed, and the broker always starts again.
 //

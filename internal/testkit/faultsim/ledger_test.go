@@ -20,6 +20,8 @@ type message struct {
 	// delay is the least time on its way; dueMillis the earliest wall time of its arrival.
 	delay     time.Duration
 	dueMillis int64
+	// storedFrom and storedBy enclose its store time; the second only that of a plain message.
+	storedFrom, storedBy int64
 	// transaction is how to end a half message; its CommitOrRollback is the producer's decision so far.
 	transaction *codec.EndTransactionRequestHeader
 
@@ -144,6 +146,8 @@ func (w *world) arrived(topic string, rec *codec.Record) *message {
 	case m.excused:
 	case m.purged:
 		w.t.Fatalf("came back after a purge: %v, in %s", m, rec.Topic)
+	case w.outlived(m, rec):
+		w.t.Fatalf("outlived its retention: %v, in %s", m, rec.Topic)
 	case m.deleted:
 		w.t.Fatalf("came back from a deleted topic: %v, in %s", m, rec.Topic)
 	case topic != m.topic && topic != retryTopic, !m.visible():

@@ -44,6 +44,7 @@ func TestSeeds(t *testing.T) {
 func simulate(t *testing.T, seed uint64) {
 	w := newWorld(t, seed)
 	defer w.close()
+	w.shortRetention = (seed%9 == 1 || seed%9 == 3) && w.archive != retained // half of them with purges
 	w.start()
 	for _, topic := range topics {
 		w.createTopic(topic)
@@ -57,6 +58,9 @@ func simulate(t *testing.T, seed uint64) {
 	}
 	if seed%3 == 0 { // purges excuse many messages, so most seeds have none
 		choices = append(choices, slices.Repeat([]func(w *world){(*world).purge}, 3)...)
+	}
+	if w.shortRetention {
+		choices = append(choices, slices.Repeat([]func(w *world){(*world).stayDown}, 4)...)
 	}
 	for range stepsPerSeed {
 		pick(w, choices)(w)

@@ -75,9 +75,12 @@ type world struct {
 	syncFlush bool
 	queues    queueStore
 	archive   archiveKind
+	// shortRetention gives the topics a reserve.time of one hour.
+	shortRetention bool
 
 	clock      *clock.Stepped
 	latestWall int64 // the highest time that the clock has shown
+	lowestWall int64 // since the broker was started
 	fs         *vfs.MemFS
 	faults
 
@@ -133,6 +136,7 @@ func (w *world) start() {
 	_, err = set.Load(file)
 	require.NoError(w.t, err)
 	w.endFaults()
+	w.lowestWall = w.clock.Millis()
 	w.broker, err = broker.New(broker.Options{Config: set, FS: w.fs, Clock: w.clock, Listen: []string{"127.0.0.1:10911"},
 		Log: slog.New(slog.NewTextHandler(&w.trace, nil)), TimerWheelSlots: 512,
 		NewEngine: func(o reactor.Options) reactor.Engine { return mem.NewOn(network, o) }})
@@ -166,7 +170,7 @@ func (w *world) abandon() {
 func (w *world) wait(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
-	w.latestWall = max(w.latestWall, w.clock.Millis())
+	w.observeClock()
 	w.answerChecks()
 }
 
