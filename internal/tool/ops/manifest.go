@@ -125,8 +125,9 @@ type application struct {
 	s        *Session
 	plan     *Plan
 	current  map[Broker]metadata
-	seen     map[string]int   // the line of each name on each broker
-	settings []brokerSettings // nil until they are needed
+	seen     map[string]int      // the line of each name on each broker
+	settings []brokerSettings    // nil until they are needed
+	names    map[string][]string // see brokerNames
 }
 
 func (run *application) add(ctx context.Context, e manifestEntry) error {

@@ -10,6 +10,7 @@ import (
 
 	"skylark/config"
 	"skylark/internal/nearest"
+	"skylark/internal/networks"
 )
 
 // SettingSpec is a setting in a manifest.
@@ -75,20 +76,41 @@ func checkSetting(current map[string]string, spec *SettingSpec) error {
 	return err
 }
 
+// brokerNames lists by address what a file may call each replica: its name, or its address in any network.
+func (s *Session) brokerNames(ctx context.Context, all []brokerSettings) (map[string][]string, error) {
+	names := map[string][]string{}
+	for _, r := range all {
+		own := slices.Collect(maps.Values(networks.Of(r.Value["networkAddrs"])))
+		if slices.Contains(own, r.Broker.Addr) {
+			info, err := s.RuntimeInfo(ctx, r.Broker)
+			if err != nil {
+				return nil, err
+			}
+			own = append(own, info["defaultAddr"])
+		}
+		names[r.Broker.Addr] = append(own, r.Broker.Name, r.Broker.Addr)
+	}
+	return names, nil
+}
+
 func (run *application) addSetting(ctx context.Context, line int, spec *SettingSpec) (err error) {
 	if !slices.Contains(manifestKeys, spec.Name) {
 		return fmt.Errorf("setting %q is not one of %v%s", spec.Name, manifestKeys, nearest.Hint(spec.Name, manifestKeys))
 	}
 	if run.settings == nil {
-		if run.settings, err = run.s.allSettings(ctx); err != nil || run.s.requireComplete() != nil {
-			return cmp.Or(err, run.s.requireComplete())
+		if run.settings, err = run.s.allSettings(ctx); err == nil {
+			run.names, err = run.s.brokerNames(ctx, run.settings)
+		}
+		if err = cmp.Or(err, run.s.requireComplete()); err != nil {
+			return err
 		}
 	}
 	var chosen []brokerSettings
 	var known []string
 	for _, r := range run.settings {
-		known = append(known, r.Broker.Name, r.Broker.Addr)
-		if len(spec.Brokers) == 0 || slices.Contains(spec.Brokers, r.Broker.Name) || slices.Contains(spec.Brokers, r.Broker.Addr) {
+		names := run.names[r.Broker.Addr]
+		known = append(known, names...)
+		if len(spec.Brokers) == 0 || slices.ContainsFunc(names, func(n string) bool { return slices.Contains(spec.Brokers, n) }) {
 			chosen = append(chosen, r)
 		}
 	}
