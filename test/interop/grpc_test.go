@@ -37,29 +37,38 @@ func TestGRPC(t *testing.T) {
 func TestSecureGRPC(t *testing.T) {
 	authority := testcert.NewAuthority(t)
 	both := authority.Settings(t, "tls.server")
-	maps.Copy(both, map[string]string{"tls.server.mode": "enforcing", "tls.test.mode.enable": "false",
-		"authenticationEnabled": "true", "authorizationEnabled": "true",
-		"innerClientAuthenticationCredentials": fmt.Sprintf(`{"accessKey":%q,"secretKey":%q}`, administrator.AccessKey,
-			administrator.SecretKey)})
+	maps.Copy(both, accessControl())
+	both["tls.server.mode"], both["tls.test.mode.enable"] = "enforcing", "false"
 	proxy := maps.Clone(both)
 	proxy["useTLS"] = "true"
 	g := startGRPC(t, both, proxy, remoting.Options{Credentials: administrator, TLS: authority.Issue(t).Client()})
+	g.addUser(t, application.AccessKey, "", `
+		{"resource":"Topic:go_*","actions":["Pub","Sub"],"decision":"Allow"},
+		{"resource":"Topic:java_*","actions":["Pub","Sub"],"decision":"Allow"},
+		{"resource":"Group:*","actions":["Sub"],"decision":"Allow"}`+deniedEntries())
+	g.user = application
+	g.runSDKs(t, ".*")
+}
+
+func accessControl() map[string]string {
+	return map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true",
+		"innerClientAuthenticationCredentials": fmt.Sprintf(`{"accessKey":%q,"secretKey":%q}`, administrator.AccessKey,
+			administrator.SecretKey)}
+}
+
+// addUser makes a user with the application's password. Its attributes and policy entries are JSON without brackets.
+func (g *grpcSystem) addUser(t *testing.T, name, attributes, entries string) {
 	call := func(code int, body string) {
 		req := codec.NewRequest(code)
-		req.Set("username", application.AccessKey)
-		req.Set("subject", "User:"+application.AccessKey)
+		req.Set("username", name)
+		req.Set("subject", "User:"+name)
 		req.Body = []byte(body)
 		_, err := g.sys.admin.Do(t.Context(), g.sys.broker, req)
 		require.NoError(t, err)
 	}
-	call(codec.ReqAuthCreateUser, fmt.Sprintf(`{"username":%q,"password":%q,"userType":"Normal"}`, application.AccessKey,
-		application.SecretKey))
-	call(codec.ReqAuthCreateACL, `{"subject":"User:`+application.AccessKey+`","policies":[{"entries":[
-		{"resource":"Topic:go_*","actions":["Pub","Sub"],"decision":"Allow"},
-		{"resource":"Topic:java_*","actions":["Pub","Sub"],"decision":"Allow"},
-		{"resource":"Group:*","actions":["Sub"],"decision":"Allow"}`+deniedEntries()+`]}]}`)
-	g.user = application
-	g.runSDKs(t, ".*")
+	call(codec.ReqAuthCreateUser, fmt.Sprintf(`{"username":%q,"password":%q,"userType":"Normal","attributes":{%s}}`, name,
+		application.SecretKey, attributes))
+	call(codec.ReqAuthCreateACL, `{"subject":"User:`+name+`","policies":[{"entries":[`+entries+`]}]}`)
 }
 
 // deniedEntries forbid the topics to which the scenario "denied" sends.

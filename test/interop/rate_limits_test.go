@@ -26,22 +26,19 @@ const sendLimit, receiveLimit, limitedBacklog, limitedQueues = 5, 50, 450, 4
 // errors contain REFUSAL, and that they get exactly the BACKLOG and what was acknowledged. They report times in ns.
 func TestRateLimits(t *testing.T) {
 	g := startGRPC(t, nil, nil, remoting.Options{})
-	named := func(name string) []string {
-		return g.build(t, clients[slices.IndexFunc(clients, func(c client) bool { return c.name == name })])
-	}
-	goSDK, javaSDK := []string{g.buildGoSDK(t), "-test.run=TestLimited", "-test.timeout=5m"}, g.build(t, grpcClient)
+	goSDK, javaSDK := []string{g.buildGoSDK(t), "-test.run=TestLimited$", "-test.timeout=5m"}, g.build(t, grpcClient)
 	var running sync.WaitGroup
 	lanes := make(chan struct{}, 4)
 	for _, c := range []struct {
 		name, scenario, mode, refusal string
 		program                       []string
 	}{
-		{"java-5.5", "limited", "", "CODE: 2 ", named("java-5.5")},
-		{"go-remoting", "limited", "", "CODE: 14,", named("go-remoting")},
+		{"java-5.5", "limited", "", "CODE: 2 ", g.named(t, "java-5.5")},
+		{"go-remoting", "limited", "", "CODE: 14,", g.named(t, "go-remoting")},
 		{"go-grpc-local", "limited", "local", "TOO_MANY_REQUESTS", goSDK},
 		{"java-grpc-cluster", "limited", "cluster", "TooManyRequestsException", javaSDK},
-		{"java-5.5-pop", "limited-pop", "", "CODE: 2 ", named("java-5.5")},
-		{"java-4.9", "limited", "", "CODE: 14 ", named("java-4.9")},
+		{"java-5.5-pop", "limited-pop", "", "CODE: 2 ", g.named(t, "java-5.5")},
+		{"java-4.9", "limited", "", "CODE: 14 ", g.named(t, "java-4.9")},
 		{"go-grpc-cluster", "limited", "cluster", "TOO_MANY_REQUESTS", goSDK},
 		{"java-grpc-local", "limited", "local", "TooManyRequestsException", javaSDK},
 	} {
@@ -59,6 +56,10 @@ func TestRateLimits(t *testing.T) {
 		})
 	}
 	running.Wait()
+}
+
+func (w *work) named(t *testing.T, name string) []string {
+	return w.build(t, clients[slices.IndexFunc(clients, func(c client) bool { return c.name == name })])
 }
 
 func prepareLimits(t *testing.T, sys *system, topicName, groupName string, pop bool) {

@@ -1,15 +1,18 @@
 package sdk
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	rmq "github.com/apache/rocketmq-clients/golang/v5"
+	"github.com/apache/rocketmq-clients/golang/v5/credentials"
 )
 
 // TestLimited is the scenario of TestRateLimits.
@@ -59,4 +62,44 @@ func TestLimited(t *testing.T) {
 	}
 	fmt.Printf("PASS %s limited acked=%d sending=%d receiving=%d flowing=%d\n", os.Getenv("CLIENT"), acked, sent.Sub(began),
 		time.Since(sent), time.Since(started))
+}
+
+// TestLimitedUsers is the scenario of TestUserLimits.
+func TestLimitedUsers(t *testing.T) {
+	s := &scenario{T: t, topic: os.Getenv("PREFIX") + "_users"}
+	var acked atomic.Int64
+	login := func(user string) (send func(atOnce int) error) {
+		p, err := rmq.NewProducer(&rmq.Config{Endpoint: os.Getenv("ENDPOINT"), Credentials: &credentials.SessionCredentials{
+			AccessKey: user, AccessSecret: os.Getenv("SECRET_KEY")}}, rmq.WithTopics(s.topic))
+		s.must(err)
+		s.must(p.Start())
+		return func(atOnce int) error {
+			errs := make([]error, atOnce)
+			var sending sync.WaitGroup
+			for i := range errs {
+				sending.Go(func() {
+					if _, errs[i] = p.Send(s.Context(), s.message("m")); errs[i] == nil {
+						acked.Add(1)
+					}
+				})
+			}
+			sending.Wait()
+			return errors.Join(errs...)
+		}
+	}
+	for entry := range strings.SplitSeq(os.Getenv("USERS"), ";") {
+		user, text, _ := strings.Cut(entry, "=")
+		send := login(user)
+		s.must(send(1))
+		err := send(40)
+		if strings.HasSuffix(text, "connections") {
+			s.must(err)
+			err = login(user)(1)
+			s.must(send(1))
+		}
+		if why := fmt.Sprint(err); !strings.Contains(why, os.Getenv("REFUSAL")) || !strings.Contains(why, text) {
+			t.Fatalf("got %s, want %s", why, text)
+		}
+	}
+	fmt.Printf("PASS %s users acked=%d\n", os.Getenv("CLIENT"), acked.Load())
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
 )
 
 // limited is the scenario of TestRateLimits.
@@ -40,4 +41,33 @@ func limited(s *scope) string {
 	defer r.mu.Unlock()
 	last := r.at[len(r.at)-1]
 	return fmt.Sprintf("acked=%d sending=%d receiving=%d flowing=%d", acked, sent.Sub(began), last.Sub(sent), last.Sub(r.at[0]))
+}
+
+// limitedUsers is the scenario of TestUserLimits.
+func limitedUsers(s *scope) string {
+	acked := 0
+	login := func(user string) (send func() error) {
+		p := s.producer(producer.WithCredentials(primitive.Credentials{AccessKey: user, SecretKey: os.Getenv("SECRET_KEY")}))
+		return func() error {
+			_, err := p.SendSync(ctx, primitive.NewMessage(os.Getenv("PREFIX")+"_users", []byte("m")))
+			if err == nil {
+				acked++
+			}
+			return err
+		}
+	}
+	for entry := range strings.SplitSeq(os.Getenv("USERS"), ";") {
+		user, text, _ := strings.Cut(entry, "=")
+		send := login(user)
+		err := send()
+		if must(err); strings.HasSuffix(text, "connections") {
+			err = login(user)()
+			must(send())
+		}
+		for err == nil && acked < 1000 {
+			err = send()
+		}
+		check(strings.Contains(fmt.Sprint(err), os.Getenv("REFUSAL")+" DESC: "+text), "%v", err)
+	}
+	return fmt.Sprint("acked=", acked)
 }

@@ -62,7 +62,7 @@ func main() {
 	}
 	all := slices.Concat(sendScenarios, consumeScenarios, laterScenarios)
 	if os.Getenv("REFUSAL") != "" {
-		all = append(all, scenario{"limited", 5 * time.Minute, limited})
+		all = append(all, scenario{"limited", 5 * time.Minute, limited}, scenario{"users", 5 * time.Minute, limitedUsers})
 	}
 	if purgeWith != "" {
 		all = append(all, scenario{"purge", 150 * time.Second, purge})

@@ -12,6 +12,7 @@ final class Common {
         PullScenarios.register();
         RetryScenarios.register();
         LimitScenarios.register("limited", c -> {});
+        if (!Limited.REFUSAL.isEmpty()) Harness.add("users", 300, LimitScenarios::users);
         AdminScenarios.register();
     }
 }

@@ -73,7 +73,19 @@ public final class GrpcMain {
         Harness.add("lite", 120, GrpcMain::lite);
         Harness.add("denied", 120, GrpcMain::denied);
         if (!Limited.REFUSAL.isEmpty()) Harness.add("limited", 300, GrpcMain::limited);
+        if (!Limited.REFUSAL.isEmpty()) Harness.add("users", 300, GrpcMain::users);
         Harness.main();
+    }
+
+    private static String users(Scenario s) throws Exception {
+        s.attempts = 1;
+        Limited.Login login =
+                user -> {
+                    s.user = user;
+                    Producer p = s.producer();
+                    return body -> p.send(s.message(body).build());
+                };
+        return Limited.users(login, user -> {});
     }
 
     private static String limited(Scenario s) throws Throwable {

@@ -26,6 +26,7 @@ import java.util.Map;
 final class Scenario {
     private static final ClientServiceProvider API = ClientServiceProvider.loadService();
 
+    String user = env("ACCESS_KEY", "");
     String password = env("SECRET_KEY", "");
     int attempts = 3;
 
@@ -39,7 +40,6 @@ final class Scenario {
     }
 
     private ClientConfiguration conf() {
-        String user = env("ACCESS_KEY", "");
         var b =
                 ClientConfiguration.newBuilder()
                         .setEndpoints(env("ENDPOINT", "127.0.0.1:8081"))

@@ -8,10 +8,15 @@ import java.util.HashSet;
 import java.util.Set;
 import java.util.function.Consumer;
 
-/** The scenario of TestRateLimits, whatever the client. */
+/** The scenarios of TestRateLimits and TestUserLimits, whatever the client. */
 final class Limited {
     interface Sender {
         void send(String body) throws Exception;
+    }
+
+    interface Login {
+        /** Starts a producer with a connection of its own. */
+        Sender as(String user) throws Exception;
     }
 
     interface Receiver {
@@ -47,6 +52,30 @@ final class Limited {
             refused++;
         }
         return want.size() >= 50 && refused > 0;
+    }
+
+    /** exempt gets the name of a user who has just been refused. */
+    static String users(Login login, Sender exempt) throws Exception {
+        int acked = 0;
+        for (String entry : System.getenv("USERS").split(";")) {
+            String user = entry.split("=")[0], text = entry.split("=")[1], why = "no refusal";
+            Sender first = login.as(user);
+            first.send("m");
+            acked++;
+            Sender over = text.endsWith("connections") ? login.as(user) : first;
+            try {
+                for (; acked < 1000; acked++) over.send("m");
+            } catch (Exception e) {
+                for (Throwable t = e; t != null; t = t.getCause()) why = t + " " + why;
+            }
+            check(why.contains(REFUSAL) && why.contains(text), why);
+            exempt.send(user);
+            if (over != first) {
+                first.send("m");
+                acked++;
+            }
+        }
+        return "acked=" + acked;
     }
 
     String run(Sender sender, Receiver receiver) throws Throwable {
