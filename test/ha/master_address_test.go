@@ -3,6 +3,7 @@
 package ha
 
 import (
+	"crypto/tls"
 	"fmt"
 	"net/http"
 	"os"
@@ -25,7 +26,11 @@ import (
 	"skylark/test/internal/rig"
 )
 
-const balancedQueues = 4
+const (
+	balancedQueues = 4
+	password       = "steady-secret"
+	balancerIP     = "127.0.0.2"
+)
 
 // balanced is three replicas whose network "outside" is HAProxy, with the configuration of the manual.
 type balanced struct {
@@ -36,6 +41,7 @@ type balanced struct {
 	fixed, fixedGRPC int
 	logs             map[int]string // of the servers, by port
 	replicas         []*balancedReplica
+	secrets          string // the directory of "secure init", if that is used
 }
 
 type balancedReplica struct {
@@ -44,11 +50,16 @@ type balancedReplica struct {
 }
 
 // Real clients go on after a kill and after a handover, although their name server is gone.
-func TestMasterAddress(t *testing.T) {
+func TestMasterAddress(t *testing.T) { testMasterAddress(t, false) }
+
+// The same with enforced and mutual TLS, and a user whose policy depends on the address in HAProxy's PROXY headers.
+func TestSecureMasterAddress(t *testing.T) { testMasterAddress(t, true) }
+
+func testMasterAddress(t *testing.T, secure bool) {
 	if _, err := exec.LookPath("haproxy"); err != nil {
 		rig.Missing(t, "haproxy is not installed")
 	}
-	b := newBalanced(t)
+	b := newBalanced(t, secure)
 	clients := b.startClients()
 	b.checkToolsFromOutside(clients[0].name)
 	require.NoError(t, b.outsideProcess.Kill())
@@ -106,8 +117,16 @@ func TestNetworksWithJavaServers(t *testing.T) {
 
 const balancedBroker = "broker brokerIP1=127.0.0.1 mappedFileSizeCommitLog=16777216 maxHashSlotNum=10000 maxIndexNum=400000 "
 
-func newBalanced(t *testing.T) *balanced {
-	b := &balanced{T: t, logs: map[int]string{}, admin: client.New(client.Options{})}
+func newBalanced(t *testing.T, secure bool) *balanced {
+	b, admin := &balanced{T: t, logs: map[int]string{}}, client.Options{}
+	if secure {
+		dir := filepath.Join(t.TempDir(), "secure")
+		b.run("secure init --dir %s --hosts localhost,127.0.0.1", dir)
+		b.secrets = dir
+		admin = client.Options{Credentials: client.Credentials{AccessKey: "tester", SecretKey: password},
+			TLS: &tls.Config{InsecureSkipVerify: true}}
+	}
+	b.admin = client.New(admin)
 	t.Cleanup(func() { _ = b.admin.Close() })
 	first, second, outside, controller := b.port(), b.port(), b.port(), rig.Local(b.port())
 	b.inside, b.outside, b.fixed, b.fixedGRPC = rig.Local(first), rig.Local(outside), b.port(), b.port()
@@ -127,6 +146,14 @@ func newBalanced(t *testing.T) *balanced {
 	}
 	// With a host name, Java's client sends no heartbeat on a new connection.
 	b.run("admin config set masterAddrs outside=localhost:%d -n %s --yes", b.fixed, b.inside)
+	if secure {
+		b.run("admin config set proxyProtocolTrustedNetworks %s -n %s", balancerIP, b.inside)
+		b.run("admin user create tester --super --password %s -n %s", password, b.inside)
+		b.run("admin user create steady --password %s --attributes max.connections=500 -n %s", password, b.inside)
+		for _, resource := range []string{"Topic:*", "Group:*"} {
+			b.run("admin policy set steady %s Pub,Sub --sources 127.0.0.1 -n %s", resource, b.inside)
+		}
+	}
 	b.startHAProxy()
 	return b
 }
@@ -143,6 +170,9 @@ func (b *balanced) startHAProxy() {
 		renames = append(renames, host+":8081", rig.Local(r.grpc),
 			host+":10911 check port 8082", fmt.Sprint(rig.Local(r.port), " check port ", r.web))
 		text += fmt.Sprintf("listen replica%d\n bind %s\n server own %s\n", i, rig.Local(r.outside), rig.Local(r.port))
+	}
+	if b.secrets != "" {
+		renames = append(renames, "default-server", "default-server send-proxy-v2 source "+balancerIP)
 	}
 	text = strings.NewReplacer(renames...).Replace(text)
 	require.NotContains(b, text, "10.0.0.")
@@ -167,15 +197,22 @@ func (b *balanced) startClients() (clients []*steady) {
 	java := func(artifact, version, source string) []string {
 		lib, err := javaoracle.Fetch(b.Context(), rig.WorkDir(b), artifact, javaoracle.Group, version, artifact)
 		require.NoError(b, err)
-		return []string{"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-Duser.home=" + b.TempDir(),
-			"-cp", lib + "/*", "testdata/steady/" + source}
+		program := []string{"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-Duser.home=" + b.TempDir()}
+		if b.secrets != "" {
+			program = append(program, "-Dpassword="+password, "-Dtls.enable=true", "-Dtls.test.mode.enable=false",
+				"-Dtls.client.authServer=true", "-Dtls.client.trustCertPath="+filepath.Join(b.secrets, "ca.pem"),
+				"-Dcom.rocketmq.remoting.client.closeSocketIfTimeout=false") // as the manual advises
+		}
+		return append(program, "-cp", lib+"/*", "testdata/steady/"+source)
 	}
 	bin := filepath.Join(b.TempDir(), "steady")
 	out, err := exec.Command("go", "build", "-C", "../interop/go-remoting", "-trimpath", "-o", bin, "./steady").CombinedOutput()
 	require.NoError(b, err, "%s", out)
 	start("java5", b.outside, java("rocketmq-tools", javaoracle.Version55, "Remoting.java")...)
 	start("java4", b.outside, java("rocketmq-tools", "4.9.8", "Remoting.java")...)
-	start("go", b.outside, bin)
+	if b.secrets == "" { // this client has no TLS
+		start("go", b.outside, bin)
+	}
 	for _, c := range clients {
 		for _, r := range b.replicas {
 			b.await("a replica knows "+c.name, func() bool {
@@ -200,6 +237,11 @@ func (b *balanced) checkToolsFromOutside(topic string) {
 	refusal, err := b.command("admin config set networkAddrs outside=same.invalid:1 -y -n %s", b.outside).CombinedOutput()
 	require.Error(b, err)
 	require.Contains(b, string(refusal), "each broker needs its own")
+	file := filepath.Join(b.TempDir(), "cluster.yaml")
+	for from, to := range map[string]string{b.inside: b.outside, b.outside: b.inside} {
+		require.NoError(b, os.WriteFile(file, []byte(b.run("admin export -n %s", from)), 0o644))
+		require.NotContains(b, b.run("admin apply %s --dry-run -n %s", file, to), "planned")
+	}
 	found := b.run("admin message list %s --limit 1 -o json -n %s", topic, b.outside)
 	id := regexp.MustCompile(`"offsetId": *"(\w+)"`).FindStringSubmatch(found)
 	require.NotNil(b, id, found)
@@ -247,7 +289,17 @@ func (b *balanced) port() int {
 }
 
 func (b *balanced) command(format string, args ...any) *exec.Cmd {
-	return exec.Command(rig.Binary(b), strings.Fields(fmt.Sprintf(format, args...))...)
+	words := strings.Fields(fmt.Sprintf(format, args...))
+	if b.secrets != "" && words[0] == "admin" {
+		words = append(words, "--profile", filepath.Join(b.secrets, "admin.profile"))
+	} else if b.secrets != "" { // each server saves its changes in its own file
+		text, err := os.ReadFile(filepath.Join(b.secrets, words[0]+".conf"))
+		require.NoError(b, err)
+		file := filepath.Join(b.TempDir(), "server.conf")
+		require.NoError(b, os.WriteFile(file, text, 0o600))
+		words = slices.Insert(words, 1, "-c", file)
+	}
+	return exec.Command(rig.Binary(b), words...)
 }
 
 func (b *balanced) run(format string, args ...any) string {

@@ -43,7 +43,9 @@ func startSteady(t *testing.T, name, entry string, program ...string) *steady {
 	t.Cleanup(func() {
 		reading.Wait()
 		if _ = cmd.Wait(); t.Failed() {
-			t.Logf("%s: %q", name, s.other[max(0, len(s.other)-20):])
+			sent, missing, _ := s.tally(time.Now())
+			t.Logf("%s: %d acknowledged, %d missing, %d failed: %q", name, sent, missing, len(s.failures()),
+				s.other[max(0, len(s.other)-20):])
 		}
 	})
 	return s

@@ -98,3 +98,17 @@ func TestConnectionsFromAnEarlierRole(t *testing.T) {
 		expectMember(master, false, "after the client has left on its other connection")
 	})
 }
+
+func TestHandoverWithOneReplicaDown(t *testing.T) {
+	t.Parallel()
+	for seed, mode := range []string{majority, majority + guarded, allAck} {
+		run(t, uint64(seed), 1, mode+fixedAddress, func(r *rig) {
+			old := r.failOver(r.awaitService())
+			elapse(3 * time.Second)
+			began := time.Now()
+			if !r.handOver(old) || r.awaitService() == old || time.Since(began) > 500*time.Millisecond {
+				r.failf("handover: sends are taken after %v", time.Since(began))
+			}
+		})
+	}
+}

@@ -3,6 +3,7 @@ import java.util.Map;
 import java.util.concurrent.Executors;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 
@@ -10,7 +11,10 @@ import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 public class Grpc {
     public static void main(String[] args) throws Exception {
         var sdk = ClientServiceProvider.loadService();
-        var conf = ClientConfiguration.newBuilder().setEndpoints(args[0]).enableSsl(false).build();
+        String password = System.getProperty("password");
+        var builder = ClientConfiguration.newBuilder().setEndpoints(args[0]).enableSsl(password != null);
+        if (password != null) builder.setCredentialProvider(new StaticSessionCredentialsProvider("steady", password));
+        var conf = builder.build();
         sdk.newPushConsumerBuilder().setClientConfiguration(conf).setConsumerGroup(args[1])
             .setSubscriptionExpressions(Map.of(args[1], FilterExpression.SUB_ALL)).setMessageListener(m -> {
                 System.out.println("R " + StandardCharsets.UTF_8.decode(m.getBody()));

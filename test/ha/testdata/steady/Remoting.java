@@ -1,4 +1,6 @@
 import java.util.concurrent.Executors;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -12,7 +14,10 @@ import org.apache.rocketmq.common.message.Message;
  */
 public class Remoting {
     public static void main(String[] args) throws Exception {
-        var consumer = new DefaultMQPushConsumer(args[1]);
+        String password = System.getProperty("password");
+        var signer = password == null ? null : new AclClientRPCHook(new SessionCredentials("steady", password));
+        var consumer = new DefaultMQPushConsumer(signer);
+        consumer.setConsumerGroup(args[1]);
         consumer.setNamesrvAddr(args[0]);
         if (args[1].equals("java4")) { // only then does a new master restart it
             consumer.setConsumeFromWhere(org.apache.rocketmq.common.consumer.ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
@@ -23,7 +28,7 @@ public class Remoting {
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
         consumer.start();
-        var producer = new DefaultMQProducer(args[1]);
+        var producer = new DefaultMQProducer(args[1], signer);
         producer.setNamesrvAddr(args[0]);
         producer.start();
         var senders = Executors.newCachedThreadPool(); // a send that hangs holds up no other
