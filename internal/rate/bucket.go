@@ -102,8 +102,7 @@ type Bucket struct {
 // Take takes n tokens and reports whether there were enough. More than one second's worth are taken from a full bucket,
 // which then has a debt. stamp is a recent reading of any clock in ms; while it stays the same, c is not read.
 func (b *Bucket) Take(n, perSecond int64, c clock.Clock, stamp int64) bool {
-	if spare := b.spare.Load(); spare > n && stamp == b.stamp.Load() && perSecond == b.spareRate.Load() &&
-		b.spare.CompareAndSwap(spare, spare-n) {
+	if b.TakeSpare(n, perSecond, stamp) {
 		return true
 	}
 	need := min(n, perSecond)
@@ -128,6 +127,12 @@ func (b *Bucket) Take(n, perSecond int64, c clock.Clock, stamp int64) bool {
 	}
 	b.mu.Unlock()
 	return ok
+}
+
+// TakeSpare is the quick part of Take. If it fails, Take may still succeed.
+func (b *Bucket) TakeSpare(n, perSecond, stamp int64) bool {
+	spare := b.spare.Load()
+	return spare > n && stamp == b.stamp.Load() && perSecond == b.spareRate.Load() && b.spare.CompareAndSwap(spare, spare-n)
 }
 
 // collect spends what was taken without the lock.

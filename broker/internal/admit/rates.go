@@ -60,6 +60,10 @@ func isRedelivery(req *produce.Request) bool {
 
 // Take implements produce.Limiter. SYSTEM_BUSY makes remoting producers try another broker, and gRPC producers back off.
 func (r *Rates) Take(t *topic.Topic, req *produce.Request, messages int, millis int64) error {
+	if l := t.SendLimit; l != nil && req.Sender == nil && !isRedelivery(req) &&
+		l.TakeSpare(int64(messages), l.PerSecond, millis) {
+		return nil
+	}
 	var list [limitKinds]charge
 	if !charges(&list, t, req, messages) {
 		return nil
