@@ -60,6 +60,7 @@ type ledger struct {
 	messages []*message
 	slots    map[slot]occupant
 	purgedTo map[string][queues]codec.QueueOffset // the ends of a topic's queues at its last purge
+	purgedAt int64                                // the highest time that the clock had shown at the last purge
 	starts   int
 	stepped  bool // the clock has
 }

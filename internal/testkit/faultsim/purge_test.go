@@ -20,7 +20,7 @@ func (w *world) purge() {
 	}
 	done := succeeded(w.call(request(codec.ReqPurgeTopic, &insight.PurgeHeader{Topic: topic, Before: math.MaxInt64})))
 	w.note("purge of %s up to %v, acknowledged: %v", topic, ends, done)
-	if done {
+	if w.purgedAt = w.latestWall; done {
 		w.purgedTo[topic] = ends
 	}
 	for _, m := range w.messages {

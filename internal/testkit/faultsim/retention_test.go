@@ -46,8 +46,8 @@ func (w *world) observeClock() {
 
 // outlived tells whether a record was too old at any time that the clock has shown to this run of the broker.
 func (w *world) outlived(m *message, rec *codec.Record) bool {
-	stored := rec.StoreTimestamp
-	if m.kind == "plain" { // rec may be a retry
+	stored := max(rec.StoreTimestamp, w.purgedAt) // after a step back, a message ages from the purge before it
+	if m.kind == "plain" {                        // rec may be a retry
 		stored = min(stored, m.storedBy)
 	}
 	return w.shortRetention && stored+retentionMillis+slackMillis < w.lowestWall
