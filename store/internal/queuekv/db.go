@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -63,12 +64,27 @@ func (d *DB) newOptions(fs *fileSystem, compactions *scheduler, readOnly bool) *
 		EventListener: &pebble.EventListener{DataCorruption: func(info pebble.DataCorruptionInfo) {
 			d.setDamaged(info.Details)
 			fs.fail(info.Details)
+		}, BackgroundError: func(err error) {
+			logger{d.o.Log, fs}.Errorf("%v", err)
+			if readOnly || !compactions.running.Load() { // a compaction holds Pebble's lock here
+				d.backOff(fs)
+			}
 		}}}
 	o.Experimental.CompactionScheduler = compactions
 	o.Experimental.FileCacheShards = 1
 	o.Experimental.ReadSamplingMultiplier = -1
 	o.EnsureDefaults()
 	return o
+}
+
+// backOff slows Pebble down, which otherwise reads the statistics of a bad table again and again, at full speed.
+func (d *DB) backOff(fs *fileSystem) {
+	over := make(chan struct{})
+	defer d.o.Clock.AfterFunc(time.Second, func() { close(over) }).Stop()
+	select {
+	case <-over:
+	case <-fs.closing:
+	}
 }
 
 func (d *DB) setDamaged(cause error) {
@@ -96,7 +112,7 @@ func (d *DB) open(readOnly bool) error {
 	if d.release(); d.closed {
 		return base.ErrClosed
 	}
-	fs := &fileSystem{FS: d.o.FS}
+	fs := &fileSystem{FS: d.o.FS, closing: make(chan struct{})}
 	compactions := &scheduler{fs: fs}
 	compactions.running.Store(true) // an Open that fails panics if it has started one
 	options := d.newOptions(fs, compactions, readOnly)
@@ -119,6 +135,7 @@ func (d *DB) open(readOnly bool) error {
 // release closes the database, which has nothing left to write. The caller holds mu.
 func (d *DB) release() {
 	if d.db != nil {
+		close(d.fs.closing)
 		if err := d.db.Close(); err != nil && d.fs.failure() == nil {
 			d.o.Log.Warn("closing the database of the queues failed", "dir", d.dir, "err", err)
 		}

@@ -18,7 +18,8 @@ import (
 // other files it would panic or try again for ever.
 type fileSystem struct {
 	vfs.FS
-	failed atomic.Pointer[error]
+	failed  atomic.Pointer[error]
+	closing chan struct{}
 }
 
 func (s *fileSystem) fail(err error) { s.failed.CompareAndSwap(nil, &err) }
