@@ -11,7 +11,8 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS)
 export CGO_ENABLED := 0
 # For checks, the optimizer is left out except in the standard library and the data path. The tags reach the tests that run go.
 OPTIMIZED = std $(patsubst %,skylark/%/...,broker codec filter ha internal reactor store zerocopy)
-PLAIN     = $(patsubst %,skylark/internal/%/...,tool proxy)
+PLAIN     = $(patsubst %,skylark/internal/%/...,tool proxy) go/... text/... html/... net/http/... encoding/gob encoding/xml \
+	$(addprefix skylark/broker/internal/,cluster collect manage mirror polling registry retire servicetest)
 NOOPT     = -dwarf=false -N -l
 QUICK    ?= GOFLAGS="$$GOFLAGS '-tags=$(TAGS)' '-gcflags=all=$(NOOPT)' $(OPTIMIZED:%=-gcflags=%=-dwarf=false) \
 	$(foreach p,$(PLAIN),'-gcflags=$(p)=$(NOOPT)')" $(GO)
@@ -62,13 +63,16 @@ deploy-test: bin/skylark
 		./test/deploy $(DEPLOYFLAGS)
 
 # Many tests mostly wait, so four packages run at once even on two cores. `make test SHORT=` and `make race` add the long
-# runs, the LONG packages and the SWEEPS over many faults, and `make lint` checks the SOURCE.
+# runs, the LONG packages, the SWEEPS over many faults and the STALLS, and `make lint` checks the SOURCE.
 SHORT ?= -short
-LONG   = $(addprefix skylark/,bench% test/promises test/crash test/contract test/lint test/stall internal/testkit/faultsim%)
+LONG   = $(addprefix skylark/,bench% test/% internal/testkit/faultsim% internal/tool \
+	$(addprefix internal/tool/,doctor migratetool mqadmin secureinit))
 SWEEPS = AnyByteOfARecord.*|DamagedQueueEntriesCostNothing|ZeroedPages.*|Crash|StandbyRolls|Kill|PowerCut
+STALLS = OverTLS|NoDescriptors|MappedToClosed|StalledSenders|IdleCPU|LostQueueFiles
 SOURCE = DeclarationsMatchTheCode
 ifeq ($(origin PKGS)$(SHORT),file-short)
-TESTED = -skip '^Test($(SWEEPS)|$(SOURCE))$$|^TestContract$$/OverTLS' $(filter-out $(LONG),$(shell $(GO) list -e -tags '$(TAGS)' $(PKGS)))
+TESTED = -skip '^Test($(SWEEPS)|$(SOURCE))$$|^TestContract/^($(STALLS))$$' \
+	$(filter-out $(LONG),$(shell $(GO) list -e -tags '$(TAGS)' $(PKGS)))
 endif
 test:
 	@$(QUICK) test -p 4 -vet=off $(SHORT) $(GOFLAGS_ALL) $(or $(TESTED),$(PKGS))

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"fmt"
+	"io"
+	"net"
 	"runtime"
 	"slices"
 	"sync"
@@ -70,12 +72,18 @@ func BenchmarkLimitNotReached(b *testing.B) {
 }
 
 // BenchmarkLimitFlood has one user offer ten times its 1,000 messages a second in every other second, and reports the ratio
-// of another user's p99 with and without that.
+// of another user's p99 with and without that. The flood is encoded once: a client's garbage would pause the broker here.
 func BenchmarkLimitFlood(b *testing.B) {
 	br := startBroker(b, benchConf+aclConf)
 	br.createTopic("T", 1, 6)
-	loud, calm, data := br.addUser("loud", "Topic:T Pub"), br.addUser("calm", "Topic:T Pub"), make([]byte, 1024)
+	br.addUser("loud", "Topic:T Pub")
+	calm, data := br.addUser("calm", "Topic:T Pub"), make([]byte, 1024)
 	br.limitUser("loud", rate.SendRate, "1000")
+	frame := signature.NewKey("hush-loud").Sign(sendRequest("T", 0, benchProps, data), "loud").AppendTo(nil)
+	loud, err := net.Dial("tcp", br.Addr().String())
+	require.NoError(b, err)
+	defer loud.Close()
+	go func() { _, _ = io.Copy(io.Discard, loud) }() // until it is closed
 	var times [2][]time.Duration
 	for b.Loop() {
 		for flood := range 2 {
@@ -84,7 +92,9 @@ func BenchmarkLimitFlood(b *testing.B) {
 			flooding.Go(func() {
 				for sent, began, tick := 0, time.Now(), time.Tick(time.Millisecond); flood == 1 && !over.Load(); <-tick {
 					for ; sent < int(time.Since(began)/(100*time.Microsecond)); sent++ {
-						loud.begin(sendRequest("T", 0, benchProps, data))
+						if _, err := loud.Write(frame); err != nil {
+							b.Error(err)
+						}
 					}
 				}
 			})
@@ -97,6 +107,7 @@ func BenchmarkLimitFlood(b *testing.B) {
 			flooding.Wait()
 		}
 	}
+	require.Greater(b, int(br.store.MaxOffset("T", 0)), len(times[0])+len(times[1])+1000, "the flood has arrived")
 	b.ReportMetric(percentile(times[0], 99)/1000, "quiet-p99-µs")
 	b.ReportMetric(percentile(times[1], 99)/percentile(times[0], 99), "ratio")
 }

@@ -147,7 +147,6 @@ func TestStaticQueueMovesAndReturns(t *testing.T) {
 }
 
 func TestLateMessageFollowsAStaticQueue(t *testing.T) {
-	t.Parallel()
 	c := newStaticCluster(t, "")
 	c.send(c.a, "a")
 	half := c.a.mustSend("T", 1, "TRAN_MSG\x01true\x02PGROUP\x01pg", "late")

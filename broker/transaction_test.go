@@ -269,7 +269,8 @@ func TestTransactionOnASlave(t *testing.T) {
 // Kill -9 in the middle of many transactions on many connections: every committed one is seen once, nothing else is.
 func TestTransactionKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := virtualBroker(t, strings.Replace(quickTransactions, "Max=3", "Max=1000", 1))
+		// The timeout lies between two rounds, since a restart may take a millisecond.
+		b := virtualBroker(t, strings.NewReplacer("Max=3", "Max=1000", "Out=1000", "Out=1500").Replace(quickTransactions))
 		for round := range 3 {
 			done := make(chan struct{})
 			for i := range 4 {
