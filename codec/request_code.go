@@ -226,6 +226,10 @@ const (
 	ReqGetRetirement    = 31042
 	ReqChangeRetirement = 31043
 	ReqPassMessages     = 31044
+	// ReqSearchMessages scans a part of a queue for messages with some content.
+	ReqSearchMessages = 31050
+	// ReqGetActivity returns a broker's present rates, and its figures of the last hour.
+	ReqGetActivity = 31051
 	// ReqFollowState tells a master that a slave follows its state records, and asks for a snapshot.
 	ReqFollowState = 31020
 	// ReqPurgeTopic drops the older messages of a topic.
@@ -415,6 +419,8 @@ var requestCodeNames = map[int]string{
 	ReqChangeMirror:                         "SKYLARK_CHANGE_MIRROR",
 	ReqGetRetirement:                        "SKYLARK_GET_RETIREMENT",
 	ReqChangeRetirement:                     "SKYLARK_CHANGE_RETIREMENT",
+	ReqSearchMessages:                       "SKYLARK_SEARCH_MESSAGES",
+	ReqGetActivity:                          "SKYLARK_GET_ACTIVITY",
 	ReqPassMessages:                         "SKYLARK_PASS_MESSAGES",
 	ReqGetAuditLog:                          "SKYLARK_GET_AUDIT_LOG",
 	ReqResendToPop:                          "SKYLARK_RESEND_TO_POP",
