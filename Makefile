@@ -29,7 +29,7 @@ export REACTOR
 # of `make sim` and `make faultsim`: how many seeds; make sim SEED=n runs one again with a trace
 SEEDS   ?= 5000
 OUT     ?= bench/results/latest
-SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum \
+SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum internal/tool/ops/keys.tsv \
 	$(shell find internal/tool/console/web -type f)
 
 # The black-box tests below test/.

@@ -141,3 +141,27 @@ func TestReferenceOfKeys(t *testing.T) {
 	}
 	generated.Check(t, "../docs/reference/keys.md", page, "make reference")
 }
+
+// TestReferenceForTools writes what the console and the command line say about a broker's keys.
+func TestReferenceForTools(t *testing.T) {
+	for _, name := range []string{"HOME", EnvNamesrvAddr, EnvRocketmqHome} {
+		t.Setenv(name, "$"+name)
+	}
+	set, many, comments, rows := setFor("broker", 1), setFor("broker", 64), meanings(t), map[string]string{}
+	add := func(key, unit, change, meaning string) {
+		fallback := strings.NewReplacer("`", "", "by CPUs", "$CPUS", "host name", "$HOSTNAME").Replace(shownDefault(key, set, many))
+		rows[key] = strings.Join([]string{key, unit, fallback, change, meaning}, "\t") + "\n"
+	}
+	for _, obj := range set.next {
+		for _, f := range schemaOf(obj).fields {
+			add(f.key, "", "none", declared(f.key, inBroker).why)
+		}
+	}
+	for change, keys := range workingKeys(set) {
+		for _, key := range keys {
+			meaning, unit := describe(t, set, key, comments)
+			add(key, unit, strings.Replace(change, "fixed", "file", 1), strings.NewReplacer("`", "", `\`, "").Replace(meaning))
+		}
+	}
+	generated.Check(t, "../internal/tool/ops/keys.tsv", strings.Join(slices.Sorted(maps.Values(rows)), ""), "make reference")
+}

@@ -25,7 +25,7 @@ func TestDiskUseAndShorterRetention(t *testing.T) {
 	s.expect(ExitUsage, "config set commitLogMaxBytes 131072", "drops 196608 bytes with 3 unread messages of group billing")
 	s.ok("config set fileReservedTime 1", "0 unread messages")
 	s.expect(ExitUsage, "config set deleteAtAnyHour true", "--yes")
-	s.ok("config list -s commitLogMaxBytes", " 0$")
+	s.ok("config get commitLogMaxBytes", " 0$")
 	s.ok("config set commitLogMaxBytes 131072 -y")
 	s.ok("group diagnose billing", "no-consumer", "unread-expiring", "because of commitLogMaxBytes")
 	s.ok("config set commitLogMaxBytes 262144")

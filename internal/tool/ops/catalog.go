@@ -77,7 +77,8 @@ func Catalog() []Operation {
 		operation("transaction resume", (*Session).ResumeTransaction, "Check a given-up transaction again", "$ID"),
 
 		operation("client list", (*Session).ListClients, "List producers and consumers", "--search 10.0.0.7"),
-		operation("config list", (*Session).ListSettings, "Show the brokers' settings", "--search flush"),
+		operation("config list", (*Session).ListSettings, "Explain the brokers' settings, the changed ones first", "-s retention"),
+		operation("config get", (*Session).GetSetting, "Explain one setting, with each broker's value", "fileReservedTime"),
 		operation("config set", (*Session).SetSetting, "Change a setting", "fileReservedTime 96 --broker broker-a"),
 		operation("user list", (*Session).ListUsers, "List users", ""),
 		operation("user create", (*Session).CreateUser, "Create a user", "shop --password - < secret.txt"),

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -44,22 +43,6 @@ func SettingRequest(code int, key, value string) *codec.Command {
 // BrokerSettings asks one broker.
 func (s *Session) BrokerSettings(ctx context.Context, b Broker) (map[string]string, error) {
 	return DecodeSettings(s.Call(ctx, b, Request(codec.ReqGetBrokerConfig, nil)))
-}
-
-// secretKey matches the keys whose values Java's brokers fail to hide.
-var secretKey = regexp.MustCompile(`(?i)password|secret|credentials|initAuthenticationUser|ExporterHeader`)
-
-// ListSettings lists the settings of the selected brokers.
-func (s *Session) ListSettings(ctx context.Context, a *ListArgs) (*Page[Setting], error) {
-	return s.listValues(ctx, a, func(b Broker) (map[string]string, error) {
-		values, err := s.BrokerSettings(ctx, b)
-		for key, value := range values {
-			if value != "" && secretKey.MatchString(key) {
-				values[key] = "******"
-			}
-		}
-		return values, err
-	})
 }
 
 func (s *Session) listValues(ctx context.Context, a *ListArgs, read func(Broker) (map[string]string, error),
@@ -102,10 +85,11 @@ func (s *Session) allSettings(ctx context.Context) ([]brokerSettings, error) {
 // planSetting plans one step for each of the brokers.
 func (s *Session) planSetting(ctx context.Context, answers []brokerSettings, a *SettingArgs) (*Plan, error) {
 	_, known := config.NewBrokerSet().Lookup(a.Key) // brokers do not list unset keys
+	fallback := keyInfos()[a.Key].Default
 	for _, r := range answers {
 		if _, listed := r.Value[a.Key]; !listed && !known { // Java would accept and ignore it
 			return nil, unknownName("setting", a.Key, slices.Collect(maps.Keys(r.Value)))
-		} else if !listed && (a.Key == keyLogBytes || a.Key == keyAnyHour) {
+		} else if !listed && fallback != "" && fallback[0] != '$' {
 			return nil, Invalidf("%s does not know %s; select the other brokers", r.Broker, a.Key)
 		}
 		switch first := answers[0].Broker; {
