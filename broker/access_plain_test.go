@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -32,6 +33,27 @@ func startPlain(t *testing.T, conf string) (b *testBroker, file string) {
 
 func (p *peer) maySend(topic string) bool {
 	return p.send(topic, 0, "", []byte("m")).Code == codec.RespSuccess
+}
+
+func TestPlainFileProblemsAreNamed(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                     "an ACL file admits nobody",
+		"\u00a0accounts: []\n": "line 1 has a no-break space",
+		"accounts:\n- accessKey: service\n\tsecretKey: hush-hush\n":           "line 3 has a tab",
+		"accounts:\n- accessKey: service\n\u00a0\u00a0secretKey: hush-hush\n": "line 3 has a no-break space",
+		"accounts:\n- accessKey: service\n  secretKey:\u3000hush-hush\n":      "line 3 has the blank U+3000",
+	} {
+		fsys := vfs.NewMem()
+		require.NoError(t, vfs.WriteSecret(fsys, "/home/conf/plain_acl.yml", []byte(text)))
+		b, err := tryStart(t, setup{fs: fsys, conf: "aclEnable=true\nrocketmqHome=/home\n"})
+		said := fmt.Sprint(err)
+		if err == nil {
+			b.stop()
+			said = b.log.String()
+		}
+		require.Contains(t, said, want)
+		require.NotContains(t, said, "hush")
+	}
 }
 
 func TestPlainRightsSurviveMigration(t *testing.T) {

@@ -156,7 +156,7 @@ func TestRecall(t *testing.T) {
 		f(codec.RespIllegalOperation, "T", handle, "timestamp invalid")
 		b.stop()
 		b = start(t, setup{virtual: true, fs: vfs.NewMem()})
-		f(codec.RespNoPermission, "T", handle, "operation is forbidden")
+		f(codec.RespNoPermission, "T", handle, "operation is forbidden: the broker has recallMessageEnable=false")
 		b.stop()
 	})
 }

@@ -11,6 +11,7 @@ import (
 	_ "skylark/bench/suite"
 	"skylark/internal/tool/cli"
 	"skylark/internal/tool/cmdline"
+	"skylark/skylarktest"
 )
 
 func newBench() *cobra.Command {
@@ -26,6 +27,12 @@ func expect(t *testing.T, code int, line string) string {
 	got := Main(strings.Split(line, " "), cli.Terminal{Out: &out, Err: &errs}, newBench())
 	require.Equal(t, code, got, "%s\n%s", line, &errs)
 	return out.String()
+}
+
+func TestDoctorOnAClientsHost(t *testing.T) {
+	out := expect(t, 0, "skylark doctor -n "+skylarktest.Start(t).NamesrvAddr())
+	require.Regexp(t, `^ok +name server .*\n\w+ +broker `, out)
+	require.NotContains(t, out, "io_uring")
 }
 
 func TestEveryCommandHasHelpCompletionAndJSON(t *testing.T) {

@@ -94,13 +94,13 @@ func (svc *Service) recallForbidden() (code int, remark string) {
 	const notAvailable = "recall failed, broker service not available"
 	switch {
 	case !c.RecallMessageEnable:
-		return codec.RespNoPermission, "recall failed, operation is forbidden"
+		return codec.RespNoPermission, "recall failed, operation is forbidden: the broker has recallMessageEnable=false"
 	case svc.o.Delivery.Engines().Timer == nil:
 		return codec.RespServiceNotAvailable, notAvailable + " (timerWheelEnable is false)"
 	case svc.o.Clock.Millis() < svc.o.Config.Broker().StartAcceptSendRequestTimeStamp:
-		return codec.RespServiceNotAvailable, notAvailable
+		return codec.RespServiceNotAvailable, notAvailable + " (before startAcceptSendRequestTimeStamp)"
 	case svc.o.Config.Broker().BrokerPermission&codec.PermWrite == 0 && !c.AllowRecallWhenBrokerNotWriteable:
-		return codec.RespServiceNotAvailable, notAvailable
+		return codec.RespServiceNotAvailable, notAvailable + " (brokerPermission, allowRecallWhenBrokerNotWriteable)"
 	}
 	return 0, ""
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"skylark/internal/shared/acl"
+	"skylark/internal/textenc"
 	"skylark/internal/vfs"
 )
 
@@ -111,11 +112,20 @@ func (s *Service) loadPlain() ([]plainFile, error) {
 		if files[i].content, err = acl.ParsePlain(f.name, f.data); err != nil {
 			return nil, err
 		}
+		s.warnIfEmpty(&files[i])
 		if info, err := s.o.FS.Stat(f.name); err == nil && info.Mode().Perm()&0o077 != 0 {
 			s.o.Log.Warn("other users of this host can access a file with secrets; set its mode to 0600", "file", f.name)
 		}
 	}
 	return files, err
+}
+
+func (s *Service) warnIfEmpty(f *plainFile) {
+	if len(f.content.Accounts)+len(f.content.Trusted) == 0 {
+		text, _ := textenc.DecodeYAML(string(f.data)) // it was parsed
+		s.o.Log.Warn("an ACL file admits nobody: it is empty, or has neither accounts nor globalWhiteRemoteAddresses"+
+			textenc.BlankHint(text), "file", f.name)
+	}
 }
 
 // reloadPlain applies a change once it has seen the same content twice, so that it does not act on a half-written file.
@@ -134,6 +144,7 @@ func (s *Service) reloadPlain() {
 	}
 	for i, f := range files {
 		if files[i].content, err = acl.ParsePlain(f.name, f.data); err == nil {
+			s.warnIfEmpty(&files[i])
 			continue
 		}
 		s.o.Log.Error(kept, "error", err)

@@ -100,7 +100,7 @@ func ParsePlain(name string, data []byte) (*PlainFile, error) {
 	if err := yaml.Unmarshal(data, &doc); err != nil && strings.Contains(err.Error(), "exceeded max depth") {
 		return nil, fmt.Errorf("%s: %w", name, err) // this one quotes nothing
 	} else if err != nil {
-		return nil, fmt.Errorf("%s: line %d: invalid YAML", name, errorLine(data, err))
+		return nil, fmt.Errorf("%s: line %d: invalid YAML%s", name, errorLine(data, err), textenc.BlankHint(text))
 	}
 	if yamlsize.Values(&doc, maxPlainValues) > maxPlainValues {
 		return nil, fmt.Errorf("%s: the file has more than %d values, with its aliases written out", name, maxPlainValues)
@@ -117,7 +117,7 @@ func ParsePlain(name string, data []byte) (*PlainFile, error) {
 		f.Accounts = append(f.Accounts, p.account(n))
 	}
 	if p.err != nil {
-		return nil, fmt.Errorf("%s: %w", name, p.err)
+		return nil, fmt.Errorf("%s: %w%s", name, p.err, textenc.BlankHint(text))
 	}
 	return f, nil
 }

@@ -58,6 +58,11 @@ func Run(ctx context.Context, set *config.Set, c *client.Client) []Finding {
 		advertised(set), cluster(ctx, set, c))
 }
 
+// Reach makes only the checks that matter on a client's host.
+func Reach(ctx context.Context, set *config.Set, c *client.Client) []Finding {
+	return cluster(ctx, set, c)
+}
+
 func limits(set *config.Set) (all []Finding) {
 	const spareFiles, leastMappings, spareMemory = 2000, 65530, 128 << 20
 	var files syscall.Rlimit // Go has raised the soft limit, as it does in a server

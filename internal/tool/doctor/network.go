@@ -21,6 +21,7 @@ import (
 	"skylark/client"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/tool/ops"
 )
 
 const (
@@ -62,7 +63,8 @@ func cluster(ctx context.Context, set *config.Set, c *client.Client) []Finding {
 	all := inParallel(servers, func(addr string) Finding {
 		info, err := client.NewNameServers(c, []string{addr}).ClusterInfo(ctx)
 		if err != nil {
-			return failure("name server", fmt.Errorf("%s: %w", addr, err), "check namesrvAddr and the firewall")
+			return failure("name server", fmt.Errorf("%s: %w", addr, ops.ExplainLink(err)),
+				"check the firewall, and that -n or namesrvAddr has a name server's port")
 		}
 		mu.Lock()
 		defer mu.Unlock()

@@ -1,9 +1,12 @@
 package ops
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
+	"syscall"
 
 	"skylark/client"
 	"skylark/codec"
@@ -70,6 +73,24 @@ func isUnsupported(err error) bool {
 	resp, ok := errors.AsType[*client.ResponseError](err)
 	return ok && (resp.Code == codec.RespRequestCodeNotSupported ||
 		resp.Request >= codec.ReqControllerRaft && resp.Remark == "authorization context is empty.")
+}
+
+// ExplainLink adds the likely cause to the error of a connection, since a server that hangs up gives none.
+func ExplainLink(err error) error {
+	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
+	hungUp := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	switch {
+	case err == nil:
+	case unverified:
+		return fmt.Errorf("%w; give the server's authority with --tls-ca, and its name with --tls-server-name", err)
+	case strings.Contains(err.Error(), "remote error: tls:"):
+		return fmt.Errorf("%w; the server may want a certificate that it trusts (--tls-cert and --tls-key)", err)
+	case hungUp && errors.Is(err, client.ErrClosed):
+		return fmt.Errorf("%w; a server with tls.server.mode=enforcing hangs up on a client without --tls or --tls-ca", err)
+	case hungUp: // in the handshake
+		return fmt.Errorf("%w; a server with tls.server.mode=disabled hangs up on a client with --tls", err)
+	}
+	return err
 }
 
 func isResponse(err error) bool {

@@ -34,7 +34,14 @@ type manifestReader struct {
 }
 
 // parseManifest reads all documents of a file. Topics come before groups. It gives up after maxProblems.
-func parseManifest(text string) ([]manifestEntry, []error) { return parseInCuts(text, cutAfterMarks) }
+func parseManifest(text string) ([]manifestEntry, []error) {
+	entries, problems := parseInCuts(text, cutAfterMarks)
+	if len(problems) > 0 {
+		text, _ = textenc.DecodeYAML(text) // its error is among the problems
+		problems[0] = fmt.Errorf("%w%s", problems[0], textenc.BlankHint(text))
+	}
+	return entries, problems
+}
 
 func parseInCuts(text string, afterMarks int) ([]manifestEntry, []error) {
 	text, err := textenc.DecodeYAML(text)
@@ -177,11 +184,43 @@ func decodeStrictly(node *yaml.Node, into any) error {
 			return fmt.Errorf("line %d: %s is not a whole number", value.Line, value.Value)
 		}
 	}
-	err := node.Decode(into)
-	if wrong, ok := errors.AsType[*yaml.TypeError](err); ok {
-		return errors.New(strings.Join(wrong.Errors, "\n"))
+	for i, key := range keys {
+		if value, given := fields[key]; given {
+			if err := decodeField(key, value, reflect.ValueOf(into).Elem().Field(i)); err != nil {
+				return err
+			}
+		}
 	}
-	return err
+	return nil
+}
+
+// decodeField takes numbers and booleans in quotes too, as templates write them.
+func decodeField(key string, node yaml.Node, field reflect.Value) error {
+	p, line := Param{value: field}, node.Line
+	if node.Alias != nil {
+		node = *node.Alias
+	}
+	err := node.Decode(field.Addr().Interface())
+	wrong, ok := errors.AsType[*yaml.TypeError](err)
+	switch kind := p.Type(); {
+	case !ok:
+		return err
+	case !strings.Contains(wrong.Errors[0], "cannot unmarshal"):
+		return errors.New(strings.Join(wrong.Errors, "\n"))
+	case kind == "int" || kind == "bool":
+		if err = p.Set(node.Value); err == nil {
+			return nil
+		} else if node.Kind == yaml.ScalarNode {
+			err = fmt.Errorf("%w, not %.100q", err, node.Value)
+		}
+	case kind == "list":
+		err = errors.New("want a list, such as [a, b] or lines that begin with a dash")
+	case kind == "pairs":
+		err = errors.New("want keys with one value each")
+	default:
+		err = errors.New("want a single value")
+	}
+	return fmt.Errorf("line %d: %s: %w", line, key, err)
 }
 
 // emptyKey returns the line of a key that is null, also among merged keys and attributes, or 0. The library would drop it.

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -57,6 +58,8 @@ type Session struct {
 	lookup  sync.Once
 	brokers []Broker
 	failed  error
+	// settings has a function for each Broker that reads them once.
+	settings sync.Map
 
 	mu       sync.Mutex
 	down     map[string]error // by address
@@ -128,6 +131,8 @@ func (s *Session) Call(ctx context.Context, b Broker, req *codec.Command) (*code
 	switch {
 	case err == nil:
 		return resp, nil
+	case b.Addr == s.Direct && isUnsupported(err) && s.isNameServer(ctx, b.Addr):
+		return resp, Invalidf("%s is a name server; give it with -n, and a broker with -b", b.Addr)
 	case isResponse(err), ctx.Err() != nil:
 		return resp, fmt.Errorf("%v: %w", b, err)
 	case errors.Is(err, client.ErrTimeout):
@@ -136,9 +141,14 @@ func (s *Session) Call(ctx context.Context, b Broker, req *codec.Command) (*code
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.down[b.Addr] == nil {
-		s.down[b.Addr] = fmt.Errorf("%v is unreachable: %w", b, err)
+		s.down[b.Addr] = fmt.Errorf("%v is unreachable: %w", b, ExplainLink(err))
 	}
 	return nil, s.down[b.Addr]
+}
+
+func (s *Session) isNameServer(ctx context.Context, addr string) bool {
+	_, err := s.Client.Do(ctx, addr, Request(codec.ReqGetBrokerClusterInfo, nil))
+	return err == nil
 }
 
 var errNoNameServer = Invalidf("no name server is known; give -n HOST:PORT or set NAMESRV_ADDR")
@@ -151,7 +161,10 @@ func (s *Session) AskNameServers(ctx context.Context, req *codec.Command) (*code
 	}
 	resp, err := client.NewNameServers(s.Client, s.NameServers).Do(ctx, req)
 	if err != nil && !isResponse(err) {
-		err = fmt.Errorf("no name server of %v is reachable: %w", s.NameServers, err)
+		err = fmt.Errorf("no name server of %v is reachable: %w", s.NameServers, ExplainLink(err))
+	} else if (isUnsupported(err) || KindOf(err) == Denied) && req.Code == codec.ReqGetBrokerClusterInfo {
+		err = Invalidf("%s is no name server; -n takes a name server's port, usually 9876, and -b a broker's (%w)",
+			strings.Join(s.NameServers, ";"), err)
 	}
 	return resp, err
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -137,12 +138,39 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 	if h.WriteQueueNums > h.ReadQueueNums {
 		s.warnf("topic %s takes messages in %d queues, but only %d are read", spec.Name, h.WriteQueueNums, h.ReadQueueNums)
 	}
+	s.warnOfType(ctx, b, spec.Name, h.Attributes)
 	loss, err := s.planRetention(ctx, p, b, spec, old)
 	if err != nil {
 		return err
 	}
 	p.addRequest(s, b, strings.TrimSpace(action+" "+h.Attributes)+loss, Request(codec.ReqUpdateAndCreateTopic, &h))
 	return nil
+}
+
+// typeNeeds lists the settings without which a kind of topic does not work.
+var typeNeeds = map[string][]string{
+	"+message.type=LITE":         {"enableLmq=true", "enableMultiDispatch=true"},
+	"+message.type=DELAY":        {"timerWheelEnable=true"},
+	"+message.type=TRANSACTION":  {"rejectTransactionMessage=false"},
+	"+cleanup.policy=COMPACTION": {"enableCompaction=true"},
+}
+
+// warnOfType does not refuse, since a script may change the settings afterwards.
+func (s *Session) warnOfType(ctx context.Context, b Broker, name, attributes string) {
+	for attribute := range strings.SplitSeq(attributes, ",") {
+		for _, need := range typeNeeds[attribute] {
+			load, _ := s.settings.LoadOrStore(b, sync.OnceValue(func() []ExplainedSetting {
+				list, _ := s.explainSettings(ctx, b) // the user may lack that right
+				return list
+			}))
+			key, want, _ := strings.Cut(need, "=")
+			if slices.ContainsFunc(load.(func() []ExplainedSetting)(), func(e ExplainedSetting) bool {
+				return e.Key == key && *cmp.Or(e.InForce, &e.Value) != want
+			}) {
+				s.warnf("topic %s will not work as %s until %s runs with %s", name, attribute[1:], b.Name, need)
+			}
+		}
+	}
 }
 
 func (s *Session) topicPlanner(ctx context.Context) planner[TopicSpec, body.TopicConfig] {

@@ -66,6 +66,9 @@ func (d *doctorFlags) run(f *flags, settings *config.File, log *slog.Logger) err
 	}
 	c := client.New(client.Options{Credentials: user, Dialer: dialer, Log: log})
 	defer c.Close()
+	if f.namesrv != "" && f.file+d.data == "" && len(settings.Entries) == 1 { // nothing describes a broker
+		return printFindings(f, doctor.Reach(context.Background(), set, c)...)
+	}
 	return printFindings(f, doctor.Run(context.Background(), set, c)...)
 }
 
