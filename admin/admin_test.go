@@ -232,9 +232,8 @@ func TestFlags(t *testing.T) {
 	f(flag.ErrHelp, "handover", "-h")
 	f(ErrUsage, "handUnder")
 	f(ErrUsage, "handover")
-	f(ErrUsage, "handover", "--broker", "b")
 	f(ErrUsage, "handover", "--broker", "b", "-n", "x")
 	f(ErrUsage, "handover", "--broker", "b", "-n", "x:1", "more")
 	f(ErrUsage, "handover", "--broker", "b", "--controller", "x")
-	f(ErrUsage, "handover", "--broker", "b", "--controller", "x:1", "--drain")
+	f(ErrUsage, "handover", "--broker", "b", "--controller", "x:1", "--drain", "-n", "x")
 }

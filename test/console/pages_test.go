@@ -172,7 +172,7 @@ func TestTopicsGroupsAndSettings(t *testing.T) {
 	b.click("Edit")
 	b.enter("value", "96")
 	b.click("Save")
-	b.see("maxTopicNum 96")
+	b.see("maxTopicNum changed .* 96")
 	b.click("Audit log")
 	b.see("UPDATE_BROKER_CONFIG maxTopicNum SUCCESS", "DELETE_TOPIC_IN_BROKER Topic:orders")
 }

@@ -34,6 +34,7 @@ func NameServers(flagValue string) ([]string, error) {
 type runner struct {
 	term                     Terminal
 	namesrv, cluster, broker string
+	context                  string
 	timeout                  time.Duration
 	dryRun, yes, json        bool
 	dialer                   client.Dialer // of handover and controller; nil for TCP
@@ -46,12 +47,17 @@ func (r *runner) addFlags(top *cobra.Command) {
 	f.StringVarP(&r.cluster, "cluster", "c", "", "only the brokers of the cluster `NAME`")
 	f.StringVarP(&r.broker, "broker", "b", "", "only the broker with this `NAME` or address")
 	f.DurationVar(&r.timeout, "timeout", ops.DefaultTimeout, "how long to wait for each response")
+	f.StringVar(&r.context, "context", "", "the context `NAME` (default $"+clientflags.ContextEnv+", or the current one)")
+	_ = top.RegisterFlagCompletionFunc("context", completeContext) // the flag exists
 	r.security = clientflags.Add(f)
 	cmdline.Output(top, &r.json)
 }
 
 // connect returns a target whose client the caller closes.
 func (r *runner) connect() (t ops.Target, err error) {
+	if err := r.enterContext(false); err != nil {
+		return t, err
+	}
 	user, tlsConfig, err := r.security.Load()
 	switch {
 	case err != nil:
@@ -131,6 +137,9 @@ func (r *runner) newCommand(verb string, op ops.Operation) *cobra.Command {
 			return err
 		}
 		defer target.Client.Close()
+		if op.Changes && r.context != "" {
+			fmt.Fprintln(r.term.Err, "context:", r.context)
+		}
 		return r.run(cmd.Context(), target, op, args)
 	}
 	cmd.RunE = func(_ *cobra.Command, given []string) error { return withExitCode(run(given)) }
@@ -198,6 +207,8 @@ func (r *runner) complete(cmd *cobra.Command, missing []ops.Param) (names []stri
 	case len(missing) == 0:
 	case missing[0].Arg == "FILE":
 		return nil, cobra.ShellCompDirectiveDefault
+	case missing[0].Arg == "KEY":
+		names = ops.SettingNames()
 	case missing[0].Arg == "TOPIC":
 		names = ops.NewSession(target).TopicNames(cmd.Context(), false)
 	case missing[0].Arg == "GROUP":

@@ -29,7 +29,7 @@ func (r *runner) newController() *cobra.Command {
 	c := &controllerCommand{runner: r}
 	run := func(cmd *cobra.Command) error {
 		c.Verb = cmd.Name()
-		return withExitCode(c.run(cmd.Context()))
+		return withExitCode(ops.ExplainLink(c.run(cmd.Context())))
 	}
 	top := cmdline.Parent("controller", "List and change the controllers",
 		cmdline.Leaf("list", "List the members", run),
@@ -67,6 +67,9 @@ func (c *controllerCommand) run(ctx context.Context) (err error) {
 	var controllers ops.Controllers
 	if controllers.Addrs, err = c.validate(); err != nil {
 		return ops.Invalidf("%w", err)
+	}
+	if err := c.enterContext(true); err != nil {
+		return err
 	}
 	if controllers.Client, err = c.newClient(); err != nil {
 		return err

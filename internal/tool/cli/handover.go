@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,7 +23,7 @@ func (r *runner) newHandover() *cobra.Command {
 	cmd.Example = "  skylark admin handover --broker broker-a -n 10.0.0.7:9876"
 	f := cmd.Flags()
 	f.StringVarP(&o.Broker, "broker", "b", "", "broker `NAME`")
-	f.StringVarP(&r.namesrv, "namesrv", "n", "", "name server `ADDRS`, host:port separated by ; (default $NAMESRV_ADDR)")
+	f.StringVarP(&r.namesrv, "namesrv", "n", "", "name server `ADDRS` (default $NAMESRV_ADDR, or "+DefaultNameServer+")")
 	f.StringVar(&controller, "controller", "", "controller `ADDRS`, instead of name servers")
 	f.Int64Var(&o.To, "to", -1, "broker `ID`, as the controllers count, of the new master; -1 is any that has everything")
 	f.DurationVar(&o.Wait, "wait", 30*time.Second, "how long the replica may take to catch up")
@@ -40,14 +38,17 @@ func (r *runner) handOver(ctx context.Context, o *ops.Handover, controller strin
 	if o.Broker == "" {
 		return ops.Invalidf("--broker is missing")
 	}
+	if err := r.enterContext(controller != ""); err != nil {
+		return err
+	}
 	if controller != "" {
 		if o.Controller, err = client.SplitAddrs(controller); err != nil {
 			return ops.Invalidf("--controller: %w", err)
 		}
 	}
 	if controller == "" || o.Drain || o.Undo {
-		if o.Namesrv, err = client.SplitAddrs(cmp.Or(r.namesrv, os.Getenv("NAMESRV_ADDR"))); err != nil {
-			return ops.Invalidf("-n: %w", err)
+		if o.Namesrv, err = NameServers(r.namesrv); err != nil {
+			return err
 		}
 	}
 	if o.Client, err = r.newClient(); err != nil {
@@ -61,7 +62,7 @@ func (r *runner) handOver(ctx context.Context, o *ops.Handover, controller strin
 	o.Say = func(format string, args ...any) { fmt.Fprintf(progress, format+"\n", args...) }
 	result, err := o.Run(ctx)
 	if err != nil || !r.json {
-		return err
+		return ops.ExplainLink(err)
 	}
 	return r.print(result)
 }

@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -28,7 +29,7 @@ const ProfileEnv = "SKYLARK_PROFILE"
 type Flags struct {
 	own *pflag.FlagSet // those that a profile may set
 
-	profile                   string
+	profile, context          string
 	credentials               client.Credentials
 	tls, insecure             bool
 	ca, cert, key, serverName string
@@ -64,9 +65,21 @@ func AddStandard(fs *flag.FlagSet) *Flags {
 	return f
 }
 
+// Enter has Load take from a context what flags and --profile leave open. The zero Context has no effect.
+func (f *Flags) Enter(c Context) { f.context = c.File }
+
+// SecretKey points to the value of that flag.
+func (f *Flags) SecretKey() *string { return &f.credentials.SecretKey }
+
 // Load reads the files that the parsed flags name. The TLS configuration is nil for plain connections.
 func (f *Flags) Load() (client.Credentials, *tls.Config, error) {
-	if name := cmp.Or(f.profile, os.Getenv(ProfileEnv)); name != "" {
+	name := f.profile
+	if f.context == "" {
+		name = cmp.Or(name, os.Getenv(ProfileEnv))
+	} else if err := f.loadProfile(f.context, "namesrv", "cluster"); err != nil {
+		return client.Credentials{}, nil, err
+	}
+	if name != "" {
 		if err := f.loadProfile(name); err != nil {
 			return client.Credentials{}, nil, fmt.Errorf("--profile: %w", err)
 		}
@@ -107,22 +120,25 @@ func readProfile(name string) (*config.File, error) {
 	return file, nil
 }
 
-func (f *Flags) loadProfile(name string) error {
+func isPath(key string) bool { return key == "tls-ca" || key == "tls-cert" || key == "tls-key" }
+
+func (f *Flags) loadProfile(name string, otherKeys ...string) error {
 	file, err := readProfile(name)
 	if err != nil {
 		return err
 	}
 	for _, e := range file.Entries {
 		one := f.own.Lookup(e.Key)
-		if one == nil { // not quoted: it may be a password on a line of its own
+		if slices.Contains(otherKeys, e.Key) {
+			continue
+		} else if one == nil { // not quoted: it may be a password on a line of its own
 			return fmt.Errorf("%s:%d: unknown key; the keys are access-key, secret-key and the tls flags", name, e.Line)
 		}
 		if one.Changed {
 			continue
 		}
 		value := strings.TrimSpace(e.Value)
-		if isPath := e.Key == "tls-ca" || e.Key == "tls-cert" || e.Key == "tls-key"; isPath && value != "" &&
-			!filepath.IsAbs(value) {
+		if isPath(e.Key) && value != "" && !filepath.IsAbs(value) {
 			value = filepath.Join(filepath.Dir(name), value)
 		}
 		if err := one.Value.Set(value); err != nil {

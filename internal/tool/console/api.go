@@ -133,7 +133,7 @@ func (c *Console) serve(r *http.Request, op ops.Operation) (e envelope, err erro
 		return e, err
 	}
 	target := c.target(c.client, user)
-	target.Cluster, target.Broker = how.Cluster, how.Broker
+	target.Cluster, target.Broker = cmp.Or(how.Cluster, c.o.Cluster), how.Broker
 	s := ops.NewSession(target)
 	e.Data, err = op.Run(r.Context(), s, args)
 	switch plan, ok := e.Data.(*ops.Plan); {

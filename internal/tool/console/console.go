@@ -26,6 +26,8 @@ type Options struct {
 	// NameServers returns the current list. While that is empty, the console shows the broker at Direct.
 	NameServers func() []string
 	Direct      string
+	// Name and Cluster are those of a context. Cluster, unless empty, is shown where a request names none.
+	Name, Cluster string
 	// Dialer reaches the servers; nil means plain TCP.
 	Dialer client.Dialer
 	// AllowRemote serves other hosts even if the brokers have no access control.
@@ -47,6 +49,7 @@ type Console struct {
 	access   accessCache
 	sessions sessions
 	attempts attempts
+	contexts []string // of its Switch
 }
 
 // New returns a console, which must be closed.

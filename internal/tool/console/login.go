@@ -20,6 +20,8 @@ type identity struct {
 	User          string   `json:"user"`
 	LoginRequired bool     `json:"loginRequired"`
 	NameServers   []string `json:"nameServers,omitempty"`
+	Context       string   `json:"context,omitempty"`
+	Contexts      []string `json:"contexts,omitempty"`
 }
 
 // sessionCookie is named after host and port, because browsers share cookies between the ports of a host.
@@ -83,10 +85,11 @@ func (c *Console) open(r *http.Request, key sessionKey, user client.Credentials)
 
 func (c *Console) whoAmI(_ http.ResponseWriter, r *http.Request) (envelope, error) {
 	user, err := c.authenticate(r)
-	if err != nil {
-		return envelope{Data: identity{LoginRequired: true}}, nil
+	id := identity{LoginRequired: err != nil, Context: c.o.Name, Contexts: c.contexts}
+	if err == nil {
+		id.User, id.NameServers = user.AccessKey, c.o.NameServers()
 	}
-	return envelope{Data: identity{User: user.AccessKey, NameServers: c.o.NameServers()}}, nil
+	return envelope{Data: id}, nil
 }
 
 func (c *Console) login(w http.ResponseWriter, r *http.Request) (envelope, error) {

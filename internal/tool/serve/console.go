@@ -5,13 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
+	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"skylark/broker"
 	"skylark/client"
@@ -29,6 +34,7 @@ import (
 
 type consoleFlags struct {
 	namesrv, listen, hosts, cert, key string
+	contexts                          string
 	remote                            bool
 	timeout                           time.Duration
 	security                          *clientflags.Flags
@@ -40,6 +46,7 @@ func Console() *cobra.Command {
 	cmd := cmdline.Leaf("console", "Serve the web console alone, also for a Java cluster", o.run)
 	f := cmd.Flags()
 	f.StringVarP(&o.namesrv, "namesrv", "n", "", "name server `ADDRS` (default $NAMESRV_ADDR, or "+cli.DefaultNameServer+")")
+	f.StringVar(&o.contexts, "context", "", "`NAMES` of the contexts to switch between, separated by commas, or '*' for all")
 	f.StringVar(&o.listen, "listen", "", "`ADDR` to serve on (default "+standaloneHTTPAddr+", or a free port if that is taken)")
 	f.BoolVar(&o.remote, "allow-remote", false, "serve other hosts even if the brokers have no access control")
 	f.StringVar(&o.hosts, "allow-hosts", "", "DNS `NAMES` of the console, separated by commas")
@@ -52,14 +59,10 @@ func Console() *cobra.Command {
 
 func (o *consoleFlags) run(cmd *cobra.Command) error {
 	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-	nameServers, listErr := cli.NameServers(o.namesrv)
-	user, toCluster, securityErr := o.security.Load()
+	clusters, listErr := o.clusters(cmd.Flags(), log)
 	https, httpsErr := servertls.HTTPS(o.cert, o.key, "", log)
-	if err := errors.Join(listErr, securityErr, httpsErr); err != nil {
+	if err := errors.Join(listErr, httpsErr); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
-	}
-	if user.AccessKey != "" {
-		log.Warn("the access key is not used: everybody logs in with an account of their own")
 	}
 	signals, release := catchSignals()
 	defer release()
@@ -71,13 +74,62 @@ func (o *consoleFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("--listen: %w", err)
 	}
-	c := console.New(console.Options{NameServers: func() []string { return nameServers }, Dialer: ops.Dialer(toCluster),
-		AllowRemote: o.remote, Hosts: ops.SplitList(o.hosts), Timeout: max(o.timeout, 0), Log: log})
+	var c interface {
+		http.Handler
+		io.Closer
+	}
+	if len(clusters) > 1 {
+		c = console.NewSwitch(clusters)
+	} else {
+		c = console.New(clusters[0])
+	}
 	server.Mount(httpserver.Routes{Other: c})
 	log.Info("console ready", "url", server.URL())
 	<-signals
 	server.Close()
 	return c.Close()
+}
+
+// clusters returns the options for each chosen context, or else for the one cluster of the flags.
+func (o *consoleFlags) clusters(given *pflag.FlagSet, log *slog.Logger) (list []console.Options, err error) {
+	all, names := clientflags.UserContexts(), ops.SplitList(o.contexts)
+	if o.contexts == "*" {
+		if names = all.Names(); len(names) == 0 {
+			return nil, errors.New("there is no context; see skylark admin context set --help")
+		}
+	}
+	if len(names) <= 1 {
+		one, err := o.cluster(cmp.Or(names...), o.security, log)
+		return []console.Options{one}, err
+	}
+	given.Visit(func(f *pflag.Flag) {
+		if f.Name == "namesrv" || f.Name == "profile" || strings.HasPrefix(f.Name, "tls") {
+			err = fmt.Errorf("--%s does not go with several contexts; each has its own", f.Name)
+		}
+	})
+	for i, name := range names {
+		if !slices.Contains(names[:i], name) {
+			one, oneErr := o.cluster(name, clientflags.Add(pflag.NewFlagSet("", pflag.ContinueOnError)), log.With("context", name))
+			list, err = append(list, one), errors.Join(err, oneErr)
+		}
+	}
+	return list, err
+}
+
+func (o *consoleFlags) cluster(name string, security *clientflags.Flags, log *slog.Logger) (console.Options, error) {
+	c, err := clientflags.UserContexts().Choose(name, o.namesrv != "")
+	if err != nil {
+		return console.Options{}, err
+	}
+	security.Enter(c)
+	nameServers, listErr := cli.NameServers(cmp.Or(o.namesrv, c.Namesrv))
+	user, toCluster, securityErr := security.Load()
+	if user.AccessKey != "" {
+		log.Warn("the access key is not used: everybody logs in with an account of their own")
+	}
+	return console.Options{Name: c.Name, Cluster: c.Cluster, NameServers: func() []string { return nameServers },
+		Dialer: ops.Dialer(toCluster), AllowRemote: o.remote, Hosts: ops.SplitList(o.hosts), Timeout: max(o.timeout, 0),
+		Log: log}, errors.Join(listErr, securityErr)
 }
 
 // embeddedConsole is the console on a server's HTTP port. It reaches the cluster with that server's TLS settings.

@@ -4,12 +4,13 @@ import {button, fill, h, href, notice, problems} from './dom.js';
 import {form} from './form.js';
 import {language, switchLanguage, t} from './i18n.js';
 import {auditPage, policiesPage, usersPage} from './pages/access.js';
-import {clientsPage, clusterPage, settingsPage, statsPage} from './pages/cluster.js';
+import {clientsPage, clusterPage, statsPage} from './pages/cluster.js';
 import {deadLettersPage} from './pages/dead-letters.js';
 import {groupPage, groupsPage} from './pages/groups.js';
 import {messagePage, messagesPage, tailPage} from './pages/messages.js';
 import {mirrorPage, mirrorsPage} from './pages/mirrors.js';
 import {timersPage, transactionsPage} from './pages/pending.js';
+import {settingsPage} from './pages/settings.js';
 import {topicPage, topicsPage} from './pages/topics.js';
 
 // Each entry of the menu leads to the first of its pages.
@@ -47,14 +48,23 @@ function loginPage() {
     form('stack', fields, logIn, outcome, h('button.primary', t('Log in'))));
 }
 
+/** Each context has a console of its own, beside this one. */
+function contextSwitch(page) {
+  const {context, contexts} = session;
+  if (!contexts) return context && h('b.context', context);
+  return h('select.context', {name: 'context', ariaLabel: t('Cluster'), onchange: e => location.assign(`../${e.target.value}/#${page}`)},
+    contexts.map(name => h('option', {selected: name === context}, name)));
+}
+
 function show() {
   const [name, query] = (location.hash.slice(1) || 'cluster').split('?');
   const [title, pages] = sections.find(([, pages]) => Object.hasOwn(pages, name)) ?? [];
   const logOut = () => call('logout', {}).then(() => location.reload());
-  document.title = title ? `${title} · Skylark` : 'Skylark';
+  document.title = [title, session.context, 'Skylark'].filter(Boolean).join(' · ');
   document.querySelector('dialog')?.close();
   fill(document.querySelector('aside'),
     h('a.brand', {href: '#cluster'}, h('img', {src: 'logo.svg', alt: '', width: 28, height: 28}), 'Skylark'),
+    contextSwitch(Object.keys(pages ?? {})[0] ?? ''),
     !session.loginRequired && h('nav', sections.map(([label, own]) =>
       h('a', {href: href(Object.keys(own)[0]), ariaCurrent: own === pages ? 'page' : null}, label))),
     h('footer', h('small', session.nameServers?.join(' ')), session.user && button(t('Log out {0}', session.user), logOut),

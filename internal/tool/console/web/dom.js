@@ -1,5 +1,5 @@
 // The elements that pages are made of. Strings always become text nodes, never markup.
-import {t} from './i18n.js';
+import {said, t} from './i18n.js';
 
 const flatten = children => children.flat(Infinity).filter(c => c || c === 0);
 
@@ -40,10 +40,10 @@ export const card = (title, ...content) => h('section.card', title && h('h2', ti
 export const heading = (title, ...actions) => h('header.row', h('h1', title), actions);
 export const tile = (label, value, ...rest) => h('div.tile', h('span.soft', label), h('strong', value), rest);
 export const facts = pairs => h('dl', pairs.map(([name, value]) => (value || value === 0) && [h('dt', name), h('dd', value)]));
-export const problems = ({error, warnings = []}) => [error && notice('bad', t(error)), warnings.map(w => notice('warn', w))];
+export const problems = ({error, warnings = []}) => [error && notice('bad', said(error)), warnings.map(w => notice('warn', said(w)))];
 
 export function toast(tone, text) {
-  const element = notice(tone, text);
+  const element = notice(tone, said(text));
   document.getElementById('toasts').append(element);
   setTimeout(() => element.remove(), tone === 'good' ? 3000 : 12000);
 }

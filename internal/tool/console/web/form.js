@@ -3,7 +3,7 @@
 import {call} from './api.js';
 import {badge, button, card, fill, h, notice, problems, reload, toast} from './dom.js';
 import {count, time} from './format.js';
-import {t} from './i18n.js';
+import {said, t} from './i18n.js';
 import {pagedTable} from './table.js';
 
 let lists = 0;
@@ -73,7 +73,7 @@ export const instant = local => local && (new Date(local).toJSON() ?? local);
 export const mirrorQueueColumns = [
   [t('Queue'), q => `${q.topic} / ${q.broker} / ${q.queue}`], [t('Copied to'), q => count(q.copiedTo), 'number'],
   [t('Last known end'), q => q.sourceEnd >= 0 && count(q.sourceEnd), 'number'], [t('Last message'), q => time(q.lastMessage)],
-  [t('Detail'), q => q.problem, 'wrap'],
+  [t('Detail'), q => said(q.problem), 'wrap'],
 ];
 
 function planView(plan) {
@@ -89,7 +89,7 @@ function planView(plan) {
       [t('Delivered again'), o => count(o.replayed), 'number'], [t('Skipped'), o => count(o.skipped), 'number'],
     ])(plan.offsets)),
     card('', pagedTable([
-      [t('Server'), s => s.server], [t('Change'), s => [s.action, s.note && h('div.soft', s.note)], 'wrap'],
+      [t('Server'), s => said(s.server)], [t('Change'), s => [said(s.action), s.note && h('div.soft', said(s.note))], 'wrap'],
       [t('State'), s => badge(t(s.status), tones[s.status])],
     ], t('Nothing to change.'))(plan.steps)),
   ];

@@ -1,4 +1,5 @@
 // The language of the page. English texts are their own keys.
+import zhServer from './zh-server.js';
 import zh from './zh.js';
 
 export const language = (localStorage.language ?? navigator.language).startsWith('zh') ? 'zh-CN' : 'en';
@@ -7,6 +8,42 @@ export const language = (localStorage.language ?? navigator.language).startsWith
 export function t(text, ...values) {
   const translated = language !== 'en' && Object.hasOwn(zh, text) ? zh[text] : text;
   return translated.replace(/\{(\d)\}/g, (all, i) => values[i] ?? all);
+}
+
+// The most specific come first.
+const templates = Object.entries(zhServer).map(([english, chinese]) => ({parts: english.split('{}'), chinese}))
+  .sort((a, b) => b.parts.join('').length - a.parts.join('').length);
+const isPhrase = text => /[a-z]+ [a-z]+ [a-z]/.test(text);
+
+/** Returns what stands between a template's fixed parts, or undefined if the text has another form. */
+function variableParts([first, ...rest], text) {
+  if (!text.startsWith(first) || !text.endsWith(rest.at(-1) ?? first)) return;
+  const values = [];
+  let at = first.length;
+  for (const [i, part] of rest.entries()) {
+    const found = i === rest.length - 1 ? text.length - part.length : text.indexOf(part, at);
+    if (found < at) return;
+    values.push(text.slice(at, found));
+    if (part.startsWith(' ') && /[:;] /.test(values[i])) return; // that is another clause
+    at = found + part.length;
+  }
+  // A template of one small word, such as "{} on {}", would fit many sentences.
+  const weak = !first && /^ +[a-z]+ $/.test(rest.join(''));
+  return at === text.length && !(weak && values.some(isPhrase)) ? values : undefined;
+}
+
+/** Translates a text of the server, and the texts within it. Names, quoted input and unknown texts stay as they are. */
+export function said(text, depth = 0) {
+  if (language === 'en' || !text?.includes(' ') || /^"[^"]*"$/.test(text) || depth > 12) return text;
+  if (Object.hasOwn(zh, text)) return zh[text];
+  const lines = text.split('\n');
+  if (lines.length > 1 && !lines[0].endsWith(':')) return lines.map(line => said(line, depth + 1)).join('\n');
+  for (const {parts, chinese} of templates) {
+    const values = variableParts(parts, text);
+    let next = 0;
+    if (values) return chinese.replace(/\{(\d?)\}/g, (_, i) => said(values[i || next++], depth + 1));
+  }
+  return text;
 }
 
 export function switchLanguage() {

@@ -3,7 +3,7 @@ import {call} from '../api.js';
 import {badge, button, card, fill, go, h, heading, link, live, notice, tile, topicLink} from '../dom.js';
 import {changeDialog, mirrorQueueColumns, splitList} from '../form.js';
 import {count, duration, rate} from '../format.js';
-import {t} from '../i18n.js';
+import {said, t} from '../i18n.js';
 import {pagedTable, searchList, table} from '../table.js';
 
 const tones = {interrupted: 'bad', stopped: 'bad', paused: 'warn', copying: 'good', mirrored: 'good', finished: 'good'};
@@ -54,11 +54,11 @@ export function mirrorPage({mirror}) {
       !ended && (m.paused ? change('resume', t('Resume')) : change('pause', t('Pause'))),
       !ended && m.state !== 'finished' && promote([], 'primary'));
     return [
-      m.advice && notice(tones[m.state] ?? 'info', t(m.advice)),
+      m.advice && notice(tones[m.state] ?? 'info', said(m.advice)),
       h('div.tiles', tile(t('State'), t(m.state)), tile(t('Lag'), count(m.lag)), tile(t('Behind by'), duration(m.lagSeconds)),
         m.waiting >= 0 ? tile(t('Waiting at the source'), count(m.waiting)) : tile(t('Limits'), m.rate ? rate(m.rate) : t('no limit'))),
       card(t('Brokers'), table([[t('Broker'), b => b.broker], [t('Source'), b => [b.source, ' ', h('small', m.from.join(' '))]],
-        [t('State'), state], lag, [t('Detail'), b => b.problem, 'wrap']], m.brokers)),
+        [t('State'), state], lag, [t('Detail'), b => said(b.problem), 'wrap']], m.brokers)),
       m.queues.length > 0 && card(t('Queues'), queues(m.queues)),
       card(t('Topics'), topics(m.topics)),
     ];

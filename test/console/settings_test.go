@@ -1,0 +1,73 @@
+package console
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/require"
+)
+
+func TestSettingsInBothLanguages(t *testing.T) {
+	c := standalone(t)
+	c.addBroker("brokerName=broker-b", "fileReservedTime=96")
+	c.await("cluster list", "broker-b")
+	b := browse(t, c.url+"#settings")
+	b.enter("search", "retention")
+	b.see("fileReservedTime brokers differ changed retention: hours.* 72 h broker-a .* 96 h broker-b .* 72 h at once")
+	b.enter("search", "ackMessageThreadPoolNums")
+	b.click("Edit")
+	b.enter("value", "5")
+	b.click("Save")
+	b.see("waits for a restart .* 16 in force 5 after a restart")
+	b.enter("search", "")
+	b.see("A change applies ackMessageThreadPoolNums")
+	b.picture("settings")
+	b.enter("search", "server")
+	require.NotContains(t, b.eval(`return root.innerText`), "no effect")
+	b.enter("all", "")
+	b.see("serverWorkerThreads .* no effect")
+
+	b.click("中文")
+	b.see("默认值")
+	b.enter("search", "消息保留时间")
+	b.click("编辑")
+	b.enter("value", "long")
+	b.click("保存")
+	b.see("应为 .* 之间的整数")
+	c.admin("topic create orders")
+	b.open("topic?topic=order")
+	b.see(`主题 "order" 不存在；是否应为 orders？`)
+	b.open("topic?topic=orders")
+	b.click("删除")
+	b.see("删除主题 orders 及其消息", "删除 orders 的路由")
+
+	require.NoError(t, chromedp.Do(b.ctx, chromedp.EmulateViewport(390, 800)))
+	require.Empty(t, b.eval(`return [...document.querySelectorAll('aside a, aside button')]
+		.filter(e => e.getBoundingClientRect().right > 390).map(e => e.innerText)`))
+}
+
+func TestSwitchBetweenClusters(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	secured := []string{"authenticationEnabled=true", "authorizationEnabled=true",
+		`initAuthenticationUser={"username":"root","password":"secret"}`}
+	for name, c := range map[string]*cluster{"dev": standalone(t, secured...), "prod": standalone(t, secured...)} {
+		for _, line := range []string{"context set " + name + " --access-key root --secret-key secret -n " + c.namesrv,
+			"topic create of-" + name + " --timeout 1m --context " + name} {
+			out, err := skylark(strings.Fields("admin " + line)...).CombinedOutput()
+			require.NoError(t, err, "%s", out)
+		}
+	}
+	port := freePorts(t)
+	serve(t, port, "console", "--context", "*", "--listen", local(port))
+	b := browse(t, "http://"+local(port)+"/#topics")
+	for _, step := range [][2]string{{"dev", "prod"}, {"prod", "dev"}} {
+		b.see("Log in") // neither the context's password nor the other cluster's login counts
+		b.enter("user", "root", "password", "secret")
+		b.click("Log in")
+		b.see("of-" + step[0])
+		b.picture("switch")
+		b.enter("context", step[1])
+	}
+	b.see("of-dev")
+}
