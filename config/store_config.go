@@ -96,7 +96,8 @@ type MessageStoreConfig struct {
 	MappedFileSizeConsumeQueueExt int `prop:"mappedFileSizeConsumeQueueExt" def:"50331648" is:"1024.." unit:"bytes"`
 	// MapperFileSizeBatchConsumeQueue: bytes of one batch ConsumeQueue file, rounded up to a multiple of 46.
 	MapperFileSizeBatchConsumeQueue int `prop:"mapperFileSizeBatchConsumeQueue" def:"13800000" is:"46.." unit:"bytes"`
-	// BitMapLengthConsumeQueueExt: filter bits per entry.
+	// BitMapLengthConsumeQueueExt: filter bits per entry. The broker computes it from expectConsumerNumUseFilter and
+	// maxErrorRateOfBloomFilter.
 	BitMapLengthConsumeQueueExt int `prop:"bitMapLengthConsumeQueueExt" def:"64" is:"8.." unit:"bits"`
 
 	// Flushing.

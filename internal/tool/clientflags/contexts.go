@@ -95,6 +95,8 @@ func (d Contexts) Get(name string) (Context, error) {
 	value := func(key string) string { return strings.TrimSpace(file.Map()[key]) }
 	if c.Namesrv, c.Cluster, c.User = value("namesrv"), value("cluster"), value("access-key"); c.Namesrv == "" {
 		return c, fmt.Errorf("%s: the key namesrv is missing", c.File)
+	} else if strings.ContainsAny(c.Namesrv, `"'`) {
+		return c, fmt.Errorf("%s: write the values without quotes", c.File)
 	}
 	return c, nil
 }

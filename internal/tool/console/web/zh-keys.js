@@ -27,7 +27,7 @@ export default {
   'autoCreateTopicEnable': '收到未知主题的消息时自动创建主题',
   'autoDeleteUnusedStats': '清除已删除主题和消费组的统计；4.9 默认为 false',
   'bindAddress': '监听的地址',
-  'bitMapLengthConsumeQueueExt': '每个条目的过滤位数',
+  'bitMapLengthConsumeQueueExt': '每个条目的过滤位数，由 Broker 根据 expectConsumerNumUseFilter 和 maxErrorRateOfBloomFilter 计算',
   'brokerClusterName': 'Broker 所属的集群',
   'brokerConfigPath': 'UPDATE_BROKER_CONFIG 改写的文件，由 -c 指定',
   'brokerElectionPriority': '选举优先级，值最小者优先',
