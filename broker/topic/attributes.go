@@ -10,6 +10,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/nearest"
 	"skylark/internal/rate"
+	"skylark/internal/shared/msgtrace"
 )
 
 // attribute tells which values an attribute may have (Java TopicAttributes).
@@ -37,6 +38,7 @@ var attributes = map[string]attribute{
 	attributeMessageType: {values: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION",
 		messageTypeLite, messageTypePriority, messageTypeMixed}},
 	attributeLiteExpiry: {},
+	msgtrace.Attribute:  {values: []string{"true", "false"}},
 	rate.SendRate:       {},
 }
 

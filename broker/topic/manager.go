@@ -19,6 +19,7 @@ import (
 	"skylark/internal/cowtable"
 	"skylark/internal/lightname"
 	"skylark/internal/rate"
+	"skylark/internal/shared/msgtrace"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
@@ -350,6 +351,10 @@ func (m *Manager) update(minQueues int32, list ...body.TopicConfig) error {
 		if old := m.Get(c.TopicName); old == nil || !Equal(&old.Config, &c) {
 			differ = append(differ, c)
 		}
+	}
+	traced := func(c body.TopicConfig) bool { return msgtrace.Enabled(c.Attributes) }
+	if slices.ContainsFunc(differ, traced) && m.Get(codec.TraceTopic) == nil {
+		differ = append(differ, simple(codec.TraceTopic, 1, codec.PermRead|codec.PermWrite))
 	}
 	var changed []*Topic
 	var err error

@@ -29,6 +29,7 @@ import (
 	"skylark/internal/proxy/remote"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/backend"
+	"skylark/internal/shared/msgtrace"
 	"skylark/reactor/rpc"
 	"skylark/store"
 )
@@ -109,6 +110,7 @@ func (b *Backend) Topic(_ context.Context, name string, create bool) (_ *backend
 	}
 	route := &backend.Topic{Type: kind, Brokers: []body.QueueData{{BrokerName: b.name, ReadQueueNums: t.Config.ReadQueueNums,
 		WriteQueueNums: t.Config.WriteQueueNums, Perm: t.Config.Perm & int32(b.o.Config.Broker().BrokerPermission)}}}
+	route.Traced = msgtrace.Enabled(t.Config.Attributes)
 	if m := b.o.Statics.Lookup([]byte(name)); m != nil {
 		route.Static = make([]backend.StaticQueue, 0, len(m.Queues))
 		for _, id := range slices.Sorted(maps.Keys(m.Queues)) {
@@ -116,6 +118,12 @@ func (b *Backend) Topic(_ context.Context, name string, create bool) (_ *backend
 		}
 	}
 	return route, nil
+}
+
+// Traced implements backend.Metadata.
+func (b *Backend) Traced(name string) bool {
+	t := b.o.Topics.Get(name)
+	return t != nil && msgtrace.Enabled(t.Config.Attributes)
 }
 
 // Shadowed implements backend.Metadata.
@@ -163,6 +171,9 @@ func (b *Backend) invoke(ctx context.Context, c *backend.Call, _ string, req *co
 		return nil, err
 	}
 	defer b.o.Server.OnClose(p, nil)
+	if c.Own {
+		req = b.o.Access.SignFor(nil, req)
+	}
 	if err := p.submit(b.o.Server, access.CallerOf(c.Principal).Sign(req)); err != nil || req.IsOneway() {
 		return nil, err
 	}

@@ -72,10 +72,12 @@ func (s *Server) ackMessage(c *call) error {
 		return err
 	}
 	var overall *v2.Status
-	buf := newOutput()
+	buf, traced := newOutput(), s.o.Backend.Traced(n.topic)
 	for i, err := range s.ackEntries(c, n.topic, n.group, entries) {
 		e, err := &entries[i], receiptError(err)
-		e.lease.finish(err)
+		if e.lease.finish(err); traced && err == nil {
+			s.traceOutcome(c, n.group, string(e.fields[0]), string(e.fields[1]), true)
+		}
 		outcome := statusOf(err)
 		out, start := beginNested(*buf, 2)
 		*buf = endNested(appendStatus(appendBytes(appendBytes(out, 1, e.fields[0]), 2, e.fields[1]), 3, outcome), start)
@@ -131,6 +133,9 @@ func (s *Server) changeInvisibleDuration(c *call, req *v2.ChangeInvisibleDuratio
 	if l.finish(err); err != nil { // SDKs adopt the response's handle even after an error
 		return &v2.ChangeInvisibleDurationResponse{Status: statusOf(err), ReceiptHandle: req.ReceiptHandle}, nil
 	}
+	if l != nil && !req.GetSuspend() && s.o.Backend.Traced(n.topic) { // a simple consumer may only want more time
+		s.traceOutcome(c, n.group, req.MessageId, req.ReceiptHandle, false)
+	}
 	return &v2.ChangeInvisibleDurationResponse{Status: statusOK, ReceiptHandle: d.String()}, nil
 }
 
@@ -155,7 +160,9 @@ func (s *Server) forwardToDeadLetters(c *call, req *v2.ForwardMessageToDeadLette
 	if err == nil || errors.Is(err, errExpired) { // as in Java; SDKs repeat the request until it succeeds
 		err = s.deadLetter(c, &d, req.MessageId)
 	}
-	l.finish(err)
+	if l.finish(err); err == nil && s.o.Backend.Traced(n.topic) {
+		s.traceOutcome(c, n.group, req.MessageId, req.ReceiptHandle, false)
+	}
 	return &v2.ForwardMessageToDeadLetterQueueResponse{Status: statusOK}, err
 }
 

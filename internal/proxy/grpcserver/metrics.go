@@ -15,6 +15,8 @@ func (s *Server) Collect(scrape *metrics.Scrape, mode string) metrics.Node {
 		With("cluster", s.cfg.ProxyClusterName).With("proxy_mode", mode)
 	n.Gauge("rocketmq_proxy_up", "1 while the proxy serves.").Flag(s.draining.Err() == nil)
 	n.Gauge("skylark_grpc_connections", "Open gRPC connections.").Add(s.connections.Load())
+	n.Counter("skylark_trace_records_total", "Trace records stored for gRPC clients.").Add(s.traces.written.Load())
+	n.Counter("skylark_trace_dropped_total", "Trace records that found no room or no broker.").Add(s.traces.dropped.Load())
 	n.RPCLatency("grpc", s.latency, func(i int) string { return s.methods[i] },
 		func(code int) string { return v2.Code(code).String() })
 	return n

@@ -36,6 +36,7 @@ type receiver struct {
 	namespace  string
 	tags       []string
 	maxRetries int32
+	traced     bool
 	client     *client // for which the messages are renewed, or nil
 }
 
@@ -119,7 +120,7 @@ func (s *Server) newReceiver(c *call, req *v2.ReceiveMessageRequest) (*receiver,
 	if err != nil {
 		return nil, err
 	}
-	r.tags, r.maxRetries = sub.TagsSet, g.RetryMaxTimes
+	r.tags, r.maxRetries, r.traced = sub.TagsSet, g.RetryMaxTimes, t.Traced
 	r.header = codec.PopMessageRequestHeader{ConsumerGroup: group, Topic: topic, QueueID: -1, InvisibleTime: invisible,
 		MaxMsgNums: min(req.BatchSize, maxReceived), PollTime: wait, BornTime: time.Now().UnixMilli(),
 		InitMode: codec.ConsumeInitModeMax, ExpType: sub.ExpressionType, Exp: sub.SubString, Order: g.ConsumeMessageOrderly,
@@ -212,6 +213,8 @@ func (s *Server) deliver(c *call, r *receiver, popped *backend.Popped) error {
 			s.suspendLease(c, &d).finish(nil)
 			s.release(&c.Call, &d, s.cfg.InvisibleTimeMillisWhenClear, notTried)
 		})
+	} else if r.traced {
+		s.traceDelivered(c, r, messages)
 	}
 	return err
 }

@@ -72,7 +72,7 @@ func newNonce() string { return strconv.FormatUint(rand.Uint64(), 16) }
 
 // runningInfo describes a consumer from its settings. Only its stacks come from the client.
 func (cl *client) runningInfo(ctx context.Context, t *telemetryStream, withStacks bool) ([]byte, error) {
-	info := &body.ConsumerRunningInfo{Properties: map[string]string{
+	info := &body.ConsumerRunningInfo{Properties: map[string]string{"protocol": "gRPC",
 		body.RunningConsumerStartTimestamp: strconv.FormatInt(cl.since.UnixMilli(), 10),
 		body.RunningClientVersion:          t.call.metadata("x-mq-client-version")},
 		MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{}, MQPopTable: map[body.MessageQueue]*body.PopProcessQueueInfo{},

@@ -86,6 +86,7 @@ func (s *Server) sendMessage(c *call) error {
 		var sent backend.Sent
 		if err == nil {
 			sent, err = s.store(c, st, broker, queueID, run)
+			s.traceSent(c, st, broker, run, err == nil)
 		}
 		outcome := statusOf(err)
 		for i := range run {

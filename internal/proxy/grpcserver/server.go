@@ -70,6 +70,7 @@ type Server struct {
 	health      *health.Server
 	port        int
 	latency     *latency.Recorder
+	traces      *traceWriter
 	methods     []string // by their request codes in latency
 
 	draining context.Context // ends when Close begins
@@ -95,6 +96,7 @@ func New(o Options) *Server {
 	s := &Server{o: o, cfg: o.Config.Proxy(), health: health.NewServer(), inflations: make(chan struct{}, maxInflations)}
 	s.delayLevels, _ = config.DelayLevels(s.cfg.MessageDelayLevel) // checked when it was loaded
 	s.latency = latency.NewRecorder(clock.System, 0)
+	s.traces = newTraceWriter(o.Backend, o.Log)
 	s.clients.byKey = map[clientKey]*client{}
 	s.draining, s.drain = context.WithCancel(context.Background())
 	s.running, s.abort = context.WithCancel(context.Background())
@@ -124,6 +126,7 @@ func (s *Server) Start(l net.Listener) {
 	})
 	s.every(time.Second, func() { s.reportHealth(); s.expireClients() })
 	s.every(millis(s.cfg.RenewSchedulePeriodMillis), s.renewLeases)
+	s.tasks.Go(func() { s.traces.run(s.running, s.draining.Done()) })
 }
 
 func (s *Server) every(period time.Duration, f func()) {
@@ -191,6 +194,7 @@ func (s *Server) Close(ctx context.Context) {
 		cl.leases.forgetUnrenewed() // the client can still acknowledge these through another proxy
 		cl.leave(notTried)
 	})
+	s.traces.flush(s.running, true)
 }
 
 // maxParallel bounds the goroutines of one background task.

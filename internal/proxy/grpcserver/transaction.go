@@ -58,7 +58,10 @@ func (s *Server) endTransaction(c *call, req *v2.EndTransactionRequest) (proto.M
 	case v2.TransactionResolution_ROLLBACK:
 		h.CommitOrRollback = codec.SysFlagTransactionRollback
 	}
-	return &v2.EndTransactionResponse{Status: statusOK}, s.o.Backend.EndTransaction(c.ctx, &c.Call, id.broker, h)
+	if err = s.o.Backend.EndTransaction(c.ctx, &c.Call, id.broker, h); err == nil && s.o.Backend.Traced(topic) {
+		s.traceEnd(c, id.broker, h)
+	}
+	return &v2.EndTransactionResponse{Status: statusOK}, err
 }
 
 // expectCheckBack registers a producer for a topic that its settings did not name.

@@ -10,6 +10,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/backend"
+	"skylark/internal/shared/msgtrace"
 )
 
 // Topic implements backend.Metadata. It creates no topics.
@@ -18,12 +19,12 @@ func (c *Cluster) Topic(ctx context.Context, name string, _ bool) (*backend.Topi
 	if err != nil {
 		return nil, Refusal(err)
 	}
-	messageType, err := c.MessageType(ctx, name)
+	kind, err := c.types.get(ctx, name)
 	if err != nil {
-		return nil, err
+		return nil, Refusal(err)
 	}
-	t := &backend.Topic{Type: messageType, Brokers: r.withMaster, All: r.all, Static: r.static}
-	if messageType == "FIFO" || messageType == "LITE" || len(r.withMaster) == 0 {
+	t := &backend.Topic{Type: kind.messageType, Traced: kind.traced, Brokers: r.withMaster, All: r.all, Static: r.static}
+	if t.Type == "FIFO" || t.Type == "LITE" || len(r.withMaster) == 0 {
 		t.Brokers = r.all
 	}
 	return t, nil
@@ -31,8 +32,27 @@ func (c *Cluster) Topic(ctx context.Context, name string, _ bool) (*backend.Topi
 
 // MessageType returns a topic's attribute message.type, or "" if it has none.
 func (c *Cluster) MessageType(ctx context.Context, topic string) (string, error) {
-	messageType, err := c.types.get(ctx, topic)
-	return messageType, Refusal(err)
+	kind, err := c.types.get(ctx, topic)
+	return kind.messageType, Refusal(err)
+}
+
+// topicKind is the attributes of a topic that concern a proxy.
+type topicKind struct {
+	messageType string
+	traced      bool
+}
+
+// noWait has ended, so that a cache only begins to load what it lacks.
+var noWait = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
+// Traced implements backend.Metadata.
+func (c *Cluster) Traced(topic string) bool {
+	kind, err := c.types.get(noWait, topic)
+	return err == nil && kind.traced
 }
 
 // Group implements backend.Metadata.
@@ -129,19 +149,19 @@ func staticQueues(byBroker map[string]*body.TopicQueueMappingInfo) (queues []bac
 	return queues
 }
 
-func (c *Cluster) loadType(topic string) (string, error) {
+func (c *Cluster) loadType(topic string) (topicKind, error) {
 	r, err := c.routes.get(c.ctx, topic)
 	if err != nil {
-		return "", err
+		return topicKind{}, err
 	}
 	t, err := askAny(c, r.names, func(addr string) (*body.TopicConfig, error) { return c.own.TopicConfig(c.ctx, addr, topic) })
 	switch code := Code(err); {
 	case err == nil:
-		return t.Attributes["message.type"], nil
+		return topicKind{t.Attributes["message.type"], msgtrace.Enabled(t.Attributes)}, nil
 	case !c.Access.Enforced() && (code == codec.RespNoPermission || code == codec.RespSystemError):
-		return "", nil // the brokers check signatures, and the proxy only passes them on
+		return topicKind{}, nil // the brokers check signatures, and the proxy only passes them on
 	}
-	return "", missingIf(err, codec.RespTopicNotExist)
+	return topicKind{}, missingIf(err, codec.RespTopicNotExist)
 }
 
 func (c *Cluster) loadGroup(name string) (*body.SubscriptionGroupConfig, error) {

@@ -47,7 +47,7 @@ type Cluster struct {
 	brokers     atomic.Pointer[directory]
 	directories *cache[directory] // has one key; it joins concurrent reloads
 	routes      *cache[route]
-	types       *cache[string]
+	types       *cache[topicKind]
 	shared      *cache[struct{}] // see loadShared
 	groups      *cache[*body.SubscriptionGroupConfig]
 	users       *cache[struct{}] // the users that Access has a copy of

@@ -31,6 +31,8 @@ type Backend interface {
 type Metadata interface {
 	// Topic returns a topic or TOPIC_NOT_EXIST. With create, a backend that creates topics on demand may do so.
 	Topic(ctx context.Context, name string, create bool) (*Topic, error)
+	// Traced is Topic.Traced as far as it is known without waiting.
+	Traced(topic string) bool
 	// Shadowed reports whether the topic qualified exists, which then stands for the topic name in one namespace.
 	Shadowed(ctx context.Context, name, qualified string) (bool, error)
 	// Group returns a consumer group or SUBSCRIPTION_GROUP_NOT_EXIST. Brokers may create it on demand.
@@ -41,6 +43,8 @@ type Metadata interface {
 type Topic struct {
 	// Type is the attribute message.type, or "" if there is none.
 	Type string
+	// Traced is the attribute trace.enable.
+	Traced bool
 	// Brokers are sorted by name. A message group maps to an index into their writable queues.
 	Brokers []body.QueueData
 	// All, unless nil, also has the brokers without a master. Message groups use it, so that they stay during a failover.
@@ -79,6 +83,7 @@ type Call struct {
 	Remote    netip.AddrPort
 	Principal Principal       // nil without access control
 	Account   *budget.Account // of the connection; may be nil
+	Own       bool            // the server asks for itself, with its own rights
 }
 
 // Sent is the place of a stored message, or of the first message of a batch.
