@@ -34,53 +34,94 @@ type Delivery struct {
 	Detail string `json:"detail"`
 }
 
-// Track is a message with its state in every group of its topic.
+// Track is a message with its state in every group of its topic, and its story.
 type Track struct {
 	Message *Message   `json:"message"`
 	Groups  []Delivery `json:"groups"`
+	Story   []Event    `json:"story"`
+	// Note says what the story lacks.
+	Note string `json:"note,omitempty"`
+}
+
+// TrackArgs name a message and the place of its trace.
+type TrackArgs struct {
+	IDArgs
+	TraceTopic string `json:"traceTopic" help:"the clients' own trace topic, which is read besides RMQ_SYS_TRACE_TOPIC"`
 }
 
 // TrackMessage answers "where is my message?".
-func (s *Session) TrackMessage(ctx context.Context, a *IDArgs) (*Track, error) {
-	m, err := s.GetMessage(ctx, a)
+func (s *Session) TrackMessage(ctx context.Context, a *TrackArgs) (*Track, error) {
+	m, err := s.GetMessage(ctx, &a.IDArgs)
 	if err != nil {
 		return nil, err
 	}
-	groups, err := s.Deliveries(ctx, m)
-	return &Track{m, groups}, err
+	traced, note := s.readTrace(ctx, codec.TraceTopic, m.ID)
+	if a.TraceTopic != "" && a.TraceTopic != codec.TraceTopic {
+		if _, err := s.Queues(ctx, a.TraceTopic, nil); err != nil {
+			s.warnf("the trace cannot be read: %v", err)
+		} else if more, itsNote := s.readTrace(ctx, a.TraceTopic, m.ID); len(more) > 0 {
+			traced, note = append(traced, more...), itsNote
+		}
+	}
+	h, err := s.historyOf(ctx, m)
+	story := h.timeline(m, traced, func(c *Message) time.Time { return s.delayEnd(ctx, c) })
+	return &Track{m, h.groups, story, note}, err
 }
 
 // Deliveries returns the state of a message, which was read whole, in every group. For a retry, a dead letter or a delayed
 // copy it follows the message in its own topic.
 func (s *Session) Deliveries(ctx context.Context, m *Message) ([]Delivery, error) {
+	h, err := s.historyOf(ctx, m)
+	return h.groups, err
+}
+
+func (s *Session) historyOf(ctx context.Context, m *Message) (*history, error) {
 	topic, owner := homeOf(m)
-	if topic != m.Topic {
-		if originals, _ := s.Search(ctx, s.Readers, byID(topic, m.ID)); len(originals) > 0 {
-			original, _ := s.whole(ctx, originals[len(originals)-1])
-			m = cmp.Or(original, m)
-		}
+	h := &history{topic: topic}
+	h.sent, _ = s.Search(ctx, s.Readers, byID(topic, m.ID))
+	held := []*Message{m} // and the copies that wait for their time, retries among them
+	if topic != m.Topic && len(h.sent) > 0 {
+		original, _ := s.whole(ctx, h.sent[len(h.sent)-1])
+		m = cmp.Or(original, m)
 	}
-	groups, err := s.GroupsOf(ctx, Only(m.At), topic)
+	pick := Only(m.At)
+	if topic != m.Topic { // groups may not have come to a broker that has had nothing for them
+		pick = s.Readers
+	}
+	groups, err := s.GroupsOf(ctx, pick, topic)
 	if owner != "" && topic != m.Topic { // the original has expired
 		groups = []string{owner}
 	}
-	var delayed []*Message // retries that wait for their time
-	for _, holding := range []string{codec.ScheduleTopic, codec.TimerTopic} {
+	for _, holding := range holdingTopics {
+		delays := holding == codec.ScheduleTopic || holding == codec.TimerTopic
+		if !delays && m.Topic == topic && m.Record.TransactionState() == codec.SysFlagTransactionNone {
+			continue
+		}
 		found, err := s.Search(ctx, s.Readers, byID(holding, m.ID))
-		if delayed = append(delayed, found...); KindOf(err) == Denied {
+		if held = append(held, found...); delays && KindOf(err) == Denied {
 			s.warnf("a retry that is not due yet shows as consumed, because you may not read %s", holding)
 		}
 	}
-	list := make([]Delivery, len(groups))
+	for _, c := range held {
+		if home, group := homeOf(c); home == topic && group == "" {
+			h.sent = append(h.sent, c)
+		}
+	}
+	h.sent = slices.DeleteFunc(h.sent, func(c *Message) bool { return c.ID != m.ID }) // a key may equal the id
+	h.groups, h.retries = make([]Delivery, len(groups)), make([][]*Message, len(groups))
 	parallel(len(groups), func(i int) {
-		d, err := s.delivery(ctx, m, topic, groups[i], delayed)
+		var d Delivery
+		var err error
+		if h.retries[i], err = s.retriesOf(ctx, m, topic, groups[i], held[1:]); err == nil {
+			d, err = s.delivery(ctx, m, topic, groups[i], h.retries[i])
+		}
 		if err != nil {
 			d = Delivery{State: Unknown, Detail: err.Error()}
 		}
 		d.Group = groups[i]
-		list[i] = d
+		h.groups[i] = d
 	})
-	return list, err
+	return h, err
 }
 
 // homeOf returns the topic to which a message was sent, and for a retry or a dead letter its group.
@@ -104,17 +145,18 @@ var holdingDetails = map[string]string{
 	codec.TransCheckMaxTimeTopic: "its transaction was given up",
 }
 
-func (s *Session) delivery(ctx context.Context, m *Message, topic, group string, delayed []*Message) (Delivery, error) {
-	last, err := s.lastRetry(ctx, m, topic, group, delayed)
+func (s *Session) delivery(ctx context.Context, m *Message, topic, group string, retries []*Message) (Delivery, error) {
+	var last *Message
+	if len(retries) > 0 {
+		last = slices.MaxFunc(retries, oldestFirst)
+	}
 	switch {
-	case err != nil:
-		return Delivery{}, err
 	case last == nil && m.Topic != topic:
 		return Delivery{State: Waiting, Detail: holdingDetails[m.Topic]}, nil
 	case last == nil:
 		return s.position(ctx, m, group)
 	case codec.IsDLQTopic(last.Topic):
-		return Delivery{State: Dead, Detail: "given up at " + last.Stored.Format(time.RFC3339)}, nil
+		return Delivery{State: Dead, Detail: fmt.Sprintf("given up at %s", last.Stored.Format(time.RFC3339))}, nil
 	case !codec.IsRetryTopic(last.Topic):
 		return Delivery{State: Retried, Detail: fmt.Sprintf("retry %d is not due yet", last.Retries)}, nil
 	}
@@ -125,8 +167,8 @@ func (s *Session) delivery(ctx context.Context, m *Message, topic, group string,
 	return Delivery{State: Retried, Detail: fmt.Sprintf("retry %d is %s", max(last.Retries, 1), d.State)}, err
 }
 
-// lastRetry returns the newest copy of m among a group's retries and dead letters, or nil.
-func (s *Session) lastRetry(ctx context.Context, m *Message, topic, group string, delayed []*Message) (*Message, error) {
+// retriesOf returns the copies of m among a group's retries and dead letters.
+func (s *Session) retriesOf(ctx context.Context, m *Message, topic, group string, delayed []*Message) ([]*Message, error) {
 	own := []string{codec.RetryTopic(group), codec.PopRetryTopicV1(topic, group), codec.PopRetryTopicV2(topic, group),
 		codec.DLQTopic(group)}
 	copies := slices.DeleteFunc(slices.Clone(delayed), func(c *Message) bool {
@@ -144,10 +186,7 @@ func (s *Session) lastRetry(ctx context.Context, m *Message, topic, group string
 		}
 		copies = append(copies, found...)
 	}
-	if len(copies) == 0 {
-		return nil, nil
-	}
-	return slices.MaxFunc(copies, oldestFirst), nil
+	return copies, nil
 }
 
 // position compares a message's place with a group's progress.
@@ -159,7 +198,7 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 	members, err := s.Connections(ctx, m.At, group)
 	sub, filterKnown := g.Subscriptions[m.Topic]
 	if filterKnown && !codec.IsRetryTopic(m.Topic) && !Matches(sub, m) {
-		return Delivery{State: FilteredOut, Detail: "filter: " + sub.Expression}, nil
+		return Delivery{State: FilteredOut, Detail: fmt.Sprintf("filter: %s", sub.Expression)}, nil
 	}
 	i := slices.IndexFunc(g.Queues, func(q insight.Queue) bool { return q.Topic == m.Topic && q.ID == m.Queue })
 	if i < 0 {
@@ -173,7 +212,7 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 	case m.Offset < q.Committed:
 		return Delivery{State: Consumed}, err
 	case m.Offset < q.Delivered && online:
-		return Delivery{State: InFlight, Detail: "pulled by " + cmp.Or(q.Owner, "a member") + " and not committed"}, err
+		return Delivery{State: InFlight, Detail: fmt.Sprintf("pulled by %s and not committed", cmp.Or(q.Owner, "a member"))}, err
 	case !online:
 		return Delivery{State: Waiting, Detail: "no consumer is connected"}, err
 	default:
