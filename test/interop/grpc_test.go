@@ -128,7 +128,7 @@ func (g *grpcSystem) buildGoSDK(t *testing.T) string {
 // that match only.
 func (g *grpcSystem) runSDKs(t *testing.T, only string) {
 	javaProgram, goProgram := g.build(t, grpcClient), g.buildGoSDK(t)
-	goArgs := []string{"-test.parallel=8", "-test.timeout=5m", "-test.skip=TestLimited"}
+	goArgs := []string{"-test.parallel=8", "-test.timeout=5m", "-test.skip=TestLimited|TestStory"}
 	if g.user.AccessKey == "" {
 		goArgs[2] += "|TestDenied"
 	}

@@ -54,6 +54,7 @@ final class RetryScenarios {
         add("tx-check-rollback", 150, RetryScenarios::txCheckRollback);
         add("request-reply", 120, RetryScenarios::requestReply);
         add("trace", 150, RetryScenarios::trace);
+        if (Story.available()) add("story", 180, RetryScenarios::story);
         add("trace-system-topic", 120, RetryScenarios::traceSystemTopic);
     }
 
@@ -357,6 +358,24 @@ final class RetryScenarios {
         for (MessageExt m : tr.msgs) key |= m.getKeys() != null && m.getKeys().contains(id);
         check(key, "trace message keyed by the message id");
         return "Pub, SubBefore, SubAfter on a topic of its own";
+    }
+
+    private static String story(Scenario s) throws Throwable {
+        String t = s.topic(1), g = s.group();
+        DefaultMQProducer p = s.raw(Compat.traced(s.id("PID"), null));
+        p.start();
+        DefaultMQPushConsumer c = Compat.tracedConsumer(s, g, null);
+        c.subscribe(t, "*");
+        c.setMaxReconsumeTimes(0);
+        MessageListenerConcurrently broken =
+                (messages, context) -> {
+                    throw new IllegalStateException("broken");
+                };
+        c.registerMessageListener(broken);
+        c.start();
+        String id = s.send(p, t, "A", 1, "m").get(0);
+        Story.await("message track " + id, " sent [^\n]* trace.* delivered .* failed [^\n]* threw an exception.* dead ");
+        return Story.client(g, "library: +V\\d.*FAIL-RATE.*queues:.*maxReconsumeTimes +0");
     }
 
     private static String traceSystemTopic(Scenario s) throws Throwable {

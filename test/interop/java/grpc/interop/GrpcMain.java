@@ -63,6 +63,7 @@ public final class GrpcMain {
         Harness.add("simple", 120, GrpcMain::simple);
         Harness.add("late", 120, GrpcMain::late);
         if (Purge.available()) Harness.add("purge", 120, GrpcMain::purge);
+        if (Story.available()) Harness.add("story", 180, GrpcMain::story);
         Harness.add("change", 120, GrpcMain::change);
         Harness.add("filter", 120, GrpcMain::filter);
         Harness.add("push", 120, GrpcMain::push);
@@ -123,6 +124,21 @@ public final class GrpcMain {
         nothing(c, 16);
         check(new TreeSet<>(got).size() == 40, got.size() + " deliveries");
         return "40 once";
+    }
+
+    /** One message succeeds at its second attempt, and its id is returned. Another is given up. */
+    private static String story(Scenario s) throws Throwable {
+        s.push(m -> text(m).equals("good") && m.getDeliveryAttempt() > 1 ? ConsumeResult.SUCCESS : ConsumeResult.FAILURE);
+        Producer p = s.producer();
+        String good = p.send(s.message("good").build()).getMessageId().toString();
+        String bad = p.send(s.message("bad").build()).getMessageId().toString();
+        String client = Story.client(s.group, "library: +5\\..*gRPC clients report no queues");
+        String by = " +" + s.group + " +%d +\\Q" + client + "\\E .*";
+        String start = " sent .* delivered" + by + "failed" + by + "retried .* delivered" + by;
+        Story.await("message track " + good, String.format(start + "consumed" + by, 1, 1, 2, 2));
+        String all = Story.await("message track " + bad, String.format(start + "failed" + by + "dead .*", 1, 1, 2, 2)).group();
+        check(!all.contains("consumed"), all);
+        return good;
     }
 
     /** The group is new after the first purge, and has a message in flight at the second. */

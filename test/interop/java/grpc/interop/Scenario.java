@@ -31,7 +31,7 @@ final class Scenario {
     int attempts = 3;
 
     final String topic;
-    private final String group;
+    final String group;
     private final List<AutoCloseable> open = new ArrayList<>();
 
     Scenario(String name) {

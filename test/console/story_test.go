@@ -1,0 +1,80 @@
+package console
+
+import (
+	"os"
+	"regexp"
+	"testing"
+
+	"github.com/apache/rocketmq-client-go/v2"
+	"github.com/apache/rocketmq-client-go/v2/consumer"
+	"github.com/apache/rocketmq-client-go/v2/primitive"
+	"github.com/apache/rocketmq-client-go/v2/producer"
+	"github.com/apache/rocketmq-client-go/v2/rlog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// TestStoryAndClients uses the Go client's trace, on a topic of its own.
+func TestStoryAndClients(t *testing.T) {
+	rlog.SetLogLevel("fatal")
+	c := &cluster{t: t, namesrv: os.Getenv("NAMESRV")}
+	if c.namesrv == "" {
+		c = standalone(t, "messageDelayLevel=1s 1s 1s 1h")
+	}
+	c.separateConsole("--timeout", "1m")
+	for _, topic := range []string{"parcels", "traces", "%RETRY%customs"} {
+		c.admin("topic create -q 1 " + topic)
+		eventually(t, func(t *assert.CollectT) {
+			require.NoError(t, skylark("mqadmin", "topicRoute", "-n", c.namesrv, "-t", topic).Run())
+		})
+	}
+	trace := &primitive.TraceConfig{TraceTopic: "traces", Access: primitive.Local, NamesrvAddrs: []string{c.namesrv}}
+	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{c.namesrv}), producer.WithGroupName("depot"),
+		producer.WithInstanceName("depot"), producer.WithSendMsgTimeout(patience), producer.WithTrace(trace))
+	require.NoError(t, err)
+	require.NoError(t, p.Start())
+	t.Cleanup(func() { _ = p.Shutdown() })
+	send := func(property, value string) string {
+		m := primitive.NewMessage("parcels", []byte(`{"parcel":17}`)).WithTag("new")
+		m.WithProperty(property, value)
+		m.WithProperty("PGROUP", "nobody")
+		sent, err := p.SendSync(t.Context(), m)
+		require.NoError(t, err)
+		return sent.MsgID
+	}
+	id := send("DELAY", "1")
+	c.consume("courier", "parcels", "new", accept, consumer.WithTrace(trace))
+	c.consume("customs", "parcels", "new", reject, consumer.WithTrace(trace), consumer.WithMaxReconsumeTimes(1))
+	b := browse(t, c.url)
+	c.await("message track "+id, `(?s)courier +consumed.* sent .* due .* failed +customs +1 .* retried +customs +2 .* dead +customs`)
+	c.await("message track --trace-topic traces "+id, `(?s) sent [^\n]* trace.* due .* delivered +customs +1 .* failed +customs +1 `+
+		`.* retried .* delivered +customs +2 .* failed +customs +2 .* dead +customs`)
+	c.await("message track --trace-topic traces "+id, `consumed +courier +1 `)
+	c.await("message track --trace-topic tracez "+id, `"tracez" does not exist`)
+	for _, waits := range [][3]string{{"TIMER_DELAY_SEC", "600", " due .*not due yet"}, {"DELAY", "18", " due .*not due yet"},
+		{"TRAN_MSG", "true", ""}} {
+		c.await("message track "+send(waits[0], waits[1]), `(?s)courier +waiting.*customs +waiting.* sent .*`+waits[2])
+	}
+
+	b.open("message?id=" + id)
+	b.see("Story .* Sent .* Delay ends .* Dead letter customs There is no trace")
+	b.eval(`root.querySelector('[name=traceTopic]').closest('details').open = true`)
+	b.enter("traceTopic", "traces")
+	b.click("Read the trace")
+	b.see("Delivered to a client customs attempt 2", "Consumption succeeded courier")
+	b.picture("story")
+
+	member := regexp.MustCompile(`\S+@courier-new`).FindString(c.admin("client list"))
+	c.await("client get --threads courier "+member, `(?s)library: +\S+.*parcels +new.*\nthreads:\ngoroutine \d+`)
+	c.await("client get courier gone", `has no connected client "gone"`)
+	b.open("clients")
+	b.click(member)
+	b.see("Language GO Library version", "parcels new")
+	b.click("Thread dump")
+	b.see(`goroutine \d+`)
+	b.picture("client")
+	c.await("client list", "producer +depot")
+	b.open("clients?search=depot")
+	b.eval(`root.querySelector('td a').click()`)
+	b.see("Producers give no running information")
+}
