@@ -130,6 +130,8 @@ func printFields(w io.Writer, v reflect.Value, indent string) {
 		case isList:
 			fmt.Fprintf(w, "%s%s:\n", indent, c.label)
 			printTable(w, field, indent+"  ")
+		case field.Kind() == reflect.String && field.Type() == reflect.TypeFor[ops.Lines]() && field.Len() > 0:
+			fmt.Fprintf(w, "%s%s:\n%s\n", indent, c.label, cmdline.Printable(strings.ReplaceAll(field.String(), "\t", "    "), "\n"))
 		case field.Kind() == reflect.Struct && field.Type() != reflect.TypeFor[time.Time]():
 			fmt.Fprintf(w, "%s%s:\n", indent, c.label)
 			printFields(w, field, indent+"  ")

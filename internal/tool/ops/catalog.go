@@ -66,7 +66,7 @@ func Catalog() []Operation {
 
 		operation("message list", (*Session).ListMessages, "Find messages by key, time or offset", "orders --key order-17"),
 		operation("message get", (*Session).GetMessage, "Show a whole message", "$ID --topic orders"),
-		operation("message track", (*Session).TrackMessage, "Show what each group has done with a message", "$ID"),
+		operation("message track", (*Session).TrackMessage, "Show a message's story, and its state in each group", "$ID"),
 		operation("message tail", (*Session).TailMessages, "Follow the new messages of a topic", "orders"),
 		operation("message send", (*Session).SendMessage, "Send a test message", "orders hello --tag paid --create"),
 
@@ -77,6 +77,7 @@ func Catalog() []Operation {
 		operation("transaction resume", (*Session).ResumeTransaction, "Check a given-up transaction again", "$ID"),
 
 		operation("client list", (*Session).ListClients, "List producers and consumers", "--search 10.0.0.7"),
+		operation("client get", (*Session).GetClient, "Show a client's state and threads", "billing 10.0.0.7@4711 --threads"),
 		operation("config list", (*Session).ListSettings, "Explain the brokers' settings, the changed ones first", "-s retention"),
 		operation("config get", (*Session).GetSetting, "Explain one setting, with each broker's value", "fileReservedTime"),
 		operation("config set", (*Session).SetSetting, "Change a setting", "fileReservedTime 96 --broker broker-a"),

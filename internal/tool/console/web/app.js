@@ -4,7 +4,8 @@ import {button, fill, h, href, notice, problems} from './dom.js';
 import {form} from './form.js';
 import {language, switchLanguage, t} from './i18n.js';
 import {auditPage, policiesPage, usersPage} from './pages/access.js';
-import {clientsPage, clusterPage, statsPage} from './pages/cluster.js';
+import {clientPage, clientsPage} from './pages/clients.js';
+import {clusterPage, statsPage} from './pages/cluster.js';
 import {deadLettersPage} from './pages/dead-letters.js';
 import {groupPage, groupsPage} from './pages/groups.js';
 import {messagePage, messagesPage, tailPage} from './pages/messages.js';
@@ -23,7 +24,7 @@ const sections = [
   [t('Timers'), {timers: timersPage}],
   [t('Transactions'), {transactions: transactionsPage}],
   [t('Mirrors'), {mirrors: mirrorsPage, mirror: mirrorPage}],
-  [t('Clients'), {clients: clientsPage}],
+  [t('Clients'), {clients: clientsPage, client: clientPage}],
   [t('Settings'), {settings: settingsPage}],
   [t('Users'), {users: usersPage}],
   [t('Policies'), {policies: policiesPage}],

@@ -6,6 +6,7 @@ import {attributeField, changed, changeDialog, instant, withAttributes} from '..
 import {count, duration, rate, yesNo} from '../format.js';
 import {t} from '../i18n.js';
 import {pagedTable, searchList, table} from '../table.js';
+import {clientLink} from './clients.js';
 
 const lagColumns = [
   [t('Lag'), row => row.lag ? h('b', count(row.lag)) : h('span.soft', 0), 'number'],
@@ -85,7 +86,7 @@ export function groupPage({group}) {
     [t('In flight'), q => count(q.inFlight), 'number'], [t('Owner'), owner],
   ], t('The brokers have no offsets of this group.'));
   const members = pagedTable([
-    [t('Client id'), m => h('code', m.clientId)], [t('Address'), m => h('code', m.address)],
+    [t('Client id'), m => clientLink(group, m.clientId)], [t('Address'), m => h('code', m.address)],
     [t('Version'), m => `${m.language} ${m.version}`],
   ], t('No client is connected.'));
   const remove = () => changeDialog({title: t('Delete {0}?', group), path: 'group/delete', verb: t('Delete'),

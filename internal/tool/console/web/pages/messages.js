@@ -5,6 +5,7 @@ import {changeDialog, form, instant} from '../form.js';
 import {bytes, count, time} from '../format.js';
 import {t} from '../i18n.js';
 import {pagedTable, table} from '../table.js';
+import {storyCard, traceTopic} from './story.js';
 
 const listed = 200;
 const shownCharacters = 100_000;
@@ -97,7 +98,7 @@ function indented(text) {
   });
 }
 
-function messageView({message: m, groups}) {
+function messageView({message: m, groups, story, note}) {
   const content = () => m.encoding ? Uint8Array.from(atob(m.body), c => c.charCodeAt(0)) : m.body;
   return [
     card([t('Body'), ' ', h('small', bytes(m.size), ' ', m.encoding)], h('pre', indented(m.body.slice(0, shownCharacters))),
@@ -107,6 +108,7 @@ function messageView({message: m, groups}) {
       [t('Group'), d => groupLink(d.group)], [t('State'), d => badge(t(d.state), stateTones[d.state])],
       [t('Detail'), d => t(d.detail), 'wrap'],
     ], t('No group reads this topic.'))(groups)),
+    storyCard({story, note}),
     card(t('Message'), facts([
       [t('Message id'), h('code', m.id)], [t('Offset id'), h('code', m.offsetId)], [t('Topic'), topicLink(m.topic)],
       [t('Broker'), m.broker], [t('Queue'), m.queue], [t('Offset'), m.offset], [t('Tag'), m.tag], [t('Keys'), m.keys],
@@ -119,8 +121,8 @@ function messageView({message: m, groups}) {
 /** key is the producer's id, which also finds a message that has left the local log. */
 export function messagePage({id, key, topic}) {
   async function load() {
-    const result = await call('message/track', {id, topic});
-    return result.error && key ? call('message/track', {id: key, topic}) : result;
+    const result = await call('message/track', {id, topic, traceTopic: traceTopic()});
+    return result.error && key ? call('message/track', {id: key, topic, traceTopic: traceTopic()}) : result;
   }
   return [heading(t('Message'), button(t('Refresh'), reload)), live(load, messageView)];
 }

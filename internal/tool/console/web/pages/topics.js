@@ -22,6 +22,7 @@ const settingFields = ({queues = 8, type = '', perm = 'RW', attributes}) => [
   {name: 'perm', label: t('Permission'), value: perm, options: Object.entries(permissions)},
   {name: 'hours', label: t('Retention in hours'), type: 'number', value: hoursOf(attributes), min: 1, placeholder: t('as the broker')},
   attributeField('max.send.rate', t('Sent messages a second, on each broker'), attributes),
+  attributeField('trace.enable', t('Record a trace for gRPC clients'), attributes, 'true / false'),
   {name: 'brokers', label: t('Brokers'), placeholder: t('all, or names separated by commas')},
 ];
 
