@@ -8,6 +8,7 @@ import (
 	"skylark/broker/internal/msgprop"
 	"skylark/broker/stats"
 	"skylark/codec"
+	"skylark/internal/innerbatch"
 	"skylark/store"
 )
 
@@ -43,7 +44,7 @@ func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at code
 	if whole {
 		at = rec.QueueOffset
 	}
-	for entry := range msgprop.Unpack(&rec, at) {
+	for entry := range innerbatch.Unpack(&rec, at) {
 		if err := s.retry(ck, &entry, source, limit); err != nil || !whole {
 			return err
 		}

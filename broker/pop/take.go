@@ -7,6 +7,7 @@ import (
 
 	"skylark/broker/internal/msgprop"
 	"skylark/codec"
+	"skylark/internal/innerbatch"
 	"skylark/store"
 )
 
@@ -78,7 +79,7 @@ func (p *selection) matches(entry *codec.Record) bool {
 }
 
 func (p *selection) appendEntries(dst []byte, batch *codec.Record) (_ []byte, err error) {
-	for rec := range msgprop.Unpack(batch, p.start) {
+	for rec := range innerbatch.Unpack(batch, p.start) {
 		if !p.matches(&rec) {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/broker/topic"
 	"skylark/codec"
+	"skylark/internal/innerbatch"
 	"skylark/store"
 )
 
@@ -44,7 +45,7 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	}
 	if rec.IsInnerBatch() && h.QueueOffset != nil {
 		var ok bool
-		if rec, ok = msgprop.Entry(&rec, *h.QueueOffset); !ok {
+		if rec, ok = innerbatch.Entry(&rec, *h.QueueOffset); !ok {
 			return 0, refusal.Newf(codec.RespMessageIllegal, "the batch at %d has no queue offset %d", h.Offset, *h.QueueOffset)
 		}
 	}

@@ -1,4 +1,5 @@
-package msgprop
+// Package innerbatch takes apart the records that hold several messages.
+package innerbatch
 
 import (
 	"fmt"

@@ -1,0 +1,30 @@
+package innerbatch
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+)
+
+func TestEntryInheritsFromItsBatch(t *testing.T) {
+	batch := codec.Record{QueueOffset: 10, SysFlag: codec.SysFlagInnerBatch,
+		Properties: []byte("UNIQ_KEY\x01ID\x02INNER_NUM\x012\x02KEYS\x01k\x02TAGS\x01batch\x02CLUSTER\x01c\x02")}
+	for _, text := range []string{"first", "second"} {
+		var err error
+		e := codec.BatchEntry{Body: []byte(text), Properties: []byte("TAGS\x01own\x02")}
+		batch.Body, err = codec.AppendBatchEntry(batch.Body, e)
+		require.NoError(t, err)
+	}
+	rec, ok := Entry(&batch, 11)
+	require.True(t, ok)
+	require.Equal(t, "second", string(rec.Body))
+	require.False(t, rec.IsInnerBatch())
+	require.Equal(t, map[string]string{"UNIQ_KEY": "ID0001", "TAGS": "own", "CLUSTER": "c"},
+		codec.ParseProperties(rec.Properties))
+	for _, outside := range []codec.QueueOffset{9, 12} {
+		_, ok = Entry(&batch, outside)
+		require.False(t, ok, outside)
+	}
+}
