@@ -22,14 +22,25 @@ func (q *SQL) ReadsBody() bool { return q != nil && q.readsBody }
 
 // MatchRecord is Match for a whole message.
 func (q *SQL) MatchRecord(rec *codec.Record) (matched bool, err error) {
-	return q.judge(&message{rec: rec})
+	m := &message{rec: rec}
+	if matched, err = q.judge(m); m.text == "" {
+		return matched, err
+	}
+	// Checking the whole body costs most, so it is done only if a body that is not JSON would get another answer.
+	m.root = gjson.Result{}
+	without, errWithout := q.judge(m)
+	if matched == without && err == nil && errWithout == nil || isShallow(m.text) && gjson.Valid(m.text) { // Valid recurses
+		return matched, err
+	}
+	return without, errWithout
 }
 
 // message parses its body when it is first needed.
 type message struct {
 	rec    *codec.Record
 	parsed bool
-	root   gjson.Result // null if the body is not JSON
+	text   string
+	root   gjson.Result // of text, which may be malformed
 }
 
 // Lookup implements Properties.
@@ -42,8 +53,8 @@ func (m *message) document() gjson.Result {
 	m.parsed = true
 	data, err := codec.DecompressBody(m.rec.Body, m.rec.SysFlag, MaxJSONBytes)
 	text := strings.TrimPrefix(unsafe.String(unsafe.SliceData(data), len(data)), "\ufeff")
-	if err == nil && len(data) <= MaxJSONBytes && isShallow(text) && gjson.Valid(text) { // Valid recurses
-		m.root = gjson.Parse(text)
+	if err == nil && len(data) <= MaxJSONBytes {
+		m.text, m.root = text, gjson.Parse(text)
 	}
 	return m.root
 }
@@ -74,7 +85,7 @@ type jsonValue struct {
 
 func (e *jsonValue) eval(p Properties) (value, error) {
 	m, ok := p.(*message)
-	if !ok {
+	if !ok || len(e.path) > MaxJSONDepth { // each step may read the whole body
 		return null, nil
 	}
 	at := m.document()

@@ -62,6 +62,22 @@ func TestJSONValueLimits(t *testing.T) {
 	}
 }
 
+// A body is walked before it is checked, so the walk must bear any damage.
+func TestDamagedJSONHasNoValues(t *testing.T) {
+	const sound, damage = `{"x":-1e3,"\u0079":"\ud83d\"","a":[null,{"b":"\ud83d\ude00"}]}`, "{}[]\",:\\ n1u\x00"
+	q, err := Compile("JSON_VALUE(BODY, '$.a[1].b') IS NOT NULL OR JSON_VALUE(BODY, '$[1]') IS NOT NULL")
+	require.NoError(t, err)
+	for i := range len(sound) {
+		for _, c := range []byte(damage) {
+			body := []byte(sound)
+			for body[i] = c; len(body) > i; body = body[:len(body)-1] {
+				found, _ := q.MatchRecord(&codec.Record{Body: body})
+				require.True(t, !found || json.Valid(body), "%s", body)
+			}
+		}
+	}
+}
+
 // No path or body panics, and only JSON has values.
 func FuzzJSONValue(f *testing.F) {
 	f.Add(`$.a[0]."b"`, []byte(`{"a":[{"b":1}]}`))
