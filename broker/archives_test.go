@@ -11,6 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/config"
+	"skylark/internal/shared/insight"
 )
 
 const (
@@ -51,6 +52,8 @@ func TestArchivedMessagesAreRetried(t *testing.T) {
 			elapse(time.Second)
 			answer := b.do(pullRequest("g", "A", 0, 0, 0))
 			require.Equal(t, want, bodies(t, answer))
+			require.Equal(t, []string{"a3"}, bodies(t, b.call(codec.ReqSearchMessages,
+				&insight.SearchHeader{Topic: "A", To: 5, Limit: 9, Contains: "3"}, nil)))
 			require.Equal(t, []string{"c1"}, bodies(t, b.do(pullWith("g", "A", 0, 0, func(h *codec.PullMessageHeader) {
 				h.Subscription = []byte("c")
 			}))))

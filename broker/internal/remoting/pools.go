@@ -11,7 +11,11 @@ import (
 type pools struct {
 	send, pull, litePull, query, heartbeat, clientManage, consumerManage, loadBalance, admin, endTransaction, ack,
 	reply *rpc.Pool
+	// search is Skylark's own. It has one worker, so that all searches together take at most one core.
+	search *rpc.Pool
 }
+
+const maxQueuedSearches = 64
 
 func (s *Server) createPools() {
 	c := s.o.Config.Broker()
@@ -25,6 +29,7 @@ func (s *Server) createPools() {
 		pull:           pool("pullMessage", c.PullMessageThreadPoolNums, c.PullThreadPoolQueueCapacity),
 		litePull:       pool("litePullMessage", c.LitePullMessageThreadPoolNums, c.LitePullThreadPoolQueueCapacity),
 		query:          pool("queryMessage", c.QueryMessageThreadPoolNums, c.QueryThreadPoolQueueCapacity),
+		search:         pool("searchMessages", 1, maxQueuedSearches),
 		heartbeat:      pool("heartbeat", c.HeartbeatThreadPoolNums, c.HeartbeatThreadPoolQueueCapacity),
 		clientManage:   pool("clientManage", c.ClientManageThreadPoolNums, c.ClientManagerThreadPoolQueueCapacity),
 		consumerManage: pool("consumerManage", c.ConsumerManageThreadPoolNums, c.ConsumerManagerThreadPoolQueueCapacity),
