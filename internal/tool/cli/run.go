@@ -27,6 +27,9 @@ func (r *runner) run(ctx context.Context, target ops.Target, op ops.Operation, a
 		return r.follow(ctx, target, a)
 	}
 	s := ops.NewSession(target)
+	if a, ok := args.(interface{ Pages() *ops.Paging }); ok {
+		return r.list(ctx, s, op, args, a.Pages())
+	}
 	slow := time.AfterFunc(progressInterval, func() {
 		if r.term.Interactive {
 			fmt.Fprintln(r.term.Err, "working…")
@@ -140,7 +143,7 @@ func (r *runner) follow(ctx context.Context, target ops.Target, a *ops.TailArgs)
 				return err
 			}
 		}
-		if a.Cursor = tail.Cursor; len(tail.Items) == 0 || a.Sample {
+		if a.Cursor = tail.Cursor; len(tail.Items) == 0 && !tail.Behind || a.Sample {
 			ops.Wait(ctx, tailInterval)
 		}
 	}
@@ -152,7 +155,7 @@ func (r *runner) printLine(m *ops.Message) error {
 		return termjson.NewEncoder(r.term.Out).Encode(m)
 	}
 	line := fmt.Sprintf("%s  %s  %s/%d/%d  %s  %s", m.Stored.Format(timeLayout), m.ID, m.Broker, m.Queue, m.Offset,
-		cmp.Or(m.Tag, "-"), m.Body)
+		cmp.Or(m.Tag, "-"), bodyLine(m))
 	_, err := fmt.Fprintln(r.term.Out, cmdline.Printable(line, ""))
 	return err
 }

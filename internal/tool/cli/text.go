@@ -109,6 +109,9 @@ func printTable(w io.Writer, list reflect.Value, indent string) {
 	for _, item := range list.Seq2() {
 		line(func(c column) string {
 			text := valueText(reflect.Indirect(item).FieldByIndex(c.index))
+			if m := c.bodyOwner(item); m != nil {
+				text = bodyLine(m)
+			}
 			if utf8.RuneCountInString(text) > maxCell {
 				return fmt.Sprintf("%.*s…", maxCell, text)
 			}
@@ -120,6 +123,15 @@ func printTable(w io.Writer, list reflect.Value, indent string) {
 func printFields(w io.Writer, v reflect.Value, indent string) {
 	for _, c := range columnsOf(v.Type()) {
 		field := reflect.Indirect(v.FieldByIndex(c.index))
+		if m := c.bodyOwner(v); m != nil {
+			if block := bodyBlock(m); block != "" {
+				fmt.Fprintf(w, "%s%s:\n", indent, c.label)
+				for line := range strings.Lines(block) {
+					fmt.Fprint(w, indent, "  ", line)
+				}
+				continue
+			}
+		}
 		switch isList := field.Kind() == reflect.Slice && field.Type().Elem().Kind() == reflect.Struct; {
 		case isList && field.Len() == 0:
 		case isList && c.detail:

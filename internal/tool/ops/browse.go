@@ -1,53 +1,67 @@
 package ops
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/innerbatch"
 )
 
 const (
-	// maxMessages bounds a list of messages.
+	// maxMessages bounds a page of messages.
 	maxMessages = 1000
 	pullBatch   = 32
 )
 
 // Read visits the messages of a queue from q.MinOffset to before q.MaxOffset. It moves no group's offset.
-func (s *Session) Read(ctx context.Context, q Queue, extent Extent, visit func(*Message) error) error {
-	for at := q.MinOffset; at < q.MaxOffset; {
-		req := codec.NewRequest(codec.ReqPullMessage)
-		h := codec.PullMessageHeader{ConsumerGroup: []byte(codec.ToolsConsumerGroup), Topic: []byte(q.Topic), QueueID: q.ID,
-			QueueOffset: at, MaxMsgNums: int32(min(q.MaxOffset-at, pullBatch)), SysFlag: codec.PullFlagSubscription,
-			Subscription: []byte(body.SubscribeAll), ExpressionType: []byte(body.ExpressionTag), Physical: true}
-		h.Encode(req)
-		resp, err := s.Call(ctx, q.At, req)
-		if resp == nil {
-			return err
+func (s *Session) Read(ctx context.Context, q Queue, extent Extent, visit func(*Message) error) (err error) {
+	one := func(rec *codec.Record) error {
+		if rec.OffsetIn(q.Topic) >= q.MaxOffset {
+			return nil
 		}
-		pulled, err := client.ParsePull(resp)
-		if err != nil {
-			return fmt.Errorf("%v: %w", q.At, err)
-		}
-		err = s.messagesOf(q.At, pulled.Body, extent, func(m *Message) error {
-			if m.Offset >= q.MaxOffset {
-				return nil
-			}
-			return visit(m)
-		})
-		if err != nil || pulled.NextBeginOffset <= at {
-			return err
-		}
-		at = pulled.NextBeginOffset
+		return visit(s.messageOf(q.At, rec, extent))
 	}
-	return nil
+	for err == nil && q.MinOffset < q.MaxOffset {
+		q.MinOffset, err = s.pull(ctx, q, func(rec *codec.Record) error {
+			if !rec.IsInnerBatch() || codec.IsLMQ(q.Topic) {
+				return one(rec)
+			}
+			for entry := range innerbatch.Unpack(rec, q.MinOffset) {
+				if err := one(&entry); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return err
+}
+
+// pull visits some records from q.MinOffset on. It returns where to go on, which is q.MaxOffset if the queue has no more.
+func (s *Session) pull(ctx context.Context, q Queue, visit func(*codec.Record) error) (codec.QueueOffset, error) {
+	req := codec.NewRequest(codec.ReqPullMessage)
+	h := codec.PullMessageHeader{ConsumerGroup: []byte(codec.ToolsConsumerGroup), Topic: []byte(q.Topic), QueueID: q.ID,
+		QueueOffset: q.MinOffset, MaxMsgNums: int32(min(q.MaxOffset-q.MinOffset, pullBatch)), Physical: true,
+		SysFlag: codec.PullFlagSubscription, Subscription: []byte(body.SubscribeAll), ExpressionType: []byte(body.ExpressionTag)}
+	h.Encode(req)
+	resp, err := s.Call(ctx, q.At, req)
+	if resp == nil {
+		return 0, err
+	}
+	pulled, err := client.ParsePull(resp)
+	if err != nil {
+		return 0, fmt.Errorf("%v: %w", q.At, err)
+	}
+	if pulled.NextBeginOffset <= q.MinOffset {
+		pulled.NextBeginOffset = q.MaxOffset
+	}
+	return pulled.NextBeginOffset, eachRecord(q.At, pulled.Body, visit)
 }
 
 // Span is a range of store times in milliseconds, both ends included.
@@ -86,11 +100,10 @@ func (s *Session) Narrow(ctx context.Context, q Queue, span Span) (_ Queue, err 
 type SearchArgs struct {
 	TopicArgs
 	Key        string             `json:"key" short:"k" help:"only messages with this key"`
-	From       string             `json:"from" help:"list forward from this time or age; without it the newest come first"`
-	To         string             `json:"to" help:"only messages up to this time or age"`
 	Queue      *int32             `json:"queue" short:"q" help:"only this queue"`
 	FromOffset *codec.QueueOffset `json:"fromOffset" help:"list forward from this queue offset"`
-	Limit      int                `json:"limit" default:"20" help:"most messages to show"`
+	Content
+	Paging
 }
 
 func checkLimit(limit int) error {
@@ -100,58 +113,29 @@ func checkLimit(limit int) error {
 	return nil
 }
 
-// ListMessages finds messages by key, time or offset. The page's total counts all that match.
-func (s *Session) ListMessages(ctx context.Context, a *SearchArgs) (*Page[*Message], error) {
-	span, err := ParseSpan(a.From, a.To)
-	if err = cmp.Or(err, checkLimit(a.Limit)); err != nil {
-		return nil, err
+// ListMessages finds messages by content, key, time or offset.
+func (s *Session) ListMessages(ctx context.Context, a *SearchArgs) (*Found[*Message], error) {
+	queues := func() ([]Queue, error) { return s.Queues(ctx, a.Topic, a.Queue) }
+	// The index has no pages, so it serves only a list by key alone that fits one.
+	if a.Key == "" || a.Content != (Content{}) || a.Export || a.Cursor != "" || a.Wanted() > maxMessages {
+		return s.browse(ctx, a, queues)
 	}
-	queues, err := s.Queues(ctx, a.Topic, a.Queue)
+	span, err := ParseSpan(a.From, a.To)
+	if err == nil {
+		_, err = queues()
+	}
 	if err != nil {
 		return nil, err
 	}
-	if a.Key == "" {
-		return s.browse(ctx, queues, span, a)
+	found, err := s.Search(ctx, s.Readers, KeyQuery{Topic: a.Topic, Key: a.Key, Span: span, Limit: a.Wanted()})
+	if len(found) >= min(a.Wanted(), maxCopies) {
+		s.warnf("more messages may have this key; narrow the time, or export them all")
 	}
-	found, err := s.Search(ctx, s.Readers, KeyQuery{Topic: a.Topic, Key: a.Key, Span: span, Limit: a.Limit})
 	found = slices.DeleteFunc(found, func(m *Message) bool {
 		return a.Queue != nil && m.Queue != *a.Queue || a.FromOffset != nil && m.Offset < *a.FromOffset
 	})
-	return pageOf(ListArgs{Limit: a.Limit}, found), err
-}
-
-func (s *Session) browse(ctx context.Context, queues []Queue, span Span, a *SearchArgs) (*Page[*Message], error) {
-	forward, order, limit := a.From != "" || a.FromOffset != nil, newestFirst, codec.QueueOffset(a.Limit)
-	if forward {
-		order = oldestFirst
-	}
-	slices.SortStableFunc(queues, func(a, b Queue) int { return b.LastWrite.Compare(a.LastWrite) })
-	page, errs := &Page[*Message]{Items: []*Message{}}, make([]error, len(queues))
-	var mu sync.Mutex
-	parallel(len(queues), func(i int) {
-		q, err := s.Narrow(ctx, queues[i], span)
-		if a.FromOffset != nil {
-			q.MinOffset = max(q.MinOffset, *a.FromOffset)
-		}
-		matching := int(max(q.MaxOffset-q.MinOffset, 0))
-		if forward {
-			q.MaxOffset = q.MinOffset + min(limit, codec.QueueOffset(matching))
-		} else {
-			q.MinOffset = max(q.MinOffset, q.MaxOffset-limit)
-		}
-		var found []*Message
-		// The newest n messages are in the n queues that were written last.
-		if err == nil && (forward || span != Always || i < a.Limit) {
-			err = s.Read(ctx, q, Preview, collect(&found))
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		found = append(found, page.Items...)
-		slices.SortFunc(found, order)
-		page.Items = append(page.Items[:0], found[:min(len(found), a.Limit)]...)
-		page.Total, errs[i] = page.Total+matching, err
-	})
-	return page, s.tolerate(errs, len(page.Items) > 0)
+	page := pageOf(ListArgs{Limit: a.Wanted()}, found)
+	return &Found[*Message]{page.Items, Coverage{Total: page.Total}}, err
 }
 
 // tolerate turns errors into warnings if there is something to show, and else returns the first.

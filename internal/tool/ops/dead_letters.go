@@ -18,8 +18,8 @@ const resendMarker = codec.ToolsConsumerGroup
 // DeadLetterArgs select dead letters.
 type DeadLetterArgs struct {
 	GroupArgs
-	To    string `json:"to" help:"only messages up to this time or age"`
-	Limit int    `json:"limit" default:"20" help:"most messages to show"`
+	Content
+	Paging
 }
 
 // DeadLetter is a message that a group has given up.
@@ -35,12 +35,8 @@ func originOf(m *Message, group string) string {
 	return codec.NormalTopicOf(cmp.Or(m.Properties[codec.PropRetryTopic], m.Properties[codec.PropDLQOriginTopic]), group)
 }
 
-// ListDeadLetters lists a group's dead letters, the newest first.
-func (s *Session) ListDeadLetters(ctx context.Context, a *DeadLetterArgs) (*Page[DeadLetter], error) {
-	span, err := ParseSpan("", a.To)
-	if err = cmp.Or(err, checkLimit(a.Limit)); err != nil {
-		return nil, err
-	}
+// ListDeadLetters lists a group's dead letters.
+func (s *Session) ListDeadLetters(ctx context.Context, a *DeadLetterArgs) (*Found[DeadLetter], error) {
 	queues, _, err := s.queues(ctx, s.Readers, codec.DLQTopic(a.Group))
 	if err == nil && len(queues) == 0 {
 		_, err = s.inspectAll(ctx, s.Readers, a.Group)
@@ -48,12 +44,16 @@ func (s *Session) ListDeadLetters(ctx context.Context, a *DeadLetterArgs) (*Page
 	if err != nil {
 		return nil, err
 	}
-	found, err := s.browse(ctx, queues, span, &SearchArgs{Limit: a.Limit})
+	found, err := s.browse(ctx, &SearchArgs{Content: a.Content, Paging: a.Paging},
+		func() ([]Queue, error) { return slices.Clone(queues), nil })
+	if err != nil {
+		return nil, err
+	}
 	resent := map[body.MessageQueue]codec.QueueOffset{}
 	for _, q := range queues {
 		resent[body.MessageQueue{BrokerName: q.At.Name, QueueID: q.ID}], _ = s.committed(ctx, q, resendMarker)
 	}
-	page := &Page[DeadLetter]{Items: []DeadLetter{}, Total: found.Total}
+	page := &Found[DeadLetter]{[]DeadLetter{}, found.Coverage}
 	for _, m := range found.Items {
 		mark := resent[body.MessageQueue{BrokerName: m.Broker, QueueID: m.Queue}]
 		page.Items = append(page.Items, DeadLetter{originOf(m, a.Group), m.Offset < mark, *m})

@@ -5,8 +5,11 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/innerbatch"
 )
 
 // KeyQuery searches the index for a key or a message id.
@@ -50,8 +53,9 @@ func byID(topic, id string) KeyQuery {
 
 // IDArgs name a message.
 type IDArgs struct {
-	ID    string `json:"id" arg:"ID"`
-	Topic string `json:"topic" short:"t" help:"the message's topic; without it all are searched"`
+	ID     string             `json:"id" arg:"ID"`
+	Topic  string             `json:"topic" short:"t" help:"the message's topic; without it all are searched"`
+	Offset *codec.QueueOffset `json:"offset" help:"the queue offset of one message in a batch that is stored as one record"`
 }
 
 // holdingTopics keep messages that have not reached their own topic.
@@ -62,6 +66,33 @@ const maxSearchedTopics = 20_000
 
 // GetMessage finds a message by the id that its producer gave it, or by its offset id.
 func (s *Session) GetMessage(ctx context.Context, a *IDArgs) (*Message, error) {
+	m, err := s.findRecord(ctx, a)
+	switch {
+	case err != nil:
+	case m.Record.IsInnerBatch() && a.Offset != nil:
+		entry, ok := innerbatch.Entry(&m.Record, *a.Offset)
+		if !ok {
+			return nil, notFoundf("the batch %s has no message at offset %d", a.ID, *a.Offset)
+		}
+		m = s.messageOf(m.At, &entry, Whole)
+	case m.Topic == codec.ScheduleTopic:
+		m.Due = s.dueByLevel(ctx, m)
+	}
+	return m, err
+}
+
+// dueByLevel reads the queue's entry, since the record names only a delay level.
+func (s *Session) dueByLevel(ctx context.Context, m *Message) time.Time {
+	h := &codec.QueryConsumeQueueRequestHeader{Topic: m.Topic, QueueID: m.Queue, Index: m.Offset, Count: 1}
+	entries, err := Decode[body.QueryConsumeQueueResponseBody](s.Call(ctx, m.At, Request(codec.ReqQueryConsumeQueue, h)))
+	if err != nil || len(entries.QueueData) == 0 || entries.QueueData[0].TagsCode <= 0 {
+		s.warnf("the broker does not tell you when delay level %d is due", m.Queue+1)
+		return time.Time{}
+	}
+	return fromMillis(entries.QueueData[0].TagsCode)
+}
+
+func (s *Session) findRecord(ctx context.Context, a *IDArgs) (*Message, error) {
 	id := strings.TrimSpace(a.ID)
 	m, refused := s.byOffsetID(ctx, id, a.Topic)
 	if m != nil {

@@ -120,7 +120,8 @@ var deliveryProperties = []string{codec.PropRetryTopic, codec.PropRealTopic, cod
 	codec.PropTransactionPrepared, codec.PropReconsumeTime, codec.PropMaxReconsumeTimes, codec.PropPopCK,
 	codec.PropFirstPopTime, codec.PropDLQOriginTopic, codec.PropDLQOriginMessageID, codec.PropInnerMultiQueueOffset,
 	codec.PropCRC32, codec.PropTimerDelaySec, codec.PropTimerDeliverMs, codec.PropTimerDelayMs, codec.PropTimerOutMs,
-	codec.PropTimerEnqueueMs, codec.PropTimerDequeueMs, codec.PropTimerRollTimes}
+	codec.PropTimerEnqueueMs, codec.PropTimerDequeueMs, codec.PropTimerRollTimes, codec.PropTimerDelayLevel,
+	codec.PropTimerDelUniqKey, codec.PropTransactionID, codec.PropTransactionCheckTimes, codec.PropTransPreparedQueueOffset}
 
 // Republish sends a message that was read whole to a topic again, as a new message.
 func (s *Session) Republish(ctx context.Context, m *Message, topic string) (*Sent, error) {
@@ -128,12 +129,16 @@ func (s *Session) Republish(ctx context.Context, m *Message, topic string) (*Sen
 	if err != nil {
 		return nil, err
 	}
+	return s.sendCopy(ctx, m, Queue{At: b, Topic: topic, ID: id})
+}
+
+func (s *Session) sendCopy(ctx context.Context, m *Message, to Queue) (*Sent, error) {
 	props := map[string]string{}
 	maps.Copy(props, m.Properties)
 	for _, name := range deliveryProperties {
 		delete(props, name)
 	}
-	h := codec.SendMessageHeader{Topic: []byte(topic), QueueID: id, Flag: m.Record.Flag,
-		SysFlag: m.Record.SysFlag & (codec.SysFlagCompressed | codec.SysFlagCompressionMask)}
-	return s.send(ctx, b, h, props, m.Record.Body)
+	h := codec.SendMessageHeader{Topic: []byte(to.Topic), QueueID: to.ID, Flag: m.Record.Flag,
+		SysFlag: m.Record.SysFlag & compressionFlags}
+	return s.send(ctx, to.At, h, props, m.Record.Body)
 }
