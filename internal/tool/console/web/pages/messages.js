@@ -2,25 +2,35 @@
 import {call} from '../api.js';
 import {badge, button, card, facts, go, groupLink, h, heading, link, linkButton, live, notice, reload, topicLink} from '../dom.js';
 import {changeDialog, form, instant} from '../form.js';
-import {bytes, count, time} from '../format.js';
-import {t} from '../i18n.js';
+import {count, time} from '../format.js';
+import {said, t} from '../i18n.js';
 import {pagedTable, table} from '../table.js';
+import {bodyCard, bodyColumn} from './body.js';
+import {importDialog} from './message-file.js';
+import {contentFields, filled, messageList, timeFields} from './search.js';
 import {storyCard, traceTopic} from './story.js';
 
+export {download} from './message-file.js';
+
 const listed = 200;
-const shownCharacters = 100_000;
 const stateTones = {'consumed': 'good', 'in-flight': 'info', 'waiting': 'warn', 'retried': 'warn', 'dead': 'bad'};
 
-export const messageLink = m => link(h('code', m.id || m.offsetId), 'message', {id: m.offsetId, key: m.id, topic: m.topic});
-export const bodyColumn = [t('Body'), m => m.encoding ? badge(t('binary, {0}', bytes(m.size))) : h('code', m.body.slice(0, 300)), 'fill'];
-const columns = [
-  [t('Time'), m => time(m.stored)], [t('Message id'), messageLink], [t('Tag'), m => m.tag], [t('Keys'), m => m.keys], bodyColumn,
+/** Ids differ at their end, so a long one is cut at its beginning. Copying it gives the whole. */
+export const idText = id => h('code.id', {title: id}, h('bdi', id));
+export const messageLink = m => link(idText(m.id || m.offsetId), 'message', {id: m.offsetId, key: m.id, topic: m.topic, offset: m.offset});
+
+const deadPrefix = '%DLQ%';
+const placeOf = ({topic}) => topic.startsWith(deadPrefix)
+  ? [badge(t('dead'), 'bad'), ' ', groupLink(topic.slice(deadPrefix.length))] : topicLink(topic);
+const columns = ({topic, contains}) => [
+  [t('Time'), m => time(m.stored)], [t('Message id'), messageLink],
+  ...topic ? [[t('Tag'), m => m.tag], [t('Keys'), m => m.keys]] : [[t('Topic'), placeOf]], bodyColumn(contains),
 ];
 
-export function download(name, content) {
-  const url = URL.createObjectURL(new Blob([content], {type: 'application/octet-stream'}));
-  h('a', {href: url, download: name}).click();
-  setTimeout(URL.revokeObjectURL, 60_000, url);
+/** Without ids it resends all that no bulk resend has covered. */
+export function resend(group, ids) {
+  changeDialog({title: t('Resend to {0}', group), path: 'dlq/resend', verb: t('Preview'), args: v => ({...v, group, ids}),
+    fields: [{name: 'toTopic', label: t('Publish to the topic instead, for all its groups'), type: 'checkbox'}]}).requestSubmit();
 }
 
 const showSent = ({topic}, {sent}) => go('message', {id: sent.offsetId, topic});
@@ -36,36 +46,36 @@ export const sendButton = (topic, done = showSent) => button(t('Send a test mess
   ],
 }), 'primary');
 
-function results({topic, key, from, to, broker = '', queue, fromOffset}) {
+function results({topic, key, contains, where, from, to, broker = '', queue, fromOffset}) {
   const number = text => text && Number(text);
-  const args = {topic, key, from: instant(from), to: instant(to), queue: number(queue), fromOffset: number(fromOffset), limit: listed};
-  return live(() => call('message/list', args, {broker}), ({items, total}) => [
-    total > items.length && h('span.soft', t('{0} of {1} messages. Narrow the time to see others.', items.length, count(total))),
-    card(queue && `${broker} / ${t('Queue')} ${queue}`, pagedTable(columns, t('No message matches.'))(items)),
-  ]);
+  const args = {topic, key, contains, where, from: instant(from), to: instant(to), queue: number(queue), fromOffset: number(fromOffset)};
+  return messageList({path: topic ? 'message/list' : 'message/search', args, query: {broker}, columns: columns(args),
+    title: queue && `${broker} / ${t('Queue')} ${queue}`, empty: t('No message matches.')});
 }
 
 export function messagesPage(params) {
-  const {topic} = params;
-  const fields = [
-    {name: 'topic', label: t('Topic'), suggest: 'topic/list'}, {name: 'id', label: t('Message id')}, {name: 'key', label: t('Key')},
-    {name: 'from', label: t('From'), type: 'datetime-local', step: 1}, {name: 'to', label: t('To'), type: 'datetime-local', step: 1},
-  ].map(field => ({...field, value: params[field.name]}));
+  const {topic, contains, where, key} = params;
+  const asked = topic || contains || where || key;
+  const fields = filled([
+    {name: 'topic', label: t('Topic'), suggest: 'topic/list', placeholder: t('all topics')}, ...contentFields,
+    {name: 'id', label: t('Message id')}, {name: 'key', label: t('Key')}, ...timeFields,
+  ], params);
   const search = v => v.id ? go('message', {id: v.id, topic: v.topic}) : go('messages', v);
   return [
-    heading(t('Messages'), topic && linkButton(t('Live tail'), 'tail', {topic}), sendButton(topic)),
-    form('row', fields, search, h('button.primary', t('Search'))),
-    topic ? results(params) : card('', h('div.empty', t('Enter a topic, or the id of a message.'))),
-    !topic && live(() => call('topic/list', {limit: 20}),
+    heading(t('Messages'), topic && linkButton(t('Live tail'), 'tail', {topic, contains, where}),
+      button(t('Send a file'), () => importDialog(topic)), sendButton(topic)),
+    form('row.search', fields, search, h('button.primary', t('Search'))),
+    asked ? results(params) : card('', h('div.empty', t('Enter a text from a body, a topic, or the id of a message.'))),
+    !asked && live(() => call('topic/list', {limit: 20}),
       ({items}) => h('div.row', items.map(({name}) => linkButton(name, 'messages', {topic: name})))),
   ];
 }
 
-export function tailPage({topic}) {
+export function tailPage({topic, contains, where}) {
   let state = {items: [], skipped: 0};
   let cursor, paused;
   async function poll() {
-    const {data, ...trouble} = paused ? {} : await call('message/tail', {topic, cursor, sample: true, limit: 100});
+    const {data, ...trouble} = paused ? {} : await call('message/tail', {topic, contains, where, cursor, sample: true, limit: 100});
     if (data) {
       cursor = data.cursor;
       state = {items: [...data.items.reverse(), ...state.items].slice(0, listed), skipped: state.skipped + data.skipped};
@@ -76,42 +86,30 @@ export function tailPage({topic}) {
     paused = !paused;
     pause.textContent = paused ? t('Resume') : t('Pause');
   });
-  return [heading([t('Live tail'), ' · ', topicLink(topic)], pause, sendButton(topic, () => {})), live(poll, ({items, skipped}) => [
+  const filter = form('row', filled(contentFields, {contains, where}), v => go('tail', {...v, topic}), h('button', t('Search')));
+  return [heading([t('Live tail'), ' · ', topicLink(topic)], pause, sendButton(topic, () => {})), filter, live(poll, ({items, skipped}) => [
     skipped > 0 && notice('info', t('The topic is faster than this page: {0} messages were left out.', count(skipped))),
-    card('', table(columns, items, t('Waiting for new messages…'))),
+    card('', table(columns({topic, contains}), items, t('Waiting for new messages…'))),
   ], 1)];
 }
 
-/** Indents JSON without parsing its numbers, which would round large ones. Other text stays as it is. */
-function indented(text) {
-  try {
-    JSON.parse(text);
-  } catch {
-    return text;
-  }
-  let depth = 0;
-  const line = () => '\n' + '  '.repeat(Math.min(depth, 20));
-  return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, token => {
-    if (token === '{' || token === '[') return depth++, token + line();
-    if (token === '}' || token === ']') return depth--, line() + token;
-    return token === ',' ? token + line() : token === ':' ? ': ' : token.trim();
-  });
-}
-
 function messageView({message: m, groups, story, note}) {
-  const content = () => m.encoding ? Uint8Array.from(atob(m.body), c => c.charCodeAt(0)) : m.body;
+  const deadId = group => m.storedIn === deadPrefix + group ? m.offsetId : m.id;
   return [
-    card([t('Body'), ' ', h('small', bytes(m.size), ' ', m.encoding)], h('pre', indented(m.body.slice(0, shownCharacters))),
-      h('div.row.end.pager', m.body.length > shownCharacters && h('small', t('Only the beginning is shown.')),
-        button(t('Download'), () => download(`${m.offsetId}.bin`, content())))),
+    groups.filter(d => d.state === 'dead').map(({group}) => notice('bad', h('div.row',
+      t('The group {0} failed to consume this message, and has given it up.', group),
+      button(t('Resend to {0}', group), () => resend(group, [deadId(group)]))))),
+    m.held && m.due && notice('info', t('A delayed message for {0}, due at {1}.', m.topic, time(m.due))),
+    bodyCard(m),
     card(t('Where is it?'), pagedTable([
       [t('Group'), d => groupLink(d.group)], [t('State'), d => badge(t(d.state), stateTones[d.state])],
-      [t('Detail'), d => t(d.detail), 'wrap'],
+      [t('Detail'), d => said(d.detail), 'wrap'],
     ], t('No group reads this topic.'))(groups)),
     storyCard({story, note}),
     card(t('Message'), facts([
       [t('Message id'), h('code', m.id)], [t('Offset id'), h('code', m.offsetId)], [t('Topic'), topicLink(m.topic)],
-      [t('Broker'), m.broker], [t('Queue'), m.queue], [t('Offset'), m.offset], [t('Tag'), m.tag], [t('Keys'), m.keys],
+      [t('State'), m.held && badge(t(m.held), 'warn')], [t('Due'), time(m.due)], [t('Broker'), m.broker],
+      [t('Queue'), !m.held && m.queue], [t('Offset'), !m.held && m.offset], [t('Tag'), m.tag], [t('Keys'), m.keys],
       [t('Time'), time(m.stored)], [t('Producer'), m.producer], [t('Retries'), m.retries],
     ])),
     card(t('Properties'), facts(Object.entries(m.properties ?? {}))),
@@ -119,9 +117,9 @@ function messageView({message: m, groups, story, note}) {
 }
 
 /** key is the producer's id, which also finds a message that has left the local log. */
-export function messagePage({id, key, topic}) {
+export function messagePage({id, key, topic, offset}) {
   async function load() {
-    const result = await call('message/track', {id, topic, traceTopic: traceTopic()});
+    const result = await call('message/track', {id, topic, offset: offset && Number(offset), traceTopic: traceTopic()});
     return result.error && key ? call('message/track', {id: key, topic, traceTopic: traceTopic()}) : result;
   }
   return [heading(t('Message'), button(t('Refresh'), reload)), live(load, messageView)];
