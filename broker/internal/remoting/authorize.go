@@ -112,6 +112,8 @@ func adminTarget(args any) access.Target {
 		return access.OfTopic(a.Topic)
 	case *insight.PurgeHeader:
 		return access.OfTopic(a.Topic)
+	case *insight.SearchHeader:
+		return access.OfTopic(a.Topic)
 	case *insight.LossHeader:
 		return access.OfTopic(a.Topic)
 	case *body.SubscriptionGroupConfig:

@@ -169,6 +169,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	query := &queryProcessor{o.Manage, staticQueues{o.StaticQueues}}
 	addShared(t, codec.ReqQueryMessage, p.query, withHeader(query.byKey))
+	t.Add(codec.ReqSearchMessages, p.search, reqtable.Topic, reqtable.Sub, withHeader((&searchProcessor{o.Manage}).scan))
 	t.Add(codec.ReqViewMessageByID, p.query, reqtable.Topic, reqtable.Get, withHeader(query.byOffset))
 	addShared(t, codec.ReqSearchOffsetByTimestamp, p.admin, withHeader(query.searchOffset))
 	addShared(t, codec.ReqGetMaxOffset, p.admin, withHeader(query.maxOffset))

@@ -151,6 +151,8 @@ func (r *runner) readInput(args any) (err error) {
 	switch a := args.(type) {
 	case *ops.ApplyArgs:
 		a.Manifest, err = r.read(a.Manifest)
+	case *ops.ImportArgs:
+		err = r.openLines(a)
 	case *ops.SendArgs:
 		if a.Body == "-" {
 			a.Body, err = r.read("-")

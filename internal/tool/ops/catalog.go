@@ -64,7 +64,9 @@ func Catalog() []Operation {
 		operation("group reset", (*Session).ResetOffsets, "Move a group's offsets", "billing orders --to 2h --dry-run"),
 		operation("group delete", (*Session).DeleteGroup, "Delete a group with offsets, retries and dead letters", "billing"),
 
-		operation("message list", (*Session).ListMessages, "Find messages by key, time or offset", "orders --key order-17"),
+		operation("message list", (*Session).ListMessages, "Find messages by content, key or time", "orders --contains 4711"),
+		operation("message search", (*Session).SearchMessages, "Search all topics and dead letters", "--contains 4711 --from 2h"),
+		operation("message import", (*Session).ImportMessages, "Send the messages of an export again", "orders found.jsonl"),
 		operation("message get", (*Session).GetMessage, "Show a whole message", "$ID --topic orders"),
 		operation("message track", (*Session).TrackMessage, "Show a message's story, and its state in each group", "$ID"),
 		operation("message tail", (*Session).TailMessages, "Follow the new messages of a topic", "orders"),
