@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"time"
 
+	"skylark/broker/internal/history"
+	"skylark/internal/latency"
 	"skylark/internal/shared/netconf"
 	"skylark/reactor"
 )
@@ -45,6 +47,7 @@ func (b *Broker) Start() error {
 	b.cluster.StartKeyExchange()
 	b.consume.Start()
 	b.retention.Start()
+	b.tasks.Every(history.Step, func() { b.manage.RecordActivity(b.slow.Recent().Total[latency.Send].Quantile(0.99)) })
 	if !b.o.Config.Broker().EnableControllerMode && !b.self.IsSlave() {
 		b.mirrors.Start()
 	}

@@ -20,6 +20,7 @@ import (
 	"skylark/config"
 	"skylark/ha"
 	"skylark/internal/shared/discovery"
+	"skylark/internal/shared/insight"
 	"skylark/internal/vfs"
 )
 
@@ -28,6 +29,7 @@ import (
 type controlled struct {
 	ha        *ha.AutoSwitchHAService
 	borrowing atomic.Pointer[borrowing] // nil unless a new master waits for the state
+	elections atomic.Pointer[[]insight.Election]
 	identity  replicas.Identity
 	tasks     sync.WaitGroup
 

@@ -17,6 +17,7 @@ import (
 // takeRole makes the broker master or slave (Java ReplicasManager.changeToMaster, changeToSlave).
 func (node *Node) takeRole(ctx context.Context, id int64, r *replicas.Role) error {
 	began := node.o.Clock.Now()
+	node.noteElection(r)
 	take := node.becomeSlave
 	if r.Master {
 		take = node.becomeMaster

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"skylark/broker/internal/history"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -38,6 +39,7 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 	if svc.o.Config.Broker().AutoDeleteUnusedStats {
 		svc.o.Stats.DeleteGroup(name)
 	}
+	svc.history.Forget(history.Key{Group: name})
 	svc.o.Filters.DeleteGroup(name)
 	svc.o.Locks.DeleteGroup(name)
 	return nil

@@ -49,18 +49,22 @@ func (svc *Service) consumedTopics(group string) []string {
 
 // EachQueue visits the progress of a group in every queue that it consumes, without the owners. It may wait for the disk.
 func (svc *Service) EachQueue(group string, open unacked, visit func(insight.Queue)) {
-	now := svc.o.Clock.Millis()
+	svc.eachQueueOf(group, "", open, true, visit)
+}
+
+// eachQueueOf can keep to one topic, and leave out LagMillis, which is read from the log.
+func (svc *Service) eachQueueOf(group, topic string, open unacked, ages bool, visit func(insight.Queue)) {
 	for _, name := range svc.consumedTopics(group) {
-		if t := svc.o.Topics.Get(name); t != nil {
+		if t := svc.o.Topics.Get(name); t != nil && (topic == "" || name == topic) {
 			for id := range t.Config.ReadQueueNums {
-				visit(svc.progress(pop.GroupQueue{Topic: name, Group: group, QueueID: id}, open, now))
+				visit(svc.progress(pop.GroupQueue{Topic: name, Group: group, QueueID: id}, open, ages))
 			}
 		}
 	}
 }
 
 // progress counts as lag every stored message that the group has not finished. Expired messages do not count.
-func (svc *Service) progress(key pop.GroupQueue, open unacked, now int64) insight.Queue {
+func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insight.Queue {
 	topic, group, id := key.Topic, key.Group, key.QueueID
 	q := insight.Queue{Topic: topic, ID: id, End: max(svc.MaxOffset(topic, id), 0), Popped: svc.o.Pop.Pops(topic, group, id)}
 	at, _ := svc.o.Offsets.Query(group, topic, id)
@@ -88,9 +92,9 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, now int64) insigh
 		}
 		oldest = min(oldest, u.First)
 	}
-	if q.Lag > 0 {
+	if ages && q.Lag > 0 {
 		if stored := svc.o.Store.StoreTimeOf(topic, id, oldest); stored > 0 {
-			q.LagMillis = max(now-stored, 0)
+			q.LagMillis = max(svc.o.Clock.Millis()-stored, 0)
 		}
 	}
 	return q
@@ -151,6 +155,7 @@ func (svc *Service) inspectTopic(g *insight.Group, group, topic string, lastPull
 	if s := cmp.Or(svc.Subscription(group, topic), lastPulled); s != nil {
 		g.Subscriptions[topic] = insight.Subscription{Type: s.ExpressionType, Expression: s.SubString}
 	}
+	g.InRate += svc.o.Stats.TPS(stats.TopicPutNums, topic)
 	g.Rate += svc.o.Stats.GroupTPS(group, topic)
 	if v, ok := svc.o.Stats.View(stats.SendBackNums, topic+codec.TopicGroupSeparator+group); ok {
 		g.SentBack += v.StatsMinute.Sum

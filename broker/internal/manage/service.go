@@ -13,6 +13,7 @@ import (
 	"skylark/broker/hold"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
+	"skylark/broker/internal/history"
 	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/retries"
@@ -24,6 +25,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/shared/insight"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 	"skylark/store"
@@ -71,6 +73,8 @@ type Options struct {
 	Passed func(level int, topic string, at store.PhyOffset) bool
 	// RegisterTopics tells the name servers.
 	RegisterTopics func(changed []*topic.Topic)
+	// Elections is cluster.Node.Elections.
+	Elections func() []insight.Election
 	// Reporters add the figures of other parts to RuntimeInfo.
 	Reporters []func(info map[string]string)
 }
@@ -88,6 +92,7 @@ type Replicas interface {
 type Service struct {
 	*consumeradmin.Admin
 	o         Options
+	history   history.Hour
 	deleted   tablelog.Signal // queues were deleted, or withdrawn or a horizon has changed
 	withdrawn sync.Map        // the names of the topics that have left the table and still have their queues
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"skylark/broker/internal/history"
 	"skylark/broker/internal/lite"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
@@ -209,6 +210,7 @@ func (svc *Service) forgetTopics(names []string) (err error) {
 		if svc.o.Config.Broker().AutoDeleteUnusedStats {
 			svc.o.Stats.DeleteTopic(name)
 		}
+		svc.history.Forget(history.Key{Topic: name})
 	}
 	return errors.Join(err, svc.o.Offsets.Save()) // else a crash brings them back, for a topic made anew
 }

@@ -8,11 +8,12 @@ import (
 	"skylark/codec"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/insight"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 
 // insightProcessor serves SKYLARK_LIST_GROUPS (31006), SKYLARK_INSPECT_GROUP (31007), SKYLARK_LIST_PENDING (31008),
-// SKYLARK_GET_AUDIT_LOG (31009), SKYLARK_RESEND_TO_POP (31010).
+// SKYLARK_GET_AUDIT_LOG (31009), SKYLARK_RESEND_TO_POP (31010), SKYLARK_GET_ACTIVITY (31051).
 type insightProcessor struct {
 	manage  *manage.Service
 	audit   *access.Audit
@@ -33,6 +34,23 @@ func (p *insightProcessor) groups(*rpc.Request) response {
 
 func (p *insightProcessor) group(_ *rpc.Request, h *insight.GroupHeader) response {
 	return standardJSON(p.manage.InspectGroup(h))
+}
+
+func (p *insightProcessor) activity(_ *rpc.Request, h *insight.ActivityHeader) response {
+	return standardJSON(p.manage.Activity(h), nil)
+}
+
+// authorizeActivity has the cases of manage.Service.Activity, in the same order.
+func (g guard) authorizeActivity(c *access.Caller, row *reqtable.Row, h *insight.ActivityHeader) error {
+	switch {
+	case h.Topic != "":
+		return c.Topic(h.Topic, row.Action)
+	case h.Group != "":
+		return c.Group(h.Group, row.Action)
+	case h.AllTopics:
+		return c.Topic("", reqtable.List)
+	}
+	return g.authorizeCluster(c, row)
 }
 
 func (p *insightProcessor) pending(_ *rpc.Request, h *insight.PendingHeader) response {

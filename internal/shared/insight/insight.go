@@ -18,6 +18,12 @@ type GroupSummary struct {
 	DeadLetters int64    `json:"deadLetters,omitempty"`
 }
 
+// IsOwnGroup reports whether a group belongs to the servers or their tools.
+func IsOwnGroup(name string) bool {
+	return codec.IsSystemGroup(name) || codec.IsPredefinedGroup(name) && name != codec.DefaultConsumerGroup ||
+		name == "CID_"+codec.HeartbeatSyncerTopic
+}
+
 // GroupHeader is the header of SKYLARK_INSPECT_GROUP.
 type GroupHeader struct {
 	Group string `ext:"group,required"`
@@ -36,6 +42,8 @@ type Group struct {
 	// Rate is the messages delivered per second, and SentBack the number given back, both over the last minute.
 	Rate     float64 `json:"rate"`
 	SentBack int64   `json:"sentBack"`
+	// InRate is the messages stored per second in the group's topics, over the last minute.
+	InRate float64 `json:"inRate"`
 	// Limit is max.receive.rate, or 0. Held counts the requests that have waited for it, and Waiting says that some do now.
 	Limit   int64 `json:"limit,omitempty"`
 	Held    int64 `json:"held,omitempty"`
