@@ -76,6 +76,11 @@ func (s *Session) ListBrokers(ctx context.Context, _ *struct{}) (*Page[BrokerSta
 	if err != nil {
 		return nil, err
 	}
+	list, err := s.brokerStatuses(ctx, brokers)
+	return pageOf(ListArgs{}, list), err
+}
+
+func (s *Session) brokerStatuses(ctx context.Context, brokers []Broker) ([]BrokerStatus, error) {
 	_, _ = s.Readers(ctx) // for its warnings
 	list, errs := make([]BrokerStatus, len(brokers)), make([]error, len(brokers))
 	parallel(len(list), func(i int) { list[i], errs[i] = s.brokerStatus(ctx, brokers[i]) })
@@ -92,7 +97,7 @@ func (s *Session) ListBrokers(ctx context.Context, _ *struct{}) (*Page[BrokerSta
 		list[i].judgeReplication(list)
 	}
 	s.compareAddrs(slices.DeleteFunc(slices.Clone(list), func(b BrokerStatus) bool { return b.Error != "" }))
-	return pageOf(ListArgs{}, list), nil
+	return list, nil
 }
 
 // compareAddrs warns of the mistakes in networkAddrs and masterAddrs that no broker can see by itself.

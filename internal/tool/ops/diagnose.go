@@ -3,6 +3,9 @@ package ops
 import (
 	"context"
 	"fmt"
+	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"skylark/codec"
@@ -53,11 +56,15 @@ type Finding struct {
 	Summary string `json:"summary"`
 	Detail  string `json:"detail,omitempty"`
 	Advice  string `json:"advice,omitempty"`
+	// Template is Detail with {0}, {1} and so on in place of Values, for translation.
+	Template string   `json:"template,omitempty" table:"-"`
+	Values   []string `json:"values,omitempty" table:"-"`
 	// Queues are the affected ones. In a stuck queue, the blocking message is at the committed offset.
 	Queues []Progress `json:"queues,omitempty"`
 }
 
-// Diagnosis answers "why is this group behind?". The rates are messages per second during the observation.
+// Diagnosis answers "why is this group behind?". The rates are the messages that arrived and that were finished per second
+// of the observation. A group without consumers is not observed, and its InRate is that of the last minute.
 type Diagnosis struct {
 	Group    string    `json:"group"`
 	Lag      int64     `json:"lag"`
@@ -67,19 +74,31 @@ type Diagnosis struct {
 	Findings []Finding `json:"findings" table:"detail"`
 }
 
-func (d *Diagnosis) add(cause Cause, queues []Progress, format string, args ...any) {
+func (d *Diagnosis) add(cause Cause, queues []Progress, template string, values ...any) {
 	e := explanations[cause]
-	d.Findings = append(d.Findings, Finding{cause, e.summary, fmt.Sprintf(format, args...), e.advice, queues})
+	f := Finding{Cause: cause, Summary: e.summary, Advice: e.advice, Template: template, Queues: queues}
+	var pairs []string
+	for i, v := range values {
+		text := fmt.Sprint(v)
+		if n, ok := v.(float64); ok {
+			text = fmt.Sprintf("%.1f", n)
+		}
+		f.Values, pairs = append(f.Values, text), append(pairs, fmt.Sprintf("{%d}", i), text)
+	}
+	f.Detail = strings.NewReplacer(pairs...).Replace(template)
+	d.Findings = append(d.Findings, f)
 }
 
 // DiagnoseArgs name a group to observe.
 type DiagnoseArgs struct {
 	GroupArgs
-	Window string `json:"window" default:"5s" help:"how long to observe a group that has members and lag"`
+	Window string `json:"window" default:"5s" help:"how long to observe a group that has consumers"`
 }
 
 const (
 	maxWindow = time.Minute
+	// commitDelay is how long an offset may trail a healthy consumer: a long poll, and then a periodic commit.
+	commitDelay = 45 * time.Second
 	// A retry storm is at least stormRetries in a minute, which make up at least stormShare of the deliveries.
 	stormRetries = 10
 	stormShare   = 0.1
@@ -97,7 +116,7 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 		return nil, err
 	}
 	after := before
-	if before.Lag > 0 && (len(before.Members) > 0 || before.OutRate > 0) { // some consumers send no heartbeat
+	if len(before.Members) > 0 || before.OutRate > 0 { // some consumers send no heartbeat
 		if !Wait(ctx, window) {
 			return nil, ctx.Err()
 		}
@@ -107,6 +126,9 @@ func (s *Session) DiagnoseGroup(ctx context.Context, a *DiagnoseArgs) (*Diagnosi
 		}
 	}
 	d := diagnose(before, after, window, max(after.sentBack, s.recentRetries(ctx, after)))
+	if after == before {
+		d.InRate = after.inRate
+	}
 	d.addExpiry(after)
 	return d, nil
 }
@@ -142,7 +164,18 @@ func heldBack(before, after *Group, broker string) bool {
 	return is.Held > was.Held || is.Waiting && was.Waiting
 }
 
-func compare(before, after *Group) (m movement) {
+// onlyOffsetTrails reports whether a queue's lag consists of messages that are finished or that the filter will pass over.
+func (g *Group) onlyOffsetTrails(q Progress) bool {
+	filtered := slices.ContainsFunc(g.Subscriptions, func(s Subscription) bool {
+		return s.Topic == q.Topic && s.Expression != "" && s.Expression != body.SubscribeAll
+	})
+	return !q.busy && (filtered || q.InFlight > 0) && q.LagSeconds < commitDelay.Seconds()
+}
+
+// conflictText matches Group.Conflict.
+var conflictText = regexp.MustCompile(`(?s)^clients (.*\]) and (.*\])$`)
+
+func compare(before, after *Group, storm bool) (m movement) {
 	earlier := map[body.MessageQueue]Progress{}
 	for _, q := range before.Queues {
 		earlier[q.key()] = q
@@ -156,13 +189,16 @@ func compare(before, after *Group) (m movement) {
 		out := max(in-(q.Lag-was.Lag), 0)
 		m.in, m.out = m.in+in, m.out+out
 		switch {
-		case out >= was.Lag:
+		case out >= was.Lag, q.firstHeld >= was.End:
 		case out == 0 && q.Owner == "" && !q.Popped && after.ownersKnown:
 			m.unowned = append(m.unowned, q)
 		case heldBack(before, after, q.Broker) && (out > 0 || !q.Ordered || q.InFlight == 0 || was.InFlight == 0):
 			m.limited = append(m.limited, q)
-		case out == 0 && q.Ordered:
+		case after.Conflict != "" && !q.busy, after.onlyOffsetTrails(q):
+		case out == 0 && q.Ordered && q.busy && was.busy:
+			q.Skippable = q.awaited && was.awaited && q.Committed == was.Committed
 			m.stuck = append(m.stuck, q)
+		case q.Popped && q.Lag-q.InFlight <= in && (storm || codec.IsRetryTopic(q.Topic)): // failed ones wait out their delay
 		default:
 			m.slow, m.slowIn, m.slowOut = append(m.slow, q), m.slowIn+in, m.slowOut+out
 		}
@@ -171,7 +207,8 @@ func compare(before, after *Group) (m movement) {
 }
 
 func diagnose(before, after *Group, window time.Duration, retries int64) *Diagnosis {
-	m := compare(before, after)
+	storm := retries >= stormRetries && float64(retries) >= stormShare*after.OutRate*time.Minute.Seconds()
+	m := compare(before, after, storm)
 	rate := func(n int64) float64 { return float64(n) / window.Seconds() }
 	d := &Diagnosis{Group: after.Name, Lag: after.Lag, Members: len(after.Members), InRate: rate(m.in), OutRate: rate(m.out)}
 	switch {
@@ -182,28 +219,30 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.add(NoConsumer, nil, "")
 		return d
 	}
-	if after.Conflict != "" {
-		d.add(UnequalSubscriptions, nil, "%s", after.Conflict)
+	if parts := conflictText.FindStringSubmatch(after.Conflict); parts != nil {
+		d.add(UnequalSubscriptions, nil, "clients {0} and {1}", parts[1], parts[2])
+	} else if after.Conflict != "" {
+		d.add(UnequalSubscriptions, nil, "{0}", after.Conflict)
 	}
 	if len(m.unowned) > 0 {
 		d.add(UnownedQueue, m.unowned, "")
 	}
 	if len(m.limited) > 0 {
 		broker := m.limited[0].Broker
-		d.add(RateLimited, m.limited, "max.receive.rate is %d on %s", after.limits[broker].PerSecond, broker)
+		d.add(RateLimited, m.limited, "max.receive.rate is {0} on {1}", after.limits[broker].PerSecond, broker)
 	}
 	if len(m.stuck) > 0 {
-		d.add(StuckOrderedMessage, m.stuck, "no progress for %v", window.Round(time.Second))
+		d.add(StuckOrderedMessage, m.stuck, "no progress for {0} s", window.Seconds())
 	}
-	if retries >= stormRetries && float64(retries) >= stormShare*after.OutRate*time.Minute.Seconds() {
-		d.add(RetryStorm, nil, "%d retries in the last minute", retries)
+	if storm {
+		d.add(RetryStorm, nil, "{0} retries in the last minute", retries)
 	}
 	if len(m.slow) > 0 {
 		cause := SlowConsumers
 		if m.slowOut > m.slowIn {
 			cause = CatchingUp
 		}
-		d.add(cause, m.slow, "these queues get %.1f and finish %.1f messages a second", rate(m.slowIn), rate(m.slowOut))
+		d.add(cause, m.slow, "these queues get {0} and finish {1} messages a second", rate(m.slowIn), rate(m.slowOut))
 	}
 	if after.Broadcasting {
 		d.add(Broadcasts, nil, "")

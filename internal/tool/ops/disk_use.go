@@ -20,6 +20,13 @@ type DiskUse struct {
 	ArchiveBytes *int64 `json:"archiveBytes,omitempty"`
 }
 
+func (d DiskUse) bytes() int64 {
+	if d.LogBytes == nil {
+		return 0
+	}
+	return *d.LogBytes + *d.ArchiveBytes
+}
+
 // addDiskUse sends req to the brokers and sums their answers by topic. A failure is only a warning.
 func (s *Session) addDiskUse(ctx context.Context, brokers []Broker, req *codec.Command, into map[string]*DiskUse) {
 	answers, errs := make([]insight.Usage, len(brokers)), make([]error, len(brokers))
@@ -106,13 +113,13 @@ func (s *Session) previewLogLimits(ctx context.Context, b Broker, h *insight.Ret
 
 // expiryLimits name the setting behind each cause of an insight.Expiry.
 var expiryLimits = map[string]string{"age": keyLogHours, "size": keyLogBytes, "disk": "diskSpaceCleanForciblyRatio",
-	"archive": "tieredStoreFileReservedTime", "reserve.time": "the topic's reserve.time"}
+	"archive": "tieredStoreFileReservedTime", "reserve.time": "reserve.time"}
 
 // addExpiry warns if the group is about to lose messages. That is no sign of health, however well it keeps up otherwise.
 func (d *Diagnosis) addExpiry(g *Group) {
 	if len(g.expiring) > 0 {
 		d.Findings = slices.DeleteFunc(d.Findings, func(f Finding) bool { return f.Cause == Healthy })
-		d.add(UnreadExpiring, g.expiring, "the first go in about %v, because of %s",
+		d.add(UnreadExpiring, g.expiring, "the first go in about {0}, because of {1}",
 			(time.Duration(g.expiry.Millis) * time.Millisecond).Round(time.Second), expiryLimits[g.expiry.Cause])
 	}
 }

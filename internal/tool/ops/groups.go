@@ -35,10 +35,7 @@ type GroupPage struct {
 	TotalLag int64 `json:"totalLag" table:"-"`
 }
 
-func isOwnGroup(name string) bool {
-	return codec.IsSystemGroup(name) || codec.IsPredefinedGroup(name) && name != codec.DefaultConsumerGroup ||
-		name == "CID_"+codec.HeartbeatSyncerTopic
-}
+func isOwnGroup(name string) bool { return insight.IsOwnGroup(name) }
 
 type groupTable = map[string]*body.SubscriptionGroupConfig
 
@@ -80,11 +77,25 @@ func (s *Session) groupLists(ctx context.Context) ([]Answer[groupList], error) {
 // GroupListArgs select groups.
 type GroupListArgs struct {
 	NameListArgs
-	DeadLetters bool `json:"deadLetters" help:"only groups that have a dead-letter topic"`
+	DeadLetters bool   `json:"deadLetters" help:"only groups that have a dead-letter topic"`
+	Sort        string `json:"sort" default:"lag" help:"name, or with the largest first: lag, age, out, members or dead"`
+	Reverse     bool   `json:"reverse" help:"reverse the order"`
 }
 
-// ListGroups lists groups, those with the largest lag first.
+var groupKeys = sortKeys[*GroupSummary]{
+	"lag":     func(g *GroupSummary) float64 { return float64(g.Lag) },
+	"age":     func(g *GroupSummary) float64 { return g.LagSeconds },
+	"out":     func(g *GroupSummary) float64 { return g.OutRate },
+	"members": func(g *GroupSummary) float64 { return float64(g.Members) },
+	"dead":    func(g *GroupSummary) float64 { return float64(g.DeadLetters) },
+}
+
+// ListGroups lists groups, by default those with the largest lag first.
 func (s *Session) ListGroups(ctx context.Context, a *GroupListArgs) (*GroupPage, error) {
+	order, err := groupKeys.order(cmp.Or(a.Sort, "lag"), a.Reverse, func(g *GroupSummary) string { return g.Name })
+	if err != nil {
+		return nil, err
+	}
 	var topics []string
 	if a.DeadLetters {
 		topics = s.TopicNames(ctx, true)
@@ -104,14 +115,18 @@ func (s *Session) ListGroups(ctx context.Context, a *GroupListArgs) (*GroupPage,
 			page.TotalLag += part.Lag
 		}
 	}
-	page.Page = *pageOf(a.ListArgs, slices.SortedFunc(maps.Values(byName), func(a, b *GroupSummary) int {
-		return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Name, b.Name))
-	}))
+	all := slices.SortedFunc(maps.Values(byName), order)
+	detailed := pageOf(a.ListArgs, all).Items
+	if a.Sort == "age" || a.Sort == "members" || a.Sort == "dead" { // Java tells these group by group
+		detailed = all
+	}
 	for _, r := range lists {
 		if r.Value.java {
-			parallel(len(page.Items), func(i int) { page.Items[i].add(s.javaGroupDetails(ctx, r.Broker, page.Items[i])) })
+			parallel(len(detailed), func(i int) { detailed[i].add(s.javaGroupDetails(ctx, r.Broker, detailed[i])) })
 		}
 	}
+	slices.SortFunc(all, order)
+	page.Page = *pageOf(a.ListArgs, all)
 	return page, err
 }
 
@@ -156,6 +171,24 @@ type Progress struct {
 	Owner      string            `json:"owner"`
 	Ordered    bool              `json:"ordered" table:"-"`
 	Popped     bool              `json:"popped" table:"-"`
+	// Skippable is set in a diagnosis, if the broker itself has seen the message at Committed block an ordered queue.
+	Skippable bool `json:"skippable,omitempty" table:"-"`
+
+	// busy says that a consumer has unfinished messages. The owner's word counts, or else the broker's.
+	busy bool
+	// firstHeld is the oldest of these, if a concurrent owner has told it.
+	firstHeld codec.QueueOffset
+	// awaited says that the broker has delivered the message at Committed in order, and has not heard that it is finished.
+	awaited bool
+}
+
+func progressOf(broker string, q insight.Queue, knowsOwners bool) Progress {
+	p := Progress{Topic: q.Topic, Broker: broker, Queue: q.ID, Committed: q.Committed, End: q.End, Lag: q.Lag,
+		InFlight: q.Lag - int64(q.End-q.Delivered), LagSeconds: seconds(q.LagMillis), Owner: q.Owner, Ordered: q.Ordered,
+		Popped: q.Popped}
+	p.busy = p.InFlight > 0
+	p.awaited = knowsOwners && p.Ordered && p.busy && (q.FirstUnacked == nil || *q.FirstUnacked == q.Committed)
+	return p
 }
 
 func (p *Progress) key() body.MessageQueue {
@@ -183,6 +216,7 @@ type Group struct {
 
 	expiring    []Progress // the queues whose unread messages go soon
 	expiry      insight.Expiry
+	inRate      float64
 	sentBack    int64
 	ownersKnown bool
 	limits      map[string]rate.Usage // by broker
@@ -202,12 +236,11 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 			g.Config = groupSpecOf(c)
 		}
 		maps.Copy(subscriptions, r.Value.Subscriptions)
-		g.OutRate, g.sentBack = g.OutRate+r.Value.Rate, g.sentBack+r.Value.SentBack
+		g.inRate, g.OutRate, g.sentBack = g.inRate+r.Value.InRate, g.OutRate+r.Value.Rate, g.sentBack+r.Value.SentBack
 		g.limits[r.Broker.Name] = rate.Usage{PerSecond: r.Value.Limit, Held: r.Value.Held, Waiting: r.Value.Waiting}
 		g.ownersKnown = g.ownersKnown || r.Value.KnowsOwners
 		for _, q := range r.Value.Queues {
-			g.Queues = append(g.Queues, Progress{q.Topic, r.Broker.Name, q.ID, q.Committed, q.End, q.Lag,
-				q.Lag - int64(q.End-q.Delivered), seconds(q.LagMillis), q.Owner, q.Ordered, q.Popped})
+			g.Queues = append(g.Queues, progressOf(r.Broker.Name, q, r.Value.KnowsOwners))
 			if q.Expiry.Soon {
 				g.expiring, g.expiry = append(g.expiring, g.Queues[len(g.Queues)-1]), g.expiry.Earlier(q.Expiry)
 			}

@@ -108,7 +108,7 @@ func (s *Session) inspectJava(ctx context.Context, b Broker, name string) (*insi
 		if lags[q.Topic] == nil {
 			lags[q.Topic] = s.javaLagMillis(ctx, b, name, q.Topic)
 			minute, _ := s.Statistic(ctx, b, "SNDBCK_PUT_NUMS", q.Topic+codec.TopicGroupSeparator+name)
-			g.SentBack += minute.Sum
+			g.SentBack, g.InRate = g.SentBack+minute.Sum, g.InRate+s.javaInRate(ctx, b, q.Topic)
 		}
 		at := min(o.ConsumerOffset, o.BrokerOffset)
 		g.Queues = append(g.Queues, insight.Queue{Topic: q.Topic, ID: q.QueueID, Committed: at, End: o.BrokerOffset,

@@ -119,11 +119,16 @@ func (p *Progress) applyReport(clientID string, info *body.ConsumerRunningInfo) 
 		}
 		return
 	}
-	// Java 5 calls every queue locked.
-	p.Owner, p.Ordered = clientID, p.Ordered || held.Locked && info.Properties[body.RunningConsumeOrderly] != "false"
+	// Java 5 calls every queue locked, and its pull consumers do not say whether they keep the order.
+	p.Owner, p.Ordered = clientID, p.awaited || held.Locked && info.Properties[body.RunningConsumeOrderly] == "true"
+	p.busy = held.CachedMsgCount > 0 || held.TransactionMsgCount > 0
+	if held.CachedMsgCount > 0 && !p.Ordered {
+		p.firstHeld = codec.QueueOffset(held.CachedMsgMinOffset)
+	}
 	// Clients tell the broker their offsets only every few seconds.
 	if ahead := min(held.CommitOffset, int64(p.End)) - int64(p.Committed); ahead > 0 && p.InFlight > 0 {
 		p.Committed, p.Lag, p.InFlight = p.Committed+codec.QueueOffset(ahead), p.Lag-ahead, max(p.InFlight-ahead, 0)
+		p.awaited = false
 	}
 	if p.Lag == 0 {
 		p.LagSeconds = 0

@@ -40,9 +40,9 @@ func TestDiagnose(t *testing.T) {
 	// The queue has a lag of 100, and then gets in and finishes out messages.
 	f := func(in, out, retries int64, change func(*Group, *Progress), want ...Cause) {
 		t.Helper()
-		before := &Group{Queues: []Progress{{End: 100, Lag: 100}}}
+		before := &Group{Queues: []Progress{{End: 100, Lag: 100, busy: true}}}
 		after := &Group{Members: []Member{{}}, ownersKnown: true, OutRate: float64(out),
-			Queues: []Progress{{End: codec.QueueOffset(100 + in), Lag: 100 + in - out, Owner: "c"}}}
+			Queues: []Progress{{End: codec.QueueOffset(100 + in), Lag: 100 + in - out, Owner: "c", busy: true}}}
 		change(after, &after.Queues[0])
 		var got []Cause
 		for _, finding := range diagnose(before, after, time.Second, retries).Findings {
@@ -61,6 +61,11 @@ func TestDiagnose(t *testing.T) {
 	f(5, 0, 0, func(g *Group, q *Progress) { g.Conflict, q.Owner = "a and b", "" }, UnequalSubscriptions, UnownedQueue)
 	f(5, 0, 0, func(_ *Group, q *Progress) { q.Owner, q.Popped = "", true }, SlowConsumers)
 	f(5, 0, 0, func(_ *Group, q *Progress) { q.Ordered = true }, StuckOrderedMessage)
+	f(5, 0, 0, func(_ *Group, q *Progress) { q.Ordered, q.busy = true, false }, SlowConsumers)
+	f(5, 0, 0, func(g *Group, q *Progress) { g.Conflict, q.busy = "a and b", false }, UnequalSubscriptions)
+	f(5, 0, 0, func(_ *Group, q *Progress) { q.InFlight, q.busy = q.Lag, false }, Healthy)
+	f(5, 0, 0, func(_ *Group, q *Progress) { q.InFlight, q.busy, q.LagSeconds = q.Lag, false, 60 }, SlowConsumers)
+	f(50, 10, 5000, func(_ *Group, q *Progress) { q.Popped, q.InFlight = true, q.Lag }, RetryStorm)
 	held := func(g *Group, q *Progress) {
 		g.limits, q.Ordered = map[string]rate.Usage{"": {PerSecond: 10, Held: 1}}, true
 	}

@@ -1,6 +1,11 @@
 package ops
 
-import "strings"
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+)
 
 // ListArgs select a page of a list.
 type ListArgs struct {
@@ -25,4 +30,23 @@ func pageOf[T any](a ListArgs, all []T) *Page[T] {
 		items = items[:min(a.Limit, len(items))]
 	}
 	return &Page[T]{append([]T{}, items...), len(all)}
+}
+
+// sortKeys give the figures by which a list can be sorted.
+type sortKeys[T any] map[string]func(T) float64
+
+// order puts the largest figure first, and equal ones by name.
+func (keys sortKeys[T]) order(key string, reverse bool, name func(T) string) (func(a, b T) int, error) {
+	figure := keys[key]
+	if key == "name" {
+		figure = func(T) float64 { return 0 }
+	} else if figure == nil {
+		return nil, Invalidf("cannot sort by %q; want name, %s", key, strings.Join(slices.Sorted(maps.Keys(keys)), ", "))
+	}
+	return func(a, b T) int {
+		if reverse {
+			a, b = b, a
+		}
+		return cmp.Or(cmp.Compare(figure(b), figure(a)), cmp.Compare(name(a), name(b)))
+	}, nil
 }

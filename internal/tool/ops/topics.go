@@ -31,6 +31,7 @@ type TopicSummary struct {
 	Queues  int32    `json:"queues"`
 	Perm    string   `json:"perm"`
 	Brokers []string `json:"brokers"`
+	Traffic
 	DiskUse
 }
 
@@ -51,14 +52,50 @@ func isUserTopic(b Broker, name string) bool {
 	return !isOwnTopic(b, name) && !codec.IsRetryTopic(name) && !codec.IsDLQTopic(name)
 }
 
-// ListTopics lists topics by name.
-func (s *Session) ListTopics(ctx context.Context, a *NameListArgs) (*Page[*TopicSummary], error) {
-	page, brokers, err := s.listTopics(ctx, a)
-	s.listDiskUse(ctx, brokers, page.Items)
+// TopicListArgs select and sort topics.
+type TopicListArgs struct {
+	NameListArgs
+	Sort    string `json:"sort" default:"name" help:"name, or with the largest first: in, out, lag, size or queues"`
+	Reverse bool   `json:"reverse" help:"reverse the order"`
+}
+
+var topicKeys = sortKeys[*TopicSummary]{
+	"in":     func(t *TopicSummary) float64 { return t.InRate },
+	"out":    func(t *TopicSummary) float64 { return t.OutRate },
+	"lag":    func(t *TopicSummary) float64 { return float64(t.Lag) },
+	"size":   func(t *TopicSummary) float64 { return float64(t.bytes()) },
+	"queues": func(t *TopicSummary) float64 { return float64(t.Queues) },
+}
+
+// ListTopics lists topics. A figure that is asked for by name is fetched only for the page, unless it decides the order.
+func (s *Session) ListTopics(ctx context.Context, a *TopicListArgs) (*Page[*TopicSummary], error) {
+	order, err := topicKeys.order(cmp.Or(a.Sort, "name"), a.Reverse, func(t *TopicSummary) string { return t.Name })
+	if err != nil {
+		return nil, err
+	}
+	all, brokers, err := s.listTopics(ctx, &NameListArgs{ListArgs{Search: a.Search}, a.System})
+	java := s.listTraffic(ctx, brokers, all.Items)
+	costly := map[string]func([]*TopicSummary){
+		"size": func(list []*TopicSummary) { s.listDiskUse(ctx, brokers, list) },
+		"in": func(list []*TopicSummary) {
+			for _, b := range java {
+				parallel(len(list), func(i int) { list[i].InRate += s.javaInRate(ctx, b, list[i].Name) })
+			}
+		},
+	}
+	if fetch := costly[a.Sort]; fetch != nil {
+		fetch(all.Items)
+		delete(costly, a.Sort)
+	}
+	slices.SortFunc(all.Items, order)
+	page := pageOf(a.ListArgs, all.Items)
+	for _, fetch := range costly {
+		fetch(page.Items)
+	}
 	return page, err
 }
 
-// listTopics leaves out the disk use, and returns the brokers that have answered.
+// listTopics leaves out the traffic and the disk use, and returns the brokers that have answered.
 func (s *Session) listTopics(ctx context.Context, a *NameListArgs) (*Page[*TopicSummary], []Broker, error) {
 	tables, err := Gather(ctx, s, s.Readers, func(b Broker) (topicTable, error) { return s.topicTable(ctx, b) })
 	byName := map[string]*TopicSummary{}
@@ -185,7 +222,7 @@ type Topic struct {
 	Name     string `json:"name"`
 	Messages int64  `json:"messages"`
 	DiskUse
-	InRate  float64     `json:"inRate"`
+	Traffic
 	Groups  []string    `json:"groups"`
 	Configs []TopicSpec `json:"configs"`
 	Queues  []Queue     `json:"queues"`
@@ -203,7 +240,7 @@ func (s *Session) GetTopic(ctx context.Context, a *TopicArgs) (*Topic, error) {
 		spec.Brokers = []string{r.Broker.Name}
 		t.Configs = append(t.Configs, spec)
 	}
-	if t.Queues, t.InRate, err = s.queues(ctx, s.Readers, a.Topic); err != nil {
+	if t.Queues, _, err = s.queues(ctx, s.Readers, a.Topic); err != nil {
 		return nil, err
 	}
 	for _, q := range t.Queues {
@@ -212,5 +249,6 @@ func (s *Session) GetTopic(ctx context.Context, a *TopicArgs) (*Topic, error) {
 	req := Request(codec.ReqGetTopicUsage, &codec.TopicRequestHeader{Topic: a.Topic})
 	s.addDiskUse(ctx, answerers(configs), req, map[string]*DiskUse{a.Topic: &t.DiskUse})
 	t.Groups, err = s.GroupsOf(ctx, s.Readers, a.Topic)
+	s.addTraffic(ctx, answerers(configs), t)
 	return t, err
 }

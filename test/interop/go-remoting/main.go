@@ -50,6 +50,9 @@ func env(name, otherwise string) string {
 
 func main() {
 	rlog.SetLogLevel("fatal")
+	if len(os.Args) > 1 {
+		runPatients(os.Args[1:])
+	}
 	if broker == "" {
 		fmt.Fprintln(os.Stderr, "BROKER is needed")
 		os.Exit(2)

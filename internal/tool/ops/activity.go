@@ -1,0 +1,181 @@
+package ops
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/insight"
+)
+
+// activity returns nil for a broker that does not know the request, such as Java's.
+func (s *Session) activity(ctx context.Context, b Broker, h *insight.ActivityHeader) (*insight.Activity, error) {
+	a, err := decodeInsight[*insight.Activity](s.Call(ctx, b, Request(codec.ReqGetActivity, h)))
+	if isUnsupported(err) {
+		return nil, nil
+	}
+	return a, err
+}
+
+// HistoryArgs select a topic, a group, or else the brokers.
+type HistoryArgs struct {
+	Topic string `json:"topic" help:"the figures of this topic"`
+	Group string `json:"group" help:"the figures of this group"`
+}
+
+// Point is the figures of one minute.
+type Point struct {
+	Time time.Time `json:"time"`
+	// AgeMillis serves a browser whose clock differs.
+	AgeMillis int64 `json:"ageMillis" table:"-"`
+	insight.Figures
+}
+
+// ListHistory returns the last hour, the oldest minute first. It asks slaves too, since they may have been masters.
+func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point], error) {
+	var err error
+	switch {
+	case a.Topic != "" && a.Group != "":
+		err = Invalidf("give a topic or a group, not both")
+	case a.Topic != "":
+		_, err = s.TopicConfigs(ctx, s.Readers, a.Topic)
+	case a.Group != "":
+		_, err = s.inspectAll(ctx, s.Readers, a.Group)
+	}
+	if err != nil {
+		return nil, err
+	}
+	now := time.Now()
+	answers, err := Gather(ctx, s, s.Brokers, func(b Broker) (*insight.Activity, error) {
+		return s.activity(ctx, b, &insight.ActivityHeader{Topic: a.Topic, Group: a.Group})
+	})
+	for _, r := range answers {
+		if r.Value == nil {
+			s.warnf("%v keeps no history", r.Broker)
+			if r.Broker.ID == codec.MasterID { // the others' sum would pass for the whole
+				return pageOf[Point](ListArgs{}, nil), nil
+			}
+		}
+	}
+	return pageOf(ListArgs{}, mergeHistories(now, present(answers))), err
+}
+
+// mergeHistories pairs the brokers' samples from the newest on. It drops a minute of which a share is unknown.
+func mergeHistories(now time.Time, answers []Answer[*insight.Activity]) (points []Point) {
+	for i := 0; ; i++ {
+		p, unknown, lags := Point{}, false, map[string]int64{}
+		for _, r := range answers {
+			if i >= len(r.Value.History) {
+				continue
+			}
+			s, name := r.Value.History[i], r.Broker.Name
+			p.Time, p.AgeMillis, unknown = now.Add(-time.Duration(s.AgeMillis)*time.Millisecond), s.AgeMillis, unknown || s.Unknown
+			p.InRate, p.OutRate, p.LagSeconds = p.InRate+s.InRate, p.OutRate+s.OutRate, max(p.LagSeconds, s.LagSeconds)
+			p.SendP99Millis, p.DiskUsed = max(p.SendP99Millis, s.SendP99Millis), max(p.DiskUsed, s.DiskUsed)
+			lags[name] = max(lags[name], s.Lag) // two replicas report it in the minute of a handover
+		}
+		if len(lags) == 0 {
+			slices.Reverse(points)
+			return points
+		}
+		for _, lag := range lags {
+			p.Lag += lag
+		}
+		if !unknown {
+			points = append(points, p)
+		}
+	}
+}
+
+// Traffic is a topic's messages stored and delivered per second over the last minute, and the lag of all its groups.
+type Traffic struct {
+	InRate  float64 `json:"inRate"`
+	OutRate float64 `json:"outRate"`
+	Lag     int64   `json:"lag"`
+}
+
+func (t *Traffic) add(f insight.Figures) {
+	t.InRate, t.OutRate, t.Lag = t.InRate+f.InRate, t.OutRate+f.OutRate, t.Lag+f.Lag
+}
+
+// listTraffic returns the Java brokers, which must be asked for each topic's InRate. A failure is only a warning.
+func (s *Session) listTraffic(ctx context.Context, brokers []Broker, topics []*TopicSummary) (java []Broker) {
+	figures, isJava := make([]map[string]insight.Figures, len(brokers)), make([]bool, len(brokers))
+	parallel(len(brokers), func(i int) {
+		a, err := s.activity(ctx, brokers[i], &insight.ActivityHeader{AllTopics: true})
+		if a != nil {
+			figures[i] = a.Topics
+		} else if isJava[i] = err == nil; isJava[i] {
+			figures[i], err = s.javaTraffic(ctx, brokers[i])
+		}
+		if err != nil {
+			s.warnf("rates and lag are incomplete: %v", err)
+		}
+	})
+	for i, b := range brokers {
+		for _, t := range topics {
+			t.add(figures[i][t.Name])
+		}
+		if isJava[i] {
+			java = append(java, b)
+		}
+	}
+	return java
+}
+
+// addTraffic is listTraffic for one topic, whose groups are known.
+func (s *Session) addTraffic(ctx context.Context, brokers []Broker, t *Topic) {
+	answers, err := Gather(ctx, s, Only(brokers...), func(b Broker) (insight.Figures, error) {
+		a, err := s.activity(ctx, b, &insight.ActivityHeader{Topic: t.Name})
+		if a != nil {
+			return a.Topics[t.Name], err
+		}
+		figures := map[string]insight.Figures{t.Name: {InRate: s.javaInRate(ctx, b, t.Name)}}
+		for i := 0; i < len(t.Groups) && err == nil; i++ {
+			stats, err := s.ConsumeStats(ctx, b, t.Groups[i], t.Name)
+			if addConsumeStats(figures, &stats); err != nil {
+				s.warnf("rates and lag are incomplete: %v", err)
+			}
+		}
+		return figures[t.Name], err
+	})
+	if err != nil {
+		s.warnf("rates and lag are incomplete: %v", err)
+	}
+	for _, r := range answers {
+		t.add(r.Value)
+	}
+}
+
+func (s *Session) javaInRate(ctx context.Context, b Broker, topic string) float64 {
+	minute, _ := s.Statistic(ctx, b, "TOPIC_PUT_NUMS", topic)
+	return minute.TPS
+}
+
+func (s *Session) javaTraffic(ctx context.Context, b Broker) (map[string]insight.Figures, error) {
+	req := Request(codec.ReqGetBrokerConsumeStats, &codec.GetBrokerConsumeStatsRequestHeader{})
+	all, err := Decode[body.ConsumeStatsList](s.Call(ctx, b, req))
+	figures := map[string]insight.Figures{}
+	for _, entry := range all.ConsumeStatsList {
+		for group, topics := range entry {
+			for _, stats := range topics {
+				if !isOwnGroup(group) {
+					addConsumeStats(figures, stats)
+				}
+			}
+		}
+	}
+	return figures, err
+}
+
+// addConsumeStats takes the progress of one group in one topic.
+func addConsumeStats(into map[string]insight.Figures, stats *body.ConsumeStats) {
+	for q, o := range stats.OffsetTable {
+		f := into[q.Topic]
+		f.Lag += int64(max(o.BrokerOffset-o.ConsumerOffset, 0))
+		f.OutRate += stats.ConsumeTPS / float64(len(stats.OffsetTable))
+		into[q.Topic] = f
+	}
+}

@@ -1,0 +1,124 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/insight"
+)
+
+const (
+	maxElections = 20
+	// catchUpTime is how long the replica of a planned handover may take to catch up.
+	catchUpTime = 3 * time.Second
+)
+
+// ReplicaArgs name a replica group.
+type ReplicaArgs struct {
+	Name string `json:"name" arg:"BROKER"`
+}
+
+// Election began a master's epoch. Time and Master are known while a Skylark replica runs that has witnessed it.
+type Election struct {
+	Epoch       int32            `json:"epoch"`
+	Time        time.Time        `json:"time,omitzero"`
+	Master      string           `json:"master,omitempty"`
+	StartOffset *codec.PhyOffset `json:"startOffset,omitempty"`
+}
+
+// ReplicaGroup is the brokers of one name.
+type ReplicaGroup struct {
+	Name string `json:"name"`
+	// CanHandOver says that the master is a Skylark broker whose role the controllers decide.
+	CanHandOver bool           `json:"canHandOver"`
+	Replicas    []BrokerStatus `json:"replicas"`
+	Elections   []Election     `json:"elections"` // the newest first
+}
+
+// GetReplicas describes a replica group.
+func (s *Session) GetReplicas(ctx context.Context, a *ReplicaArgs) (*ReplicaGroup, error) {
+	all, err := s.Brokers(ctx)
+	var names []string
+	var brokers []Broker
+	for _, b := range all {
+		if names = append(names, b.Name); b.Name == a.Name {
+			brokers = append(brokers, b)
+		}
+	}
+	if len(brokers) == 0 {
+		return nil, cmp.Or(err, unknownName("broker", a.Name, names))
+	}
+	g, byEpoch := &ReplicaGroup{Name: a.Name, Elections: []Election{}}, map[int32]Election{}
+	if g.Replicas, err = s.brokerStatuses(ctx, brokers); err != nil {
+		return nil, err
+	}
+	for _, b := range slices.Backward(brokers) { // the master has the last word
+		if witness := s.addElections(ctx, b, byEpoch); b.ID == codec.MasterID {
+			g.CanHandOver = witness
+		}
+	}
+	g.Elections = slices.AppendSeq(g.Elections, maps.Values(byEpoch))
+	slices.SortFunc(g.Elections, func(a, b Election) int { return cmp.Compare(b.Epoch, a.Epoch) })
+	g.Elections = g.Elections[:min(len(g.Elections), maxElections)]
+	return g, nil
+}
+
+// addElections reports whether the broker has told more than the epochs of its log.
+func (s *Session) addElections(ctx context.Context, b Broker, byEpoch map[int32]Election) bool {
+	log, _ := Decode[body.EpochEntryCache](s.Call(ctx, b, Request(codec.ReqGetBrokerEpochCache, nil))) // needs controllers
+	for _, entry := range log.EpochList {
+		e := byEpoch[entry.Epoch]
+		e.Epoch, e.StartOffset = entry.Epoch, &entry.StartOffset
+		byEpoch[e.Epoch] = e
+	}
+	a, _ := s.activity(ctx, b, &insight.ActivityHeader{}) // the broker's status has the error
+	if a == nil {
+		return false
+	}
+	for _, seen := range a.Elections {
+		e := byEpoch[seen.Epoch]
+		if seen.Time > 0 && (e.Time.IsZero() || seen.Time < e.Time.UnixMilli()) {
+			e.Time = fromMillis(seen.Time)
+		}
+		e.Epoch, e.Master = seen.Epoch, seen.Master
+		byEpoch[e.Epoch] = e
+	}
+	return len(a.Elections) > 0
+}
+
+// SlaveArgs name a slave.
+type SlaveArgs struct {
+	ReplicaArgs
+	Replica string `json:"replica" arg:"ADDRESS"`
+}
+
+// PromoteReplica plans a handover to a slave.
+func (s *Session) PromoteReplica(ctx context.Context, a *SlaveArgs) (*Plan, error) {
+	g, err := s.GetReplicas(ctx, &a.ReplicaArgs)
+	if err != nil {
+		return nil, err
+	}
+	p, master := &Plan{Steps: []Step{}}, g.Replicas[0].Broker
+	i := slices.IndexFunc(g.Replicas, func(b BrokerStatus) bool { return b.Addr == a.Replica })
+	switch {
+	case i < 0:
+		return nil, notFoundf("%s has no replica at %s", a.Name, a.Replica)
+	case !g.CanHandOver:
+		return nil, Invalidf("a handover needs a running Skylark master with enableControllerMode, and %s has none", a.Name)
+	case i > 0:
+		h := &codec.HandoverRequestHeader{To: g.Replicas[i].ID, WaitMillis: catchUpTime.Milliseconds()}
+		p.add(master.String(), fmt.Sprintf("hand the master's role to %s", a.Replica), func(ctx context.Context) (string, error) {
+			ctx, cancel := context.WithTimeout(ctx, catchUpTime+switchTime)
+			defer cancel()
+			_, err := s.Call(ctx, master, Request(codec.ReqHandover, h))
+			return fmt.Sprintf("keep %s running for 30 s, until clients have found the new master", master.Addr), err
+		})
+	}
+	return p, nil
+}

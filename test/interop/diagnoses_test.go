@@ -1,0 +1,153 @@
+//go:build interop
+
+package interop
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/testkit/javaoracle"
+	"skylark/internal/testkit/launch"
+	"skylark/test/internal/rig"
+)
+
+// patient is a group with a member for each tag. It runs with the clients that only names, or else with all.
+type patient struct{ group, topic, tags, habit, flags, only, want string }
+
+// The topic live gets 20 messages a second with the tag A. The topic backlog has them from the start.
+var patients = []patient{
+	{"well", "live", "*", "accept", "", "", "healthy"},
+	{"picky", "live", "B", "accept", "", "", "healthy"},
+	{"orderly", "live", "*", "ordered", "--ordered", "", "healthy"},
+	{"polling", "live", "*", "poll", "", "java", "healthy"},
+	{"unequal", "live", "A B", "accept", "", "", "unequal-subscriptions"},
+	{"unequal-polling", "live", "A B", "poll", "", "java", "unequal-subscriptions"},
+	{"stuck", "live", "*", "stuck", "--ordered", "", "stuck-ordered-message"},
+	{"hung", "live", "*", "hang", "", "", "slow-consumers"},
+	{"slow", "live", "*", "slow", "", "", "slow-consumers"},
+	{"late", "backlog", "*", "slow", "", "", "catching-up"},
+	{"failing", "live", "*", "fail", "", "", "retry-storm"},
+	{"limited", "live", "*", "accept", "--attributes max.receive.rate=4", "", "rate-limited"},
+	{"off", "live", "*", "accept", "--enabled=false", "", "disabled"},
+	{"absent", "live", "", "", "", "", "no-consumer"},
+	{"partial", "live", "*", "partial", "", "java go", "unowned-queue"},
+	{"everyone", "live", "*", "broadcast", "", "java go", "broadcasts"},
+}
+
+// TestDiagnoses has real clients cause each diagnosis, and no other beside it.
+func TestDiagnoses(t *testing.T) {
+	if *flagTarget != "skylark" || *flagNamesrv != "" || *flagClients != "" {
+		t.Skip("it needs a Skylark of its own, and no -clients")
+	}
+	for name, c := range map[string]client{
+		"go":   {name: "go-remoting"},
+		"java": {version: javaoracle.Version55, mainClass: "interop.Patients", sources: []string{"patients"}},
+		"grpc": {version: javaoracle.VersionSDK, mainClass: "interop.Patients", sources: []string{"patients-grpc"},
+			artifact: javaoracle.SDK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			diagnoseAll(t, c, slices.DeleteFunc(slices.Clone(patients), func(p patient) bool {
+				return p.only != "" && !strings.Contains(p.only, name)
+			}))
+		})
+	}
+}
+
+type adminFunc func(t assert.TestingT, line string) []byte
+
+func diagnoseAll(t *testing.T, c client, list []patient) {
+	w := newWork(t)
+	program, sys, binary := w.build(t, c), startSystem(t, w), rig.Binary(t)
+	admin := func(t assert.TestingT, line string) []byte {
+		out, err := exec.Command(binary, strings.Fields("admin --timeout 1m -o json -n "+sys.namesrv+" "+line)...).Output()
+		assert.NoError(t, err, line)
+		return out
+	}
+	admin(t, "topic create live -q 2")
+	admin(t, "topic create backlog -q 2")
+	for _, p := range list {
+		admin(t, "group create "+p.group+" "+p.flags)
+		admin(t, "group reset --to earliest -y "+p.group+" "+p.topic)
+		for tag := range strings.FieldsSeq(p.tags) {
+			program = append(program, strings.Join([]string{p.group, p.topic, tag, p.habit}, ":"))
+		}
+	}
+	require.False(t, t.Failed())
+	feedPatients(t, sys)
+	cmd := exec.Command(program[0], program[1:]...)
+	cmd.Env = append(os.Environ(), "NAMESRV_ADDR="+sys.namesrv, "ENDPOINT="+sys.grpc, "HOME="+w.home)
+	process, err := launch.Command(filepath.Join(w.logs, "patients.log"), cmd)
+	require.NoError(t, err)
+	defer process.Kill()
+	var wg sync.WaitGroup
+	for _, p := range list {
+		wg.Go(func() {
+			check := func(c *assert.CollectT) {
+				if text := p.check(c, admin); p.flags != "--ordered" {
+					assert.NotContains(t, text, "stuck-ordered-message", "not even while the group starts")
+				}
+			}
+			if assert.EventuallyWithT(t, check, 90*time.Second, time.Second) && p.want == "healthy" {
+				p.check(t, admin) // and it stays so
+				p.check(t, admin)
+			}
+		})
+	}
+	if wg.Wait(); t.Failed() {
+		t.Log(process.Tail())
+	}
+}
+
+func feedPatients(t *testing.T, sys *system) {
+	send := func(topic string, i int32) error {
+		_, err := sys.admin.Send(t.Context(), sys.broker, &codec.SendMessageHeader{ProducerGroup: []byte("p"),
+			Topic: []byte(topic), QueueID: i % 2, Properties: codec.Field{Value: []byte("TAGS\x01A\x02")}}, []byte("x"))
+		return err
+	}
+	for i := range int32(1000) {
+		require.NoError(t, send("backlog", i))
+	}
+	go func() {
+		for i, tick := int32(0), time.Tick(50*time.Millisecond); t.Context().Err() == nil; i++ {
+			_ = send("live", i) // the diagnoses fail without them
+			<-tick
+		}
+	}()
+}
+
+func (p patient) check(t assert.TestingT, admin adminFunc) (text string) {
+	var d struct {
+		InRate, OutRate float64
+		Findings        []struct {
+			Cause  string
+			Queues []struct{ Skippable bool }
+		}
+	}
+	out := admin(t, "group diagnose "+p.group)
+	text = strings.Join(strings.Fields(string(out)), "")
+	if !assert.NoError(t, json.Unmarshal(out, &d)) || !assert.Len(t, d.Findings, 1, text) {
+		return text
+	}
+	assert.Equal(t, p.want, d.Findings[0].Cause, text)
+	for _, q := range d.Findings[0].Queues {
+		assert.Equal(t, p.habit == "stuck", q.Skippable, text)
+	}
+	if p.topic == "live" && p.habit != "broadcast" {
+		assert.Positive(t, d.InRate, text)
+	}
+	if p.want == "healthy" && p.tags == "*" {
+		assert.Positive(t, d.OutRate, text)
+	}
+	return text
+}
