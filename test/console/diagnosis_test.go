@@ -115,10 +115,15 @@ func TestDiagnosis(t *testing.T) {
 	b.open("group?group=ledger")
 	b.see("An ordered message blocks its queue", `refunds \S+ \d 0 1 .*@ledger-paid ordered`)
 	b.picture("group")
-	b.click("Skip this message")
-	b.see("and 1 skipped")
-	b.click("Confirm")
-	b.see("The group keeps up")
+	if c.process != nil {
+		b.click("Skip this message")
+		b.see("and 1 skipped")
+		b.click("Confirm")
+		b.see("The group keeps up")
+	} else {
+		require.NotContains(t, b.eval(`return root.innerText`), "Skip this message", "Java's broker gives no evidence")
+	}
+	checkActivity(b)
 	b.click("Clients")
 	b.see("consumer billing", "producer shop")
 

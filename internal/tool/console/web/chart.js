@@ -1,10 +1,11 @@
-// Live charts. The browser keeps the last minutes of each series; Prometheus is the place for history.
+// Live charts. They begin with the brokers' last hour, and the browser adds what it sees.
+import {call} from './api.js';
 import {h, tile} from './dom.js';
 import {duration} from './format.js';
 import {t} from './i18n.js';
 
-const keptMillis = 10 * 60 * 1000;
-const series = new Map();
+const keptMillis = 60 * 60 * 1000;
+const keptByBrokers = ['inRate', 'outRate', 'lag', 'lagSeconds', 'sendP99Millis', 'diskUsed'];
 
 function svg(tag, attributes, ...children) {
   const element = document.createElementNS('http://www.w3.org/2000/svg', tag);
@@ -13,8 +14,23 @@ function svg(tag, attributes, ...children) {
   return element;
 }
 
+/**
+ * Returns the charts of one page, about the cluster or about the topic or group that subject names. sample passes on the result of
+ * a call once the past is here, and marks it as new, so that the charts move on even if nothing has changed.
+ */
+export function charts(subject) {
+  const series = new Map();
+  const past = call('cluster/history', subject).then(({data}) => { // the page's own call reports the same errors
+    for (const key of keptByBrokers) series.set(key, data?.items.map(p => ({at: Date.now() - p.ageMillis, value: p[key] ?? 0})));
+  });
+  return {
+    sample: response => past.then(() => ({...response, data: response.data && {...response.data, sampled: Date.now()}})),
+    chart: (...args) => chart(series, ...args),
+  };
+}
+
 /** Adds a value to the series of that key and returns its tile. top fixes the scale. */
-export function chart(key, label, value, format, {tone = '', top} = {}) {
+function chart(series, key, label, value, format, {tone = '', top} = {}) {
   if (value === undefined) return tile(label, '–');
   const now = Date.now();
   const points = [...(series.get(key) ?? []).filter(p => p.at > now - keptMillis), {at: now, value}];
@@ -35,6 +51,3 @@ export function chart(key, label, value, format, {tone = '', top} = {}) {
   };
   return tile(label, format(value), plot, h('div.axis', left, right));
 }
-
-/** Marks a response as new, so that charts move on even if nothing has changed. */
-export const sampled = response => ({...response, data: response.data && {...response.data, sampled: Date.now()}});

@@ -1,4 +1,4 @@
-// Tables and lists with pages. A column is [label, row => content, optional class].
+// Tables and lists with pages. A column is [label, row => content, optional class, optional sort key].
 import {call} from './api.js';
 import {button, card, fill, h, href, live} from './dom.js';
 import {count} from './format.js';
@@ -6,7 +6,14 @@ import {t} from './i18n.js';
 
 const pageSize = 50;
 
-export function table(columns, rows, empty = t('Nothing here.')) {
+function header([label, , style = '', key], {sort, reverse, change} = {}) {
+  if (!key || !change) return h(`th.${style}`, {scope: 'col'}, label);
+  const direction = (key === 'name') === Boolean(reverse) ? 'descending' : 'ascending';
+  return h(`th.${style}`, {scope: 'col', ariaSort: key === sort ? direction : null},
+    button(label, () => change({sort: key, reverse: key === sort && !reverse})));
+}
+
+export function table(columns, rows, empty = t('Nothing here.'), sorting) {
   if (!rows?.length) return h('div.empty', empty);
   const cell = (content, style = '') => {
     const td = h(`td.${style}`, content);
@@ -14,7 +21,7 @@ export function table(columns, rows, empty = t('Nothing here.')) {
     return td;
   };
   return h('div.scroll', h('table',
-    h('thead', h('tr', columns.map(([label, , style = '']) => h(`th.${style}`, {scope: 'col'}, label)))),
+    h('thead', h('tr', columns.map(column => header(column, sorting)))),
     h('tbody', rows.map(row => h('tr', columns.map(([, content, style]) => cell(content(row), style)))))));
 }
 
@@ -35,14 +42,15 @@ export function pagedTable(columns, empty) {
   };
 }
 
-/** A list that the server searches and cuts into pages. The address bar keeps the search. */
-export function searchList({path, params, columns, empty, systemLabel, seconds}) {
+/** A list that the server searches, sorts and cuts into pages. The address bar keeps the search and the order. */
+export function searchList({path, params, columns, empty, systemLabel, seconds, sort}) {
   const args = {search: params.search ?? '', offset: Number(params.offset) || 0, system: params.system ? true : undefined};
+  if (sort) Object.assign(args, {sort: params.sort ?? sort, reverse: Boolean(params.reverse)});
   const results = h('div');
   const page = location.hash.slice(1).split('?')[0];
   function show() {
     fill(results, live(() => call(path, {...args, limit: pageSize}), data => card('',
-      table(columns, data.items, args.search ? t('Nothing matches the search.') : empty),
+      table(columns, data.items, args.search ? t('Nothing matches the search.') : empty, {...args, change}),
       pager(args.offset, data.total, offset => change({offset}))), seconds));
   }
   function change(changes) {

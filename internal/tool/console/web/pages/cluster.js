@@ -1,7 +1,7 @@
 // The brokers: overview, figures, settings and clients.
 import {call} from '../api.js';
-import {chart, sampled} from '../chart.js';
-import {badge, button, card, groupLink, h, heading, linkButton, live, notice} from '../dom.js';
+import {charts} from '../chart.js';
+import {badge, button, card, groupLink, h, heading, link, linkButton, live, notice} from '../dom.js';
 import {changeDialog} from '../form.js';
 import {bytes, count, millis, percent, rate} from '../format.js';
 import {t} from '../i18n.js';
@@ -24,19 +24,19 @@ function withLost(brokers) {
 
 async function loadOverview() {
   const [brokers, groups] = await Promise.all([call('cluster/list'), call('group/list', {limit: 5})]);
-  return sampled({...brokers, data: brokers.data && {brokers: withLost(brokers.data.items), groups: groups.data}});
+  return {...brokers, data: brokers.data && {brokers: withLost(brokers.data.items), groups: groups.data}};
 }
 
-function charts(brokers, groups) {
+function tiles(chart, brokers, groups) {
   const answering = brokers.filter(b => !b.error);
   const sum = (list, key) => list.length ? list.reduce((total, b) => total + b[key], 0) : undefined;
   const worst = key => answering.length ? Math.max(...answering.map(b => b[key])) : undefined;
   return h('div.tiles',
-    chart('in', t('Messages in'), sum(answering.filter(b => b.role === 'master'), 'inRate'), rate),
-    chart('out', t('Messages out'), sum(answering, 'outRate'), rate),
-    chart('latency', t('Send latency, p99'), worst('sendP99Millis'), millis),
+    chart('inRate', t('Messages in'), sum(answering.filter(b => b.role === 'master'), 'inRate'), rate),
+    chart('outRate', t('Messages out'), sum(answering, 'outRate'), rate),
+    chart('sendP99Millis', t('Send latency, p99'), worst('sendP99Millis'), millis),
     chart('lag', t('Lag'), groups?.totalLag, count, {tone: 'warn'}),
-    chart('disk', t('Fullest disk'), worst('diskUsed'), percent, {tone: diskTone(worst('diskUsed')), top: 1}));
+    chart('diskUsed', t('Fullest disk'), worst('diskUsed'), percent, {tone: diskTone(worst('diskUsed')), top: 1}));
 }
 
 function addresses(b) {
@@ -46,23 +46,29 @@ function addresses(b) {
     ...b.role === 'master' ? lines(b.masterAddrs, `, ${t('master')}`) : []];
 }
 
+const known = content => b => b.error ? '' : content(b);
+
+export const replicaColumns = [
+  [t('Address'), addresses],
+  [t('Role'), b => badge(t(b.role), tones[b.role])],
+  [t('Replication'), b => [b.replication && badge(t(b.replication), tones[b.replication]), ' ',
+    b.behindBytes > 0 && h('small', bytes(b.behindBytes))]],
+  [t('In'), known(b => rate(b.inRate)), 'number'],
+  [t('Out'), known(b => rate(b.outRate)), 'number'],
+  [t('Stored'), known(b => bytes(b.logBytes)), 'number'],
+  [t('Disk'), known(b => badge(percent(b.diskUsed), diskTone(b.diskUsed))), 'number'],
+];
+
 export function clusterPage() {
-  const known = content => b => b.error ? '' : content(b);
+  const {chart, sample} = charts({});
+  const load = () => loadOverview().then(sample);
   const brokerTable = pagedTable([
-    [t('Broker'), b => [h('b', b.name), ' ', h('small', b.cluster)]],
-    [t('Address'), addresses],
-    [t('Role'), b => badge(t(b.role), tones[b.role])],
-    [t('Replication'), b => [b.replication && badge(t(b.replication), tones[b.replication]), ' ',
-      b.behindBytes > 0 && h('small', bytes(b.behindBytes))]],
-    [t('In'), known(b => rate(b.inRate)), 'number'],
-    [t('Out'), known(b => rate(b.outRate)), 'number'],
-    [t('Stored'), known(b => bytes(b.logBytes)), 'number'],
-    [t('Disk'), known(b => badge(percent(b.diskUsed), diskTone(b.diskUsed))), 'number'],
+    [t('Broker'), b => [link(h('b', b.name), 'replicas', {name: b.name}), ' ', h('small', b.cluster)]], ...replicaColumns,
   ], t('No broker is registered with the name servers.'));
-  return [heading(t('Cluster'), linkButton(t('All figures'), 'stats'), sendButton()), live(loadOverview, ({brokers, groups}) => [
+  return [heading(t('Cluster'), linkButton(t('All figures'), 'stats'), sendButton()), live(load, ({brokers, groups}) => [
     brokers.length > 0 && brokers.every(b => !b.error && !b.logBytes) &&
       notice('info', h('b', t('The cluster is ready, and has no messages yet.')), h('p', t('Send a test message to see one here.'))),
-    charts(brokers, groups),
+    tiles(chart, brokers, groups),
     card(t('Brokers'), brokerTable(brokers)),
     groups && card(t('Groups with the most lag'), table(groupColumns, groups.items, t('No consumer group yet.'))),
   ], 3)];

@@ -1,6 +1,6 @@
 // Consumer groups: lag, diagnosis and offsets.
 import {call} from '../api.js';
-import {chart, sampled} from '../chart.js';
+import {charts} from '../chart.js';
 import {badge, button, card, facts, fill, go, groupLink, h, heading, link, linkButton, live, notice, topicLink} from '../dom.js';
 import {attributeField, changed, changeDialog, instant, withAttributes} from '../form.js';
 import {count, duration, rate, yesNo} from '../format.js';
@@ -9,16 +9,16 @@ import {pagedTable, searchList, table} from '../table.js';
 import {clientLink} from './clients.js';
 
 const lagColumns = [
-  [t('Lag'), row => row.lag ? h('b', count(row.lag)) : h('span.soft', 0), 'number'],
-  [t('Oldest waiting'), row => row.lag > 0 && duration(row.lagSeconds), 'number'],
+  [t('Lag'), row => row.lag ? h('b', count(row.lag)) : h('span.soft', 0), 'number', 'lag'],
+  [t('Oldest waiting'), row => row.lag > 0 && duration(row.lagSeconds), 'number', 'age'],
 ];
 
 export const groupColumns = [
-  [t('Name'), g => groupLink(g.name)],
-  [t('Members'), g => g.members ? badge(t('{0} online', g.members), 'good') : badge(t('offline'), g.lag ? 'warn' : '')],
+  [t('Name'), g => groupLink(g.name), '', 'name'],
+  [t('Members'), g => g.members ? badge(t('{0} online', g.members), 'good') : badge(t('offline'), g.lag ? 'warn' : ''), '', 'members'],
   ...lagColumns,
-  [t('Out'), g => rate(g.outRate), 'number'],
-  [t('Dead letters'), g => g.deadLetters > 0 && link(badge(count(g.deadLetters), 'bad'), 'dead', {group: g.name}), 'number'],
+  [t('Out'), g => rate(g.outRate), 'number', 'out'],
+  [t('Dead letters'), g => g.deadLetters > 0 && link(badge(count(g.deadLetters), 'bad'), 'dead', {group: g.name}), 'number', 'dead'],
   [t('Topics'), g => g.topics.slice(0, 20).map((topic, i) => [i > 0 && ', ', topicLink(topic)])],
 ];
 
@@ -38,7 +38,7 @@ function create() {
 
 export const groupsPage = params => [
   heading(t('Groups'), button(t('New group'), create, 'primary')),
-  searchList({path: 'group/list', params, columns: groupColumns, seconds: 5, systemLabel: t('System groups'),
+  searchList({path: 'group/list', params, columns: groupColumns, sort: 'lag', seconds: 5, systemLabel: t('System groups'),
     empty: t('No consumer group yet.')}),
 ];
 
@@ -65,12 +65,12 @@ function skip(group, {topic, broker, queue, committed}) {
     args: () => ({group, topic, queue, toOffset: committed + 1})});
 }
 
-function finding(group, {cause, summary, advice, detail, queues = []}) {
+function finding(group, {cause, summary, advice, template, values = [], queues = []}) {
   const tone = {'healthy': 'good', 'catching-up': 'info', 'broadcasts': 'info'}[cause] ?? 'warn';
   const named = cause === 'stuck-ordered-message' || cause === 'unowned-queue' ? queues.slice(0, 8) : [];
-  return notice(tone, h('b', t(summary)), advice && h('p', t(advice)), detail && h('p.soft', detail),
+  return notice(tone, h('b', t(summary)), advice && h('p', t(advice)), template && h('p.soft', t(template, ...values)),
     named.map(q => h('p.row', nextMessage(`${q.topic} / ${q.broker} / ${q.queue} @ ${q.committed}`, q),
-      cause === 'stuck-ordered-message' && button(t('Skip this message'), () => skip(group, q)))));
+      q.skippable && button(t('Skip this message'), () => skip(group, q)))));
 }
 
 function owner(q) {
@@ -94,19 +94,23 @@ export function groupPage({group}) {
   const edit = config => changeDialog({title: group, path: 'group/update', fields: settingFields(config),
     args: v => withAttributes(settingFields(config), {...changed(config, v), group})});
   // The details below report the same errors.
-  const diagnose = () => call('group/diagnose', {group}).then(({data}) => ({data: data?.findings}));
+  const diagnose = () => call('group/diagnose', {group}).then(({data}) => ({data}));
+  const explain = d => [d.findings.map(f => finding(group, f)),
+    d.members > 0 && d.findings.every(f => f.cause !== 'broadcasts') &&
+      h('small', t('Messages arrive at {0} and are finished at {1}.', rate(d.inRate), rate(d.outRate)))];
+  const {chart, sample} = charts({group});
   let diagnosis;
-  return [heading(group, actions), live(() => call('group/get', {group}).then(sampled), g => {
+  return [heading(group, actions), live(() => call('group/get', {group}).then(sample), g => {
     if (!diagnosis) {
-      diagnosis = live(diagnose, findings => findings.map(f => finding(group, f)), 5, t('Watching the group for a few seconds…'));
+      diagnosis = live(diagnose, explain, 5, t('Watching the group for a few seconds…'));
       fill(actions, button(t('Delete'), remove, 'bad'), linkButton(t('Dead letters'), 'dead', {group}),
         button(t('Edit'), () => edit(g.config)), button(t('Reset offsets'), () => reset(group, g.queues[0]?.topic), 'primary'));
     }
     return [
       diagnosis,
-      h('div.tiles', chart(`lag ${group}`, t('Lag'), g.lag, count, {tone: 'warn'}),
-        chart(`age ${group}`, t('Oldest waiting'), g.lagSeconds, duration, {tone: 'warn'}),
-        chart(`out ${group}`, t('Messages out'), g.outRate, rate)),
+      h('div.tiles', chart('lag', t('Lag'), g.lag, count, {tone: 'warn'}),
+        chart('lagSeconds', t('Oldest waiting'), g.lagSeconds, duration, {tone: 'warn'}),
+        chart('outRate', t('Messages out'), g.outRate, rate)),
       card(t('Queues'), queues(g.queues)),
       card(t('Members'), members(g.members)),
       g.subscriptions.length > 0 && card(t('Subscriptions'), table([

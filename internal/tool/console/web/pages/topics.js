@@ -1,7 +1,7 @@
 // Topics, and the export and import of topics and groups.
 import {call} from '../api.js';
-import {chart, sampled} from '../chart.js';
-import {badge, button, card, go, groupLink, h, heading, link, linkButton, live, toast, topicLink} from '../dom.js';
+import {charts} from '../chart.js';
+import {badge, button, card, go, groupLink, h, heading, link, linkButton, live, tile, toast, topicLink} from '../dom.js';
 import {attributeField, changed, changeDialog, instant, splitList, withAttributes} from '../form.js';
 import {bytes, count, rate, time} from '../format.js';
 import {t} from '../i18n.js';
@@ -57,19 +57,25 @@ function importAll() {
   ]});
 }
 
+const topicColumns = [
+  [t('Name'), topic => topicLink(topic.name), '', 'name'], [t('Message type'), topic => topic.type],
+  [t('Queues'), topic => count(topic.queues), 'number', 'queues'], [t('Permission'), permission],
+  [t('In'), topic => rate(topic.inRate), 'number', 'in'], [t('Out'), topic => rate(topic.outRate), 'number', 'out'],
+  [t('Lag'), topic => h(topic.lag ? 'b' : 'span.soft', count(topic.lag)), 'number', 'lag'],
+  [t('Disk use'), topic => 'logBytes' in topic ? bytes(topic.logBytes + topic.archiveBytes) : '', 'number', 'size'],
+  [t('Brokers'), topic => topic.brokers.join(', ')], ['', topic => link(t('Messages'), 'messages', {topic: topic.name}), 'number'],
+];
+
 export const topicsPage = params => [
   heading(t('Topics'), button(t('Export'), exportAll), button(t('Import'), importAll), button(t('New topic'), create, 'primary')),
-  searchList({path: 'topic/list', params, systemLabel: t('System and retry topics'), empty: t('No topic yet.'), columns: [
-    [t('Name'), topic => topicLink(topic.name)], [t('Message type'), topic => topic.type],
-    [t('Queues'), topic => count(topic.queues), 'number'], [t('Permission'), permission],
-    [t('Disk use'), topic => 'logBytes' in topic ? bytes(topic.logBytes + topic.archiveBytes) : '', 'number'],
-    [t('Brokers'), topic => topic.brokers.join(', ')], ['', topic => link(t('Messages'), 'messages', {topic: topic.name}), 'number'],
-  ]}),
+  searchList({path: 'topic/list', params, columns: topicColumns, sort: 'name', seconds: 10,
+    systemLabel: t('System and retry topics'), empty: t('No topic yet.')}),
 ];
 
 export function topicPage({topic}) {
   const remove = () => changeDialog({title: t('Delete {0}?', topic), path: 'topic/delete', verb: t('Delete'),
     args: () => ({topic}), done: () => go('topics')});
+  const {chart, sample} = charts({topic});
   const groups = pagedTable([[t('Name'), groupLink]], t('No group reads this topic.'));
   const queues = pagedTable([
     [t('Broker'), q => q.broker], [t('Queue'), q => link(q.queue, 'messages', {topic, broker: q.broker, queue: q.queue}), 'number'],
@@ -79,11 +85,12 @@ export function topicPage({topic}) {
   return [
     heading(topic, button(t('Delete'), remove, 'bad'), button(t('Purge'), () => purge(topic), 'bad'),
       linkButton(t('Messages'), 'messages', {topic}), linkButton(t('Live tail'), 'tail', {topic}), sendButton(topic)),
-    live(() => call('topic/get', {topic}).then(sampled), data => [
-      h('div.tiles', chart(`stored ${topic}`, t('Stored messages'), data.messages, count),
-        chart(`in ${topic}`, t('Messages in'), data.inRate, rate),
-        'logBytes' in data && chart(`log ${topic}`, t('In the log'), data.logBytes, bytes),
-        data.archiveBytes > 0 && chart(`archive ${topic}`, t('In archives'), data.archiveBytes, bytes)),
+    live(() => call('topic/get', {topic}).then(sample), data => [
+      h('div.tiles', chart('inRate', t('Messages in'), data.inRate, rate), chart('outRate', t('Messages out'), data.outRate, rate),
+        chart('lag', t('Lag'), data.lag, count, {tone: 'warn'}),
+        tile(t('Stored messages'), count(data.messages),
+          'logBytes' in data && h('p.soft', t('In the log'), ' ', bytes(data.logBytes)),
+          data.archiveBytes > 0 && h('p.soft', t('In archives'), ' ', bytes(data.archiveBytes)))),
       card(t('Settings'), table([
         [t('Broker'), c => c.brokers], [t('Queues'), c => c.queues, 'number'], [t('Message type'), c => c.type],
         [t('Permission'), permission], [t('Attributes'), c => Object.entries(c.attributes ?? {}).map(e => e.join('=')).join(', ')],

@@ -1,0 +1,61 @@
+package console
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// checkActivity uses the traffic of TestDiagnosis.
+func checkActivity(b *browser) {
+	b.open("topics")
+	b.click("In")
+	b.see(`orders .*[1-9][\d.]*/s [1-9][\d.]*/s [1-9].* refunds`)
+	b.picture("topics")
+	b.click("In")
+	b.see("refunds .* orders")
+	b.click("orders")
+	b.see("Messages in [1-9].* Messages out [1-9].* Lag [1-9]")
+	b.open("groups")
+	b.click("Members")
+	b.see("Topics mailer 2 online")
+	b.open("cluster")
+	b.click("broker-a")
+	b.see("master single", "No election is known")
+	b.open("group?group=reports")
+	b.click("中文")
+	b.see("消费速度低于生产速度", "这些队列每秒到达 [1-9]", "消费完成速率 [1-9]", "投递速率")
+	b.click("English")
+}
+
+func TestHandover(t *testing.T) {
+	port, dir := freePorts(t), t.TempDir()
+	c, controller := &cluster{t: t, namesrv: local(port + 1)}, local(port+2)
+	require.NoError(t, os.WriteFile(dir+"/namesrv.conf", fmt.Appendf(nil, `bindAddress=127.0.0.1
+listenPort=%d
+httpListenAddr=%s
+enableControllerInNamesrv=true
+controllerDLegerGroup=main
+controllerDLegerPeers=n0-%s
+controllerDLegerSelfId=n0
+controllerStorePath=%[4]s/controller
+kvConfigPath=%[4]s/kv.json
+`, port+1, local(port), controller, dir), 0o600))
+	serve(t, port, "namesrv", "-c", dir+"/namesrv.conf")
+	for range 2 {
+		c.addBroker("enableControllerMode=true", "controllerAddr="+controller)
+	}
+	c.await("broker get broker-a", "slave .* in sync")
+	c.admin("message send orders x --create")
+	b := browse(t, "http://"+local(port)+"/#replicas?name=broker-a")
+	b.see("master in sync", "slave in sync .* 0 B Hand over")
+	slave := b.eval(`return root.querySelector('tbody tr:nth-child(2) code').innerText`)
+	b.click("Hand over")
+	b.see("hand the master's role to " + slave)
+	b.click("Confirm")
+	b.see(slave+" master", `Log offset 2 [\d-]+ [\d:]+ `+slave+` [\d,]+ 1 [\d-]+ [\d:]+ 127`)
+	b.picture("replicas")
+	require.Contains(t, c.admin("broker promote broker-a "+slave), "nothing to change")
+}
