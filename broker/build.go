@@ -203,7 +203,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		Locks: b.locks, Consumers: b.clients.Consumers(), Hold: b.consume.Parked(), Pop: b.receive.Engine(),
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
 		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
-		FindInheritedPops: b.retention.FindInheritedPops, Passed: b.retire.Passed,
+		FindInheritedPops: b.retention.FindInheritedPops, Passed: b.retire.Passed, Elections: b.cluster.Elections,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,
 			b.mirrors.RuntimeInfo, b.registrar.RuntimeInfo, func(info map[string]string) { b.remoting.RuntimeInfo(info) }},
 	})

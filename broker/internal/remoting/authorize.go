@@ -47,6 +47,8 @@ func (g guard) authorize(r *rpc.Request, c *access.Caller, row *reqtable.Row, ar
 		return g.o.Admit.AuthorizeMessageID(c, a.MsgID, a.ConsumerGroup, row.Action)
 	case *codec.ConsumerSendMsgBackRequestHeader: // a tool resends a dead letter
 		return g.o.Admit.Authorize(c, codec.ReqConsumerSendMsgBack, a, true)
+	case *insight.ActivityHeader:
+		return g.authorizeActivity(c, row, a)
 	case *allTopicsArgs:
 		if a.replicaOf != "" || a.deletions { // a follower is asked for log bytes in a repair
 			return c.Deny("Topic:*", "only super users may act as replicas")

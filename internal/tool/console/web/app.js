@@ -12,11 +12,12 @@ import {messagePage, messagesPage, tailPage} from './pages/messages.js';
 import {mirrorPage, mirrorsPage} from './pages/mirrors.js';
 import {timersPage, transactionsPage} from './pages/pending.js';
 import {settingsPage} from './pages/settings.js';
+import {replicasPage} from './pages/replicas.js';
 import {topicPage, topicsPage} from './pages/topics.js';
 
 // Each entry of the menu leads to the first of its pages.
 const sections = [
-  [t('Cluster'), {cluster: clusterPage, stats: statsPage}],
+  [t('Cluster'), {cluster: clusterPage, replicas: replicasPage, stats: statsPage}],
   [t('Topics'), {topics: topicsPage, topic: topicPage}],
   [t('Groups'), {groups: groupsPage, group: groupPage}],
   [t('Messages'), {messages: messagesPage, message: messagePage, tail: tailPage}],

@@ -1,8 +1,7 @@
-// The brokers: overview, figures, settings and clients.
+// The brokers: overview and figures.
 import {call} from '../api.js';
 import {charts} from '../chart.js';
-import {badge, button, card, groupLink, h, heading, link, linkButton, live, notice} from '../dom.js';
-import {changeDialog} from '../form.js';
+import {badge, card, h, heading, link, linkButton, live, notice} from '../dom.js';
 import {bytes, count, millis, percent, rate} from '../format.js';
 import {t} from '../i18n.js';
 import {pagedTable, searchList, table} from '../table.js';
@@ -81,19 +80,3 @@ const valueColumns = [
 
 export const statsPage = params =>
   [heading(t('All figures')), searchList({path: 'cluster/stats', params, columns: valueColumns, seconds: 5})];
-
-function editSetting({key, value, address}) {
-  changeDialog({title: key, path: 'config/set', args: v => ({key, value: v.value ?? ''}), query: v => v.all ? {} : {broker: address},
-    fields: [{name: 'value', label: t('Value'), value}, {name: 'all', label: t('On all brokers'), type: 'checkbox'}]});
-}
-
-export const settingsPage = params => [heading(t('Settings')), searchList({path: 'config/list', params,
-  columns: [...valueColumns, ['', s => button(t('Edit'), () => editSetting(s)), 'number']]})];
-
-export const clientsPage = params => [heading(t('Clients')), searchList({path: 'client/list', params, seconds: 10,
-  empty: t('No client is connected.'),
-  columns: [
-    [t('Role'), c => badge(t(c.kind))], [t('Group'), c => c.kind === 'consumer' ? groupLink(c.group) : c.group],
-    [t('Client id'), c => h('code', c.clientId)], [t('Address'), c => h('code', c.address)],
-    [t('Version'), c => `${c.language} ${c.version}`],
-  ]})];
