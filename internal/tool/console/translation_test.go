@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -39,9 +40,9 @@ func eachTemplate(root ast.Node, visit func(string)) {
 		switch n := n.(type) {
 		case *ast.Field:
 			return false
-		case *ast.CallExpr: // these look for a server's words
+		case *ast.CallExpr: // these match or log
 			f, ok := n.Fun.(*ast.SelectorExpr)
-			return !ok || f.Sel.Name != "Contains" && f.Sel.Name != "HasPrefix" && f.Sel.Name != "Info"
+			return !ok || !slices.Contains([]string{"Contains", "HasPrefix", "MustCompile", "Info"}, f.Sel.Name)
 		case *ast.BasicLit:
 			visit(template(n, func(ast.Expr) {}))
 		case *ast.BinaryExpr:
@@ -61,7 +62,7 @@ func script(t *testing.T, name string) string {
 }
 
 func TestEveryTextOfTheServerHasATranslation(t *testing.T) {
-	known, plain := script(t, "zh-server.js"), script(t, "zh.js")
+	known := strings.ReplaceAll(script(t, "zh-server.js")+script(t, "zh.js")+script(t, "pages/story.js"), `\'`, "'")
 	own, _ := filepath.Glob("*.go")
 	files, _ := filepath.Glob("../ops/*.go")
 	require.NotEmpty(t, files)
@@ -73,7 +74,7 @@ func TestEveryTextOfTheServerHasATranslation(t *testing.T) {
 		require.NoError(t, err)
 		eachTemplate(tree, func(text string) {
 			if prose.MatchString(text) && !strings.HasPrefix(text, "BUG") && !strings.Contains(known, strconv.Quote(text)+":") &&
-				!strings.Contains(plain, "'"+text+"':") {
+				!strings.Contains(known, "'"+text+"':") {
 				t.Errorf("%s: zh-server.js lacks %q", file, text)
 			}
 		})

@@ -403,7 +403,6 @@ export default {
   'after a restart': '重启后',
   'only in the file': '只能改配置文件',
   'no effect': '无作用',
-  'not set': '未设置',
   'in force': '生效中',
   'Default': '默认值',
   'A change applies': '生效方式',
