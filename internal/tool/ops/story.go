@@ -58,6 +58,8 @@ func (h *history) sendEvents(m *Message, due func(*Message) time.Time) []Event {
 		committed := c.Record.TransactionState() == codec.SysFlagTransactionCommit
 		delayed := c.Properties[codec.PropTimerOutMs] != "" || c.Properties[codec.PropRealTopic] != "" && !committed
 		switch {
+		case i > 0 && c.Topic == codec.TimerTopic && c.Properties[codec.PropTimerRollTimes] != "":
+			continue // the timer has only moved a message, or its recall
 		case c.Properties[codec.PropTimerDelUniqKey] != "":
 			events, waiting = append(events, storeEvent(c, "recalled")), nil
 		case c.Topic == codec.TransCheckMaxTimeTopic:
@@ -68,7 +70,11 @@ func (h *history) sendEvents(m *Message, due func(*Message) time.Time) []Event {
 			events = append(events, storeEvent(c, "committed"))
 		case i == 0:
 			events[0].Time = c.Stored
-		case c.Topic == h.topic:
+		case c.Topic == codec.HalfTopic && isPutBack(c):
+			if copies[i-1].Topic == codec.TransCheckMaxTimeTopic {
+				events = append(events, storeEvent(c, "resumed"))
+			}
+		default:
 			events = append(events, storeEvent(c, "sent again"))
 		}
 		if (c.Topic == codec.TimerTopic || c.Topic == codec.ScheduleTopic) && c.Properties[codec.PropTimerDelUniqKey] == "" {
@@ -82,6 +88,11 @@ func (h *history) sendEvents(m *Message, due func(*Message) time.Time) []Event {
 		events = append(events, Event{Time: at, Event: "due", Source: "store", Detail: "not due yet"})
 	}
 	return events
+}
+
+// isPutBack reports whether the broker has made this copy of a half message, and not the producer.
+func isPutBack(m *Message) bool {
+	return m.Properties[codec.PropTransactionCheckTimes] != "" || m.Properties[codec.PropTransPreparedQueueOffset] != ""
 }
 
 // delayEnd returns when a waiting copy is due, or zero if that is not known.
@@ -98,16 +109,26 @@ func (s *Session) delayEnd(ctx context.Context, m *Message) time.Time {
 	return fromMillis(millis)
 }
 
+// resends reports whether m is the copy that a resend makes of an earlier dead letter. For a group that pulls, it waits
+// at the first delay level. Skylark counts its retries anew, and Java counts on.
+func (m *Message) resends(dead *Message) bool {
+	if codec.IsRetryTopic(m.Topic) {
+		return m.Retries == 0
+	}
+	return m.Topic == codec.ScheduleTopic && m.Queue == 0 && (m.Retries == 1 || m.Retries == dead.Retries+1)
+}
+
 func retryEvents(group string, copies []*Message) (events []Event) {
-	for i, c := range inOrder(copies) {
+	var dead []*Message
+	for _, c := range inOrder(copies) {
 		e := storeEvent(c, "retried")
 		switch e.Group = group; {
 		case codec.IsDLQTopic(c.Topic):
-			e.Event = "dead"
+			e.Event, dead = "dead", append(dead, c)
+		case slices.ContainsFunc(dead, c.resends):
+			e.Event = "resent"
 		case !codec.IsRetryTopic(c.Topic):
 			e.Event, e.Attempt = "failed", new(int64(max(c.Retries, 1)))
-		case i > 0 && events[i-1].Event == "dead":
-			e.Event = "resent"
 		default:
 			e.Attempt = new(int64(c.Retries) + 1)
 		}
@@ -164,13 +185,15 @@ func (e Event) repeats(o Event) bool {
 		(o.Attempt == nil || e.Attempt != nil && *o.Attempt == *e.Attempt)
 }
 
+const traceDenied = "Deliveries are not shown, because you may not read the trace topic."
+
 // readTrace returns the traced events of a message, or says why there are none.
 func (s *Session) readTrace(ctx context.Context, traceTopic, id string) (events []Event, note string) {
 	q := byID(traceTopic, id)
 	q.Extent = Whole
 	found, err := s.Search(ctx, s.Readers, q)
 	if KindOf(err) == Denied {
-		return nil, "Deliveries are not shown, because you may not read the trace topic."
+		return nil, traceDenied
 	} else if err != nil {
 		s.warnf("the trace cannot be read: %v", err)
 		return nil, ""

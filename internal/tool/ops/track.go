@@ -57,10 +57,12 @@ func (s *Session) TrackMessage(ctx context.Context, a *TrackArgs) (*Track, error
 	}
 	traced, note := s.readTrace(ctx, codec.TraceTopic, m.ID)
 	if a.TraceTopic != "" && a.TraceTopic != codec.TraceTopic {
-		if _, err := s.Queues(ctx, a.TraceTopic, nil); err != nil {
+		if _, err := s.Queues(ctx, a.TraceTopic, nil); err != nil && KindOf(err) != Denied {
 			s.warnf("the trace cannot be read: %v", err)
-		} else if more, itsNote := s.readTrace(ctx, a.TraceTopic, m.ID); len(more) > 0 {
+		} else if more, itsNote := s.readTrace(ctx, a.TraceTopic, m.ID); len(more) > 0 || len(traced) == 0 {
 			traced, note = append(traced, more...), itsNote
+		} else if itsNote == traceDenied {
+			s.warnf("copies in %s are not shown, because you may not read it", a.TraceTopic)
 		}
 	}
 	h, err := s.historyOf(ctx, m)
@@ -108,6 +110,9 @@ func (s *Session) historyOf(ctx context.Context, m *Message) (*history, error) {
 		}
 	}
 	h.sent = slices.DeleteFunc(h.sent, func(c *Message) bool { return c.ID != m.ID }) // a key may equal the id
+	if owner == "" && m.Topic != topic && len(h.sent) > 0 {
+		m = slices.MaxFunc(h.sent, oldestFirst) // a transaction may have been given up or resumed since
+	}
 	h.groups, h.retries = make([]Delivery, len(groups)), make([][]*Message, len(groups))
 	parallel(len(groups), func(i int) {
 		var d Delivery

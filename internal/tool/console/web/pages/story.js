@@ -9,6 +9,7 @@ const events = {
   'sent': [t('Sent'), 'info'], 'sent again': [t('Sent again'), 'warn'], 'send failed': [t('Send failed'), 'bad'],
   'committed': [t('Transaction committed'), 'info'], 'rolled back': [t('Transaction rolled back'), 'warn'],
   'undecided': [t('Transaction undecided'), 'warn'], 'given up': [t('Transaction given up'), 'bad'],
+  'resumed': [t('Transaction resumed'), 'info'],
   'due': [t('Delay ends'), 'info'], 'recalled': [t('Recalled'), 'warn'], 'recall failed': [t('Recall failed'), 'bad'],
   'delivered': [t('Delivered to a client'), 'info'], 'consumed': [t('Consumption succeeded'), 'good'],
   'failed': [t('Consumption failed'), 'bad'],
