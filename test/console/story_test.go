@@ -64,6 +64,9 @@ func TestStoryAndClients(t *testing.T) {
 	b.see("Delivered to a client customs attempt 2", "Consumption succeeded courier")
 	b.picture("story")
 
+	c.admin("dlq resend customs -y")
+	c.await("message track "+id, `dead +customs.*\n.* resent +customs.*\n.* retried +customs.*\n.* dead +customs`)
+
 	member := regexp.MustCompile(`\S+@courier-new`).FindString(c.admin("client list"))
 	c.await("client get --threads courier "+member, `(?s)library: +\S+.*parcels +new.*\nthreads:\ngoroutine \d+`)
 	c.await("client get courier gone", `has no connected client "gone"`)
@@ -77,4 +80,25 @@ func TestStoryAndClients(t *testing.T) {
 	b.open("clients?search=depot")
 	b.eval(`root.querySelector('td a').click()`)
 	b.see("Producers give no running information")
+	checkSettings(c, b)
+}
+
+// checkSettings asks for no more than Java's brokers tell.
+func checkSettings(c *cluster, b *browser) {
+	require.NotRegexp(c.t, "transferMsgByHeap|batchDelete|haMaxTime|enableLmqQuota", c.admin("config list --changed"))
+	c.await("config set fileReservedTime 3d", "want a whole number")
+	c.await("config set autoCreateTopicEnable maybe", "want true or false")
+	c.admin("config set fileReservedTime 96")
+	c.await("config list -s retention", "fileReservedTime +96 +changed +h +72 ")
+	b.open("settings?search=retention")
+	b.see("fileReservedTime changed retention: hours.* 96 h 72 h")
+	b.enter("search", "retention: hours")
+	b.click("Edit")
+	b.enter("value", "120")
+	b.click("Save")
+	b.see("fileReservedTime changed .* 120 h 72 h")
+	broker := regexp.MustCompile(`(\S+:\d+) +120 +changed`).FindStringSubmatch(c.admin("config get fileReservedTime"))
+	require.NotNil(c.t, broker)
+	out, _ := skylark("admin", "topic", "list", "--timeout", "1m", "-n", broker[1]).CombinedOutput()
+	require.Contains(c.t, string(out), "is no name server; -n takes")
 }

@@ -137,7 +137,7 @@ func (r *ClientReport) fill(info *body.ConsumerRunningInfo) {
 	}
 	for _, settings := range []map[string]string{info.Properties, info.UserConsumerInfo} {
 		for _, key := range slices.Sorted(maps.Keys(settings)) {
-			r.Settings = append(r.Settings, ClientOption{key, settings[key]})
+			r.Settings = append(r.Settings, ClientOption{key, hideSecret(key, settings[key])})
 		}
 	}
 	for _, sub := range info.SubscriptionSet {

@@ -89,8 +89,10 @@ func (s *Session) planSetting(ctx context.Context, answers []brokerSettings, a *
 	for _, r := range answers {
 		if _, listed := r.Value[a.Key]; !listed && !known { // Java would accept and ignore it
 			return nil, unknownName("setting", a.Key, slices.Collect(maps.Keys(r.Value)))
-		} else if !listed && fallback != "" && fallback[0] != '$' {
+		} else if !listed && (fallback != "" && fallback[0] != '$' || areJavas(r.Value) && isOwnKey(a.Key)) {
 			return nil, Invalidf("%s does not know %s; select the other brokers", r.Broker, a.Key)
+		} else if err := checkForJava(a.Key, r.Value[a.Key], *a.Value); err != nil && areJavas(r.Value) {
+			return nil, err
 		}
 		switch first := answers[0].Broker; {
 		case *a.Value == "":

@@ -53,8 +53,15 @@ type ExplainedSetting struct {
 // The marks, the most urgent first.
 const markPending, markDiffers, markChanged = "pending-restart", "differs", "changed"
 
-// secretKey matches the keys whose values Java's brokers fail to hide.
-var secretKey = regexp.MustCompile(`(?i)password|secret|credentials|initAuthenticationUser|ExporterHeader`)
+// secretKey matches the keys whose values Java's brokers and clients fail to hide.
+var secretKey = regexp.MustCompile(`(?i)password|secret|credentials|initAuthenticationUser|ExporterHeader|socksProxyConfig`)
+
+func hideSecret(key, value string) string {
+	if value != "" && value != "{}" && secretKey.MatchString(key) {
+		return "******"
+	}
+	return value
+}
 
 // identityKey matches the keys in which brokers are meant to differ.
 var identityKey = regexp.MustCompile(`^(broker(Name|Id|IP.|ConfigPath)|dLegerSelfId|storePath.*|.*[lL]isten(Port|Addr)|` +
@@ -77,10 +84,10 @@ func (s *Session) explainSettings(ctx context.Context, b Broker) (list []Explain
 	}
 	for key, value := range values {
 		info, known := keyInfos()[key]
-		e := ExplainedSetting{Setting: Setting{b.Name, b.Addr, key, value}, KeyInfo: info}
-		if value != "" && secretKey.MatchString(key) {
-			e.Value = "******"
+		if !explains && areJavas(values) {
+			info.Default = cmp.Or(javaDefaults[key], info.Default)
 		}
+		e := ExplainedSetting{Setting: Setting{b.Name, b.Addr, key, hideSecret(key, value)}, KeyInfo: info}
 		fallback, changed := d.Defaults[key]
 		switch {
 		case !explains:
