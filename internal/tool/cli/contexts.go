@@ -25,6 +25,13 @@ func (r *runner) enterContext(hasServers bool) error {
 	return nil
 }
 
+// sayContext names the context in which a command is about to change something.
+func (r *runner) sayContext() {
+	if r.context != "" {
+		fmt.Fprintln(r.term.Err, "context:", r.context)
+	}
+}
+
 func completeContext(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 	return clientflags.UserContexts().Names(), cobra.ShellCompDirectiveNoFileComp
 }
@@ -47,9 +54,12 @@ func (r *runner) newContexts() *cobra.Command {
 		}
 		return posix(cmd)
 	}
-	set := verb("set NAME", "Create or change a context, from -n, -c and the flags of credentials and TLS",
+	var set *cobra.Command
+	set = verb("set NAME", "Create or change a context, from -n, -c and the flags of credentials and TLS",
 		" prod -n 10.0.0.1:9876 --access-key ops --secret-key - < secret.txt", 1,
-		func(name string) error { return r.saveContext(all, name) })
+		func(name string) error {
+			return r.saveContext(all, name, set.Flags().Changed("cluster") && r.cluster == "")
+		})
 	set.Aliases = []string{"add"}
 	top := cmdline.Parent("context", "Named clusters with their credentials", set,
 		verb("list", "List the contexts", "", 0, func(string) error { return nil }),
@@ -60,7 +70,7 @@ func (r *runner) newContexts() *cobra.Command {
 	return posix(top)
 }
 
-func (r *runner) saveContext(all clientflags.Contexts, name string) error {
+func (r *runner) saveContext(all clientflags.Contexts, name string, allClusters bool) error {
 	if slices.Contains(all.Names(), name) {
 		r.context = name
 	} else if r.namesrv == "" {
@@ -72,6 +82,9 @@ func (r *runner) saveContext(all clientflags.Contexts, name string) error {
 	_, addrErr := NameServers(r.namesrv)
 	if _, _, err := r.security.Load(); cmp.Or(addrErr, err) != nil {
 		return cmp.Or(addrErr, err)
+	}
+	if allClusters {
+		r.cluster = ""
 	}
 	return all.Save(clientflags.Context{Name: name, Namesrv: r.namesrv, Cluster: r.cluster}, r.security)
 }

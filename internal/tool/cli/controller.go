@@ -84,6 +84,7 @@ func (c *controllerCommand) run(ctx context.Context) (err error) {
 		}
 		return errors.Join(err, c.print(c.term.Out, group))
 	}
+	c.sayContext()
 	group, err := controllers.Change(ctx, c.MemberChange)
 	if err != nil {
 		return err

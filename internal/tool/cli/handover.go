@@ -41,6 +41,7 @@ func (r *runner) handOver(ctx context.Context, o *ops.Handover, controller strin
 	if err := r.enterContext(controller != ""); err != nil {
 		return err
 	}
+	r.sayContext()
 	if controller != "" {
 		if o.Controller, err = client.SplitAddrs(controller); err != nil {
 			return ops.Invalidf("--controller: %w", err)
@@ -62,7 +63,7 @@ func (r *runner) handOver(ctx context.Context, o *ops.Handover, controller strin
 	o.Say = func(format string, args ...any) { fmt.Fprintf(progress, format+"\n", args...) }
 	result, err := o.Run(ctx)
 	if err != nil || !r.json {
-		return ops.ExplainLink(err)
+		return ops.ExplainPort(o.Namesrv, ops.ExplainLink(err))
 	}
 	return r.print(result)
 }

@@ -88,6 +88,9 @@ func TestContexts(t *testing.T) {
 	require.EqualValues(t, 0o600, info.Mode().Perm())
 	bare(t, ExitOK, "context use prod", "prod +true")
 	bare(t, ExitOK, "topic create live --timeout 1m", "^context: prod")
+	bare(t, ExitFailed, "handover -b broker-a", "^context: prod")
+	bare(t, ExitOK, "context set dev -c north", "north")
+	require.NotContains(t, bare(t, ExitOK, "context set dev --cluster=", "dev"), "north")
 	bare(t, ExitNotFound, "topic get live --context dev", "live")
 	bare(t, ExitDenied, "topic get live -n "+prod, "") // the current context's password goes to no other address
 	t.Setenv("NAMESRV_ADDR", dev)
@@ -109,6 +112,7 @@ func TestWrongPortsAndTLSAreNamed(t *testing.T) {
 	isolate(t)
 	plain := skylarktest.Start(t, skylarktest.WithProperty("tls.server.mode", "disabled"))
 	bare(t, ExitUsage, "topic list -n "+plain.BrokerAddr(), "is no name server; -n takes")
+	bare(t, ExitUsage, "handover -b b -n "+plain.BrokerAddr(), "is no name server; -n takes")
 	bare(t, ExitUsage, "config list -b "+plain.NamesrvAddr(), "is a name server; give it with -n")
 	bare(t, ExitFailed, "config list --tls -b "+plain.BrokerAddr(), "tls.server.mode=disabled")
 	secure := skylarktest.Start(t, skylarktest.WithTLS())

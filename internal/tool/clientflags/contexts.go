@@ -141,7 +141,8 @@ func (d Contexts) Delete(name string) error {
 // Save writes a context with the values of loaded flags. Only its owner can read the file.
 func (d Contexts) Save(c Context, f *Flags) (err error) {
 	if !contextName.MatchString(c.Name) {
-		return fmt.Errorf("the name %q must have 1 to 64 letters, digits, '.', '_' or '-', and begin with a letter or digit", c.Name)
+		return fmt.Errorf("the name %q must have 1 to 64 letters, digits, '.', '_' or '-', and begin with a letter or digit",
+			c.Name)
 	} else if d == "" {
 		return errors.New("contexts need $HOME or $XDG_CONFIG_HOME")
 	}

@@ -93,6 +93,16 @@ func ExplainLink(err error) error {
 	return err
 }
 
+// ExplainPort names the cause if err is the refusal of a request that every name server answers.
+func ExplainPort(nameServers []string, err error) error {
+	resp, ok := errors.AsType[*client.ResponseError](err)
+	if !ok || resp.Request != codec.ReqGetBrokerClusterInfo || !isUnsupported(err) && KindOf(err) != Denied {
+		return err
+	}
+	return Invalidf("%s is no name server; -n takes a name server's port, usually 9876, and -b a broker's (%w)",
+		strings.Join(nameServers, ";"), err)
+}
+
 func isResponse(err error) bool {
 	var resp *client.ResponseError
 	return errors.As(err, &resp)

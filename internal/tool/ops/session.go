@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -162,11 +161,8 @@ func (s *Session) AskNameServers(ctx context.Context, req *codec.Command) (*code
 	resp, err := client.NewNameServers(s.Client, s.NameServers).Do(ctx, req)
 	if err != nil && !isResponse(err) {
 		err = fmt.Errorf("no name server of %v is reachable: %w", s.NameServers, ExplainLink(err))
-	} else if (isUnsupported(err) || KindOf(err) == Denied) && req.Code == codec.ReqGetBrokerClusterInfo {
-		err = Invalidf("%s is no name server; -n takes a name server's port, usually 9876, and -b a broker's (%w)",
-			strings.Join(s.NameServers, ";"), err)
 	}
-	return resp, err
+	return resp, ExplainPort(s.NameServers, err)
 }
 
 // Decode reads the body of a response in Java's JSON. An empty body gives the zero value.
