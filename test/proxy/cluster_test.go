@@ -31,6 +31,7 @@ type cluster struct {
 	*testing.T
 	admin      *client.Client
 	processes  map[string]*launch.Process // by address
+	namesrv    string
 	controller string
 	brokers    []string
 	proxies    []string
@@ -39,16 +40,16 @@ type cluster struct {
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{T: t, admin: client.New(client.Options{}), processes: map[string]*launch.Process{}}
 	t.Cleanup(func() { _ = c.admin.Close() })
-	namesrv := c.start("namesrv listenPort=PORT kvConfigPath=DIR/kv.json")
+	c.namesrv = c.start("namesrv listenPort=PORT kvConfigPath=DIR/kv.json")
 	c.controller = c.start(`controller controllerDLegerGroup=g controllerDLegerPeers=n0-127.0.0.1:PORT
 		controllerDLegerSelfId=n0 controllerStorePath=DIR/controller`)
 	for range 2 {
 		c.brokers = append(c.brokers, c.start(`broker listenPort=PORT storePathRootDir=DIR/store brokerIP1=127.0.0.1
 			brokerIP2=127.0.0.1 enableControllerMode=true allAckInSyncStateSet=true mappedFileSizeCommitLog=16777216
 			maxHashSlotNum=10000 maxIndexNum=400000 controllerHeartBeatTimeoutMills=10000 haMaxTimeSlaveNotCatchup=15000
-			brokerName=`+brokerName+" controllerAddr="+c.controller+" -n "+namesrv))
+			brokerName=`+brokerName+" controllerAddr="+c.controller+" -n "+c.namesrv))
 		c.proxies = append(c.proxies,
-			c.start("proxy grpcServerPort=PORT remotingListenPort=0 minInvisibleTimeMillsForRecv=1000 -n "+namesrv))
+			c.start("proxy grpcServerPort=PORT remotingListenPort=0 minInvisibleTimeMillsForRecv=1000 -n "+c.namesrv))
 	}
 	return c
 }
@@ -94,7 +95,7 @@ func (c *cluster) create(name string) {
 	var topic body.TopicConfig
 	topic.SetDefaults()
 	topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = name, queues, queues
-	topic.Attributes = map[string]string{"message.type": name}
+	topic.Attributes = map[string]string{"message.type": name, "trace.enable": "true"}
 	group := body.NewSubscriptionGroupConfig(name)
 	group.ConsumeMessageOrderly = name == "FIFO"
 	master := c.master()

@@ -5,6 +5,8 @@ package proxy
 import (
 	"context"
 	"fmt"
+	"os/exec"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/testkit/grpcclient"
+	"skylark/test/internal/rig"
 )
 
 const (
@@ -34,6 +37,7 @@ type ledger struct {
 	acknowledged        []entry
 	received            map[entry]bool
 	repeats, outOfOrder int
+	lastID              string
 }
 
 func TestKillAProxyAndThenTheMaster(t *testing.T) {
@@ -69,10 +73,13 @@ func TestKillAProxyAndThenTheMaster(t *testing.T) {
 		}
 		t.Logf("%s: %v", stage, time.Since(start))
 	}
+	probe := ledgers[0].connect("")[1]
 	progress("healthy")
 	require.NoError(t, c.processes[c.proxies[0]].Kill())
 	progress("without a proxy")
 	require.NoError(t, c.processes[c.master()].Kill())
+	between := probe.NewMessage([]byte("0 0"))
+	_, _ = probe.Send(ctx, between) // it is traced whether it fails or not
 	progress("without the master")
 	stopSending()
 	sending.Wait()
@@ -83,7 +90,26 @@ func TestKillAProxyAndThenTheMaster(t *testing.T) {
 		t.Logf("%s: %d acknowledged, %d missing, %d repeated", l.topic, sent, missing, l.repeats)
 		assert.Zero(t, l.outOfOrder, "messages that came before their predecessors")
 		l.mu.Unlock()
+		l.awaitStory()
 	}
+	c.await("message list RMQ_SYS_TRACE_TOPIC -o json -k "+between.SystemProperties.MessageId, `"offsetId"`)
+}
+
+// awaitStory waits for the trace of the last message that was sent.
+func (l *ledger) awaitStory() {
+	l.mu.Lock()
+	id := l.lastID
+	l.mu.Unlock()
+	l.await("message track -t "+l.topic+" "+id, `(?s) sent [^\n]* trace.* delivered +`+l.topic+` .* consumed +`+l.topic)
+}
+
+// await repeats a command of the CLI until its output matches.
+func (c *cluster) await(line, pattern string) {
+	binary := rig.Binary(c)
+	require.EventuallyWithT(c, func(t *assert.CollectT) {
+		out, _ := exec.Command(binary, strings.Fields("admin -n "+c.namesrv+" "+line)...).CombinedOutput()
+		require.Regexp(t, pattern, string(out))
+	}, patience, 10*tick, line)
 }
 
 // connect returns a client of each proxy.
@@ -122,6 +148,7 @@ func (l *ledger) produce(ctx context.Context, clients []*grpcclient.Client, id i
 		if tryEach(clients, sequence, func(c *grpcclient.Client) error { _, err := c.Send(ctx, m); return err }) {
 			l.mu.Lock()
 			l.acknowledged = append(l.acknowledged, entry{id, sequence})
+			l.lastID = m.SystemProperties.MessageId
 			l.mu.Unlock()
 			sequence++
 		}
