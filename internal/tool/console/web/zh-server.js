@@ -33,6 +33,8 @@ export default {
 
   // Input
   "want true or false": '应为 true 或 false',
+  "{}={}: want true or false": '{}={}：应为 true 或 false',
+  "{}={}: want a whole number": '{}={}：应为整数',
   "want key=value": '应为 key=value',
   "want a whole number of at most {} bits": '应为不超过 {} 位（二进制）的整数',
   "the {} is missing": '缺少 {}',

@@ -271,6 +271,7 @@ export default {
   'Watching the group for a few seconds…': '正在观察消费组，请稍候…',
   'Story': '消息轨迹',
   'Sent': '已发送',
+  'Transaction resumed': '事务已恢复回查',
   'Sent again': '重复发送',
   'Send failed': '发送失败',
   'Transaction committed': '事务已提交',
