@@ -11,7 +11,7 @@ import (
 type searchProcessor struct{ manage *manage.Service }
 
 func (p *searchProcessor) scan(r *rpc.Request, h *insight.SearchHeader) response {
-	slice, err := p.manage.Search(h, budget.Of(r.Conn))
+	slice, err := p.manage.Search(h, budget.Of(r.Conn()))
 	if err != nil {
 		return result(err)
 	}
