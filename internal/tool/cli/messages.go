@@ -23,7 +23,7 @@ import (
 func (r *runner) list(ctx context.Context, s *ops.Session, op ops.Operation, args any, p *ops.Paging) (err error) {
 	out, wanted, told := &listing{runner: r, export: p.Export}, p.Wanted(), time.Now()
 	var at *ops.Coverage
-	for err == nil && out.count < wanted && (at == nil || at.Cursor != "") {
+	for err == nil && (at == nil || out.count < wanted && at.Cursor != "") {
 		if at != nil {
 			p.Limit, p.Cursor = new(wanted-out.count), at.Cursor
 			if time.Since(told) >= progressInterval {
@@ -42,6 +42,10 @@ func (r *runner) list(ctx context.Context, s *ops.Session, op ops.Operation, arg
 	}
 	if at != nil {
 		err = cmp.Or(err, out.end(at))
+	}
+	if _, dead := args.(*ops.DeadLetterArgs); err == nil && out.count == 0 && !dead && !r.json {
+		fmt.Fprintln(r.term.Err, "no message matches; delayed messages that still wait and open transactions are not searched: "+
+			"see 'timer list' and 'transaction list'")
 	}
 	return cmp.Or(err, Warn(r.term.Err, s))
 }

@@ -2,11 +2,14 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"fmt"
+	"net"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,6 +17,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/budget"
 	"skylark/internal/tool/ops"
 	"skylark/skylarktest"
 )
@@ -66,6 +70,7 @@ func TestPagesHaveEachMatchOnceAndInOrder(t *testing.T) {
 	s.ok("topic purge T -y")
 	require.Empty(t, s.bodies("message list T --contains 7 --cursor "+cursor))
 	s.expect(ExitUsage, "message list T --cursor eyJsIjpbbnVsbF19", "the cursor")
+	s.expect(ExitUsage, "message list T --limit -1", "negative")
 	s.expect(ExitUsage, "message list T --where a=1)", `position 4 \(a=1▸\)\)`)
 	s.expect(ExitUsage, "message tail T --where a=", `position 3 \(a=▸\)`)
 }
@@ -123,16 +128,87 @@ func TestSearchHasTheUsersRights(t *testing.T) {
 	require.NotContains(t, out, "order-2")
 }
 
+// refusalWatch tells when a broker has refused a request for lack of memory.
+type refusalWatch struct {
+	net.Conn
+	seen func()
+}
+
+func (c refusalWatch) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if bytes.Contains(p[:n], []byte("connectionBufferMaxBytes")) {
+		c.seen()
+	}
+	return n, err
+}
+
+func TestSearchWaitsForMemory(t *testing.T) {
+	s := newShell(t)
+	s.send("T", "order-1 --create")
+	others, taken := budget.Process.Open(nil), int(budget.Process.Limit()/2-4<<20)
+	defer others.Close()
+	require.True(t, others.Enqueue(taken))
+	release := sync.OnceFunc(func() { others.Dequeue(taken) })
+	defer release()
+	session := s.session()
+	session.Client = ops.NewClient(client.DialerFunc(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := new(net.Dialer).DialContext(ctx, network, addr)
+		return refusalWatch{c, release}, err
+	}), time.Minute)
+	defer session.Client.Close()
+	page, err := session.SearchMessages(t.Context(), &ops.EverywhereArgs{Content: ops.Content{Contains: "order"}})
+	require.NoError(t, err)
+	require.Len(t, page.Items, 1)
+	require.Less(t, budget.Process.Used(), int64(taken), "the broker has refused once")
+}
+
 func TestWaitingMessagesShowTheirOwnTopic(t *testing.T) {
 	s := newShell(t)
 	for flags, delay := range map[string]time.Duration{"--delay 10m": 10 * time.Minute, "-p DELAY=18": 2 * time.Hour,
 		"-p TRAN_MSG=true -p PGROUP=pg": 0} {
 		id := result[ops.Plan](s, "message send T x --create "+flags).Sent.ID
 		s.await("message get "+id, "^topic: +T\nheld: ")
+		s.ok("message search --contains x", "not searched: see 'timer list'")
 		if m := result[ops.Message](s, "message get "+id); delay > 0 {
 			require.WithinDuration(t, m.Stored.Add(delay), m.Due, time.Minute)
 		}
 	}
+}
+
+func TestAPageOfAnExportIsBoundedAfterInflating(t *testing.T) {
+	if testing.Short() {
+		t.Skip("inflates many megabytes")
+	}
+	s := newShell(t)
+	s.ok("topic create T -q 1")
+	for range 8 {
+		s.put("T", 0, bytes.Repeat([]byte("a"), 3<<20), codec.SysFlagCompressionZSTD)
+	}
+	s.await("topic get T", "messages: +8")
+	a := &ops.SearchArgs{TopicArgs: ops.TopicArgs{Topic: "T"}, Paging: ops.Paging{Export: true}}
+	var offsets []codec.QueueOffset
+	for more := true; more; more = a.Cursor != "" {
+		page, err := s.session().ListMessages(t.Context(), a)
+		require.NoError(t, err)
+		require.LessOrEqual(t, len(page.Items), 5)
+		for _, m := range page.Items {
+			offsets = append(offsets, m.Offset)
+		}
+		a.Cursor = page.Cursor
+	}
+	require.Equal(t, []codec.QueueOffset{0, 1, 2, 3, 4, 5, 6, 7}, offsets)
+	require.Len(t, s.bodies("message list T"), 8)
+}
+
+func TestAnImportElsewhereSparesTheOriginalsLightQueues(t *testing.T) {
+	s := newShell(t, skylarktest.WithProperty("enableLmq", "true"), skylarktest.WithProperty("enableMultiDispatch", "true"))
+	s.ok("topic create L --type LITE")
+	s.ok("topic create N")
+	s.send("L", "hello -p __LITE_TOPIC=x")
+	s.input = s.ok("message list L --export", "%LMQ%")
+	s.ok("message import N -")
+	s.await("message list N", "hello")
+	require.NotContains(t, s.ok("message list N --export"), "%LMQ%")
 }
 
 func TestExportAndImport(t *testing.T) {

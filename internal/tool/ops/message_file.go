@@ -154,6 +154,12 @@ func (s *Session) ImportMessages(ctx context.Context, a *ImportArgs) (*Plan, err
 	}
 	p.add("any master", fmt.Sprintf("send %d messages to %s", total, a.Topic), func(ctx context.Context) (string, error) {
 		return "", a.each(context.WithoutCancel(ctx), func(line int, m *Message) error {
+			if ctx.Err() != nil {
+				return fmt.Errorf("the import was stopped before line %d; --from-line goes on from there", line)
+			}
+			if m.Home != "" && m.Home != a.Topic { // or the copy would also reach the light queues of the original
+				delete(m.Properties, codec.PropInnerMultiDispatch)
+			}
 			if err := s.sendLine(ctx, m, queues); err != nil {
 				return fmt.Errorf("line %d failed, and the lines before it were sent: %w", line, err)
 			}
@@ -178,7 +184,7 @@ func (s *Session) sendLine(ctx context.Context, m *Message, queues []Queue) (err
 			q = same
 		}
 	}
-	if err = cmp.Or(err, ctx.Err()); err == nil {
+	if err == nil {
 		_, err = s.sendCopy(context.WithoutCancel(ctx), m, q) // an interruption leaves no doubt about this line
 	}
 	return err

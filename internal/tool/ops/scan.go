@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"skylark/codec"
@@ -43,7 +45,16 @@ type scanner struct {
 	key    string
 	extent Extent
 	unable sync.Map // the addresses of brokers that cannot search
+	waits  atomic.Int32
 }
+
+// The queues of one page together wait so often for a broker that has no room for a search.
+const (
+	maxBusyWaits = 100
+	busyWait     = 100 * time.Millisecond
+)
+
+var errSliceFull = errors.New("the slice is full")
 
 func (s *scanner) selective() bool { return s.Content != Content{} || s.key != "" }
 
@@ -60,13 +71,66 @@ func (s *scanner) scan(ctx context.Context, q Queue, limit int) (found []*Messag
 	if got.Unreadable > 0 {
 		s.warnf("some compressed bodies in %s are damaged or too large, and were not searched to their end", q.Topic)
 	}
-	err = s.messagesOf(q.At, records, s.extent, collect(&found))
+	inflated := 0 // a slice is bounded as stored, which may be a thousandth of this
+	err = s.messagesOf(q.At, records, s.extent, func(m *Message) error {
+		if inflated >= pageBytes {
+			got.Next, got.Last = m.Offset, found[len(found)-1].Record.StoreTimestamp
+			return errSliceFull
+		}
+		found, inflated = append(found, m), inflated+m.Size
+		return nil
+	})
+	if got.Load = max(got.Load, int32(inflated/(pageBytes/100))); errors.Is(err, errSliceFull) {
+		err = nil
+	}
 	return found, got, err
 }
 
+// scanReplicas is scan at the first reachable broker of the name q.Broker. Replicas have the same offsets.
+func (s *scanner) scanReplicas(ctx context.Context, q Queue, limit int) ([]*Message, insight.Scanned, error) {
+	brokers, failure := s.Brokers(ctx)
+	for _, q.At = range brokers {
+		if q.At.Name != q.Broker {
+			continue
+		}
+		if err := s.checkReplica(ctx, q); err != nil {
+			failure = cmp.Or(failure, err)
+			continue
+		}
+		found, got, err := s.scan(ctx, q, limit)
+		if err == nil || isResponse(err) {
+			return found, got, err
+		}
+		failure = cmp.Or(failure, err)
+	}
+	return nil, insight.Scanned{}, cmp.Or(failure, fmt.Errorf("broker %s is no longer registered", q.Broker))
+}
+
+// checkReplica reports a gap if a slave lacks the end of a range that its master had.
+func (s *scanner) checkReplica(ctx context.Context, q Queue) error {
+	if q.At.ID == codec.MasterID {
+		return nil
+	}
+	queues, _, err := s.queues(ctx, Only(q.At), q.Topic)
+	if err == nil && !slices.ContainsFunc(queues, func(o Queue) bool { return o.ID == q.ID && o.MaxOffset >= q.MaxOffset }) {
+		s.missing(fmt.Errorf("%v stands in for its master, and lacks the newest messages of %s", q.At, q.Topic))
+	}
+	return err
+}
+
+func (s *scanner) ask(ctx context.Context, b Broker, h *insight.SearchHeader) (*codec.Command, error) {
+	for {
+		resp, err := s.Call(ctx, b, Request(codec.ReqSearchMessages, h))
+		if resp == nil || resp.Code != codec.RespSystemBusy || s.waits.Add(1) > maxBusyWaits || !Wait(ctx, busyWait) {
+			return resp, err
+		}
+	}
+}
+
 func (s *scanner) slice(ctx context.Context, q Queue, h *insight.SearchHeader) (_ []byte, got insight.Scanned, _ error) {
-	if _, unable := s.unable.Load(q.At.Addr); !unable && s.selective() {
-		resp, err := s.Call(ctx, q.At, Request(codec.ReqSearchMessages, h))
+	// A slave refuses pulls unless slaveReadEnable is set.
+	if _, unable := s.unable.Load(q.At.Addr); !unable && (s.selective() || q.At.ID != codec.MasterID) {
+		resp, err := s.ask(ctx, q.At, h)
 		if err == nil {
 			err = codec.DecodeHeader(resp, &got)
 			return resp.Body, got, err

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -54,6 +53,7 @@ type Coverage struct {
 	// Total counts all messages of the range, or in a search the matches so far.
 	Total int `json:"total"`
 	// Scanned of the Range's messages are behind the Cursor, which is empty at the end. A page before the end may be empty.
+	// Scanned stays below Range if a queue could not be read to its end.
 	Scanned int64  `json:"scanned"`
 	Range   int64  `json:"range"`
 	Cursor  string `json:"cursor,omitempty"`
@@ -89,6 +89,10 @@ type merge struct {
 	Forward bool  `json:"f"`
 	Range   int64 `json:"r"`
 	Listed  int   `json:"n"`
+	// Lost counts the messages of the lanes that failed.
+	Lost int64 `json:"x,omitempty"`
+	// Size is the mean size of the bodies that were read last.
+	Size int `json:"s,omitempty"`
 }
 
 var errCursor = Invalidf("the cursor is not one that an earlier call returned")
@@ -191,19 +195,17 @@ func (m *merge) rest(l lane) *lane {
 
 // fill reads the next slice of a lane. Slices run forward, so a step backward counts only if one covers all of it.
 func (m *merge) fill(ctx context.Context, s *scanner, l *lane, share int) error {
-	brokers, err := s.Readers(ctx)
-	i := slices.IndexFunc(brokers, func(b Broker) bool { return b.Name == l.Broker })
-	if i < 0 {
-		return cmp.Or(err, fmt.Errorf("broker %s is no longer registered", l.Broker))
-	}
-	q := Queue{At: brokers[i], Topic: l.Topic, ID: l.Queue, MinOffset: l.From, MaxOffset: l.To}
+	q := Queue{Broker: l.Broker, Topic: l.Topic, ID: l.Queue, MinOffset: l.From, MaxOffset: l.To}
 	if s.selective() {
 		share = max(share, minScanMatches)
+	}
+	if s.extent == Whole && m.Size > 0 { // a page forgets what it has read and not listed, so all lanes must fit into one
+		share = min(share, pageBytes/4/(len(m.Lanes)+parallelScans)/m.Size+1)
 	}
 	if !m.Forward {
 		q.MinOffset = max(l.From, l.To-cmp.Or(l.Window, codec.QueueOffset(share)))
 	}
-	found, got, err := s.scan(ctx, q, 2*share)
+	found, got, err := s.scanReplicas(ctx, q, 2*share)
 	switch covered := min(got.Next-q.MinOffset, maxStride); {
 	case err != nil:
 	case m.Forward:
@@ -232,13 +234,16 @@ func (m *merge) refill(ctx context.Context, s *scanner, limit int) (bytes int, m
 	}
 	errs = make([]error, len(next))
 	parallel(len(next), func(i int) { errs[i] = m.fill(ctx, s, next[i], limit/(len(m.Lanes)+len(next))+1) })
+	count := 0
 	for i, l := range next {
 		if errs[i] != nil {
+			m.Lost += int64(l.To - l.From)
 			continue
 		}
 		m.insert(l)
 		for _, found := range l.ready {
-			bytes += len(found.Body)
+			bytes, count = bytes+len(found.Body), count+1
+			m.Size = bytes / count
 		}
 		was, now := before[i], m.rest(*l)
 		moved = moved || now.From != was.From || now.To != was.To || now.Edge != was.Edge
@@ -289,7 +294,7 @@ func (s *Session) browse(ctx context.Context, a *SearchArgs, source func() ([]Qu
 }
 
 func (m *merge) progress() Coverage {
-	p := Coverage{Total: m.Listed, Scanned: m.Range, Range: m.Range}
+	p := Coverage{Total: m.Listed, Scanned: m.Range - m.Lost, Range: m.Range}
 	for i, l := range m.Lanes {
 		m.Lanes[i] = m.rest(*l)
 		p.Scanned -= int64(m.Lanes[i].To - m.Lanes[i].From)
