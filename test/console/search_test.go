@@ -1,8 +1,10 @@
 package console
 
 import (
+	"bufio"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -45,6 +47,9 @@ func TestSearch(t *testing.T) {
 		b.see("A delayed message for sales, due at 2", "Topic sales State delayed", "invoices waiting")
 	}
 	b.picture("search-delayed")
+	b.open("messages?contains=later")
+	b.see("Delayed messages that still wait .* Timers")
+	b.picture("search-nothing")
 
 	b.open("messages?topic=sales")
 	require.Equal(t, "true", b.eval(`const id = root.querySelector('td code.id'), end = new Range();
@@ -57,6 +62,37 @@ func TestSearch(t *testing.T) {
 	b.picture("search-list")
 	// This comes last, because the client may take half a minute to find its retry topic.
 	eventually(t, func(t *assert.CollectT) { require.True(t, delivered.Load()) })
+}
+
+func TestAnExportOutlastsItsMaster(t *testing.T) {
+	const total = 2500 // several pages
+	c, file := standalone(t), t.TempDir()+"/sales.jsonl"
+	master := c.addBroker("brokerName=broker-b")
+	c.admin("topic create -q 2 sales -b broker-b")
+	var lines []byte
+	for i := range total {
+		lines = fmt.Appendf(lines, `{"queue":%d,"body":"SO-%d"}`+"\n", i%2, i)
+	}
+	require.NoError(t, os.WriteFile(file, lines, 0o600))
+	c.admin("message import sales " + file)
+	c.addBroker("brokerName=broker-b", "brokerId=1", "brokerRole=SLAVE")
+	c.await("cluster list", "broker-b +1 ")
+	slave := regexp.MustCompile(`broker-b +1 +(\S+)`).FindStringSubmatch(c.admin("cluster list"))[1]
+	c.await("topic get sales -b "+slave, fmt.Sprint("messages: +", total))
+
+	export := skylark("admin", "-n", c.namesrv, "--timeout", "1m", "message", "list", "sales", "--export")
+	out, err := export.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, export.Start())
+	n := 0
+	for read := bufio.NewScanner(out); read.Scan(); n++ {
+		if n == 0 { // the export waits in its first page, which is larger than the pipe
+			require.NoError(t, master.Kill())
+		}
+		require.Contains(t, read.Text(), fmt.Sprintf(`"SO-%d"`, n))
+	}
+	require.NoError(t, export.Wait())
+	require.Equal(t, total, n)
 }
 
 func fromAnOrderNumberToAResend(c *cluster, b *browser) *atomic.Bool {
@@ -80,10 +116,14 @@ func fromAnOrderNumberToAResend(c *cluster, b *browser) *atomic.Bool {
 	b.picture("search-found")
 	b.eval(`root.querySelector('tbody tr:last-child a').click()`)
 	b.see(`"order": "SO-4711"`, "The group invoices failed to consume this message")
+	b.see("Story .* Sent .* Dead letter invoices")
 	b.picture("search-message")
 	b.click("Resend to invoices")
 	b.click("Confirm")
 	c.await("message track "+b.eval(`return root.querySelector('dd code').innerText`), "invoices +retried")
+	b.click("Refresh")
+	b.see(`Story .* Sent .* Dead letter invoices [-\d :.]+ Resent invoices`)
+	b.picture("search-resent")
 
 	b.open("dead?group=invoices&contains=SO-4712")
 	b.see("No message matches")

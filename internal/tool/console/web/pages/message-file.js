@@ -27,7 +27,8 @@ const jsonLine = m => JSON.stringify(m).replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu,
 /** Saves all pages of a list. */
 export async function exportDialog(path, args, query) {
   const outcome = h('div.stack', t('Searching…'));
-  const dialog = showDialog(t('Export'), [outcome, h('div.row.end', button(t('Cancel'), () => dialog.close()))]);
+  const close = button(t('Cancel'), () => dialog.close());
+  const dialog = showDialog(t('Export'), [outcome, h('div.row.end', close)]);
   const [parts, warnings] = [[], new Set()];
   let cursor, found = 0;
   do {
@@ -39,9 +40,11 @@ export async function exportDialog(path, args, query) {
     fill(outcome, t('{0} found in {1} of {2} messages', count(found), count(data.scanned), count(data.range)));
   } while (cursor);
   download(`${args.topic ?? args.group ?? 'messages'}.jsonl`, ...parts);
+  const done = t('Messages exported: {0}', count(found));
+  close.textContent = t('Close');
+  if (warnings.size) return fill(outcome, problems({warnings: [...warnings]}), done); // the file may have gaps
   dialog.close();
-  toast('good', t('Messages exported: {0}', count(found)));
-  warnings.forEach(text => toast('warn', text));
+  toast('good', done);
 }
 
 /** Yields whole lines, a request's worth at a time. Empty lines stand for those before, so that errors name the file's line. */

@@ -46,11 +46,16 @@ export const sendButton = (topic, done = showSent) => button(t('Send a test mess
   ],
 }), 'primary');
 
+const nothingFound = topic => [
+  h('p', t('No message matches.'), ' ', t('Delayed messages that still wait and open transactions are not searched.')),
+  link(t('Timers'), 'timers', {topic}), ' · ', link(t('Transactions'), 'transactions', {topic}),
+];
+
 function results({topic, key, contains, where, from, to, broker = '', queue, fromOffset}) {
   const number = text => text && Number(text);
   const args = {topic, key, contains, where, from: instant(from), to: instant(to), queue: number(queue), fromOffset: number(fromOffset)};
   return messageList({path: topic ? 'message/list' : 'message/search', args, query: {broker}, columns: columns(args),
-    title: queue && `${broker} / ${t('Queue')} ${queue}`, empty: t('No message matches.')});
+    title: queue && `${broker} / ${t('Queue')} ${queue}`, empty: nothingFound(topic)});
 }
 
 export function messagesPage(params) {
