@@ -119,6 +119,7 @@ func (p *Progress) applyReport(clientID string, info *body.ConsumerRunningInfo) 
 		}
 		return
 	}
+	p.awaited = p.awaited && p.Owner == clientID // a lock outlives its holder
 	// Java 5 calls every queue locked, and its pull consumers do not say whether they keep the order.
 	p.Owner, p.Ordered = clientID, p.awaited || held.Locked && info.Properties[body.RunningConsumeOrderly] == "true"
 	p.busy = held.CachedMsgCount > 0 || held.TransactionMsgCount > 0
