@@ -39,6 +39,7 @@ type frame struct {
 	broker  insight.Figures
 	entries []entry // by hash, without the idle ones
 	cut     bool    // some did not fit
+	slave   bool
 }
 
 func (f *frame) find(k Key) *entry {
@@ -56,7 +57,7 @@ type Hour struct {
 }
 
 // Add keeps the broker's figures, and those of the busiest topics and groups.
-func (h *Hour) Add(millis int64, all map[Key]insight.Figures) {
+func (h *Hour) Add(millis int64, slave bool, all map[Key]insight.Figures) {
 	var list []entry
 	for k, f := range all {
 		if k != (Key{}) && f != (insight.Figures{}) {
@@ -67,7 +68,7 @@ func (h *Hour) Add(millis int64, all map[Key]insight.Figures) {
 	slices.SortFunc(list, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(b.weight(), a.weight()), cmp.Compare(a.hash, b.hash))
 	})
-	f := frame{millis, all[Key{}], slices.Clone(list[:min(len(list), maxEntries)]), len(list) > maxEntries}
+	f := frame{millis, all[Key{}], slices.Clone(list[:min(len(list), maxEntries)]), len(list) > maxEntries, slave}
 	slices.SortFunc(f.entries, func(a, b entry) int { return cmp.Compare(a.hash, b.hash) })
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -81,7 +82,7 @@ func (h *Hour) Samples(nowMillis int64, k Key) (list []insight.Sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, f := range slices.Backward(h.frames) {
-		s := insight.Sample{AgeMillis: nowMillis - f.millis}
+		s := insight.Sample{AgeMillis: nowMillis - f.millis, Slave: f.slave}
 		if k == (Key{}) {
 			s.Figures = f.broker
 		} else if e := f.find(k); e != nil {

@@ -14,7 +14,7 @@ func TestKeepsAnHour(t *testing.T) {
 	var h Hour
 	topic, group := Key{Topic: "a"}, Key{Group: "a"}
 	for i := range int64(100) {
-		h.Add(i, map[Key]insight.Figures{{}: {DiskUsed: 0.5}, topic: {InRate: 18}, group: {Lag: i}})
+		h.Add(i, false, map[Key]insight.Figures{{}: {DiskUsed: 0.5}, topic: {InRate: 18}, group: {Lag: i}})
 	}
 	require.Len(t, h.Samples(100, group), 60)
 	require.Equal(t, insight.Figures{DiskUsed: 0.5}, h.Samples(100, Key{})[0].Figures)
@@ -34,8 +34,9 @@ func busyTopics(n int) map[Key]insight.Figures {
 
 func TestKeepsTheBusiest(t *testing.T) {
 	var h Hour
-	h.Add(0, busyTopics(maxEntries+1))
+	h.Add(0, true, busyTopics(maxEntries+1))
 	require.True(t, h.Samples(0, Key{Topic: "0"})[0].Unknown)
+	require.True(t, h.Samples(0, Key{})[0].Slave)
 	require.EqualValues(t, 2, h.Samples(0, Key{Topic: "1"})[0].InRate)
 }
 
@@ -51,7 +52,7 @@ func BenchmarkHour(b *testing.B) {
 	h, before := new(Hour), heap()
 	for b.Loop() {
 		for range maxFrames + 1 {
-			h.Add(0, all)
+			h.Add(0, false, all)
 		}
 	}
 	b.ReportMetric(heap()-before, "MiB")

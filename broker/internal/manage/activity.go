@@ -21,8 +21,8 @@ func (s survey) add(k history.Key, part insight.Figures) {
 	}
 }
 
-// survey reads the counters and offsets of one topic, or with "" of all. It may wait for the disk.
-func (svc *Service) survey(topic string, ages bool) survey {
+// rates reads the counters of one topic, or with "" of all.
+func (svc *Service) rates(topic string) survey {
 	all := survey{}
 	for s := range svc.o.Stats.AllSeries {
 		switch k := (history.Key{Topic: s.Topic}); {
@@ -35,6 +35,11 @@ func (svc *Service) survey(topic string, ages bool) survey {
 			all.add(history.Key{Group: s.Group}, out)
 		}
 	}
+	return all
+}
+
+// addLag reads the offsets of one topic, or with "" of all. It may wait for the disk.
+func (svc *Service) addLag(all survey, topic string, ages bool) {
 	open := svc.Unacked("", 0)
 	for _, g := range svc.o.Groups.All() {
 		svc.eachQueueOf(g.Name, topic, open, ages, func(q insight.Queue) {
@@ -45,20 +50,20 @@ func (svc *Service) survey(topic string, ages bool) survey {
 			}
 		})
 	}
-	return all
 }
 
-// RecordActivity adds a sample to the history. A slave leaves topics and groups to its master, whose offsets are newer.
+// RecordActivity adds a sample to the history. A slave leaves the lag to its master, whose offsets are newer.
 func (svc *Service) RecordActivity(sendP99 time.Duration) {
-	all, c := survey{}, svc.o.Config.Broker()
-	if c.BrokerId == codec.MasterID {
-		all = svc.survey("", true)
+	all, c := svc.rates(""), svc.o.Config.Broker()
+	slave := c.BrokerId != codec.MasterID
+	if !slave {
+		svc.addLag(all, "", true)
 	}
 	all[history.Key{}] = insight.Figures{Lag: all[history.Key{}].Lag,
 		InRate:        svc.o.Stats.TPS(stats.BrokerPutNums, c.BrokerClusterName),
 		OutRate:       svc.o.Stats.TPS(stats.BrokerGetNums, c.BrokerClusterName),
 		SendP99Millis: sendP99.Seconds() * 1000, DiskUsed: max(svc.o.Store.CommitLogDiskRatio(), 0)}
-	svc.history.Add(clock.Steady(svc.o.Clock), all)
+	svc.history.Add(clock.Steady(svc.o.Clock), slave, all)
 }
 
 // Activity returns the history of a topic, a group or the broker, or the present figures of all topics.
@@ -77,7 +82,9 @@ func (svc *Service) Activity(h *insight.ActivityHeader) *insight.Activity {
 
 func (svc *Service) topicFigures(topic string) map[string]insight.Figures {
 	topics := map[string]insight.Figures{}
-	for k, f := range svc.survey(topic, false) {
+	all := svc.rates(topic)
+	svc.addLag(all, topic, false)
+	for k, f := range all {
 		if k.Topic != "" {
 			topics[k.Topic] = f
 		}

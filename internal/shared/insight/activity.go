@@ -23,6 +23,8 @@ type Sample struct {
 	AgeMillis int64 `json:"ageMillis"`
 	// Unknown says that busier topics and groups took all the room.
 	Unknown bool `json:"unknown,omitempty"`
+	// Slave says that the broker was no master, and so has noted no lag.
+	Slave bool `json:"slave,omitempty"`
 	Figures
 }
 

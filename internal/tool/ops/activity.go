@@ -62,10 +62,11 @@ func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point]
 	return pageOf(ListArgs{}, mergeHistories(now, present(answers))), err
 }
 
-// mergeHistories pairs the brokers' samples from the newest on. It drops a minute of which a share is unknown.
+// mergeHistories pairs the brokers' samples from the newest on. It drops a minute of which a share is unknown,
+// or that only slaves remember.
 func mergeHistories(now time.Time, answers []Answer[*insight.Activity]) (points []Point) {
 	for i := 0; ; i++ {
-		p, unknown, lags := Point{}, false, map[string]int64{}
+		p, unknown, ofMaster, lags := Point{}, false, false, map[string]int64{}
 		for _, r := range answers {
 			if i >= len(r.Value.History) {
 				continue
@@ -74,6 +75,7 @@ func mergeHistories(now time.Time, answers []Answer[*insight.Activity]) (points 
 			p.Time, p.AgeMillis, unknown = now.Add(-time.Duration(s.AgeMillis)*time.Millisecond), s.AgeMillis, unknown || s.Unknown
 			p.InRate, p.OutRate, p.LagSeconds = p.InRate+s.InRate, p.OutRate+s.OutRate, max(p.LagSeconds, s.LagSeconds)
 			p.SendP99Millis, p.DiskUsed = max(p.SendP99Millis, s.SendP99Millis), max(p.DiskUsed, s.DiskUsed)
+			ofMaster = ofMaster || !s.Slave
 			lags[name] = max(lags[name], s.Lag) // two replicas report it in the minute of a handover
 		}
 		if len(lags) == 0 {
@@ -83,7 +85,7 @@ func mergeHistories(now time.Time, answers []Answer[*insight.Activity]) (points 
 		for _, lag := range lags {
 			p.Lag += lag
 		}
-		if !unknown {
+		if ofMaster && !unknown {
 			points = append(points, p)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec/body"
 	"skylark/internal/shared/insight"
 )
 
@@ -19,4 +20,30 @@ func TestMergeHistories(t *testing.T) {
 		of("a", recent), of("b", recent, recent)})
 	require.Equal(t, []Point{{noon.Add(-2 * time.Minute), 120_000, f},
 		{noon, 0, insight.Figures{InRate: 3, Lag: 20, DiskUsed: 0.5}}}, got)
+	elected := of("a", recent, insight.Sample{Slave: true})
+	require.Equal(t, []Point{{noon, 0, f}}, mergeHistories(noon, []Answer[*insight.Activity]{elected}))
+}
+
+func TestOneOfTwoSlavesIsCutOff(t *testing.T) {
+	const cut = "disconnected"
+	for tells, want := range map[bool][]string{true: {cut, "in sync", cut}, false: {cut, "", ""}} {
+		all := []BrokerStatus{{Role: "master", ha: &body.HARuntimeInfo{HAConnectionInfo: []*body.HAConnectionRuntimeInfo{{}}}}}
+		for i := range int64(2) {
+			all = append(all, BrokerStatus{Broker: Broker{ID: i + 1}, tellsLink: tells,
+				ha: &body.HARuntimeInfo{HAClientRuntimeInfo: &body.HAClientRuntimeInfo{Activated: tells && i == 0}}})
+		}
+		for i := range all {
+			all[i].judgeReplication(all)
+			require.Equal(t, want[i], all[i].Replication)
+		}
+	}
+}
+
+func TestLockOfAnotherClientIsNoEvidence(t *testing.T) {
+	for holder, want := range map[string]bool{"member": true, "gone": false} {
+		p := progressOf("a", insight.Queue{End: 5, Delivered: 5, Lag: 5, Owner: holder, Ordered: true}, true)
+		p.applyReport("member", &body.ConsumerRunningInfo{
+			MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{p.key(): {CachedMsgCount: 5}}})
+		require.Equal(t, []bool{want, want}, []bool{p.Ordered, p.awaited})
+	}
 }

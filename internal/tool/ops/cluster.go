@@ -33,8 +33,9 @@ type BrokerStatus struct {
 	NetworkAddrs map[string]string `json:"networkAddrs,omitempty" table:"optional"`
 	MasterAddrs  map[string]string `json:"masterAddrs,omitempty" table:"optional"`
 
-	logEnd int64
-	ha     *body.HARuntimeInfo
+	logEnd    int64
+	tellsLink bool // Activated is kept, which Java does not do
+	ha        *body.HARuntimeInfo
 }
 
 // RuntimeInfo is what a broker says about itself.
@@ -137,6 +138,7 @@ func (s *Session) brokerStatus(ctx context.Context, b Broker) (BrokerStatus, err
 		st.Role = "master"
 	}
 	st.ha, _ = Decode[*body.HARuntimeInfo](s.Call(ctx, b, Request(codec.ReqGetBrokerHAStatus, nil))) // 4.x has none
+	st.tellsLink = info["handoverHeldTotal"] != "" && st.ha != nil && st.ha.HAClientRuntimeInfo != nil
 	return st, nil
 }
 
@@ -152,7 +154,17 @@ func (st *BrokerStatus) judgeReplication(all []BrokerStatus) {
 	case st.ID != codec.MasterID:
 		if len(peers) > 0 && peers[0].Role == "master" {
 			st.BehindBytes = max(peers[0].logEnd-st.logEnd, 0)
-			connected = peers[0].ha == nil || len(peers[0].ha.HAConnectionInfo) > 0
+			switch master := peers[0].ha; {
+			case master == nil:
+				connected = true
+			case len(master.HAConnectionInfo) == 0:
+			case st.tellsLink:
+				connected = st.ha.HAClientRuntimeInfo.Activated
+			case len(master.HAConnectionInfo) < len(peers): // some slave is cut off, but which is unknown
+				return
+			default:
+				connected = true
+			}
 		}
 	case len(peers) == 0 && (st.ha == nil || len(st.ha.HAConnectionInfo) == 0):
 		st.Replication = "single"

@@ -240,7 +240,8 @@ func (s *Session) GetTopic(ctx context.Context, a *TopicArgs) (*Topic, error) {
 		spec.Brokers = []string{r.Broker.Name}
 		t.Configs = append(t.Configs, spec)
 	}
-	if t.Queues, _, err = s.queues(ctx, s.Readers, a.Topic); err != nil {
+	var inRate float64
+	if t.Queues, inRate, err = s.queues(ctx, s.Readers, a.Topic); err != nil {
 		return nil, err
 	}
 	for _, q := range t.Queues {
@@ -250,5 +251,6 @@ func (s *Session) GetTopic(ctx context.Context, a *TopicArgs) (*Topic, error) {
 	s.addDiskUse(ctx, answerers(configs), req, map[string]*DiskUse{a.Topic: &t.DiskUse})
 	t.Groups, err = s.GroupsOf(ctx, s.Readers, a.Topic)
 	s.addTraffic(ctx, answerers(configs), t)
+	t.InRate = cmp.Or(t.InRate, inRate) // an older broker may refuse its statistics
 	return t, err
 }

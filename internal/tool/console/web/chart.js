@@ -16,13 +16,14 @@ function svg(tag, attributes, ...children) {
 
 /**
  * Returns the charts of one page, about the cluster or about the topic or group that subject names. sample passes on the result of
- * a call once the past is here, and marks it as new, so that the charts move on even if nothing has changed.
+ * a call once the past is here or late, and marks it as new, so that the charts move on even if nothing has changed.
  */
 export function charts(subject) {
   const series = new Map();
-  const past = call('cluster/history', subject).then(({data}) => { // the page's own call reports the same errors
+  const loaded = call('cluster/history', subject).then(({data}) => { // the page's own call reports the same errors
     for (const key of keptByBrokers) series.set(key, data?.items.map(p => ({at: Date.now() - p.ageMillis, value: p[key] ?? 0})));
   });
+  const past = Promise.race([loaded, new Promise(done => setTimeout(done, 500))]); // a frozen slave must not hold up the page
   return {
     sample: response => past.then(() => ({...response, data: response.data && {...response.data, sampled: Date.now()}})),
     chart: (...args) => chart(series, ...args),

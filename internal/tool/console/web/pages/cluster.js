@@ -13,9 +13,9 @@ const tones = {'master': 'info', 'unreachable': 'bad', 'unregistered': 'bad',
 const diskTone = share => share > 0.85 ? 'bad' : share > 0.75 ? 'warn' : 'good';
 
 // Name servers forget a dead broker at once. The page keeps those that it has seen, until it is reloaded.
-const seen = new Map();
+const seenInCluster = new Map();
 
-function withLost(brokers) {
+export function withLost(brokers, seen = seenInCluster) {
   for (const [address, b] of seen) seen.set(address, {...b, role: 'unregistered', replication: '', behindBytes: 0, error: true});
   for (const b of brokers) seen.set(b.address, b);
   return [...seen.values()];
