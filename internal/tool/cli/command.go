@@ -137,8 +137,8 @@ func (r *runner) newCommand(verb string, op ops.Operation) *cobra.Command {
 			return err
 		}
 		defer target.Client.Close()
-		if op.Changes && r.context != "" {
-			fmt.Fprintln(r.term.Err, "context:", r.context)
+		if op.Changes {
+			r.sayContext()
 		}
 		return r.run(cmd.Context(), target, op, args)
 	}

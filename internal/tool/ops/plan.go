@@ -61,7 +61,7 @@ func (p *Plan) add(server, action string, run func(context.Context) (string, err
 func (p *Plan) addRequest(s *Session, b Broker, action string, req *codec.Command) *Step {
 	return p.add(b.String(), action, func(ctx context.Context) (string, error) {
 		resp, err := s.Call(ctx, b, req)
-		if err != nil {
+		if err != nil || resp.Remark == "not set any response code" { // Java's remark unless it has another
 			return "", err
 		}
 		return resp.Remark, nil

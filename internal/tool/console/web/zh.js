@@ -93,6 +93,8 @@ export default {
   'No delayed message is waiting.': '没有等待中的定时消息。',
   'No group reads this topic.': '没有消费组订阅此主题。',
   'No message matches.': '没有匹配的消息。',
+  'Delayed messages that still wait and open transactions are not searched.': '搜索不包括尚未到期的延迟消息和未决事务。',
+  'Close': '关闭',
   'No topic yet.': '还没有主题。',
   'No transaction is open.': '没有未决事务。',
   'none': '无',
