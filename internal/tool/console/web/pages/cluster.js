@@ -74,7 +74,7 @@ export function clusterPage() {
 }
 
 const valueColumns = [
-  [t('Key'), s => h('code', s.key)], [t('Value'), s => h('code', s.value), 'wrap'],
+  [t('Key'), s => h('code', s.key), 'wrap'], [t('Value'), s => h('code', s.value), 'wrap'],
   [t('Broker'), s => [s.broker, ' ', h('small', s.address)]],
 ];
 
