@@ -186,7 +186,8 @@ bench: bin/skylark
 compare: bin/skylark
 	GO='$(GO)' ./scripts/compare $(COMPAREFLAGS)
 
-# The broker's private memory and its service to a healthy client while 2,000 connections stall; about 3 minutes.
+# The broker's private memory and its service to a healthy client while 2,000 connections stall or a search runs;
+# about 5 minutes.
 stall: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -run '^$$' -bench . -benchtime 1x ./test/stall
 

@@ -3,4 +3,5 @@
 //	make stall
 //
 // Each benchmark reports the peak of the broker's private memory (RssAnon) and how a healthy client fares meanwhile.
+// BenchmarkSendsBesideASearch measures what a search costs that client.
 package stall

@@ -1,20 +1,12 @@
 package manage
 
 import (
-	"time"
-
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/internal/budget"
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/search"
 	"skylark/store"
-)
-
-// While messages arrive, a search rests after each burst.
-const (
-	searchBurst = 250 * time.Microsecond
-	searchRest  = 500 * time.Microsecond
 )
 
 // Search scans one slice of a queue. It reads as a pull does, so it sees archives and not what a horizon hides.
@@ -34,7 +26,7 @@ func (svc *Service) Search(h *insight.SearchHeader, memory *budget.Account) (*se
 		return nil, refusal.Newf(codec.RespSystemBusy, "connectionBufferMaxBytes leaves no room for a search now")
 	}
 	defer memory.Dequeue(need)
-	slice.Pace = svc.searchPace()
+	slice.Pace = giveWay(svc.o.Clock, svc.o.Store.MaxPhyOffset)
 	req := store.GetRequest{Topic: h.Topic, QueueID: h.Queue, MaxMsgs: 1, AllowCold: true, Filter: sliceFilter{slice}}
 	var res store.GetResult
 	for !slice.Done() {
@@ -53,22 +45,6 @@ func (svc *Service) Search(h *insight.SearchHeader, memory *budget.Account) (*se
 		}
 	}
 	return slice, slice.Err
-}
-
-func (svc *Service) searchPace() func(time.Duration) {
-	began, logEnd, due := svc.o.Clock.Now(), svc.o.Store.MaxPhyOffset(), searchBurst
-	rested := make(chan struct{}, 1)
-	return func(elapsed time.Duration) {
-		if elapsed < due {
-			return
-		}
-		if end := svc.o.Store.MaxPhyOffset(); end != logEnd {
-			logEnd = end
-			svc.o.Clock.AfterFunc(searchRest, func() { rested <- struct{}{} })
-			<-rested
-		}
-		due = svc.o.Clock.Now().Sub(began) + searchBurst
-	}
 }
 
 // sliceFilter shows the slice every record while the store guards its file. It accepts one only to end the read.

@@ -3,9 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -22,18 +20,15 @@ func BenchmarkSearch(b *testing.B) {
 	const batches, perBatch = 1024, 256
 	sys, c := skylarktest.Start(b), ops.NewClient(nil, time.Minute)
 	defer c.Close()
-	send := func(topic string, i int, data []byte) {
-		h := &codec.SendMessageHeader{Topic: []byte(topic), QueueID: int32(i % 4), Batch: topic == "T"}
-		_, err := c.Do(b.Context(), sys.BrokerAddr(), client.NewSend(h, data))
-		require.NoError(b, err)
-	}
 	var batch, order []byte
 	for i := range perBatch {
 		order = fmt.Appendf(nil, `{"order":%d,"items":[%s0],"total":1}`, 470000+i, strings.Repeat(`{"sku":"A-1042","price":19.5},`, 33))
 		batch, _ = codec.AppendBatchEntry(batch, codec.BatchEntry{Body: order})
 	}
 	for i := range batches {
-		send("T", i, batch)
+		h := &codec.SendMessageHeader{Topic: []byte("T"), QueueID: int32(i % 4), Batch: true}
+		_, err := c.Do(b.Context(), sys.BrokerAddr(), client.NewSend(h, batch))
+		require.NoError(b, err)
 	}
 	s := ops.NewSession(ops.Target{Client: c, NameServers: []string{sys.NamesrvAddr()}})
 	scan := func(ctx context.Context, content ops.Content) (bytes int64) {
@@ -56,30 +51,4 @@ func BenchmarkSearch(b *testing.B) {
 			}
 		})
 	}
-	b.Run("sends", func(b *testing.B) {
-		p99 := func() float64 {
-			var took []time.Duration
-			for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {
-				began := time.Now()
-				send("U", len(took), order)
-				took = append(took, time.Since(began))
-			}
-			slices.Sort(took)
-			return float64(took[len(took)*99/100].Microseconds())
-		}
-		b.ReportMetric(p99(), "p99-µs-alone")
-		ctx, stop := context.WithCancel(b.Context())
-		defer stop()
-		var searching sync.WaitGroup
-		var scanned int64
-		searching.Go(func() {
-			for ctx.Err() == nil {
-				scanned += scan(ctx, text)
-			}
-		})
-		b.ReportMetric(p99(), "p99-µs-searched")
-		stop()
-		searching.Wait()
-		b.ReportMetric(float64(scanned)/3e6, "scan-MB/s")
-	})
 }
