@@ -15,6 +15,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/shared/insight"
 	"skylark/store"
 )
 
@@ -180,7 +181,7 @@ func (s *Service) prepare(ctx context.Context, p *plan, limit time.Duration) err
 	req := codec.NewRequest(codec.ReqHandover)
 	codec.EncodeHeader(req, &codec.HandoverRequestHeader{Prepare: true})
 	_, err := s.o.Client.Do(ctx, p.addr, req)
-	if client.IsResponse(err, codec.RespRequestCodeNotSupported) {
+	if insight.IsUnsupported(err) {
 		return nil
 	}
 	if err != nil {

@@ -203,3 +203,13 @@ func TestNewMasterDies(t *testing.T) {
 		require.Equal(t, codec.RespSystemBusy, answer.Code)
 	})
 }
+
+func TestAJavaReplicaWithAuthorizationNeedsNoPreparation(t *testing.T) {
+	for denial, want := range map[string]error{"authorization context is empty.": nil, "no permission": ErrReplica} {
+		run(t, func(s *scene) {
+			s.denial = denial
+			_, err := s.handOver(-1)
+			require.ErrorIs(t, err, want)
+		})
+	}
+}

@@ -50,6 +50,7 @@ type scene struct {
 	prepared             atomic.Int32
 	inflight             atomic.Int32
 	electDelay           time.Duration // of the replica after its election
+	denial               string        // its remark when it is asked to prepare
 
 	mu      sync.Mutex
 	elected int64 // master by the controller
@@ -150,7 +151,10 @@ func (s *scene) serve(r *rpc.Request) {
 func (s *scene) replica(r *rpc.Request) {
 	switch r.Cmd.Code {
 	case codec.ReqHandover:
-		s.prepared.Add(1)
+		if s.prepared.Add(1); s.denial != "" {
+			r.ReplyError(codec.RespNoPermission, s.denial)
+			return
+		}
 		r.OK()
 	case codec.ReqGetBrokerHAStatus:
 		data, err := body.Encode(&body.HARuntimeInfo{Master: s.replicaLeads.Load(), HAClientRuntimeInfo: &body.HAClientRuntimeInfo{

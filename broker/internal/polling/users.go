@@ -7,8 +7,7 @@ import (
 
 	"skylark/broker/internal/registry"
 	"skylark/broker/internal/tasks"
-	"skylark/client"
-	"skylark/codec"
+	"skylark/internal/shared/insight"
 )
 
 // userSyncPause is how long a master that keeps no replicated users, such as Java's, is left alone.
@@ -40,7 +39,7 @@ func (m *Member) CopyUsers(ctx context.Context) bool {
 		m.o.Log.Warn("users and policies are not copied from the master", "remote", master, "error", err)
 	}
 	s.master, s.problem, s.pausedUntil = master, fmt.Sprint(err), time.Time{}
-	if client.IsResponse(err, codec.RespRequestCodeNotSupported) {
+	if insight.IsUnsupported(err) {
 		s.pausedUntil = m.o.Clock.Now().Add(userSyncPause)
 		return true
 	}
