@@ -43,6 +43,9 @@ func (svc *Service) addLag(all survey, topic string, ages bool) {
 	open := svc.Unacked("", 0)
 	for _, g := range svc.o.Groups.All() {
 		svc.eachQueueOf(g.Name, topic, open, ages, func(q insight.Queue) {
+			if ages && q.Delivered > q.Committed {
+				svc.watchOrder(g.Name, &q)
+			}
 			all.add(history.Key{Group: g.Name}, insight.Figures{Lag: q.Lag, LagSeconds: float64(q.LagMillis) / 1000})
 			if !insight.IsOwnGroup(g.Name) {
 				all.add(history.Key{Topic: q.Topic}, insight.Figures{Lag: q.Lag})
@@ -64,6 +67,7 @@ func (svc *Service) RecordActivity(sendP99 time.Duration) {
 		OutRate:       svc.o.Stats.TPS(stats.BrokerGetNums, c.BrokerClusterName),
 		SendP99Millis: sendP99.Seconds() * 1000, DiskUsed: max(svc.o.Store.CommitLogDiskRatio(), 0)}
 	svc.history.Add(clock.Steady(svc.o.Clock), slave, all)
+	svc.stalls.prune(clock.Steady(svc.o.Clock))
 }
 
 // Activity returns the history of a topic, a group or the broker, or the present figures of all topics.

@@ -114,6 +114,8 @@ func (svc *Service) GroupSummaries() []insight.GroupSummary {
 			s.Lag, s.LagMillis = s.Lag+q.Lag, max(s.LagMillis, q.LagMillis)
 			if q.ID == 0 && !codec.IsRetryTopic(q.Topic) {
 				s.Topics = append(s.Topics, q.Topic)
+			}
+			if q.ID == 0 {
 				s.Rate += svc.o.Stats.GroupTPS(g.Name, q.Topic)
 			}
 		})
@@ -141,9 +143,7 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	svc.EachQueue(h.Group, svc.Unacked(h.Group, h.From), func(q insight.Queue) {
 		last := svc.o.Offsets.LastPull(h.Group, q.Topic, q.ID)
 		q.Owner, q.Expiry = clientIDs[last.Conn], expiry(q)
-		if holder := svc.o.Locks.Owner(h.Group, svc.o.Self.Queue(q.Topic, q.ID)); holder != "" {
-			q.Owner, q.Ordered = holder, true
-		}
+		svc.watchOrder(h.Group, &q)
 		if g.Queues = append(g.Queues, q); q.ID == 0 {
 			svc.inspectTopic(g, h.Group, q.Topic, last.Filter)
 		}

@@ -93,6 +93,7 @@ type Service struct {
 	*consumeradmin.Admin
 	o         Options
 	history   history.Hour
+	stalls    stalls
 	deleted   tablelog.Signal // queues were deleted, or withdrawn or a horizon has changed
 	withdrawn sync.Map        // the names of the topics that have left the table and still have their queues
 }

@@ -11,6 +11,7 @@ import (
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/servicetest"
+	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -86,4 +87,17 @@ func TestResetOffsets(t *testing.T) {
 		require.Len(t, reset.Offsets, 2)
 		require.EqualValues(t, 1, svc.ConsumeStats("g", "T", nil).OffsetTable[e.Self.Queue("T", 0)].ConsumerOffset)
 	})
+}
+
+func TestAStallEndsWithProgressOrAnotherHolder(t *testing.T) {
+	var s stalls
+	key := pop.GroupQueue{Topic: "T", Group: "g"}
+	require.Zero(t, s.see(key, 0, "", 1000))
+	require.EqualValues(t, 8000, s.see(key, 0, "", 9000))
+	require.Zero(t, s.see(key, 1, "", 10_000))
+	require.Zero(t, s.see(key, 1, "other", 11_000))
+	s.prune(11_000)
+	require.EqualValues(t, 60_000, s.see(key, 1, "other", 71_000))
+	s.prune(131_000)
+	require.Empty(t, s.byQueue)
 }
