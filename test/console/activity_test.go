@@ -44,9 +44,8 @@ controllerStorePath=%[4]s/controller
 kvConfigPath=%[4]s/kv.json
 `, port+1, local(port), controller, dir), 0o600))
 	serve(t, port, "namesrv", "-c", dir+"/namesrv.conf")
-	for range 2 {
-		c.addBroker("enableControllerMode=true", "controllerAddr="+controller)
-	}
+	first := c.addBroker("enableControllerMode=true", "controllerAddr="+controller)
+	c.addBroker("enableControllerMode=true", "controllerAddr="+controller)
 	c.await("broker get broker-a", "slave .* in sync")
 	c.admin("message send orders x --create")
 	b := browse(t, "http://"+local(port)+"/#replicas?name=broker-a")
@@ -58,4 +57,9 @@ kvConfigPath=%[4]s/kv.json
 	b.see(slave+" master", `Log offset 2 [\d-]+ [\d:]+ `+slave+` [\d,]+ 1 [\d-]+ [\d:]+ 127`)
 	b.picture("replicas")
 	require.Contains(t, c.admin("broker promote broker-a "+slave), "nothing to change")
+
+	require.NoError(t, first.Kill())
+	c.await("broker get broker-a", `master .* disconnected .*\n.* 1 +127\S+ +unregistered`)
+	b.open("replicas?name=broker-a")
+	b.see(`master disconnected .* 127\S+ unregistered Recent elections`)
 }

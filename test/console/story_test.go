@@ -85,7 +85,8 @@ func TestStoryAndClients(t *testing.T) {
 
 // checkSettings asks for no more than Java's brokers tell.
 func checkSettings(c *cluster, b *browser) {
-	require.NotRegexp(c.t, "transferMsgByHeap|batchDelete|haMaxTime|enableLmqQuota", c.admin("config list --changed"))
+	require.NotRegexp(c.t, "transferMsgByHeap|batchDelete|haMaxTime|enableLmqQuota|bitMapLength",
+		c.admin("config list --changed"))
 	c.await("config set fileReservedTime 3d", "want a whole number")
 	c.await("config set autoCreateTopicEnable maybe", "want true or false")
 	c.admin("config set fileReservedTime 96")

@@ -35,6 +35,7 @@ type runner struct {
 	term                     Terminal
 	namesrv, cluster, broker string
 	context                  string
+	warned                   []string
 	timeout                  time.Duration
 	dryRun, yes, json        bool
 	dialer                   client.Dialer // of handover and controller; nil for TCP
@@ -157,11 +158,13 @@ func (r *runner) readInput(args any) (err error) {
 		if a.Body == "-" {
 			a.Body, err = r.read("-")
 		}
+	case interface{ Pages() *ops.Paging }: // a cursor over many queues is too long for an argument
+		err = r.readIfDash(&a.Pages().Cursor)
 	case *ops.UserSpec:
-		err = r.readSecret(&a.Password)
+		err = r.readIfDash(&a.Password)
 	case interface{ Login() *ops.SourceLogin }:
 		l := a.Login()
-		err = r.readSecret(&l.SecretKey)
+		err = r.readIfDash(&l.SecretKey)
 		for _, file := range []*string{&l.CA, &l.Cert, &l.Key} {
 			if *file != "" && err == nil {
 				*file, err = r.read(*file)
@@ -171,10 +174,10 @@ func (r *runner) readInput(args any) (err error) {
 	return err
 }
 
-func (r *runner) readSecret(secret *string) (err error) {
-	if *secret == "-" {
-		*secret, err = r.read("-")
-		*secret = strings.TrimRight(*secret, "\r\n")
+func (r *runner) readIfDash(value *string) (err error) {
+	if *value == "-" {
+		*value, err = r.read("-")
+		*value = strings.TrimRight(*value, "\r\n")
 	}
 	return err
 }

@@ -76,7 +76,7 @@ func (r *runner) saveContext(all clientflags.Contexts, name string, allClusters 
 	} else if r.namesrv == "" {
 		return errors.New("a new context needs -n")
 	}
-	if err := cmp.Or(r.enterContext(true), r.readSecret(r.security.SecretKey())); err != nil {
+	if err := cmp.Or(r.enterContext(true), r.readIfDash(r.security.SecretKey())); err != nil {
 		return err
 	}
 	_, addrErr := NameServers(r.namesrv)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,16 +42,14 @@ func (r *runner) run(ctx context.Context, target ops.Target, op ops.Operation, a
 		if err := r.confirm(ctx, s, plan); err != nil {
 			return err
 		}
-		if asked := plan.Destructive && !r.yes; !asked && strings.HasPrefix(op.Name, "broker ") {
-			_ = Warn(r.term.Err, s) // these run for long, and the user may have to act meanwhile
-		}
+		_ = r.warn(s) // a plan may run for long, and the user may have to act meanwhile
 		plan.Waiting = func(reason string) { fmt.Fprintln(r.term.Err, "waiting:", cmdline.Printable(reason, "")) }
 		err = plan.Run(ctx, r.progress())
 	}
 	if result != nil {
 		err = cmp.Or(err, r.print(result))
 	}
-	return cmp.Or(err, Warn(r.term.Err, s))
+	return cmp.Or(err, r.warn(s))
 }
 
 // Warn prints a session's warnings, and returns ErrPartial if a server's share is missing.
@@ -65,6 +64,19 @@ func Warn(w io.Writer, s *ops.Session) error {
 	return nil
 }
 
+// warn is Warn without the lines that it has printed before.
+func (r *runner) warn(s *ops.Session) error {
+	var all strings.Builder
+	err := Warn(&all, s)
+	for line := range strings.Lines(all.String()) {
+		if !slices.Contains(r.warned, line) {
+			r.warned = append(r.warned, line)
+			fmt.Fprint(r.term.Err, line)
+		}
+	}
+	return err
+}
+
 func (r *runner) confirm(ctx context.Context, s *ops.Session, plan *ops.Plan) error {
 	if !plan.Destructive || r.yes || len(plan.Steps) == 0 {
 		return nil
@@ -72,7 +84,7 @@ func (r *runner) confirm(ctx context.Context, s *ops.Session, plan *ops.Plan) er
 	if err := printText(r.term.Err, plan); err != nil {
 		return err
 	}
-	_ = Warn(r.term.Err, s) // the user decides
+	_ = r.warn(s) // the user decides
 	why := cmp.Or(plan.Question, "this cannot be undone")
 	if !r.term.Interactive {
 		return ops.Invalidf("%s, and there is no terminal to ask; add --yes", why)

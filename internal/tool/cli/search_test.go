@@ -95,6 +95,8 @@ func TestSearchInBatchesDeadLettersAndTheTail(t *testing.T) {
 	s.call(client.NewSend(h, batch))
 	s.await("message list B", "three\n.*two\n.*one")
 	require.Equal(t, []string{"three", "two"}, s.bodies("message list B --contains t"))
+	s.input = result[ops.Found[ops.Message]](s, "message list B --limit 1").Cursor + "\n"
+	require.Equal(t, []string{"two", "one"}, s.bodies("message list B --cursor -"))
 	s.ok("message get --offset 1 "+poll()[0].OffsetID, "body: +two")
 	require.Equal(t, "three", poll()[0].Body)
 	require.Empty(t, poll())

@@ -60,6 +60,7 @@ func TestStoryOfAResentDeadLetter(t *testing.T) {
 		s.sendBack(group, m, -1)
 		s.awaitStory(m.ID, "sent, dead")
 		for i := range 2 {
+			require.Equal(t, i > 0, result[ops.Found[ops.DeadLetter]](s, "dlq list "+group).Items[0].ResentSingly)
 			s.ok("dlq resend -y " + group + " --ids " + m.ID)
 			s.awaitStory(m.ID, "sent, dead"+strings.Repeat(steps, i+1))
 		}

@@ -13,7 +13,7 @@ import (
 // activity returns nil for a broker that does not know the request, such as Java's.
 func (s *Session) activity(ctx context.Context, b Broker, h *insight.ActivityHeader) (*insight.Activity, error) {
 	a, err := decodeInsight[*insight.Activity](s.Call(ctx, b, Request(codec.ReqGetActivity, h)))
-	if isUnsupported(err) {
+	if insight.IsUnsupported(err) {
 		return nil, nil
 	}
 	return a, err
@@ -36,11 +36,12 @@ type Point struct {
 // ListHistory returns the last hour, the oldest minute first. It asks slaves too, since they may have been masters.
 func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point], error) {
 	var err error
+	var holders []Answer[*body.TopicConfig]
 	switch {
 	case a.Topic != "" && a.Group != "":
 		err = Invalidf("give a topic or a group, not both")
 	case a.Topic != "":
-		_, err = s.TopicConfigs(ctx, s.Readers, a.Topic)
+		holders, err = s.TopicConfigs(ctx, s.Readers, a.Topic)
 	case a.Group != "":
 		_, err = s.inspectAll(ctx, s.Readers, a.Group)
 	}
@@ -51,6 +52,9 @@ func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point]
 	answers, err := Gather(ctx, s, s.Brokers, func(b Broker) (*insight.Activity, error) {
 		return s.activity(ctx, b, &insight.ActivityHeader{Topic: a.Topic, Group: a.Group})
 	})
+	answers = slices.DeleteFunc(answers, func(r Answer[*insight.Activity]) bool {
+		return a.Topic != "" && !slices.ContainsFunc(answerers(holders), func(b Broker) bool { return b.Name == r.Broker.Name })
+	})
 	for _, r := range answers {
 		if r.Value == nil {
 			s.warnf("%v keeps no history", r.Broker)
@@ -59,7 +63,33 @@ func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point]
 			}
 		}
 	}
-	return pageOf(ListArgs{}, mergeHistories(now, present(answers))), err
+	answers = present(answers)
+	for name, minutes := range lostMinutes(answers) {
+		s.warnf("the history lacks the share of %s in %d minutes: a restart empties it", name, minutes)
+	}
+	return pageOf(ListArgs{}, mergeHistories(now, answers)), err
+}
+
+// lostMinutes counts by broker name the minutes that another master remembers, and none of its own. Brokers take their
+// samples at different times, so one may have a minute more.
+func lostMinutes(answers []Answer[*insight.Activity]) map[string]int {
+	known, most := map[string]int{}, 0
+	for _, r := range answers {
+		n := known[r.Broker.Name]
+		for _, s := range r.Value.History {
+			if !s.Slave {
+				n++
+			}
+		}
+		known[r.Broker.Name], most = n, max(most, n)
+	}
+	lost := map[string]int{}
+	for name, n := range known {
+		if most-n > 1 {
+			lost[name] = most - n
+		}
+	}
+	return lost
 }
 
 // mergeHistories pairs the brokers' samples from the newest on. It drops a minute of which a share is unknown,
@@ -163,7 +193,7 @@ func (s *Session) javaTraffic(ctx context.Context, b Broker) (map[string]insight
 	for _, entry := range all.ConsumeStatsList {
 		for group, topics := range entry {
 			for _, stats := range topics {
-				if !isOwnGroup(group) {
+				if !insight.IsOwnGroup(group) {
 					addConsumeStats(figures, stats)
 				}
 			}

@@ -22,6 +22,8 @@ func TestMergeHistories(t *testing.T) {
 		{noon, 0, insight.Figures{InRate: 3, Lag: 20, DiskUsed: 0.5}}}, got)
 	elected := of("a", recent, insight.Sample{Slave: true})
 	require.Equal(t, []Point{{noon, 0, f}}, mergeHistories(noon, []Answer[*insight.Activity]{elected}))
+	require.Equal(t, map[string]int{"a": 2, "restarted": 3}, lostMinutes([]Answer[*insight.Activity]{elected,
+		of("b", recent, recent), of("b", old), of("later", recent, old), of("restarted")}))
 }
 
 func TestOneOfTwoSlavesIsCutOff(t *testing.T) {
@@ -45,5 +47,13 @@ func TestLockOfAnotherClientIsNoEvidence(t *testing.T) {
 		p.applyReport("member", &body.ConsumerRunningInfo{
 			MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{p.key(): {CachedMsgCount: 5}}})
 		require.Equal(t, []bool{want, want}, []bool{p.Ordered, p.awaited})
+	}
+}
+
+func TestOnlyALongStallIsSkippable(t *testing.T) {
+	for millis, want := range map[int64]bool{8000: false, 30_000: true} {
+		q := insight.Queue{End: 5, Delivered: 5, Lag: 5, Owner: "c", Ordered: true, StalledMillis: millis}
+		g := &Group{Members: []Member{{}}, Queues: []Progress{progressOf("a", q, true)}}
+		require.Equal(t, want, diagnose(g, g, 5*time.Second, 0).Findings[0].Queues[0].Skippable)
 	}
 }

@@ -20,7 +20,7 @@ type AuditRecord struct {
 func (s *Session) ListAudit(ctx context.Context, a *ListArgs) (*Page[AuditRecord], error) {
 	answers, err := Gather(ctx, s, s.Brokers, func(b Broker) ([]insight.AuditRecord, error) {
 		list, err := decodeInsight[[]insight.AuditRecord](s.Call(ctx, b, Request(codec.ReqGetAuditLog, nil)))
-		if isUnsupported(err) {
+		if insight.IsUnsupported(err) {
 			s.warnf("%v keeps its audit records in its log files only", b)
 			return nil, nil
 		}

@@ -59,7 +59,7 @@ func (run *joining) add(action string, req *codec.Command) {
 func (run *joining) planGroups() error {
 	first := map[string]*holdings{}
 	for _, h := range run.others {
-		for _, name := range slices.DeleteFunc(sortedKeys(h.groups), isOwnGroup) {
+		for _, name := range slices.DeleteFunc(sortedKeys(h.groups), insight.IsOwnGroup) {
 			spec := groupSpecOf(h.groups[name])
 			if model := first[name]; model != nil {
 				run.compare("group "+name, model, h, differences(groupSpecOf(model.groups[name]), spec))
@@ -90,10 +90,10 @@ func (run *joining) findModes(ctx context.Context) error {
 	for _, h := range append([]*holdings{run.own}, run.others...) {
 		req := Request(codec.ReqGetAllMessageRequestMode, nil)
 		w, err := Decode[body.MessageRequestModeSerializeWrapper](run.s.Call(ctx, h.Broker, req))
-		if isUnsupported(err) && h == run.own {
+		if insight.IsUnsupported(err) && h == run.own {
 			run.s.warnf("%s knows no request modes", h.Name)
 			return nil
-		} else if err != nil && !isUnsupported(err) {
+		} else if err != nil && !insight.IsUnsupported(err) {
 			return err
 		}
 		for _, topic := range sortedKeys(w.MessageRequestModeMap) {

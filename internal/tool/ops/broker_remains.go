@@ -94,7 +94,7 @@ func (run *retiring) waiting(ctx context.Context, l *look) (*insight.Retirement,
 		return l.javaWaiting(ctx)
 	}
 	r, err := decodeInsight[insight.Retirement](l.Call(ctx, l.master, Request(codec.ReqPassMessages, nil)))
-	if isUnsupported(err) || err == nil && r.Phase != insight.Closed {
+	if insight.IsUnsupported(err) || err == nil && r.Phase != insight.Closed {
 		err = errUndone
 	}
 	return &r, err
@@ -102,11 +102,11 @@ func (run *retiring) waiting(ctx context.Context, l *look) (*insight.Retirement,
 
 func (l *look) groups(ctx context.Context) ([]insight.GroupSummary, error) {
 	groups, err := decodeInsight[[]insight.GroupSummary](l.Call(ctx, l.master, Request(codec.ReqListGroups, nil)))
-	if isUnsupported(err) {
+	if insight.IsUnsupported(err) {
 		groups, err = l.javaLags(ctx)
 	}
 	slices.SortFunc(groups, func(a, b insight.GroupSummary) int { return cmp.Compare(a.Name, b.Name) })
-	return slices.DeleteFunc(groups, func(g insight.GroupSummary) bool { return isOwnGroup(g.Name) }), err
+	return slices.DeleteFunc(groups, func(g insight.GroupSummary) bool { return insight.IsOwnGroup(g.Name) }), err
 }
 
 // unread lists the lag of the groups, which includes open pops and retries that are due.

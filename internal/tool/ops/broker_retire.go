@@ -104,7 +104,7 @@ func (run *retiring) check(ctx context.Context) error {
 				name, ordered[name])
 		}
 	}
-	for _, name := range slices.DeleteFunc(sortedKeys(own.groups), isOwnGroup) {
+	for _, name := range slices.DeleteFunc(sortedKeys(own.groups), insight.IsOwnGroup) {
 		if !slices.ContainsFunc(others, func(h *holdings) bool { return h.groups[name] != nil }) {
 			run.s.warnf("no other broker has the group %s; broker join copies it", name)
 		}
@@ -176,7 +176,7 @@ func (run *retiring) enter(phase insight.Phase) func(context.Context, *look) err
 	req := Request(codec.ReqChangeRetirement, &insight.RetireHeader{Phase: string(phase)})
 	return func(ctx context.Context, l *look) error {
 		own, err := decodeInsight[*insight.Retirement](l.Call(ctx, l.master, req))
-		if isUnsupported(err) {
+		if insight.IsUnsupported(err) {
 			err = l.setPermission(ctx, l.master, phase)
 		}
 		if err != nil {

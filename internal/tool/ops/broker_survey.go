@@ -49,7 +49,7 @@ func (h *holdings) offsetsOf(group, topic string) map[int32]codec.QueueOffset {
 
 func (s *Session) retirementOf(ctx context.Context, b Broker) (*insight.Retirement, error) {
 	r, err := decodeInsight[*insight.Retirement](s.Call(ctx, b, Request(codec.ReqGetRetirement, nil)))
-	if isUnsupported(err) {
+	if insight.IsUnsupported(err) {
 		return nil, nil
 	}
 	return r, err
@@ -62,7 +62,7 @@ func (s *Session) holdingsOf(ctx context.Context, b Broker) (*holdings, error) {
 	offsets, offsetErr := Decode[body.ConsumerOffsetSerializeWrapper](get(codec.ReqGetAllConsumerOffset))
 	settings, settingErr := s.BrokerSettings(ctx, b)
 	mirrors, mirrorErr := decodeInsight[insight.MirrorList](get(codec.ReqListMirrors))
-	if isUnsupported(mirrorErr) {
+	if insight.IsUnsupported(mirrorErr) {
 		mirrorErr = nil
 	}
 	retirement, err := s.retirementOf(ctx, b)
@@ -121,7 +121,7 @@ func readersOf(brokers ...*holdings) map[string][]string {
 	for _, h := range brokers {
 		for _, key := range sortedKeys(h.offsets) {
 			topic, group, _ := strings.Cut(key, codec.TopicGroupSeparator)
-			if h.groups[group] != nil && !isOwnGroup(group) && !slices.Contains(readers[topic], group) {
+			if h.groups[group] != nil && !insight.IsOwnGroup(group) && !slices.Contains(readers[topic], group) {
 				readers[topic] = append(readers[topic], group)
 			}
 		}
@@ -135,7 +135,7 @@ func (s *Session) orderedTopics(ctx context.Context, brokers ...*holdings) (map[
 	for _, h := range brokers {
 		maps.Copy(groups, h.groups)
 	}
-	names := slices.DeleteFunc(sortedKeys(groups), isOwnGroup)
+	names := slices.DeleteFunc(sortedKeys(groups), insight.IsOwnGroup)
 	views, errs := make([]*Group, len(names)), make([]error, len(names))
 	target := s.Target
 	target.Cluster = brokers[0].Cluster

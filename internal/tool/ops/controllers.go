@@ -71,20 +71,27 @@ func (c *Controllers) findLeader(ask func(addr string) (leader string, err error
 	return "", errors.Join(errs...)
 }
 
-// master returns the address of a broker name's master. It uses only requests that Java's controllers serve too.
-func (c *Controllers) master(ctx context.Context, broker string) (string, error) {
+// replicas returns the replicas of a broker name, or nil. It uses only requests that Java's controllers serve too.
+func (c *Controllers) replicas(ctx context.Context, broker string, sign func(*codec.Command) *codec.Command,
+) (*body.ReplicasInfo, error) {
 	var data body.BrokerReplicasInfo
 	_, err := c.findLeader(func(addr string) (string, error) {
 		var meta codec.GetMetadataResponseHeader
-		answer, err := c.Client.Do(ctx, addr, codec.NewRequest(codec.ReqControllerGetMetadataInfo))
+		answer, err := c.Client.Do(ctx, addr, sign(codec.NewRequest(codec.ReqControllerGetMetadataInfo)))
 		if err != nil || codec.DecodeHeader(answer, &meta) != nil || meta.ControllerLeaderAddress == "" {
 			return "", nil
 		}
-		req := BodyRequest(codec.ReqControllerGetSyncStateData, nil, []string{broker})
+		req := sign(BodyRequest(codec.ReqControllerGetSyncStateData, nil, []string{broker}))
 		data, err = Decode[body.BrokerReplicasInfo](c.Client.Do(ctx, meta.ControllerLeaderAddress, req))
 		return meta.ControllerLeaderAddress, err
 	})
-	if info := data.ReplicasInfoTable[broker]; err == nil && info != nil && info.MasterAddress != "" {
+	return data.ReplicasInfoTable[broker], err
+}
+
+// master returns the address of a broker name's master.
+func (c *Controllers) master(ctx context.Context, broker string) (string, error) {
+	info, err := c.replicas(ctx, broker, (*codec.Command).Clone) // the client signs
+	if err == nil && info != nil && info.MasterAddress != "" {
 		return info.MasterAddress, nil
 	}
 	return "", errors.Join(fmt.Errorf("admin: no controller knows a master of %s", broker), err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
@@ -27,6 +28,8 @@ type DeadLetter struct {
 	Origin string `json:"origin"`
 	// Resent is true if a bulk resend has covered it.
 	Resent bool `json:"resent"`
+	// ResentSingly is true if the group has got a later copy of it. A bulk resend still covers it. An export does not tell.
+	ResentSingly bool `json:"resentSingly,omitempty" table:"optional"`
 	Message
 }
 
@@ -56,9 +59,36 @@ func (s *Session) ListDeadLetters(ctx context.Context, a *DeadLetterArgs) (*Foun
 	page := &Found[DeadLetter]{[]DeadLetter{}, found.Coverage}
 	for _, m := range found.Items {
 		mark := resent[body.MessageQueue{BrokerName: m.Broker, QueueID: m.Queue}]
-		page.Items = append(page.Items, DeadLetter{originOf(m, a.Group), m.Offset < mark, *m})
+		page.Items = append(page.Items, DeadLetter{Origin: originOf(m, a.Group), Resent: m.Offset < mark, Message: *m})
+	}
+	if !a.Export {
+		s.markSingleResends(ctx, a.Group, page.Items)
 	}
 	return page, err
+}
+
+// markSingleResends asks the index, for as long as a page may take. It leaves a topic alone after its first error, since
+// few users may read that of the delay levels, and each denial is audited.
+func (s *Session) markSingleResends(ctx context.Context, group string, letters []DeadLetter) {
+	failed, began := map[string]bool{}, time.Now()
+	for i := range letters {
+		d := &letters[i]
+		for _, topic := range append(retryTopics(d.Origin, group), codec.ScheduleTopic) {
+			if d.Resent || d.ResentSingly || failed[topic] {
+				continue
+			} else if time.Since(began) > pageDuration {
+				s.warnf("there was no time to look for single resends of all these dead letters")
+				return
+			}
+			q := byID(topic, d.ID)
+			q.Span.From = d.Stored.Add(-time.Second).UnixMilli() // the index has whole seconds
+			copies, err := s.Search(ctx, Only(d.At), q)
+			failed[topic], d.ResentSingly = err != nil, slices.ContainsFunc(copies, func(c *Message) bool {
+				return c.ID == d.ID && c.Record.PhyOffset > d.Record.PhyOffset &&
+					(topic != codec.ScheduleTopic || c.Home == codec.RetryTopic(group))
+			})
+		}
+	}
 }
 
 // ResendArgs select the dead letters to deliver again.
@@ -171,7 +201,7 @@ func (s *Session) resender(a *ResendArgs, views []Answer[*insight.Group]) (resen
 	return func(ctx context.Context, m *Message) error {
 		_, err := s.Call(ctx, m.At, Request(code, &codec.ConsumerSendMsgBackRequestHeader{Group: a.Group, DelayLevel: 1,
 			Offset: m.Record.PhyOffset, OriginTopic: m.Topic, MaxReconsumeTimes: new(int32(math.MaxInt32))}))
-		if isUnsupported(err) {
+		if insight.IsUnsupported(err) {
 			return Invalidf("%v cannot resend to a group that pops; %s", m.At, wayOut)
 		}
 		return err

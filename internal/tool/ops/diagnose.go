@@ -99,6 +99,8 @@ const (
 	maxWindow = time.Minute
 	// commitDelay is how long an offset may trail a healthy consumer: a long poll, and then a periodic commit.
 	commitDelay = 45 * time.Second
+	// skipAfter tells a message that blocks its queue from one that is only slow to handle.
+	skipAfter = 30 * time.Second
 	// A retry storm is at least stormRetries in a minute, which make up at least stormShare of the deliveries.
 	stormRetries = 10
 	stormShare   = 0.1
@@ -196,7 +198,7 @@ func compare(before, after *Group, storm bool) (m movement) {
 			m.limited = append(m.limited, q)
 		case after.Conflict != "" && !q.busy, after.onlyOffsetTrails(q):
 		case out == 0 && q.Ordered && q.busy && was.busy:
-			q.Skippable = q.awaited && was.awaited && q.Committed == was.Committed
+			q.Skippable = q.awaited && was.awaited && q.Committed == was.Committed && q.stalled >= skipAfter
 			m.stuck = append(m.stuck, q)
 		case q.Popped && q.Lag-q.InFlight <= in && (storm || codec.IsRetryTopic(q.Topic)): // failed ones wait out their delay
 		default:
@@ -232,7 +234,7 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.add(RateLimited, m.limited, "max.receive.rate is {0} on {1}", after.limits[broker].PerSecond, broker)
 	}
 	if len(m.stuck) > 0 {
-		d.add(StuckOrderedMessage, m.stuck, "no progress for {0} s", window.Seconds())
+		d.addStuck(m.stuck, window)
 	}
 	if storm {
 		d.add(RetryStorm, nil, "{0} retries in the last minute", retries)
@@ -250,4 +252,17 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.add(Healthy, nil, "")
 	}
 	return d
+}
+
+func (d *Diagnosis) addStuck(queues []Progress, longest time.Duration) {
+	for _, q := range queues {
+		if q.awaited {
+			longest = max(longest, q.stalled)
+		}
+	}
+	if longest < skipAfter {
+		d.add(StuckOrderedMessage, queues, "no progress for {0} s; the handler may only be slow", longest.Seconds())
+	} else {
+		d.add(StuckOrderedMessage, queues, "no progress for {0} s", longest.Seconds())
+	}
 }

@@ -33,7 +33,7 @@ func (s *Session) addDiskUse(ctx context.Context, brokers []Broker, req *codec.C
 	parallel(len(brokers), func(i int) { answers[i], errs[i] = decodeInsight[insight.Usage](s.Call(ctx, brokers[i], req)) })
 	for i, u := range answers {
 		if errs[i] != nil {
-			if !isUnsupported(errs[i]) {
+			if !insight.IsUnsupported(errs[i]) {
 				s.warnf("disk use is incomplete: %v", errs[i])
 			}
 			continue
@@ -96,7 +96,7 @@ func shortensLog(settings map[string]string, key, value string) (h insight.Reten
 func (s *Session) previewLogLimits(ctx context.Context, b Broker, h *insight.RetentionHeader) (text string, unread bool) {
 	p, err := decodeInsight[insight.RetentionPreview](s.Call(ctx, b, Request(codec.ReqPreviewRetention, h)))
 	if err != nil {
-		if !isUnsupported(err) {
+		if !insight.IsUnsupported(err) {
 			s.warnf("unread messages were not counted: %v", err)
 		}
 		return "may drop unread messages; the broker did not count them", false

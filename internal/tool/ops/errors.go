@@ -11,6 +11,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/nearest"
+	"skylark/internal/shared/insight"
 )
 
 // Kind classifies an error for exit codes and HTTP statuses.
@@ -68,13 +69,6 @@ func KindOf(err error) Kind {
 	return Failed
 }
 
-// isUnsupported includes that Java 5.5 with authorization denies Skylark's own requests, even to a super user.
-func isUnsupported(err error) bool {
-	resp, ok := errors.AsType[*client.ResponseError](err)
-	return ok && (resp.Code == codec.RespRequestCodeNotSupported ||
-		resp.Request >= codec.ReqControllerRaft && resp.Remark == "authorization context is empty.")
-}
-
 // ExplainLink adds the likely cause to the error of a connection, since a server that hangs up gives none.
 func ExplainLink(err error) error {
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
@@ -96,7 +90,7 @@ func ExplainLink(err error) error {
 // ExplainPort names the cause if err is the refusal of a request that every name server answers.
 func ExplainPort(nameServers []string, err error) error {
 	resp, ok := errors.AsType[*client.ResponseError](err)
-	if !ok || resp.Request != codec.ReqGetBrokerClusterInfo || !isUnsupported(err) && KindOf(err) != Denied {
+	if !ok || resp.Request != codec.ReqGetBrokerClusterInfo || !insight.IsUnsupported(err) && KindOf(err) != Denied {
 		return err
 	}
 	return Invalidf("%s is no name server; -n takes a name server's port, usually 9876, and -b a broker's (%w)",

@@ -75,14 +75,17 @@ func (s *Session) GetMessage(ctx context.Context, a *IDArgs) (*Message, error) {
 			return nil, notFoundf("the batch %s has no message at offset %d", a.ID, *a.Offset)
 		}
 		m = s.messageOf(m.At, &entry, Whole)
-	case m.Topic == codec.ScheduleTopic:
-		m.Due = s.dueByLevel(ctx, m)
+	default:
+		m.Due = s.dueTime(ctx, m)
 	}
 	return m, err
 }
 
-// dueByLevel reads the queue's entry, since the record names only a delay level.
-func (s *Session) dueByLevel(ctx context.Context, m *Message) time.Time {
+// dueTime reads the queue's entry if the record names only a delay level.
+func (s *Session) dueTime(ctx context.Context, m *Message) time.Time {
+	if m.Topic != codec.ScheduleTopic {
+		return m.Due
+	}
 	h := &codec.QueryConsumeQueueRequestHeader{Topic: m.Topic, QueueID: m.Queue, Index: m.Offset, Count: 1}
 	entries, err := Decode[body.QueryConsumeQueueResponseBody](s.Call(ctx, m.At, Request(codec.ReqQueryConsumeQueue, h)))
 	if err != nil || len(entries.QueueData) == 0 || entries.QueueData[0].TagsCode <= 0 {

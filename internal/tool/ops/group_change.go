@@ -145,7 +145,7 @@ type DeleteGroupArgs struct {
 
 // DeleteGroup deletes a group with its offsets, retries and dead letters.
 func (s *Session) DeleteGroup(ctx context.Context, a *DeleteGroupArgs) (*Plan, error) {
-	if isOwnGroup(a.Group) {
+	if insight.IsOwnGroup(a.Group) {
 		return nil, Invalidf("group %q belongs to the broker", a.Group)
 	}
 	views, err := s.inspectAll(ctx, s.Masters, a.Group)

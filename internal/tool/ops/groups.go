@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
@@ -35,8 +36,6 @@ type GroupPage struct {
 	TotalLag int64 `json:"totalLag" table:"-"`
 }
 
-func isOwnGroup(name string) bool { return insight.IsOwnGroup(name) }
-
 type groupTable = map[string]*body.SubscriptionGroupConfig
 
 func (s *Session) groupTable(ctx context.Context, b Broker) (groupTable, error) {
@@ -51,7 +50,7 @@ func (s *Session) GroupNames(ctx context.Context) (names []string) {
 		names = slices.AppendSeq(names, maps.Keys(r.Value))
 	}
 	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), isOwnGroup)
+	return slices.DeleteFunc(slices.Compact(names), insight.IsOwnGroup)
 }
 
 func (s *Session) unknownGroup(ctx context.Context, name string) error {
@@ -67,7 +66,7 @@ type groupList struct {
 func (s *Session) groupLists(ctx context.Context) ([]Answer[groupList], error) {
 	return Gather(ctx, s, s.Readers, func(b Broker) (l groupList, err error) {
 		l.groups, err = decodeInsight[[]insight.GroupSummary](s.Call(ctx, b, Request(codec.ReqListGroups, nil)))
-		if l.java = isUnsupported(err); l.java {
+		if l.java = insight.IsUnsupported(err); l.java {
 			l.groups, err = s.javaGroups(ctx, b)
 		}
 		return l, err
@@ -105,7 +104,7 @@ func (s *Session) ListGroups(ctx context.Context, a *GroupListArgs) (*GroupPage,
 	for _, r := range lists {
 		for _, part := range r.Value.groups {
 			_, hasDead := slices.BinarySearch(topics, codec.DLQTopic(part.Name))
-			if !a.matches(part.Name) || !a.System && isOwnGroup(part.Name) || a.DeadLetters && !hasDead {
+			if !a.matches(part.Name) || !a.System && insight.IsOwnGroup(part.Name) || a.DeadLetters && !hasDead {
 				continue
 			}
 			if byName[part.Name] == nil {
@@ -141,7 +140,7 @@ func (g *GroupSummary) add(part insight.GroupSummary) {
 // inspect returns one broker's view of a group, with an error of kind NotFound if it has none.
 func (s *Session) inspect(ctx context.Context, b Broker, h *insight.GroupHeader) (*insight.Group, error) {
 	g, err := decodeInsight[*insight.Group](s.Call(ctx, b, Request(codec.ReqInspectGroup, h)))
-	if isUnsupported(err) {
+	if insight.IsUnsupported(err) {
 		return s.inspectJava(ctx, b, h.Group)
 	}
 	return g, err
@@ -180,12 +179,14 @@ type Progress struct {
 	firstHeld codec.QueueOffset
 	// awaited says that the broker has delivered the message at Committed in order, and has not heard that it is finished.
 	awaited bool
+	// stalled is how long the broker has seen that.
+	stalled time.Duration
 }
 
 func progressOf(broker string, q insight.Queue, knowsOwners bool) Progress {
 	p := Progress{Topic: q.Topic, Broker: broker, Queue: q.ID, Committed: q.Committed, End: q.End, Lag: q.Lag,
 		InFlight: q.Lag - int64(q.End-q.Delivered), LagSeconds: seconds(q.LagMillis), Owner: q.Owner, Ordered: q.Ordered,
-		Popped: q.Popped}
+		Popped: q.Popped, stalled: time.Duration(q.StalledMillis) * time.Millisecond}
 	p.busy = p.InFlight > 0
 	p.awaited = knowsOwners && p.Ordered && p.busy && (q.FirstUnacked == nil || *q.FirstUnacked == q.Committed)
 	return p

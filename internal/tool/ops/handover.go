@@ -8,6 +8,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/shared/insight"
 )
 
 // switchTime is what a hand-over may take besides the waiting for the replica.
@@ -67,7 +68,7 @@ func (o *Handover) handOver(ctx context.Context, addr string, h *codec.HandoverR
 	defer cancel()
 	req := Request(codec.ReqHandover, &codec.HandoverRequestHeader{To: o.To, WaitMillis: o.Wait.Milliseconds()})
 	answer, err := o.Client.Do(ctx, addr, req)
-	if isUnsupported(err) {
+	if insight.IsUnsupported(err) {
 		return fmt.Errorf("admin: the master at %s is no Skylark: it can only be switched at once (mqadmin electMaster), which "+
 			"sends that are under way notice", addr)
 	}

@@ -8,6 +8,8 @@ import (
 	"fmt"
 
 	"go.yaml.in/yaml/v3"
+
+	"skylark/internal/shared/insight"
 )
 
 // MaxManifestBytes bounds a file of topics and groups.
@@ -61,7 +63,7 @@ func (s *Session) Export(ctx context.Context, _ *struct{}) (*Manifest, error) {
 			}
 		}
 		for name, c := range r.Value.groups {
-			if !isOwnGroup(name) {
+			if !insight.IsOwnGroup(name) {
 				groups.add(r.Broker, groupSpecOf(c))
 			}
 		}

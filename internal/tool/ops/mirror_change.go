@@ -60,7 +60,7 @@ func (s *Session) changeMirror(ctx context.Context, b Broker, c insight.MirrorCh
 	req := Request(codec.ReqChangeMirror, nil)
 	req.Body, _ = json.Marshal(c) // a plain struct
 	report, err := decodeInsight[insight.MirrorReport](s.Call(ctx, b, req))
-	if isUnsupported(err) {
+	if insight.IsUnsupported(err) {
 		return report, Invalidf("%v cannot mirror; the target must be a current Skylark", b)
 	}
 	s.warnOfMirror(b, report.Warnings)
@@ -134,7 +134,7 @@ func (s *Session) mirrorInstances(ctx context.Context, masters []Broker, name st
 		req := Request(codec.ReqListMirrors, &insight.MirrorHeader{Name: name})
 		if list, err := decodeInsight[insight.MirrorList](s.Call(ctx, b, req)); err == nil {
 			instances = append(instances, list.Instance)
-		} else if !isUnsupported(err) {
+		} else if !insight.IsUnsupported(err) {
 			return nil, err
 		}
 	}

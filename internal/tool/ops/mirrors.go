@@ -103,7 +103,7 @@ func (sum *MirrorSummary) add(m *insight.Mirror) {
 func (s *Session) mirrorLists(ctx context.Context, h *insight.MirrorHeader) ([]Answer[[]insight.Mirror], error) {
 	return Gather(ctx, s, s.Readers, func(b Broker) ([]insight.Mirror, error) {
 		list, err := decodeInsight[insight.MirrorList](s.Call(ctx, b, Request(codec.ReqListMirrors, h)))
-		if isUnsupported(err) {
+		if insight.IsUnsupported(err) {
 			return nil, nil
 		}
 		for i := range list.Mirrors {

@@ -55,7 +55,7 @@ func listPending[T any](ctx context.Context, s *Session, kind string, a *Pending
 	req := Request(codec.ReqListPending, &insight.PendingHeader{Kind: kind, Topic: a.Topic, Limit: int32(a.Limit)})
 	answers, err := Gather(ctx, s, s.Readers, func(b Broker) ([]insight.Pending, error) {
 		list, err := decodeInsight[[]insight.Pending](s.Call(ctx, b, req))
-		if isUnsupported(err) {
+		if insight.IsUnsupported(err) {
 			s.warnf("%v cannot list its %s%s", b, kind, s.javaCount(ctx, b, kind, a.Topic))
 			return nil, nil
 		}

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
@@ -15,6 +17,8 @@ import (
 
 const (
 	maxElections = 20
+	// controllerTimeout keeps controllers behind a firewall from holding up the page.
+	controllerTimeout = 800 * time.Millisecond
 	// catchUpTime is how long the replica of a planned handover may take to catch up.
 	catchUpTime = 3 * time.Second
 )
@@ -63,10 +67,54 @@ func (s *Session) GetReplicas(ctx context.Context, a *ReplicaArgs) (*ReplicaGrou
 			g.CanHandOver = witness
 		}
 	}
+	if len(byEpoch) > 0 && s.Direct == "" && (s.Broker == "" || s.Broker == a.Name) {
+		g.addUnregistered(s.askControllers(ctx, g))
+	}
 	g.Elections = slices.AppendSeq(g.Elections, maps.Values(byEpoch))
 	slices.SortFunc(g.Elections, func(a, b Election) int { return cmp.Compare(b.Epoch, a.Epoch) })
 	g.Elections = g.Elections[:min(len(g.Elections), maxElections)]
 	return g, nil
+}
+
+// askControllers returns the first answer of the controllers that a replica names, or nil.
+func (s *Session) askControllers(ctx context.Context, g *ReplicaGroup) *body.ReplicasInfo {
+	up := max(slices.IndexFunc(g.Replicas, func(b BrokerStatus) bool { return b.Error == "" }), 0)
+	settings, _ := s.BrokerSettings(ctx, g.Replicas[up].Broker) // the warning below covers both errors
+	addrs, _ := client.SplitAddrs(settings["controllerAddr"])
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
+	var first atomic.Pointer[body.ReplicasInfo]
+	parallel(len(addrs), func(i int) { // one of them has often died with the replica
+		if info, _ := (&Controllers{s.Client, addrs[i : i+1]}).replicas(ctx, g.Name, s.signed); info != nil {
+			first.Store(info)
+			cancel()
+		}
+	})
+	if first.Load() == nil {
+		s.warnf("no controller has listed the replicas of %s, so one that is down may be missing", g.Name)
+	}
+	return first.Load()
+}
+
+// addUnregistered adds the replicas that the name servers have forgotten. These may give other addresses than the
+// controllers, and know the master by the id 0.
+func (g *ReplicaGroup) addUnregistered(info *body.ReplicasInfo) {
+	if info == nil {
+		return
+	}
+	for _, r := range slices.Concat(info.InSyncReplicas, info.NotInSyncReplicas) {
+		if r == nil || slices.ContainsFunc(g.Replicas, func(b BrokerStatus) bool {
+			return b.ID == r.BrokerID || b.Addr == r.BrokerAddress || b.ID == codec.MasterID && r.BrokerAddress == info.MasterAddress
+		}) {
+			continue
+		}
+		b := Broker{g.Replicas[0].Cluster, g.Name, r.BrokerID, r.BrokerAddress}
+		g.Replicas = append(g.Replicas, BrokerStatus{Broker: b, Role: "unregistered",
+			Error: fmt.Sprintf("broker %s is no longer registered", b.Addr)})
+		if master := &g.Replicas[0]; master.Replication == "single" {
+			master.Replication = "disconnected"
+		}
+	}
 }
 
 // addElections reports whether the broker has told more than the epochs of its log.
@@ -111,6 +159,8 @@ func (s *Session) PromoteReplica(ctx context.Context, a *SlaveArgs) (*Plan, erro
 		return nil, notFoundf("%s has no replica at %s", a.Name, a.Replica)
 	case !g.CanHandOver:
 		return nil, Invalidf("a handover needs a running Skylark master with enableControllerMode, and %s has none", a.Name)
+	case g.Replicas[i].Role == "unregistered":
+		return nil, Invalidf("%s", g.Replicas[i].Error)
 	case i > 0:
 		h := &codec.HandoverRequestHeader{To: g.Replicas[i].ID, WaitMillis: catchUpTime.Milliseconds()}
 		p.add(master.String(), fmt.Sprintf("hand the master's role to %s", a.Replica), func(ctx context.Context) (string, error) {

@@ -135,7 +135,7 @@ func (s *scanner) slice(ctx context.Context, q Queue, h *insight.SearchHeader) (
 			err = codec.DecodeHeader(resp, &got)
 			return resp.Body, got, err
 		}
-		if !isUnsupported(err) {
+		if !insight.IsUnsupported(err) {
 			return nil, got, err
 		}
 		s.unable.Store(q.At.Addr, true)

@@ -30,7 +30,7 @@ type Paging struct {
 	From   string `json:"from" help:"list forward from this time or age; without it the newest come first"`
 	To     string `json:"to" help:"only messages up to this time or age"`
 	Limit  *int   `json:"limit" help:"most messages to show; 0 for all (default 20, and all in an export)"`
-	Cursor string `json:"cursor" help:"go on where an earlier call with the same arguments ended"`
+	Cursor string `json:"cursor" help:"go on where an earlier call with the same arguments ended; - for standard input"`
 	Export bool   `json:"export" help:"whole messages, the oldest first, as JSON Lines for 'message import'"`
 }
 

@@ -17,6 +17,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 	"skylark/internal/signature"
 )
 
@@ -130,7 +131,7 @@ func (s *Session) Call(ctx context.Context, b Broker, req *codec.Command) (*code
 	switch {
 	case err == nil:
 		return resp, nil
-	case b.Addr == s.Direct && isUnsupported(err) && s.isNameServer(ctx, b.Addr):
+	case b.Addr == s.Direct && insight.IsUnsupported(err) && s.isNameServer(ctx, b.Addr):
 		return resp, Invalidf("%s is a name server; give it with -n, and a broker with -b", b.Addr)
 	case isResponse(err), ctx.Err() != nil:
 		return resp, fmt.Errorf("%v: %w", b, err)

@@ -105,7 +105,9 @@ func (s *Session) explainSettings(ctx context.Context, b Broker) (list []Explain
 		if old, waits := d.InForce[key]; waits && info.Change != noEffect {
 			e.InForce, e.Marks = &old, []string{markPending}
 		}
-		if changed {
+		if key == "bitMapLengthConsumeQueueExt" { // every broker computes it
+			e.Default = e.Value
+		} else if changed {
 			e.Marks = append(e.Marks, markChanged)
 		}
 		list = append(list, e)

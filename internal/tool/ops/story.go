@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
 	"time"
 
 	"skylark/codec"
-	"skylark/config"
 	"skylark/internal/shared/msgtrace"
 )
 
@@ -93,20 +91,6 @@ func (h *history) sendEvents(m *Message, due func(*Message) time.Time) []Event {
 // isPutBack reports whether the broker has made this copy of a half message, and not the producer.
 func isPutBack(m *Message) bool {
 	return m.Properties[codec.PropTransactionCheckTimes] != "" || m.Properties[codec.PropTransPreparedQueueOffset] != ""
-}
-
-// delayEnd returns when a waiting copy is due, or zero if that is not known.
-func (s *Session) delayEnd(ctx context.Context, m *Message) time.Time {
-	if m.Topic == codec.ScheduleTopic {
-		settings, _ := s.BrokerSettings(ctx, m.At) // few users may read them
-		levels, _ := config.DelayLevels(settings["messageDelayLevel"])
-		if m.Queue < 0 || int(m.Queue) >= len(levels) {
-			return time.Time{}
-		}
-		return m.Stored.Add(levels[m.Queue])
-	}
-	millis, _ := strconv.ParseInt(cmp.Or(m.Properties[codec.PropTimerDeliverMs], m.Properties[codec.PropTimerOutMs]), 10, 64)
-	return fromMillis(millis)
 }
 
 // resends reports whether m is the copy that a resend makes of an earlier dead letter. For a group that pulls, it waits

@@ -79,7 +79,7 @@ func (s *Session) PurgeTopic(ctx context.Context, a *PurgeArgs) (*Plan, error) {
 	p := &Plan{}
 	for _, r := range configs {
 		loss, err := s.previewLoss(ctx, r.Broker, h)
-		if isUnsupported(err) {
+		if insight.IsUnsupported(err) {
 			return nil, fmt.Errorf("%s cannot purge topics: it runs Java or an earlier release", r.Broker)
 		} else if err != nil {
 			return nil, err
@@ -105,7 +105,7 @@ func (s *Session) planRetention(ctx context.Context, p *Plan, b Broker, spec *To
 		return "", nil
 	}
 	switch loss, err := s.previewLoss(ctx, b, &insight.LossHeader{Topic: spec.Name, ReserveHours: &next}); {
-	case isUnsupported(err):
+	case insight.IsUnsupported(err):
 		s.warnf("%s applies %s to tiered storage only, and cannot count what it drops", b, reserveTimeAttribute)
 		p.Destructive = p.Destructive || was == 0 || next < was
 		return "", nil

@@ -134,7 +134,7 @@ func (s *Session) topicConfigs(ctx context.Context, pick Selector, name string) 
 	return Gather(ctx, s, pick, func(b Broker) (*body.TopicConfig, error) {
 		req := Request(codec.ReqGetTopicConfig, &codec.TopicRequestHeader{Topic: name})
 		c, err := Decode[*body.TopicConfig](s.Call(ctx, b, req))
-		if isUnsupported(err) {
+		if insight.IsUnsupported(err) {
 			table, err := s.topicTable(ctx, b)
 			return table[name], err
 		}
@@ -207,7 +207,7 @@ func (s *Session) GroupsOf(ctx context.Context, pick Selector, topic string) ([]
 	for _, r := range answers {
 		groups = append(groups, slices.DeleteFunc(r.Value.GroupList, func(name string) bool {
 			if name != topic {
-				return isOwnGroup(name)
+				return insight.IsOwnGroup(name)
 			}
 			_, err := s.inspect(ctx, r.Broker, &insight.GroupHeader{Group: name}) // Java 5.3.3 lists the topic itself
 			return KindOf(err) == NotFound

@@ -66,7 +66,7 @@ func (s *Session) TrackMessage(ctx context.Context, a *TrackArgs) (*Track, error
 		}
 	}
 	h, err := s.historyOf(ctx, m)
-	story := h.timeline(m, traced, func(c *Message) time.Time { return s.delayEnd(ctx, c) })
+	story := h.timeline(m, traced, func(c *Message) time.Time { return s.dueTime(ctx, c) })
 	return &Track{m, h.groups, story, note}, err
 }
 
@@ -172,10 +172,13 @@ func (s *Session) delivery(ctx context.Context, m *Message, topic, group string,
 	return Delivery{State: Retried, Detail: fmt.Sprintf("retry %d is %s", max(last.Retries, 1), d.State)}, err
 }
 
+func retryTopics(topic, group string) []string {
+	return []string{codec.RetryTopic(group), codec.PopRetryTopicV1(topic, group), codec.PopRetryTopicV2(topic, group)}
+}
+
 // retriesOf returns the copies of m among a group's retries and dead letters.
 func (s *Session) retriesOf(ctx context.Context, m *Message, topic, group string, delayed []*Message) ([]*Message, error) {
-	own := []string{codec.RetryTopic(group), codec.PopRetryTopicV1(topic, group), codec.PopRetryTopicV2(topic, group),
-		codec.DLQTopic(group)}
+	own := append(retryTopics(topic, group), codec.DLQTopic(group))
 	copies := slices.DeleteFunc(slices.Clone(delayed), func(c *Message) bool {
 		return !slices.Contains(own, c.Properties[codec.PropRealTopic])
 	})

@@ -23,7 +23,8 @@ type User struct {
 }
 
 func lacksAccounts(err error) bool {
-	return isUnsupported(err) || client.IsResponse(err, codec.RespSystemError) && KindOf(err) != Denied // Java's way to say so
+	return insight.IsUnsupported(err) ||
+		client.IsResponse(err, codec.RespSystemError) && KindOf(err) != Denied // Java's way to say so
 }
 
 // askAccounts lists users or policies. A broker without ACL 2.0 has none.

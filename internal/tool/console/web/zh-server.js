@@ -321,6 +321,9 @@ export default {
 
   // Search, stories and activity
   "give a topic or a group, not both": '只能指定主题或消费组之一',
+  "the history lacks the share of {} in {} minutes: a restart empties it": '历史数据缺少 {} 的 {} 分钟：重启会清空历史',
+  "no controller has listed the replicas of {}, so one that is down may be missing": '没有控制器列出 {} 的副本，已停机的副本可能未显示',
+  "there was no time to look for single resends of all these dead letters": '未能及时查完这些死信是否已单独重发',
   "{} keeps no history": '{} 不保存历史数据',
   "rates and lag are incomplete: {}": '速率和堆积不完整：{}',
   "more messages may have this key; narrow the time, or export them all": '可能还有更多消息使用此 Key；请缩小时间范围，或全部导出',

@@ -379,6 +379,8 @@ export default {
   'Messages arrive at {0} and are finished at {1}.': '消息到达速率 {0}，消费完成速率 {1}。',
   'clients {0} and {1}': '客户端 {0} 与 {1}',
   'max.receive.rate is {0} on {1}': '{1} 上的 max.receive.rate 为 {0}',
+  'no progress for {0} s; the handler may only be slow': '已有 {0} 秒没有进展；也可能只是处理较慢',
+  'resent singly': '已单独重发',
   'no progress for {0} s': '已有 {0} 秒没有进展',
   '{0} retries in the last minute': '最近一分钟重试 {0} 次',
   'these queues get {0} and finish {1} messages a second': '这些队列每秒到达 {0} 条消息，消费完成 {1} 条',

@@ -26,7 +26,8 @@ function letters({group, contains, where, from, to}) {
       ['', m => h('input', {type: 'checkbox', name: 'pick', ariaLabel: m.id, checked: picked.has(m.offsetId),
         onchange: () => toggle(m.offsetId)})],
       [t('Time'), m => time(m.stored)], [t('Message id'), messageLink], [t('Topic'), m => topicLink(m.origin)],
-      [t('State'), m => m.resent ? badge(t('resent'), 'good') : badge(t('dead'), 'bad')], bodyColumn(contains),
+      [t('State'), m => m.resent ? badge(t('resent'), 'good') : m.resentSingly ? badge(t('resent singly'), 'good') : badge(t('dead'), 'bad')],
+      bodyColumn(contains),
     ],
   });
 }

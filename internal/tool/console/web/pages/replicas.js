@@ -15,7 +15,7 @@ export function replicasPage({name}) {
     card(t('Replicas'), table([...replicaColumns,
       [t('Behind the master'), b => b.role === 'slave' && replicas[0].role === 'master' && bytes(b.behindBytes), 'number'],
       ['', b => canHandOver && b.role === 'slave' && button(t('Hand over'), () => handOver(b)), 'number'],
-    ], [...replicas, ...withLost(replicas, seen).filter(b => b.role === 'unregistered')])),
+    ], [...replicas, ...withLost(replicas, seen).filter(b => !replicas.includes(b))])),
     card(t('Recent elections'), table([
       [t('Epoch'), e => e.epoch], [t('Time'), e => time(e.time) || '–'], [t('Master'), e => h('code', e.master ?? '–')],
       [t('Log offset'), e => 'startOffset' in e && count(e.startOffset), 'number'],
