@@ -45,7 +45,7 @@ func (svc *Service) Expiries() func(insight.Queue) insight.Expiry {
 			return insight.Expiry{}
 		}
 		age := time.Duration(q.LagMillis) * time.Millisecond
-		left, cause := forecast()(q.Topic, q.ID, q.Committed, age)
+		left, cause := forecast()(q.Topic, q.ID, firstNeeded(q), age)
 		t := svc.o.Topics.Get(q.Topic)
 		if d := svc.o.Horizons.Enforced(t); d > 0 && d-age <= left {
 			left, cause = max(d-age, 0), "reserve.time"
@@ -59,6 +59,14 @@ func (svc *Service) Expiries() func(insight.Queue) insight.Expiry {
 	}
 }
 
+// firstNeeded includes the popped messages that may come again.
+func firstNeeded(q insight.Queue) codec.QueueOffset {
+	if q.FirstUnacked != nil {
+		return min(*q.FirstUnacked, q.Committed)
+	}
+	return q.Committed
+}
+
 // PreviewRetention counts the unread messages that other limits of the log would delete. It may wait for the disk.
 func (svc *Service) PreviewRetention(h *insight.RetentionHeader) (*insight.RetentionPreview, error) {
 	if h.Hours < 1 || h.MaxBytes < 0 {
@@ -70,14 +78,16 @@ func (svc *Service) PreviewRetention(h *insight.RetentionHeader) (*insight.Reten
 	if bytes == 0 {
 		return p, nil
 	}
-	byQueue, worst := map[pop.GroupQueue]int64{}, int64(0)
+	byQueue, worst, open := map[pop.GroupQueue]int64{}, int64(0), svc.Unacked("", 0)
 	for _, g := range svc.o.Groups.All() {
 		var sum int64
-		svc.EachQueue(g.Name, nil, func(q insight.Queue) {
+		svc.EachQueue(g.Name, open, func(q insight.Queue) {
 			if q.Lag > 0 {
-				k, n := pop.GroupQueue{Topic: q.Topic, QueueID: q.ID}, lost(q.Topic, q.ID, q.Committed)
+				k, n := pop.GroupQueue{Topic: q.Topic, QueueID: q.ID}, lost(q.Topic, q.ID, firstNeeded(q))
 				if n > 0 {
-					n -= lost(q.Topic, q.ID, svc.archivedFrom(q, storeconf.Hours(h.Hours)))
+					kept := lost(q.Topic, q.ID, svc.archivedFrom(q, storeconf.Hours(h.Hours)))
+					unread := max(lost(q.Topic, q.ID, q.Committed)-kept, 0)
+					n = min(n-kept, unread+max(q.Lag-int64(q.End-q.Committed), 0)) // most of the popped ones are acknowledged
 				}
 				byQueue[k], sum = max(byQueue[k], n), sum+n
 			}
@@ -100,7 +110,7 @@ func (svc *Service) archivedFrom(q insight.Queue, log time.Duration) codec.Queue
 	if t := svc.o.Topics.Get(q.Topic); t != nil && horizon.Outlasts(svc.o.Config, t, log) {
 		since := svc.o.Clock.Millis() - storeconf.Hours(t.ReserveHours()).Milliseconds()
 		if at, err := svc.o.Store.SearchByTime(q.Topic, q.ID, since, store.BoundaryLower); err == nil {
-			return max(at, q.Committed)
+			return max(at, firstNeeded(q))
 		}
 	}
 	return q.End
