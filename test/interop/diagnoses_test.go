@@ -51,8 +51,9 @@ func TestDiagnoses(t *testing.T) {
 		t.Skip("it needs a Skylark of its own, and no -clients")
 	}
 	for name, c := range map[string]client{
-		"go":   {name: "go-remoting"},
-		"java": {version: javaoracle.Version55, mainClass: "interop.Patients", sources: []string{"patients"}},
+		"go":      {name: "go-remoting"},
+		"go-grpc": {name: "go-grpc"},
+		"java":    {version: javaoracle.Version55, mainClass: "interop.Patients", sources: []string{"patients"}},
 		"grpc": {version: javaoracle.VersionSDK, mainClass: "interop.Patients", sources: []string{"patients-grpc"},
 			artifact: javaoracle.SDK},
 	} {
@@ -68,7 +69,14 @@ type adminFunc func(t assert.TestingT, line string) []byte
 
 func diagnoseAll(t *testing.T, c client, list []patient) {
 	w := newWork(t)
-	program, sys, binary := w.build(t, c), startSystem(t, w), rig.Binary(t)
+	w.settings = "cleanResourceInterval=3600000\n" // see checkExpiry
+	var program []string
+	if c.name == "go-grpc" {
+		program = []string{w.buildGoSDK(t)}
+	} else {
+		program = w.build(t, c)
+	}
+	sys, binary := startSystem(t, w), rig.Binary(t)
 	admin := func(t assert.TestingT, line string) []byte {
 		out, err := exec.Command(binary, strings.Fields("admin --timeout 1m -o json -n "+sys.namesrv+" "+line)...).Output()
 		assert.NoError(t, err, line)
@@ -104,8 +112,23 @@ func diagnoseAll(t *testing.T, c client, list []patient) {
 			}
 		})
 	}
-	if wg.Wait(); t.Failed() {
-		t.Log(process.Tail())
+	wg.Wait()
+	require.False(t, t.Failed(), process.Tail())
+	checkExpiry(t, sys, admin)
+}
+
+// checkExpiry makes the first log file due for deletion. Only the groups that still need it are warned.
+func checkExpiry(t *testing.T, sys *system, admin adminFunc) {
+	for range 130 {
+		_, err := sys.admin.Send(t.Context(), sys.broker, &codec.SendMessageHeader{Topic: []byte("backlog")}, make([]byte, 1<<20))
+		require.NoError(t, err)
+	}
+	admin(t, "config set -y commitLogMaxBytes 134217728")
+	for group, warned := range map[string]bool{"hung": true, "stuck": true, "well": false, "orderly": false} {
+		require.EventuallyWithT(t, func(c *assert.CollectT) {
+			text := string(admin(c, "group diagnose --window 1s "+group))
+			assert.Equal(c, warned, strings.Contains(text, "unread-expiring"), text)
+		}, 30*time.Second, 100*time.Millisecond)
 	}
 }
 

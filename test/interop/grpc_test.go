@@ -118,9 +118,9 @@ func (g *grpcSystem) env(mode string, more ...string) []string {
 		"rocketmq.client.logRoot="+g.logs)
 }
 
-func (g *grpcSystem) buildGoSDK(t *testing.T) string {
-	program := filepath.Join(g.tmp, "go-grpc")
-	g.execute(t, filepath.Join(g.here, "go-grpc"), "go", "test", "-c", "-trimpath", "-vet=off", "-ldflags=-s", "-o", program)
+func (w *work) buildGoSDK(t *testing.T) string {
+	program := filepath.Join(w.tmp, "go-grpc")
+	w.execute(t, filepath.Join(w.here, "go-grpc"), "go", "test", "-c", "-trimpath", "-vet=off", "-ldflags=-s", "-o", program)
 	return program
 }
 

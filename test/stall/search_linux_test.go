@@ -39,7 +39,8 @@ func measureSearch(b *testing.B, engine string) {
 		batch, _ = codec.AppendBatchEntry(batch, codec.BatchEntry{Body: order})
 	}
 	for range searchedBatches {
-		_, err := producer.Do(b.Context(), addr, client.NewSend(&codec.SendMessageHeader{Topic: []byte("old"), Batch: true}, batch))
+		h := &codec.SendMessageHeader{Topic: []byte("old"), Batch: true}
+		_, err := producer.Do(b.Context(), addr, client.NewSend(h, batch))
 		require.NoError(b, err)
 	}
 	for _, pause := range []time.Duration{0, time.Millisecond} {
