@@ -54,6 +54,28 @@ func TestSortedListsAndTheirRights(t *testing.T) {
 	}
 }
 
+func TestMissingReplicasAreCounted(t *testing.T) {
+	s := newShell(t, skylarktest.WithProperty("totalReplicas", "3"))
+	for _, line := range []string{"cluster list", "cluster list -b broker-a", "broker get broker-a",
+		"config set totalReplicas 2"} {
+		s.ok(line, "^warning: broker-a has only 1 of its 3 replicas")
+	}
+	for _, line := range []string{"config set totalReplicas 1 -b " + s.sys.BrokerAddr(), "cluster list"} {
+		_, _, warnings := s.try(line)
+		require.NotContains(t, warnings, "warning", line)
+	}
+}
+
+func TestNameServerThatKnowsNoBrokerYet(t *testing.T) {
+	s, fresh := newShell(t), skylarktest.Start(t)
+	_, err := s.client.Do(t.Context(), fresh.NamesrvAddr(), ops.Request(codec.ReqUnregisterBroker,
+		&codec.UnregisterBrokerRequestHeader{ClusterName: "DefaultCluster", BrokerName: "broker-a",
+			BrokerAddr: fresh.BrokerAddr()}))
+	require.NoError(t, err)
+	s.flags = " -n " + fresh.NamesrvAddr() + ";" + s.sys.NamesrvAddr()
+	s.ok("cluster list", "broker-a .* master")
+}
+
 // BenchmarkPages runs the queries of the console's pages, with 10,000 topics of 8 queues that each have a lagging group.
 func BenchmarkPages(b *testing.B) {
 	sys, c := skylarktest.Start(b), ops.NewClient(nil, time.Minute)

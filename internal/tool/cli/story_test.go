@@ -155,3 +155,20 @@ func TestStoryNamesATraceThatIsDenied(t *testing.T) {
 	s.ok(track, "There is no trace")
 	s.ok(track+" --trace-topic own", "you may not read the trace topic")
 }
+
+func TestHiddenDeadLetterDoesNotPassForConsumed(t *testing.T) {
+	s := newShell(t, skylarktest.WithCredentials("root", "secret"))
+	s.flags = " --access-key root --secret-key secret"
+	track := "message track --topic T " + s.send("T", "x --create").ID
+	for _, line := range []string{"group create own", "group create other", "group reset own T --to latest -y",
+		"group reset other T --to latest -y", "user create shop --password sesame", "policy set shop Topic:T Get,Sub",
+		"policy set shop Group:own Get,Sub"} {
+		s.ok(line)
+	}
+	require.NotContains(t, s.ok(track, "own +consumed"), "dead")
+	s.flags = " --access-key shop --secret-key sesame"
+	_, out, warnings := s.try(track)
+	require.Regexp(t, "own +consumed +or dead", out)
+	require.Contains(t, warnings, "%DLQ%own")
+	require.NotContains(t, warnings, "%other", "its row has the denial")
+}

@@ -70,7 +70,7 @@ func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point]
 	return pageOf(ListArgs{}, mergeHistories(now, answers)), err
 }
 
-// lostMinutes counts by broker name the minutes that another master remembers, and none of its own. Brokers take their
+// lostMinutes counts by broker name the minutes that some broker remembers, and none of its masters. Brokers take their
 // samples at different times, so one may have a minute more.
 func lostMinutes(answers []Answer[*insight.Activity]) map[string]int {
 	known, most := map[string]int{}, 0
@@ -81,7 +81,7 @@ func lostMinutes(answers []Answer[*insight.Activity]) map[string]int {
 				n++
 			}
 		}
-		known[r.Broker.Name], most = n, max(most, n)
+		known[r.Broker.Name], most = n, max(most, len(r.Value.History))
 	}
 	lost := map[string]int{}
 	for name, n := range known {

@@ -20,10 +20,15 @@ func TestMergeHistories(t *testing.T) {
 		of("a", recent), of("b", recent, recent)})
 	require.Equal(t, []Point{{noon.Add(-2 * time.Minute), 120_000, f},
 		{noon, 0, insight.Figures{InRate: 3, Lag: 20, DiskUsed: 0.5}}}, got)
-	elected := of("a", recent, insight.Sample{Slave: true})
+	slave := insight.Sample{Slave: true}
+	elected := of("a", recent, slave)
 	require.Equal(t, []Point{{noon, 0, f}}, mergeHistories(noon, []Answer[*insight.Activity]{elected}))
 	require.Equal(t, map[string]int{"a": 2, "restarted": 3}, lostMinutes([]Answer[*insight.Activity]{elected,
-		of("b", recent, recent), of("b", old), of("later", recent, old), of("restarted")}))
+		of("b", recent, recent, slave), of("b", old), of("later", recent, old), of("restarted")}))
+	require.Equal(t, map[string]int{"a": 2}, lostMinutes([]Answer[*insight.Activity]{of("a", recent, slave, slave)}),
+		"the only master has died")
+	require.Empty(t, lostMinutes([]Answer[*insight.Activity]{of("a", recent, old), of("a", recent, old), of("b", recent, old)}),
+		"two replicas report the minute of a handover")
 }
 
 func TestOneOfTwoSlavesIsCutOff(t *testing.T) {

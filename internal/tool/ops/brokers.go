@@ -48,6 +48,10 @@ func (s *Session) findBrokers(ctx context.Context) (all []Broker, err error) {
 		return []Broker{b}, nil
 	}
 	info, err := Decode[body.ClusterInfo](s.AskNameServers(ctx, Request(codec.ReqGetBrokerClusterInfo, nil)))
+	// A name server that has just started knows no broker yet.
+	for i := 1; err == nil && len(info.BrokerAddrTable) == 0 && i < len(s.NameServers); i++ {
+		info, _ = Decode[body.ClusterInfo](s.Client.Do(ctx, s.NameServers[i], Request(codec.ReqGetBrokerClusterInfo, nil)))
+	}
 	for name, data := range info.BrokerAddrTable {
 		for id, addr := range data.BrokerAddrs {
 			all = append(all, Broker{data.Cluster, name, id, addr})

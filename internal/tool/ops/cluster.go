@@ -36,6 +36,7 @@ type BrokerStatus struct {
 	logEnd    int64
 	tellsLink bool // Activated is kept, which Java does not do
 	ha        *body.HARuntimeInfo
+	settings  map[string]string // only of the first replica that answers
 }
 
 // RuntimeInfo is what a broker says about itself.
@@ -97,6 +98,17 @@ func (s *Session) brokerStatuses(ctx context.Context, brokers []Broker) ([]Broke
 	for i := range list {
 		list[i].judgeReplication(list)
 	}
+	parallel(len(list), func(i int) {
+		for j := range i {
+			if errs[j] == nil && brokers[j].Name == brokers[i].Name {
+				return
+			}
+		}
+		if errs[i] == nil {
+			list[i].settings, _ = s.BrokerSettings(ctx, brokers[i]) // they only serve warnings
+			s.countReplicas(ctx, brokers[i].Name, list[i].settings)
+		}
+	})
 	s.compareAddrs(slices.DeleteFunc(slices.Clone(list), func(b BrokerStatus) bool { return b.Error != "" }))
 	return list, nil
 }

@@ -24,3 +24,20 @@ func TestAddressesThatDoNotFitAreNamed(t *testing.T) {
 	f("b", "out=x:2", "out=m:1", "a and b have the same master address m:1")
 	f("b", "", "", "b (h:2) has no address in the network out")
 }
+
+func TestRoleOfASlaveIsNoDifference(t *testing.T) {
+	for role, want := range map[string]bool{"SLAVE": false, "ASYNC_MASTER": true} {
+		list := []ExplainedSetting{{Setting: Setting{Value: role}}, {Setting: Setting{Value: "SYNC_MASTER"}}}
+		require.Equal(t, want, differs("brokerRole", list), role)
+	}
+}
+
+func TestSilentControllersMatterOnlyWithoutACount(t *testing.T) {
+	for total, want := range map[string]int{"": 1, "1": 1, "2": 0, "3": 0} {
+		s := NewSession(Target{})
+		s.askControllers(t.Context(), &ReplicaGroup{Replicas: []BrokerStatus{
+			{settings: map[string]string{"totalReplicas": total}}, {}}})
+		warnings, _ := s.Warnings()
+		require.Len(t, warnings, want, total)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -67,7 +68,7 @@ func (s *Session) GetReplicas(ctx context.Context, a *ReplicaArgs) (*ReplicaGrou
 			g.CanHandOver = witness
 		}
 	}
-	if len(byEpoch) > 0 && s.Direct == "" && (s.Broker == "" || s.Broker == a.Name) {
+	if len(byEpoch) > 0 && s.seesAllOf(a.Name) {
 		g.addUnregistered(s.askControllers(ctx, g))
 	}
 	g.Elections = slices.AppendSeq(g.Elections, maps.Values(byEpoch))
@@ -76,11 +77,30 @@ func (s *Session) GetReplicas(ctx context.Context, a *ReplicaArgs) (*ReplicaGrou
 	return g, nil
 }
 
+// seesAllOf reports whether the session selects every registered replica of a broker name.
+func (s *Session) seesAllOf(name string) bool {
+	return s.Direct == "" && (s.Broker == "" || s.Broker == name)
+}
+
+func totalReplicas(settings map[string]string) int {
+	n, _ := strconv.Atoi(settings["totalReplicas"]) // 4.x has none
+	return n
+}
+
+// countReplicas warns of replicas that the name servers have forgotten. It needs no controller, which few users may ask.
+func (s *Session) countReplicas(ctx context.Context, name string, settings map[string]string) {
+	all, _ := s.Brokers(ctx) // the name is from there
+	n := len(slices.DeleteFunc(slices.Clone(all), func(b Broker) bool { return b.Name != name }))
+	if total := totalReplicas(settings); n < total && s.seesAllOf(name) {
+		s.warnf("%s has only %d of its %d replicas (totalReplicas) registered", name, n, total)
+	}
+}
+
 // askControllers returns the first answer of the controllers that a replica names, or nil.
 func (s *Session) askControllers(ctx context.Context, g *ReplicaGroup) *body.ReplicasInfo {
 	up := max(slices.IndexFunc(g.Replicas, func(b BrokerStatus) bool { return b.Error == "" }), 0)
-	settings, _ := s.BrokerSettings(ctx, g.Replicas[up].Broker) // the warning below covers both errors
-	addrs, _ := client.SplitAddrs(settings["controllerAddr"])
+	settings := g.Replicas[up].settings
+	addrs, _ := client.SplitAddrs(settings["controllerAddr"]) // the warning below covers it
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	var first atomic.Pointer[body.ReplicasInfo]
@@ -90,7 +110,7 @@ func (s *Session) askControllers(ctx context.Context, g *ReplicaGroup) *body.Rep
 			cancel()
 		}
 	})
-	if first.Load() == nil {
+	if first.Load() == nil && totalReplicas(settings) < max(len(g.Replicas), 2) { // else countReplicas can tell
 		s.warnf("no controller has listed the replicas of %s, so one that is down may be missing", g.Name)
 	}
 	return first.Load()

@@ -125,14 +125,22 @@ func (s *Session) settingsByKey(ctx context.Context) (map[string][]ExplainedSett
 		}
 	}
 	for key, list := range byKey {
-		if slices.ContainsFunc(list, func(e ExplainedSetting) bool { return e.Value != list[0].Value }) &&
-			!identityKey.MatchString(key) {
+		if differs(key, list) {
 			for i := range list {
 				list[i].Marks = append(list[i].Marks, markDiffers)
 			}
 		}
 	}
 	return byKey, err
+}
+
+// differs ignores what is meant to differ. Of the roles, only those of the masters should agree.
+func differs(key string, list []ExplainedSetting) bool {
+	if key == "brokerRole" {
+		list = slices.DeleteFunc(slices.Clone(list), func(e ExplainedSetting) bool { return e.Value == "SLAVE" })
+	}
+	return slices.ContainsFunc(list, func(e ExplainedSetting) bool { return e.Value != list[0].Value }) &&
+		!identityKey.MatchString(key)
 }
 
 func anyMarked(list []ExplainedSetting, mark string) bool {

@@ -116,12 +116,15 @@ func (s *Session) historyOf(ctx context.Context, m *Message) (*history, error) {
 	h.groups, h.retries = make([]Delivery, len(groups)), make([][]*Message, len(groups))
 	parallel(len(groups), func(i int) {
 		var d Delivery
-		var err error
-		if h.retries[i], err = s.retriesOf(ctx, m, topic, groups[i], held[1:]); err == nil {
-			d, err = s.delivery(ctx, m, topic, groups[i], h.retries[i])
+		retries, hidden, err := s.retriesOf(ctx, m, topic, groups[i], held[1:])
+		if h.retries[i] = retries; err == nil {
+			d, err = s.delivery(ctx, m, topic, groups[i], retries, slices.ContainsFunc(hidden, codec.IsDLQTopic))
 		}
 		if err != nil {
-			d = Delivery{State: Unknown, Detail: err.Error()}
+			d, hidden = Delivery{State: Unknown, Detail: err.Error()}, nil
+		}
+		for _, name := range hidden {
+			s.warnf("copies in %s are not shown, because you may not read it", name)
 		}
 		d.Group = groups[i]
 		h.groups[i] = d
@@ -150,7 +153,8 @@ var holdingDetails = map[string]string{
 	codec.TransCheckMaxTimeTopic: "its transaction was given up",
 }
 
-func (s *Session) delivery(ctx context.Context, m *Message, topic, group string, retries []*Message) (Delivery, error) {
+func (s *Session) delivery(ctx context.Context, m *Message, topic, group string, retries []*Message, mayBeDead bool,
+) (Delivery, error) {
 	var last *Message
 	if len(retries) > 0 {
 		last = slices.MaxFunc(retries, oldestFirst)
@@ -159,7 +163,11 @@ func (s *Session) delivery(ctx context.Context, m *Message, topic, group string,
 	case last == nil && m.Topic != topic:
 		return Delivery{State: Waiting, Detail: holdingDetails[m.Topic]}, nil
 	case last == nil:
-		return s.position(ctx, m, group)
+		d, err := s.position(ctx, m, group)
+		if d.State == Consumed && mayBeDead {
+			d.Detail = "or dead: you may not read the dead letters"
+		}
+		return d, err
 	case codec.IsDLQTopic(last.Topic):
 		return Delivery{State: Dead, Detail: fmt.Sprintf("given up at %s", last.Stored.Format(time.RFC3339))}, nil
 	case !codec.IsRetryTopic(last.Topic):
@@ -168,6 +176,8 @@ func (s *Session) delivery(ctx context.Context, m *Message, topic, group string,
 	d, err := s.position(ctx, last, group)
 	if d.State == Unknown { // the group has not come to its retry topic yet
 		d.State = Waiting
+	} else if d.State == Consumed && mayBeDead {
+		return Delivery{State: Retried, Detail: fmt.Sprintf("retry %d is consumed or dead", max(last.Retries, 1))}, err
 	}
 	return Delivery{State: Retried, Detail: fmt.Sprintf("retry %d is %s", max(last.Retries, 1), d.State)}, err
 }
@@ -176,10 +186,11 @@ func retryTopics(topic, group string) []string {
 	return []string{codec.RetryTopic(group), codec.PopRetryTopicV1(topic, group), codec.PopRetryTopicV2(topic, group)}
 }
 
-// retriesOf returns the copies of m among a group's retries and dead letters.
-func (s *Session) retriesOf(ctx context.Context, m *Message, topic, group string, delayed []*Message) ([]*Message, error) {
+// retriesOf returns the copies of m among a group's retries and dead letters, and the topics that are denied.
+func (s *Session) retriesOf(ctx context.Context, m *Message, topic, group string, delayed []*Message,
+) (copies []*Message, hidden []string, _ error) {
 	own := append(retryTopics(topic, group), codec.DLQTopic(group))
-	copies := slices.DeleteFunc(slices.Clone(delayed), func(c *Message) bool {
+	copies = slices.DeleteFunc(slices.Clone(delayed), func(c *Message) bool {
 		return !slices.Contains(own, c.Properties[codec.PropRealTopic])
 	})
 	if slices.Contains(own, m.Topic) && m.Topic != topic {
@@ -188,13 +199,13 @@ func (s *Session) retriesOf(ctx context.Context, m *Message, topic, group string
 	for _, name := range own {
 		found, err := s.Search(ctx, s.Readers, byID(name, m.ID))
 		if KindOf(err) == Denied {
-			s.warnf("copies in %s are not shown, because you may not read it", name)
+			hidden = append(hidden, name)
 		} else if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		copies = append(copies, found...)
 	}
-	return copies, nil
+	return copies, hidden, nil
 }
 
 // position compares a message's place with a group's progress.
