@@ -62,3 +62,10 @@ func TestOnlyALongStallIsSkippable(t *testing.T) {
 		require.Equal(t, want, diagnose(g, g, 5*time.Second, 0).Findings[0].Queues[0].Skippable)
 	}
 }
+
+func TestAHandlerWithoutMessagesIsNotBlamed(t *testing.T) {
+	for advice, q := range map[string]insight.Queue{"failover": {End: 5, Lag: 5}, "handler": {End: 5, Lag: 5, Delivered: 5}} {
+		g := &Group{Members: []Member{{}}, Queues: []Progress{progressOf("a", q, true)}}
+		require.Contains(t, diagnose(g, g, 5*time.Second, 0).Findings[0].Advice, advice)
+	}
+}

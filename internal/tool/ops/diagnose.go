@@ -74,7 +74,7 @@ type Diagnosis struct {
 	Findings []Finding `json:"findings" table:"detail"`
 }
 
-func (d *Diagnosis) add(cause Cause, queues []Progress, template string, values ...any) {
+func (d *Diagnosis) add(cause Cause, queues []Progress, template string, values ...any) *Finding {
 	e := explanations[cause]
 	f := Finding{Cause: cause, Summary: e.summary, Advice: e.advice, Template: template, Queues: queues}
 	var pairs []string
@@ -87,6 +87,7 @@ func (d *Diagnosis) add(cause Cause, queues []Progress, template string, values 
 	}
 	f.Detail = strings.NewReplacer(pairs...).Replace(template)
 	d.Findings = append(d.Findings, f)
+	return &d.Findings[len(d.Findings)-1]
 }
 
 // DiagnoseArgs name a group to observe.
@@ -244,7 +245,11 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		if m.slowOut > m.slowIn {
 			cause = CatchingUp
 		}
-		d.add(cause, m.slow, "these queues get {0} and finish {1} messages a second", rate(m.slowIn), rate(m.slowOut))
+		f := d.add(cause, m.slow, "these queues get {0} and finish {1} messages a second", rate(m.slowIn), rate(m.slowOut))
+		if m.slowOut == 0 && !slices.ContainsFunc(m.slow, func(q Progress) bool { return q.busy }) {
+			f.Summary = "The consumers fetch or commit nothing"
+			f.Advice = "After a failover, clients need up to 30 s to find the master. Otherwise look for a paused member."
+		}
 	}
 	if after.Broadcasting {
 		d.add(Broadcasts, nil, "")
@@ -260,9 +265,7 @@ func (d *Diagnosis) addStuck(queues []Progress, longest time.Duration) {
 			longest = max(longest, q.stalled)
 		}
 	}
-	if longest < skipAfter {
-		d.add(StuckOrderedMessage, queues, "no progress for {0} s; the handler may only be slow", longest.Seconds())
-	} else {
-		d.add(StuckOrderedMessage, queues, "no progress for {0} s", longest.Seconds())
+	if f := d.add(StuckOrderedMessage, queues, "no progress for {0} s", longest.Seconds()); longest < skipAfter {
+		f.Advice = "The handler may only be slow. If the queue still waits in 30 s, fix the handler for this message."
 	}
 }

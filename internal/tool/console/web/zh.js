@@ -379,7 +379,11 @@ export default {
   'Messages arrive at {0} and are finished at {1}.': '消息到达速率 {0}，消费完成速率 {1}。',
   'clients {0} and {1}': '客户端 {0} 与 {1}',
   'max.receive.rate is {0} on {1}': '{1} 上的 max.receive.rate 为 {0}',
-  'no progress for {0} s; the handler may only be slow': '已有 {0} 秒没有进展；也可能只是处理较慢',
+  'The handler may only be slow. If the queue still waits in 30 s, fix the handler for this message.':
+    '也可能只是处理较慢。如果 30 秒后队列仍在等待，请修复该消息的处理逻辑。',
+  'The consumers fetch or commit nothing': '消费者没有拉取消息或提交位点',
+  'After a failover, clients need up to 30 s to find the master. Otherwise look for a paused member.':
+    '故障切换后，客户端最多需要 30 秒才能找到主节点。否则请检查是否有成员已暂停。',
   'resent singly': '已单独重发',
   'no progress for {0} s': '已有 {0} 秒没有进展',
   '{0} retries in the last minute': '最近一分钟重试 {0} 次',
