@@ -136,9 +136,9 @@ faultsim-mutations:
 archives: bin/skylark
 	$(BLACKBOX) -timeout 15m -run '$(RUN)' ./test/archives
 
-# The console in headless Chromium.
+# The console in headless Chromium, against Skylark and against Java's servers.
 console: bin/skylark
-	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -C test/console -vet=off -count=1 -v .
+	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -C test/console -vet=off -count=1 -timeout 30m -v .
 
 # A write error on ext4 and a full btrfs volume, on loop devices. Needs root.
 disk-faults:

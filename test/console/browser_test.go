@@ -93,6 +93,9 @@ func (b *browser) see(patterns ...string) {
 
 func (b *browser) picture(name string) {
 	if dir := os.Getenv("SCREENSHOTS"); dir != "" {
+		if os.Getenv("NAMESRV") != "" {
+			name = "java-" + name
+		}
 		b.eval(`document.getElementById('toasts').replaceChildren()`)
 		png, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
 		require.NoError(b.t, err)

@@ -37,15 +37,19 @@ func skylark(args ...string) *exec.Cmd {
 	return exec.Command(cmp.Or(os.Getenv("SKYLARK"), "../../bin/skylark"), args...)
 }
 
+func killAtEnd(t *testing.T, name string, p *launch.Process) {
+	t.Cleanup(func() {
+		if _ = p.Kill(); t.Failed() {
+			t.Logf("%s: %s", name, p.Tail())
+		}
+	})
+}
+
 // serve runs a server until the test ends, and waits for its HTTP port.
 func serve(t *testing.T, port int, args ...string) *launch.Process {
 	p, err := launch.Command(t.TempDir()+"/log", skylark(args...))
 	require.NoError(t, err)
-	t.Cleanup(func() {
-		if _ = p.Kill(); t.Failed() {
-			t.Logf("%s: %s", args[0], p.Tail())
-		}
-	})
+	killAtEnd(t, args[0], p)
 	eventually(t, func(t *assert.CollectT) {
 		resp, err := http.Get("http://" + local(port) + "/readyz")
 		require.NoError(t, err)

@@ -3,5 +3,5 @@
 //	SKYLARK      the binary
 //	CHROMIUM     the browser, if it is not on the PATH
 //	SCREENSHOTS  a directory for pictures of the pages
-//	NAMESRV      a running cluster, such as Java's, for TestDiagnosis, TestSearch and TestStoryAndClients
+//	NAMESRV      a running Java cluster for TestDiagnosis, TestSearch and TestStoryAndClients; TestJava sets it
 package console

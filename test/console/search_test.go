@@ -129,7 +129,7 @@ func fromAnOrderNumberToAResend(c *cluster, b *browser) *atomic.Bool {
 	b.see("No message matches")
 	b.enter("contains", "SO-4711")
 	b.click("Search")
-	b.see("1 found in 1 of 1")
+	b.see("1 found in 1 of 1", "sales resent singly")
 	b.picture("search-dead")
 	return &delivered
 }
