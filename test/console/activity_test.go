@@ -63,3 +63,22 @@ kvConfigPath=%[4]s/kv.json
 	b.open("replicas?name=broker-a")
 	b.see(`master disconnected .* 127\S+ unregistered Recent elections`)
 }
+
+// A real gap takes minutes, so the test adds warnings to the answer. The translation ties them to the server's texts.
+func TestAGapInTheHistory(t *testing.T) {
+	c := standalone(t)
+	c.admin("topic create orders")
+	c.admin("group create billing")
+	b := browse(t, c.url)
+	b.click("中文")
+	b.see("English")
+	b.eval(`const real = fetch, warnings = ['broker-c keeps no history',
+			'the history lacks the share of broker-b in 7 minutes: a restart empties it'];
+		window.fetch = (url, post) => real(url, post).then(async r =>
+			url.includes('cluster/history') ? Response.json({...await r.json(), warnings}) : r)`)
+	for _, page := range []string{"cluster", "topic?topic=orders", "group?group=billing"} {
+		b.open(page)
+		b.see("历史数据缺少 broker-b 的 7 分钟")
+		require.NotContains(t, b.eval(`return root.innerText`), "broker-c")
+	}
+}

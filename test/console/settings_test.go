@@ -1,6 +1,7 @@
 package console
 
 import (
+	"net/url"
 	"strings"
 	"testing"
 
@@ -70,4 +71,35 @@ func TestSwitchBetweenClusters(t *testing.T) {
 		b.enter("context", step[1])
 	}
 	b.see("of-dev")
+}
+
+func TestRemarksAndAuditInChinese(t *testing.T) {
+	c := standalone(t, "authenticationEnabled=true", "authorizationEnabled=true",
+		`initAuthenticationUser={"username":"root","password":"secret"}`)
+	for _, line := range []string{"topic create orders", "user create shop --password sesame"} {
+		c.admin(line + " --access-key root --secret-key secret")
+	}
+	c.await("topic create mine --access-key shop --secret-key sesame", "no permission")
+	c.await("topic create mine --access-key shop --secret-key wrong", "signature")
+	b := browse(t, c.url+"#audit")
+	b.click("中文")
+	b.see("English")
+	b.enter("user", "root", "password", "secret")
+	b.click("登录")
+	b.see("用户 shop 无权.*没有匹配的策略", "用户 shop 的签名校验失败", "Topic:orders 成功")
+
+	for where, want := range map[string]string{"a >": "应为值或属性，实际为 表达式的结尾", "a = 'b": "缺少结束引号", "a IN (1)": "应为 字符串"} {
+		b.open("messages?topic=orders&where=" + url.QueryEscape(where))
+		b.see(want)
+	}
+	f := func(resource, actions, sources, want string) {
+		b.open("policies")
+		b.click("新建策略")
+		b.enter("user", "shop", "resource", resource, "actions", actions, "sources", sources)
+		b.click("保存")
+		b.see(want)
+	}
+	f("orders", "Pub", "", `资源 "orders" 的格式应为`)
+	f("Topic:orders", "Eat", "", `操作 "Eat" 无效`)
+	f("Topic:orders", "Pub", "office", `"office" 既不是 IP 地址`)
 }

@@ -2,7 +2,7 @@
 import {call} from './api.js';
 import {h, tile} from './dom.js';
 import {duration} from './format.js';
-import {t} from './i18n.js';
+import {said, t} from './i18n.js';
 
 const keptMillis = 60 * 60 * 1000;
 const keptByBrokers = ['inRate', 'outRate', 'lag', 'lagSeconds', 'sendP99Millis', 'diskUsed'];
@@ -16,17 +16,21 @@ function svg(tag, attributes, ...children) {
 
 /**
  * Returns the charts of one page, about the cluster or about the topic or group that subject names. sample passes on the result of
- * a call once the past is here or late, and marks it as new, so that the charts move on even if nothing has changed.
+ * a call once the past is here or late, and marks it as new, so that the charts move on even if nothing has changed. gaps says
+ * whose share the past lacks.
  */
 export function charts(subject) {
   const series = new Map();
-  const loaded = call('cluster/history', subject).then(({data}) => { // the page's own call reports the same errors
+  let gaps = [];
+  const loaded = call('cluster/history', subject).then(({data, warnings = []}) => {
+    gaps = warnings.filter(w => w.startsWith('the history lacks')).sort(); // the page's own call reports failing brokers
     for (const key of keptByBrokers) series.set(key, data?.items.map(p => ({at: Date.now() - p.ageMillis, value: p[key] ?? 0})));
   });
   const past = Promise.race([loaded, new Promise(done => setTimeout(done, 500))]); // a frozen slave must not hold up the page
   return {
     sample: response => past.then(() => ({...response, data: response.data && {...response.data, sampled: Date.now()}})),
     chart: (...args) => chart(series, ...args),
+    gaps: () => gaps.map(text => h('small.sentence', said(text))),
   };
 }
 

@@ -37,6 +37,7 @@ export default {
   'Retention in hours': '保留时长（小时）',
   'as the broker': '与 Broker 相同',
   'Delivered again': '重新投递',
+  'SUCCESS': '成功',
   'denied': '已拒绝',
   'Deny': '拒绝',
   'Detail': '详情',

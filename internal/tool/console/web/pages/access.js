@@ -2,7 +2,7 @@
 import {badge, button, h, heading, link} from '../dom.js';
 import {attributeField, changeDialog, splitList, withAttributes} from '../form.js';
 import {time} from '../format.js';
-import {t} from '../i18n.js';
+import {said, t} from '../i18n.js';
 import {searchList} from '../table.js';
 
 const actions = ['Pub', 'Sub', 'Get', 'List', 'Create', 'Update', 'Delete', 'All'];
@@ -67,8 +67,8 @@ export const auditPage = params => [
   heading(t('Audit log')),
   h('span.soft', t('The latest changes and denials since each broker started.')),
   searchList({path: 'audit/list', params, seconds: 10, columns: [
-    [t('Time'), r => time(r.time)], [t('User'), r => [r.user, ' ', h('small', r.remote)]], [t('Broker'), r => r.broker],
-    [t('Request'), r => h('code', r.request)], [t('Detail'), r => r.denied ? r.result : r.target, 'wrap'],
-    [t('Result'), r => r.denied ? badge(t('denied'), 'bad') : badge(r.result, r.result === 'SUCCESS' ? 'good' : 'warn')],
+    [t('Time'), r => time(r.time)], [t('User'), r => [h('div', r.user), h('small', r.remote)]], [t('Broker'), r => r.broker],
+    [t('Request'), r => [h('div', h('code', said(r.request))), r.denied ? said(r.result) : r.target], 'wrap.wide'],
+    [t('Result'), r => r.denied ? badge(t('denied'), 'bad') : badge(said(t(r.result)), r.result === 'SUCCESS' ? 'good' : 'warn')],
   ]}),
 ];

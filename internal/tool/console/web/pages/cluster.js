@@ -59,7 +59,7 @@ export const replicaColumns = [
 ];
 
 export function clusterPage() {
-  const {chart, sample} = charts({});
+  const {chart, gaps, sample} = charts({});
   const load = () => loadOverview().then(sample);
   const brokerTable = pagedTable([
     [t('Broker'), b => [link(h('b', b.name), 'replicas', {name: b.name}), ' ', h('small', b.cluster)]], ...replicaColumns,
@@ -68,6 +68,7 @@ export function clusterPage() {
     brokers.length > 0 && brokers.every(b => !b.error && !b.logBytes) &&
       notice('info', h('b', t('The cluster is ready, and has no messages yet.')), h('p', t('Send a test message to see one here.'))),
     tiles(chart, brokers, groups),
+    gaps(),
     card(t('Brokers'), brokerTable(brokers)),
     groups && card(t('Groups with the most lag'), table(groupColumns, groups.items, t('No consumer group yet.'))),
   ], 3)];

@@ -98,7 +98,7 @@ export function groupPage({group}) {
   const explain = d => [d.findings.map(f => finding(group, f)),
     d.members > 0 && d.findings.every(f => f.cause !== 'broadcasts') &&
       h('small', t('Messages arrive at {0} and are finished at {1}.', rate(d.inRate), rate(d.outRate)))];
-  const {chart, sample} = charts({group});
+  const {chart, gaps, sample} = charts({group});
   let diagnosis;
   return [heading(group, actions), live(() => call('group/get', {group}).then(sample), g => {
     if (!diagnosis) {
@@ -111,6 +111,7 @@ export function groupPage({group}) {
       h('div.tiles', chart('lag', t('Lag'), g.lag, count, {tone: 'warn'}),
         chart('lagSeconds', t('Oldest waiting'), g.lagSeconds, duration, {tone: 'warn'}),
         chart('outRate', t('Messages out'), g.outRate, rate)),
+      gaps(),
       card(t('Queues'), queues(g.queues)),
       card(t('Members'), members(g.members)),
       g.subscriptions.length > 0 && card(t('Subscriptions'), table([

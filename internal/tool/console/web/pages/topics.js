@@ -75,7 +75,7 @@ export const topicsPage = params => [
 export function topicPage({topic}) {
   const remove = () => changeDialog({title: t('Delete {0}?', topic), path: 'topic/delete', verb: t('Delete'),
     args: () => ({topic}), done: () => go('topics')});
-  const {chart, sample} = charts({topic});
+  const {chart, gaps, sample} = charts({topic});
   const groups = pagedTable([[t('Name'), groupLink]], t('No group reads this topic.'));
   const queues = pagedTable([
     [t('Broker'), q => q.broker], [t('Queue'), q => link(q.queue, 'messages', {topic, broker: q.broker, queue: q.queue}), 'number'],
@@ -91,6 +91,7 @@ export function topicPage({topic}) {
         tile(t('Stored messages'), count(data.messages),
           'logBytes' in data && h('p.soft', t('In the log'), ' ', bytes(data.logBytes)),
           data.archiveBytes > 0 && h('p.soft', t('In archives'), ' ', bytes(data.archiveBytes)))),
+      gaps(),
       card(t('Settings'), table([
         [t('Broker'), c => c.brokers], [t('Queues'), c => c.queues, 'number'], [t('Message type'), c => c.type],
         [t('Permission'), permission], [t('Attributes'), c => Object.entries(c.attributes ?? {}).map(e => e.join('=')).join(', ')],
