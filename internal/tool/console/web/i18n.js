@@ -24,7 +24,7 @@ function variableParts([first, ...rest], text) {
     const found = i === rest.length - 1 ? text.length - part.length : text.indexOf(part, at);
     if (found < at) return;
     values.push(text.slice(at, found));
-    if (part.startsWith(' ') && /[:;] /.test(values[i])) return; // that is another clause
+    if (/^,? /.test(part) && /[:;] /.test(values[i])) return; // that is another clause
     at = found + part.length;
   }
   // A template of one small word, such as "{} on {}", would fit many sentences.
