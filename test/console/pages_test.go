@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 )
 
@@ -261,4 +262,20 @@ func TestLargeCluster(t *testing.T) {
 	b.see("group-0000", "of 10,000")
 	b.enter("search", "9999")
 	b.see("group-9999 offline")
+}
+
+func TestTablesFitTheWindow(t *testing.T) {
+	const topic = "payment-settlement-events-eu-west"
+	c := standalone(t)
+	c.admin("message send " + topic + " SO-4711 --create")
+	c.await("topic get "+topic, "messages: +1")
+	b := browse(t, c.url)
+	for _, width := range []int64{1360, 390} {
+		require.NoError(t, chromedp.Do(b.ctx, chromedp.EmulateViewport(width, 800)))
+		for _, page := range []string{"cluster", "topics", "messages?topic=" + topic, "settings", "audit"} {
+			b.open(page)
+			require.Equal(t, "0", b.eval(`return Math.max(...[document.documentElement, root.querySelector('.scroll')]
+				.map(e => e.scrollWidth - e.clientWidth))`), "pixels that %s hides at a width of %d", page, width)
+		}
+	}
 }

@@ -116,7 +116,7 @@ func fromAnOrderNumberToAResend(c *cluster, b *browser) *atomic.Bool {
 	b.picture("search-found")
 	b.eval(`root.querySelector('tbody tr:last-child a').click()`)
 	b.see(`"order": "SO-4711"`, "The group invoices failed to consume this message")
-	b.see("Story .* Sent .* Dead letter invoices")
+	b.see("Story .* Sent .* Dead letter invoices", `given up at [\d-]+ [\d:]+ `)
 	b.picture("search-message")
 	b.click("Resend to invoices")
 	b.click("Confirm")

@@ -37,7 +37,7 @@ export const button = (text, onclick, style = '') => h(`button.${style}`, {type:
 export const badge = (text, tone = '') => h(`span.badge.${tone}`, text);
 export const notice = (tone, ...content) => h(`div.notice.${tone}`, {role: tone === 'bad' ? 'alert' : 'note'}, content);
 export const card = (title, ...content) => h('section.card', title && h('h2', title), content);
-export const heading = (title, ...actions) => h('header.row', h('h1', title), actions);
+export const heading = (title, ...actions) => h('header.row', h('h1', title), h('div.row', actions));
 export const tile = (label, value, ...rest) => h('div.tile', h('span.soft', label), h('strong', value), rest);
 export const facts = pairs => h('dl', pairs.map(([name, value]) => (value || value === 0) && [h('dt', name), h('dd', value)]));
 export const problems = ({error, warnings = []}) => [error && notice('bad', said(error)), warnings.map(w => notice('warn', said(w)))];

@@ -15,14 +15,15 @@ function header([label, , style = '', key], {sort, reverse, change} = {}) {
 
 export function table(columns, rows, empty = t('Nothing here.'), sorting) {
   if (!rows?.length) return h('div.empty', empty);
-  const cell = (content, style = '') => {
+  const cell = (label, content, style = '') => {
     const td = h(`td.${style}`, content);
+    if (label) td.dataset.label = label; // narrow windows show it in place of the header
     if (td.textContent.length > 30) td.title = td.textContent;
     return td;
   };
   return h('div.scroll', h('table',
     h('thead', h('tr', columns.map(column => header(column, sorting)))),
-    h('tbody', rows.map(row => h('tr', columns.map(([, content, style]) => cell(content(row), style)))))));
+    h('tbody', rows.map(row => h('tr', columns.map(([label, content, style]) => cell(label, content(row), style)))))));
 }
 
 function pager(offset, total, move) {

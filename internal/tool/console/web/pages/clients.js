@@ -31,7 +31,7 @@ const report = c => [
   ], c.topics)),
   c.queues.length > 0 && card(t('Queues'), pagedTable([
     [t('Topic'), q => [topicLink(q.topic), ' ', q.dropped && badge(t('given up'))]], [t('Broker'), q => q.broker],
-    figure(t('Queue'), 'queue', String), figure(t('Offset'), 'offset', String), figure(t('In flight'), 'held', count),
+    figure(t('Queue'), 'queue', String), figure(t('Offset'), 'offset', count), figure(t('In flight'), 'held', count),
     [t('Last pull'), q => time(q.lastPull)], [t('Last consumption'), q => time(q.lastConsume)],
   ])(c.queues)),
   c.settings.length > 0 && card(t('Settings'), facts(c.settings.map(s => [s.key, s.value]))),

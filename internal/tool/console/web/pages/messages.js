@@ -91,7 +91,7 @@ export function tailPage({topic, contains, where}) {
     paused = !paused;
     pause.textContent = paused ? t('Resume') : t('Pause');
   });
-  const filter = form('row', filled(contentFields, {contains, where}), v => go('tail', {...v, topic}), h('button', t('Search')));
+  const filter = form('row.search', filled(contentFields, {contains, where}), v => go('tail', {...v, topic}), h('button', t('Search')));
   return [heading([t('Live tail'), ' · ', topicLink(topic)], pause, sendButton(topic, () => {})), filter, live(poll, ({items, skipped}) => [
     skipped > 0 && notice('info', t('The topic is faster than this page: {0} messages were left out.', count(skipped))),
     card('', table(columns({topic, contains}), items, t('Waiting for new messages…'))),
@@ -108,7 +108,7 @@ function messageView({message: m, groups, story, note}) {
     bodyCard(m),
     card(t('Where is it?'), pagedTable([
       [t('Group'), d => groupLink(d.group)], [t('State'), d => badge(t(d.state), stateTones[d.state])],
-      [t('Detail'), d => said(d.detail), 'wrap'],
+      [t('Detail'), d => said(d.detail?.replace(/\d{4}-\d\d-\d\dT\S+$/, at => time(at))), 'wrap'],
     ], t('No group reads this topic.'))(groups)),
     storyCard({story, note}),
     card(t('Message'), facts([
