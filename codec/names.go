@@ -145,6 +145,9 @@ const (
 	PropCRC32                    = "__CRC32#"
 	PropDLQOriginTopic           = "DLQ_ORIGIN_TOPIC"
 	PropDLQOriginMessageID       = "DLQ_ORIGIN_MESSAGE_ID"
+	// PropOriginStored is Skylark's own. It holds the store time and the topic of the message that a retry repeats, with a
+	// space between them. The store hides the retry with that message.
+	PropOriginStored = "ORIGIN_STORED"
 	// KeySeparator stands between the keys of PropKeys.
 	KeySeparator = " "
 )

@@ -69,7 +69,7 @@ func (s *MessageStore) Hidden(rec *codec.Record) bool {
 	if hidden := hides(rec.Topic); hidden || !bytes.HasPrefix(rec.Topic, retryPrefix) {
 		return hidden
 	}
-	stamp, _ := rec.Property(originStored)
+	stamp, _ := rec.Property(codec.PropOriginStored) // Java's retries lack it
 	digits, topic, ok := bytes.Cut(stamp, []byte(" "))
 	if !ok {
 		return hides(retryOrigin(rec))
@@ -91,9 +91,6 @@ func (s *MessageStore) hides(h Horizon, rec *codec.Record) bool {
 	}
 	return rec.StoreTimestamp < h.Before // its segment has just been deleted
 }
-
-// originStored is the property with the store time and the topic of a retry's message. Java's retries lack it.
-const originStored = "ORIGIN_STORED"
 
 // originGroup is the property that names the group of a retry if the name of its topic does not tell.
 const originGroup = "ORIGIN_GROUP"

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"skylark/broker/internal/msgprop"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -17,7 +16,7 @@ func (s *Service) Resend(rec *codec.Record, topic, group string) error {
 	m.Topic, m.QueueID, m.ReconsumeTimes = s.RetryTopics(topic, group)[0], 0, 0
 	m.BornHost, m.StoreHost = s.o.StoreHost(), s.o.StoreHost()
 	m.Properties = codec.RemoveProperty(nil, rec.Properties, codec.PropRetryTopic, codec.PropDLQOriginTopic,
-		codec.PropDLQOriginMessageID, msgprop.OriginStored)
+		codec.PropDLQOriginMessageID, codec.PropOriginStored)
 	m.Properties = retryProperties(m, group, rec.Properties)
 	if err := s.o.MakeTopic(m.Topic); err != nil {
 		return err

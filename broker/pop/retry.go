@@ -57,7 +57,7 @@ func (s *Service) retry(ck *CheckPoint, rec *codec.Record, source codec.PhyOffse
 	failures, normal := msgprop.Failures(rec), codec.NormalTopicOf(ck.Topic, ck.Group)
 	m := &codec.Message{Topic: ck.Topic, Flag: rec.Flag, SysFlag: rec.SysFlag, BornTimestamp: rec.BornTimestamp,
 		BornHost: s.o.StoreHost(), StoreHost: s.o.StoreHost(), ReconsumeTimes: failures + 1, Body: rec.Body,
-		Properties: codec.RemoveProperty(nil, rec.Properties, msgprop.OriginStored), WaitStoreMsgOK: true,
+		Properties: codec.RemoveProperty(nil, rec.Properties, codec.PropOriginStored), WaitStoreMsgOK: true,
 		StoreTimestamp: rec.StoreTimestamp}
 	if !codec.IsRetryTopic(ck.Topic) {
 		m.Topic = s.RetryTopics(ck.Topic, ck.Group)[0]

@@ -113,7 +113,7 @@ func (svc *Service) retryMessage(h *codec.ConsumerSendMsgBackRequestHeader, g *g
 	m = rec.Message()
 	props := make([]byte, 0, len(rec.Properties)+256)
 	props = codec.RemoveProperty(props, rec.Properties, codec.PropDelayTimeLevel, codec.PropRealTopic,
-		codec.PropRealQueueID, msgprop.OriginGroup, msgprop.OriginStored, codec.PropRetryTopic)
+		codec.PropRealQueueID, msgprop.OriginGroup, codec.PropOriginStored, codec.PropRetryTopic)
 	props = codec.AppendProperty(props, codec.PropRetryTopic, originTopic(h, rec))
 	// A dead letter that a tool resends begins a new life.
 	if read := string(rec.Topic); !dead && (!codec.IsDLQTopic(read) || read == originTopic(h, rec)) {

@@ -8,7 +8,7 @@ const OriginGroup = "ORIGIN_GROUP"
 // informational lists the broker's properties that no delivery depends on, the least useful first.
 var informational = []string{codec.PropTimerEnqueueMs, codec.PropTimerDequeueMs, codec.PropTimerRollTimes,
 	codec.PropTransactionCheckTimes, codec.PropCluster, codec.PropFirstPopTime, codec.PropOriginMessageID,
-	codec.PropTraceSwitch, codec.PropMsgRegion, codec.PropTransactionID, OriginStored}
+	codec.PropTraceSwitch, codec.PropMsgRegion, codec.PropTransactionID, codec.PropOriginStored}
 
 // Fit removes informational properties until props fit into a record, and reports whether they do. It does not modify its
 // argument.

@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"strings"
 
-	"skylark/broker/internal/msgprop"
 	"skylark/broker/stats"
 	"skylark/codec"
 )
@@ -53,7 +52,7 @@ func (s *propertySummary) note(name, value []byte) {
 		s.replyTo = value
 	case codec.PropWaitStoreMsgOK:
 		s.noWait = !isTrue(value)
-	case codec.PropPopCK, codec.PropMsgRegion, codec.PropTraceSwitch, codec.PropCluster, msgprop.OriginStored:
+	case codec.PropPopCK, codec.PropMsgRegion, codec.PropTraceSwitch, codec.PropCluster, codec.PropOriginStored:
 		s.strip = true
 	}
 }
@@ -85,7 +84,7 @@ func isTrue(value []byte) bool { return len(value) == 4 && strings.EqualFold(str
 
 // reservedProperties are removed from what a client sends; the last one only from dead letters.
 var reservedProperties = []string{codec.PropPopCK, codec.PropMsgRegion, codec.PropTraceSwitch, codec.PropCluster,
-	msgprop.OriginStored, codec.PropDelayTimeLevel}
+	codec.PropOriginStored, codec.PropDelayTimeLevel}
 
 // copyProperties copies the request's properties into the scratch buffer and adds the broker's.
 func (batch *Batch) copyProperties(dead bool) (s propertySummary) {

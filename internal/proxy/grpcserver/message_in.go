@@ -245,7 +245,7 @@ func isSystemProperty(name []byte) bool {
 		codec.PropDelayTimeLevel, codec.PropTimerDelayMs, codec.PropTimerDelaySec, codec.PropTimerDeliverMs,
 		codec.PropTimerEnqueueMs, codec.PropTimerDequeueMs, codec.PropTimerRollTimes, codec.PropTimerOutMs,
 		codec.PropTimerDelUniqKey, codec.PropTimerDelayLevel, codec.PropLiteTopic, codec.PropPriority,
-		"ORIGIN_STORED": // of Skylark's retries
+		codec.PropOriginStored:
 		return true
 	}
 	return false
