@@ -72,6 +72,7 @@ func (s *standaloneFlags) run(f *flags, settings *config.File, log *slog.Logger)
 	}
 	warnReplaced()
 	warnReplacedInNamesrv()
+	warnOfOpenNamesrv(set, ns, log)
 	inheritMonitoring(set, log, ns, proxySet)
 	if f.monitor.optional = !set.Given("httpListenAddr") && set.Own().HttpListenAddr == ""; f.monitor.optional {
 		set.Override("httpListenAddr", standaloneHTTPAddr)
@@ -157,6 +158,14 @@ func settleStandalone(set, ns *config.Set, data, host string) error {
 		set.Override("brokerIP1", "127.0.0.1")
 	}
 	return nil
+}
+
+// warnOfOpenNamesrv tells an operator who confines the broker to one address that the name server has a key of its own.
+func warnOfOpenNamesrv(set, ns *config.Set, log *slog.Logger) {
+	if addr := set.Server().BindAddress; addr != "" && !net.ParseIP(addr).IsUnspecified() && !ns.Given("bindAddress") {
+		log.Warn(fmt.Sprintf("configuration: bindAddress=%s: the name server still listens on all addresses; "+
+			"set bindAddress in the file of --namesrv-conf too", addr))
+	}
 }
 
 // watch returns a function that warns of each key that the operator gave and that has been replaced since.

@@ -2,7 +2,9 @@ package serve
 
 import (
 	"log/slog"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -81,4 +83,15 @@ func TestChangedSettingIsKeptOrSaidNotToBe(t *testing.T) {
 	require.Zero(t, code, logged)
 	require.Contains(t, printed, "flushDiskType=SYNC_FLUSH\n")
 	require.Contains(t, printed, "enablePropertyFilter=true\n")
+}
+
+func TestConfinedBrokerWarnsOfItsOpenNameServer(t *testing.T) {
+	confined := filepath.Join(t.TempDir(), "namesrv.conf")
+	require.NoError(t, os.WriteFile(confined, []byte("bindAddress=127.0.0.1\n"), 0o600))
+	for args, warns := range map[string]bool{"bindAddress=127.0.0.1": true, "bindAddress=0.0.0.0": false,
+		"--namesrv-conf " + confined + " bindAddress=127.0.0.1": false} {
+		code, _, stderr := run(t, "standalone -p --data "+t.TempDir()+" "+args)
+		require.Zero(t, code, stderr)
+		require.Equal(t, warns, strings.Contains(stderr, "still listens on all addresses"), args)
+	}
 }
