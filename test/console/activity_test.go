@@ -73,7 +73,7 @@ func TestAGapInTheHistory(t *testing.T) {
 	b.click("中文")
 	b.see("English")
 	b.eval(`const real = fetch, warnings = ['broker-c keeps no history',
-			'the history lacks the share of broker-b in 7 minutes: a restart empties it'];
+			'the history lacks the share of broker-b for 7 minutes: it is new or has restarted'];
 		window.fetch = (url, post) => real(url, post).then(async r =>
 			url.includes('cluster/history') ? Response.json({...await r.json(), warnings}) : r)`)
 	for _, page := range []string{"cluster", "topic?topic=orders", "group?group=billing"} {

@@ -36,14 +36,18 @@ type Point struct {
 // ListHistory returns the last hour, the oldest minute first. It asks slaves too, since they may have been masters.
 func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point], error) {
 	var err error
-	var holders []Answer[*body.TopicConfig]
+	var holders []Broker
 	switch {
 	case a.Topic != "" && a.Group != "":
 		err = Invalidf("give a topic or a group, not both")
 	case a.Topic != "":
-		holders, err = s.TopicConfigs(ctx, s.Readers, a.Topic)
+		var configs []Answer[*body.TopicConfig]
+		configs, err = s.TopicConfigs(ctx, s.Readers, a.Topic)
+		holders = answerers(configs)
 	case a.Group != "":
-		_, err = s.inspectAll(ctx, s.Readers, a.Group)
+		var views []Answer[*insight.Group]
+		views, err = s.inspectAll(ctx, s.Readers, a.Group)
+		holders = answerers(slices.DeleteFunc(views, func(v Answer[*insight.Group]) bool { return len(v.Value.Queues) == 0 }))
 	}
 	if err != nil {
 		return nil, err
@@ -53,7 +57,7 @@ func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point]
 		return s.activity(ctx, b, &insight.ActivityHeader{Topic: a.Topic, Group: a.Group})
 	})
 	answers = slices.DeleteFunc(answers, func(r Answer[*insight.Activity]) bool {
-		return a.Topic != "" && !slices.ContainsFunc(answerers(holders), func(b Broker) bool { return b.Name == r.Broker.Name })
+		return len(holders) > 0 && !slices.ContainsFunc(holders, func(b Broker) bool { return b.Name == r.Broker.Name })
 	})
 	for _, r := range answers {
 		if r.Value == nil {
@@ -65,7 +69,7 @@ func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point]
 	}
 	answers = present(answers)
 	for name, minutes := range lostMinutes(answers) {
-		s.warnf("the history lacks the share of %s in %d minutes: a restart empties it", name, minutes)
+		s.warnf("the history lacks the share of %s for %d minutes: it is new or has restarted", name, minutes)
 	}
 	return pageOf(ListArgs{}, mergeHistories(now, answers)), err
 }

@@ -36,6 +36,14 @@ func FuzzParseTime(f *testing.F) {
 	})
 }
 
+func TestALongStallIsToldInMinutes(t *testing.T) {
+	var d Diagnosis
+	d.addStuck([]Progress{{awaited: true, stalled: 45 * time.Second}}, time.Second)
+	d.addStuck([]Progress{{awaited: true, stalled: 591 * time.Second}}, time.Second)
+	require.Equal(t, "no progress for 45.0 s", d.Findings[0].Detail)
+	require.Equal(t, "no progress for 9 minutes", d.Findings[1].Detail)
+}
+
 func TestDiagnose(t *testing.T) {
 	// The queue has a lag of 100, and then gets in and finishes out messages.
 	f := func(in, out, retries int64, change func(*Group, *Progress), want ...Cause) {
