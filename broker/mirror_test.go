@@ -546,3 +546,23 @@ func TestMirroredOffsetsFollowADistantSource(t *testing.T) {
 		}
 	})
 }
+
+// Without the mark, a bulk resend after a move would repeat every dead letter that was ever resent.
+func TestMirrorCopiesTheMarkOfResentDeadLetters(t *testing.T) {
+	for perm, want := range map[int32]int{codec.PermRead | codec.PermWrite: 2, codec.PermWrite: 0} {
+		twoSites(t, "", func(t *testing.T, source, target *site) {
+			failed, dead := logOffset(t, source.mustSend("T", 0, "", "fails")), codec.DLQTopic("g")
+			source.commit("g", "T", 0, 1)
+			for range 3 {
+				permitted(t, source.sendBack("g", failed, -1, nil))
+			}
+			target.mirror(source.creation())
+			source.createTopic(codec.RetryTopic("g"), 1, perm)
+			elapse(time.Minute)
+			source.commit(codec.ToolsConsumerGroup, dead, 0, 2)
+			elapse(settleTime)
+			at, _ := target.offsets.Query(codec.ToolsConsumerGroup, dead, 0)
+			require.EqualValues(t, want, at)
+		})
+	}
+}

@@ -14,13 +14,22 @@ type groupQueue struct {
 	group string
 }
 
-// eachOffset visits the offsets that users' groups have in the queues that are copied.
+// ownerOf returns the group that an offset speaks of. In its dead letters, the tools' offset marks the resent ones.
+func ownerOf(topic, group string) string {
+	if owner, dead := strings.CutPrefix(topic, codec.DLQTopic("")); dead && group == codec.ToolsConsumerGroup {
+		return owner
+	}
+	return group
+}
+
+// eachOffset visits the offsets that users' groups own in the queues that are copied.
 func (r *runner) eachOffset(table offsetTable, visit func(k groupQueue, t topicState, at codec.QueueOffset) error) error {
 	rec := r.record()
 	for key, queues := range table {
 		name, group, _ := strings.Cut(key, codec.TopicGroupSeparator)
 		t, ok := rec.topics[name]
-		if !ok || !t.copies() || t.State == insight.Held || !isUserGroup(group) || r.svc.o.Groups.Get(group) == nil {
+		if !ok || !t.copies() || t.State == insight.Held || !isUserGroup(ownerOf(name, group)) ||
+			r.svc.o.Groups.Get(group) == nil {
 			continue
 		}
 		for id, at := range queues {
@@ -66,7 +75,7 @@ func (r *runner) stuck(s *survey) func(groupQueue) bool {
 	}
 	return func(k groupQueue) bool {
 		return len(topics) > 0 && (queues[k.queueKey] || topics[codec.ScheduleTopic] ||
-			slices.ContainsFunc(companions(k.topic, k.group), func(name string) bool { return topics[name] }))
+			slices.ContainsFunc(companions(k.topic, ownerOf(k.topic, k.group)), func(name string) bool { return topics[name] }))
 	}
 }
 
