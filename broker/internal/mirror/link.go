@@ -100,11 +100,16 @@ func (r *runner) newLink(k queueKey, t topicState) (l *link, err error) {
 	l.next = q.Next
 	floor := max(q.Scan-1, st.MinOffset(l.to.topic, l.to.id))
 	found := false
+	note := func(rec *codec.Record) bool {
+		if at, ok := stamped(rec, r.Number); ok && (rec.QueueOffset >= q.Scan || at+span(rec) == q.Next) {
+			found, l.next, l.last, l.lastTime = true, at+span(rec), identify(rec), rec.StoreTimestamp
+		}
+		return !found
+	}
+	err = r.svc.walkHidden(r.ctx, l.to, q.Scan-1, end, note)
 	for step := codec.QueueOffset(1); end > floor && !found && err == nil; end, step = end-step, min(4*step, 4096) {
 		err = r.svc.walk(r.ctx, l.to, max(end-step, floor), end, func(rec *codec.Record) error {
-			if at, ok := stamped(rec, r.Number); ok && (rec.QueueOffset >= q.Scan || at+span(rec) == q.Next) {
-				found, l.next, l.last, l.lastTime = true, at+span(rec), identify(rec), rec.StoreTimestamp
-			}
+			note(rec)
 			return nil
 		})
 	}
@@ -117,6 +122,12 @@ func (svc *Service) identityAt(ctx context.Context, k queueKey, at codec.QueueOf
 		id = identify(rec)
 		return nil
 	})
+	if id == 0 && err == nil {
+		err = svc.walkHidden(ctx, k, at, at+1, func(rec *codec.Record) bool {
+			id = identify(rec)
+			return false
+		})
+	}
 	return id, err
 }
 

@@ -85,6 +85,32 @@ func (svc *Service) walk(ctx context.Context, k queueKey, from, to codec.QueueOf
 	return err
 }
 
+// walkHidden makes up for what a purge or a retention hides from walk. If the queue can have such records, it calls f with
+// all that the log has in [from, to), the last one first, until f returns false.
+func (svc *Service) walkHidden(ctx context.Context, k queueKey, from, to codec.QueueOffset, f func(*codec.Record) bool,
+) (err error) {
+	st := svc.o.Store
+	if st.Horizon(k.topic).Before == 0 && !codec.IsRetryTopic(k.topic) { // a retry is hidden with its message
+		return nil
+	}
+	var buf []byte
+	for at := min(to, st.MaxOffset(k.topic, k.id)) - 1; at >= from && ctx.Err() == nil; at-- {
+		entries := st.QueueEntries(k.topic, k.id, at, 1)
+		if len(entries) == 0 {
+			break
+		}
+		if buf, err = st.ReadRecord(entries[0].PhyOffset, buf); errors.Is(err, store.ErrNotFound) { // an empty offset
+			continue
+		} else if err != nil {
+			return err
+		}
+		if rec, err := codec.ParseRecord(buf, false); err != nil || !f(&rec) {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
 // awaitDispatch returns when the queues show all that the log has now.
 func (svc *Service) awaitDispatch(ctx context.Context) error {
 	end := svc.o.Store.MaxPhyOffset()

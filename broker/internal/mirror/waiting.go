@@ -172,14 +172,19 @@ func (w *waitingSet) dropDelivered() error {
 	for key := range w.at {
 		queues[key.to] = true
 	}
+	st, since := w.svc.o.Store, w.since-clockSlack.Milliseconds()
 	for k := range queues {
-		from := w.svc.o.Store.OffsetByTime(k.topic, k.id, w.since-clockSlack.Milliseconds(), store.BoundaryLower)
-		if err := w.svc.walk(w.ctx, k, from, w.svc.o.Store.MaxOffset(k.topic, k.id), func(rec *codec.Record) error {
+		drop := func(rec *codec.Record) bool {
 			id := identify(rec)
 			delete(w.at, waitingKey{k, id})
 			delete(w.at, waitingKey{k, id + 2*identity(number(rec, codec.PropTimerOutMs))})
-			return nil
-		}); err != nil {
+			return true
+		}
+		from, end := st.OffsetByTime(k.topic, k.id, since, store.BoundaryLower), st.MaxOffset(k.topic, k.id)
+		if err := errors.Join(
+			w.svc.walk(w.ctx, k, from, end, func(rec *codec.Record) error { drop(rec); return nil }),
+			w.svc.walkHidden(w.ctx, k, 0, end, func(rec *codec.Record) bool { return rec.StoreTimestamp >= since && drop(rec) }),
+		); err != nil {
 			return err
 		}
 	}
