@@ -213,6 +213,14 @@ func TestAnImportElsewhereSparesTheOriginalsLightQueues(t *testing.T) {
 	require.NotContains(t, s.ok("message list N --export"), "%LMQ%")
 }
 
+func TestAnImportKeepsToARateLimit(t *testing.T) {
+	s := newShell(t)
+	s.ok("topic create T -q 1 --attributes max.send.rate=10")
+	s.input = strings.Repeat(`{"body":"x"}`+"\n", 13)
+	s.ok("message import T -")
+	s.await("topic get T", "messages: +13$")
+}
+
 func TestExportAndImport(t *testing.T) {
 	s, file, size := newShell(t), t.TempDir()+"/found.jsonl", 4<<20
 	if testing.Short() {

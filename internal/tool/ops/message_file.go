@@ -185,7 +185,7 @@ func (s *Session) sendLine(ctx context.Context, m *Message, queues []Queue) (err
 		}
 	}
 	if err == nil {
-		_, err = s.sendCopy(context.WithoutCancel(ctx), m, q) // an interruption leaves no doubt about this line
+		_, err = s.sendCopy(ctx, m, q)
 	}
 	return err
 }

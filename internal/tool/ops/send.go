@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -13,6 +14,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/rate"
 )
 
 // SendArgs describe a test message.
@@ -132,6 +134,7 @@ func (s *Session) Republish(ctx context.Context, m *Message, topic string) (*Sen
 	return s.sendCopy(ctx, m, Queue{At: b, Topic: topic, ID: id})
 }
 
+// sendCopy waits for a rate limit. It finishes a send that is under way, so that an interruption leaves no doubt about it.
 func (s *Session) sendCopy(ctx context.Context, m *Message, to Queue) (*Sent, error) {
 	props := map[string]string{}
 	maps.Copy(props, m.Properties)
@@ -140,5 +143,17 @@ func (s *Session) sendCopy(ctx context.Context, m *Message, to Queue) (*Sent, er
 	}
 	h := codec.SendMessageHeader{Topic: []byte(to.Topic), QueueID: to.ID, Flag: m.Record.Flag,
 		SysFlag: m.Record.SysFlag & compressionFlags}
-	return s.send(ctx, to.At, h, props, m.Record.Body)
+	for {
+		sent, err := s.send(context.WithoutCancel(ctx), to.At, h, props, m.Record.Body)
+		if !isOverRate(err) || !Wait(ctx, busyWait) {
+			return sent, err
+		}
+	}
+}
+
+// isOverRate reports a refusal that time cures, unlike that of a limit on connections. The message was not stored.
+func isOverRate(err error) bool {
+	resp, ok := errors.AsType[*client.ResponseError](err)
+	return ok && strings.HasPrefix(resp.Remark, rate.Remark) &&
+		(strings.Contains(resp.Remark, rate.SendRate) || strings.Contains(resp.Remark, rate.SendBytes))
 }
