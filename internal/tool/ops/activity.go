@@ -56,9 +56,7 @@ func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point]
 	answers, err := Gather(ctx, s, s.Brokers, func(b Broker) (*insight.Activity, error) {
 		return s.activity(ctx, b, &insight.ActivityHeader{Topic: a.Topic, Group: a.Group})
 	})
-	answers = slices.DeleteFunc(answers, func(r Answer[*insight.Activity]) bool {
-		return len(holders) > 0 && !slices.ContainsFunc(holders, func(b Broker) bool { return b.Name == r.Broker.Name })
-	})
+	answers = withShare(answers, holders)
 	for _, r := range answers {
 		if r.Value == nil {
 			s.warnf("%v keeps no history", r.Broker)
@@ -72,6 +70,25 @@ func (s *Session) ListHistory(ctx context.Context, a *HistoryArgs) (*Page[Point]
 		s.warnf("the history lacks the share of %s for %d minutes: it is new or has restarted", name, minutes)
 	}
 	return pageOf(ListArgs{}, mergeHistories(now, answers)), err
+}
+
+// withShare keeps the replica groups that hold a queue now, or that remember figures: the queues may be gone, or unknown to
+// the replica that was asked. Without holders, as for a broadcasting group, it keeps all.
+func withShare(answers []Answer[*insight.Activity], holders []Broker) []Answer[*insight.Activity] {
+	if len(holders) == 0 {
+		return answers
+	}
+	names := map[string]bool{}
+	for _, b := range holders {
+		names[b.Name] = true
+	}
+	active := func(s insight.Sample) bool { return s.Figures != insight.Figures{} }
+	for _, r := range answers {
+		if r.Value != nil && slices.ContainsFunc(r.Value.History, active) {
+			names[r.Broker.Name] = true
+		}
+	}
+	return slices.DeleteFunc(answers, func(r Answer[*insight.Activity]) bool { return !names[r.Broker.Name] })
 }
 
 // lostMinutes counts by broker name the minutes that some broker remembers, and none of its masters. Brokers take their

@@ -31,6 +31,22 @@ func TestMergeHistories(t *testing.T) {
 		"two replicas report the minute of a handover")
 }
 
+func TestAHistoryKeepsEveryShare(t *testing.T) {
+	f := func(holders []Broker, want ...string) {
+		t.Helper()
+		idle := &insight.Activity{History: []insight.Sample{{}}}
+		past := &insight.Activity{History: []insight.Sample{{}, {Figures: insight.Figures{OutRate: 5}}}}
+		var got []string
+		for _, r := range withShare([]Answer[*insight.Activity]{{Broker{Name: "holder"}, idle}, {Broker{Name: "former"}, idle},
+			{Broker{Name: "former", ID: 1}, past}, {Broker{Name: "new"}, idle}, {Broker{Name: "java"}, nil}}, holders) {
+			got = append(got, r.Broker.Name)
+		}
+		require.Equal(t, want, got)
+	}
+	f(nil, "holder", "former", "former", "new", "java")
+	f([]Broker{{Name: "holder", ID: 2}}, "holder", "former", "former")
+}
+
 func TestOneOfTwoSlavesIsCutOff(t *testing.T) {
 	const cut = "disconnected"
 	for tells, want := range map[bool][]string{true: {cut, "in sync", cut}, false: {cut, "", ""}} {
