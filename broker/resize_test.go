@@ -124,6 +124,15 @@ func (p *peer) recallFromT(handle string) *codec.Command {
 	return p.call(codec.ReqRecallMessage, &codec.RecallMessageRequestHeader{Topic: "T", RecallHandle: handle}, nil)
 }
 
+func TestJoinWarnsOfOtherLimitsAndRetention(t *testing.T) {
+	twoBrokers(t, "", func(f *fleet) {
+		permitted(f, f.a.call(codec.ReqUpdateBrokerConfig, nil, []byte("userMaxSendRate=100\nfileReservedTime=720\n")))
+		f.must("broker join", "name=broker-b grace=0s")
+		require.Regexp(f, "^fileReservedTime is 720 on broker-a .*\nuserMaxSendRate is 100 on broker-a and 0 on broker-b.*$",
+			f.warnings())
+	})
+}
+
 func TestJoin(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
 		f.a.addUser("shop", "Topic:T Pub")

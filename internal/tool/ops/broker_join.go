@@ -46,6 +46,7 @@ func (s *Session) JoinBroker(ctx context.Context, a *JoinArgs) (*Plan, error) {
 	} else if !run.own.takesSends() {
 		s.warnf("%s gets no sends until its %s is 6", a.Name, keyPermission)
 	}
+	run.compareSettings()
 	if err := cmp.Or(run.planAccounts(ctx), run.planGroups(), run.findModes(ctx), run.planTopics(ctx, grace)); err != nil {
 		return nil, err
 	}
@@ -81,6 +82,18 @@ func (run *joining) planGroups() error {
 func (run *joining) compare(what string, used, other *holdings, difference string) {
 	if difference != "" {
 		run.s.warnf("%s is as on %s; on %s it differs: %s", what, used.Name, other.Name, difference)
+	}
+}
+
+// compareSettings warns where the same users and topics would get other limits, or another retention.
+func (run *joining) compareSettings() {
+	for _, key := range []string{"fileReservedTime", keyLogBytes, "userMaxConnections", "userMaxSendBytes", "userMaxSendRate"} {
+		for _, h := range run.others {
+			if own, theirs := run.own.settings[key], h.settings[key]; own != "" && theirs != "" && own != theirs {
+				run.s.warnf("%s is %s on %s and %s on %s; settings are not copied", key, theirs, h.Name, own, run.own.Name)
+				break
+			}
+		}
 	}
 }
 
