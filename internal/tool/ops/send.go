@@ -134,6 +134,9 @@ func (s *Session) Republish(ctx context.Context, m *Message, topic string) (*Sen
 	return s.sendCopy(ctx, m, Queue{At: b, Topic: topic, ID: id})
 }
 
+// rateWait is how long one message waits for a rate limit, which producers may use up.
+const rateWait = 5 * time.Minute
+
 // sendCopy waits for a rate limit. It finishes a send that is under way, so that an interruption leaves no doubt about it.
 func (s *Session) sendCopy(ctx context.Context, m *Message, to Queue) (*Sent, error) {
 	props := map[string]string{}
@@ -143,6 +146,8 @@ func (s *Session) sendCopy(ctx context.Context, m *Message, to Queue) (*Sent, er
 	}
 	h := codec.SendMessageHeader{Topic: []byte(to.Topic), QueueID: to.ID, Flag: m.Record.Flag,
 		SysFlag: m.Record.SysFlag & compressionFlags}
+	ctx, cancel := context.WithTimeout(ctx, rateWait)
+	defer cancel()
 	for {
 		sent, err := s.send(context.WithoutCancel(ctx), to.At, h, props, m.Record.Body)
 		if !isOverRate(err) || !Wait(ctx, busyWait) {
