@@ -76,3 +76,36 @@ func TestMirrorTakesNoFillerForAHiddenMessage(t *testing.T) {
 		require.Len(t, target.all("T", 0), 1)
 	})
 }
+
+func TestNewMirrorCopiesNoRetryOrDeadLetterTwice(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		dead, retries := codec.DLQTopic("g"), codec.RetryTopic("g")
+		fail := func(at *site, topic, text string, level int32) {
+			failed := logOffset(t, at.mustSend(topic, 0, "", text))
+			at.commit("g", topic, 0, 1)
+			permitted(t, at.sendBack("g", failed, level, nil))
+			elapse(1200 * time.Millisecond)
+		}
+		fail(source, "T", "dead", -1)
+		fail(source, "T", "retry", 1)
+		fail(source, "Purged", "purged", 1)
+		target.mirror(source.creation())
+		elapse(settleTime)
+		target.tell(insight.DeleteMirror)
+
+		permitted(t, source.purge("Purged", everything))
+		target.mustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "Purged"}, nil)
+		fail(target, "Own", "dead here", -1)
+		fail(source, "T", "dead there", -1)
+		fail(source, "T", "later retry", 1)
+		target.mirror(source.creation())
+		elapse(settleTime)
+		require.Equal(t, []string{"dead", "dead here", "dead there"}, texts(target.all(dead, 0)))
+		require.Equal(t, []string{"retry", "purged", "later retry"}, texts(target.all(retries, 0)))
+
+		source.commit(codec.ToolsConsumerGroup, dead, 0, 2)
+		elapse(settleTime)
+		resent, _ := target.offsets.Query(codec.ToolsConsumerGroup, dead, 0)
+		require.EqualValues(t, 1, resent, "the source's offset passes only what both have")
+	})
+}

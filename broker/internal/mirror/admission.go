@@ -180,7 +180,7 @@ func (a *admission) begin(ctx context.Context, k queueKey, t topicState) (queueS
 		q.Foreign = true
 		return q, nil
 	case !t.exact():
-		return queueState{Next: res.MinOffset, Scan: end}, nil
+		return a.passCommon(ctx, k, res.MinOffset, end)
 	case a.src.spec.AcceptDiverged:
 		return queueState{}, conflictf("queue %d ends at %d here; the source must have that offset, and its groups must have "+
 			"passed it", k.id, end)
