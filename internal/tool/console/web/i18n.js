@@ -38,6 +38,8 @@ export function said(text, depth = 0) {
   if (Object.hasOwn(zh, text)) return zh[text];
   const lines = text.split('\n');
   if (lines.length > 1 && !lines[0].endsWith(':')) return lines.map(line => said(line, depth + 1)).join('\n');
+  const items = text.startsWith(', ') ? text.split(/(?=, )/) : []; // a list of any length that ends a sentence
+  if (items.length > 1) return items.map(item => said(item, depth + 1)).join('');
   for (const {parts, chinese} of templates) {
     const values = variableParts(parts, text);
     let next = 0;
