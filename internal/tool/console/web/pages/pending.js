@@ -10,10 +10,16 @@ import {messageLink} from './messages.js';
 const limit = 500;
 const common = [[t('Topic'), m => topicLink(m.topic)], [t('Message id'), messageLink]];
 
+/** An empty list proves nothing if a broker has not listed its share, as Java's cannot. */
+async function load(path, topic) {
+  const {data, ...trouble} = await call(path, {topic, limit});
+  return {...trouble, data: data && {...data, unknown: !data.items.length && trouble.warnings?.length > 0}};
+}
+
 const page = (name, title, path, topic, draw) => [
   heading(title),
   form('row', [{name: 'topic', label: t('Topic'), value: topic, suggest: 'topic/list'}], v => go(name, v), h('button', t('Search'))),
-  live(() => call(path, {topic, limit}), ({items}) => card(items.length === limit && t('The first {0}', limit), draw(items)), 10),
+  live(() => load(path, topic), ({items, unknown}) => !unknown && card(items.length === limit && t('The first {0}', limit), draw(items)), 10),
 ];
 
 export const timersPage = ({topic}) => page('timers', t('Timers'), 'timer/list', topic,
