@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -64,6 +65,11 @@ func TestPurgeAndRetention(t *testing.T) {
 	b.enter("hours", "2")
 	b.click("Save")
 	b.see("0 messages will be dropped")
+	assert.Equal(t, "true", b.eval(`return root.querySelector('.primary').getBoundingClientRect().bottom <
+		root.getBoundingClientRect().bottom`), "Confirm is in sight")
+	require.Empty(t, b.eval(`root.querySelector('.primary')
+		.dispatchEvent(new MouseEvent('click', {detail: 2, cancelable: true}));
+		return root.querySelector('form').ariaBusy`), "a double click confirms nothing")
 	b.click("Confirm")
 	b.see("Settings .*reserve.time=2 Edit")
 	b.click("Purge")
@@ -164,8 +170,10 @@ func TestTopicsGroupsAndSettings(t *testing.T) {
 	b.click("Confirm")
 	b.see("No topic yet")
 	b.click("Import")
-	b.enter("manifest", "topics: [{name: imported}]")
+	b.enter("manifest", "topics: [{name: imported}, {name: a}, {name: b}, {name: c}, {name: d}, {name: e}, {name: f}]")
 	b.click("Preview")
+	require.Equal(t, "0", b.eval(`const e = root.querySelector('.scroll'); return e.scrollHeight - e.clientHeight`),
+		"pixels of the plan that are hidden above Confirm")
 	b.click("Confirm")
 	b.see("imported 8 read and write")
 

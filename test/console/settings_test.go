@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -102,4 +103,14 @@ func TestRemarksAndAuditInChinese(t *testing.T) {
 	f("orders", "Pub", "", `资源 "orders" 的格式应为`)
 	f("Topic:orders", "Eat", "", `操作 "Eat" 无效`)
 	f("Topic:orders", "Pub", "office", `"office" 既不是 IP 地址`)
+	assert.Regexp(t, `(?s)既不是.*NO_PERMISSION`, b.eval(`return root.innerText`), "the reason comes first")
+
+	b.eval(`import('/i18n.js').then(m => window.said = m.said)`)
+	for text, want := range map[string]string{
+		"want a number from 1 to 9, or unlimited": "9 之间的数，或 unlimited",
+		"purge topic t: drops 9 messages, 3 unread by a, 2 unread by b, 1 unread by c, " +
+			"and some by 4 more groups": "a 有 3 条未读，b 有 2 条未读，c 有 1 条未读，[^a-z]+$",
+	} {
+		assert.Regexp(t, want, b.eval(`return said(%q)`, text))
+	}
 }

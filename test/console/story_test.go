@@ -10,6 +10,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/apache/rocketmq-client-go/v2/rlog"
+	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -76,11 +77,29 @@ func TestStoryAndClients(t *testing.T) {
 	b.click("Thread dump")
 	b.see(`goroutine \d+`)
 	b.picture("client")
+	checkNarrowNames(b)
 	c.await("client list", "producer +depot")
 	b.open("clients?search=depot")
 	b.eval(`root.querySelector('td a').click()`)
 	b.see("Producers give no running information")
 	checkSettings(c, b)
+	checkPending(b)
+}
+
+func checkNarrowNames(b *browser) {
+	require.NoError(b.t, chromedp.Do(b.ctx, chromedp.EmulateViewport(390, 800)))
+	assert.Empty(b.t, b.eval(`return [...root.querySelectorAll('dt')].filter(e => e.innerText.startsWith('PROP_') &&
+		e.offsetHeight > 30).map(e => e.innerText)`), "names that take two lines")
+	require.NoError(b.t, chromedp.Do(b.ctx, chromedp.EmulateViewport(1360, 800)))
+}
+
+// checkPending expects a timer and a transaction, which Java's brokers cannot list.
+func checkPending(b *browser) {
+	for _, page := range []string{"timers", "transactions"} {
+		b.open(page)
+		b.see("parcels|cannot list its " + page)
+		assert.NotRegexp(b.t, "No delayed message|No transaction", b.eval(`return root.innerText`))
+	}
 }
 
 // checkSettings asks for no more than Java's brokers tell.

@@ -39,8 +39,16 @@ export const notice = (tone, ...content) => h(`div.notice.${tone}`, {role: tone 
 export const card = (title, ...content) => h('section.card', title && h('h2', title), content);
 export const heading = (title, ...actions) => h('header.row', h('h1', title), h('div.row', actions));
 export const tile = (label, value, ...rest) => h('div.tile', h('span.soft', label), h('strong', value), rest);
-export const facts = pairs => h('dl', pairs.map(([name, value]) => (value || value === 0) && [h('dt', name), h('dd', value)]));
-export const problems = ({error, warnings = []}) => [error && notice('bad', said(error)), warnings.map(w => notice('warn', said(w)))];
+export const facts = (pairs, style = '') =>
+  h(`dl.${style}`, pairs.map(([name, value]) => (value || value === 0) && [h('dt', name), h('dd', value)]));
+
+/** The reason comes before a broker's response code, which may be NO_PERMISSION or SYSTEM_ERROR for a mere typing error. */
+function failure(error) {
+  const [, where, code, reason] = error.match(/^(.*?: )([A-Z\d_]+ answered [A-Z_]+ \(\d+\)): (.+)$/) ?? [];
+  return notice('bad', code ? [said(where + reason), h('p', h('small', code.replace('answered', '→')))] : said(error));
+}
+
+export const problems = ({error, warnings = []}) => [error && failure(error), warnings.map(w => notice('warn', said(w)))];
 
 export function toast(tone, text) {
   const element = notice(tone, said(text));

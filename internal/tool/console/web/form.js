@@ -80,7 +80,8 @@ function planView(plan) {
   const tones = {done: 'good', failed: 'bad'};
   const sum = key => count(plan.offsets.reduce((total, o) => total + o[key], 0));
   return [
-    plan.loss && notice('info', t('{0} messages will be dropped, {1} of them unread.', count(plan.loss.messages), count(plan.loss.unread))),
+    plan.loss && notice(plan.loss.unread ? 'warn' : 'info',
+      t('{0} messages will be dropped, {1} of them unread.', count(plan.loss.messages), count(plan.loss.unread))),
     plan.queues && card('', pagedTable(mirrorQueueColumns)(plan.queues)),
     plan.offsets && notice('info', t('{0} messages will be delivered again, and {1} skipped.', sum('replayed'), sum('skipped'))),
     plan.offsets && card('', pagedTable([
@@ -88,7 +89,7 @@ function planView(plan) {
       [t('Offset'), o => `${count(o.from)} → ${count(o.to)}`, 'number'],
       [t('Delivered again'), o => count(o.replayed), 'number'], [t('Skipped'), o => count(o.skipped), 'number'],
     ])(plan.offsets)),
-    card('', pagedTable([
+    h('section.card.steps', pagedTable([
       [t('Server'), s => said(s.server)], [t('Change'), s => [said(s.action), s.note && h('div.soft', said(s.note))], 'wrap'],
       [t('State'), s => badge(t(s.status), tones[s.status])],
     ], t('Nothing to change.'))(plan.steps)),
@@ -101,7 +102,7 @@ function planView(plan) {
  */
 export function changeDialog({title, path, fields = [], args = v => v, query = () => ({}), verb = t('Save'), preview, done = reload}) {
   const outcome = h('div.stack');
-  const submit = h('button.primary', verb);
+  const submit = h('button.primary', {onclick: event => event.detail < 2}, verb); // a double click must not confirm its own preview
   const cancel = button(t('Cancel'), () => dialog.close());
   let approved;
   function offer(values, destructive) {
@@ -132,7 +133,7 @@ export function changeDialog({title, path, fields = [], args = v => v, query = (
     new Set([...result.warnings ?? [], ...result.data.steps.map(s => s.note)]).forEach(note => note && toast('warn', note));
     done(values, result.data);
   }
-  const body = form('stack', fields, run, outcome, h('div.row.end', cancel, submit));
+  const body = form('stack', fields, values => run(values).then(() => outcome.scrollIntoView()), outcome, h('div.row.end', cancel, submit));
   body.prepend(h('h2', title));
   body.oninput = () => { offer(); fill(outcome); };
   const dialog = h('dialog', {ariaLabel: title, onclose: () => dialog.remove()}, body);

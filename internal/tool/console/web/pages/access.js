@@ -48,7 +48,7 @@ function editPolicy(p) {
       {name: 'user', label: t('User'), value: p?.user, suggest: 'user/list', ...identity},
       {name: 'resource', label: t('Resource'), value: p?.resource, placeholder: 'Topic:orders*', ...identity},
       {name: 'actions', label: t('Actions'), value: p?.actions?.join(', '), placeholder: actions.join(', '), required: true},
-      {name: 'sources', label: t('Source addresses'), value: p?.sources?.join(', '), placeholder: '10.0.0.0/8'},
+      {name: 'sources', label: t('Source addresses'), value: p?.sources?.join(', '), placeholder: t('any, or such as 10.0.0.0/8')},
       {name: 'deny', label: t('Deny'), type: 'checkbox', value: p?.deny},
     ]});
 }

@@ -34,7 +34,7 @@ const report = c => [
     figure(t('Queue'), 'queue', String), figure(t('Offset'), 'offset', count), figure(t('In flight'), 'held', count),
     [t('Last pull'), q => time(q.lastPull)], [t('Last consumption'), q => time(q.lastConsume)],
   ])(c.queues)),
-  c.settings.length > 0 && card(t('Settings'), facts(c.settings.map(s => [s.key, s.value]))),
+  c.settings.length > 0 && card(t('Settings'), facts(c.settings.map(s => [s.key, s.value]), 'keys')),
 ];
 
 export const clientPage = ({group, clientId, threads}) => [

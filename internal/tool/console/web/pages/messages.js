@@ -117,7 +117,7 @@ function messageView({message: m, groups, story, note}) {
       [t('Queue'), !m.held && m.queue], [t('Offset'), !m.held && m.offset], [t('Tag'), m.tag], [t('Keys'), m.keys],
       [t('Time'), time(m.stored)], [t('Producer'), m.producer], [t('Retries'), m.retries],
     ])),
-    card(t('Properties'), facts(Object.entries(m.properties ?? {}))),
+    card(t('Properties'), facts(Object.entries(m.properties ?? {}), 'keys')),
   ];
 }
 

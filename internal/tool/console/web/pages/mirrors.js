@@ -21,7 +21,7 @@ function create() {
       {name: 'topics', label: t('Topics'), placeholder: t('all, or names separated by commas')},
       {name: 'map', label: t('Broker names that differ'), placeholder: 'old-a=broker-a', pattern: '[^,=]+=[^,=]*(,[^,=]+=[^,=]*)*'},
       {name: 'rate', label: t('Received messages a second, on each broker'), type: 'number', min: 1, placeholder: t('no limit')},
-      {name: 'sourceAccessKey', label: t('User')},
+      {name: 'sourceAccessKey', label: t('User at the source')},
       {name: 'sourceSecretKey', label: t('Password'), type: 'password', autocomplete: 'new-password'},
       {name: 'sourceTls', label: 'TLS', type: 'checkbox'},
       {name: 'sourceCa', label: t('Private authority (PEM)'), type: 'textarea', rows: 2},

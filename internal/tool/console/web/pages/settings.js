@@ -34,7 +34,8 @@ function edit(brokers) {
   const same = brokers.every(s => s.value === first.value);
   const body = changeDialog({title: first.key, path: 'config/set', args: v => ({key: first.key, value: v.value ?? ''}),
     query: v => v.broker ? {broker: v.broker} : {},
-    fields: [{name: 'value', label: t('Value'), value: first.value === '******' ? '' : first.value},
+    fields: [{name: 'value', label: [t('Value'), first.unit && first.unit !== 'count' && ` (${t(first.unit)})`],
+      value: first.value === '******' ? '' : first.value},
       {name: 'broker', label: t('Broker'), value: same ? '' : first.address,
         options: [['', t('On all brokers')], ...brokers.map(s => [s.address, `${s.broker} ${s.address}`])]}]});
   body.firstChild.after(h('span.soft', meaning(first)));
