@@ -267,7 +267,9 @@ func (d *Diagnosis) addStuck(queues []Progress, longest time.Duration) {
 	}
 	if longest >= 2*time.Minute {
 		d.add(StuckOrderedMessage, queues, "no progress for {0} minutes", int(longest.Minutes()))
-	} else if f := d.add(StuckOrderedMessage, queues, "no progress for {0} s", longest.Seconds()); longest < skipAfter {
+		return
+	}
+	if f := d.add(StuckOrderedMessage, queues, "no progress for at least {0} s", longest.Seconds()); longest < skipAfter {
 		f.Advice = "The handler may only be slow. If the queue still waits in 30 s, fix the handler for this message."
 	}
 }

@@ -40,7 +40,7 @@ func TestALongStallIsToldInMinutes(t *testing.T) {
 	var d Diagnosis
 	d.addStuck([]Progress{{awaited: true, stalled: 45 * time.Second}}, time.Second)
 	d.addStuck([]Progress{{awaited: true, stalled: 591 * time.Second}}, time.Second)
-	require.Equal(t, "no progress for 45.0 s", d.Findings[0].Detail)
+	require.Equal(t, "no progress for at least 45.0 s", d.Findings[0].Detail)
 	require.Equal(t, "no progress for 9 minutes", d.Findings[1].Detail)
 }
 

@@ -389,7 +389,7 @@ export default {
     '故障切换后，客户端最多需要 30 秒才能找到主节点。否则请检查是否有成员已暂停。',
   'resent singly': '已单独重发',
   'no progress for {0} minutes': '已有 {0} 分钟没有进展',
-  'no progress for {0} s': '已有 {0} 秒没有进展',
+  'no progress for at least {0} s': '至少 {0} 秒没有进展',
   '{0} retries in the last minute': '最近一分钟重试 {0} 次',
   'these queues get {0} and finish {1} messages a second': '这些队列每秒到达 {0} 条消息，消费完成 {1} 条',
   'the first go in about {0}, because of {1}': '受 {1} 限制，最早的消息约在 {0} 后删除',
