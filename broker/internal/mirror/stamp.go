@@ -104,9 +104,11 @@ func (svc *Service) walkHidden(ctx context.Context, k queueKey, from, to codec.Q
 		} else if err != nil {
 			return err
 		}
-		if rec, err := codec.ParseRecord(buf, false); err != nil || !f(&rec) {
+		rec, err := codec.ParseRecord(buf, false)
+		if err != nil || !f(&rec) {
 			return err
 		}
+		at = min(at, rec.QueueOffset) // each offset of a batch leads to the same record
 	}
 	return ctx.Err()
 }
