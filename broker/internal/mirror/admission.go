@@ -174,7 +174,11 @@ func (a *admission) begin(ctx context.Context, k queueKey, t topicState) (queueS
 	case err != nil:
 		return queueState{}, err
 	case has && own == theirs:
-		return startAt(end), nil
+		q := startAt(end)
+		if !t.exact() {
+			q.Common = res.MinOffset
+		}
+		return q, nil
 	case a.src.spec.AcceptDiverged && res.MinOffset <= end && end <= res.MaxOffset && a.leastOffset(k, end) >= end:
 		q := startAt(end)
 		q.Foreign = true

@@ -98,6 +98,8 @@ func (r *runner) applyOffsets(s *survey) error {
 			at = min(at, o.Store.MaxOffset(k.topic, k.id))
 		case isLocal:
 			return nil
+		case max(own, o.Store.MinOffset(k.topic, k.id)) < t.Queues[k.id].Common:
+			at, err = r.passConsumed(k.queueKey, own, at)
 		default:
 			at, err = r.passConsumed(k.queueKey, max(own, min(at, t.Queues[k.id].Cut)), at)
 		}

@@ -14,7 +14,7 @@ const compareTime = 30 * time.Second
 // passCommon begins a queue that takes other messages too, and ends at end here. It passes the records from first on that
 // both sides have at the same offsets, as after an earlier mirror in either direction.
 func (a *admission) passCommon(ctx context.Context, k queueKey, first, end codec.QueueOffset) (queueState, error) {
-	q := queueState{Next: first, Scan: end}
+	q := queueState{Common: first, Next: first, Scan: end}
 	for at := first; at < end && a.svc.o.Clock.Now().Sub(a.began) < compareTime; {
 		res, err := a.src.pull(ctx, k, at, int(min(end-at, batchMessages)))
 		if err != nil || res.NextBeginOffset <= at {
