@@ -109,3 +109,17 @@ func TestNewMirrorCopiesNoRetryOrDeadLetterTwice(t *testing.T) {
 		require.EqualValues(t, 1, resent, "the source's offset passes only what both have")
 	})
 }
+
+func TestMirrorFindsItsPositionInAPurgedArchive(t *testing.T) {
+	twoSites(t, smallLogConf, func(t *testing.T, source, target *site) {
+		permitted(t, source.createWithAttributes("A", "+reserve.time=100"))
+		source.sendN("A", 0, 2)
+		target.mirror(source.creation("A"))
+		target.tell(insight.DeleteMirror)
+		target.overflow()
+		permitted(t, target.purge("A", everything))
+		source.mustSend("A", 0, "", "new")
+		target.mirror(source.creation("A"))
+		require.Equal(t, []string{"new"}, target.pullFromZero("A"))
+	})
+}

@@ -88,7 +88,7 @@ func (s *MessageStore) readToArchive(dst []byte, cq queue.Queue, offset int64) (
 	res := GetResult{MaxOffset: QueueOffset(end)}
 	defer res.Messages.Release()
 	s.getFrom(cq, &GetRequest{Offset: QueueOffset(offset), MaxMsgs: 64, AllowCold: true, checked: true,
-		toArchive: true}, &res)
+		IncludeHidden: true}, &res) // a horizon can be taken back
 	if next = int64(res.NextOffset); next <= offset || res.Status == GetOffsetFoundNull {
 		return nil, 0, 0, fmt.Errorf("store: offset %d of %s cannot be read now: %v", offset, cq.Info().Dir(""), res.Status)
 	}

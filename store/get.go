@@ -103,7 +103,10 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 		return
 	}
 	start, end := cq.Bounds()
-	floor := s.floorOffset(cq, end)
+	var floor int64
+	if !req.IncludeHidden {
+		floor = s.floorOffset(cq, end)
+	}
 	res.MaxOffset, res.MinOffset, res.HiddenEnd = QueueOffset(end), QueueOffset(max(start, floor)), QueueOffset(floor)
 	below := req.Offset < res.MinOffset
 	switch {

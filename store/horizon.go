@@ -130,7 +130,7 @@ func (s *MessageStore) hiddenBytes(b []byte) bool {
 
 // watchHorizon prepares hidden. Light queues and retry topics hold the messages of any topic.
 func (g *getter) watchHorizon() {
-	if topic := g.head.Topic; g.s.horizons.byTopic.Len() > 0 && !g.req.toArchive {
+	if topic := g.head.Topic; g.s.horizons.byTopic.Len() > 0 && !g.req.IncludeHidden {
 		g.horizon, g.mixed = g.s.Horizon(topic), codec.IsLMQ(topic) || codec.IsRetryTopic(topic)
 		g.hiding = g.mixed || g.horizon.Before > 0
 	}

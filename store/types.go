@@ -135,9 +135,10 @@ type GetRequest struct {
 	// AllowCold lets the call wait for the disk. Without it (on an event loop) a range that is not resident gives
 	// GetCold and nothing is touched.
 	AllowCold bool
+	// IncludeHidden reads as if there were no horizon. What it finds is not for consumers.
+	IncludeHidden bool
 
-	checked   bool // the checksums of fresh records are compared too
-	toArchive bool // horizons, which can be taken back, hide nothing
+	checked bool // the checksums of fresh records are compared too
 }
 
 // GetResult is reused from call to call; Messages keeps its capacity.

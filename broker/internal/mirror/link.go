@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -98,37 +97,13 @@ func (r *runner) newLink(k queueKey, t topicState) (l *link, err error) {
 		return l, err
 	}
 	l.next = q.Next
-	floor := max(q.Scan-1, st.MinOffset(l.to.topic, l.to.id))
-	found := false
-	note := func(rec *codec.Record) bool {
-		if at, ok := stamped(rec, r.Number); ok && (rec.QueueOffset >= q.Scan || at+span(rec) == q.Next) {
-			found, l.next, l.last, l.lastTime = true, at+span(rec), identify(rec), rec.StoreTimestamp
+	return l, r.svc.walkBack(r.ctx, l.to, q.Scan-1, end, func(rec *codec.Record) bool {
+		at, ok := stamped(rec, r.Number)
+		if ok = ok && (rec.QueueOffset >= q.Scan || at+span(rec) == q.Next); ok {
+			l.next, l.last, l.lastTime = at+span(rec), identify(rec), rec.StoreTimestamp
 		}
-		return !found
-	}
-	err = r.svc.walkHidden(r.ctx, l.to, q.Scan-1, end, note)
-	for step := codec.QueueOffset(1); end > floor && !found && err == nil; end, step = end-step, min(4*step, 4096) {
-		err = r.svc.walk(r.ctx, l.to, max(end-step, floor), end, func(rec *codec.Record) error {
-			note(rec)
-			return nil
-		})
-	}
-	return l, err
-}
-
-// identityAt is that of the message at an offset here, or 0 if there is none.
-func (svc *Service) identityAt(ctx context.Context, k queueKey, at codec.QueueOffset) (id identity, err error) {
-	err = svc.walk(ctx, k, at, at+1, func(rec *codec.Record) error {
-		id = identify(rec)
-		return nil
+		return ok
 	})
-	if id == 0 && err == nil {
-		err = svc.walkHidden(ctx, k, at, at+1, func(rec *codec.Record) bool {
-			id = identify(rec)
-			return false
-		})
-	}
-	return id, err
 }
 
 // identityIn is that of the message at an offset, if a pull of that offset has brought it.

@@ -121,7 +121,7 @@ func (r *runner) passConsumed(k queueKey, own, atSource codec.QueueOffset) (_ co
 	end := r.svc.o.Store.MaxOffset(k.topic, k.id)
 	for _, to := range []codec.QueueOffset{min(own+1, end), end} { // mostly the first record decides
 		stopped := false
-		err = r.svc.walk(r.ctx, k, own, to, func(rec *codec.Record) error {
+		err = r.svc.walk(r.ctx, k, visible, own, to, func(rec *codec.Record) error {
 			at, ok := stamped(rec, r.Number)
 			if stopped = !ok || at+span(rec) > atSource; stopped {
 				return errEnough

@@ -69,7 +69,7 @@ func (w *waitingSet) eachHeld(topic string, visit func(rec *codec.Record, at cod
 	for id := range int32(len(w.record().topics[topic].Queues)) {
 		from := queueKey{topic, id}
 		k, first, leading := heldQueue(from), w.progress.first(from), true
-		err := w.svc.walk(w.ctx, k, w.heldFrom[k.id], math.MaxInt64, func(rec *codec.Record) error {
+		err := w.svc.walk(w.ctx, k, visible, w.heldFrom[k.id], math.MaxInt64, func(rec *codec.Record) error {
 			at, ok := stamped(rec, w.Number)
 			if ok && at >= first && (topic != codec.TimerTopic || !w.progress.timerDone(at, number(rec, codec.PropTimerOutMs))) {
 				leading = false
@@ -174,17 +174,14 @@ func (w *waitingSet) dropDelivered() error {
 	}
 	st, since := w.svc.o.Store, w.since-clockSlack.Milliseconds()
 	for k := range queues {
-		drop := func(rec *codec.Record) bool {
-			id := identify(rec)
-			delete(w.at, waitingKey{k, id})
-			delete(w.at, waitingKey{k, id + 2*identity(number(rec, codec.PropTimerOutMs))})
-			return true
-		}
-		from, end := st.OffsetByTime(k.topic, k.id, since, store.BoundaryLower), st.MaxOffset(k.topic, k.id)
-		if err := errors.Join(
-			w.svc.walk(w.ctx, k, from, end, func(rec *codec.Record) error { drop(rec); return nil }),
-			w.svc.walkHidden(w.ctx, k, 0, end, func(rec *codec.Record) bool { return rec.StoreTimestamp >= since && drop(rec) }),
-		); err != nil {
+		err := w.svc.walkBack(w.ctx, k, 0, st.MaxOffset(k.topic, k.id), func(rec *codec.Record) bool {
+			if id := identify(rec); rec.StoreTimestamp >= since {
+				delete(w.at, waitingKey{k, id})
+				delete(w.at, waitingKey{k, id + 2*identity(number(rec, codec.PropTimerOutMs))})
+			}
+			return rec.StoreTimestamp < since
+		})
+		if err != nil {
 			return err
 		}
 	}

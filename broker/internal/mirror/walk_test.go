@@ -13,7 +13,7 @@ import (
 	"skylark/store"
 )
 
-func TestWalkHiddenReadsABatchOnce(t *testing.T) {
+func TestWalkBackReadsABatchOnce(t *testing.T) {
 	set := config.NewBrokerSet()
 	set.Override("mappedFileSizeCommitLog", "65536")
 	o := storeconf.Options(set.Store())
@@ -31,9 +31,9 @@ func TestWalkHiddenReadsABatchOnce(t *testing.T) {
 	require.NoError(t, svc.awaitDispatch(t.Context()))
 	st.SetHorizon("B", store.Horizon{Before: 1})
 	var seen []codec.QueueOffset
-	require.NoError(t, svc.walkHidden(t.Context(), queueKey{"B", 0}, 0, 10, func(rec *codec.Record) bool {
+	require.NoError(t, svc.walkBack(t.Context(), queueKey{"B", 0}, 0, 10, func(rec *codec.Record) bool {
 		seen = append(seen, rec.QueueOffset)
-		return true
+		return false
 	}))
 	require.Equal(t, []codec.QueueOffset{5, 0}, seen)
 }
