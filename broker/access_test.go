@@ -129,7 +129,7 @@ func TestEveryRequestIsDeniedByDefault(t *testing.T) {
 	}
 }
 
-func logOffset(t *testing.T, sent *codec.Command) codec.PhyOffset {
+func logOffset(t testing.TB, sent *codec.Command) codec.PhyOffset {
 	_, at, err := codec.ParseOffsetMsgID(sent.Get("msgId"))
 	require.NoError(t, err)
 	return at

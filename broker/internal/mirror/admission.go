@@ -156,57 +156,6 @@ func (a *admission) examine(ctx context.Context, n *newcomer) error {
 	return nil
 }
 
-// begin finds where the copying of a queue begins.
-func (a *admission) begin(ctx context.Context, k queueKey, t topicState) (queueState, error) {
-	st, to := a.svc.o.Store, target(k, t)
-	first, end := max(st.MinOffset(to.topic, to.id), 0), st.NextOffset(to.topic, to.id)
-	res, err := a.src.pull(ctx, k, max(end-1, 0), 1) // which also tries the right
-	switch {
-	case err != nil:
-		return queueState{}, err
-	case t.State == insight.Held:
-		return queueState{Next: min(max(res.MinOffset, a.progress.first(k)), res.MaxOffset), Scan: end}, nil
-	case first >= end && end <= res.MinOffset && t.State != insight.Promoted:
-		return startAt(res.MinOffset), nil
-	}
-	own, err := a.svc.identityAt(ctx, to, end-1)
-	switch theirs, has := identityIn(res, end-1); {
-	case err != nil:
-		return queueState{}, err
-	case has && own == theirs:
-		q := startAt(end)
-		if !t.exact() {
-			q.Common = res.MinOffset
-		}
-		return q, nil
-	case a.src.spec.AcceptDiverged && res.MinOffset <= end && end <= res.MaxOffset && a.leastOffset(k, end) >= end:
-		q := startAt(end)
-		q.Foreign = true
-		return q, nil
-	case !t.exact():
-		return a.passCommon(ctx, k, res.MinOffset, end)
-	case a.src.spec.AcceptDiverged:
-		return queueState{}, conflictf("queue %d ends at %d here; the source must have that offset, and its groups must have "+
-			"passed it", k.id, end)
-	}
-	return queueState{}, conflictf("it already has other messages here: queue %d ends at %d, and the source has not the same "+
-		"message there; delete the topic here, or see --accept-diverged", k.id, end)
-}
-
-func startAt(at codec.QueueOffset) queueState {
-	return queueState{Start: at, Cut: at, Next: at, Scan: at}
-}
-
-// leastOffset is that of the slowest group of a queue at the source, or most if that is less.
-func (a *admission) leastOffset(k queueKey, most codec.QueueOffset) codec.QueueOffset {
-	for key, queues := range a.offsets {
-		if group, ok := strings.CutPrefix(key, offsetKey(k.topic, "")); ok && isUserGroup(group) {
-			most = min(most, queues[k.id])
-		}
-	}
-	return most
-}
-
 // warning words the refusal of a topic for the operator.
 func warning(name string, refusal error) string {
 	if kind := heldKinds[name]; kind != "" {

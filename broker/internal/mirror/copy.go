@@ -193,30 +193,34 @@ func (w *worker) skipExpired(l *link, next, first codec.QueueOffset) error {
 	}
 	own := w.svc.o.Topics.Get(l.to.topic)
 	compacted := own != nil && own.Compaction
-	switch untouched := next == t.Queues[l.from.id].Start && w.svc.o.Store.MinOffset(l.to.topic, l.to.id) >= next; {
+	start := t.Queues[l.from.id].Start
+	switch untouched := next < start || next == start && w.svc.o.Store.MinOffset(l.to.topic, l.to.id) >= next; {
 	case !l.ordinary, compacted:
 		return w.store(l, &client.PullResult{NextBeginOffset: first})
 	case t.exact() && (untouched || next == 0):
-		return w.restartAt(l, first)
+		if short, err := w.restartAt(l, first); err != nil || !short {
+			return err
+		}
+		return w.store(l, &client.PullResult{NextBeginOffset: first})
 	}
 	return conflictf("the source has deleted the messages from %d to %d before they were copied", next, first-1)
 }
 
-// restartAt moves the beginning of an empty queue.
-func (w *worker) restartAt(l *link, first codec.QueueOffset) error {
+// restartAt moves the beginning of an empty queue. One that still has hidden records stays short of it, and needs fillers.
+func (w *worker) restartAt(l *link, first codec.QueueOffset) (short bool, err error) {
 	l.writing.Lock()
 	defer l.writing.Unlock()
 	if !l.exact || l.status().dropped {
-		return nil
+		return false, nil
 	}
-	err := w.editTopics([]string{l.from.topic}, func(_ string, t *topicState) { t.Queues[l.from.id] = startAt(first) })
+	err = w.editTopics([]string{l.from.topic}, func(_ string, t *topicState) { t.Queues[l.from.id] = startAt(first) })
 	if err == nil {
 		err = w.svc.o.Commit() // the replicas need it before the first message
 	}
-	if err == nil {
+	if short = w.svc.o.Store.NextOffset(l.to.topic, l.to.id) < first; err == nil && !short {
 		l.update(func(s *linkStatus) { s.next = first })
 	}
-	return err
+	return short, err
 }
 
 // store appends the messages of a response, and moves the link behind those that are in the log.
@@ -260,7 +264,7 @@ func (w *worker) decode(l *link, res *client.PullResult) (count int, fresh bool,
 			_, waited := rec.Property(codec.PropRealTopic)
 			fresh = !waited && rec.TransactionState() == codec.SysFlagTransactionNone
 		}
-		if keep == nil || keep(rec) {
+		if here := l.common <= rec.QueueOffset && rec.QueueOffset < l.cut; !here && (keep == nil || keep(rec)) {
 			w.behind = append(w.behind, end)
 			w.messages = append(w.messages, codec.Message{Topic: l.to.topic, QueueID: l.to.id, Flag: rec.Flag, SysFlag: rec.SysFlag,
 				BornTimestamp: rec.BornTimestamp, BornHost: rec.BornHost, StoreHost: host, ReconsumeTimes: rec.ReconsumeTimes,

@@ -16,6 +16,8 @@ type link struct {
 	from, to queueKey
 	ordinary bool
 	madeAt   int64 // ms
+	// The source's records in [common, cut) were here before the mirror.
+	common, cut codec.QueueOffset
 
 	// These belong to whoever has the link.
 	verified *client.Conn   // on which the source was seen to have the last copy
@@ -96,7 +98,7 @@ func (r *runner) newLink(k queueKey, t topicState) (l *link, err error) {
 		}
 		return l, err
 	}
-	l.next = q.Next
+	l.next, l.common, l.cut = q.Next, q.Common, q.Cut
 	return l, r.svc.walkBack(r.ctx, l.to, q.Scan-1, end, func(rec *codec.Record) bool {
 		at, ok := stamped(rec, r.Number)
 		if ok = ok && (rec.QueueOffset >= q.Scan || at+span(rec) == q.Next); ok {

@@ -52,7 +52,7 @@ type queueState struct {
 	Foreign bool `json:"foreign,omitempty"`
 	// Cut is the offset up to which source and target count alike, once the queue takes other messages too.
 	Cut codec.QueueOffset `json:"cut,omitempty"`
-	// Common is where that begins. The source had nothing before it to compare, so the records here may be others.
+	// Common is where that begins. Nothing before it was compared, so the records here may be others.
 	Common codec.QueueOffset `json:"common,omitempty"`
 	// Next was the position when the queue here ended at Scan.
 	Next codec.QueueOffset `json:"next,omitempty"`
