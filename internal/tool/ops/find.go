@@ -117,7 +117,7 @@ func (s *Session) findRecord(ctx context.Context, a *IDArgs) (*Message, error) {
 		}
 	}
 	if len(copies) == 0 {
-		return nil, cmp.Or(cmp.Or(errs...), notFoundf("no message has the id %q; it may have expired", id))
+		return nil, cmp.Or(cmp.Or(errs...), notFoundf("no message has the id %q; it may have expired or been purged", id))
 	}
 	if m = slices.MinFunc(copies, oldestFirst); len(copies) > 1 {
 		s.warnf("%d stored messages have this id; this is the first", len(copies))

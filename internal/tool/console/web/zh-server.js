@@ -145,7 +145,7 @@ export default {
   "clients {} [{}] and {} [{}]": '客户端 {} [{}] 和 {} [{}]',
 
   // Messages
-  "no message has the id {}; it may have expired": '没有 ID 为 {} 的消息；它可能已过期',
+  "no message has the id {}; it may have expired or been purged": '没有 ID 为 {} 的消息；它可能已过期或已被清除',
   "{} stored messages have this id; this is the first": '有 {} 条消息使用此 ID；这是第一条',
   "message {} has expired": '消息 {} 已过期',
   "name the topic: {} are too many to search": '请指定主题：{} 个主题太多，无法逐个查找',
