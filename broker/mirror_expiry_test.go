@@ -127,3 +127,21 @@ func TestNewMirrorPassesNoOwnRecordBeforeTheSourcesFirst(t *testing.T) {
 		})
 	}
 }
+
+// The disaster that takes the source may take the tier too.
+func TestForcedPromotionNeedsNoOldRecordOfTheTier(t *testing.T) {
+	twoSites(t, smallLogConf+tieredConf, func(t *testing.T, source, target *site) {
+		source.mustSend("T", 0, "", "old")
+		target.mirror(source.creation("T"))
+		target.overflow()
+		elapse(2 * time.Minute)
+		source.mustSend("T", 0, timedProps("waits", time.Minute), "waits")
+		elapse(settleTime)
+		source.stop()
+		require.NoError(t, target.o.FS.Rename("/tier", "/away"))
+		target.mirror(insight.MirrorChange{Action: insight.ForceMirror})
+		require.Equal(t, insight.Detached, target.mirrored("T").State, target.mirrorStatus().Problem)
+		elapse(time.Minute)
+		require.EqualValues(t, 2, target.store.MaxOffset("T", 0))
+	})
+}

@@ -174,7 +174,11 @@ func (w *waitingSet) dropDelivered() error {
 	}
 	st, since := w.svc.o.Store, w.since-clockSlack.Milliseconds()
 	for k := range queues {
-		err := w.svc.walkBack(w.ctx, k, 0, st.MaxOffset(k.topic, k.id), func(rec *codec.Record) bool {
+		from := st.OffsetByTime(k.topic, k.id, since, store.BoundaryLower) // older records may be in a tier that is down
+		if from <= st.MinOffset(k.topic, k.id) && st.Horizon(k.topic).Before > since {
+			from = 0 // that search finds no hidden record
+		}
+		err := w.svc.walkBack(w.ctx, k, from, st.MaxOffset(k.topic, k.id), func(rec *codec.Record) bool {
 			if id := identify(rec); rec.StoreTimestamp >= since {
 				delete(w.at, waitingKey{k, id})
 				delete(w.at, waitingKey{k, id + 2*identity(number(rec, codec.PropTimerOutMs))})
