@@ -145,6 +145,23 @@ func TestAcceptDivergedPassesOnlyRetriesOfItsTopics(t *testing.T) {
 	}
 }
 
+func TestAcceptDivergedPassesNoLaterRetry(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		failed := logOffset(t, source.mustSend("T", 0, "", "there"))
+		source.commit("g", "T", 0, 1)
+		target.mirror(source.divergedCreation())
+		target.mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		target.fail(asRetry, "T", "own")
+		target.stop()
+		permitted(t, source.sendBack("g", failed, asRetry, nil))
+		elapse(settleTime)
+		source.commit("g", retriesOfG, 0, 1)
+		target.testBroker = target.restart()
+		elapse(settleTime)
+		require.Equal(t, []string{"own", "there"}, target.unread(retriesOfG))
+	})
+}
+
 // The queues here show no message, but their records keep them from beginning where the source's do.
 func TestNewMirrorGoesOnBehindPurgedQueues(t *testing.T) {
 	twoSites(t, "", func(t *testing.T, source, target *site) {

@@ -95,7 +95,8 @@ func (o overlap) slowest() codec.QueueOffset {
 // beginShared begins a queue that takes other messages too. A common last record says nothing of those before it: a side's
 // own record may stand where the other had one that it no longer served.
 func (o overlap) beginShared(ctx context.Context) (queueState, error) {
-	if codec.IsRetryTopic(o.topic) && o.divergenceAccepted() && o.slowest() != noGroup {
+	creating := o.record.Number == 0 // later, the retries here may be newer than the operator's consent
+	if creating && codec.IsRetryTopic(o.topic) && o.divergenceAccepted() && o.slowest() != noGroup {
 		if other, err := o.shows(ctx, 0, o.end, o.retriesOtherTopic); err != nil || !other {
 			return startAt(o.end), err
 		}
