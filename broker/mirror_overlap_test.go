@@ -10,6 +10,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/shared/insight"
+	"skylark/store"
 )
 
 var retriesOfG, deadOfG = codec.RetryTopic("g"), codec.DLQTopic("g")
@@ -181,6 +182,20 @@ func TestNewMirrorGoesOnBehindPurgedQueues(t *testing.T) {
 		require.Equal(t, []string{"new"}, target.pullFromZero("T"))
 		require.EqualValues(t, 4, target.store.MaxOffset("T", 0))
 		require.Equal(t, []string{"new"}, texts(target.all(deadOfG, 0)))
+	})
+}
+
+func TestNewMirrorRefusesAPurgedQueueThatItCannotFill(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		require.NoError(t, source.store.ContinueQueues([]store.QueueEnd{{Topic: "T", Next: 200_000_000}}, 1))
+		source.mustSend("T", 0, "", "new")
+		target.sendN("T", 0, 1)
+		elapse(settleTime)
+		permitted(t, target.purge("T", everything))
+		require.Contains(t, target.tryMirror(source.creation()).Remark, "delete the topic here")
+		target.deleteT()
+		target.mirror(source.creation())
+		requireCopy(t, source, target, "T", 0, 1)
 	})
 }
 

@@ -14,6 +14,9 @@ import (
 // compareTime bounds the comparison of all queues of an admission. What is left then is copied again, which loses nothing.
 const compareTime = 30 * time.Second
 
+// maxFillers is the longest hole that store.AppendCopies fills.
+const maxFillers = 100_000_000
+
 // overlap is a queue of which both sides may have records, as after an earlier mirror in either direction.
 type overlap struct {
 	*admission
@@ -34,6 +37,9 @@ func (a *admission) begin(ctx context.Context, k queueKey, t topicState) (queueS
 	switch o, empty := (overlap{a, k, end, res}), st.MinOffset(to.topic, to.id) >= end && end <= res.MinOffset; {
 	case t.State == insight.Held:
 		return queueState{Next: min(max(res.MinOffset, a.progress.first(k)), res.MaxOffset), Scan: end}, nil
+	case t.exact() && empty && res.MinOffset-end > maxFillers && a.svc.firstStored(k) < end:
+		return queueState{}, conflictf("queue %d has hidden messages here, too far before the source's; delete the topic here",
+			k.id)
 	case t.exact() && empty:
 		return startAt(res.MinOffset), nil
 	case t.exact():
