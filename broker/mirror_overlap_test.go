@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -136,6 +138,7 @@ func TestAcceptDivergedPassesOnlyRetriesOfItsTopics(t *testing.T) {
 			twoSites(t, "", func(t *testing.T, source, target *site) {
 				source.fail(asRetry, "T", "first", "second")
 				target.fail(asRetry, c.ownTopic, "own")
+				source.commit("g", "T", 0, 2)
 				if c.read {
 					source.commit("g", retriesOfG, 0, 1)
 				}
@@ -263,4 +266,57 @@ func TestMirrorsInTurnLoseNoRetry(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAcceptDivergedLeavesOutNoOpenPop(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		for _, s := range []*site{source, target} {
+			s.createTopic("One", 1, 6)
+			s.mustSend("One", 0, "", s.namesrv)
+		}
+		synctest.Wait()
+		open := source.popN("One", 1, time.Hour)
+		require.Equal(t, 1, source.offsetOf("One"))
+		require.Contains(t, target.tryMirror(source.divergedCreation()).Remark, "must have passed it")
+		source.mustAck(open[0])
+		permitted(t, target.tryMirror(source.divergedCreation()))
+	})
+}
+
+func TestAcceptDivergedRefusesWherePopsAreHidden(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		source.mustSend("T", 0, "", "there")
+		target.mustSend("T", 0, "", "own")
+		source.commit("g", "T", 0, 1)
+		c := source.divergedCreation("T")
+		c.Spec.Groups, c.Spec.PopHoldMillis = []string{"g"}, 1000
+		require.Contains(t, target.tryMirror(c).Remark, "--pop-hold 0s")
+		c.Spec.PopHoldMillis = 0
+		permitted(t, target.tryMirror(c))
+	})
+}
+
+func TestAcceptDivergedTakesOverNoLaterTopic(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		target.mirror(source.divergedCreation())
+		target.mustSend("Later", 0, "", "own")
+		source.mustSend("Later", 0, "", "there")
+		source.commit("g", "Later", 0, 1)
+		elapse(settleTime)
+		require.Equal(t, []string{"own"}, target.unread("Later"))
+		require.Contains(t, fmt.Sprint(target.mirrorStatus().Warnings), "it already has other messages")
+	})
+}
+
+func TestAcceptDivergedPassesNoPopRetryOfAnotherTopic(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		retries := codec.PopRetryTopicV1("Own", "g")
+		source.createTopic(retries, 1, 6)
+		source.plant(retries, "there", 0, 0)
+		target.createTopic(retries, 1, 6)
+		target.plant(retries, "own", 0, 0)
+		source.commit("g", retries, 0, 1)
+		target.mirror(source.divergedCreation())
+		require.Contains(t, target.unread(retries), "own")
+	})
 }

@@ -34,6 +34,9 @@ type admission struct {
 	record *record
 	peers  []string // the instances of this cluster, as far as they are known
 	cycles map[string]string
+	// acknowledged is set while the operator accepts diverged queues, which is only at the creation: messages that come here
+	// later are newer than that consent. It returns the source's offsets that pass no open pop.
+	acknowledged func() (offsetTable, error)
 }
 
 // newcomer is a topic that is new to a mirror, or has more queues.

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"skylark/client"
@@ -191,6 +192,9 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 	}
 	if err := a.svc.awaitDispatch(ctx); err != nil {
 		return nil, nil, err
+	}
+	if a.src.spec.AcceptDiverged {
+		a.acknowledged = sync.OnceValues(func() (offsetTable, error) { return a.readAcknowledged(ctx) })
 	}
 	if list, err = a.newcomers(ctx, nil); err != nil {
 		return nil, nil, err

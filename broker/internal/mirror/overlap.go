@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"math"
 	"strings"
 	"time"
 
@@ -44,7 +43,7 @@ func (a *admission) begin(ctx context.Context, k queueKey, t topicState) (queueS
 		return startAt(res.MinOffset), nil
 	case t.exact():
 		return o.beginExact(ctx)
-	case empty && !t.ordinary(): // a hidden or a new record can keep the queue here from moving to Start
+	case empty && !t.ordinary() && a.svc.firstStored(k) >= end: // no Cut: a new record can keep the queue from Start
 		return queueState{Start: res.MinOffset, Next: res.MinOffset, Scan: end}, nil
 	default:
 		return o.beginShared(ctx)
@@ -63,12 +62,10 @@ func (o overlap) beginExact(ctx context.Context) (queueState, error) {
 		return q, err
 	}
 	const remedy = "delete the topic here, or see --accept-diverged"
-	switch q.Foreign = true; {
-	case o.divergenceAccepted():
-		return q, nil
-	case o.src.spec.AcceptDiverged:
-		return q, conflictf("queue %d ends at %d here; the source must have that offset, and its groups must have passed it",
-			o.id, o.end)
+	switch {
+	case o.acknowledged != nil:
+		q.Foreign = true
+		return q, o.checkPassed()
 	case o.end == o.theirs.MinOffset:
 		return q, conflictf("queue %d ends at %d here, and the source no longer has that message to compare; %s",
 			o.id, o.end, remedy)
@@ -80,32 +77,11 @@ func (o overlap) beginExact(ctx context.Context) (queueState, error) {
 		"message there; %s", o.id, o.end, remedy)
 }
 
-// divergenceAccepted reports whether the operator lets the source's records before the end be left out.
-func (o overlap) divergenceAccepted() bool {
-	return o.src.spec.AcceptDiverged && o.theirs.MinOffset <= o.end && o.end <= o.theirs.MaxOffset && o.slowest() >= o.end
-}
-
-const noGroup = codec.QueueOffset(math.MaxInt64)
-
-// slowest is the offset at which the slowest group goes on at the source, or noGroup.
-func (o overlap) slowest() codec.QueueOffset {
-	least, prefix := noGroup, offsetKey(o.topic, "")
-	for key, queues := range o.offsets {
-		if group, ok := strings.CutPrefix(key, prefix); ok && isUserGroup(group) {
-			least = min(least, queues[o.id])
-		}
-	}
-	return max(least, o.theirs.MinOffset)
-}
-
 // beginShared begins a queue that takes other messages too. A common last record says nothing of those before it: a side's
 // own record may stand where the other had one that it no longer served.
 func (o overlap) beginShared(ctx context.Context) (queueState, error) {
-	creating := o.record.Number == 0 // later, the retries here may be newer than the operator's consent
-	if creating && codec.IsRetryTopic(o.topic) && o.divergenceAccepted() && o.slowest() != noGroup {
-		if other, err := o.shows(ctx, 0, o.end, o.retriesOtherTopic); err != nil || !other {
-			return startAt(o.end), err
-		}
+	if accepted, err := o.retriesAccepted(ctx); accepted || err != nil {
+		return startAt(o.end), err
 	}
 	next := max(o.theirs.MinOffset, o.readOnBothSides())
 	first := max(next, o.svc.firstStored(o.queueKey))
@@ -114,13 +90,6 @@ func (o overlap) beginShared(ctx context.Context) (queueState, error) {
 		q.Next = next
 	}
 	return q, err
-}
-
-// retriesOtherTopic reports whether a retry may belong to a topic that this mirror does not copy. A retry topic of POP is
-// wanted only with the one topic that it serves.
-func (o overlap) retriesOtherTopic(rec *codec.Record) bool {
-	name, named := rec.Property(codec.PropRetryTopic)
-	return named && (o.catalog.topics[string(name)] == nil || !o.src.wants(string(name)))
 }
 
 // readOnBothSides is the offset before which a group needs no retry of either side. That is known only for the retries that

@@ -12,6 +12,7 @@ import (
 	"skylark/broker/internal/tasks"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/clock"
 )
 
 // A POP group's offset passes a message when it is popped. What is still open can be told only from the check points and
@@ -59,6 +60,9 @@ type openPop struct {
 
 // popTracker follows the open pops of a source.
 type popTracker struct {
+	src   *source
+	clock clock.Clock
+
 	conn *client.Conn // on which the positions were reached
 	next map[queueKey]codec.QueueOffset
 	last map[queueKey]identity
@@ -111,13 +115,19 @@ func (r *runner) holdBack(s *survey) (err error) {
 		s.safe = p.aged(s, tasks.Millis(r.Spec.PopHoldMillis))
 		return nil
 	}
-	if err := r.readPops(s); errors.Is(err, errScanGoesOn) {
+	if err = p.findSafe(r.ctx, s); errors.Is(err, errScanGoesOn) {
 		r.hurry()
 		return nil
-	} else if err != nil {
+	}
+	return err
+}
+
+// findSafe reads on, and sets the survey's safe offsets once it has read all.
+func (p *popTracker) findSafe(ctx context.Context, s *survey) error {
+	if err := p.readPops(ctx, s); err != nil {
 		return err
 	}
-	revived := s.offsets[offsetKey(r.src.reviveTopic(), codec.ReviveGroup)]
+	revived := s.offsets[offsetKey(p.src.reviveTopic(), codec.ReviveGroup)]
 	s.safe = offsetTable{}
 	for key, queues := range s.offsets {
 		s.safe[key] = maps.Clone(queues)
@@ -151,9 +161,9 @@ func (p *popTracker) aged(s *survey, hold time.Duration) offsetTable {
 
 // readPops reads the timer topic, and then the revive queues. A change to a short invisible time writes its check point
 // straight to those, before it acknowledges the old one in the timer.
-func (r *runner) readPops(s *survey) error {
-	p, reviveTopic := &r.pops, r.src.reviveTopic()
-	if err := r.checkPopPositions(); err != nil {
+func (p *popTracker) readPops(ctx context.Context, s *survey) error {
+	reviveTopic := p.src.reviveTopic()
+	if err := p.checkPopPositions(ctx); err != nil {
 		return err
 	}
 	revived := s.offsets[offsetKey(reviveTopic, codec.ReviveGroup)]
@@ -165,34 +175,33 @@ func (r *runner) readPops(s *survey) error {
 		}
 		queues = append(queues, k)
 	}
-	deadline, timers := r.svc.o.Clock.Now().Add(maxPopScan), queueKey{codec.TimerTopic, 0}
-	end, err := r.src.end(r.ctx, timers)
+	deadline, timers := p.clock.Now().Add(maxPopScan), queueKey{codec.TimerTopic, 0}
+	end, err := p.src.end(ctx, timers)
 	if err != nil {
 		return err
 	}
 	ends := make([]codec.QueueOffset, len(queues))
-	if err := each(r.ctx, queues, func(i int, k queueKey) (err error) {
-		ends[i], err = r.src.end(r.ctx, k)
+	if err := each(ctx, queues, func(i int, k queueKey) (err error) {
+		ends[i], err = p.src.end(ctx, k)
 		return err
 	}); err != nil {
 		return err
 	}
-	err = r.scanPops(timers, end, deadline, &s.progress)
+	err = p.scanPops(ctx, timers, end, deadline, &s.progress)
 	for i := 0; i < len(queues) && err == nil; i++ {
-		err = r.scanPops(queues[i], ends[i], deadline, &s.progress)
+		err = p.scanPops(ctx, queues[i], ends[i], deadline, &s.progress)
 	}
 	return err
 }
 
 // checkPopPositions begins anew if the source has lost records that were read.
-func (r *runner) checkPopPositions() error {
-	p := &r.pops
-	conn, err := r.src.client.Conn(r.ctx, r.src.addr())
+func (p *popTracker) checkPopPositions(ctx context.Context) error {
+	conn, err := p.src.client.Conn(ctx, p.src.addr())
 	if err != nil || conn == p.conn && p.open != nil {
 		return err
 	}
 	for k, next := range p.next {
-		res, err := r.src.pull(r.ctx, k, max(next-1, 0), 1)
+		res, err := p.src.pull(ctx, k, max(next-1, 0), 1)
 		if err != nil {
 			return err
 		}
@@ -206,17 +215,17 @@ func (r *runner) checkPopPositions() error {
 	return nil
 }
 
-func (r *runner) scanPops(k queueKey, end codec.QueueOffset, deadline time.Time, done *progress) error {
-	p := &r.pops
+func (p *popTracker) scanPops(ctx context.Context, k queueKey, end codec.QueueOffset, deadline time.Time, done *progress,
+) error {
 	for p.next[k] < end {
-		if r.svc.o.Clock.Now().After(deadline) {
+		if p.clock.Now().After(deadline) {
 			return errScanGoesOn
 		}
 		if len(p.open) > maxOpenPops {
-			*p = popTracker{blind: fmt.Errorf("there are more than %d", maxOpenPops), history: p.history}
+			p.blind, p.open, p.next, p.last, p.readUntil = fmt.Errorf("there are more than %d", maxOpenPops), nil, nil, nil, 0
 			return errScanGoesOn
 		}
-		res, err := r.src.pullOn(r.ctx, p.conn, k, p.next[k], int(min(end-p.next[k], batchMessages)))
+		res, err := p.src.pullOn(ctx, p.conn, k, p.next[k], int(min(end-p.next[k], batchMessages)))
 		if err != nil {
 			return fmt.Errorf("%v: %w", k, err)
 		}
@@ -225,7 +234,7 @@ func (r *runner) scanPops(k queueKey, end codec.QueueOffset, deadline time.Time,
 		}
 		p.last[k] = 0
 		if err := client.EachRecord(res.Body, func(rec *codec.Record) error {
-			r.notePop(k, rec, done)
+			p.notePop(k, rec, done)
 			p.last[k] = identify(rec)
 			return nil
 		}); err != nil {
@@ -237,22 +246,22 @@ func (r *runner) scanPops(k queueKey, end codec.QueueOffset, deadline time.Time,
 }
 
 // notePop applies a record of the timer topic or of a revive queue, if it is a check point or an ack.
-func (r *runner) notePop(from queueKey, rec *codec.Record, done *progress) {
-	p, inTimer, due := &r.pops, from.topic == codec.TimerTopic, number(rec, codec.PropTimerOutMs)
+func (p *popTracker) notePop(from queueKey, rec *codec.Record, done *progress) {
+	inTimer, due := from.topic == codec.TimerTopic, number(rec, codec.PropTimerOutMs)
 	tag, _ := rec.Property(codec.PropTags)
 	// What was due long ago is skipped in the timer. If it still matters, it is in its revive queue.
 	old := due+time.Minute.Milliseconds() < done.TimerMillis
 	if inTimer {
 		p.readUntil = rec.StoreTimestamp
 		real, _ := rec.Property(codec.PropRealTopic)
-		if string(real) != r.src.reviveTopic() || old && rec.QueueOffset < done.TimerOffset {
+		if string(real) != p.src.reviveTopic() || old && rec.QueueOffset < done.TimerOffset {
 			return
 		}
 	} else if string(tag) != "ck" { // such an ack may stand for a retry in a topic that this survey has not seen
 		return
 	}
 	var v popRecord
-	if json.Unmarshal(rec.Body, &v) != nil || !r.src.wants(v.Topic) && !codec.IsRetryTopic(v.Topic) {
+	if json.Unmarshal(rec.Body, &v) != nil || !p.src.wants(v.Topic) && !codec.IsRetryTopic(v.Topic) {
 		return
 	}
 	k := popKey{groupQueue{queueKey{v.Topic, v.QueueID}, v.Group}, v.Start, v.PopTime}

@@ -199,7 +199,7 @@ func (r *runner) connect() error {
 	}
 	src, err := r.svc.openSource(&r.definition)
 	if err == nil {
-		r.src = src
+		r.src, r.pops = src, popTracker{src: src, clock: r.svc.o.Clock}
 		r.done.Go(func() { <-r.ctx.Done(); src.close() })
 	}
 	return err
