@@ -290,7 +290,7 @@ func TestAcceptDivergedRefusesWherePopsAreHidden(t *testing.T) {
 		source.commit("g", "T", 0, 1)
 		c := source.divergedCreation("T")
 		c.Spec.Groups, c.Spec.PopHoldMillis = []string{"g"}, 1000
-		require.Contains(t, target.tryMirror(c).Remark, "--pop-hold 0s")
+		require.Contains(t, target.tryMirror(c).Remark, "--pop-hold 0s only if no group uses POP or gRPC")
 		c.Spec.PopHoldMillis = 0
 		permitted(t, target.tryMirror(c))
 	})

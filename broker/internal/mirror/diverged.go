@@ -20,6 +20,10 @@ func (a *admission) readAcknowledged(ctx context.Context) (_ offsetTable, err er
 	if p.blind, err = a.src.popBlindness(ctx, a.catalog); err != nil || !a.src.hasPop(a.catalog) {
 		return a.offsets, err
 	}
+	if p.blind != nil && a.src.spec.PopHoldMillis > 0 { // the mirror keeps the hold, and without one passes later pops too
+		return nil, conflictf("--accept-diverged could leave out popped messages that are still open (%v); delete the topic "+
+			"here, or pass --pop-hold 0s only if no group uses POP or gRPC", p.blind)
+	}
 	for p.blind == nil {
 		if err := p.findSafe(ctx, a.survey); !errors.Is(err, errScanGoesOn) {
 			return a.safe, err

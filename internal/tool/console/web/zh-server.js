@@ -307,6 +307,7 @@ export default {
   "queue {} ends at {} here, and this broker no longer has that message to compare; {}": '此处的队列 {} 止于 {}，而本 Broker 已没有该消息可供比较；{}',
   "queue {} has hidden messages here, too far before the source's; delete the topic here": '此处的队列 {} 有隐藏的消息，且与源集群的消息相距过远；请删除此处的主题',
   "--accept-diverged could leave out popped messages that are still open ({}); pass --pop-hold 0s if there are none, or delete the topic here": '--accept-diverged 可能漏掉已取出但尚未确认的消息（{}）；若没有此类消息，请传入 --pop-hold 0s，或删除此处的主题',
+  "--accept-diverged could leave out popped messages that are still open ({}); delete the topic here, or pass --pop-hold 0s only if no group uses POP or gRPC": '--accept-diverged 可能漏掉已取出但尚未确认的消息（{}）；请删除此处的主题，或仅在没有消费组使用 POP 或 gRPC 时传入 --pop-hold 0s',
   "it already has other messages here, in queue {}": '此处的队列 {} 已有其他消息',
   "it already has other messages here: queue {} ends at {}, and the source has not the same message there; {}": '此处已有其他消息：队列 {} 止于 {}，而源集群在该处的消息不同；{}',
   "delete the topic here, or see --accept-diverged": '请删除此处的主题，或参见 --accept-diverged',
