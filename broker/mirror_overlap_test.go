@@ -320,3 +320,15 @@ func TestAcceptDivergedPassesNoPopRetryOfAnotherTopic(t *testing.T) {
 		require.Contains(t, target.unread(retries), "own")
 	})
 }
+
+func TestAcceptDivergedCountsGroupsThatOnlyTheTargetHas(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		source.mustSend("T", 0, "", "there")
+		target.mustSend("T", 0, "", "own")
+		target.createGroup("g", nil)
+		target.commit("g", "T", 0, 1)
+		require.Contains(t, target.tryMirror(source.divergedCreation()).Remark, "the group g reads it only here")
+		permitted(t, source.purge("T", everything))
+		permitted(t, target.tryMirror(source.divergedCreation())) // nothing is left out now
+	})
+}

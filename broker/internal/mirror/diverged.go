@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -20,38 +19,50 @@ func (a *admission) readAcknowledged(ctx context.Context) (_ offsetTable, err er
 	if p.blind, err = a.src.popBlindness(ctx, a.catalog); err != nil || !a.src.hasPop(a.catalog) {
 		return a.offsets, err
 	}
-	if p.blind != nil && a.src.spec.PopHoldMillis > 0 { // the mirror keeps the hold, and without one passes later pops too
-		return nil, conflictf("--accept-diverged could leave out popped messages that are still open (%v); delete the topic "+
-			"here, or pass --pop-hold 0s only if no group uses POP or gRPC", p.blind)
-	}
-	for p.blind == nil {
+	for p.blind == nil && p.clock.Now().Sub(a.began) < compareTime/2 {
 		if err := p.findSafe(ctx, a.survey); !errors.Is(err, errScanGoesOn) {
 			return a.safe, err
 		}
-		if !a.svc.sleep(ctx, minPause, nil) || p.clock.Now().Sub(a.began) >= compareTime/2 {
-			p.blind = fmt.Errorf("they take over %v to read", compareTime/2)
+		if !a.svc.sleep(ctx, minPause, nil) {
+			return nil, ctx.Err()
 		}
 	}
-	if a.src.spec.PopHoldMillis == 0 {
-		return a.offsets, ctx.Err()
+	switch {
+	case a.src.spec.PopHoldMillis == 0:
+		return a.offsets, nil
+	case p.blind != nil: // the mirror keeps the hold, and without one passes later pops too
+		return nil, conflictf("--accept-diverged could leave out popped messages that are still open (%v); delete the topic "+
+			"here, or pass --pop-hold 0s only if no group uses POP or gRPC", p.blind)
 	}
-	return nil, conflictf("--accept-diverged could leave out popped messages that are still open (%v); pass --pop-hold 0s if "+
-		"there are none, or delete the topic here", p.blind)
+	return nil, conflictf("--accept-diverged could leave out popped messages, which take over %v to read; pass --pop-hold 0s "+
+		"if none is open, or delete the topic here", compareTime/2)
 }
 
-// checkPassed returns a conflict unless the source's groups need nothing before the end here.
+// checkPassed returns a conflict unless no group needs the source's records before the end here.
 func (o overlap) checkPassed() error {
+	if o.end == o.theirs.MinOffset { // there are none
+		return nil
+	}
 	table, err := o.acknowledged()
-	if err == nil && (o.end < o.theirs.MinOffset || o.end > min(o.theirs.MaxOffset, o.slowest(table))) {
+	if err != nil {
+		return err
+	}
+	if o.end < o.theirs.MinOffset || o.end > min(o.theirs.MaxOffset, o.slowest(table)) {
 		return conflictf("queue %d ends at %d here; the source must have that offset, and its groups must have passed it",
 			o.id, o.end)
 	}
-	return err
+	for _, group := range o.svc.o.Offsets.GroupsOf(o.topic) {
+		if isUserGroup(group) && table[offsetKey(o.topic, group)] == nil {
+			return conflictf("the group %s reads it only here, and would miss the source's messages; delete the topic or the "+
+				"group here", group)
+		}
+	}
+	return nil
 }
 
 const noGroup = codec.QueueOffset(math.MaxInt64)
 
-// slowest is the offset at which the slowest group goes on at the source, or noGroup.
+// slowest is the offset of the slowest group at the source, or noGroup.
 func (o overlap) slowest(table offsetTable) codec.QueueOffset {
 	least, prefix := noGroup, offsetKey(o.topic, "")
 	for key, queues := range table {
@@ -59,7 +70,7 @@ func (o overlap) slowest(table offsetTable) codec.QueueOffset {
 			least = min(least, queues[o.id])
 		}
 	}
-	return max(least, o.theirs.MinOffset)
+	return least
 }
 
 // retriesAccepted reports whether a group may pass the retries that it has here. All must belong to mirrored topics.
