@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"math"
+	"sync"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
@@ -32,16 +33,20 @@ const (
 // after a long hole. It may wait for the disk.
 func (s *MessageStore) AppendCopies(messages []codec.Message, end QueueOffset) (n int, next QueueOffset, err error) {
 	scratch := s.scratch.get(maxKeptTurnBytes)
-	c := copier{Turn: Turn{s: s}, end: int64(end)}
-	c.batch.Buf, c.batch.Epoch = (*scratch)[:0], s.cl.Epoch()
-	defer func() { *scratch = c.batch.Buf; s.scratch.put(scratch) }()
-	var items []int // of each message
+	c := copiers.Get().(*copier)
+	*c = copier{end: int64(end), items: c.items[:0], Turn: Turn{s: s,
+		batch: commitlog.Batch{Buf: (*scratch)[:0], Epoch: s.cl.Epoch(), Items: c.batch.Items[:0], Copies: c.batch.Copies[:0]}}}
+	defer func() {
+		*scratch, c.batch.Buf = c.batch.Buf, nil
+		s.scratch.put(scratch)
+		copiers.Put(c)
+	}()
 	for i := range messages {
 		var added bool
 		if added, err = c.add(messages[i]); !added {
 			break
 		}
-		items = append(items, c.Len()-1)
+		c.items = append(c.items, c.Len()-1)
 	}
 	s.copyTimes.note(s.cl.WroteEnd, s.o.Clock.Millis())
 	c.Commit()
@@ -53,7 +58,7 @@ func (s *MessageStore) AppendCopies(messages []codec.Message, end QueueOffset) (
 			return n, next, it.Err
 		}
 		next = it.QueueOffset + QueueOffset(c.batch.Copies[i].Count)
-		if n < len(items) && items[n] == i {
+		if n < len(c.items) && c.items[n] == i {
 			n++
 		}
 	}
@@ -65,7 +70,10 @@ type copier struct {
 	Turn
 	end    int64 // of the queue, behind what was gathered
 	filled int64
+	items  []int // of each message
 }
+
+var copiers = sync.Pool{New: func() any { return new(copier) }}
 
 func (c *copier) add(m codec.Message) (added bool, err error) {
 	at := int64(m.QueueOffset)

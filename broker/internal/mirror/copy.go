@@ -29,6 +29,7 @@ const (
 // worker has the buffers of one goroutine.
 type worker struct {
 	*runner
+	parsed   codec.Record
 	messages []codec.Message
 	// behind has the status of the link behind each message.
 	behind []position
@@ -48,6 +49,7 @@ func (r *runner) work() {
 		case l := <-r.ready:
 			w.serve(l)
 			clear(w.messages) // they point into the response
+			w.parsed = codec.Record{}
 		}
 	}
 }
@@ -255,7 +257,7 @@ func (w *worker) store(l *link, res *client.PullResult) error {
 func (w *worker) decode(l *link, res *client.PullResult) (count int, fresh bool, end position, err error) {
 	s, host, keep := l.status(), w.svc.o.Self.StoreHost(), w.filter(l)
 	w.messages, w.behind, end = w.messages[:0], w.behind[:0], position{s.next, s.last, s.lastTime}
-	err = client.EachRecord(res.Body, func(rec *codec.Record) error {
+	err = w.eachRecord(res.Body, func(rec *codec.Record) error {
 		if rec.QueueOffset < end.next || rec.QueueOffset >= 1<<offsetBits {
 			return fmt.Errorf("it has the offset %d", rec.QueueOffset)
 		}
@@ -280,6 +282,22 @@ func (w *worker) decode(l *link, res *client.PullResult) (count int, fresh bool,
 		end = position{next: min(res.NextBeginOffset, 1<<offsetBits), lastTime: end.lastTime}
 	}
 	return count, fresh, end, nil
+}
+
+// eachRecord is client.EachRecord without an allocation for each record, which is valid only during its call.
+func (w *worker) eachRecord(b []byte, f func(*codec.Record) error) (err error) {
+	for ; len(b) > 0; b = b[w.parsed.TotalSize:] {
+		if w.parsed, err = codec.ParseRecord(b, true); err != nil {
+			return err
+		}
+		if w.parsed.IsBlank() {
+			return fmt.Errorf("%w: a blank among messages", codec.ErrCorrupt)
+		}
+		if err := f(&w.parsed); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // filter returns the test for the records to keep, or nil for all.
