@@ -39,6 +39,7 @@ func (s *MessageStore) AppendCopies(messages []codec.Message, end QueueOffset) (
 	defer func() {
 		*scratch, c.batch.Buf = c.batch.Buf, nil
 		s.scratch.put(scratch)
+		c.Reset(nil)
 		copiers.Put(c)
 	}()
 	for i := range messages {
