@@ -332,3 +332,30 @@ func TestAcceptDivergedCountsGroupsThatOnlyTheTargetHas(t *testing.T) {
 		permitted(t, target.tryMirror(source.divergedCreation())) // nothing is left out now
 	})
 }
+
+func TestAcceptDivergedReadsPopsAfterSlowChecks(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		for _, s := range []*site{source, target} {
+			s.createTopic("T", 100, 6)
+			s.mustSend("T", 99, "", s.namesrv)
+		}
+		target.moveAway()
+		c := source.divergedCreation()
+		c.Spec.PopHoldMillis = 1000
+		permitted(t, target.tryMirror(c))
+	})
+}
+
+func TestAcceptDivergedPassesNoRetryForOneThatWasPurgedUnread(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		source.fail(asRetry, "T", "first")
+		target.fail(asRetry, "T", "own")
+		source.commit("g", "T", 0, 1)
+		source.commit("g", retriesOfG, 0, 0)
+		permitted(t, source.purge(retriesOfG, everything))
+		target.mirror(source.divergedCreation())
+		source.commit("g", retriesOfG, 0, 1)
+		elapse(settleTime)
+		require.Equal(t, []string{"own"}, target.unread(retriesOfG))
+	})
+}

@@ -528,16 +528,21 @@ func (c distantConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// moveAway restarts the site with distant connections.
+func (s *site) moveAway() {
+	near := s.s.namesrv
+	s.s.namesrv = client.DialerFunc(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := near.DialContext(ctx, network, addr)
+		return distantConn{c, s.t.Context().Done()}, err
+	})
+	s.testBroker = s.restart()
+}
+
 func TestMirroredOffsetsFollowADistantSource(t *testing.T) {
 	twoSites(t, "", func(t *testing.T, source, target *site) {
 		source.sendN("T", 0, 5)
 		target.mirror(source.creation())
-		near := target.s.namesrv
-		target.s.namesrv = client.DialerFunc(func(ctx context.Context, network, addr string) (net.Conn, error) {
-			c, err := near.DialContext(ctx, network, addr)
-			return distantConn{c, t.Context().Done()}, err
-		})
-		target.testBroker = target.restart()
+		target.moveAway()
 		elapse(time.Minute)
 		for _, at := range []codec.QueueOffset{1, 2, 3, 4} {
 			require.NoError(t, source.offsets.Commit(sinkAddr, "g", "T", 0, at))

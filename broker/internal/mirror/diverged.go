@@ -19,7 +19,7 @@ func (a *admission) readAcknowledged(ctx context.Context) (_ offsetTable, err er
 	if p.blind, err = a.src.popBlindness(ctx, a.catalog); err != nil || !a.src.hasPop(a.catalog) {
 		return a.offsets, err
 	}
-	for p.blind == nil && p.clock.Now().Sub(a.began) < compareTime/2 {
+	for began := p.clock.Now(); p.blind == nil && p.clock.Now().Sub(began) < compareTime/2; {
 		if err := p.findSafe(ctx, a.survey); !errors.Is(err, errScanGoesOn) {
 			return a.safe, err
 		}
@@ -40,9 +40,6 @@ func (a *admission) readAcknowledged(ctx context.Context) (_ offsetTable, err er
 
 // checkPassed returns a conflict unless no group needs the source's records before the end here.
 func (o overlap) checkPassed() error {
-	if o.end == o.theirs.MinOffset { // there are none
-		return nil
-	}
 	table, err := o.acknowledged()
 	if err != nil {
 		return err

@@ -64,7 +64,9 @@ func (o overlap) beginExact(ctx context.Context) (queueState, error) {
 	const remedy = "delete the topic here, or see --accept-diverged"
 	switch {
 	case o.acknowledged != nil:
-		q.Foreign = true
+		if q.Foreign = true; o.end == o.theirs.MinOffset { // nothing is left out
+			return q, nil
+		}
 		return q, o.checkPassed()
 	case o.end == o.theirs.MinOffset:
 		return q, conflictf("queue %d ends at %d here, and the source no longer has that message to compare; %s",
