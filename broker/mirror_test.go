@@ -530,10 +530,10 @@ func (c distantConn) Read(p []byte) (int, error) {
 
 // moveAway restarts the site with distant connections.
 func (s *site) moveAway() {
-	near := s.s.namesrv
+	near, over := s.s.namesrv, s.t.Context().Done()
 	s.s.namesrv = client.DialerFunc(func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := near.DialContext(ctx, network, addr)
-		return distantConn{c, s.t.Context().Done()}, err
+		return distantConn{c, over}, err
 	})
 	s.testBroker = s.restart()
 }
