@@ -218,7 +218,7 @@ func (node *Node) giveOwnOffsets(ctx context.Context) error {
 
 // awaitDispatched waits until the log is confirmed and dispatched up to end.
 func (node *Node) awaitDispatched(ctx context.Context, end store.PhyOffset, limit time.Duration) error {
-	if !node.awaitFor(ctx, limit, func() bool { return node.o.Store.DispatchedWhere() >= end }) {
+	if !tasks.AwaitDispatch(ctx, node.o.Clock, limit, node.o.Store, end) {
 		return fmt.Errorf("the confirmed log has not reached %d within %v", end, limit)
 	}
 	return nil

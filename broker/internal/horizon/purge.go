@@ -1,13 +1,25 @@
 package horizon
 
 import (
+	"context"
 	"time"
 
+	"skylark/broker/internal/tasks"
 	"skylark/store"
 )
 
 // wrongLead is how far ahead of the clock a mark is taken to come from a wrong one.
 const wrongLead = 24 * time.Hour
+
+// dispatchWait bounds AwaitQueues, well within the timeout of a client.
+const dispatchWait = time.Second
+
+// AwaitQueues gives the records before end some time to reach their queues. A horizon hides those that take longer too,
+// and the first offsets follow within an interval.
+func (svc *Service) AwaitQueues(end store.PhyOffset) {
+	svc.store.Dispatch()
+	tasks.AwaitDispatch(context.Background(), svc.o.Clock, dispatchWait, svc.store, end)
+}
 
 // LogEnd lies behind every stored message.
 func (svc *Service) LogEnd() store.PhyOffset { return svc.store.RaiseStoreTime(0) }
@@ -42,7 +54,7 @@ func (svc *Service) Purge(name string, before int64, all store.PhyOffset, confir
 		return err
 	}
 	svc.unconfirmed.CompareAndDelete(name, m.horizon())
-	svc.store.Dispatch()
+	svc.AwaitQueues(m.End)
 	svc.skipHidden(marks{name: m}, true, nil)
 	return nil
 }

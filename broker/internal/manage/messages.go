@@ -1,9 +1,11 @@
 package manage
 
 import (
+	"context"
 	"time"
 
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -73,8 +75,8 @@ func (svc *Service) DeleteExpiredFiles() { svc.o.Store.DeleteExpiredFiles() }
 // SetReadAhead turns reading ahead in the log on or off.
 func (svc *Service) SetReadAhead(on bool) { svc.o.Store.SetReadAhead(on) }
 
-// maxDispatchWaits bounds, in milliseconds, how long QueuedRecord waits for a new record to reach its queue.
-const maxDispatchWaits = 3000
+// dispatchWait bounds how long QueuedRecord waits for a new record to reach its queue.
+const dispatchWait = 3 * time.Second
 
 // QueuedRecord returns the record at a log offset if its queue points to it. Bytes within a message body can look like a
 // record of any topic, and only the queue tells them apart.
@@ -88,11 +90,7 @@ func (svc *Service) QueuedRecord(at store.PhyOffset) (rec codec.Record, ok bool)
 	}
 	if svc.o.Store.DispatchedWhere() <= at {
 		svc.o.Store.Dispatch()
-		t := svc.o.Clock.NewTicker(time.Millisecond)
-		defer t.Stop()
-		for i := 0; i < maxDispatchWaits && svc.o.Store.DispatchedWhere() <= at; i++ {
-			<-t.C()
-		}
+		tasks.AwaitDispatch(context.Background(), svc.o.Clock, dispatchWait, svc.o.Store, at+1)
 	}
 	entries := svc.o.Store.QueueEntries(string(rec.Topic), rec.QueueID, rec.QueueOffset, 1)
 	return rec, len(entries) == 1 && entries[0].PhyOffset == at

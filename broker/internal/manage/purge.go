@@ -65,6 +65,7 @@ func (svc *Service) PreviewLoss(h *insight.LossHeader) (*insight.Loss, error) {
 	if loss.Before == 0 || h.ReserveHours != nil && !loss.Shorter && loss.Before <= svc.o.Store.Horizon(t.Name).Before {
 		return loss, nil
 	}
+	svc.o.Horizons.AwaitQueues(svc.o.Horizons.LogEnd())
 	open := svc.Unacked("", 0)
 	for _, name := range append(lite.Queues(svc.o.Store, t.Name), t.Name) {
 		groups := svc.GroupsOf(name)

@@ -82,8 +82,7 @@ func (svc *Service) identityAt(ctx context.Context, k queueKey, at codec.QueueOf
 
 // awaitDispatch returns when the queues show all that the log has now.
 func (svc *Service) awaitDispatch(ctx context.Context) error {
-	end := svc.o.Store.MaxPhyOffset()
-	if !tasks.Await(ctx, svc.o.Clock, 5*time.Second, func() bool { return svc.o.Store.DispatchedWhere() >= end }) {
+	if !tasks.AwaitDispatch(ctx, svc.o.Clock, 5*time.Second, svc.o.Store, svc.o.Store.MaxPhyOffset()) {
 		return errors.New("the replicas of this broker do not confirm its log")
 	}
 	return nil

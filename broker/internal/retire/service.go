@@ -164,7 +164,7 @@ func (svc *Service) Pass() (*insight.Retirement, error) {
 	}
 	// In the order in which a message moves, so that it is seen in one of the places.
 	open, known := engines.Transactions.OpenIn(0, math.MaxInt64)
-	dispatched := svc.awaitDispatch()
+	dispatched := tasks.AwaitDispatch(context.Background(), svc.o.Clock, time.Second, svc.o.Store, svc.o.Store.MaxPhyOffset())
 	r.Transactions, r.Arrivals = int64(open), svc.arrivals()
 
 	svc.mu.Lock()
@@ -190,13 +190,6 @@ func (svc *Service) Pass() (*insight.Retirement, error) {
 		})
 	}
 	return r, nil
-}
-
-// awaitDispatch reports whether the queues get all of the present log soon.
-func (svc *Service) awaitDispatch() bool {
-	end := svc.o.Store.MaxPhyOffset()
-	return tasks.Await(context.Background(), svc.o.Clock, time.Second,
-		func() bool { return svc.o.Store.DispatchedWhere() >= end })
 }
 
 func (svc *Service) arrivals() (n int64) {

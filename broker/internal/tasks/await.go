@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"skylark/codec"
 	"skylark/internal/clock"
 )
 
@@ -27,4 +28,14 @@ func Await(ctx context.Context, c clock.Clock, limit time.Duration, cond func() 
 		}
 	}
 	return true
+}
+
+// Dispatcher is the part of the store that gives records their queue entries.
+type Dispatcher interface {
+	DispatchedWhere() codec.PhyOffset
+}
+
+// AwaitDispatch is Await until the records before end are in their queues. A send is acknowledged before that.
+func AwaitDispatch(ctx context.Context, c clock.Clock, limit time.Duration, s Dispatcher, end codec.PhyOffset) bool {
+	return Await(ctx, c, limit, func() bool { return s.DispatchedWhere() >= end })
 }
