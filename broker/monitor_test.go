@@ -59,6 +59,7 @@ func TestMetricsOfSendsAndPulls(t *testing.T) {
 			elapse(time.Second)
 			b.mustSend("T", 0, property(codec.PropShardingKey, 1), strings.Repeat("x", 2000))
 			b.send("T", 0, "", nil)
+			synctest.Wait()
 			pulled, _ := b.pull("T", 0, 0)
 			b.commit("g", "T", 0, 1)
 			b.requireMetrics(map[string]float64{
