@@ -55,12 +55,15 @@ func (as *archives) next(topic string, queueID int32, from int64) (found *archiv
 	return found, first
 }
 
-// openQueue makes a missing queue, unless it may have messages in a tier that could not be asked yet.
+// openQueue makes a missing queue, unless it may have messages in an archive that has not numbered it yet.
 func (s *MessageStore) openQueue(topic string, queueID int32) (queue.Queue, error) {
+	if cq := s.queues.Lookup(topic, queueID); cq != nil {
+		return cq, nil
+	}
 	for _, a := range s.archives.all {
-		if !a.MayBegin(topic) && s.queues.Lookup(topic, queueID) == nil {
-			return nil, fmt.Errorf("%w: the next offset of %s/%d is unknown until tiered storage answers", ErrNotWritable,
-				topic, queueID)
+		if !a.MayBegin(base.QueueKey{Topic: topic, QueueID: queueID}) && s.queues.Lookup(topic, queueID) == nil {
+			return nil, fmt.Errorf("%w: the next offset of %s/%d is unknown until %s storage answers", ErrNotWritable,
+				topic, queueID, a.Kind())
 		}
 	}
 	return s.queues.Open(topic, queueID), nil

@@ -1,7 +1,9 @@
 package store
 
 import (
+	"cmp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -99,5 +101,37 @@ func TestLostMessagesInTheTierHideNoUnconfirmedRecord(t *testing.T) {
 		third.ConfirmTo(third.MaxPhyOffset())
 		third.wait(time.Second)
 		third.requireValues("T", want)
+	})
+}
+
+// openWithoutTopic opens a store whose topic T Java's broker has deleted. create makes T again, as an ordinary topic.
+func openWithoutTopic(t *testing.T, disk vfs.FS, compact bool) (s archived, create func()) {
+	deleteAsJava(t, disk, "T")
+	var known atomic.Bool
+	s = openArchived(t, disk, "/store", compact, func(o *Options, _ *testBucket) {
+		cmp.Or(o.Tier, o.Compaction).Policy = func(string) ArchivePolicy { return ArchivePolicy{Known: known.Load()} }
+	})
+	synctest.Wait()
+	return s, func() { known.Store(true) }
+}
+
+func TestTopicMadeAgainTakesNoArchivedOffset(t *testing.T) {
+	inBothArchives(t, func(t *testing.T, disk *vfs.MemFS, compact bool) {
+		s := openArchived(t, disk, "/store", compact)
+		s.fill("T", "old", 5)
+		require.True(t, s.expire())
+		require.NoError(t, s.Close())
+
+		s, create := openWithoutTopic(t, disk, compact)
+		create()
+		r := s.Put(testMessage("T", 0, "new"))
+		if r.Status == ServiceNotAvailable {
+			synctest.Wait() // no time passes
+			r = s.set("T", "k", "new")
+		}
+		require.EqualValues(t, 5, r.QueueOffset)
+
+		require.NoError(t, s.DeleteTopic("T"))
+		require.Zero(t, s.set("T", "k", "new").QueueOffset, "a deletion that the store knows of holds nothing back")
 	})
 }

@@ -337,9 +337,13 @@ func (a *Archive) number() error {
 	return vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, UsedName), []byte("numbered\n"), false)
 }
 
-// MayBegin tells whether a queue that the store lacks may begin at offset 0.
-func (a *Archive) MayBegin(topic string) bool {
-	return a.compacts() || a.numbered.Load() || a.local.CommitLog.MinOffset() == 0 || !a.o.Policy(topic).Selected
+// MayBegin tells whether a queue that the store lacks may begin at offset 0. It does not wait.
+func (a *Archive) MayBegin(k base.QueueKey) bool {
+	if !a.Idle() && a.continues(k, a.endOf(k), 0) {
+		a.Wake() // the round numbers it
+		return false
+	}
+	return a.compacts() || a.numbered.Load() || a.local.CommitLog.MinOffset() == 0 || !a.o.Policy(k.Topic).Selected
 }
 
 // LogDropped is called before a slave gives up its log and queues. It may have missed deletions of topics, so its compacted

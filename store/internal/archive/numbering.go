@@ -48,11 +48,16 @@ func (a *Archive) missingEnds() map[base.QueueKey]queueEnd {
 				continue
 			}
 		}
-		if end := a.endOf(k); end.next > next && a.o.Policy(k.Topic).Known && end.asOf > a.local.Queues.Deletions()[k.Topic] {
+		if end := a.endOf(k); a.continues(k, end, next) {
 			ends[k] = end
 		}
 	}
 	return ends
+}
+
+// continues tells whether a queue whose next offset is next must go on at its archived end instead.
+func (a *Archive) continues(k base.QueueKey, end queueEnd, next int64) bool {
+	return end.next > next && a.o.Policy(k.Topic).Known && end.asOf > a.local.Queues.Deletions()[k.Topic]
 }
 
 // endOf is the end of an archived queue without the segments that are ahead of the log, as after a failover. One that also

@@ -160,11 +160,12 @@ func (t *Table) StartAt(k base.QueueKey, next int64, asOf codec.PhyOffset) error
 	if t.deleted.all()[k.Topic] >= asOf {
 		return nil
 	}
-	cq := t.findOrCreate(k.Topic, k.QueueID)
 	t.ioMu.Lock()
+	var cq *Queue
 	var err error
 	unused := false
 	t.cl.StopPuts(func() {
+		cq = t.findOrCreate(k.Topic, k.QueueID) // not earlier, or a put could find it at offset 0
 		start, end := cq.Bounds()
 		if unused = start == end && end < next && (cq.Next.Load() == end || t.cl.Following()); unused {
 			cq.Next.Set(max(next, cq.Next.Load())) // a new master may have records without entries
