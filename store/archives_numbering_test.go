@@ -135,3 +135,35 @@ func TestTopicMadeAgainTakesNoArchivedOffset(t *testing.T) {
 		require.Zero(t, s.set("T", "k", "new").QueueOffset, "a deletion that the store knows of holds nothing back")
 	})
 }
+
+// A slave's listing lacks what the master has uploaded since.
+func TestNewMasterSkipsNothingThatItsListingLacks(t *testing.T) {
+	f := func(listed int) {
+		synctest.Test(t, func(t *testing.T) {
+			disk := vfs.NewMem()
+			old := openArchived(t, disk, "/old", tiering)
+			want := old.fill("T", "listed", listed)
+			require.True(t, old.expire())
+			next := openArchived(t, disk, "/next", tiering)
+			next.Follow()
+			next.wait(time.Second)
+			want = append(want, old.fill("T", "unlisted", 2)...)
+			require.True(t, old.expire())
+			want = append(want, old.fill("T", "local", 1)...)
+			next.copyLog(old)
+			require.NoError(t, old.Close())
+
+			next.bucket.down.Store(true)
+			require.NoError(t, next.Lead())
+			res := next.get("T", QueueOffset(listed))
+			require.EqualValues(t, listed, res.NextOffset)
+			require.Equal(t, GetUnavailable, res.Status)
+			want = append(want, next.fill("T", "new", 1)...)
+			next.bucket.down.Store(false)
+			next.wait(15 * time.Second)
+			next.requireValues("T", want)
+		})
+	}
+	f(3)
+	f(0)
+}

@@ -97,6 +97,9 @@ func (s *MessageStore) Lead() error {
 	}
 	s.cl.Lead()
 	s.flags.Clear(base.FlagSlave)
+	for _, a := range s.archives.all {
+		a.Wake() // a tier is listed again
+	}
 	return nil
 }
 

@@ -94,6 +94,8 @@ type Archive struct {
 
 	// complete tells that the bucket was listed and Java's files were imported, so what the catalog lacks does not exist.
 	complete atomic.Bool
+	// listedAsSlave tells that a master may have uploaded more since the last listing.
+	listedAsSlave atomic.Bool
 	// numbered tells that a queue which the store lacks has nothing in the tier either. The store's UsedName is not empty
 	// once a master has known that.
 	numbered  atomic.Bool
@@ -109,7 +111,6 @@ type Archive struct {
 
 	work           sync.Mutex // held while the bucket is changed or listed, and for the next fields; readers never take it
 	listed, tidied time.Time
-	listedAsSlave  bool
 	relists        int // periodic listings since this broker became a slave
 	backOff        backOff
 	markers        map[string]bool // objects other than segments
@@ -194,7 +195,12 @@ func (a *Archive) Close() {
 func (a *Archive) Wake() { base.Notify(a.wake) }
 
 // Idle tells that the archive has nothing and is known to have nothing. It takes no lock.
-func (a *Archive) Idle() bool { return a.complete.Load() && !a.catalog.filled.Load() }
+func (a *Archive) Idle() bool { return a.complete.Load() && !a.stale() && !a.catalog.filled.Load() }
+
+// stale tells that a new master has not listed the tier yet, which may have more of what is older than the log.
+func (a *Archive) stale() bool {
+	return a.listedAsSlave.Load() && !a.guest() && a.local.CommitLog.MinOffset() > 0
+}
 
 func (a *Archive) run() {
 	for a.ctx.Err() == nil {
@@ -263,7 +269,7 @@ func (a *Archive) load() error {
 	if err := a.settleDoubts(); err != nil {
 		return err
 	}
-	if a.outdated.Swap(false) || a.listedAsSlave != a.guest() {
+	if a.outdated.Swap(false) || a.listedAsSlave.Load() != a.guest() {
 		err := a.list()
 		if err == nil && !a.compacts() {
 			err = a.number()
@@ -300,7 +306,8 @@ func (a *Archive) list() error {
 		return bucketError{err}
 	}
 	a.catalog.replace(segments)
-	a.markers, a.listed, a.listedAsSlave = markers, a.local.Clock.Now(), guest
+	a.markers, a.listed = markers, a.local.Clock.Now()
+	a.listedAsSlave.Store(guest)
 	return nil
 }
 

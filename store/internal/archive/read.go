@@ -16,7 +16,7 @@ var errLoading = errors.New("store: the archive is not loaded yet")
 
 // incomplete returns an error if the catalog may lack messages of a topic.
 func (a *Archive) incomplete(topic string) error {
-	if a.complete.Load() || !a.o.Policy(topic).Selected {
+	if a.complete.Load() && !a.stale() || !a.o.Policy(topic).Selected {
 		return nil
 	}
 	if cause := a.failure.Load(); cause != nil {
