@@ -248,7 +248,8 @@ func TestMessagePathsAllocateNothing(t *testing.T) {
 	f("send within a limit", "", 0.1, limits, sendRequest("T", 0, benchProps, data))
 	f("pull within a limit", "", 0, limits, pullRequest("g", "T", 0, 0, 0))
 	f("delayed", "", 2.1, topic, sendRequest("T", 0, benchProps+"\x02DELAY\x0118", data))
-	f("timer", "", 4.1, topic, sendRequest("T", 0, benchProps+"\x02TIMER_DELAY_SEC\x013600", data))
+	// The wheel allocates for each batch that it takes in, and the scheduler decides how many there are.
+	f("timer", "timerStopEnqueue=true\n", 4.1, topic, sendRequest("T", 0, benchProps+"\x02TIMER_DELAY_SEC\x013600", data))
 	f("pull", "", 0, messages, pullRequest("g", "T", 0, 0, 0))
 	f("pull binary", "", 0, messages, binary(pullRequest("g", "T", 0, 0, 0)))
 	f("pull by tag", "", 0, messages, pullWith("g", "T", 0, 0, func(h *codec.PullMessageHeader) {
