@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -166,4 +167,55 @@ func TestNewMasterSkipsNothingThatItsListingLacks(t *testing.T) {
 	}
 	f(3)
 	f(0)
+}
+
+// A slave that has had the whole log, and has expired it itself, lacks nothing in its listing.
+func TestNewMasterSearchesItsOldListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		old, next := openArchived(t, disk, "/old", tiering), openArchived(t, disk, "/next", tiering)
+		old.fill("T", "a", 30)
+		for range 5 {
+			old.set("Other", "k", strings.Repeat("x", 8000))
+		}
+		since := time.Now().UnixMilli()
+		old.wait(time.Second)
+		old.fill("U", "local", 1)
+		old.wait(5 * time.Second)
+		next.copyLog(old)
+		next.expire()
+		require.NotZero(t, next.MinPhyOffset())
+		require.NoError(t, old.Close())
+		next.bucket.down.Store(true)
+		require.NoError(t, next.Lead())
+		require.EqualValues(t, 30, next.OffsetByTime("T", 0, since, BoundaryLower), "offset by time")
+		found, _, _ := next.QueryByKey("U", "local0", 9, 0, math.MaxInt64)
+		require.Len(t, found, 1)
+		_, err := next.QueryArchived(found, "U", "local0", 9, since, math.MaxInt64)
+		require.NoError(t, err, "key query")
+		next.SetHorizon("T", Horizon{Before: since, End: next.MaxPhyOffset()})
+		require.NoError(t, next.SkipHidden("T", false), "SkipHidden")
+	})
+}
+
+// The failover lost the only messages of T, which the tier has.
+func TestQueueIsNumberedWhileTheTierIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		old := openArchived(t, disk, "/old", tiering)
+		old.set("Other", "k", "v")
+		next := openArchived(t, disk, "/next", tiering)
+		next.copyLog(old)
+		require.NoError(t, next.Close())
+		old.fill("T", "lost", 2)
+		old.wait(5 * time.Second)
+		require.NoError(t, old.Close())
+		next = openArchived(t, disk, "/next", tiering)
+		next.bucket.down.Store(true)
+		next.fill("U", "u", 1)
+		next.wait(2 * time.Second)
+		next.fill("U", "u", 5)
+		next.wait(10 * time.Minute)
+		require.EqualValues(t, 2, next.set("T", "k", "new").QueueOffset)
+	})
 }

@@ -213,7 +213,9 @@ func (a *Archive) run() {
 		case r := <-a.requests:
 			r.done <- a.do(func() error { return a.secure(r.end) })
 		case <-a.wake:
-			_ = a.do(a.round)
+			if a.do(a.round) != nil && a.complete.Load() {
+				a.numberFromCatalog()
+			}
 			a.cache.dropIdle(a.local.Clock.Now())
 		}
 		if timer != nil {

@@ -32,7 +32,7 @@ func (a *Archive) HiddenEnd(k base.QueueKey, h base.Horizon, end int64, download
 	if a.Idle() {
 		return end, nil
 	}
-	err = a.incomplete(k.Topic)
+	err = a.unloaded(k.Topic)
 	for at, front := end, a.frontOf(k); at < front; {
 		sp, ok := a.catalog.from(k, at)
 		switch {

@@ -37,6 +37,15 @@ func (a *Archive) ResumeNumbering(master bool) error {
 	return err
 }
 
+// numberFromCatalog follows a failed round, so that MayBegin holds no queue back for as long as the bucket is down.
+func (a *Archive) numberFromCatalog() {
+	a.work.Lock()
+	defer a.work.Unlock()
+	if err := a.ResumeNumbering(!a.guest()); err != nil {
+		a.local.Log.Debug("archived queues are not numbered yet", "err", err)
+	}
+}
+
 // missingEnds are the ends of the archived queues that the store lacks.
 func (a *Archive) missingEnds() map[base.QueueKey]queueEnd {
 	ends := make(map[base.QueueKey]queueEnd)

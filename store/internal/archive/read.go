@@ -16,7 +16,14 @@ var errLoading = errors.New("store: the archive is not loaded yet")
 
 // incomplete returns an error if the catalog may lack messages of a topic.
 func (a *Archive) incomplete(topic string) error {
-	if a.complete.Load() && !a.stale() || !a.o.Policy(topic).Selected {
+	return a.errorUnless(a.complete.Load() && !a.stale(), topic)
+}
+
+// unloaded is incomplete for searches, which make do with a slave's listing.
+func (a *Archive) unloaded(topic string) error { return a.errorUnless(a.complete.Load(), topic) }
+
+func (a *Archive) errorUnless(known bool, topic string) error {
+	if known || !a.o.Policy(topic).Selected {
 		return nil
 	}
 	if cause := a.failure.Load(); cause != nil {

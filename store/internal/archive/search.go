@@ -19,7 +19,7 @@ const searchWorkers = 16
 // OffsetByTime is the first offset before end whose record was stored at millis or later, or else end. With an error it is
 // an offset that is not behind the right one.
 func (a *Archive) OffsetByTime(k base.QueueKey, millis, end int64) (int64, error) {
-	if err := a.incomplete(k.Topic); err != nil {
+	if err := a.unloaded(k.Topic); err != nil {
 		return 0, err
 	}
 	for _, sp := range a.catalog.spans(k, end) {
@@ -85,7 +85,7 @@ func (a *Archive) Query(topic, key string, limit int, beginMillis, endMillis int
 	}
 	spans = slices.DeleteFunc(spans, func(sp span) bool { return sp.maxTime < beginMillis || sp.minTime > endMillis })
 	found, err := a.search(spans, checksum([]byte(key)), limit, match)
-	return found, cmp.Or(err, a.incomplete(topic))
+	return found, cmp.Or(err, a.unloaded(topic))
 }
 
 func (a *Archive) search(spans []span, hash uint32, limit int, match func([]byte) bool) (found [][]byte, err error) {
