@@ -141,8 +141,11 @@ func TestRemotingRequestsCountAgainstTheBudget(t *testing.T) {
 	require.NoError(t, err)
 	s.closeAtEnd(p.Close)
 	c := s.dial(p.RemotingAddr(), client.Options{})
-	_, err = c.Send(t.Context(), c.addr, &codec.SendMessageHeader{Topic: []byte("T")}, make([]byte, 600<<10))
+	others := memory.Open(nil)
+	require.True(t, others.Enqueue(500<<10))
+	_, err = c.Send(t.Context(), c.addr, &codec.SendMessageHeader{Topic: []byte("T")}, make([]byte, 60<<10))
 	require.ErrorContains(t, err, "connectionBufferMaxBytes")
+	others.Dequeue(500 << 10)
 	require.NoError(t, c.join("c"))
 	go c.ask(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: "G", Topic: "T", QueueID: -1, MaxMsgNums: 1,
 		InvisibleTime: 60000, PollTime: 2 * patience.Milliseconds(), BornTime: time.Now().UnixMilli()}, nil)
