@@ -210,6 +210,7 @@ func TestMessagePathsAllocateNothing(t *testing.T) {
 	f := func(name, conf string, limit float64, prepare func(b *testBroker), reqs ...*codec.Command) {
 		t.Helper()
 		b := start(t, setup{conf: "mappedFileSizeCommitLog=16777216\nmessageIndexEnable=false\n" + conf})
+		defer b.stop() // or its periodic work would count in later cases
 		prepare(b)
 		p := newLoop(t, b, reqs...)
 		for _, answer := range p.answers(t) {
