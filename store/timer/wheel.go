@@ -1,6 +1,7 @@
 package timer
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -238,7 +239,9 @@ func loadWheel(fsys vfs.FS, name string, precisionMillis, slots, readTime int64)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return nil, fmt.Errorf("timer: %s at %d: %w", name, at, err)
 		}
-		w.take(buf[:n], int(at/slotBytes), readTime)
+		if bytes.Count(buf[:n], []byte{0}) < n { // most of a wheel is often unused
+			w.take(buf[:n], int(at/slotBytes), readTime)
+		}
 	}
 	clear(w.dirty)
 	return w, nil
