@@ -99,12 +99,13 @@ api:
 # Packages that use testing/synctest, as servicetest does, get one thread. The timers of a bubble share one context of the
 # race detector, which crashes when two threads run them at once (golang/go#78156). The detector needs cgo; the tag keeps
 # pebble from using that. Tests that run go themselves do without, and so find their packages compiled.
+# test/lint only reads the source, and `make lint` runs it.
 RACE     = $(GO) test -p 3 -race -vet=off -timeout 30m -ldflags '-w -checklinkname=0' -tags '$(TAGS) pebblegozstd'
 IMPORTS  = $(GO) list -tags '$(TAGS)' -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(PKGS)
 race: CGO_ENABLED := 1
 race:
 	$(IMPORTS) | awk '/synctest|servicetest/ { print $$1 }' | xargs -r $(RACE) -exec 'env CGO_ENABLED=0 GOMAXPROCS=1'
-	$(IMPORTS) | awk '!/synctest|servicetest/ { print $$1 }' | xargs -r $(RACE) -exec 'env CGO_ENABLED=0'
+	$(IMPORTS) | awk '!/synctest|servicetest|^skylark.test.lint / { print $$1 }' | xargs -r $(RACE) -exec 'env CGO_ENABLED=0'
 
 fuzz:
 	GO='$(GO)' FUZZTIME='$(FUZZTIME)' ./scripts/fuzz

@@ -8,7 +8,11 @@ package vfs
 //go:norace
 func copyUnseen(dst, src []byte) int {
 	n := min(len(dst), len(src))
-	for i := range n {
+	i := 0
+	for ; i+64 <= n; i += 64 {
+		*(*[64]byte)(dst[i:]) = [64]byte(src[i:])
+	}
+	for ; i < n; i++ {
 		dst[i] = src[i]
 	}
 	return n

@@ -296,8 +296,8 @@ func (d *memData) unmapRange(size int64) {
 	}
 	if old := d.extents[0]; len(old) <= poisonLimit {
 		d.extents[0] = bytes.Clone(old)
-		for i := range old {
-			old[i] = poisonByte
+		for n := copy(old, []byte{poisonByte}); n < len(old); { // a loop over bytes is slow under the race detector
+			n += copy(old[n:], old[:n])
 		}
 	}
 }
