@@ -137,36 +137,56 @@ func TestTopicMadeAgainTakesNoArchivedOffset(t *testing.T) {
 	})
 }
 
-// A slave's listing lacks what the master has uploaded since.
-func TestNewMasterSkipsNothingThatItsListingLacks(t *testing.T) {
-	f := func(listed int) {
+// withStaleListing gives f a new master whose tier is down. Of the values in T it has listed the first ones, the next two
+// were uploaded later, from the time since on, and the last is in its log.
+func withStaleListing(t *testing.T, f func(t *testing.T, next archived, values []string, listed int, since int64)) {
+	for _, listed := range []int{3, 0} {
 		synctest.Test(t, func(t *testing.T) {
 			disk := vfs.NewMem()
 			old := openArchived(t, disk, "/old", tiering)
-			want := old.fill("T", "listed", listed)
+			values := old.fill("T", "listed", listed)
 			require.True(t, old.expire())
 			next := openArchived(t, disk, "/next", tiering)
 			next.Follow()
 			next.wait(time.Second)
-			want = append(want, old.fill("T", "unlisted", 2)...)
+			since := time.Now().UnixMilli()
+			values = append(values, old.fill("T", "unlisted", 2)...)
 			require.True(t, old.expire())
-			want = append(want, old.fill("T", "local", 1)...)
+			old.wait(time.Second)
+			values = append(values, old.fill("T", "local", 1)...)
 			next.copyLog(old)
 			require.NoError(t, old.Close())
-
 			next.bucket.down.Store(true)
 			require.NoError(t, next.Lead())
-			res := next.get("T", QueueOffset(listed))
-			require.EqualValues(t, listed, res.NextOffset)
-			require.Equal(t, GetUnavailable, res.Status)
-			want = append(want, next.fill("T", "new", 1)...)
-			next.bucket.down.Store(false)
-			next.wait(15 * time.Second)
-			next.requireValues("T", want)
+			f(t, next, values, listed, since)
 		})
 	}
-	f(3)
-	f(0)
+}
+
+func TestNewMasterSkipsNothingThatItsListingLacks(t *testing.T) {
+	withStaleListing(t, func(t *testing.T, next archived, want []string, listed int, since int64) {
+		res := next.get("T", QueueOffset(listed))
+		require.EqualValues(t, listed, res.NextOffset)
+		require.Equal(t, GetUnavailable, res.Status)
+		require.EqualValues(t, listed, next.OffsetByTime("T", 0, since, BoundaryLower))
+		want = append(want, next.fill("T", "new", 1)...)
+		next.bucket.down.Store(false)
+		next.wait(15 * time.Second)
+		next.requireValues("T", want)
+	})
+}
+
+func TestNewMasterCountsAPurgeAgainOnceItHasListed(t *testing.T) {
+	withStaleListing(t, func(t *testing.T, next archived, values []string, _ int, _ int64) {
+		last := QueueOffset(len(values) - 1)
+		next.SetHorizon("T", Horizon{Before: next.StoreTimeOf("T", 0, last), End: next.MaxPhyOffset()})
+		whileDown := next.SkipHidden("T", true)
+		next.bucket.down.Store(false)
+		next.wait(15 * time.Second)
+		require.NoError(t, next.SkipHidden("T", true))
+		require.Equal(t, last, next.MinOffset("T", 0))
+		require.Error(t, whileDown)
+	})
 }
 
 // A slave that has had the whole log, and has expired it itself, lacks nothing in its listing.

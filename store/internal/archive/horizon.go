@@ -33,10 +33,13 @@ func (a *Archive) HiddenEnd(k base.QueueKey, h base.Horizon, end int64, download
 		return end, nil
 	}
 	err = a.unloaded(k.Topic)
+	incomplete := a.incomplete(k.Topic)
 	for at, front := end, a.frontOf(k); at < front; {
 		sp, ok := a.catalog.from(k, at)
 		switch {
-		case !ok || sp.From >= front || sp.count > 0 && !h.Hides(sp.minTime, max(sp.firstPhy-1, 0)):
+		case !ok || sp.From >= front:
+			return end, incomplete
+		case sp.count > 0 && !h.Hides(sp.minTime, max(sp.firstPhy-1, 0)):
 			return end, err
 		case sp.behind(h):
 			end = min(sp.To, front)

@@ -19,7 +19,7 @@ func (a *Archive) incomplete(topic string) error {
 	return a.errorUnless(a.complete.Load() && !a.stale(), topic)
 }
 
-// unloaded is incomplete for searches, which make do with a slave's listing.
+// unloaded is incomplete for searches, which use a slave's listing as far as it goes.
 func (a *Archive) unloaded(topic string) error { return a.errorUnless(a.complete.Load(), topic) }
 
 func (a *Archive) errorUnless(known bool, topic string) error {

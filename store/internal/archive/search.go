@@ -22,7 +22,10 @@ func (a *Archive) OffsetByTime(k base.QueueKey, millis, end int64) (int64, error
 	if err := a.unloaded(k.Topic); err != nil {
 		return 0, err
 	}
+	var listed int64
+	incomplete := a.incomplete(k.Topic)
 	for _, sp := range a.catalog.spans(k, end) {
+		listed = sp.To
 		for at := sp.From; sp.maxTime >= millis && at < sp.To; {
 			p, err := a.indexOf(sp.segment, mayWait)
 			if err != nil {
@@ -40,6 +43,9 @@ func (a *Archive) OffsetByTime(k base.QueueKey, millis, end int64) (int64, error
 			}
 			at = c.Next
 		}
+	}
+	if incomplete != nil && listed < end {
+		return listed, incomplete
 	}
 	return end, nil
 }
