@@ -196,7 +196,11 @@ func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
 			w.TopicConfigTable[t.Name] = new(t.Config)
 		}
 		r.atEach(r.servers.Addrs(), func(addr string) error {
-			return r.registerTable(ctx, addr, w, extent{partial: true, urgent: true})
+			err := r.registerTable(ctx, addr, w, extent{partial: true, urgent: true})
+			if _, refused := errors.AsType[*client.ResponseError](err); refused {
+				r.retry(addr) // a name server takes no single topic before the table, which may be on its way without it
+			}
+			return err
 		})
 	}
 }

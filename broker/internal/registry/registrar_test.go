@@ -1,11 +1,14 @@
 package registry_test
 
 import (
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/broker/internal/servicetest"
+	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
 )
@@ -52,5 +55,31 @@ func TestQueryPassesOverNameServersThatFail(t *testing.T) {
 		}).Members()
 		require.NoError(t, err)
 		require.Equal(t, map[int64]string{1: "slave:1"}, members)
+	})
+}
+
+// A name server refuses a single topic that overtakes the first registration, whose table is older than the topic.
+func TestRefusedTopicIsRegisteredWithTheTable(t *testing.T) {
+	servicetest.Run(t, "namesrvAddr=127.0.0.1:9876\n", func(t *testing.T, e *servicetest.Env) {
+		var tablesWithTopic atomic.Int32
+		r := e.Registrar(func(_ string, req, resp *codec.Command) {
+			var b body.RegisterBrokerBody
+			if req.Code != codec.ReqRegisterBroker || body.Decode(req.Body, &b) != nil {
+				return
+			}
+			if table := b.TopicConfigSerializeWrapper.TopicConfigTable; len(table) == 1 {
+				resp.Code = codec.RespSystemError
+			} else if table["U"] != nil {
+				tablesWithTopic.Add(1)
+			}
+		})
+		<-r.Start()
+		defer r.Close(t.Context())
+		c := e.Topics.Get("T").Config
+		c.TopicName = "U"
+		require.NoError(t, e.Topics.Update(c))
+		r.RegisterTopics([]*topic.Topic{e.Topics.Get("U")})
+		<-time.After(time.Second)
+		require.EqualValues(t, 1, tablesWithTopic.Load())
 	})
 }
