@@ -3,6 +3,7 @@ package registry_test
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -79,7 +80,8 @@ func TestRefusedTopicIsRegisteredWithTheTable(t *testing.T) {
 		c.TopicName = "U"
 		require.NoError(t, e.Topics.Update(c))
 		r.RegisterTopics([]*topic.Topic{e.Topics.Get("U")})
-		<-time.After(time.Second)
+		time.Sleep(time.Second) // virtual; the next periodic registration is far later
+		synctest.Wait()
 		require.EqualValues(t, 1, tablesWithTopic.Load())
 	})
 }
