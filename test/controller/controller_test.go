@@ -66,9 +66,16 @@ func (s *site) startPair(first, second func(id int64, port int)) *body.ReplicasI
 	s.t.Helper()
 	first(1, 20)
 	s.await("the first broker is master", 1, 1)
+	// Java 5.5 reads the version after it has copied a page of topics. Its slave never gets a topic that is made in between.
+	if !s.brokers[1].ours {
+		s.createTopic()
+	}
 	second(2, 40)
 	info := s.await("the second one follows", 1, 1, 2)
-	s.createTopic()
+	if s.brokers[1].ours {
+		s.createTopic()
+	}
+	s.awaitTopic(2)
 	s.send(1, 20)
 	return info
 }
@@ -128,22 +135,25 @@ func (s *site) await(what string, master int64, inSync ...int64) *body.ReplicasI
 	return info
 }
 
-// createTopic waits until the slave has it too: it fetches topics every few seconds.
 func (s *site) createTopic() {
-	for _, id := range []int64{1, 2} {
-		require.Eventually(s.t, func() bool {
-			ctx, cancel := s.ctx()
-			defer cancel()
-			if id == 1 {
-				var topic body.TopicConfig
-				topic.SetDefaults()
-				topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = "T", 1, 1
-				return s.client.CreateTopic(ctx, s.brokers[1].addr, &topic) == nil
-			}
-			_, err := s.client.TopicConfig(ctx, s.brokers[2].addr, "T")
-			return err == nil
-		}, readyTimeout, 200*time.Millisecond, "topic at broker %d", id)
-	}
+	var topic body.TopicConfig
+	topic.SetDefaults()
+	topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = "T", 1, 1
+	require.Eventually(s.t, func() bool {
+		ctx, cancel := s.ctx()
+		defer cancel()
+		return s.client.CreateTopic(ctx, s.brokers[1].addr, &topic) == nil
+	}, readyTimeout, 200*time.Millisecond, "topic at the master")
+}
+
+// awaitTopic waits for a slave, which fetches topics every few seconds.
+func (s *site) awaitTopic(id int64) {
+	require.Eventually(s.t, func() bool {
+		ctx, cancel := s.ctx()
+		defer cancel()
+		_, err := s.client.TopicConfig(ctx, s.brokers[id].addr, "T")
+		return err == nil
+	}, readyTimeout, 200*time.Millisecond, "topic at broker %d", id)
 }
 
 // send stores messages at the master that clients see, and counts those that were acknowledged by all replicas.
