@@ -169,6 +169,7 @@ func TestNewMasterSkipsNothingThatItsListingLacks(t *testing.T) {
 		require.EqualValues(t, listed, res.NextOffset)
 		require.Equal(t, GetUnavailable, res.Status)
 		require.EqualValues(t, listed, next.OffsetByTime("T", 0, since, BoundaryLower))
+		require.EqualValues(t, max(listed-1, 0), next.OffsetByTime("T", 0, since-1, BoundaryUpper))
 		want = append(want, next.fill("T", "new", 1)...)
 		next.bucket.down.Store(false)
 		next.wait(15 * time.Second)

@@ -99,6 +99,9 @@ func (s *MessageStore) searchByTime(cq queue.Queue, millis int64, upper bool) (Q
 	var err error
 	for _, a := range s.archives.all {
 		if offset, err = a.OffsetByTime(k, millis, offset); err != nil {
+			if upper {
+				offset = max(offset-1, 0)
+			}
 			return QueueOffset(offset), err
 		}
 	}
