@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"skylark/store/internal/archive"
@@ -55,6 +56,12 @@ func (as *archives) next(topic string, queueID int32, from int64) (found *archiv
 	return found, first
 }
 
+// unnumbered tells that a missing queue may yet go on behind an archive.
+func (as *archives) unnumbered(topic string, queueID int32) bool {
+	k := base.QueueKey{Topic: topic, QueueID: queueID}
+	return slices.ContainsFunc(as.all, func(a *archive.Archive) bool { return !a.MayBegin(k) })
+}
+
 // openQueue makes a missing queue, unless it may have messages in an archive that has not numbered it yet.
 func (s *MessageStore) openQueue(topic string, queueID int32) (queue.Queue, error) {
 	if cq := s.queues.Lookup(topic, queueID); cq != nil {
@@ -62,8 +69,8 @@ func (s *MessageStore) openQueue(topic string, queueID int32) (queue.Queue, erro
 	}
 	for _, a := range s.archives.all {
 		if !a.MayBegin(base.QueueKey{Topic: topic, QueueID: queueID}) && s.queues.Lookup(topic, queueID) == nil {
-			return nil, fmt.Errorf("%w: the next offset of %s/%d is unknown until %s storage answers", ErrNotWritable,
-				topic, queueID, a.Kind())
+			return nil, fmt.Errorf("%w: the next offset of %s/%d is unknown until %s storage answers and the log was searched",
+				ErrNotWritable, topic, queueID, a.Kind())
 		}
 	}
 	return s.queues.Open(topic, queueID), nil

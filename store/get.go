@@ -99,6 +99,9 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	res.NextOffset, res.MinOffset, res.MaxOffset, res.HiddenEnd = 0, 0, 0, 0
 	cq := s.queues.Lookup(req.Topic, req.QueueID)
 	if cq == nil {
+		if req.Offset > 0 && !s.Following() && s.archives.unnumbered(req.Topic, req.QueueID) {
+			res.Status, res.NextOffset = GetOffsetOverflowOne, req.Offset
+		}
 		s.stats.got(res)
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skylark/internal/vfs"
+	"skylark/store/internal/archive"
 	"skylark/store/internal/checkpoint"
 	"skylark/store/internal/mapped"
 	"skylark/store/internal/queue"
@@ -151,6 +152,11 @@ func (s *MessageStore) finishRecovery(in *recovery.Inspection, end int64) error 
 	}
 	if err := mapped.RenewLogStart(s.o); err != nil {
 		return err
+	}
+	if in.Foreign {
+		if err := archive.SaveJavaLogEnd(s.o, PhyOffset(end)); err != nil {
+			return err
+		}
 	}
 	return s.lock.Sign(s.o, in.Foreign)
 }

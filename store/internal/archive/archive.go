@@ -108,6 +108,7 @@ type Archive struct {
 	doubts           doubts
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
 	inherited atomic.Int64
+	orphans   orphanSearch
 
 	work           sync.Mutex // held while the bucket is changed or listed, and for the next fields; readers never take it
 	listed, tidied time.Time
@@ -145,6 +146,7 @@ func New(o Options, local Local) *Archive {
 	a.cache.parts = map[partKey]*part{}
 	a.builders.New = func() any { return new(builder) }
 	a.ctx, a.cancel = context.WithCancel(context.Background())
+	a.orphans.ended = make(chan struct{})
 	a.outdated.Store(true)
 	return a
 }
@@ -168,7 +170,7 @@ func (a *Archive) within(d time.Duration) (context.Context, func()) {
 	}
 }
 
-// Start begins the background work. It waits for the first listing, but not for a bucket that is down.
+// Start begins the background work. It waits up to maxWait for the first listing and the search for orphans.
 func (a *Archive) Start() {
 	a.inherited.Store(int64(a.local.CommitLog.WroteEnd()))
 	if !a.compacts() {
@@ -177,6 +179,13 @@ func (a *Archive) Start() {
 	ctx, loaded := a.within(maxWait)
 	a.running.Go(func() {
 		_ = a.do(a.load) // reported, and tried again
+		if a.orphans.needed() {
+			select {
+			case <-ctx.Done():
+			case <-a.orphans.ended:
+				a.numberFromCatalog()
+			}
+		}
 		loaded()
 		a.run()
 	})
@@ -273,7 +282,8 @@ func (a *Archive) load() error {
 	}
 	if a.outdated.Swap(false) || a.listedAsSlave.Load() != a.guest() {
 		err := a.list()
-		if err == nil && !a.compacts() {
+		if err == nil {
+			a.startOrphanSearch()
 			err = a.number()
 		}
 		if err != nil {
@@ -334,13 +344,16 @@ func (a *Archive) wasNumbered() bool {
 	return err == nil && info.Size() > 0
 }
 
-// number follows each listing of a tier. A slave resumes the numbering when it begins to lead.
+// number follows each listing. A slave resumes the numbering of a tier when it begins to lead.
 func (a *Archive) number() error {
-	master := !a.guest()
+	if a.compacts() {
+		return nil
+	}
+	master, searching := !a.guest(), a.orphans.found.Load() == nil
 	if err := a.ResumeNumbering(master); err != nil {
 		return err
 	}
-	if a.numbered.Store(true); !master || a.wasNumbered() {
+	if a.numbered.Store(true); !master || searching || a.wasNumbered() {
 		return nil
 	}
 	return vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, UsedName), []byte("numbered\n"), false)

@@ -17,6 +17,8 @@ type queueEnd struct {
 	asOf codec.PhyOffset
 }
 
+type queueEnds map[base.QueueKey]queueEnd
+
 // ResumeNumbering makes the queues whose messages are all older than this replica's log continue behind them. Only a
 // master does that for a tier, which may hold messages that a failover has lost.
 func (a *Archive) ResumeNumbering(master bool) error {
@@ -27,7 +29,10 @@ func (a *Archive) ResumeNumbering(master bool) error {
 	if len(ends) == 0 {
 		return nil
 	}
-	if err := errors.Join(a.passOrphans(ends), a.meetUnconfirmed(ends)); err != nil {
+	if err := errors.Join(a.passRecentOrphans(ends), a.meetUnconfirmed(ends)); err != nil {
+		if a.ctx.Err() != nil {
+			return err
+		}
 		a.local.Log.Warn("the log could not be searched for records of archived queues", "err", err)
 	}
 	var err error
@@ -37,7 +42,7 @@ func (a *Archive) ResumeNumbering(master bool) error {
 	return err
 }
 
-// numberFromCatalog follows a failed round, so that MayBegin holds no queue back for as long as the bucket is down.
+// numberFromCatalog needs no bucket, so that MayBegin holds no queue back for as long as that is down.
 func (a *Archive) numberFromCatalog() {
 	a.work.Lock()
 	defer a.work.Unlock()
@@ -46,9 +51,9 @@ func (a *Archive) numberFromCatalog() {
 	}
 }
 
-// missingEnds are the ends of the archived queues that the store lacks.
-func (a *Archive) missingEnds() map[base.QueueKey]queueEnd {
-	ends := make(map[base.QueueKey]queueEnd)
+// missingEnds are the ends of the archived queues that the store lacks, except those whose orphans are not known yet.
+func (a *Archive) missingEnds() queueEnds {
+	ends := make(queueEnds)
 	for _, k := range a.catalog.keys() {
 		var next int64
 		if cq := a.local.Queues.Lookup(k.Topic, k.QueueID); cq != nil {
@@ -57,7 +62,11 @@ func (a *Archive) missingEnds() map[base.QueueKey]queueEnd {
 				continue
 			}
 		}
-		if end := a.endOf(k); a.continues(k, end, next) {
+		end := a.endOf(k)
+		if found, ok := a.orphans.endOf(k); ok && a.continues(k, end, next) {
+			if found.asOf >= end.asOf {
+				end.next = max(end.next, found.next)
+			}
 			ends[k] = end
 		}
 	}
@@ -83,31 +92,9 @@ func (a *Archive) endOf(k base.QueueKey) queueEnd {
 	return queueEnd{}
 }
 
-// passOrphans moves ends behind the records that the log still has of their queues, as after Java's broker has deleted a
-// topic. A start after a crash dispatches those again, and would leave out new ones with the same offsets. It reads the last
-// two files, where such a start begins, and what follows an archived record that is in the log without its queue. It reads
-// nothing that this process has appended, so an ordinary takeover does not wait for it.
-func (a *Archive) passOrphans(ends map[base.QueueKey]queueEnd) error {
-	dispatched, size := a.local.Dispatched(), codec.PhyOffset(a.local.MappedFileSizeCommitLog)
-	logStart := a.local.CommitLog.MinOffset()
-	from, to := max(dispatched-size, logStart), min(dispatched, codec.PhyOffset(a.inherited.Load()))
-	for _, end := range ends {
-		if end.asOf > logStart {
-			from = min(from, end.asOf)
-		}
-	}
-	// No record need begin at from.
-	return a.walk(from-from%size, to, func(k base.QueueKey, d *record.Dispatch) {
-		if end, ok := ends[k]; ok && d.PhyOffset >= end.asOf {
-			end.next = max(end.next, int64(d.QueueOffset)+int64(record.InnerCount(d.Properties)))
-			ends[k] = end
-		}
-	})
-}
-
 // meetUnconfirmed moves ends back to the records that have no entries yet, which would otherwise be left out of their
 // queues. The tier may have messages at their offsets that a failover has lost.
-func (a *Archive) meetUnconfirmed(ends map[base.QueueKey]queueEnd) error {
+func (a *Archive) meetUnconfirmed(ends queueEnds) error {
 	return a.walk(a.local.Dispatched(), a.local.CommitLog.WroteEnd(), func(k base.QueueKey, d *record.Dispatch) {
 		if end, ok := ends[k]; ok {
 			end.next = min(end.next, int64(d.QueueOffset))
@@ -123,7 +110,7 @@ func (a *Archive) walk(from, to codec.PhyOffset, visit func(base.QueueKey, *reco
 		if d.Consumable() {
 			visit(base.QueueKey{Topic: string(d.Topic), QueueID: d.QueueID}, d)
 		}
-		return nil
+		return a.ctx.Err()
 	})
 }
 

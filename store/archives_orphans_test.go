@@ -1,0 +1,114 @@
+package store
+
+import (
+	"cmp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+)
+
+// leaveOrphans stops a store that has two messages of T in its archive, and three in a log file that is not among the last.
+// It returns the place of a record before the three, in that file.
+func leaveOrphans(t *testing.T, disk vfs.FS, compact bool) (before int64) {
+	s := openArchived(t, disk, "/store", compact)
+	s.fill("T", "archived", 2)
+	require.True(t, s.expire())
+	s.bucket.refusing.Store(true)
+	before = int64(s.set("Other", "k", strings.Repeat("x", 8000)).PhyOffset)
+	s.fill("T", "orphan", 3)
+	require.Equal(t, logFile(PhyOffset(before)), logFile(s.MaxPhyOffset()))
+	for range 10 {
+		s.set("Other", "k", strings.Repeat("x", 8000))
+	}
+	require.NoError(t, s.Close())
+	return before
+}
+
+func TestOldOrphansHideNoNewMessage(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		inBothArchives(t, func(t *testing.T, disk *vfs.MemFS, compact bool) {
+			leaveOrphans(t, disk, compact)
+			s, create := openWithoutTopic(t, disk, compact)
+			if restart {
+				require.NoError(t, s.Close())
+				s = openArchived(t, disk, "/store", compact)
+			}
+			create()
+			s.wait(2 * time.Second)
+			s.bucket.refusing.Store(true)
+			want := s.fill("T", "new", 2)
+
+			after, _ := openArchived(t, disk.CloneAll(), "/store", compact).read("T")
+			require.Equal(t, want, after[len(after)-2:], "after a kill")
+			replica := openArchived(t, disk, "/replica", compact)
+			replica.copyLog(s)
+			after, _ = replica.read("T")
+			require.Equal(t, want, after[len(after)-2:], "on a new replica")
+		})
+	}
+}
+
+// withUnreadableLog gives f a store whose search for orphans fails until mend is called.
+func withUnreadableLog(t *testing.T, f func(t *testing.T, s archived, mend func())) {
+	inBothArchives(t, func(t *testing.T, disk *vfs.MemFS, compact bool) {
+		bad := leaveOrphans(t, disk, compact)
+		deleteAsJava(t, disk, "T")
+		var known, mended atomic.Bool
+		s := openArchived(t, disk, "/store", compact, func(o *Options, b *testBucket) {
+			b.down.Store(true) // the search begins with the first listing
+			o.ScrubBytesPerSecond = 0
+			cmp.Or(o.Tier, o.Compaction).Policy = func(string) ArchivePolicy { return ArchivePolicy{Known: known.Load()} }
+		})
+		synctest.Wait()
+		// Memory cannot fault, so the search meets damage and fails to read its way past.
+		damageEnd, mf := s.cl.DamageEnd, s.cl.Files.Find(bad)
+		s.cl.DamageEnd = func(from, to int64) (int64, error) {
+			if !mended.Load() {
+				return 0, syscall.EIO
+			}
+			return damageEnd(from, to)
+		}
+		require.NoError(t, disk.Corrupt(mf.Path, bad-mf.FileFrom+4, 1, func(b []byte) { b[0] ^= 0xff }))
+		known.Store(true)
+		s.bucket.down.Store(false)
+		s.wait(10 * time.Second)
+		f(t, s, func() { mended.Store(true) })
+	})
+}
+
+func TestQueueWaitsForTheSearchOfItsOrphans(t *testing.T) {
+	withUnreadableLog(t, func(t *testing.T, s archived, mend func()) {
+		s.Follow()
+		require.NoError(t, s.Lead())
+		require.Equal(t, ServiceNotAvailable, s.Put(testMessage("T", 0, "early")).Status)
+		res := s.get("T", 5)
+		require.Equal(t, GetOffsetOverflowOne, res.Status)
+		require.EqualValues(t, 5, res.NextOffset, "a consumer stays where it is")
+		s.set("U", "k", "other queues go on")
+		mend()
+		s.wait(5 * time.Second)
+		require.EqualValues(t, 5, s.set("T", "k", "new").QueueOffset)
+	})
+}
+
+func TestUnreadableFileHoldsNoQueueBackForEver(t *testing.T) {
+	withUnreadableLog(t, func(t *testing.T, s archived, _ func()) {
+		s.wait(time.Minute)
+		require.EqualValues(t, 2, s.set("T", "k", "new").QueueOffset)
+	})
+}
+
+func TestCloseEndsTheSearchForOrphans(t *testing.T) {
+	withUnreadableLog(t, func(t *testing.T, s archived, _ func()) {
+		began := time.Now()
+		require.NoError(t, s.Close())
+		require.Zero(t, time.Since(began))
+	})
+}
