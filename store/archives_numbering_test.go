@@ -154,9 +154,9 @@ func withStaleListing(t *testing.T, f func(t *testing.T, next archived, values [
 			require.True(t, old.expire())
 			old.wait(time.Second)
 			values = append(values, old.fill("T", "local", 1)...)
+			next.bucket.down.Store(true)
 			next.copyLog(old)
 			require.NoError(t, old.Close())
-			next.bucket.down.Store(true)
 			require.NoError(t, next.Lead())
 			f(t, next, values, listed, since)
 		})
@@ -239,4 +239,44 @@ func TestQueueIsNumberedWhileTheTierIsDown(t *testing.T) {
 		next.wait(10 * time.Minute)
 		require.EqualValues(t, 2, next.set("T", "k", "new").QueueOffset)
 	})
+}
+
+// A new replica lists the tier before it gets its log. Meanwhile its master may upload and delete a log file.
+func TestListingFromBeforeTheLogNumbersNoQueue(t *testing.T) {
+	f := func(listed int, downBeforeTheLog bool) {
+		synctest.Test(t, func(t *testing.T) {
+			disk := vfs.NewMem()
+			old := openArchived(t, disk, "/old", tiering)
+			want := old.fill("T", "listed", listed)
+			require.True(t, old.expire())
+			next := openArchived(t, disk, "/next", tiering)
+			next.Follow()
+			next.wait(time.Second)
+			want = append(want, old.fill("T", "unlisted", 5)...)
+			require.True(t, old.expire())
+			next.bucket.down.Store(downBeforeTheLog)
+			next.copyLog(old)
+			next.wait(time.Second)
+			require.NoError(t, old.Close())
+			next.bucket.down.Store(true)
+			require.NoError(t, next.Lead())
+
+			end := QueueOffset(len(want))
+			require.Equal(t, end, next.get("T", end).NextOffset)
+			if downBeforeTheLog {
+				next.wait(time.Minute)
+				require.Equal(t, ServiceNotAvailable, next.Put(testMessage("T", 0, "early")).Status)
+				next.bucket.down.Store(false)
+				next.wait(time.Minute)
+			}
+			require.Equal(t, end, next.set("T", "k", "new").QueueOffset)
+			next.bucket.down.Store(false)
+			next.wait(time.Minute)
+			next.requireValues("T", append(want, "new"))
+		})
+	}
+	for _, listed := range []int{0, 3} {
+		f(listed, false)
+		f(listed, true)
+	}
 }

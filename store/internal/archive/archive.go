@@ -96,6 +96,8 @@ type Archive struct {
 	complete atomic.Bool
 	// listedAsSlave tells that a master may have uploaded more since the last listing.
 	listedAsSlave atomic.Bool
+	// followedTo is how far the log has gone on without a gap from where it ended at the last listing.
+	followedTo atomic.Int64
 	// numbered tells that a queue which the store lacks has nothing in the tier either. The store's UsedName is not empty
 	// once a master has known that.
 	numbered  atomic.Bool
@@ -211,6 +213,12 @@ func (a *Archive) stale() bool {
 	return a.listedAsSlave.Load() && !a.guest() && a.local.CommitLog.MinOffset() > 0
 }
 
+// listedTooEarly tells that a slave got its log after the last listing. The files that its master uploaded and deleted in
+// between are in neither, so the ends of the queues that the store lacks are unknown.
+func (a *Archive) listedTooEarly() bool {
+	return a.listedAsSlave.Load() && int64(a.local.CommitLog.MinOffset()) > a.followedTo.Load()
+}
+
 func (a *Archive) run() {
 	for a.ctx.Err() == nil {
 		var timer clock.Timer
@@ -277,6 +285,11 @@ func (a *Archive) round() error {
 
 // load brings the catalog up to date.
 func (a *Archive) load() error {
+	if logEnd := a.local.CommitLog.WroteEnd(); a.listedTooEarly() {
+		a.outdated.Store(true)
+	} else {
+		a.followedTo.Store(int64(logEnd))
+	}
 	if err := a.settleDoubts(); err != nil {
 		return err
 	}
@@ -304,6 +317,7 @@ func (a *Archive) load() error {
 func (a *Archive) list() error {
 	var segments []*segment
 	markers, guest := map[string]bool{}, a.guest()
+	logEnd := a.local.CommitLog.WroteEnd()
 	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
 		if s := parseName(name); s != nil {
 			s.stored, segments = size, append(segments, s)
@@ -320,6 +334,7 @@ func (a *Archive) list() error {
 	a.catalog.replace(segments)
 	a.markers, a.listed = markers, a.local.Clock.Now()
 	a.listedAsSlave.Store(guest)
+	a.followedTo.Store(int64(logEnd))
 	return nil
 }
 
@@ -361,11 +376,12 @@ func (a *Archive) number() error {
 
 // MayBegin tells whether a queue that the store lacks may begin at offset 0. It does not wait.
 func (a *Archive) MayBegin(k base.QueueKey) bool {
+	numbered := a.numbered.Load() && !a.listedTooEarly() // before the catalog, which a listing changes first
 	if !a.Idle() && a.continues(k, a.endOf(k), 0) {
 		a.Wake() // the round numbers it
 		return false
 	}
-	return a.compacts() || a.numbered.Load() || a.local.CommitLog.MinOffset() == 0 || !a.o.Policy(k.Topic).Selected
+	return a.compacts() || numbered || a.local.CommitLog.MinOffset() == 0 || !a.o.Policy(k.Topic).Selected
 }
 
 // LogDropped is called before a slave gives up its log and queues. It may have missed deletions of topics, so its compacted

@@ -22,7 +22,7 @@ type queueEnds map[base.QueueKey]queueEnd
 // ResumeNumbering makes the queues whose messages are all older than this replica's log continue behind them. Only a
 // master does that for a tier, which may hold messages that a failover has lost.
 func (a *Archive) ResumeNumbering(master bool) error {
-	if !master || a.Idle() {
+	if !master || a.Idle() || a.listedTooEarly() {
 		return nil
 	}
 	ends := a.missingEnds()
