@@ -3,7 +3,6 @@ package store
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 
 	"skylark/store/internal/archive"
@@ -56,10 +55,15 @@ func (as *archives) next(topic string, queueID int32, from int64) (found *archiv
 	return found, first
 }
 
-// unnumbered tells that a missing queue may yet go on behind an archive.
-func (as *archives) unnumbered(topic string, queueID int32) bool {
-	k := base.QueueKey{Topic: topic, QueueID: queueID}
-	return slices.ContainsFunc(as.all, func(a *archive.Archive) bool { return !a.MayBegin(k) })
+// unnumbered returns an error if a missing queue may yet go on behind an archive.
+func (as *archives) unnumbered(topic string, queueID int32) error {
+	for _, a := range as.all {
+		if !a.MayBegin(base.QueueKey{Topic: topic, QueueID: queueID}) {
+			return fmt.Errorf("the next offset of %s/%d is unknown until %s storage answers and the log was searched",
+				topic, queueID, a.Kind())
+		}
+	}
+	return nil
 }
 
 // openQueue makes a missing queue, unless it may have messages in an archive that has not numbered it yet.
@@ -67,11 +71,8 @@ func (s *MessageStore) openQueue(topic string, queueID int32) (queue.Queue, erro
 	if cq := s.queues.Lookup(topic, queueID); cq != nil {
 		return cq, nil
 	}
-	for _, a := range s.archives.all {
-		if !a.MayBegin(base.QueueKey{Topic: topic, QueueID: queueID}) && s.queues.Lookup(topic, queueID) == nil {
-			return nil, fmt.Errorf("%w: the next offset of %s/%d is unknown until %s storage answers and the log was searched",
-				ErrNotWritable, topic, queueID, a.Kind())
-		}
+	if err := s.archives.unnumbered(topic, queueID); err != nil && s.queues.Lookup(topic, queueID) == nil {
+		return nil, fmt.Errorf("%w: %w", ErrNotWritable, err)
 	}
 	return s.queues.Open(topic, queueID), nil
 }

@@ -280,3 +280,63 @@ func TestListingFromBeforeTheLogNumbersNoQueue(t *testing.T) {
 		f(listed, true)
 	}
 }
+
+// requireHeldBackUntilListed is for a master whose tier is down, and whose queue of T ends at end.
+func (s archived) requireHeldBackUntilListed(end QueueOffset) {
+	res := s.get("T", end)
+	require.Equal(s.t, GetUnavailable, res.Status)
+	require.Equal(s.t, end, res.NextOffset)
+	require.Equal(s.t, ServiceNotAvailable, s.Put(testMessage("T", 0, "early")).Status)
+	s.bucket.down.Store(false)
+	s.wait(time.Minute)
+	require.Equal(s.t, end, s.set("T", "k", "new").QueueOffset)
+}
+
+func tierDown(_ *Options, b *testBucket) { b.down.Store(true) }
+
+func TestListingFromBeforeADroppedLogNumbersNoQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		old := openArchived(t, disk, "/old", tiering)
+		old.fill("T", "listed", 3)
+		require.True(t, old.expire())
+		next := openArchived(t, disk, "/next", tiering)
+		next.copyLog(old)
+		next.wait(5 * time.Minute) // it lists rarely now
+		old.fill("T", "unlisted", 5)
+		for range 3 {
+			old.set("Other", "k", strings.Repeat("x", 8000))
+		}
+		next.copyLog(old)
+		old.DeleteExpiredFiles()
+		old.wait(30 * time.Second)
+		next.bucket.down.Store(true)
+		require.NoError(t, next.DropLog(true))
+		next.copyLog(old)
+		require.NoError(t, old.Close())
+		require.NoError(t, next.Lead())
+		next.requireHeldBackUntilListed(8)
+	})
+}
+
+func TestListingOfAnEmptyMasterNumbersNoLaterLog(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := vfs.NewMem()
+			old, next := openArchived(t, disk, "/old", tiering), openArchived(t, disk, "/next", tiering)
+			next.bucket.down.Store(true)
+			next.Follow()
+			old.fill("T", "a", 5)
+			require.True(t, old.expire())
+			next.copyLog(old)
+			require.NoError(t, old.Close())
+			require.NoError(t, next.Lead())
+			if restart {
+				next.wait(time.Minute)
+				require.NoError(t, next.Close())
+				next = openArchived(t, disk, "/next", tiering, tierDown)
+			}
+			next.requireHeldBackUntilListed(5)
+		})
+	}
+}

@@ -18,6 +18,9 @@ import (
 // It returns the place of a record before the three, in that file.
 func leaveOrphans(t *testing.T, disk vfs.FS, compact bool) (before int64) {
 	s := openArchived(t, disk, "/store", compact)
+	if compact { // where a broker has its bucket
+		require.NoError(t, vfs.MkdirAllSync(disk, "/store/"+CompactedDir))
+	}
 	s.fill("T", "archived", 2)
 	require.True(t, s.expire())
 	s.bucket.refusing.Store(true)
@@ -89,7 +92,8 @@ func TestQueueWaitsForTheSearchOfItsOrphans(t *testing.T) {
 		require.NoError(t, s.Lead())
 		require.Equal(t, ServiceNotAvailable, s.Put(testMessage("T", 0, "early")).Status)
 		res := s.get("T", 5)
-		require.Equal(t, GetOffsetOverflowOne, res.Status)
+		require.Equal(t, GetUnavailable, res.Status)
+		require.ErrorContains(t, res.Err, "the next offset of T/0 is unknown")
 		require.EqualValues(t, 5, res.NextOffset, "a consumer stays where it is")
 		s.set("U", "k", "other queues go on")
 		mend()
@@ -110,5 +114,14 @@ func TestCloseEndsTheSearchForOrphans(t *testing.T) {
 		began := time.Now()
 		require.NoError(t, s.Close())
 		require.Zero(t, time.Since(began))
+	})
+}
+
+func TestListingFromBeforeJavaNumbersNoQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		leaveOrphans(t, disk, tiering)
+		deleteAsJava(t, disk, "T")
+		openArchived(t, disk, "/store", tiering, tierDown).requireHeldBackUntilListed(5)
 	})
 }

@@ -79,6 +79,7 @@ func (r *reads) recent(nowMillis, end int64) int64 {
 //	an entry waits for its repair    GetNoMatchedMessage    that entry
 //	the range is not in memory       GetCold                offset (ours; only without AllowCold)
 //	an archive cannot be read        GetUnavailable         offset (ours)
+//	an archive may number the queue  GetUnavailable         offset (ours; only above 0, on a master)
 //	else                             GetFound               behind the last entry looked at
 //
 // A slave's rule, to answer the asked offset instead of a corrected one, is the broker's.
@@ -99,8 +100,10 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	res.NextOffset, res.MinOffset, res.MaxOffset, res.HiddenEnd = 0, 0, 0, 0
 	cq := s.queues.Lookup(req.Topic, req.QueueID)
 	if cq == nil {
-		if req.Offset > 0 && !s.Following() && s.archives.unnumbered(req.Topic, req.QueueID) {
-			res.Status, res.NextOffset = GetOffsetOverflowOne, req.Offset
+		if req.Offset > 0 && !s.Following() {
+			if res.Err = s.archives.unnumbered(req.Topic, req.QueueID); res.Err != nil {
+				res.Status, res.NextOffset = GetUnavailable, req.Offset
+			}
 		}
 		s.stats.got(res)
 		return

@@ -175,13 +175,14 @@ func (a *Archive) within(d time.Duration) (context.Context, func()) {
 // Start begins the background work. It waits up to maxWait for the first listing and the search for orphans.
 func (a *Archive) Start() {
 	a.inherited.Store(int64(a.local.CommitLog.WroteEnd()))
+	a.followedTo.Store(a.inherited.Load())
 	if !a.compacts() {
-		a.numbered.Store(a.wasNumbered())
+		a.numbered.Store(wasNumbered(a.local.Settings))
 	}
 	ctx, loaded := a.within(maxWait)
 	a.running.Go(func() {
 		_ = a.do(a.load) // reported, and tried again
-		if a.orphans.needed() {
+		if a.searchesForLiveTopic() {
 			select {
 			case <-ctx.Done():
 			case <-a.orphans.ended:
@@ -216,7 +217,7 @@ func (a *Archive) stale() bool {
 // listedTooEarly tells that a slave got its log after the last listing. The files that its master uploaded and deleted in
 // between are in neither, so the ends of the queues that the store lacks are unknown.
 func (a *Archive) listedTooEarly() bool {
-	return a.listedAsSlave.Load() && int64(a.local.CommitLog.MinOffset()) > a.followedTo.Load()
+	return !a.compacts() && int64(a.local.CommitLog.MinOffset()) > a.followedTo.Load()
 }
 
 func (a *Archive) run() {
@@ -285,10 +286,10 @@ func (a *Archive) round() error {
 
 // load brings the catalog up to date.
 func (a *Archive) load() error {
-	if logEnd := a.local.CommitLog.WroteEnd(); a.listedTooEarly() {
-		a.outdated.Store(true)
-	} else {
+	if logEnd := a.local.CommitLog.WroteEnd(); !a.listedTooEarly() {
 		a.followedTo.Store(int64(logEnd))
+	} else if err := a.forgetNumbering(); err != nil {
+		return err
 	}
 	if err := a.settleDoubts(); err != nil {
 		return err
@@ -354,48 +355,14 @@ func (a *Archive) claim(used bool) error {
 	return vfs.WriteFileAtomic(a.local.FS, file, nil, false)
 }
 
-func (a *Archive) wasNumbered() bool {
-	info, err := a.local.FS.Stat(path.Join(a.local.RootDir, UsedName))
-	return err == nil && info.Size() > 0
-}
-
-// number follows each listing. A slave resumes the numbering of a tier when it begins to lead.
-func (a *Archive) number() error {
-	if a.compacts() {
-		return nil
-	}
-	master, searching := !a.guest(), a.orphans.found.Load() == nil
-	if err := a.ResumeNumbering(master); err != nil {
-		return err
-	}
-	if a.numbered.Store(true); !master || searching || a.wasNumbered() {
-		return nil
-	}
-	return vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, UsedName), []byte("numbered\n"), false)
-}
-
-// MayBegin tells whether a queue that the store lacks may begin at offset 0. It does not wait.
-func (a *Archive) MayBegin(k base.QueueKey) bool {
-	numbered := a.numbered.Load() && !a.listedTooEarly() // before the catalog, which a listing changes first
-	if !a.Idle() && a.continues(k, a.endOf(k), 0) {
-		a.Wake() // the round numbers it
-		return false
-	}
-	return a.compacts() || numbered || a.local.CommitLog.MinOffset() == 0 || !a.o.Policy(k.Topic).Selected
-}
-
 // LogDropped is called before a slave gives up its log and queues. It may have missed deletions of topics, so its compacted
 // messages are set aside, to be fetched again.
 func (a *Archive) LogDropped() error {
 	a.work.Lock()
 	defer a.work.Unlock()
 	if !a.compacts() {
-		a.numbered.Store(false)
 		a.relists = 0
-		if a.outdated.Store(true); !a.wasNumbered() {
-			return nil
-		}
-		return vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, UsedName), nil, false)
+		return a.forgetNumbering()
 	}
 	dir, ok := a.o.Bucket.(interface{ SetAside(suffix string) error })
 	if !ok || a.complete.Load() && len(a.catalog.keys()) == 0 {

@@ -3,6 +3,7 @@ package archive
 import (
 	"errors"
 	"math"
+	"path"
 	"slices"
 
 	"skylark/codec"
@@ -18,6 +19,51 @@ type queueEnd struct {
 }
 
 type queueEnds map[base.QueueKey]queueEnd
+
+func wasNumbered(o *base.Settings) bool {
+	info, err := o.FS.Stat(path.Join(o.RootDir, UsedName))
+	return err == nil && info.Size() > 0
+}
+
+func clearNumbered(o *base.Settings) error {
+	if !wasNumbered(o) {
+		return nil
+	}
+	return vfs.WriteFileAtomic(o.FS, path.Join(o.RootDir, UsedName), nil, false)
+}
+
+// forgetNumbering has the queues that the store lacks wait for the next listing of the tier.
+func (a *Archive) forgetNumbering() error {
+	a.numbered.Store(false)
+	a.followedTo.Store(0)
+	a.outdated.Store(true)
+	return clearNumbered(a.local.Settings)
+}
+
+// number follows each listing. A slave resumes the numbering of a tier when it begins to lead.
+func (a *Archive) number() error {
+	if a.compacts() {
+		return nil
+	}
+	master, searching := !a.guest(), a.orphans.found.Load() == nil
+	if err := a.ResumeNumbering(master); err != nil {
+		return err
+	}
+	if a.numbered.Store(true); !master || searching || a.listedTooEarly() || wasNumbered(a.local.Settings) {
+		return nil
+	}
+	return vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, UsedName), []byte("numbered\n"), false)
+}
+
+// MayBegin tells whether a queue that the store lacks may begin at offset 0. It does not wait.
+func (a *Archive) MayBegin(k base.QueueKey) bool {
+	numbered := a.numbered.Load() && !a.listedTooEarly() // before the catalog, which a listing changes first
+	if !a.Idle() && a.continues(k, a.endOf(k), 0) {
+		a.Wake() // the round numbers it
+		return false
+	}
+	return a.compacts() || numbered || a.local.CommitLog.MinOffset() == 0 || !a.o.Policy(k.Topic).Selected
+}
 
 // ResumeNumbering makes the queues whose messages are all older than this replica's log continue behind them. Only a
 // master does that for a tier, which may hold messages that a failover has lost.

@@ -1,6 +1,8 @@
 package archive
 
 import (
+	"errors"
+	"io/fs"
 	"path"
 	"sync/atomic"
 
@@ -22,8 +24,18 @@ type javaLog struct {
 	End codec.PhyOffset `json:"end"`
 }
 
-// SaveJavaLogEnd is called at the first start after Java's broker.
-func SaveJavaLogEnd(o *base.Settings, end codec.PhyOffset) error {
+// TakeOverFromJava is called at the first start after Java's broker. It leaves a store that has had no archive as it is.
+func TakeOverFromJava(o *base.Settings, end codec.PhyOffset) error {
+	missing := func(name string) bool {
+		_, err := o.FS.Stat(path.Join(o.RootDir, name))
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	if missing(UsedName) && missing(CompactedDir) {
+		return nil
+	}
+	if err := clearNumbered(o); err != nil {
+		return err
+	}
 	return persist.SaveChecked(o.FS, path.Join(o.RootDir, javaLogName), &javaLog{End: end}, true)
 }
 
@@ -36,8 +48,8 @@ func (a *Archive) javaLogEnd() codec.PhyOffset {
 	return min(saved.End, a.local.Dispatched())
 }
 
-// orphanSearch reads Java's part of the log once. It begins with the first listing, so it has usually ended before a topic
-// is made again.
+// orphanSearch reads Java's part of the log once per start. It begins with the first listing, so it has usually ended
+// before a topic is made again.
 type orphanSearch struct {
 	wanted atomic.Pointer[queueEnds] // the archived queues that the store lacked; nil before the search begins
 	found  atomic.Pointer[queueEnds] // their ends behind the orphans; nil before it has ended
@@ -53,10 +65,16 @@ func (s *orphanSearch) endOf(k base.QueueKey) (end queueEnd, ok bool) {
 	return end, wanted != nil && (*wanted)[k] == queueEnd{}
 }
 
-// needed tells that a search has begun, so that ended will be closed.
-func (s *orphanSearch) needed() bool {
-	wanted := s.wanted.Load()
-	return wanted != nil && len(*wanted) > 0
+// searchesForLiveTopic tells that a search has begun for a topic that exists.
+func (a *Archive) searchesForLiveTopic() bool {
+	if wanted := a.orphans.wanted.Load(); wanted != nil {
+		for k := range *wanted {
+			if a.o.Policy(k.Topic).Known {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // startOrphanSearch follows each listing, and acts on the first.
@@ -85,7 +103,7 @@ func (a *Archive) startOrphanSearch() {
 	a.running.Go(func() {
 		if a.searchOrphans(found, from, javaEnd); a.ctx.Err() == nil {
 			s.found.Store(&found)
-			if !a.compacts() && !a.wasNumbered() {
+			if !a.compacts() && !wasNumbered(a.local.Settings) {
 				a.outdated.Store(true) // number has left that open
 			}
 			close(s.ended)
