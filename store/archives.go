@@ -27,6 +27,7 @@ const CompactedDir = archive.CompactedDir
 type archives struct {
 	drops     atomic.Int64
 	compacted *archive.Archive // or nil
+	tier      *archive.Archive // or nil
 	all       []*archive.Archive
 }
 
@@ -37,7 +38,8 @@ func (s *MessageStore) wireArchives(o *Options) {
 		s.archives.all = append(s.archives.all, s.archives.compacted)
 	}
 	if o.Tier != nil {
-		s.archives.all = append(s.archives.all, archive.New(*o.Tier, local))
+		s.archives.tier = archive.New(*o.Tier, local)
+		s.archives.all = append(s.archives.all, s.archives.tier)
 	}
 }
 

@@ -286,6 +286,7 @@ func (s archived) requireHeldBackUntilListed(end QueueOffset) {
 	res := s.get("T", end)
 	require.Equal(s.t, GetUnavailable, res.Status)
 	require.Equal(s.t, end, res.NextOffset)
+	require.Error(s.t, s.get("T", 0).Err)
 	require.Equal(s.t, ServiceNotAvailable, s.Put(testMessage("T", 0, "early")).Status)
 	s.bucket.down.Store(false)
 	s.wait(time.Minute)
@@ -332,7 +333,6 @@ func TestListingOfAnEmptyMasterNumbersNoLaterLog(t *testing.T) {
 			require.NoError(t, old.Close())
 			require.NoError(t, next.Lead())
 			if restart {
-				next.wait(time.Minute)
 				require.NoError(t, next.Close())
 				next = openArchived(t, disk, "/next", tiering, tierDown)
 			}

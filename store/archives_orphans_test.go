@@ -125,3 +125,14 @@ func TestListingFromBeforeJavaNumbersNoQueue(t *testing.T) {
 		openArchived(t, disk, "/store", tiering, tierDown).requireHeldBackUntilListed(5)
 	})
 }
+
+// Another replica has filled the tier, while this one has only ever run Java.
+func TestFirstStartWithATierSearchesForOrphans(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		leaveOrphans(t, disk, tiering)
+		deleteAsJava(t, disk, "T")
+		require.NoError(t, disk.Remove("/store/"+TierUsedFile))
+		require.EqualValues(t, 5, openArchived(t, disk, "/store", tiering).set("T", "k", "new").QueueOffset)
+	})
+}

@@ -79,7 +79,7 @@ func (r *reads) recent(nowMillis, end int64) int64 {
 //	an entry waits for its repair    GetNoMatchedMessage    that entry
 //	the range is not in memory       GetCold                offset (ours; only without AllowCold)
 //	an archive cannot be read        GetUnavailable         offset (ours)
-//	an archive may number the queue  GetUnavailable         offset (ours; only above 0, on a master)
+//	an archive may number the queue  GetUnavailable         offset (ours, on a master; at 0 only Err is set, with AllowCold)
 //	else                             GetFound               behind the last entry looked at
 //
 // A slave's rule, to answer the asked offset instead of a corrected one, is the broker's.
@@ -96,12 +96,12 @@ func (r *reads) recent(nowMillis, end int64) int64 {
 // mapped.ReadAheadService).
 func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	res.Messages.Release()
-	res.Status, res.Count, res.SuggestSlave, res.ColdBytes = GetNoMatchedLogicQueue, 0, false, 0
+	res.Status, res.Count, res.SuggestSlave, res.ColdBytes, res.Err = GetNoMatchedLogicQueue, 0, false, 0, nil
 	res.NextOffset, res.MinOffset, res.MaxOffset, res.HiddenEnd = 0, 0, 0, 0
 	cq := s.queues.Lookup(req.Topic, req.QueueID)
 	if cq == nil {
-		if req.Offset > 0 && !s.Following() {
-			if res.Err = s.archives.unnumbered(req.Topic, req.QueueID); res.Err != nil {
+		if (req.Offset > 0 || req.AllowCold) && !s.Following() {
+			if res.Err = s.archives.unnumbered(req.Topic, req.QueueID); res.Err != nil && req.Offset > 0 {
 				res.Status, res.NextOffset = GetUnavailable, req.Offset
 			}
 		}

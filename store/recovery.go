@@ -154,7 +154,7 @@ func (s *MessageStore) finishRecovery(in *recovery.Inspection, end int64) error 
 		return err
 	}
 	if in.Foreign {
-		if err := archive.TakeOverFromJava(s.o, PhyOffset(end)); err != nil {
+		if err := archive.TakeOverFromJava(s.o, PhyOffset(end), s.archives.tier != nil); err != nil {
 			return err
 		}
 	}

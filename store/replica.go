@@ -237,6 +237,11 @@ func (s *MessageStore) AppendLog(at PhyOffset, b []byte) error {
 	if !s.Following() {
 		return ErrNotSlave
 	}
+	if s.archives.tier != nil && at > 0 && s.cl.WroteEnd() == 0 {
+		if err := s.archives.tier.ForgetNumbering(); err != nil {
+			return err
+		}
+	}
 	if err := s.cl.AppendCopy(at, b); err != nil {
 		return err
 	}

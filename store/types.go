@@ -87,7 +87,8 @@ const (
 	GetNoMessageInQueue
 	GetOffsetReset
 	GetCold
-	// GetUnavailable is ours too: the messages are in an archive that cannot be read now; see GetResult.Err.
+	// GetUnavailable is ours too: the messages are in an archive that cannot be read now, or has not numbered their
+	// queue yet; see GetResult.Err.
 	GetUnavailable
 )
 
@@ -155,7 +156,7 @@ type GetResult struct {
 	ColdBytes int64
 	// HiddenEnd is an offset before which the topic's horizon hides all messages.
 	HiddenEnd QueueOffset
-	// Err is the cause of GetUnavailable, and means nothing otherwise.
+	// Err is the cause of GetUnavailable. With GetNoMatchedLogicQueue it tells that an archive may yet bring the queue.
 	Err error
 }
 

@@ -282,6 +282,8 @@ func (s *Service) originalByGet(ck *CheckPoint, at codec.QueueOffset) ([]byte, e
 	switch {
 	case at < res.HiddenEnd:
 		return nil, errHidden
+	case res.Err != nil:
+		return nil, res.Err
 	case at < res.MinOffset || at >= res.MaxOffset:
 		return nil, nil
 	case res.NextOffset > at && res.Status != store.GetOffsetFoundNull:

@@ -286,10 +286,10 @@ func (a *Archive) round() error {
 
 // load brings the catalog up to date.
 func (a *Archive) load() error {
-	if logEnd := a.local.CommitLog.WroteEnd(); !a.listedTooEarly() {
+	if logEnd := a.local.CommitLog.WroteEnd(); a.listedTooEarly() {
+		a.outdated.Store(true)
+	} else {
 		a.followedTo.Store(int64(logEnd))
-	} else if err := a.forgetNumbering(); err != nil {
-		return err
 	}
 	if err := a.settleDoubts(); err != nil {
 		return err
@@ -362,7 +362,7 @@ func (a *Archive) LogDropped() error {
 	defer a.work.Unlock()
 	if !a.compacts() {
 		a.relists = 0
-		return a.forgetNumbering()
+		return a.ForgetNumbering()
 	}
 	dir, ok := a.o.Bucket.(interface{ SetAside(suffix string) error })
 	if !ok || a.complete.Load() && len(a.catalog.keys()) == 0 {

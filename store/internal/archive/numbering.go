@@ -32,8 +32,8 @@ func clearNumbered(o *base.Settings) error {
 	return vfs.WriteFileAtomic(o.FS, path.Join(o.RootDir, UsedName), nil, false)
 }
 
-// forgetNumbering has the queues that the store lacks wait for the next listing of the tier.
-func (a *Archive) forgetNumbering() error {
+// ForgetNumbering has the queues that the store lacks wait for the next listing of the tier. It waits for no bucket.
+func (a *Archive) ForgetNumbering() error {
 	a.numbered.Store(false)
 	a.followedTo.Store(0)
 	a.outdated.Store(true)

@@ -24,13 +24,13 @@ type javaLog struct {
 	End codec.PhyOffset `json:"end"`
 }
 
-// TakeOverFromJava is called at the first start after Java's broker. It leaves a store that has had no archive as it is.
-func TakeOverFromJava(o *base.Settings, end codec.PhyOffset) error {
+// TakeOverFromJava is called at the first start after Java's broker. It leaves a store without an archive as it is.
+func TakeOverFromJava(o *base.Settings, end codec.PhyOffset, tiered bool) error {
 	missing := func(name string) bool {
 		_, err := o.FS.Stat(path.Join(o.RootDir, name))
 		return errors.Is(err, fs.ErrNotExist)
 	}
-	if missing(UsedName) && missing(CompactedDir) {
+	if !tiered && missing(UsedName) && missing(CompactedDir) {
 		return nil
 	}
 	if err := clearNumbered(o); err != nil {
