@@ -340,3 +340,40 @@ func TestListingOfAnEmptyMasterNumbersNoLaterLog(t *testing.T) {
 		})
 	}
 }
+
+// leadBehindTheTier returns a new master. Only the tier knows that T ends at 5.
+func leadBehindTheTier(t *testing.T, disk vfs.FS, change ...func(*Options, *testBucket)) archived {
+	old := openArchived(t, disk, "/old", tiering)
+	old.fill("T", "a", 5)
+	require.True(t, old.expire())
+	next := openArchived(t, disk, "/next", tiering, change...)
+	next.copyLog(old)
+	next.wait(5500 * time.Millisecond) // the log is flushed
+	require.NoError(t, old.Close())
+	require.NoError(t, next.Lead())
+	synctest.Wait()
+	return next
+}
+
+func TestPowerCutAfterNumberingGivesNoOffsetAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		leadBehindTheTier(t, disk)
+		for seed := range uint64(4) {
+			s := openArchived(t, disk.CrashClone(seed), "/next", tiering, tierDown)
+			require.EqualValues(t, 5, s.set("T", "k", "new").QueueOffset)
+		}
+	})
+}
+
+// The numbering makes a queue first, and then gives it its end. POP must not take a message for gone in between.
+func TestQueueThatIsBeingNumberedHasLostNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		next := leadBehindTheTier(t, vfs.NewMem(), tierDown)
+		next.queues.Open("T", 0)
+		require.Error(t, next.get("T", 0).Err)
+		res := next.get("T", 3)
+		require.Equal(t, GetUnavailable, res.Status)
+		require.EqualValues(t, 3, res.NextOffset)
+	})
+}

@@ -99,16 +99,19 @@ func (s *MessageStore) Get(req *GetRequest, res *GetResult) {
 	res.Status, res.Count, res.SuggestSlave, res.ColdBytes, res.Err = GetNoMatchedLogicQueue, 0, false, 0, nil
 	res.NextOffset, res.MinOffset, res.MaxOffset, res.HiddenEnd = 0, 0, 0, 0
 	cq := s.queues.Lookup(req.Topic, req.QueueID)
-	if cq == nil {
-		if (req.Offset > 0 || req.AllowCold) && !s.Following() {
-			if res.Err = s.archives.unnumbered(req.Topic, req.QueueID); res.Err != nil && req.Offset > 0 {
-				res.Status, res.NextOffset = GetUnavailable, req.Offset
-			}
+	var start, end int64
+	if cq != nil {
+		start, end = cq.Bounds()
+	}
+	if end == 0 && (req.Offset > 0 || req.AllowCold) && !s.Following() { // an archive makes a queue before it numbers it
+		if res.Err = s.archives.unnumbered(req.Topic, req.QueueID); res.Err != nil && req.Offset > 0 {
+			res.Status, res.NextOffset = GetUnavailable, req.Offset
 		}
+	}
+	if cq == nil || res.Err != nil {
 		s.stats.got(res)
 		return
 	}
-	start, end := cq.Bounds()
 	var floor int64
 	if !req.IncludeHidden {
 		floor = s.floorOffset(cq, end)

@@ -102,8 +102,13 @@ func (s *MessageStore) ContinueQueues(ends []QueueEnd, asOf PhyOffset) (err erro
 		}
 		changed, err = true, errors.Join(err, s.queues.StartAt(k, int64(end.Next), asOf))
 	}
-	if changed { // the log cannot bring these ends back
-		err = errors.Join(err, s.queues.FlushAll(s.reput.dispatched.Load()), s.queues.SaveMarks())
+	if changed {
+		err = errors.Join(err, s.saveQueueEnds())
 	}
 	return err
+}
+
+// saveQueueEnds follows queue.Store.StartAt, whose ends the log cannot bring back.
+func (s *MessageStore) saveQueueEnds() error {
+	return errors.Join(s.queues.FlushAll(s.reput.dispatched.Load()), s.queues.SaveMarks())
 }

@@ -81,6 +81,8 @@ type Local struct {
 	Dispatched func() codec.PhyOffset
 	// Read appends checked records from an offset on to dst. They have the consecutive offsets [first, next).
 	Read func(dst []byte, cq queue.Queue, offset int64) (records []byte, first, next int64, err error)
+	// SaveQueueEnds makes what Queues.StartAt has done durable.
+	SaveQueueEnds func() error
 }
 
 // Archive serves one bucket. One goroutine does its background work.

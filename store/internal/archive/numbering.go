@@ -52,6 +52,9 @@ func (a *Archive) number() error {
 	if a.numbered.Store(true); !master || searching || a.listedTooEarly() || wasNumbered(a.local.Settings) {
 		return nil
 	}
+	if err := a.local.SaveQueueEnds(); err != nil { // the next start trusts the queues if it finds the mark
+		return err
+	}
 	return vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, UsedName), []byte("numbered\n"), false)
 }
 
