@@ -32,6 +32,9 @@ func (r *Request) Millis() int64 { return r.turn.millis }
 // Reply puts the answer into the turn's outbox; a oneway request gets none.
 func (r *Request) Reply(c *codec.Command) {
 	r.Answered(c.Code)
+	if skipsIfRefused(r.Cmd) {
+		c = withoutRefusal(c)
+	}
 	switch t := r.turn; {
 	case r.Cmd.IsOneway():
 	case !t.onLoop && len(c.Body) >= maxUnsentBytes:
@@ -104,11 +107,12 @@ func (r *Request) Decode(header any, invalidParameter int) bool {
 
 // Deferred answers a request after its turn. It holds no bytes of the frame.
 type Deferred struct {
-	Conn   reactor.Conn
-	Opaque int32
-	Type   codec.SerializeType
-	Oneway bool
-	Code   int // of the request
+	Conn           reactor.Conn
+	Opaque         int32
+	Type           codec.SerializeType
+	Oneway         bool
+	skipsIfRefused bool
+	Code           int // of the request
 
 	latency *latency.Recorder
 	began   int64
@@ -117,7 +121,7 @@ type Deferred struct {
 // Defer keeps what a later answer needs.
 func (r *Request) Defer() Deferred {
 	return Deferred{Conn: r.turn.conn, Opaque: r.Cmd.Opaque, Type: r.Cmd.Type, Oneway: r.Cmd.IsOneway(), Code: r.Cmd.Code,
-		latency: r.turn.server.latency, began: r.turn.span.Began()}
+		latency: r.turn.server.latency, began: r.turn.span.Began(), skipsIfRefused: skipsIfRefused(r.Cmd)}
 }
 
 // Answered counts a response for the metrics. Reply calls it; so does whoever writes to Conn.
@@ -142,6 +146,9 @@ func (d *Deferred) Reply(c *codec.Command) error {
 		return nil
 	}
 	d.Answered(c.Code)
+	if d.skipsIfRefused {
+		c = withoutRefusal(c)
+	}
 	if len(c.Body) >= maxUnsentBytes {
 		return sendLarge(d.Conn, new(reactor.Outbox), c)
 	}

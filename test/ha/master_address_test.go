@@ -194,22 +194,11 @@ func (b *balanced) startClients() (clients []*steady) {
 		clients = append(clients, startSteady(b.T, name, entry, program...))
 		b.awaitFlow(clients, time.Now())
 	}
-	java := func(artifact, version, source string) []string {
-		lib, err := javaoracle.Fetch(b.Context(), rig.WorkDir(b), artifact, javaoracle.Group, version, artifact)
-		require.NoError(b, err)
-		program := []string{"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-Duser.home=" + b.TempDir()}
-		if b.secrets != "" {
-			program = append(program, "-Dpassword="+password, "-Dtls.enable=true", "-Dtls.test.mode.enable=false",
-				"-Dtls.client.authServer=true", "-Dtls.client.trustCertPath="+filepath.Join(b.secrets, "ca.pem"),
-				"-Dcom.rocketmq.remoting.client.closeSocketIfTimeout=false") // as the manual advises
-		}
-		return append(program, "-cp", lib+"/*", "testdata/steady/"+source)
-	}
 	bin := filepath.Join(b.TempDir(), "steady")
 	out, err := exec.Command("go", "build", "-C", "../interop/go-remoting", "-trimpath", "-o", bin, "./steady").CombinedOutput()
 	require.NoError(b, err, "%s", out)
-	start("java5", b.outside, java("rocketmq-tools", javaoracle.Version55, "Remoting.java")...)
-	start("java4", b.outside, java("rocketmq-tools", "4.9.8", "Remoting.java")...)
+	start("java5", b.outside, b.java("rocketmq-tools", javaoracle.Version55, "steady/Remoting.java")...)
+	start("java4", b.outside, b.java("rocketmq-tools", "4.9.8", "steady/Remoting.java")...)
 	if b.secrets == "" { // this client has no TLS
 		start("go", b.outside, bin)
 	}
@@ -223,8 +212,21 @@ func (b *balanced) startClients() (clients []*steady) {
 			})
 		}
 	}
-	start("grpc", rig.Local(b.fixedGRPC), java(javaoracle.SDK, javaoracle.VersionSDK, "Grpc.java")...)
+	start("grpc", rig.Local(b.fixedGRPC), b.java(javaoracle.SDK, javaoracle.VersionSDK, "steady/Grpc.java")...)
 	return clients
+}
+
+// java returns the command line that runs a program of testdata with a client library.
+func (b *balanced) java(artifact, version, source string) []string {
+	lib, err := javaoracle.Fetch(b.Context(), rig.WorkDir(b), artifact, javaoracle.Group, version, artifact)
+	require.NoError(b, err)
+	program := []string{"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx256m", "-Duser.home=" + b.TempDir()}
+	if b.secrets != "" {
+		program = append(program, "-Dpassword="+password, "-Dtls.enable=true", "-Dtls.test.mode.enable=false",
+			"-Dtls.client.authServer=true", "-Dtls.client.trustCertPath="+filepath.Join(b.secrets, "ca.pem"),
+			"-Dcom.rocketmq.remoting.client.closeSocketIfTimeout=false") // as the manual advises
+	}
+	return append(program, "-cp", lib+"/*", "testdata/"+source)
 }
 
 func (b *balanced) checkToolsFromOutside(topic string) {
