@@ -160,9 +160,10 @@ func (svc *Service) mayRestart(group string, onlyHere func(topic string) bool) b
 	return true
 }
 
-// mayMissOffset reports whether a client may take a failed query, such as at a busy broker, for "no offset". Java 4 does.
+// mayMissOffset reports whether a client may take a failed query, such as at a busy broker, for "no offset". Go and Java 5
+// do not, and package rpc keeps Java 4 from it.
 func mayMissOffset(cl *conn.Client) bool {
-	return cl.Language != codec.LanguageGo && (cl.Language != codec.LanguageJava || cl.Version < codec.Version500)
+	return cl.Language != codec.LanguageGo && cl.Language != codec.LanguageJava
 }
 
 func (svc *Service) hasOffsets(group, topic string) bool {

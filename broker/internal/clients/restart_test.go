@@ -20,7 +20,7 @@ type restartCase struct {
 	*servicetest.Env
 	consumer    body.ConsumerData
 	brokers     []*body.BrokerData
-	java4       bool
+	client      conn.Client
 	firstOffset int32 // the first queue that has one
 }
 
@@ -28,12 +28,15 @@ func TestOnlyGroupsThatLoseNothingAreRestarted(t *testing.T) {
 	for name, change := range map[string]func(*restartCase){
 		"restarted":                  func(*restartCase) {},
 		"restarted after a handover": func(c *restartCase) { c.pullAll(); c.Put("unread") },
-		"restarted java 4":           func(c *restartCase) { c.java4, c.consumer.ConsumeFromWhere = true, body.FromFirstOffset },
-		"returns by itself":          func(*restartCase) {},
+		"restarted java 4":           func(c *restartCase) { c.client.Version = codec.Version498 },
+		"restarted c++ from the first offset": func(c *restartCase) {
+			c.client.Language, c.consumer.ConsumeFromWhere = codec.LanguageCPP, body.FromFirstOffset
+		},
+		"returns by itself": func(*restartCase) {},
 
 		"no fixed address": func(c *restartCase) { c.Config.Override("masterAddrs", "") },
 		"no notices":       func(c *restartCase) { c.Config.Override("notifyConsumerIdsChangedEnable", "false") },
-		"java 4":           func(c *restartCase) { c.java4 = true },
+		"c++":              func(c *restartCase) { c.client.Language = codec.LanguageCPP },
 		"no offset":        func(c *restartCase) { c.firstOffset = 1 },
 		"no retry offset":  func(c *restartCase) { c.consumer.ConsumeFromWhere = body.FromTimestamp },
 		"broadcast":        func(c *restartCase) { c.consumer.MessageModel = body.Broadcasting },
@@ -49,6 +52,7 @@ func TestOnlyGroupsThatLoseNothingAreRestarted(t *testing.T) {
 	} {
 		servicetest.Run(t, "masterAddrs=default=m:1", func(t *testing.T, e *servicetest.Env) {
 			c := restartCase{Env: e, brokers: []*body.BrokerData{{BrokerName: "a"}},
+				client: conn.Client{Language: codec.LanguageJava, Version: codec.Version500},
 				consumer: body.ConsumerData{GroupName: "g", ConsumeType: body.ConsumePassively,
 					SubscriptionDataSet: []*body.SubscriptionData{{Topic: "T"}, {Topic: codec.RetryTopic("g")}}}}
 			change(&c)
@@ -91,11 +95,8 @@ func TestOnlyGroupsThatLoseNothingAreRestarted(t *testing.T) {
 
 func (c *restartCase) join(t *testing.T) *servicetest.Conn {
 	member := c.Connect()
-	client := conn.Client{Conn: member, Language: codec.LanguageJava, Version: codec.Version500}
-	if c.java4 {
-		client.Version = codec.Version498
-	}
-	_, err := c.Clients.Heartbeat(client,
+	c.client.Conn = member
+	_, err := c.Clients.Heartbeat(c.client,
 		&body.HeartbeatData{ClientID: "me", ConsumerDataSet: []*body.ConsumerData{&c.consumer}})
 	require.NoError(t, err)
 	member.Rebalances = nil

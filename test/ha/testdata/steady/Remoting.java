@@ -19,9 +19,6 @@ public class Remoting {
         var consumer = new DefaultMQPushConsumer(signer);
         consumer.setConsumerGroup(args[1]);
         consumer.setNamesrvAddr(args[0]);
-        if (args[1].equals("java4")) { // only then does a new master restart it
-            consumer.setConsumeFromWhere(org.apache.rocketmq.common.consumer.ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        }
         consumer.subscribe(args[1], "*");
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
             messages.forEach(m -> System.out.println("R " + new String(m.getBody())));
