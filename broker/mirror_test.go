@@ -482,6 +482,27 @@ func TestMirrorPromotionWaitsForOffsetsThatAreHeldBack(t *testing.T) {
 }
 
 // A group that pulled here would never read the retries of its pops.
+func TestMirrorCopiesBans(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		requireBan := func(at *site, banned, want bool) {
+			t.Helper()
+			at.mustCall(codec.ReqUpdateAndGetGroupForbidden,
+				&codec.UpdateGroupForbiddenRequestHeader{Group: "g", Topic: "T", Readable: new(!banned)}, nil)
+			elapse(settleTime)
+			require.Equal(t, want, target.groups.Forbidden("g", "T"))
+		}
+		requireBan(source, true, false)
+		target.mirror(source.creation())
+		require.True(t, target.groups.Forbidden("g", "T"))
+		requireBan(source, false, false)
+		requireBan(target, true, false)
+		target.mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		requireBan(source, true, false)
+		requireBan(source, false, false)
+		requireBan(target, true, true)
+	})
+}
+
 func TestMirrorCopiesRequestModes(t *testing.T) {
 	twoSites(t, "", func(t *testing.T, source, target *site) {
 		mode := &body.SetMessageRequestModeRequestBody{Topic: "T", ConsumerGroup: "g", Mode: body.ModePop, PopShareQueueNum: 2}

@@ -24,7 +24,8 @@ type catalog struct {
 	topics  map[string]*body.TopicConfig
 	static  map[string]*body.TopicQueueMappingDetail
 	groups  map[string]*body.SubscriptionGroupConfig
-	mirrors insight.MirrorList // empty unless the source is Skylark
+	bans    map[string]map[string]int32 // by group and topic
+	mirrors insight.MirrorList          // empty unless the source is Skylark
 }
 
 // wants reports whether an ordinary topic of the source belongs to the mirror.
@@ -74,7 +75,7 @@ func (s *source) catalog(ctx context.Context) (*catalog, error) {
 		return nil, err
 	}
 	c := &catalog{topics: topics.TopicConfigTable, static: topics.TopicQueueMappingDetailMap,
-		groups: groups.SubscriptionGroupTable}
+		groups: groups.SubscriptionGroupTable, bans: groups.ForbiddenTable}
 	maps.DeleteFunc(c.topics, func(name string, t *body.TopicConfig) bool { return t == nil || t.TopicName != name })
 	return c, s.listMirrors(ctx, &c.mirrors)
 }

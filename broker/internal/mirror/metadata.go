@@ -187,6 +187,21 @@ func (r *runner) followGroups(s *survey) error {
 	return nil
 }
 
+// followBans copies which groups may not read a read-only topic.
+func (r *runner) followBans(s *survey) (err error) {
+	rec, groups := r.record(), r.svc.o.Groups
+	for _, bans := range []map[string]map[string]int32{s.catalog.bans, groups.Wrapper().ForbiddenTable} {
+		for name, topics := range bans {
+			for t := range topics {
+				if rec.topics[t].exact() && isUserGroup(name) && s.catalog.groups[name] != nil && groups.Get(name) != nil {
+					err = errors.Join(err, groups.SetForbidden(name, t, s.catalog.bans[name][t] != 0))
+				}
+			}
+		}
+	}
+	return err
+}
+
 // followModes copies which groups pop a read-only topic. One that pulled here would never read the retries of its pops.
 func (r *runner) followModes(s *survey) error {
 	if r.src.asConsumer() || !r.src.hasPop(s.catalog) {

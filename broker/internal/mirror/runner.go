@@ -210,7 +210,7 @@ func (r *runner) follow(s *survey) error {
 	if err := r.admit(s); err != nil {
 		return err
 	}
-	if err := errors.Join(r.followTopics(s), r.followGroups(s), r.followModes(s)); err != nil {
+	if err := errors.Join(r.followTopics(s), r.followGroups(s), r.followBans(s), r.followModes(s)); err != nil {
 		return err
 	}
 	if err := errors.Join(r.addLinks(), r.seedOffsets(s), r.padForStarts()); err != nil {
