@@ -482,6 +482,41 @@ func TestMirrorPromotionWaitsForOffsetsThatAreHeldBack(t *testing.T) {
 }
 
 // A group that pulled here would never read the retries of its pops.
+func TestMirrorMovesNoGroupBackThatConsumedDuringABreak(t *testing.T) {
+	for name, during := range map[string]func(source, target *site, consume func()){
+		"pause": func(_, target *site, consume func()) {
+			target.mirror(insight.MirrorChange{Action: insight.PauseMirror})
+			consume()
+			target.tell(insight.ResumeMirror)
+		},
+		"outage and restarts": func(source, target *site, consume func()) {
+			source.stop()
+			target.testBroker = target.kill()
+			elapse(settleTime)
+			consume()
+			elapse(settleTime)
+			target.testBroker = target.restart()
+			source.testBroker = start(source.t, source.s)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			twoSites(t, "", func(t *testing.T, source, target *site) {
+				source.sendN("T", 0, 10)
+				source.createGroup("other", nil)
+				source.commit("g", "T", 0, 2)
+				source.commit("other", "T", 0, 5)
+				target.mirror(source.creation())
+				during(source, target, func() { target.commit("g", "T", 0, 7) })
+				source.commit("other", "T", 0, 1)
+				elapse(settleTime)
+				require.Equal(t, 7, target.offsetOf("T"))
+				at, _ := target.offsets.Query("other", "T", 0)
+				require.EqualValues(t, 1, at)
+			})
+		})
+	}
+}
+
 func TestMirrorCopiesBans(t *testing.T) {
 	twoSites(t, "", func(t *testing.T, source, target *site) {
 		requireBan := func(at *site, banned, want bool) {

@@ -90,8 +90,11 @@ func (svc *Service) redefine(ctx context.Context, c *insight.MirrorChange) error
 			return err
 		}
 	}
-	svc.halt(c.Name)
+	r := svc.halt(c.Name)
 	defer svc.run(c.Name)
+	if err := r.noteLocal(); err != nil {
+		return err
+	}
 	return svc.table.change(func(_ *view, e edit) error {
 		e.put(definitionKey(c.Name), d)
 		return nil

@@ -79,6 +79,38 @@ func (r *runner) stuck(s *survey) func(groupQueue) bool {
 	}
 }
 
+// inheritOffsets takes the offsets in read-only topics for the mirror's, so that a consumer's next commit shows.
+func (r *runner) inheritOffsets() {
+	rec := r.record()
+	for key, queues := range r.svc.o.Offsets.Wrapper().OffsetTable {
+		if name, group, _ := strings.Cut(key, codec.TopicGroupSeparator); rec.topics[name].exact() {
+			for id, at := range queues {
+				r.written[groupQueue{queueKey{name, id}, group}] = at
+			}
+		}
+	}
+}
+
+// noteLocal stores which groups have consumed a read-only topic here, also while no offsets follow. The next runner cannot
+// tell their offsets from those that the source has reset.
+func (r *runner) noteLocal() error {
+	rec, local := r.record(), map[string][]string{}
+	for k, written := range r.written {
+		own, ok := r.svc.o.Offsets.Query(k.group, k.topic, k.id)
+		if t := rec.topics[k.topic]; ok && own != written && t.exact() && !slices.Contains(t.Local, k.group) &&
+			!slices.Contains(local[k.topic], k.group) {
+			local[k.topic] = append(local[k.topic], k.group)
+		}
+	}
+	return r.addLocal(local)
+}
+
+func (r *runner) addLocal(groups map[string][]string) error {
+	return r.editTopics(slices.Collect(maps.Keys(groups)), func(name string, t *topicState) {
+		t.Local = slices.Concat(t.Local, groups[name])
+	})
+}
+
 // applyOffsets moves the groups to where they are at the source. A group that consumes here is never moved back, and in a
 // promoted topic not at all.
 func (r *runner) applyOffsets(s *survey) error {
@@ -111,9 +143,7 @@ func (r *runner) applyOffsets(s *survey) error {
 	if err != nil {
 		return err
 	}
-	return r.editTopics(slices.Collect(maps.Keys(local)), func(name string, t *topicState) {
-		t.Local = slices.Concat(t.Local, local[name])
-	})
+	return r.addLocal(local)
 }
 
 // passConsumed moves an offset here over the copies that a group has consumed at the source, up to any other message.

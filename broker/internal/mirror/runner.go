@@ -84,6 +84,7 @@ func startRunner(svc *Service, name string, d definition) *runner {
 		refused: map[string]error{}, promoting: map[string]time.Time{}, heard: svc.o.Clock.Millis(),
 		created: map[string]bool{}, heldFrom: map[int32]codec.QueueOffset{}}
 	r.ctx, r.cancel = context.WithCancel(svc.leading)
+	r.inheritOffsets()
 	r.done.Go(r.run)
 	for range workers {
 		r.done.Go(r.work)
@@ -169,7 +170,7 @@ func (r *runner) round() error {
 	if err := errors.Join(r.forgetDeleted(), r.open()); err != nil || r.record().ended() {
 		return err
 	}
-	if err := errors.Join(r.addLinks(), r.save(), r.connect()); err != nil {
+	if err := errors.Join(r.noteLocal(), r.addLinks(), r.save(), r.connect()); err != nil {
 		return err
 	}
 	s, err := r.svc.survey(r.ctx, r.src)
