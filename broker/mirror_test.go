@@ -517,6 +517,18 @@ func TestMirrorMovesNoGroupBackThatConsumedDuringABreak(t *testing.T) {
 	}
 }
 
+func TestMirrorWarnsOfATargetWithoutTheTimer(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		target.stop()
+		s := target.s
+		s.conf += "timerWheelEnable=false\n"
+		target.testBroker = start(t, s)
+		require.Contains(t, string(target.tryMirror(source.creation()).Body), "timerWheelEnable")
+		elapse(settleTime)
+		require.Contains(t, fmt.Sprint(target.mirrorStatus().Warnings), "timerWheelEnable")
+	})
+}
+
 func TestMirrorCopiesBans(t *testing.T) {
 	twoSites(t, "", func(t *testing.T, source, target *site) {
 		requireBan := func(at *site, banned, want bool) {

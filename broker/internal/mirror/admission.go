@@ -206,6 +206,9 @@ func (svc *Service) omissions(src *source, c *catalog, rec *record) (warnings []
 	if mode := src.traits.defaultMode; mode != "" && mode != fmt.Sprint(svc.o.Config.Broker().DefaultMessageRequestMode) {
 		warnings = append(warnings, fmt.Sprintf("set defaultMessageRequestMode=%s as at the source, or groups miss retries", mode))
 	}
+	if src.traits.hasTimer && !svc.o.Config.Store().TimerWheelEnable {
+		warnings = append(warnings, "set timerWheelEnable=true, or promote --force delivers no timer message")
+	}
 	return slices.Concat(src.leftBehind(c, rec), src.blindSpots(c), warnings)
 }
 
