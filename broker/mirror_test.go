@@ -481,7 +481,6 @@ func TestMirrorPromotionWaitsForOffsetsThatAreHeldBack(t *testing.T) {
 	f(codec.PermWrite, 1)
 }
 
-// A group that pulled here would never read the retries of its pops.
 func TestMirrorMovesNoGroupBackThatConsumedDuringABreak(t *testing.T) {
 	for name, during := range map[string]func(source, target *site, consume func()){
 		"pause": func(_, target *site, consume func()) {
@@ -550,6 +549,7 @@ func TestMirrorCopiesBans(t *testing.T) {
 	})
 }
 
+// A group that pulled here would never read the retries of its pops.
 func TestMirrorCopiesRequestModes(t *testing.T) {
 	twoSites(t, "", func(t *testing.T, source, target *site) {
 		mode := &body.SetMessageRequestModeRequestBody{Topic: "T", ConsumerGroup: "g", Mode: body.ModePop, PopShareQueueNum: 2}
