@@ -31,8 +31,10 @@ func (svc *Service) rates(topic string) survey {
 			all.add(k, insight.Figures{InRate: svc.o.Stats.TPS(stats.TopicPutNums, s.Topic)})
 		default:
 			out := insight.Figures{OutRate: svc.o.Stats.GroupTPS(s.Group, s.Topic)}
-			all.add(k, out)
 			all.add(history.Key{Group: s.Group}, out)
+			if !insight.IsOwnGroup(s.Group) {
+				all.add(k, out)
+			}
 		}
 	}
 	return all

@@ -54,6 +54,17 @@ func TestSortedListsAndTheirRights(t *testing.T) {
 	}
 }
 
+func TestLookingAtATopicIsNoDelivery(t *testing.T) {
+	s := newShell(t)
+	s.ok("group create g")
+	s.send("T", "x --create")
+	s.send("read", "x --create")
+	s.call(ops.Request(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: "g", Topic: "read", QueueID: -1,
+		MaxMsgNums: 1, InvisibleTime: 3600_000, BornTime: time.Now().UnixMilli()}))
+	s.await("topic get read", `^out-rate: +\d\.\d`)
+	s.ok("topic get T", `^in-rate: +\d\.\d`, "^out-rate: +0$")
+}
+
 func TestMissingReplicasAreCounted(t *testing.T) {
 	s := newShell(t, skylarktest.WithProperty("totalReplicas", "3"))
 	for _, line := range []string{"cluster list", "cluster list -b broker-a", "broker get broker-a",
