@@ -23,6 +23,7 @@ func TestMirror(t *testing.T) {
 	b.see("read-only here")
 	b.click("Promote")
 	b.see("By force")
+	b.see("Promote: move / orders")
 	b.click("Promote")
 	b.click("Confirm")
 	b.see("orders broker-a promoted")

@@ -40,6 +40,7 @@ export function mirrorPage({mirror}) {
   const change = (verb, label, more) => button(label, () =>
     changeDialog({title: `${label}: ${mirror}`, path: `mirror/${verb}`, verb: label, args: () => ({mirror}), ...more}), more?.style);
   const promote = (topics, style) => change('promote', t('Promote'), {preview: true, style, args: v => ({...v, mirror, topics}),
+    title: `${t('Promote')}: ${mirror} / ${topics[0] ?? t('all topics')}`,
     fields: [{name: 'force', label: t('By force: the source is gone'), type: 'checkbox'}]});
   const actions = h('div.row');
   const topics = pagedTable([
