@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -171,4 +172,64 @@ func TestHiddenDeadLetterDoesNotPassForConsumed(t *testing.T) {
 	require.Regexp(t, "own +consumed +or dead", out)
 	require.Contains(t, warnings, "%DLQ%own")
 	require.NotContains(t, warnings, "%other", "its row has the denial")
+}
+
+// sendBatch sends as Java's 5.x producers do. The batch has an id, which the broker gives to each of its messages.
+func (s *shell) sendBatch(topic, id string, bodies ...string) (sent []*ops.Sent) {
+	var batch []byte
+	for _, text := range bodies {
+		batch, _ = codec.AppendBatchEntry(batch, codec.BatchEntry{Body: []byte(text)})
+	}
+	h := &codec.SendMessageHeader{Topic: []byte(topic), Batch: true}
+	h.Properties.Value = codec.AppendProperty(nil, codec.PropUniqKey, id)
+	stored, err := client.ParseSend(s.call(client.NewSend(h, batch)))
+	require.NoError(s.t, err)
+	for _, offsetID := range stored.MsgIDs {
+		sent = append(sent, &ops.Sent{ID: id, OffsetID: offsetID})
+	}
+	s.await("message list -k "+id+" "+topic, bodies[len(bodies)-1]+"$")
+	return sent
+}
+
+func TestEachMessageOfABatchHasItsOwnStory(t *testing.T) {
+	s := newShell(t)
+	s.ok("topic create T -q 1")
+	s.ok("group create g")
+	sent := s.sendBatch("T", "AB", "first", "fine", "last")
+	s.ok("group reset g T --to latest -y")
+	s.sendBack("g", sent[0], -1)
+	s.sendBack("g", sent[2], -1)
+	s.awaitStory(sent[2].OffsetID, "sent, dead")
+	s.awaitStory(sent[1].OffsetID, "sent")
+	s.ok("message track "+sent[1].OffsetID, "^ +g +consumed", "Other messages have this id")
+
+	letters := func() []ops.DeadLetter { return result[ops.Found[ops.DeadLetter]](s, "dlq list g --from 1h").Items }
+	require.False(t, letters()[0].ResentSingly)
+	last := letters()[1].OffsetID
+	s.ok("message track "+last, "body: +last$", "^ +g +dead .* "+last)
+	s.expect(ExitUsage, "dlq resend -y g --ids AB", "offset id")
+	s.ok("dlq resend -y g --ids " + last)
+	s.await("message track "+sent[2].OffsetID, "^ +g +retried")
+	s.awaitStory(sent[0].OffsetID, "sent, dead")
+	require.Equal(t, []bool{false, true}, []bool{letters()[0].ResentSingly, letters()[1].ResentSingly})
+}
+
+func TestADeadLetterBeyondTheIndexLimitDoesNotPassForConsumed(t *testing.T) {
+	s := newShell(t)
+	s.ok("topic create T -q 1")
+	s.ok("group create g")
+	var bodies []string
+	for i := range 70 {
+		bodies = append(bodies, "n"+strconv.Itoa(i))
+	}
+	sent := s.sendBatch("T", "AB", bodies...)
+	s.ok("group reset g T --to latest -y")
+	for _, m := range sent {
+		s.sendBack("g", m, -1)
+	}
+	s.awaitStory(sent[69].OffsetID, "sent, dead")
+	s.ok("message track "+sent[0].OffsetID, "^ +g +unknown +too many")
+	for _, letter := range result[ops.Found[ops.DeadLetter]](s, "dlq list g --from 1h --limit 1").Items {
+		s.ok("message track "+letter.OffsetID, "body: +n0$", "^ +g +dead")
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"skylark/codec"
@@ -84,7 +85,7 @@ func (s *Session) markSingleResends(ctx context.Context, group string, letters [
 			q.Span.From = d.Stored.Add(-time.Second).UnixMilli() // the index has whole seconds
 			copies, err := s.Search(ctx, Only(d.At), q)
 			failed[topic], d.ResentSingly = err != nil, slices.ContainsFunc(copies, func(c *Message) bool {
-				return c.ID == d.ID && c.Record.PhyOffset > d.Record.PhyOffset &&
+				return c.ID == d.ID && !d.differs(c) && c.Record.PhyOffset > d.Record.PhyOffset &&
 					(topic != codec.ScheduleTopic || c.Home == codec.RetryTopic(group))
 			})
 		}
@@ -122,6 +123,11 @@ func (s *Session) ResendDeadLetters(ctx context.Context, a *ResendArgs) (*Plan, 
 		}
 		if m.Topic != topic {
 			return nil, Invalidf("message %s is not a dead letter of group %s", id, a.Group)
+		}
+		if !strings.EqualFold(strings.TrimSpace(id), m.OffsetID) {
+			if all, _ := s.Search(ctx, s.Readers, byID(topic, m.ID)); slices.ContainsFunc(all, m.differs) {
+				return nil, Invalidf("different dead letters have the id %s; give an offset id, which -o json shows", m.ID)
+			}
 		}
 		q := Queue{At: m.At, Topic: topic, ID: m.Queue, MinOffset: m.Offset, MaxOffset: m.Offset + 1}
 		p.add(m.At.String(), "resend "+m.ID, func(ctx context.Context) (string, error) {

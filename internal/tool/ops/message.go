@@ -130,6 +130,15 @@ func (m *Message) Binary() bool {
 	return m.Encoding != "" || strings.ContainsFunc(m.Body, func(c rune) bool { return c < '\t' || c > '\r' && c < 0x1b })
 }
 
+// differs tells another message with m's id from a copy of m. Java before 5.5, and Skylark, give each message of a batch the
+// batch's id. A recall has a body of its own, and a consumer may compress a retry anew.
+func (m *Message) differs(c *Message) bool {
+	if c.ID != m.ID || m.Properties[codec.PropTimerDelUniqKey] != "" || c.Properties[codec.PropTimerDelUniqKey] != "" {
+		return false
+	}
+	return c.Tag != m.Tag || c.Keys != m.Keys || c.Record.BodyCRC != m.Record.BodyCRC && !c.Compressed && !m.Compressed
+}
+
 func (s *Session) messagesOf(b Broker, records []byte, extent Extent, visit func(*Message) error) error {
 	return eachRecord(b, records, func(rec *codec.Record) error { return visit(s.messageOf(b, rec, extent)) })
 }

@@ -32,6 +32,15 @@ type history struct {
 	sent    []*Message   // in its topic, or on their way there
 	retries [][]*Message // for each group: retries, waiting or not, and dead letters
 	groups  []Delivery
+	shared  bool // other messages of the topic have the same id
+}
+
+// copies searches a topic for m. cut says that other messages with its id may have crowded some out.
+func (h *history) copies(ctx context.Context, s *Session, m *Message, topic string) (found []*Message, cut bool, err error) {
+	if found, err = s.Search(ctx, s.Readers, byID(topic, m.ID)); h.shared {
+		cut, found = len(found) >= maxCopies, slices.DeleteFunc(found, m.differs)
+	}
+	return found, cut, err
 }
 
 func storeEvent(m *Message, name string) Event {

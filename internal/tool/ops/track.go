@@ -32,6 +32,8 @@ type Delivery struct {
 	Group  string `json:"group"`
 	State  State  `json:"state"`
 	Detail string `json:"detail"`
+	// DeadLetter is the offset id of the dead letter, if the message's own id stands for others too.
+	DeadLetter string `json:"deadLetter,omitempty" table:"optional"`
 }
 
 // Track is a message with its state in every group of its topic, and its story.
@@ -66,6 +68,10 @@ func (s *Session) TrackMessage(ctx context.Context, a *TrackArgs) (*Track, error
 		}
 	}
 	h, err := s.historyOf(ctx, m)
+	if h.shared {
+		traced = nil
+		note = "Other messages have this id, as in a batch. A trace cannot tell them apart, so deliveries are not shown."
+	}
 	story := h.timeline(m, traced, func(c *Message) time.Time { return s.dueTime(ctx, c) })
 	return &Track{m, h.groups, story, note}, err
 }
@@ -81,6 +87,8 @@ func (s *Session) historyOf(ctx context.Context, m *Message) (*history, error) {
 	topic, owner := homeOf(m)
 	h := &history{topic: topic}
 	h.sent, _ = s.Search(ctx, s.Readers, byID(topic, m.ID))
+	h.shared, h.sent = slices.ContainsFunc(h.sent, m.differs), slices.DeleteFunc(h.sent, m.differs)
+	crowded := false
 	held := []*Message{m} // and the copies that wait for their time, retries among them
 	if topic != m.Topic && len(h.sent) > 0 {
 		original, _ := s.whole(ctx, h.sent[len(h.sent)-1])
@@ -99,7 +107,8 @@ func (s *Session) historyOf(ctx context.Context, m *Message) (*history, error) {
 		if !delays && m.Topic == topic && m.Record.TransactionState() == codec.SysFlagTransactionNone {
 			continue
 		}
-		found, err := s.Search(ctx, s.Readers, byID(holding, m.ID))
+		found, cut, err := h.copies(ctx, s, m, holding)
+		crowded = crowded || cut
 		if held = append(held, found...); delays && KindOf(err) == Denied {
 			s.warnf("a retry that is not due yet shows as consumed, because you may not read %s", holding)
 		}
@@ -116,12 +125,16 @@ func (s *Session) historyOf(ctx context.Context, m *Message) (*history, error) {
 	h.groups, h.retries = make([]Delivery, len(groups)), make([][]*Message, len(groups))
 	parallel(len(groups), func(i int) {
 		var d Delivery
-		retries, hidden, err := s.retriesOf(ctx, m, topic, groups[i], held[1:])
+		retries, hidden, cut, err := s.retriesOf(ctx, h, m, groups[i], held)
 		if h.retries[i] = retries; err == nil {
 			d, err = s.delivery(ctx, m, topic, groups[i], retries, slices.ContainsFunc(hidden, codec.IsDLQTopic))
 		}
 		if err != nil {
 			d, hidden = Delivery{State: Unknown, Detail: err.Error()}, nil
+		} else if h.shared && d.State == Dead {
+			d.DeadLetter = slices.MaxFunc(retries, oldestFirst).OffsetID
+		} else if crowded || cut {
+			d = Delivery{State: Unknown, Detail: "too many retries and dead letters have this id"}
 		}
 		for _, name := range hidden {
 			s.warnf("copies in %s are not shown, because you may not read it", name)
@@ -187,25 +200,26 @@ func retryTopics(topic, group string) []string {
 }
 
 // retriesOf returns the copies of m among a group's retries and dead letters, and the topics that are denied.
-func (s *Session) retriesOf(ctx context.Context, m *Message, topic, group string, delayed []*Message,
-) (copies []*Message, hidden []string, _ error) {
-	own := append(retryTopics(topic, group), codec.DLQTopic(group))
-	copies = slices.DeleteFunc(slices.Clone(delayed), func(c *Message) bool {
+// held is the record that was asked for, followed by the copies that wait for their time.
+func (s *Session) retriesOf(ctx context.Context, h *history, m *Message, group string, held []*Message,
+) (copies []*Message, hidden []string, crowded bool, _ error) {
+	own := append(retryTopics(h.topic, group), codec.DLQTopic(group))
+	copies = slices.DeleteFunc(slices.Clone(held[1:]), func(c *Message) bool {
 		return !slices.Contains(own, c.Properties[codec.PropRealTopic])
 	})
-	if slices.Contains(own, m.Topic) && m.Topic != topic {
-		copies = append(copies, m)
+	if asked := held[0]; slices.Contains(own, asked.Topic) {
+		copies = append(copies, asked)
 	}
 	for _, name := range own {
-		found, err := s.Search(ctx, s.Readers, byID(name, m.ID))
+		found, cut, err := h.copies(ctx, s, m, name)
 		if KindOf(err) == Denied {
 			hidden = append(hidden, name)
 		} else if err != nil {
-			return nil, nil, err
+			return nil, nil, false, err
 		}
-		copies = append(copies, found...)
+		copies, crowded = append(copies, found...), crowded || cut
 	}
-	return copies, hidden, nil
+	return copies, hidden, crowded, nil
 }
 
 // position compares a message's place with a group's progress.

@@ -150,6 +150,8 @@ export default {
   "message {} has expired": '消息 {} 已过期',
   "name the topic: {} are too many to search": '请指定主题：{} 个主题太多，无法逐个查找',
   "message {} is shown as stored: {}": '消息 {} 按存储的原样显示：{}',
+  "different dead letters have the id {}; give an offset id, which -o json shows": '多条不同的死信使用 ID {}；请改用存储 ID（-o json 会显示）',
+  "too many retries and dead letters have this id": '使用此 ID 的重试和死信过多',
   "message {} is not a dead letter of group {}": '消息 {} 不是消费组 {} 的死信',
   "resend {}": '重发 {}',
   "resend {} dead letters from offset {}": '从位点 {1} 起重发 {0} 条死信',

@@ -302,6 +302,8 @@ export default {
   'the consumer returned no result': '消费者未返回结果',
   'the consumer reported a failure': '消费者返回了失败',
   'the broker asked the producer': '由 Broker 回查',
+  'Other messages have this id, as in a batch. A trace cannot tell them apart, so deliveries are not shown.':
+    '还有其他消息使用此 ID（如同一批次的消息）。轨迹无法区分它们，因此不显示投递记录。',
   'Deliveries are not shown, because you may not read the trace topic.': '您无权读取轨迹主题，因此不显示投递记录。',
   'There is no trace, so deliveries are not shown. For gRPC clients set the topic attribute trace.enable=true; other clients have a switch of their own. A trace takes a few seconds to arrive.': '没有轨迹数据，因此不显示投递记录。gRPC 客户端请设置主题属性 trace.enable=true，其他客户端请开启自身的轨迹开关。轨迹会延迟几秒写入。',
   'The trace is too long to be shown in full.': '轨迹过长，未能全部显示。',

@@ -101,9 +101,9 @@ export function tailPage({topic, contains, where}) {
 function messageView({message: m, groups, story, note}) {
   const deadId = group => m.storedIn === deadPrefix + group ? m.offsetId : m.id;
   return [
-    groups.filter(d => d.state === 'dead').map(({group}) => notice('bad', h('div.row',
+    groups.filter(d => d.state === 'dead').map(({group, deadLetter}) => notice('bad', h('div.row',
       t('The group {0} failed to consume this message, and has given it up.', group),
-      button(t('Resend to {0}', group), () => resend(group, [deadId(group)]))))),
+      button(t('Resend to {0}', group), () => resend(group, [deadLetter ?? deadId(group)]))))),
     m.held && m.due && notice('info', t('A delayed message for {0}, due at {1}.', m.topic, time(m.due))),
     bodyCard(m),
     card(t('Where is it?'), pagedTable([
