@@ -151,6 +151,10 @@ func TestMistakesAreNamed(t *testing.T) {
 	require.Regexp(t, "^orders\n", out.String())
 }
 
+func TestAUserNeedsAccessControl(t *testing.T) {
+	newShell(t).expect(ExitFailed, "user create shop --password sesame", "needs ACL 2.0.*skylark secure init")
+}
+
 func TestApplyChecksTheWholeFile(t *testing.T) {
 	s := newShell(t)
 	const good = "topics:\n- {name: a, queues: 2, type: DELAY}\n"

@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -96,7 +97,17 @@ func (s *Session) AccountHolders(ctx context.Context) ([]Broker, error) {
 }
 
 func (s *Session) changeAccount(ctx context.Context, action string, req *codec.Command) (*Plan, error) {
-	return s.planRequests(ctx, s.AccountHolders, action, req)
+	p, err := s.planRequests(ctx, s.AccountHolders, action, req)
+	for i, step := range p.Steps {
+		p.Steps[i].run = func(ctx context.Context) (string, error) {
+			note, err := step.run(ctx)
+			if insight.IsUnsupported(err) {
+				err = fmt.Errorf("%s keeps no accounts; it needs ACL 2.0, which `skylark secure init` sets up", step.Server)
+			}
+			return note, err
+		}
+	}
+	return p, err
 }
 
 // checkUser gives the nearest match for an unknown name. If the users cannot be listed, it leaves the check to the brokers.

@@ -263,6 +263,7 @@ export default {
   "user {}: {}": '用户 {}：{}',
   "the limits of users are left out: {}": '未包含用户限额：{}',
   "update user {}: {}": '修改用户 {}：{}',
+  "{} keeps no accounts; it needs ACL 2.0, which `skylark secure init` sets up": '{} 不保存账号；它需要 ACL 2.0，可用 skylark secure init 配置',
   "{} lists no accounts; it needs ACL 2.0, which `skylark secure init` sets up": '{} 无法列出账号；它需要 ACL 2.0，可用 skylark secure init 配置',
   "create user {}": '创建用户 {}',
   "update user {}": '修改用户 {}',
