@@ -107,7 +107,12 @@ func TestRemarksAndAuditInChinese(t *testing.T) {
 
 	b.eval(`import('/i18n.js').then(m => window.said = m.said)`)
 	for text, want := range map[string]string{
-		"want a number from 1 to 9, or unlimited": "9 之间的数，或 unlimited",
+		"want a number from 1 to 9, or unlimited":            "9 之间的数，或 unlimited",
+		`deleteWhen=99: "99" is not an hour from 00 to 23`:   "00 到 23 之间",
+		`namesrvAddr=mq: "mq" is not host:port`:              "格式应为",
+		`line 1 is not a message: json: unknown field "bod"`: "未知的字段",
+		"the message is illegal, maybe msg body or properties length not matched. " +
+			"(store: properties of 40120 bytes, at most 32767)": "^[^a-z]+$",
 		"purge topic t: drops 9 messages, 3 unread by a, 2 unread by b, 1 unread by c, " +
 			"and some by 4 more groups": "a 有 3 条未读，b 有 2 条未读，c 有 1 条未读，[^a-z]+$",
 	} {
