@@ -107,7 +107,7 @@ func (ws *Windows) remember(s *store.MessageStore, rec *codec.Record, since int6
 	if w == nil {
 		return false
 	}
-	for name, id := range codec.EachProperty(rec.Properties) { // an entry of a batch has its own key and the batch's
+	for name, id := range codec.EachProperty(rec.Properties) { // Java 5.3 adds a batch's key to its entries' own
 		if string(name) == codec.PropUniqKey && len(id) > 0 {
 			w.Remember(id, f, rec.StoreTimestamp)
 		}

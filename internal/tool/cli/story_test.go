@@ -174,7 +174,7 @@ func TestHiddenDeadLetterDoesNotPassForConsumed(t *testing.T) {
 	require.NotContains(t, warnings, "%other", "its row has the denial")
 }
 
-// sendBatch sends as Java's 5.x producers do. The batch has an id, which the broker gives to each of its messages.
+// sendBatch stores messages that share the id of their batch, as Java 5.3 stores those of a 5.x producer.
 func (s *shell) sendBatch(topic, id string, bodies ...string) (sent []*ops.Sent) {
 	var batch []byte
 	for _, text := range bodies {

@@ -130,8 +130,8 @@ func (m *Message) Binary() bool {
 	return m.Encoding != "" || strings.ContainsFunc(m.Body, func(c rune) bool { return c < '\t' || c > '\r' && c < 0x1b })
 }
 
-// differs tells another message with m's id from a copy of m. Java before 5.5, and Skylark, give each message of a batch the
-// batch's id. A recall has a body of its own, and a consumer may compress a retry anew.
+// differs tells another message with m's id from a copy of m. Java up to 5.3 and earlier releases give each message of a
+// batch the batch's id. A recall has a body of its own, and a consumer may compress a retry anew.
 func (m *Message) differs(c *Message) bool {
 	if c.ID != m.ID || m.Properties[codec.PropTimerDelUniqKey] != "" || c.Properties[codec.PropTimerDelUniqKey] != "" {
 		return false
