@@ -431,6 +431,9 @@ func (g *Gate) send(addr string, t *taken) {
 		if g.o.Sign != nil {
 			cmd = *g.o.Sign(t.cmd, t.d.Conn.RemoteAddr().Addr())
 		}
+		if cmd.Code == codec.ReqConsumerSendMsgBack {
+			cmd.Language = codec.LanguageJava // the gate needs the refusal that package rpc keeps from the Go client
+		}
 		if t.d.Oneway {
 			if err = conn.Oneway(&cmd); err == nil {
 				g.back(t)

@@ -187,6 +187,23 @@ func TestForwarding(t *testing.T) {
 	})
 }
 
+// The Go client must get no answer to a refused send-back, and the gate must not wait for one.
+func TestForwardedSendBackIsRefused(t *testing.T) {
+	run(t, func(s *scene) {
+		_, err := s.handOver(-1)
+		require.NoError(t, err)
+		s.replicaLeads.Store(false)
+		req := codec.NewRequest(codec.ReqConsumerSendMsgBack)
+		req.Version = 317
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		defer cancel()
+		_, err = s.newClient().Call(ctx, masterAddr, req)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.EqualValues(t, 1, s.gate.Stats().Forwarded)
+		require.Zero(t, s.inflight.Load())
+	})
+}
+
 // A new master that dies answers nothing: clients are told to try again.
 func TestNewMasterDies(t *testing.T) {
 	run(t, func(s *scene) {

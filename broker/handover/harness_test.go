@@ -71,9 +71,9 @@ func run(t *testing.T, f func(s *scene)) {
 		s.listen(controllerAddr, rpc.ProcessorFunc(s.controller), codec.ReqControllerGetMetadataInfo,
 			codec.ReqControllerGetSyncStateData, codec.ReqControllerElectMaster, codec.ReqControllerGetReplicaInfo)
 		s.listen(replicaAddr, rpc.ProcessorFunc(s.replica), codec.ReqGetBrokerHAStatus, codec.ReqHandover,
-			codec.ReqSendMessage, codec.ReqPullMessage, codec.ReqEndTransaction)
+			codec.ReqSendMessage, codec.ReqPullMessage, codec.ReqEndTransaction, codec.ReqConsumerSendMsgBack)
 		server := s.listen(masterAddr, rpc.ProcessorFunc(s.serve), codec.ReqSendMessage, codec.ReqPullMessage,
-			codec.ReqEndTransaction, codec.ReqHeartBeat)
+			codec.ReqEndTransaction, codec.ReqHeartBeat, codec.ReqConsumerSendMsgBack)
 		s.gate = forward.New(forward.Options{Clock: clock.System, Log: s.log, Client: client.New(s.options()),
 			Serves: s.serves, Master: s.master.Load, Serve: server.Serve, Begun: func() { s.inflight.Add(1) },
 			Done: func() { s.inflight.Add(-1) }})

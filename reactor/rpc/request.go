@@ -36,7 +36,7 @@ func (r *Request) Reply(c *codec.Command) {
 		c = withoutRefusal(c)
 	}
 	switch t := r.turn; {
-	case r.Cmd.IsOneway():
+	case r.Cmd.IsOneway(), c.Code != codec.RespSuccess && dropsIfRefused(r.Cmd):
 	case !t.onLoop && len(c.Body) >= maxUnsentBytes:
 		_ = sendLarge(t.conn, t.out, c) // a closed connection needs no answer
 	default:
@@ -112,6 +112,7 @@ type Deferred struct {
 	Type           codec.SerializeType
 	Oneway         bool
 	skipsIfRefused bool
+	dropsIfRefused bool
 	Code           int // of the request
 
 	latency *latency.Recorder
@@ -121,7 +122,8 @@ type Deferred struct {
 // Defer keeps what a later answer needs.
 func (r *Request) Defer() Deferred {
 	return Deferred{Conn: r.turn.conn, Opaque: r.Cmd.Opaque, Type: r.Cmd.Type, Oneway: r.Cmd.IsOneway(), Code: r.Cmd.Code,
-		latency: r.turn.server.latency, began: r.turn.span.Began(), skipsIfRefused: skipsIfRefused(r.Cmd)}
+		latency: r.turn.server.latency, began: r.turn.span.Began(),
+		skipsIfRefused: skipsIfRefused(r.Cmd), dropsIfRefused: dropsIfRefused(r.Cmd)}
 }
 
 // Answered counts a response for the metrics. Reply calls it; so does whoever writes to Conn.
@@ -146,6 +148,9 @@ func (d *Deferred) Reply(c *codec.Command) error {
 		return nil
 	}
 	d.Answered(c.Code)
+	if d.dropsIfRefused && c.Code != codec.RespSuccess {
+		return nil
+	}
 	if d.skipsIfRefused {
 		c = withoutRefusal(c)
 	}

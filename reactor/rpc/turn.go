@@ -220,7 +220,9 @@ func (u *unit) answerFrom(i, code int, remark string) {
 			if skipsIfRefused(&cmd) {
 				resp = withoutRefusal(resp)
 			}
-			out = resp.AppendTo(out)
+			if !dropsIfRefused(&cmd) {
+				out = resp.AppendTo(out)
+			}
 			u.pool.server.latency.Answered(latency.Outcome{Request: int32(u.frames[i].rt.code), Response: int32(code)}, u.arrived)
 		}
 	}
