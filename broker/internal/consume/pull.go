@@ -162,11 +162,14 @@ func (q *Pull) serve() pullOutcome {
 		}
 	}
 	if at, reset := svc.o.Offsets.TakeReset(q.topic.Name, q.group.Name, h.QueueID); reset {
-		q.res.Status, q.res.NextOffset = store.GetOffsetReset, at
-		q.res.MinOffset = svc.o.Store.MinOffset(q.topic.Name, h.QueueID)
-		q.res.MaxOffset = svc.o.Store.MaxOffset(q.topic.Name, h.QueueID)
-		q.res.SuggestSlave = false
-		return q.answer()
+		return q.moveTo(at, store.GetOffsetReset)
+	}
+	// An orderly consumer of Java 4 pulls at -1 if its offset query has failed. Moved to the queue's first offset, it would
+	// commit that and consume everything again.
+	if h.QueueOffset == -1 && q.static.queue == nil {
+		if at, ok := svc.o.Offsets.Query(q.group.Name, q.topic.Name, h.QueueID); ok {
+			return q.moveTo(at, store.GetNoMatchedMessage)
+		}
 	}
 	q.get = store.GetRequest{Topic: q.topic.Name, QueueID: h.QueueID, Offset: h.QueueOffset,
 		MaxMsgs: int(h.MaxMsgNums), MaxBytes: int(h.MaxMsgBytes), AllowCold: q.MayWait}
@@ -197,6 +200,14 @@ func (q *Pull) serve() pullOutcome {
 	}
 	q.grant.Settle(q.res.Count)
 	q.commit()
+	return q.answer()
+}
+
+// moveTo answers with the next offset, and reads nothing.
+func (q *Pull) moveTo(at codec.QueueOffset, status store.GetStatus) pullOutcome {
+	q.res.Status, q.res.NextOffset, q.res.SuggestSlave = status, at, false
+	q.res.MinOffset = q.svc.o.Store.MinOffset(q.topic.Name, q.Header.QueueID)
+	q.res.MaxOffset = q.svc.o.Store.MaxOffset(q.topic.Name, q.Header.QueueID)
 	return q.answer()
 }
 

@@ -75,6 +75,24 @@ func TestLongPoll(t *testing.T) {
 	})
 }
 
+func TestPullWithoutAnOffsetGoesOnAtTheGroups(t *testing.T) {
+	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
+		svc := newService(t, e)
+		f := func(code int, next codec.QueueOffset) {
+			t.Helper()
+			q, got := longPoll(t, e, -1)
+			require.True(t, svc.Pull(q))
+			require.Equal(t, []int{code}, got.codes)
+			require.Equal(t, next, q.result.Header.NextBeginOffset)
+		}
+		e.Put("consumed")
+		e.Put("unread")
+		f(codec.RespPullOffsetMoved, 0)
+		require.NoError(t, e.Offsets.Commit(servicetest.Remote, "g", "T", 0, 1))
+		f(codec.RespPullRetryImmediately, 1)
+	})
+}
+
 func TestWokenPullReadsColdDataInThePool(t *testing.T) {
 	fs := vfs.NewMemWith(vfs.MemOptions{Resident: func(name string, _, _ int64) (bool, error) {
 		return !strings.Contains(name, "/commitlog/"), nil
