@@ -32,11 +32,9 @@ func (r *Request) Millis() int64 { return r.turn.millis }
 // Reply puts the answer into the turn's outbox; a oneway request gets none.
 func (r *Request) Reply(c *codec.Command) {
 	r.Answered(c.Code)
-	if skipsIfRefused(r.Cmd) {
-		c = withoutRefusal(c)
-	}
+	c = quirkOf(r.Cmd).adapt(c)
 	switch t := r.turn; {
-	case r.Cmd.IsOneway(), c.Code != codec.RespSuccess && dropsIfRefused(r.Cmd):
+	case r.Cmd.IsOneway(), c == nil:
 	case !t.onLoop && len(c.Body) >= maxUnsentBytes:
 		_ = sendLarge(t.conn, t.out, c) // a closed connection needs no answer
 	default:
@@ -107,13 +105,12 @@ func (r *Request) Decode(header any, invalidParameter int) bool {
 
 // Deferred answers a request after its turn. It holds no bytes of the frame.
 type Deferred struct {
-	Conn           reactor.Conn
-	Opaque         int32
-	Type           codec.SerializeType
-	Oneway         bool
-	skipsIfRefused bool
-	dropsIfRefused bool
-	Code           int // of the request
+	Conn   reactor.Conn
+	Opaque int32
+	Type   codec.SerializeType
+	Oneway bool
+	quirk  quirk
+	Code   int // of the request
 
 	latency *latency.Recorder
 	began   int64
@@ -122,8 +119,7 @@ type Deferred struct {
 // Defer keeps what a later answer needs.
 func (r *Request) Defer() Deferred {
 	return Deferred{Conn: r.turn.conn, Opaque: r.Cmd.Opaque, Type: r.Cmd.Type, Oneway: r.Cmd.IsOneway(), Code: r.Cmd.Code,
-		latency: r.turn.server.latency, began: r.turn.span.Began(),
-		skipsIfRefused: skipsIfRefused(r.Cmd), dropsIfRefused: dropsIfRefused(r.Cmd)}
+		latency: r.turn.server.latency, began: r.turn.span.Began(), quirk: quirkOf(r.Cmd)}
 }
 
 // Answered counts a response for the metrics. Reply calls it; so does whoever writes to Conn.
@@ -148,11 +144,8 @@ func (d *Deferred) Reply(c *codec.Command) error {
 		return nil
 	}
 	d.Answered(c.Code)
-	if d.dropsIfRefused && c.Code != codec.RespSuccess {
+	if c = d.quirk.adapt(c); c == nil {
 		return nil
-	}
-	if d.skipsIfRefused {
-		c = withoutRefusal(c)
 	}
 	if len(c.Body) >= maxUnsentBytes {
 		return sendLarge(d.Conn, new(reactor.Outbox), c)

@@ -216,11 +216,7 @@ func (u *unit) answerFrom(i, code int, remark string) {
 	var out []byte
 	for ; i < len(u.frames); i++ {
 		if cmd.Decode(u.frame(i)) == nil && !cmd.IsOneway() {
-			resp := codec.NewResponse(&cmd, code, remark)
-			if skipsIfRefused(&cmd) {
-				resp = withoutRefusal(resp)
-			}
-			if !dropsIfRefused(&cmd) {
+			if resp := quirkOf(&cmd).adapt(codec.NewResponse(&cmd, code, remark)); resp != nil {
 				out = resp.AppendTo(out)
 			}
 			u.pool.server.latency.Answered(latency.Outcome{Request: int32(u.frames[i].rt.code), Response: int32(code)}, u.arrived)
