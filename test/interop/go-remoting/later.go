@@ -24,11 +24,32 @@ var laterScenarios = []scenario{
 	{"tx-rollback", 60 * time.Second, txRollback},
 	{"tx-check", 150 * time.Second, txCheck},
 	{"retry", 90 * time.Second, retryTimes},
+	{"retry-refused", 90 * time.Second, retryRefused},
 	{"retry-dlq", 120 * time.Second, retryDlq},
 	{"request-reply", 60 * time.Second, requestReply},
 	{"request-reply-early", 60 * time.Second, requestReplyEarly},
 	{"trace", 60 * time.Second, trace},
 	{"admin-topic", 60 * time.Second, adminTopic},
+}
+
+// retryRefused has the broker refuse a send-back, as it does without its replicas.
+func retryRefused(s *scope) string {
+	t, g := s.topic(1), s.id("GID")
+	const readOnly = 4
+	must(theAdmin().CreateTopic(ctx, admin.WithTopicCreate("%RETRY%"+g), admin.WithBrokerAddrCreate(broker),
+		admin.WithReadQueueNums(1), admin.WithWriteQueueNums(1), admin.WithPerm(readOnly)))
+	var attempts atomic.Int32
+	c := s.consumer(g)
+	must(c.Subscribe(t, all, func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		if attempts.Add(1) == 1 {
+			return consumer.ConsumeRetryLater, nil
+		}
+		return consumer.ConsumeSuccess, nil
+	}))
+	must(c.Start())
+	send(s.producer(), t, "A", "m", 1)
+	until(60*time.Second, "a second attempt", func() bool { return attempts.Load() > 1 })
+	return "consumed again"
 }
 
 func delayLevel(s *scope) string {

@@ -135,6 +135,7 @@ final class SendScenarios {
             off.add(m.getQueueOffset());
             eq(str(m).substring(1), m.getUserProperty("n"), "property of " + str(m));
             eq("bk" + str(m).substring(1), m.getKeys(), "keys of " + str(m));
+            eq(r.getMsgId().split(",")[Integer.parseInt(m.getUserProperty("n"))], m.getMsgId(), "id of " + str(m));
         }
         eq(7, off.size(), "queue offsets");
         for (String id : r.getOffsetMsgId().split(","))
