@@ -25,9 +25,9 @@ func TestMessages(t *testing.T) {
 	b.open("tail?topic=demo")
 	b.see("Waiting for new messages")
 	b.click("Send a test message")
-	b.enter("body", `{"id":9007199254740993,"note":"`+markup+`"}`, "tag", "<b>x</b>", "keys", "order-17")
+	b.enter("body", `{"id":9007199254740993,"note":"`+markup+`"}`, "tag", "<b>x</b>\u202e", "keys", "order-17")
 	b.click("Send")
-	b.see("Live tail", regexp.QuoteMeta(markup), "<b>x</b>")
+	b.see("Live tail", regexp.QuoteMeta(markup), `<b>x</b>\\u202e`)
 
 	c.await("message list demo -k order-17", "order-17")
 	b.open("messages")

@@ -1,7 +1,9 @@
 // The elements that pages are made of. Strings always become text nodes, never markup.
 import {said, t} from './i18n.js';
 
-const flatten = children => children.flat(Infinity).filter(c => c || c === 0);
+// These two characters would reverse the text behind them.
+const showOverrides = text => text.replace(/[\u202d\u202e]/g, c => `\\u${c.charCodeAt(0).toString(16)}`);
+const flatten = children => children.flat(Infinity).filter(c => c || c === 0).map(c => typeof c === 'string' ? showOverrides(c) : c);
 
 /** Builds an element, such as h('p.soft', {title}, 'text'). The properties are optional. */
 export function h(selector, ...children) {
