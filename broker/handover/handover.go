@@ -167,6 +167,8 @@ func (s *Service) choose(to int64) (*plan, error) {
 	case p.to != 0:
 		p.log = s.o.Log.With("to", p.to, "remote", p.addr, "masterEpoch", p.epoch)
 		return p, nil
+	case to == p.self:
+		return nil, fmt.Errorf("%w: %d is the master already", ErrReplica, to)
 	case len(ready) == 0:
 		return nil, fmt.Errorf("%w: none has everything that was confirmed and is alive", ErrReplica)
 	default:

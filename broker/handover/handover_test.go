@@ -187,6 +187,14 @@ func TestForwarding(t *testing.T) {
 	})
 }
 
+func TestHandoverToTheMasterItself(t *testing.T) {
+	run(t, func(s *scene) {
+		_, err := s.handOver(1)
+		require.ErrorIs(t, err, ErrReplica)
+		require.ErrorContains(t, err, "1 is the master already")
+	})
+}
+
 // The Go client must get no answer to a refused send-back, and the gate must not wait for one.
 func TestForwardedSendBackIsRefused(t *testing.T) {
 	run(t, func(s *scene) {

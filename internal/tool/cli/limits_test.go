@@ -44,12 +44,13 @@ func TestSettingsInAManifest(t *testing.T) {
 	s := newShell(t)
 	require.NotContains(t, s.ok("export"), "settings")
 	for text, want := range map[string]string{
-		"{name: userMaxSendRate, value: -1}":                 "userMaxSendRate.*-1",
-		"{name: userMaxSendRat, value: 1}":                   "did you mean userMaxSendRate",
-		"{name: userMaxSendRate}":                            "the value is missing",
-		"{name: proxyProtocolTrustedNetworks, value: lan}":   "proxyProtocolTrustedNetworks",
-		"{name: networkAddrs, value: 'a=b:1', brokers: [x]}": `broker "x" does not exist`,
-		"{name: deleteAtAnyHour, value: true}":               "--yes",
+		"{name: userMaxSendRate, value: -1}":                             "userMaxSendRate.*-1",
+		"{name: userMaxSendRat, value: 1}":                               "did you mean userMaxSendRate",
+		"{name: userMaxSendRate}":                                        "the value is missing",
+		"{name: proxyProtocolTrustedNetworks, value: lan}":               "proxyProtocolTrustedNetworks",
+		"{name: networkAddrs, value: 'a=b:1', brokers: [x]}":             `broker "x" does not exist`,
+		"{name: networkAddrs, value: 'a=b:1', brokers: ['127.0.0.1:1']}": "no broker is registered at 127.0.0.1:1; start it",
+		"{name: deleteAtAnyHour, value: true}":                           "--yes",
 	} {
 		s.input = "topics: [{name: orders}]\nsettings: [" + text + "]"
 		s.expect(ExitUsage, "apply -", want)

@@ -115,7 +115,11 @@ func (run *application) addSetting(ctx context.Context, line int, spec *SettingS
 		}
 	}
 	for _, name := range spec.Brokers {
-		if !slices.Contains(known, name) {
+		switch {
+		case slices.Contains(known, name):
+		case strings.Contains(name, ":"): // the nearest address would be another replica's
+			return notFoundf("no broker is registered at %s; start it, or take it out of the file", name)
+		default:
 			return unknownName("broker", name, known)
 		}
 	}

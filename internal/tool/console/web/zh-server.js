@@ -220,6 +220,7 @@ export default {
   "the settings are left out: {}": '未包含配置项：{}',
   "some settings are left out: {}": '未包含部分配置项：{}',
   "setting {} is not one of {}{}": '配置项 {} 不在此列：{}{}',
+  "no broker is registered at {}; start it, or take it out of the file": '没有 Broker 注册在 {}；请启动它，或从文件中删除它',
   "{} does not know {}; name the other brokers": '{} 不支持 {}；请指定其他 Broker',
 
   // Mirrors
