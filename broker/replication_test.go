@@ -82,6 +82,32 @@ func TestSlaveRules(t *testing.T) {
 	require.EqualValues(t, 500, h.NextBeginOffset)
 }
 
+// A new slave begins at the master's last log file, and gets the consumers that lag.
+func TestLinkedSlaveMovesNoOffsetThatItLacks(t *testing.T) {
+	const conf = "mappedFileSizeCommitLog=65536\n"
+	m := startReplica(t, conf)
+	m.createTopic("T", 2, codec.PermRead|codec.PermWrite)
+	for _, queue := range []int{1, 0} {
+		for range 10 {
+			m.mustSend("T", queue, "", strings.Repeat("x", 10_000))
+		}
+	}
+	s := startSlaveOf(t, m, conf)
+	m.awaitCopy(s)
+	s.eventually(func() bool { return s.topics.Get("T") != nil && s.cluster.Linked() })
+	require.Greater(t, s.store.MinOffset("T", 0), codec.QueueOffset(1))
+	f := func(queue int, at codec.QueueOffset) {
+		t.Helper()
+		answer, h := s.pull("T", queue, at)
+		require.Equal(t, codec.RespPullRetryImmediately, answer.Code)
+		require.Equal(t, at, h.NextBeginOffset)
+		require.EqualValues(t, codec.MasterID, h.SuggestWhichBrokerID)
+	}
+	f(0, 1)
+	f(0, 500)
+	f(1, 1)
+}
+
 func TestSlaveReadDisabled(t *testing.T) {
 	s := startReplica(t, "brokerRole=SLAVE\nbrokerId=1")
 	require.Equal(t, codec.RespSystemBusy, s.do(pullRequest("G", "T", 0, 0, 0)).Code)

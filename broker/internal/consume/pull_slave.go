@@ -12,13 +12,10 @@ func (q *Pull) toMaster() bool {
 }
 
 // onSlave adjusts the response code on a slave. A consumer that finds nothing returns to the master. An offset outside
-// the queue is not corrected, because the slave may only be behind.
+// the queue is not corrected, because the slave may only be behind, or begin later than the master.
 func (q *Pull) onSlave(code int) int {
 	if q.cfg.Store.OffsetCheckInSlave {
 		return code
-	}
-	if q.toMaster() && code != codec.RespSuccess {
-		return codec.RespPullRetryImmediately
 	}
 	switch q.res.Status {
 	case store.GetOffsetTooSmall, store.GetOffsetOverflowBadly, store.GetNoMatchedLogicQueue, store.GetNoMessageInQueue:
@@ -26,6 +23,9 @@ func (q *Pull) onSlave(code int) int {
 		if code == codec.RespPullOffsetMoved {
 			return codec.RespPullRetryImmediately
 		}
+	}
+	if q.toMaster() && code != codec.RespSuccess {
+		return codec.RespPullRetryImmediately
 	}
 	return code
 }
