@@ -96,6 +96,22 @@ func (w *Waiter) Wait(end store.PhyOffset) error {
 	return <-result
 }
 
+// Stranded returns an error if the end of the log lacks slaves that are not there. It does not wait. A request that its
+// client repeats until it is confirmed should store nothing then.
+func (w *Waiter) Stranded() error {
+	r := make(chan store.PutStatus, 1)
+	if w.Replicated() && !w.Await(w.o.Store.MaxPhyOffset(), func(status store.PutStatus) { r <- status }) {
+		select {
+		case status := <-r:
+			if status == store.SlaveNotAvailable {
+				return unconfirmed(status)
+			}
+		default:
+		}
+	}
+	return nil
+}
+
 // ErrFlushTimeout means that the disk has not confirmed a change in time.
 var ErrFlushTimeout = refusal.New(codec.RespFlushDiskTimeout, store.FlushDiskTimeout.String())
 
