@@ -198,6 +198,7 @@ func TestRepeatedSendBackWithoutASlaveStoresNoCopies(t *testing.T) {
 		answer := m.call(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Group: "G", Offset: at}, nil)
 		require.Equal(t, codec.RespSystemError, answer.Code)
 		require.Contains(t, answer.Remark, "SLAVE_NOT_AVAILABLE")
+		require.Equal(t, codec.RespSystemError, m.send(codec.RetryTopic("G"), 0, "DELAY\x013", []byte("as Java does")).Code)
 	}
 	require.Zero(t, m.store.NextOffset(codec.ScheduleTopic, 2))
 }

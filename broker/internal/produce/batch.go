@@ -141,6 +141,11 @@ func (batch *Batch) Add(req *Request) error {
 		}
 		return nil
 	}
+	if m.WaitStoreMsgOK && holdsFailures(t) {
+		if err := svc.o.Durable.Stranded(); err != nil {
+			return err
+		}
+	}
 	if !batch.caller.MayWait && !svc.o.Store.CanAppend(batch.puts.Bytes()+codec.RecordBytes(m)+batch.batchSlack()) {
 		return refusal.ErrWouldBlock
 	}
@@ -344,8 +349,18 @@ func (batch *Batch) Complete(status store.PutStatus) {
 		_, remark = refusal.OfPut(&store.PutResult{Status: status, Err: batch.svc.o.Store.NotDurable()})
 	}
 	for i := range batch.waiting {
-		batch.respond(code, remark, &batch.waiting[i])
+		if w := &batch.waiting[i]; status != store.PutOK && status != store.ServiceNotAvailable && holdsFailures(w.topic) {
+			batch.respond(codec.RespSystemError, "the message is not confirmed: "+status.String(), w)
+		} else {
+			batch.respond(code, remark, w)
+		}
 	}
+}
+
+// holdsFailures reports whether t has retries or dead letters. A Java consumer that sends one itself takes the codes for a
+// late disk or slave for a success, and commits the original.
+func holdsFailures(t *topic.Topic) bool {
+	return codec.IsRetryTopic(t.Name) || codec.IsDLQTopic(t.Name)
 }
 
 // Reset ends a batch and reports whether its buffers are small enough to be worth reusing.

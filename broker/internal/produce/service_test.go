@@ -53,6 +53,22 @@ func TestBatchRespondsOnlyWhenDurable(t *testing.T) {
 	})
 }
 
+// Java's consumers send a retry or a dead letter themselves, and do not look at the status.
+func TestUnconfirmedRetryIsAnError(t *testing.T) {
+	servicetest.Run(t, "flushDiskType=SYNC_FLUSH", func(t *testing.T, e *servicetest.Env) {
+		batch, got := begin(e, true)
+		exhausted := request(3, codec.RetryTopic("g"), "")
+		exhausted.Header.ReconsumeTimes = 17
+		for _, req := range []*Request{request(1, "T", ""), request(2, codec.RetryTopic("g"), ""), exhausted} {
+			require.NoError(t, batch.Add(req))
+		}
+		require.Equal(t, 3, batch.Finish())
+		batch.Complete(store.FlushSlaveTimeout)
+		require.Equal(t, []int{codec.RespFlushSlaveTimeout, codec.RespSystemError, codec.RespSystemError},
+			[]int{got[1].Code, got[2].Code, got[3].Code})
+	})
+}
+
 func TestRoutingAndRecall(t *testing.T) {
 	servicetest.Run(t, "recallMessageEnable=true", func(t *testing.T, e *servicetest.Env) {
 		batch, got := begin(e, true)
