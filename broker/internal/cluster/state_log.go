@@ -233,6 +233,9 @@ func (node *Node) Standby() bool {
 	return node.controlled != nil && (node.o.Self.IsSlave() || !node.o.State.Leading())
 }
 
+// LacksState reports that Standby holds, and that no snapshot has given this replica all of the state.
+func (node *Node) LacksState() bool { return node.Standby() && !node.o.State.Status().Complete }
+
 // RefuseInStandby returns ErrNotMaster if Standby holds.
 func (node *Node) RefuseInStandby() error {
 	if node.Standby() {

@@ -63,6 +63,8 @@ type Options struct {
 type Replica interface {
 	// Linked reports whether the slave is connected to its master.
 	Linked() bool
+	// LacksState reports that controllers decide the role, and that this replica has not got the group's tables yet.
+	LacksState() bool
 	// AdoptTopic adds the queues of a topic that the log has and the table lacks.
 	AdoptTopic(name string)
 	// PushModes has a master's slaves copy the request modes.

@@ -362,6 +362,32 @@ func TestWipedMasterDoesNotEraseOffsets(t *testing.T) {
 	})
 }
 
+// Clients take the address for the master's for up to 30 s. Told 0 or "no offset", they would repeat or skip messages.
+func TestWipedMasterMakesUpNoOffset(t *testing.T) {
+	inBothModes(t, func(r *rig, old *machine) {
+		r.fill(old, plain, 100)
+		r.must(old, commit(consumers, at(70)))
+		r.net.add(linkFault{from: r.failOver(old), to: old, port: replicationPort, delay: time.Minute})
+		old.wipe()
+		old.start()
+		elapse(2 * time.Second)
+		query := func(group string) *codec.Command {
+			return request(codec.ReqQueryConsumerOffset,
+				&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: topic}, nil)
+		}
+		if answer := r.observer.callAt(old, query(consumers)); answer == nil || answer.Code != codec.RespServiceNotAvailable {
+			r.failf("without the state: %s", outcome(answer))
+		}
+		r.net.heal()
+		elapse(2 * time.Minute)
+		r.awaitSync()
+		if got := r.must(old, query(consumers)).Get("offset"); got != "70" {
+			r.failf("with the state, the offset is %s", got)
+		}
+		r.must(old, query("new"))
+	})
+}
+
 func TestReturningSlaveDoesNotReviveTheOffsetOfADeletedGroup(t *testing.T) {
 	scenario(t, majority, func(r *rig, master *machine) {
 		bodies := r.fill(master, plain, 100)
