@@ -130,20 +130,6 @@ var errBatchTooLong = errors.New("store: batch too long")
 // errEntryHasChecksum asks for a batch to be encoded again with checksums; see seals.
 var errEntryHasChecksum = errors.New("store: an entry of the batch has a checksum")
 
-// identifying are the properties that a 5.x producer also gives to a batch. Java 5.3 lets those replace the messages' own, so
-// a consumer that drops repeated ids, or a compaction by key, keeps only one message of the batch.
-var identifying = [...]string{codec.PropUniqKey, codec.PropKeys, codec.PropTags}
-
-// appendPresent appends those of the names that props has.
-func appendPresent(dst []string, props []byte, names []string) []string {
-	for _, name := range names {
-		if _, ok := codec.LookupProperty(props, name); ok {
-			dst = append(dst, name)
-		}
-	}
-	return dst
-}
-
 // encodeBatch fills scratch with one record for each entry of a batch and returns where each starts.
 func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message,
 	seal bool) (starts []PhyOffset, err error) {
@@ -151,8 +137,7 @@ func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message,
 	one := *m
 	props := make([]byte, 0, 256)
 	starts = make([]PhyOffset, 0, 32)
-	var batchNames, entryNames [len(identifying)]string
-	contested := appendPresent(batchNames[:0], m.Properties, identifying[:])
+	shared := record.NewBatchProperties(m.Properties)
 	err = codec.EachBatchEntry(m.Body, func(_ int, e codec.BatchEntry) error {
 		one.Flag, one.Body, one.Properties = e.Flag, e.Body, e.Properties
 		if s.o.EnableLmq { // messages of a batch go to no light queue, as in Java, whatever they claim
@@ -164,11 +149,7 @@ func (s *MessageStore) encodeBatch(scratch *[]byte, m *codec.Message,
 			if n := len(props); n > 0 && props[n-1] != propertySeparator {
 				props = append(props, propertySeparator)
 			}
-			if own := appendPresent(entryNames[:0], e.Properties, contested); len(own) > 0 {
-				props = codec.RemoveProperty(props, m.Properties, own...)
-			} else {
-				props = append(props, m.Properties...)
-			}
+			props = append(props, shared.For(e.Properties)...)
 			one.Properties = props
 		}
 		starts = append(starts, PhyOffset(len(*scratch)))
