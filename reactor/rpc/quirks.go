@@ -2,8 +2,8 @@ package rpc
 
 import "skylark/codec"
 
-// quirk is a client's way to lose messages when a request of it is refused. A busy broker, a slow handover or a proxy without
-// a master would set that off, so every response passes adapt.
+// quirk is a client's way to lose messages when a request of it is refused. A busy broker, a slow handover or a proxy
+// without a master would set that off, so every response passes adapt.
 type quirk uint8
 
 const (

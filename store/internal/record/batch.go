@@ -2,8 +2,8 @@ package record
 
 import "skylark/codec"
 
-// identifying are the properties that a 5.x producer also gives to a batch. Java 5.3 lets those replace the messages' own, so
-// a consumer that drops repeated ids, or a compaction by key, keeps only one message of the batch.
+// identifying are the properties that a 5.x producer also gives to a batch. Java 5.3 lets those replace the messages' own,
+// so a consumer that drops repeated ids, or a compaction by key, keeps only one message of the batch.
 var identifying = [...]struct {
 	name    string
 	pattern []byte
