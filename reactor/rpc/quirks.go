@@ -1,6 +1,10 @@
 package rpc
 
-import "skylark/codec"
+import (
+	"strings"
+
+	"skylark/codec"
+)
 
 // quirk is a client's way to lose messages when a request of it is refused. A busy broker, a slow handover or a proxy
 // without a master would set that off, so every response passes adapt.
@@ -20,6 +24,10 @@ const (
 // goClientVersion is what Apache's Go client announces. Other clients in Go read the code of a response.
 const goClientVersion = 317
 
+// goneRemark begins the refusal of a send-back whose message the broker no longer has, also in Java. No repetition helps
+// then, and twenty such messages would take all of the client's workers.
+const goneRemark = "look message by offset failed"
+
 func quirkOf(req *codec.Command) quirk {
 	switch {
 	case req.Code == codec.ReqQueryConsumerOffset && req.Language == codec.LanguageJava && req.Version < codec.Version500:
@@ -34,6 +42,8 @@ func quirkOf(req *codec.Command) quirk {
 func (q quirk) adapt(resp *codec.Command) *codec.Command {
 	switch {
 	case q == noQuirk || resp.Code == codec.RespSuccess:
+		return resp
+	case q == dropsRetry && strings.HasPrefix(resp.Remark, goneRemark):
 		return resp
 	case q == dropsRetry:
 		return nil

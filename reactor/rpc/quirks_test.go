@@ -106,3 +106,9 @@ func TestQuirksInAFullPool(t *testing.T) {
 		requireUnknownOffset(t, sent[0], overloadRemark)
 	})
 }
+
+func TestSendBackOfAMessageThatIsGone(t *testing.T) {
+	req := requestOf(codec.ReqConsumerSendMsgBack, codec.LanguageGo, goClientVersion)
+	gone := codec.NewResponse(req, codec.RespSystemError, "look message by offset failed, 7")
+	require.Same(t, gone, quirkOf(req).adapt(gone))
+}

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"errors"
 	"math"
 	"math/rand/v2"
 
@@ -37,8 +38,10 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	if err == nil && codec.IsReplicationTopic(string(rec.Topic)) {
 		err = store.ErrNotFound
 	}
-	if err != nil {
+	if errors.Is(err, store.ErrNotFound) || store.IsCorrupt(err) || codec.IsCorrupt(err) { // package rpc knows this remark
 		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d (%v)", h.Offset, err)
+	} else if err != nil {
+		return 0, refusal.Newf(codec.RespSystemError, "the message at %d cannot be read now: %v", h.Offset, err)
 	}
 	if svc.o.Store.Hidden(&rec) {
 		return 0, nil // after an error, the client would send a copy itself
