@@ -211,15 +211,16 @@ func TestReputSurvivesFullDisk(t *testing.T) {
 	require.Equal(t, []string{"0", "1"}, bodies(t, s, "Topic", 0))
 }
 
-// TestDispatchAllocatesNothing in the steady state.
+// TestDispatchAllocatesNothing in the steady state. AllocsPerRun counts for the whole process, and on a busy machine the
+// runtime starts a thread during a system call, which is 7 allocations. So there must be many more runs than that.
 func TestDispatchAllocatesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := testOptions(vfs.NewMem(), "/store")
-		o.MappedFileSizeCommitLog = 4 << 20
+		o.MappedFileSizeCommitLog = 8 << 20
 		o.MappedFileSizeConsumeQueue = 2 << 20
 		s := openStore(t, o)
-		const count = 5000
-		for i := range count {
+		const warm, runs = 10, 24 // a queue's file grows at 64 KiB, in run 10, and next at 256 KiB, in run 39
+		for i := range (warm + runs + 2) * maxRunRecords {
 			m := testMessage("Topic", int32(i%3), fmt.Sprint(i))
 			m.Properties = codec.AppendProperty(m.Properties, codec.PropTags, "tag")
 			m.WaitStoreMsgOK = false
@@ -227,13 +228,16 @@ func TestDispatchAllocatesNothing(t *testing.T) {
 		}
 		awaitDispatch(t, s)
 		r := secondDispatch(t, s)
-		require.NoError(t, r.dispatchRun())
+		for range warm {
+			require.NoError(t, r.dispatchRun())
+		}
 		synctest.Wait() // the services of the store, which allocate, now rest until time passes
-		require.Zero(t, testing.AllocsPerRun(2, func() {
+		require.Zero(t, testing.AllocsPerRun(runs, func() {
 			if err := r.dispatchRun(); err != nil {
 				t.Error(err)
 			}
 		}))
+		require.Positive(t, r.behind(), "every run was a full one")
 		for r.behind() > 0 {
 			require.NoError(t, r.dispatchRun())
 		}
