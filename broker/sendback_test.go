@@ -208,3 +208,30 @@ func TestGroupWithoutRetryQueuesKeepsDeadLetters(t *testing.T) {
 		b.requireQueue(codec.DLQTopic("G"), 0, "dead", "dead")
 	})
 }
+
+// The Go client commits a message at any response. It has the only good copy of one that is damaged or cut from the log.
+func TestGoClientLetsGoOnlyOfExpiredMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := vfs.NewMem()
+		b := start(t, setup{fs: fsys, virtual: true, conf: expiringConf + "mappedFileSizeCommitLog=65536\n"})
+		answered := func(at codec.PhyOffset) bool {
+			req := request(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G"}, nil)
+			req.Language, req.Version = codec.LanguageGo, 317
+			response := b.begin(req)
+			synctest.Wait()
+			return len(response) > 0
+		}
+		expired := offsetOf(t, b.mustSend("T", 0, "", "expired"))
+		b.rollAndExpire()
+		sound, damaged := offsetOf(t, b.mustSend("T", 0, "", "sound")), offsetOf(t, b.mustSend("T", 0, "", "damaged"))
+		synctest.Wait()
+		const fileBytes = 65536
+		name := fmt.Sprintf("%s/commitlog/%020d", b.s.dir, damaged/fileBytes*fileBytes)
+		require.NoError(t, fsys.Corrupt(name, int64(damaged%fileBytes), 8, func(head []byte) { clear(head) }))
+
+		require.True(t, answered(expired))
+		require.True(t, answered(sound))
+		require.False(t, answered(damaged))
+		require.False(t, answered(b.store.MaxPhyOffset()+100))
+	})
+}

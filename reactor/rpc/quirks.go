@@ -24,9 +24,12 @@ const (
 // goClientVersion is what Apache's Go client announces. Other clients in Go read the code of a response.
 const goClientVersion = 317
 
-// goneRemark begins the refusal of a send-back whose message the broker no longer has, also in Java. No repetition helps
-// then, and twenty such messages would take all of the client's workers.
-const goneRemark = "look message by offset failed"
+// isExpired knows the refusal of a send-back whose message has expired at the broker: Java's remark, with no cause after it.
+// No repetition helps then, and twenty such messages would take all of the client's workers.
+func isExpired(remark string) bool {
+	offset, ok := strings.CutPrefix(remark, "look message by offset failed, ")
+	return ok && !strings.Contains(offset, " ")
+}
 
 func quirkOf(req *codec.Command) quirk {
 	switch {
@@ -43,7 +46,7 @@ func (q quirk) adapt(resp *codec.Command) *codec.Command {
 	switch {
 	case q == noQuirk || resp.Code == codec.RespSuccess:
 		return resp
-	case q == dropsRetry && strings.HasPrefix(resp.Remark, goneRemark):
+	case q == dropsRetry && isExpired(resp.Remark):
 		return resp
 	case q == dropsRetry:
 		return nil

@@ -38,10 +38,10 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	if err == nil && codec.IsReplicationTopic(string(rec.Topic)) {
 		err = store.ErrNotFound
 	}
-	if errors.Is(err, store.ErrNotFound) || store.IsCorrupt(err) || codec.IsCorrupt(err) { // package rpc knows this remark
-		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d (%v)", h.Offset, err)
+	if errors.Is(err, store.ErrNotFound) && h.Offset < svc.o.Store.MinPhyOffset() { // package rpc knows this remark
+		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d", h.Offset)
 	} else if err != nil {
-		return 0, refusal.Newf(codec.RespSystemError, "the message at %d cannot be read now: %v", h.Offset, err)
+		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d (%v)", h.Offset, err)
 	}
 	if svc.o.Store.Hidden(&rec) {
 		return 0, nil // after an error, the client would send a copy itself
