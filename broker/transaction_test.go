@@ -33,13 +33,18 @@ func halfProps(group string, more ...string) string {
 // sendHalf stores a half message and gives what its producer needs to end it.
 func (p *peer) sendHalf(topicName, group, data string, more ...string) codec.EndTransactionRequestHeader {
 	p.t.Helper()
-	answer := p.mustSend(topicName, 1, halfProps(group, more...), data)
+	return endOf(p.t, p.mustSend(topicName, 1, halfProps(group, more...), data), topicName, group)
+}
+
+// endOf makes the END_TRANSACTION for the response to a half message in queue 1.
+func endOf(t testing.TB, answer *codec.Command, topicName, group string) codec.EndTransactionRequestHeader {
+	t.Helper()
 	var h codec.SendMessageResponseHeader
-	require.NoError(p.t, codec.DecodeHeader(answer, &h))
-	require.EqualValues(p.t, 1, h.QueueID)
-	require.NotEmpty(p.t, h.TransactionID)
+	require.NoError(t, codec.DecodeHeader(answer, &h))
+	require.EqualValues(t, 1, h.QueueID)
+	require.NotEmpty(t, h.TransactionID)
 	_, at, err := codec.ParseOffsetMsgID(h.MsgID)
-	require.NoError(p.t, err)
+	require.NoError(t, err)
 	return codec.EndTransactionRequestHeader{Topic: topicName, ProducerGroup: group, TranStateTableOffset: h.QueueOffset,
 		CommitLogOffset: at, MsgID: h.TransactionID, TransactionID: h.TransactionID}
 }

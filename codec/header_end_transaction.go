@@ -9,6 +9,7 @@ type EndTransactionHeader struct {
 	CommitLogOffset      PhyOffset
 	CommitOrRollback     int32
 	FromTransactionCheck bool
+	TransactionID        []byte
 
 	scratch []byte
 }
@@ -37,6 +38,8 @@ func (h *EndTransactionHeader) Decode(c *Command) error {
 			bit, h.ProducerGroup = endProducerGroup, f.text(&h.scratch)
 		case "msgId":
 			bit, h.MsgID = endMsgID, f.text(&h.scratch)
+		case "transactionId":
+			h.TransactionID = f.text(&h.scratch)
 		case "tranStateTableOffset":
 			bit, want = endTranStateTableOffset, f.int64Into(&n)
 			h.TranStateTableOffset = QueueOffset(n)

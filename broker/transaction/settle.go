@@ -25,6 +25,7 @@ var (
 	ErrLoading = errors.New("the transactions are still being read")
 
 	errTopicDeleted = fmt.Errorf("%w: its topic was deleted", ErrSettled)
+	errAnother      = fmt.Errorf("%w: the half message at that offset is of another transaction", ErrNotFound)
 )
 
 // End is an END_TRANSACTION that commits or rolls back.
@@ -35,6 +36,9 @@ type End struct {
 	Commit      bool
 	FromCheck   bool // answers a question of this broker
 	OnLoop      bool // nothing may wait
+
+	// With a TransactionID, it or MsgID must be the half message's unique key. MsgID alone may be an offset id.
+	MsgID, TransactionID []byte
 }
 
 // scratch are the buffers of one End.
@@ -136,7 +140,8 @@ func (s *TransactionalMessageService) ready(onLoop bool) bool {
 	return false
 }
 
-// judge are the checks of Java's EndTransactionProcessor, in its order.
+// judge are the checks of Java's EndTransactionProcessor, in its order, and one of the id: a send's response or a check may
+// name the offsets of a half message that no slave has, and the next master uses them again.
 func (s *TransactionalMessageService) judge(e *End, rec *codec.Record, h *half) error {
 	if !e.FromCheck && len(h.immunity) > 0 {
 		limit := s.o.Settings().Timeout.Milliseconds()
@@ -154,6 +159,9 @@ func (s *TransactionalMessageService) judge(e *End, rec *codec.Record, h *half) 
 		return ErrTable
 	case rec.PhyOffset != e.PhyOffset:
 		return ErrPhy
+	case len(e.TransactionID) > 0 && len(h.uniqKey) > 0 &&
+		string(h.uniqKey) != string(e.TransactionID) && string(h.uniqKey) != string(e.MsgID):
+		return errAnother
 	}
 	return nil
 }

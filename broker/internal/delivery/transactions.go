@@ -11,19 +11,19 @@ import (
 )
 
 // EndTransaction commits or rolls back, and returns the log offset that must be durable before the response. With
-// e.OnLoop it returns refusal.ErrWouldBlock instead of waiting. msgID and remote are for the log.
-func (svc *Service) EndTransaction(e *transaction.End, msgID []byte, remote netip.AddrPort) (store.PhyOffset, error) {
+// e.OnLoop it returns refusal.ErrWouldBlock instead of waiting. remote is for the log.
+func (svc *Service) EndTransaction(e *transaction.End, remote netip.AddrPort) (store.PhyOffset, error) {
 	put, served, err := svc.Engines().Transactions.End(e)
 	switch {
 	case !served:
 		return 0, refusal.ErrWouldBlock
 	case err != nil:
-		svc.o.Log.Debug("transaction not ended", "group", string(e.Group), "msgId", string(msgID), "phyOffset",
+		svc.o.Log.Debug("transaction not ended", "group", string(e.Group), "msgId", string(e.MsgID), "phyOffset",
 			int64(e.PhyOffset), "queueOffset", int64(e.QueueOffset), "remote", remote, "error", err)
 		return 0, endError(err)
 	case put.Status != store.PutOK:
 		code, remark := refusal.OfPut(&put)
-		svc.o.Log.Warn("transaction not ended", "group", string(e.Group), "msgId", string(msgID), "code", code, "remark", remark)
+		svc.o.Log.Warn("transaction not ended", "group", string(e.Group), "msgId", string(e.MsgID), "code", code, "remark", remark)
 		return 0, refusal.New(code, remark)
 	}
 	return put.EndOffset, nil

@@ -19,7 +19,7 @@ func TestOnlyACommitOfTheOwnerDelivers(t *testing.T) {
 			put := e.Store.Append(m)
 			e.Delivery.Engines().Transactions.Prepared(m, "T", &put)
 			_, err := e.Delivery.EndTransaction(&transaction.End{Group: []byte(group), QueueOffset: put.QueueOffset,
-				PhyOffset: put.PhyOffset, Commit: commit}, nil, servicetest.Remote)
+				PhyOffset: put.PhyOffset, Commit: commit}, servicetest.Remote)
 			return err
 		}
 		require.NoError(t, end("owner", false))

@@ -87,8 +87,9 @@ func (b *Backend) EndTransaction(ctx context.Context, c *backend.Call, broker st
 		return nil
 	}
 	e := transaction.End{Group: []byte(h.ProducerGroup), QueueOffset: h.TranStateTableOffset, PhyOffset: h.CommitLogOffset,
-		Commit: h.CommitOrRollback == codec.SysFlagTransactionCommit, FromCheck: h.FromTransactionCheck}
-	return b.awaitStored(b.o.Delivery.EndTransaction(&e, []byte(h.MsgID), c.Remote))
+		Commit: h.CommitOrRollback == codec.SysFlagTransactionCommit, FromCheck: h.FromTransactionCheck,
+		MsgID: []byte(h.MsgID), TransactionID: []byte(h.TransactionID)}
+	return b.awaitStored(b.o.Delivery.EndTransaction(&e, c.Remote))
 }
 
 // Recall implements backend.Messages.

@@ -1,0 +1,62 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+
+	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/testkit/grpcclient"
+)
+
+// reuseOffsets promotes a slave and sends the half message "kept" to it. Its former master stores another at the same
+// offsets, which no slave confirms. Their producer group is T, as that of a gRPC client.
+func reuseOffsets(t *testing.T) (successor *testBroker, kept, lost codec.EndTransactionRequestHeader) {
+	p := startClassicPair(t, "brokerRole=SYNC_MASTER\n", "")
+	old := p.master
+	p.awaitState()
+	old.createTopic("T", 2, codec.PermRead|codec.PermWrite)
+	old.state.Follow() // no state record moves the end of its log
+	old.awaitCopy(p.slave)
+	p.slave.stop()
+	old.eventually(func() bool { return old.HA().InSyncReplicas() == 1 })
+
+	successor = start(t, withGRPC(t, setup{dir: p.slave.s.dir}))
+	successor.mustSend("T", 0, "", string(make([]byte, 1024)))
+	kept = successor.sendHalf("T", "T", "kept", codec.PropUniqKey, "KEPT")
+
+	filler := &codec.Message{Topic: "T"}
+	filler.Body = make([]byte, int(kept.CommitLogOffset-old.store.MaxPhyOffset())-codec.RecordBytes(filler))
+	old.store.Append(filler)
+	answer := old.send("T", 1, halfProps("T", codec.PropUniqKey, "LOST"), []byte("lost"))
+	require.Equal(t, codec.RespSlaveNotAvailable, answer.Code)
+	lost = endOf(t, answer, "T", "T")
+	require.Equal(t, kept.CommitLogOffset, lost.CommitLogOffset)
+	require.Equal(t, kept.TranStateTableOffset, lost.TranStateTableOffset)
+	return successor, kept, lost
+}
+
+// Producers roll back a half message that is not confirmed, and send that to whoever is the master by then.
+func TestRollbackOfALostHalfMessageSparesAnother(t *testing.T) {
+	t.Parallel()
+	b, kept, lost := reuseOffsets(t)
+	stray := b.endTransaction(lost, codec.SysFlagTransactionRollback)
+	b.mustEnd(kept, codec.SysFlagTransactionCommit)
+	b.requireQueue("T", 1, "kept")
+	require.Equal(t, codec.RespSystemError, stray.Code)
+}
+
+// A check names a copy of the half message that need not be confirmed, and its answer may reach the next master.
+func TestCommitOfALostHalfMessageSparesAnother(t *testing.T) {
+	t.Parallel()
+	b, kept, lost := reuseOffsets(t)
+	c := b.sdk(grpcclient.Options{})
+	stray := grpcclient.Check(c.API.EndTransaction(c.ctx, &v2.EndTransactionRequest{Topic: c.topic, MessageId: lost.MsgID,
+		TransactionId: fmt.Sprintf("%d-%d-broker-a", lost.TranStateTableOffset, lost.CommitLogOffset),
+		Resolution:    v2.TransactionResolution_COMMIT, Source: v2.TransactionSource_SOURCE_SERVER_CHECK}))
+	require.Zero(t, b.store.NextOffset("T", 1), "delivered without its commit")
+	require.ErrorContains(t, stray, "is of another transaction")
+	b.mustEnd(kept, codec.SysFlagTransactionRollback)
+}
