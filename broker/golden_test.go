@@ -103,6 +103,9 @@ func replayGolden(t *testing.T, dir string) {
 		if req.Code == codec.ReqEndTransaction && req.Get("commitOrRollback") == "0" {
 			continue // unknown: no answer, as Java
 		}
+		if req.Code == codec.ReqConsumerSendMsgBack { // the captured offset is one of Java's log
+			req.SetInt("offset", int64(offsetOf(t, b.mustSend(req.Get("originTopic"), 0, "", "m"))))
+		}
 		req.Flag = 0 // an answer to a one-way request is wanted here, too
 		answer := replay(t, nc, req)
 		require.Equal(t, req.Type, answer.Type, name)
