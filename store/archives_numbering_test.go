@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec"
 	"skylark/internal/vfs"
 )
 
@@ -376,4 +377,69 @@ func TestQueueThatIsBeingNumberedHasLostNothing(t *testing.T) {
 		require.Equal(t, GetUnavailable, res.Status)
 		require.EqualValues(t, 3, res.NextOffset)
 	})
+}
+
+// joinBeforeAnUpload returns a slave whose log begins behind the values of T. The last two were uploaded after its listing.
+func joinBeforeAnUpload(t *testing.T, disk vfs.FS, listed int, restart bool) (next archived, values []string) {
+	old := openArchived(t, disk, "/old", tiering)
+	values = old.fill("T", "listed", listed)
+	old.wait(5 * time.Second)
+	old.bucket.refusing.Store(true)
+	values = append(values, old.fill("T", "unlisted", 2)...)
+	for range 5 {
+		old.set("Other", "k", strings.Repeat("x", 8000))
+	}
+	next = openArchived(t, disk, "/next", tiering)
+	next.Follow()
+	from := old.MaxPhyOffset() - old.MaxPhyOffset()%PhyOffset(old.LogFileBytes())
+	seg, _ := old.ReadLog(from, 1<<20)
+	require.NoError(t, next.AppendLog(from, seg.Bytes))
+	seg.Owner.Release()
+	if next.wait(time.Second); restart {
+		require.NoError(t, next.Close())
+		var err error
+		next.MessageStore, err = Open(next.options)
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, next.Close()) })
+		next.Follow()
+		require.NoError(t, next.Start())
+	}
+	old.bucket.refusing.Store(false)
+	old.wait(10 * time.Second)
+	require.NoError(t, old.Close())
+	return next, values
+}
+
+func TestNewMasterContinuesBehindUploadsSinceItsListing(t *testing.T) {
+	for _, listed := range []int{0, 3} {
+		for _, restart := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				next, want := joinBeforeAnUpload(t, vfs.NewMem(), listed, restart)
+				next.bucket.observe.Store(new(func(string, string) { <-time.After(time.Second) }))
+				require.NoError(t, next.Lead())
+				require.EqualValues(t, len(want), next.set("T", "k", "new").QueueOffset)
+				next.bucket.observe.Store(nil)
+				require.True(t, next.expire())
+				next.requireValues("T", append(want, "new"))
+			})
+		}
+	}
+}
+
+func TestTakeoverWaitsForTheTierBrieflyAndOnlyWithoutQueueEnds(t *testing.T) {
+	for snapshot, want := range map[bool]time.Duration{false: 5 * time.Second, true: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			next, values := joinBeforeAnUpload(t, vfs.NewMem(), 3, false)
+			ends := []QueueEnd{{"Mirrored", 0, 7}}
+			if snapshot {
+				ends = append(ends, QueueEnd{"T", 0, QueueOffset(len(values))}, QueueEnd{codec.StateTopic, 0, 1})
+			}
+			require.NoError(t, next.ContinueQueues(ends, next.MaxPhyOffset()))
+			next.bucket.down.Store(true)
+			began := time.Now()
+			require.NoError(t, next.Lead())
+			next.set("T", "k", "new")
+			require.Equal(t, want, time.Since(began))
+		})
+	}
 }

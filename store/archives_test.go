@@ -81,8 +81,9 @@ func (b *testBucket) Delete(ctx context.Context, name string) error {
 // archived is a store in virtual time whose topics T and U go to an archive.
 type archived struct {
 	*MessageStore
-	t      *testing.T
-	bucket *testBucket
+	t       *testing.T
+	bucket  *testBucket
+	options Options
 }
 
 const compacting, tiering = true, false
@@ -107,7 +108,7 @@ func openArchived(t *testing.T, disk vfs.FS, dir string, compact bool, change ..
 	require.NoError(t, err)
 	require.NoError(t, s.Start())
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
-	return archived{s, t, b}
+	return archived{s, t, b, o}
 }
 
 func (s archived) wait(d time.Duration) {

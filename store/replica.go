@@ -74,10 +74,14 @@ func (s *MessageStore) Following() bool { return s.cl.Following() }
 
 // Lead makes a slave's store take messages. What it got of a last record that is not whole is cut off, and the queues go
 // on where they end, behind records that have no entries yet because they are not confirmed. Of those that are, the caller
-// has seen by DispatchBehindBytes that they have.
+// has seen by DispatchBehindBytes that they have. If only tiered storage can tell where a queue ends, Lead waits up to 5 s
+// for a listing.
 func (s *MessageStore) Lead() error {
 	if !s.Following() {
 		return nil
+	}
+	if s.archives.tier != nil {
+		s.archives.tier.ListBeforeLeading()
 	}
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
@@ -238,7 +242,7 @@ func (s *MessageStore) AppendLog(at PhyOffset, b []byte) error {
 		return ErrNotSlave
 	}
 	if s.archives.tier != nil && at > 0 && s.cl.WroteEnd() == 0 {
-		if err := s.archives.tier.ForgetNumbering(); err != nil {
+		if err := s.archives.tier.LogBeginsLate(); err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// maxWait bounds how long a start, a search or the deletion of a log file waits for an archive.
+	// maxWait bounds how long a start, a takeover, a search or the deletion of a log file waits for an archive.
 	maxWait = 5 * time.Second
 	// roundInterval is the time between two rounds of background work.
 	roundInterval = time.Second
@@ -128,7 +128,7 @@ type Archive struct {
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 	wake     chan struct{}
-	requests chan secureRequest
+	requests chan task
 }
 
 // logPosition is an offset in the log as it was after so many cuts.
@@ -137,14 +137,15 @@ type logPosition struct {
 	cuts   uint64
 }
 
-type secureRequest struct {
-	end  logPosition
+// task is a job for the background goroutine that somebody waits for.
+type task struct {
+	job  func() error
 	done chan error
 }
 
 // New returns an Archive that does nothing before Start.
 func New(o Options, local Local) *Archive {
-	a := &Archive{o: o, local: local, wake: make(chan struct{}, 1), requests: make(chan secureRequest, 1),
+	a := &Archive{o: o, local: local, wake: make(chan struct{}, 1), requests: make(chan task, 1),
 		skew: local.Clock.Millis() - clock.Steady(local.Clock), tidied: local.Clock.Now()}
 	a.catalog.deletedBefore = func(topic string) int64 { return int64(local.Queues.Deletions()[topic]) }
 	a.cache.parts = map[partKey]*part{}
@@ -231,7 +232,7 @@ func (a *Archive) run() {
 		select {
 		case <-a.ctx.Done():
 		case r := <-a.requests:
-			r.done <- a.do(func() error { return a.secure(r.end) })
+			r.done <- a.do(r.job)
 		case <-a.wake:
 			if a.do(a.round) != nil && a.complete.Load() {
 				a.numberFromCatalog()
@@ -364,7 +365,7 @@ func (a *Archive) LogDropped() error {
 	defer a.work.Unlock()
 	if !a.compacts() {
 		a.relists = 0
-		return a.ForgetNumbering()
+		return a.forgetNumbering()
 	}
 	dir, ok := a.o.Bucket.(interface{ SetAside(suffix string) error })
 	if !ok || a.complete.Load() && len(a.catalog.keys()) == 0 {

@@ -70,7 +70,7 @@ func (a *Archive) compactAll(all bool) (err error) {
 	for _, k := range a.catalog.keys() {
 		select {
 		case r := <-a.requests: // the disk may be filling
-			r.done <- a.secure(r.end)
+			r.done <- r.job()
 		default:
 		}
 		if p := a.o.Policy(k.Topic); p.Selected && !p.Whole {

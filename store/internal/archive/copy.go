@@ -61,13 +61,14 @@ func (a *Archive) settled() int64 {
 
 // Secure returns nil if the archive has all that it wants of the log before end. Otherwise it keeps working on that.
 func (a *Archive) Secure(end int64) error {
-	r := secureRequest{a.position(end), make(chan error, 1)}
-	if done := a.secured.Load(); done != nil && *done == r.end || a.Idle() && !a.o.Wanted() {
+	to := a.position(end)
+	if done := a.secured.Load(); done != nil && *done == to || a.Idle() && !a.o.Wanted() {
 		return nil
 	}
 	if a.settled() < end {
 		return errors.New("store: the log file is not yet confirmed and flushed")
 	}
+	r := task{func() error { return a.secure(to) }, make(chan error, 1)}
 	select {
 	case a.requests <- r:
 	default:

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"errors"
+	"io/fs"
 	"math"
 	"path"
 	"slices"
@@ -11,6 +12,10 @@ import (
 	"skylark/store/internal/base"
 	"skylark/store/internal/record"
 )
+
+// partialName is a file in the store of a replica whose log begins behind messages that it was never told of. Its master may
+// upload those at any time, so no listing that it makes as a slave is final.
+const partialName = "tiered.partial"
 
 // queueEnd is the next offset of a queue, as of the end of its last archived record.
 type queueEnd struct {
@@ -32,12 +37,47 @@ func clearNumbered(o *base.Settings) error {
 	return vfs.WriteFileAtomic(o.FS, path.Join(o.RootDir, UsedName), nil, false)
 }
 
-// ForgetNumbering has the queues that the store lacks wait for the next listing of the tier. It waits for no bucket.
-func (a *Archive) ForgetNumbering() error {
+// forgetNumbering has the queues that the store lacks wait for the next listing of the tier. It waits for no bucket.
+func (a *Archive) forgetNumbering() error {
 	a.numbered.Store(false)
 	a.followedTo.Store(0)
 	a.outdated.Store(true)
 	return clearNumbered(a.local.Settings)
+}
+
+// LogBeginsLate is called before a slave gets the first bytes of a log that does not begin at 0.
+func (a *Archive) LogBeginsLate() error {
+	return errors.Join(a.forgetNumbering(),
+		vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, partialName), nil, false))
+}
+
+// QueueEndsKnown is called when the store has saved the ends of all of its master's queues.
+func (a *Archive) QueueEndsKnown() error {
+	return base.IgnoreNotExist(a.local.FS.Remove(path.Join(a.local.RootDir, partialName)))
+}
+
+// ListBeforeLeading lists the tier again if only that can tell where a queue ends. If the tier fails, or takes longer than
+// maxWait, the last listing counts.
+func (a *Archive) ListBeforeLeading() {
+	if _, err := a.local.FS.Stat(path.Join(a.local.RootDir, partialName)); errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	ctx, cancel := a.within(maxWait)
+	defer cancel()
+	a.outdated.Store(true)
+	r, err := task{a.load, make(chan error, 1)}, errLoading
+	select {
+	case a.requests <- r:
+		select {
+		case err = <-r.done:
+		case <-ctx.Done():
+		}
+	case <-ctx.Done():
+	}
+	if err != nil {
+		a.local.Log.Warn("the tier is not listed before the takeover; queues that this replica lacks may repeat offsets",
+			"err", err)
+	}
 }
 
 // number follows each listing. A slave resumes the numbering of a tier when it begins to lead.

@@ -134,6 +134,56 @@ func TestQueueKeepsItsNumberingOnAReplicaWithoutItsMessages(t *testing.T) {
 	f("key-value", "storeType=defaultRocksDB\n", "", 100)
 }
 
+// The new master has no snapshot, and the slave that lends it the state has missed the queue's messages. Only the tier
+// knows of them, and it got them after the new master's listing.
+func TestQueueGoesOnBehindUploadsThatNoReplicaKnows(t *testing.T) {
+	singleRun(t, majority+tiered+"syncFromLastFile=true\n", func(r *rig, master *machine) {
+		r.must(master, putTopic("idle", 1))
+		r.awaitSync()
+		empty, behind := r.others(master)[0], r.others(master)[1]
+		elapse(time.Second)
+		behind.stop()
+		uploaded, next := r.newMessage(plain, "idle", 0), r.newMessage(plain, "idle", 0)
+		r.must(master, uploaded.request())
+		r.fill(master, plain, 400)
+		empty.wipe()
+		r.net.ignore(codec.ReqFollowState)
+		empty.start()
+		r.await("the upload", func() bool {
+			names, _ := r.tier.List("/tier/idle/0")
+			return len(names) > 0
+		})
+		master.kill()
+		r.net.change(func() { r.net.ignored = nil })
+		behind.start()
+		if r.awaitMaster() != empty {
+			r.fatalf("wrong master: %v has the longest log", empty)
+		}
+		r.await("the send succeeds", func() bool { return succeeded(r.observer.callAt(empty, next.request())) })
+		r.expectAll([]string{uploaded.body, next.body}, func() []delivery {
+			return r.readQueue(empty, consumers, slot{"idle", 0, 0})
+		})
+	})
+}
+
+func TestReplicaWithASnapshotTakesOverWithoutAListing(t *testing.T) {
+	singleRun(t, majority+tiered+"syncFromLastFile=true\n", func(r *rig, master *machine) {
+		r.fill(master, plain, 400)
+		empty, other := r.others(master)[0], r.others(master)[1]
+		empty.wipe()
+		empty.start()
+		elapse(longEnough)
+		r.awaitSync()
+		other.stop()
+		elapse(time.Second)
+		began := time.Now()
+		r.mustHandOver(master)
+		if r.awaitService() != empty || time.Since(began) >= listTime {
+			r.failf("no quick takeover: %v after %v", empty, time.Since(began))
+		}
+	})
+}
+
 // replaceMasterByAnEmptyReplica also restarts that replica before it gets the role.
 func (r *rig) replaceMasterByAnEmptyReplica(master *machine) {
 	empty, other := r.others(master)[0], r.others(master)[1]

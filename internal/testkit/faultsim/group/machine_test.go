@@ -14,6 +14,7 @@ import (
 	"skylark/config"
 	"skylark/controller"
 	"skylark/internal/clock"
+	"skylark/internal/objstore"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/mem"
@@ -161,12 +162,30 @@ func (p *process) startBroker() error {
 	b, err := broker.New(broker.Options{Config: set, FS: m.disk, Clock: p, Log: p.logger(), Dialer: p,
 		NewEngine: p.newEngine, Listen: []string{m.addr()}, ListenHA: fmt.Sprint(m.ip, ":", replicationPort),
 		ListenOn:        func(string) (net.Listener, error) { return p.listen(replicationPort), nil },
-		TimerWheelSlots: 512})
+		TimerWheelSlots: 512, OpenBucket: p.openBucket})
 	if err != nil {
 		return err
 	}
 	p.close, p.leads = b.Close, b.Leads
 	return b.Start()
+}
+
+func (p *process) openBucket(objstore.Remote) (objstore.Bucket, error) {
+	return largeBucket{objstore.Dir{FS: p.machine.rig.tier, Clock: p, Root: "/tier"}}, nil
+}
+
+const listTime = 2 * time.Second
+
+// largeBucket takes listTime to list.
+type largeBucket struct{ objstore.Dir }
+
+func (b largeBucket) List(ctx context.Context, visit func(string, int64)) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(listTime):
+		return b.Dir.List(ctx, visit)
+	}
 }
 
 func (p *process) startController() error {

@@ -19,6 +19,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/config"
 	"skylark/internal/vfs"
 )
 
@@ -52,6 +53,7 @@ reviveQueueNum=2
 	syncFlush   = "flushDiskType=SYNC_FLUSH\n"
 	suppression = "duplicateSuppressionEnable=true\nduplicateWindowCount=4096\nduplicateWindowMillis=3600000\n"
 	balanced    = "proxyProtocolTrustedNetworks=127.0.0.31/32\n" // the clients' machine, which then sends the header
+	tiered      = "messageStorePlugIn=" + config.TieredPlugIn + "\nobjectStoreEndpoint=tier.invalid\nobjectStoreBucket=tier\n"
 	guarded     = `authenticationEnabled=true
 authorizationEnabled=true
 innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"hush-root"}
@@ -65,6 +67,7 @@ type rig struct {
 	settings        string
 	source          *rig // of a group that mirrors another, whose network and trace it shares
 	net             *network
+	tier            *vfs.MemFS // the object store that the brokers share
 	brokers         []*machine
 	controllers     []*machine
 	clients         *machine // where the sessions of a workload run
@@ -97,7 +100,7 @@ func run(t *testing.T, seed uint64, controllers int, settings string, f func(r *
 }
 
 func (r *rig) startGroup(controllers int) {
-	r.masters, r.leaders = map[int32]string{}, map[string]string{}
+	r.masters, r.leaders, r.tier = map[int32]string{}, map[string]string{}, vfs.NewMem()
 	for i := range byte(3) {
 		r.brokers = append(r.brokers, r.newMachine(fmt.Sprint("b", i+1), 11+i, brokerPort))
 	}
