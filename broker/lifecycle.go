@@ -65,7 +65,7 @@ func (b *Broker) Start() error {
 
 // listen binds the main and the VIP port and decides what is advertised.
 func (b *Broker) listen() error {
-	srv, own := b.o.Config.Server(), b.o.Config.Own()
+	srv := b.o.Config.Server()
 	listen := b.o.Listen
 	if listen == nil {
 		listen = []string{net.JoinHostPort(srv.BindAddress, strconv.Itoa(srv.ListenPort))}
@@ -78,14 +78,7 @@ func (b *Broker) listen() error {
 		return err
 	}
 	b.produce.Start()
-	engine := b.o.NewEngine(b.tls.Listening(reactor.Options{Listen: listen, Loops: own.ReactorLoops,
-		MaxConnections:  own.MaxConnections,
-		IdleTimeout:     time.Duration(srv.ServerChannelMaxIdleTimeSeconds) * time.Second,
-		LiveIdleTimeout: b.o.Config.IdleTimeout,
-		TrustsProxy:     netconf.TrustsProxy(b.o.Config),
-		MaxFrameBytes:   own.FrameMaxLength, HighWatermarkBytes: own.OutboundHighWatermark,
-		LowWatermarkBytes: own.OutboundLowWatermark, SocketSndBuf: srv.ServerSocketSndBufSize,
-		SocketRcvBuf: srv.ServerSocketRcvBufSize, Backlog: srv.ServerSocketBacklog, Log: b.log}))
+	engine := b.o.NewEngine(b.tls.Listening(netconf.EngineOptions(b.o.Config, b.log, listen...)))
 	configured := b.o.Listen == nil
 	b.self.Ready.Store(configured) // clients that know the port connect the moment it opens
 	if err := engine.Start(b.server); err != nil {

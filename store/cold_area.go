@@ -22,7 +22,7 @@ func (s *MessageStore) InColdArea(topic string, queueID int32, offset QueueOffse
 }
 
 func (s *MessageStore) inColdArea(phyOffset, maxPhy int64) bool {
-	return maxPhy-phyOffset > s.reads.memoryPercent*int64(max(s.o.Live().AccessMessageInMemoryHotRatio, 0))
+	return maxPhy-phyOffset > s.reads.memoryPercent*int64(s.o.Live().AccessMessageInMemoryHotRatio)
 }
 
 // SetReadAhead switches reading ahead of consumers on the disk (Java dataReadAheadEnable, SET_COMMITLOG_READ_MODE).

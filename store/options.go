@@ -70,10 +70,10 @@ type Options struct {
 
 	FlushDiskType                   FlushDiskType
 	FlushIntervalCommitLog          time.Duration // 500 ms
-	FlushCommitLogLeastPages        int           // 4
+	FlushCommitLogLeastPages        int           // 4; negative = 0
 	FlushCommitLogThoroughInterval  time.Duration // 10 s
 	FlushIntervalConsumeQueue       time.Duration // 1 s
-	FlushConsumeQueueLeastPages     int           // 2
+	FlushConsumeQueueLeastPages     int           // 2; negative = 0
 	FlushConsumeQueueThoroughPeriod time.Duration // 60 s
 	SyncFlushTimeout                time.Duration // 5 s
 
@@ -95,7 +95,7 @@ type Options struct {
 	MaxTransferCountOnDisk   int // 8
 	// MemoryBytes × AccessMessageInMemoryMaxRatio is how far behind the end data counts as "in memory".
 	MemoryBytes                   int64 // 0 = the machine's or the container's
-	AccessMessageInMemoryMaxRatio int   // percent, 40
+	AccessMessageInMemoryMaxRatio int   // percent, 40; negative = 0
 	MaxFilterMessageSize          int   // bytes of ConsumeQueue scanned a call, 16000
 
 	// ColdDataFlowControlEnable counts GetResult.ColdBytes: records further behind the end than MemoryBytes ×
@@ -115,7 +115,7 @@ type Options struct {
 	DiskSpaceWarningLevelRatio   int           // percent, 90: refuse to write
 	CleanFileForciblyEnable      bool
 	CleanResourceInterval        time.Duration // 10 s
-	DeleteCommitLogFilesInterval time.Duration // 100 ms between two files
+	DeleteCommitLogFilesInterval time.Duration // 100 ms between two files; negative = 0
 	DestroyMappedFileForcibly    time.Duration // 120 s; without effect: a file is unlinked at once, unmapped by its last reader
 	DeleteFileBatchMax           int           // 10
 

@@ -43,6 +43,25 @@ func TestReconfigureTakesEffectAtOnce(t *testing.T) {
 	})
 }
 
+func TestNegativeOptionsMeanZero(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := testOptions(vfs.NewMem(), "/store")
+		o.FlushIntervalCommitLog, o.FlushCommitLogThoroughInterval = time.Second, time.Hour
+		o.FlushCommitLogLeastPages, o.FlushConsumeQueueLeastPages, o.AccessMessageInMemoryMaxRatio = -1, -1, -1
+		s := openStore(t, o)
+		mustPut(t, s, testMessage("T", 0, "first"))
+		mustPut(t, s, testMessage("T", 0, "last"))
+		elapse(3 * time.Second)
+		require.Equal(t, s.MaxPhyOffset(), s.FlushedWhere())
+		require.Equal(t, s.LastStoreTime(), s.checkpoint.LogTime())
+		var res GetResult
+		s.Get(&GetRequest{Topic: "T", MaxMsgs: 1}, &res)
+		res.Messages.Release()
+		require.Equal(t, 1, res.Count)
+		require.True(t, res.SuggestSlave)
+	})
+}
+
 func TestIndexPausesAndCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := testOptions(vfs.NewMem(), "/store")

@@ -22,7 +22,7 @@ func EngineOptions(set *config.Set, log *slog.Logger, listen ...string) reactor.
 		LiveIdleTimeout:    set.IdleTimeout,
 		MaxFrameBytes:      own.FrameMaxLength,
 		HighWatermarkBytes: own.OutboundHighWatermark,
-		LowWatermarkBytes:  own.OutboundLowWatermark,
+		LowWatermarkBytes:  max(own.OutboundLowWatermark, 1), // 0 would ask for the default
 		SocketSndBuf:       server.ServerSocketSndBufSize,
 		SocketRcvBuf:       server.ServerSocketRcvBufSize,
 		Backlog:            server.ServerSocketBacklog,

@@ -24,10 +24,10 @@ func Options(c *config.MessageStoreConfig) store.Options {
 		MaxHashSlotNum: c.MaxHashSlotNum, MaxIndexNum: c.MaxIndexNum,
 		MessageIndexEnable: c.MessageIndexEnable, MessageIndexSafe: c.MessageIndexSafe,
 		FlushDiskType: flush, FlushIntervalCommitLog: millis(c.FlushIntervalCommitLog),
-		FlushCommitLogLeastPages:        c.FlushCommitLogLeastPages,
+		FlushCommitLogLeastPages:        keepZero(c.FlushCommitLogLeastPages),
 		FlushCommitLogThoroughInterval:  millis(c.FlushCommitLogThoroughInterval),
 		FlushIntervalConsumeQueue:       millis(c.FlushIntervalConsumeQueue),
-		FlushConsumeQueueLeastPages:     c.FlushConsumeQueueLeastPages,
+		FlushConsumeQueueLeastPages:     keepZero(c.FlushConsumeQueueLeastPages),
 		FlushConsumeQueueThoroughPeriod: millis(c.FlushConsumeQueueThoroughInterval),
 		SyncFlushTimeout:                millis(c.SyncFlushTimeout),
 		MaxMessageSize:                  c.MaxMessageSize, MaxTopicLength: c.MaxTopicLength,
@@ -38,8 +38,8 @@ func Options(c *config.MessageStoreConfig) store.Options {
 		MaxTransferCountInMemory:      c.MaxTransferCountOnMessageInMemory,
 		MaxTransferBytesOnDisk:        c.MaxTransferBytesOnMessageInDisk,
 		MaxTransferCountOnDisk:        c.MaxTransferCountOnMessageInDisk,
-		AccessMessageInMemoryMaxRatio: c.AccessMessageInMemoryMaxRatio,
-		AccessMessageInMemoryHotRatio: coldRatio(c.AccessMessageInMemoryHotRatio),
+		AccessMessageInMemoryMaxRatio: keepZero(c.AccessMessageInMemoryMaxRatio),
+		AccessMessageInMemoryHotRatio: keepZero(c.AccessMessageInMemoryHotRatio),
 		ColdDataFlowControlEnable:     c.ColdDataFlowControlEnable,
 		ColdDataScanEnable:            c.ColdDataScanEnable,
 		ColdDataCheckInterval:         millis(c.TimerColdDataCheckIntervalMs),
@@ -51,8 +51,8 @@ func Options(c *config.MessageStoreConfig) store.Options {
 		DiskSpaceWarningLevelRatio:   c.DiskSpaceWarningLevelRatio,
 		CleanFileForciblyEnable:      c.CleanFileForciblyEnable,
 		CleanResourceInterval:        millis(c.CleanResourceInterval),
-		DeleteCommitLogFilesInterval: millis(c.DeleteCommitLogFilesInterval),
-		DestroyMappedFileForcibly:    millis(c.DestroyMapedFileIntervalForcibly),
+		DeleteCommitLogFilesInterval: keepZero(millis(c.DeleteCommitLogFilesInterval)),
+		DestroyMappedFileForcibly:    keepZero(millis(c.DestroyMapedFileIntervalForcibly)),
 		DeleteFileBatchMax:           c.DeleteFileBatchMax,
 		OSPageCacheBusyTimeout:       millis(c.OsPageCacheBusyTimeOutMills),
 		WarmMapedFileEnable:          c.WarmMapedFileEnable,
@@ -78,12 +78,12 @@ func Options(c *config.MessageStoreConfig) store.Options {
 
 func millis[T int | int64](n T) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// coldRatio keeps a ratio of 0, which options of the store take for "the default".
-func coldRatio(percent int) int {
-	if percent == 0 {
+// keepZero is for a key that may be 0. The store's options take 0 for the default, and a negative value for 0.
+func keepZero[T int | time.Duration](v T) T {
+	if v == 0 {
 		return -1
 	}
-	return percent
+	return v
 }
 
 // Hours converts a retention. It saturates, since an overflow would make everything expire.
