@@ -488,6 +488,15 @@ func TestMirrorMovesNoGroupBackThatConsumedDuringABreak(t *testing.T) {
 			consume()
 			target.tell(insight.ResumeMirror)
 		},
+		"restart": func(_, target *site, consume func()) {
+			consume()
+			target.testBroker = target.restart()
+		},
+		"commit while the broker stops": func(_, target *site, consume func()) {
+			target.mirrors.Close()
+			consume()
+			target.testBroker = target.restart()
+		},
 		"outage and restarts": func(source, target *site, consume func()) {
 			source.stop()
 			target.testBroker = target.kill()

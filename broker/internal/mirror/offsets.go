@@ -91,38 +91,46 @@ func (r *runner) inheritOffsets() {
 	}
 }
 
-// noteLocal stores which groups have consumed a read-only topic here, also while no offsets follow. The next runner cannot
-// tell their offsets from those that the source has reset.
+// noteLocal stores which groups have moved their offsets here, and brings written up to date. It must follow their last
+// commit before a runner is replaced: the next one cannot tell their offsets from those that the source has reset.
 func (r *runner) noteLocal() error {
-	rec, local := r.record(), map[string][]string{}
+	rec, local, moved := r.record(), map[string][]string{}, map[groupQueue]codec.QueueOffset{}
 	for k, written := range r.written {
 		own, ok := r.svc.o.Offsets.Query(k.group, k.topic, k.id)
-		if t := rec.topics[k.topic]; ok && own != written && t.exact() && !slices.Contains(t.Local, k.group) &&
+		if own == written {
+			continue
+		}
+		moved[k] = own
+		if t := rec.topics[k.topic]; ok && t.ordinary() && t.copies() && !slices.Contains(t.Local, k.group) &&
 			!slices.Contains(local[k.topic], k.group) {
 			local[k.topic] = append(local[k.topic], k.group)
 		}
 	}
-	return r.addLocal(local)
-}
-
-func (r *runner) addLocal(groups map[string][]string) error {
-	return r.editTopics(slices.Collect(maps.Keys(groups)), func(name string, t *topicState) {
-		t.Local = slices.Concat(t.Local, groups[name])
+	err := r.editTopics(slices.Collect(maps.Keys(local)), func(name string, t *topicState) {
+		t.Local = slices.Concat(t.Local, local[name])
 	})
+	if err == nil {
+		maps.Copy(r.written, moved)
+	}
+	return err
 }
 
 // applyOffsets moves the groups to where they are at the source. A group that consumes here is never moved back, and in a
-// promoted topic not at all.
+// promoted topic not at all. An offset that has changed since noteLocal is left to the next round.
 func (r *runner) applyOffsets(s *survey) error {
-	o, local, stuck := &r.svc.o, map[string][]string{}, r.stuck(s)
+	if err := r.noteLocal(); err != nil {
+		return err
+	}
+	o, stuck := &r.svc.o, r.stuck(s)
 	r.heldBack = map[string]bool{}
-	err := r.eachOffset(s.safe, func(k groupQueue, t topicState, at codec.QueueOffset) (err error) {
-		own, _ := o.Offsets.Query(k.group, k.topic, k.id)
-		isLocal := slices.Contains(t.Local, k.group) || slices.Contains(local[k.topic], k.group)
-		if written, ok := r.written[k]; ok && written != own && t.ordinary() && !isLocal {
-			local[k.topic], isLocal = append(local[k.topic], k.group), true
+	return r.eachOffset(s.safe, func(k groupQueue, t topicState, at codec.QueueOffset) (err error) {
+		own, known := r.written[k]
+		if !known {
+			own, _ = o.Offsets.Query(k.group, k.topic, k.id)
+			r.written[k] = own
 		}
-		switch r.written[k] = own; {
+		isLocal := slices.Contains(t.Local, k.group)
+		switch {
 		case stuck(k):
 			r.heldBack[k.topic] = r.heldBack[k.topic] || at != own
 			return nil
@@ -140,10 +148,6 @@ func (r *runner) applyOffsets(s *survey) error {
 		}
 		return r.commit(k, at)
 	})
-	if err != nil {
-		return err
-	}
-	return r.addLocal(local)
 }
 
 // passConsumed moves an offset here over the copies that a group has consumed at the source, up to any other message.

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"log/slog"
 	"path"
 	"sync"
@@ -61,6 +62,7 @@ type Service struct {
 	mu      tasks.SlowMutex // held during a command, Start and Stop
 	leading context.Context // nil on a slave
 	closed  bool
+	last    []*runner // those that Close has stopped
 }
 
 // New loads the mirrors.
@@ -112,8 +114,19 @@ func (svc *Service) Start() {
 // Stop returns when nothing is copied or changed any more.
 func (svc *Service) Stop() { svc.stop(false) }
 
-// Close is Stop for good.
+// Close is Stop for good. SaveLocal follows.
 func (svc *Service) Close() { svc.stop(true) }
+
+// SaveLocal stores which groups have begun to consume here since the last round. It is called when no consumer can commit
+// any more, and before the last state record.
+func (svc *Service) SaveLocal() (err error) {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	for _, r := range svc.last {
+		err = errors.Join(err, r.noteLocal())
+	}
+	return err
+}
 
 func (svc *Service) stop(closed bool) {
 	if cancel := svc.cancel.Load(); cancel != nil {
@@ -123,7 +136,9 @@ func (svc *Service) stop(closed bool) {
 	defer svc.mu.Unlock()
 	svc.leading, svc.closed = nil, svc.closed || closed
 	for name := range svc.runners.Range {
-		svc.halt(name.(string))
+		if r := svc.halt(name.(string)); closed {
+			svc.last = append(svc.last, r)
+		}
 	}
 }
 
