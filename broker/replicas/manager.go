@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -27,6 +28,8 @@ func (s Stage) String() string {
 const (
 	// lookPause is between two looks for the leading controller while none is known.
 	lookPause = 300 * time.Millisecond
+	// lookPatience is how long a new broker finds no leader before it says why.
+	lookPatience = 10 * time.Second
 	// stepPause is after a step that failed (Java: 5 s, 1 s at random).
 	stepPause = 500 * time.Millisecond
 	// electPause is between two tries to get a master while there is none.
@@ -118,6 +121,7 @@ type Manager struct {
 	ids    uint64 // of requests
 	leader string
 	proof  time.Time // when the leader showed last that it leads
+	since  time.Time // of the first tick
 	looks  map[string]uint64
 	nextLook, nextBeat, nextStep,
 	nextInfo time.Time
@@ -229,7 +233,9 @@ func (m *Manager) setNow(now time.Time) {
 		}
 		m.heard, m.proof = now, now
 	}
-	m.now = now
+	if m.now = now; m.since.IsZero() {
+		m.since = now
+	}
 }
 
 func (m *Manager) request(to string, r Request) uint64 {
@@ -552,8 +558,26 @@ func (m *Manager) fromLeader(a *Answer) bool {
 	return true
 }
 
+// noLeaderAt logs why a look has failed, if no leader was ever found.
+func (m *Manager) noLeaderAt(addr string, a *Answer) {
+	if !m.proof.IsZero() || m.now.Sub(m.since) < lookPatience {
+		return
+	}
+	cause := "it knows of no leader"
+	if a.Err != nil {
+		cause = a.Err.Error()
+	} else if a.Code != codec.RespSuccess {
+		cause = fmt.Sprintf("code %d: %s", a.Code, a.Remark)
+	}
+	m.once("this broker has no role and serves nothing: no leading controller is found at "+addr, "key", "controllerAddr",
+		"error", cause)
+}
+
 // metadata takes the answer to a look.
 func (m *Manager) metadata(addr string, a *Answer) {
+	if a.Leader == "" && !a.IsLeader {
+		m.noLeaderAt(addr, a)
+	}
 	if a.Err != nil || a.Code != codec.RespSuccess {
 		return
 	}

@@ -49,6 +49,9 @@ func (g *group) answer(r *Request) *Answer {
 	}
 	if r.Kind == KindMetadata {
 		a.Leader, a.IsLeader = g.leader, r.To == g.leader
+		if code := g.refuse[KindMetadata]; code != 0 {
+			return &Answer{Kind: r.Kind, Code: code, Remark: "refused"}
+		}
 		return a
 	}
 	g.asked = append(g.asked, r.Kind)
@@ -119,6 +122,7 @@ type node struct {
 	roles []Role
 	sets  []View
 	fence []bool
+	log   []Line
 
 	refused int
 	fail    error // of the next changes of role
@@ -148,6 +152,7 @@ func (n *node) start(o Options) {
 func (n *node) settle() {
 	for range 100 {
 		out := n.m.Work()
+		n.log = append(n.log, out.Log...)
 		if len(out.Requests) == 0 && out.Save == nil && out.Role == nil && out.Set == nil && out.Fence == nil && !out.Refused {
 			n.beats += len(out.Heartbeats)
 			return
@@ -216,6 +221,25 @@ func TestFirstBrokers(t *testing.T) {
 	b.beats = 0
 	b.run(10 * time.Second)
 	require.InDelta(t, 20, b.beats, 2, "every second to each controller")
+}
+
+// A broker with a wrong controllerAddr starts, and never gets a role.
+func TestBrokerWithoutARoleSaysWhy(t *testing.T) {
+	f := func(cause string, spoil func(g *group)) {
+		t.Helper()
+		g := newGroup(t)
+		spoil(g)
+		n := newNode(t, g, Options{})
+		n.run(5 * time.Second)
+		require.Empty(t, n.log, "controllers may start after their brokers")
+		n.run(time.Minute)
+		require.Len(t, n.log, 2, "once for each controller")
+		require.Equal(t, Line{Error: true, Text: "this broker has no role and serves nothing: no leading controller is found at c1",
+			Args: []any{"key", "controllerAddr", "error", cause}}, n.log[0])
+	}
+	f("no answer", func(g *group) { g.down = true })
+	f("it knows of no leader", func(g *group) { g.leader = "" })
+	f("code 3: refused", func(g *group) { g.refuse[KindMetadata] = codec.RespRequestCodeNotSupported })
 }
 
 // What was written before a crash is used: an id that was chosen is applied for with the same check code, one that was
