@@ -310,24 +310,22 @@ func TestListAndDistribution(t *testing.T) {
 	})
 }
 
-// 10,000 due messages a second for three seconds, on the real clock: each is delivered once. The log says how late at most;
-// on a machine with nothing else to do it is less than a step.
+// 10,000 due messages a second for three seconds: each is delivered once.
 func TestTenThousandASecond(t *testing.T) {
 	if testing.Short() {
 		t.Skip("30,000 messages")
 	}
-	s := open(t, setup{fs: newFS(t), logMax: 64 << 20, file: 4 << 20})
-	first := time.Now().Add(4 * time.Second)
-	for i := range 30000 {
-		s.put(fmt.Sprint("m", i), time.Until(first.Add(time.Duration(i/10)*time.Millisecond)))
-	}
-	if late := time.Since(first); late > 0 {
-		t.Logf("the machine was too busy to put them in time, by %v", late)
-	}
-	require.Eventually(t, func() bool { return s.store.MaxOffset("T", 3) == 30000 }, time.Minute, 10*time.Millisecond)
-	t.Logf("worst %d ms behind the end of the step", s.Status().WorstLateMillis)
-	s.stop()
-	require.Len(t, s.sent, 30000, "each once")
+	synctest.Test(t, func(t *testing.T) {
+		s := open(t, setup{fs: newFS(t), logMax: 64 << 20, file: 4 << 20})
+		first := time.Now().Add(4 * time.Second)
+		for i := range 30000 {
+			s.put(fmt.Sprint("m", i), time.Until(first.Add(time.Duration(i/10)*time.Millisecond)))
+		}
+		after(time.Until(first) + 4*time.Second) // the last one is due within a step
+		require.EqualValues(t, 30000, s.store.MaxOffset("T", 3))
+		s.stop()
+		require.Len(t, s.sent, 30000, "each once")
+	})
 }
 
 func TestStopEnqueueAndDequeue(t *testing.T) {
