@@ -94,6 +94,7 @@ type Services struct {
 		Engines() *delivery.Engines
 		Promote() (err error)
 		Demote() error
+		RenewTransactions() error
 		StandBy() error
 		TransactionOptions(sched *schedule.ScheduleMessageService) transaction.Options
 	}

@@ -54,6 +54,9 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 				return err
 			}
 		}
+		if err := node.o.Services.Delivery.RenewTransactions(); err != nil {
+			return err
+		}
 		node.o.Services.Produce.RebuildDuplicates()
 	}
 	confirmed := node.o.Store.DispatchedWhere()

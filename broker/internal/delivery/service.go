@@ -99,14 +99,29 @@ func (svc *Service) loadEngines() (s *Engines, err error) {
 	if s.Schedule, err = svc.loadSchedule(); err != nil {
 		return nil, err
 	}
-	s.Transactions = transaction.New(svc.TransactionOptions(s.Schedule))
-	if err := tablefile.Load(svc.o.Log, "transaction counts", s.Transactions.Load); err != nil {
+	if s.Transactions, err = svc.loadTransactions(s.Schedule); err != nil {
 		return nil, err
 	}
 	if s.Timer, err = svc.loadTimer(); err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+func (svc *Service) loadTransactions(sched *schedule.ScheduleMessageService) (*transaction.TransactionalMessageService,
+	error) {
+	t := transaction.New(svc.TransactionOptions(sched))
+	return t, tablefile.Load(svc.o.Log, "transaction counts", t.Load)
+}
+
+// RenewTransactions replaces the transaction engine of a slave, before its store takes messages. The old one may hold half
+// messages of an earlier term, which have been cut from the log since.
+func (svc *Service) RenewTransactions() (err error) {
+	s := *svc.Engines()
+	if s.Transactions, err = svc.loadTransactions(s.Schedule); err == nil {
+		svc.current.Store(&s)
+	}
+	return err
 }
 
 // loadSchedule makes and loads the service of delayed messages.

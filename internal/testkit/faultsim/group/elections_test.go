@@ -1,10 +1,12 @@
 package group
 
 import (
+	"bytes"
 	"slices"
 	"testing"
 	"time"
 
+	"skylark/client"
 	"skylark/codec"
 )
 
@@ -236,32 +238,59 @@ func TestTakeoverWithAHiddenTailIsQuick(t *testing.T) {
 // The first copy was in the hidden tail, which the next master did not have.
 func TestRepeatedSendThatADeposedMasterHasCutIsStored(t *testing.T) {
 	singleRun(t, majority+suppression, func(r *rig, master *machine) {
-		absent, cut := r.others(master)[0], r.newMessage(plain, topic, 0)
-		r.delayLog(master, forever)
-		r.observer.begin(master, cut.request())
-		elapse(10 * time.Millisecond)
-		absent.stop()
-		master.kill()
-		if master.start(); r.awaitMaster() != master {
-			r.fatalf("wrong master: %v has the longest log", master)
-		}
-		elapse(2 * time.Second)
-		master.pause()
-		absent.start()
-		next := r.awaitService()
-		r.net.heal()
-		r.fill(next, plain, 3)
-		master.resume()
-		r.awaitSync()
-		for _, m := range r.others(master) {
-			if m != next {
-				m.stop()
-				elapse(2 * time.Second)
-			}
-		}
-		r.must(r.mustHandOver(next), cut.request())
+		cut := r.newMessage(plain, topic, 0)
+		r.serveUnconfirmedTerm(master, cut, func() {})
+		r.must(master, cut.request())
 		r.expectAll([]string{cut.body}, func() []delivery { return r.readQueue(master, consumers, queue) })
 	})
+}
+
+// A send that waits for no slave is stored before the master has started its transactions. The next half message gets the
+// same queue offset.
+func TestHalfMessageThatADeposedMasterHasCutIsForgotten(t *testing.T) {
+	singleRun(t, majority, func(r *rig, master *machine) {
+		r.serveUnconfirmedTerm(master, r.newMessage(plain, topic, 0), func() {
+			h := r.newMessage(half, probeTopic, 0).header()
+			h.Properties.Value = bytes.Replace(h.Properties.Value, []byte("WAIT\x01true"), []byte("WAIT\x01false"), 1)
+			elapse(2 * time.Second) // until then it holds requests
+			r.must(master, client.NewSend(h, []byte("cut")))
+		})
+		kept := r.newMessage(half, topic, 0)
+		r.must(master, endTransaction(topic, r.must(master, kept.request()), codec.SysFlagTransactionCommit))
+		r.expectAll([]string{kept.body}, func() []delivery { return r.readQueue(master, consumers, queue) })
+	})
+}
+
+// serveUnconfirmedTerm has the master elected again with a tail that no slave gets, and calls during in that term. It
+// is then deposed and cut, and gets the role back without a restart.
+func (r *rig) serveUnconfirmedTerm(master *machine, tail *outgoing, during func()) {
+	absent := r.others(master)[0]
+	r.delayLog(master, forever)
+	r.observer.begin(master, tail.request())
+	elapse(10 * time.Millisecond)
+	absent.stop()
+	master.kill()
+	if master.start(); r.awaitMaster() != master {
+		r.fatalf("wrong master: %v has the longest log", master)
+	}
+	during()
+	elapse(2 * time.Second)
+	master.pause()
+	absent.start()
+	next := r.awaitService()
+	r.net.heal()
+	r.fill(next, plain, 3)
+	master.resume()
+	r.awaitSync()
+	for _, m := range r.others(master) {
+		if m != next {
+			m.stop()
+			elapse(2 * time.Second)
+		}
+	}
+	if r.mustHandOver(next) != master {
+		r.fatalf("wrong master: only %v could take over", master)
+	}
 }
 
 // The first winner has written behind the log that its successor shows, so it has all of that log.
