@@ -358,6 +358,25 @@ func TestGRPCCheckBack(t *testing.T) {
 	require.Equal(t, "half", string(other.receive(1, nil)[0].Body))
 }
 
+// SDKs repeat the request until it succeeds.
+func TestGRPCDeadLetterWithoutASlaveStoresNoCopies(t *testing.T) {
+	b := startGRPC(t, "")
+	c := b.sdk(inGroupG)
+	b.createGroup("G", func(*body.SubscriptionGroupConfig) {})
+	b.mustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "G", Topic: "T"}, nil)
+	c.send("fails", nil)
+	handle := c.receive(1, nil)[0].SystemProperties.GetReceiptHandle()
+	b.stop()
+
+	b = start(t, withGRPC(t, setup{dir: b.s.dir, conf: "brokerRole=SYNC_MASTER\n",
+		prepare: func(b *Broker) { b.o.ListenHA = "127.0.0.1:0" }}))
+	c = b.sdk(inGroupG)
+	for range 3 {
+		require.ErrorContains(t, c.giveUp(handle), "SLAVE_NOT_AVAILABLE")
+	}
+	require.Zero(t, b.store.NextOffset(codec.DLQTopic("G"), 0))
+}
+
 func TestGRPCClientsAnswerTools(t *testing.T) {
 	b := startGRPC(t, "")
 	c := b.sdk(inGroupG)
