@@ -358,6 +358,23 @@ func TestGRPCCheckBack(t *testing.T) {
 	require.Equal(t, "half", string(other.receive(1, nil)[0].Body))
 }
 
+// A balancer may bring a client's heartbeats here after its stream has moved.
+func TestGRPCProducerWithoutAStreamUsesUpNoCheck(t *testing.T) {
+	b := startGRPC(t, "transactionTimeOut=1\ntransactionCheckInterval=10\ntransactionCheckMax=1\n")
+	c := b.sdk(grpcclient.Options{})
+	stream := c.announce()
+	require.NoError(t, stream.CloseSend())
+	require.ErrorIs(t, errorOf(stream.Recv()), io.EOF)
+	_ = c.Heartbeat(c.ctx) // refused if the client has expired meanwhile
+	c.send("half", asHalf)
+	stats := b.delivery.Engines().Transactions.Stats
+	b.eventually(func() bool { return stats().NoProducer > 0 || stats().GivenUp > 0 })
+	require.Zero(t, stats().GivenUp)
+	cmd, err := c.announce().Recv()
+	require.NoError(t, err)
+	require.Equal(t, "half", string(cmd.GetRecoverOrphanedTransactionCommand().GetMessage().GetBody()))
+}
+
 // SDKs repeat the request until it succeeds.
 func TestGRPCDeadLetterWithoutASlaveStoresNoCopies(t *testing.T) {
 	b := startGRPC(t, "")

@@ -98,10 +98,31 @@ func (cl *client) register(c *call, change func(*body.HeartbeatData)) error {
 		change(hb)
 		cl.groups.Store(hb)
 	}
+	if cl.withdrawIfDeaf() {
+		return nil
+	}
 	if cl.session == nil {
 		cl.session = cl.s.o.Backend.Connect(cl)
 	}
 	return cl.session.Heartbeat(c.ctx, &c.Call, c.language(), hb)
+}
+
+// withdrawIfDeaf unregisters a producer that has no stream, and reports whether the client is one. Brokers would count the
+// checks that cannot reach it, and give its transactions up. The caller holds registering.
+func (cl *client) withdrawIfDeaf() bool {
+	hb := cl.groups.Load()
+	if cl.stream.Load() != nil || hb == nil || len(hb.ConsumerDataSet) > 0 {
+		return false
+	}
+	cl.closeSession()
+	return true
+}
+
+func (cl *client) closeSession() {
+	if cl.session != nil {
+		cl.session.Close()
+		cl.session = nil
+	}
 }
 
 // isMember reports whether a client, which may be nil, has joined a group.
@@ -115,10 +136,13 @@ func (cl *client) isMember(group string) bool {
 
 func (cl *client) streamEnded(t *telemetryStream) {
 	cl.s.clients.mu.Lock()
-	defer cl.s.clients.mu.Unlock()
 	if cl.stream.CompareAndSwap(t, nil) {
 		cl.expires = time.Now().Add(min(reconnectGrace, millis(cl.s.cfg.ChannelExpiredTimeout)))
 	}
+	cl.s.clients.mu.Unlock()
+	cl.registering.Lock()
+	defer cl.registering.Unlock()
+	cl.withdrawIfDeaf()
 }
 
 // remove takes the client out of the table, whose lock the caller holds.
@@ -137,10 +161,7 @@ func (cl *client) leave(a attempt) {
 	cl.remove()
 	s.clients.mu.Unlock()
 	cl.registering.Lock()
-	if cl.session != nil {
-		cl.session.Close()
-		cl.session = nil
-	}
+	cl.closeSession()
 	cl.registering.Unlock()
 	inParallel(cl.leases.close(), func(l *lease) {
 		if d, wasActive := l.suspend(); wasActive {
