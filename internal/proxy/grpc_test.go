@@ -7,6 +7,7 @@ import (
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -51,6 +52,35 @@ func TestAckThroughAnotherProxy(t *testing.T) {
 	require.NoError(t, grpcclient.Check(consumer.API.NotifyClientTermination(consumer.Context(t.Context()),
 		&pb.NotifyClientTerminationRequest{Group: &pb.Resource{Name: "G"}})))
 	s.eventually(func() bool { return s.direct("a").members() == "" })
+}
+
+// A slave that has lost its disk makes the group up, with default settings.
+func TestGroupOfASlaveServesOnlyWithoutAMaster(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	require.NoError(t, s.brokers["a"].Close(t.Context()))
+	slave, p := s.startBroker("a", "brokerId=1 brokerRole=SLAVE"), s.addProxy("")
+	isOrdered := func(name string) bool {
+		g, err := p.cluster.Group(t.Context(), name)
+		require.NoError(t, err)
+		return g.ConsumeMessageOrderly
+	}
+	addMaster := func(name, group string) {
+		s.addBroker(name, "")
+		ordered := body.NewSubscriptionGroupConfig(group)
+		ordered.ConsumeMessageOrderly = true
+		require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr(name), ordered))
+		_, err := p.cluster.Addr(t.Context(), "unknown") // has the proxy list the brokers again
+		require.ErrorContains(t, err, "know no broker")
+	}
+	s.eventually(func() bool { addr, _ := p.cluster.Addr(t.Context(), "a"); return addr == slave.AdvertisedAddr() })
+	require.False(t, isOrdered("Early"), "consumers can start without a master")
+
+	addMaster("b", "Elsewhere")
+	assert.True(t, isOrdered("Elsewhere"), "another broker name has a master")
+	require.NoError(t, slave.Close(t.Context()))
+	addMaster("a", "Early")
+	assert.True(t, isOrdered("Early"), "the master is back")
 }
 
 func TestCheckBackThroughAnotherProxy(t *testing.T) {

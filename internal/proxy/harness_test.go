@@ -70,6 +70,14 @@ func (s *system) closeAtEnd(stop func(context.Context) error) {
 
 // addBroker starts a broker with the topic T.
 func (s *system) addBroker(name, settings string) {
+	s.brokers[name] = s.startBroker(name, settings)
+	s.addTopic(name, "T", "MIXED")
+	require.NoError(s, s.admin.CreateGroup(s.Context(), s.addr(name), body.NewSubscriptionGroupConfig("G")))
+	require.NoError(s, s.admin.CommitOffset(s.Context(), s.addr(name), "G", "T", 0, 0))
+}
+
+// startBroker starts one with an empty store.
+func (s *system) startBroker(name, settings string) *broker.Broker {
 	b, err := broker.New(broker.Options{Listen: []string{"127.0.0.1:0"}, NewEngine: newEngine, Log: quiet,
 		Config: load(s.T, config.NewBrokerSet(), `brokerIP1=127.0.0.1 mappedFileSizeCommitLog=8388608 maxHashSlotNum=100
 			maxIndexNum=4000 mappedFileSizeConsumeQueue=60000 mappedFileSizeTimerLog=1048576 brokerFastFailureEnable=false
@@ -78,10 +86,7 @@ func (s *system) addBroker(name, settings string) {
 	require.NoError(s, err)
 	require.NoError(s, b.Start())
 	s.closeAtEnd(b.Close)
-	s.brokers[name] = b
-	s.addTopic(name, "T", "MIXED")
-	require.NoError(s, s.admin.CreateGroup(s.Context(), s.addr(name), body.NewSubscriptionGroupConfig("G")))
-	require.NoError(s, s.admin.CommitOffset(s.Context(), s.addr(name), "G", "T", 0, 0))
+	return b
 }
 
 func (s *system) addr(broker string) string { return s.brokers[broker].AdvertisedAddr() }

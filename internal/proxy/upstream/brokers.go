@@ -124,6 +124,29 @@ func (d directory) home(cluster string) []string {
 	return nil
 }
 
+// has reports whether a broker name is served at addr, and by a master or by a slave as given.
+func (d directory) has(addr string, master bool) bool {
+	for _, b := range d {
+		if b.addr == addr && b.master == master {
+			return true
+		}
+	}
+	return false
+}
+
+// mastersFirst returns the names with those that lack a master at the end.
+func (d directory) mastersFirst(names []string) []string {
+	var with, without []string
+	for _, name := range names {
+		if d[name].master {
+			with = append(with, name)
+		} else {
+			without = append(without, name)
+		}
+	}
+	return append(with, without...)
+}
+
 // OnlyBroker returns the broker name if the name servers know exactly one, and otherwise "".
 func (c *Cluster) OnlyBroker() string {
 	if brokers := *c.brokers.Load(); len(brokers) == 1 {

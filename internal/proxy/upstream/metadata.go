@@ -58,7 +58,17 @@ func (c *Cluster) Traced(topic string) bool {
 // Group implements backend.Metadata.
 func (c *Cluster) Group(ctx context.Context, name string) (*body.SubscriptionGroupConfig, error) {
 	group, err := c.groups.get(ctx, name)
-	return group, Refusal(err)
+	for err == nil && group.slave != "" && !c.brokers.Load().has(group.slave, false) {
+		group, err = c.groups.reload(ctx, name)
+	}
+	return group.config, Refusal(err)
+}
+
+// groupCopy is a group as one broker has it. A slave that has lost its disk makes groups up, unordered, so a slave's copy
+// serves only while that slave stands in for a master.
+type groupCopy struct {
+	config *body.SubscriptionGroupConfig
+	slave  string // its address, or "" for a master
 }
 
 // BrokersOf returns the sorted names of the brokers that have a topic. The result is read-only.
@@ -164,13 +174,18 @@ func (c *Cluster) loadType(topic string) (topicKind, error) {
 	return topicKind{}, missingIf(err, codec.RespTopicNotExist)
 }
 
-func (c *Cluster) loadGroup(name string) (*body.SubscriptionGroupConfig, error) {
+func (c *Cluster) loadGroup(name string) (groupCopy, error) {
 	brokers, err := c.Home(c.ctx)
 	if err != nil {
-		return nil, err
+		return groupCopy{}, err
 	}
-	group, err := askAny(c, brokers, func(addr string) (*body.SubscriptionGroupConfig, error) {
-		return c.own.GroupConfig(c.ctx, addr, name)
+	known := *c.brokers.Load()
+	group, err := askAny(c, known.mastersFirst(brokers), func(addr string) (g groupCopy, err error) {
+		if !known.has(addr, true) {
+			g.slave = addr
+		}
+		g.config, err = c.own.GroupConfig(c.ctx, addr, name)
+		return g, err
 	})
 	return group, missingIf(err, codec.RespSubscriptionGroupNotExist)
 }

@@ -12,7 +12,6 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/shared/access"
@@ -49,7 +48,7 @@ type Cluster struct {
 	routes      *cache[route]
 	types       *cache[topicKind]
 	shared      *cache[struct{}] // see loadShared
-	groups      *cache[*body.SubscriptionGroupConfig]
+	groups      *cache[groupCopy]
 	users       *cache[struct{}] // the users that Access has a copy of
 
 	isolated sync.Map // the brokers, as []string, of each topic that was found in a namespace
