@@ -198,6 +198,41 @@ func TestDuplicateHalfMessages(t *testing.T) {
 	b.waitQueue("T", 1, 2)
 }
 
+// A producer rolls back a send that is not confirmed, waits for no response, and sends the message again. A new master that
+// still reads its transactions serves the two in either order.
+func TestRepeatedHalfMessageOutlivesTheRollbackOfTheFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := start(t, setup{fs: vfs.NewMem(), virtual: true, conf: suppress})
+		b.createTopic("T", 4, 6)
+		sendTwice := func(id string) codec.EndTransactionRequestHeader {
+			b.sendHalf("T", "pg", id, "UNIQ_KEY", id)
+			return b.sendHalf("T", "pg", id, "UNIQ_KEY", id)
+		}
+		rollBackOneway := func(h codec.EndTransactionRequestHeader) (open int) {
+			h.CommitOrRollback = codec.SysFlagTransactionRollback
+			require.NoError(t, b.Oneway(request(codec.ReqEndTransaction, &h, nil)))
+			synctest.Wait()
+			return b.delivery.Engines().Transactions.Stats().Open
+		}
+		h := sendTwice("kept")
+		rollBackOneway(h)
+		b.mustEnd(h, codec.SysFlagTransactionCommit)
+		b.requireQueue("T", 1, "kept")
+
+		h = sendTwice("both undone")
+		require.Equal(t, 1, rollBackOneway(h))
+		require.Zero(t, rollBackOneway(h))
+
+		h = sendTwice("checked")
+		h.FromTransactionCheck = true
+		require.Zero(t, rollBackOneway(h))
+
+		h = sendTwice("two-way")
+		b.mustEnd(h, codec.SysFlagTransactionRollback)
+		require.Zero(t, b.delivery.Engines().Transactions.Stats().Open)
+	})
+}
+
 // A window that a restart rebuilds knows no more than its time.
 func TestDuplicatesAreForgottenAfterTheirTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -35,6 +35,7 @@ type End struct {
 	PhyOffset   codec.PhyOffset
 	Commit      bool
 	FromCheck   bool // answers a question of this broker
+	Oneway      bool // its producer has not waited for it
 	OnLoop      bool // nothing may wait
 
 	// With a TransactionID, it or MsgID must be the half message's unique key. MsgID alone may be an offset id.
@@ -58,8 +59,9 @@ func (b *scratch) release() {
 }
 
 // End settles a transaction. put is what was written: a commit's message, a rollback's op message; the zero put (and no
-// error) means that it was settled the same way before. served is false only with OnLoop: it could not be done without
-// waiting, and nothing has been done. The error is one of the above; a put that was refused is no error.
+// error) means that it was settled the same way before, or that a rollback has only taken back a repeated send (see Stands).
+// served is false only with OnLoop: it could not be done without waiting, and nothing has been done. The error is one of the
+// above; a put that was refused is no error.
 func (s *TransactionalMessageService) End(e *End) (put store.PutResult, served bool, err error) {
 	if !s.ready(e.OnLoop) {
 		return put, !e.OnLoop, ErrLoading
@@ -113,15 +115,34 @@ func outcome(commit bool) *transaction {
 }
 
 // Stands tells whether the half message that was put with a queue offset is open or was committed. false: it was rolled
-// back, given up, or is so long ago that nobody knows. served is false only on a loop, before the table is complete.
+// back, given up, or is so long ago that nobody knows. served is false only on a loop, in place of a wait.
+//
+// The caller answers a repeated send with an open one. That send may have overtaken the one-way rollback of the one before
+// it, so each send then needs a rollback of its own. A check settles what stays open.
 func (s *TransactionalMessageService) Stands(queueOffset codec.QueueOffset, onLoop bool) (stands, served bool) {
 	if !s.ready(onLoop) {
 		return false, !onLoop
 	}
 	s.t.mu.Lock()
 	defer s.t.mu.Unlock()
-	tx, settled := s.t.find(int64(queueOffset), int64(queueOffset))
-	return tx != nil || settled == committed, true
+	tx, settled, ok := s.findIdle(int64(queueOffset), int64(queueOffset), onLoop)
+	if tx != nil {
+		tx.repeats++
+	}
+	return tx != nil || settled == committed, ok
+}
+
+// findIdle is find, but waits while the transaction is busy. On a loop ok is false instead. mu is held.
+func (s *TransactionalMessageService) findIdle(queueOffset, origin int64, onLoop bool) (tx, settled *transaction, ok bool) {
+	for {
+		if tx, settled = s.t.find(queueOffset, origin); tx == nil || !tx.busy {
+			return tx, settled, true
+		}
+		if onLoop {
+			return nil, nil, false
+		}
+		s.t.idle.Wait()
+	}
 }
 
 // ready waits for the table, not on a loop.
@@ -170,18 +191,12 @@ func (s *TransactionalMessageService) judge(e *End, rec *codec.Record, h *half) 
 func (s *TransactionalMessageService) take(e *End, rec *codec.Record, h *half) (tx, settled *transaction, ok bool) {
 	s.t.mu.Lock()
 	defer s.t.mu.Unlock()
-	for {
-		tx, settled = s.t.find(int64(rec.QueueOffset), h.origin(rec.QueueOffset))
-		if tx == nil || !tx.busy {
-			break
-		}
-		if e.OnLoop {
-			return nil, nil, false
-		}
-		s.t.idle.Wait()
+	if tx, settled, ok = s.findIdle(int64(rec.QueueOffset), h.origin(rec.QueueOffset), e.OnLoop); tx == nil {
+		return nil, settled, ok
 	}
-	if tx == nil {
-		return nil, settled, true
+	if tx.repeats > 0 && e.Oneway && !e.Commit && !e.FromCheck {
+		tx.repeats--
+		return nil, rolledBack, true
 	}
 	tx.busy = true
 	if e.Commit {

@@ -21,6 +21,7 @@ type transaction struct {
 	immunity    int64           // ms, -1 = transactionTimeOut
 	checks      int             // times its producers were asked
 	attempts    int             // rounds in which it could not be asked for lack of a group
+	repeats     int             // sends that were answered with it, besides the first, and not rolled back
 	waiting     Reason          // why the last round did not ask
 	unknown     bool            // a producer answered "unknown" to the last question
 	resumed     bool

@@ -50,7 +50,8 @@ func (p *transactionProcessor) end(r *rpc.Request, args any) bool {
 		return true
 	}
 	e := transaction.End{Group: h.ProducerGroup, QueueOffset: h.TranStateTableOffset, PhyOffset: h.CommitLogOffset,
-		Commit: commit, FromCheck: h.FromTransactionCheck, OnLoop: r.OnLoop(), MsgID: h.MsgID, TransactionID: h.TransactionID}
+		Commit: commit, FromCheck: h.FromTransactionCheck, Oneway: r.Cmd.IsOneway(), OnLoop: r.OnLoop(),
+		MsgID: h.MsgID, TransactionID: h.TransactionID}
 	switch end, err := p.delivery.EndTransaction(&e, r.Conn().RemoteAddr()); {
 	case errors.Is(err, refusal.ErrWouldBlock):
 		return false
