@@ -58,7 +58,7 @@ func (c *Cluster) Traced(topic string) bool {
 // Group implements backend.Metadata.
 func (c *Cluster) Group(ctx context.Context, name string) (*body.SubscriptionGroupConfig, error) {
 	group, err := c.groups.get(ctx, name)
-	for err == nil && group.slave != "" && !c.brokers.Load().has(group.slave, false) {
+	if err == nil && group.slave != "" && !c.brokers.Load().has(group.slave, false) {
 		group, err = c.groups.reload(ctx, name)
 	}
 	return group.config, Refusal(err)
