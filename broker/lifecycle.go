@@ -16,6 +16,9 @@ import (
 
 // Start starts the store and the services, listens, and registers with the name servers.
 func (b *Broker) Start() error {
+	if err := b.self.Advertise(b.o.Config.Server().ListenPort); err != nil { // first: background work stores messages too
+		return errors.Join(err, b.Close(context.Background()))
+	}
 	if err := errors.Join(b.store.Start(), b.saveSystemTopics()); err != nil {
 		return errors.Join(err, b.Close(context.Background()))
 	}
@@ -63,7 +66,7 @@ func (b *Broker) Start() error {
 	return nil
 }
 
-// listen binds the main and the VIP port and decides what is advertised.
+// listen binds the main and the VIP port. If the options name them, it advertises what the system has bound.
 func (b *Broker) listen() error {
 	srv := b.o.Config.Server()
 	listen := b.o.Listen
@@ -73,9 +76,6 @@ func (b *Broker) listen() error {
 			listen = append(listen, net.JoinHostPort(srv.BindAddress, strconv.Itoa(vip)))
 			b.remoting.SetVIPPort(uint16(vip))
 		}
-	}
-	if err := b.self.Advertise(srv.ListenPort); err != nil {
-		return err
 	}
 	b.produce.Start()
 	engine := b.o.NewEngine(b.tls.Listening(netconf.EngineOptions(b.o.Config, b.log, listen...)))

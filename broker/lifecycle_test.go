@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/config"
+	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/gnet"
@@ -205,4 +207,36 @@ func TestFirstConnectionIsServed(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, b.Start())
 	require.NoError(t, b.Close(t.Context()))
+}
+
+// watchedClock tells of each ticker and timer, with one of which all background work begins.
+type watchedClock struct {
+	clock.Clock
+	used func()
+}
+
+func (c watchedClock) NewTicker(d time.Duration) clock.Ticker {
+	c.used()
+	return c.Clock.NewTicker(d)
+}
+
+func (c watchedClock) AfterFunc(d time.Duration, f func()) clock.Timer {
+	c.used()
+	return c.Clock.AfterFunc(d, f)
+}
+
+// State records, retries and the like are stored from the start, and carry the broker's address. It changes once more if
+// the system picks the port, which the race detector watches here.
+func TestBackgroundWorkKnowsTheAddress(t *testing.T) {
+	var starting atomic.Pointer[Broker]
+	var uses, early atomic.Int32
+	start(t, setup{fs: vfs.NewMem(), prepare: starting.Store, clock: watchedClock{clock.System, func() {
+		if b := starting.Load(); b != nil {
+			if uses.Add(1); !b.self.StoreHost().IsValid() {
+				early.Add(1)
+			}
+		}
+	}}})
+	require.Positive(t, uses.Load())
+	require.Zero(t, early.Load())
 }

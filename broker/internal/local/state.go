@@ -13,7 +13,8 @@ import (
 
 // State is the identity and role of this broker.
 type State struct {
-	// Addr and HAAddr are for clients and for slaves. They are set while the broker starts.
+	// Addr and HAAddr are for clients and for slaves. They are set while the broker starts; work that begins before it
+	// listens must use StoreHost.
 	Addr, HAAddr Address
 	// StartMillis is when the broker was created.
 	StartMillis int64
@@ -26,8 +27,9 @@ type State struct {
 	// Retiring is set while routes must not lead producers here.
 	Retiring atomic.Bool
 
-	config *config.Set
-	store  *store.MessageStore
+	config    *config.Set
+	store     *store.MessageStore
+	storeHost atomic.Value // Addr.Host
 }
 
 // New returns the state of a broker that is not ready yet.
@@ -40,6 +42,7 @@ func (s *State) Advertise(port int) (err error) {
 	if s.Addr, err = advertise(s.config, port); err != nil {
 		return err
 	}
+	s.storeHost.Store(s.Addr.Host)
 	return s.AdvertiseHA(s.config.Store().HaListenPort)
 }
 
@@ -50,7 +53,10 @@ func (s *State) AdvertiseHA(port int) (err error) {
 }
 
 // StoreHost returns the address that stored messages carry.
-func (s *State) StoreHost() netip.AddrPort { return s.Addr.Host }
+func (s *State) StoreHost() netip.AddrPort {
+	host, _ := s.storeHost.Load().(netip.AddrPort)
+	return host
+}
 
 // IsSlave reports whether the log is a copy of a master's.
 func (s *State) IsSlave() bool { return s.store.Following() }
