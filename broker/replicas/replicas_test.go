@@ -234,7 +234,8 @@ func TestBrokerWithoutARoleSaysWhy(t *testing.T) {
 		require.Empty(t, n.log, "controllers may start after their brokers")
 		n.run(time.Minute)
 		require.Len(t, n.log, 2, "once for each controller")
-		require.Equal(t, Line{Error: true, Text: "this broker has no role and serves nothing: no leading controller is found at c1",
+		require.Equal(t, Line{Error: true,
+			Text: "this broker has no role and serves nothing: no leading controller is found at c1",
 			Args: []any{"key", "controllerAddr", "error", cause}}, n.log[0])
 	}
 	f("no answer", func(g *group) { g.down = true })
