@@ -16,13 +16,12 @@ import (
 
 // Start starts the store and the services, listens, and registers with the name servers.
 func (b *Broker) Start() error {
-	if err := b.self.Advertise(b.o.Config.Server().ListenPort); err != nil { // first: background work stores messages too
-		return errors.Join(err, b.Close(context.Background()))
-	}
+	// Background work stores messages too, so the address comes first. Close saves the tables, so its error waits for them.
+	noAddress := b.self.Advertise(b.o.Config.Server().ListenPort)
 	if err := errors.Join(b.store.Start(), b.saveSystemTopics()); err != nil {
 		return errors.Join(err, b.Close(context.Background()))
 	}
-	if err := b.openState(); err != nil {
+	if err := errors.Join(b.openState(), noAddress); err != nil {
 		return errors.Join(err, b.Close(context.Background()))
 	}
 	b.startState()

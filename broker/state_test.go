@@ -152,6 +152,20 @@ func startLogging(t *testing.T, conf string) *testBroker {
 	return b
 }
 
+func TestStartWithoutAnAddressAfterACrashKeepsTheOffsets(t *testing.T) {
+	b := startLogging(t, "flushConsumerOffsetInterval=3600000\n")
+	b.commit("g", "T", 0, 5)
+	require.NoError(t, b.state.Sync())
+	crashed := b.s
+	crashed.fs = b.s.fs.(*vfs.MemFS).KillClone()
+	b.stop()
+	unnamed := crashed
+	unnamed.prepare = func(b *Broker) { b.o.Config.Override("advertiseAddr", "127.0.0.1:none") }
+	_, err := tryStart(t, unnamed)
+	require.ErrorContains(t, err, "127.0.0.1:none")
+	require.EqualValues(t, 5, start(t, crashed).committed("g", "T"))
+}
+
 func TestCommitsOnAFullDiskSurviveARestart(t *testing.T) {
 	b := startLogging(t, "cleanResourceInterval=20\n")
 	b.s.fs.(*vfs.MemFS).SetUsage(new(vfs.NewDiskUsage(100<<30, 1<<30, 1<<30)))
