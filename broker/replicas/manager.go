@@ -121,7 +121,8 @@ type Manager struct {
 	ids    uint64 // of requests
 	leader string
 	proof  time.Time // when the leader showed last that it leads
-	since  time.Time // of the first tick
+	since  time.Time // of the first tick, or of the last step back
+	led    bool      // a leader was found once
 	looks  map[string]uint64
 	nextLook, nextBeat, nextStep,
 	nextInfo time.Time
@@ -231,7 +232,7 @@ func (m *Manager) setNow(now time.Time) {
 		if m.quiet.After(now) {
 			m.quiet = now.Add(m.o.HeartbeatTimeout + quietMargin)
 		}
-		m.heard, m.proof = now, now
+		m.heard, m.proof, m.since = now, now, now
 	}
 	if m.now = now; m.since.IsZero() {
 		m.since = now
@@ -560,7 +561,7 @@ func (m *Manager) fromLeader(a *Answer) bool {
 
 // noLeaderAt logs why a look has failed, if no leader was ever found.
 func (m *Manager) noLeaderAt(addr string, a *Answer) {
-	if !m.proof.IsZero() || m.now.Sub(m.since) < lookPatience {
+	if m.led || m.now.Sub(m.since) < lookPatience {
 		return
 	}
 	cause := "it knows of no leader"
@@ -598,7 +599,7 @@ func (m *Manager) metadata(addr string, a *Answer) {
 	case m.leader != "" && m.now.Sub(m.proof) < leaderProof:
 		return // one of the two is late; the next look or request will tell
 	}
-	m.leader, m.proof = leader, m.now
+	m.leader, m.proof, m.led = leader, m.now, true
 	m.nextStep, m.nextLook = m.now, m.now.Add(m.o.SyncControllerMetadataPeriod)
 	m.nextInfo, m.nextAlter = m.now, m.now // what it knows may be news
 	m.log(false, "leading controller", "remote", leader)
