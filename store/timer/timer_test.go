@@ -323,6 +323,7 @@ func TestTenThousandASecond(t *testing.T) {
 		}
 		after(time.Until(first) + 4*time.Second) // the last one is due within a step
 		require.EqualValues(t, 30000, s.store.MaxOffset("T", 3))
+		require.Less(t, s.Status().WorstLateMillis, int64(1000), "behind the end of their step")
 		s.stop()
 		require.Len(t, s.sent, 30000, "each once")
 	})
