@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -86,7 +87,11 @@ func mqadmin(t *testing.T, dir string, args ...string) string {
 	java := []string{"-XX:+UseSerialGC", "-Xmx128m", "-Duser.home=" + filepath.Join(dir, "admin"),
 		"-Drocketmq.namesrv.addr=" + address(0), "-Drocketmq.home.dir=" + dir, "-cp",
 		lib + "/*", "org.apache.rocketmq.tools.command.MQAdminStartup"}
-	out, err := exec.CommandContext(t.Context(), "java", append(java, args...)...).CombinedOutput()
+	cmd := exec.CommandContext(t.Context(), "java", append(java, args...)...)
+	// It loads its classes within fixed timeouts of 3 s. Where Linux shares the processors by session (autogroup), a session
+	// of its own keeps other tests from starving it.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	out, err := cmd.CombinedOutput()
 	if ended := (*exec.ExitError)(nil); !errors.As(err, &ended) { // a refused command may end with a code
 		require.NoError(t, err, "%s", out)
 	}
