@@ -24,6 +24,8 @@ type elections struct {
 
 	polls map[string]*poll // elections by votes, by broker name
 
+	contacts map[string]*contactHistory // by broker name
+
 	counts map[string]electionCounts // by broker name
 }
 
@@ -36,9 +38,11 @@ func (e *elections) tick(now time.Time) {
 	}
 	if !e.l.node.Role().Ready {
 		e.dropPolls(node.ErrLostLeadership)
+		clear(e.contacts)
 		return
 	}
 	e.tickPolls(now)
+	e.tickContacts(now)
 	if e.unknownToBrokers() {
 		if now.Sub(e.c.started) > startGrace && !now.Before(e.nextResign) {
 			e.nextResign = now.Add(resignInterval)

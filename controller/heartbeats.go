@@ -36,6 +36,8 @@ type beat struct {
 	addr    string // of the broker, as it says
 	timeout time.Duration
 	last    time.Time
+	since   time.Time // it has been alive without a break
+	contact ballot.Contact
 	conn    uint64
 	closed  time.Time // of conn; zero: open
 
@@ -63,7 +65,7 @@ func newHeartbeats(now time.Time) *heartbeats {
 
 // hear takes a heartbeat; fresh tells that the broker was not alive before. ok is false if there are too many.
 func (h *heartbeats) hear(now time.Time, k brokerKey, b beat) (fresh, ok bool) {
-	b.last = now
+	b.last, b.since = now, now
 	if b.timeout <= 0 {
 		b.timeout = defaultBeatTimeout
 	}
@@ -81,7 +83,10 @@ func (h *heartbeats) hear(now time.Time, k brokerKey, b beat) (fresh, ok bool) {
 	delete(h.died, k)
 	// The last offset counts, not the largest as in Java: a replica that has cut its log is behind.
 	h.beats[k] = &b
-	return old == nil || !old.alive(now), true
+	if fresh = old == nil || !old.alive(now); !fresh {
+		b.since = old.since
+	}
+	return fresh, true
 }
 
 func (h *heartbeats) forgetConn(k brokerKey, old *beat) {

@@ -49,7 +49,7 @@ func newLoop(c *Controller, n *node.Node) *loop {
 	l := &loop{c: c, node: n, posts: make(chan func(), maxPosted), stop: make(chan struct{}), done: make(chan struct{}),
 		proposals: map[node.Ticket]func(node.Result){}, reads: map[node.Ticket]func(bool){}}
 	l.elections = elections{c: c, l: l, running: map[string]bool{}, counts: map[string]electionCounts{},
-		polls: map[string]*poll{}}
+		polls: map[string]*poll{}, contacts: map[string]*contactHistory{}}
 	l.role.Store(&node.Role{})
 	return l
 }

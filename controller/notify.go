@@ -18,7 +18,7 @@ import (
 const (
 	notifyTimeout    = 3 * time.Second // for one broker, as Java's
 	maxNotices       = 1024            // brokers that wait; further ones find out by themselves within 5 s
-	maxNotifyWorkers = 3
+	maxNotifyWorkers = 32              // each unreachable broker occupies one
 )
 
 var errTooManyNotices = errors.New("controller: too many notifications wait")

@@ -258,7 +258,7 @@ func (p *HeartbeatProcessor) Process(r *rpc.Request) {
 		r.ReplyError(codec.RespInvalidParameter, "brokerName is too long")
 		return
 	}
-	b := beat{conn: r.Conn().ID(), addr: h.BrokerAddr,
+	b := beat{conn: r.Conn().ID(), addr: h.BrokerAddr, contact: ballot.ReadContact(r.Cmd),
 		live: replicas.Live{ID: *h.BrokerID, Epoch: unknownEpoch, MaxOffset: unknownOffset, Priority: lowestPriority}}
 	if h.Epoch != nil {
 		b.live.Epoch = *h.Epoch
@@ -286,6 +286,9 @@ func (p *HeartbeatProcessor) Process(r *rpc.Request) {
 	}
 	if fresh || b.vote.Epoch > 0 {
 		p.c.loop.post(func() { p.c.loop.elections.back(h.BrokerName) })
+	}
+	if b.contact.Lost {
+		p.c.loop.post(func() { p.c.loop.elections.watchContact(h.BrokerName) })
 	}
 	r.ReplyError(codec.RespSuccess, heartbeatRemark)
 }

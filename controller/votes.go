@@ -36,6 +36,8 @@ type poll struct {
 	// meanwhile receive the rest of its log.
 	first   int64
 	waiters []*electRequest // the first names the preferred master
+
+	unreachable int64 // a living master that is being replaced because its slaves cannot reach it
 }
 
 // electRequest is an ELECT_MASTER request.
@@ -175,6 +177,7 @@ func (e *elections) proposeStep(g *replicas.Group, ev *replicas.Event) {
 // countVotes elects a master if the votes allow it, and else reminds the replicas that have not voted.
 func (e *elections) countVotes(g *replicas.Group, r roll, p *poll) {
 	now := e.c.o.Clock.Now()
+	r, wait := p.electorate(now, g, r)
 	missing := filter(r.beats, func(b beat) bool {
 		return b.totalReplicas > 0 &&
 			b.vote.Epoch != g.MasterEpoch
@@ -187,7 +190,9 @@ func (e *elections) countVotes(g *replicas.Group, r roll, p *poll) {
 	if p.first != 0 {
 		p.first, p.nextRemind = 0, now
 	}
-	e.remind(g, p, missing)
+	if e.remind(g, p, missing); wait {
+		return
+	}
 	unclean := e.c.settings().EnableElectUncleanMaster
 	candidates := r.electable(g, false)
 	if len(candidates) == 0 && unclean {
@@ -198,7 +203,8 @@ func (e *elections) countVotes(g *replicas.Group, r roll, p *poll) {
 		return
 	}
 	winner := slices.MinFunc(candidates, func(a, b beat) int {
-		return cmp.Or(cmp.Compare(a.live.Priority, b.live.Priority), cmp.Compare(a.live.ID, b.live.ID))
+		return cmp.Or(e.suspectedAt(g, a).Compare(e.suspectedAt(g, b)),
+			cmp.Compare(a.live.Priority, b.live.Priority), cmp.Compare(a.live.ID, b.live.ID))
 	})
 	wanted := p.wanted()
 	if i := slices.IndexFunc(candidates, func(b beat) bool { return b.live.ID == wanted }); i >= 0 {

@@ -28,6 +28,8 @@ func (s Stage) String() string {
 const (
 	// lookPause is between two looks for the leading controller while none is known.
 	lookPause = 300 * time.Millisecond
+	// slowAnswer is how long the leader may take to answer before the others are asked whether it still leads.
+	slowAnswer = 150 * time.Millisecond
 	// lookPatience is how long a new broker finds no leader before it says why.
 	lookPatience = 10 * time.Second
 	// stepPause is after a step that failed (Java: 5 s, 1 s at random).
@@ -126,6 +128,7 @@ type Manager struct {
 	looks  map[string]uint64
 	nextLook, nextBeat, nextStep,
 	nextInfo time.Time
+	asked time.Time // when the last request was made
 
 	step   uint64 // request of the stage, or GET_REPLICA_INFO, under way
 	saving bool
@@ -241,15 +244,18 @@ func (m *Manager) setNow(now time.Time) {
 
 func (m *Manager) request(to string, r Request) uint64 {
 	m.ids++
+	m.asked = m.now
 	r.ID, r.To = m.ids, to
 	r.Cluster, r.Name = m.o.Cluster, m.o.Name
 	m.out.Requests = append(m.out.Requests, r)
 	return r.ID
 }
 
-// look asks the controllers who leads.
+// look asks the controllers who leads. It does so early if the leader owes an answer: its host may have failed together
+// with the master's, and the election must not wait for that request to time out.
 func (m *Manager) look() {
-	if m.now.Before(m.nextLook) {
+	overdue := (m.step != 0 || m.alter != 0) && m.now.Sub(m.asked) >= slowAnswer
+	if m.now.Before(m.nextLook) && !overdue {
 		return
 	}
 	m.nextLook = m.now.Add(lookPause)
@@ -598,6 +604,10 @@ func (m *Manager) metadata(addr string, a *Answer) {
 		return
 	case m.leader != "" && m.now.Sub(m.proof) < leaderProof:
 		return // one of the two is late; the next look or request will tell
+	}
+	if m.step = 0; m.alter != 0 { // requests to the previous leader count as timed out
+		m.alter = 0
+		m.findOut()
 	}
 	m.leader, m.proof, m.led = leader, m.now, true
 	m.nextStep, m.nextLook = m.now, m.now.Add(m.o.SyncControllerMetadataPeriod)

@@ -86,6 +86,8 @@ type Service struct {
 	mu     sync.Mutex // also guards the options that Reconfigure changes
 	wish   []int64    // of the replication, nil: none
 	closed bool
+
+	contact ballot.Contact // guarded by mu
 }
 
 // Status is what the service knows, for operators and tests.
@@ -319,6 +321,7 @@ func (s *Service) sender(addr string, jobs chan job) {
 func (s *Service) beat(addr string) {
 	s.mu.Lock()
 	timeout, sendTimeout, priority := s.o.Manager.HeartbeatTimeout.Milliseconds(), s.o.SendTimeout, s.o.Priority
+	contact := s.contact
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(s.ctx, sendTimeout)
 	defer cancel()
@@ -327,6 +330,7 @@ func (s *Service) beat(addr string) {
 	codec.EncodeHeader(req, &codec.BrokerHeartbeatRequestHeader{ClusterName: o.Cluster, BrokerAddr: o.Address,
 		BrokerName: o.Name, BrokerID: &id, Epoch: &alive.Epoch, MaxOffset: &alive.MaxOffset,
 		ConfirmOffset: &alive.ConfirmOffset, HeartbeatTimeoutMillis: &timeout, ElectionPriority: &priority})
+	contact.AddTo(req)
 	s.markVoter(req)
 	if v := s.vote.Load(); v != nil {
 		v.AddTo(req)

@@ -139,6 +139,7 @@ func (node *Node) startControlled() {
 		Fence: node.o.Store.Fence})
 	node.manager.Store(m)
 	m.Start()
+	node.watchContact(m)
 }
 
 // standBy has a slave keep its timer ready for a takeover. Without that, the takeover loads the timer from

@@ -48,6 +48,9 @@ func (node *Node) reclaimRole() {
 	if !node.isPreferredLeader() || !node.o.Store.CanLead() || !node.o.Self.IsSlave() || master == "" || !node.Linked() {
 		return
 	}
+	if node.o.Clock.Millis() < node.contact.reclaimAfter.Load() {
+		return
+	}
 	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), reclaimInterval)
 	defer cancel()
 	req := codec.NewRequest(codec.ReqHandover)

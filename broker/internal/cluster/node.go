@@ -124,6 +124,8 @@ type Services struct {
 
 // Node is one member of a replica group.
 type Node struct {
+	contact contact
+
 	copyChosen   bool // the settings name syncFromLastFile
 	compacted    compactedFetch
 	compactedDue chan struct{}

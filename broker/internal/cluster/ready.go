@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
 	"skylark/broker/internal/tasks"
 	"skylark/broker/replicas"
+	"skylark/store"
 )
 
 // Ready returns why the broker neither takes messages as a master nor follows one as a slave, or nil.
@@ -19,7 +21,7 @@ func (node *Node) Ready() error {
 	}
 	if !node.o.Self.IsSlave() {
 		_, why := node.o.Store.Writable()
-		return why
+		return cmp.Or(why, node.lacksReplicas())
 	}
 	if err := node.o.Store.NotDurable(); err != nil {
 		return err
@@ -30,8 +32,18 @@ func (node *Node) Ready() error {
 		return errors.New("this slave knows no master")
 	case !link.Activated:
 		return fmt.Errorf("this slave is not connected to its master at %s", link.Master)
+	case node.controlled != nil && node.contact.noMasterPort.Load() == node.Replicas().Role.Epoch:
+		return fmt.Errorf("this slave cannot connect to its master at %s", node.master())
 	case node.controlled != nil && !node.o.Config.Store().AsyncLearner && !node.Replicas().InSync:
 		return errors.New("this slave is not in the SyncStateSet")
+	}
+	return nil
+}
+
+// lacksReplicas returns an error if this is a master in controller mode that refuses sends for want of slaves.
+func (node *Node) lacksReplicas() error {
+	if s := node.AutoSwitchHA(); s != nil && s.Admit() != store.PutOK {
+		return errors.New("this master refuses sends, because too few slaves are connected and in sync")
 	}
 	return nil
 }

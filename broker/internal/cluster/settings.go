@@ -66,6 +66,7 @@ const quorumMaxLag = time.Second
 func applyQuorum(l *ha.Live, c *config.MessageStoreConfig) {
 	l.AllAckInSyncStateSet, l.Majority, l.AutoInSync = true, c.TotalReplicas, false
 	l.MaxTimeSlaveNotCatchup = min(l.MaxTimeSlaveNotCatchup, quorumMaxLag)
+	l.HeartbeatInterval = min(l.HeartbeatInterval, quorumHeartbeat)
 }
 
 // SendOKMeans describes where a message is when its producer gets SEND_OK.

@@ -49,6 +49,7 @@ type process struct {
 	net     *network
 	close   func(context.Context) error
 	leads   func() error // of a broker
+	ready   func() error // of a broker
 	// The rest is guarded by network.mu.
 	paused, dead bool
 	tickers      map[*ticker]struct{}
@@ -166,7 +167,7 @@ func (p *process) startBroker() error {
 	if err != nil {
 		return err
 	}
-	p.close, p.leads = b.Close, b.Leads
+	p.close, p.leads, p.ready = b.Close, b.Leads, b.Ready
 	return b.Start()
 }
 
