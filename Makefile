@@ -23,6 +23,8 @@ FUZZTIME ?= 10s
 # faults of `make failover`, and where they come from
 ROUNDS  ?= 20
 SEED    ?= 1
+# the releases that `make failover` upgrades under load
+RELEASES ?= e9cae72,0baa829
 # the event loops of the interop scenarios: auto, io_uring, epoll or std
 REACTOR ?= auto
 export REACTOR
@@ -166,11 +168,11 @@ rotation: bin/skylark
 # Processes in network namespaces that are killed, stopped, cut off, slowed down and run out of disk, under load. Root and
 # iproute2; about 40 s a round.
 failover: bin/skylark
-	$(BLACKBOX) -timeout 60m ./test/failover -rounds $(ROUNDS) -seed $(SEED) -release e9cae72
+	$(BLACKBOX) -timeout 60m ./test/failover -rounds $(ROUNDS) -seed $(SEED) -release $(RELEASES)
 
 # The same with one round; about three minutes.
 failover-short: bin/skylark
-	$(BLACKBOX) -timeout 10m ./test/failover -rounds 1 -seed $(SEED) -release e9cae72
+	$(BLACKBOX) -timeout 10m ./test/failover -rounds 1 -seed $(SEED) -release $(RELEASES)
 
 # The time of failover of our brokers and controllers beside that of Java's; the table is in bin/failover-kills.md.
 failover-kills: bin/skylark

@@ -3,6 +3,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,8 +40,8 @@ const (
 type shape struct {
 	controllers, brokers int
 	quorum, patient      bool
-	secure               bool // TLS, mutual TLS and access control
-	released             bool // the servers begin as those of -release
+	secure               bool   // TLS, mutual TLS and access control
+	binary               string // of an earlier release, with which the servers begin
 }
 
 func (s shape) String() string {
@@ -112,10 +113,7 @@ func newCluster(t *testing.T, kind string, sh shape) *cluster {
 // server describes one; its settings are the defaults but for sizes, addresses and what makes an acknowledgement safe.
 func (c *cluster) server(name, role string, port, id int) *server {
 	s := &server{c: c, role: role, kind: c.kind, node: c.net.node(c.t, name), id: id, port: port,
-		dir: filepath.Join(c.dir, name), binary: os.Getenv(envBinary)}
-	if c.shape.released {
-		s.binary = os.Getenv(envRelease)
-	}
+		dir: filepath.Join(c.dir, name), binary: cmp.Or(c.shape.binary, os.Getenv(envBinary))}
 	require.NoError(c.t, os.MkdirAll(s.dir, 0o755))
 	switch role {
 	case "namesrv":

@@ -24,7 +24,7 @@
 // TestSecureFailover has rounds with TLS, mutual TLS and access control on. TestRollingMutualTLS turns mutual TLS on under
 // load.
 //
-// TestRollingUpgrade replaces the servers of the commit -release under load, one by one.
+// TestRollingUpgrade replaces the servers of each commit of -release under load, one by one.
 //
 // TestKills gives the times of failover of our group beside those of a group of Java brokers and controllers.
 //

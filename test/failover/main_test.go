@@ -30,15 +30,14 @@ var (
 	flagKeep   = flag.String("keep", "", "directory for logs; they stay there")
 	flagOut    = flag.String("out", "", "file for the table of TestKills")
 
-	flagRelease = flag.String("release", "", "the commit from which TestRollingUpgrade starts; empty skips it")
+	flagRelease = flag.String("release", "", "the commits from which TestRollingUpgrade starts, joined by commas")
 )
 
 // The environment tells the binary in the namespaces what was found outside.
 const (
-	envInside  = "SKYLARK_FAILOVER_INSIDE"
-	envBinary  = "SKYLARK_FAILOVER_BINARY"
-	envRelease = "SKYLARK_FAILOVER_RELEASE"
-	envSkip    = "SKYLARK_FAILOVER_SKIP"
+	envInside = "SKYLARK_FAILOVER_INSIDE"
+	envBinary = "SKYLARK_FAILOVER_BINARY"
+	envSkip   = "SKYLARK_FAILOVER_SKIP"
 )
 
 // TestMain runs the tests in new namespaces: whatever they do to the network or mount ends with their first process, and so
@@ -98,15 +97,14 @@ func outside() (code int, err error) {
 	if _, err := javaoracle.SDKJars(ctx, work); err != nil {
 		return 1, err
 	}
-	var release string
-	if *flagRelease != "" {
-		if release, err = buildRelease(work, *flagRelease); err != nil {
+	for _, commit := range releases() {
+		if _, err := buildRelease(work, commit); err != nil {
 			return 1, err
 		}
 	}
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
-	cmd.Env = append(os.Environ(), envInside+"=1", envBinary+"="+bin, envRelease+"="+release)
+	cmd.Env = append(os.Environ(), envInside+"=1", envBinary+"="+bin)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL,
 		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"skylark/admin"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/test/internal/rig"
 )
 
 // changeInterval is the pause between two changes of topics and groups.
@@ -29,7 +31,7 @@ func buildRelease(work, commit string) (string, error) {
 	if _, err := os.Stat(bin); err == nil {
 		return bin, nil
 	}
-	const script = `. "$0"; unpack "$1"; go build -C "$work/$1" -trimpath -o "$2" ./cmd/skylark`
+	const script = `. "$0"; unpack "$1"; go build -C "$work/$1" -trimpath -pgo=off -o "$2" ./cmd/skylark`
 	return bin, run("bash", "-euc", script, "../promises/release.sh", commit, bin)
 }
 
@@ -40,7 +42,17 @@ func TestRollingUpgrade(t *testing.T) {
 	if *flagRelease == "" {
 		t.Skip("it needs -release")
 	}
-	c := newCluster(t, ours, shape{controllers: 3, brokers: 3, quorum: true, released: true})
+	for _, commit := range releases() {
+		t.Run(commit, func(t *testing.T) { upgradeFrom(t, commit) })
+	}
+}
+
+func releases() []string { return strings.Fields(strings.ReplaceAll(*flagRelease, ",", " ")) }
+
+func upgradeFrom(t *testing.T, commit string) {
+	binary, err := buildRelease(rig.WorkDir(t), commit)
+	require.NoError(t, err)
+	c := newCluster(t, ours, shape{controllers: 3, brokers: 3, quorum: true, binary: binary})
 	r, epoch := newRecord(), c.epoch()
 	l := startLoad(c, r)
 	t.Cleanup(l.stop)
@@ -73,7 +85,7 @@ func TestRollingUpgrade(t *testing.T) {
 	upgrade(c.controllers[0], slaves[0])
 	// Release e9cae72 applies changes of topics and groups to its own tables even as a slave, and
 	// acknowledges them. So an operator makes none until the routes name the new master.
-	tables.without(func() {
+	tables.pauseIf(commit == "e9cae72", func() {
 		require.NoError(t, admin.Run(c.ctx, &admin.Options{Broker: brokerName, To: int64(slaves[0].id),
 			Namesrv: []string{c.namesrv.addr()}, Wait: 10 * time.Second, Client: c.client, Say: t.Logf}))
 		c.eventually(readyTimeout, "the new route", func() bool {
@@ -138,10 +150,12 @@ func (w *changes) finish() {
 	w.wg.Wait()
 }
 
-// without runs f between two changes.
-func (w *changes) without(f func()) {
-	w.busy.Lock()
-	defer w.busy.Unlock()
+// pauseIf runs f, between two changes if pause is set.
+func (w *changes) pauseIf(pause bool, f func()) {
+	if pause {
+		w.busy.Lock()
+		defer w.busy.Unlock()
+	}
 	f()
 }
 

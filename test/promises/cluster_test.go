@@ -29,6 +29,7 @@ type layout struct {
 	sign            func(*client.Options) // sets credentials, which the first release does not have
 	nextID          string                // the first broker id that is still free
 	offsetsFile     string
+	dialer          client.Dialer // of a broker in this process
 }
 
 func newLayout(t *testing.T) layout {
@@ -139,11 +140,11 @@ func (s session) nextBrokerID() string {
 		Get("nextBrokerId")
 }
 
-func (s session) awaitMaster() {
-	s.await("the broker is master", func() bool {
-		info, err := client.NewNameServers(s.Client, []string{rig.Local(s.layout.namesrv)}).ClusterInfo(s.t.Context())
-		return err == nil && client.Masters(info)["b"] == s.broker
-	})
+func (s session) awaitMaster() { s.await("the broker is master", s.isMaster) }
+
+func (s session) isMaster() bool {
+	info, err := client.NewNameServers(s.Client, []string{rig.Local(s.layout.namesrv)}).ClusterInfo(s.t.Context())
+	return err == nil && client.Masters(info)["b"] == s.broker
 }
 
 // send sends a message with properties of the form "NAME=value".

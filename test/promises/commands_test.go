@@ -26,7 +26,7 @@ func TestProxyKeys(t *testing.T) {
 var (
 	cobraCommands   = regexp.MustCompile(`(?s)Available Commands:\n(.*?)\n\n`)
 	mqadminCommands = regexp.MustCompile(`(?s)^The commands are listed below[^\n]*\n(.*)`)
-	firstWord       = regexp.MustCompile(`(?m)^ {2,3}(\w+) `)
+	firstWord       = regexp.MustCompile(`(?m)^ {2,3}(\w[\w-]*) `)
 )
 
 // describe lists a command, its flags and the same for the commands that its help names.
@@ -57,6 +57,11 @@ func TestCommands(t *testing.T) {
 		require.Greater(t, len(described), 1, "%s has no flags", command)
 		lines = append(lines, described...)
 	}
+	if *record != secondRelease {
+		for _, command := range []string{"completion", "version"} {
+			lines = append(lines, describe(t, command)...)
+		}
+	}
 	requireKept(t, laterReleases(t), "commands.txt", addUnlisted(t, laterReleases(t), "commands.txt", lines))
 }
 
@@ -85,8 +90,12 @@ func TestHTTPRoutes(t *testing.T) {
 	}, waitLimit, pollInterval)
 
 	var lines []string
-	for _, route := range []string{"GET /", "GET /healthz", "HEAD /healthz", "GET /readyz", "HEAD /readyz",
-		"GET /metrics", "GET /api/v1/session", "POST /api/v1/login", "POST /api/v1/logout"} {
+	routes := []string{"GET /", "GET /healthz", "HEAD /healthz", "GET /readyz", "HEAD /readyz",
+		"GET /metrics", "GET /api/v1/session", "POST /api/v1/login", "POST /api/v1/logout"}
+	if *record != secondRelease {
+		routes = append(routes, "GET /masterz", "HEAD /masterz")
+	}
+	for _, route := range routes {
 		status, _ := call(route)
 		require.NotContains(t, status, "404", route)
 		lines = append(lines, route+" "+status)

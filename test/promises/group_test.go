@@ -26,7 +26,19 @@ import (
 // tableRows is enough topics, groups and offsets for each table to get a journal.
 const tableRows = 510
 
-var shop = client.Credentials{AccessKey: "shop", SecretKey: "shop-password"}
+var (
+	administrator = client.Credentials{AccessKey: "admin", SecretKey: "admin-password"}
+	shop          = client.Credentials{AccessKey: "shop", SecretKey: "shop-password"}
+)
+
+// replicaSettings turn access control on, and have expired files deleted at once.
+const replicaSettings = `authenticationEnabled=true
+authorizationEnabled=true
+initAuthenticationUser={"username":"admin","password":"admin-password"}
+innerClientAuthenticationCredentials={"accessKey":"broker","secretKey":"broker-password"}
+cleanResourceInterval=100
+deleteCommitLogFilesInterval=1
+`
 
 func signAs(user client.Credentials) func(*client.Options) {
 	return func(o *client.Options) { o.Credentials = user }
@@ -36,18 +48,12 @@ func signAs(user client.Credentials) func(*client.Options) {
 // topics, compaction and a shared tier.
 func newGroup(t *testing.T) (master, replica layout) {
 	l := newLayout(t)
-	l.sign = signAs(client.Credentials{AccessKey: "admin", SecretKey: "admin-password"})
+	l.sign = signAs(administrator)
 	l.nextID, l.offsetsFile = "3", "lmqConsumerOffset.json"
-	l.conf = `authenticationEnabled=true
-authorizationEnabled=true
-initAuthenticationUser={"username":"admin","password":"admin-password"}
-innerClientAuthenticationCredentials={"accessKey":"broker","secretKey":"broker-password"}
-enableLmq=true
+	l.conf = replicaSettings + `enableLmq=true
 enableMultiDispatch=true
 slaveReadEnable=true
 allAckInSyncStateSet=true
-cleanResourceInterval=100
-deleteCommitLogFilesInterval=1
 messageStorePlugIn=` + config.TieredPlugIn + "\ntieredStoreFilePath=" + l.dir + "/tier\n"
 	master, replica = l, l
 	master.conf += "storeType=defaultRocksDB\n"
@@ -117,7 +123,9 @@ func recordGroup(t *testing.T, archive string, end func(*launch.Process) error) 
 	s.storeGroup()
 	s.storeWaitingMessages()
 	s.storeLite()
-	r.awaitSaved("delayOffset.json", `1:1`)
+	if *record == secondRelease { // later slaves have it in their log
+		r.awaitSaved("delayOffset.json", `1:1`)
+	}
 	r.awaitSaved(replica.offsetsFile, `popped@poppers":\{\s*0:2`)
 	r.awaitSaved(replica.offsetsFile, liteOffset)
 	for i := range tableRows {
@@ -190,17 +198,26 @@ func (s session) storeArchived(r session) {
 		s.send("compacted", 0, text, "KEYS="+text[:1])
 		s.send("tiered", 0, text, "KEYS="+text[:1])
 	}
+	s.expireLog(s, r)
+}
+
+// expireLog has the members delete the log files of all that was sent so far.
+func (s session) expireLog(members ...session) {
 	end := s.number("commitLogMaxOffset")
 	for range 6 {
 		s.send("filler", 0, strings.Repeat("x", 4000))
 	}
-	for _, member := range []session{s, r} {
+	for _, member := range members {
 		s.await("the log expires", func() bool {
-			// A file may just have been deleted.
-			_ = os.Chtimes(filepath.Join(s.layout.dir, member.layout.store, "commitlog", strings.Repeat("0", 20)),
+			first := member.number("commitLogMinOffset")
+			if first >= end {
+				return true
+			}
+			// The file may just have been deleted.
+			_ = os.Chtimes(filepath.Join(s.layout.dir, member.layout.store, "commitlog", fmt.Sprintf("%020d", first)),
 				time.Unix(1, 0), time.Unix(1, 0))
 			member.do(member.broker, request(codec.ReqDeleteExpiredCommitLog))
-			return member.number("commitLogMinOffset") >= end
+			return false
 		})
 	}
 }
@@ -277,12 +294,18 @@ func (s session) checkGroup(m manifest) {
 			"queueId", 0))
 		require.Equal(t, fmt.Sprint(rowOffset(i)), committed.Get("offset"), name)
 	}
+	s.checkUser("tiered")
+}
+
+// checkUser checks the rights that storeUser gave.
+func (s session) checkUser(forbiddenTopic string) {
+	t, ctx := s.t, s.t.Context()
 	asShop := s.layout
 	asShop.sign = signAs(shop)
 	user := newSession(t, asShop, s.millis, nil)
 	_, err := user.TopicConfig(ctx, s.broker, "plain")
 	require.NoError(t, err)
-	denied, err := user.Call(ctx, s.broker, request(codec.ReqGetTopicConfig, "topic", "tiered"))
+	denied, err := user.Call(ctx, s.broker, request(codec.ReqGetTopicConfig, "topic", forbiddenTopic))
 	require.NoError(t, err)
 	require.Equal(t, codec.RespNoPermission, denied.Code)
 }

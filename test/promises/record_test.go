@@ -33,6 +33,8 @@ type manifest struct {
 	Millis int64
 	Queues [queueCount][]byte
 	Epochs []epoch
+
+	MirrorSource string `json:",omitempty"` // its name server
 }
 
 type epoch struct{ Epoch, StartOffset int64 }

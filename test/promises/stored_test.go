@@ -136,7 +136,7 @@ func startCoordinators(t *testing.T, l layout) {
 func startBroker(t *testing.T, l layout, millis int64, conf string) session {
 	c := clockAt(millis)
 	b, err := broker.New(broker.Options{Config: load(t, config.NewBrokerSet(), l.brokerConfig()+conf), Clock: c,
-		Log: logger(t), NewEngine: gnet.New})
+		Log: logger(t), NewEngine: gnet.New, Dialer: l.dialer})
 	require.NoError(t, err)
 	serve(t, b)
 	return newSession(t, l, c.Millis, commitWhenAsked)

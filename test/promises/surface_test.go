@@ -27,7 +27,7 @@ import (
 
 var record = flag.String("record", "", "write the testdata of this `release`; for the script record")
 
-const firstRelease = "843649d"
+const firstRelease, secondRelease = "843649d", "e9cae72"
 
 // releases lists the commits to test against. While one records, it is the only one.
 func releases(t *testing.T) (commits []string) {
@@ -39,13 +39,18 @@ func releases(t *testing.T) (commits []string) {
 	for _, dir := range dirs {
 		commits = append(commits, dir.Name())
 	}
-	require.Subset(t, commits, []string{firstRelease, "e9cae72"})
+	require.Subset(t, commits, []string{firstRelease, secondRelease, "0baa829"})
 	return commits
 }
 
 // laterReleases is releases without the first.
 func laterReleases(t *testing.T) []string {
 	return slices.DeleteFunc(releases(t), func(r string) bool { return r == firstRelease })
+}
+
+// releasesSinceThird is releases without the first two.
+func releasesSinceThird(t *testing.T) []string {
+	return slices.DeleteFunc(laterReleases(t), func(r string) bool { return r == secondRelease })
 }
 
 var binaryDir string
