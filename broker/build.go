@@ -82,7 +82,7 @@ func (b *Broker) buildShared(startMillis int64) {
 	b.readers = tasks.NewPool(readerGoroutines, readerQueueLength)
 	b.buildState()
 	b.durable = durable.New(durable.Options{
-		Config: b.o.Config, InFlight: b.inFlight, Store: b.store, State: b.state.Log,
+		Clock: b.o.Clock, Config: b.o.Config, InFlight: b.inFlight, Store: b.store, State: b.state.Log,
 	})
 	b.retries = retries.New(retries.Options{
 		Store: b.store, Groups: b.groups, Offsets: b.offsets,
@@ -131,7 +131,7 @@ func (b *Broker) buildRetire() (err error) {
 	b.retire, err = retire.New(retire.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.o.Log.With("part", "retire"), Self: b.self, Store: b.store,
 		Delivery: b.delivery, Registrar: b.registrar, LocalProxy: b.o.Proxy != nil, NextVersion: b.topics.NextVersion,
-		DrainSends: func() { b.produce.Drain() }, Confirm: b.durable.Wait,
+		DrainSends: func() { b.produce.Drain() }, Confirm: b.durable.WaitForReplicas,
 		UnlessStarting: func(f func()) bool { return b.cluster.UnlessStarting(f) },
 	})
 	return err
@@ -186,7 +186,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		return err
 	}
 	b.consume = consume.New(consume.Options{
-		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Readers: b.readers,
+		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Readers: b.readers, Durable: b.durable,
 		Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions,
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,

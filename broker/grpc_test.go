@@ -375,8 +375,7 @@ func TestGRPCProducerWithoutAStreamUsesUpNoCheck(t *testing.T) {
 	require.Equal(t, "half", string(cmd.GetRecoverOrphanedTransactionCommand().GetMessage().GetBody()))
 }
 
-// SDKs repeat the request until it succeeds.
-func TestGRPCDeadLetterWithoutASlaveStoresNoCopies(t *testing.T) {
+func TestGRPCConsumerGoesOnWithoutASlave(t *testing.T) {
 	b := startGRPC(t, "")
 	c := b.sdk(inGroupG)
 	b.createGroup("G", func(*body.SubscriptionGroupConfig) {})
@@ -388,10 +387,10 @@ func TestGRPCDeadLetterWithoutASlaveStoresNoCopies(t *testing.T) {
 	b = start(t, withGRPC(t, setup{dir: b.s.dir, conf: "brokerRole=SYNC_MASTER\n",
 		prepare: func(b *Broker) { b.o.ListenHA = "127.0.0.1:0" }}))
 	c = b.sdk(inGroupG)
-	for range 3 {
-		require.ErrorContains(t, c.giveUp(handle), "SLAVE_NOT_AVAILABLE")
-	}
-	require.Zero(t, b.store.NextOffset(codec.DLQTopic("G"), 0))
+	require.NoError(t, c.giveUp(handle))
+	require.EqualValues(t, 1, b.store.NextOffset(codec.DLQTopic("G"), 0))
+	b.mustSend("T", 0, "WAIT\x01false", "next")
+	require.Equal(t, "next", string(c.receive(1, nil)[0].Body))
 }
 
 func TestGRPCClientsAnswerTools(t *testing.T) {

@@ -189,20 +189,6 @@ func TestSyncMasterAnswers(t *testing.T) {
 	f("flushDiskType=SYNC_FLUSH", codec.RespSlaveNotAvailable)
 }
 
-// A consumer repeats a send-back that is not confirmed, and each copy of its message would fail and be sent back too.
-func TestRepeatedSendBackWithoutASlaveStoresNoCopies(t *testing.T) {
-	m := startReplica(t, "brokerRole=SYNC_MASTER")
-	m.createTopic("T", 1, codec.PermRead|codec.PermWrite)
-	at := m.store.Append(&codec.Message{Topic: "T", Body: []byte("fails")}).PhyOffset
-	for range 3 {
-		answer := m.call(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Group: "G", Offset: at}, nil)
-		require.Equal(t, codec.RespSystemError, answer.Code)
-		require.Contains(t, answer.Remark, "SLAVE_NOT_AVAILABLE")
-		require.Equal(t, codec.RespSystemError, m.send(codec.RetryTopic("G"), 0, "DELAY\x013", []byte("as Java does")).Code)
-	}
-	require.Zero(t, m.store.NextOffset(codec.ScheduleTopic, 2))
-}
-
 // A slave that says nothing more: the first send waits for slaveTimeout, and is stored.
 func TestSyncMasterWithFrozenSlave(t *testing.T) {
 	t.Parallel()

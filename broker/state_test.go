@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -187,26 +185,6 @@ func TestTopicSurvivesAKillWithWriteBuffers(t *testing.T) {
 	b := startLogging(t, "transientStorePoolEnable=true\ntransientStorePoolSize=3\ncommitIntervalCommitLog=60000\n")
 	b.createTopic("New", 1, 6)
 	require.NotNil(t, b.kill().topics.Get("New"))
-}
-
-func TestUnconfirmedPopIsNoAttempt(t *testing.T) {
-	t.Parallel()
-	p := startClassicPair(t, "brokerRole=SYNC_MASTER\n", popConf)
-	m := p.master
-	m.createTopic("T", 1, 6)
-	m.createGroup("G", func(c *body.SubscriptionGroupConfig) { c.RetryMaxTimes = 0 })
-	m.mustSend("T", 0, "", "m")
-	p.slave.stop()
-	m.eventually(func() bool { return len(m.cluster.Slaves()) == 0 })
-	pop := func() *codec.Command {
-		return m.do(popRequest("T", -1, 1, time.Minute, 0, func(h *codec.PopMessageRequestHeader) { h.InitMode = 0 }))
-	}
-	require.Contains(t, pop().Remark, "not confirmed")
-	require.Contains(t, pop().Remark, "until the replicas confirm")
-	p.slave = start(t, p.slave.s)
-	p.awaitLink()
-	m.eventually(func() bool { return slices.Equal(bodies(t, pop()), []string{"m"}) })
-	require.Zero(t, m.store.MaxOffset(codec.DLQTopic("G"), 0))
 }
 
 func TestUnconfirmedDeletionLeavesTheTopicWhole(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"skylark/store"
 )
@@ -28,6 +29,8 @@ type HAService struct {
 	pushed atomic.Int64 // the largest offset ever confirmed (Java push2SlaveMaxOffset)
 	// copiedTo is the largest offset that ever had as many copies as a put needs.
 	copiedTo atomic.Int64
+	// missed is the largest offset that CopiedIfPossible has waited for in vain.
+	missed atomic.Int64
 }
 
 // NewHAService makes a service; Start begins to listen.
@@ -176,6 +179,25 @@ func (s *HAService) Copied(end store.PhyOffset, done func(store.PutStatus)) bool
 		return false
 	}
 	return s.group.wait(end, need, live.SlaveTimeout, done)
+}
+
+// optionalCopyTimeout is half of the time that RocketMQ's consumers wait for a queue lock.
+const optionalCopyTimeout = 500 * time.Millisecond
+
+// CopiedIfPossible is Copied for a change that must succeed without slaves too, so done always gets PutOK. After a wait has
+// timed out, nobody waits until the slaves have confirmed that change.
+func (s *HAService) CopiedIfPossible(end store.PhyOffset, done func(store.PutStatus)) bool {
+	live := s.o.Live()
+	need, copied := s.needed(live, end), s.copiedTo.Load()
+	if need <= 0 || int64(end) <= copied || copied < s.missed.Load() || s.inSync(end, live) < need {
+		return true
+	}
+	return s.group.wait(end, need, min(live.SlaveTimeout, optionalCopyTimeout), func(status store.PutStatus) {
+		if status != store.PutOK {
+			raise(&s.missed, end)
+		}
+		done(store.PutOK)
+	})
 }
 
 // Close ends all connections and answers who waits. It may be called without Start.

@@ -314,10 +314,26 @@ func (s *MessageStore) CanAppend(sizeBytes int) bool { return s.cl.CanAppend(int
 // the record is stored all the same), or with ServiceNotAvailable when a flush failed or the store closed. It is called
 // from any goroutine, also an event loop or this one before Durable returns, and must not block.
 func (s *MessageStore) Durable(end PhyOffset, timeout time.Duration, done func(PutStatus)) bool {
-	if s.replicas.Load() != nil {
-		return s.durableOnReplicas(end, timeout, done)
+	if r := s.replicas.Load(); r != nil {
+		return s.durableOnReplicas((*r).Copied, end, timeout, done)
 	}
 	return s.cl.Flusher.Durable(end, timeout, putWaiter(done))
+}
+
+// optionalReplicas are Replicas that cannot replace their master, so that it may go on without them.
+type optionalReplicas interface {
+	CopiedIfPossible(end PhyOffset, done func(PutStatus)) bool
+}
+
+// ChangeDurable is Durable for records other than a producer's messages. With fixed roles it waits only for slaves that
+// keep up, and succeeds without the others.
+func (s *MessageStore) ChangeDurable(end PhyOffset, timeout time.Duration, done func(PutStatus)) bool {
+	if r := s.replicas.Load(); r != nil {
+		if optional, ok := (*r).(optionalReplicas); ok {
+			return s.durableOnReplicas(optional.CopiedIfPossible, end, timeout, done)
+		}
+	}
+	return s.Durable(end, timeout, done)
 }
 
 // putWaiter is the callback of Durable as the log wants it; the conversion allocates nothing.

@@ -182,14 +182,15 @@ func (s *MessageStore) AwaitFlush(end PhyOffset) PutStatus {
 }
 
 // durableOnReplicas is Durable of a store with replicas: both must be true.
-func (s *MessageStore) durableOnReplicas(end PhyOffset, timeout time.Duration, done func(PutStatus)) bool {
+func (s *MessageStore) durableOnReplicas(onReplicas func(PhyOffset, func(PutStatus)) bool, end PhyOffset,
+	timeout time.Duration, done func(PutStatus)) bool {
 	if s.cl.HurryCommit(); !s.o.SyncFlush {
-		return (*s.replicas.Load()).Copied(end, done)
+		return onReplicas(end, done)
 	}
 	w := &jointWait{done: done}
 	w.left.Store(2)
 	flushed := s.cl.Flusher.Durable(end, timeout, putWaiter(w.flushed))
-	copied := (*s.replicas.Load()).Copied(end, w.copied)
+	copied := onReplicas(end, w.copied)
 	switch {
 	case flushed && copied:
 		return true

@@ -56,6 +56,10 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	if !dead && g.Config.RetryQueueNums <= 0 || dead && from == codec.DLQTopic(g.Name) {
 		return 0, nil // the group wants no retries, or has the dead letter already
 	}
+	key := sendBackKey{g.Name, rec.PhyOffset, rec.QueueOffset, dead}
+	if end := svc.earlierCopy(key); end > 0 {
+		return end, nil
+	}
 	m, t, err := svc.retryMessage(h, g, &rec, dead)
 	if err != nil {
 		return 0, err
@@ -68,6 +72,7 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 		_, why := refusal.OfPut(&put)
 		return 0, refusal.New(codec.RespSystemError, put.Status.String()+": "+why)
 	}
+	svc.rememberCopy(key, storedCopy{put.PhyOffset, put.EndOffset, put.StoreTimestamp})
 	svc.o.Delivery.CountPut(t, m, &put, 0)
 	svc.o.Stats.SendBack(g.Name, from, owner, dead)
 	if dead {

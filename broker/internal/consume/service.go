@@ -12,6 +12,7 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/hold"
 	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/static"
@@ -52,6 +53,7 @@ type Options struct {
 	Cold          *coldctr.Control
 	Clients       interface{ ForgetIfClosed(c reactor.Conn) }
 	Delivery      *delivery.Service
+	Durable       *durable.Waiter
 	Retries       *retries.Filters
 
 	// Route asks the name servers.
@@ -73,6 +75,7 @@ type Replica interface {
 
 // Service serves pull consumers.
 type Service struct {
+	sentBack sentBack
 	o        Options
 	parked   *hold.PullRequestHoldService
 	coldHold coldHold

@@ -52,7 +52,7 @@ func (svc *Service) fillWindow(put *store.PutResult) {
 		p.measure(now, clock.Steady(svc.o.Clock))
 		close(copied)
 	}
-	if svc.o.Store.Durable(put.EndOffset, 0, done) {
+	if svc.o.Store.ChangeDurable(put.EndOffset, 0, done) {
 		done(store.PutOK)
 	}
 }

@@ -2,17 +2,22 @@
 package durable
 
 import (
+	"sync/atomic"
+	"time"
+
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/state"
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/config"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
 // Options lists everything that the package uses.
 type Options struct {
 	Config   *config.Set
+	Clock    clock.Clock
 	InFlight *tasks.InFlight
 	Store    *store.MessageStore
 	// State may be nil.
@@ -20,7 +25,11 @@ type Options struct {
 }
 
 // Waiter waits for the store's group commit.
-type Waiter struct{ o Options }
+type Waiter struct {
+	o Options
+	// overdue is the end of a retry or dead letter that was not confirmed in time, or 0.
+	overdue atomic.Int64
+}
 
 // New returns a Waiter.
 func New(o Options) *Waiter { return &Waiter{o: o} }
@@ -39,8 +48,15 @@ func (w *Waiter) Replicated() bool {
 // Await returns true if the log is already durable up to end. Otherwise it calls done once with the outcome, and a shutdown
 // waits for that call. Await does not block.
 func (w *Waiter) Await(end store.PhyOffset, done func(store.PutStatus)) bool {
+	return w.await(w.o.Store.Durable, end, done)
+}
+
+// condition is the store's Durable or ChangeDurable.
+type condition func(end store.PhyOffset, timeout time.Duration, done func(store.PutStatus)) bool
+
+func (w *Waiter) await(durable condition, end store.PhyOffset, done func(store.PutStatus)) bool {
 	w.o.InFlight.Add()
-	already := w.o.Store.Durable(end, tasks.Millis(w.o.Config.Store().SyncFlushTimeout), func(status store.PutStatus) {
+	already := durable(end, tasks.Millis(w.o.Config.Store().SyncFlushTimeout), func(status store.PutStatus) {
 		defer w.o.InFlight.Done()
 		done(status)
 	})
@@ -52,9 +68,10 @@ func (w *Waiter) Await(end store.PhyOffset, done func(store.PutStatus)) bool {
 
 // Confirm is Await for a request that may have changed the shared tables: it also waits for the state record with those
 // changes. end is that of the request's own last record, or 0. done gets nil, or the error for the client.
+// With fixed roles, a slave that is down or hangs is no error; it gets the change when it returns.
 func (w *Waiter) Confirm(end store.PhyOffset, done func(error)) {
 	await := func(end store.PhyOffset) {
-		if end == 0 || w.Await(end, func(status store.PutStatus) { done(unconfirmed(status)) }) {
+		if end == 0 || w.await(w.o.Store.ChangeDurable, end, func(status store.PutStatus) { done(unconfirmed(status)) }) {
 			done(nil)
 		}
 	}
@@ -96,21 +113,19 @@ func (w *Waiter) Wait(end store.PhyOffset) error {
 	return <-result
 }
 
-// Stranded returns an error if the end of the log lacks slaves that are not there. It does not wait. A request that its
-// client repeats until it is confirmed should store nothing then.
-func (w *Waiter) Stranded() error {
-	r := make(chan store.PutStatus, 1)
-	if w.Replicated() && !w.Await(w.o.Store.MaxPhyOffset(), func(status store.PutStatus) { r <- status }) {
-		select {
-		case status := <-r:
-			if status == store.SlaveNotAvailable {
-				return unconfirmed(status)
-			}
-		default:
-		}
+// WaitForReplicas is Wait for a change that needs as many copies as a message, also with fixed roles.
+func (w *Waiter) WaitForReplicas(end store.PhyOffset) error {
+	if err := w.Wait(end); err != nil || !w.Replicated() || w.elected() {
+		return err
 	}
-	return nil
+	result := make(chan store.PutStatus, 1)
+	if w.Await(w.o.Store.MaxPhyOffset(), func(status store.PutStatus) { result <- status }) {
+		return nil
+	}
+	return unconfirmed(<-result)
 }
+
+func (w *Waiter) elected() bool { return w.o.Config.Broker().EnableControllerMode }
 
 // ErrFlushTimeout means that the disk has not confirmed a change in time.
 var ErrFlushTimeout = refusal.New(codec.RespFlushDiskTimeout, store.FlushDiskTimeout.String())

@@ -25,7 +25,7 @@ func TestSyncFlushConfirmsAfterTheFlush(t *testing.T) {
 }
 
 // Clients take SLAVE_NOT_AVAILABLE for success.
-func TestMissingSlaveIsASystemError(t *testing.T) {
+func TestMissingSlaveFailsOnlyWhatNeedsReplicas(t *testing.T) {
 	servicetest.Run(t, "brokerRole=SYNC_MASTER", func(t *testing.T, e *servicetest.Env) {
 		end := e.Put("m").EndOffset
 		live := &ha.Live{Rule: ha.OneSlave, SlaveTimeout: time.Second}
@@ -33,7 +33,8 @@ func TestMissingSlaveIsASystemError(t *testing.T) {
 		defer slaves.Close()
 		e.Store.SetReplicas(slaves)
 		for _, at := range []codec.PhyOffset{end, 0} { // a change of tables waits for the whole log
-			err := e.Durable.Wait(at)
+			require.NoError(t, e.Durable.Wait(at))
+			err := e.Durable.WaitForReplicas(at)
 			servicetest.Refused(t, codec.RespSystemError, err)
 			require.ErrorContains(t, err, "the change is not confirmed: SLAVE_NOT_AVAILABLE")
 		}

@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -326,7 +327,10 @@ func (batch *Batch) Finish() (waiting int) {
 // AwaitDurable is durable.Waiter.Await for the waiting responses. The caller passes the outcome to Complete.
 func (batch *Batch) AwaitDurable(done func(store.PutStatus)) bool {
 	batch.chargeWait()
-	return batch.svc.o.Durable.Await(batch.end, done)
+	if slices.ContainsFunc(batch.waiting, func(w pendingSend) bool { return !holdsFailures(w.topic) }) {
+		return batch.svc.o.Durable.Await(batch.end, done)
+	}
+	return batch.svc.o.Durable.AwaitRetries(batch.end, done)
 }
 
 // chargeWait accounts for the buffers that a batch keeps while it waits for a disk or a replica, which may have stalled.
@@ -348,8 +352,9 @@ func (batch *Batch) Complete(status store.PutStatus) {
 	if status == store.ServiceNotAvailable {
 		_, remark = refusal.OfPut(&store.PutResult{Status: status, Err: batch.svc.o.Store.NotDurable()})
 	}
+	mayBeLost := !batch.svc.o.Durable.Lasts(status) && status != store.ServiceNotAvailable
 	for i := range batch.waiting {
-		if w := &batch.waiting[i]; status != store.PutOK && status != store.ServiceNotAvailable && holdsFailures(w.topic) {
+		if w := &batch.waiting[i]; mayBeLost && holdsFailures(w.topic) {
 			batch.respond(codec.RespSystemError, "the message is not confirmed: "+status.String(), w)
 		} else {
 			batch.respond(code, remark, w)

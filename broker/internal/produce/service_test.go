@@ -55,7 +55,7 @@ func TestBatchRespondsOnlyWhenDurable(t *testing.T) {
 
 // Java's consumers send a retry or a dead letter themselves, and do not look at the status.
 func TestUnconfirmedRetryIsAnError(t *testing.T) {
-	servicetest.Run(t, "flushDiskType=SYNC_FLUSH", func(t *testing.T, e *servicetest.Env) {
+	servicetest.Run(t, "enableControllerMode=true\ncontrollerAddr=127.0.0.1:1", func(t *testing.T, e *servicetest.Env) {
 		batch, got := begin(e, true)
 		exhausted := request(3, codec.RetryTopic("g"), "")
 		exhausted.Header.ReconsumeTimes = 17

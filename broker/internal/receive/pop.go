@@ -401,7 +401,7 @@ func (svc *Service) awaitsReplicas() bool {
 		return false
 	}
 	if at := min(store.PhyOffset(end), svc.o.Store.MaxPhyOffset()); svc.o.Durable.Confirms(at) &&
-		!svc.o.Store.Durable(at, 0, func(store.PutStatus) {}) {
+		!svc.o.Store.ChangeDurable(at, 0, func(store.PutStatus) {}) {
 		return true
 	}
 	svc.unconfirmed.CompareAndSwap(end, 0)

@@ -111,7 +111,7 @@ func Open(t *testing.T, fs *vfs.MemFS, conf string) *Env {
 	e.Self.Ready.Store(true)
 	e.Tasks, e.InFlight, e.Readers = tasks.NewGroup(e.Clock), &tasks.InFlight{}, tasks.NewPool(1, 16)
 	e.Latency = latency.NewRecorder(e.Clock, 0)
-	e.Durable = durable.New(durable.Options{Config: e.Config, InFlight: e.InFlight, Store: e.Store})
+	e.Durable = durable.New(durable.Options{Config: e.Config, Clock: e.Clock, InFlight: e.InFlight, Store: e.Store})
 	e.Retries = retries.New(retries.Options{Store: e.Store, Groups: e.Groups, Offsets: e.Offsets})
 	e.Clients = clients.New(clients.Options{Config: e.Config, Clock: e.Clock, Log: e.Log, Self: e.Self, Tasks: e.Tasks,
 		Offsets:   e.Offsets,
