@@ -1,6 +1,7 @@
 package namesrv
 
 import (
+	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/networks"
 	"skylark/internal/reqbody"
+	"skylark/internal/shared/liveness"
 	"skylark/reactor/rpc"
 )
 
@@ -38,10 +40,29 @@ func (p *BrokerProcessor) Process(r *rpc.Request) {
 	case codec.ReqGetBrokerMemberGroup:
 		p.memberGroup(r)
 	case codec.ReqGetBrokerClusterInfo:
-		replyJSON(r, p.ns.routes.clusterInfo(p.ns.networkOf(r)))
+		p.clusterInfo(r)
 	case codec.ReqWipeWritePermOfBroker, codec.ReqAddWritePermOfBroker:
 		p.changePerm(r)
 	}
+}
+
+func (p *BrokerProcessor) clusterInfo(r *rpc.Request) {
+	info, versions := p.ns.routes.clusterInfo(p.ns.networkOf(r))
+	if r.Cmd.Lookup(liveness.MasterVersions) == nil {
+		replyJSON(r, info)
+		return
+	}
+	answer := codec.NewResponse(r.Cmd, codec.RespSuccess, "")
+	text, err := json.Marshal(versions)
+	if err == nil {
+		answer.Body, err = body.Encode(info)
+	}
+	if err != nil {
+		r.ReplyError(codec.RespSystemError, err.Error())
+		return
+	}
+	answer.Set(liveness.MasterVersions, string(text))
+	r.Reply(answer)
 }
 
 func (p *BrokerProcessor) register(r *rpc.Request) {

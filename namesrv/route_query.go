@@ -94,10 +94,15 @@ func FilterZone(r *body.TopicRouteData, zone string) {
 }
 
 // ClusterInfo is all clusters and brokers (106).
-func (m *RouteInfoManager) ClusterInfo() *body.ClusterInfo { return m.clusterInfo(direct) }
+func (m *RouteInfoManager) ClusterInfo() *body.ClusterInfo {
+	info, _ := m.clusterInfo(direct)
+	return info
+}
 
-// clusterInfo names no fixed master address: tools and proxies must know which replica they talk to.
-func (m *RouteInfoManager) clusterInfo(network string) *body.ClusterInfo {
+// clusterInfo names no fixed master address: tools and proxies must know which replica they talk to. It also returns
+// the data version of each broker name's master.
+func (m *RouteInfoManager) clusterInfo(network string) (*body.ClusterInfo, map[string]body.DataVersion) {
+	versions := map[string]body.DataVersion{}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	c := &body.ClusterInfo{BrokerAddrTable: map[string]*body.BrokerData{},
@@ -107,8 +112,11 @@ func (m *RouteInfoManager) clusterInfo(network string) *body.ClusterInfo {
 		data.BrokerAddrs = m.replicaAddrs(b, network)
 		c.BrokerAddrTable[data.BrokerName] = &data
 		c.ClusterAddrTable[data.Cluster] = append(c.ClusterAddrTable[data.Cluster], data.BrokerName)
+		if master := m.brokerLiveTable[b.data.MasterAddr()]; master != nil {
+			versions[data.BrokerName] = master.version
+		}
 	}
-	return c
+	return c, versions
 }
 
 // reachableBrokers are sorted by name. One whose topics are being removed has no address and is left out.

@@ -48,6 +48,15 @@ func (node *Node) lacksReplicas() error {
 	return nil
 }
 
+// Serves returns why a proxy that reaches only this broker is of no use to clients, or nil.
+// With fixed roles, a slave serves too.
+func (node *Node) Serves() error {
+	if node.controlled == nil {
+		return nil
+	}
+	return cmp.Or(node.Leads(), node.lacksReplicas())
+}
+
 // Leads returns why a load balancer must not take this broker for the master, or nil. A master with a full disk leads, since
 // its consumers still need it.
 func (node *Node) Leads() error {

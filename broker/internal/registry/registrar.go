@@ -82,6 +82,8 @@ const (
 	maxRegisterPeriod   = 60 * time.Second
 	topicChangedTimeout = 3 * time.Second
 	unregisterTimeout   = 3 * time.Second
+	// stragglerWait is how long a changed topic waits for the other name servers once one has it. Clients wait 3 s.
+	stragglerWait = time.Second
 	// retryInterval is how often a name server is retried that was unreachable or lost its connection. A name server
 	// drops a broker's routes when that connection ends.
 	retryInterval = 250 * time.Millisecond
@@ -187,7 +189,7 @@ func (r *Registrar) renew(ctx context.Context, servers []string) {
 
 // RegisterTopics registers topics that were created or changed.
 func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
-	ctx, cancel := context.WithTimeout(r.ctx, topicChangedTimeout)
+	whole, cancel := context.WithTimeout(r.ctx, topicChangedTimeout)
 	defer cancel()
 	for topics := range slices.Chunk(changed, maxWholeTopics) {
 		w := body.TopicConfigAndMappingSerializeWrapper{DataVersion: r.partialVersion(),
@@ -195,13 +197,18 @@ func (r *Registrar) RegisterTopics(changed []*topic.Topic) {
 		for _, t := range topics {
 			w.TopicConfigTable[t.Name] = new(t.Config)
 		}
+		ctx, giveUp := context.WithCancel(whole)
 		r.atEach(r.servers.Addrs(), func(addr string) error {
 			err := r.registerTable(ctx, addr, w, extent{partial: true, urgent: true})
+			if err == nil {
+				time.AfterFunc(stragglerWait, giveUp)
+			}
 			if _, refused := errors.AsType[*client.ResponseError](err); refused {
 				r.retry(addr) // a name server takes no single topic before the table, which may be on its way without it
 			}
 			return err
 		})
+		giveUp()
 	}
 }
 

@@ -85,3 +85,17 @@ func TestRefusedTopicIsRegisteredWithTheTable(t *testing.T) {
 		require.EqualValues(t, 1, tablesWithTopic.Load())
 	})
 }
+
+func TestHungNameServerDelaysNoClientBeyondItsTimeout(t *testing.T) {
+	servicetest.Run(t, "namesrvAddr=ns1:9876;ns2:9876", func(t *testing.T, e *servicetest.Env) {
+		r, began := e.Registrar(func(addr string, _, resp *codec.Command) {
+			if resp.Body = []byte("{}"); addr == "ns1:9876" {
+				<-t.Context().Done()
+			}
+		}), time.Now()
+		_, err := r.Route("T")
+		require.NoError(t, err)
+		r.RegisterTopics([]*topic.Topic{e.Topics.Get("T")})
+		require.Less(t, time.Since(began), 2*time.Second)
+	})
+}

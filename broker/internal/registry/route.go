@@ -1,12 +1,14 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/hedge"
 	"skylark/internal/networks"
 )
 
@@ -32,23 +34,22 @@ func (r *Registrar) Members() (map[int64]string, error) {
 	return g.BrokerMemberGroup.BrokerAddrs, nil
 }
 
-// query asks the name servers one after the other, until one responds with a body of type B.
+// query asks the name servers until one responds with a body of type B.
 func query[B any](r *Registrar, code int, header any) (*B, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, QueryTimeout)
 	defer cancel()
-	err := ErrNoRoute
-	for _, addr := range r.servers.Addrs() {
-		req := codec.NewRequest(code)
+	b, failures := hedge.First(ctx, r.servers.Addrs(), func(ctx context.Context, addr string) (*B, error) {
+		req, b := codec.NewRequest(code), new(B)
 		codec.EncodeHeader(req, header)
 		req.Set(networks.ExtDirect, "true")
-		var answer *codec.Command
-		if answer, err = r.client.Do(ctx, addr, req); err != nil {
-			continue
+		answer, err := r.client.Do(ctx, addr, req)
+		if err != nil {
+			return nil, err
 		}
-		var b B
-		if err = body.Decode(answer.Body, &b); err == nil {
-			return &b, nil
-		}
+		return b, body.Decode(answer.Body, b)
+	})
+	if b == nil {
+		return nil, cmp.Or(errors.Join(failures...), ErrNoRoute)
 	}
-	return nil, err
+	return b, nil
 }

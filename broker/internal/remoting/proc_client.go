@@ -10,6 +10,7 @@ import (
 	"skylark/broker/lock"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/liveness"
 	"skylark/internal/shared/reqtable"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -71,7 +72,12 @@ func (p *clientProcessor) unregister(r *rpc.Request, h *codec.UnregisterClientRe
 	return response{}
 }
 
-func (p *clientProcessor) checkConfig(_ *rpc.Request, q *body.CheckClientRequestBody) response {
+func (p *clientProcessor) checkConfig(r *rpc.Request, q *body.CheckClientRequestBody) response {
+	if r.Cmd.Lookup(liveness.NotServing) != nil {
+		if why := p.cluster.Serves(); why != nil {
+			return response{}.with(liveness.NotServing, why.Error())
+		}
+	}
 	return result(p.clients.CheckSubscription(q.SubscriptionData))
 }
 

@@ -89,7 +89,12 @@ func (b *Backend) Pop(ctx context.Context, c *backend.Call, broker string, h *co
 	limit := time.Duration(h.PollTime)*time.Millisecond + upstream.RequestTimeout
 	popped, err := remote.Messages{Invoke: func(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (
 		*codec.Command, error) {
-		return b.poll(ctx, c, broker, req, limit)
+		sent := time.Now()
+		resp, err := b.poll(ctx, c, broker, req, limit)
+		if upstream.Unavailable(resp, err) && b.cluster.AwaitSuccessor(ctx, broker, sent) {
+			return codec.NewResponse(req, codec.RespPollingTimeout, ""), nil
+		}
+		return resp, err
 	}}.Pop(ctx, c, broker, h, buf)
 	switch {
 	case err != nil && ctx.Err() != nil:

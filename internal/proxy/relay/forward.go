@@ -22,6 +22,10 @@ func (s *session) forward(r *request) {
 			broker = brokers[0]
 		}
 	}
+	if broker != "" && r.rule.isPoll() {
+		s.poll(r, broker)
+		return
+	}
 	if broker != "" {
 		s.relay(r, broker, r.finish)
 		return
@@ -130,7 +134,7 @@ func (s *session) route(r *request) {
 			r.finish(nil, err)
 			return
 		}
-		resp, err := s.cluster.AskNameServers(new(*r.cmd))
+		resp, err := s.cluster.AskNameServers(r.cmd)
 		if err == nil {
 			resp.Body, err = s.rewriteRoute(r, resp.Body)
 		}
@@ -153,6 +157,9 @@ func (s *session) rewriteRoute(r *request, data []byte) ([]byte, error) {
 		_, _ = s.cluster.Addr(s.ctx, b.BrokerName) // OnlyBroker must know every broker that the client knows
 		for id := range b.BrokerAddrs {
 			b.BrokerAddrs[id] = addr
+		}
+		if len(b.BrokerAddrs) > 0 && s.cluster.ExpectsMaster(b.BrokerName) { // the client keeps this route for 30 s
+			b.BrokerAddrs[codec.MasterID] = addr
 		}
 	}
 	clear(route.FilterServerTable)

@@ -16,8 +16,10 @@ import (
 )
 
 const (
-	// watchInterval is how soon the proxy follows a failover.
-	watchInterval = time.Second
+	// watchInterval is how often the name servers are asked for their brokers, and failoverInterval how often during a failover.
+	watchInterval, failoverInterval = time.Second, 100 * time.Millisecond
+	// readyGrace keeps the proxies ready through a failover, which would otherwise take all of them out of service at once.
+	readyGrace = 5 * time.Second
 	// unlistedGrace keeps a broker usable while a restarted name server waits for its registration.
 	unlistedGrace = time.Minute
 	// defaultCluster is the default of rocketMQClusterName.
@@ -32,11 +34,23 @@ type broker struct {
 	addr     string // of the member with the lowest id
 	master   bool
 	unlisted time.Time // when the name server stopped listing it, or zero
+
+	epoch      int64     // of the master, or 0 if it is not known
+	replicated bool      // other members are listed
+	silent     bool      // it does not answer the proxy's probes
+	promoted   time.Time // when this master took the place of another entry, or zero
+	vacant     time.Time // when the master was lost, or zero
 }
 
+func (b broker) sameRole(other broker) bool { return b.addr == other.addr && b.master == other.master }
+
 func (c *Cluster) watchBrokers() {
-	failing := false
-	c.Every(watchInterval, func() {
+	failing, last := false, time.Now()
+	c.Every(failoverInterval, func() {
+		if time.Since(last) < watchInterval && !c.failingOver() {
+			return
+		}
+		last = time.Now()
 		_, err := c.directories.reload(c.ctx, "")
 		if err != nil && !failing && c.ctx.Err() == nil {
 			c.o.Log.Warn("no name server answers; known routes stay in use", "error", err)
@@ -46,14 +60,15 @@ func (c *Cluster) watchBrokers() {
 }
 
 func (c *Cluster) loadDirectory(string) (directory, error) {
-	ns, err := c.currentNameServers()
-	if err != nil {
-		return nil, err
-	}
-	info, err := ns.ClusterInfo(c.ctx)
-	if err != nil {
+	if err := c.namesrv.list.Missing(); err != nil {
 		return nil, Refusal(err)
 	}
+	addrs := c.NameServers()
+	if err := c.refreshListings(addrs); err != nil {
+		c.namesrv.ranked.Store(nil)
+		return nil, Refusal(err)
+	}
+	listings, listed := c.namesrv.listings(), map[string]bool{}
 	old, next := *c.brokers.Load(), directory{}
 	for name, b := range old {
 		if b.unlisted.IsZero() {
@@ -63,21 +78,38 @@ func (c *Cluster) loadDirectory(string) (directory, error) {
 			next[name] = b
 		}
 	}
-	for name, b := range info.BrokerAddrTable {
-		if b == nil || len(b.BrokerAddrs) == 0 {
-			continue
+	for name, claims := range claims(listings) {
+		for i, claim := range claims {
+			claims[i].silent, listed[claim.addr] = c.healthOf(claim.addr).silent, true
 		}
-		id := slices.Min(slices.Collect(maps.Keys(b.BrokerAddrs)))
-		next[name] = broker{cluster: b.Cluster, addr: b.BrokerAddrs[id], master: id == codec.MasterID}
-		if next[name] != old[name] {
-			c.o.Log.Info("broker found", "broker", name, "addr", next[name].addr, "master", next[name].master)
-		}
+		next[name] = c.follow(name, old[name], claims)
 	}
+	c.namesrv.ranked.Store(new(rank(addrs, listings, next)))
 	c.brokers.Store(&next)
 	if !maps.Equal(old, next) {
 		c.routes.markAllStale()
 	}
+	c.dropReplaced(next, listed)
 	return next, nil
+}
+
+// follow returns the next entry of a broker name.
+func (c *Cluster) follow(name string, old broker, claims []claim) broker {
+	if old.master && old.epoch > 0 && c.healthOf(old.addr).failure == nil { // the name servers that know it may have failed
+		claims = append(claims, claim{broker: old})
+	}
+	b := choose(claims, old)
+	b.unlisted, b.promoted, b.vacant = time.Time{}, old.promoted, old.vacant
+	if b.sameRole(old) {
+		return b
+	}
+	if b.master && old.addr != "" {
+		b.promoted = time.Now()
+	} else if old.master {
+		b.vacant = time.Now()
+	}
+	c.o.Log.Info("broker found", "broker", name, "addr", b.addr, "master", b.master)
+	return b
 }
 
 // Addr returns the address of a broker name's master, or of a slave while there is no master.
@@ -134,17 +166,11 @@ func (d directory) has(addr string, master bool) bool {
 	return false
 }
 
-// mastersFirst returns the names with those that lack a master at the end.
-func (d directory) mastersFirst(names []string) []string {
-	var with, without []string
-	for _, name := range names {
-		if d[name].master {
-			with = append(with, name)
-		} else {
-			without = append(without, name)
-		}
-	}
-	return append(with, without...)
+// bestFirst returns the names with those that lack a master later, and the silent ones last.
+func (d directory) bestFirst(names []string) []string {
+	return slices.SortedStableFunc(slices.Values(names), func(a, b string) int {
+		return cmp.Or(trueFirst(!d[a].silent, !d[b].silent), trueFirst(d[a].master, d[b].master))
+	})
 }
 
 // OnlyBroker returns the broker name if the name servers know exactly one, and otherwise "".
@@ -160,7 +186,7 @@ func (c *Cluster) OnlyBroker() string {
 // askAny asks brokers in turn until one succeeds. If none does, a refusal counts more than a failure to reach a broker.
 func askAny[V any](c *Cluster, brokers []string, ask func(addr string) (V, error)) (value V, failure error) {
 	failure = resperr.New(codec.RespServiceNotAvailable, "there is no broker to ask")
-	for _, name := range brokers {
+	for _, name := range c.brokers.Load().bestFirst(brokers) {
 		addr, err := c.Addr(c.ctx, name)
 		if err == nil {
 			if value, err = ask(addr); err == nil {
@@ -215,9 +241,16 @@ func (c *Cluster) Brokers() (n int) {
 
 // Ready returns why the proxy has no broker to pass requests to, or nil. Known brokers outlast a loss of name servers.
 func (c *Cluster) Ready() error {
-	if len(*c.brokers.Load()) > 0 {
-		return nil
+	var failure error
+	brokers := *c.brokers.Load()
+	for _, name := range slices.Sorted(maps.Keys(brokers)) {
+		b := brokers[name]
+		h := c.healthOf(b.addr)
+		if h.failure == nil || min(time.Since(h.served), time.Since(b.vacant), time.Since(b.promoted)) < readyGrace {
+			return nil
+		}
+		failure = cmp.Or(failure, fmt.Errorf("no broker serves this proxy; %s at %s: %w", name, b.addr, h.failure))
 	}
-	return cmp.Or(c.namesrv.list.Missing(),
+	return cmp.Or(failure, c.namesrv.list.Missing(),
 		fmt.Errorf("no name server of %s has listed a broker", strings.Join(c.NameServers(), ";")))
 }

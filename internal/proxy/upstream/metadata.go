@@ -9,6 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/proxy/remote"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/msgtrace"
 )
@@ -116,11 +117,12 @@ type route struct {
 }
 
 func (c *Cluster) loadRoute(topic string) (r route, err error) {
-	ns, err := c.currentNameServers()
-	if err != nil {
-		return route{}, err
+	var data body.TopicRouteData
+	resp, err := c.AskNameServers(remote.NewRequest(codec.ReqGetRouteInfoByTopic,
+		&codec.GetRouteInfoRequestHeader{Topic: topic, AcceptStandardJSONOnly: new(true)}))
+	if err == nil {
+		err = body.Decode(resp.Body, &data)
 	}
-	data, err := ns.Route(c.ctx, topic)
 	if err != nil {
 		return r, missingIf(err, codec.RespTopicNotExist)
 	}
@@ -129,7 +131,7 @@ func (c *Cluster) loadRoute(topic string) (r route, err error) {
 	slices.SortFunc(queues, func(a, b *body.QueueData) int { return strings.Compare(a.BrokerName, b.BrokerName) })
 	for _, q := range queues {
 		r.names, r.all = append(r.names, q.BrokerName), append(r.all, *q)
-		if slices.ContainsFunc(data.BrokerDatas, func(b *body.BrokerData) bool {
+		if !(*c.brokers.Load())[q.BrokerName].silent && slices.ContainsFunc(data.BrokerDatas, func(b *body.BrokerData) bool {
 			return b != nil && b.BrokerName == q.BrokerName && b.MasterAddr() != ""
 		}) {
 			r.withMaster = append(r.withMaster, *q)
@@ -180,7 +182,7 @@ func (c *Cluster) loadGroup(name string) (groupCopy, error) {
 		return groupCopy{}, err
 	}
 	known := *c.brokers.Load()
-	group, err := askAny(c, known.mastersFirst(brokers), func(addr string) (g groupCopy, err error) {
+	group, err := askAny(c, brokers, func(addr string) (g groupCopy, err error) {
 		if !known.has(addr, true) {
 			g.slave = addr
 		}

@@ -1,28 +1,34 @@
 package upstream
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"net"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"skylark/client"
+	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/hedge"
 	"skylark/internal/shared/discovery"
 )
 
 // discoveryInterval is how often the address server and DNS are asked.
 const discoveryInterval = 5 * time.Second
 
-// nameServers is the changing list of name servers, and a client for its latest state.
+var errNoNameServer = errors.New("no name server answers")
+
+// nameServers is the changing list of name servers, and what each of them knows.
 type nameServers struct {
 	list *discovery.List
 
-	mu     sync.Mutex
-	addrs  []string
-	client *client.NameServers
+	ranked atomic.Pointer[[]string] // whom to ask for routes, in order; nil while none answers
+
+	mu      sync.Mutex
+	sources map[string]*source
 }
 
 func (c *Cluster) configureNameServers() error {
@@ -50,15 +56,21 @@ func (c *Cluster) watchNameServers() {
 // NameServers returns the current addresses.
 func (c *Cluster) NameServers() []string { return c.namesrv.list.Addrs() }
 
-func (c *Cluster) currentNameServers() (*client.NameServers, error) {
-	n := &c.namesrv
-	if err := n.list.Missing(); err != nil {
+// AskNameServers returns the first successful response to a query. If there is none, a refusal counts more than a failure to
+// reach a name server.
+func (c *Cluster) AskNameServers(req *codec.Command) (*codec.Command, error) {
+	if err := c.namesrv.list.Missing(); err != nil {
 		return nil, Refusal(err)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if addrs := n.list.Addrs(); !slices.Equal(addrs, n.addrs) {
-		n.addrs, n.client = addrs, client.NewNameServers(c.own, addrs)
+	addrs := c.NameServers()
+	if ranked := c.namesrv.ranked.Load(); ranked != nil && len(*ranked) > 0 {
+		addrs = *ranked
 	}
-	return n.client, nil
+	resp, failures := hedge.First(c.ctx, addrs, func(ctx context.Context, addr string) (*codec.Command, error) {
+		return c.own.Do(ctx, addr, req.Clone())
+	})
+	if resp != nil {
+		return resp, nil
+	}
+	return nil, Refusal(cmp.Or(errors.Join(failures...), errNoNameServer))
 }

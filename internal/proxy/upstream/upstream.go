@@ -39,6 +39,7 @@ type Cluster struct {
 	o       Options
 	own     *client.Client // for the proxy's own requests, which it signs
 	namesrv nameServers
+	peers   peers
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
 	tasks   sync.WaitGroup
@@ -61,6 +62,10 @@ func New(o Options) (*Cluster, error) {
 	p := o.Config.Proxy()
 	c := &Cluster{o: o}
 	c.o.Log = o.Log.With("part", "proxy")
+	if o.Dialer == nil {
+		c.o.Dialer = client.NewDialer(client.ServerLinkTimeout)
+	}
+	c.namesrv.sources, c.peers.byAddr = map[string]*source{}, map[string]*peer{}
 	err := c.configureNameServers()
 	if err != nil {
 		return nil, err
@@ -93,7 +98,7 @@ func New(o Options) (*Cluster, error) {
 
 // ClientOptions returns the options for connections to brokers. They sign nothing.
 func (c *Cluster) ClientOptions() client.Options {
-	return client.Options{Dialer: c.o.Dialer, Log: c.o.Log, LinkTimeout: client.ServerLinkTimeout,
+	return client.Options{Dialer: client.DialerFunc(c.dial), Log: c.o.Log,
 		ConnectTimeout: time.Duration(c.o.Config.Client().ConnectTimeoutMillis) * time.Millisecond,
 		MaxFrameBytes:  c.o.Config.Own().FrameMaxLength, MaxHandlers: maxCallbacks}
 }
@@ -119,16 +124,6 @@ func (c *Cluster) Close() {
 	c.cancel()
 	_ = c.own.Close() // never fails
 	c.tasks.Wait()
-}
-
-// AskNameServers returns the first successful response of a name server.
-func (c *Cluster) AskNameServers(req *codec.Command) (*codec.Command, error) {
-	ns, err := c.currentNameServers()
-	if err != nil {
-		return nil, err
-	}
-	resp, err := ns.Do(c.ctx, req)
-	return resp, Refusal(err)
 }
 
 // Refusal returns the error of a request to another server as a *resperr.Error. It returns nil for nil.

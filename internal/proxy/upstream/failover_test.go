@@ -1,0 +1,166 @@
+package upstream
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/config"
+	"skylark/internal/shared/liveness"
+)
+
+// scene is a proxy's view of scripted servers, in virtual time.
+type scene struct {
+	*Cluster
+	// states has, by host, "hangs" or "vanished". Else a name server has "id host epoch" of the first member of the broker
+	// name a, and a broker has its reason for not serving.
+	states sync.Map
+}
+
+func (s *scene) set(pairs ...string) {
+	for i := 0; i < len(pairs); i += 2 {
+		s.states.Store(pairs[i], pairs[i+1])
+	}
+}
+
+func (s *scene) state(host string) string {
+	state, _ := s.states.LoadOrStore(host, "")
+	return state.(string)
+}
+
+const ns1, ns2, ns3 = "127.0.0.1", "127.0.0.2", "127.0.0.3"
+
+func (s *scene) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
+	host, _, _ := strings.Cut(addr, ":")
+	if s.state(host) == "vanished" {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	near, far := net.Pipe()
+	client.NewConn(far, client.Options{Handler: func(_ *client.Conn, req *codec.Command) *codec.Command {
+		state, resp := s.state(host), codec.NewResponse(req, codec.RespSuccess, host)
+		switch f := strings.Fields(state); {
+		case state == "hangs", state == "vanished", req.Code == codec.ReqPopMessage:
+			return nil
+		case req.Code == codec.ReqGetBrokerClusterInfo:
+			resp.Body = fmt.Appendf(nil, `{"brokerAddrTable":{"a":{"brokerAddrs":{%s:"%s:1",9:"other:1"}}}}`, f[0], f[1])
+			if len(f) > 2 {
+				resp.Set(liveness.MasterVersions, `{"a":{"stateVersion":`+f[2]+`}}`)
+			}
+		case req.Code == codec.ReqCheckClientConfig:
+			resp.Set(liveness.NotServing, state)
+		}
+		return resp
+	}})
+	return near, nil
+}
+
+// play begins with name servers that agree on the master "old".
+func play(t *testing.T, name string, f func(t *testing.T, s *scene)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			s, set := new(scene), config.NewProxySet()
+			set.Override("namesrvAddr", ns1+":1;"+ns2+":1;"+ns3+":1")
+			s.set(ns1, "0 old 1", ns2, "0 old 1", ns3, "0 old 1")
+			var err error
+			s.Cluster, err = New(Options{Config: set, Dialer: s, Log: slog.New(slog.DiscardHandler)})
+			require.NoError(t, err)
+			defer s.Close()
+			time.Sleep(2 * time.Second)
+			f(t, s)
+		})
+	})
+}
+
+func TestNameServersThatDisagree(t *testing.T) {
+	for name, c := range map[string]struct{ one, two, three, old, broker, routesFrom string }{
+		"one has lost the master":     {"1 new", "0 old 1", "0 old 1", "", "old", ns2},
+		"one has missed an election":  {"0 old 1", "0 new 3", "0 new 3", "", "new", ns2},
+		"two have missed it":          {"0 old 1", "0 old 1", "0 new 3", "", "new", ns3},
+		"one hangs":                   {"hangs", "0 old 1", "0 new 3", "", "new", ns3},
+		"only the uninformed is left": {"1 new", "vanished", "hangs", "", "old", ns1},
+		"Java's, by majority":         {"0 old", "0 new", "0 new", "", "new", ns2},
+		"Java's, by who answers":      {"0 old", "0 old", "0 new", "hangs", "new", ns3},
+		"one has missed a death":      {"0 old", "1 new", "1 new", "vanished", "new", ns2},
+	} {
+		play(t, name, func(t *testing.T, s *scene) {
+			s.set(ns1, c.one, ns2, c.two, ns3, c.three, "old", c.old)
+			time.Sleep(2500 * time.Millisecond)
+			for range 100 {
+				began := time.Now()
+				addr, err := s.Addr(t.Context(), "a")
+				require.NoError(t, err)
+				require.Equal(t, c.broker+":1", addr)
+				resp, err := s.AskNameServers(codec.NewRequest(codec.ReqGetRouteInfoByTopic))
+				require.NoError(t, err)
+				require.Equal(t, c.routesFrom, resp.Remark)
+				require.Less(t, time.Since(began), time.Second)
+				time.Sleep(170 * time.Millisecond)
+			}
+		})
+	}
+}
+
+func TestRequestsLeaveOnlyAMasterThatIsSilentAndReplaced(t *testing.T) {
+	for name, c := range map[string]struct {
+		host, listed string
+		connected    bool
+		ends         bool
+	}{
+		"hung and replaced":      {"hangs", "0 new 3", true, true},
+		"vanished during a dial": {"vanished", "0 new 3", false, true},
+		"slow":                   {"hangs", "0 old 1", true, false},
+		"handed over":            {"0 new 3", "0 new 3", true, false},
+	} {
+		play(t, name, func(t *testing.T, s *scene) {
+			via := client.New(s.ClientOptions())
+			defer via.Close()
+			if c.connected {
+				_, err := s.Connect(t.Context(), via, "a")
+				require.NoError(t, err)
+			}
+			s.set("old", c.host, ns1, c.host)
+			time.AfterFunc(2500*time.Millisecond, func() { s.set(ns2, c.listed, ns3, c.listed) })
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			defer cancel()
+			sent := time.Now()
+			conn, err := s.Connect(ctx, via, "a")
+			if err == nil {
+				_, err = conn.Call(ctx, codec.NewRequest(codec.ReqPopMessage))
+			}
+			if !c.ends {
+				require.ErrorIs(t, err, client.ErrTimeout)
+				return
+			}
+			require.True(t, Unavailable(nil, err) && s.AwaitSuccessor(ctx, "a", sent))
+			require.Less(t, time.Since(sent), 3*time.Second)
+			require.NoError(t, s.Ready())
+			require.False(t, s.AwaitSuccessor(ctx, "a", time.Now()), "an error of the new master reaches the client")
+		})
+	}
+}
+
+func TestProxyThatNoBrokerServesIsNotReady(t *testing.T) {
+	for _, state := range []string{"hangs", "vanished", "too few slaves"} {
+		play(t, state, func(t *testing.T, s *scene) {
+			s.set("old", state)
+			time.Sleep(4 * time.Second)
+			require.NoError(t, s.Ready(), "for as long as a failover takes")
+			time.Sleep(2 * time.Second)
+			require.ErrorContains(t, s.Ready(), "no broker serves this proxy; a at old:1")
+			s.set("old", "", ns1, "hangs", ns2, "hangs", ns3, "hangs")
+			time.Sleep(10 * time.Second)
+			require.NoError(t, s.Ready(), "without name servers")
+		})
+	}
+}

@@ -1,0 +1,14 @@
+// Package liveness holds the header fields with which servers tell which broker is current, and whether it serves. They extend
+// Java's requests and responses. Java and older releases ignore them.
+package liveness
+
+const (
+	// MasterVersions in GET_BROKER_CLUSTER_INFO asks for a response field of the same name. That is a JSON object with the
+	// data version of each broker name's master, whose stateVersion is the master epoch.
+	MasterVersions = "masterVersions"
+	// NotServing in CHECK_CLIENT_CONFIG asks for a response field of the same name. That says why the broker cannot serve
+	// clients, and is absent if it can.
+	NotServing = "notServing"
+	// StartMillis in REGISTER_BROKER is when the broker's process started.
+	StartMillis = "startMillis"
+)
