@@ -192,7 +192,9 @@ func (b *Broker) closeServices() error {
 	s.Schedule.Close()
 	b.receive.Engine().Close() // what it puts last goes by way of the timer
 	s.Close()
-	err := errors.Join(b.mirrors.SaveLocal(), b.state.close(), b.cluster.Close(), b.store.Close())
+	err := errors.Join(b.mirrors.SaveLocal(), b.state.close())
+	b.cluster.AwaitLastCopies()
+	err = errors.Join(err, b.cluster.Close(), b.store.Close())
 	err = errors.Join(err, s.Schedule.Save(), s.SaveTimer(), s.Transactions.Save(), b.receive.Engine().Save(),
 		b.offsets.Persist(), b.filters.Persist(), b.topics.Compact(), b.groups.Compact())
 	return errors.Join(err, b.receive.Engine().EndProgress(err == nil), b.state.Seal())

@@ -1,6 +1,10 @@
 package pop
 
-import "skylark/codec"
+import (
+	"strconv"
+
+	"skylark/codec"
+)
 
 const (
 	// maxAdopted bounds the records that AdoptCheckPoints reads. A state record follows a pop within milliseconds.
@@ -17,28 +21,46 @@ func (s *Service) AdoptCheckPoints(from, end codec.PhyOffset) {
 	if !ok || recorded < from { // a master without state records may have reset the offsets since
 		return
 	}
-	first, _, _ := s.lastBefore(codec.TimerTopic, recorded)
+	s.eachCheckPoint(recorded, end, s.adopt)
+}
+
+// eachCheckPoint visits the open check points that went to the timer in [from, end) of the log.
+func (s *Service) eachCheckPoint(from, end codec.PhyOffset, visit func(*codec.Record, *CheckPoint)) {
+	first, _, _ := s.lastBefore(codec.TimerTopic, from)
 	for _, e := range s.o.Store.QueueEntries(codec.TimerTopic, 0, first+1, maxAdopted) {
 		if e.PhyOffset >= end {
 			return
 		}
-		raw, err := s.o.Store.ReadRecord(e.PhyOffset, nil)
-		if err != nil {
-			continue // its messages may come twice
+		rec, err := s.recordAt(e.PhyOffset)
+		if err != nil || rec.PhyOffset < from {
+			continue // the messages of a damaged one may come twice
 		}
-		if rec, err := codec.ParseRecord(raw, true); err == nil && rec.PhyOffset > recorded {
-			s.adopt(&rec)
+		if topic, _ := rec.Property(codec.PropRealTopic); string(topic) == s.reviveTopic {
+			if ck, ok := s.Unsettled(&rec); ok {
+				visit(&rec, &ck)
+			}
 		}
 	}
 }
 
-// adopt moves an offset that stands at the check point in a record of the timer.
-func (s *Service) adopt(rec *codec.Record) {
-	if topic, _ := rec.Property(codec.PropRealTopic); string(topic) != s.reviveTopic {
-		return
+func (s *Service) recordAt(p codec.PhyOffset) (codec.Record, error) {
+	raw, err := s.o.Store.ReadRecord(p, nil)
+	if err != nil {
+		return codec.Record{}, err
 	}
-	ck, ok := s.Unsettled(rec)
-	if !ok || ck.RePut != "" || ck.Num <= 0 || ck.BitMap != 0 || rec.StoreTimestamp-ck.PopTime > freshMillis {
+	return codec.ParseRecord(raw, true)
+}
+
+// reviveQueueOf returns where a record of the timer will come out.
+func reviveQueueOf(rec *codec.Record) int32 {
+	text, _ := rec.Property(codec.PropRealQueueID)
+	id, _ := strconv.ParseInt(string(text), 10, 32) // the timer drops a record without one
+	return int32(id)
+}
+
+// adopt moves an offset that stands at the check point in a record of the timer. That pop was not confirmed.
+func (s *Service) adopt(rec *codec.Record, ck *CheckPoint) {
+	if ck.RePut != "" || ck.Num <= 0 || ck.BitMap != 0 || rec.StoreTimestamp-ck.PopTime > freshMillis {
 		return
 	}
 	q := s.queue(ck.Topic, ck.Group, ck.QueueID)
@@ -47,6 +69,7 @@ func (s *Service) adopt(rec *codec.Record) {
 	at, ok := s.o.Offsets.Query(ck.Group, ck.Topic, ck.QueueID)
 	if ok && at == ck.StartOffset && q.next < 0 && !s.o.Offsets.HasReset(ck.Topic, ck.Group, ck.QueueID) {
 		s.commit(q, ck.offset(int(ck.Num)-1)+1)
+		s.discount(ck, reviveQueueOf(rec))
 	}
 }
 

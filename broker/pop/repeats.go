@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"context"
 	"time"
 
 	"skylark/broker/stats"
@@ -8,7 +9,7 @@ import (
 	"skylark/codec/fastjson"
 )
 
-// The timer of a new master repeats the last deliveries of the old one, and so it does after a Java broker was killed. A
+// The timer of a new master may repeat the last deliveries of the old one, and so it does after a Java broker was killed. A
 // check point may then come out a second time, and would return messages that are acknowledged. For a while the revive
 // service remembers what has come out.
 const (
@@ -97,4 +98,14 @@ func (s *Service) markReturned(ck *CheckPoint, offsets []codec.QueueOffset, revi
 	if err != nil {
 		s.o.Log.Warn("a returned message may come twice after a failover", "topic", ck.Topic, "group", ck.Group, "error", err)
 	}
+}
+
+// BetweenReturns calls f at a moment when every returned message is marked in the log, or else when ctx ends.
+func (s *Service) BetweenReturns(ctx context.Context, f func()) {
+	select {
+	case s.revive.returning <- struct{}{}:
+		defer func() { <-s.revive.returning }()
+	case <-ctx.Done():
+	}
+	f()
 }

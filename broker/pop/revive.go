@@ -44,10 +44,12 @@ type ReviveService struct {
 	done   chan struct{}
 	once   sync.Once
 	began  bool
-	stance stance
-	swept  time.Time
-	turned time.Time
-	since  time.Time // of begin
+	// returning has an element while messages are returned and their check point does not say so yet.
+	returning chan struct{}
+	stance    stance
+	swept     time.Time
+	turned    time.Time
+	since     time.Time // of begin
 	// caughtUp: what was overdue at the start has been read, acks no longer come later than records that are due later.
 	caughtUp bool
 	// skew is the most that the wall clock was ahead of the steady clock at an open pop; see returnOverdue.
@@ -101,7 +103,7 @@ type reviving struct {
 
 func (r *ReviveService) init(s *Service) {
 	r.s, r.stop, r.done = s, make(chan struct{}), make(chan struct{})
-	r.overruns = map[int32]overrun{}
+	r.overruns, r.returning = map[int32]overrun{}, make(chan struct{}, 1)
 }
 
 func (r *ReviveService) start() {
@@ -362,6 +364,8 @@ func (r *ReviveService) take(q *reviveQueue, rec *codec.Record) error {
 			for _, at := range a.Offsets {
 				if i := c.ck.index(at); i >= 0 {
 					c.acked |= 1 << i
+				} else if at == uncounted {
+					c.ck.Suspend = new(true)
 				}
 			}
 		}
@@ -425,7 +429,11 @@ func (r *ReviveService) revive(q *reviveQueue, c *reviving) bool {
 		return true
 	}
 	var returned []codec.QueueOffset
-	defer func() { s.markReturned(ck, returned, q.id) }()
+	r.returning <- struct{}{}
+	defer func() {
+		s.markReturned(ck, returned, q.id)
+		<-r.returning
+	}()
 	for i := range int(ck.Num) {
 		if c.acked&(1<<i) != 0 {
 			continue

@@ -39,7 +39,8 @@
 //
 // A master appends its progress to the log (progress.go). A replica that may be elected keeps its own wheel
 // by those records (standby.go), so a takeover reads nothing and never skips a delivery that its log lacks.
-// It repeats the deliveries after the last record. A checkpoint that is copied from a master counts only
+// It passes the deliveries after the last record to Options.Forward again, where the broker recognizes them.
+// A checkpoint that is copied from a master counts only
 // once the local log has reached that master's end (FollowAt).
 //
 // # Damage

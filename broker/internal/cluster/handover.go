@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/ha"
 )
 
 // resignWait is how long a replica may take to catch up with a master whose disk has failed.
@@ -28,7 +30,7 @@ func (node *Node) initHandover() {
 		Client: node.o.Registrar.Client(), Gate: node.gate, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName,
 		Self: func() string { return node.o.Self.Addr.Text }, Controllers: node.controllerAddrs,
 		Master: func() bool { return !node.o.Self.IsSlave() },
-		Quiet:  node.quiesce, Pause: node.o.Store.PausePuts, Resume: node.o.Store.ResumePuts,
+		Quiet:  node.quiesce, Pause: node.pausePuts, Resume: node.o.Store.ResumePuts,
 		MaxPhyOffset: node.o.Store.MaxPhyOffset,
 		ForwardTime:  func() time.Duration { return tasks.Millis(node.o.Config.Own().HandoverForwardMillis) }})
 }
@@ -55,6 +57,30 @@ func (node *Node) quiesce(ctx context.Context) {
 	if err := node.o.State.Sync(); err != nil {
 		node.o.Log.Warn("the newest progress is not handed over", "error", err)
 	}
+}
+
+// returnWait bounds how long a handover waits for popped messages that are being returned.
+const returnWait = 100 * time.Millisecond
+
+// pausePuts ends the log at a place where the next master returns no popped message again.
+func (node *Node) pausePuts(why error) {
+	ctx, cancel := context.WithTimeout(node.o.Registrar.Context(), returnWait)
+	defer cancel()
+	node.o.Services.Receive.Engine().BetweenReturns(ctx, func() { node.o.Store.PausePuts(why) })
+}
+
+// lastCopyWait bounds how long a stop waits for slaves.
+const lastCopyWait = 500 * time.Millisecond
+
+// AwaitLastCopies gives the connected slaves of a master that stops the time to copy its last records, which have its
+// progress.
+func (node *Node) AwaitLastCopies() {
+	end := node.o.Store.MaxPhyOffset()
+	ctx, cancel := context.WithTimeout(context.Background(), lastCopyWait)
+	defer cancel()
+	node.awaitFor(ctx, lastCopyWait, func() bool {
+		return !slices.ContainsFunc(node.Slaves(), func(s ha.SlaveStatus) bool { return s.Ack >= 0 && s.Ack < end })
+	})
 }
 
 // awaitSends waits until every send that passed the gate has been appended, or ctx ends.

@@ -80,19 +80,20 @@ func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) 
 		return nil // only the epoch has changed
 	}
 	s.isMaster = true
-	node.startServing(inherited)
+	node.startServing(confirmed, inherited)
 	return nil
 }
 
 // startServing ends a takeover. What needs the inherited log in the queues waits until that is confirmed. That wait runs
 // in the background, because no slave can join the SyncStateSet during a change of role.
-func (node *Node) startServing(inherited store.PhyOffset) {
+func (node *Node) startServing(confirmed, inherited store.PhyOffset) {
 	finishDeletions, release := node.o.Services.InheritDeletions(), sync.OnceFunc(node.gate.Release)
 	finish := func() {
 		if err := finishDeletions(); err != nil {
 			node.o.Log.Error("the previous master's topic deletions are not finished", "error", err)
 		}
 		node.correctReviveOffsets()
+		node.o.Services.Receive.Engine().DiscountInherited(confirmed, inherited)
 		node.o.Services.Receive.Engine().AdoptCheckPoints(node.epochBefore(inherited), inherited)
 		release() // a timer that did not stand by may take long to load
 		if err := node.startEngines(); err != nil {

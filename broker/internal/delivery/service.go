@@ -60,6 +60,7 @@ type Options struct {
 type Service struct {
 	o           Options
 	current     atomic.Pointer[Engines]
+	inherited   atomic.Pointer[inherited]
 	deleting    deletionGuard
 	pacer       pacer
 	reviveTopic string
@@ -85,6 +86,7 @@ func New(o Options) *Service {
 
 // Load creates the engines from their files.
 func (svc *Service) Load() error {
+	svc.inherit()
 	s, err := svc.loadEngines()
 	svc.current.Store(s)
 	return err
@@ -134,7 +136,8 @@ func (svc *Service) loadSchedule() (*schedule.ScheduleMessageService, error) {
 	s := schedule.New(schedule.Options{Levels: levels, Store: &escapeStore{svc.o.Store, svc}, FS: svc.o.FS,
 		File:          path.Join(sc.StorePathRootDir, "config", "delayOffset.json"),
 		FlushInterval: tasks.Millis(sc.FlushDelayOffsetInterval), Clock: svc.o.Clock, Log: svc.o.Log, Delivered: svc.countDelayed,
-		Paused: svc.o.Self.DeliveryPaused, Forward: svc.forwardOrEscape, Moved: svc.delaysMoved.Raise, Passed: svc.o.Passed})
+		Paused: svc.o.Self.DeliveryPaused, Forward: svc.forwardOnce(delayDueAt(levels)), Moved: svc.delaysMoved.Raise,
+		Passed: svc.o.Passed})
 	return s, tablefile.Load(svc.o.Log, "delay offsets", s.Load)
 }
 
@@ -206,6 +209,7 @@ func (svc *Service) Demote() error {
 // Promote starts the engines of a new master. It loads the schedule and the timer afresh, so that requests only see them
 // started. The transaction engine stays, because it already receives half messages.
 func (svc *Service) Promote() (err error) {
+	svc.inherit()
 	old := svc.Engines()
 	s := &Engines{Transactions: old.Transactions}
 	if err := old.Schedule.Save(); err != nil {

@@ -19,8 +19,8 @@ func (svc *Service) loadTimer() (*timer.TimerMessageStore, error) {
 		return nil, nil
 	}
 	o := svc.timerOptions()
-	o.Store, o.Forward, o.DeletedBefore = &escapeStore{svc.o.Store, svc}, svc.forwardOrEscape, svc.o.Store.DeletedBefore
-	o.NextRecord = svc.o.Store.NextRecord
+	o.Store, o.Forward = &escapeStore{svc.o.Store, svc}, svc.forwardOnce(timerDueAt)
+	o.DeletedBefore, o.NextRecord = svc.o.Store.DeletedBefore, svc.o.Store.NextRecord
 	if svc.o.Config.Broker().EnableControllerMode {
 		o.Confirmed, o.TakeCut = svc.o.Store.DispatchedWhere, svc.o.Store.TakeCut
 		o.AppendProgress = func(m *codec.Message) store.PutResult {

@@ -26,13 +26,21 @@ func (svc *Service) releaseSoon(resp *pop.Response) {
 // releaseFailed releases failed pops until the broker stops. The log that has not confirmed a pop often refuses its release
 // too, until the slaves are back.
 func (svc *Service) releaseFailed() {
+	var pending []*pop.Response
 	for {
-		select {
-		case <-svc.o.Tasks.Stopping():
-			return
-		case resp := <-svc.unreleased:
-			for svc.engine.Release(resp) != nil && !svc.o.Self.IsSlave() && svc.pause(releasePause) {
+		for len(pending) == 0 || len(svc.unreleased) > 0 && len(pending) < maxUnreleased {
+			select {
+			case <-svc.o.Tasks.Stopping():
+				return
+			case resp := <-svc.unreleased:
+				svc.engine.Discount(resp)
+				pending = append(pending, resp)
 			}
+		}
+		if svc.engine.Release(pending[0]) == nil || svc.o.Self.IsSlave() {
+			pending = pending[1:]
+		} else if !svc.pause(releasePause) {
+			return
 		}
 	}
 }
