@@ -140,7 +140,8 @@ func TestLargeTableIsRegisteredInPages(t *testing.T) {
 	b.eventually(func() bool { return len(topics()) == b.topics.Len() })
 
 	b.registrar.Renew()
-	admin.call(codec.ReqWipeWritePermOfBroker, &codec.BrokerNameRequestHeader{BrokerName: b.o.Config.Broker().BrokerName}, nil)
+	admin.call(codec.ReqRegisterTopicInNamesrv, &codec.TopicRequestHeader{Topic: "t2"},
+		[]byte(`{"queueDatas":[{"perm":4,"brokerName":"`+b.o.Config.Broker().BrokerName+`"}]}`))
 	b.removeTopic("t1")
 	b.registrar.Renew()
 	require.NotContains(t, topics(), "t1")

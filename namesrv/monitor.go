@@ -45,7 +45,9 @@ func (m *RouteInfoManager) collect(n metrics.Node, networks map[uint16]string) {
 		}
 	}
 	masters := n.Gauge("skylark_namesrv_has_master", "1 if the broker name has a registered master.", "cluster", "broker_set")
+	drained := n.Gauge("skylark_namesrv_drained", "1 while wipeWritePerm holds for the broker name.", "cluster", "broker_set")
 	for name, b := range m.brokerAddrTable {
+		drained.Flag(m.drains[name] != nil, b.data.Cluster, name)
 		masters.Flag(b.data.MasterAddr() != "", b.data.Cluster, name)
 	}
 }

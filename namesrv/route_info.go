@@ -48,7 +48,8 @@ type Registration struct {
 	Partial       bool     // Topics are only some
 	Deleted       []string // topics that are gone, with Partial
 
-	reach reach
+	reach       reach
+	startMillis int64 // of its process; 0: not told
 }
 
 // RegisterStatus is what became of a registration.
@@ -136,6 +137,7 @@ type live struct {
 	haServerAddr  string
 	filterServers []string
 	reach         reach
+	process       process
 }
 
 func (l *live) deadline() time.Time { return l.lastUpdate.Add(l.timeout) }
@@ -155,6 +157,7 @@ type RouteInfoManager struct {
 	byConn           map[uint64]map[string]struct{} // connection, address
 	filterServers    int                            // live entries that have some
 	conflicts        map[string]struct{}            // logged already
+	drains           map[string]*drain              // broker name
 	cache            routeCache
 }
 
@@ -168,6 +171,7 @@ func NewRouteInfoManager(settings func() *config.NamesrvConfig) *RouteInfoManage
 		clusterAddrTable: map[string]map[string]struct{}{},
 		brokerLiveTable:  map[string]*live{},
 		byConn:           map[uint64]map[string]struct{}{},
+		drains:           map[string]*drain{},
 		conflicts:        map[string]struct{}{},
 	}
 	m.cache.init()
@@ -193,6 +197,7 @@ func (m *RouteInfoManager) Register(r *Registration, now time.Time) (res Registe
 	if b == nil {
 		b = m.addBroker(r)
 	}
+	m.updateDrain(r, &eff)
 	first := m.takeID(b, r, &eff)
 	var last Effects
 	l := m.updateLive(r, now, &last) // before updateTopics lets in queries, which need its addresses
@@ -440,7 +445,7 @@ func (m *RouteInfoManager) updateLive(r *Registration, now time.Time, eff *Effec
 		m.disown(l)
 	}
 	l.conn, l.lastUpdate, l.timeout = r.Conn, now, cmp.Or(r.Timeout, DefaultHeartbeatTimeout)
-	l.version, l.haServerAddr = r.DataVersion, r.HAServerAddr
+	l.version, l.haServerAddr, l.process = r.DataVersion, r.HAServerAddr, r.process()
 	m.setFilterServers(l, r.FilterServers)
 	m.setReach(l, r.reach)
 	owned := m.byConn[l.conn]

@@ -40,6 +40,9 @@ func (m *RouteInfoManager) route(topic, network string) *body.TopicRouteData {
 		if len(data.BrokerAddrs) == 0 { // its topics are being removed
 			continue
 		}
+		if m.drains[name] != nil {
+			qd.Perm &^= codec.PermWrite
+		}
 		data.BrokerAddrs = m.replicaAddrs(b, network)
 		if addr := m.fixedMasterAddr(b, network); addr != "" {
 			data.BrokerAddrs[codec.MasterID] = addr

@@ -4,30 +4,8 @@ import (
 	"log/slog"
 	"slices"
 
-	"skylark/codec"
 	"skylark/codec/body"
 )
-
-// WipeWritePerm takes the write bit from all topics of a broker name and tells how many it has (205). A
-// registration with a new data version brings it back.
-func (m *RouteInfoManager) WipeWritePerm(brokerName string) int {
-	return m.changePerm(brokerName, func(perm int32) int32 { return perm &^ codec.PermWrite })
-}
-
-// AddWritePerm sets all topics of a broker name to read and write and tells how many it has (327).
-func (m *RouteInfoManager) AddWritePerm(brokerName string) int {
-	return m.changePerm(brokerName, func(int32) int32 { return codec.PermRead | codec.PermWrite })
-}
-
-func (m *RouteInfoManager) changePerm(brokerName string, change func(perm int32) int32) int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	b := m.brokerAddrTable[brokerName]
-	if b == nil {
-		return 0
-	}
-	return m.setPerm(b, change)
-}
 
 // DeleteTopic removes a topic, from the brokers of one cluster if that is not "" (216), and tells from how
 // many. A broker that still has it brings it back with its next registration.

@@ -25,6 +25,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/networks"
 	"skylark/internal/shared/discovery"
+	"skylark/internal/shared/liveness"
 	"skylark/internal/tablelog"
 )
 
@@ -378,6 +379,7 @@ func (r *Registrar) register(ctx context.Context, addr string, data []byte, e ex
 		h.HeartbeatTimeoutMillis = &heartbeat
 	}
 	codec.EncodeHeader(req, &h)
+	req.SetInt(liveness.StartMillis, r.o.Self.StartMillis)
 	req.Body = data
 	if own := r.o.Config.Own(); own.NetworkAddrs != "" || own.MasterAddrs != "" {
 		req.Set(networks.ExtAddrs, own.NetworkAddrs)
