@@ -118,8 +118,8 @@ func (l *loop) groupFigures() (all []groupFigures) {
 	for _, name := range state.Names() {
 		g, e := state.Group(name), replicas.Event{Broker: name}
 		l.lookAround(&e)
-		all = append(all, groupFigures{g.Cluster, name, len(g.Replicas), len(g.SyncStateSet), len(e.Live), g.Master != 0,
-			l.elections.counts[name]})
+		all = append(all, groupFigures{g.Cluster, name, l.c.roll(g).expected(g), len(g.SyncStateSet), len(e.Live),
+			g.Master != 0, l.elections.counts[name]})
 	}
 	return all
 }
@@ -134,7 +134,7 @@ func (c *Controller) collectGroups(n metrics.Node) {
 	}
 	gauge := func(name, help string) *metrics.Family { return n.Gauge(name, help, "cluster", "broker_set") }
 	alive := gauge("active_broker_num", "Replicas whose heartbeats arrive.")
-	known := gauge("skylark_controller_replicas", "Registered replicas.")
+	known := gauge("skylark_controller_replicas", "Registered replicas, without those that were replaced.")
 	inSync := gauge("skylark_controller_in_sync_replicas", "Size of the SyncStateSet.")
 	master := gauge("skylark_controller_has_master", "1 if the broker name has a master.")
 	elections := n.Counter("election_total", "Elections that this member has led.", "cluster", "broker_set", "election_result")

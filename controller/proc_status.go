@@ -81,12 +81,13 @@ func (l *loop) status(info map[string]string) {
 		if g.Master == 0 {
 			without++
 		}
-		if len(g.SyncStateSet) < len(g.Replicas) {
+		expected := l.c.roll(g).expected(g)
+		if len(g.SyncStateSet) < expected {
 			behind++
 		}
 		if len(info) < maxStatusKeys {
 			info["master_"+name] = fmt.Sprintf("%d, epoch %d, %d of %d replicas in sync", g.Master, g.MasterEpoch,
-				len(g.SyncStateSet), len(g.Replicas))
+				len(g.SyncStateSet), expected)
 		}
 	}
 	info["brokerNames"] = strconv.Itoa(len(names))
