@@ -130,3 +130,12 @@ func TestStartSaysWhatSendOKMeans(t *testing.T) {
 	f(g.broker(syncMaster), "no replica", true)
 	f(g.broker(syncMaster+"allAckInSyncStateSet=true"), "whole SyncStateSet", false)
 }
+
+func TestStartWarnsOfAFailoverThatLosesMessages(t *testing.T) {
+	t.Parallel()
+	g := startGuided(t)
+	for settings, warns := range map[string]bool{"allAckInSyncStateSet=false": true, "allAckInSyncStateSet=true": false,
+		"haAckRule=majority\ntotalReplicas=3": false} {
+		require.Equal(t, warns, strings.Contains(g.broker(settings).log.String(), "set haAckRule=majority"), settings)
+	}
+}

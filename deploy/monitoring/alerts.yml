@@ -22,6 +22,10 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "A replica of {{ $labels.broker_set }} cannot be elected."}
+      - alert: SkylarkDivergedLog
+        expr: skylark_diverged_logs > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} has set aside messages that its master lacked. Unless sends wait for replicas, they may have been acknowledged. Check and remove diverged-* in its store."}
       - alert: SkylarkReplicationLag
         expr: skylark_replication_lag_seconds > 30
         for: 5m

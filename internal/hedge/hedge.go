@@ -9,8 +9,8 @@ import (
 // delay is how long a server has before the next one is asked too.
 const delay = 250 * time.Millisecond
 
-// First returns the first successful result, or else the errors of all servers. It asks the servers in their order, each when
-// the previous one has failed or is slow. ask must end when its context does.
+// First returns the first successful result, or else the errors of all servers. It asks the servers in their order,
+// each when the previous one has failed or is slow. ask must end when its context does.
 func First[V any](ctx context.Context, addrs []string, ask func(ctx context.Context, addr string) (V, error)) (
 	value V, failures []error) {
 	type result struct {

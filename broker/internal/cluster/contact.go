@@ -12,8 +12,9 @@ import (
 	"skylark/store"
 )
 
-// A replica in controller mode tells the controllers when master and slaves cannot reach each other, so that they can replace
-// a master whose heartbeats still arrive. Times are counted in ticks, which a pause of this process does not advance.
+// A replica in controller mode tells the controllers when master and slaves cannot reach each other, so that they can
+// replace a master whose heartbeats still arrive. Times are counted in ticks, which a pause of this process does not
+// advance.
 
 const (
 	contactTick = 250 * time.Millisecond

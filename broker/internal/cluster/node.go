@@ -124,7 +124,8 @@ type Services struct {
 
 // Node is one member of a replica group.
 type Node struct {
-	contact contact
+	contact      contact
+	warnedOfLoss atomic.Bool
 
 	copyChosen   bool // the settings name syncFromLastFile
 	compacted    compactedFetch
@@ -186,6 +187,7 @@ func (node *Node) initRole() error {
 	node.followers.seen.Store(err == nil)
 	node.o.Store.SetRepairSource(node.FetchLog)
 	node.warnOfIdleSyncMaster()
+	node.warnOfLossyFailover()
 	if node.o.Config.Broker().EnableControllerMode {
 		return node.initControlled()
 	}

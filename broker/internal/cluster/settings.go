@@ -7,6 +7,7 @@ import (
 	"skylark/broker/internal/tasks"
 	"skylark/config"
 	"skylark/ha"
+	"skylark/internal/shared/ackrisk"
 )
 
 // liveSettings caches ha.Live with the values from which it was derived.
@@ -122,9 +123,17 @@ func (node *Node) warnOfIdleSyncMaster() {
 	node.o.Log.Warn("brokerRole=SYNC_MASTER waits for no replica, so a failover can lose acknowledged messages: " + remedy)
 }
 
+// warnOfLossyFailover warns at the start, and when a change of settings brings the risk about.
+func (node *Node) warnOfLossyFailover() {
+	if risky := ackrisk.Exists(node.o.Config); node.warnedOfLoss.Swap(risky) != risky && risky {
+		node.o.Log.Warn(ackrisk.Risk + "; " + ackrisk.Remedy)
+	}
+}
+
 // Reconfigure applies changed settings. Replication itself reads them through haLive.
 func (node *Node) Reconfigure() {
 	c := node.o.Config.Snapshot()
+	node.warnOfLossyFailover()
 	if node.controlled != nil {
 		if m := node.manager.Load(); m != nil {
 			m.Reconfigure(tasks.Millis(c.Broker.ControllerHeartBeatTimeoutMills),

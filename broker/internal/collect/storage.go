@@ -36,6 +36,7 @@ func (c *collector) storage() {
 }
 
 func (c *collector) damage() {
+	c.diverged()
 	c.fromInfo("damagedRecords", c.Counter("skylark_damaged_records_total", "Damaged records that were found."))
 	c.fromInfo("restoredLogBytes", c.Counter("skylark_restored_log_bytes_total", "Bytes of the log restored from a replica."))
 	c.fromInfo("rebuiltQueueEntries", c.Counter("skylark_rebuilt_queue_entries_total", "Queue entries rebuilt from the log."))

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// watchInterval is how often the name servers are asked for their brokers, and failoverInterval how often during a failover.
+	// watchInterval is how often the name servers are asked for their brokers, and failoverInterval how often during a
+	// failover.
 	watchInterval, failoverInterval = time.Second, 100 * time.Millisecond
 	// readyGrace keeps the proxies ready through a failover, which would otherwise take all of them out of service at once.
 	readyGrace = 5 * time.Second

@@ -76,7 +76,7 @@ func play(t *testing.T, name string, f func(t *testing.T, s *scene)) {
 			s.Cluster, err = New(Options{Config: set, Dialer: s, Log: slog.New(slog.DiscardHandler)})
 			require.NoError(t, err)
 			defer s.Close()
-			time.Sleep(2 * time.Second)
+			elapse(2 * time.Second)
 			f(t, s)
 		})
 	})
@@ -95,7 +95,7 @@ func TestNameServersThatDisagree(t *testing.T) {
 	} {
 		play(t, name, func(t *testing.T, s *scene) {
 			s.set(ns1, c.one, ns2, c.two, ns3, c.three, "old", c.old)
-			time.Sleep(2500 * time.Millisecond)
+			elapse(2500 * time.Millisecond)
 			for range 100 {
 				began := time.Now()
 				addr, err := s.Addr(t.Context(), "a")
@@ -105,7 +105,7 @@ func TestNameServersThatDisagree(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, c.routesFrom, resp.Remark)
 				require.Less(t, time.Since(began), time.Second)
-				time.Sleep(170 * time.Millisecond)
+				elapse(170 * time.Millisecond)
 			}
 		})
 	}
@@ -154,13 +154,19 @@ func TestProxyThatNoBrokerServesIsNotReady(t *testing.T) {
 	for _, state := range []string{"hangs", "vanished", "too few slaves"} {
 		play(t, state, func(t *testing.T, s *scene) {
 			s.set("old", state)
-			time.Sleep(4 * time.Second)
+			elapse(4 * time.Second)
 			require.NoError(t, s.Ready(), "for as long as a failover takes")
-			time.Sleep(2 * time.Second)
+			elapse(2 * time.Second)
 			require.ErrorContains(t, s.Ready(), "no broker serves this proxy; a at old:1")
 			s.set("old", "", ns1, "hangs", ns2, "hangs", ns3, "hangs")
-			time.Sleep(10 * time.Second)
+			elapse(10 * time.Second)
 			require.NoError(t, s.Ready(), "without name servers")
 		})
 	}
+}
+
+// elapse lets virtual time pass.
+func elapse(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
 }

@@ -12,8 +12,8 @@ import (
 	"skylark/internal/shared/liveness"
 )
 
-// Name servers do not talk to each other. One that a broker cannot reach lists no master or an old one, for up to two minutes.
-// So the proxy asks all of them, and merges what they list.
+// Name servers do not talk to each other. One that a broker cannot reach lists no master or an old one, for up to two
+// minutes. So the proxy asks all of them, and merges what they list.
 
 const (
 	// stragglerWait is how long the other name servers have once one has answered. A later answer counts in the next round.

@@ -14,9 +14,9 @@ import (
 	"skylark/internal/shared/liveness"
 )
 
-// Nothing ends a connection to a host that hangs or has vanished, so requests would wait there until they time out. The proxy
-// therefore probes its brokers, and closes all connections to one that is silent and has been replaced. Neither is enough
-// alone: a slow master may still answer, and one that has handed over passes its requests on.
+// Nothing ends a connection to a host that hangs or has vanished, so requests would wait there until they time out.
+// The proxy therefore probes its brokers, and closes all connections to one that is silent and has been replaced.
+// Neither is enough alone: a slow master may still answer, and one that has handed over passes its requests on.
 
 const (
 	probeInterval = 500 * time.Millisecond

@@ -1,5 +1,5 @@
-// Package liveness holds the header fields with which servers tell which broker is current, and whether it serves. They extend
-// Java's requests and responses. Java and older releases ignore them.
+// Package liveness holds the header fields with which servers tell which broker is current, and whether it serves.
+// They extend Java's requests and responses. Java and older releases ignore them.
 package liveness
 
 const (

@@ -15,6 +15,7 @@ import (
 	"skylark/client"
 	"skylark/config"
 	"skylark/internal/cgroup"
+	"skylark/internal/shared/ackrisk"
 	"skylark/reactor/engines"
 )
 
@@ -55,7 +56,7 @@ func failure(check string, err error, advice string) Finding {
 // Run checks this host against a broker's settings. With name servers, it asks them and their brokers through c.
 func Run(ctx context.Context, set *config.Set, c *client.Client) []Finding {
 	return slices.Concat(limits(set), directories(set), []Finding{uring(set)}, clocks(set),
-		advertised(set), cluster(ctx, set, c))
+		failover(set), advertised(set), cluster(ctx, set, c))
 }
 
 // Reach makes only the checks that matter on a client's host.
@@ -87,6 +88,13 @@ func limits(set *config.Set) (all []Finding) {
 			when(limit < want, Warn, "allow %d MiB and some page cache, or lower connectionBufferMaxBytes", want>>20))
 	}
 	return all
+}
+
+func failover(set *config.Set) []Finding {
+	if !ackrisk.Exists(set) {
+		return nil
+	}
+	return []Finding{{Warn, "failover", ackrisk.Risk, ackrisk.Remedy}}
 }
 
 func uring(set *config.Set) Finding {

@@ -27,6 +27,7 @@ func TestFindings(t *testing.T) {
 	for setting, want := range map[string]string{
 		"brokerIP1=0.0.0.0":                         "fail advertised clients get 0.0.0.0:10911",
 		"bindAddress=127.0.0.2":                     "listens only on 127.0.0.2",
+		"enableControllerMode=true":                 "can be elected set haAckRule=majority",
 		"maxConnections=2147483647":                 "open files the limit is",
 		"storePathRootDir=" + dir:                   "in the future",
 		"storePathRootDir=" + dir + "/a/b":          "a/b is on",

@@ -12,6 +12,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/networks"
+	"skylark/internal/shared/ackrisk"
 )
 
 // BrokerStatus is a row of the cluster's overview. Rates are messages per second over the last 10 seconds.
@@ -107,6 +108,9 @@ func (s *Session) brokerStatuses(ctx context.Context, brokers []Broker) ([]Broke
 		if errs[i] == nil {
 			list[i].settings, _ = s.BrokerSettings(ctx, brokers[i]) // they only serve warnings
 			s.countReplicas(ctx, brokers[i].Name, list[i].settings)
+			if ackrisk.ExistsIn(list[i].settings) {
+				s.warnf("%s: %s; %s", brokers[i].Name, ackrisk.Risk, ackrisk.Remedy)
+			}
 		}
 	})
 	s.compareAddrs(slices.DeleteFunc(slices.Clone(list), func(b BrokerStatus) bool { return b.Error != "" }))

@@ -460,6 +460,8 @@ export default {
   "the history lacks the share of {} for {} minutes: it is new or has restarted": '历史数据缺少 {} 的 {} 分钟：它是新加入的，或曾经重启',
   "no controller has listed the replicas of {}, so one that is down may be missing": '没有控制器列出 {} 的副本，已停机的副本可能未显示',
   "there was no time to look for single resends of all these dead letters": '未能及时查完这些死信是否已单独重发',
+  "a failover can lose acknowledged messages, because sends do not wait for the replicas that can be elected": '发送不等待可被选为主节点的副本，故障切换可能丢失已确认的消息',
+  "set haAckRule=majority and totalReplicas, or allAckInSyncStateSet=true": '请设置 haAckRule=majority 和 totalReplicas，或设置 allAckInSyncStateSet=true',
   "{} has only {} of its {} replicas (totalReplicas) registered": '{} 仅注册了 {} 个副本，应有 {} 个（totalReplicas）',
   "or dead: you may not read the dead letters": '也可能已成为死信：你无权读取死信',
   "retry {} is consumed or dead": '第 {} 次重试已消费或已成为死信',
