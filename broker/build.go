@@ -78,6 +78,7 @@ const readerGoroutines, readerQueueLength = 8, 1 << 16
 
 func (b *Broker) buildShared(startMillis int64) {
 	b.self = local.New(b.o.Config, b.store, startMillis)
+	b.self.LacksTables = func() bool { return b.cluster.LacksTables() }
 	b.tasks, b.inFlight = tasks.NewGroup(b.o.Clock), &tasks.InFlight{}
 	b.readers = tasks.NewPool(readerGoroutines, readerQueueLength)
 	b.buildState()

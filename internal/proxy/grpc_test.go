@@ -74,6 +74,9 @@ func TestGroupOfASlaveServesOnlyWithoutAMaster(t *testing.T) {
 		require.ErrorContains(t, err, "know no broker")
 	}
 	s.eventually(func() bool { addr, _ := p.cluster.Addr(t.Context(), "a"); return addr == slave.AdvertisedAddr() })
+	_, err := p.cluster.Group(t.Context(), "Early")
+	require.ErrorContains(t, err, "this slave has not copied")
+	require.NoError(t, s.admin.CreateGroup(t.Context(), slave.AdvertisedAddr(), body.NewSubscriptionGroupConfig("Early")))
 	require.False(t, isOrdered("Early"), "consumers can start without a master")
 
 	addMaster("b", "Elsewhere")

@@ -57,6 +57,9 @@ func (svc *Service) registerConsumer(cl conn.Client, cd *body.ConsumerData,
 	if svc.o.Config.Broker().RejectPullConsumerEnable && cd.ConsumeType == body.ConsumeActively {
 		return false, nil
 	}
+	if svc.o.Groups.Get(cd.GroupName) == nil && svc.o.Self.CheckTables() != nil {
+		return true, nil
+	}
 	g, err := svc.o.Groups.Find(strings.Clone(cd.GroupName))
 	if err != nil {
 		svc.o.Log.Warn("consumer not registered", "group", cd.GroupName, "client", cl.ID, "remote",
@@ -131,7 +134,7 @@ func (svc *Service) createGroups(hb *body.HeartbeatData) {
 			unknown = append(unknown, strings.Clone(cd.GroupName))
 		}
 	}
-	if len(unknown) > 0 {
+	if len(unknown) > 0 && svc.o.Self.CheckTables() == nil {
 		svc.o.Groups.FindAll(unknown)
 	}
 	var list []topic.SendBack

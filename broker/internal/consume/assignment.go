@@ -16,6 +16,9 @@ func (svc *Service) Assign(q *body.QueryAssignmentRequestBody) (*body.QueryAssig
 	if q.Topic == "" || q.ConsumerGroup == "" {
 		return nil, refusal.New(codec.RespInvalidParameter, "topic or consumerGroup is missing in the request body")
 	}
+	if err := svc.o.Self.CheckTables(); err != nil { // the request mode is unknown
+		return nil, err
+	}
 	var answer body.QueryAssignmentResponseBody
 	queues, err := svc.assignable(q.Topic)
 	if err != nil { // the client keeps what it has

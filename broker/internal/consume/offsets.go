@@ -37,6 +37,9 @@ func (svc *Service) QueryOffset(h *codec.QueryConsumerOffsetRequestHeader) (code
 	if svc.o.Cluster.LacksState() { // clients may still take a master that has lost its disk for the master
 		return 0, refusal.New(codec.RespServiceNotAvailable, "this replica has not copied the consumer offsets yet")
 	}
+	if err := svc.o.Self.CheckTables(); err != nil {
+		return 0, err
+	}
 	first, isNew := svc.newQueue(h.ConsumerGroup, h.Topic, h.QueueID)
 	switch {
 	case h.SetZeroIfNotFound != nil && !*h.SetZeroIfNotFound:

@@ -31,7 +31,10 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 		if !q.MayWait {
 			return false, pullWouldWait
 		}
-		var err error
+		err := svc.o.Self.CheckTables()
+		if err != nil {
+			return q.refuse(codec.RespServiceNotAvailable, err.Error(), 0)
+		}
 		if q.group, err = svc.o.Groups.Find(string(h.ConsumerGroup)); err != nil {
 			return q.refuse(codec.RespSubscriptionGroupNotExist,
 				fmt.Sprintf("subscription group [%s] does not exist, %s", h.ConsumerGroup, refusal.GroupAdvice(err)), 0)

@@ -6,8 +6,10 @@ import (
 	"net/netip"
 	"sync/atomic"
 
+	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/shared/resperr"
 	"skylark/store"
 )
 
@@ -26,6 +28,8 @@ type State struct {
 	Isolated atomic.Bool
 	// Retiring is set while routes must not lead producers here.
 	Retiring atomic.Bool
+	// LacksTables is set while the broker is built. See CheckTables.
+	LacksTables func() bool
 
 	config    *config.Set
 	store     *store.MessageStore
@@ -60,6 +64,19 @@ func (s *State) StoreHost() netip.AddrPort {
 
 // IsSlave reports whether the log is a copy of a master's.
 func (s *State) IsSlave() bool { return s.store.Following() }
+
+var errNoTables = resperr.New(codec.RespServiceNotAvailable,
+	"this slave has not copied the topics, groups, offsets and users of its master yet")
+
+// CheckTables returns an error that clients retry if an entry that a table lacks may well exist at the master. The
+// broker must then neither create the entry, nor assume a default, nor say that there is none. It may wait, and the
+// caller must hold no lock of a table.
+func (s *State) CheckTables() error {
+	if s.LacksTables != nil && s.LacksTables() {
+		return errNoTables
+	}
+	return nil
+}
 
 // DeliveryPaused reports whether another replica is responsible for delayed and timed messages.
 func (s *State) DeliveryPaused() bool { return s.IsSlave() && !s.Acting.Load() }

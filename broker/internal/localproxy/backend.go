@@ -95,6 +95,9 @@ const createdQueues = 4
 func (b *Backend) Topic(_ context.Context, name string, create bool) (_ *backend.Topic, err error) {
 	t := b.o.Topics.Get(name)
 	if t == nil {
+		if err := b.o.Self.CheckTables(); err != nil {
+			return nil, err
+		}
 		err = errors.New("create it with updateTopic")
 		if create && b.o.CreateTopics && !codec.IsRetryTopic(name) && !b.o.Self.IsSlave() {
 			t, err = b.o.Topics.CreateInSend(topic.CreateRequest{Topic: name, DefaultTopic: codec.AutoCreateTopicKey,
@@ -133,6 +136,11 @@ func (b *Backend) Shadowed(_ context.Context, _, qualified string) (bool, error)
 
 // Group implements backend.Metadata.
 func (b *Backend) Group(_ context.Context, name string) (*body.SubscriptionGroupConfig, error) {
+	if b.o.Groups.Get(name) == nil {
+		if err := b.o.Self.CheckTables(); err != nil {
+			return nil, err
+		}
+	}
 	g, err := b.o.Groups.Find(name)
 	if err != nil {
 		return nil, refusal.New(refusal.Of(err))

@@ -65,6 +65,11 @@ func (svc *Service) Groups() body.SubscriptionGroupWrapper { return svc.o.Groups
 
 // Group returns a group. As in Java, it creates a missing one if the settings allow that.
 func (svc *Service) Group(name string) (*body.SubscriptionGroupConfig, error) {
+	if svc.o.Groups.Get(name) == nil {
+		if err := svc.o.Self.CheckTables(); err != nil {
+			return nil, err
+		}
+	}
 	g, err := svc.o.Groups.Find(name)
 	if err != nil {
 		return nil, refusal.New(codec.RespSubscriptionGroupNotExist, "No group in this broker. group: "+name)

@@ -146,6 +146,9 @@ func (svc *Service) Topics() body.TopicConfigAndMappingSerializeWrapper {
 func (svc *Service) Topic(name string) (*body.TopicConfigAndQueueMapping, error) {
 	t := svc.o.Topics.Get(name)
 	if t == nil {
+		if err := svc.o.Self.CheckTables(); err != nil {
+			return nil, err
+		}
 		return nil, refusal.New(codec.RespTopicNotExist, "No topic in this broker. topic: "+name)
 	}
 	return &body.TopicConfigAndQueueMapping{TopicConfig: t.Config, MappingDetail: svc.o.Statics.Get(t.Name)}, nil

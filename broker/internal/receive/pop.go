@@ -216,6 +216,11 @@ func (svc *Service) resolve(topicName, groupName string, queueID int32, remote n
 			"queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[%s]", queueID, topicName,
 			t.Config.ReadQueueNums, remote)
 	}
+	if svc.o.Groups.Get(groupName) == nil {
+		if err := svc.o.Self.CheckTables(); err != nil {
+			return nil, nil, err
+		}
+	}
 	g, err := svc.o.Groups.Find(groupName)
 	switch {
 	case err != nil:

@@ -385,7 +385,7 @@ func (r *Registrar) register(ctx context.Context, addr string, data []byte, e ex
 		req.Set(networks.ExtAddrs, own.NetworkAddrs)
 		req.Set(networks.ExtMasterAddrs, own.MasterAddrs)
 	}
-	if e.partial {
+	if e.partial || r.o.Self.CheckTables() != nil { // a name server may delete the topics that a whole table lacks
 		req.Set(codec.ExtPartialTopics, "true")
 		req.Set(codec.ExtDeletedTopics, strings.Join(e.deleted, ","))
 	}

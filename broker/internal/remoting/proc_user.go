@@ -72,6 +72,9 @@ func (p *userProcessor) delete(r *rpc.Request, h *codec.UserRequestHeader) respo
 
 func (p *userProcessor) get(r *rpc.Request, h *codec.UserRequestHeader) response {
 	info, err := p.access.User(p.guard.caller(r), h.Username)
+	if info == nil && err == nil {
+		err = p.guard.o.Self.CheckTables()
+	}
 	return optionalJSON(info, info != nil, err)
 }
 

@@ -65,8 +65,8 @@ func (c *Cluster) Group(ctx context.Context, name string) (*body.SubscriptionGro
 	return group.config, Refusal(err)
 }
 
-// groupCopy is a group as one broker has it. A slave that has lost its disk makes groups up, unordered, so a slave's copy
-// serves only while that slave stands in for a master.
+// groupCopy is a group as one broker has it. A slave that lags, or one of Java without its disk, makes groups up,
+// unordered, so a slave's copy serves only while that slave stands in for a master.
 type groupCopy struct {
 	config *body.SubscriptionGroupConfig
 	slave  string // its address, or "" for a master
