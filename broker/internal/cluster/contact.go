@@ -60,6 +60,12 @@ func (node *Node) watchContact(m *replicas.Service) {
 	node.o.Tasks.Go(func() { node.probeMaster(m) })
 }
 
+// CutOff reports whether this is a slave in controller mode that cannot connect to its master.
+func (node *Node) CutOff() bool {
+	epoch := node.contact.noMasterPort.Load()
+	return epoch > 0 && epoch == node.Replicas().Role.Epoch
+}
+
 // silenceLimit gives an unreachable master as much time as a silent one has.
 func (node *Node) silenceLimit() time.Duration {
 	return max(tasks.Millis(node.o.Config.Broker().ControllerHeartBeatTimeoutMills)-confirmTime, 3*quorumHeartbeat)
@@ -85,7 +91,7 @@ func (node *Node) reportContact(m *replicas.Service, w *linkWatch) {
 		return
 	}
 	silent := node.votingReplicas() > 0 && w.age-w.heardAt >= node.silenceLimit()
-	m.ReportContact(w.epoch, silent || node.contact.noMasterPort.Load() == w.epoch)
+	m.ReportContact(w.epoch, silent || node.CutOff())
 }
 
 // reportSlaves counts a slave that has the whole log or is getting more of it, however far it lags.

@@ -74,11 +74,23 @@ func (p *clientProcessor) unregister(r *rpc.Request, h *codec.UnregisterClientRe
 
 func (p *clientProcessor) checkConfig(r *rpc.Request, q *body.CheckClientRequestBody) response {
 	if r.Cmd.Lookup(liveness.NotServing) != nil {
-		if why := p.cluster.Serves(); why != nil {
-			return response{}.with(liveness.NotServing, why.Error())
-		}
+		return p.probed()
 	}
 	return result(p.clients.CheckSubscription(q.SubscriptionData))
+}
+
+// probed answers a proxy's probe.
+func (p *clientProcessor) probed() (resp response) {
+	if role := p.cluster.Replicas().Role; role.Master && !p.cluster.Gate().On() {
+		resp = resp.with(liveness.MasterEpoch, strconv.Itoa(int(role.Epoch)))
+	}
+	if p.cluster.CutOff() {
+		resp = resp.with(liveness.CutOff, "true")
+	}
+	if why := p.cluster.Serves(); why != nil {
+		resp = resp.with(liveness.NotServing, why.Error())
+	}
+	return resp
 }
 
 func (p *clientProcessor) consumerIDs(r *rpc.Request, h *codec.ConsumerGroupRequestHeader) response {

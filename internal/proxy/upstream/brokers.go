@@ -81,7 +81,7 @@ func (c *Cluster) loadDirectory(string) (directory, error) {
 	}
 	for name, claims := range claims(listings) {
 		for i, claim := range claims {
-			claims[i].silent, listed[claim.addr] = c.healthOf(claim.addr).silent, true
+			claims[i].silent, listed[claim.addr] = c.healthOf(name, claim.addr).silent, true
 		}
 		next[name] = c.follow(name, old[name], claims)
 	}
@@ -96,7 +96,7 @@ func (c *Cluster) loadDirectory(string) (directory, error) {
 
 // follow returns the next entry of a broker name.
 func (c *Cluster) follow(name string, old broker, claims []claim) broker {
-	if old.master && old.epoch > 0 && c.healthOf(old.addr).failure == nil { // the name servers that know it may have failed
+	if old.master && old.epoch > 0 && c.healthOf(name, old.addr).failure == nil { // the name servers that know it may have failed
 		claims = append(claims, claim{broker: old})
 	}
 	b := choose(claims, old)
@@ -246,7 +246,7 @@ func (c *Cluster) Ready() error {
 	brokers := *c.brokers.Load()
 	for _, name := range slices.Sorted(maps.Keys(brokers)) {
 		b := brokers[name]
-		h := c.healthOf(b.addr)
+		h := c.healthOf(name, b.addr)
 		if h.failure == nil || min(time.Since(h.served), time.Since(b.vacant), time.Since(b.promoted)) < readyGrace {
 			return nil
 		}

@@ -25,8 +25,8 @@ func (c *Cluster) ExpectsMaster(name string) bool {
 
 // failingOver reports whether the name servers may list another master at any moment.
 func (c *Cluster) failingOver() bool {
-	for _, b := range *c.brokers.Load() {
-		h := c.healthOf(b.addr)
+	for name, b := range *c.brokers.Load() {
+		h := c.healthOf(name, b.addr)
 		if idle := time.Since(h.served); !b.master && b.expectsMaster() ||
 			b.master && b.replicated && idle < failoverTime && (h.failure != nil || idle > 2*probeInterval) {
 			return true
@@ -52,7 +52,7 @@ func (c *Cluster) AwaitSuccessor(ctx context.Context, name string, sent time.Tim
 		case b.master && b.promoted.After(sent):
 			return true
 		case !b.expectsMaster(), time.Since(failed) >= successorWait,
-			b.master && (!b.replicated || c.healthOf(b.addr).served.After(failed)):
+			b.master && (!b.replicated || c.healthOf(name, b.addr).served.After(failed)):
 			return false
 		}
 		select {

@@ -57,6 +57,12 @@ func (s *scene) DialContext(ctx context.Context, _, addr string) (net.Conn, erro
 			if len(f) > 2 {
 				resp.Set(liveness.MasterVersions, `{"a":{"stateVersion":`+f[2]+`}}`)
 			}
+		case state == "cut off":
+			resp.SetBool(liveness.CutOff, true)
+			resp.Set(liveness.NotServing, "a slave")
+		case state == "unaware":
+			resp.Set(liveness.MasterEpoch, "1")
+			resp.Set(liveness.NotServing, "too few slaves")
 		case req.Code == codec.ReqCheckClientConfig:
 			resp.Set(liveness.NotServing, state)
 		}
@@ -111,16 +117,19 @@ func TestNameServersThatDisagree(t *testing.T) {
 	}
 }
 
-func TestRequestsLeaveOnlyAMasterThatIsSilentAndReplaced(t *testing.T) {
+func TestRequestsLeaveAReplacedMasterThatDoesNotPassThemOn(t *testing.T) {
 	for name, c := range map[string]struct {
 		host, listed string
 		connected    bool
-		ends         bool
+		within       time.Duration // 0: the request stays
 	}{
-		"hung and replaced":      {"hangs", "0 new 3", true, true},
-		"vanished during a dial": {"vanished", "0 new 3", false, true},
-		"slow":                   {"hangs", "0 old 1", true, false},
-		"handed over":            {"0 new 3", "0 new 3", true, false},
+		"hung and replaced":       {"hangs", "0 new 3", true, 3 * time.Second},
+		"vanished during a dial":  {"vanished", "0 new 3", false, 3 * time.Second},
+		"replaced unawares":       {"unaware", "0 new 3", true, 3500 * time.Millisecond},
+		"without slaves":          {"unaware", "0 old 1", true, 0},
+		"a slave that is cut off": {"cut off", "0 new 3", true, 3500 * time.Millisecond},
+		"slow":                    {"hangs", "0 old 1", true, 0},
+		"handed over":             {"a slave", "0 new 3", true, 0},
 	} {
 		play(t, name, func(t *testing.T, s *scene) {
 			via := client.New(s.ClientOptions())
@@ -129,7 +138,7 @@ func TestRequestsLeaveOnlyAMasterThatIsSilentAndReplaced(t *testing.T) {
 				_, err := s.Connect(t.Context(), via, "a")
 				require.NoError(t, err)
 			}
-			s.set("old", c.host, ns1, c.host)
+			s.set("old", c.host, ns1, "hangs")
 			time.AfterFunc(2500*time.Millisecond, func() { s.set(ns2, c.listed, ns3, c.listed) })
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()
@@ -138,12 +147,12 @@ func TestRequestsLeaveOnlyAMasterThatIsSilentAndReplaced(t *testing.T) {
 			if err == nil {
 				_, err = conn.Call(ctx, codec.NewRequest(codec.ReqPopMessage))
 			}
-			if !c.ends {
+			if c.within == 0 {
 				require.ErrorIs(t, err, client.ErrTimeout)
 				return
 			}
 			require.True(t, Unavailable(nil, err) && s.AwaitSuccessor(ctx, "a", sent))
-			require.Less(t, time.Since(sent), 3*time.Second)
+			require.Less(t, time.Since(sent), c.within)
 			require.NoError(t, s.Ready())
 			require.False(t, s.AwaitSuccessor(ctx, "a", time.Now()), "an error of the new master reaches the client")
 		})

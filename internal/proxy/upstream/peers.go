@@ -5,6 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +19,8 @@ import (
 // Nothing ends a connection to a host that hangs or has vanished, so requests would wait there until they time out.
 // The proxy therefore probes its brokers, and closes all connections to one that is silent and has been replaced.
 // Neither is enough alone: a slow master may still answer, and one that has handed over passes its requests on.
+// It also leaves a master that answers but does not know or cannot reach its successor, because no message will reach
+// the polls there.
 
 const (
 	probeInterval = 500 * time.Millisecond
@@ -28,14 +32,22 @@ const (
 
 // peer is the address of a broker that is listed, or was and still answers.
 type peer struct {
+	name   string          // of the broker
 	ctx    context.Context // ends when the peer is dropped; it and drop are guarded by peers.mu
 	drop   context.CancelFunc
 	health atomic.Pointer[health]
 }
 
+// disconnect ends the peer's current connections. The caller holds peers.mu.
+func (p *peer) disconnect() {
+	p.drop()
+	p.ctx, p.drop = context.WithCancel(context.Background())
+}
+
 // health is the outcome of a peer's probes.
 type health struct {
 	served  time.Time // when the last probe began that found it serving
+	epoch   int64     // see liveness.MasterEpoch
 	silent  bool
 	failure error // of the last probe, or why the broker does not serve
 }
@@ -52,12 +64,12 @@ func (ps *peers) get(addr string) *peer {
 }
 
 // healthOf begins to probe an address that is new.
-func (c *Cluster) healthOf(addr string) *health {
+func (c *Cluster) healthOf(name, addr string) *health {
 	c.peers.mu.Lock()
 	defer c.peers.mu.Unlock()
 	p := c.peers.byAddr[addr]
 	if p == nil {
-		p = new(peer)
+		p = &peer{name: strings.Clone(name)}
 		p.ctx, p.drop = context.WithCancel(context.Background())
 		p.health.Store(&health{failure: errors.New("it has not answered yet")})
 		c.peers.byAddr[addr] = p
@@ -79,12 +91,19 @@ func (c *Cluster) dropReplaced(d directory, listed map[string]bool) {
 		if used[addr] || !p.health.Load().silent {
 			continue
 		}
-		if p.drop(); listed[addr] {
-			p.ctx, p.drop = context.WithCancel(context.Background())
-		} else {
+		if p.disconnect(); !listed[addr] {
 			delete(c.peers.byAddr, addr)
 		}
 	}
+}
+
+// successorEpoch returns the epoch of a broker name's master if that is not at addr, or else 0.
+func (c *Cluster) successorEpoch(name, addr string) int64 {
+	b := (*c.brokers.Load())[name]
+	if !b.master || b.addr == addr {
+		return 0
+	}
+	return max(b.epoch, c.healthOf(name, b.addr).epoch)
 }
 
 // probe has a connection of its own, on which no other request can delay it.
@@ -95,6 +114,7 @@ func (c *Cluster) probe(addr string, p *peer) {
 	defer prober.Close()
 	for code, heard := codec.ReqCheckClientConfig, time.Now(); c.ctx.Err() == nil && c.peers.get(addr) == p; {
 		req, h, began := codec.NewRequest(code), *p.health.Load(), time.Now()
+		successor := c.successorEpoch(p.name, addr)
 		req.SetBool(liveness.NotServing, true)
 		req.Body = []byte("{}")
 		ctx, cancel := context.WithTimeout(c.ctx, silenceLimit)
@@ -105,6 +125,12 @@ func (c *Cluster) probe(addr string, p *peer) {
 				h.failure = errors.New(resp.Get(liveness.NotServing))
 			} else {
 				h.served = began
+			}
+			h.epoch, _ = strconv.ParseInt(resp.Get(liveness.MasterEpoch), 10, 64) // 0 if absent
+			if h.epoch < successor && (h.epoch > 0 || resp.Get(liveness.CutOff) != "") {
+				c.peers.mu.Lock()
+				p.disconnect()
+				c.peers.mu.Unlock()
 			}
 			if o.Credentials.AccessKey == "" && (resp.Code == codec.RespNoPermission || resp.Code == codec.RespSystemError) {
 				code = unassignedCode // more denials would fill the broker's audit log

@@ -9,6 +9,11 @@ const (
 	// NotServing in CHECK_CLIENT_CONFIG asks for a response field of the same name. That says why the broker cannot serve
 	// clients, and is absent if it can.
 	NotServing = "notServing"
+	// MasterEpoch in that response is the epoch in which the broker takes itself for the master. It is absent on a slave,
+	// with fixed roles, and while the role is being handed over.
+	MasterEpoch = "masterEpoch"
+	// CutOff in that response marks a slave that cannot reach its master.
+	CutOff = "cutOff"
 	// StartMillis in REGISTER_BROKER is when the broker's process started.
 	StartMillis = "startMillis"
 )

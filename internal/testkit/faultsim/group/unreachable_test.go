@@ -4,6 +4,9 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"skylark/codec"
+	"skylark/internal/shared/liveness"
 )
 
 // outageLimit leaves the proxies a part of the 5 s in which their clients must resume.
@@ -149,6 +152,30 @@ func TestMasterHangsTogetherWithTheLeadingController(t *testing.T) {
 			began := time.Now()
 			r.await("the controllers have a leader", func() bool { return r.observer.leader() != nil })
 			r.expectSuccessor(old, max(outageLimit-time.Since(began), 1500*time.Millisecond))
+		})
+	}
+}
+
+func TestReplacedMasterTellsProxiesToLeave(t *testing.T) {
+	t.Parallel()
+	for field, fault := range map[string]func(*rig, *machine){
+		liveness.MasterEpoch: (*rig).isolate,
+		liveness.CutOff:      func(r *rig, m *machine) { r.closePorts(m, brokerPort) },
+	} {
+		run(t, 1, 1, majority+guarded, func(r *rig) {
+			probe := func(m *machine) *codec.Command {
+				req := request(codec.ReqCheckClientConfig, nil, struct{}{})
+				req.SetBool(liveness.NotServing, true)
+				return r.must(m, req)
+			}
+			old := r.settledMaster()
+			fault(r, old)
+			r.expectSuccessor(old, outageLimit)
+			was, is := probe(old), probe(r.awaitMaster())
+			if was.Get(field) == "" || was.Get(field) == is.Get(field) || was.Get(liveness.NotServing) == "" ||
+				is.Get(liveness.NotServing) != "" {
+				r.failf("probe: the old master says %v, and the new one %v", was, is)
+			}
 		})
 	}
 }
