@@ -78,6 +78,14 @@ func (a *administrator) remove(req *codec.Command, key, offset string) bool {
 	return ok
 }
 
+// attributesOf lets one of the topics that come and go outlast the log.
+func (a *administrator) attributesOf(name string) string {
+	if a.reserve && name == "passing0" {
+		return longReserve
+	}
+	return ""
+}
+
 func (a *administrator) changeTopic(name string, remove bool) {
 	first := slot{topic: name}
 	key, offset := "topic "+name, offsetKey(pullGroup, first)
@@ -90,7 +98,7 @@ func (a *administrator) changeTopic(name string, remove bool) {
 		a.stored[name] = nil
 		return
 	}
-	if count := 1 + a.counter%8; !a.change(putTopic(name, count), key, count) {
+	if count := 1 + a.counter%8; !a.change(putTopicWith(name, count, a.attributesOf(name)), key, count) {
 		return
 	}
 	m := a.newMessage(plain, name, 0)

@@ -4,9 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"path"
+	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"testing/synctest"
 	"time"
@@ -53,29 +52,24 @@ func (r *rig) runtimeInfo(m *machine) map[string]string {
 	return info.Table
 }
 
-// logOf returns the first bytes of the log on a broker's disk.
-func logOf(m *machine, size int64) (log []byte) {
-	names, _ := m.disk.List(logDir) // an empty store has no such directory
-	slices.Sort(names)
-	for _, name := range names {
-		if from, err := strconv.Atoi(name); err == nil && from == len(log) && int64(from) < size {
-			log = append(log, sure(vfs.ReadFile(m.disk, path.Join(logDir, name)))...)
+// recordsOf returns the records on a broker's disk that lie in [from, end), by their offsets.
+func recordsOf(m *machine, from, end int64) map[int64][]byte {
+	all := map[int64][]byte{}
+	for _, at := range m.logFiles() {
+		if at < from || at >= end {
+			continue
 		}
-	}
-	return log[:min(size, int64(len(log)))]
-}
-
-// records splits a log, without the unused end of each file.
-func records(log []byte) (all [][]byte) {
-	for len(log) >= codec.BlankRecordBytes {
-		size, magic := codec.RecordSize(log)
-		if size <= 0 || int(size) > len(log) {
-			break
+		log := sure(vfs.ReadFile(m.disk, logFile(at)))
+		for log = log[:min(end-at, int64(len(log)))]; len(log) >= codec.BlankRecordBytes; {
+			size, magic := codec.RecordSize(log)
+			if size <= 0 || int(size) > len(log) {
+				break
+			}
+			if magic == codec.MagicV1 || magic == codec.MagicV2 {
+				all[at] = log[:size]
+			}
+			log, at = log[size:], at+int64(size)
 		}
-		if magic == codec.MagicV1 || magic == codec.MagicV2 {
-			all = append(all, log[:size])
-		}
-		log = log[size:]
 	}
 	return all
 }
@@ -90,22 +84,19 @@ func confirmedOffset(m *machine) int64 {
 	return max(int64(binary.BigEndian.Uint64(data[32:])), 0)
 }
 
-// compareConfirmedLogs compares each confirmed log with the longest one that any broker has ever had.
+// compareConfirmedLogs compares each confirmed log with what any broker has ever confirmed.
 func (r *rig) compareConfirmedLogs() {
 	synctest.Wait()
 	for _, m := range r.brokers {
 		if m.process == nil {
 			continue // its log is whole only after recovery
 		}
-		log := records(logOf(m, confirmedOffset(m)))
-		for i := range min(len(log), len(r.confirmed)) {
-			if !bytes.Equal(log[i], r.confirmed[i]) {
-				r.fatalf("logs differ: %v has confirmed %s, where there was %s", m, describe(log[i]),
-					describe(r.confirmed[i]))
+		for at, record := range recordsOf(m, 0, confirmedOffset(m)) {
+			if known, ok := r.confirmed[at]; !ok {
+				r.confirmed[at] = record
+			} else if !bytes.Equal(record, known) {
+				r.fatalf("logs differ: %v has confirmed %s, where there was %s", m, describe(record), describe(known))
 			}
-		}
-		if len(log) > len(r.confirmed) {
-			r.confirmed = log
 		}
 	}
 }
@@ -129,7 +120,9 @@ func (r *rig) expectEqualReplicas(master *machine) {
 				problem = fmt.Sprintf("tables differ: at %v and %v, %s", master, m, strings.Join(list, "; "))
 				return false
 			}
-			if synctest.Wait(); !slices.EqualFunc(records(logOf(master, end)), records(logOf(m, end)), bytes.Equal) {
+			synctest.Wait()
+			from := max(master.logFiles()[0], m.logFiles()[0])
+			if !maps.EqualFunc(recordsOf(master, from, end), recordsOf(m, from, end), bytes.Equal) {
 				problem = fmt.Sprintf("logs differ: at %v and %v, before %d", master, m, end)
 				return false
 			}
@@ -150,8 +143,8 @@ func (r *rig) expectIdle(master *machine, quiet time.Duration, meanwhile func())
 		elapse(time.Second)
 		if now := r.epochs(master).MaxOffset; now != end {
 			if end, since = now, time.Now(); since.After(limit) {
-				log := records(logOf(master, int64(end)))
-				r.fatalf("not idle: the log still grows, by %s", describe(log[len(log)-1]))
+				log := recordsOf(master, 0, int64(end))
+				r.fatalf("not idle: the log still grows, by %s", describe(log[slices.Max(slices.Collect(maps.Keys(log)))]))
 			}
 		}
 	}

@@ -274,6 +274,7 @@ func (w *world) repairAll() *machine {
 	w.note("repair all")
 	w.net.heal()
 	for _, m := range w.servers() {
+		m.disk.SetUsage(nil)
 		m.revive()
 	}
 	w.stopClients()

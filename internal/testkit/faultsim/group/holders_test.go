@@ -62,6 +62,17 @@ func (c *orderlyConsumer) acknowledge() {
 	}
 }
 
+// finish leaves no message open, since that would keep its log file.
+func (c *orderlyConsumer) finish() {
+	c.await("the orderly consumer has nothing open", func() bool {
+		if c.popNext(); c.held == nil {
+			return c.perhapsDone == orderedCount
+		}
+		c.acknowledge()
+		return c.done == c.perhapsDone
+	})
+}
+
 // locker takes, renews and releases the locks of some queues. Each attempt to take one uses a new client id,
 // so a late request of an earlier client releases nothing.
 type locker struct {

@@ -14,11 +14,12 @@ import (
 // ledger is what the clients have been told. An acknowledged operation must hold. One that got an error or
 // no answer may take effect at any later time, or never.
 type ledger struct {
-	mu       sync.Mutex // never held during a request
-	messages map[string]*message
-	sent     []*message
-	slots    map[slot]string // the body that a producer or a consumer was told is there
-	entries  map[string]*entry
+	mu        sync.Mutex // never held during a request
+	messages  map[string]*message
+	sent      []*message
+	slots     map[slot]string // the body that a producer or a consumer was told is there
+	mayExpire map[slot]bool   // the slots whose log files have aged
+	entries   map[string]*entry
 	// lastLostPop is when a pop last ended without a result. It may have taken messages that then come as
 	// retries.
 	lastLostPop time.Time
@@ -63,7 +64,7 @@ func (e *entry) allows(value string) bool { return value == e.value || slices.Co
 
 func newLedger() ledger {
 	return ledger{messages: map[string]*message{}, slots: map[slot]string{}, entries: map[string]*entry{},
-		ackedCopies: map[string]time.Time{}}
+		ackedCopies: map[string]time.Time{}, mayExpire: map[slot]bool{}}
 }
 
 func (l *ledger) locked(f func()) {

@@ -145,7 +145,9 @@ func (p *puller) step() {
 	}
 	from := slot{topic: topic, queueID: rnd.Int32N(queues)}
 	from.offset = p.next[from.queueID]
-	for _, d := range p.deliveries(p.call(pull(pullGroup, from), fmt.Sprint("pull ", from))) {
+	answer := p.call(pull(pullGroup, from), fmt.Sprint("pull ", from))
+	p.next[from.queueID] = max(from.offset, skipsTo(answer))
+	for _, d := range p.deliveries(answer) {
 		p.locked(func() {
 			if m := p.arrived(d); m != nil {
 				p.occupy(d.at, m)
@@ -235,7 +237,7 @@ func (w *world) auditQueues(master *machine) map[string]bool {
 		}
 	}
 	for at, body := range w.slots {
-		if !seen[at] {
+		if !seen[at] && !w.mayExpire[at] {
 			w.fatalf("message lost: %s, which was at %v", body, at)
 		}
 	}

@@ -153,7 +153,7 @@ func (p popper) ack(receipt pop.Receipt) *codec.Command {
 
 // delivery is a message as a consumer got it.
 type delivery struct {
-	body      string
+	body, key string
 	at        slot
 	phyOffset codec.PhyOffset
 	receipt   pop.Receipt // if it was popped
@@ -169,7 +169,8 @@ func (r *rig) deliveries(answer *codec.Command) (all []delivery) {
 	if err := client.EachRecord(answer.Body, func(rec *codec.Record) error {
 		d := delivery{body: string(rec.Body), at: slot{string(rec.Topic), rec.QueueID, rec.QueueOffset},
 			phyOffset: rec.PhyOffset}
-		if popped {
+		key, _ := rec.Property(codec.PropKeys)
+		if d.key = string(key); popped {
 			d.receipt = receiptOf(rec, &h)
 		}
 		all = append(all, d)
@@ -194,15 +195,22 @@ func receiptOf(rec *codec.Record, h *codec.PopMessageResponseHeader) pop.Receipt
 	return receipt
 }
 
+// skipsTo returns the offset after purged or expired messages that the answer to a pull names, or 0.
+func skipsTo(answer *codec.Command) codec.QueueOffset {
+	var h codec.PullMessageResponseHeader
+	if answer != nil && (answer.Code == codec.RespPullRetryImmediately || answer.Code == codec.RespPullOffsetMoved) {
+		sure(0, codec.DecodeHeader(answer, &h))
+	}
+	return h.NextBeginOffset
+}
+
 // readQueue pulls a queue from the given place to its end.
 func (r *rig) readQueue(m *machine, group string, from slot) (all []delivery) {
 	for {
 		answer := r.observer.callAt(m, pull(group, from))
 		got := r.deliveries(answer)
-		var h codec.PullMessageResponseHeader
-		if answer != nil && answer.Code == codec.RespPullRetryImmediately && codec.DecodeHeader(answer, &h) == nil &&
-			h.NextBeginOffset > from.offset { // past purged messages
-			from.offset = h.NextBeginOffset
+		if next := skipsTo(answer); next > from.offset {
+			from.offset = next
 			continue
 		}
 		if len(got) == 0 {
@@ -232,6 +240,7 @@ type outgoing struct {
 	topic   string
 	queueID int32
 	body    string
+	key     string
 	due     time.Time // no consumer may get it earlier
 }
 
@@ -250,6 +259,9 @@ func (r *rig) newMessage(k kind, topic string, queueID int32) *outgoing {
 
 func (m *outgoing) properties() []byte {
 	props := map[string]string{codec.PropUniqKey: fmt.Sprintf("%032X", m.id), "WAIT": "true"}
+	if m.key != "" {
+		props[codec.PropKeys] = m.key
+	}
 	switch m.kind {
 	case delayed:
 		props[codec.PropDelayTimeLevel] = "1"

@@ -80,16 +80,26 @@ type rig struct {
 	// masters and leaders are who was seen in each master epoch and in each term of the controllers.
 	masters map[int32]string
 	leaders map[string]string
-	// confirmed is the longest confirmed log that was seen.
-	confirmed [][]byte
+	// confirmed are the records that any broker has confirmed, by their offsets.
+	confirmed map[int64][]byte
 
 	began   time.Time
 	traceMu sync.Mutex
 	trace   bytes.Buffer
 }
 
+// usingPebble admits one run with key-value queues at a time. Pebble keeps channels in a sync.Pool, and a channel must not
+// leave its bubble. Two collections empty the pool.
+var usingPebble sync.Mutex
+
 // run gives f a group that is in sync. settings are added to those of every broker.
 func run(t *testing.T, seed uint64, controllers int, settings string, f func(r *rig)) {
+	if strings.Contains(settings, keyValueQueues) {
+		usingPebble.Lock()
+		defer usingPebble.Unlock()
+		runtime.GC()
+		runtime.GC()
+	}
 	defer watchForHang(t).Stop()
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), settings: settings, net: newNetwork(), began: time.Now()}
@@ -101,6 +111,7 @@ func run(t *testing.T, seed uint64, controllers int, settings string, f func(r *
 
 func (r *rig) startGroup(controllers int) {
 	r.masters, r.leaders, r.tier = map[int32]string{}, map[string]string{}, vfs.NewMem()
+	r.confirmed = map[int64][]byte{}
 	for i := range byte(3) {
 		r.brokers = append(r.brokers, r.newMachine(fmt.Sprint("b", i+1), 11+i, brokerPort))
 	}
@@ -293,7 +304,7 @@ func (r *rig) servingMaster(v view) *machine {
 	return v.master
 }
 
-// awaitSync returns the master once all three brokers are in the SyncStateSet and have logs of one length.
+// awaitSync returns the master once all three brokers are complete, in the SyncStateSet, and have logs of one length.
 func (r *rig) awaitSync() (master *machine) {
 	r.t.Helper()
 	r.await("all brokers are in sync", func() bool {
@@ -309,7 +320,8 @@ func (r *rig) awaitSync() (master *machine) {
 		want := r.epochs(master)
 		return want != nil && !slices.ContainsFunc(r.others(master), func(m *machine) bool {
 			got := r.epochs(m)
-			return got == nil || got.BrokerID == codec.MasterID || got.MaxOffset != want.MaxOffset
+			return got == nil || got.BrokerID == codec.MasterID || got.MaxOffset != want.MaxOffset ||
+				r.runtimeInfo(m)["replicaLacks"] != ""
 		})
 	})
 	r.note("in sync, with master %v", master)

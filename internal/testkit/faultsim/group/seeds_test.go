@@ -21,13 +21,15 @@ const (
 type world struct {
 	*rig
 	ledger
+	mix
 	producer      *producer
 	popConsumer   *popConsumer
 	orderly       *orderlyConsumer
 	locker        *locker
 	administrator *administrator
 	workloads     []workload
-	limited       bool // the clients work against rate limits
+	archivist     *archivist
+	agedTo        int64 // the log files that begin before it may expire
 
 	working      sync.WaitGroup
 	resting      atomic.Bool
@@ -50,38 +52,15 @@ func TestSeeds(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			settings, controllers := settingsOf(seed)
+			mix, settings, controllers := drawMix(seed)
 			run(t, seed, controllers, settings, func(r *rig) {
 				w := newWorld(r)
-				w.limited = seed%13 < 3
+				w.mix = mix
+				w.note("mix: %+v", mix)
 				w.simulate()
 			})
 		})
 	}
-}
-
-// settingsOf uses divisors without a common factor, so that all combinations occur.
-func settingsOf(seed uint64) (settings string, controllers int) {
-	settings, controllers = majority, 3
-	if seed%11 == 0 {
-		settings = allAck
-	}
-	if seed%2 == 0 {
-		settings += syncFlush
-	}
-	if seed%3 == 0 {
-		settings += guarded
-	}
-	if seed%5 < 2 {
-		settings += suppression
-	}
-	if seed%17 < 4 {
-		settings += balanced
-	}
-	if seed%7 < 2 {
-		controllers = 1
-	}
-	return settings, controllers
 }
 
 func newWorld(r *rig) *world {
@@ -97,10 +76,12 @@ func newWorld(r *rig) *world {
 	w.locker = &locker{world: w, session: client("locker")}
 	w.administrator = &administrator{world: w, session: client("admin"), stored: map[string][]string{},
 		gone: map[string]bool{}}
+	w.archivist = newArchivist(w, client("archivist"))
 	puller, committer := &puller{world: w, session: client("puller")}, &committer{w, client("offsets")}
 	w.workloads = []workload{{w.producer.session, w.producer.step}, {w.popConsumer.session, w.popConsumer.step},
 		{w.orderly.session, w.orderly.step}, {w.locker.session, w.locker.step}, {puller.session, puller.step},
-		{w.administrator.session, w.administrator.step}, {committer.session, committer.step}}
+		{w.administrator.session, w.administrator.step}, {committer.session, committer.step},
+		{w.archivist.session, w.archivist.step}}
 	return w
 }
 
@@ -108,8 +89,12 @@ func (w *world) setUp() {
 	master := w.awaitService()
 	w.must(master, putTopic(topic, queues))
 	w.must(master, putTopic(orderedTopic, 1))
+	if w.has(expiring) {
+		w.must(master, putTopicWith(orderedTopic, 1, longReserve))
+	}
+	w.archivist.setUp(master)
 	for _, group := range []string{consumers, pullGroup, orderlyPops.group, onewayGroup, commitGroup + "0",
-		commitGroup + "1", resetGroup + "0", resetGroup + "1"} {
+		commitGroup + "1", resetGroup + "0", resetGroup + "1", probePops.group} {
 		w.must(master, putGroup(group, 16))
 	}
 	if w.has(guarded) {
@@ -126,11 +111,21 @@ func (w *world) simulate() {
 	w.setUp()
 	for range episodes {
 		w.episode(w.chooseFaults())
+		if w.has(expiring) {
+			if w.age(w.awaitSync()); w.byteLimit {
+				w.limitLog()
+			}
+		}
 	}
+	w.expireSome()
 	w.finish()
+	for _, m := range w.others(w.awaitSync()) {
+		w.makeMaster(m)
+		w.audit(m)
+	}
 	if w.has(majority) && !w.has(syncFlush) && w.rnd.IntN(4) == 0 && !w.t.Failed() {
 		// This may cost the latest changes, but the group must serve again and agree on one state.
-		w.confirmed = nil
+		clear(w.confirmed)
 		w.must(w.awaitMaster(), putGroup("last", 1))
 		w.cutPower(w.servers()...)
 		w.expectEqualReplicas(w.repairAll())
@@ -138,14 +133,24 @@ func (w *world) simulate() {
 }
 
 func (w *world) chooseFaults() func() {
-	switch n := w.rnd.IntN(20); {
+	switch n := w.rnd.IntN(32); {
 	case n < 4 && w.has(majority) && w.has(syncFlush):
 		return w.powerCut
 	case n == 4:
 		return w.onewayCommit
 	case n == 5 && len(w.controllers) > 1:
 		return func() { w.replace(pick(w.rnd, w.controllers...)) }
-	case n >= 17:
+	case n >= 6 && n < 12 && w.has(expiring):
+		return w.longAbsence
+	case n >= 12 && n < 14 && w.has(expiring):
+		return w.fullDisks
+	case n >= 14 && n < 17 && w.has(majority):
+		return w.partition
+	case n == 17:
+		return w.plannedHandover
+	case n >= 18 && n < 20 && w.retirement:
+		return w.retireAndReturn
+	case n >= 29:
 		return w.killWithLateLog
 	}
 	return w.mixedFaults
@@ -159,6 +164,7 @@ func (w *world) episode(faults func()) {
 	}
 	w.startClients()
 	w.pass(w.upTo(1500 * time.Millisecond))
+	w.expireSome()
 	faults()
 	w.pass(w.upTo(500 * time.Millisecond))
 	if w.audit(w.repairAll()); w.t.Failed() {
@@ -216,6 +222,7 @@ func (w *world) audit(master *machine) {
 	w.auditTables(master)
 	w.administrator.audit(master, doubted)
 	w.auditQueues(master)
+	w.archivist.audit(master)
 	w.locker.audit()
 	w.orderly.popNext()
 }
