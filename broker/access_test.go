@@ -184,7 +184,7 @@ func TestAccessFollowsTheData(t *testing.T) {
 		forbidden(t, wide.do(pullRequest("w", topic, 0, 0, 0)))
 		forbidden(t, wide.send(topic, 0, "", data))
 	}
-	for _, code := range []int{codec.ReqReadCommitLog, codec.ReqSyncUsers} {
+	for _, code := range []int{codec.ReqReadCommitLog, codec.ReqSyncUsers, codec.ReqListArchive, codec.ReqReadArchive} {
 		forbidden(t, wide.do(wellFormed(wide, code)))
 	}
 }

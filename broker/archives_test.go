@@ -103,6 +103,7 @@ func TestNewSlaveGetsCompactedTopics(t *testing.T) {
 	s := startSlaveOf(t, m, conf)
 	m.awaitCopy(s)
 	s.waitQueue("A", 0, 2)
+	s.eventually(func() bool { return s.cluster.Ready() == nil })
 	s.stop()
 	promoted := start(t, setup{conf: conf, dir: s.s.dir})
 	promoted.waitQueue("A", 0, 2)

@@ -216,7 +216,7 @@ func (b *Broker) buildCluster(h hooks, crashed bool) (err error) {
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
 		Store: b.store, State: b.state.Log, Registrar: b.registrar, Access: b.access, Crashed: crashed, StoreFailed: b.storeFailed,
 		Net: cluster.Network{Dialer: b.tls.Dialer(b.o.Dialer), HADialer: b.tls.ReplicationDialer(b.o.Dialer),
-			Server: b.server, InFlight: b.inFlight, TopicSyncTimeout: h.topicSyncTimeout},
+			Credentials: b.access.Credentials(), Server: b.server, InFlight: b.inFlight, TopicSyncTimeout: h.topicSyncTimeout},
 		Tables: cluster.Tables{Statics: b.statics, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes},
 		Services: cluster.Services{Delivery: b.delivery, Produce: b.produce, Receive: b.receive, Escape: b.escape,
 			RestartConsumers: b.clients.RestartConsumers, Horizons: b.horizons,

@@ -568,6 +568,7 @@ func TestNewSlaveGetsWhatAShorterLogArchived(t *testing.T) {
 	s := startSlaveOf(t, m, conf+"fileReservedTime=200\n")
 	m.awaitCopy(s)
 	s.waitQueue("A", 0, 2)
+	s.eventually(func() bool { return s.cluster.Ready() == nil })
 	s.stop()
 	promoted := start(t, setup{conf: conf, dir: s.s.dir})
 	require.DirExists(t, s.s.dir+"/compacted/A")

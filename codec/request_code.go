@@ -236,6 +236,10 @@ const (
 	ReqPurgeTopic = 31021
 	// ReqPreviewLoss counts the messages that a purge or a new retention would drop.
 	ReqPreviewLoss = 31022
+	// ReqListArchive asks a replica whether it is complete, and for the segments of its local archive.
+	ReqListArchive = 31023
+	// ReqReadArchive reads bytes of such a segment.
+	ReqReadArchive = 31024
 )
 
 // Lite topics, since RocketMQ 5.5.
@@ -424,6 +428,8 @@ var requestCodeNames = map[int]string{
 	ReqPassMessages:                         "SKYLARK_PASS_MESSAGES",
 	ReqGetAuditLog:                          "SKYLARK_GET_AUDIT_LOG",
 	ReqResendToPop:                          "SKYLARK_RESEND_TO_POP",
+	ReqListArchive:                          "SKYLARK_LIST_ARCHIVE",
+	ReqReadArchive:                          "SKYLARK_READ_ARCHIVE",
 	ReqFollowState:                          "SKYLARK_FOLLOW_STATE",
 	ReqPurgeTopic:                           "SKYLARK_PURGE_TOPIC",
 	ReqPreviewLoss:                          "SKYLARK_PREVIEW_LOSS",

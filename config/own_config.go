@@ -83,6 +83,9 @@ type OwnConfig struct {
 	// DeleteAtAnyHour: delete each log file when it expires, instead of a day's files in the hours of deleteWhen.
 	DeleteAtAnyHour bool `prop:"deleteAtAnyHour" is:"live"`
 
+	// ArchiveCopyBytesPerSecond: how fast a replica copies archived messages from the others; 0 means no limit.
+	ArchiveCopyBytesPerSecond int64 `prop:"archiveCopyBytesPerSecond" is:"0.. live" unit:"bytes/s"`
+
 	// The scrubber, which checks the log and the queues in the background.
 
 	// ScrubBytesPerSecond: how fast the scrubber reads; 0 turns it off.

@@ -105,7 +105,7 @@ func (e *elections) check(state *replicas.State, name string) {
 	if e.checkVotes(g, r) {
 		return
 	}
-	ev.Live, ev.Unknown = r.live(), r.unknown
+	ev.Live, ev.Unknown = r.liveFor(g, ev.Unclean), r.unknown
 	if !needsElection(g, ev) {
 		if unaware(g, ev.Live) {
 			e.c.notifyReplicas(g)

@@ -32,14 +32,15 @@ type brokerKey struct {
 
 // beat is the last that was heard of a broker.
 type beat struct {
-	live    replicas.Live
-	addr    string // of the broker, as it says
-	timeout time.Duration
-	last    time.Time
-	since   time.Time // it has been alive without a break
-	contact ballot.Contact
-	conn    uint64
-	closed  time.Time // of conn; zero: open
+	live         replicas.Live
+	addr         string // of the broker, as it says
+	timeout      time.Duration
+	last         time.Time
+	since        time.Time // it has been alive without a break
+	contact      ballot.Contact
+	completeness ballot.Completeness
+	conn         uint64
+	closed       time.Time // of conn; zero: open
 
 	totalReplicas int // 0 if the broker does not vote
 	vote          ballot.Vote

@@ -259,7 +259,8 @@ func (p *HeartbeatProcessor) Process(r *rpc.Request) {
 		return
 	}
 	b := beat{conn: r.Conn().ID(), addr: h.BrokerAddr, contact: ballot.ReadContact(r.Cmd),
-		live: replicas.Live{ID: *h.BrokerID, Epoch: unknownEpoch, MaxOffset: unknownOffset, Priority: lowestPriority}}
+		completeness: ballot.ReadCompleteness(r.Cmd),
+		live:         replicas.Live{ID: *h.BrokerID, Epoch: unknownEpoch, MaxOffset: unknownOffset, Priority: lowestPriority}}
 	if h.Epoch != nil {
 		b.live.Epoch = *h.Epoch
 	}

@@ -117,7 +117,8 @@ func (r roll) needsOtherMaster(now time.Time, g *replicas.Group) bool {
 	for i, b := range slaves {
 		slaves[i].vote = ballot.Vote{Epoch: g.MasterEpoch, LogEpoch: b.live.Epoch, End: b.live.MaxOffset, Intact: true}
 	}
-	return len(roll{beats: slaves}.electable(g, false)) > 0
+	others := roll{beats: slaves}
+	return len(others.mayLead(others.electable(g, false), false)) > 0
 }
 
 func (e *elections) replaceUnreachable(g *replicas.Group, r roll) {
@@ -131,7 +132,8 @@ func (e *elections) replaceUnreachable(g *replicas.Group, r roll) {
 	}
 	e.running[name] = true
 	e.l.submit(&replicas.Event{Kind: replicas.KindElectMaster, Cluster: g.Cluster, Broker: name, BrokerID: replicas.NoBroker,
-		MasterEpoch: g.MasterEpoch, Live: r.without(g.Master).live()}, func(res node.Result) { e.finished(name, res) })
+		MasterEpoch: g.MasterEpoch, Live: r.without(g.Master).liveFor(g, false)},
+		func(res node.Result) { e.finished(name, res) })
 }
 
 // electorate leaves out an unreachable master, whose log is the longest, if the other votes are enough. wait is true while
@@ -141,7 +143,7 @@ func (p *poll) electorate(now time.Time, g *replicas.Group, r roll) (_ roll, wai
 		return r, false
 	}
 	others := r.without(p.unreachable)
-	if len(others.electable(g, false)) > 0 {
+	if len(others.mayLead(others.electable(g, false), false)) > 0 {
 		return others, false
 	}
 	return r, len(others.voted(g)) < len(others.beats) && now.Sub(p.began) < requestWait

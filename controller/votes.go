@@ -94,8 +94,13 @@ func (e *elections) decide(q *electRequest) {
 		return
 	}
 	r := e.c.roll(g)
+	if ev.Designate && !ev.Unclean && g.Master != ev.BrokerID && slices.Contains(r.incomplete(), ev.BrokerID) {
+		q.done(node.Result{Decision: replicas.Decision{Code: codec.RespControllerElectMasterFailed, Group: g,
+			Remark: fmt.Sprintf("Failed to elect a new master: replica %d is still copying what lies before its log", ev.BrokerID)}})
+		return
+	}
 	if q.byVotes = r.byVotes(g, q.voter); !q.byVotes {
-		ev.Live, ev.Unknown = r.live(), r.unknown
+		ev.Live, ev.Unknown = r.liveFor(g, ev.Unclean), r.unknown
 		e.l.submit(ev, q.done)
 		return
 	}
@@ -198,7 +203,7 @@ func (e *elections) countVotes(g *replicas.Group, r roll, p *poll) {
 	if len(candidates) == 0 && unclean {
 		candidates = r.electable(g, true)
 	}
-	if len(candidates) == 0 {
+	if candidates = r.mayLead(candidates, unclean); len(candidates) == 0 {
 		p.decidable = time.Time{}
 		return
 	}
@@ -285,7 +290,7 @@ func (e *elections) warnIfStuck(g *replicas.Group, p *poll, now time.Time) {
 	e.count(g.Name, electionCounts{failed: 1})
 	e.c.o.Log.Error("too few replicas with intact logs have voted: the broker name is without master",
 		"broker", g.Name,
-		"syncStateSet", g.SyncStateSet, "votes", len(e.c.roll(g).voted(g)))
+		"syncStateSet", g.SyncStateSet, "votes", len(e.c.roll(g).voted(g)), "incomplete", e.c.roll(g).incomplete())
 }
 
 // closePoll ends the poll of g, if there is one, and answers its requests.

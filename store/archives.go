@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 
 	"skylark/store/internal/archive"
@@ -16,6 +17,16 @@ type (
 	ArchiveOptions = archive.Options
 	// ArchivePolicy says what it keeps of one topic.
 	ArchivePolicy = archive.Policy
+	// Backfill gives a replica what lies before its log, from the local archive of another.
+	Backfill = archive.Backfill
+	// LogGap says what a replica lacks because its log began late.
+	LogGap = archive.Gap
+	// ArchiveOffer is a part of the local archive that one replica offers to another.
+	ArchiveOffer = archive.Offer
+	// ArchiveListing holds all offers of one replica.
+	ArchiveListing = archive.Listing
+	// ArchiveWant is an offer that is worth copying.
+	ArchiveWant = archive.Want
 )
 
 // TierUsedFile exists in the directory of a store that has used tiered storage.
@@ -29,11 +40,12 @@ type archives struct {
 	compacted *archive.Archive // or nil
 	tier      *archive.Archive // or nil
 	all       []*archive.Archive
+	backfill  *archive.Backfill
 }
 
 func (s *MessageStore) wireArchives(o *Options) {
 	local := archive.Local{Settings: s.o, CommitLog: s.cl, Queues: s.queues, Dispatched: s.reput.where, Read: s.readToArchive,
-		SaveQueueEnds: s.saveQueueEnds}
+		SaveQueueEnds: s.saveQueueEnds, Floor: func(cq queue.Queue) int64 { return s.floorOffset(cq, math.MaxInt64) }}
 	if o.Compaction != nil {
 		s.archives.compacted = archive.New(*o.Compaction, local)
 		s.archives.all = append(s.archives.all, s.archives.compacted)
@@ -42,7 +54,12 @@ func (s *MessageStore) wireArchives(o *Options) {
 		s.archives.tier = archive.New(*o.Tier, local)
 		s.archives.all = append(s.archives.all, s.archives.tier)
 	}
+	s.archives.backfill = archive.NewBackfill(s.o, s.archives.compacted, s.archives.tier)
 }
+
+// Backfill is called before Start by whoever fills the store's gaps. From then on DropLog keeps the local archive, and reads
+// from that fail while it is incomplete.
+func (s *MessageStore) Backfill() *Backfill { return s.archives.backfill.Attach() }
 
 // next returns the first offset of a queue, from one on, that an archive has or may have, and that archive; or else nil.
 // Both can have parts of a queue if enableCompaction was changed.

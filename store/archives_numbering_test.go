@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"skylark/codec"
 	"skylark/internal/vfs"
 )
 
@@ -426,20 +425,22 @@ func TestNewMasterContinuesBehindUploadsSinceItsListing(t *testing.T) {
 	}
 }
 
-func TestTakeoverWaitsForTheTierBrieflyAndOnlyWithoutQueueEnds(t *testing.T) {
-	for snapshot, want := range map[bool]time.Duration{false: 5 * time.Second, true: 0} {
+func TestOnlyQueueEndsStandInForATierThatIsDown(t *testing.T) {
+	for snapshot, want := range map[bool]PutStatus{false: ServiceNotAvailable, true: PutOK} {
 		synctest.Test(t, func(t *testing.T) {
 			next, values := joinBeforeAnUpload(t, vfs.NewMem(), 3, false)
-			ends := []QueueEnd{{"Mirrored", 0, 7}}
 			if snapshot {
-				ends = append(ends, QueueEnd{"T", 0, QueueOffset(len(values))}, QueueEnd{codec.StateTopic, 0, 1})
+				require.NoError(t, next.ContinueQueues([]QueueEnd{{"T", 0, QueueOffset(len(values))}}, next.MaxPhyOffset()))
+				require.NoError(t, next.Backfill().QueueEndsKnown(next.MaxPhyOffset()))
 			}
-			require.NoError(t, next.ContinueQueues(ends, next.MaxPhyOffset()))
 			next.bucket.down.Store(true)
 			began := time.Now()
 			require.NoError(t, next.Lead())
-			next.set("T", "k", "new")
-			require.Equal(t, want, time.Since(began))
+			require.Equal(t, map[bool]time.Duration{false: 5 * time.Second}[snapshot], time.Since(began))
+			next.wait(time.Hour)
+			for _, topic := range []string{"T", "U"} {
+				require.Equal(t, want, next.Put(testMessage(topic, 0, "new")).Status)
+			}
 		})
 	}
 }

@@ -74,14 +74,14 @@ func (s *MessageStore) Following() bool { return s.cl.Following() }
 
 // Lead makes a slave's store take messages. What it got of a last record that is not whole is cut off, and the queues go
 // on where they end, behind records that have no entries yet because they are not confirmed. Of those that are, the caller
-// has seen by DispatchBehindBytes that they have. If only tiered storage can tell where a queue ends, Lead waits up to 5 s
-// for a listing.
+// has seen by DispatchBehindBytes that they have. If only tiered storage can tell where a queue ends, that queue refuses
+// messages until it has been listed again; without a Backfill, Lead waits up to 5 s for that.
 func (s *MessageStore) Lead() error {
 	if !s.Following() {
 		return nil
 	}
 	if s.archives.tier != nil {
-		s.archives.tier.ListBeforeLeading()
+		defer s.archives.tier.AwaitNumbering()
 	}
 	s.appendMu.Lock()
 	defer s.appendMu.Unlock()
@@ -242,8 +242,8 @@ func (s *MessageStore) AppendLog(at PhyOffset, b []byte) error {
 	if !s.Following() {
 		return ErrNotSlave
 	}
-	if s.archives.tier != nil && at > 0 && s.cl.WroteEnd() == 0 {
-		if err := s.archives.tier.LogBeginsLate(); err != nil {
+	if s.cl.WroteEnd() == 0 {
+		if err := s.archives.backfill.LogBegins(at); err != nil {
 			return err
 		}
 	}

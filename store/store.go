@@ -168,6 +168,9 @@ func (s *MessageStore) Start() error {
 	case s.started:
 		return nil
 	}
+	if err := s.archives.backfill.Load(s.cl.MinOffset()); err != nil {
+		return err
+	}
 	if err := s.cl.UsePool(); err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"slices"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
@@ -105,11 +104,6 @@ func (s *MessageStore) ContinueQueues(ends []QueueEnd, asOf PhyOffset) (err erro
 	}
 	if changed {
 		err = errors.Join(err, s.saveQueueEnds())
-	}
-	// Only a list of all queues has that of the state records.
-	all := slices.ContainsFunc(ends, func(end QueueEnd) bool { return end.Topic == codec.StateTopic })
-	if all && err == nil && s.archives.tier != nil {
-		return s.archives.tier.QueueEndsKnown()
 	}
 	return err
 }

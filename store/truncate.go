@@ -52,10 +52,8 @@ func (s *MessageStore) DropLog(keep bool) error {
 	s.log.Warn("commit log is given up and copied anew", "minPhyOffset", s.cl.MinOffset(), "end", s.cl.WroteEnd(),
 		"kept", keep)
 	defer s.archives.drops.Add(1)
-	for _, a := range s.archives.all {
-		if err := a.LogDropped(); err != nil {
-			return err
-		}
+	if err := s.archives.backfill.LogDropped(); err != nil {
+		return err
 	}
 	if err := s.beginCut(s.cl.MinOffset()); err != nil {
 		return err

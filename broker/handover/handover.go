@@ -115,15 +115,12 @@ func (s *Service) HandOver(h *codec.HandoverRequestHeader) (*codec.HandoverRespo
 	case !s.o.Master():
 		return nil, ErrNotMaster
 	}
+	began := s.o.Clock.Now()
 	p, err := s.choose(h.To)
 	if err != nil {
 		return nil, err
 	}
 	p.log.Info("the role of master is handed over")
-	began := s.o.Clock.Now()
-	if err := s.prepare(s.ctx, p, callTimeout); err != nil {
-		return nil, err
-	}
 	if err := s.awaitNear(p, time.Duration(h.WaitMillis)*time.Millisecond); err != nil {
 		return nil, err
 	}
@@ -132,7 +129,7 @@ func (s *Service) HandOver(h *codec.HandoverRequestHeader) (*codec.HandoverRespo
 	return answer, s.move(p, answer)
 }
 
-// choose asks the controllers for the replicas.
+// choose asks the controllers for the replicas, and returns the first suitable one that prepares for the role.
 func (s *Service) choose(to int64) (*plan, error) {
 	var data body.BrokerReplicasInfo
 	names, err := body.Encode([]string{s.o.BrokerName})
@@ -153,20 +150,26 @@ func (s *Service) choose(to int64) (*plan, error) {
 	}
 	p := &plan{self: *info.MasterBrokerID, epoch: *info.MasterEpoch}
 	var ready []int64
+	var refusals error
 	for _, r := range info.InSyncReplicas {
 		if r.BrokerID == p.self || r.Alive == nil || !*r.Alive {
 			continue
 		}
 		ready = append(ready, r.BrokerID)
-		if to == r.BrokerID || to < 0 && p.to == 0 {
-			p.to, p.addr = r.BrokerID, r.BrokerAddress
+		if to != r.BrokerID && to >= 0 {
+			continue
 		}
+		p.to, p.addr = r.BrokerID, r.BrokerAddress
+		if err = s.prepare(s.ctx, p, callTimeout); err == nil {
+			p.log = s.o.Log.With("to", p.to, "remote", p.addr, "masterEpoch", p.epoch)
+			return p, nil
+		}
+		refusals = errors.Join(refusals, err)
 	}
 	slices.Sort(ready)
 	switch {
-	case p.to != 0:
-		p.log = s.o.Log.With("to", p.to, "remote", p.addr, "masterEpoch", p.epoch)
-		return p, nil
+	case refusals != nil:
+		return nil, refusals
 	case to == p.self:
 		return nil, fmt.Errorf("%w: %d is the master already", ErrReplica, to)
 	case len(ready) == 0:
@@ -187,7 +190,7 @@ func (s *Service) prepare(ctx context.Context, p *plan, limit time.Duration) err
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("%w: replica %d does not copy the tables: %w", ErrReplica, p.to, err)
+		return fmt.Errorf("%w: replica %d is incomplete, or does not copy the tables: %w", ErrReplica, p.to, err)
 	}
 	return nil
 }

@@ -1,8 +1,6 @@
 package replicas
 
 import (
-	"time"
-
 	"skylark/internal/shared/ballot"
 )
 
@@ -14,10 +12,6 @@ func (s *Service) ReportContact(epoch int32, lost bool) {
 	s.contact = ballot.Contact{Epoch: epoch, Lost: lost}
 	s.mu.Unlock()
 	if changed {
-		s.post(func(now time.Time) {
-			s.m.setNow(now)
-			s.m.nextBeat = now
-			s.m.beat()
-		})
+		s.BeatNow()
 	}
 }

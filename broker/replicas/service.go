@@ -33,6 +33,9 @@ type Alive struct {
 	Epoch         int32
 	MaxOffset     codec.PhyOffset
 	ConfirmOffset codec.PhyOffset
+	// Incomplete means that the replica lacks something from before its log, which begins at MinOffset.
+	Incomplete bool
+	MinOffset  codec.PhyOffset
 }
 
 // ServiceOptions are what the service needs of a broker. All are set, except those for votes.
@@ -141,6 +144,15 @@ func (s *Service) Notified(v *View) { s.post(func(now time.Time) { s.m.Notified(
 
 // LookNow has the controllers asked at once who is master.
 func (s *Service) LookNow() { s.post(s.m.LookNow) }
+
+// BeatNow sends the next heartbeats at once.
+func (s *Service) BeatNow() {
+	s.post(func(now time.Time) {
+		s.m.setNow(now)
+		s.m.nextBeat = now
+		s.m.beat()
+	})
+}
 
 // WantSet is what the replication of a master wants the SyncStateSet to be. It does not wait.
 func (s *Service) WantSet(set []int64) {
@@ -331,6 +343,7 @@ func (s *Service) beat(addr string) {
 		BrokerName: o.Name, BrokerID: &id, Epoch: &alive.Epoch, MaxOffset: &alive.MaxOffset,
 		ConfirmOffset: &alive.ConfirmOffset, HeartbeatTimeoutMillis: &timeout, ElectionPriority: &priority})
 	contact.AddTo(req)
+	ballot.Completeness{Lacks: alive.Incomplete, LogStart: int64(alive.MinOffset)}.AddTo(req)
 	s.markVoter(req)
 	if v := s.vote.Load(); v != nil {
 		v.AddTo(req)

@@ -26,6 +26,11 @@ groups:
         expr: skylark_diverged_logs > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has set aside messages that its master lacked. Unless sends wait for replicas, they may have been acknowledged. Check and remove diverged-* in its store."}
+      - alert: SkylarkReplicaIncomplete
+        expr: skylark_replica_complete == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} lacks state or archived messages, so it cannot lead."}
       - alert: SkylarkReplicationLag
         expr: skylark_replication_lag_seconds > 30
         for: 5m

@@ -134,7 +134,11 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// SetAside empties the bucket by giving its directory a longer name.
-func (d Dir) SetAside(suffix string) error {
-	return errors.Join(ignoreMissing(d.FS.Rename(d.Root, d.Root+suffix)), d.FS.SyncDir(path.Dir(d.Root)))
+// SetAside moves an object to a directory whose name is the bucket's and a suffix.
+func (d Dir) SetAside(name, suffix string) error {
+	from, to := path.Join(d.Root, name), path.Join(d.Root+suffix, name)
+	if err := vfs.MkdirAllSync(d.FS, path.Dir(to)); err != nil {
+		return err
+	}
+	return errors.Join(ignoreMissing(d.FS.Rename(from, to)), d.FS.SyncDir(path.Dir(to)), d.FS.SyncDir(path.Dir(from)))
 }

@@ -18,7 +18,7 @@ import (
 var brokerLayers = [][]string{
 	{"msgprop", "history", "refusal", "tasks", "local", "tablefile", "state"},
 	{"durable", "retries", "registry", "horizon"},
-	{"clients", "delivery", "escape", "lite", "polling", "static"},
+	{"backfill", "clients", "delivery", "escape", "lite", "polling", "static"},
 	{"produce", "consume", "mirror", "retire"},
 	{"receive", "admit"},
 	{"manage", "retention", "cluster"},

@@ -28,19 +28,12 @@ import (
 // without a master and has no routes.
 type controlled struct {
 	ha        *ha.AutoSwitchHAService
-	borrowing atomic.Pointer[borrowing] // nil unless a new master waits for the state
 	elections atomic.Pointer[[]insight.Election]
 	identity  replicas.Identity
 	tasks     sync.WaitGroup
 
-	// Owned by takeRole, whose calls do not overlap.
-	isMaster bool
-	endTask  func() // see startTask; nil = there is none
-
-	// syncing is held while tables are copied from the master; off ends that.
-	syncing tasks.SlowMutex
-	off     atomic.Bool
-	cancel  atomic.Pointer[context.CancelFunc]
+	following atomic.Pointer[tenure] // nil unless the broker is the slave of a master
+	syncing   tasks.SlowMutex        // held while tables are copied from the master
 }
 
 // Intervals of a slave in controller mode.
@@ -163,7 +156,8 @@ func (node *Node) votingReplicas() int {
 // heartbeatState returns what a heartbeat reports.
 func (node *Node) heartbeatState() replicas.Alive {
 	s := node.controlled.ha
-	return replicas.Alive{Epoch: s.LastEpoch(), MaxOffset: node.o.Store.MaxPhyOffset(), ConfirmOffset: s.ConfirmOffset()}
+	return replicas.Alive{Epoch: s.LastEpoch(), MaxOffset: node.o.Store.MaxPhyOffset(), ConfirmOffset: s.ConfirmOffset(),
+		Incomplete: node.Lacks() != nil, MinOffset: node.o.Store.MinPhyOffset()}
 }
 
 // controllerAddrs are the controllers of a broker in controller mode.
@@ -205,7 +199,10 @@ func (node *Node) StopRoleChanges() {
 	if m := node.manager.Load(); m != nil {
 		m.Close()
 	}
-	s.stopTask()
+	s.stopFollowing()
+	if t := node.term.Load(); t != nil {
+		t.stop()
+	}
 	s.tasks.Wait()
 }
 

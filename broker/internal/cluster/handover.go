@@ -29,8 +29,7 @@ func (node *Node) initHandover() {
 	node.handover = handover.New(handover.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "handover"),
 		Client: node.o.Registrar.Client(), Gate: node.gate, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName,
 		Self: func() string { return node.o.Self.Addr.Text }, Controllers: node.controllerAddrs,
-		Master: func() bool { return !node.o.Self.IsSlave() },
-		Quiet:  node.quiesce, Pause: node.pausePuts, Resume: node.o.Store.ResumePuts,
+		Master: node.serving, Quiet: node.quiesce, Pause: node.pausePuts, Resume: node.o.Store.ResumePuts,
 		MaxPhyOffset: node.o.Store.MaxPhyOffset,
 		ForwardTime:  func() time.Duration { return tasks.Millis(node.o.Config.Own().HandoverForwardMillis) }})
 }
@@ -98,8 +97,9 @@ func (node *Node) awaitSends(ctx context.Context) {
 // forwardedKey is in the runtime information of every Skylark broker.
 const forwardedKey = "handoverForwardedTotal"
 
-// RuntimeInfo adds the counts of held and forwarded requests.
+// RuntimeInfo adds what the replica lacks, and the counts of held and forwarded requests.
 func (node *Node) RuntimeInfo(info map[string]string) {
+	node.backfill.RuntimeInfo(info)
 	st := node.gate.Stats()
 	info["handoverForwardingTo"] = node.gate.Target()
 	info["handoverHeldTotal"] = strconv.FormatInt(st.Held, 10)
@@ -108,10 +108,10 @@ func (node *Node) RuntimeInfo(info map[string]string) {
 }
 
 // holdRequests holds client requests while this master becomes a slave. The returned function forwards them to the new
-// master, or has them refused if to is empty.
-func (node *Node) holdRequests(to string) func() {
+// master, or has them refused if to is empty. held means that the term holds them already.
+func (node *Node) holdRequests(to string, held bool) func() {
 	gate := node.gate
-	if gate.On() { // it is a hand-over
+	if gate.On() && !held { // it is a hand-over
 		return func() {}
 	}
 	gate.Hold()

@@ -15,6 +15,7 @@ import (
 	"skylark/broker/forward"
 	"skylark/broker/group"
 	"skylark/broker/handover"
+	"skylark/broker/internal/backfill"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/local"
@@ -69,7 +70,8 @@ type Options struct {
 // Network connects the node with the other members.
 type Network struct {
 	Dialer           client.Dialer
-	HADialer         client.Dialer   // for the replication port
+	HADialer         client.Dialer // for the replication port
+	Credentials      client.Credentials
 	Server           *rpc.Server     // for calls to slaves, and for requests that a handover gives back
 	InFlight         *tasks.InFlight // counts the requests that a handover holds
 	TopicSyncTimeout time.Duration   // 0 for the default
@@ -127,9 +129,8 @@ type Node struct {
 	contact      contact
 	warnedOfLoss atomic.Bool
 
-	copyChosen   bool // the settings name syncFromLastFile
-	compacted    compactedFetch
-	compactedDue chan struct{}
+	copyChosen bool // the settings name syncFromLastFile
+	backfill   *backfill.Service
 
 	o Options
 
@@ -147,8 +148,8 @@ type Node struct {
 	gate     *forward.Gate
 	handover *handover.Service
 
-	enginesMu      sync.Mutex
-	enginesStarted bool // the delivery engines run
+	term      atomic.Pointer[term] // nil on a slave in controller mode
+	enginesMu sync.Mutex           // held while the delivery engines are started or stopped
 
 	sync       atomic.Pointer[slave.SlaveSynchronize]
 	wake       chan struct{} // asks for an immediate copy of the master's tables
@@ -165,8 +166,8 @@ type Node struct {
 
 // New returns a Node in its initial role. The store must be open and not yet started.
 func New(o Options) (*Node, error) {
-	node := &Node{copyChosen: o.Config.Given("syncFromLastFile"), compactedDue: make(chan struct{}, 1),
-		o: o}
+	node := &Node{copyChosen: o.Config.Given("syncFromLastFile"), o: o}
+	node.initBackfill()
 	node.polling = polling.New(polling.Options{Clock: o.Clock, Log: o.Log, Self: o.Self, Store: o.Store,
 		Registrar: o.Registrar, Access: o.Access, Server: o.Net.Server, Master: node.master, MasterRange: node.masterRange,
 		Linked: node.Linked, Slaves: node.Slaves, TopicSyncTimeout: o.Net.TopicSyncTimeout})
@@ -191,6 +192,7 @@ func (node *Node) initRole() error {
 	if node.o.Config.Broker().EnableControllerMode {
 		return node.initControlled()
 	}
+	node.newTerm()
 	role := node.o.Config.Store().BrokerRole
 	node.service = ha.NewHAService(ha.Options{Log: node.o.Store, Clock: node.o.Clock, Slog: node.o.BaseLog.With("part", "ha"),
 		Live: node.haLive})
@@ -211,43 +213,17 @@ func (node *Node) initRole() error {
 // StartDelivery starts the engines of a master. It runs before the first request, so that messages that became due during
 // the downtime are delivered first.
 func (node *Node) StartDelivery() error {
+	if !node.o.Self.IsSlave() { // the operator has made this broker the master
+		if err := node.backfill.AcceptGap(); err != nil {
+			return err
+		}
+	}
 	node.initMembers()
 	node.correctReviveOffsets() // an isolated master takes requests too
 	if node.o.Self.IsSlave() || node.o.Self.Isolated.Load() {
 		return nil
 	}
-	return node.startEngines()
-}
-
-// startEngines starts the delivery engines once. An acting master runs only delays and timers, and POP with
-// enableRemoteEscape; it hands its open transactions to other brokers.
-func (node *Node) startEngines() error {
-	node.enginesMu.Lock()
-	defer node.enginesMu.Unlock()
-	if node.enginesStarted {
-		return nil
-	}
-	node.enginesStarted = true
-	node.correctReviveOffsets()
-	wasSlave := node.client != nil || node.sync.Load() != nil
-	if node.controlled != nil {
-		defer node.o.Services.Receive.Start(wasSlave)
-		return node.o.Services.Delivery.Promote()
-	}
-	s := node.o.Services.Delivery.Engines()
-	s.Schedule.Start()
-	if s.Timer != nil {
-		if err := s.Timer.Start(); err != nil {
-			return err
-		}
-	}
-	if !node.o.Self.IsSlave() {
-		s.Transactions.Start()
-	}
-	if !node.o.Self.IsSlave() || node.o.Config.Broker().EnableRemoteEscape {
-		node.o.Services.Receive.Start(wasSlave)
-	}
-	return nil
+	return node.term.Load().startEngines()
 }
 
 // correctReviveOffsets must be durable before a master's revive queues grow.
@@ -258,21 +234,6 @@ func (node *Node) correctReviveOffsets() {
 	if err := errors.Join(node.o.State.Sync(), node.o.Tables.Offsets.Save()); err != nil {
 		node.o.Log.Error("corrected revive offsets not saved", "error", err)
 	}
-}
-
-// stopEngines stops the delivery engines of a former master.
-func (node *Node) stopEngines() error {
-	node.enginesMu.Lock()
-	defer node.enginesMu.Unlock()
-	node.o.Services.Produce.Duplicates().Clear() // the end of the log may be cut, also if the engines never started
-	if !node.enginesStarted {
-		return nil
-	}
-	if err := node.o.Services.Delivery.Demote(); err != nil {
-		return err
-	}
-	node.enginesStarted = false
-	return nil
 }
 
 // UnlessStarting runs f and returns true, unless the delivery engines are being started or stopped.
@@ -297,6 +258,7 @@ func (node *Node) Listen(l net.Listener) {
 
 // Start begins to talk to the master, the controllers or the other members.
 func (node *Node) Start() {
+	node.o.Tasks.Go(func() { node.backfill.Run(node.o.Registrar.Context()) })
 	if node.controlled != nil {
 		node.startControlled()
 		return
@@ -319,7 +281,7 @@ func (node *Node) StopEscape() {
 
 // Close ends replication. No response may still wait for a slave.
 func (node *Node) Close() error {
-	_ = node.passer.Close() // its calls have ended
+	_, _ = node.passer.Close(), node.backfill.Close() // their calls have ended
 	if s := node.controlled; s != nil {
 		return s.ha.Close()
 	}

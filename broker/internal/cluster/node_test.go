@@ -37,7 +37,7 @@ func TestSlaveWithoutAMaster(t *testing.T) {
 		node := newNode(t, e)
 		require.EqualError(t, node.Ready(), "this slave knows no master")
 		require.ErrorContains(t, node.FetchLog(t.Context(), 0, 1, nil), "has not compared its log")
-		_, err := node.ServeFollowState(e.Connect(), &FollowStateHeader{Group: "DefaultCluster#a"}, nil)
+		_, err := node.ServeFollowState(e.Connect(), &FollowStateHeader{Group: "DefaultCluster#a"})
 		require.ErrorIs(t, err, ErrNotMaster)
 		node.MasterFound("m:1", "m:2")
 		require.EqualError(t, node.Ready(), "this slave is not connected to its master at m:2")
@@ -47,7 +47,7 @@ func TestSlaveWithoutAMaster(t *testing.T) {
 func TestReplicaIsExpectedAfterARestart(t *testing.T) {
 	servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
 		node := newNode(t, e)
-		_, err := node.ServeFollowState(e.Connect(), &FollowStateHeader{Group: "DefaultCluster#b"}, nil)
+		_, err := node.ServeFollowState(e.Connect(), &FollowStateHeader{Group: "DefaultCluster#b"})
 		servicetest.Refused(t, codec.RespNoPermission, err)
 		require.False(t, node.ExpectsReplica())
 		node.AddFollower(e.Connect())

@@ -53,7 +53,7 @@ func (node *Node) tryOnline() bool {
 	}
 	node.o.Self.Isolated.Store(false)
 	if !node.o.Self.IsSlave() {
-		if err := node.startEngines(); err != nil {
+		if err := node.term.Load().startEngines(); err != nil {
 			node.o.Log.Error("timer not started", "err", err)
 		}
 	}

@@ -16,6 +16,9 @@ func (node *Node) Ready() error {
 		return fmt.Errorf("the controllers at %s have given the broker no role yet (stage %v)",
 			node.o.Config.Broker().ControllerAddr, st.Stage)
 	}
+	if err := node.Lacks(); err != nil && !node.o.Self.Acting.Load() {
+		return err
+	}
 	if node.o.Self.Isolated.Load() {
 		return errors.New("the broker stays out of the routes until it has caught up with its group")
 	}

@@ -29,9 +29,6 @@ func (node *Node) dialMaster(ctx context.Context, addr string) (net.Conn, error)
 	if node.controlled != nil && node.link.is(unknownMaster) && node.o.State.Polling() {
 		return nil, errors.New("broker: it is not known yet whether the new master writes state records")
 	}
-	if node.fetchCompacted() && node.o.Store.MaxPhyOffset() == 0 {
-		return nil, errFetchingCompacted
-	}
 	if node.o.Net.HADialer != nil {
 		return node.o.Net.HADialer.DialContext(ctx, "tcp", addr)
 	}

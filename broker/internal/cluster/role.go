@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"sync"
 	"time"
@@ -25,99 +24,59 @@ func (node *Node) takeRole(ctx context.Context, id int64, r *replicas.Role) erro
 	if err := take(ctx, id, r); err != nil {
 		return err
 	}
+	node.backfill.Wake()
 	node.o.Log.Warn("role taken", "master", r.Master, "id", id, "masterEpoch", r.Epoch, "masterId", r.MasterID, "masterAddr",
 		r.MasterAddress, "phyOffset", int64(node.o.Store.MaxPhyOffset()), "took", node.o.Clock.Now().Sub(began))
 	return nil
 }
 
-// inheritWait is how long a new master holds requests while the end of its log is not confirmed.
-const inheritWait = time.Second
-
-// becomeMaster makes the broker the master.
-func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) error {
-	s := node.controlled
-	if !s.isMaster {
-		node.gate.Hold() // until the tables have all that the log has
-		defer func() {
-			if !s.isMaster { // else startServing lets them go
-				node.gate.Release()
-			}
-		}()
-		s.stopTask()
-		node.o.Self.Isolated.Store(true) // until it serves
-		s.stopSync()                     // the tables are ours from here on
-		node.setMaster("")
-		_ = node.anticipate("", nil) // nothing to parse
-		s.ha.SetMaster("")
-		if tables := node.sync.Load(); tables != nil {
-			if err := tables.RepeatDeletions(); err != nil {
-				return err
-			}
-		}
-		if err := node.o.Services.Delivery.RenewTransactions(); err != nil {
-			return err
-		}
-		node.o.Services.Produce.RebuildDuplicates()
-	}
-	confirmed := node.o.Store.DispatchedWhere()
-	if err := s.ha.BecomeMaster(ctx, id, r.Epoch, r.SyncStateSet, r.SyncStateSetEpoch); err != nil {
-		return err
-	}
-	inherited := node.o.Store.MaxPhyOffset()
-	if !s.isMaster {
-		node.borrowState(ctx, confirmed)
-		if err := node.o.State.Lead(); err != nil {
-			return err
-		}
-		node.o.Access.RestoreConfigured()
-		node.adoptTopics()
-	}
-	if err := node.advanceVersions(r.Epoch); err != nil {
-		return err
-	}
-	if s.isMaster {
-		node.announce()
-		return nil // only the epoch has changed
-	}
-	s.isMaster = true
-	node.startServing(confirmed, inherited)
-	return nil
+// tenure is the background work of one role. It ends before the next role begins.
+type tenure struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
 }
 
-// startServing ends a takeover. What needs the inherited log in the queues waits until that is confirmed. That wait runs
-// in the background, because no slave can join the SyncStateSet during a change of role.
-func (node *Node) startServing(confirmed, inherited store.PhyOffset) {
-	finishDeletions, release := node.o.Services.InheritDeletions(), sync.OnceFunc(node.gate.Release)
-	finish := func() {
-		if err := finishDeletions(); err != nil {
-			node.o.Log.Error("the previous master's topic deletions are not finished", "error", err)
+func newTenure(ctx context.Context) *tenure {
+	t := &tenure{}
+	t.ctx, t.cancel = context.WithCancel(ctx)
+	return t
+}
+
+func (t *tenure) spawn(task func(context.Context)) { t.tasks.Go(func() { task(t.ctx) }) }
+
+// stop cancels the tasks and waits for them.
+func (t *tenure) stop() {
+	t.cancel()
+	t.tasks.Wait()
+}
+
+// becomeMaster begins a term, or takes the present one into a new epoch.
+func (node *Node) becomeMaster(ctx context.Context, id int64, r *replicas.Role) (err error) {
+	if node.o.Self.IsSlave() {
+		if err = node.dropTerm(); err != nil { // an earlier change of role has failed half way
+			return err
 		}
-		node.correctReviveOffsets()
-		node.o.Services.Receive.Engine().DiscountInherited(confirmed, inherited)
-		node.o.Services.Receive.Engine().AdoptCheckPoints(node.epochBefore(inherited), inherited)
-		release() // a timer that did not stand by may take long to load
-		if err := node.startEngines(); err != nil {
-			node.o.Log.Error("timer not started", "error", err)
-		}
-		node.o.Services.Mirrors.Start()
+		err = node.newTerm().prepare()
 	}
-	node.publishRole(codec.MasterID, config.SyncMaster)
-	node.o.Services.RestartConsumers(node.o.Registrar.Route)
-	node.announce()
-	if node.o.Store.DispatchedWhere() >= inherited {
-		finish()
-		return
+	t := node.term.Load()
+	if err == nil {
+		err = node.controlled.ha.BecomeMaster(ctx, id, r.Epoch, r.SyncStateSet, r.SyncStateSetEpoch)
 	}
-	node.controlled.startTask(node.o.Registrar.Context(), func(ctx context.Context) {
-		defer release()
-		for limit := inheritWait; node.awaitDispatched(ctx, inherited, limit) != nil; limit = time.Minute {
-			if release(); ctx.Err() != nil {
-				return
-			}
-			node.o.Log.Warn("no slave confirms the new master's log; delays, timers and retries wait", "phyOffset", inherited)
-		}
-		finish()
-	})
+	if err == nil {
+		return t.enter(r.Epoch)
+	}
+	if node.o.Self.IsSlave() {
+		t.release()
+	}
+	return err
+}
+
+func (node *Node) dropTerm() error {
+	if t := node.term.Load(); t != nil {
+		return t.close()
+	}
+	return nil
 }
 
 // epochBefore returns where the epoch of the byte before end begins, or -1 if it has none.
@@ -131,30 +90,14 @@ func (node *Node) epochBefore(end store.PhyOffset) store.PhyOffset {
 	return start
 }
 
-// advanceVersions gives the tables versions that are newer than those of any earlier master.
-func (node *Node) advanceVersions(epoch int32) error {
-	if err := node.o.Tables.Topics.NextState(epoch); err != nil {
-		return err
-	}
-	if err := node.o.Tables.Groups.NextState(epoch); err != nil {
-		return err
-	}
-	node.o.Tables.Offsets.NextState(epoch)
-	if node.controlled.isMaster {
-		return nil // the schedule is under way
-	}
-	return node.o.Services.Delivery.Engines().Schedule.NextState(epoch)
-}
-
 // becomeSlave makes the broker a slave. Sends are refused from the moment that the store follows.
 func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) error {
 	s := node.controlled
-	s.stopTask()
-	if s.isMaster {
-		defer node.holdRequests(r.MasterAddress)()
-		node.topicsAsOf.Store(node.o.Tables.Topics.DataVersion().Timestamp)
-	}
-	if to := node.gate.Target(); !s.isMaster && to != "" && to != r.MasterAddress { // its successor was replaced too
+	s.stopFollowing()
+	if t := node.term.Load(); t != nil {
+		t.stop()
+		defer node.holdRequests(r.MasterAddress, t.holding.Swap(false))()
+	} else if to := node.gate.Target(); to != "" && to != r.MasterAddress { // its successor was replaced too
 		node.gate.Hold()
 		node.gate.Forward(r.MasterAddress, tasks.Millis(node.o.Config.Own().HandoverForwardMillis))
 	}
@@ -164,25 +107,34 @@ func (node *Node) becomeSlave(ctx context.Context, id int64, r *replicas.Role) e
 	if err := s.ha.BecomeSlave(ctx, id, r.Epoch); err != nil {
 		return err
 	}
-	node.o.Services.Mirrors.Stop()
-	if err := node.stopEngines(); err != nil {
-		return fmt.Errorf("broker: special services: %w", err)
+	if err := node.dropTerm(); err != nil {
+		return err
 	}
-	s.isMaster = false
-	node.o.State.Follow()
 	node.publishRole(id, config.Slave)
-	s.stopSync()
+	node.follow(r.MasterAddress)
+	node.announce()
+	return nil
+}
+
+// follow starts the work of a slave of the master at addr.
+func (node *Node) follow(addr string) {
 	node.standBy()
 	node.link.kind.Store(int32(unknownMaster))
 	node.sync.Store(node.newSynchronize())
-	node.setMaster(r.MasterAddress)
-	_ = node.anticipate(r.MasterAddress, nil)
-	s.off.Store(false)
+	node.setMaster(addr)
+	_ = node.anticipate(addr, nil) // nothing to parse
+	following := newTenure(node.o.Registrar.Context())
+	node.controlled.following.Store(following)
 	node.wakeSync()
-	addr := r.MasterAddress
-	s.startTask(node.o.Registrar.Context(), func(ctx context.Context) { node.searchMaster(ctx, addr) })
-	node.announce()
-	return nil
+	following.spawn(func(ctx context.Context) { node.searchMaster(ctx, addr) })
+}
+
+// leaveMaster ends that work for a broker that is elected. The tables are its own from here on.
+func (node *Node) leaveMaster() {
+	node.controlled.stopFollowing()
+	node.setMaster("")
+	_ = node.anticipate("", nil)
+	node.controlled.ha.SetMaster("")
 }
 
 // announce registers the broker with its new role, in the background.
@@ -197,27 +149,10 @@ func (node *Node) publishRole(id int64, role config.BrokerRole) {
 	node.o.Config.Override("brokerRole", string(role))
 }
 
-// startTask runs the background task of the current role.
-func (s *controlled) startTask(ctx context.Context, task func(context.Context)) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	s.endTask = func() { cancel(); <-done }
-	go func() { defer close(done); task(ctx) }()
-}
-
-// stopTask cancels that task and waits for it.
-func (s *controlled) stopTask() {
-	if s.endTask != nil {
-		s.endTask()
-		s.endTask = nil
-	}
-}
-
-// stopSync cancels the copying of tables and waits until it has stopped.
-func (s *controlled) stopSync() {
-	s.off.Store(true)
-	if cancel := s.cancel.Load(); cancel != nil {
-		(*cancel)()
+// stopFollowing cancels a slave's tasks and its copying of tables, and waits until they have stopped.
+func (s *controlled) stopFollowing() {
+	if following := s.following.Swap(nil); following != nil {
+		following.stop()
 	}
 	s.syncing.Lock() // wait for a running copy
 	defer s.syncing.Unlock()

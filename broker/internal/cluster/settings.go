@@ -150,7 +150,7 @@ func (node *Node) Reconfigure() {
 	}
 	node.enginesMu.Lock()
 	defer node.enginesMu.Unlock()
-	if node.enginesStarted && c.Broker.EnableRemoteEscape {
+	if node.term.Load().delivering && c.Broker.EnableRemoteEscape {
 		node.o.Services.Receive.Start(true)
 	}
 }

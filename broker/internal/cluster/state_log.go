@@ -69,16 +69,11 @@ type stateLink struct {
 func (s *stateLink) is(kind masterKind) bool { return masterKind(s.kind.Load()) == kind }
 
 // ServeFollowState answers a slave. c is the connection on which the slave can be asked for parts of its log.
-func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader, image []byte) (*FollowStateResponse, error) {
+func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*FollowStateResponse, error) {
 	if h.Group != node.GroupName() {
 		return nil, refusal.Newf(codec.RespNoPermission, "this broker is no replica of %q", h.Group)
 	}
-	if s := node.controlled; s != nil {
-		if b := s.borrowing.Load(); b != nil {
-			return node.serveLender(b, h, image)
-		}
-	}
-	if node.o.Self.IsSlave() {
+	if node.o.Self.IsSlave() || node.Standby() {
 		return nil, ErrNotMaster
 	}
 	node.addFollower(&follower{conn: c})

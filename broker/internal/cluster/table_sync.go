@@ -24,7 +24,6 @@ func (node *Node) synchronize() {
 	defer all.Stop()
 	defer timers.Stop()
 	defer offsets.Stop()
-	node.o.Tasks.Go(node.serveCompactedFetches)
 	var adoptedTo store.PhyOffset
 	for {
 		select {
@@ -41,7 +40,6 @@ func (node *Node) synchronize() {
 				node.client.SetMaster(addr) // it may have been set meanwhile
 			}
 			node.syncTables(ctx, false, polling.Timer)
-			node.fetchCompacted()
 		case <-offsets.C():
 			if at := node.o.Store.DispatchedWhere(); at != adoptedTo && node.client != nil && !node.Linked() {
 				adoptedTo = at
@@ -70,10 +68,11 @@ func (node *Node) syncTables(ctx context.Context, ask bool, round polling.Round)
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel()
-		s.cancel.Store(&cancel)
-		if s.off.Load() {
+		following := s.following.Load()
+		if following == nil {
 			return false
 		}
+		defer context.AfterFunc(following.ctx, cancel)()
 		sync = node.sync.Load()
 	}
 	if sync == nil {
@@ -109,6 +108,15 @@ func (node *Node) newSynchronize() *slave.SlaveSynchronize {
 		Schedule: s.Schedule, Timer: s.Timer, LastLeader: node.controlled != nil && node.leaderReceipt() != nil,
 		Acting: node.o.Self.Acting.Load, Group: node.GroupName(), TopicsCopied: node.TopicsCopied,
 		AwaitLog: node.polling.AwaitMasterLog})
+}
+
+// PrepareTakeover is CopyTables for the target of a handover, which must be complete.
+func (node *Node) PrepareTakeover() error {
+	if err := node.CopyTables(); err != nil {
+		return err
+	}
+	defer replicaGroup{node}.Changed() // the controllers must not go by an older heartbeat
+	return node.Lacks()
 }
 
 // CopyTables brings all tables to the state of the master now, as a slave does before it takes over.

@@ -52,6 +52,9 @@ func Outlasts(c *config.Set, t *topic.Topic, log time.Duration) bool {
 	return !t.System && hours(t.ReserveHours()) > log && c.Tiered() == nil
 }
 
+// MayBeArchived reports whether any settings, such as earlier ones, put a topic into the local archive.
+func MayBeArchived(t *topic.Topic) bool { return t.Compaction || !t.System && t.ReserveHours() > 0 }
+
 // AnyArchived is false if no topic is Archived.
 func AnyArchived(c *config.Set, topics *topic.Manager) bool {
 	return topics.HadCompacted() && c.Store().EnableCompaction ||
@@ -65,7 +68,7 @@ func (svc *Service) LocalPolicy(name string) store.ArchivePolicy {
 		return store.ArchivePolicy{}
 	}
 	p := store.ArchivePolicy{Known: true, Selected: Archived(svc.o.Config, t), Dropped: svc.Dropped(name),
-		Whole: !t.Compaction || !svc.o.Config.Store().EnableCompaction}
+		Whole: !t.Compaction || !svc.o.Config.Store().EnableCompaction, Outlasts: MayBeArchived(t)}
 	if !t.Compaction && svc.Enforced(t) == 0 && (t.ReserveHours() > 0 || svc.all()[name].Released) {
 		p.Reserve = max(svc.stored(t, t.ReserveHours()), time.Millisecond)
 	}

@@ -17,7 +17,8 @@ import (
 // isAdministrative reports whether a row changes topics, groups, accounts or the broker itself.
 func isAdministrative(row *reqtable.Row) bool {
 	switch row.Code {
-	case codec.ReqReadCommitLog, codec.ReqSyncUsers, codec.ReqExchangeBrokerHAInfo, codec.ReqFollowState:
+	case codec.ReqReadCommitLog, codec.ReqSyncUsers, codec.ReqExchangeBrokerHAInfo, codec.ReqFollowState,
+		codec.ReqListArchive, codec.ReqReadArchive:
 		return false // routine between replicas
 	}
 	return row.Action&^(reqtable.Create|reqtable.Update|reqtable.Delete) == 0

@@ -17,6 +17,9 @@ func (g guard) authorizeCluster(c *access.Caller, row *reqtable.Row) error {
 	if row.Code == codec.ReqReadCommitLog && !c.Unrestricted() {
 		return c.Deny("Cluster:"+name, "only super users may read the raw log")
 	}
+	if (row.Code == codec.ReqListArchive || row.Code == codec.ReqReadArchive) && !c.Unrestricted() {
+		return c.Deny("Cluster:"+name, "only super users may read the archive")
+	}
 	if row.Code == codec.ReqChangeMirror && !c.Unrestricted() { // it writes to any topic and group
 		return c.Deny("Cluster:"+name, "only super users may change mirrors")
 	}

@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"skylark/broker/internal/backfill"
 	"skylark/broker/internal/cluster"
 	"skylark/codec"
 	"skylark/reactor/rpc"
@@ -44,7 +45,7 @@ func (p *clusterProcessor) resetFlushOffset(_ *rpc.Request, h *codec.ResetMaster
 
 func (p *clusterProcessor) handOver(_ *rpc.Request, h *codec.HandoverRequestHeader) response {
 	if h.Prepare {
-		return result(p.node.CopyTables())
+		return result(p.node.PrepareTakeover())
 	}
 	return headerResult(p.node.HandOver(h))
 }
@@ -54,6 +55,15 @@ func (p *clusterProcessor) readLog(_ *rpc.Request, h *cluster.ReadLogHeader) res
 }
 
 func (p *clusterProcessor) followState(r *rpc.Request, h *cluster.FollowStateHeader) response {
-	answer, err := p.node.ServeFollowState(r.Conn(), h, r.Cmd.Body)
+	answer, err := p.node.ServeFollowState(r.Conn(), h)
 	return response{header: answer, body: p.node.Horizons()}.unless(err)
+}
+
+func (p *clusterProcessor) listArchive(_ *rpc.Request, h *backfill.ListHeader) response {
+	status, page, err := p.node.ListArchive(h)
+	return response{header: status, body: page}.unless(err)
+}
+
+func (p *clusterProcessor) readArchive(_ *rpc.Request, h *backfill.ReadHeader) response {
+	return bodyResult(p.node.ReadArchive(h))
 }

@@ -217,8 +217,10 @@ func addClusterRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqHandover, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.handOver))
 	// Not in the admin pool, whose workers wait for slaves.
 	t.Add(codec.ReqFollowState, p.clientManage, reqtable.Cluster, reqtable.Update, withHeader(node.followState))
-	// It returns the messages of every topic, so the right to read cluster state is not enough.
+	// They return the messages of every topic, so the right to read cluster state is not enough.
 	t.Add(codec.ReqReadCommitLog, p.query, reqtable.Cluster, reqtable.Update, withHeader(node.readLog))
+	t.Add(codec.ReqListArchive, p.query, reqtable.Cluster, reqtable.Update, withHeader(node.listArchive))
+	t.Add(codec.ReqReadArchive, p.query, reqtable.Cluster, reqtable.Update, withHeader(node.readArchive))
 }
 
 // addAccessRows adds the requests of the ACL version that is in use.

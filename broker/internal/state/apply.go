@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync/atomic"
 
 	"skylark/codec"
 	"skylark/internal/tablelog"
@@ -25,7 +26,9 @@ type position struct {
 type replica struct {
 	image batch
 	// complete means that the image has a snapshot and every batch since. Otherwise it is empty.
-	complete bool
+	complete atomic.Bool
+	// tablesAt is the log offset before which the tables are known to have every change.
+	tablesAt atomic.Int64
 	at       position // of the last record
 	imageAt  position // of the last record that ended a batch
 	parts    assembler
@@ -37,11 +40,9 @@ type replica struct {
 	stale bool
 	// polling means that the master writes no state records. Those in the log are older than the tables.
 	polling bool
-	// borrowed means that the image is another replica's, and its position may be outside this log.
-	borrowed bool
-	saved    checkpointState
-	problem  string
-	buf      []byte
+	saved   checkpointState
+	problem string
+	buf     []byte
 }
 
 // beginAtEnd gives the image up and leaves out the records that are in the log: the tables may be newer than those.
@@ -52,7 +53,8 @@ func (l *Log) beginAtEnd() {
 
 // invalidate gives the image up. The tables stay as they are until a snapshot comes.
 func (l *Log) invalidate() error {
-	l.image, l.own, l.strays, l.complete, l.stale = batch{}, batch{}, batch{}, false, false
+	l.image, l.own, l.strays, l.stale = batch{}, batch{}, batch{}, false
+	l.complete.Store(false)
 	if l.leading.Load() {
 		l.writer.wantSnapshot = true
 		signal(l.changed)
@@ -66,7 +68,7 @@ func (l *Log) invalidate() error {
 
 // lose is invalidate for records that are missing or cannot be read.
 func (l *Log) lose(why error) {
-	if l.complete {
+	if l.HasImage() {
 		l.o.Log.Warn("the replicated state needs a new snapshot", "reason", why)
 	}
 	l.parts = assembler{}
@@ -144,7 +146,7 @@ func (l *Log) take(p codec.PhyOffset) error {
 		return nil
 	}
 	ends := b.take(queueEnds)
-	defer func() { l.report(l.startQueues(ends)) }() // after the tables: a topic decides the format of its queues
+	defer func() { l.report(l.startQueues(ends, p)) }() // after the tables: a topic decides the format of its queues
 	l.imageAt = l.at
 	l.saved.unsavedBytes += rec.TotalSize
 	follows := !l.leading.Load()
@@ -156,13 +158,17 @@ func (l *Log) take(p codec.PhyOffset) error {
 		maps.DeleteFunc(l.own[Offsets], func(key string, _ []byte) bool {
 			return !bytes.Equal(l.image[Offsets][key], b[Offsets][key])
 		})
-		l.image, l.complete, l.stale, l.saved.due = batch{}, true, follows, true
+		l.image, l.stale, l.saved.due = batch{}, follows, true
+		l.complete.Store(true)
 		l.image.apply(b)
-	case l.complete:
+	case l.HasImage():
 		l.image.apply(b)
 		for key := range b[Offsets] {
 			delete(l.own[Offsets], key)
 		}
+	}
+	if l.HasImage() {
+		l.tablesAt.Store(int64(p) + 1)
 	}
 	if follows && !l.stale {
 		l.report(l.applyToTables(b))
@@ -188,7 +194,7 @@ func (l *Log) applyToTables(b *batch) (err error) {
 
 // retryTables sets the tables to the image if they may differ from it.
 func (l *Log) retryTables() error {
-	if !l.stale || !l.complete {
+	if !l.stale || !l.HasImage() {
 		return nil
 	}
 	l.stale = false
@@ -219,7 +225,7 @@ func (l *Log) settle() {
 		return
 	}
 	changes := l.takeChanges()
-	if !l.complete {
+	if !l.HasImage() {
 		return
 	}
 	var undo batch
@@ -276,7 +282,7 @@ func (l *Log) applyTail() error {
 			b, isSnapshot, _ := parts.add(rec.Body) // take reports a record that cannot be read
 			switch ends := b.take(queueEnds); {
 			case b != nil && isSnapshot:
-				err = errors.Join(l.restore(b), l.startQueues(ends))
+				err = errors.Join(l.restore(b), l.startQueues(ends, p))
 			case b != nil:
 				err = l.applyToTables(b)
 			}
@@ -290,8 +296,8 @@ func (l *Log) applyTail() error {
 		}
 		p = next
 	}
-	if l.polling || l.borrowed {
-		l.polling, l.borrowed = false, false
+	if l.polling {
+		l.polling = false
 		l.beginAtEnd()
 	}
 	return nil

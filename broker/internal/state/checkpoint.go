@@ -113,7 +113,7 @@ func (l *Log) Open(tables Tables, origin Origin) error {
 	l.leading.Store(true) // only the image gets the records
 	l.catchUp()
 	l.leading.Store(false)
-	l.stale = l.complete
+	l.stale = l.HasImage()
 	l.report(l.retryTables())
 	return nil
 }
@@ -161,7 +161,9 @@ func (l *Log) load(data []byte) error {
 		return err
 	}
 	if l.at, l.imageAt, l.saved.at = at, at, at; image != nil {
-		l.image, l.own, l.complete, l.saved.sizeBytes = *image, *own, true, len(data)
+		l.image, l.own, l.saved.sizeBytes = *image, *own, len(data)
+		l.complete.Store(true)
+		l.tablesAt.Store(int64(at.phyOffset) + 1)
 	}
 	return nil
 }
@@ -186,7 +188,7 @@ func (l *Log) save() error {
 		}
 	}
 	var image, own []byte
-	if l.complete {
+	if l.HasImage() {
 		image, own = l.image.encode(), l.own.encode()
 	}
 	data := encodeCheckpoint(l.imageAt, image, own)

@@ -16,7 +16,7 @@
 //
 // The image is saved with its position in a checkpoint file. Java's JSON files are written by the tables, as before. They
 // count in place of the checkpoint if another broker has changed them, or an operator has where roles are fixed. A damaged
-// checkpoint is rebuilt from the last snapshot in the log. A replica that is elected without an image borrows a slave's.
+// checkpoint is rebuilt from the last snapshot in the log. A replica without an image does not lead; see package backfill.
 //
 // A broker that has never had a Skylark slave is not logging: its tables track no changes, and it writes nothing here.
 package state

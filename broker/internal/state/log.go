@@ -114,7 +114,7 @@ func (l *Log) Lead() error {
 			return err
 		}
 	}
-	l.writer = writer{pending: l.own, wantSnapshot: !l.complete, end: l.o.Store.MaxPhyOffset()}
+	l.writer = writer{pending: l.own, wantSnapshot: !l.HasImage(), end: l.o.Store.MaxPhyOffset()}
 	l.own = batch{}
 	l.queue.reset(l.writer.end)
 	l.leading.Store(true)
@@ -212,7 +212,7 @@ func (l *Log) Status() Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.catchUp()
-	return Status{Complete: l.complete, ReadFrom: l.o.Store.DispatchedWhere()}
+	return Status{Complete: l.HasImage() && !l.o.Store.Backfill().Gap().QueueEnds, ReadFrom: l.o.Store.DispatchedWhere()}
 }
 
 // Leave is called on a slave whose master writes no state records. Its tables will be copied in another way, so the

@@ -2,7 +2,6 @@ package state
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -16,15 +15,11 @@ import (
 func (l *Log) rewindToSnapshot() bool {
 	st := l.o.Store
 	for at := st.MaxOffset(codec.StateTopic, 0) - 1; at >= st.MinOffset(codec.StateTopic, 0); at-- {
-		entries := st.QueueEntries(codec.StateTopic, 0, at, 1)
-		if len(entries) == 0 {
+		_, flags, ok := l.flagsAt(at)
+		if !ok {
 			return false
 		}
-		rec, err := l.read(entries[0].PhyOffset)
-		if err != nil || len(rec.Body) <= partHeader {
-			return false
-		}
-		if rec.Body[1]&(firstPart|snapshot) == firstPart|snapshot {
+		if flags&(firstPart|snapshot) == firstPart|snapshot {
 			l.at, l.imageAt = position{next: at}, position{next: at}
 			return true
 		}
@@ -32,20 +27,50 @@ func (l *Log) rewindToSnapshot() bool {
 	return false
 }
 
-// LacksImage reports whether a replica has followed state records without getting all of the state. Its tables
-// must not become the group's while another replica can give it an Image.
-func (l *Log) LacksImage() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.catchUp()
-	return l.logging.Load() && !l.complete && !l.polling
+// flagsAt returns the place and the flags of a state record, if it can be read.
+func (l *Log) flagsAt(at codec.QueueOffset) (p codec.PhyOffset, flags byte, ok bool) {
+	entries := l.o.Store.QueueEntries(codec.StateTopic, 0, at, 1)
+	if len(entries) == 0 {
+		return 0, 0, false
+	}
+	rec, err := l.read(entries[0].PhyOffset)
+	if err != nil || len(rec.Body) <= partHeader {
+		return 0, 0, false
+	}
+	return entries[0].PhyOffset, rec.Body[1], true
 }
 
-// Image returns the confirmed state with its position, for Borrow. It is nil if the image is not complete.
+// HasImage reports whether the replica has a snapshot and every batch since. It does not wait.
+func (l *Log) HasImage() bool { return l.complete.Load() }
+
+// LacksImage reports whether a replica has no image although the last master, which began at epochStart, wrote state
+// records. Its tables then miss changes. If that master wrote none, the tables' files are all the state there is.
+func (l *Log) LacksImage(epochStart func() codec.PhyOffset) bool {
+	if !l.Logging() || l.HasImage() || l.leading.Load() {
+		return false
+	}
+	st, from := l.o.Store, epochStart()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	end := st.MaxOffset(codec.StateTopic, 0)
+	if l.catchUp(); l.HasImage() || l.polling || end == 0 || from < 0 {
+		return false
+	}
+	for at := end - 1; at >= st.MinOffset(codec.StateTopic, 0); at-- {
+		p, flags, ok := l.flagsAt(at)
+		if !ok || flags&lastPart != 0 {
+			return !ok || p >= from
+		}
+	}
+	return from < st.MinPhyOffset()
+}
+
+// Image returns the confirmed state with its position, or nil if the image is not complete. A master of format version 3
+// asks for it if it was elected without one.
 func (l *Log) Image() []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.catchUp(); !l.complete {
+	if l.catchUp(); !l.HasImage() {
 		return nil
 	}
 	image := l.image
@@ -53,34 +78,35 @@ func (l *Log) Image() []byte {
 	return encodeCheckpoint(l.imageAt, image.encode(), new(batch).encode())
 }
 
-// Borrow sets the tables of a new master to another replica's Image and the records behind it. Lead follows.
-// The log's last master began at epochStart. If it wrote no state records, the image is older than the tables.
-func (l *Log) Borrow(data []byte, epochStart codec.PhyOffset) error {
+// TablesAt is the log offset before which the tables have every change, or 0 if that is unknown. It does not wait.
+func (l *Log) TablesAt() codec.PhyOffset { return codec.PhyOffset(l.tablesAt.Load()) }
+
+// ExportTables returns the tables as they are, for ImportTables.
+func (l *Log) ExportTables() []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.catchUp(); l.complete || l.leading.Load() {
-		return nil
+	return l.readTables().encode()
+}
+
+func (l *Log) readTables() *batch {
+	b := new(batch)
+	for id := tableCount; id > 0; id-- {
+		b[id-1] = l.tables[id-1].Snapshot()
 	}
-	at, image, _, err := decodeCheckpoint(data)
-	switch {
-	case err != nil:
+	return b
+}
+
+// ImportTables lessens the loss of a replica that must lead without an image. It takes the older tables of another, and
+// applies the records of its own log to them again.
+func (l *Log) ImportTables(data []byte) error {
+	tables, err := decodeBatch(data)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err != nil || l.HasImage() || l.leading.Load() {
 		return err
-	case image == nil:
-		return errors.New("the replica has no image")
-	case max(at.phyOffset, l.at.phyOffset) < epochStart:
-		return errors.New("the image is older than the last master")
 	}
-	own, ends := l.at, image.take(queueEnds)
-	if l.at = at; at.phyOffset >= l.o.Store.MinPhyOffset() && l.wasCut() {
-		l.at = own
-		return errors.New("the image belongs to another log")
-	}
-	l.image, l.imageAt, l.parts, l.complete, l.borrowed = *image, at, assembler{}, true, true
-	err = errors.Join(l.restore(&l.image), l.startQueues(ends))
-	if first := l.o.Store.MinOffset(codec.StateTopic, 0); at.next < first {
-		l.o.Log.Error("state records between the image and this log are missing", "records", int64(first-at.next))
-		l.at = position{next: first}
-	}
+	err = l.restore(tables)
+	l.at, l.parts = position{next: l.o.Store.MinOffset(codec.StateTopic, 0)}, assembler{}
 	l.catchUp()
 	return err
 }
@@ -97,8 +123,11 @@ func (l *Log) readQueueEnds(asOf codec.PhyOffset) tablelog.Entries {
 	return e
 }
 
-// startQueues applies what readQueueEnds has listed.
-func (l *Log) startQueues(e tablelog.Entries) error {
+// startQueues applies what readQueueEnds has listed for the snapshot that ends with the record at p.
+func (l *Log) startQueues(e tablelog.Entries, p codec.PhyOffset) error {
+	if len(e) == 0 {
+		return nil
+	}
 	asOf, _ := binary.Uvarint(e[""])
 	var ends []store.QueueEnd
 	for key, value := range e {
@@ -113,5 +142,8 @@ func (l *Log) startQueues(e tablelog.Entries) error {
 		}
 		ends = append(ends, store.QueueEnd{Topic: key[:i], QueueID: int32(id), Next: store.QueueOffset(next)})
 	}
-	return l.o.Store.ContinueQueues(ends, codec.PhyOffset(asOf))
+	if err := l.o.Store.ContinueQueues(ends, codec.PhyOffset(asOf)); err != nil {
+		return err
+	}
+	return l.o.Store.Backfill().QueueEndsKnown(p)
 }

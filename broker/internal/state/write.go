@@ -176,10 +176,7 @@ func (l *Log) appendChanges(barrier bool) error {
 	}
 	b, flags := &w.pending, byte(0)
 	if w.wantSnapshot {
-		b, flags = new(batch), snapshot
-		for id := tableCount; id > 0; id-- {
-			b[id-1] = l.tables[id-1].Snapshot()
-		}
+		b, flags = l.readTables(), snapshot
 		b[queueEnds] = l.readQueueEnds(l.o.Store.MaxPhyOffset())
 	} else if b.tables() == 0 && !barrier {
 		return nil

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// maxWait bounds how long a start, a takeover, a search or the deletion of a log file waits for an archive.
+	// maxWait bounds how long a start, a search or the deletion of a log file waits for an archive.
 	maxWait = 5 * time.Second
 	// roundInterval is the time between two rounds of background work.
 	roundInterval = time.Second
@@ -53,6 +53,8 @@ type Policy struct {
 	Dropped base.Horizon
 	// Whole exempts the topic from compaction.
 	Whole bool
+	// Outlasts means that other settings may have sent its messages to this archive.
+	Outlasts bool
 }
 
 // Options of an Archive.
@@ -81,6 +83,8 @@ type Local struct {
 	Dispatched func() codec.PhyOffset
 	// Read appends checked records from an offset on to dst. They have the consecutive offsets [first, next).
 	Read func(dst []byte, cq queue.Queue, offset int64) (records []byte, first, next int64, err error)
+	// Floor is the offset behind the hidden messages of a queue, as far as they are known.
+	Floor func(cq queue.Queue) int64
 	// SaveQueueEnds makes what Queues.StartAt has done durable.
 	SaveQueueEnds func() error
 }
@@ -89,6 +93,7 @@ type Local struct {
 type Archive struct {
 	o        Options
 	local    Local
+	backfill *Backfill
 	catalog  catalog
 	cache    cache
 	builders sync.Pool
@@ -98,18 +103,17 @@ type Archive struct {
 	complete atomic.Bool
 	// listedAsSlave tells that a master may have uploaded more since the last listing.
 	listedAsSlave atomic.Bool
-	// followedTo is how far the log has gone on without a gap from where it ended at the last listing.
-	followedTo atomic.Int64
 	// numbered tells that a queue which the store lacks has nothing in the tier either. The store's UsedName is not empty
 	// once a master has known that.
 	numbered  atomic.Bool
 	lookingUp atomic.Bool // RecordAt is asking the bucket
 	// outdated asks for a new listing.
-	outdated         atomic.Bool
-	failure          atomic.Pointer[error]
-	secured          atomic.Pointer[logPosition]
-	written, damaged atomic.Int64
-	doubts           doubts
+	outdated          atomic.Bool
+	failure           atomic.Pointer[error]
+	secured, prepared atomic.Pointer[securedLog] // the last results for Secure and for Backfill.Prepare
+	damagedSegments   sync.Map                   // those in which a read has met damage
+	written, damaged  atomic.Int64
+	doubts            doubts
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
 	inherited atomic.Int64
 	orphans   orphanSearch
@@ -178,7 +182,6 @@ func (a *Archive) within(d time.Duration) (context.Context, func()) {
 // Start begins the background work. It waits up to maxWait for the first listing and the search for orphans.
 func (a *Archive) Start() {
 	a.inherited.Store(int64(a.local.CommitLog.WroteEnd()))
-	a.followedTo.Store(a.inherited.Load())
 	if !a.compacts() {
 		a.numbered.Store(wasNumbered(a.local.Settings))
 	}
@@ -210,17 +213,13 @@ func (a *Archive) Close() {
 func (a *Archive) Wake() { base.Notify(a.wake) }
 
 // Idle tells that the archive has nothing and is known to have nothing. It takes no lock.
-func (a *Archive) Idle() bool { return a.complete.Load() && !a.stale() && !a.catalog.filled.Load() }
+func (a *Archive) Idle() bool {
+	return a.complete.Load() && !a.stale() && !a.catalog.filled.Load() && !a.filling()
+}
 
 // stale tells that a new master has not listed the tier yet, which may have more of what is older than the log.
 func (a *Archive) stale() bool {
 	return a.listedAsSlave.Load() && !a.guest() && a.local.CommitLog.MinOffset() > 0
-}
-
-// listedTooEarly tells that a slave got its log after the last listing. The files that its master uploaded and deleted in
-// between are in neither, so the ends of the queues that the store lacks are unknown.
-func (a *Archive) listedTooEarly() bool {
-	return !a.compacts() && int64(a.local.CommitLog.MinOffset()) > a.followedTo.Load()
 }
 
 func (a *Archive) run() {
@@ -289,11 +288,6 @@ func (a *Archive) round() error {
 
 // load brings the catalog up to date.
 func (a *Archive) load() error {
-	if logEnd := a.local.CommitLog.WroteEnd(); a.listedTooEarly() {
-		a.outdated.Store(true)
-	} else {
-		a.followedTo.Store(int64(logEnd))
-	}
 	if err := a.settleDoubts(); err != nil {
 		return err
 	}
@@ -321,7 +315,6 @@ func (a *Archive) load() error {
 func (a *Archive) list() error {
 	var segments []*segment
 	markers, guest := map[string]bool{}, a.guest()
-	logEnd := a.local.CommitLog.WroteEnd()
 	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
 		if s := parseName(name); s != nil {
 			s.stored, segments = size, append(segments, s)
@@ -336,9 +329,11 @@ func (a *Archive) list() error {
 		return bucketError{err}
 	}
 	a.catalog.replace(segments)
+	if a.compacts() && a.complete.Load() { // a segment was missed
+		base.Notify(a.backfill.changed)
+	}
 	a.markers, a.listed = markers, a.local.Clock.Now()
 	a.listedAsSlave.Store(guest)
-	a.followedTo.Store(int64(logEnd))
 	return nil
 }
 
@@ -358,42 +353,29 @@ func (a *Archive) claim(used bool) error {
 	return vfs.WriteFileAtomic(a.local.FS, file, nil, false)
 }
 
-// LogDropped is called before a slave gives up its log and queues. It may have missed deletions of topics, so its compacted
-// messages are set aside, to be fetched again.
-func (a *Archive) LogDropped() error {
-	a.work.Lock()
-	defer a.work.Unlock()
-	if !a.compacts() {
-		a.relists = 0
-		return a.forgetNumbering()
-	}
-	dir, ok := a.o.Bucket.(interface{ SetAside(suffix string) error })
-	if !ok || a.complete.Load() && len(a.catalog.keys()) == 0 {
-		return nil
-	}
-	err := a.list() // for the markers, which must stay
-	if err == nil {
-		err = dir.SetAside(fmt.Sprint(".dropped-", a.local.Clock.Millis()))
-	}
-	for name := range a.markers {
-		err = errors.Join(err, a.o.Bucket.Put(a.ctx, name, nil))
-	}
-	return errors.Join(err, a.list())
-}
-
 // put stores a segment. generation < 0 stands for a new highest one.
 func (a *Archive) put(b *builder, generation int64) error {
 	if a.guest() {
 		generation = slaveGeneration
 	} else if generation < 0 {
-		generation = a.catalog.nextGeneration(max(a.local.Clock.Millis(), importGeneration+1))
+		generation = a.newGeneration()
 	}
+	err := a.store(b.finish(generation))
+	if err != nil {
+		b.data = nil // a request that was given up may still read it
+	}
+	return err
+}
+
+func (a *Archive) newGeneration() int64 {
+	return a.catalog.nextGeneration(max(a.local.Clock.Millis(), importGeneration+1, a.backfill.Gap().Generation+1))
+}
+
+func (a *Archive) store(s *segment, object []byte) error {
 	if err := a.ctx.Err(); err != nil {
 		return err
 	}
-	s, object := b.finish(generation)
 	if err := a.o.Bucket.Put(a.ctx, s.name(), object); err != nil {
-		b.data = nil // a request that was given up may still read it
 		a.doubts.add(s)
 		return bucketError{fmt.Errorf("store: write %s: %w", s.name(), err)}
 	}
@@ -406,6 +388,7 @@ func (a *Archive) put(b *builder, generation int64) error {
 func (a *Archive) remove(k base.QueueKey, drop func(s *segment, visible bool) bool) error {
 	taken := a.catalog.take(k, drop)
 	for i, s := range taken {
+		a.damagedSegments.Delete(*s)
 		if err := a.o.Bucket.Delete(a.ctx, s.name()); err != nil {
 			a.doubts.add(s)
 			a.catalog.add(taken[i+1:]...)
@@ -415,15 +398,22 @@ func (a *Archive) remove(k base.QueueKey, drop func(s *segment, visible bool) bo
 	return nil
 }
 
+// now is the time by which segments expire. A step of the clock does not advance it.
+func (a *Archive) now() int64 { return min(a.local.Clock.Millis(), clock.Steady(a.local.Clock)+a.skew) }
+
+// expired reports whether nobody will read a segment again.
+func (s *segment) expired(p Policy, now int64) bool {
+	return p.Known && (p.Reserve > 0 && now-s.maxTime > p.Reserve.Milliseconds() || s.behind(p.Dropped))
+}
+
 // sweep deletes the segments of deleted topics, those that have expired, and those that a compaction has replaced.
 func (a *Archive) sweep() error {
-	now := min(a.local.Clock.Millis(), clock.Steady(a.local.Clock)+a.skew) // a step of the clock expires nothing
+	now := a.now()
 	logStart, guest := int64(a.local.CommitLog.MinOffset()), a.guest()
 	return base.ForEach(a.catalog.keys(), workers, func(k base.QueueKey) error {
 		p, deleted := a.o.Policy(k.Topic), a.catalog.deletedBefore(k.Topic)
 		return a.remove(k, func(s *segment, visible bool) bool {
-			old := p.Reserve > 0 && now-s.maxTime > p.Reserve.Milliseconds()
-			expired := p.Known && (old || s.behind(p.Dropped)) && s.endPhy <= logStart
+			expired := s.expired(p, now) && s.endPhy <= logStart
 			return (!guest || s.generation == slaveGeneration) && (s.endPhy <= deleted || expired || !visible && a.compacts())
 		})
 	})

@@ -247,6 +247,11 @@ func (a *Archive) readBlock(s *segment, ref blockRef) ([]Record, error) {
 		}
 	}
 	a.damaged.Add(1)
+	if a.compacts() && a.backfill != nil {
+		if _, known := a.damagedSegments.LoadOrStore(*s, nil); !known {
+			base.Notify(a.backfill.changed)
+		}
+	}
 	a.local.Log.Error("segment is damaged, only its intact records are read", "archive", a.Kind(), "segment", s.name(),
 		"position", ref.data.From, "intact", len(kept))
 	return kept, nil

@@ -194,6 +194,35 @@ func (c *catalog) gapFrom(k base.QueueKey, offset int64) int64 {
 	}
 }
 
+// holes returns the parts of r that no span has. The segments that ignore selects do not count; it may be nil.
+func (c *catalog) holes(k base.QueueKey, r base.Range, ignore func(*segment) bool) (holes []base.Range) {
+	for r.From < r.To {
+		sp, ok := c.from(k, r.From)
+		end := min(sp.To, r.To)
+		switch {
+		case !ok:
+			return append(holes, r)
+		case sp.From > r.From:
+			end = min(sp.From, r.To)
+			fallthrough
+		case ignore != nil && ignore(sp.segment):
+			holes = append(holes, base.Range{From: r.From, To: end})
+		}
+		r.From = end
+	}
+	return holes
+}
+
+// find returns the visible segment that has the name of s, or nil.
+func (c *catalog) find(s *segment) *segment {
+	for sp, ok := c.from(s.QueueKey, s.first); ok && sp.From < s.next; sp, ok = c.from(s.QueueKey, sp.To) {
+		if sp.name() == s.name() {
+			return sp.segment
+		}
+	}
+	return nil
+}
+
 func (c *catalog) keys() []base.QueueKey {
 	c.mu.Lock()
 	defer c.mu.Unlock()

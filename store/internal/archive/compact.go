@@ -73,7 +73,7 @@ func (a *Archive) compactAll(all bool) (err error) {
 			r.done <- r.job()
 		default:
 		}
-		if p := a.o.Policy(k.Topic); p.Selected && !p.Whole {
+		if p := a.o.Policy(k.Topic); p.Selected && !p.Whole && !a.awaits(k.Topic) && !a.backfill.lending() {
 			err = errors.Join(err, a.compactQueue(k, &table, all))
 		}
 	}

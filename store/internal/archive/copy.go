@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"skylark/codec"
@@ -60,15 +61,45 @@ func (a *Archive) settled() int64 {
 }
 
 // Secure returns nil if the archive has all that it wants of the log before end. Otherwise it keeps working on that.
-func (a *Archive) Secure(end int64) error {
-	to := a.position(end)
-	if done := a.secured.Load(); done != nil && *done == to || a.Idle() && !a.o.Wanted() {
+func (a *Archive) Secure(end int64) error { return a.secureOnce(end, &a.secured) }
+
+// securedLog is a part of the log that the archive has, for the topics that were selected then.
+type securedLog struct {
+	logPosition
+	topics uint64 // the sum of their names' checksums
+}
+
+// secureOnce does nothing if last is the result of the same work.
+func (a *Archive) secureOnce(end int64, last *atomic.Pointer[securedLog]) error {
+	if a.Idle() && !a.o.Wanted() {
+		return nil
+	}
+	to := securedLog{logPosition: a.position(end)}
+	if a.compacts() { // a topic can get a reserve.time while its log file is kept for another reason
+		for _, topic := range a.local.Queues.Topics() {
+			if a.o.Policy(topic).Selected {
+				to.topics += uint64(checksum([]byte(topic)))
+			}
+		}
+	}
+	if done := last.Load(); done != nil && *done == to {
 		return nil
 	}
 	if a.settled() < end {
 		return errors.New("store: the log file is not yet confirmed and flushed")
 	}
-	r := task{func() error { return a.secure(to) }, make(chan error, 1)}
+	return a.submit(func() error {
+		err := a.secure(to.logPosition)
+		if err == nil {
+			last.Store(&to)
+		}
+		return err
+	})
+}
+
+// submit has the background goroutine run a job, and waits up to maxWait for it.
+func (a *Archive) submit(job func() error) error {
+	r := task{job, make(chan error, 1)}
 	select {
 	case a.requests <- r:
 	default:
@@ -98,9 +129,6 @@ func (a *Archive) secure(end logPosition) error {
 	}
 	if err == nil && current && !a.compacts() {
 		a.local.Queues.ForgetDeletions(min(a.local.CommitLog.MinOffset(), codec.PhyOffset(a.catalog.oldest()-1)))
-	}
-	if err == nil {
-		a.secured.Store(&end)
 	}
 	return err
 }

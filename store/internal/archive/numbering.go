@@ -2,7 +2,6 @@ package archive
 
 import (
 	"errors"
-	"io/fs"
 	"math"
 	"path"
 	"slices"
@@ -12,10 +11,6 @@ import (
 	"skylark/store/internal/base"
 	"skylark/store/internal/record"
 )
-
-// partialName is a file in the store of a replica whose log begins behind messages that it was never told of. Its master may
-// upload those at any time, so no listing that it makes as a slave is final.
-const partialName = "tiered.partial"
 
 // queueEnd is the next offset of a queue, as of the end of its last archived record.
 type queueEnd struct {
@@ -37,46 +32,20 @@ func clearNumbered(o *base.Settings) error {
 	return vfs.WriteFileAtomic(o.FS, path.Join(o.RootDir, UsedName), nil, false)
 }
 
-// forgetNumbering has the queues that the store lacks wait for the next listing of the tier. It waits for no bucket.
+// forgetNumbering has the queues that the store lacks wait for their ends from the master, or else for a listing
+// that this broker makes as master. Its own master may upload more at any time. It waits for no bucket.
 func (a *Archive) forgetNumbering() error {
 	a.numbered.Store(false)
-	a.followedTo.Store(0)
+	a.listedAsSlave.Store(true)
 	a.outdated.Store(true)
 	return clearNumbered(a.local.Settings)
 }
 
-// LogBeginsLate is called before a slave gets the first bytes of a log that does not begin at 0.
-func (a *Archive) LogBeginsLate() error {
-	return errors.Join(a.forgetNumbering(),
-		vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, partialName), nil, false))
-}
-
-// QueueEndsKnown is called when the store has saved the ends of all of its master's queues.
-func (a *Archive) QueueEndsKnown() error {
-	return base.IgnoreNotExist(a.local.FS.Remove(path.Join(a.local.RootDir, partialName)))
-}
-
-// ListBeforeLeading lists the tier again if only that can tell where a queue ends. If the tier fails, or takes longer than
-// maxWait, the last listing counts.
-func (a *Archive) ListBeforeLeading() {
-	if _, err := a.local.FS.Stat(path.Join(a.local.RootDir, partialName)); errors.Is(err, fs.ErrNotExist) {
-		return
-	}
-	ctx, cancel := a.within(maxWait)
-	defer cancel()
-	a.outdated.Store(true)
-	r, err := task{a.load, make(chan error, 1)}, errLoading
-	select {
-	case a.requests <- r:
-		select {
-		case err = <-r.done:
-		case <-ctx.Done():
-		}
-	case <-ctx.Done():
-	}
-	if err != nil {
-		a.local.Log.Warn("the tier is not listed before the takeover; queues that this replica lacks may repeat offsets",
-			"err", err)
+// AwaitNumbering gives a new master's listing up to maxWait, if nobody else can tell the store where its queues end. That
+// only spares the first puts a refusal.
+func (a *Archive) AwaitNumbering() {
+	if !a.guest() && a.backfill.Gap().QueueEnds && !a.backfill.attached.Load() {
+		_ = a.submit(a.load) // reported, and tried again
 	}
 }
 
@@ -85,11 +54,14 @@ func (a *Archive) number() error {
 	if a.compacts() {
 		return nil
 	}
-	master, searching := !a.guest(), a.orphans.found.Load() == nil
+	master, searching := !a.listedAsSlave.Load() && !a.guest(), a.orphans.found.Load() == nil
+	if !master && (!a.guest() || a.backfill.Gap().QueueEnds) {
+		return nil
+	}
 	if err := a.ResumeNumbering(master); err != nil {
 		return err
 	}
-	if a.numbered.Store(true); !master || searching || a.listedTooEarly() || wasNumbered(a.local.Settings) {
+	if a.numbered.Store(true); !master || searching || wasNumbered(a.local.Settings) {
 		return nil
 	}
 	if err := a.local.SaveQueueEnds(); err != nil { // the next start trusts the queues if it finds the mark
@@ -100,7 +72,7 @@ func (a *Archive) number() error {
 
 // MayBegin tells whether a queue that the store lacks may begin at offset 0. It does not wait.
 func (a *Archive) MayBegin(k base.QueueKey) bool {
-	numbered := a.numbered.Load() && !a.listedTooEarly() // before the catalog, which a listing changes first
+	numbered := a.numbered.Load() // before the catalog, which a listing changes first
 	if !a.Idle() && a.continues(k, a.endOf(k), 0) {
 		a.Wake() // the round numbers it
 		return false
@@ -111,7 +83,7 @@ func (a *Archive) MayBegin(k base.QueueKey) bool {
 // ResumeNumbering makes the queues whose messages are all older than this replica's log continue behind them. Only a
 // master does that for a tier, which may hold messages that a failover has lost.
 func (a *Archive) ResumeNumbering(master bool) error {
-	if !master || a.Idle() || a.listedTooEarly() {
+	if !master || a.Idle() || a.unverified() || a.listedAsSlave.Load() && !a.numbered.Load() {
 		return nil
 	}
 	ends := a.missingEnds()

@@ -12,7 +12,10 @@ import (
 // partsAhead is how many blocks or segments are downloaded ahead of a consumer.
 const partsAhead = 3
 
-var errLoading = errors.New("store: the archive is not loaded yet")
+var (
+	errLoading = errors.New("store: the archive is not loaded yet")
+	errFilling = errors.New("store: the archive is still being copied from another replica")
+)
 
 // incomplete returns an error if the catalog may lack messages of a topic.
 func (a *Archive) incomplete(topic string) error {
@@ -23,6 +26,9 @@ func (a *Archive) incomplete(topic string) error {
 func (a *Archive) unloaded(topic string) error { return a.errorUnless(a.complete.Load(), topic) }
 
 func (a *Archive) errorUnless(known bool, topic string) error {
+	if a.awaits(topic) {
+		return errFilling
+	}
 	if known || !a.o.Policy(topic).Selected {
 		return nil
 	}
@@ -79,6 +85,8 @@ func (a *Archive) read(k base.QueueKey, offset, end int64, u urgency) (Cursor, e
 			return Cursor{Next: end}, incomplete
 		case sp.From > offset:
 			return Cursor{Next: min(sp.From, end)}, incomplete
+		case a.unverified() && sp.generation <= a.backfill.Gap().Generation:
+			return Cursor{Next: end}, errFilling
 		}
 		c, err := a.readSpan(sp.segment, offset, min(sp.To, end), u)
 		if !errors.Is(err, fs.ErrNotExist) {

@@ -15,7 +15,7 @@ import (
 	"skylark/internal/vfs"
 )
 
-// watch checks what must hold at every moment: one master in each epoch, one leading controller in each
+// watch checks what must hold at every moment: one complete master in each epoch, one leading controller in each
 // term, and logs that are equal as far as they are confirmed.
 func (r *rig) watch() {
 	if v := r.observer.lookUp(); v.master != nil {
@@ -24,6 +24,9 @@ func (r *rig) watch() {
 	for _, m := range r.brokers {
 		if cache := r.epochs(m); cache != nil && cache.BrokerID == codec.MasterID && lastEpoch(cache) > 0 {
 			r.sawMaster(lastEpoch(cache), m)
+			if _, err := m.disk.Stat("/store/logGap"); err == nil && m.process.leads() == nil {
+				r.failf("incomplete master: %v serves with a gap before its log", m)
+			}
 		}
 	}
 	for _, m := range r.controllers {

@@ -196,16 +196,6 @@ func (w *world) repairMajority() {
 			m.revive()
 		}
 	}
-	for _, m := range left {
-		// A half-connected member could win elections that it cannot serve. Cut it off altogether.
-		if slices.ContainsFunc(w.net.faults, func(f linkFault) bool { return f.from == m || f.to == m }) {
-			w.net.change(func() {
-				w.net.faults = slices.DeleteFunc(w.net.faults,
-					func(f linkFault) bool { return f.from == nil || f.to == nil })
-			})
-			w.isolate(m)
-		}
-	}
 	w.awaitService()
 }
 

@@ -9,8 +9,8 @@ import (
 	"skylark/internal/vfs"
 )
 
-// outageLimit is how long one fault in a healthy group may stop sends and consumption.
-const outageLimit = 15 * time.Second
+// resumeLimit is how long one fault in a healthy group may stop sends and consumption.
+const resumeLimit = 15 * time.Second
 
 var probePops = popper{group: "probers", topic: probeTopic, invisible: invisibleTime}
 
@@ -22,13 +22,13 @@ func (w *world) consumes(m *machine) bool {
 		succeeded(w.observer.callAt(m, commit(probePops.group, slot{topic: orderedTopic})))
 }
 
-// expectService returns the master once sends and consumption have resumed, which they must within outageLimit.
+// expectService returns the master once sends and consumption have resumed, which they must within resumeLimit.
 func (w *world) expectService() (m *machine) {
-	if !within(outageLimit, func() bool {
+	if !within(resumeLimit, func() bool {
 		m = w.servingMaster(w.observer.lookUp())
 		return m != nil && succeeded(w.observer.callAt(m, w.newMessage(plain, probeTopic, 0).request())) && w.consumes(m)
 	}) {
-		w.fatalf("no service: a connected majority with room has not served for %v", outageLimit)
+		w.fatalf("no service: a connected majority with room has not served for %v", resumeLimit)
 	}
 	return m
 }
@@ -73,7 +73,7 @@ func (w *world) fullDisks() {
 	if w.rnd.IntN(2) == 0 {
 		w.awaitMaster().kill()
 	}
-	if !within(outageLimit, func() bool { return w.consumes(w.awaitMaster()) }) {
+	if !within(resumeLimit, func() bool { return w.consumes(w.awaitMaster()) }) {
 		w.fatalf("no consumption: full disks stop the consumers")
 	}
 }

@@ -70,7 +70,7 @@ func TestEditedTableOfAnElectedReplicaCountsForNothing(t *testing.T) {
 
 // A wiped replica joins the set with only the last log file, which has no snapshot, and has the longest log
 // when the master dies.
-func TestMasterWithoutStateGetsItFromASlave(t *testing.T) {
+func TestReplicaWithoutStatePassesItsLogOn(t *testing.T) {
 	for _, stateInLastFile := range []bool{false, true} {
 		t.Run(fmt.Sprint(stateInLastFile), func(t *testing.T) {
 			scenario(t, majority+"syncFromLastFile=true\n", func(r *rig, master *machine) {
@@ -81,7 +81,7 @@ func TestMasterWithoutStateGetsItFromASlave(t *testing.T) {
 				empty.wipe()
 				r.net.ignore(codec.ReqFollowState)
 				empty.start()
-				r.awaitSync()
+				r.await("the empty replica confirms sends", func() bool { return r.inSet(empty) })
 				r.net.add(linkFault{from: master, to: behind, port: replicationPort, delay: forever})
 				want := "70"
 				if r.fill(master, plain, 1); stateInLastFile {
@@ -90,10 +90,14 @@ func TestMasterWithoutStateGetsItFromASlave(t *testing.T) {
 				}
 				master.kill()
 				r.net.change(func() { r.net.ignored, r.net.faults = nil, nil })
-				if r.awaitService() != empty {
-					r.fatalf("wrong master: %v has the longest log", empty)
+				if r.awaitService() != behind {
+					r.fatalf("wrong master: only %v has the state", behind)
 				}
-				r.must(empty, putGroup("later", 3))
+				r.must(behind, putGroup("later", 3))
+				if got := len(r.readQueue(behind, consumers, queue)); got != 501 {
+					r.failf("lost: the new master has %d of 501 messages", got)
+				}
+				r.awaitComplete(empty)
 				elapse(time.Second)
 				for _, m := range []*machine{empty, behind} {
 					r.expect(m, offsetKey(consumers, queue), want)
@@ -134,8 +138,8 @@ func TestQueueKeepsItsNumberingOnAReplicaWithoutItsMessages(t *testing.T) {
 	f("key-value", "storeType=defaultRocksDB\n", "", 100)
 }
 
-// The new master has no snapshot, and the slave that lends it the state has missed the queue's messages. Only the tier
-// knows of them, and it got them after the new master's listing.
+// The replica with the longest log has no snapshot, and the other has missed the queue's messages. Only the tier knows of
+// them, and it got them after the last listing.
 func TestQueueGoesOnBehindUploadsThatNoReplicaKnows(t *testing.T) {
 	singleRun(t, majority+tiered+"syncFromLastFile=true\n", func(r *rig, master *machine) {
 		r.must(master, putTopic("idle", 1))
@@ -156,6 +160,8 @@ func TestQueueGoesOnBehindUploadsThatNoReplicaKnows(t *testing.T) {
 		master.kill()
 		r.net.change(func() { r.net.ignored = nil })
 		behind.start()
+		r.expectNoMaster(empty, "snapshot")
+		r.allowUncleanElection()
 		if r.awaitMaster() != empty {
 			r.fatalf("wrong master: %v has the longest log", empty)
 		}

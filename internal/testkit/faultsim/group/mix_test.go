@@ -34,7 +34,8 @@ func drawMix(seed uint64) (m mix, settings string, controllers int) {
 	for _, option := range []struct {
 		settings string
 		percent  int
-	}{{syncFlush, 60}, {guarded, 40}, {suppression, 40}, {balanced, 25}, {tiered, 30}, {keyValueQueues, 20}, {expiring, 85}} {
+	}{{syncFlush, 60}, {guarded, 40}, {suppression, 40}, {balanced, 25}, {tiered, 30}, {keyValueQueues, 20},
+		{expiring, 85}, {"archiveCopyBytesPerSecond=5000\n", 50}} {
 		if chance(option.percent) {
 			settings += option.settings
 		}

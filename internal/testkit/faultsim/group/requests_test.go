@@ -207,7 +207,11 @@ func skipsTo(answer *codec.Command) codec.QueueOffset {
 // readQueue pulls a queue from the given place to its end.
 func (r *rig) readQueue(m *machine, group string, from slot) (all []delivery) {
 	for {
-		answer := r.observer.callAt(m, pull(group, from))
+		var answer *codec.Command
+		within(2*listTime, func() bool { // until a new master has listed the tier, a consumer keeps its offset and waits
+			answer = r.observer.callAt(m, pull(group, from))
+			return answer == nil || !r.has(tiered) || answer.Remark != "store: the archive is not loaded yet"
+		})
 		got := r.deliveries(answer)
 		if next := skipsTo(answer); next > from.offset {
 			from.offset = next
@@ -278,7 +282,13 @@ func (m *outgoing) header() *codec.SendMessageHeader {
 		QueueID: m.queueID, Properties: codec.Field{Value: m.properties()}}
 }
 
-func (m *outgoing) request() *codec.Command { return client.NewSend(m.header(), []byte(m.body)) }
+func (m *outgoing) request() *codec.Command {
+	h, content := m.header(), []byte(m.body)
+	if h.Batch = m.body == ""; h.Batch { // only a batch can carry an empty body
+		content = sure(codec.AppendBatchEntry(nil, codec.BatchEntry{Properties: m.properties()}))
+	}
+	return client.NewSend(h, content)
+}
 
 // sendBatch sends messages of one queue in one request, which may have a unique key of its own.
 func sendBatch(messages []*outgoing, ownKey bool) *codec.Command {

@@ -1,0 +1,222 @@
+package backfill
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"skylark/codec"
+	"skylark/internal/clock"
+	"skylark/internal/shared/insight"
+	"skylark/store"
+)
+
+// Two comparisons with one member are compareInterval apart, and comparePace more for each segment that it has.
+const compareInterval, comparePace = 30 * time.Second, 5 * time.Millisecond
+
+var errNoSource = errors.New("no member that has them answers")
+
+// peer is another member.
+type peer struct {
+	addr      string
+	status    Status
+	err       error // of the last request for its status
+	dueMillis int64 // when it is compared again, in steady time
+	// listing is kept while this replica lacks some of it, so a member that stops answering makes no hole go unnoticed.
+	listing  *store.ArchiveListing
+	imported bool // it is foreign, and was pulled from
+	listed   bool // in this round
+	damaged  bool // it has sent a damaged segment in this round
+}
+
+// foreign reports whether the member is RocketMQ's, or of a release that lists no segments.
+func (p *peer) foreign() bool { return insight.IsUnsupported(p.err) }
+
+// round asks the members for what this replica lacks, or may lack.
+func (svc *Service) round(ctx context.Context) error {
+	if svc.fill.Gap().QueueEnds && svc.o.Group.ImportTables(ctx) {
+		if err := svc.importQueueEnds(ctx); err != nil {
+			return err
+		}
+	}
+	stateless := svc.lacksImage()
+	if !stateless {
+		svc.tablesCount.Store(false)
+	}
+	if svc.Lacks() == nil && !stateless && !svc.mayHaveHoles() {
+		svc.compared.Store(true)
+		return nil
+	}
+	peers, unknown := svc.survey(ctx)
+	if stateless && unknown == nil {
+		svc.tablesCount.Store(!slices.ContainsFunc(peers, func(p *peer) bool { return p.err != nil || p.status.HasImage }))
+	}
+	var err error
+	if gap := svc.fill.Gap(); !gap.QueueEnds {
+		err = svc.compare(ctx, gap, peers, unknown == nil)
+	}
+	if lacks := svc.Lacks(); lacks != nil && !slices.ContainsFunc(peers, svc.canHelp) && svc.o.Group.AcceptsLoss(ctx) {
+		svc.o.Log.Error("no complete member answers, so this one leads with what it has", "reason", lacks)
+		if err := svc.takeNewestTables(ctx, peers); err != nil {
+			svc.o.Log.Error("the newer tables of another member are not taken", "error", err)
+		}
+		clear(svc.peers)
+		svc.tablesCount.Store(true)
+		return errors.Join(svc.AcceptGap(), svc.countMissing())
+	}
+	return cmp.Or(unknown, err)
+}
+
+// takeNewestTables keeps a replica that leads without a snapshot from replacing the group's tables by empty ones.
+func (svc *Service) takeNewestTables(ctx context.Context, peers []*peer) error {
+	if svc.o.State.HasImage() || len(peers) == 0 {
+		return nil
+	}
+	best := slices.MaxFunc(peers, func(a, b *peer) int { return cmp.Compare(a.status.TablesAt, b.status.TablesAt) })
+	if best.status.TablesAt <= svc.o.State.TablesAt() {
+		return nil
+	}
+	answer, err := svc.call(ctx, callTimeout, best.addr, codec.ReqListArchive, &ListHeader{Group: svc.o.Group.Name(), Tables: true})
+	if err != nil {
+		return err
+	}
+	return svc.o.State.ImportTables(answer.Body)
+}
+
+// canHelp reports whether a member can take the role from this replica, or is giving it what it lacks.
+func (svc *Service) canHelp(p *peer) bool {
+	if svc.o.Group.Serving() {
+		return p.err == nil && p.listing != nil
+	}
+	return p.foreign() || p.err == nil && p.status.Complete && p.status.LogEnd >= svc.o.Store.MinPhyOffset()
+}
+
+// survey returns the members with their present status, the master last: it has other work.
+func (svc *Service) survey(ctx context.Context) (peers []*peer, unknown error) {
+	addrs, unknown := svc.o.Group.Members(ctx)
+	master := svc.o.Group.Master()
+	if unknown != nil {
+		addrs = slices.AppendSeq(addrs, maps.Keys(svc.peers))
+	}
+	addrs = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(addrs))), func(a string) bool { return a == master })
+	if master != "" {
+		addrs = append(addrs, master)
+	}
+	maps.DeleteFunc(svc.peers, func(addr string, _ *peer) bool { return !slices.Contains(addrs, addr) })
+	var wg sync.WaitGroup
+	for _, addr := range addrs {
+		p := cmp.Or(svc.peers[addr], &peer{addr: addr})
+		svc.peers[addr], peers, p.listed, p.damaged = p, append(peers, p), false, false
+		wg.Go(func() { p.status, p.err = svc.StatusOf(ctx, addr) })
+	}
+	wg.Wait()
+	return peers, unknown
+}
+
+// compare lists the archives that are due and copies from them. all means that peers are all the members.
+func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer, all bool) (err error) {
+	lacking := gap.Archive || svc.missing.Load()
+	for _, p := range peers {
+		switch {
+		case p.err != nil:
+			p.dueMillis = 0
+		case p.status.Gap: // its segments may be those of deleted topics
+			p.dueMillis, p.listing = 0, nil
+		case lacking || clock.Steady(svc.o.Clock) >= p.dueMillis:
+			err = errors.Join(err, p.wrap(svc.list(ctx, p, gap)))
+		}
+	}
+	if err := svc.countMissing(); err != nil {
+		return err
+	}
+	if all && !svc.compared.Swap(true) {
+		svc.o.Group.Changed()
+	}
+	sources := slices.DeleteFunc(slices.Clone(peers), func(p *peer) bool { return !p.listed })
+	if m := svc.peers[svc.o.Group.Master()]; len(sources) == 0 && m != nil && m.foreign() && (gap.Archive || !m.imported) {
+		err = m.wrap(svc.importArchive(ctx, m.addr, gap))
+		m.imported = err == nil
+		return errors.Join(err, svc.dropListings())
+	} else if len(sources) == 0 && lacking {
+		return cmp.Or(err, errNoSource)
+	}
+	for _, p := range sources {
+		err = errors.Join(err, p.wrap(svc.copyFrom(ctx, p, gap, false)))
+	}
+	// What is damaged on every member cannot be had whole.
+	if all && err == nil && !slices.ContainsFunc(peers, func(p *peer) bool { return !p.listed && !p.status.Gap && !p.foreign() }) {
+		for _, p := range sources {
+			if p.damaged {
+				err = errors.Join(err, p.wrap(svc.copyFrom(ctx, p, gap, true)))
+			}
+		}
+	}
+	return errors.Join(err, svc.dropListings())
+}
+
+func (p *peer) wrap(err error) error {
+	if err != nil {
+		p.dueMillis, err = 0, fmt.Errorf("member %s: %w", p.addr, err)
+	}
+	return err
+}
+
+// list gets a member's offers, and sets aside what they show to be outdated.
+func (svc *Service) list(ctx context.Context, p *peer, gap store.LogGap) error {
+	listing, count, err := svc.listingOf(ctx, p.addr, gap.Archive)
+	if err == nil && gap.Archive {
+		err = svc.fill.Prune(gap, listing)
+	}
+	if err == nil {
+		p.listing, p.listed = listing, true
+		p.dueMillis = clock.Steady(svc.o.Clock) + (compareInterval + time.Duration(count)*comparePace).Milliseconds()
+	}
+	return err
+}
+
+func isMissing(w store.ArchiveWant) bool { return w.Missing }
+
+func sizeOf(wants []store.ArchiveWant) (n int64) {
+	for _, w := range wants {
+		n += w.Size()
+	}
+	return n
+}
+
+// countMissing publishes what the listings have and this replica lacks.
+func (svc *Service) countMissing() error {
+	var all []store.ArchiveWant
+	var most int64
+	for _, p := range svc.peers {
+		if p.listing != nil {
+			wants, err := svc.fill.Plan(p.listing)
+			if err != nil {
+				return err
+			}
+			all, most = append(all, wants...), max(most, sizeOf(wants))
+		}
+	}
+	svc.fill.Await(all)
+	svc.remaining.Store(most)
+	if missing := slices.ContainsFunc(all, isMissing); svc.missing.Swap(missing) != missing {
+		svc.o.Group.Changed()
+	}
+	return nil
+}
+
+// dropListings frees those of which nothing is missing.
+func (svc *Service) dropListings() error {
+	for _, p := range svc.peers {
+		if p.listing != nil {
+			if wants, err := svc.fill.Plan(p.listing); err == nil && !slices.ContainsFunc(wants, isMissing) {
+				p.listing = nil
+			}
+		}
+	}
+	return svc.countMissing()
+}

@@ -1,0 +1,187 @@
+package backfill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"skylark/broker/internal/state"
+	"skylark/broker/topic"
+	"skylark/client"
+	"skylark/config"
+	"skylark/internal/clock"
+	"skylark/store"
+)
+
+// Options lists everything that the package uses.
+type Options struct {
+	Config *config.Set
+	Clock  clock.Clock
+	Log    *slog.Logger
+	Store  *store.MessageStore
+	State  *state.Log
+	Topics *topic.Manager
+	// Client has connections of its own, so that segments delay no other request.
+	Client client.Options
+	Group  Group
+}
+
+// Group is the replica group as this member sees it.
+type Group interface {
+	// Name is the same on all members.
+	Name() string
+	// Members returns the addresses of the others. With an error, some may be missing.
+	Members(ctx context.Context) ([]string, error)
+	// Master returns the address of this slave's master, or "".
+	Master() string
+	// MasterLog returns the ends of the master's log.
+	MasterLog(ctx context.Context) (start, end store.PhyOffset, err error)
+	// ImportTables copies the tables of a master that writes no state records. It reports false under any other.
+	ImportTables(ctx context.Context) bool
+	// EpochStart is where the last master of the confirmed log began, or -1.
+	EpochStart() store.PhyOffset
+	// Serving reports whether this broker serves clients as the master.
+	Serving() bool
+	// AcceptsLoss reports whether this broker has the master's role, and the operator lets it lead even if it is incomplete.
+	AcceptsLoss(ctx context.Context) bool
+	// Changed is called when the replica has become complete or incomplete.
+	Changed()
+}
+
+// Service keeps one replica complete.
+type Service struct {
+	o      Options
+	fill   *store.Backfill
+	client *client.Client
+	wake   chan struct{}
+	bodies chan []byte // buffers for chunks
+
+	// compared means that the members that answer have been asked for their archives since the start.
+	compared atomic.Bool
+	// tablesCount means that no better state than this replica's own tables can be had.
+	tablesCount atomic.Bool
+	// missing means that a member has offered messages which this replica lacks.
+	missing           atomic.Bool
+	remaining, copied atomic.Int64 // bytes
+	problem           atomic.Pointer[string]
+
+	peers map[string]*peer // by address; only Run uses them
+}
+
+// New returns a Service for a store that has not started.
+func New(o Options) *Service {
+	svc := &Service{o: o, fill: o.Store.Backfill(), wake: make(chan struct{}, 1), bodies: make(chan []byte, chunksInFlight),
+		peers: map[string]*peer{}}
+	o.Client.NewBody = svc.newBody
+	svc.client = client.New(o.Client)
+	svc.problem.Store(new(""))
+	svc.compared.Store(o.Store.MinPhyOffset() == 0)
+	return svc
+}
+
+// Close follows the end of Run.
+func (svc *Service) Close() error { return svc.client.Close() }
+
+var (
+	errNoSnapshot = errors.New("this replica lacks a snapshot of the tables and of the queues' ends")
+	errUncompared = errors.New("this replica has not compared its archive with the other members' yet")
+)
+
+// Lacks returns why this replica is not complete, or nil. It asks no other server.
+func (svc *Service) Lacks() error {
+	switch gap := svc.fill.Gap(); {
+	case gap.QueueEnds, !svc.tablesCount.Load() && svc.lacksImage():
+		return errNoSnapshot
+	case gap.Archive || svc.missing.Load():
+		text := "this replica lacks archived messages from before its log"
+		if n := svc.remaining.Load(); n > 0 {
+			text += fmt.Sprintf("; %d bytes are left to copy", n)
+		}
+		if problem := *svc.problem.Load(); problem != "" {
+			text += ": " + problem
+		}
+		return errors.New(text)
+	case !svc.compared.Load() && svc.mayHaveHoles() && !svc.o.Group.Serving():
+		return errUncompared
+	}
+	return nil
+}
+
+func (svc *Service) lacksImage() bool { return svc.o.State.LacksImage(svc.o.Group.EpochStart) }
+
+func (svc *Service) mayHaveHoles() bool {
+	return svc.o.Store.MinPhyOffset() > 0 && (svc.o.Topics.HadCompacted() || svc.o.Topics.LongestReserveHours() > 0)
+}
+
+// AcceptGap gives up what the store lacks before its log. What a member offers later is still copied.
+func (svc *Service) AcceptGap() error {
+	gap := svc.fill.Gap()
+	if gap == (store.LogGap{}) {
+		return nil
+	}
+	svc.o.Log.Error("an incomplete replica is made master, and messages from before its log may be lost", "reason", svc.Lacks())
+	if !gap.QueueEnds {
+		if err := svc.fill.Prune(gap, new(store.ArchiveListing)); err != nil {
+			return err
+		}
+	}
+	return svc.fill.Close(gap)
+}
+
+// RuntimeInfo adds what the replica lacks, and the progress of its copy.
+func (svc *Service) RuntimeInfo(info map[string]string) {
+	if err := svc.Lacks(); err != nil {
+		info["replicaLacks"] = err.Error()
+	}
+	info["archiveCopyRemainingBytes"] = strconv.FormatInt(svc.remaining.Load(), 10)
+	info["archiveCopiedBytes"] = strconv.FormatInt(svc.copied.Load(), 10)
+}
+
+// Wake asks for a round, because the group has changed. It does not wait.
+func (svc *Service) Wake() {
+	select {
+	case svc.wake <- struct{}{}:
+	default:
+	}
+}
+
+// The pauses between two rounds of an incomplete and of a complete replica.
+const incompletePause, completePause = 250 * time.Millisecond, 5 * time.Second
+
+// Run works until ctx ends.
+func (svc *Service) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		before, pause := svc.Lacks(), completePause
+		svc.report(ctx, svc.round(ctx))
+		if svc.Lacks() != nil {
+			pause = incompletePause
+		} else if before != nil {
+			svc.o.Log.Info("the replica is complete", "archiveCopiedBytes", svc.copied.Load())
+			svc.o.Group.Changed()
+		}
+		timer := svc.o.Clock.AfterFunc(pause, svc.Wake)
+		select {
+		case <-ctx.Done():
+		case <-svc.wake:
+		case <-svc.fill.Changed():
+			svc.o.Group.Changed()
+			for _, p := range svc.peers {
+				p.dueMillis = 0
+			}
+		}
+		timer.Stop()
+	}
+}
+
+// report keeps the error of a round, and logs it if it is the first of a series that keeps the replica incomplete.
+func (svc *Service) report(ctx context.Context, err error) {
+	if err == nil || ctx.Err() != nil || svc.Lacks() == nil {
+		svc.problem.Store(new(""))
+	} else if last := svc.problem.Swap(new(err.Error())); *last == "" {
+		svc.o.Log.Warn("the replica is incomplete and cannot lead; it keeps trying", "error", err)
+	}
+}

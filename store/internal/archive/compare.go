@@ -1,0 +1,211 @@
+package archive
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"skylark/codec"
+	"skylark/store/internal/base"
+)
+
+// Replicas cut and compact their segments on their own, so they compare the queue offsets that those answer for.
+
+// Listing is what another replica offers. The zero value is empty.
+type Listing struct{ queues map[base.QueueKey][]span }
+
+// Add takes the result of a call of Offers.
+func (l *Listing) Add(offers []Offer) error {
+	for _, o := range offers {
+		sp, err := o.parse()
+		if err != nil {
+			return err
+		}
+		if list := l.queues[sp.QueueKey]; len(list) > 0 && sp.From < list[len(list)-1].To {
+			return fmt.Errorf("store: %s is offered out of order", o.Segment)
+		}
+		l.add(sp)
+	}
+	return nil
+}
+
+// AddRecord notes a record of a replica that lists no segments. Only Prune can use such a Listing.
+func (l *Listing) AddRecord(rec *codec.Record) {
+	at := int64(rec.QueueOffset)
+	l.add(span{base.Range{From: at, To: at + 1}, &segment{QueueKey: base.QueueKey{Topic: string(rec.Topic), QueueID: rec.QueueID},
+		first: at, next: at + 1, count: 1, minTime: rec.StoreTimestamp, maxTime: rec.StoreTimestamp}})
+}
+
+func (l *Listing) add(sp span) {
+	if l.queues == nil {
+		l.queues = map[base.QueueKey][]span{}
+	}
+	l.queues[sp.QueueKey] = append(l.queues[sp.QueueKey], sp)
+}
+
+// sparse reports whether a segment was made of pulled records and has none for some of its offsets. Their source may
+// have had a hole there.
+func (s *segment) sparse() bool { return s.firstPhy == s.endPhy && s.count < s.next-s.first }
+
+// contradicts reports whether two segments with a common offset cannot have the same record there.
+func (s *segment) contradicts(other *segment) bool {
+	whole := func(s *segment) bool { return s.count > 0 && s.compacted == 0 && !s.sparse() }
+	return whole(s) && whole(other) && (s.maxTime < other.minTime || other.maxTime < s.minTime)
+}
+
+// Prune sets aside the segments from before a gap whose topics were deleted in it. That a replica lacks a queue proves
+// nothing, since it may have a hole. The tables and the queue ends must be known.
+func (f *Backfill) Prune(gap Gap, l *Listing) error {
+	a := f.local
+	if a == nil {
+		return nil
+	}
+	return a.do(func() error {
+		if err := a.load(); err != nil || gap != f.Gap() {
+			return cmp.Or(err, errors.New("store: the log was replaced meanwhile"))
+		}
+		suffix := a.droppedSuffix()
+		for _, k := range a.catalog.keys() {
+			old := slices.DeleteFunc(a.catalog.spans(k, math.MaxInt64), func(sp span) bool { return sp.generation > gap.Generation })
+			if len(old) == 0 || a.stillHolds(old, l.queues[k]) {
+				continue
+			}
+			if err := a.setAside(k, gap.Generation, suffix); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// stillHolds reports whether the old spans of a queue belong to the topic that has its name now.
+func (a *Archive) stillHolds(old, offered []span) bool {
+	k, shared := old[0].QueueKey, false
+	p := a.o.Policy(k.Topic)
+	if !p.Known || a.frontOf(k) < old[len(old)-1].To {
+		return false
+	}
+	for len(old) > 0 && len(offered) > 0 {
+		if old[0].From < offered[0].To && offered[0].From < old[0].To {
+			if shared = true; old[0].contradicts(offered[0].segment) {
+				return false
+			}
+		}
+		if old[0].To < offered[0].To {
+			old = old[1:]
+		} else {
+			offered = offered[1:]
+		}
+	}
+	return shared || p.Selected
+}
+
+func (a *Archive) droppedSuffix() string { return fmt.Sprint(".dropped-", a.local.Clock.Millis()) }
+
+// setAside moves a queue's segments up to a generation into a directory beside the bucket.
+func (a *Archive) setAside(k base.QueueKey, generation int64, suffix string) error {
+	dir, ok := a.o.Bucket.(interface {
+		SetAside(name, suffix string) error
+	})
+	if !ok {
+		return nil
+	}
+	a.local.Log.Warn("segments that do not fit the new log are set aside", "topic", k.Topic, "queueId", k.QueueID,
+		"dir", CompactedDir+suffix)
+	for _, s := range a.catalog.take(k, func(s *segment, _ bool) bool { return s.generation <= generation }) {
+		if err := dir.SetAside(s.name(), suffix); err != nil {
+			a.outdated.Store(true)
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *Archive) setAllAside() error {
+	err, suffix := a.load(), a.droppedSuffix()
+	for _, k := range a.catalog.keys() {
+		err = errors.Join(err, a.setAside(k, math.MaxInt64, suffix))
+	}
+	return err
+}
+
+// Want is an offered segment that this replica should copy.
+type Want struct {
+	// Missing means that it has messages which this replica lacks. Other segments replace damaged or outdated ones, or may
+	// add only what has expired.
+	Missing bool
+	part    span
+}
+
+// Segment is the name of the object.
+func (w Want) Segment() string { return w.part.name() }
+
+// Size is its length in bytes.
+func (w Want) Size() int64 { return w.part.size() }
+
+// Plan returns what to copy of a listing, in order. What was copied is left out, so a new plan resumes an interrupted one.
+func (f *Backfill) Plan(l *Listing) (wants []Want, err error) {
+	if f.local == nil {
+		return nil, nil
+	}
+	if !f.local.complete.Load() {
+		return nil, errLoading
+	}
+	for _, k := range slices.SortedFunc(maps.Keys(l.queues), compareKeys) {
+		wants = append(wants, f.local.planQueue(k, l.queues[k])...)
+	}
+	return wants, nil
+}
+
+// planQueue takes all of a compacted queue if it needs any of it, because either side may have dropped the deletion of a
+// key that the other still has. The holes come last, so that they show until all is done.
+func (a *Archive) planQueue(k base.QueueKey, offered []span) []Want {
+	p, cq := a.o.Policy(k.Topic), a.local.Queues.Lookup(k.Topic, k.QueueID)
+	if !p.Known || cq == nil {
+		return nil
+	}
+	front, floor, now := a.Front(cq), a.local.Floor(cq), a.now()
+	var needed, others []Want
+	for _, sp := range offered {
+		if sp.To = min(sp.To, front); max(sp.From, floor) >= sp.To || sp.endPhy <= a.catalog.deletedBefore(k.Topic) ||
+			sp.expired(p, now) {
+			continue
+		}
+		visible := base.Range{From: max(sp.From, floor), To: sp.To}
+		weak := func(s *segment) bool { return a.broken(s) || p.Whole && s.sparse() && !sp.sparse() }
+		own, _ := a.catalog.from(k, sp.From)
+		if holes := a.catalog.holes(k, visible, nil); len(holes) > 0 {
+			first, found := a.catalog.from(k, 0)
+			fading := sp.count == 0 || (&segment{count: 1, maxTime: sp.minTime, endPhy: sp.firstPhy}).expired(p, now)
+			needed = append(needed, Want{!fading || found && first.From < holes[len(holes)-1].From, sp})
+		} else if len(a.catalog.holes(k, visible, weak)) > 0 {
+			needed = append(needed, Want{part: sp})
+		} else if !p.Whole && (own.To < sp.To || own.indexSum != sp.indexSum || own.count != sp.count) {
+			others = append(others, Want{part: sp})
+		}
+	}
+	if len(needed) == 0 && !a.unverified() {
+		return nil
+	}
+	return append(others, needed...)
+}
+
+// broken reports whether a segment is known to be damaged.
+func (a *Archive) broken(s *segment) bool {
+	_, found := a.damagedSegments.Load(*s)
+	return found || s.stored != s.size()
+}
+
+// Await has reads fail instead of passing over the holes that the wants will fill. It replaces the last call.
+func (f *Backfill) Await(wants []Want) {
+	topics := map[string]bool{}
+	for _, w := range wants {
+		if w.Missing {
+			topics[w.part.Topic] = true
+		}
+	}
+	f.awaited.Store(&topics)
+}
