@@ -138,9 +138,12 @@ func (b *Broker) buildRetire() (err error) {
 	return err
 }
 
-// writable refuses a send to a retired broker or a mirrored topic.
+// writable refuses a send to a retired broker or a mirrored topic, and one for which the slaves have no room.
 func (b *Broker) writable(topic string) error {
 	if err := b.retire.Writable(topic); err != nil {
+		return err
+	}
+	if err := b.cluster.SlavesHaveRoom(topic); err != nil {
 		return err
 	}
 	return b.mirrors.Writable(topic)

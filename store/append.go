@@ -53,11 +53,13 @@ func (p *scratchPool) put(b *[]byte) {
 // so. The body and the properties are copied.
 //
 // A prepared or rolled back transaction message gets queue offset 0 and no place in its queue, as in Java.
-func (s *MessageStore) Append(m *codec.Message) PutResult { return s.wakeDispatch(s.appendOne(m)) }
+func (s *MessageStore) Append(m *codec.Message) PutResult {
+	return s.wakeDispatch(s.appendOne(m, reserveByTopic))
+}
 
 // appendOne is Append for a caller who sees to the dispatch.
-func (s *MessageStore) appendOne(m *codec.Message) PutResult {
-	if r := s.checkMessage(m); r.Status != PutOK {
+func (s *MessageStore) appendOne(m *codec.Message, reserve reserveRule) PutResult {
+	if r := s.checkMessage(m, reserve); r.Status != PutOK {
 		return s.stats.failed(r)
 	}
 	if s.isNumbered(m) {
@@ -231,11 +233,9 @@ func illegal(format string, args ...any) PutResult {
 }
 
 // checkMessage are the checks of Java's HookUtils.checkBeforePutMessage and of the encoder.
-func (s *MessageStore) checkMessage(m *codec.Message) PutResult {
-	const diskLimits = base.FlagDiskFull | base.FlagLogicDiskFull
-	// The limit on disk use leaves room for state records: consumers must go on, so that files can expire.
+func (s *MessageStore) checkMessage(m *codec.Message, reserve reserveRule) PutResult {
 	if why := s.flags.Refusal(base.FlagsThatStopWrites); why != nil &&
-		(m.Topic != codec.StateTopic || s.flags.Refusal(base.FlagsThatStopWrites&^diskLimits) != nil) {
+		(s.flags.Has(base.FlagsThatStopWrites&^base.FlagsOfFullDisk) || !reserve.allows(m)) {
 		return PutResult{Status: ServiceNotAvailable, Err: why}
 	}
 	if r := s.replicas.Load(); r != nil && m.WaitStoreMsgOK {
@@ -265,7 +265,7 @@ func (s *MessageStore) checkMessage(m *codec.Message) PutResult {
 }
 
 func (s *MessageStore) checkBatch(m *codec.Message) PutResult {
-	if r := s.checkMessage(m); r.Status != PutOK {
+	if r := s.checkMessage(m, reserveNever); r.Status != PutOK {
 		return r
 	}
 	if m.TransactionState() != codec.SysFlagTransactionNone {

@@ -113,7 +113,7 @@ func (c *copier) add(m codec.Message) (added bool, err error) {
 // gather adds a record that takes count offsets, or in a batch queue as many as it says.
 func (c *copier) gather(m *codec.Message, at, count int64) error {
 	s, b := c.s, &c.batch
-	if r := s.checkMessage(m); r.Status != PutOK {
+	if r := s.checkMessage(m, reserveNever); r.Status != PutOK {
 		return errors.Join(errors.New(r.Status.String()), r.Err)
 	}
 	buf, seal, err := s.encode(b.Buf, m)

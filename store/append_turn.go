@@ -70,7 +70,7 @@ func (t *Turn) Waited() time.Duration { return t.waited }
 // A prepared or rolled back transaction message gets queue offset 0 and no place in its queue, as in Java.
 func (t *Turn) Add(m *codec.Message) PutResult {
 	s := t.s
-	if r := s.checkMessage(m); r.Status != PutOK {
+	if r := s.checkMessage(m, reserveByTopic); r.Status != PutOK {
 		return s.stats.failed(r)
 	}
 	if s.isNumbered(m) {
@@ -154,7 +154,7 @@ func (t *Turn) Commit() {
 // wake-up of the ReputMessageService, so Dispatch must follow.
 func (t *Turn) Append(m *codec.Message) PutResult {
 	t.Commit()
-	return t.s.appendOne(m)
+	return t.s.appendOne(m, reserveByTopic)
 }
 
 // AppendBatch is the same for MessageStore.AppendBatch.

@@ -231,7 +231,7 @@ func (w *jointWait) leave() {
 // AppendLog puts bytes of the master's log behind ours (Java CommitLog.appendData). at is where they start there: the end
 // of our log, or, without a log, the start of a file. They may end within a record but not cross a file. One goroutine
 // calls it. It waits for a file that has to be made, and for the page cache. Errors: ErrLogGap, ErrForeignLog (nothing of
-// the foreign record is shown to anybody), ErrNotWritable when the disk is full or failed, and those of a write, after
+// the foreign record is shown to anybody), ErrNotWritable when the disk has failed, and those of a write, after
 // which the piece may be given again.
 //
 //	per piece   one copy or, while it catches up, one write; one lock that nobody else wants, no allocation

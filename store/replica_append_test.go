@@ -65,11 +65,10 @@ func TestFollowerRefuses(t *testing.T) {
 	defer seg.Owner.Release()
 	s.PausePuts(errors.New("handed over"))
 	s.flags.Set(base.FlagDiskFull, errors.New("91 %"))
-	err := s.AppendLog(0, seg.Bytes)
-	require.ErrorIs(t, err, ErrDiskFull)
-	require.EqualError(t, err, "store: not writable: the disk of the CommitLog is too full: 91 %")
+	s.flags.Set(base.FlagLogicsQueueError, errors.New("EIO")) // of the three, only this stops a copy
+	require.EqualError(t, s.AppendLog(0, seg.Bytes), "store: not writable: a ConsumeQueue could not be written: EIO")
 	require.Zero(t, s.MaxPhyOffset())
-	s.flags.Clear(base.FlagDiskFull)
+	s.flags.Clear(base.FlagLogicsQueueError)
 	require.NoError(t, s.AppendLog(0, seg.Bytes))
 	require.EqualValues(t, len(seg.Bytes), s.MaxPhyOffset())
 }

@@ -148,6 +148,7 @@ func (s *MessageStore) wire(arrived func([]Arrival), replicated func() PhyOffset
 			s.stats.sample(o.Clock.Now())
 			s.usage.KeepUp()
 		}})
+	s.cl.Alloc.Guard = s.clean.GuardLogFile
 	s.usage = usage.New(o, s.cl, s.reput.where)
 	s.repairs = recovery.NewRepairer(o, s.cl, s.queues, &s.flags, s.reput.where)
 	s.scrub = recovery.NewScrubber(s.repairs, s.index)

@@ -240,8 +240,9 @@ func TestStoreDiskFullIsAnError(t *testing.T) {
 			break
 		}
 	}
-	require.Equal(t, CreateMappedFileFailed, r.Status)
+	require.Equal(t, ServiceNotAvailable, r.Status)
 	require.ErrorIs(t, r.Err, ErrDiskFull)
+	require.Equal(t, PutOK, s.AppendFromReserve(testMessage("T", 0, "due")).Status)
 	fs.SetLimit(0)
 	require.Eventually(t, func() bool {
 		return s.Put(testMessage("T", 0, strings.Repeat("x", 4000))).Status == PutOK

@@ -9,7 +9,9 @@ import (
 )
 
 // CanLead reports whether the store would accept messages as a master: its disk is neither full nor failing.
-func (s *MessageStore) CanLead() bool { return s.flags.Refusal(base.FlagsThatStopCopies) == nil }
+func (s *MessageStore) CanLead() bool {
+	return !s.flags.Has(base.FlagsThatStopCopies | base.FlagsOfFullDisk)
+}
 
 // Inspect returns the reason for which Open would refuse the store, and reads as little as Open. It writes nothing. If a
 // broker uses the store, it only compares the files with the settings.

@@ -28,6 +28,10 @@ func (s *TimerMessageStore) Backlog() Backlog {
 		done = s.again
 	case done.until < s.again.until: // paused, and the master is further
 		done.until = s.again.until
+	case !s.delivers && done.until == s.again.until: // the master may have evacuated a part of a slot
+		done.oldest = max(s.sealWheel().oldest, s.again.oldest)
+	case s.evacuation.end > 0: // the replicas must learn of each file, or the copies from the next would fill their disks
+		done.oldest = min(s.sealWheel().oldest, s.wroteMark.seal.oldest)
 	default:
 		done.oldest = s.sealWheel().oldest
 	}

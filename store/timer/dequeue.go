@@ -40,6 +40,15 @@ func (s *TimerMessageStore) dequeue(live *Live, due int64) (busy bool, err error
 		return false, nil
 	}
 	defer s.hurry()
+	if end := s.evacuating(); end > 0 {
+		s.retryAt = clock.Steady(s.o.Clock) + retryDelay.Milliseconds()
+		return true, s.evacuate(live, end)
+	}
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.evacuation.starved = errors.Is(err, store.ErrDiskFull)
+	}()
 	left := dequeueBatch
 	for ; left > 0 && len(s.late) > 0; left-- {
 		if err := s.deliverLate(live); err != nil {
@@ -108,11 +117,12 @@ func (s *TimerMessageStore) open() (bool, error) {
 	s.slotOpen = true
 	s.opened()
 	s.mu.Unlock()
-	r := &slotRun{time: t, last: none}
+	r := s.runOf(t)
 	if err := s.collect(r, sl); err != nil {
 		return false, err
 	}
 	s.cur = r
+	delete(s.begun, t)
 	return true, nil
 }
 

@@ -253,7 +253,7 @@ func (s *TimerMessageStore) opened() {
 
 // settled notes that the numbers of the checkpoint tell everything again; the caller holds mu.
 func (s *TimerMessageStore) settled() {
-	if !s.slotOpen && len(s.late) == 0 {
+	if !s.slotOpen && len(s.late) == 0 && len(s.begun) == 0 {
 		s.since = -1
 	}
 }

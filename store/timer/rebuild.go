@@ -104,6 +104,7 @@ func (s *TimerMessageStore) beginRebuild(oldest codec.PhyOffset) {
 	}
 	s.queueOffset = s.o.Store.MinOffset(codec.TimerTopic, 0)
 	s.late, s.cur, s.slotOpen, s.known, s.rolled = nil, nil, false, nil, nil
+	clear(s.begun)
 	s.rewound = true
 }
 

@@ -161,8 +161,9 @@ func (s *TimerMessageStore) standbyTurn(live Live) (more bool, err error) {
 // clock can.
 func (b *standby) advance(p progress, record bool) {
 	now := b.current()
-	if p.until < now.until || p.until == now.until && p.before <= now.before || !record &&
-		p.before < now.before {
+	evacuated := p.before == now.before && p.oldest > now.oldest
+	if p.until < now.until || p.until == now.until && p.before <= now.before && !evacuated ||
+		!record && p.before < now.before {
 		return
 	}
 	if len(b.history) > keptProgress {

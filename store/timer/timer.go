@@ -187,6 +187,7 @@ type TimerMessageStore struct {
 	written     Checkpoint      // what the file says; written under cpMu too
 	wroteMark   mark
 	again       lost
+	evacuation  evacuation
 	rewound     bool // a rebuild has begun in this run
 
 	scannedRolls rolls // Backlog.Scan's own
@@ -213,7 +214,8 @@ type TimerMessageStore struct {
 	pruned     int64 // ms, see pruneCopies
 	copies     rolls // later copies of messages that may still have a unit from the time of standby
 	cur        *slotRun
-	marked     bool // begin has nothing to do
+	begun      map[int64]*slotRun // later slots from which evacuate has delivered
+	marked     bool               // begin has nothing to do
 	units      reader
 	buf        []byte
 	retryAt    int64
@@ -256,7 +258,8 @@ type lateMessage struct {
 func New(o Options) *TimerMessageStore {
 	o.ensureDefaults()
 	s := &TimerMessageStore{o: o, precision: o.Precision.Milliseconds(), wake: make(chan struct{}, 1),
-		stop: make(chan struct{}), changed: make(chan struct{}, 1), overlay: map[int64]slot{}, scannedRolls: rolls{}}
+		stop: make(chan struct{}), changed: make(chan struct{}, 1), overlay: map[int64]slot{}, scannedRolls: rolls{},
+		begun: map[int64]*slotRun{}}
 	s.window = int64(o.RollWindowSlot) * s.precision
 	s.cf = newCheckpointFile(o.FS, path.Join(o.RootDir, "config", "timercheck"))
 	s.wf = wheelFile{fs: o.FS, name: path.Join(o.RootDir, "timerwheel"), size: o.WheelSlots * slotBytes}

@@ -22,6 +22,9 @@ import (
 type follower struct {
 	conn   reactor.Conn
 	poller *polling.Poller // nil if it follows the state records
+
+	id       int64 // 0 if it has not said
+	diskFull bool
 }
 
 // followers are the connected ones, the oldest first.

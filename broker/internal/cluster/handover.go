@@ -15,9 +15,6 @@ import (
 	"skylark/ha"
 )
 
-// resignWait is how long a replica may take to catch up with a master whose disk has failed.
-const resignWait = 3 * time.Second
-
 // initHandover sets up handover and forwarding.
 func (node *Node) initHandover() {
 	c := node.o.Config.Broker()
@@ -121,28 +118,6 @@ func (node *Node) holdRequests(to string, held bool) func() {
 			return
 		}
 		gate.Forward(to, tasks.Millis(node.o.Config.Own().HandoverForwardMillis))
-	}
-}
-
-// resignOnStoreFailure hands the master role to a replica each time the store begins to refuse messages. If no replica
-// has room, the last one keeps the role.
-func (node *Node) resignOnStoreFailure() {
-	for {
-		select {
-		case <-node.o.Tasks.Stopping():
-			return
-		case <-node.o.StoreFailed:
-		}
-		if node.o.Self.IsSlave() {
-			continue
-		}
-		answer, err := node.handover.HandOver(&codec.HandoverRequestHeader{To: -1, WaitMillis: resignWait.Milliseconds()})
-		if err != nil {
-			node.o.Log.Error("messages cannot be stored here, and no replica takes the role of master", "error", err)
-			continue
-		}
-		node.o.Log.Warn("messages cannot be stored here: a replica is master now", "masterId", answer.MasterBrokerID, "masterAddr",
-			answer.MasterAddress)
 	}
 }
 

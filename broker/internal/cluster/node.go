@@ -126,6 +126,8 @@ type Services struct {
 
 // Node is one member of a replica group.
 type Node struct {
+	room diskRoom
+
 	contact      contact
 	warnedOfLoss atomic.Bool
 

@@ -39,6 +39,9 @@ type FollowStateHeader struct {
 	LogEnd   store.PhyOffset `ext:"logEnd"`
 	// Offered means that the slave has dealt with FollowStateResponse.Blank. In controller mode the body is its image.
 	Offered bool `ext:"offered"`
+	// DiskFull means that the replica with this ID would refuse producers.
+	DiskFull bool  `ext:"diskFull"`
+	ID       int64 `ext:"replicaId"`
 }
 
 // FollowStateResponse is the header of its response.
@@ -76,7 +79,7 @@ func (node *Node) ServeFollowState(c reactor.Conn, h *FollowStateHeader) (*Follo
 	if node.o.Self.IsSlave() || node.Standby() {
 		return nil, ErrNotMaster
 	}
-	node.addFollower(&follower{conn: c})
+	node.addFollower(&follower{conn: c, id: h.ID, diskFull: h.DiskFull})
 	if h.Complete && !h.Offered && !node.o.State.Logging() {
 		return &FollowStateResponse{Blank: true}, nil
 	}
@@ -116,8 +119,9 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 		return h, err
 	}
 	st, req := node.o.State.Status(), codec.NewRequest(codec.ReqFollowState)
+	full := node.diskFull()
 	codec.EncodeHeader(req, &FollowStateHeader{Group: node.GroupName(), Complete: st.Complete, ReadFrom: st.ReadFrom,
-		LogEnd: node.o.Store.MaxPhyOffset(), Offered: offered})
+		LogEnd: node.o.Store.MaxPhyOffset(), Offered: offered, DiskFull: full, ID: node.Replicas().ID})
 	if offered && node.controlled != nil {
 		req.Body = node.o.State.Image()
 	}
@@ -135,6 +139,7 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 	node.o.State.Join()
 	node.link.kind.Store(int32(loggingMaster))
 	node.link.conn.Store(conn)
+	node.room.toldFull.Store(full)
 	return h, nil
 }
 
@@ -165,7 +170,8 @@ func (node *Node) refusedByJava(ctx context.Context, addr string, err error) boo
 // keepJoined is a slave's periodic work with a logging master.
 func (node *Node) keepJoined(ctx context.Context) error {
 	own, _ := node.o.State.OwnOffsets()
-	if conn := node.link.conn.Load(); conn != nil && conn.Err() == nil && len(own) == 0 && node.o.State.Status().Complete {
+	if conn := node.link.conn.Load(); conn != nil && conn.Err() == nil && len(own) == 0 &&
+		node.o.State.Status().Complete && node.room.toldFull.Load() == node.diskFull() {
 		return nil
 	}
 	return node.catchUp(ctx)

@@ -77,7 +77,7 @@ func (svc *Service) Forward(m *codec.Message, topic string, source codec.PhyOffs
 	case g.topics[topic] > 0 || g.topics[string(about)] > 0:
 		return store.PutResult{Status: store.ServiceNotAvailable, Err: errBeingDeleted}, true
 	}
-	put := svc.o.Store.Append(m)
+	put := svc.o.Store.AppendFromReserve(m)
 	if topic == svc.reviveTopic && put.Status == store.PutOK {
 		svc.reviveEnd.Store(int64(put.EndOffset))
 	}
@@ -92,6 +92,7 @@ func (svc *Service) forwardOrEscape(m *codec.Message, topic string, source codec
 		put, alive := svc.Forward(m, topic, source)
 		if alive && put.Status == store.PutOK {
 			svc.fillWindow(&put)
+			svc.recordInEachFile(&put)
 		}
 		return put, alive
 	case !svc.o.Self.IsSlave():

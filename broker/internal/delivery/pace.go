@@ -3,6 +3,7 @@ package delivery
 import (
 	"math"
 	"sync"
+	"sync/atomic"
 
 	"skylark/internal/clock"
 	"skylark/store"
@@ -20,6 +21,8 @@ const (
 // out of the SyncStateSet. The engines fill one window while the one before is copied. As in TCP Vegas, windows double
 // until they queue up on the link. Each burst starts with a small one.
 type pacer struct {
+	file atomic.Int64 // the number of the log file with the last delivery
+
 	mu          sync.Mutex
 	windowBytes int
 	filledBytes int
@@ -84,4 +87,13 @@ func (p *pacer) measure(filledMillis, nowMillis int64) {
 	took := nowMillis - filledMillis
 	p.bestMillis = min(p.bestMillis, took)
 	p.queued, p.beganMillis = took-p.bestMillis > queueMillis, nowMillis
+}
+
+// recordInEachFile puts the progress into each log file that a burst begins. A slave with a full disk can then delete a
+// file for each one that it copies.
+func (svc *Service) recordInEachFile(put *store.PutResult) {
+	file := int64(put.PhyOffset) / svc.o.Store.LogFileBytes()
+	if svc.pacer.file.Swap(file) != file {
+		_ = svc.o.Durable.Record() // the state log tries again by itself
+	}
 }

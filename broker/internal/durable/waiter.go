@@ -125,6 +125,9 @@ func (w *Waiter) WaitForReplicas(end store.PhyOffset) error {
 	return unconfirmed(<-result)
 }
 
+// Record returns when the changes of the shared tables are in this broker's log.
+func (w *Waiter) Record() error { return w.o.State.Sync() }
+
 func (w *Waiter) elected() bool { return w.o.Config.Broker().EnableControllerMode }
 
 // ErrFlushTimeout means that the disk has not confirmed a change in time.

@@ -72,7 +72,7 @@ func (svc *Service) Recall(h *codec.RecallMessageRequestHeader, remote netip.Add
 	if status != store.PutOK {
 		return "", 0, refusal.Newf(codec.RespSystemError, "recall failed, execute error (%v: %v)", status, err)
 	}
-	put := svc.o.Store.Append(m)
+	put := svc.o.Store.AppendFromReserve(m)
 	if put.Status != store.PutOK {
 		_, remark := refusal.OfPut(&put)
 		return "", 0, refusal.New(codec.RespSystemError, "recall failed, execute error: "+remark)

@@ -219,6 +219,9 @@ func (svc *Service) searchTimer(s *delivery.Engines, f func(backlog timer.Backlo
 }
 
 func (c *waitingCount) timed() error {
+	if c.s.Timer != nil {
+		c.s.Timer.Evacuate(c.end)
+	}
 	search := &c.svc.search
 	return c.svc.searchTimer(c.s, func(backlog timer.Backlog, inTime func() bool) error {
 		before := c.n

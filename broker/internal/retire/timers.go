@@ -164,7 +164,7 @@ func (r *round) cancel(set *timerSet) error {
 		{codec.PropRealQueueID, "0"}} {
 		m.Properties = codec.AppendProperty(m.Properties, p[0], p[1])
 	}
-	if put := r.o.Store.Append(m); put.Status != store.PutOK {
+	if put := r.o.Store.AppendFromReserve(m); put.Status != store.PutOK {
 		r.unfinished = func() error { return r.cancel(set) }
 		return fmt.Errorf("a message that was passed on cannot be cancelled here: %v: %w", put.Status, put.Err)
 	}

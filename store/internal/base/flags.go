@@ -28,10 +28,12 @@ const FlagsThatStopWrites = FlagNotWritable | FlagLogicsQueueError | FlagIndexFi
 	FlagLogicDiskFull | FlagClosed | FlagSlave | FlagPaused
 
 const (
+	// FlagsOfFullDisk stop only producers.
+	FlagsOfFullDisk = FlagDiskFull | FlagLogicDiskFull
 	// FlagsUnderLock are those that a put under way meets as well.
 	FlagsUnderLock = FlagClosed | FlagPaused | FlagNotWritable
 	// FlagsThatStopCopies are those with which a slave takes no more of its master's log: a pause holds up no copying.
-	FlagsThatStopCopies = FlagsThatStopWrites &^ (FlagSlave | FlagPaused)
+	FlagsThatStopCopies = FlagsThatStopWrites &^ FlagsOfFullDisk &^ (FlagSlave | FlagPaused)
 	// FlagsThatStopFlushes are those with which nothing gets durable any more. They stay up.
 	FlagsThatStopFlushes = FlagNotWritable | FlagClosed
 )

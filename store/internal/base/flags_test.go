@@ -66,7 +66,7 @@ func TestRefusalIsOfOneMoment(t *testing.T) {
 	}
 	ask(FlagsThatStopWrites, reasons[FlagDiskFull], reasons[FlagPaused])
 	ask(FlagsUnderLock, reasons[FlagPaused])
-	ask(FlagsThatStopCopies, reasons[FlagDiskFull])
+	ask(FlagsThatStopCopies)
 	ask(FlagsThatStopFlushes)
 	asking.Wait()
 	close(stop)

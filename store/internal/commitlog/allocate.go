@@ -32,6 +32,9 @@ const (
 // With WarmMapedFileEnable the rest of its pages is populated and locked in memory as well (Java warmMappedFile), while
 // the file is ready already: its predecessor takes long enough, and the very first file is not waited for.
 type AllocateMappedFileService struct {
+	// Guard runs the creation of each file, or refuses it. It may be replaced before the start.
+	Guard func(create func() error) error
+
 	queue *mapped.FileQueue
 	clock clock.Clock
 	o     *base.Settings
@@ -56,7 +59,7 @@ type AllocateMappedFileService struct {
 
 func newAllocateMappedFileService(q *mapped.FileQueue, o *base.Settings) *AllocateMappedFileService {
 	return &AllocateMappedFileService{queue: q, clock: o.Clock, o: o, wanted: -1, taken: -1, changed: make(chan struct{}),
-		wakeup: make(chan struct{}, 1), done: make(chan struct{})}
+		wakeup: make(chan struct{}, 1), done: make(chan struct{}), Guard: func(create func() error) error { return create() }}
 }
 
 // start begins to serve; last is the file in use, nil if there is none.
@@ -163,7 +166,11 @@ func (s *AllocateMappedFileService) make(from int64) {
 	if spare != nil {
 		s.discard(spare)
 	}
-	mf, err := s.create(from)
+	var mf *mapped.File
+	err := s.Guard(func() (err error) {
+		mf, err = s.create(from)
+		return err
+	})
 	warm := err == nil && s.o.Live().WarmMapedFileEnable && mf.Acquire()
 	if err == nil {
 		s.ready.Store(mf)

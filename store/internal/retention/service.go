@@ -33,7 +33,7 @@ func limitsOf(o *base.Settings) diskLimits {
 // and watches the disk. Every CleanResourceInterval, and at once when DeleteExpiredFiles asks:
 //
 //	disk used by more than       effect
-//	DiskSpaceWarningLevelRatio   puts are refused, and files go as below
+//	DiskSpaceWarningLevelRatio   producers are refused (reserve.go), and files go as below
 //	DiskSpaceCleanForciblyRatio  the oldest log files go regardless of age
 //	DiskMaxUsedSpaceRatio        log files older than FileReservedTime go at any hour
 //
@@ -49,6 +49,7 @@ func limitsOf(o *base.Settings) diskLimits {
 // DestroyMappedFileForcibly and then unmaps under the reader.
 type Service struct {
 	retention
+	reserve
 	// Unexpired, set before Start, has Hooks.Expired called at once.
 	Unexpired bool
 
@@ -86,6 +87,7 @@ func New(o *base.Settings, files *mapped.FileQueue, flags *base.Flags, hooks Hoo
 
 func (c *Service) Start() {
 	c.noteFinished()
+	c.adjustBallast()
 	go c.run()
 }
 
@@ -116,6 +118,7 @@ func (c *Service) lookSoon() { base.Notify(c.look) }
 
 func (c *Service) run() {
 	defer close(c.done)
+	defer c.dropBallast()
 	if c.Unexpired {
 		c.hooks.Expired(c.stop)
 	}
@@ -123,13 +126,21 @@ func (c *Service) run() {
 	ticker := c.o.Clock.NewTicker(live.CleanResourceInterval)
 	defer func() { ticker.Stop() }()
 	dropped := clock.Steady(c.o.Clock)
+	var nextLook clock.Timer
 	for {
+		if nextLook != nil {
+			nextLook.Stop()
+		}
+		if c.flags.Has(base.FlagsOfFullDisk) {
+			nextLook = c.o.Clock.AfterFunc(lookInterval, c.lookSoon)
+		}
 		select {
 		case <-c.stop:
 			return
 		case <-c.look:
-			if c.WatchDisk(); c.flags.Has(base.FlagDiskFull | base.FlagLogicDiskFull) {
-				c.o.Clock.AfterFunc(lookInterval, c.lookSoon)
+			c.WatchDisk()
+			if c.adjustBallast(); c.atFloor.Load() && c.expiredHeld.Load() {
+				c.Round() // files go one by one now, and consumers wait for that
 			}
 			continue
 		case <-live.Outdated():
@@ -141,6 +152,7 @@ func (c *Service) run() {
 		}
 		c.hooks.Tick()
 		c.Round()
+		c.adjustBallast()
 		if now := clock.Steady(c.o.Clock); now-dropped >= mapped.IdlePagesInterval {
 			c.files.DropIdlePages(c.o.Clock.Millis())
 			dropped = now
@@ -165,6 +177,8 @@ func (c *Service) Round() {
 
 // WatchDisk sets and clears the disk flags. byDisk: expired files may go now; atOnce: so may others.
 func (c *Service) WatchDisk() (byDisk, atOnce bool) {
+	c.watching.Lock()
+	defer c.watching.Unlock()
 	o := c.o
 	limits := limitsOf(o)
 	for _, d := range []struct {
@@ -175,10 +189,10 @@ func (c *Service) WatchDisk() (byDisk, atOnce bool) {
 		switch {
 		case ratio > limits.warning:
 			atOnce = true
-			if c.flags.Set(d.flag, diskError(d.dir, ratio, limits.warning)) {
-				c.o.Log.Error("disk too full, messages are refused", "dir", d.dir, "usedRatio", ratio)
-				o.DiskFull(d.dir, ratio, true)
-			}
+			c.refuse(d.flag, d.dir, ratio, diskError(d.dir, ratio, limits.warning))
+		case d.flag == base.FlagDiskFull && c.lacksSpare():
+			byDisk, atOnce = true, ratio > limits.forcibly
+			c.refuse(d.flag, d.dir, ratio, fmt.Errorf("%w: %s has no room for another file", base.ErrDiskFull, d.dir))
 		case ratio > limits.forcibly:
 			atOnce = true
 		default:
@@ -190,6 +204,16 @@ func (c *Service) WatchDisk() (byDisk, atOnce bool) {
 		byDisk = byDisk || ratio > limits.maxUsed
 	}
 	return byDisk || atOnce, atOnce
+}
+
+func (c *Service) refuse(flag base.Flag, dir string, ratio float64, why error) {
+	if !c.flags.Has(base.FlagDiskFull) {
+		c.filesWhenFull.Store(int64(len(c.files.List())))
+	}
+	if c.flags.Set(flag, why) {
+		c.o.Log.Error("disk too full, messages are refused", "dir", dir, "usedRatio", ratio)
+		c.o.DiskFull(dir, ratio, true)
+	}
 }
 
 // diskError says how full the disk is.
@@ -211,6 +235,7 @@ func hourMatches(list string, now time.Time) bool {
 // regardlessOfAge. It pauses between two of them: freeing a GiB keeps a file system's journal busy.
 func (c *Service) deleteLogFiles(byAge, regardlessOfAge bool) (n int) {
 	replicated := c.hooks.Replicated() // in each round, so that a slave is known before it leaves
+	c.expiredHeld.Store(false)         // so that the floor gets the room of a deleted file back
 	for n < c.o.Live().DeleteFileBatchMax {
 		if n > 0 && !base.Sleep(c.o.Clock, c.o.Live().DeleteCommitLogFilesInterval, nil, c.stop) {
 			return n
@@ -235,6 +260,7 @@ func (c *Service) deleteLogFiles(byAge, regardlessOfAge bool) (n int) {
 		waiting, unknown := c.waitingIn(files[0], regardlessOfAge)
 		if (waiting > 0 || unknown != nil) && !(regardlessOfAge && c.stillFull()) {
 			c.reportHeld(files[0], "waiting", unknown)
+			c.expiredHeld.Store(!bySize)
 			return n
 		}
 		deleted, err := c.files.DeleteLeading(1, func(mf *mapped.File) bool { return mf == files[0] })
