@@ -73,7 +73,7 @@ func (b *Broker) tierOptions() (_ *store.ArchiveOptions, err error) {
 func (b *Broker) tierPolicy(name string) store.ArchivePolicy {
 	c, t := b.o.Config.Tiered(), b.topics.Get(name)
 	p := store.ArchivePolicy{Known: t != nil, Selected: !b.topics.IsSystem(name) && !codec.IsLMQ(name) &&
-		!(t != nil && t.Compaction && b.o.Config.Store().EnableCompaction)}
+		!(t != nil && t.Compaction && b.o.Config.Store().EnableCompaction), Outlasts: t != nil && t.Compaction}
 	if t != nil && c.TieredStoreDeleteFileEnable {
 		hours := min(cmp.Or(t.ReserveHours(), int64(c.TieredStoreFileReservedTime)), int64(math.MaxInt64/time.Hour))
 		p.Reserve = max(time.Duration(hours)*time.Hour, time.Millisecond)

@@ -124,3 +124,26 @@ func TestFailingTierShowsInMetrics(t *testing.T) {
 		require.EqualValues(t, 1, b.restart().metric("skylark_archive_failing"))
 	})
 }
+
+func TestSlaveImportsWhatLiesBeforeTheLogOfAnOldMaster(t *testing.T) {
+	t.Parallel()
+	const conf = "mappedFileSizeCommitLog=65536\n"
+	old := &oldMaster{java: true}
+	old.refusal.Store(codec.RespRequestCodeNotSupported)
+	m := start(t, old.setup(conf+expiringConf))
+	for name, attributes := range map[string]string{"A": "+cleanup.policy=COMPACTION", "B": "+reserve.time=100", "C": ""} {
+		permitted(t, m.createWithAttributes(name, attributes))
+		m.mustSend(name, 0, "KEYS\x01a", "a")
+		m.mustSend(name, 0, "KEYS\x01b", "b")
+	}
+	m.rollAndExpire()
+	s := startSlaveOf(t, m, conf)
+	m.awaitCopy(s)
+	s.eventually(func() bool { return s.cluster.Ready() == nil })
+	require.EqualValues(t, 1, s.metric("skylark_replica_complete"))
+	s.stop()
+	promoted := start(t, setup{conf: conf, dir: s.s.dir})
+	require.Equal(t, []string{"a", "b"}, promoted.pullFromZero("A"))
+	require.Equal(t, []string{"a", "b"}, promoted.pullFromZero("B"))
+	require.EqualValues(t, 2, promoted.store.NextOffset("C", 0))
+}

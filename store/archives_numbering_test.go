@@ -263,14 +263,11 @@ func TestListingFromBeforeTheLogNumbersNoQueue(t *testing.T) {
 
 			end := QueueOffset(len(want))
 			require.Equal(t, end, next.get("T", end).NextOffset)
-			if downBeforeTheLog {
-				next.wait(time.Minute)
-				require.Equal(t, ServiceNotAvailable, next.Put(testMessage("T", 0, "early")).Status)
-				next.bucket.down.Store(false)
-				next.wait(time.Minute)
-			}
-			require.Equal(t, end, next.set("T", "k", "new").QueueOffset)
+			next.wait(time.Minute)
+			require.Equal(t, ServiceNotAvailable, next.Put(testMessage("T", 0, "early")).Status)
 			next.bucket.down.Store(false)
+			next.wait(time.Minute)
+			require.Equal(t, end, next.set("T", "k", "new").QueueOffset)
 			next.wait(time.Minute)
 			next.requireValues("T", append(want, "new"))
 		})

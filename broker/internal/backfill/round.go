@@ -48,7 +48,7 @@ func (svc *Service) round(ctx context.Context) error {
 	if !stateless {
 		svc.tablesCount.Store(false)
 	}
-	if svc.Lacks() == nil && !stateless && !svc.mayHaveHoles() {
+	if damage, _ := svc.fill.Repairs(); svc.Lacks() == nil && !stateless && !damage && !svc.mayHaveHoles() {
 		svc.compared.Store(true)
 		return nil
 	}
@@ -120,6 +120,7 @@ func (svc *Service) survey(ctx context.Context) (peers []*peer, unknown error) {
 
 // compare lists the archives that are due and copies from them. all means that peers are all the members.
 func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer, all bool) (err error) {
+	damage, repaired := svc.fill.Repairs()
 	lacking := gap.Archive || svc.missing.Load()
 	for _, p := range peers {
 		switch {
@@ -127,7 +128,7 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 			p.dueMillis = 0
 		case p.status.Gap: // its segments may be those of deleted topics
 			p.dueMillis, p.listing = 0, nil
-		case lacking || clock.Steady(svc.o.Clock) >= p.dueMillis:
+		case lacking || damage || clock.Steady(svc.o.Clock) >= p.dueMillis:
 			err = errors.Join(err, p.wrap(svc.list(ctx, p, gap)))
 		}
 	}
@@ -154,6 +155,9 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 			if p.damaged {
 				err = errors.Join(err, p.wrap(svc.copyFrom(ctx, p, gap, true)))
 			}
+		}
+		if err == nil {
+			repaired()
 		}
 	}
 	return errors.Join(err, svc.dropListings())

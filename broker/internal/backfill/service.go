@@ -36,6 +36,8 @@ type Group interface {
 	Name() string
 	// Members returns the addresses of the others. With an error, some may be missing.
 	Members(ctx context.Context) ([]string, error)
+	// Replicated reports whether there should be others. It does not wait.
+	Replicated() bool
 	// Master returns the address of this slave's master, or "".
 	Master() string
 	// MasterLog returns the ends of the master's log.
@@ -76,6 +78,7 @@ type Service struct {
 func New(o Options) *Service {
 	svc := &Service{o: o, fill: o.Store.Backfill(), wake: make(chan struct{}, 1), bodies: make(chan []byte, chunksInFlight),
 		peers: map[string]*peer{}}
+	svc.fill.RepairIf(o.Group.Replicated)
 	o.Client.NewBody = svc.newBody
 	svc.client = client.New(o.Client)
 	svc.problem.Store(new(""))
@@ -169,9 +172,6 @@ func (svc *Service) Run(ctx context.Context) {
 		case <-svc.wake:
 		case <-svc.fill.Changed():
 			svc.o.Group.Changed()
-			for _, p := range svc.peers {
-				p.dueMillis = 0
-			}
 		}
 		timer.Stop()
 	}

@@ -84,6 +84,8 @@ type replicaGroup struct{ node *Node }
 
 func (g replicaGroup) Name() string { return g.node.GroupName() }
 
+func (g replicaGroup) Replicated() bool { return g.node.ExpectsReplica() }
+
 func (g replicaGroup) Serving() bool { return g.node.serving() }
 
 func (g replicaGroup) Master() string {

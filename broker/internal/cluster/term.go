@@ -34,7 +34,8 @@ type term struct {
 	opening chan struct{}
 	waiting sync.Once
 
-	ends []func() error // of the parts, in the order of their starts; guarded by Node.enginesMu
+	// ends are those of the parts, in the order of their starts. The steps that start parts do not overlap.
+	ends []func() error
 	// delivering means that the engines run; guarded by Node.enginesMu.
 	delivering bool
 }
@@ -47,8 +48,6 @@ func (node *Node) newTerm() *term {
 
 // atEnd has close call end, before the ends of the parts that were started earlier.
 func (t *term) atEnd(end func()) {
-	t.node.enginesMu.Lock()
-	defer t.node.enginesMu.Unlock()
 	t.ends = append(t.ends, func() error { end(); return nil })
 }
 

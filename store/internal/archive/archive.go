@@ -328,10 +328,7 @@ func (a *Archive) list() error {
 	if err != nil {
 		return bucketError{err}
 	}
-	a.catalog.replace(segments)
-	if a.compacts() && a.complete.Load() { // a segment was missed
-		base.Notify(a.backfill.changed)
-	}
+	a.replaceCatalog(segments)
 	a.markers, a.listed = markers, a.local.Clock.Now()
 	a.listedAsSlave.Store(guest)
 	return nil

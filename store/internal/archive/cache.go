@@ -237,6 +237,9 @@ func (a *Archive) readBlock(s *segment, ref blockRef) ([]Record, error) {
 	if sums[0] != sums[1] {
 		return nil, fmt.Errorf("store: two reads of %s differ", s.name())
 	}
+	if a.awaitsRepair(s) {
+		return nil, errFilling
+	}
 	found := slices.Collect(records(b, s.QueueKey, true))
 	var kept []Record
 	next := s.first
@@ -247,11 +250,6 @@ func (a *Archive) readBlock(s *segment, ref blockRef) ([]Record, error) {
 		}
 	}
 	a.damaged.Add(1)
-	if a.compacts() && a.backfill != nil {
-		if _, known := a.damagedSegments.LoadOrStore(*s, nil); !known {
-			base.Notify(a.backfill.changed)
-		}
-	}
 	a.local.Log.Error("segment is damaged, only its intact records are read", "archive", a.Kind(), "segment", s.name(),
 		"position", ref.data.From, "intact", len(kept))
 	return kept, nil

@@ -38,6 +38,7 @@ type Backfill struct {
 	local, tier *Archive // each may be nil
 	// attached means that somebody fills gaps. Otherwise nothing of the local archive waits for that.
 	attached atomic.Bool
+	suspects suspects
 	changed  chan struct{}
 	awaited  atomic.Pointer[map[string]bool] // the topics of which another replica has more
 	lentAt   atomic.Int64                    // when another replica last read a segment, in steady ms; 0 = never
@@ -211,7 +212,7 @@ func (a *Archive) filling() bool {
 // awaits reports whether some of those may belong to a topic.
 func (a *Archive) awaits(topic string) bool {
 	if !a.unverified() {
-		return a.compacts() && (*a.backfill.awaited.Load())[topic]
+		return a.compacts() && ((*a.backfill.awaited.Load())[topic] || a.backfill.suspected(topic))
 	}
 	p := a.o.Policy(topic)
 	return p.Selected || p.Outlasts

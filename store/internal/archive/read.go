@@ -22,6 +22,15 @@ func (a *Archive) incomplete(topic string) error {
 	return a.errorUnless(a.complete.Load() && !a.stale(), topic)
 }
 
+// mayLack is incomplete for consumers, who must not pass over what earlier settings have archived either.
+func (a *Archive) mayLack(topic string) error {
+	err := a.incomplete(topic)
+	if err == nil && (!a.complete.Load() || a.stale()) && a.o.Policy(topic).Outlasts {
+		return errLoading
+	}
+	return err
+}
+
 // unloaded is incomplete for searches, which use a slave's listing as far as it goes.
 func (a *Archive) unloaded(topic string) error { return a.errorUnless(a.complete.Load(), topic) }
 
@@ -40,7 +49,7 @@ func (a *Archive) errorUnless(known bool, topic string) error {
 
 // First is the first archived offset of a queue from one on, and from itself while that is unknown. It does not wait.
 func (a *Archive) First(k base.QueueKey, from int64) (offset int64, ok bool) {
-	if a.incomplete(k.Topic) != nil {
+	if a.mayLack(k.Topic) != nil {
 		return from, true
 	}
 	sp, ok := a.catalog.from(k, from)
@@ -78,7 +87,7 @@ func (a *Archive) Read(k base.QueueKey, offset, end int64, wait bool) (Cursor, e
 // read also sets Next if the records are not there yet.
 func (a *Archive) read(k base.QueueKey, offset, end int64, u urgency) (Cursor, error) {
 	for {
-		incomplete := a.incomplete(k.Topic)
+		incomplete := a.mayLack(k.Topic)
 		sp, ok := a.catalog.from(k, offset)
 		switch {
 		case !ok:

@@ -283,12 +283,21 @@ func TestDamagedSegmentIsTakenFromAnotherMember(t *testing.T) {
 		copier.start()
 		a.awaitSync()
 		for name := range a.want {
-			a.readQueue(master, consumers, slot{topic: name}) // finds the damage
+			sure(0, copier.disk.Remove(copier.segments(name)[2]))
 		}
-		elapse(time.Second)
-		a.expectAt(master)
-		a.makeMaster(copier)
-		a.expectAt(copier)
+		for _, m := range a.brokers {
+			a.makeMaster(m)
+			for name, want := range a.want { // a consumer may have to wait, and must skip nothing
+				next := slot{topic: name}
+				a.expectAll(want, func() []delivery {
+					got := a.readQueue(m, consumers, next)
+					if len(got) > 0 {
+						next.offset = got[len(got)-1].at.offset + 1
+					}
+					return got
+				})
+			}
+		}
 	})
 }
 

@@ -2,7 +2,7 @@
 // crash, in virtual time. It talks to them only over the wire, and checks everything that they acknowledge
 // against a ledger. It consists of tests only.
 //
-//	make sim            5,000 seeds; `make test` runs a few dozen, and the directed tests
+//	make sim            5,000 seeds; `make race` runs a few dozen, and the directed tests
 //	make sim SEED=17    one seed, with every fault, request and log line
 //
 // A seed fixes the settings, the faults and the clients' choices. Goroutines that are ready at the same
@@ -10,12 +10,14 @@
 //
 // # Faults
 //
-// Most seeds use haAckRule=majority, the others allAckInSyncStateSet. Some add SYNC_FLUSH, access control, rate
-// limits, the PROXY protocol or duplicate suppression.
+// Most seeds use haAckRule=majority, the others allAckInSyncStateSet. Each draws its own mix of SYNC_FLUSH, access control,
+// rate limits, the PROXY protocol, duplicate suppression, a tier, compaction, reserve.time, a limit of the log, key-value
+// queues and retirement. In most, the log rolls and expires after each episode.
 // Each has a few episodes, in which clients work while
 //   - links are delayed, cut or reset, in one direction or both, on all ports or on one;
 //   - brokers and controllers are paused, stopped, killed, isolated or wiped, or lose their power;
 //   - the master hands over, or a controller is replaced;
+//   - a broker stays away until its log has expired on the others, or one disk or all are full;
 //   - all machines lose their power, and one broker does not come back or comes back empty.
 //
 // At most one broker and one controller lose data in an episode. A power cut of all comes during an episode
@@ -27,6 +29,7 @@
 // hold:
 //   - A message of any kind reaches a pull group and a POP group, never early or rolled back. It keeps its
 //     queue offset, and a repeated send stores it once. A message that was sent back comes again.
+//   - An archived message outlasts the log, and a deleted key stays deleted. A handover repeats no message.
 //   - A popped message stays invisible for its time, and does not come again after its ack.
 //   - A queue lock and an orderly message have one holder, and orderly messages are not skipped.
 //   - Offsets, resets, topics, groups, request modes, users and policies have their last value, and nothing
@@ -34,8 +37,9 @@
 //     links.
 //
 // Besides, each epoch has one master, each term of the controllers has one leader, and confirmed logs are
-// equal. A healthy majority must get a master that takes messages. In the end all tables and logs are equal,
-// and the log stops growing.
+// equal. A healthy majority must get a master that takes messages. After a single fault, sends and consumption must
+// resume within resumeLimit. In the end all tables and logs are equal, the log stops growing, and each member is audited as
+// the master.
 //
 // # Mirrors
 //

@@ -1,0 +1,160 @@
+package store
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+)
+
+func keepingAll(o *Options, _ *testBucket) {
+	o.Compaction.Policy = func(topic string) ArchivePolicy {
+		return ArchivePolicy{Known: true, Selected: topic == "T" || topic == "U", Whole: true}
+	}
+}
+
+// lateReplica has the log and the queue ends of master, and nothing of its archive.
+func lateReplica(master archived, disk *vfs.MemFS) archived {
+	s := openArchived(master.t, disk, "/s", compacting, keepingAll)
+	s.Backfill()
+	s.copyLog(master)
+	require.NoError(s.t, s.ContinueQueues(slices.Collect(master.QueueEnds), s.MaxPhyOffset()))
+	require.NoError(s.t, s.Backfill().QueueEndsKnown(s.MaxPhyOffset()))
+	return s
+}
+
+// wantsOf lists the source in pages of two offers.
+func (s archived) wantsOf(source archived) []ArchiveWant {
+	var listing ArchiveListing
+	for page := []ArchiveOffer{{}}; len(page) > 0; {
+		var err error
+		page, err = source.Backfill().Offers(page[len(page)-1], 2)
+		require.NoError(s.t, errors.Join(err, listing.Add(page)))
+	}
+	wants, err := s.Backfill().Plan(&listing)
+	require.NoError(s.t, err)
+	return wants
+}
+
+func (s archived) take(source archived, w ArchiveWant, salvage bool) error {
+	object, err := source.Backfill().ReadSegment(w.Segment(), 0, w.Size())
+	require.NoError(s.t, err)
+	return s.Backfill().Take(w, object, salvage)
+}
+
+func TestBackfillSurvivesAPowerCutAfterEachSegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, disk := openArchived(t, vfs.NewMem(), "/s", compacting, keepingAll), vfs.NewMem()
+		inT, inU := master.fill("T", "t", 60), master.fill("U", "u", 20)
+		require.True(t, master.expire())
+		s := lateReplica(master, disk)
+		require.NoError(t, s.Flush())
+		for left := len(master.segments("T")) + len(master.segments("U")); left > 0; left-- {
+			wants := s.wantsOf(master)
+			require.Len(t, wants, left)
+			require.Equal(t, GetUnavailable, s.get("U", 19).Status)
+			require.NoError(t, s.take(master, wants[0], false))
+			disk = disk.CrashClone(uint64(left))
+			s = openArchived(t, disk, "/s", compacting, keepingAll)
+			require.True(t, s.Backfill().Gap().Archive)
+		}
+		require.NoError(t, s.Backfill().Close(s.Backfill().Gap()))
+		s = openArchived(t, disk.CrashClone(1), "/s", compacting, keepingAll)
+		require.Zero(t, s.Backfill().Gap())
+		require.Equal(t, master.requireValues("T", inT), s.requireValues("T", inT), "the ids stay")
+		s.requireValues("U", inU)
+	})
+}
+
+func TestBackfillTakesDamageOnlyWhenAsked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		master := openArchived(t, disk, "/s", compacting, keepingAll)
+		values := master.fill("T", "t", 5)
+		require.True(t, master.expire())
+		require.NoError(t, disk.Corrupt(master.segments("T")[0], 150, 1, func(b []byte) { b[0] ^= 1 }))
+		s := lateReplica(master, vfs.NewMem())
+		w := s.wantsOf(master)[0]
+		require.True(t, IsCorrupt(s.take(master, w, false)))
+		require.NoError(t, s.take(master, w, true))
+		s.requireValues("T", values[1:])
+	})
+}
+
+// Pulls pass over a hole of their source, and the segment that is made of them hides it.
+func TestBackfillFindsAHoleInsideAPulledSegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master := openArchived(t, vfs.NewMem(), "/s", compacting, keepingAll)
+		values := master.fill("T", "t", 5)
+		require.True(t, master.expire())
+		s := lateReplica(master, vfs.NewMem())
+		require.NoError(t, s.FetchCompacted("T", 0, 0, 5, s.MaxPhyOffset(), func(int64) ([]byte, int64, error) {
+			res := master.get("T", 3)
+			return res.Messages.AppendTo(nil), 5, nil
+		}))
+		require.NoError(t, s.Backfill().Close(s.Backfill().Gap()))
+		require.Empty(t, master.wantsOf(s))
+		require.NoError(t, s.take(master, s.wantsOf(master)[0], false))
+		s.requireValues("T", values)
+	})
+}
+
+func TestUnreadableOrOlderMarkerIsAWholeGap(t *testing.T) {
+	for _, name := range []string{"/s/tiered.partial", "/s/logGap"} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := vfs.NewMem()
+			s := openArchived(t, disk, "/s", tiering)
+			s.fill("T", "t", 1)
+			require.True(t, s.expire())
+			want := LogGap{End: s.MinPhyOffset(), QueueEnds: true, Archive: true}
+			require.NoError(t, vfs.WriteFileAtomic(disk, name, nil, false))
+			for range 2 {
+				require.NoError(t, s.Close())
+				s = openArchived(t, disk, "/s", tiering)
+				require.Equal(t, want, s.Backfill().Gap(), name)
+			}
+		})
+	}
+}
+
+func TestTopicThatIsSelectedWhileItsFileIsKeptIsArchived(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var selected atomic.Bool
+		s := openArchived(t, vfs.NewMem(), "/s", compacting, func(o *Options, _ *testBucket) {
+			o.Compaction.Policy = func(topic string) ArchivePolicy {
+				return ArchivePolicy{Known: true, Selected: topic == "T" && selected.Load(), Whole: true}
+			}
+		})
+		values := s.fill("T", "t", 5)
+		s.SetRetention(func(PhyOffset, bool) (int, error) { return 1, nil })
+		require.False(t, s.expire())
+		selected.Store(true)
+		s.SetRetention(func(PhyOffset, bool) (int, error) { return 0, nil })
+		require.True(t, s.expire())
+		s.requireValues("T", values)
+	})
+}
+
+func TestNobodySkipsWhatATierThatIsDownMayHaveFromEarlier(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", tiering)
+		values := s.fill("T", "t", 5)
+		require.True(t, s.expire())
+		require.NoError(t, s.Close())
+		s = openArchived(t, disk, "/s", tiering, func(o *Options, b *testBucket) {
+			b.down.Store(true)
+			o.Tier.Policy = func(topic string) ArchivePolicy { return ArchivePolicy{Known: true, Outlasts: topic == "T"} }
+		})
+		require.Equal(t, GetUnavailable, s.get("T", 0).Status)
+		s.bucket.down.Store(false)
+		s.wait(time.Minute)
+		s.requireValues("T", values)
+	})
+}
