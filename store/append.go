@@ -235,7 +235,7 @@ func illegal(format string, args ...any) PutResult {
 // checkMessage are the checks of Java's HookUtils.checkBeforePutMessage and of the encoder.
 func (s *MessageStore) checkMessage(m *codec.Message, reserve reserveRule) PutResult {
 	if why := s.flags.Refusal(base.FlagsThatStopWrites); why != nil &&
-		(s.flags.Has(base.FlagsThatStopWrites&^base.FlagsOfFullDisk) || !reserve.allows(m)) {
+		(s.flags.Has(base.FlagsThatStopWrites&^base.FlagsThatStopOnlyProducers) || !reserve.allows(m)) {
 		return PutResult{Status: ServiceNotAvailable, Err: why}
 	}
 	if r := s.replicas.Load(); r != nil && m.WaitStoreMsgOK {

@@ -10,7 +10,7 @@ import (
 
 // CanLead reports whether the store would accept messages as a master: its disk is neither full nor failing.
 func (s *MessageStore) CanLead() bool {
-	return !s.flags.Has(base.FlagsThatStopCopies | base.FlagsOfFullDisk)
+	return !s.flags.Has(base.FlagsThatStopCopies | base.FlagsThatStopOnlyProducers)
 }
 
 // Inspect returns the reason for which Open would refuse the store, and reads as little as Open. It writes nothing. If a

@@ -28,12 +28,14 @@ const FlagsThatStopWrites = FlagNotWritable | FlagLogicsQueueError | FlagIndexFi
 	FlagLogicDiskFull | FlagClosed | FlagSlave | FlagPaused
 
 const (
-	// FlagsOfFullDisk stop only producers.
+	// FlagsOfFullDisk say that a disk is above its limit.
 	FlagsOfFullDisk = FlagDiskFull | FlagLogicDiskFull
+	// FlagsThatStopOnlyProducers include a failed index, which may lack room for its next file and catches up later.
+	FlagsThatStopOnlyProducers = FlagsOfFullDisk | FlagIndexFileError
 	// FlagsUnderLock are those that a put under way meets as well.
 	FlagsUnderLock = FlagClosed | FlagPaused | FlagNotWritable
 	// FlagsThatStopCopies are those with which a slave takes no more of its master's log: a pause holds up no copying.
-	FlagsThatStopCopies = FlagsThatStopWrites &^ FlagsOfFullDisk &^ (FlagSlave | FlagPaused)
+	FlagsThatStopCopies = FlagsThatStopWrites &^ FlagsThatStopOnlyProducers &^ (FlagSlave | FlagPaused)
 	// FlagsThatStopFlushes are those with which nothing gets durable any more. They stay up.
 	FlagsThatStopFlushes = FlagNotWritable | FlagClosed
 )
