@@ -109,7 +109,8 @@ func (r roll) needsOtherMaster(now time.Time, g *replicas.Group) bool {
 	})
 	lost := filter(slaves, hasLostContact)
 	if !r.byVotes(g, false) {
-		return len(lost) > len(r.beats)/2 && slices.ContainsFunc(lost, func(b beat) bool { return g.InSync(b.live.ID) })
+		return len(lost) > len(r.beats)/2 &&
+			slices.ContainsFunc(lost, func(b beat) bool { return isComplete(b) && g.InSync(b.live.ID) })
 	}
 	if half := master.totalReplicas / 2; len(lost) <= half && (!master.contact.Lost || len(slaves) < half) {
 		return false

@@ -33,6 +33,7 @@ const (
 // contact is what the watchers have found.
 type contact struct {
 	noMasterPort atomic.Int32 // the epoch whose master takes no connection from this slave, or 0
+	noLog        atomic.Int32 // the epoch in which this slave has had no replication link for a while, or 0
 	reclaimAfter atomic.Int64 // ms
 }
 
@@ -60,8 +61,16 @@ func (node *Node) watchContact(m *replicas.Service) {
 	node.o.Tasks.Go(func() { node.probeMaster(m) })
 }
 
-// CutOff reports whether this is a slave in controller mode that cannot connect to its master.
+// CutOff reports whether this is a slave in controller mode that new messages do not reach,
+// because of its links or its disk.
 func (node *Node) CutOff() bool {
+	role := node.Replicas().Role
+	return role.Epoch > 0 && !role.Master &&
+		(node.masterUnreachable() || node.contact.noLog.Load() == role.Epoch || !node.o.Store.CanLead())
+}
+
+// masterUnreachable reports whether this is a slave in controller mode that cannot connect to its master.
+func (node *Node) masterUnreachable() bool {
 	epoch := node.contact.noMasterPort.Load()
 	return epoch > 0 && epoch == node.Replicas().Role.Epoch
 }
@@ -85,13 +94,16 @@ func (node *Node) reportContact(m *replicas.Service, w *linkWatch) {
 	}
 	if link := node.clientStatus(); link.Activated && link.LastRead != w.lastRead {
 		w.lastRead, w.heardAt = link.LastRead, w.age
+		node.contact.noLog.Store(0)
+	} else if !link.Activated && w.age-w.heardAt >= node.silenceLimit() {
+		node.contact.noLog.Store(w.epoch)
 	}
 	if w.heardAt == 0 && w.age < firstContactTime || !node.o.Store.CanLead() || node.haLive().AsyncLearner {
 		m.ReportContact(0, false)
 		return
 	}
 	silent := node.votingReplicas() > 0 && w.age-w.heardAt >= node.silenceLimit()
-	m.ReportContact(w.epoch, silent || node.CutOff())
+	m.ReportContact(w.epoch, silent || node.masterUnreachable())
 }
 
 // reportSlaves counts a slave that has the whole log or is getting more of it, however far it lags.

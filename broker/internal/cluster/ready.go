@@ -35,7 +35,7 @@ func (node *Node) Ready() error {
 		return errors.New("this slave knows no master")
 	case !link.Activated:
 		return fmt.Errorf("this slave is not connected to its master at %s", link.Master)
-	case node.CutOff():
+	case node.masterUnreachable():
 		return fmt.Errorf("this slave cannot connect to its master at %s", node.master())
 	case node.controlled != nil && !node.o.Config.Store().AsyncLearner && !node.Replicas().InSync:
 		return errors.New("this slave is not in the SyncStateSet")

@@ -12,7 +12,7 @@ const (
 	// MasterEpoch in that response is the epoch in which the broker takes itself for the master. It is absent on a slave,
 	// with fixed roles, and while the role is being handed over.
 	MasterEpoch = "masterEpoch"
-	// CutOff in that response marks a slave that cannot reach its master.
+	// CutOff in that response marks a slave that cannot reach its master, or cannot copy its log.
 	CutOff = "cutOff"
 	// StartMillis in REGISTER_BROKER is when the broker's process started.
 	StartMillis = "startMillis"

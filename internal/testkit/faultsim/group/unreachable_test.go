@@ -158,9 +158,13 @@ func TestMasterHangsTogetherWithTheLeadingController(t *testing.T) {
 
 func TestReplacedMasterTellsProxiesToLeave(t *testing.T) {
 	t.Parallel()
-	for field, fault := range map[string]func(*rig, *machine){
-		liveness.MasterEpoch: (*rig).isolate,
-		liveness.CutOff:      func(r *rig, m *machine) { r.closePorts(m, brokerPort) },
+	for _, c := range []struct {
+		field string
+		fault func(*rig, *machine)
+	}{
+		{liveness.MasterEpoch, (*rig).isolate},
+		{liveness.CutOff, func(r *rig, m *machine) { r.closePorts(m, brokerPort) }},
+		{liveness.CutOff, func(r *rig, m *machine) { r.closePorts(m, replicationPort) }},
 	} {
 		run(t, 1, 1, majority+guarded, func(r *rig) {
 			probe := func(m *machine) *codec.Command {
@@ -169,10 +173,10 @@ func TestReplacedMasterTellsProxiesToLeave(t *testing.T) {
 				return r.must(m, req)
 			}
 			old := r.settledMaster()
-			fault(r, old)
+			c.fault(r, old)
 			r.expectSuccessor(old, outageLimit)
 			was, is := probe(old), probe(r.awaitMaster())
-			if was.Get(field) == "" || was.Get(field) == is.Get(field) || was.Get(liveness.NotServing) == "" ||
+			if was.Get(c.field) == "" || was.Get(c.field) == is.Get(c.field) || was.Get(liveness.NotServing) == "" ||
 				is.Get(liveness.NotServing) != "" {
 				r.failf("probe: the old master says %v, and the new one %v", was, is)
 			}
