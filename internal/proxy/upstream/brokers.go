@@ -96,7 +96,8 @@ func (c *Cluster) loadDirectory(string) (directory, error) {
 
 // follow returns the next entry of a broker name.
 func (c *Cluster) follow(name string, old broker, claims []claim) broker {
-	if old.master && old.epoch > 0 && c.healthOf(name, old.addr).failure == nil { // the name servers that know it may have failed
+	// The name servers that know the master may have failed.
+	if old.master && old.epoch > 0 && c.healthOf(name, old.addr).failure == nil {
 		claims = append(claims, claim{broker: old})
 	}
 	b := choose(claims, old)
