@@ -79,6 +79,7 @@ func (s *TransactionalMessageService) load() bool {
 	close(s.loaded)
 	s.t.mu.Unlock()
 	if window > 0 || open > 0 {
+		s.touch() // slaves keep their log until the progress has passed what is settled
 		s.o.Log.Info("open transactions read", "open", open, "halfMessages", window, "opMessages", ops,
 			"settledWithoutOpMessage", found, "millis", clock.Steady(s.o.Clock)-start)
 	}
