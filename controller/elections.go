@@ -24,6 +24,7 @@ type elections struct {
 
 	polls map[string]*poll // elections by votes, by broker name
 
+	survey   leaderSurvey
 	contacts map[string]*contactHistory // by broker name
 
 	counts map[string]electionCounts // by broker name
@@ -43,6 +44,7 @@ func (e *elections) tick(now time.Time) {
 	}
 	e.tickPolls(now)
 	e.tickContacts(now)
+	e.seekBetterLeader(now)
 	if e.unknownToBrokers() {
 		if now.Sub(e.c.started) > startGrace && !now.Before(e.nextResign) {
 			e.nextResign = now.Add(resignInterval)

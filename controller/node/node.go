@@ -178,5 +178,14 @@ func (n *Node) Resign() {
 	}
 }
 
+// ResignTo hands the leadership to the voter with that name, if there is one.
+func (n *Node) ResignTo(name string) {
+	for _, s := range n.roster.Seats {
+		if n.role.Leader && s.Name == name && !s.Learner {
+			n.raft.TransferLeader(s.ID)
+		}
+	}
+}
+
 // Close gives the directory free.
 func (n *Node) Close() error { return n.log.Close() }
