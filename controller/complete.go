@@ -6,9 +6,9 @@ import (
 	"skylark/controller/replicas"
 )
 
-// A replica that lacks the state or the archive from before its log says so in its heartbeats. It votes and confirms like any
-// other, but serves no client as master. It is elected only to pass the end of its log to a complete replica, to which it then
-// gives the role, or if enableElectUncleanMaster accepts the loss.
+// A replica that lacks the state or the archive from before its log says so in its heartbeats. It votes and confirms
+// like any other, but serves no client as master. It is elected only to pass the end of its log to a complete replica,
+// to which it then gives the role, or if enableElectUncleanMaster accepts the loss.
 
 func isComplete(b beat) bool { return !b.completeness.Lacks }
 

@@ -106,7 +106,8 @@ func (svc *Service) importArchive(ctx context.Context, addr string, gap store.Lo
 
 // archivedQueues returns those that the settings archive, or whose first record the master has outside its log, and the
 // first record of each. Pulls cannot tell a local archive from a tier, so with a tier only compacted topics count.
-func (svc *Service) archivedQueues(ctx context.Context, addr string) (list []importedQueue, _ *store.ArchiveListing, _ error) {
+func (svc *Service) archivedQueues(ctx context.Context, addr string,
+) (list []importedQueue, _ *store.ArchiveListing, _ error) {
 	logStart, logEnd, err := svc.o.Group.MasterLog(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -136,7 +137,8 @@ func (svc *Service) archivedQueues(ctx context.Context, addr string) (list []imp
 	return list, firsts, nil
 }
 
-func (svc *Service) pull(ctx context.Context, addr string, q importedQueue, at store.QueueOffset) (*client.PullResult, error) {
+func (svc *Service) pull(ctx context.Context, addr string, q importedQueue, at store.QueueOffset,
+) (*client.PullResult, error) {
 	if addr != svc.o.Group.Master() {
 		return nil, errors.New("it is no longer the master")
 	}

@@ -81,7 +81,8 @@ func (svc *Service) takeNewestTables(ctx context.Context, peers []*peer) error {
 	if best.status.TablesAt <= svc.o.State.TablesAt() {
 		return nil
 	}
-	answer, err := svc.call(ctx, callTimeout, best.addr, codec.ReqListArchive, &ListHeader{Group: svc.o.Group.Name(), Tables: true})
+	answer, err := svc.call(ctx, callTimeout, best.addr, codec.ReqListArchive,
+		&ListHeader{Group: svc.o.Group.Name(), Tables: true})
 	if err != nil {
 		return err
 	}
@@ -150,7 +151,8 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 		err = errors.Join(err, p.wrap(svc.copyFrom(ctx, p, gap, false)))
 	}
 	// What is damaged on every member cannot be had whole.
-	if all && err == nil && !slices.ContainsFunc(peers, func(p *peer) bool { return !p.listed && !p.status.Gap && !p.foreign() }) {
+	if all && err == nil && !slices.ContainsFunc(peers,
+		func(p *peer) bool { return !p.listed && !p.status.Gap && !p.foreign() }) {
 		for _, p := range sources {
 			if p.damaged {
 				err = errors.Join(err, p.wrap(svc.copyFrom(ctx, p, gap, true)))

@@ -86,7 +86,8 @@ func (svc *Service) ServeList(h *ListHeader) (*Status, []byte, error) {
 func (svc *Service) hasGap() bool { return svc.fill.Gap() != store.LogGap{} }
 
 func (svc *Service) offers(h *ListHeader) ([]store.ArchiveOffer, error) {
-	if end := max(h.Applied, h.LogStart); !tasks.AwaitDispatch(context.Background(), svc.o.Clock, dispatchWait, svc.o.Store, end) {
+	if end := max(h.Applied, h.LogStart); !tasks.AwaitDispatch(context.Background(), svc.o.Clock, dispatchWait,
+		svc.o.Store, end) {
 		return nil, fmt.Errorf("the confirmed log has not reached %d", end)
 	}
 	if svc.o.State.CatchUp(); svc.hasGap() {
@@ -113,7 +114,8 @@ func (svc *Service) ServeRead(h *ReadHeader) ([]byte, error) {
 	return data, nil
 }
 
-func (svc *Service) call(ctx context.Context, limit time.Duration, addr string, code int, header any) (*codec.Command, error) {
+func (svc *Service) call(ctx context.Context, limit time.Duration, addr string, code int, header any,
+) (*codec.Command, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	req := codec.NewRequest(code)

@@ -20,8 +20,8 @@ const inheritWait = time.Second
 // the mirrors and the window of duplicates. Each part is started together with its end, and close ends whatever was started,
 // so a term can be dropped at any point.
 //
-// An elected term holds its clients' requests until the replica is complete, and starts the engines when its log is confirmed.
-// With a fixed role, a term lasts as long as the process and starts only the engines.
+// An elected term holds its clients' requests until the replica is complete, and starts the engines when its log is
+// confirmed. With a fixed role, a term lasts as long as the process and starts only the engines.
 type term struct {
 	*tenure
 	node      *Node
@@ -127,7 +127,8 @@ func (t *term) open() error {
 	}
 	node.o.Access.RestoreConfigured()
 	node.adoptTopics()
-	if err := errors.Join(t.advanceVersions(), node.o.Services.Delivery.Engines().Schedule.NextState(t.epoch.Load())); err != nil {
+	if err := errors.Join(t.advanceVersions(),
+		node.o.Services.Delivery.Engines().Schedule.NextState(t.epoch.Load())); err != nil {
 		return err
 	}
 	t.atEnd(func() { node.topicsAsOf.Store(node.o.Tables.Topics.DataVersion().Timestamp) })

@@ -93,7 +93,8 @@ func (c *collector) replication() {
 	c.Gauge("skylark_replica_complete", "1 if this replica has all that a master needs.").Flag(c.info["replicaLacks"] == "")
 	c.fromInfo("archiveCopyRemainingBytes",
 		c.Gauge("skylark_archive_copy_remaining_bytes", "Archived bytes that are still to be copied from other replicas."))
-	c.fromInfo("archiveCopiedBytes", c.Counter("skylark_archive_copied_bytes_total", "Archived bytes copied from other replicas."))
+	c.fromInfo("archiveCopiedBytes", c.Counter("skylark_archive_copied_bytes_total",
+		"Archived bytes copied from other replicas."))
 	c.Gauge("skylark_name_servers", "Name servers in the broker's list.").Add(int64(len(c.Registrar.Servers())))
 	c.Gauge("skylark_name_servers_registered", "Name servers that have its routes.").Add(int64(c.Registrar.Registered()))
 	addrs := c.Gauge("skylark_broker_address_info", "1 for each of networkAddrs and masterAddrs.", "kind", "network", "address")

@@ -35,8 +35,9 @@ func (l *Listing) Add(offers []Offer) error {
 // AddRecord notes a record of a replica that lists no segments. Only Prune can use such a Listing.
 func (l *Listing) AddRecord(rec *codec.Record) {
 	at := int64(rec.QueueOffset)
-	l.add(span{base.Range{From: at, To: at + 1}, &segment{QueueKey: base.QueueKey{Topic: string(rec.Topic), QueueID: rec.QueueID},
-		first: at, next: at + 1, count: 1, minTime: rec.StoreTimestamp, maxTime: rec.StoreTimestamp}})
+	l.add(span{base.Range{From: at, To: at + 1},
+		&segment{QueueKey: base.QueueKey{Topic: string(rec.Topic), QueueID: rec.QueueID},
+			first: at, next: at + 1, count: 1, minTime: rec.StoreTimestamp, maxTime: rec.StoreTimestamp}})
 }
 
 func (l *Listing) add(sp span) {

@@ -17,7 +17,8 @@ type suspects struct {
 	findings   atomic.Int64
 }
 
-// RepairIf has damage wait for other replicas whenever replicated reports that there are some. It is called before the start.
+// RepairIf has damage wait for other replicas whenever replicated reports that there are some. It is called before the
+// start.
 func (f *Backfill) RepairIf(replicated func() bool) { f.suspects.replicated = replicated }
 
 func (f *Backfill) suspect(topic string) {
