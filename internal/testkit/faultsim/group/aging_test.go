@@ -76,7 +76,7 @@ func (w *world) age(master *machine) {
 	}
 	w.drain(master)
 	w.orderly.finish()
-	w.sent = nil
+	w.sent, w.producer.last = nil, nil // no producer repeats a send after the retention of the log
 	for at := range w.slots {
 		w.mayExpire[at] = !w.has(tiered)
 	}
