@@ -39,7 +39,8 @@ BLACKBOX = SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -vet=off -ld
 
 .PHONY: console dist deploy-test build run test test-all promises race fuzz sim faultsim faultsim-mutations contract \
 	disk-faults interop interop-clients interop-handover interop-mirror interop-ha interop-controller interop-proxy \
-	reference api archives interop-short rotation failover failover-short failover-kills bench compare stall pgo lint vet-cross clean
+	reference api archives interop-short rotation failover failover-short failover-kills soak soak-short \
+	bench compare stall pgo lint vet-cross clean
 
 build: bin/skylark
 
@@ -83,7 +84,7 @@ test:
 # missing tool is one. `.ci/run test-all` installs the tools first.
 test-all:
 	CI=true $(MAKE) -k -j1 SHORT= SEEDS=200 ROUNDS=8 FUZZTIME=3s DEPLOYFLAGS=-install interop archives failover console \
-		deploy-test disk-faults faultsim-mutations faultsim sim contract test race promises lint fuzz
+		soak-short deploy-test disk-faults faultsim-mutations faultsim sim contract test race promises lint fuzz
 
 # Compatibility with each release: Go API, commands, flags, keys, request codes, HTTP routes and stored data.
 promises:
@@ -173,6 +174,17 @@ failover: bin/skylark
 # The same with one round; about three minutes.
 failover-short: bin/skylark
 	$(BLACKBOX) -timeout 10m ./test/failover -rounds 1 -seed $(SEED) -release $(RELEASES)
+
+# The production guide's cluster under load while hosts, links and disks fail; see docs/internals/testing.md.
+DURATION ?= 1h
+TIER     ?= false
+SOAK      = $(BLACKBOX) -run TestSoak ./test/failover -seed $(SEED) -tier=$(TIER)
+soak: bin/skylark
+	$(SOAK) -timeout 0 -soak $(DURATION) -keep '$(CURDIR)/bin/soak' -out '$(CURDIR)/bin/soak.md' $(SOAKFLAGS)
+
+# Three of its faults. Outages are reported without the limit of 5 s, which a busy machine would exceed.
+soak-short: bin/skylark
+	$(SOAK) -timeout 15m -soak 1s -outage 0 -only 'kill host;long absence;replace disk'
 
 # The time of failover of our brokers and controllers beside that of Java's; the table is in bin/failover-kills.md.
 failover-kills: bin/skylark

@@ -62,7 +62,7 @@ func (a *audit) stored(m *server, epochs int, groups []string) error {
 	a.r.mu.Lock()
 	defer a.r.mu.Unlock()
 	for q := range int32(queues) {
-		keys, err := scan(a.c.ctx, a.c.client, m.addr(), q)
+		keys, err := scan(a.c.ctx, a.c.client, m.addr(), goGroup, topic, q)
 		if err != nil {
 			return fmt.Errorf("read queue %d of %s: %w", q, m, err)
 		}
@@ -265,7 +265,7 @@ func (c *cluster) logEnd(s *server) int64 {
 
 // readLog is the files of a CommitLog, by their first offset.
 func readLog(s *server) (map[int64][]byte, error) {
-	dir := filepath.Join(s.dir, "store", "commitlog")
+	dir := filepath.Join(s.store(), "commitlog")
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -58,11 +59,12 @@ func (s shape) String() string {
 // patientSettings are Java's defaults; with ours no fault takes more than three seconds.
 var patientSettings = map[string]string{"controllerHeartBeatTimeoutMills": "10000", "haMaxTimeSlaveNotCatchup": "15000"}
 
-// cluster is a name server, controllers and the brokers of one broker name, each in its namespace.
+// cluster is a name server, controllers and the brokers of one broker name, each in its namespace or on three hosts.
 type cluster struct {
 	t           *testing.T
 	ctx         context.Context
 	dir         string
+	name        string // of the broker group
 	kind        string
 	shape       shape
 	net         *network
@@ -73,12 +75,15 @@ type cluster struct {
 	load        *netNode  // where clients are
 	ns          *client.NameServers
 	authority   *testcert.Cert
+	hosts       []*host      // only in the layout of the production guide
+	http        *http.Client // for those hosts
 }
 
 // newCluster starts everything and waits until the group is whole.
 func newCluster(t *testing.T, kind string, sh shape) *cluster {
 	t.Helper()
-	c := &cluster{t: t, ctx: context.Background(), dir: rig.Scratch(t, *flagKeep), kind: kind, shape: sh, net: newNetwork(t)}
+	c := &cluster{t: t, ctx: context.Background(), dir: rig.Scratch(t, *flagKeep), name: brokerName, kind: kind, shape: sh,
+		net: newNetwork(t)}
 	c.authority = testcert.NewAuthority(t)
 	o := client.Options{CallTimeout: 2 * time.Second, ConnectTimeout: time.Second}
 	if sh.secure {
@@ -101,18 +106,18 @@ func newCluster(t *testing.T, kind string, sh shape) *cluster {
 	for i := range sh.brokers {
 		s := c.server(fmt.Sprint("broker-", i+1), "broker", brokerPort, i+1)
 		s.props["controllerAddr"] = strings.Join(addrs, ";")
-		require.NoError(t, s.mount())
-		t.Cleanup(func() { _ = s.unmount() })
+		require.NoError(t, s.disk().mount(diskBytes))
+		t.Cleanup(func() { _ = s.disk().unmount() })
 		c.brokers = append(c.brokers, s)
 	}
-	t.Cleanup(c.end)
+	t.Cleanup(func() { c.end(slices.Concat(c.brokers, c.controllers, []*server{c.namesrv})) })
 	c.begin()
 	return c
 }
 
 // server describes one; its settings are the defaults but for sizes, addresses and what makes an acknowledgement safe.
 func (c *cluster) server(name, role string, port, id int) *server {
-	s := &server{c: c, role: role, kind: c.kind, node: c.net.node(c.t, name), id: id, port: port,
+	s := &server{c: c, name: name, role: role, kind: c.kind, node: c.net.node(c.t, name), id: id, port: port,
 		dir: filepath.Join(c.dir, name), binary: cmp.Or(c.shape.binary, os.Getenv(envBinary))}
 	require.NoError(c.t, os.MkdirAll(s.dir, 0o755))
 	switch role {
@@ -130,11 +135,7 @@ func (c *cluster) server(name, role string, port, id int) *server {
 		if c.shape.patient {
 			maps.Copy(s.props, patientSettings)
 		}
-		for setting := range strings.SplitSeq(*flagConf, ";") {
-			if key, value, ok := strings.Cut(setting, "="); ok {
-				s.props[key] = value
-			}
-		}
+		maps.Copy(s.props, settingsOf(*flagConf, ";"))
 		if *flagMixed && id%2 == 0 {
 			s.kind = java
 		}
@@ -194,9 +195,9 @@ func (c *cluster) begin() {
 	}
 }
 
-// end kills everything, and shows the logs of a test that failed.
-func (c *cluster) end() {
-	for _, s := range slices.Concat(c.brokers, c.controllers, []*server{c.namesrv}) {
+// end kills servers, and shows the logs of a test that failed.
+func (c *cluster) end(servers []*server) {
+	for _, s := range servers {
 		if s.p == nil {
 			continue
 		}
@@ -270,7 +271,7 @@ func (c *cluster) info() *body.ReplicasInfo {
 	if leader == nil {
 		return nil
 	}
-	a, err := c.ask(leader.addr(), codec.ReqControllerGetSyncStateData, `["`+brokerName+`"]`)
+	a, err := c.ask(leader.addr(), codec.ReqControllerGetSyncStateData, `["`+c.name+`"]`)
 	if err != nil {
 		return nil
 	}
@@ -278,17 +279,36 @@ func (c *cluster) info() *body.ReplicasInfo {
 	if body.Decode(a.Body, &all) != nil {
 		return nil
 	}
-	return all.ReplicasInfoTable[brokerName]
+	return all.ReplicasInfoTable[c.name]
 }
 
 // whole tells whether n brokers are in sync, one is master, and clients are told so.
 func (c *cluster) whole(n int) bool {
 	info := c.info()
-	if info == nil || info.MasterBrokerID == nil || *info.MasterBrokerID < 1 || len(info.InSyncReplicas) != n {
-		return false
+	m := c.masterIn(info)
+	return m != nil && len(info.InSyncReplicas) == n && c.route() == m.addr()
+}
+
+// masterIn finds the master by its address, since a broker gets a new id with a new disk.
+func (c *cluster) masterIn(info *body.ReplicasInfo) *server {
+	for _, s := range c.brokers {
+		if info != nil && info.MasterBrokerID != nil && *info.MasterBrokerID > 0 && info.MasterAddress == s.addr() {
+			return s
+		}
 	}
-	m := c.brokers[*info.MasterBrokerID-1]
-	return c.route() == m.addr()
+	return nil
+}
+
+// inSyncID is the newest id under which a broker is in the SyncStateSet.
+func (c *cluster) inSyncID(s *server) (id int64, ok bool) {
+	if info := c.info(); info != nil {
+		for _, r := range info.InSyncReplicas {
+			if r.BrokerAddress == s.addr() {
+				id = max(id, r.BrokerID)
+			}
+		}
+	}
+	return id, id > 0
 }
 
 // route is the master that the name server tells clients of.
@@ -299,16 +319,14 @@ func (c *cluster) route() string {
 	if err != nil {
 		return ""
 	}
-	return client.Masters(info)[brokerName]
+	return client.Masters(info)[c.name]
 }
 
 // master is the broker that the controllers take for the master; there is one.
 func (c *cluster) master() *server {
 	var m *server
 	c.eventually(readyTimeout, "a master", func() bool {
-		if info := c.info(); info != nil && info.MasterBrokerID != nil && *info.MasterBrokerID > 0 {
-			m = c.brokers[*info.MasterBrokerID-1]
-		}
+		m = c.masterIn(c.info())
 		return m != nil
 	})
 	return m

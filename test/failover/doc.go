@@ -26,6 +26,9 @@
 //
 // TestRollingUpgrade replaces the servers of each commit of -release under load, one by one.
 //
+// TestSoak runs the three hosts of the production guide with two broker groups, and fails whole hosts, links and disks;
+// see docs/internals/testing.md.
+//
 // TestKills gives the times of failover of our group beside those of a group of Java brokers and controllers.
 //
 // Servers and clients of Java come from javaoracle (Maven fetches them once into INTEROP_WORK, test/interop/.work if that is

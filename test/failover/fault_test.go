@@ -113,9 +113,9 @@ var faults = []fault{
 	{name: "slow master", limit: aFailover, least: 8 * time.Second, most: 20 * time.Second, skip: slowLinks,
 		begin: func(s *scene) (func() error, error) { return s.slow(s.master) }},
 	{name: "full disk of master", limit: aFailover, least: 15 * time.Second, most: 22 * time.Second, skip: always,
-		begin: func(s *scene) (func() error, error) { return s.master.free, s.master.fill() }},
+		begin: func(s *scene) (func() error, error) { return s.master.disk().free, s.master.disk().fill(100) }},
 	{name: "full disk of slave", limit: aFailover, least: 15 * time.Second, most: 22 * time.Second, skip: always,
-		begin: func(s *scene) (func() error, error) { return s.slave.free, s.slave.fill() }},
+		begin: func(s *scene) (func() error, error) { return s.slave.disk().free, s.slave.disk().fill(100) }},
 }
 
 // killed ends processes by kill -9, at once; they are started anew to heal it.
@@ -131,13 +131,16 @@ func killed(servers ...*server) (heal func() error, err error) {
 	}, err
 }
 
-// stopped lets a process hang. The system goes on to take what is sent to it.
-func stopped(s *server) (heal func() error, err error) {
-	s.alive = false
-	return func() error {
-		s.alive = true
-		return s.signal(syscall.SIGCONT)
-	}, s.signal(syscall.SIGSTOP)
+// stopped lets processes hang. The system goes on to take what is sent to them.
+func stopped(servers ...*server) (heal func() error, err error) {
+	signal := func(sig syscall.Signal) (err error) {
+		for _, s := range servers {
+			s.alive = sig == syscall.SIGCONT
+			err = errors.Join(err, s.signal(sig))
+		}
+		return err
+	}
+	return func() error { return signal(syscall.SIGCONT) }, signal(syscall.SIGSTOP)
 }
 
 // ways of a cut: from the first to the second, and back.
@@ -160,24 +163,35 @@ func (s *scene) oneWay() ways {
 
 // apart cuts servers from others.
 func (s *scene) apart(some, others []*server, w ways) (heal func() error, err error) {
+	nodes := func(servers []*server) (all []*netNode) {
+		for _, x := range servers {
+			all = append(all, x.node)
+		}
+		return all
+	}
+	return s.c.net.partition(nodes(some), nodes(others), w)
+}
+
+// partition cuts nodes from others. A selector of `ip rule` limits that to some packets.
+func (n *network) partition(some, others []*netNode, w ways, selector ...string) (heal func() error, err error) {
 	type pair struct{ from, to *netNode }
 	var cuts []pair
 	for _, a := range some {
 		for _, b := range others {
 			if w&forth != 0 {
-				cuts = append(cuts, pair{a.node, b.node})
+				cuts = append(cuts, pair{a, b})
 			}
 			if w&back != 0 {
-				cuts = append(cuts, pair{b.node, a.node})
+				cuts = append(cuts, pair{b, a})
 			}
 		}
 	}
 	for _, p := range cuts {
-		err = errors.Join(err, s.c.net.cut(p.from, p.to))
+		err = errors.Join(err, n.cut(p.from, p.to, selector...))
 	}
 	return func() (err error) {
 		for _, p := range cuts {
-			err = errors.Join(err, s.c.net.mend(p.from, p.to))
+			err = errors.Join(err, n.mend(p.from, p.to, selector...))
 		}
 		return err
 	}, err

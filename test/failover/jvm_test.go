@@ -34,7 +34,8 @@ type jvm struct {
 func startJVM(t *testing.T, c *cluster, lib, class string, line func([]string) error, args ...string) *jvm {
 	t.Helper()
 	classes := filepath.Join(c.dir, "classes")
-	require.NoError(t, run("javac", "-nowarn", "-cp", lib+"/*", "-d", classes, filepath.Join("java", class+".java")))
+	require.NoError(t, run("javac", "-nowarn", "-cp", lib+"/*", "-sourcepath", "java", "-d", classes,
+		filepath.Join("java", class+".java")))
 	flags := []string{"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xms64m", "-Xmx256m", "-Duser.home=" + c.dir}
 	if c.shape.secure {
 		flags = append(flags, "-Dtls.enable=true", "-Dload.user="+application.AccessKey, "-Dload.password="+application.SecretKey)

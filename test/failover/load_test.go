@@ -242,10 +242,10 @@ func keyOf(data []byte) string {
 }
 
 // scan reads a queue from its start, at a broker.
-func scan(ctx context.Context, c *client.Client, addr string, queue int32) (keys map[int64]string, err error) {
+func scan(ctx context.Context, c *client.Client, addr, group, topic string, queue int32) (keys map[int64]string, err error) {
 	keys = map[int64]string{}
 	for at := codec.QueueOffset(0); ; {
-		res, err := c.Pull(ctx, addr, client.PullRequest{Group: goGroup, Topic: topic, QueueID: queue, QueueOffset: at,
+		res, err := c.Pull(ctx, addr, client.PullRequest{Group: group, Topic: topic, QueueID: queue, QueueOffset: at,
 			MaxMsgNums: 512})
 		if err != nil {
 			return nil, err

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
@@ -21,14 +22,18 @@ import (
 
 var (
 	flagRounds = flag.Int("rounds", 4, "faults of TestRounds")
-	flagSeed   = flag.Uint64("seed", 1, "where the faults of TestRounds come from")
-	flagOnly   = flag.String("only", "", "faults that TestRounds may take, joined by semicolons; all if empty")
+	flagSeed   = flag.Uint64("seed", 1, "where the faults of TestRounds and TestSoak come from")
+	flagOnly   = flag.String("only", "", "faults that TestRounds or TestSoak may take, joined by semicolons; all if empty")
 	flagJava   = flag.Bool("java", true, "remoting producers and consumers of Java beside ours")
 	flagMixed  = flag.Bool("mixed", false, "every second broker of TestRounds is Java's")
 	flagConf   = flag.String("conf", "", "further settings of brokers: key=value, joined by semicolons")
 	flagKills  = flag.Int("kills", 0, "kill -9 of the master for each group of TestKills; 0 skips it")
 	flagKeep   = flag.String("keep", "", "directory for logs; they stay there")
-	flagOut    = flag.String("out", "", "file for the table of TestKills")
+	flagOut    = flag.String("out", "", "file for the table of TestKills or the report of TestSoak")
+
+	flagSoak   = flag.Duration("soak", 0, "how long TestSoak goes on at least; 0 skips it")
+	flagTier   = flag.Bool("tier", false, "the brokers of TestSoak have tiered storage")
+	flagOutage = flag.Duration("outage", 5*time.Second, "how long sends through a surviving proxy may stop; 0 for no limit")
 
 	flagRelease = flag.String("release", "", "the commits from which TestRollingUpgrade starts, joined by commas")
 )

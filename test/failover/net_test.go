@@ -145,12 +145,17 @@ func (n *network) dialFrom(node *netNode) func(ctx context.Context, network, add
 }
 
 // cut drops what goes from one node to another, silently, until mend.
-func (n *network) cut(from, to *netNode) error { return n.rule("add", from, to) }
+func (n *network) cut(from, to *netNode, selector ...string) error {
+	return n.rule("add", from, to, selector...)
+}
 
-func (n *network) mend(from, to *netNode) error { return n.rule("del", from, to) }
+func (n *network) mend(from, to *netNode, selector ...string) error {
+	return n.rule("del", from, to, selector...)
+}
 
-func (n *network) rule(verb string, from, to *netNode) error {
-	return run("ip", "rule", verb, "from", from.ip(), "to", to.ip(), "pref", "100", "blackhole")
+func (n *network) rule(verb string, from, to *netNode, selector ...string) error {
+	args := []string{"rule", verb, "from", from.ip(), "to", to.ip(), "pref", "100", "blackhole"}
+	return run("ip", append(args, selector...)...)
 }
 
 // shape bounds and, where the kernel can, delays what reaches a node; slow says how.

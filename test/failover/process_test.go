@@ -3,14 +3,12 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"skylark/internal/testkit/javaoracle"
 	"skylark/internal/testkit/launch"
@@ -28,10 +26,11 @@ const (
 	tick         = 20 * time.Millisecond
 )
 
-// server is one name server, controller or broker, which may be running.
+// server is one name server, controller, broker or proxy, which may be running.
 type server struct {
 	c     *cluster
-	role  string // namesrv, controller or broker
+	name  string
+	role  string // namesrv, controller, broker or proxy
 	kind  string
 	node  *netNode
 	id    int // of a broker or controller, from 1 on
@@ -41,11 +40,12 @@ type server struct {
 	p     *launch.Process
 	alive bool
 
-	binary string // if it is ours
+	binary string   // if it is ours
+	args   []string // in place of a file with props
 }
 
 func (s *server) addr() string   { return s.node.addr(s.port) }
-func (s *server) String() string { return s.node.name }
+func (s *server) String() string { return s.name }
 
 // start runs the server in its namespace. A Java server listens when it returns.
 func (s *server) start() error {
@@ -55,11 +55,14 @@ func (s *server) start() error {
 			p, err = s.startJava()
 			return err
 		}
-		conf := filepath.Join(s.dir, s.role+".conf")
-		if err := os.WriteFile(conf, rig.Properties(s.props), 0o644); err != nil {
-			return err
+		args := s.args
+		if args == nil {
+			args = []string{"-c", filepath.Join(s.dir, s.role+".conf")}
+			if err := os.WriteFile(args[1], rig.Properties(s.props), 0o644); err != nil {
+				return err
+			}
 		}
-		p, err = launch.Start(filepath.Join(s.dir, s.role+".log"), s.binary, s.role, "-c", conf)
+		p, err = launch.Start(filepath.Join(s.dir, s.role+".log"), s.binary, append([]string{s.role}, args...)...)
 		return err
 	})
 	if err != nil {
@@ -95,46 +98,15 @@ func (s *server) kill() error {
 // signal sends SIGSTOP or SIGCONT.
 func (s *server) signal(sig syscall.Signal) error { return syscall.Kill(s.p.Pid(), sig) }
 
-// mount gives a broker a disk of its own: memory, small enough to be filled.
-func (s *server) mount() error {
-	dir := filepath.Join(s.dir, "store")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	return unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+strconv.Itoa(diskBytes))
+// store is the directory of a broker's data.
+func (s *server) store() string {
+	return cmp.Or(s.props["storePathRootDir"], filepath.Join(s.dir, "store"))
 }
 
-func (s *server) unmount() error { return unix.Unmount(filepath.Join(s.dir, "store"), unix.MNT_DETACH) }
+// disk is the volume of a broker that has a node to itself.
+func (s *server) disk() disk { return disk(s.store()) }
 
-// fill takes what is left of the disk, until free.
-func (s *server) fill() error {
-	dir := filepath.Join(s.dir, "store")
-	f, err := os.Create(filepath.Join(dir, ballast))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	size := int64(0)
-	for step := int64(64 << 20); step >= 4096; { // the broker takes some meanwhile
-		switch err := unix.Fallocate(int(f.Fd()), 0, size, step); err {
-		case nil:
-			size += step
-		case unix.ENOSPC:
-			step /= 2
-		default:
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *server) free() error { return os.Remove(filepath.Join(s.dir, "store", ballast)) }
-
-const (
-	heapMiB   = 384 // of a Java server
-	diskBytes = 512 << 20
-	ballast   = "ballast"
-)
+const heapMiB = 384 // of a Java server
 
 // autopsy keeps the store of a broker, and has a process of ours write what it does into its log.
 func (s *server) autopsy() {
@@ -142,7 +114,7 @@ func (s *server) autopsy() {
 		return
 	}
 	if s.role == "broker" {
-		_ = run("cp", "-a", "--sparse=always", filepath.Join(s.dir, "store"), filepath.Join(s.dir, "store-kept"))
+		_ = run("cp", "-a", "--sparse=always", s.store(), filepath.Join(s.dir, "store-kept"))
 	}
 	if p := s.p; p != nil && s.kind == ours {
 		_ = s.signal(syscall.SIGCONT)

@@ -4,6 +4,7 @@ package failover
 
 import (
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -107,4 +108,33 @@ func TestDeck(t *testing.T) {
 	for range 3 * len(faults) {
 		require.Empty(t, d.draw(one).skip(one))
 	}
+}
+
+func TestLedger(t *testing.T) {
+	var g ledger
+	g.add(&stream{lanes: 1, ordered: true}, "T", nil)
+	for _, line := range []string{"C T/0/0/0", "S T/0/0/1 1", "C T/0/0/1", "S T/0/1/0 2", "S T/0/2/0 3", "S T/0/3/0 4",
+		"C T/0/3/0", "C T/0/3/0", "C T/0/3/0", "C T/0/1/0", "E a timeout"} {
+		require.NoError(t, g.line(strings.Fields(line)))
+	}
+	require.Error(t, g.line([]string{"C", "T/1/0/0"}))
+	require.Equal(t, tally{acked: 4, disordered: 1, resent: 1, redelivered: 2}, g.sum(nil))
+	require.NoError(t, g.sent(g.ahead(0)))
+	require.Error(t, g.sent(g.ahead(1)))
+	require.ErrorContains(t, g.delivered(g.ahead(0)), "1 from T/0/2 on")
+}
+
+func TestUnserved(t *testing.T) {
+	f := func(kind string, first int, stored map[int64]string, want ...int) {
+		t.Helper()
+		l := &lane{stream: &stream{name: kind}, acks: []ack{{key: "T/0/0/0"}, {key: "T/0/1/0", at: place{offset: 1}}}}
+		require.Equal(t, want, l.unserved(first, 2, stored))
+	}
+	f("kept", 0, map[int64]string{0: "T/0/0/0", 1: "T/0/1/0"})
+	f("kept", 0, map[int64]string{1: "T/0/1/0"}, 0)
+	f("kept", 0, map[int64]string{1: "T/0/0/0", 2: "T/0/1/0"}, 0, 1) // renumbered
+	f("ordered", 1, map[int64]string{1: "T/0/1/0"})
+	f("compacted", 0, map[int64]string{1: "T/0/1/0"})
+	f("compacted", 0, map[int64]string{0: "T/0/0/0", 4: "T/0/4/0"}, 1)
+	f("compacted", 0, nil, 0, 1)
 }
