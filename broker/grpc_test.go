@@ -26,6 +26,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/testkit/grpcclient"
+	"skylark/internal/vfs"
 )
 
 // withGRPC adds a gRPC port with the given proxy settings.
@@ -391,6 +392,40 @@ func TestGRPCConsumerGoesOnWithoutASlave(t *testing.T) {
 	require.EqualValues(t, 1, b.store.NextOffset(codec.DLQTopic("G"), 0))
 	b.mustSend("T", 0, "WAIT\x01false", "next")
 	require.Equal(t, "next", string(c.receive(1, nil)[0].Body))
+}
+
+func TestGRPCConsumerGoesOnWithAFullDisk(t *testing.T) {
+	fs := &fillingFS{FS: vfs.NewMem()}
+	b := start(t, withGRPC(t, setup{fs: fs, conf: "cleanFileForciblyEnable=false\ncleanResourceInterval=10\n"}))
+	b.createTopic("T", 1, codec.PermRead|codec.PermWrite)
+	b.createGroup("G", func(*body.SubscriptionGroupConfig) {})
+	b.mustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "G", Topic: "T"}, nil)
+	c := b.sdk(inGroupG)
+	c.send("fails", nil)
+	fs.full.Store(true)
+	b.eventually(func() bool { return !b.store.CanLead() })
+
+	_, err := c.trySend("refused", nil)
+	require.ErrorContains(t, err, "disk is full")
+	c.hide(c.receive(1, nil)[0], time.Second)
+	again := c.receive(1, nil)[0]
+	require.Equal(t, "fails", string(again.Body))
+	require.NoError(t, c.giveUp(again.SystemProperties.GetReceiptHandle()))
+	require.EqualValues(t, 1, b.store.NextOffset(codec.DLQTopic("G"), 0))
+}
+
+// fillingFS reports a disk above the limit for producers once full is set.
+type fillingFS struct {
+	vfs.FS
+	full atomic.Bool
+}
+
+func (fs *fillingFS) Usage(dir string) (vfs.DiskUsage, error) {
+	u, err := fs.FS.Usage(dir)
+	if fs.full.Load() {
+		u.UsedRatio = 0.91
+	}
+	return u, err
 }
 
 func TestGRPCClientsAnswerTools(t *testing.T) {
