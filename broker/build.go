@@ -206,7 +206,8 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
 		Locks: b.locks, Consumers: b.clients.Consumers(), Hold: b.consume.Parked(), Pop: b.receive.Engine(),
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
-		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
+		ForgetSendBacks: b.consume.ForgetSendBacks,
+		RegisterTopics:  b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
 		FindInheritedPops: b.retention.FindInheritedPops, Passed: b.retire.Passed, Elections: b.cluster.Elections,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,
 			b.mirrors.RuntimeInfo, b.registrar.RuntimeInfo, func(info map[string]string) { b.remoting.RuntimeInfo(info) }},
@@ -224,6 +225,7 @@ func (b *Broker) buildCluster(h hooks, crashed bool) (err error) {
 		Services: cluster.Services{Delivery: b.delivery, Produce: b.produce, Receive: b.receive, Escape: b.escape,
 			RestartConsumers: b.clients.RestartConsumers, Horizons: b.horizons,
 			Mirrors: b.mirrors, Durable: b.durable, QueuedSends: func() int { return b.remoting.QueuedSends() },
+			WakePolls:        func() { b.consume.WakeAll(); b.receive.WakeWatches() },
 			InheritDeletions: func() func() error { return b.manage.InheritDeletions() },
 			FollowDeletions:  func(d map[string]store.PhyOffset) (bool, error) { return b.manage.FollowDeletions(d) }},
 	})

@@ -105,14 +105,16 @@ func (node *Node) RuntimeInfo(info map[string]string) {
 }
 
 // holdRequests holds client requests while this master becomes a slave. The returned function forwards them to the new
-// master, or has them refused if to is empty. held means that the term holds them already.
+// master, or has them refused if to is empty. held means that the term holds them already. It also ends the long polls,
+// which no message would reach if this replica cannot copy the log.
 func (node *Node) holdRequests(to string, held bool) func() {
 	gate := node.gate
 	if gate.On() && !held { // it is a hand-over
-		return func() {}
+		return node.o.Services.WakePolls
 	}
 	gate.Hold()
 	return func() {
+		defer node.o.Services.WakePolls()
 		if to == "" || !node.o.Self.IsSlave() {
 			gate.Release()
 			return

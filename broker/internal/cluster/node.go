@@ -118,6 +118,8 @@ type Services struct {
 	QueuedSends func() int
 	// RestartConsumers is called when this broker has been elected. It does not wait.
 	RestartConsumers func(route func(topic string) (*body.TopicRouteData, error))
+	// WakePolls has the parked pulls and notifications answered. It does not wait.
+	WakePolls func()
 	// InheritDeletions returns what completes the topic deletions that an earlier master began.
 	InheritDeletions func() (finish func() error)
 	// FollowDeletions applies the master's topic deletions.

@@ -171,6 +171,9 @@ func (w *heldPull) serve(mayWait bool) {
 	}
 }
 
+// WakeAll responds to all parked pulls.
+func (svc *Service) WakeAll() { svc.parked.WakeIf(func(hold.Wait) bool { return true }) }
+
 // expired responds to pulls that timed out, with one write for each connection.
 func (svc *Service) expired(waits []hold.Wait) {
 	slices.SortStableFunc(waits, func(x, y hold.Wait) int {

@@ -56,9 +56,14 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 	if !dead && g.Config.RetryQueueNums <= 0 || dead && from == codec.DLQTopic(g.Name) {
 		return 0, nil // the group wants no retries, or has the dead letter already
 	}
-	key := sendBackKey{g.Name, rec.PhyOffset, rec.QueueOffset, dead}
-	if end := svc.earlierCopy(key); end > 0 {
-		return end, nil
+	key := sendBackKey{g.Name, rec.PhyOffset, rec.QueueOffset, rec.IsInnerBatch(), dead}
+	earlier, repeated := svc.earlierCopy(key)
+	if err := svc.o.Durable.Stranded(); err != nil {
+		return 0, err
+	}
+	if repeated {
+		svc.rememberCopy(key, earlier)
+		return earlier.end, nil
 	}
 	m, t, err := svc.retryMessage(h, g, &rec, dead)
 	if err != nil {
@@ -72,7 +77,7 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 		_, why := refusal.OfPut(&put)
 		return 0, refusal.New(codec.RespSystemError, put.Status.String()+": "+why)
 	}
-	svc.rememberCopy(key, storedCopy{put.PhyOffset, put.EndOffset, put.StoreTimestamp})
+	svc.rememberCopy(key, storedCopy{at: put.PhyOffset, end: put.EndOffset, storeTime: put.StoreTimestamp})
 	svc.o.Delivery.CountPut(t, m, &put, 0)
 	svc.o.Stats.SendBack(g.Name, from, owner, dead)
 	if dead {

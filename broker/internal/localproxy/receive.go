@@ -79,9 +79,6 @@ func (b *Backend) SendBack(ctx context.Context, c *backend.Call, broker string,
 	} else if err != nil {
 		return err
 	}
-	if err := b.o.Durable.Stranded(); err != nil {
-		return err
-	}
 	return b.awaitStored(b.o.Consume.SendBack(h, ""))
 }
 

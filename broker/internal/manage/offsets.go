@@ -28,6 +28,7 @@ func (svc *Service) ResetOffsets(h *codec.ResetOffsetRequestHeader) (*Reset, err
 	if svc.o.Groups.Get(h.Group) == nil {
 		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "Group %s does not exist", h.Group)
 	}
+	svc.o.ForgetSendBacks(h.Group)
 	if svc.o.Config.Broker().UseServerSideResetOffset {
 		return svc.resetInBroker(h, t)
 	}

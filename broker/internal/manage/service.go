@@ -69,6 +69,8 @@ type Options struct {
 	Cluster Replicas
 	// FindInheritedPops completes what Pop knows of invisible messages.
 	FindInheritedPops func()
+	// ForgetSendBacks makes the next send-backs of a group count as new failures.
+	ForgetSendBacks func(group string)
 	// Passed is schedule.Options.Passed.
 	Passed func(level int, topic string, at store.PhyOffset) bool
 	// RegisterTopics tells the name servers.

@@ -21,6 +21,9 @@ func (svc *Service) PollCount(topicName, groupName string, queueID int32, remote
 	return svc.engine.Polling().Count(topicName, groupName, max(queueID, -1)), nil
 }
 
+// WakeWatches ends the calls of Watch at a broker that is no longer the master. The engine ends its pops by itself.
+func (svc *Service) WakeWatches() { svc.watchers.FireIf(func(*pop.Waiter) bool { return true }) }
+
 // Watch waits up to h.PollTime until there is something to pop. Unless it returns an error or c closes, it calls done
 // once; full means that too many calls wait. It keeps h.
 func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, caller *access.Caller,
@@ -71,7 +74,7 @@ func (svc *Service) Watch(h *codec.NotificationRequestHeader, c reactor.Conn, ca
 			switch got := has(); {
 			case revoked(w):
 				done(false, false)
-			case got, expired:
+			case got, expired, svc.o.Moved():
 				done(got, false)
 			default:
 				park() // another consumer took the message

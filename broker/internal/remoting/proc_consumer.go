@@ -22,9 +22,6 @@ func (p *consumerProcessor) sendBack(r *rpc.Request, h *codec.ConsumerSendMsgBac
 	if r.Cmd.Version < codec.Version349 {
 		h.MaxReconsumeTimes = nil
 	}
-	if err := p.durable.Stranded(); err != nil {
-		return result(err)
-	}
 	end, err := p.consume.SendBack(h, r.Cmd.Get("Owner"))
 	if err != nil || end == 0 {
 		return result(err)
