@@ -16,6 +16,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/shared/backend"
 	"skylark/internal/testkit/grpcclient"
 )
@@ -110,6 +111,7 @@ func TestGRPCOnASlave(t *testing.T) {
 func TestGRPCIsForwardedAfterAHandover(t *testing.T) {
 	old, next := startGRPC(t, aclConf), startGRPC(t, aclConf)
 	for _, b := range []*testBroker{old, next} {
+		b.createGroup("G", func(*body.SubscriptionGroupConfig) {})
 		b.addUser("alice1", "Topic:T Pub,Sub", "Group:G Sub")
 	}
 	old.stop()

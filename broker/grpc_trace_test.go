@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/shared/msgtrace"
 	"skylark/internal/testkit/grpcclient"
 )
@@ -31,6 +32,7 @@ func (b *testBroker) traced() (steps []string) {
 func TestTraceFollowsAHandover(t *testing.T) {
 	old, next := startGRPC(t, aclConf), startGRPC(t, aclConf)
 	for _, b := range []*testBroker{old, next} {
+		b.createGroup("G", func(*body.SubscriptionGroupConfig) {})
 		b.addUser("alice1", "Topic:T Pub,Sub", "Topic:U Pub", "Group:G Sub")
 		b.limitTopic("T", 1, traceOn)
 		b.limitTopic("U", 1, "+trace.enable=false")
