@@ -147,3 +147,24 @@ func TestSlaveImportsWhatLiesBeforeTheLogOfAnOldMaster(t *testing.T) {
 	require.Equal(t, []string{"a", "b"}, promoted.pullFromZero("B"))
 	require.EqualValues(t, 2, promoted.store.NextOffset("C", 0))
 }
+
+func TestSlaveFillsItsHolesFromAnOldMasterBeforeItIsReady(t *testing.T) {
+	t.Parallel()
+	const conf = "mappedFileSizeCommitLog=65536\n"
+	for _, refusal := range []int32{codec.RespRequestCodeNotSupported, codec.RespNoPermission} {
+		old := &oldMaster{java: true}
+		old.refusal.Store(refusal)
+		m := start(t, old.setup(conf+expiringConf))
+		permitted(t, m.createWithAttributes("A", "+reserve.time=100"))
+		m.mustSend("A", 0, "", "a")
+		m.rollAndExpire()
+		s := startSlaveOf(t, m, conf+"archiveCopyBytesPerSecond=500\n")
+		m.awaitCopy(s)
+		s.eventually(func() bool { return s.cluster.Ready() == nil })
+		require.NoError(t, s.o.FS.Remove(s.segmentFiles()[0]))
+		s = s.restart()
+		s.cluster.MasterFound(m.Addr().String(), m.HAAddr().String())
+		s.eventually(func() bool { return s.cluster.Ready() == nil })
+		require.Len(t, s.segmentFiles(), 1)
+	}
+}

@@ -28,7 +28,7 @@ func (o *oldMaster) setup(conf string) setup {
 			o.refused.Add(1)
 			r.ReplyError(code, "denied")
 		case r.Cmd.Code == codec.ReqListArchive && code != 0:
-			r.ReplyError(codec.RespRequestCodeNotSupported, "unknown")
+			r.ReplyError(code, "denied")
 		case r.Cmd.Code == codec.ReqGetBrokerRuntimeInfo && o.java:
 			all := b.manage.RuntimeInfo()
 			data, _ := body.Encode(&body.KVTable{Table: map[string]string{"commitLogMinOffset": all["commitLogMinOffset"],

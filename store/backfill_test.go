@@ -100,6 +100,10 @@ func TestBackfillFindsAHoleInsideAPulledSegment(t *testing.T) {
 		}))
 		require.NoError(t, s.Backfill().Close(s.Backfill().Gap()))
 		require.Empty(t, master.wantsOf(s))
+		require.True(t, s.wantsOf(master)[0].Missing, "the replica must not lead meanwhile")
+		w := s.wantsOf(master)[0]
+		require.NoError(t, s.Backfill().Take(w, make([]byte, w.Size()), true))
+		require.False(t, s.wantsOf(master)[0].Missing, "nor wait for what is damaged everywhere")
 		require.NoError(t, s.take(master, s.wantsOf(master)[0], false))
 		s.requireValues("T", values)
 	})
@@ -156,5 +160,76 @@ func TestNobodySkipsWhatATierThatIsDownMayHaveFromEarlier(t *testing.T) {
 		s.bucket.down.Store(false)
 		s.wait(time.Minute)
 		s.requireValues("T", values)
+	})
+}
+
+// A salvaged or repaired segment has valid checksums, and lacks records.
+func TestBackfillMendsASalvagedSegmentAndDoesNotSpreadIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master := openArchived(t, vfs.NewMem(), "/s", compacting, keepingAll)
+		values := master.fill("T", "t", 5)
+		require.True(t, master.expire())
+		salvaged, partial := lateReplica(master, vfs.NewMem()), lateReplica(master, vfs.NewMem())
+		w := salvaged.wantsOf(master)[0]
+		object, err := master.Backfill().ReadSegment(w.Segment(), 0, w.Size())
+		require.NoError(t, err)
+		object[150] ^= 1
+		require.NoError(t, salvaged.Backfill().Take(w, object, true))
+
+		partial.pullFrom(master, 2)
+		require.NoError(t, partial.take(salvaged, partial.wantsOf(salvaged)[0], false))
+		partial.requireValues("T", values)
+
+		for _, w := range salvaged.wantsOf(master) {
+			require.NoError(t, salvaged.take(master, w, false))
+		}
+		salvaged.requireValues("T", values)
+		require.Empty(t, salvaged.wantsOf(master))
+	})
+}
+
+// pullFrom copies the first offsets of T as from a master that lists no segments.
+func (s archived) pullFrom(master archived, end QueueOffset) {
+	require.NoError(s.t, s.FetchCompacted("T", 0, 0, end, s.MaxPhyOffset(), func(at int64) ([]byte, int64, error) {
+		res := master.get("T", QueueOffset(at))
+		return res.Messages.AppendTo(nil), int64(res.NextOffset), nil
+	}))
+}
+
+// The topic was deleted and filled to the same length during an absence, which compacted segments do not show.
+func TestPullsReplaceACompactedQueueFromBeforeTheGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, master := openArchived(t, vfs.NewMem(), "/s", compacting), openArchived(t, vfs.NewMem(), "/s", compacting)
+		s.fill("T", "old", 5)
+		values := master.fill("T", "new", 5)
+		require.True(t, s.expire() && master.expire())
+		fill := s.Backfill()
+		s.Follow()
+		require.NoError(t, s.DropLog(false))
+		s.copyLog(master)
+		require.NoError(t, s.ContinueQueues(slices.Collect(master.QueueEnds), s.MaxPhyOffset()))
+		s.pullFrom(master, 5)
+		require.NoError(t, fill.Close(fill.Gap()))
+		s.requireValues("T", values)
+	})
+}
+
+// Nobody calls the result of Repairs while a third member is away.
+func TestReplacedSegmentWaitsForNoOtherMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, disk := openArchived(t, vfs.NewMem(), "/s", compacting, keepingAll), vfs.NewMem()
+		values := master.fill("T", "t", 5)
+		require.True(t, master.expire())
+		s := lateReplica(master, disk)
+		require.NoError(t, s.take(master, s.wantsOf(master)[0], false))
+		require.NoError(t, s.Backfill().Close(s.Backfill().Gap()))
+		synctest.Wait()
+		s.Backfill().RepairIf(func() bool { return true })
+		require.NoError(t, disk.Corrupt(s.segments("T")[0], 150, 1, func(b []byte) { b[0] ^= 1 }))
+		require.Equal(t, GetUnavailable, s.get("T", 0).Status)
+		require.NoError(t, s.take(master, s.wantsOf(master)[0], false))
+		s.requireValues("T", values)
+		_, err := s.SearchByTime("T", 0, 0, BoundaryLower)
+		require.NoError(t, err)
 	})
 }

@@ -12,7 +12,6 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
-	"skylark/internal/shared/insight"
 	"skylark/store"
 )
 
@@ -34,8 +33,7 @@ type peer struct {
 	damaged  bool // it has sent a damaged segment in this round
 }
 
-// foreign reports whether the member is RocketMQ's, or of a release that lists no segments.
-func (p *peer) foreign() bool { return insight.IsUnsupported(p.err) }
+func (p *peer) foreign() bool { return errors.Is(p.err, ErrForeign) }
 
 // round asks the members for what this replica lacks, or may lack.
 func (svc *Service) round(ctx context.Context) error {
@@ -136,15 +134,14 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 	if err := svc.countMissing(); err != nil {
 		return err
 	}
-	if all && !svc.compared.Swap(true) {
-		svc.o.Group.Changed()
-	}
-	sources := slices.DeleteFunc(slices.Clone(peers), func(p *peer) bool { return !p.listed })
+	sources := sourcesOf(peers)
 	if m := svc.peers[svc.o.Group.Master()]; len(sources) == 0 && m != nil && m.foreign() && (gap.Archive || !m.imported) {
 		err = m.wrap(svc.importArchive(ctx, m.addr, gap))
 		m.imported = err == nil
+		svc.noteCompared(all) // only now, since pulls show no hole in advance
 		return errors.Join(err, svc.dropListings())
-	} else if len(sources) == 0 && lacking {
+	}
+	if svc.noteCompared(all); len(sources) == 0 && lacking {
 		return cmp.Or(err, errNoSource)
 	}
 	for _, p := range sources {
@@ -163,6 +160,26 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 		}
 	}
 	return errors.Join(err, svc.dropListings())
+}
+
+// sourcesOf returns the members that were listed, the complete ones first. The first source closes a gap, and one with a
+// hole would leave old segments in place, with keys that were deleted in the gap.
+func sourcesOf(peers []*peer) []*peer {
+	var complete, others []*peer
+	for _, p := range peers {
+		if p.listed && p.status.Complete {
+			complete = append(complete, p)
+		} else if p.listed {
+			others = append(others, p)
+		}
+	}
+	return append(complete, others...)
+}
+
+func (svc *Service) noteCompared(withAll bool) {
+	if withAll && !svc.compared.Swap(true) {
+		svc.o.Group.Changed()
+	}
 }
 
 func (p *peer) wrap(err error) error {

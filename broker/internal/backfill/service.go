@@ -44,6 +44,8 @@ type Group interface {
 	MasterLog(ctx context.Context) (start, end store.PhyOffset, err error)
 	// ImportTables copies the tables of a master that writes no state records. It reports false under any other.
 	ImportTables(ctx context.Context) bool
+	// Unsupported reports whether the error of a request means that the member at addr does not know it.
+	Unsupported(ctx context.Context, addr string, err error) bool
 	// EpochStart is where the last master of the confirmed log began, or -1.
 	EpochStart() store.PhyOffset
 	// Serving reports whether this broker serves clients as the master.

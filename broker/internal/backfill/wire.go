@@ -123,11 +123,16 @@ func (svc *Service) call(ctx context.Context, limit time.Duration, addr string, 
 	return svc.client.Do(ctx, addr, req)
 }
 
+// ErrForeign is the status of a member that runs RocketMQ, or a release that lists no segments.
+var ErrForeign = errors.New("the member lists no segments")
+
 // StatusOf asks the member at addr.
 func (svc *Service) StatusOf(ctx context.Context, addr string) (st Status, err error) {
 	answer, err := svc.call(ctx, statusTimeout, addr, codec.ReqListArchive, &ListHeader{Group: svc.o.Group.Name()})
 	if err == nil {
 		err = codec.DecodeHeader(answer, &st)
+	} else if svc.o.Group.Unsupported(ctx, addr, err) {
+		err = ErrForeign
 	}
 	return st, err
 }

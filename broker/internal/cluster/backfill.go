@@ -12,9 +12,11 @@ import (
 	"skylark/broker/internal/backfill"
 	"skylark/broker/internal/polling"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/registry"
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 	"skylark/store"
 )
 
@@ -126,6 +128,12 @@ func (g replicaGroup) MasterLog(ctx context.Context) (start, end store.PhyOffset
 
 func (g replicaGroup) ImportTables(ctx context.Context) bool {
 	return g.node.Linked() && g.node.link.is(polledMaster) && g.node.syncTables(ctx, false, polling.All)
+}
+
+func (g replicaGroup) Unsupported(ctx context.Context, addr string, err error) bool {
+	ctx, cancel := context.WithTimeout(ctx, registry.QueryTimeout)
+	defer cancel()
+	return insight.IsUnsupported(err) || g.node.refusedByJava(ctx, addr, err)
 }
 
 func (g replicaGroup) EpochStart() store.PhyOffset {

@@ -2,13 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"skylark/broker/internal/backfill"
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/ha"
-	"skylark/internal/shared/insight"
 )
 
 // A replica that is still copying confirms sends, so it may be the only survivor with the end of the log. The controllers
@@ -60,7 +61,7 @@ func (t *term) yield(ctx context.Context) bool {
 		if !slices.ContainsFunc(node.Slaves(), func(s ha.SlaveStatus) bool { return s.BrokerID == r.BrokerID && s.Behind == 0 }) {
 			continue
 		}
-		if st, err := node.backfill.StatusOf(ctx, r.BrokerAddress); !st.Complete && !insight.IsUnsupported(err) {
+		if st, err := node.backfill.StatusOf(ctx, r.BrokerAddress); !st.Complete && !errors.Is(err, backfill.ErrForeign) {
 			continue
 		}
 		c, req := node.o.Config.Broker(), codec.NewRequest(codec.ReqControllerElectMaster)

@@ -49,7 +49,13 @@ func (l *Listing) add(sp span) {
 
 // sparse reports whether a segment was made of pulled records and has none for some of its offsets. Their source may
 // have had a hole there.
-func (s *segment) sparse() bool { return s.firstPhy == s.endPhy && s.count < s.next-s.first }
+func (s *segment) sparse() bool { return s.firstPhy == s.endPhy && !s.full() }
+
+// full reports whether a segment has a record for each offset. One that was salvaged or repaired has not.
+func (s *segment) full() bool { return s.count >= s.next-s.first }
+
+// hollowBeside reports whether a segment may cover a hole of its source which the other has not.
+func (s *segment) hollowBeside(other *segment) bool { return s.sparse() && !other.sparse() }
 
 // contradicts reports whether two segments with a common offset cannot have the same record there.
 func (s *segment) contradicts(other *segment) bool {
@@ -176,14 +182,18 @@ func (a *Archive) planQueue(k base.QueueKey, offered []span) []Want {
 			continue
 		}
 		visible := base.Range{From: max(sp.From, floor), To: sp.To}
-		weak := func(s *segment) bool { return a.broken(s) || p.Whole && s.sparse() && !sp.sparse() }
+		hollow := func(s *segment) bool { return p.Whole && s.hollowBeside(sp.segment) }
+		weak := func(s *segment) bool {
+			return a.broken(s) || hollow(s) || p.Whole && s.compacted == 0 && !s.full() && sp.full()
+		}
 		own, _ := a.catalog.from(k, sp.From)
 		if holes := a.catalog.holes(k, visible, nil); len(holes) > 0 {
 			first, found := a.catalog.from(k, 0)
 			fading := sp.count == 0 || (&segment{count: 1, maxTime: sp.minTime, endPhy: sp.firstPhy}).expired(p, now)
 			needed = append(needed, Want{!fading || found && first.From < holes[len(holes)-1].From, sp})
 		} else if len(a.catalog.holes(k, visible, weak)) > 0 {
-			needed = append(needed, Want{part: sp})
+			_, damaged := a.backfill.salvaged.Load(*sp.segment)
+			needed = append(needed, Want{!damaged && len(a.catalog.holes(k, visible, hollow)) > 0, sp})
 		} else if !p.Whole && (own.To < sp.To || own.indexSum != sp.indexSum || own.count != sp.count) {
 			others = append(others, Want{part: sp})
 		}

@@ -39,6 +39,7 @@ type Backfill struct {
 	// attached means that somebody fills gaps. Otherwise nothing of the local archive waits for that.
 	attached atomic.Bool
 	suspects suspects
+	salvaged sync.Map // the offered segments of which no replica had an intact copy
 	changed  chan struct{}
 	awaited  atomic.Pointer[map[string]bool] // the topics of which another replica has more
 	lentAt   atomic.Int64                    // when another replica last read a segment, in steady ms; 0 = never
@@ -202,6 +203,11 @@ func (f *Backfill) Close(gap Gap) error {
 // unverified reports whether this is a local archive with an open gap.
 func (a *Archive) unverified() bool {
 	return a.compacts() && a.backfill.attached.Load() && a.backfill.gap.Load().Archive
+}
+
+// precedesGap reports whether a segment is older than an open gap, in which its topic may have been deleted.
+func (a *Archive) precedesGap(s *segment) bool {
+	return a.unverified() && s.generation <= a.backfill.Gap().Generation
 }
 
 // filling reports whether this is a local archive that awaits segments from another replica.

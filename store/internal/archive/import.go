@@ -75,11 +75,15 @@ func (a *Archive) Fetch(k base.QueueKey, want base.Range, logEnd int64, pull fun
 		want.To = min(want.To, a.frontOf(k))
 	}
 	gap := a.catalog.gapFrom(k, want.From)
+	whole := a.o.Policy(k.Topic).Whole
+	if !whole && len(a.catalog.holes(k, want, a.precedesGap)) > 0 { // Prune cannot judge compacted segments
+		gap = want.From
+	}
 	if gap >= want.To {
 		return nil
 	}
 	defer a.Wake()
-	if !a.o.Policy(k.Topic).Whole { // from the beginning, because keys that are here may have been deleted in the gap
+	if !whole { // from the beginning, because keys that are here may have been deleted in the gap
 		return a.fetchRange(k, want, logEnd, pull)
 	}
 	for gap < want.To {

@@ -94,7 +94,7 @@ func (a *Archive) read(k base.QueueKey, offset, end int64, u urgency) (Cursor, e
 			return Cursor{Next: end}, incomplete
 		case sp.From > offset:
 			return Cursor{Next: min(sp.From, end)}, incomplete
-		case a.unverified() && sp.generation <= a.backfill.Gap().Generation:
+		case a.precedesGap(sp.segment):
 			return Cursor{Next: end}, errFilling
 		}
 		c, err := a.readSpan(sp.segment, offset, min(sp.To, end), u)

@@ -2,18 +2,17 @@ package archive
 
 import (
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"skylark/store/internal/base"
 )
 
-// suspects are the topics with a local segment that was found damaged or gone. Nobody reads past such a segment, or compacts
-// it, until the other replicas have been asked for theirs.
+// suspects are the local segments that were found damaged or gone. Nobody reads past such a segment, or compacts
+// it, until it has been replaced or the other replicas have been asked for theirs.
 type suspects struct {
 	replicated func() bool // nil means false
-	topics     sync.Map    // the number of the last finding, by topic
+	segments   sync.Map    // the number of the last finding, by segment
 	findings   atomic.Int64
 }
 
@@ -21,27 +20,42 @@ type suspects struct {
 // start.
 func (f *Backfill) RepairIf(replicated func() bool) { f.suspects.replicated = replicated }
 
-func (f *Backfill) suspect(topic string) {
+func (f *Backfill) suspect(lost *segment) {
 	if s := &f.suspects; s.replicated != nil && s.replicated() {
-		s.topics.Store(topic, s.findings.Add(1))
+		s.segments.Store(*lost, s.findings.Add(1))
 		base.Notify(f.changed)
 	}
 }
 
 func (f *Backfill) suspected(topic string) bool {
-	_, found := f.suspects.topics.Load(topic)
-	return found
+	for s := range f.suspects.segments.Range {
+		if s.(segment).Topic == topic {
+			return true
+		}
+	}
+	return false
+}
+
+// clearMended ends the wait for the segments whose offsets others answer for now.
+func (f *Backfill) clearMended() {
+	for key := range f.suspects.segments.Range {
+		lost := key.(segment)
+		bad := func(s *segment) bool { return *s == lost || f.local.broken(s) }
+		if len(f.local.catalog.holes(lost.QueueKey, base.Range{From: lost.first, To: lost.next}, bad)) == 0 {
+			f.suspects.segments.Delete(key)
+		}
+	}
 }
 
 // Repairs reports whether damage waits for the other replicas. done ends that wait, once all have given what they have.
 func (f *Backfill) Repairs() (waiting bool, done func()) {
 	found := map[any]any{}
-	for topic, finding := range f.suspects.topics.Range {
-		found[topic] = finding
+	for s, finding := range f.suspects.segments.Range {
+		found[s] = finding
 	}
 	return len(found) > 0, func() {
-		for topic, finding := range found {
-			f.suspects.topics.CompareAndDelete(topic, finding)
+		for s, finding := range found {
+			f.suspects.segments.CompareAndDelete(s, finding)
 		}
 	}
 }
@@ -52,15 +66,16 @@ func (a *Archive) awaitsRepair(s *segment) bool {
 		return false
 	}
 	if _, known := a.damagedSegments.Load(*s); !known {
-		a.backfill.suspect(s.Topic) // first, so that no other reader gets past
+		a.backfill.suspect(s) // first, so that no other reader gets past
 		a.damagedSegments.Store(*s, nil)
-		a.backfill.suspect(s.Topic) // and again, so that no comparison has missed the segment
+		a.backfill.suspect(s) // and again, so that no comparison has missed the segment
 		if a.backfill.suspected(s.Topic) {
 			a.damaged.Add(1)
 			a.local.Log.Error("segment is damaged, and is fetched from another replica", "segment", s.name())
 		}
 	}
-	return a.backfill.suspected(s.Topic)
+	// A segment that was replaced during the read is no longer a suspect, and must not be passed over either.
+	return a.backfill.suspected(s.Topic) || a.catalog.find(s) == nil
 }
 
 // replaceCatalog takes a new listing, and notes the local segments that have vanished since the last.
@@ -71,9 +86,11 @@ func (a *Archive) replaceCatalog(segments []*segment) {
 			listed[*s] = true
 		}
 		for _, k := range a.catalog.keys() {
-			if slices.ContainsFunc(a.catalog.spans(k, math.MaxInt64), func(sp span) bool { return !listed[*sp.segment] }) {
-				a.backfill.suspect(k.Topic)
-				defer a.backfill.suspect(k.Topic) // as in awaitsRepair
+			for _, sp := range a.catalog.spans(k, math.MaxInt64) {
+				if !listed[*sp.segment] {
+					a.backfill.suspect(sp.segment)
+					defer a.backfill.suspect(sp.segment) // as in awaitsRepair
+				}
 			}
 		}
 	}

@@ -22,8 +22,13 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 		return fmt.Errorf("store: the log has not reached segment %s", sp.name())
 	}
 	parts := []base.Range{sp.Range}
-	if !intact || sp.sparse() && a.o.Policy(sp.Topic).Whole { // it must hide no record
-		parts = a.catalog.holes(sp.QueueKey, sp.Range, func(s *segment) bool { return intact && a.broken(s) })
+	if !intact || !sp.full() && a.o.Policy(sp.Topic).Whole { // it must hide no record
+		parts = a.catalog.holes(sp.QueueKey, sp.Range, func(s *segment) bool {
+			return intact && (a.broken(s) || s.hollowBeside(sp.segment))
+		})
+	}
+	if !intact {
+		f.salvaged.Store(*sp.segment, nil)
 	}
 	if !intact && len(parts) > 0 {
 		a.damaged.Add(1)
@@ -35,6 +40,7 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 			return err
 		}
 	}
+	f.clearMended()
 	return a.remove(sp.QueueKey, func(_ *segment, visible bool) bool { return !visible })
 }
 
@@ -45,13 +51,18 @@ func (a *Archive) putPart(s *segment, object []byte, r base.Range, intact bool) 
 		own.generation = a.newGeneration()
 		return a.store(&own, object)
 	}
+	return a.put(s.cut(object, r, intact), -1)
+}
+
+// cut makes a segment of the records that an object has in r.
+func (s *segment) cut(object []byte, r base.Range, intact bool) *builder {
 	var b builder
 	b.reset(s.QueueKey, r.From)
 	for rec := range records(object[:s.dataBytes], s.QueueKey, !intact) {
-		if rec.Offset >= b.next && rec.Next <= r.To {
+		if rec.Offset >= b.next && rec.Offset < r.To && rec.Next <= r.To {
 			b.add(rec, record.PhyOffset(rec.Bytes))
 		}
 	}
 	b.next, b.firstPhy, b.endPhy, b.compacted = r.To, s.firstPhy, s.endPhy, s.compacted
-	return a.put(&b, -1)
+	return &b
 }

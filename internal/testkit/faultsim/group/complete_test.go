@@ -349,3 +349,22 @@ func TestNothingComesBackThatWentDuringAnAbsence(t *testing.T) {
 		})
 	}
 }
+
+// The slave that is asked first lacks the segment from which the key has gone.
+func TestNoKeyComesBackThroughAMemberWithAHole(t *testing.T) {
+	withArchives(t, majority+"archiveCopyBytesPerSecond=500\n", func(a *archives, master *machine) {
+		away, holed := a.others(master)[0], a.others(master)[1]
+		away.stop()
+		m := a.newMessage(plain, compactedTopic, 0)
+		m.key, m.body, a.want[compactedTopic] = a.want[compactedTopic][0], "", a.want[compactedTopic][1:]
+		a.must(master, m.request())
+		a.expireLog(master)
+		elapse(longEnough)
+		holed.stop()
+		sure(0, holed.disk.Remove(holed.segments(compactedTopic)[0]))
+		holed.start()
+		away.start()
+		elapse(time.Minute)
+		a.expectEverywhere()
+	})
+}
