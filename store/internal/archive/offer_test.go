@@ -10,7 +10,7 @@ import (
 	"skylark/store/internal/base"
 )
 
-// Whatever another replica sends, its listing is in order, and what is cut from an object is a valid segment within the offer.
+// Whatever another replica sends, its listing is in order, and what is cut from an object is a valid segment.
 func FuzzOffers(f *testing.F) {
 	var b builder
 	b.reset(base.QueueKey{Topic: "T"}, 0)

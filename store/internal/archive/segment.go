@@ -21,6 +21,8 @@ const (
 	maxObjectBytes  = 1<<31 - 1
 	segmentSuffix   = ".seg"
 	indexEntryBytes = 32
+	// maxNameField is the largest number that parseName takes.
+	maxNameField = 1<<62 - 1
 )
 
 var (
@@ -169,10 +171,11 @@ func (b *builder) add(r Record, phyOffset int64) {
 		record.IsSealed(&rec, r.Bytes) {
 		record.Seal(b.data[at:])
 	}
+	millis := min(max(rec.StoreTimestamp, 0), maxNameField) // no checksum of a salvaged record covers its time
 	if b.count++; b.count == 1 {
-		b.minTime = max(rec.StoreTimestamp, 0)
+		b.minTime = millis
 	}
-	b.next, b.lastNext, b.maxTime = r.Next, r.Next, max(rec.StoreTimestamp, 0)
+	b.next, b.lastNext, b.maxTime = r.Next, r.Next, millis
 	d := record.Dispatch{Properties: rec.Properties}
 	d.Scan()
 	b.keys = be.AppendUint32(be.AppendUint32(b.keys, uint32(phyOffset)), checksum(d.UniqKey))
