@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -42,6 +43,9 @@ func startJVM(t *testing.T, c *cluster, lib, class string, line func([]string) e
 	}
 	j := &jvm{done: make(chan error, 1)}
 	j.cmd = exec.Command("java", slices.Concat(flags, []string{"-cp", classes + ":" + lib + "/*", class}, args)...)
+	// A client loads its classes within the timeout of its first request. Linux shares the processors among process
+	// sessions, so in one of its own the JVM does not compete with each thread of the servers.
+	j.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	logs := filepath.Join(c.dir, "clients-"+strings.ToLower(class))
 	stderr, err := os.Create(logs + ".log")
 	require.NoError(t, err)
