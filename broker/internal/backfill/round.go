@@ -89,7 +89,7 @@ func (svc *Service) takeNewestTables(ctx context.Context, peers []*peer) error {
 
 // canHelp reports whether a member can take the role from this replica, or is giving it what it lacks.
 func (svc *Service) canHelp(p *peer) bool {
-	if svc.o.Group.Serving() {
+	if svc.o.Group.Serving() || p.status.Learner {
 		return p.err == nil && p.listing != nil
 	}
 	return p.foreign() || p.err == nil && p.status.Complete && p.status.LogEnd >= svc.o.Store.MinPhyOffset()

@@ -131,7 +131,7 @@ func (svc *Service) AcceptGap() error {
 	svc.o.Log.Error("an incomplete replica is made master, and messages from before its log may be lost", "reason", svc.Lacks())
 	if !gap.QueueEnds {
 		if err := svc.fill.Prune(gap, new(store.ArchiveListing)); err != nil {
-			return err
+			svc.o.Log.Error("messages of topics that were deleted meanwhile may return", "error", err)
 		}
 	}
 	return svc.fill.Close(gap)

@@ -42,6 +42,7 @@ type ListHeader struct {
 // Status is the header of its response. The body is a page of offers, as a JSON array.
 type Status struct {
 	Complete bool            `ext:"complete"`
+	Learner  bool            `ext:"learner"` // it is never elected
 	HasImage bool            `ext:"hasImage"`
 	Gap      bool            `ext:"gap"`
 	TablesAt store.PhyOffset `ext:"tablesAt"` // see state.Log.TablesAt
@@ -80,7 +81,7 @@ func (svc *Service) ServeList(h *ListHeader) (*Status, []byte, error) {
 	}
 	end := svc.o.Store.MaxPhyOffset() // first, because a gap is recorded before the log that has it
 	return &Status{Complete: svc.Lacks() == nil, HasImage: svc.o.State.HasImage(), Gap: svc.hasGap(), LogEnd: end,
-		TablesAt: svc.o.State.TablesAt()}, page, nil
+		TablesAt: svc.o.State.TablesAt(), Learner: svc.o.Config.Store().AsyncLearner}, page, nil
 }
 
 func (svc *Service) hasGap() bool { return svc.fill.Gap() != store.LogGap{} }

@@ -70,6 +70,15 @@ func (f *Backfill) Prune(gap Gap, l *Listing) error {
 	if a == nil {
 		return nil
 	}
+	if f.tier != nil && gap.Archive && slices.ContainsFunc(a.catalog.keys(), func(k base.QueueKey) bool {
+		sp, ok := a.catalog.from(k, 0)
+		return ok && a.precedesGap(sp.segment) && len(l.queues[k]) == 0 && a.o.Policy(k.Topic).Outlasts &&
+			f.tier.o.Policy(k.Topic).Selected
+	}) { // a successor of such a topic has its messages there
+		if err := f.tier.submit(f.tier.load); err != nil {
+			return fmt.Errorf("store: tiered storage must be listed first: %w", err)
+		}
+	}
 	return a.do(func() error {
 		if err := a.load(); err != nil || gap != f.Gap() {
 			return cmp.Or(err, errors.New("store: the log was replaced meanwhile"))
@@ -90,24 +99,33 @@ func (f *Backfill) Prune(gap Gap, l *Listing) error {
 
 // stillHolds reports whether the old spans of a queue belong to the topic that has its name now.
 func (a *Archive) stillHolds(old, offered []span) bool {
-	k, shared := old[0].QueueKey, false
+	k := old[0].QueueKey
 	p := a.o.Policy(k.Topic)
 	if !p.Known || a.frontOf(k) < old[len(old)-1].To {
 		return false
 	}
-	for len(old) > 0 && len(offered) > 0 {
-		if old[0].From < offered[0].To && offered[0].From < old[0].To {
-			if shared = true; old[0].contradicts(offered[0].segment) {
-				return false
+	shared, agree := compareSpans(old, offered)
+	if tier := a.backfill.tier; tier != nil && !shared {
+		_, agree = compareSpans(old, tier.catalog.spans(k, math.MaxInt64))
+	}
+	return agree && (shared || p.Selected || p.Outlasts)
+}
+
+// compareSpans reports whether two lists have offsets in common, and whether they may have the same records there.
+func compareSpans(x, y []span) (shared, agree bool) {
+	for len(x) > 0 && len(y) > 0 {
+		if x[0].From < y[0].To && y[0].From < x[0].To {
+			if shared = true; x[0].contradicts(y[0].segment) {
+				return true, false
 			}
 		}
-		if old[0].To < offered[0].To {
-			old = old[1:]
+		if x[0].To < y[0].To {
+			x = x[1:]
 		} else {
-			offered = offered[1:]
+			y = y[1:]
 		}
 	}
-	return shared || p.Selected
+	return shared, true
 }
 
 func (a *Archive) droppedSuffix() string { return fmt.Sprint(".dropped-", a.local.Clock.Millis()) }

@@ -368,3 +368,31 @@ func TestNoKeyComesBackThroughAMemberWithAHole(t *testing.T) {
 		a.expectEverywhere()
 	})
 }
+
+// No other member vouches for the segments of the one that was away, and the settings no longer archive their topic locally.
+func TestEarlierArchiveIsJudgedByTheTier(t *testing.T) {
+	for _, madeAgain := range []bool{false, true} {
+		t.Run(fmt.Sprint("made again=", madeAgain), func(t *testing.T) {
+			withArchives(t, majority, func(a *archives, away *machine) {
+				for _, m := range a.brokers {
+					m.stop()
+				}
+				a.settings += tiered
+				for _, m := range a.others(away) {
+					sure(0, m.disk.RemoveAll("/store/compacted/"+reservedTopic))
+					m.start()
+				}
+				master := a.awaitService()
+				if madeAgain {
+					a.must(master, deleteTopic(reservedTopic))
+					a.create(master)
+					a.want[reservedTopic] = nil
+				}
+				a.archived(master, 130)
+				away.start()
+				elapse(longEnough)
+				a.expectEverywhere()
+			})
+		})
+	}
+}
