@@ -72,8 +72,8 @@ func (c *Cluster) loadUser(name string) (struct{}, error) {
 		return struct{}{}, errNoSuchUser
 	}
 	if err != nil && !c.userFailureLogged.Swap(true) {
-		c.o.Log.Error("cannot read users from the brokers; innerClientAuthenticationCredentials must name a super user",
-			"error", err)
+		c.o.Log.Error("cannot read users from the brokers; if they deny it, "+
+			"innerClientAuthenticationCredentials must name a super user", "error", err)
 	}
 	return struct{}{}, err
 }
