@@ -64,6 +64,7 @@ func (e *elections) tick(now time.Time) {
 	e.checkAll = false
 	e.next = now.Add(time.Duration(e.c.settings().ScanInactiveMasterInterval) * time.Millisecond)
 	for _, name := range state.Names() {
+		e.watchContact(name)
 		e.check(state, name)
 	}
 }

@@ -38,6 +38,7 @@ type beat struct {
 	last         time.Time
 	since        time.Time // it has been alive without a break
 	contact      ballot.Contact
+	reported     time.Time // since when contact has been the same
 	completeness ballot.Completeness
 	conn         uint64
 	closed       time.Time // of conn; zero: open
@@ -66,7 +67,7 @@ func newHeartbeats(now time.Time) *heartbeats {
 
 // hear takes a heartbeat; fresh tells that the broker was not alive before. ok is false if there are too many.
 func (h *heartbeats) hear(now time.Time, k brokerKey, b beat) (fresh, ok bool) {
-	b.last, b.since = now, now
+	b.last, b.since, b.reported = now, now, now
 	if b.timeout <= 0 {
 		b.timeout = defaultBeatTimeout
 	}
@@ -85,7 +86,9 @@ func (h *heartbeats) hear(now time.Time, k brokerKey, b beat) (fresh, ok bool) {
 	// The last offset counts, not the largest as in Java: a replica that has cut its log is behind.
 	h.beats[k] = &b
 	if fresh = old == nil || !old.alive(now); !fresh {
-		b.since = old.since
+		if b.since = old.since; b.contact == old.contact {
+			b.reported = old.reported
+		}
 	}
 	return fresh, true
 }

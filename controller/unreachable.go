@@ -35,10 +35,16 @@ type contactHistory struct {
 	suspects                map[int64]time.Time // when each master was replaced
 }
 
-// watchContact makes tickContacts look at a group.
+// watchContact makes tickContacts look at a group in which a contact is lost. A new leader counts the time for which it has
+// heard the same reports as a follower.
 func (e *elections) watchContact(name string) {
-	if e.contacts[name] == nil && e.l.node.Role().Ready && e.l.node.State().Group(name) != nil {
-		e.contacts[name] = &contactHistory{suspects: map[int64]time.Time{}}
+	g := e.l.node.State().Group(name)
+	if g == nil || e.contacts[name] != nil || !e.l.node.Role().Ready {
+		return
+	}
+	if lost := filter(e.c.roll(g).beats, hasLostContact); len(lost) > 0 {
+		last := slices.MaxFunc(lost, func(a, b beat) int { return a.reported.Compare(b.reported) })
+		e.contacts[name] = &contactHistory{lostSince: last.reported, suspects: map[int64]time.Time{}}
 	}
 }
 

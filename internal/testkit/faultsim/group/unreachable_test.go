@@ -183,3 +183,21 @@ func TestReplacedMasterTellsProxiesToLeave(t *testing.T) {
 		})
 	}
 }
+
+// The master's host often has the leading controller too.
+func TestNewLeaderDoesNotWatchAnUnreachableMasterAnew(t *testing.T) {
+	t.Parallel()
+	run(t, 1, 3, majority+syncFlush, func(r *rig) {
+		old := r.settledMaster()
+		r.closePorts(old, brokerPort, replicationPort)
+		for _, c := range r.controllers {
+			for _, other := range r.controllers {
+				r.net.add(linkFault{from: c, to: other, delay: forever})
+			}
+		}
+		elapse(5 * time.Second)
+		r.net.change(func() { r.net.faults = slices.DeleteFunc(r.net.faults, func(f linkFault) bool { return f.port == 0 }) })
+		r.await("a controller leads", func() bool { return r.observer.leader() != nil })
+		r.expectSuccessor(old, 500*time.Millisecond)
+	})
+}
