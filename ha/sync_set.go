@@ -52,6 +52,7 @@ type SyncSet struct {
 	wanted    []int64 // the last of them
 	askedAt   int64
 	refused   bool  // the last one was
+	refusals  int   // since the set last changed
 	earlierAt int64 // time of the latest request before it that got no answer
 	quietTo   int64 // end of the pause after a refusal
 
@@ -161,7 +162,7 @@ func (s *SyncSet) Word(set []int64, setEpoch int32) {
 	if !s.leading || setEpoch <= s.epoch {
 		return
 	}
-	s.local, s.epoch = sortedIDs(set), setEpoch
+	s.local, s.epoch, s.refusals = sortedIDs(set), setEpoch, 0
 	s.clearRequests()
 }
 
@@ -169,6 +170,7 @@ func (s *SyncSet) Word(set []int64, setEpoch int32) {
 // applied.
 func (s *SyncSet) Refused(nowMillis int64) {
 	s.quietTo, s.refused = nowMillis+refusedMillis, true
+	s.refusals++
 	if s.asks == 1 || nowMillis-s.earlierAt > unknownAskMillis {
 		s.clearRequests()
 	}
@@ -193,11 +195,7 @@ func (s *SyncSet) Tick(end store.PhyOffset, nowMillis, maxBehindMillis int64) (a
 			x.lagging = !stays
 		}
 	}
-	for id, x := range s.slaves {
-		if !slices.Contains(s.local, id) && s.joins(id, x, end, nowMillis) {
-			want = append(want, id)
-		}
-	}
+	want = append(want, s.joiners(end, nowMillis)...)
 	if want = sortedIDs(want); !s.keepsMajority(want) {
 		want = s.local
 	}
@@ -218,6 +216,20 @@ func (s *SyncSet) Tick(end store.PhyOffset, nowMillis, maxBehindMillis int64) (a
 	s.union = sortedIDs(append(slices.Clone(s.union), want...))
 	s.common = slices.DeleteFunc(slices.Clone(s.common), func(id int64) bool { return !slices.Contains(want, id) })
 	return want
+}
+
+// joiners returns the slaves to add. The controller refuses a whole set if it does not hear one of them, so after a refusal
+// they take turns.
+func (s *SyncSet) joiners(end store.PhyOffset, nowMillis int64) (ids []int64) {
+	for id, x := range s.slaves {
+		if !slices.Contains(s.local, id) && s.joins(id, x, end, nowMillis) {
+			ids = append(ids, id)
+		}
+	}
+	if slices.Sort(ids); s.refusals > 0 && len(ids) > 1 {
+		return ids[s.refusals%len(ids):][:1]
+	}
+	return ids
 }
 
 // keepsMajority reports whether want may replace the set under the majority rule.

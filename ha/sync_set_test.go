@@ -195,3 +195,18 @@ func TestSyncSetTakesAnotherSlaveWhileARequestIsInDoubt(t *testing.T) {
 	s.Word([]int64{1, 2}, 6)
 	require.EqualValues(t, 1500, s.Confirmed(1500))
 }
+
+// The controller refuses each set with a slave that it does not hear, although that slave copies the log.
+func TestSlavesJoinInTurnsAfterARefusal(t *testing.T) {
+	var s SyncSet
+	s.Lead(1, []int64{1}, 1, 0, 0)
+	for id := int64(2); id <= 3; id++ {
+		s.Connected(id, false, 0)
+		s.Acked(id, 100, 100, 0)
+	}
+	for i, want := range [][]int64{{1, 2, 3}, {1, 3}, {1, 2}} {
+		now := int64(i) * refusedMillis
+		require.Equal(t, want, s.Tick(100, now, 1000))
+		s.Refused(now)
+	}
+}
