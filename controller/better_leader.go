@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -40,20 +41,21 @@ func (e *elections) seekBetterLeader(now time.Time) {
 	}
 }
 
-// isStuck reports whether a group has no master, or too few replicas are heard for a majority.
+// isStuck reports whether a group has no master, or too few members of its set are heard for a majority.
 func (e *elections) isStuck(name string) bool {
 	g := e.l.node.State().Group(name)
 	r := e.c.roll(g)
-	return g.Master == 0 || len(r.beats)+len(r.unknown) <= r.expected(g)/2
+	members := filter(r.beats, func(b beat) bool { return g.InSync(b.live.ID) })
+	return g.Master == 0 || len(members)+len(r.unknown) <= r.expected(g)/2
 }
 
 func (e *elections) askHearing(m member) {
 	ctx, cancel := context.WithTimeout(e.c.ctx, surveyInterval)
 	defer cancel()
 	info, _ := e.c.client.RuntimeInfo(ctx, m.addr) // without an answer it hears nobody
-	theirs, _ := strconv.Atoi(info["brokersAlive"])
+	theirs, _ := strconv.Atoi(info["brokersHeard"])
 	e.l.post(func() {
-		own := e.c.beats.alive(e.c.o.Clock.Now())
+		own := e.c.beats.heard(e.c.o.Clock.Now())
 		if e.survey.better[m.id]++; theirs <= own {
 			delete(e.survey.better, m.id)
 		} else if e.survey.better[m.id] >= betterAnswers {
@@ -62,4 +64,28 @@ func (e *elections) askHearing(m member) {
 			e.l.node.ResignTo(m.id)
 		}
 	})
+}
+
+// noteSeeker counts a broker that asks for the leader. One that cannot register with it sends no heartbeats.
+func (h *heartbeats) noteSeeker(now time.Time, conn uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.dropSeekers(now); len(h.byConn[conn]) == 0 && len(h.seekers) < maxBeats {
+		h.seekers[conn] = now
+	}
+}
+
+func (h *heartbeats) dropSeekers(now time.Time) {
+	maps.DeleteFunc(h.seekers, func(conn uint64, at time.Time) bool {
+		return now.Sub(at) > surveyInterval || len(h.byConn[conn]) > 0
+	})
+}
+
+// heard counts the brokers that are alive or seek the leader.
+func (h *heartbeats) heard(now time.Time) int {
+	alive := h.alive(now)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.dropSeekers(now)
+	return alive + len(h.seekers)
 }

@@ -58,11 +58,13 @@ type heartbeats struct {
 	started time.Time
 	beats   map[brokerKey]*beat
 	byConn  map[uint64][]brokerKey
-	died    map[brokerKey]bool // within startGrace: those that were heard of and are dead
+	seekers map[uint64]time.Time // by connection; see noteSeeker
+	died    map[brokerKey]bool   // within startGrace: those that were heard of and are dead
 }
 
 func newHeartbeats(now time.Time) *heartbeats {
-	return &heartbeats{started: now, beats: map[brokerKey]*beat{}, byConn: map[uint64][]brokerKey{}, died: map[brokerKey]bool{}}
+	return &heartbeats{started: now, beats: map[brokerKey]*beat{}, byConn: map[uint64][]brokerKey{}, died: map[brokerKey]bool{},
+		seekers: map[uint64]time.Time{}}
 }
 
 // hear takes a heartbeat; fresh tells that the broker was not alive before. ok is false if there are too many.

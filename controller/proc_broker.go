@@ -180,6 +180,9 @@ func (p *BrokerProcessor) getReplicaInfo(r *rpc.Request) {
 
 // getMetadata is answered by every member, leader or not.
 func (p *BrokerProcessor) getMetadata(r *rpc.Request) {
+	if ballot.Int(r.Cmd, ballot.TotalReplicas) > 0 {
+		p.c.beats.noteSeeker(p.c.o.Clock.Now(), r.Conn().ID())
+	}
 	role := p.c.loop.role.Load()
 	leader := p.c.byRaftID(role.LeaderID)
 	resp := codec.NewResponse(r.Cmd, codec.RespSuccess, "")

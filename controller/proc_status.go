@@ -63,6 +63,7 @@ func (c *Controller) ownStatus(info map[string]string) {
 		"syncStateSetsTotal":   c.tally.setsAltered.Load(),
 		"notificationsTotal":   c.notify.told.Load(),
 		"notificationsFailed":  c.notify.missed.Load(),
+		"brokersHeard":         int64(c.beats.heard(c.o.Clock.Now())),
 		"brokersAlive":         int64(c.beats.alive(c.o.Clock.Now())),
 	} {
 		info[key] = strconv.FormatInt(n, 10)

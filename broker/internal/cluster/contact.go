@@ -24,6 +24,8 @@ const (
 	confirmTime = time.Second
 	// firstContactTime is how long a slave may take to connect to a new master.
 	firstContactTime = 4 * time.Second
+	// lagLimit is how long a master may refuse sends because its slaves lag. A mere backlog is gone by then.
+	lagLimit = 10 * time.Second
 	// probeInterval is the pause between two probes of the master's client port.
 	probeInterval = 500 * time.Millisecond
 	// reclaimPause is how long a preferred leader that was replaced as unreachable does not ask for the role.
@@ -39,12 +41,13 @@ type contact struct {
 
 // linkWatch follows the replication links during one epoch.
 type linkWatch struct {
-	epoch    int32
-	age      time.Duration // of the role
-	heardAt  time.Duration // the age at which the links last worked; 0 = never
-	lastRead int64
-	acks     map[int64]slaveProgress
-	lostAt   time.Time // when a master lost its slaves; zero while it has them
+	epoch      int32
+	age        time.Duration // of the role
+	heardAt    time.Duration // the age at which the links last worked; 0 = never
+	lastRead   int64
+	admittedAt time.Duration // the age at which a majority last kept up with this master
+	acks       map[int64]slaveProgress
+	lostAt     time.Time // when a master lost its slaves; zero while it has them
 	// unreachable means that the controllers have answered this master since lostAt.
 	unreachable bool
 }
@@ -106,7 +109,7 @@ func (node *Node) reportContact(m *replicas.Service, w *linkWatch) {
 	m.ReportContact(w.epoch, silent || node.masterUnreachable())
 }
 
-// reportSlaves counts a slave that has the whole log or is getting more of it, however far it lags.
+// reportSlaves counts a slave that has the whole log or is getting more of it, unless its lag has stopped sends for long.
 func (node *Node) reportSlaves(m *replicas.Service, w *linkWatch, st *replicas.Status) {
 	for _, s := range node.Slaves() {
 		if s.Behind == 0 || s.Ack != w.acks[s.BrokerID].ack {
@@ -119,7 +122,10 @@ func (node *Node) reportSlaves(m *replicas.Service, w *linkWatch, st *replicas.S
 			copying++
 		}
 	}
-	lost := w.age >= limit && copying < node.votingReplicas()/2
+	if half := node.votingReplicas() / 2; half == 0 || node.slavesNeeded() > half || node.lacksReplicas() == nil {
+		w.admittedAt = w.age
+	}
+	lost := w.age >= limit && copying < node.votingReplicas()/2 || w.age-w.admittedAt >= max(lagLimit, limit)
 	if m.ReportContact(w.epoch, lost); !lost {
 		w.lostAt, w.unreachable = time.Time{}, false
 		return

@@ -32,6 +32,10 @@ func TestLeaderThatHearsNoBrokersGivesWay(t *testing.T) {
 			for _, m := range r.others(master)[:1+seed%2] {
 				r.net.add(linkFault{from: m, to: leader, delay: forever})
 			}
+			if m := r.others(master)[0]; seed == 2 { // it cannot even register
+				m.kill()
+				m.start()
+			}
 			master.kill()
 			began := time.Now()
 			if r.awaitService(); time.Since(began) > resumeLimit {
@@ -39,4 +43,18 @@ func TestLeaderThatHearsNoBrokersGivesWay(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMasterWhoseSlavesAllLagIsReplaced(t *testing.T) {
+	t.Parallel()
+	run(t, 1, 1, majority, func(r *rig) {
+		w := newWorld(r)
+		w.setUp()
+		w.episode(func() {
+			slow := w.awaitMaster()
+			w.delayLog(slow, 1500*time.Millisecond)
+			w.await("another master", func() bool { return w.awaitMaster() != slow })
+			w.expectService()
+		})
+	})
 }

@@ -210,7 +210,7 @@ func (r *rig) readQueue(m *machine, group string, from slot) (all []delivery) {
 		var answer *codec.Command
 		within(2*listTime, func() bool { // until a new master has listed the tier, a consumer keeps its offset and waits
 			answer = r.observer.callAt(m, pull(group, from))
-			return answer == nil || !r.has(tiered) || answer.Remark != "store: the archive is not loaded yet"
+			return answer == nil || !r.has(tiered) || !strings.HasPrefix(answer.Remark, "store: ")
 		})
 		got := r.deliveries(answer)
 		if next := skipsTo(answer); next > from.offset {
