@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/ha"
+	"skylark/internal/shared/insight"
 )
 
 // initHandover sets up handover and forwarding.
@@ -97,6 +99,9 @@ const forwardedKey = "handoverForwardedTotal"
 // RuntimeInfo adds what the replica lacks, and the counts of held and forwarded requests.
 func (node *Node) RuntimeInfo(info map[string]string) {
 	node.backfill.RuntimeInfo(info)
+	if elections := node.Elections(); len(elections) > 0 {
+		info[insight.RoleKey] = fmt.Sprint(node.o.Self.StartMillis, "-", elections[0].Epoch, "-", node.term.Load() != nil)
+	}
 	st := node.gate.Stats()
 	info["handoverForwardingTo"] = node.gate.Target()
 	info["handoverHeldTotal"] = strconv.FormatInt(st.Held, 10)

@@ -42,6 +42,7 @@ type source struct {
 	withoutMirrors atomic.Pointer[string] // a master that lists none
 	ownersOnly     atomic.Bool            // it serves a retry topic only to the group of that name
 	traits         traits                 // of the goroutine that makes surveys
+	role           string                 // likewise; the last value of insight.RoleKey
 }
 
 func tlsConfig(l *insight.MirrorLogin) (*tls.Config, error) {

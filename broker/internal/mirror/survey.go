@@ -10,6 +10,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/shared/insight"
 	"skylark/store/timer"
 )
 
@@ -71,7 +72,18 @@ func (e linkEnd) failing() bool { return e.shrunk || e.status().problem != nil }
 const dispatchTime = 100 * time.Millisecond
 
 // survey reads the source's progress, and then its topics: a new retry topic is then among them.
-func (svc *Service) survey(ctx context.Context, src *source) (s *survey, err error) {
+func (svc *Service) survey(ctx context.Context, src *source) (*survey, error) {
+	s, err := svc.surveyInOneRole(ctx, src)
+	if errors.Is(err, errRoleChanged) {
+		return svc.surveyInOneRole(ctx, src)
+	}
+	return s, err
+}
+
+// errRoleChanged voids a survey. A master's offsets are ahead of its confirmed log, and a failover may take them back.
+var errRoleChanged = errors.New("the source's broker has changed its role or cut its log")
+
+func (svc *Service) surveyInOneRole(ctx context.Context, src *source) (s *survey, err error) {
 	s = &survey{began: svc.o.Clock.Now(), progress: progress{Millis: svc.o.Clock.Millis()}}
 	if err := src.locate(ctx); err != nil {
 		return nil, err
@@ -108,6 +120,10 @@ func (svc *Service) awaitSource(ctx context.Context, src *source) error {
 		behind, errBehind := strconv.ParseInt(info["dispatchBehindBytes"], 10, 64)
 		if src.traits.hidesLog = errEnd != nil || errBehind != nil; goal < 0 {
 			goal = end
+		}
+		if role := info[insight.RoleKey]; role != src.role || end < goal {
+			src.role = role
+			return errRoleChanged
 		}
 		shown, err := strconv.ParseInt(info[shownKey], 10, 64)
 		if err != nil { // Java's, which does not count what its slaves have not confirmed

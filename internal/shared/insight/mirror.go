@@ -167,3 +167,6 @@ type MirrorQueue struct {
 	Stopped bool   `json:"stopped,omitempty"`
 	Problem string `json:"problem,omitempty"`
 }
+
+// RoleKey is an entry of a broker's runtime info in controller mode. Its value changes with each restart and each role.
+const RoleKey = "roleInstance"

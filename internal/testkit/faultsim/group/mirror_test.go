@@ -184,3 +184,27 @@ func (w *mirrored) moveClients(master *machine) {
 	w.popConsumer.held = nil
 	w.drain(master)
 }
+
+// The mirror reads an offset that the source's master cannot confirm, and that master's log is replaced while the mirror waits.
+func TestMirrorTakesNoOffsetThatAFailoverTookBack(t *testing.T) {
+	singleRun(t, majority+registers, func(r *rig, old *machine) {
+		defer r.startNameServer().end(false)
+		target := &rig{t: r.t, rnd: r.rnd, settings: majority, net: r.net, began: r.began, source: r}
+		defer target.close()
+		target.startGroup(1)
+		r.fill(old, plain, 10)
+		r.must(old, commit(consumers, at(1)))
+		(&mirrored{newWorld(r), newWorld(target)}).tell(insight.MirrorChange{Action: insight.CreateMirror,
+			Spec: &insight.MirrorSpec{From: []string{sourceNameServer}, Broker: brokerName, Topics: []string{topic}}})
+		elapse(longEnough)
+		r.delayLog(old, forever)
+		defer r.observer.begin(old, commit(consumers, at(9)))()
+		r.await("another master", func() bool { return r.awaitMaster() != old })
+		r.fill(r.awaitService(), plain, 50)
+		r.net.heal()
+		for master, i := target.awaitMaster(), 0; i < 50 && !t.Failed(); i++ {
+			elapse(100 * time.Millisecond)
+			target.expect(master, offsetKey(consumers, queue), "1")
+		}
+	})
+}
