@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -122,12 +123,13 @@ func electResponse(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
 }
 
 // heardOf tells whether the one who wants to be the first master has been heard of. Java's brokers send the heartbeat that
-// tells their last epoch just before, but in another thread.
+// tells their last epoch just before, but in another thread. Likewise, a designated replica that has just joined the set gets a
+// moment to report that it is complete.
 func (p *BrokerProcessor) heardOf(e *replicas.Event) func() bool {
 	return func() bool {
 		g := p.c.loop.node.State().Group(e.Broker)
 		if g == nil || g.MasterEpoch > 0 {
-			return true
+			return g == nil || !e.Designate || !slices.Contains(p.c.roll(g).incomplete(), e.BrokerID)
 		}
 		live, _ := p.c.beats.look(p.c.o.Clock.Now(), e.Broker, []int64{e.BrokerID})
 		return len(live) > 0

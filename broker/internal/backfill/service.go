@@ -73,7 +73,9 @@ type Service struct {
 	remaining, copied atomic.Int64 // bytes
 	problem           atomic.Pointer[string]
 
-	peers map[string]*peer // by address; only Run uses them
+	// Only Run uses the rest.
+	peers    map[string]*peer // by address
+	failures int              // rounds in a row
 }
 
 // New returns a Service for a store that has not started.
@@ -154,36 +156,57 @@ func (svc *Service) Wake() {
 	}
 }
 
-// The pauses between two rounds of an incomplete and of a complete replica.
-const incompletePause, completePause = 250 * time.Millisecond, 5 * time.Second
+const (
+	// The pause between two rounds of an incomplete replica doubles, and begins anew when the group changes.
+	firstPause, incompletePause = 10 * time.Millisecond, 250 * time.Millisecond
+	completePause               = 5 * time.Second
+	// quietFailures are not logged, since the first rounds after a start know no members yet.
+	quietFailures = 12
+)
 
 // Run works until ctx ends.
 func (svc *Service) Run(ctx context.Context) {
-	for ctx.Err() == nil {
-		before, pause := svc.Lacks(), completePause
+	var lacked bool
+	for backOff := firstPause; ctx.Err() == nil; {
+		lacked = lacked || svc.Lacks() != nil
 		svc.report(ctx, svc.round(ctx))
-		if svc.Lacks() != nil {
-			pause = incompletePause
-		} else if before != nil {
+		pause, lacks := completePause, svc.Lacks() != nil
+		if lacks {
+			pause, backOff = backOff, min(2*backOff, incompletePause)
+		} else if lacked {
 			svc.o.Log.Info("the replica is complete", "archiveCopiedBytes", svc.copied.Load())
 			svc.o.Group.Changed()
 		}
-		timer := svc.o.Clock.AfterFunc(pause, svc.Wake)
-		select {
-		case <-ctx.Done():
-		case <-svc.wake:
-		case <-svc.fill.Changed():
-			svc.o.Group.Changed()
+		if lacked = lacks; svc.sleep(ctx, pause) {
+			backOff = firstPause
 		}
-		timer.Stop()
 	}
 }
 
-// report keeps the error of a round, and logs it if it is the first of a series that keeps the replica incomplete.
+// sleep reports whether a change has ended it early.
+func (svc *Service) sleep(ctx context.Context, d time.Duration) bool {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	defer svc.o.Clock.AfterFunc(d, end).Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-svc.wake:
+	case <-svc.fill.Changed():
+		svc.o.Group.Changed()
+	}
+	return true
+}
+
+// report keeps the error of a round, and logs one of a series that keeps the replica incomplete.
 func (svc *Service) report(ctx context.Context, err error) {
 	if err == nil || ctx.Err() != nil || svc.Lacks() == nil {
+		svc.failures = 0
 		svc.problem.Store(new(""))
-	} else if last := svc.problem.Swap(new(err.Error())); *last == "" {
+		return
+	}
+	svc.problem.Store(new(err.Error()))
+	if svc.failures++; svc.failures == quietFailures {
 		svc.o.Log.Warn("the replica is incomplete and cannot lead; it keeps trying", "error", err)
 	}
 }

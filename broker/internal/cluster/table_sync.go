@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"time"
 
 	"skylark/broker/internal/polling"
 	"skylark/broker/internal/registry"
@@ -110,12 +111,16 @@ func (node *Node) newSynchronize() *slave.SlaveSynchronize {
 		AwaitLog: node.polling.AwaitMasterLog})
 }
 
+// completionWait is for a replica that has just joined, and has little to copy.
+const completionWait = time.Second
+
 // PrepareTakeover is CopyTables for the target of a handover, which must be complete.
 func (node *Node) PrepareTakeover() error {
 	if err := node.CopyTables(); err != nil {
 		return err
 	}
 	defer replicaGroup{node}.Changed() // the controllers must not go by an older heartbeat
+	node.awaitFor(node.o.Registrar.Context(), completionWait, func() bool { return node.Lacks() == nil })
 	return node.Lacks()
 }
 
