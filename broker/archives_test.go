@@ -130,7 +130,7 @@ func TestSlaveImportsWhatLiesBeforeTheLogOfAnOldMaster(t *testing.T) {
 	const conf = "mappedFileSizeCommitLog=65536\n"
 	old := &oldMaster{java: true}
 	old.refusal.Store(codec.RespRequestCodeNotSupported)
-	m := start(t, old.setup(conf+expiringConf))
+	m := start(t, old.setup(conf+expiringConf+"timerWheelEnable=false\n"))
 	for name, attributes := range map[string]string{"A": "+cleanup.policy=COMPACTION", "B": "+reserve.time=100", "C": ""} {
 		permitted(t, m.createWithAttributes(name, attributes))
 		m.mustSend(name, 0, "KEYS\x01a", "a")

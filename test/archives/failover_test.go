@@ -46,6 +46,7 @@ func TestNewMasterContinuesOnS3(t *testing.T) {
 		var all body.BrokerReplicasInfo
 		return err == nil && body.Decode(answer.Body, &all) == nil && len(all.ReplicasInfoTable["broker-a"].InSyncReplicas) == 2
 	})
+	await(t, func() bool { return next.info("replicaLacks") == "" })
 	l.fault.Store(stalling)
 	old.fill("Busy", 100, 200, math.MaxInt)
 	await(t, func() bool { return l.hits.Load() > 0 })

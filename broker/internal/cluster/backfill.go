@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"skylark/broker/internal/backfill"
-	"skylark/broker/internal/polling"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/registry"
+	"skylark/broker/slave"
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -126,8 +126,15 @@ func (g replicaGroup) MasterLog(ctx context.Context) (start, end store.PhyOffset
 	return r.Min, r.Max, nil
 }
 
-func (g replicaGroup) ImportTables(ctx context.Context) bool {
-	return g.node.Linked() && g.node.link.is(polledMaster) && g.node.syncTables(ctx, false, polling.All)
+// ImportTables insists only on topics and groups. A master may have no timer, request modes or users to give.
+func (g replicaGroup) ImportTables(ctx context.Context) (copied bool) {
+	if g.node.Linked() && g.node.link.is(polledMaster) {
+		g.node.syncTables(ctx, false, func(ctx context.Context, s *slave.SlaveSynchronize) bool {
+			copied = s.SyncAll(ctx) || s.SyncTopics(ctx) && s.SyncGroups(ctx)
+			return copied
+		})
+	}
+	return copied
 }
 
 func (g replicaGroup) Unsupported(ctx context.Context, addr string, err error) bool {
