@@ -76,6 +76,8 @@ func (w *world) age(master *machine) {
 	}
 	w.drain(master)
 	w.orderly.finish()
+	w.agedTo = w.rollLog(master)
+	w.auditQueues(master) // for the repeats that have arrived meanwhile
 	w.sent, w.producer.last = nil, nil // no producer repeats a send after the retention of the log
 	for at := range w.slots {
 		w.mayExpire[at] = !w.has(tiered)
@@ -85,7 +87,6 @@ func (w *world) age(master *machine) {
 			w.administrator.stored[name] = nil
 		}
 	}
-	w.agedTo = w.rollLog(master)
 }
 
 // expireSome has some brokers delete their aged files at the next occasion, which faults may hit.
