@@ -24,6 +24,9 @@ func (node *Node) Ready() error {
 	}
 	if !node.o.Self.IsSlave() {
 		_, why := node.o.Store.Writable()
+		if node.Replicas().Role.SyncStateSetEpoch <= 1 { // a restore starts the others only when the first member is ready
+			return why
+		}
 		return cmp.Or(why, node.lacksReplicas())
 	}
 	if err := node.o.Store.NotDurable(); err != nil {

@@ -77,7 +77,7 @@ func (w *world) age(master *machine) {
 	w.drain(master)
 	w.orderly.finish()
 	w.agedTo = w.rollLog(master)
-	w.auditQueues(master) // for the repeats that have arrived meanwhile
+	w.auditQueues(master)              // for the repeats that have arrived meanwhile
 	w.sent, w.producer.last = nil, nil // no producer repeats a send after the retention of the log
 	for at := range w.slots {
 		w.mayExpire[at] = !w.has(tiered)
