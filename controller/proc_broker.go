@@ -123,8 +123,8 @@ func electResponse(d *rpc.Deferred, dec *replicas.Decision) *codec.Command {
 }
 
 // heardOf tells whether the one who wants to be the first master has been heard of. Java's brokers send the heartbeat that
-// tells their last epoch just before, but in another thread. Likewise, a designated replica that has just joined the set gets a
-// moment to report that it is complete.
+// tells their last epoch just before, but in another thread. Likewise, a designated replica that has just joined the set
+// gets a moment to report that it is complete.
 func (p *BrokerProcessor) heardOf(e *replicas.Event) func() bool {
 	return func() bool {
 		g := p.c.loop.node.State().Group(e.Broker)

@@ -185,7 +185,8 @@ func (w *mirrored) moveClients(master *machine) {
 	w.drain(master)
 }
 
-// The mirror reads an offset that the source's master cannot confirm, and that master's log is replaced while the mirror waits.
+// The mirror reads an offset that the source's master cannot confirm, and that master's log is replaced while
+// the mirror waits.
 func TestMirrorTakesNoOffsetThatAFailoverTookBack(t *testing.T) {
 	singleRun(t, majority+registers, func(r *rig, old *machine) {
 		defer r.startNameServer().end(false)
