@@ -40,8 +40,8 @@ func (t *term) awaitCompleteness(ctx context.Context) {
 
 // openIfComplete reports whether the term serves.
 func (t *term) openIfComplete() bool {
-	t.opening <- struct{}{}
-	defer func() { <-t.opening }()
+	t.opening.Lock()
+	defer t.opening.Unlock()
 	if !t.serving.Load() && t.node.backfill.Lacks() == nil {
 		if err := t.open(); err != nil {
 			t.node.o.Log.Error("the master does not serve yet, and tries again", "error", err)

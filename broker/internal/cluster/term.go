@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/config"
 	"skylark/store"
@@ -30,8 +31,8 @@ type term struct {
 	epoch     atomic.Int32    // rises if this broker is elected again
 	holding   atomic.Bool     // the gate is closed on behalf of this term
 	serving   atomic.Bool
-	// opening has a value while the term is opened or renewed, which may wait for the disk.
-	opening chan struct{}
+	// opening is held while the term is opened or renewed, which may wait for the disk.
+	opening tasks.SlowMutex
 	waiting sync.Once
 
 	// ends are those of the parts, in the order of their starts. The steps that start parts do not overlap.
@@ -41,7 +42,7 @@ type term struct {
 }
 
 func (node *Node) newTerm() *term {
-	t := &term{tenure: newTenure(node.o.Registrar.Context()), node: node, opening: make(chan struct{}, 1)}
+	t := &term{tenure: newTenure(node.o.Registrar.Context()), node: node}
 	node.term.Store(t)
 	return t
 }
@@ -93,8 +94,8 @@ func (t *term) release() {
 
 // enter begins an epoch that the store leads. An incomplete replica serves nobody, and waits in the background.
 func (t *term) enter(epoch int32) error {
-	t.opening <- struct{}{}
-	defer func() { <-t.opening }()
+	t.opening.Lock()
+	defer t.opening.Unlock()
 	node := t.node
 	if t.epoch.Store(epoch); t.serving.Load() {
 		defer node.announce()
