@@ -69,5 +69,6 @@ func (c *Controller) refuseRenamed(dir string) error {
 }
 
 // RecoverAlone makes a controller that has not been started the only member of a new group, with the decisions that its
-// directory still holds. It is the last resort when a majority of the group has lost its data; see docs/manual/ha.md.
+// directory still holds. It is the last resort when a majority of the group has lost its data;
+// see docs/manual/controllers.md.
 func (c *Controller) RecoverAlone() error { return node.RecoverAlone(c.nodeConfig()) }

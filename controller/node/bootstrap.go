@@ -27,7 +27,7 @@ func (n *Node) probe() {
 	if n.empty.groupExists {
 		if late {
 			n.complain("this controller is empty and waits for the group's leader to take it in. A new member needs " +
-				"`skylark admin controller add`; if there is no leader, see \"Losing a majority\" in docs/manual/ha.md")
+				"`skylark admin controller add`; if there is no leader, see \"Losing a majority\" in docs/manual/controllers.md")
 		}
 		return
 	}

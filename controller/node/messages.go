@@ -107,7 +107,8 @@ func (n *Node) meetOtherLineage(m *raftpb.Message) {
 			"directory aside and list all members in the configuration", n.cfg.Dir, n.cfg.Self)
 		return
 	}
-	n.complain("a controller of a separately founded group is ignored; see \"Losing a majority\" in docs/manual/ha.md")
+	n.complain("a controller of a separately founded group is ignored; " +
+		"see \"Losing a majority\" in docs/manual/controllers.md")
 }
 
 func (n *Node) stepRaft(m raftpb.Message, env envelope) {

@@ -283,7 +283,7 @@ func TestJavaPair(t *testing.T) {
 	s.moveToNewControllers()
 }
 
-// moveToNewControllers is what docs/manual/ha.md tells those to do who come from other controllers: the
+// moveToNewControllers is what docs/manual/controllers.md tells those to do who come from other controllers: the
 // replica with the longest
 // log registers anew, with its messages and in an epoch behind all it knows.
 func (s *site) moveToNewControllers() {

@@ -112,7 +112,7 @@ type view struct {
 	readOnly   map[string]string // the mirror of each topic that takes no sends
 }
 
-// The keys of the entries; see docs/internals/formats.md.
+// The keys of the entries; see docs/internals/replication-formats.md.
 const numberKey = "n"
 
 func definitionKey(mirror string) string   { return "m/" + mirror }

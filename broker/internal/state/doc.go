@@ -1,5 +1,5 @@
 // Package state replicates a broker's tables through its log, so that a replica's state is a function of its confirmed
-// log. See docs/manual/ha.md, and docs/internals/formats.md for the bytes.
+// log. See docs/manual/ha.md, and docs/internals/replication-formats.md for the bytes.
 //
 // A master changes its tables first. The Log then gathers the new values of the changed keys into a batch and appends that
 // as state records, which are messages of codec.StateTopic. A value is read before its batch is appended, so progress always

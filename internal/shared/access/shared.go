@@ -18,7 +18,7 @@ import (
 	"skylark/internal/tablelog"
 )
 
-// The keys of the shared entries; see docs/internals/formats.md.
+// The keys of the shared entries; see docs/internals/replication-formats.md.
 const (
 	idEntry        = "id"
 	versionEntry   = "version"
