@@ -1,6 +1,6 @@
 // Package namesrv is the name server: brokers register their topics with it, clients ask it for routes (Java module
-// rocketmq-namesrv). Its state is in memory, name servers do not talk to each other; only the KV configuration and
-// changed settings are kept in files.
+// rocketmq-namesrv). Routes are in memory, and name servers do not talk to each other. Files keep the KV configuration,
+// changed settings, drains, and the queues over which proxies hash message groups (placement.go).
 //
 // # Core and shell
 //

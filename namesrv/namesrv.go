@@ -65,6 +65,7 @@ type NameServer struct {
 	o       Options
 	routes  *RouteInfoManager
 	kv      *KVConfigManager
+	file    *brokerFile
 	server  *rpc.Server
 	table   reqtable.Table
 	engine  reactor.Engine
@@ -110,16 +111,17 @@ func New(o Options) (*NameServer, error) {
 	}), o.Log)
 	ns.table.Use(secure.MembersOnly(isPublic))
 	ns.register(cfg)
-	eo := secure.Listening(engineOptions(&o))
+	eo := secure.Listening(netconf.EngineOptions(o.Config, o.Log, listenAddrs(&o)...))
 	if err := eo.EnsureDefaults().Validate(); err != nil {
 		return nil, fmt.Errorf("namesrv: %w", err)
 	}
+	ns.file = newBrokerFile(&ns.o, ns.routes, listenAddrs(&o)[0])
 	ns.engine = o.NewEngine(eo)
 	return ns, nil
 }
 
-// engineOptions translates Java's keys.
-func engineOptions(o *Options) reactor.Options {
+// listenAddrs returns the main addresses, and then those of the other networks.
+func listenAddrs(o *Options) []string {
 	server := o.Config.Server()
 	listen := o.Listen
 	if len(listen) == 0 {
@@ -129,7 +131,7 @@ func engineOptions(o *Options) reactor.Options {
 	for _, port := range slices.Sorted(maps.Keys(networkPorts(o.Config))) {
 		listen = append(slices.Clip(listen), net.JoinHostPort(host, strconv.Itoa(int(port))))
 	}
-	return netconf.EngineOptions(o.Config, o.Log, listen...)
+	return listen
 }
 
 // Start reads the KV configuration and begins to serve. An address in use or a damaged file is an error that
@@ -138,6 +140,7 @@ func (ns *NameServer) Start() error {
 	if err := ns.kv.Load(); err != nil {
 		return err
 	}
+	ns.file.load()
 	ns.started = ns.o.Clock.Now()
 	if err := ns.engine.Start(ns.server); err != nil {
 		return fmt.Errorf("namesrv: %w", err)
@@ -175,6 +178,7 @@ func (ns *NameServer) shutdown(ctx context.Context) error {
 	ns.expiry.close()
 	ns.vacancies.close()
 	ns.peers.wg.Wait()
+	ns.file.close()
 	ns.notify.Close()
 	if err != nil {
 		return fmt.Errorf("namesrv: %w", err)
@@ -191,6 +195,7 @@ func (ns *NameServer) change(f func() Effects) {
 	eff := f()
 	ns.notify.Submit(eff.Changes)
 	ns.changing.Unlock()
+	ns.file.saveSoon()
 	if eff.vacated {
 		ns.vacancies.arm(ns.o.Clock.Now())
 	}

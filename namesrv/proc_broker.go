@@ -191,7 +191,9 @@ func (p *BrokerProcessor) queryDataVersion(r *rpc.Request) {
 	answer := codec.NewResponse(r.Cmd, codec.RespSuccess, "")
 	codec.EncodeHeader(answer, &codec.QueryDataVersionResponseHeader{Changed: changed})
 	if r.Cmd.Lookup(codec.ExtTopicCount) != nil {
-		answer.Set(codec.ExtTopicCount, strconv.Itoa(p.ns.routes.topicCount(h.BrokerName)))
+		own, _ := strconv.Atoi(r.Cmd.Get(codec.ExtTopicCount)) // 0 if it is not told
+		answer.Set(codec.ExtTopicCount, strconv.Itoa(p.ns.routes.countTopics(id, own)))
+		p.ns.file.saveSoon()
 	}
 	if known != nil {
 		text, err := body.Encode(known)
@@ -230,9 +232,11 @@ func (p *BrokerProcessor) changePerm(r *rpc.Request) {
 	var n int
 	if r.Cmd.Code == codec.ReqWipeWritePermOfBroker {
 		n = p.ns.routes.WipeWritePerm(h.BrokerName)
+		p.ns.file.save()
 		r.ReplyHeader(&codec.WipeWritePermOfBrokerResponseHeader{WipeTopicCount: int32(n)})
 	} else {
 		n = p.ns.routes.AddWritePerm(h.BrokerName)
+		p.ns.file.save()
 		r.ReplyHeader(&codec.AddWritePermOfBrokerResponseHeader{AddTopicCount: int32(n)})
 	}
 	p.ns.o.Log.Info("write permission of a broker changed", "code", r.Cmd.Code, "broker", h.BrokerName,

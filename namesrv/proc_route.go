@@ -1,11 +1,13 @@
 package namesrv
 
 import (
+	"encoding/json"
 	"strings"
 
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/networks"
+	"skylark/internal/shared/liveness"
 	"skylark/reactor/rpc"
 )
 
@@ -39,6 +41,12 @@ func (p *RouteProcessor) serve(r *rpc.Request, mayWait bool) bool {
 	topic := field.Value
 	if field.Escaped {
 		topic = field.AppendValue(nil)
+	}
+	if r.Cmd.Lookup(liveness.Shares) != nil {
+		if mayWait {
+			p.serveShares(r, string(topic))
+		}
+		return mayWait
 	}
 	form := routeForm{acting: cfg.SupportActingMaster,
 		standard: r.Cmd.Version >= codec.Version494 || isTrue(r.Cmd, codec.ExtStandardJSONOnly)}
@@ -87,6 +95,13 @@ func replyRoute(r *rpc.Request, text []byte) {
 func replyNoRoute(r *rpc.Request, topic string) {
 	r.ReplyError(codec.RespTopicNotExist,
 		"No topic route info in name server for the topic: "+topic+faqRemark)
+}
+
+func (p *RouteProcessor) serveShares(r *rpc.Request, topic string) {
+	text, _ := json.Marshal(p.ns.routes.shares(topic)) // never fails
+	answer := codec.NewResponse(r.Cmd, codec.RespSuccess, "")
+	answer.Set(liveness.Shares, string(text))
+	r.Reply(answer)
 }
 
 // serveZone answers the brokers of a zone, always in the legacy form as Java does.

@@ -63,6 +63,7 @@ func (p *TopicProcessor) remove(r *rpc.Request) {
 		return
 	}
 	n := p.ns.routes.DeleteTopic(h.Topic, h.ClusterName)
+	p.ns.file.saveSoon()
 	p.ns.o.Log.Info("topic deleted", "topic", h.Topic, "cluster", h.ClusterName, "brokers", n, "remote",
 		r.Conn().RemoteAddr())
 	r.OK()

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"skylark/codec"
@@ -108,6 +109,7 @@ type broker struct {
 	topics   map[string]struct{}
 	mappings map[string]string // topic to the name under which the mapping is kept
 	vacancy  vacancy
+	complete bool // a master has registered all its topics
 }
 
 // minID is the smallest id, 0 when there is none (as Java counts for a new broker name).
@@ -158,6 +160,8 @@ type RouteInfoManager struct {
 	filterServers    int                            // live entries that have some
 	conflicts        map[string]struct{}            // logged already
 	drains           map[string]*drain              // broker name
+	placements       map[string]*placement          // broker name
+	unsaved          atomic.Bool                    // drains or placements have changed
 	cache            routeCache
 }
 
@@ -172,6 +176,7 @@ func NewRouteInfoManager(settings func() *config.NamesrvConfig) *RouteInfoManage
 		brokerLiveTable:  map[string]*live{},
 		byConn:           map[uint64]map[string]struct{}{},
 		drains:           map[string]*drain{},
+		placements:       map[string]*placement{},
 		conflicts:        map[string]struct{}{},
 	}
 	m.cache.init()
@@ -373,6 +378,9 @@ func (m *RouteInfoManager) updateTopics(b *broker, r *Registration, first, chang
 			written++
 		}
 	}
+	if r.ID == codec.MasterID && !r.Partial && len(r.Topics) > 1 {
+		m.completePlacement(b)
+	}
 	if changed {
 		m.putMappings(b, r.Mappings)
 	}
@@ -397,12 +405,18 @@ func (m *RouteInfoManager) deleteMissing(b *broker, r *Registration, eff *Effect
 	for _, topic := range missing {
 		m.mu.step()
 		m.deleteQueueData(topic, r.Name)
+		if r.ID == codec.MasterID {
+			m.unplace(m.placements[r.Name], topic)
+		} else {
+			b.complete = false // the next master decides
+		}
 		eff.note(slog.LevelInfo, "topic deleted", "topic", topic, "broker", r.Name)
 	}
 }
 
 // putQueueData tells whether it differs from what was there.
 func (m *RouteInfoManager) putQueueData(b *broker, topic string, qd body.QueueData) bool {
+	m.place(b, topic, qd)
 	of := m.topicQueueTable[topic]
 	if of == nil {
 		of = map[string]body.QueueData{}

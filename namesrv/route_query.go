@@ -223,13 +223,3 @@ func (m *RouteInfoManager) Topics() int {
 	defer m.mu.RUnlock()
 	return len(m.topicQueueTable)
 }
-
-// topicCount is the number of topics of a broker name.
-func (m *RouteInfoManager) topicCount(name string) int {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if b := m.brokerAddrTable[name]; b != nil {
-		return len(b.topics)
-	}
-	return 0
-}

@@ -18,6 +18,11 @@ func (m *RouteInfoManager) DeleteTopic(topic, cluster string) (brokers int) {
 			brokers++
 		}
 	}
+	for _, p := range m.placements {
+		if cluster == "" || p.Cluster == cluster {
+			m.unplace(p, topic)
+		}
+	}
 	return brokers
 }
 

@@ -58,6 +58,7 @@ func (m *RouteInfoManager) Expire(now time.Time) (next time.Time, eff Effects) {
 			eff.Close = append(eff.Close, l.conn)
 		}
 	}
+	m.expirePlacements(now, &eff)
 	return next, eff
 }
 
@@ -174,6 +175,7 @@ func (m *RouteInfoManager) setPerm(b *broker, change func(perm int32) int32) int
 		qd := of[b.data.BrokerName]
 		qd.Perm = change(qd.Perm)
 		of[b.data.BrokerName] = qd
+		m.place(b, topic, qd)
 	}
 	m.cache.clear()
 	return len(b.topics)
