@@ -79,6 +79,7 @@ func (b *Backend) Send(ctx context.Context, c *backend.Call, broker string, h *c
 	sent, err := b.Messages.Send(ctx, c, broker, h, body)
 	if err != nil {
 		b.cluster.RefreshTopic(string(h.Topic))
+		err = b.cluster.ExplainAbsence(string(h.Topic), broker, err)
 	}
 	return sent, err
 }

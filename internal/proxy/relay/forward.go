@@ -2,6 +2,7 @@ package relay
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"skylark/codec"
@@ -108,6 +109,14 @@ func (s *session) checkType(h *codec.SendMessageHeader) error {
 	return nil
 }
 
+// unreachable returns the error for a request that has found no connection to its broker.
+func (s *session) unreachable(r *request, broker string, err error) error {
+	if h, ok := r.args.(*codec.SendMessageHeader); ok {
+		return s.cluster.ExplainAbsence(string(h.Topic), broker, err)
+	}
+	return err
+}
+
 func messageType(properties []byte) string {
 	kind := "NORMAL"
 	for name, value := range codec.EachProperty(properties) {
@@ -150,10 +159,9 @@ func (s *session) rewriteRoute(r *request, data []byte) ([]byte, error) {
 	}
 	local := s.conn.LocalAddr()
 	addr := config.WithPort(cmp.Or(s.server.o.Config.RemotingAccessAddr, local.String()), int(local.Port()))
+	route.QueueDatas = slices.DeleteFunc(route.QueueDatas, func(q *body.QueueData) bool { return q == nil })
+	route.BrokerDatas = slices.DeleteFunc(route.BrokerDatas, func(b *body.BrokerData) bool { return b == nil })
 	for _, b := range route.BrokerDatas {
-		if b == nil {
-			continue
-		}
 		_, _ = s.cluster.Addr(s.ctx, b.BrokerName) // OnlyBroker must know every broker that the client knows
 		for id := range b.BrokerAddrs {
 			b.BrokerAddrs[id] = addr
@@ -163,6 +171,10 @@ func (s *session) rewriteRoute(r *request, data []byte) ([]byte, error) {
 		}
 	}
 	clear(route.FilterServerTable)
-	standard := r.args.(*codec.GetRouteInfoRequestHeader).AcceptStandardJSONOnly
+	h := r.args.(*codec.GetRouteInfoRequestHeader)
+	if !strings.EqualFold(r.cmd.Get(codec.ExtZoneMode), "true") && !codec.IsRetryTopic(h.Topic) {
+		s.cluster.KeepOrderedQueues(s.ctx, h.Topic, addr, &route)
+	}
+	standard := h.AcceptStandardJSONOnly
 	return route.Encode(r.cmd.Version, standard != nil && *standard)
 }

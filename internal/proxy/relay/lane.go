@@ -40,7 +40,7 @@ func (l *lane) send(r *request, done func(*codec.Command, error)) {
 		err = s.authorizeRecord(r, l.broker)
 	}
 	if err != nil {
-		done(nil, err)
+		done(nil, s.unreachable(r, l.broker, err))
 		return
 	}
 	// The client cannot see that this connection is new, and would stay unknown until its next heartbeat.

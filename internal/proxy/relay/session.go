@@ -80,7 +80,7 @@ func (s *session) serve(r *request) {
 // relay sends a request to a broker and calls done once. done must not wait.
 func (s *session) relay(r *request, broker string, done func(*codec.Command, error)) {
 	if _, err := s.cluster.Addr(s.ctx, broker); err != nil { // invented names get no lane
-		done(nil, err)
+		done(nil, s.unreachable(r, broker, err))
 		return
 	}
 	s.mu.Lock()

@@ -23,7 +23,7 @@ import (
 type scene struct {
 	*Cluster
 	// states has, by host, "hangs" or "vanished". Else a name server has "id host epoch" of the first member of the broker
-	// name a, and a broker has its reason for not serving.
+	// name a, and then perhaps the shares of a topic. A broker has its reason for not serving.
 	states sync.Map
 }
 
@@ -57,6 +57,10 @@ func (s *scene) DialContext(ctx context.Context, _, addr string) (net.Conn, erro
 			if len(f) > 2 {
 				resp.Set(liveness.MasterVersions, `{"a":{"stateVersion":`+f[2]+`}}`)
 			}
+		case req.Lookup(liveness.Shares) != nil && len(f) > 3:
+			resp.Set(liveness.Shares, f[3])
+		case req.Code == codec.ReqGetRouteInfoByTopic:
+			resp.Body = []byte(`{"queueDatas":[{"brokerName":"a","perm":6,"writeQueueNums":1}]}`)
 		case state == "cut off":
 			resp.SetBool(liveness.CutOff, true)
 			resp.Set(liveness.NotServing, "a slave")

@@ -24,7 +24,7 @@ func (c *Cluster) Topic(ctx context.Context, name string, _ bool) (*backend.Topi
 	if err != nil {
 		return nil, Refusal(err)
 	}
-	t := &backend.Topic{Type: kind.messageType, Traced: kind.traced, Brokers: r.withMaster, All: r.all, Static: r.static}
+	t := &backend.Topic{Type: kind.messageType, Traced: kind.traced, Brokers: r.withMaster, All: r.placed, Static: r.static}
 	if t.Type == "FIFO" || t.Type == "LITE" || len(r.withMaster) == 0 {
 		t.Brokers = r.all
 	}
@@ -113,6 +113,7 @@ func (c *Cluster) RefreshTopic(name string) {
 type route struct {
 	names           []string
 	all, withMaster []body.QueueData
+	placed          []body.QueueData // the write queues for message groups, also of brokers that have failed
 	static          []backend.StaticQueue
 }
 
@@ -137,7 +138,9 @@ func (c *Cluster) loadRoute(topic string) (r route, err error) {
 			r.withMaster = append(r.withMaster, *q)
 		}
 	}
-	return r, nil
+	s, err := c.loadShares(topic)
+	r.placed = s.place(r.all)
+	return r, err
 }
 
 // maxStaticQueues bounds what a route can make the proxy allocate.

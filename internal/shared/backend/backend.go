@@ -47,7 +47,7 @@ type Topic struct {
 	Traced bool
 	// Brokers are sorted by name. A message group maps to an index into their writable queues.
 	Brokers []body.QueueData
-	// All, unless nil, also has the brokers without a master. Message groups use it, so that they stay during a failover.
+	// All, unless nil, has the write queues of failed brokers too. Message groups use it, so that they do not move.
 	All []body.QueueData
 	// Static, unless nil, are the logical queues of a static topic in their order. Sends name those; pops read physical ones.
 	Static []StaticQueue
