@@ -24,6 +24,9 @@ import (
 // javaPatience is how long a JVM may take to pause or stop: a Java producer tries three times, 3 s each.
 const javaPatience = 30 * time.Second
 
+// noPerfData keeps a JVM from mapping a file in /tmp that is named by its pid. Tests that run side by side share pids.
+const noPerfData = "-XX:-UsePerfData"
+
 // jvm is a program of the directory java, running on the node of the clients.
 type jvm struct {
 	cmd  *exec.Cmd
@@ -35,9 +38,9 @@ type jvm struct {
 func startJVM(t *testing.T, c *cluster, lib, class string, line func([]string) error, args ...string) *jvm {
 	t.Helper()
 	classes := filepath.Join(c.dir, "classes")
-	require.NoError(t, run("javac", "-nowarn", "-cp", lib+"/*", "-sourcepath", "java", "-d", classes,
+	require.NoError(t, run("javac", "-J"+noPerfData, "-nowarn", "-cp", lib+"/*", "-sourcepath", "java", "-d", classes,
 		filepath.Join("java", class+".java")))
-	flags := []string{"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xms64m", "-Xmx256m", "-Duser.home=" + c.dir}
+	flags := []string{noPerfData, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xms64m", "-Xmx256m", "-Duser.home=" + c.dir}
 	if c.shape.secure {
 		flags = append(flags, "-Dtls.enable=true", "-Dload.user="+application.AccessKey, "-Dload.password="+application.SecretKey)
 	}
