@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -165,6 +166,9 @@ func (h *history) timeline(m *Message, traced []Event, due func(*Message) time.T
 
 // rank orders the events of one millisecond.
 func (e Event) rank() int64 {
+	if e.Event == "dead" {
+		return math.MaxInt64
+	}
 	if e.Attempt == nil {
 		return 0
 	}

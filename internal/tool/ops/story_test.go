@@ -29,3 +29,18 @@ func TestAClientsPasswordsAreHidden(t *testing.T) {
 		"socksProxyConfig": `{"10.0.0.0/8":{"addr":"gate:1080","username":"u","password":"p"}}`}})
 	require.Equal(t, []ClientOption{{"pullBatchSize", "32"}, {"socksProxyConfig", "******"}}, r.Settings)
 }
+
+func TestADeadLetterEndsTheEventsOfItsMillisecond(t *testing.T) {
+	at := time.Unix(1, 0)
+	h := &history{topic: "T", groups: []Delivery{{Group: "g"}}, retries: [][]*Message{{
+		{Topic: codec.RetryTopic("g"), OffsetID: "1", Stored: at, Retries: 1},
+		{Topic: codec.DLQTopic("g"), OffsetID: "2", Stored: at, Offset: 1}}}}
+	traced := []Event{{Time: at, Event: "delivered", Group: "g", Attempt: new(int64(2)), Source: "trace"}}
+	for n, want := range [][]string{{"sent", "retried", "dead"}, {"sent", "retried", "delivered", "dead"}} {
+		var got []string
+		for _, e := range h.timeline(&Message{}, traced[:n], nil) {
+			got = append(got, e.Event)
+		}
+		require.Equal(t, want, got)
+	}
+}
