@@ -53,6 +53,7 @@ type queueSearch struct {
 
 type deliveredCopy struct {
 	at, end   codec.PhyOffset
+	origin    codec.PhyOffset // where the message waited; 0 from Java and from earlier releases
 	storeTime int64
 }
 
@@ -68,6 +69,9 @@ type forwarder = func(m *codec.Message, topic string, source codec.PhyOffset) (s
 // returns the earliest store time of a delivery.
 func (svc *Service) forwardOnce(dueAt func(*codec.Message) int64) forwarder {
 	return func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool) {
+		if svc.hasReplicas() { // nothing else tells apart the deliveries of messages that are equal in every field
+			m.PreparedTransactionOffset = source
+		}
 		switch in := svc.inherited.Load(); {
 		case in == nil:
 		case clock.Steady(svc.o.Clock)-in.since > searchTime.Milliseconds():
@@ -125,7 +129,7 @@ func (in *inherited) claim(m *codec.Message, source codec.PhyOffset, due int64) 
 	}
 	key := in.fingerprint(m)
 	for i, c := range slices.Backward(q.found[key]) {
-		if c.at > source && c.storeTime >= due {
+		if c.at > source && c.storeTime >= due && (c.origin == 0 || c.origin == source) {
 			q.found[key] = slices.Delete(q.found[key], i, i+1)
 			return c, true
 		}
@@ -144,7 +148,8 @@ func (in *inherited) read(q *queueSearch, p codec.PhyOffset) {
 	q.storeTime = rec.StoreTimestamp
 	if _, waited := rec.Property(codec.PropRealTopic); waited {
 		key := in.fingerprint(rec.Message())
-		q.found[key] = append(q.found[key], deliveredCopy{p, p + codec.PhyOffset(rec.TotalSize), rec.StoreTimestamp})
+		q.found[key] = append(q.found[key], deliveredCopy{at: p, end: p + codec.PhyOffset(rec.TotalSize),
+			origin: rec.PreparedTransactionOffset, storeTime: rec.StoreTimestamp})
 	}
 }
 

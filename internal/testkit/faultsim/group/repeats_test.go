@@ -2,10 +2,12 @@ package group
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"skylark/client"
 	"skylark/codec"
 )
 
@@ -182,5 +184,33 @@ func TestSlaveThatIsPromotedByHandRepeatsNothing(t *testing.T) {
 			elapse(longEnough)
 			r.expectExactly("due", r.readQueue(master, consumers, queue), bodies...)
 		})
+	}
+}
+
+// A producer that sends one message object many times in a millisecond makes messages that are equal in every field.
+func TestChangeOfMasterDeliversEachOfEqualMessages(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"stop", "kill"} {
+		for _, k := range []kind{timed, delayed} {
+			t.Run(fmt.Sprint(name, ",", k), func(t *testing.T) {
+				singleRun(t, majority, func(r *rig, master *machine) {
+					m := r.newMessage(k, topic, 0)
+					m.body, m.due = m.body+strings.Repeat(".", 500), time.Now().Add(time.Second)
+					h := m.header()
+					h.BornTimestamp = time.Now().UnixMilli()
+					for range 300 {
+						r.must(master, client.NewSend(h, []byte(m.body)))
+					}
+					r.delayLog(master, 600*time.Millisecond)
+					for i := 0; i < 1000 && len(r.readQueue(master, consumers, queue)) < 100; i++ {
+						elapse(500 * time.Millisecond)
+					}
+					master = masterChanges[name](r, master)
+					r.net.heal()
+					elapse(longEnough)
+					r.expectExactly("due", r.readQueue(master, consumers, queue), slices.Repeat([]string{m.body}, 300)...)
+				})
+			})
+		}
 	}
 }
