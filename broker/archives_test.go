@@ -168,3 +168,27 @@ func TestSlaveFillsItsHolesFromAnOldMasterBeforeItIsReady(t *testing.T) {
 		require.Len(t, s.segmentFiles(), 1)
 	}
 }
+
+func TestSlaveImportsWhatAnOldMasterArchivedBeforeItHadATier(t *testing.T) {
+	t.Parallel()
+	const conf = "mappedFileSizeCommitLog=65536\n"
+	m := start(t, setup{conf: conf + expiringConf})
+	permitted(t, m.createWithAttributes("A", "+reserve.time=100"))
+	m.mustSend("A", 0, "", "local")
+	m.rollAndExpire()
+	m.stop()
+	old, withTier := &oldMaster{java: true}, conf+strings.Replace(tieredConf, "=/tier", "="+t.TempDir(), 1)
+	old.refusal.Store(codec.RespRequestCodeNotSupported)
+	later := old.setup(withTier + expiringConf)
+	later.dir = m.s.dir
+	m = start(t, later)
+	m.mustSend("A", 0, "", "tiered")
+	m.rollAndExpire()
+	s := startSlaveOf(t, m, withTier)
+	m.awaitCopy(s)
+	s.eventually(func() bool { return s.cluster.Ready() == nil })
+	s.stop()
+	require.Len(t, s.segmentFiles(), 1)
+	require.Contains(t, s.segmentFiles()[0], fmt.Sprintf("/%020d-%020d-", 0, 1), "what the tier has is not copied")
+	require.Equal(t, []string{"local", "tiered"}, start(t, setup{conf: withTier, dir: s.s.dir}).pullFromZero("A"))
+}

@@ -105,7 +105,7 @@ func (svc *Service) importArchive(ctx context.Context, addr string, gap store.Lo
 }
 
 // archivedQueues returns those that the settings archive, or whose first record the master has outside its log, and the
-// first record of each. Pulls cannot tell a local archive from a tier, so with a tier only compacted topics count.
+// first record of each.
 func (svc *Service) archivedQueues(ctx context.Context, addr string,
 ) (list []importedQueue, _ *store.ArchiveListing, _ error) {
 	logStart, logEnd, err := svc.o.Group.MasterLog(ctx)
@@ -115,7 +115,7 @@ func (svc *Service) archivedQueues(ctx context.Context, addr string,
 	firsts := new(store.ArchiveListing)
 	for _, t := range svc.o.Topics.All() {
 		archived := horizon.Archived(svc.o.Config, t)
-		for id := int32(0); (archived || horizon.Outlasts(svc.o.Config, t, 0)) && id < t.Config.ReadQueueNums; id++ {
+		for id := int32(0); horizon.MayBeArchived(t) && id < t.Config.ReadQueueNums; id++ {
 			q := importedQueue{topic: t.Name, id: id}
 			r, err := svc.pull(ctx, addr, q, 0)
 			for at := store.QueueOffset(0); err == nil && len(r.Body) == 0 && at < r.NextBeginOffset; {
@@ -144,4 +144,10 @@ func (svc *Service) pull(ctx context.Context, addr string, q importedQueue, at s
 	}
 	return svc.client.Pull(ctx, addr, client.PullRequest{Group: codec.ToolsConsumerGroup, Topic: q.topic, QueueID: q.id,
 		QueueOffset: at, MaxMsgNums: 1024})
+}
+
+// isDenied reports whether the master has refused a pull for the topic's permissions or this replica's rights.
+func isDenied(err error) bool {
+	refused, ok := errors.AsType[*client.ResponseError](err)
+	return ok && refused.Code == codec.RespNoPermission
 }

@@ -29,6 +29,7 @@ type peer struct {
 	// listing is kept while this replica lacks some of it, so a member that stops answering makes no hole go unnoticed.
 	listing  *store.ArchiveListing
 	imported bool // it is foreign, and was pulled from
+	answered bool // it has shown what it can offer, since the start or the last gap
 	listed   bool // in this round
 	damaged  bool // it has sent a damaged segment in this round
 }
@@ -65,6 +66,7 @@ func (svc *Service) round(ctx context.Context) error {
 		}
 		clear(svc.peers)
 		svc.tablesCount.Store(true)
+		svc.compared.Store(true)
 		return errors.Join(svc.AcceptGap(), svc.countMissing())
 	}
 	return cmp.Or(unknown, err)
@@ -121,13 +123,19 @@ func (svc *Service) survey(ctx context.Context) (peers []*peer, unknown error) {
 func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer, all bool) (err error) {
 	damage, repaired := svc.fill.Repairs()
 	lacking := gap.Archive || svc.missing.Load()
+	if gap.Archive {
+		svc.compared.Store(false)
+	}
 	for _, p := range peers {
+		p.answered = p.answered && !gap.Archive
 		switch {
 		case p.err != nil:
 			p.dueMillis = 0
 		case p.status.Gap: // its segments may be those of deleted topics
-			p.dueMillis, p.listing = 0, nil
-		case lacking || damage || clock.Steady(svc.o.Clock) >= p.dueMillis:
+			p.dueMillis, p.listing, p.answered = 0, nil, true
+		case p.status.LogEnd < svc.o.Store.MinPhyOffset(): // so may its, and it needs a master to find out
+			p.dueMillis, p.answered = 0, true
+		case lacking || damage || p.status.Complete && !svc.compared.Load() || clock.Steady(svc.o.Clock) >= p.dueMillis:
 			err = errors.Join(err, p.wrap(svc.list(ctx, p, gap)))
 		}
 	}
@@ -135,14 +143,20 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 		return err
 	}
 	sources := sourcesOf(peers)
-	if m := svc.peers[svc.o.Group.Master()]; len(sources) == 0 && m != nil && m.foreign() && (gap.Archive || !m.imported) {
-		err = m.wrap(svc.importArchive(ctx, m.addr, gap))
-		m.imported = err == nil
-		svc.noteCompared(all) // only now, since pulls show no hole in advance
-		return errors.Join(err, svc.dropListings())
+	vouched := len(sources) > 0 && sources[0].status.Complete
+	if m := svc.peers[svc.o.Group.Master()]; !vouched && m != nil && m.foreign() {
+		if gap.Archive || !m.imported {
+			err = m.wrap(svc.importArchive(ctx, m.addr, gap))
+			m.imported = err == nil
+		}
+		vouched = m.imported || !gap.Archive && isDenied(err) // it gives no more than that
 	}
-	if svc.noteCompared(all); len(sources) == 0 && lacking {
-		return cmp.Or(err, errNoSource)
+	var unsure error
+	if all {
+		unsure = svc.noteCompared(peers, vouched)
+	}
+	if len(sources) == 0 && lacking {
+		return errors.Join(cmp.Or(err, errNoSource), svc.dropListings())
 	}
 	for _, p := range sources {
 		err = errors.Join(err, p.wrap(svc.copyFrom(ctx, p, gap, false)))
@@ -159,7 +173,7 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 			repaired()
 		}
 	}
-	return errors.Join(err, svc.dropListings())
+	return errors.Join(err, unsure, svc.dropListings())
 }
 
 // sourcesOf returns the members that were listed, the complete ones first. The first source closes a gap, and one with a
@@ -176,12 +190,6 @@ func sourcesOf(peers []*peer) []*peer {
 	return append(complete, others...)
 }
 
-func (svc *Service) noteCompared(withAll bool) {
-	if withAll && !svc.compared.Swap(true) {
-		svc.o.Group.Changed()
-	}
-}
-
 func (p *peer) wrap(err error) error {
 	if err != nil {
 		p.dueMillis, err = 0, fmt.Errorf("member %s: %w", p.addr, err)
@@ -196,7 +204,7 @@ func (svc *Service) list(ctx context.Context, p *peer, gap store.LogGap) error {
 		err = svc.fill.Prune(gap, listing)
 	}
 	if err == nil {
-		p.listing, p.listed = listing, true
+		p.listing, p.listed, p.answered = listing, true, true
 		p.dueMillis = clock.Steady(svc.o.Clock) + (compareInterval + time.Duration(count)*comparePace).Milliseconds()
 	}
 	return err
@@ -224,12 +232,12 @@ func (svc *Service) countMissing() error {
 			all, most = append(all, wants...), max(most, sizeOf(wants))
 		}
 	}
-	svc.fill.Await(all)
+	err := svc.fill.Await(all)
 	svc.remaining.Store(most)
 	if missing := slices.ContainsFunc(all, isMissing); svc.missing.Swap(missing) != missing {
 		svc.o.Group.Changed()
 	}
-	return nil
+	return err
 }
 
 // dropListings frees those of which nothing is missing.

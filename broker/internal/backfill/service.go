@@ -64,7 +64,7 @@ type Service struct {
 	wake   chan struct{}
 	bodies chan []byte // buffers for chunks
 
-	// compared means that the members that answer have been asked for their archives since the start.
+	// compared means that any hole in the archive is known; see noteCompared.
 	compared atomic.Bool
 	// tablesCount means that no better state than this replica's own tables can be had.
 	tablesCount atomic.Bool
@@ -74,8 +74,9 @@ type Service struct {
 	problem           atomic.Pointer[string]
 
 	// Only Run uses the rest.
-	peers    map[string]*peer // by address
-	failures int              // rounds in a row
+	peers        map[string]*peer // by address
+	inventoryDue int64            // in steady ms
+	failures     int              // rounds in a row
 }
 
 // New returns a Service for a store that has not started.
@@ -93,10 +94,7 @@ func New(o Options) *Service {
 // Close follows the end of Run.
 func (svc *Service) Close() error { return svc.client.Close() }
 
-var (
-	errNoSnapshot = errors.New("this replica lacks a snapshot of the tables and of the queues' ends")
-	errUncompared = errors.New("this replica has not compared its archive with the other members' yet")
-)
+var errNoSnapshot = errors.New("this replica lacks a snapshot of the tables and of the queues' ends")
 
 // Lacks returns why this replica is not complete, or nil. It asks no other server.
 func (svc *Service) Lacks() error {
@@ -108,20 +106,26 @@ func (svc *Service) Lacks() error {
 		if n := svc.remaining.Load(); n > 0 {
 			text += fmt.Sprintf("; %d bytes are left to copy", n)
 		}
-		if problem := *svc.problem.Load(); problem != "" {
-			text += ": " + problem
-		}
-		return errors.New(text)
+		return svc.withProblem(text)
 	case !svc.compared.Load() && svc.mayHaveHoles() && !svc.o.Group.Serving():
-		return errUncompared
+		return svc.withProblem("this replica has not compared its archive with the other members' yet")
 	}
 	return nil
 }
 
 func (svc *Service) lacksImage() bool { return svc.o.State.LacksImage(svc.o.Group.EpochStart) }
 
-func (svc *Service) mayHaveHoles() bool {
-	return svc.o.Store.MinPhyOffset() > 0 && (svc.o.Topics.HadCompacted() || svc.o.Topics.LongestReserveHours() > 0)
+func (svc *Service) mayHaveHoles() bool { return svc.o.Store.MinPhyOffset() > 0 && svc.mayArchive() }
+
+func (svc *Service) mayArchive() bool {
+	return svc.o.Topics.HadCompacted() || svc.o.Topics.LongestReserveHours() > 0
+}
+
+func (svc *Service) withProblem(lack string) error {
+	if problem := *svc.problem.Load(); problem != "" {
+		lack += ": " + problem
+	}
+	return errors.New(lack)
 }
 
 // AcceptGap gives up what the store lacks before its log. What a member offers later is still copied.
@@ -170,6 +174,7 @@ func (svc *Service) Run(ctx context.Context) {
 	for backOff := firstPause; ctx.Err() == nil; {
 		lacked = lacked || svc.Lacks() != nil
 		svc.report(ctx, svc.round(ctx))
+		svc.saveInventory()
 		pause, lacks := completePause, svc.Lacks() != nil
 		if lacks {
 			pause, backOff = backOff, min(2*backOff, incompletePause)

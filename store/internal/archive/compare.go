@@ -163,6 +163,8 @@ type Want struct {
 	// add only what has expired.
 	Missing bool
 	part    span
+	// mergeEnd is 0, or else the segment adds to this replica's records, and both have compacted the queue to there.
+	mergeEnd int64
 }
 
 // Segment is the name of the object.
@@ -208,16 +210,16 @@ func (a *Archive) planQueue(k base.QueueKey, offered []span) []Want {
 		if holes := a.catalog.holes(k, visible, nil); len(holes) > 0 {
 			first, found := a.catalog.from(k, 0)
 			fading := sp.count == 0 || (&segment{count: 1, maxTime: sp.minTime, endPhy: sp.firstPhy}).expired(p, now)
-			needed = append(needed, Want{!fading || found && first.From < holes[len(holes)-1].From, sp})
+			needed = append(needed, Want{Missing: !fading || found && first.From < holes[len(holes)-1].From, part: sp})
 		} else if len(a.catalog.holes(k, visible, weak)) > 0 {
 			_, damaged := a.backfill.salvaged.Load(*sp.segment)
-			needed = append(needed, Want{!damaged && len(a.catalog.holes(k, visible, hollow)) > 0, sp})
+			needed = append(needed, Want{Missing: !damaged && len(a.catalog.holes(k, visible, hollow)) > 0, part: sp})
 		} else if !p.Whole && (own.To < sp.To || own.indexSum != sp.indexSum || own.count != sp.count) {
 			others = append(others, Want{part: sp})
 		}
 	}
 	if len(needed) == 0 && !a.unverified() {
-		return nil
+		return a.planMerge(k, offered)
 	}
 	return append(others, needed...)
 }
@@ -229,12 +231,18 @@ func (a *Archive) broken(s *segment) bool {
 }
 
 // Await has reads fail instead of passing over the holes that the wants will fill. It replaces the last call.
-func (f *Backfill) Await(wants []Want) {
+// After a restart such an archive is not Intact.
+func (f *Backfill) Await(wants []Want) error {
 	topics := map[string]bool{}
 	for _, w := range wants {
 		if w.Missing {
 			topics[w.part.Topic] = true
 		}
 	}
-	f.awaited.Store(&topics)
+	if f.awaited.Store(&topics); len(topics) == 0 {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.dropInventory()
 }

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,12 +41,14 @@ type Backfill struct {
 	attached atomic.Bool
 	suspects suspects
 	salvaged sync.Map // the offered segments of which no replica had an intact copy
+	merged   merges
 	changed  chan struct{}
 	awaited  atomic.Pointer[map[string]bool] // the topics of which another replica has more
 	lentAt   atomic.Int64                    // when another replica last read a segment, in steady ms; 0 = never
 
-	mu  sync.Mutex // for changes of gap
-	gap atomic.Pointer[Gap]
+	mu           sync.Mutex // for changes of gap, and for the inventory
+	gap          atomic.Pointer[Gap]
+	inventorySum [sha256.Size]byte // of what was saved last
 }
 
 // NewBackfill connects the archives of a store, before they start.
@@ -68,14 +71,17 @@ func (f *Backfill) Attach() *Backfill {
 }
 
 func (f *Backfill) file() persist.File[Gap] {
-	return persist.File[Gap]{FS: f.o.FS, Path: path.Join(f.o.RootDir, gapName), Parse: func(data []byte) (g Gap, err error) {
-		text, ok := persist.HexLine.Open(data)
-		if !ok {
-			return g, errors.New("wrong checksum")
-		}
-		err = json.Unmarshal(text, &g)
-		return g, err
-	}}
+	return persist.File[Gap]{FS: f.o.FS, Path: path.Join(f.o.RootDir, gapName), Parse: parseSealed[Gap]}
+}
+
+// parseSealed reads JSON that is followed by a checksum line.
+func parseSealed[T any](data []byte) (v T, err error) {
+	text, ok := persist.HexLine.Open(data)
+	if !ok {
+		return v, errors.New("wrong checksum")
+	}
+	err = json.Unmarshal(text, &v)
+	return v, err
 }
 
 // Load reads the gap of a log that begins at logStart.
@@ -119,7 +125,9 @@ func (f *Backfill) change(edit func(*Gap)) (err error) {
 		err = errors.Join(base.IgnoreNotExist(f.o.FS.Remove(f.file().Path)), f.o.FS.SyncDir(f.o.RootDir))
 	default:
 		text, _ := json.Marshal(g) // a plain struct
-		err = f.file().Write(persist.HexLine.Wrap(text), persist.Main)
+		if err = f.dropInventory(); err == nil {
+			err = f.file().Write(persist.HexLine.Wrap(text), persist.Main)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("store: %s: %w", f.file().Path, err)

@@ -74,6 +74,14 @@ func (a *Archive) Fetch(k base.QueueKey, want base.Range, logEnd int64, pull fun
 	if a.hadRecords(k) {
 		want.To = min(want.To, a.frontOf(k))
 	}
+	if tier := a.backfill.tier; tier != nil && !a.o.Policy(k.Topic).Selected { // the replicas share what is there
+		if !tier.complete.Load() {
+			return errLoading
+		}
+		if sp, ok := tier.catalog.from(k, want.From); ok {
+			want.To = min(want.To, sp.From)
+		}
+	}
 	gap := a.catalog.gapFrom(k, want.From)
 	whole := a.o.Policy(k.Topic).Whole
 	if !whole && len(a.catalog.holes(k, want, a.precedesGap)) > 0 { // Prune cannot judge compacted segments

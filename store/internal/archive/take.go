@@ -21,6 +21,9 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 	if sp.endPhy > int64(a.local.Dispatched()) || sp.To > a.frontOf(sp.QueueKey) {
 		return fmt.Errorf("store: the log has not reached segment %s", sp.name())
 	}
+	if w.mergeEnd > 0 {
+		return a.merge(w, object, intact)
+	}
 	parts := []base.Range{sp.Range}
 	if !intact || !sp.full() && a.o.Policy(sp.Topic).Whole { // it must hide no record
 		parts = a.catalog.holes(sp.QueueKey, sp.Range, func(s *segment) bool {

@@ -264,6 +264,7 @@ func TestLastCopyOfAnArchiveSurvivesALongAbsence(t *testing.T) {
 			sure(0, m.disk.RemoveAll("/store/compacted"))
 			m.start()
 		}
+		a.allowUncleanElection()
 		a.archived(a.awaitService(), 10)
 		master.start()
 		elapse(longEnough)
@@ -382,6 +383,7 @@ func TestEarlierArchiveIsJudgedByTheTier(t *testing.T) {
 					sure(0, m.disk.RemoveAll("/store/compacted/"+reservedTopic))
 					m.start()
 				}
+				a.allowUncleanElection()
 				master := a.awaitService()
 				if madeAgain {
 					a.must(master, deleteTopic(reservedTopic))

@@ -1,0 +1,65 @@
+package store
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+)
+
+// compactedWithHole has pulled T from a source that lacked the offsets [from, to), and has compacted it.
+func compactedWithHole(master archived, from, to int64) archived {
+	s := openArchived(master.t, vfs.NewMem(), "/s", compacting)
+	fill := s.Backfill()
+	s.copyLog(master)
+	require.NoError(s.t, s.ContinueQueues(slices.Collect(master.QueueEnds), s.MaxPhyOffset()))
+	require.NoError(s.t, s.FetchCompacted("T", 0, 0, master.MaxOffset("T", 0), s.MaxPhyOffset(),
+		func(at int64) ([]byte, int64, error) {
+			if at >= from && at < to {
+				return nil, to, nil
+			}
+			var res GetResult
+			master.Get(&GetRequest{Topic: "T", Offset: QueueOffset(at), MaxMsgs: 1, AllowCold: true}, &res)
+			return res.Messages.AppendTo(nil), int64(res.NextOffset), nil
+		}))
+	require.NoError(s.t, fill.Close(fill.Gap()))
+	s.wait(time.Minute)
+	return s
+}
+
+func TestReplicasMendHolesInsideCompactedSegments(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master := openArchived(t, vfs.NewMem(), "/s", compacting)
+		values := master.fill("T", "t", 60)
+		require.True(t, master.expire())
+		x, y := compactedWithHole(master, 5, 25), compactedWithHole(master, 30, 40)
+		for _, pair := range [][2]archived{{master, x}, {x, y}, {y, x}} {
+			s, source := pair[0], pair[1]
+			for _, w := range s.wantsOf(source) {
+				require.NoError(t, s.take(source, w, false))
+			}
+			s.wait(time.Minute)
+			s.requireValues("T", values)
+			require.Empty(t, s.wantsOf(source))
+		}
+	})
+}
+
+func TestMergeBringsBackNoKeyThatWasDeletedSinceItsPlan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master := openArchived(t, vfs.NewMem(), "/s", compacting)
+		values := master.fill("T", "t", 5)
+		require.True(t, master.expire())
+		source := compactedWithHole(master, 3, 4)
+		wants := master.wantsOf(source)
+		require.Len(t, wants, 1)
+		master.set("T", "t0", "")
+		require.True(t, master.expire())
+		require.NoError(t, master.take(source, wants[0], false))
+		master.requireValues("T", values[1:])
+	})
+}

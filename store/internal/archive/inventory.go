@@ -1,0 +1,78 @@
+package archive
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"math"
+	"path"
+	"slices"
+
+	"skylark/internal/persist"
+	"skylark/store/internal/base"
+)
+
+// inventoryName is a file in the store that lists the local archive as it was when the replica was last complete. Segments
+// alone cannot tell offsets that were lost from those that have expired or were never archived.
+const inventoryName = "archiveInventory"
+
+func (f *Backfill) inventory() persist.File[[]Offer] {
+	return persist.File[[]Offer]{FS: f.o.FS, Path: path.Join(f.o.RootDir, inventoryName), Parse: parseSealed[[]Offer]}
+}
+
+// SaveInventory is called while the replica is complete. It returns the number of parts that the archive has.
+func (f *Backfill) SaveInventory() (int, error) {
+	offers, err := f.Offers(Offer{}, math.MaxInt)
+	if damage, _ := f.Repairs(); err != nil || damage {
+		return 0, err
+	}
+	text, _ := json.Marshal(offers) // plain structs
+	sum := sha256.Sum256(text)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if sum != f.inventorySum && f.Gap() == (Gap{}) {
+		if err = f.inventory().Write(persist.HexLine.Wrap(text), persist.Main); err == nil {
+			f.inventorySum = sum
+		}
+	}
+	return len(offers), err
+}
+
+// dropInventory needs mu.
+func (f *Backfill) dropInventory() error {
+	clear(f.inventorySum[:])
+	if err := f.o.FS.Remove(f.inventory().Path); err != nil {
+		return base.IgnoreNotExist(err)
+	}
+	return f.o.FS.SyncDir(f.o.RootDir)
+}
+
+// Intact reports whether the store itself shows that its local archive has no hole: it has all of its inventory that is
+// still wanted, or every offset before the log.
+func (f *Backfill) Intact() bool {
+	if f.local == nil {
+		return true
+	}
+	if !f.local.complete.Load() || f.Gap() != (Gap{}) {
+		return false
+	}
+	var had Listing
+	if saved := f.inventory().Read(persist.Main); saved.Err == nil && had.Add(saved.Value) == nil {
+		wants, err := f.Plan(&had)
+		return err == nil && !slices.ContainsFunc(wants, func(w Want) bool { return w.Missing })
+	}
+	return !slices.ContainsFunc(f.local.local.Queues.Topics(), f.local.lacksOffsets)
+}
+
+// lacksOffsets reports whether a topic may have been archived, and has offsets that no archive answers for.
+func (a *Archive) lacksOffsets(topic string) bool {
+	p, tier := a.o.Policy(topic), a.backfill.tier
+	return (p.Selected || p.Outlasts) && slices.ContainsFunc(a.local.Queues.QueueIDs(topic), func(id int32) bool {
+		k, cq := base.QueueKey{Topic: topic, QueueID: id}, a.local.Queues.Lookup(topic, id)
+		if cq == nil {
+			return false
+		}
+		holes := a.catalog.holes(k, base.Range{From: a.local.Floor(cq), To: a.Front(cq)},
+			func(s *segment) bool { return p.Whole && s.sparse() })
+		return slices.ContainsFunc(holes, func(r base.Range) bool { return tier == nil || tier.catalog.gapFrom(k, r.From) < r.To })
+	})
+}

@@ -1,0 +1,112 @@
+package archive
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"sync"
+
+	"skylark/store/internal/base"
+	"skylark/store/internal/record"
+)
+
+// A compacted segment answers for offsets that it has no record of, so it shows no hole that its source had. But replicas
+// that have compacted a queue equally far have the same records. If they differ, neither can tell which is right. Each
+// then adds the other's records to its own, and its next compaction keeps the newest of each key.
+
+// compactedPart sums up the compacted segments of a queue.
+type compactedPart struct {
+	base.Range
+	count, bytes int64
+}
+
+// compactedPartOf returns the zero value unless those segments come first, adjoin, and hide nothing of each other.
+func compactedPartOf(spans []span) (c compactedPart) {
+	for i, sp := range spans {
+		if i == 0 {
+			c.Range = base.Range{From: sp.From, To: sp.From}
+		}
+		if sp.compacted == 0 {
+			continue
+		}
+		if sp.From != c.To || sp.From != sp.first || sp.To != sp.next {
+			return compactedPart{}
+		}
+		c.To, c.count, c.bytes = sp.To, c.count+sp.count, c.bytes+sp.dataBytes
+	}
+	return c
+}
+
+// merges holds the offered segments that were merged, each with the mergeEnd of its Want.
+type merges struct{ sync.Map }
+
+// note also forgets what belongs to an earlier compaction of the queue.
+func (m *merges) note(w Want) {
+	for s, end := range m.Range {
+		if s.(segment).QueueKey == w.part.QueueKey && end != w.mergeEnd {
+			m.Delete(s)
+		}
+	}
+	m.Store(*w.part.segment, w.mergeEnd)
+}
+
+func (a *Archive) planMerge(k base.QueueKey, offered []span) (wants []Want) {
+	own, other := compactedPartOf(a.catalog.spans(k, math.MaxInt64)), compactedPartOf(offered)
+	if own.Range != other.Range || own == other {
+		return nil
+	}
+	for _, sp := range offered {
+		if _, done := a.backfill.merged.Load(*sp.segment); !done && sp.To <= own.To && sp.count > 0 {
+			wants = append(wants, Want{part: sp, mergeEnd: own.To})
+		}
+	}
+	return wants
+}
+
+// merge adds the records of an offered object that the archive lacks. The caller holds work.
+func (a *Archive) merge(w Want, object []byte, intact bool) error {
+	sp, spans := w.part, a.catalog.spans(w.part.QueueKey, math.MaxInt64)
+	if sp.endPhy <= a.catalog.deletedBefore(sp.Topic) ||
+		slices.ContainsFunc(spans, func(own span) bool { return own.compacted == 1 && own.To > w.mergeEnd }) {
+		return nil // the topic or one of these keys may have been deleted since the plan
+	}
+	offered := slices.Collect(records(object[:sp.dataBytes], sp.QueueKey, !intact))
+	for _, own := range spans {
+		if more := clip(offered, own.From, own.To); len(more) > 0 {
+			if err := a.addTo(own, more); err != nil {
+				return err
+			}
+		}
+	}
+	a.backfill.merged.note(w)
+	return a.remove(sp.QueueKey, func(_ *segment, visible bool) bool { return !visible })
+}
+
+// addTo replaces a span by segments that have some more records, and are due for compaction.
+func (a *Archive) addTo(own span, more []Record) error {
+	var all []Record
+	if err := a.each(own, func(r Record) { all = append(all, r) }); err != nil {
+		return err
+	}
+	had := len(all)
+	all = append(all, more...)
+	slices.SortStableFunc(all, func(x, y Record) int { return cmp.Compare(x.Offset, y.Offset) })
+	if all = slices.CompactFunc(all, func(x, y Record) bool { return x.Offset == y.Offset }); len(all) == had {
+		return nil
+	}
+	a.local.Log.Info("a compacted segment gets records from another replica", "segment", own.name(), "records", len(all)-had)
+	var b builder
+	for b.next = own.From; len(all) > 0; {
+		b.reset(own.QueueKey, b.next)
+		for ; len(all) > 0 && len(b.data) < a.o.SegmentBytes; all = all[1:] {
+			b.add(all[0], record.PhyOffset(all[0].Bytes))
+		}
+		if b.firstPhy, b.endPhy = own.firstPhy, own.endPhy; len(all) == 0 {
+			b.next = own.To
+		}
+		if err := a.put(&b, -1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
