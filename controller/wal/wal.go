@@ -56,6 +56,7 @@ type WAL struct {
 	segments  []segment // in order; the last one is written
 	file      vfs.File  // of the last one; nil: the next Append makes a segment
 	synced    vfs.File  // see markSynced
+	ballast   vfs.File  // or nil
 	size      int64     // of file
 	sequence  uint64    // of the next batch
 	last      uint64    // index of the last entry
@@ -80,6 +81,7 @@ func Open(o Options) (*WAL, *Recovered, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, w.Close())
 	}
+	w.adjustBallast(0)
 	return w, rec, nil
 }
 
@@ -177,6 +179,7 @@ func (w *WAL) write(b *batch) error {
 }
 
 func (w *WAL) writeBatch(data []byte) error {
+	w.adjustBallast(len(data))
 	fresh := w.file == nil || w.size >= w.o.SegmentBytes
 	if fresh {
 		if err := w.nextSegment(); err != nil {
@@ -221,6 +224,7 @@ func (w *WAL) SaveSnapshot(snap raftpb.Snapshot, reset bool, hs raftpb.HardState
 	if w.failed != nil {
 		return w.failed
 	}
+	w.adjustBallast(snap.Size())
 	if err := w.writeSnapshot(snap); err != nil {
 		w.failed = fmt.Errorf("wal: %w", err)
 		return w.failed
@@ -277,6 +281,7 @@ func (w *WAL) Err() error { return w.failed }
 
 // Close gives the directory free. Everything is durable already.
 func (w *WAL) Close() error {
+	w.dropBallast()
 	var err error
 	if w.file != nil {
 		err = w.file.Close()

@@ -1,9 +1,7 @@
 package retention
 
 import (
-	"errors"
 	"fmt"
-	"path"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -92,26 +90,10 @@ func (c *Service) adjustBallast() {
 		c.dropBallast()
 	case c.ballast == nil && size > 0 && free > 2*size &&
 		disk.UsedRatio+float64(size)/float64(disk.TotalBytes) < min(limits.forcibly, limits.warning):
-		if err := c.takeBallast(size); err != nil {
+		if c.ballast, err = vfs.Ballast(c.o.FS, c.o.RootDir, size); err != nil {
 			c.o.Log.Debug("no space is set aside for a full disk", "err", err)
 		}
 	}
-}
-
-func (c *Service) takeBallast(size int64) error {
-	name := path.Join(c.o.RootDir, "ballast")
-	f, err := c.o.FS.Create(name)
-	if err != nil {
-		return err
-	}
-	if err = c.o.FS.Remove(name); err == nil {
-		err = f.Allocate(0, size)
-	}
-	if err != nil {
-		return errors.Join(err, f.Close(), base.IgnoreNotExist(c.o.FS.Remove(name)))
-	}
-	c.ballast = f
-	return nil
 }
 
 func (c *Service) dropBallast() {
