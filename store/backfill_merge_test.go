@@ -1,6 +1,7 @@
 package store
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -13,19 +14,22 @@ import (
 
 // compactedWithHole has pulled T from a source that lacked the offsets [from, to), and has compacted it.
 func compactedWithHole(master archived, from, to int64) archived {
+	return pulledAndCompacted(master, func(at int64) ([]byte, int64, error) {
+		if at >= from && at < to {
+			return nil, to, nil
+		}
+		var res GetResult
+		master.Get(&GetRequest{Topic: "T", Offset: QueueOffset(at), MaxMsgs: 1, AllowCold: true}, &res)
+		return res.Messages.AppendTo(nil), int64(res.NextOffset), nil
+	})
+}
+
+func pulledAndCompacted(master archived, pull func(int64) ([]byte, int64, error)) archived {
 	s := openArchived(master.t, vfs.NewMem(), "/s", compacting)
 	fill := s.Backfill()
 	s.copyLog(master)
 	require.NoError(s.t, s.ContinueQueues(slices.Collect(master.QueueEnds), s.MaxPhyOffset()))
-	require.NoError(s.t, s.FetchCompacted("T", 0, 0, master.MaxOffset("T", 0), s.MaxPhyOffset(),
-		func(at int64) ([]byte, int64, error) {
-			if at >= from && at < to {
-				return nil, to, nil
-			}
-			var res GetResult
-			master.Get(&GetRequest{Topic: "T", Offset: QueueOffset(at), MaxMsgs: 1, AllowCold: true}, &res)
-			return res.Messages.AppendTo(nil), int64(res.NextOffset), nil
-		}))
+	require.NoError(s.t, s.FetchCompacted("T", 0, 0, master.MaxOffset("T", 0), s.MaxPhyOffset(), pull))
 	require.NoError(s.t, fill.Close(fill.Gap()))
 	s.wait(time.Minute)
 	return s
@@ -61,5 +65,35 @@ func TestMergeBringsBackNoKeyThatWasDeletedSinceItsPlan(t *testing.T) {
 		require.True(t, master.expire())
 		require.NoError(t, master.take(source, wants[0], false))
 		master.requireValues("T", values[1:])
+	})
+}
+
+func TestMergeBringsBackNoKeyWhoseDeletionLiesInTheHole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master := openArchived(t, vfs.NewMem(), "/s", compacting)
+		values := master.fill("T", "t", 60)
+		var log [][]byte
+		var kept []string
+		for i, value := range values {
+			var res GetResult
+			master.Get(&GetRequest{Topic: "T", Offset: QueueOffset(i), MaxMsgs: 1, AllowCold: true}, &res)
+			if log = append(log, res.Messages.AppendTo(nil)); i%2 == 0 {
+				kept = append(kept, value)
+			} else {
+				master.set("T", fmt.Sprint("t", i), "")
+			}
+		}
+		require.True(t, master.expire())
+		source := pulledAndCompacted(master, func(int64) ([]byte, int64, error) {
+			return slices.Concat(log...), int64(master.MaxOffset("T", 0)), nil
+		})
+		wants := master.wantsOf(source)
+		require.NotEmpty(t, wants)
+		for _, w := range wants {
+			require.NoError(t, master.take(source, w, false))
+		}
+		master.wait(time.Minute)
+		master.requireValues("T", kept)
+		require.Empty(t, master.wantsOf(source))
 	})
 }

@@ -70,7 +70,10 @@ func (a *Archive) merge(w Want, object []byte, intact bool) error {
 		slices.ContainsFunc(spans, func(own span) bool { return own.compacted == 1 && own.To > w.mergeEnd }) {
 		return nil // the topic or one of these keys may have been deleted since the plan
 	}
-	offered := slices.Collect(records(object[:sp.dataBytes], sp.QueueKey, !intact))
+	offered, err := a.dropOutdated(spans, slices.Collect(records(object[:sp.dataBytes], sp.QueueKey, !intact)))
+	if err != nil {
+		return err
+	}
 	for _, own := range spans {
 		if more := clip(offered, own.From, own.To); len(more) > 0 {
 			if err := a.addTo(own, more); err != nil {
@@ -80,6 +83,33 @@ func (a *Archive) merge(w Want, object []byte, intact bool) error {
 	}
 	a.backfill.merged.note(w)
 	return a.remove(sp.QueueKey, func(_ *segment, visible bool) bool { return !visible })
+}
+
+func (r Record) imported() bool { return record.PhyOffset(r.Bytes) >= base.ImportedFrom }
+
+// dropOutdated leaves out the imported records at offsets that this archive got from a log. It has no hole there, so it has
+// dropped them for a reason, such as a deletion that lies in the other replica's hole.
+func (a *Archive) dropOutdated(spans []span, offered []Record) ([]Record, error) {
+	if !slices.ContainsFunc(offered, Record.imported) {
+		return offered, nil
+	}
+	spans = slices.DeleteFunc(slices.Clone(spans), func(sp span) bool { return sp.count == 0 })
+	from, to := offered[0].Offset, offered[len(offered)-1].Next
+	var offsets []int64
+	var imported []bool
+	for i, sp := range spans { // those that overlap, and one more on each side
+		if i+1 < len(spans) && spans[i+1].To <= from || i > 0 && spans[i-1].From >= to {
+			continue
+		}
+		err := a.each(sp, func(r Record) { offsets, imported = append(offsets, r.Offset), append(imported, r.imported()) })
+		if err != nil {
+			return nil, err
+		}
+	}
+	return slices.DeleteFunc(offered, func(r Record) bool {
+		i, _ := slices.BinarySearch(offsets, r.Offset)
+		return r.imported() && i > 0 && !imported[i-1] && (i == len(offsets) || !imported[i])
+	}), nil
 }
 
 // addTo replaces a span by segments that have some more records, and are due for compaction.
