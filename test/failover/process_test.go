@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -62,7 +63,10 @@ func (s *server) start() error {
 				return err
 			}
 		}
-		p, err = launch.Start(filepath.Join(s.dir, s.role+".log"), s.binary, append([]string{s.role}, args...)...)
+		cmd := exec.Command(s.binary, append([]string{s.role}, args...)...)
+		// Otherwise all servers of a soak test together get the share of the processors that one JVM has; see startJVM.
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: s.c.hosts != nil}
+		p, err = launch.Command(filepath.Join(s.dir, s.role+".log"), cmd)
 		return err
 	})
 	if err != nil {
