@@ -38,16 +38,16 @@ func compactedPartOf(spans []span) (c compactedPart) {
 }
 
 // merges holds the offered segments that were merged, each with the mergeEnd of its Want.
-type merges struct{ sync.Map }
+type merges struct{ ends sync.Map }
 
 // note also forgets what belongs to an earlier compaction of the queue.
 func (m *merges) note(w Want) {
-	for s, end := range m.Range {
+	for s, end := range m.ends.Range {
 		if s.(segment).QueueKey == w.part.QueueKey && end != w.mergeEnd {
-			m.Delete(s)
+			m.ends.Delete(s)
 		}
 	}
-	m.Store(*w.part.segment, w.mergeEnd)
+	m.ends.Store(*w.part.segment, w.mergeEnd)
 }
 
 func (a *Archive) planMerge(k base.QueueKey, offered []span) (wants []Want) {
@@ -56,7 +56,7 @@ func (a *Archive) planMerge(k base.QueueKey, offered []span) (wants []Want) {
 		return nil
 	}
 	for _, sp := range offered {
-		if _, done := a.backfill.merged.Load(*sp.segment); !done && sp.To <= own.To && sp.count > 0 {
+		if _, done := a.backfill.merged.ends.Load(*sp.segment); !done && sp.To <= own.To && sp.count > 0 {
 			wants = append(wants, Want{part: sp, mergeEnd: own.To})
 		}
 	}
