@@ -78,9 +78,8 @@ func (as *archives) next(topic string, queueID int32, from int64) (found *archiv
 // unnumbered returns an error if a missing queue may yet go on behind an archive.
 func (as *archives) unnumbered(topic string, queueID int32) error {
 	for _, a := range as.all {
-		if !a.MayBegin(base.QueueKey{Topic: topic, QueueID: queueID}) {
-			return fmt.Errorf("the next offset of %s/%d is unknown until %s storage answers and the log was searched",
-				topic, queueID, a.Kind())
+		if err := a.Unnumbered(base.QueueKey{Topic: topic, QueueID: queueID}); err != nil {
+			return fmt.Errorf("the next offset of %s/%d is unknown: %w", topic, queueID, err)
 		}
 	}
 	return nil

@@ -102,10 +102,89 @@ func TestQueueWaitsForTheSearchOfItsOrphans(t *testing.T) {
 	})
 }
 
-func TestUnreadableFileHoldsNoQueueBackForEver(t *testing.T) {
-	withUnreadableLog(t, func(t *testing.T, s archived, _ func()) {
-		s.wait(time.Minute)
-		require.EqualValues(t, 2, s.set("T", "k", "new").QueueOffset)
+func TestUnreadableFileHoldsAQueueBackUntilItIsRemedied(t *testing.T) {
+	f := func(want QueueOffset, remedy func(s archived, mend func())) {
+		withUnreadableLog(t, func(t *testing.T, s archived, mend func()) {
+			s.wait(10 * time.Minute)
+			put := s.Put(testMessage("T", 0, "early"))
+			require.Equal(t, ServiceNotAvailable, put.Status)
+			require.ErrorContains(t, put.Err, syscall.EIO.Error())
+			require.ErrorIs(t, put.Err, ErrQueueBlocked)
+			require.ErrorContains(t, put.Err, "delete the topic")
+			s.set("U", "k", "other queues go on")
+			remedy(s, mend)
+			s.wait(5 * time.Second)
+			require.Equal(t, want, s.set("T", "k", "new").QueueOffset)
+		})
+	}
+	f(5, func(_ archived, mend func()) { mend() })
+	f(0, func(s archived, _ func()) { require.NoError(s.t, s.DeleteTopic("T")) })
+	f(2, func(s archived, _ func()) { require.True(s.t, s.expire()) })
+}
+
+func TestTopicMadeAgainWaitsForATierThatIsDownSinceALaterStart(t *testing.T) {
+	f := func(check func(reopen func() archived, disk vfs.FS)) {
+		synctest.Test(t, func(t *testing.T) {
+			disk := vfs.NewMem()
+			leaveOrphans(t, disk, tiering)
+			s, _ := openWithoutTopic(t, disk, tiering)
+			s.wait(5 * time.Second)
+			require.NoError(t, s.Close())
+			check(func() archived { return openArchived(t, disk, "/store", tiering, tierDown) }, disk)
+		})
+	}
+	f(func(reopen func() archived, _ vfs.FS) {
+		s := reopen()
+		s.wait(10 * time.Minute)
+		s.set("U", "k", "other queues go on")
+		s.requireHeldBackUntilListed(5)
+	})
+	f(func(reopen func() archived, _ vfs.FS) {
+		s := reopen()
+		require.NoError(s.t, s.DeleteTopic("T"))
+		require.Zero(s.t, s.set("T", "k", "new").QueueOffset)
+	})
+	for _, text := range []string{"numbered\n", `{"T/0":`} { // of format version 3, and damaged
+		f(func(reopen func() archived, disk vfs.FS) {
+			err := vfs.WriteFileAtomic(disk, "/store/"+TierUsedFile, []byte(text), false)
+			s := reopen()
+			require.NoError(s.t, err)
+			s.requireHeldBackUntilListed(5)
+		})
+	}
+}
+
+func TestListingFromBeforeJavaNumbersNoQueue(t *testing.T) {
+	inBothArchives(t, func(t *testing.T, disk *vfs.MemFS, compact bool) {
+		leaveOrphans(t, disk, compact)
+		deleteAsJava(t, disk, "T")
+		openArchived(t, disk, "/store", compact, tierDown).requireHeldBackUntilListed(5)
+	})
+}
+
+func TestWholeLogDoesNotStandInForTheTierAfterJava(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/store", tiering)
+		s.fill("T", "archived", 5)
+		s.set("Other", "k", "last")
+		s.wait(5 * time.Second)
+		require.NoError(t, s.Close())
+		deleteAsJava(t, disk, "T")
+		openArchived(t, disk, "/store", tiering, tierDown).requireHeldBackUntilListed(5)
+	})
+}
+
+// Before format version 3, nothing noted where Java's log had ended.
+func TestOrphansAreFoundWithoutTheEndOfJavasLog(t *testing.T) {
+	inBothArchives(t, func(t *testing.T, disk *vfs.MemFS, compact bool) {
+		leaveOrphans(t, disk, compact)
+		s, _ := openWithoutTopic(t, disk, compact)
+		require.NoError(t, s.Close())
+		for _, suffix := range []string{"", ".bak", ".crc"} {
+			require.NoError(t, disk.Remove("/store/javaLog.json"+suffix))
+		}
+		require.EqualValues(t, 5, openArchived(t, disk, "/store", compact).set("T", "k", "new").QueueOffset)
 	})
 }
 
@@ -114,15 +193,6 @@ func TestCloseEndsTheSearchForOrphans(t *testing.T) {
 		began := time.Now()
 		require.NoError(t, s.Close())
 		require.Zero(t, time.Since(began))
-	})
-}
-
-func TestListingFromBeforeJavaNumbersNoQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewMem()
-		leaveOrphans(t, disk, tiering)
-		deleteAsJava(t, disk, "T")
-		openArchived(t, disk, "/store", tiering, tierDown).requireHeldBackUntilListed(5)
 	})
 }
 

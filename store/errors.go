@@ -11,6 +11,8 @@ var (
 	ErrDiskFull    = base.ErrDiskFull
 	ErrLocked      = base.ErrLocked
 
+	// ErrQueueBlocked means that one queue takes no messages for a while, because its next offset is unknown.
+	ErrQueueBlocked = base.ErrQueueBlocked
 	// ErrLogGap answers AppendLog for bytes that do not start where the log ends.
 	ErrLogGap = base.ErrLogGap
 	// ErrForeignLog answers AppendLog for bytes that are no records, or records of other offsets: another log.

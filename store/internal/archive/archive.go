@@ -103,10 +103,10 @@ type Archive struct {
 	complete atomic.Bool
 	// listedAsSlave tells that a master may have uploaded more since the last listing.
 	listedAsSlave atomic.Bool
-	// numbered tells that a queue which the store lacks has nothing in the tier either. The store's UsedName is not empty
-	// once a master has known that.
+	// numbered tells that a queue which the store lacks has no segments, unless the catalog or absent has it.
 	numbered  atomic.Bool
-	lookingUp atomic.Bool // RecordAt is asking the bucket
+	absent    atomic.Pointer[absentQueues] // nil after the first listing
+	lookingUp atomic.Bool                  // RecordAt is asking the bucket
 	// outdated asks for a new listing.
 	outdated          atomic.Bool
 	failure           atomic.Pointer[error]
@@ -116,7 +116,8 @@ type Archive struct {
 	doubts            doubts
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
 	inherited atomic.Int64
-	orphans   orphanSearch
+	javaEnd   atomic.Int64 // javaLog.End, or 0
+	searches  sync.Map     // an orphanSearch by queue
 
 	work           sync.Mutex // held while the bucket is changed or listed, and for the next fields; readers never take it
 	listed, tidied time.Time
@@ -155,7 +156,6 @@ func New(o Options, local Local) *Archive {
 	a.cache.parts = map[partKey]*part{}
 	a.builders.New = func() any { return new(builder) }
 	a.ctx, a.cancel = context.WithCancel(context.Background())
-	a.orphans.ended = make(chan struct{})
 	a.outdated.Store(true)
 	return a
 }
@@ -179,22 +179,17 @@ func (a *Archive) within(d time.Duration) (context.Context, func()) {
 	}
 }
 
-// Start begins the background work. It waits up to maxWait for the first listing and the search for orphans.
+// Start begins the background work. It waits up to maxWait for the first listing, which only spares the first
+// requests a refusal.
 func (a *Archive) Start() {
 	a.inherited.Store(int64(a.local.CommitLog.WroteEnd()))
+	a.javaEnd.Store(int64(a.javaLogEnd()))
 	if !a.compacts() {
-		a.numbered.Store(wasNumbered(a.local.Settings))
+		a.loadNumbering()
 	}
 	ctx, loaded := a.within(maxWait)
 	a.running.Go(func() {
 		_ = a.do(a.load) // reported, and tried again
-		if a.searchesForLiveTopic() {
-			select {
-			case <-ctx.Done():
-			case <-a.orphans.ended:
-				a.numberFromCatalog()
-			}
-		}
 		loaded()
 		a.run()
 	})
@@ -234,7 +229,9 @@ func (a *Archive) run() {
 			r.done <- a.do(r.job)
 		case <-a.wake:
 			if a.do(a.round) != nil && a.complete.Load() {
-				a.numberFromCatalog()
+				a.work.Lock()
+				_ = a.number() // also while the bucket is down; a round reports its errors
+				a.work.Unlock()
 			}
 			a.cache.dropIdle(a.local.Clock.Now())
 		}
@@ -273,7 +270,7 @@ func (a *Archive) round() error {
 	if due {
 		a.tidied = now
 	}
-	err := a.ResumeNumbering(!a.guest())
+	err := a.number()
 	if due {
 		err = errors.Join(err, a.sweep())
 	}
@@ -294,8 +291,7 @@ func (a *Archive) load() error {
 	if a.outdated.Swap(false) || a.listedAsSlave.Load() != a.guest() {
 		err := a.list()
 		if err == nil {
-			a.startOrphanSearch()
-			err = a.number()
+			err = a.noteListing()
 		}
 		if err != nil {
 			a.outdated.Store(true)
@@ -305,7 +301,7 @@ func (a *Archive) load() error {
 	if a.complete.Load() {
 		return nil
 	}
-	if err := errors.Join(a.importJava(), a.ResumeNumbering(!a.guest())); err != nil {
+	if err := errors.Join(a.importJava(), a.number()); err != nil {
 		return err
 	}
 	a.complete.Store(true)

@@ -1,7 +1,11 @@
 package archive
 
 import (
+	"bytes"
+	"cmp"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"path"
 	"slices"
@@ -20,14 +24,40 @@ type queueEnd struct {
 
 type queueEnds map[base.QueueKey]queueEnd
 
-func wasNumbered(o *base.Settings) bool {
-	info, err := o.FS.Stat(path.Join(o.RootDir, UsedName))
-	return err == nil && info.Size() > 0
+// absentQueues are the queues that only the tier had at a master's last listing, by directory, with queueEnd.asOf. The
+// store's UsedName holds them as JSON, or is empty if any queue may be among them.
+type absentQueues map[string]codec.PhyOffset
+
+// loadNumbering lets the other queues begin before the first listing.
+func (a *Archive) loadNumbering() {
+	var absent absentQueues
+	text, _ := vfs.ReadFile(a.local.FS, path.Join(a.local.RootDir, UsedName))
+	// Format version 3 named no queues, but only Java's broker leaves any.
+	if json.Unmarshal(text, &absent) == nil || string(text) == "numbered\n" && a.javaEnd.Load() == 0 {
+		a.absent.Store(&absent)
+		a.numbered.Store(true)
+	}
+}
+
+func (a *Archive) saveNumbering() error {
+	absent, file := absentQueues{}, path.Join(a.local.RootDir, UsedName)
+	for k, end := range a.missingEnds() {
+		absent[k.Dir("")] = end.asOf
+	}
+	text, _ := json.Marshal(absent) // a plain map
+	if saved, _ := vfs.ReadFile(a.local.FS, file); bytes.Equal(saved, text) {
+		return nil
+	}
+	// The next start trusts the queues, so they are saved first. The role may have changed meanwhile.
+	if err := a.local.SaveQueueEnds(); err != nil || a.guest() || a.listedAsSlave.Load() {
+		return err
+	}
+	return vfs.WriteFileAtomic(a.local.FS, file, text, false)
 }
 
 func clearNumbered(o *base.Settings) error {
-	if !wasNumbered(o) {
-		return nil
+	if info, err := o.FS.Stat(path.Join(o.RootDir, UsedName)); err != nil || info.Size() == 0 {
+		return base.IgnoreNotExist(err)
 	}
 	return vfs.WriteFileAtomic(o.FS, path.Join(o.RootDir, UsedName), nil, false)
 }
@@ -49,71 +79,86 @@ func (a *Archive) AwaitNumbering() {
 	}
 }
 
-// number follows each listing. A slave resumes the numbering of a tier when it begins to lead.
+// noteListing follows each listing. From then on the catalog tells which queues may begin at 0, unless this is a slave
+// that lacks the queues' ends: its master may upload more.
+func (a *Archive) noteListing() error {
+	master := !a.listedAsSlave.Load() && !a.guest()
+	if a.absent.Store(nil); master || a.guest() && !a.backfill.Gap().QueueEnds {
+		a.numbered.Store(true)
+	}
+	if !master || a.compacts() {
+		return nil
+	}
+	return errors.Join(a.number(), a.saveNumbering())
+}
+
+// Unnumbered returns why a queue that the store lacks may not begin at offset 0, or nil. It does not wait. The error is
+// a base.ErrQueueBlocked unless it is likely to end in a moment.
+func (a *Archive) Unnumbered(k base.QueueKey) error {
+	numbered, absent := a.numbered.Load(), a.absent.Load() // before the catalog, which a listing changes first
+	if !a.Idle() {
+		if end := a.endOf(k); a.continues(k, end, 0) && a.o.Policy(k.Topic).Known {
+			s, done := a.searchOf(k, end)
+			if s.err == nil {
+				a.Wake() // the round numbers it
+			}
+			if !done {
+				return fmt.Errorf("%w: %w", base.ErrQueueBlocked,
+					cmp.Or(s.err, errors.New("the log is being searched for its earlier records; try again later")))
+			}
+			return fmt.Errorf("it is being taken from %s storage; try again", a.Kind())
+		}
+	}
+	inTier := absent != nil && len(*absent) > 0 && (*absent)[k.Dir("")] > a.local.Queues.Deletions()[k.Topic]
+	if !inTier && (numbered || a.local.CommitLog.MinOffset() == 0 && a.javaEnd.Load() == 0 || !a.o.Policy(k.Topic).Selected) {
+		return nil
+	}
+	if a.failure.Load() != nil {
+		return fmt.Errorf("%w: %s storage cannot be listed; restore access to it (%[2]sState in brokerStatus has the cause)",
+			base.ErrQueueBlocked, a.Kind())
+	}
+	return fmt.Errorf("%s storage has not been listed yet; try again", a.Kind())
+}
+
+// number is the background work for the queues that the store lacks. It needs no bucket. The caller holds work.
 func (a *Archive) number() error {
-	if a.compacts() {
-		return nil
-	}
-	master, searching := !a.listedAsSlave.Load() && !a.guest(), a.orphans.found.Load() == nil
-	if !master && (!a.guest() || a.backfill.Gap().QueueEnds) {
-		return nil
-	}
-	if err := a.ResumeNumbering(master); err != nil {
-		return err
-	}
-	if a.numbered.Store(true); !master || searching || wasNumbered(a.local.Settings) {
-		return nil
-	}
-	if err := a.local.SaveQueueEnds(); err != nil { // the next start trusts the queues if it finds the mark
-		return err
-	}
-	return vfs.WriteFileAtomic(a.local.FS, path.Join(a.local.RootDir, UsedName), []byte("numbered\n"), false)
-}
-
-// MayBegin tells whether a queue that the store lacks may begin at offset 0. It does not wait.
-func (a *Archive) MayBegin(k base.QueueKey) bool {
-	numbered := a.numbered.Load() // before the catalog, which a listing changes first
-	if !a.Idle() && a.continues(k, a.endOf(k), 0) {
-		a.Wake() // the round numbers it
-		return false
-	}
-	return a.compacts() || numbered || a.local.CommitLog.MinOffset() == 0 || !a.o.Policy(k.Topic).Selected
-}
-
-// ResumeNumbering makes the queues whose messages are all older than this replica's log continue behind them. Only a
-// master does that for a tier, which may hold messages that a failover has lost.
-func (a *Archive) ResumeNumbering(master bool) error {
-	if !master || a.Idle() || a.unverified() || a.listedAsSlave.Load() && !a.numbered.Load() {
-		return nil
-	}
 	ends := a.missingEnds()
+	if a.searchOrphans(ends); len(ends) == 0 {
+		return nil
+	}
+	return a.ResumeNumbering(!a.guest())
+}
+
+// ResumeNumbering makes the queues whose messages are all older than this replica's log continue behind them, once their
+// orphans are known. Only a master does that for a tier, which may hold messages that a failover has lost.
+func (a *Archive) ResumeNumbering(master bool) (err error) {
+	if !master || a.listedAsSlave.Load() && !a.numbered.Load() {
+		return nil
+	}
+	ends := queueEnds{}
+	for k, end := range a.missingEnds() {
+		if s, done := a.searchOf(k, end); done && a.o.Policy(k.Topic).Known {
+			ends[k] = s.queueEnd
+		}
+	}
 	if len(ends) == 0 {
 		return nil
 	}
-	if err := errors.Join(a.passRecentOrphans(ends), a.meetUnconfirmed(ends)); err != nil {
-		if a.ctx.Err() != nil {
-			return err
-		}
+	if err := a.meetUnconfirmed(ends); err != nil { // only these queues wait for the next round
 		a.local.Log.Warn("the log could not be searched for records of archived queues", "err", err)
+		return a.ctx.Err()
 	}
-	var err error
 	for k, end := range ends {
 		err = errors.Join(err, a.local.Queues.StartAt(k, end.next, end.asOf))
 	}
 	return err
 }
 
-// numberFromCatalog needs no bucket, so that MayBegin holds no queue back for as long as that is down.
-func (a *Archive) numberFromCatalog() {
-	a.work.Lock()
-	defer a.work.Unlock()
-	if err := a.ResumeNumbering(!a.guest()); err != nil {
-		a.local.Log.Debug("archived queues are not numbered yet", "err", err)
-	}
-}
-
-// missingEnds are the ends of the archived queues that the store lacks, except those whose orphans are not known yet.
+// missingEnds are the ends of the archived queues that the store lacks, whether their topics exist or not.
 func (a *Archive) missingEnds() queueEnds {
+	if a.Idle() || a.unverified() {
+		return nil
+	}
 	ends := make(queueEnds)
 	for _, k := range a.catalog.keys() {
 		var next int64
@@ -123,11 +168,7 @@ func (a *Archive) missingEnds() queueEnds {
 				continue
 			}
 		}
-		end := a.endOf(k)
-		if found, ok := a.orphans.endOf(k); ok && a.continues(k, end, next) {
-			if found.asOf >= end.asOf {
-				end.next = max(end.next, found.next)
-			}
+		if end := a.endOf(k); a.continues(k, end, next) {
 			ends[k] = end
 		}
 	}
@@ -136,7 +177,7 @@ func (a *Archive) missingEnds() queueEnds {
 
 // continues tells whether a queue whose next offset is next must go on at its archived end instead.
 func (a *Archive) continues(k base.QueueKey, end queueEnd, next int64) bool {
-	return end.next > next && a.o.Policy(k.Topic).Known && end.asOf > a.local.Queues.Deletions()[k.Topic]
+	return end.next > next && end.asOf > a.local.Queues.Deletions()[k.Topic]
 }
 
 // endOf is the end of an archived queue without the segments that are ahead of the log, as after a failover. One that also

@@ -2,9 +2,9 @@ package archive
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"path"
-	"sync/atomic"
 
 	"skylark/codec"
 	"skylark/internal/persist"
@@ -45,113 +45,65 @@ func (a *Archive) javaLogEnd() codec.PhyOffset {
 		a.local.Log.Warn("all of the log is taken for Java's", "err", err)
 		return a.local.Dispatched()
 	}
-	return min(saved.End, a.local.Dispatched())
+	return saved.End
 }
 
-// orphanSearch reads Java's part of the log once per start. It begins with the first listing, so it has usually ended
-// before a topic is made again.
+// searchBytes of the log, in whole files, are searched before other work gets its turn.
+const searchBytes = 256 << 20
+
+// orphanSearch is the progress of the search for one queue's orphans, which goes from the newest log file to the oldest.
 type orphanSearch struct {
-	wanted atomic.Pointer[queueEnds] // the archived queues that the store lacked; nil before the search begins
-	found  atomic.Pointer[queueEnds] // their ends behind the orphans; nil before it has ended
-	ended  chan struct{}
+	queueEnd                 // after the orphans that were found so far
+	unread   codec.PhyOffset // the end of what is left to read
+	err      error           // why the file before unread could not be read
 }
 
-// endOf is a queue's end behind its orphans, or zero if the search is not for that queue. ok is false while it is unknown.
-func (s *orphanSearch) endOf(k base.QueueKey) (end queueEnd, ok bool) {
-	if found := s.found.Load(); found != nil {
-		return (*found)[k], true
+// searchOf returns the search for the orphans that follow a queue's archived end.
+func (a *Archive) searchOf(k base.QueueKey, end queueEnd) (s orphanSearch, done bool) {
+	s = orphanSearch{queueEnd: end, unread: codec.PhyOffset(a.javaEnd.Load())}
+	if begun, ok := a.searches.Load(k); ok && begun.(orphanSearch).asOf == end.asOf {
+		s = begun.(orphanSearch)
+		s.next = max(s.next, end.next)
+	} else if s.unread == 0 && a.o.Policy(k.Topic).Known { // format versions before 3 did not note Java's end
+		s.unread = codec.PhyOffset(a.inherited.Load())
 	}
-	wanted := s.wanted.Load()
-	return end, wanted != nil && (*wanted)[k] == queueEnd{}
+	s.unread = min(s.unread, a.local.Dispatched())
+	return s, s.unread <= max(end.asOf, a.local.CommitLog.MinOffset()) || a.local.Queues.Lookup(k.Topic, k.QueueID) != nil
 }
 
-// searchesForLiveTopic tells that a search has begun for a topic that exists.
-func (a *Archive) searchesForLiveTopic() bool {
-	if wanted := a.orphans.wanted.Load(); wanted != nil {
-		for k := range *wanted {
-			if a.o.Policy(k.Topic).Known {
-				return true
+// searchOrphans advances the searches, also for topics that have not been made again yet. It never passes over a file that
+// it cannot read: the next round tries again.
+func (a *Archive) searchOrphans(ends queueEnds) {
+	size := codec.PhyOffset(a.local.MappedFileSizeCommitLog)
+	for read := codec.PhyOffset(0); read < searchBytes; read += size {
+		open, to := map[base.QueueKey]*orphanSearch{}, codec.PhyOffset(0)
+		for k, end := range ends {
+			if s, done := a.searchOf(k, end); !done {
+				open[k], to = &s, max(to, s.unread)
 			}
 		}
-	}
-	return false
-}
-
-// startOrphanSearch follows each listing, and acts on the first.
-func (a *Archive) startOrphanSearch() {
-	s := &a.orphans
-	if s.wanted.Load() != nil {
-		return
-	}
-	wanted, found := queueEnds{}, queueEnds{}
-	javaEnd, logStart := a.javaLogEnd(), a.local.CommitLog.MinOffset()
-	from := javaEnd
-	for _, k := range a.catalog.keys() {
-		if a.local.Queues.Lookup(k.Topic, k.QueueID) != nil {
-			continue
+		if len(open) == 0 {
+			return
 		}
-		if end := a.endOf(k); end.asOf > a.local.Queues.Deletions()[k.Topic] && max(end.asOf, logStart) < javaEnd {
-			wanted[k], found[k], from = end, end, min(from, max(end.asOf, logStart))
-		}
-	}
-	if s.wanted.Store(&wanted); len(wanted) == 0 {
-		s.found.Store(&found)
-		return
-	}
-	a.local.Log.Info("the log is searched for records of archived queues that are gone", "queues", len(wanted),
-		"bytes", int64(javaEnd-from))
-	a.running.Go(func() {
-		if a.searchOrphans(found, from, javaEnd); a.ctx.Err() == nil {
-			s.found.Store(&found)
-			if !a.compacts() && !wasNumbered(a.local.Settings) {
-				a.outdated.Store(true) // number has left that open
+		from := (to - 1) / size * size
+		err := a.walk(from, to, func(k base.QueueKey, d *record.Dispatch) {
+			if s := open[k]; s != nil && d.PhyOffset >= s.asOf {
+				s.next = max(s.next, int64(d.QueueOffset)+int64(record.InnerCount(d.Properties)))
 			}
-			close(s.ended)
-			a.Wake()
+		})
+		for k, s := range open {
+			if err == nil {
+				s.unread, s.err = min(s.unread, from), nil
+			} else if s.err == nil && a.ctx.Err() == nil {
+				s.err = fmt.Errorf("log file %020d may have records of it and cannot be read (%v); restore the file, or "+
+					"delete the topic and create it again", from, err)
+				a.local.Log.Error("the end of a queue is unknown", "topic", k.Topic, "queueId", k.QueueID, "err", s.err)
+			}
+			a.searches.Store(k, *s)
 		}
-	})
-}
-
-// searchOrphans reads a file again after an error, for maxPause in all. Then it passes over what it cannot read, since
-// timers and retries may be waiting for these queues.
-func (a *Archive) searchOrphans(ends queueEnds, from, to codec.PhyOffset) {
-	size, patience := codec.PhyOffset(a.local.MappedFileSizeCommitLog), maxPause
-	for from -= from % size; from < to && a.ctx.Err() == nil; {
-		began := a.local.Clock.Now()
-		switch err := a.walk(from, min(from+size, to), ends.pass); {
-		case err == nil || a.ctx.Err() != nil:
-		case patience > 0:
-			pause, stop := a.within(roundInterval)
-			<-pause.Done()
-			stop()
-			patience -= a.local.Clock.Now().Sub(began)
-			continue
-		default:
-			a.local.Log.Error("a log file could not be searched for records of archived queues", "phyOffset", from, "err", err)
-		}
-		from += size
-	}
-}
-
-// passRecentOrphans is for the queues that the search was not for: earlier releases did not note where Java's log ended. It
-// reads the last two files, where a start after a crash begins, and what follows an archived record that is in the log
-// without its queue. It reads nothing that this process has appended, so an ordinary takeover does not wait for it.
-func (a *Archive) passRecentOrphans(ends queueEnds) error {
-	dispatched, size := a.local.Dispatched(), codec.PhyOffset(a.local.MappedFileSizeCommitLog)
-	logStart := a.local.CommitLog.MinOffset()
-	from, to := max(dispatched-size, logStart), min(dispatched, codec.PhyOffset(a.inherited.Load()))
-	for k, end := range ends {
-		if found, _ := a.orphans.endOf(k); found.asOf < end.asOf && end.asOf > logStart {
-			from = min(from, end.asOf)
+		if err != nil {
+			return
 		}
 	}
-	return a.walk(from-from%size, to, ends.pass) // no record need begin at from
-}
-
-// pass moves the end of a record's queue behind it.
-func (ends queueEnds) pass(k base.QueueKey, d *record.Dispatch) {
-	if end, ok := ends[k]; ok && d.PhyOffset >= end.asOf {
-		end.next = max(end.next, int64(d.QueueOffset)+int64(record.InnerCount(d.Properties)))
-		ends[k] = end
-	}
+	a.Wake()
 }

@@ -13,8 +13,10 @@ var (
 	ErrCorrupt     = errors.New("store: corrupt file")
 	ErrClosed      = errors.New("store: closed")
 	ErrNotWritable = errors.New("store: not writable")
-	ErrDiskFull    = errors.New("store: disk full")
-	ErrLocked      = errors.New("store: directory is used by another broker")
+	// ErrQueueBlocked means that one queue takes no messages for a while, because its next offset is unknown.
+	ErrQueueBlocked = errors.New("the queue is blocked")
+	ErrDiskFull     = errors.New("store: disk full")
+	ErrLocked       = errors.New("store: directory is used by another broker")
 )
 
 // IsCorrupt tells that bytes on the disk are not what the format allows.
