@@ -112,6 +112,7 @@ type Archive struct {
 	failure           atomic.Pointer[error]
 	secured, prepared atomic.Pointer[securedLog] // the last results for Secure and for Backfill.Prepare
 	damagedSegments   sync.Map                   // those in which a read has met damage
+	verified          sync.Map                   // the segments that were read whole since secure last succeeded
 	written, damaged  atomic.Int64
 	doubts            doubts
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.

@@ -82,15 +82,20 @@ func (a *Archive) secureOnce(end int64, last *atomic.Pointer[securedLog]) error 
 			}
 		}
 	}
-	if done := last.Load(); done != nil && *done == to {
+	done := func() bool { return last.Load() != nil && *last.Load() == to }
+	if done() {
 		return nil
 	}
 	if a.settled() < end {
 		return errors.New("store: the log file is not yet confirmed and flushed")
 	}
 	return a.submit(func() error {
+		if done() { // by a job that its caller did not wait for
+			return nil
+		}
 		err := a.secure(to.logPosition)
 		if err == nil {
+			a.verified.Clear()
 			last.Store(&to)
 		}
 		return err
@@ -162,7 +167,7 @@ func (a *Archive) secureQueue(cq queue.Queue, end int64, current bool) error {
 			return nil
 		}
 		if ok {
-			_, intact, err := a.readIndex(sp.segment)
+			intact, err := a.verify(cq, sp.segment)
 			if intact {
 				at = sp.To
 				continue
@@ -190,6 +195,46 @@ func (a *Archive) secureQueue(cq queue.Queue, end int64, current bool) error {
 		}
 		at = next
 	}
+}
+
+// verify checks all of a segment whose records are about to leave the log. A repeated attempt reads only its index.
+func (a *Archive) verify(cq queue.Queue, s *segment) (intact bool, err error) {
+	if _, ok := a.verified.Load(*s); ok {
+		_, intact, err = a.readIndex(s)
+		return intact, err
+	}
+	object, err := a.readRange(a.ctx, s, 0, s.size())
+	if err != nil {
+		return false, err
+	}
+	if !s.intact(object) {
+		return a.restore(cq, s)
+	}
+	a.verified.Store(*s, nil)
+	return true, nil
+}
+
+// restore gives a damaged object of a tier its original bytes, if the log has them all. Unlike a new segment, that reaches
+// the other replicas without a listing, and a slave may do it.
+func (a *Archive) restore(cq queue.Queue, s *segment) (done bool, err error) {
+	if a.compacts() || s.stored != s.size() || s.first < a.Front(cq) {
+		return false, nil
+	}
+	var b builder
+	b.reset(s.QueueKey, s.first)
+	if _, err := a.gather(&b, cq, s.first, s.endPhy); err != nil {
+		return false, err
+	}
+	rebuilt, object := b.finish(s.generation)
+	if *rebuilt != *s {
+		return false, nil
+	}
+	if err := a.o.Bucket.Put(a.ctx, s.name(), object); err != nil {
+		return false, bucketError{fmt.Errorf("store: write %s: %w", s.name(), err)}
+	}
+	a.written.Add(s.size())
+	a.local.Log.Warn("a damaged segment was restored from the log", "segment", s.name())
+	return true, nil
 }
 
 // matchingSpan returns the span of an offset if its segment ends with the same record as the log has there. Logs that agree
