@@ -65,7 +65,7 @@ func (svc *Service) inherit() {
 
 type forwarder = func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool)
 
-// forwardOnce returns forwardOrEscape for an engine. For a message that was delivered before, it reports that copy. dueAt
+// forwardOnce returns forwardOrPostpone for an engine. For a message that was delivered before, it reports that copy. dueAt
 // returns the earliest store time of a delivery.
 func (svc *Service) forwardOnce(dueAt func(*codec.Message) int64) forwarder {
 	return func(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool) {
@@ -81,7 +81,7 @@ func (svc *Service) forwardOnce(dueAt func(*codec.Message) int64) forwarder {
 				return store.PutResult{Status: store.PutOK, PhyOffset: c.at, EndOffset: c.end, Count: 1}, true
 			}
 		}
-		return svc.forwardOrEscape(m, topic, source)
+		return svc.forwardOrPostpone(m, topic, source)
 	}
 }
 
