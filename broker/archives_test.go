@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/shared/insight"
 )
@@ -162,6 +163,9 @@ func TestSlaveFillsItsHolesFromAnOldMasterBeforeItIsReady(t *testing.T) {
 		m.awaitCopy(s)
 		s.eventually(func() bool { return s.cluster.Ready() == nil })
 		require.NoError(t, s.o.FS.Remove(s.segmentFiles()[0]))
+		require.NoError(t, m.topics.Update(body.TopicConfig{TopicName: "WriteOnly", Perm: codec.PermWrite, ReadQueueNums: 1,
+			WriteQueueNums: 1, Attributes: map[string]string{"reserve.time": "100"}}))
+		require.NoError(t, s.cluster.CopyTables())
 		s = s.restart()
 		s.cluster.MasterFound(m.Addr().String(), m.HAAddr().String())
 		s.eventually(func() bool { return s.cluster.Ready() == nil })

@@ -233,3 +233,21 @@ func TestReplacedSegmentWaitsForNoOtherMember(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+// A release that keeps no inventory has run in between, and has left a hole.
+func TestOutdatedInventoryProvesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", compacting, keepingAll)
+		s.fill("T", "t", 5)
+		_, err := s.Backfill().SaveInventory()
+		require.NoError(t, err)
+		require.True(t, s.expire())
+		require.True(t, s.Backfill().Intact())
+		require.NoError(t, s.Close())
+		require.NoError(t, disk.Remove(s.segments("T")[0]))
+		s = openArchived(t, disk, "/s", compacting, keepingAll)
+		synctest.Wait()
+		require.False(t, s.Backfill().Intact())
+	})
+}

@@ -21,6 +21,8 @@ const (
 	chunksInFlight = 4
 )
 
+var errNoRoom = errors.New("the disk of this replica is full or has failed")
+
 // copyFrom copies what a member's listing has and this replica lacks. If that is all done, it closes the gap. It passes over
 // damaged segments, which another member may have whole, unless salvage is set.
 //
@@ -40,7 +42,7 @@ func (svc *Service) copyFrom(ctx context.Context, p *peer, gap store.LogGap, sal
 		object := slices.Grow(buffers[i%2][:0], int(w.Size()))[:w.Size()]
 		buffers[i%2] = object
 		if !svc.o.Store.CanLead() { // the rest of the disk is for the log
-			return cmp.Or(writing.Wait(), errors.New("the disk of this replica is full or has failed"))
+			return cmp.Or(writing.Wait(), errNoRoom)
 		}
 		if err := cmp.Or(svc.download(ctx, p.addr, w.Segment(), object), writing.Wait()); err != nil {
 			return err

@@ -77,9 +77,9 @@ type importedQueue struct {
 
 // importArchive fills a gap by pulls from a master that lists no segments. The topics must be readable for that.
 func (svc *Service) importArchive(ctx context.Context, addr string, gap store.LogGap) error {
-	queues, firsts, err := svc.archivedQueues(ctx, addr)
-	if err != nil {
-		return err
+	queues, firsts, denied := svc.archivedQueues(ctx, addr)
+	if denied != nil && (gap.Archive || !isDenied(denied)) {
+		return denied
 	}
 	logEnd, err := svc.awaitMasterLog(ctx)
 	if err != nil {
@@ -90,6 +90,9 @@ func (svc *Service) importArchive(ctx context.Context, addr string, gap store.Lo
 	}
 	for _, q := range queues {
 		err := svc.o.Store.FetchCompacted(q.topic, q.id, q.from, q.to, logEnd, func(offset int64) ([]byte, int64, error) {
+			if !svc.o.Store.CanLead() {
+				return nil, 0, errNoRoom
+			}
 			r, err := svc.pull(ctx, addr, q, store.QueueOffset(offset))
 			if err != nil {
 				return nil, 0, err
@@ -101,13 +104,13 @@ func (svc *Service) importArchive(ctx context.Context, addr string, gap store.Lo
 			return fmt.Errorf("topic %s: %w", q.topic, err)
 		}
 	}
-	return svc.fill.Close(gap)
+	return cmp.Or(svc.fill.Close(gap), denied)
 }
 
 // archivedQueues returns those that the settings archive, or whose first record the master has outside its log, and the
-// first record of each.
+// first record of each. If the error isDenied, it has returned the queues of all other topics.
 func (svc *Service) archivedQueues(ctx context.Context, addr string,
-) (list []importedQueue, _ *store.ArchiveListing, _ error) {
+) (list []importedQueue, _ *store.ArchiveListing, denied error) {
 	logStart, logEnd, err := svc.o.Group.MasterLog(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -122,7 +125,10 @@ func (svc *Service) archivedQueues(ctx context.Context, addr string,
 				at = r.NextBeginOffset
 				r, err = svc.pull(ctx, addr, q, at)
 			}
-			if err != nil {
+			if isDenied(err) {
+				denied = fmt.Errorf("topic %s: %w", t.Name, err)
+				break
+			} else if err != nil {
 				return nil, nil, fmt.Errorf("topic %s: %w", t.Name, err)
 			}
 			rec, empty := codec.ParseRecord(r.Body, false)
@@ -134,7 +140,7 @@ func (svc *Service) archivedQueues(ctx context.Context, addr string,
 			}
 		}
 	}
-	return list, firsts, nil
+	return list, firsts, denied
 }
 
 func (svc *Service) pull(ctx context.Context, addr string, q importedQueue, at store.QueueOffset,

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 
+	"skylark/codec"
 	"skylark/internal/persist"
 	"skylark/store/internal/base"
 )
@@ -15,17 +16,25 @@ import (
 // alone cannot tell offsets that were lost from those that have expired or were never archived.
 const inventoryName = "archiveInventory"
 
-func (f *Backfill) inventory() persist.File[[]Offer] {
-	return persist.File[[]Offer]{FS: f.o.FS, Path: path.Join(f.o.RootDir, inventoryName), Parse: parseSealed[[]Offer]}
+type inventory struct {
+	// LastFile is where the last log file began. If the log begins later now, an older release may have left a gap.
+	LastFile codec.PhyOffset `json:"lastFile"`
+	Parts    []Offer         `json:"parts"`
+}
+
+func (f *Backfill) inventory() persist.File[inventory] {
+	return persist.File[inventory]{FS: f.o.FS, Path: path.Join(f.o.RootDir, inventoryName), Parse: parseSealed[inventory]}
 }
 
 // SaveInventory is called while the replica is complete. It returns the number of parts that the archive has.
 func (f *Backfill) SaveInventory() (int, error) {
 	offers, err := f.Offers(Offer{}, math.MaxInt)
-	if damage, _ := f.Repairs(); err != nil || damage {
+	if damage, _ := f.Repairs(); err != nil || damage || f.local == nil {
 		return 0, err
 	}
-	text, _ := json.Marshal(offers) // plain structs
+	log := f.local.local.CommitLog
+	end := log.MaxOffset()
+	text, _ := json.Marshal(inventory{end - end%codec.PhyOffset(log.Files.FileSize), offers}) // plain structs
 	sum := sha256.Sum256(text)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -56,7 +65,8 @@ func (f *Backfill) Intact() bool {
 		return false
 	}
 	var had Listing
-	if saved := f.inventory().Read(persist.Main); saved.Err == nil && had.Add(saved.Value) == nil {
+	if saved := f.inventory().Read(persist.Main); saved.Err == nil && had.Add(saved.Value.Parts) == nil &&
+		f.local.local.CommitLog.MinOffset() <= saved.Value.LastFile {
 		wants, err := f.Plan(&had)
 		return err == nil && !slices.ContainsFunc(wants, func(w Want) bool { return w.Missing })
 	}
