@@ -121,6 +121,26 @@ func TestNameServersThatDisagree(t *testing.T) {
 	}
 }
 
+// A request to a name server times out after about as long as a failover takes, so the next one would delay just that news.
+func TestNameServerThatHangsDelaysOnlyOneListing(t *testing.T) {
+	for _, state := range []string{"hangs", "vanished"} {
+		play(t, state, func(t *testing.T, s *scene) {
+			s.set(ns1, state)
+			elapse(2 * time.Second)
+			for range 200 {
+				began := time.Now()
+				_, err := s.directories.reload(t.Context(), "")
+				require.NoError(t, err)
+				require.Zero(t, time.Since(began))
+				elapse(70 * time.Millisecond)
+			}
+			s.set(ns1, "0 new 3")
+			elapse(10 * time.Second)
+			require.Equal(t, "new:1", (*s.brokers.Load())["a"].addr)
+		})
+	}
+}
+
 func TestRequestsLeaveAReplacedMasterThatDoesNotPassThemOn(t *testing.T) {
 	for name, c := range map[string]struct {
 		host, listed string

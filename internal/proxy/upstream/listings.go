@@ -32,6 +32,7 @@ type listing struct {
 type source struct {
 	listing *listing  // nil if the last request has failed
 	asked   time.Time // zero unless a request is in progress
+	hung    bool      // a request has timed out, and none has succeeded since
 }
 
 func (c *Cluster) fetchListing(addr string) (*listing, error) {
@@ -51,9 +52,14 @@ func (c *Cluster) fetchListing(addr string) (*listing, error) {
 	return l, nil
 }
 
-// refreshListings asks each name server that owes no answer. It fails if none answers.
+// refreshListings asks each name server that owes no answer. It fails if none answers. It waits for one that has hung
+// only until another has answered.
 func (c *Cluster) refreshListings(addrs []string) error {
-	n, results, asked := &c.namesrv, make(chan error, len(addrs)), 0
+	type result struct {
+		awaited bool
+		err     error
+	}
+	n, results, asked, awaited := &c.namesrv, make(chan result, len(addrs)), 0, 0
 	n.mu.Lock()
 	maps.DeleteFunc(n.sources, func(addr string, _ *source) bool { return !slices.Contains(addrs, addr) })
 	for _, addr := range addrs {
@@ -62,13 +68,16 @@ func (c *Cluster) refreshListings(addrs []string) error {
 			continue
 		}
 		n.sources[addr], s.asked = s, time.Now()
-		asked++
+		hung := s.hung
+		if asked++; !hung {
+			awaited++
+		}
 		go func() {
 			l, err := c.fetchListing(addr)
 			n.mu.Lock()
-			*s = source{listing: l}
+			*s = source{listing: l, hung: err != nil && (hung || time.Since(s.asked) >= hangTime)}
 			n.mu.Unlock()
-			results <- err
+			results <- result{!hung, err}
 		}()
 	}
 	n.mu.Unlock()
@@ -78,12 +87,18 @@ func (c *Cluster) refreshListings(addrs []string) error {
 		select {
 		case <-limit:
 			return nil
-		case err := <-results:
+		case r := <-results:
+			if r.awaited {
+				awaited--
+			}
 			if failure != nil {
-				if failure = err; err == nil {
+				if failure = r.err; r.err == nil {
 					limit = time.After(stragglerWait)
 				}
 			}
+		}
+		if failure == nil && awaited == 0 {
+			break
 		}
 	}
 	return failure
