@@ -97,7 +97,11 @@ func (s *soak) startClients() {
 	require.NoError(t, err)
 	sdk, err := javaoracle.SDKJars(s.ctx, rig.WorkDir(t))
 	require.NoError(t, err)
-	startJVM(t, s.cluster, lib, "SoakRemoting", s.ledger.line, args[remotingPort]...)
+	remoting := startJVM(t, s.cluster, lib, "SoakRemoting", s.ledger.line, args[remotingPort]...)
+	// This JVM stands for 18 applications, which all make new TLS connections after a timeout. It gets the share of nine.
+	if err := os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", remoting.cmd.Process.Pid), []byte("-10"), 0o644); err != nil {
+		t.Log("the remoting clients keep the processor share of one process:", err)
+	}
 	s.grpc = startJVM(t, s.cluster, sdk, "SoakGrpc", s.ledger.line, args[grpcPort]...)
 }
 
