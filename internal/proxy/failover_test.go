@@ -1,9 +1,11 @@
 package proxy
 
 import (
+	"fmt"
 	"net"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"skylark/client"
@@ -13,26 +15,67 @@ import (
 	"skylark/internal/shared/backend"
 )
 
-// addHungBroker registers a master that answers nothing. The channel gets a value for each request but the proxy's probes.
-func (s *system) addHungBroker(name string) <-chan struct{} {
+// addHungBroker registers a master that answers nothing. The channel gets each request but the proxy's probes.
+func (s *system) addHungBroker(name string) <-chan *codec.Command {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(s, err)
 	s.Cleanup(func() { _ = l.Close() })
-	arrived := make(chan struct{}, 100)
+	arrived := make(chan *codec.Command, 100)
 	go func() {
 		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
 			client.NewConn(nc, client.Options{Handler: func(_ *client.Conn, req *codec.Command) *codec.Command {
 				if req.Code != codec.ReqCheckClientConfig {
-					arrived <- struct{}{}
+					arrived <- req
 				}
 				return nil
 			}})
 		}
 	}()
-	_, err = s.admin.ask(codec.ReqRegisterBroker, &codec.RegisterBrokerRequestHeader{BrokerName: name,
-		BrokerAddr: l.Addr().String(), HAServerAddr: l.Addr().String(), ClusterName: "DefaultCluster"}, &body.RegisterBrokerBody{})
-	require.NoError(s, err)
+	s.registerMaster(name, l.Addr().String())
 	return arrived
+}
+
+func (s *system) registerMaster(name, addr string) {
+	_, err := s.admin.ask(codec.ReqRegisterBroker, &codec.RegisterBrokerRequestHeader{BrokerName: name, BrokerAddr: addr,
+		HAServerAddr: addr, ClusterName: "DefaultCluster"}, &body.RegisterBrokerBody{})
+	require.NoError(s, err)
+}
+
+// The successor has the pop of one group, whose response is lost, and lacks the ack of another.
+func TestFailoverLeavesNoOrderedQueueLocked(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	arrived, p := s.addHungBroker("b"), s.addProxy("")
+	for range 2 {
+		_, err := s.direct("a").send("a", "T", "")
+		require.NoError(t, err)
+	}
+	s.awaitStored("a", 2)
+	const invisible = 3_600_000
+	pop := func(broker, group string) backend.Popped {
+		popped, err := p.backend.Pop(t.Context(), &backend.Call{}, broker, &codec.PopMessageRequestHeader{ConsumerGroup: group,
+			Topic: "T", QueueID: -1, MaxMsgNums: 1, InvisibleTime: invisible, PollTime: 20_000, Order: true}, nil)
+		assert.NoError(t, err)
+		return popped
+	}
+	first, lost, acked := pop("a", "Acks"), make(chan backend.Popped, 1), make(chan error, 1)
+	go func() { lost <- pop("b", "Pops") }()
+	_, err := s.admin.Do(t.Context(), s.addr("a"), <-arrived)
+	require.NoError(t, err)
+	go func() {
+		errs := make([]error, 1)
+		p.backend.Ack(t.Context(), &backend.Call{}, "b", []codec.AckMessageRequestHeader{{ConsumerGroup: "Acks", Topic: "T",
+			ExtraInfo: fmt.Sprintf("0 %d %d %d 0 a 0 0", first.Header.PopTime, invisible, codec.PopOrderReviveQueue)}}, errs)
+		acked <- errs[0]
+	}()
+	<-arrived
+
+	s.registerMaster("b", s.addr("a"))
+	assert.Equal(t, first.Records, (<-lost).Records)
+	require.NoError(t, <-acked)
+	next, err := codec.ParseRecord(pop("b", "Acks").Records, true)
+	require.NoError(t, err)
+	require.EqualValues(t, 1, next.QueueOffset)
 }
 
 func TestPollsAtAHungMasterEndWithoutMessages(t *testing.T) {

@@ -8,6 +8,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/rand"
 	"net/netip"
 	"runtime"
 	"time"
@@ -87,16 +88,19 @@ func (b *Backend) Send(ctx context.Context, c *backend.Call, broker string, h *c
 // Pop implements backend.Messages.
 func (b *Backend) Pop(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader, buf []byte) (
 	backend.Popped, error) {
-	limit := time.Duration(h.PollTime)*time.Millisecond + upstream.RequestTimeout
-	popped, err := remote.Messages{Invoke: func(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (
-		*codec.Command, error) {
-		sent := time.Now()
-		resp, err := b.poll(ctx, c, broker, req, limit)
-		if upstream.Unavailable(resp, err) && b.cluster.AwaitSuccessor(ctx, broker, sent) {
-			return codec.NewResponse(req, codec.RespPollingTimeout, ""), nil
+	if h.Order && h.AttemptID == "" { // simple consumers send none
+		h = new(*h)
+		h.AttemptID = rand.Text()
+	}
+	popped, interrupted, err := b.pop(ctx, c, broker, h, buf)
+	if interrupted && h.Order {
+		// The old master may have locked a queue for a response that is lost. The same attempt gets those messages.
+		h = new(*h)
+		h.PollTime, h.BornTime = 0, time.Now().UnixMilli()
+		if again, _, err := b.pop(ctx, c, broker, h, buf); err == nil {
+			popped = again
 		}
-		return resp, err
-	}}.Pop(ctx, c, broker, h, buf)
+	}
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return backend.Popped{}, nil
@@ -104,6 +108,45 @@ func (b *Backend) Pop(ctx context.Context, c *backend.Call, broker string, h *co
 		b.cluster.RefreshTopic(h.Topic)
 	}
 	return popped, err
+}
+
+// pop returns no messages if a failover has interrupted it.
+func (b *Backend) pop(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader, buf []byte) (
+	popped backend.Popped, interrupted bool, err error) {
+	limit := time.Duration(h.PollTime)*time.Millisecond + upstream.RequestTimeout
+	popped, err = remote.Messages{Invoke: func(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (
+		*codec.Command, error) {
+		sent := time.Now()
+		resp, err := b.poll(ctx, c, broker, req, limit)
+		if interrupted = upstream.Unavailable(resp, err) && b.cluster.AwaitSuccessor(ctx, broker, sent); interrupted {
+			return codec.NewResponse(req, codec.RespPollingTimeout, ""), nil
+		}
+		return resp, err
+	}}.Pop(ctx, c, broker, h, buf)
+	return popped, interrupted, err
+}
+
+// Ack implements backend.Messages. It repeats an ack that a failover has interrupted, because simple consumers do not, and
+// a second ack changes nothing.
+func (b *Backend) Ack(ctx context.Context, c *backend.Call, broker string, acks []codec.AckMessageRequestHeader,
+	errs []error) {
+	sent := time.Now()
+	b.Messages.Ack(ctx, c, broker, acks, errs)
+	var again []codec.AckMessageRequestHeader
+	var places []int
+	for i := range acks {
+		if errs[i] != nil && upstream.Unavailable(&codec.Command{Code: upstream.Code(errs[i])}, nil) {
+			again, places = append(again, acks[i]), append(places, i)
+		}
+	}
+	if len(again) == 0 || !b.cluster.AwaitSuccessor(ctx, broker, sent) {
+		return
+	}
+	results := make([]error, len(again))
+	b.Messages.Ack(ctx, c, broker, again, results)
+	for j, i := range places {
+		errs[i] = results[j]
+	}
 }
 
 // SendBack implements backend.Messages.
