@@ -25,6 +25,9 @@ import (
 // coresPerConnection sets the number of shared connections to a broker.
 const coresPerConnection = 2
 
+// repeatTime bounds the repetition of an ack. It outlasts the call, whose deadline may be shorter than a failover.
+const repeatTime = 5 * time.Second
+
 // Backend implements backend.Backend.
 type Backend struct {
 	backend.Metadata
@@ -139,7 +142,12 @@ func (b *Backend) Ack(ctx context.Context, c *backend.Call, broker string, acks 
 			again, places = append(again, acks[i]), append(places, i)
 		}
 	}
-	if len(again) == 0 || !b.cluster.AwaitSuccessor(ctx, broker, sent) {
+	if len(again) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), repeatTime)
+	defer cancel()
+	if !b.cluster.AwaitSuccessor(ctx, broker, sent) {
 		return
 	}
 	results := make([]error, len(again))
