@@ -16,7 +16,7 @@ const postponement = 30 * time.Second
 // order, so it would otherwise hold up the messages of all other queues.
 func (svc *Service) forwardOrPostpone(m *codec.Message, topic string, source codec.PhyOffset) (store.PutResult, bool) {
 	put, alive := svc.forwardOrEscape(m, topic, source)
-	if !errors.Is(put.Err, store.ErrQueueBlocked) {
+	if !errors.Is(put.Err, store.ErrQueueBlocked) || !svc.o.Store.CanLead() { // the reserve of a full disk is for consumers
 		return put, alive
 	}
 	levels, level := svc.Engines().Schedule.Levels(), 1
