@@ -259,7 +259,7 @@ func (a *Archive) do(job func() error) error {
 
 func (a *Archive) round() error {
 	now := a.local.Clock.Now()
-	if !a.guest() {
+	if !a.guest() && (a.compacts() || a.damaged.Load() == 0) { // a slave may mend what a tier has lost
 		a.relists = 0
 	} else if a.local.CommitLog.MinOffset() > 0 && now.Sub(a.listed) >= firstRelist<<a.relists && !a.outdated.Swap(true) {
 		a.relists++
@@ -325,7 +325,9 @@ func (a *Archive) list() error {
 	if err != nil {
 		return bucketError{err}
 	}
+	had := a.onlyInTier()
 	a.replaceCatalog(segments)
+	a.reportLost(had)
 	a.markers, a.listed = markers, a.local.Clock.Now()
 	a.listedAsSlave.Store(guest)
 	return nil

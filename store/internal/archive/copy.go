@@ -82,7 +82,11 @@ func (a *Archive) secureOnce(end int64, last *atomic.Pointer[securedLog]) error 
 			}
 		}
 	}
-	done := func() bool { return last.Load() != nil && *last.Load() == to }
+	done := func() bool {
+		l := last.Load()
+		// The other replicas' logs begin in different places, and they ask in turn.
+		return l != nil && (*l == to || last == &a.prepared && l.cuts == to.cuts && l.topics == to.topics && l.offset > end)
+	}
 	if done() {
 		return nil
 	}
@@ -189,12 +193,23 @@ func (a *Archive) secureQueue(cq queue.Queue, end int64, current bool) error {
 		if !current {
 			return errUnlisted
 		}
+		if a.guest() && a.shadowed(cq, at) {
+			return fmt.Errorf("store: the master has not yet replaced the segments of an earlier %s", k.Dir(""))
+		}
 		next, err := a.copySegment(cq, at, end)
 		if err != nil || next <= at {
 			return err
 		}
 		at = next
 	}
+}
+
+// shadowed reports whether an offset is covered by a segment that ended before its record was written, as one of a deleted
+// topic. A slave's copy would lie hidden below that.
+func (a *Archive) shadowed(cq queue.Queue, offset int64) bool {
+	sp, ok := a.catalog.from(cq.Info().QueueKey, offset)
+	e, _ := cq.EntryOf(offset)
+	return ok && sp.From <= offset && sp.firstPhy < sp.endPhy && !e.IsBlank() && sp.endPhy <= e.PhyOffset
 }
 
 // verify checks all of a segment whose records are about to leave the log. A repeated attempt reads only its index.
@@ -217,7 +232,7 @@ func (a *Archive) verify(cq queue.Queue, s *segment) (intact bool, err error) {
 // restore gives a damaged object of a tier its original bytes, if the log has them all. Unlike a new segment, that reaches
 // the other replicas without a listing, and a slave may do it.
 func (a *Archive) restore(cq queue.Queue, s *segment) (done bool, err error) {
-	if a.compacts() || s.stored != s.size() || s.first < a.Front(cq) {
+	if a.compacts() || s.first < a.Front(cq) {
 		return false, nil
 	}
 	var b builder
@@ -226,13 +241,15 @@ func (a *Archive) restore(cq queue.Queue, s *segment) (done bool, err error) {
 		return false, err
 	}
 	rebuilt, object := b.finish(s.generation)
-	if *rebuilt != *s {
+	if rebuilt.name() != s.name() {
 		return false, nil
 	}
 	if err := a.o.Bucket.Put(a.ctx, s.name(), object); err != nil {
 		return false, bucketError{fmt.Errorf("store: write %s: %w", s.name(), err)}
 	}
-	a.written.Add(s.size())
+	if a.written.Add(s.size()); s.stored != s.size() {
+		a.outdated.Store(true)
+	}
 	a.local.Log.Warn("a damaged segment was restored from the log", "segment", s.name())
 	return true, nil
 }

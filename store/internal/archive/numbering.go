@@ -89,7 +89,11 @@ func (a *Archive) noteListing() error {
 	if !master || a.compacts() {
 		return nil
 	}
-	return errors.Join(a.number(), a.saveNumbering())
+	err := a.number()
+	if err := a.saveNumbering(); err != nil { // a full disk needs the listing to free a log file
+		a.local.Log.Warn("after the next start, new queues may have to wait for the tier", "err", err)
+	}
+	return err
 }
 
 // Unnumbered returns why a queue that the store lacks may not begin at offset 0, or nil. It does not wait. The error is

@@ -96,3 +96,25 @@ func (a *Archive) replaceCatalog(segments []*segment) {
 	}
 	a.catalog.replace(segments)
 }
+
+// onlyInTier returns the spans before the log, if this master's own listing has them. Nobody else should remove those.
+func (a *Archive) onlyInTier() (spans []span) {
+	if !a.compacts() && !a.guest() && !a.listedAsSlave.Load() {
+		for _, k := range a.catalog.keys() {
+			spans = append(spans, a.catalog.spans(k, a.frontOf(k))...)
+		}
+	}
+	return spans
+}
+
+// reportLost logs and counts the spans that have left the catalog before their time.
+func (a *Archive) reportLost(had []span) {
+	for _, sp := range had {
+		if a.catalog.gapFrom(sp.QueueKey, sp.From) < sp.To && !sp.expired(a.o.Policy(sp.Topic), a.now()) &&
+			sp.endPhy > a.catalog.deletedBefore(sp.Topic) {
+			a.damaged.Add(1)
+			a.relists = 0
+			a.local.Log.Error("the tier has lost a segment, and consumers skip its messages", "segment", sp.name())
+		}
+	}
+}
