@@ -242,6 +242,8 @@ func TestOutdatedInventoryProvesNothing(t *testing.T) {
 		s.fill("T", "t", 5)
 		_, err := s.Backfill().SaveInventory()
 		require.NoError(t, err)
+		require.NoError(t, s.Close())
+		s = openArchived(t, disk, "/s", compacting, keepingAll) // without a call of Backfill
 		require.True(t, s.expire())
 		require.True(t, s.Backfill().Intact())
 		require.NoError(t, s.Close())
@@ -249,5 +251,22 @@ func TestOutdatedInventoryProvesNothing(t *testing.T) {
 		s = openArchived(t, disk, "/s", compacting, keepingAll)
 		synctest.Wait()
 		require.False(t, s.Backfill().Intact())
+	})
+}
+
+func TestRetentionKeepsTheInventoryCurrent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		unarchived := func(o *Options, _ *testBucket) {
+			o.Compaction.Policy = func(string) ArchivePolicy { return ArchivePolicy{Known: true, Outlasts: true} }
+		}
+		s := openArchived(t, disk, "/s", compacting, unarchived)
+		s.fill("T", "t", 5)
+		_, err := s.Backfill().SaveInventory()
+		require.NoError(t, err)
+		require.True(t, s.expire())
+		s = openArchived(t, disk.CrashClone(1), "/s", compacting, unarchived)
+		synctest.Wait()
+		require.True(t, s.Backfill().Intact())
 	})
 }

@@ -61,7 +61,13 @@ func (a *Archive) settled() int64 {
 }
 
 // Secure returns nil if the archive has all that it wants of the log before end. Otherwise it keeps working on that.
-func (a *Archive) Secure(end int64) error { return a.secureOnce(end, &a.secured) }
+func (a *Archive) Secure(end int64) error {
+	err := a.secureOnce(end, &a.secured)
+	if err == nil && a.compacts() {
+		a.backfill.carryInventory(codec.PhyOffset(end))
+	}
+	return err
+}
 
 // securedLog is a part of the log that the archive has, for the topics that were selected then.
 type securedLog struct {

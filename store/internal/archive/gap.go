@@ -46,9 +46,10 @@ type Backfill struct {
 	awaited  atomic.Pointer[map[string]bool] // the topics of which another replica has more
 	lentAt   atomic.Int64                    // when another replica last read a segment, in steady ms; 0 = never
 
-	mu           sync.Mutex // for changes of gap, and for the inventory
-	gap          atomic.Pointer[Gap]
-	inventorySum [sha256.Size]byte // of what was saved last
+	mu            sync.Mutex // for changes of gap, and for the inventory
+	gap           atomic.Pointer[Gap]
+	inventorySum  [sha256.Size]byte // of what was saved last
+	inventoryFile codec.PhyOffset   // its LastFile
 }
 
 // NewBackfill connects the archives of a store, before they start.

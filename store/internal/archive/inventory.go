@@ -32,18 +32,41 @@ func (f *Backfill) SaveInventory() (int, error) {
 	if damage, _ := f.Repairs(); err != nil || damage || f.local == nil {
 		return 0, err
 	}
-	log := f.local.local.CommitLog
-	end := log.MaxOffset()
-	text, _ := json.Marshal(inventory{end - end%codec.PhyOffset(log.Files.FileSize), offers}) // plain structs
-	sum := sha256.Sum256(text)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if sum != f.inventorySum && f.Gap() == (Gap{}) {
+	return len(offers), f.writeInventory(offers)
+}
+
+// writeInventory needs mu.
+func (f *Backfill) writeInventory(parts []Offer) (err error) {
+	log := f.local.local.CommitLog
+	end := log.MaxOffset()
+	lastFile := end - end%codec.PhyOffset(log.Files.FileSize)
+	text, _ := json.Marshal(inventory{lastFile, parts}) // plain structs
+	if sum := sha256.Sum256(text); sum != f.inventorySum && f.Gap() == (Gap{}) {
 		if err = f.inventory().Write(persist.HexLine.Wrap(text), persist.Main); err == nil {
-			f.inventorySum = sum
+			f.inventorySum, f.inventoryFile = sum, lastFile
 		}
 	}
-	return len(offers), err
+	return err
+}
+
+// currentInventory returns false if there is none, or it is older than the log.
+func (f *Backfill) currentInventory() (inventory, bool) {
+	saved := f.inventory().Read(persist.Main)
+	return saved.Value, saved.Err == nil && f.local.local.CommitLog.MinOffset() <= saved.Value.LastFile
+}
+
+// carryInventory keeps the inventory current when retention is about to delete the log before end.
+func (f *Backfill) carryInventory(end codec.PhyOffset) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.attached.Load() || end <= f.inventoryFile {
+		return
+	}
+	if saved, ok := f.currentInventory(); ok {
+		_ = f.writeInventory(saved.Parts) // a full disk needs the deletion more; the next start then asks the other members
+	}
 }
 
 // dropInventory needs mu.
@@ -65,8 +88,7 @@ func (f *Backfill) Intact() bool {
 		return false
 	}
 	var had Listing
-	if saved := f.inventory().Read(persist.Main); saved.Err == nil && had.Add(saved.Value.Parts) == nil &&
-		f.local.local.CommitLog.MinOffset() <= saved.Value.LastFile {
+	if saved, ok := f.currentInventory(); ok && had.Add(saved.Parts) == nil {
 		wants, err := f.Plan(&had)
 		return err == nil && !slices.ContainsFunc(wants, func(w Want) bool { return w.Missing })
 	}
