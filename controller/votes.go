@@ -332,6 +332,8 @@ func (c *Controller) withVoters(resp *codec.Command, g *replicas.Group) *codec.C
 	if len(voters) > 0 {
 		ballot.SetIDs(resp, ballot.Voters, voters)
 		ballot.SetIDs(resp, ballot.NonVoters, others)
+	} else if len(others) == 0 {
+		resp.SetBool(ballot.NoneHeard, true)
 	}
 	return resp
 }

@@ -63,7 +63,7 @@ func (m *Manager) askElection() {
 // noteVoters records which replicas vote. One that is not alive keeps its last state.
 func (m *Manager) noteVoters(a *Answer) {
 	known := slices.DeleteFunc(slices.Clone(m.votes.voters), func(id int64) bool {
-		return len(a.voters) == 0 || slices.Contains(a.nonVoters, id)
+		return len(a.voters) == 0 && !a.noneHeard || slices.Contains(a.nonVoters, id)
 	})
 	m.votes.voters = slices.Compact(slices.Sorted(slices.Values(append(known, a.voters...))))
 	m.publishVoters()

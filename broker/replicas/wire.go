@@ -70,6 +70,7 @@ type Answer struct {
 	electsByVotes, vacant bool
 	currentEpoch          int32
 	voters, nonVoters     []int64
+	noneHeard             bool
 }
 
 // Command is the request on the wire.
@@ -113,7 +114,7 @@ func ReadAnswer(r *Request, cmd *codec.Command) *Answer {
 	a := &Answer{Kind: r.Kind, Code: cmd.Code, Remark: cmd.Remark, MasterEpoch: r.MasterEpoch,
 		electsByVotes: cmd.Get(ballot.Supported) == "true", vacant: cmd.Get(ballot.Vacant) == "true",
 		currentEpoch: ballot.Int(cmd, ballot.CurrentEpoch), voters: ballot.IDs(cmd, ballot.Voters),
-		nonVoters: ballot.IDs(cmd, ballot.NonVoters)}
+		nonVoters: ballot.IDs(cmd, ballot.NonVoters), noneHeard: cmd.Get(ballot.NoneHeard) == "true"}
 	if err := a.read(cmd); err != nil {
 		return &Answer{Kind: r.Kind, Err: fmt.Errorf("replicas: answer to %v: %w", r.Kind, err)}
 	}

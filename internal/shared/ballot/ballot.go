@@ -32,6 +32,8 @@ const (
 	// Voters and NonVoters in GET_REPLICA_INFO and ALTER_SYNC_STATE_SET list the living replicas of each
 	// kind.
 	Voters, NonVoters = "voters", "nonVoters"
+	// NoneHeard stands in their place if the controller has heard no replica yet, as just after its start.
+	NoneHeard = "noneHeard"
 )
 
 // Vote is part of a heartbeat. Package ha explains the fields.

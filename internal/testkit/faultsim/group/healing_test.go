@@ -58,3 +58,21 @@ func TestMasterWhoseSlavesAllLagIsReplaced(t *testing.T) {
 		})
 	})
 }
+
+// A master that took its slaves for non-voters would drop both from the set, and nobody could replace it.
+func TestRestartedControllerLeavesTheQuorumIntact(t *testing.T) {
+	t.Parallel()
+	for down := time.Duration(0); down < 3*time.Second; down += 100 * time.Millisecond {
+		t.Run(down.String(), func(t *testing.T) {
+			singleRun(t, majority, func(r *rig, master *machine) {
+				r.controllers[0].kill()
+				r.delayLog(master, forever)
+				r.net.add(linkFault{to: master, port: replicationPort, delay: forever})
+				r.observer.callFor(2*time.Second, master, r.newMessage(plain, topic, 0).request())
+				elapse(down)
+				r.controllers[0].start()
+				r.awaitService()
+			})
+		})
+	}
+}
