@@ -41,12 +41,13 @@ func (e *elections) seekBetterLeader(now time.Time) {
 	}
 }
 
-// isStuck reports whether a group has no master, or too few members of its set are heard for a majority.
+// isStuck reports whether a group has no master, too few members of its set are heard for a majority, or a replica has
+// lost contact with another.
 func (e *elections) isStuck(name string) bool {
 	g := e.l.node.State().Group(name)
 	r := e.c.roll(g)
 	members := filter(r.beats, func(b beat) bool { return g.InSync(b.live.ID) })
-	return g.Master == 0 || len(members)+len(r.unknown) <= r.expected(g)/2
+	return g.Master == 0 || len(members)+len(r.unknown) <= r.expected(g)/2 || r.anyLost()
 }
 
 func (e *elections) askHearing(m member) {

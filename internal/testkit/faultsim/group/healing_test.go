@@ -76,3 +76,16 @@ func TestRestartedControllerLeavesTheQuorumIntact(t *testing.T) {
 		})
 	}
 }
+
+func TestLeaderThatHearsOneSlaveOfAnUnreachableMasterGivesWay(t *testing.T) {
+	t.Parallel()
+	for _, port := range []uint16{replicationPort, brokerPort} {
+		run(t, 1, 3, majority+syncFlush, func(r *rig) {
+			master := r.settledMaster()
+			r.observer.leader()
+			r.net.add(linkFault{from: r.others(master)[0], to: r.controllers[r.observer.controller], delay: forever})
+			r.closePorts(master, port)
+			r.expectSuccessor(master, resumeLimit)
+		})
+	}
+}
