@@ -30,11 +30,15 @@ type peer struct {
 	listing  *store.ArchiveListing
 	imported bool // it is foreign, and was pulled from
 	answered bool // it has shown what it can offer, since the start or the last gap
+	deferred bool // it runs, but cannot do that before it has caught up with a master or was upgraded
 	listed   bool // in this round
 	damaged  bool // it has sent a damaged segment in this round
 }
 
 func (p *peer) foreign() bool { return errors.Is(p.err, ErrForeign) }
+
+// vouches reports whether the member's archive is known to have no hole.
+func (p *peer) vouches() bool { return p.status.Complete && !p.status.Provisional }
 
 // round asks the members for what this replica lacks, or may lack.
 func (svc *Service) round(ctx context.Context) error {
@@ -48,7 +52,9 @@ func (svc *Service) round(ctx context.Context) error {
 		svc.tablesCount.Store(false)
 	}
 	if damage, _ := svc.fill.Repairs(); svc.Lacks() == nil && !stateless && !damage && !svc.mayHaveHoles() {
-		svc.compared.Store(true)
+		if svc.compared.Store(true); svc.provisional.Load() {
+			return svc.setCompared(false)
+		}
 		return nil
 	}
 	peers, unknown := svc.survey(ctx)
@@ -66,8 +72,11 @@ func (svc *Service) round(ctx context.Context) error {
 		}
 		clear(svc.peers)
 		svc.tablesCount.Store(true)
-		svc.compared.Store(true)
-		return errors.Join(svc.AcceptGap(), svc.countMissing())
+		return errors.Join(svc.AcceptGap(), svc.setCompared(false))
+	}
+	if svc.provisional.Load() && svc.o.Group.AcceptsLoss(ctx) {
+		svc.o.Log.Error("not every member has listed its archive, and consumers now skip what this one lacks")
+		return svc.setCompared(false)
 	}
 	return cmp.Or(unknown, err)
 }
@@ -126,16 +135,17 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 	if gap.Archive {
 		svc.compared.Store(false)
 	}
+	unproven := !svc.compared.Load() || svc.provisional.Load()
 	for _, p := range peers {
-		p.answered = p.answered && !gap.Archive
+		p.answered, p.deferred = p.answered && !gap.Archive, false
 		switch {
 		case p.err != nil:
 			p.dueMillis = 0
 		case p.status.Gap: // its segments may be those of deleted topics
-			p.dueMillis, p.listing, p.answered = 0, nil, true
+			p.dueMillis, p.listing, p.deferred = 0, nil, true
 		case p.status.LogEnd < svc.o.Store.MinPhyOffset(): // so may its, and it needs a master to find out
-			p.dueMillis, p.answered = 0, true
-		case lacking || damage || p.status.Complete && !svc.compared.Load() || clock.Steady(svc.o.Clock) >= p.dueMillis:
+			p.dueMillis, p.deferred = 0, true
+		case lacking || damage || p.vouches() && unproven || clock.Steady(svc.o.Clock) >= p.dueMillis:
 			err = errors.Join(err, p.wrap(svc.list(ctx, p, gap)))
 		}
 	}
@@ -143,13 +153,13 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 		return err
 	}
 	sources := sourcesOf(peers)
-	vouched := len(sources) > 0 && sources[0].status.Complete
+	vouched := len(sources) > 0 && sources[0].vouches()
 	if m := svc.peers[svc.o.Group.Master()]; !vouched && m != nil && m.foreign() {
 		if gap.Archive || !m.imported {
 			err = m.wrap(svc.importArchive(ctx, m.addr, gap))
 			m.imported = err == nil
 		}
-		vouched = m.imported || !gap.Archive && isDenied(err) // it gives no more than that
+		vouched, m.deferred = m.imported, !gap.Archive && isDenied(err)
 	}
 	var unsure error
 	if all {
@@ -169,7 +179,7 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 				err = errors.Join(err, p.wrap(svc.copyFrom(ctx, p, gap, true)))
 			}
 		}
-		if err == nil {
+		if err == nil && !slices.ContainsFunc(peers, func(p *peer) bool { return p.status.Gap }) {
 			repaired()
 		}
 	}
@@ -181,7 +191,7 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 func sourcesOf(peers []*peer) []*peer {
 	var complete, others []*peer
 	for _, p := range peers {
-		if p.listed && p.status.Complete {
+		if p.listed && p.vouches() {
 			complete = append(complete, p)
 		} else if p.listed {
 			others = append(others, p)
@@ -232,7 +242,7 @@ func (svc *Service) countMissing() error {
 			all, most = append(all, wants...), max(most, sizeOf(wants))
 		}
 	}
-	err := svc.fill.Await(all)
+	err := svc.fill.Await(all, svc.provisional.Load())
 	svc.remaining.Store(most)
 	if missing := slices.ContainsFunc(all, isMissing); svc.missing.Swap(missing) != missing {
 		svc.o.Group.Changed()

@@ -66,6 +66,8 @@ type Service struct {
 
 	// compared means that any hole in the archive is known; see noteCompared.
 	compared atomic.Bool
+	// provisional means that a member was left out of that. Reads stop at every hole until it has been compared too.
+	provisional atomic.Bool
 	// tablesCount means that no better state than this replica's own tables can be had.
 	tablesCount atomic.Bool
 	// missing means that a member has offered messages which this replica lacks.

@@ -47,6 +47,8 @@ type Status struct {
 	Gap      bool            `ext:"gap"`
 	TablesAt store.PhyOffset `ext:"tablesAt"` // see state.Log.TablesAt
 	LogEnd   store.PhyOffset `ext:"logEnd"`
+	// Provisional means that it may lead, but that another member may have archived messages which it lacks.
+	Provisional bool `ext:"provisional"`
 }
 
 // ReadHeader is the header of SKYLARK_READ_ARCHIVE. The body of the response is the bytes.
@@ -81,7 +83,8 @@ func (svc *Service) ServeList(h *ListHeader) (*Status, []byte, error) {
 	}
 	end := svc.o.Store.MaxPhyOffset() // first, because a gap is recorded before the log that has it
 	return &Status{Complete: svc.Lacks() == nil, HasImage: svc.o.State.HasImage(), Gap: svc.hasGap(), LogEnd: end,
-		TablesAt: svc.o.State.TablesAt(), Learner: svc.o.Config.Store().AsyncLearner}, page, nil
+		TablesAt: svc.o.State.TablesAt(), Learner: svc.o.Config.Store().AsyncLearner,
+		Provisional: svc.provisional.Load()}, page, nil
 }
 
 func (svc *Service) hasGap() bool { return svc.fill.Gap() != store.LogGap{} }

@@ -230,10 +230,17 @@ func (a *Archive) broken(s *segment) bool {
 	return found || s.stored != s.size()
 }
 
-// Await has reads fail instead of passing over the holes that the wants will fill. It replaces the last call.
-// After a restart such an archive is not Intact.
-func (f *Backfill) Await(wants []Want) error {
+// Await has reads fail instead of passing over the holes that the wants will fill, or over all holes if anyHole is set.
+// It replaces the last call. After a restart such an archive is not Intact.
+func (f *Backfill) Await(wants []Want, anyHole bool) error {
 	topics := map[string]bool{}
+	if anyHole && f.local != nil {
+		for _, topic := range f.local.local.Queues.Topics() {
+			if f.local.lacksOffsets(topic) {
+				topics[topic] = true
+			}
+		}
+	}
 	for _, w := range wants {
 		if w.Missing {
 			topics[w.part.Topic] = true

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"skylark/codec"
 )
 
 // inventoryFile is missing in the store of an earlier release.
@@ -82,6 +84,48 @@ func TestIntactMembersWaitForNobody(t *testing.T) {
 			if a.expectAt(a.awaitService()); time.Since(began) > resumeLimit {
 				a.failf("no service: for %v", time.Since(began))
 			}
+		})
+	}
+}
+
+// The member that has the only copy needs a master before it can offer it.
+func TestHolesAreNotSkippedWhileTheirLastCopyCatchesUp(t *testing.T) {
+	t.Parallel()
+	for _, givenUp := range []bool{false, true} {
+		withArchives(t, majority+syncFlush, func(a *archives, away *machine) {
+			away.stop()
+			a.expireLog(a.awaitService())
+			a.expireLog(a.awaitService())
+			a.net.add(linkFault{from: away, port: replicationPort, delay: forever})
+			for _, m := range a.others(away) {
+				m.stop()
+				sure(0, m.disk.RemoveAll("/store/compacted"))
+			}
+			for _, m := range a.brokers {
+				m.start()
+			}
+			expectPulls := func(code int) {
+				master := a.awaitService()
+				elapse(time.Minute)
+				for name := range a.want {
+					if answer := a.observer.callAt(master, pull(consumers, slot{topic: name})); answer == nil || answer.Code != code {
+						a.fatalf("archive: a pull of %s at %v gets %s", name, master, outcome(answer))
+					}
+				}
+			}
+			for range 2 { // neither the other member nor a restart vouches for the holes
+				expectPulls(codec.RespSystemError)
+				master := a.awaitService()
+				master.stop()
+				master.start()
+			}
+			if givenUp {
+				a.allowUncleanElection()
+				expectPulls(codec.RespPullOffsetMoved)
+			}
+			a.net.heal()
+			elapse(time.Minute)
+			a.expectEverywhere()
 		})
 	}
 }
