@@ -173,6 +173,28 @@ func TestSlaveFillsItsHolesFromAnOldMasterBeforeItIsReady(t *testing.T) {
 	}
 }
 
+func TestSlaveStopsAtAHoleThatAnOldMasterDoesNotLetItFill(t *testing.T) {
+	t.Parallel()
+	const conf = "mappedFileSizeCommitLog=65536\n"
+	old := &oldMaster{java: true}
+	old.refusal.Store(codec.RespRequestCodeNotSupported)
+	m := start(t, old.setup(conf+expiringConf))
+	permitted(t, m.createWithAttributes("A", "+reserve.time=100"))
+	m.mustSend("A", 0, "", "a")
+	m.rollAndExpire()
+	s := startSlaveOf(t, m, conf)
+	m.awaitCopy(s)
+	s.eventually(func() bool { return s.cluster.Ready() == nil })
+	require.NoError(t, s.o.FS.Remove(s.segmentFiles()[0]))
+	writeOnly := m.topics.Get("A").Config
+	writeOnly.Perm = codec.PermWrite
+	require.NoError(t, m.topics.Update(writeOnly))
+	s = s.restart()
+	s.cluster.MasterFound(m.Addr().String(), m.HAAddr().String())
+	s.eventually(func() bool { return s.cluster.Ready() == nil })
+	require.Zero(t, s.store.MinOffset("A", 0), "no consumer is sent past the message")
+}
+
 func TestSlaveImportsWhatAnOldMasterArchivedBeforeItHadATier(t *testing.T) {
 	t.Parallel()
 	const conf = "mappedFileSizeCommitLog=65536\n"

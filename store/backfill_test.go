@@ -270,3 +270,19 @@ func TestRetentionKeepsTheInventoryCurrent(t *testing.T) {
 		require.True(t, s.Backfill().Intact())
 	})
 }
+
+func TestRetentionAddsNewSegmentsToTheInventory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", compacting, keepingAll)
+		s.fill("T", "t", 5)
+		_, err := s.Backfill().SaveInventory()
+		require.NoError(t, err)
+		require.True(t, s.expire())
+		require.NoError(t, s.Close())
+		require.NoError(t, disk.Remove(s.segments("T")[0]))
+		s = openArchived(t, disk, "/s", compacting, keepingAll)
+		synctest.Wait()
+		require.False(t, s.Backfill().Intact())
+	})
+}

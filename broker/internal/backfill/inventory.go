@@ -1,10 +1,12 @@
 package backfill
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"skylark/codec"
 	"skylark/internal/clock"
 )
 
@@ -13,39 +15,68 @@ import (
 // hole. A member's silence proves nothing, since it may have the only copy.
 //
 // Waiting for a deferred member would never end, so the replica may then lead provisionally.
-func (svc *Service) noteCompared(peers []*peer, vouched bool) error {
-	if svc.compared.Load() && !svc.provisional.Load() {
+func (svc *Service) noteCompared(ctx context.Context, peers []*peer, vouched bool) error {
+	if svc.proven() {
 		return nil
 	}
-	if vouched || !slices.ContainsFunc(peers, func(p *peer) bool { return !p.answered }) || svc.fill.Intact() {
-		return svc.setCompared(false)
+	// A master with a fixed role serves without a comparison, and can take nothing from a foreign slave.
+	fixed := svc.o.Group.Serving() && !svc.compared.Load()
+	open := slices.DeleteFunc(slices.Clone(peers), func(p *peer) bool { return p.answered || fixed && p.foreign() })
+	if vouched || len(open) == 0 || svc.fill.Intact() {
+		return svc.setCompared(nil)
 	}
-	if svc.compared.Load() {
-		return nil
+	if !svc.compared.Load() {
+		if err := svc.deferMembers(ctx, open); err != nil {
+			return err
+		}
 	}
-	master := svc.peers[svc.o.Group.Master()]
-	i := slices.IndexFunc(peers, func(p *peer) bool { return !p.answered && !p.deferred })
-	if i >= 0 && (master == nil || !master.foreign() || !master.deferred) {
-		return fmt.Errorf("member %s has not listed its archive, and no complete member answers", peers[i].addr)
+	if !svc.provisional() {
+		svc.o.Log.Warn("pulls that meet a hole in the archive fail until a member has listed its own", "remote", open[0].addr)
 	}
-	svc.o.Log.Warn("a member cannot list its archive yet, so pulls that meet a hole in this one fail until it has")
-	return svc.setCompared(true)
+	return svc.setCompared(&open[0].addr)
 }
 
-func (svc *Service) setCompared(provisional bool) error {
-	svc.provisional.Store(provisional)
+// deferMembers returns nil if the replica need not wait for these members. Those that are about to give up their logs
+// archive them first.
+func (svc *Service) deferMembers(ctx context.Context, open []*peer) error {
+	if m := svc.peers[svc.o.Group.Master()]; m != nil && m.foreign() && m.deferred {
+		return nil // a rolling upgrade must be able to go on
+	}
+	for _, p := range open {
+		if !p.deferred {
+			return fmt.Errorf("member %s has not listed its archive, and no complete member answers", p.addr)
+		}
+		if p.status.Gap {
+			continue
+		}
+		h := &ListHeader{Group: svc.o.Group.Name(), ArchiveLog: true}
+		if _, err := svc.call(ctx, callTimeout, p.addr, codec.ReqListArchive, h); err != nil {
+			return p.wrap(err)
+		}
+	}
+	return nil
+}
+
+func (svc *Service) provisional() bool { return svc.awaited.Load() != nil }
+
+// proven reports whether the archive has no hole but those that missing stands for.
+func (svc *Service) proven() bool { return svc.compared.Load() && !svc.provisional() }
+
+func (svc *Service) setCompared(awaited *string) error {
+	svc.awaited.Store(awaited)
 	if err := svc.countMissing(); err != nil {
 		return err
 	}
-	svc.compared.Store(true)
-	svc.o.Group.Changed()
+	if !svc.compared.Swap(true) && svc.Lacks() == nil {
+		svc.o.Group.Changed()
+	}
 	return nil
 }
 
 // saveInventory lets a complete replica prove after a restart that it still is.
 func (svc *Service) saveInventory() {
 	now := clock.Steady(svc.o.Clock)
-	if svc.Lacks() != nil || !svc.compared.Load() || svc.provisional.Load() {
+	if svc.Lacks() != nil || !svc.proven() {
 		svc.inventoryDue = now
 	} else if now >= svc.inventoryDue && svc.mayArchive() && svc.o.Group.Replicated() {
 		parts, err := svc.fill.SaveInventory()

@@ -52,8 +52,8 @@ func (svc *Service) round(ctx context.Context) error {
 		svc.tablesCount.Store(false)
 	}
 	if damage, _ := svc.fill.Repairs(); svc.Lacks() == nil && !stateless && !damage && !svc.mayHaveHoles() {
-		if svc.compared.Store(true); svc.provisional.Load() {
-			return svc.setCompared(false)
+		if svc.compared.Store(true); svc.provisional() {
+			return svc.setCompared(nil)
 		}
 		return nil
 	}
@@ -72,11 +72,11 @@ func (svc *Service) round(ctx context.Context) error {
 		}
 		clear(svc.peers)
 		svc.tablesCount.Store(true)
-		return errors.Join(svc.AcceptGap(), svc.setCompared(false))
+		return errors.Join(svc.AcceptGap(), svc.setCompared(nil))
 	}
-	if svc.provisional.Load() && svc.o.Group.AcceptsLoss(ctx) {
+	if svc.provisional() && svc.o.Group.AcceptsLoss(ctx) {
 		svc.o.Log.Error("not every member has listed its archive, and consumers now skip what this one lacks")
-		return svc.setCompared(false)
+		return svc.setCompared(nil)
 	}
 	return cmp.Or(unknown, err)
 }
@@ -135,7 +135,6 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 	if gap.Archive {
 		svc.compared.Store(false)
 	}
-	unproven := !svc.compared.Load() || svc.provisional.Load()
 	for _, p := range peers {
 		p.answered, p.deferred = p.answered && !gap.Archive, false
 		switch {
@@ -145,7 +144,7 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 			p.dueMillis, p.listing, p.deferred = 0, nil, true
 		case p.status.LogEnd < svc.o.Store.MinPhyOffset(): // so may its, and it needs a master to find out
 			p.dueMillis, p.deferred = 0, true
-		case lacking || damage || p.vouches() && unproven || clock.Steady(svc.o.Clock) >= p.dueMillis:
+		case lacking || damage || p.vouches() && !svc.proven() || clock.Steady(svc.o.Clock) >= p.dueMillis:
 			err = errors.Join(err, p.wrap(svc.list(ctx, p, gap)))
 		}
 	}
@@ -163,7 +162,7 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 	}
 	var unsure error
 	if all {
-		unsure = svc.noteCompared(peers, vouched)
+		unsure = svc.noteCompared(ctx, peers, vouched)
 	}
 	if len(sources) == 0 && lacking {
 		return errors.Join(cmp.Or(err, errNoSource), svc.dropListings())
@@ -242,7 +241,7 @@ func (svc *Service) countMissing() error {
 			all, most = append(all, wants...), max(most, sizeOf(wants))
 		}
 	}
-	err := svc.fill.Await(all, svc.provisional.Load())
+	err := svc.fill.Await(all, svc.provisional())
 	svc.remaining.Store(most)
 	if missing := slices.ContainsFunc(all, isMissing); svc.missing.Swap(missing) != missing {
 		svc.o.Group.Changed()

@@ -38,6 +38,8 @@ type Group interface {
 	Members(ctx context.Context) ([]string, error)
 	// Replicated reports whether there should be others. It does not wait.
 	Replicated() bool
+	// Quorum reports whether a record is applied only once a majority has it.
+	Quorum() bool
 	// Master returns the address of this slave's master, or "".
 	Master() string
 	// MasterLog returns the ends of the master's log.
@@ -66,8 +68,8 @@ type Service struct {
 
 	// compared means that any hole in the archive is known; see noteCompared.
 	compared atomic.Bool
-	// provisional means that a member was left out of that. Reads stop at every hole until it has been compared too.
-	provisional atomic.Bool
+	// awaited is the address of a member that was left out of that. Reads stop at every hole until it has been compared too.
+	awaited atomic.Pointer[string]
 	// tablesCount means that no better state than this replica's own tables can be had.
 	tablesCount atomic.Bool
 	// missing means that a member has offered messages which this replica lacks.
@@ -149,6 +151,9 @@ func (svc *Service) AcceptGap() error {
 func (svc *Service) RuntimeInfo(info map[string]string) {
 	if err := svc.Lacks(); err != nil {
 		info["replicaLacks"] = err.Error()
+	}
+	if addr := svc.awaited.Load(); addr != nil {
+		info["archiveAwaits"] = *addr
 	}
 	info["archiveCopyRemainingBytes"] = strconv.FormatInt(svc.remaining.Load(), 10)
 	info["archiveCopiedBytes"] = strconv.FormatInt(svc.copied.Load(), 10)

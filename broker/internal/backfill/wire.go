@@ -33,6 +33,8 @@ type ListHeader struct {
 	Gap bool `ext:"gap"`
 	// Tables asks for the tables in place of offers.
 	Tables bool `ext:"tables"`
+	// ArchiveLog asks the member to archive what its log has, which may be the last copy, in place of offers.
+	ArchiveLog bool `ext:"archiveLog"`
 	// The last offer of the page before.
 	Segment string `ext:"segment"`
 	From    int64  `ext:"from"`
@@ -72,8 +74,13 @@ func (svc *Service) ServeList(h *ListHeader) (*Status, []byte, error) {
 		return nil, nil, err
 	}
 	var page []byte
+	proven := svc.proven() || !svc.mayHaveHoles() // first, because the offers grow until it holds
 	if h.Tables {
 		page = svc.o.State.ExportTables()
+	} else if st := svc.o.Store; h.ArchiveLog && svc.o.Group.Quorum() { // elsewhere a failover may have undone its end
+		if err := svc.fill.Prepare(min(st.DispatchedWhere(), st.FlushedWhere()), false); err != nil {
+			return nil, nil, refusal.New(codec.RespSystemError, err.Error())
+		}
 	} else if h.LogStart > 0 {
 		offers, err := svc.offers(h)
 		if err != nil {
@@ -84,7 +91,7 @@ func (svc *Service) ServeList(h *ListHeader) (*Status, []byte, error) {
 	end := svc.o.Store.MaxPhyOffset() // first, because a gap is recorded before the log that has it
 	return &Status{Complete: svc.Lacks() == nil, HasImage: svc.o.State.HasImage(), Gap: svc.hasGap(), LogEnd: end,
 		TablesAt: svc.o.State.TablesAt(), Learner: svc.o.Config.Store().AsyncLearner,
-		Provisional: svc.provisional.Load()}, page, nil
+		Provisional: !proven}, page, nil
 }
 
 func (svc *Service) hasGap() bool { return svc.fill.Gap() != store.LogGap{} }

@@ -235,6 +235,9 @@ func (a *Archive) broken(s *segment) bool {
 func (f *Backfill) Await(wants []Want, anyHole bool) error {
 	topics := map[string]bool{}
 	if anyHole && f.local != nil {
+		if !f.local.complete.Load() {
+			return errLoading
+		}
 		for _, topic := range f.local.local.Queues.Topics() {
 			if f.local.lacksOffsets(topic) {
 				topics[topic] = true

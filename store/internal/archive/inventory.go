@@ -65,8 +65,27 @@ func (f *Backfill) carryInventory(end codec.PhyOffset) {
 		return
 	}
 	if saved, ok := f.currentInventory(); ok {
-		_ = f.writeInventory(saved.Parts) // a full disk needs the deletion more; the next start then asks the other members
+		// A full disk needs the deletion more. The next start then asks the other members.
+		_ = f.writeInventory(f.withNewParts(saved.Parts))
 	}
+}
+
+// withNewParts adds what each queue has after its last part.
+func (f *Backfill) withNewParts(parts []Offer) []Offer {
+	ends := map[base.QueueKey]int64{}
+	for _, o := range parts {
+		if sp, err := o.parse(); err == nil {
+			ends[sp.QueueKey] = sp.To
+		}
+	}
+	for _, k := range f.local.catalog.keys() {
+		for _, sp := range f.local.catalog.spans(k, math.MaxInt64) {
+			if sp.To > ends[k] {
+				parts = append(parts, Offer{sp.name(), max(sp.From, ends[k]), sp.To})
+			}
+		}
+	}
+	return parts
 }
 
 // dropInventory needs mu.

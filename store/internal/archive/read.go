@@ -94,7 +94,7 @@ func (a *Archive) read(k base.QueueKey, offset, end int64, u urgency) (Cursor, e
 			return Cursor{Next: end}, incomplete
 		case sp.From > offset:
 			return Cursor{Next: min(sp.From, end)}, incomplete
-		case a.precedesGap(sp.segment):
+		case a.precedesGap(sp.segment), errors.Is(incomplete, errFilling) && sp.sparse() && a.o.Policy(k.Topic).Whole:
 			return Cursor{Next: end}, errFilling
 		}
 		c, err := a.readSpan(sp.segment, offset, min(sp.To, end), u)

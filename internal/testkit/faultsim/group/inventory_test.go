@@ -93,6 +93,11 @@ func TestHolesAreNotSkippedWhileTheirLastCopyCatchesUp(t *testing.T) {
 	t.Parallel()
 	for _, givenUp := range []bool{false, true} {
 		withArchives(t, majority+syncFlush, func(a *archives, away *machine) {
+			for name := range a.want { // these are only in its log
+				m := a.newMessage(plain, name, 0)
+				m.key, a.want[name] = m.body, append(a.want[name], m.body)
+				a.must(away, m.request())
+			}
 			away.stop()
 			a.expireLog(a.awaitService())
 			a.expireLog(a.awaitService())
@@ -116,6 +121,9 @@ func TestHolesAreNotSkippedWhileTheirLastCopyCatchesUp(t *testing.T) {
 			for range 2 { // neither the other member nor a restart vouches for the holes
 				expectPulls(codec.RespSystemError)
 				master := a.awaitService()
+				if awaited := a.runtimeInfo(master)["archiveAwaits"]; awaited != away.addr() {
+					a.failf("status: %v waits for %q", master, awaited)
+				}
 				master.stop()
 				master.start()
 			}
