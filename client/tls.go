@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
+
+	"skylark/internal/tlsio"
 )
 
 // TLSDialer returns a Dialer that completes a TLS handshake on each connection of d. An empty cfg.ServerName means the
@@ -23,17 +25,11 @@ func TLSDialer(d Dialer, cfg *tls.Config) Dialer {
 			named = cfg.Clone()
 			named.ServerName = host
 		}
-		tc := tls.Client(nc, named)
+		tc := tlsio.Client(nc, named)
 		if err := tc.HandshakeContext(ctx); err != nil {
 			_ = nc.Close()
 			return nil, fmt.Errorf("TLS handshake: %w", err)
 		}
-		return tlsConn{tc}, nil
+		return tc, nil
 	})
 }
-
-type tlsConn struct{ *tls.Conn }
-
-// Close omits the closing alert, which can wait for seconds on a dead link. Frames carry their length, so the peer
-// notices a truncation without it.
-func (c tlsConn) Close() error { return c.NetConn().Close() }

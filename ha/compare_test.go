@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/socket"
 	"skylark/internal/testkit/badmap"
 	"skylark/internal/vfs"
 	"skylark/store"
@@ -77,7 +78,7 @@ func TestCompareTellsDamageFromDivergence(t *testing.T) {
 	require.ErrorIs(t, compare(&uncutLog{FollowLog: s, unreadable: unreadable}, own, 100), vfs.ErrFault)
 	ours, theirs := net.Pipe()
 	defer theirs.Close()
-	p := frameWriter{conn: ours}
+	p := frameWriter{sock: socket.New(ours, false)}
 	p.body(zerocopy.Segment{Bytes: unreadable})
 	require.ErrorIs(t, p.write(), vfs.ErrFault)
 }

@@ -20,9 +20,9 @@ import (
 type dozingLink struct {
 	*testing.T
 	*HAConnection
-	store *store.MessageStore
-	peer  net.Conn
-	have  []byte
+	store      *store.MessageStore
+	conn, peer net.Conn
+	have       []byte
 }
 
 func newDozingLink(t *testing.T, near bool, live Live) *dozingLink {
@@ -38,7 +38,7 @@ func newDozingLink(t *testing.T, near bool, live Live) *dozingLink {
 
 	ours, theirs := socketPair(t)
 	h := NewHAService(Options{Log: s, Clock: clock.System, Slog: quietLog, Live: g.live.Load})
-	l := &dozingLink{T: t, HAConnection: newHAConnection(h, ours), store: s, peer: theirs}
+	l := &dozingLink{T: t, HAConnection: newHAConnection(h, ours), store: s, conn: ours, peer: theirs}
 	t.Cleanup(l.dropUnsent)
 	h.links.add(l.HAConnection)
 	l.report()
@@ -111,7 +111,7 @@ func TestSenderTakesOverWhatWouldWait(t *testing.T) {
 	f := func(live Live, bodyBytes int) {
 		t.Helper()
 		l := newDozingLink(t, true, live)
-		require.NoError(t, l.out.conn.(*net.TCPConn).SetWriteBuffer(4<<10))
+		require.NoError(t, l.conn.(*net.TCPConn).SetWriteBuffer(4<<10))
 		l.put(bodyBytes)
 		require.True(t, l.woken())
 		l.put(10)
@@ -130,7 +130,7 @@ func TestSenderTakesOverWhatWouldWait(t *testing.T) {
 
 func TestFailedDirectSendEndsTheConnection(t *testing.T) {
 	l := newDozingLink(t, true, Live{})
-	require.NoError(t, l.out.conn.(*net.TCPConn).CloseWrite())
+	require.NoError(t, l.conn.(*net.TCPConn).CloseWrite())
 	l.put(10)
 	require.True(t, l.woken())
 	l.push()

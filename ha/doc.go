@@ -60,6 +60,6 @@
 //
 // The sender of an ASYNC_MASTER gathers for a millisecond. Where puts wait, a message wakes no goroutine: whoever appends
 // writes to the slaves (direct.go), the event loop that reads the report dispatches and completes the puts (reports.go), and
-// a slave appends, reports once for all that its socket had, and then dispatches. Links with TLS are read by goroutines.
+// a slave appends, reports once for all that its socket had, and then dispatches. TLS changes none of that.
 // Frames are small only where puts wait for them, because Java's slave reports after each. A catch-up needs long ones.
 package ha

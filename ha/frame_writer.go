@@ -3,8 +3,10 @@ package ha
 import (
 	"cmp"
 	"fmt"
-	"net"
+	"time"
 
+	"skylark/internal/socket"
+	"skylark/internal/tlsio"
 	"skylark/internal/vfs"
 	"skylark/zerocopy"
 )
@@ -16,18 +18,20 @@ const maxFrames = 48
 // once for each.
 const maxCopiedBody = 32 << 10
 
-// copyBytes is the most that copyOut writes at once: one TLS record.
-const copyBytes = 16 << 10
+// sendLimit is longer than any haHousekeepingInterval, which ends the connection first.
+const sendLimit = 24 * time.Hour
 
 // frameWriter writes frames to a socket: heads from a small array, bodies from where they lie.
 type frameWriter struct {
-	conn   net.Conn
-	raw    rawWriter // nil for a connection without a descriptor
-	heads  [maxFrames * switchHeaderBytes]byte
-	used   int // of heads
-	parts  []part
-	batch  zerocopy.Batch
-	copied []byte // buffer of copyOut
+	sock  *socket.Socket
+	heads [maxFrames * switchHeaderBytes]byte
+	used  int // of heads
+	parts []part
+	batch zerocopy.Batch
+
+	// With TLS, or without a descriptor, the parts are copied to sealed, of which unsent is left.
+	record, sealed, unsent []byte
+	sealErr                error
 
 	written int              // bytes of parts that the socket has taken
 	attempt func(fd uintptr) // of tryWrite, bound once
@@ -65,6 +69,7 @@ func (p *frameWriter) reset() {
 	}
 	clear(p.parts)
 	p.parts, p.used, p.written = p.parts[:0], 0, 0
+	p.sealed, p.unsent = p.sealed[:0], nil
 	p.batch.Reset()
 }
 
@@ -73,14 +78,17 @@ func (p *frameWriter) pending() bool { return len(p.parts) > 0 }
 
 // write sends the parts, or what tryWrite has left of them. It waits while the socket is full.
 func (p *frameWriter) write() error {
-	if p.raw == nil {
-		return p.copyOut()
+	var err, failed error
+	if !p.copies() {
+		err = p.sock.Writer().Write(func(fd uintptr) (done bool) {
+			done, failed = p.writeSome(fd)
+			return done || failed != nil
+		})
+	} else if done := p.tryWrite(); p.sealErr != nil {
+		return p.sealErr
+	} else if !done {
+		err = p.sock.Send(p.unsent, sendLimit)
 	}
-	var failed error
-	err := p.raw.Write(func(fd uintptr) (done bool) {
-		done, failed = p.writeSome(fd)
-		return done || failed != nil
-	})
 	if err = cmp.Or(failed, err); err != nil {
 		return fmt.Errorf("ha: write to the slave: %w", err)
 	}
@@ -89,10 +97,17 @@ func (p *frameWriter) write() error {
 
 // tryWrite sends what a socket takes at once, and reports whether that was all. It leaves errors for write to meet again.
 func (p *frameWriter) tryWrite() bool {
+	if p.copies() {
+		if len(p.sealed) == 0 && p.sealErr == nil {
+			p.sealErr = p.seal()
+		}
+		p.unsent = p.sock.TrySend(p.unsent)
+		return p.sealErr == nil && len(p.unsent) == 0
+	}
 	if p.attempt == nil {
 		p.attempt = func(fd uintptr) { p.done, _ = p.writeSome(fd) }
 	}
-	return p.raw.Control(p.attempt) == nil && p.done
+	return p.sock.Writer().Control(p.attempt) == nil && p.done
 }
 
 // writeSome writes until all is done or the socket is full.
@@ -130,32 +145,28 @@ func (p *frameWriter) fill(skip int) (more bool) {
 	return false
 }
 
-// copyOut is write for TLS and for connections in memory.
-func (p *frameWriter) copyOut() (err error) {
+func (p *frameWriter) copies() bool { return p.sock.Encrypted() || p.sock.Writer() == nil }
+
+// seal encrypts the parts in full records.
+func (p *frameWriter) seal() (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	for i := range p.parts {
-		for b := p.parts[i].bytes; len(b) > 0; {
-			// A fault on the mapping must happen in this copy: Write may hold locks, or copy in another goroutine.
-			n := min(len(b), copyBytes-len(p.copied))
-			p.copied, b = append(p.copied, b[:n]...), b[n:]
-			if len(p.copied) == copyBytes {
-				if err := p.flushCopied(); err != nil {
-					return err
-				}
+		for b := p.parts[i].bytes; len(b) > 0 && err == nil; {
+			// A fault on the mapping must happen in this copy, and not under the locks of crypto/tls.
+			n := min(len(b), tlsio.RecordBytes-len(p.record))
+			if p.record, b = append(p.record, b[:n]...), b[n:]; len(p.record) == tlsio.RecordBytes {
+				err = p.sealRecord()
 			}
 		}
 	}
-	return p.flushCopied()
+	if err = cmp.Or(err, p.sealRecord()); err == nil {
+		p.unsent = p.sealed
+	}
+	return err
 }
 
-func (p *frameWriter) flushCopied() error {
-	if len(p.copied) == 0 {
-		return nil
-	}
-	_, err := p.conn.Write(p.copied)
-	p.copied = p.copied[:0]
-	if err != nil {
-		return fmt.Errorf("ha: write to the slave: %w", err)
-	}
-	return nil
+func (p *frameWriter) sealRecord() (err error) {
+	p.sealed, err = p.sock.Seal(p.sealed, p.record)
+	p.record = p.record[:0]
+	return err
 }

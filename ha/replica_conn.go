@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skylark/internal/clock"
+	"skylark/internal/socket"
 	"skylark/reactor"
 	"skylark/store"
 )
@@ -51,9 +52,9 @@ type masterProtocol interface {
 // replicaConn is a master's connection with one slave, whatever they say to each other. One goroutine reads what the slave
 // says, unless an event loop does (see reports.go). Another one, the sender, pushes the log, unless those who append do that
 // themselves (see direct.go). The bytes go from the files of the log to the socket by sendfile, or in one writev from their
-// mappings, never through the heap.
+// mappings. Only TLS takes them through the heap.
 type replicaConn struct {
-	sock     socket
+	sock     *socket.Socket
 	remote   net.Addr
 	loops    reactor.StreamReader
 	refusal  []byte // the last frame for a slave whose report was refused; of whoever reads
@@ -86,10 +87,8 @@ func (c *replicaConn) setUp(conn net.Conn, loops reactor.StreamReader, log Maste
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		_ = tcp.SetNoDelay(true)
 	}
-	if c.sock = (netSocket{conn}); loops != nil {
-		c.sock = newSocket(conn)
-	}
-	c.out.conn, c.out.raw = conn, c.sock.writer()
+	c.sock = socket.New(conn, loops != nil)
+	c.out.sock = c.sock
 }
 
 // end is the part of close that is done once.
@@ -137,7 +136,7 @@ func (c *replicaConn) turn() (next pause, err error) {
 	if err == nil && c.out.pending() {
 		err = c.out.write()
 	}
-	if c.caughtUp && c.out.raw != nil && c.protocol.awaited(live) && (next.state == senderAsleep || next.limit == 0) {
+	if c.caughtUp && c.sock.Writer() != nil && c.protocol.awaited(live) && (next.state == senderAsleep || next.limit == 0) {
 		next = pause{senderDozing, min(dozeTime, cmp.Or(next.limit, live.HeartbeatInterval))}
 	}
 	c.caughtUp = false

@@ -24,21 +24,21 @@ func (c *replicaConn) readReports() {
 	for err == nil && !c.protocol.begun() {
 		err = c.readOnce(buf)
 	}
-	if f := c.sock.file(); err == nil && f != nil {
-		err = c.readOnLoop(f)
+	if err == nil && c.sock.Bare() {
+		err = c.readOnLoop()
 	}
 	for err == nil {
 		err = c.readOnce(buf)
 	}
 	if c.refusal != nil {
-		_ = c.sock.write(c.refusal, time.Second) // it may not listen
+		_ = c.sock.Write(c.refusal, time.Second) // it may not listen
 	}
 	c.protocol.close(err)
 }
 
 func (c *replicaConn) readOnce(buf []byte) error {
 	limit := c.live().HousekeepingInterval
-	n, err := c.sock.read(buf, limit)
+	n, err := c.sock.Read(buf, limit)
 	if n > 0 {
 		err = cmp.Or(c.take(buf[:n]), err)
 	}
@@ -49,16 +49,9 @@ func (c *replicaConn) readOnce(buf []byte) error {
 }
 
 // readOnLoop returns nil if the connection goes on without the loop.
-func (c *replicaConn) readOnLoop(f *os.File) error {
+func (c *replicaConn) readOnLoop() error {
 	ended := make(chan error, 1)
-	go func() {
-		var refused error
-		err := c.loops.ReadStream(f, func(b []byte) bool {
-			refused = c.take(b)
-			return refused == nil
-		})
-		ended <- cmp.Or(refused, err)
-	}()
+	go func() { ended <- c.sock.ReadOnLoop(c.loops, c.take) }()
 	for {
 		limit := c.live().HousekeepingInterval
 		select {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"skylark/internal/clock"
+	"skylark/internal/socket"
 )
 
 // ClientState is where a slave is with its master (Java HAConnectionState).
@@ -60,7 +61,7 @@ type slaveShell struct {
 
 	mu      sync.Mutex
 	address string
-	conn    socket
+	conn    *socket.Socket
 	changed chan struct{} // closed and made anew with each change of the address
 	flow    flowBudget
 
@@ -184,7 +185,7 @@ func (c *slaveShell) follow(address string) error {
 	if err != nil {
 		return fmt.Errorf("ha: connect: %w", err)
 	}
-	sock := newSocket(conn)
+	sock := socket.New(conn, true)
 	defer sock.Close()
 	c.mu.Lock()
 	c.conn = sock
@@ -210,12 +211,12 @@ func (c *slaveShell) follow(address string) error {
 }
 
 // transfer reads until the connection ends. It reports once for all that a read has brought, and when it is time.
-func (c *slaveShell) transfer(sock socket) error {
+func (c *slaveShell) transfer(sock *socket.Socket) error {
 	buf := make([]byte, readBytes)
 	for {
 		live := c.o.Live()
 		wait := time.Duration(max(c.protocol.nextReport(live)-clock.Steady(c.o.Clock), 1)) * time.Millisecond
-		n, err := sock.read(buf, wait)
+		n, err := sock.Read(buf, wait)
 		now := clock.Steady(c.o.Clock)
 		if n > 0 {
 			c.readAt.Store(c.o.Clock.Millis())
@@ -241,7 +242,7 @@ func (c *slaveShell) transfer(sock socket) error {
 }
 
 // report tells the master what the slave has, if there is something to tell.
-func (c *slaveShell) report(sock socket) error {
+func (c *slaveShell) report(sock *socket.Socket) error {
 	frame, ok, err := c.protocol.due(clock.Steady(c.o.Clock), c.o.Live().HeartbeatInterval.Milliseconds())
 	if !ok {
 		return err
@@ -250,8 +251,8 @@ func (c *slaveShell) report(sock socket) error {
 }
 
 // write sends a frame.
-func (c *slaveShell) write(sock socket, frame []byte) error {
-	if err := sock.write(frame, c.o.Live().HousekeepingInterval); err != nil {
+func (c *slaveShell) write(sock *socket.Socket, frame []byte) error {
+	if err := sock.Write(frame, c.o.Live().HousekeepingInterval); err != nil {
 		return fmt.Errorf("ha: report to the master: %w", err)
 	}
 	c.wrote.Store(c.o.Clock.Millis())

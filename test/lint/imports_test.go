@@ -12,7 +12,7 @@ import (
 // from its own floor and from lower ones. Tests may import anything.
 var floors = []struct{ name, dirs string }{
 	{"leaves", "codec internal"},
-	{"libraries", "zerocopy filter config reactor client store ha"},
+	{"libraries", "zerocopy filter config reactor client store ha internal/socket"},
 	{"shared parts", "internal/shared"},
 	{"servers", "broker namesrv controller internal/proxy standalone"},
 	{"tools", "internal/tool admin"},
@@ -30,14 +30,15 @@ var peers = map[string]string{
 	"reactor":             "zerocopy",
 	"client":              "reactor",
 	"store":               "zerocopy",
-	"ha":                  "store client reactor zerocopy",
+	"ha":                  "store client reactor zerocopy internal/socket",
+	"internal/socket":     "reactor zerocopy",
 	"namesrv":             "config reactor client",
 	"controller":          "config reactor client",
 	"controller/replicas": "",
 	"controller/wal":      "",
 	"controller/node":     "controller/replicas controller/wal",
 	"broker":              "zerocopy filter config reactor client store ha internal/proxy/grpcserver internal/proxy/remote",
-	"internal/proxy":      "config reactor client broker/group broker/pop",
+	"internal/proxy":      "config reactor client internal/socket broker/group broker/pop",
 }
 
 // floorOf returns -1 for a package that has no floor.

@@ -1,7 +1,6 @@
 package servertls
 
 import (
-	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -10,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"skylark/internal/tlsio"
 	"skylark/reactor"
 )
 
@@ -121,8 +121,8 @@ func (l *replicaListener) handshake(raw net.Conn) (net.Conn, error) {
 		return nil, err
 	}
 	if nc.head[0] == handshakeRecord {
-		tc := tls.Server(nc, l.tls.current().cluster)
-		return replicaConn{tc}, tc.Handshake()
+		tc := tlsio.Server(raw, nc.head, l.tls.current().cluster)
+		return tc, tc.Handshake()
 	}
 	if l.tls.RequiresMembers() {
 		return nil, errPlainReplica
@@ -153,8 +153,3 @@ type sniffedSocket struct {
 	*sniffedConn
 	syscall.Conn
 }
-
-type replicaConn struct{ *tls.Conn }
-
-// Close omits the closing alert, which could hold up a change of role for seconds.
-func (c replicaConn) Close() error { return c.NetConn().Close() }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"skylark/internal/tlsio"
 	"skylark/reactor"
 )
 
@@ -17,7 +18,7 @@ const flushPoll = 5 * time.Millisecond
 // tlsReader is the event loop's state of a TLS connection.
 type tlsReader struct {
 	transport transport
-	buffers   tlsBuffers
+	buffers   tlsio.Buffers
 	charged   int
 	// busy stops reading while the handshake computes. That bounds its input, and keeps the end of the stream from
 	// overtaking requests that arrived with the last handshake message.
@@ -66,7 +67,7 @@ func (c *Socket) handshake(h *Handshakes, t *transport) {
 		return
 	}
 	c.SetTLS(tc)
-	c.reader.buffers = findTLSBuffers(tc)
+	c.reader.buffers = tlsio.FindBuffers(tc)
 	c.writer = &tlsWriter{socket: c, transport: t}
 	t.mu.Lock()
 	t.established = true
@@ -87,13 +88,13 @@ func (c *Socket) Decrypt(dst, p []byte) ([]byte, error) {
 		c.chargeReader(held)
 		return dst, nil
 	}
-	r.buffers.lend()
+	r.buffers.Lend()
 	for {
 		dst = slices.Grow(dst, recordBytes)
 		n, err := c.tls.Read(dst[len(dst):cap(dst)])
 		dst = dst[:len(dst)+n]
 		if errors.Is(err, syscall.EAGAIN) {
-			c.chargeReader(r.buffers.reclaim())
+			c.chargeReader(r.buffers.Reclaim())
 			return dst, nil
 		}
 		if err != nil {

@@ -1,4 +1,4 @@
-package ha
+package socket
 
 import (
 	"io"
@@ -29,8 +29,8 @@ type bareSocket struct {
 	tryRead, tryWrite func(fd uintptr)
 }
 
-// newSocket takes conn over. Its addresses stay valid.
-func newSocket(conn net.Conn) socket {
+// newPlain takes conn over. Its addresses stay valid.
+func newPlain(conn net.Conn) plain {
 	tcp, ok := conn.(*net.TCPConn) // a wrapper may hold bytes that it has read ahead
 	if !ok {
 		return netSocket{conn}
@@ -53,7 +53,7 @@ func (s *bareSocket) duplicate(fd uintptr) {
 	}
 }
 
-func (s *bareSocket) read(buf []byte, limit time.Duration) (int, error) {
+func (s *bareSocket) Read(buf []byte, limit time.Duration) (int, error) {
 	now := time.Now()
 	s.pace.Turn(now)
 	s.pace.Yield()
@@ -90,8 +90,8 @@ func (s *bareSocket) transfer(trap, fd, flags uintptr) {
 	s.n, s.errno = max(int(n), 0), errno
 }
 
-// write is for the goroutine that reads.
-func (s *bareSocket) write(b []byte, limit time.Duration) error {
+// Write is for the goroutine that reads.
+func (s *bareSocket) Write(b []byte, limit time.Duration) error {
 	s.buf, s.wait.left = b, unix.NsecToTimespec(int64(max(limit, 0)))
 	for s.raw.Control(s.tryWrite) == nil {
 		switch s.buf = s.buf[s.n:]; {
@@ -107,9 +107,9 @@ func (s *bareSocket) write(b []byte, limit time.Duration) error {
 	return net.ErrClosed
 }
 
-func (s *bareSocket) writer() rawWriter { return &bareWriter{RawConn: s.raw} }
+func (s *bareSocket) Writer() RawWriter { return &bareWriter{RawConn: s.raw} }
 
-func (s *bareSocket) file() *os.File { return s.f }
+func (s *bareSocket) File() *os.File { return s.f }
 
 // Close shuts the socket down, which wakes those who wait. The last of them closes the descriptor.
 func (s *bareSocket) Close() error {
@@ -117,7 +117,7 @@ func (s *bareSocket) Close() error {
 	return s.f.Close()
 }
 
-// bareWriter is the rawWriter of a bareSocket.
+// bareWriter is the RawWriter of a bareSocket.
 type bareWriter struct {
 	syscall.RawConn
 	wait pollWait

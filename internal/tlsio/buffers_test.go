@@ -1,6 +1,4 @@
-//go:build unix
-
-package conns
+package tlsio
 
 import (
 	"crypto/tls"
@@ -13,13 +11,13 @@ import (
 func TestTLSBuffersAreFound(t *testing.T) {
 	type wrapper struct{ *tls.Conn }
 	for _, tc := range []net.Conn{tls.Server(nil, nil), &wrapper{tls.Server(nil, nil)}} {
-		b := findTLSBuffers(tc)
+		b := FindBuffers(tc)
 		require.NotNil(t, b.records)
-		b.lend()
+		b.Lend()
 		b.records.WriteString("half a record")
-		require.Equal(t, recordBufferBytes, b.reclaim())
+		require.Equal(t, recordBufferBytes, b.Reclaim())
 		b.records.Reset()
-		require.Zero(t, b.reclaim())
+		require.Zero(t, b.Reclaim())
 	}
-	require.Zero(t, findTLSBuffers(&net.TCPConn{}))
+	require.Zero(t, FindBuffers(&net.TCPConn{}))
 }

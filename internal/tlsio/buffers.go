@@ -1,6 +1,4 @@
-//go:build unix
-
-package conns
+package tlsio
 
 import (
 	"bytes"
@@ -14,42 +12,43 @@ const recordBufferBytes = 40 << 10
 
 var recordBuffers = sync.Pool{New: func() any { return bytes.NewBuffer(make([]byte, 0, recordBufferBytes)) }}
 
-// tlsBuffers manages the input buffers of a tls.Conn, which would otherwise keep up to 40 KiB for life after one large
+// Buffers manages the input buffers of a tls.Conn, which would otherwise keep up to 40 KiB for life after one large
 // record. crypto/tls has no call for this, so they are found by reflection. If a Go release renames them, connections
 // keep their own buffers, and TestTLSBuffersAreFound fails.
-type tlsBuffers struct {
+type Buffers struct {
 	records, messages *bytes.Buffer
 	lender            *bytes.Buffer // the pool's object, empty while records has its memory
 }
 
-func findTLSBuffers(tc net.Conn) tlsBuffers {
+// FindBuffers takes a tls.Conn, or a type that embeds it.
+func FindBuffers(tc net.Conn) Buffers {
 	v := reflect.Indirect(reflect.ValueOf(tc))
 	if v.Kind() != reflect.Struct {
-		return tlsBuffers{}
+		return Buffers{}
 	}
 	records, messages := v.FieldByName("rawInput"), v.FieldByName("hand")
 	for _, f := range []reflect.Value{records, messages} {
 		if !f.CanAddr() || f.Type() != reflect.TypeFor[bytes.Buffer]() {
-			return tlsBuffers{}
+			return Buffers{}
 		}
 	}
-	return tlsBuffers{
+	return Buffers{
 		records:  (*bytes.Buffer)(records.Addr().UnsafePointer()),
 		messages: (*bytes.Buffer)(messages.Addr().UnsafePointer()),
 	}
 }
 
-// lend gives the connection a pooled buffer unless it has one.
-func (b *tlsBuffers) lend() {
+// Lend gives the connection a pooled buffer unless it has one.
+func (b *Buffers) Lend() {
 	if b.records != nil && b.records.Cap() == 0 {
 		b.lender = recordBuffers.Get().(*bytes.Buffer)
 		*b.records, *b.lender = *b.lender, bytes.Buffer{}
 	}
 }
 
-// reclaim takes away the empty buffers and returns the capacity of the others. The last Read must have run out of input,
+// Reclaim takes away the empty buffers and returns the capacity of the others. The last Read must have run out of input,
 // so that no unread plaintext points into them.
-func (b *tlsBuffers) reclaim() (held int) {
+func (b *Buffers) Reclaim() (held int) {
 	if b.records == nil {
 		return 0
 	}

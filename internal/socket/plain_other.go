@@ -1,0 +1,7 @@
+//go:build !linux
+
+package socket
+
+import "net"
+
+func newPlain(conn net.Conn) plain { return netSocket{conn} }
