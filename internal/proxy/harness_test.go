@@ -53,7 +53,12 @@ func load(t *testing.T, set *config.Set, settings string) *config.Set {
 
 // newSystem starts the broker a.
 func newSystem(t *testing.T, brokerSettings string) *system {
-	ns, err := namesrv.New(namesrv.Options{Config: load(t, config.NewNamesrvSet(), "kvConfigPath="+t.TempDir()+"/kv.json"),
+	return newSystemWith(t, "", brokerSettings)
+}
+
+func newSystemWith(t *testing.T, namesrvSettings, brokerSettings string) *system {
+	namesrvSettings += " kvConfigPath=" + t.TempDir() + "/kv.json"
+	ns, err := namesrv.New(namesrv.Options{Config: load(t, config.NewNamesrvSet(), namesrvSettings),
 		Listen: []string{"127.0.0.1:0"}, NewEngine: newEngine, Log: quiet})
 	require.NoError(t, err)
 	require.NoError(t, ns.Start())

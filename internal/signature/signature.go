@@ -35,6 +35,7 @@ const maxKeptBytes = 64 << 10
 type Key struct {
 	inner, outer []byte // SHA-1 states after the padded secret (RFC 2104, section 4)
 	fingerprint  string
+	token        []byte
 }
 
 // NewKey prepares a secret.
@@ -55,11 +56,22 @@ func NewKey(secret string) *Key {
 	k := &Key{inner: state(0x36), outer: state(0x5c)}
 	sum := sha256.Sum256(k.inner)
 	k.fingerprint = hex.EncodeToString(sum[:8])
+	sum = sha256.Sum256(k.outer)
+	k.token = hex.AppendEncode(nil, sum[:16])
 	return k
 }
 
 // Fingerprint tells secrets apart. Nothing can be signed with it.
 func (k *Key) Fingerprint() string { return k.fingerprint }
+
+// Token proves knowledge of the secret, but is the same for every request. It may only be sent to a trusted peer, over TLS.
+func (k *Key) Token() string { return string(k.token) }
+
+// HasToken reports in constant time whether c carries the Token in place of a signature.
+func (k *Key) HasToken(c *codec.Command) bool {
+	given := c.Lookup(FieldSignature)
+	return given != nil && subtle.ConstantTimeCompare(given.Value, k.token) == 1
+}
 
 // Equal reports in constant time whether two keys have the same secret.
 func (k *Key) Equal(other *Key) bool { return subtle.ConstantTimeCompare(k.inner, other.inner) == 1 }

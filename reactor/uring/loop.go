@@ -45,6 +45,7 @@ type loop struct {
 	ops        []*sendOp // by number
 	freeOps    []*sendOp
 	streams    map[uint32]*stream // by number
+	streamed   []byte             // see withRest
 	lastStream uint32
 	starved    starved
 	wakeWord   arena

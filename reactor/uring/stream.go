@@ -81,7 +81,7 @@ func (s *stream) received(res int32) {
 	more := !s.stopping
 	switch errno := syscall.Errno(-res); {
 	case res > 0:
-		more = s.receive(s.buf.b[:res]) && more
+		more = s.receive(s.withRest(s.buf.b[:res])) && more
 	case res == 0:
 		err = io.EOF
 	case errno != syscall.ECANCELED && !transient(errno):
@@ -93,4 +93,18 @@ func (s *stream) received(res int32) {
 	}
 	delete(s.lp.streams, s.number)
 	s.ended <- err
+}
+
+// withRest adds what else the socket has if head has filled the stream's buffer, which is small because there may be
+// thousands of streams.
+func (s *stream) withRest(head []byte) []byte {
+	if len(head) < streamBufferBytes {
+		return head
+	}
+	lp := s.lp
+	if lp.streamed == nil {
+		lp.streamed = make([]byte, streamBufferBytes+lp.eng.opts.ReadBufferBytes)
+	}
+	n, _ := syscall.Read(s.fd, lp.streamed[copy(lp.streamed, head):]) // the next receive meets the end of a failed socket
+	return lp.streamed[:len(head)+max(n, 0)]
 }

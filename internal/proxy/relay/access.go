@@ -15,7 +15,7 @@ func (s *session) authenticate(r *request) (err error) {
 	var denied error
 	reachesBroker := r.cmd.Code != codec.ReqGetRouteInfoByTopic
 	err = s.cluster.Authenticate(s.ctx, r.cmd.Get(codec.ExtAccessKey), reachesBroker, func() error {
-		r.caller, denied = s.cluster.Access.Authenticate(r.cmd, s.conn.RemoteAddr().Addr(), nil)
+		r.caller, denied = s.cluster.Access.Authenticate(r.cmd, s.conn.RemoteAddr().Addr(), false, nil)
 		return denied
 	})
 	return cmp.Or(s.audit(r, denied), err)

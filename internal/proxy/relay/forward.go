@@ -8,6 +8,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/shared/access"
 	"skylark/internal/shared/resperr"
 )
 
@@ -19,16 +20,13 @@ func (s *session) forward(r *request) {
 	broker, topic := r.destination()
 	if broker = cmp.Or(broker, s.cluster.OnlyBroker()); broker == "" && topic != "" {
 		isReply := r.cmd.Code == codec.ReqSendReplyMessage || r.cmd.Code == codec.ReqSendReplyMessageV2 // any broker will do
-		if brokers, _ := s.cluster.BrokersOf(s.ctx, topic); len(brokers) == 1 || isReply && len(brokers) > 0 {
+		if brokers, _ := s.cluster.BrokersOf(s.ctx, strings.Clone(topic)); len(brokers) == 1 || isReply && len(brokers) > 0 {
 			broker = brokers[0]
 		}
 	}
-	if broker != "" && r.rule.isPoll() {
-		s.poll(r, broker)
-		return
-	}
 	if broker != "" {
-		s.relay(r, broker, r.finish)
+		r.notePoll(uptime())
+		s.relay(r, broker, func(resp *codec.Command, err error) { r.answered(broker, resp, err) })
 		return
 	}
 	switch h := r.args.(type) {
@@ -57,11 +55,11 @@ func (s *session) forwardToHolder(r *request, at codec.PhyOffset, id string) {
 	r.finish(nil, errNoBrokerName)
 }
 
-// destination returns the broker and the topic that a request names. Either may be empty.
+// destination returns the broker and the topic that a request names. Either may be empty, or point into the request.
 func (r *request) destination() (broker, topic string) {
 	switch a := r.args.(type) {
 	case *codec.SendMessageHeader:
-		return string(a.BrokerName), string(a.Topic)
+		return access.Borrow(a.BrokerName), access.Borrow(a.Topic)
 	case *codec.ConsumerSendMsgBackRequestHeader:
 		// Not OriginTopic: a retried message may be on another broker, where the offset would mean another message.
 		return a.BrokerName, ""
@@ -78,7 +76,7 @@ func (r *request) destination() (broker, topic string) {
 			return a.MQSet[0].BrokerName, ""
 		}
 	}
-	return r.cmd.Get(codec.ExtBrokerName), r.cmd.Get("topic")
+	return access.BorrowField(r.cmd, codec.ExtBrokerName), access.BorrowField(r.cmd, "topic")
 }
 
 func (s *session) send(r *request) {
@@ -91,22 +89,35 @@ func (s *session) send(r *request) {
 
 // checkType refuses a message that does not fit the type that its topic declares.
 func (s *session) checkType(h *codec.SendMessageHeader) error {
-	topic := string(h.Topic)
-	if !s.server.o.Config.EnableTopicMessageTypeCheck || codec.IsRetryTopic(topic) || codec.IsDLQTopic(topic) {
+	if !s.checksType(h) {
 		return nil
 	}
-	want, _ := s.cluster.MessageType(s.ctx, topic) // the broker decides about unknown topics
+	want, _ := s.cluster.MessageType(s.ctx, string(h.Topic)) // the broker decides about unknown topics
+	err := typeError(h, want)
+	if err != nil {
+		s.cluster.RefreshTopic(string(h.Topic))
+	}
+	return err
+}
+
+func (s *session) checksType(h *codec.SendMessageHeader) bool {
+	topic := access.Borrow(h.Topic)
+	return s.server.o.Config.EnableTopicMessageTypeCheck && !codec.IsRetryTopic(topic) && !codec.IsDLQTopic(topic)
+}
+
+func typeError(h *codec.SendMessageHeader, want string) error {
 	if want == "" || want == "MIXED" || want == "UNSPECIFIED" {
 		return nil
 	}
-	properties := h.Properties.AppendValue(nil)
-	_, transferred := codec.LookupProperty(properties, codec.PropTransferFlag)
-	if got := messageType(properties); got != want && !transferred {
-		s.cluster.RefreshTopic(topic)
-		return resperr.Newf(codec.RespMessageIllegal, "the topic %s takes messages of type %s, and this one is %s",
-			topic, want, got)
+	properties := newBuffer()
+	defer properties.free()
+	properties.b = h.Properties.AppendValue(properties.b)
+	got := messageType(properties.b)
+	if _, transferred := codec.LookupProperty(properties.b, codec.PropTransferFlag); got == want || transferred {
+		return nil
 	}
-	return nil
+	return resperr.Newf(codec.RespMessageIllegal, "the topic %s takes messages of type %s, and this one is %s",
+		h.Topic, want, got)
 }
 
 // unreachable returns the error for a request that has found no connection to its broker.

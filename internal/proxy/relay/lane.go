@@ -1,75 +1,93 @@
 package relay
 
 import (
-	"context"
-	"strings"
+	"maps"
+	"runtime"
 	"sync/atomic"
 	"time"
 
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/proxy/upstream"
-	"skylark/internal/shared/resperr"
 )
 
-const laneBufferBytes = 8 << 10
+// redialPause keeps requests from hammering an address that has just refused.
+const redialPause = 100 * time.Millisecond
 
-// lane is a client's link to one broker name. It follows the master.
+// lane is a client's way to one broker name. It follows the master.
 type lane struct {
 	session *session
 	broker  string
-	client  *client.Client
 	queue   queue
-	current *client.Conn // only the queue uses it
+	current atomic.Pointer[link] // the last one that the queue has used
+
+	// Only the queue uses the rest.
+	links      map[string]*link // by address; a former master may still owe responses
+	failure    error            // of the last dial
+	failedAddr string
+	failedAt   time.Time
 }
 
-// newLane keeps the client's header encoding, so that the broker reads the values that the client signed.
-func newLane(s *session, broker string, encoding codec.SerializeType) *lane {
-	l := &lane{session: s, broker: strings.Clone(broker)}
-	o := s.cluster.ClientOptions()
-	o.Serialize, o.BufferBytes, o.CoalesceWrites, o.Handler = encoding, laneBufferBytes, true, l.callClient
-	l.client = client.New(o)
-	context.AfterFunc(s.ctx, func() { _ = l.client.Close() })
-	return l
+// connect returns the link to the broker's present address.
+func (l *lane) connect() (*link, error) {
+	addr, err := l.session.cluster.Addr(l.session.ctx, l.broker)
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(l.links, func(_ string, k *link) bool { return k.ended.Load() })
+	if k := l.links[addr]; k != nil {
+		return k, nil
+	}
+	if addr == l.failedAddr && time.Since(l.failedAt) < redialPause {
+		return nil, l.failure
+	}
+	k, err := l.dial(addr)
+	if err != nil {
+		l.failure, l.failedAddr, l.failedAt = err, addr, time.Now()
+		return nil, err
+	}
+	l.links[addr] = k
+	return k, nil
 }
 
 func (l *lane) send(r *request, done func(*codec.Command, error)) {
 	s := l.session
-	conn, err := s.cluster.Connect(s.ctx, l.client, l.broker)
+	k, err := l.connect()
 	if err == nil {
 		err = s.authorizeRecord(r, l.broker)
 	}
 	if err != nil {
-		done(nil, s.unreachable(r, l.broker, err))
+		done(nil, s.unreachable(r, l.broker, upstream.Refusal(err)))
 		return
 	}
 	// The client cannot see that this connection is new, and would stay unknown until its next heartbeat.
-	if reg := s.registration.Load(); conn != l.current && reg != nil && r.cmd.Code != codec.ReqHeartBeat {
-		_, _ = conn.Call(s.ctx, reg.request.outgoing()) // if it fails, the request itself reports why
+	if reg := s.registration.Load(); l.current.Swap(k) != k && reg != nil && r.cmd.Code != codec.ReqHeartBeat {
+		ended := make(chan struct{}) // if it fails, the request itself reports why
+		k.send(reg.request, client.DefaultCallTimeout, func(*codec.Command, error) { close(ended) })
+		<-ended
 	}
-	l.current = conn
-	if r.hasNoResponse() {
-		done(nil, conn.Oneway(r.outgoing()))
-		return
-	}
-	var opaque atomic.Int32
-	timer := time.AfterFunc(r.timeout(), func() {
-		if conn.Forget(opaque.Load()) {
-			done(nil, resperr.Newf(codec.RespServiceNotAvailable, "broker %s did not answer in time", l.broker))
-		}
-	})
-	answered := func(resp *codec.Command, err error) {
-		timer.Stop()
-		done(resp, err)
-	}
-	id, err := conn.Go(r.outgoing(), answered)
-	if opaque.Store(id); err != nil {
-		answered(nil, err)
+	k.send(r, r.timeout(), done)
+}
+
+// send writes a request of the lane's queue, and calls done once.
+func (k *link) send(r *request, limit time.Duration, done func(*codec.Command, error)) {
+	if k.awaitRoom(); r.hasNoResponse() {
+		err := k.addOneway(r)
+		k.flush()
+		done(nil, err)
+	} else if err := k.add(r.cmd, &call{r.ticket, done, uptime() + limit}); err != nil {
+		done(nil, err)
+	} else if !k.flushDue.Swap(true) {
+		go func() {
+			runtime.Gosched() // the queue's next requests share the write
+			k.flushDue.Store(false)
+			k.flush()
+		}()
 	}
 }
 
 // callClient passes a broker's request to the client, and returns the client's response.
-func (l *lane) callClient(_ *client.Conn, req *codec.Command) *codec.Command {
+func (l *lane) callClient(req *codec.Command) *codec.Command {
 	s, out := l.session, *req
 	if req.Code == codec.ReqCheckTransactionState {
 		if !s.mayCheck(req) {

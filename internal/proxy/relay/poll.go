@@ -7,32 +7,37 @@ import (
 	"skylark/internal/proxy/upstream"
 )
 
-// poll relays a long poll. One that a failover interrupts ends without messages.
-func (s *session) poll(r *request, broker string) {
-	sent := time.Now()
-	s.relay(r, broker, func(resp *codec.Command, err error) {
-		if !upstream.Unavailable(resp, err) {
-			r.finish(resp, err)
-			return
+// notePoll keeps what answered needs of a long poll.
+func (r *request) notePoll(now time.Duration) {
+	r.sent = now
+	if h, ok := r.args.(*codec.PullMessageHeader); ok {
+		r.offset = h.QueueOffset
+	}
+}
+
+// answered finishes a request with its broker's result. A long poll that a failover interrupts ends without messages.
+func (t ticket) answered(broker string, resp *codec.Command, err error) {
+	if !t.rule.isPoll() || !upstream.Unavailable(resp, err) {
+		t.finish(resp, err)
+		return
+	}
+	go func() {
+		if s := t.session; s.cluster.AwaitSuccessor(s.ctx, broker, started.Add(t.sent)) {
+			t.finish(t.noMessages(), nil)
+		} else {
+			t.finish(resp, err)
 		}
-		go func() {
-			if s.cluster.AwaitSuccessor(s.ctx, broker, sent) {
-				r.finish(r.noMessages(), nil)
-			} else {
-				r.finish(resp, err)
-			}
-		}()
-	})
+	}()
 }
 
 // noMessages returns the response to a poll that has found nothing, which leaves the consumer where it is.
-func (r *request) noMessages() *codec.Command {
-	resp := r.reply.Response(codec.RespPollingTimeout, "the broker has a new master")
-	switch h := r.args.(type) {
-	case *codec.PullMessageHeader:
+func (t ticket) noMessages() *codec.Command {
+	resp := t.reply.Response(codec.RespPollingTimeout, "the broker has a new master")
+	switch t.reply.Code {
+	case codec.ReqPullMessage, codec.ReqLitePullMessage:
 		resp.Code = codec.RespPullNotFound
-		codec.EncodeHeader(resp, &codec.PullMessageResponseHeader{NextBeginOffset: h.QueueOffset, MaxOffset: h.QueueOffset})
-	case *codec.NotificationRequestHeader:
+		codec.EncodeHeader(resp, &codec.PullMessageResponseHeader{NextBeginOffset: t.offset, MaxOffset: t.offset})
+	case codec.ReqNotification:
 		resp.Code = codec.RespSuccess
 		codec.EncodeHeader(resp, &codec.NotificationResponseHeader{})
 	default:

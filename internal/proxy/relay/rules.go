@@ -14,6 +14,8 @@ type rule struct {
 	inBody bool
 	// waitField, for a long poll, is the header field with its time limit.
 	waitField string
+	// direct lets the event loop relay the request in place of serve. It names no record that must be read first.
+	direct bool
 	// serve runs in the intake queue and sees to it that the request is finished.
 	serve func(*session, *request)
 }
@@ -37,7 +39,13 @@ func withBody[B any](serve func(*session, *request)) *rule {
 	}}
 }
 
-func forwarded[H any]() *rule { return withHeader[H]((*session).forward) }
+func direct[H any](serve func(*session, *request)) *rule {
+	r := withHeader[H](serve)
+	r.direct = true
+	return r
+}
+
+func forwarded[H any]() *rule { return direct[H]((*session).forward) }
 
 func polling[H any](waitField string) *rule {
 	r := forwarded[H]()
@@ -49,13 +57,13 @@ func polling[H any](waitField string) *rule {
 var rules = map[int]*rule{
 	codec.ReqGetRouteInfoByTopic: withHeader[codec.GetRouteInfoRequestHeader]((*session).route),
 
-	codec.ReqSendMessage:        withHeader[codec.SendMessageHeader]((*session).send),
-	codec.ReqSendMessageV2:      withHeader[codec.SendMessageHeader]((*session).send),
-	codec.ReqSendBatchMessage:   withHeader[codec.SendMessageHeader]((*session).send),
+	codec.ReqSendMessage:        direct[codec.SendMessageHeader]((*session).send),
+	codec.ReqSendMessageV2:      direct[codec.SendMessageHeader]((*session).send),
+	codec.ReqSendBatchMessage:   direct[codec.SendMessageHeader]((*session).send),
 	codec.ReqSendReplyMessage:   forwarded[codec.SendMessageHeader](),
 	codec.ReqSendReplyMessageV2: forwarded[codec.SendMessageHeader](),
 	codec.ReqRecallMessage:      forwarded[codec.RecallMessageRequestHeader](),
-	codec.ReqEndTransaction:     forwarded[codec.EndTransactionRequestHeader](),
+	codec.ReqEndTransaction:     withHeader[codec.EndTransactionRequestHeader]((*session).forward),
 
 	codec.ReqPullMessage:     polling[codec.PullMessageHeader]("suspendTimeoutMillis"),
 	codec.ReqLitePullMessage: polling[codec.PullMessageHeader]("suspendTimeoutMillis"),
@@ -66,7 +74,7 @@ var rules = map[int]*rule{
 	codec.ReqPollingInfo:                forwarded[codec.PollingInfoRequestHeader](),
 	codec.ReqAckMessage:                 forwarded[codec.AckMessageRequestHeader](),
 	codec.ReqChangeMessageInvisibleTime: forwarded[codec.ChangeInvisibleTimeRequestHeader](),
-	codec.ReqConsumerSendMsgBack:        forwarded[codec.ConsumerSendMsgBackRequestHeader](),
+	codec.ReqConsumerSendMsgBack:        withHeader[codec.ConsumerSendMsgBackRequestHeader]((*session).forward),
 	codec.ReqUpdateConsumerOffset:       forwarded[codec.UpdateConsumerOffsetRequestHeader](),
 	codec.ReqQueryConsumerOffset:        forwarded[codec.QueryConsumerOffsetRequestHeader](),
 	codec.ReqQueryMessage:               forwarded[codec.QueryMessageRequestHeader](),

@@ -4,11 +4,13 @@
 // Each client connection has its own connections to the brokers. The brokers therefore see every client, and groups, queue
 // locks and check-backs work across any number of proxies that share nothing.
 //
-// The event loop only copies a request. The session's intake queue then authorizes it and finds its broker, and that
-// broker's lane connects and writes. Both keep the order of requests, and a broker that is down delays only its own lane.
+// Event loops relay most requests and all responses, with one write for each read (direct.go, link_read.go). A request that
+// may have to wait goes to the session's intake queue, which authorizes it and finds its broker, and then to that broker's
+// lane, which connects. Requests keep their order, and a broker that is down delays only its own lane.
 package relay
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -34,15 +36,19 @@ type Options struct {
 
 // Server serves the port.
 type Server struct {
-	o        Options
-	rpc      *rpc.Server
-	draining atomic.Bool
-	active   counter // requests other than long polls
+	o             Options
+	rpc           *rpc.Server
+	loops         reactor.StreamReader // nil if the engine has none
+	maxFrameBytes int
+	draining      atomic.Bool
+	active        counter // requests other than long polls
 }
 
 // Start binds the port and serves it.
 func Start(o Options) (*Server, error) {
 	s := &Server{o: o, rpc: rpc.NewServer(clock.System, o.Log)}
+	s.loops, _ = o.Engine.(reactor.StreamReader)
+	s.maxFrameBytes = cmp.Or(o.Cluster.ClientOptions().MaxFrameBytes, codec.MaxFrameBytes)
 	s.rpc.SetLatency(latency.NewRecorder(clock.System, 0))
 	for code, r := range rules {
 		s.rpc.Register(rpc.Route{Code: code, Processor: processor{s, r}, OnLoop: true})
@@ -75,7 +81,7 @@ func (s *Server) Close(ctx context.Context) error {
 	return s.o.Engine.Stop(ctx)
 }
 
-// processor takes the requests of one code off the event loop.
+// processor takes the requests of one code.
 type processor struct {
 	server *Server
 	rule   *rule
@@ -89,10 +95,15 @@ func (p processor) ProcessOnLoop(r *rpc.Request) bool {
 		return true
 	}
 	s := r.Conn().Context().(*session)
-	if req := s.admit(r, p.rule); req != nil {
-		s.intake.add(func() { s.serve(req) })
-	} else {
+	admitted, ok := s.admit(r, p.rule)
+	if !ok {
 		r.ReplyError(codec.RetryCode(r.Cmd), "[OVERLOAD]the proxy's buffers have reached connectionBufferMaxBytes")
+		return true
+	}
+	if t := turnOf(r); !s.relayDirectly(&request{ticket: admitted, cmd: r.Cmd}, t, r.Turn()) {
+		t.link = nil
+		req := &request{ticket: admitted, cmd: r.Cmd.Clone()}
+		s.intake.add(func() { s.serve(req) })
 	}
 	return true
 }

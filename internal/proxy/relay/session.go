@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,10 @@ type session struct {
 	cancel  context.CancelFunc
 	active  counter // requests other than long polls
 	users   access.Connection
+
+	// The event loop keeps these to save allocations.
+	lastCaller *access.Caller
+	lastTopic  string
 
 	// Requests that wait for name servers or for several brokers leave intake for queues of their own.
 	intake, routes, groups, searches queue
@@ -58,10 +63,8 @@ func (s *session) close() {
 
 func (s *session) serve(r *request) {
 	err := s.authenticate(r)
-	if err == nil && access.NeedsConnection(r.cmd.Code) {
-		if err = s.users.Admit(r.caller, r.cmd); err != nil {
-			err = resperr.New(codec.RetryCode(r.cmd), err.Error())
-		}
+	if err == nil {
+		err = s.countConnection(r)
 	}
 	if err == nil {
 		if r.args, err = r.rule.parse(r.cmd); err != nil {
@@ -77,6 +80,16 @@ func (s *session) serve(r *request) {
 	r.rule.serve(s, r)
 }
 
+// countConnection applies max.connections.
+func (s *session) countConnection(r *request) error {
+	if access.NeedsConnection(r.cmd.Code) {
+		if err := s.users.Admit(r.caller, r.cmd); err != nil {
+			return resperr.New(codec.RetryCode(r.cmd), err.Error())
+		}
+	}
+	return nil
+}
+
 // relay sends a request to a broker and calls done once. done must not wait.
 func (s *session) relay(r *request, broker string, done func(*codec.Command, error)) {
 	if _, err := s.cluster.Addr(s.ctx, broker); err != nil { // invented names get no lane
@@ -86,7 +99,7 @@ func (s *session) relay(r *request, broker string, done func(*codec.Command, err
 	s.mu.Lock()
 	l := s.lanes[broker]
 	if l == nil {
-		l = newLane(s, broker, r.cmd.Type)
+		l = &lane{session: s, broker: strings.Clone(broker), links: map[string]*link{}}
 		s.lanes[l.broker] = l
 	}
 	s.mu.Unlock()

@@ -22,6 +22,13 @@ func (q *queue) add(f func()) {
 	}
 }
 
+// idle reports whether all functions have returned.
+func (q *queue) idle() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return !q.running
+}
+
 func (q *queue) run() {
 	for {
 		q.mu.Lock()

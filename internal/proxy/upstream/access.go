@@ -30,7 +30,7 @@ var (
 // Authenticate runs check, which identifies a request's sender, with a recent copy of the user that the request names. It
 // reloads the user first if no broker will check the request again, and after a failure, since the password may be new.
 func (c *Cluster) Authenticate(ctx context.Context, name string, reachesBroker bool, check func() error) error {
-	if c.Access.HasPlainFiles() || strings.TrimSpace(name) == "" || len(name) > maxUserNameBytes {
+	if !c.copiesUser(name) {
 		return check()
 	}
 	if reachesBroker {
@@ -46,6 +46,15 @@ func (c *Cluster) Authenticate(ctx context.Context, name string, reachesBroker b
 		return err
 	}
 	return check()
+}
+
+func (c *Cluster) copiesUser(name string) bool {
+	return !c.Access.HasPlainFiles() && strings.TrimSpace(name) != "" && len(name) <= maxUserNameBytes
+}
+
+// HasRecentUser reports whether Authenticate would run its check at once, for a request that reaches a broker.
+func (c *Cluster) HasRecentUser(name string) bool {
+	return !c.copiesUser(name) || c.users.isRecent(name)
 }
 
 func (c *Cluster) prepareUser(ctx context.Context, name string, maxAge time.Duration) error {

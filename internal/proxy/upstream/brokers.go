@@ -131,6 +131,9 @@ func (c *Cluster) Addr(ctx context.Context, name string) (addr string, err error
 	}
 }
 
+// CachedAddr is Addr without a wait. It returns "" for an unknown name.
+func (c *Cluster) CachedAddr(name string) string { return (*c.brokers.Load())[name].addr }
+
 // Home returns the sorted broker names of rocketMQClusterName. Its default stands for the only cluster, whatever its name.
 func (c *Cluster) Home(ctx context.Context) ([]string, error) {
 	cluster := c.o.Config.Proxy().RocketMQClusterName

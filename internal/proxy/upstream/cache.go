@@ -106,6 +106,14 @@ func (c *cache[V]) getRecent(ctx context.Context, key string, maxAge time.Durati
 	return value, err
 }
 
+// isRecent reports whether a value needs no reload yet.
+func (c *cache[V]) isRecent(key string) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	e, ok := c.entries[key]
+	return ok && !e.stale && time.Since(e.began) < min(c.refresh, c.expiry)
+}
+
 // has reports whether get would not wait.
 func (c *cache[V]) has(key string) bool {
 	c.mu.RLock()

@@ -37,6 +37,12 @@ func (c *Cluster) MessageType(ctx context.Context, topic string) (string, error)
 	return kind.messageType, Refusal(err)
 }
 
+// CachedMessageType is MessageType without a wait.
+func (c *Cluster) CachedMessageType(topic string) (_ string, known bool) {
+	kind, err := c.types.get(noWait, topic)
+	return kind.messageType, err == nil
+}
+
 // topicKind is the attributes of a topic that concern a proxy.
 type topicKind struct {
 	messageType string

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -144,18 +145,24 @@ func (c *Cluster) probe(addr string, p *peer) {
 	}
 }
 
-// dial makes a connection that ends when its peer is dropped.
-func (c *Cluster) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+// Dial connects to a server. The caller has to reset the connection when life ends, because the peer is dropped then.
+func (c *Cluster) Dial(ctx context.Context, addr string) (_ net.Conn, life context.Context, _ error) {
 	c.peers.mu.Lock()
-	life := context.Background() // of a name server
+	life = context.Background() // of a name server
 	if p := c.peers.byAddr[addr]; p != nil {
 		life = p.ctx
 	}
 	c.peers.mu.Unlock()
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(max(c.ClientOptions().ConnectTimeout, 0), client.DefaultConnectTimeout))
 	defer cancel()
 	defer context.AfterFunc(life, cancel)()
-	nc, err := c.o.Dialer.DialContext(ctx, network, addr)
+	nc, err := c.o.Dialer.DialContext(ctx, "tcp", addr)
+	return nc, life, err
+}
+
+// dial makes a connection that ends when its peer is dropped.
+func (c *Cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	nc, life, err := c.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -22,8 +22,8 @@ import (
 // RequestTimeout bounds a request to a broker, not counting the wait of a long poll.
 const RequestTimeout = 30 * time.Second
 
-// maxCallbacks bounds a broker's requests to one client that are in progress. Check-backs come in bursts.
-const maxCallbacks = 4096
+// MaxCallbacks bounds a broker's requests to one client that are in progress. Check-backs come in bursts.
+const MaxCallbacks = 4096
 
 // Options lists everything that the package uses.
 type Options struct {
@@ -100,7 +100,7 @@ func New(o Options) (*Cluster, error) {
 func (c *Cluster) ClientOptions() client.Options {
 	return client.Options{Dialer: client.DialerFunc(c.dial), Log: c.o.Log,
 		ConnectTimeout: time.Duration(c.o.Config.Client().ConnectTimeoutMillis) * time.Millisecond,
-		MaxFrameBytes:  c.o.Config.Own().FrameMaxLength, MaxHandlers: maxCallbacks}
+		MaxFrameBytes:  c.o.Config.Own().FrameMaxLength, MaxHandlers: MaxCallbacks}
 }
 
 // Every calls f at intervals until Close.

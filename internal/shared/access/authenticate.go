@@ -21,27 +21,23 @@ const (
 var unknownKey = signature.NewKey("")
 
 // Authenticate identifies the sender of a request. It returns last, which may be nil, if that is the same caller, and then
-// allocates nothing. With an error it returns a caller who may do nothing.
-func (s *Service) Authenticate(cmd *codec.Command, from netip.Addr, last *Caller) (*Caller, error) {
+// allocates nothing. With an error it returns a caller who may do nothing. A member, which has shown a cluster
+// certificate, may use a token; see Signer.
+func (s *Service) Authenticate(cmd *codec.Command, from netip.Addr, member bool, last *Caller) (*Caller, error) {
 	state := s.state.Load()
 	c := Caller{svc: s, addr: from.Unmap().WithZone(""), exempt: slices.Contains(s.unauthorizedCodes, cmd.Code)}
-	var a *account
-	name := cmd.Lookup(signature.FieldAccessKey)
-	if name != nil && name.Escaped {
-		a = state.accounts[name.Text()]
-	} else if name != nil {
-		a = state.accounts[string(name.Value)]
-	}
-	if !c.admit(state, a, a != nil && a.key.Verify(cmd), slices.Contains(s.unsignedCodes, cmd.Code)) {
+	a := state.accounts[BorrowField(cmd, signature.FieldAccessKey)]
+	signed := a != nil && (member && a.key.HasToken(cmd) || a.key.Verify(cmd))
+	if !c.admit(state, a, signed, slices.Contains(s.unsignedCodes, cmd.Code)) {
 		if a == nil {
 			unknownKey.Verify(cmd)
 		}
 		return &Caller{svc: s, addr: c.addr}, s.authenticationError(cmd.Get(signature.FieldAccessKey))
 	}
-	if f := cmd.Lookup(fieldForAddr); f != nil && c.IsSuper() {
-		c.addr, _ = netip.ParseAddr(f.Text()) // the zero address matches no source
+	if cmd.Lookup(fieldForAddr) != nil && c.IsSuper() {
+		c.addr, _ = netip.ParseAddr(BorrowField(cmd, fieldForAddr)) // the zero address matches no source
 		c.name, c.key, c.limited, c.forwarded = "", nil, nil, true
-		if a := state.accounts[cmd.Get(fieldForUser)]; a != nil {
+		if a := state.accounts[BorrowField(cmd, fieldForUser)]; a != nil {
 			c.name, c.limited = a.Name, a
 			if used := cmd.Lookup(fieldForKey); used == nil || string(used.Value) == a.key.Fingerprint() ||
 				!s.retired.has(a.Name, string(used.Value)) {
@@ -84,21 +80,26 @@ func (s *Service) authenticationError(name string) error {
 }
 
 // Delegate returns a client's request as this broker forwards it: signed by the broker, on behalf of the client's user and
-// address. Without credentials of its own the broker passes the client's signature on.
+// address. Without credentials of its own the broker passes the client's signature on. The request must have been
+// admitted.
 func (s *Service) Delegate(cmd *codec.Command, from netip.Addr) *codec.Command {
-	if !s.enforced || s.inner.AccessKey == "" {
+	if !s.enforced {
 		return cmd
 	}
-	c, _ := s.Authenticate(cmd, from, nil) // the receiver refuses a caller who was revoked meanwhile
+	if s.inner.AccessKey == "" {
+		if a := s.state.Load().accounts[cmd.Get(signature.FieldAccessKey)]; a != nil && a.key.HasToken(cmd) {
+			return a.key.Sign(cmd, a.Name) // the receiver may not know tokens
+		}
+		return cmd
+	}
+	c, _ := s.Authenticate(cmd, from, true, nil) // the receiver refuses a caller who was revoked meanwhile
 	return s.sign(cmd, c)
 }
 
 // sign returns a copy of cmd with this server's signature. It names c as the client, unless c is nil.
 func (s *Service) sign(cmd *codec.Command, c *Caller) *codec.Command {
 	out := *cmd
-	out.Fields = slices.DeleteFunc(slices.Clone(cmd.Fields), func(f codec.Field) bool {
-		return string(f.Key) == fieldForUser || string(f.Key) == fieldForAddr || string(f.Key) == fieldForKey
-	})
+	out.Fields = slices.DeleteFunc(slices.Clone(cmd.Fields), namesSender)
 	if c != nil {
 		out.Set(fieldForUser, c.name)
 		out.Set(fieldForAddr, c.addr.String())

@@ -30,6 +30,14 @@ type Caller struct {
 // Borrow returns b as a string without copying it, as an argument for a check.
 func Borrow(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
+// BorrowField is cmd.Get with a result that may point into the command.
+func BorrowField(cmd *codec.Command, key string) string {
+	if f := cmd.Lookup(key); f != nil && !f.Escaped {
+		return Borrow(f.Value)
+	}
+	return cmd.Get(key)
+}
+
 // Name returns the user's name, or "" for an anonymous caller.
 func (c *Caller) Name() string {
 	if c == nil {

@@ -10,6 +10,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/shared/reqtable"
+	"skylark/internal/tlsio"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
 )
@@ -37,6 +38,12 @@ func IsMember(c reactor.Conn) bool {
 	}
 	sc, ok := secured.TLS().(*serverConn)
 	return ok && sc.member
+}
+
+// TakesTokens reports whether a connection of Dialer leads to a member of the cluster that takes tokens.
+func TakesTokens(nc net.Conn) bool {
+	secured, ok := nc.(*tlsio.Conn)
+	return ok && secured.ConnectionState().NegotiatedProtocol == tokenProtocol
 }
 
 // RequiresMembers reports whether tls.cluster.mode is require.
