@@ -81,9 +81,11 @@ const (
 // Options of a run. The flag of each is in its comment; DefaultOptions gives what the command uses without
 // flags.
 type Options struct {
-	Kind      Kind
-	Namesrv   []string            // -n: name servers, host:port
-	Broker    string              // -b: a broker, host:port, in place of name servers
+	Kind    Kind
+	Namesrv []string // -n: name servers, host:port
+	Broker  string   // -b: a broker, host:port, in place of name servers
+	// Proxy, if set, is the remoting port that gets the load. Broker must be the only one behind it.
+	Proxy     string
 	Topic     string              // -t: made if it is unknown
 	Queues    int                 // --queues: of a topic that is made
 	Topics    int                 // --topics: more than 1: TOPIC_00000 and so on, all made or changed

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,7 @@ type target struct {
 
 // dial connects a connection of the load.
 func dial(ctx context.Context, o *Options, addr string) (net.Conn, error) {
+	addr = cmp.Or(o.Proxy, addr)
 	var d client.Dialer = &net.Dialer{}
 	if o.Dialer != nil {
 		d = o.Dialer

@@ -19,13 +19,15 @@ const rocketMQ, kafka, floor, epoll = "RocketMQ", "Kafka", "floor", "epoll"
 
 // settings are the flags.
 type settings struct {
-	targets   []suite.Target
-	kafkaJars string
-	docs      string
-	rounds    int
-	scale     float64
-	curves    string
-	duration  time.Duration
+	targets    []suite.Target
+	kafkaJars  string
+	docs       string
+	rounds     int
+	scale      float64
+	curves     string
+	duration   time.Duration
+	production production
+	secureDir  string
 }
 
 func main() {
@@ -37,7 +39,7 @@ func main() {
 
 func run(ctx context.Context) (err error) {
 	var s settings
-	part := flag.String("part", "single", "single, grpc, replicas or flush: a table; latency or latency-flush: a curve; draw")
+	part := flag.String("part", "single", "the name of a table; latency or latency-flush: a curve; draw")
 	list := flag.String("targets", "", "NAME=ADDR@PID[+PID...] of Skylark and its peers, by comma")
 	flag.StringVar(&s.kafkaJars, "kafka-jars", "bin/peers/kafka", "`directory` with Kafka's tools")
 	flag.StringVar(&s.docs, "docs", "docs/manual", "`directory` of performance.md and its charts")
@@ -47,6 +49,8 @@ func run(ctx context.Context) (err error) {
 	flag.DurationVar(&s.duration, "duration", 5*time.Minute, "of the load for one curve")
 	minutes := flag.Int("soak", 0, "run the soak test for so many `minutes` instead")
 	inSync := flag.Int("await-in-sync", 0, "only wait until the target, a controller, has so many `replicas` in sync")
+	flag.StringVar(&s.secureDir, "secure-dir", "", "`directory` of 'skylark secure init', if that controller needs TLS")
+	s.production.addFlags()
 	flag.Parse()
 	if *part == "draw" {
 		return s.drawCurves()
@@ -56,7 +60,7 @@ func run(ctx context.Context) (err error) {
 	}
 	switch {
 	case *inSync > 0:
-		return awaitInSync(ctx, s.targets[0], *inSync)
+		return awaitInSync(ctx, s.targets[0], *inSync, s.secureDir)
 	case *minutes > 0:
 		return soak(ctx, s.targets[:min(len(s.targets), 2)], *minutes)
 	case *part == "latency", *part == "latency-flush":

@@ -110,6 +110,7 @@ func (s *settings) options(w workload, t suite.Target) bench.Options {
 	o := options(w.kind, t, w.topic)
 	o.Count, o.CPUPid = max(int64(s.scale*float64(w.count)), 1), 0
 	w.shape(&o)
+	s.production.apply(&o, t)
 	return o
 }
 
@@ -156,6 +157,9 @@ func (s *settings) load(ctx context.Context, w workload, t suite.Target, o bench
 			"--bootstrap-server", t.Addr, "--topic", o.Topic, "--num-records", fmt.Sprint(o.Count))...)
 		return sample{}, o.Count, err
 	}
+	if w.javaClient {
+		return sample{}, o.Count, s.production.loadFromJava(ctx, o)
+	}
 	if w.grpc != "" {
 		return sample{}, o.Count, loadGRPC(ctx, w.grpc, o)
 	}
@@ -173,6 +177,9 @@ func loadGRPC(ctx context.Context, workload string, o bench.Options) error {
 	var out bytes.Buffer
 	line := fmt.Sprintf("grpc %s --endpoint %s --count %d --conns %d --window %d --duration 5m -o json",
 		workload, o.Broker, o.Count, o.Conns, o.Window)
+	if user := o.Credentials; user.AccessKey != "" {
+		line += " --tls-insecure --access-key " + user.AccessKey + " --secret-key " + user.SecretKey
+	}
 	err := bench.Main(ctx, strings.Fields(line), &out, os.Stderr)
 	var got struct{ Failures, Messages int64 }
 	if err == nil && (json.Unmarshal(out.Bytes(), &got) != nil || got.Failures > 0 || got.Messages != o.Count) {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"time"
@@ -13,8 +14,16 @@ import (
 )
 
 // awaitInSync waits until the controller at the target's address has n replicas in sync for the target's name.
-func awaitInSync(ctx context.Context, t suite.Target, n int) error {
-	c := client.New(client.Options{})
+func awaitInSync(ctx context.Context, t suite.Target, n int, secureDir string) error {
+	var o client.Options
+	if secureDir != "" {
+		own, err := tls.LoadX509KeyPair(secureDir+"/admin.pem", secureDir+"/admin.key")
+		if err != nil {
+			return err
+		}
+		o.TLS = &tls.Config{Certificates: []tls.Certificate{own}, InsecureSkipVerify: true}
+	}
+	c := client.New(o)
 	defer c.Close()
 	names, err := body.Encode([]string{t.Name})
 	if err != nil {

@@ -19,13 +19,27 @@ type workload struct {
 	// warm is the number of rounds that a Java server needs to compile its code. Sends are small in them, to spare the disk.
 	warm int
 	// kafkaTool is the command line of Kafka's own load for a body size. Without it Kafka has no such workload.
-	kafkaTool func(size int) string
-	floor     bool     // the lower bound can serve it
-	also      []figure // rows below that of the CPU time
+	kafkaTool  func(size int) string
+	javaClient bool     // RocketMQ's own client makes the load
+	floor      bool     // the lower bound can serve it
+	also       []figure // rows below that of the CPU time
 }
 
 // tables are the workloads by part. Reads take what the sends before them have stored.
 var tables = map[string][]workload{
+	"production": {
+		{title: "Send, 4 connections × 32 in flight", kind: bench.Produce, topic: "sends", count: 80_000, warm: 8,
+			shape: inFlight(4, 32), also: []figure{rate}},
+		{title: "Send from the Java client, 128 in flight", kind: bench.Produce, topic: "sends", count: 60_000,
+			shape: inFlight(1, 128), javaClient: true},
+		{title: "Read 32 at a time", kind: bench.Consume, topic: "sends", count: 400_000, warm: 3, shape: reads(32)},
+		{title: "1,000 a second to a waiting consumer", kind: bench.EndToEnd, topic: "waiting", count: 6000, warm: 3,
+			shape: paced(1000), also: []figure{p50}},
+	},
+	"production-grpc": { // the sends leave enough for the warm-up of the receives
+		{title: "Send", kind: bench.Produce, grpc: "send", count: 40_000, warm: 5, shape: inFlight(4, 32)},
+		{title: "Receive and ack", kind: bench.Pop, grpc: "receive", count: 20_000, warm: 4, shape: inFlight(4, 32)},
+	},
 	"replicas": {
 		{title: "Send, 4 connections × 32 in flight", kind: bench.Produce, topic: "sends", count: 120_000, warm: 12,
 			shape: inFlight(4, 32), floor: true, also: []figure{rate}},
