@@ -20,7 +20,7 @@ func (svc *Service) noteCompared(ctx context.Context, peers []*peer, vouched boo
 		return nil
 	}
 	// A master with a fixed role serves without a comparison, and can take nothing from a foreign slave.
-	fixed := svc.o.Group.Serving() && !svc.compared.Load()
+	fixed := svc.o.Group.Serving() && svc.o.Group.FixedRoles()
 	open := slices.DeleteFunc(slices.Clone(peers), func(p *peer) bool { return p.answered || fixed && p.foreign() })
 	if vouched || len(open) == 0 || svc.fill.Intact() {
 		return svc.setCompared(nil)

@@ -38,6 +38,8 @@ type Group interface {
 	Members(ctx context.Context) ([]string, error)
 	// Replicated reports whether there should be others. It does not wait.
 	Replicated() bool
+	// FixedRoles reports whether the group has no controllers.
+	FixedRoles() bool
 	// Quorum reports whether a record is applied only once a majority has it.
 	Quorum() bool
 	// Master returns the address of this slave's master, or "".

@@ -158,6 +158,8 @@ func (g replicaGroup) AcceptsLoss(ctx context.Context) bool {
 	return err == nil && slices.Contains(strings.Fields(string(answer.Body)), "enableElectUncleanMaster=true")
 }
 
+func (g replicaGroup) FixedRoles() bool { return g.node.controlled == nil }
+
 func (g replicaGroup) Quorum() bool { return g.node.votingReplicas() > 0 }
 
 func (g replicaGroup) Changed() {
