@@ -162,12 +162,16 @@ func TestTokenNeedsAClusterCertificateAndTheSecret(t *testing.T) {
 	secure := clusterTLS(t, ca)
 	s := newSystemWith(t, secure, enforcing+secure)
 	member := ca.Issue(t, x509.ExtKeyUsageClientAuth).Client()
+	older := member.Clone()
+	member.NextProtos, older.NextProtos = []string{"skylark-cluster/2", "skylark-cluster"}, []string{"skylark-cluster"}
 	for i, c := range []struct {
 		addr, secret string
 		tls          *tls.Config
 		want         int
 	}{
 		{s.addr("a"), root.SecretKey, member, codec.RespSuccess},
+		{s.addr("a"), root.SecretKey, older, codec.RespNoPermission},
+		{s.addProxy(secure).RemotingAddr(), root.SecretKey, nil, codec.RespNoPermission},
 		{s.addr("a"), "wrong", member, codec.RespNoPermission},
 		{s.addr("a"), root.SecretKey, nil, codec.RespNoPermission},
 		{s.addr("a"), root.SecretKey, &tls.Config{InsecureSkipVerify: true}, codec.RespNoPermission},

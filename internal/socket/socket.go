@@ -5,6 +5,7 @@ package socket
 import (
 	"cmp"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -150,8 +151,8 @@ func (s *Socket) Send(sealed []byte, limit time.Duration) (err error) {
 	to := s.plain
 	if f := to.File(); f != nil {
 		var polled net.Conn
-		if closed := s.raw.Control(func(uintptr) { polled, err = net.FileConn(f) }); closed != nil || err != nil {
-			return cmp.Or(err, net.ErrClosed)
+		if s.raw.Control(func(uintptr) { polled, _ = net.FileConn(f) }) != nil || polled == nil {
+			return s.sendOnThread(sealed, limit)
 		}
 		defer polled.Close()
 		to = netSocket{polled}
@@ -161,6 +162,22 @@ func (s *Socket) Send(sealed []byte, limit time.Duration) (err error) {
 		err, sealed = to.Write(sealed[:n], limit), sealed[n:]
 	}
 	return err
+}
+
+// sendOnThread is Send for a process that has no descriptor to spare.
+func (s *Socket) sendOnThread(sealed []byte, limit time.Duration) error {
+	var failure error
+	progress := time.Now()
+	err := s.raw.Write(func(fd uintptr) bool {
+		var n int
+		if n, failure = zerocopy.Write(int(fd), sealed); n > 0 {
+			sealed, progress = sealed[n:], time.Now()
+		} else if time.Since(progress) >= limit {
+			failure = cmp.Or(failure, os.ErrDeadlineExceeded)
+		}
+		return len(sealed) == 0 || failure != nil
+	})
+	return cmp.Or(failure, err)
 }
 
 // Close ends the connection.

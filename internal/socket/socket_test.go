@@ -53,7 +53,9 @@ func TestFullSocketKeepsTheRecordsInOrder(t *testing.T) {
 	require.NoError(t, err)
 	rest := s.TrySend(sealed)
 	require.NotEmpty(t, rest)
-	go func() { sent <- s.Send(rest, testWait) }()
+	go func() {
+		sent <- errors.Join(s.Send(rest[:len(rest)/2], testWait), s.sendOnThread(rest[len(rest)/2:], testWait))
+	}()
 	got, err := io.ReadAll(io.LimitReader(a, int64(len(long))))
 	require.NoError(t, errors.Join(err, <-sent))
 	require.True(t, bytes.Equal(long, got))

@@ -18,7 +18,7 @@ type guard struct{ o *Options }
 func (g guard) admit(r *rpc.Request, row *reqtable.Row) bool {
 	session := clients.SessionOf(r.Conn())
 	last := session.Caller.Load()
-	c, err := g.o.Access.Authenticate(r.Cmd, r.Conn().RemoteAddr().Addr(), servertls.IsMember(r.Conn()), last)
+	c, err := g.o.Access.Authenticate(r.Cmd, r.Conn().RemoteAddr().Addr(), servertls.MayUseTokens(r.Conn()), last)
 	if c != last {
 		session.Caller.Store(c)
 	}
@@ -83,7 +83,7 @@ func (g guard) identify(r *rpc.Request) (*access.Caller, error) {
 	if r.OnLoop() { // admit has just stored it, and only the loop does
 		return last, nil
 	}
-	return g.o.Access.Authenticate(r.Cmd, r.Conn().RemoteAddr().Addr(), servertls.IsMember(r.Conn()), last)
+	return g.o.Access.Authenticate(r.Cmd, r.Conn().RemoteAddr().Addr(), servertls.MayUseTokens(r.Conn()), last)
 }
 
 func (g guard) check(r *rpc.Request, row *reqtable.Row, args any) bool {

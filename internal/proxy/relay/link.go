@@ -258,12 +258,16 @@ func (k *link) expire() {
 		delete(k.calls, opaque)
 		due, k.abandoned[opaque] = append(due, c), true
 	}
+	if len(k.calls) == 0 {
+		k.calls = map[int32]call{} // a map keeps the size of its largest burst
+	}
 	full := len(k.abandoned) > maxAbandoned
 	k.mu.Unlock()
 	for _, c := range due {
 		k.end(c, nil, resperr.Newf(codec.RespServiceNotAvailable, "broker %s did not answer in time", k.lane.broker))
 	}
 	if full {
+		k.sock.DiscardAtClose()
 		k.close(errUnanswered)
 	}
 }

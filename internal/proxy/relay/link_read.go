@@ -24,8 +24,10 @@ type linkReader struct {
 
 // read serves what the broker sends, and returns why that has ended.
 func (k *link) read() error {
-	if k.sock.Bare() {
-		return cmp.Or(k.sock.ReadOnLoop(k.lane.session.server.loops, k.receive), reactor.ErrStopped)
+	if server := k.lane.session.server; k.sock.Bare() {
+		if err := k.sock.ReadOnLoop(server.loops, k.receive); err != nil || server.draining.Load() {
+			return cmp.Or(err, reactor.ErrStopped)
+		}
 	}
 	for buf := make([]byte, readBytes); ; {
 		n, err := k.sock.Read(buf, time.Hour)

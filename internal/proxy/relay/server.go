@@ -4,7 +4,7 @@
 // Each client connection has its own connections to the brokers. The brokers therefore see every client, and groups, queue
 // locks and check-backs work across any number of proxies that share nothing.
 //
-// Event loops relay most requests and all responses, with one write for each read (direct.go, link_read.go). A request that
+// Event loops relay most requests and responses, with one write for each read (direct.go, link_read.go). A request that
 // may have to wait goes to the session's intake queue, which authorizes it and finds its broker, and then to that broker's
 // lane, which connects. Requests keep their order, and a broker that is down delays only its own lane.
 package relay

@@ -27,8 +27,9 @@ func (s *Service) Authenticate(cmd *codec.Command, from netip.Addr, member bool,
 	state := s.state.Load()
 	c := Caller{svc: s, addr: from.Unmap().WithZone(""), exempt: slices.Contains(s.unauthorizedCodes, cmd.Code)}
 	a := state.accounts[BorrowField(cmd, signature.FieldAccessKey)]
-	signed := a != nil && (member && a.key.HasToken(cmd) || a.key.Verify(cmd))
-	if !c.admit(state, a, signed, slices.Contains(s.unsignedCodes, cmd.Code)) {
+	token := a != nil && a.key.HasToken(cmd)
+	signed := token || a != nil && a.key.Verify(cmd)
+	if token && !member || !c.admit(state, a, signed, slices.Contains(s.unsignedCodes, cmd.Code)) {
 		if a == nil {
 			unknownKey.Verify(cmd)
 		}

@@ -17,7 +17,8 @@ import (
 // clusterProtocol is the ALPN name by which a server asks another for its cluster certificate.
 const clusterProtocol = "skylark-cluster"
 
-// tokenProtocol is offered besides. A server that chooses it takes tokens in place of signatures; see access.Signer.
+// tokenProtocol means that tokens may stand in for signatures; see access.Signer. Only servers that authenticate requests
+// offer it, because others pass a token on unchecked.
 const tokenProtocol = "skylark-cluster/2"
 
 // configs is what one version of the files yields. A field is nil if the settings do not call for it.
@@ -105,7 +106,10 @@ func (s *settings) addCluster(c *configs, f *files) error {
 			"tls.cluster.trustCertPath: %w", s.member.certPath, err)
 	}
 	c.cluster = baseConfig()
-	c.cluster.Certificates, c.cluster.NextProtos = own, []string{tokenProtocol, clusterProtocol}
+	c.cluster.Certificates, c.cluster.NextProtos = own, []string{clusterProtocol}
+	if s.tokens {
+		c.cluster.NextProtos = []string{tokenProtocol, clusterProtocol}
+	}
 	if s.cluster >= clusterConnect {
 		c.client = c.cluster.Clone()
 		trustAnyName(c.client, c.members)

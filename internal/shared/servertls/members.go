@@ -20,6 +20,7 @@ type serverConn struct {
 	*tls.Conn
 	members *x509.CertPool // nil without mutual TLS
 	member  bool
+	tokens  bool
 }
 
 // HandshakeContext also verifies membership, so that no event loop has to.
@@ -27,17 +28,27 @@ func (c *serverConn) HandshakeContext(ctx context.Context) error {
 	err := c.Conn.HandshakeContext(ctx)
 	c.member = err == nil && c.members != nil &&
 		verify(c.ConnectionState().PeerCertificates, c.members, x509.ExtKeyUsageClientAuth) == nil
+	c.tokens = c.member && c.ConnectionState().NegotiatedProtocol == tokenProtocol
 	return err
 }
 
 // IsMember reports whether the peer has shown a certificate from an authority in tls.cluster.trustCertPath.
 func IsMember(c reactor.Conn) bool {
-	secured, ok := c.(interface{ TLS() net.Conn })
-	if !ok {
-		return false
+	sc := serverConnOf(c)
+	return sc != nil && sc.member
+}
+
+// MayUseTokens reports whether the peer is a member that has agreed on tokens.
+func MayUseTokens(c reactor.Conn) bool {
+	sc := serverConnOf(c)
+	return sc != nil && sc.tokens
+}
+
+func serverConnOf(c reactor.Conn) (sc *serverConn) {
+	if secured, ok := c.(interface{ TLS() net.Conn }); ok {
+		sc, _ = secured.TLS().(*serverConn)
 	}
-	sc, ok := secured.TLS().(*serverConn)
-	return ok && sc.member
+	return sc
 }
 
 // TakesTokens reports whether a connection of Dialer leads to a member of the cluster that takes tokens.

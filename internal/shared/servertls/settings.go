@@ -29,6 +29,7 @@ type identity struct {
 type settings struct {
 	listens, enforcing, dials bool
 	testMode, authServer      bool
+	tokens                    bool // see tokenProtocol
 	clientAuth                tls.ClientAuthType
 	cluster                   clusterMode
 	server, client, member    identity
@@ -37,10 +38,12 @@ type settings struct {
 func settingsOf(set *config.Set) settings {
 	o := set.Own()
 	enforcing := o.TlsServerMode == "enforcing"
+	authenticates, _ := set.Lookup("authenticationEnabled") // not every server has the key
 	return settings{
 		listens:    o.TlsServerMode != "disabled" && (o.TlsTestModeEnable || o.TlsServerCertPath != ""),
 		enforcing:  enforcing,
 		dials:      set.Client().UseTLS || o.TlsEnable || enforcing && !set.Given("useTLS") && !set.Given("tls.enable"),
+		tokens:     authenticates == "true",
 		testMode:   o.TlsTestModeEnable,
 		authServer: o.TlsClientAuthServer,
 		clientAuth: clientAuth(o.TlsClientAuth, o.TlsServerAuthClient),
