@@ -3,6 +3,7 @@ package proxy
 import (
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -70,7 +71,8 @@ func TestFailoverLeavesNoOrderedQueueLocked(t *testing.T) {
 	}()
 	<-arrived
 
-	s.registerMaster("b", s.addr("a"))
+	// A name server keeps one broker for an address, so the next registration of a would remove b.
+	s.registerMaster("b", strings.Replace(s.addr("a"), "127.0.0.1", "localhost", 1))
 	assert.Equal(t, first.Records, (<-lost).Records)
 	require.NoError(t, <-acked)
 	next, err := codec.ParseRecord(pop("b", "Acks").Records, true)
