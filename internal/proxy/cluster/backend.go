@@ -25,7 +25,7 @@ import (
 // coresPerConnection sets the number of shared connections to a broker.
 const coresPerConnection = 2
 
-// repeatTime bounds the repetition of an ack. It outlasts the call, whose deadline may be shorter than a failover.
+// repeatTime bounds the repetition of a request. That of an ack outlasts its call, which may be shorter than a failover.
 const repeatTime = 5 * time.Second
 
 // Backend implements backend.Backend.
@@ -99,7 +99,8 @@ func (b *Backend) Pop(ctx context.Context, c *backend.Call, broker string, h *co
 	if interrupted && h.Order {
 		// The old master may have locked a queue for a response that is lost. The same attempt gets those messages.
 		h = new(*h)
-		h.PollTime, h.BornTime = 0, time.Now().UnixMilli()
+		// Brokers refuse a pop that arrives 500 ms late, and this one must connect first.
+		h.PollTime, h.BornTime = 0, time.Now().Add(repeatTime).UnixMilli()
 		if again, _, err := b.pop(ctx, c, broker, h, buf); err == nil {
 			popped = again
 		}
