@@ -155,3 +155,31 @@ func TestRemotingRequestsCountAgainstTheBudget(t *testing.T) {
 	s.awaitPolls("0")
 	s.eventually(func() bool { return memory.Used() == 0 })
 }
+
+func TestHeartbeatDuringAnOutageReachesTheNextMaster(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	c := s.dial(s.addProxy("").RemotingAddr(), client.Options{})
+	require.NoError(t, s.brokers["a"].Close(t.Context()))
+	require.Error(t, c.join("one"))
+	s.addBroker("a", "")
+	s.eventually(func() bool { _, err := c.send("a", "T", ""); return err == nil })
+	s.eventually(func() bool { return s.direct("a").members() == "one" })
+}
+
+func TestHeartbeatIsRepeatedToABrokerThatLacksIt(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "autoCreateSubscriptionGroup=false")
+	c := s.dial(s.addProxy("").RemotingAddr(), client.Options{})
+	_, err := s.direct("a").ask(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{GroupName: "G"}, nil)
+	require.NoError(t, err)
+	require.NoError(t, c.join("one"))
+	require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr("a"), body.NewSubscriptionGroupConfig("G")))
+	for _, want := range []int{codec.RespSubscriptionNotExist, codec.RespPullNotFound} {
+		pull := codec.NewRequest(codec.ReqPullMessage)
+		(&codec.PullMessageHeader{ConsumerGroup: []byte("G"), Topic: []byte("T"), MaxMsgNums: 1}).Encode(pull)
+		resp, err := c.Call(t.Context(), c.addr, pull)
+		require.NoError(t, err)
+		require.Equal(t, want, resp.Code, resp.Remark)
+	}
+}

@@ -25,17 +25,17 @@ const (
 
 var errNoBroker = resperr.New(codec.RespServiceNotAvailable, "the proxy knows no broker for this client")
 
-// registration is a client's last accepted heartbeat.
+// registration is a client's last heartbeat that no broker has refused.
 type registration struct {
 	request *request
-	at      time.Time
+	at      time.Time // zero if it has reached none
 }
 
 // register keeps a heartbeat, within the budget. nil forgets the last one.
-func (s *session) register(r *request) {
+func (s *session) register(r *request, at time.Time) {
 	var next *registration
 	if r != nil && s.account.Park(r.bytes) {
-		next = &registration{r, time.Now()}
+		next = &registration{r, at}
 	}
 	if old := s.registration.Swap(next); old != nil {
 		s.account.Unpark(old.request.bytes)
@@ -52,7 +52,9 @@ func (s *session) heartbeat(r *request) {
 		if last == nil || time.Since(last.at) >= repeatWindow || !bytes.Equal(last.request.cmd.Body, r.cmd.Body) {
 			topics := upstream.SubscribedTopics(r.args.(*body.HeartbeatData))
 			if _, err = s.gather(r, s.allBrokers(topics...)); err == nil {
-				s.register(r)
+				s.register(r, time.Now())
+			} else if upstream.Code(err) == codec.RespServiceNotAvailable {
+				s.register(r, time.Time{})
 			}
 		}
 		r.finish(r.reply.Response(codec.RespSuccess, ""), err)
@@ -61,7 +63,7 @@ func (s *session) heartbeat(r *request) {
 
 func (s *session) unregister(r *request) {
 	s.groups.add(func() {
-		s.register(nil) // repeating it would bring the group back
+		s.register(nil, time.Time{}) // repeating it would bring the group back
 		_, err := s.gather(r, s.allBrokers())
 		r.finish(r.reply.Response(codec.RespSuccess, ""), err)
 	})

@@ -225,6 +225,9 @@ func (k *link) take(opaque int32) (c call, ok bool) {
 
 // end gives a call its result. resp must be a copy.
 func (k *link) end(c call, resp *codec.Command, err error) {
+	if resp != nil && resp.Code == codec.RespSubscriptionNotExist {
+		k.lane.current.CompareAndSwap(k, nil) // the next request repeats the heartbeat
+	}
 	if c.done != nil {
 		c.done(resp, err)
 	} else {
