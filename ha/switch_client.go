@@ -59,7 +59,7 @@ func (c *switchClient) begun(address string) {
 
 // received takes bytes of the master and shows consumers what it confirms.
 func (c *switchClient) received(b []byte, nowMillis int64) error {
-	if err := c.f.Received(b, nowMillis); err != nil {
+	if err := c.store(b, nowMillis); err != nil {
 		return err
 	}
 	if c.f.Shaken() && c.State() != ClientTransfer {
@@ -72,6 +72,16 @@ func (c *switchClient) received(b []byte, nowMillis int64) error {
 		c.confirmed(confirmed)
 	}
 	return nil
+}
+
+// store appends the frames of one read. If the report will wait for the disk, they share one flush.
+func (c *switchClient) store(b []byte, nowMillis int64) (err error) {
+	log, ok := c.log.(*store.MessageStore)
+	if !ok || c.awaitFlush == nil || c.o.Live().Majority <= 1 {
+		return c.f.Received(b, nowMillis)
+	}
+	log.FlushAfter(func() { err = c.f.Received(b, nowMillis) })
+	return err
 }
 
 // due returns the next report. In quorum mode with SYNC_FLUSH it first waits for the disk, so that one flush

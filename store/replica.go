@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skylark/store/internal/base"
+	"skylark/store/internal/commitlog"
 	"skylark/store/internal/recovery"
 	"skylark/zerocopy"
 )
@@ -179,6 +180,16 @@ func (s *MessageStore) AwaitFlush(end PhyOffset) PutStatus {
 		return PutOK
 	}
 	return <-status
+}
+
+// FlushAfter lets the calls of AppendLog that appendAll makes share one flush. With SYNC_FLUSH it makes that flush itself,
+// which saves two switches of threads. AwaitFlush tells whether it has succeeded.
+func (s *MessageStore) FlushAfter(appendAll func()) {
+	if group, ok := s.cl.Flusher.(*commitlog.GroupCommitService); ok {
+		group.FlushAfter(appendAll)
+	} else {
+		appendAll()
+	}
 }
 
 // durableOnReplicas is Durable of a store with replicas: both must be true.

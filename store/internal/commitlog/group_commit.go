@@ -30,6 +30,9 @@ type GroupCommitService struct {
 	flushed    func() // after each flush; set before start
 	Dirty      base.Signal
 	broken     atomic.Bool
+	// held means that whoever appends is about to flush.
+	held       atomic.Bool
+	committing sync.Mutex // held for a group; before mu
 	// announced is FlushedWhere at the last call of flushed. Others flush the log too, and tell no reader.
 	announced atomic.Int64
 
@@ -76,7 +79,20 @@ func (s *GroupCommitService) start() {
 }
 
 // Appended starts a flush also for puts that do not wait, as Java does.
-func (s *GroupCommitService) Appended() { s.Dirty.Raise() }
+func (s *GroupCommitService) Appended() {
+	if !s.held.Load() {
+		s.Dirty.Raise()
+	}
+}
+
+// FlushAfter is MessageStore.FlushAfter.
+func (s *GroupCommitService) FlushAfter(appendAll func()) {
+	s.held.Store(true)
+	appendAll()
+	if s.held.Store(false); s.work() {
+		s.commit()
+	}
+}
 
 // Durable queues done unless everything before end is flushed. When the queue is full, or the service stopped, done is
 // called before durable returns.
@@ -170,6 +186,8 @@ func (s *GroupCommitService) run() {
 
 // commit is one group: take what waits, flush, answer.
 func (s *GroupCommitService) commit() {
+	s.committing.Lock()
+	defer s.committing.Unlock()
 	s.mu.Lock()
 	s.waiting, s.inFlight = s.inFlight[:0], s.waiting
 	s.mu.Unlock()

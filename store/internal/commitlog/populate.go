@@ -17,6 +17,10 @@ const (
 	firstPopulateWindow = mapped.PopulateChunk
 	// spareFileShare is the part of a file that has to be used before the next one is made.
 	spareFileShare = 4
+	// With SYNC_FLUSH the window lasts for syncLead, so that few large folios are left when a burst gives way to single sends.
+	syncLead, minSyncWindow = 50 * time.Millisecond, 2 << 20
+	// Flushes wait for blocks that are written ahead, so a step is what the log takes in prewriteInterval.
+	prewriteInterval, minPrewriteStep = 10 * time.Millisecond, 64 << 10
 	// A log gets huge pieces of zeros after hugePieceAfter bytes at hugePieceFactor times the rate for small ones.
 	hugePieceAfter, hugePieceFactor = 32 << 20, 3
 )
@@ -34,10 +38,11 @@ type PopulateAheadService struct {
 	bulk      *atomic.Bool                 // nobody stores into the mapping
 	active    *atomic.Pointer[mapped.File] // the file being written
 	o         *base.Settings
-	limit     int64  // largest window, bytes
-	window    int64  // owned by run, as is what follows
-	piece     int64  // of zeros, see mapped.PopulateAhead
-	huge      streak // at hugePieceFactor times ZeroRate
+	limit     int64   // largest window, bytes
+	window    int64   // owned by run, as is what follows
+	piece     int64   // of zeros, see mapped.PopulateAhead
+	huge      streak  // at hugePieceFactor times ZeroRate
+	rate      float64 // bytes a second
 	lookedAt  time.Time
 	lookedEnd int64 // of the log, at lookedAt
 
@@ -115,7 +120,10 @@ func (s *PopulateAheadService) work(mf *mapped.File) {
 	}
 	s.window = min(max(firstPopulateWindow, 2*s.window), s.limit)
 	starting := s.lookedAt.IsZero() // the pages were populated a moment ago
-	if s.measure(mf.End()); s.piece == 0 && !starting {
+	if s.measure(mf.End()); s.o.SyncFlush {
+		s.piece, s.window = mf.SyncPiece(), min(s.window, max(minSyncWindow, int64(s.rate*syncLead.Seconds())))
+	}
+	if s.piece == 0 && !starting {
 		mf.ReloadAhead() // a slow log takes long to reach its pages
 	}
 	for {
@@ -143,6 +151,7 @@ func (s *PopulateAheadService) work(mf *mapped.File) {
 func (s *PopulateAheadService) measure(end int64) {
 	now := s.o.Clock.Now()
 	took, grown := now.Sub(s.lookedAt), end-s.lookedEnd
+	s.rate = float64(grown) / max(took, time.Millisecond).Seconds()
 	least := max(float64(s.o.ZeroRate)*took.Seconds(), 1)
 	s.huge.note(grown, hugePieceFactor*least)
 	switch {
@@ -203,7 +212,12 @@ func (s *PopulateAheadService) nextWake(mf *mapped.File, pos int64) int64 {
 }
 
 // step is how much is populated at a time: little, because it takes a core from those who send and read.
-func (s *PopulateAheadService) step() int64 { return min(mapped.PopulateChunk, s.window/2) }
+func (s *PopulateAheadService) step() int64 {
+	if s.o.SyncFlush && s.piece == 0 {
+		return min(max(minPrewriteStep, int64(s.rate*prewriteInterval.Seconds())), mapped.PopulateChunk, s.window/2)
+	}
+	return min(mapped.PopulateChunk, s.window/2)
+}
 
 // pagesTouched is how many pages a write of [from, to) touches that one that ended at from did not.
 func pagesTouched(from, to int64) int64 {

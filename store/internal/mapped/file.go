@@ -47,6 +47,8 @@ type File struct {
 
 	wrotePosition   atomic.Int64
 	flushedPosition atomic.Int64
+	// groupBytes is a moving average of what one flush has taken.
+	groupBytes atomic.Int64
 	// populated is the end of the pages, of the write buffer if there is one, that were faulted in ahead of the writer.
 	populated atomic.Int64
 	// prewritten is the end of the blocks whose zeros are on the disk (see prewrite).
@@ -281,6 +283,7 @@ func (mf *File) flush() error {
 		return fmt.Errorf("store: flush %s [%d,%d): %w", mf.Path, from, to, err)
 	}
 	mf.flushedPosition.Store(to)
+	mf.groupBytes.Store((7*mf.groupBytes.Load() + min(to-from, 4*syncZeroPiece)) / 8)
 	return nil
 }
 

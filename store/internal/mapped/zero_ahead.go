@@ -23,6 +23,15 @@ const (
 
 var ZeroBytes [HugeZeroPiece]byte
 
+// SyncPiece is the piece of zeros for a log with SYNC_FLUSH. Each flush writes one folio again, so large folios need large
+// groups, whatever the rate.
+func (mf *File) SyncPiece() int64 {
+	if mf.groupBytes.Load() < syncZeroPiece/2 {
+		return 0
+	}
+	return syncZeroPiece
+}
+
 // zeroAhead writes zeros to the next step towards end and faults them in. false: end is reached, or zeros are not
 // written to this file.
 func (mf *File) zeroAhead(end, piece int64, log *slog.Logger) bool {

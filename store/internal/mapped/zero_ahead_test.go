@@ -122,7 +122,26 @@ func TestPagesOnTheirWayToTheDiskAreNotReady(t *testing.T) {
 	mf.FS = watchedFS{mf.FS, func() { ready = append(ready, mf.ReadyEnd()) }}
 	o := testutil.Settings(mf.FS, "/")
 	o.SyncFlush = true
-	PrepareAhead(mf, 3<<20, ZeroPiece, o)
+	PrepareAhead(mf, 3<<20, 0, o)
 	require.Equal(t, []int64{0, 1 << 20, 2 << 20}, ready)
 	require.EqualValues(t, 3<<20, mf.ReadyEnd())
+}
+
+func TestOnlySmallGroupsGetBlocksWrittenAhead(t *testing.T) {
+	mf, prewrites := zeroFile(t, vfs.NewMem(), 16<<20), 0
+	defer mf.ReleaseNow()
+	mf.FS = watchedFS{mf.FS, func() { prewrites++ }}
+	o := testutil.Settings(mf.FS, "/")
+	o.SyncFlush = true
+	for _, groupBytes := range []int{1000, 50_000, 1000} {
+		for range 30 {
+			mf.Claim(mf.WrotePosition() + int64(groupBytes))
+			require.NoError(t, mf.Append(make([]byte, groupBytes)))
+			require.NoError(t, mf.flush())
+		}
+		prewrites = 0
+		PrepareAhead(mf, mf.WrotePosition()+1<<20, mf.SyncPiece(), o)
+		require.Equal(t, groupBytes == 1000, prewrites > 0)
+		require.GreaterOrEqual(t, mf.ReadyEnd(), mf.WrotePosition()+1<<20)
+	}
 }
