@@ -5,11 +5,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/testkit/errorfs"
+	"skylark/internal/testkit/testlog"
 	"skylark/internal/vfs"
 	"skylark/store/internal/commitlog"
 	"skylark/store/internal/testutil"
@@ -187,4 +189,31 @@ func TestMetadataFaults(t *testing.T) {
 	f(`(map "*/commitlog/*" err ENOMEM)`, "/store/commitlog/00000000000000000000")
 	f(`(allocate "*/commitlog/*" err ENOSPC)`, "disk full")
 	f(`(syncdir "*/commitlog" err EIO)`, "/store/commitlog")
+}
+
+func TestAppendsShareTheFlushAfterThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		flushes, log := 0, &testlog.Text{}
+		slow := errorfs.MustParse(`(msync "*/commitlog/*" call slow)`, errorfs.WithHook("slow", func(errorfs.Op) error {
+			flushes++
+			time.Sleep(10 * time.Second) // of the bubble
+			return nil
+		}))
+		o := testOptions(errorfs.Wrap(vfs.NewMem(), slow), "/store")
+		o.FlushDiskType, o.SyncFlushTimeout, o.Log = SyncFlush, time.Second, slog.New(slog.NewTextHandler(log, nil))
+		s, err := Open(o)
+		require.NoError(t, err)
+		require.NoError(t, s.Start())
+		synctest.Wait()
+		s.FlushAfter(func() {
+			for range 3 {
+				require.Equal(t, PutOK, s.Append(testMessage("T", 0, "x")).Status)
+				synctest.Wait()
+			}
+		})
+		require.Equal(t, 1, flushes)
+		require.Equal(t, s.MaxPhyOffset(), s.FlushedWhere())
+		require.Contains(t, log.String(), "within syncFlushTimeout")
+		require.NoError(t, s.Close())
+	})
 }

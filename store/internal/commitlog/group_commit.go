@@ -32,7 +32,7 @@ type GroupCommitService struct {
 	broken     atomic.Bool
 	// held means that whoever appends is about to flush.
 	held       atomic.Bool
-	committing sync.Mutex // held for a group; before mu
+	committing sync.Mutex // held for a group, and to set closed; before mu
 	// announced is FlushedWhere at the last call of flushed. Others flush the log too, and tell no reader.
 	announced atomic.Int64
 
@@ -90,7 +90,17 @@ func (s *GroupCommitService) FlushAfter(appendAll func()) {
 	s.held.Store(true)
 	appendAll()
 	if s.held.Store(false); s.work() {
+		s.enqueue(0, 0, stallReport{s.o})
 		s.commit()
+	}
+}
+
+// stallReport speaks for a caller of FlushAfter, who hangs with the disk.
+type stallReport struct{ o *base.Settings }
+
+func (r stallReport) FlushEnded(result FlushResult) {
+	if result == FlushTimedOut {
+		r.o.Log.Error("the disk has not flushed the log within syncFlushTimeout; this replica confirms nothing until it has")
 	}
 }
 
@@ -100,6 +110,12 @@ func (s *GroupCommitService) Durable(end codec.PhyOffset, timeout time.Duration,
 	if s.files.FlushedWhere() >= int64(end) {
 		return true
 	}
+	s.enqueue(end, timeout, done)
+	s.Dirty.Raise()
+	return false
+}
+
+func (s *GroupCommitService) enqueue(end codec.PhyOffset, timeout time.Duration, done FlushWaiter) {
 	if timeout <= 0 {
 		timeout = s.o.Live().SyncFlushTimeout
 	}
@@ -118,10 +134,7 @@ func (s *GroupCommitService) Durable(end codec.PhyOffset, timeout time.Duration,
 	s.mu.Unlock()
 	if refused != FlushDone {
 		done.FlushEnded(refused)
-		return false
 	}
-	s.Dirty.Raise()
-	return false
 }
 
 // arm makes the timer fire at deadline or earlier. The caller holds mu.
@@ -188,6 +201,9 @@ func (s *GroupCommitService) run() {
 func (s *GroupCommitService) commit() {
 	s.committing.Lock()
 	defer s.committing.Unlock()
+	if s.closed {
+		return
+	}
 	s.mu.Lock()
 	s.waiting, s.inFlight = s.inFlight[:0], s.waiting
 	s.mu.Unlock()
@@ -238,6 +254,8 @@ func (s *GroupCommitService) answer(i int, where int64) {
 func (s *GroupCommitService) close() {
 	close(s.stop)
 	<-s.done
+	s.committing.Lock()
+	defer s.committing.Unlock()
 	s.mu.Lock()
 	s.closed = true
 	late := s.waiting

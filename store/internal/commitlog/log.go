@@ -375,6 +375,7 @@ func (cl *Log) room(need int64) (mf *mapped.File, roll *rollNeeded, err error) {
 // begin makes a new file the active one.
 func (cl *Log) begin(next *mapped.File) *mapped.File {
 	if left := cl.active.Load(); left != nil {
+		next.Continue(left)
 		left.UnpinAfter(unlockDelay, cl.Settings)
 	}
 	cl.Files.Add(next)

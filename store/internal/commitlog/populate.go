@@ -121,7 +121,8 @@ func (s *PopulateAheadService) work(mf *mapped.File) {
 	s.window = min(max(firstPopulateWindow, 2*s.window), s.limit)
 	starting := s.lookedAt.IsZero() // the pages were populated a moment ago
 	if s.measure(mf.End()); s.o.SyncFlush {
-		s.piece, s.window = mf.SyncPiece(), min(s.window, max(minSyncWindow, int64(s.rate*syncLead.Seconds())))
+		s.piece = max(s.piece, mf.SyncPiece())
+		s.window = min(s.window, max(minSyncWindow, int64(s.rate*syncLead.Seconds())))
 	}
 	if s.piece == 0 && !starting {
 		mf.ReloadAhead() // a slow log takes long to reach its pages
@@ -134,6 +135,7 @@ func (s *PopulateAheadService) work(mf *mapped.File) {
 			s.alloc.request(next)
 		}
 		if spare := s.alloc.ready.Load(); spare != nil && pos+s.window > mf.Size && spare.Acquire() {
+			spare.Continue(mf)
 			mapped.PrepareAhead(spare, min(pos+s.window-mf.Size, spare.Size), s.piece, s.o)
 			spare.Release()
 		}

@@ -12,13 +12,13 @@ import (
 const PopulateChunk = 1 << 20
 
 // PrepareAhead makes the pages up to end ready for the writer and, when puts wait for flushes, the blocks ready for
-// those. For piece, see PopulateAhead. Large groups, which have a piece, get no blocks written ahead: that would nearly
+// those. For piece, see PopulateAhead. Large groups get no blocks written ahead: that would nearly
 // double the bytes, for a rate that is up to a fifth higher with a journal, and the same without.
 func PrepareAhead(mf *File, end, piece int64, o *base.Settings) {
 	if o.SyncFlush {
 		piece = min(piece, syncZeroPiece)
 	}
-	prewrites := o.SyncFlush && !o.NoPrewrite && piece == 0
+	prewrites := o.SyncFlush && !o.NoPrewrite && mf.SyncPiece() == 0
 	// Flushes queue behind the blocks that are written ahead, so those go in small steps.
 	for from := mf.prewritten.Load(); prewrites && from < end; from = mf.prewritten.Load() {
 		to := min((from/PopulateChunk+1)*PopulateChunk, (end+vfs.PageSize-1)/vfs.PageSize*vfs.PageSize, mf.Size)
@@ -26,17 +26,17 @@ func PrepareAhead(mf *File, end, piece int64, o *base.Settings) {
 			mf.prewritten.CompareAndSwap(from, wrote)
 			continue
 		}
-		mf.prewriteStep(from, to, o.Log)
+		mf.prewriteStep(from, to, piece, o.Log)
 	}
 	PopulateAhead(mf, end, piece, o.Log)
 }
 
 // prewriteStep makes the pages first, which decides the size of their folios, and then writes them. They leave the page
 // table together, before write-back would protect each (see protect).
-func (mf *File) prewriteStep(from, to int64, log *slog.Logger) {
+func (mf *File) prewriteStep(from, to, piece int64, log *slog.Logger) {
 	mf.prewriting.Store(&from)
 	defer mf.prewriting.Store(nil)
-	PopulateAhead(mf, to, 0, log)
+	PopulateAhead(mf, to, piece, log)
 	_ = mf.view.Load().Mapping.Advise(from, to-from, vfs.AdviseDontNeed) // a hint
 	Prewrite(mf, to, log)
 	mf.fault(from, to-from, log)

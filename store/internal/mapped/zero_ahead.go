@@ -23,14 +23,17 @@ const (
 
 var ZeroBytes [HugeZeroPiece]byte
 
-// SyncPiece is the piece of zeros for a log with SYNC_FLUSH. Each flush writes one folio again, so large folios need large
-// groups, whatever the rate.
+// SyncPiece is the piece of zeros that the groups of a log with SYNC_FLUSH earn, whatever its rate. Each flush writes one
+// folio again, which matters little for a large group.
 func (mf *File) SyncPiece() int64 {
 	if mf.groupBytes.Load() < syncZeroPiece/2 {
 		return 0
 	}
 	return syncZeroPiece
 }
+
+// Continue makes mf the successor of a file, whose groups it is likely to get too.
+func (mf *File) Continue(before *File) { mf.groupBytes.Store(before.groupBytes.Load()) }
 
 // zeroAhead writes zeros to the next step towards end and faults them in. false: end is reached, or zeros are not
 // written to this file.

@@ -122,7 +122,7 @@ func TestPagesOnTheirWayToTheDiskAreNotReady(t *testing.T) {
 	mf.FS = watchedFS{mf.FS, func() { ready = append(ready, mf.ReadyEnd()) }}
 	o := testutil.Settings(mf.FS, "/")
 	o.SyncFlush = true
-	PrepareAhead(mf, 3<<20, 0, o)
+	PrepareAhead(mf, 3<<20, ZeroPiece, o)
 	require.Equal(t, []int64{0, 1 << 20, 2 << 20}, ready)
 	require.EqualValues(t, 3<<20, mf.ReadyEnd())
 }
