@@ -171,7 +171,8 @@ func TestHeartbeatIsRepeatedToABrokerThatLacksIt(t *testing.T) {
 	t.Parallel()
 	s := newSystem(t, "autoCreateSubscriptionGroup=false")
 	c := s.dial(s.addProxy("").RemotingAddr(), client.Options{})
-	_, err := s.direct("a").ask(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{GroupName: "G"}, nil)
+	_, err := s.direct("a").ask(codec.ReqDeleteSubscriptionGroup,
+		&codec.DeleteSubscriptionGroupRequestHeader{GroupName: "G"}, nil)
 	require.NoError(t, err)
 	require.NoError(t, c.join("one"))
 	require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr("a"), body.NewSubscriptionGroupConfig("G")))
