@@ -28,6 +28,7 @@ func (b *Broker) compactionOptions() *store.ArchiveOptions {
 		JavaDir:       path.Join(c.StorePathRootDir, "compaction", "compactionLog"),
 		Wanted:        func() bool { return horizon.AnyArchived(b.o.Config, b.topics) },
 		Policy:        b.horizons.LocalPolicy,
+		StopAtLoss:    b.stopsAtLoss,
 		SegmentBytes:  min(c.CompactionMappedFileSize, maxCompactedSegmentBytes),
 		TidyInterval:  tasks.Millis(c.CompactionScheduleInternal),
 		KeyTableBytes: max(c.MaxOffsetMapSize, 1),
@@ -45,7 +46,7 @@ func (b *Broker) tierOptions() (_ *store.ArchiveOptions, err error) {
 		return nil, nil
 	}
 	prefix := path.Join("skylark", url.PathEscape(bc.BrokerClusterName), url.PathEscape(bc.BrokerName))
-	o := &store.ArchiveOptions{Policy: b.tierPolicy, Wanted: func() bool { return true },
+	o := &store.ArchiveOptions{Policy: b.tierPolicy, StopAtLoss: b.stopsAtLoss, Wanted: func() bool { return true },
 		SegmentBytes: min(c.TieredStoreGroupCommitSize, maxTieredSegmentBytes),
 		TidyInterval: tasks.Millis(c.TieredStoreDeleteFileInterval)}
 	if c.TieredStoreGroupCommit {
@@ -80,4 +81,10 @@ func (b *Broker) tierPolicy(name string) store.ArchivePolicy {
 		p.Dropped = b.horizons.Dropped(name)
 	}
 	return p
+}
+
+// stopsAtLoss reports whether only the operator may give up archived messages.
+func (b *Broker) stopsAtLoss() bool {
+	own := b.o.Config.Own()
+	return own.HaAckRule == "majority" && !own.SkipLostArchives
 }

@@ -85,6 +85,8 @@ type OwnConfig struct {
 
 	// ArchiveCopyBytesPerSecond: how fast a replica copies archived messages from the others; 0 means no limit.
 	ArchiveCopyBytesPerSecond int64 `prop:"archiveCopyBytesPerSecond" is:"0.. live" unit:"bytes/s"`
+	// SkipLostArchives: with haAckRule=majority, lets consumers skip archived messages of which no intact copy is left.
+	SkipLostArchives bool `prop:"skipLostArchives" is:"live"`
 
 	// The scrubber, which checks the log and the queues in the background.
 

@@ -106,7 +106,7 @@ var declarations = []declaration{
 		slowRequestMillis maxTopicNum maxQueueNum maxGroupNum userMaxSendRate userMaxSendBytes networkAddrs masterAddrs
 		scrubBytesPerSecond scrubIntervalMillis maxMappedQueues duplicateSuppressionEnable duplicateSuppressionTopics
 		duplicateWindowCount duplicateWindowMillis duplicateWindowMaxBytes rocketmq.broker.rebalance.lockMaxLiveTime
-		queueLockReleaseOnClose commitLogMaxBytes archiveCopyBytesPerSecond deleteAtAnyHour`},
+		queueLockReleaseOnClose commitLogMaxBytes archiveCopyBytesPerSecond skipLostArchives deleteAtAnyHour`},
 	{unsupported, inNamesrv | inController, "only brokers and proxies use it", `rocketmq.acl.plain.file userMaxConnections`},
 
 	{irrelevant, inAll, "Java sets it at the start to describe its installation",

@@ -20,8 +20,8 @@ func keepingAll(o *Options, _ *testBucket) {
 }
 
 // lateReplica has the log and the queue ends of master, and nothing of its archive.
-func lateReplica(master archived, disk *vfs.MemFS) archived {
-	s := openArchived(master.t, disk, "/s", compacting, keepingAll)
+func lateReplica(master archived, disk *vfs.MemFS, change ...func(*Options, *testBucket)) archived {
+	s := openArchived(master.t, disk, "/s", compacting, slices.Insert(change, 0, keepingAll)...)
 	s.Backfill()
 	s.copyLog(master)
 	require.NoError(s.t, s.ContinueQueues(slices.Collect(master.QueueEnds), s.MaxPhyOffset()))

@@ -208,15 +208,27 @@ func (p *peer) wrap(err error) error {
 
 // list gets a member's offers, and sets aside what they show to be outdated.
 func (svc *Service) list(ctx context.Context, p *peer, gap store.LogGap) error {
-	listing, count, err := svc.listingOf(ctx, p.addr, gap.Archive)
+	listing, count, err := svc.listingOf(ctx, p.addr, &ListHeader{Gap: gap.Archive})
 	if err == nil && gap.Archive {
 		err = svc.fill.Prune(gap, listing)
+	}
+	if err == nil && gap.Archive {
+		err = svc.learnTier(ctx, p, gap)
 	}
 	if err == nil {
 		p.listing, p.listed, p.answered = listing, true, true
 		p.dueMillis = clock.Steady(svc.o.Clock) + (compareInterval + time.Duration(count)*comparePace).Milliseconds()
 	}
 	return err
+}
+
+// learnTier gets the objects that a member expects in the tier.
+func (svc *Service) learnTier(ctx context.Context, p *peer, gap store.LogGap) error {
+	listing, _, err := svc.listingOf(ctx, p.addr, &ListHeader{Gap: true, Tier: true})
+	if err != nil {
+		return err
+	}
+	return svc.fill.ExpectInTier(gap, listing)
 }
 
 func isMissing(w store.ArchiveWant) bool { return w.Missing }

@@ -35,6 +35,8 @@ type ListHeader struct {
 	Tables bool `ext:"tables"`
 	// ArchiveLog asks the member to archive what its log has, which may be the last copy, in place of offers.
 	ArchiveLog bool `ext:"archiveLog"`
+	// Tier asks for the offers of the tier in place of those of the local archive.
+	Tier bool `ext:"tier"`
 	// The last offer of the page before.
 	Segment string `ext:"segment"`
 	From    int64  `ext:"from"`
@@ -107,7 +109,11 @@ func (svc *Service) offers(h *ListHeader) ([]store.ArchiveOffer, error) {
 	if err := svc.fill.Prepare(h.LogStart, h.Gap); err != nil {
 		return nil, err
 	}
-	return svc.fill.Offers(store.ArchiveOffer{Segment: h.Segment, From: h.From, To: h.To}, pageOffers)
+	after := store.ArchiveOffer{Segment: h.Segment, From: h.From, To: h.To}
+	if h.Tier {
+		return svc.fill.TierOffers(h.LogStart, after, pageOffers)
+	}
+	return svc.fill.Offers(after, pageOffers)
 }
 
 // ServeRead returns a part of a segment. It may wait for the disk.
@@ -148,10 +154,10 @@ func (svc *Service) StatusOf(ctx context.Context, addr string) (st Status, err e
 	return st, err
 }
 
-// listingOf returns all offers of the member at addr, and their number.
-func (svc *Service) listingOf(ctx context.Context, addr string, gap bool) (_ *store.ArchiveListing, count int, _ error) {
+// listingOf returns all offers that h asks of the member at addr, and their number.
+func (svc *Service) listingOf(ctx context.Context, addr string, h *ListHeader) (_ *store.ArchiveListing, count int, _ error) {
 	st, listing := svc.o.Store, new(store.ArchiveListing)
-	h := &ListHeader{Group: svc.o.Group.Name(), LogStart: st.MinPhyOffset(), Gap: gap}
+	h.Group, h.LogStart = svc.o.Group.Name(), st.MinPhyOffset()
 	// A deletion is recorded a little after its place in the log.
 	if h.Applied = min(st.DispatchedWhere(), h.LogStart+store.PhyOffset(st.LogFileBytes())); h.LogStart == 0 {
 		return listing, 0, nil

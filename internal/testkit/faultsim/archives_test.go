@@ -53,7 +53,7 @@ func (w *world) mustStay(at slot, o occupant) bool {
 func (w *world) expireIntoFault() {
 	w.expire()
 	fs, seed, cut := w.fs, w.rnd.Uint64(), w.rnd.IntN(2) == 0
-	dirs := map[archiveKind]string{tiered: "/tier", compacted: "/compacted", retained: "/compacted"}
+	dirs := map[archiveKind]string{tiered: "/tier/", compacted: "/compacted", retained: "/compacted"}
 	w.atComingSync(dirs[w.archive], func(name string) error {
 		if cut {
 			w.powerGoes(fs, seed)

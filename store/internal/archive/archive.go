@@ -63,6 +63,8 @@ type Options struct {
 	Policy func(topic string) Policy
 	// Wanted is false while no topic is selected.
 	Wanted func() bool
+	// StopAtLoss reports whether a read fails at lost or damaged records instead of skipping them. Nil means false.
+	StopAtLoss func() bool
 	// JavaDir holds the files of Java's broker as topic/queue/...; it may be empty.
 	JavaDir      string
 	SegmentBytes int
@@ -109,12 +111,14 @@ type Archive struct {
 	lookingUp atomic.Bool                  // RecordAt is asking the bucket
 	// outdated asks for a new listing.
 	outdated          atomic.Bool
+	cutShort          atomic.Bool // a read waits at a truncated object; only a listing shows its repair
 	failure           atomic.Pointer[error]
 	secured, prepared atomic.Pointer[securedLog] // the last results for Secure and for Backfill.Prepare
 	damagedSegments   sync.Map                   // those in which a read has met damage
 	verified          sync.Map                   // the segments that were read whole since secure last succeeded
 	written, damaged  atomic.Int64
 	doubts            doubts
+	losses            tierLosses
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
 	inherited atomic.Int64
 	javaEnd   atomic.Int64 // javaLog.End, or 0
@@ -155,6 +159,7 @@ func New(o Options, local Local) *Archive {
 		skew: local.Clock.Millis() - clock.Steady(local.Clock), tidied: local.Clock.Now()}
 	a.catalog.deletedBefore = func(topic string) int64 { return int64(local.Queues.Deletions()[topic]) }
 	a.cache.parts = map[partKey]*part{}
+	a.losses.told, a.losses.reserves = map[Offer]bool{}, map[string]time.Duration{}
 	a.builders.New = func() any { return new(builder) }
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	a.outdated.Store(true)
@@ -187,6 +192,7 @@ func (a *Archive) Start() {
 	a.javaEnd.Store(int64(a.javaLogEnd()))
 	if !a.compacts() {
 		a.loadNumbering()
+		a.loadTierInventory()
 	}
 	ctx, loaded := a.within(maxWait)
 	a.running.Go(func() {
@@ -264,6 +270,9 @@ func (a *Archive) round() error {
 	} else if a.local.CommitLog.MinOffset() > 0 && now.Sub(a.listed) >= firstRelist<<a.relists && !a.outdated.Swap(true) {
 		a.relists++
 	}
+	if now.Sub(a.listed) >= firstRelist && a.cutShort.Swap(false) {
+		a.outdated.Store(true)
+	}
 	if err := a.load(); err != nil {
 		return err
 	}
@@ -276,6 +285,7 @@ func (a *Archive) round() error {
 		err = errors.Join(err, a.sweep())
 	}
 	if !a.compacts() {
+		a.watchTier()
 		return errors.Join(err, a.uploadAll())
 	}
 	if due || a.compactionErr == nil {
@@ -311,7 +321,7 @@ func (a *Archive) load() error {
 
 func (a *Archive) list() error {
 	var segments []*segment
-	markers, guest := map[string]bool{}, a.guest()
+	markers, guest, told := map[string]bool{}, a.guest(), a.losses.toldParts()
 	err := a.o.Bucket.List(a.ctx, func(name string, size int64) {
 		if s := parseName(name); s != nil {
 			s.stored, segments = size, append(segments, s)
@@ -325,9 +335,11 @@ func (a *Archive) list() error {
 	if err != nil {
 		return bucketError{err}
 	}
-	had := a.onlyInTier()
-	a.replaceCatalog(segments)
-	a.reportLost(had)
+	if a.compacts() {
+		a.replaceCatalog(segments)
+	} else {
+		a.replaceTierCatalog(segments, told)
+	}
 	a.markers, a.listed = markers, a.local.Clock.Now()
 	a.listedAsSlave.Store(guest)
 	return nil

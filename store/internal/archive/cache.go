@@ -149,7 +149,12 @@ func (a *Archive) download(key partKey, ref blockRef, p *part) {
 		return
 	}
 	if errors.Is(p.err, fs.ErrNotExist) {
-		a.outdated.Store(true)
+		if _, known := a.losses.lost.Load(*key.segment); known {
+			a.damaged.Add(1)
+			p.err = lossError(key.segment, "missing")
+		} else {
+			a.outdated.Store(true)
+		}
 	}
 	a.cache.mu.Lock()
 	defer a.cache.mu.Unlock()
@@ -249,7 +254,15 @@ func (a *Archive) readBlock(s *segment, ref blockRef) ([]Record, error) {
 			kept, next = append(kept, r), r.Next
 		}
 	}
-	a.damaged.Add(1)
+	if a.damaged.Add(1); a.stopsAtLoss() && int64(len(kept)) < s.count { // with a damaged index, the block is the segment
+		if logged, _ := a.damagedSegments.Swap(*s, true); logged != true {
+			a.local.Log.Error("segment is damaged, and consumers wait", "archive", a.Kind(), "segment", s.name())
+		}
+		if s.stored != s.size() {
+			a.cutShort.Store(true)
+		}
+		return nil, lossError(s, "damaged")
+	}
 	a.local.Log.Error("segment is damaged, only its intact records are read", "archive", a.Kind(), "segment", s.name(),
 		"position", ref.data.From, "intact", len(kept))
 	return kept, nil

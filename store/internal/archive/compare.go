@@ -14,6 +14,8 @@ import (
 
 // Replicas cut and compact their segments on their own, so they compare the queue offsets that those answer for.
 
+var errLogReplaced = errors.New("store: the log was replaced meanwhile")
+
 // Listing is what another replica offers. The zero value is empty.
 type Listing struct{ queues map[base.QueueKey][]span }
 
@@ -81,7 +83,7 @@ func (f *Backfill) Prune(gap Gap, l *Listing) error {
 	}
 	return a.do(func() error {
 		if err := a.load(); err != nil || gap != f.Gap() {
-			return cmp.Or(err, errors.New("store: the log was replaced meanwhile"))
+			return cmp.Or(err, errLogReplaced)
 		}
 		suffix := a.droppedSuffix()
 		for _, k := range a.catalog.keys() {

@@ -142,10 +142,13 @@ func (a *Archive) secure(end logPosition) error {
 		current = true
 		err = a.secureAll(end.offset, current)
 	}
-	if err == nil && current && !a.compacts() {
-		a.local.Queues.ForgetDeletions(min(a.local.CommitLog.MinOffset(), codec.PhyOffset(a.catalog.oldest()-1)))
+	if err != nil || a.compacts() {
+		return err
 	}
-	return err
+	if a.updateTierInventory(true); current {
+		a.local.Queues.ForgetDeletions(min(a.local.CommitLog.MinOffset(), codec.PhyOffset(a.oldestKnown()-1)))
+	}
+	return nil
 }
 
 var errUnlisted = errors.New("store: the catalog lacks messages that the master may have uploaded")
@@ -189,7 +192,7 @@ func (a *Archive) secureQueue(cq queue.Queue, end int64, current bool) error {
 				return errUnlisted
 			}
 			a.local.Log.Warn("segment is missing or damaged, and is written again", "segment", sp.name())
-			if err != nil {
+			if err != nil && (a.compacts() || sp.From >= at || !a.stopsAtLoss()) { // else reads must stop at its lost start
 				a.catalog.take(k, func(s *segment, _ bool) bool { return s == sp.segment })
 			}
 		}

@@ -3,7 +3,7 @@
 // Reads come here only for offsets below the local log.
 //
 // An archive is a bucket of segments. A segment holds a range of offsets of one queue and never changes. Its name describes
-// it, so a listing is all the state there is: there is no manifest that a crash could tear or two brokers could fight over.
+// it, so a listing is all that readers need: the bucket has no manifest that a crash could tear or two brokers could fight over.
 // Where ranges overlap, the higher generation counts. Every change is therefore "put a segment, then delete those that it
 // hides", and is safe to interrupt. That covers compaction, the merging of small uploads, and a new master whose log
 // differs from what the old one uploaded.

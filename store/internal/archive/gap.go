@@ -141,6 +141,11 @@ func (f *Backfill) change(edit func(*Gap)) (err error) {
 // LogDropped is called before a slave gives up its log and queues. Its local archive may be the last copy, so it stays
 // until Prune can judge it.
 func (f *Backfill) LogDropped() error {
+	if f.tier != nil {
+		if err := f.tier.forgetTier(); err != nil {
+			return err
+		}
+	}
 	if f.local != nil && !f.attached.Load() {
 		return f.local.do(f.local.setAllAside)
 	}
@@ -181,7 +186,7 @@ func (f *Backfill) open(end codec.PhyOffset) error {
 	if err != nil || f.tier == nil {
 		return err
 	}
-	return f.tier.forgetNumbering()
+	return errors.Join(f.tier.forgetTier(), f.tier.forgetNumbering())
 }
 
 // QueueEndsKnown is called when the store has saved the ends that all queues had when the group's log ended at asOf.

@@ -22,6 +22,8 @@ type Offer struct {
 	To      int64  `json:"to"`
 }
 
+func (sp span) offer() Offer { return Offer{sp.name(), sp.From, sp.To} }
+
 func (o Offer) parse() (span, error) {
 	s := parseName(o.Segment)
 	if s == nil || o.From < s.first || o.From >= o.To || o.To > s.next {
@@ -50,28 +52,35 @@ func (f *Backfill) Prepare(logStart codec.PhyOffset, toTier bool) error {
 
 // Offers lists up to limit parts of the local archive, by queue and offset. It goes on after the last one of an earlier
 // call, or begins if that is zero.
-func (f *Backfill) Offers(after Offer, limit int) (list []Offer, err error) {
-	last := span{segment: &segment{}}
-	if after != (Offer{}) {
-		last, err = after.parse()
-	}
-	if err != nil || f.local == nil {
-		return nil, err
+func (f *Backfill) Offers(after Offer, limit int) ([]Offer, error) {
+	if f.local == nil {
+		return nil, nil
 	}
 	if !f.local.complete.Load() {
 		return nil, errLoading
 	}
-	keys := slices.DeleteFunc(f.local.catalog.keys(), func(k base.QueueKey) bool { return compareKeys(k, last.QueueKey) < 0 })
+	return f.local.catalog.offers(after, limit, func(*segment) bool { return true })
+}
+
+// offers returns a page of the spans whose segments include selects.
+func (c *catalog) offers(after Offer, limit int, include func(*segment) bool) (list []Offer, err error) {
+	last := span{segment: &segment{}}
+	if after != (Offer{}) {
+		if last, err = after.parse(); err != nil {
+			return nil, err
+		}
+	}
+	keys := slices.DeleteFunc(c.keys(), func(k base.QueueKey) bool { return compareKeys(k, last.QueueKey) < 0 })
 	slices.SortFunc(keys, compareKeys)
 	for _, k := range keys {
-		for _, sp := range f.local.catalog.spans(k, math.MaxInt64) {
+		for _, sp := range c.spans(k, math.MaxInt64) {
 			if k == last.QueueKey {
 				sp.From = max(sp.From, last.To)
 			}
 			if len(list) == limit {
 				return list, nil
-			} else if sp.From < sp.To {
-				list = append(list, Offer{sp.name(), sp.From, sp.To})
+			} else if sp.From < sp.To && include(sp.segment) {
+				list = append(list, sp.offer())
 			}
 		}
 	}

@@ -80,7 +80,7 @@ func (a *Archive) awaitsRepair(s *segment) bool {
 
 // replaceCatalog takes a new listing, and notes the local segments that have vanished since the last.
 func (a *Archive) replaceCatalog(segments []*segment) {
-	if a.compacts() && a.complete.Load() {
+	if a.complete.Load() {
 		listed := make(map[segment]bool, len(segments))
 		for _, s := range segments {
 			listed[*s] = true
@@ -95,26 +95,4 @@ func (a *Archive) replaceCatalog(segments []*segment) {
 		}
 	}
 	a.catalog.replace(segments)
-}
-
-// onlyInTier returns the spans before the log, if this master's own listing has them. Nobody else should remove those.
-func (a *Archive) onlyInTier() (spans []span) {
-	if !a.compacts() && !a.guest() && !a.listedAsSlave.Load() {
-		for _, k := range a.catalog.keys() {
-			spans = append(spans, a.catalog.spans(k, a.frontOf(k))...)
-		}
-	}
-	return spans
-}
-
-// reportLost logs and counts the spans that have left the catalog before their time.
-func (a *Archive) reportLost(had []span) {
-	for _, sp := range had {
-		if a.catalog.gapFrom(sp.QueueKey, sp.From) < sp.To && !sp.expired(a.o.Policy(sp.Topic), a.now()) &&
-			sp.endPhy > a.catalog.deletedBefore(sp.Topic) {
-			a.damaged.Add(1)
-			a.relists = 0
-			a.local.Log.Error("the tier has lost a segment, and consumers skip its messages", "segment", sp.name())
-		}
-	}
 }

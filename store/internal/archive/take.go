@@ -34,7 +34,12 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 		f.salvaged.Store(*sp.segment, nil)
 	}
 	if !intact && len(parts) > 0 {
-		a.damaged.Add(1)
+		if a.damaged.Add(1); a.stopsAtLoss() { // the damage is copied too, below all other segments, so that reads stop there
+			own := *sp.segment
+			own.generation = slaveGeneration
+			a.damagedSegments.Store(own, nil)
+			return a.store(&own, object)
+		}
 		a.local.Log.Error("no replica has an intact copy of a segment, so only its intact records are taken", "segment", sp.name())
 	}
 	defer a.Wake()

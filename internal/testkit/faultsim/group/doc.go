@@ -18,6 +18,7 @@
 //   - brokers and controllers are paused, stopped, killed, isolated or wiped, or lose their power;
 //   - the master hands over, or a controller is replaced;
 //   - a broker stays away until its log has expired on the others, or one disk or all are full;
+//   - the tier loses objects, which come back from a backup;
 //   - all machines lose their power, and one broker does not come back or comes back empty.
 //
 // At most one broker and one controller lose data in an episode. A power cut of all comes during an episode

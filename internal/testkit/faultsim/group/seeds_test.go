@@ -150,6 +150,8 @@ func (w *world) chooseFaults() func() {
 		return w.plannedHandover
 	case n >= 18 && n < 20 && w.retirement:
 		return w.retireAndReturn
+	case n >= 20 && n < 26 && w.reserve && w.has(tiered) && w.has(majority) && w.agedTo > 0:
+		return w.tierLosesObjects
 	case n >= 29:
 		return w.killWithLateLog
 	}

@@ -57,6 +57,7 @@ export default {
   'commitCommitLogLeastPages': '暂存池至少积累多少个 4 KiB 页才提交',
   'commitCommitLogThoroughInterval': '暂存池最迟多久提交一次，不论数据多少',
   'commitIntervalCommitLog': '从暂存池提交到文件的间隔',
+  'skipLostArchives': '在 haAckRule=majority 时，允许消费者跳过已没有完好副本的归档消息',
   'archiveCopyBytesPerSecond': '副本从其他副本复制归档消息的速率；0 为不限',
   'commitLogMaxBytes': '按大小保留：日志超过此长度即删除最旧的文件，不论是否已读；0 为不限',
   'compactionMappedFileSize': '压实日志单个文件的大小，最多按 8 MiB 计',

@@ -1,0 +1,158 @@
+package store
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/internal/vfs"
+)
+
+// lossSettings are those of a quorum's archive, which a test can change while the store runs.
+type lossSettings struct {
+	skip    atomic.Bool
+	reserve atomic.Int64
+}
+
+func (l *lossSettings) apply(o *Options, _ *testBucket) {
+	a := o.Tier
+	if a == nil {
+		a = o.Compaction
+	}
+	a.StopAtLoss = func() bool { return !l.skip.Load() }
+	a.Policy = func(topic string) ArchivePolicy {
+		return ArchivePolicy{Known: true, Selected: topic == "T", Whole: true, Reserve: time.Duration(l.reserve.Load())}
+	}
+}
+
+// requireStop reads T twice, since the first read may only discover the loss.
+func (s archived) requireStop(values []string) {
+	s.t.Helper()
+	for range 2 {
+		res := GetResult{NextOffset: s.MinOffset("T", 0)}
+		for served := 0; res.Status != GetUnavailable; served += res.Count {
+			require.EqualValues(s.t, served, res.NextOffset, "a message was skipped")
+			require.Less(s.t, served, len(values))
+			res = s.get("T", res.NextOffset)
+			res.Messages.Release()
+		}
+		s.wait(5 * time.Second)
+	}
+}
+
+func TestReadsStopAtWhatTheTierHasLost(t *testing.T) {
+	harms := map[string]func(disk *vfs.MemFS, file string) error{
+		"removed":   (*vfs.MemFS).Remove,
+		"cut short": func(disk *vfs.MemFS, file string) error { return vfs.WriteFileAtomic(disk, file, []byte("x"), false) },
+		"damaged":   func(disk *vfs.MemFS, file string) error { return disk.Corrupt(file, 150, 20, zeroOut) },
+	}
+	run := func(t *testing.T, harm, event, remedy string, object int) {
+		var settings lossSettings
+		disk := vfs.NewMem()
+		s, slave := openArchived(t, disk, "/m", tiering, settings.apply), openArchived(t, disk, "/s", tiering, settings.apply)
+		slave.Follow()
+		values := s.fill("T", "m", 60)
+		s.fill("Other", "o", 100)
+		slave.copyLog(s)
+		require.True(t, s.expire())
+		slave.expire()
+		file := s.segments("T")[object]
+		backup, err := vfs.ReadFile(disk, file)
+		require.NoError(t, err)
+		require.NoError(t, harms[harm](disk, file))
+		switch event {
+		case "restart":
+			require.NoError(t, s.Close())
+			s = openArchived(t, disk, "/m", tiering, settings.apply)
+		case "failover":
+			require.NoError(t, s.Close())
+			s = slave
+			require.NoError(t, s.Lead())
+		}
+		s.requireStop(values)
+		require.NotEqual(t, "0", s.RuntimeInfo()["tieredDamagedBlocks"])
+		if remedy == "restore" {
+			require.NoError(t, vfs.WriteFileAtomic(disk, file, backup, false))
+			if harm == "cut short" {
+				s.wait(2 * time.Minute) // for a listing
+			}
+			s.requireValues("T", values)
+			return
+		}
+		settings.skip.Store(true)
+		s.wait(5 * time.Second)
+		rest, _ := s.read("T")
+		require.Less(t, len(rest), len(values))
+		require.Subset(t, rest, values[40:])
+	}
+	for harm := range harms {
+		for _, event := range []string{"nothing", "restart", "failover"} {
+			for _, remedy := range []string{"restore", "skip"} {
+				for object, place := range []string{"first", "second"} {
+					t.Run(harm+"/"+event+"/"+remedy+"/"+place, func(t *testing.T) {
+						synctest.Test(t, func(t *testing.T) { run(t, harm, event, remedy, object) })
+					})
+				}
+			}
+		}
+	}
+}
+
+func TestExpiryUnderAnEarlierRetentionIsNoLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var settings lossSettings
+		settings.reserve.Store(int64(5 * time.Minute))
+		disk := vfs.NewMem()
+		master, slave := openArchived(t, disk, "/m", tiering, settings.apply), openArchived(t, disk, "/s", tiering, settings.apply)
+		slave.Follow()
+		master.fill("T", "m", 5)
+		master.fill("Other", "o", 100)
+		slave.copyLog(master)
+		require.True(t, master.expire())
+		slave.expire()
+		require.NoError(t, slave.Close())
+		master.wait(10 * time.Minute)
+		require.Empty(t, master.segments("T"))
+		settings.reserve.Store(int64(time.Hour))
+		require.EqualValues(t, 5, openArchived(t, disk, "/s", tiering, settings.apply).MinOffset("T", 0))
+	})
+}
+
+func TestReadsStopAtASegmentThatIsDamagedOnEveryReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var settings lossSettings
+		disk := vfs.NewMem()
+		master := openArchived(t, disk, "/s", compacting, settings.apply)
+		values := master.fill("T", "t", 5)
+		require.True(t, master.expire())
+		require.NoError(t, disk.Corrupt(master.segments("T")[0], 150, 20, zeroOut))
+		late := lateReplica(master, vfs.NewMem(), settings.apply)
+		require.NoError(t, late.take(master, late.wantsOf(master)[0], true))
+		require.NoError(t, late.Backfill().Close(late.Backfill().Gap()))
+		for _, s := range []archived{master, late} {
+			s.requireStop(values)
+			require.ErrorContains(t, s.get("T", 0).Err, "skipLostArchives")
+		}
+		settings.skip.Store(true)
+		master.requireValues("T", values[1:])
+		late.requireValues("T", values[1:])
+	})
+}
+
+func TestLossAfterALongerRetentionStopsReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var settings lossSettings
+		settings.reserve.Store(int64(2 * time.Minute))
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/m", tiering, settings.apply)
+		values := s.fill("T", "m", 60)
+		require.True(t, s.expire())
+		settings.reserve.Store(int64(time.Hour))
+		s.wait(5 * time.Minute)
+		require.NoError(t, disk.Remove(s.segments("T")[0]))
+		s.requireStop(values)
+	})
+}

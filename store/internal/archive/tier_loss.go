@@ -1,0 +1,258 @@
+package archive
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"path"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"skylark/codec"
+	"skylark/internal/persist"
+	"skylark/store/internal/base"
+)
+
+// A listing cannot tell an object that the tier has lost from one that has expired. So each replica remembers the segments
+// that it knows of, and one with a gap learns them from the others. With Options.StopAtLoss, a segment that vanishes early
+// after its records have left the log stays in the catalog, where reads of it fail.
+
+const (
+	tierInventoryName = "tiered.inventory"
+	// savePausePerPart spaces the rewrites of a large inventory, to about 1 MB/s.
+	savePausePerPart = 100 * time.Microsecond
+)
+
+type tierInventory struct {
+	Parts []Offer `json:"parts"`
+	// Reserves is tierLosses.reserves.
+	Reserves map[string]time.Duration `json:"reserves"`
+}
+
+// tierLosses is what a replica expects of the tier.
+type tierLosses struct {
+	// lost has the segments that are in the catalog but not in the bucket, and whether that was reported.
+	lost sync.Map
+
+	mu sync.Mutex // for the rest and for the file; it is not held while the bucket is asked
+	// told has the parts from the saved inventory and from other replicas that no listing has checked yet.
+	told map[Offer]bool
+	// reserves has the shortest retention of each topic since the last listing. A master may have deleted by that.
+	reserves map[string]time.Duration
+	// void means that the log was dropped since the last listing. The catalog may have topics that were deleted in the gap.
+	void    bool
+	dirty   bool
+	saveDue time.Time
+	oldest  atomic.Int64 // the least log offset of the saved segments
+}
+
+func (a *Archive) stopsAtLoss() bool { return a.o.StopAtLoss != nil && a.o.StopAtLoss() }
+
+func lossError(s *segment, state string) error {
+	return fmt.Errorf("store: the archived segment %s is %s; restore it, or set skipLostArchives=true to give up its lost messages",
+		s.name(), state)
+}
+
+func (a *Archive) tierInventory() persist.File[tierInventory] {
+	return persist.File[tierInventory]{FS: a.local.FS, Path: path.Join(a.local.RootDir, tierInventoryName),
+		Parse: parseSealed[tierInventory]}
+}
+
+func (a *Archive) loadTierInventory() {
+	l := &a.losses
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	saved := a.tierInventory().Read(persist.Main)
+	if err := base.IgnoreNotExist(saved.Err); err != nil {
+		a.local.Log.Warn("objects that the tier has lost before this start cannot be detected", "err", err)
+	}
+	maps.Copy(l.reserves, saved.Value.Reserves)
+	for _, o := range saved.Value.Parts {
+		l.told[o] = true
+	}
+}
+
+// saveTierInventory needs losses.mu.
+func (a *Archive) saveTierInventory() error {
+	l := &a.losses
+	inventory, oldest := tierInventory{Reserves: l.reserves}, int64(math.MaxInt64)
+	for _, sp := range a.knownInTier(slices.Collect(maps.Keys(l.told))) {
+		inventory.Parts, oldest = append(inventory.Parts, sp.offer()), min(oldest, sp.firstPhy)
+	}
+	l.saveDue = a.local.Clock.Now().Add(time.Duration(len(inventory.Parts)) * savePausePerPart)
+	text, _ := json.Marshal(inventory) // plain structs
+	err := a.tierInventory().Write(persist.HexLine.Wrap(text), persist.Main)
+	if l.dirty = err != nil; err == nil {
+		l.oldest.Store(oldest)
+	}
+	return err
+}
+
+// updateTierInventory saves the inventory if it is due. A full disk must not keep log files from going, so a failure is left
+// to the next round.
+func (a *Archive) updateTierInventory(changed bool) {
+	l := &a.losses
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dirty = l.dirty || changed
+	needed := a.o.StopAtLoss != nil && (changed || a.local.CommitLog.MinOffset() > 0)
+	if needed && l.dirty && !a.local.Clock.Now().Before(l.saveDue) {
+		_ = a.saveTierInventory()
+	}
+}
+
+// knownInTier returns the parts that were told, and those of the catalog. It needs losses.mu.
+func (a *Archive) knownInTier(told []Offer) (spans []span) {
+	for _, o := range told {
+		if sp, err := o.parse(); err == nil && a.losses.told[o] {
+			spans = append(spans, sp)
+		}
+	}
+	if !a.losses.void {
+		for _, k := range a.catalog.keys() {
+			spans = append(spans, a.catalog.spans(k, math.MaxInt64)...)
+		}
+	}
+	return spans
+}
+
+// stillWanted reports whether no master has had a reason to delete a segment. It needs losses.mu.
+func (a *Archive) stillWanted(s *segment) bool {
+	p := a.o.Policy(s.Topic)
+	return p.Known && !s.expired(p, a.now()) && s.endPhy > a.catalog.deletedBefore(s.Topic) &&
+		!s.expired(Policy{Known: true, Reserve: a.losses.reserves[s.Topic]}, a.now())
+}
+
+// toldParts is called before a listing, which says nothing of the parts that are told later.
+func (l *tierLosses) toldParts() []Offer {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Collect(maps.Keys(l.told))
+}
+
+// replaceTierCatalog takes a new listing, and reports the segments that have left it before their time.
+func (a *Archive) replaceTierCatalog(segments []*segment, told []Offer) {
+	l, stops, guest := &a.losses, a.stopsAtLoss(), a.guest()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	listed, lost := catalog{deletedBefore: a.catalog.deletedBefore}, map[segment]bool{}
+	listed.replace(segments)
+	var expected []span
+	if stops || !guest && !a.listedAsSlave.Load() {
+		expected = a.knownInTier(told)
+	}
+	for _, sp := range expected {
+		hole := listed.gapFrom(sp.QueueKey, sp.From)
+		if hole >= sp.To || lost[*sp.segment] || hole >= a.frontOf(sp.QueueKey) || !a.stillWanted(sp.segment) {
+			continue
+		}
+		// A slave reports nothing, because it may not have applied a purge or a deletion yet.
+		if reported, _ := l.lost.Swap(*sp.segment, !guest); reported != true && !guest {
+			a.damaged.Add(1)
+			a.relists = 0
+			a.local.Log.Error("the tier has lost a segment", "segment", sp.name(), "consumersWait", stops)
+		}
+		if lost[*sp.segment] = stops; stops {
+			segments = append(segments, sp.segment)
+		}
+	}
+	a.catalog.replace(segments)
+	for s := range l.lost.Range {
+		if !lost[s.(segment)] {
+			l.lost.Delete(s)
+		}
+	}
+	for _, o := range told {
+		delete(l.told, o)
+	}
+	clear(l.reserves)
+	l.void, l.dirty = false, true
+}
+
+// watchTier notes changes of retention, and asks for a listing once a lost segment no longer has to stop reads.
+func (a *Archive) watchTier() {
+	defer a.updateTierInventory(false)
+	l, stops := &a.losses, a.stopsAtLoss()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for key := range l.lost.Range {
+		if s := key.(segment); !stops || !a.stillWanted(&s) {
+			a.outdated.Store(true)
+		}
+	}
+	for _, k := range a.catalog.keys() {
+		if now, least := a.o.Policy(k.Topic).Reserve, l.reserves[k.Topic]; now > 0 && (least == 0 || now < least) {
+			l.reserves[k.Topic], l.dirty = now, true
+		} else if now != least && stops {
+			a.outdated.Store(true) // after this listing, only the longer retention explains a deletion
+		}
+	}
+}
+
+// oldestKnown is the least log offset of the segments in the catalog and in the saved inventory.
+func (a *Archive) oldestKnown() int64 {
+	if a.o.StopAtLoss == nil {
+		return a.catalog.oldest()
+	}
+	return min(a.catalog.oldest(), a.losses.oldest.Load())
+}
+
+// forgetTier has the next listing count as it is. It waits for no bucket.
+func (a *Archive) forgetTier() error {
+	l := &a.losses
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.void = true
+	clear(l.told)
+	if err := a.local.FS.Remove(a.tierInventory().Path); err != nil {
+		return base.IgnoreNotExist(err)
+	}
+	return a.local.FS.SyncDir(a.local.RootDir)
+}
+
+// TierOffers is Offers for what the tier should have of the log before logStart. It asks no bucket.
+func (f *Backfill) TierOffers(logStart codec.PhyOffset, after Offer, limit int) ([]Offer, error) {
+	a := f.tier
+	if a == nil {
+		return nil, nil
+	}
+	a.losses.mu.Lock()
+	defer a.losses.mu.Unlock()
+	known := &a.catalog
+	if a.losses.void || len(a.losses.told) > 0 {
+		var segments []*segment
+		for _, sp := range a.knownInTier(slices.Collect(maps.Keys(a.losses.told))) {
+			segments = append(segments, sp.segment)
+		}
+		known = &catalog{deletedBefore: a.catalog.deletedBefore}
+		known.replace(segments)
+	}
+	return known.offers(after, limit, func(s *segment) bool { return s.firstPhy < int64(logStart) && a.stillWanted(s) })
+}
+
+// ExpectInTier takes the TierOffers of another replica before a gap is closed. Otherwise nothing would show this replica
+// the objects that the tier lost before its first listing.
+func (f *Backfill) ExpectInTier(gap Gap, l *Listing) error {
+	a := f.tier
+	if a == nil || len(l.queues) == 0 {
+		return nil
+	}
+	a.losses.mu.Lock()
+	defer a.losses.mu.Unlock()
+	if gap != f.Gap() {
+		return errLogReplaced
+	}
+	for k, spans := range l.queues {
+		for _, sp := range spans {
+			if a.losses.void || a.catalog.gapFrom(k, sp.From) < sp.To {
+				a.losses.told[sp.offer()] = true
+				a.outdated.Store(true)
+			}
+		}
+	}
+	a.Wake()
+	return a.saveTierInventory()
+}
