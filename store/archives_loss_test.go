@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -154,5 +155,100 @@ func TestLossAfterALongerRetentionStopsReads(t *testing.T) {
 		s.wait(5 * time.Minute)
 		require.NoError(t, disk.Remove(s.segments("T")[0]))
 		s.requireStop(values)
+	})
+}
+
+func TestReadsStopAtALocalSegmentThatHasVanished(t *testing.T) {
+	for _, event := range []string{"nothing", "restart", "two restarts"} {
+		for _, remedy := range []string{"restore", "skip"} {
+			for object := range 2 {
+				synctest.Test(t, func(t *testing.T) {
+					var settings lossSettings
+					disk := vfs.NewMem()
+					s := openArchived(t, disk, "/s", compacting, settings.apply)
+					values := s.fill("T", "m", 60)
+					require.True(t, s.expire())
+					_, err := s.Backfill().SaveInventory()
+					require.NoError(t, err)
+					file := s.segments("T")[object]
+					backup, err := vfs.ReadFile(disk, file)
+					require.NoError(t, errors.Join(err, disk.Remove(file)))
+					for range map[string]int{"restart": 1, "two restarts": 2}[event] {
+						require.NoError(t, s.Close())
+						s = openArchived(t, disk, "/s", compacting, settings.apply)
+						_, err := s.Backfill().SaveInventory() // as when no other replica has it either
+						require.NoError(t, err)
+					}
+					s.requireStop(values)
+					if remedy == "restore" {
+						require.NoError(t, vfs.WriteFileAtomic(disk, file, backup, false))
+						s.wait(time.Minute)
+						s.requireValues("T", values)
+						return
+					}
+					settings.skip.Store(true)
+					s.wait(5 * time.Second)
+					settings.skip.Store(false)
+					rest, _ := s.read("T")
+					require.Less(t, len(rest), len(values))
+					require.Subset(t, rest, values[40:])
+				})
+			}
+		}
+	}
+}
+
+func TestSlaveGivesUpALossThatItHasNotSeen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var settings lossSettings
+		disk := vfs.NewMem()
+		master, slave := openArchived(t, disk, "/m", tiering, settings.apply), openArchived(t, disk, "/s", tiering, settings.apply)
+		slave.Follow()
+		values := master.fill("T", "m", 60)
+		master.fill("Other", "o", 100)
+		slave.copyLog(master)
+		require.True(t, master.expire())
+		slave.expire()
+		require.NoError(t, disk.Remove(master.segments("T")[0]))
+		settings.skip.Store(true)
+		slave.wait(2 * time.Second)
+		settings.skip.Store(false)
+		require.NoError(t, errors.Join(master.Close(), slave.Lead()))
+		slave.wait(2 * time.Second)
+		rest, _ := slave.read("T")
+		require.Subset(t, rest, values[40:])
+	})
+}
+
+func TestRebuiltQueueGoesOnAfterALostObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var settings lossSettings
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", tiering, settings.apply)
+		values := s.fill("T", "m", 60)
+		require.True(t, s.expire())
+		files := s.segments("T")
+		require.NoError(t, errors.Join(s.Close(), disk.Remove(files[len(files)-1]), disk.RemoveAll("/s/consumequeue"),
+			disk.RemoveAll("/s/queueCheckpoint"), disk.RemoveAll("/s/queueCheckpoint.bak")))
+		s = openArchived(t, disk, "/s", tiering, settings.apply)
+		s.wait(5 * time.Second)
+		require.EqualValues(t, len(values), s.MaxOffset("T", 0))
+		s.requireStop(values)
+	})
+}
+
+func TestDamageOnEveryReplicaIsNotCopiedInEachComparison(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var settings lossSettings
+		disk := vfs.NewMem()
+		master := openArchived(t, disk, "/s", compacting, settings.apply)
+		master.fill("T", "t", 5)
+		require.True(t, master.expire())
+		require.NoError(t, disk.Corrupt(master.segments("T")[0], 150, 20, zeroOut))
+		late := lateReplica(master, vfs.NewMem(), settings.apply)
+		require.NoError(t, late.take(master, late.wantsOf(master)[0], true))
+		require.Empty(t, late.wantsOf(master))
+		late.wait(10 * time.Minute)
+		require.Len(t, late.wantsOf(master), 1, "it may have been restored there")
 	})
 }

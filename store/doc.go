@@ -27,7 +27,7 @@
 //	consumequeue_deleted/                ours: queues on their way out
 //	logCheckpoint                        ours: how far log and queues are durable (checkpoint.LogMark)
 //	compacted/, tiered.used              ours: compacted and tiered messages (package archive)
-//	tiered.inventory                     ours: the objects in the tier that have replaced the log (package archive)
+//	tiered.inventory, compacted.lost     ours: the segments that reads must not pass over (package archive)
 //	archiveInventory                     ours: the local archive of a replica when it was last complete (package archive)
 //	logGap                               ours: what a replica lacks because its log began late (package archive)
 //	javaLog.json                         ours: where the log ended when Java last left it (package archive)

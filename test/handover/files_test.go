@@ -211,7 +211,7 @@ func (b *ledger) indexLost(p codec.PhyOffset) bool {
 var notForeign = regexp.MustCompile(`^(commitlog|consumequeue|consumequeue_ext|index|recovery|lock|abort|checkpoint)(/|$)|` +
 	`^(queueCheckpoint|batchconsumequeue|timerwheel|timerlog)(/|$)|` +
 	`^controller(/|$)|^dledgerImport\.json$|` +
-	`^javaLog\.json(\.bak|\.crc)?(\.tmp)?$|^(logStart|logGap|archiveInventory|tiered\.inventory)(\.tmp)?$|^compacted\.dropped-|` +
+	`^javaLog\.json(\.bak|\.crc)?(\.tmp)?$|^(logStart|logGap|archiveInventory|tiered\.inventory|compacted\.lost)(\.tmp)?$|^compacted\.dropped-|` +
 	`^(consumequeue_kv|compacted)(/|$)|^tiered\.used$|^queueDeletions(\.bak)?(\.tmp)?$|` +
 	`^(logCheckpoint|queueCheckpoint\.bak|queueCheckpoint)(\.tmp)?$|` +
 	`^config/(timercheck\.copy|delayOffset\.json\.copy|(lmqC|c)onsumerOffset\.json\.crc)(\.tmp)?$|` +

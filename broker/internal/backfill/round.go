@@ -72,11 +72,11 @@ func (svc *Service) round(ctx context.Context) error {
 		}
 		clear(svc.peers)
 		svc.tablesCount.Store(true)
-		return errors.Join(svc.AcceptGap(), svc.setCompared(nil))
+		return errors.Join(svc.fill.ForgetVanished(), svc.AcceptGap(), svc.setCompared(nil))
 	}
 	if svc.provisional() && svc.o.Group.AcceptsLoss(ctx) {
 		svc.o.Log.Error("not every member has listed its archive, and consumers now skip what this one lacks")
-		return svc.setCompared(nil)
+		return errors.Join(svc.fill.ForgetVanished(), svc.setCompared(nil))
 	}
 	return cmp.Or(unknown, err)
 }
@@ -213,7 +213,7 @@ func (svc *Service) list(ctx context.Context, p *peer, gap store.LogGap) error {
 		err = svc.fill.Prune(gap, listing)
 	}
 	if err == nil && gap.Archive {
-		err = svc.learnTier(ctx, p, gap)
+		err = cmp.Or(svc.learnExpected(ctx, p, gap, false), svc.learnExpected(ctx, p, gap, true))
 	}
 	if err == nil {
 		p.listing, p.listed, p.answered = listing, true, true
@@ -222,13 +222,13 @@ func (svc *Service) list(ctx context.Context, p *peer, gap store.LogGap) error {
 	return err
 }
 
-// learnTier gets the objects that a member expects in the tier.
-func (svc *Service) learnTier(ctx context.Context, p *peer, gap store.LogGap) error {
-	listing, _, err := svc.listingOf(ctx, p.addr, &ListHeader{Gap: true, Tier: true})
+// learnExpected gets the segments that a member cannot offer, but that consumers must not pass over.
+func (svc *Service) learnExpected(ctx context.Context, p *peer, gap store.LogGap, tier bool) error {
+	listing, _, err := svc.listingOf(ctx, p.addr, &ListHeader{Gap: true, Expected: true, Tier: tier})
 	if err != nil {
 		return err
 	}
-	return svc.fill.ExpectInTier(gap, listing)
+	return svc.fill.Expect(tier, gap, listing)
 }
 
 func isMissing(w store.ArchiveWant) bool { return w.Missing }

@@ -35,8 +35,9 @@ type ListHeader struct {
 	Tables bool `ext:"tables"`
 	// ArchiveLog asks the member to archive what its log has, which may be the last copy, in place of offers.
 	ArchiveLog bool `ext:"archiveLog"`
-	// Tier asks for the offers of the tier in place of those of the local archive.
-	Tier bool `ext:"tier"`
+	// Expected asks for what store.Backfill.Expected gives in place of offers, of the tier if Tier is set.
+	Expected bool `ext:"expected"`
+	Tier     bool `ext:"tier"`
 	// The last offer of the page before.
 	Segment string `ext:"segment"`
 	From    int64  `ext:"from"`
@@ -110,8 +111,8 @@ func (svc *Service) offers(h *ListHeader) ([]store.ArchiveOffer, error) {
 		return nil, err
 	}
 	after := store.ArchiveOffer{Segment: h.Segment, From: h.From, To: h.To}
-	if h.Tier {
-		return svc.fill.TierOffers(h.LogStart, after, pageOffers)
+	if h.Expected {
+		return svc.fill.Expected(h.Tier, h.LogStart, after, pageOffers)
 	}
 	return svc.fill.Offers(after, pageOffers)
 }

@@ -97,6 +97,7 @@ type Archive struct {
 	local    Local
 	backfill *Backfill
 	catalog  catalog
+	vanished catalog // the local segments that reads must wait for
 	cache    cache
 	builders sync.Pool
 	skew     int64 // wall less steady time at the start, ms
@@ -111,7 +112,7 @@ type Archive struct {
 	lookingUp atomic.Bool                  // RecordAt is asking the bucket
 	// outdated asks for a new listing.
 	outdated          atomic.Bool
-	cutShort          atomic.Bool // a read waits at a truncated object; only a listing shows its repair
+	awaitsRestore     atomic.Bool // a read has stopped at a loss whose repair only a listing shows
 	failure           atomic.Pointer[error]
 	secured, prepared atomic.Pointer[securedLog] // the last results for Secure and for Backfill.Prepare
 	damagedSegments   sync.Map                   // those in which a read has met damage
@@ -124,15 +125,16 @@ type Archive struct {
 	javaEnd   atomic.Int64 // javaLog.End, or 0
 	searches  sync.Map     // an orphanSearch by queue
 
-	work           sync.Mutex // held while the bucket is changed or listed, and for the next fields; readers never take it
-	listed, tidied time.Time
-	relists        int // periodic listings since this broker became a slave
-	backOff        backOff
-	markers        map[string]bool // objects other than segments
-	uploads        map[base.QueueKey]*upload
-	lagging        bool  // the last round of uploads was long
-	compactionErr  error // of the last compaction, which is not repeated before it is due
-	uploadedTo     logPosition
+	work            sync.Mutex // held while the bucket is changed or listed, and for the next fields; readers never take it
+	listed, tidied  time.Time
+	relists         int // periodic listings since this broker became a slave
+	backOff         backOff
+	markers         map[string]bool // objects other than segments
+	uploads         map[base.QueueKey]*upload
+	lagging         bool  // the last round of uploads was long
+	compactionErr   error // of the last compaction, which is not repeated before it is due
+	uploadedTo      logPosition
+	vanishedUnsaved bool
 
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -158,6 +160,7 @@ func New(o Options, local Local) *Archive {
 	a := &Archive{o: o, local: local, wake: make(chan struct{}, 1), requests: make(chan task, 1),
 		skew: local.Clock.Millis() - clock.Steady(local.Clock), tidied: local.Clock.Now()}
 	a.catalog.deletedBefore = func(topic string) int64 { return int64(local.Queues.Deletions()[topic]) }
+	a.vanished.deletedBefore = a.catalog.deletedBefore
 	a.cache.parts = map[partKey]*part{}
 	a.losses.told, a.losses.reserves = map[Offer]bool{}, map[string]time.Duration{}
 	a.builders.New = func() any { return new(builder) }
@@ -270,7 +273,7 @@ func (a *Archive) round() error {
 	} else if a.local.CommitLog.MinOffset() > 0 && now.Sub(a.listed) >= firstRelist<<a.relists && !a.outdated.Swap(true) {
 		a.relists++
 	}
-	if now.Sub(a.listed) >= firstRelist && a.cutShort.Swap(false) {
+	if now.Sub(a.listed) >= firstRelist && a.awaitsRestore.Swap(false) {
 		a.outdated.Store(true)
 	}
 	if err := a.load(); err != nil {
@@ -291,7 +294,7 @@ func (a *Archive) round() error {
 	if due || a.compactionErr == nil {
 		a.compactionErr = a.compactAll(due)
 	}
-	return errors.Join(err, a.compactionErr)
+	return errors.Join(err, a.compactionErr, a.noteVanished(nil))
 }
 
 // load brings the catalog up to date.

@@ -145,11 +145,13 @@ func (a *Archive) download(key partKey, ref blockRef, p *part) {
 		p.records, p.err = a.readBlock(key.segment, ref)
 	}
 	if p.err == nil {
-		a.cache.slow.Store(false)
+		if a.cache.slow.Store(false); key.missing {
+			a.awaitsRestore.Store(true)
+		}
 		return
 	}
 	if errors.Is(p.err, fs.ErrNotExist) {
-		if _, known := a.losses.lost.Load(*key.segment); known {
+		if key.missing {
 			a.damaged.Add(1)
 			p.err = lossError(key.segment, "missing")
 		} else {
@@ -259,7 +261,7 @@ func (a *Archive) readBlock(s *segment, ref blockRef) ([]Record, error) {
 			a.local.Log.Error("segment is damaged, and consumers wait", "archive", a.Kind(), "segment", s.name())
 		}
 		if s.stored != s.size() {
-			a.cutShort.Store(true)
+			a.awaitsRestore.Store(true)
 		}
 		return nil, lossError(s, "damaged")
 	}

@@ -25,8 +25,15 @@ type layout struct {
 	deleted int64      // segments that end here in the log, or before, belong to a deleted topic and have no span
 }
 
+// byGeneration puts missing segments first, so that they hide no other.
 func byGeneration(a, b *segment) int {
-	return cmp.Or(cmp.Compare(a.generation, b.generation), cmp.Compare(a.next, b.next))
+	switch {
+	case a.missing == b.missing:
+		return cmp.Or(cmp.Compare(a.generation, b.generation), cmp.Compare(a.next, b.next))
+	case a.missing:
+		return -1
+	}
+	return 1
 }
 
 // search is the index of the first span that ends behind an offset.
@@ -179,6 +186,14 @@ func (c *catalog) spans(k base.QueueKey, end int64) []span {
 	if i < len(l.spans) && l.spans[i].From < end {
 		spans = append(spans, l.spans[i])
 		spans[i].To = end
+	}
+	return spans
+}
+
+// everySpan returns the spans of all queues, in order.
+func (c *catalog) everySpan() (spans []span) {
+	for _, k := range slices.SortedFunc(slices.Values(c.keys()), compareKeys) {
+		spans = append(spans, c.spans(k, math.MaxInt64)...)
 	}
 	return spans
 }

@@ -3,6 +3,7 @@ package archive
 import (
 	"errors"
 	"hash/maphash"
+	"math"
 	"slices"
 
 	"skylark/store/internal/base"
@@ -73,11 +74,22 @@ func (a *Archive) compactAll(all bool) (err error) {
 			r.done <- r.job()
 		default:
 		}
-		if p := a.o.Policy(k.Topic); p.Selected && !p.Whole && !a.awaits(k.Topic) && !a.backfill.lending() {
-			err = errors.Join(err, a.compactQueue(k, &table, all))
+		if p := a.o.Policy(k.Topic); p.Selected && !p.Whole && !a.awaits(k.Topic) && !a.backfill.lending() &&
+			!a.heldByLoss(k, all) {
+			if failed := a.compactQueue(k, &table, all); !errors.Is(failed, errLost) {
+				err = errors.Join(err, failed)
+			}
 		}
 	}
 	return err
+}
+
+// heldByLoss reports whether a queue waits for a lost segment, whose keys a compaction could not delete. One that is known
+// to be damaged is read again only when a compaction is due.
+func (a *Archive) heldByLoss(k base.QueueKey, due bool) bool {
+	_, vanished := a.vanishedIn(k, 0, math.MaxInt64)
+	return vanished || !due && a.stopsAtLoss() &&
+		slices.ContainsFunc(a.catalog.spans(k, math.MaxInt64), func(sp span) bool { return a.broken(sp.segment) })
 }
 
 // compactQueue takes as many passes as the table needs.

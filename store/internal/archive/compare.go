@@ -7,12 +7,16 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"skylark/codec"
 	"skylark/store/internal/base"
 )
 
 // Replicas cut and compact their segments on their own, so they compare the queue offsets that those answer for.
+
+// damagedRetry is the time between two copies of a segment that is damaged everywhere. Each puts off its source's compaction.
+const damagedRetry = 10 * time.Minute
 
 var errLogReplaced = errors.New("store: the log was replaced meanwhile")
 
@@ -214,7 +218,10 @@ func (a *Archive) planQueue(k base.QueueKey, offered []span) []Want {
 			fading := sp.count == 0 || (&segment{count: 1, maxTime: sp.minTime, endPhy: sp.firstPhy}).expired(p, now)
 			needed = append(needed, Want{Missing: !fading || found && first.From < holes[len(holes)-1].From, part: sp})
 		} else if len(a.catalog.holes(k, visible, weak)) > 0 {
-			_, damaged := a.backfill.salvaged.Load(*sp.segment)
+			tried, damaged := a.backfill.salvaged.Load(*sp.segment)
+			if damaged && a.stopsAtLoss() && a.local.Clock.Now().Sub(tried.(time.Time)) < damagedRetry {
+				continue
+			}
 			needed = append(needed, Want{Missing: !damaged && len(a.catalog.holes(k, visible, hollow)) > 0, part: sp})
 		} else if !p.Whole && (own.To < sp.To || own.indexSum != sp.indexSum || own.count != sp.count) {
 			others = append(others, Want{part: sp})

@@ -40,7 +40,7 @@ type Backfill struct {
 	// attached means that somebody fills gaps. Otherwise nothing of the local archive waits for that.
 	attached atomic.Bool
 	suspects suspects
-	salvaged sync.Map // the offered segments of which no replica had an intact copy
+	salvaged sync.Map // the offered segments of which no replica had an intact copy, and when that was
 	merged   merges
 	changed  chan struct{}
 	awaited  atomic.Pointer[map[string]bool] // the topics of which another replica has more
@@ -145,6 +145,9 @@ func (f *Backfill) LogDropped() error {
 		if err := f.tier.forgetTier(); err != nil {
 			return err
 		}
+	}
+	if err := f.ForgetVanished(); err != nil { // their topics may be deleted in the gap
+		return err
 	}
 	if f.local != nil && !f.attached.Load() {
 		return f.local.do(f.local.setAllAside)

@@ -3,6 +3,7 @@ package archive
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"slices"
 	"sort"
 
@@ -53,6 +54,9 @@ func (a *Archive) First(k base.QueueKey, from int64) (offset int64, ok bool) {
 		return from, true
 	}
 	sp, ok := a.catalog.from(k, from)
+	if gone, lost := a.vanishedIn(k, from, math.MaxInt64); lost && (!ok || gone.From < sp.From) {
+		sp, ok = gone, true
+	}
 	return max(sp.From, from), ok
 }
 
@@ -91,9 +95,9 @@ func (a *Archive) read(k base.QueueKey, offset, end int64, u urgency) (Cursor, e
 		sp, ok := a.catalog.from(k, offset)
 		switch {
 		case !ok:
-			return Cursor{Next: end}, incomplete
+			return a.passHole(k, offset, end, incomplete)
 		case sp.From > offset:
-			return Cursor{Next: min(sp.From, end)}, incomplete
+			return a.passHole(k, offset, min(sp.From, end), incomplete)
 		case a.precedesGap(sp.segment), errors.Is(incomplete, errFilling) && sp.sparse() && a.o.Policy(k.Topic).Whole:
 			return Cursor{Next: end}, errFilling
 		}

@@ -44,7 +44,8 @@ type segment struct {
 	indexSum                    int64
 	compacted                   int64 // 1 if no earlier record of the queue has one of its keys
 
-	stored int64 // the length that the object really has
+	stored  int64 // the length that the object really has
+	missing bool  // the last listing of the tier lacked it
 }
 
 func (s *segment) fields() []*int64 {

@@ -1,7 +1,7 @@
 package archive
 
 import (
-	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -80,19 +80,20 @@ func (a *Archive) awaitsRepair(s *segment) bool {
 
 // replaceCatalog takes a new listing, and notes the local segments that have vanished since the last.
 func (a *Archive) replaceCatalog(segments []*segment) {
-	if a.complete.Load() {
+	var expected []span
+	if a.listed.IsZero() && a.o.StopAtLoss != nil {
+		expected = a.expectedAtStart()
+	} else if a.complete.Load() {
 		listed := make(map[segment]bool, len(segments))
 		for _, s := range segments {
 			listed[*s] = true
 		}
-		for _, k := range a.catalog.keys() {
-			for _, sp := range a.catalog.spans(k, math.MaxInt64) {
-				if !listed[*sp.segment] {
-					a.backfill.suspect(sp.segment)
-					defer a.backfill.suspect(sp.segment) // as in awaitsRepair
-				}
-			}
+		expected = slices.DeleteFunc(a.catalog.everySpan(), func(sp span) bool { return listed[*sp.segment] })
+		for _, sp := range expected {
+			a.backfill.suspect(sp.segment)
+			defer a.backfill.suspect(sp.segment) // as in awaitsRepair
 		}
 	}
 	a.catalog.replace(segments)
+	_ = a.noteVanished(expected) // a full disk must not fail the listing; the round saves them again
 }

@@ -31,7 +31,7 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 		})
 	}
 	if !intact {
-		f.salvaged.Store(*sp.segment, nil)
+		f.salvaged.Store(*sp.segment, a.local.Clock.Now())
 	}
 	if !intact && len(parts) > 0 {
 		if a.damaged.Add(1); a.stopsAtLoss() { // the damage is copied too, below all other segments, so that reads stop there

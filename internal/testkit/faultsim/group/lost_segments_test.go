@@ -1,6 +1,7 @@
 package group
 
 import (
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -42,8 +43,31 @@ func (w *world) tierLosesObjects() {
 	}
 }
 
-func TestEveryMasterStopsAtWhatTheTierHasLost(t *testing.T) {
+// loseSegment removes the first segment of reservedTopic from every member. restore puts it back on the master.
+func (a *archives) loseSegment() (restore func()) {
+	elapse(longEnough) // for the inventories
+	file := a.brokers[0].segments(reservedTopic)[0]
+	backup := sure(vfs.ReadFile(a.brokers[0].disk, file))
+	for _, m := range a.brokers {
+		sure(0, m.disk.Remove(m.segments(reservedTopic)[0]))
+		m.stop()
+	}
+	for _, m := range a.brokers {
+		m.start()
+	}
+	a.awaitSync()
+	return func() {
+		sure(0, vfs.WriteFileAtomic(a.awaitService().disk, file, backup, false))
+		elapse(2 * time.Minute) // for its listing, and the others' comparison
+	}
+}
+
+func TestEveryMasterStopsAtALostSegment(t *testing.T) {
 	t.Parallel()
+	losses := map[string]func(a *archives) (restore func()){
+		tiered: func(a *archives) func() { return a.loseObjects(func(place int) bool { return place == 0 }) },
+		"":     (*archives).loseSegment,
+	}
 	for name, event := range map[string]func(a *archives, m *machine){
 		"restart":  func(_ *archives, m *machine) { m.kill() },
 		"new disk": func(_ *archives, m *machine) { m.wipe() },
@@ -59,26 +83,28 @@ func TestEveryMasterStopsAtWhatTheTierHasLost(t *testing.T) {
 			a.expireLog(a.awaitService())
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			withArchives(t, majority+syncFlush+tiered, func(a *archives, master *machine) {
-				a.archived(master, 10)
-				restore := a.loseObjects(func(place int) bool { return place == 0 })
-				for _, m := range a.brokers {
-					event(a, m)
-					m.start()
-					a.awaitSync()
-				}
-				for _, m := range a.brokers {
-					a.makeMaster(m)
-					elapse(2*listTime + time.Second)
-					answer := a.observer.callAt(m, pull(consumers, slot{topic: reservedTopic}))
-					if answer == nil || !strings.Contains(answer.Remark, "skipLostArchives") {
-						a.fatalf("archive: a pull of a lost object at %v gets %s", m, outcome(answer))
+		for settings, lose := range losses {
+			t.Run(fmt.Sprint(name, "/tier=", settings != ""), func(t *testing.T) {
+				withArchives(t, majority+syncFlush+settings, func(a *archives, master *machine) {
+					a.archived(master, 10)
+					restore := lose(a)
+					for _, m := range a.brokers {
+						event(a, m)
+						m.start()
+						a.awaitSync()
 					}
-				}
-				restore()
-				a.expectEverywhere()
+					for _, m := range a.brokers {
+						a.makeMaster(m)
+						elapse(2*listTime + time.Second)
+						answer := a.observer.callAt(m, pull(consumers, slot{topic: reservedTopic}))
+						if answer == nil || !strings.Contains(answer.Remark, "skipLostArchives") {
+							a.fatalf("archive: a pull of a lost segment at %v gets %s", m, outcome(answer))
+						}
+					}
+					restore()
+					a.expectEverywhere()
+				})
 			})
-		})
+		}
 	}
 }

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"math"
 	"path"
@@ -18,7 +17,7 @@ import (
 
 // A listing cannot tell an object that the tier has lost from one that has expired. So each replica remembers the segments
 // that it knows of, and one with a gap learns them from the others. With Options.StopAtLoss, a segment that vanishes early
-// after its records have left the log stays in the catalog, where reads of it fail.
+// after its records have left the log stays in the catalog as missing, so reads of it fail and its offsets stay taken.
 
 const (
 	tierInventoryName = "tiered.inventory"
@@ -34,26 +33,19 @@ type tierInventory struct {
 
 // tierLosses is what a replica expects of the tier.
 type tierLosses struct {
-	// lost has the segments that are in the catalog but not in the bucket, and whether that was reported.
-	lost sync.Map
-
-	mu sync.Mutex // for the rest and for the file; it is not held while the bucket is asked
+	mu sync.Mutex // also for the file; it is not held while the bucket is asked
+	// lost has the missing segments of the catalog, and whether each was reported.
+	lost map[segment]bool
 	// told has the parts from the saved inventory and from other replicas that no listing has checked yet.
 	told map[Offer]bool
 	// reserves has the shortest retention of each topic since the last listing. A master may have deleted by that.
 	reserves map[string]time.Duration
 	// void means that the log was dropped since the last listing. The catalog may have topics that were deleted in the gap.
 	void    bool
+	stopped bool // what stopsAtLoss was in the last round
 	dirty   bool
 	saveDue time.Time
 	oldest  atomic.Int64 // the least log offset of the saved segments
-}
-
-func (a *Archive) stopsAtLoss() bool { return a.o.StopAtLoss != nil && a.o.StopAtLoss() }
-
-func lossError(s *segment, state string) error {
-	return fmt.Errorf("store: the archived segment %s is %s; restore it, or set skipLostArchives=true to give up its lost messages",
-		s.name(), state)
 }
 
 func (a *Archive) tierInventory() persist.File[tierInventory] {
@@ -112,9 +104,7 @@ func (a *Archive) knownInTier(told []Offer) (spans []span) {
 		}
 	}
 	if !a.losses.void {
-		for _, k := range a.catalog.keys() {
-			spans = append(spans, a.catalog.spans(k, math.MaxInt64)...)
-		}
+		spans = append(spans, a.catalog.everySpan()...)
 	}
 	return spans
 }
@@ -145,25 +135,25 @@ func (a *Archive) replaceTierCatalog(segments []*segment, told []Offer) {
 		expected = a.knownInTier(told)
 	}
 	for _, sp := range expected {
-		hole := listed.gapFrom(sp.QueueKey, sp.From)
-		if hole >= sp.To || lost[*sp.segment] || hole >= a.frontOf(sp.QueueKey) || !a.stillWanted(sp.segment) {
+		holes, missing := listed.holes(sp.QueueKey, sp.Range, nil), *sp.segment
+		missing.missing = true
+		if _, seen := lost[missing]; seen || len(holes) == 0 || !a.stillWanted(sp.segment) ||
+			sp.firstPhy >= int64(a.local.CommitLog.MinOffset()) && holes[0].From >= a.frontOf(sp.QueueKey) {
 			continue
 		}
 		// A slave reports nothing, because it may not have applied a purge or a deletion yet.
-		if reported, _ := l.lost.Swap(*sp.segment, !guest); reported != true && !guest {
+		if lost[missing] = !guest; !guest && !l.lost[missing] {
 			a.damaged.Add(1)
 			a.relists = 0
 			a.local.Log.Error("the tier has lost a segment", "segment", sp.name(), "consumersWait", stops)
 		}
-		if lost[*sp.segment] = stops; stops {
-			segments = append(segments, sp.segment)
+		if stops {
+			segments = append(segments, &missing)
 		}
 	}
 	a.catalog.replace(segments)
-	for s := range l.lost.Range {
-		if !lost[s.(segment)] {
-			l.lost.Delete(s)
-		}
+	if l.lost = lost; !stops {
+		l.lost = nil
 	}
 	for _, o := range told {
 		delete(l.told, o)
@@ -178,8 +168,12 @@ func (a *Archive) watchTier() {
 	l, stops := &a.losses, a.stopsAtLoss()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for key := range l.lost.Range {
-		if s := key.(segment); !stops || !a.stillWanted(&s) {
+	if l.stopped && !stops { // it also makes a slave give up what it has not missed yet
+		a.outdated.Store(true)
+	}
+	l.stopped = stops
+	for s := range l.lost {
+		if !stops || !a.stillWanted(&s) {
 			a.outdated.Store(true)
 		}
 	}
@@ -213,18 +207,15 @@ func (a *Archive) forgetTier() error {
 	return a.local.FS.SyncDir(a.local.RootDir)
 }
 
-// TierOffers is Offers for what the tier should have of the log before logStart. It asks no bucket.
-func (f *Backfill) TierOffers(logStart codec.PhyOffset, after Offer, limit int) ([]Offer, error) {
-	a := f.tier
-	if a == nil {
-		return nil, nil
-	}
-	a.losses.mu.Lock()
-	defer a.losses.mu.Unlock()
+// tierOffers is Backfill.Expected for the tier. It asks no bucket.
+func (a *Archive) tierOffers(logStart codec.PhyOffset, after Offer, limit int) ([]Offer, error) {
+	l := &a.losses
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	known := &a.catalog
-	if a.losses.void || len(a.losses.told) > 0 {
+	if l.void || len(l.told) > 0 {
 		var segments []*segment
-		for _, sp := range a.knownInTier(slices.Collect(maps.Keys(a.losses.told))) {
+		for _, sp := range a.knownInTier(slices.Collect(maps.Keys(l.told))) {
 			segments = append(segments, sp.segment)
 		}
 		known = &catalog{deletedBefore: a.catalog.deletedBefore}
@@ -233,26 +224,19 @@ func (f *Backfill) TierOffers(logStart codec.PhyOffset, after Offer, limit int) 
 	return known.offers(after, limit, func(s *segment) bool { return s.firstPhy < int64(logStart) && a.stillWanted(s) })
 }
 
-// ExpectInTier takes the TierOffers of another replica before a gap is closed. Otherwise nothing would show this replica
-// the objects that the tier lost before its first listing.
-func (f *Backfill) ExpectInTier(gap Gap, l *Listing) error {
-	a := f.tier
-	if a == nil || len(l.queues) == 0 {
-		return nil
-	}
-	a.losses.mu.Lock()
-	defer a.losses.mu.Unlock()
-	if gap != f.Gap() {
+// expectInTier is Backfill.Expect for the tier.
+func (a *Archive) expectInTier(gap Gap, spans []span) error {
+	l := &a.losses
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if gap != a.backfill.Gap() {
 		return errLogReplaced
 	}
-	for k, spans := range l.queues {
-		for _, sp := range spans {
-			if a.losses.void || a.catalog.gapFrom(k, sp.From) < sp.To {
-				a.losses.told[sp.offer()] = true
-				a.outdated.Store(true)
-			}
+	for _, sp := range spans {
+		if l.void || len(a.catalog.holes(sp.QueueKey, sp.Range, nil)) > 0 {
+			l.told[sp.offer()] = true
+			a.outdated.Store(true)
 		}
 	}
-	a.Wake()
 	return a.saveTierInventory()
 }
