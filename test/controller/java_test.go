@@ -98,7 +98,9 @@ func shown(t *testing.T, a *codec.Command, addr string) string {
 	for i := range a.Fields {
 		fields[string(a.Fields[i].Key)] = strings.ReplaceAll(a.Fields[i].Text(), addr, "SELF")
 	}
-	delete(fields, ballot.Supported) // Skylark's own
+	// These two are Skylark's own, and Java ignores them.
+	delete(fields, ballot.Supported)
+	delete(fields, ballot.NoneHeard)
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %q", codec.ResponseCodeName(a.Code), a.Remark)
 	for _, k := range slices.Sorted(maps.Keys(fields)) {
