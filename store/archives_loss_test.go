@@ -180,6 +180,9 @@ func TestReadsStopAtALocalSegmentThatHasVanished(t *testing.T) {
 						require.NoError(t, err)
 					}
 					s.requireStop(values)
+					if _, err := s.SearchByTime("T", 0, 0, BoundaryLower); object == 0 {
+						require.ErrorContains(t, err, "skipLostArchives")
+					}
 					if remedy == "restore" {
 						require.NoError(t, vfs.WriteFileAtomic(disk, file, backup, false))
 						s.wait(time.Minute)
@@ -250,5 +253,49 @@ func TestDamageOnEveryReplicaIsNotCopiedInEachComparison(t *testing.T) {
 		require.Empty(t, late.wantsOf(master))
 		late.wait(10 * time.Minute)
 		require.Len(t, late.wantsOf(master), 1, "it may have been restored there")
+	})
+}
+
+func TestSegmentThatVanishesWhileItsLogFileIsKeptIsWrittenAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var settings lossSettings
+		disk := vfs.NewMem()
+		late := func(o *Options, _ *testBucket) { o.Tier.UploadCount, o.Tier.UploadDelay = 1000, time.Hour }
+		master, s := openArchived(t, disk, "/m", tiering, late), openArchived(t, disk, "/s", tiering, settings.apply, late)
+		s.Follow()
+		values := master.fill("T", "m", 5)
+		master.fill("Other", "o", 100)
+		s.copyLog(master)
+		require.NoError(t, master.Close())
+		s.SetRetention(func(PhyOffset, bool) (int, error) { return 1, nil })
+		s.expire()
+		require.NoError(t, errors.Join(disk.Remove(s.segments("T")[0]), s.Lead()))
+		s.wait(time.Second)
+		s.SetRetention(func(PhyOffset, bool) (int, error) { return 0, nil })
+		require.True(t, s.expire())
+		s.requireValues("T", values)
+	})
+}
+
+func TestLostStartOfASegmentStopsReadsAfterItsEndIsWrittenAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var settings lossSettings
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", compacting, settings.apply)
+		values := s.fill("T", "m", 2)
+		s.fill("Other", "o", 100)
+		second := s.MaxPhyOffset()
+		s.fill("Other", "o", 100)
+		values = append(values, s.fill("T", "n", 2)...)
+		s.fill("Other", "o", 100)
+		require.NoError(t, errors.Join(s.Flush(), s.Backfill().Prepare(s.MaxPhyOffset(), false)))
+		require.Len(t, s.segments("T"), 1)
+		s.SetRetention(func(end PhyOffset, _ bool) (int, error) { return int(max(end-second, 0)), nil })
+		s.expire()
+		require.NotZero(t, s.MinPhyOffset())
+		require.NoError(t, disk.Remove(s.segments("T")[0]))
+		s.SetRetention(func(PhyOffset, bool) (int, error) { return 0, nil })
+		require.True(t, s.expire())
+		s.requireStop(values)
 	})
 }

@@ -24,8 +24,9 @@ var errNoSource = errors.New("no member that has them answers")
 type peer struct {
 	addr      string
 	status    Status
-	err       error // of the last request for its status
-	dueMillis int64 // when it is compared again, in steady time
+	err       error        // of the last request for its status
+	dueMillis int64        // when it is compared again, in steady time
+	learnedIn store.LogGap // the last gap for which learnExpected has asked it
 	// listing is kept while this replica lacks some of it, so a member that stops answering makes no hole go unnoticed.
 	listing  *store.ArchiveListing
 	imported bool // it is foreign, and was pulled from
@@ -212,8 +213,10 @@ func (svc *Service) list(ctx context.Context, p *peer, gap store.LogGap) error {
 	if err == nil && gap.Archive {
 		err = svc.fill.Prune(gap, listing)
 	}
-	if err == nil && gap.Archive {
-		err = cmp.Or(svc.learnExpected(ctx, p, gap, false), svc.learnExpected(ctx, p, gap, true))
+	if err == nil && gap.Archive && p.learnedIn != gap {
+		if err = cmp.Or(svc.learnExpected(ctx, p, gap, false), svc.learnExpected(ctx, p, gap, true)); err == nil {
+			p.learnedIn = gap
+		}
 	}
 	if err == nil {
 		p.listing, p.listed, p.answered = listing, true, true

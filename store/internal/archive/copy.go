@@ -75,6 +75,23 @@ type securedLog struct {
 	topics uint64 // the sum of their names' checksums
 }
 
+// releasedLog is the end of the log that is gone, or that may go at any moment because it was secured.
+func (a *Archive) releasedLog() int64 {
+	end := int64(a.local.CommitLog.MinOffset())
+	for _, l := range []*securedLog{a.secured.Load(), a.prepared.Load()} {
+		if l != nil {
+			end = max(end, l.offset)
+		}
+	}
+	return end
+}
+
+// secureAgain is called when a segment has vanished. A log file that was secured may still be there to replace it.
+func (a *Archive) secureAgain() {
+	a.secured.Store(nil)
+	a.prepared.Store(nil)
+}
+
 // secureOnce does nothing if last is the result of the same work.
 func (a *Archive) secureOnce(end int64, last *atomic.Pointer[securedLog]) error {
 	if a.Idle() && !a.o.Wanted() {
@@ -192,7 +209,9 @@ func (a *Archive) secureQueue(cq queue.Queue, end int64, current bool) error {
 				return errUnlisted
 			}
 			a.local.Log.Warn("segment is missing or damaged, and is written again", "segment", sp.name())
-			if err != nil && (a.compacts() || sp.From >= at || !a.stopsAtLoss()) { // else reads must stop at its lost start
+			if err != nil && sp.From < at && a.stopsAtLoss() {
+				a.outdated.Store(true) // the log no longer has its start, and the listing records that loss
+			} else if err != nil {
 				a.catalog.take(k, func(s *segment, _ bool) bool { return s == sp.segment })
 			}
 		}

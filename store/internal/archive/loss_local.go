@@ -43,7 +43,7 @@ func (a *Archive) expectedAtStart() (spans []span) {
 // noteVanished adds those of the spans that the catalog lacks, and drops the segments that are back, have expired or were
 // given up. The caller holds work.
 func (a *Archive) noteVanished(expected []span) error {
-	had, lacking := a.vanished.everySpan(), map[segment]*segment{}
+	had, queues, lacking := a.vanished.everySpan(), len(a.vanished.keys()), map[segment]*segment{}
 	for _, sp := range slices.Concat(had, expected) {
 		if a.stopsAtLoss() && a.lacksWanted(sp) {
 			lacking[*sp.segment] = sp.segment
@@ -51,7 +51,7 @@ func (a *Archive) noteVanished(expected []span) error {
 		}
 	}
 	a.vanished.replace(slices.Collect(maps.Values(lacking)))
-	if !slices.Equal(had, a.vanished.everySpan()) {
+	if !slices.Equal(had, a.vanished.everySpan()) || queues != len(a.vanished.keys()) { // a deleted topic has no spans
 		a.vanishedUnsaved = true
 	}
 	return a.saveVanished()

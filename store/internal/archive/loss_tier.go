@@ -130,18 +130,18 @@ func (a *Archive) replaceTierCatalog(segments []*segment, told []Offer) {
 	defer l.mu.Unlock()
 	listed, lost := catalog{deletedBefore: a.catalog.deletedBefore}, map[segment]bool{}
 	listed.replace(segments)
-	var expected []span
-	if stops || !guest && !a.listedAsSlave.Load() {
-		expected = a.knownInTier(told)
-	}
-	for _, sp := range expected {
+	// A slave may not have applied a purge or a deletion yet, so it reports a loss only once it is master.
+	released, judges := a.releasedLog(), stops || !guest && !a.listedAsSlave.Load()
+	for _, sp := range a.knownInTier(told) {
 		holes, missing := listed.holes(sp.QueueKey, sp.Range, nil), *sp.segment
 		missing.missing = true
 		if _, seen := lost[missing]; seen || len(holes) == 0 || !a.stillWanted(sp.segment) ||
-			sp.firstPhy >= int64(a.local.CommitLog.MinOffset()) && holes[0].From >= a.frontOf(sp.QueueKey) {
+			sp.firstPhy >= released && holes[0].From >= a.frontOf(sp.QueueKey) {
 			continue
 		}
-		// A slave reports nothing, because it may not have applied a purge or a deletion yet.
+		if a.secureAgain(); !judges {
+			continue
+		}
 		if lost[missing] = !guest; !guest && !l.lost[missing] {
 			a.damaged.Add(1)
 			a.relists = 0

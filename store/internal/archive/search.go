@@ -19,6 +19,16 @@ const searchWorkers = 16
 // OffsetByTime is the first offset before end whose record was stored at millis or later, or else end. With an error it is
 // an offset that is not behind the right one.
 func (a *Archive) OffsetByTime(k base.QueueKey, millis, end int64) (int64, error) {
+	found, err := a.offsetInCatalog(k, millis, end)
+	for sp, ok := a.vanishedIn(k, 0, found); ok; sp, ok = a.vanishedIn(k, sp.To, found) {
+		if sp.maxTime >= millis {
+			return sp.From, cmp.Or(err, lossError(sp.segment, "missing"))
+		}
+	}
+	return found, err
+}
+
+func (a *Archive) offsetInCatalog(k base.QueueKey, millis, end int64) (int64, error) {
 	if err := a.unloaded(k.Topic); err != nil {
 		return 0, err
 	}

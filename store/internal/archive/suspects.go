@@ -90,6 +90,7 @@ func (a *Archive) replaceCatalog(segments []*segment) {
 		}
 		expected = slices.DeleteFunc(a.catalog.everySpan(), func(sp span) bool { return listed[*sp.segment] })
 		for _, sp := range expected {
+			a.secureAgain()
 			a.backfill.suspect(sp.segment)
 			defer a.backfill.suspect(sp.segment) // as in awaitsRepair
 		}
