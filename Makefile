@@ -37,7 +37,7 @@ SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/de
 # The black-box tests below test/.
 BLACKBOX = SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -vet=off -ldflags=-s -count=1 -v
 
-.PHONY: console dist deploy-test build run test test-all promises race fuzz sim faultsim faultsim-mutations contract \
+.PHONY: console dist deploy-test build run test test-all promises api-promises race fuzz sim faultsim faultsim-mutations contract \
 	disk-faults interop interop-clients interop-handover interop-mirror interop-ha interop-controller interop-proxy \
 	reference api archives interop-short rotation failover failover-short failover-kills soak soak-short \
 	bench compare stall pgo lint vet-cross clean
@@ -87,9 +87,11 @@ test-all:
 		soak-short deploy-test disk-faults faultsim-mutations faultsim sim contract test race promises lint fuzz
 
 # Compatibility with each release: Go API, commands, flags, keys, request codes, HTTP routes and stored data.
-promises:
-	GO='$(GO)' ./test/promises/check-api
+promises: api-promises
 	$(QUICK) test -vet=off $(SHORT) $(GOFLAGS_ALL) ./test/promises
+
+api-promises:
+	GO='$(GO)' ./test/promises/check-api
 
 # docs/reference, from the declarations of keys and requests. `make lint` fails while it is out of date.
 reference:
@@ -102,12 +104,17 @@ api:
 # Packages that use testing/synctest, as servicetest does, get one thread. The timers of a bubble share one context of the
 # race detector, which crashes when two threads run them at once (golang/go#78156). The detector needs cgo; the tag keeps
 # pebble from using that. Tests that run go themselves do without, and so find their packages compiled.
-# test/lint only reads the source, and `make lint` runs it.
+# test/lint only reads the source, and `make lint` runs it. The simulation of a group would take ten minutes on that one
+# thread, so it gets a few seeds. `make race SIMULATED=` runs all its tests.
+GROUP      = skylark/internal/testkit/faultsim/group
+SIMULATED ?= -run '^TestSeeds$$' -seeds 10
 RACE     = $(GO) test -p 3 -race -vet=off -timeout 30m -ldflags '-w -checklinkname=0' -tags '$(TAGS) pebblegozstd'
 IMPORTS  = $(GO) list -tags '$(TAGS)' -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(PKGS)
+ONE_THREAD = -exec 'env CGO_ENABLED=0 GOMAXPROCS=1'
 race: CGO_ENABLED := 1
 race:
-	$(IMPORTS) | awk '/synctest|servicetest/ { print $$1 }' | xargs -r $(RACE) -exec 'env CGO_ENABLED=0 GOMAXPROCS=1'
+	$(IMPORTS) | awk '/synctest|servicetest/ && $$1 != "$(GROUP)" { print $$1 }' | xargs -r $(RACE) $(ONE_THREAD)
+	$(IMPORTS) | awk '$$1 == "$(GROUP)" { print $$1 }' | xargs -r -I{} $(RACE) $(ONE_THREAD) {} $(SIMULATED)
 	$(IMPORTS) | awk '!/synctest|servicetest|^skylark.test.lint / { print $$1 }' | xargs -r $(RACE) -exec 'env CGO_ENABLED=0'
 
 fuzz:
