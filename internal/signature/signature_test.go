@@ -46,3 +46,8 @@ func TestOldClientsDoNotSignUniqueKeyQuery(t *testing.T) {
 		require.Equal(t, valid, key.Verify(c))
 	}
 }
+
+// Servers that were built with different versions of Go must agree on it.
+func TestTokenKeepsItsValue(t *testing.T) {
+	require.Equal(t, "a589e630ce3c13352d10025c783f3086", NewKey("secret").Token())
+}
