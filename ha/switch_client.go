@@ -1,10 +1,14 @@
 package ha
 
 import (
+	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"skylark/store"
 )
+
+var errStalledFlush = errors.New("ha: the log was not flushed within syncFlushTimeout")
 
 // switchClient is a slave's connection to its master (Java AutoSwitchHAClient).
 type switchClient struct {
@@ -16,6 +20,7 @@ type switchClient struct {
 	confirmed  func(store.PhyOffset)
 	awaitFlush func(store.PhyOffset) store.PutStatus // nil without SYNC_FLUSH
 	witness    *witness
+	stalled    atomic.Bool // giveUpLink was called
 
 	id     int64           // of this replica; under mu
 	remote string          // of the connection; this and told are the goroutine's own
@@ -80,8 +85,22 @@ func (c *switchClient) store(b []byte, nowMillis int64) (err error) {
 	if !ok || c.awaitFlush == nil || c.o.Live().Majority <= 1 {
 		return c.f.Received(b, nowMillis)
 	}
-	log.FlushAfter(func() { err = c.f.Received(b, nowMillis) })
+	log.FlushAfter(func() { err = c.f.Received(b, nowMillis) }, c.giveUpLink)
+	if err == nil && c.stalled.Swap(false) {
+		return errStalledFlush
+	}
 	return err
+}
+
+// giveUpLink ends the connection while its goroutine hangs with the disk, so that nobody takes this replica for a current one.
+func (c *switchClient) giveUpLink() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stalled.Store(true)
+	c.state.Store(int32(ClientReady))
+	if c.conn != nil {
+		_ = c.conn.Close()
+	}
 }
 
 // due returns the next report. In quorum mode with SYNC_FLUSH it first waits for the disk, so that one flush

@@ -2,12 +2,15 @@ package ha
 
 import (
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -155,6 +158,35 @@ func TestMajorityWaitsForDisks(t *testing.T) {
 	}
 	f(0)
 	f(1)
+}
+
+// Proxies and consumers leave a slave that has no link, so one whose disk hangs must not claim one.
+func TestSlaveWhoseFlushHangsIsNotConnected(t *testing.T) {
+	var hangs atomic.Bool
+	recovered := make(chan struct{})
+	disk := errorfs.MustParse(`(msync "/r2/commitlog/*" call hang)`, errorfs.WithHook("hang", func(errorfs.Op) error {
+		if hangs.Load() {
+			<-recovered
+		}
+		return nil
+	}))
+	live := switchLive()
+	live.Majority = 3
+	g := newSwitchGroupOn(t, errorfs.Wrap(vfs.NewMem(), disk), "", 0, live, func(o *store.Options) {
+		o.FlushDiskType, o.SyncFlushTimeout = store.SyncFlush, 100*time.Millisecond
+	})
+	defer g.stop()
+	endHang := sync.OnceFunc(func() { close(recovered) })
+	defer endHang()
+	g.changeHA = func(o *SwitchOptions) { o.AwaitFlush = o.Log.(*store.MessageStore).AwaitFlush }
+	g.start(1)
+	slave, m := g.start(2), g.elect(1)
+	g.inSync(m, 2)
+	hangs.Store(true)
+	require.Equal(t, store.PutOK, m.Append(waitMessage()).Status)
+	g.await("the slave gives up its link", func() bool { return !slave.ha.Status().Activated })
+	endHang()
+	g.same(m)
 }
 
 // A replica that has joined the set is a witness at once, also after a power cut.

@@ -193,7 +193,7 @@ func TestMetadataFaults(t *testing.T) {
 
 func TestAppendsShareTheFlushAfterThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		flushes, log := 0, &testlog.Text{}
+		flushes, log, stalls := 0, &testlog.Text{}, new(atomic.Int32)
 		slow := errorfs.MustParse(`(msync "*/commitlog/*" call slow)`, errorfs.WithHook("slow", func(errorfs.Op) error {
 			flushes++
 			time.Sleep(10 * time.Second) // of the bubble
@@ -210,8 +210,9 @@ func TestAppendsShareTheFlushAfterThem(t *testing.T) {
 				require.Equal(t, PutOK, s.Append(testMessage("T", 0, "x")).Status)
 				synctest.Wait()
 			}
-		})
+		}, func() { stalls.Add(1) })
 		require.Equal(t, 1, flushes)
+		require.EqualValues(t, 1, stalls.Load())
 		require.Equal(t, s.MaxPhyOffset(), s.FlushedWhere())
 		require.Contains(t, log.String(), "within syncFlushTimeout")
 		require.NoError(t, s.Close())

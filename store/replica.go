@@ -183,10 +183,11 @@ func (s *MessageStore) AwaitFlush(end PhyOffset) PutStatus {
 }
 
 // FlushAfter lets the calls of AppendLog that appendAll makes share one flush. With SYNC_FLUSH it makes that flush itself,
-// which saves two switches of threads. AwaitFlush tells whether it has succeeded.
-func (s *MessageStore) FlushAfter(appendAll func()) {
+// which saves two switches of threads. AwaitFlush tells whether it has succeeded. If it takes longer than
+// SyncFlushTimeout, another goroutine calls stalled, which must not wait.
+func (s *MessageStore) FlushAfter(appendAll, stalled func()) {
 	if group, ok := s.cl.Flusher.(*commitlog.GroupCommitService); ok {
-		group.FlushAfter(appendAll)
+		group.FlushAfter(appendAll, stalled)
 	} else {
 		appendAll()
 	}

@@ -86,21 +86,25 @@ func (s *GroupCommitService) Appended() {
 }
 
 // FlushAfter is MessageStore.FlushAfter.
-func (s *GroupCommitService) FlushAfter(appendAll func()) {
+func (s *GroupCommitService) FlushAfter(appendAll, stalled func()) {
 	s.held.Store(true)
 	appendAll()
 	if s.held.Store(false); s.work() {
-		s.enqueue(0, 0, stallReport{s.o})
+		s.enqueue(0, 0, stallReport{s.o, stalled})
 		s.commit()
 	}
 }
 
 // stallReport speaks for a caller of FlushAfter, who hangs with the disk.
-type stallReport struct{ o *base.Settings }
+type stallReport struct {
+	o       *base.Settings
+	stalled func()
+}
 
 func (r stallReport) FlushEnded(result FlushResult) {
 	if result == FlushTimedOut {
 		r.o.Log.Error("the disk has not flushed the log within syncFlushTimeout; this replica confirms nothing until it has")
+		r.stalled()
 	}
 }
 
