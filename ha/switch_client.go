@@ -92,7 +92,7 @@ func (c *switchClient) store(b []byte, nowMillis int64) (err error) {
 	return err
 }
 
-// giveUpLink ends the connection while its goroutine hangs with the disk, so that nobody takes this replica for a current one.
+// giveUpLink ends the connection while its goroutine hangs with the disk. Otherwise the replica would seem current.
 func (c *switchClient) giveUpLink() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

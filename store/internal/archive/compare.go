@@ -15,7 +15,8 @@ import (
 
 // Replicas cut and compact their segments on their own, so they compare the queue offsets that those answer for.
 
-// damagedRetry is the time between two copies of a segment that is damaged everywhere. Each puts off its source's compaction.
+// damagedRetry is the time between two copies of a segment that is damaged everywhere. Each copy puts off the
+// compactions of its source.
 const damagedRetry = 10 * time.Minute
 
 var errLogReplaced = errors.New("store: the log was replaced meanwhile")
