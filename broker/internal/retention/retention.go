@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"skylark/broker/internal/delivery"
@@ -76,7 +75,7 @@ var errNotCounted = errors.New("broker: the waiting messages have not been count
 
 // timerSearch is the progress of the searches in the timer topic.
 type timerSearch struct {
-	mu      sync.Mutex
+	mu      tasks.SlowMutex   // held while a search waits for the dispatch
 	engines *delivery.Engines // whose log the other fields describe
 	first   codec.QueueOffset // nothing before it waits
 	next    codec.QueueOffset // where the search for check points goes on
