@@ -41,7 +41,7 @@ func (b *Broker) tierOptions() (_ *store.ArchiveOptions, err error) {
 	if c == nil {
 		used := path.Join(b.o.Config.Store().StorePathRootDir, store.TierUsedFile)
 		if _, err := b.o.FS.Stat(used); err == nil {
-			b.log.Warn("tiered storage was in use and is off now: consumers skip the messages that only it holds", "file", used)
+			b.log.Warn("tiered storage was in use and is off now: the messages that only it holds cannot be read", "file", used)
 		}
 		return nil, nil
 	}

@@ -101,6 +101,9 @@ func (s *MessageStore) LogDrops() int64 { return s.archives.drops.Load() }
 
 // secureArchives returns nil if no archive needs the log before end any more.
 func (s *MessageStore) secureArchives(end int64) error {
+	if err := s.archives.backfill.HoldsLog(); err != nil {
+		return err
+	}
 	for _, a := range s.archives.all {
 		if err := a.Secure(end); err != nil {
 			return fmt.Errorf("%s storage: %w", a.Kind(), err)

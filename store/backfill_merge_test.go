@@ -97,3 +97,29 @@ func TestMergeBringsBackNoKeyWhoseDeletionLiesInTheHole(t *testing.T) {
 		require.Empty(t, master.wantsOf(source))
 	})
 }
+
+func TestMergeFindsAHoleThatChangesNeitherCountNorSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master := openArchived(t, vfs.NewMem(), "/s", compacting)
+		master.set("T", "key", "old")
+		var old GetResult
+		master.wait(time.Second)
+		master.Get(&GetRequest{Topic: "T", MaxMsgs: 1, AllowCold: true}, &old)
+		record := old.Messages.AppendTo(nil)
+		master.set("T", "key", "new")
+		require.True(t, master.expire())
+		s := pulledAndCompacted(master, func(int64) ([]byte, int64, error) { return record, 2, nil })
+		s.requireValues("T", []string{"old"})
+		master.wantsOf(s) // a replica sums its offsets once it has been listed
+		s.wantsOf(master)
+		s.wait(time.Minute)
+		for _, pair := range [][2]archived{{master, s}, {s, master}} {
+			for _, w := range pair[0].wantsOf(pair[1]) {
+				require.NoError(t, pair[0].take(pair[1], w, false))
+			}
+			s.wait(time.Minute)
+			pair[0].requireValues("T", []string{"new"})
+		}
+		require.Empty(t, master.wantsOf(s))
+	})
+}

@@ -26,9 +26,10 @@ type peer struct {
 	status    Status
 	err       error        // of the last request for its status
 	dueMillis int64        // when it is compared again, in steady time
-	learnedIn store.LogGap // the last gap for which learnExpected has asked it
+	learnedIn store.LogGap // the last gap for which it has listed the tier's objects
 	// listing is kept while this replica lacks some of it, so a member that stops answering makes no hole go unnoticed.
 	listing  *store.ArchiveListing
+	hasTier  bool // when it last answered
 	imported bool // it is foreign, and was pulled from
 	answered bool // it has shown what it can offer, since the start or the last gap
 	deferred bool // it runs, but cannot do that before it has caught up with a master or was upgraded
@@ -73,7 +74,7 @@ func (svc *Service) round(ctx context.Context) error {
 		}
 		clear(svc.peers)
 		svc.tablesCount.Store(true)
-		return errors.Join(svc.fill.ForgetVanished(), svc.AcceptGap(), svc.setCompared(nil))
+		return errors.Join(svc.fill.ForgetVanished(), svc.fill.ForgetOffTier(), svc.AcceptGap(), svc.setCompared(nil))
 	}
 	if svc.provisional() && svc.o.Group.AcceptsLoss(ctx) {
 		svc.o.Log.Error("not every member has listed its archive, and consumers now skip what this one lacks")
@@ -213,8 +214,11 @@ func (svc *Service) list(ctx context.Context, p *peer, gap store.LogGap) error {
 	if err == nil && gap.Archive {
 		err = svc.fill.Prune(gap, listing)
 	}
+	if err == nil && (p.listing != nil || !svc.proven()) { // this replica's copy may have shown it that a segment is gone
+		err = svc.learnExpected(ctx, p, gap, false)
+	}
 	if err == nil && gap.Archive && p.learnedIn != gap {
-		if err = cmp.Or(svc.learnExpected(ctx, p, gap, false), svc.learnExpected(ctx, p, gap, true)); err == nil {
+		if err = svc.learnExpected(ctx, p, gap, true); err == nil {
 			p.learnedIn = gap
 		}
 	}
@@ -227,7 +231,7 @@ func (svc *Service) list(ctx context.Context, p *peer, gap store.LogGap) error {
 
 // learnExpected gets the segments that a member cannot offer, but that consumers must not pass over.
 func (svc *Service) learnExpected(ctx context.Context, p *peer, gap store.LogGap, tier bool) error {
-	listing, _, err := svc.listingOf(ctx, p.addr, &ListHeader{Gap: true, Expected: true, Tier: tier})
+	listing, _, err := svc.listingOf(ctx, p.addr, &ListHeader{Gap: gap.Archive, Expected: true, Tier: tier})
 	if err != nil {
 		return err
 	}

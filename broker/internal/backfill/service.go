@@ -82,6 +82,7 @@ type Service struct {
 	// Only Run uses the rest.
 	peers        map[string]*peer // by address
 	inventoryDue int64            // in steady ms
+	tierDue      int64            // when watchTier asks again, in steady ms
 	failures     int              // rounds in a row
 }
 
@@ -104,6 +105,9 @@ var errNoSnapshot = errors.New("this replica lacks a snapshot of the tables and 
 
 // Lacks returns why this replica is not complete, or nil. It asks no other server.
 func (svc *Service) Lacks() error {
+	if err := svc.fill.LacksTier(); err != nil {
+		return err
+	}
 	switch gap := svc.fill.Gap(); {
 	case gap.QueueEnds, !svc.tablesCount.Load() && svc.lacksImage():
 		return errNoSnapshot
@@ -190,6 +194,9 @@ func (svc *Service) Run(ctx context.Context) {
 		} else if lacked {
 			svc.o.Log.Info("the replica is complete", "archiveCopiedBytes", svc.copied.Load())
 			svc.o.Group.Changed()
+		}
+		if err := svc.watchTier(ctx); err != nil {
+			svc.o.Log.Debug("the members were not asked for their tier", "error", err)
 		}
 		if lacked = lacks; svc.sleep(ctx, pause) {
 			backOff = firstPause

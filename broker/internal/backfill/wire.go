@@ -54,6 +54,8 @@ type Status struct {
 	LogEnd   store.PhyOffset `ext:"logEnd"`
 	// Provisional means that it may lead, but that another member may have archived messages which it lacks.
 	Provisional bool `ext:"provisional"`
+	// Tier means that it has the settings of a tier.
+	Tier bool `ext:"tier"`
 }
 
 // ReadHeader is the header of SKYLARK_READ_ARCHIVE. The body of the response is the bytes.
@@ -94,7 +96,7 @@ func (svc *Service) ServeList(h *ListHeader) (*Status, []byte, error) {
 	end := svc.o.Store.MaxPhyOffset() // first, because a gap is recorded before the log that has it
 	return &Status{Complete: svc.Lacks() == nil, HasImage: svc.o.State.HasImage(), Gap: svc.hasGap(), LogEnd: end,
 		TablesAt: svc.o.State.TablesAt(), Learner: svc.o.Config.Store().AsyncLearner,
-		Provisional: !proven}, page, nil
+		Provisional: !proven, Tier: svc.fill.HasTier()}, page, nil
 }
 
 func (svc *Service) hasGap() bool { return svc.fill.Gap() != store.LogGap{} }

@@ -113,11 +113,13 @@ type Archive struct {
 	// outdated asks for a new listing.
 	outdated          atomic.Bool
 	awaitsRestore     atomic.Bool // a read has stopped at a loss whose repair only a listing shows
+	replacing         atomic.Bool // a segment that has left catalog may not be in vanished yet
 	failure           atomic.Pointer[error]
 	secured, prepared atomic.Pointer[securedLog] // the last results for Secure and for Backfill.Prepare
 	damagedSegments   sync.Map                   // those in which a read has met damage
 	verified          sync.Map                   // the segments that were read whole since secure last succeeded
 	written, damaged  atomic.Int64
+	offsetSums        offsetSums
 	doubts            doubts
 	losses            tierLosses
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
@@ -219,7 +221,7 @@ func (a *Archive) Wake() { base.Notify(a.wake) }
 
 // Idle tells that the archive has nothing and is known to have nothing. It takes no lock.
 func (a *Archive) Idle() bool {
-	return a.complete.Load() && !a.stale() && !a.catalog.filled.Load() && !a.filling()
+	return a.complete.Load() && !a.stale() && !a.catalog.filled.Load() && !a.filling() && a.backfill.LacksTier() == nil
 }
 
 // stale tells that a new master has not listed the tier yet, which may have more of what is older than the log.
@@ -294,6 +296,7 @@ func (a *Archive) round() error {
 	if due || a.compactionErr == nil {
 		a.compactionErr = a.compactAll(due)
 	}
+	a.sumOffsets()
 	return errors.Join(err, a.compactionErr, a.noteVanished(nil))
 }
 

@@ -22,7 +22,10 @@ const damagedRetry = 10 * time.Minute
 var errLogReplaced = errors.New("store: the log was replaced meanwhile")
 
 // Listing is what another replica offers. The zero value is empty.
-type Listing struct{ queues map[base.QueueKey][]span }
+type Listing struct {
+	queues     map[base.QueueKey][]span
+	offsetSums map[*segment]uint64
+}
 
 // Add takes the result of a call of Offers.
 func (l *Listing) Add(offers []Offer) error {
@@ -34,7 +37,9 @@ func (l *Listing) Add(offers []Offer) error {
 		if list := l.queues[sp.QueueKey]; len(list) > 0 && sp.From < list[len(list)-1].To {
 			return fmt.Errorf("store: %s is offered out of order", o.Segment)
 		}
-		l.add(sp)
+		if l.add(sp); o.OffsetSum != 0 {
+			l.offsetSums[sp.segment] = o.OffsetSum
+		}
 	}
 	return nil
 }
@@ -49,7 +54,7 @@ func (l *Listing) AddRecord(rec *codec.Record) {
 
 func (l *Listing) add(sp span) {
 	if l.queues == nil {
-		l.queues = map[base.QueueKey][]span{}
+		l.queues, l.offsetSums = map[base.QueueKey][]span{}, map[*segment]uint64{}
 	}
 	l.queues[sp.QueueKey] = append(l.queues[sp.QueueKey], sp)
 }
@@ -189,21 +194,21 @@ func (f *Backfill) Plan(l *Listing) (wants []Want, err error) {
 		return nil, errLoading
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(l.queues), compareKeys) {
-		wants = append(wants, f.local.planQueue(k, l.queues[k])...)
+		wants = append(wants, f.local.planQueue(k, l)...)
 	}
 	return wants, nil
 }
 
 // planQueue takes all of a compacted queue if it needs any of it, because either side may have dropped the deletion of a
 // key that the other still has. The holes come last, so that they show until all is done.
-func (a *Archive) planQueue(k base.QueueKey, offered []span) []Want {
+func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 	p, cq := a.o.Policy(k.Topic), a.local.Queues.Lookup(k.Topic, k.QueueID)
 	if !p.Known || cq == nil {
 		return nil
 	}
 	front, floor, now := a.Front(cq), a.local.Floor(cq), a.now()
 	var needed, others []Want
-	for _, sp := range offered {
+	for _, sp := range l.queues[k] {
 		if sp.To = min(sp.To, front); max(sp.From, floor) >= sp.To || sp.endPhy <= a.catalog.deletedBefore(k.Topic) ||
 			sp.expired(p, now) {
 			continue
@@ -229,7 +234,7 @@ func (a *Archive) planQueue(k base.QueueKey, offered []span) []Want {
 		}
 	}
 	if len(needed) == 0 && !a.unverified() {
-		return a.planMerge(k, offered)
+		return a.planMerge(k, l)
 	}
 	return append(others, needed...)
 }

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path"
@@ -38,13 +37,15 @@ type Backfill struct {
 	o           *base.Settings
 	local, tier *Archive // each may be nil
 	// attached means that somebody fills gaps. Otherwise nothing of the local archive waits for that.
-	attached atomic.Bool
-	suspects suspects
-	salvaged sync.Map // the offered segments of which no replica had an intact copy, and when that was
-	merged   merges
-	changed  chan struct{}
-	awaited  atomic.Pointer[map[string]bool] // the topics of which another replica has more
-	lentAt   atomic.Int64                    // when another replica last read a segment, in steady ms; 0 = never
+	attached   atomic.Bool
+	suspects   suspects
+	salvaged   sync.Map // the offered segments of which no replica had an intact copy, and when that was
+	merged     merges
+	changed    chan struct{}
+	awaited    atomic.Pointer[map[string]bool] // the topics of which another replica has more
+	offTier    atomic.Pointer[offTier]
+	othersTier atomic.Bool
+	lentAt     atomic.Int64 // when another replica last read a segment, in steady ms; 0 = never
 
 	mu            sync.Mutex // for changes of gap, and for the inventory
 	gap           atomic.Pointer[Gap]
@@ -75,18 +76,11 @@ func (f *Backfill) file() persist.File[Gap] {
 	return persist.File[Gap]{FS: f.o.FS, Path: path.Join(f.o.RootDir, gapName), Parse: parseSealed[Gap]}
 }
 
-// parseSealed reads JSON that is followed by a checksum line.
-func parseSealed[T any](data []byte) (v T, err error) {
-	text, ok := persist.HexLine.Open(data)
-	if !ok {
-		return v, errors.New("wrong checksum")
-	}
-	err = json.Unmarshal(text, &v)
-	return v, err
-}
-
 // Load reads the gap of a log that begins at logStart.
 func (f *Backfill) Load(logStart codec.PhyOffset) error {
+	if f.tier == nil && f.local != nil {
+		f.setOffTier(f.local.readTierInventory())
+	}
 	whole := Gap{End: logStart, QueueEnds: true, Archive: true}
 	switch saved := f.file().Read(persist.Main); {
 	case saved.Err == nil:
@@ -123,11 +117,10 @@ func (f *Backfill) change(edit func(*Gap)) (err error) {
 	case f.Gap():
 		return nil
 	case Gap{}:
-		err = errors.Join(base.IgnoreNotExist(f.o.FS.Remove(f.file().Path)), f.o.FS.SyncDir(f.o.RootDir))
+		err = removeSealed(f.file())
 	default:
-		text, _ := json.Marshal(g) // a plain struct
 		if err = f.dropInventory(); err == nil {
-			err = f.file().Write(persist.HexLine.Wrap(text), persist.Main)
+			err = writeSealed(f.file(), g)
 		}
 	}
 	if err != nil {
@@ -146,7 +139,7 @@ func (f *Backfill) LogDropped() error {
 			return err
 		}
 	}
-	if err := f.ForgetVanished(); err != nil { // their topics may be deleted in the gap
+	if err := errors.Join(f.ForgetVanished(), f.ForgetOffTier()); err != nil { // their topics may be deleted in the gap
 		return err
 	}
 	if f.local != nil && !f.attached.Load() {

@@ -81,7 +81,7 @@ func (f *Backfill) withNewParts(parts []Offer) []Offer {
 	for _, k := range f.local.catalog.keys() {
 		for _, sp := range f.local.catalog.spans(k, math.MaxInt64) {
 			if sp.To > ends[k] {
-				parts = append(parts, Offer{sp.name(), max(sp.From, ends[k]), sp.To})
+				parts = append(parts, Offer{Segment: sp.name(), From: max(sp.From, ends[k]), To: sp.To})
 			}
 		}
 	}

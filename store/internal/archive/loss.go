@@ -21,10 +21,15 @@ func lossError(s *segment, state string) error {
 // Expected is Offers for the segments before logStart that a replica with a gap must not pass over, though it cannot copy
 // them: those of the tier, or else the local ones that have vanished.
 func (f *Backfill) Expected(tier bool, logStart codec.PhyOffset, after Offer, limit int) ([]Offer, error) {
-	switch {
+	switch off := f.offTier.Load(); {
 	case tier && f.tier != nil:
 		return f.tier.tierOffers(logStart, after, limit)
+	case tier && off != nil:
+		return off.parts.offers(after, limit, func(*segment) bool { return true })
 	case !tier && f.local != nil:
+		if f.local.replacing.Load() {
+			return nil, errLoading
+		}
 		return f.local.vanished.offers(after, limit, func(*segment) bool { return true })
 	}
 	return nil, nil
@@ -38,6 +43,8 @@ func (f *Backfill) Expect(tier bool, gap Gap, l *Listing) error {
 	case tier && f.tier != nil:
 		defer f.tier.Wake()
 		return f.tier.expectInTier(gap, spans)
+	case tier && f.MayLackTier():
+		return f.expectOffTier(gap, spans)
 	case !tier && f.local != nil:
 		defer f.local.Wake()
 		return f.local.do(func() error {

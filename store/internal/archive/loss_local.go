@@ -1,8 +1,6 @@
 package archive
 
 import (
-	"encoding/json"
-	"errors"
 	"maps"
 	"math"
 	"path"
@@ -73,10 +71,9 @@ func (a *Archive) saveVanished() (err error) {
 		return nil
 	}
 	if parts, _ := a.vanished.offers(Offer{}, math.MaxInt, func(*segment) bool { return true }); len(parts) > 0 {
-		text, _ := json.Marshal(parts) // plain structs
-		err = a.vanishedFile().Write(persist.HexLine.Wrap(text), persist.Main)
+		err = writeSealed(a.vanishedFile(), parts)
 	} else {
-		err = errors.Join(base.IgnoreNotExist(a.local.FS.Remove(a.vanishedFile().Path)), a.local.FS.SyncDir(a.local.RootDir))
+		err = removeSealed(a.vanishedFile())
 	}
 	a.vanishedUnsaved = err != nil
 	return err

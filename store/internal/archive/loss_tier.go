@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"encoding/json"
 	"maps"
 	"math"
 	"path"
@@ -53,16 +52,20 @@ func (a *Archive) tierInventory() persist.File[tierInventory] {
 		Parse: parseSealed[tierInventory]}
 }
 
-func (a *Archive) loadTierInventory() {
-	l := &a.losses
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (a *Archive) readTierInventory() tierInventory {
 	saved := a.tierInventory().Read(persist.Main)
 	if err := base.IgnoreNotExist(saved.Err); err != nil {
 		a.local.Log.Warn("objects that the tier has lost before this start cannot be detected", "err", err)
 	}
-	maps.Copy(l.reserves, saved.Value.Reserves)
-	for _, o := range saved.Value.Parts {
+	return saved.Value
+}
+
+func (a *Archive) loadTierInventory() {
+	l, saved := &a.losses, a.readTierInventory()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.Copy(l.reserves, saved.Reserves)
+	for _, o := range saved.Parts {
 		l.told[o] = true
 	}
 }
@@ -75,8 +78,7 @@ func (a *Archive) saveTierInventory() error {
 		inventory.Parts, oldest = append(inventory.Parts, sp.offer()), min(oldest, sp.firstPhy)
 	}
 	l.saveDue = a.local.Clock.Now().Add(time.Duration(len(inventory.Parts)) * savePausePerPart)
-	text, _ := json.Marshal(inventory) // plain structs
-	err := a.tierInventory().Write(persist.HexLine.Wrap(text), persist.Main)
+	err := writeSealed(a.tierInventory(), inventory)
 	if l.dirty = err != nil; err == nil {
 		l.oldest.Store(oldest)
 	}
@@ -201,10 +203,7 @@ func (a *Archive) forgetTier() error {
 	defer l.mu.Unlock()
 	l.void = true
 	clear(l.told)
-	if err := a.local.FS.Remove(a.tierInventory().Path); err != nil {
-		return base.IgnoreNotExist(err)
-	}
-	return a.local.FS.SyncDir(a.local.RootDir)
+	return removeSealed(a.tierInventory())
 }
 
 // tierOffers is Backfill.Expected for the tier. It asks no bucket.

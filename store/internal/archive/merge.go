@@ -18,10 +18,16 @@ import (
 type compactedPart struct {
 	base.Range
 	count, bytes int64
+	offsetSum    uint64
+	unsummed     bool // offsetSum lacks a segment
+}
+
+func (c compactedPart) differs(other compactedPart) bool {
+	return c.count != other.count || c.bytes != other.bytes || !c.unsummed && !other.unsummed && c.offsetSum != other.offsetSum
 }
 
 // compactedPartOf returns the zero value unless those segments come first, adjoin, and hide nothing of each other.
-func compactedPartOf(spans []span) (c compactedPart) {
+func compactedPartOf(spans []span, offsetSum func(*segment) uint64) (c compactedPart) {
 	for i, sp := range spans {
 		if i == 0 {
 			c.Range = base.Range{From: sp.From, To: sp.From}
@@ -33,6 +39,8 @@ func compactedPartOf(spans []span) (c compactedPart) {
 			return compactedPart{}
 		}
 		c.To, c.count, c.bytes = sp.To, c.count+sp.count, c.bytes+sp.dataBytes
+		sum := offsetSum(sp.segment)
+		c.offsetSum, c.unsummed = c.offsetSum+sum, c.unsummed || sum == 0 && sp.count > 0
 	}
 	return c
 }
@@ -50,12 +58,13 @@ func (m *merges) note(w Want) {
 	m.ends.Store(*w.part.segment, w.mergeEnd)
 }
 
-func (a *Archive) planMerge(k base.QueueKey, offered []span) (wants []Want) {
-	own, other := compactedPartOf(a.catalog.spans(k, math.MaxInt64)), compactedPartOf(offered)
-	if own.Range != other.Range || own == other {
+func (a *Archive) planMerge(k base.QueueKey, l *Listing) (wants []Want) {
+	own := compactedPartOf(a.catalog.spans(k, math.MaxInt64), a.offsetSums.of)
+	other := compactedPartOf(l.queues[k], func(s *segment) uint64 { return l.offsetSums[s] })
+	if own.Range != other.Range || !own.differs(other) {
 		return nil
 	}
-	for _, sp := range offered {
+	for _, sp := range l.queues[k] {
 		if _, done := a.backfill.merged.ends.Load(*sp.segment); !done && sp.To <= own.To && sp.count > 0 {
 			wants = append(wants, Want{part: sp, mergeEnd: own.To})
 		}

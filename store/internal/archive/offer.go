@@ -20,9 +20,11 @@ type Offer struct {
 	Segment string `json:"segment"`
 	From    int64  `json:"from"`
 	To      int64  `json:"to"`
+	// OffsetSum stands for the offsets of the records in a compacted segment. It is 0 until the segment has been read.
+	OffsetSum uint64 `json:"offsetSum,omitempty"`
 }
 
-func (sp span) offer() Offer { return Offer{sp.name(), sp.From, sp.To} }
+func (sp span) offer() Offer { return Offer{Segment: sp.name(), From: sp.From, To: sp.To} }
 
 func (o Offer) parse() (span, error) {
 	s := parseName(o.Segment)
@@ -59,7 +61,12 @@ func (f *Backfill) Offers(after Offer, limit int) ([]Offer, error) {
 	if !f.local.complete.Load() {
 		return nil, errLoading
 	}
-	return f.local.catalog.offers(after, limit, func(*segment) bool { return true })
+	f.local.offsetSums.wanted.Store(true)
+	list, err := f.local.catalog.offers(after, limit, func(*segment) bool { return true })
+	for i := range list {
+		list[i].OffsetSum = f.local.offsetSums.of(parseName(list[i].Segment))
+	}
+	return list, err
 }
 
 // offers returns a page of the spans whose segments include selects.

@@ -39,6 +39,9 @@ func (a *Archive) errorUnless(known bool, topic string) error {
 	if a.awaits(topic) {
 		return errFilling
 	}
+	if a.backfill.lacksTierOf(topic) {
+		return errTierOff
+	}
 	if known || !a.o.Policy(topic).Selected {
 		return nil
 	}

@@ -95,6 +95,8 @@ func (a *Archive) replaceCatalog(segments []*segment) {
 			defer a.backfill.suspect(sp.segment) // as in awaitsRepair
 		}
 	}
+	a.replacing.Store(true)
+	defer a.replacing.Store(false)
 	a.catalog.replace(segments)
 	_ = a.noteVanished(expected) // a full disk must not fail the listing; the round saves them again
 }

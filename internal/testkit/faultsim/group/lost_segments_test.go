@@ -35,7 +35,10 @@ func (r *rig) loseObjects(chosen func(place int) bool) (restore func()) {
 func (w *world) tierLosesObjects() {
 	defer w.loseObjects(func(int) bool { return w.rnd.IntN(2) == 0 })()
 	w.mixedFaults()
-	master := w.repairAll()
+	w.expectNoSkip(w.repairAll())
+}
+
+func (w *world) expectNoSkip(master *machine) {
 	for i, d := range w.readQueue(master, codec.ToolsConsumerGroup, slot{topic: reservedTopic}) {
 		if d.at.offset != codec.QueueOffset(i) {
 			w.fatalf("archived message lost: %v skips from offset %d to %v", master, i, d.at)
@@ -107,4 +110,22 @@ func TestEveryMasterStopsAtALostSegment(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestNewDiskLearnsOfALossThatItsOwnCopyReveals(t *testing.T) {
+	t.Parallel()
+	withArchives(t, majority+syncFlush, func(a *archives, master *machine) {
+		a.archived(master, 10)
+		copier := a.others(master)[0]
+		copier.wipe()
+		for _, m := range a.others(copier) {
+			sure(0, m.disk.Remove(m.segments(reservedTopic)[0]))
+		}
+		copier.start()
+		a.makeMaster(copier)
+		answer := a.observer.callAt(copier, pull(consumers, slot{topic: reservedTopic}))
+		if answer == nil || !strings.Contains(answer.Remark, "skipLostArchives") {
+			a.fatalf("archive: a pull of a lost segment gets %s", outcome(answer))
+		}
+	})
 }

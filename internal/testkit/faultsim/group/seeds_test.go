@@ -151,7 +151,7 @@ func (w *world) chooseFaults() func() {
 	case n >= 18 && n < 20 && w.retirement:
 		return w.retireAndReturn
 	case n >= 20 && n < 26 && w.reserve && w.has(tiered) && w.has(majority) && w.agedTo > 0:
-		return w.tierLosesObjects
+		return pick(w.rnd, w.tierLosesObjects, w.tierLosesObjects, w.forgetTierSettings)
 	case n >= 29:
 		return w.killWithLateLog
 	}

@@ -1,0 +1,138 @@
+package group
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"skylark/codec"
+)
+
+const lacksTier = "settings of the tiered storage"
+
+func (m *machine) startWithoutTier() {
+	all := m.rig.settings
+	defer func() { m.rig.settings = all }()
+	m.rig.settings = strings.Replace(all, tiered, "", 1)
+	m.start()
+}
+
+// forgetTierSettings checks that no consumer skips while a member runs without them.
+func (w *world) forgetTierSettings() {
+	m := pick(w.rnd, w.others(w.repairAll())...)
+	pick(w.rnd, m.kill, m.stop, m.wipe)()
+	m.startWithoutTier()
+	w.await("it is in the set", func() bool { return w.inSet(m) })
+	elapse(w.upTo(10 * time.Second))
+	w.handOver(w.awaitService())
+	w.expectNoSkip(w.awaitService())
+	m.kill()
+	m.start()
+}
+
+func TestMemberWithoutTheTiersSettingsCannotLead(t *testing.T) {
+	t.Parallel()
+	for name, event := range map[string]func(a *archives, m *machine){
+		"restart":  func(_ *archives, m *machine) { m.kill() },
+		"new disk": func(_ *archives, m *machine) { m.wipe() },
+		"upgrade": func(_ *archives, m *machine) {
+			m.stop()
+			sure(0, m.disk.Remove("/store/tiered.inventory"))
+		},
+		"long absence": func(a *archives, m *machine) {
+			m.stop()
+			a.expireLog(a.awaitService())
+			a.expireLog(a.awaitService())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withArchives(t, majority+syncFlush+tiered, func(a *archives, master *machine) {
+				m := a.others(master)[0]
+				event(a, m)
+				m.startWithoutTier()
+				elapse(10 * time.Second)
+				a.await("it names its lack", func() bool { return strings.Contains(a.runtimeInfo(m)["replicaLacks"], lacksTier) })
+				a.await("it is in the set", func() bool { return a.inSet(m) })
+				master.kill()
+				a.await("the third leads", func() bool { return a.observer.lookUp().master == a.others(master)[1] })
+				a.expectAt(a.awaitService())
+				a.cutPower(m, a.others(master)[1])
+				m.startWithoutTier()
+				a.expectNoMaster(m, lacksTier)
+				m.stop()
+				a.expectEverywhere()
+			})
+		})
+	}
+}
+
+func TestMasterWithoutTheTiersSettingsStopsConsumers(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+expiring, func(r *rig, master *machine) {
+		r.settings += tiered // the log expires before the master has asked the others again
+		for _, m := range r.others(master) {
+			m.stop()
+			m.start()
+			r.awaitSync()
+		}
+		r.must(master, putTopic("Tiered", 1))
+		r.must(master, r.newMessage(plain, "Tiered", 0).request())
+		r.expireLog(master)
+		elapse(time.Minute)
+		answer := r.observer.callAt(master, pull(consumers, slot{topic: "Tiered"}))
+		if answer == nil || !strings.Contains(answer.Remark, lacksTier) {
+			r.fatalf("archive: a pull of a tiered message gets %s", outcome(answer))
+		}
+	})
+}
+
+func TestTierIsTurnedOnMemberByMember(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+expiring, func(r *rig, master *machine) {
+		m := r.newMessage(plain, "Tiered", 0)
+		a := &archives{r, map[string][]string{"Tiered": {m.body}}}
+		r.must(master, putTopic("Tiered", 1))
+		r.must(master, m.request())
+		r.settings += tiered
+		for _, next := range append(r.others(master), master) {
+			next.stop()
+			next.start()
+			elapse(time.Minute)
+			end := r.rollLog(r.awaitSync())
+			for _, member := range r.brokers {
+				member.backdate(end)
+			}
+			elapse(time.Minute)
+			a.expectEverywhere()
+		}
+		r.expireLog(r.awaitSync())
+		a.expectEverywhere()
+	})
+}
+
+func TestOperatorGivesUpATier(t *testing.T) {
+	t.Parallel()
+	withArchives(t, majority+syncFlush+tiered, func(a *archives, _ *machine) {
+		restartAll := func() {
+			a.cutPower(a.brokers...)
+			for _, m := range a.brokers {
+				m.startWithoutTier()
+			}
+		}
+		restartAll()
+		elapse(time.Minute)
+		for _, m := range a.brokers {
+			if lacks := a.runtimeInfo(m)["replicaLacks"]; !strings.Contains(lacks, lacksTier) || m.process.ready() == nil {
+				a.fatalf("%v does not wait for its tier: %q", m, lacks)
+			}
+			req := request(codec.ReqUpdateBrokerConfig, nil, nil)
+			req.Body = []byte("skipLostArchives=true")
+			a.must(m, req)
+		}
+		a.awaitSync()
+		elapse(time.Second)
+		restartAll() // without the setting
+		delete(a.want, reservedTopic)
+		a.expectEverywhere()
+	})
+}
