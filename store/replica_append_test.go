@@ -111,3 +111,22 @@ func TestFollowerWritesBothWays(t *testing.T) {
 	f(vfs.NewMem(), "/master", "/slave")
 	f(vfs.OS, t.TempDir(), t.TempDir())
 }
+
+func TestFlushingFollowerWritesLargeGroupsWithSystemCalls(t *testing.T) {
+	large := func(o Options) Options { o.MappedFileSizeCommitLog = 256 << 10; return o }
+	master, disk := openStore(t, large(testOptions(vfs.NewMem(), "/master"))), vfs.NewMem()
+	o := testOptions(disk, "/slave")
+	o.FlushDiskType = SyncFlush
+	s, rnd := followerStore(t, large(o)), rand.New(rand.NewPCG(1, 1))
+	for _, messages := range []int{40, 1, 40} {
+		for range 20 {
+			for range messages {
+				mustPut(t, master, testMessage("T", 0, string(make([]byte, 1000))))
+			}
+			s.FlushAfter(func() { copyLog(t, master, s, s.MaxPhyOffset(), 32<<10, rnd) }, func() { t.Error("stalled") })
+		}
+		require.Equal(t, messages > 1, s.cl.CopyTo.F != nil)
+		crashed := followerStore(t, large(testOptions(disk.CrashClone(rnd.Uint64()), "/slave")))
+		require.Equal(t, logBytes(master), logBytes(crashed))
+	}
+}

@@ -29,6 +29,9 @@ const (
 	// tailPiece and tailMillis, 100 MB/s, are both those of one that has caught up.
 	tailPiece  = 64 << 10
 	tailMillis = 40
+	// With SYNC_FLUSH the mean flush decides instead. One of bulkGroup waits for the journal anyway, because it gets no blocks
+	// written ahead, and would have to write-protect each mapped page. The way back is at half of that.
+	bulkGroup = 16 << 10
 )
 
 // copyPace decides how a slave's log is written. Large pieces, or many, go to the file with system calls: a page of the
@@ -130,7 +133,11 @@ func (cl *Log) AppendCopy(at codec.PhyOffset, b []byte) error {
 		return err
 	}
 	cl.Flusher.Appended()
-	if next := cl.pace.took(len(b), bulk, cl.Settings.Clock.Millis); next != bulk && !mf.Buffered {
+	next := cl.pace.took(len(b), bulk, cl.Settings.Clock.Millis)
+	if cl.Settings.SyncFlush {
+		next = mf.GroupBytes() >= bulkGroup || bulk && mf.GroupBytes() >= bulkGroup/2
+	}
+	if next != bulk && !mf.Buffered {
 		return cl.SetBulk(next)
 	}
 	return nil

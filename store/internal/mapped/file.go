@@ -235,6 +235,7 @@ func (mf *File) Data() []byte { return mf.view.Load().bytes }
 
 func (mf *File) WrotePosition() int64 { return mf.wrotePosition.Load() }
 func (mf *File) Populated() int64     { return mf.populated.Load() }
+func (mf *File) GroupBytes() int64    { return mf.groupBytes.Load() }
 func (mf *File) Refs() int64          { return mf.refs.Load() }
 func (mf *File) Pinned() bool         { return mf.locked.Load() }
 
