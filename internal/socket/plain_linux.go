@@ -76,6 +76,7 @@ func (s *bareSocket) Read(buf []byte, limit time.Duration) (int, error) {
 
 func (s *bareSocket) receive(fd uintptr) {
 	s.wait.poll(fd, unix.POLLIN, !s.pace.Sparse())
+	s.pace.Woke(time.Now())
 	s.transfer(unix.SYS_RECVFROM, fd, unix.MSG_DONTWAIT)
 }
 

@@ -87,6 +87,7 @@ func (lp *loop) run(ready chan<- error) {
 		lp.pace.Turn(time.Now())
 		lp.pace.Yield()
 		lp.wait()
+		lp.pace.Woke(time.Now())
 		lp.complete()
 	}
 }
