@@ -175,6 +175,9 @@ func NewConn(nc net.Conn, o Options) *Conn {
 // RemoteAddr is the server's address.
 func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 
+// NetConn is the connection that the Dialer has made, or TLS on top of it. Only the Conn may read or write it.
+func (c *Conn) NetConn() net.Conn { return c.nc }
+
 // LocalAddr is our end.
 func (c *Conn) LocalAddr() net.Addr { return c.nc.LocalAddr() }
 

@@ -145,7 +145,8 @@ func (c *Command) Set(key, value string) {
 		f.Value, f.Escaped = []byte(value), false
 		return
 	}
-	c.Fields = append(c.Fields, Field{Key: []byte(key), Value: []byte(value)})
+	both := append(append(make([]byte, 0, len(key)+len(value)), key...), value...)
+	c.Fields = appendField(c.Fields, both[:len(key):len(key)], both[len(key):], false)
 }
 
 // SetInt is Set of a decimal number.

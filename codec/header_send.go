@@ -1,5 +1,7 @@
 package codec
 
+import "slices"
+
 // SendMessageHeader is the header of SEND_MESSAGE (10), SEND_MESSAGE_V2 (310), SEND_BATCH_MESSAGE (320) and
 // SEND_REPLY_MESSAGE, V1 and V2 (324, 325). Slices alias the frame, or memory of the header's own where the
 // frame had escapes, and live until the next Decode.
@@ -183,6 +185,7 @@ func (h *SendMessageHeader) Encode(c *Command) {
 		}
 		return sendFieldNames[i]
 	}
+	c.Fields = slices.Grow(c.Fields, len(sendFieldNames))
 	c.Set(name(0), string(h.ProducerGroup))
 	c.Set(name(1), string(h.Topic))
 	c.Set(name(2), string(h.DefaultTopic))

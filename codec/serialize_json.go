@@ -465,6 +465,9 @@ const hexDigits = "0123456789abcdef"
 
 // appendJSONString quotes s as fastjson does.
 func appendJSONString(dst, s []byte) []byte {
+	if len(s) == 1 && !jsonEscaped[s[0]] { // as all names and most values of a send are
+		return append(dst, '"', s[0], '"')
+	}
 	return append(appendJSONEscaped(append(dst, '"'), s), '"')
 }
 

@@ -86,7 +86,8 @@ type Engine interface {
 	Name() string
 }
 
-// StreamReader is an Engine whose loops also read sockets that it has not accepted, such as a slave's reports.
+// StreamReader is an Engine whose loops also read sockets that it has not accepted, such as a slave's reports. A Conn
+// may be one too, and then reads on its own loop.
 type StreamReader interface {
 	// ReadStream passes what a non-blocking TCP socket receives to receive, which runs on a loop and must not wait or keep
 	// the bytes. It returns the socket's error, io.EOF at its end, or nil if the caller has to read on by itself: receive has

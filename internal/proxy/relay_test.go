@@ -20,6 +20,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/signature"
+	"skylark/internal/testkit/grpcclient"
 	"skylark/internal/testkit/testcert"
 	"skylark/reactor/engines"
 )
@@ -141,6 +142,11 @@ func TestRevocationAppliesAtOnceOnAnOpenConnection(t *testing.T) {
 	onEachRelay(t, func(s *system, p *Proxy) {
 		conn, req := s.connect(p), newSend("T", []byte("x"))
 		req.Set("skylarkForUser", root.AccessKey) // counts for nothing
+		producer := s.grpcClient(p, grpcclient.Options{Topic: "T", Credentials: alice})
+		sendGRPC := func() error {
+			_, err := producer.Send(s.Context(), producer.NewMessage([]byte("x")))
+			return err
+		}
 		update := func(name string, to body.UserInfo) {
 			_, err := s.direct("a").ask(codec.ReqAuthUpdateUser, &codec.UserRequestHeader{Username: name}, &to)
 			require.NoError(s, err)
@@ -151,6 +157,11 @@ func TestRevocationAppliesAtOnceOnAnOpenConnection(t *testing.T) {
 			}
 			update(alice.AccessKey, change)
 			require.Equal(s, codec.RespNoPermission, s.pipeline(conn, req)[0].Code)
+			update(alice.AccessKey, body.UserInfo{UserStatus: "enable", Password: alice.SecretKey})
+
+			require.NoError(s, sendGRPC())
+			update(alice.AccessKey, change)
+			require.Regexp(s, "FORBIDDEN|UNAUTHORIZED", sendGRPC())
 			update(alice.AccessKey, body.UserInfo{UserStatus: "enable", Password: alice.SecretKey})
 		}
 	})

@@ -30,6 +30,10 @@ const Size = 28
 // maxKeptBytes is the largest buffer that a pooled hasher keeps.
 const maxKeptBytes = 64 << 10
 
+// maxJoinedBytes is the largest body that is copied to the header's values. Without SHA instructions, crypto/sha1 hashes short
+// writes and both ends of long ones with code that takes three times as long.
+const maxJoinedBytes = 8 << 10
+
 // Key is a prepared secret. It is safe for concurrent use. Unlike crypto/hmac it keeps no hash of its own, so that any
 // number of keys share a few hashers and no request allocates.
 type Key struct {
@@ -142,6 +146,9 @@ func (h *hasher) sum(k *Key, c *codec.Command) (text [Size]byte) {
 
 // mac returns the HMAC of h.buf followed by body. It overwrites h.buf.
 func (h *hasher) mac(k *Key, body []byte) []byte {
+	if len(body) <= maxJoinedBytes {
+		h.buf, body = append(h.buf, body...), nil
+	}
 	_ = h.sha.UnmarshalBinary(k.inner) // the states come from MarshalBinary
 	h.sha.Write(h.buf)
 	h.sha.Write(body)

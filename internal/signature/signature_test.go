@@ -17,6 +17,8 @@ import (
 func FuzzSumMatchesHMAC(f *testing.F) {
 	f.Add("secret", "b=2,a=1,AccessKey=me,a=3,Signature=x", []byte("body"))
 	f.Add(strings.Repeat("k", 65), "queueOffset=1,queueId=2,queue=3,queueId=4,q\x00=5,q=6,=7", []byte{})
+	f.Add("secret", "a=1", make([]byte, maxJoinedBytes))
+	f.Add("secret", "a=1", make([]byte, maxJoinedBytes+1))
 	f.Fuzz(func(t *testing.T, secret, fields string, body []byte) {
 		c, values := &codec.Command{Version: codec.Version533, Body: body}, map[string]string{}
 		for field := range strings.SplitSeq(fields, ",") {

@@ -31,12 +31,24 @@ var _ reactor.StreamReader = (*Engine)(nil)
 
 // ReadStream implements reactor.StreamReader. The loops take turns.
 func (e *Engine) ReadStream(socket *os.File, receive func([]byte) bool) error {
+	return e.readStream(nil, socket, receive)
+}
+
+// ReadStream implements reactor.StreamReader on the connection's own loop.
+func (c *conn) ReadStream(socket *os.File, receive func([]byte) bool) error {
+	return c.eng.readStream(c.lp, socket, receive)
+}
+
+func (e *Engine) readStream(lp *loop, socket *os.File, receive func([]byte) bool) error {
 	return e.streams.Serve(func(stopping <-chan struct{}) error {
 		raw, err := socket.SyscallConn()
 		if err != nil {
 			return err
 		}
-		s := &stream{lp: e.loops[e.streamTurn.Add(1)%uint32(len(e.loops))], receive: receive, ended: make(chan error, 1)}
+		if lp == nil {
+			lp = e.loops[e.streamTurn.Add(1)%uint32(len(e.loops))]
+		}
+		s := &stream{lp: lp, receive: receive, ended: make(chan error, 1)}
 		if s.buf, err = newArena(streamBufferBytes); err != nil {
 			return nil
 		}

@@ -180,7 +180,7 @@ func (b *Backend) invoke(ctx context.Context, c *backend.Call, _ string, req *co
 	}
 	defer b.o.Server.OnClose(p, nil)
 	if c.Own {
-		req = b.o.Access.SignFor(nil, req)
+		req = b.o.Access.SignFor(nil, req, false)
 	}
 	if err := p.submit(b.o.Server, access.CallerOf(c.Principal).Sign(req)); err != nil || req.IsOneway() {
 		return nil, err

@@ -222,7 +222,7 @@ func (b *Backend) call(ctx context.Context, via *client.Client, c *backend.Call,
 		return nil, err
 	}
 	caller := access.CallerOf(c.Principal)
-	req = b.cluster.Access.SignFor(caller, req)
+	req = b.cluster.Access.SignFor(caller, req, upstream.TakesTokens(conn))
 	if req.IsOneway() {
 		return nil, upstream.Refusal(conn.Oneway(req))
 	}

@@ -25,7 +25,8 @@ type linkReader struct {
 // read serves what the broker sends, and returns why that has ended.
 func (k *link) read() error {
 	if server := k.lane.session.server; k.sock.Bare() {
-		if err := k.sock.ReadOnLoop(server.loops, k.receive); err != nil || server.draining.Load() {
+		own, _ := k.lane.session.conn.(reactor.StreamReader) // both directions then wake one thread
+		if err := k.sock.ReadOnLoop(cmp.Or(own, server.loops), k.receive); err != nil || server.draining.Load() {
 			return cmp.Or(err, reactor.ErrStopped)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/shared/liveness"
+	"skylark/internal/shared/servertls"
 )
 
 // Nothing ends a connection to a host that hangs or has vanished, so requests would wait there until they time out.
@@ -166,7 +167,7 @@ func (c *Cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn := &peerConn{Conn: nc}
+	conn := &peerConn{Conn: nc, tokens: servertls.TakesTokens(nc)}
 	conn.release = context.AfterFunc(life, conn.reset)
 	return conn, nil
 }
@@ -174,6 +175,13 @@ func (c *Cluster) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 type peerConn struct {
 	net.Conn
 	release func() bool
+	tokens  bool
+}
+
+// TakesTokens is servertls.TakesTokens for a connection that was made with ClientOptions.
+func TakesTokens(conn *client.Conn) bool {
+	peer, ok := conn.NetConn().(*peerConn)
+	return ok && peer.tokens
 }
 
 // NetConn returns the connection beneath TLS.

@@ -99,8 +99,13 @@ func (s *Service) Delegate(cmd *codec.Command, from netip.Addr) *codec.Command {
 
 // sign returns a copy of cmd with this server's signature. It names c as the client, unless c is nil.
 func (s *Service) sign(cmd *codec.Command, c *Caller) *codec.Command {
+	return s.innerKey.Sign(onBehalfOf(c, cmd), s.inner.AccessKey)
+}
+
+// onBehalfOf returns an unsigned copy of a request that names c, which may be nil.
+func onBehalfOf(c *Caller, cmd *codec.Command) *codec.Command {
 	out := *cmd
-	out.Fields = slices.DeleteFunc(slices.Clone(cmd.Fields), namesSender)
+	out.Fields = slices.DeleteFunc(append(make([]codec.Field, 0, len(cmd.Fields)+senderFields), cmd.Fields...), namesSender)
 	if c != nil {
 		out.Set(fieldForUser, c.name)
 		out.Set(fieldForAddr, c.addr.String())
@@ -108,5 +113,5 @@ func (s *Service) sign(cmd *codec.Command, c *Caller) *codec.Command {
 	if c.Signed() {
 		out.Set(fieldForKey, c.key.Fingerprint())
 	}
-	return s.innerKey.Sign(&out, s.inner.AccessKey)
+	return &out
 }

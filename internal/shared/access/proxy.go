@@ -101,12 +101,20 @@ func (s *Service) Mirror(name string, info *insight.User, policies []*body.ACLPo
 
 // SignFor returns a request that a proxy has authorized for c, signed by the proxy. With ACL 2.0 it names c, so that a
 // Skylark broker checks it again against the current policies. Without credentials it returns cmd.
-func (s *Service) SignFor(c *Caller, cmd *codec.Command) *codec.Command {
-	switch {
-	case s.inner.AccessKey == "":
+//
+// tokens is as for NewSigner.
+func (s *Service) SignFor(c *Caller, cmd *codec.Command, tokens bool) *codec.Command {
+	if s.inner.AccessKey == "" {
 		return cmd
-	case s.plain || c.Name() == "": // the brokers need not know such a caller
-		return s.sign(cmd, nil)
+	}
+	if s.plain || c.Name() == "" { // the brokers need not know such a caller
+		c = nil
+	}
+	if tokens {
+		cmd = onBehalfOf(c, cmd)
+		cmd.Set(signature.FieldAccessKey, s.inner.AccessKey)
+		cmd.Set(signature.FieldSignature, s.innerKey.Token())
+		return cmd
 	}
 	return s.sign(cmd, c)
 }

@@ -31,9 +31,7 @@ func (g *Signer) Append(dst []byte, c *Caller, cmd codec.Command) []byte {
 		return cmd.AppendTo(dst)
 	}
 	if g.own == nil || g.caller != c {
-		signed := g.svc.SignFor(c, new(codec.Command))
-		signed.Set(signature.FieldSignature, g.svc.innerKey.Token())
-		g.caller, g.own = c, signed.Fields
+		g.caller, g.own = c, g.svc.SignFor(c, new(codec.Command), true).Fields
 	}
 	cmd.Fields = append(slices.DeleteFunc(append(g.fields, cmd.Fields...), namesSender), g.own...)
 	if !g.tokens {
@@ -45,6 +43,9 @@ func (g *Signer) Append(dst []byte, c *Caller, cmd codec.Command) []byte {
 	}
 	return dst
 }
+
+// senderFields is the number of names that namesSender knows.
+const senderFields = 5
 
 // namesSender reports whether a server replaces a field when it signs a client's request.
 func namesSender(f codec.Field) bool {
