@@ -161,11 +161,13 @@ func (x *Audit) begin() error {
 	x.writer.Lock()
 	defer x.writer.Unlock()
 	end := x.f.entriesAt()
-	if x.header = decodeIndexHeader(x.entries.Bytes(0, IndexHeaderBytes, end)); x.header.count > x.f.maxEntries {
+	x.header = decodeIndexHeader(x.f.overlay(x.entries.Bytes(0, IndexHeaderBytes, end), 0))
+	if x.header.count > x.f.maxEntries {
 		x.fail(x.f.path, "its header counts %d entries", x.header.count)
 	}
 	for at, slot := int64(IndexHeaderBytes), uint32(0); at < end; at += slotStepBytes {
-		for b := x.entries.Bytes(at, min(slotStepBytes, end-at), 0); len(b) > 0; b, slot = b[indexSlotBytes:], slot+1 {
+		b := x.f.overlay(x.entries.Bytes(at, min(slotStepBytes, end-at), 0), at)
+		for ; len(b) > 0; b, slot = b[indexSlotBytes:], slot+1 {
 			x.balance += chainHash(slot, binary.BigEndian.Uint32(b))
 		}
 		runtime.Gosched()

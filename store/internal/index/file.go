@@ -94,6 +94,8 @@ type indexFile struct {
 	file    vfs.File    // nil when the file is full or was loaded
 	mapping vfs.Mapping // header and slots, writable; with file
 	buf     []byte      // entries of the batch being written
+	holds   bool        // see held.go
+	held    [][]byte    // by page; nil where the mapping is current
 }
 
 func indexFileBytes(slots, maxEntries int32) int64 {
@@ -101,7 +103,8 @@ func indexFileBytes(slots, maxEntries int32) int64 {
 }
 
 func newIndexFile(o *base.Settings, filePath string) *indexFile {
-	return &indexFile{fs: o.FS, path: filePath, slots: int32(o.MaxHashSlotNum), maxEntries: int32(o.MaxIndexNum)}
+	return &indexFile{fs: o.FS, path: filePath, slots: int32(o.MaxHashSlotNum), maxEntries: int32(o.MaxIndexNum),
+		holds: o.SyncFlush && !o.Offline}
 }
 
 func (f *indexFile) name() string     { return path.Base(f.path) }
@@ -128,14 +131,14 @@ func (f *indexFile) create(endPhyOffset, endTimestamp int64) error {
 
 func (f *indexFile) writeHeader() (err error) {
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
-	f.header.put(f.mapping.Bytes())
+	f.header.put(f.writable(0))
 	return nil
 }
 
 // markTorn comes before a change of slots, and holds until the header is written. After a crash Java deletes a file that
 // ends in the future; it would trust the slots of one that ends with the last full file.
 func (f *indexFile) markTorn() {
-	binary.BigEndian.PutUint64(f.mapping.Bytes()[endTimestampAt:], math.MaxInt64)
+	binary.BigEndian.PutUint64(f.writable(endTimestampAt), math.MaxInt64)
 }
 
 // load reads the header of an existing file. Any other length than the configured one is ErrCorrupt.
@@ -209,13 +212,15 @@ func (f *indexFile) close() error {
 	if f.file != nil {
 		errs = append(errs, f.file.Close())
 	}
-	f.file, f.mapping = nil, nil
+	f.file, f.mapping, f.held = nil, nil, nil
 	return errors.Join(errs...)
 }
 
-func (f *indexFile) slot(hash int32) []byte {
-	return f.mapping.Bytes()[IndexHeaderBytes+int64(hash%f.slots)*indexSlotBytes:]
+func (f *indexFile) slotAt(hash int32) int64 {
+	return IndexHeaderBytes + int64(hash%f.slots)*indexSlotBytes
 }
+
+func (f *indexFile) slot(hash int32) []byte { return f.writable(f.slotAt(hash)) }
 
 // append adds keys until the file is full and returns how many. On an error none is in.
 func (f *indexFile) append(keys []indexKey) (n int, err error) {
@@ -247,6 +252,7 @@ func (f *indexFile) link(keys []indexKey) (err error) {
 	be := binary.BigEndian
 	h, first, copies := &f.header, f.header.count, f.copies
 	f.buf = f.buf[:0]
+	f.hold()
 	f.markTorn()
 	for _, k := range keys {
 		slot := f.slot(k.hash)
@@ -311,11 +317,11 @@ func (f *indexFile) walk(hash int32, begin, end int64, steps *int, found func(ph
 	}
 	var b [indexEntryBytes]byte
 	be := binary.BigEndian
-	if _, err := file.ReadAt(b[:4], IndexHeaderBytes+int64(hash%f.slots)*indexSlotBytes); err != nil {
+	if _, err := file.ReadAt(b[:4], f.slotAt(hash)); err != nil {
 		return fmt.Errorf("store: %w", err)
 	}
 	// Numbers get smaller along a chain, so it ends.
-	next, limit := int32(be.Uint32(b[:])), f.header.count
+	next, limit := int32(be.Uint32(f.overlay(b[:4], f.slotAt(hash)))), f.header.count
 	for next > 0 && next < limit && *steps > 0 {
 		*steps--
 		if _, err := file.ReadAt(b[:], f.entryAt(next)); err != nil {

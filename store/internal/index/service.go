@@ -64,7 +64,8 @@ type Service struct {
 	ioMu       sync.Mutex
 	savedMarks []checkpoint.IndexMark // guarded by ioMu
 	savedTo    atomic.Int64
-	namesDirty bool // guarded by ioMu
+	namesDirty bool        // guarded by ioMu
+	closed     atomic.Bool // no key will be added
 
 	// What load found, for begin.
 	loaded          checkpoint.QueueMarks
@@ -452,7 +453,7 @@ func (x *Service) finish(f *indexFile) error {
 	if f.file == nil {
 		return nil
 	}
-	if err := errors.Join(x.syncNames(), f.file.Sync()); err != nil {
+	if err := errors.Join(x.syncNames(), f.writeHeld(), f.file.Sync()); err != nil {
 		return fmt.Errorf("store: flush index file %s: %w", f.path, err)
 	}
 	if err := x.checkpoint.FlushedIndex(f.header.endTimestamp); err != nil {
@@ -482,15 +483,21 @@ func (x *Service) Flush() error {
 	x.mu.RLock()
 	to, marks := x.indexedTo, x.lastMark()
 	var file vfs.File
+	var held *indexFile // whose slots are due
 	if n := len(x.files); n > 0 {
-		file = x.files[n-1].file
+		if file = x.files[n-1].file; x.closed.Load() && x.files[n-1].held != nil {
+			held = x.files[n-1]
+		}
 	}
 	x.mu.RUnlock()
-	if int64(to) == x.savedTo.Load() {
+	var err error
+	if held != nil {
+		err = held.writeHeld()
+	} else if int64(to) == x.savedTo.Load() {
 		return nil
 	}
 	if file != nil {
-		if err := errors.Join(x.syncNames(), file.Sync()); err != nil {
+		if err := errors.Join(err, x.syncNames(), file.Sync()); err != nil {
 			return fmt.Errorf("store: flush index: %w", err)
 		}
 	}
@@ -567,6 +574,7 @@ func (x *Service) Close() {
 	if x.Started {
 		<-x.done
 	}
+	x.closed.Store(true)
 }
 
 // Release closes the files.
