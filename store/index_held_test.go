@@ -46,7 +46,12 @@ func TestSyncFlushWritesIndexSlotsOnlyAtTheEnd(t *testing.T) {
 		require.Equal(t, string(make([]byte, 4*slots)), last[index.IndexHeaderBytes:][:4*slots])
 		require.Equal(t, "\x7f\xff\xff\xff\xff\xff\xff\xff", last[8:16], "Java must drop the file after a crash")
 		findsAll(open(fs.KillClone(), flushing))
-		findsAll(open(fs.CrashClone(1), flushing))
+		crashed := fs.CrashClone(1)
+		closeStore(t, open(crashed, flushing))
+		findsAll(open(crashed.CrashClone(4), flushing))
+		seemsClean := fs.KillClone()
+		require.NoError(t, seemsClean.Remove("/store/abort"))
+		findsAll(open(seemsClean, flushing))
 
 		closeStore(t, s)
 		stopped := indexContents(t, fs.CrashClone(2), "/store")

@@ -386,7 +386,7 @@ func (f *indexFile) restore(m checkpoint.IndexMark) (err error) {
 		}
 	}
 	f.header.put(f.mapping.Bytes())
-	return nil
+	return f.file.Sync() // a clean stop vouches for the slots, and flushes only if keys were added
 }
 
 // destroy deletes the file.

@@ -50,7 +50,9 @@ func (f *indexFile) overlay(b []byte, at int64) []byte {
 }
 
 // writeHeld puts the held pages into the file, the header last. No key may follow.
-func (f *indexFile) writeHeld() (err error) {
+func (x *Service) writeHeld(f *indexFile) (err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	defer vfs.CatchFault(vfs.ArmFault(), &err)
 	for i, page := range slices.Backward(f.held) {
 		if i > 0 {

@@ -163,7 +163,7 @@ func (x *Service) loadFile(f *indexFile) (complete bool, err error) {
 		}
 		return false, err
 	}
-	if x.clean || x.finished(f) {
+	if torn := f.header.endTimestamp == math.MaxInt64; !torn && (x.clean || x.finished(f)) {
 		return true, nil
 	}
 	i := slices.IndexFunc(x.loaded.Index, func(m checkpoint.IndexMark) bool { return m.Name == f.name() })
@@ -453,7 +453,7 @@ func (x *Service) finish(f *indexFile) error {
 	if f.file == nil {
 		return nil
 	}
-	if err := errors.Join(x.syncNames(), f.writeHeld(), f.file.Sync()); err != nil {
+	if err := errors.Join(x.syncNames(), x.writeHeld(f), f.file.Sync()); err != nil {
 		return fmt.Errorf("store: flush index file %s: %w", f.path, err)
 	}
 	if err := x.checkpoint.FlushedIndex(f.header.endTimestamp); err != nil {
@@ -492,7 +492,7 @@ func (x *Service) Flush() error {
 	x.mu.RUnlock()
 	var err error
 	if held != nil {
-		err = held.writeHeld()
+		err = x.writeHeld(held)
 	} else if int64(to) == x.savedTo.Load() {
 		return nil
 	}
