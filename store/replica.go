@@ -246,7 +246,7 @@ func (w *jointWait) leave() {
 // the foreign record is shown to anybody), ErrNotWritable when the disk has failed, and those of a write, after
 // which the piece may be given again.
 //
-//	per piece   one copy or, while it catches up, one write; one lock that nobody else wants, no allocation
+//	per piece   one copy or, in bulk, one write; one lock that nobody else wants, no allocation
 //	per record  28 bytes of it read to find the next and to compare its offset
 func (s *MessageStore) AppendLog(at PhyOffset, b []byte) error {
 	s.appendMu.Lock()

@@ -94,6 +94,7 @@ func (cl *Log) copyTail(mf *mapped.File, pos, n int64, name string) error {
 // CutFiles makes p the end of the files of the log and of those who write them; all: no file stays.
 func (cl *Log) CutFiles(p codec.PhyOffset, all bool) error {
 	q := cl.Files
+	_ = cl.CopyTo.close() // it would keep the blocks of a file that goes; a flush reports what was not written
 	cl.putLock.Lock()
 	defer cl.putLock.Unlock()
 	return q.StopFlushes(func() error {

@@ -30,7 +30,7 @@ const (
 // number, wakeAt, and sends one wake-up when it passes it: once per step, not once per message.
 //
 // Per message: one atomic load. Per 2 MiB at full speed: one wake-up, one write of zeros and one madvise call (see
-// mapped.PopulateAhead). While a slave catches up its log is written with system calls (see copyPace), and only the
+// mapped.PopulateAhead). While the log of a slave is written with system calls (see copyPace), only the
 // next file is asked for.
 type PopulateAheadService struct {
 	alloc     *AllocateMappedFileService

@@ -60,7 +60,7 @@ func (p *copyPace) took(n int, bulk bool, millis func() int64) bool {
 	return took <= bulkMillis || piece >= bulkPiece
 }
 
-// CopyFile is the open file to which a slave that catches up copies. Meanwhile its mapping has no read-ahead: a reader near
+// CopyFile is the open file to which a slave writes in bulk. Meanwhile its mapping has no read-ahead: a reader near
 // the end of the log would fill megabytes behind it with zeros, just before they are written.
 type CopyFile struct {
 	mf *mapped.File // nil when none is open; with a reference
