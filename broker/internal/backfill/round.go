@@ -29,7 +29,6 @@ type peer struct {
 	learnedIn store.LogGap // the last gap for which it has listed the tier's objects
 	// listing is kept while this replica lacks some of it, so a member that stops answering makes no hole go unnoticed.
 	listing  *store.ArchiveListing
-	hasTier  bool // when it last answered
 	imported bool // it is foreign, and was pulled from
 	answered bool // it has shown what it can offer, since the start or the last gap
 	deferred bool // it runs, but cannot do that before it has caught up with a master or was upgraded

@@ -12,24 +12,25 @@ import (
 // watchTier finds out whether the others use a tier whose settings this replica lacks.
 func (svc *Service) watchTier(ctx context.Context) error {
 	if !svc.fill.MayLackTier() {
-		return svc.fill.ForgetOffTier()
+		return errors.Join(svc.fill.ForgetOffTier(), svc.fill.NoteOthersTier(false))
 	}
 	now := clock.Steady(svc.o.Clock)
 	if now < svc.tierDue || svc.hasGap() || svc.Lacks() != nil && svc.fill.LacksTier() == nil {
 		return nil // a survey may wait for a dead member, and the rounds are more urgent
 	}
 	peers, err := svc.survey(ctx)
-	if err == nil {
-		svc.tierDue = now + compareInterval.Milliseconds()
+	all := err == nil && !slices.ContainsFunc(peers, func(p *peer) bool { return p.err != nil && !p.foreign() })
+	tiered := slices.DeleteFunc(peers, func(p *peer) bool { return p.err != nil || !p.status.Tier })
+	if all || len(tiered) > 0 {
+		err = errors.Join(err, svc.fill.NoteOthersTier(len(tiered) > 0))
 	}
-	for _, p := range peers {
-		if p.err != nil {
-			continue
-		}
-		if p.hasTier = p.status.Tier; p.hasTier && !p.status.Gap && !svc.o.Group.AcceptsLoss(ctx) {
+	for _, p := range tiered {
+		if !p.status.Gap && !svc.o.Group.AcceptsLoss(ctx) {
 			err = errors.Join(err, p.wrap(svc.learnExpected(ctx, p, store.LogGap{}, true)))
 		}
 	}
-	svc.fill.NoteOthersTier(slices.ContainsFunc(peers, func(p *peer) bool { return p.hasTier }))
+	if svc.tierDue = now + completePause.Milliseconds(); all && err == nil {
+		svc.tierDue = now + compareInterval.Milliseconds()
+	}
 	return err
 }

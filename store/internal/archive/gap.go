@@ -81,6 +81,7 @@ func (f *Backfill) Load(logStart codec.PhyOffset) error {
 	if f.tier == nil && f.local != nil {
 		f.setOffTier(f.local.readTierInventory())
 	}
+	f.othersTier.Store(!f.othersTierFile().Read(persist.Main).Missing())
 	whole := Gap{End: logStart, QueueEnds: true, Archive: true}
 	switch saved := f.file().Read(persist.Main); {
 	case saved.Err == nil:

@@ -3,8 +3,10 @@ package archive
 import (
 	"errors"
 	"maps"
+	"path"
 	"slices"
 
+	"skylark/internal/persist"
 	"skylark/store/internal/base"
 )
 
@@ -52,13 +54,26 @@ func (f *Backfill) LacksTier() error {
 	return nil
 }
 
+// othersTierFile exists while another replica is known to have the settings of a tier.
+func (f *Backfill) othersTierFile() persist.File[bool] {
+	return persist.File[bool]{FS: f.o.FS, Path: path.Join(f.o.RootDir, "tiered.elsewhere"), Parse: parseSealed[bool]}
+}
+
 // NoteOthersTier records whether another replica has the settings of a tier.
-func (f *Backfill) NoteOthersTier(has bool) { f.othersTier.Store(has) }
+func (f *Backfill) NoteOthersTier(has bool) error {
+	switch had := f.othersTier.Swap(has); {
+	case has && f.othersTierFile().Read(persist.Main).Missing():
+		return writeSealed(f.othersTierFile(), true)
+	case had && !has:
+		return removeSealed(f.othersTierFile())
+	}
+	return nil
+}
 
 // HoldsLog returns an error if no log file may go, because this replica could not read its messages from the tier.
 func (f *Backfill) HoldsLog() error {
 	if f.othersTier.Load() && f.MayLackTier() {
-		return errTierOff
+		return errors.New("another replica has tiered storage; add its settings here, or set skipLostArchives=true")
 	}
 	return nil
 }

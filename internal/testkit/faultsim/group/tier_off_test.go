@@ -103,6 +103,14 @@ func TestTierIsTurnedOnMemberByMember(t *testing.T) {
 				member.backdate(end)
 			}
 			elapse(time.Minute)
+			if next != master { // it must remember the others' tier when nobody answers
+				r.cutPower(r.brokers...)
+				master.startWithoutTier()
+				master.backdate(end)
+				if elapse(2 * time.Minute); !master.backdate(end) {
+					r.fatalf("archive: %v has deleted its log", master)
+				}
+			}
 			a.expectEverywhere()
 		}
 		r.expireLog(r.awaitSync())
