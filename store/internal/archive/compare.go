@@ -222,7 +222,8 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 		if holes := a.catalog.holes(k, visible, nil); len(holes) > 0 {
 			first, found := a.catalog.from(k, 0)
 			fading := sp.count == 0 || (&segment{count: 1, maxTime: sp.minTime, endPhy: sp.firstPhy}).expired(p, now)
-			needed = append(needed, Want{Missing: !fading || found && first.From < holes[len(holes)-1].From, part: sp})
+			missing := !fading || found && first.From < holes[len(holes)-1].From
+			needed = append(needed, Want{Missing: missing && !(p.Whole && a.backfill.tierHas(k, visible)), part: sp})
 		} else if len(a.catalog.holes(k, visible, weak)) > 0 {
 			tried, damaged := a.backfill.salvaged.Load(*sp.segment)
 			if damaged && a.stopsAtLoss() && a.local.Clock.Now().Sub(tried.(time.Time)) < damagedRetry {
@@ -237,6 +238,12 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 		return a.planMerge(k, l)
 	}
 	return append(others, needed...)
+}
+
+// tierHas reports whether the tier serves offsets, which a replica without its settings may have archived locally too.
+func (f *Backfill) tierHas(k base.QueueKey, r base.Range) bool {
+	return f.tier != nil && f.Gap() == Gap{} &&
+		len(f.tier.catalog.holes(k, r, func(s *segment) bool { return s.missing || f.tier.broken(s) })) == 0
 }
 
 // broken reports whether a segment is known to be damaged.

@@ -37,20 +37,21 @@ type Backfill struct {
 	o           *base.Settings
 	local, tier *Archive // each may be nil
 	// attached means that somebody fills gaps. Otherwise nothing of the local archive waits for that.
-	attached   atomic.Bool
-	suspects   suspects
-	salvaged   sync.Map // the offered segments of which no replica had an intact copy, and when that was
-	merged     merges
-	changed    chan struct{}
-	awaited    atomic.Pointer[map[string]bool] // the topics of which another replica has more
-	offTier    atomic.Pointer[offTier]
-	othersTier atomic.Bool
-	lentAt     atomic.Int64 // when another replica last read a segment, in steady ms; 0 = never
+	attached  atomic.Bool
+	suspects  suspects
+	salvaged  sync.Map // the offered segments of which no replica had an intact copy, and when that was
+	merged    merges
+	changed   chan struct{}
+	awaited   atomic.Pointer[map[string]bool] // the topics of which another replica has more
+	offTier   atomic.Pointer[offTier]
+	groupTier atomic.Bool
+	lentAt    atomic.Int64 // when another replica last read a segment, in steady ms; 0 = never
 
-	mu            sync.Mutex // for changes of gap, and for the inventory
-	gap           atomic.Pointer[Gap]
-	inventorySum  [sha256.Size]byte // of what was saved last
-	inventoryFile codec.PhyOffset   // its LastFile
+	mu               sync.Mutex // for changes of gap, and for the inventory
+	gap              atomic.Pointer[Gap]
+	inventorySum     [sha256.Size]byte // of what was saved last
+	inventoryFile    codec.PhyOffset   // its LastFile
+	groupTierUnsaved bool
 }
 
 // NewBackfill connects the archives of a store, before they start.
@@ -81,7 +82,7 @@ func (f *Backfill) Load(logStart codec.PhyOffset) error {
 	if f.tier == nil && f.local != nil {
 		f.setOffTier(f.local.readTierInventory())
 	}
-	f.othersTier.Store(!f.othersTierFile().Read(persist.Main).Missing())
+	f.groupTier.Store(!f.groupTierFile().Read(persist.Main).Missing())
 	whole := Gap{End: logStart, QueueEnds: true, Archive: true}
 	switch saved := f.file().Read(persist.Main); {
 	case saved.Err == nil:

@@ -54,28 +54,32 @@ func (f *Backfill) LacksTier() error {
 	return nil
 }
 
-// othersTierFile exists while another replica is known to have the settings of a tier.
-func (f *Backfill) othersTierFile() persist.File[bool] {
-	return persist.File[bool]{FS: f.o.FS, Path: path.Join(f.o.RootDir, "tiered.elsewhere"), Parse: parseSealed[bool]}
+// groupTierFile exists while a replica, which may be this one, is known to have the settings of a tier.
+func (f *Backfill) groupTierFile() persist.File[bool] {
+	return persist.File[bool]{FS: f.o.FS, Path: path.Join(f.o.RootDir, "tiered.expected"), Parse: parseSealed[bool]}
 }
 
-// NoteOthersTier records whether another replica has the settings of a tier.
-func (f *Backfill) NoteOthersTier(has bool) error {
-	switch had := f.othersTier.Swap(has); {
-	case has && f.othersTierFile().Read(persist.Main).Missing():
-		return writeSealed(f.othersTierFile(), true)
-	case had && !has:
-		return removeSealed(f.othersTierFile())
+// NoteGroupTier records whether any replica has the settings of a tier.
+func (f *Backfill) NoteGroupTier(has bool) (err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch {
+	case f.groupTier.Swap(has) == has && !f.groupTierUnsaved:
+	case has:
+		err = writeSealed(f.groupTierFile(), true)
+	default:
+		err = removeSealed(f.groupTierFile())
 	}
-	return nil
+	f.groupTierUnsaved = err != nil
+	return err
 }
 
 // HoldsLog returns an error if no log file may go, because this replica could not read its messages from the tier.
 func (f *Backfill) HoldsLog() error {
-	if f.othersTier.Load() && f.MayLackTier() {
-		return errors.New("another replica has tiered storage; add its settings here, or set skipLostArchives=true")
+	if f.groupTier.Load() && f.MayLackTier() {
+		return errors.New("the replica group uses tiered storage; add its settings here, or set skipLostArchives=true")
 	}
-	return nil
+	return f.LacksTier()
 }
 
 func (f *Backfill) lacksTierOf(topic string) bool {

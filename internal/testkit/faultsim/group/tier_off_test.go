@@ -118,6 +118,20 @@ func TestTierIsTurnedOnMemberByMember(t *testing.T) {
 	})
 }
 
+func TestMemberThatLosesTheTiersSettingsKeepsItsLog(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+expiring+tiered, func(r *rig, master *machine) {
+		end := r.rollLog(master)
+		elapse(5 * time.Second)
+		r.cutPower(r.servers()...)
+		master.backdate(end)
+		master.startWithoutTier()
+		if elapse(2 * time.Minute); sure(master.disk.List("/store/commitlog"))[0] != strings.Repeat("0", 20) {
+			r.fatalf("archive: %v has deleted its log", master)
+		}
+	})
+}
+
 func TestOperatorGivesUpATier(t *testing.T) {
 	t.Parallel()
 	withArchives(t, majority+syncFlush+tiered, func(a *archives, _ *machine) {
