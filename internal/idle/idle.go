@@ -13,8 +13,8 @@ import (
 // sparseTurn is the mean length of a turn from which a loop is sparse.
 const sparseTurn = 3 * time.Millisecond
 
-// longWork is the mean work of a turn from which a loop keeps its P for as long as it can. Taking a P again wakes the monitor,
-// which then looks every 20 µs until the work is done. Large batches and flushes make such turns.
+// longWork is the mean work of a turn from which a loop keeps its P for as long as it can. Taking a P again wakes the
+// monitor, which then looks every 20 µs until the work is done. Large batches and flushes make such turns.
 const longWork = 200 * time.Microsecond
 
 // yieldEvery is how often a loop goes through Go's scheduler. The monitor (runtime.retake) takes its P from a goroutine

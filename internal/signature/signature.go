@@ -30,8 +30,8 @@ const Size = 28
 // maxKeptBytes is the largest buffer that a pooled hasher keeps.
 const maxKeptBytes = 64 << 10
 
-// maxJoinedBytes is the largest body that is copied to the header's values. Without SHA instructions, crypto/sha1 hashes short
-// writes and both ends of long ones with code that takes three times as long.
+// maxJoinedBytes is the largest body that is copied to the header's values. Without SHA instructions, crypto/sha1 hashes
+// short writes and both ends of long ones with code that takes three times as long.
 const maxJoinedBytes = 8 << 10
 
 // Key is a prepared secret. It is safe for concurrent use. Unlike crypto/hmac it keeps no hash of its own, so that any

@@ -22,7 +22,8 @@ func (svc *Service) watchTier(ctx context.Context) error {
 	if len(peers) == 0 && err != nil {
 		return err // the first role wakes the service
 	}
-	all := err == nil && !slices.ContainsFunc(peers, func(p *peer) bool { return p.err != nil && !p.foreign() })
+	all := err == nil && !slices.ContainsFunc(peers, func(p *peer) bool { return p.err != nil })
+	silent := slices.ContainsFunc(peers, func(p *peer) bool { return p.err != nil && !p.foreign() })
 	tiered := slices.DeleteFunc(peers, func(p *peer) bool { return p.err != nil || !p.status.Tier })
 	if all || len(tiered) > 0 {
 		err = errors.Join(err, svc.fill.NoteGroupTier(len(tiered) > 0))
@@ -32,7 +33,7 @@ func (svc *Service) watchTier(ctx context.Context) error {
 			err = errors.Join(err, p.wrap(svc.learnExpected(ctx, p, store.LogGap{}, true)))
 		}
 	}
-	if svc.tierDue = now + completePause.Milliseconds(); all && err == nil {
+	if svc.tierDue = now + completePause.Milliseconds(); !silent && err == nil {
 		svc.tierDue = now + compareInterval.Milliseconds()
 	}
 	return err

@@ -242,7 +242,12 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 
 // tierHas reports whether the tier serves offsets, which a replica without its settings may have archived locally too.
 func (f *Backfill) tierHas(k base.QueueKey, r base.Range) bool {
-	return f.tier != nil && f.Gap() == Gap{} &&
+	if f.tier == nil || f.Gap() != (Gap{}) {
+		return false
+	}
+	f.tier.losses.mu.Lock()
+	defer f.tier.losses.mu.Unlock()
+	return !f.tier.losses.void &&
 		len(f.tier.catalog.holes(k, r, func(s *segment) bool { return s.missing || f.tier.broken(s) })) == 0
 }
 

@@ -11,9 +11,9 @@ import (
 )
 
 // A replica that runs without the settings of its group's tier would pass over all that only the tier has. With
-// Options.StopAtLoss it keeps the tier's inventory all the same, from its own past or from the other replicas. While that lists
-// anything, the replica is incomplete and reads nothing of those topics from before its log. So that it does not come to
-// that, it keeps its log while another replica has a tier, as if the tier were down.
+// Options.StopAtLoss it keeps the tier's inventory all the same, from its own past or from the other replicas. While that
+// lists anything, the replica is incomplete and reads nothing of those topics from before its log. So that it does not
+// come to that, it keeps its log while another replica has a tier, as if the tier were down.
 
 var errTierOff = errors.New("this replica lacks the settings of the tiered storage that has older messages of its group; " +
 	"add them, or set skipLostArchives=true to give up those messages")

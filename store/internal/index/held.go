@@ -7,10 +7,10 @@ import (
 	"skylark/internal/vfs"
 )
 
-// Keys touch the slots at random, so within seconds all 20 MB of them are dirty. The kernel writes them twice a minute, and
-// with SYNC_FLUSH every send waits for that. Nothing needs them on the disk, because a recovery makes the slots anew from the
-// entries. So with SYNC_FLUSH the changed pages of header and slots are held in memory until the file is full or the store
-// stops. The file is marked as torn meanwhile.
+// Keys touch the slots at random, so within seconds all 20 MB of them are dirty. The kernel writes them twice a minute,
+// and with SYNC_FLUSH every send waits for that. Nothing needs them on the disk, because a recovery makes the slots anew
+// from the entries. So with SYNC_FLUSH the changed pages of header and slots are held in memory until the file is full or
+// the store stops. The file is marked as torn meanwhile.
 
 // hold begins that, if it is wanted. It touches the mapping.
 func (f *indexFile) hold() {
