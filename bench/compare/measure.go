@@ -21,9 +21,10 @@ import (
 type figure int
 
 const (
-	cpu  figure = iota // µs a message, of all processes of a target, beyond what they use when idle
-	rate               // thousands of messages a second
-	p50                // µs
+	cpu     figure = iota // µs a message, of all processes of a target, beyond what they use when idle
+	rate                  // thousands of messages a second
+	p50                   // µs
+	elapsed               // µs a message during which cpu was counted
 	figures
 )
 
@@ -43,6 +44,7 @@ func (s *settings) measureTable(ctx context.Context, workloads []workload) (*tab
 		t.columns = append(t.columns, target.Name)
 	}
 	idle := idleShares{}
+	idle.watch(s.targets, settledLooks)
 	for _, w := range workloads {
 		r, err := s.measureRow(ctx, w, idle, &t.disturbance)
 		if err != nil {
@@ -50,6 +52,8 @@ func (s *settings) measureTable(ctx context.Context, workloads []workload) (*tab
 		}
 		t.rows = append(t.rows, r)
 	}
+	idle.watch(s.targets, settledLooks)
+	idle.subtractFrom(t.rows)
 	return t, nil
 }
 
@@ -63,16 +67,16 @@ func (s *settings) measureRow(ctx context.Context, w workload, idle idleShares, 
 			return r, fmt.Errorf("%s: %w", t.Name, err)
 		}
 	}
-	idle.watch(targets)
+	idle.watch(targets, briefLooks)
 	r = row{title: w.title, also: w.also, samples: map[string][]sample{}}
 	for round := range s.rounds {
 		for i := range targets {
 			t := targets[(i+round)%len(targets)]
 			var got sample
-			if err := d.Run(func() (err error) { got, err = s.measure(ctx, w, t, idle[t.Name]); return }); err != nil {
+			if err := d.Run(func() (err error) { got, err = s.measure(ctx, w, t); return }); err != nil {
 				return r, fmt.Errorf("%s: %w", t.Name, err)
 			}
-			fmt.Fprintf(os.Stderr, "%s, %s, round %d: %.2f µs\n", w.title, t.Name, round+1, got[cpu])
+			fmt.Fprintf(os.Stderr, "%s, %s, round %d: %.2f µs with idle use\n", w.title, t.Name, round+1, got[cpu])
 			r.samples[t.Name] = append(r.samples[t.Name], got)
 		}
 	}
@@ -115,12 +119,25 @@ func (s *settings) options(w workload, t suite.Target) bench.Options {
 }
 
 // idleShares are the least shares of a core that the targets have used without load. A round lasts longer than its load,
-// above all while Kafka's tools start, and Kafka's processes hold its controllers. The least of all rows counts, because a
-// Java broker is still busy for seconds after a warm-up with pops.
+// above all while Kafka's tools start, and Kafka's processes hold its controllers. The least of the whole table counts,
+// because a Java server goes on compiling long after a warm-up.
 type idleShares map[string]float64
 
-func (shares idleShares) watch(targets []suite.Target) {
-	const looks, look = 4, 500 * time.Millisecond
+// The looks between two rows, and before and after a table.
+const briefLooks, settledLooks = 4, 40
+
+func (shares idleShares) subtractFrom(rows []row) {
+	for _, r := range rows {
+		for name, samples := range r.samples {
+			for i := range samples {
+				samples[i][cpu] -= shares[name] * samples[i][elapsed]
+			}
+		}
+	}
+}
+
+func (shares idleShares) watch(targets []suite.Target, looks int) {
+	const look = 500 * time.Millisecond
 	before := map[string]time.Duration{}
 	for i := range looks + 1 {
 		for _, t := range targets {
@@ -135,7 +152,7 @@ func (shares idleShares) watch(targets []suite.Target) {
 	}
 }
 
-func (s *settings) measure(ctx context.Context, w workload, t suite.Target, idle float64) (got sample, err error) {
+func (s *settings) measure(ctx context.Context, w workload, t suite.Target) (got sample, err error) {
 	if w.kind == bench.Produce {
 		defer feedMemory()()
 	}
@@ -146,7 +163,8 @@ func (s *settings) measure(ctx context.Context, w workload, t suite.Target, idle
 		time.Sleep(settleTime)
 	}
 	after, errAfter := usedCPU(t)
-	got[cpu] = (float64((after - before).Microseconds()) - idle*float64(time.Since(begun).Microseconds())) / float64(messages)
+	got[cpu] = float64((after - before).Microseconds()) / float64(messages)
+	got[elapsed] = float64(time.Since(begun).Microseconds()) / float64(messages)
 	return got, errors.Join(errBefore, err, errAfter)
 }
 
