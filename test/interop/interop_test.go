@@ -48,15 +48,19 @@ func TestInterop(t *testing.T) {
 	}
 	sys := startSystem(t, w)
 	total := tally{}
+	var failures []string
 	for _, c := range chosen {
 		t.Run(c.name, func(t *testing.T) {
-			runClient(t, w, sys, c, programs[c.name], onlyOf(set, c)).report(t, c.name, total)
+			r := runClient(t, w, sys, c, programs[c.name], onlyOf(set, c))
+			failures = append(failures, r.failures...)
+			r.report(t, c.name, total)
 		})
 	}
 	fmt.Printf("%d passed, %d failed, %d known failures\n", total["PASS"], total["FAIL"], total["KNOWN"])
 	t.Run("shutdown", func(t *testing.T) { require.NoError(t, sys.stop()) })
 	if t.Failed() {
 		sys.showLog()
+		fmt.Println(strings.Join(failures, "\n")) // again, for a reader who gets only the end of the output
 	}
 }
 
@@ -79,10 +83,11 @@ func chooseClients(t *testing.T, set string) []client {
 
 // results is what a client printed.
 type results struct {
-	planned []string
-	status  map[string]string // scenario → PASS or FAIL
-	detail  map[string]string
-	err     error // of the process
+	planned  []string
+	status   map[string]string // scenario → PASS or FAIL
+	detail   map[string]string
+	failures []string // the lines that say FAIL
+	err      error    // of the process
 }
 
 // runClient starts the program and reads its lines until it ends or its time is over.
@@ -154,6 +159,9 @@ func (r *results) take(line, clientName string) {
 		return
 	}
 	r.status[name], r.detail[name] = status, detail
+	if status == "FAIL" {
+		r.failures = append(r.failures, line)
+	}
 	if !slices.Contains(r.planned, name) {
 		r.planned = append(r.planned, name)
 	}

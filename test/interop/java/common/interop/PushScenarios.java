@@ -54,34 +54,30 @@ final class PushScenarios {
         add("batch-64-consume", 120, PushScenarios::batch64Consume);
     }
 
+    /** Waits until each consumer holds so many queues of the topic. */
+    private static void awaitShares(String topic, int queues, List<DefaultMQPushConsumer> consumers)
+            throws Throwable {
+        until(
+                65000,
+                "each has " + queues + " queues",
+                () -> {
+                    for (DefaultMQPushConsumer c : consumers) {
+                        String group = c.getConsumerGroup(), id = c.buildMQClientId();
+                        var held = admin().getConsumerRunningInfo(group, id, false).getMqTable();
+                        // the table has the queue of the retry topic as well
+                        held.keySet().removeIf(q -> !q.getTopic().equals(topic));
+                        if (held.size() != queues) return false;
+                    }
+                    return true;
+                });
+    }
+
     private static String pushClustering(Scenario s) throws Throwable {
         String t = s.topic(8), g = s.group();
         DefaultMQProducer p = s.producer();
         Received a = s.collect(g, t, "*");
         Received b = s.collect(g, t, "*");
-        until(
-                65000,
-                "both have 4 queues",
-                () -> {
-                    // the table has the queue of the retry topic as well
-                    var c =
-                            admin()
-                                    .getConsumerRunningInfo(g, a.c.buildMQClientId(), false)
-                                    .getMqTable()
-                                    .keySet()
-                                    .stream()
-                                    .filter(q -> q.getTopic().equals(t))
-                                    .count();
-                    var d =
-                            admin()
-                                    .getConsumerRunningInfo(g, b.c.buildMQClientId(), false)
-                                    .getMqTable()
-                                    .keySet()
-                                    .stream()
-                                    .filter(q -> q.getTopic().equals(t))
-                                    .count();
-                    return c == 4 && d == 4;
-                });
+        awaitShares(t, 4, List.of(a.c, b.c));
         s.send(p, t, "A", 80, "m");
         until(60000, "80 messages", () -> a.size() + b.size() >= 80);
         Set<String> all = a.set();
@@ -268,8 +264,8 @@ final class PushScenarios {
         DefaultMQProducer p = s.producer();
         Map<String, List<Integer>> seen = new ConcurrentHashMap<>();
         AtomicInteger n = new AtomicInteger(), suspended = new AtomicInteger();
-        for (int k = 0; k < 2; k++) {
-            DefaultMQPushConsumer c = s.push(g);
+        List<DefaultMQPushConsumer> consumers = List.of(s.push(g), s.push(g));
+        for (DefaultMQPushConsumer c : consumers) {
             c.subscribe(t, "*");
             c.registerMessageListener(
                     (MessageListenerOrderly)
@@ -293,6 +289,9 @@ final class PushScenarios {
                             });
             c.start();
         }
+        // A 4.x client that gives up a queue commits its offset before its listener has returned,
+        // so with any broker a rebalance can repeat a message.
+        awaitShares(t, 2, consumers);
         for (int i = 0; i < 20; i++)
             for (int k = 0; k < 6; k++) p.send(new Message(t, utf8("k" + k + ":" + i)), BY_ARG, k);
         until(60000, "120 messages, got " + n, () -> n.get() >= 120);
