@@ -29,6 +29,14 @@ type (
 	ArchiveWant = archive.Want
 )
 
+// What a replica without the settings of a tier knows of its group's; see Backfill.GroupTier.
+const (
+	TierOff      = archive.TierOff
+	TierExpected = archive.TierExpected
+	TierPossible = archive.TierPossible
+	TierUnlisted = archive.TierUnlisted
+)
+
 // TierUsedFile exists in the directory of a store that has used tiered storage.
 const TierUsedFile = archive.UsedName
 

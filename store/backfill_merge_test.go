@@ -98,18 +98,40 @@ func TestMergeBringsBackNoKeyWhoseDeletionLiesInTheHole(t *testing.T) {
 	})
 }
 
+// withHiddenHole returns a replica that has the old value of a key, where its master has a new one of the same size.
+func withHiddenHole(t *testing.T) (master, s archived) {
+	master = openArchived(t, vfs.NewMem(), "/s", compacting)
+	master.set("T", "key", "old")
+	var old GetResult
+	master.wait(time.Second)
+	master.Get(&GetRequest{Topic: "T", MaxMsgs: 1, AllowCold: true}, &old)
+	record := old.Messages.AppendTo(nil)
+	master.set("T", "key", "new")
+	require.True(t, master.expire())
+	s = pulledAndCompacted(master, func(int64) ([]byte, int64, error) { return record, 2, nil })
+	s.requireValues("T", []string{"old"})
+	return master, s
+}
+
+func TestUpgradedReplicaMergesBeforeItIsComplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		master, s := withHiddenHole(t)
+		require.NoError(t, s.Close())
+		s = openArchived(t, s.bucket.FS, "/s", compacting)
+		s.wait(time.Second)
+		wants := s.wantsOf(master)
+		require.Len(t, wants, 1)
+		require.True(t, wants[0].Missing)
+		require.NoError(t, s.take(master, wants[0], false))
+		require.Empty(t, s.wantsOf(master))
+		s.wait(time.Minute)
+		s.requireValues("T", []string{"new"})
+	})
+}
+
 func TestMergeFindsAHoleThatChangesNeitherCountNorSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		master := openArchived(t, vfs.NewMem(), "/s", compacting)
-		master.set("T", "key", "old")
-		var old GetResult
-		master.wait(time.Second)
-		master.Get(&GetRequest{Topic: "T", MaxMsgs: 1, AllowCold: true}, &old)
-		record := old.Messages.AppendTo(nil)
-		master.set("T", "key", "new")
-		require.True(t, master.expire())
-		s := pulledAndCompacted(master, func(int64) ([]byte, int64, error) { return record, 2, nil })
-		s.requireValues("T", []string{"old"})
+		master, s := withHiddenHole(t)
 		master.wantsOf(s) // a replica sums its offsets once it has been listed
 		s.wantsOf(master)
 		s.wait(time.Minute)

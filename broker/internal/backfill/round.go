@@ -64,7 +64,12 @@ func (svc *Service) round(ctx context.Context) error {
 	}
 	var err error
 	if gap := svc.fill.Gap(); !gap.QueueEnds {
-		err = svc.compare(ctx, gap, peers, unknown == nil)
+		if gap.Archive && svc.fill.MayLackTier() {
+			_, _, err = svc.noteTiers(ctx, peers)
+		}
+		if err == nil {
+			err = svc.compare(ctx, gap, peers, unknown == nil)
+		}
 	}
 	if lacks := svc.Lacks(); lacks != nil && !slices.ContainsFunc(peers, svc.canHelp) && svc.o.Group.AcceptsLoss(ctx) {
 		svc.o.Log.Error("no complete member answers, so this one leads with what it has", "reason", lacks)
@@ -73,7 +78,7 @@ func (svc *Service) round(ctx context.Context) error {
 		}
 		clear(svc.peers)
 		svc.tablesCount.Store(true)
-		return errors.Join(svc.fill.ForgetVanished(), svc.fill.ForgetOffTier(), svc.AcceptGap(), svc.setCompared(nil))
+		return errors.Join(svc.fill.ForgetVanished(), svc.giveUpTier(), svc.AcceptGap(), svc.setCompared(nil))
 	}
 	if svc.provisional() && svc.o.Group.AcceptsLoss(ctx) {
 		svc.o.Log.Error("not every member has listed its archive, and consumers now skip what this one lacks")
@@ -118,15 +123,22 @@ func (svc *Service) survey(ctx context.Context) (peers []*peer, unknown error) {
 	if master != "" {
 		addrs = append(addrs, master)
 	}
+	svc.surveyed.Store(&addrs)
 	maps.DeleteFunc(svc.peers, func(addr string, _ *peer) bool { return !slices.Contains(addrs, addr) })
-	var wg sync.WaitGroup
 	for _, addr := range addrs {
 		p := cmp.Or(svc.peers[addr], &peer{addr: addr})
 		svc.peers[addr], peers, p.listed, p.damaged = p, append(peers, p), false, false
-		wg.Go(func() { p.status, p.err = svc.StatusOf(ctx, addr) })
+	}
+	svc.askStatus(ctx, peers)
+	return peers, unknown
+}
+
+func (svc *Service) askStatus(ctx context.Context, peers []*peer) {
+	var wg sync.WaitGroup
+	for _, p := range peers {
+		wg.Go(func() { p.status, p.err = svc.StatusOf(ctx, p.addr) })
 	}
 	wg.Wait()
-	return peers, unknown
 }
 
 // compare lists the archives that are due and copies from them. all means that peers are all the members.
@@ -169,7 +181,10 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 		return errors.Join(cmp.Or(err, errNoSource), svc.dropListings())
 	}
 	for _, p := range sources {
-		err = errors.Join(err, p.wrap(svc.copyFrom(ctx, p, gap, false)))
+		failed := p.wrap(svc.copyFrom(ctx, p, gap, false))
+		if err = errors.Join(err, failed); failed != nil || p.damaged {
+			svc.fill.PostponeMerges()
+		}
 	}
 	// What is damaged on every member cannot be had whole.
 	if all && err == nil && !slices.ContainsFunc(peers,

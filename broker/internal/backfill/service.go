@@ -1,6 +1,7 @@
 package backfill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,7 +77,9 @@ type Service struct {
 	tablesCount atomic.Bool
 	// missing means that a member has offered messages which this replica lacks.
 	missing           atomic.Bool
-	remaining, copied atomic.Int64 // bytes
+	remaining, copied atomic.Int64             // bytes
+	tierAskDue        atomic.Int64             // when askForTier asks again, in steady ms
+	surveyed          atomic.Pointer[[]string] // the members' addresses at the last survey
 	problem           atomic.Pointer[string]
 
 	// Only Run uses the rest.
@@ -106,7 +109,7 @@ var errNoSnapshot = errors.New("this replica lacks a snapshot of the tables and 
 // Lacks returns why this replica is not complete, or nil. It asks no other server.
 func (svc *Service) Lacks() error {
 	if err := svc.fill.LacksTier(); err != nil {
-		return err
+		return svc.withProblem(err.Error())
 	}
 	switch gap := svc.fill.Gap(); {
 	case gap.QueueEnds, !svc.tablesCount.Load() && svc.lacksImage():
@@ -183,10 +186,12 @@ const (
 
 // Run works until ctx ends.
 func (svc *Service) Run(ctx context.Context) {
+	svc.fill.OnLogExpiry(func() { svc.askForTier(ctx) })
 	var lacked bool
+	var tierErr error
 	for backOff := firstPause; ctx.Err() == nil; {
 		lacked = lacked || svc.Lacks() != nil
-		svc.report(ctx, svc.round(ctx))
+		svc.report(ctx, cmp.Or(svc.round(ctx), tierErr))
 		svc.saveInventory()
 		pause, lacks := completePause, svc.Lacks() != nil
 		if lacks {
@@ -195,8 +200,8 @@ func (svc *Service) Run(ctx context.Context) {
 			svc.o.Log.Info("the replica is complete", "archiveCopiedBytes", svc.copied.Load())
 			svc.o.Group.Changed()
 		}
-		if err := svc.watchTier(ctx); err != nil {
-			svc.o.Log.Debug("the members were not asked for their tier", "error", err)
+		if tierErr = svc.watchTier(ctx); tierErr != nil {
+			svc.o.Log.Debug("the members were not asked for their tier", "error", tierErr)
 		}
 		if lacked = lacks; svc.sleep(ctx, pause) {
 			backOff = firstPause

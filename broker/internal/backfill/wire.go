@@ -54,8 +54,11 @@ type Status struct {
 	LogEnd   store.PhyOffset `ext:"logEnd"`
 	// Provisional means that it may lead, but that another member may have archived messages which it lacks.
 	Provisional bool `ext:"provisional"`
-	// Tier means that it has the settings of a tier.
-	Tier bool `ext:"tier"`
+	// Tier means that it has the settings of a tier, and TierListed that it knows all objects there, as only a master
+	// does. MissesTier is store.Backfill.MissesTier.
+	Tier       bool `ext:"tier"`
+	TierListed bool `ext:"tierListed"`
+	MissesTier bool `ext:"missesTier"`
 }
 
 // ReadHeader is the header of SKYLARK_READ_ARCHIVE. The body of the response is the bytes.
@@ -94,9 +97,11 @@ func (svc *Service) ServeList(h *ListHeader) (*Status, []byte, error) {
 		page, _ = json.Marshal(offers) // plain structs
 	}
 	end := svc.o.Store.MaxPhyOffset() // first, because a gap is recorded before the log that has it
+	serving := svc.o.Group.Serving()  // first, because a slave's listing becomes stale when it leads
+	tier, listed := svc.fill.HasTier()
 	return &Status{Complete: svc.Lacks() == nil, HasImage: svc.o.State.HasImage(), Gap: svc.hasGap(), LogEnd: end,
 		TablesAt: svc.o.State.TablesAt(), Learner: svc.o.Config.Store().AsyncLearner,
-		Provisional: !proven, Tier: svc.fill.HasTier()}, page, nil
+		Provisional: !proven, Tier: tier, TierListed: listed && serving, MissesTier: svc.fill.MissesTier()}, page, nil
 }
 
 func (svc *Service) hasGap() bool { return svc.fill.Gap() != store.LogGap{} }

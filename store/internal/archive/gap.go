@@ -37,21 +37,23 @@ type Backfill struct {
 	o           *base.Settings
 	local, tier *Archive // each may be nil
 	// attached means that somebody fills gaps. Otherwise nothing of the local archive waits for that.
-	attached  atomic.Bool
-	suspects  suspects
-	salvaged  sync.Map // the offered segments of which no replica had an intact copy, and when that was
-	merged    merges
-	changed   chan struct{}
-	awaited   atomic.Pointer[map[string]bool] // the topics of which another replica has more
-	offTier   atomic.Pointer[offTier]
-	groupTier atomic.Bool
-	lentAt    atomic.Int64 // when another replica last read a segment, in steady ms; 0 = never
+	attached   atomic.Bool
+	suspects   suspects
+	salvaged   sync.Map // the offered segments of which no replica had an intact copy, and when that was
+	merged     merges
+	changed    chan struct{}
+	awaited    atomic.Pointer[map[string]bool] // the topics of which another replica has more
+	offTier    atomic.Pointer[offTier]
+	groupTier  atomic.Int32
+	askForTier atomic.Pointer[func()]
+	lentAt     atomic.Int64 // when another replica last read a segment, in steady ms; 0 = never
 
 	mu               sync.Mutex // for changes of gap, and for the inventory
 	gap              atomic.Pointer[Gap]
 	inventorySum     [sha256.Size]byte // of what was saved last
 	inventoryFile    codec.PhyOffset   // its LastFile
 	groupTierUnsaved bool
+	offTierUnsaved   bool
 }
 
 // NewBackfill connects the archives of a store, before they start.
@@ -82,7 +84,7 @@ func (f *Backfill) Load(logStart codec.PhyOffset) error {
 	if f.tier == nil && f.local != nil {
 		f.setOffTier(f.local.readTierInventory())
 	}
-	f.groupTier.Store(!f.groupTierFile().Read(persist.Main).Missing())
+	f.loadGroupTier()
 	whole := Gap{End: logStart, QueueEnds: true, Archive: true}
 	switch saved := f.file().Read(persist.Main); {
 	case saved.Err == nil:
@@ -90,6 +92,9 @@ func (f *Backfill) Load(logStart codec.PhyOffset) error {
 	case !saved.Missing():
 		f.o.Log.Warn("all that lies before the log is fetched again", "file", f.file().Path, "err", saved.Err)
 		f.gap.Store(&whole)
+	case logStart > 0:
+		_, err := f.o.FS.Stat(f.inventory().Path)
+		f.merged.urgent.Store(err != nil)
 	}
 	partial := path.Join(f.o.RootDir, partialName)
 	if _, err := f.o.FS.Stat(partial); err != nil {
@@ -121,6 +126,7 @@ func (f *Backfill) change(edit func(*Gap)) (err error) {
 	case Gap{}:
 		err = removeSealed(f.file())
 	default:
+		f.PostponeMerges() // the copy replaces compacted queues whole
 		if err = f.dropInventory(); err == nil {
 			err = writeSealed(f.file(), g)
 		}

@@ -28,9 +28,13 @@ func (f *Backfill) inventory() persist.File[inventory] {
 
 // SaveInventory is called while the replica is complete. It returns the number of parts that the archive has.
 func (f *Backfill) SaveInventory() (int, error) {
+	f.PostponeMerges()
 	offers, err := f.Offers(Offer{}, math.MaxInt)
 	if damage, _ := f.Repairs(); err != nil || damage || f.local == nil {
 		return 0, err
+	}
+	for i := range offers {
+		offers[i].OffsetSum = 0 // or each new sum would rewrite the file
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"skylark/store/internal/base"
 	"skylark/store/internal/record"
@@ -19,11 +20,16 @@ type compactedPart struct {
 	base.Range
 	count, bytes int64
 	offsetSum    uint64
-	unsummed     bool // offsetSum lacks a segment
+	indexSum     int64 // equal if the segments are
+	unsummed     bool  // offsetSum lacks a segment
 }
 
 func (c compactedPart) differs(other compactedPart) bool {
 	return c.count != other.count || c.bytes != other.bytes || !c.unsummed && !other.unsummed && c.offsetSum != other.offsetSum
+}
+
+func (c compactedPart) mayDiffer(other compactedPart) bool {
+	return (c.unsummed || other.unsummed) && c.indexSum != other.indexSum
 }
 
 // compactedPartOf returns the zero value unless those segments come first, adjoin, and hide nothing of each other.
@@ -39,14 +45,24 @@ func compactedPartOf(spans []span, offsetSum func(*segment) uint64) (c compacted
 			return compactedPart{}
 		}
 		c.To, c.count, c.bytes = sp.To, c.count+sp.count, c.bytes+sp.dataBytes
+		c.indexSum += sp.indexSum
 		sum := offsetSum(sp.segment)
 		c.offsetSum, c.unsummed = c.offsetSum+sum, c.unsummed || sum == 0 && sp.count > 0
 	}
 	return c
 }
 
-// merges holds the offered segments that were merged, each with the mergeEnd of its Want.
-type merges struct{ ends sync.Map }
+type merges struct {
+	// ends holds the offered segments that were merged, each with the mergeEnd of its Want.
+	ends sync.Map
+	// urgent means that the replica has started without an inventory, as after an upgrade, and has not been complete since.
+	// It then merges before it may lead, and waits for no offset sums.
+	urgent atomic.Bool
+}
+
+// PostponeMerges lets the replica become complete without them. A difference does not show which side has the hole, so a
+// member that fails during a merge must not leave the others without a master.
+func (f *Backfill) PostponeMerges() { f.merged.urgent.Store(false) }
 
 // note also forgets what belongs to an earlier compaction of the queue.
 func (m *merges) note(w Want) {
@@ -61,12 +77,13 @@ func (m *merges) note(w Want) {
 func (a *Archive) planMerge(k base.QueueKey, l *Listing) (wants []Want) {
 	own := compactedPartOf(a.catalog.spans(k, math.MaxInt64), a.offsetSums.of)
 	other := compactedPartOf(l.queues[k], func(s *segment) uint64 { return l.offsetSums[s] })
-	if own.Range != other.Range || !own.differs(other) {
+	urgent := a.backfill.merged.urgent.Load()
+	if own.Range != other.Range || !own.differs(other) && !(urgent && own.mayDiffer(other)) {
 		return nil
 	}
 	for _, sp := range l.queues[k] {
 		if _, done := a.backfill.merged.ends.Load(*sp.segment); !done && sp.To <= own.To && sp.count > 0 {
-			wants = append(wants, Want{part: sp, mergeEnd: own.To})
+			wants = append(wants, Want{Missing: urgent, part: sp, mergeEnd: own.To})
 		}
 	}
 	return wants

@@ -95,13 +95,17 @@ func (a *Archive) each(sp span, visit func(Record)) error {
 func (a *Archive) Query(topic, key string, limit int, beginMillis, endMillis int64, match func([]byte) bool,
 ) ([][]byte, error) {
 	var spans []span
+	unlisted, incomplete := a.unloaded(topic), a.incomplete(topic)
 	for _, id := range a.local.Queues.QueueIDs(topic) {
 		k := base.QueueKey{Topic: topic, QueueID: id}
-		spans = append(spans, a.catalog.spans(k, a.frontOf(k))...)
+		front := a.frontOf(k)
+		if spans = append(spans, a.catalog.spans(k, front)...); front > 0 && a.catalog.gapFrom(k, front-1) < front {
+			unlisted = cmp.Or(unlisted, incomplete) // an old listing ends before the log begins
+		}
 	}
 	spans = slices.DeleteFunc(spans, func(sp span) bool { return sp.maxTime < beginMillis || sp.minTime > endMillis })
 	found, err := a.search(spans, checksum([]byte(key)), limit, match)
-	return found, cmp.Or(err, a.unloaded(topic))
+	return found, cmp.Or(err, unlisted)
 }
 
 func (a *Archive) search(spans []span, hash uint32, limit int, match func([]byte) bool) (found [][]byte, err error) {

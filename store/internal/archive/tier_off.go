@@ -3,10 +3,9 @@ package archive
 import (
 	"errors"
 	"maps"
-	"path"
 	"slices"
 
-	"skylark/internal/persist"
+	"skylark/codec"
 	"skylark/store/internal/base"
 )
 
@@ -17,6 +16,9 @@ import (
 
 var errTierOff = errors.New("this replica lacks the settings of the tiered storage that has older messages of its group; " +
 	"add them, or set skipLostArchives=true to give up those messages")
+
+var errTierUnlisted = errors.New("this replica lacks the settings of the tiered storage that its group has used; " +
+	"add them, or set skipLostArchives=true to give up its messages")
 
 // offTier is the inventory of a tier that is not configured. It never changes, and is never empty.
 type offTier struct {
@@ -43,48 +45,34 @@ func (f *Backfill) MayLackTier() bool {
 	return f.tier == nil && f.local != nil && f.local.stopsAtLoss()
 }
 
-// HasTier reports whether this replica has the settings of a tier.
-func (f *Backfill) HasTier() bool { return f.tier != nil }
+// HasTier reports whether this replica has the settings of a tier, and whether it has listed that since its start.
+func (f *Backfill) HasTier() (has, listed bool) {
+	return f.tier != nil, f.tier != nil && f.tier.complete.Load() && !f.tier.stale()
+}
 
-// LacksTier returns an error if the group has messages in a tier that this replica cannot read. It does not wait.
+// LacksTier returns an error if the group may have messages in a tier that this replica cannot read. It does not wait.
 func (f *Backfill) LacksTier() error {
-	if f.offTier.Load() != nil && f.MayLackTier() {
+	switch {
+	case f.offTier.Load() != nil && f.MayLackTier():
 		return errTierOff
+	case f.lacksUnlistedTier():
+		return errTierUnlisted
 	}
 	return nil
 }
 
-// groupTierFile exists while a replica, which may be this one, is known to have the settings of a tier.
-func (f *Backfill) groupTierFile() persist.File[bool] {
-	return persist.File[bool]{FS: f.o.FS, Path: path.Join(f.o.RootDir, "tiered.expected"), Parse: parseSealed[bool]}
+// MissesTier reports whether this replica lacks the settings of a tier that it knows to have been in use.
+func (f *Backfill) MissesTier() bool {
+	return f.MayLackTier() && (f.offTier.Load() != nil || f.GroupTier() == TierUnlisted)
 }
 
-// NoteGroupTier records whether any replica has the settings of a tier.
-func (f *Backfill) NoteGroupTier(has bool) (err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch {
-	case f.groupTier.Swap(has) == has && !f.groupTierUnsaved:
-	case has:
-		err = writeSealed(f.groupTierFile(), true)
-	default:
-		err = removeSealed(f.groupTierFile())
-	}
-	f.groupTierUnsaved = err != nil
-	return err
-}
-
-// HoldsLog returns an error if no log file may go, because this replica could not read its messages from the tier.
-func (f *Backfill) HoldsLog() error {
-	if f.groupTier.Load() && f.MayLackTier() {
-		return errors.New("the replica group uses tiered storage; add its settings here, or set skipLostArchives=true")
-	}
-	return f.LacksTier()
+func (f *Backfill) lacksUnlistedTier() bool {
+	return f.GroupTier() >= TierPossible && f.MayLackTier() && f.local.local.CommitLog.MinOffset() > 0
 }
 
 func (f *Backfill) lacksTierOf(topic string) bool {
 	t := f.offTier.Load()
-	return t != nil && t.topics[topic] && f.MayLackTier()
+	return t != nil && t.topics[topic] && f.MayLackTier() || f.lacksUnlistedTier() && !codec.IsSystemTopic(topic)
 }
 
 // expectOffTier is Expect without a tier. Unless it fills a gap, it adds only new topics, so the inventory stays bounded.
@@ -106,11 +94,16 @@ func (f *Backfill) expectOffTier(gap Gap, spans []span) error {
 			parts[sp.offer()] = true
 		}
 	}
+	if len(parts) == len(known.saved.Parts) && !f.offTierUnsaved {
+		return nil
+	}
 	saved := tierInventory{Parts: slices.Collect(maps.Keys(parts)), Reserves: known.saved.Reserves}
 	if f.setOffTier(saved); len(known.topics) == 0 {
 		base.Notify(f.changed)
 	}
-	return writeSealed(f.local.tierInventory(), saved)
+	err := writeSealed(f.local.tierInventory(), saved)
+	f.offTierUnsaved = err != nil
+	return err
 }
 
 // ForgetOffTier gives up the messages in a tier that is not configured.

@@ -17,6 +17,12 @@ func (m *machine) startWithoutTier() {
 	m.start()
 }
 
+// forgetTier leaves only what an earlier release knew of the tier.
+func (m *machine) forgetTier() {
+	sure(0, m.disk.Remove("/store/tiered.inventory"))
+	sure(0, m.disk.Remove("/store/tiered.expected"))
+}
+
 // forgetTierSettings checks that no consumer skips while a member runs without them.
 func (w *world) forgetTierSettings() {
 	m := pick(w.rnd, w.others(w.repairAll())...)
@@ -37,7 +43,7 @@ func TestMemberWithoutTheTiersSettingsCannotLead(t *testing.T) {
 		"new disk": func(_ *archives, m *machine) { m.wipe() },
 		"upgrade": func(_ *archives, m *machine) {
 			m.stop()
-			sure(0, m.disk.Remove("/store/tiered.inventory"))
+			m.forgetTier()
 		},
 		"long absence": func(a *archives, m *machine) {
 			m.stop()
@@ -66,18 +72,109 @@ func TestMemberWithoutTheTiersSettingsCannotLead(t *testing.T) {
 	}
 }
 
+func TestMemberLosesTheTiersSettingsDuringAnUpgrade(t *testing.T) {
+	t.Parallel()
+	for name, event := range map[string]func(a *archives, m *machine){
+		"the others are older": func(a *archives, _ *machine) { a.net.garble(codec.ReqListArchive) },
+		"the others are down":  func(a *archives, m *machine) { a.cutPower(a.others(m)...) },
+		"new disk": func(a *archives, m *machine) {
+			m.wipe()
+			a.net.garble(codec.ReqListArchive)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withArchives(t, majority+syncFlush+tiered, func(a *archives, master *machine) {
+				m := a.others(master)[0]
+				m.stop()
+				m.forgetTier()
+				event(a, m)
+				m.startWithoutTier()
+				if within(time.Minute, func() bool { return m.process.ready() == nil }) {
+					a.fatalf("%v is ready without its tier", m)
+				}
+				if lacks := a.runtimeInfo(m)["replicaLacks"]; !strings.Contains(lacks, lacksTier) {
+					a.fatalf("%v does not wait for its tier: %q", m, lacks)
+				}
+				m.stop()
+				a.net.change(func() { a.net.unknown = nil })
+				a.expectEverywhere()
+			})
+		})
+	}
+}
+
+func TestRollingUpgradeThatDropsTheTiersSettingsSkipsNothing(t *testing.T) {
+	t.Parallel()
+	withArchives(t, majority+syncFlush+tiered, func(a *archives, master *machine) {
+		a.net.garble(codec.ReqListArchive)
+		for _, m := range append(a.others(master), master) {
+			m.stop()
+			if m.forgetTier(); m == master {
+				a.net.change(func() { a.net.unknown = nil })
+			}
+			m.startWithoutTier()
+			elapse(10 * time.Second)
+		}
+		elapse(time.Minute)
+		for _, m := range a.brokers {
+			if lacks := a.runtimeInfo(m)["replicaLacks"]; !strings.Contains(lacks, lacksTier) {
+				a.fatalf("%v does not wait for its tier: %q", m, lacks)
+			}
+		}
+		a.cutPower(a.brokers...)
+		a.expectEverywhere()
+	})
+}
+
+func TestTierThatAnEarlierReleaseTurnedOffStaysOff(t *testing.T) {
+	t.Parallel()
+	withArchives(t, majority+syncFlush+tiered, func(a *archives, _ *machine) {
+		a.cutPower(a.brokers...)
+		a.settings = strings.Replace(a.settings, tiered, "", 1)
+		for _, m := range a.brokers {
+			m.forgetTier()
+			m.start()
+		}
+		delete(a.want, reservedTopic)
+		a.expectEverywhere()
+		a.expireLog(a.awaitSync())
+		a.cutPower(a.brokers...)
+		for _, m := range a.brokers[1:] { // the third is not needed again
+			m.start()
+		}
+		a.expectAt(a.awaitService())
+	})
+}
+
+func (r *rig) giveSlavesATier(master *machine) {
+	r.settings += tiered
+	for _, m := range r.others(master) {
+		m.stop()
+		m.start()
+		r.awaitSync()
+	}
+}
+
+func TestMasterKeepsItsLogAsSoonAsASlaveHasATier(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+expiring, func(r *rig, master *machine) {
+		r.giveSlavesATier(master)
+		master.backdate(r.rollLog(master))
+		if elapse(2 * time.Minute); sure(master.disk.List("/store/commitlog"))[0] != strings.Repeat("0", 20) {
+			r.fatalf("archive: %v has deleted its log", master)
+		}
+	})
+}
+
 func TestMasterWithoutTheTiersSettingsStopsConsumers(t *testing.T) {
 	t.Parallel()
 	singleRun(t, majority+syncFlush+expiring, func(r *rig, master *machine) {
-		r.settings += tiered // the log expires before the master has asked the others again
-		for _, m := range r.others(master) {
-			m.stop()
-			m.start()
-			r.awaitSync()
-		}
+		r.net.ignore(codec.ReqListArchive)
+		r.giveSlavesATier(master)
 		r.must(master, putTopic("Tiered", 1))
 		r.must(master, r.newMessage(plain, "Tiered", 0).request())
 		r.expireLog(master)
+		r.net.change(func() { r.net.ignored = nil })
 		elapse(time.Minute)
 		answer := r.observer.callAt(master, pull(consumers, slot{topic: "Tiered"}))
 		if answer == nil || !strings.Contains(answer.Remark, lacksTier) {
