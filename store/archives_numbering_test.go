@@ -170,6 +170,8 @@ func TestNewMasterSkipsNothingThatItsListingLacks(t *testing.T) {
 		require.Equal(t, GetUnavailable, res.Status)
 		require.EqualValues(t, listed, next.OffsetByTime("T", 0, since, BoundaryLower))
 		require.EqualValues(t, max(listed-1, 0), next.OffsetByTime("T", 0, since-1, BoundaryUpper))
+		_, err := next.QueryArchived(nil, "T", "unlisted", 9, 0, math.MaxInt64)
+		require.Error(t, err, "a query by key")
 		want = append(want, next.fill("T", "new", 1)...)
 		next.bucket.down.Store(false)
 		next.wait(15 * time.Second)

@@ -141,14 +141,27 @@ func (s *reputMessageService) run() {
 		s.walker.Release()
 	}()
 	for s.signal.Await(s.work, s.stop) {
+		if !s.completeRun() {
+			return
+		}
+	}
+}
+
+// completeRun repeats a run until it succeeds, and returns false at the stop. It must not wait for more work in between: a
+// cut or a new master can leave none, and the flag keeps any from coming.
+func (s *reputMessageService) completeRun() bool {
+	for failed := false; ; failed = true {
 		s.mu.Lock()
 		err := s.dispatchRun()
 		s.mu.Unlock()
-		if err != nil && !s.pause(err) {
-			return
+		if err == nil {
+			if failed {
+				s.flags.Clear(base.FlagLogicsQueueError)
+			}
+			return true
 		}
-		if err == nil && s.flags.Has(base.FlagLogicsQueueError) {
-			s.flags.Clear(base.FlagLogicsQueueError)
+		if !s.pause(err) {
+			return false
 		}
 	}
 }

@@ -3,6 +3,7 @@ package store
 import (
 	"fmt"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -209,6 +210,50 @@ func TestReputSurvivesFullDisk(t *testing.T) {
 	mustPut(t, s, testMessage("Topic", 0, "1"))
 	awaitDispatch(t, s)
 	require.Equal(t, []string{"0", "1"}, bodies(t, s, "Topic", 0))
+}
+
+// A slave takes no log while a queue cannot be written, so only the dispatch itself can end that.
+func TestFailedDispatchIsRepeatedWhenNothingIsBehind(t *testing.T) {
+	for name, event := range map[string]func(s *MessageStore, at PhyOffset) error{
+		"the log is compared again": func(s *MessageStore, _ PhyOffset) error { s.ConfirmTo(0); return nil },
+		"the record is cut off":     (*MessageStore).TruncateLog,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			fs := vfs.NewMem()
+			s := openStore(t, testOptions(fs, "/store"))
+			at := mustPut(t, s, testMessage("Topic", 0, "0")).EndOffset
+			s.ConfirmTo(at)
+			end := mustPut(t, s, testMessage("Topic", 1, "1")).EndOffset
+			synctest.Wait()
+			fs.SetLimit(fs.UsedBytes())
+			s.ConfirmTo(end)
+			synctest.Wait()
+			require.False(t, s.CanLead(), name)
+			s.Follow()
+			fs.SetLimit(0)
+			require.NoError(t, event(s, at))
+			<-time.After(2 * reputRetryInterval)
+			require.NoError(t, s.flags.Refusal(base.FlagsThatStopCopies), name)
+			s.ConfirmTo(end)
+			synctest.Wait()
+			require.Equal(t, s.MaxPhyOffset(), s.DispatchedWhere(), name)
+		})
+	}
+}
+
+func TestDispatchDoesNotExcuseAFailedFlushOfTheQueues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, err := Open(testOptions(vfs.NewMem(), "/store"))
+		require.NoError(t, err)
+		require.NoError(t, s.Start())
+		defer s.Close()
+		s.ConfirmTo(0)
+		end := mustPut(t, s, testMessage("Topic", 0, "0")).EndOffset
+		s.queuesFailed(syscall.EIO)
+		s.ConfirmTo(end)
+		synctest.Wait()
+		require.ErrorIs(t, s.Put(testMessage("Topic", 0, "refused")).Err, syscall.EIO)
+	})
 }
 
 // TestDispatchAllocatesNothing in the steady state. AllocsPerRun counts for the whole process, and on a busy machine the

@@ -234,7 +234,8 @@ func (s *MessageStore) stop() error {
 	err = errors.Join(err, s.checkpoint.Flush())
 	switch {
 	case err != nil:
-	case behind > 0 || s.flags.Has(base.FlagNotWritable|base.FlagLogicsQueueError) || s.cl.FlushedWhere() < s.cl.WroteEnd():
+	case behind > 0 || s.flags.Has(base.FlagNotWritable|base.FlagLogicsQueueError|base.FlagQueueFlushError) ||
+		s.cl.FlushedWhere() < s.cl.WroteEnd():
 		s.log.Warn("store closed with work left, the next start is an abnormal one", "dispatchBehindBytes", behind,
 			"flushedWhere", s.cl.FlushedWhere(), "maxPhyOffset", s.cl.MaxOffset())
 	default:
@@ -263,7 +264,7 @@ func (s *MessageStore) queuesFailed(err error) {
 		s.o.WriteError(err)
 		return
 	}
-	s.writeFailed(base.FlagLogicsQueueError, err)
+	s.writeFailed(base.FlagQueueFlushError, err)
 }
 
 func (s *MessageStore) writeFailed(flag base.Flag, err error) {

@@ -21,11 +21,13 @@ const (
 	FlagClosed // ours: the store is not started or already closed
 	FlagSlave  // ours: the log is a copy of a master's
 	FlagPaused // ours: puts wait for a hand-over (PausePuts)
+	// FlagQueueFlushError is ours. Unlike FlagLogicsQueueError it stays up, since no later write shows what is on the disk.
+	FlagQueueFlushError
 )
 
 // FlagsThatStopWrites are those with which a put is refused.
 const FlagsThatStopWrites = FlagNotWritable | FlagLogicsQueueError | FlagIndexFileError | FlagDiskFull | FlagFenced |
-	FlagLogicDiskFull | FlagClosed | FlagSlave | FlagPaused
+	FlagLogicDiskFull | FlagClosed | FlagSlave | FlagPaused | FlagQueueFlushError
 
 const (
 	// FlagsOfFullDisk say that a disk is above its limit.
@@ -48,6 +50,7 @@ var flagTexts = []struct {
 	{FlagClosed, "the store is not running", ErrClosed},
 	{FlagNotWritable, "a write to the disk failed", nil},
 	{FlagLogicsQueueError, "a ConsumeQueue could not be written", nil},
+	{FlagQueueFlushError, "a ConsumeQueue could not be flushed", nil},
 	{FlagIndexFileError, "an IndexFile could not be written", nil},
 	{FlagDiskFull, "the disk of the CommitLog is too full", ErrDiskFull},
 	{FlagLogicDiskFull, "the disk of the ConsumeQueues is too full", ErrDiskFull},
