@@ -148,6 +148,9 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 	if gap.Archive {
 		svc.compared.Store(false)
 	}
+	if svc.o.Group.Serving() {
+		svc.fill.PostponeMerges()
+	}
 	for _, p := range peers {
 		p.answered, p.deferred = p.answered && !gap.Archive, false
 		switch {

@@ -32,10 +32,12 @@ func (svc *Service) noteTiers(ctx context.Context, peers []*peer) (tiered []*pee
 				err = unsure
 			}
 		case p.status.MissesTier:
-			unsure = fmt.Errorf("member %s lacks them too", p.addr)
+			if unsure = fmt.Errorf("member %s lacks them too", p.addr); svc.hasGap() {
+				least = max(least, store.TierPossible)
+			}
 		case !has:
 		// An earlier release cannot say what its tier has.
-		case svc.hasGap() || known == store.TierPossible || p.foreign() && known == store.TierOff:
+		case svc.hasGap() || p.foreign() && known != store.TierExpected:
 			tiered, least = append(tiered, p), store.TierUnlisted
 		default:
 			tiered, least = append(tiered, p), max(least, store.TierExpected)
@@ -84,10 +86,8 @@ func (svc *Service) askForTier(ctx context.Context) {
 
 // watchTier finds out what the others have in a tier whose settings this replica lacks, or that none has a tier any more.
 func (svc *Service) watchTier(ctx context.Context) error {
-	switch has, listed := svc.fill.HasTier(); {
-	case listed: // for a start without the settings
-		return svc.fill.BoundGroupTier(store.TierUnlisted, store.TierUnlisted)
-	case has: // settings that have never worked can simply be removed
+	switch has, _ := svc.fill.HasTier(); {
+	case has: // for a start without the settings
 		return svc.fill.BoundGroupTier(store.TierPossible, store.TierUnlisted)
 	case !svc.fill.MayLackTier():
 		return errors.Join(svc.fill.ForgetOffTier(), svc.fill.BoundGroupTier(store.TierOff, store.TierOff))

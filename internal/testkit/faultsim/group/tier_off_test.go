@@ -155,6 +155,21 @@ func (r *rig) giveSlavesATier(master *machine) {
 	}
 }
 
+func TestTierThatNeverHadAMessageCanBeTakenBack(t *testing.T) {
+	t.Parallel()
+	singleRun(t, majority+syncFlush+expiring, func(r *rig, master *machine) {
+		r.expireLog(master)
+		r.giveSlavesATier(master)
+		for _, m := range r.others(master) {
+			elapse(time.Minute)
+			m.stop()
+			m.startWithoutTier()
+		}
+		elapse(time.Minute)
+		r.expireLog(r.awaitSync())
+	})
+}
+
 func TestMasterKeepsItsLogAsSoonAsASlaveHasATier(t *testing.T) {
 	t.Parallel()
 	singleRun(t, majority+syncFlush+expiring, func(r *rig, master *machine) {
