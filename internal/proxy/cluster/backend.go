@@ -118,11 +118,15 @@ func (b *Backend) Pop(ctx context.Context, c *backend.Call, broker string, h *co
 func (b *Backend) pop(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader, buf []byte) (
 	popped backend.Popped, interrupted bool, err error) {
 	limit := time.Duration(h.PollTime)*time.Millisecond + upstream.RequestTimeout
+	wait := upstream.PollWait
+	if h.Order { // giving up would leave the queue locked for the invisible time
+		wait = upstream.FailoverTime
+	}
 	popped, err = remote.Messages{Invoke: func(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (
 		*codec.Command, error) {
 		sent := time.Now()
 		resp, err := b.poll(ctx, c, broker, req, limit)
-		if interrupted = upstream.Unavailable(resp, err) && b.cluster.AwaitSuccessor(ctx, broker, sent); interrupted {
+		if interrupted = upstream.Unavailable(resp, err) && b.cluster.AwaitSuccessor(ctx, broker, sent, wait); interrupted {
 			return codec.NewResponse(req, codec.RespPollingTimeout, ""), nil
 		}
 		return resp, err
@@ -146,11 +150,12 @@ func (b *Backend) Ack(ctx context.Context, c *backend.Call, broker string, acks 
 	if len(again) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), repeatTime)
-	defer cancel()
-	if !b.cluster.AwaitSuccessor(ctx, broker, sent) {
+	ctx = context.WithoutCancel(ctx)
+	if !b.cluster.AwaitSuccessor(ctx, broker, sent, upstream.FailoverTime) {
 		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, repeatTime)
+	defer cancel()
 	results := make([]error, len(again))
 	b.Messages.Ack(ctx, c, broker, again, results)
 	for j, i := range places {

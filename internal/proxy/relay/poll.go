@@ -22,7 +22,7 @@ func (t ticket) answered(broker string, resp *codec.Command, err error) {
 		return
 	}
 	go func() {
-		if s := t.session; s.cluster.AwaitSuccessor(s.ctx, broker, started.Add(t.sent)) {
+		if s := t.session; s.cluster.AwaitSuccessor(s.ctx, broker, started.Add(t.sent), upstream.PollWait) {
 			t.finish(t.noMessages(), nil)
 		} else {
 			t.finish(resp, err)

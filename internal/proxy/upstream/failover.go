@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// failoverTime is how long after the loss of a master the proxy expects another.
-	failoverTime = 10 * time.Second
-	// successorWait is how long a failed poll waits for that. Clients allow at least 3 s beyond the time of a poll.
-	successorWait = 3 * time.Second
+	// FailoverTime is how long after the loss of a master the proxy expects another.
+	FailoverTime = 10 * time.Second
+	// PollWait is how long a failed poll waits for that. Clients allow at least 3 s beyond the time of a poll.
+	PollWait = 3 * time.Second
 )
 
 // expectsMaster reports whether the broker name has a master, or had one a moment ago.
-func (b broker) expectsMaster() bool { return b.master || time.Since(b.vacant) < failoverTime }
+func (b broker) expectsMaster() bool { return b.master || time.Since(b.vacant) < FailoverTime }
 
 // ExpectsMaster reports whether a broker name has a master, or is likely to get one in a moment.
 func (c *Cluster) ExpectsMaster(name string) bool {
@@ -28,7 +28,7 @@ func (c *Cluster) failingOver() bool {
 	for name, b := range *c.brokers.Load() {
 		h := c.healthOf(name, b.addr)
 		if idle := time.Since(h.served); !b.master && b.expectsMaster() ||
-			b.master && b.replicated && idle < failoverTime && (h.failure != nil || idle > 2*probeInterval) {
+			b.master && b.replicated && idle < FailoverTime && (h.failure != nil || idle > 2*probeInterval) {
 			return true
 		}
 	}
@@ -44,14 +44,15 @@ func Unavailable(resp *codec.Command, err error) bool {
 	return resp.Code == codec.RespServiceNotAvailable || resp.Code == codec.RespSystemBusy || resp.Code == codec.RespSystemError
 }
 
-// AwaitSuccessor reports whether a broker name has got another master since a poll was sent, and waits if one is to be
-// expected. The poll should then end without messages, because clients repeat it at once, but pause after an error.
-func (c *Cluster) AwaitSuccessor(ctx context.Context, name string, sent time.Time) bool {
+// AwaitSuccessor reports whether a broker name has got another master since a request was sent, and waits up to limit if
+// one is to be expected. A poll should then end without messages, because clients repeat it at once, but pause after an
+// error.
+func (c *Cluster) AwaitSuccessor(ctx context.Context, name string, sent time.Time, limit time.Duration) bool {
 	for failed := time.Now(); ; {
 		switch b := (*c.brokers.Load())[name]; {
 		case b.master && b.promoted.After(sent):
 			return true
-		case !b.expectsMaster(), time.Since(failed) >= successorWait,
+		case !b.expectsMaster(), time.Since(failed) >= limit,
 			b.master && (!b.replicated || c.healthOf(name, b.addr).served.After(failed)):
 			return false
 		}

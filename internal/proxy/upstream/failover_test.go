@@ -175,10 +175,22 @@ func TestRequestsLeaveAReplacedMasterThatDoesNotPassThemOn(t *testing.T) {
 				require.ErrorIs(t, err, client.ErrTimeout)
 				return
 			}
-			require.True(t, Unavailable(nil, err) && s.AwaitSuccessor(ctx, "a", sent))
+			require.True(t, Unavailable(nil, err) && s.AwaitSuccessor(ctx, "a", sent, PollWait))
 			require.Less(t, time.Since(sent), c.within)
 			require.NoError(t, s.Ready())
-			require.False(t, s.AwaitSuccessor(ctx, "a", time.Now()), "an error of the new master reaches the client")
+			require.False(t, s.AwaitSuccessor(ctx, "a", time.Now(), PollWait), "an error of the new master reaches the client")
+		})
+	}
+}
+
+// The controllers may need a second round to elect their own leader first.
+func TestSlowFailoverOutlastsOnlyAPollsWait(t *testing.T) {
+	for limit, want := range map[time.Duration]bool{PollWait: false, FailoverTime: true} {
+		play(t, limit.String(), func(t *testing.T, s *scene) {
+			s.set("old", "vanished", ns1, "1 new", ns2, "1 new", ns3, "1 new")
+			elapse(time.Millisecond)
+			defer time.AfterFunc(4500*time.Millisecond, func() { s.set(ns2, "0 new 3", ns3, "0 new 3") }).Stop()
+			require.Equal(t, want, s.AwaitSuccessor(t.Context(), "a", time.Now(), limit))
 		})
 	}
 }
