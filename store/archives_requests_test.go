@@ -1,6 +1,7 @@
 package store
 
 import (
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -93,5 +94,22 @@ func TestSlaveListsOnlyForWhatItLacks(t *testing.T) {
 		require.EqualValues(t, 1, lists.Load(), "one listing serves all files")
 		slave.wait(10 * time.Minute)
 		require.LessOrEqual(t, lists.Load(), int32(4))
+	})
+}
+
+func TestRoomIsNoticedWhileALogFileWaitsForTheTier(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		s := openArchived(t, disk, "/s", tiering)
+		s.bucket.down.Store(true)
+		for range 4 {
+			s.set("T", "k", strings.Repeat("x", 8000))
+		}
+		disk.SetUsage(new(vfs.NewDiskUsage(100<<30, 7<<30, 7<<30)))
+		s.wait(1500 * time.Millisecond)
+		require.False(t, s.CanLead())
+		disk.SetUsage(nil)
+		s.wait(time.Second)
+		require.True(t, s.CanLead())
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -231,6 +232,20 @@ func hourMatches(list string, now time.Time) bool {
 	return false
 }
 
+// awaitArchives is Hooks.Archive. A slow tier must not keep sends refused after the disk has room again.
+func (c *Service) awaitArchives(end int64) error {
+	done := make(chan struct{})
+	var looking sync.WaitGroup
+	looking.Go(func() {
+		for c.flags.Has(base.FlagsOfFullDisk) && base.Sleep(c.o.Clock, lookInterval, nil, done) {
+			c.WatchDisk()
+		}
+	})
+	defer looking.Wait()
+	defer close(done)
+	return c.hooks.Archive(end)
+}
+
 // deleteLogFiles deletes the oldest log files that exceed LogMaxBytes, with byAge also those that have expired, and any with
 // regardlessOfAge. It pauses between two of them: freeing a GiB keeps a file system's journal busy.
 func (c *Service) deleteLogFiles(byAge, regardlessOfAge bool) (n int) {
@@ -252,7 +267,7 @@ func (c *Service) deleteLogFiles(byAge, regardlessOfAge bool) (n int) {
 			c.reportHeld(files[0], "replication", nil)
 			return n
 		}
-		if err := c.hooks.Archive(files[0].FileFrom + files[0].Size); err != nil {
+		if err := c.awaitArchives(files[0].FileFrom + files[0].Size); err != nil {
 			c.reportHeld(files[0], "archive", err)
 			return n
 		}
