@@ -13,7 +13,8 @@ import (
 const chartWidth = 720
 
 func colour(target string) string {
-	return cmp.Or(map[string]string{rocketMQ: "#e08a2e", kafka: "#5c636b", floor: "#c4c9cf"}[target], "#1769c2")
+	peers := map[string]string{rocketMQ: "#e08a2e", kafka: "#5c636b", rust: "#9c4a2f", floor: "#c4c9cf"}
+	return cmp.Or(peers[target], "#1769c2")
 }
 
 func svg(title string, height int, elements string) string {

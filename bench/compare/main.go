@@ -15,7 +15,7 @@ import (
 )
 
 // The names of targets that are treated in a way of their own. The first target is Skylark.
-const rocketMQ, kafka, floor, epoll = "RocketMQ", "Kafka", "floor", "epoll"
+const rocketMQ, kafka, rust, floor, epoll = "RocketMQ", "Kafka", "Rust", "floor", "epoll"
 
 // settings are the flags.
 type settings struct {

@@ -35,6 +35,9 @@ type sample [figures]float64
 // times as many. Kafka's followers fetch many batches at once, so their code needs warmFetchFactor times that again.
 const warmBytes, warmBatchFactor, warmFetchFactor = 64, 5, 6
 
+// rustDivisor shortens the rounds of the crate's broker, which is the slowest.
+const rustDivisor = 8
+
 // settleTime lets a broker finish the work of a round of sends, such as its flush.
 const settleTime = 700 * time.Millisecond
 
@@ -60,7 +63,8 @@ func (s *settings) measureTable(ctx context.Context, workloads []workload) (*tab
 // measureRow warms the targets up and lets them take turns, beginning with another one in each round.
 func (s *settings) measureRow(ctx context.Context, w workload, idle idleShares, d *rounds.Disturbance) (r row, err error) {
 	targets := slices.DeleteFunc(slices.Clone(s.targets), func(t suite.Target) bool {
-		return t.Name == kafka && w.kafkaTool == nil || t.Name == floor && !w.floor
+		return t.Name == kafka && w.kafkaTool == nil || t.Name == floor && !w.floor ||
+			t.Name == rust && w.kind == bench.Pop // it does not tell its name, which acks need
 	})
 	for _, t := range targets {
 		if err := s.warmUp(ctx, w, t); err != nil {
@@ -113,7 +117,9 @@ func (s *settings) warmUp(ctx context.Context, w workload, t suite.Target) error
 func (s *settings) options(w workload, t suite.Target) bench.Options {
 	o := options(w.kind, t, w.topic)
 	o.Count, o.CPUPid = max(int64(s.scale*float64(w.count)), 1), 0
-	w.shape(&o)
+	if w.shape(&o); t.Name == rust && o.Rate == 0 {
+		o.Count = max(o.Count/rustDivisor, 1)
+	}
 	s.production.apply(&o, t)
 	return o
 }

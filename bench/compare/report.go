@@ -45,7 +45,7 @@ func (r *row) values(target string, f figure) (v []float64) {
 }
 
 var (
-	columnTitles = map[string]string{floor: "Lower bound", epoll: "Skylark on epoll"}
+	columnTitles = map[string]string{floor: "Lower bound", epoll: "Skylark on epoll", rust: "rocketmq-rust"}
 	figureTitles = map[figure]string{rate: "… thousand messages a second", p50: "… median latency, µs"}
 	// charts are the files and titles of the parts that have one.
 	charts = map[string][2]string{
