@@ -186,7 +186,10 @@ const (
 
 // Run works until ctx ends.
 func (svc *Service) Run(ctx context.Context) {
-	svc.fill.OnLogExpiry(func() { svc.askForTier(ctx) })
+	svc.fill.OnLogExpiry(func() error {
+		svc.askForTier(ctx)
+		return ctx.Err() // at the stop nobody was asked
+	})
 	var lacked bool
 	var tierErr error
 	for backOff := firstPause; ctx.Err() == nil; {

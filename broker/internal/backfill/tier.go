@@ -99,12 +99,13 @@ func (svc *Service) watchTier(ctx context.Context) error {
 	if svc.hasGap() || svc.Lacks() != nil && svc.fill.LacksTier() == nil {
 		return nil // a survey may wait for a dead member, and the rounds are more urgent
 	}
+	expected := svc.fill.GroupTier() != store.TierOff // otherwise askForTier may get a newer answer meanwhile
 	peers, unknown := svc.survey(ctx)
 	if len(peers) == 0 && unknown != nil {
 		return unknown // the first role wakes the service
 	}
 	tiered, unsure, err := svc.noteTiers(ctx, peers)
-	if err = errors.Join(unknown, unsure, err); err == nil && len(tiered) == 0 && !svc.fill.MissesTier() {
+	if err = errors.Join(unknown, unsure, err); err == nil && expected && len(tiered) == 0 && !svc.fill.MissesTier() {
 		err = svc.fill.BoundGroupTier(store.TierOff, store.TierOff)
 	}
 	err = errors.Join(err, svc.learnTier(ctx, tiered))

@@ -45,7 +45,7 @@ type Backfill struct {
 	awaited    atomic.Pointer[map[string]bool] // the topics of which another replica has more
 	offTier    atomic.Pointer[offTier]
 	groupTier  atomic.Int32
-	askForTier atomic.Pointer[func()]
+	askForTier atomic.Pointer[func() error]
 	lentAt     atomic.Int64 // when another replica last read a segment, in steady ms; 0 = never
 
 	mu               sync.Mutex // for changes of gap, and for the inventory

@@ -56,8 +56,9 @@ func (f *Backfill) BoundGroupTier(least, most GroupTier) (err error) {
 	return err
 }
 
-// OnLogExpiry sets a function that brings the GroupTier up to date before a log file is deleted. It may wait.
-func (f *Backfill) OnLogExpiry(ask func()) { f.askForTier.Store(&ask) }
+// OnLogExpiry sets a function that brings the GroupTier up to date before a log file is deleted. It may wait, and its error
+// keeps the file.
+func (f *Backfill) OnLogExpiry(ask func() error) { f.askForTier.Store(&ask) }
 
 // HoldsLog returns an error if no log file may go, because this replica could not read its messages from the tier.
 func (f *Backfill) HoldsLog() error {
@@ -65,7 +66,9 @@ func (f *Backfill) HoldsLog() error {
 		return nil
 	}
 	if ask := f.askForTier.Load(); ask != nil && f.GroupTier() == TierOff {
-		(*ask)()
+		if err := (*ask)(); err != nil {
+			return err
+		}
 	}
 	if f.GroupTier() != TierOff {
 		return errors.New("the replica group uses tiered storage; add its settings here, or set skipLostArchives=true")
