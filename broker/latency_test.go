@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"net/netip"
 	"regexp"
 	"testing"
 	"testing/synctest"
@@ -65,6 +66,11 @@ func TestRequestsAreCounted(t *testing.T) {
 		b := start(t, setup{virtual: true})
 		b.createTopic("T", 1, 6)
 		b.createGroup("g", nil)
+		var slow latency.Span // after a slow request the stages of every turn are measured, and not those of a sample
+		slow.Begin(b.latency, 0, 0, false)
+		slow.Count(latency.Other, 0)
+		time.Sleep(2 * time.Second)
+		slow.End(netip.AddrPort{})
 		before := b.Latency()
 		const n = 64
 		for i := range n {
