@@ -145,3 +145,34 @@ func TestMergeFindsAHoleThatChangesNeitherCountNorSize(t *testing.T) {
 		require.Empty(t, master.wantsOf(s))
 	})
 }
+
+// Both have the deletion of a key, but only one has compacted it away, together with the value.
+func TestUpgradedReplicaMergesHoweverFarEachHasCompacted(t *testing.T) {
+	for _, ahead := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			master := openArchived(t, vfs.NewMem(), "/s", compacting)
+			values := master.fill("T", "t", 60)
+			require.True(t, master.expire())
+			s := compactedWithHole(master, 5, 25)
+			require.NoError(t, s.Close())
+			s = openArchived(t, s.bucket.FS, "/s", compacting)
+			for _, replica := range []archived{master, s} {
+				replica.set("T", "t0", "")
+				replica.set("T", "last", "last")
+			}
+			if ahead {
+				require.True(t, s.expire())
+				require.NoError(t, master.Backfill().Prepare(master.MaxPhyOffset(), false))
+			} else {
+				require.True(t, master.expire())
+			}
+			for _, w := range s.wantsOf(master) {
+				require.NoError(t, s.take(master, w, false))
+			}
+			require.Empty(t, s.wantsOf(master))
+			require.True(t, s.expire())
+			s.wait(time.Minute)
+			s.requireValues("T", append(values[1:], "last"))
+		})
+	}
+}

@@ -75,6 +75,19 @@ type importedQueue struct {
 	from, to store.QueueOffset
 }
 
+// importFrom pulls from a foreign master once, and again for each gap.
+func (svc *Service) importFrom(ctx context.Context, m *peer, gap store.LogGap) (err error) {
+	if gap.Archive || !m.imported {
+		err = m.wrap(svc.importArchive(ctx, m.addr, gap))
+	}
+	if m.imported = err == nil; m.imported {
+		svc.fill.NoteMerged(&store.ArchiveListing{Member: m.addr})
+	}
+	m.deferred = !gap.Archive && isDenied(err)
+	m.denied = m.denied || m.deferred
+	return err
+}
+
 // importArchive fills a gap by pulls from a master that lists no segments. The topics must be readable for that.
 func (svc *Service) importArchive(ctx context.Context, addr string, gap store.LogGap) error {
 	queues, firsts, denied := svc.archivedQueues(ctx, addr)

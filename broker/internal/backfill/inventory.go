@@ -57,6 +57,20 @@ func (svc *Service) deferMembers(ctx context.Context, open []*peer) error {
 	return nil
 }
 
+// awaitMerges tells the store whose records its pulled queues must have. Of the members that run an earlier release only the
+// master counts, so that a rolling upgrade can go on and serves no less than that master did.
+func (svc *Service) awaitMerges(peers []*peer) {
+	able := map[string]bool{}
+	for _, p := range peers {
+		able[p.addr] = !p.foreign() || p.addr == svc.o.Group.Master() && !p.denied
+	}
+	if addr := svc.fill.AwaitMembers(able); addr != "" {
+		svc.unmerged.Store(&addr)
+	} else {
+		svc.unmerged.Store(nil)
+	}
+}
+
 func (svc *Service) provisional() bool { return svc.awaited.Load() != nil }
 
 // proven reports whether the archive has no hole but those that missing stands for.

@@ -30,6 +30,7 @@ type peer struct {
 	// listing is kept while this replica lacks some of it, so a member that stops answering makes no hole go unnoticed.
 	listing  *store.ArchiveListing
 	imported bool // it is foreign, and was pulled from
+	denied   bool // it is foreign, and has refused a pull
 	answered bool // it has shown what it can offer, since the start or the last gap
 	deferred bool // it runs, but cannot do that before it has caught up with a master or was upgraded
 	listed   bool // in this round
@@ -80,7 +81,8 @@ func (svc *Service) round(ctx context.Context) error {
 		svc.tablesCount.Store(true)
 		return errors.Join(svc.fill.ForgetVanished(), svc.giveUpTier(), svc.AcceptGap(), svc.setCompared(nil))
 	}
-	if svc.provisional() && svc.o.Group.AcceptsLoss(ctx) {
+	if (svc.provisional() || svc.unmerged.Load() != nil) && svc.o.Group.AcceptsLoss(ctx) {
+		svc.awaitMerges(nil)
 		svc.o.Log.Error("not every member has listed its archive, and consumers now skip what this one lacks")
 		return errors.Join(svc.fill.ForgetVanished(), svc.setCompared(nil))
 	}
@@ -164,17 +166,19 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 			err = errors.Join(err, p.wrap(svc.list(ctx, p, gap)))
 		}
 	}
+	if all {
+		svc.awaitMerges(peers)
+		defer svc.awaitMerges(peers)
+	}
 	if err := svc.countMissing(); err != nil {
 		return err
 	}
 	sources := sourcesOf(peers)
 	vouched := len(sources) > 0 && sources[0].vouches()
-	if m := svc.peers[svc.o.Group.Master()]; !vouched && m != nil && m.foreign() {
-		if gap.Archive || !m.imported {
-			err = m.wrap(svc.importArchive(ctx, m.addr, gap))
-			m.imported = err == nil
-		}
-		vouched, m.deferred = m.imported, !gap.Archive && isDenied(err)
+	needsMaster := !vouched || !gap.Archive && !svc.missing.Load() && svc.unmerged.Load() != nil
+	if m := svc.peers[svc.o.Group.Master()]; needsMaster && m != nil && m.foreign() {
+		err = errors.Join(err, svc.importFrom(ctx, m, gap))
+		vouched = vouched || m.imported
 	}
 	var unsure error
 	if all {
@@ -187,6 +191,9 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 		failed := p.wrap(svc.copyFrom(ctx, p, gap, false))
 		if err = errors.Join(err, failed); failed != nil || p.damaged {
 			svc.fill.PostponeMerges()
+		}
+		if failed == nil {
+			svc.fill.NoteMerged(p.listing)
 		}
 	}
 	// What is damaged on every member cannot be had whole.
@@ -207,15 +214,19 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 // sourcesOf returns the members that were listed, the complete ones first. The first source closes a gap, and one with a
 // hole would leave old segments in place, with keys that were deleted in the gap.
 func sourcesOf(peers []*peer) []*peer {
-	var complete, others []*peer
+	var proven, complete, others []*peer
 	for _, p := range peers {
-		if p.listed && p.vouches() {
-			complete = append(complete, p)
-		} else if p.listed {
+		switch {
+		case !p.listed:
+		case !p.vouches():
 			others = append(others, p)
+		case p.listing.Proven():
+			proven = append(proven, p)
+		default:
+			complete = append(complete, p)
 		}
 	}
-	return append(complete, others...)
+	return slices.Concat(proven, complete, others)
 }
 
 func (p *peer) wrap(err error) error {
@@ -240,6 +251,7 @@ func (svc *Service) list(ctx context.Context, p *peer, gap store.LogGap) error {
 		}
 	}
 	if err == nil {
+		listing.Complete = p.vouches()
 		p.listing, p.listed, p.answered = listing, true, true
 		p.dueMillis = clock.Steady(svc.o.Clock) + (compareInterval + time.Duration(count)*comparePace).Milliseconds()
 	}

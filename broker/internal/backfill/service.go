@@ -73,6 +73,8 @@ type Service struct {
 	compared atomic.Bool
 	// awaited is the address of a member that was left out of that. Reads stop at every hole until it has been compared too.
 	awaited atomic.Pointer[string]
+	// unmerged is the address of a member that a compacted queue with pulled records waits for.
+	unmerged atomic.Pointer[string]
 	// tablesCount means that no better state than this replica's own tables can be had.
 	tablesCount atomic.Bool
 	// missing means that a member has offered messages which this replica lacks.
@@ -161,7 +163,7 @@ func (svc *Service) RuntimeInfo(info map[string]string) {
 	if err := svc.Lacks(); err != nil {
 		info["replicaLacks"] = err.Error()
 	}
-	if addr := svc.awaited.Load(); addr != nil {
+	if addr := cmp.Or(svc.awaited.Load(), svc.unmerged.Load()); addr != nil {
 		info["archiveAwaits"] = *addr
 	}
 	info["archiveCopyRemainingBytes"] = strconv.FormatInt(svc.remaining.Load(), 10)

@@ -165,7 +165,7 @@ func (svc *Service) StatusOf(ctx context.Context, addr string) (st Status, err e
 // listingOf returns all offers that h asks of the member at addr, and their number.
 func (svc *Service) listingOf(ctx context.Context, addr string, h *ListHeader,
 ) (_ *store.ArchiveListing, count int, _ error) {
-	st, listing := svc.o.Store, new(store.ArchiveListing)
+	st, listing := svc.o.Store, &store.ArchiveListing{Member: addr}
 	h.Group, h.LogStart = svc.o.Group.Name(), st.MinPhyOffset()
 	// A deletion is recorded a little after its place in the log.
 	if h.Applied = min(st.DispatchedWhere(), h.LogStart+store.PhyOffset(st.LogFileBytes())); h.LogStart == 0 {

@@ -120,6 +120,7 @@ type Archive struct {
 	verified          sync.Map                   // the segments that were read whole since secure last succeeded
 	written, damaged  atomic.Int64
 	offsetSums        offsetSums
+	unproven          unprovenQueues
 	doubts            doubts
 	losses            tierLosses
 	// inherited is the end of the log at the start. Only records before it can have lost their queues to Java's broker.
@@ -321,6 +322,7 @@ func (a *Archive) load() error {
 	if err := errors.Join(a.importJava(), a.number()); err != nil {
 		return err
 	}
+	a.findUnproven()
 	a.complete.Store(true)
 	return nil
 }

@@ -75,7 +75,7 @@ func (a *Archive) compactAll(all bool) (err error) {
 		default:
 		}
 		if p := a.o.Policy(k.Topic); p.Selected && !p.Whole && !a.awaits(k.Topic) && !a.backfill.lending() &&
-			!a.heldByLoss(k, all) {
+			!a.heldByLoss(k, all) && a.awaitedProof(k) == nil {
 			if failed := a.compactQueue(k, &table, all); !errors.Is(failed, errLost) {
 				err = errors.Join(err, failed)
 			}

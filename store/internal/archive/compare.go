@@ -23,6 +23,12 @@ var errLogReplaced = errors.New("store: the log was replaced meanwhile")
 
 // Listing is what another replica offers. The zero value is empty.
 type Listing struct {
+	// Member is its address.
+	Member string
+	// Complete means that its archive has no visible hole.
+	Complete bool
+
+	unproven   map[base.QueueKey]bool
 	queues     map[base.QueueKey][]span
 	offsetSums map[*segment]uint64
 }
@@ -40,9 +46,15 @@ func (l *Listing) Add(offers []Offer) error {
 		if l.add(sp); o.OffsetSum != 0 {
 			l.offsetSums[sp.segment] = o.OffsetSum
 		}
+		if o.Unproven {
+			l.unproven[sp.QueueKey] = true
+		}
 	}
 	return nil
 }
+
+// Proven reports whether none of its queues may hide a hole.
+func (l *Listing) Proven() bool { return len(l.unproven) == 0 }
 
 // AddRecord notes a record of a replica that lists no segments. Only Prune can use such a Listing.
 func (l *Listing) AddRecord(rec *codec.Record) {
@@ -54,7 +66,7 @@ func (l *Listing) AddRecord(rec *codec.Record) {
 
 func (l *Listing) add(sp span) {
 	if l.queues == nil {
-		l.queues, l.offsetSums = map[base.QueueKey][]span{}, map[*segment]uint64{}
+		l.queues, l.offsetSums, l.unproven = map[base.QueueKey][]span{}, map[*segment]uint64{}, map[base.QueueKey]bool{}
 	}
 	l.queues[sp.QueueKey] = append(l.queues[sp.QueueKey], sp)
 }
@@ -175,8 +187,10 @@ type Want struct {
 	// add only what has expired.
 	Missing bool
 	part    span
-	// mergeEnd is 0, or else the segment adds to this replica's records, and both have compacted the queue to there.
+	// mergeEnd is 0, or else the segment adds to this replica's records, which are compacted to there.
 	mergeEnd int64
+	after    *segment // must be merged first
+	unproven bool     // see Offer
 }
 
 // Segment is the name of the object.
@@ -230,12 +244,15 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 				continue
 			}
 			needed = append(needed, Want{Missing: !damaged && len(a.catalog.holes(k, visible, hollow)) > 0, part: sp})
-		} else if !p.Whole && (own.To < sp.To || own.indexSum != sp.indexSum || own.count != sp.count) {
+		} else if !p.Whole && !l.unproven[k] && (own.To < sp.To || own.indexSum != sp.indexSum || own.count != sp.count) {
 			others = append(others, Want{part: sp})
 		}
 	}
 	if len(needed) == 0 && !a.unverified() {
 		return a.planMerge(k, l)
+	}
+	for i := range needed {
+		needed[i].unproven = l.unproven[k]
 	}
 	return append(others, needed...)
 }

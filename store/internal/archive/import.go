@@ -65,9 +65,12 @@ func (im *importer) flush() error {
 	return im.put(&im.builder)
 }
 
+// pullFunc returns records from an offset on, and the offset after them.
+type pullFunc = func(int64) ([]byte, int64, error)
+
 // Fetch copies a queue from the master, as far as neither the log nor the archive has it. The queue had the offsets in want
-// before the master's log reached logEnd. pull returns records from an offset on, and the offset behind them.
-func (a *Archive) Fetch(k base.QueueKey, want base.Range, logEnd int64, pull func(int64) ([]byte, int64, error)) error {
+// before the master's log reached logEnd.
+func (a *Archive) Fetch(k base.QueueKey, want base.Range, logEnd int64, pull pullFunc) error {
 	if !a.complete.Load() {
 		return errLoading
 	}
@@ -88,18 +91,28 @@ func (a *Archive) Fetch(k base.QueueKey, want base.Range, logEnd int64, pull fun
 		gap = want.From
 	}
 	if gap >= want.To {
-		return nil
+		return a.mergePulled(k, want, logEnd, pull)
 	}
+	put := func(b *builder) error { return a.put(b, -1) }
 	defer a.Wake()
-	if !whole { // from the beginning, because keys that are here may have been deleted in the gap
-		return a.fetchRange(k, want, logEnd, pull)
+	if !whole {
+		unproven, err := a.masterHasPulled(k, want, pull)
+		if err = cmp.Or(err, a.markUnproven(k)); err != nil {
+			return err
+		}
+		if !unproven { // from the beginning, because keys that are here may have been deleted in the gap
+			return a.fetchRange(k, want, logEnd, pull, put)
+		}
+		if err := a.mergePulled(k, want, logEnd, pull); err != nil {
+			return err
+		}
 	}
 	for gap < want.To {
 		end := want.To
 		if sp, ok := a.catalog.from(k, gap); ok {
 			end = min(end, max(sp.From, gap))
 		}
-		if err := a.fetchRange(k, base.Range{From: gap, To: end}, logEnd, pull); err != nil {
+		if err := a.fetchRange(k, base.Range{From: gap, To: end}, logEnd, pull, put); err != nil {
 			return err
 		}
 		gap = a.catalog.gapFrom(k, end)
@@ -107,8 +120,43 @@ func (a *Archive) Fetch(k base.QueueKey, want base.Range, logEnd int64, pull fun
 	return nil
 }
 
-func (a *Archive) fetchRange(k base.QueueKey, want base.Range, logEnd int64, pull func(int64) ([]byte, int64, error)) error {
-	im := a.newImporter(k, want, logEnd, func(b *builder) error { return a.do(func() error { return a.put(b, -1) }) })
+// masterHasPulled reports whether the master's queue would be unproven here. Pulled records are the first of their queue.
+func (a *Archive) masterHasPulled(k base.QueueKey, want base.Range, pull pullFunc) (bool, error) {
+	for at := want.From; at < want.To && a.stopsAtLoss(); {
+		b, next, err := pull(at)
+		if err != nil || next <= at {
+			return false, err
+		}
+		for r := range records(b, k, true) {
+			return r.imported(), nil
+		}
+		at = next
+	}
+	return false, nil
+}
+
+// mergePulled adds the master's records to an unproven queue, in the order of planMerge.
+func (a *Archive) mergePulled(k base.QueueKey, want base.Range, logEnd int64, pull pullFunc) error {
+	if a.awaitedProof(k) == nil {
+		return nil
+	}
+	spans := a.catalog.spans(k, math.MaxInt64)
+	merge := func(b *builder) error {
+		s, object := b.finish(0)
+		return a.merge(Want{part: span{base.Range{From: s.first, To: s.next}, s}, mergeEnd: thinnedEnd(spans)}, object, true)
+	}
+	for _, sp := range slices.Backward(spans) {
+		if r := (base.Range{From: max(sp.From, want.From), To: min(sp.To, want.To)}); !sp.full() {
+			if err := a.fetchRange(k, r, logEnd, pull, merge); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (a *Archive) fetchRange(k base.QueueKey, want base.Range, logEnd int64, pull pullFunc, put func(*builder) error) error {
+	im := a.newImporter(k, want, logEnd, func(b *builder) error { return a.do(func() error { return put(b) }) })
 	for at := want.From; at < want.To; {
 		b, next, err := pull(at)
 		if err == nil && next <= at {

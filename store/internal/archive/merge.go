@@ -64,26 +64,61 @@ type merges struct {
 // member that fails during a merge must not leave the others without a master.
 func (f *Backfill) PostponeMerges() { f.merged.urgent.Store(false) }
 
+// endOf returns 0 for a segment that was not merged.
+func (m *merges) endOf(s *segment) int64 {
+	value, _ := m.ends.Load(*s)
+	end, _ := value.(int64)
+	return end
+}
+
 // note also forgets what belongs to an earlier compaction of the queue.
 func (m *merges) note(w Want) {
 	for s, end := range m.ends.Range {
-		if s.(segment).QueueKey == w.part.QueueKey && end != w.mergeEnd {
+		if s.(segment).QueueKey == w.part.QueueKey && end.(int64) < w.mergeEnd {
 			m.ends.Delete(s)
 		}
 	}
 	m.ends.Store(*w.part.segment, w.mergeEnd)
 }
 
+// thinnedEnd is where the compacted or pulled spans end, or 0 if they have a record for each offset.
+func thinnedEnd(spans []span) int64 {
+	if slices.ContainsFunc(spans, func(sp span) bool { return !sp.full() }) {
+		for _, sp := range slices.Backward(spans) {
+			if sp.compacted == 1 || !sp.full() {
+				return sp.To
+			}
+		}
+	}
+	return 0
+}
+
+// planMerge goes from new to old, so that the deletion of a key is here before its value. If the replicas have compacted
+// the queue to different offsets, it plans only a merge during which this one does not compact.
 func (a *Archive) planMerge(k base.QueueKey, l *Listing) (wants []Want) {
-	own := compactedPartOf(a.catalog.spans(k, math.MaxInt64), a.offsetSums.of)
+	spans := a.catalog.spans(k, math.MaxInt64)
+	own := compactedPartOf(spans, a.offsetSums.of)
 	other := compactedPartOf(l.queues[k], func(s *segment) uint64 { return l.offsetSums[s] })
-	urgent := a.backfill.merged.urgent.Load()
-	if own.Range != other.Range || !own.differs(other) && !(urgent && own.mayDiffer(other)) {
+	urgent, unproven, end := a.backfill.merged.urgent.Load(), a.awaitsMerge(k, l), own.To
+	if alike := own.Range == other.Range; (urgent || unproven) && !a.o.Policy(k.Topic).Whole {
+		if end = thinnedEnd(spans); alike && end == own.To && !own.differs(other) && !own.mayDiffer(other) {
+			return nil
+		}
+	} else if !alike || !own.differs(other) {
 		return nil
 	}
-	for _, sp := range l.queues[k] {
-		if _, done := a.backfill.merged.ends.Load(*sp.segment); !done && sp.To <= own.To && sp.count > 0 {
-			wants = append(wants, Want{Missing: urgent, part: sp, mergeEnd: own.To})
+	var newer *segment
+	covered := min(end, a.frontOf(k))
+	for _, sp := range slices.Backward(l.queues[k]) {
+		if sp.To = min(sp.To, covered); sp.From >= sp.To {
+			continue
+		}
+		if sp.To < covered && !unproven { // the other's hole may hide deletions
+			break
+		}
+		covered = sp.From
+		if sp.count > 0 && a.backfill.merged.endOf(sp.segment) < sp.To {
+			wants, newer = append(wants, Want{Missing: urgent, part: sp, mergeEnd: end, after: newer}), sp.segment
 		}
 	}
 	return wants
@@ -92,11 +127,12 @@ func (a *Archive) planMerge(k base.QueueKey, l *Listing) (wants []Want) {
 // merge adds the records of an offered object that the archive lacks. The caller holds work.
 func (a *Archive) merge(w Want, object []byte, intact bool) error {
 	sp, spans := w.part, a.catalog.spans(w.part.QueueKey, math.MaxInt64)
-	if sp.endPhy <= a.catalog.deletedBefore(sp.Topic) ||
+	if sp.endPhy <= a.catalog.deletedBefore(sp.Topic) || w.after != nil && a.backfill.merged.endOf(w.after) == 0 ||
 		slices.ContainsFunc(spans, func(own span) bool { return own.compacted == 1 && own.To > w.mergeEnd }) {
-		return nil // the topic or one of these keys may have been deleted since the plan
+		return nil // the topic or one of these keys may have been deleted since the plan, or in a damaged segment
 	}
-	offered, err := a.dropOutdated(spans, slices.Collect(records(object[:sp.dataBytes], sp.QueueKey, !intact)))
+	offered := slices.Collect(records(object[:sp.dataBytes], sp.QueueKey, !intact))
+	offered, err := a.dropOutdated(spans, clip(offered, sp.From, sp.To))
 	if err != nil {
 		return err
 	}
@@ -115,6 +151,7 @@ func (r Record) imported() bool { return record.PhyOffset(r.Bytes) >= base.Impor
 
 // dropOutdated leaves out the imported records at offsets that this archive got from a log. It has no hole there, so it has
 // dropped them for a reason, such as a deletion that lies in the other replica's hole.
+// It keeps deletions, because the values that they delete may be taken at earlier offsets.
 func (a *Archive) dropOutdated(spans []span, offered []Record) ([]Record, error) {
 	if !slices.ContainsFunc(offered, Record.imported) {
 		return offered, nil
@@ -134,7 +171,7 @@ func (a *Archive) dropOutdated(spans []span, offered []Record) ([]Record, error)
 	}
 	return slices.DeleteFunc(offered, func(r Record) bool {
 		i, _ := slices.BinarySearch(offsets, r.Offset)
-		return r.imported() && i > 0 && !imported[i-1] && (i == len(offsets) || !imported[i])
+		return r.imported() && len(r.parsed().Body) > 0 && i > 0 && !imported[i-1] && (i == len(offsets) || !imported[i])
 	}), nil
 }
 

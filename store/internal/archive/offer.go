@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -22,6 +23,8 @@ type Offer struct {
 	To      int64  `json:"to"`
 	// OffsetSum stands for the offsets of the records in a compacted segment. It is 0 until the segment has been read.
 	OffsetSum uint64 `json:"offsetSum,omitempty"`
+	// Unproven means that the segments of its queue may hide a hole.
+	Unproven bool `json:"unproven,omitempty"`
 }
 
 func (sp span) offer() Offer { return Offer{Segment: sp.name(), From: sp.From, To: sp.To} }
@@ -62,9 +65,14 @@ func (f *Backfill) Offers(after Offer, limit int) ([]Offer, error) {
 		return nil, errLoading
 	}
 	f.local.offsetSums.wanted.Store(true)
+	before := maps.Collect(f.local.unproven.queues.Range) // a merge may prove a queue after its old spans were listed
 	list, err := f.local.catalog.offers(after, limit, func(*segment) bool { return true })
 	for i := range list {
-		list[i].OffsetSum = f.local.offsetSums.of(parseName(list[i].Segment))
+		if s := parseName(list[i].Segment); s != nil {
+			list[i].OffsetSum = f.local.offsetSums.of(s)
+			_, unproven := f.local.unproven.get(s.QueueKey)
+			list[i].Unproven = unproven || before[s.QueueKey] != nil
+		}
 	}
 	return list, err
 }

@@ -25,9 +25,15 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 		return a.merge(w, object, intact)
 	}
 	parts := []base.Range{sp.Range}
-	if !intact || !sp.full() && a.o.Policy(sp.Topic).Whole { // it must hide no record
+	if w.unproven {
+		if err := a.markUnproven(sp.QueueKey); err != nil {
+			return err
+		}
+	}
+	whole := a.o.Policy(sp.Topic).Whole
+	if !intact || !sp.full() && (whole || w.unproven) { // it must hide no record
 		parts = a.catalog.holes(sp.QueueKey, sp.Range, func(s *segment) bool {
-			return intact && (a.broken(s) || s.hollowBeside(sp.segment))
+			return intact && (a.broken(s) || whole && s.hollowBeside(sp.segment))
 		})
 	}
 	if !intact {
@@ -41,6 +47,10 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 			return a.store(&own, object)
 		}
 		a.local.Log.Error("no replica has an intact copy of a segment, so only its intact records are taken", "segment", sp.name())
+	}
+	if w.unproven { // older records of its keys may stay here
+		sp.segment = new(*sp.segment)
+		sp.compacted = 0
 	}
 	defer a.Wake()
 	for _, r := range parts {

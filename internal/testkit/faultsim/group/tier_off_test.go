@@ -75,11 +75,11 @@ func TestMemberWithoutTheTiersSettingsCannotLead(t *testing.T) {
 func TestMemberLosesTheTiersSettingsDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
 	for name, event := range map[string]func(a *archives, m *machine){
-		"the others are older": func(a *archives, _ *machine) { a.net.garble(codec.ReqListArchive) },
+		"the others are older": func(a *archives, _ *machine) { a.actAsEarlierRelease() },
 		"the others are down":  func(a *archives, m *machine) { a.cutPower(a.others(m)...) },
 		"new disk": func(a *archives, m *machine) {
 			m.wipe()
-			a.net.garble(codec.ReqListArchive)
+			a.actAsEarlierRelease()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestMemberLosesTheTiersSettingsDuringAnUpgrade(t *testing.T) {
 					a.fatalf("%v does not wait for its tier: %q", m, lacks)
 				}
 				m.stop()
-				a.net.change(func() { a.net.unknown = nil })
+				a.actAsThisRelease()
 				a.expectEverywhere()
 			})
 		})
@@ -106,11 +106,11 @@ func TestMemberLosesTheTiersSettingsDuringAnUpgrade(t *testing.T) {
 func TestRollingUpgradeThatDropsTheTiersSettingsSkipsNothing(t *testing.T) {
 	t.Parallel()
 	withArchives(t, majority+syncFlush+tiered, func(a *archives, master *machine) {
-		a.net.garble(codec.ReqListArchive)
+		a.actAsEarlierRelease()
 		for _, m := range append(a.others(master), master) {
 			m.stop()
 			if m.forgetTier(); m == master {
-				a.net.change(func() { a.net.unknown = nil })
+				a.actAsThisRelease()
 			}
 			m.startWithoutTier()
 			elapse(10 * time.Second)
@@ -259,9 +259,7 @@ func TestOperatorGivesUpATier(t *testing.T) {
 			if lacks := a.runtimeInfo(m)["replicaLacks"]; !strings.Contains(lacks, lacksTier) || m.process.ready() == nil {
 				a.fatalf("%v does not wait for its tier: %q", m, lacks)
 			}
-			req := request(codec.ReqUpdateBrokerConfig, nil, nil)
-			req.Body = []byte("skipLostArchives=true")
-			a.must(m, req)
+			a.must(m, skipLostRequest())
 		}
 		a.awaitSync()
 		elapse(time.Second)
