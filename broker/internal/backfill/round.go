@@ -178,7 +178,9 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 	needsMaster := !vouched || !gap.Archive && !svc.missing.Load() && svc.unmerged.Load() != nil
 	if m := svc.peers[svc.o.Group.Master()]; needsMaster && m != nil && m.foreign() {
 		err = errors.Join(err, svc.importFrom(ctx, m, gap))
-		vouched = vouched || m.imported
+		if vouched = vouched || m.imported; !vouched && !m.denied && svc.unmerged.Load() != nil {
+			all = false // once that master is a slave, nothing waits for its records
+		}
 	}
 	var unsure error
 	if all {

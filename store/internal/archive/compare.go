@@ -56,12 +56,17 @@ func (l *Listing) Add(offers []Offer) error {
 // Proven reports whether none of its queues may hide a hole.
 func (l *Listing) Proven() bool { return len(l.unproven) == 0 }
 
+// mayHide reports whether a span of the listing may cover a hole, so that it must replace nothing.
+func (l *Listing) mayHide(sp span) bool { return l.unproven[sp.QueueKey] && !sp.full() }
+
 // AddRecord notes a record of a replica that lists no segments. Only Prune can use such a Listing.
 func (l *Listing) AddRecord(rec *codec.Record) {
-	at := int64(rec.QueueOffset)
+	k, at := base.QueueKey{Topic: string(rec.Topic), QueueID: rec.QueueID}, int64(rec.QueueOffset)
 	l.add(span{base.Range{From: at, To: at + 1},
-		&segment{QueueKey: base.QueueKey{Topic: string(rec.Topic), QueueID: rec.QueueID},
-			first: at, next: at + 1, count: 1, minTime: rec.StoreTimestamp, maxTime: rec.StoreTimestamp}})
+		&segment{QueueKey: k, first: at, next: at + 1, count: 1, minTime: rec.StoreTimestamp, maxTime: rec.StoreTimestamp}})
+	if rec.PhyOffset >= base.ImportedFrom {
+		l.unproven[k] = true
+	}
 }
 
 func (l *Listing) add(sp span) {
@@ -110,7 +115,7 @@ func (f *Backfill) Prune(gap Gap, l *Listing) error {
 		suffix := a.droppedSuffix()
 		for _, k := range a.catalog.keys() {
 			old := slices.DeleteFunc(a.catalog.spans(k, math.MaxInt64), func(sp span) bool { return sp.generation > gap.Generation })
-			if len(old) == 0 || a.stillHolds(old, l.queues[k]) {
+			if len(old) == 0 || a.stillHolds(old, l.queues[k]) && !(l.unproven[k] && predate(old, l.queues[k])) {
 				continue
 			}
 			if err := a.setAside(k, gap.Generation, suffix); err != nil {
@@ -133,6 +138,14 @@ func (a *Archive) stillHolds(old, offered []span) bool {
 		_, agree = compareSpans(old, tier.catalog.spans(k, math.MaxInt64))
 	}
 	return agree && (shared || p.Selected || p.Outlasts)
+}
+
+// predate reports whether all old records are older than the first offered one, though the lists have offsets in common.
+// That shows a deleted topic where the offered segments do not replace the old ones.
+func predate(old, offered []span) bool {
+	shared, _ := compareSpans(old, offered)
+	first := slices.IndexFunc(offered, func(sp span) bool { return sp.count > 0 })
+	return shared && first >= 0 && !slices.ContainsFunc(old, func(sp span) bool { return sp.maxTime >= offered[first].minTime })
 }
 
 // compareSpans reports whether two lists have offsets in common, and whether they may have the same records there.
@@ -190,7 +203,7 @@ type Want struct {
 	// mergeEnd is 0, or else the segment adds to this replica's records, which are compacted to there.
 	mergeEnd int64
 	after    *segment // must be merged first
-	unproven bool     // see Offer
+	unproven bool     // see Listing.mayHide
 }
 
 // Segment is the name of the object.
@@ -238,7 +251,7 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 			fading := sp.count == 0 || (&segment{count: 1, maxTime: sp.minTime, endPhy: sp.firstPhy}).expired(p, now)
 			missing := !fading || found && first.From < holes[len(holes)-1].From
 			needed = append(needed, Want{Missing: missing && !(p.Whole && a.backfill.tierHas(k, visible)), part: sp})
-		} else if len(a.catalog.holes(k, visible, weak)) > 0 {
+		} else if !l.mayHide(sp) && len(a.catalog.holes(k, visible, weak)) > 0 {
 			tried, damaged := a.backfill.salvaged.Load(*sp.segment)
 			if damaged && a.stopsAtLoss() && a.local.Clock.Now().Sub(tried.(time.Time)) < damagedRetry {
 				continue
@@ -252,7 +265,7 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 		return a.planMerge(k, l)
 	}
 	for i := range needed {
-		needed[i].unproven = l.unproven[k]
+		needed[i].unproven = l.mayHide(needed[i].part)
 	}
 	return append(others, needed...)
 }

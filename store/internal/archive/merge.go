@@ -131,12 +131,15 @@ func (a *Archive) merge(w Want, object []byte, intact bool) error {
 		slices.ContainsFunc(spans, func(own span) bool { return own.compacted == 1 && own.To > w.mergeEnd }) {
 		return nil // the topic or one of these keys may have been deleted since the plan, or in a damaged segment
 	}
+	if !intact && a.awaitedProof(sp.QueueKey) != nil {
+		return nil // the damaged records may be those of the hole
+	}
 	offered := slices.Collect(records(object[:sp.dataBytes], sp.QueueKey, !intact))
 	offered, err := a.dropOutdated(spans, clip(offered, sp.From, sp.To))
 	if err != nil {
 		return err
 	}
-	for _, own := range spans {
+	for _, own := range slices.Backward(spans) {
 		if more := clip(offered, own.From, own.To); len(more) > 0 {
 			if err := a.addTo(own, more); err != nil {
 				return err

@@ -104,7 +104,7 @@ func (a *Archive) read(k base.QueueKey, offset, end int64, u urgency) (Cursor, e
 		case a.precedesGap(sp.segment), errors.Is(incomplete, errFilling) && sp.sparse() && a.o.Policy(k.Topic).Whole:
 			return Cursor{Next: end}, errFilling
 		}
-		if !sp.full() && a.compacts() {
+		if !sp.full() {
 			if err := a.awaitedProof(k); err != nil {
 				return Cursor{Next: end}, err
 			}

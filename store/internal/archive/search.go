@@ -99,6 +99,7 @@ func (a *Archive) Query(topic, key string, limit int, beginMillis, endMillis int
 	for _, id := range a.local.Queues.QueueIDs(topic) {
 		k := base.QueueKey{Topic: topic, QueueID: id}
 		front := a.frontOf(k)
+		unlisted = cmp.Or(unlisted, a.awaitedProof(k))
 		if spans = append(spans, a.catalog.spans(k, front)...); front > 0 && a.catalog.gapFrom(k, front-1) < front {
 			unlisted = cmp.Or(unlisted, incomplete) // an old listing ends before the log begins
 		}

@@ -30,10 +30,9 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 			return err
 		}
 	}
-	whole := a.o.Policy(sp.Topic).Whole
-	if !intact || !sp.full() && (whole || w.unproven) { // it must hide no record
+	if !intact || w.unproven || !sp.full() && a.o.Policy(sp.Topic).Whole { // it must hide no record
 		parts = a.catalog.holes(sp.QueueKey, sp.Range, func(s *segment) bool {
-			return intact && (a.broken(s) || whole && s.hollowBeside(sp.segment))
+			return intact && !w.unproven && (a.broken(s) || s.hollowBeside(sp.segment))
 		})
 	}
 	if !intact {

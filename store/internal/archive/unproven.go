@@ -11,8 +11,8 @@ import (
 )
 
 // A pull cannot tell offsets that were compacted away from a hole in its source. So with Options.StopAtLoss, a compacted
-// queue with pulled records is unproven until it has been merged with a proven copy, or with the copies of all members. It is
-// neither read nor compacted while it waits for a member, and it replaces no other replica's records.
+// queue with pulled records is unproven until it has been merged with a proven copy, or with the copies of all members. It
+// is neither read nor compacted while it waits for a member, and it replaces no other replica's records.
 
 type unprovenQueue struct {
 	merged  []string // the members whose records it has
@@ -69,7 +69,7 @@ func (a *Archive) mayBePulled(sp span) bool {
 
 // awaitedProof returns an error while a queue waits for a member.
 func (a *Archive) awaitedProof(k base.QueueKey) error {
-	if !a.stopsAtLoss() {
+	if !a.compacts() || !a.stopsAtLoss() || !a.o.Policy(k.Topic).Selected {
 		return nil
 	}
 	if !a.complete.Load() {

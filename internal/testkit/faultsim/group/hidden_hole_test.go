@@ -146,6 +146,51 @@ func TestFirstUpgradedMemberServesAllThatItsMasterDid(t *testing.T) {
 	})
 }
 
+func TestDamageInTheLastGoodCopyIsNotMendedByAHole(t *testing.T) {
+	t.Parallel()
+	withHiddenHoles(t, func(a *archives, good *machine) {
+		file := good.segments(compactedTopic)[1]
+		segment := sure(vfs.ReadFile(good.disk, file))
+		sure(0, vfs.WriteFileAtomic(good.disk, file, append(make([]byte, 100), segment[100:]...), false))
+		for _, m := range a.brokers {
+			m.start()
+		}
+		a.makeMaster(a.others(good)[0])
+		a.expectPullsToWaitFor(good)
+		good.stop()
+		sure(0, vfs.WriteFileAtomic(good.disk, file, segment, false))
+		good.start()
+		elapse(time.Minute)
+		a.expectEverywhere()
+	})
+}
+
+func TestPulledCopyIsNotMergedWithADeletedTopic(t *testing.T) {
+	t.Parallel()
+	withArchives(t, majority+syncFlush, func(a *archives, master *machine) {
+		away, pulled := a.others(master)[0], a.others(master)[1]
+		elapse(longEnough)
+		away.stop()
+		a.must(master, deleteTopic(compactedTopic))
+		a.create(master)
+		a.want[compactedTopic] = nil
+		deletion := a.newMessage(plain, compactedTopic, 0)
+		deletion.key, deletion.body = "gone", ""
+		a.must(master, deletion.request())
+		a.archived(master, 130)
+		a.actAsEarlierRelease()
+		pulled.wipe()
+		pulled.start()
+		a.awaitComplete(pulled)
+		elapse(longEnough)
+		master.stop()
+		a.actAsThisRelease()
+		away.start()
+		elapse(time.Minute)
+		a.expectEverywhere()
+	})
+}
+
 func TestProvenCopyEndsTheWaitForADeadMember(t *testing.T) {
 	t.Parallel()
 	withHiddenHoles(t, func(a *archives, good *machine) {
