@@ -136,9 +136,32 @@ func (n *Node) stepRaft(m raftpb.Message, env envelope) {
 }
 
 // active reports whether an identity was heard from within an election timeout.
-func (n *Node) active(id uint64) bool {
+func (n *Node) active(id uint64) bool { return n.heardWithin(id, n.cfg.ElectionTicks) }
+
+func (n *Node) heardWithin(id uint64, ticks int) bool {
 	c, heard := n.contacts[id]
-	return id == n.id || heard && n.ticks-c.tick <= n.cfg.ElectionTicks
+	return id == n.id || heard && n.ticks-c.tick <= ticks
+}
+
+// withholds reports whether a leader drops a message because it hears no majority. It may still reach the others, and Raft
+// lets it lead for up to two election timeouts. Its entries would then depose the masters that only it cannot hear, and its
+// heartbeats would put off the next election.
+func (n *Node) withholds(t raftpb.MessageType) bool {
+	return t == raftpb.MsgApp && !n.hearsMajority(max(n.cfg.ElectionTicks/2, 2*n.cfg.HeartbeatTicks)) ||
+		t == raftpb.MsgHeartbeat && !n.hearsMajority(n.cfg.ElectionTicks)
+}
+
+func (n *Node) hearsMajority(ticks int) bool {
+	voters, heard := 0, 0
+	for _, s := range n.roster.Seats {
+		if s.Learner {
+			continue
+		}
+		if voters++; n.heardWithin(s.ID, ticks) {
+			heard++
+		}
+	}
+	return heard > voters/2
 }
 
 // complain logs a constant message, at most once in complaintTicks.

@@ -57,7 +57,7 @@ func (n *Node) handleReady(out *Output) error {
 		return err
 	}
 	for _, m := range rd.Messages {
-		if name := n.nameOf(m.To); name != 0 {
+		if name := n.nameOf(m.To); name != 0 && !n.withholds(m.Type) {
 			n.send(name, m)
 		}
 	}
