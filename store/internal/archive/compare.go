@@ -56,9 +56,6 @@ func (l *Listing) Add(offers []Offer) error {
 // Proven reports whether none of its queues may hide a hole.
 func (l *Listing) Proven() bool { return len(l.unproven) == 0 }
 
-// mayHide reports whether a span of the listing may cover a hole, so that it must replace nothing.
-func (l *Listing) mayHide(sp span) bool { return l.unproven[sp.QueueKey] && !sp.full() }
-
 // AddRecord notes a record of a replica that lists no segments. Only Prune can use such a Listing.
 func (l *Listing) AddRecord(rec *codec.Record) {
 	k, at := base.QueueKey{Topic: string(rec.Topic), QueueID: rec.QueueID}, int64(rec.QueueOffset)
@@ -203,7 +200,7 @@ type Want struct {
 	// mergeEnd is 0, or else the segment adds to this replica's records, which are compacted to there.
 	mergeEnd int64
 	after    *segment // must be merged first
-	unproven bool     // see Listing.mayHide
+	unproven bool     // see Offer
 }
 
 // Segment is the name of the object.
@@ -251,7 +248,7 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 			fading := sp.count == 0 || (&segment{count: 1, maxTime: sp.minTime, endPhy: sp.firstPhy}).expired(p, now)
 			missing := !fading || found && first.From < holes[len(holes)-1].From
 			needed = append(needed, Want{Missing: missing && !(p.Whole && a.backfill.tierHas(k, visible)), part: sp})
-		} else if !l.mayHide(sp) && len(a.catalog.holes(k, visible, weak)) > 0 {
+		} else if (!l.unproven[k] || sp.full()) && len(a.catalog.holes(k, visible, weak)) > 0 {
 			tried, damaged := a.backfill.salvaged.Load(*sp.segment)
 			if damaged && a.stopsAtLoss() && a.local.Clock.Now().Sub(tried.(time.Time)) < damagedRetry {
 				continue
@@ -265,7 +262,7 @@ func (a *Archive) planQueue(k base.QueueKey, l *Listing) []Want {
 		return a.planMerge(k, l)
 	}
 	for i := range needed {
-		needed[i].unproven = l.mayHide(needed[i].part)
+		needed[i].unproven = l.unproven[k]
 	}
 	return append(others, needed...)
 }

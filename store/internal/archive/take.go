@@ -25,14 +25,15 @@ func (f *Backfill) Take(w Want, object []byte, salvage bool) error {
 		return a.merge(w, object, intact)
 	}
 	parts := []base.Range{sp.Range}
-	if w.unproven {
+	mayHide := w.unproven && !sp.full()
+	if mayHide {
 		if err := a.markUnproven(sp.QueueKey); err != nil {
 			return err
 		}
 	}
-	if !intact || w.unproven || !sp.full() && a.o.Policy(sp.Topic).Whole { // it must hide no record
+	if !intact || mayHide || !sp.full() && a.o.Policy(sp.Topic).Whole { // it must hide no record
 		parts = a.catalog.holes(sp.QueueKey, sp.Range, func(s *segment) bool {
-			return intact && !w.unproven && (a.broken(s) || s.hollowBeside(sp.segment))
+			return intact && !mayHide && (a.broken(s) || s.hollowBeside(sp.segment))
 		})
 	}
 	if !intact {
