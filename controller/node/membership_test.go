@@ -314,9 +314,19 @@ func TestWrongDirectoryEndsTheNode(t *testing.T) {
 	require.ErrorContains(t, err, `belongs to the group "g"`)
 }
 
-// With seed 277 the power goes between a snapshot and the entries that came with it. With seed 187 a group shrinks to one
-// voter while reads wait.
-func TestChaosRegressions(t *testing.T) {
-	chaos(t, 3, 277)
-	chaos(t, 5, 187)
+// With this seed a group shrinks to one voter while reads wait.
+func TestChaosRegressions(t *testing.T) { chaos(t, 5, 35) }
+
+func TestPowerGoesBetweenASnapshotAndTheEntriesThatCameWithIt(t *testing.T) {
+	c := newCluster(t, 3, 1)
+	c.run(200)
+	m := c.members[0]
+	snap, err := m.node.storage.Snapshot()
+	require.NoError(t, err)
+	state := m.node.raft.BasicStatus().HardState
+	snap.Metadata.Index, snap.Metadata.Term, state.Commit = 100, state.Term, 105
+	require.NoError(t, m.node.install(snap, state))
+	m.crash()
+	m.start()
+	require.EqualValues(t, 100, m.node.raft.BasicStatus().Commit)
 }
