@@ -81,7 +81,7 @@ func (svc *Service) importFrom(ctx context.Context, m *peer, gap store.LogGap) (
 		err = m.wrap(svc.importArchive(ctx, m.addr, gap))
 	}
 	if m.imported = err == nil; m.imported {
-		svc.fill.NoteMerged(&store.ArchiveListing{Member: m.addr})
+		err = svc.fill.NoteMerged(&store.ArchiveListing{Member: m.addr})
 	}
 	m.deferred = !gap.Archive && isDenied(err)
 	m.denied = m.denied || m.deferred

@@ -62,9 +62,13 @@ func (svc *Service) deferMembers(ctx context.Context, open []*peer) error {
 func (svc *Service) awaitMerges(peers []*peer) {
 	able := map[string]bool{}
 	for _, p := range peers {
-		able[p.addr] = !p.foreign() || p.addr == svc.o.Group.Master() && !p.denied
+		able[p.addr] = !p.foreign() || p.addr == svc.o.Group.Master() && !p.denied && !p.imported
 	}
-	if addr := svc.fill.AwaitMembers(able); addr != "" {
+	addr, err := svc.fill.AwaitMembers(able)
+	if err != nil {
+		svc.o.Log.Error("the displaced segments of a compacted queue are kept for another try", "error", err)
+	}
+	if addr != "" {
 		svc.unmerged.Store(&addr)
 	} else {
 		svc.unmerged.Store(nil)

@@ -154,7 +154,7 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 		svc.fill.PostponeMerges()
 	}
 	for _, p := range peers {
-		p.answered, p.deferred = p.answered && !gap.Archive, false
+		p.answered, p.imported, p.deferred = p.answered && !gap.Archive, p.imported && !gap.Archive, false
 		switch {
 		case p.err != nil:
 			p.dueMillis = 0
@@ -195,7 +195,7 @@ func (svc *Service) compare(ctx context.Context, gap store.LogGap, peers []*peer
 			svc.fill.PostponeMerges()
 		}
 		if failed == nil {
-			svc.fill.NoteMerged(p.listing)
+			err = errors.Join(err, svc.fill.NoteMerged(p.listing))
 		}
 	}
 	// What is damaged on every member cannot be had whole.

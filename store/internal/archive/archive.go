@@ -319,7 +319,7 @@ func (a *Archive) load() error {
 	if a.complete.Load() {
 		return nil
 	}
-	if err := errors.Join(a.importJava(), a.number()); err != nil {
+	if err := errors.Join(a.importJava(), a.number(), a.findDisplaced()); err != nil {
 		return err
 	}
 	a.findUnproven()

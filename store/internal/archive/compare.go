@@ -29,6 +29,7 @@ type Listing struct {
 	Complete bool
 
 	unproven   map[base.QueueKey]bool
+	displaced  map[base.QueueKey]bool
 	queues     map[base.QueueKey][]span
 	offsetSums map[*segment]uint64
 }
@@ -48,6 +49,7 @@ func (l *Listing) Add(offers []Offer) error {
 		}
 		if o.Unproven {
 			l.unproven[sp.QueueKey] = true
+			l.displaced[sp.QueueKey] = l.displaced[sp.QueueKey] || o.Displaced
 		}
 	}
 	return nil
@@ -68,7 +70,8 @@ func (l *Listing) AddRecord(rec *codec.Record) {
 
 func (l *Listing) add(sp span) {
 	if l.queues == nil {
-		l.queues, l.offsetSums, l.unproven = map[base.QueueKey][]span{}, map[*segment]uint64{}, map[base.QueueKey]bool{}
+		l.queues, l.offsetSums = map[base.QueueKey][]span{}, map[*segment]uint64{}
+		l.unproven, l.displaced = map[base.QueueKey]bool{}, map[base.QueueKey]bool{}
 	}
 	l.queues[sp.QueueKey] = append(l.queues[sp.QueueKey], sp)
 }
@@ -112,8 +115,19 @@ func (f *Backfill) Prune(gap Gap, l *Listing) error {
 		suffix := a.droppedSuffix()
 		for _, k := range a.catalog.keys() {
 			old := slices.DeleteFunc(a.catalog.spans(k, math.MaxInt64), func(sp span) bool { return sp.generation > gap.Generation })
-			if len(old) == 0 || a.stillHolds(old, l.queues[k]) && !(l.unproven[k] && predate(old, l.queues[k])) {
+			var err error
+			switch {
+			case len(old) == 0:
 				continue
+			case !a.stillHolds(old, l.queues[k]):
+				err = a.dropDisplaced(k)
+			case l.unproven[k] && predate(old, l.queues[k]):
+				err = a.keepDisplaced(k, old)
+			default:
+				continue
+			}
+			if err != nil {
+				return err
 			}
 			if err := a.setAside(k, gap.Generation, suffix); err != nil {
 				return err
@@ -138,11 +152,12 @@ func (a *Archive) stillHolds(old, offered []span) bool {
 }
 
 // predate reports whether all old records are older than the first offered one, though the lists have offsets in common.
-// That shows a deleted topic where the offered segments do not replace the old ones.
+// Either the topic was deleted, or the offered segments hide a hole. The queue of a new topic has no hole at its start.
 func predate(old, offered []span) bool {
 	shared, _ := compareSpans(old, offered)
 	first := slices.IndexFunc(offered, func(sp span) bool { return sp.count > 0 })
-	return shared && first >= 0 && !slices.ContainsFunc(old, func(sp span) bool { return sp.maxTime >= offered[first].minTime })
+	return shared && first >= 0 && (offered[0].From <= old[0].From || offered[0].full()) &&
+		!slices.ContainsFunc(old, func(sp span) bool { return sp.maxTime >= offered[first].minTime })
 }
 
 // compareSpans reports whether two lists have offsets in common, and whether they may have the same records there.

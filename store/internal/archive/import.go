@@ -101,6 +101,9 @@ func (a *Archive) Fetch(k base.QueueKey, want base.Range, logEnd int64, pull pul
 			return err
 		}
 		if !unproven { // from the beginning, because keys that are here may have been deleted in the gap
+			if err := a.do(func() error { return a.keepDisplaced(k, a.catalog.spans(k, want.To)) }); err != nil {
+				return err
+			}
 			return a.fetchRange(k, want, logEnd, pull, put)
 		}
 		if err := a.mergePulled(k, want, logEnd, pull); err != nil {

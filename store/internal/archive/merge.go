@@ -135,7 +135,17 @@ func (a *Archive) merge(w Want, object []byte, intact bool) error {
 		return nil // the damaged records may be those of the hole
 	}
 	offered := slices.Collect(records(object[:sp.dataBytes], sp.QueueKey, !intact))
-	offered, err := a.dropOutdated(spans, clip(offered, sp.From, sp.To))
+	if err := a.addRecords(sp.QueueKey, clip(offered, sp.From, sp.To)); err != nil {
+		return err
+	}
+	a.backfill.merged.note(w)
+	return nil
+}
+
+// addRecords puts records into the spans that answer for their offsets.
+func (a *Archive) addRecords(k base.QueueKey, offered []Record) error {
+	spans := a.catalog.spans(k, math.MaxInt64)
+	offered, err := a.dropOutdated(spans, offered)
 	if err != nil {
 		return err
 	}
@@ -146,8 +156,7 @@ func (a *Archive) merge(w Want, object []byte, intact bool) error {
 			}
 		}
 	}
-	a.backfill.merged.note(w)
-	return a.remove(sp.QueueKey, func(_ *segment, visible bool) bool { return !visible })
+	return a.remove(k, func(_ *segment, visible bool) bool { return !visible })
 }
 
 func (r Record) imported() bool { return record.PhyOffset(r.Bytes) >= base.ImportedFrom }

@@ -25,6 +25,8 @@ type Offer struct {
 	OffsetSum uint64 `json:"offsetSum,omitempty"`
 	// Unproven means that the segments of its queue may hide a hole.
 	Unproven bool `json:"unproven,omitempty"`
+	// Displaced means that the replica has older segments of the queue, which it offers only if nobody has a proven copy.
+	Displaced bool `json:"displaced,omitempty"`
 }
 
 func (sp span) offer() Offer { return Offer{Segment: sp.name(), From: sp.From, To: sp.To} }
@@ -70,8 +72,9 @@ func (f *Backfill) Offers(after Offer, limit int) ([]Offer, error) {
 	for i := range list {
 		if s := parseName(list[i].Segment); s != nil {
 			list[i].OffsetSum = f.local.offsetSums.of(s)
-			_, unproven := f.local.unproven.get(s.QueueKey)
-			list[i].Unproven = unproven || before[s.QueueKey] != nil
+			now, unproven := f.local.unproven.get(s.QueueKey)
+			old, wasUnproven := before[s.QueueKey].(unprovenQueue)
+			list[i].Unproven, list[i].Displaced = unproven || wasUnproven, now.displaced || old.displaced
 		}
 	}
 	return list, err

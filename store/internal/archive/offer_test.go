@@ -20,7 +20,7 @@ func FuzzOffers(f *testing.F) {
 		b.add(Record{raw, i, i + 1}, 0)
 	}
 	seed, object := b.finish(7)
-	page, err := json.Marshal([]Offer{{seed.name(), 0, 1, 0, false}, {seed.name(), 1, 3, 7, true}})
+	page, err := json.Marshal([]Offer{{seed.name(), 0, 1, 0, false, false}, {seed.name(), 1, 3, 7, true, true}})
 	require.NoError(f, err)
 	f.Add(page, object)
 	f.Add(page, append([]byte{1}, object[1:]...))

@@ -1,6 +1,8 @@
 package archive
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -15,8 +17,11 @@ import (
 // is neither read nor compacted while it waits for a member, and it replaces no other replica's records.
 
 type unprovenQueue struct {
-	merged  []string // the members whose records it has
-	awaited string   // another one, or "" if no other can offer its records yet
+	merged    []string // the members whose records it has
+	undecided []string // the same, but they must be heard again once all members can offer their records
+	awaited   string   // another one, or "" if no other can offer its records yet
+	displaced bool     // some of its segments wait in displacedDir
+	waived    bool     // an operator has ended the wait, which does not decide about displaced segments
 }
 
 // unprovenQueues is changed only by the first load, and then by the one who fills the gaps.
@@ -28,8 +33,11 @@ func (u *unprovenQueues) get(k base.QueueKey) (unprovenQueue, bool) {
 	return q, ok
 }
 
-func (u *unprovenQueues) add(k base.QueueKey) {
-	u.queues.Store(k, unprovenQueue{awaited: "the other members"})
+const allMembers = "the other members"
+
+func (u *unprovenQueues) add(k base.QueueKey, displaced bool) {
+	old, _ := u.get(k)
+	u.queues.Store(k, unprovenQueue{awaited: allMembers, displaced: displaced || old.displaced})
 }
 
 // markUnproven comes before a queue gets records that may hide a hole.
@@ -37,7 +45,7 @@ func (a *Archive) markUnproven(k base.QueueKey) error {
 	if !a.stopsAtLoss() {
 		return nil
 	}
-	a.unproven.add(k)
+	a.unproven.add(k, false)
 	a.backfill.mu.Lock()
 	defer a.backfill.mu.Unlock()
 	return a.backfill.dropInventory()
@@ -54,7 +62,7 @@ func (a *Archive) findUnproven() {
 	for _, k := range a.catalog.keys() {
 		spans := a.catalog.spans(k, math.MaxInt64)
 		if had.unproven[k] || !current && thinnedEnd(spans) > 0 && slices.ContainsFunc(spans, a.mayBePulled) {
-			a.unproven.add(k)
+			a.unproven.add(k, false)
 		}
 	}
 }
@@ -89,53 +97,99 @@ func (l *Listing) proves(k base.QueueKey) bool {
 // awaitsMerge reports whether an unproven queue waits, and a listing brings it closer to a proof.
 func (a *Archive) awaitsMerge(k base.QueueKey, l *Listing) bool {
 	q, _ := a.unproven.get(k)
-	return q.awaited != "" && (l.proves(k) || !slices.Contains(q.merged, l.Member))
+	return (q.awaited != "" || q.waived) && (l.proves(k) || !slices.Contains(q.merged, l.Member))
 }
 
-// updateUnproven keeps the queues for which edit returns true.
-func (f *Backfill) updateUnproven(edit func(base.QueueKey, *unprovenQueue) bool) {
-	if f.local == nil || !f.local.complete.Load() {
-		return
+// verdict is what the members have shown about an unproven queue.
+type verdict int
+
+const (
+	stillOpen verdict = iota
+	hasNoHole
+	noneHasMore
+)
+
+func (f *Backfill) judgeUnproven(judge func(base.QueueKey, *unprovenQueue) verdict) (err error) {
+	a := f.local
+	if a == nil || !a.complete.Load() {
+		return nil
 	}
-	for k, value := range f.local.unproven.queues.Range {
-		if q := value.(unprovenQueue); edit(k.(base.QueueKey), &q) {
-			f.local.unproven.queues.Store(k, q)
-		} else {
-			f.local.unproven.queues.Delete(k)
+	for key, value := range a.unproven.queues.Range {
+		k, q := key.(base.QueueKey), value.(unprovenQueue)
+		var failed error
+		switch v := judge(k, &q); {
+		case v == stillOpen:
+			a.unproven.queues.Store(k, q)
+		case !q.displaced:
+			a.unproven.queues.Delete(k)
+		case v == hasNoHole:
+			if failed = a.dropDisplaced(k); failed == nil {
+				a.unproven.queues.Delete(k)
+			}
+		default:
+			if failed = a.do(func() error { return a.restoreDisplaced(k) }); failed == nil {
+				a.unproven.queues.Store(k, unprovenQueue{awaited: allMembers}) // another may restore some too
+			}
 		}
+		err = errors.Join(err, failed)
 	}
+	return err
+}
+
+// isFinal reports whether a listing without a proof is all that its member can do for the queue.
+func (q *unprovenQueue) isFinal(k base.QueueKey, l *Listing) bool {
+	if q.displaced {
+		return l.unproven[k] || l.Complete
+	}
+	return !l.displaced[k]
 }
 
 // NoteMerged follows the copy of a listing.
-func (f *Backfill) NoteMerged(l *Listing) {
-	f.updateUnproven(func(k base.QueueKey, q *unprovenQueue) bool {
-		if f.local.awaitsMerge(k, l) && len(f.local.planMerge(k, l)) == 0 {
+func (f *Backfill) NoteMerged(l *Listing) error {
+	return f.judgeUnproven(func(k base.QueueKey, q *unprovenQueue) verdict {
+		switch {
+		case !f.local.awaitsMerge(k, l) || len(f.local.planMerge(k, l)) > 0:
+		case l.proves(k):
+			return hasNoHole
+		case q.isFinal(k, l):
 			q.merged = append(q.merged, l.Member)
-			return !l.proves(k)
+		case !slices.Contains(q.undecided, l.Member):
+			q.undecided = append(q.undecided, l.Member)
 		}
-		return true
+		return stillOpen
 	})
 }
 
-// AwaitMembers takes all other members, each with false if it can offer nothing until it is upgraded. The unproven queues
-// wait for the rest. It returns one that is awaited, or "". Without members, all queues count as proven.
-func (f *Backfill) AwaitMembers(able map[string]bool) (awaited string) {
-	f.updateUnproven(func(k base.QueueKey, q *unprovenQueue) (open bool) {
-		a := f.local
-		if !a.stopsAtLoss() ||
-			!a.awaits(k.Topic) && (a.o.Policy(k.Topic).Whole || thinnedEnd(a.catalog.spans(k, math.MaxInt64)) == 0) {
-			return false
+// AwaitMembers takes all other members, each with false if it can offer nothing more until it is upgraded. The unproven
+// queues wait for the rest. It returns one that is awaited, or "". Without members, no queue waits.
+func (f *Backfill) AwaitMembers(able map[string]bool) (awaited string, err error) {
+	members := slices.Sorted(maps.Keys(able))
+	allAble := !slices.ContainsFunc(members, func(member string) bool { return !able[member] })
+	err = f.judgeUnproven(func(k base.QueueKey, q *unprovenQueue) verdict {
+		a, v := f.local, noneHasMore
+		p := a.o.Policy(k.Topic)
+		if !a.awaits(k.Topic) && !(q.displaced && p.Known) && (p.Whole || thinnedEnd(a.catalog.spans(k, math.MaxInt64)) == 0) {
+			return hasNoHole
 		}
-		q.awaited = ""
-		for _, member := range slices.Sorted(maps.Keys(able)) {
+		q.awaited, q.waived = "", q.waived || len(members) == 0 || !a.stopsAtLoss()
+		if q.waived && !q.displaced && len(q.undecided) == 0 {
+			return noneHasMore
+		}
+		if len(members) == 0 || q.displaced && a.unverified() {
+			v = stillOpen
+		}
+		for _, member := range members {
 			if slices.Contains(q.merged, member) {
 				continue
 			}
-			if open = true; able[member] {
+			if v = stillOpen; !q.waived && (allAble || able[member] && !slices.Contains(q.undecided, member)) {
 				q.awaited, awaited = member, member
 			}
 		}
-		return open
+		return v
 	})
-	return awaited
+	if err != nil {
+		awaited = cmp.Or(awaited, allMembers)
+	}
+	return awaited, err
 }
