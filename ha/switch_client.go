@@ -122,7 +122,13 @@ func (c *switchClient) due(nowMillis, heartbeatMillis int64) (frame []byte, ok b
 	return frame, ok, nil
 }
 
-func (c *switchClient) dispatch() { c.consumers.Dispatch() }
+// dispatch comes between a report and the next read.
+func (c *switchClient) dispatch() {
+	c.consumers.Dispatch()
+	if log, ok := c.log.(*store.MessageStore); ok && c.awaitFlush != nil && c.o.Live().Majority > 1 {
+		log.AwaitFlushTurn()
+	}
+}
 
 // nextReport is when the master has been silent for too long, before the handshake: there is nothing to report then.
 func (c *switchClient) nextReport(live *Live) int64 {

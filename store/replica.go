@@ -193,6 +193,14 @@ func (s *MessageStore) FlushAfter(appendAll, stalled func()) {
 	}
 }
 
+// AwaitFlushTurn pauses for up to a millisecond while the disk is throttled. A caller of FlushAfter calls it before it reads
+// more bytes, so that all which arrive meanwhile share the next flush.
+func (s *MessageStore) AwaitFlushTurn() {
+	if group, ok := s.cl.Flusher.(*commitlog.GroupCommitService); ok {
+		group.AwaitTurn()
+	}
+}
+
 // durableOnReplicas is Durable of a store with replicas: both must be true.
 func (s *MessageStore) durableOnReplicas(onReplicas func(PhyOffset, func(PutStatus)) bool, end PhyOffset,
 	timeout time.Duration, done func(PutStatus)) bool {

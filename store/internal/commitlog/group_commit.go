@@ -14,7 +14,7 @@ import (
 
 // GroupCommitService is SYNC_FLUSH (Java GroupCommitService and FlushDiskWatcher): one flush makes durable whatever was
 // written before it began, and answers everybody who waited for that. While a flush runs the next group gathers, so the
-// group grows with the latency of the disk and nobody waits for a timer.
+// group grows with the latency of the disk and nobody waits for a timer, unless flushPacer finds the disk throttled.
 //
 //	per message  one lock to queue it, no allocation beyond the caller's closure, no goroutine, no timer
 //	per group    one msync (it ends in the file system's fdatasync), one callback each
@@ -35,6 +35,9 @@ type GroupCommitService struct {
 	committing sync.Mutex // held for a group, and to set closed; before mu
 	// announced is FlushedWhere at the last call of flushed. Others flush the log too, and tell no reader.
 	announced atomic.Int64
+	pacer     flushPacer // guarded by committing
+	// notBefore is nil unless the next flush is paced.
+	notBefore atomic.Pointer[time.Time]
 
 	mu       sync.Mutex
 	waiting  []flushRequest
@@ -197,6 +200,7 @@ func (s *GroupCommitService) work() bool {
 func (s *GroupCommitService) run() {
 	defer close(s.done)
 	for s.Dirty.Await(s.work, s.stop) {
+		s.AwaitTurn()
 		s.commit()
 	}
 }
@@ -234,7 +238,25 @@ func (s *GroupCommitService) flush() error {
 	if err := s.files.Commit(); err != nil {
 		return err
 	}
-	return flushLog(s.files, 0, s.checkpoint)
+	from, start := s.files.FlushedWhere(), s.o.Clock.Now()
+	err := flushLog(s.files, 0, s.checkpoint)
+	if bytes := s.files.FlushedWhere() - from; bytes > 0 {
+		if next := s.pacer.flushed(start, s.o.Clock.Now(), bytes); !next.IsZero() {
+			s.notBefore.Store(new(next))
+		}
+	}
+	return err
+}
+
+// AwaitTurn is MessageStore.AwaitFlushTurn.
+func (s *GroupCommitService) AwaitTurn() {
+	if next := s.notBefore.Swap(nil); next != nil {
+		if wait := min(next.Sub(s.o.Clock.Now()), paceGap); wait > 0 {
+			over := make(chan struct{})
+			s.o.Clock.AfterFunc(wait, func() { close(over) })
+			<-over
+		}
+	}
 }
 
 // answer tells one waiter of the group how it went.
