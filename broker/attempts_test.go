@@ -42,8 +42,8 @@ func TestOnlyTheFailingMessageOfAFIFOQueueDies(t *testing.T) {
 		c.send(m[0], func(out *v2.Message) { out.SystemProperties.MessageGroup = &m[1] })
 	}
 	b.waitQueue("T", 0, 4)
-	for _, want := range [][]string{{"bad:1", "good:1", "next:1", "unread:1"}, {"bad:2", "next:1", "unread:1"},
-		{"bad:3", "next:1", "unread:1"}} {
+	for _, want := range [][]string{{"bad:1", "good:1", "next:1", "unread:1"}, {"bad:2", "next:2", "unread:2"},
+		{"bad:3", "next:2", "unread:2"}} {
 		got := c.receive(len(want), nil)
 		require.Equal(t, want, attempts(got))
 		for _, m := range got {
@@ -54,7 +54,7 @@ func TestOnlyTheFailingMessageOfAFIFOQueueDies(t *testing.T) {
 			}
 		}
 	}
-	require.Equal(t, []string{"next:1", "unread:1"}, attempts(c.receive(2, nil)))
+	require.Equal(t, []string{"next:2", "unread:2"}, attempts(c.receive(2, nil)))
 	require.Equal(t, []string{"bad"}, b.deadLetters("G"))
 }
 
@@ -69,7 +69,10 @@ func (b *testBroker) popOrdered(attemptID string, most int) []popped {
 func TestAcksBehindAnOpenMessageAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startPopBroker(t, "")
-		b.sendN("T", 0, 200)
+		b.sendKeyed("failing:m0")
+		for i := range 199 {
+			b.sendKeyed(fmt.Sprint("other:m", i+1))
+		}
 		acked := map[string]bool{}
 		work := func(got []popped) {
 			for _, m := range got {

@@ -32,9 +32,9 @@
 //
 // # Deviations
 //
-// In an orderly queue only the first open message counts as failed, and an acknowledged one never comes again. The
-// messages of an inner batch are popped one by one. A message that would be returned more often than the group's
-// retryMaxTimes goes to the dead letters; Java's broker leaves that to the clients, and a group that allows no retries
-// gets them for ever. Two pops of one queue wait for each other, where Java passes over the queue. An orderly ack
+// In an orderly queue only the first open message counts as failed, and an acknowledged one comes again only after an
+// earlier one of its key. The messages of an inner batch are popped one by one. A message that would be returned more often
+// than the group's retryMaxTimes goes to the dead letters; Java's broker leaves that to the clients, and a group that allows
+// no retries gets them for ever. Two pops of one queue wait for each other, where Java passes over the queue. An orderly ack
 // without any order information is refused; Java commits the offset behind it, over whatever was not acknowledged.
 package pop

@@ -28,7 +28,7 @@ func (t *orderTable) liteInfos(resp *Response) (in infos) {
 		for _, at := range h.offsets {
 			n := 0
 			if o != nil { // else it was reset meanwhile
-				n = o.Consumed[int64(at)]
+				n = o.shownCount(at, resp.retryLimit)
 			}
 			counts = append(counts, strconv.Itoa(n))
 		}

@@ -2,7 +2,6 @@ package pop
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -212,18 +211,13 @@ func (t *orderTable) popped(resp *Response, k queueKey, offsets []codec.QueueOff
 		o.Offsets = append(o.Offsets, int64(at))
 	}
 	if old := t.get(k); old != nil {
-		if req.AttemptID != "" && old.AttemptID == req.AttemptID {
-			o.Consumed = old.Consumed
-		} else {
-			o.Consumed = old.counts()
-			maps.DeleteFunc(o.Consumed, func(at int64, _ int) bool { return o.index(at) < 0 })
-		}
+		o.inherit(old)
 	}
 	t.set(k, o)
 	t.changed(k)
 	least, known := 0, 0
 	for _, at := range offsets {
-		n := o.Consumed[int64(at)]
+		n := o.shownCount(at, resp.retryLimit)
 		if n == 0 {
 			continue
 		}

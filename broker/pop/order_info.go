@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"maps"
 	"math/bits"
 	"slices"
 
@@ -21,6 +22,8 @@ type orderInfo struct {
 	Suspended uint64 `json:"skylarkSuspended,omitempty"`
 	// Acked lists the offsets, in order, that earlier pops acknowledged while a message before them was open.
 	Acked []int64 `json:"skylarkAcked,omitempty"`
+	// Repeats counts the earlier deliveries of each offset. Consumed counts only those that the message itself has failed.
+	Repeats map[int64]int `json:"skylarkRepeats,omitnull"`
 }
 
 // maxOrderly is how many messages an orderly pop can take: the bits of orderInfo.
@@ -82,20 +85,37 @@ func (o *orderInfo) ackedFrom(at codec.QueueOffset) (list []int64) {
 	return list
 }
 
-// counts returns how often the open messages have failed, now that another attempt takes them. Only the first has failed
-// this time: a consumer that keeps the order may never have come to the others.
-func (o *orderInfo) counts() map[int64]int {
-	counts := map[int64]int{}
-	for i := o.head(); i < len(o.Offsets); i++ {
-		n := o.Consumed[o.offset(i)]
-		if i == o.head() && o.Suspended&(1<<i) == 0 {
-			n++
-		}
-		if n > 0 && o.CommitBits&(1<<i) == 0 {
-			counts[o.offset(i)] = n
+// inherit takes the counts of the queue's previous pop. Unless o repeats that attempt, its first open message has failed. The
+// others have not: a consumer that keeps the order may never have come to them.
+func (o *orderInfo) inherit(old *orderInfo) {
+	if o.AttemptID != "" && old.AttemptID == o.AttemptID {
+		o.Consumed, o.Repeats = old.Consumed, old.Repeats
+		return
+	}
+	o.Consumed = map[int64]int{}
+	if o.offset(0) < int64(old.next()) { // the group was moved back
+		return
+	}
+	repeats := map[int64]int{}
+	maps.Copy(o.Consumed, old.Consumed)
+	maps.Copy(repeats, old.Repeats)
+	for i := old.head(); i < len(old.Offsets); i++ {
+		if at := old.offset(i); old.Suspended&(1<<i) == 0 {
+			if repeats[at] = max(repeats[at], o.Consumed[at]) + 1; i == old.head() {
+				o.Consumed[at]++
+			}
 		}
 	}
-	return counts
+	maps.DeleteFunc(o.Consumed, func(at int64, _ int) bool { return at < o.offset(0) })
+	if maps.DeleteFunc(repeats, func(at int64, n int) bool { return at < o.offset(0) || n <= o.Consumed[at] }); len(repeats) > 0 {
+		o.Repeats = repeats
+	}
+}
+
+// shownCount is the number of earlier deliveries that a consumer is told. Clients and proxies make dead letters by it, so
+// only a message's own failures take it to the group's limit of retries.
+func (o *orderInfo) shownCount(at codec.QueueOffset, limit int32) int {
+	return max(o.Consumed[int64(at)], min(o.Repeats[int64(at)], int(limit)-1))
 }
 
 // forgetAcksFrom takes back the acks from an offset on.

@@ -50,6 +50,8 @@ type Response struct {
 	full     bool  // the next message would not fit the frame
 	repeated bool  // only the messages are taken that the request's attempt holds
 	err      error // why something was not taken
+
+	retryLimit int32 // of the group, in an orderly pop
 }
 
 // Taken is what came from one queue.
@@ -93,7 +95,9 @@ func (s *Service) Pop(req *Request) (resp *Response, err error) {
 func (s *Service) pop(req *Request, popTime int64) (*Response, error) {
 	set := s.o.Settings()
 	resp := &Response{PopTime: popTime, ReviveQID: codec.PopOrderReviveQueue, req: req, Body: req.Buf[:0]}
-	if !req.Order {
+	if req.Order {
+		resp.retryLimit, _ = s.o.RetryLimit(req.Group)
+	} else {
 		resp.ReviveQID = int32(s.pops.Add(1) % uint32(max(s.o.ReviveQueues, 1)))
 		if s.ledger.len() >= set.MaxOpen {
 			return nil, fmt.Errorf("%w: %d pops are open", ErrFull, set.MaxOpen)
@@ -222,7 +226,7 @@ func (s *Service) popQueue(resp *Response, set *Settings, topic string, queueID 
 // read takes messages from an offset on, or moves the group over those that it cannot have. Called with q.mu.
 func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOffset) {
 	req, res, topic, queueID := resp.req, &resp.res, q.topic, q.queueID
-	pick := selection{start: at, end: math.MaxInt64, room: resp.room(), filter: req.Filter}
+	pick := selection{start: at, end: math.MaxInt64, room: resp.room(), filter: req.Filter, ordered: req.Order}
 	if req.Order {
 		pick.acked, pick.end = s.order.window(q.queueKey, at, resp.repeated)
 	} else if !q.unordered {

@@ -16,24 +16,28 @@ type selection struct {
 	start, end codec.QueueOffset
 	room       int
 	acked      []int64 // sorted; they are left out
+	ordered    bool    // but not those that follow a taken message of their key
 	filter     store.MessageFilter
 
 	offsets  []codec.QueueOffset
+	keys     []string          // of those, while an ordered selection has acked
 	full     bool              // a message was left for the next pop
 	next     codec.QueueOffset // its offset
 	unpacked bool              // some are of an inner batch
 }
 
 // add reports whether the message at an offset is taken. It has size bytes, and the response has used.
-func (p *selection) add(at codec.QueueOffset, used, size int) bool {
-	if _, acked := slices.BinarySearch(p.acked, int64(at)); acked || p.full {
+func (p *selection) add(rec *codec.Record, at codec.QueueOffset, used, size int) bool {
+	if p.full || p.staysAcked(rec, at) {
 		return false
 	}
 	if p.full = len(p.offsets) == p.room || at >= p.end || used > 0 && used+size > codec.MaxRecordsBytes; p.full {
 		p.next = at
 		return false
 	}
-	p.offsets = append(p.offsets, at)
+	if p.offsets = append(p.offsets, at); p.ordered && len(p.acked) > 0 {
+		p.keys = append(p.keys, orderKey(rec))
+	}
 	return true
 }
 
@@ -55,7 +59,7 @@ func (p *selection) keep(body []byte, from int, topic string) ([]byte, error) {
 			if out, err = p.appendEntries(out, &rec); err != nil {
 				return body, err
 			}
-		case !p.add(max(rec.OffsetIn(topic), p.start), len(out), len(stored)):
+		case !p.add(&rec, max(rec.OffsetIn(topic), p.start), len(out), len(stored)):
 			moved = true
 		case moved:
 			out = append(out, stored...)
@@ -83,7 +87,7 @@ func (p *selection) appendEntries(dst []byte, batch *codec.Record) (_ []byte, er
 		if !p.matches(&rec) {
 			continue
 		}
-		if m := rec.Message(); p.add(rec.QueueOffset, len(dst), codec.RecordBytes(m)) {
+		if m := rec.Message(); p.add(&rec, rec.QueueOffset, len(dst), codec.RecordBytes(m)) {
 			dst, err = codec.AppendRecordV1(dst, m)
 		}
 		if err != nil || p.full {
@@ -118,6 +122,9 @@ func (s *Service) take(resp *Response, set *Settings, q *queue, pick *selection)
 		s.skip(q, req, at, resp.res.NextOffset)
 		return nil
 	case req.Order:
+		if err := s.reopenLaterAcks(q, pick, resp.res.NextOffset); err != nil {
+			return err
+		}
 		s.order.popped(resp, q.queueKey, offsets, pick.acked)
 		s.commit(q, offsets[0])
 	default:

@@ -60,7 +60,7 @@ func (t *orderTable) discountSince(popTime int64) {
 	for name, queues := range t.table {
 		for id, o := range queues {
 			if o.PopTime >= popTime && o.CommitBits == 0 && len(o.NextVisible) == 0 {
-				o.Suspended |= 1 // only the first message would be counted
+				o.Suspended = 1<<len(o.Offsets) - 1
 				t.changed(keyOf(name, id))
 			}
 		}

@@ -48,7 +48,9 @@ type message struct {
 	id, key, size int
 	// fails is how many attempts the consumer fails, and failed how many it has.
 	fails, failed int
-	held, acked   bool
+	// skipped is how often it was given back because an earlier message had failed.
+	skipped     int
+	held, acked bool
 }
 
 func (m *message) name() string  { return fmt.Sprint("m", m.id) }
@@ -145,7 +147,7 @@ func (c *cell) receive(most int) []delivery {
 	for _, d := range got {
 		m := c.messageOf(d.body)
 		require.True(c.t, m.open() && !m.held, "it comes again: %+v", *m)
-		require.Equal(c.t, m.failed+1, d.attempt, "the attempt of %+v", *m)
+		require.Equal(c.t, max(m.failed, min(m.failed+m.skipped, maxRetries-1))+1, d.attempt, "the attempt of %+v", *m)
 		for _, earlier := range c.messages[:m.id] {
 			require.False(c.t, c.kind.ordered && earlier.key == m.key && earlier.open() && !seen[earlier], "%+v overtakes %+v",
 				*m, *earlier)
@@ -163,7 +165,9 @@ func (c *cell) work(list []delivery) {
 		m := c.messageOf(d.body)
 		switch m.held = false; {
 		case stoppedKeys[m.key], stoppedQueues[d.queue] && (m.failed < m.fails || c.pulls || c.rand.IntN(3) == 0):
-			stoppedKeys[m.key] = true
+			if stoppedKeys[m.key] = true; !c.pulls {
+				m.skipped++
+			}
 			d.skip()
 		case m.failed < m.fails:
 			m.failed++
