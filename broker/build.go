@@ -261,6 +261,7 @@ func (b *Broker) buildPeers(h hooks) {
 			}
 			return notify(c, group)
 		},
+		AskSubscriptions: remoting.SubscriptionAsker(b.server, b.readers),
 		DropPolls: func(connID uint64) {
 			b.consume.Parked().Drop(connID)
 			b.receive.Drop(connID)

@@ -129,9 +129,9 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 	c.fingerprint = r.Fingerprint
 	topics := false
 	if r.WithoutSub {
-		resend = resend || fresh || len(*c.subs.Load()) == 0
+		resend = resend || len(*c.subs.Load()) == 0 || !c.knowsSubscriptions(r.Client.Conn.ID())
 	} else {
-		topics = c.updateSubscriptions(r.Subscription)
+		topics = c.updateSubscriptions(r.Client.Conn.ID(), r.Subscription)
 		c.noteSignature(r.Client.ID, r.Subscription)
 	}
 	conflict, over := c.report(r.Client.heard)

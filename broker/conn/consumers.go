@@ -37,6 +37,7 @@ type Consumers struct {
 	Group string
 	subs  atomic.Pointer[map[string]*Subscription]
 	model atomic.Pointer[body.MessageModel]
+	own   memberFilters
 
 	mu          sync.Mutex
 	clients     map[uint64]*Client
@@ -60,7 +61,7 @@ func newConsumers(group string) *Consumers {
 	return c
 }
 
-// Subscription is the group's for a topic, nil when it has none. No lock, no allocation.
+// Subscription is the newest that a member has for a topic, or nil. No lock, no allocation.
 func (c *Consumers) Subscription(topic []byte) *Subscription { return (*c.subs.Load())[string(topic)] }
 
 // Subscriptions are all of the group's by topic; not to be changed.
@@ -150,36 +151,7 @@ func (c *Consumers) removeClient(id uint64) bool {
 		return false
 	}
 	delete(c.clients, id)
+	c.forgetSubscriptions(id)
 	c.forgetID(cl.ID)
 	return true
-}
-
-// updateSubscriptions takes the group's subscriptions from a heartbeat: a newer version replaces, what is not
-// named goes. True when topics came or went.
-func (c *Consumers) updateSubscriptions(list []*Subscription) (changed bool) {
-	old := *c.subs.Load()
-	next := make(map[string]*Subscription, len(list))
-	differ := false
-	for _, s := range list {
-		have := old[s.Data.Topic]
-		switch {
-		case have == nil:
-			changed = true
-			next[s.Data.Topic] = s
-		case s.Data.SubVersion > have.Data.SubVersion:
-			differ = true
-			next[s.Data.Topic] = s
-		default:
-			next[s.Data.Topic] = have
-		}
-	}
-	for t := range old {
-		if next[t] == nil {
-			changed = true
-		}
-	}
-	if changed || differ {
-		c.subs.Store(&next)
-	}
-	return changed
 }

@@ -18,6 +18,7 @@ import (
 	"skylark/broker/stats"
 	"skylark/broker/topic"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/reactor"
@@ -43,6 +44,8 @@ type Options struct {
 	MaxOffset func(topic string, queueID int32) codec.QueueOffset
 	// Notify tells a consumer to rebalance; must not wait.
 	Notify func(c reactor.Conn, group string) error
+	// AskSubscriptions calls done once with what a consumer subscribes, or with nil. It must not wait.
+	AskSubscriptions func(c reactor.Conn, group string, done func([]*body.SubscriptionData))
 	// DropPolls removes the long polls of a connection.
 	DropPolls func(connID uint64)
 }

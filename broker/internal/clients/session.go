@@ -30,6 +30,8 @@ type Session struct {
 	// Caller sent the latest request, and Registrant the latest accepted heartbeat. Both are nil without access control.
 	Caller, Registrant atomic.Pointer[access.Caller]
 	Connection         access.Connection
+
+	reports reports
 }
 
 // MayPublish reports whether the producer that registered on a connection may publish to a topic.

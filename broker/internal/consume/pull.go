@@ -82,6 +82,8 @@ type Pull struct {
 	group *group.Group
 	sub   *conn.Subscription
 	data  *consumerfilter.Entry // of an SQL92 subscription from a heartbeat
+	// parkedWith is the subscription with which a woken pull has waited.
+	parkedWith *conn.Subscription
 
 	static staticRead
 	match  consumerfilter.MessageFilter
@@ -146,12 +148,12 @@ const (
 func (q *Pull) serve() pullOutcome {
 	q.cfg = q.svc.o.Config.Snapshot()
 	switch ok, outcome := q.check(); {
-	case outcome == pullWouldWait:
-		return outcome
 	case !ok:
-		return pullAnswered
+		return outcome
 	case q.elsewhere():
 		return q.forward()
+	case q.parkedWith != nil && !q.parkedWith.SameFilter(q.sub): // the client would apply its old tags to the response
+		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
 	case !q.MayWait && q.sub.SQL().ReadsBody(): // decompressing and parsing would hold up the event loop
 		return pullWouldWait
 	}

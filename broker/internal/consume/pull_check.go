@@ -85,7 +85,7 @@ func (q *Pull) ownSubscription() (ok bool, outcome pullOutcome) {
 	return q.allowed()
 }
 
-// groupSubscription uses the subscription from the group's heartbeats.
+// groupSubscription uses the subscription from the member's heartbeats.
 func (q *Pull) groupSubscription() (ok bool, outcome pullOutcome) {
 	svc, h := q.svc, &q.Header
 	cg := svc.o.Consumers.Lookup(h.ConsumerGroup)
@@ -101,32 +101,7 @@ func (q *Pull) groupSubscription() (ok bool, outcome pullOutcome) {
 		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the consumer group[%s] is forbidden for topic[%s]",
 			q.group.Name, q.topic.Name), codec.ForbiddenSubscription)
 	}
-	sub := cg.Subscription(h.Topic)
-	switch {
-	case sub == nil:
-		return q.refuse(codec.RespSubscriptionNotExist, "the consumer's subscription not exist"+refusal.FAQ, 0)
-	case sub.Data.SubVersion < h.SubVersion:
-		return q.refuse(codec.RespSubscriptionNotLatest, "the consumer's subscription not latest", 0)
-	case sub.Err != nil && sub.IsTag():
-		return q.refuse(codec.RespSubscriptionParseFailed,
-			"parse the consumer's subscription failed: "+sub.Err.Error(), 0)
-	}
-	if !sub.IsTag() {
-		data := svc.o.Filters.Lookup(q.topic.Name, q.group.Name)
-		switch {
-		case data == nil, sub.Err != nil:
-			remark := "The broker's consumer filter data is not exist!Your expression may be wrong!"
-			if sub.Err != nil {
-				remark += " " + sub.Err.Error()
-			}
-			return q.refuse(codec.RespFilterDataNotExist, remark, 0)
-		case data.ClientVersion < h.SubVersion:
-			return q.refuse(codec.RespFilterDataNotLatest, "the consumer's consumer filter data not latest", 0)
-		}
-		q.data = data
-	}
-	q.sub = sub
-	return q.allowed()
+	return q.memberSubscription(cg)
 }
 
 // allowed applies enablePropertyFilter and rejectPullConsumerEnable.

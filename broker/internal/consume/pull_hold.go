@@ -29,6 +29,7 @@ type heldPull struct {
 	text     []byte
 	matchAll bool // the subscription cannot rule a message out; see Pull.byOrigin
 	cold     bool // it has waited because its group reads too much cold data
+	anew     bool // it has waited for its subscription, and has not been served
 	charged  int  // bytes taken from the account of conn
 
 	deadline int64        // see Pull
@@ -219,7 +220,7 @@ func (s *wake) add(w *heldPull, mayWait bool) bool {
 		q.grant, w.ticket = w.ticket.Leave(), nil
 	}
 	s.span.Count(latency.Wake, w.requestCode())
-	if q.serve() == pullWouldWait {
+	if q.parkedWith = w.sub; w.anew && (!mayWait || !w.svc.Pull(q)) || !w.anew && q.serve() == pullWouldWait {
 		w.woken, w.grant, q.grant = s.span.Began(), q.grant, rate.Grant{}
 		if w.svc.o.Readers.Submit(func() { w.serve(true) }) {
 			s.span.Uncount(latency.Wake)

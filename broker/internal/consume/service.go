@@ -51,10 +51,13 @@ type Options struct {
 	Consumers     *conn.ConsumerManager
 	Subscriptions *conn.SubscriptionCache
 	Cold          *coldctr.Control
-	Clients       interface{ ForgetIfClosed(c reactor.Conn) }
-	Delivery      *delivery.Service
-	Durable       *durable.Waiter
-	Retries       *retries.Filters
+	Clients       interface {
+		ForgetIfClosed(c reactor.Conn)
+		AskSubscription(c reactor.Conn, group, topic string, version int64, done func()) bool
+	}
+	Delivery *delivery.Service
+	Durable  *durable.Waiter
+	Retries  *retries.Filters
 
 	// Route asks the name servers.
 	Route   func(topic string) (*body.TopicRouteData, error)

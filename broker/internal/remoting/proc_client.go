@@ -2,11 +2,13 @@ package remoting
 
 import (
 	"strconv"
+	"time"
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/durable"
+	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -130,4 +132,28 @@ func (p *clientProcessor) producers(_ *rpc.Request, h *codec.ProducerGroupReques
 
 func (p *clientProcessor) allProducers(*rpc.Request) response {
 	return jsonBody(p.clients.AllProducers())
+}
+
+// askTimeout bounds the time for which a pull waits for its client's subscriptions.
+const askTimeout = time.Second
+
+// SubscriptionAsker returns clients.Options.AskSubscriptions. The answers are parsed in a pool.
+func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool) func(reactor.Conn, string, func([]*body.SubscriptionData)) {
+	return func(c reactor.Conn, group string, done func([]*body.SubscriptionData)) {
+		req := codec.NewRequest(codec.ReqGetConsumerRunningInfo)
+		// Java's clients, whose pulls name versions, require a client id and ignore its value.
+		codec.EncodeHeader(req, &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: "any"})
+		server.CallAsync(c, req, askTimeout, func(answer *codec.Command, err error) {
+			parse := func() {
+				var info body.ConsumerRunningInfo
+				if body.Decode(answer.Body, &info) != nil {
+					info.SubscriptionSet = nil
+				}
+				done(info.SubscriptionSet)
+			}
+			if err != nil || answer.Code != codec.RespSuccess || !pool.Submit(parse) {
+				done(nil)
+			}
+		})
+	}
 }

@@ -1,0 +1,132 @@
+package conn
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"skylark/reactor"
+)
+
+// memberFilters holds what each member of a group subscribes. A change needs Consumers.mu too.
+type memberFilters struct {
+	mu     sync.RWMutex // is never held for more than one map operation, so an event loop may take it
+	byConn map[uint64]*member
+	// variants has the different filters of each topic. It is nil while all members subscribe the same.
+	variants atomic.Pointer[map[string][]*Subscription]
+}
+
+type member struct {
+	subs map[string]*Subscription // by topic; never changed
+	// outdated means that a pull has named a subscription that no heartbeat has brought.
+	outdated atomic.Bool
+}
+
+// maxVariants bounds the filters of one topic with which a message is compared.
+const maxVariants = 16
+
+// SameFilter reports whether two subscriptions have the same expression.
+func (s *Subscription) SameFilter(other *Subscription) bool {
+	return s.all && other.all ||
+		s.Data.SubString == other.Data.SubString && s.Data.ExpressionType == other.Data.ExpressionType
+}
+
+// OwnSubscription returns what the heartbeats on a connection subscribe of a topic, or nil. known is false if none has brought
+// subscriptions. If there is none of at least the given version, the response to the next heartbeat asks for them.
+func (c *Consumers) OwnSubscription(conn reactor.Conn, topic []byte, version int64) (s *Subscription, known bool) {
+	c.own.mu.RLock()
+	m := c.own.byConn[conn.ID()]
+	c.own.mu.RUnlock()
+	if m == nil {
+		return nil, false
+	}
+	if s = m.subs[string(topic)]; s == nil || s.Data.SubVersion < version {
+		m.outdated.Store(true)
+	}
+	return s, true
+}
+
+// Variants returns the filters that the members have for a topic, or nil unless they differ. c may be nil.
+func (c *Consumers) Variants(topic string) []*Subscription {
+	if c == nil {
+		return nil
+	}
+	if all := c.own.variants.Load(); all != nil && len((*all)[topic]) > 1 {
+		return (*all)[topic]
+	}
+	return nil
+}
+
+// knowsSubscriptions needs c.mu, as do the functions below.
+func (c *Consumers) knowsSubscriptions(connID uint64) bool {
+	m := c.own.byConn[connID]
+	return m != nil && !m.outdated.Load()
+}
+
+// updateSubscriptions takes a member's heartbeat, and reports whether topics of the group came or went.
+func (c *Consumers) updateSubscriptions(connID uint64, list []*Subscription) (changed bool) {
+	before, last := *c.subs.Load(), c.own.byConn[connID]
+	subs := make(map[string]*Subscription, len(list))
+	for _, s := range list {
+		topic := s.Data.Topic
+		if subs[topic] = s; last != nil && last.subs[topic] != nil {
+			old := last.subs[topic]
+			if old.Data.SubVersion > s.Data.SubVersion || old.Data.SubVersion == s.Data.SubVersion && old.SameFilter(s) {
+				subs[topic] = old
+			}
+		}
+	}
+	c.own.mu.Lock()
+	if c.own.byConn == nil {
+		c.own.byConn = map[uint64]*member{}
+	}
+	c.own.byConn[connID] = &member{subs: subs}
+	c.own.mu.Unlock()
+	switch {
+	case last != nil && maps.Equal(last.subs, subs):
+	case c.own.variants.Load() == nil && maps.EqualFunc(before, subs, (*Subscription).SameFilter):
+		c.subs.Store(new(addNewer(maps.Clone(before), subs)))
+	default:
+		c.compareMembers()
+	}
+	return !maps.EqualFunc(before, *c.subs.Load(), func(_, _ *Subscription) bool { return true })
+}
+
+func (c *Consumers) forgetSubscriptions(connID uint64) {
+	c.own.mu.Lock()
+	delete(c.own.byConn, connID)
+	c.own.mu.Unlock()
+	if c.own.variants.Load() != nil || len(c.own.byConn) == 0 {
+		c.compareMembers()
+	}
+}
+
+func addNewer(into, subs map[string]*Subscription) map[string]*Subscription {
+	for topic, s := range subs {
+		if old := into[topic]; old == nil || old.Data.SubVersion < s.Data.SubVersion {
+			into[topic] = s
+		}
+	}
+	return into
+}
+
+// compareMembers derives the group's subscriptions from those of its present members.
+func (c *Consumers) compareMembers() {
+	newest, variants, differ := map[string]*Subscription{}, map[string][]*Subscription{}, false
+	for i, id := range slices.Sorted(maps.Keys(c.own.byConn)) {
+		subs := c.own.byConn[id].subs
+		differ = differ || i > 0 && !maps.EqualFunc(newest, subs, (*Subscription).SameFilter)
+		addNewer(newest, subs)
+		for topic, s := range subs {
+			if known := variants[topic]; len(known) < maxVariants && !slices.ContainsFunc(known, s.SameFilter) {
+				variants[topic] = append(known, s)
+			}
+		}
+	}
+	if c.subs.Store(&newest); differ {
+		c.own.variants.Store(&variants)
+	} else {
+		c.own.variants.Store(nil)
+	}
+}

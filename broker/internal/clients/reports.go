@@ -1,0 +1,102 @@
+package clients
+
+import (
+	"sync"
+
+	"skylark/broker/conn"
+	"skylark/codec/body"
+	"skylark/internal/clock"
+	"skylark/reactor"
+)
+
+// A push consumer's pull names only the version of its filter. If no heartbeat has brought that version, the broker asks the
+// client for its subscriptions, because the next heartbeat may be 30 s away.
+
+const (
+	// silentMillis is how long a client is not asked again after it has given no useful answer.
+	silentMillis = 30_000
+	// maxReports bounds the groups and topics of one connection that are remembered.
+	maxReports = 256
+	// maxReportedBytes bounds an expression. A client with a longer one waits for its heartbeat.
+	maxReportedBytes = 4096
+)
+
+// reports holds the answers of one connection.
+type reports struct {
+	mu    sync.Mutex
+	table map[groupTopic]*report
+}
+
+type groupTopic struct{ group, topic string }
+
+type report struct {
+	sub     *conn.Subscription
+	waiting []func() // not empty while the client is being asked; parked pulls are charged to the connection
+	askFrom int64    // steady ms
+}
+
+// Reported returns the subscription that a client has last named when it was asked, or nil.
+func Reported(c reactor.Conn, group, topic string) *conn.Subscription {
+	s := SessionOf(c)
+	if s == nil {
+		return nil
+	}
+	s.reports.mu.Lock()
+	defer s.reports.mu.Unlock()
+	if r := s.reports.table[groupTopic{group, topic}]; r != nil {
+		return r.sub
+	}
+	return nil
+}
+
+// AskSubscription asks a client for a subscription of at least some version, and calls done when it has answered or failed to.
+// It does not wait. If it returns false, it has not asked.
+func (svc *Service) AskSubscription(c reactor.Conn, group, topic string, version int64, done func()) bool {
+	s := SessionOf(c)
+	if s == nil || svc.o.AskSubscriptions == nil {
+		return false
+	}
+	r, first := s.reports.join(groupTopic{group, topic}, clock.Steady(svc.o.Clock), done)
+	if first {
+		svc.o.AskSubscriptions(c, group, func(list []*body.SubscriptionData) {
+			var sub *conn.Subscription
+			for _, sd := range list {
+				if sd != nil && sd.Topic == topic && sd.SubVersion >= version &&
+					len(sd.SubString)+len(sd.ExpressionType) <= maxReportedBytes {
+					sd.TagsSet, sd.CodeSet = nil, nil                    // they follow from the expression
+					sub, _ = conn.NewSubscription(cloneSubscription(sd)) // its pulls get the error
+				}
+			}
+			for _, resume := range s.reports.settle(r, sub, clock.Steady(svc.o.Clock)) {
+				resume()
+			}
+		})
+	}
+	return r != nil
+}
+
+func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, first bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.table == nil {
+		rs.table = map[groupTopic]*report{}
+	}
+	if rs.table[key] == nil && len(rs.table) < maxReports {
+		rs.table[key] = &report{askFrom: now}
+	}
+	if r = rs.table[key]; r == nil || now < r.askFrom {
+		return nil, false
+	}
+	r.waiting = append(r.waiting, done)
+	return r, len(r.waiting) == 1
+}
+
+func (rs *reports) settle(r *report, sub *conn.Subscription, now int64) (waiting []func()) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r.sub = sub; sub == nil {
+		r.askFrom = now + silentMillis
+	}
+	waiting, r.waiting = r.waiting, nil
+	return waiting
+}

@@ -1,0 +1,76 @@
+package consume
+
+import (
+	"skylark/broker/conn"
+	"skylark/broker/internal/clients"
+	"skylark/broker/internal/refusal"
+	"skylark/codec"
+)
+
+const noFilterData = "The broker's consumer filter data is not exist!Your expression may be wrong!"
+
+// memberSubscription finds the filter of a pull that brings only its version. Another member's filter, or an older one, would
+// pass over messages that this member wants.
+func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutcome) {
+	version := q.Header.SubVersion
+	current := func(s *conn.Subscription) bool { return s != nil && s.Data.SubVersion >= version }
+	sub, sure := cg.OwnSubscription(q.Conn, q.Header.Topic, version)
+	ambiguous := false
+	if !sure { // its heartbeat has come on another connection, or is still to come
+		sub, ambiguous = cg.Subscription(q.Header.Topic), cg.Variants(q.topic.Name) != nil
+		sure = sub != nil && !ambiguous && (version == 0 || version == sub.Data.SubVersion || sub.All())
+	}
+	if !sure || !current(sub) {
+		if reported := clients.Reported(q.Conn, q.group.Name, q.topic.Name); current(reported) {
+			return q.use(reported)
+		}
+		if q.awaitSubscription() {
+			return false, pullParked
+		}
+	}
+	switch {
+	case sub == nil:
+		return q.refuse(codec.RespSubscriptionNotExist, "the consumer's subscription not exist"+refusal.FAQ, 0)
+	case !current(sub), ambiguous:
+		return q.refuse(codec.RespSubscriptionNotLatest, "the consumer's subscription not latest", 0)
+	case !sub.IsTag() && sub.Err == nil && cg.Variants(q.topic.Name) == nil:
+		if data := q.svc.o.Filters.Lookup(q.topic.Name, q.group.Name); data == nil {
+			return q.refuse(codec.RespFilterDataNotExist, noFilterData, 0)
+		} else if data.ClientVersion < version {
+			return q.refuse(codec.RespFilterDataNotLatest, "the consumer's consumer filter data not latest", 0)
+		}
+	}
+	return q.use(sub)
+}
+
+func (q *Pull) use(sub *conn.Subscription) (ok bool, outcome pullOutcome) {
+	switch q.sub = sub; {
+	case sub.Err != nil && sub.IsTag():
+		return q.refuse(codec.RespSubscriptionParseFailed, "parse the consumer's subscription failed: "+sub.Err.Error(), 0)
+	case sub.Err != nil:
+		return q.refuse(codec.RespFilterDataNotExist, noFilterData+" "+sub.Err.Error(), 0)
+	case !sub.IsTag(): // the bit maps are those of one expression for each group
+		if data := q.svc.o.Filters.Lookup(q.topic.Name, q.group.Name); data != nil && data.Expression == sub.Data.SubString {
+			q.data = data
+		}
+	}
+	return q.allowed()
+}
+
+// awaitSubscription holds a long poll while its client is asked for its filter, and then runs it anew.
+func (q *Pull) awaitSubscription() bool {
+	if !q.first || q.Oneway || q.Header.SysFlag&codec.PullFlagSuspend == 0 {
+		return false
+	}
+	w := heldPulls.Get().(*heldPull)
+	w.svc, w.Origin, w.anew = q.svc, q.Origin, true
+	w.keepHeader(&q.Header)
+	w.h.SuspendTimeoutMillis = q.Header.SuspendTimeoutMillis
+	w.h.SysFlag &^= codec.PullFlagCommitOffset // a later commit may overtake it
+	if !w.charge() || !q.svc.o.Clients.AskSubscription(q.Conn, q.group.Name, q.topic.Name, q.Header.SubVersion, w.Wake) {
+		w.release()
+		return false
+	}
+	q.refused = true
+	return true
+}
