@@ -17,6 +17,7 @@ import (
 	"skylark/broker/internal/localproxy"
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/mirror"
+	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/produce"
 	"skylark/broker/internal/receive"
 	"skylark/broker/internal/registry"
@@ -171,11 +172,12 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		Locks: b.locks, Replies: replies, Statics: b.statics, Clients: b.clients, Delivery: b.delivery, Lite: b.lite,
 		Limiter: &admit.Rates{Clock: b.o.Clock}, Writable: b.writable, RecallElsewhere: b.retire.Recall,
 	})
+	passedOver := &passedover.Tracker{Store: b.store, Consumers: b.clients.Consumers(), Clock: b.o.Clock, Log: b.log}
 	b.receive = receive.New(receive.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
 		InFlight: b.inFlight, Readers: b.readers, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Clients: b.clients,
-		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite, Durable: b.durable,
+		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite, Durable: b.durable, PassedOver: passedOver,
 		Moved:       func() bool { return b.admit.Enter(codec.ReqPopMessage) != nil },
 		HasReplicas: func() bool { return b.state.Logging() }})
 	if err := b.buildCluster(h, crashed); err != nil {
@@ -194,7 +196,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions,
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
-		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues,
+		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues, PassedOver: passedOver,
 	})
 	b.retention = retention.New(retention.Options{
 		Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store,
@@ -206,8 +208,8 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
 		Locks: b.locks, Consumers: b.clients.Consumers(), Hold: b.consume.Parked(), Pop: b.receive.Engine(),
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
-		ForgetSendBacks: b.consume.ForgetSendBacks,
-		RegisterTopics:  b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
+		ForgetSendBacks: b.consume.ForgetSendBacks, PassedOver: passedOver,
+		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
 		FindInheritedPops: b.retention.FindInheritedPops, Passed: b.retire.Passed, Elections: b.cluster.Elections,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,
 			b.mirrors.RuntimeInfo, b.registrar.RuntimeInfo, func(info map[string]string) { b.remoting.RuntimeInfo(info) }},

@@ -268,6 +268,9 @@ func (s *Service) read(resp *Response, set *Settings, q *queue, at codec.QueueOf
 	case store.GetNoMatchedMessage, store.GetOffsetFoundNull, store.GetMessageWasRemoving, store.GetNoMatchedLogicQueue:
 		s.skip(q, req, at, res.NextOffset)
 	}
+	if req.Filter != nil && s.o.Filtered != nil && int(res.NextOffset-at) > len(pick.offsets) {
+		s.o.Filtered(GroupQueue{topic, q.group, queueID}, req.Filter, at, res.NextOffset)
+	}
 	if left := int64(res.MaxOffset - res.NextOffset); left > 0 {
 		resp.Rest, resp.More = resp.Rest+left, resp.More || res.NextOffset != at
 	}

@@ -111,6 +111,8 @@ type Options struct {
 	LastStoreTime func() int64
 	// Count, if not nil, counts an event for the metrics.
 	Count func(e stats.Event, group, topic string)
+	// Filtered is told that a pop has moved a group over [from, to) with a filter. It may be nil.
+	Filtered func(q GroupQueue, filter store.MessageFilter, from, to codec.QueueOffset)
 	// Freed is told that a group may pop an ordered queue again. It may be nil.
 	Freed func(topic, group string)
 }

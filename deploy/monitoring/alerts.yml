@@ -26,6 +26,10 @@ groups:
         expr: skylark_diverged_logs > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has set aside messages that its master lacked. Unless sends wait for replicas, they may have been acknowledged. Check and remove diverged-* in its store."}
+      - alert: SkylarkMessagesPassedOver
+        expr: sum by (cluster, consumer_group, topic) (skylark_passed_over_messages) > 0
+        labels: {severity: warning}
+        annotations: {summary: "Members of {{ $labels.consumer_group }} had different filters and missed messages of {{ $labels.topic }}. 'skylark admin group diagnose' names the reset that recovers them."}
       - alert: SkylarkReplicaIncomplete
         expr: skylark_replica_complete == 0
         for: 10m

@@ -13,6 +13,7 @@ import (
 // backlog is a group's lag in one topic.
 type backlog struct {
 	topic, group          string
+	passedOver            int64
 	lag, ready            int64
 	lagMillis, waitMillis int64
 	queues                []queueLag // those that are behind
@@ -31,6 +32,9 @@ func (c *collector) backlogs() (all []backlog) {
 		c.Manage.EachQueue(g.Name, open, func(q insight.Queue) {
 			if q.ID == 0 {
 				all = append(all, backlog{topic: q.Topic, group: g.Name})
+			}
+			if q.PassedOver != nil {
+				all[len(all)-1].passedOver += q.PassedOver.Count
 			}
 			if q.Lag == 0 {
 				return
@@ -68,8 +72,13 @@ func (c *collector) lag() {
 	byQueue := []string{"topic", "consumer_group", "queue_id"}
 	queueLag := c.Gauge("skylark_queue_lag_messages", "Lag in a queue, if it has any.", byQueue...)
 	queueAge := c.Gauge("skylark_queue_lag_seconds", "Age of a queue's oldest unfinished message.", byQueue...)
+	passedOver := c.Gauge("skylark_passed_over_messages", "Messages that one member wanted and another's filter left out.",
+		"topic", "consumer_group")
 	all := c.backlogs()
 	for _, b := range all {
+		if b.passedOver > 0 {
+			passedOver.Add(b.passedOver, b.topic, b.group)
+		}
 		v := c.groupValues(b.topic, b.group)
 		lag.Add(b.lag, v[:]...)
 		age.Max(float64(b.lagMillis), v[:]...)

@@ -8,6 +8,7 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/internal/clients"
 	"skylark/broker/offset"
+	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/config"
@@ -156,6 +157,8 @@ func (q *Pull) serve() pullOutcome {
 		return q.moveTo(q.Header.QueueOffset, store.GetNoMatchedMessage)
 	case !q.MayWait && q.sub.SQL().ReadsBody(): // decompressing and parsing would hold up the event loop
 		return pullWouldWait
+	case !q.MayWait && !q.sub.All() && q.svc.o.PassedOver.Watches(q.group.Name, q.topic.Name):
+		return pullWouldWait
 	}
 	svc, h := q.svc, &q.Header
 	if svc.o.Cold.Enabled() {
@@ -173,6 +176,11 @@ func (q *Pull) serve() pullOutcome {
 			return q.moveTo(at, store.GetNoMatchedMessage)
 		}
 	}
+	return q.read()
+}
+
+func (q *Pull) read() pullOutcome {
+	svc, h := q.svc, &q.Header
 	q.get = store.GetRequest{Topic: q.topic.Name, QueueID: h.QueueID, Offset: h.QueueOffset,
 		MaxMsgs: int(h.MaxMsgNums), MaxBytes: int(h.MaxMsgBytes), AllowCold: q.MayWait}
 	if limit := q.group.ReceiveLimit; limit != nil {
@@ -199,6 +207,10 @@ func (q *Pull) serve() pullOutcome {
 	}
 	if q.res.ColdBytes > 0 && !isSystemGroup(q.group.Name) {
 		svc.o.Cold.Count(q.group.Name, q.res.ColdBytes)
+	}
+	if q.MayWait && !q.sub.All() && (q.res.Status == store.GetFound || q.res.Status == store.GetNoMatchedMessage) {
+		svc.o.PassedOver.Note(pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: h.QueueID}, q.sub,
+			h.QueueOffset, q.res.NextOffset)
 	}
 	q.grant.Settle(q.res.Count)
 	q.commit()

@@ -14,6 +14,7 @@ import (
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/static"
 	"skylark/broker/internal/tasks"
@@ -55,9 +56,10 @@ type Options struct {
 		ForgetIfClosed(c reactor.Conn)
 		AskSubscription(c reactor.Conn, group, topic string, version int64, done func()) bool
 	}
-	Delivery *delivery.Service
-	Durable  *durable.Waiter
-	Retries  *retries.Filters
+	Delivery   *delivery.Service
+	Durable    *durable.Waiter
+	PassedOver *passedover.Tracker
+	Retries    *retries.Filters
 
 	// Route asks the name servers.
 	Route   func(topic string) (*body.TopicRouteData, error)

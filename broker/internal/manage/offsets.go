@@ -6,6 +6,7 @@ import (
 	"skylark/broker/conn"
 	"skylark/broker/hold"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
@@ -29,10 +30,18 @@ func (svc *Service) ResetOffsets(h *codec.ResetOffsetRequestHeader) (*Reset, err
 		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "Group %s does not exist", h.Group)
 	}
 	svc.o.ForgetSendBacks(h.Group)
+	move := svc.resetInClients
 	if svc.o.Config.Broker().UseServerSideResetOffset {
-		return svc.resetInBroker(h, t)
+		move = svc.resetInBroker
 	}
-	return svc.resetInClients(h, t)
+	reset, err := move(h, t)
+	if err != nil {
+		return nil, err
+	}
+	for q, at := range reset.Offsets {
+		svc.o.PassedOver.Reset(pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}, at)
+	}
+	return reset, nil
 }
 
 // resetInBroker moves the group's offsets here, whether it is online or not. isForce has no meaning, as in Java.

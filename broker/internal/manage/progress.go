@@ -76,7 +76,7 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insigh
 	}
 	q.Committed = min(at, q.End)
 	q.Delivered = min(max(svc.o.Offsets.LastPull(group, topic, id).Next, q.Committed), q.End)
-	q.Lag = int64(q.End - q.Committed)
+	q.Lag, q.PassedOver = int64(q.End-q.Committed), svc.o.PassedOver.Of(key, 0)
 	oldest := q.Committed
 	u, ok := open[key]
 	if ok && svc.o.Store.Horizon(topic).Before > 0 { // hidden messages do not return
@@ -143,6 +143,7 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	svc.EachQueue(h.Group, svc.Unacked(h.Group, h.From), func(q insight.Queue) {
 		last := svc.o.Offsets.LastPull(h.Group, q.Topic, q.ID)
 		q.Owner, q.Expiry = clientIDs[last.Conn], expiry(q)
+		q.PassedOver = svc.o.PassedOver.Of(pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.ID}, h.From)
 		svc.watchOrder(h.Group, &q)
 		if g.Queues = append(g.Queues, q); q.ID == 0 {
 			svc.inspectTopic(g, h.Group, q.Topic, last.Filter)

@@ -16,6 +16,7 @@ import (
 	"skylark/broker/internal/history"
 	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/retries"
 	"skylark/broker/lock"
 	"skylark/broker/offset"
@@ -59,8 +60,9 @@ type Options struct {
 		BeginDeletion(topic string) (end func())
 		RuntimeInfo(into map[string]string)
 	}
-	Retries *retries.Filters
-	Produce interface {
+	PassedOver *passedover.Tracker
+	Retries    *retries.Filters
+	Produce    interface {
 		Drain()
 		Duplicates() *dedup.Windows
 		RuntimeInfo(into map[string]string)

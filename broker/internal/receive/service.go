@@ -16,6 +16,7 @@ import (
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/lite"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/tasks"
@@ -56,9 +57,10 @@ type Options struct {
 		RewriteTimed(m *codec.Message) (store.PutStatus, error)
 		TimerIdle() bool
 	}
-	Retries *retries.Filters
-	Lite    *lite.Service
-	Durable *durable.Waiter
+	PassedOver *passedover.Tracker
+	Retries    *retries.Filters
+	Lite       *lite.Service
+	Durable    *durable.Waiter
 
 	Escape Peers
 	// HasReplicas reports whether the broker shares its state through the log.
@@ -100,7 +102,7 @@ func New(o Options) *Service {
 		StoreHost: svc.o.Self.StoreHost, Settings: svc.settings, Timed: svc.o.Delivery.RewriteTimed,
 		TimerIdle: svc.o.Delivery.TimerIdle, Follower: svc.o.Self.IsSlave, Acting: svc.o.Self.Escapes,
 		Elsewhere: func(name pop.RecordName, m *codec.Message) error { return svc.o.Escape.SendRevive(name, m) },
-		Fetch:     svc.o.Escape.FetchPopped, Hidden: o.Store.Hidden,
+		Fetch:     svc.o.Escape.FetchPopped, Hidden: o.Store.Hidden, Filtered: o.PassedOver.Note,
 		TopicQueues: svc.readableQueues, RetryLimit: svc.retryLimit, MakeTopic: svc.createRetryTopic,
 		Stored: svc.countStored, Forward: svc.o.Delivery.Forward, DeletedBefore: svc.o.Store.DeletedBefore,
 		RetryFilter: svc.o.Retries.Extend, LastStoreTime: svc.lastPopTime, Freed: o.Lite.Wake, Count: svc.countEvent,

@@ -75,6 +75,16 @@ type Queue struct {
 	StalledMillis int64 `json:"stalledMillis,omitempty"`
 	// Expiry is only in the response to SKYLARK_INSPECT_GROUP.
 	Expiry Expiry `json:"expiry"`
+	// PassedOver begins at GroupHeader.From.
+	PassedOver *PassedOver `json:"passedOver,omitempty"`
+}
+
+// PassedOver describes the messages of a queue that one member's filter has left out, although another member wanted them.
+type PassedOver struct {
+	Count int64             `json:"count"`
+	First codec.QueueOffset `json:"first"`
+	// Estimated means that the broker has not kept their offsets. They begin at First or later.
+	Estimated bool `json:"estimated,omitempty"`
 }
 
 // The kinds of pending message.

@@ -114,7 +114,8 @@ func queryByOffset(c *call) error {
 
 var trackTypes = map[ops.State]string{ops.Waiting: "NOT_CONSUME_YET", ops.InFlight: "NOT_CONSUME_YET",
 	ops.Consumed:    "CONSUMED",
-	ops.FilteredOut: "CONSUMED_BUT_FILTERED", ops.Retried: "CONSUMED", ops.Dead: "CONSUMED", ops.Unknown: "UNKNOWN"}
+	ops.FilteredOut: "CONSUMED_BUT_FILTERED", ops.Retried: "CONSUMED", ops.Dead: "CONSUMED", ops.Unknown: "UNKNOWN",
+	ops.PassedOver: "CONSUMED_BUT_FILTERED"}
 
 // describe writes the body to a file, as Java does, but to one that only this user can read.
 func (c *call) describe(m *ops.Message) error {

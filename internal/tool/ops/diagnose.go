@@ -20,9 +20,12 @@ const (
 	Disabled             Cause = "disabled"
 	NoConsumer           Cause = "no-consumer"
 	UnequalSubscriptions Cause = "unequal-subscriptions"
+	MessagesPassedOver   Cause = "messages-passed-over"
+	SharedClientID       Cause = "shared-client-id"
 	UnownedQueue         Cause = "unowned-queue"
 	RateLimited          Cause = "rate-limited"
 	StuckOrderedMessage  Cause = "stuck-ordered-message"
+	StuckMessage         Cause = "stuck-message"
 	RetryStorm           Cause = "retry-storm"
 	SlowConsumers        Cause = "slow-consumers"
 	CatchingUp           Cause = "catching-up"
@@ -36,6 +39,12 @@ var explanations = map[Cause]struct{ summary, advice string }{
 	NoConsumer: {"No consumer is connected", "Start a consumer, or delete the group if it is no longer needed."},
 	UnequalSubscriptions: {"The members subscribe differently",
 		"Give all members the same topics and filters, or use separate groups. Until then messages are skipped or left."},
+	MessagesPassedOver: {"Messages were passed over while the filters differed",
+		"Once all members agree, reset these queues. The messages after those offsets come again too."},
+	SharedClientID: {"Several consumers have one client id",
+		"They consume the same queues. Give each process its own instanceName."},
+	StuckMessage: {"One message holds the offset back",
+		"Later messages are finished. Find out why the handler for this message does not return."},
 	UnreadExpiring: {"Unread messages will soon be deleted",
 		"Let the group catch up, or keep messages longer."},
 	UnownedQueue: {"A queue has no owner",
@@ -156,9 +165,9 @@ func (s *Session) recentRetries(ctx context.Context, g *Group) (n int64) {
 
 // movement sorts the queues that still have messages of the first observation.
 type movement struct {
-	unowned, limited, stuck, slow []Progress
-	in, out                       int64 // all queues
-	slowIn, slowOut               int64
+	unowned, limited, stuck, held, slow []Progress
+	in, out                             int64 // all queues
+	slowIn, slowOut                     int64
 }
 
 // heldBack reports whether requests have waited for a broker's limit between two observations.
@@ -169,10 +178,20 @@ func heldBack(before, after *Group, broker string) bool {
 
 // onlyOffsetTrails reports whether a queue's lag consists of messages that are finished or that the filter will pass over.
 func (g *Group) onlyOffsetTrails(q Progress) bool {
-	filtered := slices.ContainsFunc(g.Subscriptions, func(s Subscription) bool {
-		return s.Topic == q.Topic && s.Expression != "" && s.Expression != body.SubscribeAll
+	return !q.busy && (g.filters(q.Topic) || q.InFlight > 0) && q.LagSeconds < commitDelay.Seconds()
+}
+
+func (g *Group) filters(topic string) bool {
+	return slices.ContainsFunc(g.Subscriptions, func(s Subscription) bool {
+		return s.Topic == topic && s.Expression != "" && s.Expression != body.SubscribeAll
 	})
-	return !q.busy && (filtered || q.InFlight > 0) && q.LagSeconds < commitDelay.Seconds()
+}
+
+// hasFinishedMost reports whether a concurrent owner holds only a small part of what it has pulled beyond its offset. With a
+// filter the rest may never have been delivered, so it must hold fewer messages than a client has threads by default.
+func (g *Group) hasFinishedMost(q Progress) bool {
+	const defaultThreads = 20
+	return q.held > 0 && 2*q.held <= q.InFlight && (q.held < defaultThreads || !g.filters(q.Topic))
 }
 
 // conflictText matches Group.Conflict.
@@ -201,6 +220,9 @@ func compare(before, after *Group, storm bool) (m movement) {
 		case out == 0 && q.Ordered && q.busy && was.busy:
 			q.Skippable = q.awaited && was.awaited && q.Committed == was.Committed && q.stalled >= skipAfter
 			m.stuck = append(m.stuck, q)
+		case out == 0 && was.held > 0 && q.firstHeld == was.firstHeld && after.hasFinishedMost(q):
+			q.Committed = q.firstHeld
+			m.held = append(m.held, q)
 		case q.Popped && q.Lag-q.InFlight <= in && (storm || codec.IsRetryTopic(q.Topic)): // failed ones wait out their delay
 		default:
 			m.slow, m.slowIn, m.slowOut = append(m.slow, q), m.slowIn+in, m.slowOut+out
@@ -220,6 +242,7 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		return d
 	case d.Members == 0 && m.out == 0:
 		d.add(NoConsumer, nil, "")
+		d.addPassedOver(after)
 		return d
 	}
 	if parts := conflictText.FindStringSubmatch(after.Conflict); parts != nil {
@@ -227,6 +250,8 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 	} else if after.Conflict != "" {
 		d.add(UnequalSubscriptions, nil, "{0}", after.Conflict)
 	}
+	d.addPassedOver(after)
+	d.addSharedIDs(before, after)
 	if len(m.unowned) > 0 {
 		d.add(UnownedQueue, m.unowned, "")
 	}
@@ -236,6 +261,11 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 	}
 	if len(m.stuck) > 0 {
 		d.addStuck(m.stuck, window)
+	}
+	if len(m.held) > 0 {
+		q := m.held[0]
+		d.add(StuckMessage, m.held, "{0} holds offset {1} of queue {2} of {3} on {4}", q.Owner, q.Committed, q.Queue, q.Topic,
+			q.Broker)
 	}
 	if storm {
 		d.add(RetryStorm, nil, "{0} retries in the last minute", retries)
@@ -271,5 +301,32 @@ func (d *Diagnosis) addStuck(queues []Progress, longest time.Duration) {
 	}
 	if f := d.add(StuckOrderedMessage, queues, "no progress for at least {0} s", longest.Seconds()); longest < skipAfter {
 		f.Advice = "The handler may only be slow. If the queue still waits in 30 s, fix the handler for this message."
+	}
+}
+
+func (d *Diagnosis) addPassedOver(g *Group) {
+	var queues []Progress
+	var resets []string
+	var count int64
+	for _, q := range g.Queues {
+		if q.PassedOver != nil {
+			queues, count = append(queues, q), count+q.PassedOver.Count
+			resets = append(resets, resetCommand(g.Name, q.key(), q.PassedOver.First))
+		}
+	}
+	if count > 0 {
+		d.add(MessagesPassedOver, queues, "{0} messages; to recover them, run: {1}", count, strings.Join(resets, "; "))
+	}
+}
+
+// addSharedIDs leaves out groups that pop: they divide no queues, and a gRPC client is a member once for each proxy.
+func (d *Diagnosis) addSharedIDs(before, after *Group) {
+	if !slices.ContainsFunc(after.Queues, func(q Progress) bool { return q.Owner != "" && !q.Popped }) {
+		return
+	}
+	for _, id := range sortedKeys(after.sharedIDs) {
+		if before.sharedIDs[id] != nil {
+			d.add(SharedClientID, nil, "{0} is connected from {1}", id, strings.Join(after.sharedIDs[id], ", "))
+		}
 	}
 }

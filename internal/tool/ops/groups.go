@@ -172,11 +172,15 @@ type Progress struct {
 	Popped     bool              `json:"popped" table:"-"`
 	// Skippable is set in a diagnosis, if the broker itself has seen the message at Committed block an ordered queue.
 	Skippable bool `json:"skippable,omitempty" table:"-"`
+	// PassedOver is nil unless the members' filters have differed.
+	PassedOver *insight.PassedOver `json:"passedOver,omitempty" table:"-"`
 
 	// busy says that a consumer has unfinished messages. The owner's word counts, or else the broker's.
 	busy bool
 	// firstHeld is the oldest of these, if a concurrent owner has told it.
 	firstHeld codec.QueueOffset
+	// held is their number then.
+	held int64
 	// awaited says that the broker has delivered the message at Committed in order, and has not heard that it is finished.
 	awaited bool
 	// stalled is how long the broker has seen that.
@@ -186,7 +190,7 @@ type Progress struct {
 func progressOf(broker string, q insight.Queue, knowsOwners bool) Progress {
 	p := Progress{Topic: q.Topic, Broker: broker, Queue: q.ID, Committed: q.Committed, End: q.End, Lag: q.Lag,
 		InFlight: q.Lag - int64(q.End-q.Delivered), LagSeconds: seconds(q.LagMillis), Owner: q.Owner, Ordered: q.Ordered,
-		Popped: q.Popped, stalled: time.Duration(q.StalledMillis) * time.Millisecond}
+		Popped: q.Popped, PassedOver: q.PassedOver, stalled: time.Duration(q.StalledMillis) * time.Millisecond}
 	p.busy = p.InFlight > 0
 	p.awaited = knowsOwners && p.Ordered && p.busy && (q.FirstUnacked == nil || *q.FirstUnacked == q.Committed)
 	return p
@@ -217,6 +221,7 @@ type Group struct {
 
 	expiring    []Progress // the queues whose unread messages go soon
 	expiry      insight.Expiry
+	sharedIDs   map[string][]string // the addresses of each client id that one broker has on several connections
 	inRate      float64
 	sentBack    int64
 	ownersKnown bool

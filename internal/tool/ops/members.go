@@ -62,11 +62,17 @@ func (s *Session) addMembers(ctx context.Context, g *Group) error {
 	answers, err := Gather(ctx, s, s.Readers, func(b Broker) (body.ConsumerConnection, error) {
 		return s.Connections(ctx, b, g.Name)
 	})
+	g.sharedIDs = map[string][]string{}
 	for _, r := range answers {
+		addresses := map[string][]string{}
 		g.Broadcasting = g.Broadcasting || r.Value.MessageModel == body.Broadcasting
 		g.Conflict = cmp.Or(g.Conflict, r.Value.SubscriptionConflict)
 		for _, c := range r.Value.ConnectionSet {
-			g.Members = append(g.Members, memberOf(c, r.Broker))
+			m := memberOf(c, r.Broker)
+			g.Members, addresses[m.ClientID] = append(g.Members, m), append(addresses[m.ClientID], m.Address)
+			if len(addresses[m.ClientID]) > 1 {
+				g.sharedIDs[m.ClientID] = addresses[m.ClientID]
+			}
 		}
 	}
 	slices.SortStableFunc(g.Members, func(a, b Member) int { return cmp.Compare(a.ClientID, b.ClientID) })
@@ -124,7 +130,7 @@ func (p *Progress) applyReport(clientID string, info *body.ConsumerRunningInfo) 
 	p.Owner, p.Ordered = clientID, p.awaited || held.Locked && info.Properties[body.RunningConsumeOrderly] == "true"
 	p.busy = held.CachedMsgCount > 0 || held.TransactionMsgCount > 0
 	if held.CachedMsgCount > 0 && !p.Ordered {
-		p.firstHeld = codec.QueueOffset(held.CachedMsgMinOffset)
+		p.firstHeld, p.held = codec.QueueOffset(held.CachedMsgMinOffset), int64(held.CachedMsgCount)
 	}
 	// Clients tell the broker their offsets only every few seconds.
 	if ahead := min(held.CommitOffset, int64(p.End)) - int64(p.Committed); ahead > 0 && p.InFlight > 0 {

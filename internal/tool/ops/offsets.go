@@ -3,6 +3,8 @@ package ops
 import (
 	"context"
 	"fmt"
+	"regexp"
+	"strings"
 	"time"
 
 	"skylark/client"
@@ -189,4 +191,18 @@ func (s *Session) reset(ctx context.Context, b Broker, a *ResetArgs, millis int6
 		}
 	}
 	return nil
+}
+
+var plainWord = regexp.MustCompile(`^[\w%+.-]+$`)
+
+// resetCommand is the line for a shell that moves a group to an offset of one queue.
+func resetCommand(group string, q body.MessageQueue, to codec.QueueOffset) string {
+	quote := func(name string) string {
+		if plainWord.MatchString(name) {
+			return name
+		}
+		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	}
+	return fmt.Sprintf("skylark admin group reset %s %s --broker %s --queue %d --to-offset %d", quote(group), quote(q.Topic),
+		quote(q.BrokerName), q.QueueID, to)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/filter"
 	"skylark/internal/shared/insight"
 )
@@ -20,6 +21,7 @@ type State string
 const (
 	Waiting     State = "waiting"
 	FilteredOut State = "filtered-out"
+	PassedOver  State = "passed-over"
 	InFlight    State = "in-flight"
 	Consumed    State = "consumed"
 	Retried     State = "retried"
@@ -229,11 +231,18 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 		return Delivery{}, err
 	}
 	members, err := s.Connections(ctx, m.At, group)
+	i := slices.IndexFunc(g.Queues, func(q insight.Queue) bool { return q.Topic == m.Topic && q.ID == m.Queue })
+	if i >= 0 && g.Queues[i].PassedOver != nil && g.Queues[i].PassedOver.First == m.Offset {
+		reset := resetCommand(group, body.MessageQueue{Topic: m.Topic, BrokerName: m.At.Name, QueueID: m.Queue}, m.Offset)
+		if g.Queues[i].PassedOver.Estimated {
+			return Delivery{State: Unknown, Detail: "another member's filter may have passed over it; to be sure: " + reset}, err
+		}
+		return Delivery{State: PassedOver, Detail: "by another member's filter; to recover it: " + reset}, err
+	}
 	sub, filterKnown := g.Subscriptions[m.Topic]
 	if filterKnown && !codec.IsRetryTopic(m.Topic) && !Matches(sub, m) {
 		return Delivery{State: FilteredOut, Detail: fmt.Sprintf("filter: %s", sub.Expression)}, nil
 	}
-	i := slices.IndexFunc(g.Queues, func(q insight.Queue) bool { return q.Topic == m.Topic && q.ID == m.Queue })
 	if i < 0 {
 		return Delivery{State: Unknown, Detail: "the group broadcasts, or no longer reads this queue"}, err
 	}

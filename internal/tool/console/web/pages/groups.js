@@ -67,7 +67,7 @@ function skip(group, {topic, broker, queue, committed}) {
 
 function finding(group, {cause, summary, advice, template, values = [], queues = []}) {
   const tone = {'healthy': 'good', 'catching-up': 'info', 'broadcasts': 'info'}[cause] ?? 'warn';
-  const named = cause === 'stuck-ordered-message' || cause === 'unowned-queue' ? queues.slice(0, 8) : [];
+  const named = ['stuck-ordered-message', 'stuck-message', 'unowned-queue'].includes(cause) ? queues.slice(0, 8) : [];
   return notice(tone, h('b', t(summary)), advice && h('p', t(advice)), template && h('p.soft', t(template, ...values)),
     named.map(q => h('p.row', nextMessage(`${q.topic} / ${q.broker} / ${q.queue} @ ${q.committed}`, q),
       q.skippable && button(t('Skip this message'), () => skip(group, q)))));

@@ -1,0 +1,60 @@
+package passedover
+
+import (
+	"slices"
+
+	"skylark/broker/conn"
+	"skylark/codec"
+	"skylark/internal/innerbatch"
+	"skylark/store"
+)
+
+// search finds the offsets in [from, to) that own leaves out and one of the others wants. It is a store.MessageFilter that
+// selects only a record beyond that range, which ends the read.
+type search struct {
+	topic    string
+	own      store.MessageFilter
+	others   []*conn.Subscription
+	from, to codec.QueueOffset
+	found    []codec.QueueOffset
+}
+
+func (s *search) run(st *store.MessageStore, queueID int32) {
+	var res store.GetResult
+	for at := s.from; at < s.to; at = res.NextOffset {
+		st.Get(&store.GetRequest{Topic: s.topic, QueueID: queueID, Offset: at, MaxMsgs: 1, Filter: s, AllowCold: true}, &res)
+		if res.Messages.Release(); res.NextOffset <= at {
+			return
+		}
+	}
+}
+
+func (s *search) MatchQueueEntry(tagsCode int64) bool {
+	return (s.own.NeedsRecord() || !s.own.MatchQueueEntry(tagsCode)) &&
+		slices.ContainsFunc(s.others, func(other *conn.Subscription) bool { return other.MatchQueueEntry(tagsCode) })
+}
+
+func (s *search) NeedsRecord() bool { return true }
+
+func (s *search) MatchRecord(rec *codec.Record) bool {
+	if rec.IsInnerBatch() && !codec.IsLMQ(s.topic) {
+		for entry := range innerbatch.Unpack(rec, max(s.from, rec.QueueOffset)) {
+			s.judge(&entry, entry.QueueOffset)
+		}
+	} else {
+		s.judge(rec, rec.OffsetIn(s.topic))
+	}
+	return rec.OffsetIn(s.topic) >= s.to
+}
+
+func (s *search) judge(rec *codec.Record, at codec.QueueOffset) {
+	if at < s.to && !matches(s.own, rec) &&
+		slices.ContainsFunc(s.others, func(other *conn.Subscription) bool { return other.Err == nil && matches(other, rec) }) {
+		s.found = append(s.found, at)
+	}
+}
+
+func matches(f store.MessageFilter, rec *codec.Record) bool {
+	tag, _ := rec.Property(codec.PropTags)
+	return f.MatchQueueEntry(codec.TagsCode(tag)) && (!f.NeedsRecord() || f.MatchRecord(rec))
+}
