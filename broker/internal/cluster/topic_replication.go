@@ -98,11 +98,32 @@ func (node *Node) topicFromLog(name string) (c body.TopicConfig, missing bool) {
 		asOf = node.o.Tables.Topics.DataVersion().Timestamp
 	}
 	for _, id := range node.o.Store.Queues(name) {
-		if id >= max(c.ReadQueueNums, c.WriteQueueNums) &&
-			node.o.Store.StoreTimeOf(name, id, node.o.Store.MaxOffset(name, id)-1) >= asOf {
+		if id >= max(c.ReadQueueNums, c.WriteQueueNums) && node.sentSince(name, id, asOf) {
 			queues, missing = max(queues, id+1), true
 		}
 	}
 	c.ReadQueueNums, c.WriteQueueNums = queues, queues
 	return c, missing
+}
+
+// maxDeliveriesRead bounds the search of sentSince. A queue with more counts as in use.
+const maxDeliveriesRead = 1 << 14
+
+// sentSince reports whether a queue has a message that was sent at or after a time in ms. One that has waited for its delay
+// or its transaction counts by its birth, because RocketMQ delivers those into deleted topics too.
+func (node *Node) sentSince(topic string, id int32, millis int64) bool {
+	st := node.o.Store
+	var buf []byte
+	for at, read := st.MaxOffset(topic, id)-1, 0; at >= 0 && st.StoreTimeOf(topic, id, at) >= millis; at, read = at-1, read+1 {
+		entries := st.QueueEntries(topic, id, at, 1)
+		if len(entries) == 0 || read == maxDeliveriesRead || codec.IsRetryTopic(topic) || codec.IsDLQTopic(topic) {
+			return true
+		}
+		buf, _ = st.ReadRecord(entries[0].PhyOffset, buf)
+		rec, err := codec.ParseRecord(buf, false)
+		if _, waited := rec.Property(codec.PropRealTopic); err != nil || !waited || rec.BornTimestamp >= millis {
+			return true
+		}
+	}
+	return false
 }

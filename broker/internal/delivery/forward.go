@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -77,11 +78,22 @@ func (svc *Service) Forward(m *codec.Message, topic string, source codec.PhyOffs
 	case g.topics[topic] > 0 || g.topics[string(about)] > 0:
 		return store.PutResult{Status: store.ServiceNotAvailable, Err: errBeingDeleted}, true
 	}
+	svc.keepInTopic(m)
 	put := svc.o.Store.AppendFromReserve(m)
 	if topic == svc.reviveTopic && put.Status == store.PutOK {
 		svc.reviveEnd.Store(int64(put.EndOffset))
 	}
 	return put, true
+}
+
+// keepInTopic gives a message another queue if its own was removed while it waited, or takes no messages any more.
+func (svc *Service) keepInTopic(m *codec.Message) {
+	if m.QueueID <= 0 || m.Topic == svc.reviveTopic || m.Topic == codec.ScheduleTopic {
+		return
+	}
+	if t := svc.o.Topics.Get(m.Topic); t != nil && t.Config.ReadQueueNums > 0 {
+		m.QueueID %= min(t.Config.ReadQueueNums, cmp.Or(max(t.Config.WriteQueueNums, 0), t.Config.ReadQueueNums))
+	}
 }
 
 // forwardOrEscape is Forward for delays and timers, which an acting master runs too. It may wait for the replicas.

@@ -77,6 +77,7 @@ func (svc *Service) forwardOnce(dueAt func(*codec.Message) int64) forwarder {
 		case clock.Steady(svc.o.Clock)-in.since > searchTime.Milliseconds():
 			svc.inherited.CompareAndSwap(in, nil)
 		case source < in.end && m.Topic != codec.TimerTopic && svc.hasReplicas(): // the timer knows what has rolled
+			svc.keepInTopic(m)
 			if c, ok := in.claim(m, source, dueAt(m)); ok {
 				return store.PutResult{Status: store.PutOK, PhyOffset: c.at, EndOffset: c.end, Count: 1}, true
 			}

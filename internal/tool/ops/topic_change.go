@@ -30,6 +30,14 @@ type TopicSpec struct {
 	Type        string            `json:"type,omitempty" yaml:"type,omitempty" help:"message type, such as NORMAL, FIFO, DELAY or TRANSACTION"`
 	Order       *bool             `json:"order,omitempty" yaml:"order,omitempty" help:"the order flag of 4.x clients"`
 	Attributes  map[string]string `json:"attributes,omitempty" yaml:"attributes,omitempty" help:"key=value; an empty value removes the key"`
+
+	noDrain bool
+}
+
+// TopicUpdate is a change of an existing topic.
+type TopicUpdate struct {
+	TopicSpec
+	NoDrain bool `json:"noDrain,omitempty" help:"remove queues at once, which hides their unread messages"`
 }
 
 var permTexts = [...]string{0: "none", codec.PermWrite: "W", codec.PermRead: "R", readWrite: "RW"}
@@ -143,7 +151,10 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 	if err != nil {
 		return err
 	}
-	p.addRequest(s, b, strings.TrimSpace(action+" "+h.Attributes)+loss, Request(codec.ReqUpdateAndCreateTopic, &h))
+	if action = strings.TrimSpace(action+" "+h.Attributes) + loss; old != nil && h.ReadQueueNums < old.ReadQueueNums {
+		return (&shrink{s, b, before, h}).plan(ctx, p, action, !spec.noDrain)
+	}
+	p.addRequest(s, b, action, Request(codec.ReqUpdateAndCreateTopic, &h))
 	return nil
 }
 
@@ -192,7 +203,9 @@ func (s *Session) CreateTopic(ctx context.Context, spec *TopicSpec) (*Plan, erro
 }
 
 // UpdateTopic changes a topic at the brokers that have it.
-func (s *Session) UpdateTopic(ctx context.Context, spec *TopicSpec) (*Plan, error) {
+func (s *Session) UpdateTopic(ctx context.Context, a *TopicUpdate) (*Plan, error) {
+	spec := &a.TopicSpec
+	spec.noDrain = a.NoDrain
 	configs, err := s.TopicConfigs(ctx, s.mastersNamed(spec.Brokers), spec.Name)
 	if err != nil {
 		return nil, err

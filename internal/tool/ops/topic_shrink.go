@@ -1,0 +1,148 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+)
+
+// shrink removes the last queues of a topic from one broker, after its groups have finished them.
+type shrink struct {
+	s             *Session
+	broker        Broker
+	before, after codec.CreateTopicRequestHeader
+}
+
+// unread is what the groups have left in the queues that go.
+type unread struct {
+	messages int64
+	byGroup  []string
+}
+
+func (u unread) String() string {
+	return fmt.Sprintf("%d unread messages in the removed queues (%s)", u.messages, someOf(u.byGroup))
+}
+
+func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) error {
+	left, err := sh.unread(ctx)
+	if !drain {
+		if err == nil && left.messages > 0 {
+			action += "; hides " + left.String()
+		}
+		p.addRequest(sh.s, sh.broker, action, Request(codec.ReqUpdateAndCreateTopic, &sh.after))
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("the unread messages of %s cannot be counted; --no-drain removes the queues anyway: %w",
+			sh.after.Topic, err)
+	}
+	if left.messages > 0 {
+		action += "; first drains " + left.String()
+	}
+	p.add(sh.broker.String(), action, func(ctx context.Context) (string, error) { return "", sh.run(ctx, p) })
+	return nil
+}
+
+func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
+	groups, err := sh.s.GroupsOf(ctx, Only(sh.broker), sh.after.Topic)
+	if err != nil {
+		return u, err
+	}
+	for _, name := range groups {
+		g, err := sh.s.inspect(ctx, sh.broker, &insight.GroupHeader{Group: name})
+		if KindOf(err) == NotFound {
+			continue
+		} else if err != nil {
+			return u, err
+		}
+		var lag int64
+		for _, q := range g.Queues {
+			if q.Topic == sh.after.Topic && q.ID >= sh.after.ReadQueueNums {
+				lag += q.Lag
+			}
+		}
+		if lag > 0 {
+			u.messages, u.byGroup = u.messages+lag, append(u.byGroup, fmt.Sprintf("%s: %d", name, lag))
+		}
+	}
+	return u, nil
+}
+
+// ends returns those of the queues that go. It asks for each, because a broker lists only the queues that a topic has.
+func (sh *shrink) ends(ctx context.Context) (ends []string, _ error) {
+	for id := sh.after.ReadQueueNums; id < sh.before.ReadQueueNums; id++ {
+		req := Request(codec.ReqGetMaxOffset, &codec.TopicRequestHeader{TopicHeader: physical, Topic: sh.after.Topic})
+		req.SetInt("queueId", int64(id))
+		resp, err := sh.s.Call(ctx, sh.broker, req)
+		if err != nil {
+			return nil, err
+		}
+		ends = append(ends, strings.Clone(resp.Get("offset")))
+	}
+	return ends, nil
+}
+
+func (sh *shrink) update(ctx context.Context, h codec.CreateTopicRequestHeader) error {
+	_, err := sh.s.Call(ctx, sh.broker, Request(codec.ReqUpdateAndCreateTopic, &h))
+	return err
+}
+
+// run first takes the queues from the producers. A broker accepts sends to any queue that is read, so a producer with an old
+// route can still add a message. The queues then come back until that is consumed too.
+func (sh *shrink) run(ctx context.Context, p *Plan) error {
+	draining := sh.before
+	draining.WriteQueueNums = min(sh.before.WriteQueueNums, sh.after.ReadQueueNums)
+	removed := draining
+	removed.ReadQueueNums = sh.after.ReadQueueNums
+	if err := sh.update(ctx, draining); err != nil {
+		return err
+	}
+	const maxTries = 10
+	for range maxTries {
+		drained, err := sh.awaitDrained(ctx, p)
+		if err != nil {
+			return err
+		}
+		final := context.WithoutCancel(ctx) // an interruption must not hide a message
+		err = sh.update(final, removed)
+		Wait(final, lookInterval) // for the sends that were admitted
+		ends, unknown := sh.ends(final)
+		if err = errors.Join(err, unknown); err == nil && slices.Equal(ends, drained) {
+			return sh.update(final, sh.after)
+		}
+		if err = errors.Join(err, sh.update(final, draining)); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("producers still send to the queues that %s is to lose, so those are still read", sh.after.Topic)
+}
+
+// awaitDrained returns the ends that all groups have reached. It fails when their lag has stopped falling.
+func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]string, error) {
+	var least int64
+	for began, moved := time.Now(), time.Now(); ; {
+		ends, err := sh.ends(ctx)
+		left, unknown := sh.unread(ctx)
+		if err = errors.Join(err, unknown); err != nil || left.messages == 0 {
+			return ends, err
+		}
+		if left.messages < least || left.messages > least && (least == 0 || time.Since(began) < routeTime) {
+			if least, moved = left.messages, time.Now(); p.Waiting != nil {
+				p.Waiting(left.String())
+			}
+		}
+		if time.Since(moved) > commitDelay {
+			return nil, fmt.Errorf("topic %s has %s. Producers leave those queues, which are still read; repeat the change "+
+				"when the groups have caught up, or use topic update --no-drain", sh.after.Topic, left)
+		}
+		if !Wait(ctx, lookInterval) {
+			return nil, ctx.Err()
+		}
+	}
+}
