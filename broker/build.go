@@ -208,7 +208,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
 		Locks: b.locks, Consumers: b.clients.Consumers(), Hold: b.consume.Parked(), Pop: b.receive.Engine(),
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
-		ForgetSendBacks: b.consume.ForgetSendBacks, PassedOver: passedOver,
+		ForgetSendBacks: b.consume.ForgetSendBacks, Deleting: b.clients.BeginDeletion, PassedOver: passedOver,
 		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
 		FindInheritedPops: b.retention.FindInheritedPops, Passed: b.retire.Passed, Elections: b.cluster.Elections,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,

@@ -178,6 +178,16 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 	if !ok {
 		return
 	}
+	for _, sd := range cd.SubscriptionDataSet {
+		if sd == nil || svc.o.Self.IsSlave() { // the client reads the new queues at the master
+			continue
+		}
+		if t := svc.o.Topics.Get(sd.Topic); t != nil {
+			st.noteBroadcast(cd.GroupName, sd.Topic, t.Config.ReadQueueNums)
+		} else {
+			st.noteBroadcast(cd.GroupName, sd.Topic, 0)
+		}
+	}
 	if cg := svc.members.Get(cd.GroupName); cg != nil && cg.Has(cl.Conn) {
 		return
 	}

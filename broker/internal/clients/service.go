@@ -4,6 +4,7 @@ package clients
 import (
 	"log/slog"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -54,6 +55,7 @@ type Options struct {
 type Service struct {
 	o        Options
 	members  *conn.ConsumerManager
+	sessions sync.Map // by connection id
 	activity activity
 	notices  notices
 	restarts atomic.Pointer[restarts] // nil except just after an election

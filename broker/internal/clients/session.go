@@ -27,6 +27,8 @@ type Session struct {
 	toMaster bool
 	// Begin holds the start offsets of new broadcasting consumers. It is nil once all have pulled.
 	Begin atomic.Pointer[broadcast.Begin]
+	// NewQueues is nil for most connections.
+	NewQueues atomic.Pointer[NewQueues]
 	// Caller sent the latest request, and Registrant the latest accepted heartbeat. Both are nil without access control.
 	Caller, Registrant atomic.Pointer[access.Caller]
 	Connection         access.Connection
@@ -68,6 +70,7 @@ func (svc *Service) Connect(c reactor.Conn) error {
 	s := &Session{toMaster: !svc.o.Self.IsSlave()}
 	s.Begin.Store(&broadcast.Begin{})
 	c.SetContext(s)
+	svc.sessions.Store(c.ID(), s)
 	svc.activity.connect.Add(1)
 	return nil
 }
@@ -77,6 +80,7 @@ func (svc *Service) Disconnect(c reactor.Conn, reason error) {
 	if st, ok := c.Context().(*Session); ok {
 		st.closed.Store(true) // before the tables are looked at, see ForgetIfClosed
 		st.Connection.Close()
+		svc.sessions.Delete(c.ID())
 	}
 	switch {
 	case reason == nil, errors.Is(reason, reactor.ErrStopped):

@@ -123,20 +123,6 @@ func (svc *Service) Pull(q *Pull) bool {
 	return outcome != pullWouldWait
 }
 
-// beginAt moves the first pull of a new broadcasting consumer to where the queue ended when it registered.
-func (q *Pull) beginAt(st *clients.Session) {
-	if begin := st.Begin.Load(); begin != nil && q.svc.o.Statics.Lookup(q.Header.Topic) == nil {
-		q.Header.QueueOffset = begin.At(q.Header.ConsumerGroup, q.Header.Topic, q.Header.QueueID, q.Header.QueueOffset)
-	}
-}
-
-// begun marks the first pull of a queue as served.
-func (q *Pull) begun(st *clients.Session) {
-	if begin := st.Begin.Load(); begin != nil && begin.Done(q.Header.ConsumerGroup, q.Header.Topic, q.Header.QueueID) {
-		st.Begin.Store(nil)
-	}
-}
-
 // pullOutcome is the result of an execution.
 type pullOutcome int
 
@@ -166,8 +152,12 @@ func (q *Pull) serve() pullOutcome {
 			return outcome
 		}
 	}
+	status, skips := q.skipsStart()
 	if at, reset := svc.o.Offsets.TakeReset(q.topic.Name, q.group.Name, h.QueueID); reset {
 		return q.moveTo(at, store.GetOffsetReset)
+	}
+	if skips {
+		return q.moveTo(max(svc.o.Store.MinOffset(q.topic.Name, h.QueueID), 0), status)
 	}
 	// An orderly consumer of Java 4 pulls at -1 if its offset query has failed. Moved to the queue's first offset, it would
 	// commit that and consume everything again.

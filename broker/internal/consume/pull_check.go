@@ -57,6 +57,7 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 	}
 	switch q.topic = t; {
 	case t == nil:
+		q.noteDeleted()
 		return q.refuse(codec.RespTopicNotExist, fmt.Sprintf("topic[%s] not exist, apply first please! %s", h.Topic,
 			refusal.FAQ), 0)
 	case t.Config.Perm&codec.PermRead == 0:

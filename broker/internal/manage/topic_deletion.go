@@ -185,6 +185,9 @@ func (svc *Service) beginDeletions(names []string) (end func() error) {
 	var ends []func()
 	for _, name := range names {
 		ends = append(ends, svc.o.Delivery.BeginDeletion(name))
+		if svc.o.Deleting != nil {
+			svc.o.Deleting(name, svc.o.Store.Queues(name))
+		}
 	}
 	return func() (err error) {
 		for i, end := range ends {

@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/durable"
 	"skylark/broker/statictopic"
@@ -30,6 +31,9 @@ func (p *consumerProcessor) sendBack(r *rpc.Request, h *codec.ConsumerSendMsgBac
 }
 
 func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) response {
+	if clients.HasStaleOffset(r.Conn(), h.ConsumerGroup, h.Topic, h.QueueID) {
+		return failure(codec.RespTopicNotExist, "topic "+h.Topic+" was deleted after this client's last pull")
+	}
 	remote := r.Conn().RemoteAddr()
 	commit := func(h *codec.UpdateConsumerOffsetRequestHeader) error { return p.consume.CommitOffset(h, remote) }
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
