@@ -39,7 +39,7 @@ func (c *collector) backlogs() (all []backlog) {
 			if q.Lag == 0 {
 				return
 			}
-			b, ready, waited := &all[len(all)-1], min(int64(q.End-q.Delivered), q.Lag), q.LagMillis
+			b, ready, waited := &all[len(all)-1], q.Ready(), q.LagMillis
 			if ready != q.Lag {
 				waited = c.age(q.Topic, q.ID, q.Delivered)
 			}

@@ -148,9 +148,9 @@ func (svc *Service) GroupInfo(h *codec.LiteInfoRequestHeader) (*GroupInfo, error
 	}
 	info, s := &GroupInfo{Group: g.Name, Parent: g.LiteParent(), LiteTopic: h.LiteTopic, Oldest: -1}, svc.o.Store
 	var lags []Lag
-	for _, queue := range svc.o.Offsets.TopicsOf(g.Name) {
-		parent, name, _ := codec.SplitLiteQueue(queue)
-		if parent != info.Parent || h.LiteTopic != "" && name != h.LiteTopic {
+	for _, queue := range Queues(s, info.Parent) {
+		_, name, _ := codec.SplitLiteQueue(queue)
+		if h.LiteTopic != "" && name != h.LiteTopic {
 			continue
 		}
 		at, _ := svc.o.Offsets.Query(g.Name, queue, 0)

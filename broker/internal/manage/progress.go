@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"skylark/broker/internal/lite"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
 	"skylark/broker/stats"
@@ -27,6 +28,9 @@ func (svc *Service) consumedTopics(group string) []string {
 	names, liteParent := svc.o.Offsets.TopicsOf(group), ""
 	if g := svc.o.Groups.Get(group); g != nil {
 		liteParent = g.LiteParent()
+	}
+	if liteParent != "" { // it has offsets only in those that it has read
+		names = append(names, lite.Queues(svc.o.Store, liteParent)...)
 	}
 	if members := svc.o.Consumers.Get(group); members != nil {
 		if members.Broadcasting() { // each member keeps its own offsets
@@ -63,7 +67,7 @@ func (svc *Service) eachQueueOf(group, topic string, open unacked, ages bool, vi
 	}
 }
 
-// progress counts as lag every stored message that the group has not finished. Expired messages do not count.
+// progress counts as lag every stored message that the group has not finished. Expired and compacted ones do not count.
 func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insight.Queue {
 	topic, group, id := key.Topic, key.Group, key.QueueID
 	q := insight.Queue{Topic: topic, ID: id, End: max(svc.MaxOffset(topic, id), 0), Popped: svc.o.Pop.Pops(topic, group, id)}
@@ -91,6 +95,11 @@ func (svc *Service) progress(key pop.GroupQueue, open unacked, ages bool) insigh
 			q.Lag += u.Count
 		}
 		oldest = min(oldest, u.First)
+	}
+	if t := svc.o.Topics.Get(topic); q.Lag > 0 && t != nil && !t.BatchCQ {
+		if gone := svc.o.Store.CompactedAway(topic, id, q.Committed); gone > 0 {
+			q.Lag, q.Compacted = max(q.Lag-gone, 0), svc.o.Store.CompactedAway(topic, id, q.Delivered)
+		}
 	}
 	if ages && q.Lag > 0 {
 		if stored := svc.o.Store.StoreTimeOf(topic, id, oldest); stored > 0 {

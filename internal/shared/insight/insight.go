@@ -65,6 +65,8 @@ type Queue struct {
 	End       codec.QueueOffset `json:"end"`
 	Lag       int64             `json:"lag"`
 	LagMillis int64             `json:"lagMillis"`
+	// Compacted counts the offsets from Delivered on that have no message any more.
+	Compacted int64 `json:"compacted,omitempty"`
 	// Owner is the client id of the member that holds the queue's lock, or else pulled it last.
 	Owner   string `json:"owner,omitempty"`
 	Ordered bool   `json:"ordered,omitempty"`
@@ -78,6 +80,9 @@ type Queue struct {
 	// PassedOver begins at GroupHeader.From.
 	PassedOver *PassedOver `json:"passedOver,omitempty"`
 }
+
+// Ready counts the messages that are not delivered yet.
+func (q *Queue) Ready() int64 { return min(int64(q.End-q.Delivered)-q.Compacted, q.Lag) }
 
 // PassedOver describes the messages of a queue that one member's filter has left out, although another member wanted them.
 type PassedOver struct {

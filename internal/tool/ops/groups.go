@@ -189,7 +189,7 @@ type Progress struct {
 
 func progressOf(broker string, q insight.Queue, knowsOwners bool) Progress {
 	p := Progress{Topic: q.Topic, Broker: broker, Queue: q.ID, Committed: q.Committed, End: q.End, Lag: q.Lag,
-		InFlight: q.Lag - int64(q.End-q.Delivered), LagSeconds: seconds(q.LagMillis), Owner: q.Owner, Ordered: q.Ordered,
+		InFlight: q.Lag - q.Ready(), LagSeconds: seconds(q.LagMillis), Owner: q.Owner, Ordered: q.Ordered,
 		Popped: q.Popped, PassedOver: q.PassedOver, stalled: time.Duration(q.StalledMillis) * time.Millisecond}
 	p.busy = p.InFlight > 0
 	p.awaited = knowsOwners && p.Ordered && p.busy && (q.FirstUnacked == nil || *q.FirstUnacked == q.Committed)

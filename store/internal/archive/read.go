@@ -167,3 +167,38 @@ func (a *Archive) StoreTime(k base.QueueKey, offset, end int64) int64 {
 	}
 	return -1
 }
+
+// Dropped counts the offsets from one on whose messages a compaction has removed. It may read a segment.
+func (a *Archive) Dropped(k base.QueueKey, from int64) (n int64) {
+	if !a.compacts() {
+		return 0
+	}
+	end := a.frontOf(k)
+	for sp, ok := a.catalog.from(k, from); ok && max(sp.From, from) < end; sp, ok = a.catalog.from(k, sp.To) {
+		r := base.Range{From: max(sp.From, from), To: min(sp.To, end)}
+		switch {
+		case sp.full(), sp.compacted == 0:
+		case r.From == sp.first && r.To == sp.next:
+			n += r.To - r.From - sp.count
+		default:
+			n += a.droppedInPart(k, r)
+		}
+	}
+	return n
+}
+
+// droppedInPart takes what it cannot read for messages.
+func (a *Archive) droppedInPart(k base.QueueKey, r base.Range) (n int64) {
+	for r.From < r.To {
+		c, err := a.read(k, r.From, r.To, mayWait)
+		if err != nil {
+			break
+		}
+		n += c.Next - r.From
+		for _, rec := range c.Records {
+			n -= min(rec.Next, c.Next) - max(rec.Offset, r.From)
+		}
+		r.From = c.Next
+	}
+	return n
+}
