@@ -196,7 +196,7 @@ func (b *Broker) buildServices(h hooks, crashed bool) error {
 		Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions,
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
-		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues, PassedOver: passedOver,
+		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues, PassedOver: passedOver, Pop: b.receive.Engine(),
 	})
 	b.retention = retention.New(retention.Options{
 		Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Store: b.store,

@@ -266,12 +266,9 @@ func (s *Service) change(r *Receipt, place queueKey, at codec.QueueOffset, invis
 	q := s.queue(topic, group, queueID)
 	e := &open{reviveQID: r.ReviveQID, queue: q, at: s.steady(), ck: CheckPoint{BrokerName: s.o.BrokerName,
 		Group: group, Diffs: []int32{0}, Invisible: invisible, Num: 1, QueueID: queueID, StartOffset: at, Topic: topic,
-		Unpacked: old == nil || old.ck.Unpacked}}
+		Unpacked: old == nil || old.ck.Unpacked, Suspend: &suspend}}
 	// Each receipt of a message has a time of its own, also when it is changed several times in a millisecond: records of
 	// check points and acks find each other by it.
-	if suspend {
-		e.ck.Suspend = &suspend
-	}
 	now := s.o.Clock.Millis()
 	e.ck.PopTime = max(now, r.PopTime+1)
 	for e.at += min(e.ck.PopTime-now, maxSameName); !s.ledger.add(e); e.at++ {

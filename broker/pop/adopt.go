@@ -59,8 +59,9 @@ func reviveQueueOf(rec *codec.Record) int32 {
 }
 
 // adopt moves an offset that stands at the check point in a record of the timer. That pop was not confirmed.
+// A check point with Suspend, true or false, only renews a receipt, which may be older than a reset to its offset.
 func (s *Service) adopt(rec *codec.Record, ck *CheckPoint) {
-	if ck.RePut != "" || ck.Num <= 0 || ck.BitMap != 0 || rec.StoreTimestamp-ck.PopTime > freshMillis {
+	if ck.RePut != "" || ck.Suspend != nil || ck.Num <= 0 || ck.BitMap != 0 || rec.StoreTimestamp-ck.PopTime > freshMillis {
 		return
 	}
 	q := s.queue(ck.Topic, ck.Group, ck.QueueID)

@@ -116,6 +116,15 @@ func TestAdoptionKeepsAReset(t *testing.T) {
 		require.NoError(h.t, h.o.Offsets.AssignReset("T", "g", 0, 2))
 		return 0
 	})
+	f("the renewal of an older receipt", func(h inheritance) codec.PhyOffset {
+		h.stateRecord()
+		r := Receipt{PopTime: time.Now().UnixMilli() - 1, Invisible: 60_000, Offset: 2}
+		_, _, _, err := h.ChangeInvisible(&r, "T", "g", 0, 2, 60_000)
+		require.NoError(h.t, err)
+		h.resign()
+		synctest.Wait()
+		return 0
+	})
 	f("a queue that the new master has served", func(h inheritance) codec.PhyOffset {
 		h.stateRecord()
 		h.popped(2)

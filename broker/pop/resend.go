@@ -65,10 +65,27 @@ func (s *Service) moveRetries(k queueKey, topic string) (more bool, err error) {
 	q, set := s.queue(k.topic, k.group, k.queueID), s.o.Settings()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	get := store.GetRequest{Topic: k.topic, QueueID: k.queueID, Offset: s.position(q, &Request{}, &set),
-		MaxMsgs: entriesPerRead, AllowCold: true}
+	from := s.position(q, &Request{}, &set)
+	next, err := s.EachRetry(GroupQueue{k.topic, k.group, k.queueID}, from, entriesPerRead, func(rec *codec.Record) error {
+		err := s.copyForPull(rec, topic, k.group)
+		if err == nil {
+			s.skip(q, &Request{}, from, rec.QueueOffset+1)
+		}
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	s.skip(q, &Request{}, from, next)
+	return next > from && next < s.o.Store.MaxOffset(k.topic, k.queueID), nil
+}
+
+// EachRetry visits up to most of a group's messages in a retry queue, and returns the offset after them. It takes none.
+func (s *Service) EachRetry(q GroupQueue, from codec.QueueOffset, most int, visit func(*codec.Record) error,
+) (next codec.QueueOffset, err error) {
+	get := store.GetRequest{Topic: q.Topic, QueueID: q.QueueID, Offset: from, MaxMsgs: most, AllowCold: true}
 	if s.o.RetryFilter != nil {
-		get.Filter = s.o.RetryFilter(k.topic, k.group, nil)
+		get.Filter = s.o.RetryFilter(q.Topic, q.Group, nil)
 	}
 	var res store.GetResult
 	s.o.Store.Get(&get, &res)
@@ -78,17 +95,21 @@ func (s *Service) moveRetries(k queueKey, topic string) (more bool, err error) {
 		stored := rest[:min(max(int(binary.BigEndian.Uint32(rest)), codec.MinRecordBytes), len(rest))]
 		rest = rest[len(stored):]
 		if rec, damage := codec.ParseRecord(stored, true); damage != nil {
-			s.o.Log.Error("retry lost: its record is damaged", "topic", k.topic, "group", k.group, "queueId", k.queueID,
+			s.o.Log.Error("retry lost: its record is damaged", "topic", q.Topic, "group", q.Group, "queueId", q.QueueID,
 				"error", damage)
-		} else if err = s.copyForPull(&rec, topic, k.group); err == nil {
-			s.skip(q, &Request{}, get.Offset, rec.QueueOffset+1)
+		} else {
+			err = visit(&rec)
 		}
 	}
-	if err != nil {
-		return false, err
-	}
-	s.skip(q, &Request{}, get.Offset, res.NextOffset)
-	return res.NextOffset > get.Offset && res.NextOffset < res.MaxOffset, nil
+	return res.NextOffset, err
+}
+
+// FinishRetries moves a group to an offset of a retry queue, unless it is further.
+func (s *Service) FinishRetries(k GroupQueue, next codec.QueueOffset) {
+	q, set := s.queue(k.Topic, k.Group, k.QueueID), s.o.Settings()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	s.skip(q, &Request{}, s.position(q, &Request{}, &set), next)
 }
 
 func (s *Service) copyForPull(rec *codec.Record, topic, group string) error {

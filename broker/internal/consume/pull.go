@@ -166,6 +166,11 @@ func (q *Pull) serve() pullOutcome {
 			return q.moveTo(at, store.GetNoMatchedMessage)
 		}
 	}
+	if r := svc.popRetriesOf(groupTopic{q.group.Name, q.topic.Name}); r != nil && !q.MayWait {
+		return pullWouldWait
+	} else if r != nil && q.servePopRetries(r) {
+		return pullAnswered
+	}
 	return q.read()
 }
 

@@ -48,6 +48,7 @@ type Options struct {
 	Groups        *group.Manager
 	Offsets       *offset.Manager
 	Filters       *consumerfilter.Manager
+	Pop           *pop.Service
 	Modes         *pop.ModeManager
 	Consumers     *conn.ConsumerManager
 	Subscriptions *conn.SubscriptionCache
@@ -85,6 +86,8 @@ type Service struct {
 	parked   *hold.PullRequestHoldService
 	coldHold coldHold
 	tickets  atomic.Uint32 // numbers the pulls that wait for a rate limit
+
+	popRetries atomic.Pointer[map[groupTopic]*popRetries]
 }
 
 // New returns a Service.
@@ -98,6 +101,7 @@ func New(o Options) *Service {
 func (svc *Service) Start() {
 	svc.o.Tasks.Every(coldctr.Interval, svc.o.Cold.Step)
 	svc.o.Tasks.Every(coldHoldInterval, svc.releaseCold)
+	svc.o.Tasks.Every(popRetriesInterval, svc.findPopRetries)
 	svc.o.Tasks.Every(protectInterval, svc.disableSlowGroups)
 }
 

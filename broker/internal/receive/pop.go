@@ -268,6 +268,7 @@ func (q *poll) serve(last bool, grant *rate.Grant) {
 	case err != nil:
 		q.done(Result{}, popError(err))
 	case resp.Count > 0:
+		q.hideLastAttempts(resp)
 		q.count(resp, began)
 		q.replyConfirmed(resp)
 		if resp.More {

@@ -1,0 +1,67 @@
+package broker
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+func TestLitePullConsumerGetsTheRetriesOfPop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startWithRetries(t, "")
+		join := func() *peer {
+			p, cd := b.dial(), consumer(t, "g", 1, "T *")
+			cd.ConsumeType = body.ConsumeActively
+			p.beat("c", cd)
+			elapse(40 * time.Second)
+			return p
+		}
+		expect := func(p *peer, at codec.QueueOffset, want ...string) {
+			t.Helper()
+			got, end := p.pullOn(0, at)
+			require.Equal(t, want, got)
+			p.mustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T",
+				CommitOffset: end}, nil)
+			elapse(10 * time.Second)
+		}
+		crashing := join()
+		crashing.do(pullRequest("g", "T", 0, 4, 0)) // its response is lost
+		expect(crashing, 4, fourMessages...)
+		crashing.Close()
+
+		p := join()
+		expect(p, 4, fourMessages...)
+		expect(p, 4)
+		b.sendTagged("new")
+		expect(p, 4, "new")
+		require.Zero(t, b.lagOf("g"))
+		p.Close()
+		expect(join(), 5)
+	})
+}
+
+func TestMessageThatAPopPushConsumerAlwaysFailsBecomesADeadLetter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startPopBroker(t, "")
+		permitted(t, b.do(sendWith("T", []byte("bad"), func(h *codec.SendMessageHeader) {
+			h.BornTimestamp = time.Now().Add(-5 * time.Hour).UnixMilli()
+		})))
+		for range 17 {
+			elapse(3 * time.Second)
+			b.beat("c", consumer(t, "g", 1, "T *", codec.RetryTopic("g")+" *"))
+			got := b.popN("T", 1, time.Minute)
+			if require.Len(t, got, 1); got[0].reconsume >= 16 { // as the client does
+				b.mustAck(got[0])
+			} else {
+				b.change(got[0], 0)
+			}
+		}
+		elapse(3 * time.Second)
+		require.Equal(t, []string{"bad"}, b.deadLetters("g"))
+	})
+}
