@@ -86,6 +86,9 @@ func runSeed(t *testing.T, seed uint64) {
 	r.phase("backlog", (*cell).leaveBacklog)
 	sys.change(fmt.Sprintf("enableRetryTopicV2=%t enablePopBufferMerge=%t", seed%2 != 0, random.IntN(2) == 0))
 	r.phase("change", func(c *cell) { c.updateGroup(); c.drain() })
+	r.phase("fewer-queues", (*cell).removeQueues)
+	r.phase("reset", (*cell).replay)
+	r.phase("made-again", (*cell).makeTopicAgain)
 }
 
 // begin lets the group read each queue once, and then consume the largest messages. Those of one kind of topic, which

@@ -1,8 +1,10 @@
 // Package contract checks what every consumer may rely on. A seeded model runs the same operations over pull, POP and gRPC
 // in both proxy modes, on each kind of topic, against real brokers in this process.
 //
-// The operations are sends of all sizes, acks, failures, repeated requests, restarts and live changes of settings. The
-// model checks that each message comes until it is acknowledged and never after, in its order and with its attempt
+// The operations are sends of all sizes, acks, failures, repeated requests, restarts, live changes of settings,
+// fewer and more queues, resets, and topics that are made again.
+//
+// The model checks that each message comes until it is acknowledged and never after, in its order and with its attempt
 // count; that exactly the messages which keep failing become dead letters; and that lag is what would still come.
 //
 //	go test ./test/contract -seeds 20

@@ -76,6 +76,9 @@ type cell struct {
 	messages []*message
 	held     [][]delivery // responses that are not worked on yet
 	receives int
+
+	removedQueues int
+	mayBeMoved    bool // a pull may be told to go on at another offset
 }
 
 func (c *cell) do(broker string, code int, header, content any) *codec.Command {
@@ -247,13 +250,17 @@ func (c *cell) invisible() int {
 
 func (c *cell) sum(of func(insight.Queue) int64) (n int) {
 	for _, broker := range c.brokers() {
-		var g insight.Group
-		require.NoError(c.t, body.Decode(c.do(broker, codec.ReqInspectGroup, &insight.GroupHeader{Group: c.group}, nil).Body, &g))
-		for _, q := range g.Queues {
+		for _, q := range c.progress(broker) {
 			n += int(of(q))
 		}
 	}
 	return n
+}
+
+func (c *cell) progress(broker string) []insight.Queue {
+	var g insight.Group
+	require.NoError(c.t, body.Decode(c.do(broker, codec.ReqInspectGroup, &insight.GroupHeader{Group: c.group}, nil).Body, &g))
+	return g.Queues
 }
 
 // awaitLag waits because new messages and retries take a moment to reach their queues.

@@ -81,7 +81,12 @@ func (p *puller) pull(at place, most int, wait bool) (got []delivery) {
 		return nil
 	}
 	require.NoError(p.t, err)
-	require.NotEqual(p.t, codec.RespPullOffsetMoved, res.Code)
+	if res.Code == codec.RespPullOffsetMoved {
+		require.True(p.t, p.mayBeMoved, "%v is moved from %d to %d", at, q.next, res.NextBeginOffset)
+		q.next = res.NextBeginOffset
+		clear(q.finished)
+		clear(q.failures)
+	}
 	add := func(rec codec.Record, offset codec.QueueOffset) {
 		if q.next = offset + 1; !q.finished[offset] {
 			q.open = append(q.open, offset)

@@ -60,7 +60,7 @@ func (c *cell) pulledQueues() (list []place) {
 	for key := range keys {
 		if c.kind.name == "lite" {
 			list = append(list, place{"a", codec.LiteQueue(c.topic, keyName(key)), 0})
-		} else if key < queues {
+		} else if key < queues-c.removedQueues {
 			list = append(list, c.placeOf(key))
 		}
 	}
@@ -69,7 +69,7 @@ func (c *cell) pulledQueues() (list []place) {
 
 func (c *cell) createTopic() {
 	for _, broker := range c.brokers() {
-		n := int32(queues / len(c.brokers()))
+		n := int32(queues/len(c.brokers()) - c.removedQueues)
 		h := &codec.CreateTopicRequestHeader{Topic: c.topic, DefaultTopic: codec.AutoCreateTopicKey, ReadQueueNums: n,
 			WriteQueueNums: n, Perm: codec.PermRead | codec.PermWrite, TopicFilterType: "SINGLE_TAG", Attributes: c.kind.attributes}
 		if c.kind.name != "static" {

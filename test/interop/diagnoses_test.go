@@ -31,10 +31,11 @@ var patients = []patient{
 	{"picky", "live", "B", "accept", "", "", "healthy"},
 	{"orderly", "live", "*", "ordered", "--ordered", "", "healthy"},
 	{"polling", "live", "*", "poll", "", "java", "healthy"},
-	{"unequal", "live", "A B", "accept", "", "", "unequal-subscriptions"},
-	{"unequal-polling", "live", "A B", "poll", "", "java", "unequal-subscriptions"},
+	{"unequal", "live", "A B", "accept", "", "", "unequal-subscriptions messages-passed-over"},
+	{"unequal-polling", "live", "A B", "poll", "", "java", "unequal-subscriptions messages-passed-over"},
 	{"stuck", "live", "*", "stuck", "--ordered", "", "stuck-ordered-message"},
 	{"hung", "live", "*", "hang", "", "", "slow-consumers"},
+	{"one-hung", "live", "*", "hang-once", "", "java", "stuck-message"},
 	{"slow", "live", "*", "slow", "", "", "slow-consumers"},
 	{"late", "backlog", "*", "slow", "", "", "catching-up"},
 	{"failing", "live", "*", "fail", "", "", "retry-storm"},
@@ -159,10 +160,13 @@ func (p patient) check(t assert.TestingT, admin adminFunc) (text string) {
 	}
 	out := admin(t, "group diagnose "+p.group)
 	text = strings.Join(strings.Fields(string(out)), "")
-	if !assert.NoError(t, json.Unmarshal(out, &d)) || !assert.Len(t, d.Findings, 1, text) {
+	want := strings.Fields(p.want)
+	if !assert.NoError(t, json.Unmarshal(out, &d)) || !assert.Len(t, d.Findings, len(want), text) {
 		return text
 	}
-	assert.Equal(t, p.want, d.Findings[0].Cause, text)
+	for i, f := range d.Findings {
+		assert.Equal(t, want[i], f.Cause, text)
+	}
 	for _, q := range d.Findings[0].Queues {
 		assert.Equal(t, p.habit == "stuck", q.Skippable, text)
 	}

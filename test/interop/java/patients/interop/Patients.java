@@ -43,7 +43,7 @@ public final class Patients {
         var c = new DefaultMQPushConsumer(group);
         c.setInstanceName(group + tag);
         c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        c.setConsumeThreadMin(1);
+        c.setConsumeThreadMin(habit.equals("hang-once") ? 4 : 1);
         c.subscribe(topic, tag);
         if (habit.equals("broadcast")) c.setMessageModel(MessageModel.BROADCASTING);
         if (habit.equals("partial")) c.setAllocateMessageQueueStrategy(new FirstQueueOnly());
@@ -56,6 +56,7 @@ public final class Patients {
                 (batch, context) -> {
                     if (habit.equals("slow")) LockSupport.parkNanos(200_000_000);
                     while (habit.equals("hang")) LockSupport.park();
+                    while (habit.equals("hang-once") && batch.get(0).getQueueOffset() == 3) LockSupport.park();
                     return habit.equals("fail")
                             ? ConsumeConcurrentlyStatus.RECONSUME_LATER
                             : ConsumeConcurrentlyStatus.CONSUME_SUCCESS;

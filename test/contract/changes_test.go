@@ -1,0 +1,86 @@
+package contract
+
+import (
+	"slices"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+)
+
+// Each routine change begins and ends with a group that has finished all messages.
+
+// removeQueues takes queues away in which transactions are open, and then adds them again.
+func (c *cell) removeQueues() {
+	if c.kind.name != "normal" && c.kind.name != "compacted" { // the others have no transactions, or fixed queues
+		return
+	}
+	halves := make([]*codec.EndTransactionRequestHeader, queues)
+	for key := range halves {
+		halves[key] = c.sendHalf(key)
+	}
+	c.removedQueues = queues - 1 - c.rand.IntN(3)
+	c.createTopic()
+	for _, h := range halves {
+		c.do("a", codec.ReqEndTransaction, h, nil)
+	}
+	c.awaitLag()
+	c.drain()
+	c.removedQueues = 0
+	c.createTopic()
+	c.sendSome()
+	c.drain()
+}
+
+// sendHalf begins a transaction, and returns the request that commits it.
+func (c *cell) sendHalf(key int) *codec.EndTransactionRequestHeader {
+	m := &message{id: len(c.messages), key: key, size: 100, fails: c.rand.IntN(2)}
+	c.messages = append(c.messages, m)
+	h := codec.SendMessageHeader{ProducerGroup: []byte("p"), Topic: []byte(c.topic), QueueID: c.placeOf(key).id,
+		SysFlag: codec.SysFlagTransactionPrepared}
+	h.Properties.Value = append(c.properties(m), "TRAN_MSG\x01true\x02PGROUP\x01p\x02"...)
+	sent, err := c.sys.client.Send(c.t.Context(), c.sys.addr("a"), &h, m.body())
+	require.NoError(c.t, err)
+	_, at, err := codec.ParseOffsetMsgID(sent.MsgID)
+	require.NoError(c.t, err)
+	return &codec.EndTransactionRequestHeader{Topic: c.topic, ProducerGroup: "p", CommitLogOffset: at,
+		TranStateTableOffset: sent.QueueOffset, CommitOrRollback: codec.SysFlagTransactionCommit}
+}
+
+// replay moves the group back over messages that it has acknowledged.
+func (c *cell) replay() {
+	if c.kind.name == "static" || c.kind.name == "lite" { // their offsets are not those of the topic's queues
+		return
+	}
+	before, first := c.progress("a"), len(c.messages)
+	for key := range keys {
+		c.messages = append(c.messages, &message{id: len(c.messages), key: key, size: 100})
+	}
+	c.consumer.send(c.messages[first:])
+	c.drain()
+	for _, q := range before {
+		if q.Topic == c.topic {
+			c.do("a", codec.ReqInvokeBrokerToResetOffset,
+				&codec.ResetOffsetRequestHeader{Group: c.group, Topic: c.topic, QueueID: q.ID, Offset: &q.End}, nil)
+		}
+	}
+	for _, m := range c.messages[first:] {
+		m.acked = false
+	}
+	c.mayBeMoved = true
+	c.awaitLag()
+	c.drain()
+}
+
+// makeTopicAgain deletes the topic under its consumer.
+func (c *cell) makeTopicAgain() {
+	if c.kind.name == "static" || c.kind.name == "lite" {
+		return
+	}
+	c.do("a", codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: c.topic}, nil)
+	c.createTopic()
+	c.awaitRoute()
+	c.send(slices.Repeat([]int{100}, 8*keys), func(i int) int { return i % keys })
+	c.awaitLag()
+	c.drain()
+}

@@ -1,0 +1,53 @@
+//go:build interop
+
+package interop
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/testkit/javaoracle"
+	"skylark/test/internal/rig"
+)
+
+// TestRoutineChanges checks that Java's consumers miss no message through deploys and changes of their topics.
+func TestRoutineChanges(t *testing.T) {
+	if *flagTarget != "skylark" || *flagNamesrv != "" || *flagClients != "" {
+		t.Skip("it needs a Skylark of its own, and no -clients")
+	}
+	for _, version := range []string{"4.9.8", javaoracle.Version55} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			w := newWork(t)
+			program := w.build(t, client{name: "changes", version: version, mainClass: "interop.Changes",
+				sources: []string{"changes"}})
+			sys := startSystem(t, w)
+			program = append(program, "push-version", "push-popped", "poll-popped")
+			for _, kind := range []string{"push", "orderly", "poll", "broadcast"} {
+				program = append(program, kind+"-visitor", kind+"-late", kind+"-resize", kind+"-again")
+			}
+			leaveRetries(t, sys, "push-popped")
+			leaveRetries(t, sys, "poll-popped")
+			w.executeWith(t, []string{"NAMESRV_ADDR=" + sys.namesrv, "BROKER_NAME=" + sys.brokerName, "SKYLARK=" + rig.Binary(t)},
+				w.tmp, program[0], program[1:]...)
+		})
+	}
+}
+
+// leaveRetries has a group pop the messages of the topic of its name, and acknowledge none.
+func leaveRetries(t *testing.T, sys *system, name string) {
+	for i := range 25 {
+		_, err := sys.admin.Send(t.Context(), sys.broker, &codec.SendMessageHeader{ProducerGroup: []byte("p"), Topic: []byte(name),
+			DefaultTopic: []byte(codec.AutoCreateTopicKey), DefaultTopicQueueNums: 1,
+			Properties: codec.Field{Value: []byte("TAGS\x01A\x02")}}, fmt.Append(nil, "popped", i))
+		require.NoError(t, err)
+		req := codec.NewRequest(codec.ReqPopMessage)
+		codec.EncodeHeader(req, &codec.PopMessageRequestHeader{ConsumerGroup: name, Topic: name, MaxMsgNums: 1,
+			InvisibleTime: 20_000, PollTime: 2000})
+		_, err = sys.admin.Do(t.Context(), sys.broker, req)
+		require.NoError(t, err)
+	}
+}

@@ -1,0 +1,205 @@
+package interop;
+
+import org.apache.rocketmq.client.ClientConfig;
+import org.apache.rocketmq.client.consumer.*;
+import org.apache.rocketmq.client.consumer.listener.*;
+import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.common.message.*;
+
+import java.util.*;
+import java.util.concurrent.*;
+
+/** Takes each kind of consumer through each routine change, for TestRoutineChanges. */
+public final class Changes {
+    private interface Change {
+        void run(Changes c) throws Exception;
+    }
+
+    private static final DefaultMQProducer producer = new DefaultMQProducer("changes");
+    private static final int REFRESH_MILLIS = 2000;
+
+    /** The name of the topic and of the group. */
+    private final String name;
+
+    private final String kind;
+    private final BlockingQueue<String> received = new LinkedBlockingQueue<>();
+    private final Set<String> awaited = new TreeSet<>();
+    private DefaultMQPushConsumer push;
+
+    private Changes(String kind, String change) {
+        this.kind = kind;
+        name = kind + "-" + change;
+    }
+
+    public static void main(String[] args) throws Exception {
+        producer.setSendMsgTimeout(30_000);
+        producer.start();
+        var runs = new LinkedHashMap<String, Future<?>>();
+        var pool = Executors.newCachedThreadPool();
+        Map<String, Change> changes =
+                Map.of(
+                        "visitor", Changes::visitor,
+                        "late", Changes::lateTopic,
+                        "resize", Changes::resize,
+                        "again", Changes::topicMadeAgain,
+                        "version", Changes::skippedHeartbeat,
+                        "popped", Changes::retriesOfPop);
+        for (String arg : args) {
+            String[] p = arg.split("-");
+            Callable<?> run =
+                    () -> {
+                        changes.get(p[1]).run(new Changes(p[0], p[1]));
+                        return null;
+                    };
+            runs.put(arg, pool.submit(run));
+        }
+        int failed = 0;
+        for (var run : runs.entrySet()) {
+            try {
+                run.getValue().get();
+            } catch (ExecutionException e) {
+                failed++;
+                System.out.println(run.getKey() + ": " + e.getCause());
+            }
+        }
+        Runtime.getRuntime().halt(failed);
+    }
+
+    private void visitor() throws Exception {
+        begin(1);
+        start("B").run();
+        send("after", 1, 0);
+        await();
+    }
+
+    private void lateTopic() throws Exception {
+        start("A");
+        awaitOutput("client list", name + "A");
+        admin("topic create NAME -q 2");
+        send("first", 2, 0);
+        await();
+    }
+
+    private void resize() throws Exception {
+        begin(2);
+        admin("topic update NAME -q 4");
+        send("more", 4, 0);
+        await();
+        send("delayed", 4, 3);
+        send("unread", 4, 0);
+        admin("topic update NAME -q 1 -y");
+        await();
+    }
+
+    private void topicMadeAgain() throws Exception {
+        begin(1);
+        admin("topic delete NAME -y");
+        admin("topic create NAME -q 1");
+        send("again", 1, 0);
+        send("beyond", 1, 0);
+        await();
+    }
+
+    /** A rebalance raises the version in this way, and skips its heartbeat if another is under way. */
+    private void skippedHeartbeat() throws Exception {
+        begin(1);
+        for (int i = 0; i < 3; i++) {
+            var sub = push.getDefaultMQPushConsumerImpl().getSubscriptionInner().get(name);
+            sub.setSubVersion(sub.getSubVersion() + 1);
+            send("raised" + i, 1, 0);
+            await();
+        }
+    }
+
+    /** The test has popped these, and acknowledged none. */
+    private void retriesOfPop() throws Exception {
+        for (int i = 0; i < 25; i++) awaited.add("popped" + i);
+        start("A");
+        await();
+        send("next", 1, 0);
+        await();
+        awaitOutput("group list", name + " +1 +0 ");
+        if (!received.isEmpty()) throw new AssertionError("repeated: " + received);
+    }
+
+    private void begin(int queues) throws Exception {
+        admin("topic create NAME -q " + queues);
+        start("A");
+        send("first", queues, 0);
+        await();
+    }
+
+    private void configure(ClientConfig c, String tag) {
+        c.setInstanceName(name + tag);
+        c.setPollNameServerInterval(REFRESH_MILLIS);
+        c.setHeartbeatBrokerInterval(name.endsWith("version") ? 600_000 : 30_000);
+    }
+
+    /** Returns what stops the member. */
+    private Runnable start(String tag) throws Exception {
+        if (kind.equals("poll")) {
+            var c = new DefaultLitePullConsumer(name);
+            configure(c, tag);
+            c.subscribe(name, tag);
+            c.start();
+            Runnable loop =
+                    () -> {
+                        while (tag.equals("A")) note(c.poll(200));
+                    };
+            new Thread(loop).start();
+            return c::shutdown;
+        }
+        var c = push = new DefaultMQPushConsumer(name);
+        configure(c, tag);
+        c.subscribe(name, tag);
+        if (kind.equals("broadcast")) { // the class has moved between the versions
+            c.setMessageModel(Enum.valueOf(c.getMessageModel().getDeclaringClass(), "BROADCASTING"));
+        }
+        MessageListenerOrderly orderly = (batch, context) -> note(batch) ? ConsumeOrderlyStatus.SUCCESS : null;
+        MessageListenerConcurrently concurrent =
+                (batch, context) -> note(batch) ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : null;
+        if (kind.equals("orderly")) c.registerMessageListener(orderly);
+        else c.registerMessageListener(concurrent);
+        c.start();
+        return c::shutdown;
+    }
+
+    private boolean note(List<MessageExt> batch) {
+        return batch.stream().allMatch(m -> received.add(new String(m.getBody())));
+    }
+
+    private void send(String text, int queues, int delayLevel) throws Exception {
+        for (int i = 0; i < 3 * queues; i++) {
+            var m = new Message(name, "A", (text + i).getBytes());
+            if (delayLevel > 0) m.setDelayTimeLevel(delayLevel);
+            producer.send(m, new MessageQueue(name, System.getenv("BROKER_NAME"), i % queues));
+            awaited.add(text + i);
+        }
+    }
+
+    private void await() throws Exception {
+        while (!awaited.isEmpty()) {
+            String body = received.poll(90, TimeUnit.SECONDS);
+            if (body == null) throw new AssertionError("missed: " + awaited);
+            awaited.remove(body);
+        }
+    }
+
+    private void awaitOutput(String line, String pattern) throws Exception {
+        var ticks = new Semaphore(0);
+        Executors.newSingleThreadScheduledExecutor().scheduleAtFixedRate(ticks::release, 1, 1, TimeUnit.SECONDS);
+        for (int i = 0; !admin(line).matches("(?s).*" + pattern + ".*"); i++) {
+            if (i == 60) throw new AssertionError(pattern + " is not in " + admin(line));
+            ticks.acquire();
+        }
+    }
+
+    private String admin(String line) throws Exception {
+        var command = new ArrayList<>(List.of(System.getenv("SKYLARK"), "admin", "--timeout", "1m"));
+        command.addAll(List.of(line.replace("NAME", name).split(" ")));
+        var process = new ProcessBuilder(command).redirectErrorStream(true).start();
+        String out = new String(process.getInputStream().readAllBytes());
+        if (process.waitFor() != 0) throw new AssertionError(line + ": " + out);
+        return out;
+    }
+}
