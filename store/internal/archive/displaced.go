@@ -86,7 +86,7 @@ func (a *Archive) keepDisplaced(k base.QueueKey, spans []span) error {
 func (a *Archive) readWhatIsLeft(bucket objstore.Bucket, s *segment) ([]byte, error) {
 	object := make([]byte, s.size())
 	err := bucket.ReadAt(a.ctx, s.name(), object, 0)
-	if errors.Is(err, io.EOF) || a.broken(s) {
+	if errors.Is(err, io.EOF) {
 		err = nil
 	}
 	return object, base.IgnoreNotExist(err)
@@ -104,13 +104,25 @@ func (a *Archive) restoreDisplaced(k base.QueueKey) error {
 		ofDeletedTopic = ofDeletedTopic || found
 		return err
 	})
-	if err == nil && !ofDeletedTopic {
-		a.local.Log.Warn("no member has a proven copy of a compacted queue, so its displaced segments are merged back",
-			"topic", k.Topic, "queueId", k.QueueID)
-		err = a.eachDisplaced(spans, a.restoreSpan)
-	}
 	if err != nil {
 		return err
+	}
+	if !ofDeletedTopic {
+		a.local.Log.Warn("no member has a proven copy of a compacted queue, so its displaced segments are merged back",
+			"topic", k.Topic, "queueId", k.QueueID)
+		if err := a.eachDisplaced(spans, a.restoreSpan); err != nil {
+			return err
+		}
+	}
+	if all := kept.spans(k, math.MaxInt64); ofDeletedTopic || !slices.Equal(all, spans) {
+		suffix := a.droppedSuffix()
+		a.local.Log.Warn("segments that do not fit their queue are set aside", "topic", k.Topic, "queueId", k.QueueID,
+			"dir", displacedDir+suffix)
+		for _, sp := range all {
+			if err := a.displacedBucket().SetAside(sp.name(), suffix); err != nil {
+				return err
+			}
+		}
 	}
 	return a.dropDisplaced(k)
 }
