@@ -2,8 +2,9 @@ package commitlog
 
 import "time"
 
-// A disk with a limit of operations a second, as most cloud volumes have, is fast until its budget is used up and then stalls.
-// Flushing each message by itself thus gives the best median and a long tail. The pacer notices that, and spaces the flushes.
+// A disk with a limit of operations a second, as most cloud volumes have, is fast until its budget is used up and then
+// stalls. Flushing each message by itself thus gives the best median and a long tail. The pacer notices that, and
+// spaces the flushes.
 const (
 	// paceGap is the least time from the start of one flush to the next, while they are paced.
 	paceGap = time.Millisecond
@@ -16,6 +17,8 @@ const (
 	stallTime, stallBacklog = 3 * time.Millisecond, 4
 	// minStalls in one window begin the pacing.
 	minStalls = 3
+	// The pacing ends, for retryTime at least, if less than keptRate of the bytes arrive: the producers wait for it.
+	keptRate, retryTime = 0.85, 15 * time.Second
 	// largeFlush is the size in bytes from which on a flush is worth its operations.
 	largeFlush = 16 << 10
 )
@@ -27,7 +30,8 @@ type flushPacer struct {
 
 	slow    bool      // the last flush
 	until   time.Time // when the pacing ends
-	unpaced int64     // the mean bytes of a flush before it began
+	again   time.Time // when it may begin again
+	unpaced float64   // the bytes a second before it began
 }
 
 // flushed notes a flush, and returns the time before which the next one should not begin.
@@ -37,13 +41,14 @@ func (p *flushPacer) flushed(start, end time.Time, bytes int64) (next time.Time)
 	}
 	p.flushes, p.bytes, p.slow = p.flushes+1, p.bytes+bytes, end.Sub(start) >= stallTime
 	if passed := end.Sub(p.began); passed >= paceWindow {
-		switch mean := p.bytes / p.flushes; {
+		switch rate := float64(p.bytes) / passed.Seconds(); {
 		case end.Before(p.until):
-			if 8*mean < 9*p.unpaced { // the pauses gather nothing
-				p.until = end
+			if rate < keptRate*p.unpaced {
+				p.until, p.again = end, end.Add(retryTime)
 			}
-		case p.stalls >= minStalls && p.flushes > int64(passed/paceGap)*5/4 && mean < largeFlush/2:
-			p.until, p.unpaced = end.Add(paceTime), mean
+		case p.stalls >= minStalls && p.flushes > int64(passed/paceGap)*5/4 && p.bytes/p.flushes < largeFlush/2 &&
+			!end.Before(p.again):
+			p.until, p.unpaced = end.Add(paceTime), rate
 		}
 		p.began, p.flushes, p.bytes, p.stalls = end, 0, 0, 0
 	}

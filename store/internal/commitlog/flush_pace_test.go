@@ -51,3 +51,23 @@ func TestFlushesArePacedOnlyWhereThatHelps(t *testing.T) {
 	_, paused = d.run(0)
 	require.Less(t, paused, 2*paceWindow, "after the load has changed")
 }
+
+func TestPacingCostsWaitingProducersLittle(t *testing.T) {
+	// Twelve producers put 2 KiB into each flush, and 12 KiB after a pause. Each tenth of a second has a stall.
+	sent := func(paced bool) (total int64) {
+		var p flushPacer
+		bytes := int64(0)
+		for now := time.Unix(1, 0); now.Before(time.Unix(61, 0)); {
+			start, flushed := now, max(bytes, 2<<10)
+			if now, bytes = now.Add(100*time.Microsecond), 0; now.UnixMilli()%100 == 0 {
+				now, bytes = now.Add(stallTime), 12<<10
+			}
+			if next := p.flushed(start, now, flushed); paced && next.After(now) {
+				now, bytes = next, 12<<10
+			}
+			total += flushed
+		}
+		return total
+	}
+	require.InEpsilon(t, sent(false), sent(true), 0.02)
+}

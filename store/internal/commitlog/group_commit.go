@@ -254,7 +254,10 @@ func (s *GroupCommitService) AwaitTurn() {
 		if wait := min(next.Sub(s.o.Clock.Now()), paceGap); wait > 0 {
 			over := make(chan struct{})
 			s.o.Clock.AfterFunc(wait, func() { close(over) })
-			<-over
+			select {
+			case <-over:
+			case <-s.stop:
+			}
 		}
 	}
 }
