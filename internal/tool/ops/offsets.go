@@ -195,7 +195,7 @@ func (s *Session) reset(ctx context.Context, b Broker, a *ResetArgs, millis int6
 
 var plainWord = regexp.MustCompile(`^[\w%+.-]+$`)
 
-// resetCommand is the line for a shell that moves a group to an offset of one queue.
+// resetCommand is the line for a shell that moves a group back to an offset of one queue.
 func resetCommand(group string, q body.MessageQueue, to codec.QueueOffset) string {
 	quote := func(name string) string {
 		if plainWord.MatchString(name) {
@@ -203,6 +203,6 @@ func resetCommand(group string, q body.MessageQueue, to codec.QueueOffset) strin
 		}
 		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 	}
-	return fmt.Sprintf("skylark admin group reset %s %s --broker %s --queue %d --to-offset %d", quote(group), quote(q.Topic),
-		quote(q.BrokerName), q.QueueID, to)
+	return fmt.Sprintf("skylark admin group reset %s %s --broker %s --queue %d --only-back --to-offset %d", quote(group),
+		quote(q.Topic), quote(q.BrokerName), q.QueueID, to)
 }

@@ -152,6 +152,9 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 		return err
 	}
 	if action = strings.TrimSpace(action+" "+h.Attributes) + loss; old != nil && h.ReadQueueNums < old.ReadQueueNums {
+		if isCompacted(old) {
+			s.warnf("topic %s is compacted, and new readers will miss the keys of the removed queues", spec.Name)
+		}
 		return (&shrink{s, b, before, h}).plan(ctx, p, action, !spec.noDrain)
 	}
 	p.addRequest(s, b, action, Request(codec.ReqUpdateAndCreateTopic, &h))

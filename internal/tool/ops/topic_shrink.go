@@ -30,6 +30,8 @@ func (u unread) String() string {
 }
 
 func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) error {
+	sh.s.warnf("with fewer queues, the keys of %s move and can be consumed out of order once; let its mirrors and "+
+		"broadcasting consumers catch up first", sh.after.Topic)
 	left, err := sh.unread(ctx)
 	if !drain {
 		if err == nil && left.messages > 0 {
@@ -88,8 +90,20 @@ func (sh *shrink) ends(ctx context.Context) (ends []string, _ error) {
 	return ends, nil
 }
 
+// update keeps what others have changed in the topic since the plan, which may be long ago.
 func (sh *shrink) update(ctx context.Context, h codec.CreateTopicRequestHeader) error {
-	_, err := sh.s.Call(ctx, sh.broker, Request(codec.ReqUpdateAndCreateTopic, &h))
+	configs, err := sh.s.TopicConfigs(ctx, Only(sh.broker), h.Topic)
+	if err != nil {
+		return err
+	}
+	now := configs[0].Value
+	if h.Perm == sh.before.Perm {
+		h.Perm = now.Perm
+	}
+	if h.Order == sh.before.Order {
+		h.Order = now.Order
+	}
+	_, err = sh.s.Call(ctx, sh.broker, Request(codec.ReqUpdateAndCreateTopic, &h))
 	return err
 }
 
@@ -98,6 +112,7 @@ func (sh *shrink) update(ctx context.Context, h codec.CreateTopicRequestHeader) 
 func (sh *shrink) run(ctx context.Context, p *Plan) error {
 	draining := sh.before
 	draining.WriteQueueNums = min(sh.before.WriteQueueNums, sh.after.ReadQueueNums)
+	draining.Perm |= sh.after.Perm & codec.PermRead
 	removed := draining
 	removed.ReadQueueNums = sh.after.ReadQueueNums
 	if err := sh.update(ctx, draining); err != nil {

@@ -504,4 +504,17 @@ export default {
   "say what to look for with --contains, --where or --key": '请填写要查找的文本、条件或 Key',
   "topics that you may not read were left out": '已跳过你无权读取的主题',
   "the trace cannot be read: {}": '无法读取轨迹：{}',
+
+  // Removed queues and passed-over messages
+  "skylark admin group reset {} {} --broker {} --queue {} --only-back --to-offset {}": 'skylark admin group reset {} {} --broker {} --queue {} --only-back --to-offset {}',
+  "{} unread messages in the removed queues ({})": '被移除队列中的 {} 条未读消息（{}）',
+  "; hides {}": '；将隐藏{}',
+  "; first drains {}": '；先消费完{}',
+  "the unread messages of {} cannot be counted; --no-drain removes the queues anyway: {}": '无法统计 {} 的未读消息；使用 --no-drain 可直接移除队列：{}',
+  "producers still send to the queues that {} is to lose, so those are still read": '生产者仍在向 {} 待移除的队列发送消息，因此这些队列仍可读',
+  "topic {} has {}. Producers leave those queues, which are still read; repeat the change when the groups have caught up, or use topic update --no-drain": '主题 {} 还有{}。生产者将离开这些队列，它们仍可读；请在消费组追上后重试，或使用 topic update --no-drain',
+  "another member's filter may have passed over it; to be sure: {}": '可能被其他成员的过滤条件跳过；为保险起见请运行：{}',
+  "by another member's filter; to recover it: {}": '被其他成员的过滤条件跳过；恢复命令：{}',
+  "with fewer queues, the keys of {} move and can be consumed out of order once; let its mirrors and broadcasting consumers catch up first": '队列减少后，{} 的键会迁移，可能出现一次乱序；请先让其镜像和广播消费者追上',
+  "topic {} is compacted, and new readers will miss the keys of the removed queues": '主题 {} 是压缩主题，新的读取者将读不到被移除队列中的键',
 };
