@@ -85,8 +85,8 @@ func (o *orderInfo) ackedFrom(at codec.QueueOffset) (list []int64) {
 	return list
 }
 
-// inherit takes the counts of the queue's previous pop. Unless o repeats that attempt, its first open message has failed. The
-// others have not: a consumer that keeps the order may never have come to them.
+// inherit takes the counts of the queue's previous pop. Unless o repeats that attempt, its first open message has
+// failed. The others have not: a consumer that keeps the order may never have come to them.
 func (o *orderInfo) inherit(old *orderInfo) {
 	if o.AttemptID != "" && old.AttemptID == o.AttemptID {
 		o.Consumed, o.Repeats = old.Consumed, old.Repeats
@@ -107,7 +107,8 @@ func (o *orderInfo) inherit(old *orderInfo) {
 		}
 	}
 	maps.DeleteFunc(o.Consumed, func(at int64, _ int) bool { return at < o.offset(0) })
-	if maps.DeleteFunc(repeats, func(at int64, n int) bool { return at < o.offset(0) || n <= o.Consumed[at] }); len(repeats) > 0 {
+	maps.DeleteFunc(repeats, func(at int64, n int) bool { return at < o.offset(0) || n <= o.Consumed[at] })
+	if len(repeats) > 0 {
 		o.Repeats = repeats
 	}
 }

@@ -357,7 +357,7 @@ func (s *Service) Position(topic, group string, queueID int32) (at codec.QueueOf
 	if !ok {
 		at = max(s.o.Store.MinOffset(topic, queueID), 0)
 	}
-	if q := s.peekQueue(topic, group, queueID); q != nil {
+	if q := s.peekQueue(topic, group, queueID); q != nil && !s.o.Offsets.HasReset(topic, group, queueID) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		at, ok = max(at, q.next), ok || q.next >= 0

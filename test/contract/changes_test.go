@@ -41,7 +41,7 @@ func (c *cell) sendHalf(key int) *codec.EndTransactionRequestHeader {
 	h.Properties.Value = append(c.properties(m), "TRAN_MSG\x01true\x02PGROUP\x01p\x02"...)
 	sent, err := c.sys.client.Send(c.t.Context(), c.sys.addr("a"), &h, m.body())
 	require.NoError(c.t, err)
-	_, at, err := codec.ParseOffsetMsgID(sent.MsgID)
+	_, at, err := codec.ParseOffsetMsgID(sent.MsgIDs[0])
 	require.NoError(c.t, err)
 	return &codec.EndTransactionRequestHeader{Topic: c.topic, ProducerGroup: "p", CommitLogOffset: at,
 		TranStateTableOffset: sent.QueueOffset, CommitOrRollback: codec.SysFlagTransactionCommit}
@@ -81,6 +81,5 @@ func (c *cell) makeTopicAgain() {
 	c.createTopic()
 	c.awaitRoute()
 	c.send(slices.Repeat([]int{100}, 8*keys), func(i int) int { return i % keys })
-	c.awaitLag()
 	c.drain()
 }
