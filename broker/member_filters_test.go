@@ -28,7 +28,7 @@ func (b *testBroker) sendTagged(tags ...string) {
 func TestEachMemberHasItsOwnFilter(t *testing.T) {
 	for _, filters := range [][2]string{{"T A", "T B"}, {"T TAGS = 'A'", "T TAGS = 'B'"}, {"T TAGS = 'A'", "T B"}} {
 		synctest.Test(t, func(t *testing.T) {
-			b := virtualBroker(t, "enablePropertyFilter=true\n"+bitsConf)
+			b := virtualBroker(t, bitsConf)
 			old, next := b.dial(), b.dial()
 			old.beat("old", consumer(t, "g", 1, filters[0]))
 			next.beat("next", consumer(t, "g", 2, filters[1]))

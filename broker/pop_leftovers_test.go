@@ -13,7 +13,7 @@ import (
 
 func TestLitePullConsumerGetsTheRetriesOfPop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := startWithRetries(t, "")
+		b := startWithRetries(t, "serverChannelMaxIdleTimeSeconds=1000\n")
 		join := func() *peer {
 			p, cd := b.dial(), consumer(t, "g", 1, "T *")
 			cd.ConsumeType = body.ConsumeActively
@@ -30,14 +30,17 @@ func TestLitePullConsumerGetsTheRetriesOfPop(t *testing.T) {
 			elapse(10 * time.Second)
 		}
 		crashing := join()
-		crashing.do(pullRequest("g", "T", 0, 4, 0)) // its response is lost
+		require.Empty(t, bodies(t, crashing.do(pullRequest("g", "T", 0, 4, 0))), "a push consumer")
+		crashing.do(litePull(0, 4)) // its response is lost
+		expect(crashing, 4)
 		expect(crashing, 4, fourMessages...)
 		crashing.Close()
 
 		p := join()
 		expect(p, 4, fourMessages...)
 		expect(p, 4)
-		b.sendTagged("new")
+		p.mustSend("T", 0, "", "new")
+		synctest.Wait()
 		expect(p, 4, "new")
 		require.Zero(t, b.lagOf("g"))
 		p.Close()

@@ -245,8 +245,8 @@ func TestSubscriptionVersions(t *testing.T) {
 	f("TAG", "", codec.RespSuccess)
 }
 
-// Members of one group that subscribe to different topics take the subscription from each
-// other, as with a Java broker; the broker says so once per change and names both.
+// Members of one group that subscribe to different topics each keep their subscription. The broker reports
+// the difference once per change and names both.
 func TestUnequalSubscriptions(t *testing.T) {
 	b := startBroker(t, "")
 	for _, name := range []string{"A", "B"} {
@@ -263,10 +263,10 @@ func TestUnequalSubscriptions(t *testing.T) {
 	for version := range int64(rounds) {
 		b.beat("c1", consumer(t, "g", version, "A *"))
 		require.Equal(t, []string{"in A"}, bodies(t, pull(b.peer, "A", version)))
-		require.Equal(t, codec.RespSubscriptionNotExist, pull(other, "B", version).Code)
+		require.Equal(t, codec.RespSubscriptionNotExist, pull(b.peer, "B", version).Code)
 		other.beat("c2", consumer(t, "g", version, "B *"))
 		require.Equal(t, []string{"in B"}, bodies(t, pull(other, "B", version)))
-		require.Equal(t, codec.RespSubscriptionNotExist, pull(b.peer, "A", version).Code)
+		require.Equal(t, []string{"in A"}, bodies(t, pull(b.peer, "A", version)))
 	}
 	var said []string
 	for line := range strings.Lines(b.log.String()) {
@@ -279,7 +279,7 @@ func TestUnequalSubscriptions(t *testing.T) {
 	var table body.ConsumerConnection
 	b.mustCall(codec.ReqGetConsumerConnectionList, &codec.ConsumerGroupRequestHeader{ConsumerGroup: "g"}, &table)
 	require.Len(t, table.ConnectionSet, 2)
-	require.Len(t, table.SubscriptionTable, 1)
+	require.Len(t, table.SubscriptionTable, 2)
 	conflict := "clients c1 [A TAG *] and c2 [B TAG *]"
 	require.Equal(t, conflict, table.SubscriptionConflict)
 	require.Equal(t, "*  (MEMBERS SUBSCRIBE DIFFERENTLY: "+conflict+")", table.SubscriptionTable["B"].SubString,

@@ -156,8 +156,8 @@ func (s *MessageStore) findAnywhere(p PhyOffset, hurried bool) (rec []byte, arch
 	return nil, false, err
 }
 
-// CompactedAway counts the offsets of a queue, from one on, whose messages a compaction has removed. It may wait for the disk.
-// It is not for batch queues, whose records have several offsets each.
+// CompactedAway counts the offsets of a queue, from one on, whose messages a compaction has removed. It may wait for
+// the disk. It is not for batch queues, whose records have several offsets each.
 func (s *MessageStore) CompactedAway(topic string, queueID int32, from QueueOffset) int64 {
 	a, _ := s.archives.next(topic, queueID, int64(from))
 	if a == nil {

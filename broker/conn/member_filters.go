@@ -32,8 +32,9 @@ func (s *Subscription) SameFilter(other *Subscription) bool {
 		s.Data.SubString == other.Data.SubString && s.Data.ExpressionType == other.Data.ExpressionType
 }
 
-// OwnSubscription returns what the heartbeats on a connection subscribe of a topic, or nil. known is false if none has brought
-// subscriptions. If there is none of at least the given version, the response to the next heartbeat asks for them.
+// OwnSubscription returns what the heartbeats on a connection subscribe of a topic, or nil. known is false if none has
+// brought subscriptions. If there is none of at least the given version, the response to the next heartbeat asks for
+// them.
 func (c *Consumers) OwnSubscription(conn reactor.Conn, topic []byte, version int64) (s *Subscription, known bool) {
 	c.own.mu.RLock()
 	m := c.own.byConn[conn.ID()]
@@ -46,6 +47,9 @@ func (c *Consumers) OwnSubscription(conn reactor.Conn, topic []byte, version int
 	}
 	return s, true
 }
+
+// AskAgain makes the response to a member's next heartbeat ask for its subscriptions.
+func (c *Consumers) AskAgain(conn reactor.Conn) { c.OwnSubscription(conn, nil, 0) }
 
 // Variants returns the filters that the members have for a topic, or nil unless they differ. c may be nil.
 func (c *Consumers) Variants(topic string) []*Subscription {
@@ -64,7 +68,7 @@ func (c *Consumers) knowsSubscriptions(connID uint64) bool {
 	return m != nil && !m.outdated.Load()
 }
 
-// updateSubscriptions takes a member's heartbeat, and reports whether topics of the group came or went.
+// updateSubscriptions takes a member's heartbeat, and reports whether its topics came or went.
 func (c *Consumers) updateSubscriptions(connID uint64, list []*Subscription) (changed bool) {
 	before, last := *c.subs.Load(), c.own.byConn[connID]
 	subs := make(map[string]*Subscription, len(list))
@@ -90,7 +94,10 @@ func (c *Consumers) updateSubscriptions(connID uint64, list []*Subscription) (ch
 	default:
 		c.compareMembers()
 	}
-	return !maps.EqualFunc(before, *c.subs.Load(), func(_, _ *Subscription) bool { return true })
+	if last != nil {
+		before = last.subs
+	}
+	return !maps.EqualFunc(before, subs, func(_, _ *Subscription) bool { return true })
 }
 
 func (c *Consumers) forgetSubscriptions(connID uint64) {

@@ -182,11 +182,11 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 		if sd == nil || svc.o.Self.IsSlave() { // the client reads the new queues at the master
 			continue
 		}
+		when := subscribed{millis: cl.LastUpdate}
 		if t := svc.o.Topics.Get(sd.Topic); t != nil {
-			st.noteBroadcast(cd.GroupName, sd.Topic, t.Config.ReadQueueNums)
-		} else {
-			st.noteBroadcast(cd.GroupName, sd.Topic, 0)
+			when.queues = t.Config.ReadQueueNums
 		}
+		st.noteBroadcast(cd.GroupName, sd.Topic, when)
 	}
 	if cg := svc.members.Get(cd.GroupName); cg != nil && cg.Has(cl.Conn) {
 		return

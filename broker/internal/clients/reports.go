@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"strconv"
 	"sync"
 
 	"skylark/broker/conn"
@@ -31,26 +32,28 @@ type groupTopic struct{ group, topic string }
 
 type report struct {
 	sub     *conn.Subscription
+	started int64
 	waiting []func() // not empty while the client is being asked; parked pulls are charged to the connection
 	askFrom int64    // steady ms
 }
 
-// Reported returns the subscription that a client has last named when it was asked, or nil.
-func Reported(c reactor.Conn, group, topic string) *conn.Subscription {
+// Reported returns the subscription that a client has last named when it was asked, or nil. started is the time of a push
+// consumer's start by its own clock, in ms, or 0.
+func Reported(c reactor.Conn, group, topic string) (sub *conn.Subscription, started int64) {
 	s := SessionOf(c)
 	if s == nil {
-		return nil
+		return nil, 0
 	}
 	s.reports.mu.Lock()
 	defer s.reports.mu.Unlock()
 	if r := s.reports.table[groupTopic{group, topic}]; r != nil {
-		return r.sub
+		return r.sub, r.started
 	}
-	return nil
+	return nil, 0
 }
 
-// AskSubscription asks a client for a subscription of at least some version, and calls done when it has answered or failed to.
-// It does not wait. If it returns false, it has not asked.
+// AskSubscription asks a client for a subscription of at least some version, and calls done when it has answered or
+// failed to. It does not wait. If it returns false, it has not asked.
 func (svc *Service) AskSubscription(c reactor.Conn, group, topic string, version int64, done func()) bool {
 	s := SessionOf(c)
 	if s == nil || svc.o.AskSubscriptions == nil {
@@ -58,16 +61,20 @@ func (svc *Service) AskSubscription(c reactor.Conn, group, topic string, version
 	}
 	r, first := s.reports.join(groupTopic{group, topic}, clock.Steady(svc.o.Clock), done)
 	if first {
-		svc.o.AskSubscriptions(c, group, func(list []*body.SubscriptionData) {
+		svc.o.AskSubscriptions(c, group, func(info *body.ConsumerRunningInfo) {
 			var sub *conn.Subscription
-			for _, sd := range list {
+			for _, sd := range info.SubscriptionSet {
 				if sd != nil && sd.Topic == topic && sd.SubVersion >= version &&
 					len(sd.SubString)+len(sd.ExpressionType) <= maxReportedBytes {
 					sd.TagsSet, sd.CodeSet = nil, nil                    // they follow from the expression
 					sub, _ = conn.NewSubscription(cloneSubscription(sd)) // its pulls get the error
 				}
 			}
-			for _, resume := range s.reports.settle(r, sub, clock.Steady(svc.o.Clock)) {
+			var started int64
+			if info.Properties[body.RunningConsumeType] == string(body.ConsumePassively) { // others choose their offsets
+				started, _ = strconv.ParseInt(info.Properties[body.RunningConsumerStartTimestamp], 10, 64)
+			}
+			for _, resume := range s.reports.settle(r, sub, started, clock.Steady(svc.o.Clock)) {
 				resume()
 			}
 		})
@@ -91,10 +98,10 @@ func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, firs
 	return r, len(r.waiting) == 1
 }
 
-func (rs *reports) settle(r *report, sub *conn.Subscription, now int64) (waiting []func()) {
+func (rs *reports) settle(r *report, sub *conn.Subscription, started, now int64) (waiting []func()) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if r.sub = sub; sub == nil {
+	if r.sub, r.started = sub, started; sub == nil {
 		r.askFrom = now + silentMillis
 	}
 	waiting, r.waiting = r.waiting, nil

@@ -27,8 +27,8 @@ type Session struct {
 	toMaster bool
 	// Begin holds the start offsets of new broadcasting consumers. It is nil once all have pulled.
 	Begin atomic.Pointer[broadcast.Begin]
-	// NewQueues is nil for most connections.
-	NewQueues atomic.Pointer[NewQueues]
+	// Starts is nil for most connections.
+	Starts atomic.Pointer[Starts]
 	// Caller sent the latest request, and Registrant the latest accepted heartbeat. Both are nil without access control.
 	Caller, Registrant atomic.Pointer[access.Caller]
 	Connection         access.Connection

@@ -32,6 +32,8 @@ type popRetries struct {
 	conn    reactor.Conn // nil before the first response
 	queueID int32
 	at      codec.QueueOffset // n of the last response
+	// disturbed means that the retries may not reach the application. The next search begins anew.
+	disturbed bool
 	// The offsets in the retry queues after the last response, until it has arrived, and after all that have.
 	sent, arrived map[pop.GroupQueue]codec.QueueOffset
 }
@@ -97,21 +99,28 @@ func (svc *Service) settle(k groupTopic, r *popRetries) (unsent, unsettled bool)
 	defer r.mu.Unlock()
 	if r.conn != nil {
 		committed, _ := svc.o.Offsets.Query(k.group, k.topic, r.queueID)
-		next := svc.o.Offsets.LastPull(k.group, k.topic, r.queueID).Next
-		finished := r.sent == nil && r.at < committed && committed <= next
+		last := svc.o.Offsets.LastPull(k.group, k.topic, r.queueID)
+		r.disturbed = r.disturbed || last.Conn != r.conn.ID()
+		finished := !r.disturbed && r.sent == nil && r.at < committed && committed <= last.Next
 		if finished {
 			for q, end := range r.arrived {
 				svc.o.Pop.FinishRetries(q, end)
 			}
 		}
-		if finished || clients.Closed(r.conn) {
-			r.restart()
+		if finished || r.disturbed || clients.Closed(r.conn) {
+			r.conn, r.sent, r.arrived, r.disturbed = nil, nil, nil, false
 		}
 	}
 	return !svc.o.Pop.PoppedLately(k.topic, k.group) && len(svc.unsent(k, r.arrived)) > 0, r.conn != nil
 }
 
-func (r *popRetries) restart() { r.conn, r.sent, r.arrived = nil, nil, nil }
+// popRetries returns nil for a push consumer, which keeps only one message of each offset.
+func (q *Pull) popRetries() *popRetries {
+	if !q.Lite && q.Header.SysFlag&codec.PullFlagLitePull == 0 {
+		return nil
+	}
+	return q.svc.popRetriesOf(groupTopic{q.group.Name, q.topic.Name})
+}
 
 // servePopRetries reports whether it has answered the pull.
 func (q *Pull) servePopRetries(r *popRetries) bool {
@@ -121,14 +130,18 @@ func (q *Pull) servePopRetries(r *popRetries) bool {
 	if r.conn != nil && h.QueueID != r.queueID {
 		return false
 	}
-	// A client that gives up the queue, or seeks, drops what it has not passed to the application.
-	if r.conn != q.Conn || h.QueueOffset != q.svc.o.Offsets.LastPull(q.group.Name, q.topic.Name, h.QueueID).Next {
-		r.restart()
-	}
-	if r.sent != nil {
+	if r.conn == q.Conn && r.sent != nil && h.QueueOffset == r.at-1 {
 		r.sent, r.arrived = nil, r.sent
 		q.moveTo(r.at, store.GetNoMatchedMessage)
 		return true
+	}
+	// A client that gives up the queue, or seeks, drops what it has not passed to the application.
+	if r.conn != nil && (r.conn != q.Conn || r.sent != nil ||
+		h.QueueOffset != q.svc.o.Offsets.LastPull(q.group.Name, q.topic.Name, h.QueueID).Next) {
+		r.disturbed = true
+	}
+	if r.disturbed {
+		return false
 	}
 	if h.QueueOffset <= 0 || h.QueueOffset > q.svc.o.Store.MaxOffset(q.topic.Name, h.QueueID) || q.static.queue != nil {
 		return false

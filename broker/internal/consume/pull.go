@@ -152,12 +152,11 @@ func (q *Pull) serve() pullOutcome {
 			return outcome
 		}
 	}
-	status, skips := q.skipsStart()
+	if outcome, done := q.correctStart(); done {
+		return outcome
+	}
 	if at, reset := svc.o.Offsets.TakeReset(q.topic.Name, q.group.Name, h.QueueID); reset {
 		return q.moveTo(at, store.GetOffsetReset)
-	}
-	if skips {
-		return q.moveTo(max(svc.o.Store.MinOffset(q.topic.Name, h.QueueID), 0), status)
 	}
 	// An orderly consumer of Java 4 pulls at -1 if its offset query has failed. Moved to the queue's first offset, it would
 	// commit that and consume everything again.
@@ -166,7 +165,7 @@ func (q *Pull) serve() pullOutcome {
 			return q.moveTo(at, store.GetNoMatchedMessage)
 		}
 	}
-	if r := svc.popRetriesOf(groupTopic{q.group.Name, q.topic.Name}); r != nil && !q.MayWait {
+	if r := q.popRetries(); r != nil && !q.MayWait {
 		return pullWouldWait
 	} else if r != nil && q.servePopRetries(r) {
 		return pullAnswered

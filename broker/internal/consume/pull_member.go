@@ -9,8 +9,8 @@ import (
 
 const noFilterData = "The broker's consumer filter data is not exist!Your expression may be wrong!"
 
-// memberSubscription finds the filter of a pull that brings only its version. Another member's filter, or an older one, would
-// pass over messages that this member wants.
+// memberSubscription finds the filter of a pull that brings only its version. Another member's filter, or an older one,
+// would pass over messages that this member wants.
 func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutcome) {
 	version := q.Header.SubVersion
 	current := func(s *conn.Subscription) bool { return s != nil && s.Data.SubVersion >= version }
@@ -21,7 +21,7 @@ func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutc
 		sure = sub != nil && !ambiguous && (version == 0 || version == sub.Data.SubVersion || sub.All())
 	}
 	if !sure || !current(sub) {
-		if reported := clients.Reported(q.Conn, q.group.Name, q.topic.Name); current(reported) {
+		if reported, _ := clients.Reported(q.Conn, q.group.Name, q.topic.Name); current(reported) {
 			return q.use(reported)
 		}
 		if q.awaitSubscription() {
@@ -34,7 +34,8 @@ func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutc
 	case !current(sub), ambiguous:
 		return q.refuse(codec.RespSubscriptionNotLatest, "the consumer's subscription not latest", 0)
 	case !sub.IsTag() && sub.Err == nil && cg.Variants(q.topic.Name) == nil:
-		if data := q.svc.o.Filters.Lookup(q.topic.Name, q.group.Name); data == nil {
+		if data := q.svc.o.Filters.Lookup(q.topic.Name, q.group.Name); data == nil { // as after the topic's deletion
+			cg.AskAgain(q.Conn)
 			return q.refuse(codec.RespFilterDataNotExist, noFilterData, 0)
 		} else if data.ClientVersion < version {
 			return q.refuse(codec.RespFilterDataNotLatest, "the consumer's consumer filter data not latest", 0)

@@ -2,6 +2,9 @@ package consume
 
 import (
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/refusal"
+	"skylark/codec"
+	"skylark/reactor"
 	"skylark/store"
 )
 
@@ -27,15 +30,59 @@ func (q *Pull) noteDeleted() {
 	}
 }
 
-// skipsStart reports whether the client must be led to the start of a queue that is newer than its offset, and how.
-func (q *Pull) skipsStart() (status store.GetStatus, skips bool) {
-	st := clients.SessionOf(q.Conn)
-	if st == nil || !q.first || q.static.queue != nil || st.NewQueues.Load() == nil {
-		return status, false
+// CheckCommit refuses an offset that the client has from a deleted topic of the same name.
+func (svc *Service) CheckCommit(c reactor.Conn, h *codec.UpdateConsumerOffsetRequestHeader) error {
+	pulled := func() codec.QueueOffset { return svc.o.Offsets.LastPull(h.ConsumerGroup, h.Topic, h.QueueID).Next }
+	if clients.CommitIsStale(c, h, pulled) {
+		return refusal.Newf(codec.RespTopicNotExist, "offset %d is from before the deletion of topic %s", h.CommitOffset, h.Topic)
 	}
-	skips, stale := st.NewQueues.Load().Take(q.group.Name, q.topic.Name, q.Header.QueueID, q.Header.QueueOffset)
-	if stale { // only this lowers the offset that it commits
-		return store.GetOffsetReset, true
+	return nil
+}
+
+// correctStart leads a client back that would skip the first messages of a queue. If done is false, it has done nothing.
+func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
+	session := clients.SessionOf(q.Conn)
+	if session == nil || session.Starts.Load() == nil || !q.first || q.static.queue != nil {
+		return outcome, false
 	}
-	return store.GetNoMatchedMessage, skips
+	starts, h := session.Starts.Load(), &q.Header
+	if stale, again := starts.PullIsStale(q.group.Name, q.topic.Name, h.QueueID, h.QueueOffset); stale {
+		status := store.GetOffsetReset // only this lowers the offset that the client commits
+		if again {                     // it has taken the queue anew, with the offset from its own file
+			status = store.GetNoMatchedMessage
+		}
+		return q.moveTo(max(q.svc.o.Store.MinOffset(q.topic.Name, h.QueueID), 0), status), true
+	}
+	if members := q.svc.o.Consumers.Get(q.group.Name); members != nil && members.Broadcasting() {
+		return q.beginBroadcast(starts)
+	}
+	return outcome, false
+}
+
+// maxDiscoveryMillis bounds how long before its first pull of a queue a client is taken to have subscribed. It needs a route
+// and a rebalance, and sends no heartbeat to a broker that none of its routes names.
+const maxDiscoveryMillis = 120_000
+
+// beginBroadcast leads a broadcasting consumer's first pull of a queue to the first message after its start.
+func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done bool) {
+	st, h, group, topic := q.svc.o.Store, &q.Header, q.group.Name, q.topic.Name
+	since, atEnd, first := starts.FirstBroadcast(group, topic, h.QueueID, h.QueueOffset)
+	if !first {
+		return outcome, false
+	} else if !q.MayWait {
+		return pullWouldWait, true
+	}
+	earliest := q.svc.o.Clock.Millis() - maxDiscoveryMillis
+	if since == 0 && atEnd && h.QueueOffset > 0 && h.SysFlag&codec.PullFlagLitePull == 0 &&
+		st.StoreTimeOf(topic, h.QueueID, h.QueueOffset-1) >= earliest {
+		if sub, started := clients.Reported(q.Conn, group, topic); sub == nil && q.awaitSubscription() {
+			return pullParked, true
+		} else if started > 0 {
+			since = max(started, earliest)
+		}
+	}
+	if starts.Begun(group, topic, h.QueueID); since > 0 && st.StoreTimeOf(topic, h.QueueID, h.QueueOffset-1) >= since {
+		return q.moveTo(max(st.OffsetByTime(topic, h.QueueID, since, store.BoundaryLower), 0), store.GetNoMatchedMessage), true
+	}
+	return outcome, false
 }

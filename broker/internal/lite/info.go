@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"skylark/broker/group"
 	"skylark/codec"
 	"skylark/codec/body"
 )
@@ -148,7 +149,7 @@ func (svc *Service) GroupInfo(h *codec.LiteInfoRequestHeader) (*GroupInfo, error
 	}
 	info, s := &GroupInfo{Group: g.Name, Parent: g.LiteParent(), LiteTopic: h.LiteTopic, Oldest: -1}, svc.o.Store
 	var lags []Lag
-	for _, queue := range Queues(s, info.Parent) {
+	for _, queue := range svc.QueuesOf(g) {
 		_, name, _ := codec.SplitLiteQueue(queue)
 		if h.LiteTopic != "" && name != h.LiteTopic {
 			continue
@@ -169,4 +170,26 @@ func (svc *Service) GroupInfo(h *codec.LiteInfoRequestHeader) (*GroupInfo, error
 	slices.SortFunc(lags, func(a, b Lag) int { return cmp.Compare(b.Count, a.Count) })
 	info.ByCount = first(lags, h.TopK)
 	return info, nil
+}
+
+// QueuesOf returns the lite topics that a group has read or subscribes to. Without a subscriber, it may want any.
+func (svc *Service) QueuesOf(g *group.Group) []string {
+	var subscribed []string
+	svc.mu.Lock()
+	for key, s := range svc.subscribers {
+		if key.group == g.Name && key.id != "" {
+			subscribed = slices.AppendSeq(subscribed, maps.Keys(s.queues))
+		}
+	}
+	svc.mu.Unlock()
+	if len(subscribed) == 0 {
+		subscribed = Queues(svc.o.Store, g.LiteParent())
+	}
+	subscribed = slices.DeleteFunc(subscribed, func(name string) bool { return svc.o.Store.MaxOffset(name, 0) <= 0 })
+	names := slices.DeleteFunc(append(subscribed, svc.o.Offsets.TopicsOf(g.Name)...), func(name string) bool {
+		parent, _, _ := codec.SplitLiteQueue(name)
+		return parent != g.LiteParent()
+	})
+	slices.Sort(names)
+	return slices.Compact(names)
 }

@@ -39,6 +39,7 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 	if svc.o.Config.Broker().AutoDeleteUnusedStats {
 		svc.o.Stats.DeleteGroup(name)
 	}
+	svc.o.PassedOver.Forget(name)
 	svc.history.Forget(history.Key{Group: name})
 	svc.o.Filters.DeleteGroup(name)
 	svc.o.Locks.DeleteGroup(name)

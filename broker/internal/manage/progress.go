@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"skylark/broker/internal/lite"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/pop"
 	"skylark/broker/stats"
@@ -27,10 +26,9 @@ func (svc *Service) Unacked(group string, from codec.QueueOffset) unacked {
 func (svc *Service) consumedTopics(group string) []string {
 	names, liteParent := svc.o.Offsets.TopicsOf(group), ""
 	if g := svc.o.Groups.Get(group); g != nil {
-		liteParent = g.LiteParent()
-	}
-	if liteParent != "" { // it has offsets only in those that it has read
-		names = append(names, lite.Queues(svc.o.Store, liteParent)...)
+		if liteParent = g.LiteParent(); liteParent != "" {
+			names = append(names, svc.o.LiteQueues(g)...)
+		}
 	}
 	if members := svc.o.Consumers.Get(group); members != nil {
 		if members.Broadcasting() { // each member keeps its own offsets

@@ -71,6 +71,8 @@ type Options struct {
 	Cluster Replicas
 	// FindInheritedPops completes what Pop knows of invisible messages.
 	FindInheritedPops func()
+	// LiteQueues returns the lite topics that a group has to read.
+	LiteQueues func(g *group.Group) []string
 	// Deleting, if not nil, is told of a topic before its offsets go.
 	Deleting func(topic string, queues []int32)
 	// ForgetSendBacks makes the next send-backs of a group count as new failures.

@@ -143,6 +143,9 @@ func (svc *Service) carryOutDeletion(intent string, names []string) error {
 		svc.o.Produce.Drain()
 		for _, name := range names {
 			svc.o.Produce.Duplicates().Forget(name)
+			if svc.o.Deleting != nil {
+				svc.o.Deleting(name, svc.o.Store.Queues(name))
+			}
 			err = errors.Join(err, svc.o.Store.DeleteTopic(name))
 		}
 		return err
@@ -185,9 +188,6 @@ func (svc *Service) beginDeletions(names []string) (end func() error) {
 	var ends []func()
 	for _, name := range names {
 		ends = append(ends, svc.o.Delivery.BeginDeletion(name))
-		if svc.o.Deleting != nil {
-			svc.o.Deleting(name, svc.o.Store.Queues(name))
-		}
 	}
 	return func() (err error) {
 		for i, end := range ends {

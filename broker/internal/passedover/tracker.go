@@ -64,7 +64,7 @@ func (t *Tracker) Note(q pop.GroupQueue, own store.MessageFilter, from, to codec
 	}
 	s := search{topic: q.Topic, own: own, others: others, from: from, to: to}
 	if s.run(t.Store, q.QueueID); len(s.found) > 0 && t.add(q, s.found) {
-		t.Log.Warn("a member has passed over messages that another one wants; reset the group to this offset once they agree",
+		t.Log.Warn("a member has passed over messages that another one wants; move the group back to this offset once they agree",
 			"group", q.Group, "topic", q.Topic, "queueId", q.QueueID, "offset", int64(s.found[0]))
 	}
 }
@@ -132,5 +132,14 @@ func (t *Tracker) Reset(q pop.GroupQueue, to codec.QueueOffset) {
 		delete(t.queues, q)
 	} else if i < len(c.offsets) {
 		c.offsets, c.count, c.last = c.offsets[:i], int64(i), c.offsets[i-1]
+	}
+}
+
+// Forget drops the counts of a deleted group.
+func (t *Tracker) Forget(group string) {
+	if t != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		maps.DeleteFunc(t.queues, func(q pop.GroupQueue, _ *tally) bool { return q.Group == group })
 	}
 }

@@ -138,8 +138,8 @@ func (p *clientProcessor) allProducers(*rpc.Request) response {
 const askTimeout = time.Second
 
 // SubscriptionAsker returns clients.Options.AskSubscriptions. The answers are parsed in a pool.
-func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool) func(reactor.Conn, string, func([]*body.SubscriptionData)) {
-	return func(c reactor.Conn, group string, done func([]*body.SubscriptionData)) {
+func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool) func(reactor.Conn, string, func(*body.ConsumerRunningInfo)) {
+	return func(c reactor.Conn, group string, done func(*body.ConsumerRunningInfo)) {
 		req := codec.NewRequest(codec.ReqGetConsumerRunningInfo)
 		// Java's clients, whose pulls name versions, require a client id and ignore its value.
 		codec.EncodeHeader(req, &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: "any"})
@@ -149,10 +149,10 @@ func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool) func(reactor.Conn, 
 				if body.Decode(answer.Body, &info) != nil {
 					info.SubscriptionSet = nil
 				}
-				done(info.SubscriptionSet)
+				done(&info)
 			}
 			if err != nil || answer.Code != codec.RespSuccess || !pool.Submit(parse) {
-				done(nil)
+				done(&body.ConsumerRunningInfo{})
 			}
 		})
 	}

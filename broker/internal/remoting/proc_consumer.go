@@ -1,7 +1,6 @@
 package remoting
 
 import (
-	"skylark/broker/internal/clients"
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/durable"
 	"skylark/broker/statictopic"
@@ -31,8 +30,8 @@ func (p *consumerProcessor) sendBack(r *rpc.Request, h *codec.ConsumerSendMsgBac
 }
 
 func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffsetRequestHeader) response {
-	if clients.HasStaleOffset(r.Conn(), h.ConsumerGroup, h.Topic, h.QueueID) {
-		return failure(codec.RespTopicNotExist, "topic "+h.Topic+" was deleted after this client's last pull")
+	if err := p.consume.CheckCommit(r.Conn(), h); err != nil {
+		return result(err)
 	}
 	remote := r.Conn().RemoteAddr()
 	commit := func(h *codec.UpdateConsumerOffsetRequestHeader) error { return p.consume.CommitOffset(h, remote) }

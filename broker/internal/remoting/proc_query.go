@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"skylark/broker/consumeradmin"
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/statictopic"
@@ -90,7 +91,9 @@ func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestH
 	}); ok {
 		return resp
 	}
-	return offsetResult(p.manage.MaxOffset(h.Topic, h.QueueID), nil)
+	end := p.manage.MaxOffset(h.Topic, h.QueueID)
+	clients.NoteEnd(r.Conn(), h.Topic, h.QueueID, end)
+	return offsetResult(end, nil)
 }
 
 func (p *queryProcessor) minOffset(r *rpc.Request, h *codec.TopicQueueRequestHeader) response {

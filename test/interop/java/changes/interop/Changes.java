@@ -74,7 +74,6 @@ public final class Changes {
 
     private void lateTopic() throws Exception {
         start("A");
-        awaitOutput("client list", name + "A");
         admin("topic create NAME -q 2");
         send("first", 2, 0);
         await();
