@@ -40,11 +40,18 @@ func TestLitePullConsumerGetsTheRetriesOfPop(t *testing.T) {
 		expect(p, 4, fourMessages...)
 		expect(p, 4)
 		p.mustSend("T", 0, "", "new")
+		p.mustSend("T", 0, "", "newer")
 		synctest.Wait()
-		expect(p, 4, "new")
+		got, _ := p.pullOn(0, 4)
+		require.Equal(t, []string{"new", "newer"}, got)
+		p.mustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T",
+			CommitOffset: 5}, nil)
+		elapse(10 * time.Second)
+		require.EqualValues(t, 5, b.lagOf("g"), "a client commits the first offset that it holds, even before it has polled that")
+		expect(p, 6)
 		require.Zero(t, b.lagOf("g"))
 		p.Close()
-		expect(join(), 5)
+		expect(join(), 6)
 	})
 }
 

@@ -169,6 +169,9 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 	if cd.MessageModel != body.Broadcasting || cd.ConsumeType != body.ConsumePassively {
 		return
 	}
+	if st := SessionOf(cl.Conn); st != nil { // so that its first pulls are told from later ones
+		st.starts()
+	}
 	switch cd.ConsumeFromWhere {
 	case body.FromLastOffset, body.FromLastOffsetMinWhenBoot, body.FromMaxOffset:
 	default:

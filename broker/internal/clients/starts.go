@@ -33,12 +33,17 @@ type staleOffset struct {
 	told, moved bool
 }
 
-func (s *Session) lockStarts() *Starts {
+// starts makes them at its first call.
+func (s *Session) starts() *Starts {
 	if s.Starts.Load() == nil {
 		s.Starts.CompareAndSwap(nil, &Starts{broadcasts: map[groupTopic]subscribed{}, ends: map[groupQueue]codec.QueueOffset{},
 			begun: map[groupQueue]bool{}, stale: map[groupQueue]staleOffset{}})
 	}
-	st := s.Starts.Load()
+	return s.Starts.Load()
+}
+
+func (s *Session) lockStarts() *Starts {
+	st := s.starts()
 	st.mu.Lock()
 	return st
 }

@@ -18,7 +18,7 @@ import (
 // of the topic itself. For a pull at offset n they all have the offset n-1, which leaves the client's progress as it is.
 //
 //   - The response names n-1 as the next offset. A pull at n-1 thus proves that it has arrived, and is led back to n.
-//   - A commit beyond n proves that the application has had them. Only that moves the group's offset in the retry queue.
+//   - A commit of later messages proves that the application has had them. Only that moves the offset in the retry queue.
 
 // popRetriesInterval is how often groups are searched for such retries.
 const popRetriesInterval = 5 * time.Second
@@ -32,6 +32,8 @@ type popRetries struct {
 	conn    reactor.Conn // nil before the first response
 	queueID int32
 	at      codec.QueueOffset // n of the last response
+	proof   codec.QueueOffset // where the first response with other messages after that one ended, or 0
+	wanted  bool              // a lite pull has come
 	// disturbed means that the retries may not reach the application. The next search begins anew.
 	disturbed bool
 	// The offsets in the retry queues after the last response, until it has arrived, and after all that have.
@@ -69,11 +71,11 @@ func (svc *Service) findPopRetries() {
 			} else if r == nil || r.since <= svc.o.Store.DeletedBefore(topic) {
 				r = &popRetries{since: svc.o.Store.MaxPhyOffset()}
 			}
-			unsent, unsettled := svc.settle(k, r)
-			if unsent || unsettled {
+			goesOn, awaitsPull := svc.settle(k, r)
+			if goesOn {
 				open[k] = r
 			}
-			if unsent {
+			if awaitsPull {
 				wake = append(wake, topic)
 			}
 		}
@@ -94,14 +96,14 @@ func (svc *Service) popRetriesOf(k groupTopic) *popRetries {
 }
 
 // settle finishes the retries that the consumer has had. If it is gone, the others go to the next one.
-func (svc *Service) settle(k groupTopic, r *popRetries) (unsent, unsettled bool) {
+func (svc *Service) settle(k groupTopic, r *popRetries) (goesOn, awaitsPull bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.conn != nil {
 		committed, _ := svc.o.Offsets.Query(k.group, k.topic, r.queueID)
 		last := svc.o.Offsets.LastPull(k.group, k.topic, r.queueID)
 		r.disturbed = r.disturbed || last.Conn != r.conn.ID()
-		finished := !r.disturbed && r.sent == nil && r.at < committed && committed <= last.Next
+		finished := !r.disturbed && r.sent == nil && r.proof > 0 && r.proof <= committed && committed <= last.Next
 		if finished {
 			for q, end := range r.arrived {
 				svc.o.Pop.FinishRetries(q, end)
@@ -111,7 +113,8 @@ func (svc *Service) settle(k groupTopic, r *popRetries) (unsent, unsettled bool)
 			r.conn, r.sent, r.arrived, r.disturbed = nil, nil, nil, false
 		}
 	}
-	return !svc.o.Pop.PoppedLately(k.topic, k.group) && len(svc.unsent(k, r.arrived)) > 0, r.conn != nil
+	unsent := !svc.o.Pop.PoppedLately(k.topic, k.group) && len(svc.unsent(k, r.arrived)) > 0
+	return unsent || r.conn != nil, unsent && r.wanted
 }
 
 // popRetries returns nil for a push consumer, which keeps only one message of each offset.
@@ -122,12 +125,27 @@ func (q *Pull) popRetries() *popRetries {
 	return q.svc.popRetriesOf(groupTopic{q.group.Name, q.topic.Name})
 }
 
+func (q *Pull) readWithRetries(r *popRetries) pullOutcome {
+	if !q.MayWait {
+		return pullWouldWait
+	} else if q.servePopRetries(r) {
+		return pullAnswered
+	}
+	outcome := q.read()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if q.res.Count > 0 && r.conn == q.Conn && r.queueID == q.Header.QueueID && r.proof == 0 {
+		r.proof = q.res.NextOffset
+	}
+	return outcome
+}
+
 // servePopRetries reports whether it has answered the pull.
 func (q *Pull) servePopRetries(r *popRetries) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := &q.Header
-	if r.conn != nil && h.QueueID != r.queueID {
+	if r.wanted = true; r.conn != nil && h.QueueID != r.queueID {
 		return false
 	}
 	if r.conn == q.Conn && r.sent != nil && h.QueueOffset == r.at-1 {
@@ -150,7 +168,7 @@ func (q *Pull) servePopRetries(r *popRetries) bool {
 		if next, ok := q.sendRetries(source, from); ok {
 			r.conn, r.queueID, r.at, r.sent = q.Conn, h.QueueID, h.QueueOffset, map[pop.GroupQueue]codec.QueueOffset{}
 			maps.Copy(r.sent, r.arrived)
-			r.sent[source] = next
+			r.sent[source], r.proof = next, 0
 			return true
 		}
 	}

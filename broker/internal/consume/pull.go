@@ -165,10 +165,8 @@ func (q *Pull) serve() pullOutcome {
 			return q.moveTo(at, store.GetNoMatchedMessage)
 		}
 	}
-	if r := q.popRetries(); r != nil && !q.MayWait {
-		return pullWouldWait
-	} else if r != nil && q.servePopRetries(r) {
-		return pullAnswered
+	if r := q.popRetries(); r != nil {
+		return q.readWithRetries(r)
 	}
 	return q.read()
 }

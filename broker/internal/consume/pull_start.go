@@ -46,24 +46,26 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 		return outcome, false
 	}
 	starts, h := session.Starts.Load(), &q.Header
+	members := q.svc.o.Consumers.Get(q.group.Name)
+	broadcasts := members != nil && members.Broadcasting()
 	if stale, again := starts.PullIsStale(q.group.Name, q.topic.Name, h.QueueID, h.QueueOffset); stale {
 		status := store.GetOffsetReset // only this lowers the offset that the client commits
-		if again {                     // it has taken the queue anew, with the offset from its own file
+		if again && broadcasts {       // it has taken the queue anew, with the offset from its own file
 			status = store.GetNoMatchedMessage
 		}
 		return q.moveTo(max(q.svc.o.Store.MinOffset(q.topic.Name, h.QueueID), 0), status), true
 	}
-	if members := q.svc.o.Consumers.Get(q.group.Name); members != nil && members.Broadcasting() {
+	if broadcasts {
 		return q.beginBroadcast(starts)
 	}
 	return outcome, false
 }
 
-// maxDiscoveryMillis bounds how long before its first pull of a queue a client is taken to have subscribed. It needs a route
-// and a rebalance, and sends no heartbeat to a broker that none of its routes names.
+// maxDiscoveryMillis is how long a client may take to find a new queue. It needs a route and a rebalance, and sends no
+// heartbeat to a broker that none of its routes names.
 const maxDiscoveryMillis = 120_000
 
-// beginBroadcast leads a broadcasting consumer's first pull of a queue to the first message after its start.
+// beginBroadcast leads a broadcasting consumer's first pull of a queue that is newer than the consumer to its start.
 func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done bool) {
 	st, h, group, topic := q.svc.o.Store, &q.Header, q.group.Name, q.topic.Name
 	since, atEnd, first := starts.FirstBroadcast(group, topic, h.QueueID, h.QueueOffset)
@@ -72,13 +74,13 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 	} else if !q.MayWait {
 		return pullWouldWait, true
 	}
-	earliest := q.svc.o.Clock.Millis() - maxDiscoveryMillis
-	if since == 0 && atEnd && h.QueueOffset > 0 && h.SysFlag&codec.PullFlagLitePull == 0 &&
-		st.StoreTimeOf(topic, h.QueueID, h.QueueOffset-1) >= earliest {
-		if sub, started := clients.Reported(q.Conn, group, topic); sub == nil && q.awaitSubscription() {
-			return pullParked, true
-		} else if started > 0 {
-			since = max(started, earliest)
+	if since == 0 && atEnd && h.QueueOffset > 0 && h.SysFlag&codec.PullFlagLitePull == 0 {
+		if born := st.StoreTimeOf(topic, h.QueueID, 0); born >= q.svc.o.Clock.Millis()-maxDiscoveryMillis {
+			if sub, started := clients.Reported(q.Conn, group, topic); sub == nil && q.awaitSubscription() {
+				return pullParked, true
+			} else if started <= born {
+				since = started
+			}
 		}
 	}
 	if starts.Begun(group, topic, h.QueueID); since > 0 && st.StoreTimeOf(topic, h.QueueID, h.QueueOffset-1) >= since {
