@@ -76,9 +76,7 @@ func (c *collector) lag() {
 		"topic", "consumer_group")
 	all := c.backlogs()
 	for _, b := range all {
-		if b.passedOver > 0 {
-			passedOver.Add(b.passedOver, b.topic, b.group)
-		}
+		passedOver.Add(b.passedOver, b.topic, b.group)
 		v := c.groupValues(b.topic, b.group)
 		lag.Add(b.lag, v[:]...)
 		age.Max(float64(b.lagMillis), v[:]...)
