@@ -281,9 +281,6 @@ func (c *popClient) awaitOrder(want []string) {
 	if want == nil {
 		return
 	}
-	if !c.l.java() { // the last one was acknowledged, and only Java gives it again
-		want = want[:len(want)-1]
-	}
 	var got []popped
 	c.until(c.backLimit(), fmt.Sprint(want), func() bool {
 		got = c.pop(topicFifo, groupFifo, 32, popHidden, true)
