@@ -17,8 +17,9 @@ const (
 	stallTime, stallBacklog = 3 * time.Millisecond, 4
 	// minStalls in one window begin the pacing.
 	minStalls = 3
-	// The pacing ends, for retryTime at least, if less than keptRate of the bytes arrive: the producers wait for it.
-	keptRate, retryTime = 0.85, 15 * time.Second
+	// The pacing ends, for retryTime at least, if less than keptRate of the bytes arrive in two windows in a row. The
+	// producers then wait for it.
+	keptRate, retryTime = 0.85, 30 * time.Second
 	// largeFlush is the size in bytes from which on a flush is worth its operations.
 	largeFlush = 16 << 10
 )
@@ -32,6 +33,7 @@ type flushPacer struct {
 	until   time.Time // when the pacing ends
 	again   time.Time // when it may begin again
 	unpaced float64   // the bytes a second before it began
+	low     bool      // the last window had less than keptRate of that
 }
 
 // flushed notes a flush, and returns the time before which the next one should not begin.
@@ -43,12 +45,13 @@ func (p *flushPacer) flushed(start, end time.Time, bytes int64) (next time.Time)
 	if passed := end.Sub(p.began); passed >= paceWindow {
 		switch rate := float64(p.bytes) / passed.Seconds(); {
 		case end.Before(p.until):
-			if rate < keptRate*p.unpaced {
+			wasLow := p.low
+			if p.low = rate < keptRate*p.unpaced; p.low && wasLow {
 				p.until, p.again = end, end.Add(retryTime)
 			}
 		case p.stalls >= minStalls && p.flushes > int64(passed/paceGap)*5/4 && p.bytes/p.flushes < largeFlush/2 &&
 			!end.Before(p.again):
-			p.until, p.unpaced = end.Add(paceTime), rate
+			p.until, p.unpaced, p.low = end.Add(paceTime), rate, false
 		}
 		p.began, p.flushes, p.bytes, p.stalls = end, 0, 0, 0
 	}
