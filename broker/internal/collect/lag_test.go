@@ -62,6 +62,7 @@ func TestLagSumsQueuesAndListsTheLargestFirst(t *testing.T) {
 			"rocketmq_consumer_queueing_latency":  {500, 0},
 			"skylark_queue_lag_messages":          {5, 1},
 			"skylark_queue_lag_seconds":           {4, 0.5},
+			"skylark_passed_over_messages":        {0, 0},
 		}, scrapeLag(e))
 	})
 }
