@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"skylark/client"
-	"skylark/internal/tool/cli"
-	"skylark/internal/tool/cmdline"
-	"skylark/internal/tool/ops"
+	"skylark/internal/cmdline"
+	"skylark/internal/ops"
+	"skylark/tool/admincmd"
 )
 
 // ErrUsage is a wrong flag or argument.
@@ -39,7 +39,7 @@ type Options struct {
 // Main is the command: it reads the flags and runs. An ErrUsage names the wrong flag; flag.ErrHelp says that help was asked
 // for and printed.
 func Main(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	top := cli.Command(cli.Terminal{Out: stdout, Err: stderr})
+	top := admincmd.New(stdout, stderr)
 	for _, cmd := range top.Commands() {
 		if cmd.Name() != "handover" && cmd.Name() != "controller" {
 			top.RemoveCommand(cmd)

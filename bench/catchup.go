@@ -15,9 +15,9 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/tool/clientflags"
-	"skylark/internal/tool/cmdline"
-	"skylark/internal/tool/ops"
+	"skylark/internal/cmdline"
+	"skylark/internal/cmdline/clientflags"
+	"skylark/internal/ops"
 )
 
 // catchUpPause is between two questions to the master, queuesPause between two to the slave, which cost it more.

@@ -11,7 +11,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/tool/ops"
+	"skylark/internal/ops"
 )
 
 // consumer reads the topic with all groups.

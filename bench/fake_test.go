@@ -17,7 +17,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
-	"skylark/internal/tool/ops"
+	"skylark/internal/ops"
 	"skylark/reactor"
 	"skylark/reactor/mem"
 	"skylark/reactor/rpc"

@@ -15,9 +15,9 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/cmdline"
+	"skylark/internal/cmdline/clientflags"
 	"skylark/internal/testkit/grpcclient"
-	"skylark/internal/tool/clientflags"
-	"skylark/internal/tool/cmdline"
 )
 
 // grpcOptions are the flags of `skylark bench grpc`.

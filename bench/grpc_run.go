@@ -12,9 +12,9 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"skylark/internal/cmdline/termjson"
+	"skylark/internal/ops"
 	"skylark/internal/testkit/grpcclient"
-	"skylark/internal/tool/ops"
-	"skylark/internal/tool/termjson"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/tool/ops"
+	"skylark/internal/ops"
 )
 
 // idle keeps connections open that do nothing but say every 30 seconds that they are there, as those of waiting

@@ -8,7 +8,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/tool/ops"
+	"skylark/internal/ops"
 )
 
 // Limits of a lane.

@@ -14,8 +14,8 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/tool/clientflags"
-	"skylark/internal/tool/cmdline"
+	"skylark/internal/cmdline"
+	"skylark/internal/cmdline/clientflags"
 )
 
 func init() { cmdline.Bench = newCommand }

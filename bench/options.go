@@ -8,7 +8,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/tool/cmdline"
+	"skylark/internal/cmdline"
 )
 
 // ErrUsage marks options that cannot be; the error names the flag.

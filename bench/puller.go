@@ -14,7 +14,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/tool/ops"
+	"skylark/internal/ops"
 )
 
 // Pauses of a puller.

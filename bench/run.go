@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"skylark/internal/tool/ops"
+	"skylark/internal/ops"
 )
 
 // Run does what the options say and reports. When ctx ends it stops early and reports what was done until

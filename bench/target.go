@@ -12,8 +12,8 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/ops"
 	"skylark/internal/signature"
-	"skylark/internal/tool/ops"
 )
 
 // routeWait is how long a topic that was just made may take to be known to a name server.

@@ -8,7 +8,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/tool/ops"
+	"skylark/internal/ops"
 )
 
 // createBatch is how many topics one request makes.

@@ -76,7 +76,7 @@ type Broker struct {
 	remoting   *remoting.Server
 	tls        *servertls.TLS
 	engine     reactor.Engine
-	proxy      proxy
+	proxy      grpcPort
 	registered <-chan struct{}
 	closed     sync.Once
 	outdated   chan struct{}

@@ -172,7 +172,6 @@ func (b *Broker) Close(ctx context.Context) (err error) {
 		b.registrar.Close(ctx)
 		if b.proxy.server != nil {
 			b.proxy.server.Close(ctx)
-			b.proxy.backend.Close()
 		}
 		b.tasks.Stop()
 		deadline := b.o.Clock.Now().Add(drainTimeout)

@@ -23,7 +23,7 @@ func (b *Broker) Leads() error { return b.cluster.Leads() }
 // Collect adds the metrics of a started broker, and of its gRPC port, to s.
 func (b *Broker) Collect(s *metrics.Scrape) metrics.Node {
 	if b.proxy.server != nil {
-		b.proxy.server.Collect(s, "local")
+		b.proxy.server.Collect(s)
 	}
 	return collect.Broker(s, collect.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Self: b.self, Store: b.store, Stats: b.stats, Latency: b.latency,

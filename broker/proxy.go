@@ -11,10 +11,9 @@ import (
 
 	"skylark/broker/internal/localproxy"
 	"skylark/config"
-	"skylark/internal/proxy/grpcserver"
-	"skylark/internal/proxy/upstream"
 	"skylark/internal/shared/netconf"
 	"skylark/internal/shared/servertls"
+	"skylark/proxy"
 )
 
 // ProxyOptions make a broker serve gRPC clients itself, which RocketMQ calls local mode.
@@ -30,13 +29,12 @@ type ProxyOptions struct {
 	CreateTopics bool
 }
 
-// proxy is the gRPC port. It is zero if there is none.
-type proxy struct {
-	config  *config.Set
-	tls     *servertls.TLS
-	server  *grpcserver.Server
-	backend *localproxy.Referring
-	addr    netip.AddrPort
+// grpcPort is zero if the broker has none.
+type grpcPort struct {
+	config *config.Set
+	tls    *servertls.TLS
+	server *proxy.Local
+	addr   netip.AddrPort
 }
 
 // GRPCAddr returns the address of the gRPC port. It is not valid if the broker has none.
@@ -91,14 +89,10 @@ func (b *Broker) startProxy() error {
 	if !p.config.Given("maxMessageSize") {
 		maxMessageBytes = func() int { return b.o.Config.Snapshot().Store.MaxMessageSize }
 	}
-	p.backend = localproxy.NewReferring(direct, b.mirrors.Refers, func() *upstream.Cluster {
-		return upstream.NewInBroker(upstream.Options{Config: p.config, Dialer: b.tls.Dialer(b.o.Dialer), Log: b.o.Log}, b.access,
-			b.registrar.Servers)
-	})
-	p.server = grpcserver.New(grpcserver.Options{Backend: p.backend, Config: p.config, TLS: p.tls, Log: b.o.Log,
-		Healthy: direct.Healthy, TrustsProxy: netconf.TrustsProxy(trust), MaxMessageBytes: maxMessageBytes})
 	p.addr = l.Addr().(*net.TCPAddr).AddrPort()
-	p.server.Start(l)
+	p.server = proxy.StartLocal(l, proxy.LocalOptions{Config: p.config, Log: b.o.Log, TLS: p.tls, Backend: direct,
+		Healthy: direct.Healthy, TrustsProxy: netconf.TrustsProxy(trust), MaxMessageBytes: maxMessageBytes,
+		Refers: b.mirrors.Refers, Dialer: b.tls.Dialer(b.o.Dialer), Users: b.access, NameServers: b.registrar.Servers})
 	b.log.Info("gRPC port open", "listen", p.addr)
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/tool/ops"
+	"skylark/internal/ops"
 	"skylark/internal/vfs"
 )
 

@@ -163,5 +163,5 @@ func TestReferenceForTools(t *testing.T) {
 			add(key, unit, strings.Replace(change, "fixed", "file", 1), strings.NewReplacer("`", "", `\`, "").Replace(meaning))
 		}
 	}
-	generated.Check(t, "../internal/tool/ops/keys.tsv", strings.Join(slices.Sorted(maps.Values(rows)), ""), "make reference")
+	generated.Check(t, "../internal/ops/keys.tsv", strings.Join(slices.Sorted(maps.Values(rows)), ""), "make reference")
 }

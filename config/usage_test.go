@@ -161,9 +161,9 @@ func TestDeclarationsMatchTheCode(t *testing.T) {
 				reads := p.reads[typ.Underlying().(*types.Struct).Field(f.index)]
 				used[f.key] = used[f.key] || slices.ContainsFunc(reads, func(r fieldRead) bool {
 					// The command reads these two only to set up a standalone system.
-					byCommand := r.pkg == "skylark/internal/tool/serve" && f.key != "listenPort" && f.key != "advertiseAddr"
+					byCommand := r.pkg == "skylark/tool/internal/serve" && f.key != "listenPort" && f.key != "advertiseAddr"
 					byServer := strings.HasPrefix(r.pkg, "skylark/"+server) || r.pkg == "skylark/internal/shared/servertls" ||
-						r.pkg == "skylark/internal/shared/netconf" || strings.HasPrefix(r.pkg, "skylark/internal/"+server) ||
+						r.pkg == "skylark/internal/shared/netconf" ||
 						r.pkg == "skylark/internal/shared/access" && (server == "broker" || server == "proxy") ||
 						server == "broker" && r.pkg == "skylark/internal/shared/storeconf"
 					return (byCommand || byServer) && p.used(r, map[*types.Var]bool{})

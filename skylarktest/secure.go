@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"skylark/client"
-	"skylark/internal/tool/secureinit"
+	"skylark/internal/certs"
 )
 
 // WithCredentials turns on ACL 2.0, with one super user.
@@ -40,7 +40,7 @@ func aclProperties(user *client.Credentials) map[string]string {
 // setUpTLS writes a new certificate and returns the servers' keys for it.
 func (s *System) setUpTLS(t testing.TB) map[string]string {
 	t.Helper()
-	ca, err := secureinit.NewAuthority(30 * 24 * time.Hour)
+	ca, err := certs.NewAuthority(30 * 24 * time.Hour)
 	if err != nil {
 		t.Fatalf("skylarktest: %v", err)
 	}

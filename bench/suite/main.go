@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"skylark/internal/tool/clientflags"
-	"skylark/internal/tool/cmdline"
+	"skylark/internal/cmdline"
+	"skylark/internal/cmdline/clientflags"
 )
 
 func init() { cmdline.BenchSuite = newCommand }

@@ -4,17 +4,13 @@ package main
 import (
 	"os"
 
-	"golang.org/x/term"
-
 	_ "skylark/bench/suite" // with package bench, sets cmdline.Bench and cmdline.BenchSuite
-	"skylark/internal/tool"
-	"skylark/internal/tool/cli"
-	"skylark/internal/tool/cmdline"
+	"skylark/internal/cmdline"
+	"skylark/tool"
 )
 
 func main() {
 	bench := cmdline.Bench()
 	bench.AddCommand(cmdline.BenchSuite())
-	terminal := cli.Terminal{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Interactive: term.IsTerminal(int(os.Stdin.Fd()))}
-	os.Exit(tool.Main(os.Args, terminal, bench))
+	os.Exit(tool.Main(os.Args, bench))
 }

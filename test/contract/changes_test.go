@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/internal/proxy/remote"
+	"skylark/internal/shared/remote"
 )
 
 // Each routine change begins and ends with a group that has finished all messages.

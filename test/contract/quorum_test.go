@@ -18,7 +18,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/controller"
-	"skylark/internal/proxy/remote"
+	"skylark/internal/shared/remote"
 	"skylark/internal/testkit/freeport"
 	"skylark/internal/testkit/launch"
 )

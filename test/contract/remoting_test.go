@@ -13,7 +13,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/proxy/remote"
+	"skylark/internal/shared/remote"
 )
 
 // sendBack returns a record for a retry, or with dead for the dead letters.

@@ -16,9 +16,9 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/proxy"
-	"skylark/internal/proxy/remote"
+	"skylark/internal/shared/remote"
 	"skylark/namesrv"
+	"skylark/proxy"
 	"skylark/reactor/engines"
 )
 

@@ -17,8 +17,6 @@ import (
 
 	"skylark/internal/testkit/javaoracle"
 	"skylark/internal/testkit/launch"
-	"skylark/internal/tool/cmdline"
-	"skylark/internal/tool/mqadmin"
 	"skylark/test/internal/rig"
 )
 
@@ -28,7 +26,7 @@ func TestMqadminOptions(t *testing.T) {
 		sources: []string{"mqadmin-options"}})
 	java, err := exec.CommandContext(t.Context(), program[0], program[1:]...).Output()
 	require.NoError(t, err)
-	listed, err := os.ReadFile("../../internal/tool/mqadmin/testdata/rocketmq-5.5")
+	listed, err := os.ReadFile("../../tool/internal/mqadmin/testdata/rocketmq-5.5")
 	require.NoError(t, err)
 	require.Equal(t, string(java), string(listed))
 }
@@ -44,10 +42,10 @@ func TestMqadminAgrees(t *testing.T) {
 	sys := startSystem(t, w)
 	t.Setenv("TMPDIR", w.tmp)
 	ours := func(line string) string {
-		var out strings.Builder
 		args := strings.Fields("mqadmin " + line + " --timeoutMillis 60000 -n " + sys.namesrv)
-		require.Zero(t, cmdline.Main(t.Context(), cmdline.Root(mqadmin.Command()), args, &out, &out), "%s: %s", line, &out)
-		return out.String()
+		out, err := exec.CommandContext(t.Context(), rig.Binary(t), args...).CombinedOutput()
+		require.NoError(t, err, "%s: %s", line, out)
+		return string(out)
 	}
 	java := func(line string) string {
 		out, err := javaoracle.Mqadmin(t.Context(), w.dir, javaoracle.Version55, w.tmp, strings.Fields(line+" -n "+sys.namesrv)...)

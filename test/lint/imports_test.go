@@ -14,8 +14,8 @@ var floors = []struct{ name, dirs string }{
 	{"leaves", "codec internal"},
 	{"libraries", "zerocopy filter config reactor client store ha internal/socket"},
 	{"shared parts", "internal/shared"},
-	{"servers", "broker namesrv controller internal/proxy standalone"},
-	{"tools", "internal/tool admin"},
+	{"servers", "broker namesrv controller proxy standalone"},
+	{"tools", "tool admin internal/ops internal/cmdline"},
 	{"test kit", "internal/testkit skylarktest reactor/reactortest store/storetest broker/internal/servicetest"},
 	{"programs", "bench cmd examples test"},
 }
@@ -37,12 +37,9 @@ var peers = map[string]string{
 	"controller/replicas": "",
 	"controller/wal":      "",
 	"controller/node":     "controller/replicas controller/wal",
-	"broker":              "zerocopy filter config reactor client store ha " + localProxy,
-	"internal/proxy":      "config reactor client internal/socket broker/group broker/pop",
+	"broker":              "zerocopy filter config reactor client store ha proxy",
+	"proxy":               "config reactor client internal/socket broker/group broker/pop",
 }
-
-// localProxy are the parts of a proxy that a broker runs. It needs the last two while its mirror routes to the source.
-const localProxy = "internal/proxy/grpcserver internal/proxy/remote internal/proxy/cluster internal/proxy/upstream"
 
 // floorOf returns -1 for a package that has no floor.
 func floorOf(pkg string) int {
@@ -95,11 +92,11 @@ func TestFloorsRefuseImports(t *testing.T) {
 		"internal/vfs":           "config",
 		"store/timer":            "reactor",
 		"reactor":                "internal/shared/reqtable",
-		"internal/shared/access": "internal/proxy",
-		"broker/internal/manage": "internal/tool/ops",
+		"internal/shared/access": "proxy",
+		"broker/internal/manage": "internal/ops",
 		"broker":                 "namesrv",
 		"controller/wal":         "controller",
-		"internal/tool/cli":      "internal/testkit/testcert",
+		"tool/internal/cli":      "internal/testkit/testcert",
 		"cmd/skylark":            "skylarktest",
 	} {
 		require.False(t, mayImport(pkg, imported), "%s imports %s", pkg, imported)

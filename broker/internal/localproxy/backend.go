@@ -26,10 +26,10 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/latency"
-	"skylark/internal/proxy/remote"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/msgtrace"
+	"skylark/internal/shared/remote"
 	"skylark/reactor/rpc"
 	"skylark/store"
 )

@@ -1,0 +1,131 @@
+package proxy_test
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/backend"
+	"skylark/internal/shared/remote"
+)
+
+// addHungBroker registers a master that answers nothing. The channel gets each request but the proxy's probes.
+func (s *system) addHungBroker(name string) <-chan *codec.Command {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(s, err)
+	s.Cleanup(func() { _ = l.Close() })
+	arrived := make(chan *codec.Command, 100)
+	go func() {
+		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
+			client.NewConn(nc, client.Options{Handler: func(_ *client.Conn, req *codec.Command) *codec.Command {
+				if req.Code != codec.ReqCheckClientConfig {
+					arrived <- req
+				}
+				return nil
+			}})
+		}
+	}()
+	s.registerMaster(name, l.Addr().String())
+	return arrived
+}
+
+func (s *system) registerMaster(name, addr string) {
+	_, err := s.admin.ask(codec.ReqRegisterBroker, &codec.RegisterBrokerRequestHeader{BrokerName: name, BrokerAddr: addr,
+		HAServerAddr: addr, ClusterName: "DefaultCluster"}, &body.RegisterBrokerBody{})
+	require.NoError(s, err)
+}
+
+// The successor has the pop of one group, whose response is lost, and lacks the ack of another.
+func TestFailoverLeavesNoOrderedQueueLocked(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	arrived, p := s.addHungBroker("b"), s.addProxy("")
+	for range 2 {
+		_, err := s.direct("a").send("a", "T", "")
+		require.NoError(t, err)
+	}
+	s.awaitStored("a", 2)
+	const invisible = 3_600_000
+	pop := func(broker, group string) backend.Popped {
+		popped, err := p.Backend().Pop(t.Context(), &backend.Call{}, broker, &codec.PopMessageRequestHeader{ConsumerGroup: group,
+			Topic: "T", QueueID: -1, MaxMsgNums: 1, InvisibleTime: invisible, PollTime: 20_000, Order: true}, nil)
+		assert.NoError(t, err)
+		return popped
+	}
+	first, lost, acked := pop("a", "Acks"), make(chan backend.Popped, 1), make(chan error, 1)
+	go func() { lost <- pop("b", "Pops") }()
+	_, err := s.admin.Do(t.Context(), s.addr("a"), <-arrived)
+	require.NoError(t, err)
+	go func() {
+		errs := make([]error, 1)
+		p.Backend().Ack(t.Context(), &backend.Call{}, "b", []codec.AckMessageRequestHeader{{ConsumerGroup: "Acks", Topic: "T",
+			ExtraInfo: fmt.Sprintf("0 %d %d %d 0 a 0 0", first.Header.PopTime, invisible, codec.PopOrderReviveQueue)}}, errs)
+		acked <- errs[0]
+	}()
+	<-arrived
+
+	// A name server keeps one broker for an address, so the next registration of a would remove b.
+	s.registerMaster("b", strings.Replace(s.addr("a"), "127.0.0.1", "localhost", 1))
+	assert.Equal(t, first.Records, (<-lost).Records)
+	require.NoError(t, <-acked)
+	next, err := codec.ParseRecord(pop("b", "Acks").Records, true)
+	require.NoError(t, err)
+	require.EqualValues(t, 1, next.QueueOffset)
+}
+
+func TestPollsAtAHungMasterEndWithoutMessages(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	arrived, p := s.addHungBroker("b"), s.addProxy("")
+	conn, err := s.admin.Conn(t.Context(), p.RemotingAddr())
+	require.NoError(t, err)
+	const wait = 600_000
+	pop := &codec.PopMessageRequestHeader{ConsumerGroup: "G", Topic: "T", PollTime: wait}
+	pull := codec.NewRequest(codec.ReqPullMessage)
+	for _, field := range []string{"consumerGroup", "topic", "queueId", "queueOffset", "maxMsgNums", "sysFlag", "commitOffset",
+		"subVersion"} {
+		pull.Set(field, "2")
+	}
+	pull.SetInt("suspendTimeoutMillis", wait)
+	responses := map[int]chan *codec.Command{}
+	for want, req := range map[int]*codec.Command{
+		codec.RespPullNotFound:   pull,
+		codec.RespPollingTimeout: remote.NewRequest(codec.ReqPopMessage, pop),
+		codec.RespSuccess: remote.NewRequest(codec.ReqNotification,
+			&codec.NotificationRequestHeader{ConsumerGroup: "G", Topic: "T", PollTime: wait}),
+		codec.RespServiceNotAvailable: remote.NewRequest(codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: "T"}),
+	} {
+		response := make(chan *codec.Command, 1)
+		responses[want] = response
+		req.Set(codec.ExtBrokerName, "b")
+		_, err := conn.Go(req, func(resp *codec.Command, _ error) { response <- resp })
+		require.NoError(t, err)
+	}
+	received := make(chan error, 1)
+	go func() {
+		_, err := p.Backend().Pop(t.Context(), &backend.Call{}, "b", pop, nil)
+		received <- err
+	}()
+	s.eventually(func() bool { return len(arrived) == len(responses)+1 })
+
+	s.addBroker("b", "")
+	s.eventually(func() bool { return len(received) == 1 })
+	require.NoError(t, <-received)
+	for want, response := range responses {
+		s.eventually(func() bool { return len(response) == 1 })
+		resp := <-response
+		require.Equal(t, want, resp.Code, resp.Remark)
+		if want == codec.RespPullNotFound {
+			require.Equal(t, "2", resp.Get("nextBeginOffset"))
+		}
+	}
+	_, err = s.dial(p.RemotingAddr(), client.Options{}).send("b", "T", "")
+	require.NoError(t, err)
+}

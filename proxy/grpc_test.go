@@ -1,0 +1,162 @@
+package proxy_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/backend"
+	"skylark/internal/testkit/grpcclient"
+)
+
+func (s *system) receiveOne(c *grpcclient.Client) *pb.Message {
+	for deadline := time.Now().Add(patience); ; {
+		got, err := c.Receive(s.Context(), "a", 1, time.Hour)
+		require.NoError(s, err)
+		if len(got) > 0 {
+			return got[0]
+		}
+		require.Less(s, time.Now(), deadline)
+	}
+}
+
+func TestAckThroughAnotherProxy(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	one, two := s.addProxy(""), s.addProxy("")
+	ordered := body.NewSubscriptionGroupConfig("G")
+	ordered.ConsumeMessageOrderly = true // the second message comes only after the ack of the first
+	require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr("a"), ordered))
+	producer := s.grpcClient(two, grpcclient.Options{Topic: "T"})
+	consumer := s.grpcClient(one, grpcclient.Options{Topic: "T", Group: "G"})
+	_, err := consumer.Announce(t.Context())
+	require.NoError(t, err)
+	s.eventually(func() bool { return consumer.Heartbeat(t.Context()) == nil && s.direct("a").members() == consumer.ID })
+	for _, text := range []string{"first", "second"} {
+		_, err = producer.Send(t.Context(), producer.NewMessage([]byte(text)))
+		require.NoError(t, err)
+		m := s.receiveOne(consumer)
+		require.Equal(t, text, string(m.Body))
+		require.NoError(t, s.grpcClient(two, grpcclient.Options{Topic: "T", Group: "G"}).Ack(t.Context(), m))
+		m.SystemProperties.ReceiptHandle = new(strings.Replace(m.SystemProperties.GetReceiptHandle(), " a ", " z ", 1))
+		require.ErrorContains(t, consumer.Ack(t.Context(), m), "INVALID_RECEIPT_HANDLE")
+	}
+	require.NoError(t, grpcclient.Check(consumer.API.NotifyClientTermination(consumer.Context(t.Context()),
+		&pb.NotifyClientTerminationRequest{Group: &pb.Resource{Name: "G"}})))
+	s.eventually(func() bool { return s.direct("a").members() == "" })
+}
+
+// A slave that has lost its disk makes the group up, with default settings.
+func TestGroupOfASlaveServesOnlyWithoutAMaster(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	require.NoError(t, s.brokers["a"].Close(t.Context()))
+	slave, p := s.startBroker("a", "brokerId=1 brokerRole=SLAVE"), s.addProxy("")
+	isOrdered := func(name string) bool {
+		g, err := p.Cluster().Group(t.Context(), name)
+		require.NoError(t, err)
+		return g.ConsumeMessageOrderly
+	}
+	addMaster := func(name, group string) {
+		s.addBroker(name, "")
+		ordered := body.NewSubscriptionGroupConfig(group)
+		ordered.ConsumeMessageOrderly = true
+		require.NoError(t, s.admin.CreateGroup(t.Context(), s.addr(name), ordered))
+		_, err := p.Cluster().Addr(t.Context(), "unknown") // has the proxy list the brokers again
+		require.ErrorContains(t, err, "know no broker")
+	}
+	s.eventually(func() bool { addr, _ := p.Cluster().Addr(t.Context(), "a"); return addr == slave.AdvertisedAddr() })
+	_, err := p.Cluster().Group(t.Context(), "Early")
+	require.ErrorContains(t, err, "this slave has not copied")
+	require.NoError(t, s.admin.CreateGroup(t.Context(), slave.AdvertisedAddr(), body.NewSubscriptionGroupConfig("Early")))
+	require.False(t, isOrdered("Early"), "consumers can start without a master")
+
+	addMaster("b", "Elsewhere")
+	assert.True(t, isOrdered("Elsewhere"), "another broker name has a master")
+	require.NoError(t, slave.Close(t.Context()))
+	addMaster("a", "Early")
+	assert.True(t, isOrdered("Early"), "the master is back")
+}
+
+func TestCheckBackThroughAnotherProxy(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, quickChecks)
+	one, two := s.addProxy(""), s.addProxy("")
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	checker, sender := s.grpcClient(one, grpcclient.Options{Topic: "T"}), s.grpcClient(two, grpcclient.Options{Topic: "T"})
+	stream, err := checker.Announce(ctx)
+	require.NoError(t, err)
+	m := sender.NewMessage([]byte("half"))
+	m.SystemProperties.MessageType = pb.MessageType_TRANSACTION
+	_, err = sender.Send(ctx, m)
+	require.NoError(t, err)
+	require.NoError(t, checker.Heartbeat(ctx))
+	command, err := stream.Recv()
+	require.NoError(t, err)
+	check := command.GetRecoverOrphanedTransactionCommand()
+	require.Equal(t, "half", string(check.GetMessage().GetBody()))
+	require.NoError(t, grpcclient.Check(sender.API.EndTransaction(sender.Context(ctx), &pb.EndTransactionRequest{Topic: m.Topic,
+		MessageId: m.SystemProperties.MessageId, TransactionId: check.TransactionId, Resolution: pb.TransactionResolution_COMMIT,
+		Source: pb.TransactionSource_SOURCE_SERVER_CHECK})))
+	s.awaitStored("a", 1)
+}
+
+func TestAbandonedPollIsWithdrawn(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	ctx, cancel := context.WithCancel(t.Context())
+	go s.addProxy("").Backend().Pop(ctx, &backend.Call{}, "a", &codec.PopMessageRequestHeader{ConsumerGroup: "G", Topic: "T",
+		QueueID: -1, MaxMsgNums: 1, InvisibleTime: 60000, PollTime: 2 * patience.Milliseconds(),
+		BornTime: time.Now().UnixMilli()}, nil)
+	s.awaitPolls("1")
+	cancel()
+	s.awaitPolls("0")
+}
+
+func TestNewTopicIsUsableAtOnce(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "")
+	c := s.grpcClient(s.addProxy(""), grpcclient.Options{Topic: "New"})
+	_, err := c.Route(t.Context())
+	require.ErrorContains(t, err, "TOPIC_NOT_FOUND")
+	s.addBroker("b", "")
+	s.addTopic("b", "New", "NORMAL")
+	_, err = c.Send(t.Context(), c.NewMessage([]byte("x")))
+	require.NoError(t, err)
+}
+
+// A connection's polls share a link, so the broker does not learn that one of them was canceled.
+func TestCanceledReceiveCountsNoAttempt(t *testing.T) {
+	t.Parallel()
+	s := newSystem(t, "timerPrecisionMs=100 reviveInterval=100")
+	s.addTopic("a", "Quiet", "MIXED")
+	c := s.grpcClient(s.addProxy("invisibleTimeMillisWhenClear=0"), grpcclient.Options{Topic: "T", Group: "G"})
+	poll := func(ctx context.Context, topic string) {
+		_, err := c.API.ReceiveMessage(c.Context(ctx), &pb.ReceiveMessageRequest{Group: &pb.Resource{Name: "G"}, BatchSize: 1,
+			MessageQueue: &pb.MessageQueue{Topic: &pb.Resource{Name: topic}}, InvisibleDuration: durationpb.New(time.Hour)})
+		require.NoError(t, err)
+		s.eventually(func() bool {
+			resp, err := s.direct("a").ask(codec.ReqPollingInfo,
+				&codec.PollingInfoRequestHeader{ConsumerGroup: "G", Topic: topic, QueueID: -1}, nil)
+			return err == nil && resp.Get("pollingNum") == "1"
+		})
+	}
+	poll(s.Context(), "Quiet")
+	ctx, cancel := context.WithCancel(s.Context())
+	poll(ctx, "T")
+	cancel()
+	_, err := c.Route(s.Context()) // the reset of the stream has arrived before this
+	require.NoError(t, err)
+	_, err = s.direct("a").send("a", "T", "")
+	require.NoError(t, err)
+	require.EqualValues(t, 1, s.receiveOne(c).SystemProperties.GetDeliveryAttempt())
+}

@@ -1,0 +1,252 @@
+// Package cluster is the gRPC layer's backend in cluster mode. It reaches Skylark and Java brokers over three kinds of
+// connection:
+//
+//   - Sends, acks and other short requests of all clients share a few, so that one write carries many of them.
+//   - The long polls of each client connection have their own. Closing it is the only way to withdraw a poll.
+//   - Each client is registered over its own, because brokers identify a client by its connection.
+package cluster
+
+import (
+	"context"
+	"crypto/rand"
+	"net/netip"
+	"runtime"
+	"time"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/backend"
+	"skylark/internal/shared/remote"
+	"skylark/proxy/internal/upstream"
+)
+
+// coresPerConnection sets the number of shared connections to a broker.
+const coresPerConnection = 2
+
+// repeatTime bounds the repetition of a request. That of an ack outlasts its call, which may be shorter than a failover.
+const repeatTime = 5 * time.Second
+
+// Backend implements backend.Backend.
+type Backend struct {
+	backend.Metadata
+	remote.Messages
+	cluster  *upstream.Cluster
+	shared   []*client.Client
+	polls    *pollLinks
+	registry *registry
+}
+
+// New returns a backend without connections.
+func New(cluster *upstream.Cluster) *Backend {
+	b := &Backend{Metadata: cluster, cluster: cluster, polls: newPollLinks(cluster.ClientOptions()),
+		registry: newRegistry(cluster.ClientOptions())}
+	b.Invoke = b.invoke
+	o := cluster.ClientOptions()
+	o.Serialize, o.CoalesceWrites, o.CallTimeout = codec.SerializeROCKETMQ, true, upstream.RequestTimeout
+	for range max(1, runtime.GOMAXPROCS(0)/coresPerConnection) {
+		b.shared = append(b.shared, client.New(o))
+	}
+	cluster.Every(pollLinkIdleTime, b.polls.closeIdle)
+	return b
+}
+
+// Close closes the connections. The gRPC layer must have stopped.
+func (b *Backend) Close() {
+	for _, c := range b.shared {
+		_ = c.Close() // never fails
+	}
+	b.polls.closeIf(func(*pollLink) bool { return true })
+}
+
+// Enforced implements backend.Backend.
+func (b *Backend) Enforced() bool { return b.cluster.Access.Enforced() }
+
+// Authenticate implements backend.Backend.
+func (b *Backend) Authenticate(ctx context.Context, c backend.Credentials, from netip.AddrPort) (p backend.Principal,
+	err error) {
+	var denied error
+	err = b.cluster.Authenticate(ctx, c.User, c.ReachesBroker, func() error {
+		p, denied = b.cluster.Access.AuthenticateContent(c, from)
+		return denied
+	})
+	if denied != nil {
+		b.cluster.Access.Audit.Denial(c.User, from, c.Method, denied)
+	}
+	return p, err
+}
+
+// Send implements backend.Messages.
+func (b *Backend) Send(ctx context.Context, c *backend.Call, broker string, h *codec.SendMessageHeader, body []byte) (
+	backend.Sent, error) {
+	sent, err := b.Messages.Send(ctx, c, broker, h, body)
+	if err != nil {
+		b.cluster.RefreshTopic(string(h.Topic))
+		err = b.cluster.ExplainAbsence(string(h.Topic), broker, err)
+	}
+	return sent, err
+}
+
+// Pop implements backend.Messages.
+func (b *Backend) Pop(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader, buf []byte) (
+	backend.Popped, error) {
+	if h.Order && h.AttemptID == "" { // simple consumers send none
+		h = new(*h)
+		h.AttemptID = rand.Text()
+	}
+	popped, interrupted, err := b.pop(ctx, c, broker, h, buf)
+	if interrupted && h.Order {
+		// The old master may have locked a queue for a response that is lost. The same attempt gets those messages.
+		h = new(*h)
+		// Brokers refuse a pop that arrives 500 ms late, and this one must connect first.
+		h.PollTime, h.BornTime = 0, time.Now().Add(repeatTime).UnixMilli()
+		if again, _, err := b.pop(ctx, c, broker, h, buf); err == nil {
+			popped = again
+		}
+	}
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return backend.Popped{}, nil
+	case err != nil:
+		b.cluster.RefreshTopic(h.Topic)
+	}
+	return popped, err
+}
+
+// pop returns no messages if a failover has interrupted it.
+func (b *Backend) pop(ctx context.Context, c *backend.Call, broker string, h *codec.PopMessageRequestHeader, buf []byte) (
+	popped backend.Popped, interrupted bool, err error) {
+	limit := time.Duration(h.PollTime)*time.Millisecond + upstream.RequestTimeout
+	wait := upstream.PollWait
+	if h.Order { // giving up would leave the queue locked for the invisible time
+		wait = upstream.FailoverTime
+	}
+	popped, err = remote.Messages{Invoke: func(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (
+		*codec.Command, error) {
+		sent := time.Now()
+		resp, err := b.poll(ctx, c, broker, req, limit)
+		if interrupted = upstream.Unavailable(resp, err) && b.cluster.AwaitSuccessor(ctx, broker, sent, wait); interrupted {
+			return codec.NewResponse(req, codec.RespPollingTimeout, ""), nil
+		}
+		return resp, err
+	}}.Pop(ctx, c, broker, h, buf)
+	return popped, interrupted, err
+}
+
+// Ack implements backend.Messages. It repeats an ack that a failover has interrupted, because simple consumers do not, and
+// a second ack changes nothing.
+func (b *Backend) Ack(ctx context.Context, c *backend.Call, broker string, acks []codec.AckMessageRequestHeader,
+	errs []error) {
+	sent := time.Now()
+	b.Messages.Ack(ctx, c, broker, acks, errs)
+	var again []codec.AckMessageRequestHeader
+	var places []int
+	for i := range acks {
+		if errs[i] != nil && upstream.Unavailable(&codec.Command{Code: upstream.Code(errs[i])}, nil) {
+			again, places = append(again, acks[i]), append(places, i)
+		}
+	}
+	if len(again) == 0 {
+		return
+	}
+	ctx = context.WithoutCancel(ctx)
+	if !b.cluster.AwaitSuccessor(ctx, broker, sent, upstream.FailoverTime) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, repeatTime)
+	defer cancel()
+	results := make([]error, len(again))
+	b.Messages.Ack(ctx, c, broker, again, results)
+	for j, i := range places {
+		errs[i] = results[j]
+	}
+}
+
+// SendBack implements backend.Messages.
+func (b *Backend) SendBack(ctx context.Context, c *backend.Call, broker string,
+	h *codec.ConsumerSendMsgBackRequestHeader) error {
+	if err := b.cluster.AuthorizeSendBack(ctx, access.CallerOf(c.Principal), broker, h); err != nil {
+		return denial(c, err)
+	}
+	return b.Messages.SendBack(ctx, c, broker, h)
+}
+
+// EndTransaction implements backend.Messages.
+func (b *Backend) EndTransaction(ctx context.Context, c *backend.Call, broker string,
+	h *codec.EndTransactionRequestHeader) error {
+	if err := b.cluster.AuthorizeEnd(ctx, access.CallerOf(c.Principal), broker, h); err != nil {
+		return denial(c, err)
+	}
+	return b.Messages.EndTransaction(ctx, c, broker, h)
+}
+
+// denial records a refusal of access control. ACL 1.0 uses SYSTEM_ERROR for that. Other errors pass unchanged.
+func denial(c *backend.Call, err error) error {
+	p, ok := c.Principal.(*access.Principal)
+	if code := upstream.Code(err); !ok || code != codec.RespSystemError && code != codec.RespNoPermission {
+		return err
+	}
+	return p.Record(backend.Errorf(codec.RespNoPermission, "%v", err))
+}
+
+func (b *Backend) invoke(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (*codec.Command, error) {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) > upstream.RequestTimeout {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, upstream.RequestTimeout)
+		defer cancel()
+	}
+	// Linux gives outgoing connections even ports.
+	return b.call(ctx, b.shared[int(c.Remote.Port()/2)%len(b.shared)], c, broker, req)
+}
+
+// poll outlasts ctx while other polls keep its link open. The broker may then still respond with messages, which the caller
+// must release.
+func (b *Backend) poll(ctx context.Context, c *backend.Call, broker string, req *codec.Command, limit time.Duration) (
+	*codec.Command, error) {
+	key := pollKey{c.Remote, broker}
+	link := b.polls.acquire(key)
+	limited, cancel := context.WithTimeout(link.open, limit)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { b.polls.release(key, link, true) })
+	resp, err := b.call(limited, link.client, c, broker, req)
+	if stop() {
+		b.polls.release(key, link, err != nil)
+	}
+	return resp, err
+}
+
+// call never repeats a request: the broker may have carried it out, and only the client knows whether to try again.
+func (b *Backend) call(ctx context.Context, via *client.Client, c *backend.Call, broker string, req *codec.Command) (
+	*codec.Command, error) {
+	conn, err := b.cluster.Connect(ctx, via, broker)
+	if upstream.Code(err) == codec.RespBrokerNotExist && req.Lookup("extraInfo") != nil { // the name came from a receipt
+		return nil, backend.Errorf(codec.RespMessageIllegal, "%v", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if (req.Code == codec.ReqPopMessage || req.Code == codec.ReqPopLiteMessage) && b.cluster.IsFormerName(broker) {
+		return nil, backend.Errorf(codec.RespBrokerNotExist, "the queues of %s have moved to a broker of another name", broker)
+	}
+	caller := access.CallerOf(c.Principal)
+	req = b.cluster.Access.SignFor(caller, req, upstream.TakesTokens(conn))
+	if req.IsOneway() {
+		return nil, upstream.Refusal(conn.Oneway(req))
+	}
+	resp, err := conn.Call(ctx, req)
+	b.cluster.NoteResponse(caller, resp)
+	return resp, upstream.Refusal(err)
+}
+
+// SubscribeLite implements backend.Messages. It prefers the connection of the client's heartbeats, because a Java
+// broker sends its notices back on the same one.
+func (b *Backend) SubscribeLite(ctx context.Context, c *backend.Call, broker string, change *body.LiteSubscription) error {
+	messages := b.Messages
+	if via := b.registry.clientOf(broker, change.ClientID); via != nil {
+		messages.Invoke = func(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (*codec.Command, error) {
+			return b.call(ctx, via, c, broker, req)
+		}
+	}
+	return messages.SubscribeLite(ctx, c, broker, change)
+}

@@ -1,0 +1,149 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/access"
+	"skylark/internal/shared/acl"
+	"skylark/internal/shared/insight"
+	"skylark/internal/shared/remote"
+	"skylark/internal/shared/resperr"
+)
+
+// maxUserNameBytes keeps strangers from sending large lookups to the brokers.
+const maxUserNameBytes = 1024
+
+const failureLogInterval = 10 * time.Second
+
+var (
+	errNoSuchUser = missing{errors.New("no such user")}
+	// errUserLookup goes to a client that is not authenticated yet, so it gives no details.
+	errUserLookup = resperr.New(codec.RespServiceNotAvailable, "the proxy cannot read users from the brokers; see its log")
+)
+
+// Authenticate runs check, which identifies a request's sender, with a recent copy of the user that the request names. It
+// reloads the user first if no broker will check the request again, and after a failure, since the password may be new.
+func (c *Cluster) Authenticate(ctx context.Context, name string, reachesBroker bool, check func() error) error {
+	if !c.copiesUser(name) {
+		return check()
+	}
+	if reachesBroker {
+		known := c.users.has(name)
+		if err := c.prepareUser(ctx, name, c.users.refresh); err != nil {
+			return err
+		}
+		if err := check(); err == nil || !known {
+			return err
+		}
+	}
+	if err := c.prepareUser(ctx, name, 0); err != nil {
+		return err
+	}
+	return check()
+}
+
+func (c *Cluster) copiesUser(name string) bool {
+	return !c.Access.HasPlainFiles() && strings.TrimSpace(name) != "" && len(name) <= maxUserNameBytes
+}
+
+// HasRecentUser reports whether Authenticate would run its check at once, for a request that reaches a broker.
+func (c *Cluster) HasRecentUser(name string) bool {
+	return !c.copiesUser(name) || c.users.isRecent(name)
+}
+
+func (c *Cluster) prepareUser(ctx context.Context, name string, maxAge time.Duration) error {
+	if _, err := c.users.getRecent(ctx, name, maxAge); err != nil && !errors.Is(err, errNoSuchUser) {
+		return errUserLookup
+	}
+	return nil
+}
+
+// NoteResponse has a caller's user reloaded before its next request if a broker has refused this one.
+func (c *Cluster) NoteResponse(caller *access.Caller, resp *codec.Command) {
+	if resp != nil && resp.Code == codec.RespNoPermission && caller.Name() != "" {
+		c.users.markStale(caller.Name())
+	}
+}
+
+func (c *Cluster) loadUser(name string) (struct{}, error) {
+	found := false
+	brokers, err := c.Home(c.ctx)
+	if err == nil {
+		found, err = askAny(c, brokers, func(addr string) (bool, error) { return c.copyUser(addr, name) })
+	}
+	if err == nil && !found {
+		return struct{}{}, errNoSuchUser
+	}
+	if err != nil && !c.userFailureLogged.Swap(true) {
+		c.o.Log.Error("cannot read users from the brokers; if they deny it, "+
+			"innerClientAuthenticationCredentials must name a super user", "error", err)
+	}
+	return struct{}{}, err
+}
+
+func (c *Cluster) copyUser(addr, name string) (found bool, err error) {
+	get := func(code int, header, into any) (found bool, err error) {
+		resp, err := c.own.Do(c.ctx, addr, remote.NewRequest(code, header))
+		if err != nil || len(resp.Body) == 0 {
+			return false, err
+		}
+		if body.Decode(resp.Body, into) != nil { // the error could quote a password
+			return false, fmt.Errorf("the response to %s is malformed", codec.RequestCodeName(code))
+		}
+		return true, nil
+	}
+	var user insight.User
+	var policy body.ACLInfo
+	if found, err = get(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}, &user); err != nil {
+		return false, err
+	}
+	if !found {
+		return false, c.Access.Mirror(name, nil, nil)
+	}
+	if c.Access.Authorizes() {
+		if _, err = get(codec.ReqAuthGetACL, &codec.ACLRequestHeader{Subject: "User:" + name}, &policy); err != nil {
+			return false, err
+		}
+	}
+	return true, c.Access.Mirror(name, &user, policy.Policies)
+}
+
+// AuthorizeSendBack checks that a caller's group may consume the record that it sends back.
+func (c *Cluster) AuthorizeSendBack(ctx context.Context, caller *access.Caller, broker string,
+	h *codec.ConsumerSendMsgBackRequestHeader) error {
+	return c.authorizeRecord(ctx, caller, broker, h.Offset, func(rec *codec.Record) bool {
+		topic := string(rec.Topic)
+		if !codec.IsRetryTopic(topic) {
+			return caller.MayUse(rec, h.Group, acl.Sub, nil)
+		}
+		// Only a broker knows which groups share a retry topic, so it has to be one of this group's.
+		own := topic == codec.RetryTopic(h.Group) || codec.NormalTopicOf(topic, h.Group) != topic
+		return own && access.OfReceipt(topic, h.Group).Check(caller, acl.Sub) == nil
+	})
+}
+
+// AuthorizeEnd checks that a caller may publish the half message that it commits or rolls back.
+func (c *Cluster) AuthorizeEnd(ctx context.Context, caller *access.Caller, broker string,
+	h *codec.EndTransactionRequestHeader) error {
+	return c.authorizeRecord(ctx, caller, broker, h.CommitLogOffset, func(rec *codec.Record) bool {
+		return caller.MayEnd(rec, h.TranStateTableOffset)
+	})
+}
+
+// authorizeRecord reads the record at an offset that a client chose. A Java broker would act on it with the proxy's rights.
+func (c *Cluster) authorizeRecord(ctx context.Context, caller *access.Caller, broker string, at codec.PhyOffset,
+	permitted func(*codec.Record) bool) error {
+	if caller.Unrestricted() {
+		return nil
+	}
+	if rec, err := c.Record(ctx, broker, at); err != nil || rec != nil && permitted(rec) {
+		return err
+	}
+	return caller.DenyRecord(at, "message")
+}

@@ -1,0 +1,209 @@
+package upstream
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/backend"
+	"skylark/internal/shared/msgtrace"
+	"skylark/internal/shared/remote"
+)
+
+// Topic implements backend.Metadata. It creates no topics.
+func (c *Cluster) Topic(ctx context.Context, name string, _ bool) (*backend.Topic, error) {
+	r, err := c.routes.get(ctx, name)
+	if err != nil {
+		return nil, Refusal(err)
+	}
+	kind, err := c.types.get(ctx, name)
+	if err != nil {
+		return nil, Refusal(err)
+	}
+	t := &backend.Topic{Type: kind.messageType, Traced: kind.traced, Brokers: r.withMaster, All: r.placed, Static: r.static}
+	if t.Type == "FIFO" || t.Type == "LITE" || len(r.withMaster) == 0 {
+		t.Brokers = r.all
+	}
+	return t, nil
+}
+
+// MessageType returns a topic's attribute message.type, or "" if it has none.
+func (c *Cluster) MessageType(ctx context.Context, topic string) (string, error) {
+	kind, err := c.types.get(ctx, topic)
+	return kind.messageType, Refusal(err)
+}
+
+// CachedMessageType is MessageType without a wait.
+func (c *Cluster) CachedMessageType(topic string) (_ string, known bool) {
+	kind, err := c.types.get(noWait, topic)
+	return kind.messageType, err == nil
+}
+
+// topicKind is the attributes of a topic that concern a proxy.
+type topicKind struct {
+	messageType string
+	traced      bool
+}
+
+// noWait has ended, so that a cache only begins to load what it lacks.
+var noWait = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
+// Traced implements backend.Metadata.
+func (c *Cluster) Traced(topic string) bool {
+	kind, err := c.types.get(noWait, topic)
+	return err == nil && kind.traced
+}
+
+// Group implements backend.Metadata.
+func (c *Cluster) Group(ctx context.Context, name string) (*body.SubscriptionGroupConfig, error) {
+	group, err := c.groups.get(ctx, name)
+	if err == nil && group.slave != "" && !c.brokers.Load().has(group.slave, false) {
+		group, err = c.groups.reload(ctx, name)
+	}
+	return group.config, Refusal(err)
+}
+
+// groupCopy is a group as one broker has it. A slave that lags, or one of Java without its disk, makes groups up,
+// unordered, so a slave's copy serves only while that slave stands in for a master.
+type groupCopy struct {
+	config *body.SubscriptionGroupConfig
+	slave  string // its address, or "" for a master
+}
+
+// BrokersOf returns the sorted names of the brokers that have a topic. The result is read-only.
+func (c *Cluster) BrokersOf(ctx context.Context, topic string) ([]string, error) {
+	r, err := c.routes.get(ctx, topic)
+	return r.names, Refusal(err)
+}
+
+// BrokersOfAny returns the sorted names of the brokers that have one of the topics. It skips topics without a route.
+func (c *Cluster) BrokersOfAny(ctx context.Context, topics []string) (names []string) {
+	for _, topic := range topics {
+		more, _ := c.BrokersOf(ctx, topic)
+		names = append(names, more...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// SubscribedTopics lists the topics of a heartbeat's consumers.
+func SubscribedTopics(hb *body.HeartbeatData) (topics []string) {
+	for _, consumer := range hb.ConsumerDataSet {
+		if consumer == nil {
+			continue
+		}
+		for _, s := range consumer.SubscriptionDataSet {
+			if s != nil {
+				topics = append(topics, s.Topic)
+			}
+		}
+	}
+	return topics
+}
+
+// RefreshTopic has a topic looked up again soon, because a request for it has failed.
+func (c *Cluster) RefreshTopic(name string) {
+	c.routes.markStale(name)
+	c.types.markStale(name)
+}
+
+// route lists a topic's brokers, sorted by name.
+type route struct {
+	names           []string
+	all, withMaster []body.QueueData
+	placed          []body.QueueData // the write queues for message groups, also of brokers that have failed
+	static          []backend.StaticQueue
+}
+
+func (c *Cluster) loadRoute(topic string) (r route, err error) {
+	var data body.TopicRouteData
+	resp, err := c.AskNameServers(remote.NewRequest(codec.ReqGetRouteInfoByTopic,
+		&codec.GetRouteInfoRequestHeader{Topic: topic, AcceptStandardJSONOnly: new(true)}))
+	if err == nil {
+		err = body.Decode(resp.Body, &data)
+	}
+	if err != nil {
+		return r, missingIf(err, codec.RespTopicNotExist)
+	}
+	r.static = staticQueues(data.TopicQueueMappingByBroker)
+	queues := slices.DeleteFunc(data.QueueDatas, func(q *body.QueueData) bool { return q == nil })
+	slices.SortFunc(queues, func(a, b *body.QueueData) int { return strings.Compare(a.BrokerName, b.BrokerName) })
+	for _, q := range queues {
+		r.names, r.all = append(r.names, q.BrokerName), append(r.all, *q)
+		if !(*c.brokers.Load())[q.BrokerName].silent && slices.ContainsFunc(data.BrokerDatas, func(b *body.BrokerData) bool {
+			return b != nil && b.BrokerName == q.BrokerName && b.MasterAddr() != ""
+		}) {
+			r.withMaster = append(r.withMaster, *q)
+		}
+	}
+	s, err := c.loadShares(topic)
+	r.placed = s.place(r.all)
+	return r, err
+}
+
+// maxStaticQueues bounds what a route can make the proxy allocate.
+const maxStaticQueues = 1 << 16
+
+// staticQueues merges the brokers' mappings of a static topic. While a queue moves, the later epoch counts.
+func staticQueues(byBroker map[string]*body.TopicQueueMappingInfo) (queues []backend.StaticQueue) {
+	maps.DeleteFunc(byBroker, func(_ string, m *body.TopicQueueMappingInfo) bool { return m == nil })
+	for _, name := range slices.SortedFunc(maps.Keys(byBroker), func(a, b string) int {
+		return cmp.Compare(byBroker[a].Epoch, byBroker[b].Epoch)
+	}) {
+		for id := int32(len(queues)); id < min(byBroker[name].TotalQueues, maxStaticQueues); id++ {
+			queues = append(queues, backend.StaticQueue{ID: id})
+		}
+		for id := range byBroker[name].CurrIDMap {
+			if id >= 0 && int(id) < len(queues) {
+				queues[id].Broker = name
+			}
+		}
+	}
+	return queues
+}
+
+func (c *Cluster) loadType(topic string) (topicKind, error) {
+	r, err := c.routes.get(c.ctx, topic)
+	if err != nil {
+		return topicKind{}, err
+	}
+	t, err := askAny(c, r.names, func(addr string) (*body.TopicConfig, error) { return c.own.TopicConfig(c.ctx, addr, topic) })
+	switch code := Code(err); {
+	case err == nil:
+		return topicKind{t.Attributes["message.type"], msgtrace.Enabled(t.Attributes)}, nil
+	case !c.Access.Enforced() && (code == codec.RespNoPermission || code == codec.RespSystemError):
+		return topicKind{}, nil // the brokers check signatures, and the proxy only passes them on
+	}
+	return topicKind{}, missingIf(err, codec.RespTopicNotExist)
+}
+
+func (c *Cluster) loadGroup(name string) (groupCopy, error) {
+	brokers, err := c.Home(c.ctx)
+	if err != nil {
+		return groupCopy{}, err
+	}
+	known := *c.brokers.Load()
+	group, err := askAny(c, brokers, func(addr string) (g groupCopy, err error) {
+		if !known.has(addr, true) {
+			g.slave = addr
+		}
+		g.config, err = c.own.GroupConfig(c.ctx, addr, name)
+		return g, err
+	})
+	return group, missingIf(err, codec.RespSubscriptionGroupNotExist)
+}
+
+func missingIf(err error, code int) error {
+	if Code(err) == code {
+		return missing{err}
+	}
+	return err
+}

@@ -1,0 +1,171 @@
+package upstream
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/liveness"
+	"skylark/internal/shared/remote"
+	"skylark/internal/shared/resperr"
+)
+
+// A route lacks the brokers that are down or have not registered yet, so a hash over it would move message groups.
+// Skylark's name servers remember those brokers. The proxy asks all of them, because one may have lost its disk.
+
+// shares is by broker name.
+type shares map[string]liveness.Share
+
+// fetchShares returns nil for a name server of Java or of an older release.
+func (c *Cluster) fetchShares(ctx context.Context, addr, topic string) (s shares, err error) {
+	req := remote.NewRequest(codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topic})
+	req.SetBool(liveness.Shares, true)
+	resp, err := c.own.Do(ctx, addr, req)
+	if Code(err) == codec.RespTopicNotExist {
+		return nil, nil
+	}
+	if err == nil && resp.Get(liveness.Shares) != "" {
+		err = json.Unmarshal([]byte(resp.Get(liveness.Shares)), &s)
+	}
+	return s, err
+}
+
+// loadShares waits hangTime for a second answer, and stragglerWait for each further one.
+func (c *Cluster) loadShares(topic string) (shares, error) {
+	addrs := c.NameServers()
+	if ranked := c.namesrv.ranked.Load(); ranked != nil && len(*ranked) > 1 {
+		addrs = *ranked
+	}
+	ctx, cancel := context.WithCancel(c.ctx)
+	defer cancel()
+	type result struct {
+		rank   int
+		shares shares
+		err    error
+	}
+	results := make(chan result, len(addrs))
+	for i, addr := range addrs {
+		go func() {
+			s, err := c.fetchShares(ctx, addr, topic)
+			results <- result{i, s, err}
+		}()
+	}
+	var limit <-chan time.Time
+	answers, wait, failure := make([]shares, len(addrs)), hangTime, errNoNameServer
+	for range addrs {
+		select {
+		case <-limit:
+			return mergeShares(answers), nil
+		case r := <-results:
+			if r.err == nil {
+				answers[r.rank], failure = r.shares, nil
+				limit, wait = time.After(wait), stragglerWait
+			} else if failure != nil {
+				failure = r.err
+			}
+		}
+	}
+	return mergeShares(answers), Refusal(failure)
+}
+
+// mergeShares prefers what a registered master has told, and then a drain. Of current shares it takes the first, and of
+// remembered ones the largest, since a name server may have missed the creation of the topic.
+func mergeShares(answers []shares) shares {
+	merged := shares{}
+	for _, answer := range answers {
+		for name, s := range answer {
+			old, known := merged[name]
+			order := cmp.Or(trueFirst(s.Current, old.Current), trueFirst(s.Drained, old.Drained))
+			if !known || order < 0 || order == 0 && !s.Current && s.Queues > old.Queues {
+				merged[name] = s
+			}
+		}
+	}
+	return merged
+}
+
+// place returns the writable queues, sorted by broker name and never nil. The route counts for brokers without a share.
+func (s shares) place(routed []body.QueueData) []body.QueueData {
+	counts := map[string]int32{}
+	for _, q := range routed {
+		if q.Perm&codec.PermWrite != 0 {
+			counts[q.BrokerName] = q.WriteQueueNums
+		}
+	}
+	for name, share := range s {
+		counts[name] = share.Queues
+	}
+	placed := []body.QueueData{}
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		if counts[name] > 0 && !s[name].Drained {
+			placed = append(placed, body.QueueData{BrokerName: name, Perm: codec.PermWrite, WriteQueueNums: counts[name]})
+		}
+	}
+	return placed
+}
+
+// KeepOrderedQueues adds the write queues that a failure has taken out of a FIFO topic's route, with addr as their master.
+// Remoting producers hash over the route themselves. Those of other topics should avoid a failed broker.
+func (c *Cluster) KeepOrderedQueues(ctx context.Context, topic, addr string, data *body.TopicRouteData) {
+	ctx, cancel := context.WithTimeout(ctx, 2*hangTime) // clients wait 3 s for a route
+	defer cancel()
+	r, err := c.routes.get(ctx, topic)
+	if err != nil || r.static != nil || !slices.ContainsFunc(r.placed, func(want body.QueueData) bool {
+		q, b := findBroker(data, want.BrokerName)
+		return q == nil || b == nil || q.Perm&codec.PermWrite == 0 || b.MasterAddr() == ""
+	}) {
+		return
+	}
+	if kind, _ := c.MessageType(ctx, topic); kind != "FIFO" {
+		return
+	}
+	if fresh, err := c.routes.reload(ctx, topic); err == nil { // the change may be deliberate
+		r = fresh
+	}
+	for _, want := range r.placed {
+		q, b := findBroker(data, want.BrokerName)
+		if q == nil {
+			q = &body.QueueData{BrokerName: want.BrokerName}
+			data.QueueDatas = append(data.QueueDatas, q)
+		}
+		if b == nil {
+			b = &body.BrokerData{BrokerName: want.BrokerName}
+			data.BrokerDatas = append(data.BrokerDatas, b)
+		}
+		if b.BrokerAddrs == nil {
+			b.BrokerAddrs = map[int64]string{}
+		}
+		q.Perm, q.WriteQueueNums, b.BrokerAddrs[codec.MasterID] = q.Perm|codec.PermWrite, want.WriteQueueNums, addr
+	}
+	slices.SortFunc(data.QueueDatas, func(a, b *body.QueueData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
+}
+
+func findBroker(data *body.TopicRouteData, name string) (q *body.QueueData, b *body.BrokerData) {
+	if i := slices.IndexFunc(data.QueueDatas, func(q *body.QueueData) bool { return q.BrokerName == name }); i >= 0 {
+		q = data.QueueDatas[i]
+	}
+	if i := slices.IndexFunc(data.BrokerDatas, func(b *body.BrokerData) bool { return b.BrokerName == name }); i >= 0 {
+		b = data.BrokerDatas[i]
+	}
+	return q, b
+}
+
+// ExplainAbsence adds the remedy to the error of a send to a broker name that has no master. It does not wait.
+func (c *Cluster) ExplainAbsence(topic, broker string, err error) error {
+	code := Code(err)
+	if code != codec.RespServiceNotAvailable && code != codec.RespBrokerNotExist && code != codec.RespSlaveNotAvailable ||
+		c.ExpectsMaster(broker) {
+		return err
+	}
+	r, _ := c.routes.get(noWait, topic)
+	if !slices.ContainsFunc(r.placed, func(q body.QueueData) bool { return q.BrokerName == broker }) {
+		return err
+	}
+	return resperr.Newf(codec.RespServiceNotAvailable, "broker %s has no master, and its message groups wait for one to keep "+
+		"their order; if it is gone for good, run `mqadmin wipeWritePerm -b %[1]s`: %v", broker, err)
+}
