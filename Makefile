@@ -7,17 +7,10 @@ LDFLAGS ?= -s -w -checklinkname=0
 GOFLAGS_ALL = -tags '$(TAGS)' -ldflags '$(LDFLAGS)'
 # The compiler takes a fifth less time with a lazier collector and one thread, and without the debug information that the linker would drop.
 BUILDFLAGS ?= '-toolexec=env GOGC=400 GOMEMLIMIT=1GiB GOMAXPROCS=1' -gcflags=all=-dwarf=false
-export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS)
+# The tests and the linters compile with the flags of the build, and so find its packages in Go's cache.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS) -trimpath '-tags=$(TAGS)'
 export CGO_ENABLED := 0
-# For checks, the optimizer is left out except in the standard library and the data path. The tags reach the tests that run go.
-OPTIMIZED = std $(patsubst %,skylark/%/...,broker codec filter ha internal reactor store zerocopy)
-PLAIN     = $(patsubst %,skylark/internal/%/...,tool proxy) go/... text/... html/... net/http/... encoding/gob encoding/xml \
-	$(addprefix skylark/broker/internal/,cluster collect manage mirror polling registry retire servicetest)
-NOOPT     = -dwarf=false -N -l
-QUICK    ?= GOFLAGS="$$GOFLAGS '-tags=$(TAGS)' '-gcflags=all=$(NOOPT)' $(OPTIMIZED:%=-gcflags=%=-dwarf=false) \
-	$(foreach p,$(PLAIN),'-gcflags=$(p)=$(NOOPT)')" $(GO)
-# Those that wait most come first, so that the others are compiled meanwhile.
-PKGS    ?= ./broker ./reactor/... ./test/crash ./store/storetest ./...
+PKGS    ?= ./...
 DATA    ?= data
 FUZZTIME ?= 10s
 # faults of `make failover`, and where they come from
@@ -31,8 +24,8 @@ export REACTOR
 # of `make sim` and `make faultsim`: how many seeds; make sim SEED=n runs one again with a trace
 SEEDS   ?= 5000
 OUT     ?= bench/results/latest
-SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum internal/tool/ops/keys.tsv \
-	internal/buildinfo/VERSION $(shell find internal/tool/console/web -type f)
+SRC     := $(shell find . -name '*.go' -not -path './test/interop/.work/*' 2>/dev/null) go.mod go.sum internal/ops/keys.tsv \
+	internal/buildinfo/VERSION $(shell find tool/internal/console/web -type f)
 
 # The black-box tests below test/.
 BLACKBOX = SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -vet=off -ldflags=-s -count=1 -v
@@ -51,7 +44,7 @@ help: ## List the common targets; docs/internals/testing.md has the others
 bin/skylark: LDFLAGS += -X skylark/internal/buildinfo.commit=$(shell git rev-parse HEAD 2>/dev/null) \
 	-X skylark/internal/buildinfo.version=$(or $(VERSION),$(shell git describe --tags --exact-match --dirty 2>/dev/null))
 bin/skylark: $(SRC)
-	$(GO) build -trimpath $(GOFLAGS_ALL) -o $@ ./cmd/skylark
+	$(GO) build $(GOFLAGS_ALL) -o $@ ./cmd/skylark
 
 run: bin/skylark ## Start a whole system, with its data in ./data
 	bin/skylark standalone --data '$(DATA)'
@@ -60,28 +53,18 @@ run: bin/skylark ## Start a whole system, with its data in ./data
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST ?= dist
 dist: ## Build the archives, packages and images
-	GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' $(GO) run -C deploy/dist -trimpath . -root '$(CURDIR)' \
+	GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' $(GO) run -C deploy/dist . -root '$(CURDIR)' \
 		-out '$(DIST)' -version '$(VERSION)' -platforms '$(PLATFORMS)'
 
 # The files in deploy/, with Prometheus and, if it is there, Helm. As root, DEPLOYFLAGS=-install also installs and purges the deb.
 deploy-test: bin/skylark
-	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -trimpath -vet=off -tags interop -count=1 -timeout 20m -v \
+	SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -vet=off -tags interop -count=1 -timeout 20m -v \
 		./test/deploy $(DEPLOYFLAGS)
 
-# Many tests mostly wait, so four packages run at once even on two cores. `make test SHORT=` and `make race` add the long
-# runs, the LONG packages, the SWEEPS over many faults and the STALLS, and `make lint` checks the SOURCE.
+# Many tests mostly wait, so four packages run at once even on two cores. `make test SHORT=` adds the long forms.
 SHORT ?= -short
-LONG   = $(addprefix skylark/,bench% test/% internal/testkit/faultsim% internal/tool \
-	$(addprefix internal/tool/,doctor migratetool mqadmin secureinit))
-SWEEPS = AnyByteOfARecord.*|DamagedQueueEntriesCostNothing|ZeroedPages.*|Crash|StandbyRolls|Kill|PowerCut
-STALLS = OverTLS|NoDescriptors|MappedToClosed|StalledSenders|IdleCPU|LostQueueFiles
-SOURCE = DeclarationsMatchTheCode
-ifeq ($(origin PKGS)$(SHORT),file-short)
-TESTED = -skip '^Test($(SWEEPS)|$(SOURCE))$$|^TestContract/^($(STALLS))$$' \
-	$(filter-out $(LONG),$(shell $(GO) list -e -tags '$(TAGS)' $(PKGS)))
-endif
 test: ## Run the quick tests; PKGS=./store picks packages
-	@$(QUICK) test -p 4 -vet=off $(SHORT) $(GOFLAGS_ALL) $(or $(TESTED),$(PKGS))
+	$(GO) test $(SHORT) -p 4 -vet=off $(GOFLAGS_ALL) $(PKGS)
 
 # Every suite, with fewer seeds and rounds than the simulations and `make failover` take alone. It goes on after a failure, and a
 # missing tool is one. `.ci/run test-all` installs the tools first.
@@ -92,18 +75,18 @@ test-all: ## Run every suite, which needs root and more tools
 
 # Compatibility with each release: Go API, commands, flags, keys, request codes, HTTP routes and stored data.
 promises: api-promises ## Check the compatibility with each release
-	$(QUICK) test -vet=off $(SHORT) $(GOFLAGS_ALL) ./test/promises
+	$(GO) test -vet=off $(SHORT) $(GOFLAGS_ALL) ./test/promises
 
 api-promises:
 	GO='$(GO)' ./test/promises/check-api
 
 # docs/reference, from the declarations of keys and requests. `make lint` fails while it is out of date.
 reference: ## Generate docs/reference again
-	$(QUICK) test -vet=off $(GOFLAGS_ALL) -run TestReference ./config ./test/lint -generate
+	$(GO) test -vet=off $(GOFLAGS_ALL) -run TestReference ./config ./test/lint -generate
 
 # The list of exported names. Each must be kept for ever, so read the diff.
 api: ## Update the list of exported names
-	$(QUICK) test -vet=off $(GOFLAGS_ALL) -run TestExportedNames ./test/lint -generate
+	$(GO) test -vet=off $(GOFLAGS_ALL) -run TestExportedNames ./test/lint -generate
 
 # Packages that use testing/synctest, as servicetest does, get one thread. The timers of a bubble share one context of the
 # race detector, which crashes when two threads run them at once (golang/go#78156). The detector needs cgo; the tag keeps
@@ -233,12 +216,12 @@ lint: vet-cross ## Run the formatter check, go vet and the linters
 	CGO_ENABLED=1 $(GO) vet -race -tags '$(TAGS) pebblegozstd' ./... # files for the race detector build too
 	$(GO) tool staticcheck -tags '$(TAGS) interop' ./...
 	check=$$($(GO) tool -n staticcheck) && (cd test/console && $(GO) vet . && "$$check" .) && \
-		cd deploy/dist && export GOFLAGS="$$GOFLAGS -trimpath" && $(GO) vet . && "$$check" . # as make dist compiles it
-	$(QUICK) test -vet=off $(GOFLAGS_ALL) ./test/lint ./config
+		cd deploy/dist && $(GO) vet . && "$$check" .
+	$(GO) test -vet=off $(GOFLAGS_ALL) ./test/lint ./config
 
 vet-cross:
-	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=$(NOOPT)' ./...
-	GOOS=linux GOARCH=arm64 $(GO) vet -gcflags='all=$(NOOPT)' ./...
+	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=-dwarf=false -N -l' ./...
+	GOOS=linux GOARCH=arm64 $(GO) vet -gcflags='all=-dwarf=false -N -l' ./...
 
 clean: ## Remove bin and dist
 	rm -rf bin dist
