@@ -15,9 +15,10 @@ import (
 
 // oldMaster makes a broker look like one that writes no state records.
 type oldMaster struct {
-	refusal atomic.Int32 // the response code to SKYLARK_FOLLOW_STATE; 0 lets the broker serve it
-	refused atomic.Int32 // counts those responses
-	java    bool         // the runtime information has none of Skylark's keys
+	refusal  atomic.Int32 // the response code to SKYLARK_FOLLOW_STATE; 0 lets the broker serve it
+	refused  atomic.Int32 // counts those responses
+	java     bool         // the runtime information has none of Skylark's keys
+	noBroker bool         // it has no broker's settings, like a controller
 }
 
 func (o *oldMaster) setup(conf string) setup {
@@ -27,7 +28,7 @@ func (o *oldMaster) setup(conf string) setup {
 		case r.Cmd.Code == codec.ReqFollowState && code != 0:
 			o.refused.Add(1)
 			r.ReplyError(code, "denied")
-		case r.Cmd.Code == codec.ReqListArchive && code != 0:
+		case r.Cmd.Code == codec.ReqListArchive && code != 0, r.Cmd.Code == codec.ReqGetBrokerConfig && o.noBroker:
 			r.ReplyError(code, "denied")
 		case r.Cmd.Code == codec.ReqGetBrokerRuntimeInfo && o.java:
 			all := b.manage.RuntimeInfo()
@@ -64,6 +65,29 @@ func TestSlavePollsOnlyAMasterWithoutStateRecords(t *testing.T) {
 	f("Java's check fails", true, codec.RespSystemError, true)
 	f("Skylark denies", false, codec.RespNoPermission, false)
 	f("Skylark fails", false, codec.RespSystemError, false)
+}
+
+// Any server can inherit the address of a master that is gone, as pods do.
+func TestSlaveKeepsItsStateWhenAnotherServerHasTheMastersAddress(t *testing.T) {
+	f := func(name, conf string, other *oldMaster) {
+		t.Run(name, func(t *testing.T) {
+			p := startClassicPair(t, "", "")
+			p.master.createGroup("g", nil)
+			p.awaitState()
+			other.refusal.Store(codec.RespRequestCodeNotSupported)
+			stranger := start(t, other.setup(conf))
+			p.failOver()
+			p.slave.cluster.MasterFound(stranger.Addr().String(), p.master.HAAddr().String())
+			err := p.slave.cluster.CopyTables()
+			require.NotZero(t, other.refused.Load())
+			require.True(t, p.slave.state.HasImage())
+			require.NotNil(t, p.slave.groups.Get("g"))
+			require.Error(t, err)
+		})
+	}
+	f("no broker", "", &oldMaster{noBroker: true})
+	f("another broker group", "brokerName=other\n", &oldMaster{})
+	f("another cluster", "brokerClusterName=other\n", &oldMaster{java: true})
 }
 
 // A slave that polls ignores state records. It must not confirm any that its new master writes meanwhile.

@@ -16,7 +16,6 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/shared/insight"
 	"skylark/store"
 )
 
@@ -140,7 +139,7 @@ func (g replicaGroup) ImportTables(ctx context.Context) (copied bool) {
 func (g replicaGroup) Unsupported(ctx context.Context, addr string, err error) bool {
 	ctx, cancel := context.WithTimeout(ctx, registry.QueryTimeout)
 	defer cancel()
-	return insight.IsUnsupported(err) || g.node.refusedByJava(ctx, addr, err)
+	return g.node.isOlderMember(ctx, addr, err)
 }
 
 func (g replicaGroup) EpochStart() store.PhyOffset {

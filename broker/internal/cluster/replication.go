@@ -76,13 +76,8 @@ func (node *Node) masterLogSize(ctx context.Context) (size int64) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerConfig))
-	if err != nil {
-		return 0
-	}
-	if file, err := config.Parse(string(answer.Body), addr); err == nil {
-		size, _ = strconv.ParseInt(file.Map()["mappedFileSizeCommitLog"], 10, 64)
-	}
+	settings, _ := node.settingsOf(ctx, addr)
+	size, _ = strconv.ParseInt(settings["mappedFileSizeCommitLog"], 10, 64)
 	return size
 }
 

@@ -126,7 +126,7 @@ func (node *Node) askToFollow(ctx context.Context, offered bool) (h FollowStateR
 		req.Body = node.o.State.Image()
 	}
 	answer, err := c.Do(ctx, addr, req)
-	if client.IsResponse(err, codec.RespRequestCodeNotSupported) || node.refusedByJava(ctx, addr, err) {
+	if node.isOlderMember(ctx, addr, err) {
 		node.link.kind.Store(int32(polledMaster))
 		return h, errors.Join(node.o.State.Leave(), node.anticipate(addr, nil))
 	}
@@ -155,16 +155,6 @@ func (node *Node) anticipate(addr string, horizons []byte) error {
 		return nil
 	}
 	return node.o.Services.Horizons.Anticipate(horizons)
-}
-
-// refusedByJava reports whether err, which came from addr, is a Java master's denial of a request that it does not know.
-func (node *Node) refusedByJava(ctx context.Context, addr string, err error) bool {
-	var refused *client.ResponseError
-	if !errors.As(err, &refused) || refused.Remark == ErrNotMaster.Error() {
-		return false
-	}
-	info, err := node.o.Registrar.Client().RuntimeInfo(ctx, addr)
-	return err == nil && info[forwardedKey] == ""
 }
 
 // keepJoined is a slave's periodic work with a logging master.

@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+)
+
+// isOlderMember reports whether err, the answer of addr to one of Skylark's own requests, comes from a replica of this group
+// that runs RocketMQ or an earlier release. The refusal alone does not prove that, since any server may have inherited a
+// member's address. A slave that took such a server for its master would give up its replicated state.
+func (node *Node) isOlderMember(ctx context.Context, addr string, err error) bool {
+	if !insight.IsUnsupported(err) && !node.refusedByJava(ctx, addr, err) {
+		return false
+	}
+	// Access control may hide the settings, and RocketMQ's replicas may differ in the cluster's name. Either is accepted
+	// if this replica has no state to give up, or copies that broker's log.
+	lenient := !node.o.State.HasImage() || addr == node.master() && node.Linked()
+	its, err := node.settingsOf(ctx, addr)
+	if refused, ok := errors.AsType[*client.ResponseError](err); ok {
+		return lenient && refused.Code != codec.RespRequestCodeNotSupported
+	}
+	own := node.o.Config.Broker()
+	return its["brokerName"] == own.BrokerName && (lenient || its["brokerClusterName"] == own.BrokerClusterName)
+}
+
+// refusedByJava reports whether err, which came from addr, is a Java master's denial of a request that it does not know.
+func (node *Node) refusedByJava(ctx context.Context, addr string, err error) bool {
+	var refused *client.ResponseError
+	if !errors.As(err, &refused) || refused.Remark == ErrNotMaster.Error() {
+		return false
+	}
+	info, err := node.o.Registrar.Client().RuntimeInfo(ctx, addr)
+	return err == nil && info[forwardedKey] == ""
+}
+
+func (node *Node) settingsOf(ctx context.Context, addr string) (map[string]string, error) {
+	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerConfig))
+	if err != nil {
+		return nil, err
+	}
+	settings := map[string]string{}
+	for line := range strings.Lines(string(answer.Body)) { // the values are not escaped
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		settings[key] = value
+	}
+	return settings, nil
+}
