@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/store/internal/base"
 	"skylark/store/internal/commitlog"
 	"skylark/store/internal/queue"
@@ -80,7 +81,7 @@ func (c *copier) add(m codec.Message) (added bool, err error) {
 	at := int64(m.QueueOffset)
 	fills := c.end > 0 // an empty queue begins anywhere
 	switch {
-	case m.PreparedTransactionOffset >= 0:
+	case !recmark.Mark(m.PreparedTransactionOffset).IsCopy():
 		return false, illegal("the message at offset %d is not marked as a copy", at).Err
 	case c.Len() > 0 && (m.Topic != c.batch.Items[0].Topic || m.QueueID != c.batch.Items[0].QueueID):
 		return false, illegal("copies for more than one queue").Err

@@ -12,7 +12,7 @@ import (
 // Resend copies a dead letter into the retry topic that a group reads when it pops topic, with no attempts counted.
 func (s *Service) Resend(rec *codec.Record, topic, group string) error {
 	m := rec.Message()
-	m.PreparedTransactionOffset = 0 // it may be a mirror's stamp
+	m.PreparedTransactionOffset = 0 // it may be a mirror's mark
 	m.Topic, m.QueueID, m.ReconsumeTimes = s.RetryTopics(topic, group)[0], 0, 0
 	m.BornHost, m.StoreHost = s.o.StoreHost(), s.o.StoreHost()
 	m.Properties = codec.RemoveProperty(nil, rec.Properties, codec.PropRetryTopic, codec.PropDLQOriginTopic,

@@ -10,6 +10,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/recmark"
 	"skylark/store"
 )
 
@@ -114,7 +115,7 @@ func (s *TransactionalMessageService) loadGivenUp() {
 			checks, _ := strconv.Atoi(string(h.checks))
 			g := GivenUp{PhyOffset: rec.PhyOffset, StoreHost: rec.StoreHost, SinceMillis: rec.StoreTimestamp, Reason: TooOld,
 				Open: Open{Topic: string(h.realTopic), Group: string(h.group),
-					UniqKey: string(h.uniqKey), PhyOffset: rec.PreparedTransactionOffset,
+					UniqKey: string(h.uniqKey), PhyOffset: recmark.Of(rec).Origin(),
 					AgeMillis: rec.StoreTimestamp - rec.BornTimestamp, Checks: checks}}
 			switch {
 			case len(h.group) == 0:

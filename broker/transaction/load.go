@@ -8,6 +8,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/recmark"
 	"skylark/store"
 )
 
@@ -195,7 +196,7 @@ func (l *loading) lastFloor() {
 	if err != nil {
 		return
 	}
-	if floor := rec.PreparedTransactionOffset; floor > 0 && floor <= rec.PhyOffset {
+	if floor := recmark.Of(rec).Floor(); floor > 0 && floor <= rec.PhyOffset {
 		l.floor = floor
 	} else {
 		l.java = true
@@ -288,7 +289,7 @@ func (l *loading) loadHalf(rec *codec.Record, h *half) *transaction {
 	tx := s.t.newTransaction(h, topic, rec.QueueOffset, rec.PhyOffset, rec.BornTimestamp, rec.StoreTimestamp)
 	tx.startAging(s.o.Clock)
 	if _, ok := l.removed[tx.origin]; ok && tx.origin != tx.queueOffset && tx.immunity >= 0 &&
-		rec.PreparedTransactionOffset == 0 {
+		recmark.Of(rec) == 0 {
 		return nil // Java ended the copy that was put back for its immunity time
 	}
 	if len(h.uniqKey) > 0 {
@@ -331,7 +332,7 @@ func (l *loading) recoverSettled() (found int) {
 		givenUp := string(rec.Topic) == codec.TransCheckMaxTimeTopic && ours(rec) &&
 			!s.counts.isResumed(rec.PhyOffset)
 		if givenUp || rec.TransactionState() == codec.SysFlagTransactionCommit {
-			if l.settledBy(rec.PhyOffset, rec.PreparedTransactionOffset) {
+			if l.settledBy(rec.PhyOffset, recmark.Of(rec).Origin()) {
 				found++
 			}
 		}
@@ -348,7 +349,7 @@ func (l *loading) recoverSettled() (found int) {
 // ours tells that a given-up message says which half message it was; Java's do not.
 func ours(rec *codec.Record) bool {
 	_, copied := rec.Property(codec.PropTransPreparedQueueOffset)
-	return copied || rec.PreparedTransactionOffset > 0
+	return copied || recmark.Of(rec).HasOrigin()
 }
 
 // settledBy takes the transaction whose half message is at from out of the table: the record at by ended it.

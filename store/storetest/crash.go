@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -347,7 +348,7 @@ func (c *crashTest) check(s Store, crashed bool) {
 		if rec.TransactionState() != codec.SysFlagTransactionRollback && !deleted {
 			keyed = append(keyed, rec.Message())
 		}
-		if rec.PreparedTransactionOffset < 0 {
+		if recmark.Of(rec).IsCopy() {
 			copies = append(copies, *rec)
 			copies[len(copies)-1].Topic = bytes.Clone(rec.Topic)
 			return

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/store"
 )
 
@@ -326,7 +327,7 @@ func (s *TimerMessageStore) findDone() error {
 			return err
 		}
 		p += codec.PhyOffset(rec.TotalSize)
-		if _, ok := rec.Property(codec.PropTimerDequeueMs); !ok || rec.PreparedTransactionOffset < 0 { // or a mirror's copy
+		if _, ok := rec.Property(codec.PropTimerDequeueMs); !ok || recmark.Of(&rec).IsCopy() { // or a mirror's copy
 			continue
 		}
 		uniqKey, _ := rec.Property(codec.PropUniqKey)

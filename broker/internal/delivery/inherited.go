@@ -11,6 +11,7 @@ import (
 	"skylark/broker/schedule"
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/recmark"
 	"skylark/store"
 )
 
@@ -150,7 +151,7 @@ func (in *inherited) read(q *queueSearch, p codec.PhyOffset) {
 	if _, waited := rec.Property(codec.PropRealTopic); waited {
 		key := in.fingerprint(rec.Message())
 		q.found[key] = append(q.found[key], deliveredCopy{at: p, end: p + codec.PhyOffset(rec.TotalSize),
-			origin: rec.PreparedTransactionOffset, storeTime: rec.StoreTimestamp})
+			origin: recmark.Of(&rec).Origin(), storeTime: rec.StoreTimestamp})
 	}
 }
 

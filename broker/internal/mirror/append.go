@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/store"
 )
 
@@ -88,7 +89,7 @@ func (w *worker) appendExactly(l *link, from, end position) (position, error) {
 	list := w.messages
 	if len(list) == 0 && end.next > from.next { // only fillers can take the queue there
 		list = []codec.Message{{Topic: l.to.topic, QueueID: l.to.id, QueueOffset: end.next - 1,
-			StoreTimestamp: max(end.lastTime, 1), PreparedTransactionOffset: stamp(w.Number, end.next-1)}}
+			StoreTimestamp: max(end.lastTime, 1), PreparedTransactionOffset: recmark.Copy(w.Number, end.next-1)}}
 	}
 	if len(list) > 0 { // the queue's beginning may have moved since the last survey
 		if err := w.padFor(l.to, list[0].QueueOffset); err != nil {

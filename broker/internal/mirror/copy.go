@@ -8,6 +8,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/recmark"
 	"skylark/store"
 )
 
@@ -262,7 +263,7 @@ func (w *worker) decode(l *link, res *client.PullResult, keep func(*codec.Record
 	w.filtered = 0
 	w.messages, w.behind, end = w.messages[:0], w.behind[:0], position{s.next, s.last, s.lastTime}
 	err = w.eachRecord(res.Body, func(rec *codec.Record) error {
-		if rec.QueueOffset < end.next || rec.QueueOffset >= 1<<offsetBits {
+		if rec.QueueOffset < end.next || rec.QueueOffset >= 1<<recmark.OffsetBits {
 			return fmt.Errorf("it has the offset %d", rec.QueueOffset)
 		}
 		if early = check(rec); early != nil {
@@ -277,7 +278,7 @@ func (w *worker) decode(l *link, res *client.PullResult, keep func(*codec.Record
 			w.behind = append(w.behind, end)
 			w.messages = append(w.messages, codec.Message{Topic: l.to.topic, QueueID: l.to.id, Flag: rec.Flag, SysFlag: rec.SysFlag,
 				BornTimestamp: rec.BornTimestamp, BornHost: rec.BornHost, StoreHost: host, ReconsumeTimes: rec.ReconsumeTimes,
-				PreparedTransactionOffset: stamp(w.Number, rec.QueueOffset), Body: rec.Body, Properties: rec.Properties,
+				PreparedTransactionOffset: recmark.Copy(w.Number, rec.QueueOffset), Body: rec.Body, Properties: rec.Properties,
 				QueueOffset: rec.QueueOffset, StoreTimestamp: rec.StoreTimestamp})
 		} else {
 			w.filtered += span(rec)
@@ -292,7 +293,7 @@ func (w *worker) decode(l *link, res *client.PullResult, keep func(*codec.Record
 		return count, fresh, end, fmt.Errorf("the source's message at %d is damaged: %w", end.next, err)
 	}
 	if count == 0 && res.NextBeginOffset > end.next { // the source has none of these
-		end = position{next: min(res.NextBeginOffset, 1<<offsetBits), lastTime: end.lastTime}
+		end = position{next: min(res.NextBeginOffset, 1<<recmark.OffsetBits), lastTime: end.lastTime}
 	}
 	return count, fresh, end, nil
 }
@@ -319,7 +320,7 @@ func (r *runner) filter(l *link) func(*codec.Record) bool {
 	case l.to.topic == codec.MirrorTopic:
 		return r.worthHolding(l.from.topic)
 	case !l.ordinary && r.fedByUs.Load(): // the retries of a group that works on both sides would go round
-		return func(rec *codec.Record) bool { return rec.PreparedTransactionOffset >= 0 }
+		return func(rec *codec.Record) bool { return !recmark.Of(rec).IsCopy() }
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/referral"
 )
@@ -181,7 +182,7 @@ func (svc *Service) create(ctx context.Context, c *insight.MirrorChange) (*insig
 		ref.Version, d.Transport = svc.o.Clock.Millis(), transportOf(c.Login)
 	}
 	err = svc.table.change(func(v *view, e edit) error {
-		d.Number = v.lastNumber%maxNumber + 1
+		d.Number = v.lastNumber%recmark.MaxMirror + 1
 		e.put(numberKey, d.Number)
 		e.put(definitionKey(c.Name), d)
 		if d.Spec.RouteToSource {

@@ -2,9 +2,9 @@
 //
 // # Position
 //
-// Each copy carries a stamp: the number of its mirror and its offset at the source. So the position of a queue is in the
+// Each copy carries a mark: the number of its mirror and its offset at the source. So the position of a queue is in the
 // same record as the last message, and no crash or failover can part them. A read-only queue has the source's offsets, and
-// its end is the position. In a queue that also takes other messages, a new master searches backwards for the last stamp;
+// its end is the position. In a queue that also takes other messages, a new master searches backwards for the last mark;
 // the table has a recent place at which that search ends.
 //
 // # Order

@@ -11,6 +11,7 @@ import (
 	"skylark/broker/group"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 )
 
@@ -147,7 +148,7 @@ func (r *runner) hasOnlyCopies(name string) bool {
 	errOwn := errors.New("mirror: not a copy")
 	return !slices.ContainsFunc(r.svc.o.Store.Queues(name), func(id int32) bool {
 		return r.svc.walk(r.ctx, queueKey{name, id}, visible, 0, math.MaxInt64, func(rec *codec.Record) error {
-			if _, copied := stamped(rec, r.Number); !copied {
+			if _, copied := recmark.Of(rec).Source(r.Number); !copied {
 				return errOwn
 			}
 			return nil

@@ -7,6 +7,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 	"skylark/internal/slowlock"
 )
@@ -105,7 +106,7 @@ func (r *runner) newLink(k queueKey, t topicState) (l *link, err error) {
 	}
 	l.next, l.common, l.cut = q.Next, q.Common, q.Cut
 	return l, r.svc.walkBack(r.ctx, l.to, q.Scan-1, end, func(rec *codec.Record) bool {
-		at, ok := stamped(rec, r.Number)
+		at, ok := recmark.Of(rec).Source(r.Number)
 		if ok = ok && (rec.QueueOffset >= q.Scan || at+span(rec) == q.Next); ok {
 			l.next, l.last, l.lastTime = at+span(rec), identify(rec), rec.StoreTimestamp
 		}

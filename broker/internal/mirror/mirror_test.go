@@ -7,21 +7,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 	"skylark/internal/tablelog"
 )
 
 func TestStampsTellMirrorsApart(t *testing.T) {
-	for _, number := range []int64{1, maxNumber} {
-		for _, at := range []codec.QueueOffset{0, 1<<offsetBits - 1} {
-			rec := &codec.Record{PreparedTransactionOffset: stamp(number, at)}
+	for _, number := range []int64{1, recmark.MaxMirror} {
+		for _, at := range []codec.QueueOffset{0, 1<<recmark.OffsetBits - 1} {
+			rec := &codec.Record{PreparedTransactionOffset: recmark.Copy(number, at)}
 			require.Negative(t, rec.PreparedTransactionOffset)
-			got, ok := stamped(rec, number)
+			got, ok := recmark.Of(rec).Source(number)
 			require.True(t, ok)
 			require.Equal(t, at, got)
-			_, ok = stamped(rec, 2)
+			_, ok = recmark.Of(rec).Source(2)
 			require.False(t, ok)
-			_, ok = stamped(&codec.Record{PreparedTransactionOffset: ^rec.PreparedTransactionOffset}, number)
+			_, ok = recmark.Of(&codec.Record{PreparedTransactionOffset: ^rec.PreparedTransactionOffset}).Source(number)
 			require.False(t, ok, "a committed transaction")
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 )
 
@@ -200,7 +201,7 @@ func (r *runner) passConsumed(k queueKey, own, atSource codec.QueueOffset) (_ co
 	for _, to := range []codec.QueueOffset{min(own+1, end), end} { // mostly the first record decides
 		stopped := false
 		err = r.svc.walk(r.ctx, k, visible, own, to, func(rec *codec.Record) error {
-			at, ok := stamped(rec, r.Number)
+			at, ok := recmark.Of(rec).Source(r.Number)
 			if stopped = !ok || at+span(rec) > atSource; stopped {
 				return errEnough
 			}

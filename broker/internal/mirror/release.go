@@ -10,6 +10,7 @@ import (
 	"skylark/broker/internal/waiting"
 	"skylark/broker/schedule"
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/store"
 )
 
@@ -42,10 +43,6 @@ func (w *waitingSet) dropDelivered() error {
 	return nil
 }
 
-// releaseMark stands in preparedTransactionOffset of a message that was released, and names its held copy. No record begins
-// there, so nobody takes it for the offset of a half message.
-func releaseMark(held codec.PhyOffset) codec.PhyOffset { return held + 1 }
-
 // dropReleased takes out the messages that an interrupted attempt has released.
 func (w *waitingSet) dropReleased() error {
 	st, marks := w.svc.o.Store, map[codec.PhyOffset]bool{}
@@ -69,12 +66,12 @@ func (w *waitingSet) dropReleased() error {
 		} else if err != nil {
 			return err
 		}
-		if rec, err := codec.ParseRecord(buf, false); err == nil && rec.PreparedTransactionOffset > 0 {
-			marks[rec.PreparedTransactionOffset] = true
+		if rec, err := codec.ParseRecord(buf, false); err == nil && recmark.Of(&rec).HasOrigin() {
+			marks[recmark.Of(&rec).Origin()] = true
 		}
 		at += codec.PhyOffset(len(buf))
 	}
-	maps.DeleteFunc(w.at, func(_ waitingKey, held codec.PhyOffset) bool { return marks[releaseMark(held)] })
+	maps.DeleteFunc(w.at, func(_ waitingKey, held codec.PhyOffset) bool { return marks[recmark.Released(held)] })
 	return w.ctx.Err()
 }
 
@@ -124,7 +121,8 @@ func (r *runner) releaseOne(topic string, to queueKey, rec *codec.Record) error 
 			return err
 		}
 	}
-	m.Topic, m.QueueID, m.PreparedTransactionOffset, m.StoreHost = topic, 0, releaseMark(rec.PhyOffset), o.Self.StoreHost()
+	m.Topic, m.QueueID, m.StoreHost = topic, 0, o.Self.StoreHost()
+	m.PreparedTransactionOffset = recmark.Released(rec.PhyOffset)
 	switch topic {
 	case codec.ScheduleTopic:
 		r.shortenDelay(m, to, int(levelOf(rec)))

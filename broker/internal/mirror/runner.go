@@ -28,7 +28,7 @@ const (
 	pausePerEntry = 2 * time.Millisecond
 	// catchUpTime is how long a round waits for the ends of its own survey.
 	catchUpTime = 200 * time.Millisecond
-	// saveInterval bounds the search for stamps after a restart.
+	// saveInterval bounds the search for marks after a restart.
 	saveInterval = 10 * time.Second
 	// retryInterval is when a refused topic is examined again.
 	retryInterval = 30 * time.Second

@@ -23,7 +23,7 @@ import (
 // definition is what an operator has said of a mirror.
 type definition struct {
 	Spec      insight.MirrorSpec `json:"spec"`
-	Number    int64              `json:"number"` // in its stamps
+	Number    int64              `json:"number"` // in its marks
 	Login     []byte             `json:"login"`  // sealed
 	Paused    bool               `json:"paused,omitempty"`
 	Forced    bool               `json:"forced,omitempty"`

@@ -9,6 +9,7 @@ import (
 	"skylark/broker/internal/waiting"
 	"skylark/broker/transaction"
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 	"skylark/internal/slowlock"
 	"skylark/store"
@@ -41,7 +42,7 @@ func (r *runner) loadAdoptions() error {
 		}
 		if err := (waiting.Iterator{Store: r.svc.o.Store}).Each(codec.HalfTopic, 0, *from,
 			func(rec *codec.Record, _ string, _ store.QueueEntry) error {
-				if rec.PreparedTransactionOffset > 0 {
+				if recmark.Of(rec).HasOrigin() {
 					halves[identify(rec)] = adoptedHalf{rec.QueueOffset, rec.PhyOffset, rec.StoreTimestamp}
 				}
 				return r.ctx.Err()

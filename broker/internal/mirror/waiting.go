@@ -9,6 +9,7 @@ import (
 
 	"skylark/broker/internal/waiting"
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 	"skylark/store"
 )
@@ -92,7 +93,7 @@ func (w *waitingSet) eachHeld(topic string, visit func(rec *codec.Record, at cod
 		k, first, leading := heldQueue(from), w.progress.first(from), true
 		it := waiting.Iterator{Store: w.svc.o.Store}
 		err := it.Each(k.topic, k.id, w.heldFrom[k.id], func(rec *codec.Record, _ string, _ store.QueueEntry) error {
-			at, ok := stamped(rec, w.rec.Number)
+			at, ok := recmark.Of(rec).Source(w.rec.Number)
 			if ok && at >= first && (topic != codec.TimerTopic || !w.progress.timerDone(at, waiting.Number(rec,
 				codec.PropTimerOutMs))) {
 				leading = false

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 )
 
 // A copy is a record from another broker, marked by a negative preparedTransactionOffset. Its store time is in order within
@@ -34,19 +35,19 @@ func IsCopy(b []byte) bool {
 
 // OwnTime is the time at which a record came into this log, or 0 for a copy.
 func OwnTime(rec *codec.Record) int64 {
-	if rec.PreparedTransactionOffset < 0 {
+	if recmark.Of(rec).IsCopy() {
 		return 0
 	}
 	return rec.StoreTimestamp
 }
 
 // IsLoss reports whether a record is a tombstone other than a filler.
-func IsLoss(rec *codec.Record) bool { return IsTombstone(rec) && rec.PreparedTransactionOffset >= 0 }
+func IsLoss(rec *codec.Record) bool { return IsTombstone(rec) && !recmark.Of(rec).IsCopy() }
 
 // Filler takes count offsets in the queue of m, at its time.
 func Filler(m *codec.Message, count int64) *codec.Message {
 	f := &codec.Message{Topic: m.Topic, QueueID: m.QueueID, Flag: TombstoneFlag, SysFlag: codec.SysFlagTransactionRollback,
-		Body: []byte{}, StoreTimestamp: m.StoreTimestamp, PreparedTransactionOffset: codec.PhyOffset(-count)}
+		Body: []byte{}, StoreTimestamp: m.StoreTimestamp, PreparedTransactionOffset: recmark.Filler(count)}
 	if count > 1 {
 		f.Properties = codec.AppendProperty(nil, codec.PropInnerNum, strconv.FormatInt(count, 10))
 	}
@@ -55,8 +56,8 @@ func Filler(m *codec.Message, count int64) *codec.Message {
 
 // Filled is the number of offsets that an intact filler takes, and 0 for any other record.
 func Filled(rec *codec.Record) int16 {
-	if mark := rec.PreparedTransactionOffset; IsTombstone(rec) && int64(-mark) == int64(InnerCount(rec.Properties)) {
-		return int16(-mark)
+	if count := recmark.Of(rec).Filled(); IsTombstone(rec) && count == int64(InnerCount(rec.Properties)) {
+		return int16(count)
 	}
 	return 0
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/store/internal/base"
 )
 
@@ -74,7 +75,7 @@ func (d *Dispatch) From(rec *codec.Record, p codec.PhyOffset) {
 		SysFlag:        rec.SysFlag,
 		Properties:     rec.Properties,
 		Lost:           IsTombstone(rec) && string(rec.Topic) != unknownTopic,
-		Copied:         rec.PreparedTransactionOffset < 0,
+		Copied:         recmark.Of(rec).IsCopy(),
 		Filled:         Filled(rec),
 	}
 }

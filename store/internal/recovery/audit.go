@@ -9,6 +9,7 @@ import (
 	"sort"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/store/internal/base"
 	"skylark/store/internal/commitlog"
 	"skylark/store/internal/mapped"
@@ -216,7 +217,7 @@ func (a *Audit) measureUnconfirmed(limit int64, cause error) *logDamage {
 	if err != nil || !ok {
 		return nil
 	}
-	older := next.PreparedTransactionOffset >= 0 && next.StoreTimestamp < t.flushedMillis
+	older := !recmark.Of(&next).IsCopy() && next.StoreTimestamp < t.flushedMillis
 	// With SYNC_FLUSH only flushed records get queue entries.
 	flushed := t.clean || !t.exact && older || d.vouched && a.o.SyncFlush
 	if flushed || !a.looksTorn(d.Range) {

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/checkpoint"
@@ -196,7 +197,7 @@ func (in *Inspection) lastFileFlushedBy(millis int64) int64 {
 	a := in.Audit
 	for _, from := range slices.Backward(a.files[1:]) {
 		rec, err := a.log.Record(from)
-		if rec.PreparedTransactionOffset < 0 { // a copy may have come at any time
+		if recmark.Of(&rec).IsCopy() { // a copy may have come at any time
 			rec.StoreTimestamp = math.MaxInt64
 		}
 		if err == nil && rec.StoreTimestamp != 0 && rec.StoreTimestamp <= millis {
