@@ -5,9 +5,15 @@ import (
 	"skylark/internal/shared/reqtable"
 )
 
-// isPublic reports whether clients without a cluster certificate may send a request: all reads but those of the settings
-// and of which hosts use which topics.
+// isPublic reports whether clients without a cluster certificate may send a request. The settings, and which hosts
+// use which topics, are left out on purpose.
 func isPublic(row *reqtable.Row) bool {
-	const writes = reqtable.Create | reqtable.Update | reqtable.Delete
-	return row.Action&writes == 0 && row.Code != codec.ReqGetNamesrvConfig && row.Code != codec.ReqFindRouteQueries
+	switch row.Code {
+	case codec.ReqGetRouteInfoByTopic, codec.ReqGetBrokerMemberGroup, codec.ReqGetBrokerClusterInfo, codec.ReqGetKVConfig,
+		codec.ReqGetKVListByNamespace, codec.ReqGetAllTopicListFromNameserver, codec.ReqGetTopicsByCluster,
+		codec.ReqGetSystemTopicListFromNS, codec.ReqGetUnitTopicList, codec.ReqGetHasUnitSubTopicList,
+		codec.ReqGetHasUnitSubUnunitTopicList:
+		return true
+	}
+	return false
 }

@@ -15,6 +15,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/budget"
 	"skylark/internal/clock"
+	"skylark/internal/protocol"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
 )
@@ -386,7 +387,7 @@ func (g *Gate) next() (addr string, t *taken, err error) {
 			g.queue = g.queue[1:]
 			g.bytes -= t.bytes()
 			g.tally.Forwarded++
-			if !waits(t.cmd.Code) {
+			if !protocol.Is(t.cmd.Code, protocol.LongPoll) {
 				g.away++
 			}
 			g.mu.Unlock()
@@ -457,7 +458,7 @@ func (g *Gate) send(addr string, t *taken) {
 func (g *Gate) back(t *taken) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if waits(t.cmd.Code) {
+	if protocol.Is(t.cmd.Code, protocol.LongPoll) {
 		return
 	}
 	if g.away--; g.away == 0 && g.home != nil {

@@ -6,6 +6,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/latency"
+	"skylark/internal/protocol"
 	"skylark/reactor"
 	"skylark/zerocopy"
 )
@@ -124,11 +125,7 @@ func (r *Request) Defer() Deferred {
 
 // Answered counts a response for the metrics. Reply calls it; so does whoever writes to Conn.
 func (d *Deferred) Answered(code int) {
-	o := latency.Outcome{Request: int32(d.Code), Response: int32(code)}
-	switch d.Code {
-	case codec.ReqPullMessage, codec.ReqLitePullMessage, codec.ReqPopMessage, codec.ReqNotification:
-		o.Poll = true
-	}
+	o := latency.Outcome{Request: int32(d.Code), Response: int32(code), Poll: protocol.Is(d.Code, protocol.LongPoll)}
 	d.latency.Answered(o, d.began)
 }
 

@@ -22,6 +22,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
@@ -83,18 +84,15 @@ func (l *Layer) Stay(code int) error {
 }
 
 func (l *Layer) slaveServes(code int) bool {
-	switch code {
-	case codec.ReqSendMessage, codec.ReqSendMessageV2, codec.ReqSendBatchMessage:
+	switch {
+	case protocol.Is(code, protocol.Send):
 		return l.o.Config.Broker().EnableSlaveActingMaster // then the store refuses, as in Java
-	case codec.ReqPullMessage, codec.ReqLitePullMessage:
+	case protocol.Is(code, protocol.Pull):
 		return l.o.Config.Broker().SlaveReadEnable
-	case codec.ReqPopMessage, codec.ReqPopLiteMessage, codec.ReqNotification, codec.ReqPollingInfo, codec.ReqAckMessage,
-		codec.ReqBatchAckMessage, codec.ReqChangeMessageInvisibleTime:
+	case protocol.Is(code, protocol.Pop):
 		return l.o.ActsAsMaster()
-	case codec.ReqRecallMessage, codec.ReqEndTransaction, codec.ReqConsumerSendMsgBack, codec.ReqResendToPop:
-		return false
 	}
-	return true
+	return !protocol.Is(code, protocol.MasterOnly)
 }
 
 // Progress refuses a change of offsets or locks on a broker that would lose it.
@@ -104,9 +102,7 @@ func (l *Layer) Progress() error { return l.o.Standby() }
 func (l *Layer) PopProgress() error { return cmp.Or(l.Stay(codec.ReqPopMessage), l.Progress()) }
 
 // Limited reports whether Limit can refuse a code.
-func Limited(code int) bool {
-	return code == codec.ReqSendMessage || code == codec.ReqSendMessageV2 || code == codec.ReqSendBatchMessage
-}
+func Limited(code int) bool { return protocol.Is(code, protocol.Send) }
 
 // Limit refuses a request that would only wait for the store (Java's SendMessageProcessor.rejectRequest).
 func (l *Layer) Limit(code int) error {

@@ -15,6 +15,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/ha"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 	"skylark/reactor"
 )
@@ -38,13 +39,11 @@ func (node *Node) initHandover() {
 // Forwarded returns what the new master gets for a client's request.
 func (node *Node) Forwarded(cmd *codec.Command, from reactor.Conn) *codec.Command {
 	amended, h := cmd, &codec.PullMessageHeader{}
-	switch cmd.Code {
-	case codec.ReqPullMessage, codec.ReqLitePullMessage, codec.ReqQueryConsumerOffset, codec.ReqUpdateConsumerOffset,
-		codec.ReqSearchOffsetByTimestamp, codec.ReqGetMaxOffset, codec.ReqGetMinOffset:
+	if protocol.Is(cmd.Code, protocol.QueueOffset) {
 		amended = cmd.Clone()
 		amended.SetInt(local.ExtForwardedConn, int64(from.ID()))
 	}
-	if (cmd.Code == codec.ReqPullMessage || cmd.Code == codec.ReqLitePullMessage) && h.Decode(cmd) == nil {
+	if protocol.Is(cmd.Code, protocol.Pull) && h.Decode(cmd) == nil {
 		sub, broadcaster := node.o.Services.DescribeMember(h, from)
 		if broadcaster != "" {
 			amended.Set("proxyFrowardClientId", broadcaster) // RocketMQ spells it so

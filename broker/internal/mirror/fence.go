@@ -11,6 +11,7 @@ import (
 	"skylark/broker/internal/waiting"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 )
 
@@ -71,7 +72,7 @@ func (svc *Service) Gate(code int) *forward.Gate {
 	if f == nil || code == codec.ReqLockBatchMQ || code == codec.ReqUnlockBatchMQ {
 		return nil
 	}
-	if f.sendsOnly && code != codec.ReqSendMessage && code != codec.ReqSendMessageV2 && code != codec.ReqSendBatchMessage {
+	if f.sendsOnly && !protocol.Is(code, protocol.Send) {
 		return nil
 	}
 	return svc.gate

@@ -7,6 +7,7 @@ import (
 	"skylark/broker/internal/admit"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
@@ -41,15 +42,15 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 
 // slaveRefusal is what clients expect from a slave.
 func (s *Server) slaveRefusal(cmd *codec.Command) (code int, remark string) {
-	switch cmd.Code {
-	case codec.ReqSendMessage, codec.ReqSendMessageV2, codec.ReqSendBatchMessage:
+	switch {
+	case protocol.Is(cmd.Code, protocol.Send):
 		// Java clients before 5.3.0 and the Go client do not retry SYSTEM_BUSY.
 		return codec.RetryCode(cmd), rpc.RejectRequestRemark
-	case codec.ReqPullMessage, codec.ReqLitePullMessage:
+	case protocol.Is(cmd.Code, protocol.Pull):
 		return codec.RespSystemBusy, rpc.RejectRequestRemark
-	case codec.ReqConsumerSendMsgBack: // the consumer then sends the message to the retry topic itself
+	case cmd.Code == codec.ReqConsumerSendMsgBack: // the consumer then sends the message to the retry topic itself
 		return codec.RespSystemError, "no master available along with " + s.o.Self.Addr.Text
-	case codec.ReqRecallMessage, codec.ReqEndTransaction, codec.ReqResendToPop:
+	case protocol.Is(cmd.Code, protocol.MasterOnly):
 		return codec.RespSlaveNotAvailable, "this broker is a slave"
 	}
 	return codec.RespSystemError, "this broker is a slave: POP is served by the master"

@@ -4,6 +4,7 @@ import (
 	"skylark/broker/internal/clients"
 	"skylark/broker/internal/produce"
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/reqtable"
@@ -40,7 +41,7 @@ func (g guard) admit(r *rpc.Request, row *reqtable.Row) bool {
 // countConnection applies max.connections. The connection stays open, because other users may share it and clients
 // would dial again at once. A gRPC client, which has no local address here, was counted by its own port.
 func countConnection(r *rpc.Request, n *access.Connection, c *access.Caller) bool {
-	if !access.NeedsConnection(r.Cmd.Code) || !r.Conn().LocalAddr().IsValid() {
+	if !protocol.Is(r.Cmd.Code, protocol.Counted) || !r.Conn().LocalAddr().IsValid() {
 		return true
 	}
 	err := n.Admit(c, r.Cmd)

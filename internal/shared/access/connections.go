@@ -19,18 +19,6 @@ type Connection struct {
 	closed  bool
 }
 
-// NeedsConnection reports whether a request is subject to max.connections. Those that finish work, such as acks, retries and
-// commits, are not.
-func NeedsConnection(code int) bool {
-	switch code {
-	case codec.ReqSendMessage, codec.ReqSendMessageV2, codec.ReqSendBatchMessage, codec.ReqSendReplyMessage,
-		codec.ReqSendReplyMessageV2, codec.ReqPullMessage, codec.ReqLitePullMessage, codec.ReqPopMessage,
-		codec.ReqPopLiteMessage, codec.ReqNotification, codec.ReqHeartBeat:
-		return true
-	}
-	return false
-}
-
 // Admit refuses a caller who has as many other connections as the limit allows. A request that a proxy or a broker has
 // forwarded was counted there. cmd is nil for gRPC.
 func (n *Connection) Admit(c *Caller, cmd *codec.Command) error {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/reactor/rpc"
 )
@@ -82,10 +83,10 @@ func (s *session) authenticateNow(r *request, t *turn) bool {
 
 // parse allocates no header for a send or a pull.
 func (t *turn) parse(r *request) (err error) {
-	switch r.cmd.Code {
-	case codec.ReqSendMessage, codec.ReqSendMessageV2, codec.ReqSendBatchMessage:
+	switch {
+	case protocol.Is(r.cmd.Code, protocol.Send):
 		r.args, err = &t.send, t.send.Decode(r.cmd)
-	case codec.ReqPullMessage, codec.ReqLitePullMessage:
+	case protocol.Is(r.cmd.Code, protocol.Pull):
 		r.args, err = &t.pull, t.pull.Decode(r.cmd)
 	default:
 		r.args, err = r.rule.parse(r.cmd)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/proxy/internal/upstream"
 )
 
@@ -33,11 +34,11 @@ func (t ticket) answered(broker string, resp *codec.Command, err error) {
 // noMessages returns the response to a poll that has found nothing, which leaves the consumer where it is.
 func (t ticket) noMessages() *codec.Command {
 	resp := t.reply.Response(codec.RespPollingTimeout, "the broker has a new master")
-	switch t.reply.Code {
-	case codec.ReqPullMessage, codec.ReqLitePullMessage:
+	switch {
+	case protocol.Is(t.reply.Code, protocol.Pull):
 		resp.Code = codec.RespPullNotFound
 		codec.EncodeHeader(resp, &codec.PullMessageResponseHeader{NextBeginOffset: t.offset, MaxOffset: t.offset})
-	case codec.ReqNotification:
+	case t.reply.Code == codec.ReqNotification:
 		resp.Code = codec.RespSuccess
 		codec.EncodeHeader(resp, &codec.NotificationResponseHeader{})
 	default:

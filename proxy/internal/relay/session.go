@@ -12,6 +12,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/budget"
 	"skylark/internal/linger"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/resperr"
 	"skylark/proxy/internal/upstream"
@@ -86,7 +87,7 @@ func (s *session) serve(r *request) {
 
 // countConnection applies max.connections.
 func (s *session) countConnection(r *request) error {
-	if access.NeedsConnection(r.cmd.Code) {
+	if protocol.Is(r.cmd.Code, protocol.Counted) {
 		if err := s.users.Admit(r.caller, r.cmd); err != nil {
 			return resperr.New(codec.RetryCode(r.cmd), err.Error())
 		}
