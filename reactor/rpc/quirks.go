@@ -1,9 +1,10 @@
 package rpc
 
 import (
-	"strings"
+	"errors"
 
 	"skylark/codec"
+	"skylark/internal/protocol"
 )
 
 // quirk is a client's way to lose messages when a request of it is refused. A busy broker, a slow handover or a proxy
@@ -24,13 +25,6 @@ const (
 // goClientVersion is what Apache's Go client announces. Other clients in Go read the code of a response.
 const goClientVersion = 317
 
-// isExpired knows the refusal of a send-back whose message has expired at the broker: Java's remark, with no cause after it.
-// No repetition helps then, and twenty such messages would take all of the client's workers.
-func isExpired(remark string) bool {
-	offset, ok := strings.CutPrefix(remark, "look message by offset failed, ")
-	return ok && !strings.Contains(offset, " ")
-}
-
 func quirkOf(req *codec.Command) quirk {
 	switch {
 	case req.Code == codec.ReqQueryConsumerOffset && req.Language == codec.LanguageJava && req.Version < codec.Version500:
@@ -46,8 +40,8 @@ func (q quirk) adapt(resp *codec.Command) *codec.Command {
 	switch {
 	case q == noQuirk || resp.Code == codec.RespSuccess:
 		return resp
-	case q == dropsRetry && isExpired(resp.Remark):
-		return resp
+	case q == dropsRetry && errors.Is(protocol.SendBackCause(resp.Remark), protocol.ErrExpired):
+		return resp // twenty such messages would take all of the client's workers for ever
 	case q == dropsRetry:
 		return nil
 	}

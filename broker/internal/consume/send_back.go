@@ -12,6 +12,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/internal/innerbatch"
+	"skylark/internal/protocol"
 	"skylark/store"
 )
 
@@ -40,13 +41,12 @@ func (svc *Service) SendBack(h *codec.ConsumerSendMsgBackRequestHeader, owner st
 		err = store.ErrNotFound
 	}
 	if svc.o.Refers != nil && svc.o.Refers() && (err != nil || !isNamed(&rec, h.OriginMsgID)) {
-		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d (it is one of the mirror's source)",
-			h.Offset)
+		err = errors.New("it is one of the mirror's source")
+	} else if errors.Is(err, store.ErrNotFound) && h.Offset < svc.o.Store.MinPhyOffset() {
+		err = protocol.ErrExpired
 	}
-	if errors.Is(err, store.ErrNotFound) && h.Offset < svc.o.Store.MinPhyOffset() { // package rpc knows this remark
-		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d", h.Offset)
-	} else if err != nil {
-		return 0, refusal.Newf(codec.RespSystemError, "look message by offset failed, %d (%v)", h.Offset, err)
+	if err != nil {
+		return 0, refusal.New(codec.RespSystemError, protocol.SendBackRemark(h.Offset, err))
 	}
 	if svc.o.Store.Hidden(&rec) {
 		return 0, nil // after an error, the client would send a copy itself
