@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -8,6 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 )
 
 // PullFrames encodes pull requests without allocating: one for each goroutine.
@@ -85,27 +87,15 @@ type PullResult struct {
 // Pull asks a broker for messages. It waits as long as the broker may, and CallTimeout more. Codes that say
 // that there is nothing now are no errors.
 func (c *Client) Pull(ctx context.Context, addr string, p PullRequest) (*PullResult, error) {
-	req := codec.NewRequest(codec.ReqPullMessage)
 	h := codec.PullMessageHeader{ConsumerGroup: []byte(p.Group), Topic: []byte(p.Topic), QueueID: p.QueueID,
-		QueueOffset: p.QueueOffset, MaxMsgNums: p.MaxMsgNums, SysFlag: codec.PullFlagSubscription,
-		CommitOffset: p.CommitOffset, SuspendTimeoutMillis: p.Suspend.Milliseconds(), Subscription: []byte(p.Expression),
-		ExpressionType: []byte(body.ExpressionTag), RequestSource: codec.RequestSourceSDK}
-	if h.MaxMsgNums == 0 {
-		h.MaxMsgNums = 32
-	}
-	if p.Expression == "" {
-		h.Subscription = []byte(body.SubscribeAll)
-	}
-	if p.Suspend > 0 {
-		h.SysFlag |= codec.PullFlagSuspend
-	}
+		QueueOffset: p.QueueOffset, MaxMsgNums: cmp.Or(p.MaxMsgNums, 32), CommitOffset: p.CommitOffset,
+		SuspendTimeoutMillis: p.Suspend.Milliseconds(), Subscription: []byte(cmp.Or(p.Expression, body.SubscribeAll))}
 	if p.Commit {
 		h.SysFlag |= codec.PullFlagCommitOffset
 	}
-	h.Encode(req)
 	ctx, cancel := context.WithTimeout(ctx, p.Suspend+c.o.CallTimeout)
 	defer cancel()
-	answer, err := c.Call(ctx, addr, req)
+	answer, err := c.Call(ctx, addr, protocol.NewPull(h))
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/protocol"
 )
 
 // errNoLeader: no controller says who leads.
@@ -114,16 +115,12 @@ func (s *Service) leader(ctx context.Context) (string, error) {
 	addrs := s.o.Controllers()
 	ctx, cancel := context.WithTimeout(ctx, electTimeout)
 	defer cancel()
+	call := func(addr string, req *codec.Command) (*codec.Command, error) { return s.o.Client.Do(ctx, addr, req) }
 	found := make(chan string, len(addrs))
 	for _, addr := range addrs {
 		s.wg.Go(func() {
-			answer, err := s.o.Client.Do(ctx, addr, codec.NewRequest(codec.ReqControllerGetMetadataInfo))
-			var h codec.GetMetadataResponseHeader
-			if err == nil && codec.DecodeHeader(answer, &h) == nil {
-				found <- h.ControllerLeaderAddress
-				return
-			}
-			found <- ""
+			view, _ := protocol.FindLeader(call, addr)
+			found <- view.ControllerLeaderAddress
 		})
 	}
 	for range addrs {

@@ -9,8 +9,8 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/innerbatch"
+	"skylark/internal/protocol"
 )
 
 const (
@@ -45,12 +45,9 @@ func (s *Session) Read(ctx context.Context, q Queue, extent Extent, visit func(*
 
 // pull visits some records from q.MinOffset on. It returns where to go on, which is q.MaxOffset if the queue has no more.
 func (s *Session) pull(ctx context.Context, q Queue, visit func(*codec.Record) error) (codec.QueueOffset, error) {
-	req := codec.NewRequest(codec.ReqPullMessage)
 	h := codec.PullMessageHeader{ConsumerGroup: []byte(codec.ToolsConsumerGroup), Topic: []byte(q.Topic), QueueID: q.ID,
-		QueueOffset: q.MinOffset, MaxMsgNums: int32(min(q.MaxOffset-q.MinOffset, pullBatch)), Physical: true,
-		SysFlag: codec.PullFlagSubscription, Subscription: []byte(body.SubscribeAll), ExpressionType: []byte(body.ExpressionTag)}
-	h.Encode(req)
-	resp, err := s.Call(ctx, q.At, req)
+		QueueOffset: q.MinOffset, MaxMsgNums: int32(min(q.MaxOffset-q.MinOffset, pullBatch)), Physical: true}
+	resp, err := s.Call(ctx, q.At, protocol.NewPull(h))
 	if resp == nil {
 		return 0, err
 	}

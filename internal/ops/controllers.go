@@ -11,6 +11,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 )
 
 const (
@@ -75,14 +76,16 @@ func (c *Controllers) findLeader(ask func(addr string) (leader string, err error
 func (c *Controllers) replicas(ctx context.Context, broker string, sign func(*codec.Command) *codec.Command,
 ) (*body.ReplicasInfo, error) {
 	var data body.BrokerReplicasInfo
+	call := func(addr string, req *codec.Command) (*codec.Command, error) {
+		return c.Client.Do(ctx, addr, sign(req))
+	}
 	_, err := c.findLeader(func(addr string) (string, error) {
-		var meta codec.GetMetadataResponseHeader
-		answer, err := c.Client.Do(ctx, addr, sign(codec.NewRequest(codec.ReqControllerGetMetadataInfo)))
-		if err != nil || codec.DecodeHeader(answer, &meta) != nil || meta.ControllerLeaderAddress == "" {
+		meta, err := protocol.FindLeader(call, addr)
+		if err != nil {
 			return "", nil
 		}
-		req := sign(BodyRequest(codec.ReqControllerGetSyncStateData, nil, []string{broker}))
-		data, err = Decode[body.BrokerReplicasInfo](c.Client.Do(ctx, meta.ControllerLeaderAddress, req))
+		req := BodyRequest(codec.ReqControllerGetSyncStateData, nil, []string{broker})
+		data, err = Decode[body.BrokerReplicasInfo](call(meta.ControllerLeaderAddress, req))
 		return meta.ControllerLeaderAddress, err
 	})
 	return data.ReplicasInfoTable[broker], err

@@ -87,8 +87,8 @@ func (q *Pull) forward() pullOutcome {
 	svc, origin, read := q.svc, q.Origin, q.static
 	h := codec.PullMessageHeader{ConsumerGroup: []byte(q.group.Name), Topic: bytes.Clone(q.Header.Topic),
 		QueueID: q.Header.QueueID, QueueOffset: q.Header.QueueOffset, CommitOffset: q.Header.CommitOffset,
-		MaxMsgNums: q.Header.MaxMsgNums, MaxMsgBytes: q.Header.MaxMsgBytes, RequestSource: codec.RequestSourceSDK,
-		SysFlag: q.Header.SysFlag&codec.PullFlagCommitOffset | codec.PullFlagSubscription, SubVersion: q.Header.SubVersion,
+		MaxMsgNums: q.Header.MaxMsgNums, MaxMsgBytes: q.Header.MaxMsgBytes,
+		SysFlag: q.Header.SysFlag & codec.PullFlagCommitOffset, SubVersion: q.Header.SubVersion,
 		Subscription: []byte(q.sub.Data.SubString), ExpressionType: []byte(q.sub.Data.ExpressionType)}
 	err := svc.o.StaticQueues.Go(func() {
 		res := Result{Conn: origin.Conn, Tag: origin.Tag, Code: codec.RespSystemError}

@@ -20,6 +20,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/referral"
 )
@@ -241,16 +242,8 @@ func (s *source) wantsOwner(err error) bool {
 
 // pullRequest asks for up to n messages, which the source may wait for.
 func (s *source) pullRequest(k queueKey, at codec.QueueOffset, n int, wait time.Duration) *codec.Command {
-	h := codec.PullMessageHeader{ConsumerGroup: []byte(s.pullGroup(k.topic)),
-		Topic: []byte(k.topic), QueueID: k.id, QueueOffset: at, MaxMsgNums: int32(n), SysFlag: codec.PullFlagSubscription,
-		SuspendTimeoutMillis: wait.Milliseconds(), Subscription: []byte(body.SubscribeAll),
-		ExpressionType: []byte(body.ExpressionTag), RequestSource: codec.RequestSourceSDK}
-	if wait > 0 {
-		h.SysFlag |= codec.PullFlagSuspend
-	}
-	req := codec.NewRequest(codec.ReqPullMessage)
-	h.Encode(req)
-	return s.addressed(req)
+	return s.addressed(protocol.NewPull(codec.PullMessageHeader{ConsumerGroup: []byte(s.pullGroup(k.topic)),
+		Topic: []byte(k.topic), QueueID: k.id, QueueOffset: at, MaxMsgNums: int32(n), SuspendTimeoutMillis: wait.Milliseconds()}))
 }
 
 func parsePull(resp *codec.Command, err error) (*client.PullResult, error) {

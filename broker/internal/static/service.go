@@ -20,6 +20,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/protocol"
 	"skylark/store"
 )
 
@@ -156,10 +157,8 @@ func (svc *Service) ask(topic, broker string, code int, header any) (*codec.Comm
 
 // Pull reads a segment on another broker. h names the physical queue.
 func (svc *Service) Pull(s *statictopic.Segment, h *codec.PullMessageHeader) (*client.PullResult, error) {
-	req := codec.NewRequest(codec.ReqPullMessage)
 	h.Physical, h.BrokerName = true, []byte(s.BrokerName)
-	h.Encode(req)
-	answer, err := svc.call(string(h.Topic), s.BrokerName, req)
+	answer, err := svc.call(string(h.Topic), s.BrokerName, protocol.NewPull(*h))
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/ops"
+	"skylark/internal/protocol"
 )
 
 func controllerCommands() []command {
@@ -34,22 +35,12 @@ func (c *call) callController(addr string, req *codec.Command) (*codec.Command, 
 }
 
 // controllers returns the view of the first controller that knows a leader.
-func (c *call) controllers() (meta codec.GetMetadataResponseHeader, failed error) {
+func (c *call) controllers() (meta codec.GetMetadataResponseHeader, err error) {
 	addrs, err := client.SplitAddrs(c.text("controllerAddress"))
 	if err != nil || len(addrs) == 0 {
 		return meta, ops.Invalidf("-a: %w", cmp.Or(err, errors.New("give HOST:PORT")))
 	}
-	for _, addr := range addrs {
-		resp, err := c.callController(addr, ops.Request(codec.ReqControllerGetMetadataInfo, nil))
-		if err == nil {
-			err = codec.DecodeHeader(resp, &meta)
-		}
-		if err == nil && meta.ControllerLeaderAddress != "" {
-			return meta, nil
-		}
-		failed = errors.Join(failed, cmp.Or(err, fmt.Errorf("the controller %s knows no leader", addr)))
-	}
-	return meta, failed
+	return protocol.FindLeader(c.callController, addrs...)
 }
 
 func (c *call) callLeader(req *codec.Command) (*codec.Command, error) {
