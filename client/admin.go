@@ -6,6 +6,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 )
 
 // CreateTopic makes or changes a topic at a broker (UPDATE_AND_CREATE_TOPIC), which registers it with its
@@ -29,8 +30,7 @@ func (c *Client) CreateTopic(ctx context.Context, addr string, t *body.TopicConf
 // TopicConfig is a topic as a broker has it: GET_TOPIC_CONFIG or, at a 4.x broker, one of
 // GET_ALL_TOPIC_CONFIG. An unknown topic is a *ResponseError with RespTopicNotExist.
 func (c *Client) TopicConfig(ctx context.Context, addr, topic string) (*body.TopicConfig, error) {
-	req := codec.NewRequest(codec.ReqGetTopicConfig)
-	codec.EncodeHeader(req, &codec.TopicRequestHeader{Topic: topic})
+	req := protocol.NewRequest(codec.ReqGetTopicConfig, &codec.TopicRequestHeader{Topic: topic})
 	t, err := decodeBody[body.TopicConfig](c.Do(ctx, addr, req))
 	if !IsResponse(err, codec.RespRequestCodeNotSupported) {
 		return t, err
@@ -49,8 +49,7 @@ func (c *Client) TopicConfig(ctx context.Context, addr, topic string) (*body.Top
 
 // DeleteTopic removes a topic from a broker (DELETE_TOPIC_IN_BROKER).
 func (c *Client) DeleteTopic(ctx context.Context, addr, topic string) error {
-	req := codec.NewRequest(codec.ReqDeleteTopicInBroker)
-	codec.EncodeHeader(req, &codec.TopicRequestHeader{Topic: topic})
+	req := protocol.NewRequest(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: topic})
 	_, err := c.Do(ctx, addr, req)
 	return err
 }
@@ -81,7 +80,6 @@ func (c *Client) RuntimeInfo(ctx context.Context, addr string) (map[string]strin
 // GroupConfig is a consumer group as a 5.x broker has it (GET_SUBSCRIPTIONGROUP_CONFIG). An unknown one,
 // where groups are not made on first use, is a *ResponseError with RespSubscriptionGroupNotExist.
 func (c *Client) GroupConfig(ctx context.Context, addr, group string) (*body.SubscriptionGroupConfig, error) {
-	req := codec.NewRequest(codec.ReqGetSubscriptionGroupConfig)
-	codec.EncodeHeader(req, &codec.GroupRequestHeader{Group: group})
+	req := protocol.NewRequest(codec.ReqGetSubscriptionGroupConfig, &codec.GroupRequestHeader{Group: group})
 	return decodeBody[body.SubscriptionGroupConfig](c.Do(ctx, addr, req))
 }

@@ -159,8 +159,7 @@ func (c *Client) MaxOffset(ctx context.Context, addr, topic string, queueID int3
 
 // MinOffset is the offset of a queue's first message (GET_MIN_OFFSET).
 func (c *Client) MinOffset(ctx context.Context, addr, topic string, queueID int32) (codec.QueueOffset, error) {
-	req := codec.NewRequest(codec.ReqGetMinOffset)
-	codec.EncodeHeader(req, &codec.TopicQueueRequestHeader{Topic: topic, QueueID: queueID})
+	req := protocol.NewRequest(codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: topic, QueueID: queueID})
 	return c.offset(ctx, addr, req)
 }
 

@@ -9,6 +9,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/latest"
+	"skylark/internal/protocol"
 )
 
 // Limits of the notifications.
@@ -44,8 +45,7 @@ func (s *NotifyService) Submit(changes []MinBrokerIDChange) {
 }
 
 func (s *NotifyService) send(ctx context.Context, target string, c *MinBrokerIDChange) {
-	req := codec.NewRequest(codec.ReqNotifyMinBrokerIDChange)
-	codec.EncodeHeader(req, &codec.NotifyMinBrokerIDChangeRequestHeader{
+	req := protocol.NewRequest(codec.ReqNotifyMinBrokerIDChange, &codec.NotifyMinBrokerIDChangeRequestHeader{
 		MinBrokerID: &c.MinBrokerID, BrokerName: c.BrokerName, MinBrokerAddr: c.MinBrokerAddr,
 		OfflineBrokerAddr: c.OfflineAddr, HABrokerAddr: c.HAAddr})
 	ctx, cancel := context.WithTimeout(ctx, notifyTimeout)

@@ -12,8 +12,8 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/backend"
-	"skylark/internal/shared/remote"
 )
 
 // addHungBroker registers a master that answers nothing. The channel gets each request but the proxy's probes.
@@ -97,10 +97,10 @@ func TestPollsAtAHungMasterEndWithoutMessages(t *testing.T) {
 	responses := map[int]chan *codec.Command{}
 	for want, req := range map[int]*codec.Command{
 		codec.RespPullNotFound:   pull,
-		codec.RespPollingTimeout: remote.NewRequest(codec.ReqPopMessage, pop),
-		codec.RespSuccess: remote.NewRequest(codec.ReqNotification,
+		codec.RespPollingTimeout: protocol.NewRequest(codec.ReqPopMessage, pop),
+		codec.RespSuccess: protocol.NewRequest(codec.ReqNotification,
 			&codec.NotificationRequestHeader{ConsumerGroup: "G", Topic: "T", PollTime: wait}),
-		codec.RespServiceNotAvailable: remote.NewRequest(codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: "T"}),
+		codec.RespServiceNotAvailable: protocol.NewRequest(codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: "T"}),
 	} {
 		response := make(chan *codec.Command, 1)
 		responses[want] = response

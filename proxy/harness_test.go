@@ -15,7 +15,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/shared/remote"
+	"skylark/internal/protocol"
 	"skylark/internal/testkit/grpcclient"
 	"skylark/namesrv"
 	"skylark/proxy"
@@ -150,7 +150,7 @@ func (s *system) dial(addr string, o client.Options) *peer {
 func (s *system) direct(broker string) *peer { return &peer{s.admin.Client, s.addr(broker)} }
 
 func (p *peer) ask(code int, header, content any) (resp *codec.Command, err error) {
-	req := remote.NewRequest(code, header)
+	req := protocol.NewRequest(code, header)
 	if content != nil {
 		if req.Body, err = body.Encode(content); err != nil {
 			return nil, err

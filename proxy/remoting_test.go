@@ -13,7 +13,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/budget"
-	"skylark/internal/shared/remote"
+	"skylark/internal/protocol"
 	"skylark/proxy"
 	"skylark/reactor"
 )
@@ -103,7 +103,7 @@ func TestRemotingCheckBack(t *testing.T) {
 	commit := func(c *client.Conn, req *codec.Command) *codec.Command {
 		var h codec.CheckTransactionStateRequestHeader
 		if req.Code == codec.ReqCheckTransactionState && codec.DecodeHeader(req, &h) == nil {
-			_ = c.Oneway(remote.NewRequest(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{RPCHeader: h.RPCHeader,
+			_ = c.Oneway(protocol.NewRequest(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{RPCHeader: h.RPCHeader,
 				ProducerGroup: "P", TranStateTableOffset: h.TranStateTableOffset, CommitLogOffset: h.CommitLogOffset,
 				CommitOrRollback: codec.SysFlagTransactionCommit, FromTransactionCheck: true, MsgID: h.MsgID}))
 		}

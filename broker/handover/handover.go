@@ -17,6 +17,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 	"skylark/store"
 )
@@ -225,8 +226,7 @@ func (s *Service) choose(to int64, youngest bool) (*plan, error) {
 func (s *Service) prepare(ctx context.Context, p *plan, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	req := codec.NewRequest(codec.ReqHandover)
-	codec.EncodeHeader(req, &codec.HandoverRequestHeader{Prepare: true})
+	req := protocol.NewRequest(codec.ReqHandover, &codec.HandoverRequestHeader{Prepare: true})
 	_, err := s.o.Client.Do(ctx, p.addr, req)
 	if insight.IsUnsupported(err) {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"skylark/broker/conn"
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/protocol"
 	"skylark/store"
 )
 
@@ -338,8 +339,7 @@ func (r *round) question(tx *transaction, rec *codec.Record) (*codec.Command, er
 	if r.body, err = codec.AppendRecordV1(r.body[:0], &m); err != nil {
 		return nil, err
 	}
-	req := codec.NewRequest(codec.ReqCheckTransactionState)
-	codec.EncodeHeader(req, &codec.CheckTransactionStateRequestHeader{
+	req := protocol.NewRequest(codec.ReqCheckTransactionState, &codec.CheckTransactionStateRequestHeader{
 		RPCHeader: codec.RPCHeader{BrokerName: r.s.o.BrokerName}, Topic: codec.HalfTopic,
 		TranStateTableOffset: rec.QueueOffset, CommitLogOffset: rec.PhyOffset, MsgID: uniqKey, TransactionID: uniqKey,
 		OffsetMsgID: string(codec.AppendOffsetMsgID(nil, storeHost, rec.PhyOffset))})

@@ -17,6 +17,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 	"skylark/internal/signature"
 )
@@ -94,13 +95,7 @@ func (s *Session) missing(err error) {
 }
 
 // Request builds a request. header may be nil.
-func Request(code int, header any) *codec.Command {
-	req := codec.NewRequest(code)
-	if header != nil {
-		codec.EncodeHeader(req, header)
-	}
-	return req
-}
+func Request(code int, header any) *codec.Command { return protocol.NewRequest(code, header) }
 
 // BodyRequest builds a request whose body is one of the types of package body.
 func BodyRequest(code int, header, content any) *codec.Command {

@@ -9,6 +9,17 @@ import (
 	"skylark/codec/body"
 )
 
+// NewRequest builds a request with the fields of a header struct, which may be nil.
+func NewRequest(code int, header any) *codec.Command {
+	const usualFields = 12
+	req := codec.NewRequest(code)
+	if header != nil {
+		req.Fields = make([]codec.Field, 0, usualFields)
+		codec.EncodeHeader(req, header)
+	}
+	return req
+}
+
 // NewPull builds a pull that carries its subscription, by default all tags. It sets the flags that follow from h.
 func NewPull(h codec.PullMessageHeader) *codec.Command {
 	h.RequestSource = codec.RequestSourceSDK

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/internal/shared/remote"
+	"skylark/internal/protocol"
 )
 
 // Each routine change begins and ends with a group that has finished all messages.
@@ -108,9 +108,9 @@ func (c *cell) makeTopicAgain() {
 // commitThroughProxy commits an offset of the deleted topic one-way, as a member does that has sent no heartbeat yet.
 func (c *cell) commitThroughProxy(queueID int32, old codec.QueueOffset) {
 	addr := c.sys.proxy.RemotingAddr()
-	commit := remote.NewRequest(codec.ReqUpdateConsumerOffset,
+	commit := protocol.NewRequest(codec.ReqUpdateConsumerOffset,
 		&codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: c.group, Topic: c.topic, QueueID: queueID, CommitOffset: old})
-	query := remote.NewRequest(codec.ReqQueryConsumerOffset,
+	query := protocol.NewRequest(codec.ReqQueryConsumerOffset,
 		&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: c.group, Topic: c.topic, QueueID: queueID})
 	commit.Set(codec.ExtBrokerName, "a")
 	query.Set(codec.ExtBrokerName, "a")

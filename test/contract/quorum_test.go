@@ -18,7 +18,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/controller"
-	"skylark/internal/shared/remote"
+	"skylark/internal/protocol"
 	"skylark/internal/testkit/freeport"
 	"skylark/internal/testkit/launch"
 )
@@ -122,7 +122,7 @@ func (q *quorum) awaitMaster(inSync int) {
 	await(q.t, "a master that serves", true, func() bool {
 		var set body.SyncStateSet
 		info, err := q.client.Do(q.t.Context(), q.controller,
-			remote.NewRequest(codec.ReqControllerGetReplicaInfo, &codec.GetReplicaInfoRequestHeader{BrokerName: "a"}))
+			protocol.NewRequest(codec.ReqControllerGetReplicaInfo, &codec.GetReplicaInfoRequestHeader{BrokerName: "a"}))
 		if err != nil || body.Decode(info.Body, &set) != nil || len(set.SyncStateSet) < inSync {
 			return false
 		}

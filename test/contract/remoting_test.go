@@ -13,7 +13,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/shared/remote"
+	"skylark/internal/protocol"
 )
 
 // sendBack returns a record for a retry, or with dead for the dead letters.
@@ -22,7 +22,7 @@ func (c *cell) sendBack(broker string, rec *codec.Record, dead bool) {
 	if dead {
 		h.DelayLevel = -1
 	}
-	req := remote.NewRequest(codec.ReqConsumerSendMsgBack, h)
+	req := protocol.NewRequest(codec.ReqConsumerSendMsgBack, h)
 	req.SetInt("skylarkQueueOffset", int64(rec.QueueOffset))
 	_, err := c.sys.client.Do(c.t.Context(), c.sys.addr(broker), req)
 	require.NoError(c.t, err)
@@ -172,12 +172,12 @@ func liteTopics() (names []string) {
 }
 
 func (p popper) receive(broker, attemptID string, most int) (got []delivery) {
-	req := remote.NewRequest(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: p.group, Topic: p.topic,
+	req := protocol.NewRequest(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: p.group, Topic: p.topic,
 		QueueID: -1, MaxMsgNums: int32(most), InvisibleTime: invisibleTime.Milliseconds(), PollTime: pollTime.Milliseconds(),
 		BornTime: time.Now().Add(patience).UnixMilli(), Order: p.kind.ordered, AttemptID: attemptID, Exp: p.filter,
 		ExpType: "TAG"})
 	if p.kind.name == "lite" {
-		req = remote.NewRequest(codec.ReqPopLiteMessage, &codec.PopLiteMessageRequestHeader{ClientID: "client",
+		req = protocol.NewRequest(codec.ReqPopLiteMessage, &codec.PopLiteMessageRequestHeader{ClientID: "client",
 			ConsumerGroup: p.group, Topic: p.topic, MaxMsgNum: int32(most), InvisibleTime: invisibleTime.Milliseconds(),
 			PollTime: pollTime.Milliseconds(), AttemptID: attemptID})
 	}
@@ -218,7 +218,7 @@ func (p popper) delivery(broker string, resp *codec.Command, rec codec.Record, i
 	topic := pop.RealTopic(p.topic, p.group, strconv.Itoa(r.Flag))
 	settle := func(code int, header any) {
 		p.sometimesAgain(func() error {
-			_, err := p.sys.client.Do(p.t.Context(), p.sys.addr(broker), remote.NewRequest(code, header))
+			_, err := p.sys.client.Do(p.t.Context(), p.sys.addr(broker), protocol.NewRequest(code, header))
 			return err
 		})
 	}

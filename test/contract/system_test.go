@@ -16,7 +16,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/shared/remote"
+	"skylark/internal/protocol"
 	"skylark/namesrv"
 	"skylark/proxy"
 	"skylark/reactor/engines"
@@ -157,7 +157,7 @@ func (s *system) grpcAddr(broker string) string {
 // do makes a request that must succeed. content, unless nil, becomes its JSON body.
 func (s *system) do(t *testing.T, broker string, code int, header, content any) *codec.Command {
 	t.Helper()
-	req := remote.NewRequest(code, header)
+	req := protocol.NewRequest(code, header)
 	var err error
 	if content != nil {
 		req.Body, err = body.Encode(content)

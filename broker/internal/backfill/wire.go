@@ -10,6 +10,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/store"
 )
 
@@ -143,8 +144,7 @@ func (svc *Service) call(ctx context.Context, limit time.Duration, addr string, 
 ) (*codec.Command, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	req := codec.NewRequest(code)
-	codec.EncodeHeader(req, header)
+	req := protocol.NewRequest(code, header)
 	return svc.client.Do(ctx, addr, req)
 }
 

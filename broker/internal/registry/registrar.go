@@ -24,6 +24,7 @@ import (
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/networks"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/discovery"
 	"skylark/internal/shared/liveness"
 	"skylark/internal/shared/referral"
@@ -473,8 +474,7 @@ func (r *Registrar) Close(ctx context.Context) {
 		}
 		wg.Go(func() {
 			c := r.o.Config.Broker()
-			req := codec.NewRequest(codec.ReqUnregisterBroker)
-			codec.EncodeHeader(req, &codec.UnregisterBrokerRequestHeader{BrokerName: c.BrokerName,
+			req := protocol.NewRequest(codec.ReqUnregisterBroker, &codec.UnregisterBrokerRequestHeader{BrokerName: c.BrokerName,
 				BrokerAddr: r.o.Self.RouteAddr(), ClusterName: c.BrokerClusterName, BrokerID: r.o.Config.Broker().BrokerId})
 			if _, err := r.client.Do(ctx, addr, req); err != nil {
 				r.o.Log.Warn("not unregistered", "namesrv", addr, "error", err)

@@ -8,6 +8,7 @@ import (
 	"skylark/broker/internal/lite"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/reqtable"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -78,8 +79,7 @@ func NotifyEvicted(server *rpc.Server, members *conn.ConsumerManager, via reacto
 		}
 	}
 	if via != nil {
-		req := codec.NewRequest(codec.ReqNotifyUnsubscribeLite)
-		codec.EncodeHeader(req, h)
+		req := protocol.NewRequest(codec.ReqNotifyUnsubscribeLite, h)
 		_ = server.Oneway(via, req) // the client may be gone
 	}
 }

@@ -146,8 +146,7 @@ func (svc *Service) call(topic, broker string, req *codec.Command) (*codec.Comma
 
 // ask is call for a request that must succeed.
 func (svc *Service) ask(topic, broker string, code int, header any) (*codec.Command, error) {
-	req := codec.NewRequest(code)
-	codec.EncodeHeader(req, header)
+	req := protocol.NewRequest(code, header)
 	answer, err := svc.call(topic, broker, req)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/resperr"
 	"skylark/internal/vfs"
 )
@@ -196,8 +197,7 @@ func (s *Service) offerKeys(ctx context.Context, c *client.Client, addr string, 
 		ours.Secret = s.ring.keys[0].Secret
 	}
 	s.mu.Unlock()
-	req := codec.NewRequest(codec.ReqSyncUsers)
-	codec.EncodeHeader(req, &SyncHeader{Salt: rand.Text(), Keys: true})
+	req := protocol.NewRequest(codec.ReqSyncUsers, &SyncHeader{Salt: rand.Text(), Keys: true})
 	if req.Body, err = json.Marshal(&ours); err != nil {
 		return theirs, err
 	}

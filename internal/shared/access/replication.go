@@ -12,6 +12,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/resperr"
 )
 
@@ -102,8 +103,7 @@ func (s *Service) ServeSync(h *SyncHeader, offered []byte) ([]byte, error) {
 func (s *Service) Sync(ctx context.Context, c *client.Client, master string) error {
 	own := s.state.Load()
 	h := SyncHeader{Version: own.version, Salt: rand.Text()}
-	req := codec.NewRequest(codec.ReqSyncUsers)
-	codec.EncodeHeader(req, &h)
+	req := protocol.NewRequest(codec.ReqSyncUsers, &h)
 	resp, err := c.Do(ctx, master, req)
 	if err != nil || len(resp.Body) == 0 {
 		return err

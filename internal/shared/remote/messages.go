@@ -10,6 +10,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/resperr"
 )
@@ -21,15 +22,6 @@ const maxParallelAcks = 32
 type Messages struct {
 	// Invoke sends a request to the master of a broker name. The response is nil if the request is oneway.
 	Invoke func(ctx context.Context, c *backend.Call, broker string, req *codec.Command) (*codec.Command, error)
-}
-
-// NewRequest returns a request with the fields of a header struct.
-func NewRequest(code int, header any) *codec.Command {
-	const usualFields = 12
-	req := codec.NewRequest(code)
-	req.Fields = make([]codec.Field, 0, usualFields)
-	codec.EncodeHeader(req, header)
-	return req
 }
 
 // Check turns a response other than SUCCESS into a *backend.Error.
@@ -89,7 +81,7 @@ func (m Messages) Ack(ctx context.Context, c *backend.Call, broker string, acks 
 	errs []error) {
 	work := func(first int) {
 		for i := first; i < len(acks); i += maxParallelAcks {
-			errs[i] = m.do(ctx, c, broker, NewRequest(codec.ReqAckMessage, &acks[i]), nil)
+			errs[i] = m.do(ctx, c, broker, protocol.NewRequest(codec.ReqAckMessage, &acks[i]), nil)
 		}
 	}
 	var others sync.WaitGroup
@@ -104,7 +96,7 @@ func (m Messages) Ack(ctx context.Context, c *backend.Call, broker string, acks 
 func (m Messages) ChangeInvisible(ctx context.Context, c *backend.Call, broker string,
 	h *codec.ChangeInvisibleTimeRequestHeader) (*codec.ChangeInvisibleTimeResponseHeader, error) {
 	result := new(codec.ChangeInvisibleTimeResponseHeader)
-	if err := m.do(ctx, c, broker, NewRequest(codec.ReqChangeMessageInvisibleTime, h), result); err != nil {
+	if err := m.do(ctx, c, broker, protocol.NewRequest(codec.ReqChangeMessageInvisibleTime, h), result); err != nil {
 		return nil, err
 	}
 	return result, nil
@@ -113,13 +105,13 @@ func (m Messages) ChangeInvisible(ctx context.Context, c *backend.Call, broker s
 // SendBack implements backend.Messages.
 func (m Messages) SendBack(ctx context.Context, c *backend.Call, broker string,
 	h *codec.ConsumerSendMsgBackRequestHeader) error {
-	return m.do(ctx, c, broker, NewRequest(codec.ReqConsumerSendMsgBack, h), nil)
+	return m.do(ctx, c, broker, protocol.NewRequest(codec.ReqConsumerSendMsgBack, h), nil)
 }
 
 // EndTransaction implements backend.Messages.
 func (m Messages) EndTransaction(ctx context.Context, c *backend.Call, broker string,
 	h *codec.EndTransactionRequestHeader) error {
-	req := NewRequest(codec.ReqEndTransaction, h)
+	req := protocol.NewRequest(codec.ReqEndTransaction, h)
 	if h.CommitOrRollback == codec.SysFlagTransactionNone { // brokers do not answer it
 		req.Flag = codec.FlagOneway
 	}
@@ -130,17 +122,17 @@ func (m Messages) EndTransaction(ctx context.Context, c *backend.Call, broker st
 func (m Messages) Recall(ctx context.Context, c *backend.Call, broker string, h *codec.RecallMessageRequestHeader) (
 	messageID string, err error) {
 	var result codec.RecallMessageResponseHeader
-	err = m.do(ctx, c, broker, NewRequest(codec.ReqRecallMessage, h), &result)
+	err = m.do(ctx, c, broker, protocol.NewRequest(codec.ReqRecallMessage, h), &result)
 	return result.MsgID, err
 }
 
 func popRequest(h *codec.PopMessageRequestHeader) *codec.Command {
 	if h.LiteClient == "" {
-		return NewRequest(codec.ReqPopMessage, h)
+		return protocol.NewRequest(codec.ReqPopMessage, h)
 	}
-	return NewRequest(codec.ReqPopLiteMessage, &codec.PopLiteMessageRequestHeader{ClientID: h.LiteClient, Topic: h.Topic,
-		ConsumerGroup: h.ConsumerGroup, MaxMsgNum: h.MaxMsgNums, InvisibleTime: h.InvisibleTime, PollTime: h.PollTime,
-		BornTime: h.BornTime, AttemptID: h.AttemptID})
+	return protocol.NewRequest(codec.ReqPopLiteMessage, &codec.PopLiteMessageRequestHeader{ClientID: h.LiteClient,
+		Topic: h.Topic, ConsumerGroup: h.ConsumerGroup, MaxMsgNum: h.MaxMsgNums, InvisibleTime: h.InvisibleTime,
+		PollTime: h.PollTime, BornTime: h.BornTime, AttemptID: h.AttemptID})
 }
 
 // SubscribeLite implements backend.Messages.

@@ -9,10 +9,10 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/acl"
 	"skylark/internal/shared/insight"
-	"skylark/internal/shared/remote"
 	"skylark/internal/shared/resperr"
 )
 
@@ -89,7 +89,7 @@ func (c *Cluster) loadUser(name string) (struct{}, error) {
 
 func (c *Cluster) copyUser(addr, name string) (found bool, err error) {
 	get := func(code int, header, into any) (found bool, err error) {
-		resp, err := c.own.Do(c.ctx, addr, remote.NewRequest(code, header))
+		resp, err := c.own.Do(c.ctx, addr, protocol.NewRequest(code, header))
 		if err != nil || len(resp.Body) == 0 {
 			return false, err
 		}

@@ -11,7 +11,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/shared/remote"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/resperr"
 )
 
@@ -220,7 +220,7 @@ func (c *Cluster) Record(ctx context.Context, broker string, at codec.PhyOffset)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := conn.Call(ctx, remote.NewRequest(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at}))
+	resp, err := conn.Call(ctx, protocol.NewRequest(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at}))
 	if err != nil {
 		return nil, Refusal(err)
 	}

@@ -9,9 +9,9 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/msgtrace"
-	"skylark/internal/shared/remote"
 )
 
 // Topic implements backend.Metadata. It creates no topics.
@@ -125,7 +125,7 @@ type route struct {
 
 func (c *Cluster) loadRoute(topic string) (r route, err error) {
 	var data body.TopicRouteData
-	resp, err := c.AskNameServers(remote.NewRequest(codec.ReqGetRouteInfoByTopic,
+	resp, err := c.AskNameServers(protocol.NewRequest(codec.ReqGetRouteInfoByTopic,
 		&codec.GetRouteInfoRequestHeader{Topic: topic, AcceptStandardJSONOnly: new(true)}))
 	if err == nil {
 		err = body.Decode(resp.Body, &data)

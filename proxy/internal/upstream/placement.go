@@ -10,8 +10,8 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/liveness"
-	"skylark/internal/shared/remote"
 	"skylark/internal/shared/resperr"
 )
 
@@ -23,7 +23,7 @@ type shares map[string]liveness.Share
 
 // fetchShares returns nil for a name server of Java or of an older release.
 func (c *Cluster) fetchShares(ctx context.Context, addr, topic string) (s shares, err error) {
-	req := remote.NewRequest(codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topic})
+	req := protocol.NewRequest(codec.ReqGetRouteInfoByTopic, &codec.GetRouteInfoRequestHeader{Topic: topic})
 	req.SetBool(liveness.Shares, true)
 	resp, err := c.own.Do(ctx, addr, req)
 	if Code(err) == codec.RespTopicNotExist {
