@@ -103,7 +103,7 @@ func (s *Session) Masters(ctx context.Context) (masters []Broker, err error) {
 		if b.ID == codec.MasterID {
 			masters = append(masters, b)
 		} else {
-			s.missing(fmt.Errorf("%s has no master", b.Name))
+			s.missing(errorf("%s has no master", b.Name))
 		}
 	}
 	if err == nil && len(masters) == 0 {

@@ -2,7 +2,6 @@ package ops
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -53,7 +52,7 @@ func (s *Session) pull(ctx context.Context, q Queue, visit func(*codec.Record) e
 	}
 	pulled, err := client.ParsePull(resp)
 	if err != nil {
-		return 0, fmt.Errorf("%v: %w", q.At, err)
+		return 0, errorf("%v: %w", q.At, err)
 	}
 	if pulled.NextBeginOffset <= q.MinOffset {
 		pulled.NextBeginOffset = q.MaxOffset

@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -130,7 +129,7 @@ func (s *Session) ResendDeadLetters(ctx context.Context, a *ResendArgs) (*Plan, 
 			}
 		}
 		q := Queue{At: m.At, Topic: topic, ID: m.Queue, MinOffset: m.Offset, MaxOffset: m.Offset + 1}
-		p.add(m.At.String(), "resend "+m.ID, func(ctx context.Context) (string, error) {
+		p.add(m.At.String(), s.textf("resend %s", m.ID), func(ctx context.Context) (string, error) {
 			return "", s.Read(ctx, q, Whole, func(m *Message) error { return resend(ctx, m) })
 		})
 	}
@@ -152,7 +151,7 @@ func (s *Session) planBulkResend(ctx context.Context, p *Plan, topic string, res
 		for from := q.MinOffset; from < q.MaxOffset; from += size {
 			chunk := q
 			chunk.MinOffset, chunk.MaxOffset = from, min(from+size, q.MaxOffset)
-			action := fmt.Sprintf("resend %d dead letters from offset %d", chunk.MaxOffset-from, from)
+			action := s.textf("resend %d dead letters from offset %d", chunk.MaxOffset-from, from)
 			p.add(q.At.String(), action, func(ctx context.Context) (string, error) {
 				return "", s.resendRange(ctx, chunk, resend)
 			}).needsEarlier = true
@@ -165,7 +164,7 @@ func (s *Session) resendRange(ctx context.Context, q Queue, resend resendFunc) e
 	next := q.MinOffset
 	err := s.Read(ctx, q, Whole, func(m *Message) error {
 		if err := resend(ctx, m); err != nil {
-			return fmt.Errorf("dead letter %s: %w", m.ID, err)
+			return errorf("dead letter %s: %w", m.ID, err)
 		}
 		next = m.Offset + 1
 		return nil

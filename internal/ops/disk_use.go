@@ -3,7 +3,6 @@ package ops
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -101,12 +100,12 @@ func (s *Session) previewLogLimits(ctx context.Context, b Broker, h *insight.Ret
 		}
 		return "may drop unread messages; the broker did not count them", false
 	}
-	text = fmt.Sprintf("drops %d bytes with %d unread messages", p.Bytes, p.Unread)
+	text = s.textf("drops %d bytes with %d unread messages", p.Bytes, p.Unread)
 	if p.Groups > 0 {
 		text += " of group " + p.Worst
 	}
 	if p.Groups > 1 {
-		text += fmt.Sprintf(" and %d more", p.Groups-1)
+		text += s.textf(" and %d more", p.Groups-1)
 	}
 	return text, p.Unread > 0
 }

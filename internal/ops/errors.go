@@ -3,7 +3,6 @@ package ops
 import (
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"syscall"
@@ -32,11 +31,11 @@ type kindError struct {
 
 // Invalidf returns an error about the caller's input.
 func Invalidf(format string, args ...any) error {
-	return kindError{fmt.Errorf(format, args...), Invalid}
+	return kindError{errorf(format, args...), Invalid}
 }
 
 func notFoundf(format string, args ...any) error {
-	return kindError{fmt.Errorf(format, args...), NotFound}
+	return kindError{errorf(format, args...), NotFound}
 }
 
 func unknownName(what, name string, known []string) error {
@@ -76,13 +75,13 @@ func ExplainLink(err error) error {
 	switch {
 	case err == nil:
 	case unverified:
-		return fmt.Errorf("%w; give the server's authority with --tls-ca, and its name with --tls-server-name", err)
+		return errorf("%w; give the server's authority with --tls-ca, and its name with --tls-server-name", err)
 	case strings.Contains(err.Error(), "remote error: tls:"):
-		return fmt.Errorf("%w; the server may want a certificate that it trusts (--tls-cert and --tls-key)", err)
+		return errorf("%w; the server may want a certificate that it trusts (--tls-cert and --tls-key)", err)
 	case hungUp && errors.Is(err, client.ErrClosed):
-		return fmt.Errorf("%w; a server with tls.server.mode=enforcing hangs up on a client without --tls or --tls-ca", err)
+		return errorf("%w; a server with tls.server.mode=enforcing hangs up on a client without --tls or --tls-ca", err)
 	case hungUp: // in the handshake
-		return fmt.Errorf("%w; a server with tls.server.mode=disabled hangs up on a client with --tls", err)
+		return errorf("%w; a server with tls.server.mode=disabled hangs up on a client with --tls", err)
 	}
 	return err
 }

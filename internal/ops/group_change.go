@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -64,7 +63,7 @@ func (spec *GroupSpec) applyTo(c *body.SubscriptionGroupConfig) error {
 	if spec.RetryPolicy != "" {
 		c.GroupRetryPolicy = &body.GroupRetryPolicy{}
 		if err := body.Decode([]byte(spec.RetryPolicy), c.GroupRetryPolicy); err != nil {
-			return fmt.Errorf("retryPolicy: %w", err)
+			return errorf("retryPolicy: %w", err)
 		}
 		if c.GroupRetryPolicy.Type == "" {
 			return errors.New("retryPolicy: the type is neither CUSTOMIZED nor EXPONENTIAL")
@@ -79,7 +78,7 @@ func (s *Session) planGroup(p *Plan, b Broker, spec *GroupSpec, old *body.Subscr
 	if err := spec.applyTo(&c); err != nil {
 		return Invalidf("group %q: %w", spec.Name, err)
 	}
-	action := "create group " + spec.Name
+	action := s.textf("create group %s", spec.Name)
 	if old != nil {
 		after := groupSpecOf(&c)
 		after.Attributes = nil
@@ -87,7 +86,7 @@ func (s *Session) planGroup(p *Plan, b Broker, spec *GroupSpec, old *body.Subscr
 		if changes == "" {
 			return nil
 		}
-		action = "update group " + spec.Name + ": " + changes
+		action = s.textf("update group %s: %s", spec.Name, changes)
 	}
 	p.addRequest(s, b, action, BodyRequest(codec.ReqUpdateAndCreateSubscriptionGroup, nil, &c))
 	return nil

@@ -2,7 +2,6 @@ package ops
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -69,14 +68,14 @@ func (o *Handover) handOver(ctx context.Context, addr string, h *codec.HandoverR
 	req := Request(codec.ReqHandover, &codec.HandoverRequestHeader{To: o.To, WaitMillis: o.Wait.Milliseconds()})
 	answer, err := o.Client.Do(ctx, addr, req)
 	if insight.IsUnsupported(err) {
-		return fmt.Errorf("admin: the master at %s is no Skylark: it can only be switched at once (mqadmin electMaster), which "+
+		return errorf("admin: the master at %s is no Skylark: it can only be switched at once (mqadmin electMaster), which "+
 			"sends that are under way notice", addr)
 	}
 	if err != nil {
-		return fmt.Errorf("admin: %w", err)
+		return errorf("admin: %w", err)
 	}
 	if err := codec.DecodeHeader(answer, h); err != nil {
-		return fmt.Errorf("admin: %w", err)
+		return errorf("admin: %w", err)
 	}
 	o.Say("new master: %d at %s, epoch %d", h.MasterBrokerID, h.MasterAddress, h.MasterEpoch)
 	o.Say("requests waited for %d ms, %d of them; the replica had caught up after %d ms", h.HeldMillis, h.HeldRequests,
@@ -91,12 +90,12 @@ func (o *Handover) findMaster(ctx context.Context) (string, error) {
 	if len(o.Controller) == 0 {
 		info, err := client.NewNameServers(o.Client, o.Namesrv).ClusterInfo(ctx)
 		if err != nil {
-			return "", fmt.Errorf("admin: name servers: %w", err)
+			return "", errorf("admin: name servers: %w", err)
 		}
 		if addr := client.Masters(info)[o.Broker]; addr != "" {
 			return addr, nil
 		}
-		return "", fmt.Errorf("admin: the name servers know no master of %s", o.Broker)
+		return "", errorf("admin: the name servers know no master of %s", o.Broker)
 	}
 	return (&Controllers{o.Client, slices.Clone(o.Controller)}).master(ctx, o.Broker)
 }

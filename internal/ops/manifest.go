@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 
 	"go.yaml.in/yaml/v3"
 
@@ -106,7 +105,7 @@ func (s *Session) Apply(ctx context.Context, a *ApplyArgs) (*Plan, error) {
 		if len(problems) > maxProblems {
 			break
 		} else if err := run.add(ctx, e); err != nil {
-			problems = append(problems, fmt.Errorf("line %d: %w", e.line, err))
+			problems = append(problems, errorf("line %d: %w", e.line, err))
 		}
 	}
 	if len(problems) > 0 {
@@ -166,7 +165,7 @@ func (run *application) add(ctx context.Context, e manifestEntry) error {
 
 func (run *application) claim(place string, line int) error {
 	if first, twice := run.seen[place]; twice {
-		return fmt.Errorf("line %d already has %s", first, place)
+		return errorf("line %d already has %s", first, place)
 	}
 	run.seen[place] = line
 	return nil

@@ -1,7 +1,6 @@
 package ops
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"sort"
@@ -54,7 +53,7 @@ func cutManifest(text string, afterMarks int) (*cutter, error) {
 		b, blankFollows := text[i], i+1 == len(text) || text[i+1] <= ' ' || text[i+1] >= 0x80
 		if strings.IndexByte(",:[{?#", b) >= 0 && (b != '#' || c.quote != '#') || b == '-' && blankFollows {
 			if c.marks++; c.marks > maxDocumentMarks {
-				return nil, fmt.Errorf("line %d: more than %d values or comments in one entry, or outside the lists", c.line,
+				return nil, errorf("line %d: more than %d values or comments in one entry, or outside the lists", c.line,
 					maxDocumentMarks)
 			}
 		}
@@ -163,7 +162,7 @@ func (c *cutter) checkSeam(doc *yaml.Node) error {
 	}
 	c.lastKey = doc.Content[len(doc.Content)-2].Value
 	if _, afterCut := slices.BinarySearch(c.cuts, doc.Line-1); afterCut && doc.Content[0].Value != before {
-		return fmt.Errorf("line %d: a long list needs a plain key on a line of its own", c.original(doc.Line+1))
+		return errorf("line %d: a long list needs a plain key on a line of its own", c.original(doc.Line+1))
 	}
 	return nil
 }
@@ -186,5 +185,5 @@ func (c *cutter) restoreLine(err error) error {
 	if notNumber != nil {
 		return err
 	}
-	return fmt.Errorf("yaml: line %d:%s", c.original(line), text)
+	return errorf("yaml: line %d:%s", c.original(line), text)
 }

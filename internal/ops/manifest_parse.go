@@ -2,7 +2,6 @@ package ops
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"reflect"
@@ -38,7 +37,7 @@ func parseManifest(text string) ([]manifestEntry, []error) {
 	entries, problems := parseInCuts(text, cutAfterMarks)
 	if len(problems) > 0 {
 		text, _ = textenc.DecodeYAML(text) // its error is among the problems
-		problems[0] = fmt.Errorf("%w%s", problems[0], textenc.BlankHint(text))
+		problems[0] = errorf("%w%s", problems[0], textenc.BlankHint(text))
 	}
 	return entries, problems
 }
@@ -89,10 +88,10 @@ func parseInCuts(text string, afterMarks int) ([]manifestEntry, []error) {
 
 func (r *manifestReader) addDocument(node *yaml.Node) error {
 	if r.values -= yamlsize.Values(node, r.values); r.values < 0 {
-		return fmt.Errorf("line %d: aliases stand for more values than the file has bytes", node.Line)
+		return errorf("line %d: aliases stand for more values than the file has bytes", node.Line)
 	}
 	if node.Kind == yaml.MappingNode && len(node.Content) > maxEntryValues { // the library compares all keys with each other
-		return fmt.Errorf("line %d: want only the keys topics, groups, users and settings", node.Line)
+		return errorf("line %d: want only the keys topics, groups, users and settings", node.Line)
 	}
 	var doc struct {
 		Topics   []yaml.Node `yaml:"topics"`
@@ -118,7 +117,7 @@ func (r *manifestReader) addDocument(node *yaml.Node) error {
 		} else if err := e.fill(&item); err != nil {
 			r.problems = append(r.problems, err)
 		} else if what := e.String(); r.lines[what] > 0 {
-			r.problems = append(r.problems, fmt.Errorf("line %d: line %d already has %s", e.line, r.lines[what], what))
+			r.problems = append(r.problems, errorf("line %d: line %d already has %s", e.line, r.lines[what], what))
 		} else {
 			r.entries, r.lines[what] = append(r.entries, e), e.line
 		}
@@ -148,13 +147,13 @@ func (e manifestEntry) String() string {
 
 func (e manifestEntry) fill(node *yaml.Node) error {
 	if yamlsize.Values(node, maxEntryValues) > maxEntryValues {
-		return fmt.Errorf("line %d: the entry has more than %d keys and values", e.line, maxEntryValues)
+		return errorf("line %d: the entry has more than %d keys and values", e.line, maxEntryValues)
 	}
 	if err := decodeStrictly(node, e.spec); err != nil {
 		return err
 	}
 	if err := checkParams(e.spec); err != nil {
-		return fmt.Errorf("line %d: %w", e.line, err)
+		return errorf("line %d: %w", e.line, err)
 	}
 	return nil
 }
@@ -167,10 +166,10 @@ func decodeStrictly(node *yaml.Node, into any) error {
 		keys = append(keys, key)
 	}
 	if tag := node.ShortTag(); tag != "!!map" && tag != "!!null" {
-		return fmt.Errorf("line %d: want keys with values, such as %s", node.Line, keys[0])
+		return errorf("line %d: want keys with values, such as %s", node.Line, keys[0])
 	}
 	if line := emptyKey(node); line > 0 {
-		return fmt.Errorf("line %d: a key is empty", line)
+		return errorf("line %d: a key is empty", line)
 	}
 	var fields map[string]yaml.Node // with merged keys resolved
 	if err := node.Decode(&fields); err != nil {
@@ -179,9 +178,9 @@ func decodeStrictly(node *yaml.Node, into any) error {
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		switch value := fields[key]; {
 		case !slices.Contains(keys, key):
-			return fmt.Errorf("line %d: unknown key %q%s", value.Line, key, nearest.Hint(key, keys))
+			return errorf("line %d: unknown key %q%s", value.Line, key, nearest.Hint(key, keys))
 		case key != "name" && value.ShortTag() == "!!float":
-			return fmt.Errorf("line %d: %s is not a whole number", value.Line, value.Value)
+			return errorf("line %d: %s is not a whole number", value.Line, value.Value)
 		}
 	}
 	for i, key := range keys {
@@ -211,7 +210,7 @@ func decodeField(key string, node yaml.Node, field reflect.Value) error {
 		if err = p.Set(node.Value); err == nil {
 			return nil
 		} else if node.Kind == yaml.ScalarNode {
-			err = fmt.Errorf("%w, not %.100q", err, node.Value)
+			err = errorf("%w, not %.100q", err, node.Value)
 		}
 	case kind == "list":
 		err = errors.New("want a list, such as [a, b] or lines that begin with a dash")
@@ -220,7 +219,7 @@ func decodeField(key string, node yaml.Node, field reflect.Value) error {
 	default:
 		err = errors.New("want a single value")
 	}
-	return fmt.Errorf("line %d: %s: %w", line, key, err)
+	return errorf("line %d: %s: %w", line, key, err)
 }
 
 // emptyKey returns the line of a key that is null, also among merged keys and attributes, or 0. The library would drop it.

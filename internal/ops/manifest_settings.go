@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -95,7 +94,7 @@ func (s *Session) brokerNames(ctx context.Context, all []brokerSettings) (map[st
 
 func (run *application) addSetting(ctx context.Context, line int, spec *SettingSpec) (err error) {
 	if !slices.Contains(manifestKeys, spec.Name) {
-		return fmt.Errorf("setting %q is not one of %v%s", spec.Name, manifestKeys, nearest.Hint(spec.Name, manifestKeys))
+		return errorf("setting %q is not one of %v%s", spec.Name, manifestKeys, nearest.Hint(spec.Name, manifestKeys))
 	}
 	if run.settings == nil {
 		if run.settings, err = run.s.allSettings(ctx); err == nil {
@@ -129,7 +128,7 @@ func (run *application) addSetting(ctx context.Context, line int, spec *SettingS
 	}
 	for i, r := range chosen {
 		if _, ours := r.Value[keyLogBytes]; !ours {
-			return fmt.Errorf("%s does not know %s; name the other brokers", r.Broker, spec.Name)
+			return errorf("%s does not know %s; name the other brokers", r.Broker, spec.Name)
 		}
 		if err := cmp.Or(run.claim("setting "+spec.Name+" on "+r.Broker.Addr, line), checkSetting(r.Value, spec)); err != nil {
 			return err

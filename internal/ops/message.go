@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"encoding/base64"
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -148,7 +147,7 @@ func eachRecord(b Broker, records []byte, visit func(*codec.Record) error) error
 	for len(records) > 0 {
 		rec, err := codec.ParseRecord(records, false)
 		if err != nil || rec.IsBlank() {
-			return fmt.Errorf("%v: %w", b, cmp.Or(err, codec.ErrCorrupt))
+			return errorf("%v: %w", b, cmp.Or(err, codec.ErrCorrupt))
 		}
 		if err := visit(&rec); err != nil {
 			return err

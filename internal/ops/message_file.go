@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"io"
 	"maps"
@@ -115,7 +114,7 @@ func parseLine(text []byte) (*Message, error) {
 	case !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0:
 		return nil, errors.New("it is not UTF-8; save the file as UTF-8")
 	case mistyped && wrong.Field != "":
-		return nil, fmt.Errorf("the field %s must be of type %v", wrong.Field[strings.LastIndex(wrong.Field, ".")+1:], wrong.Type)
+		return nil, errorf("the field %s must be of type %v", wrong.Field[strings.LastIndex(wrong.Field, ".")+1:], wrong.Type)
 	case mistyped, errors.Is(err, io.ErrUnexpectedEOF), err == nil && d.InputOffset() < int64(len(text)):
 		return nil, errors.New("each line must be one whole JSON object, and end with LF or CRLF")
 	case err != nil:
@@ -132,7 +131,7 @@ func parseLine(text []byte) (*Message, error) {
 	case m.Encoding == "":
 		m.Record.Body = []byte(m.Body)
 	default:
-		err = fmt.Errorf("the encoding %.20q is not base64", m.Encoding)
+		err = errorf("the encoding %.20q is not base64", m.Encoding)
 	}
 	if err != nil {
 		return nil, err
@@ -161,19 +160,19 @@ func (s *Session) ImportMessages(ctx context.Context, a *ImportArgs) (*Plan, err
 	if err := a.each(ctx, func(int, *Message) error { total++; return nil }); err != nil || total == 0 {
 		return nil, cmp.Or(err, Invalidf("the file has no messages"))
 	}
-	p.add("any master", fmt.Sprintf("send %d messages to %s", total, a.Topic), func(ctx context.Context) (string, error) {
+	p.add("any master", s.textf("send %d messages to %s", total, a.Topic), func(ctx context.Context) (string, error) {
 		return "", a.each(context.WithoutCancel(ctx), func(line int, m *Message) error {
 			if ctx.Err() != nil {
-				return fmt.Errorf("the import was stopped before line %d; --from-line goes on from there", line)
+				return errorf("the import was stopped before line %d; --from-line goes on from there", line)
 			}
 			if m.Home != "" && m.Home != a.Topic { // or the copy would also reach the light queues of the original
 				delete(m.Properties, codec.PropInnerMultiDispatch)
 			}
 			if err := s.sendLine(ctx, m, queues); err != nil {
-				return fmt.Errorf("line %d failed, and the lines before it were sent: %w", line, err)
+				return errorf("line %d failed, and the lines before it were sent: %w", line, err)
 			}
 			if sent++; sent%10_000 == 0 && p.Waiting != nil {
-				p.Waiting(fmt.Sprintf("%d of %d messages are sent", sent, total))
+				p.Waiting(s.textf("%d of %d messages are sent", sent, total))
 			}
 			return nil
 		})

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -117,17 +116,17 @@ func (s *Session) CreateMirror(ctx context.Context, a *CreateMirrorArgs) (*Plan,
 		c.Spec.Broker = sources[b.Name]
 		report, err := s.changeMirror(ctx, b, c)
 		if err != nil {
-			return nil, fmt.Errorf("nothing was changed: %w", err)
+			return nil, errorf("nothing was changed: %w", err)
 		}
 		for _, topic := range report.Topics {
 			taken[topic] = append(taken[topic], b.Name)
 		}
 		c.Action = insight.CreateMirror
-		s.addMirrorStep(p, b, fmt.Sprintf("mirror %d topics from %s", len(report.Topics), c.Spec.Broker), c)
+		s.addMirrorStep(p, b, s.textf("mirror %d topics from %s", len(report.Topics), c.Spec.Broker), c)
 	}
 	if a.CopyUsers {
 		if err := s.planUsers(ctx, p, masters, c); err != nil {
-			return nil, fmt.Errorf("nothing was changed: %w", err)
+			return nil, errorf("nothing was changed: %w", err)
 		}
 	}
 	for _, pattern := range a.Topics {
@@ -237,7 +236,7 @@ func (s *Session) planMirror(ctx context.Context, c insight.MirrorChange) (*Plan
 	parts, err := s.mirrorParts(ctx, c.Name, false)
 	p := &Plan{}
 	for _, r := range parts {
-		s.addMirrorStep(p, r.Broker, fmt.Sprintf("%s mirror %s", c.Action, c.Name), c)
+		s.addMirrorStep(p, r.Broker, s.textf("%s mirror %s", c.Action, c.Name), c)
 	}
 	return p, parts, cmp.Or(err, s.requireComplete())
 }

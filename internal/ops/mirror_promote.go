@@ -108,7 +108,7 @@ func (run *promotion) check() error {
 		case m.Paused:
 			return Invalidf("mirror %s is paused", m.Name)
 		case m.Problem != "":
-			return fmt.Errorf("%s: %s; for a source that is gone, use --force", r.Broker.Name, m.Problem)
+			return errorf("%s: %s; for a source that is gone, use --force", r.Broker.Name, m.Problem)
 		case m.HoldsOffsets:
 			return Invalidf("%s", m.HoldReason())
 		case len(m.Spec.Groups) > 0:
@@ -120,7 +120,7 @@ func (run *promotion) check() error {
 			}
 			for _, q := range t.Queues {
 				if q.Stopped && run.chosen(t) && !run.Force {
-					return fmt.Errorf("queue %d of %s on %s has stopped: %s", q.ID, t.Name, r.Broker.Name, q.Problem)
+					return errorf("queue %d of %s on %s has stopped: %s", q.ID, t.Name, r.Broker.Name, q.Problem)
 				}
 			}
 		}
@@ -150,7 +150,7 @@ func (run *promotion) caughtUp(m *insight.Mirror) error {
 	}
 	for _, t := range m.Topics {
 		if (run.chosen(t) || !isOrdinary(t)) && t.Lag > 0 && t.LagMillis > maxPromotionLag.Milliseconds() {
-			return fmt.Errorf("%s is %d messages behind", t.Name, t.Lag)
+			return errorf("%s is %d messages behind", t.Name, t.Lag)
 		}
 	}
 	return nil
@@ -191,7 +191,7 @@ func (run *promotion) begin(ctx context.Context) (string, error) {
 	errs := make([]error, len(run.parts))
 	parallel(len(errs), func(i int) { _, errs[i] = run.s.changeMirror(ctx, run.parts[i].Broker, c) })
 	if err := errors.Join(errs...); err != nil {
-		return "", fmt.Errorf("%w; repeat the command, since some topics may take sends nowhere", err)
+		return "", errorf("%w; repeat the command, since some topics may take sends nowhere", err)
 	}
 	return "", nil
 }
@@ -207,14 +207,14 @@ func (run *promotion) await(ctx context.Context, ready func(*insight.Mirror) err
 		}
 		for _, r := range parts {
 			if objection := ready(r.Value); objection != nil {
-				err = fmt.Errorf("%s: %w", r.Broker.Name, objection)
+				err = errorf("%s: %w", r.Broker.Name, objection)
 			}
 		}
 		if err == nil {
 			return nil
 		}
 		if time.Now().After(deadline) || !Wait(ctx, mirrorLookInterval) {
-			return fmt.Errorf("not finished: %w; see mirror status", err)
+			return errorf("not finished: %w; see mirror status", err)
 		}
 	}
 }

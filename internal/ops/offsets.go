@@ -124,7 +124,7 @@ func (s *Session) ResetOffsets(ctx context.Context, a *ResetArgs) (*Plan, error)
 			p.Offsets = append(p.Offsets, change)
 		}
 		if changes := p.Offsets[first:]; len(changes) > 0 {
-			action := fmt.Sprintf("reset group %s in %d queues of %s", a.Group, len(changes), a.Topic)
+			action := s.textf("reset group %s in %d queues of %s", a.Group, len(changes), a.Topic)
 			p.add(r.Broker.String(), action, func(ctx context.Context) (string, error) {
 				return "", s.reset(ctx, r.Broker, a, millis, changes)
 			})
@@ -174,7 +174,7 @@ func (s *Session) reset(ctx context.Context, b Broker, a *ResetArgs, millis int6
 		return unknown
 	case inBroker, unknown == nil && len(members.ConnectionSet) == 0:
 	case a.Queue != nil:
-		return fmt.Errorf("%v resets a single queue only with useServerSideResetOffset, or while the group is offline", b)
+		return errorf("%v resets a single queue only with useServerSideResetOffset, or while the group is offline", b)
 	default:
 		if err := send(); !client.IsResponse(err, codec.RespConsumerNotOnline) {
 			return err

@@ -84,7 +84,7 @@ func (p Param) Set(text string) error {
 	default:
 		n, err := strconv.ParseInt(text, 10, v.Type().Bits())
 		if err != nil {
-			return fmt.Errorf("want a whole number of at most %d bits", v.Type().Bits())
+			return errorf("want a whole number of at most %d bits", v.Type().Bits())
 		}
 		v.SetInt(n)
 	}

@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -87,7 +86,7 @@ func (s *Session) javaCount(ctx context.Context, b Broker, kind, topic string) s
 			total += m.Count
 		}
 	}
-	return fmt.Sprintf("; it counts %d", total)
+	return s.textf("; it counts %d", total)
 }
 
 // ListTimers lists the delayed messages that are due next.
@@ -112,6 +111,6 @@ func (s *Session) ResumeTransaction(ctx context.Context, a *IDArgs) (*Plan, erro
 		return nil, Invalidf("message %s is not a transaction that was given up", a.ID)
 	}
 	p, h := &Plan{}, &codec.ResumeCheckHalfMessageRequestHeader{Topic: m.Properties[codec.PropRealTopic], MsgID: m.OffsetID}
-	p.addRequest(s, m.At, "check transaction "+m.ID+" again", Request(codec.ReqResumeCheckHalfMessage, h))
+	p.addRequest(s, m.At, s.textf("check transaction %s again", m.ID), Request(codec.ReqResumeCheckHalfMessage, h))
 	return p, nil
 }

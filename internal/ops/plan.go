@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"skylark/codec"
 )
@@ -115,6 +114,6 @@ func (p *Plan) Run(ctx context.Context, progress func(done, total int)) error {
 	case done == 0:
 		return err
 	default:
-		return fmt.Errorf("only %d of %d steps were done: %w", done, len(p.Steps), err)
+		return errorf("only %d of %d steps were done: %w", done, len(p.Steps), err)
 	}
 }

@@ -183,11 +183,11 @@ func (s *Session) PromoteReplica(ctx context.Context, a *SlaveArgs) (*Plan, erro
 		return nil, Invalidf("%s", g.Replicas[i].Error)
 	case i > 0:
 		h := &codec.HandoverRequestHeader{To: g.Replicas[i].ID, WaitMillis: catchUpTime.Milliseconds()}
-		p.add(master.String(), fmt.Sprintf("hand the master's role to %s", a.Replica), func(ctx context.Context) (string, error) {
+		p.add(master.String(), s.textf("hand the master's role to %s", a.Replica), func(ctx context.Context) (string, error) {
 			ctx, cancel := context.WithTimeout(ctx, catchUpTime+switchTime)
 			defer cancel()
 			_, err := s.Call(ctx, master, Request(codec.ReqHandover, h))
-			return fmt.Sprintf("keep %s running for 30 s, until clients have found the new master", master.Addr), err
+			return s.textf("keep %s running for 30 s, until clients have found the new master", master.Addr), err
 		})
 	}
 	return p, nil

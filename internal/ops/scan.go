@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -63,7 +62,7 @@ func (s *scanner) scan(ctx context.Context, q Queue, limit int) (found []*Messag
 	records, got, err := s.slice(ctx, q, &insight.SearchHeader{Topic: q.Topic, Queue: q.ID, From: q.MinOffset, To: q.MaxOffset,
 		Limit: int32(limit), Where: s.Where, Contains: s.Contains, Key: s.key})
 	if err == nil && got.Next <= q.MinOffset {
-		err = fmt.Errorf("%v cannot read offset %d of %s", q.At, q.MinOffset, q.Topic)
+		err = errorf("%v cannot read offset %d of %s", q.At, q.MinOffset, q.Topic)
 	}
 	if err != nil {
 		return nil, got, err
@@ -103,7 +102,7 @@ func (s *scanner) scanReplicas(ctx context.Context, q Queue, limit int) ([]*Mess
 		}
 		failure = cmp.Or(failure, err)
 	}
-	return nil, insight.Scanned{}, cmp.Or(failure, fmt.Errorf("broker %s is no longer registered", q.Broker))
+	return nil, insight.Scanned{}, cmp.Or(failure, errorf("broker %s is no longer registered", q.Broker))
 }
 
 // checkReplica reports a gap if a slave lacks the end of a range that its master had.
@@ -113,7 +112,7 @@ func (s *scanner) checkReplica(ctx context.Context, q Queue) error {
 	}
 	queues, _, err := s.queues(ctx, Only(q.At), q.Topic)
 	if err == nil && !slices.ContainsFunc(queues, func(o Queue) bool { return o.ID == q.ID && o.MaxOffset >= q.MaxOffset }) {
-		s.missing(fmt.Errorf("%v stands in for its master, and lacks the newest messages of %s", q.At, q.Topic))
+		s.missing(errorf("%v stands in for its master, and lacks the newest messages of %s", q.At, q.Topic))
 	}
 	return err
 }

@@ -3,7 +3,6 @@ package ops
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net/netip"
@@ -76,7 +75,7 @@ func (s *Session) SendMessage(ctx context.Context, a *SendArgs) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.add("any master", fmt.Sprintf("send %d bytes to %s", len(a.Body), a.Topic), func(ctx context.Context) (string, error) {
+	p.add("any master", s.textf("send %d bytes to %s", len(a.Body), a.Topic), func(ctx context.Context) (string, error) {
 		b, id, err := s.writableQueue(ctx, a.Topic, a.Queue)
 		if err == nil {
 			p.Steps[len(p.Steps)-1].Server = b.String()

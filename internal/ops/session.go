@@ -66,6 +66,7 @@ type Session struct {
 	down     map[string]error // by address
 	warnings []string
 	partial  bool
+	phrases  []*phrase
 }
 
 // NewSession returns a session, which needs no closing.
@@ -82,7 +83,7 @@ func (s *Session) warnf(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if text := fmt.Sprintf(format, args...); len(s.warnings) < maxWarnings && !slices.Contains(s.warnings, text) {
-		s.warnings = append(s.warnings, text)
+		s.warnings, s.phrases = append(s.warnings, text), append(s.phrases, &phrase{errors.New(text), format, args})
 	}
 }
 
@@ -129,14 +130,14 @@ func (s *Session) Call(ctx context.Context, b Broker, req *codec.Command) (*code
 	case b.Addr == s.Direct && insight.IsUnsupported(err) && s.isNameServer(ctx, b.Addr):
 		return resp, Invalidf("%s is a name server; give it with -n, and a broker with -b", b.Addr)
 	case isResponse(err), ctx.Err() != nil:
-		return resp, fmt.Errorf("%v: %w", b, err)
+		return resp, errorf("%v: %w", b, err)
 	case errors.Is(err, client.ErrTimeout):
 		err = errors.New("it did not answer in time")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.down[b.Addr] == nil {
-		s.down[b.Addr] = fmt.Errorf("%v is unreachable: %w", b, ExplainLink(err))
+		s.down[b.Addr] = errorf("%v is unreachable: %w", b, ExplainLink(err))
 	}
 	return nil, s.down[b.Addr]
 }
@@ -156,7 +157,7 @@ func (s *Session) AskNameServers(ctx context.Context, req *codec.Command) (*code
 	}
 	resp, err := client.NewNameServers(s.Client, s.NameServers).Do(ctx, req)
 	if err != nil && !isResponse(err) {
-		err = fmt.Errorf("no name server of %v is reachable: %w", s.NameServers, ExplainLink(err))
+		err = errorf("no name server of %v is reachable: %w", s.NameServers, ExplainLink(err))
 	}
 	return resp, ExplainPort(s.NameServers, err)
 }

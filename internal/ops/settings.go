@@ -108,7 +108,7 @@ func (s *Session) planSetting(ctx context.Context, answers []brokerSettings, a *
 	p, req := &Plan{}, SettingRequest(codec.ReqUpdateBrokerConfig, a.Key, *a.Value)
 	for _, r := range answers {
 		s.countReplicas(ctx, r.Broker.Name, r.Value) // one that is down keeps its old value
-		action := "set " + a.Key + "=" + *a.Value
+		action := s.textf("set %s=%s", a.Key, *a.Value)
 		if limits, shorter := shortensLog(r.Value, a.Key, *a.Value); shorter {
 			loss, unread := s.previewLogLimits(ctx, r.Broker, &limits)
 			// Scripts for earlier releases set the hours without a confirmation.

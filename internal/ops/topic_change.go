@@ -52,7 +52,7 @@ func parsePerm(text string) (int32, error) {
 			return int32(perm), nil
 		}
 	}
-	return 0, fmt.Errorf("perm %q is not RW, R, W or none", text)
+	return 0, errorf("perm %q is not RW, R, W or none", text)
 }
 
 func topicSpecOf(c *body.TopicConfig) TopicSpec {
@@ -105,7 +105,7 @@ func (spec *TopicSpec) applyTo(h *codec.CreateTopicRequestHeader, old *body.Topi
 	setIf(&h.Order, spec.Order)
 	for _, n := range []int32{h.ReadQueueNums, h.WriteQueueNums} {
 		if n < 1 || n > topic.MaxQueueNums {
-			return fmt.Errorf("%d queues are not in [1, %d]", n, topic.MaxQueueNums)
+			return errorf("%d queues are not in [1, %d]", n, topic.MaxQueueNums)
 		}
 	}
 	if spec.Perm != "" {
@@ -137,7 +137,7 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 	if isOwnTopic(b, spec.Name) {
 		return Invalidf("topic %q belongs to the broker", spec.Name)
 	}
-	action := fmt.Sprintf("create topic %s: %d queues, %s", spec.Name, h.ReadQueueNums, permText(h.Perm))
+	action := s.textf("create topic %s: %d queues, %s", spec.Name, h.ReadQueueNums, permText(h.Perm))
 	if old != nil {
 		action = "update topic " + spec.Name + ": " + differences(topicSpecOf(old), TopicSpec{Name: spec.Name,
 			Queues: &h.ReadQueueNums, WriteQueues: &h.WriteQueueNums, Perm: permText(h.Perm), Order: &h.Order})
@@ -234,7 +234,7 @@ func (s *Session) DeleteTopic(ctx context.Context, a *TopicArgs) (*Plan, error) 
 func (s *Session) planDeletion(p *Plan, name string, holders []Answer[*body.TopicConfig]) {
 	for _, r := range holders {
 		req := Request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: name})
-		p.addRequest(s, r.Broker, "delete topic "+name+" and its messages", req).needsEarlier = true
+		p.addRequest(s, r.Broker, s.textf("delete topic %s and its messages", name), req).needsEarlier = true
 	}
 	if len(holders) == 0 {
 		return
@@ -244,10 +244,10 @@ func (s *Session) planDeletion(p *Plan, name string, holders []Answer[*body.Topi
 		return
 	}
 	for _, addr := range s.NameServers {
-		p.add("name server "+addr, "delete the route of "+name, func(ctx context.Context) (string, error) {
+		p.add("name server "+addr, s.textf("delete the route of %s", name), func(ctx context.Context) (string, error) {
 			h := &codec.DeleteTopicInNamesrvRequestHeader{Topic: name, ClusterName: s.Cluster}
 			if _, err := s.Client.Do(ctx, addr, Request(codec.ReqDeleteTopicInNamesrv, h)); err != nil {
-				s.missing(fmt.Errorf("name server %s may still have the route of %s: %w", addr, name, err))
+				s.missing(errorf("name server %s may still have the route of %s: %w", addr, name, err))
 				return "not confirmed", nil // the other name servers must still hear of it
 			}
 			return "", nil

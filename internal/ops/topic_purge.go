@@ -80,7 +80,7 @@ func (s *Session) PurgeTopic(ctx context.Context, a *PurgeArgs) (*Plan, error) {
 	for _, r := range configs {
 		loss, err := s.previewLoss(ctx, r.Broker, h)
 		if insight.IsUnsupported(err) {
-			return nil, fmt.Errorf("%s cannot purge topics: it runs Java or an earlier release", r.Broker)
+			return nil, errorf("%s cannot purge topics: it runs Java or an earlier release", r.Broker)
 		} else if err != nil {
 			return nil, err
 		}

@@ -42,7 +42,7 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("the unread messages of %s cannot be counted; --no-drain removes the queues anyway: %w",
+		return errorf("the unread messages of %s cannot be counted; --no-drain removes the queues anyway: %w",
 			sh.after.Topic, err)
 	}
 	if left.messages > 0 {
@@ -95,7 +95,7 @@ func (sh *shrink) unreadByBroadcast(ctx context.Context, group string) (most int
 		info, err := sh.s.RunningInfo(ctx, sh.broker,
 			&codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: c.ClientID})
 		if cancel(); err != nil {
-			return 0, fmt.Errorf("client %s of group %s does not tell its offsets: %w", c.ClientID, group, err)
+			return 0, errorf("client %s of group %s does not tell its offsets: %w", c.ClientID, group, err)
 		}
 		subscribes := slices.ContainsFunc(info.SubscriptionSet, func(s *body.SubscriptionData) bool {
 			return s != nil && s.Topic == sh.after.Topic
@@ -126,7 +126,7 @@ func (sh *shrink) ends(ctx context.Context) (ends []int64, _ error) {
 		}
 		end, err := strconv.ParseInt(resp.Get("offset"), 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("the end of queue %d: %w", id, err)
+			return nil, errorf("the end of queue %d: %w", id, err)
 		}
 		ends = append(ends, end)
 	}
@@ -178,7 +178,7 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 			return err
 		}
 	}
-	return fmt.Errorf("producers still send to the queues that %s is to lose, so those are still read", sh.after.Topic)
+	return errorf("producers still send to the queues that %s is to lose, so those are still read", sh.after.Topic)
 }
 
 // awaitDrained returns the ends that all groups have reached. It fails when their lag has stopped falling.
@@ -196,7 +196,7 @@ func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
 			}
 		}
 		if time.Since(moved) > commitDelay {
-			return nil, fmt.Errorf("topic %s has %s. Producers leave those queues, which are still read; repeat the change "+
+			return nil, errorf("topic %s has %s. Producers leave those queues, which are still read; repeat the change "+
 				"when the groups have caught up, or use topic update --no-drain", sh.after.Topic, left)
 		}
 		if !Wait(ctx, lookInterval) {

@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -184,17 +183,17 @@ func (s *Session) delivery(ctx context.Context, m *Message, topic, group string,
 		}
 		return d, err
 	case codec.IsDLQTopic(last.Topic):
-		return Delivery{State: Dead, Detail: fmt.Sprintf("given up at %s", last.Stored.Format(time.RFC3339))}, nil
+		return Delivery{State: Dead, Detail: s.textf("given up at %s", last.Stored.Format(time.RFC3339))}, nil
 	case !codec.IsRetryTopic(last.Topic):
-		return Delivery{State: Retried, Detail: fmt.Sprintf("retry %d is not due yet", last.Retries)}, nil
+		return Delivery{State: Retried, Detail: s.textf("retry %d is not due yet", last.Retries)}, nil
 	}
 	d, err := s.position(ctx, last, group)
 	if d.State == Unknown { // the group has not come to its retry topic yet
 		d.State = Waiting
 	} else if d.State == Consumed && mayBeDead {
-		return Delivery{State: Retried, Detail: fmt.Sprintf("retry %d is consumed or dead", max(last.Retries, 1))}, err
+		return Delivery{State: Retried, Detail: s.textf("retry %d is consumed or dead", max(last.Retries, 1))}, err
 	}
-	return Delivery{State: Retried, Detail: fmt.Sprintf("retry %d is %s", max(last.Retries, 1), d.State)}, err
+	return Delivery{State: Retried, Detail: s.textf("retry %d is %s", max(last.Retries, 1), d.State)}, err
 }
 
 func retryTopics(topic, group string) []string {
@@ -241,7 +240,7 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 	}
 	sub, filterKnown := g.Subscriptions[m.Topic]
 	if filterKnown && !codec.IsRetryTopic(m.Topic) && !Matches(sub, m) {
-		return Delivery{State: FilteredOut, Detail: fmt.Sprintf("filter: %s", sub.Expression)}, nil
+		return Delivery{State: FilteredOut, Detail: s.textf("filter: %s", sub.Expression)}, nil
 	}
 	if i < 0 {
 		return Delivery{State: Unknown, Detail: "the group broadcasts, or no longer reads this queue"}, err
@@ -257,11 +256,11 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 	case finished:
 		return Delivery{State: Consumed}, err
 	case m.Offset < q.Delivered && online:
-		return Delivery{State: InFlight, Detail: fmt.Sprintf("pulled by %s and not committed", cmp.Or(q.Owner, "a member"))}, err
+		return Delivery{State: InFlight, Detail: s.textf("pulled by %s and not committed", cmp.Or(q.Owner, "a member"))}, err
 	case !online:
 		return Delivery{State: Waiting, Detail: "no consumer is connected"}, err
 	default:
-		return Delivery{State: Waiting, Detail: fmt.Sprintf("%d messages are ahead of it", m.Offset-q.Committed)}, err
+		return Delivery{State: Waiting, Detail: s.textf("%d messages are ahead of it", m.Offset-q.Committed)}, err
 	}
 }
 

@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -102,7 +101,7 @@ func (s *Session) changeAccount(ctx context.Context, action string, req *codec.C
 		p.Steps[i].run = func(ctx context.Context) (string, error) {
 			note, err := step.run(ctx)
 			if insight.IsUnsupported(err) {
-				err = fmt.Errorf("%s keeps no accounts; it needs ACL 2.0, which `skylark secure init` sets up", step.Server)
+				err = errorf("%s keeps no accounts; it needs ACL 2.0, which `skylark secure init` sets up", step.Server)
 			}
 			return note, err
 		}

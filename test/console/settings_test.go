@@ -118,4 +118,7 @@ func TestRemarksAndAuditInChinese(t *testing.T) {
 	} {
 		assert.Regexp(t, want, b.eval(`return said(%q)`, text))
 	}
+	// Matching would take the separator in the argument for the end of a clause.
+	b.eval(`import('/api.js').then(m => m.call('topic/list', undefined, {cluster: 'a; b'})).then(r => window.refused = r)`)
+	assert.Contains(t, b.eval(`return said(refused.error)`), `集群 "a; b" 不存在`)
 }

@@ -32,6 +32,8 @@ type envelope struct {
 	Warnings []string `json:"warnings,omitempty"`
 	Partial  bool     `json:"partial,omitempty"`
 	Error    string   `json:"error,omitempty"`
+	// Phrases has the message ids of texts in the other fields.
+	Phrases map[string]ops.Phrase `json:"phrases,omitempty"`
 }
 
 // refusal is an error with its HTTP status.
@@ -147,6 +149,7 @@ func (c *Console) serve(r *http.Request, op ops.Operation) (e envelope, err erro
 			"done", err == nil)
 	}
 	e.Warnings, e.Partial = s.Warnings()
+	e.Phrases = s.Phrases(err)
 	return e, err
 }
 

@@ -1,5 +1,5 @@
 // Calls of the JSON API.
-import {t} from './i18n.js';
+import {remember, t} from './i18n.js';
 
 /** Resolves to {data, warnings, error, denied} and never rejects. Without args it is a GET. */
 export async function call(path, args, query = {}) {
@@ -8,7 +8,9 @@ export async function call(path, args, query = {}) {
     const response = await fetch(`api/v1/${path}?${new URLSearchParams(query)}`, post);
     if (response.status === 401 && path !== 'login') dispatchEvent(new Event('session-changed'));
     if (response.headers.get('Content-Type')?.startsWith('application/json')) {
-      return {...await response.json(), denied: response.status === 403};
+      const {phrases = {}, ...result} = await response.json();
+      remember(phrases);
+      return {...result, denied: response.status === 403};
     }
     return {error: await response.text() || response.statusText};
   } catch {

@@ -10,7 +10,24 @@ export function t(text, ...values) {
   return translated.replace(/\{(\d)\}/g, (all, i) => values[i] ?? all);
 }
 
-// The most specific come first.
+const phrases = new Map(), maxPhrases = 5000;
+
+/** Keeps the message ids and arguments that came with a response, by their English text. */
+export function remember(received) {
+  if (phrases.size > maxPhrases) phrases.clear();
+  for (const [text, phrase] of Object.entries(received)) phrases.set(text, phrase);
+}
+
+/** Returns a message's translation and arguments. An entry that spells out one argument, such as "retry {} is waiting", wins. */
+function lookUp({id, args}) {
+  for (const fixed of [...args.keys(), -1]) {
+    let i = 0;
+    const key = id.replace(/\{\}/g, slot => i++ === fixed ? args[fixed] : slot);
+    if (Object.hasOwn(zhServer, key)) return [zhServer[key], args.filter((_, at) => at !== fixed)];
+  }
+}
+
+// A text without an id, such as a broker's remark, is matched against the entries. The most specific come first.
 const templates = Object.entries(zhServer).map(([english, chinese]) => ({parts: english.split('{}'), chinese}))
   .sort((a, b) => b.parts.join('').length - a.parts.join('').length);
 const isPhrase = text => /[a-z]+ [a-z]+ [a-z]/.test(text);
@@ -36,14 +53,16 @@ function variableParts([first, ...rest], text) {
 export function said(text, depth = 0) {
   if (language === 'en' || !text?.includes(' ') || /^"[^"]*"$/.test(text) || depth > 12) return text;
   if (Object.hasOwn(zh, text)) return zh[text];
+  const fill = (chinese, values, next = 0) => chinese.replace(/\{(\d?)\}/g, (_, i) => said(values[i || next++], depth + 1));
+  const known = phrases.has(text) && lookUp(phrases.get(text));
+  if (known) return fill(...known);
   const lines = text.split('\n');
   if (lines.length > 1 && !lines[0].endsWith(':')) return lines.map(line => said(line, depth + 1)).join('\n');
   const items = text.startsWith(', ') ? text.split(/(?=, )/) : []; // a list of any length that ends a sentence
   if (items.length > 1) return items.map(item => said(item, depth + 1)).join('');
   for (const {parts, chinese} of templates) {
     const values = variableParts(parts, text);
-    let next = 0;
-    if (values) return chinese.replace(/\{(\d?)\}/g, (_, i) => said(values[i || next++], depth + 1));
+    if (values) return fill(chinese, values);
   }
   return text;
 }
