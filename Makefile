@@ -33,7 +33,7 @@ BLACKBOX = SKYLARK='$(CURDIR)/bin/skylark' $(GO) test -tags interop -vet=off -ld
 .PHONY: help rolling-restart console dist deploy-test build run test test-all promises api-promises race fuzz sim faultsim faultsim-mutations contract \
 	disk-faults interop interop-clients interop-handover interop-mirror interop-ha interop-controller interop-proxy \
 	reference api archives interop-short rotation failover failover-short failover-kills soak soak-short \
-	bench compare stall pgo lint vet-cross clean
+	bench compare stall pgo lint lint-js vet-cross clean
 
 build: bin/skylark ## Build bin/skylark
 
@@ -71,7 +71,7 @@ test: ## Run the quick tests; PKGS=./store picks packages
 test-all: ## Run every suite, which needs root and more tools
 	CI=true $(MAKE) -k -j1 SHORT= SEEDS=200 ROUNDS=8 FUZZTIME=3s DEPLOYFLAGS=-install interop archives failover console \
 		rolling-restart RESTART='RollingRestart|ChartRollout' \
-		soak-short deploy-test disk-faults faultsim-mutations faultsim sim contract test race promises lint fuzz
+		soak-short deploy-test disk-faults faultsim-mutations faultsim sim contract test race promises lint lint-js fuzz
 
 # Compatibility with each release: Go API, commands, flags, keys, request codes, HTTP routes and stored data.
 promises: api-promises ## Check the compatibility with each release
@@ -218,6 +218,12 @@ lint: vet-cross ## Run the formatter check, go vet and the linters
 	check=$$($(GO) tool -n staticcheck) && (cd test/console && $(GO) vet . && "$$check" .) && \
 		cd deploy/dist && $(GO) vet . && "$$check" .
 	$(GO) test -vet=off $(GOFLAGS_ALL) ./test/lint ./config
+
+lint-js: .ci/js/node_modules/.package-lock.json ## Check new JavaScript with ESLint and tsc; needs Node.js
+	.ci/js/check
+
+.ci/js/node_modules/.package-lock.json: .ci/js/package.json .ci/js/package-lock.json
+	cd .ci/js && npm ci --no-audit --no-fund
 
 vet-cross:
 	GOOS=darwin GOARCH=arm64 $(GO) vet -gcflags='all=-dwarf=false -N -l' ./...
