@@ -304,7 +304,7 @@ func (g *switchGroup) same(m *switchReplica) {
 		}()
 		g.await(fmt.Sprintf("replica %d has all", r.id), func() bool {
 			return r.MaxPhyOffset() == m.MaxPhyOffset() && r.ha.ConfirmOffset() == m.MaxPhyOffset() &&
-				r.DispatchedWhere() == m.MaxPhyOffset()
+				r.DispatchedWhere() == m.MaxPhyOffset() && m.DispatchedWhere() == m.MaxPhyOffset()
 		})
 		require.Equal(g.t, logBytes(m.MessageStore, r.MinPhyOffset()), logBytes(r.MessageStore, r.MinPhyOffset()))
 		for q := range int32(4) {
