@@ -17,7 +17,8 @@ var errHidden = errors.New("pop: the message is behind its topic's horizon")
 
 // giveBack puts a message into the group's retry topic, or to the dead letters. The check point was valid when the log
 // ended at source.
-func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at codec.QueueOffset, limit int32) error {
+func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at codec.QueueOffset, limit int32,
+	id returnOf) error {
 	s := r.s
 	raw, err := s.original(ck, at)
 	if errors.Is(err, errHidden) {
@@ -38,14 +39,14 @@ func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at code
 		source = min(source, rec.PhyOffset)
 	}
 	if !rec.IsInnerBatch() {
-		return s.retry(ck, &rec, source, limit)
+		return s.retry(ck, &rec, source, limit, id)
 	}
 	whole := !ck.Unpacked || codec.IsLMQ(ck.Topic)
 	if whole {
-		at = rec.QueueOffset
+		at, id = rec.QueueOffset, returnOf{} // its messages share one place
 	}
 	for entry := range innerbatch.Unpack(&rec, at) {
-		if err := s.retry(ck, &entry, source, limit); err != nil || !whole {
+		if err := s.retry(ck, &entry, source, limit, id); err != nil || !whole {
 			return err
 		}
 	}
@@ -53,12 +54,12 @@ func (r *ReviveService) giveBack(ck *CheckPoint, source codec.PhyOffset, at code
 }
 
 // retry stores the copy of a message that was not acknowledged.
-func (s *Service) retry(ck *CheckPoint, rec *codec.Record, source codec.PhyOffset, limit int32) error {
+func (s *Service) retry(ck *CheckPoint, rec *codec.Record, source codec.PhyOffset, limit int32, id returnOf) error {
 	failures, normal := msgprop.Failures(rec), codec.NormalTopicOf(ck.Topic, ck.Group)
 	m := &codec.Message{Topic: ck.Topic, Flag: rec.Flag, SysFlag: rec.SysFlag, BornTimestamp: rec.BornTimestamp,
 		BornHost: s.o.StoreHost(), StoreHost: s.o.StoreHost(), ReconsumeTimes: failures + 1, Body: rec.Body,
 		Properties: codec.RemoveProperty(nil, rec.Properties, codec.PropOriginStored), WaitStoreMsgOK: true,
-		StoreTimestamp: rec.StoreTimestamp}
+		StoreTimestamp: rec.StoreTimestamp, PreparedTransactionOffset: id.mark}
 	if !codec.IsRetryTopic(ck.Topic) {
 		m.Topic = s.RetryTopics(ck.Topic, ck.Group)[0]
 	}
@@ -100,6 +101,9 @@ func (s *Service) retry(ck *CheckPoint, rec *codec.Record, source codec.PhyOffse
 	}
 	if event == stats.Revived && !s.acting.Load() {
 		s.beginRetries(queueKey{m.Topic, ck.Group, m.QueueID})
+	}
+	if id.earlier != nil && id.earlier.has(m) {
+		return nil
 	}
 	if put, alive := s.o.Forward(m, normal, source); alive {
 		if err = s.appended(m, &put); err == nil {

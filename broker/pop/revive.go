@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/heap"
 	"context"
+	"math/bits"
 	"slices"
 	"strconv"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/recmark"
 )
 
 // Limits and rhythms of the revive service.
@@ -131,6 +133,7 @@ func (s *Service) expire(t *table) (list []entry) {
 func (r *ReviveService) returnExpired(t *table, timerTime int64) {
 	s, behind := r.s, int64(0)
 	escapes := s.o.Settings().Escapes
+	earlier := &earlierReturns{s: s, before: t.ownFrom, queues: map[queueKey]map[markedCopy]bool{}}
 	for _, e := range s.expire(t) {
 		if !t.serving.Load() || r.stopping() {
 			return
@@ -144,7 +147,7 @@ func (r *ReviveService) returnExpired(t *table, timerTime int64) {
 			away = err == nil && isIntact(raw)
 		}
 		waits := (away || f&acksInTimer != 0) && timerTime <= ck.PopTime+ck.Invisible+ackLag
-		if waits || !r.revive(e, &ck, away) {
+		if waits || !r.revive(e, &ck, away, earlier.of(e)) {
 			behind = max(behind, s.o.Clock.Millis()-ck.PopTime-ck.Invisible)
 		}
 	}
@@ -152,7 +155,7 @@ func (r *ReviveService) returnExpired(t *table, timerTime int64) {
 }
 
 // revive returns or drops the open messages of a check point. It reports whether none is left.
-func (r *ReviveService) revive(e entry, ck *CheckPoint, drop bool) bool {
+func (r *ReviveService) revive(e entry, ck *CheckPoint, drop bool, earlier *earlierReturns) bool {
 	s := r.s
 	limit, group := s.retryLimit(ck)
 	topic := s.o.TopicQueues(codec.NormalTopicOf(ck.Topic, ck.Group)) > 0
@@ -169,7 +172,7 @@ func (r *ReviveService) revive(e entry, ck *CheckPoint, drop bool) bool {
 	for _, at := range e.offsets(^uint32(ck.BitMap)) {
 		err := errNotHere
 		if !drop && topic {
-			err = r.giveBack(ck, e.phy, at, limit)
+			err = r.giveBack(ck, e.phy, at, limit, returnOf{recmark.Returned(e.phy, bits.TrailingZeros32(e.bit(at))), earlier})
 		}
 		if !drop && err != nil {
 			s.o.Log.Warn("message not returned", "topic", ck.Topic, "group", ck.Group, "queueId", ck.QueueID, "offset",

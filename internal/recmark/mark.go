@@ -28,6 +28,12 @@ func Filler(count int64) codec.PhyOffset { return codec.PhyOffset(-count) }
 // result, so nobody takes it for the offset of a half message.
 func Released(held codec.PhyOffset) codec.PhyOffset { return held + 1 }
 
+// Returned marks a popped message that was not acknowledged, by its check point and its index there. The result lies inside
+// the check point's record, and is no result of Released.
+func Returned(checkPoint codec.PhyOffset, index int) codec.PhyOffset {
+	return checkPoint + 2 + codec.PhyOffset(index)
+}
+
 // IsCopy reports a copy or a filler, whose store time is not this broker's.
 func (m Mark) IsCopy() bool { return m < 0 }
 
@@ -43,7 +49,7 @@ func (m Mark) Filled() int64 { return int64(-m) }
 func (m Mark) HasOrigin() bool { return m > 0 }
 
 // Origin returns the log offset of the half, given-up, delayed or timer message that a message was made from, or the result
-// of Released. For a copy it is negative, and so matches no record.
+// of Released or Returned. For a copy it is negative, and so matches no record.
 func (m Mark) Origin() codec.PhyOffset { return codec.PhyOffset(m) }
 
 // Floor returns, for a transaction's op record, the log offset before which every commit has an op record.
