@@ -15,6 +15,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/testkit/short"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/checkpoint"
@@ -215,7 +216,7 @@ func TestAnyByteOfARecordCostsOnlyThatRecord(t *testing.T) {
 	sp, rnd := newSpecimen(t, 80, nil), rand.New(rand.NewPCG(1, 2))
 	for _, victim := range []int{4, 23} {
 		bad := extent(sp.messages[victim])
-		for at := range bad.Len() {
+		for at := int64(0); at < bad.Len(); at += short.Pick[int64](11, 1) {
 			if at >= 40 && at < 84 || at > 90 && at < bad.Len()-26 || at > bad.Len()-18 {
 				continue // like their neighbours
 			}
@@ -235,7 +236,7 @@ func TestZeroedPagesCostOnlyTheirRecords(t *testing.T) {
 	sp := newSpecimen(t, 160, nil)
 	end := extent(sp.messages[159]).To
 	for _, n := range []int64{commitlog.SectorBytes, vfs.PageSize, 16 << 10} {
-		for from := int64(0); from < end; from += max(n, 7*commitlog.SectorBytes) {
+		for from := int64(0); from < end; from += short.Pick[int64](5, 1) * max(n, 7*commitlog.SectorBytes) {
 			bad := base.Range{From: from, To: from + n}
 			sp.states(t, func(state string, fs *vfs.MemFS) {
 				if bad.To+1024 >= end && state != "killed" && state != "stopped" {
@@ -286,7 +287,7 @@ func TestRecordsInsideABodyAreNeverDelivered(t *testing.T) {
 
 func TestDamagedQueueEntriesCostNothing(t *testing.T) {
 	sp, rnd := newSpecimen(t, 400, nil), rand.New(rand.NewPCG(3, 4))
-	for round := range 40 {
+	for round := range short.Pick(4, 40) {
 		dir, unit := "/store/consumequeue/T/0", int64(queue.RefBytes)
 		if round%3 == 0 {
 			dir, unit = "/store/batchconsumequeue/B/0", queue.EntryBytes

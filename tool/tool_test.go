@@ -11,6 +11,7 @@ import (
 
 	_ "skylark/bench/suite"
 	"skylark/internal/cmdline"
+	"skylark/internal/testkit/short"
 	"skylark/skylarktest"
 	"skylark/tool/internal/cli"
 )
@@ -37,6 +38,7 @@ func TestDoctorOnAClientsHost(t *testing.T) {
 }
 
 func TestEveryCommandHasHelpCompletionAndJSON(t *testing.T) {
+	short.Skip(t, "it builds the command tree a thousand times")
 	var walk func(parent *cobra.Command)
 	walk = func(parent *cobra.Command) {
 		offered := expect(t, 0, strings.Replace(parent.CommandPath(), "skylark", "skylark __complete", 1)+" ")

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"skylark/bench"
+	"skylark/internal/testkit/short"
 	"skylark/skylarktest"
 )
 
@@ -54,6 +55,7 @@ func call(t *testing.T, args ...string) (stdout, stderr string, err error) {
 
 // Small runs of most of the table on two whole systems, from the flags to the files.
 func TestCommand(t *testing.T) {
+	short.Skip(t, "it runs whole benchmarks")
 	dir := t.TempDir()
 	out, errs, err := call(t, two(t), "--scale=0.001", "--rounds=2", "--quiet=false", "--out="+filepath.Join(dir, "out"),
 		"--only=send-1k,send-rate,pull-[1],e2e-1,parked-1000,topics-100", "--note=a test",
@@ -97,6 +99,7 @@ func TestCommand(t *testing.T) {
 
 // A catch-up while sends go on; what it reads is pushed out of memory before, if the broker tells where it is.
 func TestColdCatchUp(t *testing.T) {
+	short.Skip(t, "it runs whole benchmarks")
 	sys := start(t)
 	out, _, err := call(t, "--targets=a="+sys.BrokerAddr(), "--scale=0.002", "--rounds=1", "--only=cold-catchup", "--json")
 	require.NoError(t, err)
@@ -310,6 +313,7 @@ func TestProperties(t *testing.T) {
 
 // A small run of each kind of message.
 func TestKinds(t *testing.T) {
+	short.Skip(t, "it runs whole benchmarks")
 	sys := start(t, skylarktest.WithProperty("enablePropertyFilter", "true"))
 	out, _, err := call(t, "--targets=a="+sys.BrokerAddr(), "--scale=0.002", "--rounds=1", "--json",
 		"--only=transaction,*-put,sql-10,pop-*,groups-10000")

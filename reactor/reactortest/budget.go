@@ -10,6 +10,7 @@ import (
 
 	"skylark/internal/budget"
 	"skylark/internal/testkit/badmap"
+	"skylark/internal/testkit/short"
 	"skylark/reactor"
 	"skylark/zerocopy"
 )
@@ -29,6 +30,7 @@ func (r *rig) requireEcho(size int) {
 }
 
 func testStalledSenders(t *testing.T, h Harness) {
+	short.Skip(t, "it takes seconds on each engine")
 	for _, size := range []int{200 << 10, 1 << 20} { // without and with a reservation
 		r, b := startWithBudget(t, h, smallBudget)
 		half := appendFrame(nil, "echo", make([]byte, size))[:size/2]

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"skylark/internal/testkit/short"
 	"skylark/reactor"
 )
 
@@ -76,6 +77,7 @@ func cpuTime() time.Duration {
 // testNoDescriptors: a process out of descriptors neither ends nor spins, sends new peers away, serves the
 // old ones, and takes new ones as soon as it can.
 func testNoDescriptors(t *testing.T, h Harness) {
+	short.Skip(t, "it takes seconds on each engine")
 	if _, err := os.Stat("/proc/self/fd"); err != nil {
 		t.Skip("no /proc to count descriptors with")
 	}
@@ -210,6 +212,7 @@ func openDescriptors(t *testing.T) int {
 
 // testIdleCPU: connections that do nothing cost nothing.
 func testIdleCPU(t *testing.T, h Harness) {
+	short.Skip(t, "it takes seconds on each engine")
 	r := start(t, h, reactor.Options{})
 	for range 100 {
 		r.dial().call("echo", nil)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/internal/testkit/short"
 	"skylark/reactor"
 	"skylark/zerocopy"
 )
@@ -109,6 +110,7 @@ func testMappedToVanishedReader(t *testing.T, h Harness) {
 }
 
 func testMappedToClosed(t *testing.T, h Harness) {
+	short.Skip(t, "it takes seconds on each engine")
 	r := start(t, h, smallSockets(reactor.Options{HighWatermarkBytes: 64 << 20, SlowReaderTimeout: never}))
 	c := r.dial().slow()
 	sc := r.opened(c)

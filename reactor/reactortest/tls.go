@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/budget"
+	"skylark/internal/testkit/short"
 	"skylark/reactor"
 )
 
@@ -127,6 +128,7 @@ func (c *client) socket() net.Conn {
 
 // testOverTLS repeats the tests of the data path with encrypted connections.
 func testOverTLS(t *testing.T, plain Harness) {
+	short.Skip(t, "it takes seconds on each engine")
 	h, hook := plain, serverTLS(t)
 	h.New = func(o reactor.Options) reactor.Engine {
 		o.TLS, o.RequireTLS = hook, true

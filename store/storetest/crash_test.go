@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"skylark/internal/testkit/short"
 	"skylark/store"
 	"skylark/store/storetest"
 )
@@ -28,7 +29,7 @@ func TestCrash(t *testing.T) {
 		f(*seed, store.AsyncFlush)
 		return
 	}
-	for i := range uint64(*scripts) {
+	for i := range uint64(short.Pick(1, *scripts)) {
 		f(*firstOne+i, store.SyncFlush)
 		if !testing.Short() {
 			f(*firstOne+i, store.AsyncFlush)

@@ -16,6 +16,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/testkit/errorfs"
+	"skylark/internal/testkit/short"
 	"skylark/internal/vfs"
 	"skylark/store"
 )
@@ -104,7 +105,7 @@ func TestKill(t *testing.T) {
 		require.NotContains(t, s.log.String(), "level=ERROR")
 		s.stop()
 	}
-	for seed := range uint64(15) {
+	for seed := range short.Pick[uint64](2, 15) {
 		synctest.Test(t, func(t *testing.T) { f(t, seed) })
 	}
 }
@@ -150,7 +151,7 @@ func TestPowerCut(t *testing.T) {
 		require.Zero(t, s.count("T"))
 		s.stop()
 	}
-	for seed := range uint64(15) {
+	for seed := range short.Pick[uint64](2, 15) {
 		synctest.Test(t, func(t *testing.T) { f(t, store.SyncFlush, seed) })
 		synctest.Test(t, func(t *testing.T) { f(t, store.AsyncFlush, seed) })
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/testkit/short"
 	"skylark/store"
 )
 
@@ -110,7 +111,7 @@ func TestStandbyGoesBackWithItsLog(t *testing.T) {
 // A message that rolls comes once, whenever the standby took it in and whenever the master dies.
 func TestStandbyRolls(t *testing.T) {
 	for _, firstCopy := range []int{0, 3, 14} {
-		for death := firstCopy; death < 40; death++ {
+		for death := firstCopy; death < 40; death += short.Pick(13, 1) {
 			synctest.Test(t, func(t *testing.T) {
 				p := newPair(t, setup{window: 10})
 				p.master.put("far", 45*time.Second)

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 
+	"skylark/internal/testkit/short"
+
 	"github.com/stretchr/testify/require"
 )
 
@@ -25,6 +27,7 @@ var protocols = []struct {
 }{{"pull", newPuller}, {"pop", newPopper}, {"grpc-local", newSDK(true)}, {"grpc-cluster", newSDK(false)}}
 
 func TestConsumption(t *testing.T) {
+	short.Skip(t, "its retries take a minute of real time")
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed) })
 	}

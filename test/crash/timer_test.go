@@ -11,6 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/short"
 )
 
 // timerLoad sends timer messages that are due within seconds until the broker is killed; those before have become due
@@ -28,6 +29,7 @@ func timerLoad(t *testing.T, p *process, life int, a *acked) {
 // TestKillLosesNoTimer: a broker that is killed while timer messages come in, wait, roll and are delivered has each that
 // was acknowledged in its topic in the end, once.
 func TestKillLosesNoTimer(t *testing.T) {
+	short.Skip(t, "it waits for timers in real time")
 	dir := t.TempDir()
 	const conf = "timerRollWindowSlot=3\nmappedFileSizeTimerLog=4096\n"
 	a := newAcked()

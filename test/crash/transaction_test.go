@@ -12,6 +12,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/testkit/short"
 )
 
 const txGroup = "pg-tx"
@@ -95,6 +96,7 @@ func (o *outcomes) load(t *testing.T, p *process, life int) {
 // TestKillSettlesTransactionsOnce: of a broker that is killed while transactions are prepared and ended, every committed
 // one is seen once and no rolled back one; only those whose end was not answered are asked about.
 func TestKillSettlesTransactionsOnce(t *testing.T) {
+	short.Skip(t, "it waits for timers in real time")
 	dir := t.TempDir()
 	const conf = "transactionTimeOut=1000\ntransactionCheckInterval=500\ntransactionCheckMax=1000\n"
 	o := &outcomes{committed: map[string]bool{}, rolledBack: map[string]bool{}}

@@ -19,6 +19,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/ops"
+	"skylark/internal/testkit/short"
 )
 
 // moveSite has three brokers, and the topic S with queue 0 on broker-a and queue 1 on broker-b.
@@ -110,7 +111,7 @@ func (s *moveSite) requireAcked(repeats bool, leaders ...string) {
 
 func TestSwapIsFinishedAfterAnyCall(t *testing.T) {
 	s, leaders := newMoveSite(t), []string{"broker-a", "broker-b"}
-	for cut, done := int32(1), false; !done; cut++ {
+	for cut, done := int32(1), false; !done; cut += short.Pick[int32](9, 1) {
 		slices.Reverse(leaders)
 		file := s.plan(leaders...)
 		err := s.move(file, func(n int32) error {
@@ -137,7 +138,7 @@ func TestConcurrentMovesHideNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newMoveSite(t)
 			home, ours, rival := s.plan(), s.plan("broker-c", "broker-b"), s.plan(rivalLeaders...)
-			for at, met := int32(1), true; met; at++ {
+			for at, met := int32(1), true; met; at += short.Pick[int32](9, 1) {
 				met = false
 				_ = s.move(ours, func(n int32) error { // it may lose
 					if n == at {
