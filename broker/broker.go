@@ -141,6 +141,9 @@ func newBroker(o Options, h hooks) (*Broker, error) {
 	if err := errors.Join(defaults.Save(), b.access.Open()); err != nil {
 		return nil, errors.Join(err, b.store.Close())
 	}
+	if b.store.MaxPhyOffset() == 0 {
+		b.stale.NoteNewStore()
+	}
 	b.buildShared(startMillis)
 	if err := b.buildServices(h, crashed); err != nil {
 		return nil, errors.Join(err, b.store.Close())

@@ -138,6 +138,7 @@ func (b *Broker) buildMirrors() (err error) {
 		DrainSends:  func() { b.produce.Drain() },
 		Retirement:  func() (bool, map[int32][]insight.OffsetRange) { return b.retire.Outcome() },
 		Forked:      func(ends map[string]map[int32]codec.QueueOffset) { b.consume.NoteForks(ends) },
+		Moved:       func(ends map[string]map[int32]codec.QueueOffset, renamed bool) { b.consume.NoteMoves(ends, renamed) },
 		DeleteTopic: func(names ...string) error { return b.manage.DeleteTopic(names...) },
 		DeleteGroup: func(name string, withOffsets bool) error { return b.manage.DeleteGroup(name, withOffsets) },
 	})

@@ -12,7 +12,6 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
-	"skylark/internal/vfs"
 )
 
 func (s *site) routedCreation(topics ...string) insight.MirrorChange {
@@ -242,13 +241,18 @@ func TestTransactionEndsAcrossASwitch(t *testing.T) {
 	})
 }
 
+// beginStuckSwitch promotes a mirror that is 50 s behind.
+func beginStuckSwitch(source, target *site) {
+	c := source.routedCreation()
+	c.Spec.Rate = 1
+	target.mirror(c)
+	source.sendN("T", 0, 50)
+	target.mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+}
+
 func TestPauseTakesAStuckSwitchBack(t *testing.T) {
 	twoSites(t, "", func(t *testing.T, source, target *site) {
-		c := source.routedCreation()
-		c.Spec.Rate = 1
-		target.mirror(c)
-		source.sendN("T", 0, 50)
-		target.mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		beginStuckSwitch(source, target)
 		require.NotZero(t, source.send("T", 1, "", []byte("m")).Code)
 		target.mirror(insight.MirrorChange{Action: insight.PauseMirror})
 		source.mustSend("T", 0, "", "back")
@@ -261,31 +265,9 @@ func TestPauseTakesAStuckSwitchBack(t *testing.T) {
 	})
 }
 
-func TestSwitchToAnotherNameRefusesToSkipABroadcast(t *testing.T) {
-	twoSites(t, "", func(t *testing.T, source, target *site) {
-		target.stop()
-		other := target.s
-		other.fs, other.conf = vfs.NewMem(), other.conf+"brokerName=other\n"
-		target.testBroker = start(t, other)
-		target.mirror(source.routedCreation())
-		reader := consumer(t, "g", 1, "T *")
-		reader.MessageModel = body.Broadcasting
-		source.beat("c", reader)
-		require.Contains(t, target.tryMirror(insight.MirrorChange{Action: insight.PromoteMirror}).Remark, "group g broadcasts")
-		source.mustSend("T", 0, "", "still open")
-		source.beat("c", consumer(t, "g", 2, "T *"))
-		target.mirror(insight.MirrorChange{Action: insight.PromoteMirror})
-		target.requireOwnRoute("T")
-	})
-}
-
 func TestAbortedSwitchLeavesAnotherFenceAlone(t *testing.T) {
 	twoSites(t, "", func(t *testing.T, source, target *site) {
-		c := source.routedCreation()
-		c.Spec.Rate = 1
-		target.mirror(c)
-		source.sendN("T", 0, 50)
-		target.mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		beginStuckSwitch(source, target)
 		target.mirror(insight.MirrorChange{Action: insight.PauseMirror})
 		permitted(t, source.call(codec.ReqUpdateBrokerConfig, nil, []byte("startAcceptSendRequestTimeStamp=4102444800000\n")))
 		elapse(2 * time.Minute)

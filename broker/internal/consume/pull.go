@@ -29,6 +29,8 @@ type Origin struct {
 	Caller *access.Caller
 	// Lite marks a lite pull consumer.
 	Lite bool
+	// Mirror marks the mirror of another cluster.
+	Mirror bool
 	// NewWriter provides the Responder for a pull that was parked.
 	NewWriter func() Writer
 

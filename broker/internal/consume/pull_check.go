@@ -63,7 +63,7 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 	case t.Config.Perm&codec.PermRead == 0:
 		return q.refuse(codec.RespNoPermission, fmt.Sprintf("the topic[%s] pulling message is forbidden", t.Name),
 			codec.ForbiddenTopic)
-	case h.QueueID < 0 || h.QueueID >= t.Config.ReadQueueNums && !q.elsewhere():
+	case h.QueueID < 0 || h.QueueID >= t.Config.ReadQueueNums && !q.elsewhere() && !q.finishesCopy():
 		return q.refuse(codec.RespInvalidParameter, fmt.Sprintf(
 			"queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[%s]", h.QueueID, t.Name,
 			t.Config.ReadQueueNums, q.Conn.RemoteAddr()), 0)
@@ -72,6 +72,12 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 		return q.ownSubscription()
 	}
 	return q.groupSubscription()
+}
+
+// finishesCopy reports whether a mirror reads a queue that was removed. No drain can wait for it, since it commits no offset
+// and may be paused or cut off.
+func (q *Pull) finishesCopy() bool {
+	return q.Mirror && q.svc.o.Store.MaxOffset(q.topic.Name, q.Header.QueueID) > 0
 }
 
 // ownSubscription uses the subscription in the request, even if the heartbeat's is older. Java refuses such a pull,

@@ -32,6 +32,7 @@ const maxClientIDBytes = 512
 
 // NoteDeletions records where the consumers of some topics stand. It is called before their queues and offsets go.
 func (svc *Service) NoteDeletions(topics []string) {
+	svc.o.Stale.Account(svc.o.Store.UnsortedTopics())
 	for _, name := range topics {
 		pulls := func(group string) bool { _, ok := svc.o.Offsets.QueryPull(group, name, 0); return ok }
 		// Lite topics come in millions, and their pops keep no offsets.
@@ -52,6 +53,16 @@ func (svc *Service) NoteNewStatic(topic string) {
 func (svc *Service) NoteForks(ends map[string]map[int32]codec.QueueOffset) {
 	for topic, forks := range ends {
 		svc.o.Stale.Add(topic, stale.Deletion{Millis: svc.o.Clock.Millis(), Unknown: true, Forks: forks})
+	}
+	svc.o.Stale.Save()
+}
+
+// NoteMoves is called before a mirror's topics open. renamed says that their source has another broker name.
+func (svc *Service) NoteMoves(ends map[string]map[int32]codec.QueueOffset, renamed bool) {
+	for topic, queues := range ends {
+		if svc.o.Stale.NoteInherited(topic); renamed {
+			svc.o.Stale.Add(topic, stale.Deletion{Millis: svc.o.Clock.Millis(), Renamed: queues})
+		}
 	}
 	svc.o.Stale.Save()
 }
@@ -170,10 +181,9 @@ func (svc *Service) CheckCommit(c clients.Peer, h *codec.UpdateConsumerOffsetReq
 	span, consumed := deleted.Span(group, h.QueueID)
 	committed, hasCommitted := svc.o.Offsets.Query(group, h.Topic, h.QueueID)
 	last, members := svc.o.Offsets.LastPull(group, h.Topic, h.QueueID), svc.o.Consumers.Get(group)
-	consumed = consumed || deleted.UnknownTo(group, h.QueueID)
-	_, forked := deleted.Fork(h.QueueID)
-	suspect, reached := span.Has(h.CommitOffset) || forked || consumed && oneway && !hasCommitted, committed
-	if own.Begun || !suspect || !oneway && !forked { // else another member has pulled, and may not have consumed yet
+	unknown := deleted.UnknownTo(group, h.QueueID, hasCommitted || !oneway)
+	suspect, reached := span.Has(h.CommitOffset) || unknown || consumed && oneway && !hasCommitted, committed
+	if own.Begun || !suspect || !oneway && !unknown { // else another member has pulled, and may not have consumed yet
 		reached = max(committed, last.Next)
 	}
 	switch {
@@ -233,15 +243,14 @@ func (q *Pull) checkStaleGroup(deleted *stale.Topic, mayBroadcast bool, own *cli
 ) (outcome pullOutcome, done bool) {
 	group, topic, id, at := q.group.Name, q.topic.Name, q.Header.QueueID, own.FirstAt
 	committed, hasCommitted := q.svc.o.Offsets.Query(group, topic, id)
-	_, forked := deleted.Fork(id)
 	safe, members := max(committed, q.svc.o.Store.MinOffset(topic, id), 0), q.svc.o.Consumers.Get(group)
 	span, consumed := deleted.Span(group, id)
 	pushes := !own.Unrecorded && members != nil && members.Pushes() || q.Header.SysFlag&codec.PullFlagCommitOffset != 0
-	unexplained := deleted.UnknownTo(group, id) && !own.Chosen && !own.Resumed &&
+	unexplained := deleted.UnknownTo(group, id, hasCommitted) && !own.Chosen && !own.Resumed &&
 		(pushes || q.isLite() && (!own.Unrecorded || hasCommitted))
 	switch {
 	case !deleted.Had(id, at), at <= safe:
-	case span.Has(at), !hasCommitted && (consumed && pushes || unexplained), forked && unexplained:
+	case span.Has(at), !hasCommitted && consumed && pushes, unexplained:
 		if own.LedFrom, own.OldCommit = at, span.From; span.From == 0 {
 			own.OldCommit = at - maxFetchedAhead
 		}
@@ -255,8 +264,7 @@ func (q *Pull) checkStaleGroup(deleted *stale.Topic, mayBroadcast bool, own *cli
 			return outcome, true
 		}
 	}
-	// After a fork the members arrive one by one, each with its next route, so none speaks for its group.
-	if !q.svc.o.Self.IsSlave() && !forked && (at <= safe || own.Chosen || own.Resumed) {
+	if !q.svc.o.Self.IsSlave() && (at <= safe || own.Chosen || own.Resumed) {
 		deleted.Start(group, id)
 	}
 	return outcome, false
@@ -266,12 +274,15 @@ func (q *Pull) checkStaleGroup(deleted *stale.Topic, mayBroadcast bool, own *cli
 func (q *Pull) checkStaleMember(deleted *stale.Topic, clientID string, own *clients.Return,
 ) (outcome pullOutcome, done bool) {
 	group, id, at := q.group.Name, q.Header.QueueID, own.FirstAt
-	fork, _ := deleted.Fork(id)
-	first := max(q.svc.o.Store.MinOffset(q.topic.Name, id), fork-maxFetchedAhead, 0) // it drops what it has fetched
-	running, begun, old := deleted.Member(group, clientID, id)
+	oldest := max(q.svc.o.Store.MinOffset(q.topic.Name, id), 0)
+	first := max(oldest, deleted.FirstNew(id)-maxFetchedAhead) // it drops what it has fetched
+	needsAll, begun, old := deleted.Member(group, clientID, id)
+	if deleted.Renamed(id, oldest) {
+		needsAll, first = true, oldest
+	}
 	// Queries name no group, so one may have come from another part of the process while this consumer has an old offset.
-	chosen := own.Chosen && !q.svc.o.Stale.HasBroadcast(group, clientID, q.topic.Name, id)
-	if at > first && (begun && at == old && !chosen || !begun && (running || deleted.Had(id, at) && !chosen)) {
+	chosen := own.Chosen && !deleted.MayHold(group, clientID, id, at, oldest)
+	if at > first && (begun && at == old && !chosen || !begun && (needsAll || deleted.Had(id, at) && !chosen)) {
 		status := store.GetOffsetReset
 		if own.LedFrom > 0 || own.Begun { // after a reset it takes the queue anew, with the offset from its file
 			status = store.GetNoMatchedMessage
@@ -279,7 +290,7 @@ func (q *Pull) checkStaleMember(deleted *stale.Topic, clientID string, own *clie
 		own.LedFrom = at
 		return q.moveTo(first, status), true
 	}
-	if !begun && !q.svc.o.Self.IsSlave() && (running || deleted.Had(id, max(at, fork+1))) {
+	if !begun && !q.svc.o.Self.IsSlave() && (needsAll || deleted.Had(id, max(at, deleted.FirstNew(id)+1))) {
 		deleted.Begin(group, clientID, id, own.LedFrom)
 		q.svc.o.Stale.NoteBroadcast(group, clientID, q.topic.Name, id)
 	}

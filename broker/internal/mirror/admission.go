@@ -87,7 +87,7 @@ func (a *admission) newcomers(ctx context.Context, skip map[string]error) (list 
 		state, known := a.record.topics[name]
 		if !known {
 			state = topicState{State: wanted[name], Since: a.svc.o.Store.MaxPhyOffset(), Batch: isBatch(a.catalog.topics[name]),
-				Lite: isLite(a.catalog.topics[name])}
+				Lite: isLite(a.catalog.topics[name]), Deleted: a.catalog.deletion(name)}
 		}
 		more := int(a.catalog.topics[name].ReadQueueNums) - len(state.Queues)
 		if more <= 0 || !state.copies() || skip[name] != nil {

@@ -163,6 +163,14 @@ func (s *source) offsets(ctx context.Context) (offsetTable, error) {
 	})
 }
 
+// deletion returns nil unless the source lists its deletions.
+func (c *catalog) deletion(topic string) *codec.PhyOffset {
+	if c.mirrors.Deleted == nil {
+		return nil
+	}
+	return new(c.mirrors.Deleted[topic])
+}
+
 // upstream lists the source's instance and those that it copies from.
 func (c *catalog) upstream() (instances []string) {
 	if c.mirrors.Instance == "" {

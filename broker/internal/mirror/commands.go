@@ -247,16 +247,7 @@ func (svc *Service) force(c *insight.MirrorChange) (*insight.MirrorReport, error
 		return nil, err
 	}
 	if rec := r.record(); rec.referral.Active() && !rec.Forced {
-		ends := map[string]map[int32]codec.QueueOffset{}
-		for name, t := range rec.topics {
-			if t.State != insight.Held {
-				ends[name] = map[int32]codec.QueueOffset{}
-				for id := range int32(len(t.Queues)) {
-					ends[name][id] = st.NextOffset(name, id)
-				}
-			}
-		}
-		svc.o.Forked(ends)
+		svc.o.Forked(r.ends(func(t topicState) bool { return t.State != insight.Held }))
 	}
 	report := &insight.MirrorReport{Topics: r.record().selected(c.Topics), Warnings: r.report.Warnings}
 	return report, svc.beginPromotion(c, report.Topics, func(name string, t *topicState) {

@@ -118,15 +118,16 @@ func groupChange(name string, c *body.SubscriptionGroupConfig, own *group.Group,
 // here with it, so all its queues have to be whole. A group that consumes here stays.
 func (r *runner) dropGroups(s *survey) error {
 	rec, o, states := r.record(), &r.svc.o, edit{}
-	if r.src.asConsumer() || rec.leaving() ||
-		slices.ContainsFunc(s.ends, func(e linkEnd) bool { return e.ordinary && e.failing() }) ||
-		slices.ContainsFunc(rec.selected(nil), func(name string) bool { return s.catalog.topics[name] == nil }) {
+	if r.keptGroups = nil; r.src.asConsumer() || rec.leaving() {
 		return nil
 	}
-	for name := range rec.groups {
-		if s.catalog.groups[name] != nil {
-			continue
-		}
+	gone := slices.DeleteFunc(slices.Collect(maps.Keys(rec.groups)), func(g string) bool { return s.catalog.groups[g] != nil })
+	if slices.ContainsFunc(s.ends, func(e linkEnd) bool { return e.ordinary && e.failing() }) ||
+		slices.ContainsFunc(rec.selected(nil), func(name string) bool { return s.catalog.topics[name] == nil }) {
+		r.keptGroups = gone
+		return nil
+	}
+	for _, name := range gone {
 		keeps := false // the offsets, as the source may
 		if !slices.ContainsFunc(o.Offsets.TopicsOf(name), func(topic string) bool {
 			t, mirrored := rec.topics[topic]

@@ -27,8 +27,11 @@ type link struct {
 	polled   *codec.Command               // the response to a long poll
 	pause    time.Duration                // after the last failure
 
-	doubted atomic.Bool            // a survey has not found the last copy
-	endPoll atomic.Pointer[func()] // gives the last long poll up, if that is still open
+	wasEmpty bool // at the last survey; it belongs to the goroutine that makes those
+
+	outdated atomic.Bool            // its position is one in a topic that the source has deleted
+	doubted  atomic.Bool            // a survey has not found the last copy
+	endPoll  atomic.Pointer[func()] // gives the last long poll up, if that is still open
 
 	// writing is held from before an append until its position is noted. exact and dropped change only with it.
 	writing slowlock.Mutex

@@ -103,6 +103,7 @@ func (r *runner) open() error {
 	if len(names) == 0 {
 		return nil
 	}
+	o.Moved(r.ends(topicState.opens), r.Spec.Broker != o.Config.Broker().BrokerName)
 	// The cut is confirmed before anything else is written, or the next master would take that for a copy.
 	steps := []func() error{o.Commit, func() error { return r.svc.awaitDispatch(r.ctx) },
 		func() error { return r.limitOffsets(names) }, o.Offsets.Save}
@@ -121,6 +122,20 @@ func (r *runner) open() error {
 	}
 	r.log.Info("topics are promoted", "topics", len(names), "forced", len(forced))
 	return nil
+}
+
+// ends returns where the queues of some topics end here.
+func (r *runner) ends(chosen func(topicState) bool) map[string]map[int32]codec.QueueOffset {
+	ends := map[string]map[int32]codec.QueueOffset{}
+	for name, t := range r.record().topics {
+		if chosen(t) {
+			ends[name] = map[int32]codec.QueueOffset{}
+			for id := range int32(len(t.Queues)) {
+				ends[name][id] = r.svc.o.Store.NextOffset(name, id)
+			}
+		}
+	}
+	return ends
 }
 
 // limitOffsets takes back offsets that a power cut has left behind the end of their queues.

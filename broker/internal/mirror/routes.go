@@ -61,7 +61,8 @@ func (a *admission) checkRoutes(ctx context.Context) (warnings []string, _ error
 			}
 		}
 	} else {
-		warnings = append(warnings, "broadcasting consumers keep their offsets by broker name, so --map cannot switch them")
+		warnings = append(warnings, "broadcasting consumers keep their offsets by broker name, so with --map they get all "+
+			"stored messages again")
 	}
 	if _, err := a.svc.tellNameServers(ctx, codec.ReqFindRouteQueries, nil, []byte("[]")); err != nil {
 		return nil, invalidf("all name servers here must be up, and of this release: %v", err)

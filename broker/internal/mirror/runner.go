@@ -63,6 +63,8 @@ type runner struct {
 	idle                    []*link // not given to the workers yet
 	forOffsets, forProgress *survey // they wait for their ends
 	progress                progress
+	purgeScan               purgeScan
+	keptGroups              []string // deleted at the source; see dropGroups
 	pops                    popTracker
 	written                 map[groupQueue]codec.QueueOffset
 	heldBack                map[string]bool                  // topics in which an offset could not follow the last time
@@ -241,7 +243,7 @@ func (r *runner) follow(s *survey) error {
 	if err := errors.Join(r.followTopics(s), r.followGroups(s), r.followBans(s), r.followModes(s)); err != nil {
 		return err
 	}
-	if err := errors.Join(r.addLinks(), r.seedOffsets(s), r.padForStarts()); err != nil {
+	if err := errors.Join(r.addLinks(), r.noteDeletions(s), r.seedOffsets(s), r.padForStarts()); err != nil {
 		return err
 	}
 	for len(r.idle) > 0 && r.circulating.Load() < int64(cap(r.ready)) {
@@ -268,6 +270,7 @@ func (r *runner) addLinks() error {
 			if err != nil {
 				return fmt.Errorf("%v: %w", k, err)
 			}
+			l.wasEmpty = l.next == 0
 			r.mu.Lock()
 			r.links[k], r.idle = l, append(r.idle, l)
 			r.mu.Unlock()

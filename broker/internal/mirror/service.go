@@ -57,7 +57,9 @@ type Options struct {
 	// DrainSends returns when the sends that were admitted are in the log.
 	DrainSends func()
 	// Forked hears where the queues ended when they were forced open for the clients of the source.
-	Forked      func(ends map[string]map[int32]codec.QueueOffset)
+	Forked func(ends map[string]map[int32]codec.QueueOffset)
+	// Moved hears the same before any promotion ends, and whether the source has another broker name.
+	Moved       func(ends map[string]map[int32]codec.QueueOffset, renamed bool)
 	DeleteTopic func(names ...string) error
 	DeleteGroup func(name string, withOffsets bool) error
 	// Commit waits until the changes of the tables so far are confirmed.

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
+	"skylark/codec"
 	"skylark/internal/shared/insight"
 )
 
@@ -37,6 +39,13 @@ func (r *runner) describe(s *survey) {
 		warnings = append(warnings, warning(name, r.refused[name]))
 	}
 	omitted := r.omitted(s.catalog)
+	for _, name := range slices.Sorted(slices.Values(r.keptGroups)) {
+		omitted = append(omitted, groupPrefix+name)
+		warnings = append(warnings, groupPrefix+name+" is deleted at the source, and stays here until no queue fails")
+	}
+	for _, name := range r.unpurged(s.catalog) {
+		omitted, warnings = append(omitted, "purge of "+name), append(warnings, purgeWarning(name, s.catalog))
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.Warnings, r.report.Upstream = limitWarnings(warnings), s.catalog.upstream()
@@ -78,7 +87,18 @@ func (svc *Service) ListForMirror(h *insight.MirrorHeader) *insight.MirrorList {
 	if f := svc.forwarding.Load(); f != nil {
 		list.ForwardsTo = &f.addr
 	}
-	list.Void = svc.table.view.Load().void
+	list.Void, list.Purged = svc.table.view.Load().void, map[string]int64{}
+	list.Deleted = map[string]codec.PhyOffset{}
+	for _, t := range svc.o.Topics.All() {
+		if at := svc.o.Store.DeletedBefore(t.Name); at > 0 {
+			list.Deleted[t.Name] = at
+		}
+	}
+	svc.o.Horizons.Each(func(topic string, _ time.Duration, before int64) {
+		if before > 0 {
+			list.Purged[topic] = before
+		}
+	})
 	return list
 }
 

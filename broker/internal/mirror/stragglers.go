@@ -30,7 +30,6 @@ const (
 type sourceClient struct {
 	insight.SourceClient
 	queries []referral.Query
-	model   body.MessageModel
 }
 
 // AddStragglers adds the clients of the source that have not asked for a route here. It waits for the network.
@@ -131,9 +130,7 @@ func (s *source) consumers(ctx context.Context) ([]sourceClient, error) {
 		})
 		for _, c := range online.ConnectionSet {
 			if c != nil {
-				member := newSourceClient("consumer", group, c.ClientID, c.ClientAddr, topics...)
-				member.model = online.MessageModel
-				lists[i] = append(lists[i], member)
+				lists[i] = append(lists[i], newSourceClient("consumer", group, c.ClientID, c.ClientAddr, topics...))
 			}
 		}
 		return err

@@ -59,9 +59,6 @@ func (r *runner) beginSwitch(ctx context.Context, ackWaitMillis int64, report *i
 	if left != "" {
 		return invalidf("topic %s is not copied whole, and the switch would cut its clients off; see mirror status", left)
 	}
-	if err := r.checkBroadcasts(ctx); err != nil {
-		return err
-	}
 	if report.Warnings, err = r.svc.checkFence(ctx, r.src, c); err != nil {
 		return err
 	}
@@ -70,21 +67,6 @@ func (r *runner) beginSwitch(ctx context.Context, ackWaitMillis int64, report *i
 	}
 	defer r.hurry()
 	return r.enter(referral.Draining)
-}
-
-// checkBroadcasts refuses a change of the broker name under consumers that keep their own offsets by that name.
-func (r *runner) checkBroadcasts(ctx context.Context) error {
-	if r.src.spec.Broker == r.svc.o.Config.Broker().BrokerName {
-		return nil
-	}
-	consumers, err := r.src.consumers(ctx)
-	for _, c := range consumers {
-		if c.model == body.Broadcasting {
-			return invalidf("group %s broadcasts, and would skip messages when the broker name changes; mirror to a broker named "+
-				"%s, or stop its consumers if they may begin anew", c.Group, r.src.spec.Broker)
-		}
-	}
-	return err
 }
 
 // abortSwitch gives the clients back to the source. The runner is halted. If this fails, the next one fences again.

@@ -51,6 +51,8 @@ type topicState struct {
 	// Since is the end of the log when the topic was taken in. A later deletion voids the rest.
 	Since  codec.PhyOffset `json:"since"`
 	Queues []queueState    `json:"queues"`
+	// Deleted is the source's last deletion before the topic that is copied, or nil if the source does not list deletions.
+	Deleted *codec.PhyOffset `json:"deleted,omitempty"`
 	// Batch is the queue.type BatchCQ at the source.
 	Batch bool `json:"batch,omitempty"`
 	// Lite is the message.type LITE at the source.

@@ -2,6 +2,8 @@ package mirror
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"skylark/client"
 	"skylark/codec"
@@ -16,7 +18,9 @@ func (w *worker) verify(l *link) error {
 	if err != nil || conn == l.verified && !l.doubted.Load() {
 		return err
 	}
-	if err := w.checkLast(conn, l); err != nil {
+	if err := w.checkLast(conn, l); l.outdated.Load() && !isConflict(err) {
+		return conflictf("the source has deleted the topic and created it again")
+	} else if err != nil {
 		return err
 	}
 	l.verified, l.proven = conn, -1
@@ -66,6 +70,28 @@ func (r *runner) checkLast(conn *client.Conn, l *link) error {
 	return nil
 }
 
+// noteDeletions stops the queues that were begun before a Skylark source deleted their topic. checkLast cannot see that if
+// the last copy has expired here, or the new topic lacks the queue.
+func (r *runner) noteDeletions(s *survey) error {
+	rec, harmless := r.record(), map[string]bool{}
+	for k, l := range r.links {
+		known, last := rec.topics[k.topic].Deleted, s.catalog.deletion(k.topic)
+		if last == nil || known != nil && *last <= *known {
+			l.wasEmpty = l.status().next == 0
+		} else if known != nil && !l.wasEmpty {
+			harmless[k.topic] = false
+			l.outdated.Store(true)
+			l.doubted.Store(true)
+		} else if _, seen := harmless[k.topic]; !seen {
+			harmless[k.topic] = true
+		}
+	}
+	maps.DeleteFunc(harmless, func(_ string, ok bool) bool { return !ok })
+	return r.editTopics(slices.Collect(maps.Keys(harmless)), func(name string, t *topicState) {
+		t.Deleted = s.catalog.deletion(name)
+	})
+}
+
 // readEnds adds the ends of the source's queues to a survey. If its topics have changed, it checks the last copies too,
 // since a queue that was filled again to the same length brings no batch.
 func (r *runner) readEnds(s *survey) error {
@@ -91,7 +117,7 @@ func (r *runner) readEnds(s *survey) error {
 		if changed && readable && isConflict(r.checkLast(conn, e.link)) {
 			e.doubted.Store(true)
 		}
-		removed := !readable && (end == copied || end == 0)
+		removed := !readable && !e.outdated.Load() && (end == copied || end == 0)
 		s.ends[i].end, s.ends[i].shrunk = end, !removed && (end < copied || e.doubted.Load())
 		e.update(func(s *linkStatus) {
 			if s.removed = removed && !isConflict(s.problem); s.removed {

@@ -38,7 +38,7 @@ func (p pullProcessor) serve(r *rpc.Request, args any) bool {
 	q.Conn, q.Tag, q.Lite, q.NewWriter = r.Conn(), tagOf(r.Cmd), r.Cmd.Code == codec.ReqLitePullMessage, newPullWriter
 	q.Responder, q.Span, q.Millis = pullWriter{r.Out()}, r.Turn().Span(), r.Millis()
 	q.Oneway, q.MayWait, q.Caller = r.Cmd.IsOneway(), !r.OnLoop(), p.guard.caller(r)
-	q.Forwarded = peerOf(r).Forwarded
+	q.Forwarded, q.Mirror = peerOf(r).Forwarded, fromMirror(r)
 	return p.consume.Pull(q)
 }
 

@@ -3,6 +3,7 @@ package stale
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,9 @@ const (
 	blockBytes, bitsPerName = 1024, 4
 
 	evictedTopics, evictedLightQueues, broadcasters = blockPrefix + "t", blockPrefix + "l", blockPrefix + "b"
+
+	// accounted is an empty entry. It says that each topic either has all its broadcasters noted, or is noted as inherited.
+	accounted = broadcasters + "-accounted"
 )
 
 // probe is the place of a name in a filter.
@@ -82,4 +86,38 @@ func (t *Table) NoteBroadcast(group, clientID, topic string, queueID int32) {
 // HasBroadcast reports whether NoteBroadcast may have been called with these arguments.
 func (t *Table) HasBroadcast(group, clientID, topic string, queueID int32) bool {
 	return t.has(broadcasterProbe(group, clientID, topic, queueID))
+}
+
+// inheritedProbe stands for all broadcasters of a topic.
+func inheritedProbe(topic string) probe { return broadcasterProbe("", "", topic, 0) }
+
+// NoteNewStore records that no topic is older than the table. A replica takes its master's word instead.
+func (t *Table) NoteNewStore() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.set(accounted, Deletion{})
+	t.unsaved.Store(true)
+}
+
+// Account takes all topics for inherited, once, if the store comes from RocketMQ or from a release without this table.
+func (t *Table) Account(topics iter.Seq[string]) {
+	if t.Get(accounted) != nil {
+		return
+	}
+	for name := range topics {
+		if _, _, lite := codec.SplitLiteQueue(name); !lite { // they come in millions, and are popped
+			t.NoteInherited(name)
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.set(accounted, Deletion{})
+	t.changed(accounted)
+}
+
+// NoteInherited records that a topic was read where no broadcaster was noted, so HasBroadcast proves nothing for it.
+func (t *Table) NoteInherited(topic string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.insert(inheritedProbe(topic))
 }

@@ -117,7 +117,7 @@ func (t *Table) add(topic string, d Deletion) {
 		earlier.mu.Lock()
 		d.inherit(&earlier.d)
 		earlier.mu.Unlock()
-	} else if len(d.Ends)+len(d.Groups)+len(d.Members) == 0 && !d.Unknown {
+	} else if len(d.Ends)+len(d.Groups)+len(d.Members)+len(d.Renamed) == 0 && !d.Unknown {
 		return
 	} else {
 		d.Unknown = d.Unknown || t.has(evictedProbe(topic))

@@ -42,7 +42,10 @@ type Deletion struct {
 	// Forks are set if the topic was not deleted, but forced open as the copy of another. From these offsets on, its queues
 	// have other messages than those that consumers may have read there.
 	Forks map[int32]codec.QueueOffset `json:"forks,omitempty"`
-	// Started has the queues in which a clustering group is no longer among those.
+	// Renamed are set if the topic was not deleted, but has come from a broker of another name, with these ends. Broadcasting
+	// consumers keep their offsets by that name, so they have none here.
+	Renamed map[int32]codec.QueueOffset `json:"renamed,omitempty"`
+	// Started has the queues in which a clustering group has begun the new topic.
 	Started map[string]map[int32]bool `json:"started,omitempty"`
 	// Groups has each clustering group that consumed the topic, with the offsets that its members may hold.
 	Groups map[string]map[int32]Span `json:"groups,omitempty"`
@@ -80,6 +83,9 @@ func (d *Deletion) SetMember(group, clientID string, m Member) {
 func (d *Deletion) inherit(earlier *Deletion) {
 	d.Millis, d.Static = max(d.Millis, earlier.Millis+1), d.Static || earlier.Static
 	d.Unknown = d.Unknown || earlier.Unknown
+	if d.Renamed != nil {
+		d.Forks = earlier.Forks
+	}
 	for id, end := range earlier.Ends {
 		d.Ends = with(d.Ends, id, max(d.Ends[id], end))
 	}
@@ -117,14 +123,17 @@ type Topic struct {
 // Millis is the time of the deletion.
 func (t *Topic) Millis() int64 { return t.d.Millis }
 
-// UnknownTo reports whether a clustering group may hold an old offset of which there is no record.
-func (t *Topic) UnknownTo(group string, queueID int32) bool {
+// UnknownTo reports whether a member of a clustering group may hold an old offset of which there is no record. vouched says
+// that the group has given an offset of the new topic. After a fork nothing speaks for the whole group, because its members
+// arrive one by one, each with its next route.
+func (t *Topic) UnknownTo(group string, queueID int32, vouched bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.d.Unknown && !t.d.Started[group][queueID]
+	_, forked := t.d.Forks[queueID]
+	return forked || t.d.Unknown && !vouched && !t.d.Started[group][queueID]
 }
 
-// Start ends UnknownTo, because the group reads the queue of the new topic.
+// Start records that a clustering group reads the queue of the new topic.
 func (t *Topic) Start(group string, queueID int32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -134,10 +143,20 @@ func (t *Topic) Start(group string, queueID int32) {
 	}
 }
 
-// Fork returns an entry of Deletion.Forks.
-func (t *Topic) Fork(queueID int32) (at codec.QueueOffset, forked bool) {
-	at, forked = t.d.Forks[queueID]
-	return at, forked
+// FirstNew returns the first offset whose message no consumer can have read in the old queue.
+func (t *Topic) FirstNew(queueID int32) codec.QueueOffset { return t.d.Forks[queueID] }
+
+// Renamed reports whether a broadcasting consumer may have left its offset under another broker name. That ends when the
+// first message since then has expired, so that oldest, the queue's first offset, has passed it.
+func (t *Topic) Renamed(queueID int32, oldest codec.QueueOffset) bool {
+	return t.d.Renamed != nil && oldest <= t.d.Renamed[queueID]
+}
+
+// MayHold reports whether a broadcasting consumer may have an offset from the old queue. In an inherited topic any may. If
+// the old end is unknown too, that lasts as long as Renamed does, or every new consumer would be led back for ever.
+func (t *Topic) MayHold(group, clientID string, queueID int32, at, oldest codec.QueueOffset) bool {
+	return t.table.HasBroadcast(group, clientID, t.name, queueID) ||
+		t.table.has(inheritedProbe(t.name)) && (at <= t.d.Ends[queueID] || oldest <= t.FirstNew(queueID))
 }
 
 // Had reports whether a consumer can have reached an offset by reading the deleted queue.

@@ -133,6 +133,11 @@ type MirrorList struct {
 	ForwardsTo *string `json:"forwardsTo,omitempty"`
 	// Void has the log offsets before which the broker delivers no waiting message of a topic.
 	Void map[string]codec.PhyOffset `json:"void,omitempty"`
+	// Deleted has, for each topic that was created again, the end of the log at its last deletion. It is nil if the
+	// broker does not tell.
+	Deleted map[string]codec.PhyOffset `json:"deleted,omitzero"`
+	// Purged has the store times, in ms, before which the messages of a topic were purged.
+	Purged map[string]int64 `json:"purged,omitempty"`
 }
 
 // OffsetRange is the offsets in [From, To).
@@ -169,7 +174,7 @@ type Mirror struct {
 	HidesPops bool `json:"hidesPops,omitempty"`
 	// HoldsOffsets means that none is as old as Spec.PopHoldMillis yet.
 	HoldsOffsets bool `json:"holdsOffsets,omitempty"`
-	// Omitted names the source's topics, groups and brokers that should be copied and are not.
+	// Omitted names the source's topics, groups, brokers and purges that should be copied and are not.
 	Omitted []string `json:"omitted,omitempty"`
 	// CompleteUntil is a time, in ms, before which everything is copied.
 	CompleteUntil int64 `json:"completeUntil,omitempty"`
