@@ -7,43 +7,46 @@ type AuthConfig struct {
 	ConfigName string `prop:"configName" is:"fixed"`
 	// ClusterName: cluster name; set by the broker.
 	ClusterName string `prop:"clusterName" is:"fixed"`
-	// AuthConfigPath: directory of users and ACLs; empty means storePathRootDir/config.
+	// AuthConfigPath: Names the directory that holds users and ACLs. If it is empty, storePathRootDir/config is used.
 	AuthConfigPath string `prop:"authConfigPath" is:"fixed"`
-	// AuthenticationEnabled: every request must be signed by a known user.
+	// AuthenticationEnabled: If true, every request must be signed by a known user.
 	AuthenticationEnabled bool `prop:"authenticationEnabled" is:"fixed"`
-	// AuthenticationProvider: Java's class that authenticates; blank or its default.
+	// AuthenticationProvider: Names RocketMQ's class for authentication. It must be empty or name the default class.
 	AuthenticationProvider string `prop:"authenticationProvider" is:"fixed"`
-	// AuthenticationMetadataProvider: Java's class that stores users; its local one lets users be managed without enforcing
-	// them.
+	// AuthenticationMetadataProvider: Names RocketMQ's class for storing users. Set it to RocketMQ's local provider to
+	// manage users before authentication is enforced.
 	AuthenticationMetadataProvider string `prop:"authenticationMetadataProvider" is:"fixed"`
-	// AuthenticationStrategy: blank or one of Java's two classes; each request is checked with either.
+	// AuthenticationStrategy: Names RocketMQ's stateless or stateful authentication strategy, or is empty. Skylark checks
+	// every request in each case.
 	AuthenticationStrategy string `prop:"authenticationStrategy" is:"fixed"`
-	// AuthenticationWhitelist: request codes served unsigned, ',' between.
+	// AuthenticationWhitelist: Lists the request codes that need no signature, separated by commas.
 	AuthenticationWhitelist string `prop:"authenticationWhitelist" is:"fixed"`
-	// InitAuthenticationUser: first super user as JSON {"username":"…","password":"…"}.
+	// InitAuthenticationUser: Defines the first super user, as JSON of the form {"username":"…","password":"…"}.
 	InitAuthenticationUser string `prop:"initAuthenticationUser" is:"fixed secret"`
-	// InnerClientAuthenticationCredentials: the broker's own credentials as JSON
-	// {"accessKey":"…","secretKey":"…"}.
+	// InnerClientAuthenticationCredentials: Sets the credentials with which this server signs its own requests, as JSON of
+	// the form {"accessKey":"…","secretKey":"…"}.
 	InnerClientAuthenticationCredentials string `prop:"innerClientAuthenticationCredentials" is:"fixed secret"`
-	// AuthorizationEnabled: every request must be allowed by an ACL.
+	// AuthorizationEnabled: If true, every request must be allowed by an ACL.
 	AuthorizationEnabled bool `prop:"authorizationEnabled" is:"fixed"`
-	// AuthorizationProvider: Java's class that authorizes; blank or its default.
+	// AuthorizationProvider: Names RocketMQ's class for authorization. It must be empty or name the default class.
 	AuthorizationProvider string `prop:"authorizationProvider" is:"fixed"`
-	// AuthorizationMetadataProvider: Java's class that stores policies; blank or its local one.
+	// AuthorizationMetadataProvider: Names RocketMQ's class for storing policies. It must be empty or name the local
+	// provider.
 	AuthorizationMetadataProvider string `prop:"authorizationMetadataProvider" is:"fixed"`
-	// AuthorizationStrategy: blank or one of Java's two classes; each request is checked with either.
+	// AuthorizationStrategy: Names RocketMQ's stateless or stateful authorization strategy, or is empty. Skylark checks
+	// every request in each case.
 	AuthorizationStrategy string `prop:"authorizationStrategy" is:"fixed"`
-	// AuthorizationWhitelist: request codes served without an ACL, ',' between.
+	// AuthorizationWhitelist: Lists the request codes that need no ACL, separated by commas.
 	AuthorizationWhitelist string `prop:"authorizationWhitelist" is:"fixed"`
-	// MigrateAuthFromV1Enabled: take plain_acl.yml over at start.
+	// MigrateAuthFromV1Enabled: If true, the broker imports the accounts of plain_acl.yml into ACL 2.0 at startup.
 	MigrateAuthFromV1Enabled bool `prop:"migrateAuthFromV1Enabled" is:"fixed"`
-	// UserCacheMaxNum: entries of the user cache.
+	// UserCacheMaxNum: Limits the number of entries in the proxy's user cache.
 	UserCacheMaxNum int `prop:"userCacheMaxNum" def:"1000" is:"1.." unit:"count"`
 	// UserCacheExpiredSecond: seconds until a cached user is dropped.
 	UserCacheExpiredSecond int `prop:"userCacheExpiredSecond" def:"600" is:"1.."`
 	// UserCacheRefreshSecond: seconds until a cached user is read again.
 	UserCacheRefreshSecond int `prop:"userCacheRefreshSecond" def:"60" is:"1.."`
-	// AclCacheMaxNum: entries of the policy cache.
+	// AclCacheMaxNum: Limits the number of entries in the proxy's access policy cache.
 	AclCacheMaxNum int `prop:"aclCacheMaxNum" def:"1000" is:"1.." unit:"count"`
 	// AclCacheExpiredSecond: seconds until a cached ACL is dropped.
 	AclCacheExpiredSecond int `prop:"aclCacheExpiredSecond" def:"600" is:"1.."`

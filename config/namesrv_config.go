@@ -4,47 +4,54 @@ package config
 type NamesrvConfig struct {
 	// RocketmqHome: installation directory, from $ROCKETMQ_HOME.
 	RocketmqHome string `prop:"rocketmqHome" is:"fixed"`
-	// KvConfigPath: file of the KV configuration.
+	// KvConfigPath: Names the file that holds the name server's key-value configuration.
 	KvConfigPath string `prop:"kvConfigPath" is:"fixed"`
-	// ConfigStorePath: file that UPDATE_NAMESRV_CONFIG rewrites; $HOME/namesrv/namesrv.properties, or -c.
+	// ConfigStorePath: Names the file in which the server saves settings that are changed while it runs. The flag -c sets
+	// it.
 	ConfigStorePath string `prop:"configStorePath" is:"fixed"`
 	// ProductEnvName: environment name of Java's cluster test mode.
 	ProductEnvName string `prop:"productEnvName" def:"center"`
 	// ClusterTest: Java's cluster test mode: ask another environment for unknown topics.
 	ClusterTest bool `prop:"clusterTest"`
-	// OrderMessageEnable: serve ORDER_TOPIC_CONFIG of the KV configuration with routes.
+	// OrderMessageEnable: If true, a route includes the topic's entry in the key-value namespace ORDER_TOPIC_CONFIG.
 	OrderMessageEnable bool `prop:"orderMessageEnable" is:"live"`
-	// ReturnOrderTopicConfigToBroker: send that namespace to brokers that register.
+	// ReturnOrderTopicConfigToBroker: If true, a broker that registers receives the key-value namespace
+	// ORDER_TOPIC_CONFIG.
 	ReturnOrderTopicConfigToBroker bool `prop:"returnOrderTopicConfigToBroker" def:"true" is:"live"`
-	// ClientRequestThreadPoolNums: workers for route queries.
+	// ClientRequestThreadPoolNums: Sets the number of workers that handle route queries.
 	ClientRequestThreadPoolNums int `prop:"clientRequestThreadPoolNums" def:"8" is:"1.." unit:"count"`
-	// DefaultThreadPoolNums: workers for registrations and the rest.
+	// DefaultThreadPoolNums: Sets the number of workers that handle requests other than route queries.
 	DefaultThreadPoolNums int `prop:"defaultThreadPoolNums" def:"16" is:"1.." unit:"count"`
-	// ClientRequestThreadPoolQueueCapacity: waiting route queries.
+	// ClientRequestThreadPoolQueueCapacity: Limits how many route queries may wait for a worker.
 	ClientRequestThreadPoolQueueCapacity int `prop:"clientRequestThreadPoolQueueCapacity" def:"50000" is:"1.." unit:"count"`
-	// DefaultThreadPoolQueueCapacity: waiting registrations and the rest.
+	// DefaultThreadPoolQueueCapacity: Limits how many requests other than route queries may wait for a worker.
 	DefaultThreadPoolQueueCapacity int `prop:"defaultThreadPoolQueueCapacity" def:"10000" is:"1.." unit:"count"`
-	// ScanNotActiveBrokerInterval: milliseconds between searches for silent brokers.
+	// ScanNotActiveBrokerInterval: Sets the interval between checks for brokers whose heartbeats have stopped.
 	ScanNotActiveBrokerInterval int64 `prop:"scanNotActiveBrokerInterval" def:"5000" is:"1.." unit:"ms"`
 	// UnRegisterBrokerQueueCapacity: brokers waiting to be removed.
 	UnRegisterBrokerQueueCapacity int `prop:"unRegisterBrokerQueueCapacity" def:"3000" is:"1.."`
-	// SupportActingMaster: routes show the slave with the smallest id as master while there is none.
+	// SupportActingMaster: If true, routes show the slave with the smallest id as master while its replica group has no
+	// master.
 	SupportActingMaster bool `prop:"supportActingMaster" is:"live"`
-	// EnableAllTopicList: serve the list of all topics.
+	// EnableAllTopicList: If true, clients may request the list of all topics.
 	EnableAllTopicList bool `prop:"enableAllTopicList" def:"true" is:"live"`
-	// EnableTopicList: serve the topic lists by cluster and kind.
+	// EnableTopicList: If true, clients may request lists of topics by cluster and by kind.
 	EnableTopicList bool `prop:"enableTopicList" def:"true" is:"live"`
-	// NotifyMinBrokerIdChanged: tell brokers when the smallest id of their set changes.
+	// NotifyMinBrokerIdChanged: If true, the name server tells brokers when the smallest broker id in their replica group
+	// changes.
 	NotifyMinBrokerIdChanged bool `prop:"notifyMinBrokerIdChanged" is:"live"`
-	// EnableControllerInNamesrv: run a controller in the name server.
+	// EnableControllerInNamesrv: If true, the name server also runs a controller.
 	EnableControllerInNamesrv bool `prop:"enableControllerInNamesrv"`
-	// NeedWaitForService: serve routes only waitSecondsForService after start.
+	// NeedWaitForService: If true, the name server waits for waitSecondsForService after startup before it serves routes,
+	// so that brokers can register.
 	NeedWaitForService bool `prop:"needWaitForService" is:"live"`
-	// WaitSecondsForService: seconds for needWaitForService.
+	// WaitSecondsForService: Sets how long the name server waits after startup when needWaitForService is true.
 	WaitSecondsForService int `prop:"waitSecondsForService" def:"45" is:"live" unit:"s"`
-	// DeleteTopicWithBrokerRegistration: a registration removes the broker's topics that it does not name.
+	// DeleteTopicWithBrokerRegistration: If true, the name server removes a broker from the routes of topics that its
+	// registration no longer lists.
 	DeleteTopicWithBrokerRegistration bool `prop:"deleteTopicWithBrokerRegistration" is:"live"`
-	// ConfigBlackList: keys, ';' between, that UPDATE_NAMESRV_CONFIG refuses besides the built-in ones.
+	// ConfigBlackList: Lists keys that cannot be changed while the server runs, in addition to the fixed ones. Separate
+	// them with semicolons.
 	ConfigBlackList string `prop:"configBlackList" def:"configBlackList;configStorePath;kvConfigPath" is:"fixed"`
 }
 
@@ -53,59 +60,62 @@ type NamesrvConfig struct {
 type ControllerConfig struct {
 	// RocketmqHome: installation directory, from $ROCKETMQ_HOME.
 	RocketmqHome string `prop:"rocketmqHome" is:"fixed"`
-	// ConfigStorePath: file that UPDATE_CONTROLLER_CONFIG rewrites; $HOME/controller/controller.properties,
-	// or -c.
+	// ConfigStorePath: Names the file in which the server saves settings that are changed while it runs. The flag -c sets
+	// it.
 	ConfigStorePath string `prop:"configStorePath" is:"fixed"`
-	// ControllerType: Java's raft library; both are served by the one built in here.
+	// ControllerType: Chooses whether the controllerDLeger keys or the jRaft keys describe the controllers. Skylark uses
+	// the same Raft implementation for both.
 	ControllerType string `prop:"controllerType" def:"DLedger" one:"DLedger|jRaft"`
-	// ScanNotActiveBrokerInterval: milliseconds between searches for silent brokers.
+	// ScanNotActiveBrokerInterval: Sets the interval between checks for brokers whose heartbeats have stopped.
 	ScanNotActiveBrokerInterval int64 `prop:"scanNotActiveBrokerInterval" def:"5000" is:"1.." unit:"ms"`
-	// ControllerThreadPoolNums: workers for requests.
+	// ControllerThreadPoolNums: Sets the number of workers that handle requests to the controller.
 	ControllerThreadPoolNums int `prop:"controllerThreadPoolNums" def:"16" is:"1.." unit:"count"`
-	// ControllerRequestThreadPoolQueueCapacity: waiting requests.
+	// ControllerRequestThreadPoolQueueCapacity: Limits how many requests to the controller may wait for a worker.
 	ControllerRequestThreadPoolQueueCapacity int `prop:"controllerRequestThreadPoolQueueCapacity" is:"1.." unit:"count"`
-	// ControllerDLegerGroup: name of the group of controllers.
+	// ControllerDLegerGroup: Names the controllers' Raft group.
 	ControllerDLegerGroup string `prop:"controllerDLegerGroup" is:"fixed"`
-	// ControllerDLegerPeers: controllers as "n0-host:port;n1-host:port".
+	// ControllerDLegerPeers: Lists the controllers, as "n0-host:port;n1-host:port".
 	ControllerDLegerPeers string `prop:"controllerDLegerPeers" is:"fixed"`
-	// ControllerDLegerSelfId: own id among controllerDLegerPeers.
+	// ControllerDLegerSelfId: Gives this controller's id in controllerDLegerPeers, such as n0.
 	ControllerDLegerSelfId string `prop:"controllerDLegerSelfId" is:"fixed"`
 	// MappedFileSize: bytes of one file of the controller's log.
 	MappedFileSize int `prop:"mappedFileSize" def:"1073741824" is:"4096.."`
-	// ControllerStorePath: directory of the controller's log; empty means $HOME/DledgerController.
+	// ControllerStorePath: Names the directory of the controller's log. If it is empty, $HOME/DledgerController is used.
 	ControllerStorePath string `prop:"controllerStorePath" is:"fixed"`
 	// ElectMasterMaxRetryCount: tries to elect a master on one occasion.
 	ElectMasterMaxRetryCount int `prop:"electMasterMaxRetryCount" def:"3" is:"live"`
-	// EnableElectUncleanMaster: elect also outside the SyncStateSet: available, but confirmed messages may
-	// be lost.
+	// EnableElectUncleanMaster: If true, a replica that is not in sync may be elected master. This improves availability,
+	// but acknowledged messages can be lost.
 	EnableElectUncleanMaster bool `prop:"enableElectUncleanMaster" is:"live"`
-	// IsProcessReadEvent: have a majority confirm the leader before each read.
+	// IsProcessReadEvent: If true, a majority of the controllers must confirm the leader before it answers a read.
 	IsProcessReadEvent bool `prop:"isProcessReadEvent" old:"processReadEvent"`
-	// NotifyBrokerRoleChanged: tell brokers at once when their role changes.
+	// NotifyBrokerRoleChanged: If true, the controller tells brokers at once when their role changes.
 	NotifyBrokerRoleChanged bool `prop:"notifyBrokerRoleChanged" def:"true" is:"live"`
-	// ScanInactiveMasterInterval: milliseconds between searches for broker sets without master.
+	// ScanInactiveMasterInterval: Sets the interval between checks for replica groups that have no master.
 	ScanInactiveMasterInterval int64 `prop:"scanInactiveMasterInterval" def:"5000" is:"1.." unit:"ms"`
-	// MetricsExporterType: how metrics leave; the numbers 0 to 3 are taken too.
+	// MetricsExporterType: Chooses how metrics are exported. The numbers 0 to 3 are accepted in place of the names.
 	MetricsExporterType MetricsExporterType `prop:"metricsExporterType" def:"DISABLE"`
-	// MetricsGrpcExporterTarget: OTLP address.
+	// MetricsGrpcExporterTarget: Sets the address of the OTLP collector.
 	MetricsGrpcExporterTarget string `prop:"metricsGrpcExporterTarget"`
-	// MetricsGrpcExporterHeader: OTLP headers as "k:v,k:v".
+	// MetricsGrpcExporterHeader: Lists the headers that are sent to the OTLP collector, as "name:value,name:value".
 	MetricsGrpcExporterHeader string `prop:"metricsGrpcExporterHeader" is:"secret"`
-	// MetricGrpcExporterTimeOutInMills: milliseconds an OTLP export may take.
+	// MetricGrpcExporterTimeOutInMills: Sets the timeout for one export of metrics over OTLP.
 	MetricGrpcExporterTimeOutInMills int64 `prop:"metricGrpcExporterTimeOutInMills" def:"3000" is:"1.." unit:"ms"`
-	// MetricGrpcExporterIntervalInMills: milliseconds between OTLP exports.
+	// MetricGrpcExporterIntervalInMills: Sets the interval between exports of metrics over OTLP.
 	MetricGrpcExporterIntervalInMills int64 `prop:"metricGrpcExporterIntervalInMills" def:"60000" is:"1.." unit:"ms"`
-	// MetricLoggingExporterIntervalInMills: milliseconds between metric log lines.
+	// MetricLoggingExporterIntervalInMills: Sets how often metrics are logged when metricsExporterType is LOG.
 	MetricLoggingExporterIntervalInMills int64 `prop:"metricLoggingExporterIntervalInMills" def:"10000" is:"1.." unit:"ms"`
-	// MetricsPromExporterPort: port of the Prometheus page.
+	// MetricsPromExporterPort: Sets the port on which the Prometheus exporter listens.
 	MetricsPromExporterPort int `prop:"metricsPromExporterPort" def:"5557" is:"..65535" unit:"-"`
-	// MetricsPromExporterHost: address of the Prometheus page; empty means the local address.
+	// MetricsPromExporterHost: Sets the address on which the Prometheus exporter listens. If it is empty, a broker uses
+	// brokerIP1, and other servers use bindAddress.
 	MetricsPromExporterHost string `prop:"metricsPromExporterHost"`
-	// MetricsLabel: labels added to every metric as "k:v,k:v".
+	// MetricsLabel: Lists labels that are added to every metric, as "name:value,name:value".
 	MetricsLabel string `prop:"metricsLabel"`
-	// MetricsInDelta: export differences instead of totals.
+	// MetricsInDelta: If true, each export reports the change since the previous one instead of the total.
 	MetricsInDelta bool `prop:"metricsInDelta"`
-	// ConfigBlackList: keys, ';' between, that UPDATE_CONTROLLER_CONFIG refuses besides the built-in ones.
+	// ConfigBlackList: Lists keys that cannot be changed while the server runs, in addition to the fixed ones. Separate
+	// them with semicolons.
 	ConfigBlackList string `prop:"configBlackList" def:"configBlackList;configStorePath" is:"fixed"`
 	// JRaftElectionTimeoutMs: milliseconds without leader until an election.
 	JRaftElectionTimeoutMs int `prop:"jRaftElectionTimeoutMs" def:"1000" is:"1.."`
@@ -113,12 +123,13 @@ type ControllerConfig struct {
 	JRaftScanWaitTimeoutMs int `prop:"jRaftScanWaitTimeoutMs" def:"1000" is:"1.."`
 	// JRaftSnapshotIntervalSecs: seconds between snapshots.
 	JRaftSnapshotIntervalSecs int `prop:"jRaftSnapshotIntervalSecs" def:"3600" is:"1.."`
-	// JRaftGroupId: name of the raft group.
+	// JRaftGroupId: Names the controllers' Raft group when controllerType is jRaft.
 	JRaftGroupId string `prop:"jRaftGroupId" def:"jRaft-Controller"`
-	// JRaftServerId: own "host:port" in the raft group.
+	// JRaftServerId: Gives this controller's "host:port" in jRaftInitConf.
 	JRaftServerId string `prop:"jRaftServerId" def:"localhost:9880"`
-	// JRaftInitConf: members as "host:port,host:port".
+	// JRaftInitConf: Lists the controllers when controllerType is jRaft, as "host:port,host:port".
 	JRaftInitConf string `prop:"jRaftInitConf" def:"localhost:9880,localhost:9881,localhost:9882"`
-	// JRaftControllerRPCAddr: addresses for clients as "host:port,host:port", in the order of jRaftInitConf.
+	// JRaftControllerRPCAddr: Lists the addresses at which brokers and tools reach the controllers, as
+	// "host:port,host:port", in the order of jRaftInitConf.
 	JRaftControllerRPCAddr string `prop:"jRaftControllerRPCAddr"`
 }

@@ -6,9 +6,10 @@ import "time"
 // Thread counts of netty have no meaning here; they are read so that files load. See OwnConfig for what
 // has.
 type NettyServerConfig struct {
-	// BindAddress: address to listen on.
+	// BindAddress: Sets the local address on which the server listens.
 	BindAddress string `prop:"bindAddress" def:"0.0.0.0"`
-	// ListenPort: port to listen on; broker 10911, name server 9876. The broker's fast port is this minus 2.
+	// ListenPort: Sets the port that clients connect to. A broker also listens on this port minus 2, for clients that use
+	// the VIP channel.
 	ListenPort int `prop:"listenPort" is:"..65535" unit:"-"`
 	// ServerWorkerThreads: Java: netty workers behind the selectors.
 	ServerWorkerThreads int `prop:"serverWorkerThreads" def:"8" is:"1.."`
@@ -20,26 +21,26 @@ type NettyServerConfig struct {
 	ServerOnewaySemaphoreValue int `prop:"serverOnewaySemaphoreValue" def:"256" is:"1.."`
 	// ServerAsyncSemaphoreValue: asynchronous requests to clients under way.
 	ServerAsyncSemaphoreValue int `prop:"serverAsyncSemaphoreValue" def:"64" is:"1.."`
-	// ServerChannelMaxIdleTimeSeconds: seconds without traffic until a connection is closed.
+	// ServerChannelMaxIdleTimeSeconds: Sets how long a connection may be idle before it is closed.
 	ServerChannelMaxIdleTimeSeconds int `prop:"serverChannelMaxIdleTimeSeconds" def:"120" is:"1.. live" unit:"s"`
-	// ServerSocketSndBufSize: bytes of the kernel's send buffer; 0 leaves it to the kernel.
+	// ServerSocketSndBufSize: Sets the size of each socket's send buffer. With 0, the kernel chooses it.
 	ServerSocketSndBufSize int `prop:"serverSocketSndBufSize" unit:"bytes"`
-	// ServerSocketRcvBufSize: bytes of the kernel's receive buffer; 0 leaves it to the kernel.
+	// ServerSocketRcvBufSize: Sets the size of each socket's receive buffer. With 0, the kernel chooses it.
 	ServerSocketRcvBufSize int `prop:"serverSocketRcvBufSize" unit:"bytes"`
 	// WriteBufferHighWaterMark: bytes waiting for a connection from which it counts as not writable; 0 =
 	// netty's 64 KiB.
 	WriteBufferHighWaterMark int `prop:"writeBufferHighWaterMark"`
 	// WriteBufferLowWaterMark: bytes from which it counts as writable again; 0 = netty's 32 KiB.
 	WriteBufferLowWaterMark int `prop:"writeBufferLowWaterMark"`
-	// ServerSocketBacklog: connections waiting to be accepted.
+	// ServerSocketBacklog: Limits the number of connections that may wait to be accepted.
 	ServerSocketBacklog int `prop:"serverSocketBacklog" def:"1024" is:"1.." unit:"count"`
 	// ServerNettyWorkerGroupEnable: Java: requests leave the selector threads.
 	ServerNettyWorkerGroupEnable bool `prop:"serverNettyWorkerGroupEnable" def:"true"`
 	// ServerPooledByteBufAllocatorEnable: Java: pooled buffers.
 	ServerPooledByteBufAllocatorEnable bool `prop:"serverPooledByteBufAllocatorEnable" def:"true"`
-	// EnableShutdownGracefully: tell clients to go away before the end (GO_AWAY).
+	// EnableShutdownGracefully: If true, a name server that is stopping first tells its clients to reconnect (GO_AWAY).
 	EnableShutdownGracefully bool `prop:"enableShutdownGracefully"`
-	// ShutdownWaitTimeSeconds: time that clients get to leave with enableShutdownGracefully.
+	// ShutdownWaitTimeSeconds: Sets how long clients have to leave when enableShutdownGracefully is true.
 	ShutdownWaitTimeSeconds int `prop:"shutdownWaitTimeSeconds" def:"30" unit:"s"`
 	// UseEpollNativeSelector: Java: native epoll. Here see reactor.
 	UseEpollNativeSelector bool `prop:"useEpollNativeSelector"`
@@ -56,7 +57,7 @@ type NettyClientConfig struct {
 	ClientOnewaySemaphoreValue int `prop:"clientOnewaySemaphoreValue" def:"65535" is:"1.."`
 	// ClientAsyncSemaphoreValue: asynchronous requests under way.
 	ClientAsyncSemaphoreValue int `prop:"clientAsyncSemaphoreValue" def:"65535" is:"1.."`
-	// ConnectTimeoutMillis: milliseconds a connection may take to open.
+	// ConnectTimeoutMillis: Sets the timeout for opening a connection to another server.
 	ConnectTimeoutMillis int `prop:"connectTimeoutMillis" def:"3000" is:"1.." unit:"ms"`
 	// ChannelNotActiveInterval: milliseconds; unused in 5.x.
 	ChannelNotActiveInterval int64 `prop:"channelNotActiveInterval" def:"60000" is:"1.."`
@@ -72,7 +73,7 @@ type NettyClientConfig struct {
 	ClientPooledByteBufAllocatorEnable bool `prop:"clientPooledByteBufAllocatorEnable"`
 	// ClientCloseSocketIfTimeout: close an outgoing connection when a request on it times out.
 	ClientCloseSocketIfTimeout bool `prop:"clientCloseSocketIfTimeout" def:"true"`
-	// UseTLS: speak TLS to name servers and other brokers.
+	// UseTLS: If true, connections to name servers and brokers use TLS.
 	UseTLS bool `prop:"useTLS" is:"fixed"`
 	// SocksProxyConfig: SOCKS proxies as JSON by address range.
 	SocksProxyConfig string `prop:"socksProxyConfig" def:"{}" is:"secret"`

@@ -2,61 +2,66 @@ package config
 
 // ProxyConfig holds the keys of Java's ProxyConfig (rmq-proxy.json) that have an effect.
 type ProxyConfig struct {
-	// ProxyMode: whether the process also runs a broker (LOCAL).
+	// ProxyMode: Chooses whether the proxy serves separate brokers (CLUSTER) or runs a broker in its own process (LOCAL).
 	ProxyMode string `prop:"proxyMode" def:"CLUSTER" one:"CLUSTER|LOCAL"`
-	// BrokerConfigPath: the broker's configuration file in local mode.
+	// BrokerConfigPath: Names the broker's configuration file in local mode.
 	BrokerConfigPath string `prop:"brokerConfigPath"`
-	// NamesrvAddr: name servers, separated by semicolons.
+	// NamesrvAddr: Lists the name servers, as "host:port;host:port".
 	NamesrvAddr string `prop:"namesrvAddr"`
-	// ProxyClusterName: the label cluster of its metrics.
+	// ProxyClusterName: Sets the label "cluster" of the proxy's metrics.
 	ProxyClusterName string `prop:"proxyClusterName" def:"DefaultCluster"`
-	// ProxyName: the label node_id of its metrics; empty means the host name.
+	// ProxyName: Sets the label "node_id" of the proxy's metrics. If it is empty, the host name is used.
 	ProxyName string `prop:"proxyName"`
-	// NamesrvDomain: host or host:port of an address server, whose list replaces namesrvAddr.
+	// NamesrvDomain: Sets the host or host:port of an HTTP address server, whose list of name servers replaces
+	// namesrvAddr.
 	NamesrvDomain string `prop:"namesrvDomain"`
-	// NamesrvDomainSubgroup: path below /rocketmq/ at the address server; empty means nsaddr.
+	// NamesrvDomainSubgroup: Sets the part of the address server's URL that follows /rocketmq/. If it is empty, nsaddr is
+	// used.
 	NamesrvDomainSubgroup string `prop:"namesrvDomainSubgroup"`
-	// RocketMQClusterName: the cluster whose brokers hold users, policies and consumer groups.
+	// RocketMQClusterName: Names the cluster from whose brokers the proxy reads users, policies and consumer groups.
 	RocketMQClusterName string `prop:"rocketMQClusterName" def:"DefaultCluster"`
 
-	// GrpcServerPort: port of the gRPC service; 0 takes a free one.
+	// GrpcServerPort: Sets the port for gRPC clients. With 0, the proxy picks a free port.
 	GrpcServerPort int `prop:"grpcServerPort" def:"8081" is:"..65535" unit:"-"`
-	// GrpcAccessAddr: "host" or "host:port" in gRPC routes; empty means the address that the client dialled. Not in Java.
+	// GrpcAccessAddr: Sets the "host" or "host:port" that gRPC routes contain. If it is empty, they contain the address
+	// that the client dialled. RocketMQ does not have this key.
 	GrpcAccessAddr string `prop:"grpcAccessAddr"`
-	// UseEndpointPortFromRequest: false puts grpcServerPort in routes instead of the dialled port. Java's default is false.
+	// UseEndpointPortFromRequest: If true, gRPC routes contain the port that the client dialled. Otherwise they contain
+	// grpcServerPort. RocketMQ defaults to false.
 	UseEndpointPortFromRequest bool `prop:"useEndpointPortFromRequest" def:"true"`
-	// RemotingListenPort: port for remoting clients; 0 takes a free one.
+	// RemotingListenPort: Sets the port for remoting clients. With 0, the proxy picks a free port.
 	RemotingListenPort int `prop:"remotingListenPort" def:"8080" is:"..65535" unit:"-"`
-	// RemotingAccessAddr: "host" or "host:port" in remoting routes; empty means the address that the connection reached.
+	// RemotingAccessAddr: Sets the "host" or "host:port" that remoting routes contain. If it is empty, they contain the
+	// address on which the connection arrived.
 	RemotingAccessAddr string `prop:"remotingAccessAddr"`
-	// ProxyPeerAddrs: the remoting addresses of the proxies, or of their load balancer, separated by ";". A proxy that stops
-	// sends its remoting clients there.
+	// ProxyPeerAddrs: Lists the remoting addresses of the proxies, or of their load balancer, separated by semicolons. A
+	// proxy that is stopping sends its remoting clients there.
 	ProxyPeerAddrs string `prop:"proxyPeerAddrs"`
-	// GrpcShutdownTimeSeconds: how long a stop waits for requests in progress.
+	// GrpcShutdownTimeSeconds: Sets how long a proxy that is stopping waits for requests in progress.
 	GrpcShutdownTimeSeconds int64 `prop:"grpcShutdownTimeSeconds" def:"30" is:"..86400" unit:"s"`
 
-	// TlsTestModeEnable: use a self-signed certificate instead of tlsCertPath and tlsKeyPath.
+	// TlsTestModeEnable: If true, the proxy uses a self-signed certificate and ignores tlsCertPath and tlsKeyPath.
 	TlsTestModeEnable bool `prop:"tlsTestModeEnable" def:"true"`
-	// TlsKeyPath: PEM file of the private key.
+	// TlsKeyPath: Names the PEM file with the private key for tlsCertPath.
 	TlsKeyPath string `prop:"tlsKeyPath"`
-	// TlsKeyPassword: password of tlsKeyPath.
+	// TlsKeyPassword: Gives the password that decrypts the key in tlsKeyPath.
 	TlsKeyPassword string `prop:"tlsKeyPassword" is:"secret"`
-	// TlsCertPath: PEM file of the certificate chain.
+	// TlsCertPath: Names the PEM file with the proxy's certificate chain.
 	TlsCertPath string `prop:"tlsCertPath"`
-	// EnableACL: check clients against plain_acl.yml (ACL 1.0).
+	// EnableACL: If true, the proxy checks requests against the accounts in plain_acl.yml (ACL 1.0).
 	EnableACL bool `prop:"enableACL"`
-	// EnableAclRpcHookForClusterMode: sign requests to brokers with the account in conf/tools.yml.
+	// EnableAclRpcHookForClusterMode: If true, the proxy signs its requests to brokers with the account in conf/tools.yml.
 	EnableAclRpcHookForClusterMode bool `prop:"enableAclRpcHookForClusterMode"`
 
-	// GrpcMaxInboundMessageSize: bytes of one gRPC request.
+	// GrpcMaxInboundMessageSize: Limits the size of one gRPC request.
 	GrpcMaxInboundMessageSize int `prop:"grpcMaxInboundMessageSize" def:"136314880" is:"1.." unit:"bytes"`
-	// MaxMessageSize: bytes of a message body; 0 means no limit.
+	// MaxMessageSize: Limits the size of a message body. A value of 0 means no limit.
 	MaxMessageSize int `prop:"maxMessageSize" def:"4194304" unit:"bytes"`
-	// EnableMessageBodyEmptyCheck: refuse messages without a body.
+	// EnableMessageBodyEmptyCheck: If true, the proxy refuses messages with an empty body.
 	EnableMessageBodyEmptyCheck bool `prop:"enableMessageBodyEmptyCheck" def:"true"`
-	// MaxUserPropertySize: bytes of all user properties of a message.
+	// MaxUserPropertySize: Limits the total size of a message's user properties.
 	MaxUserPropertySize int `prop:"maxUserPropertySize" def:"16384" unit:"bytes"`
-	// UserPropertyMaxNum: user properties of a message.
+	// UserPropertyMaxNum: Limits the number of user properties of a message.
 	UserPropertyMaxNum int `prop:"userPropertyMaxNum" def:"128" unit:"count"`
 	// GrpcMaxConcurrentCallsPerConnection: calls at a time on one connection.
 	GrpcMaxConcurrentCallsPerConnection int `prop:"grpcMaxConcurrentCallsPerConnection" def:"2147483647"`
@@ -70,92 +75,96 @@ type ProxyConfig struct {
 	MaxLiteRenewNumPerChannel int `prop:"maxLiteRenewNumPerChannel" def:"100"`
 	// MaxSyncLiteSubscriptionRate: changes of lite subscriptions per second.
 	MaxSyncLiteSubscriptionRate int `prop:"maxSyncLiteSubscriptionRate" def:"5000"`
-	// MaxLiteTopicSize: bytes of a lite topic's name.
+	// MaxLiteTopicSize: Limits the length of a lite topic's name.
 	MaxLiteTopicSize int `prop:"maxLiteTopicSize" def:"64" is:"1.." unit:"bytes"`
-	// MaxMessageGroupSize: bytes of a FIFO message's group; 0 means no limit.
+	// MaxMessageGroupSize: Limits the length of a FIFO message's message group. A value of 0 means no limit.
 	MaxMessageGroupSize int `prop:"maxMessageGroupSize" def:"64" unit:"bytes"`
-	// DefaultInvisibleTimeMills: invisible time of messages that the proxy renews.
+	// DefaultInvisibleTimeMills: Sets the invisible time of messages that the proxy renews automatically.
 	DefaultInvisibleTimeMills int64 `prop:"defaultInvisibleTimeMills" def:"60000" is:"1.." unit:"ms"`
-	// MinInvisibleTimeMillsForRecv: shortest invisible time of a receive.
+	// MinInvisibleTimeMillsForRecv: Sets the shortest invisible time that a consumer may request when it receives
+	// messages.
 	MinInvisibleTimeMillsForRecv int64 `prop:"minInvisibleTimeMillsForRecv" def:"10000" unit:"ms"`
-	// MaxInvisibleTimeMills: longest invisible time; 0 means no limit.
+	// MaxInvisibleTimeMills: Limits the invisible time that a consumer may request. A value of 0 means no limit.
 	MaxInvisibleTimeMills int64 `prop:"maxInvisibleTimeMills" def:"43200000" unit:"ms"`
-	// MaxDelayTimeMills: longest delay of a message; 0 means no limit.
+	// MaxDelayTimeMills: Limits the delay of a message. A value of 0 means no limit.
 	MaxDelayTimeMills int64 `prop:"maxDelayTimeMills" def:"86400000" unit:"ms"`
-	// MaxTransactionRecoverySecond: longest time to the first check-back that a message may ask for.
+	// MaxTransactionRecoverySecond: Limits the delay that a transactional message may request for its first check.
 	MaxTransactionRecoverySecond int64 `prop:"maxTransactionRecoverySecond" def:"3600" unit:"s"`
-	// EnableTopicMessageTypeCheck: refuse a message whose type differs from its topic's.
+	// EnableTopicMessageTypeCheck: If true, the proxy refuses a message whose type differs from the type of its topic.
 	EnableTopicMessageTypeCheck bool `prop:"enableTopicMessageTypeCheck" def:"true"`
-	// UseDelayLevel: round delivery times to messageDelayLevel instead of using the timer.
+	// UseDelayLevel: If true, the proxy rounds delivery times to the levels in messageDelayLevel instead of using the
+	// brokers' timer.
 	UseDelayLevel bool `prop:"useDelayLevel"`
-	// MessageDelayLevel: the brokers' delay levels.
+	// MessageDelayLevel: Tells the proxy which delay levels the brokers have.
 	MessageDelayLevel string `prop:"messageDelayLevel"`
 
-	// GrpcClientProducerMaxAttempts: attempts that producers are told to make.
+	// GrpcClientProducerMaxAttempts: Sets how many attempts gRPC producers are told to make for each send.
 	GrpcClientProducerMaxAttempts int `prop:"grpcClientProducerMaxAttempts" def:"3" is:"1.." unit:"count"`
-	// GrpcClientProducerBackoffInitialMillis: first pause between the attempts of a gRPC producer.
+	// GrpcClientProducerBackoffInitialMillis: Sets the pause before a gRPC producer's first retry.
 	GrpcClientProducerBackoffInitialMillis int64 `prop:"grpcClientProducerBackoffInitialMillis" def:"10" unit:"ms"`
-	// GrpcClientProducerBackoffMaxMillis: longest pause between the attempts of a gRPC producer.
+	// GrpcClientProducerBackoffMaxMillis: Limits the pause between a gRPC producer's retries.
 	GrpcClientProducerBackoffMaxMillis int64 `prop:"grpcClientProducerBackoffMaxMillis" def:"1000" unit:"ms"`
-	// GrpcClientProducerBackoffMultiplier: growth of the pause between the attempts of a gRPC producer.
+	// GrpcClientProducerBackoffMultiplier: Sets the factor by which the pause between a gRPC producer's retries grows.
 	GrpcClientProducerBackoffMultiplier int `prop:"grpcClientProducerBackoffMultiplier" def:"2" unit:"-"`
-	// GrpcClientConsumerMinLongPollingTimeoutMillis: shortest long poll.
+	// GrpcClientConsumerMinLongPollingTimeoutMillis: Sets the minimum duration of a gRPC consumer's long poll.
 	GrpcClientConsumerMinLongPollingTimeoutMillis int64 `prop:"grpcClientConsumerMinLongPollingTimeoutMillis" def:"5000" unit:"ms"`
-	// GrpcClientConsumerMaxLongPollingTimeoutMillis: longest long poll.
+	// GrpcClientConsumerMaxLongPollingTimeoutMillis: Sets the maximum duration of a gRPC consumer's long poll.
 	GrpcClientConsumerMaxLongPollingTimeoutMillis int64 `prop:"grpcClientConsumerMaxLongPollingTimeoutMillis" def:"20000" unit:"ms"`
-	// GrpcClientConsumerLongPollingBatchSize: messages that push consumers are told to ask for.
+	// GrpcClientConsumerLongPollingBatchSize: Sets how many messages gRPC push consumers are told to request at a time.
 	GrpcClientConsumerLongPollingBatchSize int `prop:"grpcClientConsumerLongPollingBatchSize" def:"32" is:"1.." unit:"count"`
-	// LongPollingReserveTimeInMillis: how long before the client's deadline a long poll ends.
+	// LongPollingReserveTimeInMillis: Sets how long before the client's deadline a long poll ends.
 	LongPollingReserveTimeInMillis int64 `prop:"longPollingReserveTimeInMillis" def:"100" unit:"ms"`
-	// GrpcClientIdleTimeMills: time without calls until a gRPC connection is closed.
+	// GrpcClientIdleTimeMills: Sets how long a gRPC connection may go without calls before it is closed.
 	GrpcClientIdleTimeMills int64 `prop:"grpcClientIdleTimeMills" def:"120000" is:"1.." unit:"ms"`
-	// ChannelExpiredTimeout: milliseconds without a heartbeat until a client is dropped.
+	// ChannelExpiredTimeout: Sets how long a client may go without a heartbeat before it is dropped.
 	ChannelExpiredTimeout int64 `prop:"channelExpiredTimeout" def:"120000" is:"1.." unit:"ms"`
-	// GrpcProxyRelayRequestTimeoutInSeconds: how long a client may take to answer a diagnostic request.
+	// GrpcProxyRelayRequestTimeoutInSeconds: Sets how long a client may take to answer a diagnostic request.
 	GrpcProxyRelayRequestTimeoutInSeconds int64 `prop:"grpcProxyRelayRequestTimeoutInSeconds" def:"5" is:"1..86400" unit:"s"`
 
-	// EnableProxyAutoRenew: extend the invisible time of push consumers' messages.
+	// EnableProxyAutoRenew: If true, the proxy extends the invisible time of messages that push consumers are still
+	// processing.
 	EnableProxyAutoRenew bool `prop:"enableProxyAutoRenew" def:"true"`
-	// MaxRenewRetryTimes: failed renewals until a message is given up.
+	// MaxRenewRetryTimes: Sets after how many failures the proxy stops renewing a message's invisible time.
 	MaxRenewRetryTimes int `prop:"maxRenewRetryTimes" def:"3" unit:"count"`
-	// RenewAheadTimeMillis: how long before its end an invisible time is extended.
+	// RenewAheadTimeMillis: Sets how long before the end of a message's invisible time the proxy renews it.
 	RenewAheadTimeMillis int64 `prop:"renewAheadTimeMillis" def:"10000" unit:"ms"`
-	// RenewMaxTimeMillis: how long a message is renewed.
+	// RenewMaxTimeMillis: Limits how long the proxy keeps renewing a message's invisible time.
 	RenewMaxTimeMillis int64 `prop:"renewMaxTimeMillis" def:"10800000" unit:"ms"`
-	// RenewSchedulePeriodMillis: time between scans for due renewals.
+	// RenewSchedulePeriodMillis: Sets the interval between checks for messages whose invisible time needs renewing.
 	RenewSchedulePeriodMillis int64 `prop:"renewSchedulePeriodMillis" def:"5000" is:"1.." unit:"ms"`
-	// InvisibleTimeMillisWhenClear: invisible time left to the messages of a consumer that has gone.
+	// InvisibleTimeMillisWhenClear: Sets how long a consumer's unacknowledged messages stay invisible after the consumer
+	// has left.
 	InvisibleTimeMillisWhenClear int64 `prop:"invisibleTimeMillisWhenClear" def:"1000" unit:"ms"`
 
-	// TopicRouteServiceCacheRefreshSeconds: age at which a route is read again.
+	// TopicRouteServiceCacheRefreshSeconds: Sets the age at which the proxy refreshes a cached route.
 	TopicRouteServiceCacheRefreshSeconds int `prop:"topicRouteServiceCacheRefreshSeconds" def:"20" is:"1.." unit:"s"`
-	// TopicRouteServiceCacheExpiredSeconds: age at which a cached route is no longer used.
+	// TopicRouteServiceCacheExpiredSeconds: Sets the age at which the proxy stops using a cached route.
 	TopicRouteServiceCacheExpiredSeconds int `prop:"topicRouteServiceCacheExpiredSeconds" def:"300" is:"1.." unit:"s"`
-	// TopicRouteServiceCacheMaxNum: entries of the route cache.
+	// TopicRouteServiceCacheMaxNum: Limits the number of entries in the proxy's route cache.
 	TopicRouteServiceCacheMaxNum int `prop:"topicRouteServiceCacheMaxNum" def:"20000" is:"1.." unit:"count"`
-	// TopicConfigCacheRefreshSeconds: age at which a topic's type is read again.
+	// TopicConfigCacheRefreshSeconds: Sets the age at which the proxy refreshes a cached topic type.
 	TopicConfigCacheRefreshSeconds int `prop:"topicConfigCacheRefreshSeconds" def:"20" is:"1.." unit:"s"`
-	// TopicConfigCacheExpiredSeconds: age at which a cached topic type is no longer used.
+	// TopicConfigCacheExpiredSeconds: Sets the age at which the proxy stops using a cached topic type.
 	TopicConfigCacheExpiredSeconds int `prop:"topicConfigCacheExpiredSeconds" def:"300" is:"1.." unit:"s"`
-	// TopicConfigCacheMaxNum: entries of the topic type cache.
+	// TopicConfigCacheMaxNum: Limits the number of entries in the proxy's topic type cache.
 	TopicConfigCacheMaxNum int `prop:"topicConfigCacheMaxNum" def:"20000" is:"1.." unit:"count"`
-	// SubscriptionGroupConfigCacheRefreshSeconds: age at which a consumer group is read again.
+	// SubscriptionGroupConfigCacheRefreshSeconds: Sets the age at which the proxy refreshes a cached consumer group.
 	SubscriptionGroupConfigCacheRefreshSeconds int `prop:"subscriptionGroupConfigCacheRefreshSeconds" def:"20" is:"1.." unit:"s"`
-	// SubscriptionGroupConfigCacheExpiredSeconds: age at which a cached consumer group is no longer used.
+	// SubscriptionGroupConfigCacheExpiredSeconds: Sets the age at which the proxy stops using a cached consumer group.
 	SubscriptionGroupConfigCacheExpiredSeconds int `prop:"subscriptionGroupConfigCacheExpiredSeconds" def:"300" is:"1.." unit:"s"`
-	// SubscriptionGroupConfigCacheMaxNum: entries of the consumer group cache.
+	// SubscriptionGroupConfigCacheMaxNum: Limits the number of entries in the proxy's consumer group cache.
 	SubscriptionGroupConfigCacheMaxNum int `prop:"subscriptionGroupConfigCacheMaxNum" def:"20000" is:"1.." unit:"count"`
-	// UserCacheRefreshSeconds: age at which a user is read again.
+	// UserCacheRefreshSeconds: Sets the age at which the proxy refreshes a cached user.
 	UserCacheRefreshSeconds int `prop:"userCacheRefreshSeconds" def:"20" is:"1.." unit:"s"`
-	// UserCacheExpiredSeconds: age at which a cached user is no longer used.
+	// UserCacheExpiredSeconds: Sets the age at which the proxy stops using a cached user.
 	UserCacheExpiredSeconds int `prop:"userCacheExpiredSeconds" def:"300" is:"1.." unit:"s"`
-	// UserCacheMaxNum: entries of the user cache.
+	// UserCacheMaxNum: Limits the number of entries in the proxy's user cache.
 	UserCacheMaxNum int `prop:"userCacheMaxNum" def:"20000" is:"1.." unit:"count"`
-	// AclCacheRefreshSeconds: age at which a user's policy is read again.
+	// AclCacheRefreshSeconds: Sets the age at which the proxy refreshes a cached access policy.
 	AclCacheRefreshSeconds int `prop:"aclCacheRefreshSeconds" def:"20" is:"1.." unit:"s"`
-	// AclCacheExpiredSeconds: age at which a cached policy is no longer used.
+	// AclCacheExpiredSeconds: Sets the age at which the proxy stops using a cached access policy.
 	AclCacheExpiredSeconds int `prop:"aclCacheExpiredSeconds" def:"300" is:"1.." unit:"s"`
-	// AclCacheMaxNum: entries of the policy cache.
+	// AclCacheMaxNum: Limits the number of entries in the proxy's access policy cache.
 	AclCacheMaxNum int `prop:"aclCacheMaxNum" def:"20000" is:"1.." unit:"count"`
 }
 

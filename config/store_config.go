@@ -6,45 +6,53 @@ package config
 type MessageStoreConfig struct {
 	// Directories.
 
-	// StorePathRootDir: root of all files of the store.
+	// StorePathRootDir: Names the directory in which the broker stores its data.
 	StorePathRootDir string `prop:"storePathRootDir" is:"fixed"`
-	// StorePathCommitLog: CommitLog directory, or several separated by ','; empty means root/commitlog.
+	// StorePathCommitLog: Names the directory of the commit log, or several separated by commas. If it is empty,
+	// storePathRootDir/commitlog is used.
 	StorePathCommitLog string `prop:"storePathCommitLog" is:"fixed"`
-	// StorePathDLedgerCommitLog: directory of DLedger's log; files there refuse the start until they are imported.
+	// StorePathDLedgerCommitLog: Names the directory of RocketMQ's DLedger log. If it holds files, the broker refuses to
+	// start until they are imported.
 	StorePathDLedgerCommitLog string `prop:"storePathDLedgerCommitLog" is:"fixed"`
-	// StorePathEpochFile: file of master epochs; empty means root/epochFileCheckpoint.
+	// StorePathEpochFile: Names the file that records the master epochs. If it is empty,
+	// storePathRootDir/epochFileCheckpoint is used.
 	StorePathEpochFile string `prop:"storePathEpochFile" is:"fixed"`
-	// StorePathBrokerIdentity: file with the broker id a controller gave; empty means root/brokerIdentity.
+	// StorePathBrokerIdentity: Names the file that holds the broker id assigned by the controllers. If it is empty,
+	// storePathRootDir/brokerIdentity is used.
 	StorePathBrokerIdentity string `prop:"storePathBrokerIdentity" is:"fixed"`
-	// ReadOnlyCommitLogStorePaths: directories of storePathCommitLog that get no new files, ',' between.
+	// ReadOnlyCommitLogStorePaths: Lists the directories of storePathCommitLog that get no new files, separated by commas.
 	ReadOnlyCommitLogStorePaths string `prop:"readOnlyCommitLogStorePaths" is:"fixed"`
-	// MappedFileSizeCommitLog: bytes of one CommitLog file; 1 GiB. Must fit the files that are there.
+	// MappedFileSizeCommitLog: Sets the size of one commit log file, which is 1 GiB by default. It must match the files
+	// that the store already has.
 	MappedFileSizeCommitLog int `prop:"mappedFileSizeCommitLog" def:"1073741824" is:"4096.." unit:"bytes"`
 
 	// Compacted topics.
 
-	// CompactionMappedFileSize: bytes of one file of a compacted log; at most 8 MiB count.
+	// CompactionMappedFileSize: Sets the size of one segment file of a compacted topic. Values above 8 MiB are treated as
+	// 8 MiB.
 	CompactionMappedFileSize int `prop:"compactionMappedFileSize" def:"104857600" is:"4096.." unit:"bytes"`
 	// CompactionCqMappedFileSize: bytes of one file of a compacted ConsumeQueue.
 	CompactionCqMappedFileSize int `prop:"compactionCqMappedFileSize" def:"10485760" is:"400.."`
-	// CompactionScheduleInternal: milliseconds between compactions.
+	// CompactionScheduleInternal: Sets the interval between compactions.
 	CompactionScheduleInternal int `prop:"compactionScheduleInternal" def:"900000" is:"1.." unit:"ms"`
-	// MaxOffsetMapSize: bytes for the table of keys of one compaction.
+	// MaxOffsetMapSize: Limits the memory that one compaction uses for its table of keys.
 	MaxOffsetMapSize int `prop:"maxOffsetMapSize" def:"104857600" is:"1.." unit:"bytes"`
 	// CompactionThreadNum: compactions at a time.
 	CompactionThreadNum int `prop:"compactionThreadNum" def:"6" is:"1.."`
-	// EnableCompaction: compact topics with cleanup.policy=COMPACTION.
+	// EnableCompaction: If true, the broker compacts the topics that have cleanup.policy=COMPACTION.
 	EnableCompaction bool `prop:"enableCompaction" def:"true"`
 
 	// Timer messages.
 
-	// MappedFileSizeTimerLog: bytes of one timer log file.
+	// MappedFileSizeTimerLog: Sets the size of one timer log file.
 	MappedFileSizeTimerLog int `prop:"mappedFileSizeTimerLog" def:"104857600" is:"4096.." unit:"bytes"`
-	// TimerPrecisionMs: length of one slot of the timer wheel; it cannot change while messages wait.
+	// TimerPrecisionMs: Sets the precision of timer messages, which is the length of one slot of the timer wheel. It
+	// cannot change while messages wait.
 	TimerPrecisionMs int `prop:"timerPrecisionMs" def:"1000" is:"100..1000" unit:"ms"`
-	// TimerRollWindowSlot: slots a message may lie ahead before it is rolled over; 2 days of seconds.
+	// TimerRollWindowSlot: Sets how many slots ahead the timer schedules a message. A message that is due later is stored
+	// again and rescheduled. The default is 2 days of one-second slots.
 	TimerRollWindowSlot int `prop:"timerRollWindowSlot" def:"172800" is:"2.." unit:"count"`
-	// TimerFlushIntervalMs: milliseconds between flushes of the timer files.
+	// TimerFlushIntervalMs: Sets the interval between flushes of the timer's files.
 	TimerFlushIntervalMs int `prop:"timerFlushIntervalMs" def:"1000" is:"1.. live" unit:"ms"`
 	// TimerGetMessageThreadNum: workers that read due messages.
 	TimerGetMessageThreadNum int `prop:"timerGetMessageThreadNum" def:"3" is:"1.."`
@@ -56,74 +64,82 @@ type MessageStoreConfig struct {
 	TimerEnableCheckMetrics bool `prop:"timerEnableCheckMetrics" def:"true"`
 	// TimerInterceptDelayLevel: deliver delay levels by the timer wheel.
 	TimerInterceptDelayLevel bool `prop:"timerInterceptDelayLevel" is:"live"`
-	// TimerMaxDelaySec: seconds a message may be delayed; longer is refused. 3 days.
+	// TimerMaxDelaySec: Limits the delay of a timer message, to 3 days by default. A message with a longer delay is
+	// refused.
 	TimerMaxDelaySec int `prop:"timerMaxDelaySec" def:"259200" is:"1.. live" unit:"s"`
-	// TimerWheelEnable: deliver messages at an arbitrary time.
+	// TimerWheelEnable: If true, the broker accepts timer messages, which are delivered at a time that the producer
+	// chooses.
 	TimerWheelEnable bool `prop:"timerWheelEnable" def:"true"`
 	// DisappearTimeAfterStart: milliseconds after start during which the broker does not register and
 	// delivers no timer messages; -1 none.
 	DisappearTimeAfterStart int `prop:"disappearTimeAfterStart" def:"-1" is:"-1.."`
-	// TimerStopEnqueue: stop taking timer messages in.
+	// TimerStopEnqueue: If true, new timer messages are stored, but are not scheduled until this key is false again.
 	TimerStopEnqueue bool `prop:"timerStopEnqueue" is:"live"`
 	// TimerCheckMetricsWhen: hours of day, ';' between, for timerEnableCheckMetrics.
 	TimerCheckMetricsWhen string `prop:"timerCheckMetricsWhen" def:"05" is:"live"`
-	// TimerSkipUnknownError: drop timer messages that cannot be read or stored.
+	// TimerSkipUnknownError: If true, the timer drops messages that it cannot read or store.
 	TimerSkipUnknownError bool `prop:"timerSkipUnknownError" is:"live"`
-	// TimerWarmEnable: read the messages of the next three slots ahead.
+	// TimerWarmEnable: If true, the timer prefetches the messages of the next three slots.
 	TimerWarmEnable bool `prop:"timerWarmEnable"`
-	// TimerStopDequeue: stop delivering timer messages.
+	// TimerStopDequeue: If true, the timer stops delivering messages that are due.
 	TimerStopDequeue bool `prop:"timerStopDequeue" is:"live"`
 	// TimerEnableRetryUntilSuccess: try a due message again for ever.
 	TimerEnableRetryUntilSuccess bool `prop:"timerEnableRetryUntilSuccess" is:"live"`
-	// TimerCongestNumEachSlot: messages per slot above which new ones are refused by chance.
+	// TimerCongestNumEachSlot: Sets how many timer messages may be due in one slot of the timer wheel before the broker
+	// starts to refuse a random share of new ones.
 	TimerCongestNumEachSlot int `prop:"timerCongestNumEachSlot" def:"2147483647" is:"1.. live" unit:"count"`
 	// TimerMetricSmallThreshold: distance metrics below it are not broken down.
 	TimerMetricSmallThreshold int `prop:"timerMetricSmallThreshold" def:"1000000" is:"live"`
-	// TimerProgressLogIntervalMs: milliseconds between progress lines.
+	// TimerProgressLogIntervalMs: Sets the interval between log lines that report the timer's progress.
 	TimerProgressLogIntervalMs int `prop:"timerProgressLogIntervalMs" def:"10000" is:"1.. live" unit:"ms"`
 
 	// Queues and indexes.
 
-	// StoreType: default keeps the queues in Java's files, defaultRocksDB in a key-value store (Pebble); combine acts
-	// as default, with a warning.
+	// StoreType: Chooses where the consume queues are kept. The value default uses files in RocketMQ's format, and
+	// defaultRocksDB uses a key-value store (Pebble). The value combine acts like default and logs a warning.
 	StoreType string `prop:"storeType" def:"default" one:"default|defaultRocksDB|combine"`
-	// MappedFileSizeConsumeQueue: bytes of one ConsumeQueue file, rounded up to a multiple of 20; 300000
-	// entries.
+	// MappedFileSizeConsumeQueue: Sets the size of one consume queue file, rounded up to a multiple of 20 bytes. The
+	// default holds 300,000 entries.
 	MappedFileSizeConsumeQueue int `prop:"mappedFileSizeConsumeQueue" def:"6000000" is:"20.." unit:"bytes"`
-	// EnableConsumeQueueExt: keep filter bits beside the ConsumeQueue. Turning it off needs no restart.
+	// EnableConsumeQueueExt: If true, the broker keeps filter bitmaps in files beside the consume queues. Turning this off
+	// needs no restart.
 	EnableConsumeQueueExt bool `prop:"enableConsumeQueueExt"`
-	// MappedFileSizeConsumeQueueExt: bytes of one file of filter bits.
+	// MappedFileSizeConsumeQueueExt: Sets the size of one file of filter bitmaps.
 	MappedFileSizeConsumeQueueExt int `prop:"mappedFileSizeConsumeQueueExt" def:"50331648" is:"1024.." unit:"bytes"`
-	// MapperFileSizeBatchConsumeQueue: bytes of one batch ConsumeQueue file, rounded up to a multiple of 46.
+	// MapperFileSizeBatchConsumeQueue: Sets the size of one batch consume queue file, rounded up to a multiple of 46
+	// bytes.
 	MapperFileSizeBatchConsumeQueue int `prop:"mapperFileSizeBatchConsumeQueue" def:"13800000" is:"46.." unit:"bytes"`
-	// BitMapLengthConsumeQueueExt: filter bits per entry. The broker computes it from expectConsumerNumUseFilter and
-	// maxErrorRateOfBloomFilter.
+	// BitMapLengthConsumeQueueExt: Gives the length of each message's filter bitmap. The broker computes it from
+	// expectConsumerNumUseFilter and maxErrorRateOfBloomFilter.
 	BitMapLengthConsumeQueueExt int `prop:"bitMapLengthConsumeQueueExt" def:"64" is:"8.." unit:"bits"`
 
 	// Flushing.
 
-	// FlushIntervalCommitLog: milliseconds between flushes with ASYNC_FLUSH.
+	// FlushIntervalCommitLog: Sets the interval between flushes of the commit log with ASYNC_FLUSH.
 	FlushIntervalCommitLog int `prop:"flushIntervalCommitLog" def:"500" is:"1.. live" unit:"ms"`
-	// CommitIntervalCommitLog: milliseconds between commits from the transient pool to the file.
+	// CommitIntervalCommitLog: Sets the interval between writes from the buffer of transientStorePoolEnable to the log
+	// file.
 	CommitIntervalCommitLog int `prop:"commitIntervalCommitLog" def:"200" is:"1.. live" unit:"ms"`
 	// MaxRecoveryCommitlogFiles: files looked at on recovery of the RocksDB ConsumeQueue.
 	MaxRecoveryCommitlogFiles int `prop:"maxRecoveryCommitlogFiles" def:"30" is:"1.."`
-	// DiskSpaceWarningLevelRatio: percent of disk used from which the broker refuses to write; kept within 35 to 90.
+	// DiskSpaceWarningLevelRatio: Sets the disk usage above which the broker refuses new messages. The value is clamped to
+	// the range 35 to 90.
 	DiskSpaceWarningLevelRatio int `prop:"diskSpaceWarningLevelRatio" def:"90" is:"1..100 live" unit:"%"`
-	// DiskSpaceCleanForciblyRatio: percent of disk used from which files go, expired or not; kept within 30 to 85.
+	// DiskSpaceCleanForciblyRatio: Sets the disk usage above which cleanFileForciblyEnable deletes the oldest log files
+	// before they expire. The value is clamped to the range 30 to 85.
 	DiskSpaceCleanForciblyRatio int `prop:"diskSpaceCleanForciblyRatio" def:"85" is:"1..100 live" unit:"%"`
 	// UseReentrantLockWhenPutMessage: put lock that parks (true) or spins (false) in Java.
 	UseReentrantLockWhenPutMessage bool `prop:"useReentrantLockWhenPutMessage" def:"true"`
 	// FlushCommitLogTimed: flush at fixed times instead of on wake-up.
 	FlushCommitLogTimed bool `prop:"flushCommitLogTimed" def:"true" is:"live"`
-	// FlushIntervalConsumeQueue: milliseconds between flushes of the ConsumeQueues.
+	// FlushIntervalConsumeQueue: Sets the interval between flushes of the consume queues.
 	FlushIntervalConsumeQueue int `prop:"flushIntervalConsumeQueue" def:"1000" is:"1.. live" unit:"ms"`
 
 	// Cleaning.
 
-	// CleanResourceInterval: milliseconds between cleaning rounds.
+	// CleanResourceInterval: Sets the interval between checks for expired files and low disk space.
 	CleanResourceInterval int `prop:"cleanResourceInterval" def:"10000" is:"1.. live" unit:"ms"`
-	// DeleteCommitLogFilesInterval: milliseconds between two deletions of CommitLog files.
+	// DeleteCommitLogFilesInterval: Sets the pause between the deletions of two commit log files.
 	DeleteCommitLogFilesInterval int `prop:"deleteCommitLogFilesInterval" def:"100" is:"live" unit:"ms"`
 	// DeleteConsumeQueueFilesInterval: milliseconds between two deletions of ConsumeQueue files.
 	DeleteConsumeQueueFilesInterval int `prop:"deleteConsumeQueueFilesInterval" def:"100" is:"live"`
@@ -132,105 +148,117 @@ type MessageStoreConfig struct {
 	DestroyMapedFileIntervalForcibly int `prop:"destroyMapedFileIntervalForcibly" def:"120000" is:"live"`
 	// RedeleteHangedFileInterval: milliseconds between new tries for files that would not go.
 	RedeleteHangedFileInterval int `prop:"redeleteHangedFileInterval" def:"120000" is:"1.. live"`
-	// DeleteWhen: hours of day, ';' between, at which expired files go: "04" or "04;16".
+	// DeleteWhen: Lists the hours of the day in which expired log files are deleted, such as "04" or "04;16".
 	DeleteWhen string `prop:"deleteWhen" def:"04" is:"live"`
-	// DiskMaxUsedSpaceRatio: percent of disk used from which expired files go at any hour; kept within 10 to 95.
+	// DiskMaxUsedSpaceRatio: Sets the disk usage above which expired log files are deleted at any hour. The value is
+	// clamped to the range 10 to 95.
 	DiskMaxUsedSpaceRatio int `prop:"diskMaxUsedSpaceRatio" def:"75" is:"1..100 live" unit:"%"`
-	// FileReservedTime: retention: hours that a log file is kept after its last write.
+	// FileReservedTime: Sets the retention time, which is how many hours a log file is kept after its last write.
 	FileReservedTime int `prop:"fileReservedTime" def:"72" is:"1.. live" unit:"h"`
-	// DeleteFileBatchMax: files deleted in one round.
+	// DeleteFileBatchMax: Limits the number of log files that one cleanup deletes.
 	DeleteFileBatchMax int `prop:"deleteFileBatchMax" def:"10" is:"1.. live" unit:"count"`
 	// PutMsgIndexHightWater: unused.
 	PutMsgIndexHightWater int `prop:"putMsgIndexHightWater" def:"600000"`
 
 	// Limits and recovery.
 
-	// MaxMessageSize: bytes of one message body; 4 MiB.
+	// MaxMessageSize: Limits the size of a message body. The default is 4 MiB.
 	MaxMessageSize int `prop:"maxMessageSize" def:"4194304" is:"1.. live" unit:"bytes"`
-	// MaxFilterMessageSize: bytes of ConsumeQueue entries one filtered pull may pass over.
+	// MaxFilterMessageSize: Limits how much of a consume queue one filtered pull scans. Each entry takes 20 bytes.
 	MaxFilterMessageSize int `prop:"maxFilterMessageSize" def:"16000" is:"20.. live" unit:"bytes"`
-	// CheckCRCOnRecover: check body CRCs on recovery.
+	// CheckCRCOnRecover: If true, recovery at startup verifies the checksums of message bodies.
 	CheckCRCOnRecover bool `prop:"checkCRCOnRecover" def:"true"`
-	// FlushCommitLogLeastPages: pages of 4 KiB that make a flush of the CommitLog worth while.
+	// FlushCommitLogLeastPages: Sets how many 4 KiB pages of new data the commit log must have before a periodic flush
+	// writes them to disk.
 	FlushCommitLogLeastPages int `prop:"flushCommitLogLeastPages" def:"4" is:"live" unit:"pages"`
-	// CommitCommitLogLeastPages: pages of 4 KiB that make a commit from the transient pool worth while.
+	// CommitCommitLogLeastPages: Sets how many 4 KiB pages must collect in the write buffer of transientStorePoolEnable
+	// before they are written to the log file.
 	CommitCommitLogLeastPages int `prop:"commitCommitLogLeastPages" def:"4" is:"live" unit:"pages"`
-	// FlushLeastPagesWhenWarmMapedFile: pages written between flushes while a new file is warmed.
+	// FlushLeastPagesWhenWarmMapedFile: Sets how many pages are written between flushes while warmMapedFileEnable prepares
+	// a new log file.
 	FlushLeastPagesWhenWarmMapedFile int `prop:"flushLeastPagesWhenWarmMapedFile" def:"4096" is:"1.. live" unit:"pages"`
-	// FlushConsumeQueueLeastPages: pages that make a flush of a ConsumeQueue worth while.
+	// FlushConsumeQueueLeastPages: Sets how many pages of new entries a consume queue must have before a periodic flush
+	// writes them to disk.
 	FlushConsumeQueueLeastPages int `prop:"flushConsumeQueueLeastPages" def:"2" is:"live" unit:"pages"`
-	// FlushCommitLogThoroughInterval: milliseconds after which the CommitLog is flushed however little there
-	// is.
+	// FlushCommitLogThoroughInterval: Sets the time after which the commit log is flushed, however little new data it has.
 	FlushCommitLogThoroughInterval int `prop:"flushCommitLogThoroughInterval" def:"10000" is:"1.. live" unit:"ms"`
-	// CommitCommitLogThoroughInterval: milliseconds after which the transient pool is committed however little it has.
+	// CommitCommitLogThoroughInterval: Sets the time after which the write buffer of transientStorePoolEnable is written
+	// to the log file, however little it holds.
 	CommitCommitLogThoroughInterval int `prop:"commitCommitLogThoroughInterval" def:"200" is:"1.. live" unit:"ms"`
-	// FlushConsumeQueueThoroughInterval: milliseconds after which ConsumeQueues are flushed however little there is.
+	// FlushConsumeQueueThoroughInterval: Sets the time after which the consume queues are flushed, however few new entries
+	// they have.
 	FlushConsumeQueueThoroughInterval int `prop:"flushConsumeQueueThoroughInterval" def:"60000" is:"1.. live" unit:"ms"`
 
 	// Reading.
 
-	// MaxTransferBytesOnMessageInMemory: bytes one pull gets from memory.
+	// MaxTransferBytesOnMessageInMemory: Limits how much data one pull returns when it reads from memory.
 	MaxTransferBytesOnMessageInMemory int `prop:"maxTransferBytesOnMessageInMemory" def:"262144" is:"1.. live" unit:"bytes"`
-	// MaxTransferCountOnMessageInMemory: messages one pull gets from memory.
+	// MaxTransferCountOnMessageInMemory: Limits the number of messages that one pull returns when it reads from memory.
 	MaxTransferCountOnMessageInMemory int `prop:"maxTransferCountOnMessageInMemory" def:"32" is:"1.. live" unit:"count"`
-	// MaxTransferBytesOnMessageInDisk: bytes one pull gets from disk.
+	// MaxTransferBytesOnMessageInDisk: Limits how much data one pull returns when it reads from disk.
 	MaxTransferBytesOnMessageInDisk int `prop:"maxTransferBytesOnMessageInDisk" def:"65536" is:"1.. live" unit:"bytes"`
-	// MaxTransferCountOnMessageInDisk: messages one pull gets from disk.
+	// MaxTransferCountOnMessageInDisk: Limits the number of messages that one pull returns when it reads from disk.
 	MaxTransferCountOnMessageInDisk int `prop:"maxTransferCountOnMessageInDisk" def:"8" is:"1.. live" unit:"count"`
-	// AccessMessageInMemoryMaxRatio: percent of RAM behind the end of the CommitLog that counts as memory;
-	// 10 less on a slave.
+	// AccessMessageInMemoryMaxRatio: Sets how much of the newest log is assumed to be in memory, as a percentage of RAM. A
+	// slave subtracts 10 from this value.
 	AccessMessageInMemoryMaxRatio int `prop:"accessMessageInMemoryMaxRatio" def:"40" is:"..100 live" unit:"%"`
-	// MessageIndexEnable: write index files.
+	// MessageIndexEnable: If true, the broker indexes messages, so that they can be found by key.
 	MessageIndexEnable bool `prop:"messageIndexEnable" def:"true" is:"live"`
-	// MaxHashSlotNum: hash slots of one index file.
+	// MaxHashSlotNum: Sets the number of hash slots in one index file.
 	MaxHashSlotNum int `prop:"maxHashSlotNum" def:"5000000" is:"1.." unit:"count"`
-	// MaxIndexNum: entries of one index file.
+	// MaxIndexNum: Sets the number of entries in one index file.
 	MaxIndexNum int `prop:"maxIndexNum" def:"20000000" is:"1.." unit:"count"`
-	// MaxMsgsNumBatch: messages one query by key returns.
+	// MaxMsgsNumBatch: Limits the number of messages that a query by key returns.
 	MaxMsgsNumBatch int `prop:"maxMsgsNumBatch" def:"64" is:"1.. live" unit:"count"`
-	// MessageIndexSafe: recovery begins no later than where the index was flushed.
+	// MessageIndexSafe: If true, crash recovery starts no later than the point up to which the index was flushed.
 	MessageIndexSafe bool `prop:"messageIndexSafe"`
 
 	// Replication.
 
-	// HaListenPort: port slaves connect to; 0 means listenPort + 1.
+	// HaListenPort: Sets the port that slaves connect to for replication. A value of 0 means listenPort + 1.
 	HaListenPort int `prop:"haListenPort" def:"10912" is:"-1..65535" unit:"-"`
-	// HaSendHeartbeatInterval: milliseconds of silence after which an HA heartbeat is sent.
+	// HaSendHeartbeatInterval: Sets the interval between heartbeats on an idle replication connection.
 	HaSendHeartbeatInterval int `prop:"haSendHeartbeatInterval" def:"5000" is:"1.. live" unit:"ms"`
-	// HaHousekeepingInterval: milliseconds of silence after which an HA connection is closed.
+	// HaHousekeepingInterval: Sets how long a replication connection may be silent before it is closed.
 	HaHousekeepingInterval int `prop:"haHousekeepingInterval" def:"20000" is:"1.. live" unit:"ms"`
-	// HaTransferBatchSize: bytes of one HA frame's body.
+	// HaTransferBatchSize: Limits how much of the log one replication frame carries.
 	HaTransferBatchSize int `prop:"haTransferBatchSize" def:"32768" is:"1..4194304 live" unit:"bytes"`
-	// HaMasterAddress: slave: "host:port" of the master's HA port, instead of the one from the name server.
+	// HaMasterAddress: Gives a slave the "host:port" of its master's replication port. If it is empty, the slave gets the
+	// address from the name servers.
 	HaMasterAddress string `prop:"haMasterAddress" is:"live"`
-	// HaMaxGapNotInSync: bytes a slave may lag and still count as in sync; 4.9: haSlaveFallbehindMax.
+	// HaMaxGapNotInSync: Sets how far a slave may lag and still count as in sync. RocketMQ 4.9 calls this key
+	// haSlaveFallbehindMax.
 	HaMaxGapNotInSync int `prop:"haMaxGapNotInSync" def:"268435456" old:"haSlaveFallbehindMax" is:"1.. live" unit:"bytes"`
-	// BrokerRole: whether sends wait for slaves, or the broker is one. Ignored in controller mode; otherwise a change
-	// between the two masters' roles needs no restart.
+	// BrokerRole: Makes the broker a master that does not wait for its slaves, a master that waits for them, or a slave. A
+	// change between the two master roles needs no restart. Controller mode ignores this key.
 	BrokerRole BrokerRole `prop:"brokerRole" def:"ASYNC_MASTER"`
-	// FlushDiskType: whether sends wait for the disk.
+	// FlushDiskType: Chooses whether a send waits until its message is on disk, or is acknowledged first and flushed in
+	// the background.
 	FlushDiskType FlushDiskType `prop:"flushDiskType" def:"ASYNC_FLUSH"`
-	// SyncFlushTimeout: milliseconds a send waits for the disk.
+	// SyncFlushTimeout: Sets how long a send waits for the disk with SYNC_FLUSH.
 	SyncFlushTimeout int `prop:"syncFlushTimeout" def:"5000" is:"1.. live" unit:"ms"`
 	// PutMessageTimeout: milliseconds a send waits for disk and slaves together.
 	PutMessageTimeout int `prop:"putMessageTimeout" def:"8000" is:"1.. live"`
-	// SlaveTimeout: milliseconds a send waits for slaves.
+	// SlaveTimeout: Sets how long a send waits for slaves to confirm its message.
 	SlaveTimeout int `prop:"slaveTimeout" def:"3000" is:"1.. live" unit:"ms"`
 
 	// Delay levels.
 
-	// MessageDelayLevel: delays by level, blanks between, units s m h d; the first is level 1.
+	// MessageDelayLevel: Lists the delay of each level, starting with level 1. Separate the delays with spaces, and use
+	// the units s, m, h and d.
 	MessageDelayLevel string `prop:"messageDelayLevel"`
-	// FlushDelayOffsetInterval: milliseconds between writes of delayOffset.json.
+	// FlushDelayOffsetInterval: Sets the interval between saves of the delay levels' progress to delayOffset.json.
 	FlushDelayOffsetInterval int64 `prop:"flushDelayOffsetInterval" def:"10000" is:"1.." unit:"ms"`
 
 	// Odds and ends.
 
-	// CleanFileForciblyEnable: delete files before their time when the disk fills.
+	// CleanFileForciblyEnable: If true, the broker deletes log files before they expire when disk usage exceeds
+	// diskSpaceCleanForciblyRatio. Unread messages can be lost.
 	CleanFileForciblyEnable bool `prop:"cleanFileForciblyEnable" def:"true" is:"live"`
-	// WarmMapedFileEnable: touch every page of a new CommitLog file ahead.
+	// WarmMapedFileEnable: If true, the broker touches every page of a new commit log file before it uses the file.
 	WarmMapedFileEnable bool `prop:"warmMapedFileEnable" is:"live"`
-	// OffsetCheckInSlave: a slave too checks the offsets of pulls.
+	// OffsetCheckInSlave: If true, a slave corrects a pull whose offset is outside the queue, as a master does. Otherwise
+	// it leaves that to the master.
 	OffsetCheckInSlave bool `prop:"offsetCheckInSlave" is:"live"`
 	// DebugLockEnable: log long waits for the put lock.
 	DebugLockEnable bool `prop:"debugLockEnable"`
@@ -238,42 +266,46 @@ type MessageStoreConfig struct {
 	DuplicationEnable bool `prop:"duplicationEnable"`
 	// DiskFallRecorded: record how far consumers are behind.
 	DiskFallRecorded bool `prop:"diskFallRecorded" def:"true" is:"live"`
-	// OsPageCacheBusyTimeOutMills: milliseconds the put lock may be held before the broker counts as busy.
+	// OsPageCacheBusyTimeOutMills: Sets how long one write to the commit log may take before the broker counts as busy and
+	// refuses sends.
 	OsPageCacheBusyTimeOutMills int64 `prop:"osPageCacheBusyTimeOutMills" def:"1000" is:"1.. live" unit:"ms"`
-	// DefaultQueryMaxNum: messages QUERY_MESSAGE by unique key returns.
+	// DefaultQueryMaxNum: Limits the number of messages that a query by message id (the unique key) returns.
 	DefaultQueryMaxNum int `prop:"defaultQueryMaxNum" def:"32" is:"1.. live" unit:"count"`
-	// TransientStorePoolEnable: write to off-heap buffers first and to the file later; masters and controller mode
-	// only, loses more on a crash.
+	// TransientStorePoolEnable: If true, messages go to a write buffer in memory first and to the log file later, so a
+	// crash can lose more of them. It applies only to masters and in controller mode.
 	TransientStorePoolEnable bool `prop:"transientStorePoolEnable"`
-	// TransientStorePoolSize: buffers of mappedFileSizeCommitLog bytes in the transient pool.
+	// TransientStorePoolSize: Sets the number of write buffers for transientStorePoolEnable. Each takes
+	// mappedFileSizeCommitLog bytes.
 	TransientStorePoolSize int `prop:"transientStorePoolSize" def:"5" is:"1..256" unit:"count"`
-	// FastFailIfNoBufferInStorePool: refuse sends when the transient pool is empty.
+	// FastFailIfNoBufferInStorePool: If true, sends are refused while transientStorePoolEnable has no free write buffer.
 	FastFailIfNoBufferInStorePool bool `prop:"fastFailIfNoBufferInStorePool" is:"live"`
 
 	// DLedger.
 
-	// EnableDLegerCommitLog: the broker is a replica of a quorum and runs one of its controllers.
+	// EnableDLegerCommitLog: If true, the broker joins the quorum that dLegerPeers lists, and runs one of its controllers
+	// in the same process.
 	EnableDLegerCommitLog bool `prop:"enableDLegerCommitLog" is:"fixed"`
-	// DLegerGroup: DLedger group.
+	// DLegerGroup: Names the DLedger group that the broker belongs to when enableDLegerCommitLog is true.
 	DLegerGroup string `prop:"dLegerGroup" is:"fixed"`
-	// DLegerPeers: DLedger peers as "n0-host:port;n1-host:port".
+	// DLegerPeers: Lists the members of the DLedger group, as "n0-host:port;n1-host:port".
 	DLegerPeers string `prop:"dLegerPeers" is:"fixed"`
-	// DLegerSelfId: own id among dLegerPeers.
+	// DLegerSelfId: Gives this broker's id in dLegerPeers, such as n0.
 	DLegerSelfId string `prop:"dLegerSelfId" is:"fixed"`
-	// PreferredLeaderId: DLedger peer that should lead.
+	// PreferredLeaderId: Names the member of dLegerPeers that should be master when it is available.
 	PreferredLeaderId string `prop:"preferredLeaderId" is:"live"`
 	// EnableBatchPush: DLedger sends entries in batches.
 	EnableBatchPush bool `prop:"enableBatchPush" old:"isEnableBatchPush"`
 
 	// Schedule, light queues.
 
-	// EnableScheduleMessageStats: count scheduled messages in the statistics.
+	// EnableScheduleMessageStats: If true, the broker's statistics include messages with a delay level.
 	EnableScheduleMessageStats bool `prop:"enableScheduleMessageStats" def:"true" is:"live"`
-	// EnableLmq: light message queues.
+	// EnableLmq: If true, the broker supports light message queues (LMQ), whose names begin with %LMQ%.
 	EnableLmq bool `prop:"enableLmq"`
-	// EnableMultiDispatch: put a message into each light queue that it names; needs enableLmq.
+	// EnableMultiDispatch: If true, a message also appears in each light message queue that it names. This needs
+	// enableLmq.
 	EnableMultiDispatch bool `prop:"enableMultiDispatch" is:"live"`
-	// MaxLmqConsumeQueueNum: light queues in all.
+	// MaxLmqConsumeQueueNum: Limits the number of light message queues when enableLmqQuota is true.
 	MaxLmqConsumeQueueNum int `prop:"maxLmqConsumeQueueNum" def:"20000" is:"1.. live" unit:"count"`
 	// EnableScheduleAsyncDeliver: deliver due messages without waiting for each.
 	EnableScheduleAsyncDeliver bool `prop:"enableScheduleAsyncDeliver"`
@@ -294,13 +326,15 @@ type MessageStoreConfig struct {
 	EnableAsyncReput bool `prop:"enableAsyncReput" def:"true"`
 	// RecheckReputOffsetFromCq: start dispatching at the smallest end of the ConsumeQueues.
 	RecheckReputOffsetFromCq bool `prop:"recheckReputOffsetFromCq"`
-	// MaxTopicLength: bytes of a topic name that the store takes; retry topics may be longer.
+	// MaxTopicLength: Limits the length of a topic name in the store. The names of retry topics may be longer.
 	MaxTopicLength int `prop:"maxTopicLength" def:"127" is:"1..32767" unit:"bytes"`
 	// AutoMessageVersionOnTopicLen: use record version 2 for topics beyond 127 bytes.
 	AutoMessageVersionOnTopicLen bool `prop:"autoMessageVersionOnTopicLen" def:"true" is:"live"`
-	// EnabledAppendPropCRC: end each new record in a CRC of all its bytes.
+	// EnabledAppendPropCRC: If true, each new record ends with a checksum of all its bytes, in addition to the checksum of
+	// its body.
 	EnabledAppendPropCRC bool `prop:"enabledAppendPropCRC"`
-	// ForceVerifyPropCRC: write that CRC, and check it wherever the body's CRC is checked.
+	// ForceVerifyPropCRC: If true, the broker writes a checksum of each whole record, as with enabledAppendPropCRC, and
+	// verifies it wherever it verifies the body's checksum.
 	ForceVerifyPropCRC bool `prop:"forceVerifyPropCRC"`
 	// TravelCqFileNumWhenGetMessage: ConsumeQueue files a pull passes over when entries are gone from the
 	// CommitLog.
@@ -332,7 +366,8 @@ type MessageStoreConfig struct {
 	SearchBcqByCacheEnable bool `prop:"searchBcqByCacheEnable" def:"true"`
 	// DispatchFromSenderThread: unused in the default store.
 	DispatchFromSenderThread bool `prop:"dispatchFromSenderThread"`
-	// WakeCommitWhenPutMessage: wake the committer on each send.
+	// WakeCommitWhenPutMessage: If true, each send wakes the task that writes the buffer of transientStorePoolEnable to
+	// the log file.
 	WakeCommitWhenPutMessage bool `prop:"wakeCommitWhenPutMessage" def:"true" is:"live"`
 	// WakeFlushWhenPutMessage: wake the flusher on each send.
 	WakeFlushWhenPutMessage bool `prop:"wakeFlushWhenPutMessage" is:"live"`
@@ -345,24 +380,28 @@ type MessageStoreConfig struct {
 
 	// Replicas.
 
-	// TotalReplicas: replicas of the broker set.
+	// TotalReplicas: Gives the number of brokers in the replica group, including the master.
 	TotalReplicas int `prop:"totalReplicas" def:"1" is:"1..64 live" unit:"count"`
-	// InSyncReplicas: replicas, master included, that a send waits for; haAckRule says what 1 means.
+	// InSyncReplicas: Sets how many replicas, including the master, must have a message before it is acknowledged. See
+	// haAckRule for the meaning of 1.
 	InSyncReplicas int `prop:"inSyncReplicas" def:"1" is:"1..64 live" unit:"count"`
-	// MinInSyncReplicas: replicas in sync below which sends are refused, in controller mode or with
-	// enableAutoInSyncReplicas.
+	// MinInSyncReplicas: Sets how many replicas must be in sync for the master to accept sends. It applies in controller
+	// mode or with enableAutoInSyncReplicas.
 	MinInSyncReplicas int `prop:"minInSyncReplicas" def:"1" is:"1..64 live" unit:"count"`
-	// AllAckInSyncStateSet: a send waits for all of the SyncStateSet (controller mode).
+	// AllAckInSyncStateSet: If true, a send in controller mode waits for every in-sync replica (the SyncStateSet).
 	AllAckInSyncStateSet bool `prop:"allAckInSyncStateSet" is:"live"`
-	// EnableAutoInSyncReplicas: lower inSyncReplicas to the replicas that are there.
+	// EnableAutoInSyncReplicas: If true, a send waits for fewer than inSyncReplicas replicas when fewer are in sync, down
+	// to minInSyncReplicas.
 	EnableAutoInSyncReplicas bool `prop:"enableAutoInSyncReplicas" is:"live"`
-	// HaFlowControlEnable: limit replication to maxHaTransferByteInSecond.
+	// HaFlowControlEnable: If true, replication is limited to the rate in maxHaTransferByteInSecond.
 	HaFlowControlEnable bool `prop:"haFlowControlEnable" is:"live"`
-	// MaxHaTransferByteInSecond: bytes per second and slave.
+	// MaxHaTransferByteInSecond: Limits the rate of replication to each slave when haFlowControlEnable is true.
 	MaxHaTransferByteInSecond int64 `prop:"maxHaTransferByteInSecond" def:"104857600" is:"1.. live" unit:"bytes/s"`
-	// HaMaxTimeSlaveNotCatchup: milliseconds a slave may lag before it leaves the SyncStateSet. Java: 15000.
+	// HaMaxTimeSlaveNotCatchup: Sets how long a slave may lag before it is removed from the in-sync replicas (the
+	// SyncStateSet). RocketMQ defaults to 15000.
 	HaMaxTimeSlaveNotCatchup int64 `prop:"haMaxTimeSlaveNotCatchup" def:"2000" is:"1.. live" unit:"ms"`
-	// SyncMasterFlushOffsetWhenStartup: slave: take the flushed offset from the master at start.
+	// SyncMasterFlushOffsetWhenStartup: If true, a slave that has just started records the flushed offset that its master
+	// announces. Skylark only reports this offset in the replication status.
 	SyncMasterFlushOffsetWhenStartup bool `prop:"syncMasterFlushOffsetWhenStartup" is:"live"`
 	// MaxChecksumRange: bytes compared between master and slave in acting-master groups.
 	MaxChecksumRange int64 `prop:"maxChecksumRange" def:"1073741824" is:"1.."`
@@ -372,10 +411,10 @@ type MessageStoreConfig struct {
 	LogicalDiskSpaceCleanForciblyThreshold float64 `prop:"logicalDiskSpaceCleanForciblyThreshold" is:"..1 live"`
 	// MaxSlaveResendLength: bytes a slave may have more than the master's confirmed offset.
 	MaxSlaveResendLength int64 `prop:"maxSlaveResendLength" def:"268435456" is:"1.. live"`
-	// SyncFromLastFile: an empty slave starts at the master's last CommitLog file. With fixed roles, leaving the key out
-	// usually acts as true, so set it to false to copy the whole log.
+	// SyncFromLastFile: If true, an empty slave starts copying at the master's last commit log file. With fixed roles,
+	// leaving the key out usually acts as true, so set it to false to copy the whole log.
 	SyncFromLastFile bool `prop:"syncFromLastFile" is:"live"`
-	// AsyncLearner: replica that never joins the SyncStateSet.
+	// AsyncLearner: If true, this replica copies the log but never joins the in-sync replicas (the SyncStateSet).
 	AsyncLearner bool `prop:"asyncLearner" is:"live"`
 
 	// Estimates, cold data.
@@ -384,17 +423,21 @@ type MessageStoreConfig struct {
 	MaxConsumeQueueScan int `prop:"maxConsumeQueueScan" def:"20000" is:"1.. live"`
 	// SampleCountThreshold: matches found before a lag is estimated.
 	SampleCountThreshold int `prop:"sampleCountThreshold" def:"5000" is:"1.. live"`
-	// ColdDataFlowControlEnable: limit reads of cold data.
+	// ColdDataFlowControlEnable: If true, the broker throttles consumers that read cold data, which is the log outside
+	// accessMessageInMemoryHotRatio.
 	ColdDataFlowControlEnable bool `prop:"coldDataFlowControlEnable" is:"live"`
-	// ColdDataScanEnable: count as cold only what was read from the disk, not all beyond accessMessageInMemoryHotRatio.
+	// ColdDataScanEnable: If true, only data that had to be read from disk counts as cold. Otherwise all data outside
+	// accessMessageInMemoryHotRatio does.
 	ColdDataScanEnable bool `prop:"coldDataScanEnable" is:"live"`
-	// DataReadAheadEnable: read ahead of consumers of old data.
+	// DataReadAheadEnable: If true, the broker prefetches the log from disk for consumers that read old messages.
 	DataReadAheadEnable bool `prop:"dataReadAheadEnable" def:"true" is:"live"`
-	// TimerColdDataCheckIntervalMs: how long data that was read from the disk counts as cold.
+	// TimerColdDataCheckIntervalMs: Sets how long data counts as cold after it was read from disk, when coldDataScanEnable
+	// is true.
 	TimerColdDataCheckIntervalMs int `prop:"timerColdDataCheckIntervalMs" def:"60000" is:"1.. live" unit:"ms"`
 	// SampleSteps: samples per estimate.
 	SampleSteps int `prop:"sampleSteps" def:"32" is:"1.. live"`
-	// AccessMessageInMemoryHotRatio: percent of RAM that counts as hot.
+	// AccessMessageInMemoryHotRatio: Sets how much of the newest log counts as hot data, as a percentage of RAM. Reads of
+	// older data count as cold reads.
 	AccessMessageInMemoryHotRatio int `prop:"accessMessageInMemoryHotRatio" def:"26" is:"..100 live" unit:"%"`
 	// EnableBuildConsumeQueueConcurrently: dispatch with several workers.
 	EnableBuildConsumeQueueConcurrently bool `prop:"enableBuildConsumeQueueConcurrently"`
@@ -458,9 +501,11 @@ type MessageStoreConfig struct {
 	IndexRocksDBEnable bool `prop:"indexRocksDBEnable"`
 	// TimerWheelSnapshotFlush: Java 5.5 saves the timer wheel as snapshots.
 	TimerWheelSnapshotFlush bool `prop:"timerWheelSnapshotFlush"`
-	// EnableLmqQuota: apply maxLmqConsumeQueueNum, as 5.3 does. Java 5.5 defaults to false.
+	// EnableLmqQuota: If true, the broker enforces maxLmqConsumeQueueNum, as RocketMQ 5.3 does. RocketMQ 5.5 defaults to
+	// false.
 	EnableLmqQuota bool `prop:"enableLmqQuota" def:"true" is:"live"`
-	// AppendTopicForTimerDeleteKey: store recalls as 5.3 does. Java 5.5 defaults to false. Both forms are read.
+	// AppendTopicForTimerDeleteKey: If true, a stored recall names the topic as well as the message id, as in RocketMQ
+	// 5.3. RocketMQ 5.5 defaults to false. Skylark reads both forms.
 	AppendTopicForTimerDeleteKey bool `prop:"appendTopicForTimerDeleteKey" def:"true" is:"live"`
 	// TimerWheelSnapshotIntervalMs: time between snapshots of the timer wheel.
 	TimerWheelSnapshotIntervalMs int `prop:"timerWheelSnapshotIntervalMs" def:"10000"`

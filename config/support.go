@@ -33,18 +33,19 @@ type declaration struct {
 
 // declarations lists the keys that have no effect. Every other key works; TestDeclarationsMatchTheCode checks both.
 var declarations = []declaration{
-	{irrelevant, inAll, "lag is computed from the offsets of all groups, not estimated",
+	{irrelevant, inAll, "Skylark computes lag from the offsets of all consumer groups and does not estimate it.",
 		`estimateAccumulation maxConsumeQueueScan sampleCountThreshold
 		enableNotifyBeforePopCalculateLag useStaticSubscription`},
-	{irrelevant, inAll, "tunes Java's queues of events for lite topics",
+	{irrelevant, inAll, "It tunes RocketMQ's event queues for lite topics.",
 		`enableLiteEventMode liteEventCheckInterval maxClientEventCount liteEventFullDispatchDelayTime
 		liteEventFullDispatchDelayTimeForWildcardGroup liteEventCapacityCacheTtlMs`},
-	{unsupported, inAll, "these statistics are not kept or cannot be tuned",
+	{unsupported, inAll, "Skylark does not keep these statistics, or does not let you tune them.",
 		`commercialEnable commercialBaseCount commercialSizePerMsg commercialTimerCount commercialTransCount
 		commercialBigCount accountStatsEnable accountStatsPrintZeroValues maxStatsIdleTimeInMinutes diskFallRecorded
 		printChannelGroups printChannelGroupsMinNum timerEnableCheckMetrics timerCheckMetricsWhen timerMetricSmallThreshold
 		enableLitePopLog liteLagLatencyCollectEnable liteLagLatencyMetricsEnable liteLagCountMetricsEnable liteLagLatencyTopK`},
-	{unsupported, inAll, "RocksDB is not used: tables and POP state are kept in files, and queues in files or in Pebble",
+	{unsupported, inAll,
+		"Skylark does not use RocksDB. It keeps tables and POP state in files, and queues in files or in Pebble.",
 		`configManagerVersion popConsumerFSServiceInit popConsumerKVServiceLog popConsumerKVServiceInit
 		popConsumerKVServiceEnable popReviveMaxReturnSizePerRead popReviveMaxAttemptTimes cleanRocksDBDirtyCQIntervalMin
 		statRocksDBCQIntervalSec memTableFlushIntervalMs realTimePersistRocksDBConfig enableRocksDBLog
@@ -61,35 +62,36 @@ var declarations = []declaration{
 		transactionCheckRocksdbCoreThreads transactionCheckRocksdbMaxThreads transactionCheckRocksdbQueueCapacity
 		useSingleRocksDBForAllConfigs persistConsumerOffsetIncrementally rocksdbCQSelectiveDoubleWriteEnable
 		rocksdbMaxSizeAmplificationPercent popRocksdbBlockCacheSize popRocksdbWriteBufferSize`},
-	{irrelevant, inAll, "the timer wheel is saved in place", `timerWheelSnapshotFlush timerWheelSnapshotIntervalMs`},
-	{irrelevant, inAll, "tunes Java's files, threads and cache for compaction and tiered storage",
+	{irrelevant, inAll, "Skylark saves the timer wheel in place and takes no snapshots of it.",
+		`timerWheelSnapshotFlush timerWheelSnapshotIntervalMs`},
+	{irrelevant, inAll, "It tunes RocketMQ's files, threads and cache for compaction and tiered storage.",
 		`compactionCqMappedFileSize compactionThreadNum tieredMetadataServiceProvider recordGetMessageResult
 		tieredStoreCommitLogMaxSize tieredStoreConsumeQueueMaxSize tieredStoreIndexFileMaxHashSlotNum
 		tieredStoreIndexFileMaxIndexNum commitLogRollingInterval commitLogRollingMinimumSize
 		tieredStoreMaxGroupCommitCount readAheadCacheEnable readAheadMessageCountThreshold readAheadMessageSizeThreshold
 		readAheadCacheExpireDuration readAheadCacheSizeThresholdRate tieredStoreMaxPendingLimit
 		tieredStoreCrcCheckEnable`},
-	{irrelevant, inAll, "replication always sends in batches", `enableBatchPush`},
-	{unsupported, inNamesrv | inController | inProxy, "only brokers use it; a proxy has namesrvDomain",
+	{irrelevant, inAll, "Replication always sends data in batches.", `enableBatchPush`},
+	{unsupported, inNamesrv | inController | inProxy, "Only brokers use it. For a proxy, set namesrvDomain.",
 		`rmqAddressServerDomain rmqAddressServerSubGroup`},
-	{unsupported, inAll, "the form of registrations and of table transfers cannot be chosen",
+	{unsupported, inAll, "The format of registrations and table transfers cannot be changed.",
 		`compressedRegister forceRegister enableSingleTopicRegister enableSplitRegistration splitRegistrationSize
 		compatibleWithOldNameSrv enableSplitMetadata splitMetadataSize`},
-	{unsupported, inAll, "a queue lock is granted by one broker, not by a majority of replicas", `lockInStrictMode`},
-	{unsupported, inAll, "outgoing connections are direct", `socksProxyConfig`},
-	{unsupported, inAll, "a process runs one broker",
+	{unsupported, inAll, "A queue lock is granted by one broker, not by a majority of replicas.", `lockInStrictMode`},
+	{unsupported, inAll, "Skylark does not connect through a SOCKS proxy.", `socksProxyConfig`},
+	{unsupported, inAll, "Skylark runs one broker per process and has no broker container.",
 		`isBrokerContainer isInBrokerContainer isolateLogEnable replicasPerDiskPartition
 		logicalDiskSpaceCleanForciblyThreshold`},
-	{unsupported, inAll, "unknown topics are not looked up in another cluster", `clusterTest productEnvName`},
-	{unsupported, inAll, "use outboundHighWatermark and outboundLowWatermark",
+	{unsupported, inAll, "Unknown topics are not looked up in another cluster.", `clusterTest productEnvName`},
+	{unsupported, inAll, "Use outboundHighWatermark and outboundLowWatermark instead.",
 		`writeBufferHighWaterMark writeBufferLowWaterMark enableNetWorkFlowControl`},
-	{unsupported, inAll, "this behaviour cannot be changed",
+	{unsupported, inAll, "This behaviour cannot be changed.",
 		`enableBroadcastOffsetStore enableSkipLongAwaitingAck enableNotifyAfterPopOrderLockRelease timerInterceptDelayLevel
 		timerEnableRetryUntilSuccess disappearTimeAfterStart duplicationEnable readUnCommitted autoMessageVersionOnTopicLen
 		enableCleanExpiredOffset flushCommitLogTimed wakeFlushWhenPutMessage writeWithoutMmap filterServerNums
 		clientCloseSocketIfTimeout enableReconnectForGoAway metricsExportBatchSplitEnabled
 		grpcServerPermitKeepAliveWithoutCalls`},
-	{unsupported, inAll, "this interval or limit cannot be changed",
+	{unsupported, inAll, "This interval or limit cannot be changed.",
 		`broadcastOffsetExpireSecond broadcastOffsetExpireMaxSecond reviveAckWaitMs checkSyncStateSetPeriod
 		loadBalancePollNameServerInterval delayOffsetUpdateVersionStep deleteConsumeQueueFilesInterval maxBatchDeleteFilesNum
 		pullBatchMaxMessageCount putMessageTimeout maxDelayTime sampleSteps clientChannelMaxIdleTimeSeconds
@@ -97,48 +99,49 @@ var declarations = []declaration{
 		jRaftSnapshotIntervalSecs metricsExportBatchMaxDataPoints grpcMaxConcurrentCallsPerConnection
 		maxLiteRenewNumPerChannel maxSyncLiteSubscriptionRate metricsExportBatchMaxConcurrent
 		grpcServerPermitKeepAliveTimeMillis batchDeleteTopicMaxRate batchDeleteSubscriptionGroupMaxRate`},
-	{unsupported, inBroker, "only name servers, controllers and proxies use it", `connectTimeoutMillis`},
-	{unsupported, inBroker | inController | inProxy, "only name servers use it",
+	{unsupported, inBroker, "Only name servers, controllers and proxies use it.", `connectTimeoutMillis`},
+	{unsupported, inBroker | inController | inProxy, "Only name servers use it.",
 		`enableShutdownGracefully shutdownWaitTimeSeconds`},
-	{unsupported, inBroker | inController | inProxy, "only name servers use it", `networkPorts`},
-	{unsupported, inNamesrv | inController, "only brokers and proxies use it", `stopDrainMillis`},
-	{unsupported, inController, "a controller listens on its port in the list of peers", `listenPort`},
-	{unsupported, inNamesrv | inController | inProxy, "only brokers use it",
+	{unsupported, inBroker | inController | inProxy, "Only name servers use it.", `networkPorts`},
+	{unsupported, inNamesrv | inController, "Only brokers and proxies use it.", `stopDrainMillis`},
+	{unsupported, inController, "A controller listens on its port in the list of peers.", `listenPort`},
+	{unsupported, inNamesrv | inController | inProxy, "Only brokers use it.",
 		`advertiseAddr haAdvertiseAddr haAckRule controllerLeaseMillis handoverForwardMillis sendOnLoop pullOnLoop
 		maxHeldMessages
 		slowRequestMillis maxTopicNum maxQueueNum maxGroupNum userMaxSendRate userMaxSendBytes networkAddrs masterAddrs
 		scrubBytesPerSecond scrubIntervalMillis maxMappedQueues duplicateSuppressionEnable duplicateSuppressionTopics
 		duplicateWindowCount duplicateWindowMillis duplicateWindowMaxBytes rocketmq.broker.rebalance.lockMaxLiveTime
 		queueLockReleaseOnClose commitLogMaxBytes archiveCopyBytesPerSecond skipLostArchives deleteAtAnyHour`},
-	{unsupported, inNamesrv | inController, "only brokers and proxies use it", `rocketmq.acl.plain.file userMaxConnections`},
+	{unsupported, inNamesrv | inController, "Only brokers and proxies use it.",
+		`rocketmq.acl.plain.file userMaxConnections`},
 
-	{irrelevant, inAll, "Java sets it at the start to describe its installation",
+	{irrelevant, inAll, "RocketMQ sets it at startup to describe its installation.",
 		`configName clusterName`},
-	{irrelevant, inNamesrv | inController, "Java sets it at the start to describe its installation", `rocketmqHome`},
-	{irrelevant, inBroker, "a broker has all users and policies in memory", `userCacheMaxNum aclCacheMaxNum`},
-	{irrelevant, inAll, "all users and policies are in memory, and decisions are not cached",
+	{irrelevant, inNamesrv | inController, "RocketMQ sets it at startup to describe its installation.", `rocketmqHome`},
+	{irrelevant, inBroker, "A broker has all users and policies in memory.", `userCacheMaxNum aclCacheMaxNum`},
+	{irrelevant, inAll, "All users and policies are in memory, and decisions are not cached.",
 		`userCacheExpiredSecond userCacheRefreshSecond aclCacheExpiredSecond
 		aclCacheRefreshSecond statefulAuthenticationCacheMaxNum statefulAuthenticationCacheExpiredSecond
 		statefulAuthorizationCacheMaxNum statefulAuthorizationCacheExpiredSecond`},
-	{irrelevant, inAll, "tunes Netty",
+	{irrelevant, inAll, "It tunes Netty, which Skylark does not use.",
 		`serverWorkerThreads serverCallbackExecutorThreads serverSelectorThreads serverOnewaySemaphoreValue
 		serverAsyncSemaphoreValue serverNettyWorkerGroupEnable serverPooledByteBufAllocatorEnable useEpollNativeSelector
 		clientWorkerThreads clientCallbackExecutorThreads clientOnewaySemaphoreValue clientAsyncSemaphoreValue
 		channelNotActiveInterval isScanAvailableNameSrv clientPooledByteBufAllocatorEnable disableCallbackExecutor
 		disableNettyWorkerGroup enableFastChannelEventProcess`},
-	{irrelevant, inAll, "tunes Java's threads, their queues or their locks",
+	{irrelevant, inAll, "It tunes RocketMQ's threads, their queues or their locks.",
 		`recoverConcurrently recoverThreadPoolNums putMessageFutureThreadPoolNums putThreadPoolQueueCapacity asyncSendEnable
 		appendAckAsync appendCkAsync unRegisterBrokerQueueCapacity timerGetMessageThreadNum timerPutMessageThreadNum
 		timerEnableDisruptor useReentrantLockWhenPutMessage debugLockEnable useABSLock spinLockCollisionRetreatOptimalDegree
 		enableScheduleAsyncDeliver scheduleAsyncDeliverMaxPendingLimit scheduleAsyncDeliverMaxResendNum2Blocked
 		dispatchCqThreads dispatchCqCacheNum enableAsyncReput dispatchFromSenderThread maxAsyncPutMessageRequests
 		enableBuildConsumeQueueConcurrently batchDispatchRequestThreadPoolNums topicQueueLockNum`},
-	{irrelevant, inAll, "tunes how Java maps and unmaps files",
+	{irrelevant, inAll, "It tunes how RocketMQ maps and unmaps files.",
 		`mappedFileSwapEnable commitLogForceSwapMapInterval commitLogSwapMapInterval commitLogSwapMapReserveFileNum
 		logicQueueForceSwapMapInterval logicQueueSwapMapInterval cleanSwapedMapInterval logicQueueSwapMapReserveFileNum
 		destroyMapedFileIntervalForcibly redeleteHangedFileInterval putConsumeQueueDataByFileChannel mappedFileSize
 		correctMinOffsetMadviseEnable`},
-	{irrelevant, inAll, "tunes a cache, scan or retry that this design does not have",
+	{irrelevant, inAll, "It tunes a cache, scan or retry that Skylark does not have.",
 		`flushConsumerOffsetHistoryInterval highSpeedMode popPollingMapSize popPollingMapExpireTimeSeconds reviveMaxSlow
 		reviveScanTime cleanOfflineBrokerInterval maxRecoveryCommitlogFiles putMsgIndexHightWater recheckReputOffsetFromCq
 		travelCqFileNumWhenGetMessage correctLogicMinOffsetSleepInterval correctLogicMinOffsetForceInterval
@@ -146,10 +149,10 @@ var declarations = []declaration{
 		enableLogConsumeQueueRepeatedlyBuildWhenRecover electMasterMaxRetryCount jRaftScanWaitTimeoutMs
 		commitLogRecoverMaxNum checkCommitLogOffsetOnRecover sharedByteBufferNum maxCheckMessageReuseBufferSize
 		metricsExportOtelMemoryMode popOrderLockTimerTickMs popOrderLockTimerTicksPerWheel`},
-	{irrelevant, inAll, "the broker always resolves the host names in namesrvAddr", `fetchNameSrvAddrByDnsLookup`},
-	{irrelevant, inController, "a controller checks heartbeats every 100 ms", `scanNotActiveBrokerInterval`},
+	{irrelevant, inAll, "The broker always resolves the host names in namesrvAddr.", `fetchNameSrvAddrByDnsLookup`},
+	{irrelevant, inController, "A controller checks heartbeats every 100 ms.", `scanNotActiveBrokerInterval`},
 
-	{irrelevant, inProxy, "tunes the threads of Java's proxy",
+	{irrelevant, inProxy, "It tunes the threads of RocketMQ's proxy.",
 		`heartbeatSyncerThreadPoolNums heartbeatSyncerThreadPoolQueueCapacity enablePrintJstack printJstackInMillis
 		printThreadPoolStatusInMillis grpcBossLoopNum grpcWorkerLoopNum enableGrpcEpoll grpcThreadPoolNums
 		grpcThreadPoolQueueCapacity rocketmqMQClientNum grpcProducerThreadPoolNums grpcProducerThreadQueueCapacity
@@ -168,21 +171,21 @@ var declarations = []declaration{
 		remotingDefaultThreadPoolQueueCapacity remotingWaitTimeMillsInSendQueue remotingWaitTimeMillsInPullQueue
 		remotingWaitTimeMillsInHeartbeatQueue remotingWaitTimeMillsInUpdateOffsetQueue
 		remotingWaitTimeMillsInTopicRouteQueue remotingWaitTimeMillsInDefaultQueue`},
-	{unsupported, inProxy, "the proxy collects no metrics or traces of its clients",
+	{unsupported, inProxy, "The proxy collects no metrics or traces of its clients.",
 		`metricCollectorMode metricCollectorAddress regionId traceOn`},
-	{unsupported, inProxy, "each protocol has its own port",
+	{unsupported, inProxy, "Each protocol has its own port.",
 		`enableRemotingLocalProxyGrpc localProxyConnectTimeoutMs`},
-	{unsupported, inProxy, "brokers are not ranked by latency",
+	{unsupported, inProxy, "The proxy does not rank brokers by latency.",
 		`sendLatencyEnable startDetectorEnable detectTimeout detectInterval`},
-	{irrelevant, inProxy, "proxies share no state: clients and transactions are known to the brokers",
+	{irrelevant, inProxy, "Proxies share no state, because the brokers track clients and transactions.",
 		`localServeAddr heartbeatSyncerTopicClusterName heartbeatSyncerTopicName
 		channelExpiredInSeconds contextExpiredInSeconds transactionHeartbeatPeriodSecond transactionHeartbeatBatchNum
 		transactionDataExpireScanPeriodMillis transactionDataMaxWaitClearMillis transactionDataExpireMillis
 		transactionDataMaxNum`},
-	{irrelevant, inProxy, "the proxy notices new certificates and combines writes by itself",
+	{irrelevant, inProxy, "The proxy notices new certificates and combines writes by itself.",
 		`tlsCertWatchIntervalMs enableBatchAck`},
-	{unsupported, inProxy, "a proxy listens on grpcServerPort and remotingListenPort", `listenPort`},
-	{unsupported, inProxy, "users and policies are kept by the brokers",
+	{unsupported, inProxy, "A proxy listens on grpcServerPort and remotingListenPort.", `listenPort`},
+	{unsupported, inProxy, "Users and policies are kept by the brokers.",
 		`authConfigPath initAuthenticationUser migrateAuthFromV1Enabled`},
 }
 

@@ -12,41 +12,49 @@ const tieredPackage = "org.apache.rocketmq.tieredstore."
 
 // TieredConfig holds the keys of Java's tiered storage plug-in, and more for S3.
 type TieredConfig struct {
-	// TieredStorageLevel: DISABLE turns the tier off. At every other level it serves what the local log no longer has.
+	// TieredStorageLevel: Turns tiered storage off when set to DISABLE. At every other level, tiered storage serves the
+	// messages that the local log no longer has.
 	TieredStorageLevel string `prop:"tieredStorageLevel" def:"NOT_IN_DISK"`
-	// TieredBackendServiceProvider: Java's class for the files; only those of PosixFileSegment can be read.
+	// TieredBackendServiceProvider: Names the class with which RocketMQ wrote its tiered files. Skylark can read only the
+	// files of PosixFileSegment.
 	TieredBackendServiceProvider string `prop:"tieredBackendServiceProvider" is:"fixed"`
-	// TieredStoreFilePath: the directory of the tier. With objectStoreEndpoint it is only searched for Java's files.
+	// TieredStoreFilePath: Names the directory for tiered storage. If objectStoreEndpoint is set, the directory is only
+	// searched for files that RocketMQ wrote.
 	TieredStoreFilePath string `prop:"tieredStoreFilePath" old:"tieredStoreFilepath" is:"fixed"`
-	// ObjectStoreEndpoint: URL of an S3 server; https if it has no scheme.
+	// ObjectStoreEndpoint: Sets the URL of the S3 server. A URL without a scheme uses HTTPS.
 	ObjectStoreEndpoint string `prop:"objectStoreEndpoint" is:"fixed"`
-	// ObjectStoreBucket: the S3 bucket of the tier, which must exist.
+	// ObjectStoreBucket: Names the S3 bucket for tiered storage. The bucket must already exist.
 	ObjectStoreBucket string `prop:"objectStoreBucket" is:"fixed"`
-	// ObjectStoreRegion: region of the S3 bucket; empty asks the server.
+	// ObjectStoreRegion: Names the region of the S3 bucket. If it is empty, the broker asks the S3 server.
 	ObjectStoreRegion string `prop:"objectStoreRegion" is:"fixed"`
-	// ObjectStoreAddressing: path or virtual-host, which puts the bucket into the host name. auto goes by the endpoint.
+	// ObjectStoreAddressing: Chooses whether the S3 bucket is named in the URL's path or in its host name. With auto, the
+	// choice depends on the endpoint.
 	ObjectStoreAddressing string `prop:"objectStoreAddressing" def:"auto" one:"auto|path|virtual-host" is:"fixed"`
-	// ObjectStoreTrustCertPath: PEM file of the authorities of an https endpoint; empty means the system's.
+	// ObjectStoreTrustCertPath: Names the PEM file with the CA certificates that verify the S3 server. If it is empty, the
+	// system's certificates are used.
 	ObjectStoreTrustCertPath string `prop:"objectStoreTrustCertPath" is:"fixed"`
-	// ObjectStoreAccessKey: access key for S3; empty takes AWS_ACCESS_KEY_ID.
+	// ObjectStoreAccessKey: Sets the access key for S3. If it is empty, AWS_ACCESS_KEY_ID is used.
 	ObjectStoreAccessKey string `prop:"objectStoreAccessKey" is:"fixed secret"`
-	// ObjectStoreSecretKey: secret key for S3; empty takes AWS_SECRET_ACCESS_KEY.
+	// ObjectStoreSecretKey: Sets the secret key for S3. If it is empty, AWS_SECRET_ACCESS_KEY is used.
 	ObjectStoreSecretKey string `prop:"objectStoreSecretKey" is:"fixed secret"`
-	// ObjectStoreTimeoutMillis: time limit of one request to S3.
+	// ObjectStoreTimeoutMillis: Sets the timeout for one request to S3.
 	ObjectStoreTimeoutMillis int `prop:"objectStoreTimeoutMillis" def:"30000" is:"1.." unit:"ms"`
-	// TieredStoreFileReservedTime: hours that a message stays, unless its topic has reserve.time.
+	// TieredStoreFileReservedTime: Sets how many hours a message stays in tiered storage, unless its topic has a
+	// reserve.time.
 	TieredStoreFileReservedTime int `prop:"tieredStoreFileReservedTime" def:"72" is:"live" unit:"h"`
-	// TieredStoreDeleteFileEnable: delete expired objects from the tier.
+	// TieredStoreDeleteFileEnable: If true, the broker deletes expired objects from tiered storage.
 	TieredStoreDeleteFileEnable bool `prop:"tieredStoreDeleteFileEnable" def:"true" is:"live"`
-	// TieredStoreDeleteFileInterval: milliseconds between two searches for expired objects.
+	// TieredStoreDeleteFileInterval: Sets the interval between checks for expired objects in tiered storage.
 	TieredStoreDeleteFileInterval int64 `prop:"tieredStoreDeleteFileInterval" def:"3600000" is:"1..31536000000" unit:"ms"`
-	// TieredStoreGroupCommit: gather messages for an upload; false uploads every second.
+	// TieredStoreGroupCommit: If true, messages are collected into larger uploads to tiered storage. Otherwise they are
+	// uploaded every second.
 	TieredStoreGroupCommit bool `prop:"tieredStoreGroupCommit" def:"true"`
-	// TieredStoreGroupCommitTimeout: milliseconds that messages are gathered for an upload.
+	// TieredStoreGroupCommitTimeout: Sets how long messages are collected for one upload to tiered storage.
 	TieredStoreGroupCommitTimeout int `prop:"tieredStoreGroupCommitTimeout" def:"30000" unit:"ms"`
-	// TieredStoreGroupCommitCount: waiting messages of a queue that start an upload at once.
+	// TieredStoreGroupCommitCount: Sets how many waiting messages in a queue start an upload to tiered storage at once.
 	TieredStoreGroupCommitCount int `prop:"tieredStoreGroupCommitCount" def:"4096" unit:"count"`
-	// TieredStoreGroupCommitSize: bytes at which an object ends; at most 64 MiB count.
+	// TieredStoreGroupCommitSize: Sets the size at which an object in tiered storage is full. Values above 64 MiB are
+	// treated as 64 MiB.
 	TieredStoreGroupCommitSize int `prop:"tieredStoreGroupCommitSize" def:"4194304" is:"1.." unit:"bytes"`
 
 	// These have no effect; see support.go.

@@ -74,7 +74,7 @@ func (s *Settings) Change(r *rpc.Request) {
 		s.unsaved[c.Key] = c.New // never masked: secrets cannot be changed
 		if c.NoEffect != "" {
 			s.Log.Warn("setting has no effect", "key", c.Key, "reason", c.NoEffect)
-			remarks = append(remarks, c.Key+" has no effect: "+c.NoEffect)
+			remarks = append(remarks, c.Key+" has no effect: "+strings.TrimSuffix(c.NoEffect, "."))
 		}
 		s.Log.Info("setting changed", "key", c.Key, "old", c.Old, "new", c.New, "live", c.Live, "remote", r.Conn().RemoteAddr())
 	}

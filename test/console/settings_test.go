@@ -16,7 +16,7 @@ func TestSettingsInBothLanguages(t *testing.T) {
 	c.await("cluster list", "broker-b")
 	b := browse(t, c.url+"#settings")
 	b.enter("search", "retention")
-	b.see("fileReservedTime brokers differ changed retention: hours.* 72 h broker-a .* 96 h broker-b .* 72 h at once")
+	b.see("fileReservedTime brokers differ changed Sets the retention time.* 72 h broker-a .* 96 h broker-b .* 72 h at once")
 	b.enter("search", "ackMessageThreadPoolNums")
 	b.click("Edit")
 	b.enter("value", "5")

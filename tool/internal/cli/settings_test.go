@@ -20,7 +20,7 @@ import (
 
 func TestSettingsExplainThemselves(t *testing.T) {
 	s := newShell(t)
-	s.ok("config list -s retention", "fileReservedTime +72 +h +72 +live +retention: hours")
+	s.ok("config list -s retention", "fileReservedTime +72 +h +72 +live +Sets the retention time")
 	s.ok("config set fileReservedTime 96")
 	s.ok("config get fileReservedTime", "^default: +72", "^unit: +h", " 96 +changed$")
 	s.ok("config set ackMessageThreadPoolNums 5")
@@ -36,7 +36,7 @@ func TestSettingsExplainThemselves(t *testing.T) {
 	require.NotContains(t, s.ok("config list --changed", "fileReservedTime"), "ackMessage")
 	s.ok("config list --all", "serverWorkerThreads .* none ")
 	s.ok("config list -s serverWorkerThr", "serverWorkerThreads")
-	s.ok("config get masterAddrs", "whichever replica")
+	s.ok("config get masterAddrs", "leads to the current master")
 	s.expect(ExitNotFound, "config get fileReserveTime", "fileReservedTime")
 
 	s.ok("topic create chat --type LITE", "warning: .* enableLmq=true", "warning: .* enableMultiDispatch=true")
