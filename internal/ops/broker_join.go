@@ -12,7 +12,7 @@ import (
 	"skylark/internal/shared/insight"
 )
 
-// JoinArgs name a new broker group.
+// JoinArgs name a new replica group.
 type JoinArgs struct {
 	BrokerArgs
 	Topics      []string `json:"topics" help:"only these; * stands for any text (default all)"`
@@ -31,7 +31,7 @@ type joining struct {
 	modes map[string][]*body.SetMessageRequestModeRequestBody
 }
 
-// JoinBroker gives a broker group what the others of its cluster have and it lacks. It can be repeated.
+// JoinBroker gives a replica group what the others of its cluster have and it lacks. It can be repeated.
 func (s *Session) JoinBroker(ctx context.Context, a *JoinArgs) (*Plan, error) {
 	grace, err := parseSpan("grace", a.Grace)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"skylark/internal/shared/insight"
 )
 
-// RetireArgs name a broker group that is to be switched off.
+// RetireArgs name a replica group that is to be switched off.
 type RetireArgs struct {
 	BrokerArgs
 	Undo    bool     `json:"undo" help:"take sends again; messages that were passed on stay where they are"`
@@ -45,7 +45,7 @@ type finalError struct{ error }
 
 var errUndone = finalError{errors.New("the retirement was undone, or a new master does not know of it; repeat the command")}
 
-// RetireBroker empties a broker group. The brokers keep how far it has come, so it can be repeated.
+// RetireBroker empties a replica group. The brokers keep how far it has come, so it can be repeated.
 func (s *Session) RetireBroker(ctx context.Context, a *RetireArgs) (*Plan, error) {
 	grace, graceErr := parseSpan("grace", a.Grace)
 	patience, waitErr := parseSpan("wait", a.Wait)

@@ -15,7 +15,7 @@ import (
 	"skylark/internal/shared/insight"
 )
 
-// BrokerArgs name a broker group.
+// BrokerArgs name a replica group.
 type BrokerArgs struct {
 	Name string `json:"name" arg:"NAME"`
 }
@@ -103,7 +103,7 @@ func (s *Session) surveyCluster(ctx context.Context, name string) (own *holdings
 	masters, _ := s.Readers(ctx) // they have been looked up
 	masters = slices.DeleteFunc(masters, func(b Broker) bool { return b.Cluster != replicas[0].Cluster || b.Name == name })
 	if len(masters) == 0 {
-		return nil, nil, Invalidf("%s is the only broker group of the cluster %s", name, replicas[0].Cluster)
+		return nil, nil, Invalidf("%s is the only replica group of the cluster %s", name, replicas[0].Cluster)
 	}
 	masters = slices.Insert(masters, 0, replicas[0])
 	all, errs := make([]*holdings, len(masters)), make([]error, len(masters))

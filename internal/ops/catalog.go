@@ -47,10 +47,10 @@ func Catalog() []Operation {
 		operation("cluster list", (*Session).ListBrokers, "Show the brokers with role, replication, rates and disk", ""),
 		operation("cluster stats", (*Session).ListStats, "Show the brokers' runtime figures", "--search latency"),
 		operation("cluster history", (*Session).ListHistory, "Show the rates and the lag of the last hour", "--group billing"),
-		operation("broker get", (*Session).GetReplicas, "Show a broker group's roles, lag and elections", "broker-a"),
+		operation("broker get", (*Session).GetReplicas, "Show a replica group's roles, lag and elections", "broker-a"),
 		operation("broker promote", (*Session).PromoteReplica, "Hand the master's role to a slave", "broker-a 10.0.0.2:10911"),
-		operation("broker join", (*Session).JoinBroker, "Give a new broker group the users, groups and topics", "broker-c"),
-		operation("broker retire", (*Session).RetireBroker, "Empty a broker group, so that it can be switched off", "broker-a"),
+		operation("broker join", (*Session).JoinBroker, "Give a new replica group the users, groups and topics", "broker-c"),
+		operation("broker retire", (*Session).RetireBroker, "Empty a replica group, so that it can be switched off", "broker-a"),
 
 		operation("topic list", (*Session).ListTopics, "List topics with rates, lag and size", "--sort size --limit 10"),
 		operation("topic get", (*Session).GetTopic, "Show a topic's settings, queues and groups", "orders"),

@@ -12,7 +12,7 @@ import (
 	"skylark/internal/shared/insight"
 )
 
-// switchInterval lets all clients fetch the route to one broker group before the next stops taking their sends.
+// switchInterval lets all clients fetch the route to one replica group before the next stops taking their sends.
 const switchInterval = 35 * time.Second
 
 // checkRoutedNames refuses a map with which the routes here would not be the source's. sources is by the names here.
@@ -93,7 +93,7 @@ func switchOrder(all, chosen []Answer[*insight.Mirror]) (order []Answer[*insight
 	return order, nil
 }
 
-// planSwitch promotes one broker group after the other, so that a producer always has one that takes its sends.
+// planSwitch promotes one replica group after the other, so that a producer always has one that takes its sends.
 func (run *promotion) planSwitch(ctx context.Context, all []Answer[*insight.Mirror]) (*Plan, error) {
 	parts, err := switchOrder(all, run.parts)
 	if err != nil {

@@ -110,7 +110,7 @@ func (sum *MirrorSummary) add(m *insight.Mirror) {
 	}
 }
 
-// mirrorLists asks each broker group. Java's have no mirrors.
+// mirrorLists asks each replica group. Java's have no mirrors.
 func (s *Session) mirrorLists(ctx context.Context, h *insight.MirrorHeader) ([]Answer[[]insight.Mirror], error) {
 	return Gather(ctx, s, s.Readers, func(b Broker) ([]insight.Mirror, error) {
 		list, err := decodeInsight[insight.MirrorList](s.Call(ctx, b, Request(codec.ReqListMirrors, h)))
@@ -182,7 +182,7 @@ type MirrorStatus struct {
 	Stragglers []insight.SourceClient `json:"stragglers,omitempty"`
 }
 
-// MirrorBroker is the share of one broker group.
+// MirrorBroker is the share of one replica group.
 type MirrorBroker struct {
 	Broker  string      `json:"broker"`
 	Source  string      `json:"source"`
@@ -193,7 +193,7 @@ type MirrorBroker struct {
 	Routes referral.Stage `json:"routes,omitempty" table:"optional"`
 }
 
-// MirrorTopic is a topic at one broker group.
+// MirrorTopic is a topic at one replica group.
 type MirrorTopic struct {
 	Topic      string              `json:"topic"`
 	Broker     string              `json:"broker"`

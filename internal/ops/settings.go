@@ -99,7 +99,7 @@ func (s *Session) planSetting(ctx context.Context, answers []brokerSettings, a *
 		case a.Key == "networkAddrs" && r.Broker != first:
 			return nil, Invalidf("each broker needs its own networkAddrs; select one by its address")
 		case a.Key == "masterAddrs" && r.Broker.Name != first.Name:
-			return nil, Invalidf("each broker group needs its own masterAddrs; select one by its name")
+			return nil, Invalidf("each replica group needs its own masterAddrs; select one by its name")
 		}
 	}
 	if len(answers) == 0 {

@@ -84,7 +84,7 @@ export default {
   "several brokers have the address {} in the network {}": '多个 Broker 在网络 {1} 中的地址同为 {0}',
   "{} does not know {}; select the other brokers": '{} 不支持 {}；请选择其他 Broker',
   "each broker needs its own networkAddrs; select one by its address": '每个 Broker 需要各自的 networkAddrs；请按地址选择一个',
-  "each broker group needs its own masterAddrs; select one by its name": '每个副本组需要各自的 masterAddrs；请按名称选择一个',
+  "each replica group needs its own masterAddrs; select one by its name": '每个副本组需要各自的 masterAddrs；请按名称选择一个',
   "set {}={}": '设置 {}={}',
   "disk use is incomplete: {}": '磁盘用量不完整：{}',
   "disk use is incomplete: {} is still counting its log": '磁盘用量不完整：{} 仍在统计其日志',
