@@ -5,8 +5,8 @@ import (
 	"skylark/internal/recmark"
 )
 
-// A return writes a copy of each message and then one ack. A broker that dies in between leaves the check point open, so each
-// copy names its place in the check point, and the next master looks for it before it writes another.
+// A return writes a copy of each message and then one ack. A broker that dies in between leaves the check point open,
+// so each copy names its place in the check point, and the next master looks for it before it writes another.
 
 const (
 	// searchedReturns is how many records are read at the end of a queue. A crash interrupts one check point of 32 messages.
