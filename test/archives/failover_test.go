@@ -4,28 +4,18 @@ package archives
 
 import (
 	"math"
-	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"skylark/codec"
-	"skylark/codec/body"
-	"skylark/internal/testkit/launch"
+	"skylark/client"
 	"skylark/test/internal/rig"
 )
 
 // The second replica joins when the oldest messages are in the tier only, and the master dies during an upload.
 func TestNewMasterContinuesOnS3(t *testing.T) {
-	s, dir, controller := startServer(t), t.TempDir(), rig.Local(freePort(t))
-	require.NoError(t, os.WriteFile(dir+"/conf", rig.Properties(map[string]string{"controllerDLegerGroup": "g",
-		"controllerDLegerPeers": "n0-" + controller, "controllerDLegerSelfId": "n0",
-		"controllerStorePath": dir + "/data"}), 0o644))
-	p, err := launch.Start(dir+"/log", rig.Binary(t), "controller", "-c", dir+"/conf")
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, p.Kill()) })
-	require.NoError(t, p.AwaitPort(t.Context(), controller))
-
+	s, c := startServer(t), rig.New(t, client.Options{})
+	controller := c.Start(rig.Server{Role: "controller", Port: freePort(t)}).Addr()
 	l := startLink(t, s)
 	replica := map[string]string{"enableControllerMode": "true", "controllerAddr": controller, "allAckInSyncStateSet": "true",
 		"haMaxTimeSlaveNotCatchup": "60000", "controllerHeartBeatTimeoutMills": "60000", "tieredStoreGroupCommitCount": "10"}
@@ -39,13 +29,7 @@ func TestNewMasterContinuesOnS3(t *testing.T) {
 	}
 	old.expire()
 	next.start()
-	await(t, func() bool {
-		req := codec.NewRequest(codec.ReqControllerGetSyncStateData)
-		req.Body = []byte(`["broker-a"]`)
-		answer, err := next.client.Do(t.Context(), controller, req)
-		var all body.BrokerReplicasInfo
-		return err == nil && body.Decode(answer.Body, &all) == nil && len(all.ReplicasInfoTable["broker-a"].InSyncReplicas) == 2
-	})
+	c.AwaitInSync(controller, "broker-a", 2)
 	await(t, func() bool { return next.info("replicaLacks") == "" })
 	l.fault.Store(stalling)
 	old.fill("Busy", 100, 200, math.MaxInt)

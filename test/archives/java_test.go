@@ -17,8 +17,6 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/shared/insight"
-	"skylark/internal/testkit/javaoracle"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -31,15 +29,7 @@ func TestTakeOverFromJava(t *testing.T) {
 		"tieredBackendServiceProvider": "org.apache.rocketmq.tieredstore.provider.PosixFileSegment",
 		"tieredStoreCommitLogMaxSize":  "200000", "compactionMappedFileSize": "100000", "compactionCqMappedFileSize": "9200",
 		"compactionScheduleInternal": "1000", "timerWheelEnable": "false"})
-	startJava := func() *launch.Process {
-		p, err := javaoracle.Server{CacheDir: rig.WorkDir(t), Dir: n.dir, BrokerPort: n.port, NamesrvPort: freePort(t),
-			Properties: n.settings}.StartBroker(t.Context())
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = p.Kill() })
-		n.awaitReady()
-		return p
-	}
-	java := startJava()
+	java := n.startJava()
 	n.createTopic("Tiered", map[string]string{"reserve.time": "100"})
 	n.createTopic("Compacted", map[string]string{"cleanup.policy": "COMPACTION"})
 	n.fill("Tiered", 0, 1000, math.MaxInt)
@@ -72,11 +62,11 @@ func TestTakeOverFromJava(t *testing.T) {
 	n.fill("Purged", 0, 10, math.MaxInt)
 	purge := codec.NewRequest(codec.ReqPurgeTopic)
 	codec.EncodeHeader(purge, &insight.PurgeHeader{Topic: "Purged", Before: math.MaxInt64})
-	_, err := n.client.Do(t.Context(), n.addr, purge)
+	_, err := n.Client.Do(t.Context(), n.addr, purge)
 	require.NoError(t, err)
 	require.NoError(t, n.process.Stop())
 
-	java = startJava()
+	java = n.startJava()
 	require.Equal(t, sequence(0, 5000), n.offsets("Tiered"))
 	n.fill("Purged", 10, 20, math.MaxInt)
 	await(t, func() bool { return slices.Equal(sequence(0, 20), n.offsets("Purged")) })
@@ -95,7 +85,7 @@ func (n *node) follow(master *node) {
 	req := codec.NewRequest(codec.ReqExchangeBrokerHAInfo)
 	codec.EncodeHeader(req, &codec.ExchangeHAInfoHeader{MasterAddress: master.addr,
 		MasterHAAddress: rig.Local(master.port + 1)})
-	_, err := n.client.Do(n.t.Context(), n.addr, req)
-	require.NoError(n.t, err)
-	await(n.t, func() bool { return n.info("commitLogMaxOffset") == master.info("commitLogMaxOffset") })
+	_, err := n.Client.Do(n.Context(), n.addr, req)
+	require.NoError(n, err)
+	await(n, func() bool { return n.info("commitLogMaxOffset") == master.info("commitLogMaxOffset") })
 }

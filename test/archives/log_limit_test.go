@@ -10,7 +10,6 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/shared/insight"
-	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 
@@ -23,7 +22,7 @@ func TestLimitedLogGoesToJavaAndBack(t *testing.T) {
 		await(t, func() bool {
 			req := codec.NewRequest(codec.ReqGetTopicUsage)
 			req.Set("topic", "T")
-			answer, err := n.client.Do(t.Context(), n.addr, req)
+			answer, err := n.Client.Do(t.Context(), n.addr, req)
 			require.NoError(t, err)
 			var u insight.Usage
 			require.NoError(t, json.Unmarshal(answer.Body, &u))
@@ -38,11 +37,7 @@ func TestLimitedLogGoesToJavaAndBack(t *testing.T) {
 	awaitLimit()
 	require.NoError(t, n.process.Stop())
 
-	java, err := javaoracle.Server{CacheDir: rig.WorkDir(t), Dir: n.dir, BrokerPort: n.port, NamesrvPort: freePort(t),
-		Properties: n.settings}.StartBroker(t.Context())
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = java.Kill() })
-	n.awaitReady()
+	java := n.startJava()
 	kept := n.offsets("T")
 	require.Greater(t, len(kept), 900)
 	require.Equal(t, sequence(kept[0], 3000), kept)

@@ -14,7 +14,6 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/rate"
-	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 
@@ -28,8 +27,8 @@ func TestRateLimitsGoToJavaAndBack(t *testing.T) {
 	maps.Copy(secure, n.settings)
 	require.NoError(t, os.WriteFile(n.dir+"/conf/broker.conf", rig.Properties(secure), 0o600))
 	logIn := func(user string) {
-		require.NoError(t, n.client.Close())
-		n.client = client.New(client.Options{CallTimeout: patience,
+		require.NoError(t, n.Client.Close())
+		n.Client = client.New(client.Options{CallTimeout: patience,
 			Credentials: client.Credentials{AccessKey: user, SecretKey: user + "-secret"}})
 	}
 	logIn("root")
@@ -37,30 +36,26 @@ func TestRateLimitsGoToJavaAndBack(t *testing.T) {
 	n.createTopic("T", map[string]string{rate.SendRate: "1"})
 	group := body.NewSubscriptionGroupConfig("limited")
 	group.Attributes = map[string]string{"+" + rate.ReceiveRate: "1"}
-	require.NoError(t, n.client.CreateGroup(t.Context(), n.addr, group))
+	require.NoError(t, n.Client.CreateGroup(t.Context(), n.addr, group))
 	user := codec.NewRequest(codec.ReqAuthCreateUser)
 	user.Set("username", "ann")
 	user.Body = []byte(`{"username":"ann","password":"ann-secret","attributes":{"max.send.bytes":"1"}}`)
-	_, err := n.client.Do(t.Context(), n.addr, user)
+	_, err := n.Client.Do(t.Context(), n.addr, user)
 	require.NoError(t, err)
 	n.fill("T", 0, 1, 1)
 	require.NoError(t, n.process.Stop())
 	pulled := func() int {
-		r, err := n.client.Pull(t.Context(), n.addr, client.PullRequest{Group: "limited", Topic: "T"})
+		r, err := n.Client.Pull(t.Context(), n.addr, client.PullRequest{Group: "limited", Topic: "T"})
 		require.NoError(t, err)
 		return int(r.NextBeginOffset)
 	}
 
-	java, err := javaoracle.Server{CacheDir: rig.WorkDir(t), Dir: n.dir, BrokerPort: n.port, NamesrvPort: freePort(t),
-		Properties: n.settings}.StartBroker(t.Context())
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = java.Kill() })
-	n.awaitReady()
+	java := n.startJava()
 	n.fill("T", 1, 30, 1)
 	await(t, func() bool { return pulled() == 30 })
 	n.createTopic("T", nil)
 	n.createTopic("U", nil)
-	require.NoError(t, n.client.CreateGroup(t.Context(), n.addr, body.NewSubscriptionGroupConfig("limited")))
+	require.NoError(t, n.Client.CreateGroup(t.Context(), n.addr, body.NewSubscriptionGroupConfig("limited")))
 	require.NoError(t, java.Stop())
 
 	require.NoError(t, os.WriteFile(n.dir+"/conf/broker.conf", rig.Properties(secure), 0o600))

@@ -23,8 +23,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
-	"skylark/internal/testkit/freeport"
-	"skylark/internal/testkit/launch"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 
@@ -43,9 +42,7 @@ func freePort(t testing.TB, beside ...int) int {
 		*lastPort += 4
 		return *lastPort
 	}
-	port, err := freeport.Find(beside...)
-	require.NoError(t, err)
-	return port
+	return rig.FreePort(t, beside...)
 }
 
 // server is a MinIO process with an empty bucket.
@@ -55,12 +52,10 @@ type server struct {
 }
 
 func startServer(t testing.TB) server {
-	dir, addr := t.TempDir(), rig.Local(freePort(t))
-	p, err := launch.Start(dir+"/log", "env", "MINIO_ROOT_USER="+user, "MINIO_ROOT_PASSWORD="+password, "MINIO_UPDATE=off",
+	dir, port := t.TempDir(), freePort(t)
+	addr := rig.Local(port)
+	rig.Serve(t, port, "env", "MINIO_ROOT_USER="+user, "MINIO_ROOT_PASSWORD="+password, "MINIO_UPDATE=off",
 		"MINIO_BROWSER=off", "HOME="+dir, cmp.Or(os.Getenv("MINIO"), "minio"), "server", "--quiet", "--address", addr, dir+"/data")
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, p.Kill()) })
-	require.NoError(t, p.AwaitPort(t.Context(), addr))
 	c, err := minio.New(addr, &minio.Options{Creds: credentials.NewStaticV4(user, password, "")})
 	require.NoError(t, err)
 	await(t, func() bool { return c.MakeBucket(t.Context(), bucketName, minio.MakeBucketOptions{}) == nil })
@@ -81,69 +76,64 @@ func await(t testing.TB, done func() bool) {
 
 // node is a broker's directory and a client of its port.
 type node struct {
-	t         testing.TB
+	*rig.Cluster
 	dir, addr string
 	port      int
 	settings  map[string]string
-	client    *client.Client
-	process   *launch.Process
+	process   *rig.Server
 }
 
 func newNode(t testing.TB, settings ...map[string]string) *node {
-	n := &node{t: t, dir: t.TempDir(), port: freePort(t, -2, 1), client: client.New(client.Options{CallTimeout: patience})}
-	t.Cleanup(func() { _ = n.client.Close() })
+	n := &node{Cluster: rig.New(t, client.Options{CallTimeout: patience}), dir: t.TempDir(), port: freePort(t, -2, 1)}
 	n.addr = rig.Local(n.port)
 	n.settings = map[string]string{"brokerName": "broker-a", "brokerIP1": "127.0.0.1", "bindAddress": "127.0.0.1",
 		"listenPort": fmt.Sprint(n.port), "storePathRootDir": n.dir + "/store", "storePathCommitLog": n.dir + "/log1",
 		"mappedFileSizeCommitLog": fmt.Sprint(logFileBytes), "cleanResourceInterval": "200", "brokerFastFailureEnable": "false",
 		"osPageCacheBusyTimeOutMills": "60000", "cleanFileForciblyEnable": "false"}
-	for _, more := range settings {
-		maps.Copy(n.settings, more)
-	}
+	maps.Copy(n.settings, rig.Merge(settings...))
 	require.NoError(t, os.Mkdir(n.dir+"/conf", 0o755))
 	require.NoError(t, os.WriteFile(n.dir+"/conf/broker.conf", rig.Properties(n.settings), 0o644))
 	return n
 }
 
+// start runs Skylark with the settings file as it is. Java may have written it.
 func (n *node) start() {
-	p, err := launch.Start(n.dir+"/skylark.log", rig.Binary(n.t), "broker", "-c", n.dir+"/conf/broker.conf")
-	require.NoError(n.t, err)
-	n.t.Cleanup(func() {
-		if require.NoError(n.t, p.Kill()); n.t.Failed() {
-			n.t.Log(p.Tail())
-		}
-	})
-	require.NoError(n.t, p.AwaitPort(n.t.Context(), n.addr))
-	n.process = p
-	n.awaitReady()
+	n.process = n.run(rig.Server{Verbatim: true, Args: []string{"-c", n.dir + "/conf/broker.conf"}})
 }
 
-func (n *node) awaitReady() {
-	await(n.t, func() bool {
-		_, err := n.client.RuntimeInfo(n.t.Context(), n.addr)
+func (n *node) startJava() *rig.Server {
+	return n.run(rig.Server{Kind: javaoracle.Version55, Namesrv: rig.Local(freePort(n)), Settings: n.settings})
+}
+
+func (n *node) run(s rig.Server) *rig.Server {
+	s.Role, s.Dir, s.Port = "broker", n.dir, n.port
+	started := n.Start(s)
+	await(n, func() bool {
+		_, err := n.Client.RuntimeInfo(n.Context(), n.addr)
 		return err == nil
 	})
+	return started
 }
 
 func (n *node) info(key string) string {
-	info, err := n.client.RuntimeInfo(n.t.Context(), n.addr)
-	require.NoError(n.t, err)
+	info, err := n.Client.RuntimeInfo(n.Context(), n.addr)
+	require.NoError(n, err)
 	return info[key]
 }
 
 func (n *node) number(key string) int64 {
 	v, err := strconv.ParseInt(n.info(key), 10, 64)
-	require.NoError(n.t, err)
+	require.NoError(n, err)
 	return v
 }
 
 func (n *node) createTopic(name string, attributes map[string]string) {
-	require.NoError(n.t, n.client.CreateTopic(n.t.Context(), n.addr, &body.TopicConfig{TopicName: name, ReadQueueNums: 4,
+	require.NoError(n, n.Client.CreateTopic(n.Context(), n.addr, &body.TopicConfig{TopicName: name, ReadQueueNums: 4,
 		WriteQueueNums: 4, Perm: 6, TopicFilterType: body.SingleTag, Attributes: attributes}))
 }
 
 func (n *node) trySend(topic string, queueID int32, key, value string) error {
-	_, err := n.client.Send(n.t.Context(), n.addr, &codec.SendMessageHeader{ProducerGroup: []byte("p"), Topic: []byte(topic),
+	_, err := n.Client.Send(n.Context(), n.addr, &codec.SendMessageHeader{ProducerGroup: []byte("p"), Topic: []byte(topic),
 		QueueID: queueID, DefaultTopic: []byte(codec.AutoCreateTopicKey), BornTimestamp: 1,
 		Properties: codec.Field{Value: codec.AppendProperty(nil, codec.PropKeys, key)}}, []byte(value))
 	return err
@@ -155,7 +145,7 @@ func valueAt(offset int) string { return fmt.Sprintf("%01024d", offset) }
 // fill sends the messages [from, to) of queue 0, with so many different keys.
 func (n *node) fill(topic string, from, to, keys int) {
 	for i := from; i < to; i++ {
-		require.NoError(n.t, n.trySend(topic, 0, fmt.Sprint("k", i%keys), valueAt(i)))
+		require.NoError(n, n.trySend(topic, 0, fmt.Sprint("k", i%keys), valueAt(i)))
 	}
 }
 
@@ -164,14 +154,14 @@ func (n *node) roll() int64 {
 	end := n.number("commitLogMaxOffset")
 	size, _ := strconv.Atoi(n.settings["mappedFileSizeCommitLog"])
 	for range size/500000 + 1 {
-		require.NoError(n.t, n.trySend(codec.BenchmarkTopic, 0, "k", strings.Repeat("x", 500000)))
+		require.NoError(n, n.trySend(codec.BenchmarkTopic, 0, "k", strings.Repeat("x", 500000)))
 	}
 	return end
 }
 
 func (n *node) logFiles() []string {
 	files, err := filepath.Glob(n.dir + "/log?/0*")
-	require.NoError(n.t, err)
+	require.NoError(n, err)
 	return files
 }
 
@@ -179,21 +169,21 @@ func (n *node) askToExpire() {
 	for _, file := range n.logFiles() {
 		_ = os.Chtimes(file, time.Unix(1, 0), time.Unix(1, 0)) // it may just have been deleted
 	}
-	_, err := n.client.Do(n.t.Context(), n.addr, codec.NewRequest(codec.ReqDeleteExpiredCommitLog))
-	require.NoError(n.t, err)
+	_, err := n.Client.Do(n.Context(), n.addr, codec.NewRequest(codec.ReqDeleteExpiredCommitLog))
+	require.NoError(n, err)
 }
 
 // expire waits until all that was sent has left the log.
 func (n *node) expire() {
 	end := n.roll()
-	await(n.t, func() bool {
+	await(n, func() bool {
 		n.askToExpire()
 		return n.number("commitLogMinOffset") >= end
 	})
 }
 
 func (n *node) pull(topic string, queueID int32, at codec.QueueOffset) (*client.PullResult, error) {
-	return n.client.Pull(n.t.Context(), n.addr, client.PullRequest{Group: "g", Topic: topic, QueueID: queueID, QueueOffset: at,
+	return n.Client.Pull(n.Context(), n.addr, client.PullRequest{Group: "g", Topic: topic, QueueID: queueID, QueueOffset: at,
 		MaxMsgNums: int32(*batch)})
 }
 
@@ -201,12 +191,12 @@ func (n *node) pull(topic string, queueID int32, at codec.QueueOffset) (*client.
 func (n *node) offsets(topic string) (offsets []int) {
 	for r := (&client.PullResult{MaxOffset: 1}); r.NextBeginOffset < r.MaxOffset; {
 		at := r.NextBeginOffset
-		await(n.t, func() bool {
+		await(n, func() bool {
 			r, _ = n.pull(topic, 0, at)
 			return r != nil && r.NextBeginOffset > at
 		})
-		require.NoError(n.t, client.EachRecord(r.Body, func(rec *codec.Record) error {
-			require.Equal(n.t, valueAt(int(rec.QueueOffset)), string(rec.Body))
+		require.NoError(n, client.EachRecord(r.Body, func(rec *codec.Record) error {
+			require.Equal(n, valueAt(int(rec.QueueOffset)), string(rec.Body))
 			offsets = append(offsets, int(rec.QueueOffset))
 			return nil
 		}))
@@ -217,8 +207,8 @@ func (n *node) offsets(topic string) (offsets []int) {
 func (n *node) requireFound(topic, key string, offset int) {
 	req := codec.NewRequest(codec.ReqQueryMessage)
 	codec.EncodeHeader(req, &codec.QueryMessageRequestHeader{Topic: topic, Key: key, MaxNum: 8, EndTimestamp: math.MaxInt64})
-	await(n.t, func() bool {
-		answer, err := n.client.Do(n.t.Context(), n.addr, req)
+	await(n, func() bool {
+		answer, err := n.Client.Do(n.Context(), n.addr, req)
 		return err == nil && strings.Contains(string(answer.Body), valueAt(offset))
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"skylark/test/internal/rig"
 )
 
 // checkActivity uses the traffic of TestDiagnosis.
@@ -32,7 +34,7 @@ func checkActivity(b *browser) {
 
 func TestHandover(t *testing.T) {
 	port, dir := freePorts(t), t.TempDir()
-	c, controller := &cluster{t: t, namesrv: local(port + 1)}, local(port+2)
+	c, controller := newSite(t, rig.Local(port+1)), rig.Local(port+2)
 	require.NoError(t, os.WriteFile(dir+"/namesrv.conf", fmt.Appendf(nil, `bindAddress=127.0.0.1
 listenPort=%d
 httpListenAddr=%s
@@ -42,13 +44,13 @@ controllerDLegerPeers=n0-%s
 controllerDLegerSelfId=n0
 controllerStorePath=%[4]s/controller
 kvConfigPath=%[4]s/kv.json
-`, port+1, local(port), controller, dir), 0o600))
+`, port+1, rig.Local(port), controller, dir), 0o600))
 	serve(t, port, "namesrv", "-c", dir+"/namesrv.conf")
 	first := c.addBroker("enableControllerMode=true", "controllerAddr="+controller)
 	c.addBroker("enableControllerMode=true", "controllerAddr="+controller)
-	c.await("broker get broker-a", "slave .* in sync")
-	c.admin("message send orders x --create")
-	b := browse(t, "http://"+local(port)+"/#replicas?name=broker-a")
+	c.AwaitAdmin("broker get broker-a", "slave .* in sync")
+	c.Admin("message send orders x --create")
+	b := browse(t, "http://"+rig.Local(port)+"/#replicas?name=broker-a")
 	b.see("master in sync", "slave in sync .* 0 B Hand over")
 	b.see("broker-a: a failover can lose acknowledged messages.*haAckRule=majority")
 	b.click("中文")
@@ -61,10 +63,10 @@ kvConfigPath=%[4]s/kv.json
 	b.click("Confirm")
 	b.see(slave+" master", `Log offset 2 [\d-]+ [\d:]+ `+slave+` [\d,]+ 1 [\d-]+ [\d:]+ 127`)
 	b.picture("replicas")
-	require.Contains(t, c.admin("broker promote broker-a "+slave), "nothing to change")
+	require.Contains(t, c.Admin("broker promote broker-a "+slave), "nothing to change")
 
 	require.NoError(t, first.Kill())
-	c.await("broker get broker-a", `master .* disconnected .*\n.* 1 +127\S+ +unregistered`)
+	c.AwaitAdmin("broker get broker-a", `master .* disconnected .*\n.* 1 +127\S+ +unregistered`)
 	b.open("replicas?name=broker-a")
 	b.see(`master disconnected .* 127\S+ unregistered Recent elections`)
 }
@@ -72,8 +74,8 @@ kvConfigPath=%[4]s/kv.json
 // A real gap takes minutes, so the test adds warnings to the answer. The translation ties them to the server's texts.
 func TestAGapInTheHistory(t *testing.T) {
 	c := standalone(t)
-	c.admin("topic create orders")
-	c.admin("group create billing")
+	c.Admin("topic create orders")
+	c.Admin("group create billing")
 	b := browse(t, c.url)
 	b.click("中文")
 	b.see("English")

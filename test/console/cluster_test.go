@@ -6,52 +6,36 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"skylark/internal/testkit/freeport"
+	"skylark/client"
 	"skylark/internal/testkit/launch"
+	"skylark/test/internal/rig"
 )
 
 const patience = 2 * time.Minute
 
-func eventually(t *testing.T, check func(*assert.CollectT)) {
+func eventually(t testing.TB, check func(*assert.CollectT)) {
 	t.Helper()
 	require.EventuallyWithT(t, check, patience, 50*time.Millisecond)
 }
 
 // freePorts returns the first of six.
-func freePorts(t *testing.T) int {
-	first, err := freeport.Find(1, 2, 3, 4, 5)
-	require.NoError(t, err)
-	return first
-}
-
-func local(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+func freePorts(t testing.TB) int { return rig.FreePort(t, 1, 2, 3, 4, 5) }
 
 func skylark(args ...string) *exec.Cmd {
 	return exec.Command(cmp.Or(os.Getenv("SKYLARK"), "../../bin/skylark"), args...)
 }
 
-func killAtEnd(t *testing.T, name string, p *launch.Process) {
-	t.Cleanup(func() {
-		if _ = p.Kill(); t.Failed() {
-			t.Logf("%s: %s", name, p.Tail())
-		}
-	})
-}
-
 // serve runs a server until the test ends, and waits for its HTTP port.
-func serve(t *testing.T, port int, args ...string) *launch.Process {
-	p, err := launch.Command(t.TempDir()+"/log", skylark(args...))
-	require.NoError(t, err)
-	killAtEnd(t, args[0], p)
+func serve(t testing.TB, port int, args ...string) *launch.Process {
+	p := rig.Serve(t, port, rig.Binary(t), args...)
 	eventually(t, func(t *assert.CollectT) {
-		resp, err := http.Get("http://" + local(port) + "/readyz")
+		resp, err := http.Get("http://" + rig.Local(port) + "/readyz")
 		require.NoError(t, err)
 		resp.Body.Close()
 		require.Equal(t, http.StatusOK, resp.StatusCode)
@@ -59,57 +43,44 @@ func serve(t *testing.T, port int, args ...string) *launch.Process {
 	return p
 }
 
-type cluster struct {
-	t            *testing.T
-	namesrv, url string
-	process      *launch.Process
+// site is a cluster with its console.
+type site struct {
+	*rig.Cluster
+	url     string
+	process *launch.Process
+}
+
+func newSite(t *testing.T, namesrv string) *site {
+	c := rig.New(t, client.Options{})
+	c.Namesrv, c.AdminFlags = namesrv, "--timeout 1m"
+	return &site{Cluster: c}
 }
 
 func brokerSettings(port int, extra []string) []string {
 	return append([]string{"brokerName=broker-a", "brokerIP1=127.0.0.1", "brokerIP2=127.0.0.1", "bindAddress=127.0.0.1",
-		"httpListenAddr=" + local(port), fmt.Sprint("listenPort=", port+4), fmt.Sprint("haListenPort=", port+5),
+		"httpListenAddr=" + rig.Local(port), fmt.Sprint("listenPort=", port+4), fmt.Sprint("haListenPort=", port+5),
 		"mappedFileSizeCommitLog=67108864", "diskMaxUsedSpaceRatio=95", "brokerFastFailureEnable=false",
 		"osPageCacheBusyTimeOutMills=60000"}, extra...)
 }
 
-func standalone(t *testing.T, settings ...string) *cluster {
+func standalone(t *testing.T, settings ...string) *site {
 	port, dir := freePorts(t), t.TempDir()
 	require.NoError(t, os.WriteFile(dir+"/namesrv.conf", fmt.Append(nil, "bindAddress=127.0.0.1\nlistenPort=", port+1), 0o600))
 	args := []string{"standalone", "--data", dir, "--enable-proxy=false", "--namesrv-conf", dir + "/namesrv.conf"}
-	return &cluster{t: t, namesrv: local(port + 1), url: "http://" + local(port) + "/",
-		process: serve(t, port, append(args, brokerSettings(port, settings)...)...)}
+	c := newSite(t, rig.Local(port+1))
+	c.url, c.process = "http://"+rig.Local(port)+"/", serve(t, port, append(args, brokerSettings(port, settings)...)...)
+	return c
 }
 
-func (c *cluster) addBroker(settings ...string) *launch.Process {
-	port := freePorts(c.t)
-	args := []string{"broker", "-n", c.namesrv, "storePathRootDir=" + c.t.TempDir()}
-	return serve(c.t, port, append(args, brokerSettings(port, settings)...)...)
+func (c *site) addBroker(settings ...string) *launch.Process {
+	port := freePorts(c)
+	args := []string{"broker", "-n", c.Namesrv, "storePathRootDir=" + c.TempDir()}
+	return serve(c, port, append(args, brokerSettings(port, settings)...)...)
 }
 
 // separateConsole replaces the embedded console by a process of its own.
-func (c *cluster) separateConsole(flags ...string) {
-	port := freePorts(c.t)
-	serve(c.t, port, append([]string{"console", "-n", c.namesrv, "--listen", local(port)}, flags...)...)
-	c.url = "http://" + local(port) + "/"
-}
-
-func (c *cluster) try(args ...string) (string, error) {
-	out, err := skylark(append([]string{"admin", "-n", c.namesrv, "--timeout", "1m"}, args...)...).CombinedOutput()
-	return string(out), err
-}
-
-func (c *cluster) admin(line string) string {
-	c.t.Helper()
-	out, err := c.try(strings.Fields(line)...)
-	require.NoError(c.t, err, out)
-	return out
-}
-
-// await repeats a command of the CLI until its output matches.
-func (c *cluster) await(line, pattern string) {
-	c.t.Helper()
-	eventually(c.t, func(t *assert.CollectT) {
-		out, _ := c.try(strings.Fields(line)...)
-		require.Regexp(t, pattern, out, line)
-	})
+func (c *site) separateConsole(flags ...string) {
+	port := freePorts(c)
+	serve(c, port, append([]string{"console", "-n", c.Namesrv, "--listen", rig.Local(port)}, flags...)...)
+	c.url = "http://" + rig.Local(port) + "/"
 }

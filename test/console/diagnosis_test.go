@@ -22,33 +22,33 @@ func accept(*primitive.MessageExt) consumer.ConsumeResult { return consumer.Cons
 func reject(*primitive.MessageExt) consumer.ConsumeResult { return consumer.ConsumeRetryLater }
 
 // consume starts a member. Its instance name, and so its client id, ends in the tag.
-func (c *cluster) consume(group, topic, tag string, handle handler, options ...consumer.Option) {
-	member, err := rocketmq.NewPushConsumer(append([]consumer.Option{consumer.WithNameServer([]string{c.namesrv}),
+func (c *site) consume(group, topic, tag string, handle handler, options ...consumer.Option) {
+	member, err := rocketmq.NewPushConsumer(append([]consumer.Option{consumer.WithNameServer([]string{c.Namesrv}),
 		consumer.WithGroupName(group), consumer.WithInstance(group + "-" + tag),
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)}, options...)...)
-	require.NoError(c.t, err)
-	require.NoError(c.t, member.Subscribe(topic, consumer.MessageSelector{Type: consumer.TAG, Expression: tag},
+	require.NoError(c, err)
+	require.NoError(c, member.Subscribe(topic, consumer.MessageSelector{Type: consumer.TAG, Expression: tag},
 		func(_ context.Context, batch ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			return handle(batch[0]), nil
 		}))
-	require.NoError(c.t, member.Start())
-	c.t.Cleanup(func() { _ = member.Shutdown() })
+	require.NoError(c, member.Start())
+	c.Cleanup(func() { _ = member.Shutdown() })
 }
 
 // produce sends one message to a topic and returns its id. It then sends 50 a second to another until the test ends.
-func (c *cluster) produce(once, steadily string) (id string) {
-	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{c.namesrv}), producer.WithGroupName("shop"),
+func (c *site) produce(once, steadily string) (id string) {
+	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{c.Namesrv}), producer.WithGroupName("shop"),
 		producer.WithSendMsgTimeout(patience))
-	require.NoError(c.t, err)
-	require.NoError(c.t, p.Start())
+	require.NoError(c, err)
+	require.NoError(c, p.Start())
 	send := func(topic string) (*primitive.SendResult, error) {
 		return p.SendSync(context.Background(), primitive.NewMessage(topic, []byte(`{"order":17}`)).WithTag("paid"))
 	}
 	first, err := send(once)
-	require.NoError(c.t, err)
+	require.NoError(c, err)
 	go func() {
 		defer p.Shutdown()
-		for tick := time.Tick(20 * time.Millisecond); c.t.Context().Err() == nil; <-tick {
+		for tick := time.Tick(20 * time.Millisecond); c.Context().Err() == nil; <-tick {
 			_, _ = send(steadily) // the diagnoses fail without them
 		}
 	}()
@@ -61,17 +61,17 @@ func firstQueueOnly(_, _ string, all []*primitive.MessageQueue, _ []string) []*p
 
 func TestDiagnosis(t *testing.T) {
 	rlog.SetLogLevel("fatal")
-	c := &cluster{t: t, namesrv: os.Getenv("NAMESRV")}
-	if c.namesrv == "" {
+	c := newSite(t, os.Getenv("NAMESRV"))
+	if c.Namesrv == "" {
 		c = standalone(t)
 	}
 	c.separateConsole("--timeout", "1m")
-	c.admin("group create archive")
+	c.Admin("group create archive")
 	for _, topic := range []string{"orders", "refunds"} {
-		c.admin("topic create -q 2 " + topic)
-		c.admin("group reset archive --to earliest -y " + topic)
+		c.Admin("topic create -q 2 " + topic)
+		c.Admin("group reset archive --to earliest -y " + topic)
 		eventually(t, func(t *assert.CollectT) {
-			require.NoError(t, skylark("mqadmin", "topicRoute", "-n", c.namesrv, "-t", topic).Run())
+			require.NoError(t, skylark("mqadmin", "topicRoute", "-n", c.Namesrv, "-t", topic).Run())
 		})
 	}
 	id, pace := c.produce("refunds", "orders"), time.Tick(100*time.Millisecond)
@@ -104,10 +104,10 @@ func TestDiagnosis(t *testing.T) {
 	for group, cause := range map[string]string{"archive": "no-consumer", "billing": "healthy",
 		"mailer": "unequal-subscriptions",
 		"search": "unowned-queue", "ledger": "stuck-ordered-message", "fraud": "retry-storm", "reports": "slow-consumers"} {
-		c.await("group diagnose --window 1s "+group, "cause: +"+cause)
+		c.AwaitAdmin("group diagnose --window 1s "+group, "cause: +"+cause)
 	}
 	states := `(?s)archive +waiting.*ledger +in-flight.*notify +consumed.*shipping +filtered-out.*stock +retried.*tax +dead`
-	c.await("message track "+id, states)
+	c.AwaitAdmin("message track "+id, states)
 	b.picture("cluster")
 	b.open("message?id=" + id)
 	b.see(states)

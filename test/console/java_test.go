@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"testing"
@@ -9,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/testkit/javaoracle"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -28,16 +26,11 @@ func TestJava(t *testing.T) {
 
 // startJava runs a name server and a broker until the test ends.
 func startJava(t *testing.T) (namesrv string) {
-	port := freePorts(t)
-	s := javaoracle.Server{CacheDir: rig.WorkDir(t), Dir: t.TempDir(), NamesrvPort: port, BrokerPort: port + 4,
-		JVMFlags:   []string{"-XX:TieredStopAtLevel=1"},
-		Properties: map[string]string{"osPageCacheBusyTimeOutMills": "60000"}}
-	for _, start := range []func(context.Context) (*launch.Process, error){s.StartNamesrv, s.StartBroker} {
-		p, err := start(t.Context())
-		require.NoError(t, err)
-		killAtEnd(t, "java", p)
+	c := newSite(t, "")
+	for _, role := range []string{"namesrv", "broker"} {
+		c.Start(rig.Server{Role: role, Kind: javaoracle.Version55, JVMFlags: []string{"-XX:TieredStopAtLevel=1"},
+			Settings: rig.Settings{"osPageCacheBusyTimeOutMills": "60000"}})
 	}
-	c := &cluster{t: t, namesrv: local(port)}
-	c.await("cluster list", "broker-a .* master")
-	return c.namesrv
+	c.AwaitAdmin("cluster list", "broker-a .* master")
+	return c.Namesrv
 }

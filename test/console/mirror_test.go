@@ -4,14 +4,14 @@ import "testing"
 
 func TestMirror(t *testing.T) {
 	source, c := standalone(t), standalone(t)
-	source.admin("message send orders x --create")
+	source.Admin("message send orders x --create")
 	b := browse(t, c.url+"#mirrors")
 	b.see("mirrors no other")
 	b.click("New mirror")
-	b.enter("mirror", "move", "from", c.namesrv)
+	b.enter("mirror", "move", "from", c.Namesrv)
 	b.click("Check")
 	b.see("cycle")
-	b.enter("from", source.namesrv)
+	b.enter("from", source.Namesrv)
 	b.click("Check")
 	b.see("mirror 1 topics from broker-a")
 	b.click("Confirm")
@@ -27,5 +27,5 @@ func TestMirror(t *testing.T) {
 	b.click("Promote")
 	b.click("Confirm")
 	b.see("orders broker-a promoted")
-	source.await("topic list", "orders .* R ")
+	source.AwaitAdmin("topic list", "orders .* R ")
 }

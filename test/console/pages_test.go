@@ -29,7 +29,7 @@ func TestMessages(t *testing.T) {
 	b.click("Send")
 	b.see("Live tail", regexp.QuoteMeta(markup), `<b>x</b>\\u202e`)
 
-	c.await("message list demo -k order-17", "order-17")
+	c.AwaitAdmin("message list demo -k order-17", "order-17")
 	b.open("messages")
 	b.enter("topic", "demo", "key", "order-17")
 	b.click("Search")
@@ -46,8 +46,8 @@ func TestMessages(t *testing.T) {
 	b.see(`"id": 9007199254740993`, regexp.QuoteMeta(markup))
 	require.Equal(t, "0", b.eval(`return root.querySelectorAll('main img, main b').length`))
 
-	c.admin("message send demo later --delay 1h")
-	c.admin("message send demo maybe -p TRAN_MSG=true -p PGROUP=checkout")
+	c.Admin("message send demo later --delay 1h")
+	c.Admin("message send demo maybe -p TRAN_MSG=true -p PGROUP=checkout")
 	b.click("Timers")
 	b.see(`Due .* demo \w{32} broker-a`)
 	b.click("Transactions")
@@ -58,8 +58,8 @@ func TestMessages(t *testing.T) {
 
 func TestPurgeAndRetention(t *testing.T) {
 	c := standalone(t)
-	c.admin("message send orders x --create")
-	c.await("topic get orders", "messages: +1")
+	c.Admin("message send orders x --create")
+	c.AwaitAdmin("topic get orders", "messages: +1")
 	b := browse(t, c.url+"#topic?topic=orders")
 	b.click("Edit")
 	b.enter("hours", "2")
@@ -76,7 +76,7 @@ func TestPurgeAndRetention(t *testing.T) {
 	b.click("Preview")
 	b.see("1 messages will be dropped, 0 of them unread")
 	b.click("Confirm")
-	c.await("topic get orders", "messages: +0")
+	c.AwaitAdmin("topic get orders", "messages: +0")
 }
 
 func TestLimitsInDialogs(t *testing.T) {
@@ -137,8 +137,8 @@ func TestTopicsGroupsAndSettings(t *testing.T) {
 	b.click("Save")
 	b.see("broker-a 3 read and write")
 	b.picture("topic")
-	c.admin("message send orders x -q 0")
-	c.await("topic get orders", "messages: +1")
+	c.Admin("message send orders x -q 0")
+	c.AwaitAdmin("topic get orders", "messages: +1")
 
 	b.click("Groups")
 	b.click("New group")
@@ -153,7 +153,7 @@ func TestTopicsGroupsAndSettings(t *testing.T) {
 	b.click("Preview")
 	b.see("and 1 skipped", "0 → 1")
 	b.picture("reset")
-	require.NotContains(t, c.admin("group get billing"), "orders", "a preview changes nothing")
+	require.NotContains(t, c.Admin("group get billing"), "orders", "a preview changes nothing")
 	b.click("Confirm")
 	b.see("orders broker-a 0 1 0")
 	b.click("Delete")
@@ -165,7 +165,7 @@ func TestTopicsGroupsAndSettings(t *testing.T) {
 	b.open("topic?topic=orders")
 	b.click("Delete")
 	b.click("Cancel")
-	c.admin("topic get orders")
+	c.Admin("topic get orders")
 	b.click("Delete")
 	b.click("Confirm")
 	b.see("No topic yet")
@@ -234,8 +234,8 @@ func TestFailingCluster(t *testing.T) {
 	c := standalone(t)
 	c.addBroker("brokerId=1", "brokerRole=SLAVE")
 	frozen := c.addBroker("brokerName=broker-b", "networkAddrs=vpn=b.invalid:1", "masterAddrs=vpn=m.invalid:1")
-	c.await("cluster list", "broker-b")
-	c.admin("topic create orders")
+	c.AwaitAdmin("cluster list", "broker-b")
+	c.Admin("topic create orders")
 	c.separateConsole("--timeout", "2s")
 	b := browse(t, c.url)
 	b.see("master in sync", "slave in sync", "broker-b .* master single")
@@ -260,7 +260,7 @@ func TestLargeCluster(t *testing.T) {
 		}
 	}
 	require.NoError(t, os.WriteFile(file, text, 0o600))
-	c.admin("apply " + file)
+	c.Admin("apply " + file)
 	b := browse(t, c.url+"#topics")
 	b.see("1–50 of 10,000")
 	b.click("Next")
@@ -275,8 +275,8 @@ func TestLargeCluster(t *testing.T) {
 func TestTablesFitTheWindow(t *testing.T) {
 	const topic = "payment-settlement-events-eu-west"
 	c := standalone(t)
-	c.admin("message send " + topic + " SO-4711 --create")
-	c.await("topic get "+topic, "messages: +1")
+	c.Admin("message send " + topic + " SO-4711 --create")
+	c.AwaitAdmin("topic get "+topic, "messages: +1")
 	b := browse(t, c.url)
 	for _, width := range []int64{1360, 390} {
 		require.NoError(t, chromedp.Do(b.ctx, chromedp.EmulateViewport(width, 800)))

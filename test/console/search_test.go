@@ -18,22 +18,22 @@ import (
 
 func TestSearch(t *testing.T) {
 	rlog.SetLogLevel("fatal")
-	c, file := &cluster{t: t, namesrv: os.Getenv("NAMESRV")}, t.TempDir()+"/sales.jsonl"
-	if c.namesrv == "" {
+	c, file := newSite(t, os.Getenv("NAMESRV")), t.TempDir()+"/sales.jsonl"
+	if c.Namesrv == "" {
 		c = standalone(t)
 	}
 	c.separateConsole("--timeout", "1m")
-	c.admin("topic create -q 2 sales")
-	c.admin("topic create -q 2 copies")
+	c.Admin("topic create -q 2 sales")
+	c.Admin("topic create -q 2 copies")
 	lines := []byte(`{"body":"/wBoaQ==","encoding":"base64"}` + "\n")
 	for i := range 120 {
 		lines = fmt.Appendf(lines, `{"queue":%d,"tag":"paid","compressed":%t,"body":"{\"order\":\"SO-%d\",\"total\":%d}"}`+"\n",
 			i%2, i%3 == 2, 4700+i, i)
 	}
 	require.NoError(t, os.WriteFile(file, lines, 0o600))
-	c.admin("message import sales " + file)
+	c.Admin("message import sales " + file)
 	eventually(t, func(t *assert.CollectT) {
-		require.NoError(t, skylark("mqadmin", "topicRoute", "-n", c.namesrv, "-t", "sales").Run())
+		require.NoError(t, skylark("mqadmin", "topicRoute", "-n", c.Namesrv, "-t", "sales").Run())
 	})
 	b := browse(t, c.url)
 	delivered := fromAnOrderNumberToAResend(c, b)
@@ -41,8 +41,8 @@ func TestSearch(t *testing.T) {
 	exportAndSendAgain(c, b)
 
 	for _, flags := range []string{"--delay 10m", "-p DELAY=18"} {
-		id := strings.Fields(c.admin("message send sales later " + flags))[1]
-		c.await("message get "+id, "due:")
+		id := strings.Fields(c.Admin("message send sales later " + flags))[1]
+		c.AwaitAdmin("message get "+id, "due:")
 		b.open("message?id=" + id)
 		b.see("A delayed message for sales, due at 2", "Topic sales State delayed", "invoices waiting")
 	}
@@ -68,19 +68,19 @@ func TestAnExportOutlastsItsMaster(t *testing.T) {
 	const total = 2500 // several pages
 	c, file := standalone(t), t.TempDir()+"/sales.jsonl"
 	master := c.addBroker("brokerName=broker-b")
-	c.admin("topic create -q 2 sales -b broker-b")
+	c.Admin("topic create -q 2 sales -b broker-b")
 	var lines []byte
 	for i := range total {
 		lines = fmt.Appendf(lines, `{"queue":%d,"body":"SO-%d"}`+"\n", i%2, i)
 	}
 	require.NoError(t, os.WriteFile(file, lines, 0o600))
-	c.admin("message import sales " + file)
+	c.Admin("message import sales " + file)
 	c.addBroker("brokerName=broker-b", "brokerId=1", "brokerRole=SLAVE")
-	c.await("cluster list", "broker-b +1 ")
-	slave := regexp.MustCompile(`broker-b +1 +(\S+)`).FindStringSubmatch(c.admin("cluster list"))[1]
-	c.await("topic get sales -b "+slave, fmt.Sprint("messages: +", total))
+	c.AwaitAdmin("cluster list", "broker-b +1 ")
+	slave := regexp.MustCompile(`broker-b +1 +(\S+)`).FindStringSubmatch(c.Admin("cluster list"))[1]
+	c.AwaitAdmin("topic get sales -b "+slave, fmt.Sprint("messages: +", total))
 
-	export := skylark("admin", "-n", c.namesrv, "--timeout", "1m", "message", "list", "sales", "--export")
+	export := skylark("admin", "-n", c.Namesrv, "--timeout", "1m", "message", "list", "sales", "--export")
 	out, err := export.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, export.Start())
@@ -95,7 +95,7 @@ func TestAnExportOutlastsItsMaster(t *testing.T) {
 	require.Equal(t, total, n)
 }
 
-func fromAnOrderNumberToAResend(c *cluster, b *browser) *atomic.Bool {
+func fromAnOrderNumberToAResend(c *site, b *browser) *atomic.Bool {
 	var repaired, delivered atomic.Bool
 	c.consume("invoices", "sales", "paid", func(m *primitive.MessageExt) consumer.ConsumeResult {
 		if strings.Contains(string(m.Body), "SO-4711") {
@@ -106,7 +106,7 @@ func fromAnOrderNumberToAResend(c *cluster, b *browser) *atomic.Bool {
 		}
 		return accept(m)
 	}, consumer.WithMaxReconsumeTimes(0))
-	c.await("dlq list invoices", "SO-4711")
+	c.AwaitAdmin("dlq list invoices", "SO-4711")
 	repaired.Store(true)
 
 	b.click("Messages")
@@ -120,7 +120,7 @@ func fromAnOrderNumberToAResend(c *cluster, b *browser) *atomic.Bool {
 	b.picture("search-message")
 	b.click("Resend to invoices")
 	b.click("Confirm")
-	c.await("message track "+b.eval(`return root.querySelector('dd code').innerText`), "invoices +retried")
+	c.AwaitAdmin("message track "+b.eval(`return root.querySelector('dd code').innerText`), "invoices +retried")
 	b.click("Refresh")
 	b.see(`Story .* Sent .* Dead letter invoices [-\d :.]+ Resent invoices`)
 	b.picture("search-resent")
@@ -134,7 +134,7 @@ func fromAnOrderNumberToAResend(c *cluster, b *browser) *atomic.Bool {
 	return &delivered
 }
 
-func pageStopAndFollow(c *cluster, b *browser) {
+func pageStopAndFollow(c *site, b *browser) {
 	b.open("messages?topic=sales")
 	b.enter("where", "total > > 1")
 	b.click("Search")
@@ -153,17 +153,17 @@ func pageStopAndFollow(c *cluster, b *browser) {
 
 	b.click("Live tail")
 	b.see("Waiting for new messages")
-	c.admin(`message send sales {"total":1} -q 0`)
-	c.admin(`message send sales {"total":500} -q 0`)
+	c.Admin(`message send sales {"total":1} -q 0`)
+	c.Admin(`message send sales {"total":500} -q 0`)
 	b.see(`"total":500`)
-	require.Equal(c.t, "1", b.eval(`return root.querySelectorAll('tbody tr').length`))
+	require.Equal(c, "1", b.eval(`return root.querySelectorAll('tbody tr').length`))
 }
 
-func exportAndSendAgain(c *cluster, b *browser) {
-	largest := skylark("admin", "-n", c.namesrv, "--timeout", "1m", "message", "send", "sales", "-")
+func exportAndSendAgain(c *site, b *browser) {
+	largest := skylark("admin", "-n", c.Namesrv, "--timeout", "1m", "message", "send", "sales", "-")
 	largest.Stdin = strings.NewReader(strings.Repeat(`"`, 4<<20))
-	require.NoError(c.t, largest.Run())
-	c.await("topic get sales", "messages: +124")
+	require.NoError(c, largest.Run())
+	c.AwaitAdmin("topic get sales", "messages: +124")
 	b.open("messages?topic=sales")
 	b.see("Messages: 124")
 	b.eval(`URL.createObjectURL = blob => { window.saved = blob; return '#' };
@@ -179,7 +179,7 @@ func exportAndSendAgain(c *cluster, b *browser) {
 	b.see("Messages to send to copies: 124")
 	b.picture("search-import")
 	b.click("Confirm")
-	c.await("message list copies --limit 1 -o json", `"size": 4194304`)
+	c.AwaitAdmin("message list copies --limit 1 -o json", `"size": 4194304`)
 	b.open("messages?topic=copies&contains=hi")
 	b.eval(`root.querySelector('tbody tr:only-child a').click()`)
 	b.see(`00000000 ff 00 68 69 \.\.hi`)

@@ -8,12 +8,14 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"skylark/test/internal/rig"
 )
 
 func TestSettingsInBothLanguages(t *testing.T) {
 	c := standalone(t)
 	c.addBroker("brokerName=broker-b", "fileReservedTime=96")
-	c.await("cluster list", "broker-b")
+	c.AwaitAdmin("cluster list", "broker-b")
 	b := browse(t, c.url+"#settings")
 	b.enter("search", "retention")
 	b.see("fileReservedTime brokers differ changed Sets the retention time.* 72 h broker-a .* 96 h broker-b .* 72 h at once")
@@ -37,7 +39,7 @@ func TestSettingsInBothLanguages(t *testing.T) {
 	b.enter("value", "long")
 	b.click("保存")
 	b.see("应为 .* 之间的整数")
-	c.admin("topic create orders")
+	c.Admin("topic create orders")
 	b.open("topic?topic=order")
 	b.see(`主题 "order" 不存在；是否应为 orders？`)
 	b.open("topic?topic=orders")
@@ -53,16 +55,16 @@ func TestSwitchBetweenClusters(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	secured := []string{"authenticationEnabled=true", "authorizationEnabled=true",
 		`initAuthenticationUser={"username":"root","password":"secret"}`}
-	for name, c := range map[string]*cluster{"dev": standalone(t, secured...), "prod": standalone(t, secured...)} {
-		for _, line := range []string{"context set " + name + " --access-key root --secret-key secret -n " + c.namesrv,
+	for name, c := range map[string]*site{"dev": standalone(t, secured...), "prod": standalone(t, secured...)} {
+		for _, line := range []string{"context set " + name + " --access-key root --secret-key secret -n " + c.Namesrv,
 			"topic create of-" + name + " --timeout 1m --context " + name} {
 			out, err := skylark(strings.Fields("admin " + line)...).CombinedOutput()
 			require.NoError(t, err, "%s", out)
 		}
 	}
 	port := freePorts(t)
-	serve(t, port, "console", "--context", "*", "--listen", local(port))
-	b := browse(t, "http://"+local(port)+"/#topics")
+	serve(t, port, "console", "--context", "*", "--listen", rig.Local(port))
+	b := browse(t, "http://"+rig.Local(port)+"/#topics")
 	for _, step := range [][2]string{{"dev", "prod"}, {"prod", "dev"}} {
 		b.see("Log in") // neither the context's password nor the other cluster's login counts
 		b.enter("user", "root", "password", "secret")
@@ -78,10 +80,10 @@ func TestRemarksAndAuditInChinese(t *testing.T) {
 	c := standalone(t, "authenticationEnabled=true", "authorizationEnabled=true",
 		`initAuthenticationUser={"username":"root","password":"secret"}`)
 	for _, line := range []string{"topic create orders", "user create shop --password sesame"} {
-		c.admin(line + " --access-key root --secret-key secret")
+		c.Admin(line + " --access-key root --secret-key secret")
 	}
-	c.await("topic create mine --access-key shop --secret-key sesame", "no permission")
-	c.await("topic create mine --access-key shop --secret-key wrong", "signature")
+	c.AwaitAdmin("topic create mine --access-key shop --secret-key sesame", "no permission")
+	c.AwaitAdmin("topic create mine --access-key shop --secret-key wrong", "signature")
 	b := browse(t, c.url+"#audit")
 	b.click("中文")
 	b.see("English")

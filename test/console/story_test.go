@@ -18,19 +18,19 @@ import (
 // TestStoryAndClients uses the Go client's trace, on a topic of its own.
 func TestStoryAndClients(t *testing.T) {
 	rlog.SetLogLevel("fatal")
-	c := &cluster{t: t, namesrv: os.Getenv("NAMESRV")}
-	if c.namesrv == "" {
+	c := newSite(t, os.Getenv("NAMESRV"))
+	if c.Namesrv == "" {
 		c = standalone(t, "messageDelayLevel=1s 1s 1s 1h")
 	}
 	c.separateConsole("--timeout", "1m")
 	for _, topic := range []string{"parcels", "traces", "%RETRY%customs"} {
-		c.admin("topic create -q 1 " + topic)
+		c.Admin("topic create -q 1 " + topic)
 		eventually(t, func(t *assert.CollectT) {
-			require.NoError(t, skylark("mqadmin", "topicRoute", "-n", c.namesrv, "-t", topic).Run())
+			require.NoError(t, skylark("mqadmin", "topicRoute", "-n", c.Namesrv, "-t", topic).Run())
 		})
 	}
-	trace := &primitive.TraceConfig{TraceTopic: "traces", Access: primitive.Local, NamesrvAddrs: []string{c.namesrv}}
-	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{c.namesrv}), producer.WithGroupName("depot"),
+	trace := &primitive.TraceConfig{TraceTopic: "traces", Access: primitive.Local, NamesrvAddrs: []string{c.Namesrv}}
+	p, err := rocketmq.NewProducer(producer.WithNameServer([]string{c.Namesrv}), producer.WithGroupName("depot"),
 		producer.WithInstanceName("depot"), producer.WithSendMsgTimeout(patience), producer.WithTrace(trace))
 	require.NoError(t, err)
 	require.NoError(t, p.Start())
@@ -47,14 +47,14 @@ func TestStoryAndClients(t *testing.T) {
 	c.consume("courier", "parcels", "new", accept, consumer.WithTrace(trace))
 	c.consume("customs", "parcels", "new", reject, consumer.WithTrace(trace), consumer.WithMaxReconsumeTimes(1))
 	b := browse(t, c.url)
-	c.await("message track "+id, `(?s)courier +consumed.* sent .* due .* failed +customs +1 .* retried +customs +2 .* dead +customs`)
-	c.await("message track --trace-topic traces "+id, `(?s) sent [^\n]* trace.* due .* delivered +customs +1 .* failed +customs +1 `+
+	c.AwaitAdmin("message track "+id, `(?s)courier +consumed.* sent .* due .* failed +customs +1 .* retried +customs +2 .* dead +customs`)
+	c.AwaitAdmin("message track --trace-topic traces "+id, `(?s) sent [^\n]* trace.* due .* delivered +customs +1 .* failed +customs +1 `+
 		`.* retried .* delivered +customs +2 .* failed +customs +2 .* dead +customs`)
-	c.await("message track --trace-topic traces "+id, `consumed +courier +1 `)
-	c.await("message track --trace-topic tracez "+id, `"tracez" does not exist`)
+	c.AwaitAdmin("message track --trace-topic traces "+id, `consumed +courier +1 `)
+	c.AwaitAdmin("message track --trace-topic tracez "+id, `"tracez" does not exist`)
 	for _, waits := range [][3]string{{"TIMER_DELAY_SEC", "600", " due .*not due yet"}, {"DELAY", "18", " due .*not due yet"},
 		{"TRAN_MSG", "true", ""}} {
-		c.await("message track "+send(waits[0], waits[1]), `(?s)courier +waiting.*customs +waiting.* sent .*`+waits[2])
+		c.AwaitAdmin("message track "+send(waits[0], waits[1]), `(?s)courier +waiting.*customs +waiting.* sent .*`+waits[2])
 	}
 
 	b.open("message?id=" + id)
@@ -65,12 +65,12 @@ func TestStoryAndClients(t *testing.T) {
 	b.see("Delivered to a client customs attempt 2", "Consumption succeeded courier")
 	b.picture("story")
 
-	c.admin("dlq resend customs -y")
-	c.await("message track "+id, `dead +customs.*\n.* resent +customs.*\n.* retried +customs.*\n.* dead +customs`)
+	c.Admin("dlq resend customs -y")
+	c.AwaitAdmin("message track "+id, `dead +customs.*\n.* resent +customs.*\n.* retried +customs.*\n.* dead +customs`)
 
-	member := regexp.MustCompile(`\S+@courier-new`).FindString(c.admin("client list"))
-	c.await("client get --threads courier "+member, `(?s)library: +\S+.*parcels +new.*\nthreads:\ngoroutine \d+`)
-	c.await("client get courier gone", `has no connected client "gone"`)
+	member := regexp.MustCompile(`\S+@courier-new`).FindString(c.Admin("client list"))
+	c.AwaitAdmin("client get --threads courier "+member, `(?s)library: +\S+.*parcels +new.*\nthreads:\ngoroutine \d+`)
+	c.AwaitAdmin("client get courier gone", `has no connected client "gone"`)
 	b.open("clients")
 	b.click(member)
 	b.see("Language GO Library version", "parcels new")
@@ -78,7 +78,7 @@ func TestStoryAndClients(t *testing.T) {
 	b.see(`goroutine \d+`)
 	b.picture("client")
 	checkNarrowNames(b)
-	c.await("client list", "producer +depot")
+	c.AwaitAdmin("client list", "producer +depot")
 	b.open("clients?search=depot")
 	b.eval(`root.querySelector('td a').click()`)
 	b.see("Producers give no running information")
@@ -103,13 +103,13 @@ func checkPending(b *browser) {
 }
 
 // checkSettings asks for no more than Java's brokers tell.
-func checkSettings(c *cluster, b *browser) {
-	require.NotRegexp(c.t, "transferMsgByHeap|batchDelete|haMaxTime|enableLmqQuota|bitMapLength",
-		c.admin("config list --changed"))
-	c.await("config set fileReservedTime 3d", "want a whole number")
-	c.await("config set autoCreateTopicEnable maybe", "want true or false")
-	c.admin("config set fileReservedTime 96")
-	c.await("config list -s retention", "fileReservedTime +96 +changed +h +72 ")
+func checkSettings(c *site, b *browser) {
+	require.NotRegexp(c, "transferMsgByHeap|batchDelete|haMaxTime|enableLmqQuota|bitMapLength",
+		c.Admin("config list --changed"))
+	c.AwaitAdmin("config set fileReservedTime 3d", "want a whole number")
+	c.AwaitAdmin("config set autoCreateTopicEnable maybe", "want true or false")
+	c.Admin("config set fileReservedTime 96")
+	c.AwaitAdmin("config list -s retention", "fileReservedTime +96 +changed +h +72 ")
 	b.open("settings?search=retention")
 	b.see("fileReservedTime changed Sets the retention time.* 96 h 72 h")
 	b.enter("search", "Sets the retention time")
@@ -117,8 +117,8 @@ func checkSettings(c *cluster, b *browser) {
 	b.enter("value", "120")
 	b.click("Save")
 	b.see("fileReservedTime changed .* 120 h 72 h")
-	broker := regexp.MustCompile(`(\S+:\d+) +120 +changed`).FindStringSubmatch(c.admin("config get fileReservedTime"))
-	require.NotNil(c.t, broker)
+	broker := regexp.MustCompile(`(\S+:\d+) +120 +changed`).FindStringSubmatch(c.Admin("config get fileReservedTime"))
+	require.NotNil(c, broker)
 	out, _ := skylark("admin", "topic", "list", "--timeout", "1m", "-n", broker[1]).CombinedOutput()
-	require.Contains(c.t, string(out), "is no name server; -n takes")
+	require.Contains(c, string(out), "is no name server; -n takes")
 }

@@ -17,7 +17,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/testkit/launch"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 
@@ -25,54 +25,49 @@ const group = "pair" // broker name
 
 // site is a whole system of processes.
 type site struct {
-	t           *testing.T
+	*rig.Cluster
 	dir         string
-	client      *client.Client
-	controllers map[string]*launch.Process // by address
-	brokers     map[int64]*broker          // by id
+	controllers map[string]*rig.Server // by address
+	brokers     map[int64]*rig.Server  // by id
 	sent        int
-	java        string // the version of its Java brokers; the newest if empty
-}
-
-type broker struct {
-	addr string
-	dir  string
-	port int
-	p    *launch.Process
-	ours bool // not Java
+	java        string // the version of its Java brokers
 }
 
 func (s *site) ctx() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(s.t.Context(), 5*time.Second)
+	return context.WithTimeout(s.Context(), 5*time.Second)
 }
 
 func (s *site) startController(i int) {
-	conf := fmt.Sprintf("controllerDLegerGroup=g\ncontrollerDLegerPeers=%s\ncontrollerDLegerSelfId=n%d\n"+
-		"controllerStorePath=%s\n", controllerPeers(), i, filepath.Join(s.dir, fmt.Sprint("c", i)))
-	s.controllers[address(1+i)] = startSkylark(s.t, s.dir, "controller", fmt.Sprint("controller", i), conf)
+	s.controllers[address(1+i)] = s.Start(rig.Server{Role: "controller", Dir: fmt.Sprint(s.dir, "/c", i),
+		Port:     *flagPort + 1 + i,
+		Settings: rig.Settings{"controllerDLegerPeers": controllerPeers(), "controllerDLegerSelfId": fmt.Sprint("n", i)}})
+}
+
+func (s *site) startJavaController(port int) *rig.Server {
+	return s.Start(rig.Server{Role: "controller", Kind: s.java, Dir: s.dir + "/java", Port: *flagPort + port, HeapMiB: 256})
 }
 
 // startControllers starts three, and waits until one leads.
 func (s *site) startControllers() {
-	s.t.Helper()
+	s.Helper()
 	for i := range 3 {
 		s.startController(i)
 	}
-	require.Eventually(s.t, func() bool { return s.leader() != "" }, readyTimeout, 50*time.Millisecond, "a leader")
+	s.Await("a leader", func() bool { return s.leader() != "" })
 }
 
 // startPair starts two brokers: 1, which is master, and 2, which follows it. The topic has messages then.
-func (s *site) startPair(first, second func(id int64, port int)) *body.ReplicasInfo {
-	s.t.Helper()
-	first(1, 20)
+func (s *site) startPair(first, second string) *body.ReplicasInfo {
+	s.Helper()
+	s.startBroker(first, 1)
 	s.await("the first broker is master", 1, 1)
 	// Java 5.5 reads the version after it has copied a page of topics. Its slave never gets a topic that is made in between.
-	if !s.brokers[1].ours {
+	if first != rig.Skylark {
 		s.createTopic()
 	}
-	second(2, 40)
+	s.startBroker(second, 2)
 	info := s.await("the second one follows", 1, 1, 2)
-	if s.brokers[1].ours {
+	if first == rig.Skylark {
 		s.createTopic()
 	}
 	s.awaitTopic(2)
@@ -84,13 +79,13 @@ func (s *site) startPair(first, second func(id int64, port int)) *body.ReplicasI
 func (s *site) leader() string {
 	for addr := range s.controllers {
 		ctx, cancel := s.ctx()
-		a, err := s.client.Do(ctx, addr, codec.NewRequest(codec.ReqControllerGetMetadataInfo))
+		a, err := s.Client.Do(ctx, addr, codec.NewRequest(codec.ReqControllerGetMetadataInfo))
 		cancel()
 		if err != nil {
 			continue
 		}
 		var h codec.GetMetadataResponseHeader
-		require.NoError(s.t, codec.DecodeHeader(a, &h))
+		require.NoError(s, codec.DecodeHeader(a, &h))
 		if h.ControllerLeaderAddress != "" && s.controllers[h.ControllerLeaderAddress] != nil {
 			return h.ControllerLeaderAddress
 		}
@@ -104,24 +99,14 @@ func (s *site) info() *body.ReplicasInfo {
 	if leader == "" {
 		return nil
 	}
-	req := codec.NewRequest(codec.ReqControllerGetSyncStateData)
-	req.Body = []byte(`["` + group + `"]`)
-	ctx, cancel := s.ctx()
-	defer cancel()
-	a, err := s.client.Do(ctx, leader, req)
-	if err != nil {
-		return nil
-	}
-	var all body.BrokerReplicasInfo
-	require.NoError(s.t, body.Decode(a.Body, &all))
-	return all.ReplicasInfoTable[group]
+	return s.Replicas(leader, group)
 }
 
 // await waits until the group has a master, and members in its SyncStateSet.
 func (s *site) await(what string, master int64, inSync ...int64) *body.ReplicasInfo {
-	s.t.Helper()
+	s.Helper()
 	var info *body.ReplicasInfo
-	require.Eventually(s.t, func() bool {
+	require.Eventually(s, func() bool {
 		if info = s.info(); info == nil || info.MasterBrokerID == nil || *info.MasterBrokerID != master {
 			return false
 		}
@@ -139,32 +124,32 @@ func (s *site) createTopic() {
 	var topic body.TopicConfig
 	topic.SetDefaults()
 	topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = "T", 1, 1
-	require.Eventually(s.t, func() bool {
+	require.Eventually(s, func() bool {
 		ctx, cancel := s.ctx()
 		defer cancel()
-		return s.client.CreateTopic(ctx, s.brokers[1].addr, &topic) == nil
+		return s.Client.CreateTopic(ctx, s.brokers[1].Addr(), &topic) == nil
 	}, readyTimeout, 200*time.Millisecond, "topic at the master")
 }
 
 // awaitTopic waits for a slave, which fetches topics every few seconds.
 func (s *site) awaitTopic(id int64) {
-	require.Eventually(s.t, func() bool {
+	require.Eventually(s, func() bool {
 		ctx, cancel := s.ctx()
 		defer cancel()
-		_, err := s.client.TopicConfig(ctx, s.brokers[id].addr, "T")
+		_, err := s.Client.TopicConfig(ctx, s.brokers[id].Addr(), "T")
 		return err == nil
 	}, readyTimeout, 200*time.Millisecond, "topic at broker %d", id)
 }
 
 // send stores messages at the master that clients see, and counts those that were acknowledged by all replicas.
 func (s *site) send(id int64, n int) {
-	s.t.Helper()
-	addr := s.brokers[id].addr
+	s.Helper()
+	addr := s.brokers[id].Addr()
 	for range n {
-		require.Eventually(s.t, func() bool {
+		require.Eventually(s, func() bool {
 			ctx, cancel := s.ctx()
 			defer cancel()
-			r, err := s.client.Send(ctx, addr, &codec.SendMessageHeader{ProducerGroup: []byte("p"), Topic: []byte("T"),
+			r, err := s.Client.Send(ctx, addr, &codec.SendMessageHeader{ProducerGroup: []byte("p"), Topic: []byte("T"),
 				DefaultTopic: []byte("TBW102"), DefaultTopicQueueNums: 1, BornTimestamp: time.Now().UnixMilli()},
 				fmt.Appendf(nil, "message %d", s.sent))
 			return err == nil && r.Code == codec.RespSuccess
@@ -175,17 +160,17 @@ func (s *site) send(id int64, n int) {
 
 // check reads all that was acknowledged from a broker.
 func (s *site) check(id int64) {
-	s.t.Helper()
+	s.Helper()
 	seen := map[string]bool{}
-	require.Eventually(s.t, func() bool {
+	require.Eventually(s, func() bool {
 		ctx, cancel := s.ctx()
 		defer cancel()
 		for offset := codec.QueueOffset(0); ; {
-			r, err := s.client.Pull(ctx, s.brokers[id].addr, client.PullRequest{Group: "c", Topic: "T", QueueOffset: offset})
+			r, err := s.Client.Pull(ctx, s.brokers[id].Addr(), client.PullRequest{Group: "c", Topic: "T", QueueOffset: offset})
 			if err != nil || r.NextBeginOffset <= offset {
 				return len(seen) >= s.sent
 			}
-			require.NoError(s.t, client.EachRecord(r.Body, func(rec *codec.Record) error {
+			require.NoError(s, client.EachRecord(r.Body, func(rec *codec.Record) error {
 				seen[string(rec.Body)] = true
 				return nil
 			}))
@@ -193,7 +178,7 @@ func (s *site) check(id int64) {
 		}
 	}, readyTimeout, 200*time.Millisecond, "all that was acknowledged is at broker %d", id)
 	for i := range s.sent {
-		require.Contains(s.t, seen, fmt.Sprint("message ", i))
+		require.Contains(s, seen, fmt.Sprint("message ", i))
 	}
 }
 
@@ -202,69 +187,70 @@ func (s *site) route() string {
 	req := codec.NewRequest(codec.ReqGetBrokerClusterInfo)
 	ctx, cancel := s.ctx()
 	defer cancel()
-	a, err := s.client.Do(ctx, address(0), req)
+	a, err := s.Client.Do(ctx, address(0), req)
 	if err != nil {
 		return ""
 	}
 	var info body.ClusterInfo
-	require.NoError(s.t, body.Decode(a.Body, &info))
+	require.NoError(s, body.Decode(a.Body, &info))
 	return client.Masters(&info)[group]
 }
 
 func newSite(t *testing.T) *site {
-	s := &site{t: t, dir: rig.Scratch(t, *flagKeep), client: client.New(client.Options{}),
-		controllers: map[string]*launch.Process{}, brokers: map[int64]*broker{}}
-	t.Cleanup(func() { require.NoError(t, s.client.Close()) })
-	return s
+	c := rig.New(t, client.Options{})
+	c.Timeout = readyTimeout
+	return &site{Cluster: c, dir: rig.Scratch(t, *flagKeep), java: javaoracle.Version55,
+		controllers: map[string]*rig.Server{}, brokers: map[int64]*rig.Server{}}
 }
 
-func (s *site) namesrv(more string) {
-	conf := fmt.Sprintf("listenPort=%d\nbindAddress=127.0.0.1\nkvConfigPath=%[2]s/kv.json\n"+
-		"configStorePath=%[2]s/ns.properties\n%[3]s", *flagPort, s.dir, more)
-	startSkylark(s.t, s.dir, "namesrv", "namesrv", conf)
+func (s *site) namesrv(more rig.Settings) *rig.Server {
+	return s.Start(rig.Server{Role: "namesrv", Dir: s.dir, Port: *flagPort, Settings: more})
 }
 
-func (s *site) startBroker(id int64, port int) {
-	b := &broker{addr: address(port), dir: filepath.Join(s.dir, fmt.Sprint("broker", id)), port: port}
-	b.p = startBroker(s.t, s.java, b.dir, group, port)
+// startBroker starts a broker of either kind with the same settings.
+func (s *site) startBroker(kind string, id int64) {
+	b := &rig.Server{Role: "broker", Kind: kind, Dir: fmt.Sprint(s.dir, "/broker", id), Port: *flagPort + 20*int(id),
+		Settings: brokerProperties(group), HeapMiB: 256}
+	if kind == rig.Skylark {
+		b.Settings["stopDrainMillis"] = "0" // the tests move the role themselves
+		b.Settings["brokerClusterName"], b.Settings["storePathCommitLog"] = "DefaultCluster", b.Dir+"/store/commitlog"
+	}
 	s.brokers[id] = b
+	s.again(id)
 }
 
 // The whole life of a pair of Java brokers under three Skylark controllers.
 func TestJavaPair(t *testing.T) {
 	s := newSite(t)
-	s.namesrv("")
+	s.namesrv(nil)
 	s.startControllers()
-	info := s.startPair(s.startBroker, s.startBroker)
+	info := s.startPair(s.java, s.java)
 	require.EqualValues(t, 1, *info.MasterEpoch)
 
 	t.Log("the master is killed")
 	killed := time.Now()
-	require.NoError(t, s.brokers[1].p.Kill())
+	require.NoError(t, s.brokers[1].Kill())
 	info = s.await("the other one is master", 2, 2)
 	t.Logf("elected %v after kill -9", time.Since(killed).Round(time.Millisecond))
 	require.Less(t, time.Since(killed), 5*time.Second)
 	require.EqualValues(t, 2, *info.MasterEpoch)
-	require.Eventually(t, func() bool { return s.route() == s.brokers[2].addr }, readyTimeout, 50*time.Millisecond, "the route")
+	s.Await("the route", func() bool { return s.route() == s.brokers[2].Addr() })
 	t.Logf("clients are told after %v", time.Since(killed).Round(time.Millisecond))
 	s.check(2)
 
 	t.Log("it comes back")
-	s.brokers[1].p = startBroker(t, s.java, s.brokers[1].dir, group, s.brokers[1].port)
+	s.again(1)
 	s.await("both are in sync again", 2, 1, 2)
 	s.send(2, 20)
 
 	t.Log("the leader of the controllers is killed")
 	old := s.leader()
 	require.NoError(t, s.controllers[old].Kill())
-	dead := s.controllers[old]
 	delete(s.controllers, old)
 	require.Eventually(t, func() bool { l := s.leader(); return l != "" && l != old }, killTimeout, 50*time.Millisecond)
 	s.await("nothing changes", 2, 1, 2)
-	s.controllers[old] = dead
 
 	t.Log("commands of mqadmin")
-	delete(s.controllers, old)
 	s.admin()
 	s.check(1)
 
@@ -277,7 +263,7 @@ func TestJavaPair(t *testing.T) {
 	require.Eventually(t, func() bool {
 		ctx, cancel := s.ctx()
 		defer cancel()
-		a, err := s.client.Do(ctx, old, codec.NewRequest(codec.ReqControllerGetMetadataInfo))
+		a, err := s.Client.Do(ctx, old, codec.NewRequest(codec.ReqControllerGetMetadataInfo))
 		return err == nil && a.Get("controllerLeaderAddress") != ""
 	}, killTimeout, 50*time.Millisecond, "it follows")
 	s.moveToNewControllers()
@@ -287,18 +273,18 @@ func TestJavaPair(t *testing.T) {
 // replica with the longest
 // log registers anew, with its messages and in an epoch behind all it knows.
 func (s *site) moveToNewControllers() {
-	t := s.t
+	t := s.TB
 	t.Log("new controllers")
-	require.NoError(t, s.brokers[1].p.Stop())
+	require.NoError(t, s.brokers[1].Stop())
 	for i := range 3 {
 		require.NoError(t, s.controllers[address(1+i)].Stop())
-		require.NoError(t, os.RemoveAll(filepath.Join(s.dir, fmt.Sprint("c", i))))
+		require.NoError(t, os.RemoveAll(s.controllers[address(1+i)].Dir+"/controller"))
 	}
 	for i := range 3 {
 		s.startController(i)
 	}
-	require.NoError(t, os.Remove(filepath.Join(s.brokers[1].dir, "store", "brokerIdentity")))
-	s.brokers[1].p = startBroker(t, s.java, s.brokers[1].dir, group, s.brokers[1].port)
+	require.NoError(t, os.Remove(filepath.Join(s.brokers[1].Dir, "store", "brokerIdentity")))
+	s.again(1)
 	info := s.await("it is master again", 1, 1)
 	require.Greater(t, *info.MasterEpoch, int32(3))
 	s.check(1)
@@ -307,7 +293,7 @@ func (s *site) moveToNewControllers() {
 }
 
 func (s *site) admin() {
-	t := s.t
+	t := s.TB
 	var follower string
 	for addr := range s.controllers {
 		if addr != s.leader() {
@@ -325,10 +311,10 @@ func (s *site) admin() {
 	printed(t, text, "#Epoch: EpochEntry{epoch=2, startOffset=")
 
 	text = mqadmin(t, s.dir, "electMaster", "-a", follower, "-c", "DefaultCluster", "-bn", group, "-b", "1")
-	printed(t, text, "#BrokerMasterAddr", s.brokers[1].addr)
+	printed(t, text, "#BrokerMasterAddr", s.brokers[1].Addr())
 	printed(t, text, "#MasterEpoch", "3")
 	s.await("the elected one is master, the other one follows", 1, 1, 2)
-	require.Eventually(t, func() bool { return s.route() == s.brokers[1].addr }, readyTimeout, 50*time.Millisecond, "the route")
+	s.Await("the route", func() bool { return s.route() == s.brokers[1].Addr() })
 
 	printed(t, mqadmin(t, s.dir, "getControllerConfig", "-a", follower), "enableElectUncleanMaster", "=", "false")
 	update := []string{"updateControllerConfig", "-a", follower, "-k", "enableElectUncleanMaster", "-v", "true"}
@@ -337,7 +323,7 @@ func (s *site) admin() {
 
 	clean := []string{"cleanBrokerMetadata", "-a", follower, "-c", "DefaultCluster", "-bn", group, "-b", "2"}
 	require.Contains(t, mqadmin(t, s.dir, clean...), "still alive")
-	require.NoError(t, s.brokers[2].p.Kill())
+	require.NoError(t, s.brokers[2].Kill())
 	require.Eventually(t, func() bool {
 		return s.info() != nil && slices.ContainsFunc(append(s.info().NotInSyncReplicas, s.info().InSyncReplicas...),
 			func(r *body.ReplicaIdentity) bool { return r.BrokerID == 2 && !*r.Alive })
@@ -350,12 +336,10 @@ func (s *site) admin() {
 // One controller in the name server, one Java broker.
 func TestControllerInNamesrv(t *testing.T) {
 	s := newSite(t)
-	s.controllers[address(1)] = nil
-	s.namesrv(fmt.Sprintf("enableControllerInNamesrv=true\ncontrollerDLegerGroup=g\ncontrollerDLegerPeers=n0-%s\n"+
-		"controllerDLegerSelfId=n0\ncontrollerStorePath=%s\n", address(1), filepath.Join(s.dir, "c")))
-	s.controllers[address(1)] = &launch.Process{}
-	s.startBroker(1, 60)
+	s.controllers[address(1)] = s.namesrv(rig.Settings{"enableControllerInNamesrv": "true", "controllerDLegerGroup": "g",
+		"controllerDLegerPeers": "n0-" + address(1), "controllerDLegerSelfId": "n0", "controllerStorePath": s.dir + "/c"})
+	s.startBroker(s.java, 1)
 	s.await("the broker is master", 1, 1)
-	require.Eventually(t, func() bool { return s.route() == s.brokers[1].addr }, readyTimeout, 50*time.Millisecond, "the route")
+	s.Await("the route", func() bool { return s.route() == s.brokers[1].Addr() })
 	printed(t, mqadmin(t, s.dir, "getControllerMetaData", "-a", address(1)), "#ControllerLeaderId", "n0")
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +17,6 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/ballot"
-	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
 
@@ -125,13 +123,8 @@ func shown(t *testing.T, a *codec.Command, addr string) string {
 // The same questions to a Java controller and to ours give the same answers, except where a question notes otherwise.
 func TestAnswersLikeJava(t *testing.T) {
 	s := newSite(t)
-	java, err := javaoracle.Server{CacheDir: rig.WorkDir(t), Dir: filepath.Join(s.dir, "java"), HeapMiB: 256}.
-		StartController(t.Context(), *flagPort+80)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, java.Kill()) })
-	conf := fmt.Sprintf("controllerDLegerGroup=g\ncontrollerDLegerPeers=n0-%s\ncontrollerDLegerSelfId=n0\n"+
-		"controllerStorePath=%s\n", address(81), filepath.Join(s.dir, "ours"))
-	startSkylark(t, s.dir, "controller", "ours", conf)
+	s.startJavaController(80)
+	s.Start(rig.Server{Role: "controller", Dir: s.dir + "/ours", Port: *flagPort + 81})
 	ask := func(addr string, q question) *codec.Command {
 		req := codec.NewRequest(q.code)
 		if q.header != nil {
@@ -142,7 +135,7 @@ func TestAnswersLikeJava(t *testing.T) {
 		}
 		ctx, cancel := s.ctx()
 		defer cancel()
-		a, err := s.client.Call(ctx, addr, req)
+		a, err := s.Client.Call(ctx, addr, req)
 		require.NoError(t, err, q.about)
 		return a
 	}
@@ -153,7 +146,7 @@ func TestAnswersLikeJava(t *testing.T) {
 		require.Eventually(t, func() bool {
 			ctx, cancel := s.ctx()
 			defer cancel()
-			_, err := s.client.Do(ctx, addr, codec.NewRequest(codec.ReqControllerGetMetadataInfo))
+			_, err := s.Client.Do(ctx, addr, codec.NewRequest(codec.ReqControllerGetMetadataInfo))
 			return err == nil && ask(addr, next).Code == codec.RespSuccess
 		}, readyTimeout, 100*time.Millisecond, "%s leads", addr)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -19,7 +18,6 @@ import (
 	"go.uber.org/goleak"
 
 	"skylark/internal/testkit/javaoracle"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -41,22 +39,6 @@ const (
 
 func address(offset int) string { return rig.Local(*flagPort + offset) }
 
-// startSkylark writes a configuration and starts the binary with it.
-func startSkylark(t *testing.T, dir, command, name, conf string) *launch.Process {
-	t.Helper()
-	file := filepath.Join(dir, name+".conf")
-	require.NoError(t, os.WriteFile(file, []byte(conf), 0o644))
-	p, err := launch.Start(filepath.Join(dir, name+".log"), rig.Binary(t), command, "-c", file)
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("%s:\n%s", name, p.Tail())
-		}
-		require.NoError(t, p.Kill())
-	})
-	return p
-}
-
 // brokers' settings that this test wants.
 func brokerProperties(name string) map[string]string {
 	return map[string]string{
@@ -69,18 +51,8 @@ func brokerProperties(name string) map[string]string {
 	}
 }
 
-func startBroker(t *testing.T, version, dir, name string, port int) *launch.Process {
-	t.Helper()
-	s := javaoracle.Server{Version: version, CacheDir: rig.WorkDir(t), Dir: dir, Namesrv: address(0),
-		BrokerPort: *flagPort + port, Properties: brokerProperties(name), HeapMiB: 256}
-	p, err := s.StartBroker(t.Context())
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, p.Kill()) })
-	return p
-}
-
 // mqadmin runs the real one and gives what it prints.
-func mqadmin(t *testing.T, dir string, args ...string) string {
+func mqadmin(t testing.TB, dir string, args ...string) string {
 	t.Helper()
 	lib, err := javaoracle.Jars(t.Context(), rig.WorkDir(t), javaoracle.Version55)
 	require.NoError(t, err)
@@ -106,7 +78,7 @@ func mqadmin(t *testing.T, dir string, args ...string) string {
 }
 
 // printed looks for a line of mqadmin's output: its words with any blanks between.
-func printed(t *testing.T, text string, words ...string) {
+func printed(t testing.TB, text string, words ...string) {
 	t.Helper()
 	for i := range words {
 		words[i] = regexp.QuoteMeta(words[i])

@@ -14,8 +14,6 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/testkit/freeport"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -48,34 +46,15 @@ func TestMain(m *testing.M) {
 }
 
 // process is one life of the broker.
-type process struct {
-	*launch.Process
-	addr string
-}
+type process struct{ *rig.Server }
 
 // pool makes the broker write through a transient store pool that is often empty.
 const pool = "transientStorePoolEnable=true\ntransientStorePoolSize=2\n"
 
-func start(t *testing.T, dir string, life int, more string) *process {
-	t.Helper()
-	port, err := freeport.Find(-2, 1)
-	require.NoError(t, err)
-	conf := filepath.Join(dir, "broker.conf")
-	require.NoError(t, os.WriteFile(conf, fmt.Appendf(nil, "brokerName=b\nbrokerIP1=127.0.0.1\nbindAddress=127.0.0.1\n"+
-		"listenPort=%d\nstorePathRootDir=%s/store\nmappedFileSizeCommitLog=1048576\n"+
-		"brokerFastFailureEnable=false\nosPageCacheBusyTimeOutMills=60000\n"+
-		"mappedFileSizeConsumeQueue=20000\nmaxHashSlotNum=1000\nmaxIndexNum=4000\ndiskMaxUsedSpaceRatio=95\n%s", port, dir, more),
-		0o644))
-	started, err := launch.Start(filepath.Join(dir, fmt.Sprint("log.", life)), binary, "broker", "-c", conf)
-	require.NoError(t, err)
-	p := &process{started, rig.Local(port)}
-	t.Cleanup(func() {
-		if p.kill(); t.Failed() {
-			t.Logf("life %d:\n%s", life, p.Tail())
-		}
-	})
-	require.NoError(t, p.AwaitPort(t.Context(), p.addr))
-	return p
+func start(t *testing.T, dir, more string) *process {
+	return &process{rig.New(t, client.Options{}).Start(rig.Server{Role: "broker", Binary: binary, Dir: dir,
+		Settings: rig.Parse(`brokerName=b mappedFileSizeCommitLog=1048576 mappedFileSizeConsumeQueue=20000 maxHashSlotNum=1000
+			maxIndexNum=4000 brokerFastFailureEnable=false osPageCacheBusyTimeOutMills=60000 diskMaxUsedSpaceRatio=95 ` + more)})}
 }
 
 func (p *process) kill() { _ = p.Kill() } // it may have ended
@@ -87,7 +66,7 @@ func (p *process) stop(t *testing.T) {
 
 // dial connects to the broker; an error is that of one that was killed.
 func (p *process) dial() (*client.Conn, error) {
-	return client.Dial(context.Background(), p.addr, client.Options{CallTimeout: 20 * time.Second})
+	return client.Dial(context.Background(), p.Addr(), client.Options{CallTimeout: 20 * time.Second})
 }
 
 // acked are the bodies that were acknowledged, with their queue and offset.
@@ -237,10 +216,10 @@ func killRounds(t *testing.T, conf string, keeps bool) {
 	dir := t.TempDir()
 	a := newAcked()
 	for life := range rounds {
-		p := start(t, dir, life, conf)
+		p := start(t, dir, conf)
 		a.load(t, p, life)
 	}
-	p := start(t, dir, rounds, conf)
+	p := start(t, dir, conf)
 	found := readAll(t, p)
 	lost := 0
 	for body, want := range a.at {
@@ -255,7 +234,7 @@ func killRounds(t *testing.T, conf string, keeps bool) {
 	require.Greater(t, len(found), minAcked)
 	t.Logf("%d acknowledged, %d stored, %d lost", len(a.at), len(found), lost)
 	p.stop(t)
-	p = start(t, dir, rounds+1, conf)
+	p = start(t, dir, conf)
 	require.Equal(t, found, readAll(t, p), "the same after a clean stop")
 	p.stop(t)
 }

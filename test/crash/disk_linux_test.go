@@ -91,7 +91,7 @@ func TestDiskFailsWritesForAMoment(t *testing.T) {
 	makeVolume(t, image, "mkfs.ext4", "-b", "4096", "-O", "^has_journal", "-e", "continue")
 	mount(t, store, "-o", "loop", image)
 
-	a, p := newAcked(), start(t, dir, 0, syncFlush)
+	a, p := newAcked(), start(t, dir, syncFlush)
 	require.Nil(t, a.sendUpTo(t, p, 10, 100))
 	fill(t, filepath.Join(backing, "filler"))
 	// A message must be larger than a folio, or the next write makes all of its pages dirty again.
@@ -100,12 +100,12 @@ func TestDiskFailsWritesForAMoment(t *testing.T) {
 	require.NotNil(t, a.sendUpTo(t, p, 1, 100), "the failure is not forgotten")
 	p.kill()
 
-	p = start(t, dir, 1, syncFlush)
+	p = start(t, dir, syncFlush)
 	require.Nil(t, a.sendUpTo(t, p, 5000, 100))
 	p.kill()
 	shell(t, "umount", store)
 	shell(t, "mount", "-o", "loop", image, store)
-	a.requireAll(t, start(t, dir, 2, syncFlush))
+	a.requireAll(t, start(t, dir, syncFlush))
 }
 
 func TestDiskOfBtrfsRunsFull(t *testing.T) {
@@ -114,7 +114,7 @@ func TestDiskOfBtrfsRunsFull(t *testing.T) {
 	makeVolume(t, image, "mkfs.btrfs")
 	mount(t, store, "-o", "loop", image)
 
-	a, p := newAcked(), start(t, dir, 0, syncFlush)
+	a, p := newAcked(), start(t, dir, syncFlush)
 	require.Nil(t, a.sendUpTo(t, p, 100, 1000))
 	filler := filepath.Join(store, "filler")
 	fill(t, filler)
@@ -126,7 +126,7 @@ func TestDiskOfBtrfsRunsFull(t *testing.T) {
 	require.NoError(t, os.Remove(filler))
 	shell(t, "sync", "--file-system", store)
 	p.kill()
-	p = start(t, dir, 1, syncFlush)
+	p = start(t, dir, syncFlush)
 	a.requireAll(t, p)
 	require.Nil(t, a.sendUpTo(t, p, 100, 1000))
 }

@@ -107,7 +107,7 @@ func TestKillKeepsDuplicatesOut(t *testing.T) {
 		conf := "duplicateSuppressionEnable=true\n" + more
 		u := &unanswered{acked: map[string]place{}}
 		for life := range rounds {
-			p := start(t, dir, life, conf)
+			p := start(t, dir, conf)
 			c, err := p.dial()
 			require.NoError(t, err)
 			again := slices.Clone(u.sent)
@@ -125,7 +125,7 @@ func TestKillKeepsDuplicatesOut(t *testing.T) {
 			u.sent = nil
 			duplicateLoad(t, p, life, u)
 		}
-		p := start(t, dir, rounds, conf)
+		p := start(t, dir, conf)
 		want := len(u.acked)
 		require.Eventually(t, func() bool { return delivered(p) >= int64(want) }, time.Minute, 50*time.Millisecond)
 		found := readAll(t, p)

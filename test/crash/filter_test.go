@@ -84,16 +84,16 @@ func TestKillLosesNoFilteredMessage(t *testing.T) {
 		}
 	}
 	for life := range rounds {
-		p := start(t, dir, life, filterConf)
+		p := start(t, dir, filterConf)
 		if life > 0 {
 			check(p)
 		}
 		filterLoad(t, p, life, a)
 	}
-	p := start(t, dir, rounds, filterConf)
+	p := start(t, dir, filterConf)
 	check(p)
 	p.stop(t)
-	p = start(t, dir, rounds+1, filterConf)
+	p = start(t, dir, filterConf)
 	check(p)
 	p.stop(t)
 }

@@ -100,7 +100,7 @@ func owners(text []byte) map[int32]string {
 func TestKillKeepsOwnersAndOffsets(t *testing.T) {
 	dir := t.TempDir()
 	const conf = "flushConsumerOffsetInterval=3600000\nflushDiskType=SYNC_FLUSH\n"
-	p := start(t, dir, 0, conf)
+	p := start(t, dir, conf)
 	c := dialTool(t, p)
 	create := func(name string) {
 		c.must(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name, DefaultTopic: codec.AutoCreateTopicKey,
@@ -137,7 +137,7 @@ func TestKillKeepsOwnersAndOffsets(t *testing.T) {
 	p.kill()
 
 	for life := range 2 {
-		p = start(t, dir, life+1, conf)
+		p = start(t, dir, conf)
 		c = dialTool(t, p)
 		require.Empty(t, c.lock("two", 0, 1), "it comes back first")
 		require.Equal(t, []int32{2, 3}, c.lock("two", 2, 3))
@@ -148,6 +148,6 @@ func TestKillKeepsOwnersAndOffsets(t *testing.T) {
 		require.Empty(t, c.at("G", "gone"))
 		p.kill()
 	}
-	p = start(t, dir, 3, conf)
+	p = start(t, dir, conf)
 	p.stop(t)
 }

@@ -112,7 +112,7 @@ func TestKillLosesNoPoppedMessage(t *testing.T) {
 		return len(again) > 0
 	}
 	for life := range rounds {
-		p := start(t, dir, life, conf)
+		p := start(t, dir, conf)
 		clear(again)
 		var wg sync.WaitGroup
 		for range 2 {
@@ -135,7 +135,7 @@ func TestKillLosesNoPoppedMessage(t *testing.T) {
 		wg.Wait()
 		t.Logf("life %d: %d sent, %d popped and acknowledged", life, len(a.at), len(done))
 	}
-	p := start(t, dir, rounds, conf)
+	p := start(t, dir, conf)
 	c, err := p.dial()
 	require.NoError(t, err)
 	defer c.Close()

@@ -117,21 +117,21 @@ func TestKillKeepsInnerBatchesAndLightQueues(t *testing.T) {
 	const conf = "enableLmq=true\nenableMultiDispatch=true\nmapperFileSizeBatchConsumeQueue=4600\n"
 	s := &storedBodies{in: map[string]map[string]bool{}}
 	for life := range rounds + 1 {
-		p := start(t, dir, life, conf)
+		p := start(t, dir, conf)
 		cl := client.New(client.Options{CallTimeout: 20 * time.Second})
 		if life == 0 {
 			c := &body.TopicConfig{}
 			c.SetDefaults()
 			c.TopicName, c.ReadQueueNums, c.WriteQueueNums = innerTopic, 1, 1
 			c.Attributes = map[string]string{"queue.type": "BatchCQ"}
-			require.NoError(t, cl.CreateTopic(context.Background(), p.addr, c))
+			require.NoError(t, cl.CreateTopic(context.Background(), p.Addr(), c))
 		} else {
 			require.Eventually(t, func() bool {
-				end, err := cl.MaxOffset(context.Background(), p.addr, innerTopic, 0)
+				end, err := cl.MaxOffset(context.Background(), p.Addr(), innerTopic, 0)
 				return err == nil && int(end) >= s.count(innerTopic)
 			}, 20*time.Second, time.Millisecond)
 			for topic, want := range s.in {
-				got := readUnwrapped(t, cl, p.addr, topic)
+				got := readUnwrapped(t, cl, p.Addr(), topic)
 				for b := range want {
 					require.True(t, got[b], "life %d: %s is not in %s", life, b, topic)
 				}
@@ -146,8 +146,8 @@ func TestKillKeepsInnerBatchesAndLightQueues(t *testing.T) {
 		for i := range 3 {
 			wg.Add(2)
 			who := fmt.Sprintf("%d-%d", life, i)
-			go func() { defer wg.Done(); sendInner(cl, p.addr, who, s) }()
-			go func() { defer wg.Done(); sendLight(cl, p.addr, who, s) }()
+			go func() { defer wg.Done(); sendInner(cl, p.Addr(), who, s) }()
+			go func() { defer wg.Done(); sendLight(cl, p.Addr(), who, s) }()
 		}
 		before := s.count(innerTopic) + s.count(lightNames[0])
 		require.Eventually(t, func() bool { return s.count(innerTopic)+s.count(lightNames[0]) >= before+2000 },

@@ -34,9 +34,9 @@ func TestKillLosesNoTimer(t *testing.T) {
 	const conf = "timerRollWindowSlot=3\nmappedFileSizeTimerLog=4096\n"
 	a := newAcked()
 	for life := range rounds {
-		timerLoad(t, start(t, dir, life, conf), life, a)
+		timerLoad(t, start(t, dir, conf), life, a)
 	}
-	p := start(t, dir, rounds, conf)
+	p := start(t, dir, conf)
 	idle := 0                           // looks in a row: a message that rolls is nowhere for a moment
 	require.Eventually(t, func() bool { // those whose acknowledgement was lost come too
 		if idle++; !timerIdle(p) {

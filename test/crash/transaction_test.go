@@ -102,11 +102,11 @@ func TestKillSettlesTransactionsOnce(t *testing.T) {
 	o := &outcomes{committed: map[string]bool{}, rolledBack: map[string]bool{}}
 	o.cond = sync.NewCond(&o.mu)
 	for life := range rounds {
-		o.load(t, start(t, dir, life, conf), life)
+		o.load(t, start(t, dir, conf), life)
 	}
-	p := start(t, dir, rounds, conf)
+	p := start(t, dir, conf)
 	asked := map[string]bool{}
-	c, err := client.Dial(context.Background(), p.addr, client.Options{CallTimeout: 20 * time.Second, MaxHandlers: 100000,
+	c, err := client.Dial(context.Background(), p.Addr(), client.Options{CallTimeout: 20 * time.Second, MaxHandlers: 100000,
 		Handler: func(c *client.Conn, req *codec.Command) *codec.Command {
 			var h codec.CheckTransactionStateRequestHeader
 			rec, err := codec.ParseRecord(req.Body, true)

@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"skylark/internal/testkit/freeport"
 	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
@@ -32,21 +31,10 @@ type site struct {
 func newSite(t *testing.T) *site { return &site{t: t, dir: t.TempDir()} }
 
 // port returns a free port, with the neighbors that a broker needs.
-func (s *site) port() int {
-	p, err := freeport.Find(-2, 1)
-	require.NoError(s.t, err)
-	return p
-}
+func (s *site) port() int { return rig.FreePort(s.t, -2, 1) }
 
 func (s *site) start(program, format string, args ...any) *launch.Process {
-	p, err := launch.Start(filepath.Join(s.t.TempDir(), "log"), program, strings.Fields(fmt.Sprintf(format, args...))...)
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() {
-		if _ = p.Kill(); s.t.Failed() {
-			s.t.Log(p.Tail())
-		}
-	})
-	return p
+	return rig.Keep(s.t, s.t.TempDir()+"/log", exec.Command(program, strings.Fields(fmt.Sprintf(format, args...))...))
 }
 
 // server starts a server and returns its HTTP address.

@@ -204,7 +204,7 @@ func (c *cluster) end(servers []*server) {
 			continue
 		}
 		if c.t.Failed() {
-			c.t.Logf("%s:\n%s", s, s.logTail())
+			c.t.Logf("%s:\n%s", s, s.p.Tail())
 			s.autopsy()
 		}
 		_ = s.signal(syscall.SIGCONT) // a killed one is gone anyway

@@ -5,7 +5,6 @@ package failover
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/testkit/javaoracle"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -58,24 +56,11 @@ func startProxy(t *testing.T, c *cluster) string {
 	if c.shape.secure {
 		c.secure(s)
 	}
-	args := []string{"proxy"}
-	for key, value := range s.props {
-		args = append(args, key+"="+value)
-	}
-	var p *launch.Process
-	c.net.inside(t, c.load, func() (err error) {
-		p, err = launch.Start(filepath.Join(c.dir, "proxy.log"), os.Getenv(envBinary), args...)
-		return err
-	})
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("proxy:\n%s", p.Tail())
-		}
-		_ = p.Kill()
-	})
-	addr := c.load.addr(grpcPort)
-	require.NoError(t, p.AwaitPort(t.Context(), addr))
-	return addr
+	s.c, s.name, s.node, s.port, s.dir, s.binary = c, "proxy", c.load, grpcPort, c.dir, os.Getenv(envBinary)
+	require.NoError(t, s.start())
+	t.Cleanup(func() { c.end([]*server{s}) })
+	require.NoError(t, s.p.AwaitPort(t.Context(), s.addr()))
+	return s.addr()
 }
 
 // line takes in one line of Receive.java.

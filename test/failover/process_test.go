@@ -5,8 +5,6 @@ package failover
 import (
 	"cmp"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -51,26 +49,21 @@ func (s *server) String() string { return s.name }
 
 // start runs the server in its namespace. A Java server listens when it returns.
 func (s *server) start() error {
+	r := rig.Server{Role: s.role, Dir: s.dir, Host: s.node.ip(), Port: s.port, Binary: s.binary, Args: s.args, Verbatim: true}
+	if s.args == nil {
+		r.Settings = s.props
+	}
+	if s.kind == java {
+		r.Kind, r.Namesrv, r.HeapMiB = javaoracle.Version55, s.c.namesrv.addr(), heapMiB
+	}
+	if s.dnsName != "" {
+		r.Env = []string{"HOME=" + s.dir}
+	}
+	// Otherwise all servers of a soak test together get the share of the processors that one JVM has; see startJVM.
+	r.Setsid = s.c.hosts != nil
 	var p *launch.Process
 	err := s.c.net.within(s.node, func() (err error) {
-		if s.kind == java {
-			p, err = s.startJava()
-			return err
-		}
-		args := s.args
-		if args == nil {
-			args = []string{"-c", filepath.Join(s.dir, s.role+".conf")}
-			if err := os.WriteFile(args[1], rig.Properties(s.props), 0o644); err != nil {
-				return err
-			}
-		}
-		cmd := exec.Command(s.binary, append([]string{s.role}, args...)...)
-		if s.dnsName != "" {
-			cmd.Env = []string{"HOME=" + s.dir}
-		}
-		// Otherwise all servers of a soak test together get the share of the processors that one JVM has; see startJVM.
-		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: s.c.hosts != nil}
-		p, err = launch.Command(filepath.Join(s.dir, s.role+".log"), cmd)
+		p, err = r.Launch(s.c.ctx)
 		return err
 	})
 	if err != nil {
@@ -78,23 +71,6 @@ func (s *server) start() error {
 	}
 	s.p, s.alive = p, true
 	return nil
-}
-
-func (s *server) startJava() (*launch.Process, error) {
-	work, err := rig.FindWorkDir()
-	if err != nil {
-		return nil, err
-	}
-	j := javaoracle.Server{CacheDir: work, Dir: s.dir, Bind: s.node.ip(), Namesrv: s.c.namesrv.addr(),
-		NamesrvPort: s.port, BrokerPort: s.port, Properties: s.props, HeapMiB: heapMiB}
-	switch s.role {
-	case "namesrv":
-		return j.StartNamesrv(s.c.ctx)
-	case "controller":
-		return j.StartController(s.c.ctx, s.port)
-	default:
-		return j.StartBroker(s.c.ctx)
-	}
 }
 
 // kill ends the process as kill -9 does.
@@ -133,6 +109,3 @@ func (s *server) autopsy() {
 		}
 	}
 }
-
-// logTail is the end of the server's log.
-func (s *server) logTail() string { return launch.Tail(filepath.Join(s.dir, s.role+".log")) }

@@ -17,7 +17,7 @@ func TestPair(t *testing.T) {
 	t.Parallel()
 	f := func(master, slave string) {
 		t.Run(fmt.Sprintf("%s-%s", master, slave), func(t *testing.T) {
-			c := newCluster(t)
+			c := newSite(t)
 			m := c.node(master, 0).start()
 			m.fill("T", 100)
 			s := c.node(slave, 1).start()
@@ -53,7 +53,7 @@ func TestSyncMaster(t *testing.T) {
 	t.Parallel()
 	f := func(master, slave string, props ...string) {
 		t.Run(fmt.Sprintf("%s-%s-%d", master, slave, len(props)), func(t *testing.T) {
-			c := newCluster(t)
+			c := newSite(t)
 			m := c.node(master, 0, append(props, "brokerRole=SYNC_MASTER")...).start()
 			require.Equal(t, codec.RespSlaveNotAvailable, m.send("T", 0, []byte("alone")))
 			s := c.node(slave, 1).start()
@@ -74,7 +74,7 @@ func TestSyncMaster(t *testing.T) {
 
 // A Java pair becomes a Skylark pair, one node at a time on its own directory, and a Java pair again (docs/manual/ha.md).
 func TestLiveMigration(t *testing.T) {
-	c := newCluster(t)
+	c := newSite(t)
 	m, s := c.node(java55, 0).start(), c.node(java55, 1).start()
 	m.fill("T", 200)
 	awaitSame(t, m, s)

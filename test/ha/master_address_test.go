@@ -20,7 +20,6 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/testkit/freeport"
 	"skylark/internal/testkit/javaoracle"
 	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
@@ -34,8 +33,7 @@ const (
 
 // balanced is three replicas whose network "outside" is HAProxy, with the configuration of the manual.
 type balanced struct {
-	*testing.T
-	admin            *client.Client
+	*rig.Cluster
 	inside, outside  string // name servers
 	outsideProcess   *launch.Process
 	fixed, fixedGRPC int
@@ -79,7 +77,7 @@ func testMasterAddress(t *testing.T, secure bool) {
 	require.NotSame(t, master, b.master())
 	end := time.Now()
 	for _, c := range clients {
-		b.await(c.name+" has every message", func() bool { _, missing, _ := c.tally(end); return missing == 0 })
+		b.Await(c.name+" has every message", func() bool { _, missing, _ := c.tally(end); return missing == 0 })
 		sent, _, repeats := c.tally(end)
 		failed := c.failures()
 		t.Logf("%s: %d acknowledged, none lost, %d repeated; %d sends failed %.200q", c.name, sent, repeats, len(failed),
@@ -89,21 +87,18 @@ func testMasterAddress(t *testing.T, secure bool) {
 
 // Each kind of broker registers with each kind of name server.
 func TestNetworksWithJavaServers(t *testing.T) {
-	b := &balanced{T: t, logs: map[int]string{}, admin: client.New(client.Options{})}
-	defer b.admin.Close()
+	b := &balanced{Cluster: rig.New(t, client.Options{}), logs: map[int]string{}}
 	inside, outside, own := b.port(), b.port(), b.port()
-	java := javaoracle.Server{CacheDir: rig.WorkDir(t), Dir: t.TempDir(), NamesrvPort: b.port(), BrokerPort: b.port()}
-	java.Namesrv = rig.Local(java.NamesrvPort) + ";" + rig.Local(inside)
 	b.server(inside, "namesrv networkPorts=outside=%d", outside)
-	b.keep(java.StartNamesrv(t.Context()))
-	b.keep(java.StartBroker(t.Context()))
+	names := b.Start(rig.Server{Role: "namesrv", Kind: java55})
+	java := b.Start(rig.Server{Role: "broker", Kind: java55, Namesrv: names.Addr() + ";" + rig.Local(inside)})
 	b.server(own, balancedBroker+`-n %s brokerName=own networkAddrs=outside=own.invalid:1
 		masterAddrs=outside=master.invalid:1`, java.Namesrv)
-	wanted := map[int]string{java.NamesrvPort: rig.Local(own), inside: rig.Local(own), outside: "master.invalid:1"}
+	wanted := map[int]string{names.Port: rig.Local(own), inside: rig.Local(own), outside: "master.invalid:1"}
 	for port, want := range wanted {
 		got := map[string]string{}
-		b.await("both brokers are registered", func() bool {
-			route, err := client.NewNameServers(b.admin, []string{rig.Local(port)}).Route(t.Context(), codec.AutoCreateTopicKey)
+		b.Await("both brokers are registered", func() bool {
+			route, err := client.NewNameServers(b.Client, []string{rig.Local(port)}).Route(t.Context(), codec.AutoCreateTopicKey)
 			if err == nil {
 				for _, data := range route.BrokerDatas {
 					got[data.BrokerName] = data.MasterAddr()
@@ -111,23 +106,24 @@ func TestNetworksWithJavaServers(t *testing.T) {
 			}
 			return len(got) == 2
 		})
-		require.Equal(t, map[string]string{"broker-a": rig.Local(java.BrokerPort), "own": want}, got)
+		require.Equal(t, map[string]string{"broker-a": java.Addr(), "own": want}, got)
 	}
 }
 
 const balancedBroker = "broker brokerIP1=127.0.0.1 mappedFileSizeCommitLog=16777216 maxHashSlotNum=10000 maxIndexNum=400000 "
 
 func newBalanced(t *testing.T, secure bool) *balanced {
-	b, admin := &balanced{T: t, logs: map[int]string{}}, client.Options{}
+	var admin client.Options
+	if secure {
+		admin.Credentials = client.Credentials{AccessKey: "tester", SecretKey: password}
+		admin.TLS = &tls.Config{InsecureSkipVerify: true}
+	}
+	b := &balanced{Cluster: rig.New(t, admin), logs: map[int]string{}}
 	if secure {
 		dir := filepath.Join(t.TempDir(), "secure")
 		b.run("secure init --dir %s --hosts localhost,127.0.0.1", dir)
 		b.secrets = dir
-		admin = client.Options{Credentials: client.Credentials{AccessKey: "tester", SecretKey: password},
-			TLS: &tls.Config{InsecureSkipVerify: true}}
 	}
-	b.admin = client.New(admin)
-	t.Cleanup(func() { _ = b.admin.Close() })
 	first, second, outside, controller := b.port(), b.port(), b.port(), rig.Local(b.port())
 	b.inside, b.outside, b.fixed, b.fixedGRPC = rig.Local(first), rig.Local(outside), b.port(), b.port()
 	b.server(first, `namesrv enableControllerInNamesrv=true controllerDLegerGroup=g controllerDLegerSelfId=n0
@@ -142,7 +138,7 @@ func newBalanced(t *testing.T, secure bool) *balanced {
 		b.replicas = append(b.replicas, r)
 	}
 	for _, r := range b.replicas {
-		b.await("a replica is ready", func() bool { return r.passes("/readyz") })
+		b.Await("a replica is ready", func() bool { return r.passes("/readyz") })
 	}
 	// With a host name, Java's client sends no heartbeat on a new connection.
 	b.run("admin config set masterAddrs outside=localhost:%d -n %s --yes", b.fixed, b.inside)
@@ -178,8 +174,7 @@ func (b *balanced) startHAProxy() {
 	require.NotContains(b, text, "10.0.0.")
 	file := filepath.Join(b.TempDir(), "haproxy.cfg")
 	require.NoError(b, os.WriteFile(file, []byte(text), 0o644))
-	p := b.keep(launch.Start(file+".log", "haproxy", "-db", "-n", "500", "-f", file))
-	require.NoError(b, p.AwaitPort(b.Context(), rig.Local(b.fixed)))
+	rig.Serve(b, b.fixed, "haproxy", "-db", "-n", "500", "-f", file)
 }
 
 // startClients returns when messages flow, and every replica has had the heartbeats of the remoting consumers.
@@ -187,11 +182,11 @@ func (b *balanced) startClients() (clients []*steady) {
 	start := func(name, entry string, program ...string) {
 		b.run("admin topic create %s --type NORMAL --queues %d -n %s --yes", name, balancedQueues, b.outside)
 		master := rig.Local(b.master().port)
-		require.NoError(b, b.admin.CreateGroup(b.Context(), master, body.NewSubscriptionGroupConfig(name)))
+		require.NoError(b, b.Client.CreateGroup(b.Context(), master, body.NewSubscriptionGroupConfig(name)))
 		for id := range int32(balancedQueues) {
-			require.NoError(b, b.admin.CommitOffset(b.Context(), master, name, name, id, 0))
+			require.NoError(b, b.Client.CommitOffset(b.Context(), master, name, name, id, 0))
 		}
-		clients = append(clients, startSteady(b.T, name, entry, program...))
+		clients = append(clients, startSteady(b, name, entry, program...))
 		b.awaitFlow(clients, time.Now())
 	}
 	bin := filepath.Join(b.TempDir(), "steady")
@@ -204,10 +199,10 @@ func (b *balanced) startClients() (clients []*steady) {
 	}
 	for _, c := range clients {
 		for _, r := range b.replicas {
-			b.await("a replica knows "+c.name, func() bool {
+			b.Await("a replica knows "+c.name, func() bool {
 				req := codec.NewRequest(codec.ReqGetConsumerListByGroup)
 				codec.EncodeHeader(req, &codec.ConsumerGroupRequestHeader{ConsumerGroup: c.name})
-				_, err := b.admin.Do(b.Context(), rig.Local(r.port), req)
+				_, err := b.Client.Do(b.Context(), rig.Local(r.port), req)
 				return err == nil
 			})
 		}
@@ -253,7 +248,7 @@ func (b *balanced) checkToolsFromOutside(topic string) {
 // awaitFlow waits until each client has sent and received messages after a time.
 func (b *balanced) awaitFlow(clients []*steady, after time.Time) {
 	for _, c := range clients {
-		b.await(c.name+" goes on", func() bool { _, _, ok := c.resumed(after); return ok })
+		b.Await(c.name+" goes on", func() bool { _, _, ok := c.resumed(after); return ok })
 	}
 }
 
@@ -279,16 +274,7 @@ func (r *balancedReplica) passes(probe string) bool {
 	return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 }
 
-func (b *balanced) await(what string, done func() bool) {
-	b.Helper()
-	require.Eventually(b, done, 2*time.Minute, 50*time.Millisecond, what)
-}
-
-func (b *balanced) port() int {
-	port, err := freeport.Find(-2, 1)
-	require.NoError(b, err)
-	return port
-}
+func (b *balanced) port() int { return rig.FreePort(b, -2, 1) }
 
 func (b *balanced) command(format string, args ...any) *exec.Cmd {
 	words := strings.Fields(fmt.Sprintf(format, args...))
@@ -315,18 +301,7 @@ func (b *balanced) server(port int, format string, args ...any) *launch.Process 
 	cmd.Dir = b.TempDir()
 	cmd.Env = append(cmd.Environ(), "HOME="+cmd.Dir)
 	b.logs[port] = filepath.Join(cmd.Dir, "log")
-	p := b.keep(launch.Command(b.logs[port], cmd))
+	p := rig.Keep(b, b.logs[port], cmd)
 	require.NoError(b, p.AwaitPort(b.Context(), rig.Local(port)))
-	return p
-}
-
-// keep lets a process run until the test ends.
-func (b *balanced) keep(p *launch.Process, err error) *launch.Process {
-	require.NoError(b, err)
-	b.Cleanup(func() {
-		if _ = p.Kill(); b.Failed() {
-			b.Log(p.Tail())
-		}
-	})
 	return p
 }

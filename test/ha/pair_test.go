@@ -7,7 +7,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -19,15 +19,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"skylark/broker"
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/config"
 	"skylark/internal/testkit/javaoracle"
-	"skylark/internal/testkit/launch"
-	"skylark/namesrv"
-	"skylark/reactor/engines"
 	"skylark/test/internal/rig"
 )
 
@@ -37,24 +32,19 @@ const (
 	java49 = javaoracle.Version49
 	java53 = javaoracle.Version53
 	java55 = javaoracle.Version55
-	ours   = "skylark"
+	ours   = rig.Skylark
 
 	patience = 60 * time.Second
 	tick     = 50 * time.Millisecond
 	fileSize = 1 << 20
 )
 
-// cluster is a name server of ours and the brokers of one group.
-type cluster struct {
-	t      *testing.T
-	dir    string
-	port   int
-	client *client.Client
-	ns     string
+// site is a name server of ours and the brokers of one group.
+type site struct {
+	*rig.Cluster
+	dir  string
+	port int
 }
-
-// logback49 is what 4.9 wants beside its configuration.
-const logback49 = `<configuration><root level="OFF"/></configuration>`
 
 // clustersAtATime bounds the tests that run in parallel. They mostly wait for Java brokers to stop or to copy tables.
 const clustersAtATime = 4
@@ -68,112 +58,52 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// clusters counts the calls of newCluster.
+// clusters counts the calls of newSite.
 var clusters atomic.Int32
 
-// newCluster makes the test a parallel one, with 40 ports of its own.
-func newCluster(t *testing.T) *cluster {
+// newSite makes the test a parallel one, with 40 ports of its own.
+func newSite(t *testing.T) *site {
 	t.Parallel()
 	port := *flagPort + 40*int(clusters.Add(1)-1)
-	c := &cluster{t: t, dir: t.TempDir(), port: port, client: client.New(client.Options{CallTimeout: 10 * time.Second})}
-	t.Cleanup(func() { _ = c.client.Close() })
-	set := config.NewNamesrvSet()
-	f, err := config.Parse(fmt.Sprintf("kvConfigPath=%s/kv.json\nsupportActingMaster=true\n", c.dir), "namesrv.conf")
-	require.NoError(t, err)
-	_, err = set.Load(f)
-	require.NoError(t, err)
-	c.ns = rig.Local(c.port)
-	ns, err := namesrv.New(namesrv.Options{Config: set, Log: quiet(filepath.Join(c.dir, "namesrv.log")),
-		NewEngine: engines.ByName("epoll", slog.Default()), Listen: []string{c.ns}})
-	require.NoError(t, err)
-	require.NoError(t, ns.Start())
-	t.Cleanup(func() { _ = ns.Close(context.Background()) })
+	c := &site{Cluster: rig.New(t, client.Options{CallTimeout: 10 * time.Second}), dir: t.TempDir(), port: port}
+	c.Start(rig.Server{Role: "namesrv", Port: port, Settings: rig.Parse("supportActingMaster=true reactor=epoll")})
 	return c
-}
-
-func quiet(file string) *slog.Logger {
-	f, err := os.Create(file)
-	if err != nil {
-		panic(err)
-	}
-	return slog.New(slog.NewTextHandler(f, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
 // node is one broker of the group.
 type node struct {
-	c     *cluster
-	kind  string
-	id    int
-	addr  string
-	dir   string
-	props map[string]string
-	java  *launch.Process
-	sky   *broker.Broker
+	*rig.Server
+	c *site
 }
 
 // node describes a broker; id 0 is the master.
-func (c *cluster) node(kind string, id int, props ...string) *node {
-	port := c.port + 10*(id+1)
-	n := &node{c: c, kind: kind, id: id, addr: rig.Local(port), dir: filepath.Join(c.dir, fmt.Sprintf("broker-%d", id)),
-		props: map[string]string{"brokerId": strconv.Itoa(id), "brokerRole": "SLAVE", "brokerName": "broker-a",
+func (c *site) node(kind string, id int, props ...string) *node {
+	n := &node{c: c, Server: &rig.Server{Role: "broker", Kind: kind, Dir: fmt.Sprint(c.dir, "/broker-", id),
+		Port: c.port + 10*(id+1), HeapMiB: 256, Args: []string{"reactor=epoll"},
+		Settings: rig.Settings{"brokerId": strconv.Itoa(id), "brokerRole": "SLAVE", "brokerName": "broker-a",
 			"brokerClusterName": "DefaultCluster", "mappedFileSizeCommitLog": strconv.Itoa(fileSize),
 			"mappedFileSizeConsumeQueue": "60000", "slaveReadEnable": "true", "haHousekeepingInterval": "20000",
-			"registerNameServerPeriod": "10000", "listenPort": strconv.Itoa(port), "haListenPort": strconv.Itoa(port + 1),
-			"autoCreateTopicEnable": "true", "diskMaxUsedSpaceRatio": "95"}}
+			"registerNameServerPeriod": "10000", "autoCreateTopicEnable": "true", "diskMaxUsedSpaceRatio": "95"}}}
 	if id == 0 {
-		n.props["brokerRole"] = "ASYNC_MASTER"
+		n.Settings["brokerRole"] = "ASYNC_MASTER"
 	}
-	for _, p := range props {
-		key, value, _ := strings.Cut(p, "=")
-		n.props[key] = value
-	}
+	maps.Copy(n.Settings, rig.Parse(strings.Join(props, " ")))
 	return n
 }
 
+// start returns when the broker listens, and Skylark has also finished its start.
 func (n *node) start() *node {
-	t := n.c.t
-	t.Helper()
-	port, err := strconv.Atoi(n.props["listenPort"])
-	require.NoError(t, err)
-	if n.kind != ours {
-		require.NoError(t, os.MkdirAll(filepath.Join(n.dir, "conf"), 0o755))
-		require.NoError(t, os.WriteFile(filepath.Join(n.dir, "conf", "logback_broker.xml"), []byte(logback49), 0o644))
-		s := javaoracle.Server{Version: n.kind, CacheDir: rig.WorkDir(t), Dir: n.dir, Namesrv: n.c.ns, BrokerPort: port,
-			Properties: n.props, HeapMiB: 256}
-		n.java, err = s.StartBroker(t.Context())
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = n.java.Kill() })
-		return n
+	starts := func() int {
+		log, _ := os.ReadFile(n.Dir + "/broker.log") // there is none before the first
+		return bytes.Count(log, []byte(`msg="broker started"`))
 	}
-	text := fmt.Sprintf("namesrvAddr=%s\nstorePathRootDir=%s/store\nbrokerIP1=127.0.0.1\nbindAddress=127.0.0.1\n", n.c.ns,
-		n.dir)
-	for key, value := range n.props {
-		text += key + "=" + value + "\n"
-	}
-	require.NoError(t, os.MkdirAll(n.dir, 0o755))
-	set := config.NewBrokerSet()
-	f, err := config.Parse(text, "broker.conf")
-	require.NoError(t, err)
-	_, err = set.Load(f)
-	require.NoError(t, err)
-	n.sky, err = broker.New(broker.Options{Config: set, Log: quiet(filepath.Join(n.dir, "broker.log")),
-		NewEngine: engines.ByName("epoll", slog.Default())})
-	require.NoError(t, err)
-	require.NoError(t, n.sky.Start())
-	sky := n.sky
-	t.Cleanup(func() { _ = sky.Close(context.Background()) })
+	before := starts()
+	n.Server = n.c.Start(*n.Server)
+	n.c.Await("the broker has started", func() bool { return n.Kind != ours || starts() > before })
 	return n
 }
 
-func (n *node) stop() {
-	t := n.c.t
-	t.Helper()
-	if n.java != nil {
-		require.NoError(t, n.java.Stop())
-		return
-	}
-	require.NoError(t, n.sky.Close(context.Background()))
-}
+func (n *node) stop() { require.NoError(n.c, n.Stop()) }
 
 // do calls the broker; an answer other than SUCCESS is an error.
 func (n *node) do(code int, header any, data []byte) (*codec.Command, error) {
@@ -184,7 +114,7 @@ func (n *node) do(code int, header any, data []byte) (*codec.Command, error) {
 	req.Body = data
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	return n.c.client.Do(ctx, n.addr, req)
+	return n.c.Client.Do(ctx, n.Addr(), req)
 }
 
 // send puts one message and gives the answer's code.
@@ -192,9 +122,9 @@ func (n *node) send(topic string, queueID int32, payload []byte) int {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	h := codec.SendMessageHeader{ProducerGroup: []byte("P"), Topic: []byte(topic), QueueID: queueID}
-	answer, err := n.c.client.Call(ctx, n.addr, client.NewSend(&h, payload))
+	answer, err := n.c.Client.Call(ctx, n.Addr(), client.NewSend(&h, payload))
 	if err != nil { // maybe the connection to the broker of before a restart
-		answer, err = n.c.client.Call(ctx, n.addr, client.NewSend(&h, payload))
+		answer, err = n.c.Client.Call(ctx, n.Addr(), client.NewSend(&h, payload))
 	}
 	if err != nil {
 		return -1
@@ -203,7 +133,7 @@ func (n *node) send(topic string, queueID int32, payload []byte) int {
 }
 
 func (n *node) fill(topic string, count int) {
-	t := n.c.t
+	t := n.c
 	t.Helper()
 	for i := range count {
 		code := n.send(topic, int32(i%4), bytes.Repeat([]byte{byte(i)}, 100+i*37%3000))
@@ -213,8 +143,8 @@ func (n *node) fill(topic string, count int) {
 
 // log is the CommitLog in the files: the bytes of each, by name.
 func (n *node) log() map[string][]byte {
-	t := n.c.t
-	dir := filepath.Join(n.dir, "store", "commitlog")
+	t := n.c
+	dir := filepath.Join(n.Dir, "store", "commitlog")
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	out := map[string][]byte{}
@@ -267,11 +197,11 @@ func awaitSame(t *testing.T, master, slave *node) {
 
 // pull reads all messages of a queue.
 func (n *node) pull(topic string, queueID int32) (bodies [][]byte) {
-	t := n.c.t
+	t := n.c
 	t.Helper()
 	for at := codec.QueueOffset(0); ; {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		res, err := n.c.client.Pull(ctx, n.addr, client.PullRequest{Group: "G", Topic: topic, QueueID: queueID, QueueOffset: at})
+		res, err := n.c.Client.Pull(ctx, n.Addr(), client.PullRequest{Group: "G", Topic: topic, QueueID: queueID, QueueOffset: at})
 		cancel()
 		if err != nil {
 			return nil // the slave has not got the topic yet

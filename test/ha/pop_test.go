@@ -22,7 +22,7 @@ type popped struct {
 
 // pop gives up to 32 messages to group PG; nil if it is refused.
 func (n *node) pop(topic string, invisible time.Duration) (out []popped) {
-	t := n.c.t
+	t := n.c
 	t.Helper()
 	answer, err := n.do(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: "PG", Topic: topic, QueueID: -1,
 		MaxMsgNums: 32, InvisibleTime: invisible.Milliseconds(), BornTime: time.Now().UnixMilli(),
@@ -41,7 +41,7 @@ func (n *node) pop(topic string, invisible time.Duration) (out []popped) {
 			first[rec.QueueID] = rec.QueueOffset
 		}
 		p := popped{text: string(rec.Body), topic: string(rec.Topic), receipt: pop.Receipt{StartOffset: first[rec.QueueID],
-			PopTime: h.PopTime, Invisible: h.InvisibleTime, ReviveQID: h.ReviveQID, Broker: n.props["brokerName"],
+			PopTime: h.PopTime, Invisible: h.InvisibleTime, ReviveQID: h.ReviveQID, Broker: n.Settings["brokerName"],
 			QueueID: rec.QueueID, Offset: rec.QueueOffset}}
 		if ck, ok := rec.Property(codec.PropPopCK); ok {
 			p.receipt, err = pop.ParseReceipt(string(ck))
@@ -54,10 +54,10 @@ func (n *node) pop(topic string, invisible time.Duration) (out []popped) {
 }
 
 func (n *node) ack(p popped) {
-	n.c.t.Helper()
+	n.c.Helper()
 	_, err := n.do(codec.ReqAckMessage, &codec.AckMessageRequestHeader{ConsumerGroup: "PG", Topic: p.topic,
 		QueueID: p.receipt.QueueID, ExtraInfo: p.receipt.String(), Offset: p.receipt.Offset}, nil)
-	require.NoError(n.c.t, err)
+	require.NoError(n.c, err)
 }
 
 func texts(list []popped) (out []string) {
@@ -75,7 +75,7 @@ func TestPopOnActingMaster(t *testing.T) {
 		"brokerNotActiveTimeoutMillis=3000", "syncBrokerMemberGroupPeriod=500", "popCkStayBufferTime=1000"}
 	f := func(group, other string, invisible time.Duration, exact bool) {
 		t.Run(group+"-"+other, func(t *testing.T) {
-			c := newCluster(t)
+			c := newSite(t)
 			m := c.node(group, 0, acting...).start()
 			s := c.node(group, 1, acting...).start()
 			o := c.node(other, 2, "brokerName=broker-b", "brokerId=0", "brokerRole=ASYNC_MASTER").start()

@@ -18,14 +18,14 @@ import (
 
 // A route still names a broker that has become a slave. The real producers must go on to the other broker.
 func TestProducersRetryElsewhere(t *testing.T) {
-	c := newCluster(t)
+	c := newSite(t)
 	// The slave knows no name server: a registration of its own would end the stale one.
 	master, slave := c.node(ours, 0).start(), c.node(ours, 1, "namesrvAddr=").start()
 	topic := &body.TopicConfig{TopicName: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: body.SingleTag}
-	require.NoError(t, c.client.CreateTopic(t.Context(), master.addr, topic))
+	require.NoError(t, c.Client.CreateTopic(t.Context(), master.Addr(), topic))
 	req := codec.NewRequest(codec.ReqRegisterBroker)
-	codec.EncodeHeader(req, &codec.RegisterBrokerRequestHeader{BrokerName: "stale", BrokerAddr: slave.addr,
-		ClusterName: "other", HAServerAddr: slave.addr})
+	codec.EncodeHeader(req, &codec.RegisterBrokerRequestHeader{BrokerName: "stale", BrokerAddr: slave.Addr(),
+		ClusterName: "other", HAServerAddr: slave.Addr()})
 	var err error
 	var registration body.RegisterBrokerBody
 	registration.TopicConfigSerializeWrapper.TopicConfigTable = map[string]*body.TopicConfig{"T": topic, "U": {TopicName: "U"}}
@@ -35,10 +35,10 @@ func TestProducersRetryElsewhere(t *testing.T) {
 	for version, code := range map[string]int{java49: codec.RespServiceNotAvailable, java55: codec.RespSystemBusy} {
 		jars, err := javaoracle.Jars(t.Context(), rig.WorkDir(t), version)
 		require.NoError(t, err)
-		_, err = c.client.Do(t.Context(), c.ns, req)
+		_, err = c.Client.Do(t.Context(), c.Namesrv, req)
 		require.NoError(t, err)
 		out, err := exec.CommandContext(t.Context(), "java", "-XX:TieredStopAtLevel=1", "-Duser.home="+t.TempDir(),
-			"-cp", jars+"/*", "testdata/Send.java", c.ns).CombinedOutput()
+			"-cp", jars+"/*", "testdata/Send.java", c.Namesrv).CombinedOutput()
 		require.NoError(t, err, "%s: %s", version, out)
 		require.Contains(t, string(out), fmt.Sprintln("refused with", code))
 		require.Equal(t, 20, strings.Count(string(out), "SEND_OK"))

@@ -26,7 +26,7 @@ type steady struct {
 	other          []string
 }
 
-func startSteady(t *testing.T, name, entry string, program ...string) *steady {
+func startSteady(t testing.TB, name, entry string, program ...string) *steady {
 	s := &steady{name: name, sent: map[int64]time.Time{}, received: map[int64]time.Time{}}
 	cmd := exec.CommandContext(t.Context(), program[0], append(program[1:], entry, name)...)
 	cmd.Env = append(cmd.Environ(), "HOME="+t.TempDir())

@@ -15,7 +15,7 @@ import (
 )
 
 func (n *node) offset(group, topic string, queueID int32) codec.QueueOffset {
-	at, err := n.c.client.ConsumerOffset(n.c.t.Context(), n.addr, group, topic, queueID)
+	at, err := n.c.Client.ConsumerOffset(n.c.Context(), n.Addr(), group, topic, queueID)
 	if err != nil {
 		return -1
 	}
@@ -27,7 +27,7 @@ func TestTables(t *testing.T) {
 	t.Parallel()
 	f := func(master, slave string) {
 		t.Run(master+"-"+slave, func(t *testing.T) {
-			c := newCluster(t)
+			c := newSite(t)
 			m := c.node(master, 0).start()
 			m.fill("T", 40)
 			_, err := m.do(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "U", DefaultTopic: "TBW102",
@@ -39,7 +39,7 @@ func TestTables(t *testing.T) {
 			require.NoError(t, err)
 			_, err = m.do(codec.ReqUpdateAndCreateSubscriptionGroup, nil, text)
 			require.NoError(t, err)
-			require.NoError(t, c.client.CommitOffset(t.Context(), m.addr, "G2", "T", 1, 7))
+			require.NoError(t, c.Client.CommitOffset(t.Context(), m.Addr(), "G2", "T", 1, 7))
 			s := c.node(slave, 1).start()
 			require.Eventually(t, func() bool {
 				answer, err := s.do(codec.ReqGetAllTopicConfig, nil, nil)
@@ -72,15 +72,15 @@ func TestTables(t *testing.T) {
 
 // A slave of ours that has what its Java master never had is cut to the common point and follows.
 func TestDiverged(t *testing.T) {
-	c := newCluster(t)
+	c := newSite(t)
 	old := c.node(ours, 0).start()
 	old.fill("T", 100)
 	old.stop()
 	s := c.node(ours, 1)
-	out, err := exec.Command("cp", "-r", old.dir, s.dir).CombinedOutput()
+	out, err := exec.Command("cp", "-r", old.Dir, s.Dir).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	require.NoError(t, os.RemoveAll(s.dir+"/store/lock"))
-	s.props["brokerId"], s.props["brokerRole"] = "0", "ASYNC_MASTER"
+	require.NoError(t, os.RemoveAll(s.Dir+"/store/lock"))
+	s.Settings["brokerId"], s.Settings["brokerRole"] = "0", "ASYNC_MASTER"
 	s.start()
 	s.fill("T", 50)
 	s.stop()

@@ -4,13 +4,11 @@ package handover
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"testing"
 	"time"
 
@@ -18,13 +16,12 @@ import (
 
 	"skylark/client"
 	"skylark/internal/testkit/javaoracle"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
 // The brokers a life can be of.
 const (
-	skylark = "skylark"
+	skylark = rig.Skylark
 	java49  = javaoracle.Version49
 	java53  = javaoracle.Version53
 	java55  = javaoracle.Version55
@@ -85,7 +82,7 @@ type life struct {
 	client *client.Client
 	ctx    context.Context
 
-	end       func(kill bool) error
+	server    *rig.Server // nil once it has ended
 	logs      []logFile
 	afterKill bool // what it found was killed
 	// timerKilled tells that the last broker with a timer before it was.
@@ -104,48 +101,34 @@ func (d *directory) start(t *testing.T, kind string) *life {
 	l := &life{dir: d, kind: kind, number: d.lives, addr: rig.Local(d.port), ctx: context.Background(),
 		timerKilled: d.timerKilled}
 	if l.java() {
-		l.startJava(t)
+		for _, name := range []string{"store.log", "broker.log", "storeerror.log"} {
+			l.logs = append(l.logs, openLog(filepath.Join(d.root, "home", "logs", "rocketmqlogs", name)))
+		}
+		javaStarts <- struct{}{}
+		defer func() { <-javaStarts }()
 	} else {
-		l.startSkylark(t)
+		l.logs = []logFile{openLog(filepath.Join(d.root, "broker.log"))}
 	}
-	l.client = client.New(client.Options{CallTimeout: callTimeout})
+	c := rig.New(t, client.Options{CallTimeout: callTimeout})
+	c.Namesrv = namesrvAddr()
+	l.server, l.client = c.Start(*d.broker(kind, d.port)), c.Client
 	t.Cleanup(func() { l.finish(true) }) // when the test ends early
 	return l
 }
 
-func (l *life) startJava(t *testing.T) {
-	home := filepath.Join(l.dir.root, "home", "logs", "rocketmqlogs")
-	for _, name := range []string{"store.log", "broker.log", "storeerror.log"} {
-		l.logs = append(l.logs, openLog(filepath.Join(home, name)))
+func (d *directory) broker(kind string, port int) *rig.Server {
+	s := &rig.Server{Role: "broker", Kind: kind, Dir: d.root, Port: port, HeapMiB: 256, Logback: logback49,
+		Settings: rig.Merge(rig.Settings{"storePathCommitLog": d.store("commitlog")}, d.props)}
+	if name := os.Getenv("REACTOR"); name != "" && kind == skylark {
+		s.Settings["reactor"] = name
 	}
-	require.NoError(t, os.MkdirAll(filepath.Join(l.dir.root, "conf"), 0o755))
-	logback := filepath.Join(l.dir.root, "conf", "logback_broker.xml")
-	require.NoError(t, os.WriteFile(logback, []byte(logback49), 0o644))
-	javaStarts <- struct{}{}
-	defer func() { <-javaStarts }()
-	s := javaoracle.Server{Version: l.kind, CacheDir: rig.WorkDir(t), Dir: l.dir.root, Namesrv: namesrvAddr(),
-		BrokerPort: l.dir.port, Properties: l.dir.props, HeapMiB: 256}
-	p, err := s.StartBroker(t.Context())
-	require.NoError(t, err)
-	l.end = func(kill bool) error {
-		if kill {
-			return p.Kill()
-		}
-		return p.Stop()
-	}
+	return s
 }
 
 // skylarkConf writes the configuration of a Skylark that listens on a port.
 func (d *directory) skylarkConf(t *testing.T, port int) string {
-	props := maps.Clone(d.props)
-	maps.Copy(props, map[string]string{"brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1", "bindAddress": "127.0.0.1",
-		"listenPort": strconv.Itoa(port), "haListenPort": strconv.Itoa(port + 1),
-		"storePathRootDir": d.store(), "storePathCommitLog": d.store("commitlog")})
-	if name := os.Getenv("REACTOR"); name != "" {
-		props["reactor"] = name
-	}
 	conf := filepath.Join(d.root, fmt.Sprintf("skylark-%d.conf", port))
-	require.NoError(t, os.WriteFile(conf, rig.Properties(props), 0o644))
+	require.NoError(t, os.WriteFile(conf, rig.Properties(d.broker(skylark, port).Config()), 0o644))
 	return conf
 }
 
@@ -157,31 +140,20 @@ func (d *directory) requireInUse(t *testing.T) {
 	require.Contains(t, string(out), "directory is used by another broker")
 }
 
-func (l *life) startSkylark(t *testing.T) {
-	conf := l.dir.skylarkConf(t, l.dir.port)
-	log := filepath.Join(l.dir.root, fmt.Sprintf("skylark-%d.log", l.number))
-	p := startProcess(t, log, l.addr, "broker", "-n", namesrvAddr(), "-c", conf)
-	l.logs = []logFile{openLog(log)}
-	l.logs[0].from = 0
-	l.end = func(kill bool) error {
-		if kill {
-			return p.Kill()
-		}
-		return p.Stop()
-	}
-}
-
 // finish ends the life once.
 func (l *life) finish(kill bool) error {
-	if l.end == nil {
+	if l.server == nil {
 		return nil
 	}
-	end := l.end
-	l.end = nil
+	end := l.server.Stop
+	if kill {
+		end = l.server.Kill
+	}
+	l.server = nil
 	if l.kind != java49 {
 		l.dir.timerKilled = kill
 	}
-	err := end(kill)
+	err := end()
 	l.client.Close()
 	return err
 }
@@ -196,15 +168,4 @@ func (l *life) stop(t *testing.T) {
 func (l *life) kill(t *testing.T) {
 	t.Helper()
 	require.NoError(t, l.finish(true), "%s: kill", l)
-}
-
-// startProcess starts the binary and waits until it listens on addr.
-func startProcess(t *testing.T, log, addr string, args ...string) *launch.Process {
-	t.Helper()
-	p, err := launch.Start(log, rig.Binary(t), args...)
-	require.NoError(t, err)
-	if err := p.AwaitPort(t.Context(), addr); err != nil {
-		require.NoError(t, errors.Join(err, p.Kill()))
-	}
-	return p
 }

@@ -4,15 +4,12 @@ package handover
 
 import (
 	"flag"
-	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
 	"testing"
 
-	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"skylark/client"
 	"skylark/test/internal/rig"
 )
 
@@ -37,11 +34,5 @@ func namesrvAddr() string { return rig.Local(*flagPort) }
 
 // startNamesrv runs Skylark's name server for the whole test.
 func startNamesrv(t *testing.T) {
-	dir := rig.Scratch(t, *flagKeep)
-	conf := filepath.Join(dir, "namesrv.conf")
-	text := fmt.Sprintf("listenPort=%d\nbindAddress=127.0.0.1\nkvConfigPath=%[2]s/kvConfig.json\n"+
-		"configStorePath=%[2]s/namesrv.properties\n", *flagPort, dir)
-	require.NoError(t, os.WriteFile(conf, []byte(text), 0o644))
-	p := startProcess(t, filepath.Join(dir, "namesrv.log"), namesrvAddr(), "namesrv", "-c", conf)
-	t.Cleanup(func() { require.NoError(t, p.Kill()) })
+	rig.New(t, client.Options{}).Start(rig.Server{Role: "namesrv", Dir: rig.Scratch(t, *flagKeep), Port: *flagPort})
 }

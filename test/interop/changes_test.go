@@ -33,7 +33,7 @@ func TestRoutineChanges(t *testing.T) {
 			}
 			leaveRetries(t, sys, "push-popped")
 			leaveRetries(t, sys, "poll-popped")
-			w.executeWith(t, []string{"NAMESRV_ADDR=" + sys.namesrv, "BROKER_NAME=" + sys.brokerName, "SKYLARK=" + rig.Binary(t)},
+			w.executeWith(t, []string{"NAMESRV_ADDR=" + sys.Namesrv, "BROKER_NAME=" + sys.brokerName, "SKYLARK=" + rig.Binary(t)},
 				w.tmp, program[0], program[1:]...)
 		})
 	}
@@ -47,7 +47,7 @@ func TestRoutineChangesOfGoAndGRPC(t *testing.T) {
 	run := func(c client, program []string, env ...string) {
 		running.Go(func() {
 			t.Run(c.name, func(t *testing.T) {
-				env = append(env, "CHANGE_WITH="+rig.Binary(t), "NAMESRV_ADDR="+g.sys.namesrv, "LANES=16")
+				env = append(env, "CHANGE_WITH="+rig.Binary(t), "NAMESRV_ADDR="+g.sys.Namesrv, "LANES=16")
 				runClient(t, g.work, g.sys, c, program, "change-.*", env...).report(t, c.name, tally{})
 			})
 		})
@@ -64,14 +64,15 @@ func TestRoutineChangesOfGoAndGRPC(t *testing.T) {
 // leaveRetries has a group pop the messages of the topic of its name, and acknowledge none.
 func leaveRetries(t *testing.T, sys *system, name string) {
 	for i := range 25 {
-		_, err := sys.admin.Send(t.Context(), sys.broker, &codec.SendMessageHeader{ProducerGroup: []byte("p"), Topic: []byte(name),
+		_, err := sys.Client.Send(t.Context(), sys.broker, &codec.SendMessageHeader{ProducerGroup: []byte("p"),
+			Topic:        []byte(name),
 			DefaultTopic: []byte(codec.AutoCreateTopicKey), DefaultTopicQueueNums: 1,
 			Properties: codec.Field{Value: []byte("TAGS\x01A\x02")}}, fmt.Append(nil, "popped", i))
 		require.NoError(t, err)
 		req := codec.NewRequest(codec.ReqPopMessage)
 		codec.EncodeHeader(req, &codec.PopMessageRequestHeader{ConsumerGroup: name, Topic: name, MaxMsgNums: 1,
 			InvisibleTime: 20_000, PollTime: 2000})
-		_, err = sys.admin.Do(t.Context(), sys.broker, req)
+		_, err = sys.Client.Do(t.Context(), sys.broker, req)
 		require.NoError(t, err)
 	}
 }

@@ -79,7 +79,7 @@ func diagnoseAll(t *testing.T, c client, list []patient) {
 	}
 	sys, binary := startSystem(t, w), rig.Binary(t)
 	admin := func(t assert.TestingT, line string) []byte {
-		out, err := exec.Command(binary, strings.Fields("admin --timeout 1m -o json -n "+sys.namesrv+" "+line)...).Output()
+		out, err := exec.Command(binary, strings.Fields("admin --timeout 1m -o json -n "+sys.Namesrv+" "+line)...).Output()
 		assert.NoError(t, err, line)
 		return out
 	}
@@ -95,7 +95,7 @@ func diagnoseAll(t *testing.T, c client, list []patient) {
 	require.False(t, t.Failed())
 	feedPatients(t, sys)
 	cmd := exec.Command(program[0], program[1:]...)
-	cmd.Env = append(os.Environ(), "NAMESRV_ADDR="+sys.namesrv, "ENDPOINT="+sys.grpc, "HOME="+w.home)
+	cmd.Env = append(os.Environ(), "NAMESRV_ADDR="+sys.Namesrv, "ENDPOINT="+sys.grpc, "HOME="+w.home)
 	process, err := launch.Command(filepath.Join(w.logs, "patients.log"), cmd)
 	require.NoError(t, err)
 	defer process.Kill()
@@ -121,7 +121,7 @@ func diagnoseAll(t *testing.T, c client, list []patient) {
 // checkExpiry makes the first log file due for deletion. Only the groups that still need it are warned.
 func checkExpiry(t *testing.T, sys *system, admin adminFunc) {
 	for range 130 {
-		_, err := sys.admin.Send(t.Context(), sys.broker, &codec.SendMessageHeader{Topic: []byte("backlog")}, make([]byte, 1<<20))
+		_, err := sys.Client.Send(t.Context(), sys.broker, &codec.SendMessageHeader{Topic: []byte("backlog")}, make([]byte, 1<<20))
 		require.NoError(t, err)
 	}
 	admin(t, "config set -y commitLogMaxBytes 134217728")
@@ -135,7 +135,7 @@ func checkExpiry(t *testing.T, sys *system, admin adminFunc) {
 
 func feedPatients(t *testing.T, sys *system) {
 	send := func(topic string, i int32) error {
-		_, err := sys.admin.Send(t.Context(), sys.broker, &codec.SendMessageHeader{ProducerGroup: []byte("p"),
+		_, err := sys.Client.Send(t.Context(), sys.broker, &codec.SendMessageHeader{ProducerGroup: []byte("p"),
 			Topic: []byte(topic), QueueID: i % 2, Properties: codec.Field{Value: []byte("TAGS\x01A\x02")}}, []byte("x"))
 		return err
 	}

@@ -31,7 +31,7 @@ func TestExamples(t *testing.T) {
 		timer := time.AfterFunc(exampleLimit, func() { cmd.Process.Kill() })
 		defer timer.Stop()
 		cmd.Dir = filepath.Join(examples, dir)
-		cmd.Env = append(os.Environ(), "NAMESRV="+sys.namesrv)
+		cmd.Env = append(os.Environ(), "NAMESRV="+sys.Namesrv)
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s: %s", command, out)
 		require.Contains(t, string(out), want)
@@ -39,7 +39,7 @@ func TestExamples(t *testing.T) {
 	maven := func(class, want string) {
 		t.Helper()
 		f("java", want, "mvn", "-q", "-B", "compile", "exec:java", "-Dexec.mainClass="+class,
-			"-Dnamesrv="+sys.namesrv, "-DbuildDirectory="+w.sub("examples-java"))
+			"-Dnamesrv="+sys.Namesrv, "-DbuildDirectory="+w.sub("examples-java"))
 	}
 	maven("example.Producer", "sent 1000 messages")
 	maven("example.Consumer", "received 1000 messages")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"testing"
 
@@ -16,8 +15,6 @@ import (
 	remoting "skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/testkit/freeport"
-	"skylark/internal/testkit/launch"
 	"skylark/internal/testkit/testcert"
 	"skylark/test/internal/rig"
 )
@@ -64,7 +61,7 @@ func (g *grpcSystem) addUser(t *testing.T, name, attributes, entries string) {
 		req.Set("username", name)
 		req.Set("subject", "User:"+name)
 		req.Body = []byte(body)
-		_, err := g.sys.admin.Do(t.Context(), g.sys.broker, req)
+		_, err := g.sys.Client.Do(t.Context(), g.sys.broker, req)
 		require.NoError(t, err)
 	}
 	call(codec.ReqAuthCreateUser, fmt.Sprintf(`{"username":%q,"password":%q,"userType":"Normal","attributes":{%s}}`, name,
@@ -84,7 +81,7 @@ func deniedEntries() (entries string) {
 type grpcSystem struct {
 	*work
 	sys       *system
-	proxy     *launch.Process
+	proxy     *rig.Server
 	endpoints map[string]string    // by the proxy's mode
 	user      remoting.Credentials // of the SDKs
 }
@@ -98,18 +95,8 @@ func startGRPC(t *testing.T, broker, proxy map[string]string, admin remoting.Opt
 	g.admin = admin
 	g.settings = liteProperties + string(rig.Properties(broker))
 	g.sys = startSystem(t, g.work)
-	port, err := freeport.Find()
-	require.NoError(t, err)
-	args := []string{"proxy", "-n", g.sys.namesrv, "bindAddress=127.0.0.1", "grpcServerPort=" + strconv.Itoa(port),
-		"remotingListenPort=0"}
-	for key, value := range proxy {
-		args = append(args, key+"="+value)
-	}
-	g.proxy, err = launch.Start(filepath.Join(g.logs, "proxy.log"), rig.Binary(t), args...)
-	require.NoError(t, err)
-	t.Cleanup(func() { g.proxy.Kill() })
-	require.NoError(t, g.proxy.AwaitPort(t.Context(), rig.Local(port)))
-	g.endpoints = map[string]string{"local": g.sys.grpc, "cluster": rig.Local(port)}
+	g.proxy = g.sys.Start(rig.Server{Role: "proxy", Dir: g.logs, Settings: proxy})
+	g.endpoints = map[string]string{"local": g.sys.grpc, "cluster": g.proxy.Addr()}
 	return g
 }
 
@@ -131,8 +118,8 @@ func (g *grpcSystem) prepareOrderByKey(t *testing.T, prefix string) {
 	topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = prefix+"_keyed", 1, 1
 	topic.Attributes = map[string]string{"message.type": "FIFO"}
 	group.ConsumeMessageOrderly, group.Attributes = true, map[string]string{"+order.scope": "key"}
-	require.NoError(t, g.sys.admin.CreateTopic(t.Context(), g.sys.broker, topic))
-	require.NoError(t, g.sys.admin.CreateGroup(t.Context(), g.sys.broker, group))
+	require.NoError(t, g.sys.Client.CreateTopic(t.Context(), g.sys.broker, topic))
+	require.NoError(t, g.sys.Client.CreateGroup(t.Context(), g.sys.broker, group))
 }
 
 // runSDKs runs both SDKs in both modes at once, since they mostly wait, and stops the system. Java's SDK runs the scenarios
@@ -165,8 +152,4 @@ func (g *grpcSystem) runSDKs(t *testing.T, only string) {
 	running.Wait()
 	require.NoError(t, g.proxy.Stop())
 	require.NoError(t, g.sys.stop())
-	if t.Failed() {
-		g.sys.showLog()
-		fmt.Println(g.proxy.Tail())
-	}
 }

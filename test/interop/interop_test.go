@@ -46,9 +46,10 @@ func TestInterop(t *testing.T) {
 	for _, c := range chosen {
 		programs[c.name] = w.build(t, c)
 	}
+	var failures []string
+	t.Cleanup(func() { fmt.Println(strings.Join(failures, "\n")) }) // again, for a reader who gets only the end of the output
 	sys := startSystem(t, w)
 	total := tally{}
-	var failures []string
 	for _, c := range chosen {
 		t.Run(c.name, func(t *testing.T) {
 			r := runClient(t, w, sys, c, programs[c.name], onlyOf(set, c))
@@ -58,10 +59,6 @@ func TestInterop(t *testing.T) {
 	}
 	fmt.Printf("%d passed, %d failed, %d known failures\n", total["PASS"], total["FAIL"], total["KNOWN"])
 	t.Run("shutdown", func(t *testing.T) { require.NoError(t, sys.stop()) })
-	if t.Failed() {
-		sys.showLog()
-		fmt.Println(strings.Join(failures, "\n")) // again, for a reader who gets only the end of the output
-	}
 }
 
 // tally counts results by status.
@@ -104,7 +101,7 @@ func runClient(t *testing.T, w *work, sys *system, c client, program []string, o
 	cmd := exec.CommandContext(ctx, program[0], program[1:]...)
 	cmd.Dir = w.tmp // some mqadmin commands write files where they run
 	cmd.WaitDelay = 5 * time.Second
-	cmd.Env = append(os.Environ(), "CLIENT="+c.name, "NAMESRV="+sys.namesrv, "BROKER="+sys.broker,
+	cmd.Env = append(os.Environ(), "CLIENT="+c.name, "NAMESRV="+sys.Namesrv, "BROKER="+sys.broker,
 		"BROKER_NAME="+sys.brokerName, "CLUSTER="+sys.cluster, "RUN_ID="+w.nextRun(), "ONLY="+only,
 		"LANES="+strconv.Itoa(*flagLanes), "TMP="+w.tmp, "HOME="+w.home)
 	cmd.Env = append(cmd.Env, env...)

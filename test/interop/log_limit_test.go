@@ -21,17 +21,17 @@ func TestLogLimit(t *testing.T) {
 	sys := startSystem(t, w)
 	prepareProxy(t, sys, "cut")
 	send := func(topic string, bytes int) {
-		_, err := sys.admin.Send(t.Context(), sys.broker, &codec.SendMessageHeader{ProducerGroup: []byte("p"),
+		_, err := sys.Client.Send(t.Context(), sys.broker, &codec.SendMessageHeader{ProducerGroup: []byte("p"),
 			Topic: []byte(topic)}, make([]byte, bytes))
 		require.NoError(t, err)
 	}
 	send("cut_simple", 1)
-	require.NoError(t, sys.admin.CommitOffset(t.Context(), sys.broker, "cut_g_simple", "cut_simple", 0, 0))
+	require.NoError(t, sys.Client.CommitOffset(t.Context(), sys.broker, "cut_g_simple", "cut_simple", 0, 0))
 	for range 130 {
 		send("cut_late", 1<<20)
 	}
 	require.Eventually(t, func() bool {
-		first, _ := sys.admin.MinOffset(t.Context(), sys.broker, "cut_simple", 0)
+		first, _ := sys.Client.MinOffset(t.Context(), sys.broker, "cut_simple", 0)
 		return first == 1
 	}, readyTimeout, 50*time.Millisecond)
 	runClient(t, w, sys, grpcClient, w.build(t, grpcClient), "simple", "ENDPOINT="+sys.grpc, "PREFIX=cut").

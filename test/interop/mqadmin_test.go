@@ -3,7 +3,6 @@
 package interop
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/testkit/javaoracle"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -42,13 +40,13 @@ func TestMqadminAgrees(t *testing.T) {
 	sys := startSystem(t, w)
 	t.Setenv("TMPDIR", w.tmp)
 	ours := func(line string) string {
-		args := strings.Fields("mqadmin " + line + " --timeoutMillis 60000 -n " + sys.namesrv)
+		args := strings.Fields("mqadmin " + line + " --timeoutMillis 60000 -n " + sys.Namesrv)
 		out, err := exec.CommandContext(t.Context(), rig.Binary(t), args...).CombinedOutput()
 		require.NoError(t, err, "%s: %s", line, out)
 		return string(out)
 	}
 	java := func(line string) string {
-		out, err := javaoracle.Mqadmin(t.Context(), w.dir, javaoracle.Version55, w.tmp, strings.Fields(line+" -n "+sys.namesrv)...)
+		out, err := javaoracle.Mqadmin(t.Context(), w.dir, javaoracle.Version55, w.tmp, strings.Fields(line+" -n "+sys.Namesrv)...)
 		require.NoError(t, err, out)
 		return out
 	}
@@ -75,12 +73,8 @@ func TestMqadminAgrees(t *testing.T) {
 	assert.JSONEq(t, exported(java), exported(ours))
 
 	_, port := ports(t)
-	second, err := launch.Start(filepath.Join(w.logs, "second.log"), rig.Binary(t), "broker", "-n", sys.namesrv,
-		"brokerName=second", "brokerClusterName="+cluster, "brokerIP1=127.0.0.1", "bindAddress=127.0.0.1",
-		fmt.Sprint("listenPort=", port), fmt.Sprint("haListenPort=", port+1), "storePathRootDir="+t.TempDir(),
-		"mappedFileSizeCommitLog=16777216", "maxHashSlotNum=10000", "maxIndexNum=40000")
-	require.NoError(t, err)
-	t.Cleanup(func() { second.Kill() })
+	sys.Start(rig.Server{Role: "broker", Port: port, Settings: rig.Parse("brokerName=second brokerClusterName=" + cluster +
+		" mappedFileSizeCommitLog=16777216 maxHashSlotNum=10000 maxIndexNum=40000")})
 	await("clusterList", " second ")
 	ours("updateStaticTopic -t S -qn 1 -b " + first)
 	for i, tool := range []func(string) string{ours, java, ours, ours} {

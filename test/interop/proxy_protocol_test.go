@@ -10,14 +10,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/internal/testkit/freeport"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -28,21 +25,6 @@ const (
 	proxyV1       = "send-proxy"
 	proxyV2       = "send-proxy-v2 proxy-v2-options crc32c,unique-id check check-send-proxy"
 )
-
-func unusedPort(t *testing.T) int {
-	port, err := freeport.Find()
-	require.NoError(t, err)
-	return port
-}
-
-// startOnPort runs a program until the test ends, and returns its address once it listens.
-func startOnPort(t *testing.T, port int, program string, args ...string) string {
-	p, err := launch.Start(filepath.Join(t.TempDir(), "log"), program, args...)
-	require.NoError(t, err)
-	t.Cleanup(func() { p.Kill() })
-	require.NoError(t, p.AwaitPort(t.Context(), rig.Local(port)))
-	return rig.Local(port)
-}
 
 // sendProxy starts an HAProxy that leads from port to target.
 func sendProxy(t *testing.T, port int, target, version string) string {
@@ -58,7 +40,8 @@ listen front
   tcp-request connection set-src ipv4(%s)
   server back %s %s
 `, rig.Local(port), claimedSource, target, version), 0o600))
-	return startOnPort(t, port, "haproxy", "-db", "-f", conf)
+	rig.Serve(t, port, "haproxy", "-db", "-f", conf)
+	return rig.Local(port)
 }
 
 // TestProxyProtocol puts HAProxy before every kind of port, and runs real clients through it.
@@ -69,41 +52,41 @@ func TestProxyProtocol(t *testing.T) {
 	if _, err := exec.LookPath("haproxy"); err != nil {
 		rig.Missing(t, "haproxy is not installed")
 	}
-	w, front, metrics := newWork(t), unusedPort(t), rig.Local(unusedPort(t))
+	w, front, metrics := newWork(t), rig.FreePort(t), rig.Local(rig.FreePort(t))
 	w.settings = liteProperties + fmt.Sprintf("%s\nadvertiseAddr=%s\nhttpListenAddr=%s\n", trustLoopback, rig.Local(front),
 		metrics)
 	sys := startSystem(t, w)
-	sendProxy(t, front, rig.Local(int(netip.MustParseAddrPort(sys.namesrv).Port())+brokerAbove), proxyV2)
-	behind := func(target, version string) string { return sendProxy(t, unusedPort(t), target, version) }
-	sys.namesrv = behind(sys.namesrv, proxyV1)
-	grpcPort, relayPort, controllerPort := unusedPort(t), unusedPort(t), unusedPort(t)
-	relay := startOnPort(t, relayPort, rig.Binary(t), "proxy", "-n", sys.namesrv, "bindAddress=127.0.0.1", trustLoopback,
-		"grpcServerPort="+strconv.Itoa(grpcPort), "remotingListenPort="+strconv.Itoa(relayPort))
-	controller := startOnPort(t, controllerPort, rig.Binary(t), "controller", "bindAddress=127.0.0.1", trustLoopback,
-		"controllerDLegerGroup=g", "controllerDLegerSelfId=n0", "controllerDLegerPeers=n0-"+rig.Local(controllerPort),
-		"controllerStorePath="+t.TempDir())
+	sendProxy(t, front, rig.Local(int(netip.MustParseAddrPort(sys.Namesrv).Port())+brokerAbove), proxyV2)
+	behind := func(target, version string) string { return sendProxy(t, rig.FreePort(t), target, version) }
+	sys.Namesrv = behind(sys.Namesrv, proxyV1)
+	relayPort := rig.FreePort(t)
+	relay := rig.Local(relayPort)
+	proxy := sys.Start(rig.Server{Role: "proxy",
+		Settings: rig.Parse(fmt.Sprint(trustLoopback, " remotingListenPort=", relayPort))})
+	require.NoError(t, proxy.AwaitPort(t.Context(), relay))
+	controller := sys.Start(rig.Server{Role: "controller", Settings: rig.Parse(trustLoopback)}).Addr()
 
 	for _, c := range clients {
 		if c.name == "java-5.5" || c.name == "go-remoting" {
 			runClient(t, w, sys, c, w.build(t, c), "send-sync|push-clustering").report(t, c.name, tally{})
 		}
 	}
-	endpoints := map[string]string{"local": behind(sys.grpc, proxyV2), "cluster": behind(rig.Local(grpcPort), proxyV1)}
+	endpoints := map[string]string{"local": behind(sys.grpc, proxyV2), "cluster": behind(proxy.Addr(), proxyV1)}
 	for mode, addr := range endpoints {
 		prepareProxy(t, sys, mode)
 		runClient(t, w, sys, grpcClient, w.build(t, grpcClient), "simple.*", "ENDPOINT="+addr, "PREFIX="+mode).
 			report(t, grpcClient.name, tally{})
 	}
-	_, err := sys.admin.Do(t.Context(), behind(controller, proxyV2), codec.NewRequest(codec.ReqControllerGetMetadataInfo))
+	_, err := sys.Client.Do(t.Context(), behind(controller, proxyV2), codec.NewRequest(codec.ReqControllerGetMetadataInfo))
 	require.NoError(t, err)
 	route := codec.NewRequest(codec.ReqGetRouteInfoByTopic)
 	route.Set("topic", "local_simple")
-	_, err = sys.admin.Do(t.Context(), behind(relay, proxyV2), route)
+	_, err = sys.Client.Do(t.Context(), behind(relay, proxyV2), route)
 	require.NoError(t, err)
 
 	view := codec.NewRequest(codec.ReqViewMessageByID)
 	view.Set("offset", "0")
-	first, err := sys.admin.Do(t.Context(), sys.broker, view)
+	first, err := sys.Client.Do(t.Context(), sys.broker, view)
 	require.NoError(t, err)
 	rec, err := codec.ParseRecord(first.Body, false)
 	require.NoError(t, err)

@@ -10,7 +10,6 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/testkit/freeport"
 	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
@@ -32,20 +31,12 @@ func TestJavaProxy(t *testing.T) {
 	sys := startSystem(t, w)
 	prefix := "G" + w.runID
 	prepareProxy(t, sys, prefix)
-	grpcPort, err := freeport.Find(1)
-	require.NoError(t, err)
-	remotingPort := grpcPort + 1
-	p, err := javaoracle.Server{CacheDir: w.dir, Dir: t.TempDir(), Namesrv: sys.namesrv}.StartProxy(t.Context(), sys.cluster,
-		grpcPort, remotingPort)
-	require.NoError(t, err)
-	t.Cleanup(func() { p.Kill() })
-	runClient(t, w, sys, grpcClient, program, cmp.Or(*flagOnly, "(?!denied|lite).*"), "ENDPOINT="+rig.Local(grpcPort),
+	proxy := sys.Start(rig.Server{Role: "proxy", Kind: javaoracle.Version55,
+		Settings: rig.Settings{"rocketMQClusterName": sys.cluster}})
+	runClient(t, w, sys, grpcClient, program, cmp.Or(*flagOnly, "(?!denied|lite).*"), "ENDPOINT="+proxy.Addr(),
 		"PREFIX="+prefix, "LANES=16").report(t, grpcClient.name, tally{})
 	requireDead(t, sys, prefix)
 	require.NoError(t, sys.stop())
-	if t.Failed() {
-		sys.showLog()
-	}
 }
 
 // prepareProxy makes the topics and groups of the scenarios: the proxy wants types of messages, and no groups come by
@@ -61,7 +52,7 @@ func prepareProxy(t *testing.T, sys *system, prefix string) {
 		if typ := types[name]; typ != "" {
 			topic.Attributes = map[string]string{"message.type": typ}
 		}
-		require.NoError(t, sys.admin.CreateTopic(t.Context(), sys.broker, topic), name)
+		require.NoError(t, sys.Client.CreateTopic(t.Context(), sys.broker, topic), name)
 		group := body.NewSubscriptionGroupConfig(prefix + "_g_" + name)
 		group.ConsumeMessageOrderly = name == "fifo" || name == "lite" // otherwise a push consumer works in parallel
 		if name == "lite" {
@@ -70,7 +61,7 @@ func prepareProxy(t *testing.T, sys *system, prefix string) {
 		if name == "dead" {
 			group.RetryMaxTimes = 1
 		}
-		require.NoError(t, sys.admin.CreateGroup(t.Context(), sys.broker, group), name)
+		require.NoError(t, sys.Client.CreateGroup(t.Context(), sys.broker, group), name)
 	}
 }
 
@@ -80,7 +71,7 @@ func requireDead(t *testing.T, sys *system, prefix string) {
 		return
 	}
 	group := prefix + "_g_dead"
-	end, err := sys.admin.MaxOffset(t.Context(), sys.broker, codec.DLQTopic(group), 0)
+	end, err := sys.Client.MaxOffset(t.Context(), sys.broker, codec.DLQTopic(group), 0)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, end, "dead letters of %s", group)
 }

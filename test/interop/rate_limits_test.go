@@ -66,25 +66,25 @@ func prepareLimits(t *testing.T, sys *system, topicName, groupName string, pop b
 	topic := &body.TopicConfig{}
 	topic.SetDefaults()
 	topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = topicName, limitedQueues, limitedQueues
-	require.NoError(t, sys.admin.CreateTopic(t.Context(), sys.broker, topic))
+	require.NoError(t, sys.Client.CreateTopic(t.Context(), sys.broker, topic))
 	group := body.NewSubscriptionGroupConfig(groupName)
 	group.Attributes = map[string]string{"+" + rate.ReceiveRate: fmt.Sprint(receiveLimit)}
-	require.NoError(t, sys.admin.CreateGroup(t.Context(), sys.broker, group))
+	require.NoError(t, sys.Client.CreateGroup(t.Context(), sys.broker, group))
 	for queue := range int32(limitedQueues) {
-		require.NoError(t, sys.admin.CommitOffset(t.Context(), sys.broker, groupName, topicName, queue, 0))
+		require.NoError(t, sys.Client.CommitOffset(t.Context(), sys.broker, groupName, topicName, queue, 0))
 	}
 	for i := range int32(limitedBacklog) {
 		id := codec.AppendProperty(nil, codec.PropUniqKey, fmt.Sprintf("%032X", i))
-		_, err := sys.admin.Send(t.Context(), sys.broker, &codec.SendMessageHeader{ProducerGroup: []byte("p"),
+		_, err := sys.Client.Send(t.Context(), sys.broker, &codec.SendMessageHeader{ProducerGroup: []byte("p"),
 			Topic: []byte(topicName), QueueID: i % limitedQueues, Properties: codec.Field{Value: id}}, fmt.Append(nil, "b", i+1))
 		require.NoError(t, err)
 	}
 	topic.Attributes = map[string]string{rate.SendRate: fmt.Sprint(sendLimit)}
-	require.NoError(t, sys.admin.CreateTopic(t.Context(), sys.broker, topic))
+	require.NoError(t, sys.Client.CreateTopic(t.Context(), sys.broker, topic))
 	if pop {
 		req := codec.NewRequest(codec.ReqSetMessageRequestMode)
 		req.Body, _ = json.Marshal(map[string]string{"topic": topicName, "consumerGroup": groupName, "mode": "POP"})
-		_, err := sys.admin.Do(t.Context(), sys.broker, req)
+		_, err := sys.Client.Do(t.Context(), sys.broker, req)
 		require.NoError(t, err)
 	}
 }
@@ -96,7 +96,7 @@ func requireRates(t *testing.T, sys *system, topic, report string) {
 	_, err := fmt.Sscanf(report, "acked=%f sending=%d receiving=%d flowing=%d", &acked, &sending, &receiving, &flowing)
 	require.NoError(t, err, report)
 	for queue := range int32(limitedQueues) {
-		end, err := sys.admin.MaxOffset(t.Context(), sys.broker, topic, queue)
+		end, err := sys.Client.MaxOffset(t.Context(), sys.broker, topic, queue)
 		require.NoError(t, err)
 		stored += float64(end)
 	}

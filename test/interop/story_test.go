@@ -28,7 +28,7 @@ func TestStory(t *testing.T) {
 		return r.detail["story"]
 	}
 	admin := func(line string) string {
-		out, err := exec.Command(rig.Binary(t), strings.Fields("admin --timeout 1m -n "+g.sys.namesrv+" "+line)...).
+		out, err := exec.Command(rig.Binary(t), strings.Fields("admin --timeout 1m -n "+g.sys.Namesrv+" "+line)...).
 			CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return string(out)
@@ -43,7 +43,7 @@ func TestStory(t *testing.T) {
 			admin("topic create " + mode + "_" + name + " -q 1 --attributes trace.enable=true --type " + kind)
 		}
 		admin("group create " + mode + "_g_story --max-retries 1")
-		env := g.env(mode, "PREFIX="+mode, "NAMESRV="+g.sys.namesrv, with)
+		env := g.env(mode, "PREFIX="+mode, "NAMESRV="+g.sys.Namesrv, with)
 		start("go-"+mode, func(t *testing.T) { g.executeWith(t, env, g.tmp, goSDK, "-test.run=TestStory", "-test.parallel=3") })
 		start("java-"+mode, func(t *testing.T) {
 			c := grpcClient
@@ -55,7 +55,7 @@ func TestStory(t *testing.T) {
 	running.Wait()
 	for mode, id := range ids.Range {
 		out, err := javaoracle.Mqadmin(t.Context(), g.dir, clients[0].version, t.TempDir(), "queryMsgTraceById",
-			"-n", g.sys.namesrv, "-i", id.(string))
+			"-n", g.sys.Namesrv, "-i", id.(string))
 		require.NoError(t, err, out)
 		for _, line := range [][2]string{{"Pub", "success"}, {"Sub", "failed"}, {"Sub", "success"}} {
 			require.Regexp(t, line[0]+" +"+mode.(string)+"(_g)?_story +127.0.0.1 .* "+line[1], out)

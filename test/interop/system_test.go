@@ -3,9 +3,11 @@
 package interop
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -14,11 +16,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	remoting "skylark/client"
 	"skylark/codec"
-	"skylark/internal/testkit/freeport"
 	"skylark/internal/testkit/javaoracle"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -29,14 +28,13 @@ const readyTimeout = 60 * time.Second
 
 // system is what the clients talk to.
 type system struct {
-	namesrv, cluster, brokerName, broker string
-	grpc                                 string // of a Skylark that was started here
+	*rig.Cluster
+	cluster, brokerName, broker string
+	grpc                        string // of a Skylark that was started here
 
-	admin *remoting.Client
 	stop  func() error
 	ended func() error    // not nil once the started process has ended by itself
 	done  <-chan struct{} // closed then; nil if no process was started
-	log   string
 }
 
 // brokerProperties are what the scenarios ask for, under Java's names.
@@ -56,15 +54,17 @@ diskMaxUsedSpaceRatio=95
 
 // startSystem starts what the flags ask for and waits until a broker is registered.
 func startSystem(t *testing.T, w *work) *system {
-	sys := &system{namesrv: *flagNamesrv, stop: func() error { return nil }, ended: func() error { return nil }}
 	w.admin.CallTimeout = 10 * time.Second
-	sys.admin = remoting.New(w.admin)
-	t.Cleanup(func() { sys.admin.Close() })
+	sys := &system{Cluster: rig.New(t, w.admin), stop: func() error { return nil }, ended: func() error { return nil }}
+	sys.Namesrv = *flagNamesrv
 	want := "" // the broker's name, so that nobody else's system is taken for ours
 	switch {
-	case sys.namesrv != "":
+	case sys.Namesrv != "":
 	case *flagTarget == "java":
-		want = startJava(t, w, sys)
+		ns, broker := ports(t)
+		sys.Start(rig.Server{Role: "namesrv", Kind: javaoracle.Version55, Port: ns})
+		sys.Start(rig.Server{Role: "broker", Kind: javaoracle.Version55, Port: broker})
+		want = "broker-a"
 	case *flagTarget == "skylark":
 		want = startSkylark(t, w, sys)
 	default:
@@ -74,18 +74,14 @@ func startSystem(t *testing.T, w *work) *system {
 	defer tick.Stop()
 	end := time.After(readyTimeout)
 	for err := sys.discover(t.Context(), want); err != nil; err = sys.discover(t.Context(), want) {
-		if end := sys.ended(); end != nil {
-			sys.showLog()
-			require.NoError(t, end, "the system ended before it was ready")
-		}
+		require.NoError(t, sys.ended(), "the system ended before it was ready")
 		select {
 		case <-tick.C:
 		case <-end:
-			sys.showLog()
-			require.NoError(t, err, "no broker is registered at %s", sys.namesrv)
+			require.NoError(t, err, "no broker is registered at %s", sys.Namesrv)
 		}
 	}
-	fmt.Printf("name server %s, broker %s %s of %s\n", sys.namesrv, sys.brokerName, sys.broker, sys.cluster)
+	fmt.Printf("name server %s, broker %s %s of %s\n", sys.Namesrv, sys.brokerName, sys.broker, sys.cluster)
 	return sys
 }
 
@@ -95,8 +91,7 @@ func ports(t *testing.T) (ns, broker int) {
 		return *flagPort, *flagPort + brokerAbove
 	}
 	// The broker listens two below for clients of old, and one above for replication. gRPC is one above the name server.
-	ns, err := freeport.Find(1, brokerAbove-2, brokerAbove, brokerAbove+1)
-	require.NoError(t, err)
+	ns = rig.FreePort(t, 1, brokerAbove-2, brokerAbove, brokerAbove+1)
 	return ns, ns + brokerAbove
 }
 
@@ -112,48 +107,12 @@ func startSkylark(t *testing.T, w *work, sys *system) string {
 	}
 	require.NoError(t, os.WriteFile(conf, []byte(text), 0o644))
 	require.NoError(t, os.WriteFile(nsConf, []byte("orderMessageEnable=true\n"), 0o644))
-	sys.namesrv, sys.grpc = rig.Local(nsPort), rig.Local(nsPort+1)
-	sys.log = filepath.Join(w.logs, "skylark.log")
-	require.NoError(t, os.RemoveAll(sys.log))
-	p, err := launch.Start(sys.log, rig.Binary(t), "standalone", "--data", filepath.Join(dir, "data"), "-c", conf,
-		"--namesrv-conf", nsConf, "--namesrv-port", strconv.Itoa(nsPort), "grpcServerPort="+strconv.Itoa(nsPort+1))
-	require.NoError(t, err)
+	sys.Namesrv, sys.grpc = rig.Local(nsPort), rig.Local(nsPort+1)
+	p := rig.Keep(t, w.logs+"/skylark.log", exec.Command(rig.Binary(t), "standalone", "--data", dir+"/data",
+		"-c", conf, "--namesrv-conf", nsConf, "--namesrv-port", strconv.Itoa(nsPort), "grpcServerPort="+strconv.Itoa(nsPort+1)))
 	sys.done, sys.ended = p.Done(), p.Ended
-	stopped := false
-	sys.stop = func() error {
-		if stopped {
-			return nil
-		}
-		stopped = true
-		if err := p.Ended(); err != nil {
-			return err
-		}
-		return p.Stop()
-	}
-	t.Cleanup(func() { sys.stop() }) // when the test ends early
+	sys.stop = func() error { return cmp.Or(p.Ended(), p.Stop()) }
 	return name
-}
-
-// startJava starts the real one and returns its broker's name.
-func startJava(t *testing.T, w *work, sys *system) string {
-	s := javaoracle.Server{CacheDir: w.dir, Dir: t.TempDir()}
-	s.NamesrvPort, s.BrokerPort = ports(t)
-	ns, err := s.StartNamesrv(t.Context())
-	require.NoError(t, err)
-	t.Cleanup(func() { ns.Stop() })
-	b, err := s.StartBroker(t.Context())
-	require.NoError(t, err)
-	t.Cleanup(func() { b.Stop() })
-	sys.namesrv = rig.Local(s.NamesrvPort)
-	sys.log = filepath.Join(s.Dir, "broker.log")
-	return "broker-a"
-}
-
-// showLog prints the end of the server's log.
-func (s *system) showLog() {
-	if s.log != "" {
-		fmt.Printf("--- end of %s\n%s\n---\n", s.log, launch.Tail(s.log))
-	}
 }
 
 var (
@@ -166,7 +125,7 @@ var (
 // be the one of the name that is wanted, if any.
 // The answer is no standard JSON, its map has numbers as keys: three expressions are enough to read it.
 func (s *system) discover(ctx context.Context, want string) error {
-	answer, err := s.admin.Do(ctx, s.namesrv, codec.NewRequest(codec.ReqGetBrokerClusterInfo))
+	answer, err := s.Client.Do(ctx, s.Namesrv, codec.NewRequest(codec.ReqGetBrokerClusterInfo))
 	if err != nil {
 		return err
 	}
@@ -180,7 +139,7 @@ func (s *system) discover(ctx context.Context, want string) error {
 		*field = string(m[1])
 	}
 	if want != "" && s.brokerName != want {
-		return fmt.Errorf("%s has broker %s, which is not ours, %s", s.namesrv, s.brokerName, want)
+		return fmt.Errorf("%s has broker %s, which is not ours, %s", s.Namesrv, s.brokerName, want)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func TestUserLimits(t *testing.T) {
 			topic.SetDefaults()
 			for _, name := range []string{"%RETRY%" + prefix + "_users", prefix + "_users"} {
 				topic.TopicName, topic.ReadQueueNums, topic.WriteQueueNums = name, 1, 1
-				require.NoError(t, g.sys.admin.CreateTopic(t.Context(), g.sys.broker, topic))
+				require.NoError(t, g.sys.Client.CreateTopic(t.Context(), g.sys.broker, topic))
 			}
 			var users []string
 			for text, attributes := range map[string]string{
@@ -46,7 +46,7 @@ func TestUserLimits(t *testing.T) {
 			r := runClient(t, g.work, g.sys, client{name: name}, program, "users",
 				g.env(mode, "PREFIX="+prefix, "REFUSAL="+refusal, "USERS="+strings.Join(users, ";"))...)
 			r.report(t, name, tally{})
-			stored, err := g.sys.admin.MaxOffset(t.Context(), g.sys.broker, topic.TopicName, 0)
+			stored, err := g.sys.Client.MaxOffset(t.Context(), g.sys.broker, topic.TopicName, 0)
 			require.NoError(t, err)
 			require.Regexp(t, fmt.Sprintf(`^acked=%d\b`, stored), r.detail["users"])
 		})

@@ -18,7 +18,6 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/testkit/javaoracle"
-	"skylark/internal/testkit/launch"
 	"skylark/internal/testkit/testcert"
 	"skylark/test/internal/rig"
 )
@@ -47,8 +46,8 @@ func (s *site) startGroups(prefix string, more props) {
 
 // awaitRoute waits until all brokers take sends to a topic.
 func (s *site) awaitRoute(topic string) {
-	eventually(s.t, topic+" has its route", func(c *assert.CollectT) {
-		r, err := client.NewNameServers(s.client, []string{s.addr()}).Route(s.t.Context(), topic)
+	eventually(s, topic+" has its route", func(c *assert.CollectT) {
+		r, err := client.NewNameServers(s.Client, []string{s.Namesrv}).Route(s.Context(), topic)
 		require.NoError(c, err)
 		require.Len(c, r.QueueDatas, len(s.brokers))
 		for _, q := range r.QueueDatas {
@@ -57,37 +56,15 @@ func (s *site) awaitRoute(topic string) {
 	})
 }
 
-// tryAdmin runs skylark admin, which must print no secret.
-func (s *site) tryAdmin(line string) (string, error) {
-	out, err := exec.CommandContext(s.t.Context(), rig.Binary(s.t),
-		strings.Fields("admin -n "+s.addr()+s.flags+" "+line)...).CombinedOutput()
-	assert.NotRegexp(s.t, password+"|"+copierPassword+"|PRIVATE KEY", string(out))
-	return string(out), err
-}
-
-func (s *site) admin(line string) string {
-	s.t.Helper()
-	out, err := s.tryAdmin(line)
-	require.NoError(s.t, err, "%s\n%s", line, out)
-	return out
-}
-
-func (s *site) awaitAdmin(line, want string) {
-	eventually(s.t, line+" shows "+want, func(c *assert.CollectT) {
-		out, _ := s.tryAdmin(line)
-		require.Regexp(c, want, out)
-	})
-}
-
 // refuses requires that a command fails and changes nothing.
 func (s *site) refuses(line, want string) {
-	s.t.Helper()
-	before := s.admin("export") + s.admin("mirror list")
-	out, err := s.tryAdmin(line)
-	s.t.Log(out)
-	require.Error(s.t, err)
-	assert.Regexp(s.t, want, out)
-	require.Equal(s.t, before, s.admin("export")+s.admin("mirror list"))
+	s.Helper()
+	before := s.Admin("export") + s.Admin("mirror list")
+	out, err := s.TryAdmin(line)
+	s.Log(out)
+	require.Error(s, err)
+	assert.Regexp(s, want, out)
+	require.Equal(s, before, s.Admin("export")+s.Admin("mirror list"))
 }
 
 // fill sends PREFIX0, PREFIX1 and so on to the first queue of a topic at one broker.
@@ -95,7 +72,7 @@ func (s *site) fill(broker int, topic, prefix string, n int) []string {
 	texts := numbered(prefix, n)
 	for _, text := range texts {
 		_, err := s.send(rig.Local(s.brokerPort(broker)), topic, 0, text, nil)
-		require.NoError(s.t, err)
+		require.NoError(s, err)
 	}
 	return texts
 }
@@ -110,7 +87,7 @@ func numbered(prefix string, n int) (texts []string) {
 // pullFrom reads the first queue of a topic at one broker, in the batches of a push consumer.
 func (s *site) pullFrom(t require.TestingT, broker int, topic string, at codec.QueueOffset) (texts []string) {
 	for {
-		res, err := s.client.Pull(s.t.Context(), rig.Local(s.brokerPort(broker)),
+		res, err := s.Client.Pull(s.Context(), rig.Local(s.brokerPort(broker)),
 			client.PullRequest{Group: codec.ToolsConsumerGroup, Topic: topic, QueueOffset: at, MaxMsgNums: 32})
 		require.NoError(t, err)
 		require.NoError(t, client.EachRecord(res.Body, func(r *codec.Record) error {
@@ -127,39 +104,39 @@ func (s *site) pullFrom(t require.TestingT, broker int, topic string, at codec.Q
 // startSecure starts two groups that demand a login and TLS. It returns the flags with which a mirror trusts them, and those
 // of a client certificate.
 func (s *site) startSecure(prefix string, mutual bool) (trust, certificate string) {
-	ca := testcert.NewAuthority(s.t)
-	own := ca.Issue(s.t)
+	ca := testcert.NewAuthority(s)
+	own := ca.Issue(s)
 	s.tls = props{"tls.server.mode": "enforcing", "tls.test.mode.enable": "false"}
-	maps.Copy(s.tls, ca.Settings(s.t, "tls.server"))
-	if maps.Copy(s.tls, ca.Settings(s.t, "tls.client")); mutual {
+	maps.Copy(s.tls, ca.Settings(s, "tls.server"))
+	if maps.Copy(s.tls, ca.Settings(s, "tls.client")); mutual {
 		s.tls["tls.server.need.client.auth"], s.tls["tls.server.authClient"] = "require", "true"
 	}
-	s.client = client.New(client.Options{TLS: own.Client(),
+	require.NoError(s, s.Client.Close())
+	s.Client = client.New(client.Options{TLS: own.Client(),
 		Credentials: client.Credentials{AccessKey: user, SecretKey: password}})
-	s.t.Cleanup(func() { s.client.Close() })
 	trust = " --source-server-name localhost --source-ca " + ca.CertPath
 	certificate = " --source-cert " + own.CertPath + " --source-key " + own.KeyPath
-	s.flags = strings.ReplaceAll(trust+certificate, "--source-", "--tls-") +
+	s.AdminFlags = strings.ReplaceAll(trust+certificate, "--source-", "--tls-") +
 		" --access-key " + user + " --secret-key " + password
 	s.startGroups(prefix, props{"authenticationEnabled": "true", "authorizationEnabled": "true",
 		"innerClientAuthenticationCredentials": fmt.Sprintf(`{"accessKey":%q,"secretKey":%q}`, user, password)})
-	s.admin("user create copier --super --password " + copierPassword + prefix)
+	s.Admin("user create copier --super --password " + copierPassword + prefix)
 	return trust, certificate
 }
 
 // requireNoSecrets searches the site's logs, stores and answers for the mirror's password and the key in a file.
 func (s *site) requireNoSecrets(secret, keyFile string) {
 	for _, line := range []string{"mirror status m --queues -o json", "mirror list -o json", "audit list -o json", "export"} {
-		s.admin(line)
+		s.Admin(line)
 	}
 	key, err := os.ReadFile(keyFile)
-	require.NoError(s.t, err)
+	require.NoError(s, err)
 	args := []string{"-rlF", s.dir, "-e", secret, "-e", strings.Split(string(key), "\n")[2]}
 	for shift := range 3 {
 		args = append(args, "-e", base64.StdEncoding.EncodeToString([]byte(secret[len(secret)-shift-15:][:15])))
 	}
 	out, err := exec.Command("grep", args...).CombinedOutput()
-	require.EqualError(s.t, err, "exit status 1", "%s", out)
+	require.EqualError(s, err, "exit status 1", "%s", out)
 }
 
 func TestSecureClustersThereAndBack(t *testing.T) {
@@ -168,10 +145,10 @@ func TestSecureClustersThereAndBack(t *testing.T) {
 	source, target := twoSites(t)
 	trust, certificate := source.startSecure("old", true)
 	trustBack, strangers := target.startSecure("new", false)
-	source.admin("topic create Orders -q 1")
-	source.admin("user create nobody --password " + copierPassword + "old")
+	source.Admin("topic create Orders -q 1")
+	source.Admin("user create nobody --password " + copierPassword + "old")
 	want := [][]string{source.fill(0, "Orders", "a", 5), source.fill(1, "Orders", "b", 7)}
-	create, keyFile := "mirror create m --from "+source.addr(), strings.Fields(certificate)[3]
+	create, keyFile := "mirror create m --from "+source.Namesrv, strings.Fields(certificate)[3]
 	good := create + login + trust + certificate
 
 	target.refuses(create+brokerMap+login, "name servers.*--source-tls")
@@ -184,41 +161,41 @@ func TestSecureClustersThereAndBack(t *testing.T) {
 	target.refuses(good+" --map old-a=new-a", "old-b has no counterpart")
 	target.refuses(good+" --map old-a=new-a --map old-b=new-a", "would share")
 	target.refuses(good+" --map old-a=new-a,old-b=new-b", "repeat the flag")
-	target.admin("topic create Orders -q 1 --brokers new-b")
+	target.Admin("topic create Orders -q 1 --brokers new-b")
 	target.fill(1, "Orders", "other", 1)
 	target.refuses(good+brokerMap, "already has other messages")
-	itself := "mirror create m --from " + target.addr() + loginBack + trustBack
+	itself := "mirror create m --from " + target.Namesrv + loginBack + trustBack
 	target.refuses(itself, "cycle")
 	target.refuses(itself+" --map new-a=new-b --map new-b=new-a", "cycle")
-	target.admin("topic delete Orders --yes")
+	target.Admin("topic delete Orders --yes")
 
-	target.admin(good + " --map old-a=new-a --map old-b=")
-	target.awaitAdmin("mirror status m", "old-b is mirrored by none")
-	target.admin(good + brokerMap)
-	require.NotContains(t, target.admin("mirror status m"), "mirrored by none")
+	target.Admin(good + " --map old-a=new-a --map old-b=")
+	target.AwaitAdmin("mirror status m", "old-b is mirrored by none")
+	target.Admin(good + brokerMap)
+	require.NotContains(t, target.Admin("mirror status m"), "mirrored by none")
 	require.NoError(t, source.brokers[1].Kill())
 	require.NoError(t, target.brokers[1].Kill())
 	require.NoError(t, target.startBroker(1))
-	target.awaitAdmin("mirror status m", "new-b +old-b +interrupted")
+	target.AwaitAdmin("mirror status m", "new-b +old-b +interrupted")
 	target.fill(1, "BenchmarkTest", "local", 3)
 	require.NoError(t, source.startBroker(1))
-	target.awaitAdmin("mirror status m", "state: +copying")
-	back := "mirror create m --from " + target.addr() + loginBack + trustBack
+	target.AwaitAdmin("mirror status m", "state: +copying")
+	back := "mirror create m --from " + target.Namesrv + loginBack + trustBack
 	source.refuses(back+" --map new-a=old-b --map new-b=old-a", "cycle")
 	back += " --map new-a=old-a --map new-b=old-b"
 	source.refuses(back, "cycle")
 
 	promote := func(s *site, from string) {
-		s.admin("mirror promote m")
+		s.Admin("mirror promote m")
 		for i := range want {
 			want[i] = append(want[i], s.fill(i, "Orders", s.dir, 3)...)
 			eventually(t, "all is there", func(c *assert.CollectT) { require.Equal(c, want[i], s.pullFrom(c, i, "Orders", 0)) })
 		}
 		s.requireNoSecrets(copierPassword+from, keyFile)
-		s.admin("mirror delete m --yes")
+		s.Admin("mirror delete m --yes")
 	}
 	promote(target, "old")
-	source.admin(back)
+	source.Admin(back)
 	promote(source, "new")
 }
 
@@ -235,8 +212,8 @@ func buildSDK(t *testing.T, name string) sdk {
 }
 
 func (k sdk) command(s *site, args ...string) *exec.Cmd {
-	addr := map[string]string{"go": s.addr(), "grpc": rig.Local(s.port + 1)}[k.name]
-	cmd := exec.CommandContext(s.t.Context(), k.binary, append([]string{addr}, args...)...)
+	addr := map[string]string{"go": s.Namesrv, "grpc": rig.Local(s.port + 1)}[k.name]
+	cmd := exec.CommandContext(s.Context(), k.binary, append([]string{addr}, args...)...)
 	cmd.Dir, cmd.Env = s.dir, append(os.Environ(), "HOME="+s.dir, "rocketmq.client.logRoot="+s.dir)
 	return cmd
 }
@@ -244,41 +221,31 @@ func (k sdk) command(s *site, args ...string) *exec.Cmd {
 func (k sdk) send(s *site, texts []string) {
 	s.awaitRoute(k.name)
 	out, err := k.command(s, texts...).CombinedOutput()
-	require.NoError(s.t, err, "%s", out)
+	require.NoError(s, err, "%s", out)
 }
 
 // consume requires that the group gets exactly these messages until it is at the end of each queue.
 func (k sdk) consume(s *site, want []string) {
 	log := filepath.Join(s.dir, k.name+".log")
-	p, err := launch.Command(log, k.command(s))
-	require.NoError(s.t, err)
-	defer func() { require.NoError(s.t, p.Kill()) }()
-	eventually(s.t, k.name+" has consumed", func(c *assert.CollectT) {
+	p := rig.Keep(s, log, k.command(s))
+	defer func() { require.NoError(s, p.Kill()) }()
+	eventually(s, k.name+" has consumed", func(c *assert.CollectT) {
 		for i := range s.brokers {
 			addr := rig.Local(s.brokerPort(i))
-			end, err := s.client.MaxOffset(s.t.Context(), addr, k.name, 0)
+			end, err := s.Client.MaxOffset(s.Context(), addr, k.name, 0)
 			require.NoError(c, err)
 			require.Positive(c, end)
-			at, err := s.client.ConsumerOffset(s.t.Context(), addr, k.name, k.name, 0)
+			at, err := s.Client.ConsumerOffset(s.Context(), addr, k.name, k.name, 0)
 			require.NoError(c, err)
 			require.Equal(c, end, at, p.Tail())
 		}
-		require.ElementsMatch(c, want, printed(s.t, log, "consumed"))
+		require.ElementsMatch(c, want, printed(s, log, "consumed"))
 	})
 }
 
 func (s *site) startProxy(settings ...props) {
-	args := []string{"proxy", "-n", s.addr(), "bindAddress=127.0.0.1", fmt.Sprint("grpcServerPort=", s.port+1),
-		fmt.Sprint("remotingListenPort=", s.port+2)}
-	for _, more := range settings {
-		for key, value := range more {
-			args = append(args, key+"="+value)
-		}
-	}
-	p, err := launch.Start(s.dir+"/proxy.log", rig.Binary(s.t), args...)
-	require.NoError(s.t, err)
-	s.t.Cleanup(func() { require.NoError(s.t, p.Kill()) })
-	require.NoError(s.t, p.AwaitPort(s.t.Context(), rig.Local(s.port+1)))
+	s.Start(rig.Server{Role: "proxy", Dir: s.dir, Port: s.port + 1,
+		Settings: rig.Merge(props{"remotingListenPort": fmt.Sprint(s.port + 2)}, rig.Merge(settings...))})
 }
 
 func TestGoClientsGoOnAfterAMove(t *testing.T) {
@@ -288,16 +255,16 @@ func TestGoClientsGoOnAfterAMove(t *testing.T) {
 	target.startGroups("new", nil)
 	source.startProxy()
 	target.startProxy()
-	target.admin("mirror create m --from " + source.addr() + brokerMap)
+	target.Admin("mirror create m --from " + source.Namesrv + brokerMap)
 	early, unread, late := numbered("early", 20), numbered("unread", 20), numbered("late", 20)
 	for _, k := range sdks {
-		source.admin("topic create -q 1 --type NORMAL " + k.name)
-		source.admin("group create " + k.name)
+		source.Admin("topic create -q 1 --type NORMAL " + k.name)
+		source.Admin("group create " + k.name)
 		k.send(source, early)
 		k.consume(source, early)
 		k.send(source, unread)
 	}
-	target.admin("mirror promote m")
+	target.Admin("mirror promote m")
 	for _, k := range sdks {
 		k.send(target, late)
 		k.consume(target, append(unread, late...))
@@ -316,14 +283,14 @@ func TestCopiesGoBackToJava(t *testing.T) {
 				delete(starts, "Batch")
 			}
 			for topic, start := range starts {
-				source.admin("topic create -q 1 " + topic + map[string]string{"Batch": " --attributes queue.type=BatchCQ"}[topic])
+				source.Admin("topic create -q 1 " + topic + map[string]string{"Batch": " --attributes queue.type=BatchCQ"}[topic])
 				source.fill(0, topic, "purged", start)
-				source.admin("topic purge --yes " + topic)
+				source.Admin("topic purge --yes " + topic)
 				source.fill(0, topic, "copy", 600)
 			}
-			target.admin("mirror create m --from " + source.addr())
-			target.admin("mirror promote m")
-			target.admin("mirror delete m --yes")
+			target.Admin("mirror create m --from " + source.Namesrv)
+			target.Admin("mirror promote m")
+			target.Admin("mirror delete m --yes")
 			require.NoError(t, target.brokers[0].Stop())
 			target.kind = version
 			require.NoError(t, target.startBroker(0))
@@ -349,12 +316,12 @@ func TestQueuesAboveZeroOutlastAFailover(t *testing.T) {
 	target.start(target.quorum()...)
 	kinds := []string{"SimpleCQ", "BatchCQ"}
 	for _, topic := range kinds {
-		source.admin("topic create -q 1 " + topic + " --attributes queue.type=" + topic)
+		source.Admin("topic create -q 1 " + topic + " --attributes queue.type=" + topic)
 		source.fill(0, topic, "purged", 5)
-		source.admin("topic purge --yes " + topic)
+		source.Admin("topic purge --yes " + topic)
 	}
-	target.admin("mirror create m --from " + source.addr())
-	target.awaitAdmin("mirror status m", "state: +copying")
+	target.Admin("mirror create m --from " + source.Namesrv)
+	target.AwaitAdmin("mirror status m", "state: +copying")
 	target.failOver()
 	for _, topic := range kinds {
 		source.fill(0, topic, "copy", 3)
@@ -372,10 +339,10 @@ func TestSourceWithTwoBrokersBehindAProxy(t *testing.T) {
 	source, target := twoSites(t)
 	source.startGroups("old", nil)
 	target.startGroups("new", nil)
-	source.admin("topic create Orders -q 1")
+	source.Admin("topic create Orders -q 1")
 	want := [][]string{source.fill(0, "Orders", "a", 5), source.fill(1, "Orders", "b", 7)}
 	source.startProxy()
-	target.admin("mirror create m --topics Orders --groups g --from " + rig.Local(source.port+2) + brokerMap)
+	target.Admin("mirror create m --topics Orders --groups g --from " + rig.Local(source.port+2) + brokerMap)
 	for i := range want {
 		eventually(t, "all is there", func(c *assert.CollectT) { require.Equal(c, want[i], target.pullFrom(c, i, "Orders", 0)) })
 	}

@@ -79,7 +79,7 @@ func (l *load) receipts() [queues][]receipt {
 // awaitMore waits until a site has taken more sends in each queue.
 func (l *load) awaitMore(s *site) {
 	before := l.receipts()
-	eventually(s.t, "the load goes on", func(c *assert.CollectT) {
+	eventually(s, "the load goes on", func(c *assert.CollectT) {
 		for q, list := range l.receipts() {
 			require.True(c, len(list) > len(before[q])+50 && list[len(list)-1].site == s)
 		}
@@ -89,7 +89,7 @@ func (l *load) awaitMore(s *site) {
 // check requires that a queue is in order, and has each message at the offset of its receipt. Of the source's, only those
 // before copied count.
 func (l *load) check(target *site, q int32, copied codec.QueueOffset) {
-	t := target.t
+	t := target.TB
 	var numbers []int
 	for at, r := range target.read(t, "Orders", q) {
 		n, err := strconv.Atoi(string(r.Body))
@@ -107,31 +107,30 @@ func (l *load) check(target *site, q int32, copied codec.QueueOffset) {
 	t.Logf("queue %d has %d messages", q, len(numbers))
 }
 
-// javaClients is a process of java/Clients.java.
+// javaClients is a process of java/Clients.java or java/Mixed.java.
 type javaClients struct {
 	t   *testing.T
 	in  io.Writer
 	log string
 }
 
-func startJavaClients(t *testing.T, dir string) *javaClients {
+func startJavaClients(t *testing.T, dir string, program ...string) *javaClients {
 	lib, err := javaoracle.Jars(t.Context(), rig.WorkDir(t), javaoracle.Version55)
 	require.NoError(t, err)
 	cmd := exec.Command("java", "-XX:+UseSerialGC", "-Xmx256m", "-Duser.home="+dir,
-		"-Drocketmq.client.rebalance.waitInterval=1000", "-cp", lib+"/*", "java/Clients.java")
+		"-Drocketmq.client.rebalance.waitInterval=1000", "-cp", lib+"/*")
+	cmd.Args = append(cmd.Args, program...)
 	j := &javaClients{t: t, log: filepath.Join(dir, "clients.log")}
 	j.in, err = cmd.StdinPipe()
 	require.NoError(t, err)
-	p, err := launch.Command(j.log, cmd)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, p.Kill()) })
+	rig.Keep(t, j.log, cmd)
 	return j
 }
 
 func (j *javaClients) printed(word string) []string { return printed(j.t, j.log, word) }
 
 // printed returns the rest of the lines that begin with a word.
-func printed(t *testing.T, log, word string) (list []string) {
+func printed(t testing.TB, log, word string) (list []string) {
 	text, err := os.ReadFile(log)
 	assert.NoError(t, err)
 	for line := range strings.Lines(string(text)) {

@@ -50,7 +50,7 @@ func (p *procedure) run(verb string) {
 // shell runs a command at the target.
 func (s *scenario) shell(t require.TestingT, line string) (out, warnings string) {
 	cmd := exec.CommandContext(s.t.Context(), "sh", "-c", `skylark() { "$SKYLARK" "$@"; }; `+line)
-	cmd.Env = append(os.Environ(), "SKYLARK="+rig.Binary(s.t), "NAMESRV_ADDR="+s.target.addr(), "OLD="+s.source.addr(),
+	cmd.Env = append(os.Environ(), "SKYLARK="+rig.Binary(s.t), "NAMESRV_ADDR="+s.target.Namesrv, "OLD="+s.source.Namesrv,
 		"PASSWORD="+password)
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -104,9 +104,9 @@ func (s *scenario) populate() {
 	for _, name := range []string{"pull", "pop", "push"} {
 		g := body.NewSubscriptionGroupConfig(name)
 		g.RetryMaxTimes = 7
-		require.NoError(s.t, src.client.CreateGroup(ctx, src.master(), g))
+		require.NoError(s.t, src.Client.CreateGroup(ctx, src.master(), g))
 	}
-	require.NoError(s.t, src.client.CommitOffset(ctx, src.master(), "push", "Java", 0, 0))
+	require.NoError(s.t, src.Client.CommitOffset(ctx, src.master(), "push", "Java", 0, 0))
 	if s.load = startLoad(s.t, src, s.target); src.kind != javaoracle.Version49 {
 		s.pops = src.leavePops()
 	}
@@ -121,7 +121,7 @@ func (s *scenario) awaitSettled() {
 			return
 		}
 		for i := range s.source.brokers {
-			resp, err := s.source.client.Do(s.t.Context(), rig.Local(s.source.brokerPort(i)),
+			resp, err := s.source.Client.Do(s.t.Context(), rig.Local(s.source.brokerPort(i)),
 				codec.NewRequest(codec.ReqGetAllConsumerOffset))
 			require.NoError(c, err)
 			require.Contains(c, string(resp.Body), "Java@push")
@@ -133,7 +133,7 @@ func (s *scenario) awaitSettled() {
 func (s *scenario) consume() (read [queues][]codec.Record) {
 	for q := range int32(queues) {
 		read[q] = s.source.read(s.t, "Orders", q)
-		require.NoError(s.t, s.source.client.CommitOffset(s.t.Context(), s.source.master(), "pull", "Orders", q,
+		require.NoError(s.t, s.source.Client.CommitOffset(s.t.Context(), s.source.master(), "pull", "Orders", q,
 			codec.QueueOffset(len(read[q]))))
 	}
 	return read
@@ -156,14 +156,14 @@ func (s *scenario) requireCopies(topic string, q int32, originals []codec.Record
 }
 
 func (s *scenario) requireSettings(sites ...*site) {
-	g, err := s.target.client.GroupConfig(s.t.Context(), s.target.master(), "pull")
+	g, err := s.target.Client.GroupConfig(s.t.Context(), s.target.master(), "pull")
 	require.NoError(s.t, err)
 	require.EqualValues(s.t, 7, g.RetryMaxTimes)
 	if s.source.kind == javaoracle.Version49 { // it has no attributes
 		return
 	}
 	for _, at := range sites {
-		c, err := at.client.TopicConfig(s.t.Context(), at.master(), "Orders")
+		c, err := at.Client.TopicConfig(s.t.Context(), at.master(), "Orders")
 		require.NoError(s.t, err)
 		require.Equal(s.t, "FIFO", c.Attributes["message.type"])
 	}
@@ -171,11 +171,11 @@ func (s *scenario) requireSettings(sites ...*site) {
 
 // move follows the manual, with faults before and after the promotion.
 func (s *scenario) move(whileCopying, whileDraining func()) {
-	t, p, java := s.t, s.procedure("A move"), startJavaClients(s.t, s.dir)
+	t, p, java := s.t, s.procedure("A move"), startJavaClients(s.t, s.dir, "java/Clients.java")
 	java.tell("produce -") // it is compiled before the load takes the processors
 	s.populate()
-	java.tell("consume " + s.source.addr())
-	java.tell("produce " + s.source.addr())
+	java.tell("consume " + s.source.Namesrv)
+	java.tell("produce " + s.source.Namesrv)
 	p.run("create")
 	s.awaitSettled()
 	whileCopying()
@@ -188,10 +188,10 @@ func (s *scenario) move(whileCopying, whileDraining func()) {
 	p.run("promote")
 	s.requireOffsets(t, consumed)
 	require.NotContains(t, s.target.texts(t, "Later"), "late delay")
-	java.tell("produce " + s.target.addr())
+	java.tell("produce " + s.target.Namesrv)
 	s.load.awaitMore(s.target)
 	whileDraining()
-	java.tell("consume " + s.target.addr())
+	java.tell("consume " + s.target.Namesrv)
 	s.load.awaitMore(s.target)
 	s.load.stop()
 	java.tell("produce -")

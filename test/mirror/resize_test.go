@@ -58,7 +58,7 @@ func TestReplaceAJavaBroker(t *testing.T) {
 	r.admin("group create away")
 	_, err := r.old.send(r.old.master(), "Side", 1, "unread", nil)
 	require.NoError(t, err)
-	require.NoError(t, r.old.client.CommitOffset(t.Context(), r.old.master(), "away", "Side", 1, 0))
+	require.NoError(t, r.old.Client.CommitOffset(t.Context(), r.old.master(), "away", "Side", 1, 0))
 	r.grow()
 	r.applyToJava()
 	r.admin("config set popConsumerKVServiceEnable true --broker broker-a")
@@ -70,7 +70,7 @@ func TestReplaceAJavaBroker(t *testing.T) {
 	r.admin("topic update Side --brokers broker-a --write-queues 1") // Java's lag leaves the other queue out
 	r.interrupt(r.retire, "away (unread, group offline: 1)")
 	r.java.tell("short")
-	require.NoError(t, r.old.client.CommitOffset(t.Context(), r.masterOf("broker-a"), "away", "Side", 1, 1))
+	require.NoError(t, r.old.Client.CommitOffset(t.Context(), r.masterOf("broker-a"), "away", "Side", 1, 1))
 	r.switchOff(r.begin(r.retire))
 	require.Subset(t, r.java.printed("consumed"), []string{"passed to Java", "level 19"})
 }
@@ -133,18 +133,7 @@ func (r *resize) readManual() {
 }
 
 func (r *resize) startLoad(seconds int) {
-	t := r.t
-	lib, err := javaoracle.Jars(t.Context(), rig.WorkDir(t), javaoracle.Version55)
-	require.NoError(t, err)
-	cmd := exec.Command("java", "-XX:+UseSerialGC", "-Xmx256m", "-Duser.home="+r.dir,
-		"-Drocketmq.client.rebalance.waitInterval=1000", "-cp", lib+"/*", "java/Mixed.java", r.old.addr(), "shop", "shop-1234",
-		strconv.Itoa(seconds))
-	r.java = &javaClients{t: t, log: filepath.Join(r.dir, "clients.log")}
-	r.java.in, err = cmd.StdinPipe()
-	require.NoError(t, err)
-	p, err := launch.Command(r.java.log, cmd)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, p.Kill()) })
+	r.java = startJavaClients(r.t, r.dir, "java/Mixed.java", r.old.Namesrv, "shop", "shop-1234", strconv.Itoa(seconds))
 	r.java.tell("long")
 	r.awaitSends("broker-a")
 }
@@ -158,13 +147,10 @@ type adminRun struct {
 
 func (r *resize) begin(line string) adminRun {
 	cmd := exec.Command(rig.Binary(r.t), strings.Fields(line)[1:]...)
-	cmd.Dir, cmd.Env = r.dir, append(os.Environ(), "NAMESRV_ADDR="+r.old.addr(), "SKYLARK_PROFILE="+r.dir+"/profile")
+	cmd.Dir, cmd.Env = r.dir, append(os.Environ(), "NAMESRV_ADDR="+r.old.Namesrv, "SKYLARK_PROFILE="+r.dir+"/profile")
 	r.commands++
 	log := filepath.Join(r.dir, fmt.Sprintf("command%d.log", r.commands))
-	p, err := launch.Command(log, cmd)
-	require.NoError(r.t, err)
-	r.t.Cleanup(func() { assert.NoError(r.t, p.Kill()) })
-	return adminRun{p, cmd, log}
+	return adminRun{rig.Keep(r.t, log, cmd), cmd, log}
 }
 
 func (run adminRun) output(t require.TestingT) string {
@@ -201,7 +187,7 @@ func (r *resize) interrupt(line, text string) {
 
 // masterOf returns "" if the group has none.
 func (r *resize) masterOf(name string) string {
-	route, err := client.NewNameServers(r.old.client, []string{r.old.addr()}).Route(r.t.Context(), name)
+	route, err := client.NewNameServers(r.old.Client, []string{r.old.Namesrv}).Route(r.t.Context(), name)
 	if err != nil || len(route.BrokerDatas) == 0 {
 		return ""
 	}

@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +21,6 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
-	"skylark/internal/testkit/javaoracle"
 	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
@@ -38,57 +36,59 @@ func TestMain(m *testing.M) {
 }
 
 const (
-	skylark        = "skylark"
+	skylark        = rig.Skylark
 	user, password = "mirror-user", "hush-hush-1234"
+	timeout        = 75 * time.Second
 	// longWait is the third delay level. A promotion falls into it.
 	longWait = 30 * time.Second
 )
 
 type props = map[string]string
 
-var commonProps = props{"brokerName": "broker-a", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
-	"bindAddress": "127.0.0.1", "mappedFileSizeCommitLog": "8388608", "mappedFileSizeConsumeQueue": "60000",
-	"maxHashSlotNum": "1000", "maxIndexNum": "40000", "diskMaxUsedSpaceRatio": "95", "messageDelayLevel": "1s 5s 30s",
-	"transactionTimeOut": "3000", "transactionCheckInterval": "2000", "transactionCheckMax": "1000",
-	"transactionOpBatchInterval": "200"} // Java checks a transaction again while its outcome waits in a batch
+// Java checks a transaction again while its outcome waits in a batch, so commonProps keeps batches short.
+var commonProps = props{"brokerName": "broker-a", "mappedFileSizeCommitLog": "8388608",
+	"mappedFileSizeConsumeQueue": "60000", "maxHashSlotNum": "1000", "maxIndexNum": "40000", "diskMaxUsedSpaceRatio": "95",
+	"messageDelayLevel": "1s 5s 30s", "transactionTimeOut": "3000", "transactionCheckInterval": "2000",
+	"transactionCheckMax": "1000", "transactionOpBatchInterval": "200"}
 
 // eventually waits until f has no objection.
-func eventually(t *testing.T, what string, f func(c *assert.CollectT)) {
+func eventually(t testing.TB, what string, f func(c *assert.CollectT)) {
 	t.Helper()
-	require.EventuallyWithT(t, f, 75*time.Second, 200*time.Millisecond, what)
+	require.EventuallyWithT(t, f, timeout, 200*time.Millisecond, what)
 	t.Log(time.Now().Format(time.TimeOnly), what)
 }
 
 // site is a name server and its brokers. The methods that need a master expect one broker group.
 type site struct {
-	t       *testing.T
+	*rig.Cluster
 	kind    string // skylark, or a version of Java
 	dir     string
 	port    int
 	props   []props
 	namesrv *launch.Process
 	brokers []*launch.Process
-	client  *client.Client
-	tls     props  // of all servers
-	flags   string // that skylark admin needs here
+	tls     props // of all servers
 
 	localProxy bool // the broker serves gRPC
 }
 
+var clientOptions = client.Options{CallTimeout: 10 * time.Second,
+	Credentials: client.Credentials{AccessKey: user, SecretKey: password}}
+
 func newSite(t *testing.T, kind, dir string, port int) *site {
-	s := &site{t: t, kind: kind, dir: dir, port: port, client: newClient(t, nil)}
-	t.Cleanup(s.destroy)
-	return s
+	c := rig.New(t, clientOptions)
+	c.Namesrv, c.Timeout, c.Secrets = rig.Local(port), timeout, password+"|"+copierPassword+"|PRIVATE KEY"
+	return &site{Cluster: c, kind: kind, dir: dir, port: port}
 }
 
-func newClient(t *testing.T, handler func(*client.Conn, *codec.Command) *codec.Command) *client.Client {
-	c := client.New(client.Options{CallTimeout: 10 * time.Second, Handler: handler,
-		Credentials: client.Credentials{AccessKey: user, SecretKey: password}})
+func newClient(t testing.TB, handler func(*client.Conn, *codec.Command) *codec.Command) *client.Client {
+	o := clientOptions
+	o.Handler = handler
+	c := client.New(o)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
 
-func (s *site) addr() string         { return rig.Local(s.port) }
 func (s *site) brokerPort(i int) int { return s.port + 10*(i+1) }
 
 // quorum gives the settings of a DLedger group, of which Skylark makes a quorum.
@@ -108,60 +108,41 @@ func (s *site) quorum() (list []props) {
 func (s *site) start(list ...props) {
 	s.props, s.brokers = list, make([]*launch.Process, len(list))
 	var err error
-	s.namesrv, err = s.launch("namesrv", s.dir, s.port,
-		props{"bindAddress": "127.0.0.1", "kvConfigPath": filepath.Join(s.dir, "kvConfig.json")})
-	require.NoError(s.t, err)
+	s.namesrv, err = s.launch(rig.Server{Role: "namesrv", Dir: s.dir, Port: s.port})
+	require.NoError(s, err)
 	var g errgroup.Group
 	for i := range list {
 		g.Go(func() error { return s.startBroker(i) })
 	}
-	require.NoError(s.t, g.Wait())
+	require.NoError(s, g.Wait())
 	s.awaitMaster()
 }
 
 func (s *site) startBroker(i int) (err error) {
-	dir, p := filepath.Join(s.dir, fmt.Sprint("n", i)), maps.Clone(commonProps)
-	maps.Copy(p, s.props[i])
-	p["namesrvAddr"], p["haListenPort"], p["storePathRootDir"] = s.addr(), strconv.Itoa(s.brokerPort(i)+1), dir+"/store"
-	s.brokers[i], err = s.launch("broker", dir, s.brokerPort(i), p)
+	b := rig.Server{Role: "broker", Dir: fmt.Sprint(s.dir, "/n", i), Port: s.brokerPort(i),
+		Settings: rig.Merge(commonProps, s.props[i])}
+	if s.localProxy {
+		b.Args = []string{"--enable-proxy", fmt.Sprint("grpcServerPort=", s.port+1)}
+	}
+	s.brokers[i], err = s.launch(b)
 	return err
 }
 
-func (s *site) launch(server, dir string, port int, p props) (*launch.Process, error) {
-	maps.Copy(p, s.tls)
-	p["listenPort"] = strconv.Itoa(port)
-	write := func(name, text string) error {
-		return os.WriteFile(filepath.Join(dir, "conf", name), []byte(text), 0o644)
+func (s *site) launch(server rig.Server) (*launch.Process, error) {
+	server.Kind, server.Settings = s.kind, rig.Merge(server.Settings, s.tls)
+	if s.kind != skylark {
+		server.HeapMiB, server.JVMFlags = 256, []string{"-Ddledger.disk.ratio.check=0.99"}
+		accounts := fmt.Appendf(nil, "accounts:\n- accessKey: %s\n  secretKey: %s\n  admin: true\n", user, password)
+		assert.NoError(s, os.MkdirAll(server.Dir+"/conf", 0o755))
+		assert.NoError(s, os.WriteFile(server.Dir+"/conf/plain_acl.yml", accounts, 0o644))
 	}
-	if err := os.MkdirAll(filepath.Join(dir, "conf"), 0o755); err != nil {
-		return nil, err
-	}
-	if s.kind == skylark {
-		if err := write("skylark.conf", string(rig.Properties(p))); err != nil {
-			return nil, err
-		}
-		args := []string{server, "-c", dir + "/conf/skylark.conf"}
-		if s.localProxy && server == "broker" {
-			args = append(args, "--enable-proxy", fmt.Sprint("grpcServerPort=", s.port+1))
-		}
-		return launch.Start(filepath.Join(dir, server+".log"), rig.Binary(s.t), args...)
-	}
-	accounts := fmt.Sprintf("accounts:\n- accessKey: %s\n  secretKey: %s\n  admin: true\n", user, password)
-	if err := errors.Join(write("logback_"+server+".xml", `<configuration><root level="OFF"/></configuration>`),
-		write("plain_acl.yml", accounts)); err != nil {
-		return nil, err
-	}
-	java := javaoracle.Server{Version: s.kind, CacheDir: rig.WorkDir(s.t), Dir: dir, NamesrvPort: s.port, BrokerPort: port,
-		Properties: p, HeapMiB: 256, JVMFlags: []string{"-Ddledger.disk.ratio.check=0.99"}}
-	if server == "namesrv" {
-		return java.StartNamesrv(s.t.Context())
-	}
-	return java.StartBroker(s.t.Context())
+	err := s.Spawn(&server)
+	return server.Process, err
 }
 
 // route returns the master of a topic, or "" if there is none or the topic lacks a permission.
 func (s *site) route(topic string, writing bool) string {
-	r, err := client.NewNameServers(s.client, []string{s.addr()}).Route(s.t.Context(), topic)
+	r, err := client.NewNameServers(s.Client, []string{s.Namesrv}).Route(s.Context(), topic)
 	if err != nil || len(r.BrokerDatas) == 0 || writing && len(client.WriteQueues(r)) == 0 {
 		return ""
 	}
@@ -171,7 +152,7 @@ func (s *site) route(topic string, writing bool) string {
 func (s *site) master() string { return s.route("BenchmarkTest", false) }
 
 func (s *site) awaitMaster() {
-	eventually(s.t, filepath.Base(s.dir)+" has a master", func(c *assert.CollectT) {
+	eventually(s, filepath.Base(s.dir)+" has a master", func(c *assert.CollectT) {
 		_, err := s.send(s.master(), "BenchmarkTest", 0, "probe", nil)
 		require.NoError(c, err)
 	})
@@ -180,19 +161,19 @@ func (s *site) awaitMaster() {
 // failOver kills the master, and starts it again when another has taken over.
 func (s *site) failOver() {
 	master, err := netip.ParseAddrPort(s.master())
-	require.NoError(s.t, err)
+	require.NoError(s, err)
 	i := (int(master.Port())-s.port)/10 - 1
-	require.NoError(s.t, s.brokers[i].Kill())
+	require.NoError(s, s.brokers[i].Kill())
 	s.awaitMaster()
 	if s.kind == skylark { // Java's group goes on with two, which saves a start
-		require.NoError(s.t, s.startBroker(i))
+		require.NoError(s, s.startBroker(i))
 	}
 }
 
 func (s *site) destroy() {
 	for _, p := range append(s.brokers, s.namesrv) {
 		if p != nil {
-			assert.NoError(s.t, p.Kill())
+			assert.NoError(s, p.Kill())
 		}
 	}
 }
@@ -209,7 +190,7 @@ func (s *site) send(addr, topic string, queue int32, text string, more props) (*
 	if p[codec.PropTransactionPrepared] != "" {
 		h.SysFlag = codec.SysFlagTransactionPrepared
 	}
-	r, err := s.client.Send(s.t.Context(), addr, h, []byte(text))
+	r, err := s.Client.Send(s.Context(), addr, h, []byte(text))
 	if err == nil && r.Code != codec.RespSuccess {
 		err = fmt.Errorf("the send has the code %d", r.Code)
 	}
@@ -218,7 +199,7 @@ func (s *site) send(addr, topic string, queue int32, text string, more props) (*
 
 func (s *site) mustSend(topic, text string, more props) *client.SendResult {
 	r, err := s.send(s.master(), topic, 0, text, more)
-	require.NoError(s.t, err, text)
+	require.NoError(s, err, text)
 	return r
 }
 
@@ -229,14 +210,14 @@ func request(code int, header any) *codec.Command {
 }
 
 func (s *site) do(code int, header any) {
-	_, err := s.client.Do(s.t.Context(), s.master(), request(code, header))
-	require.NoError(s.t, err)
+	_, err := s.Client.Do(s.Context(), s.master(), request(code, header))
+	require.NoError(s, err)
 }
 
 // read returns the records of a queue without their place in the log.
 func (s *site) read(t require.TestingT, topic string, queue int32) (list []codec.Record) {
 	for addr, at := s.master(), codec.QueueOffset(0); ; {
-		res, err := s.client.Pull(s.t.Context(), addr, client.PullRequest{Group: codec.ToolsConsumerGroup, Topic: topic,
+		res, err := s.Client.Pull(s.Context(), addr, client.PullRequest{Group: codec.ToolsConsumerGroup, Topic: topic,
 			QueueID: queue, QueueOffset: at, MaxMsgNums: 1024})
 		require.NoError(t, err)
 		require.NoError(t, client.EachRecord(res.Body, func(r *codec.Record) error {
@@ -260,7 +241,7 @@ func (s *site) texts(t require.TestingT, topic string) (list []string) {
 }
 
 func (s *site) offset(t require.TestingT, group, topic string, queue int32) codec.QueueOffset {
-	at, err := s.client.ConsumerOffset(s.t.Context(), s.master(), group, topic, queue)
+	at, err := s.Client.ConsumerOffset(s.Context(), s.master(), group, topic, queue)
 	require.NoError(t, err)
 	return at
 }

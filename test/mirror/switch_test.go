@@ -64,11 +64,11 @@ func TestSwitchFromJava5ToASecureQuorum(t *testing.T) {
 	}
 	m.target.start(members...)
 	m.target.startProxy(guarded, m.target.tls)
-	m.target.flags = " --access-key " + user + " --secret-key " + password
-	m.source.flags = m.target.flags
-	m.source.admin("user create shop --password shop-1234")
+	m.target.AdminFlags = " --access-key " + user + " --secret-key " + password
+	m.source.AdminFlags = m.target.AdminFlags
+	m.source.Admin("user create shop --password shop-1234")
 	m.run(" --copy-users --source-access-key "+user+" --source-secret-key "+password, javaoracle.Version55, "proxied", "grpc")
-	require.Contains(t, m.target.admin("user list"), "shop")
+	require.Contains(t, m.target.Admin("user list"), "shop")
 }
 
 func TestSwitchFromSkylarkWithALocalProxy(t *testing.T) {
@@ -168,8 +168,8 @@ func (m *move) createTopics(path string) (args []string) {
 		}
 		for i := range s.brokers {
 			addr := rig.Local(s.brokerPort(i))
-			require.NoError(m.t, errors.Join(s.client.CreateTopic(ctx, addr, topic), s.client.CreateGroup(ctx, addr, group),
-				s.client.CommitOffset(ctx, addr, group.GroupName, topic.TopicName, 0, 0)))
+			require.NoError(m.t, errors.Join(s.Client.CreateTopic(ctx, addr, topic), s.Client.CreateGroup(ctx, addr, group),
+				s.Client.CommitOffset(ctx, addr, group.GroupName, topic.TopicName, 0, 0)))
 		}
 		for _, number := range []string{"/0", "/1"} {
 			m.lanes[topic.TopicName+number] = &lane{consumed: map[string]int{}}
@@ -218,8 +218,8 @@ func (m *move) run(flags, clientVersion string, paths ...string) {
 	for _, path := range paths {
 		args[path == "grpc"] = append(args[path == "grpc"], m.createTopics(path)...)
 	}
-	t.Log(m.target.admin("mirror create m --route-to-source --from " + m.source.addr() + flags))
-	m.target.awaitAdmin("mirror status m", "state: +copying")
+	t.Log(m.target.Admin("mirror create m --route-to-source --from " + m.source.Namesrv + flags))
+	m.target.AwaitAdmin("mirror status m", "state: +copying")
 	lib, err := javaoracle.Jars(t.Context(), rig.WorkDir(t), clientVersion)
 	require.NoError(t, err)
 	if m.startJVM(lib, "Moving", args[false]); args[true] != nil {
@@ -229,10 +229,10 @@ func (m *move) run(flags, clientVersion string, paths ...string) {
 	}
 	m.awaitDelivery("through the source")
 	m.eachLane(func(_ string, l *lane) { l.sends.longest, l.deliveries.longest, l.failures = 0, 0, 0 })
-	t.Log(m.target.admin("mirror promote m")) // it would ask if it took a client for a straggler
+	t.Log(m.target.Admin("mirror promote m")) // it would ask if it took a client for a straggler
 	m.awaitDelivery("after the switch")
-	m.target.awaitAdmin("mirror status m", "state: +finished")
-	m.target.admin("mirror delete m")
+	m.target.AwaitAdmin("mirror status m", "state: +finished")
+	m.target.Admin("mirror delete m")
 	m.source.destroy()
 	m.awaitDelivery("without the source")
 	m.eachLane(func(name string, l *lane) {

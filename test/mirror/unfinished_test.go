@@ -21,7 +21,7 @@ import (
 
 const producerGroup = "producers"
 
-func logOffset(t *testing.T, r *client.SendResult) codec.PhyOffset {
+func logOffset(t testing.TB, r *client.SendResult) codec.PhyOffset {
 	_, at, err := codec.ParseOffsetMsgID(r.MsgIDs[0])
 	require.NoError(t, err)
 	return at
@@ -30,8 +30,8 @@ func logOffset(t *testing.T, r *client.SendResult) codec.PhyOffset {
 // leaveWaiting gives the topic Later messages of each kind that are done, and others that wait. It returns all that must
 // arrive.
 func (s *site) leaveWaiting() []string {
-	failed := logOffset(s.t, s.mustSend("Later", "fails", nil))
-	require.NoError(s.t, s.client.CommitOffset(s.t.Context(), s.master(), "pull", "Later", 0, 1))
+	failed := logOffset(s, s.mustSend("Later", "fails", nil))
+	require.NoError(s, s.Client.CommitOffset(s.Context(), s.master(), "pull", "Later", 0, 1))
 	for _, level := range []int32{3, -1} {
 		s.do(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Group: "pull", Offset: failed,
 			DelayLevel: level, OriginTopic: "Later", MaxReconsumeTimes: new(int32(16))})
@@ -42,7 +42,7 @@ func (s *site) leaveWaiting() []string {
 		"rolled back": codec.SysFlagTransactionRollback} {
 		r := s.mustSend("Later", text, half)
 		s.do(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{Topic: "Later", ProducerGroup: producerGroup,
-			TranStateTableOffset: r.QueueOffset, CommitLogOffset: logOffset(s.t, r), CommitOrRollback: outcome, MsgID: "id"})
+			TranStateTableOffset: r.QueueOffset, CommitLogOffset: logOffset(s, r), CommitOrRollback: outcome, MsgID: "id"})
 	}
 	s.mustSend("Later", "early delay", props{codec.PropDelayTimeLevel: "1"})
 	s.mustSend("Later", "late delay", props{codec.PropDelayTimeLevel: "3"})
@@ -59,7 +59,7 @@ func (s *site) leaveWaiting() []string {
 func (s *site) answerChecks() {
 	var answered sync.Map // Java would store a second commit too
 	addr := s.master()
-	c := newClient(s.t, func(_ *client.Conn, req *codec.Command) *codec.Command {
+	c := newClient(s, func(_ *client.Conn, req *codec.Command) *codec.Command {
 		var h codec.CheckTransactionStateRequestHeader
 		rec, err := codec.ParseRecord(req.Body, false)
 		if req.Code != codec.ReqCheckTransactionState || err != nil || codec.DecodeHeader(req, &h) != nil {
@@ -71,10 +71,10 @@ func (s *site) answerChecks() {
 		if _, again := answered.LoadOrStore(string(rec.Body), true); again || string(rec.Body) == "rolled back" {
 			end.CommitOrRollback = codec.SysFlagTransactionRollback
 		}
-		_ = s.client.Oneway(s.t.Context(), addr, request(codec.ReqEndTransaction, end)) // the message would be missed
+		_ = s.Client.Oneway(s.Context(), addr, request(codec.ReqEndTransaction, end)) // the message would be missed
 		return nil
 	})
-	require.NoError(s.t, c.Heartbeat(s.t.Context(), addr, &body.HeartbeatData{ClientID: "checked",
+	require.NoError(s, c.Heartbeat(s.Context(), addr, &body.HeartbeatData{ClientID: "checked",
 		ProducerDataSet: []*body.ProducerData{{GroupName: producerGroup}}}))
 }
 
@@ -92,7 +92,7 @@ func (s *site) requireArrived(t require.TestingT, want []string) {
 
 // pop returns up to n messages of the topic Pop. The receipts fit those that are no retries.
 func (s *site) pop(t require.TestingT, n int32) (texts []string, receipts []pop.Receipt) {
-	resp, err := s.client.Call(s.t.Context(), s.master(), request(codec.ReqPopMessage, &codec.PopMessageRequestHeader{
+	resp, err := s.Client.Call(s.Context(), s.master(), request(codec.ReqPopMessage, &codec.PopMessageRequestHeader{
 		ConsumerGroup: "pop", Topic: "Pop", QueueID: -1, MaxMsgNums: n, InvisibleTime: time.Hour.Milliseconds(),
 		PollTime: 500, BornTime: time.Now().UnixMilli()}))
 	require.NoError(t, err)
@@ -115,15 +115,15 @@ const firstOpenPop = 3
 func (s *site) leavePops() []string {
 	mode := codec.NewRequest(codec.ReqSetMessageRequestMode)
 	mode.Body = []byte(`{"topic":"Pop","consumerGroup":"pop","mode":"POP"}`)
-	_, err := s.client.Do(s.t.Context(), s.master(), mode)
-	require.NoError(s.t, err)
+	_, err := s.Client.Do(s.Context(), s.master(), mode)
+	require.NoError(s, err)
 	texts := []string{"acknowledged", "retried", "acknowledged", "extended", "open", "not popped"}
 	for _, text := range texts {
 		s.mustSend("Pop", text, nil)
 	}
-	eventually(s.t, "there is enough to pop", func(c *assert.CollectT) { require.Equal(c, texts, s.texts(c, "Pop")) })
-	got, receipts := s.pop(s.t, 5)
-	require.Equal(s.t, texts[:5], got)
+	eventually(s, "there is enough to pop", func(c *assert.CollectT) { require.Equal(c, texts, s.texts(c, "Pop")) })
+	got, receipts := s.pop(s, 5)
+	require.Equal(s, texts[:5], got)
 	for i, r := range receipts {
 		if invisible := map[string]int64{"retried": 2000, "extended": 7_200_000}[got[i]]; invisible > 0 {
 			s.do(codec.ReqChangeMessageInvisibleTime, &codec.ChangeInvisibleTimeRequestHeader{ConsumerGroup: "pop",
@@ -140,15 +140,15 @@ func (s *site) requirePops(want []string) {
 	if want == nil { // the source has no POP
 		return
 	}
-	resp, err := s.client.Do(s.t.Context(), s.master(), codec.NewRequest(codec.ReqGetAllMessageRequestMode))
-	require.NoError(s.t, err)
-	require.Contains(s.t, string(resp.Body), `"POP"`)
+	resp, err := s.Client.Do(s.Context(), s.master(), codec.NewRequest(codec.ReqGetAllMessageRequestMode))
+	require.NoError(s, err)
+	require.Contains(s, string(resp.Body), `"POP"`)
 	var got []string
-	eventually(s.t, "the POP consumer goes on", func(c *assert.CollectT) {
+	eventually(s, "the POP consumer goes on", func(c *assert.CollectT) {
 		for len(got) < len(want) {
 			texts, _ := s.pop(c, 32)
 			got = append(got, texts...)
 		}
 	})
-	require.ElementsMatch(s.t, want, got)
+	require.ElementsMatch(s, want, got)
 }

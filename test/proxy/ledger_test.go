@@ -5,8 +5,6 @@ package proxy
 import (
 	"context"
 	"fmt"
-	"os/exec"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -16,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/internal/testkit/grpcclient"
-	"skylark/test/internal/rig"
 )
 
 const (
@@ -30,7 +27,7 @@ type entry struct{ producer, sequence int }
 
 // ledger records the load on one topic. Each producer is a message group, and repeats a message until it is acknowledged.
 type ledger struct {
-	*cluster
+	*site
 	topic string
 
 	mu                  sync.Mutex
@@ -41,7 +38,7 @@ type ledger struct {
 }
 
 func TestKillAProxyAndThenTheMaster(t *testing.T) {
-	c := newCluster(t)
+	c := newSite(t)
 	var sending, receiving sync.WaitGroup
 	c.Cleanup(sending.Wait)
 	c.Cleanup(receiving.Wait)
@@ -50,7 +47,7 @@ func TestKillAProxyAndThenTheMaster(t *testing.T) {
 	var ledgers []*ledger
 	for _, topic := range []string{"NORMAL", "FIFO"} {
 		c.create(topic)
-		ledgers = append(ledgers, &ledger{cluster: c, topic: topic, received: map[entry]bool{}})
+		ledgers = append(ledgers, &ledger{site: c, topic: topic, received: map[entry]bool{}})
 	}
 	for _, l := range ledgers {
 		for i := range producers {
@@ -92,7 +89,7 @@ func TestKillAProxyAndThenTheMaster(t *testing.T) {
 		l.mu.Unlock()
 		l.awaitStory()
 	}
-	c.await("message list RMQ_SYS_TRACE_TOPIC -o json -k "+between.SystemProperties.MessageId, `"offsetId"`)
+	c.AwaitAdmin("message list RMQ_SYS_TRACE_TOPIC -o json -k "+between.SystemProperties.MessageId, `"offsetId"`)
 }
 
 // awaitStory waits for the trace of the last message that was sent.
@@ -100,16 +97,7 @@ func (l *ledger) awaitStory() {
 	l.mu.Lock()
 	id := l.lastID
 	l.mu.Unlock()
-	l.await("message track -t "+l.topic+" "+id, `(?s) sent [^\n]* trace.* delivered +`+l.topic+` .* consumed +`+l.topic)
-}
-
-// await repeats a command of the CLI until its output matches.
-func (c *cluster) await(line, pattern string) {
-	binary := rig.Binary(c)
-	require.EventuallyWithT(c, func(t *assert.CollectT) {
-		out, _ := exec.Command(binary, strings.Fields("admin -n "+c.namesrv+" "+line)...).CombinedOutput()
-		require.Regexp(t, pattern, string(out))
-	}, patience, 10*tick, line)
+	l.AwaitAdmin("message track -t "+l.topic+" "+id, `(?s) sent [^\n]* trace.* delivered +`+l.topic+` .* consumed +`+l.topic)
 }
 
 // connect returns a client of each proxy.

@@ -14,9 +14,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/testkit/freeport"
 	"skylark/internal/testkit/grpcclient"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -24,18 +22,16 @@ const messagesPerTurn = 8192
 
 // BenchmarkTrace sends, receives and acknowledges on a plain and a traced topic, and compares the server's CPU time.
 func BenchmarkTrace(b *testing.B) {
-	port, err := freeport.Find(-2, 1, 2, 3, 4)
-	require.NoError(b, err)
+	port := rig.FreePort(b, -2, 1, 2, 3, 4)
 	dir := b.TempDir()
 	require.NoError(b, os.WriteFile(dir+"/ns.conf", fmt.Append(nil, "bindAddress=127.0.0.1\nlistenPort=", port+2), 0o600))
-	p, err := launch.Start(dir+"/log", rig.Binary(b), "standalone", "--data", dir, "--namesrv-conf", dir+"/ns.conf",
+	p := rig.Serve(b, port+3, rig.Binary(b), "standalone", "--data", dir, "--namesrv-conf", dir+"/ns.conf",
 		"brokerName=a", "brokerIP1=127.0.0.1", "bindAddress=127.0.0.1", fmt.Sprint("listenPort=", port),
 		fmt.Sprint("haListenPort=", port+1), fmt.Sprint("grpcServerPort=", port+3), "httpListenAddr="+rig.Local(port+4))
-	require.NoError(b, err)
 	defer p.Kill()
-	require.NoError(b, p.AwaitPort(b.Context(), rig.Local(port+3)))
 	admin := client.New(client.Options{})
 	defer admin.Close()
+	var err error
 	var clients [2]*grpcclient.Client
 	for i, traced := range []string{"false", "true"} {
 		require.NoError(b, admin.CreateTopic(b.Context(), rig.Local(port), &body.TopicConfig{TopicName: traced, ReadQueueNums: 4,

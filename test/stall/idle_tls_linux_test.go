@@ -4,15 +4,12 @@ import (
 	"crypto/tls"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
-	"skylark/internal/testkit/freeport"
-	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
 
@@ -29,14 +26,12 @@ func BenchmarkIdleTLS(b *testing.B) {
 }
 
 func holdIdleTLS(b *testing.B, engine string, connections int) {
-	port, err := freeport.Find(-2, 1, 2)
-	require.NoError(b, err)
+	port := rig.FreePort(b, -2, 1, 2)
 	dir := b.TempDir()
-	p, err := launch.Start(filepath.Join(dir, "log"), rig.Binary(b), "standalone", "-data", dir, "reactor="+engine,
+	// The broker opens the port above its own last.
+	p := rig.Serve(b, port+1, rig.Binary(b), "standalone", "-data", dir, "reactor="+engine,
 		"-namesrv-port", fmt.Sprint(port+2), fmt.Sprint("listenPort=", port), "serverChannelMaxIdleTimeSeconds=3600")
-	require.NoError(b, err)
 	defer p.Kill()
-	require.NoError(b, p.AwaitPort(b.Context(), rig.Local(port+1))) // the last port that the broker opens
 	b.ReportMetric(statusMiB(b, p.Pid(), "VmRSS:"), "MiB-before")
 
 	req := codec.NewRequest(codec.ReqGetMaxOffset)

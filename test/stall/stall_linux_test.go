@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,7 +19,6 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/testkit/freeport"
 	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
@@ -81,20 +79,12 @@ func BenchmarkStalledConnections(b *testing.B) {
 }
 
 func startBroker(b *testing.B, conf string) (p *launch.Process, port int) {
-	binary, dir := os.Getenv("SKYLARK"), b.TempDir()
-	if binary == "" {
+	if os.Getenv("SKYLARK") == "" {
 		b.Skip("SKYLARK does not name the binary; run make stall")
 	}
-	port, err := freeport.Find(-2, 1)
-	require.NoError(b, err)
-	file := filepath.Join(dir, "broker.conf")
-	require.NoError(b, os.WriteFile(file, fmt.Appendf(nil, "brokerIP1=127.0.0.1\nbindAddress=127.0.0.1\nlistenPort=%d\n"+
-		"storePathRootDir=%s/store\n%s\n", port, dir, conf), 0o644))
-	p, err = launch.Start(filepath.Join(dir, "log"), binary, "broker", "-c", file)
-	require.NoError(b, err)
-	b.Cleanup(func() { p.Kill() })
-	require.NoError(b, p.AwaitPort(b.Context(), rig.Local(port+1)))
-	return p, port
+	s := rig.New(b, client.Options{}).Start(rig.Server{Role: "broker", Settings: rig.Parse(conf)})
+	require.NoError(b, s.AwaitPort(b.Context(), rig.Local(s.Port+1)))
+	return s.Process, s.Port
 }
 
 func measure(b *testing.B, conf string, portOffset int, payload []byte) {
