@@ -7,7 +7,7 @@ import (
 	"math"
 	"strings"
 
-	"skylark/bench/internal/rounds"
+	"skylark/bench/internal/runner"
 )
 
 const chartWidth = 720
@@ -34,7 +34,7 @@ func (t *table) chart(title string) string {
 	for _, r := range t.rows {
 		medians, most := map[string]float64{}, 0.0
 		for name := range r.samples {
-			medians[name] = rounds.Median(r.values(name, cpu))
+			medians[name] = runner.Median(r.values(name, cpu))
 			most = max(most, medians[name])
 		}
 		fmt.Fprintf(&b, `<text x="%d" y="%d" text-anchor="end">%s</text>`+"\n", left-10, y+12, html.EscapeString(r.title))

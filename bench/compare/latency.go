@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"skylark/bench"
-	"skylark/bench/internal/rounds"
+	"skylark/bench/internal/runner"
 )
 
 // The load of a curve. It begins with a warm-up, which lasts as long as the load, up to maxCurveWarmUp.
@@ -50,7 +50,7 @@ func flushTitle(fsync bool) string {
 // measureCurve adds the curve of the first target to the file of curves.
 func (s *settings) measureCurve(ctx context.Context, fsync bool) error {
 	c := curve{Target: s.targets[0].Name, Fsync: fsync, Seconds: s.duration.Seconds()}
-	var d rounds.Disturbance
+	var d runner.Disturbance
 	run := d.Run
 	if fsync { // a busy disk makes the host steal time, in every try
 		run = d.Once
@@ -121,7 +121,7 @@ func curveTable(curves []curve) string {
 		}
 		lines, stolen = append(lines, line), max(stolen, c.Stolen)
 	}
-	return markdownTable(lines) + fmt.Sprintf("\n%d messages a second over %d queues for %g s, on %d cores. "+
+	return runner.Table(1, lines) + fmt.Sprintf("\n%d messages a second over %d queues for %g s, on %d cores. "+
 		"The host stole at most %.1f %% of the CPU time.\n", curveRate, curveQueues, curves[0].Seconds, runtime.NumCPU(),
 		100*stolen)
 }

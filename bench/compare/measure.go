@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"skylark/bench"
-	"skylark/bench/internal/rounds"
+	"skylark/bench/internal/runner"
 	"skylark/bench/suite"
 )
 
@@ -61,7 +61,7 @@ func (s *settings) measureTable(ctx context.Context, workloads []workload) (*tab
 }
 
 // measureRow warms the targets up and lets them take turns, beginning with another one in each round.
-func (s *settings) measureRow(ctx context.Context, w workload, idle idleShares, d *rounds.Disturbance) (r row, err error) {
+func (s *settings) measureRow(ctx context.Context, w workload, idle idleShares, d *runner.Disturbance) (r row, err error) {
 	targets := slices.DeleteFunc(slices.Clone(s.targets), func(t suite.Target) bool {
 		return t.Name == kafka && w.kafkaTool == nil || t.Name == floor && !w.floor ||
 			t.Name == rust && w.kind == bench.Pop // it does not tell its name, which acks need
@@ -73,16 +73,13 @@ func (s *settings) measureRow(ctx context.Context, w workload, idle idleShares, 
 	}
 	idle.watch(targets, briefLooks)
 	r = row{title: w.title, also: w.also, samples: map[string][]sample{}}
-	for round := range s.rounds {
-		for i := range targets {
-			t := targets[(i+round)%len(targets)]
-			var got sample
-			if err := d.Run(func() (err error) { got, err = s.measure(ctx, w, t); return }); err != nil {
-				return r, fmt.Errorf("%s: %w", t.Name, err)
-			}
-			fmt.Fprintf(os.Stderr, "%s, %s, round %d: %.2f µs with idle use\n", w.title, t.Name, round+1, got[cpu])
-			r.samples[t.Name] = append(r.samples[t.Name], got)
+	for round, t := range runner.Turns(s.rounds, targets) {
+		var got sample
+		if err := d.Run(func() (err error) { got, err = s.measure(ctx, w, t); return }); err != nil {
+			return r, fmt.Errorf("%s: %w", t.Name, err)
 		}
+		fmt.Fprintf(os.Stderr, "%s, %s, round %d: %.2f µs with idle use\n", w.title, t.Name, round, got[cpu])
+		r.samples[t.Name] = append(r.samples[t.Name], got)
 	}
 	// Counting slows a process down, so it has a round of its own.
 	o, stop := s.options(w, targets[0]), countEvents(processes(targets[0]))
@@ -147,7 +144,7 @@ func (shares idleShares) watch(targets []suite.Target, looks int) {
 	before := map[string]time.Duration{}
 	for i := range looks + 1 {
 		for _, t := range targets {
-			used, _ := usedCPU(t) // the rounds report a process that is gone
+			used, _ := runner.CPU(processes(t)...) // the rounds report a process that is gone
 			share := float64(used-before[t.Name]) / float64(look)
 			if least, known := shares[t.Name]; i > 0 && (!known || share < least) {
 				shares[t.Name] = share
@@ -163,15 +160,16 @@ func (s *settings) measure(ctx context.Context, w workload, t suite.Target) (got
 		defer feedMemory()()
 	}
 	begun := time.Now()
-	before, errBefore := usedCPU(t)
-	got, messages, err := s.load(ctx, w, t, s.options(w, t))
-	if w.kind != bench.Consume {
-		time.Sleep(settleTime)
-	}
-	after, errAfter := usedCPU(t)
-	got[cpu] = float64((after - before).Microseconds()) / float64(messages)
+	var messages int64
+	used, err := runner.CPUDuring(func() (err error) {
+		if got, messages, err = s.load(ctx, w, t, s.options(w, t)); w.kind != bench.Consume {
+			time.Sleep(settleTime)
+		}
+		return err
+	}, processes(t)...)
+	got[cpu] = used / float64(messages)
 	got[elapsed] = float64(time.Since(begun).Microseconds()) / float64(messages)
-	return got, errors.Join(errBefore, err, errAfter)
+	return got, err
 }
 
 // load runs one round. Kafka gets no rate, because its tools would set it.
@@ -222,14 +220,3 @@ func (s *settings) java(ctx context.Context, args ...string) ([]byte, error) {
 }
 
 func processes(t suite.Target) []int { return append([]int{t.PID}, t.Replicas...) }
-
-func usedCPU(t suite.Target) (sum time.Duration, err error) {
-	for _, pid := range processes(t) {
-		used, err := bench.ProcessCPU(pid)
-		if err != nil {
-			return 0, err
-		}
-		sum += used
-	}
-	return sum, nil
-}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"skylark/bench"
-	"skylark/bench/internal/rounds"
+	"skylark/bench/internal/runner"
 	"skylark/bench/suite"
 	"skylark/broker/pop"
 	"skylark/client"
@@ -69,18 +69,16 @@ func (s *settings) measureOrder(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", g.title, err)
 		}
 	}
-	for range s.rounds {
-		for _, g := range groups {
-			if err := g.measure(ctx); err != nil {
-				return fmt.Errorf("%s: %w", g.title, err)
-			}
+	for _, g := range runner.Turns(s.rounds, groups) {
+		if err := g.measure(ctx); err != nil {
+			return fmt.Errorf("%s: %w", g.title, err)
 		}
 	}
 	lines := [][]string{{"", "Messages a second", "CPU, µs a message"}}
 	for _, g := range groups {
-		lines = append(lines, []string{g.title, number(rounds.Median(g.rates)), number(rounds.Median(g.cpu))})
+		lines = append(lines, []string{g.title, number(runner.Median(g.rates)), number(runner.Median(g.cpu))})
 	}
-	text := markdownTable(lines) +
+	text := runner.Table(1, lines) +
 		fmt.Sprintf("\nMedians of %d rounds on %d cores. The key was blocked %d messages ago.\n",
 			s.rounds, runtime.NumCPU(), backlog)
 	fmt.Print(text)
@@ -131,7 +129,7 @@ func (g *orderedGroup) prepare(ctx context.Context, backlog int64) error {
 }
 
 func (g *orderedGroup) measure(ctx context.Context) error {
-	before, err := usedCPU(g.target)
+	before, err := runner.CPU(processes(g.target)...)
 	var inTime atomic.Int64
 	end := time.Now().Add(orderRound)
 	done, failure := g.consume(ctx, handlerTime, func(done int64) bool {
@@ -141,7 +139,7 @@ func (g *orderedGroup) measure(ctx context.Context) error {
 		}
 		return over
 	})
-	after, unknown := usedCPU(g.target)
+	after, unknown := runner.CPU(processes(g.target)...)
 	g.rates = append(g.rates, float64(inTime.Load())/orderRound.Seconds())
 	g.cpu = append(g.cpu, float64((after-before).Microseconds())/float64(done))
 	return errors.Join(err, failure, unknown)

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"skylark/bench/internal/rounds"
+	"skylark/bench/internal/runner"
 )
 
 // event is something that the kernel counts. Unlike time, counts do not drift with the machine.
@@ -27,7 +27,7 @@ type table struct {
 	columns     []string
 	rows        []row
 	rounds      int
-	disturbance rounds.Disturbance
+	disturbance runner.Disturbance
 }
 
 type row struct {
@@ -100,8 +100,8 @@ func (t *table) markdown() string {
 			lines = append(lines, append(t.cells(r, f), make([]string, len(events))...))
 		}
 	}
-	return markdownTable(lines) + fmt.Sprintf("\nMedians of %d rounds on %d cores. %v\n", t.rounds, runtime.NumCPU(),
-		t.disturbance)
+	return strings.ReplaceAll(runner.Table(1, lines), "  ", " ") +
+		fmt.Sprintf("\nMedians of %d rounds on %d cores. %v\n", t.rounds, runtime.NumCPU(), t.disturbance)
 }
 
 func (t *table) cells(r row, f figure) []string {
@@ -109,26 +109,14 @@ func (t *table) cells(r row, f figure) []string {
 	for i, name := range t.columns {
 		cell := ""
 		if v := r.values(name, f); len(v) > 0 {
-			cell = number(rounds.Median(v))
-			if ratio, ok := rounds.Paired(r.values(t.columns[0], f), v); ok && i > 0 {
+			cell = number(runner.Median(v))
+			if ratio, ok := runner.Paired(r.values(t.columns[0], f), v); ok && i > 0 {
 				cell += fmt.Sprintf(" (%.2f ±%.0f %%)", ratio.Mean, 100*(ratio.High/ratio.Mean-1))
 			}
 		}
 		line = append(line, cell)
 	}
 	return line
-}
-
-// markdownTable takes the first line as the heading, and aligns all columns but the first to the right.
-func markdownTable(lines [][]string) string {
-	var b strings.Builder
-	for i, line := range lines {
-		b.WriteString(strings.ReplaceAll("| "+strings.Join(line, " | ")+" |\n", "  ", " "))
-		if i == 0 {
-			b.WriteString("| --- |" + strings.Repeat(" ---: |", len(line)-1) + "\n")
-		}
-	}
-	return b.String()
 }
 
 // number writes two digits that count, or a whole number.

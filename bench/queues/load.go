@@ -42,7 +42,7 @@ func (r *run) createTopics(from, to int) (err error) {
 		}
 		req := codec.NewRequest(codec.ReqUpdateAndCreateTopicList)
 		if req.Body, err = body.Encode(&list); err == nil {
-			_, err = r.client.Do(r.ctx, r.addr, req)
+			_, err = r.client.Do(r.ctx, r.Addr, req)
 		}
 	}
 	return err
@@ -62,8 +62,8 @@ func (r *run) send(l load) error {
 	if wg.Wait(); cmp.Or(errs...) != nil {
 		return cmp.Or(errs...)
 	}
-	return r.running.Await(r.ctx, func() bool {
-		info, _ := r.client.RuntimeInfo(r.ctx, r.addr)
+	return r.Await(r.ctx, func() bool {
+		info, _ := r.client.RuntimeInfo(r.ctx, r.Addr)
 		return info["dispatchBehindBytes"] == "0"
 	})
 }
@@ -80,7 +80,7 @@ func (r *run) sendRange(l load, from, to int) (err error) {
 			return err
 		}
 	}
-	conn, err := net.Dial("tcp", r.addr) // the time limit kills the broker, which ends all waiting
+	conn, err := net.Dial("tcp", r.Addr) // the time limit kills the broker, which ends all waiting
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (r *run) check() error {
 	for i := range min(1000, r.o.queues) {
 		q := i * stride % r.o.queues
 		topic, id, end := topicName(1+q/queuesPerTopic), int32(q%queuesPerTopic), codec.QueueOffset(r.rounds)
-		got, err := r.client.Pull(r.ctx, r.addr,
+		got, err := r.client.Pull(r.ctx, r.Addr,
 			client.PullRequest{Group: "bench", Topic: topic, QueueID: id, QueueOffset: end - 1})
 		if err != nil {
 			return err

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"skylark/bench/internal/runner"
 )
 
 // options are the flags.
@@ -64,20 +66,20 @@ func main() {
 
 func printTable(o *options, runs []*run) {
 	var rows []string
-	fmt.Printf("| %d queues %s |", o.queues, strings.Join(o.settings, " "))
+	lines := [][]string{{fmt.Sprint(o.queues, " queues ", strings.Join(o.settings, " "))}}
 	for _, r := range runs {
-		if fmt.Printf(" %s |", r.name); len(r.rows) > len(rows) {
+		if lines[0] = append(lines[0], r.name); len(r.rows) > len(rows) {
 			rows = r.rows
 		}
 	}
-	fmt.Print("\n|", strings.Repeat(" --- |", len(runs)+1))
 	for _, row := range rows {
-		fmt.Printf("\n| %s |", row)
+		line := []string{row}
 		for _, r := range runs {
-			fmt.Printf(" %s |", cmp.Or(r.figures[row], "not reached"))
+			line = append(line, cmp.Or(r.figures[row], "not reached"))
 		}
+		lines = append(lines, line)
 	}
-	fmt.Println()
+	fmt.Print(runner.Table(1, lines))
 	for _, r := range runs {
 		if r.err != nil {
 			fmt.Printf("\n%s: %v\n", r.name, r.err)

@@ -6,10 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 	"time"
 
 	"skylark/bench"
+	"skylark/bench/internal/runner"
 	"skylark/client"
 )
 
@@ -18,10 +23,13 @@ const recordOverheadBytes = 150
 
 // run is the measurement of one broker. Topic 0 has the 4 queues that the others are compared with.
 type run struct {
-	process
-	o      *options
-	name   string
-	rounds int // messages in each of the many queues
+	*runner.Broker
+	ctx     context.Context
+	command []string
+	client  *client.Client
+	o       *options
+	name    string
+	rounds  int // messages in each of the many queues
 
 	rows    []string
 	figures map[string]string
@@ -31,15 +39,15 @@ type run struct {
 func measure(ctx context.Context, o *options, name string, command []string) *run {
 	ctx, cancel := context.WithTimeout(ctx, o.limit)
 	defer cancel()
-	r := &run{o: o, name: name, figures: map[string]string{},
-		process: process{ctx: ctx, command: command, addr: fmt.Sprint("127.0.0.1:", o.port), client: client.New(client.Options{})}}
-	if r.dir, r.err = os.MkdirTemp(o.dir, "skylark-queues-"); r.err != nil {
+	r := &run{o: o, name: name, figures: map[string]string{}, ctx: ctx, command: command}
+	if r.Broker, r.err = runner.NewBroker(o.dir, "bench", o.port, "bindAddress=127.0.0.1", "brokerFastFailureEnable=false",
+		fmt.Sprint("haListenPort=", o.port+1), "osPageCacheBusyTimeOutMills=60000"); r.err != nil {
 		return r
 	}
-	r.err = r.configure(o)
+	r.client = client.New(client.Options{})
+	r.err = os.WriteFile(r.Dir+"/broker.conf", []byte(strings.Join(append(r.Settings, o.settings...), "\n")), 0o600)
 	r.steps()
-	_ = r.kill() // it may have ended
-	r.err = errors.Join(r.err, ctx.Err(), r.client.Close(), os.RemoveAll(r.dir))
+	r.err = errors.Join(r.err, ctx.Err(), r.client.Close(), r.Close())
 	return r
 }
 
@@ -69,7 +77,7 @@ func (r *run) steps() {
 	many := r.cpuPerSend(r.spread(max(1, messages*3/4/r.o.queues)))
 	r.note("CPU per send, all queues", "%.2f µs, %.2f times", many, many/few)
 	r.memory("private memory under load")
-	r.do(r.kill)
+	r.do(func() error { return r.Kill() })
 	r.timed(fmt.Sprintf("start after kill -9 under load, %g GiB of log", r.o.logGiB), r.start)
 	r.do(r.check)
 	r.do(func() error { return r.send(r.spread(1)) })
@@ -102,18 +110,18 @@ func (r *run) spread(rounds int) load {
 
 // cpuPerSend is in µs.
 func (r *run) cpuPerSend(l load) float64 {
-	var cpu time.Duration
+	var cpu float64
 	r.do(func() (err error) {
-		cpu, err = r.cpuOf(func() error { return r.send(l) })
+		cpu, err = runner.CPUDuring(func() error { return r.send(l) }, r.Pid())
 		return err
 	})
-	return float64(cpu.Microseconds()) / float64(l.queues*l.rounds)
+	return cpu / float64(l.queues*l.rounds)
 }
 
 func (r *run) memory(row string) {
 	var n int64
 	r.do(func() (err error) {
-		n, err = bench.AnonymousMemory(r.running.Pid())
+		n, err = bench.AnonymousMemory(r.Pid())
 		return err
 	})
 	r.note(row, "%d MiB", n>>20)
@@ -123,7 +131,7 @@ func (r *run) oneMoreTopic() error {
 	times := make([]time.Duration, 11)
 	for i := range times {
 		began := time.Now()
-		if err := r.client.CreateTopic(r.ctx, r.addr, topicConfig(r.o.queues+i)); err != nil {
+		if err := r.client.CreateTopic(r.ctx, r.Addr, topicConfig(r.o.queues+i)); err != nil {
 			return err
 		}
 		times[i] = time.Since(began)
@@ -136,14 +144,53 @@ func (r *run) oneMoreTopic() error {
 // idle includes Skylark's scrubber, which is in its first pass.
 func (r *run) idle() error {
 	<-time.After(r.o.idle / 4)
-	cpu, err := r.cpuOf(func() error {
+	cpu, err := runner.CPUDuring(func() error {
 		<-time.After(r.o.idle)
 		return nil
-	})
+	}, r.Pid())
 	if err != nil {
 		return err
 	}
-	r.note("idle CPU", "%.1f %%", 100*cpu.Seconds()/r.o.idle.Seconds())
+	r.note("idle CPU", "%.1f %%", 100*cpu/float64(r.o.idle.Microseconds()))
 	r.memory("private memory when idle")
 	return cmp.Or(r.err, r.check())
+}
+
+// start returns when the broker answers.
+func (r *run) start() (err error) {
+	cmd := exec.CommandContext(r.ctx, r.command[0], slices.Concat(r.command[1:], []string{"-c", r.Dir + "/broker.conf"})...)
+	cmd.Env = append(os.Environ(), "NAMESRV_ADDR=", "ROCKETMQ_HOME="+r.Dir,
+		"JAVA_TOOL_OPTIONS=-Duser.home="+r.Dir+" -Djava.io.tmpdir="+r.Dir+" -XX:ErrorFile="+r.Dir+"/crash")
+	if err = r.Launch(cmd); err != nil {
+		return err
+	}
+	r.StopTimeout, r.AnyExit = time.Hour, true
+	return r.Await(r.ctx, func() bool {
+		_ = r.client.Close() // it would back off
+		r.client = client.New(client.Options{CallTimeout: time.Minute})
+		_, err := r.client.MaxOffset(r.ctx, r.Addr, topicName(0), 0)
+		return err == nil
+	})
+}
+
+func (r *run) stop() error {
+	err := r.Stop()
+	if _, statErr := os.Stat(r.Dir + "/store/abort"); statErr == nil {
+		return errors.New("the stop was not clean")
+	}
+	return err
+}
+
+// queueBytes is the disk space of the queues and their checkpoint.
+func (r *run) queueBytes() (sum int64, err error) {
+	roots, err := filepath.Glob(r.Dir + "/store/*queue*")
+	for _, root := range roots {
+		err = cmp.Or(err, filepath.Walk(root, func(_ string, info os.FileInfo, err error) error {
+			if err == nil {
+				sum += 512 * info.Sys().(*syscall.Stat_t).Blocks
+			}
+			return err
+		}))
+	}
+	return sum, err
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"skylark/bench/internal/rounds"
+	"skylark/bench/internal/runner"
 )
 
 // SchemaVersion is Result.Schema; it grows when a member changes its meaning or goes.
@@ -119,7 +119,7 @@ func (w *Workload) settle(names []string) {
 	for _, f := range w.Figures {
 		for _, name := range names {
 			if v := f.Values[name]; len(v) > 0 {
-				f.Median[name] = rounds.Median(v)
+				f.Median[name] = runner.Median(v)
 			}
 		}
 		for _, name := range names[1:] {
@@ -131,7 +131,7 @@ func (w *Workload) settle(names []string) {
 				continue
 			}
 			f.Ratio[name] = f.Median[above] / f.Median[below]
-			if r, ok := rounds.Paired(f.Values[above], f.Values[below]); ok {
+			if r, ok := runner.Paired(f.Values[above], f.Values[below]); ok {
 				f.Interval[name] = [2]float64{r.Low, r.High}
 			}
 		}
@@ -212,33 +212,26 @@ func (r *Result) markdownSuite(p func(string, ...any)) {
 	if len(names) > 1 {
 		p(" A ratio is above 1 where %s is better. In brackets: the 95 %% interval from paired rounds.", names[0])
 	}
-	p("\n\n| workload | figure |")
-	for _, n := range names {
-		p(" %s |", n)
-	}
+	lines := [][]string{append([]string{"workload", "figure"}, names...)}
 	for _, n := range names[1:] {
-		p(" vs %s |", n)
+		lines[0] = append(lines[0], "vs "+n)
 	}
-	p("\n| --- | --- |%s\n", strings.Repeat(" ---: |", 2*len(names)-1))
 	for _, w := range r.Workloads {
-		for i, f := range w.Figures {
-			name := ""
-			if i == 0 {
-				name = w.Name
-			}
-			p("| %s | %s, %s |", name, f.Name, f.Unit)
+		name := w.Name
+		for _, f := range w.Figures {
+			line := []string{name, f.Name + ", " + f.Unit}
 			for _, n := range names {
-				p(" %s |", cell(f.Median, n, ""))
+				line = append(line, cell(f.Median, n, ""))
 			}
 			for _, n := range names[1:] {
-				p(" %s |", cell(f.Ratio, n, "×"+f.interval(n)))
+				line = append(line, cell(f.Ratio, n, "×"+f.interval(n)))
 			}
-			p("\n")
+			lines, name = append(lines, line), ""
 		}
 	}
-	p("\n")
+	p("\n\n%s\n", runner.Table(2, lines))
 	for _, w := range r.Workloads {
-		p("- **%s**: %s. %v\n", w.Name, w.About, rounds.Disturbance{Stolen: w.Stolen, Repeated: w.Repeated})
+		p("- **%s**: %s. %v\n", w.Name, w.About, runner.Disturbance{Stolen: w.Stolen, Repeated: w.Repeated})
 	}
 	p("\n")
 }

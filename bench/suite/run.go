@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"skylark/bench"
-	"skylark/bench/internal/rounds"
+	"skylark/bench/internal/runner"
 )
 
 // env is what a workload gets: one target and the suite's options.
@@ -99,25 +99,22 @@ func (res *Result) measure(ctx context.Context, o *Options, w *workload, targets
 			}
 		}
 	}
-	for round := range o.Rounds {
-		for i := range targets {
-			t := targets[(i+round)%len(targets)]
-			if out[t] {
-				continue
-			}
-			awaitQuiet(ctx, targets, t)
-			begun := time.Now()
-			values, err := row.round(ctx, w, &env{o: o, t: t, warn: res.problem})
-			if err != nil || ctx.Err() != nil {
-				if err := problem(t, err); err != nil {
-					return err
-				}
-				continue
-			}
-			row.add(t.name, values)
-			o.progress("%-16s %-12s round %d of %d, %.1f s: %s", w.name, t.name, round+1, o.Rounds,
-				time.Since(begun).Seconds(), brief(values))
+	for round, t := range runner.Turns(o.Rounds, targets) {
+		if out[t] {
+			continue
 		}
+		awaitQuiet(ctx, targets, t)
+		begun := time.Now()
+		values, err := row.round(ctx, w, &env{o: o, t: t, warn: res.problem})
+		if err != nil || ctx.Err() != nil {
+			if err := problem(t, err); err != nil {
+				return err
+			}
+			continue
+		}
+		row.add(t.name, values)
+		o.progress("%-16s %-12s round %d of %d, %.1f s: %s", w.name, t.name, round, o.Rounds,
+			time.Since(begun).Seconds(), brief(values))
 	}
 	row.settle(res.names())
 	return nil
@@ -125,7 +122,7 @@ func (res *Result) measure(ctx context.Context, o *Options, w *workload, targets
 
 // round measures one target once, and again if the host has disturbed it.
 func (w *Workload) round(ctx context.Context, load *workload, e *env) (values []value, err error) {
-	d := rounds.Disturbance{Stolen: w.Stolen, Repeated: w.Repeated}
+	d := runner.Disturbance{Stolen: w.Stolen, Repeated: w.Repeated}
 	err = d.Run(func() (err error) {
 		defer e.o.beginRound()()
 		values, err = load.measure(ctx, e)

@@ -187,7 +187,7 @@ func TestStart(t *testing.T) {
 	defer cancel()
 	_, err = Run(ctx, Options{Targets: []Target{{Name: "x", Binary: script("deaf", "exec sleep 60\n")}}})
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	left, err := filepath.Glob(filepath.Join(os.TempDir(), "skylark-suite-*", "store"))
+	left, err := filepath.Glob(filepath.Join(os.TempDir(), "skylark-bench-*"))
 	require.NoError(t, err)
 	require.Empty(t, left)
 	_, err = startBroker(t.Context(), &Target{Name: "x", Binary: filepath.Join(dir, "none")}, "")

@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
-	"skylark/bench"
+	"skylark/bench/internal/runner"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/testkit/freeport"
 )
 
 // reachTimeout bounds the first questions to a broker.
@@ -28,7 +31,7 @@ type target struct {
 	logDir     string // of its commit log; "" if it does not tell
 	settings   []string
 	access     client.Options // credentials and TLS
-	started    *process       // nil: it was there before
+	started    *runner.Broker // nil: it was there before
 
 	filled map[string]bool // topics that workloads have filled
 }
@@ -43,7 +46,7 @@ func findTargets(ctx context.Context, o *Options) (all []*target, err error) {
 			if one.started, err = startBroker(ctx, &t, o.Profile); err != nil {
 				return all, fmt.Errorf("suite: %s: %w", t.Name, err)
 			}
-			one.addr, one.pid = one.started.addr, one.started.Pid()
+			one.addr, one.pid = one.started.Addr, one.started.Pid()
 		case one.pid == 0:
 			one.pid = listenerPID(t.Addr)
 		}
@@ -57,12 +60,39 @@ func findTargets(ctx context.Context, o *Options) (all []*target, err error) {
 	return all, nil
 }
 
+// startBroker starts a broker on a free port, and waits until it listens.
+func startBroker(ctx context.Context, t *Target, profiles string) (*runner.Broker, error) {
+	port, err := freeport.Find(-2, 1)
+	if err != nil {
+		return nil, err
+	}
+	b, err := runner.NewBroker("", t.Name, port, "enablePropertyFilter=true")
+	if err != nil {
+		return nil, err
+	}
+	args := []string{"broker"}
+	if profiles != "" {
+		args = append(args, "-cpuprofile", filepath.Join(profiles, t.Name+".prof"))
+	}
+	if err = b.Launch(exec.Command(t.Binary, slices.Concat(args, b.Settings, t.Settings)...)); err == nil {
+		err = b.AwaitPort(ctx, b.Addr)
+	}
+	if err != nil {
+		return nil, errors.Join(err, b.Close())
+	}
+	return b, nil
+}
+
+// closeTargets stops the started brokers. One that has ended before is an error.
 func closeTargets(all []*target) (err error) {
 	for _, t := range all {
-		if t.started != nil {
-			if e := t.started.stop(); e != nil {
-				err = errors.Join(err, fmt.Errorf("suite: %s: %w", t.name, e))
+		if b := t.started; b != nil {
+			if ended := b.Ended(); ended != nil {
+				err = errors.Join(err, fmt.Errorf("suite: %s: %w", t.name, ended))
+			} else if failure := b.Stop(); failure != nil {
+				err = errors.Join(err, fmt.Errorf("suite: %s: the broker's end: %w: %s", t.name, failure, b.Tail()))
 			}
+			err = errors.Join(err, b.Close())
 		}
 	}
 	return err
@@ -101,18 +131,6 @@ func (t *target) describe(ctx context.Context) error {
 		t.logDir = filepath.Join(conf["storePathRootDir"], "commitlog")
 	}
 	return nil
-}
-
-// replicaCPU is the CPU time of the slaves so far; false: there are none, or nobody can tell.
-func (t *target) replicaCPU() (sum time.Duration, ok bool) {
-	for _, pid := range t.replicas {
-		cpu, err := bench.ProcessCPU(pid)
-		if err != nil {
-			return 0, false
-		}
-		sum += cpu
-	}
-	return sum, len(t.replicas) > 0
 }
 
 // properties reads lines key=value, which is all of the format that a broker's answer uses.
@@ -169,7 +187,7 @@ func (e *evicted) percent() float64 {
 func (t *target) evict() (*evicted, error) {
 	dir := t.logDir
 	if dir == "" && t.started != nil {
-		dir = filepath.Join(t.started.dir, "store", "commitlog")
+		dir = filepath.Join(t.started.Dir, "store", "commitlog")
 	}
 	if dir == "" {
 		return nil, errors.New("the broker does not tell where its files are, or is on another machine")

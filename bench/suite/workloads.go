@@ -9,6 +9,7 @@ import (
 
 	"skylark/bench"
 	"skylark/bench/internal/coldload"
+	"skylark/bench/internal/runner"
 )
 
 // Better is the direction of a figure.
@@ -130,13 +131,13 @@ func send(name string, size, conns, window, topics int) *workload {
 		}
 		o.Size, o.Conns, o.Window, o.Topics = size, conns, window, topics
 		o.Count, o.Duration = e.count(sendCount), e.limit(sendLimit)
-		before, _ := e.t.replicaCPU()
+		before, _ := runner.CPU(e.t.replicas...)
 		r, err := e.run(ctx, o)
 		if err != nil {
 			return nil, err
 		}
 		values := throughput(r)
-		if after, ok := e.t.replicaCPU(); ok && r.Messages > 0 {
+		if after, err := runner.CPU(e.t.replicas...); err == nil && len(e.t.replicas) > 0 && r.Messages > 0 {
 			spent := float64((after - before).Microseconds())
 			values = append(values, value{"slaves' CPU", "µs/msg", Lower, spent / float64(r.Messages)})
 		}

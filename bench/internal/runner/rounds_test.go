@@ -1,6 +1,7 @@
-package rounds
+package runner
 
 import (
+	"fmt"
 	"io"
 	"testing"
 
@@ -46,4 +47,12 @@ func TestDisturbedRoundsAreRepeated(t *testing.T) {
 	f(Disturbance{0.02, 1}, Ticks{1000, 100}, Ticks{1000, 20})
 	f(Disturbance{0.2, 2}, Ticks{1000, 100}, Ticks{1000, 100}, Ticks{1000, 200})
 	require.ErrorIs(t, new(Disturbance).Run(func() error { return io.EOF }), io.EOF)
+}
+
+func TestEachRoundBeginsWithAnotherTarget(t *testing.T) {
+	order := ""
+	for round, target := range Turns(3, []string{"a", "b"}) {
+		order += fmt.Sprint(round, target)
+	}
+	require.Equal(t, "1a1b2b2a3a3b", order)
 }

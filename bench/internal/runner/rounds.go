@@ -1,10 +1,36 @@
-// Package rounds judges measurements that are repeated in turns on a noisy machine.
-package rounds
+// Package runner is what the benchmark commands share. It starts brokers, gives targets turns on a noisy machine, counts
+// their CPU time, judges the rounds and prints tables.
+package runner
 
 import (
+	"iter"
 	"math"
 	"slices"
+	"strings"
 )
+
+// Turns yields each target once a round, with the round's number from 1. Each round begins with another target.
+func Turns[T any](rounds int, targets []T) iter.Seq2[int, T] {
+	return func(yield func(int, T) bool) {
+		for i := range rounds * len(targets) {
+			if round := i / len(targets); !yield(round+1, targets[(i+round)%len(targets)]) {
+				return
+			}
+		}
+	}
+}
+
+// Table writes Markdown. The first line is the heading, and the columns after the labels are aligned to the right.
+func Table(labels int, lines [][]string) string {
+	var b strings.Builder
+	for i, line := range lines {
+		b.WriteString("| " + strings.Join(line, " | ") + " |\n")
+		if i == 0 {
+			b.WriteString("|" + strings.Repeat(" --- |", labels) + strings.Repeat(" ---: |", len(line)-labels) + "\n")
+		}
+	}
+	return b.String()
+}
 
 // Median returns the middle of at least one value.
 func Median(v []float64) float64 {
