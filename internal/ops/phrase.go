@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -53,19 +54,24 @@ func (s *Session) Phrases(err error) map[string]Phrase {
 	return all
 }
 
-var formatVerb = regexp.MustCompile(`%[-+#.\d]*[a-zA-Z%]`)
+var formatVerb = regexp.MustCompile(`(%[-+#.\d]*)(?:\[([1-9]\d*)\])?([a-zA-Z%])`)
 
 func collectPhrases(all map[string]Phrase, value any) {
 	switch p := value.(type) {
 	case kindError:
 		collectPhrases(all, p.error)
 	case *phrase:
-		args := []string{}
+		args, next := []string{}, 0
 		id := formatVerb.ReplaceAllStringFunc(p.format, func(verb string) string {
-			if verb == "%%" || len(args) == len(p.args) {
+			parts := formatVerb.FindStringSubmatch(verb)
+			if index, err := strconv.Atoi(parts[2]); err == nil {
+				verb, next = parts[1]+parts[3], index-1
+			}
+			if verb == "%%" || next >= len(p.args) {
 				return verb[1:]
 			}
-			arg := p.args[len(args)]
+			arg := p.args[next]
+			next++
 			collectPhrases(all, arg)
 			args = append(args, fmt.Sprintf(strings.Replace(verb, "w", "v", 1), arg))
 			return "{}"

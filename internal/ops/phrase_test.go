@@ -18,3 +18,8 @@ func TestPhrasesKeepArgumentsApart(t *testing.T) {
 		`"x; y" is wrong`: {"{} is wrong", []string{`"x; y"`}},
 	}, s.Phrases(Invalidf("%q is wrong", "x; y")))
 }
+
+func TestPhrasesRepeatAnIndexedArgument(t *testing.T) {
+	require.Equal(t, map[string]Phrase{`a has b; add "a" b`: {"{} has {}; add {} {}", []string{"a", "b", `"a"`, "b"}}},
+		NewSession(Target{}).Phrases(Invalidf("%s has %s; add %[1]q %s", "a", "b")))
+}
