@@ -182,6 +182,8 @@ func (s *TimerMessageStore) take() *snapshot {
 	m := mark{phy: s.since, valid: true, seal: s.sealWheel()}
 	if s.rebuilding() { // a crash repeats the rebuild
 		offset, readTime, m.seal = int64(s.again.until), s.again.before, s.rebuildSeal(s.again.oldest)
+	} else if until := s.replacedUntil.Load(); until > 0 && readTime <= until {
+		m.seal = s.rebuildSeal(m.seal.oldest)
 	}
 	if s.since < 0 {
 		m.phy, m.quiet = s.o.Store.MaxPhyOffset(), !s.active

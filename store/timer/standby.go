@@ -285,6 +285,7 @@ func (s *TimerMessageStore) noteStandby(at codec.QueueOffset, rec *codec.Record,
 			s.copies = rolls{}
 		}
 		s.copies.note(rec, out)
+		s.replacedUntil.Store(max(s.replacedUntil.Load(), s.writeTime+s.window, s.readTime+s.window))
 	}
 }
 

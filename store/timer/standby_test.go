@@ -130,6 +130,29 @@ func TestStandbyRolls(t *testing.T) {
 	}
 }
 
+// The wheel of a former standby can hold a message beside its later copy.
+func TestRestartAfterATakeoverRepeatsNoRolledMessage(t *testing.T) {
+	for death := 8; death < 24; death += short.Pick(3, 1) {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPair(t, setup{window: 10})
+			p.master.put("far", 45*time.Second)
+			after(6 * time.Second)
+			for range death - 6 {
+				after(time.Second)
+				p.copyLog()
+			}
+			p.failOver()
+			p.slave.stop()
+			s := prepare(t, setup{window: 10, fs: p.slave.fs})
+			require.NoError(t, s.Load())
+			require.NoError(t, s.Start())
+			after(time.Minute)
+			require.Equal(t, []string{"far"}, s.delivered(), "died at %d", death)
+			s.stop()
+		})
+	}
+}
+
 func TestTakeoverReadsNoRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, setup{file: 1 << 20})

@@ -209,23 +209,25 @@ type TimerMessageStore struct {
 	worstLate  atomic.Int64
 
 	// The goroutine's own.
-	standby    *standby // nil unless the service follows a master
-	stoodBy    bool
-	pruned     int64 // ms, see pruneCopies
-	copies     rolls // later copies of messages that may still have a unit from the time of standby
-	cur        *slotRun
-	begun      map[int64]*slotRun // later slots from which evacuate has delivered
-	marked     bool               // begin has nothing to do
-	units      reader
-	buf        []byte
-	retryAt    int64
-	complained int64
-	known      map[codec.PhyOffset]struct{} // have a unit behind the checkpoint
-	done       map[string]int               // delivered after the checkpoint
-	doneUntil  int64                        // … and due before
-	catchUp    codec.QueueOffset            // the end of the timer topic at the last start or rebuild
-	rolled     rolls                        // see hasRolled
-	rebuilt    int64                        // steady ms
+	standby *standby // nil unless the service follows a master
+	stoodBy bool
+	pruned  int64 // ms, see pruneCopies
+	copies  rolls // later copies of messages that may still have a unit from the time of standby
+	// replacedUntil is the last slot that may have such a unit. No file has copies, so until then a start rebuilds the wheel.
+	replacedUntil atomic.Int64
+	cur           *slotRun
+	begun         map[int64]*slotRun // later slots from which evacuate has delivered
+	marked        bool               // begin has nothing to do
+	units         reader
+	buf           []byte
+	retryAt       int64
+	complained    int64
+	known         map[codec.PhyOffset]struct{} // have a unit behind the checkpoint
+	done          map[string]int               // delivered after the checkpoint
+	doneUntil     int64                        // … and due before
+	catchUp       codec.QueueOffset            // the end of the timer topic at the last start or rebuild
+	rolled        rolls                        // see hasRolled
+	rebuilt       int64                        // steady ms
 	// lateRecalls are the keys of the recalls in late; overdue those of recalls that met nothing, or roll on, although their
 	// slot is long over, after a stop, with the time at which that was seen.
 	lateRecalls map[string]bool
