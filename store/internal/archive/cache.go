@@ -151,7 +151,7 @@ func (a *Archive) download(key partKey, ref blockRef, p *part) {
 		return
 	}
 	if errors.Is(p.err, fs.ErrNotExist) {
-		if key.missing {
+		if key.missing && !errors.Is(p.err, errReplaced) {
 			a.damaged.Add(1)
 			p.err = lossError(key.segment, "missing")
 		} else {

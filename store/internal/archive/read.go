@@ -2,7 +2,6 @@ package archive
 
 import (
 	"errors"
-	"io/fs"
 	"math"
 	"slices"
 	"sort"
@@ -109,11 +108,7 @@ func (a *Archive) read(k base.QueueKey, offset, end int64, u urgency) (Cursor, e
 				return Cursor{Next: end}, err
 			}
 		}
-		c, err := a.readSpan(sp.segment, offset, min(sp.To, end), u)
-		if !errors.Is(err, fs.ErrNotExist) {
-			return c, err
-		}
-		if now, _ := a.catalog.from(k, offset); now == sp { // else it was replaced meanwhile
+		if c, err := a.readSpan(sp.segment, offset, min(sp.To, end), u); !errors.Is(err, errReplaced) {
 			return c, err
 		}
 	}
