@@ -46,7 +46,10 @@
 //
 // TestMirrorSeeds adds a second group that mirrors the first, and gives both the same kinds of fault. The copy must be exact
 // after each episode. In the end the mirror is promoted, by force for odd seeds, and the ledger must hold at the copy.
-// TestMirrorChanges adds an operator at the source, a byte limit at the copy, and the way back.
+// TestMirrorChanges runs every command of `skylark admin` that changes something at the source. The copy must then equal
+// the source, or the status, the metrics and an alert of deploy/monitoring must all show each difference, until the
+// operator has mended it. Users and broker settings are each site's own. A byte limit at the copy, a promotion and
+// the way back follow.
 //
 // # Virtual time
 //

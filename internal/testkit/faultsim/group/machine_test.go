@@ -14,6 +14,7 @@ import (
 	"skylark/config"
 	"skylark/controller"
 	"skylark/internal/clock"
+	"skylark/internal/metrics"
 	"skylark/internal/objstore"
 	"skylark/internal/vfs"
 	"skylark/reactor"
@@ -50,8 +51,9 @@ type process struct {
 	machine *machine
 	net     *network
 	close   func(context.Context) error
-	leads   func() error // of a broker
-	ready   func() error // of a broker
+	leads   func() error                       // of a broker
+	ready   func() error                       // of a broker
+	collect func(*metrics.Scrape) metrics.Node // of a broker
 	// The rest is guarded by network.mu.
 	paused, dead bool
 	tickers      map[*ticker]struct{}
@@ -169,7 +171,7 @@ func (p *process) startBroker() error {
 	if err != nil {
 		return err
 	}
-	p.leave, p.close, p.leads, p.ready = b.Leave, b.Close, b.Leads, b.Ready
+	p.leave, p.close, p.leads, p.ready, p.collect = b.Leave, b.Close, b.Leads, b.Ready, b.Collect
 	return b.Start()
 }
 

@@ -2,9 +2,8 @@ package group
 
 import (
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -42,66 +41,6 @@ func (w *mirrored) changeSource() {
 		}
 		w.pass(w.upTo(1500 * time.Millisecond))
 	}
-}
-
-// followsChanges reports whether the copy has what the source has. Where the status names a queue, which also raises the
-// metric and its alert, it deletes the copy as the manual says.
-func (w *mirrored) followsChanges() bool {
-	w.producer.serveChecks()
-	source, target, m := w.awaitMaster(), w.copy.awaitMaster(), w.status()
-	if slices.Contains(m.Omitted, changingTopic) || slices.ContainsFunc(m.Topics, func(t insight.MirrorTopic) bool {
-		return t.Name == changingTopic && len(t.Queues) > 0
-	}) {
-		w.copy.observer.callAt(target, deleteTopic(changingTopic))
-		w.pass(2 * time.Second)
-		return false
-	}
-	var theirs, ours body.TopicConfigSerializeWrapper
-	w.fetch(source, codec.ReqGetAllTopicConfig, &theirs)
-	w.copy.fetch(target, codec.ReqGetAllTopicConfig, &ours)
-	want, got := theirs.TopicConfigTable[changingTopic], ours.TopicConfigTable[changingTopic]
-	if want == nil || got == nil {
-		return want == got
-	}
-	same := maps.Equal(want.Attributes, got.Attributes) && want.WriteQueueNums == got.WriteQueueNums
-	for id := range want.ReadQueueNums {
-		same = same && w.hasCopy(slot{changingTopic, id, 0})
-	}
-	there, here, offset := w.tablesOf(source), w.copy.tablesOf(target), offsetKey(changingGroup, slot{changingTopic, 0, 0})
-	keys := []string{"whole group " + changingGroup, offset, "mode " + changingTopic + "@" + changingGroup}
-	if there[keys[0]] == "" {
-		keys = keys[:1]
-	} else if there[offset] == "" { // a group follows once it has an offset
-		keys = nil
-	}
-	if bounds := w.copy.observer.callAt(target, pull(codec.ToolsConsumerGroup, slot{changingTopic, 0, 0})); bounds != nil {
-		number := func(text string) int { n, _ := strconv.Atoi(text); return n }
-		for _, side := range []tables{there, here} { // all offsets beyond an end of the queue mean the same
-			if side[offset] != "" {
-				at := max(number(side[offset]), number(bounds.Get("minOffset")))
-				side[offset] = fmt.Sprint(min(at, number(bounds.Get("maxOffset"))))
-			}
-		}
-	}
-	for _, key := range keys {
-		if there[key] != here[key] && (there[key] != "" || key == keys[0]) {
-			w.note("%s is %q at the source and %q at the copy", key, there[key], here[key])
-			same = false
-		}
-	}
-	return same
-}
-
-// hasCopy compares the messages that the source serves with those at the same offsets of the copy.
-func (w *mirrored) hasCopy(queue slot) bool {
-	copies, target := map[slot]string{}, w.copy.awaitMaster()
-	for _, d := range w.copy.readQueue(target, codec.ToolsConsumerGroup, queue) {
-		copies[d.at] = d.body
-	}
-	kept := skipsTo(w.copy.observer.callAt(target, pull(codec.ToolsConsumerGroup, queue))) // by the copy's own retention
-	return !slices.ContainsFunc(w.readQueue(w.awaitMaster(), codec.ToolsConsumerGroup, queue), func(d delivery) bool {
-		return d.at.offset >= kept && copies[d.at] != d.body
-	})
 }
 
 const targetNameServer = "127.0.0.41:9876"
@@ -168,45 +107,63 @@ func TestMirrorSwitch(t *testing.T) {
 // TestMirrorChanges moves a topic to a second group and back, while its settings change and both groups fail.
 func TestMirrorChanges(t *testing.T) {
 	withTwoSites(t, func(old, standby *world) {
-		(&mirrored{old, standby}).moveWithChanges(sourceNameServer, insight.PromoteMirror)
-		(&mirrored{standby, old}).moveWithChanges(targetNameServer, pick(old.rnd, insight.PromoteMirror, insight.ForceMirror))
+		(&mirrored{old, standby}).moveWithChanges(insight.PromoteMirror)
+		(&mirrored{standby, old}).moveWithChanges(pick(old.rnd, insight.PromoteMirror, insight.ForceMirror))
 	})
 }
 
-func (w *mirrored) moveWithChanges(nameServer string, promotion insight.MirrorAction) {
+func (w *mirrored) moveWithChanges(promotion insight.MirrorAction) {
 	const timerTopic, delay = "Timers", 90 * time.Second
-	for _, name := range []string{changingTopic, timerTopic} { // on the way back, they have diverged
-		w.copy.must(w.copy.awaitService(), deleteTopic(name))
+	w.copy.must(w.copy.awaitService(), deleteTopic(timerTopic)) // on the way back, it has diverged
+	w.prepareSource()
+	there := w.tablesOf(w.awaitMaster())
+	for key := range w.copy.tablesOf(w.copy.awaitMaster()) { // a group without offsets has not moved, and would stay
+		if name, ok := strings.CutPrefix(key, "group "); ok && isChanging(name) && there[key] == "" {
+			w.copy.must(w.copy.awaitMaster(), deleteGroup(name))
+		}
 	}
-	w.copy.must(w.copy.awaitService(), deleteGroup(changingGroup))
-	w.must(w.awaitService(), putTopic(changingTopic, 2))
 	w.must(w.awaitService(), putTopic(timerTopic, 1))
-	timer, user := w.newMessage(timed, timerTopic, 0), w.credentials()
-	timer.due, timer.body = time.Now().Add(delay), "timer of "+nameServer
+	user := w.credentials()
+	w.await("the mirror is created", func() bool {
+		_, _, err := w.copy.run("mirror create", "m", "--from="+w.nameServer(), "--topics="+changingTopic+"*,"+timerTopic,
+			"--sourceAccessKey="+user.AccessKey, "--sourceSecretKey="+user.SecretKey)
+		w.note("mirror create: %v", err)
+		for name := range w.copy.changingTopics() { // retention may have left nothing to compare
+			if err != nil && strings.Contains(err.Error(), "topic "+name+":") {
+				w.copy.must(w.copy.awaitService(), deleteTopic(name))
+			}
+		}
+		return err == nil
+	})
+	w.administer()
+	w.prepareSource()
+	timer := w.newMessage(timed, timerTopic, 0)
+	timer.due, timer.body = time.Now().Add(delay), "timer of "+w.nameServer()
 	w.must(w.awaitService(), timer.request())
-	w.tell(insight.MirrorChange{Action: insight.CreateMirror,
-		Login: &insight.MirrorLogin{AccessKey: user.AccessKey, SecretKey: user.SecretKey},
-		Spec:  &insight.MirrorSpec{From: []string{nameServer}, Broker: brokerName, Topics: []string{changingTopic, timerTopic}}})
 	for range 3 {
 		w.copy.strike()
 		w.changeSource()
 		w.mixedFaults()
 		w.repairAll()
-		w.copy.repairAll()
-		w.await("the copy follows the changes", w.followsChanges)
+		w.reconcile()
 	}
 	if w.rnd.IntN(2) == 0 && time.Until(timer.due) > 20*time.Second {
 		for range 4 {
 			w.copy.rollLog(w.copy.awaitService())
 		}
 		w.copy.limitLog()
+		w.copy.noteExpired()
 	}
 	w.tell(insight.MirrorChange{Action: promotion})
 	w.copy.mixedFaults()
 	w.copy.repairAll()
 	elapse(max(time.Until(timer.due), 0) + 2*time.Second)
 	w.await("the source is no longer needed", func() bool { m := w.status(); return m.SourceIdle || m.Ended })
+	w.note("timers at the source: %v", w.contents(slot{topic: timerTopic}))
 	got := w.copy.readQueue(w.copy.awaitMaster(), codec.ToolsConsumerGroup, slot{timerTopic, 0, 0})
 	w.expectExactly("timers", slices.DeleteFunc(got, func(d delivery) bool { return d.body != timer.body }), timer.body)
+	if differences := w.differences(); len(differences) > 0 {
+		w.failf("changed by the promotion: %v", differences)
+	}
 	w.tell(insight.MirrorChange{Action: insight.DeleteMirror})
 }

@@ -30,7 +30,9 @@ type world struct {
 	administrator *administrator
 	workloads     []workload
 	archivist     *archivist
-	agedTo        int64 // the log files that begin before it may expire
+	commands      []string                   // of `skylark admin` that have succeeded
+	expired       map[slot]codec.QueueOffset // where queues may begin after a limit of the log
+	agedTo        int64                      // the log files that begin before it may expire
 
 	working      sync.WaitGroup
 	resting      atomic.Bool
