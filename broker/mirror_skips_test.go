@@ -132,3 +132,21 @@ func TestMirrorNoticesARecreationWithoutItsLastCopy(t *testing.T) {
 		target.requireHealthy()
 	})
 }
+
+func TestMirrorWarnsOfAnAttributeThatOnlyTheTargetHas(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		target.limitTopic("T", 2, "+reserve.time=1")
+		require.Contains(t, string(target.tryMirror(source.creation()).Body), "attribute reserve.time only here")
+	})
+}
+
+func TestMirrorGoesOnFollowingAGroupThatHasLostItsOffsets(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		source.commit("g", "T", 0, 0)
+		target.mirror(source.creation("T"))
+		source.recreateTopic("T")
+		permitted(t, source.groupAttribute("+max.receive.rate", "5"))
+		elapse(settleTime)
+		require.Equal(t, map[string]string{"max.receive.rate": "5"}, target.groups.Get("g").Config.Attributes)
+	})
+}

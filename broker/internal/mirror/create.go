@@ -246,7 +246,7 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 	for _, n := range list {
 		switch {
 		case n.refusal == nil && n.state.ordinary():
-			report.Topics = append(report.Topics, n.name)
+			report.Topics, report.Warnings = append(report.Topics, n.name), append(report.Warnings, a.ownAttributes(n.name)...)
 		case n.refusal != nil && (n.state.ordinary() || codec.IsRetryTopic(n.name)):
 			problems = append(problems, fmt.Sprintf("topic %s: %v", n.name, n.refusal))
 		case n.refusal != nil:

@@ -33,8 +33,10 @@ const groupPrefix = "group "
 // wantedGroups returns the groups of the mirrored topics. The value is false once one of a group's topics is promoted.
 func (r *runner) wantedGroups(s *survey) map[string]bool {
 	rec, follows := r.record(), map[string]bool{}
+	leaving := rec.leaving()
 	for name := range s.catalog.groups {
-		if (len(r.Spec.Topics) == 0 || rec.referral != nil) && !rec.Closed {
+		_, known := rec.groups[name] // it may have lost its offsets with a topic
+		if (len(r.Spec.Topics) == 0 || rec.referral != nil) && !rec.Closed || known && !leaving {
 			follows[name] = true
 		}
 	}

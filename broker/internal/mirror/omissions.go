@@ -126,3 +126,15 @@ func (r *runner) seesAllWaiting(c *catalog) bool {
 		return name != codec.OpHalfTopic && r.refused[name] != nil
 	})
 }
+
+// ownAttributes warns of those that an existing topic has only here. On the way back, the source may have removed them.
+func (a *admission) ownAttributes(name string) (warnings []string) {
+	if t := a.svc.o.Topics.Get(name); t != nil && !a.src.asConsumer() {
+		for _, key := range slices.Sorted(maps.Keys(t.Config.Attributes)) {
+			if _, shared := a.catalog.topics[name].Attributes[key]; !shared {
+				warnings = append(warnings, fmt.Sprintf("topic %s has the attribute %s only here, and keeps it", name, key))
+			}
+		}
+	}
+	return warnings
+}

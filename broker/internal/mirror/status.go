@@ -46,6 +46,11 @@ func (r *runner) describe(s *survey) {
 	for _, name := range r.unpurged(s.catalog) {
 		omitted, warnings = append(omitted, "purge of "+name), append(warnings, purgeWarning(name, s.catalog))
 	}
+	for _, name := range slices.Sorted(maps.Keys(r.heldBack)) {
+		if r.heldBack[name] && r.record().topics[name].exact() {
+			warnings = append(warnings, "some offsets of topic "+name+" wait until its queues, retries and dead letters are copied")
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.Warnings, r.report.Upstream = limitWarnings(warnings), s.catalog.upstream()

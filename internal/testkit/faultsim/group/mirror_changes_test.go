@@ -117,8 +117,8 @@ func (w *mirrored) moveWithChanges(promotion insight.MirrorAction) {
 	w.copy.must(w.copy.awaitService(), deleteTopic(timerTopic)) // on the way back, it has diverged
 	w.prepareSource()
 	there := w.tablesOf(w.awaitMaster())
-	for key := range w.copy.tablesOf(w.copy.awaitMaster()) { // a group without offsets has not moved, and would stay
-		if name, ok := strings.CutPrefix(key, "group "); ok && isChanging(name) && there[key] == "" {
+	for key, own := range w.copy.tablesOf(w.copy.awaitMaster()) { // a group without offsets has not moved, and would stay
+		if name, ok := strings.CutPrefix(key, "whole group "); ok && isChanging(name) && there[key] != own {
 			w.copy.must(w.copy.awaitMaster(), deleteGroup(name))
 		}
 	}
@@ -135,6 +135,7 @@ func (w *mirrored) moveWithChanges(promotion insight.MirrorAction) {
 		}
 		return err == nil
 	})
+	w.reconcile()
 	w.administer()
 	w.prepareSource()
 	timer := w.newMessage(timed, timerTopic, 0)

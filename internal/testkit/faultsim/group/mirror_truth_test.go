@@ -102,12 +102,18 @@ func (s signals) reveal(subject string) bool {
 		return s.series["skylark_mirror_up"] == 0
 	case s.state != ops.MirrorStopped:
 		return false
+	case strings.HasPrefix(subject, "offsets of "):
+		return s.warnsOf(subject) && len(s.failing) > 0 || s.reveal(strings.TrimPrefix(subject, "offsets of "))
 	case strings.Contains(subject, codec.RetryTopicPrefix) && s.reveal("topic "+changingTopic): // a purge covers the retries
 		return true
 	case slices.Contains(s.failing, strings.TrimPrefix(subject, "topic ")):
 		return s.series["skylark_mirror_failing_queues"] == float64(len(s.failing))
 	}
-	return s.series["skylark_mirror_omissions"] > 0 && strings.Contains(strings.Join(s.warnings, "\n"), subject+" ")
+	return s.series["skylark_mirror_omissions"] > 0 && s.warnsOf(subject)
+}
+
+func (s signals) warnsOf(subject string) bool {
+	return strings.Contains(strings.Join(s.warnings, "\n"), subject+" ")
 }
 
 // expectTruth waits until the copy equals the source wherever the operator is not told otherwise.
@@ -201,7 +207,7 @@ func (w *mirrored) differences() map[string]string {
 			compare("topic "+queue.topic, mode, there[mode], here[mode])
 		}
 		if queue.queueID < theirs[queue.topic].ReadQueueNums {
-			compare("topic "+queue.topic, key, w.copy.clamp(queue, there[key]), w.copy.clamp(queue, here[key]))
+			compare("offsets of topic "+queue.topic, key, w.copy.clamp(queue, there[key]), w.copy.clamp(queue, here[key]))
 		}
 	}
 	for key := range here {
