@@ -150,3 +150,17 @@ func TestMirrorGoesOnFollowingAGroupThatHasLostItsOffsets(t *testing.T) {
 		require.Equal(t, map[string]string{"max.receive.rate": "5"}, target.groups.Get("g").Config.Attributes)
 	})
 }
+
+func TestMirrorFollowsTheResetOfAGroupThatWasCreatedAgain(t *testing.T) {
+	twoSites(t, "", func(t *testing.T, source, target *site) {
+		source.sendN("T", 0, 5)
+		source.commit("g", "T", 0, 5)
+		target.mirror(source.creation())
+		require.NoError(t, source.manage.DeleteGroup("g", false))
+		elapse(settleTime)
+		source.createGroup("g", nil)
+		source.commit("g", "T", 0, 1)
+		elapse(settleTime)
+		require.Equal(t, 1, target.offsetOf("T"))
+	})
+}

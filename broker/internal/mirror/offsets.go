@@ -172,7 +172,8 @@ func (r *runner) applyOffsets(s *survey) error {
 func (r *runner) saveOffsets() error {
 	rec, byTopic := r.record(), map[string]map[string]map[int32]codec.QueueOffset{}
 	for k, at := range r.theirs {
-		if !rec.topics[k.topic].exact() || r.svc.o.Groups.Get(k.group) == nil {
+		// An offset can outlast its group, which may come back and be reset.
+		if _, kept := r.svc.o.Offsets.Query(k.group, k.topic, k.id); !kept || !rec.topics[k.topic].exact() {
 			delete(r.theirs, k)
 			continue
 		}

@@ -194,6 +194,7 @@ func (w *mirrored) updateTopic() {
 		w.expectTruth()
 		update("--perm=RW")
 	default:
+		elapse(4 * time.Second) // for delayed messages
 		for key := range w.tablesOf(w.awaitMaster()) {
 			if name, ok := strings.CutPrefix(key, "group "); ok && strings.HasPrefix(name, changingGroup) {
 				w.admin("group reset", name, changingTopic, "--to=latest")
