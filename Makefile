@@ -100,9 +100,9 @@ IMPORTS  = $(GO) list -tags '$(TAGS)' -f '{{.ImportPath}} {{.TestImports}} {{.XT
 ONE_THREAD = -exec 'env CGO_ENABLED=0 GOMAXPROCS=1'
 race: CGO_ENABLED := 1
 race: ## Run the tests with the race detector
-	$(IMPORTS) | awk '/synctest|servicetest/ && $$1 != "$(GROUP)" { print $$1 }' | xargs -r $(RACE) $(ONE_THREAD)
+	$(IMPORTS) | awk '/synctest|servicetest|brokertest/ && $$1 != "$(GROUP)" { print $$1 }' | xargs -r $(RACE) $(ONE_THREAD)
 	$(IMPORTS) | awk '$$1 == "$(GROUP)" { print $$1 }' | xargs -r -I{} $(RACE) $(ONE_THREAD) {} $(SIMULATED)
-	$(IMPORTS) | awk '!/synctest|servicetest|^skylark.test.lint / { print $$1 }' | xargs -r $(RACE) -exec 'env CGO_ENABLED=0'
+	$(IMPORTS) | awk '!/synctest|servicetest|brokertest|^skylark.test.lint / { print $$1 }' | xargs -r $(RACE) -exec 'env CGO_ENABLED=0'
 
 fuzz: ## Fuzz the parsers
 	GO='$(GO)' FUZZTIME='$(FUZZTIME)' ./scripts/fuzz

@@ -8,9 +8,9 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"time"
 
 	"skylark/broker/dedup"
+	"skylark/broker/internal/inside"
 	"skylark/broker/internal/remoting"
 	"skylark/broker/internal/state"
 	"skylark/broker/pop"
@@ -23,7 +23,6 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/latency"
 	"skylark/internal/objstore"
-	"skylark/internal/shared/reqtable"
 	"skylark/internal/shared/servertls"
 	"skylark/internal/shared/storeconf"
 	"skylark/internal/vfs"
@@ -83,21 +82,10 @@ type Broker struct {
 	outdate    func() // closes outdated
 }
 
-// hooks replace parts of the environment in tests.
-type hooks struct {
-	pageCacheBusy func() bool
-	lookupHost    func(ctx context.Context, host string) ([]string, error)
-	interceptors  []reqtable.Interceptor
-
-	topicSyncTimeout time.Duration
-	maxLiteDeletions int
-	hostname         string
-}
-
 // New loads the configuration files and recovers the store. Nothing is served yet.
-func New(o Options) (*Broker, error) { return newBroker(o, hooks{}) }
+func New(o Options) (*Broker, error) { return newBroker(o, inside.Hooks{}) }
 
-func newBroker(o Options, h hooks) (*Broker, error) {
+func newBroker(o Options, h inside.Hooks) (*Broker, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS
 	}
@@ -116,7 +104,7 @@ func newBroker(o Options, h hooks) (*Broker, error) {
 	if err := o.Config.Check(o.FS); err != nil {
 		return nil, err
 	}
-	defaults, err := storeconf.ChooseDefaultsOn(h.hostname, o.FS, o.Config, b.log)
+	defaults, err := storeconf.ChooseDefaultsOn(h.Hostname, o.FS, o.Config, b.log)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/escape"
+	"skylark/broker/internal/inside"
 	"skylark/broker/internal/lite"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/localproxy"
@@ -114,11 +115,11 @@ func runtimeDeltas() func() []slog.Attr {
 	}
 }
 
-func (b *Broker) buildLite(h hooks) {
+func (b *Broker) buildLite(h inside.Hooks) {
 	b.lite = lite.New(lite.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Store: b.store, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Pop: func() *pop.Service { return b.receive.Engine() }, DrainSends: func() { b.produce.Drain() },
-		PushDeletions: func() { b.manage.NoteDeletions() }, MaxDeletions: h.maxLiteDeletions,
+		PushDeletions: func() { b.manage.NoteDeletions() }, MaxDeletions: h.MaxLiteDeletions,
 		MayMove: func() error { return b.admit.PopProgress() },
 		Evicted: func(via reactor.Conn, h *codec.NotifyUnsubscribeLiteRequestHeader) {
 			remoting.NotifyEvicted(b.server, b.clients.Consumers(), via, h)
@@ -178,7 +179,7 @@ func (b *Broker) recallElsewhere(topic, id string, due int64, handle func(broker
 }
 
 // buildServices connects the services and loads their files.
-func (b *Broker) buildServices(h hooks, crashed bool) error {
+func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 	b.buildPeers(h)
 	b.delivery = delivery.New(delivery.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Store: b.store,
@@ -255,13 +256,13 @@ func (b *Broker) buildManage(passedOver *passedover.Tracker) {
 	})
 }
 
-func (b *Broker) buildCluster(h hooks, crashed bool) (err error) {
+func (b *Broker) buildCluster(h inside.Hooks, crashed bool) (err error) {
 	b.cluster, err = cluster.New(cluster.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
 		Store: b.store, State: b.state.Log, Registrar: b.registrar, Access: b.access, Crashed: crashed, StoreFailed: b.storeFailed,
 		FollowsLogSize: b.defaults.FollowsLogSize(), TakeLogSize: b.takeLogSize,
 		Net: cluster.Network{Dialer: b.tls.Dialer(b.o.Dialer), HADialer: b.tls.ReplicationDialer(b.o.Dialer),
-			Credentials: b.access.Credentials(), Server: b.server, InFlight: b.inFlight, TopicSyncTimeout: h.topicSyncTimeout},
+			Credentials: b.access.Credentials(), Server: b.server, InFlight: b.inFlight, TopicSyncTimeout: h.TopicSyncTimeout},
 		Tables: cluster.Tables{Statics: b.statics, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes},
 		Services: cluster.Services{Delivery: b.delivery, Produce: b.produce, Receive: b.receive, Escape: b.escape,
 			RestartConsumers: b.clients.RestartConsumers, DescribeMember: b.clients.DescribeMember, Horizons: b.horizons,
@@ -274,13 +275,13 @@ func (b *Broker) buildCluster(h hooks, crashed bool) (err error) {
 }
 
 // buildPeers builds the parts that deal with name servers, other brokers and client connections.
-func (b *Broker) buildPeers(h hooks) {
-	if h.lookupHost == nil && b.o.Dialer == nil {
-		h.lookupHost = net.DefaultResolver.LookupHost
+func (b *Broker) buildPeers(h inside.Hooks) {
+	if h.LookupHost == nil && b.o.Dialer == nil {
+		h.LookupHost = net.DefaultResolver.LookupHost
 	}
 	b.registrar = registry.New(registry.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Dialer: b.tls.Dialer(b.o.Dialer), Self: b.self, Topics: b.topics,
-		Statics: b.statics, LookupHost: h.lookupHost, Credentials: b.access.Credentials(),
+		Statics: b.statics, LookupHost: h.LookupHost, Credentials: b.access.Credentials(),
 		InheritedName: b.defaults.NameIsInherited(), NameTaken: b.takeHostName,
 		Refers:      func() referral.Stage { return b.mirrors.Stage() },
 		MasterFound: func(addr, haAddr string) { b.cluster.MasterFound(addr, haAddr) },
@@ -312,19 +313,19 @@ func (b *Broker) buildPeers(h hooks) {
 	})
 }
 
-func (b *Broker) buildRemoting(h hooks) {
-	if h.pageCacheBusy == nil {
-		h.pageCacheBusy = b.store.PageCacheBusy
+func (b *Broker) buildRemoting(h inside.Hooks) {
+	if h.PageCacheBusy == nil {
+		h.PageCacheBusy = b.store.PageCacheBusy
 	}
 	b.admit = admit.New(admit.Options{Config: b.o.Config, Self: b.self, Gate: b.cluster.Gate(), Retries: b.retries,
 		Record: b.manage.QueuedRecord, ActsAsMaster: b.receive.Engine().Acting, Standby: b.cluster.RefuseInStandby,
-		Stalled: func() bool { return h.pageCacheBusy() || b.store.TransientStorePoolDeficient() }})
+		Stalled: func() bool { return h.PageCacheBusy() || b.store.TransientStorePoolDeficient() }})
 	b.remoting = remoting.New(remoting.Options{
 		Config: b.o.Config, Log: b.log, Self: b.self, InFlight: b.inFlight, Durable: b.durable, Topics: b.topics,
 		Groups: b.groups, Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Produce: b.produce,
 		Consume: b.consume, Receive: b.receive, Manage: b.manage, Cluster: b.cluster, Server: b.server,
 		Settings: b.remoteSettings(), Statics: b.statics, StaticQueues: b.staticQueues, Mirrors: b.mirrors,
-		Interceptors: h.interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.pageCacheBusy, Retire: b.retire,
+		Interceptors: h.Interceptors, Access: b.access, Admit: b.admit, PageCacheBusy: h.PageCacheBusy, Retire: b.retire,
 	})
 }
 

@@ -23,13 +23,14 @@ var brokerLayers = [][]string{
 	{"manage", "retention", "cluster"},
 	{"remoting", "collect"},
 	{"localproxy"},
+	{"inside"},
 	{"servicetest"},
 }
 
 // brokerServices are the packages that must not know a wire protocol.
 var brokerServices = []string{"produce", "consume", "receive", "manage", "clients", "lite", "retention"}
 
-// No package below the root imports it, so none can hold a *Broker.
+// Only the test harness imports the root from below, so no part can hold a *Broker.
 func TestBrokerImportsPointOneWay(t *testing.T) {
 	const internal = "skylark/broker/internal/"
 	layer := func(path string) int {
@@ -38,7 +39,7 @@ func TestBrokerImportsPointOneWay(t *testing.T) {
 		})
 	}
 	for _, p := range packages(t) {
-		if !strings.HasPrefix(p.ImportPath, "skylark/broker/") {
+		if !strings.HasPrefix(p.ImportPath, "skylark/broker/") || p.ImportPath == internal+"brokertest" {
 			continue
 		}
 		if strings.HasPrefix(p.ImportPath, internal) && layer(p.ImportPath) < 0 {

@@ -16,7 +16,8 @@ var floors = []struct{ name, dirs string }{
 	{"shared parts", "internal/shared"},
 	{"servers", "broker namesrv controller proxy standalone"},
 	{"tools", "tool admin internal/ops internal/cmdline"},
-	{"test kit", "internal/testkit skylarktest reactor/reactortest store/storetest broker/internal/servicetest"},
+	{"test kit", "internal/testkit skylarktest reactor/reactortest store/storetest " +
+		"broker/internal/servicetest broker/internal/brokertest"},
 	{"programs", "bench cmd examples test"},
 }
 

@@ -1,0 +1,108 @@
+package brokertest
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// StaticCluster has the topic T with two logical queues. The tests use queue 1.
+type StaticCluster struct {
+	t     *testing.T
+	Conf  string
+	epoch int64
+	items []body.LogicQueueMappingItem
+	A, B  *Instance
+}
+
+func NewStaticCluster(t *testing.T, conf string) *StaticCluster {
+	t.Parallel()
+	c := &StaticCluster{t: t, Conf: conf + "forwardTimeout=30000\nnamesrvAddr=" + StartNameServer(t) + "\n",
+		items: []body.LogicQueueMappingItem{{BrokerName: "broker-a", EndOffset: -1}}}
+	c.A, c.B = StartReplica(t, c.Conf), StartReplica(t, c.Conf+"brokerName=broker-b\n")
+	c.tell(c.A, c.items)
+	c.tell(c.B, nil)
+	for _, b := range []*Instance{c.A, c.B} {
+		b.CreateGroup("G", func(*body.SubscriptionGroupConfig) {})
+		b.Registrar.RegisterAll()
+	}
+	return c
+}
+
+func (c *StaticCluster) tell(b *Instance, items []body.LogicQueueMappingItem) {
+	c.t.Helper()
+	req := StaticRequest(c.t, "T", c.epoch, 0, func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
+		if d.BrokerName, d.TotalQueues = b.Options.Config.Broker().BrokerName, 2; items != nil {
+			d.HostedQueues[1], h.ReadQueueNums, h.WriteQueueNums = items, 4, 4
+		}
+	})
+	answer := b.Do(req)
+	require.Equal(c.t, codec.RespSuccess, answer.Code, answer.Remark)
+}
+
+// BeginMove and place are the steps of mqadmin remappingStaticTopic.
+func (c *StaticCluster) BeginMove(from, to *Instance) {
+	c.epoch++
+	c.items = append(c.items, body.LogicQueueMappingItem{Gen: int32(c.epoch), QueueID: int32(c.epoch) + 1,
+		BrokerName: to.Options.Config.Broker().BrokerName, LogicOffset: -1, EndOffset: -1})
+	c.tell(to, c.items)
+	c.tell(from, c.items)
+}
+
+func (c *StaticCluster) Place(leader *Instance, at int64) {
+	c.items[len(c.items)-1].LogicOffset = at
+	c.tell(leader, c.items)
+}
+
+// Send returns the logical offset, once the message can be read.
+func (c *StaticCluster) Send(leader *Instance, text string) string {
+	c.t.Helper()
+	physical := c.items[len(c.items)-1].QueueID
+	before := leader.Store().MaxOffset("T", physical)
+	answer := leader.MustSend("T", 1, "", text)
+	require.Equal(c.t, "1", answer.Get("queueId"))
+	leader.WaitQueue("T", int(physical), int(before)+1)
+	return answer.Get("queueOffset")
+}
+
+// Read pulls to the end as a client does, and returns "offset:body" of each message.
+func (c *StaticCluster) Read(leader *Instance, at codec.QueueOffset) (got []string) {
+	c.t.Helper()
+	for {
+		answer, h := leader.Pull("T", 1, at)
+		if answer.Code == codec.RespPullNotFound {
+			require.Equal(c.t, at, h.NextBeginOffset)
+			return got
+		}
+		require.Contains(c.t, []int{codec.RespSuccess, codec.RespPullRetryImmediately}, answer.Code, answer.Remark)
+		require.Greater(c.t, h.NextBeginOffset, at)
+		for _, rec := range Records(c.t, answer.Body) {
+			got = append(got, fmt.Sprintf("%d:%s", int64(rec.QueueOffset)+*h.OffsetDelta, rec.Body))
+		}
+		at = h.NextBeginOffset
+	}
+}
+
+// StaticRequest is what mqadmin updateStaticTopic sends.
+func StaticRequest(t *testing.T, topicName string, epoch int64, queues int32,
+	alter func(h *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail)) *codec.Command {
+	d := &body.TopicQueueMappingDetail{TopicQueueMappingInfo: body.TopicQueueMappingInfo{BrokerName: "broker-a",
+		Epoch: epoch, Scope: codec.MetadataScopeGlobal, Topic: topicName, TotalQueues: queues},
+		HostedQueues: map[int32][]body.LogicQueueMappingItem{}}
+	for id := range queues {
+		d.HostedQueues[id] = []body.LogicQueueMappingItem{{BrokerName: "broker-a", QueueID: id, EndOffset: -1,
+			TimeOfEnd: -1, TimeOfStart: -1}}
+	}
+	h := &codec.CreateTopicRequestHeader{Topic: topicName, DefaultTopic: codec.AutoCreateTopicKey, ReadQueueNums: queues,
+		WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG"}
+	if alter != nil {
+		alter(h, d)
+	}
+	data, err := body.Encode(d)
+	require.NoError(t, err)
+	return Request(codec.ReqUpdateAndCreateStaticTopic, h, data)
+}

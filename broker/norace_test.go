@@ -1,6 +1,0 @@
-//go:build !race
-
-package broker
-
-// raceEnabled shortens what the race detector makes slow.
-const raceEnabled = false

@@ -1,0 +1,205 @@
+package messaging_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/vfs"
+)
+
+// A message that is returned again and again comes back after 10 s, 30 s, a minute, and so on, and is dead in
+// the end.
+func TestRetriesAndDeadLetter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true, Conf: "serverChannelMaxIdleTimeSeconds=100000\n"})
+		b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryMaxTimes = 3 })
+		first := OffsetOf(t, b.MustSend("T", 2, "TAGS\x01A\x02KEYS\x01k\x02mine\x01yes", "again"))
+		at, retry := first, codec.RetryTopic("G")
+		for times, delay := range []time.Duration{10 * time.Second, 30 * time.Second, time.Minute} {
+			began := time.Now()
+			require.Equal(t, codec.RespSuccess, b.SendBack("G", at, 0, nil).Code)
+			answer, h := b.Pulled(AwaitFor(t, b.Begin(PullRequest("G", retry, 0, codec.QueueOffset(times),
+				MaxSuspend)), MaxSuspend))
+			require.Equal(t, codec.RespSuccess, answer.Code, answer.Remark)
+			require.InDelta(t, delay.Seconds(), time.Since(began).Seconds(), 0.5)
+			require.EqualValues(t, times+1, h.NextBeginOffset)
+			rec := Records(t, answer.Body)[0]
+			at = rec.PhyOffset
+			require.EqualValues(t, times+1, rec.ReconsumeTimes)
+			require.Equal(t, "again", string(rec.Body))
+			require.Equal(t, "T", Prop(t, rec, codec.PropRetryTopic))
+			require.Equal(t, OffsetMsgID(b.Self.Addr.Host, first), Prop(t, rec, codec.PropOriginMessageID))
+			require.Equal(t, []string{"A", "k", "yes"}, []string{Prop(t, rec, "TAGS"), Prop(t, rec, "KEYS"),
+				Prop(t, rec, "mine")})
+			require.Equal(t, fmt.Sprint(3+times), Prop(t, rec, codec.PropDelayTimeLevel))
+		}
+		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, 16, nil).Code)
+		dlq := codec.DLQTopic("G")
+		synctest.Wait()
+		require.EqualValues(t, 1, b.Store().MaxOffset(dlq, 0), "dead at once, whatever level was asked for")
+		rec := b.All(dlq, 0)[0]
+		require.EqualValues(t, 4, rec.ReconsumeTimes)
+		require.Equal(t, "T", Prop(t, rec, codec.PropRetryTopic))
+		_, delayed := rec.Property(codec.PropDelayTimeLevel)
+		require.False(t, delayed)
+		require.EqualValues(t, codec.PermRead|codec.PermWrite, b.Topics.Get(dlq).Config.Perm)
+		require.EqualValues(t, 4, b.Stat("SNDBCK_PUT_NUMS", "T@G").StatsHour.Sum)
+	})
+}
+
+// What decides over a returned message: the request, the group, the queues of its retry topic.
+func TestSendBackRules(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true, Conf: "autoCreateSubscriptionGroup=false\n"})
+		at := OffsetOf(t, b.MustSend("T", 0, "", "m"))
+		dead := func(g string) codec.QueueOffset { return b.Store().MaxOffset(codec.DLQTopic(g), 0) }
+		retried := func(g string) codec.QueueOffset { return b.Store().MaxOffset(codec.RetryTopic(g), 0) }
+
+		require.Equal(t, codec.RespSubscriptionGroupNotExist, b.SendBack("unknown", at, 0, nil).Code)
+		require.Nil(t, b.Topics.Get(codec.RetryTopic("unknown")))
+
+		b.CreateGroup("G", nil)
+		for _, bad := range []codec.PhyOffset{-1, 1 << 40, at + 1} {
+			answer := b.SendBack("G", bad, 0, nil)
+			require.Equal(t, codec.RespSystemError, answer.Code)
+			require.Contains(t, answer.Remark, fmt.Sprintf("look message by offset failed, %d", bad))
+		}
+		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, -1, nil).Code)
+		synctest.Wait()
+		require.EqualValues(t, 1, dead("G"), "a negative level is the dead letter queue")
+		zero, many := int32(0), int32(1<<31-1)
+		limit := func(n *int32) func(h *codec.ConsumerSendMsgBackRequestHeader) {
+			return func(h *codec.ConsumerSendMsgBackRequestHeader) { h.MaxReconsumeTimes = n }
+		}
+		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, 1, limit(&zero)).Code)
+		synctest.Wait()
+		require.EqualValues(t, 2, dead("G"), "the client's limit counts")
+		old := Request(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G",
+			DelayLevel: 1, MaxReconsumeTimes: &zero}, nil)
+		old.Version = codec.Version349 - 1
+		require.Equal(t, codec.RespSuccess, b.Do(old).Code)
+		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, 99, limit(&many)).Code,
+			"the highest level is meant")
+		time.Sleep(2 * time.Second)
+		require.EqualValues(t, 2, dead("G"), "not the limit of an old client")
+		require.EqualValues(t, 1, retried("G"))
+		time.Sleep(2*time.Hour + time.Second)
+		require.EqualValues(t, 2, retried("G"))
+
+		b = b.Restart()
+		b.CreateGroup("none", func(g *body.SubscriptionGroupConfig) { g.RetryQueueNums = 0 })
+		require.Equal(t, codec.RespSuccess, b.SendBack("none", at, 1, nil).Code)
+		require.Nil(t, b.Topics.Get(codec.RetryTopic("none")), "a group without retries")
+		b.CreateGroup("wide", func(g *body.SubscriptionGroupConfig) { g.RetryQueueNums = 5 })
+		require.Equal(t, codec.RespSuccess, b.SendBack("wide", at, 1, nil).Code)
+		require.EqualValues(t, 5, b.Topics.Get(codec.RetryTopic("wide")).Config.ReadQueueNums)
+		b.CreateTopic(codec.RetryTopic("G"), 1, codec.PermRead)
+		require.Equal(t, codec.RespNoPermission, b.SendBack("G", at, 1, nil).Code)
+	})
+}
+
+// A consumer whose send-back failed sends to the retry topic itself, with its counts in the header.
+func TestSendToRetryTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true})
+		b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryMaxTimes = 2 })
+		retry, dlq := codec.RetryTopic("G"), codec.DLQTopic("G")
+		send := func(times int32, limit int32, version int) *codec.Command {
+			t.Helper()
+			req := SendWith(retry, []byte("m"), func(h *codec.SendMessageHeader) {
+				h.ReconsumeTimes, h.MaxReconsumeTimes, h.HasMax = times, limit, true
+				h.Properties = codec.Field{Value: []byte("DELAY\x011\x02RETRY_TOPIC\x01T")}
+			})
+			req.Version = version
+			answer := b.Do(req)
+			require.Equal(t, codec.RespSuccess, answer.Code, answer.Remark)
+			return answer
+		}
+		send(3, 3, codec.AnnouncedVersion)
+		time.Sleep(1100 * time.Millisecond)
+		require.EqualValues(t, 1, b.Store().MaxOffset(retry, 0))
+		require.Zero(t, b.Store().MaxOffset(dlq, 0))
+		send(4, 3, codec.AnnouncedVersion)
+		synctest.Wait()
+		require.EqualValues(t, 1, b.Store().MaxOffset(dlq, 0))
+		send(2, 0, codec.Version349-1)
+		send(3, 9, codec.Version349-1)
+		synctest.Wait()
+		require.EqualValues(t, 2, b.Store().MaxOffset(dlq, 0), "the group's limit for old clients")
+		// A group that holds locks consumes in order: its retries go to the dead letters.
+		b.Lock("G", "c1", b.Self.Queue("T", 0))
+		send(1, 16, codec.AnnouncedVersion)
+		synctest.Wait()
+		require.EqualValues(t, 3, b.Store().MaxOffset(dlq, 0))
+		for _, rec := range b.All(dlq, 0) {
+			_, delayed := rec.Property(codec.PropDelayTimeLevel)
+			require.False(t, delayed)
+			require.EqualValues(t, 0, rec.QueueID)
+		}
+		answer := b.Do(BatchRequest(retry, "", BatchEntry(t, "m", "")))
+		require.Equal(t, codec.RespMessageIllegal, answer.Code)
+	})
+}
+
+// The retry topic keeps the queues that it was made with.
+func TestSendBackAfterRetryQueuesWereRaised(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true})
+		b.CreateGroup("G", nil)
+		at := OffsetOf(t, b.MustSend("T", 0, "", "again"))
+		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, 1, nil).Code)
+		b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryQueueNums = 4 })
+		for range 40 {
+			require.Equal(t, codec.RespSuccess, b.SendBack("G", at, 1, nil).Code)
+		}
+		time.Sleep(2 * time.Second)
+		require.Len(t, b.All(codec.RetryTopic("G"), 0), 41)
+	})
+}
+
+func TestGroupWithoutRetryQueuesKeepsDeadLetters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true})
+		b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryQueueNums = 0 })
+		at := OffsetOf(t, b.MustSend("T", 0, "", "dead"))
+		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, -1, nil).Code)
+		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, 0,
+			func(h *codec.ConsumerSendMsgBackRequestHeader) { h.MaxReconsumeTimes = new(int32) }).Code)
+		synctest.Wait()
+		b.RequireQueue(codec.DLQTopic("G"), 0, "dead", "dead")
+	})
+}
+
+// The Go client commits a message at any response. It has the only good copy of one that is damaged or cut from the log.
+func TestGoClientLetsGoOnlyOfExpiredMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := vfs.NewMem()
+		b := Start(t, Setup{FS: fsys, Virtual: true, Conf: ExpiringConf + "mappedFileSizeCommitLog=65536\n"})
+		answered := func(at codec.PhyOffset) bool {
+			req := Request(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G"}, nil)
+			req.Language, req.Version = codec.LanguageGo, 317
+			response := b.Begin(req)
+			synctest.Wait()
+			return len(response) > 0
+		}
+		expired := OffsetOf(t, b.MustSend("T", 0, "", "expired"))
+		b.RollAndExpire()
+		sound, damaged := OffsetOf(t, b.MustSend("T", 0, "", "sound")), OffsetOf(t, b.MustSend("T", 0, "", "damaged"))
+		synctest.Wait()
+		const fileBytes = 65536
+		name := fmt.Sprintf("%s/commitlog/%020d", b.Setup.Dir, damaged/fileBytes*fileBytes)
+		require.NoError(t, fsys.Corrupt(name, int64(damaged%fileBytes), 8, func(head []byte) { clear(head) }))
+
+		require.True(t, answered(expired))
+		require.True(t, answered(sound))
+		require.False(t, answered(damaged))
+		require.False(t, answered(b.Store().MaxPhyOffset()+100))
+	})
+}

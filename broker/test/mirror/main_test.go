@@ -1,0 +1,10 @@
+// This suite tests mirrors between two sites, on whole brokers.
+package mirror_test
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -1,0 +1,10 @@
+// This suite tests access control, limits, monitoring and administration, on whole brokers.
+package operations_test
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

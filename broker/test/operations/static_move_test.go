@@ -1,0 +1,101 @@
+package operations_test
+
+import (
+	"math"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+)
+
+func progress(c *StaticCluster, leader *Instance) string {
+	return leader.MustCall(codec.ReqQueryConsumerOffset,
+		&codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "G", Topic: "T", QueueID: 1}, nil).Get("offset")
+}
+
+func TestStaticQueueMovesAndReturns(t *testing.T) {
+	c := NewStaticCluster(t, ACLConf)
+	a, b := c.A, c.B
+	require.Equal(t, codec.RespNotLeaderForQueue, b.Send("T", 1, "", []byte("x")).Code)
+	require.Equal(t, []string{"0", "1"}, []string{c.Send(a, "a"), c.Send(a, "b")})
+	a.Commit("G", "T", 1, 1)
+	parked := a.Begin(PullRequest("G", "T", 1, 2, time.Hour))
+	a.Eventually(func() bool { return a.Parked() == 1 })
+
+	c.BeginMove(a, b)
+	require.Equal(t, codec.RespNotLeaderForQueue, Await(t, parked).Code)
+	require.Equal(t, codec.RespNotLeaderForQueue, a.Send("T", 1, "", []byte("x")).Code)
+	require.Equal(t, "-1", c.Send(b, "c"))
+	require.Equal(t, []string{"0:a", "1:b"}, c.Read(b, 0))
+	c.Place(b, 100)
+	require.Equal(t, "1", progress(c, b))
+	b.Commit("G", "T", 1, 2)
+	require.Equal(t, "2", progress(c, b))
+	parked = b.Begin(PullRequest("G", "T", 1, 101, time.Hour))
+	b.Eventually(func() bool { return b.Parked() == 1 })
+	require.Equal(t, "101", c.Send(b, "d"))
+	require.Equal(t, "102", Await(t, parked).Get("nextBeginOffset"))
+	b.Do(PullWith("G", "T", 1, 101, func(h *codec.PullMessageHeader) {
+		h.SysFlag, h.CommitOffset = h.SysFlag|codec.PullFlagCommitOffset, 101
+	}))
+	require.Equal(t, map[int32]codec.QueueOffset{2: 1}, b.Offsets.Offsets("G", "T"))
+
+	c.BeginMove(b, a)
+	c.Place(a, 200)
+	stored := b.Store().LastStoreTime()
+	a.Eventually(func() bool { return time.Now().UnixMilli() > stored+100 })
+	require.Equal(t, "200", c.Send(a, "e"))
+	require.Equal(t, []string{"0:a", "1:b", "100:c", "101:d", "200:e"}, c.Read(a, 0))
+	require.Equal(t, "101", progress(c, a))
+	require.NoError(t, b.Offsets.Commit(netip.AddrPort{}, "G", "T", 2, 102)) // as Java stores it with a pull
+	require.Equal(t, "102", progress(c, a))
+	ask := func(code int, millis int64, boundary string) string {
+		return a.MustCall(code, &codec.SearchOffsetRequestHeader{Topic: "T", QueueID: 1, Timestamp: millis,
+			BoundaryType: boundary}, nil).Get("offset")
+	}
+	const search = codec.ReqSearchOffsetByTimestamp
+	require.Equal(t, []string{"0", "201", "0", "200", "101", "201", "200"}, []string{ask(codec.ReqGetMinOffset, 0, ""),
+		ask(codec.ReqGetMaxOffset, 0, ""), ask(search, 0, ""), ask(search, stored+1, ""), ask(search, stored, "UPPER"),
+		ask(search, math.MaxInt64, ""), ask(search, math.MaxInt64, "UPPER")})
+
+	b.Stop()
+	answer, _ := a.Pull("T", 1, 100)
+	require.Equal(t, codec.RespSystemError, answer.Code, "a segment that cannot be reached is not skipped")
+	require.Equal(t, []string{"200:e"}, c.Read(a, 200))
+}
+
+func TestLateMessageFollowsAStaticQueue(t *testing.T) {
+	c := NewStaticCluster(t, "")
+	c.Send(c.A, "a")
+	half := c.A.MustSend("T", 1, "TRAN_MSG\x01true\x02PGROUP\x01pg", "late")
+	c.BeginMove(c.A, c.B)
+	c.Place(c.B, 100)
+	_, at, err := codec.ParseOffsetMsgID(half.Get("msgId"))
+	require.NoError(t, err)
+	c.A.MustCall(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{ProducerGroup: "pg", CommitLogOffset: at,
+		CommitOrRollback: codec.SysFlagTransactionCommit, MsgID: half.Get("transactionId")}, nil)
+	c.B.WaitQueue("T", 2, 1)
+	require.Equal(t, []string{"100:late"}, c.Read(c.B, 100))
+	c.A.Eventually(func() bool { return c.A.Statics.Get("T").HostedQueues[1][1].LogicOffset == 100 })
+}
+
+func TestEmptySegmentIsDroppedAndSlavesFollow(t *testing.T) {
+	c := NewStaticCluster(t, "")
+	slave := StartReplica(t, c.Conf+"brokerName=broker-b\nbrokerRole=SLAVE\nbrokerId=1\nslaveReadEnable=true\n")
+	c.A.Commit("G", "T", 1, 0)
+	c.BeginMove(c.A, c.B)
+	c.Place(c.B, 100)
+	c.Send(c.B, "a")
+	require.NoError(t, c.B.StaticQueues.Trim(c.B.Statics.Lookup([]byte("T")).Queues[1]))
+	c.A.Stop()
+	require.Equal(t, map[int32]codec.QueueOffset{2: 0}, c.B.Offsets.Offsets("G", "T"))
+	slave.WaitQueue("T", 2, 1)
+	slave.Eventually(func() bool { return slave.Cluster.CopyTables() == nil })
+	require.Equal(t, []string{"100:a"}, c.Read(c.B, 0))
+	_, h := slave.Pull("T", 1, 100)
+	require.EqualValues(t, 101, h.NextBeginOffset)
+}

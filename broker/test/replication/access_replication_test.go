@@ -1,0 +1,88 @@
+package replication_test
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/signature"
+)
+
+func TestReplicationWithAccessControl(t *testing.T) {
+	inBothModes(t, ACLConf+eagerScrubber, func(t *testing.T, p *ReplicaPair) {
+		p.SendNumbered()
+		p.Master.DamageLog(500, 1)()
+		p.Slave.DamageLog(1700, 1)()
+		p.Master.AddUser("kept", "Topic:* Get")
+		p.Master.AddUser("gone", "Topic:* Get")
+		p.Slave.AwaitUser("gone", true)
+		Permitted(t, p.Slave.PutUser(codec.ReqAuthCreateUser, "kept", body.UserInfo{Password: "hush-kept"}))
+		p.Master.MustCall(codec.ReqAuthDeleteUser, &codec.UserRequestHeader{Username: "gone"}, nil)
+		p.Master.CreateTopic("Pushed", 1, 6)
+		p.Slave.AwaitUser("gone", false)
+		p.Slave.Eventually(func() bool { return p.Slave.Topics.Get("Pushed") != nil })
+		survivor := p.Slave
+		require.Equal(t, codec.RespNoPermission, survivor.Cluster.ServeMaster(survivor.Conn,
+			codec.NewRequest(codec.ReqReadCommitLog)).Code, "that connection does not lead to the master")
+		p.FailOver()
+		h := &codec.TopicRequestHeader{Topic: "Pushed"}
+		Permitted(t, survivor.As("kept").Call(codec.ReqGetTopicConfig, h, nil))
+		Forbidden(t, survivor.As("gone").Call(codec.ReqGetTopicConfig, h, nil))
+	})
+}
+
+func TestEmptyMasterGetsItsTablesFromItsSlave(t *testing.T) {
+	p := StartClassicPair(t, "", ACLConf)
+	p.Master.CreateTopic("T", 1, 6)
+	p.Master.CreateGroup("g", func(*body.SubscriptionGroupConfig) {})
+	p.Master.AddUser("u", "Topic:T Pub")
+	p.Slave.AwaitUser("u", true)
+	p.Master.Stop()
+	p.Master = StartReplica(t, ACLConf)
+	p.Slave.Cluster.MasterFound(p.Master.Addr().String(), p.Master.HAAddr().String())
+	p.Master.AwaitUser("u", true)
+	p.Master.Eventually(func() bool { return p.Master.Topics.Get("T") != nil && p.Master.Groups.Get("g") != nil })
+	require.Zero(t, p.Master.Store().MaxPhyOffset(), "the slave must be able to tell that it has the only copy of the log")
+}
+
+// farSink is a connection from an address that no broker has.
+type farSink struct{ *Sink }
+
+func (farSink) RemoteAddr() netip.AddrPort { return netip.MustParseAddrPort("127.0.0.9:1") }
+
+func TestForwardedRequestsKeepTheirCaller(t *testing.T) {
+	g := StartGuided(t)
+	a, b := g.Broker(ACLConf), g.Broker(ACLConf)
+	a.CreateTopic("T", 1, 6)
+	u := a.AddUser("u", "Topic:T Pub,Sub 127.0.0.1", "Group:g Sub")
+	a.AddUser("far", "Topic:T Pub 127.0.0.9")
+	secret := LogOffset(t, a.MustSend("Secret", 0, "", "m"))
+	g.InSync(a, 2)
+	a.MustCall(codec.ReqHandover, &codec.HandoverRequestHeader{To: -1, WaitMillis: 10_000}, nil)
+	a.Eventually(func() bool { return a.Self.IsSlave() && !b.Self.IsSlave() })
+
+	u.MustSend("T", 0, "", "m")
+	far := NewLoop(t, a, signature.NewKey("hush-far").Sign(SendRequest("T", 0, "", []byte("m")), "far"))
+	a.Server.OnFrames(farSink{far.Conn}, far.Frames, &far.Out)
+	b.WaitQueue("T", 0, 2)
+	Forbidden(t, u.Call(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Offset: secret, Group: "g"}, nil))
+	poll := u.Begin(PullRequest("g", "T", 0, 2, time.Hour))
+	b.Eventually(func() bool { return b.Parked() == 1 })
+	b.MustCall(codec.ReqAuthDeleteUser, &codec.UserRequestHeader{Username: "u"}, nil)
+	Forbidden(t, Await(t, poll))
+}
+
+// The slave of a Java master gets its users from mqadmin. When it is master, it must pass them on.
+func TestUsersWrittenToASlaveSpreadAfterPromotion(t *testing.T) {
+	first := StartReplica(t, SlaveConf+ACLConf)
+	first.AddUser("u", "Topic:T Pub")
+	first.Stop()
+	promoted := first.Setup
+	promoted.Conf = ACLConf
+	StartSlaveOf(t, Start(t, promoted), ACLConf).AwaitUser("u", true)
+}

@@ -1,0 +1,72 @@
+package replication_test
+
+import (
+	"math"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/cluster"
+	"skylark/codec"
+	"skylark/store"
+)
+
+func awaitBodies(b *Instance, want []string) {
+	b.T.Helper()
+	b.Eventually(func() bool { return slices.Equal(want, Bodies(b.T, b.Do(PullRequest("G", "T", 0, 0, 0)))) })
+}
+
+const eagerScrubber = "scrubIntervalMillis=50\n"
+
+func TestReplicasRepairEachOther(t *testing.T) {
+	inBothModes(t, eagerScrubber, func(t *testing.T, p *ReplicaPair) {
+		sent := p.SendNumbered()
+		for _, awaitRepair := range []func(){p.Master.DamageLog(500, 1), p.Slave.DamageLog(1700, 1),
+			p.Master.DamageLog(4096, 4096), p.Slave.DamageLog(12600, 4096)} {
+			awaitRepair()
+		}
+		awaitBodies(p.Master, sent)
+		awaitBodies(p.Slave, sent)
+	})
+}
+
+// The slave compares the end of its log when it connects. It must not give up its good copy for the master's bad one.
+func TestRepairAfterRestart(t *testing.T) {
+	p := StartClassicPair(t, "", eagerScrubber)
+	sent := p.SendNumbered()
+	for _, b := range []**Instance{&p.Master, &p.Slave} {
+		(*b).Stop()
+		awaitRepair := (*b).DamageLog(4096, 4096)
+		*b = Start(t, (*b).Setup)
+		require.True(t, (*b).Cluster.ExpectsReplica())
+		p.AwaitLink()
+		awaitRepair()
+		awaitBodies(p.Master, sent)
+		awaitBodies(p.Slave, sent)
+	}
+}
+
+func TestReadCommitLog(t *testing.T) {
+	b := StartGuided(t).Broker("")
+	at := LogOffset(t, b.MustSend("T", 0, "", "body"))
+	require.ErrorIs(t, b.Cluster.FetchLog(t.Context(), 0, 1, nil), store.ErrNoReplica)
+	good := cluster.ReadLogHeader{Group: b.Cluster.GroupName(), PhyOffset: at, Size: int32(b.Store().MaxPhyOffset() - at),
+		Epochs: "1-0"}
+	require.Equal(t, []string{"body"}, Bodies(t, b.MustCall(codec.ReqReadCommitLog, &good, nil)))
+	f := func(remark string, change func(*cluster.ReadLogHeader)) {
+		t.Helper()
+		h := good
+		change(&h)
+		resp := b.Call(codec.ReqReadCommitLog, &h, nil)
+		require.NotEqual(t, codec.RespSuccess, resp.Code)
+		require.Contains(t, resp.Remark, remark)
+	}
+	f("epochs", func(h *cluster.ReadLogHeader) { h.Epochs = "2-0" })
+	f("epochs", func(h *cluster.ReadLogHeader) { h.PhyOffset = math.MaxInt64 })
+	f("no replica of", func(h *cluster.ReadLogHeader) { h.Group = "other" })
+	f("nothing at", func(h *cluster.ReadLogHeader) { h.Size++ })
+	f("size", func(h *cluster.ReadLogHeader) { h.Size = 1<<20 + 1 })
+	f("negative", func(h *cluster.ReadLogHeader) { h.PhyOffset = -1 })
+}

@@ -1,0 +1,10 @@
+// This suite tests recovery, retention and archives, on whole brokers.
+package storage_test
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
