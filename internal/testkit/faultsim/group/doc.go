@@ -2,7 +2,7 @@
 // crash, in virtual time. It talks to them only over the wire, and checks everything that they acknowledge
 // against a ledger. It consists of tests only.
 //
-//	make sim            5,000 seeds; `make test` runs 24
+//	make sim            5,000 seeds; `make test` runs six, and `make test SHORT=` also the directed tests
 //	make sim SEED=17    one seed, with every fault, request and log line
 //
 // A seed fixes the settings, the faults and the clients' choices. Goroutines that are ready at the same

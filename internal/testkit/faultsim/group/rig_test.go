@@ -20,6 +20,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/testkit/short"
 	"skylark/internal/vfs"
 )
 
@@ -94,6 +95,12 @@ var usingPebble sync.Mutex
 
 // run gives f a group that is in sync. settings are added to those of every broker.
 func run(t *testing.T, seed uint64, controllers int, settings string, f func(r *rig)) {
+	short.Skip(t, "a short run has only a few random seeds")
+	runSeed(t, seed, controllers, settings, f)
+}
+
+// runSeed is run for a test that has a short form.
+func runSeed(t *testing.T, seed uint64, controllers int, settings string, f func(r *rig)) {
 	if strings.Contains(settings, keyValueQueues) {
 		usingPebble.Lock()
 		defer usingPebble.Unlock()

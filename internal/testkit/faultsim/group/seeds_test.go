@@ -50,13 +50,13 @@ type workload struct {
 func TestSeeds(t *testing.T) {
 	count := *seeds
 	if testing.Short() {
-		count = min(count, 24)
+		count = min(count, 6)
 	}
 	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			mix, settings, controllers := drawMix(seed)
-			run(t, seed, controllers, settings, func(r *rig) {
+			runSeed(t, seed, controllers, settings, func(r *rig) {
 				w := newWorld(r)
 				w.mix = mix
 				w.note("mix: %+v", mix)
