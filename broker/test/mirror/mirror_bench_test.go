@@ -31,7 +31,7 @@ func benchSites(b *testing.B) (source, target *Site) {
 	require.NoError(b, err)
 	require.NoError(b, ns.Start())
 	b.Cleanup(func() { _ = ns.Close(b.Context()) })
-	source = &Site{StartBroker(b, BenchConf+"namesrvAddr="+ns.Addr().String()+"\n"), ns.Addr().String()}
+	source = &Site{Instance: StartBroker(b, BenchConf+"namesrvAddr="+ns.Addr().String()+"\n"), Namesrv: ns.Addr().String()}
 	source.CreateTopic("T", mirroredQueues, 6)
 	return source, &Site{Instance: StartBroker(b, BenchConf)}
 }

@@ -25,7 +25,7 @@ func sendWaitingOfEachKind(s *Site, id string) {
 func addBroker(s *Site, name string) *Site {
 	other := s.Setup
 	other.FS, other.Conf = vfs.NewMem(), other.Conf+"brokerName="+name+"\n"
-	b := &Site{Start(s.T, other), s.Namesrv}
+	b := &Site{Instance: Start(s.T, other), Namesrv: s.Namesrv}
 	Elapse(time.Second)
 	b.CreateTopic("T", 2, 6)
 	return b

@@ -63,7 +63,7 @@ func TestPopFailover(t *testing.T) {
 func startPopPair(t *testing.T) *ReplicaPair {
 	g := StartGuided(t)
 	const conf = "allAckInSyncStateSet=true\n" + PopConf
-	p := &ReplicaPair{g, g.Broker(conf), g.Broker(conf)}
+	p := &ReplicaPair{Guided: g, Master: g.Broker(conf), Slave: g.Broker(conf)}
 	p.AwaitLink()
 	p.Master.CreateTopic("T", 1, 6)
 	return p

@@ -171,7 +171,7 @@ func TestUnconfirmedDeletionLeavesTheTopicWhole(t *testing.T) {
 	t.Parallel()
 	g := StartGuided(t)
 	const conf = "allAckInSyncStateSet=true\nminInSyncReplicas=2\n"
-	p := &ReplicaPair{g, g.Broker(conf), g.Broker(conf)}
+	p := &ReplicaPair{Guided: g, Master: g.Broker(conf), Slave: g.Broker(conf)}
 	p.AwaitLink()
 	p.Master.MustSend("T", 0, "", "kept")
 	p.Slave.Stop()

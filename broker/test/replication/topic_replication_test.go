@@ -23,7 +23,7 @@ func inBothModes(t *testing.T, conf string, f func(t *testing.T, p *ReplicaPair)
 	t.Run("controller", func(t *testing.T) {
 		t.Parallel()
 		g, conf := StartGuided(t), "allAckInSyncStateSet=true\nhandoverForwardMillis=0\n"+conf
-		p := &ReplicaPair{g, g.Broker(conf), g.Broker(conf)}
+		p := &ReplicaPair{Guided: g, Master: g.Broker(conf), Slave: g.Broker(conf)}
 		p.AwaitLink()
 		f(t, p)
 	})
