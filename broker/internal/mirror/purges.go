@@ -51,6 +51,8 @@ func (r *runner) servesPurged(k queueKey, before int64) bool {
 	first := st.MinOffset(k.topic, k.id)
 	if max(first, 0) >= st.MaxOffset(k.topic, k.id) || st.StoreTimeOf(k.topic, k.id, first) >= before {
 		return false
+	} else if !r.record().topics[k.topic].exact() { // its offsets need not be the source's
+		return true
 	}
 	theirs, err := r.src.offset(r.ctx, codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: k.topic, QueueID: k.id})
 	return err != nil || first < theirs

@@ -138,7 +138,7 @@ func (w *mirrored) moveWithChanges(promotion insight.MirrorAction) {
 	w.reconcile()
 	w.administer()
 	w.prepareSource()
-	timer := w.newMessage(timed, timerTopic, 0)
+	timer, boots := w.newMessage(timed, timerTopic, 0), w.boots()
 	timer.due, timer.body = time.Now().Add(delay), "timer of "+w.nameServer()
 	w.must(w.awaitService(), timer.request())
 	for range 3 {
@@ -160,11 +160,24 @@ func (w *mirrored) moveWithChanges(promotion insight.MirrorAction) {
 	w.copy.repairAll()
 	elapse(max(time.Until(timer.due), 0) + 2*time.Second)
 	w.await("the source is no longer needed", func() bool { m := w.status(); return m.SourceIdle || m.Ended })
-	w.note("timers at the source: %v", w.contents(slot{topic: timerTopic}))
-	got := w.copy.readQueue(w.copy.awaitMaster(), codec.ToolsConsumerGroup, slot{timerTopic, 0, 0})
-	w.expectExactly("timers", slices.DeleteFunc(got, func(d delivery) bool { return d.body != timer.body }), timer.body)
+	copies := func(site *world) []delivery {
+		all := site.readQueue(site.awaitMaster(), codec.ToolsConsumerGroup, slot{timerTopic, 0, 0})
+		return slices.DeleteFunc(all, func(d delivery) bool { return d.body != timer.body })
+	}
+	// A power cut can make the source repeat a roll, and so the timer. The mirror must add no repeat of its own.
+	if got := copies(w.copy); w.boots() == boots || len(got) < 2 || len(got) != len(copies(w.world)) {
+		w.expectExactly("timers", got, timer.body)
+	}
 	if differences := w.differences(); len(differences) > 0 {
 		w.failf("changed by the promotion: %v", differences)
 	}
 	w.tell(insight.MirrorChange{Action: insight.DeleteMirror})
+}
+
+// boots counts how often the brokers' machines have got power.
+func (r *rig) boots() (n int) {
+	for _, m := range r.brokers {
+		n += m.boots
+	}
+	return n
 }

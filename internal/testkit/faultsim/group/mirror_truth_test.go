@@ -228,12 +228,33 @@ func (w *mirrored) differences() map[string]string {
 			continue // a purge of the deleted topic may hide its retries, and cannot be repeated at the copy
 		}
 		for id := range max(want.ReadQueueNums, got.ReadQueueNums) {
-			queue := slot{name, id, 0}
-			queue.offset = max(w.expiredBefore(queue), w.copy.expiredBefore(queue))
-			compare(subject, fmt.Sprint("queue ", id), w.contents(queue), w.copy.contents(queue))
+			original, copied := w.bothContents(slot{name, id, 0})
+			compare(subject, fmt.Sprint("queue ", id), original, copied)
 		}
 	}
 	return found
+}
+
+// bothContents leaves out what either site has let expire. Retries and dead letters are aligned by the ends of their queues,
+// because one that is purged before it is copied takes no offset at the copy.
+func (w *mirrored) bothContents(queue slot) (there, here []string) {
+	var shift codec.QueueOffset
+	if !strings.HasPrefix(queue.topic, changingTopic) {
+		shift = w.copy.endOf(queue) - w.endOf(queue)
+	}
+	skip := func(site *world, shift codec.QueueOffset) codec.QueueOffset {
+		if at := site.expiredBefore(queue); at > 0 {
+			return at + shift
+		}
+		return 0
+	}
+	return w.contents(slot{queue.topic, queue.queueID, max(skip(w.copy, -shift), 0)}),
+		w.copy.contents(slot{queue.topic, queue.queueID, max(skip(w.world, shift), 0)})
+}
+
+func (w *world) endOf(queue slot) codec.QueueOffset {
+	req := request(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: queue.topic, QueueID: queue.queueID}, nil)
+	return codec.QueueOffset(sure(strconv.Atoi(w.must(w.awaitMaster(), req).Get("offset"))))
 }
 
 // noteExpired records what a site's own retention may have taken on any replica, which is no difference.
@@ -241,9 +262,7 @@ func (w *world) noteExpired() {
 	w.expired = map[slot]codec.QueueOffset{}
 	for name, c := range w.changingTopics() {
 		for id := range c.ReadQueueNums {
-			end := w.must(w.awaitMaster(), request(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: name, QueueID: id},
-				nil))
-			w.expired[slot{name, id, 0}] = codec.QueueOffset(sure(strconv.Atoi(end.Get("offset"))))
+			w.expired[slot{name, id, 0}] = w.endOf(slot{name, id, 0})
 		}
 	}
 }
@@ -268,7 +287,7 @@ func (w *world) clamp(queue slot, offset string) string {
 	return fmt.Sprint(min(max(number(offset), number(bounds.Get("minOffset"))), number(bounds.Get("maxOffset"))))
 }
 
-// contents lists the offsets and bodies of a queue, also of a removed one.
+// contents lists the bodies of a queue, also of a removed one, and in an ordinary topic their offsets.
 func (w *world) contents(from slot) (list []string) {
 	for master := w.awaitMaster(); ; {
 		req := pull(codec.ToolsConsumerGroup, from)
@@ -276,7 +295,10 @@ func (w *world) contents(from slot) (list []string) {
 		answer := w.observer.callAt(master, req)
 		next := skipsTo(answer)
 		for _, d := range w.deliveries(answer) {
-			list, next = append(list, fmt.Sprint(d.at.offset, ":", d.body)), d.at.offset+1
+			if strings.HasPrefix(from.topic, changingTopic) {
+				d.body = fmt.Sprint(d.at.offset, ":", d.body)
+			}
+			list, next = append(list, d.body), d.at.offset+1
 		}
 		if next <= from.offset {
 			return list
