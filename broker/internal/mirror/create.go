@@ -196,6 +196,7 @@ func (svc *Service) create(ctx context.Context, c *insight.MirrorChange) (*insig
 		e.put(progressKey(c.Name), a.progress)
 		for _, n := range list {
 			if n.refusal == nil {
+				n.state.Offsets = svc.offsetsIn(n.name, n.state)
 				e.put(topicKey(c.Name, n.name), n.state)
 			}
 		}

@@ -81,6 +81,24 @@ func (r *runner) stuck(s *survey) func(groupQueue) bool {
 	}
 }
 
+// offsetsIn returns the offsets that a new mirror finds in a topic. They stand for the source's last, so that a reset there
+// follows even if it came before the mirror.
+func (svc *Service) offsetsIn(topic string, t topicState) map[string]map[int32]codec.QueueOffset {
+	if !t.exact() {
+		return nil
+	}
+	all := map[string]map[int32]codec.QueueOffset{}
+	for _, group := range svc.o.Offsets.GroupsOf(topic) {
+		all[group] = map[int32]codec.QueueOffset{}
+		for id := range int32(len(t.Queues)) {
+			if at, ok := svc.o.Offsets.Query(group, topic, id); ok {
+				all[group][id] = at
+			}
+		}
+	}
+	return all
+}
+
 // inheritOffsets takes the offsets in read-only topics for the mirror's, so that a consumer's next commit shows.
 func (r *runner) inheritOffsets() {
 	rec := r.record()

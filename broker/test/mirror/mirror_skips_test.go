@@ -165,3 +165,16 @@ func TestMirrorFollowsTheResetOfAGroupThatWasCreatedAgain(t *testing.T) {
 		require.Equal(t, 1, target.OffsetOf("T"))
 	})
 }
+
+func TestMirrorBackFollowsAnEarlierReset(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, old, standby *Site) {
+		old.SendN("T", 0, 5)
+		old.Commit("g", "T", 0, 5)
+		standby.Mirror(old.Creation())
+		standby.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		standby.Tell(insight.DeleteMirror)
+		standby.Commit("g", "T", 0, 1)
+		old.Mirror(standby.Creation())
+		require.Equal(t, 1, old.OffsetOf("T"))
+	})
+}

@@ -155,7 +155,7 @@ func (w *mirrored) reconcile() {
 		if len(differences) > 0 && w.rnd.IntN(16) == 0 {
 			w.expectAlertLasts(s.alerts[0])
 		}
-		elapse(6 * time.Second) // a queue's back-off, so that no deletion covers up for a passing problem
+		elapse(11 * time.Second) // the back-offs of a survey and a queue, so that no deletion covers up for a passing problem
 		s = w.signals()
 		for _, text := range s.warnings {
 			if _, command, ok := strings.Cut(text, "run: topic purge "); ok {
@@ -163,7 +163,7 @@ func (w *mirrored) reconcile() {
 			}
 		}
 		for _, name := range slices.Concat(slices.Compact(s.failing), w.status().Omitted) {
-			if codec.ValidateTopic(name) == nil {
+			if codec.ValidateTopic(name) == nil && isChanging(name) {
 				w.note("delete the copy of %s", name)
 				w.copy.must(w.copy.awaitMaster(), deleteTopic(name))
 			}
@@ -270,7 +270,7 @@ func (w *world) noteExpired() {
 func (w *world) expiredBefore(queue slot) codec.QueueOffset {
 	first := w.expired[queue]
 	if first > 0 {
-		for _, d := range w.readQueue(w.awaitMaster(), codec.ToolsConsumerGroup, queue) {
+		for _, d := range w.readAsMirror(queue) {
 			first = min(first, d.at.offset)
 		}
 	}
@@ -287,21 +287,29 @@ func (w *world) clamp(queue slot, offset string) string {
 	return fmt.Sprint(min(max(number(offset), number(bounds.Get("minOffset"))), number(bounds.Get("maxOffset"))))
 }
 
-// contents lists the bodies of a queue, also of a removed one, and in an ordinary topic their offsets.
+// contents lists the bodies of a queue, and in an ordinary topic their offsets.
 func (w *world) contents(from slot) (list []string) {
+	for _, d := range w.readAsMirror(from) {
+		if strings.HasPrefix(from.topic, changingTopic) {
+			d.body = fmt.Sprint(d.at.offset, ":", d.body)
+		}
+		list = append(list, d.body)
+	}
+	return list
+}
+
+// readAsMirror is readQueue for removed queues too.
+func (w *world) readAsMirror(from slot) (all []delivery) {
 	for master := w.awaitMaster(); ; {
 		req := pull(codec.ToolsConsumerGroup, from)
 		req.SetBool(insight.FromMirror, true)
 		answer := w.observer.callAt(master, req)
 		next := skipsTo(answer)
 		for _, d := range w.deliveries(answer) {
-			if strings.HasPrefix(from.topic, changingTopic) {
-				d.body = fmt.Sprint(d.at.offset, ":", d.body)
-			}
-			list, next = append(list, d.body), d.at.offset+1
+			all, next = append(all, d), d.at.offset+1
 		}
 		if next <= from.offset {
-			return list
+			return all
 		}
 		from.offset = next
 	}
