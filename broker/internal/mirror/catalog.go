@@ -163,12 +163,13 @@ func (s *source) offsets(ctx context.Context) (offsetTable, error) {
 	})
 }
 
-// deletion returns nil unless the source lists its deletions.
+// deletion returns the value for topicState.Deleted. The last deletion alone would not do: this master may have forgotten
+// one that the next still knows.
 func (c *catalog) deletion(topic string) *codec.PhyOffset {
 	if c.mirrors.Deleted == nil {
 		return nil
 	}
-	return new(c.mirrors.Deleted[topic])
+	return new(max(c.mirrors.Deleted[topic], c.mirrors.Shown-1))
 }
 
 // upstream lists the source's instance and those that it copies from.

@@ -93,7 +93,7 @@ func (svc *Service) ListForMirror(h *insight.MirrorHeader) *insight.MirrorList {
 		list.ForwardsTo = &f.addr
 	}
 	list.Void, list.Purged = svc.table.view.Load().void, map[string]int64{}
-	list.Deleted = map[string]codec.PhyOffset{}
+	list.Deleted, list.Shown = map[string]codec.PhyOffset{}, svc.o.Store.DispatchedWhere()
 	for _, t := range svc.o.Topics.All() {
 		if at := svc.o.Store.DeletedBefore(t.Name); at > 0 {
 			list.Deleted[t.Name] = at

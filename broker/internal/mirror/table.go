@@ -51,7 +51,7 @@ type topicState struct {
 	// Since is the end of the log when the topic was taken in. A later deletion voids the rest.
 	Since  codec.PhyOffset `json:"since"`
 	Queues []queueState    `json:"queues"`
-	// Deleted is the source's last deletion before the topic that is copied, or nil if the source does not list deletions.
+	// Deleted is the source's log offset up to which deletions concern earlier topics of this name, or nil if it lists none.
 	Deleted *codec.PhyOffset `json:"deleted,omitempty"`
 	// Batch is the queue.type BatchCQ at the source.
 	Batch bool `json:"batch,omitempty"`

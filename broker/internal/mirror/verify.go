@@ -75,8 +75,8 @@ func (r *runner) checkLast(conn *client.Conn, l *link) error {
 func (r *runner) noteDeletions(s *survey) error {
 	rec, harmless := r.record(), map[string]bool{}
 	for k, l := range r.links {
-		known, last := rec.topics[k.topic].Deleted, s.catalog.deletion(k.topic)
-		if last == nil || known != nil && *last <= *known {
+		known, listed := rec.topics[k.topic].Deleted, s.catalog.mirrors.Deleted
+		if listed == nil || known != nil && listed[k.topic] <= *known {
 			l.wasEmpty = l.status().next == 0
 		} else if known != nil && !l.wasEmpty {
 			harmless[k.topic] = false

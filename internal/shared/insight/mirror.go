@@ -136,6 +136,8 @@ type MirrorList struct {
 	// Deleted has, for each topic that was created again, the end of the log at its last deletion. It is nil if the
 	// broker does not tell.
 	Deleted map[string]codec.PhyOffset `json:"deleted,omitzero"`
+	// Shown is a log offset that no later deletion lies before.
+	Shown codec.PhyOffset `json:"shown,omitempty"`
 	// Purged has the store times, in ms, before which the messages of a topic were purged.
 	Purged map[string]int64 `json:"purged,omitempty"`
 }
