@@ -8,7 +8,7 @@ GOFLAGS_ALL = -tags '$(TAGS)' -ldflags '$(LDFLAGS)'
 # The compiler takes a fifth less time with a lazier collector and one thread, and without the debug information that the linker would drop.
 BUILDFLAGS ?= '-toolexec=env GOGC=400 GOMEMLIMIT=1GiB GOMAXPROCS=1' -gcflags=all=-dwarf=false
 # The tests and the linters compile with the flags of the build, and so find its packages in Go's cache.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS) -trimpath '-tags=$(TAGS)'
+export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS) -trimpath
 export CGO_ENABLED := 0
 PKGS    ?= ./...
 DATA    ?= data
