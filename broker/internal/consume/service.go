@@ -36,6 +36,8 @@ import (
 type Options struct {
 	// Refers, if not nil, reports whether consumers may hold messages from the source of a mirror.
 	Refers func() bool
+	// HasReplicas, if not nil, reports whether this master has a slave or expects one.
+	HasReplicas func() bool
 
 	Config        *config.Set
 	Clock         clock.Clock

@@ -32,7 +32,7 @@ const maxClientIDBytes = 512
 
 // NoteDeletions records where the consumers of some topics stand. It is called before their queues and offsets go.
 func (svc *Service) NoteDeletions(topics []string) {
-	svc.o.Stale.Account(svc.o.Store.UnsortedTopics())
+	svc.noteUnrecorded()
 	for _, name := range topics {
 		pulls := func(group string) bool { _, ok := svc.o.Offsets.QueryPull(group, name, 0); return ok }
 		// Lite topics come in millions, and their pops keep no offsets.
@@ -43,9 +43,31 @@ func (svc *Service) NoteDeletions(topics []string) {
 	svc.o.Stale.Save()
 }
 
+// noteUnrecorded tells the table of the reads and deletions that it cannot have seen.
+func (svc *Service) noteUnrecorded() {
+	if svc.o.Self.IsSlave() || svc.o.HasReplicas != nil && svc.o.HasReplicas() {
+		svc.o.Stale.NoteReplicas()
+	}
+	if svc.o.Self.IsSlave() || svc.o.Stale.Accounted() {
+		return
+	}
+	for name := range svc.o.Store.Deletions() {
+		if _, _, lite := codec.SplitLiteQueue(name); !lite {
+			svc.suspect(name)
+		}
+	}
+	svc.o.Stale.Account(svc.o.Store.UnsortedTopics())
+}
+
+// suspect records an earlier topic of which neither readers nor offsets are known.
+func (svc *Service) suspect(topic string) {
+	svc.o.Stale.NoteUnrecorded(topic)
+	svc.o.Stale.Suspect(topic, svc.o.Clock.Millis())
+}
+
 // NoteNewStatic is called before a static topic is created. Its consumers may have read an earlier one on other brokers.
 func (svc *Service) NoteNewStatic(topic string) {
-	svc.o.Stale.Suspect(topic, svc.o.Clock.Millis())
+	svc.suspect(topic)
 	svc.o.Stale.Save()
 }
 
@@ -60,7 +82,7 @@ func (svc *Service) NoteForks(ends map[string]map[int32]codec.QueueOffset) {
 // NoteMoves is called before a mirror's topics open. renamed says that their source has another broker name.
 func (svc *Service) NoteMoves(ends map[string]map[int32]codec.QueueOffset, renamed bool) {
 	for topic, queues := range ends {
-		if svc.o.Stale.NoteInherited(topic); renamed {
+		if svc.o.Stale.NoteUnrecorded(topic); renamed {
 			svc.o.Stale.Add(topic, stale.Deletion{Millis: svc.o.Clock.Millis(), Renamed: queues})
 		}
 	}
@@ -71,6 +93,9 @@ func (svc *Service) NoteMoves(ends map[string]map[int32]codec.QueueOffset, renam
 func (svc *Service) deletionOf(topic string) *stale.Topic {
 	if svc.o.Self.IsSlave() {
 		return svc.o.Stale.Get(topic)
+	}
+	if !svc.o.Stale.Accounted() && svc.o.Store.DeletedBefore(topic) > 0 { // noteUnrecorded has not run yet
+		svc.suspect(topic)
 	}
 	return svc.o.Stale.Recall(topic)
 }
@@ -113,7 +138,7 @@ func (svc *Service) spanOf(group, topic string, id int32, end codec.QueueOffset)
 
 // SaveStale forgets the offsets that their groups have passed, and saves the others.
 func (svc *Service) SaveStale() {
-	if !svc.o.Self.IsSlave() {
+	if svc.noteUnrecorded(); !svc.o.Self.IsSlave() {
 		svc.o.Stale.DropPassed(func(group, topic string, id int32) (codec.QueueOffset, bool) {
 			at, ok := svc.o.Offsets.Query(group, topic, id)
 			if !ok {

@@ -20,8 +20,10 @@ const (
 
 	evictedTopics, evictedLightQueues, broadcasters = blockPrefix + "t", blockPrefix + "l", blockPrefix + "b"
 
-	// accounted is an empty entry. It says that each topic either has all its broadcasters noted, or is noted as inherited.
+	// accounted is an empty entry. It says that each topic either has all its broadcasters noted, or is noted as unrecorded.
 	accounted = broadcasters + "-accounted"
+	// replicated is an empty entry. It says that the store has, or once had, another replica.
+	replicated = broadcasters + "-replicated"
 )
 
 // probe is the place of a name in a filter.
@@ -83,30 +85,32 @@ func (t *Table) NoteBroadcast(group, clientID, topic string, queueID int32) {
 	t.insert(broadcasterProbe(group, clientID, topic, queueID))
 }
 
-// HasBroadcast reports whether NoteBroadcast may have been called with these arguments.
-func (t *Table) HasBroadcast(group, clientID, topic string, queueID int32) bool {
-	return t.has(broadcasterProbe(group, clientID, topic, queueID))
-}
-
-// inheritedProbe stands for all broadcasters of a topic.
-func inheritedProbe(topic string) probe { return broadcasterProbe("", "", topic, 0) }
+// unrecordedProbe stands for all broadcasters of a topic.
+func unrecordedProbe(topic string) probe { return broadcasterProbe("", "", topic, 0) }
 
 // NoteNewStore records that no topic is older than the table. A replica takes its master's word instead.
-func (t *Table) NoteNewStore() {
+func (t *Table) NoteNewStore() { t.mark(accounted) }
+
+// NoteReplicas records that a slave may serve reads, which no master hears of. Each replica notes that for itself.
+func (t *Table) NoteReplicas() { t.mark(replicated) }
+
+func (t *Table) mark(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.set(accounted, Deletion{})
-	t.unsaved.Store(true)
+	if t.Get(name) == nil {
+		t.set(name, Deletion{})
+		t.unsaved.Store(true)
+	}
 }
 
-// Account takes all topics for inherited, once, if the store comes from RocketMQ or from a release without this table.
+// Accounted is false until Account, if the store comes from RocketMQ or from a release without this table.
+func (t *Table) Accounted() bool { return t.Get(accounted) != nil }
+
+// Account takes the topics of such a store for unrecorded.
 func (t *Table) Account(topics iter.Seq[string]) {
-	if t.Get(accounted) != nil {
-		return
-	}
 	for name := range topics {
 		if _, _, lite := codec.SplitLiteQueue(name); !lite { // they come in millions, and are popped
-			t.NoteInherited(name)
+			t.NoteUnrecorded(name)
 		}
 	}
 	t.mu.Lock()
@@ -115,9 +119,9 @@ func (t *Table) Account(topics iter.Seq[string]) {
 	t.changed(accounted)
 }
 
-// NoteInherited records that a topic was read where no broadcaster was noted, so HasBroadcast proves nothing for it.
-func (t *Table) NoteInherited(topic string) {
+// NoteUnrecorded records that a topic may have been read where no broadcaster was noted.
+func (t *Table) NoteUnrecorded(topic string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.insert(inheritedProbe(topic))
+	t.insert(unrecordedProbe(topic))
 }

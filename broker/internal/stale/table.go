@@ -3,6 +3,9 @@
 // A topic that is created again numbers its messages from 0, but a consumer keeps its old offset and would skip that many.
 // No request says which topic an offset belongs to. So the broker records the old offsets with the deletion, in a table
 // that survives restarts and failovers, and leads a consumer back that pulls at one of them.
+//
+// The absence of a record proves something only where every read was recorded. Reads from a slave, from another broker of a
+// static topic, at a mirror's source or before an upgrade are not, so there any consumer may hold an old offset.
 package stale
 
 import (

@@ -152,11 +152,12 @@ func (t *Topic) Renamed(queueID int32, oldest codec.QueueOffset) bool {
 	return t.d.Renamed != nil && oldest <= t.d.Renamed[queueID]
 }
 
-// MayHold reports whether a broadcasting consumer may have an offset from the old queue. In an inherited topic any may. If
+// MayHold reports whether a broadcasting consumer may have an offset from the old queue. After unrecorded reads any may. If
 // the old end is unknown too, that lasts as long as Renamed does, or every new consumer would be led back for ever.
 func (t *Topic) MayHold(group, clientID string, queueID int32, at, oldest codec.QueueOffset) bool {
-	return t.table.HasBroadcast(group, clientID, t.name, queueID) ||
-		t.table.has(inheritedProbe(t.name)) && (at <= t.d.Ends[queueID] || oldest <= t.FirstNew(queueID))
+	unrecorded := t.d.Static || t.table.Get(replicated) != nil || t.table.has(unrecordedProbe(t.name))
+	return t.table.has(broadcasterProbe(group, clientID, t.name, queueID)) ||
+		unrecorded && (at <= t.d.Ends[queueID] || oldest <= t.FirstNew(queueID))
 }
 
 // Had reports whether a consumer can have reached an offset by reading the deleted queue.
