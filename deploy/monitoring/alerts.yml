@@ -104,7 +104,7 @@ groups:
         expr: skylark_mirror_failing_queues + skylark_mirror_omissions > 0 and skylark_mirror_up == 1
         for: 2m
         labels: {severity: critical}
-        annotations: {summary: "Mirror {{ $labels.mirror }} on {{ $labels.node_id }} leaves queues out. Its status says why."}
+        annotations: {summary: "Mirror {{ $labels.mirror }} on {{ $labels.node_id }} is incomplete. Its status says why."}
       - alert: SkylarkTimerLate
         expr: rocketmq_timer_dequeue_latency > 60000
         for: 5m

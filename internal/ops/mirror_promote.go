@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
+	"skylark/codec"
 	"skylark/internal/shared/insight"
 )
 
@@ -168,11 +170,17 @@ func (run *promotion) opened(m *insight.Mirror) error {
 	return nil
 }
 
+// lacksMessages reports whether an omission may hide what a retiring broker has passed on.
+func lacksMessages(name string) bool {
+	return !codec.IsDLQTopic(name) && !strings.HasPrefix(name, insight.OmittedUser) &&
+		!strings.HasPrefix(name, insight.OmittedPurge)
+}
+
 // completeUntil is a time before which the messages of all the source's brokers are here.
 func (run *promotion) completeUntil() int64 {
 	least := int64(math.MaxInt64)
 	for _, r := range run.parts {
-		if len(uncopiedBrokers(run.parts)) > 0 || omits(r.Value) {
+		if len(uncopiedBrokers(run.parts)) > 0 || slices.ContainsFunc(r.Value.Omitted, lacksMessages) {
 			return 0
 		} else if !r.Value.Retired {
 			least = min(least, r.Value.CompleteUntil)

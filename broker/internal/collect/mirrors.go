@@ -8,7 +8,7 @@ func (c *collector) mirrors() {
 	behind := c.Gauge("skylark_mirror_lag_seconds", "How far a mirror is behind, or how long its source is silent.", "mirror")
 	lag := c.Gauge("skylark_mirror_lag_messages", "Messages of the source that are not copied yet.", "mirror", "topic")
 	failing := c.Gauge("skylark_mirror_failing_queues", "Queues that have stopped or cannot be copied.", "mirror")
-	omitted := c.Gauge("skylark_mirror_omissions", "Topics, groups, brokers and purges that are left out.", "mirror")
+	omitted := c.Gauge("skylark_mirror_omissions", "Topics, groups, brokers, users and purges that are left out.", "mirror")
 	copied := c.Counter("skylark_mirror_copied_total", "Messages that a mirror has copied.", "mirror")
 	if c.Self.IsSlave() {
 		return

@@ -2,6 +2,7 @@ package consume
 
 import (
 	"fmt"
+	"slices"
 
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
@@ -75,9 +76,11 @@ func (q *Pull) check() (ok bool, outcome pullOutcome) {
 }
 
 // finishesCopy reports whether a mirror reads a queue that was removed. No drain can wait for it, since it commits no offset
-// and may be paused or cut off.
+// and may be paused or cut off. An empty queue counts if a later one has messages, because a mirror takes in all up to that.
 func (q *Pull) finishesCopy() bool {
-	return q.Mirror && q.svc.o.Store.MaxOffset(q.topic.Name, q.Header.QueueID) > 0
+	return q.Mirror && slices.ContainsFunc(q.svc.o.Store.Queues(q.topic.Name), func(id int32) bool {
+		return id >= q.Header.QueueID && q.svc.o.Store.MaxOffset(q.topic.Name, id) > 0
+	})
 }
 
 // ownSubscription uses the subscription in the request, even if the heartbeat's is older. Java refuses such a pull,

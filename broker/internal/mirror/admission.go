@@ -89,7 +89,7 @@ func (a *admission) newcomers(ctx context.Context, skip map[string]error) (list 
 			state = topicState{State: wanted[name], Since: a.svc.o.Store.MaxPhyOffset(), Batch: isBatch(a.catalog.topics[name]),
 				Lite: isLite(a.catalog.topics[name]), Deleted: a.catalog.deletion(name)}
 		}
-		more := int(a.catalog.topics[name].ReadQueueNums) - len(state.Queues)
+		more := int(a.catalog.queues(name, state)) - len(state.Queues)
 		if more <= 0 || !state.copies() || skip[name] != nil {
 			continue
 		}
@@ -109,7 +109,7 @@ func (a *admission) checkTopic(name string, state topicState) error {
 	switch {
 	case state.State == insight.Held:
 		return nil
-	case c.ReadQueueNums > topic.MaxQueueNums:
+	case a.catalog.queues(name, state) > topic.MaxQueueNums:
 		return conflictf("it has more than %d queues", topic.MaxQueueNums)
 	case !state.ordinary():
 		return nil
@@ -144,7 +144,7 @@ func sameKind(t *topic.Topic, c *body.TopicConfig) bool {
 
 // examine adds the missing queues to a newcomer, or gives it a refusal.
 func (a *admission) examine(ctx context.Context, n *newcomer) error {
-	count, st := a.catalog.topics[n.name].ReadQueueNums, a.svc.o.Store
+	count, st := a.catalog.queues(n.name, n.state), a.svc.o.Store
 	if n.state.exact() && len(n.state.Queues) == 0 {
 		for _, id := range st.Queues(n.name) {
 			if id >= count && st.NextOffset(n.name, id) > st.MinOffset(n.name, id) {

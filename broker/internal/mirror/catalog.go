@@ -163,6 +163,14 @@ func (s *source) offsets(ctx context.Context) (offsetTable, error) {
 	})
 }
 
+// queues returns how many queues of a topic to copy. That includes removed ones, which the mirror may never have seen.
+func (c *catalog) queues(topic string, t topicState) int32 {
+	if !t.exact() {
+		return c.topics[topic].ReadQueueNums
+	}
+	return max(c.topics[topic].ReadQueueNums, c.mirrors.Stored[topic])
+}
+
 // deletion returns the value for topicState.Deleted. The last deletion alone would not do: this master may have forgotten
 // one that the next still knows.
 func (c *catalog) deletion(topic string) *codec.PhyOffset {

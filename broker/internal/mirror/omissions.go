@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"skylark/codec"
+	"skylark/internal/shared/insight"
 )
 
 // warning words the refusal of a topic for the operator.
@@ -136,5 +137,17 @@ func (a *admission) ownAttributes(name string) (warnings []string) {
 			}
 		}
 	}
+	return warnings
+}
+
+// permissionWarnings names the topics that take sends at neither site. A promotion cannot keep them so, since the source may
+// have been closed for that very promotion.
+func (r *record) permissionWarnings(c *catalog) (warnings []string) {
+	for name, t := range c.topics {
+		if t.Perm&codec.PermWrite == 0 && r.topics[name].State == insight.Mirrored && !r.referral.Moving() {
+			warnings = append(warnings, "topic "+name+" is read-only at the source, but a promotion makes it writable here")
+		}
+	}
+	slices.Sort(warnings)
 	return warnings
 }

@@ -64,7 +64,9 @@ type runner struct {
 	forOffsets, forProgress *survey // they wait for their ends
 	progress                progress
 	purgeScan               purgeScan
-	keptGroups              []string // deleted at the source; see dropGroups
+	keptGroups              []string          // deleted at the source; see dropGroups
+	changedUsers            map[string]string // how each differs; see compareUsers
+	usersComparedAt         time.Time
 	pops                    popTracker
 	written                 map[groupQueue]codec.QueueOffset
 	heldBack                map[string]bool                  // topics in which an offset could not follow the last time
@@ -210,6 +212,7 @@ func (r *runner) round() error {
 			return err
 		}
 	}
+	r.compareUsers(s)
 	r.describe(s)
 	if err := r.readEnds(s); err != nil || r.Paused {
 		return err

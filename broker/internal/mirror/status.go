@@ -44,13 +44,18 @@ func (r *runner) describe(s *survey) {
 		warnings = append(warnings, groupPrefix+name+" is deleted at the source, and stays here until no queue fails")
 	}
 	for _, name := range r.unpurged(s.catalog) {
-		omitted, warnings = append(omitted, "purge of "+name), append(warnings, purgeWarning(name, s.catalog))
+		omitted, warnings = append(omitted, insight.OmittedPurge+name), append(warnings, purgeWarning(name, s.catalog))
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.heldBack)) {
 		if r.heldBack[name] && r.record().topics[name].exact() {
 			warnings = append(warnings, "some offsets of topic "+name+" wait until its queues, retries and dead letters are copied")
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(r.changedUsers)) {
+		omitted = append(omitted, insight.OmittedUser+name)
+		warnings = append(warnings, insight.OmittedUser+name+" "+r.changedUsers[name])
+	}
+	warnings = append(warnings, r.record().permissionWarnings(s.catalog)...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.Warnings, r.report.Upstream = limitWarnings(warnings), s.catalog.upstream()
@@ -94,7 +99,14 @@ func (svc *Service) ListForMirror(h *insight.MirrorHeader) *insight.MirrorList {
 	}
 	list.Void, list.Purged = svc.table.view.Load().void, map[string]int64{}
 	list.Deleted, list.Shown = map[string]codec.PhyOffset{}, svc.o.Store.DispatchedWhere()
+	list.Stored = map[string]int32{}
 	for _, t := range svc.o.Topics.All() {
+		for _, id := range svc.o.Store.Queues(t.Name) {
+			if id >= max(t.Config.ReadQueueNums, t.Config.WriteQueueNums, list.Stored[t.Name]) &&
+				svc.o.Store.MinOffset(t.Name, id) < svc.o.Store.MaxOffset(t.Name, id) {
+				list.Stored[t.Name] = id + 1
+			}
+		}
 		if at := svc.o.Store.DeletedBefore(t.Name); at > 0 {
 			list.Deleted[t.Name] = at
 		}

@@ -43,6 +43,8 @@ type definition struct {
 	Aborted bool `json:"aborted,omitempty"`
 	// CompleteUntil comes with a forced promotion; see insight.MirrorChange.
 	CompleteUntil *int64 `json:"completeUntil,omitempty"`
+	// Users is empty without --copy-users. It is true for those that both sites share, and false for those that were left out.
+	Users map[string]bool `json:"users,omitempty"`
 }
 
 // topicState is a topic of a mirror. Its slices are never modified.

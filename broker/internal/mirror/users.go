@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/acl"
 	"skylark/internal/shared/insight"
 )
 
@@ -34,30 +37,53 @@ func (svc *Service) copyUsers(ctx context.Context, c *insight.MirrorChange) (*in
 	if src.traits.authorizes && !svc.o.Access.Authorizes() {
 		return nil, invalidf("--copy-users needs authorizationEnabled=true here, or the users would have every right")
 	}
-	report := &insight.MirrorReport{}
+	report, copied := &insight.MirrorReport{}, map[string]bool{}
 	for i := 0; i < len(users) && c.Action == insight.CopyUsers; i++ {
-		if err := svc.copyUser(ctx, src, &users[i]); ctx.Err() != nil {
+		err := svc.copyUser(ctx, src, &users[i])
+		if copied[users[i].Username] = err == nil; ctx.Err() != nil {
 			return nil, ctx.Err()
 		} else if err != nil {
 			report.Warnings = append(report.Warnings, fmt.Sprintf("user %s is not copied: %v", users[i].Username, err))
 		}
 	}
 	report.Warnings = limitWarnings(report.Warnings)
-	return report, nil
+	return report, svc.noteUsers(c.Name, copied)
 }
 
-func (svc *Service) copyUser(ctx context.Context, src *source, u *insight.User) error {
-	var policy body.ACLInfo
-	access, subject := svc.o.Access, "User:"+u.Username
-	err := src.askOptional(ctx, codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: u.Username}, u)
-	if err == nil && src.traits.authorizes {
-		err = src.askOptional(ctx, codec.ReqAuthGetACL, &codec.ACLRequestHeader{Subject: subject}, &policy)
+// noteUsers adds to definition.Users, if this broker has the mirror. A user who was shared once stays so.
+func (svc *Service) noteUsers(mirror string, shared map[string]bool) error {
+	if len(shared) == 0 || svc.record(mirror) == nil {
+		return nil
 	}
+	return svc.table.redefine(mirror, func(d *definition) {
+		for name, was := range d.Users {
+			shared[name] = shared[name] || was
+		}
+		d.Users = shared
+	})
+}
+
+// readUser completes a user from the source's list, and returns the user's policies.
+func (s *source) readUser(ctx context.Context, u *insight.User) (policy body.ACLInfo, err error) {
+	subject := "User:" + u.Username
+	err = s.askOptional(ctx, codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: u.Username}, u)
+	if err == nil && s.traits.authorizes {
+		err = s.askOptional(ctx, codec.ReqAuthGetACL, &codec.ACLRequestHeader{Subject: subject}, &policy)
+	}
+	policy.Subject = subject
+	return policy, err
+}
+
+func hidesPassword(u *insight.User) bool { return strings.Trim(u.Password, "*") == "" }
+
+func (svc *Service) copyUser(ctx context.Context, src *source, u *insight.User) error {
+	access := svc.o.Access
+	policy, err := src.readUser(ctx, u)
 	own, bad := access.User(nil, u.Username)
 	switch {
 	case err != nil, bad != nil:
 		return cmp.Or(err, bad)
-	case strings.Trim(u.Password, "*") == "":
+	case hidesPassword(u):
 		return errors.New("the source hides the password")
 	case own == nil:
 		u.ConnectionLimit = nil
@@ -65,10 +91,90 @@ func (svc *Service) copyUser(ctx context.Context, src *source, u *insight.User) 
 	case own.Password != u.Password:
 		return errors.New("one of that name exists here, with another password")
 	}
-	if policy.Subject = subject; err != nil || len(policy.Policies) == 0 {
+	if err != nil || len(policy.Policies) == 0 {
 		return err
 	}
 	return access.MergeACL(nil, &policy)
+}
+
+// compareUsers finds what has changed since --copy-users, until a promotion begins. Changes are reported rather than copied,
+// so that the source can neither grant itself rights here nor lock this site's operator out.
+func (r *runner) compareUsers(s *survey) {
+	if rec := r.record(); len(rec.Users) == 0 || rec.leaving() {
+		r.changedUsers = nil
+	} else if s.began.Sub(r.usersComparedAt) >= retryInterval {
+		changed, err := r.findChangedUsers(rec.Users)
+		if err != nil {
+			changed = map[string]string{"accounts": "cannot be compared with the source's: " + err.Error()}
+		}
+		r.changedUsers, r.usersComparedAt = changed, s.began
+	}
+}
+
+func (r *runner) findChangedUsers(known map[string]bool) (map[string]string, error) {
+	var users []insight.User
+	if err := r.src.askOptional(r.ctx, codec.ReqAuthListUser, nil, &users); err != nil {
+		return nil, err
+	}
+	users = slices.DeleteFunc(users, func(u insight.User) bool { shared, ok := known[u.Username]; return ok && !shared })
+	differences := make([]string, len(users))
+	if err := each(r.ctx, users, func(i int, u insight.User) (err error) {
+		differences[i], err = r.compareUser(&u)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	changed, added := map[string]string{}, map[string]bool{}
+	for _, own := range r.svc.o.Access.Users(nil, "") {
+		if known[own.Username] {
+			changed[own.Username] = "is deleted at the source, but not here" // unless it is listed
+		}
+	}
+	for i, u := range users {
+		if changed[u.Username] = differences[i]; differences[i] == "" && !known[u.Username] {
+			added[u.Username] = true
+		}
+	}
+	maps.DeleteFunc(changed, func(_, difference string) bool { return difference == "" })
+	return changed, r.svc.noteUsers(r.name, added)
+}
+
+// compareUser returns "" if a user of the source is the same here.
+func (r *runner) compareUser(u *insight.User) (difference string, _ error) {
+	policy, err := r.src.readUser(r.ctx, u)
+	own, bad := r.svc.o.Access.User(nil, u.Username)
+	switch {
+	case err != nil, bad != nil:
+		return "", cmp.Or(err, bad)
+	case own == nil:
+		return "exists only at the source; repeat mirror create with --copy-users", nil
+	case own.Password != u.Password && !hidesPassword(u):
+		return "has another password at the source", nil
+	case !strings.EqualFold(own.UserType, cmp.Or(u.UserType, "Normal")),
+		!strings.EqualFold(own.UserStatus, cmp.Or(u.UserStatus, "enable")), !maps.Equal(own.Attributes, u.Attributes):
+		return "has another type, status or limit at the source", nil
+	}
+	ownPolicy, err := r.svc.o.Access.ACL(policy.Subject)
+	if r.src.traits.authorizes && !slices.Equal(rulesOf(&policy), rulesOf(cmp.Or(ownPolicy, &body.ACLInfo{}))) {
+		return "has other policies at the source", err
+	}
+	return "", err
+}
+
+// rulesOf lists policies in a form that depends on neither order nor spelling.
+func rulesOf(info *body.ACLInfo) (rules []string) {
+	policies, err := acl.Merge(nil, info.Policies)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	for _, p := range policies {
+		for _, e := range p.Entries {
+			rules = append(rules, fmt.Sprintln(p.PolicyType, e.Resource, e.Decision, slices.Sorted(slices.Values(e.Actions)),
+				slices.Sorted(slices.Values(e.SourceIPs))))
+		}
+	}
+	slices.Sort(rules)
+	return rules
 }
 
 // askOptional leaves into as it is for a response without a body.

@@ -140,7 +140,12 @@ type MirrorList struct {
 	Shown codec.PhyOffset `json:"shown,omitempty"`
 	// Purged has the store times, in ms, before which the messages of a topic were purged.
 	Purged map[string]int64 `json:"purged,omitempty"`
+	// Stored has, for each topic with messages in removed queues, the number of queues up to the last of those.
+	Stored map[string]int32 `json:"stored,omitempty"`
 }
+
+// These begin the names in Mirror.Omitted that stand for no missing message.
+const OmittedUser, OmittedPurge = "user ", "purge of "
 
 // OffsetRange is the offsets in [From, To).
 type OffsetRange struct {
@@ -176,7 +181,7 @@ type Mirror struct {
 	HidesPops bool `json:"hidesPops,omitempty"`
 	// HoldsOffsets means that none is as old as Spec.PopHoldMillis yet.
 	HoldsOffsets bool `json:"holdsOffsets,omitempty"`
-	// Omitted names the source's topics, groups, brokers and purges that should be copied and are not.
+	// Omitted names the source's topics, groups, brokers, users and purges that should be copied and are not.
 	Omitted []string `json:"omitted,omitempty"`
 	// CompleteUntil is a time, in ms, before which everything is copied.
 	CompleteUntil int64 `json:"completeUntil,omitempty"`
