@@ -192,6 +192,7 @@ func (w *mirrored) updateTopic() {
 		update(pick(w.rnd, "--perm=R", "--perm=W"))
 		w.sendAtSource()
 		w.expectTruth()
+		w.expectPermissionShown()
 		update("--perm=RW")
 	default:
 		elapse(4 * time.Second) // for delayed messages
@@ -232,10 +233,19 @@ func (w *mirrored) resumeTransaction() {
 	})
 }
 
-// changeUser takes the mirror's own login away in each possible way. Other users are each site's own.
+// changeUser changes an application's user, first at the source only. Then it takes the mirror's own login away.
 func (w *mirrored) changeUser() {
 	if !w.has(guarded) {
 		return
+	}
+	for _, words := range [][]string{
+		{"user create", "app", "--password=hush-app"}, {"policy set", "app", "Topic:*", "Pub"},
+		{"user update", "app", pick(w.rnd, "--disabled=true", "--super=true", "--password=hush-other")}, {"user delete", "app"},
+	} {
+		w.admin(words[0], words[1:]...)
+		w.expectTruth()
+		w.copy.admin(words[0], words[1:]...)
+		w.reconcile()
 	}
 	const user, password = "copier", "hush-copier"
 	root := w.credentials()

@@ -45,9 +45,9 @@ func (w *mirrored) changeSource() {
 
 const targetNameServer = "127.0.0.41:9876"
 
-// withTwoSites runs f for each seed.
-func withTwoSites(t *testing.T, f func(old, standby *world)) {
-	for seed := *firstSeed; seed <= *firstSeed+*seeds/seedsPerMirror; seed++ {
+// withTwoSites runs f for the first seed, and for as many more as given.
+func withTwoSites(t *testing.T, more uint64, f func(old, standby *world)) {
+	for seed := *firstSeed; seed <= *firstSeed+more; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			settings := majority + syncFlush + expiring + []string{"", keyValueQueues, guarded}[seed%3]
 			run(t, seed, 1, settings+registers, func(r *rig) {
@@ -65,7 +65,7 @@ func withTwoSites(t *testing.T, f func(old, standby *world)) {
 
 // TestMirrorSwitch has a producer follow the routes while both groups fail.
 func TestMirrorSwitch(t *testing.T) {
-	withTwoSites(t, func(old, standby *world) {
+	withTwoSites(t, *seeds/seedsPerMirror, func(old, standby *world) {
 		w, user := &mirrored{old, standby}, old.credentials()
 		w.must(w.awaitService(), putTopic(changingTopic, 1))
 		for _, name := range []string{topic, orderedTopic, probeTopic} {
@@ -106,7 +106,8 @@ func TestMirrorSwitch(t *testing.T) {
 
 // TestMirrorChanges moves a topic to a second group and back, while its settings change and both groups fail.
 func TestMirrorChanges(t *testing.T) {
-	withTwoSites(t, func(old, standby *world) {
+	const mostSeeds = 60 // each takes several seconds, and `make sim` has an hour for all tests
+	withTwoSites(t, min(*seeds/seedsPerMirror, mostSeeds-1), func(old, standby *world) {
 		(&mirrored{old, standby}).moveWithChanges(insight.PromoteMirror)
 		(&mirrored{standby, old}).moveWithChanges(pick(old.rnd, insight.PromoteMirror, insight.ForceMirror))
 	})
@@ -126,7 +127,7 @@ func (w *mirrored) moveWithChanges(promotion insight.MirrorAction) {
 	user := w.credentials()
 	w.await("the mirror is created", func() bool {
 		_, _, err := w.copy.run("mirror create", "m", "--from="+w.nameServer(), "--topics="+changingTopic+"*,"+timerTopic,
-			"--sourceAccessKey="+user.AccessKey, "--sourceSecretKey="+user.SecretKey)
+			"--sourceAccessKey="+user.AccessKey, "--sourceSecretKey="+user.SecretKey, fmt.Sprint("--copyUsers=", w.has(guarded)))
 		w.note("mirror create: %v", err)
 		for name := range w.copy.changingTopics() { // retention may have left nothing to compare
 			if err != nil && strings.Contains(err.Error(), "topic "+name+":") {

@@ -172,6 +172,9 @@ func (w *mirrored) reconcile() {
 	w.fatalf("no progress: the mirror is not mended: %v; the operator sees %v", differences, s)
 }
 
+// mostQueues is how many a changing topic ever has. Removed ones are compared too.
+const mostQueues = 3
+
 func isChanging(name string) bool { return strings.Contains(strings.ToLower(name), changingGroup) }
 
 func (w *world) changingTopics() map[string]*body.TopicConfig {
@@ -191,6 +194,9 @@ func (w *mirrored) differences() map[string]string {
 	}
 	if _, _, err := w.run("broker get", "broker-b"); err == nil {
 		found["broker broker-b"] = "it is only at the source"
+	}
+	if w.has(guarded) {
+		compare("user app", "it", w.account("app"), w.copy.account("app"))
 	}
 	theirs, ours := w.changingTopics(), w.copy.changingTopics()
 	there, here := w.tablesOf(w.awaitMaster()), w.copy.tablesOf(w.copy.awaitMaster())
@@ -221,18 +227,38 @@ func (w *mirrored) differences() map[string]string {
 			compare(subject, "its existence", ordinary || followed[name], false)
 			continue
 		} else if ordinary {
-			compare(subject, "its configuration", []any{want.WriteQueueNums, want.Order, want.Attributes, true},
-				[]any{got.WriteQueueNums, got.Order, got.Attributes, got.ReadQueueNums >= want.ReadQueueNums})
+			compare(subject, "its configuration",
+				[]any{want.WriteQueueNums, want.Order, want.Attributes, want.Perm & codec.PermRead, true},
+				[]any{got.WriteQueueNums, got.Order, got.Attributes, got.Perm & codec.PermRead, got.ReadQueueNums >= want.ReadQueueNums})
 		}
 		if codec.IsRetryTopic(name) && theirs[changingTopic] == nil {
 			continue // a purge of the deleted topic may hide its retries, and cannot be repeated at the copy
 		}
-		for id := range max(want.ReadQueueNums, got.ReadQueueNums) {
+		for id := range max(want.ReadQueueNums, got.ReadQueueNums, mostQueues) {
 			original, copied := w.bothContents(slot{name, id, 0})
 			compare(subject, fmt.Sprint("queue ", id), original, copied)
 		}
 	}
 	return found
+}
+
+// account returns a user with password and policies, or "".
+func (w *world) account(name string) string {
+	user := w.must(w.awaitMaster(), request(codec.ReqAuthGetUser, &codec.UserRequestHeader{Username: name}, nil))
+	if len(user.Body) == 0 {
+		return ""
+	}
+	policies := w.must(w.awaitMaster(), request(codec.ReqAuthGetACL, &codec.ACLRequestHeader{Subject: "User:" + name}, nil))
+	return string(user.Body) + string(policies.Body)
+}
+
+// expectPermissionShown waits for the warning of a topic that is read-only at the source, and so equal until its promotion.
+func (w *mirrored) expectPermissionShown() {
+	w.await("the status warns of a read-only topic", func() bool {
+		s := w.signals()
+		return w.changingTopics()[changingTopic].Perm&codec.PermWrite != 0 ||
+			s.warnsOf("topic "+changingTopic+" is read-only") || s.reveal("topic "+changingTopic)
+	})
 }
 
 // bothContents leaves out what either site has let expire. Retries and dead letters are aligned by the ends of their queues,
@@ -261,7 +287,7 @@ func (w *world) endOf(queue slot) codec.QueueOffset {
 func (w *world) noteExpired() {
 	w.expired = map[slot]codec.QueueOffset{}
 	for name, c := range w.changingTopics() {
-		for id := range c.ReadQueueNums {
+		for id := range max(c.ReadQueueNums, mostQueues) {
 			w.expired[slot{name, id, 0}] = w.endOf(slot{name, id, 0})
 		}
 	}
