@@ -43,31 +43,19 @@ func (svc *Service) NoteDeletions(topics []string) {
 	svc.o.Stale.Save()
 }
 
-// noteUnrecorded tells the table of the reads and deletions that it cannot have seen.
+// noteUnrecorded tells the table of the reads that it cannot have seen.
 func (svc *Service) noteUnrecorded() {
 	if svc.o.Self.IsSlave() || svc.o.HasReplicas != nil && svc.o.HasReplicas() {
 		svc.o.Stale.NoteReplicas()
 	}
-	if svc.o.Self.IsSlave() || svc.o.Stale.Accounted() {
-		return
+	if !svc.o.Self.IsSlave() && !svc.o.Stale.Accounted() {
+		svc.o.Stale.Account(svc.o.Store.UnsortedTopics())
 	}
-	for name := range svc.o.Store.Deletions() {
-		if _, _, lite := codec.SplitLiteQueue(name); !lite {
-			svc.suspect(name)
-		}
-	}
-	svc.o.Stale.Account(svc.o.Store.UnsortedTopics())
-}
-
-// suspect records an earlier topic of which neither readers nor offsets are known.
-func (svc *Service) suspect(topic string) {
-	svc.o.Stale.NoteUnrecorded(topic)
-	svc.o.Stale.Suspect(topic, svc.o.Clock.Millis())
 }
 
 // NoteNewStatic is called before a static topic is created. Its consumers may have read an earlier one on other brokers.
 func (svc *Service) NoteNewStatic(topic string) {
-	svc.suspect(topic)
+	svc.o.Stale.Suspect(topic, svc.o.Clock.Millis())
 	svc.o.Stale.Save()
 }
 
@@ -93,9 +81,6 @@ func (svc *Service) NoteMoves(ends map[string]map[int32]codec.QueueOffset, renam
 func (svc *Service) deletionOf(topic string) *stale.Topic {
 	if svc.o.Self.IsSlave() {
 		return svc.o.Stale.Get(topic)
-	}
-	if !svc.o.Stale.Accounted() && svc.o.Store.DeletedBefore(topic) > 0 { // noteUnrecorded has not run yet
-		svc.suspect(topic)
 	}
 	return svc.o.Stale.Recall(topic)
 }

@@ -3,7 +3,6 @@ package messaging_test
 import (
 	"fmt"
 	"math"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -231,15 +230,8 @@ func TestConsumersAreLedBackWithoutARecordOfTheirOffsets(t *testing.T) {
 					b = b.Restart()
 					require.Equal(t, AllFive, join(b.Dial(), t, "old").ReadFrom(3))
 					b.AskEnd()
-					end := codec.QueueOffset(5)
-					if got := join(b.Peer, t, "new").ReadFrom(end); kind == "broadcast" && strings.Contains(name, "static") {
-						require.Equal(t, AllFive, got, "it may have read on another broker")
-						b.SendN("T", 0, 1)
-						end++
-					} else {
-						require.Empty(t, got)
-					}
-					require.Empty(t, join(b.Restart().Peer, t, "new").ReadFrom(end), "it has begun")
+					require.Empty(t, join(b.Peer, t, "new").ReadFrom(5))
+					require.Empty(t, join(b.Restart().Peer, t, "new").ReadFrom(5), "it has begun")
 				})
 			})
 		}

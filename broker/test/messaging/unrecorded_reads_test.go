@@ -25,40 +25,31 @@ func TestBroadcastThatReadOnlyFromASlaveIsLedBack(t *testing.T) {
 	require.Equal(t, AllFive, master.BroadcastAs(t, "c").ReadFrom(5))
 }
 
-func TestBroadcastOfAStaticTopicFromAnotherBrokerIsLedBack(t *testing.T) {
+func TestBroadcastOfARecreatedStaticTopicIsLedBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := StartWaiting(t, "")
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
-		require.Zero(t, b.Do(StaticRequest(t, "T", 1, 1, nil)).Code)
-		b.SendN("T", 0, 5)
+		for range 2 {
+			b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+			require.Zero(t, b.Do(StaticRequest(t, "T", 1, 1, nil)).Code)
+			b.SendN("T", 0, 5)
+		}
 		b = b.Kill()
 		b.AskEnd()
-		require.Equal(t, AllFive, b.BroadcastAs(t, "c").ReadFrom(5))
+		require.Equal(t, AllFive, b.BroadcastAs(t, "c").ReadFrom(5), "it may have read on another broker")
 	})
 }
 
-func TestBroadcastIsLedBackAfterADeletionBeforeAnUpgrade(t *testing.T) {
-	for name, next := range map[string]func(*Instance) *Instance{
-		"at once":       func(b *Instance) *Instance { return b },
-		"later":         func(b *Instance) *Instance { Elapse(time.Minute); return b.Kill() },
-		"deleted again": (*Instance).Refill,
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				b, _ := StartWaiting(t, "")
-				b.SendN("T", 0, 6)
-				b = b.Refill()
-				b.Stop()
-				for _, suffix := range []string{"", ".bak"} { // earlier releases have no such file
-					require.NoError(t, b.Options.FS.Remove("/data/config/staleOffsets.json"+suffix))
-				}
-				b = next(Start(t, b.Setup))
-				b.SendN("T", 0, 1)
-				b.AskEnd()
-				require.Len(t, b.BroadcastAs(t, "c").ReadFrom(6), 6)
-				b.SendN("T", 0, 1)
-				require.Empty(t, b.Restart().BroadcastAs(t, "c").ReadFrom(7), "only once")
-			})
-		})
-	}
+func TestUpgradeReplaysNoBroadcast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := StartWaiting(t, "")
+		b.SendN("T", 0, 6)
+		b = b.Refill()
+		b.Stop()
+		for _, suffix := range []string{"", ".bak"} { // earlier releases have no such file
+			require.NoError(t, b.Options.FS.Remove("/data/config/staleOffsets.json"+suffix))
+		}
+		b = Start(t, b.Setup)
+		Elapse(time.Minute)
+		require.Empty(t, b.BroadcastAs(t, "c").ReadFrom(5))
+	})
 }
