@@ -67,6 +67,7 @@ func TestSwitchFromJava5ToASecureQuorum(t *testing.T) {
 	m.target.AdminFlags = " --access-key " + user + " --secret-key " + password
 	m.source.AdminFlags = m.target.AdminFlags
 	m.source.Admin("user create shop --password shop-1234")
+	m.source.Admin("policy set shop Topic:orders* Pub,Sub,Get")
 	m.run(" --copy-users --source-access-key "+user+" --source-secret-key "+password, javaoracle.Version55, "proxied", "grpc")
 	require.Contains(t, m.target.Admin("user list"), "shop")
 }
@@ -228,6 +229,7 @@ func (m *move) run(flags, clientVersion string, paths ...string) {
 		m.startJVM(lib, "MovingGrpc", args[true])
 	}
 	m.awaitDelivery("through the source")
+	require.NotRegexp(t, `user \S+ (has|is|exists|cannot) `, m.target.Admin("mirror status m"))
 	m.eachLane(func(_ string, l *lane) { l.sends.longest, l.deliveries.longest, l.failures = 0, 0, 0 })
 	t.Log(m.target.Admin("mirror promote m")) // it would ask if it took a client for a straggler
 	m.awaitDelivery("after the switch")
