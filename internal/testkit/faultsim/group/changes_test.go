@@ -6,6 +6,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/shared/insight"
 )
 
 const (
@@ -109,8 +110,16 @@ func (a *administrator) changeTopic(name string, remove bool) {
 	}
 }
 
+// purgeTopic names the messages as `topic purge` does, so a request that arrives late must spare the newer ones.
 func (a *administrator) purgeTopic(name string, _ bool) {
-	if succeeded(a.call(purge(name), "purge "+name)) {
+	var loss insight.Loss
+	preview := request(codec.ReqPreviewLoss, &insight.LossHeader{Topic: name, Before: insight.Everything}, nil)
+	if !decoded(a.call(preview, "preview the purge of "+name), &loss) {
+		a.changeTopic(name, false)
+		return
+	}
+	req := request(codec.ReqPurgeTopic, &insight.PurgeHeader{Topic: name, Before: loss.Before, All: loss.All}, nil)
+	if succeeded(a.call(req, "purge "+name)) {
 		for _, body := range a.stored[name] {
 			a.gone[body] = true
 		}
