@@ -25,7 +25,7 @@ func (node *Node) initHandover() {
 	c := node.o.Config.Broker()
 	node.gate = forward.New(forward.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "forward"),
 		Client: client.New(client.Options{Dialer: node.o.Net.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: node.o.Log}),
-		Serves: node.isMasterAt, Rewrite: node.Forwarded,
+		Serves: node.servesAt, Rewrite: node.Forwarded,
 		Master: func() bool { return !node.o.Self.IsSlave() }, Serve: node.o.Net.Server.Serve, Begun: node.o.Net.InFlight.Add,
 		Done: node.o.Net.InFlight.Done})
 	node.handover = handover.New(handover.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "handover"),
@@ -153,9 +153,24 @@ func (node *Node) holdRequests(to string, held bool) func() {
 	}
 }
 
-// isMasterAt asks a broker whether it is a master now.
-func (node *Node) isMasterAt(ctx context.Context, addr string) bool {
+// slaveWait bounds how long held requests wait for the slaves of a new master. Reads need none.
+const slaveWait = 500 * time.Millisecond
+
+// servesAt reports whether a broker is the master, once it has the slaves without which it refuses every change.
+func (node *Node) servesAt(ctx context.Context, addr string) bool {
+	var status body.HARuntimeInfo
+	node.awaitFor(ctx, slaveWait, func() bool {
+		status = node.statusAt(ctx, addr)
+		return !status.Master || int(status.InSyncSlaveNums) >= node.slavesNeeded()
+	})
+	return status.Master
+}
+
+// statusAt asks a broker about its replication. It returns the zero value without an answer.
+func (node *Node) statusAt(ctx context.Context, addr string) (status body.HARuntimeInfo) {
 	answer, err := node.o.Registrar.Client().Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
-	var info body.HARuntimeInfo
-	return err == nil && body.Decode(answer.Body, &info) == nil && info.Master
+	if err != nil || body.Decode(answer.Body, &status) != nil {
+		return body.HARuntimeInfo{}
+	}
+	return status
 }

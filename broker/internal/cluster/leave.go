@@ -34,7 +34,7 @@ func (node *Node) Leave(ctx context.Context, clients *linger.Clients) {
 		}
 		ask, cancel := context.WithTimeout(ctx, masterlessTime)
 		defer cancel()
-		if node.Linked() || node.isMasterAt(ask, node.gate.Target()) {
+		if node.Linked() || node.statusAt(ask, node.gate.Target()).Master {
 			linked = ck.Now()
 		}
 		return ck.Now().Sub(linked) < masterlessTime

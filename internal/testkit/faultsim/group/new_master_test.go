@@ -1,0 +1,39 @@
+package group
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"skylark/codec"
+)
+
+func TestHandoverFailsNoRequestOfAConsumer(t *testing.T) {
+	singleRun(t, majority, func(r *rig, master *machine) {
+		p := popper{group: consumers, topic: topic, invisible: time.Hour}
+		const count = 100
+		for range 2 * count {
+			r.must(master, r.newMessage(plain, topic, 0).request())
+		}
+		var held []delivery
+		for range count {
+			held = append(held, r.deliveries(r.must(master, p.pop(1)))...)
+		}
+		r.must(master, putGroup(pullGroup, 16))
+		r.net.add(linkFault{port: replicationPort, delay: 10 * time.Millisecond})
+		answers := map[string]func() *codec.Command{"the handover": r.observer.begin(master,
+			request(codec.ReqHandover, &codec.HandoverRequestHeader{To: -1, WaitMillis: 3000}, nil))}
+		for i, d := range held {
+			for kind, req := range map[string]*codec.Command{"pop": p.pop(1), "ack": p.ack(d.receipt),
+				"commit": commit(pullGroup, d.at), "lock": lockQueue(codec.ReqLockBatchMQ, fmt.Sprint("g", i), "holder", queue)} {
+				answers[fmt.Sprint(kind, " ", i)] = r.observer.begin(master, req)
+			}
+			elapse(5 * time.Millisecond)
+		}
+		for what, wait := range answers {
+			if answer := wait(); !succeeded(answer) {
+				r.failf("refused without a fault: %s: %s", what, outcome(answer))
+			}
+		}
+	})
+}
