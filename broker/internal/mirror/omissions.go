@@ -100,8 +100,8 @@ func (s *source) leftBehind(c *catalog, rec *record) (warnings []string) {
 }
 
 // omitted names what the source has and the mirror should copy, but does not.
-func (r *runner) omitted(c *catalog) (names []string) {
-	rec := r.record()
+func (r *runner) omitted(c *catalog) []string {
+	rec, names := r.record(), slices.Collect(maps.Keys(r.removed.needed))
 	for name := range r.refused {
 		if heldKinds[name] == "" && (c.topics[name] != nil || strings.HasPrefix(name, groupPrefix)) {
 			names = append(names, name)

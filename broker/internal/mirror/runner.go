@@ -74,6 +74,7 @@ type runner struct {
 	liteOffsets             map[string]codec.QueueOffset     // likewise, by the keys of an offsetTable
 	compared                map[string]comparedGroup
 	topicVersion            body.DataVersion
+	removed                 removedQueues
 	refused                 map[string]error
 	promoting               map[string]time.Time
 	savedAt, retriedAt      time.Time
@@ -212,6 +213,7 @@ func (r *runner) round() error {
 			return err
 		}
 	}
+	r.findRemoved(s)
 	r.compareUsers(s)
 	r.describe(s)
 	if err := r.readEnds(s); err != nil || r.Paused {

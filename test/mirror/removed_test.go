@@ -1,0 +1,53 @@
+//go:build interop
+
+package mirror
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/testkit/javaoracle"
+)
+
+func TestQueueThatRocketMQAddsAndRemovesDuringAPause(t *testing.T) {
+	for _, version := range []string{javaoracle.Version49, javaoracle.Version55} {
+		t.Run(version, func(t *testing.T) {
+			source, target := twoSites(t)
+			source.kind = version
+			source.start(props{})
+			target.start(props{})
+			resize := func(read, write int32) {
+				source.do(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "Orders", ReadQueueNums: read,
+					WriteQueueNums: write, DefaultTopic: codec.AutoCreateTopicKey, Perm: 6, TopicFilterType: "SINGLE_TAG"})
+			}
+			shows := func(text string) {
+				eventually(t, text, func(c *assert.CollectT) {
+					out, _ := target.TryAdmin("mirror status m") // it fails for a mirror that has stopped
+					require.Contains(c, out, text)
+				})
+			}
+			resize(2, 2)
+			target.Admin("mirror create m --topics Orders --from " + source.Namesrv)
+			shows("copying")
+			target.Admin("mirror pause m")
+			resize(200, 200)
+			for _, queue := range []int32{99, 199} {
+				_, err := source.send(source.master(), "Orders", queue, "left behind", nil)
+				require.NoError(t, err)
+			}
+			resize(2, 2)
+			target.Admin("mirror resume m")
+			shows("topic Orders has messages in removed queues; give it 200 read queues at the source")
+			shows("stopped")
+			resize(200, 2)
+			shows("copying")
+			eventually(t, "both are copied", func(c *assert.CollectT) {
+				require.Len(c, target.read(c, "Orders", 99), 1)
+				require.Len(c, target.read(c, "Orders", 199), 1)
+			})
+		})
+	}
+}
