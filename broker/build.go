@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"path"
 
 	"skylark/broker/forward"
 	"skylark/broker/internal/admit"
@@ -202,12 +203,13 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 		Locks: b.locks, Replies: replies, Statics: b.statics, Clients: b.clients, Delivery: b.delivery, Lite: b.lite,
 		Limiter: &admit.Rates{Clock: b.o.Clock, Store: b.store}, Writable: b.writable, RecallElsewhere: b.recallElsewhere,
 	})
-	passedOver := &passedover.Tracker{Store: b.store, Consumers: b.clients.Consumers(), Clock: b.o.Clock, Log: b.log}
+	b.passedOver = &passedover.Tracker{Store: b.store, Consumers: b.clients.Consumers(), Clock: b.o.Clock, Log: b.log}
+	b.passedOver.Load(b.o.FS, path.Join(b.o.Config.Store().StorePathRootDir, "config"))
 	b.receive = receive.New(receive.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, BaseLog: b.o.Log, Self: b.self, Tasks: b.tasks,
 		InFlight: b.inFlight, Readers: b.readers, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups,
 		Offsets: b.offsets, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Clients: b.clients,
-		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite, Durable: b.durable, PassedOver: passedOver,
+		Delivery: b.delivery, Retries: b.retries, Escape: b.escape, Lite: b.lite, Durable: b.durable, PassedOver: b.passedOver,
 		Moved:       func() bool { return b.admit.Enter(codec.ReqPopMessage) != nil },
 		Crashed:     b.state.origin.Crashed,
 		HasReplicas: func() bool { return b.state.Logging() }})
@@ -227,7 +229,7 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 		Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
 		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Stale: b.stale,
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
-		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues, PassedOver: passedOver, Pop: b.receive.Engine(),
+		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues, PassedOver: b.passedOver, Pop: b.receive.Engine(),
 		Refers: b.mirrors.Refers, HasReplicas: func() bool { return b.state.Logging() || b.cluster.ExpectsReplica() },
 	})
 	b.retention = retention.New(retention.Options{
@@ -236,11 +238,11 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 		Pins: []func(codec.PhyOffset) (int, error){b.mirrors.WaitingBefore},
 	})
 	b.store.SetRetention(b.holdsLog)
-	b.buildManage(passedOver)
+	b.buildManage()
 	return nil
 }
 
-func (b *Broker) buildManage(passedOver *passedover.Tracker) {
+func (b *Broker) buildManage() {
 	b.manage = manage.New(manage.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.log, Self: b.self, Durable: b.durable, Store: b.store,
 		Stats: b.stats, Topics: b.topics, Statics: b.statics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters,
@@ -248,7 +250,7 @@ func (b *Broker) buildManage(passedOver *passedover.Tracker) {
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
 		NewStatic:       b.consume.NoteNewStatic,
 		ForgetSendBacks: b.consume.ForgetSendBacks, Deleting: b.consume.NoteDeletions, LiteQueues: b.lite.QueuesOf,
-		PassedOver:     passedOver,
+		PassedOver:     b.passedOver,
 		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
 		Passed: b.retire.Passed, Elections: b.cluster.Elections,
 		Reporters: []func(map[string]string){b.slow.RuntimeInfo, b.cluster.RuntimeInfo, b.clients.RuntimeInfo,

@@ -215,5 +215,6 @@ func (b *Broker) closeServices() error {
 	err = errors.Join(err, s.Schedule.Save(), s.SaveTimer(), s.Transactions.Save(), b.receive.Engine().Save(),
 		b.offsets.Persist(), b.filters.Persist(), b.topics.Compact(), b.groups.Compact())
 	b.stale.Save()
+	b.passedOver.Save()
 	return errors.Join(err, b.state.Seal())
 }

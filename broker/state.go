@@ -36,7 +36,7 @@ func (b *Broker) openState() error {
 		state.Topics: b.topics.Shared(), state.Groups: b.groups.Shared(), state.Modes: b.modes.Shared(),
 		state.Locks: b.locks.Shared(), state.Delays: b.delivery.SharedDelays(), state.Timer: b.delivery.SharedTimer(),
 		state.Offsets: b.offsets.Shared(), state.Order: b.receive.Engine().SharedOrder(), state.Mirrors: b.mirrors.Shared(),
-		state.Retirement: b.retire.Shared(), state.StaleOffsets: b.stale,
+		state.Retirement: b.retire.Shared(), state.StaleOffsets: b.stale, state.PassedOver: b.passedOver,
 	}, b.state.origin)
 	if err != nil || b.self.IsSlave() {
 		return err

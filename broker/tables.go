@@ -12,6 +12,7 @@ import (
 	"skylark/broker/consumerfilter"
 	"skylark/broker/group"
 	"skylark/broker/internal/horizon"
+	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/stale"
 	"skylark/broker/internal/tablefile"
 	"skylark/broker/internal/tasks"
@@ -39,6 +40,7 @@ type tables struct {
 	groups        *group.Manager
 	offsets       *offset.Manager
 	stale         *stale.Table
+	passedOver    *passedover.Tracker
 	filters       *consumerfilter.Manager
 	locks         *lock.RebalanceLockManager
 	modes         *pop.ModeManager
@@ -111,6 +113,7 @@ const filterSaveInterval = 10 * time.Second
 // savePeriodically saves the tables that are not written at each change.
 func (t *tables) savePeriodically(g *tasks.Group, c *config.BrokerConfig, log *slog.Logger) {
 	g.Every(tasks.Millis(c.FlushConsumerOffsetInterval), func() {
+		t.passedOver.Save() // before the offsets that have passed those messages
 		if err := t.offsets.Save(); err != nil {
 			log.Error("consumer offsets not written", "error", err)
 		}

@@ -3,17 +3,20 @@
 package passedover
 
 import (
+	"encoding/json"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"skylark/broker/conn"
 	"skylark/broker/pop"
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/persist"
 	"skylark/internal/shared/insight"
+	"skylark/internal/tablelog"
 	"skylark/store"
 )
 
@@ -24,12 +27,17 @@ const (
 	maxQueues, maxOffsets = 4096, 1024
 )
 
-// Tracker keeps the counts in memory. Its fields must be set; a nil Tracker counts nothing.
+// Tracker keeps the counts, as a tablelog.Shared. Its exported fields must be set; a nil Tracker counts nothing.
 type Tracker struct {
 	Store     *store.MessageStore
 	Consumers *conn.ConsumerManager
 	Clock     clock.Clock
 	Log       *slog.Logger
+
+	file     persist.File[map[string]json.RawMessage]
+	saving   sync.Mutex
+	unsaved  atomic.Bool
+	unshared tablelog.Dirty[pop.GroupQueue]
 
 	mu     sync.Mutex
 	queues map[pop.GroupQueue]*tally
@@ -37,7 +45,7 @@ type Tracker struct {
 
 type tally struct {
 	count   int64
-	offsets []codec.QueueOffset // the first ones
+	offsets []codec.QueueOffset // the first ones, and at least one
 	last    codec.QueueOffset
 	logEnd  codec.PhyOffset // when the first was counted
 	at      time.Time       // when the last was
@@ -74,25 +82,33 @@ func (t *Tracker) add(q pop.GroupQueue, offsets []codec.QueueOffset) (first bool
 	defer t.mu.Unlock()
 	c := t.queues[q]
 	if first = c == nil || t.expired(q, c); first {
-		if t.queues == nil {
-			t.queues = map[pop.GroupQueue]*tally{}
-		}
 		c = &tally{last: -1, logEnd: t.Store.MaxPhyOffset()}
-		if maps.DeleteFunc(t.queues, t.expired); len(t.queues) < maxQueues {
-			t.queues[q] = c
+		if t.drop(t.expired); len(t.queues) >= maxQueues {
+			return true
 		}
 	}
 	for _, at := range offsets {
 		i, known := slices.BinarySearch(c.offsets, at)
-		if known || i == maxOffsets && at <= c.last { // a pull can be repeated
+		unlisted := i == maxOffsets || i == len(c.offsets) && c.count > int64(i)
+		if known || unlisted && at <= c.last { // a pull can be repeated
 			continue
 		}
-		if i < maxOffsets {
+		if !unlisted {
 			c.offsets = slices.Insert(c.offsets[:min(len(c.offsets), maxOffsets-1)], i, at)
 		}
 		c.count, c.last, c.at = c.count+1, max(c.last, at), t.Clock.Now()
 	}
+	t.set(q, c)
 	return first
+}
+
+// drop removes some tallies. The caller holds mu.
+func (t *Tracker) drop(match func(pop.GroupQueue, *tally) bool) {
+	for q, c := range t.queues {
+		if match(q, c) {
+			t.set(q, nil)
+		}
+	}
 }
 
 func (t *Tracker) expired(q pop.GroupQueue, c *tally) bool {
@@ -129,9 +145,10 @@ func (t *Tracker) Reset(q pop.GroupQueue, to codec.QueueOffset) {
 		return
 	}
 	if i, _ := slices.BinarySearch(c.offsets, to); i == 0 {
-		delete(t.queues, q)
+		t.set(q, nil)
 	} else if i < len(c.offsets) {
 		c.offsets, c.count, c.last = c.offsets[:i], int64(i), c.offsets[i-1]
+		t.set(q, c)
 	}
 }
 
@@ -140,6 +157,6 @@ func (t *Tracker) Forget(group string) {
 	if t != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		maps.DeleteFunc(t.queues, func(q pop.GroupQueue, _ *tally) bool { return q.Group == group })
+		t.drop(func(q pop.GroupQueue, _ *tally) bool { return q.Group == group })
 	}
 }

@@ -26,6 +26,14 @@ func TestCountsOutgrowTheKeptOffsetsAndEndWithAReset(t *testing.T) {
 		require.True(t, tracker.Of(q, 3000).Estimated)
 		require.Nil(t, tracker.Of(q, 4000))
 
+		tracker.Load(e.FS, "/")
+		tracker.Save()
+		restarted := &Tracker{Store: e.Store, Clock: e.Clock}
+		restarted.Load(e.FS, "/")
+		require.False(t, restarted.add(q, append(odd, 5001)))
+		require.Equal(t, &insight.PassedOver{Count: 2001, First: 1}, restarted.Of(q, 0))
+		require.True(t, restarted.Of(q, 3).Estimated)
+
 		tracker.Reset(q, 4)
 		require.Equal(t, &insight.PassedOver{Count: 2, First: 1}, tracker.Of(q, 0))
 		tracker.Reset(q, 1)

@@ -34,6 +34,7 @@ const (
 	Mirrors
 	Retirement
 	StaleOffsets
+	PassedOver
 	tableCount
 )
 

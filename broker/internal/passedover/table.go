@@ -1,0 +1,135 @@
+package passedover
+
+import (
+	"encoding/json"
+	"fmt"
+	"path"
+	"time"
+
+	"skylark/broker/pop"
+	"skylark/codec"
+	"skylark/internal/persist"
+	"skylark/internal/tablelog"
+	"skylark/internal/vfs"
+)
+
+// keyFormat takes the topic, the group and the queue id.
+const keyFormat = "%q %q %d"
+
+func keyOf(q pop.GroupQueue) string { return fmt.Sprintf(keyFormat, q.Topic, q.Group, q.QueueID) }
+
+// summary is what is saved and replicated of a tally. It can change with each pull, so it leaves out the offsets between the
+// first and the last.
+type summary struct {
+	Count  int64             `json:"count"`
+	First  codec.QueueOffset `json:"first"`
+	Last   codec.QueueOffset `json:"last"`
+	LogEnd codec.PhyOffset   `json:"logEnd"`
+	Millis int64             `json:"millis"`
+}
+
+func (c *tally) encode() []byte {
+	if c == nil {
+		return nil
+	}
+	data, _ := json.Marshal(summary{c.count, c.offsets[0], c.last, c.logEnd, c.at.UnixMilli()}) // it has only numbers
+	return data
+}
+
+// Load reads the counts of the last run. They only inform, so a damaged file does not stop the broker.
+func (t *Tracker) Load(fsys vfs.FS, configDir string) {
+	t.file = persist.File[map[string]json.RawMessage]{FS: fsys, Path: path.Join(configDir, "passedOver.json"),
+		Parse: func(data []byte) (all map[string]json.RawMessage, err error) {
+			err = json.Unmarshal(data, &all)
+			return all, err
+		}}
+	content, entries := t.file.Read(persist.Main), tablelog.Entries{}
+	if content.Err == nil {
+		for key, value := range content.Value {
+			entries[key] = value
+		}
+		content.Err = t.Apply(entries)
+	}
+	if content.Err != nil && !content.Missing() {
+		t.Log.Error("the counts of passed-over messages cannot be read", "file", t.file.Path, "error", content.Err)
+	}
+}
+
+// Save writes the counts if they have changed. After a failure the next call tries again.
+func (t *Tracker) Save() {
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	if !t.unsaved.Swap(false) {
+		return
+	}
+	all := map[string]json.RawMessage{}
+	for key, value := range t.Snapshot() {
+		all[key] = value
+	}
+	data, err := json.Marshal(all)
+	if err == nil {
+		err = t.file.Write(data, persist.Main)
+	}
+	if err != nil {
+		t.unsaved.Store(true)
+		t.Log.Error("the counts of passed-over messages are not written", "error", err)
+	}
+}
+
+// set takes nil to remove a tally. The caller holds mu.
+func (t *Tracker) set(q pop.GroupQueue, c *tally) {
+	if t.queues == nil {
+		t.queues = map[pop.GroupQueue]*tally{}
+	}
+	if t.queues[q] = c; c == nil {
+		delete(t.queues, q)
+	}
+	t.unsaved.Store(true)
+	t.unshared.Add(q)
+}
+
+// Watch implements tablelog.Shared.
+func (t *Tracker) Watch(changed func()) { t.unshared.Watch(changed) }
+
+// Changes implements tablelog.Shared.
+func (t *Tracker) Changes() tablelog.Entries {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := tablelog.Entries{}
+	for q := range t.unshared.Take() {
+		e[keyOf(q)] = t.queues[q].encode()
+	}
+	return e
+}
+
+// Snapshot implements tablelog.Shared.
+func (t *Tracker) Snapshot() tablelog.Entries {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := tablelog.Entries{}
+	for q, c := range t.queues {
+		e[keyOf(q)] = c.encode()
+	}
+	return e
+}
+
+// Apply implements tablelog.Shared.
+func (t *Tracker) Apply(changes tablelog.Entries) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for key, value := range changes {
+		var q pop.GroupQueue
+		var s summary
+		if _, err := fmt.Sscanf(key, keyFormat, &q.Topic, &q.Group, &q.QueueID); err != nil {
+			return fmt.Errorf("passedover: the key %q: %w", key, err)
+		}
+		if value == nil {
+			t.set(q, nil)
+		} else if err := json.Unmarshal(value, &s); err != nil {
+			return fmt.Errorf("passedover: the entry %s: %w", key, err)
+		} else {
+			t.set(q, &tally{s.Count, []codec.QueueOffset{s.First}, s.Last, s.LogEnd, time.UnixMilli(s.Millis)})
+		}
+	}
+	return nil
+}
