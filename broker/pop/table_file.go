@@ -19,7 +19,7 @@ import (
 )
 
 // The table is saved with its position in the log, so that a start reads only the records after that. The file may show the
-// effects of later records too; applying those again changes nothing. See docs/internals/formats.md for the bytes.
+// effects of later records too; applying those again changes nothing. See docs/internals/pop-formats.md for the bytes.
 
 const (
 	tableFile  = "popDeliveries"

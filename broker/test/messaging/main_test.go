@@ -1,4 +1,3 @@
-// This suite tests sends, pulls, filters and the sessions of clients, on whole brokers.
 package messaging_test
 
 import (

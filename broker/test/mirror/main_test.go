@@ -1,4 +1,3 @@
-// This suite tests mirrors between two sites, on whole brokers.
 package mirror_test
 
 import (

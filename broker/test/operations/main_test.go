@@ -1,4 +1,3 @@
-// This suite tests access control, limits, monitoring and administration, on whole brokers.
 package operations_test
 
 import (

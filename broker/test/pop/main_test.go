@@ -1,4 +1,3 @@
-// This suite tests POP and gRPC consumers, order and lite topics, on whole brokers.
 package pop_test
 
 import (

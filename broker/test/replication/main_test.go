@@ -1,4 +1,3 @@
-// This suite tests replicas and changes of role, on whole brokers.
 package replication_test
 
 import (

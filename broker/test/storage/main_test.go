@@ -1,4 +1,3 @@
-// This suite tests recovery, retention and archives, on whole brokers.
 package storage_test
 
 import (

@@ -5,7 +5,7 @@ import (
 	"skylark/internal/varint"
 )
 
-// The bytes are described in docs/internals/formats.md.
+// The bytes are described in docs/internals/pop-formats.md.
 
 // Append encodes a change. Its offsets are relative to From.
 func (c *Change) Append(b []byte) []byte {

@@ -1,0 +1,2 @@
+// Package mirror tests mirrors between two sites, on whole brokers.
+package mirror

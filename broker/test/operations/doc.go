@@ -1,0 +1,2 @@
+// Package operations tests access control, limits, monitoring and administration, on whole brokers.
+package operations

@@ -1,0 +1,2 @@
+// Package replication tests replicas and changes of role, on whole brokers.
+package replication

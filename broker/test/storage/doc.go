@@ -1,0 +1,2 @@
+// Package storage tests recovery, retention and archives, on whole brokers.
+package storage
