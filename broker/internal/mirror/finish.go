@@ -24,7 +24,7 @@ func (r *runner) judgeSource(s *survey, level bool) error {
 		r.dropAdopted(w, true)
 	}
 	seesAll, quiet := r.seesAllWaiting(s.catalog), true
-	empty := level && len(w.at) == 0
+	empty := r.noneRemoved(s, (promoted || closed) && len(w.at) == 0) && level && len(w.at) == 0
 	for _, l := range r.links {
 		status := l.status()
 		empty = empty && !isConflict(status.problem)

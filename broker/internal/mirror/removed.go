@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,8 +10,10 @@ import (
 	"time"
 
 	"skylark/broker/topic"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
 // RocketMQ and earlier releases neither list nor serve the queues that were removed from a topic, but they tell the offsets
@@ -18,10 +21,12 @@ import (
 
 const (
 	// A search ends after a run of unused queues. RocketMQ allocates each queue that it is asked about, so the topics share
-	// probeBudget, and that sets the length of the run.
-	probeBudget, minUnusedRun, maxUnusedRun = 8192, 4, 256
-	// consumerProbeBudget is for a source that shows no version of its topics, and is therefore searched at intervals.
+	// probeBudget, and that sets the length of the run. It is small enough for a promotion to wait for a distant source.
+	probeBudget, minUnusedRun, maxUnusedRun = 1024, 4, 256
+	// consumerProbeBudget is for a source that shows no version of its topics, and is therefore searched more often.
 	consumerProbeBudget = 256
+	// searchInterval is for delayed and transactional messages, which can reach a queue long after its removal.
+	searchInterval = 10 * time.Minute
 )
 
 // removedQueues is the result of the last search.
@@ -30,7 +35,8 @@ type removedQueues struct {
 	version    body.DataVersion
 	// needed has, by topic, the number of queues up to the last one with messages.
 	needed  map[string]int32
-	failure error
+	refusal error
+	drained bool // see noneRemoved
 }
 
 func (q *removedQueues) warnings() (list []string) {
@@ -38,29 +44,47 @@ func (q *removedQueues) warnings() (list []string) {
 		list = append(list, fmt.Sprintf("topic %s has messages in removed queues; give it %d read queues at the source, "+
 			"so that they can be copied", name, q.needed[name]))
 	}
-	if q.failure != nil {
-		list = append(list, "the source does not show whether removed queues have messages: "+q.failure.Error())
+	if q.refusal != nil {
+		list = append(list, "the source does not show whether removed queues have messages: "+q.refusal.Error())
 	}
 	return list
 }
 
-// findRemoved searches when the source's topics may have changed, and until what it has found is copied or has expired.
-// A switch does not wait for it, because producers wait for the switch.
-func (r *runner) findRemoved(s *survey) {
-	last, rec := &r.removed, r.record()
-	if s.catalog.mirrors.Forwards { // such a source lists them, see catalog.queues
-		*last = removedQueues{}
-		return
+// outdate makes the next round search.
+func (q *removedQueues) outdate() { q.searchedAt = time.Time{} }
+
+// noneRemoved reports whether a search has found nothing since the source's last waiting message came due. drained says that
+// the source has none now.
+func (r *runner) noneRemoved(s *survey, drained bool) bool {
+	q := &r.removed
+	if drained && !q.drained {
+		q.outdate()
 	}
-	unsettled := len(last.needed) > 0 || last.failure != nil || r.src.asConsumer()
-	due := last.searchedAt.IsZero() || s.catalog.version != last.version ||
-		unsettled && s.began.Sub(last.searchedAt) >= retryInterval
-	if !due || rec.referral.Moving() {
-		return
+	q.drained = drained
+	return s.catalog.listsRemoved() || !q.searchedAt.IsZero() && len(q.needed) == 0
+}
+
+// listsRemoved reports whether the source fills MirrorList.Stored, as every one does that can forward.
+func (c *catalog) listsRemoved() bool { return c.mirrors.Forwards }
+
+// findRemoved searches if that is due, except while producers wait for a promotion.
+func (r *runner) findRemoved(s *survey) error {
+	last, rec, interval := &r.removed, r.record(), searchInterval
+	if s.catalog.listsRemoved() {
+		*last = removedQueues{}
+		return nil
+	}
+	if len(last.needed) > 0 || last.refusal != nil || r.src.asConsumer() {
+		interval = retryInterval
+	}
+	if s.catalog.version == last.version && s.began.Sub(last.searchedAt) < interval || rec.referral.Moving() {
+		return nil
 	}
 	known, budget := map[string]int32{}, probeBudget
 	for name, t := range rec.topics {
-		if c := s.catalog.topics[name]; c != nil && t.ordinary() && t.copies() {
+		if t.State == insight.Promoting {
+			return nil
+		} else if c := s.catalog.topics[name]; c != nil && t.ordinary() && t.copies() {
 			known[name] = max(c.ReadQueueNums, c.WriteQueueNums, int32(len(t.Queues)))
 		}
 	}
@@ -70,9 +94,14 @@ func (r *runner) findRemoved(s *survey) {
 	needed, err := searchQueues(known, s.offsets, budget, func(keys []queueKey) ([]queueRange, error) {
 		return r.src.probe(r.ctx, keys)
 	})
-	if last.searchedAt, last.version, last.failure = s.began, s.catalog.version, err; err == nil {
+	// A hosted service may reject the number of a queue that does not exist, with a code of its own.
+	if e, ok := errors.AsType[*client.ResponseError](err); err != nil && (!ok || e.Code == codec.RespSystemBusy) {
+		return err
+	}
+	if last.searchedAt, last.version, last.refusal = s.began, s.catalog.version, err; err == nil {
 		last.needed = needed
 	}
+	return nil
 }
 
 // searchQueues returns removedQueues.needed for topics of which so many queues are known.
@@ -118,13 +147,23 @@ func (s *source) probe(ctx context.Context, keys []queueKey) ([]queueRange, erro
 	return ranges, each(ctx, keys, func(i int, k queueKey) (err error) {
 		q := queueRange{queueKey: k}
 		if q.end, err = s.end(ctx, k); err == nil && q.end > 0 {
-			q.first, err = s.offset(ctx, codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: k.topic, QueueID: k.id})
+			q.first, err = s.firstStored(ctx, k, q.end)
 		}
 		if ranges[i] = q; err != nil {
 			return fmt.Errorf("%v: %w", k, err)
 		}
 		return nil
 	})
+}
+
+// firstStored returns end if all messages have expired. RocketMQ 4 then keeps the queue's first offset, but has no store
+// time for it. RocketMQ's proxy does not serve that request.
+func (s *source) firstStored(ctx context.Context, k queueKey, end codec.QueueOffset) (codec.QueueOffset, error) {
+	h := &codec.TopicQueueRequestHeader{Topic: k.topic, QueueID: k.id}
+	if resp, err := s.call(ctx, codec.ReqGetEarliestMsgStoreTime, h, nil); err == nil && resp.Get("timestamp") == "-1" {
+		return end, nil
+	}
+	return s.offset(ctx, codec.ReqGetMinOffset, h)
 }
 
 // queueCounts returns, by topic, the number of queues up to the last one in which a consumer group has read something.

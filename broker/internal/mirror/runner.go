@@ -145,6 +145,9 @@ func (r *runner) run() {
 	for {
 		began := r.svc.o.Clock.Now()
 		asker := r.asker.Swap(nil)
+		if asker != nil {
+			r.removed.outdate()
+		}
 		err := r.round()
 		if asker != nil {
 			*asker <- err
@@ -213,7 +216,9 @@ func (r *runner) round() error {
 			return err
 		}
 	}
-	r.findRemoved(s)
+	if err := r.findRemoved(s); err != nil {
+		return err
+	}
 	r.compareUsers(s)
 	r.describe(s)
 	if err := r.readEnds(s); err != nil || r.Paused {
