@@ -46,7 +46,10 @@ func (node *Node) SlavesHaveRoom(topic string) error {
 // slavesNeeded is the least number of slaves with which a change is confirmed.
 func (node *Node) slavesNeeded() int {
 	live := node.haLive()
-	return max(live.Majority/2, live.MinInSyncReplicas-1, live.InSyncReplicas-1)
+	if live.AllAckInSyncStateSet && node.controlled != nil { // inSyncReplicas has no effect then
+		return max(live.Majority/2, live.MinInSyncReplicas-1)
+	}
+	return max(live.MinInSyncReplicas-1, live.InSyncReplicas-1, 0)
 }
 
 // surveyRoom returns the ids of the slaves that have said that they have room, and whether others are full.
