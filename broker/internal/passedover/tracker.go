@@ -149,6 +149,9 @@ func (t *Tracker) Reset(q pop.GroupQueue, to codec.QueueOffset) {
 	} else if i < len(c.offsets) {
 		c.offsets, c.count, c.last = c.offsets[:i], int64(i), c.offsets[i-1]
 		t.set(q, c)
+	} else if to <= c.last { // the offsets in between are not listed, so the count becomes an upper bound
+		c.count, c.last = min(c.count, int64(i)+int64(to-1-c.offsets[i-1])), to-1
+		t.set(q, c)
 	}
 }
 

@@ -33,6 +33,8 @@ func TestCountsOutgrowTheKeptOffsetsAndEndWithAReset(t *testing.T) {
 		require.False(t, restarted.add(q, append(odd, 5001)))
 		require.Equal(t, &insight.PassedOver{Count: 2001, First: 1}, restarted.Of(q, 0))
 		require.True(t, restarted.Of(q, 3).Estimated)
+		restarted.Reset(q, 2)
+		require.Equal(t, &insight.PassedOver{Count: 1, First: 1}, restarted.Of(q, 0))
 
 		tracker.Reset(q, 4)
 		require.Equal(t, &insight.PassedOver{Count: 2, First: 1}, tracker.Of(q, 0))
