@@ -32,7 +32,8 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 			return outcome, true
 		}
 	}
-	if starts := session.Starts.Load(); starts != nil && q.static.queue == nil {
+	hasEnd := q.static.queue == nil || q.static.segment() == q.static.queue.Last()
+	if starts := session.Starts.Load(); starts != nil && hasEnd {
 		if members := q.svc.o.Consumers.Get(q.group.Name); members != nil && members.Broadcasting() {
 			return q.beginBroadcast(starts, members)
 		}

@@ -43,19 +43,38 @@ func (svc *Service) NoteDeletions(topics []string) {
 	svc.o.Stale.Save()
 }
 
-// noteUnrecorded tells the table of the reads that it cannot have seen.
+// noteUnrecorded tells the table of the reads and deletions that it cannot have seen.
 func (svc *Service) noteUnrecorded() {
 	if svc.o.Self.IsSlave() || svc.o.HasReplicas != nil && svc.o.HasReplicas() {
 		svc.o.Stale.NoteReplicas()
 	}
-	if !svc.o.Self.IsSlave() && !svc.o.Stale.Accounted() {
-		svc.o.Stale.Account(svc.o.Store.UnsortedTopics())
+	if svc.o.Self.IsSlave() || svc.o.Stale.Accounted() {
+		return
 	}
+	for _, name := range slices.Concat(svc.deletedAtStart, svc.unrecordedDeletions()) {
+		svc.o.Stale.NoteUnrecorded(name)
+		svc.o.Stale.Suspect(name, stale.Deletion{Millis: svc.o.Clock.Millis()})
+	}
+	svc.o.Stale.Account(svc.o.Store.UnsortedTopics())
+}
+
+// unrecordedDeletions lists the topics that an earlier release has deleted. It leaves out those that exist again, where an
+// offset may well be valid.
+func (svc *Service) unrecordedDeletions() (topics []string) {
+	if svc.o.Stale.Accounted() {
+		return nil
+	}
+	for name := range svc.o.Store.Deletions() {
+		if !codec.IsLMQ(name) && svc.o.Topics.Get(name) == nil {
+			topics = append(topics, name)
+		}
+	}
+	return topics
 }
 
 // NoteNewStatic is called before a static topic is created. Its consumers may have read an earlier one on other brokers.
 func (svc *Service) NoteNewStatic(topic string) {
-	svc.o.Stale.Suspect(topic, svc.o.Clock.Millis())
+	svc.o.Stale.Suspect(topic, stale.Deletion{Millis: svc.o.Clock.Millis(), Assumed: true})
 	svc.o.Stale.Save()
 }
 

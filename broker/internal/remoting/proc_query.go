@@ -98,14 +98,18 @@ func (p *queryProcessor) answering(r *rpc.Request, topic string, id int32) func(
 }
 
 func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestHeader) response {
-	answer := p.answering(r, h.Topic, h.QueueID)
+	answer, c := p.answering(r, h.Topic, h.QueueID), r.Conn()
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
-		return answer(p.static.MaxOffset(q))
+		end, err := p.static.MaxOffset(q)
+		if last := q.Last(); err == nil && p.static.IsLocal(last) {
+			clients.NoteEnd(c, q.Topic, last.QueueID, last.Physical(end))
+		}
+		return answer(end, err)
 	}); ok {
 		return resp
 	}
 	end := p.manage.MaxOffset(h.Topic, h.QueueID)
-	clients.NoteEnd(r.Conn(), h.Topic, h.QueueID, end)
+	clients.NoteEnd(c, h.Topic, h.QueueID, end)
 	return answer(end, nil)
 }
 

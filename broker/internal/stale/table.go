@@ -73,16 +73,17 @@ func (t *Table) Recall(topic string) *Topic {
 	if deleted := t.Get(topic); deleted != nil || !t.hasEvicted.Load() || !t.has(evictedProbe(topic)) || !t.exists(topic) {
 		return deleted
 	}
-	t.Suspect(topic, 1) // the oldest, so it is evicted first, and the same if it is recalled again
+	t.Suspect(topic, Deletion{Millis: 1}) // the oldest, so it is evicted first, and the same if it is recalled again
 	return t.Get(topic)
 }
 
 // Suspect records that consumers may hold any offset of an earlier topic of this name, unless more is known.
-func (t *Table) Suspect(topic string, millis int64) {
+func (t *Table) Suspect(topic string, d Deletion) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.Get(topic) == nil {
-		t.add(topic, Deletion{Millis: millis, Unknown: true})
+		d.Unknown, d.Assumed = true, d.Assumed && !t.has(evictedProbe(topic))
+		t.add(topic, d)
 	}
 }
 

@@ -39,6 +39,8 @@ type Deletion struct {
 	Static bool `json:"static,omitempty"`
 	// Unknown means that other consumers than those below may hold offsets, which may be any.
 	Unknown bool `json:"unknown,omitempty"`
+	// Assumed means that no deletion is known here. A new static topic may have had a predecessor on other brokers.
+	Assumed bool `json:"assumed,omitempty"`
 	// Forks are set if the topic was not deleted, but forced open as the copy of another. From these offsets on, its queues
 	// have other messages than those that consumers may have read there.
 	Forks map[int32]codec.QueueOffset `json:"forks,omitempty"`
@@ -157,7 +159,7 @@ func (t *Topic) Renamed(queueID int32, oldest codec.QueueOffset) bool {
 func (t *Topic) MayHold(group, clientID string, queueID int32, at, oldest codec.QueueOffset) bool {
 	unrecorded := t.d.Static || t.table.Get(replicated) != nil || t.table.has(unrecordedProbe(t.name))
 	return t.table.has(broadcasterProbe(group, clientID, t.name, queueID)) ||
-		unrecorded && (at <= t.d.Ends[queueID] || oldest <= t.FirstNew(queueID))
+		unrecorded && !t.d.Assumed && (at <= t.d.Ends[queueID] || oldest <= t.FirstNew(queueID))
 }
 
 // Had reports whether a consumer can have reached an offset by reading the deleted queue.

@@ -1,6 +1,7 @@
 package messaging_test
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/codec/body"
 )
 
 func TestBroadcastThatReadOnlyFromASlaveIsLedBack(t *testing.T) {
@@ -43,13 +45,56 @@ func TestUpgradeReplaysNoBroadcast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := StartWaiting(t, "")
 		b.SendN("T", 0, 6)
-		b = b.Refill()
-		b.Stop()
-		for _, suffix := range []string{"", ".bak"} { // earlier releases have no such file
-			require.NoError(t, b.Options.FS.Remove("/data/config/staleOffsets.json"+suffix))
-		}
-		b = Start(t, b.Setup)
+		b = upgrade(t, b.Refill())
 		Elapse(time.Minute)
 		require.Empty(t, b.BroadcastAs(t, "c").ReadFrom(5))
 	})
+}
+
+func TestBroadcastsOfANewStaticTopicBeginWhereTheySubscribed(t *testing.T) {
+	for _, replicated := range []bool{false, true} {
+		t.Run(fmt.Sprint("replicated=", replicated), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := VirtualBroker(t, "")
+				if replicated {
+					b.Stale.NoteReplicas()
+				}
+				early, late := b.Dial().BroadcastAs(t, "early"), b.Dial()
+				swapQueues := func(_ *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
+					d.HostedQueues[0], d.HostedQueues[1] = d.HostedQueues[1], d.HostedQueues[0] // so that pulls are translated
+				}
+				require.Zero(t, b.Do(StaticRequest(t, "T", 1, 2, swapQueues)).Code)
+				for _, text := range AllFive {
+					b.MustSend("T", 0, "", text)
+				}
+				Elapse(time.Second)
+				early.AskEnd()
+				require.Equal(t, AllFive, early.ReadFrom(5))
+				late.AskEnd()
+				require.Empty(t, late.BroadcastAs(t, "late").ReadFrom(5))
+			})
+		})
+	}
+}
+
+func TestBroadcastIsLedBackInATopicDeletedBeforeAnUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, _ := StartWaiting(t, "")
+		b.SendN("T", 0, 3)
+		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b = upgrade(t, b)
+		b.CreateTopic("T", 1, 6)
+		b.SendN("T", 0, 5)
+		Elapse(time.Minute)
+		require.Equal(t, AllFive, b.BroadcastAs(t, "c").ReadFrom(3))
+	})
+}
+
+// upgrade restarts a broker without the file that earlier releases lack.
+func upgrade(t *testing.T, b *Instance) *Instance {
+	b.Stop()
+	for _, suffix := range []string{"", ".bak"} {
+		require.NoError(t, b.Options.FS.Remove("/data/config/staleOffsets.json"+suffix))
+	}
+	return Start(t, b.Setup)
 }
