@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"skylark/broker/topic"
-	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
@@ -35,7 +33,7 @@ type removedQueues struct {
 	version    body.DataVersion
 	// needed has, by topic, the number of queues up to the last one with messages.
 	needed  map[string]int32
-	refusal error
+	failure error
 	drained bool // see noneRemoved
 }
 
@@ -44,40 +42,38 @@ func (q *removedQueues) warnings() (list []string) {
 		list = append(list, fmt.Sprintf("topic %s has messages in removed queues; give it %d read queues at the source, "+
 			"so that they can be copied", name, q.needed[name]))
 	}
-	if q.refusal != nil {
-		list = append(list, "the source does not show whether removed queues have messages: "+q.refusal.Error())
+	if q.failure != nil {
+		list = append(list, "the source does not show whether removed queues have messages: "+q.failure.Error())
 	}
 	return list
 }
 
-// outdate makes the next round search.
-func (q *removedQueues) outdate() { q.searchedAt = time.Time{} }
-
 // noneRemoved reports whether a search has found nothing since the source's last waiting message came due. drained says that
-// the source has none now.
-func (r *runner) noneRemoved(s *survey, drained bool) bool {
+// no copy of one is left, and level that all copies are here.
+func (r *runner) noneRemoved(s *survey, drained, level bool) bool {
 	q := &r.removed
-	if drained && !q.drained {
-		q.outdate()
+	if drained = drained && (level || q.drained); drained && !q.drained {
+		q.searchedAt = time.Time{}
 	}
 	q.drained = drained
-	return s.catalog.listsRemoved() || !q.searchedAt.IsZero() && len(q.needed) == 0
+	return s.catalog.listsRemoved() || len(q.needed) == 0 && (r.record().Retired || !q.searchedAt.IsZero())
 }
 
 // listsRemoved reports whether the source fills MirrorList.Stored, as every one does that can forward.
 func (c *catalog) listsRemoved() bool { return c.mirrors.Forwards }
 
-// findRemoved searches if that is due, except while producers wait for a promotion.
-func (r *runner) findRemoved(s *survey) error {
+// findRemoved searches if that is due, except while producers wait for a promotion. Only a search that a command has
+// demanded can fail the round.
+func (r *runner) findRemoved(s *survey, demanded bool) error {
 	last, rec, interval := &r.removed, r.record(), searchInterval
 	if s.catalog.listsRemoved() {
 		*last = removedQueues{}
 		return nil
 	}
-	if len(last.needed) > 0 || last.refusal != nil || r.src.asConsumer() {
+	if len(last.needed) > 0 || last.failure != nil || r.src.asConsumer() {
 		interval = retryInterval
 	}
-	if s.catalog.version == last.version && s.began.Sub(last.searchedAt) < interval || rec.referral.Moving() {
+	if !demanded && s.catalog.version == last.version && s.began.Sub(last.searchedAt) < interval || rec.referral.Moving() {
 		return nil
 	}
 	known, budget := map[string]int32{}, probeBudget
@@ -94,14 +90,13 @@ func (r *runner) findRemoved(s *survey) error {
 	needed, err := searchQueues(known, s.offsets, budget, func(keys []queueKey) ([]queueRange, error) {
 		return r.src.probe(r.ctx, keys)
 	})
-	// A hosted service may reject the number of a queue that does not exist, with a code of its own.
-	if e, ok := errors.AsType[*client.ResponseError](err); err != nil && (!ok || e.Code == codec.RespSystemBusy) {
-		return err
-	}
-	if last.searchedAt, last.version, last.refusal = s.began, s.catalog.version, err; err == nil {
+	if last.searchedAt, last.version, last.failure = s.began, s.catalog.version, err; err == nil {
 		last.needed = needed
 	}
-	return nil
+	if !demanded || r.src.asConsumer() { // a hosted service may always reject the number of a queue that does not exist
+		return nil
+	}
+	return err
 }
 
 // searchQueues returns removedQueues.needed for topics of which so many queues are known.
@@ -147,23 +142,13 @@ func (s *source) probe(ctx context.Context, keys []queueKey) ([]queueRange, erro
 	return ranges, each(ctx, keys, func(i int, k queueKey) (err error) {
 		q := queueRange{queueKey: k}
 		if q.end, err = s.end(ctx, k); err == nil && q.end > 0 {
-			q.first, err = s.firstStored(ctx, k, q.end)
+			q.first, err = s.offset(ctx, codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: k.topic, QueueID: k.id})
 		}
 		if ranges[i] = q; err != nil {
 			return fmt.Errorf("%v: %w", k, err)
 		}
 		return nil
 	})
-}
-
-// firstStored returns end if all messages have expired. RocketMQ 4 then keeps the queue's first offset, but has no store
-// time for it. RocketMQ's proxy does not serve that request.
-func (s *source) firstStored(ctx context.Context, k queueKey, end codec.QueueOffset) (codec.QueueOffset, error) {
-	h := &codec.TopicQueueRequestHeader{Topic: k.topic, QueueID: k.id}
-	if resp, err := s.call(ctx, codec.ReqGetEarliestMsgStoreTime, h, nil); err == nil && resp.Get("timestamp") == "-1" {
-		return end, nil
-	}
-	return s.offset(ctx, codec.ReqGetMinOffset, h)
 }
 
 // queueCounts returns, by topic, the number of queues up to the last one in which a consumer group has read something.

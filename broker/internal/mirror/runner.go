@@ -97,8 +97,8 @@ func startRunner(svc *Service, name string, d definition) *runner {
 	r := &runner{svc: svc, definition: d, name: name, log: svc.o.Log.With("mirror", name), wake: make(chan struct{}, 1),
 		ready: make(chan *link, 2*maxQueues), links: map[queueKey]*link{}, progress: svc.record(name).progress,
 		written: map[groupQueue]codec.QueueOffset{}, theirs: map[groupQueue]codec.QueueOffset{},
-		compared: map[string]comparedGroup{},
-		refused:  map[string]error{}, promoting: map[string]time.Time{}, heard: svc.o.Clock.Millis(),
+		compared: map[string]comparedGroup{}, removed: removedQueues{drained: d.Retired || d.Finished},
+		refused: map[string]error{}, promoting: map[string]time.Time{}, heard: svc.o.Clock.Millis(),
 		sawClosed: d.Retired, created: map[string]bool{}, heldFrom: map[int32]codec.QueueOffset{}}
 	r.ctx, r.cancel = context.WithCancel(svc.leading)
 	r.inheritOffsets()
@@ -145,10 +145,7 @@ func (r *runner) run() {
 	for {
 		began := r.svc.o.Clock.Now()
 		asker := r.asker.Swap(nil)
-		if asker != nil {
-			r.removed.outdate()
-		}
-		err := r.round()
+		err := r.round(asker != nil)
 		if asker != nil {
 			*asker <- err
 		}
@@ -188,8 +185,8 @@ func (r *runner) noteOutcome(err error) {
 	}
 }
 
-// round does the local work that is due, makes a survey, and acts on it.
-func (r *runner) round() error {
+// round does the local work that is due, makes a survey, and acts on it. demanded says that a command waits for it.
+func (r *runner) round(demanded bool) error {
 	if err := r.loadAdoptions(); err != nil {
 		return err
 	}
@@ -216,7 +213,7 @@ func (r *runner) round() error {
 			return err
 		}
 	}
-	if err := r.findRemoved(s); err != nil {
+	if err := r.findRemoved(s, demanded); err != nil {
 		return err
 	}
 	r.compareUsers(s)
