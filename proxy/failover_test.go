@@ -3,7 +3,7 @@ package proxy_test
 import (
 	"fmt"
 	"net"
-	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -18,22 +18,45 @@ import (
 
 // addHungBroker registers a master that answers nothing. The channel gets each request but the proxy's probes.
 func (s *system) addHungBroker(name string) <-chan *codec.Command {
+	arrived := make(chan *codec.Command, 100)
+	s.addMaster(name, func(_ *client.Conn, req *codec.Command) *codec.Command {
+		if req.Code != codec.ReqCheckClientConfig {
+			arrived <- req
+		}
+		return nil
+	})
+	return arrived
+}
+
+// addNewMaster registers a master that lets another broker serve. It refuses its first pops and acks for want of slaves.
+func (s *system) addNewMaster(name, other string) {
+	var pops, acks atomic.Int32
+	addr := s.addr(other)
+	s.addMaster(name, func(_ *client.Conn, req *codec.Command) *codec.Command {
+		refusal := codec.NewResponse(req, codec.RespSystemError, "no slave yet")
+		if req.Code == codec.ReqPopMessage && pops.Add(1) <= 2 ||
+			(req.Code == codec.ReqAckMessage || req.Code == codec.ReqBatchAckMessage) && acks.Add(1) <= 2 {
+			return refusal
+		}
+		resp, err := s.admin.Call(s.Context(), addr, req.Clone())
+		if err != nil {
+			return refusal
+		}
+		resp.Opaque = req.Opaque
+		return resp
+	})
+}
+
+func (s *system) addMaster(name string, serve func(*client.Conn, *codec.Command) *codec.Command) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(s, err)
 	s.Cleanup(func() { _ = l.Close() })
-	arrived := make(chan *codec.Command, 100)
 	go func() {
 		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
-			client.NewConn(nc, client.Options{Handler: func(_ *client.Conn, req *codec.Command) *codec.Command {
-				if req.Code != codec.ReqCheckClientConfig {
-					arrived <- req
-				}
-				return nil
-			}})
+			client.NewConn(nc, client.Options{Handler: serve})
 		}
 	}()
 	s.registerMaster(name, l.Addr().String())
-	return arrived
 }
 
 func (s *system) registerMaster(name, addr string) {
@@ -71,8 +94,7 @@ func TestFailoverLeavesNoOrderedQueueLocked(t *testing.T) {
 	}()
 	<-arrived
 
-	// A name server keeps one broker for an address, so the next registration of a would remove b.
-	s.registerMaster("b", strings.Replace(s.addr("a"), "127.0.0.1", "localhost", 1))
+	s.addNewMaster("b", "a")
 	assert.Equal(t, first.Records, (<-lost).Records)
 	require.NoError(t, <-acked)
 	next, err := codec.ParseRecord(pop("b", "Acks").Records, true)

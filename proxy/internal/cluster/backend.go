@@ -11,6 +11,7 @@ import (
 	"crypto/rand"
 	"net/netip"
 	"runtime"
+	"slices"
 	"time"
 
 	"skylark/client"
@@ -26,7 +27,7 @@ import (
 const coresPerConnection = 2
 
 // repeatTime bounds the repetition of a request. That of an ack outlasts its call, which may be shorter than a failover.
-const repeatTime = 5 * time.Second
+const repeatTime, repeatPause = 5 * time.Second, 50 * time.Millisecond
 
 // Backend implements backend.Backend.
 type Backend struct {
@@ -99,11 +100,15 @@ func (b *Backend) Pop(ctx context.Context, c *backend.Call, broker string, h *co
 	if interrupted && h.Order {
 		// The old master may have locked a queue for a response that is lost. The same attempt gets those messages.
 		h = new(*h)
-		// Brokers refuse a pop that arrives 500 ms late, and this one must connect first.
-		h.PollTime, h.BornTime = 0, time.Now().Add(repeatTime).UnixMilli()
-		if again, _, err := b.pop(ctx, c, broker, h, buf); err == nil {
-			popped = again
-		}
+		repeat(ctx, func() bool {
+			// Brokers refuse a pop that arrives 500 ms late, and this one must connect first.
+			h.PollTime, h.BornTime = 0, time.Now().Add(repeatTime).UnixMilli()
+			again, interrupted, err := b.pop(ctx, c, broker, h, buf)
+			if err == nil {
+				popped = again
+			}
+			return !interrupted && !unavailable(err)
+		})
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -140,26 +145,42 @@ func (b *Backend) Ack(ctx context.Context, c *backend.Call, broker string, acks 
 	errs []error) {
 	sent := time.Now()
 	b.Messages.Ack(ctx, c, broker, acks, errs)
-	var again []codec.AckMessageRequestHeader
-	var places []int
-	for i := range acks {
-		if errs[i] != nil && upstream.Unavailable(&codec.Command{Code: upstream.Code(errs[i])}, nil) {
-			again, places = append(again, acks[i]), append(places, i)
-		}
-	}
-	if len(again) == 0 {
-		return
-	}
 	ctx = context.WithoutCancel(ctx)
-	if !b.cluster.AwaitSuccessor(ctx, broker, sent, upstream.FailoverTime) {
+	if !slices.ContainsFunc(errs, unavailable) || !b.cluster.AwaitSuccessor(ctx, broker, sent, upstream.FailoverTime) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, repeatTime)
 	defer cancel()
-	results := make([]error, len(again))
-	b.Messages.Ack(ctx, c, broker, again, results)
-	for j, i := range places {
-		errs[i] = results[j]
+	repeat(ctx, func() bool {
+		var again []codec.AckMessageRequestHeader
+		var places []int
+		for i := range acks {
+			if unavailable(errs[i]) {
+				again, places = append(again, acks[i]), append(places, i)
+			}
+		}
+		results := make([]error, len(again))
+		b.Messages.Ack(ctx, c, broker, again, results)
+		for j, i := range places {
+			errs[i] = results[j]
+		}
+		return !slices.ContainsFunc(results, unavailable)
+	})
+}
+
+// unavailable reports whether a failover can cause an error.
+func unavailable(err error) bool {
+	return err != nil && upstream.Unavailable(&codec.Command{Code: upstream.Code(err)}, nil)
+}
+
+// repeat tries for up to repeatTime, because a new master refuses changes until its slaves are in sync.
+func repeat(ctx context.Context, try func() (done bool)) {
+	for began := time.Now(); !try() && time.Since(began) < repeatTime; {
+		select {
+		case <-time.After(repeatPause):
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
