@@ -173,9 +173,12 @@ func unavailable(err error) bool {
 	return err != nil && upstream.Unavailable(&codec.Command{Code: upstream.Code(err)}, nil)
 }
 
-// repeat tries for up to repeatTime, because a new master refuses changes until its slaves are in sync.
+// repeat tries until repeatTime is over, because a new master refuses changes until its slaves are in sync.
 func repeat(ctx context.Context, try func() (done bool)) {
-	for began := time.Now(); !try() && time.Since(began) < repeatTime; {
+	for began := time.Now(); ; {
+		if last := time.Since(began) >= repeatTime; try() || last { // a try can itself wait until a master serves
+			return
+		}
 		select {
 		case <-time.After(repeatPause):
 		case <-ctx.Done():
