@@ -95,15 +95,15 @@ type Service struct {
 	tickets  atomic.Uint32 // numbers the pulls that wait for a rate limit
 
 	popRetries atomic.Pointer[map[groupTopic]*popRetries]
-	// deletedAtStart are the first unrecordedDeletions. Producers may create them again before they are noted.
-	deletedAtStart []string
+	// deletedEarlier are the unrecordedDeletions from before this broker took sends, which may create those topics again.
+	deletedEarlier atomic.Pointer[[]string]
 }
 
 // New returns a Service.
 func New(o Options) *Service {
 	svc := &Service{o: o}
 	svc.parked = hold.New(hold.Options{Clock: o.Clock, MaxOffset: svc.endOf, Expired: svc.expired})
-	svc.deletedAtStart = svc.unrecordedDeletions()
+	svc.deletedEarlier.Store(new(svc.unrecordedDeletions()))
 	return svc
 }
 

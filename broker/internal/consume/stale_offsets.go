@@ -49,9 +49,10 @@ func (svc *Service) noteUnrecorded() {
 		svc.o.Stale.NoteReplicas()
 	}
 	if svc.o.Self.IsSlave() || svc.o.Stale.Accounted() {
+		svc.deletedEarlier.Store(new(svc.unrecordedDeletions()))
 		return
 	}
-	for _, name := range slices.Concat(svc.deletedAtStart, svc.unrecordedDeletions()) {
+	for _, name := range slices.Concat(*svc.deletedEarlier.Load(), svc.unrecordedDeletions()) {
 		svc.o.Stale.NoteUnrecorded(name)
 		svc.o.Stale.Suspect(name, stale.Deletion{Millis: svc.o.Clock.Millis()})
 	}
@@ -74,6 +75,7 @@ func (svc *Service) unrecordedDeletions() (topics []string) {
 
 // NoteNewStatic is called before a static topic is created. Its consumers may have read an earlier one on other brokers.
 func (svc *Service) NoteNewStatic(topic string) {
+	svc.noteUnrecorded()
 	svc.o.Stale.Suspect(topic, stale.Deletion{Millis: svc.o.Clock.Millis(), Assumed: true})
 	svc.o.Stale.Save()
 }
