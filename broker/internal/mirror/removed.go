@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"skylark/broker/topic"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
@@ -43,7 +45,7 @@ func (q *removedQueues) warnings() (list []string) {
 			"so that they can be copied", name, q.needed[name]))
 	}
 	if q.failure != nil {
-		list = append(list, "the source does not show whether removed queues have messages: "+q.failure.Error())
+		list = append(list, "removed queues of the source may have messages, so keep it until they can be checked: "+q.failure.Error())
 	}
 	return list
 }
@@ -93,7 +95,9 @@ func (r *runner) findRemoved(s *survey, demanded bool) error {
 	if last.searchedAt, last.version, last.failure = s.began, s.catalog.version, err; err == nil {
 		last.needed = needed
 	}
-	if !demanded || r.src.asConsumer() { // a hosted service may always reject the number of a queue that does not exist
+	// A hosted service may always reject the number of a queue that does not exist.
+	e, answered := errors.AsType[*client.ResponseError](err)
+	if !demanded || r.src.asConsumer() && answered && e.Code != codec.RespSystemBusy {
 		return nil
 	}
 	return err
