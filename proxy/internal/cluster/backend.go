@@ -145,8 +145,11 @@ func (b *Backend) Ack(ctx context.Context, c *backend.Call, broker string, acks 
 	errs []error) {
 	sent := time.Now()
 	b.Messages.Ack(ctx, c, broker, acks, errs)
+	if !slices.ContainsFunc(errs, unavailable) {
+		return
+	}
 	ctx = context.WithoutCancel(ctx)
-	if !slices.ContainsFunc(errs, unavailable) || !b.cluster.AwaitSuccessor(ctx, broker, sent, upstream.FailoverTime) {
+	if !b.cluster.AwaitSuccessor(ctx, broker, sent, upstream.FailoverTime) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, repeatTime)
