@@ -45,7 +45,7 @@ func (q *removedQueues) warnings() (list []string) {
 			"so that they can be copied", name, q.needed[name]))
 	}
 	if q.failure != nil {
-		list = append(list, "removed queues of the source may have messages, so keep it until they can be checked: "+q.failure.Error())
+		list = append(list, "keep the source until its removed queues can be checked for messages: "+q.failure.Error())
 	}
 	return list
 }
