@@ -13,9 +13,14 @@ type pools struct {
 	reply *rpc.Pool
 	// search is Skylark's own. It has one worker, so that all searches together take at most one core.
 	search *rpc.Pool
+	// handover is apart from admin, where a lock that is queued behind it would be served only after the role has gone.
+	handover *rpc.Pool
 }
 
 const maxQueuedSearches = 64
+
+// The second worker refuses handovers while one runs.
+const handoverWorkers, maxQueuedHandovers = 2, 64
 
 func (s *Server) createPools() {
 	c := s.o.Config.Broker()
@@ -30,6 +35,7 @@ func (s *Server) createPools() {
 		litePull:       pool("litePullMessage", c.LitePullMessageThreadPoolNums, c.LitePullThreadPoolQueueCapacity),
 		query:          pool("queryMessage", c.QueryMessageThreadPoolNums, c.QueryThreadPoolQueueCapacity),
 		search:         pool("searchMessages", 1, maxQueuedSearches),
+		handover:       pool("handover", handoverWorkers, maxQueuedHandovers),
 		heartbeat:      pool("heartbeat", c.HeartbeatThreadPoolNums, c.HeartbeatThreadPoolQueueCapacity),
 		clientManage:   pool("clientManage", c.ClientManageThreadPoolNums, c.ClientManagerThreadPoolQueueCapacity),
 		consumerManage: pool("consumerManage", c.ConsumerManageThreadPoolNums, c.ConsumerManagerThreadPoolQueueCapacity),

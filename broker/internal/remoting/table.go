@@ -215,7 +215,7 @@ func addClusterRows(t *reqtable.Table, p *pools, o *Options) {
 	t.Add(codec.ReqNotifyMinBrokerIDChange, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.minIDChanged))
 	t.Add(codec.ReqExchangeBrokerHAInfo, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.exchange))
 	t.Add(codec.ReqResetMasterFlushOffset, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.resetFlushOffset))
-	t.Add(codec.ReqHandover, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.handOver))
+	t.Add(codec.ReqHandover, p.handover, reqtable.Cluster, reqtable.Update, withHeader(node.handOver))
 	// Not in the admin pool, whose workers wait for slaves.
 	t.Add(codec.ReqFollowState, p.clientManage, reqtable.Cluster, reqtable.Update, withHeader(node.followState))
 	// They return the messages of every topic, so the right to read cluster state is not enough.
