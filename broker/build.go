@@ -129,12 +129,13 @@ func (b *Broker) buildLite(h inside.Hooks) {
 }
 
 func (b *Broker) buildMirrors() (err error) {
+	links := client.Options{Dialer: b.tls.Dialer(b.o.Dialer), LinkTimeout: client.ServerLinkTimeout, Log: b.log}
 	b.mirrors, err = mirror.New(mirror.Options{
 		Config: b.o.Config, FS: b.o.FS, Clock: b.o.Clock, Log: b.o.Log.With("part", "mirror"), Dialer: b.o.Dialer, Self: b.self,
 		Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Delivery: b.delivery, Access: b.access,
 		Registrar: b.registrar, WakePolls: b.wakePolls,
 		Gate: forward.Options{Serve: b.server.Serve, Begun: b.inFlight.Add, Done: b.inFlight.Done,
-			Client:  client.New(client.Options{Dialer: b.tls.Dialer(b.o.Dialer), LinkTimeout: client.ServerLinkTimeout, Log: b.log}),
+			Client: client.New(links), PopLinks: &links,
 			Rewrite: func(cmd *codec.Command, from reactor.Conn) *codec.Command { return b.cluster.Forwarded(cmd, from) }},
 		Modes: b.modes, Horizons: b.horizons, Commit: func() error { return b.cluster.Commit() },
 		DrainSends:  func() { b.produce.Drain() },
@@ -311,6 +312,8 @@ func (b *Broker) buildPeers(h inside.Hooks) {
 		DropPolls: func(connID uint64) {
 			b.consume.Parked().Drop(connID)
 			b.receive.Drop(connID)
+			b.cluster.Gate().DropPops(connID)
+			b.mirrors.DropPops(connID)
 		},
 	})
 }

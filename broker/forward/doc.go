@@ -10,6 +10,7 @@
 // ends after the time it was given; clients have found the new address in their routes by then. Should the role come back
 // earlier, it ends at once.
 //
-// What a client has asked one after the other over one connection is forwarded in that order, over one connection. The new
-// master takes this broker's address for the sender's (the born host of messages).
+// What a client has asked one after the other over one connection is forwarded in that order, over one connection. Only pops
+// take another, which closes with the client's. The new master takes this broker's address for the sender's (the born host
+// of messages).
 package forward

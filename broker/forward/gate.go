@@ -54,6 +54,8 @@ type Options struct {
 	Log   *slog.Logger
 	// Client talks to new masters; nobody else uses it. It is the Gate's and closed with it.
 	Client *client.Client
+	// PopLinks, if not nil, gives the pops of each client a connection of their own; see DropPops.
+	PopLinks *client.Options
 	// Serves asks a broker whether it takes messages as a master.
 	Serves func(ctx context.Context, addr string) bool
 	// Master tells that this broker is a master itself (again).
@@ -94,6 +96,9 @@ type Gate struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	timer   clock.Timer
+
+	busyLinks map[uint64]*popLink // by the client's connection
+	idleLinks []*popLink
 }
 
 // Stats count what became of requests that were taken.
@@ -109,6 +114,7 @@ type taken struct {
 	cmd     *codec.Command
 	at      time.Time
 	charged int // bytes taken from the account of the connection
+	link    *popLink
 }
 
 func (t *taken) bytes() int {
@@ -125,8 +131,9 @@ func (g *Gate) done(t *taken) {
 	g.o.Done()
 }
 
-// serveHere passes a request to this broker's pools, which charge it anew.
+// serveHere passes a request to this broker's pools, which charge it anew; mu is held.
 func (g *Gate) serveHere(t *taken) {
+	g.returnLink(t)
 	budget.Of(t.d.Conn).Dequeue(t.charged)
 	g.o.Serve(t.d.Conn, t.cmd)
 	g.o.Done()
@@ -137,7 +144,7 @@ func New(o Options) *Gate {
 	if o.MaxHold <= 0 {
 		o.MaxHold = DefaultMaxHold
 	}
-	g := &Gate{o: o, wake: make(chan struct{}, 1), ready: make(chan struct{})}
+	g := &Gate{o: o, wake: make(chan struct{}, 1), ready: make(chan struct{}), busyLinks: map[uint64]*popLink{}}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return g
 }
@@ -167,6 +174,7 @@ func (g *Gate) Take(r *rpc.Request) bool {
 		return true
 	}
 	t.charged = t.bytes()
+	g.lendLink(t)
 	if g.state != forwarding {
 		g.held++
 		g.tally.Held++
@@ -232,6 +240,7 @@ func (g *Gate) endLocked() {
 		g.serveHere(t)
 	}
 	g.queue, g.bytes = nil, 0
+	g.closeIdleLinks()
 	g.poke()
 }
 
@@ -283,6 +292,12 @@ func (g *Gate) Close() error {
 	}
 	t.Stop()
 	g.cancel()
+	g.mu.Lock()
+	for connID := range g.busyLinks {
+		g.dropLink(connID)
+	}
+	g.closeIdleLinks()
+	g.mu.Unlock()
 	err := g.o.Client.Close()
 	g.wg.Wait()
 	return err
@@ -345,6 +360,7 @@ func (g *Gate) refuseAll(which func(*taken) bool, why string) {
 
 // refuse answers with codec.RetryCode; mu is held.
 func (g *Gate) refuse(t *taken, why string) {
+	g.returnLink(t)
 	g.tally.Refused++
 	_ = t.d.Reply(t.d.Response(codec.RetryCode(t.cmd), "[HANDOVER]"+why)) // a closed connection needs no answer
 	g.done(t)
@@ -360,11 +376,14 @@ func (g *Gate) run() {
 		if err != nil {
 			return
 		}
-		if t == nil {
+		switch {
+		case t == nil:
 			g.settle(addr)
-			continue
+		case t.link != nil: // it may have to connect first
+			g.wg.Go(func() { g.send(t.link.client, addr, t) })
+		default:
+			g.send(g.o.Client, addr, t)
 		}
-		g.send(addr, t)
 	}
 }
 
@@ -427,8 +446,8 @@ func (g *Gate) settle(addr string) {
 }
 
 // send passes one request on. The answer comes on another goroutine.
-func (g *Gate) send(addr string, t *taken) {
-	conn, err := g.o.Client.Conn(g.ctx, addr)
+func (g *Gate) send(via *client.Client, addr string, t *taken) {
+	conn, err := via.Conn(g.ctx, addr)
 	if err == nil {
 		cmd := *t.cmd
 		if g.o.Rewrite != nil {
@@ -479,6 +498,9 @@ func (g *Gate) answered(addr string, t *taken, answer *codec.Command, err error)
 	if notYet(t.cmd.Code, answer) && g.again(t) {
 		return
 	}
+	g.mu.Lock()
+	g.returnLink(t) // before the client can close its connection
+	g.mu.Unlock()
 	answer.Opaque, answer.Type, answer.Flag = t.d.Opaque, t.d.Type, codec.FlagResponse
 	_ = t.d.Reply(answer) // a closed connection needs no answer
 	g.done(t)

@@ -23,9 +23,9 @@ import (
 // initHandover sets up handover and forwarding.
 func (node *Node) initHandover() {
 	c := node.o.Config.Broker()
+	links := client.Options{Dialer: node.o.Net.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: node.o.Log}
 	node.gate = forward.New(forward.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "forward"),
-		Client: client.New(client.Options{Dialer: node.o.Net.Dialer, LinkTimeout: client.ServerLinkTimeout, Log: node.o.Log}),
-		Serves: node.servesAt, Rewrite: node.Forwarded,
+		Client: client.New(links), PopLinks: &links, Serves: node.servesAt, Rewrite: node.Forwarded,
 		Master: func() bool { return !node.o.Self.IsSlave() }, Serve: node.o.Net.Server.Serve, Begun: node.o.Net.InFlight.Add,
 		Done: node.o.Net.InFlight.Done})
 	node.handover = handover.New(handover.Options{Clock: node.o.Clock, Log: node.o.BaseLog.With("part", "handover"),

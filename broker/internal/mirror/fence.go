@@ -78,6 +78,9 @@ func (svc *Service) Gate(code int) *forward.Gate {
 	return svc.gate
 }
 
+// DropPops withdraws the forwarded pops of a connection that has closed.
+func (svc *Service) DropPops(connID uint64) { svc.gate.DropPops(connID) }
+
 func (svc *Service) newGate(o forward.Options) *forward.Gate {
 	o.Clock, o.Log, o.Master = svc.o.Clock, svc.o.Log, func() bool { return svc.forwarding.Load() == nil }
 	o.Serves = func(context.Context, string) bool { return true } // the address comes only then

@@ -37,3 +37,35 @@ func TestHandoverFailsNoRequestOfAConsumer(t *testing.T) {
 		}
 	})
 }
+
+func TestForwardedPopEndsWithItsConnection(t *testing.T) {
+	// The consumer leaves while the former master holds its pop, or when that waits at the new master.
+	for _, stay := range []time.Duration{2 * time.Millisecond, 2 * time.Second} {
+		t.Run(stay.String(), func(t *testing.T) {
+			singleRun(t, majority, func(r *rig, old *machine) {
+				p := popper{group: consumers, topic: topic, invisible: time.Hour, orderly: true}
+				poll := func(wait time.Duration) *codec.Command {
+					req := p.pop(1)
+					req.SetInt("pollTime", wait.Milliseconds())
+					return req
+				}
+				leaver := r.newSession(r.observerMachine, "leaver")
+				leaver.callAt(old, p.pop(1))
+				r.net.add(linkFault{port: replicationPort, delay: 10 * time.Millisecond})
+				handover := r.observer.begin(old, request(codec.ReqHandover, &codec.HandoverRequestHeader{To: -1, WaitMillis: 3000}, nil))
+				for r.runtimeInfo(old)["handoverForwardingTo"] == "" {
+					elapse(time.Millisecond)
+				}
+				defer leaver.begin(old, poll(10*time.Second))() // the earlier deadline is served first
+				answer := r.observer.begin(old, poll(20*time.Second))
+				elapse(stay)
+				sure(0, leaver.client.Close())
+				handover()
+				elapse(200 * time.Millisecond)
+				m := r.newMessage(plain, topic, 0)
+				r.must(old, m.request())
+				r.expectExactly("for the consumer that stayed", r.deliveries(answer()), m.body)
+			})
+		})
+	}
+}
