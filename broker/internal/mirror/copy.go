@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"skylark/client"
@@ -102,7 +103,18 @@ func (w *worker) serve(l *link) {
 
 func (r *runner) postpone(l *link) {
 	l.pause = min(max(2*l.pause, minPause), maxPause)
-	r.svc.o.Clock.AfterFunc(l.pause, func() { r.ready <- l })
+	pause, end := l.pause, sync.OnceFunc(func() { r.ready <- l })
+	l.endPause.Store(&end)
+	r.svc.o.Clock.AfterFunc(pause, end)
+}
+
+// endPauses has all links try again at once, because the source is back.
+func (r *runner) endPauses() {
+	for _, l := range r.links {
+		if end := l.endPause.Load(); end != nil {
+			(*end)()
+		}
+	}
 }
 
 // poll gives the link back when the source has more.

@@ -32,6 +32,7 @@ type link struct {
 	outdated atomic.Bool            // its position is one in a topic that the source has deleted
 	doubted  atomic.Bool            // a survey has not found the last copy
 	endPoll  atomic.Pointer[func()] // gives the last long poll up, if that is still open
+	endPause atomic.Pointer[func()] // likewise for the last pause
 
 	// writing is held from before an append until its position is noted. exact and dropped change only with it.
 	writing slowlock.Mutex

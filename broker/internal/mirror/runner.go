@@ -14,6 +14,7 @@ import (
 
 	"skylark/broker/internal/tasks"
 	"skylark/broker/internal/waiting"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/rate"
@@ -74,6 +75,7 @@ type runner struct {
 	liteOffsets             map[string]codec.QueueOffset     // likewise, by the keys of an offsetTable
 	compared                map[string]comparedGroup
 	topicVersion            body.DataVersion
+	surveyedOn              *client.Conn // in the last round, unless that failed
 	removed                 removedQueues
 	refused                 map[string]error
 	promoting               map[string]time.Time
@@ -158,7 +160,7 @@ func (r *runner) run() {
 		pause := max(min(surveyShare*min(busy, busyBefore), longest), surveyInterval) // one slow round says little
 		busyBefore = busy
 		if backOff = min(max(2*backOff, 4*minPause), maxPause); err != nil {
-			pause, busyBefore = backOff, 0
+			pause, busyBefore, r.surveyedOn = backOff, 0, nil
 			r.forOffsets, r.forProgress = nil, nil // the source may have lost what they have seen
 		} else if backOff = 0; len(r.promoting) > 0 || r.record().referral.Moving() {
 			pause = minPause

@@ -129,6 +129,9 @@ func (r *runner) readEnds(s *survey) error {
 	}); err != nil {
 		return err
 	}
-	r.topicVersion = s.catalog.version
+	if conn != r.surveyedOn {
+		r.endPauses()
+	}
+	r.topicVersion, r.surveyedOn = s.catalog.version, conn
 	return nil
 }

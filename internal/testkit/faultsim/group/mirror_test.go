@@ -211,3 +211,28 @@ func TestMirrorTakesNoOffsetThatAFailoverTookBack(t *testing.T) {
 		}
 	})
 }
+
+// The pauses of a queue grow while the source is down. They must not outlast the mirror's own.
+func TestMirrorCopiesAsSoonAsItIsConnected(t *testing.T) {
+	singleRun(t, majority+registers, func(r *rig, _ *machine) {
+		defer r.startNameServer().end(false)
+		target := &rig{t: r.t, rnd: r.rnd, settings: majority, net: r.net, began: r.began, source: r}
+		defer target.close()
+		target.startGroup(1)
+		w := &mirrored{newWorld(r), newWorld(target)}
+		w.tell(insight.MirrorChange{Action: insight.CreateMirror,
+			Spec: &insight.MirrorSpec{From: []string{sourceNameServer}, Broker: brokerName, Topics: []string{topic}}})
+		for outage := 2 * time.Second; outage < 7*time.Second; outage += 400 * time.Millisecond {
+			for _, m := range r.brokers {
+				m.kill()
+			}
+			elapse(outage)
+			master := w.repairAll()
+			w.await("the mirror is connected", func() bool { return w.status().Connected })
+			r.must(master, r.newMessage(plain, topic, 0).request())
+			if elapse(20 * time.Millisecond); w.copy.endOf(queue) != w.endOf(queue) {
+				w.fatalf("mirror: a queue still pauses after an outage of %v", outage)
+			}
+		}
+	})
+}
