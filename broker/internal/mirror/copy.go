@@ -102,6 +102,9 @@ func (w *worker) serve(l *link) {
 }
 
 func (r *runner) postpone(l *link) {
+	if l.resumed.Swap(false) {
+		l.pause = 0
+	}
 	l.pause = min(max(2*l.pause, minPause), maxPause)
 	pause, end := l.pause, sync.OnceFunc(func() { r.ready <- l })
 	l.endPause.Store(&end)
@@ -111,6 +114,7 @@ func (r *runner) postpone(l *link) {
 // endPauses has all links try again at once, because the source is back.
 func (r *runner) endPauses() {
 	for _, l := range r.links {
+		l.resumed.Store(true)
 		if end := l.endPause.Load(); end != nil {
 			(*end)()
 		}

@@ -32,7 +32,8 @@ type link struct {
 	outdated atomic.Bool            // its position is one in a topic that the source has deleted
 	doubted  atomic.Bool            // a survey has not found the last copy
 	endPoll  atomic.Pointer[func()] // gives the last long poll up, if that is still open
-	endPause atomic.Pointer[func()] // likewise for the last pause
+	resumed  atomic.Bool            // the source has come back since the last pause began
+	endPause atomic.Pointer[func()] // ends the last pause, if that still lasts
 
 	// writing is held from before an append until its position is noted. exact and dropped change only with it.
 	writing slowlock.Mutex

@@ -68,7 +68,7 @@ func (w *mirrored) simulate(force bool) {
 			w.copy.mixedFaults()
 		})
 		w.copy.repairAll()
-		w.await("the copy is exact", w.agree)
+		w.await("the copy is exact", func() bool { return w.agree() && w.status().Connected })
 	}
 	w.startClients()
 	w.pass(time.Second + w.upTo(3*time.Second))
