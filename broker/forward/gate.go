@@ -48,7 +48,7 @@ const (
 	forwarding
 )
 
-// Options of a Gate. All but MaxHold are required.
+// Options of a Gate. MaxHold, PopLinks, Sign and Rewrite are optional.
 type Options struct {
 	Clock clock.Clock
 	Log   *slog.Logger

@@ -6,7 +6,7 @@ import (
 )
 
 // maxPopLinks bounds the connections for pops. Further consumers share that of the other requests.
-const maxPopLinks = 4096
+const maxPopLinks = 1024
 
 // popLinkBufferBytes is the initial read buffer of each.
 const popLinkBufferBytes = 4 << 10

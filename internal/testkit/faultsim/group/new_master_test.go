@@ -52,9 +52,12 @@ func TestForwardedPopEndsWithItsConnection(t *testing.T) {
 				leaver := r.newSession(r.observerMachine, "leaver")
 				leaver.callAt(old, p.pop(1))
 				r.net.add(linkFault{port: replicationPort, delay: 10 * time.Millisecond})
-				handover := r.observer.begin(old, request(codec.ReqHandover, &codec.HandoverRequestHeader{To: -1, WaitMillis: 3000}, nil))
-				for r.runtimeInfo(old)["handoverForwardingTo"] == "" {
-					elapse(time.Millisecond)
+				handover := r.observer.begin(old,
+					request(codec.ReqHandover, &codec.HandoverRequestHeader{To: -1, WaitMillis: 3000}, nil))
+				for end := time.Now().Add(patience); r.runtimeInfo(old)["handoverForwardingTo"] == ""; elapse(time.Millisecond) {
+					if time.Now().After(end) {
+						r.fatalf("no progress: the handover: %s", outcome(handover()))
+					}
 				}
 				defer leaver.begin(old, poll(10*time.Second))() // the earlier deadline is served first
 				answer := r.observer.begin(old, poll(20*time.Second))
