@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"strings"
 	"sync"
 
@@ -10,14 +11,20 @@ import (
 )
 
 // Starts knows the queues in which the client on a connection would begin too late. Each table but returns has at most
-// broadcast.MaxQueues entries.
+// maxStarts entries.
 type Starts struct {
 	mu         sync.Mutex
 	broadcasts map[groupTopic]subscribed
-	ends       map[groupQueue]codec.QueueOffset // that the client has asked for
-	begun      map[groupQueue]bool              // the queues that a broadcasting consumer has pulled
+	ends       map[groupQueue]askedEnds // that the client has asked for
+	begun      map[groupQueue]bool      // the queues that a broadcasting consumer has pulled
 	returns    map[returnKey]Return
 }
+
+// maxStarts allows for the logical and the physical number of each queue.
+const maxStarts = 2 * broadcast.MaxQueues
+
+// askedEnds are the first and the last answer about a queue. Several groups can share a connection.
+type askedEnds struct{ first, last codec.QueueOffset }
 
 // subscribed is the first heartbeat of a broadcasting consumer. It will begin later queues at their ends.
 type subscribed struct {
@@ -28,7 +35,7 @@ type subscribed struct {
 // starts makes them at its first call.
 func (s *Session) starts() *Starts {
 	if s.Starts.Load() == nil {
-		s.Starts.CompareAndSwap(nil, &Starts{broadcasts: map[groupTopic]subscribed{}, ends: map[groupQueue]codec.QueueOffset{},
+		s.Starts.CompareAndSwap(nil, &Starts{broadcasts: map[groupTopic]subscribed{}, ends: map[groupQueue]askedEnds{},
 			begun: map[groupQueue]bool{}, returns: map[returnKey]Return{}})
 	}
 	return s.Starts.Load()
@@ -54,8 +61,9 @@ func NoteEnd(c reactor.Conn, topic string, id int32, end codec.QueueOffset) {
 	if s := SessionOf(c); s != nil && end > 0 {
 		st := s.lockStarts()
 		defer st.mu.Unlock()
-		if len(st.ends) < broadcast.MaxQueues {
-			st.ends[groupQueue{"", strings.Clone(topic), id}] = end
+		if len(st.ends) < maxStarts {
+			queue := groupQueue{"", strings.Clone(topic), id}
+			st.ends[queue] = askedEnds{min(cmp.Or(st.ends[queue].first, end), end), end}
 		}
 	}
 }
@@ -69,11 +77,29 @@ func (st *Starts) FirstBroadcast(group, topic string, id int32, at codec.QueueOf
 	if s := st.broadcasts[groupTopic{group, topic}]; id >= s.queues {
 		subscribedAt = s.millis
 	}
-	return subscribedAt, at <= st.ends[groupQueue{"", topic, id}],
-		!st.begun[groupQueue{group, topic, id}] && len(st.begun) < broadcast.MaxQueues
+	return subscribedAt, at <= st.ends[groupQueue{"", topic, id}].last,
+		!st.begun[groupQueue{group, topic, id}] && len(st.begun) < maxStarts
 }
 
-// Begun ends FirstBroadcast for a queue.
+// LogicalID keeps a static topic's logical queue apart from the physical one of the same number.
+func LogicalID(id int32) int32 { return ^id }
+
+// BeginsAtEnd reports whether a consumer's first pull of a queue is at the end that it has asked for. heartbeatAt is
+// the time of its first heartbeat in ms, or 0. A pull at any other offset begins the queue.
+func (st *Starts) BeginsAtEnd(group, topic string, id int32, at codec.QueueOffset) (heartbeatAt int64, ok bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	queue := groupQueue{group, topic, id}
+	if st.begun[queue] || len(st.begun) >= maxStarts {
+		return 0, false
+	}
+	ends := st.ends[groupQueue{"", topic, id}]
+	ok = at > 0 && ends.first <= at && at <= ends.last
+	st.begun[queue] = !ok
+	return st.broadcasts[groupTopic{group, topic}].millis, ok
+}
+
+// Begun ends FirstBroadcast and BeginsAtEnd for a queue.
 func (st *Starts) Begun(group, topic string, id int32) {
 	st.mu.Lock()
 	defer st.mu.Unlock()

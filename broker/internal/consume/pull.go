@@ -138,9 +138,15 @@ const (
 
 func (q *Pull) serve() pullOutcome {
 	q.cfg = q.svc.o.Config.Snapshot()
-	switch ok, outcome := q.check(); {
-	case !ok:
+	if ok, outcome := q.check(); !ok {
 		return outcome
+	}
+	if q.static.queue != nil {
+		if outcome, done := q.beginStatic(); done {
+			return outcome
+		}
+	}
+	switch {
 	case q.elsewhere():
 		return q.forward()
 	case q.parkedWith != nil && !q.parkedWith.SameFilter(q.sub): // the client would apply its old tags to the response

@@ -1,8 +1,11 @@
 package consume
 
 import (
+	"cmp"
+
 	"skylark/broker/conn"
 	"skylark/broker/internal/clients"
+	"skylark/broker/statictopic"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -70,4 +73,54 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 		return q.moveTo(max(st.OffsetByTime(topic, h.QueueID, since, store.BoundaryLower), 0), store.GetNoMatchedMessage), true
 	}
 	return outcome, false
+}
+
+// beginStatic is beginAt and beginBroadcast for a logical queue, whose messages since the consumer's start may lie on the
+// brokers that it has moved from.
+func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
+	svc, session, group, queue := q.svc, clients.SessionOf(q.Conn), q.group.Name, q.static.queue
+	if session == nil || !q.first || session.Starts.Load() == nil {
+		return outcome, false
+	} else if members := svc.o.Consumers.Get(group); members == nil || !members.Broadcasting() {
+		return outcome, false
+	}
+	starts, id, end := session.Starts.Load(), clients.LogicalID(q.asked.id), q.asked.offset
+	heartbeatAt, atEnd := starts.BeginsAtEnd(group, queue.Topic, id, end)
+	if !atEnd {
+		return outcome, false
+	}
+	sub, started := clients.Reported(q.Conn, group, queue.Topic)
+	if sub == nil && q.Header.SysFlag&codec.PullFlagLitePull == 0 && q.awaitSubscription() {
+		return pullParked, true
+	} else if heartbeatAt == 0 && started == 0 {
+		starts.Begun(group, queue.Topic, id)
+		return outcome, false
+	}
+	peer, askedID := clients.Peer{Conn: q.Conn, Forwarded: q.Forwarded}, q.asked.id
+	return q.answerLater(func(res *Result) {
+		at, err := svc.staticStart(queue, heartbeatAt, started)
+		if err != nil {
+			res.Remark = err.Error()
+			return
+		}
+		starts.Begun(group, queue.Topic, id)
+		svc.NoteAnswer(peer, queue.Topic, askedID, min(at, end))
+		res.Code, res.Header = codec.RespPullRetryImmediately, codec.PullResponse{NextBeginOffset: min(at, end), MaxOffset: end}
+	}), true
+}
+
+// staticStart returns the logical offset at which a broadcasting consumer begins. Either time is 0 if it is unknown.
+func (svc *Service) staticStart(queue *statictopic.Queue, heartbeatAt, started int64) (codec.QueueOffset, error) {
+	st, last, now := svc.o.Store, queue.Last(), svc.o.Clock.Millis()
+	since, young := cmp.Or(heartbeatAt, now+1), now-maxDiscoveryMillis
+	if svc.o.StaticQueues.IsLocal(last) { // long after a move, the start must not depend on other brokers
+		first := st.MinOffset(queue.Topic, last.QueueID)
+		if born := st.StoreTimeOf(queue.Topic, last.QueueID, first); born > 0 && born < min(since, young) {
+			return last.Logical(st.OffsetByTime(queue.Topic, last.QueueID, since, store.BoundaryLower)), nil
+		}
+	}
+	if started > 0 && len(queue.Segments) > 1 { // no heartbeat came here while the routes named only other brokers
+		since = min(since, max(started, young))
+	}
+	return svc.o.StaticQueues.SearchOffset(queue, since, false)
 }

@@ -81,17 +81,13 @@ func (r *staticRead) toLogical(code int, at codec.QueueOffset, h *codec.PullResp
 
 // forward has the segment's broker serve the pull. That broker may not know the consumer, so the subscription goes along.
 func (q *Pull) forward() pullOutcome {
-	if q.Oneway {
-		return pullAnswered
-	}
-	svc, origin, read := q.svc, q.Origin, q.static
+	svc, read := q.svc, q.static
 	h := codec.PullMessageHeader{ConsumerGroup: []byte(q.group.Name), Topic: bytes.Clone(q.Header.Topic),
 		QueueID: q.Header.QueueID, QueueOffset: q.Header.QueueOffset, CommitOffset: q.Header.CommitOffset,
 		MaxMsgNums: q.Header.MaxMsgNums, MaxMsgBytes: q.Header.MaxMsgBytes,
 		SysFlag: q.Header.SysFlag & codec.PullFlagCommitOffset, SubVersion: q.Header.SubVersion,
 		Subscription: []byte(q.sub.Data.SubString), ExpressionType: []byte(q.sub.Data.ExpressionType)}
-	err := svc.o.StaticQueues.Go(func() {
-		res := Result{Conn: origin.Conn, Tag: origin.Tag, Code: codec.RespSystemError}
+	return q.answerLater(func(res *Result) {
 		if got, err := svc.o.StaticQueues.Pull(read.segment(), &h); err != nil {
 			res.Remark = err.Error()
 		} else {
@@ -101,6 +97,18 @@ func (q *Pull) forward() pullOutcome {
 				res.Messages.Add(zerocopy.Segment{Bytes: got.Body})
 			}
 		}
+	})
+}
+
+// answerLater runs fill where it may wait for other brokers. The result is an error unless fill sets a code.
+func (q *Pull) answerLater(fill func(*Result)) pullOutcome {
+	if q.Oneway {
+		return pullAnswered
+	}
+	origin := q.Origin
+	err := q.svc.o.StaticQueues.Go(func() {
+		res := Result{Conn: origin.Conn, Tag: origin.Tag, Code: codec.RespSystemError}
+		fill(&res)
 		w := origin.NewWriter()
 		_ = w.Respond(&res) // only mapped files can fail
 		w.Flush(origin.Conn)

@@ -98,13 +98,17 @@ func (p *queryProcessor) answering(r *rpc.Request, topic string, id int32) func(
 }
 
 func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestHeader) response {
-	answer, c := p.answering(r, h.Topic, h.QueueID), r.Conn()
+	answer, c, id := p.answering(r, h.Topic, h.QueueID), r.Conn(), h.QueueID
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
 		end, err := p.static.MaxOffset(q)
-		if last := q.Last(); err == nil && p.static.IsLocal(last) {
+		if err != nil {
+			return answer(end, err)
+		}
+		clients.NoteEnd(c, q.Topic, clients.LogicalID(id), end)
+		if last := q.Last(); p.static.IsLocal(last) {
 			clients.NoteEnd(c, q.Topic, last.QueueID, last.Physical(end))
 		}
-		return answer(end, err)
+		return answer(end, nil)
 	}); ok {
 		return resp
 	}

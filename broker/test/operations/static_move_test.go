@@ -3,9 +3,11 @@ package operations_test
 import (
 	"math"
 	"net/netip"
+	"strconv"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
@@ -98,4 +100,37 @@ func TestEmptySegmentIsDroppedAndSlavesFollow(t *testing.T) {
 	require.Equal(t, []string{"100:a"}, c.Read(c.B, 0))
 	_, h := slave.Pull("T", 1, 100)
 	require.EqualValues(t, 101, h.NextBeginOffset)
+}
+
+func TestBroadcastBeginsBeforeTheMoveOfAStaticQueue(t *testing.T) {
+	c := NewStaticCluster(t, "")
+	nextMillisecond := func() {
+		now := time.Now().UnixMilli()
+		c.B.Eventually(func() bool { return time.Now().UnixMilli() > now })
+	}
+	join := func(at *Instance) *Peer {
+		nextMillisecond()
+		return at.Dial().BroadcastAs(t, strconv.FormatInt(time.Now().UnixMilli(), 10))
+	}
+	fromEnd := func(p *Peer) []string {
+		answer := p.MustCall(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: "T", QueueID: 1}, nil)
+		end, err := strconv.Atoi(answer.Get("offset"))
+		require.NoError(t, err)
+		got, _ := p.PullOn(1, codec.QueueOffset(end))
+		return got
+	}
+	c.Send(c.A, "too early")
+	unmoved, moving, moved, late, running := join(c.A), join(c.B), join(c.B), join(c.B), join(c.B)
+	c.Send(c.A, "a")
+	assert.Equal(t, []string{"a"}, fromEnd(unmoved))
+	c.BeginMove(c.A, c.B)
+	assert.Equal(t, []string{"a"}, fromEnd(moving))
+	c.Place(c.B, 100)
+	assert.Equal(t, []string{"a"}, fromEnd(moved))
+	c.Send(c.B, "b")
+	assert.Equal(t, []string{"a", "b"}, fromEnd(late))
+	assert.Empty(t, fromEnd(late), "only its first pull is led back")
+	assert.Empty(t, fromEnd(join(c.B)), "it has started after both")
+	got, _ := running.PullOn(1, 100)
+	assert.Equal(t, []string{"b"}, got, "it has an offset of its own")
 }
