@@ -48,6 +48,19 @@ func TestQueueThatRocketMQAddsAndRemovesDuringAPause(t *testing.T) {
 				require.Len(c, target.read(c, "Orders", 99), 1)
 				require.Len(c, target.read(c, "Orders", 199), 1)
 			})
+
+			// This one lies beyond the reach of the regular search.
+			target.Admin("mirror pause m")
+			resize(1200, 1200)
+			_, err := source.send(source.master(), "Orders", 1199, "far behind", nil)
+			require.NoError(t, err)
+			resize(200, 2)
+			target.Admin("mirror resume m")
+			target.Admin("mirror promote m")
+			shows("give it 1200 read queues at the source")
+			resize(1200, 2)
+			shows("finished")
+			require.Len(t, target.read(t, "Orders", 1199), 1)
 		})
 	}
 }

@@ -24,7 +24,8 @@ func (r *runner) judgeSource(s *survey, level bool) error {
 		r.dropAdopted(w, true)
 	}
 	seesAll, quiet := r.seesAllWaiting(s.catalog) && (r.removed.failure == nil || rec.Retired), true
-	empty := r.noneRemoved(s, (promoted || closed) && len(w.at) == 0, level) && level && len(w.at) == 0
+	r.noteDrained(s, (promoted || closed) && len(w.at) == 0, level)
+	empty := r.noneRemoved(s) && level && len(w.at) == 0
 	for _, l := range r.links {
 		status := l.status()
 		empty = empty && !isConflict(status.problem)

@@ -54,7 +54,7 @@ func (r *runner) servesPurged(k queueKey, before int64) bool {
 	} else if !r.record().topics[k.topic].exact() { // its offsets need not be the source's
 		return true
 	}
-	theirs, err := r.src.offset(r.ctx, codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: k.topic, QueueID: k.id})
+	theirs, err := r.src.first(r.ctx, k)
 	return err != nil || first < theirs
 }
 

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ const (
 	probeBudget, minUnusedRun, maxUnusedRun = 1024, 4, 256
 	// consumerProbeBudget is for a source that shows no version of its topics, and is therefore searched more often.
 	consumerProbeBudget = 256
+	// The final search, or sweep, happens once. So its run is long, whatever the number of topics.
+	sweepRun, sweptPerRound = 1024, 4
 	// searchInterval is for delayed and transactional messages, which can reach a queue long after its removal.
 	searchInterval = 10 * time.Minute
 )
@@ -36,7 +39,8 @@ type removedQueues struct {
 	// needed has, by topic, the number of queues up to the last one with messages.
 	needed  map[string]int32
 	failure error
-	drained bool // see noneRemoved
+	drained bool     // see noteDrained
+	unswept []string // topics
 }
 
 func (q *removedQueues) warnings() (list []string) {
@@ -46,19 +50,65 @@ func (q *removedQueues) warnings() (list []string) {
 	}
 	if q.failure != nil {
 		list = append(list, "keep the source until its removed queues can be checked for messages: "+q.failure.Error())
+	} else if len(q.unswept) > sweptPerRound {
+		list = append(list, fmt.Sprintf("%d topics are still to be searched for removed queues", len(q.unswept)))
 	}
 	return list
 }
 
-// noneRemoved reports whether a search has found nothing since the source's last waiting message came due. drained says that
-// no copy of one is left, and level that all copies are here.
-func (r *runner) noneRemoved(s *survey, drained, level bool) bool {
+// noteDrained orders the final search when the source's last waiting message has come due. drained says that no copy of one
+// is left, and level that all copies are here.
+func (r *runner) noteDrained(s *survey, drained, level bool) {
 	q := &r.removed
-	if drained = drained && (level || q.drained); drained && !q.drained {
-		q.searchedAt = time.Time{}
+	if drained = drained && (level || q.drained); drained && !q.drained && !s.catalog.listsRemoved() {
+		if q.searchedAt = (time.Time{}); !r.src.asConsumer() {
+			q.unswept = slices.Sorted(maps.Keys(r.knownQueues(s)))
+		}
 	}
 	q.drained = drained
-	return s.catalog.listsRemoved() || len(q.needed) == 0 && (r.record().Retired || !q.searchedAt.IsZero())
+}
+
+// noneRemoved reports whether the final search has ended, or failed, without a find.
+func (r *runner) noneRemoved(s *survey) bool {
+	q := &r.removed
+	ended := !q.searchedAt.IsZero() && (len(q.unswept) == 0 || q.failure != nil)
+	return s.catalog.listsRemoved() || len(q.needed) == 0 && (r.record().Retired || ended)
+}
+
+// knownQueues returns the number of queues of each topic that is copied.
+func (r *runner) knownQueues(s *survey) map[string]int32 {
+	known := map[string]int32{}
+	for name, t := range r.record().topics {
+		if c := s.catalog.topics[name]; c != nil && t.ordinary() && t.copies() {
+			known[name] = max(c.ReadQueueNums, c.WriteQueueNums, int32(len(t.Queues)))
+		}
+	}
+	return known
+}
+
+// sweep takes the final search a few topics further. The regular search then covers the queues that it has found.
+func (r *runner) sweep(s *survey) error {
+	q, known := &r.removed, r.knownQueues(s)
+	names := q.unswept[:min(len(q.unswept), sweptPerRound)]
+	maps.DeleteFunc(known, func(name string, _ int32) bool { return !slices.Contains(names, name) })
+	found, err := searchQueues(known, s.offsets.queueCounts(), sweepRun, func(keys []queueKey) ([]queueRange, error) {
+		return r.src.probe(r.ctx, keys, true)
+	})
+	if err != nil {
+		return err
+	}
+	if q.unswept = q.unswept[len(names):]; len(found) > 0 {
+		q.needed, q.searchedAt = highest(found, q.needed), time.Time{}
+	}
+	return nil
+}
+
+// highest raises the counts of a to those of b, and returns a.
+func highest(a, b map[string]int32) map[string]int32 {
+	for name, count := range b {
+		a[name] = max(a[name], count)
+	}
+	return a
 }
 
 // listsRemoved reports whether the source fills MirrorList.Stored, as every one does that can forward.
@@ -75,24 +125,30 @@ func (r *runner) findRemoved(s *survey, demanded bool) error {
 	if len(last.needed) > 0 || last.failure != nil || r.src.asConsumer() {
 		interval = retryInterval
 	}
-	if !demanded && s.catalog.version == last.version && s.began.Sub(last.searchedAt) < interval || rec.referral.Moving() {
+	promoting := func(t topicState) bool { return t.State == insight.Promoting }
+	due := func() bool {
+		return demanded || s.catalog.version != last.version || s.began.Sub(last.searchedAt) >= interval
+	}
+	sweeps := len(last.unswept) > 0 && !demanded && (last.failure == nil || due())
+	if !sweeps && !due() || rec.referral.Moving() || slices.ContainsFunc(slices.Collect(maps.Values(rec.topics)), promoting) {
 		return nil
 	}
-	known, budget := map[string]int32{}, probeBudget
-	for name, t := range rec.topics {
-		if t.State == insight.Promoting {
+	var swept error
+	if sweeps {
+		if swept = r.sweep(s); swept == nil && !due() {
 			return nil
-		} else if c := s.catalog.topics[name]; c != nil && t.ordinary() && t.copies() {
-			known[name] = max(c.ReadQueueNums, c.WriteQueueNums, int32(len(t.Queues)))
 		}
 	}
+	known, budget := r.knownQueues(s), probeBudget
 	if r.src.asConsumer() {
 		budget = consumerProbeBudget
 	}
-	needed, err := searchQueues(known, s.offsets, budget, func(keys []queueKey) ([]queueRange, error) {
-		return r.src.probe(r.ctx, keys)
+	run := int32(min(max(budget/max(len(known), 1), minUnusedRun), maxUnusedRun))
+	used := highest(s.offsets.queueCounts(), last.needed)
+	needed, err := searchQueues(known, used, run, func(keys []queueKey) ([]queueRange, error) {
+		return r.src.probe(r.ctx, keys, false)
 	})
-	if last.searchedAt, last.version, last.failure = s.began, s.catalog.version, err; err == nil {
+	if last.searchedAt, last.version, last.failure = s.began, s.catalog.version, cmp.Or(err, swept); err == nil {
 		last.needed = needed
 	}
 	// A hosted service may always reject the number of a queue that does not exist.
@@ -103,11 +159,10 @@ func (r *runner) findRemoved(s *survey, demanded bool) error {
 	return err
 }
 
-// searchQueues returns removedQueues.needed for topics of which so many queues are known.
-func searchQueues(known map[string]int32, offsets offsetTable, budget int, probe func([]queueKey) ([]queueRange, error),
+// searchQueues returns removedQueues.needed for topics of which so many queues are known, and so many were seen in use.
+func searchQueues(known, seen map[string]int32, run int32, probe func([]queueKey) ([]queueRange, error),
 ) (map[string]int32, error) {
-	run := int32(min(max(budget/max(len(known), 1), minUnusedRun), maxUnusedRun))
-	next, consumed, needed := maps.Clone(known), offsets.queueCounts(), map[string]int32{}
+	next, needed := maps.Clone(known), map[string]int32{}
 	var keys []queueKey
 	extend := func(name string, used int32) {
 		for ; next[name] < min(used+run, topic.MaxQueueNums); next[name]++ {
@@ -115,7 +170,7 @@ func searchQueues(known map[string]int32, offsets offsetTable, budget int, probe
 		}
 	}
 	for name, count := range known {
-		extend(name, max(count, consumed[name]))
+		extend(name, max(count, seen[name]))
 	}
 	for len(keys) > 0 {
 		ranges, err := probe(keys)
@@ -141,18 +196,33 @@ type queueRange struct {
 	first, end codec.QueueOffset
 }
 
-func (s *source) probe(ctx context.Context, keys []queueKey) ([]queueRange, error) {
+// probe reads the offsets of queues. With ifExists it first asks for each, which needs an administrator's rights.
+func (s *source) probe(ctx context.Context, keys []queueKey, ifExists bool) ([]queueRange, error) {
 	ranges := make([]queueRange, len(keys))
 	return ranges, each(ctx, keys, func(i int, k queueKey) (err error) {
 		q := queueRange{queueKey: k}
+		if ifExists {
+			if exists, err := s.hasQueue(ctx, k); !exists {
+				return err
+			}
+		}
 		if q.end, err = s.end(ctx, k); err == nil && q.end > 0 {
-			q.first, err = s.offset(ctx, codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: k.topic, QueueID: k.id})
+			q.first, err = s.first(ctx, k)
 		}
 		if ranges[i] = q; err != nil {
 			return fmt.Errorf("%v: %w", k, err)
 		}
 		return nil
 	})
+}
+
+// hasQueue does not make RocketMQ allocate the queue, unless it keeps its queues in RocksDB.
+func (s *source) hasQueue(ctx context.Context, k queueKey) (bool, error) {
+	_, err := s.call(ctx, codec.ReqQueryConsumeQueue, &codec.QueryConsumeQueueRequestHeader{Topic: k.topic, QueueID: k.id}, nil)
+	if e, ok := errors.AsType[*client.ResponseError](err); ok && e.Code == codec.RespSystemError && !isRefusal(err) {
+		return !strings.HasSuffix(e.Remark, "is not exist!"), nil // other errors are about its entries
+	}
+	return err == nil, err
 }
 
 // queueCounts returns, by topic, the number of queues up to the last one in which a consumer group has read something.

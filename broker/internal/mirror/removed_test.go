@@ -14,7 +14,8 @@ func TestSearchForRemovedQueues(t *testing.T) {
 	f := func(source queues, offsets offsetTable, wantNeeded int32, wantRequests int) {
 		t.Helper()
 		requests := 0
-		needed, err := searchQueues(map[string]int32{"T": 2}, offsets, 10, func(keys []queueKey) (all []queueRange, _ error) {
+		known := map[string]int32{"T": 2}
+		needed, err := searchQueues(known, offsets.queueCounts(), 10, func(keys []queueKey) (all []queueRange, _ error) {
 			for _, k := range keys {
 				all = append(all, queueRange{k, source[k.id].first, source[k.id].end})
 			}

@@ -278,6 +278,11 @@ func (s *source) end(ctx context.Context, k queueKey) (codec.QueueOffset, error)
 		Committed: true})
 }
 
+// first is the offset of a queue's oldest message.
+func (s *source) first(ctx context.Context, k queueKey) (codec.QueueOffset, error) {
+	return s.offset(ctx, codec.ReqGetMinOffset, &codec.TopicQueueRequestHeader{Topic: k.topic, QueueID: k.id})
+}
+
 // offset makes a request whose response is an offset.
 func (s *source) offset(ctx context.Context, code int, header any) (codec.QueueOffset, error) {
 	resp, err := s.call(ctx, code, header, nil)

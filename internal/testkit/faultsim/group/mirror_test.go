@@ -190,15 +190,11 @@ func (w *mirrored) moveClients(master *machine) {
 // The mirror reads an offset that the source's master cannot confirm, and that master's log is replaced while
 // the mirror waits.
 func TestMirrorTakesNoOffsetThatAFailoverTookBack(t *testing.T) {
-	singleRun(t, majority+registers, func(r *rig, old *machine) {
-		defer r.startNameServer().end(false)
-		target := &rig{t: r.t, rnd: r.rnd, settings: majority, net: r.net, began: r.began, source: r}
-		defer target.close()
-		target.startGroup(1)
+	withMirror(t, func(w *mirrored) {
+		r, target, old := w.rig, w.copy, w.awaitMaster()
 		r.fill(old, plain, 10)
 		r.must(old, commit(consumers, at(1)))
-		(&mirrored{newWorld(r), newWorld(target)}).tell(insight.MirrorChange{Action: insight.CreateMirror,
-			Spec: &insight.MirrorSpec{From: []string{sourceNameServer}, Broker: brokerName, Topics: []string{topic}}})
+		w.create()
 		elapse(longEnough)
 		r.delayLog(old, forever)
 		defer r.observer.begin(old, commit(consumers, at(9)))()
@@ -212,27 +208,59 @@ func TestMirrorTakesNoOffsetThatAFailoverTookBack(t *testing.T) {
 	})
 }
 
-// The pauses of a queue grow while the source is down. They must not outlast the mirror's own.
-func TestMirrorCopiesAsSoonAsItIsConnected(t *testing.T) {
+// withMirror runs f with a group that is ready to mirror another.
+func withMirror(t *testing.T, f func(w *mirrored)) {
 	singleRun(t, majority+registers, func(r *rig, _ *machine) {
 		defer r.startNameServer().end(false)
 		target := &rig{t: r.t, rnd: r.rnd, settings: majority, net: r.net, began: r.began, source: r}
 		defer target.close()
 		target.startGroup(1)
-		w := &mirrored{newWorld(r), newWorld(target)}
-		w.tell(insight.MirrorChange{Action: insight.CreateMirror,
-			Spec: &insight.MirrorSpec{From: []string{sourceNameServer}, Broker: brokerName, Topics: []string{topic}}})
+		f(&mirrored{newWorld(r), newWorld(target)})
+	})
+}
+
+func (w *mirrored) create() {
+	w.tell(insight.MirrorChange{Action: insight.CreateMirror,
+		Spec: &insight.MirrorSpec{From: []string{sourceNameServer}, Broker: brokerName, Topics: []string{topic}}})
+}
+
+// The pauses of a queue grow while the source is down. They must not outlast the mirror's own.
+func TestMirrorCopiesAsSoonAsItIsConnected(t *testing.T) {
+	withMirror(t, func(w *mirrored) {
+		w.create()
 		for outage := 2 * time.Second; outage < 7*time.Second; outage += 400 * time.Millisecond {
-			for _, m := range r.brokers {
+			for _, m := range w.brokers {
 				m.kill()
 			}
 			elapse(outage)
 			master := w.repairAll()
 			w.await("the mirror is connected", func() bool { return w.status().Connected })
-			r.must(master, r.newMessage(plain, topic, 0).request())
+			w.must(master, w.newMessage(plain, topic, 0).request())
 			if elapse(20 * time.Millisecond); w.copy.endOf(queue) != w.endOf(queue) {
 				w.fatalf("mirror: a queue still pauses after an outage of %v", outage)
 			}
+		}
+	})
+}
+
+func TestMirrorIsUnprovenUntilItHasSearchedForRemovedQueues(t *testing.T) {
+	withMirror(t, func(w *mirrored) {
+		const queues = 1000
+		master := w.awaitMaster()
+		w.must(master, putTopic(topic, queues))
+		w.must(master, w.newMessage(plain, topic, queues-1).request())
+		w.must(master, putTopic(topic, 2))
+		w.net.garble(codec.ReqListMirrors, codec.ReqQueryConsumeQueue) // like RocketMQ, the source lists no removed queues
+		w.create()
+		w.tell(insight.MirrorChange{Action: insight.PromoteMirror})
+		elapse(2 * time.Minute)
+		w.net.garble() // the mirror does not ask for that list again
+		if m := w.status(); !m.Unproven || m.SourceIdle {
+			w.fatalf("mirror: a failed search is not shown")
+		}
+		elapse(time.Minute)
+		if m := w.status(); m.SourceIdle || !slices.Equal(m.Omitted, []string{topic}) {
+			w.fatalf("silent difference: the removed queue is not reported")
 		}
 	})
 }

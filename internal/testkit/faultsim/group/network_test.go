@@ -41,7 +41,7 @@ type network struct {
 	changed   chan struct{} // closed and replaced when faults or processes change
 	nextPort  uint16
 	ignored   []byte        // see ignore
-	unknown   []byte        // see garble
+	unknown   [][]byte      // see garble
 	perByte   time.Duration // what each byte of a log takes on its link
 	machines  sync.Map      // by address
 }
@@ -75,9 +75,13 @@ func (n *network) ignore(code int) {
 	n.change(func() { n.ignored = fmt.Appendf(nil, `{"code":%d,`, code) })
 }
 
-// garble gives the requests of one code another that no server knows, as if all ran an earlier release.
-func (n *network) garble(code int) {
-	n.change(func() { n.unknown = fmt.Appendf(nil, `{"code":%d,`, code) })
+// garble gives the requests of some codes others that no server knows, as if all ran an earlier release.
+func (n *network) garble(codes ...int) {
+	var unknown [][]byte
+	for _, code := range codes {
+		unknown = append(unknown, fmt.Appendf(nil, `{"code":%d,`, code))
+	}
+	n.change(func() { n.unknown = unknown })
 }
 
 // reset tears a machine's connections on one port, or with 0 on all, as a firewall does that has lost its
@@ -320,12 +324,12 @@ func (c *conn) Write(p []byte) (int, error) {
 		return 0, syscall.ECONNRESET
 	case c.owner.machine.port == brokerPort && c.owner.net.ignored != nil &&
 		bytes.Contains(p, c.owner.net.ignored):
-	case c.owner.net.unknown != nil && bytes.Contains(p, c.owner.net.unknown):
-		other := slices.Clone(c.owner.net.unknown)
-		copy(other[len(other)-len("99,"):], "99,")
-		c.send(bytes.ReplaceAll(p, c.owner.net.unknown, other))
 	case len(p) > 0:
-		c.send(slices.Clone(p))
+		sent := slices.Clone(p)
+		for _, code := range c.owner.net.unknown {
+			sent = bytes.ReplaceAll(sent, code, slices.Concat(code[:len(code)-len("99,")], []byte("99,")))
+		}
+		c.send(sent)
 	}
 	return len(p), nil
 }
