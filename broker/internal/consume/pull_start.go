@@ -111,11 +111,11 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 
 // staticStart returns the logical offset at which a broadcasting consumer begins. Either time is 0 if it is unknown.
 func (svc *Service) staticStart(queue *statictopic.Queue, heartbeatAt, started int64) (codec.QueueOffset, error) {
-	st, last, now := svc.o.Store, queue.Last(), svc.o.Clock.Millis()
-	since, young := cmp.Or(heartbeatAt, now+1), now-maxDiscoveryMillis
+	st, last, since := svc.o.Store, queue.Last(), cmp.Or(heartbeatAt, svc.o.Clock.Millis()+1)
+	young := since - maxDiscoveryMillis
 	if svc.o.StaticQueues.IsLocal(last) { // long after a move, the start must not depend on other brokers
 		first := st.MinOffset(queue.Topic, last.QueueID)
-		if born := st.StoreTimeOf(queue.Topic, last.QueueID, first); born > 0 && born < min(since, young) {
+		if born := st.StoreTimeOf(queue.Topic, last.QueueID, first); born > 0 && born < young {
 			return last.Logical(st.OffsetByTime(queue.Topic, last.QueueID, since, store.BoundaryLower)), nil
 		}
 	}
