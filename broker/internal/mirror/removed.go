@@ -39,8 +39,9 @@ type removedQueues struct {
 	// needed has, by topic, the number of queues up to the last one with messages.
 	needed  map[string]int32
 	failure error
-	drained bool     // see noteDrained
-	unswept []string // topics
+	drained bool             // see noteDrained
+	swept   map[string]int32 // the part of knownQueues that the final search has covered
+	unswept []string         // the other topics
 }
 
 func (q *removedQueues) warnings() (list []string) {
@@ -60,19 +61,25 @@ func (q *removedQueues) warnings() (list []string) {
 // is left, and level that all copies are here.
 func (r *runner) noteDrained(s *survey, drained, level bool) {
 	q := &r.removed
-	if drained = drained && (level || q.drained); drained && !q.drained && !s.catalog.listsRemoved() {
-		if q.searchedAt = (time.Time{}); !r.src.asConsumer() {
-			q.unswept = slices.Sorted(maps.Keys(r.knownQueues(s)))
-		}
+	if drained = drained && (level || q.drained); drained && !q.drained {
+		q.searchedAt, q.swept = time.Time{}, map[string]int32{}
 	}
-	q.drained = drained
+	if q.drained, q.unswept = drained, nil; !drained || s.catalog.listsRemoved() || r.src.asConsumer() {
+		return
+	}
+	known := r.knownQueues(s)
+	if q.swept == nil { // an earlier runner has finished
+		q.swept = known
+	}
+	swept := func(name string) bool { _, ok := q.swept[name]; return ok }
+	q.unswept = slices.DeleteFunc(slices.Sorted(maps.Keys(known)), swept)
 }
 
 // noneRemoved reports whether the final search has ended, or failed, without a find.
 func (r *runner) noneRemoved(s *survey) bool {
 	q := &r.removed
-	ended := !q.searchedAt.IsZero() && (len(q.unswept) == 0 || q.failure != nil)
-	return s.catalog.listsRemoved() || len(q.needed) == 0 && (r.record().Retired || ended)
+	ended := (r.record().Retired || !q.searchedAt.IsZero()) && (len(q.unswept) == 0 || q.failure != nil)
+	return s.catalog.listsRemoved() || len(q.needed) == 0 && ended
 }
 
 // knownQueues returns the number of queues of each topic that is copied.
@@ -88,17 +95,19 @@ func (r *runner) knownQueues(s *survey) map[string]int32 {
 
 // sweep takes the final search a few topics further. The regular search then covers the queues that it has found.
 func (r *runner) sweep(s *survey) error {
-	q, known := &r.removed, r.knownQueues(s)
-	names := q.unswept[:min(len(q.unswept), sweptPerRound)]
-	maps.DeleteFunc(known, func(name string, _ int32) bool { return !slices.Contains(names, name) })
-	found, err := searchQueues(known, s.offsets.queueCounts(), sweepRun, func(keys []queueKey) ([]queueRange, error) {
-		return r.src.probe(r.ctx, keys, true)
-	})
-	if err != nil {
-		return err
-	}
-	if q.unswept = q.unswept[len(names):]; len(found) > 0 {
-		q.needed, q.searchedAt = highest(found, q.needed), time.Time{}
+	q, known, consumed := &r.removed, r.knownQueues(s), s.offsets.queueCounts()
+	for _, name := range q.unswept[:min(len(q.unswept), sweptPerRound)] {
+		found, err := searchQueues(map[string]int32{name: known[name]}, consumed, sweepRun,
+			func(keys []queueKey) ([]queueRange, error) { return r.src.probe(r.ctx, keys, true) })
+		if err != nil {
+			return fmt.Errorf("topic %s: %w", name, err)
+		}
+		if q.swept[name], q.unswept = known[name], q.unswept[1:]; len(found) > 0 {
+			q.needed, q.searchedAt = highest(found, q.needed), time.Time{}
+		}
+		if r.asker.Load() != nil { // a command waits
+			break
+		}
 	}
 	return nil
 }
