@@ -134,7 +134,7 @@ func (r *runner) dropGroups(s *survey) error {
 		if !slices.ContainsFunc(o.Offsets.TopicsOf(name), func(topic string) bool {
 			t, mirrored := rec.topics[topic]
 			keeps = keeps || s.offsets[offsetKey(topic, name)] != nil
-			return !mirrored && !codec.IsLMQ(topic) || slices.Contains(t.Local, name)
+			return !mirrored && !codec.IsLMQ(topic) && o.Topics.Get(topic) != nil || slices.Contains(t.Local, name)
 		}) {
 			if err := o.DeleteGroup(name, !keeps); err != nil {
 				return err

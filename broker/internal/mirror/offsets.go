@@ -31,7 +31,7 @@ func (r *runner) eachOffset(table offsetTable, visit func(k groupQueue, t topicS
 		name, group, _ := strings.Cut(key, codec.TopicGroupSeparator)
 		t, ok := rec.topics[name]
 		if !ok || !t.copies() || t.State == insight.Held || !isUserGroup(ownerOf(name, group)) ||
-			r.svc.o.Groups.Get(group) == nil {
+			r.svc.o.Groups.Get(group) == nil || r.svc.o.Topics.Get(name) == nil { // either can be deleted during a round
 			continue
 		}
 		for id, at := range queues {

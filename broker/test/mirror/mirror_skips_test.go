@@ -1,6 +1,7 @@
 package mirror_test
 
 import (
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -176,5 +177,18 @@ func TestMirrorBackFollowsAnEarlierReset(t *testing.T) {
 		standby.Commit("g", "T", 0, 1)
 		old.Mirror(standby.Creation())
 		require.Equal(t, 1, old.OffsetOf("T"))
+	})
+}
+
+func TestOffsetInADeletedTopicKeepsNoGroupAtTheTarget(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		source.CreateGroup("leaving", nil)
+		source.Commit("leaving", "T", 0, 0)
+		target.Mirror(source.Creation())
+		require.NotNil(t, target.Groups.Get("leaving"))
+		require.NoError(t, target.Offsets.Commit(netip.AddrPort{}, "leaving", "Deleted", 0, 0))
+		source.MustCall(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{GroupName: "leaving"}, nil)
+		Elapse(5 * time.Second)
+		require.Nil(t, target.Groups.Get("leaving"))
 	})
 }
