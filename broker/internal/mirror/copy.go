@@ -174,6 +174,9 @@ func (w *worker) step(l *link, resp *codec.Command) (err error) {
 	}
 	defer bodies.Put(res.Body)
 	defer l.heardEnd(res.MaxOffset, w.svc.o.Clock.Millis())
+	if res.Code == codec.RespSuccess || res.Code == codec.RespPullNotFound && res.MaxOffset > 0 {
+		l.update(func(s *linkStatus) { s.sourceFirst = res.MinOffset })
+	}
 	switch next := l.status().next; {
 	case res.MaxOffset < next && res.Code != codec.RespSuccess:
 		return lostError(res.MaxOffset, next)
@@ -221,7 +224,8 @@ func (w *worker) restartAt(l *link, first codec.QueueOffset) (short bool, err er
 	if !l.exact || l.status().dropped {
 		return false, nil
 	}
-	err = w.editTopics([]string{l.from.topic}, func(_ string, t *topicState) { t.Queues[l.from.id] = startAt(first) })
+	l.update(func(s *linkStatus) { s.sourceFirst = first })
+	err = w.editTopics([]string{l.from.topic}, func(_ string, t *topicState) { t.Queues[l.from.id] = startAtOldest(first) })
 	if err == nil {
 		err = w.svc.o.Commit() // the replicas need it before the first message
 	}

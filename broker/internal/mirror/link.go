@@ -44,15 +44,16 @@ type link struct {
 }
 
 type linkStatus struct {
-	next      codec.QueueOffset // at the source
-	last      identity          // of the message before next; 0 if unknown
-	lastTime  int64             // its store time
-	sourceEnd codec.QueueOffset // -1 if unknown
-	levelTime int64             // ms; when nothing was known to be missing
-	sentAt    time.Time         // when a message was copied that a producer had just sent
-	dropped   bool
-	removed   bool // the source does not serve the queue, and that is no fault
-	problem   error
+	next        codec.QueueOffset // at the source
+	last        identity          // of the message before next; 0 if unknown
+	lastTime    int64             // its store time
+	sourceEnd   codec.QueueOffset // -1 if unknown
+	sourceFirst codec.QueueOffset // likewise
+	levelTime   int64             // ms; when nothing was known to be missing
+	sentAt      time.Time         // when a message was copied that a producer had just sent
+	dropped     bool
+	removed     bool // the source does not serve the queue, and that is no fault
+	problem     error
 }
 
 func (l *link) status() linkStatus {
@@ -102,7 +103,7 @@ func (r *runner) newLink(k queueKey, t topicState) (l *link, err error) {
 	l = &link{from: k, to: target(k, t), ordinary: t.ordinary(), lite: t.Lite, exact: t.exact(),
 		madeAt: r.svc.o.Clock.Millis()}
 	end := st.NextOffset(l.to.topic, l.to.id)
-	if l.sourceEnd = -1; l.exact {
+	if l.sourceFirst, l.sourceEnd = -1, -1; l.exact {
 		l.next, l.lastTime = end, max(st.StoreTimeOf(k.topic, k.id, end-1), 0)
 		if end > q.Start || !q.Foreign {
 			l.last, err = r.svc.identityAt(r.ctx, k, end-1)

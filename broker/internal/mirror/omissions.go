@@ -121,6 +121,22 @@ func (r *runner) omitted(c *catalog) []string {
 	return slices.Compact(names)
 }
 
+// lackingOlder names the topics in which the source serves messages that it had let expire when the copy began. Each
+// replica expires on its own, so a failover there can bring them back.
+func (r *runner) lackingOlder() []string {
+	rec, o, names := r.record(), &r.svc.o, map[string]bool{}
+	for k, l := range r.links {
+		if t := rec.topics[k.topic]; t.exact() && int(k.id) < len(t.Queues) && t.Queues[k.id].Expired {
+			s, start, own := l.status(), t.Queues[k.id].Start, o.Topics.Get(k.topic)
+			if s.problem == nil && !s.removed && 0 <= s.sourceFirst && s.sourceFirst < start && own != nil && !own.Compaction &&
+				o.Store.MinOffset(k.topic, k.id) <= start { // else they would have expired here too
+				names[k.topic] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
+}
+
 // seesAllWaiting reports whether the source shows every delayed message and open transaction.
 func (r *runner) seesAllWaiting(c *catalog) bool {
 	return len(r.src.blindSpots(c)) == 0 && !slices.ContainsFunc(heldTopics, func(name string) bool {

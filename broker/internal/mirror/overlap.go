@@ -40,7 +40,7 @@ func (a *admission) begin(ctx context.Context, k queueKey, t topicState) (queueS
 		return queueState{}, conflictf("queue %d has hidden messages here, too far before the source's; delete the topic here",
 			k.id)
 	case t.exact() && empty:
-		return startAt(res.MinOffset), nil
+		return startAtOldest(res.MinOffset), nil
 	case t.exact():
 		return o.beginExact(ctx)
 	case empty && !t.ordinary() && a.svc.firstStored(k) >= end: // no Cut: a new record can keep the queue from Start
@@ -52,6 +52,13 @@ func (a *admission) begin(ctx context.Context, k queueKey, t topicState) (queueS
 
 func startAt(at codec.QueueOffset) queueState {
 	return queueState{Start: at, Cut: at, Next: at, Scan: at}
+}
+
+// startAtOldest begins an empty queue at the source's first offset.
+func startAtOldest(first codec.QueueOffset) queueState {
+	q := startAt(first)
+	q.Expired = first > 0
+	return q
 }
 
 // beginExact goes on at the end of a queue that only the mirror will write, or refuses it.

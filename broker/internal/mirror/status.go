@@ -43,6 +43,11 @@ func (r *runner) describe(s *survey) {
 		omitted = append(omitted, groupPrefix+name)
 		warnings = append(warnings, groupPrefix+name+" is deleted at the source, and stays here until no queue fails")
 	}
+	for _, name := range r.lackingOlder() {
+		omitted = append(omitted, name)
+		warnings = append(warnings, "topic "+name+" lacks old messages that the source serves again; wait until they expire "+
+			"there, or delete the topic here to copy it anew")
+	}
 	for _, name := range r.unpurged(s.catalog) {
 		omitted, warnings = append(omitted, insight.OmittedPurge+name), append(warnings, purgeWarning(name, s.catalog))
 	}

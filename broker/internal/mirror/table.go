@@ -78,6 +78,8 @@ type queueState struct {
 	Start codec.QueueOffset `json:"start,omitempty"`
 	// Foreign says that the messages before Start need not be the source's.
 	Foreign bool `json:"foreign,omitempty"`
+	// Expired says that the source served nothing before Start.
+	Expired bool `json:"expired,omitempty"`
 	// Cut is the offset up to which source and target count alike, once the queue takes other messages too.
 	Cut codec.QueueOffset `json:"cut,omitempty"`
 	// Common is where that begins. Nothing before it was compared, so the records here may be others.

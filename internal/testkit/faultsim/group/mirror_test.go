@@ -210,7 +210,7 @@ func TestMirrorTakesNoOffsetThatAFailoverTookBack(t *testing.T) {
 
 // withMirror runs f with a group that is ready to mirror another.
 func withMirror(t *testing.T, f func(w *mirrored)) {
-	singleRun(t, majority+registers, func(r *rig, _ *machine) {
+	singleRun(t, majority+expiring+registers, func(r *rig, _ *machine) {
 		defer r.startNameServer().end(false)
 		target := &rig{t: r.t, rnd: r.rnd, settings: majority, net: r.net, began: r.began, source: r}
 		defer target.close()
@@ -262,5 +262,23 @@ func TestMirrorIsUnprovenUntilItHasSearchedForRemovedQueues(t *testing.T) {
 		if m := w.status(); m.SourceIdle || !slices.Equal(m.Omitted, []string{topic}) {
 			w.fatalf("silent difference: the removed queue is not reported")
 		}
+	})
+}
+
+func TestMirrorReportsExpiredMessagesThatAFailoverBringsBack(t *testing.T) {
+	withMirror(t, func(w *mirrored) {
+		old := w.awaitMaster()
+		w.fill(old, plain, 3)
+		end := w.rollLog(old)
+		w.await("they expire on the master alone", func() bool { w.rollLog(old); elapse(time.Second); return !old.backdate(end) })
+		w.create()
+		elapse(longEnough)
+		if m := w.status(); len(m.Omitted) > 0 || len(w.copy.contents(queue)) > 0 {
+			w.fatalf("mirror: it does not begin where the source does")
+		}
+		old.kill()
+		w.await("the topic is reported", func() bool { return slices.Equal(w.status().Omitted, []string{topic}) })
+		w.copy.must(w.copy.awaitMaster(), deleteTopic(topic))
+		w.await("it is copied anew", func() bool { return len(w.copy.contents(queue)) == 3 && len(w.status().Omitted) == 0 })
 	})
 }
