@@ -130,11 +130,23 @@ func (r *runner) lackingOlder() []string {
 			s, start, own := l.status(), t.Queues[k.id].Start, o.Topics.Get(k.topic)
 			if s.problem == nil && !s.removed && 0 <= s.sourceFirst && s.sourceFirst < start && own != nil && !own.Compaction &&
 				o.Store.MinOffset(k.topic, k.id) <= start { // else they would have expired here too
-				names[k.topic] = true
+				if !names[k.topic] && r.mayServe(k, start-1) {
+					names[k.topic] = true
+				}
 			}
 		}
 	}
 	return slices.Sorted(maps.Keys(names))
+}
+
+// mayServe is false if the source shows no message at an offset. Its first offset can include hidden and blank entries.
+func (r *runner) mayServe(k queueKey, at codec.QueueOffset) bool {
+	res, err := r.src.pull(r.ctx, k, at, 1)
+	if err != nil {
+		return true
+	}
+	_, has := identityIn(res, at)
+	return has
 }
 
 // seesAllWaiting reports whether the source shows every delayed message and open transaction.

@@ -44,7 +44,9 @@ func (r *runner) describe(s *survey) {
 		warnings = append(warnings, groupPrefix+name+" is deleted at the source, and stays here until no queue fails")
 	}
 	for _, name := range r.lackingOlder() {
-		omitted = append(omitted, name)
+		if !slices.Contains(omitted, name) {
+			omitted = append(omitted, name)
+		}
 		warnings = append(warnings, "topic "+name+" lacks old messages that the source serves again; wait until they expire "+
 			"there, or delete the topic here to copy it anew")
 	}
