@@ -107,7 +107,7 @@ func outside() (code int, err error) {
 		return 1, err
 	}
 	for _, commit := range releases() {
-		if _, err := buildRelease(work, commit); err != nil {
+		if _, err := rig.BuildRelease(work, commit); err != nil {
 			return 1, err
 		}
 	}

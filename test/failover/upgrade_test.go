@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,16 +24,6 @@ import (
 // changeInterval is the pause between two changes of topics and groups.
 const changeInterval = 100 * time.Millisecond
 
-// buildRelease returns the binary of a commit, which it builds into the directory work once.
-func buildRelease(work, commit string) (string, error) {
-	bin := filepath.Join(work, "skylark-"+commit)
-	if _, err := os.Stat(bin); err == nil {
-		return bin, nil
-	}
-	const script = `. "$0"; unpack "$1"; go build -C "$work/$1" -trimpath -pgo=off -o "$2" ./cmd/skylark`
-	return bin, run("bash", "-euc", script, "../promises/release.sh", commit, bin)
-}
-
 // TestRollingUpgrade replaces a quorum of an earlier release under load. The role moves to the first new
 // broker, so each version is master of the other.
 func TestRollingUpgrade(t *testing.T) {
@@ -50,7 +39,7 @@ func TestRollingUpgrade(t *testing.T) {
 func releases() []string { return strings.Fields(strings.ReplaceAll(*flagRelease, ",", " ")) }
 
 func upgradeFrom(t *testing.T, commit string) {
-	binary, err := buildRelease(rig.WorkDir(t), commit)
+	binary, err := rig.BuildRelease(rig.WorkDir(t), commit)
 	require.NoError(t, err)
 	c := newCluster(t, ours, shape{controllers: 3, brokers: 3, quorum: true, binary: binary})
 	r, epoch := newRecord(), c.epoch()

@@ -10,13 +10,19 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/testkit/javaoracle"
+	"skylark/test/internal/rig"
 )
 
 func TestQueueThatRocketMQAddsAndRemovesDuringAPause(t *testing.T) {
-	for _, version := range []string{javaoracle.Version49, javaoracle.Version55} {
+	const release = "0baa829" // which lists no removed queues either
+	for _, version := range []string{javaoracle.Version49, javaoracle.Version55, release} {
 		t.Run(version, func(t *testing.T) {
 			source, target := twoSites(t)
-			source.kind = version
+			if source.kind = version; version == release {
+				binary, err := rig.BuildRelease(rig.WorkDir(t), release)
+				require.NoError(t, err)
+				source.kind, source.binary = skylark, binary
+			}
 			source.start(props{})
 			target.start(props{})
 			resize := func(read, write int32) {
@@ -49,16 +55,17 @@ func TestQueueThatRocketMQAddsAndRemovesDuringAPause(t *testing.T) {
 				require.Len(c, target.read(c, "Orders", 199), 1)
 			})
 
-			// This one lies beyond the reach of the regular search.
+			// This one lies beyond the reach of the quick search.
 			target.Admin("mirror pause m")
 			resize(1200, 1200)
 			_, err := source.send(source.master(), "Orders", 1199, "far behind", nil)
 			require.NoError(t, err)
 			resize(200, 2)
 			target.Admin("mirror resume m")
-			target.Admin("mirror promote m")
 			shows("give it 1200 read queues at the source")
 			resize(1200, 2)
+			shows("copying")
+			target.Admin("mirror promote m")
 			shows("finished")
 			require.Len(t, target.read(t, "Orders", 1199), 1)
 		})

@@ -62,6 +62,7 @@ func eventually(t testing.TB, what string, f func(c *assert.CollectT)) {
 type site struct {
 	*rig.Cluster
 	kind    string // skylark, or a version of Java
+	binary  string // of an earlier release
 	dir     string
 	port    int
 	props   []props
@@ -129,7 +130,7 @@ func (s *site) startBroker(i int) (err error) {
 }
 
 func (s *site) launch(server rig.Server) (*launch.Process, error) {
-	server.Kind, server.Settings = s.kind, rig.Merge(server.Settings, s.tls)
+	server.Kind, server.Binary, server.Settings = s.kind, s.binary, rig.Merge(server.Settings, s.tls)
 	if s.kind != skylark {
 		server.HeapMiB, server.JVMFlags = 256, []string{"-Ddledger.disk.ratio.check=0.99"}
 		accounts := fmt.Appendf(nil, "accounts:\n- accessKey: %s\n  secretKey: %s\n  admin: true\n", user, password)

@@ -24,7 +24,7 @@ func (r *runner) judgeSource(s *survey, level bool) error {
 		r.dropAdopted(w, true)
 	}
 	seesAll, quiet := r.seesAllWaiting(s.catalog) && (r.removed.failure == nil || rec.Retired), true
-	r.noteDrained(s, (promoted || closed) && len(w.at) == 0, level)
+	r.removed.noteDrained((promoted || closed) && len(w.at) == 0, level)
 	empty := r.noneRemoved(s) && level && len(w.at) == 0
 	for _, l := range r.links {
 		status := l.status()

@@ -124,29 +124,30 @@ func (r *runner) omitted(c *catalog) []string {
 // lackingOlder names the topics in which the source serves messages that it had let expire when the copy began. Each
 // replica expires on its own, so a failover there can bring them back.
 func (r *runner) lackingOlder() []string {
-	rec, o, names := r.record(), &r.svc.o, map[string]bool{}
+	rec, names := r.record(), map[string]bool{}
 	for k, l := range r.links {
-		if t := rec.topics[k.topic]; t.exact() && int(k.id) < len(t.Queues) && t.Queues[k.id].Expired {
-			s, start, own := l.status(), t.Queues[k.id].Start, o.Topics.Get(k.topic)
-			if s.problem == nil && !s.removed && 0 <= s.sourceFirst && s.sourceFirst < start && own != nil && !own.Compaction &&
-				o.Store.MinOffset(k.topic, k.id) <= start { // else they would have expired here too
-				if !names[k.topic] && r.mayServe(k, start-1) {
-					names[k.topic] = true
-				}
-			}
+		if t := rec.topics[k.topic]; !names[k.topic] && t.exact() && int(k.id) < len(t.Queues) && t.Queues[k.id].Expired &&
+			r.lacksBefore(k, l.status(), t.Queues[k.id].Start) {
+			names[k.topic] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(names))
 }
 
-// mayServe is false if the source shows no message at an offset. Its first offset can include hidden and blank entries.
-func (r *runner) mayServe(k queueKey, at codec.QueueOffset) bool {
-	res, err := r.src.pull(r.ctx, k, at, 1)
+// lacksBefore reports whether the source may serve a message before start that this broker would serve too.
+func (r *runner) lacksBefore(k queueKey, s linkStatus, start codec.QueueOffset) bool {
+	st, own := r.svc.o.Store, r.svc.o.Topics.Get(k.topic)
+	if s.problem != nil || s.removed || s.sourceFirst < 0 || s.sourceFirst >= start || own == nil || own.Compaction ||
+		st.MinOffset(k.topic, k.id) > start {
+		return false
+	}
+	res, err := r.src.pull(r.ctx, k, start-1, 1) // the source's first offset can include hidden and blank entries
 	if err != nil {
 		return true
 	}
-	_, has := identityIn(res, at)
-	return has
+	defer bodies.Put(res.Body)
+	rec, err := codec.ParseRecord(res.Body, false)
+	return err == nil && rec.QueueOffset+span(&rec) == start && rec.StoreTimestamp >= st.Horizon(k.topic).Before
 }
 
 // seesAllWaiting reports whether the source shows every delayed message and open transaction.

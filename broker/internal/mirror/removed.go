@@ -18,16 +18,15 @@ import (
 )
 
 // RocketMQ and earlier releases neither list nor serve the queues that were removed from a topic, but they tell the offsets
-// of any queue. So a mirror searches for those that it has never seen, and reports them.
+// of any queue. So a mirror searches for those that it has never seen, and reports them. A quick search looks a
+// short way past the queues of all topics at once. A sweep, in sweep.go, looks far past those of one topic.
 
 const (
-	// A search ends after a run of unused queues. RocketMQ allocates each queue that it is asked about, so the topics share
-	// probeBudget, and that sets the length of the run. It is small enough for a promotion to wait for a distant source.
+	// A quick search ends after a run of unused queues. RocketMQ allocates each queue that it is asked about, so the topics
+	// share probeBudget, which sets the length of the run. It is small enough for a promotion to wait for a distant source.
 	probeBudget, minUnusedRun, maxUnusedRun = 1024, 4, 256
 	// consumerProbeBudget is for a source that shows no version of its topics, and is therefore searched more often.
 	consumerProbeBudget = 256
-	// The final search, or sweep, happens once. So its run is long, whatever the number of topics.
-	sweepRun, sweptPerRound = 1024, 4
 	// searchInterval is for delayed and transactional messages, which can reach a queue long after its removal.
 	searchInterval = 10 * time.Minute
 )
@@ -40,45 +39,36 @@ type removedQueues struct {
 	needed  map[string]int32
 	failure error
 	drained bool             // see noteDrained
-	swept   map[string]int32 // the part of knownQueues that the final search has covered
-	unswept []string         // the other topics
+	swept   map[string]sweep // the last one of each topic
 }
 
-func (q *removedQueues) warnings() (list []string) {
+func (r *runner) removedWarnings(s *survey) (list []string) {
+	q := &r.removed
 	for _, name := range slices.Sorted(maps.Keys(q.needed)) {
 		list = append(list, fmt.Sprintf("topic %s has messages in removed queues; give it %d read queues at the source, "+
 			"so that they can be copied", name, q.needed[name]))
 	}
 	if q.failure != nil {
 		list = append(list, "keep the source until its removed queues can be checked for messages: "+q.failure.Error())
-	} else if len(q.unswept) > sweptPerRound {
-		list = append(list, fmt.Sprintf("%d topics are still to be searched for removed queues", len(q.unswept)))
+	} else if n := len(r.unswept(s)); n > sweptPerRound {
+		list = append(list, fmt.Sprintf("%d topics are still to be searched for removed queues", n))
 	}
 	return list
 }
 
 // noteDrained orders the final search when the source's last waiting message has come due. drained says that no copy of one
 // is left, and level that all copies are here.
-func (r *runner) noteDrained(s *survey, drained, level bool) {
-	q := &r.removed
+func (q *removedQueues) noteDrained(drained, level bool) {
 	if drained = drained && (level || q.drained); drained && !q.drained {
-		q.searchedAt, q.swept = time.Time{}, map[string]int32{}
+		q.searchedAt, q.swept = time.Time{}, nil
 	}
-	if q.drained, q.unswept = drained, nil; !drained || s.catalog.listsRemoved() || r.src.asConsumer() {
-		return
-	}
-	known := r.knownQueues(s)
-	if q.swept == nil { // an earlier runner has finished
-		q.swept = known
-	}
-	swept := func(name string) bool { _, ok := q.swept[name]; return ok }
-	q.unswept = slices.DeleteFunc(slices.Sorted(maps.Keys(known)), swept)
+	q.drained = drained
 }
 
 // noneRemoved reports whether the final search has ended, or failed, without a find.
 func (r *runner) noneRemoved(s *survey) bool {
 	q := &r.removed
-	ended := (r.record().Retired || !q.searchedAt.IsZero()) && (len(q.unswept) == 0 || q.failure != nil)
+	ended := r.record().Retired || !q.searchedAt.IsZero() && (q.failure != nil || len(r.unswept(s)) == 0)
 	return s.catalog.listsRemoved() || len(q.needed) == 0 && ended
 }
 
@@ -91,25 +81,6 @@ func (r *runner) knownQueues(s *survey) map[string]int32 {
 		}
 	}
 	return known
-}
-
-// sweep takes the final search a few topics further. The regular search then covers the queues that it has found.
-func (r *runner) sweep(s *survey) error {
-	q, known, consumed := &r.removed, r.knownQueues(s), s.offsets.queueCounts()
-	for _, name := range q.unswept[:min(len(q.unswept), sweptPerRound)] {
-		found, err := searchQueues(map[string]int32{name: known[name]}, consumed, sweepRun,
-			func(keys []queueKey) ([]queueRange, error) { return r.src.probe(r.ctx, keys, true) })
-		if err != nil {
-			return fmt.Errorf("topic %s: %w", name, err)
-		}
-		if q.swept[name], q.unswept = known[name], q.unswept[1:]; len(found) > 0 {
-			q.needed, q.searchedAt = highest(found, q.needed), time.Time{}
-		}
-		if r.asker.Load() != nil { // a command waits
-			break
-		}
-	}
-	return nil
 }
 
 // highest raises the counts of a to those of b, and returns a.
@@ -138,15 +109,15 @@ func (r *runner) findRemoved(s *survey, demanded bool) error {
 	due := func() bool {
 		return demanded || s.catalog.version != last.version || s.began.Sub(last.searchedAt) >= interval
 	}
-	sweeps := len(last.unswept) > 0 && !demanded && (last.failure == nil || due())
-	if !sweeps && !due() || rec.referral.Moving() || slices.ContainsFunc(slices.Collect(maps.Values(rec.topics)), promoting) {
+	if rec.referral.Moving() || slices.ContainsFunc(slices.Collect(maps.Values(rec.topics)), promoting) {
 		return nil
 	}
 	var swept error
-	if sweeps {
-		if swept = r.sweep(s); swept == nil && !due() {
-			return nil
-		}
+	if !demanded && (last.failure == nil || due()) {
+		swept = r.sweepSome(s)
+	}
+	if swept == nil && !due() {
+		return nil
 	}
 	known, budget := r.knownQueues(s), probeBudget
 	if r.src.asConsumer() {

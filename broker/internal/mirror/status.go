@@ -29,7 +29,7 @@ func limitWarnings(list []string) []string {
 
 // describe publishes what a survey has shown.
 func (r *runner) describe(s *survey) {
-	warnings := append(r.removed.warnings(), r.svc.omissions(r.src, s.catalog, r.record())...)
+	warnings := append(r.removedWarnings(s), r.svc.omissions(r.src, s.catalog, r.record())...)
 	if r.pops.blind != nil {
 		warnings = append(warnings, r.src.popWarning(r.pops.blind))
 	} else if s.safe == nil && !r.Paused {

@@ -177,6 +177,8 @@ type traits struct {
 	mayHaveLight bool
 	// hidesPops says that check points are in RocksDB, and hidesWaiting that timers or transactions are.
 	hidesPops, hidesWaiting bool
+	// allocatesQueues says that the queues are in RocksDB, where any question about one creates it in memory.
+	allocatesQueues bool
 }
 
 func (s *source) readTraits(ctx context.Context, now time.Time) error {
@@ -198,6 +200,8 @@ func (s *source) readTraits(ctx context.Context, now time.Time) error {
 			t.denied = (codec.PermRead | codec.PermWrite) &^ int32(perm)
 		}
 		t.fence, t.authorizes = keys[sendFenceKey], on("authorizationEnabled")
+		t.allocatesQueues = strings.Contains(strings.ToLower(keys["storeType"]), "rocksdb") ||
+			on("rocksdbCQDoubleWriteEnable")
 		t.hidesWaiting = on("timerRocksDBEnable") || on("transRocksDBEnable")
 		t.hidesPops = on("popConsumerKVServiceEnable") || on("timerRocksDBEnable")
 	}

@@ -33,6 +33,19 @@ func WorkDir(t testing.TB) string {
 	return dir
 }
 
+// BuildRelease returns the binary of a commit, which it builds into the directory work once.
+func BuildRelease(work, commit string) (string, error) {
+	bin := filepath.Join(work, "skylark-"+commit)
+	if _, err := os.Stat(bin); err == nil {
+		return bin, nil
+	}
+	const script = `. "$0"; unpack "$1"; go build -C "$work/$1" -trimpath -pgo=off -o "$2" ./cmd/skylark`
+	if out, err := exec.Command("bash", "-euc", script, "../promises/release.sh", commit, bin).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("building %s: %w: %s", commit, err, out)
+	}
+	return bin, nil
+}
+
 // FindBinary gives the binary under test, built into the directory work if there is none yet. An error names SKYLARK if
 // that names no file.
 func FindBinary(work string) (string, error) {

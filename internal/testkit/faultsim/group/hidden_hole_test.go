@@ -11,7 +11,7 @@ import (
 
 func (a *archives) actAsEarlierRelease() { a.net.garble(codec.ReqListArchive) }
 
-func (a *archives) actAsThisRelease() { a.net.change(func() { a.net.unknown = nil }) }
+func (a *archives) actAsThisRelease() { a.net.garble() }
 
 // inHole lies in the second segment.
 var inHole = slot{topic: compactedTopic, offset: 25}

@@ -53,11 +53,7 @@ func withTwoSites(t *testing.T, more uint64, f func(old, standby *world)) {
 			run(t, seed, 1, settings+registers, func(r *rig) {
 				defer r.startNameServer().end(false)
 				defer r.startNameServerOn(41).end(false)
-				target := &rig{t: r.t, rnd: r.rnd, settings: settings + "namesrvAddr=" + targetNameServer + "\n", net: r.net,
-					began: r.began, source: r}
-				defer target.close()
-				target.startGroup(1)
-				f(newWorld(r), newWorld(target))
+				r.withTarget(settings+"namesrvAddr="+targetNameServer+"\n", func(w *mirrored) { f(w.world, w.copy) })
 			})
 		})
 	}

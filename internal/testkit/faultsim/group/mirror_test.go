@@ -32,13 +32,18 @@ func TestMirrorSeeds(t *testing.T) {
 			settings := majority + []string{"", syncFlush, guarded}[seed%3]
 			run(t, seed, 1, settings+registers, func(r *rig) {
 				defer r.startNameServer().end(false)
-				target := &rig{t: r.t, rnd: r.rnd, settings: settings, net: r.net, began: r.began, source: r}
-				defer target.close()
-				target.startGroup(1)
-				(&mirrored{newWorld(r), newWorld(target)}).simulate(seed%2 == 1)
+				r.withTarget(settings, func(w *mirrored) { w.simulate(seed%2 == 1) })
 			})
 		})
 	}
+}
+
+// withTarget runs f with a second group on the same network.
+func (r *rig) withTarget(settings string, f func(w *mirrored)) {
+	target := &rig{t: r.t, rnd: r.rnd, settings: settings, net: r.net, began: r.began, source: r}
+	defer target.close()
+	target.startGroup(1)
+	f(&mirrored{newWorld(r), newWorld(target)})
 }
 
 func (r *rig) startNameServer() *machine { return r.startNameServerOn(40) }
@@ -212,10 +217,7 @@ func TestMirrorTakesNoOffsetThatAFailoverTookBack(t *testing.T) {
 func withMirror(t *testing.T, f func(w *mirrored)) {
 	singleRun(t, majority+expiring+registers, func(r *rig, _ *machine) {
 		defer r.startNameServer().end(false)
-		target := &rig{t: r.t, rnd: r.rnd, settings: majority, net: r.net, began: r.began, source: r}
-		defer target.close()
-		target.startGroup(1)
-		f(&mirrored{newWorld(r), newWorld(target)})
+		r.withTarget(majority, f)
 	})
 }
 
@@ -243,13 +245,46 @@ func TestMirrorCopiesAsSoonAsItIsConnected(t *testing.T) {
 	})
 }
 
+// leaveInRemovedQueue stores a message beyond the reach of the quick search for removed queues.
+func (w *mirrored) leaveInRemovedQueue() {
+	const queues = 1000
+	master := w.awaitMaster()
+	w.must(master, putTopic(topic, queues))
+	w.must(master, w.newMessage(plain, topic, queues-1).request())
+	w.must(master, putTopic(topic, 2))
+}
+
+func TestStandbyReportsARemovedQueue(t *testing.T) {
+	for name, steps := range map[string]func(w *mirrored){
+		"before the mirror":  func(w *mirrored) { w.leaveInRemovedQueue(); w.create() },
+		"between two rounds": func(w *mirrored) { w.create(); elapse(longEnough); w.leaveInRemovedQueue() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMirror(t, func(w *mirrored) {
+				w.net.garble(codec.ReqListMirrors)
+				steps(w)
+				for range 2 {
+					elapse(2 * time.Minute)
+					if !slices.Equal(w.statusPastGarbling().Omitted, []string{topic}) {
+						w.fatalf("silent difference: the removed queue is not reported")
+					}
+					w.copy.awaitMaster().kill()
+				}
+			})
+		})
+	}
+}
+
+// statusPastGarbling is status while the source, like RocketMQ, does not know the request for it.
+func (w *mirrored) statusPastGarbling() insight.Mirror {
+	w.net.garble()
+	defer w.net.garble(codec.ReqListMirrors)
+	return w.status()
+}
+
 func TestMirrorIsUnprovenUntilItHasSearchedForRemovedQueues(t *testing.T) {
 	withMirror(t, func(w *mirrored) {
-		const queues = 1000
-		master := w.awaitMaster()
-		w.must(master, putTopic(topic, queues))
-		w.must(master, w.newMessage(plain, topic, queues-1).request())
-		w.must(master, putTopic(topic, 2))
+		w.leaveInRemovedQueue()
 		w.net.garble(codec.ReqListMirrors, codec.ReqQueryConsumeQueue) // like RocketMQ, the source lists no removed queues
 		w.create()
 		w.tell(insight.MirrorChange{Action: insight.PromoteMirror})
@@ -278,6 +313,8 @@ func TestMirrorReportsExpiredMessagesThatAFailoverBringsBack(t *testing.T) {
 		}
 		old.kill()
 		w.await("the topic is reported", func() bool { return slices.Equal(w.status().Omitted, []string{topic}) })
+		w.copy.must(w.copy.awaitMaster(), purge(topic))
+		w.await("a purge gives them up", func() bool { return len(w.status().Omitted) == 0 })
 		w.copy.must(w.copy.awaitMaster(), deleteTopic(topic))
 		w.await("it is copied anew", func() bool { return len(w.copy.contents(queue)) == 3 && len(w.status().Omitted) == 0 })
 	})
