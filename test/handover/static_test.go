@@ -3,6 +3,7 @@
 package handover
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"io"
@@ -22,13 +23,13 @@ import (
 	"skylark/test/internal/rig"
 )
 
-// Java's mqadmin moves a static topic between a Java broker and Skylark while Java's clients use it. Then Skylark takes the
-// Java broker over, and the topic moves again. It has its own name server, because mqadmin changes every broker there.
-func TestStaticTopic(t *testing.T) {
+const staticTopic = "HandoverStatic"
+
+// startStaticCluster starts brokers named a, b and so on. mqadmin runs a command for staticTopic.
+func startStaticCluster(t *testing.T, kinds ...string) (lives map[string]*life, mqadmin func(...string) string) {
 	startNamesrv(t)
-	const topic = "HandoverStatic"
 	root, lives := t.TempDir(), map[string]*life{}
-	for i, kind := range []string{java55, skylark, skylark} {
+	for i, kind := range kinds {
 		name := string(rune('a' + i))
 		d := &directory{root: filepath.Join(root, name), port: *flagPort + 10*(i+1), props: maps.Clone(brokerProperties)}
 		d.props["brokerName"] = name
@@ -39,18 +40,48 @@ func TestStaticTopic(t *testing.T) {
 		info, err := client.NewNameServers(lives["a"].client, []string{namesrvAddr()}).ClusterInfo(t.Context())
 		return err == nil && len(info.BrokerAddrTable) == len(lives)
 	}), "the name server lacks a broker")
-	mqadmin := func(args ...string) string {
+	return lives, func(args ...string) string {
 		t.Helper()
-		args = append(args, "-n", namesrvAddr(), "-t", topic)
+		args = append(args, "-n", namesrvAddr(), "-t", staticTopic)
 		out, err := javaoracle.Mqadmin(t.Context(), rig.WorkDir(t), java55, root, args...)
 		require.NoError(t, err, out)
 		return out
 	}
+}
+
+func staticClient(t *testing.T, source string) *exec.Cmd {
+	lib, err := javaoracle.Jars(t.Context(), rig.WorkDir(t), java55)
+	require.NoError(t, err)
+	return exec.CommandContext(t.Context(), "java", "-Duser.home="+t.TempDir(), "-cp", lib+"/*", "testdata/"+source,
+		namesrvAddr(), staticTopic)
+}
+
+func TestBroadcastOfAStaticQueue(t *testing.T) {
+	_, mqadmin := startStaticCluster(t, skylark, skylark)
+	mqadmin("updateStaticTopic", "-b", "a", "-qn", "1")
+	app := staticClient(t, "StaticBroadcast.java")
+	app.Stderr = t.Output()
+	moved, errIn := app.StdinPipe()
+	out, errOut := app.StdoutPipe()
+	require.NoError(t, errors.Join(errIn, errOut, app.Start()))
+	lines := bufio.NewScanner(out)
+	next := func() string { lines.Scan(); return lines.Text() }
+	require.Equal(t, "prompt: first", next())
+	mqadmin("remappingStaticTopic", "-b", "b")
+	require.NoError(t, moved.Close())
+	require.Equal(t, "prompt: second, slow: first", next())
+	require.NoError(t, app.Wait())
+}
+
+// Java's mqadmin moves a static topic between a Java broker and Skylark while Java's clients use it. Then Skylark takes the
+// Java broker over, and the topic moves again. It has its own name server, because mqadmin changes every broker there.
+func TestStaticTopic(t *testing.T) {
+	lives, mqadmin := startStaticCluster(t, java55, skylark, skylark)
 	awaitTraffic := func(l *life) {
 		t.Helper()
 		end := func() (sum codec.QueueOffset) {
 			for id := range int32(4) {
-				at, _ := l.client.MaxOffset(l.ctx, l.addr, topic, id) // 0 if it is not the leader
+				at, _ := l.client.MaxOffset(l.ctx, l.addr, staticTopic, id) // 0 if it is not the leader
 				sum += at
 			}
 			return sum
@@ -60,11 +91,8 @@ func TestStaticTopic(t *testing.T) {
 	}
 	mqadmin("updateStaticTopic", "-b", "a,b", "-qn", "4")
 
-	lib, err := javaoracle.Jars(t.Context(), rig.WorkDir(t), java55)
-	require.NoError(t, err)
 	var out bytes.Buffer
-	load := exec.CommandContext(t.Context(), "java", "-Duser.home="+root, "-cp", lib+"/*", "testdata/StaticLoad.java",
-		namesrvAddr(), topic)
+	load := staticClient(t, "StaticLoad.java")
 	load.Stdout, load.Stderr = &out, &out
 	stop, err := load.StdinPipe()
 	require.NoError(t, errors.Join(err, load.Start()))

@@ -26,7 +26,7 @@ func (svc *Service) filterToForward(h *codec.PullMessageHeader, from reactor.Con
 		return nil // only a pull without a filter is refused for these reasons
 	}
 	own, _ := members.OwnSubscription(from, h.Topic, h.SubVersion)
-	reported, _ := Reported(from, g.Name, topic)
+	reported := Reported(from, g.Name, topic).Sub
 	for _, sub := range []*conn.Subscription{own, reported} {
 		if sub != nil && sub.Data.SubVersion >= h.SubVersion {
 			return sub

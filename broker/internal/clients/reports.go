@@ -20,6 +20,8 @@ const (
 	maxReports = 256
 	// maxReportedBytes bounds an expression. A client with a longer one waits for its heartbeat.
 	maxReportedBytes = 4096
+	// maxUnread bounds Report.Unread.
+	maxUnread = 1024
 )
 
 // reports holds the answers of one connection.
@@ -30,26 +32,34 @@ type reports struct {
 
 type groupTopic struct{ group, topic string }
 
+// Report is what a client has answered about one of its subscriptions.
+type Report struct {
+	// Sub is nil if the client has not named one.
+	Sub *conn.Subscription
+	// Started is the time of a push consumer's start by its own clock, in ms, or 0.
+	Started int64
+	// Unread lists the queues that it has taken, and from which it has got no message yet.
+	Unread []int32
+	// At is the time of the answer on the steady clock, in ms.
+	At int64
+}
+
 type report struct {
-	sub     *conn.Subscription
-	started int64
+	Report
 	waiting []func() // not empty while the client is being asked; parked pulls are charged to the connection
 	askFrom int64    // steady ms
 }
 
-// Reported returns the subscription that a client has last named when it was asked, or nil. started is the time of a push
-// consumer's start by its own clock, in ms, or 0.
-func Reported(c reactor.Conn, group, topic string) (sub *conn.Subscription, started int64) {
-	s := SessionOf(c)
-	if s == nil {
-		return nil, 0
+// Reported returns what a client has answered when it was last asked.
+func Reported(c reactor.Conn, group, topic string) (last Report) {
+	if s := SessionOf(c); s != nil {
+		s.reports.mu.Lock()
+		defer s.reports.mu.Unlock()
+		if r := s.reports.table[groupTopic{group, topic}]; r != nil {
+			last = r.Report
+		}
 	}
-	s.reports.mu.Lock()
-	defer s.reports.mu.Unlock()
-	if r := s.reports.table[groupTopic{group, topic}]; r != nil {
-		return r.sub, r.started
-	}
-	return nil, 0
+	return last
 }
 
 // AskSubscription asks a client for a subscription of at least some version, and calls done when it has answered or
@@ -62,24 +72,34 @@ func (svc *Service) AskSubscription(c reactor.Conn, group, topic string, version
 	r, first := s.reports.join(groupTopic{group, topic}, clock.Steady(svc.o.Clock), done)
 	if first {
 		svc.o.AskSubscriptions(c, group, func(info *body.ConsumerRunningInfo) {
-			var sub *conn.Subscription
-			for _, sd := range info.SubscriptionSet {
-				if sd != nil && sd.Topic == topic && sd.SubVersion >= version &&
-					len(sd.SubString)+len(sd.ExpressionType) <= maxReportedBytes {
-					sd.TagsSet, sd.CodeSet = nil, nil                    // they follow from the expression
-					sub, _ = conn.NewSubscription(cloneSubscription(sd)) // its pulls get the error
-				}
-			}
-			var started int64
-			if info.Properties[body.RunningConsumeType] == string(body.ConsumePassively) { // others choose their offsets
-				started, _ = strconv.ParseInt(info.Properties[body.RunningConsumerStartTimestamp], 10, 64)
-			}
-			for _, resume := range s.reports.settle(r, sub, started, clock.Steady(svc.o.Clock)) {
+			for _, resume := range s.reports.settle(r, svc.readReport(info, topic, version)) {
 				resume()
 			}
 		})
 	}
 	return r != nil
+}
+
+func (svc *Service) readReport(info *body.ConsumerRunningInfo, topic string, version int64) Report {
+	r := Report{At: clock.Steady(svc.o.Clock)}
+	for _, sd := range info.SubscriptionSet {
+		if sd != nil && sd.Topic == topic && sd.SubVersion >= version &&
+			len(sd.SubString)+len(sd.ExpressionType) <= maxReportedBytes {
+			sd.TagsSet, sd.CodeSet = nil, nil                      // they follow from the expression
+			r.Sub, _ = conn.NewSubscription(cloneSubscription(sd)) // its pulls get the error
+		}
+	}
+	if info.Properties[body.RunningConsumeType] == string(body.ConsumePassively) { // others choose their offsets
+		r.Started, _ = strconv.ParseInt(info.Properties[body.RunningConsumerStartTimestamp], 10, 64)
+	}
+	// The Java client sets both times when it takes a queue, and a broadcasting consumer renews no lock.
+	for mq, q := range info.MQTable {
+		if mq.Topic == topic && q != nil && q.CachedMsgCount+q.TransactionMsgCount == 0 && q.LastConsumeTimestamp > 0 &&
+			q.LastConsumeTimestamp <= q.LastLockTimestamp && len(r.Unread) < maxUnread {
+			r.Unread = append(r.Unread, mq.QueueID)
+		}
+	}
+	return r
 }
 
 func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, first bool) {
@@ -98,11 +118,11 @@ func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, firs
 	return r, len(r.waiting) == 1
 }
 
-func (rs *reports) settle(r *report, sub *conn.Subscription, started, now int64) (waiting []func()) {
+func (rs *reports) settle(r *report, answer Report) (waiting []func()) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if r.sub, r.started = sub, started; sub == nil {
-		r.askFrom = now + silentMillis
+	if r.Report = answer; r.Sub == nil {
+		r.askFrom = r.At + silentMillis
 	}
 	waiting, r.waiting = r.waiting, nil
 	return waiting

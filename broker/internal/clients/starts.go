@@ -84,22 +84,17 @@ func (st *Starts) FirstBroadcast(group, topic string, id int32, at codec.QueueOf
 // LogicalID keeps a static topic's logical queue apart from the physical one of the same number.
 func LogicalID(id int32) int32 { return ^id }
 
-// BeginsAtEnd reports whether a consumer's first pull of a queue is at the end that it has asked for. heartbeatAt is
-// the time of its first heartbeat in ms, or 0. A pull at any other offset begins the queue.
-func (st *Starts) BeginsAtEnd(group, topic string, id int32, at codec.QueueOffset) (heartbeatAt int64, ok bool) {
+// FirstStatic is FirstBroadcast for a logical queue. heartbeatAt is the time in ms of the first heartbeat of a consumer that
+// starts at the end, or 0. atEnd means that it pulls at an end that it has asked this broker for.
+func (st *Starts) FirstStatic(group, topic string, id int32, at codec.QueueOffset) (heartbeatAt int64, atEnd, first bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	queue := groupQueue{group, topic, id}
-	if st.begun[queue] || len(st.begun) >= maxStarts {
-		return 0, false
-	}
 	ends := st.ends[groupQueue{"", topic, id}]
-	ok = at > 0 && ends.first <= at && at <= ends.last
-	st.begun[queue] = !ok
-	return st.broadcasts[groupTopic{group, topic}].millis, ok
+	return st.broadcasts[groupTopic{group, topic}].millis, at > 0 && ends.first <= at && at <= ends.last,
+		!st.begun[groupQueue{group, topic, id}] && len(st.begun) < maxStarts
 }
 
-// Begun ends FirstBroadcast and BeginsAtEnd for a queue.
+// Begun ends FirstBroadcast and FirstStatic for a queue.
 func (st *Starts) Begun(group, topic string, id int32) {
 	st.mu.Lock()
 	defer st.mu.Unlock()

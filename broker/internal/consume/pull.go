@@ -79,6 +79,7 @@ type Pull struct {
 	first     bool // not woken: it commits its offset and may be parked
 	afterCold bool // it has been delayed for reading cold data
 	refused   bool
+	longPoll  bool              // as the client sent it; toPhysical may clear the flag
 	requested codec.QueueOffset // before beginAt
 	deadline  int64             // steady ms; 0 until a pull of a limited group is parked
 	grant     rate.Grant
@@ -113,6 +114,7 @@ func (q *Pull) Release() {
 // Pull responds to q or parks it. It does nothing and returns false if it would have to wait and q.MayWait is not set.
 func (svc *Service) Pull(q *Pull) bool {
 	q.svc, q.first, q.requested = svc, true, q.Header.QueueOffset
+	q.longPoll = q.Header.SysFlag&codec.PullFlagSuspend != 0
 	st, known := q.Conn.Context().(*clients.Session)
 	if known {
 		q.beginAt(st)

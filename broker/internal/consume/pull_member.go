@@ -21,7 +21,7 @@ func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutc
 		sure = sub != nil && !ambiguous && (version == 0 || version == sub.Data.SubVersion || sub.All())
 	}
 	if !sure || !current(sub) {
-		if reported, _ := clients.Reported(q.Conn, q.group.Name, q.topic.Name); current(reported) {
+		if reported := clients.Reported(q.Conn, q.group.Name, q.topic.Name).Sub; current(reported) {
 			return q.use(reported)
 		}
 		if q.awaitSubscription() {
@@ -60,13 +60,14 @@ func (q *Pull) use(sub *conn.Subscription) (ok bool, outcome pullOutcome) {
 
 // awaitSubscription holds a long poll while its client is asked for its filter, and then runs it anew.
 func (q *Pull) awaitSubscription() bool {
-	if !q.first || q.Oneway || q.Header.SysFlag&codec.PullFlagSuspend == 0 {
+	if !q.first || q.Oneway || !q.longPoll {
 		return false
 	}
 	w := heldPulls.Get().(*heldPull)
 	w.svc, w.Origin, w.anew = q.svc, q.Origin, true
 	w.keepHeader(&q.Header)
-	w.h.SuspendTimeoutMillis = q.Header.SuspendTimeoutMillis
+	w.h.QueueOffset, w.h.SuspendTimeoutMillis = q.requested, q.Header.SuspendTimeoutMillis
+	w.h.SysFlag |= codec.PullFlagSuspend
 	w.h.SysFlag &^= codec.PullFlagCommitOffset // a later commit may overtake it
 	if !w.charge() || !q.svc.o.Clients.AskSubscription(q.Conn, q.group.Name, q.topic.Name, q.Header.SubVersion, w.Wake) {
 		w.release()

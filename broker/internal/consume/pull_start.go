@@ -2,11 +2,13 @@ package consume
 
 import (
 	"cmp"
+	"slices"
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/clients"
 	"skylark/broker/statictopic"
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -59,10 +61,10 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 	}
 	if since == 0 && atEnd && h.QueueOffset > 0 && h.SysFlag&codec.PullFlagLitePull == 0 {
 		if born := st.StoreTimeOf(topic, h.QueueID, 0); born >= q.svc.o.Clock.Millis()-maxDiscoveryMillis {
-			if sub, started := clients.Reported(q.Conn, group, topic); sub == nil && q.awaitSubscription() {
+			if r := clients.Reported(q.Conn, group, topic); r.Sub == nil && q.awaitSubscription() {
 				return pullParked, true
-			} else if started <= born {
-				since = started
+			} else if r.Started <= born {
+				since = r.Started
 			}
 		}
 	}
@@ -75,6 +77,9 @@ func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (
 	return outcome, false
 }
 
+// freshReportMillis is how long a client's list of unread queues counts.
+const freshReportMillis = 1000
+
 // beginStatic is beginAt and beginBroadcast for a logical queue, whose messages since the consumer's start may lie on the
 // brokers that it has moved from.
 func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
@@ -85,20 +90,27 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 		return outcome, false
 	}
 	starts, id, end := session.Starts.Load(), clients.LogicalID(q.asked.id), q.asked.offset
-	heartbeatAt, atEnd := starts.BeginsAtEnd(group, queue.Topic, id, end)
-	if !atEnd {
+	heartbeatAt, atEnd, first := starts.FirstStatic(group, queue.Topic, id, end)
+	if !first {
 		return outcome, false
 	}
-	sub, started := clients.Reported(q.Conn, group, queue.Topic)
-	if sub == nil && q.Header.SysFlag&codec.PullFlagLitePull == 0 && q.awaitSubscription() {
+	// An earlier broker may have told it the end. Only the client knows whether it has read up to there instead.
+	moved := !atEnd && heartbeatAt > 0 && end > 0 && (!queue.Last().Placed() || end <= queue.Last().Start())
+	r := clients.Reported(q.Conn, group, queue.Topic)
+	fresh := r.Sub != nil && clock.Steady(svc.o.Clock)-r.At <= freshReportMillis
+	if (atEnd && r.Sub == nil || moved && !fresh) && q.Header.SysFlag&codec.PullFlagLitePull == 0 && q.awaitSubscription() {
 		return pullParked, true
-	} else if heartbeatAt == 0 && started == 0 {
+	}
+	if moved { // without the heartbeat's time it goes back no further than maxDiscoveryMillis, even after a reset
+		atEnd, heartbeatAt = fresh && slices.Contains(r.Unread, q.asked.id), 0
+	}
+	if !atEnd || heartbeatAt == 0 && r.Started == 0 {
 		starts.Begun(group, queue.Topic, id)
 		return outcome, false
 	}
 	peer, askedID := clients.Peer{Conn: q.Conn, Forwarded: q.Forwarded}, q.asked.id
 	return q.answerLater(func(res *Result) {
-		at, err := svc.staticStart(queue, heartbeatAt, started)
+		at, err := svc.staticStart(queue, heartbeatAt, r.Started)
 		if err != nil {
 			res.Remark = err.Error()
 			return

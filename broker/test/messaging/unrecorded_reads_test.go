@@ -98,3 +98,24 @@ func upgrade(t *testing.T, b *Instance) *Instance {
 	}
 	return Start(t, b.Setup)
 }
+
+// Its first pull is moved to where it subscribed, and then runs anew because the broker must ask for its filter.
+func TestBroadcastThatIsAskedForItsFilterIsNotLedBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		require.Zero(t, b.Do(StaticRequest(t, "T", 1, 1, nil)).Code)
+		sendTagged(b, "early")
+		c := b.Dial()
+		info, err := body.Encode(&body.ConsumerRunningInfo{SubscriptionSet: Consumer(t, "g", 2, "T *").SubscriptionDataSet})
+		require.NoError(t, err)
+		c.Serve = func(req *codec.Command) *codec.Command {
+			resp := codec.NewResponse(req, codec.RespSuccess, "")
+			resp.Body = info
+			return resp
+		}
+		c.BroadcastAs(t, "c")
+		sendTagged(b, "first")
+		c.AskEnd()
+		require.Equal(t, []string{"first"}, Bodies(t, c.Do(pushPull(2, 2))))
+	})
+}
