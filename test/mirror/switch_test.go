@@ -29,7 +29,8 @@ func TestSwitchFromJava4(t *testing.T) {
 	m := newMove(t, javaoracle.Version49)
 	m.source.startGroups("broker", nil)
 	m.target.startGroups("broker", nil)
-	m.run("", javaoracle.Version49, "direct")
+	m.target.startProxy()
+	m.run("", javaoracle.Version49, "direct", "proxied")
 	m.requireNoFailedSend("direct-NORMAL")
 }
 

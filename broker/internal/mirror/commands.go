@@ -177,6 +177,8 @@ func (svc *Service) promote(ctx context.Context, c *insight.MirrorChange) (*insi
 	if r.Paused {
 		return nil, invalidf("mirror %s is paused", c.Name)
 	}
+	r.closing.Store(true)
+	defer r.closing.Store(false)
 	if err := r.awaitRound(ctx); err != nil { // which finds the newest topics
 		return nil, fmt.Errorf("%w; for a source that is gone, use --force", err)
 	}

@@ -124,14 +124,18 @@ func (r *runner) omitted(c *catalog) []string {
 // lackingOlder names the topics in which the source serves messages that it had let expire when the copy began. Each
 // replica expires on its own, so a failover there can bring them back.
 func (r *runner) lackingOlder() []string {
+	if r.producersWait() {
+		return r.lacking
+	}
 	rec, names := r.record(), map[string]bool{}
 	for k, l := range r.links {
-		if t := rec.topics[k.topic]; !names[k.topic] && t.exact() && int(k.id) < len(t.Queues) && t.Queues[k.id].Expired &&
-			r.lacksBefore(k, l.status(), t.Queues[k.id].Start) {
+		if t := rec.topics[k.topic]; !names[k.topic] && t.ordinary() && t.copies() && int(k.id) < len(t.Queues) &&
+			t.Queues[k.id].Expired && r.lacksBefore(k, l.status(), t.Queues[k.id].Start) {
 			names[k.topic] = true
 		}
 	}
-	return slices.Sorted(maps.Keys(names))
+	r.lacking = slices.Sorted(maps.Keys(names))
+	return r.lacking
 }
 
 // lacksBefore reports whether the source may serve a message before start that this broker would serve too.
@@ -141,13 +145,16 @@ func (r *runner) lacksBefore(k queueKey, s linkStatus, start codec.QueueOffset) 
 		st.MinOffset(k.topic, k.id) > start {
 		return false
 	}
-	res, err := r.src.pull(r.ctx, k, start-1, 1) // the source's first offset can include hidden and blank entries
-	if err != nil {
-		return true
+	serves := func(at codec.QueueOffset) bool { // an entry may be hidden or blank
+		res, err := r.src.pull(r.ctx, k, at, 1)
+		if err != nil {
+			return true
+		}
+		defer bodies.Put(res.Body)
+		rec, err := codec.ParseRecord(res.Body, false)
+		return err == nil && rec.QueueOffset < start && rec.StoreTimestamp >= st.Horizon(k.topic).Before
 	}
-	defer bodies.Put(res.Body)
-	rec, err := codec.ParseRecord(res.Body, false)
-	return err == nil && rec.QueueOffset+span(&rec) == start && rec.StoreTimestamp >= st.Horizon(k.topic).Before
+	return serves(start-1) || serves(s.sourceFirst)
 }
 
 // seesAllWaiting reports whether the source shows every delayed message and open transaction.

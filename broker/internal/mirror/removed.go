@@ -14,7 +14,6 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
-	"skylark/internal/shared/insight"
 )
 
 // RocketMQ and earlier releases neither list nor serve the queues that were removed from a topic, but they tell the offsets
@@ -40,6 +39,38 @@ type removedQueues struct {
 	failure error
 	drained bool             // see noteDrained
 	swept   map[string]sweep // the last one of each topic
+	// sweptAt is when any topic was last swept, and sweepTook how long the sweeps of this round took.
+	sweptAt   time.Time
+	sweepTook time.Duration
+}
+
+// inheritRemoved returns what earlier runners have found. A retired source was swept, and need not wait for the repetition.
+func inheritRemoved(rec *record) removedQueues {
+	q := removedQueues{drained: rec.Retired, needed: map[string]int32{}, swept: map[string]sweep{}}
+	for name, t := range rec.topics {
+		if t.Needed > 0 {
+			q.needed[name] = t.Needed
+		}
+		if rec.Retired {
+			q.swept[name] = sweep{}
+		}
+	}
+	return q
+}
+
+// setNeeded stores the finds, so that their alarm outlasts a restart.
+func (r *runner) setNeeded(needed map[string]int32) error {
+	r.removed.needed = needed
+	var changed []string
+	for name, t := range r.record().topics {
+		if t.Needed != needed[name] {
+			changed = append(changed, name)
+		}
+	}
+	if changed == nil {
+		return nil
+	}
+	return r.editTopics(changed, func(name string, t *topicState) { t.Needed = needed[name] })
 }
 
 func (r *runner) removedWarnings(s *survey) (list []string) {
@@ -50,7 +81,7 @@ func (r *runner) removedWarnings(s *survey) (list []string) {
 	}
 	if q.failure != nil {
 		list = append(list, "keep the source until its removed queues can be checked for messages: "+q.failure.Error())
-	} else if n := len(r.unswept(s)); n > sweptPerRound {
+	} else if n := len(r.unswept(s)); n > 0 {
 		list = append(list, fmt.Sprintf("%d topics are still to be searched for removed queues", n))
 	}
 	return list
@@ -60,7 +91,8 @@ func (r *runner) removedWarnings(s *survey) (list []string) {
 // is left, and level that all copies are here.
 func (q *removedQueues) noteDrained(drained, level bool) {
 	if drained = drained && (level || q.drained); drained && !q.drained {
-		q.searchedAt, q.swept = time.Time{}, nil
+		q.searchedAt = time.Time{}
+		clear(q.swept)
 	}
 	q.drained = drained
 }
@@ -68,7 +100,7 @@ func (q *removedQueues) noteDrained(drained, level bool) {
 // noneRemoved reports whether the final search has ended, or failed, without a find.
 func (r *runner) noneRemoved(s *survey) bool {
 	q := &r.removed
-	ended := r.record().Retired || !q.searchedAt.IsZero() && (q.failure != nil || len(r.unswept(s)) == 0)
+	ended := (r.record().Retired || !q.searchedAt.IsZero()) && (q.failure != nil || len(r.unswept(s)) == 0)
 	return s.catalog.listsRemoved() || len(q.needed) == 0 && ended
 }
 
@@ -97,19 +129,18 @@ func (c *catalog) listsRemoved() bool { return c.mirrors.Forwards }
 // findRemoved searches if that is due, except while producers wait for a promotion. Only a search that a command has
 // demanded can fail the round.
 func (r *runner) findRemoved(s *survey, demanded bool) error {
-	last, rec, interval := &r.removed, r.record(), searchInterval
+	last, interval := &r.removed, searchInterval
 	if s.catalog.listsRemoved() {
-		*last = removedQueues{}
-		return nil
+		*last = removedQueues{swept: map[string]sweep{}}
+		return r.setNeeded(nil)
 	}
 	if len(last.needed) > 0 || last.failure != nil || r.src.asConsumer() {
 		interval = retryInterval
 	}
-	promoting := func(t topicState) bool { return t.State == insight.Promoting }
 	due := func() bool {
 		return demanded || s.catalog.version != last.version || s.began.Sub(last.searchedAt) >= interval
 	}
-	if rec.referral.Moving() || slices.ContainsFunc(slices.Collect(maps.Values(rec.topics)), promoting) {
+	if r.producersWait() || r.closing.Load() && !demanded {
 		return nil
 	}
 	var swept error
@@ -129,7 +160,7 @@ func (r *runner) findRemoved(s *survey, demanded bool) error {
 		return r.src.probe(r.ctx, keys, false)
 	})
 	if last.searchedAt, last.version, last.failure = s.began, s.catalog.version, cmp.Or(err, swept); err == nil {
-		last.needed = needed
+		return r.setNeeded(needed)
 	}
 	// A hosted service may always reject the number of a queue that does not exist.
 	e, answered := errors.AsType[*client.ResponseError](err)

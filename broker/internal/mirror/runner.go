@@ -46,6 +46,7 @@ type runner struct {
 	done    sync.WaitGroup
 	wake    chan struct{}
 	asker   atomic.Pointer[chan error] // a command that waits for the next round
+	closing atomic.Bool                // a command is closing topics at the source
 	src     *source                    // nil until the login is decrypted
 	located atomic.Pointer[source]     // src for other goroutines, from the first survey on
 
@@ -77,6 +78,7 @@ type runner struct {
 	topicVersion            body.DataVersion
 	surveyedOn              *client.Conn // in the last round, unless that failed
 	removed                 removedQueues
+	lacking                 []string // see lackingOlder
 	refused                 map[string]error
 	promoting               map[string]time.Time
 	savedAt, retriedAt      time.Time
@@ -99,7 +101,7 @@ func startRunner(svc *Service, name string, d definition) *runner {
 	r := &runner{svc: svc, definition: d, name: name, log: svc.o.Log.With("mirror", name), wake: make(chan struct{}, 1),
 		ready: make(chan *link, 2*maxQueues), links: map[queueKey]*link{}, progress: svc.record(name).progress,
 		written: map[groupQueue]codec.QueueOffset{}, theirs: map[groupQueue]codec.QueueOffset{},
-		compared: map[string]comparedGroup{}, removed: removedQueues{drained: d.Retired},
+		compared: map[string]comparedGroup{}, removed: inheritRemoved(svc.record(name)),
 		refused: map[string]error{}, promoting: map[string]time.Time{}, heard: svc.o.Clock.Millis(),
 		sawClosed: d.Retired, created: map[string]bool{}, heldFrom: map[int32]codec.QueueOffset{}}
 	r.ctx, r.cancel = context.WithCancel(svc.leading)
@@ -120,6 +122,17 @@ func (r *runner) stop() {
 }
 
 func (r *runner) record() *record { return r.svc.record(r.name) }
+
+// producersWait reports whether sends are refused until a round ends, or soon will be.
+func (r *runner) producersWait() bool {
+	rec := r.record()
+	for _, t := range rec.topics {
+		if t.State == insight.Promoting {
+			return true
+		}
+	}
+	return rec.referral.Moving()
+}
 
 // hurry begins the next round at once.
 func (r *runner) hurry() {
@@ -147,6 +160,7 @@ func (r *runner) run() {
 	for {
 		began := r.svc.o.Clock.Now()
 		asker := r.asker.Swap(nil)
+		r.removed.sweepTook = 0
 		err := r.round(asker != nil)
 		if asker != nil {
 			*asker <- err
@@ -155,7 +169,7 @@ func (r *runner) run() {
 			return
 		}
 		r.noteOutcome(err)
-		busy := r.svc.o.Clock.Now().Sub(began) - dispatchTime - catchUpTime
+		busy := r.svc.o.Clock.Now().Sub(began) - dispatchTime - catchUpTime - r.removed.sweepTook
 		longest := min(time.Duration(r.surveySize)*pausePerEntry, maxSurveyInterval)
 		pause := max(min(surveyShare*min(busy, busyBefore), longest), surveyInterval) // one slow round says little
 		busyBefore = busy

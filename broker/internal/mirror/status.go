@@ -47,8 +47,11 @@ func (r *runner) describe(s *survey) {
 		if !slices.Contains(omitted, name) {
 			omitted = append(omitted, name)
 		}
-		warnings = append(warnings, "topic "+name+" lacks old messages that the source serves again; wait until they expire "+
-			"there, or delete the topic here to copy it anew")
+		text := "topic " + name + " lacks old messages that the source serves again; wait until they expire there"
+		if r.record().topics[name].exact() {
+			text += ", or delete the topic here to copy it anew"
+		}
+		warnings = append(warnings, text)
 	}
 	for _, name := range r.unpurged(s.catalog) {
 		omitted, warnings = append(omitted, insight.OmittedPurge+name), append(warnings, purgeWarning(name, s.catalog))

@@ -177,12 +177,12 @@ type traits struct {
 	mayHaveLight bool
 	// hidesPops says that check points are in RocksDB, and hidesWaiting that timers or transactions are.
 	hidesPops, hidesWaiting bool
-	// allocatesQueues says that the queues are in RocksDB, where any question about one creates it in memory.
+	// allocatesQueues says that the queues may be in RocksDB, where any question about one creates it in memory.
 	allocatesQueues bool
 }
 
 func (s *source) readTraits(ctx context.Context, now time.Time) error {
-	t := traits{readAt: now, addr: s.addr(), hasTimer: true, mayHaveLight: true, authorizes: true}
+	t := traits{readAt: now, addr: s.addr(), hasTimer: true, mayHaveLight: true, authorizes: true, allocatesQueues: true}
 	if s.traits.addr == t.addr && now.Sub(s.traits.readAt) < retryInterval {
 		return nil
 	}

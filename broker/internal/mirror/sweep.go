@@ -16,9 +16,11 @@ const (
 	sweptPerRound, sweepTime = 4, time.Second
 	// sweepInterval is searchInterval for sweeps.
 	sweepInterval = time.Hour
+	// repeatPause keeps repetitions at about 100 requests a second, however often the source's topics change.
+	repeatPause = 10 * time.Second
 	// maxAllocatedTopics protects a source in service that allocates each queue of a sweep. Its other topics wait until
 	// it is drained.
-	maxAllocatedTopics = 256
+	maxAllocatedTopics = 64
 )
 
 // sweep says when a topic was swept, and at which version of the source's topics.
@@ -33,15 +35,17 @@ func (r *runner) unswept(s *survey) []string {
 		return nil
 	}
 	known := r.knownQueues(s)
-	maps.DeleteFunc(known, func(name string, _ int32) bool { return !r.removed.swept[name].at.IsZero() })
+	maps.DeleteFunc(known, func(name string, _ int32) bool { _, ok := r.removed.swept[name]; return ok })
 	return slices.Sorted(maps.Keys(known))
 }
 
-// dueSweeps picks the topics for a round. Repetitions go one at a time, because each change of any topic calls for them.
+// dueSweeps picks the topics for a round.
 func (r *runner) dueSweeps(s *survey) []string {
 	q, names := &r.removed, r.unswept(s)
 	if len(names) > 0 && (q.drained || !r.src.traits.allocatesQueues || len(q.swept) < maxAllocatedTopics) {
 		return names[:min(len(names), sweptPerRound)]
+	} else if s.began.Sub(q.sweptAt) < repeatPause {
+		return nil
 	}
 	var oldest []string
 	for name, last := range q.swept {
@@ -59,9 +63,7 @@ func (r *runner) sweepSome(s *survey) error {
 		return nil
 	}
 	q, known, began := &r.removed, r.knownQueues(s), r.svc.o.Clock.Now()
-	if q.swept == nil {
-		q.swept = map[string]sweep{}
-	}
+	defer func() { q.sweepTook = r.svc.o.Clock.Now().Sub(began) }()
 	maps.DeleteFunc(q.swept, func(name string, _ sweep) bool { _, copied := known[name]; return !copied })
 	for _, name := range r.dueSweeps(s) {
 		found, err := searchQueues(map[string]int32{name: known[name]}, s.offsets.queueCounts(), sweepRun,
@@ -72,7 +74,7 @@ func (r *runner) sweepSome(s *survey) error {
 		if q.swept[name] = (sweep{s.began, s.catalog.version}); len(found) > 0 {
 			q.needed, q.searchedAt = highest(found, q.needed), time.Time{}
 		}
-		if r.asker.Load() != nil || r.svc.o.Clock.Now().Sub(began) >= sweepTime { // the former is a command that waits
+		if q.sweptAt = s.began; r.closing.Load() || r.svc.o.Clock.Now().Sub(began) >= sweepTime {
 			break
 		}
 	}

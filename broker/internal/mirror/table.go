@@ -69,6 +69,8 @@ type topicState struct {
 	Local []string `json:"local,omitempty"`
 	// Skipped counts the offsets at which the source has served no message.
 	Skipped int64 `json:"skipped,omitempty"`
+	// Needed is the number of queues up to the last removed one in which the source has messages, or 0.
+	Needed int32 `json:"needed,omitempty"`
 	// ForcedAt is the end of the log when a forced promotion began.
 	ForcedAt codec.PhyOffset `json:"forcedAt,omitempty"`
 }

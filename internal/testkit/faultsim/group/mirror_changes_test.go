@@ -45,15 +45,26 @@ func (w *mirrored) changeSource() {
 
 const targetNameServer = "127.0.0.41:9876"
 
+// drawSite returns the settings of one of two sites. They share access control, and each draws its own storage.
+func drawSite(seed, site uint64) string {
+	settings := majority + syncFlush + expiring + []string{"", "", guarded}[seed%3]
+	_, drawn, _ := drawMix(2*seed + site)
+	for _, option := range []string{tiered, keyValueQueues, suppression} {
+		if strings.Contains(drawn, option) {
+			settings += option
+		}
+	}
+	return settings
+}
+
 // withTwoSites runs f for the first seed, and for as many more as given.
 func withTwoSites(t *testing.T, more uint64, f func(old, standby *world)) {
 	for seed := *firstSeed; seed <= *firstSeed+more; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			settings := majority + syncFlush + expiring + []string{"", keyValueQueues, guarded}[seed%3]
-			run(t, seed, 1, settings+registers, func(r *rig) {
+			run(t, seed, 1, drawSite(seed, 0)+registers, func(r *rig) {
 				defer r.startNameServer().end(false)
 				defer r.startNameServerOn(41).end(false)
-				r.withTarget(settings+"namesrvAddr="+targetNameServer+"\n", func(w *mirrored) { f(w.world, w.copy) })
+				r.withTarget(drawSite(seed, 1)+"namesrvAddr="+targetNameServer+"\n", func(w *mirrored) { f(w.world, w.copy) })
 			})
 		})
 	}

@@ -263,23 +263,17 @@ func TestStandbyReportsARemovedQueue(t *testing.T) {
 			withMirror(t, func(w *mirrored) {
 				w.net.garble(codec.ReqListMirrors)
 				steps(w)
-				for range 2 {
-					elapse(2 * time.Minute)
-					if !slices.Equal(w.statusPastGarbling().Omitted, []string{topic}) {
+				for _, wait := range []time.Duration{time.Minute, longEnough} {
+					elapse(wait)
+					if w.net.garble(); !slices.Equal(w.status().Omitted, []string{topic}) {
 						w.fatalf("silent difference: the removed queue is not reported")
 					}
+					w.net.garble(codec.ReqListMirrors, codec.ReqQueryConsumeQueue) // the next master must remember it
 					w.copy.awaitMaster().kill()
 				}
 			})
 		})
 	}
-}
-
-// statusPastGarbling is status while the source, like RocketMQ, does not know the request for it.
-func (w *mirrored) statusPastGarbling() insight.Mirror {
-	w.net.garble()
-	defer w.net.garble(codec.ReqListMirrors)
-	return w.status()
 }
 
 func TestMirrorIsUnprovenUntilItHasSearchedForRemovedQueues(t *testing.T) {
@@ -300,7 +294,8 @@ func TestMirrorIsUnprovenUntilItHasSearchedForRemovedQueues(t *testing.T) {
 	})
 }
 
-func TestMirrorReportsExpiredMessagesThatAFailoverBringsBack(t *testing.T) {
+// withMessagesBack runs f when the mirror has reported expired messages that a failover of the source has brought back.
+func withMessagesBack(t *testing.T, f func(w *mirrored)) {
 	withMirror(t, func(w *mirrored) {
 		old := w.awaitMaster()
 		w.fill(old, plain, 3)
@@ -313,6 +308,21 @@ func TestMirrorReportsExpiredMessagesThatAFailoverBringsBack(t *testing.T) {
 		}
 		old.kill()
 		w.await("the topic is reported", func() bool { return slices.Equal(w.status().Omitted, []string{topic}) })
+		f(w)
+	})
+}
+
+func TestPromotionHidesNoMessagesThatAreBack(t *testing.T) {
+	withMessagesBack(t, func(w *mirrored) {
+		w.tell(insight.MirrorChange{Action: insight.PromoteMirror})
+		if elapse(time.Minute); !slices.Equal(w.status().Omitted, []string{topic}) {
+			w.fatalf("silent difference: the promotion has ended the report")
+		}
+	})
+}
+
+func TestMirrorReportsExpiredMessagesThatAFailoverBringsBack(t *testing.T) {
+	withMessagesBack(t, func(w *mirrored) {
 		w.copy.must(w.copy.awaitMaster(), purge(topic))
 		w.await("a purge gives them up", func() bool { return len(w.status().Omitted) == 0 })
 		w.copy.must(w.copy.awaitMaster(), deleteTopic(topic))
