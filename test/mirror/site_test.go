@@ -21,6 +21,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/testkit/javaoracle"
 	"skylark/internal/testkit/launch"
 	"skylark/test/internal/rig"
 )
@@ -156,6 +157,10 @@ func (s *site) awaitMaster() {
 	eventually(s, filepath.Base(s.dir)+" has a master", func(c *assert.CollectT) {
 		_, err := s.send(s.master(), "BenchmarkTest", 0, "probe", nil)
 		require.NoError(c, err)
+		if s.kind == javaoracle.Version49 { // it throws until it has sampled its statistics, a second after its start
+			_, err = s.Client.RuntimeInfo(s.Context(), s.master())
+			require.NoError(c, err)
+		}
 	})
 }
 

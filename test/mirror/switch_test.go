@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/testkit/javaoracle"
 	"skylark/internal/testkit/testcert"
@@ -87,6 +88,25 @@ func TestSwitchToAnotherBrokerName(t *testing.T) {
 	m.target.start(props{})
 	m.target.startProxy()
 	m.run(" --map old-a=broker-a", javaoracle.Version55, "direct", "proxied", "grpc")
+}
+
+func TestPromoteAsksBeforeItCutsAClientOff(t *testing.T) {
+	m := newMove(t, skylark)
+	m.source.start(props{})
+	m.target.start(props{})
+	m.source.Admin("topic create Orders")
+	m.target.Admin("mirror create m --route-to-source --from " + m.source.Namesrv)
+	m.target.AwaitAdmin("mirror status m", "state: +copying")
+	beat := codec.NewRequest(codec.ReqHeartBeat)
+	beat.Body = []byte(`{"clientID":"forgotten","consumerDataSet":[{"groupName":"g","consumeType":"CONSUME_PASSIVELY",
+		"messageModel":"CLUSTERING","subscriptionDataSet":[{"topic":"Orders","subString":"*"}]}]}`)
+	_, err := m.source.Client.Do(t.Context(), m.source.master(), beat)
+	require.NoError(t, err)
+	out, err := m.target.TryAdmin("mirror promote m")
+	require.Error(t, err, out)
+	require.Contains(t, out, "will be cut off, such as forgotten of group g")
+	require.Regexp(t, "state: +copying", m.target.Admin("mirror status m"))
+	m.target.Admin("mirror promote m --yes")
 }
 
 // move has applications that know only the target's addresses, and are never restarted.
