@@ -142,13 +142,7 @@ func (c *slaveShell) run() {
 			}
 			again = 0
 		}
-		wait := time.NewTimer(redialInterval)
-		select {
-		case <-wait.C:
-		case <-changed:
-		case <-c.ctx.Done():
-		}
-		wait.Stop()
+		clock.Sleep(clock.System, redialInterval, changed, c.ctx.Done())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/commitlog"
@@ -287,7 +288,7 @@ func (s *reputMessageService) pause(err error) bool {
 		s.log.Error("ConsumeQueue cannot be written; puts are refused until it can", "err", err)
 		s.o.WriteError(err)
 	}
-	return base.Sleep(s.o.Clock, reputRetryInterval, nil, s.stop)
+	return clock.Sleep(s.o.Clock, reputRetryInterval, nil, s.stop)
 }
 
 // close ends the dispatch after it has caught up. It returns how many bytes are left when the disk refuses.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/internal/recmark"
 )
 
@@ -50,18 +51,7 @@ func (r *ReviveService) init(s *Service) {
 
 func (r *ReviveService) start() {
 	r.swept, r.turned = r.s.o.Clock.Now(), r.s.o.Clock.Now()
-	r.done.Go(func() {
-		t := r.s.o.Clock.NewTicker(tick)
-		defer t.Stop()
-		for {
-			select {
-			case <-r.stop:
-				return
-			case <-t.C():
-				r.turn()
-			}
-		}
-	})
+	r.done.Go(func() { clock.Every(r.s.o.Clock.NewTicker(tick), r.stop, r.turn) })
 }
 
 func (r *ReviveService) close() {

@@ -104,15 +104,7 @@ func (m *Manager) Start() {
 	t := m.o.Clock.NewTicker(sampleInterval)
 	go func() {
 		defer close(m.done)
-		defer t.Stop()
-		for {
-			select {
-			case <-m.stop:
-				return
-			case <-t.C():
-				m.Sample()
-			}
-		}
+		clock.Every(t, m.stop, m.Sample)
 	}()
 }
 

@@ -204,12 +204,5 @@ func isGone(err error) bool {
 
 // sleep waits, false when the service stops.
 func (s *TransactionalMessageService) sleep(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-s.stop:
-		return false
-	case <-timer.C:
-		return true
-	}
+	return clock.Sleep(clock.System, d, nil, s.stop)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -62,14 +63,7 @@ func (s *TimerMessageStore) flushLoop() {
 
 // pause is false when the service stops.
 func (s *TimerMessageStore) pause(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-s.stop:
-		return false
-	case <-timer.C:
-		return true
-	}
+	return clock.Sleep(clock.System, d, nil, s.stop)
 }
 
 var errStopped = errors.New("timer: stopped")

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"skylark/broker/pop"
+	"skylark/internal/clock"
 )
 
 const (
@@ -39,20 +40,8 @@ func (svc *Service) releaseFailed() {
 		}
 		if svc.engine.Release(pending[0]) == nil || svc.o.Self.IsSlave() {
 			pending = pending[1:]
-		} else if !svc.pause(releasePause) {
+		} else if !clock.Sleep(svc.o.Clock, releasePause, nil, svc.o.Tasks.Stopping()) {
 			return
 		}
-	}
-}
-
-// pause waits for d. It returns false if the broker stops first.
-func (svc *Service) pause(d time.Duration) bool {
-	over := make(chan struct{})
-	defer svc.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
-	select {
-	case <-over:
-		return true
-	case <-svc.o.Tasks.Stopping():
-		return false
 	}
 }

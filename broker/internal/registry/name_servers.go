@@ -6,6 +6,7 @@ import (
 
 	"skylark/broker/internal/tasks"
 	"skylark/config"
+	"skylark/internal/clock"
 	"skylark/internal/shared/discovery"
 )
 
@@ -30,11 +31,7 @@ func (r *Registrar) followList() {
 	if c.FetchNamesrvAddrByAddressServer {
 		period = min(period, tasks.Millis(c.FetchNamesrvAddrInterval))
 	}
-	t := r.o.Clock.NewTicker(period)
-	defer t.Stop()
-	for tasks.Tick(t, r.ctx.Done()) {
-		r.discover()
-	}
+	clock.Every(r.o.Clock.NewTicker(period), r.ctx.Done(), r.discover)
 }
 
 // Registered returns how many name servers have the broker's routes.

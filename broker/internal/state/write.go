@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store"
 )
 
@@ -130,15 +131,8 @@ func (l *Log) Write(stop <-chan struct{}) {
 
 // pause waits for d, or until one of the channels is ready.
 func (l *Log) pause(d time.Duration, wake, stop <-chan struct{}) {
-	if d <= 0 {
-		return
-	}
-	over := make(chan struct{})
-	defer l.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
-	select {
-	case <-over:
-	case <-wake:
-	case <-stop:
+	if d > 0 {
+		clock.Sleep(l.o.Clock, d, wake, stop)
 	}
 }
 

@@ -27,12 +27,7 @@ func (g *Group) Go(f func()) { g.wg.Go(f) }
 // Every calls f at intervals of d until the group stops.
 func (g *Group) Every(d time.Duration, f func()) {
 	t := g.clock.NewTicker(max(d, time.Millisecond))
-	g.Go(func() {
-		defer t.Stop()
-		for Tick(t, g.stop) {
-			f()
-		}
-	})
+	g.Go(func() { clock.Every(t, g.stop, f) })
 }
 
 // Stopping returns a channel that Stop closes.

@@ -139,18 +139,7 @@ func (s *Server) Start(l net.Listener) {
 }
 
 func (s *Server) every(period time.Duration, f func()) {
-	s.tasks.Go(func() {
-		t := time.NewTicker(period)
-		defer t.Stop()
-		for {
-			select {
-			case <-t.C:
-				f()
-			case <-s.draining.Done():
-				return
-			}
-		}
-	})
+	s.tasks.Go(func() { clock.Every(clock.System.NewTicker(period), s.draining.Done(), f) })
 }
 
 func (s *Server) reportHealth() {

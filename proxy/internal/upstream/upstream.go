@@ -131,18 +131,7 @@ func (c *Cluster) ClientOptions() client.Options {
 
 // Every calls f at intervals until Close.
 func (c *Cluster) Every(interval time.Duration, f func()) {
-	c.tasks.Go(func() {
-		ticker := time.NewTicker(interval)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ticker.C:
-				f()
-			case <-c.ctx.Done():
-				return
-			}
-		}
-	})
+	c.tasks.Go(func() { clock.Every(clock.System.NewTicker(interval), c.ctx.Done(), f) })
 }
 
 // Close ends the background work and the connections.

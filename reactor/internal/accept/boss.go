@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"skylark/internal/clock"
 	"skylark/reactor/internal/conns"
 )
 
@@ -80,7 +81,7 @@ func (b *Boss) run() {
 			b.log.Warn("cannot accept connections",
 				"listen", b.ln.Addr(), "error", err, "suppressed", suppressed)
 		}
-		if backoff = min(max(2*backoff, minBackoff), maxBackoff); !b.wait(backoff) {
+		if backoff = min(max(2*backoff, minBackoff), maxBackoff); !clock.Sleep(clock.System, backoff, nil, b.stop) {
 			return
 		}
 	}
@@ -157,17 +158,6 @@ func (b *Boss) stopped() bool {
 	case <-b.stop:
 		return true
 	default:
-		return false
-	}
-}
-
-func (b *Boss) wait(d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-b.stop:
 		return false
 	}
 }

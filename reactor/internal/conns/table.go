@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skylark/internal/clock"
 	"skylark/reactor"
 )
 
@@ -147,22 +148,15 @@ func (t *Table) snapshot(all []Member) []Member {
 
 func (t *Table) run() {
 	defer close(t.done)
-	ticker := time.NewTicker(t.period)
-	defer ticker.Stop()
 	var scratch []Member
-	for {
-		select {
-		case <-t.stop:
-			return
-		case <-ticker.C:
-			if t.liveIdle != nil {
-				t.idleTicks = t.ticks(t.liveIdle())
-			}
-			scratch = t.snapshot(scratch[:0])
-			t.sweep(scratch, t.tick.Add(1))
-			clear(scratch)
+	clock.Every(clock.System.NewTicker(t.period), t.stop, func() {
+		if t.liveIdle != nil {
+			t.idleTicks = t.ticks(t.liveIdle())
 		}
-	}
+		scratch = t.snapshot(scratch[:0])
+		t.sweep(scratch, t.tick.Add(1))
+		clear(scratch)
+	})
 }
 
 // sweep closes what is overdue. The members are asked outside the lock: one may be busy.

@@ -1,11 +1,6 @@
 package base
 
-import (
-	"sync/atomic"
-	"time"
-
-	"skylark/internal/clock"
-)
+import "sync/atomic"
 
 // Signal lets a service sleep for as long as there is nothing to do and costs the writer one atomic load when the
 // service is awake.
@@ -52,17 +47,4 @@ func Notify(c chan<- struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
-}
-
-// Sleep waits for d, or until early, which may be nil, is ready. It returns false if stop is closed first.
-func Sleep(c clock.Clock, d time.Duration, early, stop <-chan struct{}) bool {
-	over := make(chan struct{})
-	defer c.AfterFunc(d, func() { close(over) }).Stop()
-	select {
-	case <-over:
-	case <-early:
-	case <-stop:
-		return false
-	}
-	return true
 }

@@ -232,7 +232,7 @@ func (s *Service) Start() { go s.run() }
 func (s *Service) run() {
 	defer close(s.done)
 	for s.checkpoint.Signal.Await(s.checkpoint.dirty, s.stop) {
-		if !base.Sleep(s.clock, checkpointInterval, nil, s.stop) {
+		if !clock.Sleep(s.clock, checkpointInterval, nil, s.stop) {
 			return // Close writes the last state itself
 		}
 		// Without room for a new file it is tried again; a sync that fails is the mapped.SyncGuard's matter.

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"skylark/internal/clock"
 	"skylark/store/internal/base"
 )
 
@@ -42,7 +43,7 @@ func (x *Service) gather() {
 	if x.Behind() >= indexGatherBytes || p.asked() {
 		return
 	}
-	base.Sleep(x.o.Clock, indexGather, p.hurry, x.stop)
+	clock.Sleep(x.o.Clock, indexGather, p.hurry, x.stop)
 }
 
 // asked tells that queries wait.
@@ -85,5 +86,5 @@ func (x *Service) CatchUp() {
 		x.pace.reached(x.position.Load())
 		return
 	}
-	base.Sleep(x.o.Clock, indexQueryWait, w.done, x.done)
+	clock.Sleep(x.o.Clock, indexQueryWait, w.done, x.done)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/checkpoint"
@@ -303,7 +304,7 @@ func (x *Service) IndexBatch() bool {
 
 // pause waits for the next try; false at the stop.
 func (x *Service) pause() bool {
-	return base.Sleep(x.o.Clock, indexRetryInterval, nil, x.stop)
+	return clock.Sleep(x.o.Clock, indexRetryInterval, nil, x.stop)
 }
 
 // collect gathers the keys of the next records.

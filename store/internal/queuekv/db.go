@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/mapped"
@@ -79,12 +80,7 @@ func (d *DB) newOptions(fs *fileSystem, compactions *scheduler, readOnly bool) *
 
 // backOff slows Pebble down, which otherwise reads the statistics of a bad table again and again, at full speed.
 func (d *DB) backOff(fs *fileSystem) {
-	over := make(chan struct{})
-	defer d.o.Clock.AfterFunc(time.Second, func() { close(over) }).Stop()
-	select {
-	case <-over:
-	case <-fs.closing:
-	}
+	clock.Sleep(d.o.Clock, time.Second, nil, fs.closing)
 }
 
 func (d *DB) setDamaged(cause error) {

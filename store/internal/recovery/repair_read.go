@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"time"
 
+	"skylark/internal/clock"
 	"skylark/store/internal/base"
 	"skylark/store/internal/queue"
 	"skylark/store/internal/record"
@@ -40,7 +41,7 @@ func (r *Repairer) RepairEntry(cq queue.Queue, i int64) bool {
 }
 
 // sleep returns false if the store closes first.
-func (r *Repairer) sleep(d time.Duration) bool { return base.Sleep(r.o.Clock, d, nil, r.ctx.Done()) }
+func (r *Repairer) sleep(d time.Duration) bool { return clock.Sleep(r.o.Clock, d, nil, r.ctx.Done()) }
 
 var errAwaitsReplica = errors.New("store: a replica may have a copy")
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/store/internal/base"
 	"skylark/store/internal/index"
 	"skylark/store/internal/record"
@@ -75,7 +76,7 @@ func (c *Scrubber) run() {
 		}
 		for live := (*base.Tuning)(nil); live != o.Live(); {
 			live = o.Live()
-			base.Sleep(r.o.Clock, live.ScrubInterval-scrubDelay-o.Clock.Now().Sub(began), live.Outdated(), r.ctx.Done())
+			clock.Sleep(r.o.Clock, live.ScrubInterval-scrubDelay-o.Clock.Now().Sub(began), live.Outdated(), r.ctx.Done())
 		}
 	}
 }

@@ -237,7 +237,7 @@ func (c *Service) awaitArchives(end int64) error {
 	done := make(chan struct{})
 	var looking sync.WaitGroup
 	looking.Go(func() {
-		for c.flags.Has(base.FlagsOfFullDisk) && base.Sleep(c.o.Clock, lookInterval, nil, done) {
+		for c.flags.Has(base.FlagsOfFullDisk) && clock.Sleep(c.o.Clock, lookInterval, nil, done) {
 			c.WatchDisk()
 		}
 	})
@@ -252,7 +252,7 @@ func (c *Service) deleteLogFiles(byAge, regardlessOfAge bool) (n int) {
 	replicated := c.hooks.Replicated() // in each round, so that a slave is known before it leaves
 	c.expiredHeld.Store(false)         // so that the floor gets the room of a deleted file back
 	for n < c.o.Live().DeleteFileBatchMax {
-		if n > 0 && !base.Sleep(c.o.Clock, c.o.Live().DeleteCommitLogFilesInterval, nil, c.stop) {
+		if n > 0 && !clock.Sleep(c.o.Clock, c.o.Live().DeleteCommitLogFilesInterval, nil, c.stop) {
 			return n
 		}
 		files := c.files.List()

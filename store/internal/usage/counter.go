@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 	"skylark/store/internal/commitlog"
@@ -88,7 +89,7 @@ func (c *Counter) Read(patience time.Duration, f func(totals map[string]int64)) 
 	passed := c.passed
 	c.mu.Unlock()
 	base.Notify(c.wake)
-	base.Sleep(c.o.Clock, patience, passed, c.stop)
+	clock.Sleep(c.o.Clock, patience, passed, c.stop)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f(c.totals)
@@ -114,7 +115,7 @@ func (c *Counter) pass() {
 		}
 		now := c.o.Clock.Now()
 		if c.counted.To == at || now.Sub(began) > sprint &&
-			!base.Sleep(c.o.Clock, restFactor*now.Sub(stepBegan)+time.Millisecond, nil, c.stop) {
+			!clock.Sleep(c.o.Clock, restFactor*now.Sub(stepBegan)+time.Millisecond, nil, c.stop) {
 			return
 		}
 	}
