@@ -9,6 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/fastjson"
+	"skylark/internal/shared/storeerr"
 	"skylark/store"
 )
 
@@ -171,7 +172,7 @@ func (s *Service) original(ck *CheckPoint, at codec.QueueOffset) ([]byte, error)
 		return raw, err
 	}
 	if entries := s.o.Store.QueueEntries(ck.Topic, ck.QueueID, at, 1); len(entries) > 0 {
-		if raw, err := s.o.Store.ReadRecord(entries[0].PhyOffset, nil); !isGone(err) {
+		if raw, err := s.o.Store.ReadRecord(entries[0].PhyOffset, nil); !storeerr.IsGone(err) {
 			return raw, err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"skylark/broker/stats"
 	"skylark/codec"
+	"skylark/internal/shared/storeerr"
 	"skylark/store"
 )
 
@@ -68,7 +69,7 @@ func (s *Service) follow(t *table) error {
 		}
 		err := s.readRecord(&r, c, e)
 		switch {
-		case err != nil && !isGone(err):
+		case err != nil && !storeerr.IsGone(err):
 			return err
 		case err != nil && e.PhyOffset < t.ownFrom:
 			t.origin, t.copiesUntil = e.PhyOffset+1, max(t.copiesUntil, s.o.Store.MaxPhyOffset())

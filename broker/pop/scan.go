@@ -1,12 +1,12 @@
 package pop
 
 import (
-	"errors"
 	"fmt"
 	"sort"
 	"strconv"
 
 	"skylark/codec"
+	"skylark/internal/shared/storeerr"
 	"skylark/store"
 )
 
@@ -174,14 +174,9 @@ func (s *Service) eachOriginal(from, end codec.PhyOffset, visit func(*logRecord)
 // storeTime returns when the record at p was stored, or 0 if there is none.
 func (s *Service) storeTime(p codec.PhyOffset) (int64, error) {
 	raw, err := s.o.Store.ReadRecord(p, nil)
-	if err != nil && !isGone(err) {
+	if err != nil && !storeerr.IsGone(err) {
 		return 0, err
 	}
 	rec, _ := codec.ParseRecord(raw, false) // a damaged one counts as none
 	return rec.StoreTimestamp, nil
-}
-
-// isGone reports whether a read failed for good.
-func isGone(err error) bool {
-	return errors.Is(err, store.ErrNotFound) || store.IsCorrupt(err) || codec.IsCorrupt(err)
 }

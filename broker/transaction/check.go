@@ -11,6 +11,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/protocol"
+	"skylark/internal/shared/storeerr"
 	"skylark/store"
 )
 
@@ -226,7 +227,7 @@ func (r *round) drop(tx *transaction) {
 
 // gone takes a transaction out whose half message is not there any more. After any other error it stays open.
 func (r *round) gone(tx *transaction, err error) Reason {
-	if !isGone(err) {
+	if !storeerr.IsGone(err) {
 		return Unreadable
 	}
 	s := r.s

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/shared/storeerr"
 )
 
 // EscapeOptions of an EscapeService.
@@ -125,7 +126,7 @@ func (s *TransactionalMessageService) openInOrder() (out []*transaction) {
 func (e *EscapeService) move(tx *transaction) error {
 	s := e.view
 	rec, err := s.read(tx.phyOffset)
-	if err != nil && !isGone(err) {
+	if err != nil && !storeerr.IsGone(err) {
 		return err
 	}
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/clock"
 	"skylark/internal/recmark"
+	"skylark/internal/shared/storeerr"
 	"skylark/store"
 )
 
@@ -117,7 +118,7 @@ func (s *TransactionalMessageService) eachRecord(topic string, from int64, f fun
 		}
 		for _, e := range entries {
 			rec, err := s.read(e.PhyOffset)
-			if err != nil && !isGone(err) {
+			if err != nil && !storeerr.IsGone(err) {
 				if !s.retryRead(topic, at, err) {
 					return
 				}

@@ -1,7 +1,6 @@
 package transaction
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -195,11 +194,6 @@ func (s *TransactionalMessageService) OpenIn(from, end codec.PhyOffset) (n int, 
 // orphaned reports whether the topic of a transaction was deleted after its half message was stored.
 func (s *TransactionalMessageService) orphaned(tx *transaction) bool {
 	return tx.phyOffset < s.o.DeletedBefore(tx.topic)
-}
-
-// isGone reports whether a read failed for good.
-func isGone(err error) bool {
-	return errors.Is(err, store.ErrNotFound) || store.IsCorrupt(err) || codec.IsCorrupt(err)
 }
 
 // sleep waits, false when the service stops.

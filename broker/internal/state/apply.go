@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"skylark/codec"
+	"skylark/internal/shared/storeerr"
 	"skylark/internal/tablelog"
-	"skylark/store"
 )
 
 // entriesPerRead is how many records are looked up at once.
@@ -85,10 +85,6 @@ func (l *Log) read(p codec.PhyOffset) (codec.Record, error) {
 	return codec.ParseRecord(raw, false)
 }
 
-func isGone(err error) bool {
-	return errors.Is(err, store.ErrNotFound) || store.IsCorrupt(err) || codec.IsCorrupt(err)
-}
-
 // wasCut reports whether the log has lost the last record that was read, other than by expiry.
 func (l *Log) wasCut() bool {
 	st := l.o.Store
@@ -96,7 +92,7 @@ func (l *Log) wasCut() bool {
 		return l.at.next > st.MaxOffset(codec.StateTopic, 0)
 	}
 	rec, err := l.read(l.at.phyOffset)
-	return isGone(err) || err == nil && (rec.StoreTimestamp != l.at.storeTime || rec.QueueOffset != l.at.next-1)
+	return storeerr.IsGone(err) || err == nil && (rec.StoreTimestamp != l.at.storeTime || rec.QueueOffset != l.at.next-1)
 }
 
 // catchUp applies the confirmed records that are new. mu is held.
@@ -130,7 +126,7 @@ func (l *Log) catchUp() {
 // take applies one record. After an error it must be taken again.
 func (l *Log) take(p codec.PhyOffset) error {
 	rec, err := l.read(p)
-	if err != nil && !isGone(err) {
+	if err != nil && !storeerr.IsGone(err) {
 		return err
 	}
 	l.at = position{l.at.next + 1, p, rec.StoreTimestamp}
@@ -275,7 +271,7 @@ func (l *Log) applyTail() error {
 	l.catchUp()
 	for end := st.MaxPhyOffset(); p < end && !l.polling; {
 		rec, err := l.read(p)
-		if err != nil && !isGone(err) {
+		if err != nil && !storeerr.IsGone(err) {
 			return err
 		}
 		if err == nil && string(rec.Topic) == codec.StateTopic && rec.QueueOffset >= l.at.next {
