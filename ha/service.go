@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skylark/internal/atomicmax"
 	"skylark/store"
 )
 
@@ -103,16 +104,9 @@ func (s *HAService) confirmed(slaves int) store.PhyOffset {
 
 // acked is called when a slave has more.
 func (s *HAService) acked(offset store.PhyOffset) {
-	raise(&s.pushed, offset)
-	raise(&s.copiedTo, s.confirmed(s.needed(s.o.Live(), s.o.Log.MaxPhyOffset())))
+	atomicmax.Raise(&s.pushed, int64(offset))
+	atomicmax.Raise(&s.copiedTo, int64(s.confirmed(s.needed(s.o.Live(), s.o.Log.MaxPhyOffset()))))
 	s.group.advance()
-}
-
-// raise sets v to offset if that is larger.
-func raise(v *atomic.Int64, offset store.PhyOffset) {
-	for old := v.Load(); int64(offset) > old && !v.CompareAndSwap(old, int64(offset)); {
-		old = v.Load()
-	}
 }
 
 // inSync is how many slaves are connected and not further behind end than MaxGapNotInSync.
@@ -194,7 +188,7 @@ func (s *HAService) CopiedIfPossible(end store.PhyOffset, done func(store.PutSta
 	}
 	return s.group.wait(end, need, min(live.SlaveTimeout, optionalCopyTimeout), func(status store.PutStatus) {
 		if status != store.PutOK {
-			raise(&s.missed, end)
+			atomicmax.Raise(&s.missed, int64(end))
 		}
 		done(store.PutOK)
 	})

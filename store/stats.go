@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"skylark/internal/atomicmax"
 )
 
 const (
@@ -61,7 +63,7 @@ func (s *storeStats) put(messages, sizeBytes int, elapsedMillis, weight int64) {
 	if elapsedMillis <= 0 {
 		return
 	}
-	raise(&s.putMaxMillis, elapsedMillis)
+	atomicmax.Raise(&s.putMaxMillis, elapsedMillis)
 	bucket := 0
 	for elapsedMillis >= putDistribution[bucket].below {
 		bucket++
@@ -85,16 +87,6 @@ func (s *storeStats) got(res *GetResult) {
 		s.getTransferred.Add(int64(res.Count))
 	default:
 		s.getMiss.Add(1)
-	}
-}
-
-// raise makes v at least x.
-func raise(v *atomic.Int64, x int64) {
-	for {
-		old := v.Load()
-		if x <= old || v.CompareAndSwap(old, x) {
-			return
-		}
 	}
 }
 

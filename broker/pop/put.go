@@ -2,10 +2,10 @@ package pop
 
 import (
 	"fmt"
-	"sync/atomic"
 
 	"skylark/broker/stats"
 	"skylark/codec"
+	"skylark/internal/atomicmax"
 	"skylark/store"
 )
 
@@ -105,16 +105,10 @@ func (s *Service) appended(m *codec.Message, put *store.PutResult) error {
 		return err
 	}
 	s.needDurable(put.EndOffset) // before any offset passes over it
-	raise(&s.lastRecord, put.EndOffset)
+	atomicmax.Raise(&s.lastRecord, int64(put.EndOffset))
 	s.o.Stored(m, put)
 	return nil
 }
 
 // needDurable raises LastPut to end.
-func (s *Service) needDurable(end codec.PhyOffset) { raise(&s.lastPut, end) }
-
-func raise(v *atomic.Int64, to codec.PhyOffset) {
-	for old := v.Load(); old < int64(to) && !v.CompareAndSwap(old, int64(to)); {
-		old = v.Load()
-	}
-}
+func (s *Service) needDurable(end codec.PhyOffset) { atomicmax.Raise(&s.lastPut, int64(end)) }
