@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"skylark/codec"
+	"skylark/internal/jsondepth"
 )
 
 // JSON_VALUE is null for a body beyond these limits.
@@ -60,21 +61,7 @@ func (m *message) document() gjson.Result {
 }
 
 func isShallow(text string) bool {
-	depth, quoted := 0, false
-	for i := 0; i < len(text) && depth <= MaxJSONDepth; i++ {
-		switch c := text[i]; {
-		case c == '\\':
-			i++
-		case c == '"':
-			quoted = !quoted
-		case quoted:
-		case c == '{' || c == '[':
-			depth++
-		case c == '}' || c == ']':
-			depth--
-		}
-	}
-	return depth <= MaxJSONDepth
+	return jsondepth.Of(text, MaxJSONDepth) <= MaxJSONDepth
 }
 
 // jsonValue is the scalar at a path of the body, or null.

@@ -16,6 +16,7 @@ import (
 
 	"skylark/internal/cmdline"
 	"skylark/internal/cmdline/termjson"
+	"skylark/internal/jsondepth"
 	"skylark/internal/ops"
 )
 
@@ -130,7 +131,8 @@ func bodyBlock(m *ops.Message) string {
 	}
 	var out bytes.Buffer
 	text := strings.TrimSpace(strings.TrimPrefix(m.Body, "\ufeff"))
-	if depth := nesting(text); depth == 0 || depth > maxIndents || json.Indent(&out, []byte(text), "", "  ") != nil {
+	depth := jsondepth.Of(text, maxIndents)
+	if depth == 0 || depth > maxIndents || json.Indent(&out, []byte(text), "", "  ") != nil {
 		return ""
 	}
 	return cmdline.Printable(out.String(), "\n") + "\n"
@@ -138,25 +140,6 @@ func bodyBlock(m *ops.Message) string {
 
 // maxIndents bounds how much indenting can enlarge a body.
 const maxIndents = 20
-
-func nesting(text string) (deepest int) {
-	depth, quoted := 0, false
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case c == '\\':
-			i++
-		case c == '"':
-			quoted = !quoted
-		case quoted:
-		case c == '{' || c == '[':
-			depth++
-			deepest = max(deepest, depth)
-		case c == '}' || c == ']':
-			depth--
-		}
-	}
-	return deepest
-}
 
 // bodyOwner returns the message whose body the column is, or nil.
 func (c column) bodyOwner(row reflect.Value) *ops.Message {
