@@ -38,11 +38,7 @@ func (c *tally) encode() []byte {
 
 // Load reads the counts of the last run. They only inform, so a damaged file does not stop the broker.
 func (t *Tracker) Load(fsys vfs.FS, configDir string) {
-	t.file = persist.File[map[string]json.RawMessage]{FS: fsys, Path: path.Join(configDir, "passedOver.json"),
-		Parse: func(data []byte) (all map[string]json.RawMessage, err error) {
-			err = json.Unmarshal(data, &all)
-			return all, err
-		}}
+	t.file.Init(fsys, path.Join(configDir, "passedOver.json"))
 	content, entries := t.file.Read(persist.Main), tablelog.Entries{}
 	if content.Err == nil {
 		for key, value := range content.Value {
@@ -57,21 +53,7 @@ func (t *Tracker) Load(fsys vfs.FS, configDir string) {
 
 // Save writes the counts if they have changed. After a failure the next call tries again.
 func (t *Tracker) Save() {
-	t.saving.Lock()
-	defer t.saving.Unlock()
-	if !t.unsaved.Swap(false) {
-		return
-	}
-	all := map[string]json.RawMessage{}
-	for key, value := range t.Snapshot() {
-		all[key] = value
-	}
-	data, err := json.Marshal(all)
-	if err == nil {
-		err = t.file.Write(data, persist.Main)
-	}
-	if err != nil {
-		t.unsaved.Store(true)
+	if err := t.file.Save(func() map[string][]byte { return t.Snapshot() }, persist.Main); err != nil {
 		t.Log.Error("the counts of passed-over messages are not written", "error", err)
 	}
 }
@@ -84,7 +66,7 @@ func (t *Tracker) set(q pop.GroupQueue, c *tally) {
 	if t.queues[q] = c; c == nil {
 		delete(t.queues, q)
 	}
-	t.unsaved.Store(true)
+	t.file.MarkChanged()
 	t.unshared.Add(q)
 }
 

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"skylark/broker/conn"
@@ -34,9 +33,7 @@ type Tracker struct {
 	Clock     clock.Clock
 	Log       *slog.Logger
 
-	file     persist.File[map[string]json.RawMessage]
-	saving   sync.Mutex
-	unsaved  atomic.Bool
+	file     persist.JSONTable[json.RawMessage]
 	unshared tablelog.Dirty[pop.GroupQueue]
 
 	mu     sync.Mutex

@@ -99,7 +99,7 @@ func (t *Table) mark(name string) {
 	defer t.mu.Unlock()
 	if t.Get(name) == nil {
 		t.set(name, Deletion{})
-		t.unsaved.Store(true)
+		t.file.MarkChanged()
 	}
 }
 

@@ -32,25 +32,19 @@ const maxTopics = 4096
 
 // Table holds the deletions by topic. It is a tablelog.Shared whose values are each a Deletion in JSON.
 type Table struct {
-	file       persist.File[map[string]Deletion]
+	file       persist.JSONTable[Deletion]
 	log        *slog.Logger
 	exists     func(topic string) bool
-	saving     sync.Mutex
 	mu         sync.Mutex // of changes to topics
 	hasEvicted atomic.Bool
 	topics     cowtable.Table[Topic]
-	unsaved    atomic.Bool
 	unshared   tablelog.Dirty[string]
 }
 
 // Open reads the table's file, or its copy.
 func Open(fsys vfs.FS, configDir string, log *slog.Logger, exists func(topic string) bool) *Table {
 	t := &Table{log: log, exists: exists}
-	t.file = persist.File[map[string]Deletion]{FS: fsys, Path: path.Join(configDir, "staleOffsets.json"),
-		Parse: func(data []byte) (all map[string]Deletion, err error) {
-			err = json.Unmarshal(data, &all)
-			return all, err
-		}}
+	t.file.Init(fsys, path.Join(configDir, "staleOffsets.json"))
 	for _, part := range []string{persist.Main, persist.Backup} {
 		content := t.file.Read(part)
 		if content.Err == nil {
@@ -103,7 +97,7 @@ func (t *Table) set(name string, d Deletion) {
 }
 
 func (t *Table) changed(name string) {
-	t.unsaved.Store(true)
+	t.file.MarkChanged()
 	t.unshared.Add(name)
 }
 
@@ -169,26 +163,21 @@ func (t *Table) DropPassed(reached func(group, topic string, queueID int32) (cod
 // Save writes the table if it has changed. It only logs a failure, so that a topic can be deleted on a full disk; the next
 // call tries again.
 func (t *Table) Save() {
-	t.saving.Lock()
-	defer t.saving.Unlock()
-	if !t.unsaved.Swap(false) {
-		return
+	if err := t.file.Save(t.encodeAll, persist.Main, persist.Backup); err != nil {
+		t.log.Error("the offsets of deleted topics are not written", "error", err)
 	}
-	all := map[string]json.RawMessage{}
+}
+
+// encodeAll, unlike Snapshot, waits for a change that is under way.
+func (t *Table) encodeAll() map[string][]byte {
 	t.mu.Lock()
 	topics := maps.Collect(t.topics.All())
 	t.mu.Unlock()
+	all := map[string][]byte{}
 	for name, topic := range topics {
 		all[name] = topic.encode()
 	}
-	data, err := json.Marshal(all)
-	if err == nil {
-		err = t.file.Write(data, persist.Main, persist.Backup)
-	}
-	if err != nil {
-		t.unsaved.Store(true)
-		t.log.Error("the offsets of deleted topics are not written", "error", err)
-	}
+	return all
 }
 
 func (t *Topic) encode() []byte {
@@ -226,7 +215,7 @@ func (t *Table) Snapshot() tablelog.Entries {
 func (t *Table) Apply(changes tablelog.Entries) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unsaved.Store(true)
+	t.file.MarkChanged()
 	for name, value := range changes {
 		var d Deletion
 		if value == nil {
