@@ -66,20 +66,23 @@ func (s *settings) measureRow(ctx context.Context, w workload, idle idleShares, 
 		return t.Name == kafka && w.kafkaTool == nil || t.Name == floor && !w.floor ||
 			t.Name == rust && w.kind == bench.Pop // it does not tell its name, which acks need
 	})
-	for _, t := range targets {
-		if err := s.warmUp(ctx, w, t); err != nil {
-			return r, fmt.Errorf("%s: %w", t.Name, err)
-		}
-	}
-	idle.watch(targets, briefLooks)
 	r = row{title: w.title, also: w.also, samples: map[string][]sample{}}
-	for round, t := range runner.Turns(s.rounds, targets) {
-		var got sample
-		if err := d.Run(func() (err error) { got, err = s.measure(ctx, w, t); return }); err != nil {
-			return r, fmt.Errorf("%s: %w", t.Name, err)
-		}
-		fmt.Fprintf(os.Stderr, "%s, %s, round %d: %.2f µs with idle use\n", w.title, t.Name, round, got[cpu])
-		r.samples[t.Name] = append(r.samples[t.Name], got)
+	err = runner.Rounds[suite.Target]{Count: s.rounds, Targets: targets,
+		Warm:   func(t suite.Target) error { return s.warmUp(ctx, w, t) },
+		Warmed: func() { idle.watch(targets, briefLooks) },
+		Measure: func(round int, t suite.Target) error {
+			var got sample
+			if err := d.Run(func() (err error) { got, err = s.measure(ctx, w, t); return }); err != nil {
+				return err
+			}
+			fmt.Fprintf(os.Stderr, "%s, %s, round %d: %.2f µs with idle use\n", w.title, t.Name, round, got[cpu])
+			r.samples[t.Name] = append(r.samples[t.Name], got)
+			return nil
+		},
+		Failed: func(t suite.Target, err error) error { return fmt.Errorf("%s: %w", t.Name, err) },
+	}.Run()
+	if err != nil {
+		return r, err
 	}
 	// Counting slows a process down, so it has a round of its own.
 	o, stop := s.options(w, targets[0]), countEvents(processes(targets[0]))

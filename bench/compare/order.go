@@ -64,15 +64,13 @@ func (s *settings) measureOrder(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, g := range groups {
-		if err := g.prepare(ctx, backlog); err != nil {
-			return fmt.Errorf("%s: %w", g.title, err)
-		}
-	}
-	for _, g := range runner.Turns(s.rounds, groups) {
-		if err := g.measure(ctx); err != nil {
-			return fmt.Errorf("%s: %w", g.title, err)
-		}
+	err := runner.Rounds[*orderedGroup]{Count: s.rounds, Targets: groups,
+		Warm:    func(g *orderedGroup) error { return g.prepare(ctx, backlog) },
+		Measure: func(_ int, g *orderedGroup) error { return g.measure(ctx) },
+		Failed:  func(g *orderedGroup, err error) error { return fmt.Errorf("%s: %w", g.title, err) },
+	}.Run()
+	if err != nil {
+		return err
 	}
 	lines := [][]string{{"", "Messages a second", "CPU, µs a message"}}
 	for _, g := range groups {

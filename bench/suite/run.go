@@ -1,6 +1,7 @@
 package suite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,51 +74,47 @@ func Run(ctx context.Context, o Options) (res *Result, err error) {
 func (res *Result) measure(ctx context.Context, o *Options, w *workload, targets []*target) error {
 	row := &Workload{Name: w.name, About: w.about}
 	res.Workloads = append(res.Workloads, row)
-	out := map[*target]bool{}
-	problem := func(t *target, err error) error {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		out[t] = true
-		res.problem("%s on %s: %s", w.name, t.name, strings.TrimPrefix(err.Error(), t.name+": "))
-		o.progress("%-16s %-12s FAILED: %v", w.name, t.name, err)
-		return nil
-	}
-	small := *o
-	small.Scale = max(o.Scale*warmShare, minScale)
-	for _, t := range targets {
-		var err error
-		if w.prepare != nil {
-			err = w.prepare(ctx, &env{o: o, t: t, warn: res.problem})
-		}
-		if err == nil {
-			_, err = w.measure(ctx, &env{o: &small, t: t, warn: func(string, ...any) {}})
-		}
-		if err != nil {
-			if err := problem(t, err); err != nil {
+	err := runner.Rounds[*target]{Count: o.Rounds, Targets: targets,
+		Warm: func(t *target) error { return w.warmUp(ctx, &env{o: o, t: t, warn: res.problem}) },
+		Measure: func(round int, t *target) error {
+			awaitQuiet(ctx, targets, t)
+			begun := time.Now()
+			values, err := row.round(ctx, w, &env{o: o, t: t, warn: res.problem})
+			if err = cmp.Or(err, ctx.Err()); err != nil {
 				return err
 			}
-		}
-	}
-	for round, t := range runner.Turns(o.Rounds, targets) {
-		if out[t] {
-			continue
-		}
-		awaitQuiet(ctx, targets, t)
-		begun := time.Now()
-		values, err := row.round(ctx, w, &env{o: o, t: t, warn: res.problem})
-		if err != nil || ctx.Err() != nil {
-			if err := problem(t, err); err != nil {
-				return err
+			row.add(t.name, values)
+			o.progress("%-16s %-12s round %d of %d, %.1f s: %s", w.name, t.name, round, o.Rounds,
+				time.Since(begun).Seconds(), brief(values))
+			return nil
+		},
+		Failed: func(t *target, err error) error {
+			if ctx.Err() != nil {
+				return ctx.Err()
 			}
-			continue
-		}
-		row.add(t.name, values)
-		o.progress("%-16s %-12s round %d of %d, %.1f s: %s", w.name, t.name, round, o.Rounds,
-			time.Since(begun).Seconds(), brief(values))
+			res.problem("%s on %s: %s", w.name, t.name, strings.TrimPrefix(err.Error(), t.name+": "))
+			o.progress("%-16s %-12s FAILED: %v", w.name, t.name, err)
+			return nil
+		},
+	}.Run()
+	if err != nil {
+		return err
 	}
 	row.settle(res.names())
 	return nil
+}
+
+// warmUp prepares a target and gives it warmShare of the workload.
+func (w *workload) warmUp(ctx context.Context, e *env) error {
+	if w.prepare != nil {
+		if err := w.prepare(ctx, e); err != nil {
+			return err
+		}
+	}
+	small := *e.o
+	small.Scale = max(small.Scale*warmShare, minScale)
+	_, err := w.measure(ctx, &env{o: &small, t: e.t, warn: func(string, ...any) {}})
+	return err
 }
 
 // round measures one target once, and again if the host has disturbed it.
@@ -165,15 +162,14 @@ const (
 )
 
 func awaitQuiet(ctx context.Context, targets []*target, next *target) {
-	used := func() (sum time.Duration) {
-		for _, t := range targets {
-			if t == next || t.pid == 0 {
-				continue
-			}
-			if cpu, err := bench.ProcessCPU(t.pid); err == nil { // else it does not tell, or is gone
-				sum += cpu
-			}
+	var others []int
+	for _, t := range targets {
+		if t != next {
+			others = append(others, t.pid)
 		}
+	}
+	used := func() time.Duration {
+		sum, _ := runner.CPU(others...) // a process that is unknown or gone adds nothing
 		return sum
 	}
 	if len(targets) < 2 {

@@ -3,21 +3,52 @@
 package runner
 
 import (
-	"iter"
 	"math"
 	"slices"
 	"strings"
 )
 
-// Turns yields each target once a round, with the round's number from 1. Each round begins with another target.
-func Turns[T any](rounds int, targets []T) iter.Seq2[int, T] {
-	return func(yield func(int, T) bool) {
-		for i := range rounds * len(targets) {
-			if round := i / len(targets); !yield(round+1, targets[(i+round)%len(targets)]) {
-				return
+// Rounds is a measurement in which targets take turns.
+type Rounds[T any] struct {
+	Count   int
+	Targets []T
+	Warm    func(T) error
+	Warmed  func()                          // if not nil, it is called between the last warm-up and the first round
+	Measure func(round int, target T) error // rounds count from 1
+	// Failed gets the errors of Warm and Measure. It returns an error to end the run, or nil to go on without the target.
+	Failed func(T, error) error
+}
+
+// Run warms each target up, and then measures it once a round. Each round begins with another target.
+func (r Rounds[T]) Run() error {
+	dropped := make([]bool, len(r.Targets))
+	judge := func(i int, err error) error {
+		if err == nil {
+			return nil
+		}
+		dropped[i] = true
+		return r.Failed(r.Targets[i], err)
+	}
+	for i, t := range r.Targets {
+		if err := judge(i, r.Warm(t)); err != nil {
+			return err
+		}
+	}
+	if r.Warmed != nil {
+		r.Warmed()
+	}
+	for round := range r.Count {
+		for turn := range r.Targets {
+			i := (round + turn) % len(r.Targets)
+			if dropped[i] {
+				continue
+			}
+			if err := judge(i, r.Measure(round+1, r.Targets[i])); err != nil {
+				return err
 			}
 		}
 	}
+	return nil
 }
 
 // Table writes Markdown. The first line is the heading, and the columns after the labels are aligned to the right.

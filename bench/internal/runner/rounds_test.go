@@ -49,10 +49,28 @@ func TestDisturbedRoundsAreRepeated(t *testing.T) {
 	require.ErrorIs(t, new(Disturbance).Run(func() error { return io.EOF }), io.EOF)
 }
 
-func TestEachRoundBeginsWithAnotherTarget(t *testing.T) {
-	order := ""
-	for round, target := range Turns(3, []string{"a", "b"}) {
-		order += fmt.Sprint(round, target)
+func TestRounds(t *testing.T) {
+	f := func(failing string, verdict error, want string) {
+		t.Helper()
+		order := ""
+		step := func(round int, target string) error {
+			name := fmt.Sprint(round, target)
+			if order += name; name == failing {
+				return io.EOF
+			}
+			return nil
+		}
+		err := Rounds[string]{Count: 3, Targets: []string{"a", "b"}, Measure: step,
+			Warm:   func(target string) error { return step(0, target) },
+			Warmed: func() { order += " " },
+			Failed: func(string, error) error { return verdict },
+		}.Run()
+		require.Equal(t, verdict, err)
+		require.Equal(t, want, order)
 	}
-	require.Equal(t, "1a1b2b2a3a3b", order)
+	f("", nil, "0a0b 1a1b2b2a3a3b") // each round begins with another target
+	f("0a", nil, "0a0b 1b2b3b")
+	f("2b", nil, "0a0b 1a1b2b2a3a")
+	f("0a", io.EOF, "0a")
+	f("2b", io.EOF, "0a0b 1a1b2b")
 }
