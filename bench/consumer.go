@@ -213,19 +213,6 @@ func (c *consumer) begin(ctx context.Context, group string, q client.Queue, star
 	return pq, nil
 }
 
-// dialAll makes the first connection of every puller.
-func (c *consumer) dialAll(ctx context.Context) (conns []net.Conn, err error) {
-	for _, p := range c.pullers {
-		nc, err := dial(ctx, c.o, p.addr)
-		if err != nil {
-			closeAll(conns)
-			return nil, err
-		}
-		conns = append(conns, nc)
-	}
-	return conns, nil
-}
-
 // consume pulls until all queues are read, the count is reached, or ctx ends.
 func (c *consumer) consume(ctx context.Context, conns []net.Conn) error {
 	ctx, c.stop = context.WithCancelCause(ctx)

@@ -89,7 +89,7 @@ func (l *lane) run(ctx context.Context, nc net.Conn) {
 			return
 		}
 		var err error
-		if nc, err = l.p.dial(ctx, l.addr); err != nil {
+		if nc, err = dial(ctx, l.p.o, l.addr); err != nil {
 			if !ops.Wait(ctx, pause) {
 				continue // over is true now
 			}

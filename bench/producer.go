@@ -70,14 +70,16 @@ func (p *producer) stopped(now int64) bool {
 	return now >= p.stopAt.Load() || p.o.Count > 0 && p.claimed.Load() >= p.o.Count
 }
 
-func (p *producer) dial(ctx context.Context, addr string) (net.Conn, error) {
-	return dial(ctx, p.o, addr)
-}
+// endpoint is a lane or a puller.
+type endpoint interface{ address() string }
 
-// dialAll makes the first connection of every lane: an address that is wrong is told before the run begins.
-func (p *producer) dialAll(ctx context.Context) (conns []net.Conn, err error) {
-	for _, l := range p.lanes {
-		nc, err := p.dial(ctx, l.addr)
+func (l *lane) address() string   { return l.addr }
+func (p *puller) address() string { return p.addr }
+
+// dialAll makes the first connection of every endpoint: an address that is wrong is told before the run begins.
+func dialAll[E endpoint](ctx context.Context, o *Options, endpoints []E) (conns []net.Conn, err error) {
+	for _, e := range endpoints {
+		nc, err := dial(ctx, o, e.address())
 		if err != nil {
 			closeAll(conns)
 			return nil, err

@@ -105,7 +105,7 @@ func (r *run) produce(ctx context.Context) (err error) {
 		return err
 	}
 	defer p.closeLedger(&err)
-	conns, err := p.dialAll(ctx)
+	conns, err := dialAll(ctx, p.o, p.lanes)
 	if err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func (r *run) consume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	conns, err := c.dialAll(ctx)
+	conns, err := dialAll(ctx, c.o, c.pullers)
 	if err != nil {
 		return err
 	}
@@ -225,11 +225,11 @@ func (r *run) endToEnd(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	sending, err := p.dialAll(ctx)
+	sending, err := dialAll(ctx, p.o, p.lanes)
 	if err != nil {
 		return err
 	}
-	pulling, err := c.dialAll(ctx)
+	pulling, err := dialAll(ctx, c.o, c.pullers)
 	if err != nil {
 		closeAll(sending)
 		return err
