@@ -18,6 +18,6 @@
 // export keeps, for each label, request code, direction and variant, the first frame that is small and holds
 // no path of the recording machine. DIR/<label>/<code>-<name>-<req|resp>[-variant].bin is the frame with its
 // length field, the .txt beside it the same for people: header fields, then the body as JSON text, decoded
-// messages or hex. The decoders here are written against the format notes and share no code with package
-// codec, so that the golden text is a second opinion on what codec reads from the same bytes.
+// messages or hex. The decoders here are written against the format notes and take only the names of codes
+// from package codec, so that the golden text is a second opinion on what codec reads from the same bytes.
 package main

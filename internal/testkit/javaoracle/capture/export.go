@@ -106,7 +106,7 @@ func brokerLabel(cmd *command) string {
 
 // name is the file name of a sample without its extension; equal names are the same kind of frame.
 func (s sample) name() string {
-	n := requestNames[s.reqCode]
+	n := kebab(requestName(s.reqCode))
 	if n == "" {
 		n = "unknown"
 	}
@@ -119,7 +119,7 @@ func (s sample) name() string {
 		parts = append(parts, "push")
 	}
 	if s.cmd.isResponse() && s.cmd.code != 0 {
-		parts = append(parts, fmt.Sprint(s.cmd.code), responseNames[s.cmd.code])
+		parts = append(parts, fmt.Sprint(s.cmd.code), kebab(responseName(s.cmd.code)))
 	}
 	if v := variant(s); v != "" {
 		parts = append(parts, v)
@@ -138,7 +138,7 @@ func (s sample) title() string {
 	} else if s.cmd.isOneway() {
 		kind = "oneway request"
 	}
-	name := strings.ToUpper(strings.ReplaceAll(requestNames[s.reqCode], "-", "_"))
+	name := requestName(s.reqCode)
 	return fmt.Sprintf("%d %s %s, %s to %s", s.reqCode, name, kind, from, to)
 }
 

@@ -61,12 +61,12 @@ func commandText(title string, frame []byte, cmd *command, reqCode int) string {
 }
 
 func codeName(cmd *command) string {
-	names := requestNames
+	name := requestName
 	if cmd.isResponse() {
-		names = responseNames
+		name = responseName
 	}
-	if n := names[cmd.code]; n != "" {
-		return strings.ToUpper(strings.ReplaceAll(n, "-", "_"))
+	if n := name(cmd.code); n != "" {
+		return n
 	}
 	return "?"
 }
