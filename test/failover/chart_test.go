@@ -3,7 +3,6 @@
 package failover
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -23,7 +22,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skylark/client"
-	"skylark/test/internal/rig"
 )
 
 const (
@@ -110,13 +108,12 @@ func (r *rollout) addReplicas() {
 }
 
 func (r *rollout) awaitWhole() {
-	r.eventually(soakTimeout, "the group is whole", func() bool { return r.whole(len(r.brokers)) })
+	r.AwaitWithin(soakTimeout, "the group is whole", func() bool { return r.whole(len(r.brokers)) })
 }
 
 func newRollout(t *testing.T) *rollout {
-	c := &cluster{t: t, ctx: context.Background(), dir: rig.Scratch(t, *flagKeep), kind: ours, net: newNetwork(t),
-		name: "broker-a", shape: shape{controllers: 3, brokers: 3, quorum: true, secure: true}, hosts: []*host{}}
-	c.load = c.net.node(t, "clients")
+	c := newEmptyCluster(t, ours, shape{controllers: 3, brokers: 3, quorum: true, secure: true})
+	c.name, c.hosts = "broker-a", []*host{}
 	r := &rollout{soak: &soak{cluster: c, groups: []*cluster{c}}, workloads: map[string]workload{},
 		service: c.net.node(t, "service")}
 	t.Cleanup(func() { c.end(r.pods) })
@@ -152,7 +149,7 @@ func (r *rollout) install() (nameServers string, proxies []*server) {
 		proxies = append(proxies, r.pod("proxy", i))
 	}
 	r.connectAsAdministrator()
-	r.ns = client.NewNameServers(r.client, addrs)
+	r.ns = client.NewNameServers(r.Client, addrs)
 	r.schedule(r.pods...)
 	for _, s := range r.controllers { // for admin
 		r.hosts = append(r.hosts, &host{node: s.node})

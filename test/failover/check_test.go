@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"skylark/test/internal/rig"
 )
 
 const (
@@ -62,7 +64,7 @@ func (a *audit) stored(m *server, epochs int, groups []string) error {
 	a.r.mu.Lock()
 	defer a.r.mu.Unlock()
 	for q := range int32(queues) {
-		keys, err := scan(a.c.ctx, a.c.client, m.addr(), goGroup, topic, q)
+		keys, err := scan(a.c.ctx, a.c.Client, m.addr(), goGroup, topic, q)
 		if err != nil {
 			return fmt.Errorf("read queue %d of %s: %w", q, m, err)
 		}
@@ -150,7 +152,7 @@ func (a *audit) awaitConsumed(group string) {
 		}
 		return n, example
 	}
-	err := await(a.c.ctx, catchUp, func() bool { n, _ := missing(); return n == 0 })
+	err := rig.Poll(catchUp, func() bool { n, _ := missing(); return n == 0 })
 	if n, example := missing(); err != nil {
 		a.f.blame("%s has not had %d messages that were acknowledged, such as %s", group, n, example)
 	}
@@ -196,7 +198,7 @@ func (a *audit) receivedAgain() {
 func (a *audit) progress(m *server) error {
 	for q := range int32(queues) {
 		asked := time.Now()
-		next, err := a.c.client.ConsumerOffset(a.c.ctx, m.addr(), goGroup, topic, q)
+		next, err := a.c.Client.ConsumerOffset(a.c.ctx, m.addr(), goGroup, topic, q)
 		if err != nil {
 			return fmt.Errorf("progress of queue %d on %s: %w", q, m, err)
 		}
@@ -219,7 +221,7 @@ func (a *audit) replicas() error {
 	m := a.c.master()
 	var end int64
 	ends := map[string]int64{}
-	err := await(a.c.ctx, catchUp, func() bool {
+	err := rig.Poll(catchUp, func() bool {
 		end = a.c.logEnd(m)
 		same := end >= 0
 		for _, s := range a.c.brokers {
@@ -252,7 +254,7 @@ func (a *audit) replicas() error {
 
 // logEnd is commitLogMaxOffset of a broker, -1 if it does not say.
 func (c *cluster) logEnd(s *server) int64 {
-	info, err := c.client.RuntimeInfo(c.ctx, s.addr())
+	info, err := c.Client.RuntimeInfo(c.ctx, s.addr())
 	if err != nil {
 		return -1
 	}

@@ -5,7 +5,6 @@ package failover
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -61,6 +60,8 @@ var patientSettings = map[string]string{"controllerHeartBeatTimeoutMills": "1000
 
 // cluster is a name server, controllers and the brokers of one broker name, each in its namespace or on three hosts.
 type cluster struct {
+	*rig.Cluster // set by connect; its client is on the router, which no fault cuts off
+
 	sendPause time.Duration // of Lanes.java, unless 0
 
 	t           *testing.T
@@ -70,7 +71,6 @@ type cluster struct {
 	kind        string
 	shape       shape
 	net         *network
-	client      *client.Client // of the router, which no fault cuts off
 	namesrv     *server
 	controllers []*server
 	brokers     []*server // of id 1, 2, ...
@@ -81,21 +81,32 @@ type cluster struct {
 	http        *http.Client // for those hosts
 }
 
+// newEmptyCluster has a directory, and a network with the node of the clients.
+func newEmptyCluster(t *testing.T, kind string, sh shape) *cluster {
+	c := &cluster{t: t, ctx: context.Background(), dir: rig.Scratch(t, *flagKeep), kind: kind, shape: sh, net: newNetwork(t)}
+	c.load = c.net.node(t, "clients")
+	return c
+}
+
+// connect makes the test's own client, which soon gives up asking a server that is stopped or cut off.
+func (c *cluster) connect(o client.Options) {
+	c.Cluster = rig.New(c.t, o)
+	c.AskTimeout = 500 * time.Millisecond
+}
+
 // newCluster starts everything and waits until the group is whole.
 func newCluster(t *testing.T, kind string, sh shape) *cluster {
 	t.Helper()
-	c := &cluster{t: t, ctx: context.Background(), dir: rig.Scratch(t, *flagKeep), name: brokerName, kind: kind, shape: sh,
-		net: newNetwork(t)}
+	c := newEmptyCluster(t, kind, sh)
+	c.name = brokerName
 	c.authority = testcert.NewAuthority(t)
 	o := client.Options{CallTimeout: 2 * time.Second, ConnectTimeout: time.Second}
 	if sh.secure {
 		o.TLS, o.Credentials = c.authority.Issue(t).Client(), administrator
 	}
-	c.client = client.New(o)
-	t.Cleanup(func() { _ = c.client.Close() })
-	c.load = c.net.node(t, "clients")
+	c.connect(o)
 	c.namesrv = c.server("namesrv", "namesrv", namesrvPort, 0)
-	c.ns = client.NewNameServers(c.client, []string{c.namesrv.addr()})
+	c.ns = client.NewNameServers(c.Client, []string{c.namesrv.addr()})
 	var peers, addrs []string
 	for i := range sh.controllers {
 		s := c.server(fmt.Sprint("controller-", i+1), "controller", controllerPort, i+1)
@@ -173,24 +184,24 @@ func (c *cluster) begin() {
 	for range c.controllers {
 		require.NoError(t, <-started)
 	}
-	c.eventually(readyTimeout, "a controller leads", func() bool { return c.leader() != nil })
+	c.AwaitWithin(readyTimeout, "a controller leads", func() bool { return c.leader() != nil })
 	for i, s := range c.brokers {
 		require.NoError(t, s.start())
-		c.eventually(readyTimeout, fmt.Sprintf("%s is in the group", s), func() bool { return c.whole(i + 1) })
+		c.AwaitWithin(readyTimeout, fmt.Sprintf("%s is in the group", s), func() bool { return c.whole(i + 1) })
 	}
 	var config body.TopicConfig
 	config.SetDefaults()
 	config.TopicName, config.ReadQueueNums, config.WriteQueueNums = topic, queues, queues
 	m := c.master().addr()
-	c.eventually(readyTimeout, "the topic", func() bool { return c.client.CreateTopic(c.ctx, m, &config) == nil })
+	c.AwaitWithin(readyTimeout, "the topic", func() bool { return c.Client.CreateTopic(c.ctx, m, &config) == nil })
 	for _, g := range []string{goGroup, grpcGroup, javaGroup} {
-		require.NoError(t, c.client.CreateGroup(c.ctx, m, body.NewSubscriptionGroupConfig(g)))
+		require.NoError(t, c.Client.CreateGroup(c.ctx, m, body.NewSubscriptionGroupConfig(g)))
 	}
 	for _, s := range c.brokers {
-		c.eventually(readyTimeout, fmt.Sprintf("%s has the topic and groups", s), func() bool {
-			_, err := c.client.TopicConfig(c.ctx, s.addr(), topic)
+		c.AwaitWithin(readyTimeout, fmt.Sprintf("%s has the topic and groups", s), func() bool {
+			_, err := c.Client.TopicConfig(c.ctx, s.addr(), topic)
 			if err == nil {
-				_, err = c.client.GroupConfig(c.ctx, s.addr(), javaGroup)
+				_, err = c.Client.GroupConfig(c.ctx, s.addr(), javaGroup)
 			}
 			return err == nil
 		})
@@ -212,41 +223,15 @@ func (c *cluster) end(servers []*server) {
 	}
 }
 
-// eventually waits for a condition, and fails the test when it does not come true.
-func (c *cluster) eventually(limit time.Duration, what string, ok func() bool) {
-	c.t.Helper()
-	require.NoError(c.t, await(c.ctx, limit, ok), what)
-}
-
-var errLate = errors.New("it took too long")
-
-// await asks every tick.
-func await(ctx context.Context, limit time.Duration, ok func() bool) error {
-	t := time.NewTicker(tick)
-	defer t.Stop()
-	deadline := time.Now().Add(limit)
-	for !ok() {
-		if time.Now().After(deadline) {
-			return fmt.Errorf("%w: %v", errLate, limit)
-		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
-}
-
 // ask calls a server with a short patience.
 func (c *cluster) ask(addr string, code int, data string) (*codec.Command, error) {
 	req := codec.NewRequest(code)
 	if data != "" {
 		req.Body = []byte(data)
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, 500*time.Millisecond)
+	ctx, cancel := context.WithTimeout(c.ctx, c.AskTimeout)
 	defer cancel()
-	return c.client.Do(ctx, addr, req)
+	return c.Client.Do(ctx, addr, req)
 }
 
 // leader is the controller that says itself that it leads.
@@ -273,15 +258,7 @@ func (c *cluster) info() *body.ReplicasInfo {
 	if leader == nil {
 		return nil
 	}
-	a, err := c.ask(leader.addr(), codec.ReqControllerGetSyncStateData, `["`+c.name+`"]`)
-	if err != nil {
-		return nil
-	}
-	var all body.BrokerReplicasInfo
-	if body.Decode(a.Body, &all) != nil {
-		return nil
-	}
-	return all.ReplicasInfoTable[c.name]
+	return c.Replicas(leader.addr(), c.name)
 }
 
 // whole tells whether n brokers are in sync, one is master, and clients are told so.
@@ -315,7 +292,7 @@ func (c *cluster) inSyncID(s *server) (id int64, ok bool) {
 
 // route is the master that the name server tells clients of.
 func (c *cluster) route() string {
-	ctx, cancel := context.WithTimeout(c.ctx, 500*time.Millisecond)
+	ctx, cancel := context.WithTimeout(c.ctx, c.AskTimeout)
 	defer cancel()
 	info, err := c.ns.ClusterInfo(ctx)
 	if err != nil {
@@ -327,7 +304,7 @@ func (c *cluster) route() string {
 // master is the broker that the controllers take for the master; there is one.
 func (c *cluster) master() *server {
 	var m *server
-	c.eventually(readyTimeout, "a master", func() bool {
+	c.AwaitWithin(readyTimeout, "a master", func() bool {
 		m = c.masterIn(c.info())
 		return m != nil
 	})
@@ -337,7 +314,7 @@ func (c *cluster) master() *server {
 // epoch is the master's epoch, which every election raises.
 func (c *cluster) epoch() int {
 	epoch := 0
-	c.eventually(readyTimeout, "an epoch", func() bool {
+	c.AwaitWithin(readyTimeout, "an epoch", func() bool {
 		info := c.info()
 		if info == nil || info.MasterEpoch == nil {
 			return false

@@ -35,7 +35,7 @@ type grpcLoad struct {
 func startGRPCLoad(t *testing.T, c *cluster, r *record) *grpcLoad {
 	t.Helper()
 	for q := range int32(queues) { // a group without progress may begin at the end
-		require.NoError(t, c.client.CommitOffset(c.ctx, c.master().addr(), grpcGroup, topic, q, 0))
+		require.NoError(t, c.Client.CommitOffset(c.ctx, c.master().addr(), grpcGroup, topic, q, 0))
 	}
 	g := &grpcLoad{c: c, r: r}
 	work, err := rig.FindWorkDir()
@@ -44,7 +44,7 @@ func startGRPCLoad(t *testing.T, c *cluster, r *record) *grpcLoad {
 	require.NoError(t, err)
 	startJVM(t, c, lib, "Receive", g.line, startProxy(t, c), topic, grpcGroup, fmt.Sprint(callPatience.Milliseconds()),
 		fmt.Sprint(invisible.Milliseconds()), markerPrefix)
-	c.eventually(readyTimeout, "the gRPC consumer starts", g.started.Load)
+	c.AwaitWithin(readyTimeout, "the gRPC consumer starts", g.started.Load)
 	return g
 }
 
@@ -81,6 +81,6 @@ func (g *grpcLoad) line(w []string) error {
 func (g *grpcLoad) awaitReturns(l *load) {
 	g.markers++
 	key := fmt.Sprint(markerPrefix, g.markers)
-	g.c.eventually(catchUp, "a marker is sent", func() bool { return l.send(key, 0, []byte(key+" ")) })
-	g.c.eventually(catchUp, "the marker comes again", func() bool { return g.r.timesReceived(key) > 1 })
+	g.c.AwaitWithin(catchUp, "a marker is sent", func() bool { return l.send(key, 0, []byte(key+" ")) })
+	g.c.AwaitWithin(catchUp, "the marker comes again", func() bool { return g.r.timesReceived(key) > 1 })
 }

@@ -36,7 +36,7 @@ func handOver(t *testing.T, sh shape) {
 	l := startLoad(c, r)
 	t.Cleanup(l.stop)
 	j := startJavaLoad(t, c, r)
-	c.eventually(readyTimeout, "producers send", func() bool {
+	c.AwaitWithin(readyTimeout, "producers send", func() bool {
 		return len(r.since(ours, 0)) > 500 && len(r.since(java, 0)) > 500
 	})
 	for i := range handovers {
@@ -45,7 +45,7 @@ func handOver(t *testing.T, sh shape) {
 		r.fault()
 		began := time.Now()
 		require.NoError(t, admin.Run(c.ctx, &admin.Options{Broker: brokerName, Namesrv: []string{c.namesrv.addr()}, To: -1,
-			Wait: 10 * time.Second, Client: c.client, Say: func(format string, args ...any) {
+			Wait: 10 * time.Second, Client: c.Client, Say: func(format string, args ...any) {
 				fmt.Fprintf(&said, format+"; ", args...)
 			}}))
 		took := time.Since(began)
@@ -56,7 +56,7 @@ func handOver(t *testing.T, sh shape) {
 			took.Milliseconds(), g.Milliseconds(), k.Milliseconds(), said.String())
 		require.Less(t, g, handoverLimit)
 		require.Less(t, k, handoverLimit)
-		c.eventually(readyTimeout, "the group is whole", func() bool { return c.whole(sh.brokers) })
+		c.AwaitWithin(readyTimeout, "the group is whole", func() bool { return c.whole(sh.brokers) })
 	}
 	l.pause()
 	require.NoError(t, j.pause())

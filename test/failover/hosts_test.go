@@ -22,7 +22,6 @@ import (
 
 	"skylark/client"
 	"skylark/config"
-	"skylark/test/internal/rig"
 )
 
 const (
@@ -56,9 +55,7 @@ func (h *host) mount() error { return h.disk.mount(diskBytes + int(flagSoak.Hour
 
 // newGuideCluster starts the guide's three hosts with one or two broker groups, and returns each group's view of them.
 func newGuideCluster(t *testing.T, groupCount int) (groups []*cluster) {
-	c := &cluster{t: t, ctx: context.Background(), dir: rig.Scratch(t, *flagKeep), kind: ours, net: newNetwork(t),
-		shape: shape{controllers: 3, brokers: 3, quorum: true, secure: true}}
-	c.load = c.net.node(t, "clients")
+	c := newEmptyCluster(t, ours, shape{controllers: 3, brokers: 3, quorum: true, secure: true})
 	var ips []string
 	for i := range c.shape.brokers {
 		name := fmt.Sprint("host-", i+1)
@@ -187,14 +184,11 @@ func (c *cluster) connectAsAdministrator() {
 	conf := &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: x509.NewCertPool(),
 		ServerName: profile["tls-server-name"]}
 	require.True(c.t, conf.RootCAs.AppendCertsFromPEM([]byte(c.read(c.secureFile("ca.pem")))))
-	c.client = client.New(client.Options{CallTimeout: javaPatience, TLS: conf,
+	c.connect(client.Options{CallTimeout: javaPatience, TLS: conf,
 		Credentials: client.Credentials{AccessKey: profile["access-key"], SecretKey: profile["secret-key"]}})
-	c.ns = client.NewNameServers(c.client, strings.Split(addrsOf(c.hosts, namesrvPort), ";"))
+	c.ns = client.NewNameServers(c.Client, strings.Split(addrsOf(c.hosts, namesrvPort), ";"))
 	c.http = &http.Client{Timeout: callPatience, Transport: &http.Transport{TLSClientConfig: conf}}
-	c.t.Cleanup(func() {
-		_ = c.client.Close()
-		c.http.CloseIdleConnections()
-	})
+	c.t.Cleanup(c.http.CloseIdleConnections)
 }
 
 // admin runs `skylark admin` as the guide's fourth machine does.

@@ -35,7 +35,7 @@ func startJavaLoad(t *testing.T, c *cluster, r *record) *javaLoad {
 	require.NoError(t, err)
 	j := &javaLoad{r: r, paused: make(chan struct{}, 1)}
 	j.jvm = startJVM(t, c, lib, "Load", j.line, c.namesrv.addr(), topic, javaGroup, javaThreads, javaInterval)
-	c.eventually(readyTimeout, "the Java producers send", func() bool { return len(r.since(java, 0)) > 100 })
+	c.AwaitWithin(readyTimeout, "the Java producers send", func() bool { return len(r.since(java, 0)) > 100 })
 	return j
 }
 
@@ -85,7 +85,7 @@ func (j *javaLoad) pause() error {
 		j.done <- err
 		return fmt.Errorf("the Java clients ended: %w", err)
 	case <-time.After(javaPatience):
-		return fmt.Errorf("%w: a send of Java is under way for %v", errLate, javaPatience)
+		return fmt.Errorf("it took too long: a send of Java is under way for %v", javaPatience)
 	}
 }
 

@@ -41,7 +41,7 @@ func TestKills(t *testing.T) {
 			epoch := c.epoch()
 			l := startLoad(c, r)
 			t.Cleanup(l.stop)
-			c.eventually(readyTimeout, "producers send", func() bool { return len(r.since(ours, 0)) > 100 })
+			c.AwaitWithin(readyTimeout, "producers send", func() bool { return len(r.since(ours, 0)) > 100 })
 			var kills []kill
 			for i := range *flagKills {
 				k := killMaster(c, r)
@@ -76,14 +76,14 @@ func killMaster(c *cluster, r *record) kill {
 	at := time.Now()
 	require.NoError(c.t, old.kill())
 	var k kill
-	c.eventually(killLimit, "another master is elected", func() bool {
+	c.AwaitWithin(killLimit, "another master is elected", func() bool {
 		info := c.info()
 		return info != nil && info.MasterBrokerID != nil && *info.MasterBrokerID > 0 && int(*info.MasterBrokerID) != old.id
 	})
 	k.elected = time.Since(at)
-	c.eventually(killLimit, "clients are told", func() bool { r := c.route(); return r != "" && r != old.addr() })
+	c.AwaitWithin(killLimit, "clients are told", func() bool { r := c.route(); return r != "" && r != old.addr() })
 	k.routed = time.Since(at)
-	c.eventually(killLimit, "messages are acknowledged", func() bool {
+	c.AwaitWithin(killLimit, "messages are acknowledged", func() bool {
 		for _, a := range r.since(ours, n) {
 			if a.addr != old.addr() {
 				k.sent = a.end.Sub(at)
@@ -93,7 +93,7 @@ func killMaster(c *cluster, r *record) kill {
 		return false
 	})
 	require.NoError(c.t, old.start())
-	c.eventually(healKill, "the group is whole again", func() bool { return c.whole(len(c.brokers)) })
+	c.AwaitWithin(healKill, "the group is whole again", func() bool { return c.whole(len(c.brokers)) })
 	return k
 }
 

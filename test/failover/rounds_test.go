@@ -131,7 +131,7 @@ func startSession(t *testing.T, c *cluster, rng *rand.Rand) *session {
 		s.java = startJavaLoad(t, c, s.r)
 		s.groups = append(s.groups, javaGroup)
 	}
-	c.eventually(readyTimeout, "our producers send", func() bool { return len(s.r.since(ours, 0)) > 100 })
+	c.AwaitWithin(readyTimeout, "our producers send", func() bool { return len(s.r.since(ours, 0)) > 100 })
 	return s
 }
 
@@ -158,7 +158,7 @@ func (s *session) round(f *fault) outcome {
 	require.True(t, wait(c.ctx, lasts))
 	require.NoError(t, heal(), f.name)
 	healed := time.Now()
-	c.eventually(healTimeout, what+": the group is whole again", func() bool { return c.whole(len(c.brokers)) })
+	c.AwaitWithin(healTimeout, what+": the group is whole again", func() bool { return c.whole(len(c.brokers)) })
 	to := time.Now()
 	ghost()
 

@@ -49,7 +49,7 @@ func (c *cluster) addApplication() {
 		req.Set("username", name)
 		req.Set("subject", "User:"+name)
 		req.Body = []byte(body)
-		return c.client.Do(c.ctx, s.addr(), req)
+		return c.Client.Do(c.ctx, s.addr(), req)
 	}
 	_, err := call(c.master(), codec.ReqAuthCreateUser,
 		fmt.Sprintf(`{"username":%q,"password":%q,"userType":"Normal"}`, name, application.SecretKey))
@@ -59,7 +59,7 @@ func (c *cluster) addApplication() {
 		{"resource":"Group:G-*","actions":["Sub"],"decision":"Allow"}]}]}`)
 	require.NoError(c.t, err)
 	for _, s := range c.slaves() {
-		c.eventually(readyTimeout, fmt.Sprintf("%s has the policy", s), func() bool {
+		c.AwaitWithin(readyTimeout, fmt.Sprintf("%s has the policy", s), func() bool {
 			answer, err := call(s, codec.ReqAuthGetACL, "")
 			return err == nil && json.Valid(answer.Body)
 		})
@@ -77,8 +77,8 @@ func TestSecureFailover(t *testing.T) {
 	}
 	round("kill master")
 	require.NoError(t, admin.Run(c.ctx, &admin.Options{Broker: brokerName, Namesrv: []string{c.namesrv.addr()}, To: -1,
-		Wait: 10 * time.Second, Client: c.client, Say: t.Logf}))
-	c.eventually(readyTimeout, "the group is whole", func() bool { return c.whole(len(c.brokers)) })
+		Wait: 10 * time.Second, Client: c.Client, Say: t.Logf}))
+	c.AwaitWithin(readyTimeout, "the group is whole", func() bool { return c.whole(len(c.brokers)) })
 	round("kill master, controller")
 	c.requireRefusal(c.master(), codec.ReqGetBrokerConfig)
 }
@@ -87,9 +87,9 @@ func TestSecureFailover(t *testing.T) {
 func TestRollingMutualTLS(t *testing.T) {
 	skipIfMissing(t)
 	c := newCluster(t, ours, shape{controllers: 3, brokers: 2})
-	require.NoError(t, c.client.Close())
-	c.client = client.New(client.Options{TLS: c.authority.Issue(t).Client()})
-	c.ns = client.NewNameServers(c.client, []string{c.namesrv.addr()})
+	require.NoError(t, c.Client.Close())
+	c.Client = client.New(client.Options{TLS: c.authority.Issue(t).Client()})
+	c.ns = client.NewNameServers(c.Client, []string{c.namesrv.addr()})
 	r, epoch := newRecord(), c.epoch()
 	l := startLoad(c, r)
 	t.Cleanup(l.stop)
@@ -106,7 +106,7 @@ func TestRollingMutualTLS(t *testing.T) {
 			require.NoError(t, s.p.Stop())
 			require.NoError(t, s.start())
 			sent := len(r.since(ours, 0))
-			c.eventually(healTimeout, fmt.Sprintf("the group works with %s in mode %s", s, mode), func() bool {
+			c.AwaitWithin(healTimeout, fmt.Sprintf("the group works with %s in mode %s", s, mode), func() bool {
 				return len(r.since(ours, sent)) > 100 && c.whole(len(c.brokers))
 			})
 		}

@@ -116,7 +116,7 @@ func (s *soak) fillDisk(hosts []*host) (func() error, error) {
 	h := hosts[0]
 	require.NoError(s.t, h.disk.fill(100))
 	for i, g := range s.groups {
-		s.eventually(soakTimeout, g.name+" leaves the full disk", func() bool { return g.master() != h.brokers[i] })
+		s.AwaitWithin(soakTimeout, g.name+" leaves the full disk", func() bool { return g.master() != h.brokers[i] })
 	}
 	return func() error {
 		if err := h.disk.free(); err != nil || s.probe(h.namesrv, "/readyz") == nil {
@@ -136,7 +136,7 @@ func (s *soak) fillAllDisks(hosts []*host) (func() error, error) {
 	for _, h := range hosts {
 		require.NoError(s.t, h.disk.fill(95))
 	}
-	s.eventually(soakTimeout, "full disks refuse sends", func() bool {
+	s.AwaitWithin(soakTimeout, "full disks refuse sends", func() bool {
 		before := s.ledger.sum(nil).acked
 		return wait(s.ctx, 2*time.Second) && s.ledger.sum(nil).acked == before
 	})

@@ -120,11 +120,11 @@ func (s *soak) createStream(kind *stream, name string) {
 	group.ConsumeMessageOrderly = kind.ordered && kind.grpc
 	for _, g := range s.groups {
 		m := g.master().addr()
-		require.NoError(s.t, s.client.CreateTopic(s.ctx, m, &body.TopicConfig{TopicName: name, Perm: 6, ReadQueueNums: 1,
+		require.NoError(s.t, s.Client.CreateTopic(s.ctx, m, &body.TopicConfig{TopicName: name, Perm: 6, ReadQueueNums: 1,
 			WriteQueueNums: 1, TopicFilterType: body.SingleTag, Attributes: kind.attributes}))
-		require.NoError(s.t, s.client.CreateGroup(s.ctx, m, group))
+		require.NoError(s.t, s.Client.CreateGroup(s.ctx, m, group))
 		// A group without progress may begin at the end.
-		require.NoError(s.t, s.client.CommitOffset(s.ctx, m, group.GroupName, name, 0, 0))
+		require.NoError(s.t, s.Client.CommitOffset(s.ctx, m, group.GroupName, name, 0, 0))
 	}
 }
 
@@ -175,7 +175,7 @@ func (s *soak) round(f *hostFault) {
 func (s *soak) awaitWhole() {
 	s.awaitReady(serversOf(s.hosts...))
 	for _, g := range s.groups {
-		s.eventually(soakTimeout, g.name+" is whole", func() bool { return g.whole(len(g.brokers)) })
+		s.AwaitWithin(soakTimeout, g.name+" is whole", func() bool { return g.whole(len(g.brokers)) })
 	}
 }
 
@@ -192,7 +192,7 @@ func (s *soak) drain() {
 
 // logOffset returns commitLogMinOffset or commitLogMaxOffset of a broker.
 func (s *soak) logOffset(b *server, key string) int64 {
-	info, err := s.client.RuntimeInfo(s.ctx, b.addr())
+	info, err := s.Client.RuntimeInfo(s.ctx, b.addr())
 	require.NoError(s.t, err)
 	offset, err := strconv.ParseInt(info[key], 10, 64)
 	require.NoError(s.t, err)
@@ -255,7 +255,7 @@ func (s *soak) auditAsMaster(h *host) {
 		b := h.brokers[l.index]
 		var stored map[int64]string
 		require.NoError(s.t, s.until(func() (err error) { // a pull may fail while the master lists the tier, but not skip
-			stored, err = scan(s.ctx, s.client, b.addr(), "G-"+l.topic, l.topic, 0)
+			stored, err = scan(s.ctx, s.Client, b.addr(), "G-"+l.topic, l.topic, 0)
 			return err
 		}), "%s on %s", l, b)
 		first := s.expired[l]

@@ -49,9 +49,9 @@ func upgradeFrom(t *testing.T, commit string) {
 	t.Cleanup(tables.stop)
 	works := func(what string) {
 		t.Helper()
-		c.eventually(healTimeout, what+": the group is whole", func() bool { return c.whole(len(c.brokers)) })
+		c.AwaitWithin(healTimeout, what+": the group is whole", func() bool { return c.whole(len(c.brokers)) })
 		sent, changed := len(r.since(ours, 0)), tables.done.Load()
-		c.eventually(healTimeout, what+": sends and changes succeed", func() bool {
+		c.AwaitWithin(healTimeout, what+": sends and changes succeed", func() bool {
 			return len(r.since(ours, sent)) > 300 && tables.done.Load() > changed+5
 		})
 		t.Logf("%s: master %s, epoch %d", what, c.master(), c.epoch())
@@ -62,7 +62,7 @@ func upgradeFrom(t *testing.T, commit string) {
 			require.NoError(t, x.p.Stop())
 			x.binary = os.Getenv(envBinary)
 			require.NoError(t, x.start())
-			c.eventually(readyTimeout, x.String()+" answers", func() bool {
+			c.AwaitWithin(readyTimeout, x.String()+" answers", func() bool {
 				_, err := c.ask(x.addr(), map[string]int{"broker": codec.ReqGetBrokerRuntimeInfo,
 					"controller": codec.ReqControllerGetMetadataInfo}[x.role], "")
 				return err == nil
@@ -77,8 +77,8 @@ func upgradeFrom(t *testing.T, commit string) {
 	// acknowledges them. So an operator makes none until the routes name the new master.
 	tables.pauseIf(commit == "e9cae72", func() {
 		require.NoError(t, admin.Run(c.ctx, &admin.Options{Broker: brokerName, To: int64(slaves[0].id),
-			Namesrv: []string{c.namesrv.addr()}, Wait: 10 * time.Second, Client: c.client, Say: t.Logf}))
-		c.eventually(readyTimeout, "the new route", func() bool {
+			Namesrv: []string{c.namesrv.addr()}, Wait: 10 * time.Second, Client: c.Client, Say: t.Logf}))
+		c.AwaitWithin(readyTimeout, "the new route", func() bool {
 			return l.master.Load().addr == slaves[0].addr()
 		})
 	})
@@ -87,7 +87,7 @@ func upgradeFrom(t *testing.T, commit string) {
 
 	heal, err := killed(c.master())
 	require.NoError(t, err)
-	c.eventually(healTimeout, "another master", func() bool { return c.master() != slaves[0] })
+	c.AwaitWithin(healTimeout, "another master", func() bool { return c.master() != slaves[0] })
 	require.NoError(t, heal())
 	works("the new master was killed")
 
@@ -211,7 +211,7 @@ func (c *cluster) tablesOf(t *assert.CollectT, s *server) tables {
 	var offsets body.ConsumerOffsetSerializeWrapper
 	for code, into := range map[int]any{codec.ReqGetAllTopicConfig: &topics,
 		codec.ReqGetAllSubscriptionGroupConfig: &groups, codec.ReqGetAllConsumerOffset: &offsets} {
-		answer, err := c.client.Do(c.ctx, s.addr(), codec.NewRequest(code))
+		answer, err := c.Client.Do(c.ctx, s.addr(), codec.NewRequest(code))
 		require.NoError(t, err)
 		require.NoError(t, body.Decode(answer.Body, into))
 	}

@@ -3,6 +3,7 @@ package rig
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
@@ -24,13 +25,14 @@ type Cluster struct {
 	Client     *client.Client
 	Namesrv    string        // for its servers and tools; by default the first name server that is started
 	Timeout    time.Duration // of Await and AwaitAdmin
+	AskTimeout time.Duration // of Replicas
 	AdminFlags string
 	Secrets    string // a pattern that skylark admin must never print
 }
 
 // New returns a cluster without servers.
 func New(t testing.TB, o client.Options) *Cluster {
-	c := &Cluster{TB: t, Client: client.New(o), Timeout: 2 * time.Minute}
+	c := &Cluster{TB: t, Client: client.New(o), Timeout: 2 * time.Minute, AskTimeout: 5 * time.Second}
 	t.Cleanup(func() { assert.NoError(t, c.Client.Close()) })
 	return c
 }
@@ -71,9 +73,28 @@ func (c *Cluster) Await(what string, done func() bool) {
 	require.Eventually(c, done, c.Timeout, 50*time.Millisecond, what)
 }
 
+// AwaitWithin fails the test unless Poll succeeds.
+func (c *Cluster) AwaitWithin(limit time.Duration, what string, done func() bool) {
+	c.Helper()
+	require.NoError(c, Poll(limit, done), what)
+}
+
+// Poll calls done every 20 ms until it returns true, or limit has passed. Unlike Await, it does so in the caller's
+// goroutine, so done may itself wait or fail the test.
+func Poll(limit time.Duration, done func() bool) error {
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(limit); !done(); <-tick.C {
+		if time.Now().After(deadline) {
+			return fmt.Errorf("it took too long: %v", limit)
+		}
+	}
+	return nil
+}
+
 // Replicas returns what a controller knows of a broker group, or nil if it does not tell.
 func (c *Cluster) Replicas(controller, brokerName string) *body.ReplicasInfo {
-	ctx, cancel := context.WithTimeout(c.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), c.AskTimeout) // a load may still ask during the cleanup
 	defer cancel()
 	req := codec.NewRequest(codec.ReqControllerGetSyncStateData)
 	req.Body = []byte(`["` + brokerName + `"]`)
