@@ -14,13 +14,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/broker"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/controller"
-	"skylark/internal/protocol"
-	"skylark/internal/testkit/freeport"
 	"skylark/internal/testkit/launch"
+	"skylark/test/internal/rig"
 )
 
 // replicaVariable makes the test's program a broker, so that it can be killed.
@@ -45,6 +45,7 @@ func TestMain(m *testing.M) {
 // quorum is broker a as three replicas with SYNC_FLUSH, under a controller.
 type quorum struct {
 	*system
+	cluster    *rig.Cluster
 	controller string
 	replicas   [3]replica
 	master     *replica
@@ -56,22 +57,17 @@ type replica struct {
 	process  *launch.Process
 }
 
-func (s *system) freePort(beside ...int) int {
-	port, err := freeport.Find(beside...)
-	require.NoError(s.t, err)
-	return port
-}
-
 func newQuorum(s *system) *quorum {
-	q := &quorum{system: s, controller: fmt.Sprint("127.0.0.1:", s.freePort())}
+	q := &quorum{system: s, controller: rig.Local(rig.FreePort(s.t))}
+	q.cluster = rig.New(s.t, client.Options{CallTimeout: patience, Log: quiet})
 	c, err := controller.New(controller.Options{Log: quiet, Config: load(config.NewControllerSet(), s.dir+"/c", fmt.Sprintf(
 		`controllerDLegerGroup=g controllerDLegerSelfId=n controllerDLegerPeers=n-%s controllerStorePath=%s/c
 		bindAddress=127.0.0.1`, q.controller, s.dir))})
 	require.NoError(s.t, err)
 	require.NoError(s.t, c.Start())
-	s.t.Cleanup(func() { q.killAll(); require.NoError(s.t, c.Close(context.Background())) })
+	s.t.Cleanup(func() { require.NoError(s.t, c.Close(context.Background())) })
 	for i := range q.replicas {
-		q.replicas[i] = replica{port: s.freePort(-2, 1), grpcAddr: fmt.Sprint("127.0.0.1:", s.freePort())}
+		q.replicas[i] = replica{port: rig.FreePort(s.t, -2, 1), grpcAddr: rig.Local(rig.FreePort(s.t))}
 	}
 	return q
 }
@@ -110,8 +106,7 @@ func (q *quorum) start(settings string) {
 		cmd.Env = append(os.Environ(), replicaVariable+"=true")
 		_, err := cmd.StdinPipe()
 		require.NoError(q.t, err)
-		r.process, err = launch.Command(dir+".log", cmd)
-		require.NoError(q.t, err)
+		r.process = rig.Keep(q.t, dir+".log", cmd)
 		require.NoError(q.t, r.process.AwaitPort(q.t.Context(), r.grpcAddr))
 	}
 	q.awaitMaster(len(q.replicas))
@@ -119,15 +114,13 @@ func (q *quorum) start(settings string) {
 
 // awaitMaster waits until the controller and the name server name a master that can confirm a change.
 func (q *quorum) awaitMaster(inSync int) {
-	await(q.t, "a master that serves", true, func() bool {
-		var set body.SyncStateSet
-		info, err := q.client.Do(q.t.Context(), q.controller,
-			protocol.NewRequest(codec.ReqControllerGetReplicaInfo, &codec.GetReplicaInfoRequestHeader{BrokerName: "a"}))
-		if err != nil || body.Decode(info.Body, &set) != nil || len(set.SyncStateSet) < inSync {
+	q.cluster.AwaitWithin(patience, "a master that serves", func() bool {
+		info := q.cluster.Replicas(q.controller, "a")
+		if info == nil || len(info.InSyncReplicas) < inSync {
 			return false
 		}
 		for i := range q.replicas {
-			if r := &q.replicas[i]; r.process != nil && strings.HasSuffix(info.Get("masterAddress"), fmt.Sprint(":", r.port)) {
+			if r := &q.replicas[i]; r.process != nil && strings.HasSuffix(info.MasterAddress, fmt.Sprint(":", r.port)) {
 				q.master, q.ports["a"] = r, r.port
 				routes, err := q.client.Do(q.t.Context(), q.namesrv, codec.NewRequest(codec.ReqGetBrokerClusterInfo))
 				return err == nil && regexp.MustCompile(`0"?:"`+q.addr("a")).Match(routes.Body) &&

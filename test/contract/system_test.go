@@ -20,11 +20,11 @@ import (
 	"skylark/namesrv"
 	"skylark/proxy"
 	"skylark/reactor/engines"
+	"skylark/test/internal/rig"
 )
 
 const (
 	patience = time.Minute
-	tick     = 20 * time.Millisecond
 
 	brokerSettings = `brokerIP1=127.0.0.1 mappedFileSizeCommitLog=33554432 maxHashSlotNum=100 maxIndexNum=40000
 		mappedFileSizeConsumeQueue=60000 mapperFileSizeBatchConsumeQueue=46000 mappedFileSizeTimerLog=1048576
@@ -81,7 +81,7 @@ func newSystem(t *testing.T, settings string, replicated bool) *system {
 	require.NoError(t, ns.Start())
 	t.Cleanup(func() { require.NoError(t, ns.Close(context.Background())) })
 	s.namesrv = ns.Addr().String()
-	s.ports["a"], s.ports["b"] = s.freePort(), s.freePort()
+	s.ports["a"], s.ports["b"] = rig.FreePort(t), rig.FreePort(t)
 	if replicated {
 		s.quorum = newQuorum(s)
 	}
@@ -171,9 +171,7 @@ func (s *system) do(t *testing.T, broker string, code int, header, content any) 
 // await calls look until it returns want.
 func await[T comparable](t *testing.T, what string, want T, look func() T) {
 	t.Helper()
-	ticker, deadline := time.NewTicker(tick), time.Now().Add(patience)
-	defer ticker.Stop()
-	for got := look(); got != want; got = look() {
-		require.False(t, (<-ticker.C).After(deadline), "%s is %v, want %v", what, got, want)
-	}
+	var got T
+	err := rig.Poll(patience, func() bool { got = look(); return got == want })
+	require.NoError(t, err, "%s is %v, want %v", what, got, want)
 }
