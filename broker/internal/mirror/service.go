@@ -184,14 +184,7 @@ func (svc *Service) halt(name string) *runner {
 
 // sleep waits for d, or until wake is ready. It returns false if ctx has ended.
 func (svc *Service) sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	over := make(chan struct{})
-	defer svc.o.Clock.AfterFunc(d, func() { close(over) }).Stop()
-	select {
-	case <-over:
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
+	return clock.Sleep(svc.o.Clock, d, wake, ctx.Done()) && ctx.Err() == nil
 }
 
 // inOrder stops at the first step that fails.
