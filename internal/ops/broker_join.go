@@ -63,14 +63,14 @@ func (run *joining) planGroups() error {
 		for _, name := range slices.DeleteFunc(sortedKeys(h.groups), insight.IsOwnGroup) {
 			spec := groupSpecOf(h.groups[name])
 			if model := first[name]; model != nil {
-				run.compare("group "+name, model, h, differences(groupSpecOf(model.groups[name]), spec))
+				run.compare(phrasef("group %s", name), model, h, differences(groupSpecOf(model.groups[name]), spec))
 				continue
 			}
 			// A consumer that has found the broker may have created its group with the defaults.
 			first[name] = h
 			old, plain := run.own.groups[name], groupSpecOf(body.NewSubscriptionGroupConfig(name))
 			if old != nil && differences(plain, groupSpecOf(old)) != "" {
-				run.compare("group "+name, run.own, h, differences(groupSpecOf(old), spec))
+				run.compare(phrasef("group %s", name), run.own, h, differences(groupSpecOf(old), spec))
 			} else if err := run.s.planGroup(run.plan, run.own.Broker, &spec, old); err != nil {
 				return err
 			}
@@ -79,7 +79,7 @@ func (run *joining) planGroups() error {
 	return nil
 }
 
-func (run *joining) compare(what string, used, other *holdings, difference string) {
+func (run *joining) compare(what *phrase, used, other *holdings, difference string) {
 	if difference != "" {
 		run.s.warnf("%s is as on %s; on %s it differs: %s", what, used.Name, other.Name, difference)
 	}
@@ -124,7 +124,7 @@ func (run *joining) findModes(ctx context.Context) error {
 
 func (run *joining) planModes(topic string) {
 	for _, mode := range run.modes[topic] {
-		run.add(fmt.Sprintf("set mode %s for group %s in %s", mode.Mode, mode.ConsumerGroup, topic),
+		run.add(run.s.textf("set mode %s for group %s in %s", mode.Mode, mode.ConsumerGroup, topic),
 			BodyRequest(codec.ReqSetMessageRequestMode, nil, mode))
 	}
 }
@@ -139,7 +139,7 @@ func (run *joining) models() (topicTable, error) {
 			case old == nil, c.Perm&^old.Perm&codec.PermWrite != 0:
 				models[name], from[name] = c, h
 			case run.own.topics[name] == nil:
-				run.compare("topic "+name, from[name], h, differences(topicSpecOf(old), topicSpecOf(c)))
+				run.compare(phrasef("topic %s", name), from[name], h, differences(topicSpecOf(old), topicSpecOf(c)))
 			}
 		}
 	}
@@ -150,7 +150,7 @@ func (run *joining) models() (topicTable, error) {
 		for _, m := range h.mirrors {
 			for _, t := range m.Topics {
 				if !isOpen(t) {
-					barred[t.Name] = "the mirror " + m.Name + " still copies it; join again after the promotion"
+					barred[t.Name] = run.s.textf("the mirror %s still copies it; join again after the promotion", m.Name)
 				}
 			}
 		}
@@ -198,7 +198,7 @@ func (run *joining) planTopics(ctx context.Context, grace time.Duration) error {
 	}
 	readers, opening := readersOf(run.others...), &Plan{}
 	for _, name := range sortedKeys(models) {
-		model, old, action := models[name], run.own.topics[name], "open topic "+name+" for sends"
+		model, old, action := models[name], run.own.topics[name], run.s.textf("open topic %s for sends", name)
 		switch lacks, err := run.lacks(ctx, model); {
 		case err != nil:
 			return err
@@ -211,7 +211,7 @@ func (run *joining) planTopics(ctx context.Context, grace time.Duration) error {
 			continue
 		case ordered[name] != "":
 			run.plan.Destructive, run.plan.Question = true, "this changes the queues of ordered topics"
-			action += " (ordered: " + ordered[name] + ")"
+			action = run.s.textf("%s (ordered: %s)", action, ordered[name])
 			run.s.warnf("keys of ordered topics move to other queues, where new messages can overtake unread ones; " +
 				"--skip-ordered leaves these topics out")
 		}
@@ -221,10 +221,11 @@ func (run *joining) planTopics(ctx context.Context, grace time.Duration) error {
 		}
 	}
 	if len(opening.Steps) > 0 && grace > 0 {
-		run.plan.add("consumers", fmt.Sprintf("find the new queues, within %v", grace), func(ctx context.Context) (string, error) {
+		action := run.s.textf("find the new queues, within %v", grace)
+		run.plan.add("consumers", action, func(ctx context.Context) (string, error) {
 			run.plan.waitsFor(fmt.Sprintf("%v for consumers to find the new queues", grace))
 			if !Wait(ctx, grace) {
-				return "", fmt.Errorf("%w; repeat the command to go on", ctx.Err())
+				return "", errorf("%w; repeat the command to go on", ctx.Err())
 			}
 			return "", nil
 		})
@@ -244,7 +245,7 @@ func (run *joining) planReadable(model, old *body.TopicConfig, readers []string)
 		}
 		creation := h
 		creation.Attributes = attributeText(attributeChanges(nil, model.Attributes))
-		run.add(fmt.Sprintf("create topic %s: %d queues, %s", name, h.ReadQueueNums, permText(h.Perm)),
+		run.add(run.s.textf("create topic %s: %d queues, %s", name, h.ReadQueueNums, permText(h.Perm)),
 			Request(codec.ReqUpdateAndCreateTopic, &creation))
 	}
 	run.planModes(name)
@@ -254,7 +255,7 @@ func (run *joining) planReadable(model, old *body.TopicConfig, readers []string)
 	}
 	if h.Perm != readable {
 		h.Perm = readable
-		run.add("open topic "+name+" for consumers", Request(codec.ReqUpdateAndCreateTopic, &h))
+		run.add(run.s.textf("open topic %s for consumers", name), Request(codec.ReqUpdateAndCreateTopic, &h))
 	}
 	return h
 }
@@ -270,13 +271,13 @@ func (run *joining) planBans(topic string) {
 		}
 	}
 	for _, group := range sortedKeys(banned) {
-		run.add("forbid group "+group+" to read "+topic, Request(codec.ReqUpdateAndGetGroupForbidden,
+		run.add(run.s.textf("forbid group %s to read %s", group, topic), Request(codec.ReqUpdateAndGetGroupForbidden,
 			&codec.UpdateGroupForbiddenRequestHeader{Group: group, Topic: topic, Readable: new(false)}))
 	}
 }
 
 func (run *joining) planOffsets(topic, group string, queues int32) {
-	action := "start group " + group + " at the beginning of " + topic
+	action := run.s.textf("start group %s at the beginning of %s", group, topic)
 	run.plan.add(run.own.String(), action, func(ctx context.Context) (string, error) {
 		errs := make([]error, queues)
 		parallel(len(errs), func(i int) {

@@ -2,7 +2,6 @@ package ops
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"skylark/codec"
@@ -91,10 +90,11 @@ func (run *joining) planUser(ctx context.Context, name string, model, own *accou
 			}
 		}
 		if u.Password == "" {
-			return kindError{fmt.Errorf("%v does not tell the password of %s; join as a super user, or create the user on %s",
+			return kindError{errorf("%v does not tell the password of %s; join as a super user, or create the user on %s",
 				model.from, name, run.Name), Denied}
 		}
-		run.plan.addRequest(run.s, own.from, "create user "+name, BodyRequest(codec.ReqAuthCreateUser, h, &u))
+		run.plan.addRequest(run.s, own.from, run.s.textf("create user %s", name),
+			BodyRequest(codec.ReqAuthCreateUser, h, &u))
 	} else if old.UserInfo != u.UserInfo {
 		run.s.warnf("user %s stays as it is on %s; on %s it differs", name, run.Name, model.from.Name)
 		if u.Password != "" && old.Password != u.Password { // it may be somebody else, who must not get the policies
@@ -102,13 +102,14 @@ func (run *joining) planUser(ctx context.Context, name string, model, own *accou
 		}
 	} else if len(old.Attributes) == 0 && len(u.Attributes) > 0 && own.keepsLimits {
 		limits := UserSpec{UserArgs: UserArgs{name}, Attributes: u.Attributes}
-		run.plan.addRequest(run.s, own.from, "set the limits of "+name, limits.request(codec.ReqAuthUpdateUser))
+		run.plan.addRequest(run.s, own.from, run.s.textf("set the limits of %s", name),
+			limits.request(codec.ReqAuthUpdateUser))
 	}
 	if len(u.Attributes) > 0 && !own.keepsLimits {
 		run.s.warnf("%s ignores the limits of users", run.Name)
 	}
 	if p := model.policies[userPrefix+name]; len(p.Policies) > 0 && len(own.policies[p.Subject].Policies) == 0 {
-		run.plan.addRequest(run.s, own.from, "set the policies of "+name,
+		run.plan.addRequest(run.s, own.from, run.s.textf("set the policies of %s", name),
 			BodyRequest(codec.ReqAuthCreateACL, &codec.ACLRequestHeader{Subject: p.Subject}, &p))
 	}
 	return nil

@@ -30,7 +30,7 @@ func (list *remainders) add(kind, name string, messages int64) {
 }
 
 // report puts the list into the plan, and describes what the user has not given up.
-func (run *retiring) report(list remainders) string {
+func (run *retiring) report(list remainders) *phrase {
 	var needed []string
 	for i, r := range list {
 		list[i].Abandoned = len(run.Abandon) > 0 && r.Name != "" && insight.Matches(run.Abandon, r.Name)
@@ -61,14 +61,17 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 		}
 	}
 	const counting = "the delayed messages are being looked through"
-	if text := run.report(list); text != "" || !before.Counted {
-		if text = cmp.Or(text, counting); before.Passed > 0 {
-			text += fmt.Sprintf("; %d passed on", before.Passed)
+	if text := run.report(list); text.Error() != "" || !before.Counted {
+		if text.Error() == "" {
+			text = phrasef(counting)
+		}
+		if before.Passed > 0 {
+			text = phrasef("%s; %d passed on", text, before.Passed)
 		}
 		if before.Problem != "" {
-			text += "; " + before.Problem
+			text = phrasef("%s; %s", text, before.Problem)
 		}
-		return errors.New(text)
+		return text
 	}
 	stored, err := l.stored(ctx, run.others)
 	if err != nil {
@@ -76,15 +79,16 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 	}
 	// A check point that expires moves a message between two queues, which are not read at the same moment.
 	again, err := l.unread(ctx)
-	if text := run.report(again); err != nil || text != "" {
-		return cmp.Or(err, errors.New(text))
+	if text := run.report(again); err != nil || text.Error() != "" {
+		return cmp.Or[error](err, text)
 	}
 	if after, err := run.waiting(ctx, l); err != nil || !after.Counted || after.Arrivals != before.Arrivals ||
 		after.Transactions > 0 {
 		return cmp.Or(err, errors.New(counting))
 	}
-	if text := run.report(append(list, stored...)); text != "" {
-		return finalError{fmt.Errorf("this would be left behind: %s; save what you need, and name the rest with --abandon", text)}
+	if text := run.report(append(list, stored...)); text.Error() != "" {
+		return finalError{errorf("this would be left behind: %s; save what you need, and name the rest with --abandon",
+			text)}
 	}
 	return nil
 }
@@ -149,7 +153,7 @@ func (l *look) stored(ctx context.Context, others []*holdings) (list remainders,
 					if err != nil {
 						return nil, err
 					}
-					list.add("unread, not subscribed to "+topic, group, n)
+					list.add(l.textf("unread, not subscribed to %s", topic), group, n)
 				}
 			}
 			continue

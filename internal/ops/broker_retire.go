@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -79,7 +78,7 @@ func (s *Session) RetireBroker(ctx context.Context, a *RetireArgs) (*Plan, error
 		run.add("wait until no sends come", "", run.quiet)
 		run.add("refuse sends", "", run.enter(insight.Closed))
 	}
-	run.add(action, a.Name+" can be switched off", run.emptied)
+	run.add(action, s.textf("%s can be switched off", a.Name), run.emptied)
 	return run.plan.inOrder(), nil
 }
 
@@ -148,7 +147,7 @@ func checkDispensable(own *holdings, others []*holdings) error {
 func (run *retiring) add(action, note string, try func(context.Context, *look) error) {
 	run.plan.add(run.Name, action, func(ctx context.Context) (string, error) {
 		for began, said := time.Now(), ""; ; {
-			s := NewSession(run.s.Target)
+			s := run.s.fork()
 			replicas, err := s.replicasOf(ctx, run.Name)
 			if err == nil {
 				err = try(ctx, &look{s, replicas[0], replicas[1:]})
@@ -165,7 +164,7 @@ func (run *retiring) add(action, note string, try func(context.Context, *look) e
 				run.plan.waitsFor(said)
 			}
 			if waited >= run.patience || !Wait(ctx, min(lookInterval/10+waited/4, 2*lookInterval)) {
-				return "", fmt.Errorf("not finished: %v; repeat the command to go on", err)
+				return "", errorf("not finished: %v; repeat the command to go on", err)
 			}
 		}
 	})
@@ -192,7 +191,7 @@ func (run *retiring) enter(phase insight.Phase) func(context.Context, *look) err
 			case own == nil:
 				err = l.setPermission(ctx, b, phase)
 			case theirs.Phase != own.Phase:
-				err = fmt.Errorf("the replica %v has not followed yet", b)
+				err = errorf("the replica %v has not followed yet", b)
 			}
 			if err != nil {
 				return err
@@ -214,7 +213,7 @@ func (run *retiring) quiet(ctx context.Context, l *look) error {
 	case r.AgeMillis < run.grace.Milliseconds():
 		return errGrace
 	case r.QuietMillis < min(quietTime, run.grace).Milliseconds() && !run.Force:
-		return fmt.Errorf("sends to %s still come; move their producers, or refuse them with --force",
+		return errorf("sends to %s still come; move their producers, or refuse them with --force",
 			cmp.Or(r.LastTopic, run.Name))
 	}
 	return nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,7 +24,7 @@ func (l *look) setPermission(ctx context.Context, b Broker, phase insight.Phase)
 	}
 	perm, err := strconv.Atoi(settings[keyPermission])
 	if err != nil {
-		return fmt.Errorf("%s of %v: %w", keyPermission, b, err)
+		return errorf("%s of %v: %w", keyPermission, b, err)
 	}
 	if perm &^= codec.PermWrite; phase == insight.Serving {
 		perm |= codec.PermWrite

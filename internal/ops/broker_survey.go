@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -89,7 +88,7 @@ func (s *Session) replicasOf(ctx context.Context, name string) (replicas []Broke
 	case len(replicas) == 0:
 		return nil, unknownName("broker", name, known)
 	case replicas[0].ID != codec.MasterID:
-		return nil, fmt.Errorf("%s has no master", name)
+		return nil, errorf("%s has no master", name)
 	}
 	return replicas, nil
 }
@@ -108,7 +107,7 @@ func (s *Session) surveyCluster(ctx context.Context, name string) (own *holdings
 	masters = slices.Insert(masters, 0, replicas[0])
 	all, errs := make([]*holdings, len(masters)), make([]error, len(masters))
 	parallel(len(all), func(i int) {
-		if errs[i] = fmt.Errorf("%s has no master", masters[i].Name); masters[i].ID == codec.MasterID {
+		if errs[i] = errorf("%s has no master", masters[i].Name); masters[i].ID == codec.MasterID {
 			all[i], errs[i] = s.holdingsOf(ctx, masters[i])
 		}
 	})
@@ -137,20 +136,19 @@ func (s *Session) orderedTopics(ctx context.Context, brokers ...*holdings) (map[
 	}
 	names := slices.DeleteFunc(sortedKeys(groups), insight.IsOwnGroup)
 	views, errs := make([]*Group, len(names)), make([]error, len(names))
-	target := s.Target
-	target.Cluster = brokers[0].Cluster
-	cluster := NewSession(target)
+	cluster := s.fork()
+	cluster.Cluster = brokers[0].Cluster
 	parallel(len(names), func(i int) { views[i], errs[i] = cluster.GetGroup(ctx, &GroupArgs{names[i]}) })
 	if err := cmp.Or(errs...); err != nil {
 		return nil, err
 	}
 	if warnings, partial := cluster.Warnings(); partial {
-		return nil, fmt.Errorf("it is unknown which groups read in order: %s", someOf(warnings))
+		return nil, errorf("it is unknown which groups read in order: %s", someOf(warnings))
 	}
 	for _, g := range views {
 		for _, q := range g.Queues {
 			if q.Ordered || groups[g.Name].ConsumeMessageOrderly {
-				why[q.Topic] = "group " + g.Name + " reads it in order"
+				why[q.Topic] = s.textf("group %s reads it in order", g.Name)
 			}
 		}
 	}
@@ -158,7 +156,7 @@ func (s *Session) orderedTopics(ctx context.Context, brokers ...*holdings) (map[
 		for name, c := range h.topics {
 			switch kind := c.Attributes[messageTypeAttribute]; {
 			case kind == "FIFO", kind == "LITE":
-				why[name] = "its type is " + kind
+				why[name] = s.textf("its type is %s", kind)
 			case c.Order:
 				why[name] = "it has the order flag"
 			case isCompacted(c):
@@ -175,11 +173,11 @@ func isCompacted(c *body.TopicConfig) bool { return c.Attributes["cleanup.policy
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // someOf lists the first names.
-func someOf(names []string) string {
+func someOf(names []string) *phrase {
 	if len(names) > maxTopicsNamed {
-		return fmt.Sprintf("%s and %d more", someOf(names[:maxTopicsNamed]), len(names)-maxTopicsNamed)
+		return phrasef("%s and %d more", someOf(names[:maxTopicsNamed]), len(names)-maxTopicsNamed)
 	}
-	return strings.Join(names, ", ")
+	return joinPhrase(names, ", ")
 }
 
 // inOrder makes each step depend on those before it.

@@ -22,10 +22,12 @@ type Broker struct {
 // String names the broker in errors and plans.
 func (b Broker) String() string {
 	if b.Name == "" {
-		return "broker " + b.Addr
+		return namelessBroker(b.Addr).Error()
 	}
 	return fmt.Sprintf("%s (%s)", b.Name, b.Addr)
 }
+
+func namelessBroker(addr string) *phrase { return phrasef("broker %s", addr) }
 
 // Brokers returns the selected masters and slaves, sorted.
 func (s *Session) Brokers(ctx context.Context) ([]Broker, error) {

@@ -93,7 +93,7 @@ func (s *Session) brokerStatuses(ctx context.Context, brokers []Broker) ([]Broke
 	for i, err := range errs {
 		if err != nil {
 			s.missing(err)
-			list[i].Role, list[i].Error = "unreachable", err.Error()
+			list[i].Role, list[i].Error = "unreachable", s.text(err)
 		}
 	}
 	for i := range list {

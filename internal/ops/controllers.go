@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -52,7 +51,7 @@ func (c *Controllers) call(ctx context.Context, addr string, change *body.Contro
 	defer cancel()
 	answer, err := c.Client.Do(ctx, addr, BodyRequest(codec.ReqControllerMembers, nil, change))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", addr, err)
+		return nil, errorf("%s: %w", addr, err)
 	}
 	group := new(body.ControllerMembers)
 	return group, body.Decode(answer.Body, group)
@@ -97,7 +96,7 @@ func (c *Controllers) master(ctx context.Context, broker string) (string, error)
 	if err == nil && info != nil && info.MasterAddress != "" {
 		return info.MasterAddress, nil
 	}
-	return "", errors.Join(fmt.Errorf("admin: no controller knows a master of %s", broker), err)
+	return "", errors.Join(errorf("admin: no controller knows a master of %s", broker), err)
 }
 
 // Members returns the leader's view of the group. Without a leader it returns an error and the view of the controller
@@ -120,7 +119,7 @@ func (c *Controllers) Members(ctx context.Context) (best *body.ControllerMembers
 		if best == nil || group.AppliedIndex > best.AppliedIndex {
 			best = group
 		}
-		return "", fmt.Errorf("%s: %s has applied %d entries", addr, group.Self, group.AppliedIndex)
+		return "", errorf("%s: %s has applied %d entries", addr, group.Self, group.AppliedIndex)
 	})
 	return best, leader, err
 }
@@ -132,7 +131,7 @@ func (c MemberChange) plan(group *body.ControllerMembers) (*body.ControllerMembe
 	case c.Verb == "add":
 		return &body.ControllerMemberChange{Add: c.ID, Address: c.Addr}, nil
 	case old == nil:
-		return nil, fmt.Errorf("%s is not a member of the group %s", c.ID, group.Group)
+		return nil, errorf("%s is not a member of the group %s", c.ID, group.Group)
 	case c.Verb == "remove":
 		return &body.ControllerMemberChange{Remove: c.ID}, nil
 	}
@@ -178,14 +177,14 @@ func (c *Controllers) Change(ctx context.Context, want MemberChange) (*body.Cont
 			if m == nil || voting > activeVoterPolls || silent > silentLearnerPolls {
 				return group, nil
 			}
-			err = fmt.Errorf("%s is a member but has not caught up; it must run at %s, started with an empty directory",
+			err = errorf("%s is a member but has not caught up; it must run at %s, started with an empty directory",
 				m.ID, m.Address)
 		}
 		if cause == nil || ctx.Err() == nil {
 			cause = err
 		}
 		if !Wait(ctx, memberPollInterval) {
-			return nil, fmt.Errorf("not finished within %v: %w", want.Wait, cause)
+			return nil, errorf("not finished within %v: %w", want.Wait, cause)
 		}
 	}
 }

@@ -102,10 +102,10 @@ func (s *Session) previewLogLimits(ctx context.Context, b Broker, h *insight.Ret
 	}
 	text = s.textf("drops %d bytes with %d unread messages", p.Bytes, p.Unread)
 	if p.Groups > 0 {
-		text += " of group " + p.Worst
+		text = s.textf("%s of group %s", text, p.Worst)
 	}
 	if p.Groups > 1 {
-		text += s.textf(" and %d more", p.Groups-1)
+		text = s.textf("%s and %d more", text, p.Groups-1)
 	}
 	return text, p.Unread > 0
 }

@@ -3,7 +3,6 @@ package ops
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -36,7 +35,7 @@ func (o *Handover) drain(ctx context.Context, addr string) error {
 	case err != nil:
 		return err
 	case len(alone) > 0 && !o.Force:
-		return fmt.Errorf("%w: %s. Make them on another one, or say --force", ErrOnlyHere, someOf(alone))
+		return errorf("%w: %s. Make them on another one, or say --force", ErrOnlyHere, someOf(alone))
 	}
 	if err := o.writePerm(ctx, codec.ReqWipeWritePermOfBroker); err != nil {
 		return err
@@ -63,10 +62,10 @@ func (o *Handover) drain(ctx context.Context, addr string) error {
 				"producers come back; --undo brings them back without.", addr)
 			return nil
 		case waited >= routeTime+drainTime && behind > 0:
-			return fmt.Errorf("admin: a slave of %s still lacks %d bytes; --undo takes the drain back", addr, behind)
+			return errorf("admin: a slave of %s still lacks %d bytes; --undo takes the drain back", addr, behind)
 		case waited >= routeTime+drainTime:
-			return fmt.Errorf("admin: %s still gets messages (delayed ones and retries are its own); --undo takes the drain back",
-				addr)
+			return errorf("admin: %s still gets messages (delayed ones and retries are its own); "+
+				"--undo takes the drain back", addr)
 		}
 		if !Wait(ctx, lookInterval) {
 			return ctx.Err()
@@ -88,7 +87,7 @@ func (o *Handover) writePerm(ctx context.Context, code int) error {
 	for _, addr := range o.Namesrv {
 		req := Request(code, &codec.BrokerNameRequestHeader{BrokerName: o.Broker})
 		if _, err := o.Client.Do(ctx, addr, req); err != nil {
-			return fmt.Errorf("admin: name server %s: %w", addr, err)
+			return errorf("admin: name server %s: %w", addr, err)
 		}
 	}
 	return nil
@@ -100,11 +99,11 @@ const noSlave = -1
 func (o *Handover) progress(ctx context.Context, addr string) (end, behind int64, err error) {
 	answer, err := o.Client.Do(ctx, addr, codec.NewRequest(codec.ReqGetBrokerHAStatus))
 	if err != nil {
-		return 0, 0, fmt.Errorf("admin: %s: %w", addr, err)
+		return 0, 0, errorf("admin: %s: %w", addr, err)
 	}
 	var info body.HARuntimeInfo
 	if err := body.Decode(answer.Body, &info); err != nil {
-		return 0, 0, fmt.Errorf("admin: %s: %w", addr, err)
+		return 0, 0, errorf("admin: %s: %w", addr, err)
 	}
 	behind = noSlave
 	for _, c := range info.HAConnectionInfo {
@@ -118,7 +117,7 @@ func (o *Handover) onlyHere(ctx context.Context) (topics []string, err error) {
 	ns := client.NewNameServers(o.Client, o.Namesrv)
 	list, err := Decode[body.TopicList](ns.Do(ctx, codec.NewRequest(codec.ReqGetAllTopicListFromNameserver)))
 	if err != nil {
-		return nil, fmt.Errorf("admin: topics: %w", err)
+		return nil, errorf("admin: topics: %w", err)
 	}
 	for _, topic := range list.TopicList {
 		if topic == o.Broker || codec.IsSystemTopic(topic) || codec.IsRetryTopic(topic) || codec.IsDLQTopic(topic) {
@@ -129,7 +128,7 @@ func (o *Handover) onlyHere(ctx context.Context) (topics []string, err error) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("admin: route of %s: %w", topic, err)
+			return nil, errorf("admin: route of %s: %w", topic, err)
 		}
 		queues := client.WriteQueues(route)
 		here := func(q client.Queue) bool { return q.BrokerName == o.Broker }

@@ -151,9 +151,9 @@ func (s *Session) DeleteGroup(ctx context.Context, a *DeleteGroupArgs) (*Plan, e
 	if err != nil {
 		return nil, err
 	}
-	p, action := &Plan{Destructive: true}, "delete group "+a.Group
+	p, action := &Plan{Destructive: true}, s.textf("delete group %s", a.Group)
 	if !a.KeepOffsets {
-		action += " and its offsets"
+		action = s.textf("delete group %s and its offsets", a.Group)
 	}
 	h := &codec.DeleteSubscriptionGroupRequestHeader{GroupName: a.Group, CleanOffset: !a.KeepOffsets}
 	h.RemoveOffset = &h.CleanOffset

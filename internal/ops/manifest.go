@@ -132,20 +132,20 @@ type application struct {
 }
 
 func (run *application) add(ctx context.Context, e manifestEntry) error {
-	var what string
+	var what *phrase
 	var names []string
 	var plan func(Broker) error
 	switch spec := e.spec.(type) {
 	case *TopicSpec:
-		what, names = "topic "+spec.Name, spec.Brokers
+		what, names = phrasef("topic %s", spec.Name), spec.Brokers
 		plan = func(b Broker) error { return run.s.planTopic(ctx, run.plan, b, spec, run.current[b].topics[spec.Name]) }
 	case *GroupSpec:
-		what, names = "group "+spec.Name, spec.Brokers
+		what, names = phrasef("group %s", spec.Name), spec.Brokers
 		plan = func(b Broker) error { return run.s.planGroup(run.plan, b, spec, run.current[b].groups[spec.Name]) }
 	case *SettingSpec:
 		return run.addSetting(ctx, e.line, spec)
 	case *UserLimits:
-		what, names = "user "+spec.Name, spec.Brokers
+		what, names = phrasef("user %s", spec.Name), spec.Brokers
 		plan = func(b Broker) error { return run.planLimits(ctx, b, spec) }
 	}
 	brokers, err := run.s.mastersNamed(names)(ctx)
@@ -153,7 +153,7 @@ func (run *application) add(ctx context.Context, e manifestEntry) error {
 		return err
 	}
 	for _, b := range brokers {
-		if err := run.claim(what+" on "+b.Name, e.line); err != nil {
+		if err := run.claim(phrasef("%s on %s", what, b.Name), e.line); err != nil {
 			return err
 		}
 		if err := plan(b); err != nil {
@@ -163,10 +163,10 @@ func (run *application) add(ctx context.Context, e manifestEntry) error {
 	return nil
 }
 
-func (run *application) claim(place string, line int) error {
-	if first, twice := run.seen[place]; twice {
+func (run *application) claim(place *phrase, line int) error {
+	if first, twice := run.seen[place.Error()]; twice {
 		return errorf("line %d already has %s", first, place)
 	}
-	run.seen[place] = line
+	run.seen[place.Error()] = line
 	return nil
 }

@@ -116,33 +116,33 @@ func (r *manifestReader) addDocument(node *yaml.Node) error {
 			break
 		} else if err := e.fill(&item); err != nil {
 			r.problems = append(r.problems, err)
-		} else if what := e.String(); r.lines[what] > 0 {
-			r.problems = append(r.problems, errorf("line %d: line %d already has %s", e.line, r.lines[what], what))
+		} else if what := e.label(); r.lines[what.Error()] > 0 {
+			r.problems = append(r.problems, errorf("line %d: line %d already has %s", e.line, r.lines[what.Error()], what))
 		} else {
-			r.entries, r.lines[what] = append(r.entries, e), e.line
+			r.entries, r.lines[what.Error()] = append(r.entries, e), e.line
 		}
 	}
 	return nil
 }
 
-// String names the topic or group, with its brokers if it has any.
-func (e manifestEntry) String() string {
-	var what string
+// label names the topic or group, with its brokers if it has any.
+func (e manifestEntry) label() *phrase {
+	var what *phrase
 	var brokers []string
 	switch spec := e.spec.(type) {
 	case *TopicSpec:
-		what, brokers = "topic "+spec.Name, spec.Brokers
+		what, brokers = phrasef("topic %s", spec.Name), spec.Brokers
 	case *GroupSpec:
-		what, brokers = "group "+spec.Name, spec.Brokers
+		what, brokers = phrasef("group %s", spec.Name), spec.Brokers
 	case *SettingSpec:
-		what, brokers = "setting "+spec.Name, spec.Brokers
+		what, brokers = phrasef("setting %s", spec.Name), spec.Brokers
 	case *UserLimits:
-		what, brokers = "user "+spec.Name, spec.Brokers
+		what, brokers = phrasef("user %s", spec.Name), spec.Brokers
 	}
 	if len(brokers) == 0 {
 		return what
 	}
-	return what + " on " + strings.Join(brokers, ", ")
+	return phrasef("%s on %s", what, strings.Join(brokers, ", "))
 }
 
 func (e manifestEntry) fill(node *yaml.Node) error {

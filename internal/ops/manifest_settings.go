@@ -27,7 +27,7 @@ var manifestKeys = []string{keyLogBytes, keyAnyHour, "networkAddrs", "masterAddr
 // exportSettings lists those that are switched on. An address always names its replicas, so that it reaches no other
 // cluster. A setting that deletes messages always names its brokers, since name servers forget one that is down.
 func (s *Session) exportSettings(ctx context.Context) (specs []SettingSpec) {
-	own := NewSession(s.Target) // a slave that is down leaves no gap in topics and groups
+	own := s.fork() // a slave that is down leaves no gap in topics and groups
 	answers, err := own.allSettings(ctx)
 	warnings, partial := own.Warnings()
 	if err != nil {
@@ -130,7 +130,8 @@ func (run *application) addSetting(ctx context.Context, line int, spec *SettingS
 		if _, ours := r.Value[keyLogBytes]; !ours {
 			return errorf("%s does not know %s; name the other brokers", r.Broker, spec.Name)
 		}
-		if err := cmp.Or(run.claim("setting "+spec.Name+" on "+r.Broker.Addr, line), checkSetting(r.Value, spec)); err != nil {
+		place := phrasef("setting %s on %s", spec.Name, r.Broker.Addr)
+		if err := cmp.Or(run.claim(place, line), checkSetting(r.Value, spec)); err != nil {
 			return err
 		}
 		if r.Value[spec.Name] != *spec.Value {

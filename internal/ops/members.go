@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -90,12 +89,12 @@ func (s *Session) addMembers(ctx context.Context, g *Group) error {
 			s.warnf("client %s did not report its state", m.ClientID)
 		}
 	})
-	g.applyReports(reports)
+	s.applyReports(g, reports)
 	return err
 }
 
 // applyReports takes one report, or nil, for each member.
-func (g *Group) applyReports(reports []*body.ConsumerRunningInfo) {
+func (s *Session) applyReports(g *Group, reports []*body.ConsumerRunningInfo) {
 	firstID, firstText := "", ""
 	for i, info := range reports {
 		if info == nil {
@@ -105,7 +104,7 @@ func (g *Group) applyReports(reports []*body.ConsumerRunningInfo) {
 		if firstText == "" {
 			firstID, firstText = id, text
 		} else if text != "" && text != firstText && g.Conflict == "" {
-			g.Conflict = fmt.Sprintf("clients %s [%s] and %s [%s]", firstID, firstText, id, text)
+			g.Conflict = s.textf("clients %s [%s] and %s [%s]", firstID, firstText, id, text)
 		}
 		g.ownersKnown = g.ownersKnown || len(info.MQTable) > 0
 		for j := range g.Queues {

@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"io"
 	"maps"
@@ -172,7 +173,7 @@ func (s *Session) ImportMessages(ctx context.Context, a *ImportArgs) (*Plan, err
 				return errorf("line %d failed, and the lines before it were sent: %w", line, err)
 			}
 			if sent++; sent%10_000 == 0 && p.Waiting != nil {
-				p.Waiting(s.textf("%d of %d messages are sent", sent, total))
+				p.Waiting(fmt.Sprintf("%d of %d messages are sent", sent, total))
 			}
 			return nil
 		})

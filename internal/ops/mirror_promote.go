@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -164,7 +163,7 @@ func (run *promotion) opened(m *insight.Mirror) error {
 	}
 	for _, t := range m.Topics {
 		if run.chosen(t) && (!isOpen(t) || run.Force && t.State != insight.Detached) {
-			return errors.New(cmp.Or(m.Problem, fmt.Sprintf("topic %s is %s", t.Name, t.State)))
+			return errors.New(cmp.Or(m.Problem, run.s.textf("topic %s is %s", t.Name, t.State)))
 		}
 	}
 	return nil
@@ -207,7 +206,7 @@ func (run *promotion) begin(ctx context.Context) (string, error) {
 // await looks at the mirror until ready has no objection for any broker. It outlasts a failover.
 func (run *promotion) await(ctx context.Context, ready func(*insight.Mirror) error) error {
 	for deadline := time.Now().Add(run.patience); ; {
-		parts, err := NewSession(run.s.Target).mirrorParts(ctx, run.Mirror, run.Force)
+		parts, err := run.s.fork().mirrorParts(ctx, run.Mirror, run.Force)
 		if parts = run.chosenParts(parts); err == nil && len(parts) < len(run.parts) {
 			err = errors.New("a broker does not answer")
 		} else if err == nil {

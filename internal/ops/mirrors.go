@@ -119,7 +119,7 @@ func (s *Session) mirrorLists(ctx context.Context, h *insight.MirrorHeader) ([]A
 		}
 		for i := range list.Mirrors {
 			if b.ID != codec.MasterID {
-				list.Mirrors[i].Problem = b.Name + " has no master"
+				list.Mirrors[i].Problem = s.textf("%s has no master", b.Name)
 			}
 		}
 		return list.Mirrors, err

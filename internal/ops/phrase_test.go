@@ -1,6 +1,9 @@
 package ops
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"io"
 	"testing"
 
@@ -22,4 +25,29 @@ func TestPhrasesKeepArgumentsApart(t *testing.T) {
 func TestPhrasesRepeatAnIndexedArgument(t *testing.T) {
 	require.Equal(t, map[string]Phrase{`a has b; add "a" b`: {"{} has {}; add {} {}", []string{"a", "b", `"a"`, "b"}}},
 		NewSession(Target{}).Phrases(Invalidf("%s has %s; add %[1]q %s", "a", "b")))
+}
+
+func TestPhrasesFollowWrappedAndJoinedErrors(t *testing.T) {
+	err := errors.Join(fmt.Errorf("%w", errorf("%s: %w", "b", Invalidf("line %d", 1))), io.EOF)
+	require.Equal(t, map[string]Phrase{
+		"b: line 1\nEOF": {"{}\n{}", []string{"b: line 1", "EOF"}},
+		"b: line 1":      {"{}: {}", []string{"b", "line 1"}},
+		"line 1":         {"line {}", []string{"1"}},
+	}, NewSession(Target{}).Phrases(err))
+}
+
+func TestEveryStepOfALargePlanHasPhrases(t *testing.T) {
+	s, p := NewSession(Target{Direct: "h:1"}), &Plan{}
+	for i := range 2000 {
+		p.add(Broker{Addr: s.Direct}.String(), s.textf("step %d", i),
+			func(context.Context) (string, error) { return "", Invalidf("failure %d", i) })
+	}
+	err := p.Run(t.Context(), nil)
+	require.EqualError(t, err, "failure 0")
+	require.Equal(t, Invalid, KindOf(err))
+	all := s.Phrases(err)
+	for _, step := range p.Steps {
+		require.Equal(t, []string{"broker {}", "step {}", "failure {}"},
+			[]string{all[step.Server].ID, all[step.Action].ID, all[step.Note].ID})
+	}
 }

@@ -91,6 +91,7 @@ func destructive(p *Plan, err error) (*Plan, error) {
 // Run makes the changes in order, and goes on after a step that fails. progress may be nil.
 func (p *Plan) Run(ctx context.Context, progress func(done, total int)) error {
 	var first error
+	var failures []any
 	done := 0
 	for i := range p.Steps {
 		step := &p.Steps[i]
@@ -100,6 +101,7 @@ func (p *Plan) Run(ctx context.Context, progress func(done, total int)) error {
 		}
 		if note, err := step.run(ctx); err != nil {
 			step.Status, step.Note, first = StepFailed, err.Error(), cmp.Or(first, err)
+			failures = append(failures, err)
 		} else {
 			step.Status, step.Note = Done, note
 			done++
@@ -107,6 +109,9 @@ func (p *Plan) Run(ctx context.Context, progress func(done, total int)) error {
 		if progress != nil {
 			progress(i+1, len(p.Steps))
 		}
+	}
+	if len(failures) > 1 { // the error reads as the first, and carries the ids of all notes
+		first = &phrase{first, "%w", failures}
 	}
 	switch err := cmp.Or(first, ctx.Err()); {
 	case done == len(p.Steps):

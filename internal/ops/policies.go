@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -79,7 +78,7 @@ func (s *Session) SetPolicy(ctx context.Context, a *PolicySpec) (*Plan, error) {
 	}
 	info := &body.ACLInfo{Subject: userPrefix + a.User,
 		Policies: []*body.ACLPolicy{{PolicyType: a.policyType(), Entries: []*body.ACLEntry{entry}}}}
-	action := fmt.Sprintf("%s %s %s on %s", strings.ToLower(entry.Decision), a.User, strings.Join(a.Actions, ","), a.Resource)
+	action := s.textf("%s %s %s on %s", strings.ToLower(entry.Decision), a.User, strings.Join(a.Actions, ","), a.Resource)
 	return s.changeAccount(ctx, action, BodyRequest(codec.ReqAuthCreateACL, &codec.ACLRequestHeader{Subject: info.Subject},
 		info))
 }
@@ -97,6 +96,6 @@ func (s *Session) DeletePolicy(ctx context.Context, a *PolicyArgs) (*Plan, error
 		return nil, cmp.Or(s.checkUser(ctx, a.User), unknownName("the entry for", a.Resource, resources))
 	}
 	h := &codec.ACLRequestHeader{Subject: userPrefix + a.User, PolicyType: a.policyType(), Resource: a.Resource}
-	return destructive(s.changeAccount(ctx, "delete the entry of "+a.User+" for "+a.Resource,
+	return destructive(s.changeAccount(ctx, s.textf("delete the entry of %s for %s", a.User, a.Resource),
 		Request(codec.ReqAuthDeleteACL, h)))
 }

@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -69,7 +68,7 @@ func (s *Session) GetReplicas(ctx context.Context, a *ReplicaArgs) (*ReplicaGrou
 		}
 	}
 	if len(byEpoch) > 0 && s.seesAllOf(a.Name) {
-		g.addUnregistered(s.askControllers(ctx, g))
+		s.addUnregistered(g, s.askControllers(ctx, g))
 	}
 	g.Elections = slices.AppendSeq(g.Elections, maps.Values(byEpoch))
 	slices.SortFunc(g.Elections, func(a, b Election) int { return cmp.Compare(b.Epoch, a.Epoch) })
@@ -118,7 +117,7 @@ func (s *Session) askControllers(ctx context.Context, g *ReplicaGroup) *body.Rep
 
 // addUnregistered adds the replicas that the name servers have forgotten. These may give other addresses than the
 // controllers, and know the master by the id 0.
-func (g *ReplicaGroup) addUnregistered(info *body.ReplicasInfo) {
+func (s *Session) addUnregistered(g *ReplicaGroup, info *body.ReplicasInfo) {
 	if info == nil {
 		return
 	}
@@ -130,7 +129,7 @@ func (g *ReplicaGroup) addUnregistered(info *body.ReplicasInfo) {
 		}
 		b := Broker{g.Replicas[0].Cluster, g.Name, r.BrokerID, r.BrokerAddress}
 		g.Replicas = append(g.Replicas, BrokerStatus{Broker: b, Role: "unregistered",
-			Error: fmt.Sprintf("broker %s is no longer registered", b.Addr)})
+			Error: s.textf("broker %s is no longer registered", b.Addr)})
 		if master := &g.Replicas[0]; master.Replication == "single" {
 			master.Replication = "disconnected"
 		}

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -61,16 +60,26 @@ type Session struct {
 	failed  error
 	// settings has a function for each Broker that reads them once.
 	settings sync.Map
+	// phrases has the error or phrase behind each text of the results.
+	phrases *sync.Map
 
 	mu       sync.Mutex
 	down     map[string]error // by address
 	warnings []string
 	partial  bool
-	phrases  []*phrase
 }
 
 // NewSession returns a session, which needs no closing.
-func NewSession(t Target) *Session { return &Session{Target: t, down: map[string]error{}} }
+func NewSession(t Target) *Session {
+	return &Session{Target: t, down: map[string]error{}, phrases: &sync.Map{}}
+}
+
+// fork returns a session that looks at the cluster anew, and whose texts may become part of this one's results.
+func (s *Session) fork() *Session {
+	child := NewSession(s.Target)
+	child.phrases = s.phrases
+	return child
+}
 
 // Warnings returns what the user should know about the results. partial reports that a broker's share is missing.
 func (s *Session) Warnings() (warnings []string, partial bool) {
@@ -82,8 +91,8 @@ func (s *Session) Warnings() (warnings []string, partial bool) {
 func (s *Session) warnf(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if text := fmt.Sprintf(format, args...); len(s.warnings) < maxWarnings && !slices.Contains(s.warnings, text) {
-		s.warnings, s.phrases = append(s.warnings, text), append(s.phrases, &phrase{errors.New(text), format, args})
+	if p := phrasef(format, args...); len(s.warnings) < maxWarnings && !slices.Contains(s.warnings, p.Error()) {
+		s.warnings = append(s.warnings, s.text(p))
 	}
 }
 

@@ -112,7 +112,7 @@ func (s *Session) planSetting(ctx context.Context, answers []brokerSettings, a *
 		if limits, shorter := shortensLog(r.Value, a.Key, *a.Value); shorter {
 			loss, unread := s.previewLogLimits(ctx, r.Broker, &limits)
 			// Scripts for earlier releases set the hours without a confirmation.
-			p.Destructive, action = p.Destructive || unread || a.Key != keyLogHours, action+": "+loss
+			p.Destructive, action = p.Destructive || unread || a.Key != keyLogHours, s.textf("%s: %s", action, loss)
 		}
 		p.addRequest(s, r.Broker, action, req)
 	}

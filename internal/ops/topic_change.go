@@ -139,8 +139,8 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 	}
 	action := s.textf("create topic %s: %d queues, %s", spec.Name, h.ReadQueueNums, permText(h.Perm))
 	if old != nil {
-		action = "update topic " + spec.Name + ": " + differences(topicSpecOf(old), TopicSpec{Name: spec.Name,
-			Queues: &h.ReadQueueNums, WriteQueues: &h.WriteQueueNums, Perm: permText(h.Perm), Order: &h.Order})
+		action = s.textf("update topic %s: %s", spec.Name, differences(topicSpecOf(old), TopicSpec{Name: spec.Name,
+			Queues: &h.ReadQueueNums, WriteQueues: &h.WriteQueueNums, Perm: permText(h.Perm), Order: &h.Order}))
 		p.Destructive = p.Destructive || h.ReadQueueNums < old.ReadQueueNums // hides the messages of the other queues
 	}
 	if h.WriteQueueNums > h.ReadQueueNums {
@@ -151,7 +151,13 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 	if err != nil {
 		return err
 	}
-	if action = strings.TrimSpace(action+" "+h.Attributes) + loss; old != nil && h.ReadQueueNums < old.ReadQueueNums {
+	if h.Attributes != "" {
+		action = s.textf("%s %s", action, strings.TrimSpace(h.Attributes))
+	}
+	if action = strings.TrimSpace(action); loss != "" {
+		action = s.textf("%s; %s", action, loss)
+	}
+	if old != nil && h.ReadQueueNums < old.ReadQueueNums {
 		if isCompacted(old) {
 			s.warnf("topic %s is compacted, and new readers will miss the keys of the removed queues", spec.Name)
 		}
@@ -244,7 +250,8 @@ func (s *Session) planDeletion(p *Plan, name string, holders []Answer[*body.Topi
 		return
 	}
 	for _, addr := range s.NameServers {
-		p.add("name server "+addr, s.textf("delete the route of %s", name), func(ctx context.Context) (string, error) {
+		server := s.textf("name server %s", addr)
+		p.add(server, s.textf("delete the route of %s", name), func(ctx context.Context) (string, error) {
 			h := &codec.DeleteTopicInNamesrvRequestHeader{Topic: name, ClusterName: s.Cluster}
 			if _, err := s.Client.Do(ctx, addr, Request(codec.ReqDeleteTopicInNamesrv, h)); err != nil {
 				s.missing(errorf("name server %s may still have the route of %s: %w", addr, name, err))

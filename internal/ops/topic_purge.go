@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -35,22 +34,22 @@ type Loss struct {
 }
 
 // addLoss makes a plan destructive, and describes the loss.
-func (p *Plan) addLoss(l insight.Loss) string {
+func (p *Plan) addLoss(l insight.Loss) *phrase {
 	p.Destructive, p.Loss = true, cmp.Or(p.Loss, &Loss{})
 	p.Loss.Messages += l.Messages
 	groups := slices.SortedFunc(maps.Keys(l.Unread), func(a, b string) int {
 		return cmp.Or(cmp.Compare(l.Unread[b], l.Unread[a]), strings.Compare(a, b))
 	})
 	if len(groups) == 0 {
-		return fmt.Sprintf("drops %d messages, which no group waits for", l.Messages)
+		return phrasef("drops %d messages, which no group waits for", l.Messages)
 	}
 	p.Loss.Unread += l.Unread[groups[0]]
-	text := fmt.Sprintf("drops %d messages", l.Messages)
+	text := phrasef("drops %d messages", l.Messages)
 	for i, g := range groups {
 		if i == maxNamedGroups {
-			return fmt.Sprintf("%s, and some by %d more groups", text, len(groups)-i)
+			return phrasef("%s, and some by %d more groups", text, len(groups)-i)
 		}
-		text += fmt.Sprintf(", %d unread by %s", l.Unread[g], g)
+		text = phrasef("%s, %d unread by %s", text, l.Unread[g], g)
 	}
 	return text
 }
@@ -61,7 +60,7 @@ func (s *Session) previewLoss(ctx context.Context, b Broker, h *insight.LossHead
 
 // PurgeTopic drops the messages of a topic and keeps its offsets. Messages that arrive after the plan was made stay.
 func (s *Session) PurgeTopic(ctx context.Context, a *PurgeArgs) (*Plan, error) {
-	h, action := &insight.LossHeader{Topic: a.Topic, Before: insight.Everything}, "purge topic "+a.Topic
+	h, action := &insight.LossHeader{Topic: a.Topic, Before: insight.Everything}, phrasef("purge topic %s", a.Topic)
 	if now := time.Now(); a.Before != "" {
 		before, err := ParseTime(a.Before, now)
 		if err != nil {
@@ -70,7 +69,7 @@ func (s *Session) PurgeTopic(ctx context.Context, a *PurgeArgs) (*Plan, error) {
 		if before.After(now) {
 			return nil, Invalidf("before is %s, which is in the future; leave it out to purge all", before.Format(time.RFC3339))
 		}
-		h.Before, action = before.UnixMilli(), action+" before "+before.Format(time.RFC3339)
+		h.Before, action = before.UnixMilli(), phrasef("purge topic %s before %s", a.Topic, before.Format(time.RFC3339))
 	}
 	configs, err := s.TopicConfigs(ctx, s.Masters, a.Topic)
 	if err != nil {
@@ -84,7 +83,7 @@ func (s *Session) PurgeTopic(ctx context.Context, a *PurgeArgs) (*Plan, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		p.addRequest(s, r.Broker, action+": "+p.addLoss(loss),
+		p.addRequest(s, r.Broker, s.textf("%s: %s", action, p.addLoss(loss)),
 			Request(codec.ReqPurgeTopic, &insight.PurgeHeader{Topic: a.Topic, Before: loss.Before, All: loss.All}))
 	}
 	return p, s.requireComplete()
@@ -110,7 +109,7 @@ func (s *Session) planRetention(ctx context.Context, p *Plan, b Broker, spec *To
 		p.Destructive = p.Destructive || was == 0 || next < was
 		return "", nil
 	case err == nil && (loss.Shorter || loss.Messages > 0):
-		return "; " + p.addLoss(loss), nil
+		return s.text(p.addLoss(loss)), nil
 	default:
 		return "", err
 	}

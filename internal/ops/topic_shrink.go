@@ -26,8 +26,8 @@ type unread struct {
 	byGroup  []string
 }
 
-func (u unread) String() string {
-	return fmt.Sprintf("%d unread messages in the removed queues (%s)", u.messages, someOf(u.byGroup))
+func (u unread) phrase() *phrase {
+	return phrasef("%d unread messages in the removed queues (%s)", u.messages, someOf(u.byGroup))
 }
 
 func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) error {
@@ -36,7 +36,7 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 	left, err := sh.unread(ctx)
 	if !drain {
 		if err == nil && left.messages > 0 {
-			action += "; hides " + left.String()
+			action = sh.s.textf("%s; hides %s", action, left.phrase())
 		}
 		p.addRequest(sh.s, sh.broker, action, Request(codec.ReqUpdateAndCreateTopic, &sh.after))
 		return nil
@@ -46,7 +46,7 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 			sh.after.Topic, err)
 	}
 	if left.messages > 0 {
-		action += "; first drains " + left.String()
+		action = sh.s.textf("%s; first drains %s", action, left.phrase())
 	}
 	p.add(sh.broker.String(), action, func(ctx context.Context) (string, error) { return "", sh.run(ctx, p) })
 	return nil
@@ -192,12 +192,12 @@ func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
 		}
 		if left.messages < least || left.messages > least && (least == 0 || time.Since(began) < routeTime) {
 			if least, moved = left.messages, time.Now(); p.Waiting != nil {
-				p.Waiting(left.String())
+				p.Waiting(left.phrase().Error())
 			}
 		}
 		if time.Since(moved) > commitDelay {
 			return nil, errorf("topic %s has %s. Producers leave those queues, which are still read; repeat the change "+
-				"when the groups have caught up, or use topic update --no-drain", sh.after.Topic, left)
+				"when the groups have caught up, or use topic update --no-drain", sh.after.Topic, left.phrase())
 		}
 		if !Wait(ctx, lookInterval) {
 			return nil, ctx.Err()

@@ -131,7 +131,7 @@ func (s *Session) historyOf(ctx context.Context, m *Message) (*history, error) {
 			d, err = s.delivery(ctx, m, topic, groups[i], retries, slices.ContainsFunc(hidden, codec.IsDLQTopic))
 		}
 		if err != nil {
-			d, hidden = Delivery{State: Unknown, Detail: err.Error()}, nil
+			d, hidden = Delivery{State: Unknown, Detail: s.text(err)}, nil
 		} else if h.shared && d.State == Dead {
 			d.DeadLetter = slices.MaxFunc(retries, oldestFirst).OffsetID
 		} else if crowded || cut {
@@ -234,9 +234,10 @@ func (s *Session) position(ctx context.Context, m *Message, group string) (Deliv
 	if i >= 0 && g.Queues[i].PassedOver != nil && g.Queues[i].PassedOver.First == m.Offset {
 		reset := resetCommand(group, body.MessageQueue{Topic: m.Topic, BrokerName: m.At.Name, QueueID: m.Queue}, m.Offset)
 		if g.Queues[i].PassedOver.Estimated {
-			return Delivery{State: Unknown, Detail: "another member's filter may have passed over it; to be sure: " + reset}, err
+			detail := s.textf("another member's filter may have passed over it; to be sure: %s", reset)
+			return Delivery{State: Unknown, Detail: detail}, err
 		}
-		return Delivery{State: PassedOver, Detail: "by another member's filter; to recover it: " + reset}, err
+		return Delivery{State: PassedOver, Detail: s.textf("by another member's filter; to recover it: %s", reset)}, err
 	}
 	sub, filterKnown := g.Subscriptions[m.Topic]
 	if filterKnown && !codec.IsRetryTopic(m.Topic) && !Matches(sub, m) {

@@ -2,7 +2,6 @@ package ops
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -83,7 +82,7 @@ func (run *application) planLimits(ctx context.Context, b Broker, spec *UserLimi
 	}
 	if !maps.Equal(old, wanted) {
 		change := UserSpec{UserArgs: UserArgs{spec.Name}, Attributes: spec.Attributes}
-		action := fmt.Sprintf("update user %s: %s", spec.Name, attributeText(attributeChanges(old, spec.Attributes)))
+		action := run.s.textf("update user %s: %s", spec.Name, attributeText(attributeChanges(old, spec.Attributes)))
 		run.plan.addRequest(run.s, b, action, change.request(codec.ReqAuthUpdateUser))
 	}
 	return nil

@@ -130,7 +130,7 @@ func (s *Session) CreateUser(ctx context.Context, a *UserSpec) (*Plan, error) {
 	if err := s.checkLimits(ctx, a); err != nil {
 		return nil, err
 	}
-	return s.changeAccount(ctx, "create user "+a.User, a.request(codec.ReqAuthCreateUser))
+	return s.changeAccount(ctx, s.textf("create user %s", a.User), a.request(codec.ReqAuthCreateUser))
 }
 
 // UpdateUser changes a user's password, type, status or limits.
@@ -138,7 +138,7 @@ func (s *Session) UpdateUser(ctx context.Context, a *UserSpec) (*Plan, error) {
 	if err := cmp.Or(s.checkUser(ctx, a.User), s.checkLimits(ctx, a)); err != nil {
 		return nil, err
 	}
-	return s.changeAccount(ctx, "update user "+a.User, a.request(codec.ReqAuthUpdateUser))
+	return s.changeAccount(ctx, s.textf("update user %s", a.User), a.request(codec.ReqAuthUpdateUser))
 }
 
 // DeleteUser deletes a user with its policies.
@@ -147,5 +147,5 @@ func (s *Session) DeleteUser(ctx context.Context, a *UserArgs) (*Plan, error) {
 		return nil, err
 	}
 	req := Request(codec.ReqAuthDeleteUser, &codec.UserRequestHeader{Username: a.User})
-	return destructive(s.changeAccount(ctx, "delete user "+a.User+" and its policies", req))
+	return destructive(s.changeAccount(ctx, s.textf("delete user %s and its policies", a.User), req))
 }

@@ -81,8 +81,10 @@ func TestAGapInTheHistory(t *testing.T) {
 	b.see("English")
 	b.eval(`const real = fetch, warnings = ['broker-c keeps no history',
 			'the history lacks the share of broker-b for 7 minutes: it is new or has restarted'];
+		const phrases = {[warnings[1]]: {args: ['broker-b', '7'],
+			id: 'the history lacks the share of {} for {} minutes: it is new or has restarted'}};
 		window.fetch = (url, post) => real(url, post).then(async r =>
-			url.includes('cluster/history') ? Response.json({...await r.json(), warnings}) : r)`)
+			url.includes('cluster/history') ? Response.json({...await r.json(), warnings, phrases}) : r)`)
 	for _, page := range []string{"cluster", "topic?topic=orders", "group?group=billing"} {
 		b.open(page)
 		b.see("历史数据缺少 broker-b 的 7 分钟")

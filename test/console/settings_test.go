@@ -109,18 +109,47 @@ func TestRemarksAndAuditInChinese(t *testing.T) {
 
 	b.eval(`import('/i18n.js').then(m => window.said = m.said)`)
 	for text, want := range map[string]string{
-		"want a number from 1 to 9, or unlimited":            "9 之间的数，或 unlimited",
-		`deleteWhen=99: "99" is not an hour from 00 to 23`:   "00 到 23 之间",
-		`namesrvAddr=mq: "mq" is not host:port`:              "格式应为",
-		`line 1 is not a message: json: unknown field "bod"`: "未知的字段",
+		"want a number from 1 to 9, or unlimited":          "9 之间的数，或 unlimited",
+		`deleteWhen=99: "99" is not an hour from 00 to 23`: "00 到 23 之间",
+		`namesrvAddr=mq: "mq" is not host:port`:            "格式应为",
 		"the message is illegal, maybe msg body or properties length not matched. " +
 			"(store: properties of 40120 bytes, at most 32767)": "^[^a-z]+$",
-		"purge topic t: drops 9 messages, 3 unread by a, 2 unread by b, 1 unread by c, " +
-			"and some by 4 more groups": "a 有 3 条未读，b 有 2 条未读，c 有 1 条未读，[^a-z]+$",
+		"delete topic t and its messages": "^delete topic t and", // only remarks are matched
 	} {
 		assert.Regexp(t, want, b.eval(`return said(%q)`, text))
 	}
 	// Matching would take the separator in the argument for the end of a clause.
 	b.eval(`import('/api.js').then(m => m.call('topic/list', undefined, {cluster: 'a; b'})).then(r => window.refused = r)`)
 	assert.Contains(t, b.eval(`return said(refused.error)`), `集群 "a; b" 不存在`)
+}
+
+func TestComposedTextsInChinese(t *testing.T) {
+	c := standalone(t)
+	c.Admin("topic create t --queues 1")
+	for range 3 {
+		c.Admin("message send t x")
+	}
+	c.AwaitAdmin("topic get t", "messages: +3")
+	for group, offset := range map[string]string{"a": "0", "b": "1", "c": "2", "d": "2", "e": "2", "f": "2"} {
+		c.Admin("group create " + group)
+		c.Admin("group reset " + group + " t -y --queue 0 --to-offset " + offset)
+	}
+	b := browse(t, c.url)
+	b.click("中文")
+	b.see("English")
+	f := func(path, args, want string) {
+		b.eval(`window.shown = null; Promise.all([import('/api.js'), import('/i18n.js')]).then(async ([{call}, {said}]) => {
+			const {error, data} = await call(%q, %s, {dryRun: true});
+			window.shown = said(error ?? data.steps[0].action);
+		})`, path, args)
+		assert.Regexp(t, want, b.eval(`return shown.toString()`))
+	}
+	f("topic/purge", `{topic: 't'}`,
+		"^清空主题 t：丢弃 3 条消息，a 有 3 条未读，b 有 2 条未读，([cde] 有 1 条未读，){3}另有 1 个[^a-z]+$")
+	f("topic/purge", `{topic: 't', before: '1h'}`, `^清除主题 t 在 \S+ 之前的消息：丢弃 0 条消息`)
+	f("topic/update", `{topic: 't', attributes: {'reserve.time': '1'}}`, `^修改主题 t： \+reserve.time=1；丢弃 0 条消息`)
+	f("group/delete", `{group: 'a'}`, "^删除消费组 a 及其位点$")
+	f("message/import", `{topic: 't', lines: '{"bod":1}'}`, "^第 1 行不是消息：未知的字段")
+	f("apply", `{manifest: 'topics:\n- name: x\n- name: x\n- nme: y'}`,
+		`更改：\n第 3 行：第 2 行已有主题 x\n第 4 行：未知的键 "nme"；是否应为 name？$`)
 }

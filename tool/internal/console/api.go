@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"mime"
@@ -42,8 +41,10 @@ type refusal struct {
 	status int
 }
 
+func (r refusal) Unwrap() error { return r.error }
+
 func refuse(status int, format string, args ...any) error {
-	return refusal{fmt.Errorf(format, args...), status}
+	return refusal{ops.Invalidf(format, args...), status}
 }
 
 var statuses = map[ops.Kind]int{ops.Failed: http.StatusBadGateway, ops.Invalid: http.StatusBadRequest,
@@ -54,7 +55,9 @@ func respond(w http.ResponseWriter, e envelope, err error) {
 	if err != nil {
 		own, _ := errors.AsType[refusal](err)
 		w.WriteHeader(cmp.Or(own.status, statuses[ops.KindOf(err)]))
-		e.Error = err.Error()
+		if e.Error = err.Error(); e.Phrases == nil { // no operation has run
+			e.Phrases = ops.NewSession(ops.Target{}).Phrases(err)
+		}
 	}
 	_ = json.NewEncoder(w).Encode(e) // the browser may be gone
 }
@@ -101,8 +104,10 @@ func (c *Console) addRoutes() {
 		if strings.HasPrefix(apiPrefix, r.URL.Path) {
 			return envelope{Data: routes}, nil
 		}
-		hint := cmp.Or(nearest.Hint(r.URL.Path, paths), "; "+apiPrefix+" lists them")
-		return envelope{}, refuse(http.StatusNotFound, "there is no such route%s", hint)
+		if hint := nearest.Hint(r.URL.Path, paths); hint != "" {
+			return envelope{}, refuse(http.StatusNotFound, "there is no such route%s", hint)
+		}
+		return envelope{}, refuse(http.StatusNotFound, "there is no such route; %s lists them", apiPrefix)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -19,8 +20,11 @@ import (
 var (
 	formatVerb = regexp.MustCompile(`%(\[\d\])?[-+#.*\d]*[dfqsvwx]`)
 	prose      = regexp.MustCompile(`(^|[ (])[A-Za-z]{2,}[,:;]? | [a-z]{2,}($|[.,;)])`)
+	// joint matches an id without words whose punctuation differs in Chinese.
+	joint          = regexp.MustCompile(`\{\}[:;] \{\}`)
+	commandOrRoute = regexp.MustCompile(`^(skylark admin|GET|POST) `)
 	// untranslated matches the files whose texts reach only the command line.
-	untranslated = regexp.MustCompile(`(_test|catalog|drain|controllers|/console|/api|/guard|broker_\w+)\.go$`)
+	untranslated = regexp.MustCompile(`(catalog|drain|controllers|/console|/api|/guard|broker_\w+)\.go$`)
 )
 
 // template returns the text of a sum of strings, with {} for each verb and operand.
@@ -61,19 +65,72 @@ func script(t *testing.T, name string) string {
 	return string(text)
 }
 
-func TestEveryTextOfTheServerHasATranslation(t *testing.T) {
-	known := strings.ReplaceAll(script(t, "zh-server.js")+script(t, "zh.js")+script(t, "pages/story.js"), `\'`, "'")
+// sources parses this package and ops, without their tests.
+func sources(t *testing.T) map[string]*ast.File {
 	own, _ := filepath.Glob("*.go")
 	files, _ := filepath.Glob("../../../internal/ops/*.go")
 	require.NotEmpty(t, files)
+	trees := map[string]*ast.File{}
 	for _, file := range append(files, own...) {
+		tree, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
+		if require.NoError(t, err); !strings.HasSuffix(file, "_test.go") {
+			trees[file] = tree
+		}
+	}
+	return trees
+}
+
+// The page cannot translate a text that is put together with + or by package fmt.
+func TestEveryTextOfTheServerHasAnID(t *testing.T) {
+	unseen := regexp.MustCompile(`^panic$|\.(HasPrefix|Waiting|waitsFor)$`) // the last two report to the command line
+	for file, tree := range sources(t) {
+		check := func(text string) {
+			if (prose.MatchString(text) || text == "{}; {}") && !commandOrRoute.MatchString(text) {
+				t.Errorf("%s: %q has no id; use textf, phrasef or errorf", file, text)
+			}
+		}
+		ast.Inspect(tree, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.CallExpr:
+				name := types.ExprString(n.Fun)
+				if name == "fmt.Errorf" && filepath.Base(file) != "phrase.go" {
+					t.Errorf("%s: %s has no id; use errorf", file, types.ExprString(n))
+				} else if strings.HasPrefix(name, "fmt.") {
+					eachTemplate(n, check)
+				}
+				return !unseen.MatchString(name)
+			case *ast.AssignStmt:
+				if n.Tok == token.ADD_ASSIGN {
+					eachTemplate(n.Rhs[0], func(text string) { check("{}" + text) })
+				}
+			case *ast.BinaryExpr:
+				variable := false
+				if text := template(n, func(ast.Expr) { variable = true }); variable {
+					check(text)
+				}
+			}
+			return true
+		})
+	}
+}
+
+func TestRefusalsHaveIDs(t *testing.T) {
+	v := visit(t, Options{})
+	require.Contains(t, v.expect(405, "topic/create").Body.String(), `"id":"{} takes {}"`)
+	require.Contains(t, v.expect(400, "topic/list?limit=x").Body.String(), `"id":"want a whole number of at most {} bits"`)
+	require.Contains(t, v.expect(403, "topic/list", "Host: other").Body.String(), `"id":"the host name {} is not in`)
+}
+
+func TestEveryTextOfTheServerHasATranslation(t *testing.T) {
+	known := strings.ReplaceAll(script(t, "zh-server.js")+script(t, "zh-remarks.js")+script(t, "zh.js")+
+		script(t, "pages/story.js"), `\'`, "'")
+	for file, tree := range sources(t) {
 		if untranslated.MatchString("/" + file) {
 			continue
 		}
-		tree, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
-		require.NoError(t, err)
 		eachTemplate(tree, func(text string) {
-			if prose.MatchString(text) && !strings.HasPrefix(text, "BUG") && !strings.Contains(known, strconv.Quote(text)+":") &&
+			worded := prose.MatchString(text) || joint.MatchString(text)
+			if worded && !strings.HasPrefix(text, "BUG") && !strings.Contains(known, strconv.Quote(text)+":") &&
 				!strings.Contains(known, "'"+text+"':") {
 				t.Errorf("%s: zh-server.js lacks %q", file, text)
 			}

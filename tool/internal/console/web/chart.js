@@ -2,8 +2,9 @@
 import {call} from './api.js';
 import {h, tile} from './dom.js';
 import {duration} from './format.js';
-import {said, t} from './i18n.js';
+import {idOf, said, t} from './i18n.js';
 
+const gapWarning = 'the history lacks the share of {} for {} minutes: it is new or has restarted';
 const keptMillis = 60 * 60 * 1000;
 const keptByBrokers = ['inRate', 'outRate', 'lag', 'lagSeconds', 'sendP99Millis', 'diskUsed'];
 
@@ -23,7 +24,7 @@ export function charts(subject) {
   const series = new Map();
   let gaps = [];
   const loaded = call('cluster/history', subject).then(({data, warnings = []}) => {
-    gaps = warnings.filter(w => w.startsWith('the history lacks')).sort(); // the page's own call reports failing brokers
+    gaps = warnings.filter(w => idOf(w) === gapWarning).sort(); // the page's own call reports failing brokers
     for (const key of keptByBrokers) series.set(key, data?.items.map(p => ({at: Date.now() - p.ageMillis, value: p[key] ?? 0})));
   });
   const past = Promise.race([loaded, new Promise(done => setTimeout(done, 500))]); // a frozen slave must not hold up the page

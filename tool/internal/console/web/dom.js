@@ -46,8 +46,8 @@ export const facts = (pairs, style = '') =>
 
 /** The reason comes before a broker's response code, which may be NO_PERMISSION or SYSTEM_ERROR for a mere typing error. */
 function failure(error) {
-  const [, where, code, reason] = error.match(/^(.*?: )([A-Z\d_]+ answered [A-Z_]+ \(\d+\)): (.+)$/) ?? [];
-  return notice('bad', code ? [said(where + reason), h('p', h('small', code.replace('answered', '→')))] : said(error));
+  const [, code] = error.match(/^.*?: ([A-Z\d_]+ answered [A-Z_]+ \(\d+\)): .+$/) ?? [];
+  return notice('bad', code ? [said(error, `${code}: `), h('p', h('small', code.replace('answered', '→')))] : said(error));
 }
 
 export const problems = ({error, warnings = []}) => [error && failure(error), warnings.map(w => notice('warn', said(w)))];

@@ -1,4 +1,5 @@
 // The language of the page. English texts are their own keys.
+import zhRemarks from './zh-remarks.js';
 import zhServer from './zh-server.js';
 import zh from './zh.js';
 
@@ -10,27 +11,37 @@ export function t(text, ...values) {
   return translated.replace(/\{(\d)\}/g, (all, i) => values[i] ?? all);
 }
 
-const phrases = new Map(), maxPhrases = 5000;
+const phrases = new Map(), maxPhrases = 100000;
 
 /** Keeps the message ids and arguments that came with a response, by their English text. */
 export function remember(received) {
-  if (phrases.size > maxPhrases) phrases.clear();
-  for (const [text, phrase] of Object.entries(received)) phrases.set(text, phrase);
-}
-
-/** Returns a message's translation and arguments. An entry that spells out one argument, such as "retry {} is waiting", wins. */
-function lookUp({id, args}) {
-  for (const fixed of [...args.keys(), -1]) {
-    let i = 0;
-    const key = id.replace(/\{\}/g, slot => i++ === fixed ? args[fixed] : slot);
-    if (Object.hasOwn(zhServer, key)) return [zhServer[key], args.filter((_, at) => at !== fixed)];
+  for (const text of phrases.keys()) {
+    if (phrases.size <= maxPhrases) break;
+    phrases.delete(text); // the oldest, since the page may still show the others
+  }
+  for (const [text, phrase] of Object.entries(received)) {
+    phrases.delete(text);
+    phrases.set(text, phrase);
   }
 }
 
-// A text without an id, such as a broker's remark, is matched against the entries. The most specific come first.
-const templates = Object.entries(zhServer).map(([english, chinese]) => ({parts: english.split('{}'), chinese}))
+export const idOf = text => phrases.get(text)?.id ?? text;
+
+const translations = new Map(Object.entries({...zhRemarks, ...zhServer, ...zh}));
+
+/** Returns a message's translation and arguments. An entry that spells out one argument, such as "retry {} is waiting", wins. */
+function lookUp({id, args}) {
+  for (const fixed of args.keys()) {
+    let i = 0;
+    const key = id.replace(/\{\}/g, slot => i++ === fixed ? args[fixed] : slot);
+    if (translations.has(key)) return [translations.get(key), args.filter((_, at) => at !== fixed)];
+  }
+  return [translations.get(id) ?? id, args];
+}
+
+// Remarks come without ids, so they are matched against their own table. The most specific entries come first.
+const templates = Object.entries(zhRemarks).map(([english, chinese]) => ({parts: english.split('{}'), chinese}))
   .sort((a, b) => b.parts.join('').length - a.parts.join('').length);
-const isPhrase = text => /[a-z]+ [a-z]+ [a-z]/.test(text);
 
 /** Returns what stands between a template's fixed parts, or undefined if the text has another form. */
 function variableParts([first, ...rest], text) {
@@ -44,27 +55,34 @@ function variableParts([first, ...rest], text) {
     if (/^,? /.test(part) && /[:;] /.test(values[i])) return; // that is another clause
     at = found + part.length;
   }
-  // A template of one small word, such as "{} on {}", would fit many sentences.
-  const weak = !first && /^ +[a-z]+ $/.test(rest.join(''));
-  return at === text.length && !(weak && values.some(isPhrase)) ? values : undefined;
+  return at === text.length ? values : undefined;
 }
 
-/** Translates a text of the server, and the texts within it. Names, quoted input and unknown texts stay as they are. */
-export function said(text, depth = 0) {
-  if (language === 'en' || !text?.includes(' ') || /^"[^"]*"$/.test(text) || depth > 12) return text;
-  if (Object.hasOwn(zh, text)) return zh[text];
-  const fill = (chinese, values, next = 0) => chinese.replace(/\{(\d?)\}/g, (_, i) => said(values[i || next++], depth + 1));
-  const known = phrases.has(text) && lookUp(phrases.get(text));
-  if (known) return fill(...known);
-  const lines = text.split('\n');
-  if (lines.length > 1 && !lines[0].endsWith(':')) return lines.map(line => said(line, depth + 1)).join('\n');
-  const items = text.startsWith(', ') ? text.split(/(?=, )/) : []; // a list of any length that ends a sentence
-  if (items.length > 1) return items.map(item => said(item, depth + 1)).join('');
+const isLiteral = text => !text.includes(' ') || /^"[^"]*"$/.test(text);
+const fill = (chinese, values, next = 0) => chinese.replace(/\{(\d?)\}/g, (all, i) => values[i || next++] ?? all);
+
+/** Translates a fixed text, or else a remark of a broker or a library. */
+function remark(text, depth = 0) {
+  if (isLiteral(text) || depth > 12) return text;
+  if (translations.has(text)) return translations.get(text);
+  const inner = part => remark(part, depth + 1);
+  if (text.includes('\n')) return text.split('\n').map(inner).join('\n');
   for (const {parts, chinese} of templates) {
     const values = variableParts(parts, text);
-    if (values) return fill(chinese, values);
+    if (values) return fill(chinese, values.map(inner));
   }
   return text;
+}
+
+/**
+ * Translates a text of the server by its id, and the texts within it. Names, quoted input and unknown texts stay as
+ * they are. omit is a part of a remark to leave out.
+ */
+export function said(text, omit = '') {
+  if (language === 'en' || !text) return text?.replace(omit, '');
+  if (!phrases.has(text)) return remark(text.replace(omit, ''));
+  const [chinese, args] = lookUp(phrases.get(text));
+  return fill(chinese, args.map(arg => said(arg, omit)));
 }
 
 export function switchLanguage() {

@@ -108,7 +108,7 @@ function messageView({message: m, groups, story, note}) {
     bodyCard(m),
     card(t('Where is it?'), pagedTable([
       [t('Group'), d => groupLink(d.group)], [t('State'), d => badge(t(d.state), stateTones[d.state])],
-      [t('Detail'), d => said(d.detail?.replace(/\d{4}-\d\d-\d\dT\S+$/, at => time(at))), 'wrap'],
+      [t('Detail'), d => d.state === 'dead' ? said(d.detail).replace(/\d{4}-\d\d-\d\dT\S+/, time) : said(d.detail), 'wrap'],
     ], t('No group reads this topic.'))(groups)),
     storyCard({story, note}),
     card(t('Message'), facts([
