@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"skylark/broker/topic"
+	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
 )
@@ -225,6 +226,9 @@ func (s *Session) UpdateTopic(ctx context.Context, a *TopicUpdate) (*Plan, error
 // DeleteTopic deletes a topic with its messages.
 func (s *Session) DeleteTopic(ctx context.Context, a *TopicArgs) (*Plan, error) {
 	configs, err := s.TopicConfigs(ctx, s.Masters, a.Topic)
+	if KindOf(err) == NotFound && s.hasLeftoverRoute(ctx, a.Topic) { // the brokers still check the user's rights
+		configs, err = s.topicConfigs(ctx, s.Masters, a.Topic)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -234,6 +238,21 @@ func (s *Session) DeleteTopic(ctx context.Context, a *TopicArgs) (*Plan, error) 
 	p := &Plan{Destructive: true}
 	s.planDeletion(p, a.Topic, configs)
 	return p, s.requireComplete()
+}
+
+// hasLeftoverRoute reports whether a name server routes a topic to one of the masters, none of which has it.
+func (s *Session) hasLeftoverRoute(ctx context.Context, name string) bool {
+	masters, err := s.Masters(ctx)
+	if err != nil || s.Broker != "" || s.Direct != "" {
+		return false
+	}
+	isSelected := func(d *body.BrokerData) bool {
+		return d != nil && slices.ContainsFunc(masters, func(b Broker) bool { return b.Addr == d.MasterAddr() })
+	}
+	return slices.ContainsFunc(s.NameServers, func(addr string) bool {
+		route, err := client.NewNameServers(s.Client, []string{addr}).Route(ctx, name)
+		return err == nil && slices.ContainsFunc(route.BrokerDatas, isSelected)
+	})
 }
 
 // planDeletion removes the route only after the brokers have agreed, because name servers check no rights.

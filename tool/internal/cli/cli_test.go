@@ -127,6 +127,21 @@ func TestTopicsAndGroups(t *testing.T) {
 	s.ok("cluster list", "broker-a +0 .* master .* single")
 }
 
+func TestTopicDeleteRemovesALeftoverRoute(t *testing.T) {
+	s := newShell(t)
+	s.ok("topic create orders")
+	route := func() error {
+		_, err := client.NewNameServers(s.client, []string{s.sys.NamesrvAddr()}).Route(t.Context(), "orders")
+		return err
+	}
+	require.Eventually(t, func() bool { return route() == nil }, time.Minute, time.Millisecond)
+	s.ok("topic delete orders -y -b broker-a")
+	require.NoError(t, route())
+	s.ok("topic delete orders -y", "delete the route of orders +done")
+	require.True(t, client.IsResponse(route(), codec.RespTopicNotExist))
+	s.expect(ExitNotFound, "topic delete orders -y")
+}
+
 func TestMistakesAreNamed(t *testing.T) {
 	s := newShell(t)
 	s.ok("topic create orders")
