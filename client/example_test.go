@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"skylark/client"
 	"skylark/codec"
@@ -22,7 +23,8 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	pulled, err := c.Pull(ctx, queue.Addr, client.PullRequest{Group: "billing", Topic: "orders", QueueID: queue.ID})
+	pulled, err := c.Pull(ctx, queue.Addr, client.PullRequest{Group: "billing", Topic: "orders", QueueID: queue.ID,
+		Suspend: time.Second}) // a new message may take a moment to become visible
 	if err != nil {
 		panic(err)
 	}
