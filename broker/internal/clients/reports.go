@@ -22,6 +22,8 @@ const (
 	maxReportedBytes = 4096
 	// maxUnread bounds Report.Unread.
 	maxUnread = 1024
+	// maxDelayMillis is the largest difference between two times that is put down to delays.
+	maxDelayMillis = 2000
 )
 
 // reports holds the answers of one connection.
@@ -36,12 +38,10 @@ type groupTopic struct{ group, topic string }
 type Report struct {
 	// Sub is nil if the client has not named one.
 	Sub *conn.Subscription
-	// Started is the time of a push consumer's start by its own clock, in ms, or 0.
+	// Started is the time of a push consumer's creation, in ms, or 0.
 	Started int64
 	// Unread lists the queues that it has taken, and from which it has got no message yet.
 	Unread []int32
-	// At is the time of the answer on the steady clock, in ms.
-	At int64
 }
 
 type report struct {
@@ -72,7 +72,7 @@ func (svc *Service) AskSubscription(c reactor.Conn, group, topic string, version
 	r, first := s.reports.join(groupTopic{group, topic}, clock.Steady(svc.o.Clock), done)
 	if first {
 		svc.o.AskSubscriptions(c, group, func(info *body.ConsumerRunningInfo) {
-			for _, resume := range s.reports.settle(r, svc.readReport(info, topic, version)) {
+			for _, resume := range s.reports.settle(r, svc.readReport(info, topic, version), clock.Steady(svc.o.Clock)) {
 				resume()
 			}
 		})
@@ -81,7 +81,7 @@ func (svc *Service) AskSubscription(c reactor.Conn, group, topic string, version
 }
 
 func (svc *Service) readReport(info *body.ConsumerRunningInfo, topic string, version int64) Report {
-	r := Report{At: clock.Steady(svc.o.Clock)}
+	var r Report
 	for _, sd := range info.SubscriptionSet {
 		if sd != nil && sd.Topic == topic && sd.SubVersion >= version &&
 			len(sd.SubString)+len(sd.ExpressionType) <= maxReportedBytes {
@@ -92,14 +92,24 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, topic string, ver
 	if info.Properties[body.RunningConsumeType] == string(body.ConsumePassively) { // others choose their offsets
 		r.Started, _ = strconv.ParseInt(info.Properties[body.RunningConsumerStartTimestamp], 10, 64)
 	}
-	// The Java client sets both times when it takes a queue, and a broadcasting consumer renews no lock.
+	var pulledAt int64 // its clock's time just now, since a pull has prompted the question
 	for mq, q := range info.MQTable {
-		if mq.Topic == topic && q != nil && q.CachedMsgCount+q.TransactionMsgCount == 0 && q.LastConsumeTimestamp > 0 &&
-			q.LastConsumeTimestamp <= q.LastLockTimestamp && len(r.Unread) < maxUnread {
-			r.Unread = append(r.Unread, mq.QueueID)
+		if mq.Topic == topic && q != nil {
+			if pulledAt = max(pulledAt, q.LastPullTimestamp); isUnread(q) && len(r.Unread) < maxUnread {
+				r.Unread = append(r.Unread, mq.QueueID)
+			}
 		}
 	}
+	if behind := svc.o.Clock.Millis() - pulledAt; r.Started > 0 && pulledAt > 0 && (behind < 0 || behind > maxDelayMillis) {
+		r.Started += behind
+	}
 	return r
+}
+
+// isUnread relies on the Java client, which sets both times when it takes a queue, and renews no lock while it broadcasts.
+func isUnread(q *body.ProcessQueueInfo) bool {
+	gap := q.LastLockTimestamp - q.LastConsumeTimestamp
+	return q.CachedMsgCount+q.TransactionMsgCount == 0 && q.LastConsumeTimestamp > 0 && 0 <= gap && gap <= maxDelayMillis
 }
 
 func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, first bool) {
@@ -118,12 +128,13 @@ func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, firs
 	return r, len(r.waiting) == 1
 }
 
-func (rs *reports) settle(r *report, answer Report) (waiting []func()) {
+func (rs *reports) settle(r *report, answer Report, now int64) (waiting []func()) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if r.Report = answer; r.Sub == nil {
-		r.askFrom = r.At + silentMillis
+	if answer.Sub == nil { // an earlier one still holds for its version
+		answer.Sub, r.askFrom = r.Sub, now+silentMillis
 	}
+	r.Report = answer
 	waiting, r.waiting = r.waiting, nil
 	return waiting
 }

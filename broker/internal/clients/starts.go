@@ -17,10 +17,10 @@ type Starts struct {
 	broadcasts map[groupTopic]subscribed
 	ends       map[groupQueue]askedEnds // that the client has asked for
 	begun      map[groupQueue]bool      // the queues that a broadcasting consumer has pulled
+	recorded   map[groupQueue]bool
 	returns    map[returnKey]Return
 }
 
-// maxStarts allows for the logical and the physical number of each queue.
 const maxStarts = 2 * broadcast.MaxQueues
 
 // askedEnds are the first and the last answer about a queue. Several groups can share a connection.
@@ -36,7 +36,7 @@ type subscribed struct {
 func (s *Session) starts() *Starts {
 	if s.Starts.Load() == nil {
 		s.Starts.CompareAndSwap(nil, &Starts{broadcasts: map[groupTopic]subscribed{}, ends: map[groupQueue]askedEnds{},
-			begun: map[groupQueue]bool{}, returns: map[returnKey]Return{}})
+			begun: map[groupQueue]bool{}, recorded: map[groupQueue]bool{}, returns: map[returnKey]Return{}})
 	}
 	return s.Starts.Load()
 }
@@ -68,35 +68,47 @@ func NoteEnd(c reactor.Conn, topic string, id int32, end codec.QueueOffset) {
 	}
 }
 
-// FirstBroadcast describes a broadcasting consumer's pull, unless it has begun the queue. subscribedAt is 0, or the
-// time in ms of a heartbeat that came before the queue. atEnd means that the client has no offset of its own.
-func (st *Starts) FirstBroadcast(group, topic string, id int32, at codec.QueueOffset,
-) (subscribedAt int64, atEnd, first bool) {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	if s := st.broadcasts[groupTopic{group, topic}]; id >= s.queues {
-		subscribedAt = s.millis
+// ExpectBroadcast prepares for the first pulls of a broadcasting consumer whose heartbeat has not come on this connection.
+func ExpectBroadcast(c reactor.Conn) {
+	if s := SessionOf(c); s != nil {
+		s.starts()
 	}
-	return subscribedAt, at <= st.ends[groupQueue{"", topic, id}].last,
-		!st.begun[groupQueue{group, topic, id}] && len(st.begun) < maxStarts
 }
 
-// LogicalID keeps a static topic's logical queue apart from the physical one of the same number.
-func LogicalID(id int32) int32 { return ^id }
+// FirstPull describes a broadcasting consumer's first pull of a queue on a connection.
+type FirstPull struct {
+	// HeartbeatAt is the time in ms of the first heartbeat of a consumer that starts at the end, or 0.
+	HeartbeatAt int64
+	// AtEnd says that it pulls at an end that it has asked for, and NewQueue that the queue is younger than the heartbeat.
+	AtEnd, NewQueue bool
+}
 
-// FirstStatic is FirstBroadcast for a logical queue. heartbeatAt is the time in ms of the first heartbeat of a consumer that
-// starts at the end, or 0. atEnd means that it pulls at an end that it has asked this broker for.
-func (st *Starts) FirstStatic(group, topic string, id int32, at codec.QueueOffset) (heartbeatAt int64, atEnd, first bool) {
+// First describes a pull, unless the consumer has begun the queue. For a static topic, id and at are the logical ones.
+func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset) (_ FirstPull, ok bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	ends := st.ends[groupQueue{"", topic, id}]
-	return st.broadcasts[groupTopic{group, topic}].millis, at > 0 && ends.first <= at && at <= ends.last,
-		!st.begun[groupQueue{group, topic, id}] && len(st.begun) < maxStarts
+	if st.begun[groupQueue{group, topic, id}] || len(st.begun) >= maxStarts {
+		return FirstPull{}, false
+	}
+	ends, s := st.ends[groupQueue{"", topic, id}], st.broadcasts[groupTopic{group, topic}]
+	return FirstPull{s.millis, ends.first <= at && at <= ends.last, id >= s.queues}, true
 }
 
-// Begun ends FirstBroadcast and FirstStatic for a queue.
+// Begun ends First for a queue.
 func (st *Starts) Begun(group, topic string, id int32) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.begun[groupQueue{group, topic, id}] = true
+}
+
+// Recorded reports whether the consumer is on record as a reader of a physical queue. With set, it is from now on.
+func (st *Starts) Recorded(group, topic string, id int32, set bool) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	queue := groupQueue{group, topic, id}
+	was := st.recorded[queue] || len(st.recorded) >= maxStarts
+	if set && !was {
+		st.recorded[queue] = true
+	}
+	return was
 }

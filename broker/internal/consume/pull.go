@@ -35,6 +35,8 @@ type Origin struct {
 	NewWriter func() Writer
 
 	asked logicalPosition
+	// hasReport says that the client has answered a question since it sent the pull, or has failed to.
+	hasReport bool
 }
 
 // Result is the outcome of a pull. It is valid only during Respond.
@@ -80,6 +82,7 @@ type Pull struct {
 	afterCold bool // it has been delayed for reading cold data
 	refused   bool
 	longPoll  bool              // as the client sent it; toPhysical may clear the flag
+	hasBegin  bool              // beginAt knows where the queue ended at the heartbeat
 	requested codec.QueueOffset // before beginAt
 	deadline  int64             // steady ms; 0 until a pull of a limited group is parked
 	grant     rate.Grant

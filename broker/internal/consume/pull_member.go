@@ -17,6 +17,9 @@ func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutc
 	sub, sure := cg.OwnSubscription(q.Conn, q.Header.Topic, version)
 	ambiguous := false
 	if !sure { // its heartbeat has come on another connection, or is still to come
+		if cg.Broadcasting() {
+			clients.ExpectBroadcast(q.Conn)
+		}
 		sub, ambiguous = cg.Subscription(q.Header.Topic), cg.Variants(q.topic.Name) != nil
 		sure = sub != nil && !ambiguous && (version == 0 || version == sub.Data.SubVersion || sub.All())
 	}
@@ -65,6 +68,7 @@ func (q *Pull) awaitSubscription() bool {
 	}
 	w := heldPulls.Get().(*heldPull)
 	w.svc, w.Origin, w.anew = q.svc, q.Origin, true
+	w.hasReport = true
 	w.keepHeader(&q.Header)
 	w.h.QueueOffset, w.h.SuspendTimeoutMillis = q.requested, q.Header.SuspendTimeoutMillis
 	w.h.SysFlag |= codec.PullFlagSuspend

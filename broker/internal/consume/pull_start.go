@@ -1,21 +1,21 @@
 package consume
 
 import (
-	"cmp"
+	"math"
 	"slices"
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/clients"
 	"skylark/broker/statictopic"
 	"skylark/codec"
-	"skylark/internal/clock"
 	"skylark/store"
 )
 
 // beginAt moves the first pull of a new broadcasting consumer to where the queue ended when it registered.
 func (q *Pull) beginAt(st *clients.Session) {
 	if begin := st.Begin.Load(); begin != nil && q.svc.o.Statics.Lookup(q.Header.Topic) == nil {
-		q.Header.QueueOffset = begin.At(q.Header.ConsumerGroup, q.Header.Topic, q.Header.QueueID, q.Header.QueueOffset)
+		end := begin.At(q.Header.ConsumerGroup, q.Header.Topic, q.Header.QueueID, math.MaxInt64)
+		q.Header.QueueOffset, q.hasBegin = min(q.Header.QueueOffset, end), end < math.MaxInt64
 	}
 }
 
@@ -28,8 +28,7 @@ func (q *Pull) begun(st *clients.Session) {
 
 // correctStart leads a client back that would skip the first messages of a queue. If done is false, it has done nothing.
 func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
-	session := clients.SessionOf(q.Conn)
-	if session == nil || !q.first {
+	if !q.first || clients.SessionOf(q.Conn) == nil {
 		return outcome, false
 	}
 	if deleted := q.svc.deletionOf(q.topic.Name); deleted != nil {
@@ -37,102 +36,122 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 			return outcome, true
 		}
 	}
-	hasEnd := q.static.queue == nil || q.static.segment() == q.static.queue.Last()
-	if starts := session.Starts.Load(); starts != nil && hasEnd {
+	starts, members := q.broadcastState()
+	if starts == nil {
+		return outcome, false
+	}
+	group, topic, id := q.group.Name, q.topic.Name, q.Header.QueueID
+	if !starts.Recorded(group, topic, id, false) && members.Has(q.Conn) {
+		if !q.MayWait {
+			return pullWouldWait, true
+		} else if !q.svc.o.Self.IsSlave() {
+			q.svc.o.Stale.NoteBroadcast(group, members.IDOf(q.Conn), topic, id)
+		}
+		starts.Recorded(group, topic, id, true)
+	}
+	if q.static.queue != nil {
+		return outcome, false
+	}
+	return q.beginBroadcast(starts)
+}
+
+// broadcastState returns nil unless a broadcasting consumer has just sent the pull.
+func (q *Pull) broadcastState() (*clients.Starts, *conn.Consumers) {
+	if session := clients.SessionOf(q.Conn); q.first && session != nil && session.Starts.Load() != nil {
 		if members := q.svc.o.Consumers.Get(q.group.Name); members != nil && members.Broadcasting() {
-			return q.beginBroadcast(starts, members)
+			return session.Starts.Load(), members
 		}
 	}
-	return outcome, false
+	return nil, nil
 }
 
 // maxDiscoveryMillis is how long a client may take to find a new queue. It needs a route and a rebalance, and sends no
 // heartbeat to a broker that none of its routes names.
 const maxDiscoveryMillis = 120_000
 
-// beginBroadcast leads a broadcasting consumer's first pull of a queue that is newer than the consumer to its start.
-func (q *Pull) beginBroadcast(starts *clients.Starts, members *conn.Consumers) (outcome pullOutcome, done bool) {
-	st, h, group, topic := q.svc.o.Store, &q.Header, q.group.Name, q.topic.Name
-	since, atEnd, first := starts.FirstBroadcast(group, topic, h.QueueID, h.QueueOffset)
+// never is the start time of a consumer that is owed nothing before its offset.
+const never int64 = math.MaxInt64
+
+// reportedStart returns from when on a consumer is owed the messages of a queue: from its creation, if it has got none of
+// them. It may have the offset from another broker or connection, so only the client knows. The pull is parked to ask it.
+func (q *Pull) reportedStart(id int32) (since int64, parked bool) {
+	if !q.hasReport {
+		return never, !q.isLite() && !q.Header.Physical && q.Forwarded == 0 && q.awaitSubscription()
+	}
+	if r := clients.Reported(q.Conn, q.group.Name, q.topic.Name); r.Started > 0 && slices.Contains(r.Unread, id) {
+		return max(r.Started, q.svc.o.Clock.Millis()-maxDiscoveryMillis), false
+	}
+	return never, false
+}
+
+// beginBroadcast leads a broadcasting consumer's first pull of a queue back to the first message since its start.
+func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done bool) {
+	st, group, topic, id := q.svc.o.Store, q.group.Name, q.topic.Name, q.Header.QueueID
+	pull, first := starts.First(group, topic, id, q.requested)
 	if !first {
 		return outcome, false
 	} else if !q.MayWait {
 		return pullWouldWait, true
 	}
-	if since == 0 && atEnd && h.QueueOffset > 0 && h.SysFlag&codec.PullFlagLitePull == 0 {
-		if born := st.StoreTimeOf(topic, h.QueueID, 0); born >= q.svc.o.Clock.Millis()-maxDiscoveryMillis {
-			if r := clients.Reported(q.Conn, group, topic); r.Sub == nil && q.awaitSubscription() {
-				return pullParked, true
-			} else if r.Started <= born {
-				since = r.Started
-			}
+	since, lastSkipped := never, st.StoreTimeOf(topic, id, q.Header.QueueOffset-1)
+	if lastSkipped >= q.svc.o.Clock.Millis()-maxDiscoveryMillis {
+		if since, done = q.reportedStart(id); done {
+			return pullParked, true
 		}
 	}
-	if !q.svc.o.Self.IsSlave() {
-		q.svc.o.Stale.NoteBroadcast(group, members.IDOf(q.Conn), topic, h.QueueID)
+	if pull.HeartbeatAt > 0 && (pull.NewQueue || pull.AtEnd && !q.hasBegin) {
+		since = min(since, pull.HeartbeatAt)
 	}
-	if starts.Begun(group, topic, h.QueueID); since > 0 && st.StoreTimeOf(topic, h.QueueID, h.QueueOffset-1) >= since {
-		return q.moveTo(max(st.OffsetByTime(topic, h.QueueID, since, store.BoundaryLower), 0), store.GetNoMatchedMessage), true
+	if starts.Begun(group, topic, id); lastSkipped >= since {
+		return q.moveTo(max(st.OffsetByTime(topic, id, since, store.BoundaryLower), 0), store.GetNoMatchedMessage), true
 	}
 	return outcome, false
 }
 
-// freshReportMillis is how long a client's list of unread queues counts.
-const freshReportMillis = 1000
-
-// beginStatic is beginAt and beginBroadcast for a logical queue, whose messages since the consumer's start may lie on the
-// brokers that it has moved from.
+// beginStatic is beginBroadcast for a logical queue, whose messages since the consumer's start may lie on the brokers that it
+// has moved from.
 func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
-	svc, session, group, queue := q.svc, clients.SessionOf(q.Conn), q.group.Name, q.static.queue
-	if session == nil || !q.first || session.Starts.Load() == nil {
-		return outcome, false
-	} else if members := svc.o.Consumers.Get(group); members == nil || !members.Broadcasting() {
+	starts, _ := q.broadcastState()
+	if starts == nil {
 		return outcome, false
 	}
-	starts, id, end := session.Starts.Load(), clients.LogicalID(q.asked.id), q.asked.offset
-	heartbeatAt, atEnd, first := starts.FirstStatic(group, queue.Topic, id, end)
+	svc, group, queue, id, end := q.svc, q.group.Name, q.static.queue, q.asked.id, q.asked.offset
+	pull, first := starts.First(group, queue.Topic, id, end)
 	if !first {
 		return outcome, false
 	}
-	// An earlier broker may have told it the end. Only the client knows whether it has read up to there instead.
-	moved := !atEnd && heartbeatAt > 0 && end > 0 && (!queue.Last().Placed() || end <= queue.Last().Start())
-	r := clients.Reported(q.Conn, group, queue.Topic)
-	fresh := r.Sub != nil && clock.Steady(svc.o.Clock)-r.At <= freshReportMillis
-	if (atEnd && r.Sub == nil || moved && !fresh) && q.Header.SysFlag&codec.PullFlagLitePull == 0 && q.awaitSubscription() {
+	since, parked := q.reportedStart(id)
+	if parked {
 		return pullParked, true
+	} else if pull.HeartbeatAt > 0 && pull.AtEnd {
+		since = min(since, pull.HeartbeatAt)
 	}
-	if moved { // without the heartbeat's time it goes back no further than maxDiscoveryMillis, even after a reset
-		atEnd, heartbeatAt = fresh && slices.Contains(r.Unread, q.asked.id), 0
-	}
-	if !atEnd || heartbeatAt == 0 && r.Started == 0 {
+	if since == never || end <= 0 {
 		starts.Begun(group, queue.Topic, id)
 		return outcome, false
 	}
-	peer, askedID := clients.Peer{Conn: q.Conn, Forwarded: q.Forwarded}, q.asked.id
+	peer := clients.Peer{Conn: q.Conn, Forwarded: q.Forwarded}
 	return q.answerLater(func(res *Result) {
-		at, err := svc.staticStart(queue, heartbeatAt, r.Started)
+		at, err := svc.staticStart(queue, since)
 		if err != nil {
 			res.Remark = err.Error()
 			return
 		}
-		starts.Begun(group, queue.Topic, id)
-		svc.NoteAnswer(peer, queue.Topic, askedID, min(at, end))
+		if starts.Begun(group, queue.Topic, id); pull.AtEnd { // else the offset may still be one of a deleted topic
+			svc.NoteAnswer(peer, queue.Topic, id, min(at, end))
+		}
 		res.Code, res.Header = codec.RespPullRetryImmediately, codec.PullResponse{NextBeginOffset: min(at, end), MaxOffset: end}
 	}), true
 }
 
-// staticStart returns the logical offset at which a broadcasting consumer begins. Either time is 0 if it is unknown.
-func (svc *Service) staticStart(queue *statictopic.Queue, heartbeatAt, started int64) (codec.QueueOffset, error) {
-	st, last, since := svc.o.Store, queue.Last(), cmp.Or(heartbeatAt, svc.o.Clock.Millis()+1)
-	young := since - maxDiscoveryMillis
+// staticStart returns the logical offset of the first message since a time.
+func (svc *Service) staticStart(queue *statictopic.Queue, since int64) (codec.QueueOffset, error) {
+	st, last := svc.o.Store, queue.Last()
 	if svc.o.StaticQueues.IsLocal(last) { // long after a move, the start must not depend on other brokers
 		first := st.MinOffset(queue.Topic, last.QueueID)
-		if born := st.StoreTimeOf(queue.Topic, last.QueueID, first); born > 0 && born < young {
+		if born := st.StoreTimeOf(queue.Topic, last.QueueID, first); born > 0 && born < since-maxDiscoveryMillis {
 			return last.Logical(st.OffsetByTime(queue.Topic, last.QueueID, since, store.BoundaryLower)), nil
 		}
-	}
-	if started > 0 && len(queue.Segments) > 1 { // no heartbeat came here while the routes named only other brokers
-		since = min(since, max(started, young))
 	}
 	return svc.o.StaticQueues.SearchOffset(queue, since, false)
 }

@@ -101,14 +101,10 @@ func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestH
 	answer, c, id := p.answering(r, h.Topic, h.QueueID), r.Conn(), h.QueueID
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
 		end, err := p.static.MaxOffset(q)
-		if err != nil {
-			return answer(end, err)
+		if err == nil {
+			clients.NoteEnd(c, q.Topic, id, end)
 		}
-		clients.NoteEnd(c, q.Topic, clients.LogicalID(id), end)
-		if last := q.Last(); p.static.IsLocal(last) {
-			clients.NoteEnd(c, q.Topic, last.QueueID, last.Physical(end))
-		}
-		return answer(end, nil)
+		return answer(end, err)
 	}); ok {
 		return resp
 	}

@@ -1,0 +1,90 @@
+package messaging_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/broker/broadcast"
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+// broadcaster answers the broker's question as a Java push consumer does.
+type broadcaster struct {
+	*Peer
+	started time.Time
+	skew    time.Duration // of its clock
+	hasRead bool
+}
+
+func (c *broadcaster) connect(t *testing.T, b *Instance) {
+	c.Peer = b.Dial()
+	c.Serve = func(req *codec.Command) *codec.Command {
+		started := c.started.Add(c.skew).UnixMilli()
+		queue := &body.ProcessQueueInfo{LastConsumeTimestamp: started, LastLockTimestamp: started,
+			LastPullTimestamp: time.Now().Add(c.skew).UnixMilli()}
+		if c.hasRead {
+			queue.LastConsumeTimestamp++
+		}
+		resp := codec.NewResponse(req, codec.RespSuccess, "")
+		resp.Body, _ = body.Encode(&body.ConsumerRunningInfo{SubscriptionSet: Consumer(t, "g", 1, "T *").SubscriptionDataSet,
+			MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: "T"}: queue},
+			Properties: map[string]string{body.RunningConsumeType: string(body.ConsumePassively),
+				body.RunningConsumerStartTimestamp: fmt.Sprint(started)}})
+		return resp
+	}
+}
+
+// TestBroadcastGetsAllSinceItsStart has a consumer start before "first", learn the end after it, and pull after "second".
+func TestBroadcastGetsAllSinceItsStart(t *testing.T) {
+	type steps = func(t *testing.T, b *Instance, c *broadcaster, sendFirst func()) *Instance
+	f := func(name string, c broadcaster, start steps, want ...string) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, _ := StartWaiting(t, "")
+				sendTagged(b, "early")
+				Elapse(time.Second)
+				c.started = time.Now()
+				c.connect(t, b)
+				sendTagged(start(t, b, &c, func() { sendTagged(b, "first"); Elapse(time.Second); c.AskEnd() }), "second")
+				answer, h := c.Pulled(c.Do(pushPull(2, 1)))
+				if answer.Code == codec.RespPullRetryImmediately {
+					answer = c.Do(pushPull(h.NextBeginOffset, 1))
+				}
+				require.Equal(t, want, Bodies(t, answer))
+			})
+		})
+	}
+	restart := func(t *testing.T, b *Instance, c *broadcaster, sendFirst func()) *Instance {
+		c.BroadcastAs(t, "c")
+		sendFirst()
+		b = b.Kill()
+		c.connect(t, b)
+		c.BroadcastAs(t, "c")
+		return b
+	}
+	f("restart", broadcaster{}, restart, "first", "second")
+	f("slow clock", broadcaster{skew: -time.Hour}, restart, "first", "second")
+	f("fast clock", broadcaster{skew: time.Hour}, restart, "first", "second")
+	f("running consumer", broadcaster{hasRead: true}, restart, "second")
+	f("only another member's heartbeat", broadcaster{}, func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
+		send()
+		b.BroadcastAs(t, "other")
+		c.connect(t, b)
+		return b
+	}, "first", "second")
+	f("busy connection of a silent client", broadcaster{}, func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
+		c.Peer = b.Dial()
+		for range broadcast.MaxEarly {
+			c.Do(LitePull(1, 0))
+		}
+		c.BroadcastAs(t, "c")
+		send()
+		return b
+	}, "first", "second")
+}
