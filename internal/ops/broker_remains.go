@@ -29,11 +29,15 @@ func (list *remainders) add(kind, name string, messages int64) {
 	}
 }
 
+func (run *retiring) abandons(name string) bool {
+	return len(run.Abandon) > 0 && name != "" && insight.Matches(run.Abandon, name)
+}
+
 // report puts the list into the plan, and describes what the user has not given up.
 func (run *retiring) report(list remainders) *phrase {
 	var needed []string
 	for i, r := range list {
-		list[i].Abandoned = len(run.Abandon) > 0 && r.Name != "" && insight.Matches(run.Abandon, r.Name)
+		list[i].Abandoned = run.abandons(r.Name)
 		if !list[i].Abandoned {
 			needed = append(needed, fmt.Sprintf("%s (%s: %d)", cmp.Or(r.Name, run.Name), r.Kind, r.Messages))
 		}
@@ -48,7 +52,7 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 	if err != nil {
 		return err
 	}
-	list, err := l.unread(ctx)
+	list, err := run.unread(ctx, l)
 	if err != nil {
 		return err
 	}
@@ -65,6 +69,11 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 		if text.Error() == "" {
 			text = phrasef(counting)
 		}
+		if slices.ContainsFunc(list, func(r Remainder) bool {
+			return !r.Abandoned && (r.Kind == kindBroadcast || r.Kind == kindBroadcastOffline)
+		}) {
+			text = phrasef("%s; --abandon gives a broadcasting group up", text)
+		}
 		if before.Passed > 0 {
 			text = phrasef("%s; %d passed on", text, before.Passed)
 		}
@@ -73,12 +82,12 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 		}
 		return text
 	}
-	stored, err := l.stored(ctx, run.others)
+	stored, err := run.stored(ctx, l)
 	if err != nil {
 		return err
 	}
 	// A check point that expires moves a message between two queues, which are not read at the same moment.
-	again, err := l.unread(ctx)
+	again, err := run.unread(ctx, l)
 	if text := run.report(again); err != nil || text.Error() != "" {
 		return cmp.Or[error](err, text)
 	}
@@ -114,8 +123,11 @@ func (l *look) groups(ctx context.Context) ([]insight.GroupSummary, error) {
 }
 
 // unread lists the lag of the groups, which includes open pops and retries that are due.
-func (l *look) unread(ctx context.Context) (list remainders, _ error) {
+func (run *retiring) unread(ctx context.Context, l *look) (list remainders, _ error) {
 	groups, err := l.groups(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for _, g := range groups {
 		if g.Members == 0 {
 			list.add("unread, group offline", g.Name, g.Lag)
@@ -123,20 +135,22 @@ func (l *look) unread(ctx context.Context) (list remainders, _ error) {
 			list.add("unread", g.Name, g.Lag)
 		}
 	}
-	return list, err
+	broadcast, err := run.unreadByBroadcast(ctx, l, groups)
+	return append(list, broadcast...), err
 }
 
 // stored lists the messages that no consumer is going to finish. A group may have offsets only on the other brokers.
-func (l *look) stored(ctx context.Context, others []*holdings) (list remainders, _ error) {
+// It follows unread, which finds out what the broadcasting groups read.
+func (run *retiring) stored(ctx context.Context, l *look) (list remainders, _ error) {
 	h, err := l.holdingsOf(ctx, l.master)
 	groups, groupErr := l.groups(ctx)
 	if err = cmp.Or(err, groupErr); err != nil {
 		return nil, err
 	}
-	read, readers := map[string][]string{}, readersOf(append([]*holdings{h}, others...)...)
+	read, readers := map[string][]string{}, readersOf(append([]*holdings{h}, run.others...)...)
 	readersHere := readersOf(h)
 	for _, g := range groups {
-		for _, topic := range g.Topics {
+		for _, topic := range append(sortedKeys(run.broadcasts[g.Name].topics), g.Topics...) {
 			read[topic] = append(read[topic], g.Name)
 		}
 	}
@@ -175,16 +189,22 @@ func (l *look) stored(ctx context.Context, others []*holdings) (list remainders,
 	return list, nil
 }
 
-// behind counts the messages of a topic from some offsets on. That of queue 0 has the key firstKey. It covers at least count
-// queues: Java's statistics leave out the delay levels above 18, and in 4.x the queues that take no sends.
-func (l *look) behind(ctx context.Context, topic string, count int32, done map[int32]codec.QueueOffset, firstKey int32,
-) (n int64, _ error) {
+// allQueues covers at least count queues: Java's statistics leave out the delay levels above 18, and in 4.x the queues that
+// take no sends.
+func (l *look) allQueues(ctx context.Context, topic string, count int32) ([]Queue, error) {
 	queues, _, err := l.queues(ctx, Only(l.master), topic)
 	for id := int32(len(queues)); id < count && err == nil; id++ {
 		first, firstErr := l.bound(ctx, codec.ReqGetMinOffset, topic, id)
 		end, endErr := l.bound(ctx, codec.ReqGetMaxOffset, topic, id)
-		queues, err = append(queues, Queue{ID: id, MinOffset: first, MaxOffset: end}), cmp.Or(firstErr, endErr)
+		queues, err = append(queues, Queue{Topic: topic, ID: id, MinOffset: first, MaxOffset: end}), cmp.Or(firstErr, endErr)
 	}
+	return queues, err
+}
+
+// behind counts the messages of at least count queues of a topic from some offsets on. That of queue 0 has the key firstKey.
+func (l *look) behind(ctx context.Context, topic string, count int32, done map[int32]codec.QueueOffset, firstKey int32,
+) (n int64, _ error) {
+	queues, err := l.allQueues(ctx, topic, count)
 	for _, q := range queues {
 		n += int64(max(q.MaxOffset-max(done[q.ID+firstKey], q.MinOffset), 0))
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/shared/insight"
 )
 
@@ -30,6 +31,10 @@ type retiring struct {
 	// java is set for a master that knows only Java's requests.
 	java   bool
 	others []*holdings
+	// broadcasts has the last answers of the broadcasting groups.
+	broadcasts map[string]broadcastProgress
+	// silent are abandoned groups that did not tell their offsets. Asking again could cost a timeout each time.
+	silent []string
 }
 
 // look is one attempt at a step. It has a session of its own, so it finds a new master.
@@ -37,6 +42,8 @@ type look struct {
 	*Session
 	master Broker
 	slaves []Broker
+	// topics are the master's, once filledQueues has needed them.
+	topics map[string]*body.TopicConfig
 }
 
 // finalError is one that waiting does not cure.
@@ -56,7 +63,8 @@ func (s *Session) RetireBroker(ctx context.Context, a *RetireArgs) (*Plan, error
 	if err != nil {
 		return nil, err
 	}
-	run := &retiring{s: s, RetireArgs: a, plan: &Plan{}, grace: grace, patience: patience, java: state == nil}
+	run := &retiring{s: s, RetireArgs: a, plan: &Plan{}, grace: grace, patience: patience, java: state == nil,
+		broadcasts: map[string]broadcastProgress{}}
 	if a.Undo {
 		if settings, err := s.BrokerSettings(ctx, replicas[0]); err == nil && !run.java && !permitsSends(settings) {
 			s.warnf("%s gets no sends until its %s is 6", a.Name, keyPermission)
@@ -113,8 +121,8 @@ func (run *retiring) check(ctx context.Context) error {
 			"it until it is empty", run.Name)
 	}
 	l := &look{Session: run.s, master: own.Broker}
-	unread, err := l.unread(ctx)
-	stored, storedErr := l.stored(ctx, others)
+	unread, err := run.unread(ctx, l)
+	stored, storedErr := run.stored(ctx, l)
 	run.report(append(unread, stored...))
 	return cmp.Or(err, storedErr)
 }
@@ -150,7 +158,7 @@ func (run *retiring) add(action, note string, try func(context.Context, *look) e
 			s := run.s.fork()
 			replicas, err := s.replicasOf(ctx, run.Name)
 			if err == nil {
-				err = try(ctx, &look{s, replicas[0], replicas[1:]})
+				err = try(ctx, &look{Session: s, master: replicas[0], slaves: replicas[1:]})
 			}
 			_, final := errors.AsType[finalError](err)
 			waited := time.Since(began)

@@ -81,7 +81,7 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 }
 
 // unreadByBroadcast returns the largest lag among the members of a group that broadcasts. Only they know their offsets.
-func (sh *shrink) unreadByBroadcast(ctx context.Context, group string) (most int64, _ error) {
+func (sh *shrink) unreadByBroadcast(ctx context.Context, group string) (int64, error) {
 	members, err := sh.s.Connections(ctx, sh.broker, group)
 	if err != nil || members.MessageModel != body.Broadcasting || members.SubscriptionTable[sh.after.Topic] == nil {
 		return 0, err
@@ -90,29 +90,12 @@ func (sh *shrink) unreadByBroadcast(ctx context.Context, group string) (most int
 	if err != nil {
 		return 0, err
 	}
-	for _, c := range members.ConnectionSet {
-		ctx, cancel := context.WithTimeout(ctx, commitDelay)
-		info, err := sh.s.RunningInfo(ctx, sh.broker,
-			&codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: c.ClientID})
-		if cancel(); err != nil {
-			return 0, errorf("client %s of group %s does not tell its offsets: %w", c.ClientID, group, err)
-		}
-		subscribes := slices.ContainsFunc(info.SubscriptionSet, func(s *body.SubscriptionData) bool {
-			return s != nil && s.Topic == sh.after.Topic
-		})
-		if !subscribes || members.ConsumeType == body.ConsumeActively && len(info.MQTable) == 0 {
-			continue // it reads other topics, or chooses its queues itself
-		}
-		var lag int64
-		for i, end := range ends {
-			q := body.MessageQueue{Topic: sh.after.Topic, BrokerName: sh.broker.Name, QueueID: sh.after.ReadQueueNums + int32(i)}
-			if lag += end; info.MQTable[q] != nil {
-				lag -= min(max(info.MQTable[q].CommitOffset, 0), end)
-			}
-		}
-		most = max(most, lag)
+	queues := make([]Queue, len(ends))
+	for i, end := range ends {
+		queues[i] = Queue{Topic: sh.after.Topic, ID: sh.after.ReadQueueNums + int32(i), MaxOffset: codec.QueueOffset(end)}
 	}
-	return most, nil
+	p, err := sh.s.askBroadcasters(ctx, sh.broker, group, &members, queues)
+	return p.lag, err
 }
 
 // ends returns those of the queues that go. It asks for each, because a broker lists only the queues that a topic has.
