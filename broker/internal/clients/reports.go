@@ -2,9 +2,11 @@ package clients
 
 import (
 	"strconv"
+	"strings"
 	"sync"
 
 	"skylark/broker/conn"
+	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
 	"skylark/reactor"
@@ -22,8 +24,12 @@ const (
 	maxReportedBytes = 4096
 	// maxUnread bounds Report.Unread.
 	maxUnread = 1024
-	// maxDelayMillis is the largest difference between two times that is put down to delays.
-	maxDelayMillis = 2000
+	// startMillis covers a consumer's start and its first two rebalances.
+	startMillis = 45_000
+	// pullTimeoutMillis is the client's. A pull that seems older shows that its clock is behind.
+	pullTimeoutMillis = 30_000
+	// maxPauseMillis is how long a client may stand still between two readings of its clock.
+	maxPauseMillis = 2000
 )
 
 // reports holds the answers of one connection.
@@ -40,8 +46,9 @@ type Report struct {
 	Sub *conn.Subscription
 	// Started is the time of a push consumer's creation, in ms, or 0.
 	Started int64
-	// Unread lists the queues that it has taken, and from which it has got no message yet.
-	Unread []int32
+	// Unread has the queues from which it has got no message since it took them. It is true for those that it took at
+	// its start. It may have held and read the others before.
+	Unread map[int32]bool
 }
 
 type report struct {
@@ -81,7 +88,7 @@ func (svc *Service) AskSubscription(c reactor.Conn, group, topic string, version
 }
 
 func (svc *Service) readReport(info *body.ConsumerRunningInfo, topic string, version int64) Report {
-	var r Report
+	r := Report{Unread: map[int32]bool{}}
 	for _, sd := range info.SubscriptionSet {
 		if sd != nil && sd.Topic == topic && sd.SubVersion >= version &&
 			len(sd.SubString)+len(sd.ExpressionType) <= maxReportedBytes {
@@ -89,18 +96,21 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, topic string, ver
 			r.Sub, _ = conn.NewSubscription(cloneSubscription(sd)) // its pulls get the error
 		}
 	}
-	if info.Properties[body.RunningConsumeType] == string(body.ConsumePassively) { // others choose their offsets
+	if info.Properties[body.RunningConsumeType] == string(body.ConsumePassively) &&
+		info.Properties["consumeFromWhere"] != string(body.FromTimestamp) { // others choose their offsets
 		r.Started, _ = strconv.ParseInt(info.Properties[body.RunningConsumerStartTimestamp], 10, 64)
 	}
 	var pulledAt int64 // its clock's time just now, since a pull has prompted the question
 	for mq, q := range info.MQTable {
-		if mq.Topic == topic && q != nil {
+		here := mq.BrokerName == svc.o.Config.Broker().BrokerName ||
+			strings.HasPrefix(mq.BrokerName, codec.LogicalQueueBrokerPrefix)
+		if here && mq.Topic == topic && q != nil && !q.Dropped {
 			if pulledAt = max(pulledAt, q.LastPullTimestamp); isUnread(q) && len(r.Unread) < maxUnread {
-				r.Unread = append(r.Unread, mq.QueueID)
+				r.Unread[mq.QueueID] = q.LastLockTimestamp-r.Started <= startMillis
 			}
 		}
 	}
-	if behind := svc.o.Clock.Millis() - pulledAt; r.Started > 0 && pulledAt > 0 && (behind < 0 || behind > maxDelayMillis) {
+	if behind := svc.o.Clock.Millis() - pulledAt; r.Started > 0 && pulledAt > 0 && (behind < 0 || behind > pullTimeoutMillis) {
 		r.Started += behind
 	}
 	return r
@@ -109,7 +119,7 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, topic string, ver
 // isUnread relies on the Java client, which sets both times when it takes a queue, and renews no lock while it broadcasts.
 func isUnread(q *body.ProcessQueueInfo) bool {
 	gap := q.LastLockTimestamp - q.LastConsumeTimestamp
-	return q.CachedMsgCount+q.TransactionMsgCount == 0 && q.LastConsumeTimestamp > 0 && 0 <= gap && gap <= maxDelayMillis
+	return q.CachedMsgCount+q.TransactionMsgCount == 0 && q.LastConsumeTimestamp > 0 && 0 <= gap && gap <= maxPauseMillis
 }
 
 func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, first bool) {

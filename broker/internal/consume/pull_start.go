@@ -2,7 +2,6 @@ package consume
 
 import (
 	"math"
-	"slices"
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/clients"
@@ -74,11 +73,13 @@ const never int64 = math.MaxInt64
 
 // reportedStart returns from when on a consumer is owed the messages of a queue: from its creation, if it has got none of
 // them. It may have the offset from another broker or connection, so only the client knows. The pull is parked to ask it.
-func (q *Pull) reportedStart(id int32) (since int64, parked bool) {
+// A queue that it took after its start counts only if it is new to the consumer.
+func (q *Pull) reportedStart(id int32, isNew bool) (since int64, parked bool) {
 	if !q.hasReport {
 		return never, !q.isLite() && !q.Header.Physical && q.Forwarded == 0 && q.awaitSubscription()
 	}
-	if r := clients.Reported(q.Conn, q.group.Name, q.topic.Name); r.Started > 0 && slices.Contains(r.Unread, id) {
+	r := clients.Reported(q.Conn, q.group.Name, q.topic.Name)
+	if atStart, unread := r.Unread[id]; r.Started > 0 && unread && (atStart || isNew) {
 		return max(r.Started, q.svc.o.Clock.Millis()-maxDiscoveryMillis), false
 	}
 	return never, false
@@ -94,8 +95,8 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 		return pullWouldWait, true
 	}
 	since, lastSkipped := never, st.StoreTimeOf(topic, id, q.Header.QueueOffset-1)
-	if lastSkipped >= q.svc.o.Clock.Millis()-maxDiscoveryMillis {
-		if since, done = q.reportedStart(id); done {
+	if young := q.svc.o.Clock.Millis() - maxDiscoveryMillis; lastSkipped >= young {
+		if since, done = q.reportedStart(id, pull.AtEnd && st.StoreTimeOf(topic, id, 0) >= young); done {
 			return pullParked, true
 		}
 	}
@@ -108,8 +109,8 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 	return outcome, false
 }
 
-// beginStatic is beginBroadcast for a logical queue, whose messages since the consumer's start may lie on the brokers that it
-// has moved from.
+// beginStatic is beginBroadcast for a logical queue, whose messages since the consumer's start may lie on the brokers that
+// it has moved from.
 func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	starts, _ := q.broadcastState()
 	if starts == nil {
@@ -120,7 +121,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	if !first {
 		return outcome, false
 	}
-	since, parked := q.reportedStart(id)
+	since, parked := q.reportedStart(id, pull.AtEnd)
 	if parked {
 		return pullParked, true
 	} else if pull.HeartbeatAt > 0 && pull.AtEnd {
@@ -147,9 +148,9 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 // staticStart returns the logical offset of the first message since a time.
 func (svc *Service) staticStart(queue *statictopic.Queue, since int64) (codec.QueueOffset, error) {
 	st, last := svc.o.Store, queue.Last()
-	if svc.o.StaticQueues.IsLocal(last) { // long after a move, the start must not depend on other brokers
+	if svc.o.StaticQueues.IsLocal(last) { // a start after the move must not depend on other brokers
 		first := st.MinOffset(queue.Topic, last.QueueID)
-		if born := st.StoreTimeOf(queue.Topic, last.QueueID, first); born > 0 && born < since-maxDiscoveryMillis {
+		if born := st.StoreTimeOf(queue.Topic, last.QueueID, first); born > 0 && born < since {
 			return last.Logical(st.OffsetByTime(queue.Topic, last.QueueID, since, store.BoundaryLower)), nil
 		}
 	}

@@ -20,6 +20,7 @@ type broadcaster struct {
 	started time.Time
 	skew    time.Duration // of its clock
 	hasRead bool
+	age     time.Duration // when it took the queue
 }
 
 func (c *broadcaster) connect(t *testing.T, b *Instance) {
@@ -28,14 +29,16 @@ func (c *broadcaster) connect(t *testing.T, b *Instance) {
 		started := c.started.Add(c.skew).UnixMilli()
 		queue := &body.ProcessQueueInfo{LastConsumeTimestamp: started, LastLockTimestamp: started,
 			LastPullTimestamp: time.Now().Add(c.skew).UnixMilli()}
+		idle := *queue
 		if c.hasRead {
 			queue.LastConsumeTimestamp++
 		}
 		resp := codec.NewResponse(req, codec.RespSuccess, "")
 		resp.Body, _ = body.Encode(&body.ConsumerRunningInfo{SubscriptionSet: Consumer(t, "g", 1, "T *").SubscriptionDataSet,
-			MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: "T"}: queue},
+			MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: "T", BrokerName: "broker-a"}: queue,
+				{Topic: "T", BrokerName: "broker-b"}: &idle},
 			Properties: map[string]string{body.RunningConsumeType: string(body.ConsumePassively),
-				body.RunningConsumerStartTimestamp: fmt.Sprint(started)}})
+				body.RunningConsumerStartTimestamp: fmt.Sprint(started - c.age.Milliseconds())}})
 		return resp
 	}
 }
@@ -72,13 +75,14 @@ func TestBroadcastGetsAllSinceItsStart(t *testing.T) {
 	f("slow clock", broadcaster{skew: -time.Hour}, restart, "first", "second")
 	f("fast clock", broadcaster{skew: time.Hour}, restart, "first", "second")
 	f("running consumer", broadcaster{hasRead: true}, restart, "second")
+	f("queue that was taken again", broadcaster{age: time.Hour}, restart, "second")
 	f("only another member's heartbeat", broadcaster{}, func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
 		send()
 		b.BroadcastAs(t, "other")
 		c.connect(t, b)
 		return b
 	}, "first", "second")
-	f("busy connection of a silent client", broadcaster{}, func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
+	f("silent, on a busy connection", broadcaster{}, func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
 		c.Peer = b.Dial()
 		for range broadcast.MaxEarly {
 			c.Do(LitePull(1, 0))
