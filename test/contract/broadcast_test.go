@@ -35,21 +35,50 @@ func (c *cell) listen() {
 			via, filter = client.New(client.Options{CallTimeout: patience, Log: quiet}), (&message{}).tag()
 			defer via.Close()
 		}
-		beat, err := body.Encode(&body.HeartbeatData{ClientID: fmt.Sprint("listener-", l.reconnects),
-			ConsumerDataSet: []*body.ConsumerData{{GroupName: "all-" + c.group, MessageModel: body.Broadcasting,
-				ConsumeType: body.ConsumePassively, ConsumeFromWhere: "CONSUME_FROM_FIRST_OFFSET",
-				SubscriptionDataSet: []*body.SubscriptionData{{Topic: c.topic, SubString: filter, ExpressionType: "TAG"}}}}})
-		require.NoError(c.t, err)
-		req := codec.NewRequest(codec.ReqHeartBeat)
-		req.Body = beat
-		_, err = via.Do(c.t.Context(), c.sys.addr("a"), req)
-		require.NoError(c.t, err)
+		c.greet(via, fmt.Sprint("listener-", l.reconnects), filter, "CONSUME_FROM_FIRST_OFFSET")
 		for _, at := range c.pulledQueues() {
 			l.read(c, via, at.id, filter)
 		}
 		for _, m := range c.messages {
 			require.Equal(c.t, filter == "*" || !m.unwanted, l.got[m.id], "whether the listener with %s got %+v", filter, *m)
 		}
+	}
+}
+
+func (c *cell) greet(via *client.Client, id, filter string, from body.ConsumeFromWhere) {
+	require.NoError(c.t, via.Heartbeat(c.t.Context(), c.sys.addr("a"), &body.HeartbeatData{ClientID: id,
+		ConsumerDataSet: []*body.ConsumerData{{GroupName: "all-" + c.group, MessageModel: body.Broadcasting,
+			ConsumeType: body.ConsumePassively, ConsumeFromWhere: from,
+			SubscriptionDataSet: []*body.SubscriptionData{{Topic: c.topic, SubString: filter, ExpressionType: "TAG"}}}}}))
+}
+
+// newClient returns a client with connections of its own.
+func (c *cell) newClient() *client.Client {
+	via := client.New(client.Options{CallTimeout: patience, Log: quiet})
+	c.t.Cleanup(func() { require.NoError(c.t, via.Close()) })
+	return via
+}
+
+// withNewListener calls send between the heartbeat of a listener that starts at the end and its request for that end.
+// The listener must get exactly those messages.
+func (c *cell) withNewListener(send func()) {
+	if len(c.listeners) == 0 {
+		send()
+		return
+	}
+	via, first := c.newClient(), len(c.messages)
+	c.greet(via, "newcomer", "*", body.FromLastOffset)
+	send()
+	c.awaitLag() // until all are in their queues
+	l := &listener{offsets: map[int32]codec.QueueOffset{}, got: map[int]bool{}}
+	for _, at := range c.pulledQueues() {
+		end, err := via.MaxOffset(c.t.Context(), c.sys.addr("a"), c.topic, at.id)
+		require.NoError(c.t, err)
+		l.offsets[at.id] = end
+		l.read(c, via, at.id, "*")
+	}
+	for _, m := range c.messages {
+		require.Equal(c.t, m.id >= first, l.got[m.id], "whether the listener that starts at the end got %+v", *m)
 	}
 }
 

@@ -5,13 +5,115 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"skylark/client"
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/protocol"
 )
 
-// Each routine change begins and ends with a group that has finished all messages.
+// change is a routine change. It begins with a group that has finished all messages, and leaves some to finishChange.
+type change struct {
+	name  string
+	begin func(*cell)
+}
 
-// removeQueues takes queues away, and then adds them again. Transactions are open in them, if the topic can have any.
+var changes = []change{
+	{"filter", (*cell).changeFilter},
+	{"visitor", (*cell).admitVisitor},
+	{"scope", (*cell).changeScope},
+	{"fewer-queues", (*cell).removeQueues},
+	{"reset", (*cell).replay},
+	{"made-again", (*cell).makeTopicAgain},
+	{"mode", (*cell).changeMode},
+	{"late-topic", (*cell).makeTopicLate},
+}
+
+func (c *cell) goThrough(list []change) {
+	for _, ch := range list {
+		c.beginChange(ch)
+		c.finishChange()
+	}
+}
+
+func (c *cell) beginChange(ch change) {
+	c.t.Log("change:", ch.name)
+	ch.begin(c)
+}
+
+// finishChange consumes what is left. Then it widens the filter or adds the queues again.
+func (c *cell) finishChange() {
+	c.drain()
+	if c.registered {
+		c.leave(c.sys.client, "member")
+		c.registered = false
+	}
+	if c.filter != "*" || c.removedQueues > 0 {
+		if c.filter = "*"; c.removedQueues > 0 {
+			c.removedQueues = 0
+			c.createTopic()
+		}
+		c.sendSome()
+		c.drain()
+	}
+	c.listen()
+}
+
+// join sends the heartbeat of a member to the brokers of the topic.
+func (c *cell) join(via *client.Client, id, filter string, version int64) {
+	member := &body.ConsumerData{GroupName: c.group, MessageModel: body.Clustering, ConsumeType: body.ConsumePop,
+		ConsumeFromWhere: body.FromLastOffset, SubscriptionDataSet: []*body.SubscriptionData{
+			{Topic: c.topic, SubString: filter, ExpressionType: "TAG", SubVersion: version}}}
+	if c.pulls {
+		member.ConsumeType = body.ConsumePassively
+	}
+	for _, broker := range c.brokers() {
+		require.NoError(c.t, via.Heartbeat(c.t.Context(), c.sys.addr(broker),
+			&body.HeartbeatData{ClientID: id, ConsumerDataSet: []*body.ConsumerData{member}}))
+	}
+}
+
+func (c *cell) leave(via *client.Client, id string) {
+	for _, broker := range c.brokers() {
+		_, err := via.Do(c.t.Context(), c.sys.addr(broker), protocol.NewRequest(codec.ReqUnregisterClient,
+			&codec.UnregisterClientRequestHeader{ClientID: id, ConsumerGroup: c.group}))
+		require.NoError(c.t, err)
+	}
+}
+
+// admitVisitor has a member with a newer filter, which matches nothing, come and go. Messages are sent during and after.
+func (c *cell) admitVisitor() {
+	if c.registered = c.pulls; c.registered {
+		c.consumer.connect()
+	}
+	via := c.newClient()
+	c.join(via, "visitor", "other", 2)
+	if !c.pulls { // a pop brings its filter along
+		c.filter = "other"
+		require.Empty(c.t, c.receive(1))
+		c.filter = "*"
+	}
+	c.sendToEachKey(false)
+	c.drain()
+	c.leave(via, "visitor")
+	c.withNewListener(func() { c.sendToEachKey(false) })
+}
+
+// makeTopicLate has a new group, which starts at the end, wait for a topic. Its first read comes after the first messages.
+func (c *cell) makeTopicLate() {
+	c.use(c.topic + "-late")
+	c.startsAtEnd = true
+	c.addListeners()
+	c.updateGroup()
+	c.join(c.sys.client, "member", "*", 1)
+	c.withNewListener(func() {
+		c.createTopic()
+		c.awaitRoute()
+		c.consumer.connect()
+		c.sendToEachKey(false)
+	})
+}
+
+// removeQueues takes queues away. Transactions are open in them, if the topic can have any.
 func (c *cell) removeQueues() {
 	switch c.kind.name {
 	case "priority", "lite", "static": // a message names its queue
@@ -27,11 +129,6 @@ func (c *cell) removeQueues() {
 		c.removeQueuesOfTransactions()
 	}
 	c.awaitLag()
-	c.drain()
-	c.removedQueues = 0
-	c.createTopic()
-	c.sendSome()
-	c.drain()
 }
 
 func (c *cell) removeQueuesOfTransactions() {
@@ -84,7 +181,6 @@ func (c *cell) replay() {
 	}
 	c.mayBeMoved = true
 	c.awaitLag()
-	c.drain()
 }
 
 // makeTopicAgain deletes the topic under its consumer.
@@ -102,7 +198,6 @@ func (c *cell) makeTopicAgain() {
 			c.commitThroughProxy(q.ID, q.Committed)
 		}
 	}
-	c.drain()
 }
 
 // commitThroughProxy commits an offset of the deleted topic one-way, as a member does that has sent no heartbeat yet.
@@ -128,7 +223,7 @@ func (c *cell) sendToEachKey(unwanted bool) {
 	c.consumer.send(c.messages[len(c.messages)-keys:])
 }
 
-// changeFilter narrows the filter, and widens it again.
+// changeFilter narrows the filter.
 func (c *cell) changeFilter() {
 	if c.kind.name == "lite" || c.kind.name == "batch" && c.pulls { // the broker does not filter those
 		return
@@ -139,10 +234,6 @@ func (c *cell) changeFilter() {
 	for range 8 { // so that one follows in each queue, also where the proxy picks it
 		c.sendToEachKey(false)
 	}
-	c.drain()
-	c.filter = "*"
-	c.sendSome()
-	c.drain()
 }
 
 // changeScope changes between the orders by key and by queue while messages are open.
@@ -155,8 +246,9 @@ func (c *cell) changeScope() {
 		c.work(c.receive(8))
 		c.byKey = !c.byKey
 		c.updateGroup()
-		c.work(c.receive(32))
-		c.drain()
+		if c.work(c.receive(32)); i == 0 {
+			c.drain()
+		}
 	}
 }
 
@@ -169,5 +261,4 @@ func (c *cell) changeMode() {
 		c.consumer = newPopper(c)
 	}
 	c.consumer.connect()
-	c.drain()
 }

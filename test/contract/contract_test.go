@@ -45,13 +45,16 @@ type run struct {
 	cells map[string]*cell
 }
 
-// phase runs f in each cell that has not failed.
-func (r *run) phase(name string, f func(*cell)) {
+// phase runs f, and then the listeners.
+func (r *run) phase(name string, f func(*cell)) { r.each(name, func(c *cell) { f(c); c.listen() }) }
+
+// each runs f in each cell that has not failed.
+func (r *run) each(name string, f func(*cell)) {
 	var wg sync.WaitGroup
 	var failed sync.Map
 	for cellName, c := range r.cells {
 		wg.Go(func() {
-			if !r.t.Run(cellName+"/"+name, func(t *testing.T) { c.t = t; f(c); c.listen() }) {
+			if !r.t.Run(cellName+"/"+name, func(t *testing.T) { c.t = t; f(c) }) {
 				failed.Store(cellName, nil)
 			}
 		})
@@ -68,9 +71,10 @@ func runSeed(t *testing.T, seed uint64) {
 	for i, p := range protocols {
 		for j, k := range kinds {
 			if name := p.name + "/" + k.name; regexp.MustCompile(*only).MatchString(name) {
-				c := &cell{sys: sys, rand: rand.New(rand.NewPCG(seed, uint64(1+i*len(kinds)+j))), kind: k, pulls: p.name == "pull",
-					topic: p.name + "-" + k.name, group: "g-" + p.name + "-" + k.name, filter: "*", byKey: k.name == "keyed"}
-				c.consumer, r.cells[name] = p.new(c), c
+				c := &cell{sys: sys, rand: rand.New(rand.NewPCG(seed, uint64(1+i*len(kinds)+j))), kind: k, newConsumer: p.new,
+					cut: (int(seed) + i + j) % len(changes)}
+				c.use(p.name + "-" + k.name)
+				r.cells[name] = c
 			}
 		}
 	}
@@ -78,13 +82,7 @@ func runSeed(t *testing.T, seed uint64) {
 	r.phase("start", func(c *cell) { c.begin(seed) })
 	for life := range uint64(2) {
 		r.phase("backlog", func(c *cell) { c.updateGroup(); c.leaveBacklog() })
-		if *replicated && life == 0 {
-			sys.quorum.failOver()
-		} else if *replicated {
-			sys.quorum.killAll()
-		}
-		sys.stop()
-		sys.start(settings(random, seed+life+1))
+		sys.restart(life == 0, settings(random, seed+life+1))
 		r.phase("restart", func(c *cell) {
 			require.Equal(c.t, len(c.open()), c.lag(), "the lag before a consumer is back")
 			c.consumer.connect()
@@ -95,12 +93,23 @@ func runSeed(t *testing.T, seed uint64) {
 	r.phase("backlog", (*cell).leaveBacklog)
 	sys.change(fmt.Sprintf("enableRetryTopicV2=%t enablePopBufferMerge=%t", seed%2 != 0, random.IntN(2) == 0))
 	r.phase("change", func(c *cell) { c.updateGroup(); c.drain() })
-	r.phase("filter", (*cell).changeFilter)
-	r.phase("scope", (*cell).changeScope)
-	r.phase("fewer-queues", (*cell).removeQueues)
-	r.phase("reset", (*cell).replay)
-	r.phase("made-again", (*cell).makeTopicAgain)
-	r.phase("mode", (*cell).changeMode)
+	// One restart meets all changes, because it finds each cell in the middle of another.
+	r.each("before-cut", func(c *cell) { c.goThrough(changes[:c.cut]); c.beginChange(changes[c.cut]) })
+	sys.restart(seed%2 != 0, settings(random, seed+1))
+	r.each("after-cut", func(c *cell) {
+		c.t.Log("the restart came during:", changes[c.cut].name)
+		c.consumer.connect()
+		c.finishChange()
+		c.goThrough(changes[c.cut+1:])
+	})
+}
+
+// use gives the cell a new topic, group and consumer. It does not tell the servers.
+func (c *cell) use(topic string) {
+	*c = cell{t: c.t, sys: c.sys, rand: c.rand, kind: c.kind, newConsumer: c.newConsumer, cut: c.cut,
+		topic: topic, group: "g-" + topic, filter: "*", byKey: c.kind.name == "keyed"}
+	c.consumer = c.newConsumer(c)
+	_, c.pulls = c.consumer.(*puller)
 }
 
 // begin lets the group read each queue once, and then consume the largest messages. Those of one kind of topic, which

@@ -76,6 +76,8 @@ type cell struct {
 	pulls        bool
 	topic, group string
 	consumer     consumer
+	newConsumer  func(*cell) consumer
+	cut          int // the index of the change that a restart interrupts
 	listeners    []*listener
 
 	messages []*message
@@ -85,6 +87,8 @@ type cell struct {
 	filter        string
 	byKey         bool
 	hasPopped     bool // before it began to pull
+	startsAtEnd   bool // where the group has no offset
+	registered    bool // its pulls rely on the filter in its heartbeat
 	removedQueues int
 	recreated     bool
 	mayBeMoved    bool // a pull may be told to go on at another offset

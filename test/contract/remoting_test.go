@@ -43,7 +43,11 @@ type pulledQueue struct {
 
 func newPuller(c *cell) consumer { return &puller{c, map[place]*pulledQueue{}} }
 
-func (p *puller) connect() {}
+func (p *puller) connect() {
+	if p.registered {
+		p.join(p.sys.client, "member", p.filter, 1)
+	}
+}
 
 func (p *puller) send(list []*message) { p.sendRemoting(list) }
 
@@ -70,6 +74,8 @@ func (p *puller) pull(at place, most int, wait bool) (got []delivery) {
 		if p.queues[at] = q; p.hasPopped {
 			q.next, _ = p.sys.client.ConsumerOffset(p.t.Context(), p.sys.addr(at.broker), p.group, at.topic, at.id) // or 0
 			q.next = max(q.next, 0)
+		} else if p.startsAtEnd {
+			q.next = p.offsetOrEnd(at)
 		}
 	}
 	if p.kind.ordered && len(q.open) > 0 {
@@ -80,7 +86,7 @@ func (p *puller) pull(at place, most int, wait bool) (got []delivery) {
 	if wait {
 		req.Suspend = pollTime
 	}
-	res, err := p.sys.client.Pull(p.t.Context(), p.sys.addr(at.broker), req)
+	res, err := p.request(p.sys.addr(at.broker), req)
 	if client.IsResponse(err, codec.RespTopicNotExist) && codec.IsLMQ(at.topic) {
 		return nil
 	}
@@ -114,6 +120,30 @@ func (p *puller) pull(at place, most int, wait bool) (got []delivery) {
 	}
 	p.commit(at)
 	return got
+}
+
+func (p *puller) offsetOrEnd(at place) codec.QueueOffset {
+	offset, err := p.sys.client.ConsumerOffset(p.t.Context(), p.sys.addr(at.broker), p.group, at.topic, at.id)
+	if client.IsResponse(err, codec.RespQueryNotFound) {
+		offset, err = p.sys.client.MaxOffset(p.t.Context(), p.sys.addr(at.broker), at.topic, at.id)
+	}
+	require.NoError(p.t, err)
+	return offset
+}
+
+// request leaves a registered filter out of the pull, as Java's push consumer does.
+func (p *puller) request(addr string, r client.PullRequest) (*client.PullResult, error) {
+	if !p.registered || r.Topic != p.topic {
+		return p.sys.client.Pull(p.t.Context(), addr, r)
+	}
+	req := protocol.NewPull(codec.PullMessageHeader{
+		ConsumerGroup: []byte(r.Group), Topic: []byte(r.Topic), QueueID: r.QueueID, QueueOffset: r.QueueOffset,
+		MaxMsgNums: r.MaxMsgNums, SuspendTimeoutMillis: r.Suspend.Milliseconds(), SubVersion: 1})
+	req.SetInt("sysFlag", int64(codec.PullFlagSuspend))
+	req.Fields = slices.DeleteFunc(req.Fields, func(f codec.Field) bool { return string(f.Key) == "subscription" })
+	resp, err := p.sys.client.Call(p.t.Context(), addr, req)
+	require.NoError(p.t, err)
+	return client.ParsePull(resp)
 }
 
 func (p *puller) commit(at place) {
@@ -176,6 +206,9 @@ func (p popper) receive(broker, attemptID string, most int) (got []delivery) {
 		QueueID: -1, MaxMsgNums: int32(most), InvisibleTime: invisibleTime.Milliseconds(), PollTime: pollTime.Milliseconds(),
 		BornTime: time.Now().Add(patience).UnixMilli(), Order: p.kind.ordered, AttemptID: attemptID, Exp: p.filter,
 		ExpType: "TAG"})
+	if p.startsAtEnd {
+		req.SetInt("initMode", codec.ConsumeInitModeMax)
+	}
 	if p.kind.name == "lite" {
 		req = protocol.NewRequest(codec.ReqPopLiteMessage, &codec.PopLiteMessageRequestHeader{ClientID: "client",
 			ConsumerGroup: p.group, Topic: p.topic, MaxMsgNum: int32(most), InvisibleTime: invisibleTime.Milliseconds(),

@@ -113,6 +113,17 @@ func (s *system) start(settings string) {
 	require.NoError(t, err)
 }
 
+// restart stops and starts the servers. Of a quorum it kills the master or all replicas.
+func (s *system) restart(onlyMaster bool, settings string) {
+	if s.quorum != nil && onlyMaster {
+		s.quorum.failOver()
+	} else if s.quorum != nil {
+		s.quorum.killAll()
+	}
+	s.stop()
+	s.start(settings)
+}
+
 // change gives the running brokers other settings.
 func (s *system) change(settings string) {
 	for name := range s.ports {
