@@ -28,8 +28,17 @@ func TestRoutineChanges(t *testing.T) {
 				sources: []string{"changes"}})
 			sys := startSystem(t, w)
 			program = append(program, "push-version", "push-popped", "poll-popped")
-			for _, kind := range []string{"push", "orderly", "poll", "broadcast"} {
-				program = append(program, kind+"-visitor", kind+"-late", kind+"-resize", kind+"-again")
+			kinds := []string{"push", "orderly", "poll", "broadcast"}
+			if version == javaoracle.Version55 {
+				kinds = append(kinds, "pop")
+				// A topic that does not exist can have no mode. Consumers that assign their own queues still pull.
+				req := codec.NewRequest(codec.ReqUpdateBrokerConfig)
+				req.Body = []byte("defaultMessageRequestMode=POP")
+				_, err := sys.Client.Do(t.Context(), sys.broker, req)
+				require.NoError(t, err)
+			}
+			for _, kind := range kinds {
+				program = append(program, kind+"-visitor", kind+"-late", kind+"-resize", kind+"-again", kind+"-reset")
 			}
 			leaveRetries(t, sys, "push-popped")
 			leaveRetries(t, sys, "poll-popped")

@@ -25,6 +25,7 @@ public final class Changes {
     private final BlockingQueue<String> received = new LinkedBlockingQueue<>();
     private final Set<String> awaited = new TreeSet<>();
     private DefaultMQPushConsumer push;
+    private volatile boolean pulled;
 
     private Changes(String kind, String change) {
         this.kind = kind;
@@ -33,6 +34,7 @@ public final class Changes {
 
     public static void main(String[] args) throws Exception {
         producer.setSendMsgTimeout(30_000);
+        producer.setMqClientApiTimeout(30_000);
         producer.start();
         var runs = new LinkedHashMap<String, Future<?>>();
         var pool = Executors.newCachedThreadPool();
@@ -42,6 +44,7 @@ public final class Changes {
                         "late", Changes::lateTopic,
                         "resize", Changes::resize,
                         "again", Changes::topicMadeAgain,
+                        "reset", Changes::reset,
                         "version", Changes::skippedHeartbeat,
                         "popped", Changes::retriesOfPop);
         for (String arg : args) {
@@ -104,6 +107,17 @@ public final class Changes {
         await();
     }
 
+    /** Moves the running member back over messages that it has consumed. */
+    private void reset() throws Exception {
+        begin(2);
+        if (!kind.equals("broadcast")) awaitOutput("group list", name + " +1 +0 ");
+        received.clear();
+        admin("group reset NAME NAME --to earliest -y");
+        for (int i = 0; i < 6; i++) awaited.add("first" + i);
+        send("after", 2, 0);
+        await();
+    }
+
     /** A rebalance raises the version in this way, and skips its heartbeat if another is under way. */
     private void skippedHeartbeat() throws Exception {
         begin(1);
@@ -135,6 +149,7 @@ public final class Changes {
 
     private void configure(ClientConfig c, String tag) {
         c.setInstanceName(name + tag);
+        c.setMqClientApiTimeout(30_000); // all members start at once, and start() throws if a route is late
         c.setPollNameServerInterval(REFRESH_MILLIS);
         c.setHeartbeatBrokerInterval(name.endsWith("version") ? 600_000 : 30_000);
     }
@@ -159,6 +174,9 @@ public final class Changes {
         if (kind.equals("broadcast")) { // the class has moved between the versions
             c.setMessageModel(Enum.valueOf(c.getMessageModel().getDeclaringClass(), "BROADCASTING"));
         }
+        if (kind.equals("pop")) { // 4.9 lacks the method
+            c.getClass().getMethod("setClientRebalance", boolean.class).invoke(c, false);
+        }
         MessageListenerOrderly orderly = (batch, context) -> note(batch) ? ConsumeOrderlyStatus.SUCCESS : null;
         MessageListenerConcurrently concurrent =
                 (batch, context) -> note(batch) ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : null;
@@ -169,6 +187,7 @@ public final class Changes {
     }
 
     private boolean note(List<MessageExt> batch) {
+        if (batch.stream().anyMatch(m -> m.getProperty("POP_CK") == null)) pulled = true;
         return batch.stream().allMatch(m -> received.add(new String(m.getBody())));
     }
 
@@ -187,6 +206,7 @@ public final class Changes {
             if (body == null) throw new AssertionError("missed: " + awaited);
             awaited.remove(body);
         }
+        if (kind.equals("pop") && pulled) throw new AssertionError("it pulls");
     }
 
     private void awaitOutput(String line, String pattern) throws Exception {
