@@ -13,6 +13,7 @@ import (
 	"skylark/broker/group"
 	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/passedover"
+	"skylark/broker/internal/resets"
 	"skylark/broker/internal/stale"
 	"skylark/broker/internal/tablefile"
 	"skylark/broker/internal/tasks"
@@ -41,6 +42,7 @@ type tables struct {
 	offsets       *offset.Manager
 	stale         *stale.Table
 	passedOver    *passedover.Tracker
+	resets        *resets.Table
 	filters       *consumerfilter.Manager
 	locks         *lock.RebalanceLockManager
 	modes         *pop.ModeManager
@@ -70,6 +72,7 @@ func (b *Broker) loadTables(fs vfs.FS, configDir string, levels schedule.Levels,
 	b.offsets = offset.New(offset.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
 		VersionStep: offsetVersionStep(b.o.Config.Snapshot()), Durable: func() error { return b.receive.FlushLog() },
 		EnableLmq: sc.EnableLmq, ConsumedBefore: b.stale.Consumed})
+	b.resets = resets.Open(b.o.FS, configDir, b.offsets, b.log)
 	b.locks = lock.New(lock.Options{Clock: b.o.Clock, Log: b.log, MaxLive: tasks.Millis(b.o.Config.Own().LockMaxLiveTime),
 		FS: b.o.FS, File: path.Join(configDir, "queueLocks.json")})
 	b.modes = pop.NewModeManager(b.o.FS, configDir, b.log)
@@ -113,6 +116,7 @@ const filterSaveInterval = 10 * time.Second
 // savePeriodically saves the tables that are not written at each change.
 func (t *tables) savePeriodically(g *tasks.Group, c *config.BrokerConfig, log *slog.Logger) {
 	g.Every(tasks.Millis(c.FlushConsumerOffsetInterval), func() {
+		t.resets.Save()
 		t.passedOver.Save() // before the offsets that have passed those messages
 		if err := t.offsets.Save(); err != nil {
 			log.Error("consumer offsets not written", "error", err)

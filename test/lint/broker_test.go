@@ -16,7 +16,7 @@ import (
 // brokerLayers orders the packages under broker/internal. Each may import only those of earlier layers.
 var brokerLayers = [][]string{
 	{"msgprop", "history", "refusal", "tasks", "local", "tablefile", "state", "stale", "waiting"},
-	{"durable", "retries", "passedover", "registry", "horizon"},
+	{"durable", "retries", "passedover", "resets", "registry", "horizon"},
 	{"backfill", "clients", "delivery", "escape", "lite", "polling", "static"},
 	{"produce", "consume", "mirror", "retire"},
 	{"receive", "admit"},

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/resets"
 	"skylark/codec"
 )
 
@@ -23,10 +24,34 @@ func (svc *Service) CommitOffset(h *codec.UpdateConsumerOffsetRequestHeader, rem
 		return refusal.Newf(codec.RespInvalidParameter, "queueId %d is illegal, topic %s has %d queues",
 			h.QueueID, h.Topic, n)
 	}
-	if svc.o.Config.Broker().UseServerSideResetOffset && svc.o.Offsets.HasReset(h.Topic, h.ConsumerGroup, h.QueueID) {
+	anyone := func() string { return "" }
+	if svc.o.Config.Broker().UseServerSideResetOffset && svc.hasReset(h.Topic, h.ConsumerGroup, h.QueueID, anyone) {
 		return ErrOffsetReset
 	}
 	return svc.o.Offsets.Commit(remote, h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
+}
+
+func (svc *Service) hasReset(topic, group string, id int32, clientID func() string) bool {
+	return svc.o.Offsets.HasReset(topic, group, id) ||
+		svc.o.Resets.Has(resets.Queue{Topic: topic, Group: group, ID: id}, clientID)
+}
+
+// takeReset returns the offset to which an operator has moved the client, once.
+func (q *Pull) takeReset() (codec.QueueOffset, bool) {
+	queue := resets.Queue{Topic: q.topic.Name, Group: q.group.Name, ID: q.Header.QueueID}
+	own, pending := q.svc.o.Resets.Take(queue, q.clientID)
+	if at, marked := q.svc.o.Offsets.TakeReset(queue.Topic, queue.Group, queue.ID); marked {
+		return at, true
+	}
+	return own, pending && own != q.Header.QueueOffset
+}
+
+// clientID is empty unless a heartbeat has come on the pull's connection.
+func (q *Pull) clientID() string {
+	if members := q.svc.o.Consumers.Get(q.group.Name); members != nil {
+		return members.IDOf(q.Conn)
+	}
+	return ""
 }
 
 // QueryOffset returns the offset at which a group continues in a queue.

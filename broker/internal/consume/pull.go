@@ -170,7 +170,7 @@ func (q *Pull) serve() pullOutcome {
 	if outcome, done := q.correctStart(); done {
 		return outcome
 	}
-	if at, reset := svc.o.Offsets.TakeReset(q.topic.Name, q.group.Name, h.QueueID); reset {
+	if at, reset := q.takeReset(); reset {
 		return q.moveTo(at, store.GetOffsetReset)
 	}
 	// An orderly consumer of Java 4 pulls at -1 if its offset query has failed. Moved to the queue's first offset, it would

@@ -15,6 +15,7 @@ import (
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/passedover"
+	"skylark/broker/internal/resets"
 	"skylark/broker/internal/retries"
 	"skylark/broker/internal/stale"
 	"skylark/broker/internal/static"
@@ -67,6 +68,7 @@ type Options struct {
 	Delivery   *delivery.Service
 	Durable    *durable.Waiter
 	PassedOver *passedover.Tracker
+	Resets     *resets.Table
 	Retries    *retries.Filters
 
 	// Route asks the name servers.

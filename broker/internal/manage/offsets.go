@@ -6,6 +6,7 @@ import (
 	"skylark/broker/conn"
 	"skylark/broker/hold"
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/resets"
 	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -58,13 +59,19 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 			table[svc.o.Self.Queue(t.Name, id)] = svc.offsetAt(t.Name, id, h.Timestamp)
 		}
 	}
+	var members []string
+	if cg := svc.o.Consumers.Get(h.Group); cg != nil && cg.Broadcasting() {
+		members = cg.IDs()
+	}
 	for q, at := range table {
 		if err := svc.o.Offsets.AssignReset(q.Topic, h.Group, q.QueueID, at); err != nil {
 			return nil, err
 		}
+		svc.o.Resets.Add(resets.Queue{Topic: q.Topic, Group: h.Group, ID: q.QueueID}, at, members)
 		svc.o.Pop.Moved(q.Topic, h.Group, q.QueueID, at)
 		svc.o.Hold.WakeQueue(hold.Key{Topic: q.Topic, QueueID: q.QueueID})
 	}
+	svc.o.Resets.Save()
 	if err := svc.o.Offsets.Save(); err != nil {
 		return nil, err
 	}

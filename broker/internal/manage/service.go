@@ -17,6 +17,7 @@ import (
 	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/passedover"
+	"skylark/broker/internal/resets"
 	"skylark/broker/internal/retries"
 	"skylark/broker/lock"
 	"skylark/broker/offset"
@@ -61,6 +62,7 @@ type Options struct {
 		RuntimeInfo(into map[string]string)
 	}
 	PassedOver *passedover.Tracker
+	Resets     *resets.Table
 	Retries    *retries.Filters
 	Produce    interface {
 		Drain()

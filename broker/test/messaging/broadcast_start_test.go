@@ -92,3 +92,17 @@ func TestBroadcastGetsAllSinceItsStart(t *testing.T) {
 		return b
 	}, "first", "second")
 }
+
+func TestResetReachesEveryBroadcaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.SendN("T", 0, 5)
+		Elapse(time.Second)
+		members := []*Peer{b.Dial().BroadcastAs(t, "a"), b.Dial().BroadcastAs(t, "b")}
+		b.MustCall(codec.ReqInvokeBrokerToResetOffset, &codec.ResetOffsetRequestHeader{Topic: "T", Group: "g", QueueID: -1}, nil)
+		for _, c := range members {
+			require.Equal(t, AllFive, c.ReadFrom(5))
+			require.Empty(t, c.ReadFrom(5))
+		}
+	})
+}
