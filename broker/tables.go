@@ -72,7 +72,7 @@ func (b *Broker) loadTables(fs vfs.FS, configDir string, levels schedule.Levels,
 	b.offsets = offset.New(offset.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
 		VersionStep: offsetVersionStep(b.o.Config.Snapshot()), Durable: func() error { return b.receive.FlushLog() },
 		EnableLmq: sc.EnableLmq, ConsumedBefore: b.stale.Consumed})
-	b.resets = resets.Open(b.o.FS, configDir, b.offsets, b.log)
+	b.resets = resets.Open(b.o.FS, configDir, b.offsets, b.o.Clock, b.log)
 	b.locks = lock.New(lock.Options{Clock: b.o.Clock, Log: b.log, MaxLive: tasks.Millis(b.o.Config.Own().LockMaxLiveTime),
 		FS: b.o.FS, File: path.Join(configDir, "queueLocks.json")})
 	b.modes = pop.NewModeManager(b.o.FS, configDir, b.log)

@@ -24,12 +24,14 @@ func (svc *Service) CommitOffset(h *codec.UpdateConsumerOffsetRequestHeader, rem
 		return refusal.Newf(codec.RespInvalidParameter, "queueId %d is illegal, topic %s has %d queues",
 			h.QueueID, h.Topic, n)
 	}
-	anyone := func() string { return "" }
 	if svc.o.Config.Broker().UseServerSideResetOffset && svc.hasReset(h.Topic, h.ConsumerGroup, h.QueueID, anyone) {
 		return ErrOffsetReset
 	}
 	return svc.o.Offsets.Commit(remote, h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
 }
+
+// anyone stands for a client that is not known.
+func anyone() string { return "" }
 
 func (svc *Service) hasReset(topic, group string, id int32, clientID func() string) bool {
 	return svc.o.Offsets.HasReset(topic, group, id) ||
@@ -43,7 +45,9 @@ func (q *Pull) takeReset() (codec.QueueOffset, bool) {
 	if at, marked := q.svc.o.Offsets.TakeReset(queue.Topic, queue.Group, queue.ID); marked {
 		return at, true
 	}
-	return own, pending && own != q.Header.QueueOffset
+	h := &q.Header
+	there := h.QueueOffset == own && (h.SysFlag&codec.PullFlagCommitOffset == 0 || h.CommitOffset == own)
+	return own, pending && !there && !q.svc.o.Self.IsSlave()
 }
 
 // clientID is empty unless a heartbeat has come on the pull's connection.

@@ -85,6 +85,12 @@ func (q *Pull) reportedStart(id int32, isNew bool) (since int64, parked bool) {
 	return never, false
 }
 
+// isYoung reports whether a client may only just have found a queue. It may wait for the disk.
+func (svc *Service) isYoung(topic string, id int32) bool {
+	st := svc.o.Store
+	return st.MaxOffset(topic, id) <= 0 || st.StoreTimeOf(topic, id, 0) >= svc.o.Clock.Millis()-maxDiscoveryMillis
+}
+
 // beginBroadcast leads a broadcasting consumer's first pull of a queue back to the first message since its start.
 func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done bool) {
 	st, group, topic, id := q.svc.o.Store, q.group.Name, q.topic.Name, q.Header.QueueID
@@ -95,8 +101,8 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 		return pullWouldWait, true
 	}
 	since, lastSkipped := never, st.StoreTimeOf(topic, id, q.Header.QueueOffset-1)
-	if young := q.svc.o.Clock.Millis() - maxDiscoveryMillis; lastSkipped >= young {
-		if since, done = q.reportedStart(id, pull.AtEnd && st.StoreTimeOf(topic, id, 0) >= young); done {
+	if lastSkipped >= q.svc.o.Clock.Millis()-maxDiscoveryMillis {
+		if since, done = q.reportedStart(id, q.svc.isYoung(topic, id)); done {
 			return pullParked, true
 		}
 	}
@@ -121,7 +127,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	if !first {
 		return outcome, false
 	}
-	since, parked := q.reportedStart(id, pull.AtEnd)
+	since, parked := q.reportedStart(id, pull.AtEnd || q.hasReport && svc.isYoung(queue.Topic, queue.Head.QueueID))
 	if parked {
 		return pullParked, true
 	} else if pull.HeartbeatAt > 0 && pull.AtEnd {

@@ -22,8 +22,7 @@ func newService(t *testing.T, e *servicetest.Env) *Service {
 	svc := New(Options{Statics: e.Statics, Durable: e.Durable,
 		Config: e.Config, Clock: e.Clock, Log: e.Log, Self: e.Self, Tasks: e.Tasks, Readers: e.Readers,
 		Latency: e.Latency, Store: e.Store, Stats: e.Stats, Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets,
-		Resets: resets.Open(e.FS, "/", e.Offsets, e.Log),
-
+		Resets:  resets.Open(e.FS, "/", e.Offsets, e.Clock, e.Log),
 		Filters: e.Filters, Modes: e.Modes, Consumers: e.Clients.Consumers(), Subscriptions: e.Subscriptions, Cold: e.Cold,
 		Clients: e.Clients, Delivery: e.Delivery, Retries: e.Retries, Stale: e.Stale})
 	e.OnArrival(svc.Arrived)

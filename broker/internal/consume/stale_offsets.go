@@ -131,7 +131,7 @@ func (svc *Service) positionsIn(topic string) stale.Deletion {
 func (svc *Service) spanOf(group, topic string, id int32, end codec.QueueOffset) stale.Span {
 	committed, hasCommitted := svc.o.Offsets.Query(group, topic, id)
 	switch pulled, hasPulled := svc.o.Offsets.QueryPull(group, topic, id); {
-	case svc.o.Offsets.HasReset(topic, group, id):
+	case svc.hasReset(topic, group, id, anyone):
 		return stale.Span{To: end}
 	case !hasPulled || svc.o.Config.Broker().SlaveReadEnable:
 		return stale.Span{From: max(committed, 0), To: end}

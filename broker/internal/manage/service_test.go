@@ -34,9 +34,7 @@ func newService(t *testing.T, e *servicetest.Env) (*Service, *peers) {
 	t.Cleanup(parked.Close)
 	pops := receive.New(receive.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,
 		Self: e.Self, Tasks: e.Tasks, InFlight: e.InFlight, Readers: e.Readers, Store: e.Store, Stats: e.Stats,
-		Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets,
-		Resets:        resets.Open(e.FS, "/", e.Offsets, e.Log),
-		Consumers:     e.Clients.Consumers(),
+		Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets, Consumers: e.Clients.Consumers(),
 		Subscriptions: e.Subscriptions, Clients: e.Clients, Delivery: e.Delivery, Retries: e.Retries,
 		Escape: &escape.Bridge{}}).Engine()
 	sends := produce.New(produce.Options{Config: e.Config})
@@ -46,8 +44,7 @@ func newService(t *testing.T, e *servicetest.Env) (*Service, *peers) {
 	return New(Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Self: e.Self, Durable: e.Durable,
 		ForgetSendBacks: func(string) {},
 		Store:           e.Store, Stats: e.Stats, Topics: e.Topics, Statics: e.Statics, Groups: e.Groups, Offsets: e.Offsets,
-		Resets: resets.Open(e.FS, "/", e.Offsets, e.Log),
-
+		Resets:  resets.Open(e.FS, "/", e.Offsets, e.Clock, e.Log),
 		Filters: e.Filters, Locks: e.Locks, Consumers: e.Clients.Consumers(), Hold: parked, Pop: pops,
 		Delivery: e.Delivery, Retries: e.Retries, Produce: sends, Cluster: p, RegisterTopics: p.register,
 		Horizons: horizons}), p

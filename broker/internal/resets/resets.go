@@ -14,9 +14,13 @@ import (
 
 	"skylark/broker/offset"
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/internal/persist"
 	"skylark/internal/vfs"
 )
+
+// waitMillis is how long running consumers have to pull. One that comes later has started anew, or has read elsewhere.
+const waitMillis = 10 * 60_000
 
 // Queue is a consumer group's queue.
 type Queue struct {
@@ -25,7 +29,7 @@ type Queue struct {
 	ID    int32  `json:"queueId"`
 }
 
-// reset counts for as long as the group's offset is At.
+// reset counts for waitMillis, and only while the group's offset is At.
 type reset struct {
 	Queue
 	At codec.QueueOffset `json:"offset"`
@@ -33,11 +37,13 @@ type reset struct {
 	Members []string `json:"members,omitempty"`
 	// loaded says that it stands in for the mark of the last run.
 	loaded bool
+	since  int64 // steady ms, when it was added or loaded
 }
 
 // Table has at most one reset for each offset.
 type Table struct {
 	offsets *offset.Manager
+	clock   clock.Clock
 	file    persist.JSONTable[reset]
 	log     *slog.Logger
 	size    atomic.Int64
@@ -46,12 +52,12 @@ type Table struct {
 }
 
 // Open reads the resets of the last run.
-func Open(fsys vfs.FS, configDir string, offsets *offset.Manager, log *slog.Logger) *Table {
-	t := &Table{offsets: offsets, log: log, pending: map[Queue]reset{}}
+func Open(fsys vfs.FS, configDir string, offsets *offset.Manager, c clock.Clock, log *slog.Logger) *Table {
+	t := &Table{offsets: offsets, clock: c, log: log, pending: map[Queue]reset{}}
 	t.file.Init(fsys, path.Join(configDir, "pendingResets.json"))
 	if content := t.file.Read(persist.Main); content.Err == nil {
 		for _, r := range content.Value {
-			r.loaded = true
+			r.loaded, r.since = true, clock.Steady(c)
 			t.pending[r.Queue] = r
 		}
 	} else if !content.Missing() {
@@ -65,7 +71,7 @@ func Open(fsys vfs.FS, configDir string, offsets *offset.Manager, log *slog.Logg
 func (t *Table) Add(q Queue, at codec.QueueOffset, members []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.pending[q] = reset{Queue: q, At: at, Members: members}
+	t.pending[q] = reset{Queue: q, At: at, Members: members, since: clock.Steady(t.clock)}
 	t.changed()
 }
 
@@ -76,7 +82,7 @@ func (t *Table) changed() {
 
 func (t *Table) counts(r reset) bool {
 	at, ok := t.offsets.Query(r.Group, r.Topic, r.ID)
-	return ok && at == r.At
+	return ok && at == r.At && clock.Steady(t.clock)-r.since < waitMillis
 }
 
 // Has reports whether a client has yet to hear of a reset. Without any reset it costs one atomic load.

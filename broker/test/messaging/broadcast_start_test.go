@@ -49,9 +49,9 @@ func TestBroadcastGetsAllSinceItsStart(t *testing.T) {
 	f := func(name string, c broadcaster, start steps, want ...string) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, _ := StartWaiting(t, "")
+				b, _ := StartWaiting(t, "serverChannelMaxIdleTimeSeconds=1000\n")
 				sendTagged(b, "early")
-				Elapse(time.Second)
+				Elapse(3 * time.Minute)
 				c.started = time.Now()
 				c.connect(t, b)
 				sendTagged(start(t, b, &c, func() { sendTagged(b, "first"); Elapse(time.Second); c.AskEnd() }), "second")
@@ -99,10 +99,13 @@ func TestResetReachesEveryBroadcaster(t *testing.T) {
 		b.SendN("T", 0, 5)
 		Elapse(time.Second)
 		members := []*Peer{b.Dial().BroadcastAs(t, "a"), b.Dial().BroadcastAs(t, "b")}
+		b.Dial().BroadcastAs(t, "absent")
 		b.MustCall(codec.ReqInvokeBrokerToResetOffset, &codec.ResetOffsetRequestHeader{Topic: "T", Group: "g", QueueID: -1}, nil)
 		for _, c := range members {
 			require.Equal(t, AllFive, c.ReadFrom(5))
 			require.Empty(t, c.ReadFrom(5))
 		}
+		Elapse(11 * time.Minute)
+		require.Empty(t, b.Dial().BroadcastAs(t, "absent").ReadFrom(5))
 	})
 }
