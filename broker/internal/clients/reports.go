@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,6 +17,11 @@ import (
 // client for its subscriptions, because the next heartbeat may be 30 s away.
 
 const (
+	// HeartbeatWaitMillis is longer than a client's time between two heartbeats.
+	HeartbeatWaitMillis = 40_000
+	// DiscoveryMillis is how long a client may take to find a new queue. It needs a route and a rebalance, and sends no
+	// heartbeat to a broker that none of its routes names.
+	DiscoveryMillis = 120_000
 	// silentMillis is how long a client is not asked again after it has given no useful answer.
 	silentMillis = 30_000
 	// maxReports bounds the groups and topics of one connection that are remembered.
@@ -49,12 +55,15 @@ type Report struct {
 	// Unread has the queues from which it has got no message since it took them. It is true for those that it took at
 	// its start. It may have held and read the others before.
 	Unread map[int32]bool
+	// NeedsID says that the client refused a question without its id, and that its heartbeat is still expected.
+	NeedsID bool
 }
 
 type report struct {
 	Report
 	waiting []func() // not empty while the client is being asked; parked pulls are charged to the connection
 	askFrom int64    // steady ms
+	created int64    // steady ms
 }
 
 // Reported returns what a client has answered when it was last asked.
@@ -78,8 +87,17 @@ func (svc *Service) AskSubscription(c reactor.Conn, group, topic string, version
 	}
 	r, first := s.reports.join(groupTopic{group, topic}, clock.Steady(svc.o.Clock), done)
 	if first {
-		svc.o.AskSubscriptions(c, group, func(info *body.ConsumerRunningInfo) {
-			for _, resume := range s.reports.settle(r, svc.readReport(info, topic, version), clock.Steady(svc.o.Clock)) {
+		var id string
+		if members := svc.members.Get(group); members != nil {
+			id = members.IDOf(c)
+		}
+		svc.o.AskSubscriptions(c, group, id, func(info *body.ConsumerRunningInfo) {
+			now := clock.Steady(svc.o.Clock)
+			answer := Report{NeedsID: id == "" && now-r.created < HeartbeatWaitMillis}
+			if info != nil {
+				answer = svc.readReport(info, topic, version)
+			}
+			for _, resume := range s.reports.settle(r, answer, now) {
 				resume()
 			}
 		})
@@ -113,10 +131,15 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, topic string, ver
 	if behind := svc.o.Clock.Millis() - pulledAt; r.Started > 0 && pulledAt > 0 && (behind < 0 || behind > pullTimeoutMillis) {
 		r.Started += behind
 	}
+	// An orderly consumer of Go, which leaves out consumeFromWhere, always seems to have read nothing.
+	if info.Properties[body.RunningConsumeOrderly] == "true" && info.Properties["consumeFromWhere"] == "" &&
+		svc.o.Clock.Millis()-r.Started > DiscoveryMillis {
+		r.Unread = nil
+	}
 	return r
 }
 
-// isUnread relies on the Java client, which sets both times when it takes a queue, and renews no lock while it broadcasts.
+// isUnread relies on the Java and Go clients, which set both times when they take a queue.
 func isUnread(q *body.ProcessQueueInfo) bool {
 	gap := q.LastLockTimestamp - q.LastConsumeTimestamp
 	return q.CachedMsgCount+q.TransactionMsgCount == 0 && q.LastConsumeTimestamp > 0 && 0 <= gap && gap <= maxPauseMillis
@@ -129,7 +152,7 @@ func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, firs
 		rs.table = map[groupTopic]*report{}
 	}
 	if rs.table[key] == nil && len(rs.table) < maxReports {
-		rs.table[key] = &report{askFrom: now}
+		rs.table[key] = &report{askFrom: now, created: now}
 	}
 	if r = rs.table[key]; r == nil || now < r.askFrom {
 		return nil, false
@@ -141,9 +164,10 @@ func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, firs
 func (rs *reports) settle(r *report, answer Report, now int64) (waiting []func()) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if answer.Sub == nil { // an earlier one still holds for its version
-		answer.Sub, r.askFrom = r.Sub, now+silentMillis
+	if answer.Sub == nil && !answer.NeedsID {
+		r.askFrom = now + silentMillis
 	}
+	answer.Sub = cmp.Or(answer.Sub, r.Sub) // an earlier one still holds for its version
 	r.Report = answer
 	waiting, r.waiting = r.waiting, nil
 	return waiting

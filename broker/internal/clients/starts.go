@@ -101,14 +101,16 @@ func (st *Starts) Begun(group, topic string, id int32) {
 	st.begun[groupQueue{group, topic, id}] = true
 }
 
-// Recorded reports whether the consumer is on record as a reader of a physical queue. With set, it is from now on.
-func (st *Starts) Recorded(group, topic string, id int32, set bool) bool {
+// Recorded reports whether the consumer is on record as a reader of a physical queue, or no more can be noted.
+func (st *Starts) Recorded(group, topic string, id int32) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	queue := groupQueue{group, topic, id}
-	was := st.recorded[queue] || len(st.recorded) >= maxStarts
-	if set && !was {
-		st.recorded[queue] = true
-	}
-	return was
+	return st.recorded[groupQueue{group, topic, id}] || len(st.recorded) >= maxStarts
+}
+
+// NoteRecorded follows a call of Recorded that returned false.
+func (st *Starts) NoteRecorded(group, topic string, id int32) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.recorded[groupQueue{group, topic, id}] = true
 }

@@ -40,13 +40,13 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 		return outcome, false
 	}
 	group, topic, id := q.group.Name, q.topic.Name, q.Header.QueueID
-	if !starts.Recorded(group, topic, id, false) && members.Has(q.Conn) {
+	if !starts.Recorded(group, topic, id) && members.Has(q.Conn) {
 		if !q.MayWait {
 			return pullWouldWait, true
 		} else if !q.svc.o.Self.IsSlave() {
 			q.svc.o.Stale.NoteBroadcast(group, members.IDOf(q.Conn), topic, id)
 		}
-		starts.Recorded(group, topic, id, true)
+		starts.NoteRecorded(group, topic, id)
 	}
 	if q.static.queue != nil {
 		return outcome, false
@@ -64,31 +64,31 @@ func (q *Pull) broadcastState() (*clients.Starts, *conn.Consumers) {
 	return nil, nil
 }
 
-// maxDiscoveryMillis is how long a client may take to find a new queue. It needs a route and a rebalance, and sends no
-// heartbeat to a broker that none of its routes names.
-const maxDiscoveryMillis = 120_000
-
 // never is the start time of a consumer that is owed nothing before its offset.
 const never int64 = math.MaxInt64
 
 // reportedStart returns from when on a consumer is owed the messages of a queue: from its creation, if it has got none of
 // them. It may have the offset from another broker or connection, so only the client knows. The pull is parked to ask it.
 // A queue that it took after its start counts only if it is new to the consumer.
-func (q *Pull) reportedStart(id int32, isNew bool) (since int64, parked bool) {
+func (q *Pull) reportedStart(id int32, isNew bool) (since int64, outcome pullOutcome, done bool) {
 	if !q.hasReport {
-		return never, !q.isLite() && !q.Header.Physical && q.Forwarded == 0 && q.awaitSubscription()
+		return never, pullParked, !q.isLite() && !q.Header.Physical && q.Forwarded == 0 && q.awaitSubscription()
 	}
 	r := clients.Reported(q.Conn, q.group.Name, q.topic.Name)
-	if atStart, unread := r.Unread[id]; r.Started > 0 && unread && (atStart || isNew) {
-		return max(r.Started, q.svc.o.Clock.Millis()-maxDiscoveryMillis), false
+	if r.NeedsID {
+		_, outcome = q.refuse(codec.RespSubscriptionNotExist, "this offset is checked after the consumer's next heartbeat", 0)
+		return never, outcome, true
 	}
-	return never, false
+	if atStart, unread := r.Unread[id]; r.Started > 0 && unread && (atStart || isNew) {
+		return max(r.Started, q.svc.o.Clock.Millis()-clients.DiscoveryMillis), outcome, false
+	}
+	return never, outcome, false
 }
 
 // isYoung reports whether a client may only just have found a queue. It may wait for the disk.
 func (svc *Service) isYoung(topic string, id int32) bool {
 	st := svc.o.Store
-	return st.MaxOffset(topic, id) <= 0 || st.StoreTimeOf(topic, id, 0) >= svc.o.Clock.Millis()-maxDiscoveryMillis
+	return st.MaxOffset(topic, id) <= 0 || st.StoreTimeOf(topic, id, 0) >= svc.o.Clock.Millis()-clients.DiscoveryMillis
 }
 
 // beginBroadcast leads a broadcasting consumer's first pull of a queue back to the first message since its start.
@@ -101,9 +101,9 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 		return pullWouldWait, true
 	}
 	since, lastSkipped := never, st.StoreTimeOf(topic, id, q.Header.QueueOffset-1)
-	if lastSkipped >= q.svc.o.Clock.Millis()-maxDiscoveryMillis {
-		if since, done = q.reportedStart(id, q.svc.isYoung(topic, id)); done {
-			return pullParked, true
+	if lastSkipped >= q.svc.o.Clock.Millis()-clients.DiscoveryMillis {
+		if since, outcome, done = q.reportedStart(id, q.svc.isYoung(topic, id)); done {
+			return outcome, true
 		}
 	}
 	if pull.HeartbeatAt > 0 && (pull.NewQueue || pull.AtEnd && !q.hasBegin) {
@@ -127,9 +127,9 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	if !first {
 		return outcome, false
 	}
-	since, parked := q.reportedStart(id, pull.AtEnd || q.hasReport && svc.isYoung(queue.Topic, queue.Head.QueueID))
-	if parked {
-		return pullParked, true
+	since, outcome, done := q.reportedStart(id, pull.AtEnd || q.hasReport && svc.isYoung(queue.Topic, queue.Head.QueueID))
+	if done {
+		return outcome, true
 	} else if pull.HeartbeatAt > 0 && pull.AtEnd {
 		since = min(since, pull.HeartbeatAt)
 	}

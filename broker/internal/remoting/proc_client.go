@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -145,11 +146,12 @@ func (p *clientProcessor) allProducers(*rpc.Request) response {
 const askTimeout = time.Second
 
 // SubscriptionAsker returns clients.Options.AskSubscriptions. The answers are parsed in a pool.
-func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool) func(reactor.Conn, string, func(*body.ConsumerRunningInfo)) {
-	return func(c reactor.Conn, group string, done func(*body.ConsumerRunningInfo)) {
+func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool,
+) func(reactor.Conn, string, string, func(*body.ConsumerRunningInfo)) {
+	return func(c reactor.Conn, group, clientID string, done func(*body.ConsumerRunningInfo)) {
 		req := codec.NewRequest(codec.ReqGetConsumerRunningInfo)
-		// Java's clients, whose pulls name versions, require a client id and ignore its value.
-		codec.EncodeHeader(req, &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: "any"})
+		// Java's clients require a client id and ignore its value. The Go client refuses any but its own.
+		codec.EncodeHeader(req, &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: cmp.Or(clientID, "any")})
 		server.CallAsync(c, req, askTimeout, func(answer *codec.Command, err error) {
 			parse := func() {
 				var info body.ConsumerRunningInfo
@@ -158,7 +160,9 @@ func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool) func(reactor.Conn, 
 				}
 				done(&info)
 			}
-			if err != nil || answer.Code != codec.RespSuccess || !pool.Submit(parse) {
+			if err == nil && answer.Code == codec.RespSystemError {
+				done(nil)
+			} else if err != nil || answer.Code != codec.RespSuccess || !pool.Submit(parse) {
 				done(&body.ConsumerRunningInfo{})
 			}
 		})

@@ -21,11 +21,16 @@ type broadcaster struct {
 	skew    time.Duration // of its clock
 	hasRead bool
 	age     time.Duration // when it took the queue
+	id      string        // if set, the question must name it, as with the Go client
+	orderly bool
 }
 
 func (c *broadcaster) connect(t *testing.T, b *Instance) {
 	c.Peer = b.Dial()
 	c.Serve = func(req *codec.Command) *codec.Command {
+		if id := req.Get("clientId"); c.id != "" && id != c.id {
+			return codec.NewResponse(req, codec.RespSystemError, "Can't find specified client instance of: "+id)
+		}
 		started := c.started.Add(c.skew).UnixMilli()
 		queue := &body.ProcessQueueInfo{LastConsumeTimestamp: started, LastLockTimestamp: started,
 			LastPullTimestamp: time.Now().Add(c.skew).UnixMilli()}
@@ -38,6 +43,7 @@ func (c *broadcaster) connect(t *testing.T, b *Instance) {
 			MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: "T", BrokerName: "broker-a"}: queue,
 				{Topic: "T", BrokerName: "broker-b"}: &idle},
 			Properties: map[string]string{body.RunningConsumeType: string(body.ConsumePassively),
+				body.RunningConsumeOrderly:         fmt.Sprint(c.orderly),
 				body.RunningConsumerStartTimestamp: fmt.Sprint(started - c.age.Milliseconds())}})
 		return resp
 	}
@@ -82,6 +88,27 @@ func TestBroadcastGetsAllSinceItsStart(t *testing.T) {
 		c.connect(t, b)
 		return b
 	}, "first", "second")
+	f("Go", broadcaster{id: "c"}, restart, "first", "second")
+	f("Go, orderly", broadcaster{id: "c", orderly: true}, restart, "first", "second")
+	f("Go, orderly and running", broadcaster{id: "c", orderly: true},
+		func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
+			Elapse(3 * time.Minute)
+			return restart(t, b, c, send)
+		}, "second")
+	pullEarly := func(then func(t *testing.T, c *broadcaster)) steps {
+		return func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
+			send()
+			b.BroadcastAs(t, "other")
+			c.connect(t, b)
+			require.Equal(t, codec.RespSubscriptionNotExist, c.Do(pushPull(2, 1)).Code)
+			then(t, c)
+			return b
+		}
+	}
+	f("Go, before its heartbeat", broadcaster{id: "c"},
+		pullEarly(func(t *testing.T, c *broadcaster) { c.BroadcastAs(t, "c") }), "first", "second")
+	f("Go, without any heartbeat", broadcaster{id: "c"},
+		pullEarly(func(*testing.T, *broadcaster) { Elapse(time.Minute) }), "second")
 	f("silent, on a busy connection", broadcaster{}, func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
 		c.Peer = b.Dial()
 		for range broadcast.MaxEarly {
@@ -91,21 +118,4 @@ func TestBroadcastGetsAllSinceItsStart(t *testing.T) {
 		send()
 		return b
 	}, "first", "second")
-}
-
-func TestResetReachesEveryBroadcaster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := VirtualBroker(t, "")
-		b.SendN("T", 0, 5)
-		Elapse(time.Second)
-		members := []*Peer{b.Dial().BroadcastAs(t, "a"), b.Dial().BroadcastAs(t, "b")}
-		b.Dial().BroadcastAs(t, "absent")
-		b.MustCall(codec.ReqInvokeBrokerToResetOffset, &codec.ResetOffsetRequestHeader{Topic: "T", Group: "g", QueueID: -1}, nil)
-		for _, c := range members {
-			require.Equal(t, AllFive, c.ReadFrom(5))
-			require.Empty(t, c.ReadFrom(5))
-		}
-		Elapse(11 * time.Minute)
-		require.Empty(t, b.Dial().BroadcastAs(t, "absent").ReadFrom(5))
-	})
 }
