@@ -216,6 +216,5 @@ func (b *Broker) closeServices() error {
 		b.offsets.Persist(), b.filters.Persist(), b.topics.Compact(), b.groups.Compact())
 	b.stale.Save()
 	b.passedOver.Save()
-	b.resets.Save()
-	return errors.Join(err, b.state.Seal())
+	return errors.Join(err, b.resets.Save(), b.state.Seal())
 }

@@ -116,9 +116,8 @@ const filterSaveInterval = 10 * time.Second
 // savePeriodically saves the tables that are not written at each change.
 func (t *tables) savePeriodically(g *tasks.Group, c *config.BrokerConfig, log *slog.Logger) {
 	g.Every(tasks.Millis(c.FlushConsumerOffsetInterval), func() {
-		t.resets.Save()
 		t.passedOver.Save() // before the offsets that have passed those messages
-		if err := t.offsets.Save(); err != nil {
+		if err := errors.Join(t.resets.Save(), t.offsets.Save()); err != nil {
 			log.Error("consumer offsets not written", "error", err)
 		}
 	})

@@ -47,3 +47,17 @@ func (t *JSONTable[V]) Save(entries func() map[string][]byte, parts ...string) e
 	}
 	return err
 }
+
+// LoadEntries hands the entries that Save wrote to apply. A missing file is no error.
+func LoadEntries[E ~map[string][]byte](t *JSONTable[json.RawMessage], apply func(E) error) error {
+	content, entries := t.Read(Main), E{}
+	if content.Missing() {
+		return nil
+	} else if content.Err != nil {
+		return content.Err
+	}
+	for key, value := range content.Value {
+		entries[key] = value
+	}
+	return apply(entries)
+}

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 
 	"skylark/broker/internal/refusal"
-	"skylark/broker/internal/resets"
+	"skylark/broker/pop"
 	"skylark/codec"
 )
 
@@ -24,7 +24,7 @@ func (svc *Service) CommitOffset(h *codec.UpdateConsumerOffsetRequestHeader, rem
 		return refusal.Newf(codec.RespInvalidParameter, "queueId %d is illegal, topic %s has %d queues",
 			h.QueueID, h.Topic, n)
 	}
-	if svc.o.Config.Broker().UseServerSideResetOffset && svc.hasReset(h.Topic, h.ConsumerGroup, h.QueueID, anyone) {
+	if svc.o.Config.Broker().UseServerSideResetOffset && svc.hasReset(h.Topic, h.ConsumerGroup, h.QueueID, remote, anyone) {
 		return ErrOffsetReset
 	}
 	return svc.o.Offsets.Commit(remote, h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
@@ -33,25 +33,28 @@ func (svc *Service) CommitOffset(h *codec.UpdateConsumerOffsetRequestHeader, rem
 // anyone stands for a client that is not known.
 func anyone() string { return "" }
 
-func (svc *Service) hasReset(topic, group string, id int32, clientID func() string) bool {
+// owesResets is false on a slave, which keeps the table for the time when it is the master.
+func (svc *Service) owesResets() bool { return !svc.o.Resets.Empty() && !svc.o.Self.IsSlave() }
+
+func (svc *Service) hasReset(topic, group string, id int32, remote netip.AddrPort, clientID func() string) bool {
 	return svc.o.Offsets.HasReset(topic, group, id) ||
-		svc.o.Resets.Has(resets.Queue{Topic: topic, Group: group, ID: id}, clientID)
+		svc.owesResets() && svc.o.Resets.Has(pop.GroupQueue{Topic: topic, Group: group, QueueID: id}, clientID(), remote)
 }
 
-// takeReset returns the offset to which an operator has moved the client, once.
+// takeReset returns the offset to which an operator has moved the client, once for each connection.
 func (q *Pull) takeReset() (codec.QueueOffset, bool) {
-	queue := resets.Queue{Topic: q.topic.Name, Group: q.group.Name, ID: q.Header.QueueID}
-	own, pending := q.svc.o.Resets.Take(queue, q.clientID)
-	if at, marked := q.svc.o.Offsets.TakeReset(queue.Topic, queue.Group, queue.ID); marked {
-		return at, true
+	svc, queue := q.svc, pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: q.Header.QueueID}
+	if !svc.owesResets() && !svc.o.Offsets.HasReset(queue.Topic, queue.Group, queue.QueueID) {
+		return 0, false
 	}
-	h := &q.Header
-	there := h.QueueOffset == own && (h.SysFlag&codec.PullFlagCommitOffset == 0 || h.CommitOffset == own)
-	return own, pending && !there && !q.svc.o.Self.IsSlave()
+	return svc.o.Resets.Take(queue, q.clientID(), q.Conn.RemoteAddr(), &q.Header)
 }
 
-// clientID is empty unless a heartbeat has come on the pull's connection.
+// clientID is empty unless a heartbeat has come on the pull's connection, or a former master has named the client.
 func (q *Pull) clientID() string {
+	if id := q.Header.ProxyForwardClientID; len(id) > 0 {
+		return string(id)
+	}
 	if members := q.svc.o.Consumers.Get(q.group.Name); members != nil {
 		return members.IDOf(q.Conn)
 	}

@@ -2,6 +2,7 @@ package consume
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 
 	"skylark/broker/internal/clients"
@@ -14,9 +15,6 @@ import (
 
 // An offset is stale if a consumer can have it from a deleted topic, and cannot have reached it by reading the new topic of
 // that name. Where both are possible, the consumer is led back: that repeats messages and skips none.
-
-// heartbeatWaitMillis is longer than a client's time between two heartbeats.
-const heartbeatWaitMillis = 40_000
 
 // lightKeptMillis is how long the offsets of a deleted light queue are kept at least.
 const lightKeptMillis = 3_600_000
@@ -131,7 +129,7 @@ func (svc *Service) positionsIn(topic string) stale.Deletion {
 func (svc *Service) spanOf(group, topic string, id int32, end codec.QueueOffset) stale.Span {
 	committed, hasCommitted := svc.o.Offsets.Query(group, topic, id)
 	switch pulled, hasPulled := svc.o.Offsets.QueryPull(group, topic, id); {
-	case svc.hasReset(topic, group, id, anyone):
+	case svc.hasReset(topic, group, id, netip.AddrPort{}, anyone):
 		return stale.Span{To: end}
 	case !hasPulled || svc.o.Config.Broker().SlaveReadEnable:
 		return stale.Span{From: max(committed, 0), To: end}
@@ -289,7 +287,7 @@ func (q *Pull) checkStaleGroup(deleted *stale.Topic, mayBroadcast bool, own *cli
 	case q.Header.Physical: // it comes from another broker, which sends no heartbeat
 	case own.Unrecorded && mayBroadcast && !hasCommitted && !own.Chosen: // only its heartbeat tells which member it is
 		now := clock.Steady(q.svc.o.Clock)
-		if own.FirstMillis = cmp.Or(own.FirstMillis, now); now-own.FirstMillis < heartbeatWaitMillis {
+		if own.FirstMillis = cmp.Or(own.FirstMillis, now); now-own.FirstMillis < clients.HeartbeatWaitMillis {
 			_, outcome = q.refuse(codec.RespSubscriptionNotExist,
 				"topic "+topic+" was created again, so this offset is checked after the consumer's next heartbeat", 0)
 			return outcome, true

@@ -1,12 +1,12 @@
 package manage
 
 import (
+	"errors"
 	"fmt"
 
 	"skylark/broker/conn"
 	"skylark/broker/hold"
 	"skylark/broker/internal/refusal"
-	"skylark/broker/internal/resets"
 	"skylark/broker/pop"
 	"skylark/broker/topic"
 	"skylark/codec"
@@ -63,16 +63,17 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 	if cg := svc.o.Consumers.Get(h.Group); cg != nil && cg.Broadcasting() {
 		members = cg.IDs()
 	}
+	if err := svc.o.Resets.CheckRoom(len(table), len(members)); err != nil {
+		return nil, err
+	}
 	for q, at := range table {
-		if err := svc.o.Offsets.AssignReset(q.Topic, h.Group, q.QueueID, at); err != nil {
+		if err := svc.o.Resets.Assign(pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}, at, members); err != nil {
 			return nil, err
 		}
-		svc.o.Resets.Add(resets.Queue{Topic: q.Topic, Group: h.Group, ID: q.QueueID}, at, members)
 		svc.o.Pop.Moved(q.Topic, h.Group, q.QueueID, at)
 		svc.o.Hold.WakeQueue(hold.Key{Topic: q.Topic, QueueID: q.QueueID})
 	}
-	svc.o.Resets.Save()
-	if err := svc.o.Offsets.Save(); err != nil {
+	if err := errors.Join(svc.o.Resets.Save(), svc.o.Offsets.Save()); err != nil {
 		return nil, err
 	}
 	svc.o.Log.Info("offsets reset", "group", h.Group, "topic", t.Name, "queues", len(table), "timestamp",

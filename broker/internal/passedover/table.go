@@ -39,15 +39,8 @@ func (c *tally) encode() []byte {
 // Load reads the counts of the last run. They only inform, so a damaged file does not stop the broker.
 func (t *Tracker) Load(fsys vfs.FS, configDir string) {
 	t.file.Init(fsys, path.Join(configDir, "passedOver.json"))
-	content, entries := t.file.Read(persist.Main), tablelog.Entries{}
-	if content.Err == nil {
-		for key, value := range content.Value {
-			entries[key] = value
-		}
-		content.Err = t.Apply(entries)
-	}
-	if content.Err != nil && !content.Missing() {
-		t.Log.Error("the counts of passed-over messages cannot be read", "file", t.file.Path, "error", content.Err)
+	if err := persist.LoadEntries(&t.file, t.Apply); err != nil {
+		t.Log.Error("the counts of passed-over messages cannot be read", "file", t.file.Path, "error", err)
 	}
 }
 

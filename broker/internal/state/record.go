@@ -35,6 +35,7 @@ const (
 	Retirement
 	StaleOffsets
 	PassedOver
+	Resets
 	tableCount
 )
 

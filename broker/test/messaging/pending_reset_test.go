@@ -1,0 +1,78 @@
+package messaging_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+)
+
+func rewind(b *Instance) {
+	b.MustCall(codec.ReqInvokeBrokerToResetOffset, &codec.ResetOffsetRequestHeader{Topic: "T", Group: "g", QueueID: -1}, nil)
+}
+
+func TestResetReachesEveryBroadcaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.SendN("T", 0, 5)
+		Elapse(time.Second)
+		members := []*Peer{b.Dial().BroadcastAs(t, "a"), b.Dial().BroadcastAs(t, "b")}
+		b.Dial().BroadcastAs(t, "absent")
+		rewind(b)
+		for _, c := range members {
+			require.Equal(t, AllFive, c.ReadFrom(5))
+			require.Empty(t, c.ReadFrom(5))
+		}
+		Elapse(11 * time.Minute)
+		require.Empty(t, b.Dial().BroadcastAs(t, "absent").ReadFrom(5))
+	})
+}
+
+func TestResetOutlastsALostAnswer(t *testing.T) {
+	f := func(name string, connect func(t *testing.T, b *Instance) *Peer, fault func(*Instance) *Instance) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := VirtualBroker(t, "")
+				b.SendN("T", 0, 5)
+				Elapse(time.Second)
+				c := connect(t, b)
+				rewind(b)
+				require.Equal(t, codec.RespPullOffsetMoved, c.Do(LitePull(0, 5)).Code)
+				Elapse(10 * time.Second)
+				b = fault(b)
+				require.Equal(t, AllFive, connect(t, b).ReadFrom(5))
+				require.Empty(t, connect(t, b).ReadFrom(5))
+			})
+		})
+	}
+	broadcasting := func(t *testing.T, b *Instance) *Peer { return b.Dial().BroadcastAs(t, "a") }
+	clustering := func(t *testing.T, b *Instance) *Peer {
+		c := b.Dial()
+		c.Beat("a", Consumer(t, "g", 1, "T *"))
+		c.MustCall(codec.ReqUpdateConsumerOffset,
+			&codec.UpdateConsumerOffsetRequestHeader{Topic: "T", ConsumerGroup: "g", CommitOffset: 5}, nil)
+		return c
+	}
+	same := func(b *Instance) *Instance { return b }
+	f("broadcasting", broadcasting, same)
+	f("broadcasting, with a kill", broadcasting, (*Instance).Kill)
+	f("clustering", clustering, same)
+	f("clustering, with a kill", clustering, (*Instance).Kill)
+}
+
+func TestResetReachesABroadcasterOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.SendN("T", 0, 5)
+		Elapse(time.Second)
+		b.Dial().BroadcastAs(t, "a")
+		rewind(b)
+		reconnected := b.Dial()
+		early := reconnected.ReadFrom(5)
+		require.Equal(t, AllFive, append(early, reconnected.BroadcastAs(t, "a").ReadFrom(5)...))
+	})
+}
