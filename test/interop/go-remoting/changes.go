@@ -15,7 +15,7 @@ func changeScenarios(skylark string) (list []scenario) {
 	for kind, option := range map[string]consumer.Option{"push": consumer.WithConsumerOrder(false),
 		"orderly": consumer.WithConsumerOrder(true), "broadcast": consumer.WithConsumerModel(consumer.BroadCasting)} {
 		for name, change := range map[string]func(*changing){"visitor": (*changing).visitor, "resize": (*changing).resize,
-			"again": (*changing).makeTopicAgain} {
+			"again": (*changing).makeTopicAgain, "reset": (*changing).reset} {
 			list = append(list, scenario{"change-" + kind + "-" + name, 5 * time.Minute, func(s *scope) string {
 				c := &changing{scope: s, skylark: skylark, topic: s.topic(2), group: s.id("GID"), option: option}
 				c.member = c.join("A")
@@ -55,7 +55,11 @@ func (c *changing) expect(bodies []string) {
 }
 
 func (c *changing) admin(verb string, flags ...string) {
-	args := append([]string{"admin", "-n", strings.Join(namesrv, ";"), "topic", verb, c.topic}, flags...)
+	c.run(append([]string{"topic", verb, c.topic}, flags...)...)
+}
+
+func (c *changing) run(args ...string) {
+	args = append([]string{"admin", "-n", strings.Join(namesrv, ";")}, args...)
 	out, err := exec.Command(c.skylark, args...).CombinedOutput()
 	check(err == nil, "%v: %s", err, out)
 }
@@ -71,6 +75,15 @@ func (c *changing) resize() {
 	unread := c.send("unread", 8)
 	c.admin("update", "-q", "1", "-y")
 	c.expect(unread)
+}
+
+func (c *changing) reset() {
+	read := c.member.set()
+	c.member.mu.Lock()
+	c.member.msgs, c.member.at = nil, nil
+	c.member.mu.Unlock()
+	c.run("group", "reset", c.group, c.topic, "--to", "earliest", "-y")
+	c.expect(append(read, c.send("after", 4)...))
 }
 
 func (c *changing) makeTopicAgain() {
