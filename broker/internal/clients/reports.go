@@ -19,9 +19,6 @@ import (
 const (
 	// HeartbeatWaitMillis is longer than a client's time between two heartbeats.
 	HeartbeatWaitMillis = 40_000
-	// DiscoveryMillis is how long a client may take to find a new queue. It needs a route and a rebalance, and sends no
-	// heartbeat to a broker that none of its routes names.
-	DiscoveryMillis = 120_000
 	// silentMillis is how long a client is not asked again after it has given no useful answer.
 	silentMillis = 30_000
 	// maxReports bounds the groups and topics of one connection that are remembered.
@@ -118,23 +115,21 @@ func (svc *Service) readReport(info *body.ConsumerRunningInfo, topic string, ver
 		info.Properties["consumeFromWhere"] != string(body.FromTimestamp) { // others choose their offsets
 		r.Started, _ = strconv.ParseInt(info.Properties[body.RunningConsumerStartTimestamp], 10, 64)
 	}
+	// An orderly consumer of Go, which leaves out consumeFromWhere, does not show what it has read. It takes the existing
+	// queues before its start returns, so only new ones are worth the risk of repeats.
+	blind := info.Properties[body.RunningConsumeOrderly] == "true" && info.Properties["consumeFromWhere"] == ""
 	var pulledAt int64 // its clock's time just now, since a pull has prompted the question
 	for mq, q := range info.MQTable {
 		here := mq.BrokerName == svc.o.Config.Broker().BrokerName ||
 			strings.HasPrefix(mq.BrokerName, codec.LogicalQueueBrokerPrefix)
 		if here && mq.Topic == topic && q != nil && !q.Dropped {
-			if pulledAt = max(pulledAt, q.LastPullTimestamp); isUnread(q) && len(r.Unread) < maxUnread {
-				r.Unread[mq.QueueID] = q.LastLockTimestamp-r.Started <= startMillis
+			if pulledAt = max(pulledAt, q.LastPullTimestamp); (blind || isUnread(q)) && len(r.Unread) < maxUnread {
+				r.Unread[mq.QueueID] = !blind && q.LastLockTimestamp-r.Started <= startMillis
 			}
 		}
 	}
 	if behind := svc.o.Clock.Millis() - pulledAt; r.Started > 0 && pulledAt > 0 && (behind < 0 || behind > pullTimeoutMillis) {
 		r.Started += behind
-	}
-	// An orderly consumer of Go, which leaves out consumeFromWhere, always seems to have read nothing.
-	if info.Properties[body.RunningConsumeOrderly] == "true" && info.Properties["consumeFromWhere"] == "" &&
-		svc.o.Clock.Millis()-r.Started > DiscoveryMillis {
-		r.Unread = nil
 	}
 	return r
 }

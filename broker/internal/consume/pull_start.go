@@ -64,6 +64,10 @@ func (q *Pull) broadcastState() (*clients.Starts, *conn.Consumers) {
 	return nil, nil
 }
 
+// maxDiscoveryMillis is how long a client may take to find a new queue. It needs a route and a rebalance, and sends no
+// heartbeat to a broker that none of its routes names.
+const maxDiscoveryMillis = 120_000
+
 // never is the start time of a consumer that is owed nothing before its offset.
 const never int64 = math.MaxInt64
 
@@ -80,7 +84,7 @@ func (q *Pull) reportedStart(id int32, isNew bool) (since int64, outcome pullOut
 		return never, outcome, true
 	}
 	if atStart, unread := r.Unread[id]; r.Started > 0 && unread && (atStart || isNew) {
-		return max(r.Started, q.svc.o.Clock.Millis()-clients.DiscoveryMillis), outcome, false
+		return max(r.Started, q.svc.o.Clock.Millis()-maxDiscoveryMillis), outcome, false
 	}
 	return never, outcome, false
 }
@@ -88,7 +92,7 @@ func (q *Pull) reportedStart(id int32, isNew bool) (since int64, outcome pullOut
 // isYoung reports whether a client may only just have found a queue. It may wait for the disk.
 func (svc *Service) isYoung(topic string, id int32) bool {
 	st := svc.o.Store
-	return st.MaxOffset(topic, id) <= 0 || st.StoreTimeOf(topic, id, 0) >= svc.o.Clock.Millis()-clients.DiscoveryMillis
+	return st.MaxOffset(topic, id) <= 0 || st.StoreTimeOf(topic, id, 0) >= svc.o.Clock.Millis()-maxDiscoveryMillis
 }
 
 // beginBroadcast leads a broadcasting consumer's first pull of a queue back to the first message since its start.
@@ -101,7 +105,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 		return pullWouldWait, true
 	}
 	since, lastSkipped := never, st.StoreTimeOf(topic, id, q.Header.QueueOffset-1)
-	if lastSkipped >= q.svc.o.Clock.Millis()-clients.DiscoveryMillis {
+	if lastSkipped >= q.svc.o.Clock.Millis()-maxDiscoveryMillis {
 		if since, outcome, done = q.reportedStart(id, q.svc.isYoung(topic, id)); done {
 			return outcome, true
 		}

@@ -23,6 +23,7 @@ type broadcaster struct {
 	age     time.Duration // when it took the queue
 	id      string        // if set, the question must name it, as with the Go client
 	orderly bool
+	isNew   bool // the queue
 }
 
 func (c *broadcaster) connect(t *testing.T, b *Instance) {
@@ -35,7 +36,7 @@ func (c *broadcaster) connect(t *testing.T, b *Instance) {
 		queue := &body.ProcessQueueInfo{LastConsumeTimestamp: started, LastLockTimestamp: started,
 			LastPullTimestamp: time.Now().Add(c.skew).UnixMilli()}
 		idle := *queue
-		if c.hasRead {
+		if c.hasRead || c.orderly { // Go sets it when it renews its locks
 			queue.LastConsumeTimestamp++
 		}
 		resp := codec.NewResponse(req, codec.RespSuccess, "")
@@ -57,7 +58,9 @@ func TestBroadcastGetsAllSinceItsStart(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b, _ := StartWaiting(t, "serverChannelMaxIdleTimeSeconds=1000\n")
 				sendTagged(b, "early")
-				Elapse(3 * time.Minute)
+				if Elapse(time.Second); !c.isNew {
+					Elapse(3 * time.Minute)
+				}
 				c.started = time.Now()
 				c.connect(t, b)
 				sendTagged(start(t, b, &c, func() { sendTagged(b, "first"); Elapse(time.Second); c.AskEnd() }), "second")
@@ -89,12 +92,8 @@ func TestBroadcastGetsAllSinceItsStart(t *testing.T) {
 		return b
 	}, "first", "second")
 	f("Go", broadcaster{id: "c"}, restart, "first", "second")
-	f("Go, orderly", broadcaster{id: "c", orderly: true}, restart, "first", "second")
-	f("Go, orderly and running", broadcaster{id: "c", orderly: true},
-		func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
-			Elapse(3 * time.Minute)
-			return restart(t, b, c, send)
-		}, "second")
+	f("Go, orderly, new queue", broadcaster{id: "c", orderly: true, isNew: true}, restart, "first", "second")
+	f("Go, orderly, old queue", broadcaster{id: "c", orderly: true}, restart, "second")
 	pullEarly := func(then func(t *testing.T, c *broadcaster)) steps {
 		return func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
 			send()
