@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"skylark/codec"
@@ -17,6 +18,8 @@ type broadcastProgress struct {
 	topics map[string]bool
 	// uncounted are the clients that choose their queues themselves, and report none.
 	uncounted []string
+	// reports are the answers by client id. That of an uncounted client is nil.
+	reports map[string]*body.ConsumerRunningInfo
 }
 
 // askBroadcasters asks each member of a group about some queues of b. Only the members know their offsets.
@@ -33,30 +36,46 @@ func (s *Session) askBroadcasters(ctx context.Context, b Broker, group string, m
 			errs[i] = errorf("client %s of group %s does not tell its offsets: %w", h.ClientID, group, errs[i])
 		}
 	})
-	p := broadcastProgress{topics: map[string]bool{}}
+	p := broadcastProgress{topics: map[string]bool{}, reports: map[string]*body.ConsumerRunningInfo{}}
 	if err := cmp.Or(errs...); err != nil {
 		return p, err
 	}
 	for i, info := range reports {
 		if members.ConsumeType == body.ConsumeActively && len(info.MQTable) == 0 {
-			p.uncounted = append(p.uncounted, clients[i].ClientID)
-			continue
+			p.uncounted, info = append(p.uncounted, clients[i].ClientID), nil
 		}
-		var lag int64
-		for _, q := range queues {
-			if !slices.ContainsFunc(info.SubscriptionSet, func(sub *body.SubscriptionData) bool {
-				return sub != nil && sub.Topic == q.Topic
-			}) {
-				continue
+		p.reports[clients[i].ClientID], p.lag = info, max(p.lag, reportedLag(info, b, queues))
+		for _, topic := range reportedTopics(info) {
+			p.topics[topic] = slices.ContainsFunc(queues, func(q Queue) bool { return q.Topic == topic })
+		}
+	}
+	maps.DeleteFunc(p.topics, func(_ string, counted bool) bool { return !counted })
+	return p, nil
+}
+
+// reportedTopics returns the topics to which a client subscribes. info may be nil.
+func reportedTopics(info *body.ConsumerRunningInfo) (topics []string) {
+	if info != nil {
+		for _, sub := range info.SubscriptionSet {
+			if sub != nil {
+				topics = append(topics, sub.Topic)
 			}
+		}
+	}
+	return topics
+}
+
+// reportedLag counts the messages in some queues of b that follow a client's offsets.
+func reportedLag(info *body.ConsumerRunningInfo, b Broker, queues []Queue) (lag int64) {
+	topics := reportedTopics(info)
+	for _, q := range queues {
+		if slices.Contains(topics, q.Topic) {
 			done := max(int64(q.MinOffset), 0)
 			if held := info.MQTable[body.MessageQueue{Topic: q.Topic, BrokerName: b.Name, QueueID: q.ID}]; held != nil {
 				done = max(done, held.CommitOffset)
 			}
 			lag += max(int64(q.MaxOffset)-done, 0)
-			p.topics[q.Topic] = true
 		}
-		p.lag = max(p.lag, lag)
 	}
-	return p, nil
+	return lag
 }

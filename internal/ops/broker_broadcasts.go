@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"skylark/codec"
@@ -13,9 +14,18 @@ import (
 const (
 	kindBroadcast        = "unread, broadcasting"
 	kindBroadcastOffline = "unread, broadcasting group offline"
+	kindBroadcastLeft    = "unread, broadcasting client offline"
 )
 
-// unreadByBroadcast lists the lag of the groups that broadcast. A group that has disconnected keeps its last lag, since
+// broadcastGroup is what a retirement has seen of a broadcasting group.
+type broadcastGroup struct {
+	// topics are those that its connected members read.
+	topics map[string]bool
+	// reports has the last answer of each client, also of those that have left.
+	reports map[string]*body.ConsumerRunningInfo
+}
+
+// unreadByBroadcast lists the lag of the groups that broadcast. A member that has disconnected still counts, since
 // clients take a while to return after a restart or a failover.
 func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []insight.GroupSummary) (remainders, error) {
 	members, errs := make([]body.ConsumerConnection, len(groups)), make([]error, len(groups))
@@ -25,32 +35,80 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 		}
 	})
 	var list remainders
+	run.awaited = nil
 	for i, g := range groups {
+		kind, clients := kindBroadcastLeft, members[i].ConnectionSet
+		seen := broadcastGroup{reports: run.broadcasts[g.Name].reports}
 		switch {
 		case errs[i] != nil:
 			return nil, errs[i]
-		case len(members[i].ConnectionSet) == 0:
-			last := run.broadcasts[g.Name].lag
-			run.broadcasts[g.Name] = broadcastProgress{lag: last} // it no longer counts as a reader
-			list.add(kindBroadcastOffline, g.Name, last)
+		case len(clients) == 0:
+			kind = kindBroadcastOffline
 		case members[i].MessageModel != body.Broadcasting:
-			delete(run.broadcasts, g.Name)
+			seen.reports = nil
 		case !slices.Contains(run.silent, g.Name):
+			seen.enroll(&members[i])
+			run.broadcasts[g.Name] = seen
 			p, err := run.progressOf(ctx, l, g.Name, &members[i])
 			if err != nil {
 				return nil, err
 			}
-			run.broadcasts[g.Name] = p
+			seen.topics = p.topics
+			maps.Copy(seen.reports, p.reports)
 			list.add(kindBroadcast, g.Name, p.lag)
 		}
+		run.broadcasts[g.Name] = seen
+		lag, err := run.lagOfAbsent(ctx, l, g.Name, &members[i])
+		if err != nil {
+			return nil, err
+		}
+		list.add(kind, g.Name, lag)
 	}
 	return list, nil
+}
+
+// enroll takes new push consumers to have read nothing, in case they leave before they have told their offsets.
+func (g *broadcastGroup) enroll(members *body.ConsumerConnection) {
+	if g.reports == nil {
+		g.reports = map[string]*body.ConsumerRunningInfo{}
+	}
+	blank := &body.ConsumerRunningInfo{SubscriptionSet: slices.Collect(maps.Values(members.SubscriptionTable))}
+	for _, c := range members.ConnectionSet {
+		if g.reports[c.ClientID] == nil && members.ConsumeType != body.ConsumeActively {
+			g.reports[c.ClientID] = blank
+		}
+	}
+}
+
+// lagOfAbsent returns that of the slowest member that has left, from its last offsets to the queues' present ends.
+func (run *retiring) lagOfAbsent(ctx context.Context, l *look, group string, members *body.ConsumerConnection,
+) (most int64, _ error) {
+	absent := maps.Clone(run.broadcasts[group].reports)
+	for _, c := range members.ConnectionSet {
+		delete(absent, c.ClientID)
+	}
+	if len(absent) == 0 {
+		return 0, nil
+	}
+	var topics []string
+	for _, info := range absent {
+		topics = append(topics, reportedTopics(info)...)
+	}
+	slices.Sort(topics)
+	queues, err := l.filledQueues(ctx, slices.Compact(topics))
+	for _, id := range sortedKeys(absent) {
+		lag := reportedLag(absent[id], l.master, queues)
+		if most = max(most, lag); lag > 0 && !run.abandons(group) {
+			run.awaited = append(run.awaited, id)
+		}
+	}
+	return most, err
 }
 
 // progressOf asks the members of a broadcasting group, unless the broker has no messages for them.
 func (run *retiring) progressOf(ctx context.Context, l *look, group string, members *body.ConsumerConnection,
 ) (p broadcastProgress, _ error) {
-	queues, err := l.filledQueues(ctx, slices.DeleteFunc(sortedKeys(members.SubscriptionTable), codec.IsRetryTopic))
+	queues, err := l.filledQueues(ctx, sortedKeys(members.SubscriptionTable))
 	if err != nil || len(queues) == 0 {
 		return p, err
 	}
@@ -68,7 +126,7 @@ func (run *retiring) progressOf(ctx context.Context, l *look, group string, memb
 	return p, nil
 }
 
-// filledQueues returns the master's queues of some topics that have messages and are offered to consumers.
+// filledQueues returns the master's queues of some topics that have messages and are offered to broadcasters.
 func (l *look) filledQueues(ctx context.Context, topics []string) (list []Queue, _ error) {
 	if l.topics == nil {
 		all, err := Decode[body.TopicConfigAndMappingSerializeWrapper](
@@ -80,7 +138,7 @@ func (l *look) filledQueues(ctx context.Context, topics []string) (list []Queue,
 	}
 	for _, topic := range topics {
 		c := l.topics[topic]
-		if c == nil {
+		if c == nil || codec.IsRetryTopic(topic) {
 			continue
 		}
 		queues, err := l.allQueues(ctx, topic, c.ReadQueueNums)

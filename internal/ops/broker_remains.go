@@ -69,8 +69,12 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 		if text.Error() == "" {
 			text = phrasef(counting)
 		}
-		if slices.ContainsFunc(list, func(r Remainder) bool {
-			return !r.Abandoned && (r.Kind == kindBroadcast || r.Kind == kindBroadcastOffline)
+		if len(run.awaited) > 0 {
+			text = phrasef("%s; %s must return with the same client id (a new run forgets offline clients)", text,
+				someOf(run.awaited))
+		}
+		if len(run.awaited) > 0 || slices.ContainsFunc(list, func(r Remainder) bool {
+			return !r.Abandoned && r.Kind == kindBroadcast
 		}) {
 			text = phrasef("%s; --abandon gives a broadcasting group up", text)
 		}

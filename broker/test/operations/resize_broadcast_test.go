@@ -45,13 +45,15 @@ func (f *fleet) broadcaster(id string, kind body.ConsumeType) *broadcaster {
 	return b
 }
 
-// threeMessages puts them into queue 1 of T at broker-a.
-func threeMessages(t *testing.T, test func(*fleet)) {
+func threeMessages(t *testing.T, test func(*fleet)) { someMessages(t, 3, test) }
+
+// someMessages puts them into queue 1 of T at broker-a.
+func someMessages(t *testing.T, count int64, test func(*fleet)) {
 	twoBrokers(t, "", func(f *fleet) {
 		f.a.CreateTopic("T", 2, 6)
 		f.a.CreateGroup("all", nil)
 		f.must("broker join", "name=broker-b grace=0s")
-		for range 3 {
+		for range count {
 			f.a.MustSend("T", 1, "", "x")
 		}
 		test(f)
@@ -124,6 +126,47 @@ func TestRetireRemembersBroadcastersAcrossARestart(t *testing.T) {
 		require.NoError(f, p.Run(f.Context(), nil))
 		require.Contains(f, reason, "all (unread, broadcasting group offline: 3)")
 	})
+}
+
+func TestRetireWaitsForABroadcasterThatHasLeft(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, read, after int64 // messages
+		returnsAs, args     string
+		unread              string
+	}{
+		"behind":                  {before: 3, read: 1, unread: "2"},
+		"messages come later":     {before: 3, read: 3, after: 1, unread: "1"},
+		"the topic was empty":     {after: 2, unread: "2"},
+		"returns with another id": {before: 3, read: 1, returnsAs: "new", unread: "2"},
+		"returns":                 {before: 3, read: 1, returnsAs: "leaver"},
+		"has read all":            {before: 3, read: 3},
+		"abandoned":               {before: 3, args: "abandon=all"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			someMessages(t, c.before, func(f *fleet) {
+				f.broadcaster("stayer", body.ConsumePassively).offset.Store(c.before + c.after)
+				leaver := f.broadcaster("leaver", body.ConsumePassively)
+				leaver.offset.Store(c.read)
+				p, err := f.plan("broker retire", retireSoon+c.args)
+				require.NoError(f, err)
+				leaver.Conn.Close()
+				for range c.after {
+					f.a.MustSend("T", 1, "", "x")
+				}
+				Elapse(time.Second)
+				if c.returnsAs != "" {
+					p.Waiting = func(string) { f.broadcaster(c.returnsAs, body.ConsumePassively).offset.Store(c.before) }
+				}
+				if err = p.Run(f.Context(), nil); c.unread == "" {
+					require.NoError(f, err)
+					return
+				}
+				require.ErrorContains(f, err, "all (unread, broadcasting client offline: "+c.unread+")")
+				require.ErrorContains(f, err, "; leaver must return with the same client id")
+				require.ErrorContains(f, err, "--abandon")
+			})
+		})
+	}
 }
 
 func TestShrinkWaitsForBroadcasters(t *testing.T) {
