@@ -12,7 +12,7 @@
 //
 // Most seeds use haAckRule=majority, the others allAckInSyncStateSet. Each draws its own mix of SYNC_FLUSH, access control,
 // rate limits, the PROXY protocol, duplicate suppression, a tier, compaction, reserve.time, a limit of the log, key-value
-// queues and retirement. In most, the log rolls and expires after each episode.
+// queues, retirement and broadcasting. In most, the log rolls and expires after each episode.
 // Each has a few episodes, in which clients work while
 //   - links are delayed, cut or reset, in one direction or both, on all ports or on one;
 //   - brokers and controllers are paused, stopped, killed, isolated or wiped, or lose their power;
@@ -33,6 +33,8 @@
 //   - An archived message outlasts the log, and a deleted key stays deleted. A handover repeats no message.
 //   - A popped message stays invisible for its time, and does not come again after its ack.
 //   - A queue lock and an orderly message have one holder, and orderly messages are not skipped.
+//   - Each member of a broadcasting group, which acts as Java's push consumer does, gets every message since its start.
+//     If the master knew it during a reset, it gets those from the new offset again, even if its connection breaks.
 //   - Offsets, resets, topics, groups, request modes, users and policies have their last value, and nothing
 //     that was deleted or purged comes back. A one-way commit counts as acknowledged after 100 ms on healthy
 //     links.

@@ -22,6 +22,7 @@ type mix struct {
 	byteLimit  bool // log files go by commitLogMaxBytes too
 	retirement bool
 	orderByKey bool // a group orders by key, changes its scope and is reset
+	broadcast  bool // a group broadcasts and is reset
 }
 
 // drawMix decides each feature on its own, so that all combinations occur.
@@ -45,5 +46,5 @@ func drawMix(seed uint64) (m mix, settings string, controllers int) {
 		controllers = 1
 	}
 	return mix{limited: chance(20), compaction: chance(70), reserve: chance(70), byteLimit: chance(40),
-		retirement: chance(30), orderByKey: chance(60)}, settings, controllers
+		retirement: chance(30), orderByKey: chance(60), broadcast: chance(60)}, settings, controllers
 }

@@ -64,6 +64,7 @@ innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"hush-root"
 // rig is three brokers, their controllers and a network. It lives in a bubble of testing/synctest.
 type rig struct {
 	t               *testing.T
+	seed            uint64
 	rnd             *rand.Rand // of the test's own goroutine
 	settings        string
 	source          *rig // of a group that mirrors another, whose network and trace it shares
@@ -109,7 +110,8 @@ func runSeed(t *testing.T, seed uint64, controllers int, settings string, f func
 	}
 	defer watchForHang(t).Stop()
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), settings: settings, net: newNetwork(), began: time.Now()}
+		r := &rig{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 0)), settings: settings, net: newNetwork(),
+			began: time.Now()}
 		defer r.close()
 		r.startGroup(controllers)
 		f(r)

@@ -26,6 +26,7 @@ type world struct {
 	popConsumer   *popConsumer
 	orderly       *orderlyConsumer
 	keyed         *keyedConsumer
+	audience      *audience
 	locker        *locker
 	administrator *administrator
 	workloads     []workload
@@ -100,6 +101,10 @@ func (w *world) setUp() {
 		w.keyed = &keyedConsumer{world: w, session: w.newSession(w.clients, "keyed")}
 		w.keyed.session.acknowledged, w.workloads = w.acknowledged, append(w.workloads, workload{w.keyed.session, w.keyed.step})
 		w.keyed.setUp(master)
+	}
+	if w.broadcast {
+		w.audience = newAudience(w, master)
+		w.audience.audit(master) // the members start
 	}
 	for _, group := range []string{consumers, pullGroup, orderlyPops.group, onewayGroup, commitGroup + "0",
 		commitGroup + "1", resetGroup + "0", resetGroup + "1", probePops.group} {
@@ -236,7 +241,9 @@ func (w *world) audit(master *machine) {
 	w.auditQueues(master)
 	w.archivist.audit(master)
 	w.locker.audit()
-	w.orderly.popNext()
+	if w.orderly.popNext(); w.broadcast {
+		w.audience.audit(master)
+	}
 }
 
 // drain lets the consumers finish, until every message has arrived as often as it must.

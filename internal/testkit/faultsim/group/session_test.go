@@ -27,6 +27,8 @@ type session struct {
 	checks     chan *codec.Command // the brokers' questions about transactions
 	// acknowledged gets a value after each success along the route, if somebody waits for one.
 	acknowledged chan struct{}
+	// report describes a consumer to a broker that asks. It may be nil.
+	report func() *body.ConsumerRunningInfo
 }
 
 func (r *rig) newSession(on *machine, name string) *session {
@@ -34,8 +36,11 @@ func (r *rig) newSession(on *machine, name string) *session {
 }
 
 func (r *rig) newSessionAs(on *machine, name string, user client.Credentials) *session {
-	s := &session{rig: r, name: name, rnd: rand.New(rand.NewPCG(r.rnd.Uint64(), 0)),
-		checks: make(chan *codec.Command, 256)}
+	return r.newSeededSession(on, name, user, r.rnd.Uint64())
+}
+
+func (r *rig) newSeededSession(on *machine, name string, user client.Credentials, seed uint64) *session {
+	s := &session{rig: r, name: name, rnd: rand.New(rand.NewPCG(seed, 0)), checks: make(chan *codec.Command, 256)}
 	s.client = client.New(client.Options{Dialer: on.newProcess(), Credentials: user, BufferBytes: 2048,
 		Serialize: codec.SerializeROCKETMQ, Log: slog.New(slog.DiscardHandler), Handler: s.asked})
 	r.sessions = append(r.sessions, s)
@@ -43,6 +48,11 @@ func (r *rig) newSessionAs(on *machine, name string, user client.Credentials) *s
 }
 
 func (s *session) asked(_ *client.Conn, req *codec.Command) *codec.Command {
+	if req.Code == codec.ReqGetConsumerRunningInfo && s.report != nil {
+		answer := codec.NewResponse(req, codec.RespSuccess, "")
+		answer.Body = sure(body.Encode(s.report()))
+		return answer
+	}
 	if req.Code == codec.ReqCheckTransactionState {
 		select {
 		case s.checks <- req.Clone():

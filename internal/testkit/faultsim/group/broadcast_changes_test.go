@@ -1,0 +1,63 @@
+package group
+
+import (
+	"testing"
+	"time"
+)
+
+// broadcastRun gives f a group whose members have read five messages of one queue. f returns the master for the audit.
+func broadcastRun(t *testing.T, f func(a *audience, master *machine) *machine) {
+	singleRun(t, majority+syncFlush+guarded, func(r *rig, master *machine) {
+		w := newWorld(r)
+		a := newAudience(w, master)
+		w.audience, a.routed = a, 1
+		a.audit(master)
+		a.publish(master, 0)
+		a.audit(master)
+		elapse(time.Second)
+		a.audit(f(a, master))
+	})
+}
+
+func (a *audience) publish(master *machine, queueID int32) {
+	for range 5 {
+		m := a.add(a.newMessage(plain, topic, queueID))
+		h, _ := stored(a.must(master, m.request()))
+		a.occupy(slot{topic, queueID, h.QueueOffset}, m)
+	}
+}
+
+func TestResetReachesEachBroadcasterThroughAChangeOfMaster(t *testing.T) {
+	t.Parallel()
+	for name, change := range masterChanges {
+		for before, act := range map[string]func(*broadcaster){
+			"nobody pulls":      func(*broadcaster) {},
+			"one member pulls":  func(b *broadcaster) { b.read(0) },
+			"an answer is lost": func(b *broadcaster) { b.loseAnswer(0, true) },
+		} {
+			t.Run(name+","+before, func(t *testing.T) {
+				broadcastRun(t, func(a *audience, master *machine) *machine {
+					if n := a.rewind(at(2)); n != len(a.members) {
+						a.fatalf("refused without a fault: the reset holds for %d members", n)
+					}
+					act(a.members[0])
+					return change(a.rig, master)
+				})
+			})
+		}
+	}
+}
+
+func TestBroadcastersReadANewQueueThroughAChangeOfMaster(t *testing.T) {
+	t.Parallel()
+	for name, change := range masterChanges {
+		t.Run(name, func(t *testing.T) {
+			broadcastRun(t, func(a *audience, master *machine) *machine {
+				a.must(master, putTopic(topic, queues))
+				a.publish(master, 1)
+				a.routed = queues
+				return change(a.rig, master)
+			})
+		})
+	}
+}

@@ -1,0 +1,290 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+)
+
+const (
+	broadcastGroup = "everyone"
+	beatInterval   = 30 * time.Second
+)
+
+// audience is a broadcasting group and the operator who resets it. The ledger's mutex guards what they share.
+type audience struct {
+	*world
+	operator *session
+	members  []*broadcaster
+	// routed is how many queues the members know.
+	routed int32
+	// targets stay the same until the next audit, so that no reset excuses a member from an earlier one.
+	targets map[int32]slot
+}
+
+// newAudience has its own random numbers, so a seed's other choices do not depend on it.
+func newAudience(w *world, master *machine) *audience {
+	rnd := rand.New(rand.NewPCG(w.seed, 2))
+	connect := func(name string) *session { return w.newSeededSession(w.clients, name, w.credentials(), rnd.Uint64()) }
+	a := &audience{world: w, operator: connect("resetter"), routed: queues, targets: map[int32]slot{}}
+	w.must(master, putGroup(broadcastGroup, 16))
+	w.workloads = append(w.workloads, workload{a.operator, a.step})
+	for i := range 2 + rnd.IntN(2) {
+		b := &broadcaster{world: w, session: connect(fmt.Sprint("member", i)), greets: i == 1, got: map[slot]time.Time{}}
+		b.report = b.runningInfo
+		a.members, w.workloads = append(a.members, b), append(w.workloads, workload{b.session, b.step})
+	}
+	return a
+}
+
+// step sometimes resets a queue to an offset that each member has reached.
+func (a *audience) step() {
+	rnd := a.operator.rnd
+	if rnd.IntN(6) > 0 {
+		return
+	}
+	id := rnd.Int32N(queues)
+	to, ok := a.targets[id]
+	if !ok {
+		a.locked(func() {
+			to = slot{topic, id, a.members[0].queues[id].reached}
+			for _, b := range a.members {
+				to.offset = min(to.offset, b.queues[id].reached)
+			}
+			for n := 1 + rnd.IntN(4); n > 0 && to.offset > 0 && !a.mayExpire[slot{topic, id, to.offset - 1}]; n-- {
+				to.offset, ok = to.offset-1, true
+			}
+		})
+	}
+	if ok {
+		a.targets[id] = to
+		a.rewind(to)
+	}
+}
+
+// rewind reports how many members are owed the messages again: those that were registered throughout a confirmed reset.
+func (a *audience) rewind(to slot) (owed int) {
+	master, began, conns := a.operator.route(), time.Now(), map[*broadcaster]*client.Conn{}
+	a.locked(func() {
+		for _, b := range a.members {
+			if b.knownAt(master) {
+				conns[b] = b.registeredOn
+			}
+		}
+	})
+	if succeeded(a.operator.call(reset(broadcastGroup, to), fmt.Sprint("reset to ", to))) &&
+		a.operator.lookUp().master == master { // it has not forwarded the reset
+		a.locked(func() {
+			for b, conn := range conns {
+				if q := &b.queues[to.queueID]; conn.Err() == nil {
+					q.resetTo, q.resetAt, owed = to.offset, began, owed+1
+				}
+			}
+		})
+	}
+	return owed
+}
+
+// audit lets the members read to the end, and compares what they have got with the ledger.
+func (a *audience) audit(master *machine) {
+	for _, b := range a.members {
+		for id := range a.routed {
+			a.await(b.name+" has read its queue", func() bool {
+				b.master = master
+				known := b.knownAt(master) // only a heartbeat tells the broker which member pulls
+				answer := b.read(id)
+				if !b.knownAt(master) {
+					b.beat() // waiting for it would let the other clients' locks and pops expire
+				}
+				return known && foundNothing(answer)
+			})
+		}
+		for at, text := range a.slots {
+			if at.topic != topic || a.mayExpire[at] {
+				continue
+			}
+			if q := &b.queues[at.queueID]; b.got[at].IsZero() && a.messages[text].sentAt.After(b.started) {
+				a.fatalf("broadcast lost: %s has not got %s at %v", b.name, text, at)
+			} else if at.offset >= q.resetTo && b.got[at].Before(q.resetAt) {
+				a.fatalf("broadcast reset lost: %s has not got %v since the reset at %.4f s", b.name, at,
+					q.resetAt.Sub(a.began).Seconds())
+			}
+		}
+	}
+	clear(a.targets)
+}
+
+// broadcaster acts as Java's push consumer with CONSUME_FROM_LAST_OFFSET, except that its long polls are short.
+type broadcaster struct {
+	*world
+	*session
+	// greets says that a new connection prompts a heartbeat, as in 5.x. Even then a pull is first.
+	greets           bool
+	created, started time.Time
+	version          int64 // of its subscription
+	beatDue          time.Time
+	// These describe the last heartbeat that was answered.
+	registeredAt    *machine
+	registeredOn    *client.Conn
+	registeredSince time.Time
+
+	queues [queues]broadcastQueue
+	got    map[slot]time.Time // when last
+}
+
+type broadcastQueue struct {
+	hasOffset     bool
+	next, reached codec.QueueOffset      // reached follows the last message
+	held          *body.ProcessQueueInfo // nil until it is taken, and once it is dropped
+	resetTo       codec.QueueOffset
+	resetAt       time.Time
+}
+
+func (b *broadcaster) step() {
+	rnd := b.session.rnd
+	id := rnd.Int32N(queues)
+	if b.queues[id].held == nil || rnd.IntN(12) > 0 {
+		b.read(id)
+	} else {
+		b.loseAnswer(id, true)
+	}
+}
+
+// loseAnswer is a pull that times out, or whose connection breaks.
+func (b *broadcaster) loseAnswer(id int32, disconnect bool) {
+	to := b.route()
+	b.session.note("loses the answer for queue %d: %s; disconnects: %v", id, outcome(b.pull(id, 1)), disconnect)
+	if disconnect {
+		b.client.Drop(to.addr())
+	}
+}
+
+func (b *broadcaster) subscriptions() []*body.SubscriptionData {
+	sub := sure(body.NewSubscription(topic, "*", "TAG"))
+	sub.SubVersion = b.version
+	return []*body.SubscriptionData{sub}
+}
+
+func (b *broadcaster) runningInfo() *body.ConsumerRunningInfo {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	info := &body.ConsumerRunningInfo{SubscriptionSet: b.subscriptions(),
+		MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{},
+		Properties: map[string]string{body.RunningConsumeType: string(body.ConsumePassively),
+			body.RunningConsumerStartTimestamp: fmt.Sprint(b.created.UnixMilli())}}
+	for id, q := range b.queues {
+		if q.held != nil {
+			held := *q.held
+			held.CommitOffset = int64(q.next)
+			info.MQTable[body.MessageQueue{Topic: topic, BrokerName: brokerName, QueueID: int32(id)}] = &held
+		}
+	}
+	return info
+}
+
+func (b *broadcaster) knownAt(m *machine) bool {
+	return b.registeredAt == m && time.Since(b.registeredSince) < 2*beatInterval && b.registeredOn.Err() == nil
+}
+
+func (b *broadcaster) beat() {
+	to := b.route()
+	if b.beatDue = time.Now().Add(beatInterval); to == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	conn, err := b.client.Conn(ctx, to.addr())
+	if err == nil && succeeded(b.call(request(codec.ReqHeartBeat, nil, &body.HeartbeatData{ClientID: b.name,
+		ConsumerDataSet: []*body.ConsumerData{{GroupName: broadcastGroup, ConsumeType: body.ConsumePassively,
+			MessageModel: body.Broadcasting, ConsumeFromWhere: body.FromLastOffset,
+			SubscriptionDataSet: b.subscriptions()}}}), "heartbeat")) {
+		b.locked(func() { b.registeredAt, b.registeredOn, b.registeredSince = to, conn, time.Now() })
+	}
+}
+
+// rebalance takes the queues that it does not hold. That renews the subscription, and a heartbeat follows.
+func (b *broadcaster) rebalance() {
+	for id := range b.audience.routed {
+		q := &b.queues[id]
+		if q.held != nil {
+			continue
+		}
+		next := q.next
+		if to := b.route(); !q.hasOffset && to != nil {
+			ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+			end, err := b.client.MaxOffset(ctx, to.addr(), topic, id)
+			cancel()
+			next, b.master = end, nil
+			b.locked(func() { q.hasOffset = err == nil })
+		}
+		if now := time.Now().UnixMilli(); q.hasOffset {
+			b.session.note("takes queue %d at %d", id, next)
+			b.locked(func() {
+				q.next, q.held = next, &body.ProcessQueueInfo{LastLockTimestamp: now, LastConsumeTimestamp: now}
+				b.version, b.beatDue = now, time.Time{}
+			})
+		}
+	}
+}
+
+func (b *broadcaster) pull(id int32, waitMillis int64) *codec.Command {
+	q, req := &b.queues[id], codec.NewRequest(codec.ReqPullMessage)
+	b.locked(func() { q.held.LastPullTimestamp = time.Now().UnixMilli() })
+	h := codec.PullMessageHeader{ConsumerGroup: []byte(broadcastGroup), Topic: []byte(topic), QueueID: id,
+		QueueOffset: q.next, MaxMsgNums: 32, SysFlag: codec.PullFlagSuspend, SuspendTimeoutMillis: waitMillis,
+		SubVersion: b.version, RequestSource: codec.RequestSourceSDK}
+	h.Encode(req)
+	return b.call(req, fmt.Sprint("pull ", slot{topic, id, q.next}))
+}
+
+// read takes the next step towards a queue's messages, and returns the answer if that was a pull.
+func (b *broadcaster) read(id int32) (answer *codec.Command) {
+	switch {
+	case b.created.IsZero():
+		b.locked(func() { b.created, b.version = time.Now(), time.Now().UnixMilli() })
+		b.beat()
+		b.started = time.Now()
+	case b.queues[id].held == nil:
+		b.rebalance()
+	default:
+		wait := int64(300)
+		if b.resting.Load() {
+			wait = 1
+		}
+		answer = b.pull(id, wait)
+		b.follow(&b.queues[id], answer)
+	}
+	if time.Now().After(b.beatDue) || b.greets && !b.knownAt(b.route()) {
+		b.beat()
+	}
+	return answer
+}
+
+func (b *broadcaster) follow(q *broadcastQueue, answer *codec.Command) {
+	if answer == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch answer.Code {
+	case codec.RespSuccess, codec.RespPullNotFound, codec.RespPullRetryImmediately:
+	case codec.RespPullOffsetMoved:
+		q.held = nil
+	default:
+		return
+	}
+	var h codec.PullMessageResponseHeader
+	sure(0, codec.DecodeHeader(answer, &h))
+	q.next = h.NextBeginOffset
+	for _, d := range b.deliveries(answer) {
+		if m := b.arrived(d); m != nil {
+			b.occupy(d.at, m)
+		}
+		b.got[d.at], q.reached, q.held.LastConsumeTimestamp = time.Now(), d.at.offset+1, time.Now().UnixMilli()+1
+	}
+}
