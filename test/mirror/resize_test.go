@@ -35,7 +35,7 @@ func TestReplaceAQuorum(t *testing.T) {
 	}
 	r.grow()
 	r.admin("topic update Side --brokers broker-c --attributes max.send.rate=10") // the faults fall into the passing
-	r.interrupt(r.retire, "passed on")
+	r.retireWithoutABroadcaster("passed on")
 	r.java.tell("short")
 	retiring := r.begin(r.retire)
 	r.awaitOutput(retiring, "Side (delayed")
@@ -68,7 +68,7 @@ func TestReplaceAJavaBroker(t *testing.T) {
 	_, err = r.old.send(r.masterOf("broker-a"), "Mixed", 0, "level 19", props{codec.PropDelayTimeLevel: "19", "due": "0"})
 	require.NoError(t, err)
 	r.admin("topic update Side --brokers broker-a --write-queues 1") // Java's lag leaves the other queue out
-	r.interrupt(r.retire, "away (unread, group offline: 1)")
+	r.retireWithoutABroadcaster("away (unread, group offline: 1)")
 	r.java.tell("short")
 	require.NoError(t, r.old.Client.CommitOffset(t.Context(), r.masterOf("broker-a"), "away", "Side", 1, 1))
 	r.switchOff(r.begin(r.retire))
@@ -113,6 +113,7 @@ func newResize(t *testing.T, kind string, seconds int) *resize {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "profile"), profile, 0o600))
 	for _, line := range []string{"topic create Mixed --queues 2", "topic create Orders --queues 2 --type FIFO",
 		"topic create Side --queues 2", "group create push", "group create orderly", "user create shop --password shop-1234",
+		"group create everyone",
 		"policy set shop Topic:Mixed Pub,Sub", "policy set shop Topic:Orders Pub,Sub", "policy set shop Group:* Sub"} {
 		r.admin(line)
 	}
@@ -178,11 +179,22 @@ func (r *resize) run(line string) string   { return r.awaitExit(r.begin(line), 0
 func (r *resize) admin(args string) string { return r.run("skylark admin " + args) }
 
 // interrupt runs a command until it prints a text.
-func (r *resize) interrupt(line, text string) {
-	run := r.begin(line)
+func (r *resize) interrupt(line, text string) { r.interruptAt(r.begin(line), text) }
+
+func (r *resize) interruptAt(run adminRun, text string) {
 	r.awaitOutput(run, text)
 	require.NoError(r.t, run.Signal(os.Interrupt))
 	require.NotContains(r.t, r.awaitExit(run, 1), "can be switched off")
+}
+
+// retireWithoutABroadcaster runs the command until it misses a member that has left, and prints a text.
+func (r *resize) retireWithoutABroadcaster(text string) {
+	run := r.begin(r.retire)
+	r.awaitOutput(run, "waiting:")
+	r.java.tell("leave")
+	r.awaitOutput(run, "@leaver must return")
+	r.interruptAt(run, text)
+	r.java.tell("return")
 }
 
 // masterOf returns "" if the group has none.
@@ -254,11 +266,13 @@ func (r *resize) switchOff(retiring adminRun) {
 	r.java.tell("stop")
 	sent := setOf(r.java.printed("sent"))
 	eventually(t, "all is consumed", func(c *assert.CollectT) {
-		missing := maps.Clone(sent)
-		for _, text := range r.java.printed("consumed") {
-			delete(missing, text)
+		for _, reader := range []string{"consumed", "stayer", "leaver"} {
+			missing, got := maps.Clone(sent), setOf(r.java.printed(reader))
+			maps.DeleteFunc(missing, func(text string, _ bool) bool { // the broadcasters do not read Orders
+				return got[text] || reader != "consumed" && strings.HasPrefix(text, "ordered")
+			})
+			require.Empty(c, missing, reader)
 		}
-		require.Empty(c, missing)
 	})
 	consumed := r.java.printed("consumed")
 	require.Empty(t, r.java.printed("early"))

@@ -6,13 +6,16 @@ import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.producer.*;
+import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
 
 /**
  * Sends and consumes every kind of message. The arguments are the name server, a user, its password, and the seconds of a long
  * timer. Standard input takes "long" and "short" for the delays, and "stop". It prints "sent KIND-N", "consumed KIND-N",
  * "stored BROKER", "ordered QUEUE N", "early KIND-N", "refused KIND-N ERROR" and "done COMMAND".
+ * Two broadcasting consumers print "stayer KIND-N" and "leaver KIND-N". The second obeys "leave" and "return".
  */
 public class Mixed {
     private static final List<String> KINDS =
@@ -43,6 +46,8 @@ public class Mixed {
             return ConsumeOrderlyStatus.SUCCESS;
         });
         orderly.start();
+        broadcaster("stayer", login, args[0]);
+        var leaver = broadcaster("leaver", login, args[0]);
         var producer = configure(new TransactionMQProducer("mixed", login), args[0]);
         producer.setTransactionListener(new TransactionListener() {
             public LocalTransactionState executeLocalTransaction(Message m, Object kind) {
@@ -56,12 +61,33 @@ public class Mixed {
         producer.start();
         new Thread(() -> load(producer, Long.parseLong(args[3]))).start();
         for (Scanner in = new Scanner(System.in); in.hasNext(); ) {
-            synchronized (Mixed.class) {
-                mode = in.next();
+            String command = in.next();
+            switch (command) {
+                case "leave" -> leaver.shutdown();
+                case "return" -> leaver = broadcaster("leaver", login, args[0]);
+                default -> {
+                    synchronized (Mixed.class) {
+                        mode = command;
+                    }
+                }
             }
-            System.out.println("done " + mode);
+            System.out.println("done " + command);
         }
         System.exit(0);
+    }
+
+    private static DefaultMQPushConsumer broadcaster(String name, AclClientRPCHook login, String namesrv) throws Exception {
+        var member = configure(new DefaultMQPushConsumer("everyone", login), namesrv);
+        member.setInstanceName(name);
+        member.setMessageModel(MessageModel.BROADCASTING);
+        member.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET); // RocketMQ would skip the first sends
+        member.subscribe("Mixed", "*");
+        member.registerMessageListener((MessageListenerConcurrently) (list, context) -> {
+            System.out.println(name + " " + text(list.get(0)));
+            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+        });
+        member.start();
+        return member;
     }
 
     private static <C extends ClientConfig> C configure(C client, String namesrv) {
