@@ -6,6 +6,18 @@ import (
 	"skylark/reactor"
 )
 
+// IsStarting reports whether a pull is the first of a broadcasting push consumer in a queue. It must not be forwarded, because
+// the master can ask when the consumer started only on a connection of its own.
+func (svc *Service) IsStarting(h *codec.PullMessageHeader, from reactor.Conn) bool {
+	members, s := svc.members.Lookup(h.ConsumerGroup), SessionOf(from)
+	if members == nil || s == nil || !members.Broadcasting() || !members.Pushes() || h.Physical ||
+		len(h.ProxyForwardClientID) > 0 || h.SysFlag&(codec.PullFlagSuspend|codec.PullFlagLitePull) != codec.PullFlagSuspend {
+		return false
+	}
+	_, first := s.starts().First(string(h.ConsumerGroup), string(h.Topic), h.QueueID, h.QueueOffset)
+	return first
+}
+
 // DescribeMember returns what a former master adds to a pull that it forwards. Either may be empty.
 func (svc *Service) DescribeMember(h *codec.PullMessageHeader, from reactor.Conn,
 ) (_ *conn.Subscription, broadcaster string) {

@@ -52,15 +52,15 @@ type Report struct {
 	// Unread has the queues from which it has got no message since it took them. It is true for those that it took at
 	// its start. It may have held and read the others before.
 	Unread map[int32]bool
-	// NeedsID says that the client refused a question without its id, and that its heartbeat is still expected.
-	NeedsID bool
+	// Postponed says that the client cannot answer yet. That holds for at most HeartbeatWaitMillis.
+	Postponed bool
 }
 
 type report struct {
 	Report
-	waiting []func() // not empty while the client is being asked; parked pulls are charged to the connection
-	askFrom int64    // steady ms
-	created int64    // steady ms
+	waiting        []func() // not empty while the client is being asked; parked pulls are charged to the connection
+	askFrom        int64    // steady ms
+	postponedUntil int64    // steady ms, or 0
 }
 
 // Reported returns what a client has answered when it was last asked.
@@ -89,12 +89,11 @@ func (svc *Service) AskSubscription(c reactor.Conn, group, topic string, version
 			id = members.IDOf(c)
 		}
 		svc.o.AskSubscriptions(c, group, id, func(info *body.ConsumerRunningInfo) {
-			now := clock.Steady(svc.o.Clock)
-			answer := Report{NeedsID: id == "" && now-r.created < HeartbeatWaitMillis}
+			answer := Report{Postponed: true}
 			if info != nil {
 				answer = svc.readReport(info, topic, version)
 			}
-			for _, resume := range s.reports.settle(r, answer, now) {
+			for _, resume := range s.reports.settle(r, answer, clock.Steady(svc.o.Clock)) {
 				resume()
 			}
 		})
@@ -147,7 +146,7 @@ func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, firs
 		rs.table = map[groupTopic]*report{}
 	}
 	if rs.table[key] == nil && len(rs.table) < maxReports {
-		rs.table[key] = &report{askFrom: now, created: now}
+		rs.table[key] = &report{askFrom: now}
 	}
 	if r = rs.table[key]; r == nil || now < r.askFrom {
 		return nil, false
@@ -159,7 +158,13 @@ func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, firs
 func (rs *reports) settle(r *report, answer Report, now int64) (waiting []func()) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if answer.Sub == nil && !answer.NeedsID {
+	if answer.Postponed {
+		r.postponedUntil = cmp.Or(r.postponedUntil, now+HeartbeatWaitMillis)
+		answer.Postponed = now < r.postponedUntil
+	} else {
+		r.postponedUntil = 0
+	}
+	if answer.Sub == nil && !answer.Postponed {
 		r.askFrom = now + silentMillis
 	}
 	answer.Sub = cmp.Or(answer.Sub, r.Sub) // an earlier one still holds for its version

@@ -45,8 +45,8 @@ type Options struct {
 	MaxOffset func(topic string, queueID int32) codec.QueueOffset
 	// Notify tells a consumer to rebalance; must not wait.
 	Notify func(c reactor.Conn, group string) error
-	// AskSubscriptions calls done once with a consumer's report. That is nil if the client refuses, and empty if it gives
-	// none for another reason. It must not wait.
+	// AskSubscriptions calls done once with a consumer's report. That is nil if the client may soon give one, and
+	// otherwise empty if it gives none. It must not wait.
 	AskSubscriptions func(c reactor.Conn, group, clientID string, done func(*body.ConsumerRunningInfo))
 	// DropPolls removes the long polls of a connection.
 	DropPolls func(connID uint64)

@@ -4,8 +4,10 @@ import (
 	"net/netip"
 
 	"skylark/broker/internal/refusal"
+	"skylark/broker/internal/resets"
 	"skylark/broker/pop"
 	"skylark/codec"
+	"skylark/reactor"
 )
 
 // ErrOffsetReset means that a commit was ignored because an operator has reset the offset. Clients treat it as success.
@@ -24,41 +26,54 @@ func (svc *Service) CommitOffset(h *codec.UpdateConsumerOffsetRequestHeader, rem
 		return refusal.Newf(codec.RespInvalidParameter, "queueId %d is illegal, topic %s has %d queues",
 			h.QueueID, h.Topic, n)
 	}
-	if svc.o.Config.Broker().UseServerSideResetOffset && svc.hasReset(h.Topic, h.ConsumerGroup, h.QueueID, remote, anyone) {
+	if svc.o.Config.Broker().UseServerSideResetOffset && svc.o.Offsets.HasReset(h.Topic, h.ConsumerGroup, h.QueueID) {
 		return ErrOffsetReset
 	}
 	return svc.o.Offsets.Commit(remote, h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
 }
 
-// anyone stands for a client that is not known.
-func anyone() string { return "" }
-
 // owesResets is false on a slave, which keeps the table for the time when it is the master.
-func (svc *Service) owesResets() bool { return !svc.o.Resets.Empty() && !svc.o.Self.IsSlave() }
-
-func (svc *Service) hasReset(topic, group string, id int32, remote netip.AddrPort, clientID func() string) bool {
-	return svc.o.Offsets.HasReset(topic, group, id) ||
-		svc.owesResets() && svc.o.Resets.Has(pop.GroupQueue{Topic: topic, Group: group, QueueID: id}, clientID(), remote)
+func (svc *Service) owesResets(group string) bool {
+	return svc.o.Resets.Concerns(group) && !svc.o.Self.IsSlave()
 }
 
-// takeReset returns the offset to which an operator has moved the client, once for each connection.
+// hasReset reports whether a client has yet to be told of a reset.
+func (svc *Service) hasReset(topic, group string, id int32, client func() resets.Client) bool {
+	return svc.o.Offsets.HasReset(topic, group, id) ||
+		svc.owesResets(group) && svc.o.Resets.Has(pop.GroupQueue{Topic: topic, Group: group, QueueID: id}, client())
+}
+
+// anyone stands for a client that is not known.
+func anyone() resets.Client { return resets.Client{} }
+
+// undoesReset reports whether a commit comes from a consumer that may not have heard of a reset.
+func (svc *Service) undoesReset(c reactor.Conn, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) bool {
+	return svc.owesResets(h.ConsumerGroup) && svc.o.Config.Broker().UseServerSideResetOffset &&
+		svc.hasReset(h.Topic, h.ConsumerGroup, h.QueueID, func() resets.Client {
+			members := svc.o.Consumers.Get(h.ConsumerGroup)
+			return resets.Client{Remote: c.RemoteAddr(), Tool: !oneway && (members == nil || !members.Has(c))}
+		})
+}
+
+// takeReset returns the offset to which an operator has moved the client.
 func (q *Pull) takeReset() (codec.QueueOffset, bool) {
 	svc, queue := q.svc, pop.GroupQueue{Topic: q.topic.Name, Group: q.group.Name, QueueID: q.Header.QueueID}
-	if !svc.owesResets() && !svc.o.Offsets.HasReset(queue.Topic, queue.Group, queue.QueueID) {
+	if !svc.owesResets(queue.Group) && !svc.o.Offsets.HasReset(queue.Topic, queue.Group, queue.QueueID) {
 		return 0, false
 	}
-	return svc.o.Resets.Take(queue, q.clientID(), q.Conn.RemoteAddr(), &q.Header)
+	return svc.o.Resets.Take(queue, q.sender(), &q.Header)
 }
 
-// clientID is empty unless a heartbeat has come on the pull's connection, or a former master has named the client.
-func (q *Pull) clientID() string {
+// sender knows the client from its heartbeat, or from a former master, which names those that broadcast.
+func (q *Pull) sender() resets.Client {
+	c := resets.Client{Remote: q.Conn.RemoteAddr()}
 	if id := q.Header.ProxyForwardClientID; len(id) > 0 {
-		return string(id)
+		c.ID, c.Broadcasts = string(id[:min(len(id), maxClientIDBytes)]), true
+	} else if members := q.svc.o.Consumers.Get(q.group.Name); members != nil {
+		c.ID = members.IDOf(q.Conn)
+		c.Broadcasts = c.ID != "" && members.Broadcasting()
 	}
-	if members := q.svc.o.Consumers.Get(q.group.Name); members != nil {
-		return members.IDOf(q.Conn)
-	}
-	return ""
+	return c
 }
 
 // QueryOffset returns the offset at which a group continues in a queue.

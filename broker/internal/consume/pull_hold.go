@@ -102,7 +102,7 @@ func (q *Pull) park() bool {
 // mayHold repeats the checks for an offset reset and a changed topic. A change just before the pull was parked has not
 // woken it.
 func (svc *Service) mayHold(q *Pull, key hold.Key) bool {
-	if svc.hasReset(key.Topic, q.group.Name, key.QueueID, q.Conn.RemoteAddr(), q.clientID) {
+	if svc.hasReset(key.Topic, q.group.Name, key.QueueID, q.sender) {
 		return false
 	}
 	return q.topic.Light || svc.o.Topics.Get(key.Topic) == q.topic

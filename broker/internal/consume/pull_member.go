@@ -18,16 +18,20 @@ func (q *Pull) memberSubscription(cg *conn.Consumers) (ok bool, outcome pullOutc
 	ambiguous := false
 	if !sure { // its heartbeat has come on another connection, or is still to come
 		if cg.Broadcasting() {
+			if q.first && q.Forwarded != 0 && len(q.Header.ProxyForwardClientID) == 0 { // nobody has checked its start
+				return q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
+			}
 			clients.ExpectBroadcast(q.Conn)
 		}
 		sub, ambiguous = cg.Subscription(q.Header.Topic), cg.Variants(q.topic.Name) != nil
 		sure = sub != nil && !ambiguous && (version == 0 || version == sub.Data.SubVersion || sub.All())
 	}
 	if !sure || !current(sub) {
-		if reported := clients.Reported(q.Conn, q.group.Name, q.topic.Name).Sub; current(reported) {
-			return q.use(reported)
+		r := clients.Reported(q.Conn, q.group.Name, q.topic.Name)
+		if current(r.Sub) {
+			return q.use(r.Sub)
 		}
-		if q.awaitSubscription() {
+		if (!q.hasReport || !r.Postponed) && q.awaitSubscription() {
 			return false, pullParked
 		}
 	}

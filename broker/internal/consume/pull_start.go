@@ -68,6 +68,8 @@ func (q *Pull) broadcastState() (*clients.Starts, *conn.Consumers) {
 // heartbeat to a broker that none of its routes names.
 const maxDiscoveryMillis = 120_000
 
+const awaitsHeartbeat = "this offset is checked after the consumer's next heartbeat"
+
 // never is the start time of a consumer that is owed nothing before its offset.
 const never int64 = math.MaxInt64
 
@@ -79,8 +81,8 @@ func (q *Pull) reportedStart(id int32, isNew bool) (since int64, outcome pullOut
 		return never, pullParked, !q.isLite() && !q.Header.Physical && q.Forwarded == 0 && q.awaitSubscription()
 	}
 	r := clients.Reported(q.Conn, q.group.Name, q.topic.Name)
-	if r.NeedsID {
-		_, outcome = q.refuse(codec.RespSubscriptionNotExist, "this offset is checked after the consumer's next heartbeat", 0)
+	if r.Postponed {
+		_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
 		return never, outcome, true
 	}
 	if atStart, unread := r.Unread[id]; r.Started > 0 && unread && (atStart || isNew) {
@@ -96,6 +98,7 @@ func (svc *Service) isYoung(topic string, id int32) bool {
 }
 
 // beginBroadcast leads a broadcasting consumer's first pull of a queue back to the first message since its start.
+// An answer can be lost, so the queue counts as begun only when a pull needs no correction.
 func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done bool) {
 	st, group, topic, id := q.svc.o.Store, q.group.Name, q.topic.Name, q.Header.QueueID
 	pull, first := starts.First(group, topic, id, q.requested)
@@ -104,7 +107,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 	} else if !q.MayWait {
 		return pullWouldWait, true
 	}
-	since, lastSkipped := never, st.StoreTimeOf(topic, id, q.Header.QueueOffset-1)
+	since, lastSkipped := never, st.StoreTimeOf(topic, id, q.requested-1)
 	if lastSkipped >= q.svc.o.Clock.Millis()-maxDiscoveryMillis {
 		if since, outcome, done = q.reportedStart(id, q.svc.isYoung(topic, id)); done {
 			return outcome, true
@@ -113,9 +116,16 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 	if pull.HeartbeatAt > 0 && (pull.NewQueue || pull.AtEnd && !q.hasBegin) {
 		since = min(since, pull.HeartbeatAt)
 	}
-	if starts.Begun(group, topic, id); lastSkipped >= since {
-		return q.moveTo(max(st.OffsetByTime(topic, id, since, store.BoundaryLower), 0), store.GetNoMatchedMessage), true
+	start := q.Header.QueueOffset
+	if lastSkipped >= since {
+		start = min(start, max(st.OffsetByTime(topic, id, since, store.BoundaryLower), 0))
 	}
+	// After a read from the noted end, a repeated pull would look like the next one. Push consumers are known to follow.
+	if start < q.Header.QueueOffset || start < q.requested && clients.Reported(q.Conn, group, topic).Started > 0 {
+		q.refused = true
+		return q.moveTo(start, store.GetNoMatchedMessage), true
+	}
+	starts.Begun(group, topic, id)
 	return outcome, false
 }
 
@@ -148,7 +158,10 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 			res.Remark = err.Error()
 			return
 		}
-		if starts.Begun(group, queue.Topic, id); pull.AtEnd { // else the offset may still be one of a deleted topic
+		if at >= end {
+			starts.Begun(group, queue.Topic, id)
+		}
+		if pull.AtEnd { // else the offset may still be one of a deleted topic
 			svc.NoteAnswer(peer, queue.Topic, id, min(at, end))
 		}
 		res.Code, res.Header = codec.RespPullRetryImmediately, codec.PullResponse{NextBeginOffset: min(at, end), MaxOffset: end}

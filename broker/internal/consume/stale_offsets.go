@@ -2,7 +2,6 @@ package consume
 
 import (
 	"cmp"
-	"net/netip"
 	"slices"
 
 	"skylark/broker/internal/clients"
@@ -129,7 +128,7 @@ func (svc *Service) positionsIn(topic string) stale.Deletion {
 func (svc *Service) spanOf(group, topic string, id int32, end codec.QueueOffset) stale.Span {
 	committed, hasCommitted := svc.o.Offsets.Query(group, topic, id)
 	switch pulled, hasPulled := svc.o.Offsets.QueryPull(group, topic, id); {
-	case svc.hasReset(topic, group, id, netip.AddrPort{}, anyone):
+	case svc.hasReset(topic, group, id, anyone):
 		return stale.Span{To: end}
 	case !hasPulled || svc.o.Config.Broker().SlaveReadEnable:
 		return stale.Span{From: max(committed, 0), To: end}
@@ -197,6 +196,9 @@ func (svc *Service) noteQuery(c clients.Peer, group, topic string, id int32, cha
 
 // CheckCommit refuses a consumer's stale offset. A tool's is taken: it neither pulls, nor joins, nor commits one-way.
 func (svc *Service) CheckCommit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) error {
+	if svc.undoesReset(c.Conn, h, oneway) {
+		return ErrOffsetReset
+	}
 	deleted, group := svc.deletionOf(h.Topic), h.ConsumerGroup
 	if deleted == nil || clients.SessionOf(c.Conn) == nil || !deleted.Had(h.QueueID, h.CommitOffset) {
 		return nil

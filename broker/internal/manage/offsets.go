@@ -59,15 +59,13 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 			table[svc.o.Self.Queue(t.Name, id)] = svc.offsetAt(t.Name, id, h.Timestamp)
 		}
 	}
-	var members []string
-	if cg := svc.o.Consumers.Get(h.Group); cg != nil && cg.Broadcasting() {
-		members = cg.IDs()
-	}
-	if err := svc.o.Resets.CheckRoom(len(table), len(members)); err != nil {
+	members := svc.o.Consumers.Get(h.Group)
+	if err := svc.o.Resets.CheckRoom(len(table), members); err != nil {
 		return nil, err
 	}
 	for q, at := range table {
-		if err := svc.o.Resets.Assign(pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}, at, members); err != nil {
+		queue := pop.GroupQueue{Topic: q.Topic, Group: h.Group, QueueID: q.QueueID}
+		if err := svc.o.Resets.Assign(queue, at, members); err != nil {
 			return nil, err
 		}
 		svc.o.Pop.Moved(q.Topic, h.Group, q.QueueID, at)

@@ -18,7 +18,8 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 		defer s.o.Clients.DismissFromSlave(r.Conn())
 	} else if routed {
 		s.o.Clients.NoteRouted(r.Conn(), r.Millis())
-		if gate := s.o.Mirrors.Gate(row.Code); gate != nil && !fromMirror(r) && (!s.table.Check(r, row) || gate.Take(r)) {
+		if gate := s.o.Mirrors.Gate(row.Code); gate != nil && !fromMirror(r) &&
+			(!s.table.Check(r, row) || s.divert(r, gate)) {
 			return false
 		}
 	}
@@ -27,7 +28,7 @@ func (s *Server) enter(r *rpc.Request, row *reqtable.Row) bool {
 		return true
 	}
 	if errors.Is(err, admit.ErrMoving) {
-		if !s.table.Check(r, row) || s.o.Cluster.Gate().Take(r) {
+		if !s.table.Check(r, row) || s.divert(r, s.o.Cluster.Gate()) {
 			return false
 		}
 		err = s.o.Admit.Stay(row.Code)
@@ -61,4 +62,15 @@ func (s *Server) limit(r *rpc.Request) (remark string) {
 		_, remark = refusal.Of(err)
 	}
 	return remark
+}
+
+// divert reports whether a request was refused, or a gate has taken it.
+func (s *Server) divert(r *rpc.Request, gate *forward.Gate) bool {
+	if r.Cmd.Code == codec.ReqPullMessage && gate.On() {
+		if h := new(codec.PullMessageHeader); h.Decode(r.Cmd) == nil && s.o.Clients.IsStarting(h, r.Conn()) {
+			r.ReplyError(codec.RespServiceNotAvailable, "a broadcasting consumer begins this queue once it has the new route")
+			return true
+		}
+	}
+	return gate.Take(r)
 }

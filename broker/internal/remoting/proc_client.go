@@ -151,7 +151,8 @@ func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool,
 	return func(c reactor.Conn, group, clientID string, done func(*body.ConsumerRunningInfo)) {
 		req := codec.NewRequest(codec.ReqGetConsumerRunningInfo)
 		// Java's clients require a client id and ignore its value. The Go client refuses any but its own.
-		codec.EncodeHeader(req, &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: cmp.Or(clientID, "any")})
+		id := cmp.Or(clientID, "any")
+		codec.EncodeHeader(req, &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: id})
 		server.CallAsync(c, req, askTimeout, func(answer *codec.Command, err error) {
 			parse := func() {
 				var info body.ConsumerRunningInfo
@@ -160,7 +161,9 @@ func SubscriptionAsker(server *rpc.Server, pool *tasks.Pool,
 				}
 				done(&info)
 			}
-			if err == nil && answer.Code == codec.RespSystemError {
+			// For 10 s after its first message, the Go client's statistics hold a NaN. It then sends the encoder's error.
+			if err == nil && (answer.Code == codec.RespSystemError && clientID == "" ||
+				answer.Code == codec.RespSuccess && len(answer.Body) == 0 && answer.Remark != "") {
 				done(nil)
 			} else if err != nil || answer.Code != codec.RespSuccess || !pool.Submit(parse) {
 				done(&body.ConsumerRunningInfo{})

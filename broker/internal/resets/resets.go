@@ -6,15 +6,14 @@ package resets
 import (
 	"encoding/json"
 	"fmt"
-	"iter"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"skylark/broker/conn"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
 	"skylark/codec"
@@ -27,6 +26,12 @@ import (
 const (
 	// waitMillis is how long running consumers have to pull. One that comes later has started anew, or has read elsewhere.
 	waitMillis = 10 * 60_000
+	// latecomers stands for the broadcasting members that the broker did not know at a reset, as after a reconnect or a
+	// handover. They have lateMillis to show up.
+	latecomers, lateMillis = "*", 60_000
+	// maxTells is how often a reader is told, since its pulls may time out. A client without a heartbeat is told only once on
+	// a connection, as RocketMQ does.
+	maxTells = 10
 	// maxPending bounds the entries for broadcasting members. The offset table bounds the others.
 	maxPending = 1 << 18
 	// keyFormat takes the fields of a reader.
@@ -41,15 +46,29 @@ type reader struct {
 
 func (r reader) key() string { return fmt.Sprintf(keyFormat, r.Topic, r.Group, r.QueueID, r.clientID) }
 
-// reset counts for waitMillis, and only while the group's offset is At.
+// Client is the sender of a pull or a commit.
+type Client struct {
+	// ID is empty until its heartbeat has come.
+	ID         string
+	Broadcasts bool
+	// Tool marks a commit that seems to come from no consumer.
+	Tool   bool
+	Remote netip.AddrPort
+}
+
+// reset counts until it expires, and only while the group's offset is At. Its exported fields never change.
 type reset struct {
 	At codec.QueueOffset `json:"offset"`
 	// Millis tells a repeated reset from the first.
 	Millis int64 `json:"millis"`
+	// Heard keeps a broadcasting member from counting as a latecomer.
+	Heard bool `json:"heard,omitempty"`
 
 	since     int64          // steady ms, when this broker learned of it
 	inherited bool           // from the last run or another replica
 	told      netip.AddrPort // the connection that was last sent At
+	anonymous bool           // that connection has had no heartbeat
+	tells     int
 }
 
 func (r *reset) encode() (data []byte) {
@@ -66,6 +85,7 @@ type Table struct {
 	file     persist.JSONTable[json.RawMessage]
 	unshared tablelog.Dirty[reader]
 	size     atomic.Int64
+	groups   sync.Map // the number of entries, by consumer group
 	mu       sync.Mutex
 	pending  map[reader]*reset
 }
@@ -81,152 +101,136 @@ func Open(fsys vfs.FS, configDir string, offsets *offset.Manager, c clock.Clock,
 }
 
 // CheckRoom refuses a reset that would need too many entries.
-func (t *Table) CheckRoom(queues, members int) error {
-	if members > 0 && int(t.size.Load())+queues*members > maxPending {
-		return fmt.Errorf("at most %d resets can wait, one for each queue and broadcasting member; reset fewer queues at a time",
+func (t *Table) CheckRoom(queues int, members *conn.Consumers) error {
+	if members != nil && members.Broadcasting() && int(t.size.Load())+queues*len(members.IDs()) > maxPending {
+		return fmt.Errorf("at most %d resets can wait, one for each queue and broadcasting member; try again in a few minutes",
 			maxPending)
 	}
 	return nil
 }
 
-// Assign moves a group's offset. members is empty unless the group broadcasts.
-func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, members []string) error {
+// Assign moves a group's offset. members is nil if the group is offline.
+func (t *Table) Assign(q pop.GroupQueue, at codec.QueueOffset, members *conn.Consumers) error {
+	ids, broadcasts := []string{""}, members != nil && members.Broadcasting()
+	if broadcasts {
+		ids = append(slices.Clone(members.IDs()), latecomers)
+	} else if members == nil {
+		ids = append(ids, latecomers)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.offsets.AssignReset(q.Topic, q.Group, q.QueueID, at); err != nil {
 		return err
 	}
-	if len(members) == 0 {
-		members = []string{""}
-	} else { // a member could take these before its heartbeat names it, and its own entry afterwards
+	if broadcasts { // a member could take these before its heartbeat names it, and its own entry afterwards
 		t.offsets.TakeReset(q.Topic, q.Group, q.QueueID)
 		t.set(reader{GroupQueue: q}, nil)
 	}
-	for _, id := range members {
-		t.set(reader{q, id}, &reset{At: at, Millis: t.clock.Millis(), since: clock.Steady(t.clock)})
+	r := reset{At: at, Millis: t.clock.Millis(), since: clock.Steady(t.clock)}
+	for _, id := range ids {
+		t.set(reader{q, id}, new(r))
 	}
 	return nil
 }
 
 // set takes nil to remove a reset. The caller holds mu.
 func (t *Table) set(who reader, r *reset) {
+	before := len(t.pending)
 	if t.pending[who] = r; r == nil {
 		delete(t.pending, who)
+	}
+	stored, _ := t.groups.Load(who.Group)
+	n, _ := stored.(int)
+	if n += len(t.pending) - before; n > 0 {
+		t.groups.Store(who.Group, n)
+	} else {
+		t.groups.Delete(who.Group)
 	}
 	t.size.Store(int64(len(t.pending)))
 	t.file.MarkChanged()
 	t.unshared.Add(who)
 }
 
-func (t *Table) expired(r *reset) bool { return clock.Steady(t.clock)-r.since >= waitMillis }
+func (t *Table) expired(who reader, r *reset) bool {
+	age := clock.Steady(t.clock) - r.since
+	return age >= waitMillis || who.clientID == latecomers && age >= lateMillis || r.Heard && age >= 2*lateMillis
+}
 
 func (t *Table) counts(who reader, r *reset) bool {
 	at, ok := t.offsets.Query(who.Group, who.Topic, who.QueueID)
-	popped := who.clientID == "" && !r.inherited && !r.told.IsValid() && !t.marked(who.GroupQueue)
-	return ok && at == r.At && !popped && !t.expired(r)
+	popped := who.clientID == "" && !r.inherited && r.tells == 0 && !t.marked(who.GroupQueue)
+	return ok && at == r.At && !popped && !t.expired(who, r)
 }
 
 func (t *Table) marked(q pop.GroupQueue) bool { return t.offsets.HasReset(q.Topic, q.Group, q.QueueID) }
 
 // find returns nil unless a client is owed a reset. The caller holds mu.
-func (t *Table) find(q pop.GroupQueue, clientID string) (reader, *reset) {
-	for _, who := range [...]reader{{q, clientID}, {q, ""}} {
-		if r := t.pending[who]; r != nil && t.counts(who, r) {
-			return who, r
-		}
+func (t *Table) find(q pop.GroupQueue, c Client) (reader, *reset) {
+	who := reader{q, c.ID}
+	r := t.pending[who]
+	if !c.Broadcasts || r == nil || !t.counts(who, r) {
+		who.clientID = ""
+		r = t.pending[who]
 	}
-	return reader{}, nil
+	if r == nil || r.Heard || !t.counts(who, r) {
+		return who, nil
+	}
+	return who, r
 }
 
-// Empty reports that only the offset table's marks can wait. It costs one atomic load.
-func (t *Table) Empty() bool { return t.size.Load() == 0 }
+// enroll gives a latecomer its own entry. It may be a new consumer, so it is never moved forward. The caller holds mu.
+func (t *Table) enroll(who reader, from codec.QueueOffset) {
+	late := reader{who.GroupQueue, latecomers}
+	r, own := t.pending[late], t.pending[who]
+	if r == nil || !t.counts(late, r) || own != nil && own.Millis == r.Millis && own.At == r.At || len(t.pending) >= maxPending {
+		return
+	}
+	t.set(who, &reset{At: r.At, Millis: r.Millis, Heard: from <= r.At, since: clock.Steady(t.clock)})
+	t.set(reader{GroupQueue: who.GroupQueue}, nil)
+}
 
-// Has reports whether a client has yet to be told of a reset on a connection.
-func (t *Table) Has(q pop.GroupQueue, clientID string, remote netip.AddrPort) bool {
+// Concerns reports whether a group has entries. It takes no lock, and costs one atomic load if the table is empty.
+func (t *Table) Concerns(group string) (ok bool) {
+	if t.size.Load() > 0 {
+		_, ok = t.groups.Load(group)
+	}
+	return ok
+}
+
+// Has reports whether a client has yet to be told of a reset.
+func (t *Table) Has(q pop.GroupQueue, c Client) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, r := t.find(q, clientID)
-	return r != nil && !r.toldOn(remote)
+	_, r := t.find(q, c)
+	return r != nil && r.tellsAgain(c)
 }
 
-func (r *reset) toldOn(remote netip.AddrPort) bool { return r.told.IsValid() && r.told == remote }
+func (r *reset) tellsAgain(c Client) bool {
+	return r.tells == 0 || r.tells < maxTells && !c.Tool && (!r.anonymous || r.told != c.Remote)
+}
 
 // Take returns the offset to which a pull must be moved, and takes the mark. A reset is over when its reader pulls at the
-// new offset, or pulls again on the connection that has carried the answer.
-func (t *Table) Take(q pop.GroupQueue, clientID string, remote netip.AddrPort, h *codec.PullMessageHeader,
-) (codec.QueueOffset, bool) {
+// new offset, or has ignored every answer.
+func (t *Table) Take(q pop.GroupQueue, c Client, h *codec.PullMessageHeader) (codec.QueueOffset, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	who, r := t.find(q, clientID)
+	if c.Broadcasts {
+		t.enroll(reader{q, c.ID}, h.QueueOffset)
+	}
+	who, r := t.find(q, c)
 	at, marked := t.offsets.TakeReset(q.Topic, q.Group, q.QueueID)
 	if r == nil {
 		return at, marked
 	}
 	there := h.QueueOffset == r.At && (h.SysFlag&codec.PullFlagCommitOffset == 0 || h.CommitOffset == r.At)
-	if !marked && (there || r.toldOn(remote)) {
+	switch {
+	case marked || !there && r.tellsAgain(c):
+		r.told, r.anonymous, r.tells = c.Remote, c.ID == "", r.tells+1
+		return r.At, true
+	case who.clientID == "":
 		t.set(who, nil)
-		return 0, false
+	default:
+		t.set(who, &reset{At: r.At, Millis: r.Millis, Heard: true, since: clock.Steady(t.clock)})
 	}
-	r.told = remote
-	return r.At, true
-}
-
-// Save forgets the resets that are over, and writes the others if they have changed.
-func (t *Table) Save() error {
-	t.mu.Lock()
-	for who, r := range t.pending {
-		if t.expired(r) || !r.inherited && !t.counts(who, r) { // a slave can get a reset just before its offset
-			t.set(who, nil)
-		}
-	}
-	t.mu.Unlock()
-	return t.file.Save(func() map[string][]byte { return t.Snapshot() }, persist.Main)
-}
-
-// Watch implements tablelog.Shared.
-func (t *Table) Watch(changed func()) { t.unshared.Watch(changed) }
-
-// Changes implements tablelog.Shared.
-func (t *Table) Changes() tablelog.Entries { return t.entries(t.unshared.Take()) }
-
-// Snapshot implements tablelog.Shared.
-func (t *Table) Snapshot() tablelog.Entries {
-	t.mu.Lock()
-	all := slices.Collect(maps.Keys(t.pending))
-	t.mu.Unlock()
-	e := tablelog.Entries{}
-	e.Apply(t.entries(slices.Values(all))) // drops those that were removed meanwhile
-	return e
-}
-
-// entries encodes outside the lock, which event loops take.
-func (t *Table) entries(readers iter.Seq[reader]) tablelog.Entries {
-	e := tablelog.Entries{}
-	for who := range readers {
-		t.mu.Lock()
-		r := t.pending[who]
-		t.mu.Unlock()
-		e[who.key()] = r.encode()
-	}
-	return e
-}
-
-// Apply implements tablelog.Shared.
-func (t *Table) Apply(changes tablelog.Entries) error {
-	for key, value := range changes {
-		var who reader
-		var r *reset
-		_, err := fmt.Sscanf(key, keyFormat, &who.Topic, &who.Group, &who.QueueID, &who.clientID)
-		if err == nil && value != nil {
-			r = &reset{since: clock.Steady(t.clock), inherited: true}
-			err = json.Unmarshal(value, r)
-		}
-		if err != nil {
-			return fmt.Errorf("resets: the entry %s: %w", key, err)
-		}
-		t.mu.Lock()
-		t.set(who, r)
-		t.mu.Unlock()
-	}
-	return nil
+	return 0, false
 }

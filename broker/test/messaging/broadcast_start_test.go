@@ -23,7 +23,8 @@ type broadcaster struct {
 	age     time.Duration // when it took the queue
 	id      string        // if set, the question must name it, as with the Go client
 	orderly bool
-	isNew   bool // the queue
+	hasNaN  time.Duration // for how long after its start it cannot encode an answer
+	isNew   bool          // the queue
 }
 
 func (c *broadcaster) connect(t *testing.T, b *Instance) {
@@ -31,6 +32,9 @@ func (c *broadcaster) connect(t *testing.T, b *Instance) {
 	c.Serve = func(req *codec.Command) *codec.Command {
 		if id := req.Get("clientId"); c.id != "" && id != c.id {
 			return codec.NewResponse(req, codec.RespSystemError, "Can't find specified client instance of: "+id)
+		}
+		if time.Since(c.started) < c.hasNaN {
+			return codec.NewResponse(req, codec.RespSuccess, "json marshal error: json: unsupported value: NaN")
 		}
 		started := c.started.Add(c.skew).UnixMilli()
 		queue := &body.ProcessQueueInfo{LastConsumeTimestamp: started, LastLockTimestamp: started,
@@ -108,6 +112,8 @@ func TestBroadcastGetsAllSinceItsStart(t *testing.T) {
 		pullEarly(func(t *testing.T, c *broadcaster) { c.BroadcastAs(t, "c") }), "first", "second")
 	f("Go, without any heartbeat", broadcaster{id: "c"},
 		pullEarly(func(*testing.T, *broadcaster) { Elapse(time.Minute) }), "second")
+	f("Go, with new statistics", broadcaster{hasNaN: 10 * time.Second},
+		pullEarly(func(*testing.T, *broadcaster) { Elapse(10 * time.Second) }), "first", "second")
 	f("silent, on a busy connection", broadcaster{}, func(t *testing.T, b *Instance, c *broadcaster, send func()) *Instance {
 		c.Peer = b.Dial()
 		for range broadcast.MaxEarly {
@@ -117,4 +123,19 @@ func TestBroadcastGetsAllSinceItsStart(t *testing.T) {
 		send()
 		return b
 	}, "first", "second")
+}
+
+func TestClientThatCannotAnswerYetIsAskedOncePerPull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.SendN("T", 0, 1)
+		b.Beat("other", Consumer(t, "g", 1, "T A"))
+		c, questions := b.Dial(), 0
+		c.Serve = func(req *codec.Command) *codec.Command {
+			questions++
+			return codec.NewResponse(req, codec.RespSystemError, "Can't find specified client instance of: any")
+		}
+		require.Equal(t, codec.RespSubscriptionNotLatest, c.Do(pushPull(0, 2)).Code)
+		require.Equal(t, 1, questions)
+	})
 }

@@ -64,6 +64,53 @@ func TestResetOutlastsALostAnswer(t *testing.T) {
 	f("clustering, with a kill", clustering, (*Instance).Kill)
 }
 
+func TestResetOutlastsATimeoutButHoldsNobodyForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.SendN("T", 0, 5)
+		Elapse(time.Second)
+		b.Beat("a", Consumer(t, "g", 1, "T *"))
+		rewind(b)
+		for range 10 {
+			b.MustCall(codec.ReqUpdateConsumerOffset,
+				&codec.UpdateConsumerOffsetRequestHeader{Topic: "T", ConsumerGroup: "g", CommitOffset: 5}, nil)
+			require.Equal(t, codec.RespPullOffsetMoved, b.Do(LitePull(0, 5)).Code)
+		}
+		require.Empty(t, b.ReadFrom(5))
+	})
+}
+
+func TestToolMovesAGroupWhoseConsumerStoppedAfterAReset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.SendN("T", 0, 5)
+		c := b.Dial()
+		c.Beat("a", Consumer(t, "g", 1, "T *"))
+		rewind(b)
+		require.Equal(t, codec.RespPullOffsetMoved, c.Do(LitePull(0, 5)).Code)
+		b.MustCall(codec.ReqUpdateConsumerOffset,
+			&codec.UpdateConsumerOffsetRequestHeader{Topic: "T", ConsumerGroup: "g", CommitOffset: 3}, nil)
+		require.Equal(t, AllFive[3:], b.Dial().ReadFrom(3))
+	})
+}
+
+func TestResetReachesBroadcastersThatWereReconnecting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.SendN("T", 0, 5)
+		Elapse(time.Second)
+		b.CreateGroup("g", nil)
+		rewind(b)
+		for _, id := range []string{"a", "b"} {
+			Elapse(20 * time.Second)
+			require.Equal(t, AllFive, b.Dial().BroadcastAs(t, id).ReadFrom(5))
+			require.Empty(t, b.Dial().BroadcastAs(t, id).ReadFrom(5))
+		}
+		Elapse(time.Minute)
+		require.Empty(t, b.Dial().BroadcastAs(t, "new").ReadFrom(5))
+	})
+}
+
 func TestResetReachesABroadcasterOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := VirtualBroker(t, "")

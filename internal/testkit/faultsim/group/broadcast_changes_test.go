@@ -27,6 +27,14 @@ func (a *audience) publish(master *machine, queueID int32) {
 	}
 }
 
+func TestResetReachesABroadcasterWhosePullTimesOut(t *testing.T) {
+	broadcastRun(t, func(a *audience, master *machine) *machine {
+		a.rewind(at(2))
+		a.members[0].loseAnswer(0, false)
+		return master
+	})
+}
+
 func TestResetReachesEachBroadcasterThroughAChangeOfMaster(t *testing.T) {
 	t.Parallel()
 	for name, change := range masterChanges {
@@ -48,6 +56,17 @@ func TestResetReachesEachBroadcasterThroughAChangeOfMaster(t *testing.T) {
 	}
 }
 
+func TestResetReachesBroadcastersAtAFormerMaster(t *testing.T) {
+	broadcastRun(t, func(a *audience, master *machine) *machine {
+		next := a.mustHandOver(master)
+		a.operator.master = master
+		if n := a.rewind(at(2)); n != len(a.members) {
+			a.fatalf("refused without a fault: the reset holds for %d members", n)
+		}
+		return next
+	})
+}
+
 func TestBroadcastersReadANewQueueThroughAChangeOfMaster(t *testing.T) {
 	t.Parallel()
 	for name, change := range masterChanges {
@@ -57,6 +76,34 @@ func TestBroadcastersReadANewQueueThroughAChangeOfMaster(t *testing.T) {
 				a.publish(master, 1)
 				a.routed = queues
 				return change(a.rig, master)
+			})
+		})
+	}
+}
+
+func TestBroadcasterKeepsItsStartThroughItsFirstPull(t *testing.T) {
+	t.Parallel()
+	for name, firstPull := range map[string]func(*broadcaster, *machine){
+		"answered":     func(b *broadcaster, _ *machine) { b.read(0) },
+		"timed out":    func(b *broadcaster, _ *machine) { b.loseAnswer(0, false) },
+		"disconnected": func(b *broadcaster, _ *machine) { b.loseAnswer(0, true) },
+		"forwarded": func(b *broadcaster, master *machine) {
+			b.audience.publish(b.mustHandOver(master), 0)
+			b.master = master
+			b.read(0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			singleRun(t, majority, func(r *rig, master *machine) {
+				a := newAudience(newWorld(r), master)
+				a.world.audience, a.routed = a, 1
+				b := a.members[0]
+				b.read(0) // it starts
+				elapse(time.Second)
+				a.publish(master, 0)
+				b.read(0) // it takes the queue at its end
+				firstPull(b, master)
+				a.audit(r.awaitSync())
 			})
 		})
 	}

@@ -77,8 +77,7 @@ func (a *audience) rewind(to slot) (owed int) {
 			}
 		}
 	})
-	if succeeded(a.operator.call(reset(broadcastGroup, to), fmt.Sprint("reset to ", to))) &&
-		a.operator.lookUp().master == master { // it has not forwarded the reset
+	if succeeded(a.operator.call(reset(broadcastGroup, to), fmt.Sprint("reset to ", to))) {
 		a.locked(func() {
 			for b, conn := range conns {
 				if q := &b.queues[to.queueID]; conn.Err() == nil {
@@ -93,6 +92,8 @@ func (a *audience) rewind(to slot) (owed int) {
 // audit lets the members read to the end, and compares what they have got with the ledger.
 func (a *audience) audit(master *machine) {
 	for _, b := range a.members {
+		// It sends its next heartbeat now, since a starting broker answers one without knowing the group.
+		b.locked(func() { b.registeredAt = nil })
 		for id := range a.routed {
 			a.await(b.name+" has read its queue", func() bool {
 				b.master = master
@@ -151,7 +152,7 @@ func (b *broadcaster) step() {
 	if b.queues[id].held == nil || rnd.IntN(12) > 0 {
 		b.read(id)
 	} else {
-		b.loseAnswer(id, true)
+		b.loseAnswer(id, rnd.IntN(2) == 0)
 	}
 }
 

@@ -34,7 +34,7 @@
 //   - A popped message stays invisible for its time, and does not come again after its ack.
 //   - A queue lock and an orderly message have one holder, and orderly messages are not skipped.
 //   - Each member of a broadcasting group, which acts as Java's push consumer does, gets every message since its start.
-//     If the master knew it during a reset, it gets those from the new offset again, even if its connection breaks.
+//     If the master knew it during a reset, it gets those from the new offset again, even if answers are lost.
 //   - Offsets, resets, topics, groups, request modes, users and policies have their last value, and nothing
 //     that was deleted or purged comes back. A one-way commit counts as acknowledged after 100 ms on healthy
 //     links.

@@ -104,7 +104,6 @@ func (w *world) setUp() {
 	}
 	if w.broadcast {
 		w.audience = newAudience(w, master)
-		w.audience.audit(master) // the members start
 	}
 	for _, group := range []string{consumers, pullGroup, orderlyPops.group, onewayGroup, commitGroup + "0",
 		commitGroup + "1", resetGroup + "0", resetGroup + "1", probePops.group} {
