@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skylark/internal/clock"
 	"skylark/internal/shared/goruntime"
 )
 
@@ -34,7 +33,7 @@ func serveEmptyGRPC(ctx context.Context, o *grpcOptions, stdout io.Writer) error
 	if err != nil {
 		return err
 	}
-	defer goruntime.Tune(goruntime.Options{Clock: clock.System, Log: slog.New(slog.DiscardHandler)}).Close()
+	defer goruntime.Tune(goruntime.Options{Log: slog.New(slog.DiscardHandler)}).Close()
 	id, receipt, now := strings.Repeat("0", 34), strings.Repeat("0", 64), timestamppb.Now()
 	message := &pb.Message{Topic: &pb.Resource{Name: o.Topic}, Body: make([]byte, o.size),
 		SystemProperties: &pb.SystemProperties{

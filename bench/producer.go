@@ -17,7 +17,6 @@ import (
 type producer struct {
 	o         *Options
 	tl        *timeline
-	run       uint64
 	open      bool
 	keepAcked bool
 	ledger    *Ledger
@@ -35,7 +34,7 @@ type producer struct {
 }
 
 func newProducer(o *Options, t *target, run uint64, tl *timeline, ledger *Ledger) (*producer, error) {
-	p := &producer{o: o, tl: tl, run: run, open: o.openLoop(), ledger: ledger,
+	p := &producer{o: o, tl: tl, open: o.openLoop(), ledger: ledger,
 		keepAcked: o.Kind == EndToEnd || ledger != nil, lag: newHistogram()}
 	p.stopAt.Store(math.MaxInt64)
 	for range min(o.Conns, maxShards) {

@@ -5,7 +5,7 @@ import "strings"
 // idleSetting is a value other than the default that has no effect.
 type idleSetting struct {
 	declaration
-	key, value, def string
+	key, value string
 }
 
 // idle returns the settings of sn that differ from their defaults and have no effect.
@@ -33,7 +33,7 @@ func (s *Set) idle(sn snapshot) (out []idleSetting) {
 				d = declaration{effect: unsupported, why: "messageStorePlugIn is not " + TieredPlugIn}
 			}
 			if d.effect != works {
-				out = append(out, idleSetting{d, f.key, f.shown(obj), def})
+				out = append(out, idleSetting{d, f.key, f.shown(obj)})
 			}
 		}
 	}

@@ -62,7 +62,7 @@ func New(cfg *config.BrokerConfig, enabled bool, c clock.Clock) *Control {
 	ctl.Reconfigure(cfg, enabled)
 	ctl.strategy = simple{ctl}
 	if cfg.UsePIDColdCtrStrategy {
-		ctl.strategy = &pid{c: ctl, expected: cfg.GlobalColdReadThreshold / 10 * 8}
+		ctl.strategy = &pid{expected: cfg.GlobalColdReadThreshold / 10 * 8}
 	}
 	return ctl
 }

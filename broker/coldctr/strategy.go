@@ -28,7 +28,6 @@ const (
 // pid is Java's PIDAdaptiveColdCtrStrategy: it steers the sum of all groups towards 80 % of globalColdReadThreshold as it
 // was at the start, and does nothing until it has seen ten intervals.
 type pid struct {
-	c        *Control
 	expected int64
 	history  []int64
 }

@@ -86,9 +86,8 @@ type Service struct {
 	status    atomic.Pointer[Status]
 	vote      atomic.Pointer[ballot.Vote] // sent with the heartbeats until the next role is taken
 
-	mu     sync.Mutex // also guards the options that Reconfigure changes
-	wish   []int64    // of the replication, nil: none
-	closed bool
+	mu   sync.Mutex // also guards the options that Reconfigure changes
+	wish []int64    // of the replication, nil: none
 
 	contact ballot.Contact // guarded by mu
 }
@@ -129,9 +128,6 @@ func (s *Service) Start() {
 
 // Close ends the service; a change of role under way is cancelled and waited for. It may be called without Start, and twice.
 func (s *Service) Close() {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
 	s.cancel()
 	s.wg.Wait()
 }

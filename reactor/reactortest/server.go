@@ -22,7 +22,6 @@ var (
 
 // closing is one call of OnClose.
 type closing struct {
-	conn   reactor.Conn
 	reason error
 }
 
@@ -119,7 +118,7 @@ func (s *server) OnClose(c reactor.Conn, reason error) {
 	if !errors.Is(err, reactor.ErrClosed) && !errors.Is(err, reactor.ErrSlowReader) {
 		s.fault("Send in OnClose: %v", err)
 	}
-	s.closes <- closing{c, reason}
+	s.closes <- closing{reason}
 	st.inside.Add(-1)
 	if s.panics.Load() {
 		panic("asked for in OnClose")

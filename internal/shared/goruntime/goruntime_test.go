@@ -13,8 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"skylark/internal/clock"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -57,7 +55,7 @@ func TestTune(t *testing.T) {
 	t.Setenv("GOGC", "")
 	t.Setenv("GOMEMLIMIT", "")
 	var out bytes.Buffer
-	tn := Tune(Options{Clock: clock.System, Log: slog.New(slog.NewTextHandler(&out, nil))})
+	tn := Tune(Options{Log: slog.New(slog.NewTextHandler(&out, nil))})
 	require.Contains(t, out.String(), `msg="go runtime" gogc="400, follows the live heap"`)
 	burst := make([]byte, 64<<20)
 	require.Eventually(t, func() bool {
@@ -81,7 +79,7 @@ func TestTuneLeavesTheEnvironmentAlone(t *testing.T) {
 	debug.SetGCPercent(77)
 	debug.SetMemoryLimit(3 << 30)
 	var out bytes.Buffer
-	tn := Tune(Options{Clock: clock.System, Log: slog.New(slog.NewTextHandler(&out, nil))})
+	tn := Tune(Options{Log: slog.New(slog.NewTextHandler(&out, nil))})
 	defer tn.Close()
 	require.Equal(t, 77, currentPercent())
 	require.EqualValues(t, 3<<30, debug.SetMemoryLimit(-1))

@@ -17,14 +17,10 @@ var names = []string{
 	"/sched/latencies:seconds",
 	"/gc/cycles/total:gc-cycles",
 	"/gc/heap/live:bytes",
-	"/gc/heap/goal:bytes",
 	"/gc/heap/allocs:bytes",
-	"/gc/heap/allocs:objects",
 	"/memory/classes/total:bytes",
 	"/memory/classes/heap/released:bytes",
 	"/sched/goroutines:goroutines",
-	"/cpu/classes/gc/total:cpu-seconds",
-	"/cpu/classes/total:cpu-seconds",
 }
 
 // Report is what the runtime has done, from the start of the process or between two reports.
@@ -35,15 +31,12 @@ type Report struct {
 	// SchedLatency is how long goroutines that could run waited for a thread.
 	SchedLatency Distribution
 	Cycles       uint64
-	// LiveBytes is what the last collection left, GoalBytes where the next one ends.
-	LiveBytes, GoalBytes uint64
-	AllocBytes           uint64
-	AllocObjects         uint64
+	// LiveBytes is what the last collection left.
+	LiveBytes  uint64
+	AllocBytes uint64
 	// HeldBytes is all memory of the runtime, less what was given back to the system. Mappings are not in it.
 	HeldBytes  uint64
 	Goroutines uint64
-	// GCSeconds and CPUSeconds are CPU time of the collector and in all (idle time included), as of the last collection.
-	GCSeconds, CPUSeconds float64
 }
 
 // Read asks the runtime. It stops nothing and costs some 10 µs.
@@ -55,10 +48,8 @@ func Read() *Report {
 	metrics.Read(s)
 	return &Report{GCPauses: distribution(s[0].Value.Float64Histogram()),
 		OtherPauses: distribution(s[1].Value.Float64Histogram()), SchedLatency: distribution(s[2].Value.Float64Histogram()),
-		Cycles: s[3].Value.Uint64(), LiveBytes: s[4].Value.Uint64(), GoalBytes: s[5].Value.Uint64(),
-		AllocBytes: s[6].Value.Uint64(), AllocObjects: s[7].Value.Uint64(),
-		HeldBytes: s[8].Value.Uint64() - s[9].Value.Uint64(), Goroutines: s[10].Value.Uint64(),
-		GCSeconds: s[11].Value.Float64(), CPUSeconds: s[12].Value.Float64()}
+		Cycles: s[3].Value.Uint64(), LiveBytes: s[4].Value.Uint64(), AllocBytes: s[5].Value.Uint64(),
+		HeldBytes: s[6].Value.Uint64() - s[7].Value.Uint64(), Goroutines: s[8].Value.Uint64()}
 }
 
 // Sub makes r what happened since an earlier report. What is a state (LiveBytes, Goroutines, ...) stays.
@@ -68,9 +59,6 @@ func (r *Report) Sub(earlier *Report) {
 	r.SchedLatency.sub(&earlier.SchedLatency)
 	r.Cycles -= earlier.Cycles
 	r.AllocBytes -= earlier.AllocBytes
-	r.AllocObjects -= earlier.AllocObjects
-	r.GCSeconds -= earlier.GCSeconds
-	r.CPUSeconds -= earlier.CPUSeconds
 }
 
 // Attrs are the report as log attributes.

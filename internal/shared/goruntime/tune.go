@@ -11,7 +11,6 @@ import (
 
 	"skylark/internal/budget"
 	"skylark/internal/cgroup"
-	"skylark/internal/clock"
 )
 
 const (
@@ -32,8 +31,7 @@ const (
 
 // Options of Tune.
 type Options struct {
-	Clock clock.Clock
-	Log   *slog.Logger
+	Log *slog.Logger
 	// Reserved is the anonymous memory that the process takes outside of the heap, in bytes (the transient store pool).
 	Reserved int64
 }

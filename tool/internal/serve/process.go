@@ -12,7 +12,6 @@ import (
 
 	"skylark/config"
 	"skylark/internal/budget"
-	"skylark/internal/clock"
 	"skylark/internal/shared/goruntime"
 	"skylark/reactor"
 	"skylark/reactor/engines"
@@ -31,7 +30,7 @@ func (f *flags) startProcess(set *config.Set, log *slog.Logger, reserved int64) 
 		f.monitor.close()
 		return nil, err
 	}
-	tuner := goruntime.Tune(goruntime.Options{Clock: clock.System, Log: log, Reserved: reserved})
+	tuner := goruntime.Tune(goruntime.Options{Log: log, Reserved: reserved})
 	limitBuffers(set, log)
 	f.hurry = make(chan struct{})
 	first, release := catchSignals(f.hurry)
