@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -122,9 +123,7 @@ func (o *Options) ensureDefaults() {
 	orInt(&o.MaxPending, DefaultMaxPending)
 	orInt(&o.MaxHandlers, DefaultMaxHandlers)
 	orInt(&o.MaxFrameBytes, codec.MaxFrameBytes)
-	if o.Log == nil {
-		o.Log = slog.Default()
-	}
+	o.Log = cmp.Or(o.Log, slog.Default())
 }
 
 // Conn is one connection to a server. Its methods may be called from any goroutine.

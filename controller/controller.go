@@ -46,15 +46,9 @@ type Options struct {
 }
 
 func (o *Options) ensureDefaults() {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
-	if o.Clock == nil {
-		o.Clock = clock.System
-	}
-	if o.Log == nil {
-		o.Log = slog.Default()
-	}
+	o.FS = cmp.Or(o.FS, vfs.OS)
+	o.Clock = cmp.Or(o.Clock, clock.System)
+	o.Log = cmp.Or(o.Log, slog.Default())
 	o.Log = o.Log.With("part", "controller")
 	if o.NewEngine == nil {
 		o.NewEngine = func(eo reactor.Options) reactor.Engine { return std.New(eo) }

@@ -1,6 +1,7 @@
 package reactor
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net"
@@ -85,35 +86,22 @@ func (o *Options) EnsureDefaults() *Options {
 	if o.Loops <= 0 {
 		o.Loops = min(runtime.GOMAXPROCS(0), DefaultMaxLoops)
 	}
-	set := func(p *int, v int) {
-		if *p == 0 {
-			*p = v
-		}
-	}
-	set(&o.MaxConnections, DefaultMaxConnections)
-	set(&o.MaxFrameBytes, codec.MaxFrameBytes)
-	set(&o.ReadBufferBytes, DefaultReadBufferBytes)
-	set(&o.HighWatermarkBytes, DefaultHighWatermarkBytes)
-	set(&o.LowWatermarkBytes, o.HighWatermarkBytes/4)
-	set(&o.MaxPendingBytes, max(DefaultMaxPendingBytes, 4*o.HighWatermarkBytes))
-	set(&o.MaxPausedInboundBytes, DefaultMaxPausedInboundBytes)
-	set(&o.Backlog, DefaultBacklog)
-	set(&o.MaxHandshakes, DefaultMaxHandshakes)
+	o.MaxConnections = cmp.Or(o.MaxConnections, DefaultMaxConnections)
+	o.MaxFrameBytes = cmp.Or(o.MaxFrameBytes, codec.MaxFrameBytes)
+	o.ReadBufferBytes = cmp.Or(o.ReadBufferBytes, DefaultReadBufferBytes)
+	o.HighWatermarkBytes = cmp.Or(o.HighWatermarkBytes, DefaultHighWatermarkBytes)
+	o.LowWatermarkBytes = cmp.Or(o.LowWatermarkBytes, o.HighWatermarkBytes/4)
+	o.MaxPendingBytes = cmp.Or(o.MaxPendingBytes, max(DefaultMaxPendingBytes, 4*o.HighWatermarkBytes))
+	o.MaxPausedInboundBytes = cmp.Or(o.MaxPausedInboundBytes, DefaultMaxPausedInboundBytes)
+	o.Backlog = cmp.Or(o.Backlog, DefaultBacklog)
+	o.MaxHandshakes = cmp.Or(o.MaxHandshakes, DefaultMaxHandshakes)
 	if o.HandshakeTimeout <= 0 {
 		o.HandshakeTimeout = DefaultHandshakeTimeout
 	}
-	if o.IdleTimeout == 0 {
-		o.IdleTimeout = DefaultIdleTimeout
-	}
-	if o.SlowReaderTimeout == 0 {
-		o.SlowReaderTimeout = DefaultSlowReaderTimeout
-	}
-	if o.Budget == nil {
-		o.Budget = budget.Process
-	}
-	if o.Log == nil {
-		o.Log = slog.Default()
-	}
+	o.IdleTimeout = cmp.Or(o.IdleTimeout, DefaultIdleTimeout)
+	o.SlowReaderTimeout = cmp.Or(o.SlowReaderTimeout, DefaultSlowReaderTimeout)
+	o.Budget = cmp.Or(o.Budget, budget.Process)
+	o.Log = cmp.Or(o.Log, slog.Default())
 	return o
 }
 

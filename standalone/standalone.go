@@ -3,6 +3,7 @@
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -45,9 +46,7 @@ type System struct {
 // Start starts both. The broker is registered when it returns if it was reachable, which in one process it is.
 // The name server takes the broker's TLS settings and proxyProtocolTrustedNetworks where it has none of its own.
 func Start(o Options) (*System, error) {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
+	o.FS = cmp.Or(o.FS, vfs.OS)
 	if err := o.Broker.Check(o.FS); err != nil {
 		return nil, err
 	}

@@ -249,15 +249,9 @@ func (o *Options) EnsureDefaults() {
 	if o.DelayTagsCode == nil {
 		o.DelayTagsCode = func(_ int, storeTimestamp int64) int64 { return storeTimestamp + 1000 }
 	}
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
-	if o.Clock == nil {
-		o.Clock = clock.System
-	}
-	if o.Log == nil {
-		o.Log = slog.Default()
-	}
+	setDefault(&o.FS, vfs.OS)
+	setDefault(&o.Clock, clock.System)
+	setDefault(&o.Log, slog.Default())
 	o.Listener.EnsureDefaults()
 }
 

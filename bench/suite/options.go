@@ -1,6 +1,7 @@
 package suite
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -114,12 +115,8 @@ func ParseStart(text string) (s Target, err error) {
 
 // Validate sets what is 0 to its default and names the first flag whose value cannot be.
 func (o *Options) Validate() error {
-	if o.Scale == 0 {
-		o.Scale = 1
-	}
-	if o.Rounds == 0 {
-		o.Rounds = 3
-	}
+	o.Scale = cmp.Or(o.Scale, 1)
+	o.Rounds = cmp.Or(o.Rounds, 3)
 	switch n := len(o.Targets); {
 	case n == 0:
 		return fmt.Errorf("%w: give brokers with --targets or --start", ErrUsage)

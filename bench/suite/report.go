@@ -1,6 +1,7 @@
 package suite
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -73,12 +74,8 @@ func newResult(o *Options, targets []*target, micro []Micro) *Result {
 		Note: o.Note, Host: hostFacts(), Scale: o.Scale, Rounds: o.Rounds, Workloads: []*Workload{}, Micro: orEmpty(micro),
 		Problems: []string{}}
 	for _, t := range targets {
-		flush := t.flush
-		if flush == "" {
-			flush = "unknown"
-		}
-		r.Targets = append(r.Targets, Broker{Name: t.name, Addr: t.addr, Version: t.version, Flush: flush, PID: t.pid,
-			Settings: orEmpty(t.settings), Started: t.started != nil})
+		r.Targets = append(r.Targets, Broker{Name: t.name, Addr: t.addr, Version: t.version, Flush: cmp.Or(t.flush, "unknown"),
+			PID: t.pid, Settings: orEmpty(t.settings), Started: t.started != nil})
 	}
 	return r
 }

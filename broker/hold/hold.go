@@ -1,6 +1,7 @@
 package hold
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -72,12 +73,8 @@ const never = 1<<63 - 1
 
 // New makes the service.
 func New(o Options) *PullRequestHoldService {
-	if o.MaxWaits == 0 {
-		o.MaxWaits = 1 << 20
-	}
-	if o.Tick == 0 {
-		o.Tick = 100 * time.Millisecond
-	}
+	o.MaxWaits = cmp.Or(o.MaxWaits, 1<<20)
+	o.Tick = cmp.Or(o.Tick, 100*time.Millisecond)
 	s := &PullRequestHoldService{o: o}
 	for i := range s.shard {
 		s.shard[i].waits, s.shard[i].due = map[Key]*line{}, never

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"log/slog"
@@ -48,18 +49,10 @@ type Config struct {
 }
 
 func (c *Config) check() error {
-	if c.ElectionTicks == 0 {
-		c.ElectionTicks = DefaultElectionTicks
-	}
-	if c.HeartbeatTicks == 0 {
-		c.HeartbeatTicks = DefaultHeartbeatTicks
-	}
-	if c.SnapshotEntries == 0 {
-		c.SnapshotEntries = DefaultSnapshotEntries
-	}
-	if c.Log == nil {
-		c.Log = slog.Default()
-	}
+	c.ElectionTicks = cmp.Or(c.ElectionTicks, DefaultElectionTicks)
+	c.HeartbeatTicks = cmp.Or(c.HeartbeatTicks, DefaultHeartbeatTicks)
+	c.SnapshotEntries = cmp.Or(c.SnapshotEntries, DefaultSnapshotEntries)
+	c.Log = cmp.Or(c.Log, slog.Default())
 	c.Peers = slices.Clone(c.Peers)
 	slices.Sort(c.Peers)
 	switch {

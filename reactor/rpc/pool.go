@@ -74,12 +74,8 @@ type workerState struct {
 }
 
 func newPool(s *Server, o PoolOptions) *Pool {
-	if o.Workers < 1 {
-		o.Workers = 1
-	}
-	if o.Capacity < 1 {
-		o.Capacity = 1
-	}
+	o.Workers = max(o.Workers, 1)
+	o.Capacity = max(o.Capacity, 1)
 	if o.MaxBytes < 1 {
 		o.MaxBytes = DefaultPoolBytes
 	}
