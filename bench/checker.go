@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 )
@@ -99,12 +100,7 @@ func (c *Checker) Verify(a *Acked, v *Verdict) {
 	v.Foreign += c.foreign
 	v.Acked += a.Count()
 	both := int64(0)
-	var producers []uint32
-	for producer := range a.sets {
-		producers = append(producers, producer)
-	}
-	slices.Sort(producers)
-	for _, producer := range producers {
+	for _, producer := range slices.Sorted(maps.Keys(a.sets)) {
 		acked, seen := a.sets[producer], c.seen[producer]
 		if seen == nil {
 			seen = &bitmap{}

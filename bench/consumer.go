@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -268,12 +269,7 @@ func (c *consumer) commit(ctx context.Context) error {
 
 // allSeen tells whether every group has seen all of what a ledger says.
 func (c *consumer) allSeen(a *Acked) bool {
-	for _, check := range c.checks {
-		if !check.Complete(a) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(c.checks, func(check *Checker) bool { return !check.Complete(a) })
 }
 
 // received is how many messages have come.

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"skylark/codec"
 	"skylark/codec/body"
@@ -13,16 +14,14 @@ import (
 // name servers before it answers. t is best begun with SetDefaults.
 func (c *Client) CreateTopic(ctx context.Context, addr string, t *body.TopicConfig) error {
 	req := codec.NewRequest(codec.ReqUpdateAndCreateTopic)
-	attributes := ""
+	var attributes []string
 	for k, v := range t.Attributes {
-		if attributes != "" {
-			attributes += ","
-		}
-		attributes += "+" + k + "=" + v
+		attributes = append(attributes, "+"+k+"="+v)
 	}
 	codec.EncodeHeader(req, &codec.CreateTopicRequestHeader{Topic: t.TopicName, DefaultTopic: codec.AutoCreateTopicKey,
 		ReadQueueNums: t.ReadQueueNums, WriteQueueNums: t.WriteQueueNums, Perm: t.Perm,
-		TopicFilterType: string(t.TopicFilterType), TopicSysFlag: &t.TopicSysFlag, Order: t.Order, Attributes: attributes})
+		TopicFilterType: string(t.TopicFilterType), TopicSysFlag: &t.TopicSysFlag, Order: t.Order,
+		Attributes: strings.Join(attributes, ",")})
 	_, err := c.Do(ctx, addr, req)
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"sync"
 	"time"
@@ -96,11 +97,7 @@ func (c *Client) forgetIdle() {
 	if len(c.slots) < maxIdleSlots {
 		return
 	}
-	for addr, s := range c.slots {
-		if s.dialing == nil && (s.conn == nil || s.conn.Err() != nil) {
-			delete(c.slots, addr)
-		}
-	}
+	maps.DeleteFunc(c.slots, func(_ string, s *slot) bool { return s.dialing == nil && (s.conn == nil || s.conn.Err() != nil) })
 }
 
 func (c *Client) dial(s *slot, addr string) {

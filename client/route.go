@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,10 +73,7 @@ func (n *NameServers) Do(ctx context.Context, req *codec.Command) (*codec.Comman
 			break
 		}
 	}
-	if refused != nil {
-		return nil, refused
-	}
-	return nil, failed
+	return nil, cmp.Or(refused, failed)
 }
 
 func (n *NameServers) try(ctx context.Context, addr string, req *codec.Command) (*codec.Command, error) {
@@ -153,10 +151,7 @@ func queues(r *body.TopicRouteData, perm int32, count func(*body.QueueData) int3
 		}
 	}
 	slices.SortFunc(out, func(a, b Queue) int {
-		if c := strings.Compare(a.BrokerName, b.BrokerName); c != 0 {
-			return c
-		}
-		return int(a.ID - b.ID)
+		return cmp.Or(strings.Compare(a.BrokerName, b.BrokerName), cmp.Compare(a.ID, b.ID))
 	})
 	return out
 }

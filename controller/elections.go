@@ -128,10 +128,8 @@ func needsElection(g *replicas.Group, ev *replicas.Event) bool {
 		}
 		candidate = candidate || ev.Unclean || len(g.SyncStateSet) == 0 || g.InSync(live.ID)
 	}
-	for _, id := range ev.Unknown {
-		if id == g.Master {
-			return false
-		}
+	if slices.Contains(ev.Unknown, g.Master) {
+		return false
 	}
 	return candidate || g.Master != 0
 }

@@ -9,6 +9,7 @@ package coldctr
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -228,9 +229,7 @@ func (c *Control) Info() Info {
 	for group, a := range c.reading {
 		info.RuntimeTable[group] = GroupInfo{a.bytes.Load(), a.created, a.last.Load()}
 	}
-	for group, v := range c.config {
-		info.ConfigTable[group] = v
-	}
+	maps.Copy(info.ConfigTable, c.config)
 	for group, v := range c.adaptive {
 		info.ConfigTable[group+"||adaptive"] = v
 	}

@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -80,13 +81,7 @@ func (m *RebalanceLockManager) Persist() error {
 	}
 	m.mu.Unlock()
 	slices.SortFunc(f.Locks, func(a, b owned) int {
-		if c := strings.Compare(a.Group, b.Group); c != 0 {
-			return c
-		}
-		if c := strings.Compare(a.Topic, b.Topic); c != 0 {
-			return c
-		}
-		return int(a.QueueID) - int(b.QueueID)
+		return cmp.Or(strings.Compare(a.Group, b.Group), strings.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))
 	})
 	if err := persist.Save(m.o.FS, m.o.File, &f); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package reply
 
 import (
+	"slices"
 	"sync"
 
 	"skylark/reactor"
@@ -52,14 +53,7 @@ func (t *Requesters) Note(clientID []byte, c reactor.Conn) {
 
 // unlink takes a client id off a connection; mu is held.
 func (t *Requesters) unlink(connID uint64, id string) {
-	ids := t.conns[connID]
-	for i := range ids {
-		if ids[i] == id {
-			ids[i] = ids[len(ids)-1]
-			ids = ids[:len(ids)-1]
-			break
-		}
-	}
+	ids := slices.DeleteFunc(t.conns[connID], func(other string) bool { return other == id })
 	if t.conns[connID] = ids; len(ids) == 0 {
 		delete(t.conns, connID)
 	}

@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -184,11 +185,7 @@ func (m *Manager) detail(name, key, topic, group string) *Counter {
 }
 
 func join(parts ...string) string {
-	out := parts[0]
-	for _, p := range parts[1:] {
-		out += codec.TopicGroupSeparator + p
-	}
-	return out
+	return strings.Join(parts, codec.TopicGroupSeparator)
 }
 
 // TopicPut counts what is put to one topic. Its counters are made at the first put.

@@ -1,6 +1,7 @@
 package fastjson
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/base64"
 	"fmt"
@@ -310,17 +311,17 @@ func compareKeys(a, b reflect.Value) int {
 	}
 	switch {
 	case a.CanInt():
-		return cmpOrdered(a.Int(), b.Int())
+		return cmp.Compare(a.Int(), b.Int())
 	case a.CanUint():
-		return cmpOrdered(a.Uint(), b.Uint())
+		return cmp.Compare(a.Uint(), b.Uint())
 	case a.CanFloat():
-		return cmpOrdered(a.Float(), b.Float())
+		return cmp.Compare(a.Float(), b.Float())
 	}
 	switch a.Kind() {
 	case reflect.String:
 		return strings.Compare(a.String(), b.String())
 	case reflect.Bool:
-		return cmpOrdered(boolInt(a.Bool()), boolInt(b.Bool()))
+		return cmp.Compare(boolInt(a.Bool()), boolInt(b.Bool()))
 	case reflect.Struct:
 		for _, f := range infoOf(a.Type()).fields {
 			if c := compareKeys(a.FieldByIndex(f.index), b.FieldByIndex(f.index)); c != 0 {

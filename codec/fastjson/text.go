@@ -1,14 +1,11 @@
 package fastjson
 
 import (
-	"cmp"
 	"math"
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
 )
-
-func cmpOrdered[T cmp.Ordered](a, b T) int { return cmp.Compare(a, b) }
 
 func boolInt(b bool) int {
 	if b {

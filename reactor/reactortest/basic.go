@@ -97,9 +97,7 @@ func testPipelining(t *testing.T, h Harness) {
 	for k := range 4 {
 		c := r.dial()
 		const n = 2000
-		wg.Add(2)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			var b []byte
 			for i := range n {
 				b = appendFrame(b[:0], fmt.Sprintf("echo %d", i), pattern(i, (i*37+k)%3000))
@@ -108,9 +106,8 @@ func testPipelining(t *testing.T, h Harness) {
 					return
 				}
 			}
-		}()
-		go func() {
-			defer wg.Done()
+		})
+		wg.Go(func() {
 			for i := range n {
 				header, body, err := c.tryReceive(patience)
 				want := fmt.Sprintf("echo %d", i)
@@ -119,7 +116,7 @@ func testPipelining(t *testing.T, h Harness) {
 					return
 				}
 			}
-		}()
+		})
 	}
 	wg.Wait()
 }

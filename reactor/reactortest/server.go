@@ -199,9 +199,7 @@ func (s *server) mapped(out *reactor.Outbox, header string, k, n int) {
 }
 
 func (s *server) later(c reactor.Conn, verb, header string, body []byte) {
-	s.work.Add(1)
-	go func() {
-		defer s.work.Done()
+	s.work.Go(func() {
 		if verb == "later" {
 			_ = c.Send(appendFrame(nil, header, body)) // the peer may be gone
 			return
@@ -215,7 +213,7 @@ func (s *server) later(c reactor.Conn, verb, header string, body []byte) {
 		if !out.Empty() {
 			s.fault("the outbox is not empty after SendOutbox")
 		}
-	}()
+	})
 }
 
 // appendHead is appendFrame for a body that comes from elsewhere.

@@ -3,7 +3,9 @@ package rpc
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -138,11 +140,7 @@ func newRoute(o Route) *route {
 
 // Codes are the registered request codes, in no order.
 func (s *Server) Codes() []int {
-	out := make([]int, 0, len(s.routes))
-	for c := range s.routes {
-		out = append(out, c)
-	}
-	return out
+	return slices.AppendSeq(make([]int, 0, len(s.routes)), maps.Keys(s.routes))
 }
 
 // SetListener and SetAuthenticator are called before the server is started.

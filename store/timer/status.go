@@ -3,6 +3,7 @@ package timer
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -134,11 +135,7 @@ func (s *TimerMessageStore) List(topic string, from time.Time, limit int) (out [
 	var r reader
 	r.use(s.log)
 	s.mu.Unlock()
-	times := make([]int64, 0, len(slots))
-	for t := range slots {
-		times = append(times, t)
-	}
-	slices.Sort(times)
+	times := slices.Sorted(maps.Keys(slots))
 	var buf []byte
 	for _, t := range times {
 		for pos := slots[t]; pos != none; {

@@ -37,14 +37,12 @@ func (r *Pool) Submit(f func()) bool {
 		r.work.Signal()
 	} else if r.started < r.max {
 		r.started++
-		r.wg.Add(1)
-		go r.run()
+		r.wg.Go(r.run)
 	}
 	return true
 }
 
 func (r *Pool) run() {
-	defer r.wg.Done()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sort"
 )
 
 // command is a decoded frame.
@@ -25,16 +24,6 @@ type command struct {
 
 func (c *command) isResponse() bool { return c.flag&1 != 0 }
 func (c *command) isOneway() bool   { return c.flag&2 != 0 }
-
-// extKeys returns the names of the header fields in order.
-func (c *command) extKeys() []string {
-	keys := make([]string, 0, len(c.ext))
-	for k := range c.ext {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	return keys
-}
 
 var languages = []string{"JAVA", "CPP", "DOTNET", "PYTHON", "DELPHI", "ERLANG", "RUBY", "OTHER", "HTTP", "GO",
 	"PHP", "OMS", "RUST", "NODE_JS"}

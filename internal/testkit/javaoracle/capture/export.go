@@ -7,10 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
-	"sort"
+	"slices"
 	"strings"
 )
 
@@ -164,12 +165,7 @@ func list(in []string, label string) error {
 	if err != nil {
 		return err
 	}
-	keys := make([]string, 0, len(stats))
-	for k := range stats {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-	for _, k := range keys {
+	for _, k := range slices.Sorted(maps.Keys(stats)) {
 		fmt.Printf("%6d %7d %s\n", stats[k].count, stats[k].smallest, k)
 	}
 	return nil

@@ -7,7 +7,9 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -46,7 +48,7 @@ func commandText(title string, frame []byte, cmd *command, reqCode int) string {
 	if cmd.remark != nil {
 		fmt.Fprintf(&w, "remark %q\n", *cmd.remark)
 	}
-	for _, k := range cmd.extKeys() {
+	for _, k := range slices.Sorted(maps.Keys(cmd.ext)) {
 		fmt.Fprintf(&w, "ext %s = %s\n", k, printable(cmd.ext[k]))
 	}
 	if cmd.binary {
