@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"skylark/internal/textenc"
 )
 
 // Change is one value that Apply changed. Old and New are as Describe shows them.
@@ -38,13 +40,7 @@ var alwaysForbidden = []string{
 // BlackList reads a configBlackList value: keys with ';' between. The keys that are forbidden anyway need
 // not be in it.
 func BlackList(text string) []string {
-	var keys []string
-	for key := range strings.SplitSeq(text, ";") {
-		if key = strings.TrimSpace(key); key != "" {
-			keys = append(keys, key)
-		}
-	}
-	return keys
+	return textenc.SplitList(text, ";")
 }
 
 // Apply changes values at run time, all or none: UPDATE_BROKER_CONFIG and its kin. blackList names keys

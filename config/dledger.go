@@ -9,14 +9,12 @@ import (
 	"strings"
 
 	"skylark/internal/networks"
+	"skylark/internal/textenc"
 )
 
 // dLedgerPeers splits "n0-host:port;n1-host:port".
 func dLedgerPeers(list string) (ids, addrs []string, err error) {
-	for part := range strings.SplitSeq(list, ";") {
-		if part = strings.TrimSpace(part); part == "" {
-			continue
-		}
+	for _, part := range textenc.SplitList(list, ";") {
 		id, addr, _ := strings.Cut(part, "-")
 		switch addr = networks.Bracketed(addr); {
 		case id == "" || CheckAddr(addr) != nil:

@@ -8,6 +8,7 @@ import (
 
 	"skylark/config"
 	"skylark/internal/networks"
+	"skylark/internal/textenc"
 )
 
 // member is one controller of the group.
@@ -32,10 +33,7 @@ func membersOf(c *config.ControllerConfig) (membership, error) {
 	if c.ControllerDLegerPeers == "" {
 		return ms, missing("controllerDLegerPeers", "a list as n0-host:port;n1-host:port")
 	}
-	for part := range strings.SplitSeq(c.ControllerDLegerPeers, ";") {
-		if part = strings.TrimSpace(part); part == "" {
-			continue
-		}
+	for _, part := range textenc.SplitList(c.ControllerDLegerPeers, ";") {
 		id, addr, ok := strings.Cut(part, "-")
 		if !ok || id == "" {
 			return ms, fmt.Errorf("controller: controllerDLegerPeers: %q is not id-host:port", part)

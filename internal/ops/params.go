@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+
+	"skylark/internal/textenc"
 )
 
 // Param is a field of an operation's arguments, as a flag or a query parameter. The field's tags describe it: json is
@@ -93,12 +95,7 @@ func (p Param) Set(text string) error {
 
 // SplitList splits text at commas and drops empty items.
 func SplitList(text string) (items []string) {
-	for item := range strings.SplitSeq(text, ",") {
-		if item = strings.TrimSpace(item); item != "" {
-			items = append(items, item)
-		}
-	}
-	return items
+	return textenc.SplitList(text, ",")
 }
 
 // checkParams refuses missing arguments and negative numbers.

@@ -1,4 +1,4 @@
-// Package textenc reads the encodings in which people save files.
+// Package textenc reads the encodings in which people save files, and the lists that they type.
 package textenc
 
 import (

@@ -9,6 +9,7 @@ import (
 	"skylark/config"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/acl"
+	"skylark/internal/textenc"
 	"skylark/reactor/rpc"
 )
 
@@ -37,10 +38,10 @@ func (p *plainACLProcessor) update(r *rpc.Request, h *codec.CreateAccessConfigRe
 			a.Trusted = h.WhiteRemoteAddress
 		}
 		if r.Cmd.Lookup("topicPerms") != nil {
-			a.TopicPerms = splitList(h.TopicPerms, ",")
+			a.TopicPerms = textenc.SplitList(h.TopicPerms, ",")
 		}
 		if r.Cmd.Lookup("groupPerms") != nil {
-			a.GroupPerms = splitList(h.GroupPerms, ",")
+			a.GroupPerms = textenc.SplitList(h.GroupPerms, ",")
 		}
 	}), codec.RespUpdateAndCreateACLConfigFailed)
 }
@@ -50,7 +51,7 @@ func (p *plainACLProcessor) delete(_ *rpc.Request, h *codec.DeleteAccessConfigRe
 }
 
 func (p *plainACLProcessor) setTrusted(_ *rpc.Request, h *codec.UpdateGlobalWhiteAddrsRequestHeader) response {
-	return failureIf(p.access.SetTrustedAddresses(h.ACLFileFullPath, splitList(h.GlobalWhiteAddrs, ",")),
+	return failureIf(p.access.SetTrustedAddresses(h.ACLFileFullPath, textenc.SplitList(h.GlobalWhiteAddrs, ",")),
 		codec.RespUpdateGlobalWhiteAddrsConfigFailed)
 }
 

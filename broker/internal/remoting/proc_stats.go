@@ -2,7 +2,6 @@ package remoting
 
 import (
 	"fmt"
-	"strings"
 
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/manage"
@@ -10,6 +9,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/tablesync"
+	"skylark/internal/textenc"
 	"skylark/reactor/rpc"
 )
 
@@ -29,18 +29,8 @@ type consumeStatsArgs struct {
 
 func parseConsumeStats(r *rpc.Request, a *consumeStatsArgs) bool {
 	ok := parseHeader(r, &a.header)
-	a.topics = splitList(a.header.TopicList, ";")
+	a.topics = textenc.SplitList(a.header.TopicList, ";")
 	return ok
-}
-
-// splitList splits text at sep and drops empty parts.
-func splitList(text, sep string) (out []string) {
-	for part := range strings.SplitSeq(text, sep) {
-		if part = strings.TrimSpace(part); part != "" {
-			out = append(out, part)
-		}
-	}
-	return out
 }
 
 func (p *statsProcessor) progress(_ *rpc.Request, a *consumeStatsArgs) response {

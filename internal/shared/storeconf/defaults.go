@@ -15,6 +15,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/tablelog"
+	"skylark/internal/textenc"
 	"skylark/internal/vfs"
 )
 
@@ -153,17 +154,8 @@ func (d *Defaults) use(key, value string) {
 	d.values[key], _ = d.set.Lookup(key)
 }
 
-func splitDirs(list string) (dirs []string) {
-	for dir := range strings.SplitSeq(list, ",") {
-		if dir = strings.TrimSpace(dir); dir != "" {
-			dirs = append(dirs, dir)
-		}
-	}
-	return dirs
-}
-
 func (d *Defaults) logDirs() []string {
-	if dirs := splitDirs(d.set.Store().StorePathCommitLog); dirs != nil {
+	if dirs := textenc.SplitList(d.set.Store().StorePathCommitLog, ","); dirs != nil {
 		return dirs
 	}
 	return []string{path.Join(d.root, "commitlog")}
@@ -171,7 +163,7 @@ func (d *Defaults) logDirs() []string {
 
 // empty reports whether the store has no file whose size is a setting.
 func (d *Defaults) empty() bool {
-	dirs := append(d.logDirs(), splitDirs(d.set.Store().ReadOnlyCommitLogStorePaths)...)
+	dirs := append(d.logDirs(), textenc.SplitList(d.set.Store().ReadOnlyCommitLogStorePaths, ",")...)
 	for _, name := range []string{"consumequeue", "batchconsumequeue", "index", "timerlog"} {
 		dirs = append(dirs, path.Join(d.root, name))
 	}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"skylark/internal/textenc"
 	"skylark/internal/vfs"
 	"skylark/store/internal/base"
 )
@@ -32,10 +33,8 @@ const LogStartFile = "logStart"
 
 // SplitDirs returns the directories of a list with commas, sorted, each once.
 func SplitDirs(list string) (dirs []string) {
-	for dir := range strings.SplitSeq(list, ",") {
-		if dir = strings.TrimSpace(dir); dir != "" {
-			dirs = append(dirs, path.Clean(dir))
-		}
+	for _, dir := range textenc.SplitList(list, ",") {
+		dirs = append(dirs, path.Clean(dir))
 	}
 	slices.Sort(dirs)
 	return slices.Compact(dirs)

@@ -8,11 +8,11 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
 	"skylark/config"
+	"skylark/internal/textenc"
 	"skylark/internal/vfs"
 )
 
@@ -25,10 +25,8 @@ func directories(set *config.Set) (all []Finding) {
 		all = append(all, failure("settings", err, ""))
 	}
 	all = append(all, directory(c.StorePathRootDir, c)...)
-	for dir := range strings.SplitSeq(c.StorePathCommitLog, ",") {
-		if dir = strings.TrimSpace(dir); dir != "" {
-			all = append(all, directory(dir, c)...)
-		}
+	for _, dir := range textenc.SplitList(c.StorePathCommitLog, ",") {
+		all = append(all, directory(dir, c)...)
 	}
 	return all
 }
