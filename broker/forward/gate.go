@@ -14,6 +14,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/internal/budget"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/protocol"
 	"skylark/reactor"
@@ -181,7 +182,7 @@ func (g *Gate) Take(r *rpc.Request) bool {
 	}
 	g.queue = append(g.queue, t)
 	g.bytes += t.bytes()
-	g.poke()
+	chans.Notify(g.wake)
 	return true
 }
 
@@ -215,7 +216,7 @@ func (g *Gate) Forward(addr string, d time.Duration) <-chan struct{} {
 		g.wg.Go(g.run)
 	}
 	g.sweepLater()
-	g.poke()
+	chans.Notify(g.wake)
 	return g.ready
 }
 
@@ -241,7 +242,7 @@ func (g *Gate) endLocked() {
 	}
 	g.queue, g.bytes = nil, 0
 	g.closeIdleLinks()
-	g.poke()
+	chans.Notify(g.wake)
 }
 
 // Held tells how many requests were kept since Hold, and since when.
@@ -301,13 +302,6 @@ func (g *Gate) Close() error {
 	err := g.o.Client.Close()
 	g.wg.Wait()
 	return err
-}
-
-func (g *Gate) poke() {
-	select {
-	case g.wake <- struct{}{}:
-	default:
-	}
 }
 
 // sweepLater has the queue looked at; mu is held.
@@ -524,7 +518,7 @@ func (g *Gate) again(t *taken) bool {
 		default:
 			g.queue = append(g.queue, t)
 			g.bytes += t.bytes()
-			g.poke()
+			chans.Notify(g.wake)
 		}
 	})
 	return true

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/recmark"
 )
@@ -60,12 +61,7 @@ func (r *ReviveService) close() {
 }
 
 func (r *ReviveService) stopping() bool {
-	select {
-	case <-r.stop:
-		return true
-	default:
-		return false
-	}
+	return chans.Closed(r.stop)
 }
 
 func (r *ReviveService) turn() {

@@ -9,6 +9,7 @@ import (
 
 	"skylark/codec"
 	"skylark/ha"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/shared/ballot"
 	"skylark/internal/vfs"
@@ -155,10 +156,7 @@ func (s *Service) WantSet(set []int64) {
 	s.mu.Lock()
 	s.wish = append([]int64{}, set...)
 	s.mu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.wake)
 }
 
 // post has the loop call f.
@@ -398,8 +396,5 @@ func (s *Service) Reconfigure(heartbeatTimeout, sendTimeout time.Duration, prior
 	s.mu.Unlock()
 	// The manager stays silent for this long in order to count as dead, and a controller may still know the old value.
 	s.post(func(time.Time) { s.m.o.HeartbeatTimeout = max(s.m.o.HeartbeatTimeout, heartbeatTimeout) })
-	select {
-	case s.relistNow <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.relistNow)
 }

@@ -12,6 +12,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store"
@@ -239,10 +240,7 @@ func (s *ScheduleMessageService) Arrived(queueID int32) {
 	if s.levels[lv].arrived.Swap(true) {
 		return
 	}
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.wake)
 }
 
 // LateMillis is how late the last delivery of a level was, and the latest one since the start.
@@ -307,10 +305,8 @@ func (s *ScheduleMessageService) deliverDue() time.Duration {
 			if l.next > 0 {
 				sleep = min(sleep, time.Duration(max(l.next-now.steady, 0))*time.Millisecond)
 			}
-			select {
-			case <-s.stop:
+			if chans.Closed(s.stop) {
 				return 0
-			default:
 			}
 		}
 	}

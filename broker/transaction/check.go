@@ -9,6 +9,7 @@ import (
 
 	"skylark/broker/conn"
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/storeerr"
@@ -111,12 +112,7 @@ func (r *round) old(tx *transaction) bool {
 
 // goOn tells whether there is time left.
 func (r *round) goOn() bool {
-	select {
-	case <-r.s.stop:
-		return false
-	default:
-		return clock.Steady(r.s.o.Clock)-r.now < maxRound.Milliseconds()
-	}
+	return !chans.Closed(r.s.stop) && clock.Steady(r.s.o.Clock)-r.now < maxRound.Milliseconds()
 }
 
 // safely looks at one transaction; one that fails must not hold up the others.

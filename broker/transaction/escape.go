@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/shared/storeerr"
 )
 
@@ -94,10 +95,8 @@ func (e *EscapeService) round() error {
 		s.o.Log.Warn("open transactions of the master moved to other brokers", "moved", e.moved-before, "queueOffset", at)
 	}()
 	for _, tx := range s.openInOrder() {
-		select {
-		case <-e.stop:
+		if chans.Closed(e.stop) {
 			return nil
-		default:
 		}
 		if !e.o.Acting() {
 			return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/recmark"
 	"skylark/internal/shared/storeerr"
@@ -337,11 +338,9 @@ func (l *loading) recoverSettled() (found int) {
 				found++
 			}
 		}
-		select {
-		case <-s.stop:
+		if chans.Closed(s.stop) {
 			s.interrupted = true
 			return found
-		default:
 		}
 	}
 	return found

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/store"
 )
@@ -34,10 +35,7 @@ func opBytes(halfOffset int64) int {
 }
 
 func (s *TransactionalMessageService) wakeOps() {
-	select {
-	case s.opWake <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.opWake)
 }
 
 // runOps writes op messages, counts and progress (Java TransactionalOpBatchService, TransactionMetricsFlushService).

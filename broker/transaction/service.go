@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/store"
 )
@@ -109,12 +110,7 @@ func (s *TransactionalMessageService) Prepared(m *codec.Message, topic string, p
 }
 
 func (s *TransactionalMessageService) isLoaded() bool {
-	select {
-	case <-s.loaded:
-		return true
-	default:
-		return false
-	}
+	return chans.Closed(s.loaded)
 }
 
 // Close stops checks, writes the op messages that wait, and is called before the store is closed; Save follows. It may

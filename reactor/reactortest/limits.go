@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/reactor"
 )
 
@@ -120,12 +121,7 @@ func testMalformed(t *testing.T, h Harness) {
 	failed := make(chan error, 1)
 	go func() {
 		defer close(failed)
-		for {
-			select {
-			case <-stop:
-				return
-			default:
-			}
+		for !chans.Closed(stop) {
 			if _, err := healthy.nc.Write(appendFrame(nil, "echo", []byte("healthy"))); err != nil {
 				failed <- err
 				return

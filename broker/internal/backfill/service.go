@@ -14,6 +14,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/client"
 	"skylark/config"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/store"
 )
@@ -172,10 +173,7 @@ func (svc *Service) RuntimeInfo(info map[string]string) {
 
 // Wake asks for a round, because the group has changed. It does not wait.
 func (svc *Service) Wake() {
-	select {
-	case svc.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(svc.wake)
 }
 
 const (

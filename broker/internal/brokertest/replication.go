@@ -26,6 +26,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/controller"
+	"skylark/internal/chans"
 	"skylark/internal/shared/reqtable"
 	"skylark/internal/vfs"
 	"skylark/namesrv"
@@ -50,15 +51,6 @@ func StartNameServer(t *testing.T) string {
 	require.NoError(t, ns.Start())
 	t.Cleanup(func() { _ = ns.Close(t.Context()) })
 	return ns.Addr().String()
-}
-
-func IsClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 // SendNumbered fills queue 0 of topic T on both replicas and returns the bodies.
@@ -272,12 +264,7 @@ func (g *Guided) Send(addr string, n int) *Senders {
 		c := client.New(client.Options{Log: slog.New(slog.NewTextHandler(io.Discard, nil))})
 		s.wg.Go(func() {
 			defer c.Close()
-			for k := 0; ; k++ {
-				select {
-				case <-s.stop:
-					return
-				default:
-				}
+			for k := 0; !chans.Closed(s.stop); k++ {
 				name := fmt.Sprintf("%d-%d", i, k)
 				began := time.Now()
 				answer, err := c.Call(context.Background(), addr, SendRequest("T", i%4, "", []byte(name)))

@@ -8,6 +8,7 @@ import (
 	"skylark/broker/internal/polling"
 	"skylark/broker/internal/registry"
 	"skylark/broker/slave"
+	"skylark/internal/chans"
 	"skylark/store"
 )
 
@@ -53,10 +54,7 @@ func (node *Node) synchronize() {
 
 // wakeSync asks for an immediate copy of the master's tables.
 func (node *Node) wakeSync() {
-	select {
-	case node.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(node.wake)
 }
 
 // syncTables copies the users and then runs round, unless the master writes state records. With ask it finds that out anew.

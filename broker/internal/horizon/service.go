@@ -11,6 +11,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/config"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/internal/vfs"
 	"skylark/store"
@@ -106,10 +107,7 @@ func (svc *Service) mendFile() {
 }
 
 func (svc *Service) wake() {
-	select {
-	case svc.due <- struct{}{}:
-	default:
-	}
+	chans.Notify(svc.due)
 }
 
 func (svc *Service) publishAll() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 )
 
@@ -57,10 +58,8 @@ func (svc *Service) expireTopics(stop <-chan struct{}) {
 		return
 	}
 	for batch := range slices.Chunk(slices.DeleteFunc(svc.o.Store.Topics(), svc.isLive), expiryBatch) {
-		select {
-		case <-stop:
+		if chans.Closed(stop) {
 			return
-		default:
 		}
 		if limit := cmp.Or(svc.o.MaxDeletions, maxDeletions); len(svc.o.Store.Deletions()) >= limit {
 			svc.o.Log.Warn("idle lite topics stay until log files expire: too many were deleted", "limit", limit)

@@ -8,6 +8,7 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/internal/chans"
 )
 
 func leave(b *Instance) <-chan struct{} {
@@ -26,9 +27,9 @@ func TestLeavingMasterServesItsClientsUntilTheyGo(t *testing.T) {
 	pull := PullWith("g", "T", 0, 0, func(h *codec.PullMessageHeader) { h.SysFlag, h.Subscription, h.SubVersion = 0, nil, 1 })
 	require.Equal(t, []string{"second"}, Bodies(t, a.Do(pull)), "the new master has had no heartbeat")
 	require.ErrorContains(t, a.Cluster.PrepareTakeover(), "stopping")
-	require.False(t, IsClosed(left))
+	require.False(t, chans.Closed(left))
 	require.NoError(t, a.Peer.Close())
-	a.Eventually(func() bool { return IsClosed(left) })
+	a.Eventually(func() bool { return chans.Closed(left) })
 }
 
 func TestLastMemberLeavesWithoutAHandover(t *testing.T) {

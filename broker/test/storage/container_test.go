@@ -16,6 +16,7 @@ import (
 	"skylark/broker/internal/inside"
 	"skylark/codec"
 	"skylark/config"
+	"skylark/internal/chans"
 	"skylark/internal/vfs"
 	"skylark/namesrv"
 )
@@ -137,7 +138,7 @@ func TestACopyKeepsItsMessagesReachableWhenItsOriginalReturns(t *testing.T) {
 	b.MustSend("T", 0, "", "only here")
 	original = Start(t, original.Setup)
 	<-original.Registered()
-	b.Eventually(func() bool { b.Registrar.Renew(); return IsClosed(b.Outdated()) })
+	b.Eventually(func() bool { b.Registrar.Renew(); return chans.Closed(b.Outdated()) })
 	b = b.Kill()
 	<-b.Registered()
 	route, err := b.Registrar.Route("T")
@@ -160,7 +161,7 @@ func TestSlaveTakesTheSizeOfItsMastersLogFiles(t *testing.T) {
 			m.MustSend("T", 0, "", strings.Repeat("x", 10_000))
 		}
 		point(m)
-		s.Eventually(func() bool { return IsClosed(s.Outdated()) })
+		s.Eventually(func() bool { return chans.Closed(s.Outdated()) })
 		s = reopen(s)
 		point(m)
 		m.AwaitCopy(s)

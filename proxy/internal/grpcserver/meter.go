@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"skylark/internal/budget"
+	"skylark/internal/chans"
 )
 
 const (
@@ -54,10 +55,7 @@ func (v *valve) Close(error) {
 
 // ResumeReading implements budget.Conn.
 func (v *valve) ResumeReading() {
-	select {
-	case v.resume <- struct{}{}:
-	default:
-	}
+	chans.Notify(v.resume)
 }
 
 func (m *meter) open(b *budget.Budget, socket io.Closer, maxMessageBytes int) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/chans"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/msgtrace"
 )
@@ -91,10 +92,7 @@ func (w *traceWriter) add(key traceKey, r *msgtrace.Record) {
 	}
 	delete(w.open, key)
 	w.ready = append(w.ready, b)
-	select {
-	case w.filled <- struct{}{}:
-	default:
-	}
+	chans.Notify(w.filled)
 }
 
 // run writes until stop is closed.

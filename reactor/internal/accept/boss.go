@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"skylark/internal/chans"
 	"skylark/internal/clock"
 	"skylark/reactor/internal/conns"
 )
@@ -72,7 +73,7 @@ func (b *Boss) run() {
 		case err == nil:
 			backoff = 0
 			continue
-		case b.stopped(), errors.Is(err, net.ErrClosed):
+		case chans.Closed(b.stop), errors.Is(err, net.ErrClosed):
 			return
 		}
 		if outOfDescriptors(err) {
@@ -104,7 +105,7 @@ func (b *Boss) admit(c net.Conn) error {
 		return nil
 	}
 	b.slots.Release()
-	if outOfDescriptors(err) || b.stopped() {
+	if outOfDescriptors(err) || chans.Closed(b.stop) {
 		return err
 	}
 	if ok, suppressed := b.starved.Allow(); ok {
@@ -150,15 +151,6 @@ func (b *Boss) dropSpare() {
 	if b.spare != nil {
 		_ = b.spare.Close()
 		b.spare = nil
-	}
-}
-
-func (b *Boss) stopped() bool {
-	select {
-	case <-b.stop:
-		return true
-	default:
-		return false
 	}
 }
 
