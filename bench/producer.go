@@ -11,6 +11,7 @@ import (
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
 
 	"skylark/client"
+	"skylark/internal/clock"
 )
 
 // producer sends on all connections.
@@ -124,22 +125,16 @@ func (p *producer) produce(ctx context.Context, conns []net.Conn) {
 
 // expireAll fails what is not answered in time, until ended is closed.
 func (p *producer) expireAll(ended <-chan struct{}) {
-	tick := time.NewTicker(max(min(100*time.Millisecond, p.o.Timeout/4), time.Millisecond))
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			for _, l := range p.lanes {
-				now := p.tl.now()
-				l.expire(now, now-int64(p.o.Timeout))
-			}
-			if p.ledger != nil {
-				p.ledger.Flush() // its error is kept
-			}
-		case <-ended:
-			return
+	tick := clock.System.NewTicker(max(min(100*time.Millisecond, p.o.Timeout/4), time.Millisecond))
+	clock.Every(tick, ended, func() {
+		for _, l := range p.lanes {
+			now := p.tl.now()
+			l.expire(now, now-int64(p.o.Timeout))
 		}
-	}
+		if p.ledger != nil {
+			p.ledger.Flush() // its error is kept
+		}
+	})
 }
 
 // Limits of one turn of the clock.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skylark/client"
+	"skylark/internal/clock"
 )
 
 // probeTimeout bounds the look at a broker whose connection has ended.
@@ -48,9 +49,6 @@ func (c *Controller) probe(k brokerKey, addr string, conn uint64) {
 			stop()
 			_ = nc.Close()
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(probePause):
-		}
+		clock.Sleep(clock.System, probePause, nil, ctx.Done())
 	}
 }

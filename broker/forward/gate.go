@@ -285,13 +285,7 @@ func (g *Gate) Close() error {
 		g.home = home
 	}
 	g.mu.Unlock()
-	late := make(chan struct{})
-	t := g.o.Clock.AfterFunc(closeTime, func() { close(late) })
-	select {
-	case <-home:
-	case <-late:
-	}
-	t.Stop()
+	clock.Sleep(g.o.Clock, closeTime, home, nil)
 	g.cancel()
 	g.mu.Lock()
 	for connID := range g.busyLinks {
@@ -419,12 +413,7 @@ func (g *Gate) settle(addr string) {
 	ctx, cancel := context.WithTimeout(g.ctx, time.Second)
 	defer cancel()
 	if !g.o.Serves(ctx, addr) {
-		t := g.o.Clock.NewTicker(askInterval)
-		defer t.Stop()
-		select {
-		case <-g.ctx.Done():
-		case <-t.C():
-		}
+		clock.Sleep(g.o.Clock, askInterval, nil, g.ctx.Done())
 		return
 	}
 	g.mu.Lock()

@@ -274,14 +274,7 @@ func (s *Service) awaitNear(p *plan, limit time.Duration) error {
 
 // pause is false when ctx has ended.
 func (s *Service) pause(ctx context.Context, d time.Duration) bool {
-	t := s.o.Clock.NewTicker(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C():
-		return true
-	}
+	return clock.Sleep(s.o.Clock, d, nil, ctx.Done())
 }
 
 // errPaused is what the broker's own puts meet meanwhile; they are tried again.

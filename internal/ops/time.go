@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"skylark/internal/clock"
 )
 
 // ParseTime reads "now", an age such as 90m or 2d, a date in the local zone, RFC 3339, mqadmin's format, or milliseconds
@@ -52,10 +54,5 @@ func seconds(millis int64) float64 { return float64(millis) / 1000 }
 
 // Wait reports whether d has passed before the end of ctx.
 func Wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return clock.Sleep(clock.System, d, nil, ctx.Done())
 }

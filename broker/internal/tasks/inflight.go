@@ -43,13 +43,5 @@ func (f *InFlight) Wait(ck clock.Clock, d time.Duration) bool {
 	}
 	zero := f.zero
 	f.mu.Unlock()
-	late := make(chan struct{})
-	t := ck.AfterFunc(max(d, 0), func() { close(late) })
-	defer t.Stop()
-	select {
-	case <-zero:
-		return true
-	case <-late:
-		return false
-	}
+	return !clock.Sleep(ck, max(d, 0), nil, zero)
 }

@@ -17,6 +17,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/clock"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/remote"
@@ -182,9 +183,7 @@ func repeat(ctx context.Context, try func() (done bool)) {
 		if last := time.Since(began) >= repeatTime; try() || last { // a try can itself wait until a master serves
 			return
 		}
-		select {
-		case <-time.After(repeatPause):
-		case <-ctx.Done():
+		if !clock.Sleep(clock.System, repeatPause, nil, ctx.Done()) {
 			return
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/internal/clock"
 )
 
 const (
@@ -56,9 +57,7 @@ func (c *Cluster) AwaitSuccessor(ctx context.Context, name string, sent time.Tim
 			b.master && (!b.replicated || c.healthOf(name, b.addr).served.After(failed)):
 			return false
 		}
-		select {
-		case <-time.After(failoverInterval):
-		case <-ctx.Done():
+		if !clock.Sleep(clock.System, failoverInterval, nil, ctx.Done()) {
 			return false
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/internal/shared/liveness"
 	"skylark/internal/shared/servertls"
 )
@@ -139,10 +140,7 @@ func (c *Cluster) probe(addr string, p *peer) {
 			}
 		}
 		p.health.Store(&h)
-		select {
-		case <-time.After(probeInterval):
-		case <-c.ctx.Done():
-		}
+		clock.Sleep(clock.System, probeInterval, nil, c.ctx.Done())
 	}
 }
 

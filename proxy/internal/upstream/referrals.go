@@ -12,6 +12,7 @@ import (
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/referral"
 )
@@ -79,9 +80,7 @@ func (c *Cluster) Addr(ctx context.Context, name string) (string, error) {
 		case d.Stage != referral.Switching, time.Since(began) >= switchWait:
 			return d.Addrs[codec.MasterID], nil
 		}
-		select {
-		case <-time.After(failoverInterval / 4):
-		case <-ctx.Done():
+		if !clock.Sleep(clock.System, failoverInterval/4, nil, ctx.Done()) {
 			return "", ctx.Err()
 		}
 	}
