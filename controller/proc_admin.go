@@ -10,6 +10,7 @@ import (
 	"skylark/config/update"
 	"skylark/controller/replicas"
 	"skylark/internal/reqbody"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 
@@ -29,7 +30,7 @@ func (p *AdminProcessor) Process(r *rpc.Request) {
 	case codec.ReqControllerGetSyncStateData:
 		p.getSyncStateData(r)
 	case codec.ReqCleanBrokerData:
-		p.cleanBrokerData(r)
+		reqtable.ServeHeader(r, p.cleanBrokerData)
 	case codec.ReqGetControllerConfig:
 		p.settings.Show(r)
 	case codec.ReqUpdateControllerConfig:
@@ -78,11 +79,7 @@ func (p *AdminProcessor) replicasInfo(g *replicas.Group) *body.ReplicasInfo {
 	return info
 }
 
-func (p *AdminProcessor) cleanBrokerData(r *rpc.Request) {
-	var h codec.CleanBrokerDataRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *AdminProcessor) cleanBrokerData(r *rpc.Request, h *codec.CleanBrokerDataRequestHeader) {
 	e := &replicas.Event{Kind: replicas.KindCleanBroker, Cluster: h.ClusterName, Broker: h.BrokerName,
 		CleanLiving: h.IsCleanLivingBroker}
 	for text := range strings.SplitSeq(h.BrokerControllerIDsToClean, ";") {

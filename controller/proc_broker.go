@@ -11,6 +11,7 @@ import (
 	"skylark/controller/replicas"
 	"skylark/internal/reqbody"
 	"skylark/internal/shared/ballot"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 
@@ -21,29 +22,27 @@ type BrokerProcessor struct{ c *Controller }
 func (p *BrokerProcessor) Process(r *rpc.Request) {
 	switch r.Cmd.Code {
 	case codec.ReqControllerAlterSyncStateSet:
-		p.alterSyncStateSet(r)
+		reqtable.ServeHeader(r, p.alterSyncStateSet)
 	case codec.ReqControllerElectMaster:
-		p.electMaster(r)
+		reqtable.ServeHeader(r, p.electMaster)
 	case codec.ReqControllerRegisterBroker:
-		p.registerBroker(r)
+		reqtable.ServeHeader(r, p.registerBroker)
 	case codec.ReqControllerGetReplicaInfo:
-		p.getReplicaInfo(r)
+		reqtable.ServeHeader(r, p.getReplicaInfo)
 	case codec.ReqControllerGetMetadataInfo:
 		p.getMetadata(r)
 	case codec.ReqControllerGetNextBrokerID:
-		p.getNextBrokerID(r)
+		reqtable.ServeHeader(r, p.getNextBrokerID)
 	case codec.ReqControllerApplyBrokerID:
-		p.applyBrokerID(r)
+		reqtable.ServeHeader(r, p.applyBrokerID)
 	}
 }
 
 // maxDoubtedSet exceeds every real SyncStateSet, and bounds the event.
 const maxDoubtedSet = 64
 
-func (p *BrokerProcessor) alterSyncStateSet(r *rpc.Request) {
-	var h codec.AlterSyncStateSetRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) || absent(r, "masterBrokerId", h.MasterBrokerID) ||
-		absent(r, "masterEpoch", h.MasterEpoch) {
+func (p *BrokerProcessor) alterSyncStateSet(r *rpc.Request, h *codec.AlterSyncStateSetRequestHeader) {
+	if absent(r, "masterBrokerId", h.MasterBrokerID) || absent(r, "masterEpoch", h.MasterEpoch) {
 		return
 	}
 	var set body.SyncStateSet
@@ -72,11 +71,7 @@ func (p *BrokerProcessor) alterSyncStateSet(r *rpc.Request) {
 	})
 }
 
-func (p *BrokerProcessor) electMaster(r *rpc.Request) {
-	var h codec.ElectMasterRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *BrokerProcessor) electMaster(r *rpc.Request, h *codec.ElectMasterRequestHeader) {
 	if h.BrokerID < 1 { // the controllers' own kind of election has to name the epoch it saw
 		r.ReplyError(codec.RespControllerInvalidRequest, "brokerId is missing")
 		return
@@ -136,9 +131,8 @@ func (p *BrokerProcessor) heardOf(e *replicas.Event) func() bool {
 	}
 }
 
-func (p *BrokerProcessor) registerBroker(r *rpc.Request) {
-	var h codec.RegisterBrokerToControllerRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) || absent(r, "brokerId", h.BrokerID) {
+func (p *BrokerProcessor) registerBroker(r *rpc.Request, h *codec.RegisterBrokerToControllerRequestHeader) {
+	if absent(r, "brokerId", h.BrokerID) {
 		return
 	}
 	e := &replicas.Event{Kind: replicas.KindRegisterBroker, Cluster: h.ClusterName, Broker: h.BrokerName, BrokerID: *h.BrokerID,
@@ -163,11 +157,7 @@ func (p *BrokerProcessor) registerBroker(r *rpc.Request) {
 	})
 }
 
-func (p *BrokerProcessor) getReplicaInfo(r *rpc.Request) {
-	var h codec.GetReplicaInfoRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *BrokerProcessor) getReplicaInfo(r *rpc.Request, h *codec.GetReplicaInfoRequestHeader) {
 	p.c.read(r, func(d *rpc.Deferred, s *replicas.State) *codec.Command {
 		g := s.Group(h.BrokerName)
 		if g == nil {
@@ -195,11 +185,7 @@ func (p *BrokerProcessor) getMetadata(r *rpc.Request) {
 	r.Reply(resp)
 }
 
-func (p *BrokerProcessor) getNextBrokerID(r *rpc.Request) {
-	var h codec.GetNextBrokerIDRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *BrokerProcessor) getNextBrokerID(r *rpc.Request, h *codec.GetNextBrokerIDRequestHeader) {
 	p.c.read(r, func(d *rpc.Deferred, s *replicas.State) *codec.Command {
 		id := s.NextID(h.BrokerName)
 		return respond(d, codec.RespSuccess, "",
@@ -207,9 +193,8 @@ func (p *BrokerProcessor) getNextBrokerID(r *rpc.Request) {
 	})
 }
 
-func (p *BrokerProcessor) applyBrokerID(r *rpc.Request) {
-	var h codec.ApplyBrokerIDRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) || absent(r, "appliedBrokerId", h.AppliedBrokerID) {
+func (p *BrokerProcessor) applyBrokerID(r *rpc.Request, h *codec.ApplyBrokerIDRequestHeader) {
+	if absent(r, "appliedBrokerId", h.AppliedBrokerID) {
 		return
 	}
 	e := &replicas.Event{Kind: replicas.KindApplyBrokerID, Cluster: h.ClusterName, Broker: h.BrokerName,

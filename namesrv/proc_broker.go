@@ -14,6 +14,7 @@ import (
 	"skylark/internal/reqbody"
 	"skylark/internal/shared/liveness"
 	"skylark/internal/shared/referral"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 
@@ -33,17 +34,17 @@ func (p *BrokerProcessor) Process(r *rpc.Request) {
 	case codec.ReqRegisterBroker:
 		p.register(r)
 	case codec.ReqUnregisterBroker:
-		p.unregister(r)
+		reqtable.ServeHeader(r, p.unregister)
 	case codec.ReqQueryDataVersion:
-		p.queryDataVersion(r)
+		reqtable.ServeHeader(r, p.queryDataVersion)
 	case codec.ReqBrokerHeartbeat:
-		p.heartbeat(r)
+		reqtable.ServeHeader(r, p.heartbeat)
 	case codec.ReqGetBrokerMemberGroup:
-		p.memberGroup(r)
+		reqtable.ServeHeader(r, p.memberGroup)
 	case codec.ReqGetBrokerClusterInfo:
 		p.clusterInfo(r)
 	case codec.ReqWipeWritePermOfBroker, codec.ReqAddWritePermOfBroker:
-		p.changePerm(r)
+		reqtable.ServeHeader(r, p.changePerm)
 	}
 }
 
@@ -54,17 +55,10 @@ func (p *BrokerProcessor) clusterInfo(r *rpc.Request) {
 		return
 	}
 	answer := codec.NewResponse(r.Cmd, codec.RespSuccess, "")
-	text, err := json.Marshal(versions)
-	if err == nil {
-		answer.Body, err = body.Encode(info)
-	}
-	if err != nil {
-		r.ReplyError(codec.RespSystemError, err.Error())
-		return
-	}
+	text, _ := json.Marshal(versions) // plain values
 	answer.Set(liveness.MasterVersions, string(text))
 	p.ns.routes.listReferrals(answer)
-	r.Reply(answer)
+	replyWithJSON(r, answer, info)
 }
 
 func (p *BrokerProcessor) register(r *rpc.Request) {
@@ -92,12 +86,8 @@ func (p *BrokerProcessor) register(r *rpc.Request) {
 		MasterAddr: res.MasterAddr})
 	if p.ns.settings().ReturnOrderTopicConfigToBroker {
 		if table, ok := p.ns.kv.Namespace(codec.OrderTopicConfNamespace); ok {
-			text, err := body.Encode(body.KVTable{Table: table})
-			if err != nil {
-				r.ReplyError(codec.RespSystemError, err.Error())
-				return
-			}
-			answer.Body = text
+			replyWithJSON(r, answer, body.KVTable{Table: table})
+			return
 		}
 	}
 	r.Reply(answer)
@@ -166,21 +156,13 @@ func checkName(r *rpc.Request, field, value string, minBytes int) bool {
 	return false
 }
 
-func (p *BrokerProcessor) unregister(r *rpc.Request) {
-	var h codec.UnregisterBrokerRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *BrokerProcessor) unregister(r *rpc.Request, h *codec.UnregisterBrokerRequestHeader) {
 	id := identity(h.ClusterName, h.BrokerName, h.BrokerAddr, h.BrokerID)
 	p.ns.change(func() Effects { return p.ns.routes.Unregister(id) })
 	r.OK()
 }
 
-func (p *BrokerProcessor) queryDataVersion(r *rpc.Request) {
-	var h codec.QueryDataVersionRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *BrokerProcessor) queryDataVersion(r *rpc.Request, h *codec.QueryDataVersionRequestHeader) {
 	var version *body.DataVersion
 	if len(r.Cmd.Body) > 0 {
 		version = &body.DataVersion{}
@@ -199,39 +181,23 @@ func (p *BrokerProcessor) queryDataVersion(r *rpc.Request) {
 		p.ns.file.saveSoon()
 	}
 	if known != nil {
-		text, err := body.Encode(known)
-		if err != nil {
-			r.ReplyError(codec.RespSystemError, err.Error())
-			return
-		}
-		answer.Body = text
+		replyWithJSON(r, answer, known)
+		return
 	}
 	r.Reply(answer)
 }
 
-func (p *BrokerProcessor) heartbeat(r *rpc.Request) {
-	var h codec.BrokerHeartbeatRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *BrokerProcessor) heartbeat(r *rpc.Request, h *codec.BrokerHeartbeatRequestHeader) {
 	p.ns.routes.Heartbeat(h.ClusterName, h.BrokerAddr, p.ns.o.Clock.Now())
 	r.OK()
 }
 
-func (p *BrokerProcessor) memberGroup(r *rpc.Request) {
-	var h codec.GetBrokerMemberGroupRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *BrokerProcessor) memberGroup(r *rpc.Request, h *codec.GetBrokerMemberGroupRequestHeader) {
 	g := p.ns.routes.MemberGroup(h.ClusterName, h.BrokerName)
 	replyJSON(r, body.GetBrokerMemberGroupResponseBody{BrokerMemberGroup: g})
 }
 
-func (p *BrokerProcessor) changePerm(r *rpc.Request) {
-	var h codec.BrokerNameRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *BrokerProcessor) changePerm(r *rpc.Request, h *codec.BrokerNameRequestHeader) {
 	var n int
 	if r.Cmd.Code == codec.ReqWipeWritePermOfBroker {
 		n = p.ns.routes.WipeWritePerm(h.BrokerName)

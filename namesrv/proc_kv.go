@@ -3,6 +3,7 @@ package namesrv
 import (
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 
@@ -16,11 +17,11 @@ func (p *KVProcessor) Process(r *rpc.Request) {
 	case codec.ReqPutKVConfig:
 		p.put(r)
 	case codec.ReqGetKVConfig:
-		p.get(r)
+		reqtable.ServeHeader(r, p.get)
 	case codec.ReqDeleteKVConfig:
-		p.remove(r)
+		reqtable.ServeHeader(r, p.remove)
 	case codec.ReqGetKVListByNamespace:
-		p.list(r)
+		reqtable.ServeHeader(r, p.list)
 	}
 }
 
@@ -39,11 +40,7 @@ func (p *KVProcessor) put(r *rpc.Request) {
 	r.OK()
 }
 
-func (p *KVProcessor) get(r *rpc.Request) {
-	var h codec.KVConfigRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *KVProcessor) get(r *rpc.Request, h *codec.KVConfigRequestHeader) {
 	value, ok := p.ns.kv.Get(h.Namespace, h.Key)
 	if !ok {
 		r.ReplyError(codec.RespQueryNotFound, "No config item, Namespace: "+h.Namespace+" Key: "+h.Key)
@@ -54,11 +51,7 @@ func (p *KVProcessor) get(r *rpc.Request) {
 	r.Reply(answer)
 }
 
-func (p *KVProcessor) remove(r *rpc.Request) {
-	var h codec.KVConfigRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *KVProcessor) remove(r *rpc.Request, h *codec.KVConfigRequestHeader) {
 	if err := p.ns.kv.Delete(h.Namespace, h.Key); err != nil {
 		r.ReplyError(codec.RespSystemError, err.Error())
 		return
@@ -68,11 +61,7 @@ func (p *KVProcessor) remove(r *rpc.Request) {
 	r.OK()
 }
 
-func (p *KVProcessor) list(r *rpc.Request) {
-	var h codec.GetKVListByNamespaceRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *KVProcessor) list(r *rpc.Request, h *codec.GetKVListByNamespaceRequestHeader) {
 	table, ok := p.ns.kv.Namespace(h.Namespace)
 	if !ok {
 		r.ReplyError(codec.RespQueryNotFound, "No config item, Namespace: "+h.Namespace)

@@ -137,10 +137,15 @@ func isTrue(c *codec.Command, key string) bool {
 
 // replyJSON answers a body in legacy form.
 func replyJSON(r *rpc.Request, v any) {
-	text, err := body.Encode(v)
-	if err != nil {
+	replyWithJSON(r, codec.NewResponse(r.Cmd, codec.RespSuccess, ""), v)
+}
+
+// replyWithJSON is replyJSON for an answer that has fields.
+func replyWithJSON(r *rpc.Request, answer *codec.Command, v any) {
+	var err error
+	if answer.Body, err = body.Encode(v); err != nil {
 		r.ReplyError(codec.RespSystemError, err.Error())
 		return
 	}
-	r.ReplyBody(text)
+	r.Reply(answer)
 }

@@ -4,6 +4,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/reqbody"
+	"skylark/internal/shared/reqtable"
 	"skylark/reactor/rpc"
 )
 
@@ -30,7 +31,7 @@ func (p *TopicProcessor) Process(r *rpc.Request) {
 			return flag&codec.TopicFlagUnitSub != 0 && flag&codec.TopicFlagUnit == 0
 		})
 	case codec.ReqDeleteTopicInNamesrv:
-		p.remove(r)
+		reqtable.ServeHeader(r, p.remove)
 	case codec.ReqRegisterTopicInNamesrv:
 		p.register(r)
 	}
@@ -57,11 +58,7 @@ func (p *TopicProcessor) byCluster(r *rpc.Request) {
 	p.list(r, enabled, func() []string { return p.ns.routes.TopicsByCluster(h.Cluster) })
 }
 
-func (p *TopicProcessor) remove(r *rpc.Request) {
-	var h codec.DeleteTopicInNamesrvRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+func (p *TopicProcessor) remove(r *rpc.Request, h *codec.DeleteTopicInNamesrvRequestHeader) {
 	n := p.ns.routes.DeleteTopic(h.Topic, h.ClusterName)
 	p.ns.file.saveSoon()
 	p.ns.o.Log.Info("topic deleted", "topic", h.Topic, "cluster", h.ClusterName, "brokers", n, "remote",

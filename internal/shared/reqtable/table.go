@@ -16,6 +16,7 @@ package reqtable
 import (
 	"fmt"
 
+	"skylark/codec"
 	"skylark/internal/latency"
 	"skylark/reactor/rpc"
 )
@@ -167,4 +168,12 @@ func (e *entry) ProcessOnLoop(r *rpc.Request) bool {
 	}
 	args, ok := e.table.parse(r, e.row)
 	return !ok || e.row.Handler.Serve(r, args)
+}
+
+// ServeHeader calls serve with the request's header. It answers a request whose header cannot be read.
+func ServeHeader[H any](r *rpc.Request, serve func(*rpc.Request, *H)) {
+	var h H
+	if r.Decode(&h, codec.RespInvalidParameter) {
+		serve(r, &h)
+	}
 }
