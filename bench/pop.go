@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"net"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/ops"
 )
 
 // pop takes messages with POP_MESSAGE and acknowledges each, over all connections, until a pop finds nothing, the count
@@ -258,9 +260,7 @@ func (c *popConn) messages(cmd *codec.Command, now int64) error {
 		return err
 	}
 	if c.p.o.BatchAck {
-		if err := c.ackAll(batches, n); err != nil {
-			return err
-		}
+		c.ackAll(batches, n)
 	}
 	if now >= c.p.tl.measureFrom.Load() {
 		c.p.claimed.Add(n.messages)
@@ -326,17 +326,9 @@ func (c *popConn) ack(r *codec.Record, h *codec.PopMessageResponseHeader, start 
 }
 
 // ackAll appends one ack of all messages of a pop.
-func (c *popConn) ackAll(batches map[int32]*body.BatchAck, n sums) error {
-	list := body.BatchAckMessageRequestBody{BrokerName: c.broker}
-	for _, b := range batches {
-		list.Acks = append(list.Acks, b)
-	}
-	text, err := body.Encode(&list)
-	if err != nil {
-		return err
-	}
-	req := codec.NewRequest(codec.ReqBatchAckMessage)
-	req.Type, req.Opaque, req.Body = c.p.o.Serialize, c.under(n), text
+func (c *popConn) ackAll(batches map[int32]*body.BatchAck, n sums) {
+	list := body.BatchAckMessageRequestBody{BrokerName: c.broker, Acks: slices.Collect(maps.Values(batches))}
+	req := ops.BodyRequest(codec.ReqBatchAckMessage, nil, &list)
+	req.Type, req.Opaque = c.p.o.Serialize, c.under(n)
 	c.out = req.AppendTo(c.out)
-	return nil
 }

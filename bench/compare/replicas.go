@@ -11,6 +11,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/ops"
 )
 
 // awaitInSync waits until the controller at the target's address has n replicas in sync for the target's name.
@@ -25,18 +26,11 @@ func awaitInSync(ctx context.Context, t suite.Target, n int, secureDir string) e
 	}
 	c := client.New(o)
 	defer c.Close()
-	names, err := body.Encode([]string{t.Name})
-	if err != nil {
-		return err
-	}
+	var err error
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		req := codec.NewRequest(codec.ReqControllerGetSyncStateData)
-		req.Body = names
-		var answer *codec.Command
+		req := ops.BodyRequest(codec.ReqControllerGetSyncStateData, nil, []string{t.Name})
 		var data body.BrokerReplicasInfo
-		if answer, err = c.Do(ctx, t.Addr, req); err == nil {
-			err = body.Decode(answer.Body, &data)
-		}
+		data, err = ops.Decode[body.BrokerReplicasInfo](c.Do(ctx, t.Addr, req))
 		if info := data.ReplicasInfoTable[t.Name]; info != nil && len(info.InSyncReplicas) == n {
 			return nil
 		}

@@ -16,6 +16,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/ops"
 )
 
 const (
@@ -40,10 +41,7 @@ func (r *run) createTopics(from, to int) (err error) {
 		for ; from < to && len(list.TopicConfigList) < 5000; from++ {
 			list.TopicConfigList = append(list.TopicConfigList, topicConfig(from))
 		}
-		req := codec.NewRequest(codec.ReqUpdateAndCreateTopicList)
-		if req.Body, err = body.Encode(&list); err == nil {
-			_, err = r.client.Do(r.ctx, r.Addr, req)
-		}
+		_, err = r.client.Do(r.ctx, r.Addr, ops.BodyRequest(codec.ReqUpdateAndCreateTopicList, nil, &list))
 	}
 	return err
 }

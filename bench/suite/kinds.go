@@ -46,7 +46,7 @@ var kinds = []*workload{
 		prepare: func(ctx context.Context, e *env) error { return e.fill(ctx, "pop", kib, e.count(popCount)) },
 		measure: popAck(true)},
 	{name: "groups-10000", about: fmt.Sprintf("10,000 groups of consumers with %d parked pulls each over %d connections, "+
-		"no messages", groupQueues, groupConns), prepare: prepareGroups, measure: manyGroups},
+		"no messages", groupQueues, groupConns), prepare: makeTopic("groups", groupQueues), measure: manyGroups},
 }
 
 // kindOf is a workload of sends, 4 connections with 32 under way each.
@@ -78,9 +78,6 @@ func refused(r *bench.Report) error {
 // fillFilter stores messages of which every tenth fits.
 func fillFilter(ctx context.Context, e *env) error {
 	const topic = "filter"
-	if e.t.filled[topic] {
-		return nil
-	}
 	o := e.options(bench.Produce, topic)
 	o.Count, o.Property = e.count(filterFill), "price"
 	for v := range 10 {
@@ -93,11 +90,7 @@ func filtered(ctx context.Context, e *env) ([]value, error) {
 	o := e.options(bench.Consume, "filter")
 	o.Conns, o.Loop, o.Count, o.Duration = 4, true, e.count(filterCount), e.limit(3*sendLimit)
 	o.SQL = "price BETWEEN 85 AND 95 AND price IS NOT NULL"
-	r, err := e.run(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	return append(throughput(r), latency(&r.Latency)...), nil
+	return e.runForSpeed(ctx, o)
 }
 
 // popAck takes all messages with a group of its own.
@@ -106,20 +99,18 @@ func popAck(batch bool) func(ctx context.Context, e *env) ([]value, error) {
 		o := e.options(bench.Pop, "pop")
 		o.Group += "_" + strconv.FormatInt(time.Now().UnixNano(), 36)
 		o.BatchAck, o.Duration, o.Count = batch, e.limit(3*sendLimit), e.count(popCount)
-		r, err := e.run(ctx, o)
-		if err != nil {
-			return nil, err
-		}
-		return append(throughput(r), latency(&r.Latency)...), nil
+		return e.runForSpeed(ctx, o)
 	}
 }
 
-// prepareGroups makes the topic, with a message.
-func prepareGroups(ctx context.Context, e *env) error {
-	o := e.options(bench.Produce, "groups")
-	o.Queues, o.Conns, o.Count = groupQueues, 1, 1
-	_, err := e.run(ctx, o)
-	return err
+// makeTopic prepares a workload with a topic that has one message.
+func makeTopic(topic string, queues int) func(context.Context, *env) error {
+	return func(ctx context.Context, e *env) error {
+		o := e.options(bench.Produce, topic)
+		o.Queues, o.Conns, o.Count = queues, 1, 1
+		_, err := e.run(ctx, o)
+		return err
+	}
 }
 
 func manyGroups(ctx context.Context, e *env) ([]value, error) {

@@ -145,6 +145,15 @@ func send(name string, size, conns, window, topics int) *workload {
 	}}
 }
 
+// runForSpeed returns the throughput and the latency of a run.
+func (e *env) runForSpeed(ctx context.Context, o bench.Options) ([]value, error) {
+	r, err := e.run(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	return append(throughput(r), latency(&r.Latency)...), nil
+}
+
 func throughput(r *bench.Report) []value {
 	out := []value{{"throughput", "msg/s", Higher, r.MessagesPerSec}}
 	if c := r.Broker.CPUUsPerMsg; c != nil && r.Messages > 0 {
@@ -180,11 +189,7 @@ func pull(n int) *workload {
 		measure: func(ctx context.Context, e *env) ([]value, error) {
 			o := e.options(bench.Consume, "pull")
 			o.Conns, o.Loop, o.Count, o.Duration = n, true, e.count(pullCount), e.limit(sendLimit)
-			r, err := e.run(ctx, o)
-			if err != nil {
-				return nil, err
-			}
-			return append(throughput(r), latency(&r.Latency)...), nil
+			return e.runForSpeed(ctx, o)
 		}}
 }
 
@@ -208,12 +213,7 @@ const parkedQueues = 100
 
 func parked(name string, conns int, about string) *workload {
 	return &workload{name: name, about: about,
-		prepare: func(ctx context.Context, e *env) error {
-			o := e.options(bench.Produce, "parked")
-			o.Queues, o.Conns, o.Count = parkedQueues, 1, 1
-			_, err := e.run(ctx, o)
-			return err
-		},
+		prepare: makeTopic("parked", parkedQueues),
 		measure: func(ctx context.Context, e *env) ([]value, error) {
 			o := e.options(bench.Consume, "parked")
 			o.Groups, o.Conns, o.From = conns, 1, bench.FromLast
@@ -266,9 +266,6 @@ func idle(ctx context.Context, e *env) ([]value, error) {
 
 // fill sends n messages to a topic unless an earlier workload has.
 func (e *env) fill(ctx context.Context, topic string, size int, n int64) error {
-	if e.t.filled[topic] {
-		return nil
-	}
 	o := e.options(bench.Produce, topic)
 	o.Size, o.Count = size, n
 	if size > kib {
@@ -280,8 +277,11 @@ func (e *env) fill(ctx context.Context, topic string, size int, n int64) error {
 // fillTries is how often the rest is sent again of what a broker refused because it was busy.
 const fillTries = 5
 
-// fillWith sends the messages of o, all of them.
+// fillWith sends the messages of o, all of them, unless an earlier workload has.
 func (e *env) fillWith(ctx context.Context, topic string, o bench.Options) error {
+	if e.t.filled[topic] {
+		return nil
+	}
 	wanted, refused := o.Count, map[string]int64{}
 	for range fillTries {
 		r, err := e.run(ctx, o)
@@ -314,15 +314,13 @@ func coldCatchUp(ctx context.Context, e *env) ([]value, error) {
 	}
 	during, stop := context.WithCancel(ctx)
 	defer stop()
-	type result struct {
-		r   *bench.Report
-		err error
-	}
-	sending := make(chan result, 1)
+	var beside *bench.Report
+	sending := make(chan error, 1)
 	live.Duration, live.Warmup = time.Hour, 0 // until the catch-up ends
 	go func() {
-		r, err := e.run(during, live)
-		sending <- result{r, err}
+		var err error
+		beside, err = e.run(during, live)
+		sending <- err
 	}()
 	catchUp := e.options(bench.Consume, "cold")
 	catchUp.Conns, catchUp.CPUPid = coldload.Consumers, 0
@@ -334,18 +332,17 @@ func coldCatchUp(ctx context.Context, e *env) ([]value, error) {
 	case <-ctx.Done():
 	}
 	stop()
-	beside := <-sending
-	if err = errors.Join(err, beside.err); err != nil {
+	if err = errors.Join(err, <-sending); err != nil {
 		return nil, err
 	}
 	values := []value{
 		{"p99 alone", "µs", Lower, alone.Latency.P99},
-		{"p99 beside the catch-up", "µs", Lower, beside.r.Latency.P99},
+		{"p99 beside the catch-up", "µs", Lower, beside.Latency.P99},
 		{"catch-up", "MB/s", Higher, r.MegabytesPerSec},
-		{"failed", "msg", Neutral, float64(beside.r.FailedMessages)},
+		{"failed", "msg", Neutral, float64(beside.FailedMessages)},
 	}
 	if alone.Latency.P99 > 0 {
-		values = append(values, value{"p99 grows by", "×", Lower, beside.r.Latency.P99 / alone.Latency.P99})
+		values = append(values, value{"p99 grows by", "×", Lower, beside.Latency.P99 / alone.Latency.P99})
 	}
 	if out != nil {
 		values = append(values, value{"out of memory before", "%", Neutral, out.percent()})
