@@ -15,6 +15,7 @@ import (
 	"skylark/bench/internal/runner"
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/networks"
 	"skylark/internal/testkit/freeport"
 )
 
@@ -154,22 +155,7 @@ func (t *target) local() bool {
 		return true
 	}
 	ip, err := netip.ParseAddr(host)
-	if err != nil {
-		return false
-	}
-	if ip.IsLoopback() || ip.IsUnspecified() {
-		return true
-	}
-	own, err := net.InterfaceAddrs()
-	if err != nil {
-		return false
-	}
-	for _, a := range own {
-		if n, ok := a.(*net.IPNet); ok && n.IP.String() == ip.String() {
-			return true
-		}
-	}
-	return false
+	return err == nil && (ip.IsUnspecified() || networks.IsOwn(ip))
 }
 
 // evicted is what of a commit log is out of memory.

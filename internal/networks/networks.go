@@ -3,6 +3,9 @@ package networks
 
 import (
 	"fmt"
+	"net"
+	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -61,4 +64,13 @@ func Parse(list string, check func(value string) error) (values map[string]strin
 func Of(list string) map[string]string {
 	values, _ := Parse(list, nil)
 	return values
+}
+
+// IsOwn reports whether ip is an address of this host. If the interfaces cannot be listed, only loopback addresses are.
+func IsOwn(ip netip.Addr) bool {
+	addrs, _ := net.InterfaceAddrs()
+	return ip.IsLoopback() || slices.ContainsFunc(addrs, func(a net.Addr) bool {
+		p, err := netip.ParsePrefix(a.String())
+		return err == nil && p.Addr().Unmap() == ip
+	})
 }

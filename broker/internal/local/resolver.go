@@ -6,11 +6,11 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"skylark/internal/clock"
+	"skylark/internal/networks"
 )
 
 const (
@@ -38,14 +38,6 @@ func newResolver() *resolver {
 		ctx: context.Background()}
 }
 
-func isOwn(ip netip.Addr) bool {
-	addrs, _ := net.InterfaceAddrs() // without them, DNS is believed
-	return ip.IsLoopback() || slices.ContainsFunc(addrs, func(a net.Addr) bool {
-		p, err := netip.ParsePrefix(a.String())
-		return err == nil && p.Addr().Unmap() == ip
-	})
-}
-
 // isPodName recognises hostname.service.namespace.svc, which always belongs to the pod itself.
 func (r *resolver) isPodName(host string) bool {
 	own, _, _ := strings.Cut(r.hostname, ".")
@@ -62,7 +54,7 @@ func (r *resolver) find(ctx context.Context, host string) (netip.Addr, error) {
 		return netip.Addr{}, err
 	}
 	for _, ip := range ips {
-		if isOwn(ip.Unmap()) {
+		if networks.IsOwn(ip.Unmap()) {
 			return ip.Unmap(), nil
 		}
 	}
@@ -115,7 +107,7 @@ func (s *State) WaitForNames(ctx context.Context, log *slog.Logger) {
 // FollowName corrects StoreHost if the advertised name led elsewhere at the start, and soon leads here.
 func (s *State) FollowName(ctx context.Context) {
 	host, _, _ := net.SplitHostPort(s.Addr.Text)
-	if ip, named := s.names.found[host]; !named || isOwn(ip) {
+	if ip, named := s.names.found[host]; !named || networks.IsOwn(ip) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, followTime)
@@ -128,7 +120,7 @@ func (s *State) FollowName(ctx context.Context) {
 			return
 		case <-t.C():
 		}
-		if ip, err := s.names.find(ctx, host); err == nil && isOwn(ip) {
+		if ip, err := s.names.find(ctx, host); err == nil && networks.IsOwn(ip) {
 			s.storeHost.Store(netip.AddrPortFrom(ip, s.Addr.Host.Port()))
 			return
 		}

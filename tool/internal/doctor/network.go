@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -21,6 +20,7 @@ import (
 	"skylark/client"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/networks"
 	"skylark/internal/ops"
 )
 
@@ -40,19 +40,11 @@ func advertised(set *config.Set) []Finding {
 		ip := a.Host.Addr()
 		return finding("advertised", "%s get %s (%s)", to, a.Text, a.Why).
 			when(ip.IsUnspecified(), Fail, "nobody can dial that; set %s", keys).
-			when(!isLocal(ip), Warn, "this host has no such address, which is right only behind NAT; see %s", keys).
+			when(!networks.IsOwn(ip), Warn, "this host has no such address, which is right only behind NAT; see %s", keys).
 			when(bound.IsValid() && !bound.IsUnspecified() && bound != ip, Fail, "the broker listens only on %v", bound).
 			when(ip.IsLoopback(), Warn, "other hosts cannot reach it; set %s", keys)
 	}
 	return []Finding{check("clients", main, "brokerIP1 or advertiseAddr"), check("slaves", ha, "brokerIP2 or haAdvertiseAddr")}
-}
-
-func isLocal(ip netip.Addr) bool {
-	addrs, _ := net.InterfaceAddrs()
-	return ip.IsLoopback() || slices.ContainsFunc(addrs, func(a net.Addr) bool {
-		p, _ := netip.ParsePrefix(a.String())
-		return p.Addr().Unmap() == ip
-	})
 }
 
 // cluster dials the name servers, and then each address that they give to clients.
