@@ -272,8 +272,8 @@ func testPanic(t *testing.T, h Harness) {
 	c.send("panic", nil)
 	c.expectEnd()
 	require.ErrorIs(t, r.closed(), reactor.ErrPanic)
-	require.True(t, r.log.contains("asked for"), "logged")
-	require.True(t, r.log.contains("server.go"), "with its stack")
+	require.True(t, r.logged("asked for"), "logged")
+	require.True(t, r.logged("server.go"), "with its stack")
 	healthy.call("echo", nil)
 
 	r.server.panics.Store(true)

@@ -62,7 +62,7 @@ func testStalledReaders(t *testing.T, h Harness) {
 	}
 	require.ErrorIs(t, r.closed(), budget.ErrExhausted)
 	eventually(t, func() bool { return b.Used() <= smallBudget }, "the budget holds")
-	eventually(t, func() bool { return r.log.contains("connectionBufferMaxBytes") }, "logged")
+	eventually(t, func() bool { return r.logged("connectionBufferMaxBytes") }, "logged")
 	r.requireEcho(100)
 }
 
@@ -116,6 +116,6 @@ func testUnreadableMapping(t *testing.T, h Harness) {
 	r := start(t, h, reactor.Options{})
 	_ = sendMapped(r.opened(r.dial()), unreadable) // some engines fail here, others later
 	require.Error(t, r.closed())
-	eventually(t, func() bool { return r.log.contains("level=ERROR") }, "logged")
+	eventually(t, func() bool { return r.logged("level=ERROR") }, "logged")
 	r.requireEcho(100)
 }

@@ -1,12 +1,11 @@
 package reactortest
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"net"
 	"os"
-	"sync"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"skylark/internal/budget"
+	"skylark/internal/testkit/testlog"
 	"skylark/reactor"
 )
 
@@ -117,13 +117,13 @@ type rig struct {
 	h      Harness
 	engine reactor.Engine
 	server *server
-	log    *logBuffer
+	log    *testlog.Text
 }
 
 // start starts an engine; the end of the test stops it and checks that nothing is left.
 func start(t *testing.T, h Harness, o reactor.Options) *rig {
 	t.Helper()
-	r := &rig{t: t, h: h, server: newServer(), log: &logBuffer{}}
+	r := &rig{t: t, h: h, server: newServer(), log: &testlog.Text{}}
 	o.Listen = []string{"127.0.0.1:0"}
 	o.Loops = 2
 	if o.Budget == nil {
@@ -137,7 +137,8 @@ func start(t *testing.T, h Harness, o reactor.Options) *rig {
 		r.server.finalCheck(t)
 		require.Zero(t, o.Budget.Used(), "bytes left in the budget")
 		if t.Failed() {
-			t.Logf("engine's log:\n%s", r.log.tail())
+			text := r.log.String()
+			t.Logf("engine's log:\n%s", text[max(0, len(text)-4000):])
 		}
 	})
 	return r
@@ -195,27 +196,4 @@ func eventually(t *testing.T, cond func() bool, what string) {
 	require.Eventually(t, cond, patience, time.Millisecond, what)
 }
 
-// logBuffer is what the engine logged.
-type logBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *logBuffer) contains(s string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return bytes.Contains(l.b.Bytes(), []byte(s))
-}
-
-func (l *logBuffer) tail() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	b := l.b.Bytes()
-	return string(b[max(0, len(b)-4000):])
-}
+func (r *rig) logged(text string) bool { return strings.Contains(r.log.String(), text) }

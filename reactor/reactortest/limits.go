@@ -30,7 +30,7 @@ func testMaxConnections(t *testing.T, h Harness) {
 		c.expectEnd()
 	}
 	require.Equal(t, 3, r.engine.Connections())
-	require.True(t, r.log.contains("too many"))
+	require.True(t, r.logged("too many"))
 	_ = in[0].nc.Close()
 	eventually(t, func() bool { return r.engine.Connections() == 2 }, "a slot is free")
 	r.dial().call("echo", nil)

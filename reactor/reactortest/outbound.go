@@ -228,7 +228,7 @@ func testSlowReaderIsClosed(t *testing.T, h Harness) {
 	require.GreaterOrEqual(t, time.Since(began), limit)
 	require.Less(t, worst, 5*time.Second, "others are not disturbed")
 	require.ErrorIs(t, sc.Send([]byte("x")), reactor.ErrSlowReader)
-	eventually(t, func() bool { return r.log.contains("pendingBytes=") }, "logged with what waited")
+	eventually(t, func() bool { return r.logged("pendingBytes=") }, "logged with what waited")
 	c.expectEnd()
 }
 

@@ -55,7 +55,7 @@ func testProxyHeaderRefused(t *testing.T, h Harness) {
 		c := r.dial()
 		c.write([]byte(input))
 		c.expectEnd()
-		eventually(t, func() bool { return r.log.contains(logged) && r.engine.Connections() == 0 }, logged)
+		eventually(t, func() bool { return r.logged(logged) && r.engine.Connections() == 0 }, logged)
 	}
 	frame, trusts := string(appendFrame(nil, "echo", nil)), netip.Addr.IsLoopback
 	refused(reactor.Options{}, textHeader+frame, "proxyProtocolTrustedNetworks")
@@ -69,5 +69,5 @@ func testProxyHeaderRefused(t *testing.T, h Harness) {
 	for range 3 {
 		r.dial().write([]byte("PROXY T"))
 	}
-	eventually(t, func() bool { return r.log.contains("too many") && r.engine.Connections() == 2 }, "one is closed")
+	eventually(t, func() bool { return r.logged("too many") && r.engine.Connections() == 2 }, "one is closed")
 }

@@ -102,7 +102,7 @@ func testTLSDisabled(t *testing.T, h Harness) {
 	c := r.dial()
 	c.write([]byte("\x16\x03\x01\x00\x05hello"))
 	c.expectEnd()
-	eventually(t, func() bool { return r.log.contains("TLS is disabled") }, "logged")
+	eventually(t, func() bool { return r.logged("TLS is disabled") }, "logged")
 	eventually(t, func() bool { return r.engine.Connections() == 0 }, "it is gone")
 	require.Empty(t, r.server.opens)
 }
@@ -112,7 +112,7 @@ func testTLSRequired(t *testing.T, h Harness) {
 	c := r.dial()
 	c.write(appendFrame(nil, "echo", nil))
 	c.expectEnd()
-	eventually(t, func() bool { return r.log.contains("TLS is required") }, "logged")
+	eventually(t, func() bool { return r.logged("TLS is required") }, "logged")
 	require.Empty(t, r.server.opens)
 	c, _ = r.dialTLS()
 	c.call("echo", nil)
@@ -167,14 +167,14 @@ func testHandshakeLimits(t *testing.T, h Harness) {
 	c := r.dial()
 	c.write([]byte{0x16})
 	c.expectEnd()
-	eventually(t, func() bool { return r.log.contains("handshake took too long") }, "logged")
+	eventually(t, func() bool { return r.logged("handshake took too long") }, "logged")
 
 	b := budget.New(smallBudget)
 	r = start(t, h, reactor.Options{TLS: serverTLS(t), MaxHandshakes: 4, HandshakeTimeout: time.Hour, Budget: b})
 	for range 5 {
 		r.dial().write([]byte{0x16})
 	}
-	eventually(t, func() bool { return r.log.contains("too many unfinished") && r.engine.Connections() == 4 }, "one is closed")
+	eventually(t, func() bool { return r.logged("too many unfinished") && r.engine.Connections() == 4 }, "one is closed")
 	eventually(t, func() bool { return b.Used() > 64<<10 }, "handshakes count in the budget")
 	c, _ = r.dialTLS()
 	c.call("echo", nil)

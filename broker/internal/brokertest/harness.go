@@ -281,9 +281,7 @@ func (p *Peer) Beat(clientID string, consumers ...*body.ConsumerData) *codec.Com
 
 func (p *Peer) TryBeat(hb *body.HeartbeatData) *codec.Command {
 	p.T.Helper()
-	data, err := body.Encode(hb)
-	require.NoError(p.T, err)
-	return p.Call(codec.ReqHeartBeat, nil, data)
+	return p.CallJSON(codec.ReqHeartBeat, nil, hb)
 }
 
 func OffsetMsgID(host netip.AddrPort, at codec.PhyOffset) string {

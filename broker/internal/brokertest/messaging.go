@@ -128,10 +128,8 @@ func (p *Peer) CreateBatchTopic(name string, queues int32) {
 // Lock asks for queues and gives those it got.
 func (p *Peer) Lock(groupName, clientID string, queues ...body.MessageQueue) []body.MessageQueue {
 	p.T.Helper()
-	data, err := body.Encode(&body.LockBatchRequestBody{ConsumerGroup: groupName, ClientID: clientID,
-		MQSet: queues})
-	require.NoError(p.T, err)
-	answer := p.Call(codec.ReqLockBatchMQ, nil, data)
+	locks := &body.LockBatchRequestBody{ConsumerGroup: groupName, ClientID: clientID, MQSet: queues}
+	answer := p.CallJSON(codec.ReqLockBatchMQ, nil, locks)
 	require.Equal(p.T, codec.RespSuccess, answer.Code, answer.Remark)
 	var got body.LockBatchResponseBody
 	require.NoError(p.T, body.Decode(answer.Body, &got))
@@ -140,10 +138,8 @@ func (p *Peer) Lock(groupName, clientID string, queues ...body.MessageQueue) []b
 
 func (p *Peer) Unlock(groupName, clientID string, queues ...body.MessageQueue) {
 	p.T.Helper()
-	data, err := body.Encode(&body.LockBatchRequestBody{ConsumerGroup: groupName, ClientID: clientID,
-		MQSet: queues})
-	require.NoError(p.T, err)
-	require.Equal(p.T, codec.RespSuccess, p.Call(codec.ReqUnlockBatchMQ, nil, data).Code)
+	locks := &body.LockBatchRequestBody{ConsumerGroup: groupName, ClientID: clientID, MQSet: queues}
+	require.Equal(p.T, codec.RespSuccess, p.CallJSON(codec.ReqUnlockBatchMQ, nil, locks).Code)
 }
 
 // CreateTopic makes a topic as tools do.
@@ -193,9 +189,7 @@ func (p *Peer) CreateGroup(name string, alter func(g *body.SubscriptionGroupConf
 	if alter != nil {
 		alter(&g)
 	}
-	data, err := body.Encode(&g)
-	require.NoError(p.T, err)
-	answer := p.Call(codec.ReqUpdateAndCreateSubscriptionGroup, nil, data)
+	answer := p.CallJSON(codec.ReqUpdateAndCreateSubscriptionGroup, nil, &g)
 	require.Equal(p.T, codec.RespSuccess, answer.Code, answer.Remark)
 }
 

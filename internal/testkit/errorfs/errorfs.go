@@ -59,18 +59,29 @@ func injected(op Op, err error) error {
 	return &fs.PathError{Op: "injected " + op.Kind.String(), Path: op.Path, Err: err}
 }
 
-// open makes a call that returns a file. A file opened by a call that is reported as failed afterwards is
-// closed.
-func (f *FS) open(kind Kind, name string, call func(string) (vfs.File, error)) (vfs.File, error) {
-	var file vfs.File
-	err := f.do(Op{Kind: kind, Path: name}, func() (err error) {
-		file, err = call(name)
+// get is do for a call with a result. If the call is made and then reported as failed, the result is dropped, and given to
+// release unless that is nil.
+func get[T any](f *FS, op Op, call func() (T, error), release func(T) error) (T, error) {
+	var result, none T
+	made := false
+	err := f.do(op, func() (err error) {
+		result, err = call()
+		made = err == nil
 		return err
 	})
+	if err == nil {
+		return result, nil
+	}
+	if made && release != nil {
+		err = errors.Join(err, release(result))
+	}
+	return none, err
+}
+
+// open makes a call that returns a file.
+func (f *FS) open(kind Kind, name string, call func(string) (vfs.File, error)) (vfs.File, error) {
+	file, err := get(f, Op{Kind: kind, Path: name}, func() (vfs.File, error) { return call(name) }, vfs.File.Close)
 	if err != nil {
-		if file != nil {
-			err = errors.Join(err, file.Close())
-		}
 		return nil, err
 	}
 	return &errFile{fs: f, base: file}, nil
@@ -109,21 +120,13 @@ func (f *FS) MkdirAll(name string) error {
 }
 
 // List implements vfs.FS.
-func (f *FS) List(dir string) (names []string, err error) {
-	err = f.do(Op{Kind: OpList, Path: dir}, func() (err error) {
-		names, err = f.base.List(dir)
-		return err
-	})
-	return orNone(names, err), err
+func (f *FS) List(dir string) ([]string, error) {
+	return get(f, Op{Kind: OpList, Path: dir}, func() ([]string, error) { return f.base.List(dir) }, nil)
 }
 
 // Stat implements vfs.FS.
-func (f *FS) Stat(name string) (info fs.FileInfo, err error) {
-	err = f.do(Op{Kind: OpStat, Path: name}, func() (err error) {
-		info, err = f.base.Stat(name)
-		return err
-	})
-	return orNone(info, err), err
+func (f *FS) Stat(name string) (fs.FileInfo, error) {
+	return get(f, Op{Kind: OpStat, Path: name}, func() (fs.FileInfo, error) { return f.base.Stat(name) }, nil)
 }
 
 // Chtimes implements vfs.FS.
@@ -137,37 +140,18 @@ func (f *FS) SyncDir(dir string) error {
 }
 
 // Usage implements vfs.FS.
-func (f *FS) Usage(path string) (usage vfs.DiskUsage, err error) {
-	err = f.do(Op{Kind: OpUsage, Path: path}, func() (err error) {
-		usage, err = f.base.Usage(path)
-		return err
-	})
-	return orNone(usage, err), err
+func (f *FS) Usage(path string) (vfs.DiskUsage, error) {
+	return get(f, Op{Kind: OpUsage, Path: path}, func() (vfs.DiskUsage, error) { return f.base.Usage(path) }, nil)
 }
 
 // Lock implements vfs.FS.
 func (f *FS) Lock(name string) (io.Closer, error) {
-	var lock io.Closer
-	err := f.do(Op{Kind: OpLock, Path: name}, func() (err error) {
-		lock, err = f.base.Lock(name)
-		return err
-	})
+	lock, err := get(f, Op{Kind: OpLock, Path: name}, func() (io.Closer, error) { return f.base.Lock(name) },
+		io.Closer.Close)
 	if err != nil {
-		if lock != nil {
-			err = errors.Join(err, lock.Close())
-		}
 		return nil, err
 	}
 	return &errLock{fs: f, base: lock, name: name}, nil
-}
-
-// orNone drops the result of a call that failed, also one that was made before it was reported as failed.
-func orNone[T any](value T, err error) T {
-	if err != nil {
-		var none T
-		return none
-	}
-	return value
 }
 
 type errLock struct {
@@ -227,12 +211,8 @@ func (f *errFile) Name() string { return f.base.Name() }
 func (f *errFile) Fd() int { return -1 }
 
 // Stat implements vfs.File.
-func (f *errFile) Stat() (info fs.FileInfo, err error) {
-	err = f.fs.do(f.op(OpStat, 0, 0), func() (err error) {
-		info, err = f.base.Stat()
-		return err
-	})
-	return orNone(info, err), err
+func (f *errFile) Stat() (fs.FileInfo, error) {
+	return get(f.fs, f.op(OpStat, 0, 0), f.base.Stat, nil)
 }
 
 // Truncate implements vfs.File.
@@ -253,15 +233,9 @@ func (f *errFile) Prewrite(off, n int64) error { return f.base.Prewrite(off, n) 
 
 // Map implements vfs.File.
 func (f *errFile) Map(size int64, writable bool) (vfs.Mapping, error) {
-	var m vfs.Mapping
-	err := f.fs.do(f.op(OpMap, 0, size), func() (err error) {
-		m, err = f.base.Map(size, writable)
-		return err
-	})
+	m, err := get(f.fs, f.op(OpMap, 0, size), func() (vfs.Mapping, error) { return f.base.Map(size, writable) },
+		vfs.Mapping.Unmap)
 	if err != nil {
-		if m != nil {
-			err = errors.Join(err, m.Unmap())
-		}
 		return nil, err
 	}
 	return &errMapping{file: f, base: m}, nil
@@ -290,11 +264,7 @@ func (m *errMapping) Advise(off, n int64, a vfs.Advice) error {
 
 // Resident implements vfs.Mapping.
 func (m *errMapping) Resident(off, n int64) (resident bool, err error) {
-	err = m.do(OpResident, off, n, func(off, n int64) (err error) {
-		resident, err = m.base.Resident(off, n)
-		return err
-	})
-	return orNone(resident, err), err
+	return get(m.file.fs, m.file.op(OpResident, off, n), func() (bool, error) { return m.base.Resident(off, n) }, nil)
 }
 
 // Lock implements vfs.Mapping.

@@ -1,9 +1,9 @@
 package javaoracle
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"os"
 	"path/filepath"
 
 	"skylark/internal/testkit/launch"
@@ -13,18 +13,9 @@ import (
 // waits until it listens. It also takes remotingPort. It makes its heartbeat topic at its start: the brokers have to be
 // registered.
 func (s Server) StartProxy(ctx context.Context, cluster string, grpcPort, remotingPort int) (*launch.Process, error) {
-	version := s.Version
-	if version == "" {
-		version = Version55
-	}
-	lib, err := ProxyJars(ctx, s.CacheDir, version)
+	lib, err := ProxyJars(ctx, s.CacheDir, cmp.Or(s.Version, Version55))
 	if err != nil {
 		return nil, err
-	}
-	for _, d := range []string{"conf", "home"} {
-		if err := os.MkdirAll(filepath.Join(s.Dir, d), 0o755); err != nil {
-			return nil, err
-		}
 	}
 	conf, err := json.Marshal(map[string]any{"rocketMQClusterName": cluster, "proxyMode": "cluster",
 		"namesrvAddr": s.Namesrv, "grpcServerPort": grpcPort, "remotingListenPort": remotingPort,
@@ -32,8 +23,8 @@ func (s Server) StartProxy(ctx context.Context, cluster string, grpcPort, remoti
 	if err != nil {
 		return nil, err
 	}
-	confFile := filepath.Join(s.Dir, "conf", "rmq-proxy.json")
-	if err := os.WriteFile(confFile, conf, 0o644); err != nil {
+	confFile, err := s.writeConf("rmq-proxy.json", conf)
+	if err != nil {
 		return nil, err
 	}
 	args := []string{"-Xms384m", "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:MaxDirectMemorySize=512m",

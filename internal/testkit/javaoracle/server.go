@@ -1,6 +1,7 @@
 package javaoracle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,15 +83,8 @@ func (s Server) StartNamesrv(ctx context.Context) (*launch.Process, error) {
 // StartBroker starts the broker and waits until it listens.
 func (s Server) StartBroker(ctx context.Context) (*launch.Process, error) {
 	conf := maps.Clone(brokerProperties)
-	advertise := s.Advertise
-	if advertise == "" {
-		advertise = s.bind()
-	}
-	conf["brokerIP1"], conf["brokerIP2"] = advertise, s.bind()
-	conf["namesrvAddr"] = s.Namesrv
-	if s.Namesrv == "" {
-		conf["namesrvAddr"] = net.JoinHostPort(s.bind(), strconv.Itoa(s.NamesrvPort))
-	}
+	conf["brokerIP1"], conf["brokerIP2"] = cmp.Or(s.Advertise, s.bind()), s.bind()
+	conf["namesrvAddr"] = cmp.Or(s.Namesrv, net.JoinHostPort(s.bind(), strconv.Itoa(s.NamesrvPort)))
 	conf["listenPort"] = strconv.Itoa(s.BrokerPort)
 	conf["haListenPort"] = strconv.Itoa(s.BrokerPort + 1)
 	conf["storePathRootDir"] = filepath.Join(s.Dir, "store")
@@ -114,46 +108,38 @@ func (s Server) StartController(ctx context.Context, port int) (*launch.Process,
 }
 
 func (s Server) bind() string {
-	if s.Bind == "" {
-		return "127.0.0.1"
-	}
-	return s.Bind
+	return cmp.Or(s.Bind, "127.0.0.1")
 }
 
 func (s Server) start(ctx context.Context, name, class string, conf map[string]string, port int) (
 	*launch.Process, error,
 ) {
-	version := s.Version
-	if version == "" {
-		version = Version55
-	}
-	lib, err := Jars(ctx, s.CacheDir, version)
+	lib, err := Jars(ctx, s.CacheDir, cmp.Or(s.Version, Version55))
 	if err != nil {
 		return nil, err
-	}
-	for _, d := range []string{"conf", "home"} {
-		if err := os.MkdirAll(filepath.Join(s.Dir, d), 0o755); err != nil {
-			return nil, err
-		}
 	}
 	var text strings.Builder
 	for _, k := range slices.Sorted(maps.Keys(conf)) {
 		fmt.Fprintf(&text, "%s=%s\n", k, conf[k])
 	}
-	confFile := filepath.Join(s.Dir, "conf", name+".conf")
-	if err := os.WriteFile(confFile, []byte(text.String()), 0o644); err != nil {
+	confFile, err := s.writeConf(name+".conf", []byte(text.String()))
+	if err != nil {
 		return nil, err
 	}
-	heap := s.HeapMiB
-	if heap == 0 {
-		heap = 512
-	}
+	heap := cmp.Or(s.HeapMiB, 512)
 	args := []string{fmt.Sprintf("-Xms%dm", heap), fmt.Sprintf("-Xmx%dm", heap), "-XX:+UseSerialGC",
 		"-XX:MaxDirectMemorySize=1g", "-Duser.home=" + filepath.Join(s.Dir, "home"),
 		"-Drocketmq.home.dir=" + s.Dir, noTLS, "-Dio.netty.tryReflectionSetAccessible=true"}
 	args = append(append(args, moduleFlags...), s.JVMFlags...)
 	args = append(args, "-cp", filepath.Join(s.Dir, "conf")+":"+lib+"/*", class, "-c", confFile)
 	return s.run(ctx, name, port, args)
+}
+
+// writeConf makes the directories of a process, and returns the path of its configuration file.
+func (s Server) writeConf(name string, text []byte) (string, error) {
+	file := filepath.Join(s.Dir, "conf", name)
+	return file, cmp.Or(os.MkdirAll(filepath.Join(s.Dir, "home"), 0o755), os.MkdirAll(filepath.Dir(file), 0o755),
+		os.WriteFile(file, text, 0o644))
 }
 
 // noTLS saves a server the RSA keys of its self-signed certificates, which take most of its start.
