@@ -378,7 +378,8 @@ func TestDiskFails(t *testing.T) {
 		a.up()
 		leader := s.leader()
 		s.stop(leader)
-		broken := errorfs.Wrap(s.disks[leader], errorfs.MustParse(`(sync "*.wal" after 3 err EIO)`))
+		broken := errorfs.Wrap(s.disks[leader],
+			&errorfs.Rule{Ops: errorfs.OpSync, Path: "*.wal", After: 3, Err: syscall.EIO})
 		c, err := New(Options{Config: s.config(leader), FS: broken, Dialer: s.dialer(), Log: s.log,
 			NewEngine: func(eo reactor.Options) reactor.Engine { return mem.NewOn(s.net, eo) }})
 		require.NoError(t, err)

@@ -164,12 +164,12 @@ func TestMajorityWaitsForDisks(t *testing.T) {
 func TestSlaveWhoseFlushHangsIsNotConnected(t *testing.T) {
 	var hangs atomic.Bool
 	recovered := make(chan struct{})
-	disk := errorfs.MustParse(`(msync "/r2/commitlog/*" call hang)`, errorfs.WithHook("hang", func(errorfs.Op) error {
+	disk := &errorfs.Rule{Ops: errorfs.OpMsync, Path: "/r2/commitlog/*", Hook: func(errorfs.Op) error {
 		if hangs.Load() {
 			<-recovered
 		}
 		return nil
-	}))
+	}}
 	live := switchLive()
 	live.Majority = 3
 	g := newSwitchGroupOn(t, errorfs.Wrap(vfs.NewMem(), disk), "", 0, live, func(o *store.Options) {

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -657,7 +658,7 @@ func TestKVConfigOfJava(t *testing.T) {
 func TestKVConfigDiskFull(t *testing.T) {
 	mfs := vfs.NewMem()
 	require.NoError(t, saveFile(mfs, "/ns/kvConfig.json", []byte(`{"configTable":{"ns":{"k":"old"}}}`)))
-	bad := errorfs.Wrap(mfs, errorfs.MustParse(`(write err ENOSPC)`))
+	bad := errorfs.Wrap(mfs, &errorfs.Rule{Ops: errorfs.OpWrite, Err: syscall.ENOSPC})
 	m := NewKVConfigManager(bad, "/ns/kvConfig.json", silent)
 	require.NoError(t, m.Load())
 	require.Error(t, m.Put("ns", "k", "new"))
@@ -734,7 +735,7 @@ func TestUpdateConfig(t *testing.T) {
 
 func TestUpdateConfigThatCannotBeSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, errorfs.Wrap(vfs.NewMem(), errorfs.MustParse(`(write err ENOSPC)`)), "")
+		r := newRig(t, errorfs.Wrap(vfs.NewMem(), &errorfs.Rule{Ops: errorfs.OpWrite, Err: syscall.ENOSPC}), "")
 		req := codec.NewRequest(codec.ReqUpdateNamesrvConfig)
 		req.Body = []byte("supportActingMaster=true")
 		answer := call(t, r.dial(), req)

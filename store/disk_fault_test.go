@@ -111,7 +111,8 @@ func TestFaultsOnMappingsDoNotEndTheProcess(t *testing.T) {
 func TestUnreadableLogIsNotOverwrittenByAStart(t *testing.T) {
 	sp := newSpecimen(t, 100, nil)
 	before := snapshotTree(t, sp.killed, "/")
-	o, _ := damageOptions(errorfs.Wrap(sp.killed, errorfs.MustParse(`(read "*/commitlog/*00000" err EIO)`)))
+	o, _ := damageOptions(errorfs.Wrap(sp.killed,
+		&errorfs.Rule{Ops: errorfs.OpRead, Path: "*/commitlog/*00000", Err: syscall.EIO}))
 	_, err := Open(o)
 	require.ErrorIs(t, err, syscall.EIO)
 	require.ErrorContains(t, err, "`skylark store repair /store`")

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,7 +19,7 @@ import (
 )
 
 // faultyStore opens a SYNC_FLUSH or ASYNC_FLUSH store on a MemFS with faults.
-func faultyStore(t *testing.T, flush FlushDiskType, faults *errorfs.Rules, change func(o *Options),
+func faultyStore(t *testing.T, flush FlushDiskType, faults *errorfs.Rule, change func(o *Options),
 ) (*MessageStore, *vfs.MemFS) {
 	t.Helper()
 	mem := vfs.NewMem()
@@ -45,7 +46,7 @@ func closeAny(t *testing.T, s *MessageStore) {
 func TestFailedFlushIsNeverSuccess(t *testing.T) {
 	f := func(flush FlushDiskType) {
 		t.Helper()
-		faults := errorfs.MustParse(`(msync "*/commitlog/*" after 1 err EIO)`)
+		faults := &errorfs.Rule{Ops: errorfs.OpMsync, Path: "*/commitlog/*", After: 1, Err: syscall.EIO}
 		var events atomic.Int64
 		s, mem := faultyStore(t, flush, faults, func(o *Options) {
 			o.FlushCommitLogThoroughInterval = time.Millisecond
@@ -79,11 +80,11 @@ func TestFailedFlushIsNeverSuccess(t *testing.T) {
 
 func TestFlushTimeout(t *testing.T) {
 	release, entered := make(chan struct{}), make(chan struct{}, 100)
-	faults := errorfs.MustParse(`(msync "*/commitlog/*" nth 2 call hang)`, errorfs.WithHook("hang", func(errorfs.Op) error {
+	faults := &errorfs.Rule{Ops: errorfs.OpMsync, Path: "*/commitlog/*", Nth: 2, Hook: func(errorfs.Op) error {
 		entered <- struct{}{}
 		<-release
 		return nil
-	}))
+	}}
 	s, _ := faultyStore(t, SyncFlush, faults, func(o *Options) {
 		o.SyncFlushTimeout = 30 * time.Millisecond
 		o.GroupCommitQueue = 3
@@ -158,10 +159,10 @@ func TestFlushSleepsWhileClean(t *testing.T) {
 
 // TestMetadataFaults: failures around the log are errors with the file's name, and a later start is fine.
 func TestMetadataFaults(t *testing.T) {
-	f := func(rule, want string) {
+	f := func(rule *errorfs.Rule, want string) {
 		t.Helper()
 		mem := vfs.NewMem()
-		o := testOptions(errorfs.Wrap(mem, errorfs.MustParse(rule)), "/store")
+		o := testOptions(errorfs.Wrap(mem, rule), "/store")
 		o.Log = slog.New(slog.DiscardHandler)
 		s, err := Open(o)
 		if err == nil {
@@ -182,23 +183,25 @@ func TestMetadataFaults(t *testing.T) {
 		mustPut(t, s, testMessage("T", 0, "x"))
 		closeStore(t, s)
 	}
-	f(`(lock err EACCES)`, "/store/lock")
-	f(`(mkdir err EROFS)`, "/store")
-	f(`(list "*/commitlog" err EIO)`, "/store/commitlog")
-	f(`(create|open|rename "*/abort*" err EACCES)`, "abort")
-	f(`(map "*/commitlog/*" err ENOMEM)`, "/store/commitlog/00000000000000000000")
-	f(`(allocate "*/commitlog/*" err ENOSPC)`, "disk full")
-	f(`(syncdir "*/commitlog" err EIO)`, "/store/commitlog")
+	f(&errorfs.Rule{Ops: errorfs.OpLock, Err: syscall.EACCES}, "/store/lock")
+	f(&errorfs.Rule{Ops: errorfs.OpMkdir, Err: syscall.EROFS}, "/store")
+	f(&errorfs.Rule{Ops: errorfs.OpList, Path: "*/commitlog", Err: syscall.EIO}, "/store/commitlog")
+	f(&errorfs.Rule{Ops: errorfs.OpCreate | errorfs.OpOpen | errorfs.OpRename, Path: "*/abort*",
+		Err: syscall.EACCES}, "abort")
+	f(&errorfs.Rule{Ops: errorfs.OpMap, Path: "*/commitlog/*",
+		Err: syscall.ENOMEM}, "/store/commitlog/00000000000000000000")
+	f(&errorfs.Rule{Ops: errorfs.OpAllocate, Path: "*/commitlog/*", Err: syscall.ENOSPC}, "disk full")
+	f(&errorfs.Rule{Ops: errorfs.OpSyncDir, Path: "*/commitlog", Err: syscall.EIO}, "/store/commitlog")
 }
 
 func TestAppendsShareTheFlushAfterThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		flushes, log, stalls := 0, &testlog.Text{}, new(atomic.Int32)
-		slow := errorfs.MustParse(`(msync "*/commitlog/*" call slow)`, errorfs.WithHook("slow", func(errorfs.Op) error {
+		slow := &errorfs.Rule{Ops: errorfs.OpMsync, Path: "*/commitlog/*", Hook: func(errorfs.Op) error {
 			flushes++
 			time.Sleep(10 * time.Second) // of the bubble
 			return nil
-		}))
+		}}
 		o := testOptions(errorfs.Wrap(vfs.NewMem(), slow), "/store")
 		o.FlushDiskType, o.SyncFlushTimeout, o.Log = SyncFlush, time.Second, slog.New(slog.NewTextHandler(log, nil))
 		s, err := Open(o)

@@ -3,6 +3,7 @@ package store
 import (
 	"log/slog"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -46,10 +47,10 @@ func TestWriterMeetsNoPageFault(t *testing.T) {
 
 // TestWarmFiles: files are warmed ahead; a refused lock is said once.
 func TestWarmFiles(t *testing.T) {
-	f := func(flush FlushDiskType, rule string, refused int) {
+	f := func(flush FlushDiskType, rule *errorfs.Rule, refused int) {
 		t.Helper()
 		log := &testlog.Text{}
-		o := testOptions(errorfs.Wrap(vfs.NewMem(), errorfs.MustParse(rule)), "/store")
+		o := testOptions(errorfs.Wrap(vfs.NewMem(), rule), "/store")
 		o.FlushDiskType, o.WarmMapedFileEnable, o.FlushLeastPagesWhenWarmMapedFile = flush, true, 2
 		o.Log = slog.New(slog.NewTextHandler(log, nil))
 		s := openStore(t, o)
@@ -61,7 +62,7 @@ func TestWarmFiles(t *testing.T) {
 		require.Equal(t, refused, log.Count("not locked in memory"))
 	}
 	for _, flush := range []FlushDiskType{AsyncFlush, SyncFlush} {
-		f(flush, `(lock "nothing" err EIO)`, 0)
-		f(flush, `(pin "*/commitlog/*" err ENOMEM)`, 1)
+		f(flush, &errorfs.Rule{Ops: errorfs.OpLock, Path: "nothing", Err: syscall.EIO}, 0)
+		f(flush, &errorfs.Rule{Ops: errorfs.OpPin, Path: "*/commitlog/*", Err: syscall.ENOMEM}, 1)
 	}
 }

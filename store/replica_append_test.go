@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"math/rand/v2"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,12 +17,12 @@ import (
 // A write of a slave that fails, or leaves half of the piece, shows nothing of it, leaves nothing for a recovery to find,
 // and can be done again.
 func TestFollowerWriteFails(t *testing.T) {
-	f := func(rule string) {
+	f := func(rule *errorfs.Rule) {
 		t.Helper()
 		mem := vfs.NewMem()
 		master := openStore(t, testOptions(mem, "/master"))
 		fillStore(t, master, 40, "a")
-		o := testOptions(errorfs.Wrap(mem, errorfs.MustParse(rule)), "/slave")
+		o := testOptions(errorfs.Wrap(mem, rule), "/slave")
 		s, err := Open(o)
 		require.NoError(t, err)
 		s.Follow()
@@ -50,8 +51,9 @@ func TestFollowerWriteFails(t *testing.T) {
 		require.Equal(t, logBytes(master), logBytes(s))
 		closeStore(t, s)
 	}
-	f(`(write "/slave/commitlog/*" nth 5 err EIO)`)
-	f(`(write "/slave/commitlog/*" nth 5 short 1500 err EIO)`)
+	f(&errorfs.Rule{Ops: errorfs.OpWrite, Path: "/slave/commitlog/*", Nth: 5, Err: syscall.EIO})
+	f(&errorfs.Rule{Ops: errorfs.OpWrite, Path: "/slave/commitlog/*", Nth: 5,
+		Err: &errorfs.Partial{Bytes: 1500, Err: syscall.EIO}})
 }
 
 // A slave says what keeps it from copying, and only that; a pause of puts is no reason.

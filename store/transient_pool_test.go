@@ -6,6 +6,7 @@ import (
 	"path"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -153,8 +154,8 @@ func TestPoolShowsWhatIsFlushed(t *testing.T) {
 			<-release
 			return nil
 		}
-		o := poolOptions(errorfs.Wrap(vfs.NewMem(), errorfs.MustParse(`(msync "*/commitlog/*" call hold)`,
-			errorfs.WithHook("hold", hold))), SyncFlush)
+		o := poolOptions(errorfs.Wrap(vfs.NewMem(),
+			&errorfs.Rule{Ops: errorfs.OpMsync, Path: "*/commitlog/*", Hook: hold}), SyncFlush)
 		o.TransientStorePoolSize = 1
 		s, err := Open(o)
 		require.NoError(t, err)
@@ -198,8 +199,8 @@ func TestPoolEmpty(t *testing.T) {
 			}
 			return nil
 		}
-		o := poolOptions(errorfs.Wrap(vfs.NewMem(), errorfs.MustParse(`(write "*/commitlog/*" call hold)`,
-			errorfs.WithHook("hold", hold))), AsyncFlush)
+		o := poolOptions(errorfs.Wrap(vfs.NewMem(),
+			&errorfs.Rule{Ops: errorfs.OpWrite, Path: "*/commitlog/*", Hook: hold}), AsyncFlush)
 		o.TransientStorePoolSize, o.FastFailIfNoBufferInStorePool = 1, fastFail
 		return openStore(t, o), release
 	}
@@ -232,7 +233,7 @@ func TestPoolEmpty(t *testing.T) {
 func TestFailedCommit(t *testing.T) {
 	f := func(flush FlushDiskType) {
 		t.Helper()
-		faults := errorfs.MustParse(`(write "*/commitlog/*" after 1 err EIO)`)
+		faults := &errorfs.Rule{Ops: errorfs.OpWrite, Path: "*/commitlog/*", After: 1, Err: syscall.EIO}
 		o := poolOptions(errorfs.Wrap(vfs.NewMem(), faults), flush)
 		o.FlushCommitLogThoroughInterval = time.Millisecond
 		s, err := Open(o)

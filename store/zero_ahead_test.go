@@ -25,8 +25,8 @@ func TestZerosWhileTheLogGrowsFast(t *testing.T) {
 				wrote++
 				return nil
 			}
-			o := testOptions(errorfs.Wrap(vfs.NewMem(), errorfs.MustParse(`(write "*/commitlog/*" call count)`,
-				errorfs.WithHook("count", count))), "/store")
+			o := testOptions(errorfs.Wrap(vfs.NewMem(),
+				&errorfs.Rule{Ops: errorfs.OpWrite, Path: "*/commitlog/*", Hook: count}), "/store")
 			log := &testlog.Text{}
 			o.Log = slog.New(slog.NewTextHandler(log, nil))
 			o.MappedFileSizeCommitLog, o.zeroRate = 4<<20, 0

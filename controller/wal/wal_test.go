@@ -156,7 +156,7 @@ func TestReset(t *testing.T) {
 	require.NoError(t, w.Close())
 
 	// power goes between the snapshot and the reset
-	cut := errorfs.Wrap(before, errorfs.MustParse(`(write "*.wal" err EIO)`))
+	cut := errorfs.Wrap(before, &errorfs.Rule{Ops: errorfs.OpWrite, Path: "*.wal", Err: syscall.EIO})
 	w, _ = open(t, cut, 0)
 	require.ErrorIs(t, w.SaveSnapshot(snap(20, 3), true, raftpb.HardState{Term: 4, Commit: 20}), syscall.EIO)
 	require.NoError(t, w.Close())
@@ -169,13 +169,13 @@ func TestReset(t *testing.T) {
 
 // A fault is final: what the disk has after a failed sync is not known.
 func TestFaultsAreFinal(t *testing.T) {
-	f := func(rule string) {
+	f := func(rule *errorfs.Rule) {
 		t.Helper()
 		mem := vfs.NewMem()
 		w, _ := open(t, mem, 200)
 		require.NoError(t, w.SaveSnapshot(snap(1, 1), true, raftpb.HardState{Term: 1, Commit: 1}))
 		require.NoError(t, w.Close())
-		w, _ = open(t, errorfs.Wrap(mem, errorfs.MustParse(rule)), 200)
+		w, _ = open(t, errorfs.Wrap(mem, rule), 200)
 		var failed error
 		acked := uint64(1)
 		for i := uint64(2); i <= 20; i++ {
@@ -197,12 +197,12 @@ func TestFaultsAreFinal(t *testing.T) {
 		require.GreaterOrEqual(t, uint64(len(rec.Entries))+1, acked)
 		require.NoError(t, w.Close())
 	}
-	f(`(sync "*.wal" nth 3 err EIO)`)
-	f(`(write "*.wal" nth 3 err ENOSPC)`)
-	f(`(write "*.wal" nth 3 short 30 err ENOSPC)`)
-	f(`(write "*.wal" nth 2 late err EIO)`)
-	f(`(create "*.wal" nth 2 err ENOSPC)`)
-	f(`(syncdir "/c/n0" err EIO)`)
+	f(&errorfs.Rule{Ops: errorfs.OpSync, Path: "*.wal", Nth: 3, Err: syscall.EIO})
+	f(&errorfs.Rule{Ops: errorfs.OpWrite, Path: "*.wal", Nth: 3, Err: syscall.ENOSPC})
+	f(&errorfs.Rule{Ops: errorfs.OpWrite, Path: "*.wal", Nth: 3, Err: &errorfs.Partial{Bytes: 30, Err: syscall.ENOSPC}})
+	f(&errorfs.Rule{Ops: errorfs.OpWrite, Path: "*.wal", Nth: 2, Err: errorfs.Late(syscall.EIO)})
+	f(&errorfs.Rule{Ops: errorfs.OpCreate, Path: "*.wal", Nth: 2, Err: syscall.ENOSPC})
+	f(&errorfs.Rule{Ops: errorfs.OpSyncDir, Path: "/c/n0", Err: syscall.EIO})
 }
 
 func TestDamage(t *testing.T) {

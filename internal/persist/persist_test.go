@@ -165,14 +165,17 @@ func TestWhatCannotBeKeptAside(t *testing.T) {
 	mem := newFS(t)
 	write(t, mem, file, "\x00\x00")
 	var got table
-	full := errorfs.Wrap(mem, errorfs.MustParse(`(create "*.damaged-*" err ENOSPC)`))
+	full := errorfs.Wrap(mem, &errorfs.Rule{Ops: errorfs.OpCreate, Path: "*.damaged-*", Err: syscall.ENOSPC})
 	_, err := Load(full, file, &got, silent())
 	require.ErrorIs(t, err, ErrDamaged, "it is moved when it cannot be copied")
 	require.Equal(t, []string{"\x00\x00"}, kept(t, mem))
 
 	mem = newFS(t)
 	write(t, mem, file, "\x00\x00")
-	broken := errorfs.Wrap(mem, errorfs.MustParse(`(create "*.damaged-*" err ENOSPC) (rename err EIO)`))
+	broken := errorfs.Wrap(mem, errorfs.Rules{
+		{Ops: errorfs.OpCreate, Path: "*.damaged-*", Err: syscall.ENOSPC},
+		{Ops: errorfs.OpRename, Err: syscall.EIO},
+	})
 	_, err = Load(broken, file, &got, silent())
 	require.Error(t, err)
 	require.NotErrorIs(t, err, ErrDamaged)
@@ -217,7 +220,8 @@ func TestReadErrorIsNotDamage(t *testing.T) {
 	require.NoError(t, Save(mem, file, &table{}))
 	require.NoError(t, Save(mem, file, &table{map[string]int64{"a": 1}}))
 	var got table
-	_, err := Load(errorfs.Wrap(mem, errorfs.MustParse(`(read "*.json" err EIO)`)), file, &got, silent())
+	_, err := Load(errorfs.Wrap(mem,
+		&errorfs.Rule{Ops: errorfs.OpRead, Path: "*.json", Err: syscall.EIO}), file, &got, silent())
 	require.ErrorIs(t, err, syscall.EIO)
 	require.NotErrorIs(t, err, ErrDamaged)
 	require.Equal(t, []string{"t.json", "t.json.bak"}, names(t, mem))

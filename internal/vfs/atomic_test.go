@@ -2,7 +2,6 @@ package vfs_test
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"slices"
 	"syscall"
@@ -120,9 +119,9 @@ func TestWriteFileAtomicFailsCleanly(t *testing.T) {
 		m := vfs.NewMem()
 		require.NoError(t, vfs.WriteFileAtomic(m, "/f", []byte("older"), true))
 		require.NoError(t, vfs.WriteFileAtomic(m, "/f", []byte("old"), true))
-		rules := errorfs.MustParse(fmt.Sprintf("(any nth %d err EIO)", nth))
-		err := vfs.WriteFileAtomic(errorfs.Wrap(m, rules), "/f", []byte("new"), true)
-		if rules.Fired(0) == 0 {
+		rule := &errorfs.Rule{Ops: errorfs.OpAny, Nth: int64(nth), Err: syscall.EIO}
+		err := vfs.WriteFileAtomic(errorfs.Wrap(m, rule), "/f", []byte("new"), true)
+		if rule.Fired() == 0 {
 			require.NoError(t, err)
 			require.Greater(t, nth, 10)
 			return
@@ -173,7 +172,7 @@ func TestMkdirAllSync(t *testing.T) {
 	for _, c := range clones[len(clones)-20:] {
 		require.True(t, exists(c))
 	}
-	require.Error(t, vfs.MkdirAllSync(errorfs.Wrap(m, errorfs.MustParse(`(syncdir err EIO)`)), "/x"))
+	require.Error(t, vfs.MkdirAllSync(errorfs.Wrap(m, &errorfs.Rule{Ops: errorfs.OpSyncDir, Err: syscall.EIO}), "/x"))
 	require.NoError(t, vfs.WriteFileAtomic(m, "/file", nil, false))
 	require.ErrorIs(t, vfs.MkdirAllSync(m, "/file/d"), syscall.ENOTDIR)
 	require.NoError(t, vfs.MkdirAllSync(m, "/"))

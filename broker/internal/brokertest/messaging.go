@@ -64,9 +64,9 @@ type Disk struct {
 	Fails atomic.Bool
 }
 
-func NewDisk(kinds string) *Disk {
+func NewDisk(ops errorfs.Kind) *Disk {
 	d := &Disk{Mem: vfs.NewMem()}
-	hook := errorfs.WithHook("hook", func(errorfs.Op) error {
+	hook := func(errorfs.Op) error {
 		if c := d.hold.Load(); c != nil {
 			<-*c
 		}
@@ -74,8 +74,8 @@ func NewDisk(kinds string) *Disk {
 			return errors.New("the disk is broken")
 		}
 		return nil
-	})
-	d.FS = errorfs.Wrap(d.Mem, errorfs.MustParse(`(`+kinds+` "*/commitlog/*" call hook)`, hook))
+	}
+	d.FS = errorfs.Wrap(d.Mem, &errorfs.Rule{Ops: ops, Path: "*/commitlog/*", Hook: hook})
 	return d
 }
 

@@ -11,6 +11,7 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
 )
 
@@ -128,7 +129,7 @@ func TestDuplicatesOfOneTurn(t *testing.T) {
 // No duplicate is answered before the first is on the disk, and the answer is not a success when the disk fails.
 func TestDuplicatesWaitForTheFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDisk("msync")
+		d := NewDisk(errorfs.OpMsync)
 		b := Start(t, Setup{FS: d, Virtual: true, Conf: Suppress + "flushDiskType=SYNC_FLUSH\n"})
 		b.CreateTopic("T", 4, 6)
 		release := d.Stall(t)

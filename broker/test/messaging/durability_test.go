@@ -13,13 +13,14 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/broker/internal/inside"
 	"skylark/codec"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
 )
 
 // Under SYNC_FLUSH nothing is answered before it is on the disk, and all that waits leaves with one flush.
 func TestAnswersWaitForTheFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDisk("msync")
+		d := NewDisk(errorfs.OpMsync)
 		b := Start(t, Setup{FS: d, Virtual: true, Conf: "flushDiskType=SYNC_FLUSH\n"})
 		b.CreateGroup("G", nil)
 		first := OffsetOf(t, b.MustSend("T", 0, "", "first"))
@@ -60,7 +61,7 @@ func TestAnswersWaitForTheFlush(t *testing.T) {
 // the same.
 func TestFlushTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDisk("msync")
+		d := NewDisk(errorfs.OpMsync)
 		b := Start(t, Setup{FS: d, Virtual: true, Conf: "flushDiskType=SYNC_FLUSH\nsyncFlushTimeout=3000\n"})
 		b.CreateGroup("G", nil)
 		at := OffsetOf(t, b.MustSend("T", 0, "", "first"))
@@ -86,7 +87,7 @@ func TestFlushTimeout(t *testing.T) {
 // A flush that failed refuses what waited and all that comes, with the reason; reading goes on.
 func TestFlushFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDisk("msync")
+		d := NewDisk(errorfs.OpMsync)
 		b := Start(t, Setup{FS: d, Virtual: true, Conf: "flushDiskType=SYNC_FLUSH\n"})
 		b.MustSend("T", 0, "", "first")
 		b.WaitQueue("T", 0, 1)
@@ -147,7 +148,7 @@ func TestDiskFull(t *testing.T) {
 func TestPageCacheBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var busy atomic.Bool
-		d := NewDisk("create|allocate")
+		d := NewDisk(errorfs.OpCreate | errorfs.OpAllocate)
 		b := Start(t, Setup{FS: d, Virtual: true,
 			Conf: "mappedFileSizeCommitLog=65536\nsendMessageThreadPoolNums=1\n" +
 				"waitTimeMillsInSendQueue=100000\n", Hooks: inside.Hooks{PageCacheBusy: busy.Load}})
@@ -198,7 +199,7 @@ func stallPool(b *Instance, d *Disk) (answers []<-chan *codec.Command) {
 // A send that waits longer than waitTimeMillsInSendQueue is refused with what the workers do.
 func TestFastFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDisk("create|allocate")
+		d := NewDisk(errorfs.OpCreate | errorfs.OpAllocate)
 		b := Start(t, Setup{FS: d, Virtual: true,
 			Conf: "mappedFileSizeCommitLog=65536\nsendMessageThreadPoolNums=1\n"})
 		b.MustSend("T", 0, "", "first")

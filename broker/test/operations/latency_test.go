@@ -12,12 +12,13 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
 	"skylark/internal/latency"
+	"skylark/internal/testkit/errorfs"
 )
 
 // A send that waits for a slow disk leaves a line that says so.
 func TestSlowSendIsExplained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDisk("msync")
+		d := NewDisk(errorfs.OpMsync)
 		b := Start(t, Setup{FS: d, Virtual: true, Conf: "flushDiskType=SYNC_FLUSH\n"})
 		b.CreateTopic("T", 4, 6)
 		b.MustSend("T", 0, "", "quick")
@@ -48,7 +49,7 @@ func TestSlowSendIsExplained(t *testing.T) {
 // The threshold is taken from the configuration; 0 means that nothing is slow.
 func TestSlowRequestsSwitchedOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDisk("msync")
+		d := NewDisk(errorfs.OpMsync)
 		b := Start(t, Setup{FS: d, Virtual: true, Conf: "flushDiskType=SYNC_FLUSH\nslowRequestMillis=0\n"})
 		b.CreateTopic("T", 4, 6)
 		release := d.Stall(t)

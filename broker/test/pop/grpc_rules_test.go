@@ -19,6 +19,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/backend"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/testkit/grpcclient"
 )
 
@@ -127,7 +128,7 @@ func TestGRPCIsForwardedAfterAHandover(t *testing.T) {
 }
 
 func TestGRPCWaitsForTheFlush(t *testing.T) {
-	d := NewDisk("msync")
+	d := NewDisk(errorfs.OpMsync)
 	b := Start(t, WithGRPC(t, Setup{FS: d, Conf: "flushDiskType=SYNC_FLUSH\nsyncFlushTimeout=60000\n"}))
 	c := b.SDK(InGroupG)
 	half := c.Send("half", asHalf)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -221,7 +222,8 @@ func TestUnreadableTable(t *testing.T) {
 		fsys := vfs.NewMem()
 		require.NoError(t, vfs.MkdirAllSync(fsys, "/data/config"))
 		require.NoError(t, vfs.WriteFileAtomic(fsys, configDir+name, []byte("{}"), false))
-		broken := errorfs.Wrap(fsys, errorfs.MustParse(`(read|rename "*/`+name+`*" err EIO)`))
+		broken := errorfs.Wrap(fsys,
+			&errorfs.Rule{Ops: errorfs.OpRead | errorfs.OpRename, Path: "*/" + name + "*", Err: syscall.EIO})
 		_, err := TryStart(t, Setup{FS: broken, Conf: "enablePropertyFilter=true\n"})
 		require.ErrorContains(t, err, name)
 		files, mappings := fsys.Handles()

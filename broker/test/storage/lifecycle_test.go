@@ -17,6 +17,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/testkit/errorfs"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/gnet"
@@ -26,7 +27,7 @@ import (
 // A stop answers what is parked and what waits for the disk, tells new clients to go away, and loses nothing.
 func TestStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := NewDisk("msync")
+		d := NewDisk(errorfs.OpMsync)
 		b := Start(t, Setup{FS: d, Virtual: true, Conf: "flushDiskType=SYNC_FLUSH\n"})
 		b.MustSend("T", 0, "", "first")
 		synctest.Wait() // until the queue has it: the pull below starts behind it

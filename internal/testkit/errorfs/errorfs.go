@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"math"
 	"time"
 
 	"skylark/internal/vfs"
@@ -277,6 +276,3 @@ func (m *errMapping) Unlock(off, n int64) error { return m.do(OpUnpin, off, n, m
 func (m *errMapping) Unmap() error {
 	return m.file.fs.doAlways(m.file.op(OpUnmap, 0, 0), m.base.Unmap)
 }
-
-// wholeCall is the Bytes of a Partial that does everything.
-const wholeCall = math.MaxInt64

@@ -31,33 +31,34 @@ func pattern(injector Injector, n int, op Op) string {
 }
 
 func TestRuleChoosesCalls(t *testing.T) {
-	f := func(clauses, want string) {
+	f := func(after, nth int64, want string) {
 		t.Helper()
-		rules := MustParse("(sync " + clauses + " err EIO)")
+		rules := Rules{{Ops: OpSync, After: after, Nth: nth, Err: syscall.EIO}}
 		require.Equal(t, want, pattern(rules, len(want), Op{Kind: OpSync}))
 	}
-	f(``, "xxxxxx")
-	f(`after 3`, "...xxx")
-	f(`nth 1`, "x.....")
-	f(`nth 4`, "...x..")
+	f(0, 0, "xxxxxx")
+	f(3, 0, "...xxx")
+	f(0, 1, "x.....")
+	f(0, 4, "...x..")
 }
 
 func TestRuleMatchesKindAndPath(t *testing.T) {
-	f := func(head string, op Op, want bool) {
+	f := func(rule *Rule, op Op, want bool) {
 		t.Helper()
-		require.Equal(t, want, MustParse("("+head+" err EIO)").Inject(op) != nil)
+		rule.Err = syscall.EIO
+		require.Equal(t, want, rule.Inject(op) != nil)
 	}
-	f(`sync`, Op{Kind: OpSync, Path: "/x"}, true)
-	f(`sync`, Op{Kind: OpMsync, Path: "/x"}, false)
-	f(`sync|msync`, Op{Kind: OpMsync, Path: "/x"}, true)
-	f(`any`, Op{Kind: OpUnmap}, true)
-	f(`change`, Op{Kind: OpRead}, false)
-	f(`change`, Op{Kind: OpRename}, true)
-	f(`sync "*/commitlog/*"`, Op{Kind: OpSync, Path: "/data/store/commitlog/000"}, true)
-	f(`sync "*/commitlog/*"`, Op{Kind: OpSync, Path: "/data/store/index/000"}, false)
-	f(`rename "*.bak"`, Op{Kind: OpRename, Path: "/f.bak.tmp", NewPath: "/f.bak"}, true)
-	f(`rename "*.tmp"`, Op{Kind: OpRename, Path: "/f.bak.tmp", NewPath: "/f.bak"}, true)
-	f(`rename "*.json"`, Op{Kind: OpRename, Path: "/f.bak.tmp", NewPath: "/f.bak"}, false)
+	f(&Rule{Ops: OpSync}, Op{Kind: OpSync, Path: "/x"}, true)
+	f(&Rule{Ops: OpSync}, Op{Kind: OpMsync, Path: "/x"}, false)
+	f(&Rule{Ops: OpSync | OpMsync}, Op{Kind: OpMsync, Path: "/x"}, true)
+	f(&Rule{Ops: OpAny}, Op{Kind: OpUnmap}, true)
+	f(&Rule{Ops: OpChange}, Op{Kind: OpRead}, false)
+	f(&Rule{Ops: OpChange}, Op{Kind: OpRename}, true)
+	f(&Rule{Ops: OpSync, Path: "*/commitlog/*"}, Op{Kind: OpSync, Path: "/data/store/commitlog/000"}, true)
+	f(&Rule{Ops: OpSync, Path: "*/commitlog/*"}, Op{Kind: OpSync, Path: "/data/store/index/000"}, false)
+	f(&Rule{Ops: OpRename, Path: "*.bak"}, Op{Kind: OpRename, Path: "/f.bak.tmp", NewPath: "/f.bak"}, true)
+	f(&Rule{Ops: OpRename, Path: "*.tmp"}, Op{Kind: OpRename, Path: "/f.bak.tmp", NewPath: "/f.bak"}, true)
+	f(&Rule{Ops: OpRename, Path: "*.json"}, Op{Kind: OpRename, Path: "/f.bak.tmp", NewPath: "/f.bak"}, false)
 }
 
 func TestMatchGlob(t *testing.T) {
@@ -81,10 +82,10 @@ func TestMatchGlob(t *testing.T) {
 
 // The second rule counts the calls that the first one fails as well.
 func TestSeveralRules(t *testing.T) {
-	rules := MustParse(`
-		(sync "*log*" after 2 err ENOSPC)
-		(sync after 3 err EIO)
-	`)
+	rules := Rules{
+		{Ops: OpSync, Path: "*log*", After: 2, Err: syscall.ENOSPC},
+		{Ops: OpSync, After: 3, Err: syscall.EIO},
+	}
 	f := func(path string, want error) {
 		t.Helper()
 		require.Equal(t, want, rules.Inject(Op{Kind: OpSync, Path: path}))
@@ -94,74 +95,20 @@ func TestSeveralRules(t *testing.T) {
 	f("/log", syscall.ENOSPC)
 	f("/log", syscall.ENOSPC)
 	f("/index", syscall.EIO)
-	require.Equal(t, 2, rules.Fired(0))
-	require.Equal(t, 2, rules.Fired(1))
-	require.NoError(t, MustParse("").Inject(Op{Kind: OpSync}))
-}
-
-func TestParseErrors(t *testing.T) {
-	f := func(text, want string) {
-		t.Helper()
-		_, err := Parse(text)
-		require.ErrorContains(t, err, want)
-		require.ErrorContains(t, err, "errorfs: ")
-	}
-	f(`sync`, `byte 0, at "sync": want ( at`)
-	f(`"(" sync)`, "want ( at")
-	f(`""`, "want ( at")
-	f(`(`, "want the kinds")
-	f(`()`, `no operation is called ")"`)
-	f(`("sync")`, "want the kinds")
-	f(`(flush err EIO)`, `no operation is called "flush"`)
-	f(`(sync|  err EIO)`, `no operation is called ""`)
-	f(`(sync err EIO`, "want a clause or )")
-	f(`(sync "a" "b" err EIO)`, "want a clause or )")
-	f(`(sync "" err EIO)`, "empty pattern")
-	f(`(sync "a err EIO)`, "string without an end")
-	f(`(sync err EFOO)`, "no such error; there are EACCES EAGAIN")
-	f(`(sync err)`, "want an argument")
-	f(`(sync err "EIO")`, "want an argument")
-	f(`(sync after x err EIO)`, "want a number from 0")
-	f(`(sync after -1 err EIO)`, "want a number from 0")
-	f(`(sync nth 0 err EIO)`, "want a number from 1")
-	f(`(sync after 9223372036854775807 err EIO)`, "want a number")
-	f(`(sync never err EIO)`, "no such clause")
-	f(`(sync err EIO err EIO)`, "clause given twice")
-	f(`(sync nth 2 after 1 err EIO)`, "nth excludes")
-	f(`(sync)`, "rule does nothing")
-	f(`(sync late)`, "rule does nothing")
-	f(`(sync late call slow)`, "late and short need err")
-	f(`(write late short 1 err EIO)`, "late and short exclude")
-	f(`(sync short 1 err EIO)`, "short is for write alone")
-	f(`(sync call slow)`, `hook "slow"`)
-	f(string(make([]byte, maxExpression+1)), "the limit is")
-	require.Panics(t, func() { MustParse("(") })
-}
-
-// Property: Parse never panics, and what it accepts can be asked about any operation.
-func FuzzParse(f *testing.F) {
-	f.Add(`(sync|msync "*/commitlog/*" after 3 err EIO)`)
-	f.Add(`(write "a?b" nth 2 short 10 err ENOSPC)` + "\n(any late err EINJECTED)")
-	f.Add(`(sync "\x00\"" err EIO)`)
-	f.Fuzz(func(t *testing.T, text string) {
-		rules, err := Parse(text)
-		if err != nil {
-			return
-		}
-		for bit := Kind(1); bit < kindEnd; bit <<= 1 {
-			_ = rules.Inject(Op{Kind: bit, Path: "/a/commitlog/0", NewPath: text})
-		}
-	})
+	require.Equal(t, 2, rules[0].Fired())
+	require.Equal(t, 2, rules[1].Fired())
+	require.NoError(t, Rules{}.Inject(Op{Kind: OpSync}))
 }
 
 func TestHook(t *testing.T) {
 	var asked []Op
-	rules := MustParse(`(write call watch err EIO)(read call veto)`,
-		WithHook("watch", func(op Op) error {
+	rules := Rules{
+		{Ops: OpWrite, Err: syscall.EIO, Hook: func(op Op) error {
 			asked = append(asked, op)
 			return nil
-		}),
-		WithHook("veto", func(Op) error { return io.ErrUnexpectedEOF }))
+		}},
+		{Ops: OpRead, Hook: func(Op) error { return io.ErrUnexpectedEOF }},
+	}
 	fsys := Wrap(vfs.NewMem(), rules)
 	file, err := fsys.Create("/f")
 	require.NoError(t, err)
@@ -175,13 +122,14 @@ func TestHook(t *testing.T) {
 
 func TestShortAndLate(t *testing.T) {
 	m := vfs.NewMem()
-	fsys := Wrap(m, MustParse(`
-		(write nth 1 short 3 err ENOSPC)
-		(rename late err EIO)
-		(create "/late" late err EIO)
-		(map late err ENOMEM)
-		(lock "/late" late err EIO)
-		(stat late err EIO)`))
+	fsys := Wrap(m, Rules{
+		{Ops: OpWrite, Nth: 1, Err: &Partial{Bytes: 3, Err: syscall.ENOSPC}},
+		{Ops: OpRename, Err: Late(syscall.EIO)},
+		{Ops: OpCreate, Path: "/late", Err: Late(syscall.EIO)},
+		{Ops: OpMap, Err: Late(syscall.ENOMEM)},
+		{Ops: OpLock, Path: "/late", Err: Late(syscall.EIO)},
+		{Ops: OpStat, Err: Late(syscall.EIO)},
+	})
 	file, err := fsys.Create("/f")
 	require.NoError(t, err)
 	n, err := file.WriteAt([]byte("abcdef"), 0)
@@ -299,11 +247,11 @@ func TestKindNames(t *testing.T) {
 }
 
 func TestRulesAreSafeForConcurrentUse(t *testing.T) {
-	rules := MustParse(`(sync after 700 err EIO)`)
+	rules := &Rule{Ops: OpSync, After: 700, Err: syscall.EIO}
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() { _ = pattern(rules, 200, Op{Kind: OpSync}) })
 	}
 	wg.Wait()
-	require.Equal(t, 100, rules.Fired(0))
+	require.Equal(t, 100, rules.Fired())
 }

@@ -2,13 +2,14 @@ package errorfs
 
 import (
 	"fmt"
+	"math"
 	"strings"
 )
 
 // Kind is the kind of an operation, or a set of them.
 type Kind uint32
 
-// The operations of vfs.FS, vfs.File and vfs.Mapping, under the names that expressions use.
+// The operations of vfs.FS, vfs.File and vfs.Mapping, under the names that errors show.
 const (
 	OpOpen          Kind = 1 << iota // open: FS.Open
 	OpOpenReadWrite                  // openrw: FS.OpenReadWrite
@@ -62,7 +63,7 @@ var kindNames = map[string]Kind{
 	"any": OpAny, "change": OpChange,
 }
 
-// String gives the name in expressions, several joined by "|".
+// String gives the name, several joined by "|".
 func (k Kind) String() string {
 	switch k {
 	case OpAny:
@@ -135,3 +136,6 @@ func (p *Partial) Error() string { return p.Err.Error() }
 
 // Unwrap returns Err.
 func (p *Partial) Unwrap() error { return p.Err }
+
+// Late is the error of a call that is done wholly, and then reported as failed with err.
+func Late(err error) error { return &Partial{Bytes: math.MaxInt64, Err: err} }

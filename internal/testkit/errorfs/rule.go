@@ -1,114 +1,65 @@
 package errorfs
 
 import (
+	"cmp"
 	"errors"
-	"io"
-	"io/fs"
-	"sync"
-	"syscall"
+	"sync/atomic"
 )
 
-// errorNames are the errors that expressions know.
-var errorNames = map[string]error{
-	"EIO": syscall.EIO, "ENOSPC": syscall.ENOSPC, "EDQUOT": syscall.EDQUOT, "ENOENT": syscall.ENOENT,
-	"EEXIST": syscall.EEXIST, "EACCES": syscall.EACCES, "EPERM": syscall.EPERM, "EROFS": syscall.EROFS,
-	"EMFILE": syscall.EMFILE, "ENFILE": syscall.ENFILE, "EBUSY": syscall.EBUSY, "EINVAL": syscall.EINVAL,
-	"EINTR": syscall.EINTR, "EAGAIN": syscall.EAGAIN, "ENOMEM": syscall.ENOMEM, "EFBIG": syscall.EFBIG,
-	"ENOTSUP": syscall.ENOTSUP, "ETIMEDOUT": syscall.ETIMEDOUT,
-	"EOF": io.EOF, "EUNEXPECTEDEOF": io.ErrUnexpectedEOF, "ECLOSED": fs.ErrClosed, "EINJECTED": ErrInjected,
-}
-
-// ErrInjected is the error of "err EINJECTED", for tests that must tell an injected fault from a real one.
+// ErrInjected is for tests that must tell an injected fault from a real one.
 var ErrInjected = errors.New("errorfs: injected fault")
 
-// Rules is the Injector of an expression.
-type Rules struct {
-	rules []*rule
-	hooks map[string]Func
-}
+// Rule is an Injector that chooses calls by their kind, path and number.
+type Rule struct {
+	Ops Kind
+	// Path is a pattern in which "*" is any run of characters, slashes too, and "?" any one. If it is empty, every path
+	// matches. A rename matches by its old or its new name.
+	Path string
+	// After lets so many matching calls pass first. Nth, unless 0, chooses only that matching call, counted from 1.
+	After, Nth int64
+	// Hook, unless nil, runs before a chosen call, which fails with what it returns. It may block.
+	Hook Func
+	// Err is what a chosen call fails with otherwise. It may be a *Partial.
+	Err error
 
-// Option changes how an expression is carried out.
-type Option func(*Rules)
-
-// WithHook registers a function under the name that "call NAME" uses. It may block for as long as the test
-// likes; nil lets the operation pass.
-func WithHook(name string, hook Func) Option {
-	return func(r *Rules) { r.hooks[name] = hook }
-}
-
-// rule is one parenthesis. The text fields never change after parsing; the counters are guarded by mu.
-type rule struct {
-	kinds   Kind
-	pattern string // "" matches everything
-	after   int64
-	once    bool
-	err     error
-	late    bool
-	short   int64 // -1 is not given
-	hook    string
-
-	mu    sync.Mutex
-	calls int64
-	fired int64
+	calls, fired atomic.Int64
 }
 
 // Inject implements Injector.
-func (r *Rules) Inject(op Op) error {
-	var first error
-	for _, rule := range r.rules {
-		if !rule.matches(op) || !rule.fires() {
-			continue
-		}
-		if err := r.carryOut(rule, op); err != nil && first == nil {
-			first = err
-		}
+func (r *Rule) Inject(op Op) error {
+	if !r.matches(op) {
+		return nil
+	}
+	if n := r.calls.Add(1); n <= r.After || r.Nth != 0 && n != r.Nth {
+		return nil
+	}
+	r.fired.Add(1)
+	if r.Hook != nil {
+		return cmp.Or(r.Hook(op), r.Err)
+	}
+	return r.Err
+}
+
+// Fired tells how many calls the rule has chosen.
+func (r *Rule) Fired() int { return int(r.fired.Load()) }
+
+func (r *Rule) matches(op Op) bool {
+	if r.Ops&op.Kind == 0 {
+		return false
+	}
+	return r.Path == "" || matchGlob(r.Path, op.Path) || op.NewPath != "" && matchGlob(r.Path, op.NewPath)
+}
+
+// Rules is an Injector of several rules. Each sees every call, also one that an earlier rule makes fail. The first error
+// counts.
+type Rules []*Rule
+
+// Inject implements Injector.
+func (rules Rules) Inject(op Op) (first error) {
+	for _, r := range rules {
+		first = cmp.Or(first, r.Inject(op))
 	}
 	return first
-}
-
-// Fired tells how often the rule with the given index (from 0, in the order of the text) has fired.
-func (r *Rules) Fired(index int) int {
-	rule := r.rules[index]
-	rule.mu.Lock()
-	defer rule.mu.Unlock()
-	return int(rule.fired)
-}
-
-func (r *Rules) carryOut(rule *rule, op Op) error {
-	if rule.hook != "" {
-		if err := r.hooks[rule.hook](op); err != nil {
-			return err
-		}
-	}
-	switch {
-	case rule.err == nil:
-		return nil
-	case rule.short >= 0:
-		return &Partial{Bytes: rule.short, Err: rule.err}
-	case rule.late:
-		return &Partial{Bytes: wholeCall, Err: rule.err}
-	}
-	return rule.err
-}
-
-func (r *rule) matches(op Op) bool {
-	if r.kinds&op.Kind == 0 {
-		return false
-	}
-	return r.pattern == "" || matchGlob(r.pattern, op.Path) ||
-		op.NewPath != "" && matchGlob(r.pattern, op.NewPath)
-}
-
-// fires counts a matching call and tells whether it is one that the clauses choose.
-func (r *rule) fires() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.calls++
-	if r.calls <= r.after || r.once && r.fired > 0 {
-		return false
-	}
-	r.fired++
-	return true
 }
 
 // matchGlob matches with "*" for any run of bytes and "?" for one. It goes back to the last star only, so
