@@ -105,6 +105,11 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations: {summary: "Mirror {{ $labels.mirror }} on {{ $labels.node_id }} is incomplete. Its status says why."}
+      - alert: SkylarkMirrorUnsearchable
+        expr: skylark_mirror_unsearchable_topics > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "Mirror {{ $labels.mirror }} on {{ $labels.node_id }} may miss removed queues. Its status says why."}
       - alert: SkylarkTimerLate
         expr: rocketmq_timer_dequeue_latency > 60000
         for: 5m

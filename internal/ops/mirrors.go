@@ -44,7 +44,7 @@ var mirrorAdvice = map[MirrorPhase]string{
 	MirrorPromoting:   "The topics open here when the last producers have left the source.",
 	MirrorCopying:     "Topics are read-only here until they are promoted.",
 	MirrorDraining:    "Keep the source running: messages still wait there, or a producer has just used it.",
-	MirrorUnproven:    "The source hides its waiting messages. Keep it running until the longest delay is over.",
+	MirrorUnproven:    "The source may still have waiting messages or removed queues. Keep it running, and read the warnings.",
 	MirrorDetached:    "The source is no longer asked. Delete the mirror when you have noted how far each queue came.",
 	MirrorFinished:    "Delete the mirror once the consumers have moved. Then the source may be switched off.",
 }

@@ -4,6 +4,7 @@ package mirror
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -65,8 +66,22 @@ func TestQueueThatRocketMQAddsAndRemovesDuringAPause(t *testing.T) {
 			shows("give it 1200 read queues at the source")
 			resize(1200, 2)
 			shows("copying")
+
+			// Only the final search reaches this one.
+			target.Admin("mirror pause m")
+			resize(2400, 2400)
+			_, err = source.send(source.master(), "Orders", 2399, "farthest behind", nil)
+			require.NoError(t, err)
+			resize(1200, 2)
+			target.Admin("mirror resume m")
+			shows("copying")
 			target.Admin("mirror promote m")
+			began := time.Now()
+			shows("give it 2400 read queues at the source")
+			t.Log("the final search took", time.Since(began))
+			resize(2400, 2)
 			shows("finished")
+			require.Len(t, target.read(t, "Orders", 2399), 1)
 			require.Len(t, target.read(t, "Orders", 1199), 1)
 		})
 	}

@@ -9,6 +9,7 @@ func (c *collector) mirrors() {
 	lag := c.Gauge("skylark_mirror_lag_messages", "Messages of the source that are not copied yet.", "mirror", "topic")
 	failing := c.Gauge("skylark_mirror_failing_queues", "Queues that have stopped or cannot be copied.", "mirror")
 	omitted := c.Gauge("skylark_mirror_omissions", "Topics, groups, brokers, users and purges that are left out.", "mirror")
+	unsearchable := c.Gauge("skylark_mirror_unsearchable_topics", "Topics whose removed queues cannot be searched.", "mirror")
 	copied := c.Counter("skylark_mirror_copied_total", "Messages that a mirror has copied.", "mirror")
 	if c.Self.IsSlave() {
 		return
@@ -22,6 +23,7 @@ func (c *collector) mirrors() {
 		behind.Max(float64(m.LagMillis)/1000, m.Name)
 		omitted.Add(int64(len(m.Omitted)), m.Name)
 		failing.Add(0, m.Name) // the alert adds it to the omissions, also without topics
+		unsearchable.Add(int64(m.Unsearchable), m.Name)
 		copied.Add(m.Copied, m.Name)
 		for _, t := range m.Topics {
 			if failing.Add(int64(len(t.Queues)), m.Name); t.State != insight.Detached {

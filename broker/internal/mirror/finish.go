@@ -25,16 +25,20 @@ func (r *runner) judgeSource(s *survey, level bool) error {
 	}
 	seesAll, quiet := r.seesAllWaiting(s.catalog) && (r.removed.failure == nil || rec.Retired), true
 	r.removed.noteDrained((promoted || closed) && len(w.at) == 0, level)
-	empty := r.noneRemoved(s) && level && len(w.at) == 0
+	if err := r.saveRemoved(); err != nil {
+		return err
+	}
+	empty := r.removed.noneFound(rec.Retired) && level && len(w.at) == 0
 	for _, l := range r.links {
 		status := l.status()
 		empty = empty && !isConflict(status.problem)
 		quiet = quiet && (!l.ordinary || now.Sub(status.sentAt) >= routeTime) // else a producer may still have the source's route
 	}
 	idle := promoted && empty && quiet && now.Sub(r.promotedAt) >= routeTime
-	finished := idle && seesAll
+	finished, unproven := idle && seesAll, r.removed.unproven()
+	proven := finished && unproven == 0
 	r.mu.Lock()
-	r.report.Waiting, r.report.SourceIdle, r.report.Unproven = int64(len(w.at)), finished, idle && !seesAll
+	r.report.Waiting, r.report.SourceIdle, r.report.Unproven = int64(len(w.at)), proven, idle && !proven
 	if r.report.CompleteUntil = r.progress.Millis; !promoted || !seesAll {
 		r.timers = nil
 	} else if level {
@@ -43,11 +47,16 @@ func (r *runner) judgeSource(s *survey, level bool) error {
 	r.mu.Unlock()
 	// Only Skylark refuses late sends. The round after the one that first saw it closed has read all its progress.
 	retired := closed && r.sawClosed && empty && seesAll && (quiet || s.catalog.mirrors.Closed)
-	if r.sawClosed = closed; retired == rec.Retired && finished == rec.Finished {
+	if r.sawClosed = closed; !retired {
+		unproven = 0
+	}
+	if retired == rec.Retired && finished == rec.Finished && unproven == rec.Unproven {
 		return nil
 	}
 	return inOrder(r.saveProgress, func() error {
-		return r.svc.table.redefine(r.name, func(d *definition) { d.Retired, d.Finished = retired, finished })
+		return r.svc.table.redefine(r.name, func(d *definition) {
+			d.Retired, d.Finished, d.Unproven = retired, finished, unproven
+		})
 	})
 }
 
@@ -67,7 +76,7 @@ func (r *record) promoted() bool {
 	return r.Closed || r.hasOrdinary()
 }
 
-// withoutSource is a round of a mirror whose source was retired and switched off. Nothing is missing.
+// withoutSource is a round of a mirror whose source was retired and switched off.
 func (r *runner) withoutSource() error {
 	r.located.Store(nil)
 	for _, l := range r.links {
@@ -81,6 +90,14 @@ func (r *runner) withoutSource() error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.report.OffsetsFollow, r.report.SourceIdle, r.timers = true, r.record().promoted(), map[waiting.TimerKey]bool{}
+	promoted, proven := r.record().promoted(), rec.Unproven == 0
+	r.report.OffsetsFollow, r.timers = true, map[waiting.TimerKey]bool{}
+	r.report.SourceIdle, r.report.Unproven = promoted && proven, promoted && !proven
+	if r.report.Unsearchable = rec.Unproven; !proven && !slices.Contains(r.report.Warnings, offTooEarly) {
+		r.report.Warnings = append([]string{offTooEarly}, r.report.Warnings...)
+	}
 	return err
 }
+
+const offTooEarly = "the source was switched off before the final search for removed queues had ended; " +
+	"start it again if one of its topics ever had more queues"

@@ -53,6 +53,7 @@ func (r *runner) forgetDeleted() error {
 			continue
 		}
 		gone[name] = true
+		delete(r.removed.covered, name)
 		for id := range int32(len(t.Queues)) {
 			if l := r.links[queueKey{name, id}]; l != nil {
 				l.drop()

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"skylark/broker/topic"
@@ -18,7 +19,8 @@ import (
 
 // RocketMQ and earlier releases neither list nor serve the queues that were removed from a topic, but they tell the offsets
 // of any queue. So a mirror searches for those that it has never seen, and reports them. A quick search looks a
-// short way past the queues of all topics at once. A sweep, in sweep.go, looks far past those of one topic.
+// short way past the queues of all topics at once. A sweep, in sweep.go, looks far past those of one topic. The
+// final sweep, of a drained source, covers every queue number, and only that is a proof.
 
 const (
 	// A quick search ends after a run of unused queues. RocketMQ allocates each queue that it is asked about, so the topics
@@ -37,102 +39,137 @@ type removedQueues struct {
 	// needed has, by topic, the number of queues up to the last one with messages.
 	needed  map[string]int32
 	failure error
-	drained bool             // see noteDrained
-	swept   map[string]sweep // the last one of each topic
+	drained bool // see noteDrained
+	// known has the number of queues of each topic that may have hidden ones, as of this round.
+	known map[string]int32
+	// sweepable are those of them that the source can bear a sweep of, and allocates says that it cannot bear a final one.
+	sweepable []string
+	allocates bool
+	swept     map[string]sweep // the last one of each topic
+	covered   map[string]int32 // how many of the highest queue numbers the final sweep has found empty
 	// sweptAt is when any topic was last swept, and sweepTook how long the sweeps of this round took.
 	sweptAt   time.Time
 	sweepTook time.Duration
 }
 
-// inheritRemoved returns what earlier runners have found. A retired source was swept, and need not wait for the repetition.
+// inheritRemoved returns what earlier runners have found. A drained source need not wait for the repetition of its sweeps.
 func inheritRemoved(rec *record) removedQueues {
-	q := removedQueues{drained: rec.Retired, needed: map[string]int32{}, swept: map[string]sweep{}}
+	q := removedQueues{needed: map[string]int32{}, swept: map[string]sweep{}, covered: map[string]int32{}}
 	for name, t := range rec.topics {
 		if t.Needed > 0 {
 			q.needed[name] = t.Needed
 		}
-		if rec.Retired {
-			q.swept[name] = sweep{}
+		if t.Proven {
+			q.covered[name] = topic.MaxQueueNums
+		}
+		if t.Proven || rec.Retired || rec.Finished {
+			q.drained, q.swept[name] = true, sweep{}
 		}
 	}
 	return q
 }
 
-// setNeeded stores the finds, so that their alarm outlasts a restart.
-func (r *runner) setNeeded(needed map[string]int32) error {
-	r.removed.needed = needed
+func (q *removedQueues) proven(name string) bool { return q.covered[name] == topic.MaxQueueNums }
+
+// unproven counts the topics whose final sweep has not ended.
+func (q *removedQueues) unproven() int {
+	return len(slices.DeleteFunc(slices.Collect(maps.Keys(q.known)), q.proven))
+}
+
+// saveRemoved lets finds and proofs outlast a restart.
+func (r *runner) saveRemoved() error {
+	q := &r.removed
 	var changed []string
 	for name, t := range r.record().topics {
-		if t.Needed != needed[name] {
+		if q.needed[name] > 0 {
+			delete(q.covered, name)
+		}
+		if t.Needed != q.needed[name] || t.Proven != q.proven(name) {
 			changed = append(changed, name)
 		}
 	}
 	if changed == nil {
 		return nil
 	}
-	return r.editTopics(changed, func(name string, t *topicState) { t.Needed = needed[name] })
+	return r.editTopics(changed, func(name string, t *topicState) { t.Needed, t.Proven = q.needed[name], q.proven(name) })
 }
 
-func (r *runner) removedWarnings(s *survey) (list []string) {
-	q := &r.removed
+// warnings also returns the value of insight.Mirror.Unsearchable.
+func (q *removedQueues) warnings() (list []string, unsearchable int) {
+	warn := func(format string, args ...any) { list = append(list, fmt.Sprintf(format, args...)) }
 	for _, name := range slices.Sorted(maps.Keys(q.needed)) {
-		list = append(list, fmt.Sprintf("topic %s has messages in removed queues; give it %d read queues at the source, "+
-			"so that they can be copied", name, q.needed[name]))
+		warn("topic %s has messages in removed queues; give it %d read queues at the source, so that they can be copied",
+			name, q.needed[name])
 	}
 	if q.failure != nil {
-		list = append(list, "keep the source until its removed queues can be checked for messages: "+q.failure.Error())
-	} else if n := len(r.unswept(s)); n > 0 {
-		list = append(list, fmt.Sprintf("%d topics are still to be searched for removed queues", n))
+		warn("keep the source until its removed queues can be checked for messages: %v", q.failure)
+		return list, len(q.known)
 	}
-	return list
+	if q.allocates && q.drained {
+		unsearchable = q.unproven()
+	} else if q.allocates {
+		unsearchable = len(q.known) - len(q.sweepable)
+	}
+	if unsearchable > 0 {
+		warn("%d topics cannot be searched for all removed queues, because the source keeps its queues in RocksDB or hides "+
+			"its settings; if a topic ever had more queues, give it that many read queues at the source", unsearchable)
+	}
+	if n := len(q.unswept()); n > 0 {
+		warn("%d topics are still to be searched for removed queues", n)
+	} else if left := q.dueFinalSweeps(); len(left) > 0 {
+		percent := (100*(len(q.known)-len(left)) + 100*int(q.covered[left[0]])/topic.MaxQueueNums) / len(q.known)
+		warn("the final search for removed queues is %d%% done, with %d topics left; keep the source", percent, len(left))
+	}
+	return list, unsearchable
 }
 
-// noteDrained orders the final search when the source's last waiting message has come due. drained says that no copy of one
+// noteDrained orders all searches anew when the source's last waiting message has come due. drained says that no copy of one
 // is left, and level that all copies are here.
 func (q *removedQueues) noteDrained(drained, level bool) {
 	if drained = drained && (level || q.drained); drained && !q.drained {
 		q.searchedAt = time.Time{}
 		clear(q.swept)
 	}
-	q.drained = drained
+	if q.drained = drained; !drained {
+		clear(q.covered)
+	}
 }
 
-// noneRemoved reports whether the final search has ended, or failed, without a find.
-func (r *runner) noneRemoved(s *survey) bool {
-	q := &r.removed
-	ended := (r.record().Retired || !q.searchedAt.IsZero()) && (q.failure != nil || len(r.unswept(s)) == 0)
-	return s.catalog.listsRemoved() || len(q.needed) == 0 && ended
+// noneFound reports whether the searches before the final sweep have ended, or failed, without a find.
+func (q *removedQueues) noneFound(retired bool) bool {
+	ended := (retired || !q.searchedAt.IsZero()) && (q.failure != nil || len(q.unswept()) == 0)
+	return len(q.known) == 0 || len(q.needed) == 0 && ended
 }
 
-// knownQueues returns the number of queues of each topic that is copied.
-func (r *runner) knownQueues(s *survey) map[string]int32 {
-	known := map[string]int32{}
-	for name, t := range r.record().topics {
-		if c := s.catalog.topics[name]; c != nil && t.ordinary() && t.copies() {
-			known[name] = max(c.ReadQueueNums, c.WriteQueueNums, int32(len(t.Queues)))
+// plan chooses the topics for a round. Every source that can forward lists its removed queues, and needs no search.
+func (q *removedQueues) plan(rec *record, c *catalog, src *source) {
+	q.known, q.sweepable = map[string]int32{}, nil
+	for name, t := range rec.topics {
+		if theirs := c.topics[name]; theirs != nil && t.ordinary() && t.copies() && !c.mirrors.Forwards {
+			q.known[name] = max(theirs.ReadQueueNums, theirs.WriteQueueNums, int32(len(t.Queues)))
 		}
 	}
-	return known
-}
-
-// highest raises the counts of a to those of b, and returns a.
-func highest(a, b map[string]int32) map[string]int32 {
-	for name, count := range b {
-		a[name] = max(a[name], count)
+	if !src.asConsumer() { // the oldest first, so that new topics do not change the choice
+		q.sweepable = slices.SortedFunc(maps.Keys(q.known), func(a, b string) int {
+			return cmp.Or(cmp.Compare(rec.topics[a].Since, rec.topics[b].Since), cmp.Compare(a, b))
+		})
 	}
-	return a
+	if q.allocates = src.traits.allocatesQueues && c.mirrors.Instance == ""; q.allocates {
+		q.sweepable = q.sweepable[:min(len(q.sweepable), maxAllocatedTopics)]
+	}
+	gone := func(name string, _ int32) bool { _, ok := q.known[name]; return !ok }
+	maps.DeleteFunc(q.needed, gone)
+	maps.DeleteFunc(q.covered, gone)
+	maps.DeleteFunc(q.swept, func(name string, _ sweep) bool { return gone(name, 0) })
 }
-
-// listsRemoved reports whether the source fills MirrorList.Stored, as every one does that can forward.
-func (c *catalog) listsRemoved() bool { return c.mirrors.Forwards }
 
 // findRemoved searches if that is due, except while producers wait for a promotion. Only a search that a command has
 // demanded can fail the round.
 func (r *runner) findRemoved(s *survey, demanded bool) error {
 	last, interval := &r.removed, searchInterval
-	if s.catalog.listsRemoved() {
-		*last = removedQueues{swept: map[string]sweep{}}
-		return r.setNeeded(nil)
+	if last.plan(r.record(), s.catalog, r.src); len(last.known) == 0 {
+		last.failure = nil
+		return nil
 	}
 	if len(last.needed) > 0 || last.failure != nil || r.src.asConsumer() {
 		interval = retryInterval
@@ -144,30 +181,51 @@ func (r *runner) findRemoved(s *survey, demanded bool) error {
 		return nil
 	}
 	var swept error
+	used := sync.OnceValue(s.offsets.queueCounts)
 	if !demanded && (last.failure == nil || due()) {
-		swept = r.sweepSome(s)
+		swept = r.sweepSome(s, used)
 	}
 	if swept == nil && !due() {
 		return nil
 	}
-	known, budget := r.knownQueues(s), probeBudget
-	if r.src.asConsumer() {
-		budget = consumerProbeBudget
-	}
-	run := int32(min(max(budget/max(len(known), 1), minUnusedRun), maxUnusedRun))
-	used := highest(s.offsets.queueCounts(), last.needed)
-	needed, err := searchQueues(known, used, run, func(keys []queueKey) ([]queueRange, error) {
-		return r.src.probe(r.ctx, keys, false)
-	})
-	if last.searchedAt, last.version, last.failure = s.began, s.catalog.version, cmp.Or(err, swept); err == nil {
-		return r.setNeeded(needed)
-	}
+	err := r.searchQuickly(used())
+	last.searchedAt, last.version, last.failure = s.began, s.catalog.version, cmp.Or(err, swept)
 	// A hosted service may always reject the number of a queue that does not exist.
 	e, answered := errors.AsType[*client.ResponseError](err)
 	if !demanded || r.src.asConsumer() && answered && e.Code != codec.RespSystemBusy {
 		return nil
 	}
 	return err
+}
+
+// searchQuickly also checks the last queue of each earlier find, but not the thousands that may lie before it.
+func (r *runner) searchQuickly(used map[string]int32) error {
+	q, budget := &r.removed, probeBudget
+	if r.src.asConsumer() {
+		budget = consumerProbeBudget
+	}
+	probe := func(keys []queueKey) ([]queueRange, error) { return r.src.probe(r.ctx, keys, false, parallelCalls) }
+	needed, err := searchQueues(q.known, used, int32(min(max(budget/len(q.known), minUnusedRun), maxUnusedRun)), probe)
+	if err != nil {
+		return err
+	}
+	var finds []queueKey
+	for name, count := range q.needed {
+		finds = append(finds, queueKey{name, count - 1})
+	}
+	ranges, err := probe(finds)
+	if err != nil {
+		return err
+	}
+	for _, find := range ranges {
+		if find.end > find.first && int(find.id) >= len(r.record().topics[find.topic].Queues) {
+			needed[find.topic] = max(needed[find.topic], find.id+1)
+		} else {
+			delete(q.swept, find.topic) // other queues may still have messages
+		}
+	}
+	q.needed = needed
+	return nil
 }
 
 // searchQueues returns removedQueues.needed for topics of which so many queues are known, and so many were seen in use.
@@ -208,9 +266,9 @@ type queueRange struct {
 }
 
 // probe reads the offsets of queues. With ifExists it first asks for each, which needs an administrator's rights.
-func (s *source) probe(ctx context.Context, keys []queueKey, ifExists bool) ([]queueRange, error) {
+func (s *source) probe(ctx context.Context, keys []queueKey, ifExists bool, atOnce int) ([]queueRange, error) {
 	ranges := make([]queueRange, len(keys))
-	return ranges, each(ctx, keys, func(i int, k queueKey) (err error) {
+	return ranges, eachAtOnce(ctx, atOnce, keys, func(i int, k queueKey) (err error) {
 		q := queueRange{queueKey: k}
 		if ifExists {
 			if exists, err := s.hasQueue(ctx, k); !exists {

@@ -1,12 +1,48 @@
 package mirror
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"skylark/broker/topic"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
+
+func TestOnlyTheOldestTopicsOfAnAllocatingSourceAreSwept(t *testing.T) {
+	rec, c := &record{topics: map[string]topicState{}}, &catalog{topics: map[string]*body.TopicConfig{}}
+	src, q, swept := &source{traits: traits{allocatesQueues: true}}, inheritRemoved(rec), map[string]bool{}
+	for i := range 300 {
+		name := fmt.Sprint("T", 999-i)
+		rec.topics[name], c.topics[name] = topicState{State: insight.Mirrored, Since: codec.PhyOffset(i)}, &body.TopicConfig{}
+		if q.noteDrained(i >= 100, true); i == 200 {
+			rec.Finished = true
+			q = inheritRemoved(rec)
+		}
+		q.plan(rec, c, src)
+		s := &survey{began: q.sweptAt.Add(sweepInterval), catalog: c}
+		for _, name := range q.dueSweeps(s) {
+			swept[name], q.swept[name], q.sweptAt = true, sweep{at: s.began}, s.began
+		}
+		require.Empty(t, q.dueFinalSweeps())
+	}
+	require.Len(t, swept, 64)
+
+	c.mirrors.Instance = "an earlier Skylark, which allocates nothing"
+	q.plan(rec, c, src)
+	require.Len(t, q.dueFinalSweeps(), 300)
+}
+
+func TestNewWaitingMessageVoidsTheFinalSweep(t *testing.T) {
+	q := inheritRemoved(&record{topics: map[string]topicState{"T": {Proven: true}}})
+	q.noteDrained(true, false)
+	require.True(t, q.proven("T"))
+	q.noteDrained(false, true)
+	require.False(t, q.proven("T"))
+}
 
 func TestSearchForRemovedQueues(t *testing.T) {
 	type queues = map[int32]queueRange

@@ -105,6 +105,9 @@ func startRunner(svc *Service, name string, d definition) *runner {
 		refused: map[string]error{}, promoting: map[string]time.Time{}, heard: svc.o.Clock.Millis(),
 		sawClosed: d.Retired, created: map[string]bool{}, heldFrom: map[int32]codec.QueueOffset{}}
 	r.ctx, r.cancel = context.WithCancel(svc.leading)
+	if d.Finished {
+		r.promotedAt = svc.o.Clock.Now().Add(-routeTime)
+	}
 	r.inheritOffsets()
 	r.done.Go(r.run)
 	if r.record().referral != nil {
@@ -178,6 +181,8 @@ func (r *runner) run() {
 			r.forOffsets, r.forProgress = nil, nil // the source may have lost what they have seen
 		} else if backOff = 0; len(r.promoting) > 0 || r.record().referral.Moving() {
 			pause = minPause
+		} else {
+			pause = r.sweepDuring(pause)
 		}
 		if !r.svc.sleep(r.ctx, pause, r.wake) {
 			return
@@ -229,7 +234,7 @@ func (r *runner) round(demanded bool) error {
 			return err
 		}
 	}
-	if err := r.findRemoved(s, demanded); err != nil {
+	if err := errors.Join(r.findRemoved(s, demanded), r.saveRemoved()); err != nil {
 		return err
 	}
 	r.compareUsers(s)

@@ -304,9 +304,13 @@ func (s *source) forbidWrites(ctx context.Context, c *body.TopicConfig) error {
 
 // each calls f for the items, several at a time, until one fails.
 func each[T any](ctx context.Context, items []T, f func(i int, item T) error) error {
+	return eachAtOnce(ctx, parallelCalls, items, f)
+}
+
+func eachAtOnce[T any](ctx context.Context, n int, items []T, f func(i int, item T) error) error {
 	g, going := errgroup.WithContext(ctx)
 	var taken atomic.Int64
-	for range min(len(items), parallelCalls) {
+	for range min(len(items), n) {
 		g.Go(func() (err error) {
 			for i := int(taken.Add(1)) - 1; i < len(items) && err == nil; i = int(taken.Add(1)) - 1 {
 				if err = going.Err(); err == nil {

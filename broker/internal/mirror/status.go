@@ -29,7 +29,8 @@ func limitWarnings(list []string) []string {
 
 // describe publishes what a survey has shown.
 func (r *runner) describe(s *survey) {
-	warnings := append(r.removedWarnings(s), r.svc.omissions(r.src, s.catalog, r.record())...)
+	warnings, unsearchable := r.removed.warnings()
+	warnings = append(warnings, r.svc.omissions(r.src, s.catalog, r.record())...)
 	if r.pops.blind != nil {
 		warnings = append(warnings, r.src.popWarning(r.pops.blind))
 	} else if s.safe == nil && !r.Paused {
@@ -71,7 +72,7 @@ func (r *runner) describe(s *survey) {
 	r.report.Warnings, r.report.Upstream = limitWarnings(warnings), s.catalog.upstream()
 	r.report.SourceBrokers, r.report.Omitted = r.src.brokerNames, omitted[:min(len(omitted), maxProblems)]
 	r.forwards.Store(s.catalog.mirrors.Forwards && r.Spec.Broker == r.svc.o.Config.Broker().BrokerName)
-	r.report.HidesPops = r.pops.blind != nil
+	r.report.HidesPops, r.report.Unsearchable = r.pops.blind != nil, unsearchable
 	r.report.HoldsOffsets = r.pops.blind != nil && s.safe == nil
 }
 

@@ -2,10 +2,10 @@ package mirror
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
+	"skylark/broker/topic"
 	"skylark/codec/body"
 )
 
@@ -18,8 +18,12 @@ const (
 	sweepInterval = time.Hour
 	// repeatPause keeps repetitions at about 100 requests a second, however often the source's topics change.
 	repeatPause = 10 * time.Second
-	// maxAllocatedTopics protects a source in service that allocates each queue of a sweep. Its other topics wait until
-	// it is drained.
+	// A final sweep asks about finalStep queues at once, which is a tenth of what RocketMQ lets wait for its admin threads.
+	// The source then rests for finalRest, so it gets at most 20,000 requests a second.
+	finalStep, finalRest = 1024, 50 * time.Millisecond
+	// finalTime is the least that a final sweep gets between two rounds, which take seconds with a distant source.
+	finalTime = 3 * time.Second
+	// maxAllocatedTopics protects a source that allocates each queue of a sweep.
 	maxAllocatedTopics = 64
 )
 
@@ -30,53 +34,92 @@ type sweep struct {
 }
 
 // unswept lists the topics that need a sweep and have had none since the start, or since the source was drained.
-func (r *runner) unswept(s *survey) []string {
-	if s.catalog.listsRemoved() || r.src.asConsumer() {
-		return nil
-	}
-	known := r.knownQueues(s)
-	maps.DeleteFunc(known, func(name string, _ int32) bool { _, ok := r.removed.swept[name]; return ok })
-	return slices.Sorted(maps.Keys(known))
+func (q *removedQueues) unswept() []string {
+	return slices.DeleteFunc(slices.Clone(q.sweepable), func(name string) bool { _, ok := q.swept[name]; return ok })
 }
 
 // dueSweeps picks the topics for a round.
-func (r *runner) dueSweeps(s *survey) []string {
-	q, names := &r.removed, r.unswept(s)
-	if len(names) > 0 && (q.drained || !r.src.traits.allocatesQueues || len(q.swept) < maxAllocatedTopics) {
+func (q *removedQueues) dueSweeps(s *survey) (names []string) {
+	if names = q.unswept(); len(names) > 0 || s.began.Sub(q.sweptAt) < repeatPause {
 		return names[:min(len(names), sweptPerRound)]
-	} else if s.began.Sub(q.sweptAt) < repeatPause {
-		return nil
 	}
-	var oldest []string
-	for name, last := range q.swept {
+	for _, name := range q.sweepable {
+		last := q.swept[name]
 		outdated := last.version != s.catalog.version || s.began.Sub(last.at) >= sweepInterval
-		if outdated && (oldest == nil || last.at.Before(q.swept[oldest[0]].at)) {
-			oldest = []string{name}
+		if outdated && (len(names) == 0 || last.at.Before(q.swept[names[0]].at)) {
+			names = []string{name}
 		}
 	}
-	return oldest
+	return names
 }
 
-// sweepSome makes the sweeps that are due. The quick search then covers the queues that they have found.
-func (r *runner) sweepSome(s *survey) error {
+// dueFinalSweeps leaves a topic out while it has a find.
+func (q *removedQueues) dueFinalSweeps() []string {
+	if !q.drained || q.allocates {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(q.sweepable), func(name string) bool { return q.proven(name) || q.needed[name] > 0 })
+}
+
+// sweepSome makes the sweeps that are due. After a failure, it also tries whether the final sweep can go on.
+func (r *runner) sweepSome(s *survey, used func() map[string]int32) error {
 	if r.Paused {
 		return nil
 	}
-	q, known, began := &r.removed, r.knownQueues(s), r.svc.o.Clock.Now()
+	q, began := &r.removed, r.svc.o.Clock.Now()
 	defer func() { q.sweepTook = r.svc.o.Clock.Now().Sub(began) }()
-	maps.DeleteFunc(q.swept, func(name string, _ sweep) bool { _, copied := known[name]; return !copied })
-	for _, name := range r.dueSweeps(s) {
-		found, err := searchQueues(map[string]int32{name: known[name]}, s.offsets.queueCounts(), sweepRun,
-			func(keys []queueKey) ([]queueRange, error) { return r.src.probe(r.ctx, keys, true) })
+	for _, name := range q.dueSweeps(s) {
+		found, err := searchQueues(map[string]int32{name: q.known[name]}, used(), sweepRun,
+			func(keys []queueKey) ([]queueRange, error) { return r.src.probe(r.ctx, keys, true, parallelCalls) })
 		if err != nil {
 			return fmt.Errorf("topic %s: %w", name, err)
 		}
-		if q.swept[name] = (sweep{s.began, s.catalog.version}); len(found) > 0 {
-			q.needed, q.searchedAt = highest(found, q.needed), time.Time{}
+		if q.swept[name], q.sweptAt = (sweep{s.began, s.catalog.version}), s.began; found[name] > q.needed[name] {
+			q.needed[name] = found[name]
 		}
-		if q.sweptAt = s.began; r.closing.Load() || r.svc.o.Clock.Now().Sub(began) >= sweepTime {
-			break
+		if r.closing.Load() || r.svc.o.Clock.Now().Sub(began) >= sweepTime {
+			return nil
 		}
 	}
+	if left := q.dueFinalSweeps(); len(left) > 0 && q.failure != nil {
+		return r.stepFinalSweep(left[0])
+	}
+	return nil
+}
+
+// sweepDuring spends the pause between two rounds on the final sweep, and returns what is left of it.
+func (r *runner) sweepDuring(pause time.Duration) time.Duration {
+	q, now := &r.removed, r.svc.o.Clock.Now
+	began := now()
+	for now().Sub(began) < max(pause, finalTime) && len(r.wake) == 0 && q.failure == nil && r.located.Load() != nil {
+		left := q.dueFinalSweeps()
+		if len(left) == 0 || len(q.unswept()) > 0 || r.Paused || r.closing.Load() || r.producersWait() || r.record().ended() {
+			break
+		}
+		q.failure = r.stepFinalSweep(left[0])
+		r.svc.sleep(r.ctx, finalRest, nil)
+	}
+	return max(pause-now().Sub(began), 0)
+}
+
+// stepFinalSweep goes downwards, so that its first find says how many queues the topic needs.
+func (r *runner) stepFinalSweep(name string) error {
+	q, copied := &r.removed, int32(len(r.record().topics[name].Queues))
+	end := topic.MaxQueueNums - q.covered[name]
+	var keys []queueKey
+	for id := max(end-finalStep, copied); id < end; id++ {
+		keys = append(keys, queueKey{name, id})
+	}
+	ranges, err := r.src.probe(r.ctx, keys, true, finalStep)
+	if err != nil {
+		return fmt.Errorf("topic %s: %w", name, err)
+	}
+	for _, find := range slices.Backward(ranges) {
+		if find.end > find.first {
+			q.needed[name] = find.id + 1
+			return nil
+		}
+	}
+	q.covered[name] = min(q.covered[name]+finalStep, topic.MaxQueueNums)
 	return nil
 }

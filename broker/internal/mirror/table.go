@@ -34,6 +34,8 @@ type definition struct {
 	Covered []string `json:"covered,omitempty"`
 	// Retired says that the source's broker takes no sends, and that all of it was copied.
 	Retired bool `json:"retired,omitempty"`
+	// Unproven counts the topics of a retired source whose final sweep has not ended.
+	Unproven int `json:"unproven,omitempty"`
 	// Finished says that nothing waited at the source at the last look.
 	Finished      bool  `json:"finished,omitempty"`
 	AckWaitMillis int64 `json:"ackWaitMillis,omitempty"` // of the switch
@@ -71,6 +73,8 @@ type topicState struct {
 	Skipped int64 `json:"skipped,omitempty"`
 	// Needed is the number of queues up to the last removed one in which the source has messages, or 0.
 	Needed int32 `json:"needed,omitempty"`
+	// Proven says that the final sweep has found no removed queue with messages.
+	Proven bool `json:"proven,omitempty"`
 	// ForcedAt is the end of the log when a forced promotion began.
 	ForcedAt codec.PhyOffset `json:"forcedAt,omitempty"`
 }

@@ -187,8 +187,10 @@ type Mirror struct {
 	CompleteUntil int64 `json:"completeUntil,omitempty"`
 	// Retired means that the source's broker takes no sends, and that all of it is copied.
 	Retired bool `json:"retired,omitempty"`
-	// Unproven takes the place of SourceIdle if the source hides some of its waiting messages.
+	// Unproven takes the place of SourceIdle if the source may hide waiting messages or removed queues.
 	Unproven bool `json:"unproven,omitempty"`
+	// Unsearchable counts the topics whose search for removed queues cannot go on. Warnings say why.
+	Unsearchable int `json:"unsearchable,omitempty"`
 	// Copied counts messages since this master began.
 	Copied int64 `json:"copied"`
 	// Waiting counts delayed messages and open transactions at the source, once all topics are promoted.

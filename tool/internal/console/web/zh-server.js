@@ -202,7 +202,7 @@ export default {
   "wait until clients have the new routes": '等待客户端获取新路由',
   "fence the source": '停止源集群的收发',
   "switch the routes": '切换路由',
-  "The source hides its waiting messages. Keep it running until the longest delay is over.": '源集群不公开等待中的消息。请让它运行到最长的延迟结束。',
+  "The source may still have waiting messages or removed queues. Keep it running, and read the warnings.": '源集群可能仍有等待中的消息或被移除的队列。请让它继续运行，并阅读警告。',
   "{} cannot mirror; the target must be a current Skylark": '{} 不支持镜像；目标必须是当前版本的 Skylark',
   "--from must name the source's name servers, as HOST:PORT;HOST:PORT": '请填写源集群的 NameServer，格式为 HOST:PORT;HOST:PORT',
   "pop-hold {} is not a time such as 15m": 'pop-hold {} 应为 15m 这样的时长',
