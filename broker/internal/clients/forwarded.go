@@ -3,11 +3,16 @@ package clients
 import (
 	"skylark/broker/conn"
 	"skylark/codec"
+	"skylark/internal/clock"
 	"skylark/reactor"
 )
 
-// IsStarting reports whether a pull is the first of a broadcasting push consumer in a queue. It must not be forwarded, because
-// the master can ask when the consumer started only on a connection of its own.
+// lapseMillis without a pull to forward shows that the next one belongs to another change of master.
+const lapseMillis = 60_000
+
+// IsStarting reports whether a pull is the first of a broadcasting push consumer in a queue. It should not be forwarded,
+// because the master can ask when the consumer started only on a connection of its own. A client that has found no new
+// route in HeartbeatWaitMillis is better served without that.
 func (svc *Service) IsStarting(h *codec.PullMessageHeader, from reactor.Conn) bool {
 	members, s := svc.members.Lookup(h.ConsumerGroup), SessionOf(from)
 	if members == nil || s == nil || !members.Broadcasting() || !members.Pushes() || h.Physical ||
@@ -15,7 +20,17 @@ func (svc *Service) IsStarting(h *codec.PullMessageHeader, from reactor.Conn) bo
 		return false
 	}
 	_, first := s.starts().First(string(h.ConsumerGroup), string(h.Topic), h.QueueID, h.QueueOffset)
-	return first
+	if !first {
+		return false
+	}
+	now, until := clock.Steady(svc.o.Clock), &s.starts().keptUntil
+	if last := until.Load(); last == 0 || now-last > lapseMillis {
+		until.Store(now + HeartbeatWaitMillis)
+	} else if now >= last {
+		until.Store(now)
+		return false
+	}
+	return true
 }
 
 // DescribeMember returns what a former master adds to a pull that it forwards. Either may be empty.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"skylark/broker/broadcast"
 	"skylark/codec"
@@ -19,6 +20,7 @@ type Starts struct {
 	begun      map[groupQueue]bool      // the queues that a broadcasting consumer has pulled
 	recorded   map[groupQueue]bool
 	returns    map[returnKey]Return
+	keptUntil  atomic.Int64 // steady ms; see IsStarting
 }
 
 const maxStarts = 2 * broadcast.MaxQueues

@@ -3,11 +3,11 @@ package consume
 import (
 	"net/netip"
 
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/resets"
 	"skylark/broker/pop"
 	"skylark/codec"
-	"skylark/reactor"
 )
 
 // ErrOffsetReset means that a commit was ignored because an operator has reset the offset. Clients treat it as success.
@@ -47,11 +47,12 @@ func (svc *Service) hasReset(topic, group string, id int32, client func() resets
 func anyone() resets.Client { return resets.Client{} }
 
 // undoesReset reports whether a commit comes from a consumer that may not have heard of a reset.
-func (svc *Service) undoesReset(c reactor.Conn, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) bool {
+func (svc *Service) undoesReset(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) bool {
 	return svc.owesResets(h.ConsumerGroup) && svc.o.Config.Broker().UseServerSideResetOffset &&
 		svc.hasReset(h.Topic, h.ConsumerGroup, h.QueueID, func() resets.Client {
 			members := svc.o.Consumers.Get(h.ConsumerGroup)
-			return resets.Client{Remote: c.RemoteAddr(), Tool: !oneway && (members == nil || !members.Has(c))}
+			return resets.Client{Remote: c.RemoteAddr(), Forwarded: c.Forwarded != 0,
+				Tool: !oneway && (members == nil || !members.Has(c.Conn))}
 		})
 }
 
@@ -66,7 +67,7 @@ func (q *Pull) takeReset() (codec.QueueOffset, bool) {
 
 // sender knows the client from its heartbeat, or from a former master, which names those that broadcast.
 func (q *Pull) sender() resets.Client {
-	c := resets.Client{Remote: q.Conn.RemoteAddr()}
+	c := resets.Client{Remote: q.Conn.RemoteAddr(), Forwarded: q.Forwarded != 0}
 	if id := q.Header.ProxyForwardClientID; len(id) > 0 {
 		c.ID, c.Broadcasts = string(id[:min(len(id), maxClientIDBytes)]), true
 	} else if members := q.svc.o.Consumers.Get(q.group.Name); members != nil {

@@ -196,7 +196,7 @@ func (svc *Service) noteQuery(c clients.Peer, group, topic string, id int32, cha
 
 // CheckCommit refuses a consumer's stale offset. A tool's is taken: it neither pulls, nor joins, nor commits one-way.
 func (svc *Service) CheckCommit(c clients.Peer, h *codec.UpdateConsumerOffsetRequestHeader, oneway bool) error {
-	if svc.undoesReset(c.Conn, h, oneway) {
+	if svc.undoesReset(c, h, oneway) {
 		return ErrOffsetReset
 	}
 	deleted, group := svc.deletionOf(h.Topic), h.ConsumerGroup

@@ -51,6 +51,8 @@ type Client struct {
 	// ID is empty until its heartbeat has come.
 	ID         string
 	Broadcasts bool
+	// Forwarded says that its heartbeats go to a former master.
+	Forwarded bool
 	// Tool marks a commit that seems to come from no consumer.
 	Tool   bool
 	Remote netip.AddrPort
@@ -182,7 +184,8 @@ func (t *Table) find(q pop.GroupQueue, c Client) (reader, *reset) {
 func (t *Table) enroll(who reader, from codec.QueueOffset) {
 	late := reader{who.GroupQueue, latecomers}
 	r, own := t.pending[late], t.pending[who]
-	if r == nil || !t.counts(late, r) || own != nil && own.Millis == r.Millis && own.At == r.At || len(t.pending) >= maxPending {
+	if r == nil || !t.counts(late, r) || own != nil && own.Millis == r.Millis && own.At == r.At ||
+		len(t.pending) >= maxPending {
 		return
 	}
 	t.set(who, &reset{At: r.At, Millis: r.Millis, Heard: from <= r.At, since: clock.Steady(t.clock)})
@@ -206,7 +209,7 @@ func (t *Table) Has(q pop.GroupQueue, c Client) bool {
 }
 
 func (r *reset) tellsAgain(c Client) bool {
-	return r.tells == 0 || r.tells < maxTells && !c.Tool && (!r.anonymous || r.told != c.Remote)
+	return r.tells == 0 || r.tells < maxTells && !c.Tool && (!r.anonymous || c.Forwarded || r.told != c.Remote)
 }
 
 // Take returns the offset to which a pull must be moved, and takes the mark. A reset is over when its reader pulls at the

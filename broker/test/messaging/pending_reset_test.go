@@ -123,3 +123,16 @@ func TestResetReachesABroadcasterOnce(t *testing.T) {
 		require.Equal(t, AllFive, append(early, reconnected.BroadcastAs(t, "a").ReadFrom(5)...))
 	})
 }
+
+func TestFormerMasterForwardsAResetUntilItIsHeard(t *testing.T) {
+	g, a, _, c := StartQuorum(t, "")
+	a.SendN("T", 0, 5)
+	member := a.Dial()
+	member.Beat("a", Consumer(t, "g", 1, "T *"))
+	_, err := g.HandOver(3)
+	require.NoError(t, err)
+	g.InSync(c, 3)
+	rewind(c)
+	require.Equal(t, codec.RespPullOffsetMoved, member.Do(LitePull(0, 5)).Code)
+	require.Equal(t, append([]string{"first"}, AllFive...), member.ReadFrom(5))
+}

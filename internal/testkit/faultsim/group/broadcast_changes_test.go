@@ -108,3 +108,21 @@ func TestBroadcasterKeepsItsStartThroughItsFirstPull(t *testing.T) {
 		})
 	}
 }
+
+func TestBroadcasterThatGetsNoNewRouteIsForwardedInTheEnd(t *testing.T) {
+	broadcastRun(t, func(a *audience, master *machine) *machine {
+		next, b := a.mustHandOver(master), a.members[0]
+		a.publish(next, 0)
+		b.client.Drop(master.addr())
+		for _, want := range []bool{false, false, true} {
+			b.master = master
+			b.beat()
+			b.master = master
+			if answer := b.pull(0, 1); succeeded(answer) != want {
+				a.fatalf("wrong answer: the former master says %s", outcome(answer))
+			}
+			elapse(beatInterval)
+		}
+		return next
+	})
+}
