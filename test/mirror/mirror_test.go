@@ -200,6 +200,7 @@ func (s *scenario) move(whileCopying, whileDraining func()) {
 	status := p.next("status")
 	s.awaitState(status, "draining")
 	s.source.answerChecks()
+	s.target.awaitSearch("move")
 	s.awaitState(status, "finished")
 	delivered := s.source.texts(t, "Later") // a failover there may repeat a timer; the mirror must not
 	require.ElementsMatch(t, want, slices.Compact(slices.Sorted(slices.Values(delivered))))

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -250,4 +251,18 @@ func (s *site) offset(t require.TestingT, group, topic string, queue int32) code
 	at, err := s.Client.ConsumerOffset(s.Context(), s.master(), group, topic, queue)
 	require.NoError(t, err)
 	return at
+}
+
+// awaitSearch gives a mirror the usual timeout to drain, and then for each topic of its final search for removed queues.
+func (s *site) awaitSearch(mirror string) {
+	status := "mirror status " + mirror
+	s.AwaitAdmin(status, "state: +(finished|unproven)")
+	left := func() string { return regexp.MustCompile(`\d+ topics left`).FindString(s.Admin(status)) }
+	for before := left(); before != ""; before = left() {
+		eventually(s, "one more topic is searched", func(c *assert.CollectT) {
+			out, err := s.TryAdmin(status)
+			require.NoError(c, err)
+			require.NotContains(c, out, before)
+		})
+	}
 }

@@ -118,22 +118,6 @@ type move struct {
 	lanes map[string]*lane // by topic/number
 }
 
-// awaitFinished gives the final search for removed queues the usual timeout for each of its topics.
-func (m *move) awaitFinished() {
-	m.target.AwaitAdmin("mirror status m", "state: +(finished|unproven)")
-	left := func() string {
-		return regexp.MustCompile(`\d+ topics left`).FindString(m.target.Admin("mirror status m"))
-	}
-	for before := left(); before != ""; before = left() {
-		eventually(m.t, "one more topic is searched", func(c *assert.CollectT) {
-			out, err := m.target.TryAdmin("mirror status m")
-			require.NoError(c, err)
-			require.NotContains(c, out, before)
-		})
-	}
-	m.target.AwaitAdmin("mirror status m", "state: +finished")
-}
-
 // lane is what the applications have printed of one sender; see Lanes.java.
 type lane struct {
 	sent              []string // number/attempt
@@ -270,7 +254,8 @@ func (m *move) run(flags, clientVersion string, paths ...string) {
 	m.eachLane(func(_ string, l *lane) { l.sends.longest, l.deliveries.longest, l.failures = 0, 0, 0 })
 	t.Log(m.target.Admin("mirror promote m")) // it would ask if it took a client for a straggler
 	m.awaitDelivery("after the switch")
-	m.awaitFinished()
+	m.target.awaitSearch("m")
+	m.target.AwaitAdmin("mirror status m", "state: +finished")
 	m.target.Admin("mirror delete m")
 	m.source.destroy()
 	m.awaitDelivery("without the source")
