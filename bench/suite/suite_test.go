@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -125,7 +126,14 @@ func TestEvict(t *testing.T) {
 	}
 	require.NoError(t, err)
 	require.EqualValues(t, 1<<20, e.bytes)
-	require.LessOrEqual(t, e.percent(), 100.0)
+	const tmpfs = 0x01021994 // its pages have nowhere to go
+	var fs syscall.Statfs_t
+	require.NoError(t, syscall.Statfs(dir, &fs))
+	if fs.Type == tmpfs {
+		require.Equal(t, e.bytes, e.resident)
+	} else {
+		require.Less(t, e.resident, e.bytes/2)
+	}
 	_, err = evictDir(filepath.Join(dir, "none"), 0)
 	require.ErrorContains(t, err, "no files")
 }
