@@ -2,7 +2,7 @@ package forward
 
 import (
 	"skylark/client"
-	"skylark/codec"
+	"skylark/internal/protocol"
 )
 
 // maxPopLinks bounds the connections for pops. Further consumers share that of the other requests.
@@ -20,7 +20,7 @@ type popLink struct {
 
 // lendLink gives a pop the link of its connection; mu is held.
 func (g *Gate) lendLink(t *taken) {
-	if g.o.PopLinks == nil || t.d.Oneway || t.cmd.Code != codec.ReqPopMessage && t.cmd.Code != codec.ReqPopLiteMessage {
+	if g.o.PopLinks == nil || t.d.Oneway || !protocol.Is(t.cmd.Code, protocol.Hides) {
 		return
 	}
 	link, last := g.busyLinks[t.d.Conn.ID()], len(g.idleLinks)-1

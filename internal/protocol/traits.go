@@ -5,13 +5,14 @@ package protocol
 import "skylark/codec"
 
 // Trait is a set of properties of a request code.
-type Trait uint8
+type Trait uint16
 
 // The traits. The rights that a request needs are in access.ClientNeed.
 const (
 	Send        Trait = 1 << iota // stores a producer's messages
 	Pull                          // reads from a queue offset that the client gives
 	Pop                           // uses the state of POP, which a slave has only while it acts as master
+	Hides                         // makes the messages that it returns invisible
 	MasterOnly                    // no slave serves it
 	LongPoll                      // may wait for messages
 	Forwarded                     // a former master passes it on to the new one
@@ -28,7 +29,9 @@ func traits(code int) Trait {
 		return Send | Forwarded | Counted
 	case codec.ReqPullMessage, codec.ReqLitePullMessage:
 		return Pull | Forwarded | Counted | LongPoll | QueueOffset
-	case codec.ReqPopMessage, codec.ReqPopLiteMessage, codec.ReqNotification:
+	case codec.ReqPopMessage, codec.ReqPopLiteMessage:
+		return Pop | Hides | Forwarded | Counted | LongPoll
+	case codec.ReqNotification:
 		return Pop | Forwarded | Counted | LongPoll
 	case codec.ReqAckMessage, codec.ReqBatchAckMessage, codec.ReqChangeMessageInvisibleTime, codec.ReqPollingInfo:
 		return Pop | Forwarded

@@ -18,6 +18,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/protocol"
 	"skylark/internal/shared/access"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/remote"
@@ -252,7 +253,7 @@ func (b *Backend) call(ctx context.Context, via *client.Client, c *backend.Call,
 	if err != nil {
 		return nil, err
 	}
-	if (req.Code == codec.ReqPopMessage || req.Code == codec.ReqPopLiteMessage) && b.cluster.IsFormerName(broker) {
+	if protocol.Is(req.Code, protocol.Hides) && b.cluster.IsFormerName(broker) {
 		return nil, backend.Errorf(codec.RespBrokerNotExist, "the queues of %s have moved to a broker of another name", broker)
 	}
 	caller := access.CallerOf(c.Principal)
