@@ -25,3 +25,20 @@ func TestFullSlaveRefusesOnlyProducersThatDependOnIt(t *testing.T) {
 		})
 	}
 }
+
+func TestSlavesNeeded(t *testing.T) {
+	const wholeSet = controllerMode + "totalReplicas=3\nallAckInSyncStateSet=true\n"
+	for conf, want := range map[string]int{
+		controllerMode: 0,
+		controllerMode + "totalReplicas=3\ninSyncReplicas=3": 2,
+		wholeSet + "inSyncReplicas=3":                        0,
+		wholeSet + "minInSyncReplicas=2":                     1,
+		quorumOf + "3":                                       1,
+		quorumOf + "4":                                       2,
+		quorumOf + "5":                                       2,
+	} {
+		servicetest.Run(t, conf, func(t *testing.T, e *servicetest.Env) {
+			require.Equal(t, want, newNode(t, e).slavesNeeded(), conf)
+		})
+	}
+}

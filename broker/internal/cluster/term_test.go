@@ -28,3 +28,34 @@ func TestTermEndsEachPartOnceInReverseOrder(t *testing.T) {
 		require.Nil(t, node.term.Load())
 	})
 }
+
+func TestTermRunsItsPartsUntilTheMasterIsDeposed(t *testing.T) {
+	servicetest.Run(t, controllerMode, func(t *testing.T, e *servicetest.Env) {
+		r := newReplica(t, e, nil)
+		for _, epoch := range []int32{1, 3} { // the second election continues the term
+			require.NoError(t, r.elect(t, epoch))
+			require.Equal(t, []string{"+engines", "+mirrors"}, r.parts.events)
+			require.True(t, r.o.State.Leading())
+			require.False(t, r.Gate().On())
+			require.EqualValues(t, epoch, e.Topics.DataVersion().StateVersion)
+		}
+		r.depose(t, 5, peerAddr)
+		require.Equal(t, []string{"+engines", "+mirrors", "-mirrors", "-engines"}, r.parts.events)
+		require.False(t, r.o.State.Leading())
+	})
+}
+
+func TestFailedTakeoverStartsNothingAndHoldsNoRequests(t *testing.T) {
+	servicetest.Run(t, controllerMode, func(t *testing.T, e *servicetest.Env) {
+		r := newReplica(t, e, nil)
+		r.parts.renewErr = errors.New("unreadable")
+		require.ErrorIs(t, r.elect(t, 1), r.parts.renewErr)
+		require.Error(t, r.Leads())
+		require.False(t, r.Gate().On())
+		require.Empty(t, r.parts.events)
+
+		r.parts.renewErr = nil
+		require.NoError(t, r.elect(t, 1))
+		require.Equal(t, []string{"+engines", "+mirrors"}, r.parts.events)
+	})
+}

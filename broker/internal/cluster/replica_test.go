@@ -1,0 +1,138 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"net"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"skylark/broker/internal/delivery"
+	"skylark/broker/internal/escape"
+	"skylark/broker/internal/horizon"
+	"skylark/broker/internal/produce"
+	"skylark/broker/internal/receive"
+	"skylark/broker/internal/servicetest"
+	"skylark/broker/internal/state"
+	"skylark/broker/replicas"
+	"skylark/client"
+	"skylark/codec"
+	"skylark/codec/body"
+	"skylark/internal/shared/access"
+	"skylark/internal/tablelog"
+)
+
+const (
+	fixedSlave = "brokerRole=SLAVE\nbrokerId=1\n"
+	ownGroup   = "DefaultCluster#a"
+	peerAddr   = "m:1"
+)
+
+// peer plays the broker at every address. It has the body for each request that it supports.
+type peer map[int]string
+
+func (p peer) serve(_ string, req, resp *codec.Command) {
+	text, known := p[int(req.Code)]
+	if resp.Body = []byte(text); !known {
+		resp.Code = codec.RespRequestCodeNotSupported
+	}
+}
+
+// replica is a Node that has not been started, with real services. The test plays the controllers.
+type replica struct {
+	*Node
+	parts *parts
+}
+
+// parts records the starts and stops of the real delivery engines, and stands in for the mirrors.
+type parts struct {
+	*delivery.Service
+	events   []string
+	renewErr error
+}
+
+func (p *parts) Start() { p.events = append(p.events, "+mirrors") }
+
+func (p *parts) Stop() { p.events = append(p.events, "-mirrors") }
+
+func (p *parts) Promote() error {
+	p.events = append(p.events, "+engines")
+	return p.Service.Promote()
+}
+
+func (p *parts) Demote() error {
+	p.events = append(p.events, "-engines")
+	return p.Service.Demote()
+}
+
+func (p *parts) RenewTransactions() error {
+	return errors.Join(p.renewErr, p.Service.RenewTransactions())
+}
+
+func openState(t *testing.T, e *servicetest.Env) *state.Log {
+	log := state.New(state.Options{FS: e.FS, Clock: e.Clock, Log: e.Log, Store: e.Store, ConfigDir: "/s/config",
+		Elected: e.Config.Broker().EnableControllerMode, StoreHost: e.Self.StoreHost,
+		MaxBodyBytes: func() int { return 1 << 16 }})
+	var tables state.Tables
+	for id := range tables {
+		tables[id] = &tablelog.Small{Changed: new(tablelog.Signal), All: func() tablelog.Entries { return nil },
+			Set: func(tablelog.Entries) error { return nil }}
+	}
+	tables[state.Topics] = e.Topics.Shared()
+	require.NoError(t, log.Open(tables, state.Origin{}))
+	e.Tasks.Go(func() { log.Write(e.Tasks.Stopping()) })
+	return log
+}
+
+func newReplica(t *testing.T, e *servicetest.Env, other peer) replica {
+	require.NoError(t, e.Delivery.Demote()) // an Env begins with running engines
+	users, err := access.New(access.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, IsSlave: e.Self.IsSlave})
+	require.NoError(t, err)
+	horizons, err := horizon.Load(horizon.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Topics: e.Topics})
+	require.NoError(t, err)
+	require.NoError(t, horizons.Attach(e.Store))
+	log, watched := openState(t, e), &parts{Service: e.Delivery}
+	pops := receive.New(receive.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,
+		Self: e.Self, Tasks: e.Tasks, Store: e.Store, Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets,
+		Durable: e.Durable, Delivery: e.Delivery, Escape: &escape.Bridge{}, HasReplicas: log.Logging})
+	offline := client.DialerFunc(func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed })
+	node, err := New(Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log, Self: e.Self,
+		Tasks: e.Tasks, Store: e.Store, State: log, Access: users, Registrar: e.Registrar(other.serve),
+		Net:    Network{Dialer: offline, HADialer: offline, InFlight: e.InFlight},
+		Tables: Tables{Statics: e.Statics, Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets, Modes: e.Modes},
+		Services: Services{Delivery: watched, Mirrors: watched, Receive: pops, Horizons: horizons, WakePolls: func() {},
+			Produce:          produce.New(produce.Options{Config: e.Config}),
+			RestartConsumers: func(func(string) (*body.TopicRouteData, error)) {},
+			InheritDeletions: func() func() error { return func() error { return nil } }}})
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		node.StopRoleChanges()
+		node.StopHandover()
+		pops.Engine().Close()
+		require.NoError(t, node.Close())
+	})
+	return replica{node, watched}
+}
+
+// elect makes the replica master, and the only member of the SyncStateSet.
+func (r replica) elect(t *testing.T, epoch int32) error {
+	defer synctest.Wait()
+	return r.takeRole(t.Context(), 1,
+		&replicas.Role{Master: true, MasterID: 1, Epoch: epoch, SyncStateSet: []int64{1}, SyncStateSetEpoch: epoch})
+}
+
+// depose makes it a slave of the broker at addr.
+func (r replica) depose(t *testing.T, epoch int32, addr string) {
+	require.NoError(t, r.takeRole(t.Context(), 1, &replicas.Role{MasterID: 2, MasterAddress: addr, Epoch: epoch}))
+	synctest.Wait()
+}
+
+// snapshot has a master put its tables into the log, as an empty slave does.
+func (r replica) snapshot(t *testing.T, e *servicetest.Env) {
+	_, err := r.ServeFollowState(e.Connect(), &FollowStateHeader{Group: ownGroup})
+	require.NoError(t, err)
+	e.Count(codec.StateTopic, 0)
+	require.True(t, r.o.State.Status().Complete)
+}
