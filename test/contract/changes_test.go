@@ -51,6 +51,9 @@ func (c *cell) finishChange() {
 		if c.filter = "*"; c.removedQueues > 0 {
 			c.removedQueues = 0
 			c.createTopic()
+			if s, ok := c.consumer.(*sdk); ok && c.kind.ordered {
+				s.awaitAllQueues()
+			}
 		}
 		c.sendSome()
 		c.drain()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -39,6 +40,18 @@ func (s *sdk) connect() {
 					Group: &v2.Resource{Name: s.group}, LiteTopicSet: liteTopics()})))
 		}
 	}
+}
+
+// awaitAllQueues waits until the proxy knows the added queues. That moves keys, whose new messages would overtake open ones.
+func (s *sdk) awaitAllQueues() {
+	await(s.t, "the name server has all queues", true, func() bool {
+		return strings.Contains(s.route(), fmt.Sprint(`"writeQueueNums":`, queues))
+	})
+	await(s.t, "the number of queues at the proxy", queues, func() int {
+		route, err := s.clients["a"].Route(s.t.Context())
+		require.NoError(s.t, err)
+		return len(route)
+	})
 }
 
 func (s *sdk) send(list []*message) {

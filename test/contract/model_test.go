@@ -170,8 +170,8 @@ func (c *cell) receive(most int) []delivery {
 		require.True(c.t, m.open() && !m.held, "it comes again: %+v", *m)
 		require.Equal(c.t, max(m.failed, min(m.failed+m.skipped, maxRetries-1))+1, d.attempt, "the attempt of %+v", *m)
 		for _, earlier := range c.messages[:m.id] {
-			require.False(c.t, c.kind.ordered && earlier.key == m.key && earlier.open() && !seen[earlier], "%+v overtakes %+v",
-				*m, *earlier)
+			require.False(c.t, c.kind.ordered && earlier.key == m.key && earlier.open() && !seen[earlier],
+				"%+v in queue %s overtakes %+v", *m, d.queue, *earlier)
 		}
 		m.held, seen[m] = true, true
 	}

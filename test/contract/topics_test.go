@@ -92,12 +92,17 @@ func (c *cell) createTopic() {
 
 func (c *cell) awaitRoute() {
 	await(c.t, "the number of brokers in the route", len(c.brokers()), func() int {
-		req := codec.NewRequest(codec.ReqGetRouteInfoByTopic)
-		req.Set("topic", c.topic)
-		resp, err := c.sys.client.Call(c.t.Context(), c.sys.namesrv, req)
-		require.NoError(c.t, err)
-		return strings.Count(string(resp.Body), "readQueueNums")
+		return strings.Count(c.route(), "readQueueNums")
 	})
+}
+
+// route returns the name server's answer.
+func (c *cell) route() string {
+	req := codec.NewRequest(codec.ReqGetRouteInfoByTopic)
+	req.Set("topic", c.topic)
+	resp, err := c.sys.client.Call(c.t.Context(), c.sys.namesrv, req)
+	require.NoError(c.t, err)
+	return string(resp.Body)
 }
 
 // updateGroup creates the group, or changes its number of retry queues.
