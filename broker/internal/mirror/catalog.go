@@ -165,7 +165,7 @@ func (s *source) offsets(ctx context.Context) (offsetTable, error) {
 
 // queues returns how many queues of a topic to copy. That includes removed ones, which the mirror may never have seen.
 func (c *catalog) queues(topic string, t topicState) int32 {
-	if !t.exact() {
+	if !t.exact() && t.State != insight.Following {
 		return c.topics[topic].ReadQueueNums
 	}
 	return max(c.topics[topic].ReadQueueNums, c.mirrors.Stored[topic])

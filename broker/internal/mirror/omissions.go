@@ -42,11 +42,16 @@ func (s *source) blindSpots(c *catalog) (warnings []string) {
 	return warnings
 }
 
+// covers reports whether a topic belongs to the mirror, or has the retries or dead letters of one that does.
+func (s *source) covers(rec *record, name string) bool {
+	return s.wants(name) || rec.topics[name].State == insight.Following
+}
+
 // omissions warns of all that a mirror leaves at the source, although nothing was refused.
 func (svc *Service) omissions(src *source, c *catalog, rec *record) (warnings []string) {
 	for name, t := range c.topics {
 		switch _, known := rec.topics[name]; {
-		case !src.wants(name), c.static[name] != nil:
+		case !src.covers(rec, name), c.static[name] != nil:
 		case rec.Closed && !known:
 			warnings = append(warnings, warning(name, errors.New("the mirror was promoted without it")))
 		case t.WriteQueueNums > t.ReadQueueNums:
@@ -108,7 +113,8 @@ func (r *runner) omitted(c *catalog) []string {
 		}
 	}
 	for name, t := range c.topics {
-		if _, known := rec.topics[name]; r.src.wants(name) && (rec.Closed && !known || t.WriteQueueNums > t.ReadQueueNums) {
+		if _, known := rec.topics[name]; r.src.covers(rec, name) &&
+			(rec.Closed && !known || t.WriteQueueNums > t.ReadQueueNums) {
 			names = append(names, name)
 		}
 	}

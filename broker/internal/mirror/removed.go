@@ -15,11 +15,12 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
 // RocketMQ and earlier releases neither list nor serve the queues that were removed from a topic, but they tell the offsets
 // of any queue. So a mirror searches for those that it has never seen, and reports them. A quick search looks a
-// short way past the queues of all topics at once. A sweep, in sweep.go, looks far past those of one topic. The
+// short way past the queues of all ordinary topics. A sweep, in sweep.go, looks far past those of one topic. The
 // final sweep, of a drained source, covers every queue number, and only that is a proof.
 
 const (
@@ -42,7 +43,9 @@ type removedQueues struct {
 	drained bool // see noteDrained
 	// known has the number of queues of each topic that may have hidden ones, as of this round.
 	known map[string]int32
-	// sweepable are those of them that the source can bear a sweep of, and allocates says that it cannot bear a final one.
+	// quick is known without the retry and dead-letter topics, whose number would make a promotion slow. Sweeps cover them.
+	quick map[string]int32
+	// sweepable are the known topics that the source can bear a sweep of, and allocates says that it cannot bear a final one.
 	sweepable []string
 	allocates bool
 	swept     map[string]sweep // the last one of each topic
@@ -105,6 +108,11 @@ func (q *removedQueues) warnings() (list []string, unsearchable int) {
 		warn("keep the source until its removed queues can be checked for messages: %v", q.failure)
 		return list, len(q.known)
 	}
+	const advice = "if a topic ever had more queues, give it that many read queues at the source"
+	if n := q.unproven(); q.drained && len(q.sweepable) == 0 && n > 0 {
+		warn("%d topics cannot be searched for all removed queues with --groups; "+advice, n)
+		return list, n
+	}
 	if q.allocates && q.drained {
 		unsearchable = q.unproven()
 	} else if q.allocates {
@@ -112,7 +120,7 @@ func (q *removedQueues) warnings() (list []string, unsearchable int) {
 	}
 	if unsearchable > 0 {
 		warn("%d topics cannot be searched for all removed queues, because the source keeps its queues in RocksDB or hides "+
-			"its settings; if a topic ever had more queues, give it that many read queues at the source", unsearchable)
+			"its settings; "+advice, unsearchable)
 	}
 	if n := len(q.unswept()); n > 0 {
 		warn("%d topics are still to be searched for removed queues", n)
@@ -143,15 +151,24 @@ func (q *removedQueues) noneFound(retired bool) bool {
 
 // plan chooses the topics for a round. Every source that can forward lists its removed queues, and needs no search.
 func (q *removedQueues) plan(rec *record, c *catalog, src *source) {
-	q.known, q.sweepable = map[string]int32{}, nil
+	q.known, q.quick, q.sweepable = map[string]int32{}, map[string]int32{}, nil
 	for name, t := range rec.topics {
-		if theirs := c.topics[name]; theirs != nil && t.ordinary() && t.copies() && !c.mirrors.Forwards {
+		if theirs := c.topics[name]; theirs != nil && t.State != insight.Held && t.copies() && !c.mirrors.Forwards {
 			q.known[name] = max(theirs.ReadQueueNums, theirs.WriteQueueNums, int32(len(t.Queues)))
+			if t.ordinary() {
+				q.quick[name] = q.known[name]
+			}
 		}
 	}
-	if !src.asConsumer() { // the oldest first, so that new topics do not change the choice
+	rank := func(name string) int {
+		if rec.topics[name].ordinary() {
+			return 0
+		}
+		return 1
+	}
+	if !src.asConsumer() { // ordinary topics first, and the oldest first, so that new topics seldom change the choice
 		q.sweepable = slices.SortedFunc(maps.Keys(q.known), func(a, b string) int {
-			return cmp.Or(cmp.Compare(rec.topics[a].Since, rec.topics[b].Since), cmp.Compare(a, b))
+			return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(rec.topics[a].Since, rec.topics[b].Since), cmp.Compare(a, b))
 		})
 	}
 	if q.allocates = src.traits.allocatesQueues && c.mirrors.Instance == ""; q.allocates {
@@ -205,7 +222,7 @@ func (r *runner) searchQuickly(used map[string]int32) error {
 		budget = consumerProbeBudget
 	}
 	probe := func(keys []queueKey) ([]queueRange, error) { return r.src.probe(r.ctx, keys, false, parallelCalls) }
-	needed, err := searchQueues(q.known, used, int32(min(max(budget/len(q.known), minUnusedRun), maxUnusedRun)), probe)
+	needed, err := searchQueues(q.quick, used, int32(min(max(budget/max(len(q.quick), 1), minUnusedRun), maxUnusedRun)), probe)
 	if err != nil {
 		return err
 	}

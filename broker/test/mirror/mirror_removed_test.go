@@ -209,3 +209,72 @@ func TestRocketMQIsSeldomAskedForItsRuntimeInformation(t *testing.T) {
 		require.Equal(t, 2, asked.count(codec.ReqGetBrokerRuntimeInfo)-infos)
 	})
 }
+
+// withRemovedQueue leaves a message in one removed queue of a retry topic, and then of a dead-letter topic.
+func withRemovedQueue(t *testing.T, id int32, test func(t *testing.T, source, target *Site, name string)) {
+	for _, name := range []string{codec.RetryTopic("g"), codec.DLQTopic("g")} {
+		TwoSites(t, "", func(t *testing.T, source, target *Site) {
+			source.CreateTopic(name, id+1, 6)
+			source.MustSend(name, int(id), "", "left behind")
+			source.CreateTopic(name, 1, 6)
+			test(t, source, target, name)
+		})
+	}
+}
+
+func TestMoveFindsRemovedQueuesOfRetriesAndDeadLetters(t *testing.T) {
+	withRemovedQueue(t, topic.MaxQueueNums-1, func(t *testing.T, source, target *Site, name string) {
+		disguiseSource(target)
+		target.Mirror(source.Creation())
+		target.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		Elapse(40 * time.Second)
+		require.False(t, target.MirrorStatus().SourceIdle)
+		require.Equal(t, []string{name}, target.MirrorStatus().Omitted)
+	})
+}
+
+func TestStandbyCopiesRetriesAndDeadLettersOnceTheirQueuesAreBack(t *testing.T) {
+	withRemovedQueue(t, 2, func(t *testing.T, source, target *Site, name string) {
+		disguiseSource(target)
+		target.Mirror(source.Creation())
+		require.Equal(t, []string{name}, target.MirrorStatus().Omitted)
+		source.CreateTopic(name, 3, 6)
+		Elapse(SettleTime)
+		require.Empty(t, target.MirrorStatus().Omitted)
+		require.EqualValues(t, 1, target.Store().MaxOffset(name, 2))
+	})
+}
+
+func TestSkylarkServesRemovedQueuesOfRetriesAndDeadLetters(t *testing.T) {
+	withRemovedQueue(t, 2, func(t *testing.T, source, target *Site, name string) {
+		target.Mirror(source.Creation())
+		target.RequireHealthy()
+		require.EqualValues(t, 1, target.Store().MaxOffset(name, 2))
+	})
+}
+
+func TestMirrorReportsUnreadableQueuesOfRetries(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		name := codec.RetryTopic("g")
+		source.CreateTopic(name, 2, 6)
+		c := source.Topics.Get(name).Config
+		c.ReadQueueNums = 1
+		require.NoError(t, source.Topics.Update(c))
+		target.Mirror(source.Creation())
+		require.Equal(t, []string{name}, target.MirrorStatus().Omitted)
+		require.Regexp(t, "has 2 write queues", target.MirrorStatus().Warnings)
+	})
+}
+
+func TestMirrorWithAConsumersRightsSaysWhyItIsUnproven(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		disguiseSource(target)
+		c := source.Creation()
+		c.Spec.Topics, c.Spec.Groups, c.Spec.PopHoldMillis = []string{"T"}, []string{"g"}, 0
+		target.Mirror(c)
+		target.RequireMetrics(map[string]float64{"skylark_mirror_unsearchable_topics": 0})
+		target.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		Elapse(40 * time.Second)
+		requireUnproven(target, "removed queues with --groups", 1)
+	})
+}
