@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -32,7 +33,10 @@ func (s *Session) askBroadcasters(ctx context.Context, b Broker, group string, m
 		ctx, cancel := context.WithTimeout(ctx, commitDelay)
 		defer cancel()
 		h := &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: clients[i].ClientID}
-		if reports[i], errs[i] = s.RunningInfo(ctx, b, h); errs[i] != nil {
+		for again := true; again; again = errors.Is(errs[i], errEmptyReport) && Wait(ctx, lookInterval) {
+			reports[i], errs[i] = s.RunningInfo(ctx, b, h)
+		}
+		if errs[i] != nil {
 			errs[i] = errorf("client %s of group %s does not tell its offsets: %w", h.ClientID, group, errs[i])
 		}
 	})

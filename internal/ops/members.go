@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +41,9 @@ func (s *Session) Connections(ctx context.Context, b Broker, group string) (body
 	return members, err
 }
 
+// errEmptyReport is the answer of the Go client for 10 s after its first message of a topic.
+var errEmptyReport = errors.New("its report is empty")
+
 // RunningInfo asks a consumer through a broker. A timeout says nothing about the broker, so the connection stays.
 func (s *Session) RunningInfo(ctx context.Context, b Broker, h *codec.GetConsumerRunningInfoRequestHeader,
 ) (*body.ConsumerRunningInfo, error) {
@@ -51,6 +55,9 @@ func (s *Session) RunningInfo(ctx context.Context, b Broker, h *codec.GetConsume
 	resp, err := conn.Call(ctx, req)
 	if err != nil {
 		return nil, err
+	}
+	if resp.Code == codec.RespSuccess && len(resp.Body) == 0 {
+		return nil, errEmptyReport
 	}
 	info, err := Decode[body.ConsumerRunningInfo](resp, client.Check(req, resp))
 	return &info, err

@@ -20,6 +20,7 @@ type broadcaster struct {
 	*Peer
 	offset          atomic.Int64
 	refuses, silent atomic.Bool
+	blanks          atomic.Int32 // how many of the next answers have no body
 }
 
 func (f *fleet) broadcaster(id string, kind body.ConsumeType) *broadcaster {
@@ -30,6 +31,8 @@ func (f *fleet) broadcaster(id string, kind body.ConsumeType) *broadcaster {
 			return nil
 		} else if b.refuses.Load() {
 			return codec.NewResponse(req, codec.RespSystemError, "no report")
+		} else if b.blanks.Add(-1) >= 0 {
+			return codec.NewResponse(req, codec.RespSuccess, "")
 		}
 		info := &body.ConsumerRunningInfo{SubscriptionSet: data.SubscriptionDataSet}
 		if kind == body.ConsumePassively {
@@ -76,6 +79,17 @@ func TestRetireWaitsForTheSlowestBroadcaster(t *testing.T) {
 		p.Waiting = func(string) { slow.offset.Store(3) }
 		require.NoError(f, p.Run(f.Context(), nil))
 		require.Empty(f, p.Remains)
+	})
+}
+
+func TestRetireDoesNotTakeAnEmptyReportForProgress(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		f.a.Commit("g", "T", 1, 3)
+		member := f.broadcaster("go", body.ConsumePassively)
+		member.blanks.Store(20)
+		f.fails("broker retire", retireSoon, "not finished: all (unread, broadcasting: 3)")
+		member.blanks.Store(1000)
+		f.fails("broker retire", retireSoon, "does not tell its offsets")
 	})
 }
 

@@ -309,6 +309,7 @@ export default {
   "another member's filter may have passed over it; to be sure: {}": '可能被其他成员的过滤条件跳过；为保险起见请运行：{}',
   "by another member's filter; to recover it: {}": '被其他成员的过滤条件跳过；恢复命令：{}',
   "with fewer queues, the keys of {} move and can be consumed out of order once; let its mirrors catch up first": '队列减少后，{} 的键会迁移，可能出现一次乱序；请先让其镜像追上',
+  "its report is empty": '其报告为空',
   "client {} of group {} does not tell its offsets: {}": '客户端 {}（消费组 {}）未报告其位点：{}',
   "the end of queue {}: {}": '队列 {} 的末尾：{}',
   "topic {} is compacted, and new readers will miss the keys of the removed queues": '主题 {} 是压缩主题，新的读取者将读不到被移除队列中的键',
