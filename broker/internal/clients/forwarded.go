@@ -3,43 +3,79 @@ package clients
 import (
 	"skylark/broker/conn"
 	"skylark/codec"
-	"skylark/internal/clock"
 	"skylark/reactor"
 )
 
-// lapseMillis without a pull to forward shows that the next one belongs to another change of master.
-const lapseMillis = 60_000
-
-// IsStarting reports whether a pull is the first of a broadcasting push consumer in a queue. It should not be forwarded,
-// because the master can ask when the consumer started only on a connection of its own. A client that has found no new
-// route in HeartbeatWaitMillis is better served without that.
-func (svc *Service) IsStarting(h *codec.PullMessageHeader, from reactor.Conn) bool {
-	members, s := svc.members.Lookup(h.ConsumerGroup), SessionOf(from)
-	if members == nil || s == nil || !members.Broadcasting() || !members.Pushes() || h.Physical ||
-		len(h.ProxyForwardClientID) > 0 || h.SysFlag&(codec.PullFlagSuspend|codec.PullFlagLitePull) != codec.PullFlagSuspend {
-		return false
-	}
-	_, first := s.starts().First(string(h.ConsumerGroup), string(h.Topic), h.QueueID, h.QueueOffset)
-	if !first {
-		return false
-	}
-	now, until := clock.Steady(svc.o.Clock), &s.starts().keptUntil
-	if last := until.Load(); last == 0 || now-last > lapseMillis {
-		until.Store(now + HeartbeatWaitMillis)
-	} else if now >= last {
-		until.Store(now)
-		return false
-	}
-	return true
+// Member is what a former master adds to a pull that it forwards. Each field may be empty.
+type Member struct {
+	Filter *conn.Subscription
+	// Broadcaster is the client id of a member that broadcasts.
+	Broadcaster string
+	// Since is the time in ms from which it is owed the messages of a queue that it has not begun.
+	Since int64
 }
 
-// DescribeMember returns what a former master adds to a pull that it forwards. Either may be empty.
-func (svc *Service) DescribeMember(h *codec.PullMessageHeader, from reactor.Conn,
-) (_ *conn.Subscription, broadcaster string) {
-	if members := svc.members.Lookup(h.ConsumerGroup); members != nil && members.Broadcasting() {
-		broadcaster = members.IDOf(from)
+// relayedStart is a broadcaster's start in a queue whose pulls are forwarded. The master can ask for it only on a connection
+// of its own, so the former master asks.
+type relayedStart struct {
+	since int64
+	// at is the offset of its first pull. Answers can be lost, so it has begun only when it pulls at another.
+	at codec.QueueOffset
+}
+
+// AskStart reports whether a pull must not be forwarded yet, because a broadcasting push consumer is being asked when it
+// started. It does not wait.
+func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn) (asking bool) {
+	members, s := svc.members.Lookup(h.ConsumerGroup), SessionOf(from)
+	if members == nil || s == nil || !members.Broadcasting() || !members.Pushes() || h.Physical ||
+		len(h.Topic) > codec.MaxRetryTopicLength || len(h.ProxyForwardClientID) > 0 ||
+		h.SysFlag&(codec.PullFlagSuspend|codec.PullFlagLitePull) != codec.PullFlagSuspend {
+		return false
 	}
-	return svc.filterToForward(h, from), broadcaster
+	st, group, topic, id, at := s.starts(), string(h.ConsumerGroup), string(h.Topic), h.QueueID, h.QueueOffset
+	pull, first := st.First(group, topic, id, at)
+	if _, settled := st.relayedSince(groupQueue{group, topic, id}, at); settled || !first {
+		return false
+	}
+	settle := func() {
+		r, start := Reported(from, group, topic), relayedStart{at: at}
+		if _, unread := r.Unread[id]; unread && r.Started > 0 {
+			start.since = r.Started
+		} else if r.Started == 0 && (pull.AtEnd || pull.NewQueue) {
+			start.since = pull.HeartbeatAt
+		}
+		st.mu.Lock()
+		defer st.mu.Unlock()
+		if !r.Postponed && len(st.relayed) < maxStarts {
+			st.relayed[groupQueue{group, topic, id}] = start
+		}
+	}
+	if asking = svc.AskSubscription(from, group, topic, h.SubVersion, settle); !asking {
+		settle()
+	}
+	return asking
+}
+
+// relayedSince takes note of a pull, and returns its Member.Since. settled says that the client need not be asked.
+func (st *Starts) relayedSince(queue groupQueue, at codec.QueueOffset) (since int64, settled bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	start, ok := st.relayed[queue]
+	if ok && (start.at != at || st.begun[queue]) {
+		start.since, st.relayed[queue] = 0, relayedStart{}
+	}
+	return start.since, ok || len(st.relayed) >= maxStarts
+}
+
+// DescribeMember describes the sender of a pull that is forwarded.
+func (svc *Service) DescribeMember(h *codec.PullMessageHeader, from reactor.Conn) Member {
+	m := Member{Filter: svc.filterToForward(h, from)}
+	if members, s := svc.members.Lookup(h.ConsumerGroup), SessionOf(from); members != nil && members.Broadcasting() {
+		if m.Broadcaster = members.IDOf(from); s != nil {
+			m.Since, _ = s.starts().relayedSince(groupQueue{string(h.ConsumerGroup), string(h.Topic), h.QueueID}, h.QueueOffset)
+		}
+	}
+	return m
 }
 
 // filterToForward returns the member's filter for a pull that carries none, or nil. The broker to which the pull is

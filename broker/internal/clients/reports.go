@@ -58,7 +58,7 @@ type Report struct {
 
 type report struct {
 	Report
-	waiting        []func() // not empty while the client is being asked; parked pulls are charged to the connection
+	waiting        []func() // not empty while the client is being asked
 	askFrom        int64    // steady ms
 	postponedUntil int64    // steady ms, or 0
 }
@@ -148,7 +148,7 @@ func (rs *reports) join(key groupTopic, now int64, done func()) (r *report, firs
 	if rs.table[key] == nil && len(rs.table) < maxReports {
 		rs.table[key] = &report{askFrom: now}
 	}
-	if r = rs.table[key]; r == nil || now < r.askFrom {
+	if r = rs.table[key]; r == nil || now < r.askFrom || len(r.waiting) >= maxStarts {
 		return nil, false
 	}
 	r.waiting = append(r.waiting, done)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"skylark/broker/broadcast"
 	"skylark/codec"
@@ -20,7 +19,7 @@ type Starts struct {
 	begun      map[groupQueue]bool      // the queues that a broadcasting consumer has pulled
 	recorded   map[groupQueue]bool
 	returns    map[returnKey]Return
-	keptUntil  atomic.Int64 // steady ms; see IsStarting
+	relayed    map[groupQueue]relayedStart
 }
 
 const maxStarts = 2 * broadcast.MaxQueues
@@ -38,7 +37,8 @@ type subscribed struct {
 func (s *Session) starts() *Starts {
 	if s.Starts.Load() == nil {
 		s.Starts.CompareAndSwap(nil, &Starts{broadcasts: map[groupTopic]subscribed{}, ends: map[groupQueue]askedEnds{},
-			begun: map[groupQueue]bool{}, recorded: map[groupQueue]bool{}, returns: map[returnKey]Return{}})
+			begun: map[groupQueue]bool{}, recorded: map[groupQueue]bool{}, returns: map[returnKey]Return{},
+			relayed: map[groupQueue]relayedStart{}})
 	}
 	return s.Starts.Load()
 }

@@ -44,11 +44,14 @@ func (node *Node) Forwarded(cmd *codec.Command, from reactor.Conn) *codec.Comman
 		amended.SetInt(local.ExtForwardedConn, int64(from.ID()))
 	}
 	if protocol.Is(cmd.Code, protocol.Pull) && h.Decode(cmd) == nil {
-		sub, broadcaster := node.o.Services.DescribeMember(h, from)
-		if broadcaster != "" {
-			amended.Set("proxyFrowardClientId", broadcaster) // RocketMQ spells it so
+		m := node.o.Services.DescribeMember(h, from)
+		if m.Since > 0 {
+			amended.SetInt(local.ExtForwardedSince, m.Since)
 		}
-		if sub != nil {
+		if m.Broadcaster != "" {
+			amended.Set("proxyFrowardClientId", m.Broadcaster) // RocketMQ spells it so
+		}
+		if sub := m.Filter; sub != nil {
 			amended.SetInt("sysFlag", int64(h.SysFlag|codec.PullFlagSubscription))
 			amended.Set("subscription", sub.Data.SubString)
 			amended.Set("expressionType", sub.Data.ExpressionType)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/broker/conn"
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/servicetest"
 	"skylark/codec"
@@ -33,8 +34,8 @@ func TestForwardedPullCarriesWhatTheNewMasterCannotKnow(t *testing.T) {
 	f := func(sub *conn.Subscription, broadcaster string, want map[string]string) {
 		servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
 			r, from, pull := newReplica(t, e, nil), e.Connect(), codec.NewRequest(codec.ReqPullMessage)
-			r.o.Services.DescribeMember = func(*codec.PullMessageHeader, reactor.Conn) (*conn.Subscription, string) {
-				return sub, broadcaster
+			r.o.Services.DescribeMember = func(*codec.PullMessageHeader, reactor.Conn) clients.Member {
+				return clients.Member{Filter: sub, Broadcaster: broadcaster}
 			}
 			(&codec.PullMessageHeader{ConsumerGroup: []byte("g"), Topic: []byte("T"), SysFlag: 2}).Encode(pull)
 			got := r.Forwarded(pull, from)

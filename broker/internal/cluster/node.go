@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"skylark/broker/conn"
 	"skylark/broker/dedup"
 	"skylark/broker/forward"
 	"skylark/broker/group"
 	"skylark/broker/handover"
 	"skylark/broker/internal/backfill"
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/local"
@@ -94,7 +94,7 @@ type Tables struct {
 // Services are what a change of role starts, stops or waits for.
 type Services struct {
 	// DescribeMember completes a pull that is forwarded.
-	DescribeMember func(h *codec.PullMessageHeader, from reactor.Conn) (filter *conn.Subscription, broadcaster string)
+	DescribeMember func(h *codec.PullMessageHeader, from reactor.Conn) clients.Member
 
 	Mirrors interface {
 		Start()

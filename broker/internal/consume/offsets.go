@@ -52,7 +52,7 @@ func (svc *Service) undoesReset(c clients.Peer, h *codec.UpdateConsumerOffsetReq
 		svc.hasReset(h.Topic, h.ConsumerGroup, h.QueueID, func() resets.Client {
 			members := svc.o.Consumers.Get(h.ConsumerGroup)
 			return resets.Client{Remote: c.RemoteAddr(), Forwarded: c.Forwarded != 0,
-				Tool: !oneway && (members == nil || !members.Has(c.Conn))}
+				Tool: !oneway && c.Forwarded == 0 && (members == nil || !members.Has(c.Conn))}
 		})
 }
 

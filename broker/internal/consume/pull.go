@@ -31,6 +31,9 @@ type Origin struct {
 	Lite bool
 	// Mirror marks the mirror of another cluster.
 	Mirror bool
+	// Forwarded and Since come from a former master. See clients.Peer and clients.Member.
+	Forwarded uint64
+	Since     int64
 	// NewWriter provides the Responder for a pull that was parked.
 	NewWriter func() Writer
 
@@ -71,10 +74,9 @@ type Pull struct {
 	Header    codec.PullMessageHeader
 	Responder Responder
 	Span      *latency.Span
-	Millis    int64  // when the execution began
-	Forwarded uint64 // see clients.Peer
-	Oneway    bool   // no result is wanted
-	MayWait   bool   // for the disk, or for the creation of a group
+	Millis    int64 // when the execution began
+	Oneway    bool  // no result is wanted
+	MayWait   bool  // for the disk, or for the creation of a group
 
 	svc       *Service
 	cfg       *config.Snapshot

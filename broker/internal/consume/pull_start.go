@@ -2,6 +2,7 @@ package consume
 
 import (
 	"math"
+	"strconv"
 
 	"skylark/broker/conn"
 	"skylark/broker/internal/clients"
@@ -40,7 +41,7 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 		return outcome, false
 	}
 	group, topic, id := q.group.Name, q.topic.Name, q.Header.QueueID
-	if !starts.Recorded(group, topic, id) && members.Has(q.Conn) {
+	if members != nil && !starts.Recorded(group, topic, id) && members.Has(q.Conn) {
 		if !q.MayWait {
 			return pullWouldWait, true
 		} else if !q.svc.o.Self.IsSlave() {
@@ -54,14 +55,27 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 	return q.beginBroadcast(starts)
 }
 
-// broadcastState returns nil unless a broadcasting consumer has just sent the pull.
+// broadcastState returns nil unless a broadcasting consumer has just sent the pull. The members are nil if only a former
+// master says so.
 func (q *Pull) broadcastState() (*clients.Starts, *conn.Consumers) {
+	if q.first && q.Since > 0 && clients.SessionOf(q.Conn) != nil {
+		clients.ExpectBroadcast(q.Conn)
+		return clients.SessionOf(q.Conn).Starts.Load(), nil
+	}
 	if session := clients.SessionOf(q.Conn); q.first && session != nil && session.Starts.Load() != nil {
 		if members := q.svc.o.Consumers.Get(q.group.Name); members != nil && members.Broadcasting() {
 			return session.Starts.Load(), members
 		}
 	}
 	return nil, nil
+}
+
+// starter names the consumer in the Starts of its connection, which all clients of a former master share.
+func (q *Pull) starter() string {
+	if q.Since > 0 {
+		return q.group.Name + "@" + strconv.FormatUint(q.Forwarded, 10)
+	}
+	return q.group.Name
 }
 
 // maxDiscoveryMillis is how long a client may take to find a new queue. It needs a route and a rebalance, and sends no
@@ -77,12 +91,14 @@ const never int64 = math.MaxInt64
 // them. It may have the offset from another broker or connection, so only the client knows. The pull is parked to ask it.
 // A queue that it took after its start counts only if it is new to the consumer.
 func (q *Pull) reportedStart(id int32, isNew bool) (since int64, outcome pullOutcome, done bool) {
-	if !q.hasReport {
+	if q.Since > 0 {
+		return max(q.Since, q.svc.o.Clock.Millis()-maxDiscoveryMillis), outcome, false
+	} else if !q.hasReport {
 		return never, pullParked, !q.isLite() && !q.Header.Physical && q.Forwarded == 0 && q.awaitSubscription()
 	}
 	r := clients.Reported(q.Conn, q.group.Name, q.topic.Name)
 	if r.Postponed {
-		_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
+		_, outcome = q.refuse(codec.RespSubscriptionNotExist, "this offset is checked once the consumer can report its state", 0)
 		return never, outcome, true
 	}
 	if atStart, unread := r.Unread[id]; r.Started > 0 && unread && (atStart || isNew) {
@@ -100,7 +116,7 @@ func (svc *Service) isYoung(topic string, id int32) bool {
 // beginBroadcast leads a broadcasting consumer's first pull of a queue back to the first message since its start.
 // An answer can be lost, so the queue counts as begun only when a pull needs no correction.
 func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done bool) {
-	st, group, topic, id := q.svc.o.Store, q.group.Name, q.topic.Name, q.Header.QueueID
+	st, group, topic, id := q.svc.o.Store, q.starter(), q.topic.Name, q.Header.QueueID
 	pull, first := starts.First(group, topic, id, q.requested)
 	if !first {
 		return outcome, false
@@ -136,7 +152,7 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	if starts == nil {
 		return outcome, false
 	}
-	svc, group, queue, id, end := q.svc, q.group.Name, q.static.queue, q.asked.id, q.asked.offset
+	svc, group, queue, id, end := q.svc, q.starter(), q.static.queue, q.asked.id, q.asked.offset
 	pull, first := starts.First(group, queue.Topic, id, end)
 	if !first {
 		return outcome, false

@@ -129,3 +129,6 @@ func (s *State) Queue(topic string, id int32) body.MessageQueue {
 
 // ExtForwardedConn is the field in which a former master numbers the clients that it forwards on one connection.
 const ExtForwardedConn = "forwardedConn"
+
+// ExtForwardedSince is the field in which it tells when a broadcasting consumer started, in ms.
+const ExtForwardedSince = "forwardedSince"

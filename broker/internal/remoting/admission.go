@@ -67,8 +67,8 @@ func (s *Server) limit(r *rpc.Request) (remark string) {
 // divert reports whether a request was refused, or a gate has taken it.
 func (s *Server) divert(r *rpc.Request, gate *forward.Gate) bool {
 	if r.Cmd.Code == codec.ReqPullMessage && gate.On() {
-		if h := new(codec.PullMessageHeader); h.Decode(r.Cmd) == nil && s.o.Clients.IsStarting(h, r.Conn()) {
-			r.ReplyError(codec.RespServiceNotAvailable, "a broadcasting consumer begins this queue once it has the new route")
+		if h := new(codec.PullMessageHeader); h.Decode(r.Cmd) == nil && s.o.Clients.AskStart(h, r.Conn()) {
+			r.ReplyError(codec.RespServiceNotAvailable, "this consumer is being asked when it started; pull again")
 			return true
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/local"
 	"skylark/codec"
 )
 
@@ -124,6 +125,26 @@ func TestResetReachesABroadcasterOnce(t *testing.T) {
 	})
 }
 
+func TestResetReachesEachParkedPullThatWasForwarded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := VirtualBroker(t, "")
+		b.SendN("T", 0, 5)
+		link := b.Dial()
+		poll := func(client int64) <-chan *codec.Command {
+			req := PullWith("g", "T", 0, 5, func(h *codec.PullMessageHeader) {
+				h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|codec.PullFlagSuspend, 15_000
+			})
+			req.SetInt(local.ExtForwardedConn, client)
+			return link.Begin(req)
+		}
+		first, second := poll(1), poll(2)
+		Elapse(time.Second)
+		rewind(b)
+		require.Equal(t, codec.RespPullOffsetMoved, Await(t, first).Code)
+		require.Equal(t, codec.RespPullOffsetMoved, Await(t, second).Code)
+	})
+}
+
 func TestFormerMasterForwardsAResetUntilItIsHeard(t *testing.T) {
 	g, a, _, c := StartQuorum(t, "")
 	a.SendN("T", 0, 5)
@@ -134,5 +155,7 @@ func TestFormerMasterForwardsAResetUntilItIsHeard(t *testing.T) {
 	g.InSync(c, 3)
 	rewind(c)
 	require.Equal(t, codec.RespPullOffsetMoved, member.Do(LitePull(0, 5)).Code)
+	member.MustCall(codec.ReqUpdateConsumerOffset,
+		&codec.UpdateConsumerOffsetRequestHeader{Topic: "T", ConsumerGroup: "g", CommitOffset: 5}, nil)
 	require.Equal(t, append([]string{"first"}, AllFive...), member.ReadFrom(5))
 }

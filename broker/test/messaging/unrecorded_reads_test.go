@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/local"
 	"skylark/codec"
 	"skylark/codec/body"
 )
@@ -73,6 +74,37 @@ func TestBroadcastsOfANewStaticTopicBeginWhereTheySubscribed(t *testing.T) {
 				late.AskEnd()
 				require.Empty(t, late.BroadcastAs(t, "late").ReadFrom(5))
 			})
+		})
+	}
+}
+
+func TestEachForwardedBroadcasterIsLedBackToItsStart(t *testing.T) {
+	for _, static := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			b := VirtualBroker(t, "")
+			if static {
+				require.Zero(t, b.Do(StaticRequest(t, "T", 1, 2, nil)).Code)
+			}
+			b.SendN("T", 0, 2)
+			Elapse(time.Second)
+			started := time.Now()
+			Elapse(time.Second)
+			b.SendN("T", 0, 3)
+			pull := func(client int64, at codec.QueueOffset) (int, codec.QueueOffset) {
+				req := PullWith("g", "T", 0, at, func(*codec.PullMessageHeader) {})
+				req.SetInt(local.ExtForwardedConn, client)
+				req.SetInt(local.ExtForwardedSince, started.UnixMilli())
+				answer, h := b.Pulled(b.Do(req))
+				return answer.Code, h.NextBeginOffset
+			}
+			for _, client := range []int64{1, 2} {
+				code, next := pull(client, 5)
+				require.Equal(t, codec.RespPullRetryImmediately, code)
+				require.EqualValues(t, 2, next)
+				pull(client, 2) // a static queue confirms the offset first
+				code, _ = pull(client, 2)
+				require.Equal(t, codec.RespSuccess, code)
+			}
 		})
 	}
 }

@@ -59,6 +59,7 @@ func TestResetReachesEachBroadcasterThroughAChangeOfMaster(t *testing.T) {
 func TestResetReachesBroadcastersAtAFormerMaster(t *testing.T) {
 	broadcastRun(t, func(a *audience, master *machine) *machine {
 		next := a.mustHandOver(master)
+		a.awaitSync() // until the former master has become a slave, it refuses changes
 		a.operator.master = master
 		if n := a.rewind(at(2)); n != len(a.members) {
 			a.fatalf("refused without a fault: the reset holds for %d members", n)
@@ -92,6 +93,27 @@ func TestBroadcasterKeepsItsStartThroughItsFirstPull(t *testing.T) {
 			b.master = master
 			b.read(0)
 		},
+		"forwarded without a new route": func(b *broadcaster, master *machine) {
+			b.mustHandOver(master)
+			for range 3 {
+				b.master = master
+				b.read(0)
+				elapse(beatInterval)
+			}
+			b.audience.publish(b.awaitSync(), 0)
+			b.master = master
+			b.read(0)
+		},
+		"forwarded and timed out": func(b *broadcaster, master *machine) {
+			b.audience.publish(b.mustHandOver(master), 0)
+			for range 3 {
+				b.master = master
+				b.loseAnswer(0, false)
+				elapse(time.Second)
+			}
+			b.master = master
+			b.read(0)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			singleRun(t, majority, func(r *rig, master *machine) {
@@ -109,12 +131,12 @@ func TestBroadcasterKeepsItsStartThroughItsFirstPull(t *testing.T) {
 	}
 }
 
-func TestBroadcasterThatGetsNoNewRouteIsForwardedInTheEnd(t *testing.T) {
+func TestBroadcasterIsForwardedOnceItHasToldItsStart(t *testing.T) {
 	broadcastRun(t, func(a *audience, master *machine) *machine {
 		next, b := a.mustHandOver(master), a.members[0]
 		a.publish(next, 0)
 		b.client.Drop(master.addr())
-		for _, want := range []bool{false, false, true} {
+		for _, want := range []bool{false, true, true} {
 			b.master = master
 			b.beat()
 			b.master = master
