@@ -112,8 +112,12 @@ func (svc *Service) ListForMirror(h *insight.MirrorHeader) *insight.MirrorList {
 	list.Deleted, list.Shown = map[string]codec.PhyOffset{}, svc.o.Store.DispatchedWhere()
 	list.Stored = map[string]int32{}
 	for _, t := range svc.o.Topics.All() {
+		listed := max(t.Config.ReadQueueNums, t.Config.WriteQueueNums)
+		if codec.IsDLQTopic(t.Name) { // an unreadable queue of any other topic stops the mirror
+			listed = t.Config.ReadQueueNums
+		}
 		for _, id := range svc.o.Store.Queues(t.Name) {
-			if id >= max(t.Config.ReadQueueNums, t.Config.WriteQueueNums, list.Stored[t.Name]) &&
+			if id >= max(listed, list.Stored[t.Name]) &&
 				svc.o.Store.MinOffset(t.Name, id) < svc.o.Store.MaxOffset(t.Name, id) {
 				list.Stored[t.Name] = id + 1
 			}

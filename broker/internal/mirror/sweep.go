@@ -33,9 +33,14 @@ type sweep struct {
 	version body.DataVersion
 }
 
-// unswept lists the topics that need a sweep and have had none since the start, or since the source was drained.
+// unswept lists the topics that need a sweep and have had none since the start, or since the source was drained. From then
+// on, retry and dead-letter topics are left to the final sweep, so that their number does not hold up a retirement.
 func (q *removedQueues) unswept() []string {
-	return slices.DeleteFunc(slices.Clone(q.sweepable), func(name string) bool { _, ok := q.swept[name]; return ok })
+	return slices.DeleteFunc(slices.Clone(q.sweepable), func(name string) bool {
+		_, swept := q.swept[name]
+		_, ordinary := q.quick[name]
+		return swept || !ordinary && q.drained && !q.allocates
+	})
 }
 
 // dueSweeps picks the topics for a round.

@@ -155,6 +155,9 @@ func TestMoveFinishesWhenEveryQueueIsSearchedAndStaysSo(t *testing.T) {
 func TestSourceThatRetiresBeforeTheFinalSearchEndsIsUnproven(t *testing.T) {
 	TwoSites(t, "", func(t *testing.T, source, target *Site) {
 		disguiseSource(target)
+		for i := range 30 {
+			source.CreateTopic(codec.RetryTopic(fmt.Sprint("g", i)), 1, 6)
+		}
 		Permitted(t, source.UpdateConfig("brokerPermission=4\n"))
 		Permitted(t, target.TryMirror(source.Creation()))
 		Elapse(2 * time.Second)
@@ -165,7 +168,7 @@ func TestSourceThatRetiresBeforeTheFinalSearchEndsIsUnproven(t *testing.T) {
 		target.RequireHealthy()
 		target.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
 		target.MustSend("T", 0, "", "new")
-		requireUnproven(target, "start it again", 1)
+		requireUnproven(target, "start it again", 31)
 	})
 }
 
@@ -255,13 +258,17 @@ func TestSkylarkServesRemovedQueuesOfRetriesAndDeadLetters(t *testing.T) {
 
 func TestMirrorReportsUnreadableQueuesOfRetries(t *testing.T) {
 	TwoSites(t, "", func(t *testing.T, source, target *Site) {
-		name := codec.RetryTopic("g")
-		source.CreateTopic(name, 2, 6)
-		c := source.Topics.Get(name).Config
-		c.ReadQueueNums = 1
-		require.NoError(t, source.Topics.Update(c))
+		names := []string{codec.DLQTopic("g"), codec.RetryTopic("g")}
+		for _, name := range names {
+			source.CreateTopic(name, 2, 6)
+			source.MustSend(name, 1, "", "unreadable")
+			c := source.Topics.Get(name).Config
+			c.ReadQueueNums = 1
+			require.NoError(t, source.Topics.Update(c))
+		}
 		target.Mirror(source.Creation())
-		require.Equal(t, []string{name}, target.MirrorStatus().Omitted)
+		require.Equal(t, names, target.MirrorStatus().Omitted)
+		require.EqualValues(t, 1, target.Store().MaxOffset(names[0], 1))
 		require.Regexp(t, "has 2 write queues", target.MirrorStatus().Warnings)
 	})
 }
