@@ -11,14 +11,22 @@ type Member struct {
 	Filter *conn.Subscription
 	// Broadcaster is the client id of a member that broadcasts.
 	Broadcaster string
-	// Since is the time in ms from which it is owed the messages of a queue that it has not begun.
+	Start       Start
+}
+
+// Start says from when on, in ms, a broadcaster is owed the messages of a queue that it has not begun. 0 means never.
+type Start struct {
 	Since int64
+	// SinceIfNew holds only if the queue is new, since the consumer may have read an older one before.
+	SinceIfNew int64
 }
 
 // relayedStart is a broadcaster's start in a queue whose pulls are forwarded. The master can ask for it only on a connection
 // of its own, so the former master asks.
 type relayedStart struct {
-	since int64
+	Start
+	// settled is false while the client must be asked again.
+	settled bool
 	// at is the offset of its first pull. Answers can be lost, so it has begun only when it pulls at another.
 	at codec.QueueOffset
 }
@@ -39,14 +47,20 @@ func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn) (ask
 	}
 	settle := func() {
 		r, start := Reported(from, group, topic), relayedStart{at: at}
-		if _, unread := r.Unread[id]; unread && r.Started > 0 {
-			start.since = r.Started
-		} else if r.Started == 0 && (pull.AtEnd || pull.NewQueue) {
-			start.since = pull.HeartbeatAt
+		atStart, unread := r.Unread[id]
+		if unread {
+			start.SinceIfNew = r.Started
+		}
+		if atStart && r.Started > 0 {
+			start.Since = r.Started
+		} else if pull.AtEnd || pull.NewQueue {
+			start.Since = pull.HeartbeatAt
 		}
 		st.mu.Lock()
 		defer st.mu.Unlock()
-		if !r.Postponed && len(st.relayed) < maxStarts {
+		// The first answer may be older than the pull, and so lack its queue.
+		_, second := st.relayed[groupQueue{group, topic, id}]
+		if start.settled = unread || second || r.Started == 0; !r.Postponed && len(st.relayed) < maxStarts {
 			st.relayed[groupQueue{group, topic, id}] = start
 		}
 	}
@@ -56,15 +70,31 @@ func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn) (ask
 	return asking
 }
 
-// relayedSince takes note of a pull, and returns its Member.Since. settled says that the client need not be asked.
-func (st *Starts) relayedSince(queue groupQueue, at codec.QueueOffset) (since int64, settled bool) {
+// relayedSince takes note of a pull, and returns its Member.Start. settled says that the client need not be asked.
+func (st *Starts) relayedSince(queue groupQueue, at codec.QueueOffset) (_ Start, settled bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	start, ok := st.relayed[queue]
-	if ok && (start.at != at || st.begun[queue]) {
-		start.since, st.relayed[queue] = 0, relayedStart{}
+	start := st.relayed[queue]
+	if start.settled && (start.at != at || st.begun[queue]) {
+		start.Start, st.relayed[queue] = Start{}, relayedStart{settled: true}
 	}
-	return start.since, ok || len(st.relayed) >= maxStarts
+	return start.Start, start.settled || len(st.relayed) >= maxStarts
+}
+
+// RelayedStarts returns the Starts of the clients that a former master forwards on a connection. A full table starts over,
+// which is safe because their pulls carry a Start until they have begun.
+func (s *Session) RelayedStarts() *Starts {
+	st := s.lockStarts()
+	defer st.mu.Unlock()
+	if st.forwarded == nil {
+		st.forwarded = &Starts{begun: map[groupQueue]bool{}}
+	}
+	st.forwarded.mu.Lock()
+	defer st.forwarded.mu.Unlock()
+	if len(st.forwarded.begun) >= maxStarts/2 { // the rest is for the pulls that are under way
+		clear(st.forwarded.begun)
+	}
+	return st.forwarded
 }
 
 // DescribeMember describes the sender of a pull that is forwarded.
@@ -72,7 +102,7 @@ func (svc *Service) DescribeMember(h *codec.PullMessageHeader, from reactor.Conn
 	m := Member{Filter: svc.filterToForward(h, from)}
 	if members, s := svc.members.Lookup(h.ConsumerGroup), SessionOf(from); members != nil && members.Broadcasting() {
 		if m.Broadcaster = members.IDOf(from); s != nil {
-			m.Since, _ = s.starts().relayedSince(groupQueue{string(h.ConsumerGroup), string(h.Topic), h.QueueID}, h.QueueOffset)
+			m.Start, _ = s.starts().relayedSince(groupQueue{string(h.ConsumerGroup), string(h.Topic), h.QueueID}, h.QueueOffset)
 		}
 	}
 	return m

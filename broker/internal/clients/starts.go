@@ -20,6 +20,7 @@ type Starts struct {
 	recorded   map[groupQueue]bool
 	returns    map[returnKey]Return
 	relayed    map[groupQueue]relayedStart
+	forwarded  *Starts // see RelayedStarts
 }
 
 const maxStarts = 2 * broadcast.MaxQueues

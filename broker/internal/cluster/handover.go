@@ -9,6 +9,7 @@ import (
 
 	"skylark/broker/forward"
 	"skylark/broker/handover"
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/local"
 	"skylark/broker/internal/tasks"
 	"skylark/client"
@@ -45,8 +46,9 @@ func (node *Node) Forwarded(cmd *codec.Command, from reactor.Conn) *codec.Comman
 	}
 	if protocol.Is(cmd.Code, protocol.Pull) && h.Decode(cmd) == nil {
 		m := node.o.Services.DescribeMember(h, from)
-		if m.Since > 0 {
-			amended.SetInt(local.ExtForwardedSince, m.Since)
+		if m.Start != (clients.Start{}) {
+			amended.SetInt(local.ExtForwardedSince, m.Start.Since)
+			amended.SetInt(local.ExtForwardedSinceIfNew, m.Start.SinceIfNew)
 		}
 		if m.Broadcaster != "" {
 			amended.Set("proxyFrowardClientId", m.Broadcaster) // RocketMQ spells it so

@@ -31,9 +31,9 @@ type Origin struct {
 	Lite bool
 	// Mirror marks the mirror of another cluster.
 	Mirror bool
-	// Forwarded and Since come from a former master. See clients.Peer and clients.Member.
+	// Forwarded and Start come from a former master. See clients.Peer and clients.Member.
 	Forwarded uint64
-	Since     int64
+	Start     clients.Start
 	// NewWriter provides the Responder for a pull that was parked.
 	NewWriter func() Writer
 

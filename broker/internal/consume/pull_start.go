@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 
@@ -58,9 +59,8 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 // broadcastState returns nil unless a broadcasting consumer has just sent the pull. The members are nil if only a former
 // master says so.
 func (q *Pull) broadcastState() (*clients.Starts, *conn.Consumers) {
-	if q.first && q.Since > 0 && clients.SessionOf(q.Conn) != nil {
-		clients.ExpectBroadcast(q.Conn)
-		return clients.SessionOf(q.Conn).Starts.Load(), nil
+	if q.first && q.relayed() && clients.SessionOf(q.Conn) != nil {
+		return clients.SessionOf(q.Conn).RelayedStarts(), nil
 	}
 	if session := clients.SessionOf(q.Conn); q.first && session != nil && session.Starts.Load() != nil {
 		if members := q.svc.o.Consumers.Get(q.group.Name); members != nil && members.Broadcasting() {
@@ -70,9 +70,12 @@ func (q *Pull) broadcastState() (*clients.Starts, *conn.Consumers) {
 	return nil, nil
 }
 
+// relayed reports whether a former master has told the consumer's start.
+func (q *Pull) relayed() bool { return q.Start != clients.Start{} }
+
 // starter names the consumer in the Starts of its connection, which all clients of a former master share.
 func (q *Pull) starter() string {
-	if q.Since > 0 {
+	if q.relayed() {
 		return q.group.Name + "@" + strconv.FormatUint(q.Forwarded, 10)
 	}
 	return q.group.Name
@@ -91,8 +94,11 @@ const never int64 = math.MaxInt64
 // them. It may have the offset from another broker or connection, so only the client knows. The pull is parked to ask it.
 // A queue that it took after its start counts only if it is new to the consumer.
 func (q *Pull) reportedStart(id int32, isNew bool) (since int64, outcome pullOutcome, done bool) {
-	if q.Since > 0 {
-		return max(q.Since, q.svc.o.Clock.Millis()-maxDiscoveryMillis), outcome, false
+	if q.relayed() {
+		if since = cmp.Or(q.Start.Since, never); isNew {
+			since = min(since, cmp.Or(q.Start.SinceIfNew, never))
+		}
+		return max(since, q.svc.o.Clock.Millis()-maxDiscoveryMillis), outcome, false
 	} else if !q.hasReport {
 		return never, pullParked, !q.isLite() && !q.Header.Physical && q.Forwarded == 0 && q.awaitSubscription()
 	}
@@ -156,8 +162,11 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 	pull, first := starts.First(group, queue.Topic, id, end)
 	if !first {
 		return outcome, false
+	} else if q.relayed() && !q.MayWait {
+		return pullWouldWait, true
 	}
-	since, outcome, done := q.reportedStart(id, pull.AtEnd || q.hasReport && svc.isYoung(queue.Topic, queue.Head.QueueID))
+	isNew := pull.AtEnd || (q.hasReport || q.relayed()) && svc.isYoung(queue.Topic, queue.Head.QueueID)
+	since, outcome, done := q.reportedStart(id, isNew)
 	if done {
 		return outcome, true
 	} else if pull.HeartbeatAt > 0 && pull.AtEnd {

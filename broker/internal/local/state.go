@@ -130,5 +130,5 @@ func (s *State) Queue(topic string, id int32) body.MessageQueue {
 // ExtForwardedConn is the field in which a former master numbers the clients that it forwards on one connection.
 const ExtForwardedConn = "forwardedConn"
 
-// ExtForwardedSince is the field in which it tells when a broadcasting consumer started, in ms.
-const ExtForwardedSince = "forwardedSince"
+// ExtForwardedSince and ExtForwardedSinceIfNew are the fields in which it passes on a clients.Start.
+const ExtForwardedSince, ExtForwardedSinceIfNew = "forwardedSince", "forwardedSinceIfNew"

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"sync"
 
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/consume"
 	"skylark/broker/internal/local"
 	"skylark/codec"
@@ -41,8 +42,9 @@ func (p pullProcessor) serve(r *rpc.Request, args any) bool {
 	q.Responder, q.Span, q.Millis = pullWriter{r.Out()}, r.Turn().Span(), r.Millis()
 	q.Oneway, q.MayWait, q.Caller = r.Cmd.IsOneway(), !r.OnLoop(), p.guard.caller(r)
 	q.Forwarded, q.Mirror = peerOf(r).Forwarded, fromMirror(r)
-	if q.Since = 0; q.Forwarded != 0 {
-		q.Since, _ = strconv.ParseInt(r.Cmd.Get(local.ExtForwardedSince), 10, 64) // any other text counts as none
+	if q.Start = (clients.Start{}); q.Forwarded != 0 {
+		q.Start.Since, _ = strconv.ParseInt(r.Cmd.Get(local.ExtForwardedSince), 10, 64) // any other text counts as none
+		q.Start.SinceIfNew, _ = strconv.ParseInt(r.Cmd.Get(local.ExtForwardedSinceIfNew), 10, 64)
 	}
 	return p.consume.Pull(q)
 }

@@ -86,25 +86,31 @@ func TestEachForwardedBroadcasterIsLedBackToItsStart(t *testing.T) {
 				require.Zero(t, b.Do(StaticRequest(t, "T", 1, 2, nil)).Code)
 			}
 			b.SendN("T", 0, 2)
-			Elapse(time.Second)
-			started := time.Now()
+			Elapse(90 * time.Second)
+			started, field := time.Now(), local.ExtForwardedSince
 			Elapse(time.Second)
 			b.SendN("T", 0, 3)
 			pull := func(client int64, at codec.QueueOffset) (int, codec.QueueOffset) {
 				req := PullWith("g", "T", 0, at, func(*codec.PullMessageHeader) {})
 				req.SetInt(local.ExtForwardedConn, client)
-				req.SetInt(local.ExtForwardedSince, started.UnixMilli())
+				req.SetInt(field, started.UnixMilli())
 				answer, h := b.Pulled(b.Do(req))
 				return answer.Code, h.NextBeginOffset
 			}
-			for _, client := range []int64{1, 2} {
+			for client := int64(1); client < 2100; client++ { // more than a connection remembers
 				code, next := pull(client, 5)
 				require.Equal(t, codec.RespPullRetryImmediately, code)
 				require.EqualValues(t, 2, next)
 				pull(client, 2) // a static queue confirms the offset first
-				code, _ = pull(client, 2)
-				require.Equal(t, codec.RespSuccess, code)
 			}
+			code, _ := pull(2099, 2)
+			require.Equal(t, codec.RespSuccess, code)
+			field = local.ExtForwardedSinceIfNew
+			_, next := pull(3000, 5)
+			require.EqualValues(t, 2, next)
+			Elapse(time.Minute)
+			_, next = pull(3001, 5)
+			require.EqualValues(t, 5, next, "the queue is old by now")
 		})
 	}
 }

@@ -1,8 +1,11 @@
 package group
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"skylark/codec/body"
 )
 
 // broadcastRun gives f a group whose members have read five messages of one queue. f returns the master for the audit.
@@ -104,6 +107,25 @@ func TestBroadcasterKeepsItsStartThroughItsFirstPull(t *testing.T) {
 			b.master = master
 			b.read(0)
 		},
+		"forwarded after a report without the queue": func(b *broadcaster, master *machine) {
+			b.audience.publish(b.mustHandOver(master), 0)
+			b.client.Drop(master.addr())
+			var asked atomic.Bool
+			b.report = func() *body.ConsumerRunningInfo {
+				info := b.runningInfo()
+				if !asked.Swap(true) {
+					clear(info.MQTable)
+				}
+				return info
+			}
+			for range 4 {
+				b.master = master
+				b.beat()
+				b.master = master
+				b.read(0)
+				elapse(time.Second)
+			}
+		},
 		"forwarded and timed out": func(b *broadcaster, master *machine) {
 			b.audience.publish(b.mustHandOver(master), 0)
 			for range 3 {
@@ -136,14 +158,14 @@ func TestBroadcasterIsForwardedOnceItHasToldItsStart(t *testing.T) {
 		next, b := a.mustHandOver(master), a.members[0]
 		a.publish(next, 0)
 		b.client.Drop(master.addr())
-		for _, want := range []bool{false, true, true} {
+		for _, want := range []bool{false, false, true} { // it has read the queue, so it is asked twice
 			b.master = master
 			b.beat()
 			b.master = master
 			if answer := b.pull(0, 1); succeeded(answer) != want {
 				a.fatalf("wrong answer: the former master says %s", outcome(answer))
 			}
-			elapse(beatInterval)
+			elapse(time.Second)
 		}
 		return next
 	})
