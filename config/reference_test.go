@@ -150,7 +150,11 @@ func TestReferenceForTools(t *testing.T) {
 	set, many, comments, rows := setFor("broker", 1), setFor("broker", 64), meanings(t), map[string]string{}
 	add := func(key, unit, change, meaning string) {
 		fallback := strings.NewReplacer("`", "", "by CPUs", "$CPUS", "host name", "$HOSTNAME").Replace(shownDefault(key, set, many))
-		rows[key] = strings.Join([]string{key, unit, fallback, change, meaning}, "\t") + "\n"
+		row := []string{key, unit, fallback, change, meaning}
+		if _, f := set.next.field(key); change != "none" {
+			row = append(row, f.one...)
+		}
+		rows[key] = strings.Join(row, "\t") + "\n"
 	}
 	for _, obj := range set.next {
 		for _, f := range schemaOf(obj).fields {

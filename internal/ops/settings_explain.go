@@ -15,7 +15,7 @@ import (
 	"skylark/internal/shared/insight"
 )
 
-// keysTable is written by `make reference`, with the fields of KeyInfo after each key.
+// keysTable is written by `make reference`, with the fields of KeyInfo after each key. Each choice has its own column.
 //
 //go:embed keys.tsv
 var keysTable string
@@ -27,6 +27,8 @@ type KeyInfo struct {
 	// Change is live, restart, file, or none for a key without effect. It is empty for Java and earlier releases.
 	Change  string `json:"change,omitempty" table:"optional"`
 	Meaning string `json:"meaning,omitempty"`
+	// Choices are the only values that the key takes, if it has such a list. Meaning names them too.
+	Choices []string `json:"choices,omitempty" table:"-"`
 }
 
 const noEffect = "none"
@@ -35,7 +37,7 @@ var keyInfos = sync.OnceValue(func() map[string]KeyInfo {
 	all := map[string]KeyInfo{}
 	for line := range strings.Lines(keysTable) {
 		f := strings.Split(strings.TrimRight(line, "\r\n"), "\t")
-		all[f[0]] = KeyInfo{f[1], f[2], f[3], f[4]}
+		all[f[0]] = KeyInfo{f[1], f[2], f[3], f[4], f[5:]}
 	}
 	return all
 })

@@ -34,6 +34,8 @@ func TestSettingsInBothLanguages(t *testing.T) {
 
 	b.click("中文")
 	b.see("默认值")
+	b.enter("search", "flushDiskType")
+	b.see("可选值：SYNC_FLUSH, ASYNC_FLUSH")
 	b.enter("search", "消息保留时间")
 	b.click("编辑")
 	b.enter("value", "long")

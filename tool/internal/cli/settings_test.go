@@ -37,6 +37,8 @@ func TestSettingsExplainThemselves(t *testing.T) {
 	s.ok("config list --all", "serverWorkerThreads .* none ")
 	s.ok("config list -s serverWorkerThr", "serverWorkerThreads")
 	s.ok("config get masterAddrs", "leads to the current master")
+	require.Equal(t, []string{"SYNC_FLUSH", "ASYNC_FLUSH"}, result[ops.SettingDetail](s, "config get flushDiskType").Choices)
+	require.Empty(t, result[ops.SettingDetail](s, "config get fileReservedTime").Choices)
 	s.expect(ExitNotFound, "config get fileReserveTime", "fileReservedTime")
 
 	s.ok("topic create chat --type LITE", "warning: .* enableLmq=true", "warning: .* enableMultiDispatch=true")

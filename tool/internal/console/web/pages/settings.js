@@ -11,7 +11,7 @@ const changes = {live: t('at once'), restart: t('after a restart'), file: t('onl
 
 function meaning(s) {
   if (language === 'en' || !s.meaning) return s.meaning;
-  return (chinese[s.key] ?? chinese[s.meaning] ?? s.meaning) + (s.meaning.match(/ One of (.*)\.$/)?.[1].replace(/^/, '。可选值：') ?? '');
+  return (chinese[s.key] ?? chinese[s.meaning] ?? s.meaning) + (s.choices ? `。可选值：${s.choices.join(', ')}` : '');
 }
 
 function groupBy(list, keyOf) {
