@@ -12,6 +12,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/fanout"
 	"skylark/internal/ops"
 )
 
@@ -218,16 +219,12 @@ func (c *consumer) begin(ctx context.Context, group string, q client.Queue, star
 func (c *consumer) consume(ctx context.Context, conns []net.Conn) error {
 	ctx, c.stop = context.WithCancelCause(ctx)
 	defer c.stop(nil)
-	var wg sync.WaitGroup
-	errs := make([]error, len(c.pullers))
-	for i, p := range c.pullers {
-		wg.Go(func() {
-			if errs[i] = p.run(ctx, conns[i]); errs[i] != nil {
-				c.stop(errs[i])
-			}
-		})
-	}
-	wg.Wait()
+	errs := make([]error, len(conns))
+	fanout.Range(len(conns), len(conns), func(i int) {
+		if errs[i] = c.pullers[i].run(ctx, conns[i]); errs[i] != nil {
+			c.stop(errs[i])
+		}
+	})
 	return errors.Join(errs...)
 }
 

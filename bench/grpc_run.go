@@ -13,6 +13,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"skylark/internal/cmdline/termjson"
+	"skylark/internal/fanout"
 	"skylark/internal/ops"
 	"skylark/internal/testkit/grpcclient"
 )
@@ -43,7 +44,7 @@ func runGRPC(ctx context.Context, o *grpcOptions, stdout io.Writer) error {
 	if err := r.findQueues(ctx); err != nil {
 		return fmt.Errorf("bench: route of %s: %w", o.Topic, err)
 	}
-	inParallel(o.conns, grpcParallelConnects, func(i int) {
+	fanout.Range(o.conns, grpcParallelConnects, func(i int) {
 		if r.failed.Load() == 0 {
 			clients[i] = r.connect(ctx, &alive)
 		}
@@ -59,26 +60,13 @@ func runGRPC(ctx context.Context, o *grpcOptions, stdout io.Writer) error {
 	r.end = start.Add(o.duration)
 	switch o.workload {
 	case "send":
-		inParallel(o.conns*o.window, o.conns*o.window, func(i int) { r.send(ctx, clients[i%o.conns]) })
+		fanout.Range(o.conns*o.window, o.conns*o.window, func(i int) { r.send(ctx, clients[i%o.conns]) })
 	case "receive":
-		inParallel(o.conns, o.conns, func(i int) { r.receive(ctx, clients[i]) })
+		fanout.Range(o.conns, o.conns, func(i int) { r.receive(ctx, clients[i]) })
 	default:
 		ops.Wait(ctx, o.duration)
 	}
 	return r.report(stdout, start, before)
-}
-
-// inParallel calls f for 0 to n-1 from a number of goroutines.
-func inParallel(n, goroutines int, f func(i int)) {
-	var all sync.WaitGroup
-	for first := range min(n, goroutines) {
-		all.Go(func() {
-			for i := first; i < n; i += goroutines {
-				f(i)
-			}
-		})
-	}
-	all.Wait()
 }
 
 // findQueues allows a new topic some time to reach the name servers.
@@ -169,7 +157,7 @@ func (r *grpcRun) receive(ctx context.Context, c *grpcclient.Client) {
 			return
 		}
 		wanted = max(0, wanted-len(got))
-		inParallel(len(got), r.window, func(i int) { r.countMessage(c.Ack(ctx, got[i])) })
+		fanout.Range(len(got), r.window, func(i int) { r.countMessage(c.Ack(ctx, got[i])) })
 	}
 }
 

@@ -11,13 +11,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/fanout"
 	"skylark/internal/ops"
 )
 
@@ -50,13 +50,7 @@ func (r *run) pop(ctx context.Context) error {
 		p.stopAt = r.tl.begin(r.o.Warmup) + int64(r.o.Duration)
 	}
 	return r.watched(p.shards, nil, func() error {
-		var wg sync.WaitGroup
-		errs := make([]error, len(conns))
-		for i, c := range conns {
-			wg.Go(func() { errs[i] = c.run(ctx) })
-		}
-		wg.Wait()
-		return errors.Join(errs...)
+		return errors.Join(fanout.Map(conns, len(conns), func(c *popConn) error { return c.run(ctx) })...)
 	})
 }
 

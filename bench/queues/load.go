@@ -10,12 +10,12 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"sync"
 	"time"
 
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/fanout"
 	"skylark/internal/ops"
 )
 
@@ -51,14 +51,13 @@ type load struct{ topic, queues, rounds int }
 
 // send returns when all messages can be consumed.
 func (r *run) send(l load) error {
-	var wg sync.WaitGroup
 	errs := make([]error, connections)
-	for i := range errs {
-		total := l.queues * l.rounds
-		wg.Go(func() { errs[i] = r.sendRange(l, total*i/connections, total*(i+1)/connections) })
-	}
-	if wg.Wait(); cmp.Or(errs...) != nil {
-		return cmp.Or(errs...)
+	total := l.queues * l.rounds
+	fanout.Range(connections, connections, func(i int) {
+		errs[i] = r.sendRange(l, total*i/connections, total*(i+1)/connections)
+	})
+	if err := cmp.Or(errs...); err != nil {
+		return err
 	}
 	return r.Await(r.ctx, func() bool {
 		info, _ := r.client.RuntimeInfo(r.ctx, r.Addr)

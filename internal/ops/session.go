@@ -11,11 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/fanout"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 	"skylark/internal/signature"
@@ -194,14 +193,7 @@ type Answer[T any] struct {
 }
 
 // parallel calls f for the indexes below n.
-func parallel(n int, f func(i int)) {
-	var g errgroup.Group
-	g.SetLimit(maxParallel)
-	for i := range n {
-		g.Go(func() error { f(i); return nil })
-	}
-	_ = g.Wait() // f returns no error
-}
+func parallel(n int, f func(i int)) { fanout.Range(n, maxParallel, f) }
 
 // Selector picks brokers: Session.Brokers, Session.Masters or Session.Readers.
 type Selector func(context.Context) ([]Broker, error)

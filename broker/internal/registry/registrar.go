@@ -23,6 +23,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/fanout"
 	"skylark/internal/networks"
 	"skylark/internal/protocol"
 	"skylark/internal/shared/discovery"
@@ -257,11 +258,7 @@ func (r *Registrar) atEach(servers []string, register func(addr string) error) {
 	if r.o.Self.Isolated.Load() {
 		return
 	}
-	var wg sync.WaitGroup
-	for _, addr := range servers {
-		wg.Go(func() { r.result(addr, register(addr)) })
-	}
-	wg.Wait()
+	fanout.Each(servers, len(servers), func(addr string) { r.result(addr, register(addr)) })
 }
 
 // extent says how a registration relates to the broker's table. The zero value is the whole table.

@@ -12,6 +12,7 @@ import (
 
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/fanout"
 )
 
 // lookupTimeout bounds one round of DNS queries, and lookupPause is the least time between two rounds.
@@ -83,11 +84,7 @@ func (n *List) Refresh(ctx context.Context) (added []string) {
 	entries := n.entries()
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	var wg sync.WaitGroup
-	for _, entry := range entries {
-		wg.Go(func() { n.resolve(ctx, entry) })
-	}
-	wg.Wait()
+	fanout.Each(entries, len(entries), func(entry string) { n.resolve(ctx, entry) })
 	n.mu.Lock()
 	maps.DeleteFunc(n.resolved, func(entry string, _ []string) bool { return !slices.Contains(entries, entry) })
 	n.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skylark/codec/body"
+	"skylark/internal/fanout"
 	"skylark/internal/shared/backend"
 )
 
@@ -163,7 +164,7 @@ func (cl *client) leave(a attempt) {
 	cl.registering.Lock()
 	cl.closeSession()
 	cl.registering.Unlock()
-	inParallel(cl.leases.close(), func(l *lease) {
+	fanout.Each(cl.leases.close(), maxParallel, func(l *lease) {
 		if d, wasActive := l.suspend(); wasActive {
 			s.release(l.origin, &d, s.cfg.InvisibleTimeMillisWhenClear, a)
 		}
@@ -183,7 +184,7 @@ func (s *Server) expireClients() {
 		}
 	}
 	s.clients.mu.Unlock()
-	inParallel(gone, func(cl *client) { cl.leave(failed) })
+	fanout.Each(gone, maxParallel, func(cl *client) { cl.leave(failed) })
 }
 
 var errNoSettings = refuse(v2.Code_UNRECOGNIZED_CLIENT_TYPE, "this client has sent no settings on a telemetry stream")

@@ -9,6 +9,7 @@ import (
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"skylark/internal/fanout"
 	"skylark/internal/shared/backend"
 )
 
@@ -152,7 +153,7 @@ func (s *Server) renewLeases() {
 	for _, cl := range s.clients.all() {
 		due = cl.leases.appendDue(due, by)
 	}
-	inParallel(due, s.renew)
+	fanout.Each(due, maxParallel, s.renew)
 }
 
 func (s *Server) renew(l *lease) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"sync"
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/proto"
@@ -13,6 +12,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/fanout"
 )
 
 func isLite(g *body.SubscriptionGroupConfig) bool { return g.Attributes[group.LiteBindTopic] != "" }
@@ -70,12 +70,9 @@ func (s *Server) syncLiteSubscription(c *call, req *v2.SyncLiteSubscriptionReque
 	if err != nil {
 		return nil, err
 	}
-	errs := make([]error, len(t.Brokers))
-	var calls sync.WaitGroup
-	for i, b := range t.Brokers {
-		calls.Go(func() { errs[i] = s.o.Backend.SubscribeLite(c.ctx, &c.Call, b.BrokerName, change) })
-	}
-	calls.Wait()
+	errs := fanout.Map(t.Brokers, len(t.Brokers), func(b body.QueueData) error {
+		return s.o.Backend.SubscribeLite(c.ctx, &c.Call, b.BrokerName, change)
+	})
 	for _, err := range errs {
 		if !slices.Contains(errs, nil) || statusOf(err).Code == v2.Code_LITE_SUBSCRIPTION_QUOTA_EXCEEDED {
 			return nil, err

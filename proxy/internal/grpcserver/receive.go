@@ -14,6 +14,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/fanout"
 	"skylark/internal/shared/backend"
 )
 
@@ -208,7 +209,7 @@ func (s *Server) deliver(c *call, r *receiver, popped *backend.Popped) error {
 		err = c.sendEncoded(buf)
 	}
 	if err != nil { // SDKs discard an incomplete response
-		inParallel(messages, func(m outgoing) {
+		fanout.Each(messages, maxParallel, func(m outgoing) {
 			d := r.delivery(&m)
 			s.suspendLease(c, &d).finish(nil)
 			s.release(&c.Call, &d, s.cfg.InvisibleTimeMillisWhenClear, notTried)

@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding"
@@ -25,6 +24,7 @@ import (
 	"skylark/config"
 	"skylark/internal/budget"
 	"skylark/internal/clock"
+	"skylark/internal/fanout"
 	"skylark/internal/latency"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/servertls"
@@ -188,7 +188,7 @@ func (s *Server) Close(ctx context.Context) {
 	s.tasks.Go(s.grpc.GracefulStop)
 	s.drain()
 	s.tasks.Wait()
-	inParallel(s.clients.all(), func(cl *client) {
+	fanout.Each(s.clients.all(), maxParallel, func(cl *client) {
 		cl.leases.forgetUnrenewed() // the client can still acknowledge these through another proxy
 		cl.leave(notTried)
 	})
@@ -200,15 +200,6 @@ func (s *Server) HasClients() bool { return len(s.clients.all()) > 0 }
 
 // maxParallel bounds the goroutines of one background task.
 const maxParallel = 32
-
-func inParallel[T any](items []T, f func(T)) {
-	var g errgroup.Group
-	g.SetLimit(maxParallel)
-	for _, item := range items {
-		g.Go(func() error { f(item); return nil })
-	}
-	_ = g.Wait() // always nil
-}
 
 // millis converts a setting. It saturates at 100 years.
 func millis(n int64) time.Duration {

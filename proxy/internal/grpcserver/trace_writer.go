@@ -14,6 +14,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/chans"
+	"skylark/internal/fanout"
 	"skylark/internal/shared/backend"
 	"skylark/internal/shared/msgtrace"
 )
@@ -122,7 +123,7 @@ func (w *traceWriter) flush(ctx context.Context, all bool) {
 	for _, b := range due {
 		byBroker[b.broker] = append(byBroker[b.broker], b)
 	}
-	inParallel(slices.Collect(maps.Values(byBroker)), func(batches []*traceBatch) {
+	fanout.Each(slices.Collect(maps.Values(byBroker)), maxParallel, func(batches []*traceBatch) {
 		var err error
 		for _, b := range batches {
 			if err == nil || isLasting(err) { // a broker that is away is asked once

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"syscall"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/fanout"
 	"skylark/internal/linger"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
@@ -68,18 +68,14 @@ func (s *Server) readyPeers(ctx context.Context, peers []string) ([]string, erro
 	defer cancel()
 	c, ready, errs := client.New(s.o.Cluster.ClientOptions()), make([]string, len(peers)), make([]error, len(peers))
 	defer c.Close()
-	var wg sync.WaitGroup
-	for i, addr := range peers {
-		wg.Go(func() {
-			resp, err := c.Call(ctx, addr, codec.NewRequest(codec.ReqHandover))
-			if err == nil && resp.Code == codec.RespRequestCodeNotSupported {
-				ready[i] = cmp.Or(resp.Get(routeAddrField), addr)
-			} else if !errors.Is(err, syscall.ECONNREFUSED) {
-				errs[i] = err
-			}
-		})
-	}
-	wg.Wait()
+	fanout.Range(len(peers), len(peers), func(i int) {
+		resp, err := c.Call(ctx, peers[i], codec.NewRequest(codec.ReqHandover))
+		if err == nil && resp.Code == codec.RespRequestCodeNotSupported {
+			ready[i] = cmp.Or(resp.Get(routeAddrField), peers[i])
+		} else if !errors.Is(err, syscall.ECONNREFUSED) {
+			errs[i] = err
+		}
+	})
 	own := config.WithPort(s.o.Config.RemotingAccessAddr, int(s.Addr().Port()))
 	return slices.DeleteFunc(ready, func(addr string) bool { return addr == "" || addr == own }), errors.Join(errs...)
 }

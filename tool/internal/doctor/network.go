@@ -14,12 +14,11 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"skylark/broker"
 	"skylark/client"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/fanout"
 	"skylark/internal/networks"
 	"skylark/internal/ops"
 )
@@ -52,7 +51,7 @@ func cluster(ctx context.Context, set *config.Set, c *client.Client) []Finding {
 	var mu sync.Mutex
 	names := map[string]string{}                              // by address
 	servers, _ := config.SplitAddrs(set.Broker().NamesrvAddr) // checked when it was loaded
-	all := inParallel(servers, func(addr string) Finding {
+	all := fanout.Map(servers, maxParallel, func(addr string) Finding {
 		info, err := client.NewNameServers(c, []string{addr}).ClusterInfo(ctx)
 		if err != nil {
 			return failure("name server", fmt.Errorf("%s: %w", addr, ops.ExplainLink(err)),
@@ -67,7 +66,7 @@ func cluster(ctx context.Context, set *config.Set, c *client.Client) []Finding {
 		}
 		return finding("name server", "%s answers; broker names: %d", addr, len(info.BrokerAddrTable))
 	})
-	return append(all, inParallel(slices.Sorted(maps.Keys(names)), func(addr string) Finding {
+	return append(all, fanout.Map(slices.Sorted(maps.Keys(names)), maxParallel, func(addr string) Finding {
 		return registered(ctx, c, names[addr], addr)
 	})...)
 }
@@ -88,17 +87,6 @@ func registered(ctx context.Context, c *client.Client, name, addr string) Findin
 	theirs := time.UnixMilli(boot + (((d*24+h)*60+m)*60+s)*1000)
 	skew := max(asked.Sub(theirs), time.Until(theirs)).Round(time.Second)
 	return f.when(err == nil && skew > maxSkew, Warn, "its clock differs from this host's by %v", skew)
-}
-
-func inParallel(addrs []string, check func(addr string) Finding) []Finding {
-	all := make([]Finding, len(addrs))
-	var g errgroup.Group
-	g.SetLimit(maxParallel)
-	for i, addr := range addrs {
-		g.Go(func() error { all[i] = check(addr); return nil })
-	}
-	_ = g.Wait() // always nil
-	return all
 }
 
 // Probe asks a server's /healthz or /readyz, for containers that have no other HTTP client.
