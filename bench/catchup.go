@@ -172,12 +172,12 @@ func (o *CatchUpOptions) look(ctx context.Context) (end int64, l look, err error
 		l.end = max(l.end, int64(c.SlaveAckOffset))
 	}
 	if o.MasterPID != 0 {
-		if l.master, err = processCPU(o.MasterPID); err != nil {
+		if l.master, err = ProcessCPU(o.MasterPID); err != nil {
 			return 0, l, err
 		}
 	}
 	if o.SlavePID != 0 {
-		l.cpu, err = processCPU(o.SlavePID)
+		l.cpu, err = ProcessCPU(o.SlavePID)
 	}
 	return int64(info.MasterCommitLogMaxOffset), l, err
 }

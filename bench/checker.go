@@ -16,33 +16,24 @@ type Checker struct {
 	run uint64
 
 	mu         sync.Mutex
-	seen       map[uint32]*bitmap
+	seen       bitmaps
 	n          int64
 	duplicates int64
 	foreign    int64 // messages of other runs, or without a stamp
 }
 
 // NewChecker makes a checker of one consumer group.
-func NewChecker(run uint64) *Checker { return &Checker{run: run, seen: map[uint32]*bitmap{}} }
+func NewChecker(run uint64) *Checker { return &Checker{run: run, seen: bitmaps{}} }
 
 // Saw notes a message that was received, once more if it comes again.
 func (c *Checker) Saw(s Stamp) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.saw(s)
-}
-
-func (c *Checker) saw(s Stamp) {
 	if s.Run != c.run {
 		c.foreign++
 		return
 	}
-	b := c.seen[s.Producer]
-	if b == nil {
-		b = &bitmap{}
-		c.seen[s.Producer] = b
-	}
-	if b.set(s.Seq) {
+	if c.seen.of(s.Producer).set(s.Seq) {
 		c.n++
 	} else {
 		c.duplicates++
@@ -60,10 +51,7 @@ func (c *Checker) SawOther() {
 func (c *Checker) complete(producer uint32, acked *bitmap) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	b := c.seen[producer]
-	if b == nil {
-		return acked.n == 0
-	}
+	b := c.seen.of(producer)
 	return b.n >= acked.n && b.covers(acked)
 }
 
@@ -101,10 +89,7 @@ func (c *Checker) Verify(a *Acked, v *Verdict) {
 	v.Acked += a.Count()
 	both := int64(0)
 	for _, producer := range slices.Sorted(maps.Keys(a.sets)) {
-		acked, seen := a.sets[producer], c.seen[producer]
-		if seen == nil {
-			seen = &bitmap{}
-		}
+		acked, seen := a.sets[producer], c.seen.of(producer)
 		both += acked.n
 		acked.without(seen, func(seq uint64) bool {
 			v.Missing++

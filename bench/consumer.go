@@ -157,9 +157,9 @@ const manyGroups = 100
 
 // makeGroups makes all groups, or leaves it to a broker that has no request for that.
 func (t *target) makeGroups(ctx context.Context, addr string, names []string) error {
-	for from := 0; from < len(names); from += createBatch {
+	for batch := range slices.Chunk(names, createBatch) {
 		var list body.SubscriptionGroupList
-		for _, name := range names[from:min(from+createBatch, len(names))] {
+		for _, name := range batch {
 			list.GroupConfigList = append(list.GroupConfigList, body.NewSubscriptionGroupConfig(name))
 		}
 		req := ops.BodyRequest(codec.ReqUpdateAndCreateSubscriptionGroupList, nil, &list)

@@ -164,7 +164,7 @@ func (r *grpcRun) receive(ctx context.Context, c *grpcclient.Client) {
 // usage returns the CPU time and the anonymous memory of each server.
 func (r *grpcRun) usage() (cpu []time.Duration, memory []int64, err error) {
 	for _, pid := range r.pids {
-		used, errCPU := processCPU(pid)
+		used, errCPU := ProcessCPU(pid)
 		anon, _, errMemory := processMemory(pid)
 		if errCPU != nil || errMemory != nil {
 			return nil, nil, fmt.Errorf("bench: --cpu-pid: %w", errors.Join(errCPU, errMemory))

@@ -60,7 +60,7 @@ func (r *run) beat(ctx context.Context, sh *shard, c *client.Conn, i int) {
 	case err != nil:
 		sh.fail(failLost, 1, 1)
 	case answer.Code != codec.RespSuccess:
-		sh.fail(failCode(answer.Code), 1, 1)
+		sh.fail(codec.ResponseCodeName(answer.Code), 1, 1)
 	default:
 		sh.answered(now, []sample{{sent, sent}}, sums{requests: 1, messages: 1})
 	}

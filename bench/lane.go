@@ -196,7 +196,7 @@ func (l *lane) take(r *reader, now int64) error {
 		s.busy = false
 		l.inflight--
 		if a.Code != codec.RespSuccess {
-			l.sh.fail(failCode(a.Code), 1, int64(l.p.o.Batch))
+			l.sh.fail(codec.ResponseCodeName(a.Code), 1, int64(l.p.o.Batch))
 			return nil
 		}
 		l.samples = append(l.samples, sample{s.due, s.sent})

@@ -93,21 +93,24 @@ func ReadLedger(path string) (*Acked, error) {
 		if seq >= maxSeq {
 			return nil, fmt.Errorf("%w: %s: sequence number %d", ErrBadLedger, path, seq)
 		}
-		a.of(binary.BigEndian.Uint32(e)).set(seq)
+		a.sets.of(binary.BigEndian.Uint32(e)).set(seq)
 	}
 }
 
 // Acked is the acknowledged messages of a run.
 type Acked struct {
 	Run  uint64
-	sets map[uint32]*bitmap
+	sets bitmaps
 }
 
-func (a *Acked) of(producer uint32) *bitmap {
-	b := a.sets[producer]
+// bitmaps are sequence numbers by producer.
+type bitmaps map[uint32]*bitmap
+
+func (m bitmaps) of(producer uint32) *bitmap {
+	b := m[producer]
 	if b == nil {
 		b = &bitmap{}
-		a.sets[producer] = b
+		m[producer] = b
 	}
 	return b
 }

@@ -60,12 +60,8 @@ func (t *target) brokerName(ctx context.Context, q client.Queue) (string, error)
 		return q.BrokerName, nil
 	}
 	answer, err := t.c.Call(ctx, q.Addr, codec.NewRequest(codec.ReqGetBrokerConfig))
-	if err == nil && answer.Code == codec.RespSuccess {
-		for line := range strings.Lines(string(answer.Body)) {
-			if name, ok := strings.CutPrefix(strings.TrimSpace(line), "brokerName="); ok {
-				return name, nil
-			}
-		}
+	if settings, _ := ops.DecodeSettings(answer, err); settings["brokerName"] != "" {
+		return settings["brokerName"], nil
 	}
 	info, ierr := t.c.RuntimeInfo(ctx, q.Addr)
 	if name := info["brokerName"]; ierr == nil && name != "" {
@@ -196,7 +192,7 @@ func (c *popConn) acked(a client.Answer, now int64) {
 	}
 	delete(c.acks, a.Opaque)
 	if a.Code != codec.RespSuccess {
-		c.sh.fail(failCode(a.Code), 1, ack.messages)
+		c.sh.fail(codec.ResponseCodeName(a.Code), 1, ack.messages)
 		return
 	}
 	c.samples = append(c.samples, sample{ack.popAt, ack.popAt})
@@ -220,7 +216,7 @@ func (c *popConn) messages(cmd *codec.Command, now int64) error {
 		return nil
 	default:
 		c.ended = true
-		c.sh.fail(failCode(cmd.Code), 1, 0)
+		c.sh.fail(codec.ResponseCodeName(cmd.Code), 1, 0)
 		return nil
 	}
 	var h codec.PopMessageResponseHeader

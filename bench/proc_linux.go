@@ -10,17 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownCPU is the CPU time of this process.
-func ownCPU() time.Duration {
-	var u unix.Rusage
-	if unix.Getrusage(unix.RUSAGE_SELF, &u) != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
-// processCPU is the user and system time of all threads of a process.
-func processCPU(pid int) (time.Duration, error) {
+// ProcessCPU is the user and system time of all threads of a process.
+func ProcessCPU(pid int) (time.Duration, error) {
 	const schedulerClock = 2 // the clock's id is made as in clock_getcpuclockid(3)
 	var t unix.Timespec
 	if pid <= 0 || pid >= 1<<28 || unix.ClockGettime(int32(^pid<<3|schedulerClock), &t) != nil {

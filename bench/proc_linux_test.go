@@ -10,7 +10,10 @@ import (
 
 // What was used before a run does not count, however soon it ends.
 func TestUsedInAShortRun(t *testing.T) {
-	for ownCPU() < 200*time.Millisecond {
+	for used := time.Duration(0); used < 200*time.Millisecond; {
+		var err error
+		used, err = ProcessCPU(os.Getpid())
+		require.NoError(t, err)
 	}
 	for range 20 {
 		r := &run{o: &Options{CPUPid: os.Getpid()}, tl: newTimeline(), report: &Report{}}

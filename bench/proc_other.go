@@ -9,10 +9,8 @@ import (
 
 var errNoProc = errors.New("only on Linux can another process be looked at")
 
-// ownCPU is not measured here.
-func ownCPU() time.Duration { return 0 }
-
-func processCPU(int) (time.Duration, error) { return 0, errNoProc }
+// ProcessCPU is the CPU time of a process, which only Linux tells.
+func ProcessCPU(int) (time.Duration, error) { return 0, errNoProc }
 
 func processMemory(int) (anon, total int64, err error) { return 0, 0, errNoProc }
 

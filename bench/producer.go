@@ -30,8 +30,7 @@ type producer struct {
 	giveUp  atomic.Int64 // open loop: what is due and unsent then is not sent any more
 	writers sync.WaitGroup
 
-	lagMu sync.Mutex
-	lag   *hdr.Histogram // open loop: how late the generator itself was
+	lag *hdr.Histogram // open loop: how late the generator itself was; pace owns it until produce returns
 }
 
 func newProducer(o *Options, t *target, run uint64, tl *timeline, ledger *Ledger) (*producer, error) {
@@ -203,8 +202,6 @@ func (p *producer) recordLag(lags []int64, now int64) {
 	if len(lags) == 0 || now < p.tl.measureFrom.Load() {
 		return
 	}
-	p.lagMu.Lock()
-	defer p.lagMu.Unlock()
 	for _, v := range lags {
 		record(p.lag, v)
 	}

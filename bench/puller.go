@@ -316,10 +316,10 @@ func (p *puller) answer(q *pullQueue, cmd *codec.Command, now int64) error {
 			q.retryAt = now + int64(emptyPause)
 		}
 	case cmd.Code == codec.RespPullOffsetMoved && ok:
-		p.sh.fail(failCode(cmd.Code), 1, 0)
+		p.sh.fail(codec.ResponseCodeName(cmd.Code), 1, 0)
 		q.first, q.next, q.retryAt = max(q.first, next), next, now+int64(emptyPause)
 	default:
-		p.sh.fail(failCode(cmd.Code), 1, 0)
+		p.sh.fail(codec.ResponseCodeName(cmd.Code), 1, 0)
 		q.retryAt = now + int64(refusedPause)
 	}
 	return nil

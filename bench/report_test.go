@@ -131,7 +131,7 @@ func TestCoarse(t *testing.T) {
 
 func TestAffinityAndCPU(t *testing.T) {
 	require.NotEmpty(t, affinity(0))
-	_, err := processCPU(1 << 30)
+	_, err := ProcessCPU(1 << 30)
 	require.Error(t, err)
 	_, _, err = processMemory(1 << 30)
 	require.Error(t, err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"skylark/internal/ops"
@@ -41,7 +42,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	default:
 		err = r.idle(ctx)
 	}
-	return r.report, errors.Join(err, t.close())
+	return r.report, errors.Join(err, t.c.Close())
 }
 
 // ErrLost is the error of a verification that failed; the report has the verdict.
@@ -60,18 +61,16 @@ type run struct {
 // watched does work while a watcher looks at the shards.
 func (r *run) watched(main, other []*shard, work func() error) error {
 	w := &watcher{o: r.o, tl: r.tl, main: main, other: other}
-	ended, done := make(chan struct{}), make(chan struct{})
+	ended := make(chan struct{})
 	r.tl.begin(r.o.Warmup)
 	if r.o.Warmup == 0 {
 		w.measure() // now, and not when the watcher's turn comes: the run may be over by then
 	}
-	go func() {
-		defer close(done)
-		w.watch(ended)
-	}()
+	var watching sync.WaitGroup
+	watching.Go(func() { w.watch(ended) })
 	err := work()
 	close(ended)
-	<-done
+	watching.Wait()
 	if !w.begun { // the run ended within its warm-up
 		w.measure()
 	}
@@ -96,9 +95,11 @@ func (r *run) newProducer() (*producer, error) {
 }
 
 func (r *run) produce(ctx context.Context) (err error) {
-	before, err := r.storedIf(ctx, r.o.Mode == Oneway)
-	if err != nil {
-		return err
+	var before int64
+	if r.o.Mode == Oneway {
+		if before, err = r.t.stored(ctx); err != nil {
+			return err
+		}
 	}
 	p, err := r.newProducer()
 	if err != nil {
@@ -132,13 +133,6 @@ func (r *run) addLag(p *producer) {
 		lag := latencyOf(p.lag)
 		r.report.Lag = &lag
 	}
-}
-
-func (r *run) storedIf(ctx context.Context, wanted bool) (int64, error) {
-	if !wanted {
-		return 0, nil
-	}
-	return r.t.stored(ctx)
 }
 
 // awaitStored asks how much of what was sent without answers has arrived, until it is all of it or comes no

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	hdr "github.com/HdrHistogram/hdrhistogram-go"
-
-	"skylark/codec"
 )
 
 // maxShards is how many shards the connections of a run share: each has a few histograms of 230 KB.
@@ -125,11 +123,6 @@ const (
 	failUnsent  = "not sent"
 	failOpening = "while the connections were opened"
 )
-
-// failCode is the reason for an answer's code, in Java's spelling.
-func failCode(code int) string {
-	return codec.ResponseCodeName(code)
-}
 
 // coarse is a histogram for the line of each second: 16 buckets for each doubling, so about 3% off. It is
 // cheap to clear and to add up, which an HDR histogram is not.

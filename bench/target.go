@@ -68,12 +68,10 @@ func connect(ctx context.Context, o *Options) (*target, error) {
 		t.version, err = t.askVersion(ctx)
 	}
 	if err != nil {
-		return nil, errors.Join(err, t.close())
+		return nil, errors.Join(err, t.c.Close())
 	}
 	return t, nil
 }
-
-func (t *target) close() error { return t.c.Close() }
 
 // usable are the queues of a route for this run.
 func (t *target) usable(r *body.TopicRouteData) []client.Queue {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"skylark/client"
 	"skylark/codec"
@@ -49,10 +50,9 @@ func (t *target) topic() string { return t.o.topicName(max(t.o.Topics, 1) - 1) }
 // createTopics makes all topics, or gives them the configuration c, in batches; a broker that has no request for that
 // gets them one by one.
 func (t *target) createTopics(ctx context.Context, addr string, c *body.TopicConfig) error {
-	names := t.o.topicNames()
-	for from := 0; from < len(names); from += createBatch {
+	for batch := range slices.Chunk(t.o.topicNames(), createBatch) {
 		var list []*body.TopicConfig
-		for _, name := range names[from:min(from+createBatch, len(names))] {
+		for _, name := range batch {
 			one := *c
 			one.TopicName = name
 			list = append(list, &one)

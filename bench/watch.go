@@ -2,6 +2,8 @@ package bench
 
 import (
 	"fmt"
+	"os"
+	"slices"
 	"time"
 )
 
@@ -27,9 +29,9 @@ type meter struct {
 }
 
 func (o *Options) meter() (m meter, err error) {
-	m.own = ownCPU()
+	m.own, _ = ProcessCPU(os.Getpid()) // 0 where the system does not tell
 	if o.CPUPid != 0 {
-		if m.broker, err = processCPU(o.CPUPid); err != nil {
+		if m.broker, err = ProcessCPU(o.CPUPid); err != nil {
 			return m, usage("cpu-pid", "%v", err)
 		}
 	}
@@ -74,17 +76,11 @@ func (w *watcher) watch(ended <-chan struct{}) {
 func (w *watcher) measure() {
 	w.begun = true
 	if w.o.Warmup > 0 {
-		for _, s := range w.main {
-			s.reset()
-		}
-		for _, s := range w.other {
+		for _, s := range slices.Concat(w.main, w.other) {
 			s.reset()
 		}
 	}
-	var err error
-	if w.begin, err = w.o.meter(); err != nil {
-		w.err = err
-	}
+	w.begin, w.err = w.o.meter()
 	w.since = w.tl.now()
 }
 
@@ -146,6 +142,3 @@ func (w *watcher) used(r *Report, before memory) error {
 	r.Broker.Cores = affinity(w.o.CPUPid)
 	return nil
 }
-
-// ProcessCPU is the CPU time of all threads of a process of this machine.
-func ProcessCPU(pid int) (time.Duration, error) { return processCPU(pid) }

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skylark/internal/clock"
 )
 
 const (
@@ -34,17 +37,11 @@ func feedMemory() (stop func()) {
 	}
 	feed()
 	stopped := make(chan struct{})
-	go func() {
-		for tick := time.Tick(feedInterval); ; feed() {
-			select {
-			case <-tick:
-			case stopped <- struct{}{}:
-				return
-			}
-		}
-	}()
+	var feeding sync.WaitGroup
+	feeding.Go(func() { clock.Every(clock.System.NewTicker(feedInterval), stopped, feed) })
 	return func() {
-		<-stopped
+		close(stopped)
+		feeding.Wait()
 		_ = unix.Munmap(held)
 	}
 }
