@@ -55,10 +55,7 @@ func hostFacts() Host {
 
 // fileField is the first "name: value" of a file.
 func fileField(file, name string) string {
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return "unknown"
-	}
+	b, _ := os.ReadFile(file) // a missing file has no such line
 	for line := range strings.Lines(string(b)) {
 		if key, v, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(key) == name {
 			return strings.TrimSpace(v)

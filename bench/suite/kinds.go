@@ -3,7 +3,6 @@ package suite
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
@@ -60,19 +59,11 @@ func kindOf(name, about string, set func(o *bench.Options)) *workload {
 			if err != nil {
 				return nil, err
 			}
-			if err := refused(r); err != nil {
-				return nil, err
+			if r.FailedMessages > r.Messages {
+				return nil, fmt.Errorf("%d of %d messages were refused: %v", r.FailedMessages, r.FailedMessages+r.Messages, r.Failures)
 			}
 			return append(throughput(r), latency(&r.Latency)...), nil
 		}}
-}
-
-// refused is an error if most of a run was.
-func refused(r *bench.Report) error {
-	if r.FailedMessages > r.Messages {
-		return fmt.Errorf("%d of %d messages were refused: %v", r.FailedMessages, r.FailedMessages+r.Messages, r.Failures)
-	}
-	return nil
 }
 
 // fillFilter stores messages of which every tenth fits.
@@ -119,9 +110,5 @@ func manyGroups(ctx context.Context, e *env) ([]value, error) {
 	o.Conns, o.Share, o.From = 1, groupConns, bench.FromLast
 	o.Timeout = 30 * time.Second // all pulls begin at once
 	o.Warmup, o.Duration = e.time(groupWarmup), e.time(groupTime)
-	r, err := e.run(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	return slices.Concat(standing(r, o.Groups*groupQueues, "pull"), []value{failed(r)}), nil
+	return e.runStanding(ctx, o, o.Groups*groupQueues, "pull")
 }

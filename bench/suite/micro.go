@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -51,7 +52,8 @@ func parseMicro(r io.Reader) (list []Micro, err error) {
 		if len(f) < 4 || !strings.HasPrefix(f[0], "Benchmark") || len(f)%2 != 0 {
 			continue
 		}
-		m := Micro{Package: pkg, Name: withoutProcs(strings.TrimPrefix(f[0], "Benchmark")), Figures: map[string]float64{}}
+		name := procsSuffix.ReplaceAllString(strings.TrimPrefix(f[0], "Benchmark"), "")
+		m := Micro{Package: pkg, Name: name, Figures: map[string]float64{}}
 		if m.Runs, err = strconv.ParseInt(f[1], 10, 64); err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
@@ -65,14 +67,5 @@ func parseMicro(r io.Reader) (list []Micro, err error) {
 	return list, s.Err()
 }
 
-// withoutProcs cuts the -GOMAXPROCS that `go test` appends.
-func withoutProcs(name string) string {
-	i := strings.LastIndexByte(name, '-')
-	if i < 0 {
-		return name
-	}
-	if _, err := strconv.Atoi(name[i+1:]); err != nil {
-		return name
-	}
-	return name[:i]
-}
+// procsSuffix is the -GOMAXPROCS that `go test` appends.
+var procsSuffix = regexp.MustCompile(`-\d+$`)

@@ -158,7 +158,7 @@ func (o *Options) Validate() error {
 func (t Target) toStart() bool { return t.Addr == "" }
 
 // chosen are the workloads that Only leaves, in the table's order. A pattern that fits none is an error: it is a slip.
-func (o *Options) chosen() (out []*workload, err error) {
+func (o *Options) chosen() ([]*workload, error) {
 	if len(o.Only) == 0 {
 		return workloads, nil
 	}
@@ -177,12 +177,7 @@ func (o *Options) chosen() (out []*workload, err error) {
 			return nil, usage("only", "there is no workload %q; the table has %s", pattern, strings.Join(Names(), " "))
 		}
 	}
-	for _, w := range workloads {
-		if hit[w] {
-			out = append(out, w)
-		}
-	}
-	return out, nil
+	return slices.DeleteFunc(slices.Clone(workloads), func(w *workload) bool { return !hit[w] }), nil
 }
 
 // Names are those of all workloads.

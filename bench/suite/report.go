@@ -144,10 +144,8 @@ func (r *Result) JSON() ([]byte, error) {
 // number writes a figure with three or four digits that count.
 func number(v float64) string {
 	switch a := math.Abs(v); {
-	case a >= 1000:
-		return group(strconv.FormatFloat(v, 'f', 0, 64))
 	case a >= 100:
-		return strconv.FormatFloat(v, 'f', 0, 64)
+		return group(strconv.FormatFloat(v, 'f', 0, 64))
 	case a >= 10:
 		return strconv.FormatFloat(v, 'f', 1, 64)
 	case a == 0:

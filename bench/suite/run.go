@@ -10,6 +10,7 @@ import (
 
 	"skylark/bench"
 	"skylark/bench/internal/runner"
+	"skylark/internal/ops"
 )
 
 // env is what a workload gets: one target and the suite's options.
@@ -121,19 +122,14 @@ func (w *workload) warmUp(ctx context.Context, e *env) error {
 func (w *Workload) round(ctx context.Context, load *workload, e *env) (values []value, err error) {
 	d := runner.Disturbance{Stolen: w.Stolen, Repeated: w.Repeated}
 	err = d.Run(func() (err error) {
-		defer e.o.beginRound()()
+		if e.o.BeginRound != nil {
+			defer e.o.BeginRound()()
+		}
 		values, err = load.measure(ctx, e)
 		return err
 	})
 	w.Stolen, w.Repeated = d.Stolen, d.Repeated
 	return values, err
-}
-
-func (o *Options) beginRound() (end func()) {
-	if o.BeginRound == nil {
-		return func() {}
-	}
-	return o.BeginRound()
 }
 
 func (o *Options) progress(format string, args ...any) {
@@ -175,14 +171,7 @@ func awaitQuiet(ctx context.Context, targets []*target, next *target) {
 	if len(targets) < 2 {
 		return
 	}
-	tick := time.NewTicker(quietLook)
-	defer tick.Stop()
-	for end, before := time.Now().Add(quietLimit), used(); time.Now().Before(end); {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for end, before := time.Now().Add(quietLimit), used(); time.Now().Before(end) && ops.Wait(ctx, quietLook); {
 		now := used()
 		if float64(now-before) < quietShare*float64(quietLook) {
 			return

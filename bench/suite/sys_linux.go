@@ -29,10 +29,7 @@ func listenerPID(addr string) int {
 	for _, file := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
 		listening(file, fmt.Sprintf(":%04X", port), inodes)
 	}
-	fds, err := filepath.Glob("/proc/[0-9]*/fd/*")
-	if err != nil {
-		return 0
-	}
+	fds, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is valid
 	for _, fd := range fds {
 		link, err := os.Readlink(fd)
 		if err != nil || !strings.HasPrefix(link, "socket:[") || !inodes[strings.Trim(link[7:], "[]")] {
@@ -48,13 +45,9 @@ func listenerPID(addr string) int {
 
 // listening adds the inodes of the sockets that listen on a port.
 func listening(file, port string, inodes map[string]bool) {
-	f, err := os.Open(file)
-	if err != nil {
-		return
-	}
-	defer f.Close()
-	for s := bufio.NewScanner(f); s.Scan(); {
-		cols := strings.Fields(s.Text())
+	text, _ := os.ReadFile(file) // a host without IPv6 has no tcp6
+	for line := range strings.Lines(string(text)) {
+		cols := strings.Fields(line)
 		if len(cols) > 9 && cols[3] == "0A" && strings.HasSuffix(cols[1], port) {
 			inodes[cols[9]] = true
 		}
@@ -122,9 +115,6 @@ func (e *evicted) count(fd int, info os.FileInfo) error {
 	return nil
 }
 
-// madvPageout is MADV_PAGEOUT, Linux 5.4 and later.
-const madvPageout = 21
-
 // pageOut takes a file's pages out of the mappings of a process (process_madvise, Linux 5.10 and later).
 func pageOut(pid int, name string) error {
 	if pid == 0 {
@@ -151,7 +141,7 @@ func pageOut(pid int, name string) error {
 		// The range is of the other process: a pair of numbers, not a slice of ours.
 		vec := [2]uintptr{from, to - from}
 		_, _, errno := unix.Syscall6(unix.SYS_PROCESS_MADVISE, uintptr(pidfd), uintptr(unsafe.Pointer(&vec)), 1,
-			madvPageout, 0, 0)
+			unix.MADV_PAGEOUT, 0, 0)
 		if errno != 0 {
 			return errno
 		}

@@ -31,7 +31,6 @@ type target struct {
 	flush      string // flushDiskType, with the role and what else changes what an answer means; "" if it does not tell
 	logDir     string // of its commit log; "" if it does not tell
 	settings   []string
-	access     client.Options // credentials and TLS
 	started    *runner.Broker // nil: it was there before
 
 	filled map[string]bool // topics that workloads have filled
@@ -41,7 +40,7 @@ type target struct {
 func findTargets(ctx context.Context, o *Options) (all []*target, err error) {
 	for _, t := range o.Targets {
 		one := &target{name: t.Name, addr: t.Addr, pid: t.PID, replicas: t.Replicas, settings: t.Settings,
-			filled: map[string]bool{}, access: client.Options{Credentials: o.Credentials, TLS: o.TLS}}
+			filled: map[string]bool{}}
 		switch {
 		case t.toStart():
 			if one.started, err = startBroker(ctx, &t, o.Profile); err != nil {
@@ -54,7 +53,7 @@ func findTargets(ctx context.Context, o *Options) (all []*target, err error) {
 		all = append(all, one)
 	}
 	for _, t := range all {
-		if err := t.describe(ctx); err != nil {
+		if err := t.describe(ctx, o); err != nil {
 			return all, fmt.Errorf("suite: %s at %s: %w", t.name, t.addr, err)
 		}
 	}
@@ -100,10 +99,10 @@ func closeTargets(all []*target) (err error) {
 }
 
 // describe asks for version and configuration.
-func (t *target) describe(ctx context.Context) error {
+func (t *target) describe(ctx context.Context, o *Options) error {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	c := client.New(t.access)
+	c := client.New(client.Options{Credentials: o.Credentials, TLS: o.TLS})
 	defer c.Close() // nothing is under way
 	info, err := c.RuntimeInfo(ctx, t.addr)
 	if err != nil {

@@ -113,7 +113,7 @@ func (e *env) limit(d time.Duration) time.Duration { return max(e.time(d), short
 func (e *env) options(k bench.Kind, topic string) bench.Options {
 	o := bench.DefaultOptions(k)
 	o.Broker, o.CPUPid, o.Topic = e.t.addr, e.t.pid, "SkylarkSuite_"+topic
-	o.Credentials, o.TLS = e.t.access.Credentials, e.t.access.TLS
+	o.Credentials, o.TLS = e.o.Credentials, e.o.TLS
 	o.Group = o.Topic
 	o.Timeout = 10 * time.Second
 	return o
@@ -218,30 +218,23 @@ func parked(name string, conns int, about string) *workload {
 			o := e.options(bench.Consume, "parked")
 			o.Groups, o.Conns, o.From = conns, 1, bench.FromLast
 			o.Warmup, o.Duration = e.time(time.Second), e.time(parkedTime)
-			r, err := e.run(ctx, o)
-			if err != nil {
-				return nil, err
-			}
-			return append(standing(r, conns*parkedQueues, "pull"), failed(r)), nil
+			return e.runStanding(ctx, o, conns*parkedQueues, "pull")
 		}}
 }
 
-func failed(r *bench.Report) value {
-	return value{"failed", "requests", Neutral, float64(sumOf(r.Failures))}
-}
-
-func sumOf(counts map[string]int64) (sum int64) {
-	for _, n := range counts {
-		sum += n
+// runStanding returns what n things that only stand there cost the broker.
+func (e *env) runStanding(ctx context.Context, o bench.Options, n int, what string) ([]value, error) {
+	r, err := e.run(ctx, o)
+	if err != nil {
+		return nil, err
 	}
-	return sum
-}
-
-// standing is what n things that only stand there cost the broker.
-func standing(r *bench.Report, n int, what string) []value {
+	failed := value{"failed", "requests", Neutral, 0}
+	for _, count := range r.Failures {
+		failed.v += float64(count)
+	}
 	b := &r.Broker
 	if b.CPUPercent == nil {
-		return nil
+		return []value{failed}, nil
 	}
 	const mib = 1 << 20
 	grown := max(*b.RSSAnonBytes-*b.RSSAnonBeforeBytes, 0)
@@ -250,18 +243,15 @@ func standing(r *bench.Report, n int, what string) []value {
 		{"anonymous memory", "MiB", Lower, float64(*b.RSSAnonBytes) / mib},
 		{"private memory", "MiB", Lower, float64(*b.PrivateBytes) / mib},
 		{"grown for each " + what, "bytes", Neutral, float64(grown) / float64(n)},
-	}
+		failed,
+	}, nil
 }
 
 func idle(ctx context.Context, e *env) ([]value, error) {
 	const conns = 5000
 	o := e.options(bench.Idle, "send")
 	o.Conns, o.Warmup, o.Duration = conns, e.time(time.Second), e.time(idleTime)
-	r, err := e.run(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	return append(standing(r, conns, "connection"), failed(r)), nil
+	return e.runStanding(ctx, o, conns, "connection")
 }
 
 // fill sends n messages to a topic unless an earlier workload has.
