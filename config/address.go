@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"skylark/internal/networks"
+	"skylark/internal/textenc"
 )
 
 // wrongSeparators are what people write between the items of a list instead of a semicolon.
@@ -20,11 +21,7 @@ const wrongSeparators = ", \t|，；"
 // 65535. An IPv6 host gets brackets if it has none.
 func SplitAddrs(list string) ([]string, error) {
 	var out []string
-	for part := range strings.SplitSeq(list, ";") {
-		part = strings.TrimSpace(part)
-		if part == "" {
-			continue
-		}
+	for _, part := range textenc.SplitList(list, ";") {
 		part = networks.Bracketed(part)
 		if err := CheckAddr(part); err != nil {
 			return nil, err
@@ -78,11 +75,7 @@ func DelayLevels(text string) ([]time.Duration, error) {
 // Hours reads deleteWhen and its kind: hours of day as "04" or "04;16". Java compares numbers, so "4" is "04".
 func Hours(text string) ([]int, error) {
 	var out []int
-	for part := range strings.SplitSeq(text, ";") {
-		part = strings.TrimSpace(part)
-		if part == "" {
-			continue
-		}
+	for _, part := range textenc.SplitList(text, ";") {
 		if strings.ContainsAny(part, wrongSeparators) {
 			return nil, fmt.Errorf("%q is not an hour; separate hours with a semicolon", part)
 		}

@@ -28,8 +28,7 @@ func home(elem ...string) string {
 // process may use, brokerName is the host name, and the environment gives rocketmqHome and namesrvAddr.
 // brokerIP1 and brokerIP2 stay empty, where Java looks for the first local IPv4 at once.
 func DefaultBrokerConfig() *BrokerConfig {
-	c := new(BrokerConfig)
-	fill(c)
+	c := withDefaults[BrokerConfig]()
 	cpu := runtime.GOMAXPROCS(0)
 	c.BrokerName = "DEFAULT_BROKER"
 	if host, err := os.Hostname(); err == nil && host != "" {
@@ -51,8 +50,7 @@ func DefaultBrokerConfig() *BrokerConfig {
 
 // DefaultMessageStoreConfig is what new MessageStoreConfig() holds in Java 5.3.3.
 func DefaultMessageStoreConfig() *MessageStoreConfig {
-	c := new(MessageStoreConfig)
-	fill(c)
+	c := withDefaults[MessageStoreConfig]()
 	c.StorePathRootDir = home("store")
 	c.MessageDelayLevel = defaultDelayLevels
 	c.ScheduleAsyncDeliverMaxResendNum2Blocked = 3
@@ -64,23 +62,19 @@ func DefaultMessageStoreConfig() *MessageStoreConfig {
 // DefaultNettyServerConfig is what new NettyServerConfig() holds in Java 5.3.3; listenPort is 0, which
 // the New…Set functions replace.
 func DefaultNettyServerConfig() *NettyServerConfig {
-	c := new(NettyServerConfig)
-	fill(c)
-	return c
+	return withDefaults[NettyServerConfig]()
 }
 
 // DefaultNettyClientConfig is what new NettyClientConfig() holds in Java 5.3.3.
 func DefaultNettyClientConfig() *NettyClientConfig {
-	c := new(NettyClientConfig)
-	fill(c)
+	c := withDefaults[NettyClientConfig]()
 	c.ClientCallbackExecutorThreads = runtime.GOMAXPROCS(0)
 	return c
 }
 
 // DefaultNamesrvConfig is what new NamesrvConfig() holds in Java 5.3.3.
 func DefaultNamesrvConfig() *NamesrvConfig {
-	c := new(NamesrvConfig)
-	fill(c)
+	c := withDefaults[NamesrvConfig]()
 	c.RocketmqHome = os.Getenv(EnvRocketmqHome)
 	c.KvConfigPath = home("namesrv", "kvConfig.json")
 	c.ConfigStorePath = home("namesrv", "namesrv.properties")
@@ -89,8 +83,7 @@ func DefaultNamesrvConfig() *NamesrvConfig {
 
 // DefaultControllerConfig is what new ControllerConfig() and new JraftConfig() hold in Java 5.3.3.
 func DefaultControllerConfig() *ControllerConfig {
-	c := new(ControllerConfig)
-	fill(c)
+	c := withDefaults[ControllerConfig]()
 	c.RocketmqHome = os.Getenv(EnvRocketmqHome)
 	c.ConfigStorePath = home("controller", "controller.properties")
 	c.ControllerRequestThreadPoolQueueCapacity = 50000
@@ -100,14 +93,10 @@ func DefaultControllerConfig() *ControllerConfig {
 
 // DefaultAuthConfig is what new AuthConfig() holds in Java 5.3.3: no authentication, no authorization.
 func DefaultAuthConfig() *AuthConfig {
-	c := new(AuthConfig)
-	fill(c)
-	return c
+	return withDefaults[AuthConfig]()
 }
 
 // DefaultOwnConfig holds the defaults of the keys that Java's classes do not have.
 func DefaultOwnConfig() *OwnConfig {
-	c := new(OwnConfig)
-	fill(c)
-	return c
+	return withDefaults[OwnConfig]()
 }

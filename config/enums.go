@@ -1,7 +1,5 @@
 package config
 
-import "strconv"
-
 // choices is implemented by string types with a closed list of values.
 type choices interface {
 	choices() []string
@@ -56,14 +54,4 @@ const (
 
 func (MetricsExporterType) choices() []string {
 	return []string{string(MetricsDisable), string(MetricsOTLPGRPC), string(MetricsProm), string(MetricsLog)}
-}
-
-// byOrdinal turns a number into its name for the types that Java lets be given by number.
-func (MetricsExporterType) byOrdinal(text string) (string, bool) {
-	all := MetricsDisable.choices()
-	n, err := strconv.Atoi(text)
-	if err != nil || n < 0 || n >= len(all) {
-		return "", false
-	}
-	return all[n], true
 }

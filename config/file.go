@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -183,19 +184,6 @@ func (f *File) Map() map[string]string {
 	return m
 }
 
-// line finds where a key stands last; 0 if nowhere. f may be nil.
-func (f *File) line(key string) int {
-	if f == nil {
-		return 0
-	}
-	for _, e := range slices.Backward(f.Entries) {
-		if e.Key == key {
-			return e.Line
-		}
-	}
-	return 0
-}
-
 // Edited is the text of the file with some values replaced. A key that stands there keeps its place (an
 // earlier double goes), others are added at the end in alphabetical order. Everything else stays byte for
 // byte. New lines are pure ASCII with \u escapes, so that Java reads them too. f may be nil: then only the
@@ -206,13 +194,7 @@ func (f *File) Edited(changes map[string]string) string {
 	if f != nil {
 		f.editLines(&b, changes, done)
 	}
-	var added []string
-	for key := range changes {
-		if !done[key] {
-			added = append(added, key)
-		}
-	}
-	slices.Sort(added)
+	added := slices.DeleteFunc(slices.Sorted(maps.Keys(changes)), func(key string) bool { return done[key] })
 	if s := b.String(); len(added) > 0 && s != "" && !strings.HasSuffix(s, "\n") {
 		b.WriteByte('\n') // behind a CR too, which then is a CRLF
 	}
@@ -232,18 +214,14 @@ func (f *File) editLines(b *strings.Builder, changes map[string]string, done map
 		if !changed {
 			continue
 		}
-		for ; next < e.Line-1; next++ {
-			b.WriteString(f.lines[next])
-		}
+		b.WriteString(strings.Join(f.lines[next:max(next, e.Line-1)], ""))
 		next = e.end
-		if e.Line == f.line(e.Key) {
+		if _, last := lastEntry([]*File{f}, e.Key); e.Line == last.Line {
 			b.WriteString(propertyLine(e.Key, value))
 			done[e.Key] = true
 		}
 	}
-	for ; next < len(f.lines); next++ {
-		b.WriteString(f.lines[next])
-	}
+	b.WriteString(strings.Join(f.lines[next:], ""))
 }
 
 func propertyLine(key, value string) string {

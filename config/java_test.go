@@ -4,6 +4,7 @@ import (
 	"os"
 	"reflect"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -50,7 +51,7 @@ func TestDefaultsAgainstJava(t *testing.T) {
 			require.Equal(t, value, f.get(objs[class]), key)
 		}
 		if class != "NettyServerConfig" || key != "listenPort" { // important in BrokerConfig
-			require.Equal(t, p[4] == "important", importantKeys[key], key)
+			require.Equal(t, p[4] == "important", slices.Contains(importantKeys, key), key)
 		}
 		require.GreaterOrEqual(t, sc.byKey[key], next[class], "%s stands before %s in Java", key, class)
 		next[class] = sc.byKey[key]

@@ -28,8 +28,7 @@ type MetricsConfig struct {
 func (s *Set) Metrics() *MetricsConfig { return s.running.Load().metrics() }
 
 func (sn snapshot) metrics() *MetricsConfig {
-	c := new(MetricsConfig)
-	fill(c)
+	c := withDefaults[MetricsConfig]()
 	for _, f := range schemaOf(c).fields {
 		if obj, own := sn.field(f.key); own != nil {
 			f.set(c, own.get(obj))

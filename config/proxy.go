@@ -21,8 +21,7 @@ func ProxyHome() string { return cmp.Or(os.Getenv("RMQ_PROXY_HOME"), os.Getenv(E
 
 // DefaultProxyConfig returns the settings of a proxy without a file.
 func DefaultProxyConfig() *ProxyConfig {
-	c := new(ProxyConfig)
-	fill(c)
+	c := withDefaults[ProxyConfig]()
 	c.NamesrvAddr = os.Getenv(EnvNamesrvAddr)
 	c.MessageDelayLevel = defaultDelayLevels
 	c.BrokerConfigPath = filepath.Join(ProxyHome(), "conf", "broker.conf")
@@ -34,8 +33,7 @@ func DefaultProxyConfig() *ProxyConfig {
 // NewProxySet holds what a proxy has: ProxyConfig, AuthConfig, NettyServerConfig, NettyClientConfig and OwnConfig.
 // Load copies ProxyConfig's certificate settings to the tls.* keys that all servers use.
 func NewProxySet() *Set {
-	idle := new(idleProxyConfig)
-	fill(idle)
+	idle := withDefaults[idleProxyConfig]()
 	s := newSet(inProxy, DefaultNettyServerConfig(), DefaultNettyClientConfig(), DefaultAuthConfig(), DefaultOwnConfig(),
 		idle, snapshot{}.metrics(), DefaultProxyConfig())
 	s.settle = settleProxy

@@ -156,11 +156,9 @@ func (f *field) set(ptr any, text string) (want string) {
 		}
 		fv.SetFloat(x)
 	case reflect.String:
-		if by, ok := fv.Interface().(interface {
-			byOrdinal(string) (string, bool)
-		}); ok {
-			if name, ok := by.byOrdinal(text); ok {
-				text = name
+		if _, byNumber := fv.Interface().(MetricsExporterType); byNumber { // the one type that Java also takes by its ordinal
+			if n, err := strconv.Atoi(text); err == nil && n >= 0 && n < len(f.one) {
+				text = f.one[n]
 			}
 		}
 		if i := slices.IndexFunc(f.one, func(v string) bool { return f.anyCase && strings.EqualFold(v, text) }); i >= 0 {
@@ -208,8 +206,9 @@ func (f *field) mask(text string) string {
 	return text
 }
 
-// fill sets every field that has a default.
-func fill(ptr any) {
+// withDefaults returns a struct whose fields have the values of their def tags.
+func withDefaults[T any]() *T {
+	ptr := new(T)
 	for _, f := range schemaOf(ptr).fields {
 		if f.def == "" {
 			continue
@@ -218,6 +217,7 @@ func fill(ptr any) {
 			panic(fmt.Sprintf("BUG: config: default of %s: %s", f.key, want))
 		}
 	}
+	return ptr
 }
 
 // clone copies the struct that ptr points to. All fields are plain values.

@@ -24,8 +24,7 @@ func NewBrokerSet() *Set {
 	server, store := DefaultNettyServerConfig(), DefaultMessageStoreConfig()
 	server.ListenPort = DefaultBrokerPort
 	store.HaListenPort = 0
-	tiered := new(TieredConfig)
-	fill(tiered)
+	tiered := withDefaults[TieredConfig]()
 	s := newSet(inBroker, DefaultBrokerConfig(), server, DefaultNettyClientConfig(), store,
 		DefaultAuthConfig(), DefaultOwnConfig(), tiered)
 	s.settle = settleBroker
@@ -139,11 +138,7 @@ func checkBroker(sn snapshot, rep *report) {
 		rep.add("commitLogMaxBytes", strconv.FormatInt(n, 10), fmt.Sprintf("want 0 for no limit, or at least %d bytes, "+
 			"which is twice mappedFileSizeCommitLog", least))
 	}
-	if store.HaMasterAddress != "" {
-		if err := CheckAddr(networks.Bracketed(store.HaMasterAddress)); err != nil {
-			rep.add("haMasterAddress", store.HaMasterAddress, err.Error())
-		}
-	}
+	rep.addr("haMasterAddress", store.HaMasterAddress)
 }
 
 func checkAddressServer(sn snapshot, rep *report) {
@@ -182,16 +177,8 @@ func checkServer(sn snapshot, rep *report) {
 	checkHTTP(sn, rep)
 	checkMetrics(sn, rep)
 	own, server := pick[OwnConfig](sn), pick[NettyServerConfig](sn)
-	for key, addr := range map[string]string{
-		"advertiseAddr": own.AdvertiseAddr, "haAdvertiseAddr": own.HaAdvertiseAddr,
-	} {
-		if addr == "" {
-			continue
-		}
-		if err := CheckAddr(networks.Bracketed(addr)); err != nil {
-			rep.add(key, addr, err.Error())
-		}
-	}
+	rep.addr("advertiseAddr", own.AdvertiseAddr)
+	rep.addr("haAdvertiseAddr", own.HaAdvertiseAddr)
 	if _, err := proxyproto.ParseNetworks(own.ProxyProtocolTrustedNetworks); err != nil {
 		rep.add("proxyProtocolTrustedNetworks", own.ProxyProtocolTrustedNetworks, err.Error())
 	}
@@ -205,6 +192,13 @@ func checkServer(sn snapshot, rep *report) {
 	}
 }
 
+// addr checks an address that may be unset.
+func (r *report) addr(key, addr string) {
+	if err := CheckAddr(networks.Bracketed(addr)); addr != "" && err != nil {
+		r.add(key, addr, err.Error())
+	}
+}
+
 func (r *report) addrs(key, list string) {
 	if _, err := SplitAddrs(list); err != nil {
 		r.add(key, list, err.Error())
@@ -212,26 +206,20 @@ func (r *report) addrs(key, list string) {
 }
 
 // importantKeys are those that -m prints (Java's ImportantField).
-var importantKeys = func() map[string]bool {
-	m := make(map[string]bool)
-	for _, key := range []string{
-		"brokerName", "brokerClusterName", "brokerId", "namesrvAddr", "listenPort", "brokerIP1",
-		"recoverConcurrently", "autoCreateTopicEnable", "autoCreateSubscriptionGroup", "msgTraceTopicName",
-		"traceTopicEnable", "rejectTransactionMessage", "fetchNameSrvAddrByDnsLookup",
-		"fetchNamesrvAddrByAddressServer", "transactionTimeOut", "transactionCheckMax",
-		"transactionCheckInterval", "aclEnable", "storePathRootDir", "storePathCommitLog",
-		"storePathDLedgerCommitLog", "storePathEpochFile", "storePathBrokerIdentity",
-		"disappearTimeAfterStart", "storeType", "flushIntervalCommitLog", "commitIntervalCommitLog",
-		"flushCommitLogTimed", "deleteWhen", "fileReservedTime", "deleteFileBatchMax",
-		"maxTransferBytesOnMessageInMemory", "maxTransferCountOnMessageInMemory",
-		"maxTransferBytesOnMessageInDisk", "maxTransferCountOnMessageInDisk",
-		"accessMessageInMemoryMaxRatio", "messageIndexEnable", "messageIndexSafe", "haMasterAddress",
-		"brokerRole", "flushDiskType", "cleanFileForciblyEnable", "transientStorePoolEnable",
-		"dispatchFromSenderThread", "wakeCommitWhenPutMessage", "wakeFlushWhenPutMessage",
-		"enableCleanExpiredOffset", "totalReplicas", "inSyncReplicas", "minInSyncReplicas",
-		"allAckInSyncStateSet", "enableAutoInSyncReplicas", "haFlowControlEnable",
-	} {
-		m[key] = true
-	}
-	return m
-}()
+var importantKeys = []string{
+	"brokerName", "brokerClusterName", "brokerId", "namesrvAddr", "listenPort", "brokerIP1",
+	"recoverConcurrently", "autoCreateTopicEnable", "autoCreateSubscriptionGroup", "msgTraceTopicName",
+	"traceTopicEnable", "rejectTransactionMessage", "fetchNameSrvAddrByDnsLookup",
+	"fetchNamesrvAddrByAddressServer", "transactionTimeOut", "transactionCheckMax",
+	"transactionCheckInterval", "aclEnable", "storePathRootDir", "storePathCommitLog",
+	"storePathDLedgerCommitLog", "storePathEpochFile", "storePathBrokerIdentity",
+	"disappearTimeAfterStart", "storeType", "flushIntervalCommitLog", "commitIntervalCommitLog",
+	"flushCommitLogTimed", "deleteWhen", "fileReservedTime", "deleteFileBatchMax",
+	"maxTransferBytesOnMessageInMemory", "maxTransferCountOnMessageInMemory",
+	"maxTransferBytesOnMessageInDisk", "maxTransferCountOnMessageInDisk",
+	"accessMessageInMemoryMaxRatio", "messageIndexEnable", "messageIndexSafe", "haMasterAddress",
+	"brokerRole", "flushDiskType", "cleanFileForciblyEnable", "transientStorePoolEnable",
+	"dispatchFromSenderThread", "wakeCommitWhenPutMessage", "wakeFlushWhenPutMessage",
+	"enableCleanExpiredOffset", "totalReplicas", "inSyncReplicas", "minInSyncReplicas",
+	"allAckInSyncStateSet", "enableAutoInSyncReplicas", "haFlowControlEnable",
+}

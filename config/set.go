@@ -223,7 +223,7 @@ func (s *Set) Print(w io.Writer, important bool) error {
 	seen := make(map[string]bool)
 	for _, obj := range s.next {
 		for _, f := range schemaOf(obj).fields {
-			if !important || importantKeys[f.key] && !seen[f.key] {
+			if !important || slices.Contains(importantKeys, f.key) && !seen[f.key] {
 				b.WriteString(f.key + "=" + f.shown(obj) + "\n")
 			}
 			seen[f.key] = true
