@@ -47,19 +47,14 @@ func printPlan(w io.Writer, plan *ops.Plan) {
 		fmt.Fprintln(w, "nothing to change")
 	case plan.Sent != nil:
 		printFields(w, reflect.ValueOf(*plan.Sent), "")
-	case len(plan.Queues) > 0:
-		printTable(w, reflect.ValueOf(plan.Queues), "")
-		fmt.Fprintln(w)
-		printTable(w, reflect.ValueOf(plan.Steps), "")
-	case len(plan.Remains) > 0:
-		printTable(w, reflect.ValueOf(plan.Remains), "")
-		fmt.Fprintln(w)
-		printTable(w, reflect.ValueOf(plan.Steps), "")
-	case len(plan.Offsets) > 0:
-		printTable(w, reflect.ValueOf(plan.Offsets), "")
-		fmt.Fprintln(w)
-		fallthrough
 	default:
+		for _, details := range []any{plan.Queues, plan.Remains, plan.Offsets} {
+			if list := reflect.ValueOf(details); list.Len() > 0 {
+				printTable(w, list, "")
+				fmt.Fprintln(w)
+				break
+			}
+		}
 		printTable(w, reflect.ValueOf(plan.Steps), "")
 	}
 }

@@ -63,12 +63,7 @@ func Run(ctx context.Context, set *config.Set, c *client.Client) []Finding {
 		store = append(store, failure("settings", err, ""))
 	}
 	return slices.Concat(store, limits(set), directories(set), []Finding{uring(set)}, clocks(set),
-		failover(set), advertised(set), cluster(ctx, set, c))
-}
-
-// Reach makes only the checks that matter on a client's host.
-func Reach(ctx context.Context, set *config.Set, c *client.Client) []Finding {
-	return cluster(ctx, set, c)
+		failover(set), advertised(set), Reach(ctx, set, c))
 }
 
 func limits(set *config.Set) (all []Finding) {

@@ -46,8 +46,8 @@ func advertised(set *config.Set) []Finding {
 	return []Finding{check("clients", main, "brokerIP1 or advertiseAddr"), check("slaves", ha, "brokerIP2 or haAdvertiseAddr")}
 }
 
-// cluster dials the name servers, and then each address that they give to clients.
-func cluster(ctx context.Context, set *config.Set, c *client.Client) []Finding {
+// Reach dials the name servers, and then each address that they give to clients. A client's host needs no other check.
+func Reach(ctx context.Context, set *config.Set, c *client.Client) []Finding {
 	var mu sync.Mutex
 	names := map[string]string{}                              // by address
 	servers, _ := config.SplitAddrs(set.Broker().NamesrvAddr) // checked when it was loaded

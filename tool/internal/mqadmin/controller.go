@@ -14,6 +14,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/ops"
 	"skylark/internal/protocol"
+	"skylark/internal/textenc"
 )
 
 func controllerCommands() []command {
@@ -72,10 +73,8 @@ func controllerMetadata(c *call) error {
 		c.sayFields("ControllerGroup", meta.Group, "ControllerLeaderId", cmp.Or(meta.ControllerLeaderID, "null"),
 			"ControllerLeaderAddress", cmp.Or(meta.ControllerLeaderAddress, "null"))
 	}
-	for peer := range strings.SplitSeq(meta.Peers, ";") {
-		if peer != "" {
-			c.say("#Peer:\t%s", peer)
-		}
+	for _, peer := range textenc.SplitList(meta.Peers, ";") {
+		c.say("#Peer:\t%s", peer)
 	}
 	return err
 }

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"runtime/pprof"
+	"slices"
 	"strings"
 	"time"
 
@@ -150,10 +152,7 @@ func newLogger(w io.Writer, levels string, asJSON bool) (*slog.Logger, error) {
 		h.parts[part] = level
 	}
 	h.level = h.parts[""]
-	lowest := h.level
-	for _, l := range h.parts {
-		lowest = min(lowest, l)
-	}
+	lowest := min(h.level, slices.Min(slices.Collect(maps.Values(h.parts))))
 	h.Handler = slog.NewTextHandler(w, &slog.HandlerOptions{Level: lowest})
 	if asJSON {
 		h.Handler = slog.NewJSONHandler(w, &slog.HandlerOptions{Level: lowest, ReplaceAttr: readable})
