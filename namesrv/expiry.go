@@ -27,18 +27,14 @@ func newExpiry(ck clock.Clock, interval time.Duration, scan func(now time.Time) 
 	return &expiry{clock: ck, interval: interval, scan: scan}
 }
 
-// arm has a scan done at t or a little later, if none is before.
-func (e *expiry) arm(t time.Time) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.armLocked(t)
-}
-
 // graceAfterDeadline makes a scan find what was due when it was set: a broker expires when it was silent for
 // longer than its timeout.
 const graceAfterDeadline = time.Millisecond
 
-func (e *expiry) armLocked(t time.Time) {
+// arm has a scan done at t or a little later, if none is before.
+func (e *expiry) arm(t time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	t = t.Add(graceAfterDeadline)
 	if earliest := e.last.Add(e.interval); !e.last.IsZero() && t.Before(earliest) {
 		t = earliest

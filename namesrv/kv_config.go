@@ -79,7 +79,9 @@ func (m *KVConfigManager) Load() error {
 
 // Put sets a value.
 func (m *KVConfigManager) Put(namespace, key, value string) error {
-	return m.change(namespace, func(of map[string]string) { of[key] = value })
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.changeLocked(namespace, func(of map[string]string) { of[key] = value })
 }
 
 // Delete removes a key; a missing one is no error. An empty namespace stays, as in Java.
@@ -90,12 +92,6 @@ func (m *KVConfigManager) Delete(namespace, key string) error {
 		return nil
 	}
 	return m.changeLocked(namespace, func(of map[string]string) { delete(of, key) })
-}
-
-func (m *KVConfigManager) change(namespace string, f func(of map[string]string)) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.changeLocked(namespace, f)
 }
 
 // changeLocked writes the changed table and publishes it. Java publishes first and logs a write that fails.

@@ -33,7 +33,7 @@ func (p *TopicProcessor) Process(r *rpc.Request) {
 	case codec.ReqDeleteTopicInNamesrv:
 		reqtable.ServeHeader(r, p.remove)
 	case codec.ReqRegisterTopicInNamesrv:
-		p.register(r)
+		reqtable.ServeHeader(r, p.register)
 	}
 }
 
@@ -67,11 +67,8 @@ func (p *TopicProcessor) remove(r *rpc.Request, h *codec.DeleteTopicInNamesrvReq
 }
 
 // register takes one topic of a 5.x broker; one that cannot be taken is ignored, as in Java.
-func (p *TopicProcessor) register(r *rpc.Request) {
-	var h codec.DeleteTopicInNamesrvRequestHeader // the topic alone, as RegisterTopicRequestHeader
-	if !r.Decode(&h, codec.RespInvalidParameter) {
-		return
-	}
+// The header has the topic alone, as RegisterTopicRequestHeader.
+func (p *TopicProcessor) register(r *rpc.Request, h *codec.DeleteTopicInNamesrvRequestHeader) {
 	var route body.TopicRouteData
 	if len(r.Cmd.Body) > 0 {
 		if err := reqbody.Decode(r.Cmd.Body, &route); err != nil {

@@ -172,9 +172,7 @@ func (m *RouteInfoManager) TopicsByCluster(cluster string) []string {
 	m.mu.RLock()
 	set := map[string]struct{}{}
 	for name := range m.clusterAddrTable[cluster] {
-		for topic := range m.brokerAddrTable[name].topics {
-			set[topic] = struct{}{}
-		}
+		maps.Copy(set, m.brokerAddrTable[name].topics)
 	}
 	m.mu.RUnlock()
 	topics := slices.AppendSeq(make([]string, 0, len(set)), maps.Keys(set))
