@@ -36,6 +36,16 @@ func noArgs(serve func(*rpc.Request) response) reqtable.Handler {
 	return reqtable.Processor(rpc.ProcessorFunc(func(r *rpc.Request) { serve(r).send(r) }))
 }
 
+// shows builds a handler that responds with the result of get, in Java's JSON.
+func shows[T any](get func() T) reqtable.Handler {
+	return noArgs(func(*rpc.Request) response { return jsonBody(get()) })
+}
+
+// asks is the adapter of a request whose arguments a service takes as they are.
+func asks[A, T any](ask func(*A) (T, error), encode func(any, error) response) func(*rpc.Request, *A) response {
+	return func(_ *rpc.Request, args *A) response { return encode(ask(args)) }
+}
+
 func parseHeader[H any](r *rpc.Request, h *H) bool { return r.Decode(h, codec.RespInvalidParameter) }
 
 func parseBody[B any](r *rpc.Request, v *B) bool {

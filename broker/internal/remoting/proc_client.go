@@ -138,10 +138,6 @@ func (p *clientProcessor) producers(_ *rpc.Request, h *codec.ProducerGroupReques
 	return jsonResult(p.clients.ProducerConnections(h.ProducerGroup))
 }
 
-func (p *clientProcessor) allProducers(*rpc.Request) response {
-	return jsonBody(p.clients.AllProducers())
-}
-
 // askTimeout bounds the time for which a pull waits for its client's subscriptions.
 const askTimeout = time.Second
 

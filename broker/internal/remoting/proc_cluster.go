@@ -14,10 +14,6 @@ type clusterProcessor struct {
 	node *cluster.Node
 }
 
-func (p *clusterProcessor) status(*rpc.Request) response {
-	return jsonBody(p.node.HAInfo())
-}
-
 func (p *clusterProcessor) epochs(*rpc.Request) response {
 	return jsonResult(p.node.Epochs())
 }

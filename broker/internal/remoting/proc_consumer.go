@@ -84,14 +84,6 @@ func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetR
 	return offsetResult(query(h))
 }
 
-func (p *consumerProcessor) assign(_ *rpc.Request, q *body.QueryAssignmentRequestBody) response {
-	return jsonResult(p.consume.Assign(q))
-}
-
 func (p *consumerProcessor) setMode(r *rpc.Request, q *body.SetMessageRequestModeRequestBody) response {
 	return result(p.consume.SetRequestMode(q, r.Conn().RemoteAddr()))
-}
-
-func (p *consumerProcessor) modes(*rpc.Request) response {
-	return jsonBody(p.consume.RequestModes())
 }

@@ -26,7 +26,3 @@ func (p *diskUseProcessor) topics(r *rpc.Request) response {
 	}
 	return standardJSON(p.manage.TopicUsage(slices.DeleteFunc(names[:], func(name string) bool { return name == "" })))
 }
-
-func (p *diskUseProcessor) preview(_ *rpc.Request, h *insight.RetentionHeader) response {
-	return standardJSON(p.manage.PreviewRetention(h))
-}

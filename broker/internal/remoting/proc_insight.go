@@ -32,10 +32,6 @@ func (p *insightProcessor) groups(*rpc.Request) response {
 	return standardJSON(p.manage.GroupSummaries(), nil)
 }
 
-func (p *insightProcessor) group(_ *rpc.Request, h *insight.GroupHeader) response {
-	return standardJSON(p.manage.InspectGroup(h))
-}
-
 func (p *insightProcessor) activity(_ *rpc.Request, h *insight.ActivityHeader) response {
 	return standardJSON(p.manage.Activity(h), nil)
 }
@@ -51,10 +47,6 @@ func (g guard) authorizeActivity(c *access.Caller, row *reqtable.Row, h *insight
 		return c.Topic("", reqtable.List)
 	}
 	return g.authorizeCluster(c, row)
-}
-
-func (p *insightProcessor) pending(_ *rpc.Request, h *insight.PendingHeader) response {
-	return standardJSON(p.manage.Pending(h))
 }
 
 func (p *insightProcessor) auditLog(*rpc.Request) response {

@@ -9,7 +9,6 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/protocol"
-	"skylark/internal/shared/reqtable"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
 )
@@ -56,18 +55,12 @@ func (p liteProcessor) subscribe(r *rpc.Request, q *body.LiteSubscriptionCtlRequ
 	return result(err)
 }
 
-func (p liteProcessor) broker(*rpc.Request) response { return jsonBody(p.lite.BrokerInfo()) }
-
 func (p liteProcessor) parent(_ *rpc.Request, h *codec.TopicRequestHeader) response {
 	return jsonResult(p.lite.ParentInfo(h.Topic))
 }
 
 func (p liteProcessor) dispatch(_ *rpc.Request, h *codec.GroupRequestHeader) response {
 	return result(p.lite.Dispatch(h.Group))
-}
-
-func liteInfo[T any](ask func(*codec.LiteInfoRequestHeader) (T, error)) reqtable.Handler {
-	return withHeader(func(_ *rpc.Request, h *codec.LiteInfoRequestHeader) response { return jsonResult(ask(h)) })
 }
 
 // NotifyEvicted sends NOTIFY_UNSUBSCRIBE_LITE (200073) on the connection of the client's heartbeats, or else on via.

@@ -34,7 +34,3 @@ func (p *mirrorProcessor) list(r *rpc.Request, h *insight.MirrorHeader) response
 	}
 	return standardJSON(list, nil)
 }
-
-func (p *mirrorProcessor) change(_ *rpc.Request, c *insight.MirrorChange) response {
-	return standardJSON(p.mirrors.Change(c))
-}

@@ -191,11 +191,7 @@ func (g *statusQuery) take(clientID string, answer *codec.Command, err error) {
 		return
 	}
 	defer g.p.inFlight.Done()
-	out := g.reply.Response(codec.RespSuccess, "")
-	if out.Body, err = body.Encode(&g.table); err != nil {
-		out.Code, out.Remark = codec.RespSystemError, err.Error()
-	}
-	_ = g.reply.Reply(out) // the tool may be gone
+	jsonBody(&g.table).sendDeferred(g.reply)
 }
 
 // resetOffsets sends RESET_CONSUMER_CLIENT_OFFSET (220) to the members, unless the broker resets the offsets itself.

@@ -88,10 +88,6 @@ func (p *topicProcessor) purge(_ *rpc.Request, h *insight.PurgeHeader) response 
 	return result(p.manage.PurgeTopic(h))
 }
 
-func (p *topicProcessor) previewLoss(_ *rpc.Request, h *insight.LossHeader) response {
-	return standardJSON(p.manage.PreviewLoss(h))
-}
-
 func (p *topicProcessor) get(_ *rpc.Request, h *codec.TopicRequestHeader) response {
 	t, err := p.manage.Topic(h.Topic)
 	if err != nil {

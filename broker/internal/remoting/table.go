@@ -59,10 +59,10 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 	// Clients do not wait for a commit. In a pool, their next one or the query of the queue's next owner could overtake it.
 	addShared(t, codec.ReqUpdateConsumerOffset, p.consumerManage, withHeader(progress(o, consumer.commit))).OnLoop = true
 	addShared(t, codec.ReqQueryConsumerOffset, p.consumerManage, withHeader(consumer.offset))
-	addShared(t, codec.ReqQueryAssignment, p.loadBalance, withBody(consumer.assign))
+	addShared(t, codec.ReqQueryAssignment, p.loadBalance, withBody(asks(consumer.consume.Assign, jsonResult)))
 	t.Add(codec.ReqSetMessageRequestMode, p.loadBalance, topicAndGroup, reqtable.Update,
 		withBody(administers(o, consumer.setMode)))
-	t.Add(codec.ReqGetAllMessageRequestMode, p.admin, reqtable.Cluster, reqtable.Get, noArgs(consumer.modes))
+	t.Add(codec.ReqGetAllMessageRequestMode, p.admin, reqtable.Cluster, reqtable.Get, shows(consumer.consume.RequestModes))
 
 	pops, acks := &popProcessor{o.Receive, guard{o}}, &ackProcessor{o.Receive, o.Durable, o.Topics, o.Groups}
 	addShared(t, codec.ReqPeekMessage, p.pull, withHeader(pops.peek))
@@ -78,11 +78,11 @@ func addConsumeRows(t *reqtable.Table, p *pools, o *Options) {
 func addLiteRows(t *reqtable.Table, p *pools, o *Options) {
 	l := liteProcessor{o.Receive.Lite()}
 	addShared(t, codec.ReqLiteSubscriptionCtl, p.consumerManage, withBody(l.subscribeIn(o)))
-	t.Add(codec.ReqGetBrokerLiteInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(l.broker))
+	t.Add(codec.ReqGetBrokerLiteInfo, p.admin, reqtable.Cluster, reqtable.Get, shows(l.lite.BrokerInfo))
 	t.Add(codec.ReqGetParentTopicInfo, p.admin, reqtable.Topic, reqtable.Get, withHeader(l.parent))
-	t.Add(codec.ReqGetLiteTopicInfo, p.admin, reqtable.Topic, reqtable.Get, liteInfo(l.lite.TopicInfo))
-	t.Add(codec.ReqGetLiteClientInfo, p.admin, reqtable.Group, reqtable.Get, liteInfo(l.lite.ClientInfo))
-	t.Add(codec.ReqGetLiteGroupInfo, p.admin, reqtable.Group, reqtable.Get, liteInfo(l.lite.GroupInfo))
+	t.Add(codec.ReqGetLiteTopicInfo, p.admin, reqtable.Topic, reqtable.Get, withHeader(asks(l.lite.TopicInfo, jsonResult)))
+	t.Add(codec.ReqGetLiteClientInfo, p.admin, reqtable.Group, reqtable.Get, withHeader(asks(l.lite.ClientInfo, jsonResult)))
+	t.Add(codec.ReqGetLiteGroupInfo, p.admin, reqtable.Group, reqtable.Get, withHeader(asks(l.lite.GroupInfo, jsonResult)))
 	t.Add(codec.ReqTriggerLiteDispatch, p.admin, reqtable.Group, reqtable.Update, withHeader(l.dispatch))
 }
 
@@ -97,7 +97,7 @@ func addClientRows(t *reqtable.Table, p *pools, o *Options) {
 	addShared(t, codec.ReqUnlockBatchMQ, p.admin, handle(parseLock, progress(o, client.unlock)))
 	addShared(t, codec.ReqGetConsumerConnectionList, p.admin, withHeader(client.consumers))
 	t.Add(codec.ReqGetProducerConnectionList, p.admin, reqtable.Cluster, reqtable.Get, withHeader(client.producers))
-	t.Add(codec.ReqGetAllProducerInfo, p.admin, reqtable.Cluster, reqtable.Get, noArgs(client.allProducers))
+	t.Add(codec.ReqGetAllProducerInfo, p.admin, reqtable.Cluster, reqtable.Get, shows(client.clients.AllProducers))
 
 	relay := &relayProcessor{o.Manage, o.Clients.Consumers(), o.Server, o.InFlight, o.Config.Broker().BrokerName, o.Log}
 	t.Add(codec.ReqGetConsumerRunningInfo, p.admin, reqtable.Group, reqtable.Get, withHeader(relay.runningInfo))
@@ -116,7 +116,8 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 		handle(parseStaticTopic, administers(o, topics.updateStatic)))
 	t.Add(codec.ReqDeleteTopicInBroker, p.admin, reqtable.Topic, reqtable.Delete, withHeader(administers(o, topics.delete)))
 	t.Add(codec.ReqPurgeTopic, p.admin, reqtable.Topic, reqtable.Delete, withHeader(administers(o, topics.purge)))
-	t.Add(codec.ReqPreviewLoss, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.previewLoss))
+	t.Add(codec.ReqPreviewLoss, p.admin, reqtable.Topic, reqtable.Get,
+		withHeader(asks(topics.manage.PreviewLoss, standardJSON)))
 	t.Add(codec.ReqDeleteTopicInBrokerList, p.admin, reqtable.Topic, reqtable.Delete,
 		withBody(administers(o, topics.deleteList)))
 	t.Add(codec.ReqGetTopicConfig, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.get))
@@ -149,7 +150,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 	mirrors := &mirrorProcessor{o.Mirrors}
 	t.Add(codec.ReqListMirrors, p.admin, reqtable.Cluster, reqtable.Get, withHeader(mirrors.list))
 	t.Add(codec.ReqChangeMirror, p.admin, reqtable.Cluster, reqtable.Update,
-		handle(parseMirrorChange, administers(o, mirrors.change)))
+		handle(parseMirrorChange, administers(o, asks(mirrors.mirrors.Change, standardJSON))))
 
 	retirement := &retireProcessor{o.Retire}
 	t.Add(codec.ReqGetRetirement, p.admin, reqtable.Cluster, reqtable.Get, noArgs(retirement.get))
@@ -190,13 +191,15 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 	disk := &diskUseProcessor{o.Manage}
 	t.Add(codec.ReqGetTopicUsage, p.admin, reqtable.Topic, reqtable.Get, withHeader(disk.topic))
 	t.Add(codec.ReqListTopicUsage, p.admin, reqtable.Topic, reqtable.List, noArgs(disk.topics))
-	t.Add(codec.ReqPreviewRetention, p.admin, reqtable.Cluster, reqtable.Get, withHeader(disk.preview))
+	t.Add(codec.ReqPreviewRetention, p.admin, reqtable.Cluster, reqtable.Get,
+		withHeader(asks(disk.manage.PreviewRetention, standardJSON)))
 
 	tools := &insightProcessor{o.Manage, o.Access.Audit, o.Durable}
 	t.Add(codec.ReqListGroups, p.admin, reqtable.Group, reqtable.List, noArgs(tools.groups))
 	t.Add(codec.ReqGetActivity, p.admin, reqtable.Topic|reqtable.Group, reqtable.Get, withHeader(tools.activity))
-	t.Add(codec.ReqInspectGroup, p.admin, reqtable.Group, reqtable.Get, withHeader(tools.group))
-	t.Add(codec.ReqListPending, p.admin, reqtable.Cluster, reqtable.Get, withHeader(tools.pending))
+	t.Add(codec.ReqInspectGroup, p.admin, reqtable.Group, reqtable.Get,
+		withHeader(asks(tools.manage.InspectGroup, standardJSON)))
+	t.Add(codec.ReqListPending, p.admin, reqtable.Cluster, reqtable.Get, withHeader(asks(tools.manage.Pending, standardJSON)))
 	t.Add(codec.ReqGetAuditLog, p.admin, reqtable.Cluster, reqtable.Get, noArgs(tools.auditLog))
 	t.Add(codec.ReqResendToPop, p.admin, reqtable.Group, reqtable.Sub, withHeader(tools.resend))
 
@@ -209,7 +212,7 @@ func addQueryRows(t *reqtable.Table, p *pools, o *Options) {
 
 func addClusterRows(t *reqtable.Table, p *pools, o *Options) {
 	node := &clusterProcessor{o.Cluster}
-	t.Add(codec.ReqGetBrokerHAStatus, p.admin, reqtable.Cluster, reqtable.Get, noArgs(node.status))
+	t.Add(codec.ReqGetBrokerHAStatus, p.admin, reqtable.Cluster, reqtable.Get, shows(node.node.HAInfo))
 	t.Add(codec.ReqGetBrokerEpochCache, p.admin, reqtable.Cluster, reqtable.Get, noArgs(node.epochs))
 	t.Add(codec.ReqNotifyBrokerRoleChanged, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.roleChanged))
 	t.Add(codec.ReqNotifyMinBrokerIDChange, p.admin, reqtable.Cluster, reqtable.Update, withHeader(node.minIDChanged))
