@@ -102,27 +102,23 @@ type Options struct {
 	NewBody func(n int) []byte
 }
 
+func orDefault[T int | time.Duration](option *T, v T) {
+	if *option <= 0 {
+		*option = v
+	}
+}
+
 func (o *Options) ensureDefaults() {
 	if o.Dialer == nil {
 		o.Dialer = NewDialer(o.LinkTimeout)
 	}
-	orDuration := func(d *time.Duration, v time.Duration) {
-		if *d <= 0 {
-			*d = v
-		}
-	}
-	orInt := func(n *int, v int) {
-		if *n <= 0 {
-			*n = v
-		}
-	}
-	orDuration(&o.ConnectTimeout, DefaultConnectTimeout)
-	orDuration(&o.CallTimeout, DefaultCallTimeout)
-	orDuration(&o.WriteTimeout, DefaultWriteTimeout)
-	orInt(&o.BufferBytes, readBytes)
-	orInt(&o.MaxPending, DefaultMaxPending)
-	orInt(&o.MaxHandlers, DefaultMaxHandlers)
-	orInt(&o.MaxFrameBytes, codec.MaxFrameBytes)
+	orDefault(&o.ConnectTimeout, DefaultConnectTimeout)
+	orDefault(&o.CallTimeout, DefaultCallTimeout)
+	orDefault(&o.WriteTimeout, DefaultWriteTimeout)
+	orDefault(&o.BufferBytes, readBytes)
+	orDefault(&o.MaxPending, DefaultMaxPending)
+	orDefault(&o.MaxHandlers, DefaultMaxHandlers)
+	orDefault(&o.MaxFrameBytes, codec.MaxFrameBytes)
 	o.Log = cmp.Or(o.Log, slog.Default())
 }
 

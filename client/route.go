@@ -13,6 +13,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/networks"
+	"skylark/internal/protocol"
 )
 
 // SplitAddrs reads a list of host:port joined by ";" or ",", as namesrvAddr has it.
@@ -85,9 +86,8 @@ func (n *NameServers) try(ctx context.Context, addr string, req *codec.Command) 
 // Route is where a topic is (GET_ROUTEINFO_BY_TOPIC). An unknown one is a *ResponseError with
 // RespTopicNotExist.
 func (n *NameServers) Route(ctx context.Context, topic string) (*body.TopicRouteData, error) {
-	req := codec.NewRequest(codec.ReqGetRouteInfoByTopic)
-	standard := true
-	codec.EncodeHeader(req, &codec.GetRouteInfoRequestHeader{Topic: topic, AcceptStandardJSONOnly: &standard})
+	req := protocol.NewRequest(codec.ReqGetRouteInfoByTopic,
+		&codec.GetRouteInfoRequestHeader{Topic: topic, AcceptStandardJSONOnly: new(true)})
 	return decodeBody[body.TopicRouteData](n.Do(ctx, req))
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -50,9 +51,7 @@ func sendDefaults(h *codec.SendMessageHeader) {
 	if len(h.DefaultTopic) == 0 {
 		h.DefaultTopic = []byte(codec.AutoCreateTopicKey)
 	}
-	if h.DefaultTopicQueueNums == 0 {
-		h.DefaultTopicQueueNums = defaultQueueNums
-	}
+	h.DefaultTopicQueueNums = cmp.Or(h.DefaultTopicQueueNums, defaultQueueNums)
 }
 
 // Send sends one message, or a batch if h.Batch is set and body is made of codec.AppendBatchEntry. It is for

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"strconv"
@@ -126,10 +127,7 @@ func NewSendTemplate(o TemplateOptions) (*SendTemplate, error) {
 
 // frame encodes the header with the values of p.
 func (o *TemplateOptions) frame(p probe) []byte {
-	code := o.Code
-	if code == 0 {
-		code = codec.ReqSendMessageV2
-	}
+	code := cmp.Or(o.Code, codec.ReqSendMessageV2)
 	req := codec.NewRequest(code)
 	req.Type, req.Opaque = o.Type, p.opaque
 	if o.Oneway {
@@ -154,15 +152,11 @@ func (o *TemplateOptions) frame(p probe) []byte {
 
 // keys is n keys with 16 digits each.
 func keys(n int, digit byte) string {
-	var b strings.Builder
-	for i := range n {
-		if i > 0 {
-			b.WriteString(codec.KeySeparator)
-		}
-		b.WriteString(strings.Repeat(string(digit), keyDigits))
-		b.WriteString("-" + strconv.Itoa(i))
+	list := make([]string, max(n, 0))
+	for i := range list {
+		list[i] = strings.Repeat(string(digit), keyDigits) + "-" + strconv.Itoa(i)
 	}
-	return b.String()
+	return strings.Join(list, codec.KeySeparator)
 }
 
 // differences are the runs of bytes in which a and b, of one length, differ.

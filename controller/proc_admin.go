@@ -3,7 +3,6 @@ package controller
 import (
 	"fmt"
 	"strconv"
-	"strings"
 
 	"skylark/codec"
 	"skylark/codec/body"
@@ -11,6 +10,7 @@ import (
 	"skylark/controller/replicas"
 	"skylark/internal/reqbody"
 	"skylark/internal/shared/reqtable"
+	"skylark/internal/textenc"
 	"skylark/reactor/rpc"
 )
 
@@ -82,10 +82,7 @@ func (p *AdminProcessor) replicasInfo(g *replicas.Group) *body.ReplicasInfo {
 func (p *AdminProcessor) cleanBrokerData(r *rpc.Request, h *codec.CleanBrokerDataRequestHeader) {
 	e := &replicas.Event{Kind: replicas.KindCleanBroker, Cluster: h.ClusterName, Broker: h.BrokerName,
 		CleanLiving: h.IsCleanLivingBroker}
-	for text := range strings.SplitSeq(h.BrokerControllerIDsToClean, ";") {
-		if text = strings.TrimSpace(text); text == "" {
-			continue
-		}
+	for _, text := range textenc.SplitList(h.BrokerControllerIDsToClean, ";") {
 		id, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
 			r.ReplyError(codec.RespControllerInvalidCleanBrokerMetadata,

@@ -1,6 +1,7 @@
 package stats
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"skylark/codec/body"
@@ -34,38 +35,26 @@ type item struct {
 	series atomic.Pointer[Series] // only of TopicPutNums and GroupGetNums
 }
 
-// ticks are the positions in the rings and their times in ms, the same for all items. The slot at a position
-// is the oldest one.
+// ticks counts the samples and keeps their times, the same for all items.
 type ticks struct {
-	n                 int // of 10 s
-	minute, hour, day int
-	minuteAt, hourAt  [7]int64
-	dayAt             [daySamples]int64
+	n int // of 10 s
+	// The times in ms of each window's samples, the oldest first.
+	minuteAt, hourAt, dayAt []int64
 }
 
 func newTicks(now int64) *ticks {
-	t := &ticks{}
-	for i := range t.minuteAt {
-		t.minuteAt[i], t.hourAt[i] = now, now
-	}
-	for i := range t.dayAt {
-		t.dayAt[i] = now
-	}
-	return t
+	times := func(w window) []int64 { return slices.Repeat([]int64{now}, w.samples) }
+	return &ticks{minuteAt: times(minuteWindow), hourAt: times(hourWindow), dayAt: times(dayWindow)}
 }
 
 // turn notes the time of a sample; sample does the same for an item afterwards.
 func (t *ticks) turn(now int64) {
 	t.n++
-	t.minuteAt[t.minute] = now
-	t.minute = (t.minute + 1) % minuteSamples
-	if t.n%minutesPer == 0 {
-		t.hourAt[t.hour] = now
-		t.hour = (t.hour + 1) % hourSamples
-	}
-	if t.n%hoursPer == 0 {
-		t.dayAt[t.day] = now
-		t.day = (t.day + 1) % daySamples
+	for step, times := range map[int][]int64{1: t.minuteAt, minutesPer: t.hourAt, hoursPer: t.dayAt} {
+		if t.n%step == 0 {
+			copy(times, times[1:])
+			times[len(times)-1] = now
+		}
 	}
 }
 
@@ -127,8 +116,8 @@ func (it *item) data(t *ticks, now int64) body.BrokerStatsData {
 	p := it.pair()
 	minute, hour, day := it.at(minuteWindow, t), it.at(hourWindow, t), it.at(dayWindow, t)
 	return body.BrokerStatsData{
-		StatsMinute: view(minute, p, t.minuteAt[t.minute], now),
-		StatsHour:   view(hour, p, t.hourAt[t.hour], now),
-		StatsDay:    view(day, p, t.dayAt[t.day], now),
+		StatsMinute: view(minute, p, t.minuteAt[0], now),
+		StatsHour:   view(hour, p, t.hourAt[0], now),
+		StatsDay:    view(day, p, t.dayAt[0], now),
 	}
 }

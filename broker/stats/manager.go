@@ -1,6 +1,7 @@
 package stats
 
 import (
+	"cmp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -84,7 +85,8 @@ type Manager struct {
 
 	put, get, putOwn, getOwn, ack, ck *Counter
 
-	stop, done chan struct{}
+	stop     chan struct{}
+	sampling sync.WaitGroup
 }
 
 // New makes the manager; Start begins to sample.
@@ -101,19 +103,16 @@ func New(o Options) *Manager {
 
 // Start samples every 10 s until Close.
 func (m *Manager) Start() {
-	m.stop, m.done = make(chan struct{}), make(chan struct{})
+	m.stop = make(chan struct{})
 	t := m.o.Clock.NewTicker(sampleInterval)
-	go func() {
-		defer close(m.done)
-		clock.Every(t, m.stop, m.Sample)
-	}()
+	m.sampling.Go(func() { clock.Every(t, m.stop, m.Sample) })
 }
 
 // Close ends the sampling.
 func (m *Manager) Close() {
 	if m.stop != nil {
 		close(m.stop)
-		<-m.done
+		m.sampling.Wait()
 		m.stop = nil
 	}
 }
@@ -163,9 +162,7 @@ func (m *Manager) item(name, key, topic, group string) *item {
 
 // Counter is the counter of a name and key that belong to no topic and no group.
 func (m *Manager) Counter(name, key string) *Counter {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return &m.item(name, key, "", "").Counter
+	return m.of(name, key, "", "")
 }
 
 func (m *Manager) of(name, key, topic, group string) *Counter {
@@ -341,9 +338,7 @@ func (m *Manager) SendBack(group, topic, owner string, dead bool) {
 	m.of(SendBackNums, join(topic, group), topic, group).Add(1)
 	if dead {
 		m.GroupGet(group, topic).Series().Observe(DeadLetter, 0)
-		if owner == "" {
-			owner = "null" // as Java writes it
-		}
+		owner = cmp.Or(owner, "null") // as Java writes it
 		m.of(SendBackToDLQ, join(owner, topic, group, "SEND_BACK_TO_DLQ"), topic, group).Add(1)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"skylark/internal/nearest"
 	"skylark/internal/rate"
 	"skylark/internal/shared/msgtrace"
+	"skylark/internal/textenc"
 )
 
 // attribute tells which values an attribute may have (Java TopicAttributes).
@@ -46,10 +47,7 @@ var attributes = map[string]attribute{
 // when it does not exist yet. Unknown keys and values are ErrInvalid and change nothing.
 func (m *Manager) AlterAttributes(t *Topic, change string) (map[string]string, error) {
 	changes := map[string]string{}
-	for part := range strings.SplitSeq(change, ",") {
-		if part = strings.TrimSpace(part); part == "" {
-			continue
-		}
+	for _, part := range textenc.SplitList(change, ",") {
 		key, value, hasValue := strings.Cut(part, "=")
 		if plus := strings.HasPrefix(key, "+"); plus != hasValue || !plus && !strings.HasPrefix(key, "-") {
 			return nil, fmt.Errorf("%w: attribute %q is neither +key=value nor -key", ErrInvalid, part)

@@ -1,6 +1,7 @@
 package transaction
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -55,9 +56,7 @@ type Stats struct {
 
 // New makes the service; Load and Start follow.
 func New(o Options) *TransactionalMessageService {
-	if o.maxLag == 0 {
-		o.maxLag = maxLag
-	}
+	o.maxLag = cmp.Or(o.maxLag, maxLag)
 	if st := o.Store; o.Forward == nil {
 		o.Forward = func(m *codec.Message, _ string, _ codec.PhyOffset) (store.PutResult, bool) { return st.Append(m), true }
 	}

@@ -12,10 +12,8 @@ import (
 
 // UpdateGroups creates or changes subscription groups, all or none.
 func (svc *Service) UpdateGroups(list ...*body.SubscriptionGroupConfig) error {
-	for i, c := range list {
-		if c == nil {
-			return refusal.Newf(codec.RespInvalidParameter, "groupConfigList[%d] is null", i)
-		}
+	if i := slices.Index(list, nil); i >= 0 {
+		return refusal.Newf(codec.RespInvalidParameter, "groupConfigList[%d] is null", i)
 	}
 	defer svc.pushGroups()
 	return svc.o.Groups.Update(list...)

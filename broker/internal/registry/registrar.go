@@ -380,17 +380,14 @@ func restrict(w *body.TopicConfigAndMappingSerializeWrapper, perm int32) {
 
 func (r *Registrar) register(ctx context.Context, addr string, data []byte, e extent) error {
 	c := r.o.Config.Broker()
-	req := codec.NewRequest(codec.ReqRegisterBroker)
-	heartbeat := int64(0)
 	acting := c.EnableSlaveActingMaster
 	h := codec.RegisterBrokerRequestHeader{BrokerName: c.BrokerName, BrokerAddr: r.o.Self.RouteAddr(),
 		ClusterName: c.BrokerClusterName, HAServerAddr: r.o.Self.HAAddr.Text, BrokerID: r.o.Config.Broker().BrokerId,
 		EnableActingMaster: &acting, BodyCRC32: int32(crc32.ChecksumIEEE(data) & math.MaxInt32)}
 	if acting {
-		heartbeat = c.BrokerNotActiveTimeoutMillis
-		h.HeartbeatTimeoutMillis = &heartbeat
+		h.HeartbeatTimeoutMillis = &c.BrokerNotActiveTimeoutMillis
 	}
-	codec.EncodeHeader(req, &h)
+	req := protocol.NewRequest(codec.ReqRegisterBroker, &h)
 	req.SetInt(liveness.StartMillis, r.o.Self.StartMillis)
 	if r.o.Refers != nil && r.o.Refers() != "" {
 		req.Set(referral.Field, string(r.o.Refers()))

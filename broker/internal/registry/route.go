@@ -10,6 +10,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/hedge"
 	"skylark/internal/networks"
+	"skylark/internal/protocol"
 )
 
 // QueryTimeout bounds a query to another server.
@@ -39,8 +40,7 @@ func query[B any](r *Registrar, code int, header any) (*B, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, QueryTimeout)
 	defer cancel()
 	b, failures := hedge.First(ctx, r.servers.Addrs(), func(ctx context.Context, addr string) (*B, error) {
-		req, b := codec.NewRequest(code), new(B)
-		codec.EncodeHeader(req, header)
+		req, b := protocol.NewRequest(code, header), new(B)
 		req.Set(networks.ExtDirect, "true")
 		answer, err := r.client.Do(ctx, addr, req)
 		if err != nil {
