@@ -12,6 +12,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/config"
+	"skylark/internal/nested"
 	"skylark/internal/shared/referral"
 )
 
@@ -327,12 +328,7 @@ func (m *RouteInfoManager) addBroker(r *Registration) *broker {
 		mappings: map[string]string{},
 	}
 	m.brokerAddrTable[r.Name] = b
-	names := m.clusterAddrTable[r.Cluster]
-	if names == nil {
-		names = map[string]struct{}{}
-		m.clusterAddrTable[r.Cluster] = names
-	}
-	names[r.Name] = struct{}{}
+	nested.Inner(m.clusterAddrTable, r.Cluster)[r.Name] = struct{}{}
 	return b
 }
 
@@ -424,11 +420,8 @@ func (m *RouteInfoManager) deleteMissing(b *broker, r *Registration, eff *Effect
 // putQueueData tells whether it differs from what was there.
 func (m *RouteInfoManager) putQueueData(b *broker, topic string, qd body.QueueData) bool {
 	m.place(b, topic, qd)
-	of := m.topicQueueTable[topic]
-	if of == nil {
-		of = map[string]body.QueueData{}
-		m.topicQueueTable[topic] = of
-	} else if old, has := of[qd.BrokerName]; has && old == qd {
+	of := nested.Inner(m.topicQueueTable, topic)
+	if old, has := of[qd.BrokerName]; has && old == qd {
 		return false
 	}
 	of[qd.BrokerName] = qd
@@ -442,11 +435,7 @@ func (m *RouteInfoManager) putMappings(b *broker, mappings map[string]*body.Topi
 		if info == nil {
 			continue
 		}
-		of := m.topicMappings[topic]
-		if of == nil {
-			of = map[string]*body.TopicQueueMappingInfo{}
-			m.topicMappings[topic] = of
-		}
+		of := nested.Inner(m.topicMappings, topic)
 		name := cmp.Or(info.BrokerName, b.data.BrokerName)
 		of[name] = info
 		b.mappings[topic] = name
@@ -463,18 +452,13 @@ func (m *RouteInfoManager) updateLive(r *Registration, now time.Time, eff *Effec
 		eff.note(slog.LevelInfo, "broker registered", "broker", r.String(), "ha", r.HAServerAddr,
 			"conn", r.Conn)
 	} else if l.conn != r.Conn {
-		m.disown(l)
+		nested.Delete(m.byConn, l.conn, l.Addr)
 	}
 	l.conn, l.lastUpdate, l.timeout = r.Conn, now, cmp.Or(r.Timeout, DefaultHeartbeatTimeout)
 	l.version, l.haServerAddr, l.process = r.DataVersion, r.HAServerAddr, r.process()
 	m.setFilterServers(l, r.FilterServers)
 	m.setReach(l, r.reach)
-	owned := m.byConn[l.conn]
-	if owned == nil {
-		owned = map[string]struct{}{}
-		m.byConn[l.conn] = owned
-	}
-	owned[l.Addr] = struct{}{}
+	nested.Inner(m.byConn, l.conn)[l.Addr] = struct{}{}
 	return l
 }
 

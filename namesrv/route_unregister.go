@@ -8,6 +8,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/nested"
 )
 
 // Unregister removes a broker (Java unregisterBroker). Name, cluster, id and address must be those
@@ -118,16 +119,8 @@ func (m *RouteInfoManager) remove(l *live, why string, eff *Effects) {
 // dropLive forgets an address; its place in brokerAddrTable is the caller's.
 func (m *RouteInfoManager) dropLive(l *live) {
 	delete(m.brokerLiveTable, l.Addr)
-	m.disown(l)
+	nested.Delete(m.byConn, l.conn, l.Addr)
 	m.setFilterServers(l, nil)
-}
-
-func (m *RouteInfoManager) disown(l *live) {
-	owned := m.byConn[l.conn]
-	delete(owned, l.Addr)
-	if len(owned) == 0 {
-		delete(m.byConn, l.conn)
-	}
 }
 
 // removeBroker removes a name without members, with its topics.
@@ -138,29 +131,17 @@ func (m *RouteInfoManager) removeBroker(b *broker, eff *Effects) {
 		m.deleteQueueData(topic, name)
 	}
 	for topic, as := range b.mappings {
-		of := m.topicMappings[topic]
-		delete(of, as)
-		if len(of) == 0 {
-			delete(m.topicMappings, topic)
-		}
+		nested.Delete(m.topicMappings, topic, as)
 	}
 	delete(m.brokerAddrTable, name)
-	names := m.clusterAddrTable[cluster]
-	delete(names, name)
-	if len(names) == 0 {
-		delete(m.clusterAddrTable, cluster)
-	}
+	nested.Delete(m.clusterAddrTable, cluster, name)
 	m.cache.clear()
 	eff.note(slog.LevelInfo, "broker name removed", "broker", name, "cluster", cluster)
 }
 
 // deleteQueueData removes a topic of one broker name, and the topic if it was the last.
 func (m *RouteInfoManager) deleteQueueData(topic, name string) {
-	of := m.topicQueueTable[topic]
-	delete(of, name)
-	if len(of) == 0 {
-		delete(m.topicQueueTable, topic)
-	}
+	nested.Delete(m.topicQueueTable, topic, name)
 	if b := m.brokerAddrTable[name]; b != nil {
 		delete(b.topics, topic)
 	}

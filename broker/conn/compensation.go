@@ -8,6 +8,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/clock"
+	"skylark/internal/nested"
 )
 
 // MaxCompensated bounds the subscriptions of requests that the broker remembers, about 200 bytes each; beyond it the
@@ -60,11 +61,8 @@ func (r *requested) enter(group, topic string) *request {
 	if r.table == nil {
 		r.table = map[string]map[string]*request{}
 	}
-	if r.table[group] == nil {
-		r.table[group] = map[string]*request{}
-	}
 	q := &request{}
-	r.table[group][topic] = q
+	nested.Inner(r.table, group)[topic] = q
 	r.n++
 	return q
 }
@@ -103,12 +101,9 @@ func (m *ConsumerManager) ExpireCompensated(afterMillis int64) {
 	for group, topics := range r.table {
 		for name, q := range topics {
 			if q.at.Load() < limit {
-				delete(topics, name)
+				nested.Delete(r.table, group, name)
 				r.n--
 			}
-		}
-		if len(topics) == 0 {
-			delete(r.table, group)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"skylark/internal/clock"
+	"skylark/internal/nested"
 	"skylark/reactor"
 )
 
@@ -55,10 +56,6 @@ func (m *ProducerManager) Register(group string, cl Client) error {
 		m.conns[id] = append(m.conns[id], group)
 		m.count++
 	}
-	if g == nil {
-		g = map[uint64]*Client{}
-		m.groups[group] = g
-	}
 	if old := g[id]; old != nil && old.ID != cl.ID {
 		m.unlink(old)
 		m.link(&cl)
@@ -67,17 +64,13 @@ func (m *ProducerManager) Register(group string, cl Client) error {
 	} else {
 		m.ids[cl.ID][id].last = &cl
 	}
-	g[id] = &cl
+	nested.Inner(m.groups, group)[id] = &cl
 	return nil
 }
 
 // link and unlink keep the index by client id; mu is held.
 func (m *ProducerManager) link(cl *Client) {
-	of := m.ids[cl.ID]
-	if of == nil {
-		of = map[uint64]*idConn{}
-		m.ids[cl.ID] = of
-	}
+	of := nested.Inner(m.ids, cl.ID)
 	c := of[cl.Conn.ID()]
 	if c == nil {
 		c = &idConn{}
@@ -93,9 +86,7 @@ func (m *ProducerManager) unlink(cl *Client) {
 	if c.groups--; c.groups > 0 {
 		return
 	}
-	if delete(of, cl.Conn.ID()); len(of) == 0 {
-		delete(m.ids, cl.ID)
-	}
+	nested.Delete(m.ids, cl.ID, cl.Conn.ID())
 }
 
 // Unregister takes a producer out of its group.
@@ -119,9 +110,7 @@ func (m *ProducerManager) remove(group string, id uint64) bool {
 	}
 	m.count--
 	m.unlink(g[id])
-	if delete(g, id); len(g) == 0 {
-		delete(m.groups, group)
-	}
+	nested.Delete(m.groups, group, id)
 	return true
 }
 

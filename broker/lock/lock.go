@@ -10,6 +10,7 @@ import (
 
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/nested"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
@@ -183,11 +184,7 @@ func (m *RebalanceLockManager) remember(conn uint64, group string) {
 	if conn == 0 {
 		return
 	}
-	groups := m.conns[conn]
-	if groups == nil {
-		groups = map[string]struct{}{}
-		m.conns[conn] = groups
-	}
+	groups := nested.Inner(m.conns, conn)
 	if len(groups) < MaxGroupsPerConn {
 		groups[group] = struct{}{}
 	}
@@ -198,11 +195,7 @@ func (m *RebalanceLockManager) release(group string, q body.MessageQueue, h *hol
 	for _, w := range h.waiting {
 		out = append(out, Notice{group, w.clientID})
 	}
-	locks := m.groups[group]
-	delete(locks, q)
-	if len(locks) == 0 {
-		delete(m.groups, group)
-	}
+	nested.Delete(m.groups, group, q)
 	delete(m.contested, place{group, q})
 	m.dirty.Add(place{group, q})
 	m.count--

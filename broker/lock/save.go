@@ -7,6 +7,7 @@ import (
 
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/nested"
 	"skylark/internal/persist"
 )
 
@@ -43,11 +44,7 @@ func (m *RebalanceLockManager) Load() error {
 		if l.Group == "" || l.ClientID == "" || m.count >= MaxLocks {
 			continue
 		}
-		locks := m.groups[l.Group]
-		if locks == nil {
-			locks = map[body.MessageQueue]*holder{}
-			m.groups[l.Group] = locks
-		}
+		locks := nested.Inner(m.groups, l.Group)
 		q := body.MessageQueue{BrokerName: l.BrokerName, QueueID: l.QueueID, Topic: l.Topic}
 		if locks[q] == nil {
 			locks[q] = &holder{clientID: l.ClientID, renewed: renewed}

@@ -3,8 +3,8 @@ package lock
 import (
 	"fmt"
 
-	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/nested"
 	"skylark/internal/tablelog"
 )
 
@@ -67,10 +67,7 @@ func (s shared) Apply(changes tablelog.Entries) error {
 		if clientID == nil {
 			continue
 		}
-		if m.groups[p.group] == nil {
-			m.groups[p.group] = map[body.MessageQueue]*holder{}
-		}
-		m.groups[p.group][p.queue] = &holder{clientID: string(clientID), renewed: now}
+		nested.Inner(m.groups, p.group)[p.queue] = &holder{clientID: string(clientID), renewed: now}
 		m.count++
 		m.changes++
 	}

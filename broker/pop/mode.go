@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"skylark/codec/body"
+	"skylark/internal/nested"
 	"skylark/internal/persist"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
@@ -88,10 +89,7 @@ func (m *ModeManager) Follow(w *body.MessageRequestModeSerializeWrapper) error {
 type modes map[string]map[string]*body.SetMessageRequestModeRequestBody
 
 func (t modes) set(topic, group string, mode *body.SetMessageRequestModeRequestBody) {
-	if t[topic] == nil {
-		t[topic] = map[string]*body.SetMessageRequestModeRequestBody{}
-	}
-	t[topic][group] = mode
+	nested.Inner(t, topic)[group] = mode
 }
 
 // copyModes leaves out those that are nil.

@@ -14,6 +14,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/clock"
 	"skylark/internal/cowtable"
+	"skylark/internal/nested"
 )
 
 // Names of statistics (Java BrokerStatsManager, Stats) and their keys.
@@ -135,11 +136,7 @@ func (m *Manager) Sample() {
 
 // item finds or makes a counter; mu is held.
 func (m *Manager) item(name, key, topic, group string) *item {
-	table := m.items[name]
-	if table == nil {
-		table = map[string]*item{}
-		m.items[name] = table
-	}
+	table := nested.Inner(m.items, name)
 	it := table[key]
 	if it == nil {
 		if len(m.all) >= MaxItems {
@@ -151,10 +148,7 @@ func (m *Manager) item(name, key, topic, group string) *item {
 			m.byTopic[topic] = append(m.byTopic[topic], it)
 		}
 		if group != "" {
-			if m.byGroup[group] == nil {
-				m.byGroup[group] = map[string]bool{}
-			}
-			m.byGroup[group][topic] = true
+			nested.Inner(m.byGroup, group)[topic] = true
 		}
 	}
 	return it
@@ -420,9 +414,7 @@ func (m *Manager) forget(topic string, match func(*item) bool) {
 		m.all[it.index], m.all[last].index = m.all[last], it.index
 		m.all = slices.Delete(m.all, last, last+1)
 		m.groups.Set(it.group, topic, nil)
-		if delete(m.byGroup[it.group], topic); len(m.byGroup[it.group]) == 0 {
-			delete(m.byGroup, it.group)
-		}
+		nested.Delete(m.byGroup, it.group, topic)
 	}
 	if m.byTopic[topic] = slices.DeleteFunc(m.byTopic[topic], match); len(m.byTopic[topic]) == 0 {
 		delete(m.byTopic, topic)

@@ -10,6 +10,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/clock"
+	"skylark/internal/nested"
 	"skylark/reactor"
 	"skylark/store"
 )
@@ -162,10 +163,7 @@ func (svc *Service) apply(key clientKey, change *body.LiteSubscription, queues [
 	}
 	s.via, s.synced = via, clock.Steady(svc.o.Clock)
 	for _, name := range added {
-		if svc.listeners[name] == nil {
-			svc.listeners[name] = map[*subscriber]bool{}
-		}
-		svc.listeners[name][s], s.queues[name], svc.subscribers[key] = true, true, s
+		nested.Inner(svc.listeners, name)[s], s.queues[name], svc.subscribers[key] = true, true, s
 		svc.count++
 	}
 	svc.remove(s, removed...)
@@ -177,9 +175,7 @@ func (svc *Service) remove(s *subscriber, queues ...string) {
 	for _, name := range queues {
 		delete(s.queues, name)
 		delete(s.isReady, name)
-		if delete(svc.listeners[name], s); len(svc.listeners[name]) == 0 {
-			delete(svc.listeners, name)
-		}
+		nested.Delete(svc.listeners, name, s)
 		svc.count--
 	}
 	if s.ready = slices.DeleteFunc(s.ready, func(name string) bool { return !s.isReady[name] }); len(s.queues) == 0 {
