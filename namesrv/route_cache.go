@@ -4,9 +4,6 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync"
-
-	"skylark/codec/body"
-	"skylark/codec/fastjson"
 )
 
 // Shards and memory of the route cache.
@@ -138,18 +135,11 @@ func (m *RouteInfoManager) EncodedRoute(topic string, form routeForm, mayWait bo
 		return nil, true, nil
 	}
 	r.OrderTopicConf = form.order
-	if text, err = encodeRoute(r, form.standard); err != nil {
+	if text, err = r.Encode(0, form.standard); err != nil { // form has judged the client's version
 		return nil, true, err
 	}
 	if form.acting == m.settings().SupportActingMaster { // else the setting has just changed
 		m.cache.put(topic, form, text)
 	}
 	return text, true, nil
-}
-
-func encodeRoute(r *body.TopicRouteData, standard bool) ([]byte, error) {
-	if standard {
-		return fastjson.MarshalStandard(r)
-	}
-	return fastjson.Marshal(r)
 }

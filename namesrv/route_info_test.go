@@ -312,7 +312,7 @@ func checkCache(t tester, m *RouteInfoManager) {
 				r := m.route(topic, e.form.network)
 				require.NotNil(t, r, topic)
 				r.OrderTopicConf = e.form.order
-				want, err := encodeRoute(r, e.form.standard)
+				want, err := r.Encode(0, e.form.standard)
 				require.NoError(t, err)
 				require.Equal(t, string(want), string(e.text), "stale route of %s", topic)
 			}

@@ -117,8 +117,7 @@ const (
 
 // UnmarshalText takes the name in any case or the ordinal.
 func (r *CMResult) UnmarshalText(text []byte) error {
-	*r = CMResult(enumName(text, []string{string(ResultSuccess), string(ResultLater), string(ResultRollback),
-		string(ResultCommit), string(ResultThrowException), string(ResultReturnNull)}))
+	*r = enumName(text, ResultSuccess, ResultLater, ResultRollback, ResultCommit, ResultThrowException, ResultReturnNull)
 	return nil
 }
 

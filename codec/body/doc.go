@@ -21,12 +21,12 @@ func Decode(data []byte, ptr any) error { return fastjson.Unmarshal(data, ptr) }
 
 // enumName is how fastjson reads an enum: by name in any case and without regard to "_" and "-", or by
 // ordinal. A name that the enum does not have is "", Java's null.
-func enumName(text []byte, names []string) string {
+func enumName[E ~string](text []byte, names ...E) E {
 	if len(text) == 1 && text[0] >= '0' && int(text[0]-'0') < len(names) {
 		return names[text[0]-'0']
 	}
 	for _, n := range names {
-		if enumEqual(string(text), n) {
+		if enumEqual(string(text), string(n)) {
 			return n
 		}
 	}

@@ -57,7 +57,7 @@ const (
 
 // UnmarshalText takes the name in any case or the ordinal.
 func (t *GroupRetryPolicyType) UnmarshalText(text []byte) error {
-	*t = GroupRetryPolicyType(enumName(text, []string{string(RetryExponential), string(RetryCustomized)}))
+	*t = enumName(text, RetryExponential, RetryCustomized)
 	return nil
 }
 

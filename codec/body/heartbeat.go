@@ -20,8 +20,7 @@ const (
 
 // UnmarshalText takes the name in any case or the ordinal.
 func (t *ConsumeType) UnmarshalText(text []byte) error {
-	*t = ConsumeType(enumName(text, []string{string(ConsumeActively), string(ConsumePassively),
-		string(ConsumePop)}))
+	*t = enumName(text, ConsumeActively, ConsumePassively, ConsumePop)
 	return nil
 }
 
@@ -36,7 +35,7 @@ const (
 
 // UnmarshalText takes the name in any case or the ordinal.
 func (m *MessageModel) UnmarshalText(text []byte) error {
-	*m = MessageModel(enumName(text, []string{string(Broadcasting), string(Clustering)}))
+	*m = enumName(text, Broadcasting, Clustering)
 	return nil
 }
 
@@ -55,8 +54,8 @@ const (
 
 // UnmarshalText takes the name in any case or the ordinal.
 func (w *ConsumeFromWhere) UnmarshalText(text []byte) error {
-	*w = ConsumeFromWhere(enumName(text, []string{string(FromLastOffset), string(FromLastOffsetMinWhenBoot),
-		string(FromMinOffset), string(FromMaxOffset), string(FromFirstOffset), string(FromTimestamp)}))
+	*w = enumName(text, FromLastOffset, FromLastOffsetMinWhenBoot, FromMinOffset, FromMaxOffset,
+		FromFirstOffset, FromTimestamp)
 	return nil
 }
 

@@ -13,7 +13,7 @@ const (
 
 // UnmarshalText takes the name in any case or the ordinal.
 func (m *MessageRequestMode) UnmarshalText(text []byte) error {
-	*m = MessageRequestMode(enumName(text, []string{string(ModePull), string(ModePop)}))
+	*m = enumName(text, ModePull, ModePop)
 	return nil
 }
 

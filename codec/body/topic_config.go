@@ -19,7 +19,7 @@ const (
 
 // UnmarshalText takes the name in any case or the ordinal.
 func (t *TopicFilterType) UnmarshalText(text []byte) error {
-	*t = TopicFilterType(enumName(text, []string{string(SingleTag), string(MultiTag)}))
+	*t = enumName(text, SingleTag, MultiTag)
 	return nil
 }
 

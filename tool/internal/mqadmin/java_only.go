@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/ops"
 	"skylark/internal/shared/insight"
 )
@@ -70,13 +71,11 @@ func checkRocksDBQueues(c *call) error {
 		h.CheckStoreTime = time.Now().AddDate(0, 0, -30).UnixMilli()
 	}
 	return c.each(c.Masters, func(b ops.Broker) error {
-		result, err := ops.Decode[struct {
-			Status int    `json:"checkStatus"`
-			Text   string `json:"checkResult"`
-		}](c.Call(c.ctx, b, ops.Request(codec.ReqCheckRocksDBCQWriteProgress, h)))
-		if result.Status == checkError {
-			return fmt.Errorf("%v: %s", b, result.Text)
+		req := ops.Request(codec.ReqCheckRocksDBCQWriteProgress, h)
+		result, err := ops.Decode[body.CheckRocksDBCQWriteResult](c.Call(c.ctx, b, req))
+		if result.CheckStatus == checkError {
+			return fmt.Errorf("%v: %s", b, result.CheckResult)
 		}
-		return c.then(explainRocksDB(err), "%s check doing; the result will be in its log. %s", b.Name, result.Text)
+		return c.then(explainRocksDB(err), "%s check doing; the result will be in its log. %s", b.Name, result.CheckResult)
 	})
 }

@@ -1,12 +1,14 @@
 package mqadmin
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
 	"time"
 
 	"skylark/codec"
+	"skylark/codec/body"
 	"skylark/internal/ops"
 	"skylark/tool/internal/cli"
 )
@@ -27,24 +29,19 @@ func storageCommands() []command {
 
 func coldReads(c *call) error {
 	return c.each(c.Brokers, func(b ops.Broker) error {
-		info, err := ops.Decode[struct {
-			GroupLimit int64                       `json:"cgColdReadThreshold"`
-			Limits     map[string]int64            `json:"configTable"`
-			Total      int64                       `json:"globalAcc"`
-			TotalLimit int64                       `json:"globalColdReadThreshold"`
-			Groups     map[string]map[string]int64 `json:"runtimeTable"`
-		}](c.Call(c.ctx, b, ops.Request(codec.ReqGetColdDataFlowCtrInfo, nil)))
+		info, err := ops.Decode[body.ColdDataFlowCtrInfo](c.Call(c.ctx, b, ops.Request(codec.ReqGetColdDataFlowCtrInfo, nil)))
 		if c.then(err, " ============%s============", b.Addr) != nil {
 			return err
 		}
 		groups := object{}
-		for name, g := range info.Groups {
-			groups[name] = object{"coldAcc": g["coldAcc"],
-				"createTimeFormat":       time.UnixMilli(g["createTimeMills"]).Format(time.DateTime),
-				"lastColdReadTimeFormat": time.UnixMilli(g["lastColdReadTimeMills"]).Format(time.DateTime)}
+		for name, g := range info.RuntimeTable {
+			g = cmp.Or(g, &body.ColdDataRead{})
+			groups[name] = object{"coldAcc": g.ColdAcc,
+				"createTimeFormat":       time.UnixMilli(g.CreateTimeMillis).Format(time.DateTime),
+				"lastColdReadTimeFormat": time.UnixMilli(g.LastColdReadTimeMillis).Format(time.DateTime)}
 		}
-		return c.sayJSON(object{"cgColdReadThreshold": info.GroupLimit, "configTable": info.Limits, "globalAcc": info.Total,
-			"globalColdReadThreshold": info.TotalLimit, "runtimeTable": groups})
+		return c.sayJSON(object{"cgColdReadThreshold": info.CgColdReadThreshold, "configTable": info.ConfigTable,
+			"globalAcc": info.GlobalAcc, "globalColdReadThreshold": info.GlobalColdReadThreshold, "runtimeTable": groups})
 	})
 }
 
