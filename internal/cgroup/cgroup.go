@@ -2,7 +2,6 @@
 package cgroup
 
 import (
-	"bufio"
 	"bytes"
 	"os"
 	"path/filepath"
@@ -67,13 +66,9 @@ type cgroupMount struct {
 
 // cgroupMounts reads /proc/self/mountinfo: "31 23 0:28 ROOT POINT options... - TYPE SOURCE SUPEROPTIONS".
 func cgroupMounts(root string) (out []cgroupMount) {
-	f, err := os.Open(filepath.Join(root, "proc/self/mountinfo"))
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	for s := bufio.NewScanner(f); s.Scan(); {
-		before, after, ok := strings.Cut(s.Text(), " - ")
+	text, _ := os.ReadFile(filepath.Join(root, "proc/self/mountinfo")) // without it there are no mounts
+	for line := range strings.Lines(string(text)) {
+		before, after, ok := strings.Cut(line, " - ")
 		left, right := strings.Fields(before), strings.Fields(after)
 		if !ok || len(left) < 5 || len(right) < 3 {
 			continue
