@@ -65,11 +65,8 @@ func (m *KVConfigManager) Load() error {
 		return fmt.Errorf("namesrv: KV configuration: %w", err)
 	}
 	table := kvTable{}
-	for namespace, of := range w.ConfigTable {
-		if of != nil {
-			table[namespace] = of
-		}
-	}
+	maps.Copy(table, w.ConfigTable)
+	maps.DeleteFunc(table, func(_ string, of map[string]string) bool { return of == nil })
 	m.table.Store(&table)
 	if found {
 		m.log.Info("KV configuration loaded", "file", m.path, "namespaces", len(table))

@@ -188,12 +188,10 @@ func (c *Control) Step() {
 
 // slowDownLocked lowers the highest adaptive thresholds by a fifth, not below cgColdReadThreshold.
 func (c *Control) slowDownLocked() {
-	groups := make([]string, 0, len(c.adaptive))
-	for group := range c.adaptive {
-		if _, set := c.config[group]; !set {
-			groups = append(groups, group)
-		}
-	}
+	groups := slices.DeleteFunc(slices.Collect(maps.Keys(c.adaptive)), func(group string) bool {
+		_, set := c.config[group]
+		return set
+	})
 	slices.SortFunc(groups, func(a, b string) int {
 		return cmp.Or(cmp.Compare(c.adaptive[b], c.adaptive[a]), cmp.Compare(a, b))
 	})

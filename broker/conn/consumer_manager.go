@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -118,10 +119,7 @@ func (m *ConsumerManager) Register(r Registration, notify bool) (resend bool, er
 	c.mu.Lock()
 	fresh := c.updateClient(r.Client)
 	c.consumeType, c.from = r.Type, r.From
-	model := r.Model
-	if model == "" {
-		model = body.Clustering
-	}
+	model := cmp.Or(r.Model, body.Clustering)
 	if model != c.Model() {
 		c.model.Store(&model)
 	}

@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -36,9 +37,7 @@ var everything = &Subscription{all: true, Data: body.SubscriptionData{SubString:
 // expression, whatever codes the client sent: clients in other languages leave them out or hash other bytes than Java.
 func NewSubscription(data *body.SubscriptionData) (s *Subscription, err error) {
 	s = &Subscription{Data: *data}
-	if s.Data.ExpressionType == "" {
-		s.Data.ExpressionType = body.ExpressionTag
-	}
+	s.Data.ExpressionType = cmp.Or(data.ExpressionType, body.ExpressionTag)
 	if data.ClassFilterMode {
 		s.all = true
 		return s, nil

@@ -95,7 +95,7 @@ func New(o Options) (*Manager, error) {
 			o.ErrorPercent, o.Expected, err)
 	}
 	m := &Manager{o: o, bloom: bloom}
-	m.state.Store(newState(nil))
+	m.state.Store(newState(map[key]*Entry{}))
 	return m, nil
 }
 
@@ -121,7 +121,7 @@ func (m *Manager) Register(group string, subs []*body.SubscriptionData) (err err
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.o.Clock.Millis()
-	next := m.clone()
+	next := maps.Clone(m.state.Load().table)
 	named := map[string]bool{}
 	for _, s := range subs {
 		named[s.Topic] = true
@@ -157,7 +157,7 @@ func (m *Manager) bear() {
 			continue
 		}
 		if next == nil {
-			next = m.clone()
+			next = maps.Clone(m.state.Load().table)
 		}
 		next[k] = with(e, func(e *Entry) { e.BornTime = now })
 	}
@@ -181,14 +181,6 @@ func (m *Manager) unchanged(group string, subs []*body.SubscriptionData) bool {
 		n++
 	}
 	return n == st.live[group]
-}
-
-func (m *Manager) clone() map[key]*Entry {
-	next := maps.Clone(m.state.Load().table)
-	if next == nil {
-		next = map[key]*Entry{}
-	}
-	return next
 }
 
 func with(e *Entry, change func(*Entry)) *Entry {
@@ -291,7 +283,7 @@ func (m *Manager) change(f func(next map[key]*Entry, now int64)) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	next := m.clone()
+	next := maps.Clone(m.state.Load().table)
 	f(next, m.o.Clock.Millis())
 	m.state.Store(newState(next))
 }

@@ -1,10 +1,12 @@
 package latency
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -41,20 +43,16 @@ type SlowRequest struct {
 func (s *SlowRequest) StageText() string {
 	var b strings.Builder
 	rest := s.Total
-	left := s.Stages
-	for range left {
-		longest := 0
-		for st := range left {
-			if left[st] > left[longest] {
-				longest = st
-			}
+	var measured []Stage
+	for st := range NumStages {
+		if s.Stages[st] > 0 {
+			measured = append(measured, st)
 		}
-		if left[longest] <= 0 {
-			break
-		}
-		fmt.Fprintf(&b, "%v=%v ", Stage(longest), short(left[longest]))
-		rest -= left[longest]
-		left[longest] = 0
+	}
+	slices.SortStableFunc(measured, func(a, b Stage) int { return cmp.Compare(s.Stages[b], s.Stages[a]) })
+	for _, st := range measured {
+		fmt.Fprintf(&b, "%v=%v ", st, short(s.Stages[st]))
+		rest -= s.Stages[st]
 	}
 	if rest > s.Total/20 {
 		fmt.Fprintf(&b, "unsampled=%v ", short(rest))
