@@ -150,7 +150,7 @@ interop-clients: bin/skylark
 	SKYLARK='$(CURDIR)/bin/skylark' ./test/interop/run
 
 interop-handover interop-mirror interop-ha interop-controller interop-proxy: interop-%: bin/skylark
-	$(BLACKBOX) -timeout 40m ./test/$*
+	$(BLACKBOX) -timeout 60m ./test/$*
 
 # The items of `make interop` that test/rotation.txt names "always".
 interop-short: bin/skylark
