@@ -74,8 +74,8 @@ func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn) (ask
 func (st *Starts) relayedSince(queue groupQueue, at codec.QueueOffset) (_ Start, settled bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	start := st.relayed[queue]
-	if start.settled && (start.at != at || st.begun[queue]) {
+	start, ok := st.relayed[queue]
+	if ok && (st.begun[queue] || start.settled && start.at != at) {
 		start.Start, st.relayed[queue] = Start{}, relayedStart{settled: true}
 	}
 	return start.Start, start.settled || len(st.relayed) >= maxStarts

@@ -28,6 +28,8 @@ const maxStarts = 2 * broadcast.MaxQueues
 // askedEnds are the first and the last answer about a queue. Several groups can share a connection.
 type askedEnds struct{ first, last codec.QueueOffset }
 
+func (e askedEnds) include(at codec.QueueOffset) bool { return e.first <= at && at <= e.last }
+
 // subscribed is the first heartbeat of a broadcasting consumer. It will begin later queues at their ends.
 type subscribed struct {
 	queues int32
@@ -94,7 +96,14 @@ func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset) (_ 
 		return FirstPull{}, false
 	}
 	ends, s := st.ends[groupQueue{"", topic, id}], st.broadcasts[groupTopic{group, topic}]
-	return FirstPull{s.millis, ends.first <= at && at <= ends.last, id >= s.queues}, true
+	return FirstPull{s.millis, ends.include(at), id >= s.queues}, true
+}
+
+// AtEnd is FirstPull.AtEnd for a client whose start is kept in RelayedStarts.
+func (s *Session) AtEnd(topic string, id int32, at codec.QueueOffset) bool {
+	st := s.lockStarts()
+	defer st.mu.Unlock()
+	return st.ends[groupQueue{"", topic, id}].include(at)
 }
 
 // Begun ends First for a queue.

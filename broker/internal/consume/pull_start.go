@@ -164,6 +164,8 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 		return outcome, false
 	} else if q.relayed() && !q.MayWait {
 		return pullWouldWait, true
+	} else if q.relayed() {
+		pull.AtEnd = clients.SessionOf(q.Conn).AtEnd(queue.Topic, id, end)
 	}
 	isNew := pull.AtEnd || (q.hasReport || q.relayed()) && svc.isYoung(queue.Topic, queue.Head.QueueID)
 	since, outcome, done := q.reportedStart(id, isNew)

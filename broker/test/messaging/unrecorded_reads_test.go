@@ -111,6 +111,11 @@ func TestEachForwardedBroadcasterIsLedBackToItsStart(t *testing.T) {
 			Elapse(time.Minute)
 			_, next = pull(3001, 5)
 			require.EqualValues(t, 5, next, "the queue is old by now")
+			if static {
+				b.AskEnd()
+				_, next = pull(3002, 5)
+				require.EqualValues(t, 2, next, "it may just have moved here")
+			}
 		})
 	}
 }
