@@ -52,6 +52,11 @@ func TestUpgradeReplaysNoBroadcast(t *testing.T) {
 	})
 }
 
+// swapQueues makes the broker translate the pulls of a static topic.
+func swapQueues(_ *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
+	d.HostedQueues[0], d.HostedQueues[1] = d.HostedQueues[1], d.HostedQueues[0]
+}
+
 func TestBroadcastsOfANewStaticTopicBeginWhereTheySubscribed(t *testing.T) {
 	for _, replicated := range []bool{false, true} {
 		t.Run(fmt.Sprint("replicated=", replicated), func(t *testing.T) {
@@ -61,9 +66,6 @@ func TestBroadcastsOfANewStaticTopicBeginWhereTheySubscribed(t *testing.T) {
 					b.Stale.NoteReplicas()
 				}
 				early, late := b.Dial().BroadcastAs(t, "early"), b.Dial()
-				swapQueues := func(_ *codec.CreateTopicRequestHeader, d *body.TopicQueueMappingDetail) {
-					d.HostedQueues[0], d.HostedQueues[1] = d.HostedQueues[1], d.HostedQueues[0] // so that pulls are translated
-				}
 				require.Zero(t, b.Do(StaticRequest(t, "T", 1, 2, swapQueues)).Code)
 				for _, text := range AllFive {
 					b.MustSend("T", 0, "", text)
@@ -83,13 +85,17 @@ func TestEachForwardedBroadcasterIsLedBackToItsStart(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b := VirtualBroker(t, "")
 			if static {
-				require.Zero(t, b.Do(StaticRequest(t, "T", 1, 2, nil)).Code)
+				require.Zero(t, b.Do(StaticRequest(t, "T", 1, 2, swapQueues)).Code)
 			}
-			b.SendN("T", 0, 2)
+			b.MustSend("T", 0, "", "too early")
+			b.MustSend("T", 0, "", "too early")
 			Elapse(90 * time.Second)
 			started, field := time.Now(), local.ExtForwardedSince
 			Elapse(time.Second)
-			b.SendN("T", 0, 3)
+			for range 3 {
+				b.MustSend("T", 0, "", "owed")
+			}
+			Elapse(time.Second)
 			pull := func(client int64, at codec.QueueOffset) (int, codec.QueueOffset) {
 				req := PullWith("g", "T", 0, at, func(*codec.PullMessageHeader) {})
 				req.SetInt(local.ExtForwardedConn, client)
