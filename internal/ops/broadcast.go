@@ -17,9 +17,7 @@ type broadcastProgress struct {
 	lag int64
 	// topics are those in which a member's lag was counted.
 	topics map[string]bool
-	// uncounted are the clients that choose their queues themselves, and report none.
-	uncounted []string
-	// reports are the answers by client id. That of an uncounted client is nil.
+	// reports are the answers by client id.
 	reports map[string]*body.ConsumerRunningInfo
 }
 
@@ -36,6 +34,10 @@ func (s *Session) askBroadcasters(ctx context.Context, b Broker, group string, m
 		for again := true; again; again = errors.Is(errs[i], errEmptyReport) && Wait(ctx, lookInterval) {
 			reports[i], errs[i] = s.RunningInfo(ctx, b, h)
 		}
+		if errs[i] == nil && members.ConsumeType == body.ConsumeActively && len(reports[i].MQTable) == 0 &&
+			reportedLag(reports[i], b, queues) > 0 {
+			errs[i] = errorf("it is still starting, or is a pull consumer that lists no queues")
+		}
 		if errs[i] != nil {
 			errs[i] = errorf("client %s of group %s does not tell its offsets: %w", h.ClientID, group, errs[i])
 		}
@@ -45,9 +47,6 @@ func (s *Session) askBroadcasters(ctx context.Context, b Broker, group string, m
 		return p, err
 	}
 	for i, info := range reports {
-		if members.ConsumeType == body.ConsumeActively && len(info.MQTable) == 0 {
-			p.uncounted, info = append(p.uncounted, clients[i].ClientID), nil
-		}
 		p.reports[clients[i].ClientID], p.lag = info, max(p.lag, reportedLag(info, b, queues))
 		for _, topic := range reportedTopics(info) {
 			p.topics[topic] = slices.ContainsFunc(queues, func(q Queue) bool { return q.Topic == topic })

@@ -67,14 +67,14 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 	return list, nil
 }
 
-// enroll takes new push consumers to have read nothing, in case they leave before they have told their offsets.
+// enroll takes new members to have read nothing, in case they leave before they have told their offsets.
 func (g *broadcastGroup) enroll(members *body.ConsumerConnection) {
 	if g.reports == nil {
 		g.reports = map[string]*body.ConsumerRunningInfo{}
 	}
 	blank := &body.ConsumerRunningInfo{SubscriptionSet: slices.Collect(maps.Values(members.SubscriptionTable))}
 	for _, c := range members.ConnectionSet {
-		if g.reports[c.ClientID] == nil && members.ConsumeType != body.ConsumeActively {
+		if g.reports[c.ClientID] == nil {
 			g.reports[c.ClientID] = blank
 		}
 	}
@@ -119,9 +119,6 @@ func (run *retiring) progressOf(ctx context.Context, l *look, group string, memb
 		}
 		run.silent = append(run.silent, group)
 		run.s.warnf("the abandoned messages of %s cannot be counted: %v", group, err)
-	}
-	for _, id := range p.uncounted {
-		run.s.warnf("client %s of group %s reports no offsets, so it is not waited for", id, group)
 	}
 	return p, nil
 }

@@ -87,21 +87,27 @@ func (sh *shrink) unreadByBroadcast(ctx context.Context, group string) (int64, e
 		return 0, err
 	}
 	ends, err := sh.ends(ctx)
-	if err != nil {
+	firsts, unknown := sh.bounds(ctx, codec.ReqGetMinOffset)
+	if err = errors.Join(err, unknown); err != nil {
 		return 0, err
 	}
 	queues := make([]Queue, len(ends))
 	for i, end := range ends {
-		queues[i] = Queue{Topic: sh.after.Topic, ID: sh.after.ReadQueueNums + int32(i), MaxOffset: codec.QueueOffset(end)}
+		queues[i] = Queue{Topic: sh.after.Topic, ID: sh.after.ReadQueueNums + int32(i),
+			MinOffset: codec.QueueOffset(firsts[i]), MaxOffset: codec.QueueOffset(end)}
 	}
 	p, err := sh.s.askBroadcasters(ctx, sh.broker, group, &members, queues)
 	return p.lag, err
 }
 
-// ends returns those of the queues that go. It asks for each, because a broker lists only the queues that a topic has.
-func (sh *shrink) ends(ctx context.Context) (ends []int64, _ error) {
+func (sh *shrink) ends(ctx context.Context) ([]int64, error) {
+	return sh.bounds(ctx, codec.ReqGetMaxOffset)
+}
+
+// bounds returns one end of each queue that goes. It asks for each, because a broker lists only the queues that a topic has.
+func (sh *shrink) bounds(ctx context.Context, code int) (ends []int64, _ error) {
 	for id := sh.after.ReadQueueNums; id < sh.before.ReadQueueNums; id++ {
-		req := Request(codec.ReqGetMaxOffset, &codec.TopicRequestHeader{TopicHeader: physical, Topic: sh.after.Topic})
+		req := Request(code, &codec.TopicRequestHeader{TopicHeader: physical, Topic: sh.after.Topic})
 		req.SetInt("queueId", int64(id))
 		resp, err := sh.s.Call(ctx, sh.broker, req)
 		if err != nil {

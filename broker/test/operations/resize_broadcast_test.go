@@ -93,11 +93,12 @@ func TestRetireDoesNotTakeAnEmptyReportForProgress(t *testing.T) {
 	})
 }
 
-func TestRetireCountsOnlyBroadcastersWithOffsetsAsReaders(t *testing.T) {
+func TestNoQueueIsTakenFromABroadcasterThatListsNone(t *testing.T) {
 	threeMessages(t, func(f *fleet) {
 		puller := f.broadcaster("puller", body.ConsumeActively)
-		f.fails("broker retire", retireSoon, "left behind: T (read by no group: 3)")
-		require.Contains(f, f.warnings(), "client puller of group all reports no offsets")
+		const reason = "client puller of group all does not tell its offsets"
+		f.fails("broker retire", retireSoon, "--abandon all", reason)
+		f.fails("topic update", "topic=T brokers=broker-a queues=1", "--no-drain", reason)
 		puller.Conn.Close()
 		Elapse(time.Second)
 		f.broadcaster("pusher", body.ConsumePassively).offset.Store(3)
