@@ -28,7 +28,7 @@ func TestRoutineChanges(t *testing.T) {
 				sources: []string{"changes"}})
 			sys := startSystem(t, w)
 			program = append(program, "push-version", "push-popped", "poll-popped")
-			kinds := []string{"push", "orderly", "poll", "broadcast"}
+			kinds := []string{"push", "orderly", "poll", "broadcast", "poll_broadcast"}
 			if version == javaoracle.Version55 {
 				kinds = append(kinds, "pop")
 				// A topic that does not exist can have no mode. Consumers that assign their own queues still pull.
@@ -42,8 +42,8 @@ func TestRoutineChanges(t *testing.T) {
 			}
 			leaveRetries(t, sys, "push-popped")
 			leaveRetries(t, sys, "poll-popped")
-			w.executeWith(t, []string{"NAMESRV_ADDR=" + sys.Namesrv, "BROKER_NAME=" + sys.brokerName, "SKYLARK=" + rig.Binary(t)},
-				w.tmp, program[0], program[1:]...)
+			w.executeWith(t, []string{"NAMESRV_ADDR=" + sys.Namesrv, "BROKER_NAME=" + sys.brokerName, "SKYLARK=" + rig.Binary(t),
+				"CLIENT_VERSION=" + version}, w.tmp, program[0], program[1:]...)
 		})
 	}
 }

@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"cmp"
+
 	"skylark/broker/conn"
 	"skylark/codec"
 	"skylark/reactor"
@@ -12,6 +14,8 @@ type Member struct {
 	// Broadcaster is the client id of a member that broadcasts.
 	Broadcaster string
 	Start       Start
+	// Stored is Report.Resumes for the pull.
+	Stored bool
 }
 
 // Start says from when on, in ms, a broadcaster is owed the messages of a queue that it has not begun. 0 means never.
@@ -31,14 +35,22 @@ type relayedStart struct {
 	at codec.QueueOffset
 }
 
-// AskStart reports whether a pull must not be forwarded yet, because a broadcasting push consumer is being asked when it
+// AskStart reports whether a pull must not be forwarded yet, because a broadcasting consumer is being asked when it
 // started. It does not wait.
 func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn) (asking bool) {
 	members, s := svc.members.Lookup(h.ConsumerGroup), SessionOf(from)
-	if members == nil || s == nil || !members.Broadcasting() || !members.Pushes() || h.Physical ||
-		len(h.Topic) > codec.MaxRetryTopicLength || len(h.ProxyForwardClientID) > 0 ||
-		h.SysFlag&(codec.PullFlagSuspend|codec.PullFlagLitePull) != codec.PullFlagSuspend {
+	switch {
+	case s == nil, members != nil && !members.Broadcasting(), h.Physical, h.SysFlag&codec.PullFlagSuspend == 0,
+		max(len(h.Topic), len(h.ConsumerGroup)) > codec.MaxRetryTopicLength, len(h.ProxyForwardClientID) > 0:
 		return false
+	case h.SysFlag&codec.PullFlagLitePull != 0:
+		return svc.askLiteStart(from, string(h.ConsumerGroup), string(h.Topic), h.QueueID)
+	case members == nil:
+		return false
+	case !members.Pushes(): // Java's other pull consumers choose their offsets, and would pass a refusal to the application
+		if c := members.Client(members.IDOf(from)); c == nil || c.Language != codec.LanguageGo {
+			return false
+		}
 	}
 	st, group, topic, id, at := s.starts(), string(h.ConsumerGroup), string(h.Topic), h.QueueID, h.QueueOffset
 	pull, first := st.First(group, topic, id, at)
@@ -68,6 +80,30 @@ func (svc *Service) AskStart(h *codec.PullMessageHeader, from reactor.Conn) (ask
 		settle()
 	}
 	return asking
+}
+
+// askLiteStart is AskStart for a lite pull consumer. Each of its pulls that follows a query for the end gets a Start.
+func (svc *Service) askLiteStart(from reactor.Conn, group, topic string, id int32) (asking bool) {
+	st, now := SessionOf(from).starts(), svc.o.Clock.Millis()
+	st.mu.Lock()
+	p, e := putBounded(st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
+	unplaced := e.askedAfter(max(p.served, p.forwarded))
+	mustAsk := unplaced && p.owedSince == 0 && !p.asked
+	st.mu.Unlock()
+	if mustAsk && svc.AskSubscription(from, group, topic, 0, func() { changeStarts(from, func(*Starts) { p.asked = true }) }) {
+		return true
+	}
+	report := Reported(from, group, topic)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if p.start, p.hasNext = (Start{}), false; unplaced {
+		p.begin(cmp.Or(report.LiteStart(id, st.broadcasts[groupTopic{group, topic}].millis, now), now))
+		p.start.Since, p.forwarded = p.owedSince, e.serial
+	} else {
+		p.fetchedAt = cmp.Or(p.fetchedAt, now) // its answers are not seen here
+		p.follow(e, now)
+	}
+	return false
 }
 
 // relayedSince takes note of a pull, and returns its Member.Start. settled says that the client need not be asked.
@@ -100,10 +136,22 @@ func (s *Session) RelayedStarts() *Starts {
 // DescribeMember describes the sender of a pull that is forwarded.
 func (svc *Service) DescribeMember(h *codec.PullMessageHeader, from reactor.Conn) Member {
 	m := Member{Filter: svc.filterToForward(h, from)}
-	if members, s := svc.members.Lookup(h.ConsumerGroup), SessionOf(from); members != nil && members.Broadcasting() {
-		if m.Broadcaster = members.IDOf(from); s != nil {
-			m.Start, _ = s.starts().relayedSince(groupQueue{string(h.ConsumerGroup), string(h.Topic), h.QueueID}, h.QueueOffset)
-		}
+	if members := svc.members.Lookup(h.ConsumerGroup); members != nil && !members.Broadcasting() {
+		return m
+	} else if members != nil {
+		m.Broadcaster = members.IDOf(from)
+	}
+	queue := groupQueue{string(h.ConsumerGroup), string(h.Topic), h.QueueID}
+	lite := h.SysFlag&codec.PullFlagLitePull != 0
+	m.Stored = Reported(from, queue.group, queue.topic).Resumes(h.QueueID, h.QueueOffset, lite)
+	if lite {
+		changeStarts(from, func(st *Starts) {
+			p := putBounded(st.positions, queue)
+			// A refusal would make it forget its seek, so it has not been asked whether that was its own.
+			m.Start, m.Stored = p.start, m.Stored || !p.asked && st.endsOf(queue.topic, h.QueueID).sought
+		})
+	} else if s := SessionOf(from); s != nil {
+		m.Start, _ = s.starts().relayedSince(queue, h.QueueOffset)
 	}
 	return m
 }

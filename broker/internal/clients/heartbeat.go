@@ -170,7 +170,7 @@ func (svc *Service) subscribed(groupName string, subs []*conn.Subscription) {
 // noteBroadcastStart records the queue ends at which a new broadcasting consumer starts. It runs before the consumer is
 // registered.
 func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
-	if cd.MessageModel != body.Broadcasting || cd.ConsumeType != body.ConsumePassively {
+	if cd.MessageModel != body.Broadcasting {
 		return
 	}
 	if st := SessionOf(cl.Conn); st != nil { // so that its first pulls are told from later ones
@@ -189,7 +189,7 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 		if sd == nil || svc.o.Self.IsSlave() { // the client reads the new queues at the master
 			continue
 		}
-		when := subscribed{millis: cl.LastUpdate}
+		when := subscribed{millis: cl.LastUpdate, pushes: cd.ConsumeType == body.ConsumePassively}
 		if t := svc.o.Topics.Get(sd.Topic); t != nil {
 			when.queues = t.Config.ReadQueueNums
 		}
@@ -199,7 +199,7 @@ func (svc *Service) noteBroadcastStart(cl conn.Client, cd *body.ConsumerData) {
 		return
 	}
 	begin := st.Begin.Load()
-	if begin == nil {
+	if begin == nil || cd.ConsumeType != body.ConsumePassively {
 		return
 	}
 	group := strings.Clone(cd.GroupName) // a piece of the request's text
@@ -228,6 +228,7 @@ func (svc *Service) Unregister(c reactor.Conn, clientID, producerGroup, consumer
 			unlocked = svc.o.Locks.Holds(consumerGroup, clientID)
 			tell = svc.o.Locks.ReleaseClient(consumerGroup, clientID)
 		}
+		changeStarts(c, func(st *Starts) { st.forgetGroup(consumerGroup) })
 		svc.unregisterElsewhere(c, clientID, consumerGroup)
 		svc.members.Unregister(consumerGroup, c, svc.wantsNotice(consumerGroup))
 		svc.tellToRebalance(tell)

@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"cmp"
 	"strings"
 	"sync"
 
@@ -15,8 +14,10 @@ import (
 type Starts struct {
 	mu         sync.Mutex
 	broadcasts map[groupTopic]subscribed
-	ends       map[groupQueue]askedEnds // that the client has asked for
-	begun      map[groupQueue]bool      // the queues that a broadcasting consumer has pulled
+	ends       map[groupQueue]*askedEnds // that the client has asked for
+	begun      map[groupQueue]bool       // the queues that a broadcasting consumer has pulled
+	queries    uint64                    // counts those for an end
+	positions  map[groupQueue]*position
 	recorded   map[groupQueue]bool
 	returns    map[returnKey]Return
 	relayed    map[groupQueue]relayedStart
@@ -25,23 +26,19 @@ type Starts struct {
 
 const maxStarts = 2 * broadcast.MaxQueues
 
-// askedEnds are the first and the last answer about a queue. Several groups can share a connection.
-type askedEnds struct{ first, last codec.QueueOffset }
-
-func (e askedEnds) include(at codec.QueueOffset) bool { return e.first <= at && at <= e.last }
-
 // subscribed is the first heartbeat of a broadcasting consumer. It will begin later queues at their ends.
 type subscribed struct {
 	queues int32
 	millis int64
+	pushes bool
 }
 
 // starts makes them at its first call.
 func (s *Session) starts() *Starts {
 	if s.Starts.Load() == nil {
-		s.Starts.CompareAndSwap(nil, &Starts{broadcasts: map[groupTopic]subscribed{}, ends: map[groupQueue]askedEnds{},
+		s.Starts.CompareAndSwap(nil, &Starts{broadcasts: map[groupTopic]subscribed{}, ends: map[groupQueue]*askedEnds{},
 			begun: map[groupQueue]bool{}, recorded: map[groupQueue]bool{}, returns: map[returnKey]Return{},
-			relayed: map[groupQueue]relayedStart{}})
+			relayed: map[groupQueue]relayedStart{}, positions: map[groupQueue]*position{}})
 	}
 	return s.Starts.Load()
 }
@@ -58,18 +55,6 @@ func (s *Session) noteBroadcast(group, topic string, when subscribed) {
 	if _, ok := st.broadcasts[groupTopic{group, topic}]; !ok && len(st.broadcasts) < broadcast.MaxQueues &&
 		len(topic) <= codec.MaxRetryTopicLength {
 		st.broadcasts[groupTopic{strings.Clone(group), strings.Clone(topic)}] = when
-	}
-}
-
-// NoteEnd records that a client has asked for the end of a queue, as a consumer does that has no offset there.
-func NoteEnd(c reactor.Conn, topic string, id int32, end codec.QueueOffset) {
-	if s := SessionOf(c); s != nil && end > 0 {
-		st := s.lockStarts()
-		defer st.mu.Unlock()
-		if len(st.ends) < maxStarts {
-			queue := groupQueue{"", strings.Clone(topic), id}
-			st.ends[queue] = askedEnds{min(cmp.Or(st.ends[queue].first, end), end), end}
-		}
 	}
 }
 
@@ -95,7 +80,10 @@ func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset) (_ 
 	if st.begun[groupQueue{group, topic, id}] || len(st.begun) >= maxStarts {
 		return FirstPull{}, false
 	}
-	ends, s := st.ends[groupQueue{"", topic, id}], st.broadcasts[groupTopic{group, topic}]
+	ends, s := st.endsOf(topic, id), st.broadcasts[groupTopic{group, topic}]
+	if !s.pushes { // it may choose its offsets
+		s.millis = 0
+	}
 	return FirstPull{s.millis, ends.include(at), id >= s.queues}, true
 }
 
@@ -103,7 +91,7 @@ func (st *Starts) First(group, topic string, id int32, at codec.QueueOffset) (_ 
 func (s *Session) AtEnd(topic string, id int32, at codec.QueueOffset) bool {
 	st := s.lockStarts()
 	defer st.mu.Unlock()
-	return st.ends[groupQueue{"", topic, id}].include(at)
+	return st.endsOf(topic, id).include(at)
 }
 
 // Begun ends First for a queue.

@@ -50,6 +50,9 @@ func (node *Node) Forwarded(cmd *codec.Command, from reactor.Conn) *codec.Comman
 			amended.SetInt(local.ExtForwardedSince, m.Start.Since)
 			amended.SetInt(local.ExtForwardedSinceIfNew, m.Start.SinceIfNew)
 		}
+		if m.Stored {
+			amended.Set(local.ExtForwardedStored, "true")
+		}
 		if m.Broadcaster != "" {
 			amended.Set("proxyFrowardClientId", m.Broadcaster) // RocketMQ spells it so
 		}

@@ -31,9 +31,10 @@ type Origin struct {
 	Lite bool
 	// Mirror marks the mirror of another cluster.
 	Mirror bool
-	// Forwarded and Start come from a former master. See clients.Peer and clients.Member.
+	// Forwarded, Start and Stored come from a former master. See clients.Peer and clients.Member.
 	Forwarded uint64
 	Start     clients.Start
+	Stored    bool
 	// NewWriter provides the Responder for a pull that was parked.
 	NewWriter func() Writer
 
@@ -240,10 +241,13 @@ func (q *Pull) commit() {
 		if h.CommitOffset > h.QueueOffset && svc.o.Store.DeletedBefore(q.topic.Name) > 0 { // it is one of the deleted topic
 			return
 		}
-		if err := svc.o.Offsets.Commit(q.Conn.RemoteAddr(), q.group.Name, q.topic.Name, h.QueueID,
-			h.CommitOffset); err != nil {
-			svc.o.Log.Warn("consumer offset not taken", "group", q.group.Name, "topic", q.topic.Name, "error", err)
-		}
+		q.storeOffset(h.CommitOffset)
+	}
+}
+
+func (q *Pull) storeOffset(at codec.QueueOffset) {
+	if err := q.svc.o.Offsets.Commit(q.Conn.RemoteAddr(), q.group.Name, q.topic.Name, q.Header.QueueID, at); err != nil {
+		q.svc.o.Log.Warn("consumer offset not taken", "group", q.group.Name, "topic", q.topic.Name, "error", err)
 	}
 }
 
@@ -293,6 +297,9 @@ func (q *Pull) answer() pullOutcome {
 		GroupSysFlag: &q.group.Config.GroupSysFlag}
 	if q.static.queue != nil {
 		code = q.static.toLogical(code, h.QueueOffset, &q.result.Header)
+	}
+	if q.isLite() {
+		q.noteNext()
 	}
 	switch {
 	case code == codec.RespSuccess:

@@ -37,6 +37,11 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 			return outcome, true
 		}
 	}
+	if q.commitStart(); q.polls() && q.static.queue == nil {
+		if outcome, done = q.placeLite(); done {
+			return outcome, true
+		}
+	}
 	starts, members := q.broadcastState()
 	if starts == nil {
 		return outcome, false
@@ -50,7 +55,7 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 		}
 		starts.NoteRecorded(group, topic, id)
 	}
-	if q.static.queue != nil {
+	if q.static.queue != nil || q.polls() {
 		return outcome, false
 	}
 	return q.beginBroadcast(starts)
@@ -62,9 +67,9 @@ func (q *Pull) broadcastState() (*clients.Starts, *conn.Consumers) {
 	if q.first && q.relayed() && clients.SessionOf(q.Conn) != nil {
 		return clients.SessionOf(q.Conn).RelayedStarts(), nil
 	}
-	if session := clients.SessionOf(q.Conn); q.first && session != nil && session.Starts.Load() != nil {
+	if starts := q.starts(); q.first && starts != nil {
 		if members := q.svc.o.Consumers.Get(q.group.Name); members != nil && members.Broadcasting() {
-			return session.Starts.Load(), members
+			return starts, members
 		}
 	}
 	return nil, nil
@@ -81,11 +86,10 @@ func (q *Pull) starter() string {
 	return q.group.Name
 }
 
-// maxDiscoveryMillis is how long a client may take to find a new queue. It needs a route and a rebalance, and sends no
-// heartbeat to a broker that none of its routes names.
-const maxDiscoveryMillis = 120_000
-
-const awaitsHeartbeat = "this offset is checked after the consumer's next heartbeat"
+const (
+	awaitsHeartbeat = "this offset is checked after the consumer's next heartbeat"
+	awaitsReport    = "this offset is checked once the consumer can report its state"
+)
 
 // never is the start time of a consumer that is owed nothing before its offset.
 const never int64 = math.MaxInt64
@@ -98,25 +102,30 @@ func (q *Pull) reportedStart(id int32, isNew bool) (since int64, outcome pullOut
 		if since = cmp.Or(q.Start.Since, never); isNew {
 			since = min(since, cmp.Or(q.Start.SinceIfNew, never))
 		}
-		return max(since, q.svc.o.Clock.Millis()-maxDiscoveryMillis), outcome, false
+		return max(since, q.svc.o.Clock.Millis()-clients.MaxDiscoveryMillis), outcome, false
 	} else if !q.hasReport {
-		return never, pullParked, !q.isLite() && !q.Header.Physical && q.Forwarded == 0 && q.awaitSubscription()
+		return never, pullParked, q.askSender()
 	}
 	r := clients.Reported(q.Conn, q.group.Name, q.topic.Name)
 	if r.Postponed {
-		_, outcome = q.refuse(codec.RespSubscriptionNotExist, "this offset is checked once the consumer can report its state", 0)
+		_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsReport, 0)
 		return never, outcome, true
 	}
 	if atStart, unread := r.Unread[id]; r.Started > 0 && unread && (atStart || isNew) {
-		return max(r.Started, q.svc.o.Clock.Millis()-maxDiscoveryMillis), outcome, false
+		return max(r.Started, q.svc.o.Clock.Millis()-clients.MaxDiscoveryMillis), outcome, false
 	}
 	return never, outcome, false
+}
+
+// askSender parks the pull until its consumer has reported its state, if the connection is the consumer's own.
+func (q *Pull) askSender() bool {
+	return !q.Header.Physical && q.Forwarded == 0 && q.awaitSubscription()
 }
 
 // isYoung reports whether a client may only just have found a queue. It may wait for the disk.
 func (svc *Service) isYoung(topic string, id int32) bool {
 	st := svc.o.Store
-	return st.MaxOffset(topic, id) <= 0 || st.StoreTimeOf(topic, id, 0) >= svc.o.Clock.Millis()-maxDiscoveryMillis
+	return st.MaxOffset(topic, id) <= 0 || st.StoreTimeOf(topic, id, 0) >= svc.o.Clock.Millis()-clients.MaxDiscoveryMillis
 }
 
 // beginBroadcast leads a broadcasting consumer's first pull of a queue back to the first message since its start.
@@ -130,7 +139,7 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 		return pullWouldWait, true
 	}
 	since, lastSkipped := never, st.StoreTimeOf(topic, id, q.requested-1)
-	if lastSkipped >= q.svc.o.Clock.Millis()-maxDiscoveryMillis {
+	if lastSkipped >= q.svc.o.Clock.Millis()-clients.MaxDiscoveryMillis {
 		if since, outcome, done = q.reportedStart(id, q.svc.isYoung(topic, id)); done {
 			return outcome, true
 		}
@@ -154,6 +163,9 @@ func (q *Pull) beginBroadcast(starts *clients.Starts) (outcome pullOutcome, done
 // beginStatic is beginBroadcast for a logical queue, whose messages since the consumer's start may lie on the brokers that
 // it has moved from.
 func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
+	if q.first && q.polls() {
+		return q.placeLite()
+	}
 	starts, _ := q.broadcastState()
 	if starts == nil {
 		return outcome, false
@@ -179,20 +191,32 @@ func (q *Pull) beginStatic() (outcome pullOutcome, done bool) {
 		return outcome, false
 	}
 	peer := clients.Peer{Conn: q.Conn, Forwarded: q.Forwarded}
-	return q.answerLater(func(res *Result) {
-		at, err := svc.staticStart(queue, since)
-		if err != nil {
-			res.Remark = err.Error()
-			return
-		}
+	return q.answerStart(since, func(at codec.QueueOffset) codec.QueueOffset {
 		if at >= end {
 			starts.Begun(group, queue.Topic, id)
 		}
 		if pull.AtEnd { // else the offset may still be one of a deleted topic
-			svc.NoteAnswer(peer, queue.Topic, id, min(at, end))
+			svc.NoteAnswer(peer, queue.Topic, id, at)
 		}
-		res.Code, res.Header = codec.RespPullRetryImmediately, codec.PullResponse{NextBeginOffset: min(at, end), MaxOffset: end}
+		return at
 	}), true
+}
+
+// answerStart leads the pull of a logical queue back to the first message since a time. settle may change that offset.
+func (q *Pull) answerStart(since int64, settle func(codec.QueueOffset) codec.QueueOffset) pullOutcome {
+	svc, queue, end := q.svc, q.static.queue, q.asked.offset
+	return q.answerLater(func(res *Result) {
+		at := end
+		if since != never {
+			start, err := svc.staticStart(queue, since)
+			if err != nil {
+				res.Remark = err.Error()
+				return
+			}
+			at = min(start, end)
+		}
+		res.Code, res.Header = codec.RespPullRetryImmediately, codec.PullResponse{NextBeginOffset: settle(at), MaxOffset: end}
+	})
 }
 
 // staticStart returns the logical offset of the first message since a time.

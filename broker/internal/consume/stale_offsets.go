@@ -250,9 +250,22 @@ func (q *Pull) checkStale(deleted *stale.Topic) (outcome pullOutcome, done bool)
 	}
 	if !own.Begun {
 		asked := s.Return("", topic, askedID, deleted.Millis())
-		own.FirstAt, own.Chosen = at, asked.Answered.Has(askedAt)
-		if q.isLite() && clock.Steady(q.svc.o.Clock)-asked.SeekMillis < seekMillis {
-			own.Chosen, asked.SeekMillis = true, 0
+		seeks := q.isLite() && clock.Steady(q.svc.o.Clock)-asked.SeekMillis < seekMillis
+		own.FirstAt, own.Chosen = at, seeks || asked.Answered.Has(askedAt)
+		// Without a record, only the consumer can tell whether the query was its own.
+		if own.Chosen && !own.Resumed && deleted.Unknown() && (broadcasts || q.isLite() && q.mayBroadcast()) {
+			if !q.hasReport && q.askSender() {
+				return pullParked, true
+			}
+			r := clients.Reported(q.Conn, q.group.Name, topic)
+			if r.Postponed {
+				_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsReport, 0)
+				return outcome, true
+			}
+			own.Chosen = !q.Stored && !r.Resumes(askedID, askedAt, seeks)
+		}
+		if seeks {
+			asked.SeekMillis = 0
 			s.SetReturn("", topic, askedID, asked)
 		}
 	}

@@ -132,3 +132,6 @@ const ExtForwardedConn = "forwardedConn"
 
 // ExtForwardedSince and ExtForwardedSinceIfNew are the fields in which it passes on a clients.Start.
 const ExtForwardedSince, ExtForwardedSinceIfNew = "forwardedSince", "forwardedSinceIfNew"
+
+// ExtForwardedStored is the field in which it says that a broadcasting consumer has an offset of its own.
+const ExtForwardedStored = "forwardedStored"

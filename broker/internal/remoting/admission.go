@@ -5,6 +5,7 @@ import (
 
 	"skylark/broker/forward"
 	"skylark/broker/internal/admit"
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/internal/protocol"
@@ -66,11 +67,22 @@ func (s *Server) limit(r *rpc.Request) (remark string) {
 
 // divert reports whether a request was refused, or a gate has taken it.
 func (s *Server) divert(r *rpc.Request, gate *forward.Gate) bool {
-	if r.Cmd.Code == codec.ReqPullMessage && gate.On() {
+	if protocol.Is(r.Cmd.Code, protocol.Pull) && gate.On() {
 		if h := new(codec.PullMessageHeader); h.Decode(r.Cmd) == nil && s.o.Clients.AskStart(h, r.Conn()) {
 			r.ReplyError(codec.RespServiceNotAvailable, "this consumer is being asked when it started; pull again")
 			return true
 		}
 	}
-	return gate.Take(r)
+	var h codec.TopicQueueRequestHeader
+	code, c := r.Cmd.Code, r.Conn()
+	if code != codec.ReqGetMaxOffset && code != codec.ReqGetMinOffset || codec.DecodeHeader(r.Cmd.Clone(), &h) != nil {
+		return gate.Take(r)
+	} else if !gate.Take(r) {
+		return false
+	} else if code == codec.ReqGetMinOffset {
+		clients.NoteFirstOffset(c, h.Topic, h.QueueID)
+	} else {
+		clients.NoteEnd(c, h.Topic, h.QueueID, -1)
+	}
+	return true
 }

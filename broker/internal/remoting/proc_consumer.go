@@ -65,6 +65,13 @@ func (p *consumerProcessor) commit(r *rpc.Request, h *codec.UpdateConsumerOffset
 
 func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetRequestHeader) response {
 	c := peerOf(r)
+	answer := func(at codec.QueueOffset, err error) response {
+		resp := offsetResult(at, err)
+		if resp.code == codec.RespQueryNotFound {
+			clients.NoteNoOffset(c.Conn, h.ConsumerGroup, h.Topic, h.QueueID)
+		}
+		return resp
+	}
 	query := func(h *codec.QueryConsumerOffsetRequestHeader) (codec.QueueOffset, error) {
 		at, err := p.consume.QueryOffset(h)
 		if err == nil {
@@ -77,11 +84,11 @@ func (p *consumerProcessor) offset(r *rpc.Request, h *codec.QueryConsumerOffsetR
 		if err == nil && p.static.IsLocal(q.Head) {
 			p.consume.NoteResume(c, h.ConsumerGroup, h.Topic, q.Head.QueueID)
 		}
-		return offsetResult(at, err)
+		return answer(at, err)
 	}); ok {
 		return resp
 	}
-	return offsetResult(query(h))
+	return answer(query(h))
 }
 
 func (p *consumerProcessor) setMode(r *rpc.Request, q *body.SetMessageRequestModeRequestBody) response {

@@ -114,6 +114,7 @@ func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestH
 }
 
 func (p *queryProcessor) minOffset(r *rpc.Request, h *codec.TopicQueueRequestHeader) response {
+	clients.NoteFirstOffset(r.Conn(), h.Topic, h.QueueID)
 	p.consume.NoteSeek(peerOf(r), h.Topic, h.QueueID)
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
 		return offsetResult(p.static.MinOffset(q))

@@ -125,6 +125,9 @@ type Topic struct {
 // Millis is the time of the deletion.
 func (t *Topic) Millis() int64 { return t.d.Millis }
 
+// Unknown is Deletion.Unknown.
+func (t *Topic) Unknown() bool { return t.d.Unknown }
+
 // UnknownTo reports whether a member of a clustering group may hold an old offset of which there is no record. vouched says
 // that the group has given an offset of the new topic. After a fork nothing speaks for the whole group, because its members
 // arrive one by one, each with its next route.

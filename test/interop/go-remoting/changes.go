@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -25,7 +26,29 @@ func changeScenarios(skylark string) (list []scenario) {
 			}})
 		}
 	}
-	return list
+	return append(list, scenario{"change-poll-broadcast-resize", 5 * time.Minute, func(s *scope) string {
+		c := &changing{scope: s, skylark: skylark, topic: s.topic(2), member: &received{}}
+		c.poll()
+		c.expect(c.send("first", 4))
+		c.resize()
+		return "nothing missed"
+	}})
+}
+
+// poll makes the member a broadcasting pull consumer.
+func (c *changing) poll() {
+	p := c.pullConsumer(c.topic, consumer.WithConsumerModel(consumer.BroadCasting),
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromLastOffset))
+	ctx, cancel := context.WithCancel(context.Background())
+	c.later(cancel)
+	go func() {
+		for ctx.Err() == nil {
+			if batch, err := p.Poll(ctx, time.Second); err == nil {
+				c.member.take(batch.GetMsgList())
+				p.ACK(ctx, batch, consumer.ConsumeSuccess)
+			}
+		}
+	}()
 }
 
 type changing struct {

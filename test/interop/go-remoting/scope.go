@@ -110,9 +110,10 @@ func (s *scope) consumer(group string, o ...consumer.Option) rocketmq.PushConsum
 	return c
 }
 
-func (s *scope) pullConsumer(topic string) rocketmq.PullConsumer {
-	c, err := rocketmq.NewPullConsumer(consumer.WithNameServer(namesrv), consumer.WithGroupName(s.id("GID")),
-		consumer.WithInstance(uniq()), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
+func (s *scope) pullConsumer(topic string, o ...consumer.Option) rocketmq.PullConsumer {
+	c, err := rocketmq.NewPullConsumer(append([]consumer.Option{consumer.WithNameServer(namesrv),
+		consumer.WithGroupName(s.id("GID")), consumer.WithInstance(uniq()),
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)}, o...)...)
 	must(err)
 	must(c.Subscribe(topic, all))
 	must(c.Start())

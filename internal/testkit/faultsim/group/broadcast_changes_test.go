@@ -1,6 +1,7 @@
 package group
 
 import (
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -137,19 +138,22 @@ func TestBroadcasterKeepsItsStartThroughItsFirstPull(t *testing.T) {
 			b.read(0)
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			singleRun(t, majority, func(r *rig, master *machine) {
-				a := newAudience(newWorld(r), master)
-				a.world.audience, a.routed = a, 1
-				b := a.members[0]
-				b.read(0) // it starts
-				elapse(time.Second)
-				a.publish(master, 0)
-				b.read(0) // it takes the queue at its end
-				firstPull(b, master)
-				a.audit(r.awaitSync())
+		for _, lite := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", lite=", lite), func(t *testing.T) {
+				singleRun(t, majority, func(r *rig, master *machine) {
+					a := newAudience(newWorld(r), master)
+					a.world.audience, a.routed = a, 1
+					b := a.members[0]
+					b.lite = lite
+					b.read(0) // it starts
+					elapse(time.Second)
+					a.publish(master, 0)
+					b.read(0) // it takes the queue at its end
+					firstPull(b, master)
+					a.audit(r.awaitSync())
+				})
 			})
-		})
+		}
 	}
 }
 

@@ -35,7 +35,8 @@ func newAudience(w *world, master *machine) *audience {
 	w.must(master, putGroup(broadcastGroup, 16))
 	w.workloads = append(w.workloads, workload{a.operator, a.step})
 	for i := range 2 + rnd.IntN(2) {
-		b := &broadcaster{world: w, session: connect(fmt.Sprint("member", i)), greets: i == 1, got: map[slot]time.Time{}}
+		b := &broadcaster{world: w, session: connect(fmt.Sprint("member", i)), greets: i == 1, lite: i == 2,
+			got: map[slot]time.Time{}}
 		b.report = b.runningInfo
 		a.members, w.workloads = append(a.members, b), append(w.workloads, workload{b.session, b.step})
 	}
@@ -125,7 +126,9 @@ type broadcaster struct {
 	*world
 	*session
 	// greets says that a new connection prompts a heartbeat, as in 5.x. Even then a pull is first.
-	greets           bool
+	greets bool
+	// lite makes it a lite pull consumer of 4.9, which asks for the end before each pull until one is answered.
+	lite             bool
 	created, started time.Time
 	version          int64 // of its subscription
 	beatDue          time.Time
@@ -178,6 +181,12 @@ func (b *broadcaster) runningInfo() *body.ConsumerRunningInfo {
 		MQTable: map[body.MessageQueue]*body.ProcessQueueInfo{},
 		Properties: map[string]string{body.RunningConsumeType: string(body.ConsumePassively),
 			body.RunningConsumerStartTimestamp: fmt.Sprint(b.created.UnixMilli())}}
+	if b.lite {
+		info.Properties[body.RunningConsumeType] = string(body.ConsumeActively)
+		info.Properties["messageModel"] = string(body.Broadcasting)
+		info.Properties["consumeFromWhere"] = string(body.FromLastOffset)
+		return info
+	}
 	for id, q := range b.queues {
 		if q.held != nil {
 			held := *q.held
@@ -199,9 +208,13 @@ func (b *broadcaster) beat() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
+	kind := body.ConsumePassively
+	if b.lite {
+		kind = body.ConsumeActively
+	}
 	conn, err := b.client.Conn(ctx, to.addr())
 	if err == nil && succeeded(b.call(request(codec.ReqHeartBeat, nil, &body.HeartbeatData{ClientID: b.name,
-		ConsumerDataSet: []*body.ConsumerData{{GroupName: broadcastGroup, ConsumeType: body.ConsumePassively,
+		ConsumerDataSet: []*body.ConsumerData{{GroupName: broadcastGroup, ConsumeType: kind,
 			MessageModel: body.Broadcasting, ConsumeFromWhere: body.FromLastOffset,
 			SubscriptionDataSet: b.subscriptions()}}}), "heartbeat")) {
 		b.locked(func() { b.registeredAt, b.registeredOn, b.registeredSince = to, conn, time.Now() })
@@ -213,6 +226,9 @@ func (b *broadcaster) rebalance() {
 	for id := range b.audience.routed {
 		q := &b.queues[id]
 		if q.held != nil {
+			continue
+		} else if b.lite {
+			b.locked(func() { q.held = &body.ProcessQueueInfo{} })
 			continue
 		}
 		next := q.next
@@ -239,8 +255,18 @@ func (b *broadcaster) pull(id int32, waitMillis int64) *codec.Command {
 	h := codec.PullMessageHeader{ConsumerGroup: []byte(broadcastGroup), Topic: []byte(topic), QueueID: id,
 		QueueOffset: q.next, MaxMsgNums: 32, SysFlag: codec.PullFlagSuspend, SuspendTimeoutMillis: waitMillis,
 		SubVersion: b.version, RequestSource: codec.RequestSourceSDK}
+	if b.lite {
+		h.SysFlag, h.Subscription = h.SysFlag|codec.PullFlagLitePull|codec.PullFlagSubscription, []byte("*")
+	}
+	if !q.hasOffset {
+		end := b.call(request(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: topic, QueueID: id}, nil), "end")
+		if !succeeded(end) {
+			return end
+		}
+		sure(fmt.Sscan(end.Get("offset"), &h.QueueOffset))
+	}
 	h.Encode(req)
-	return b.call(req, fmt.Sprint("pull ", slot{topic, id, q.next}))
+	return b.call(req, fmt.Sprint("pull ", slot{topic, id, h.QueueOffset}))
 }
 
 // read takes the next step towards a queue's messages, and returns the answer if that was a pull.
@@ -281,7 +307,7 @@ func (b *broadcaster) follow(q *broadcastQueue, answer *codec.Command) {
 	}
 	var h codec.PullMessageResponseHeader
 	sure(0, codec.DecodeHeader(answer, &h))
-	q.next = h.NextBeginOffset
+	q.next, q.hasOffset = h.NextBeginOffset, true
 	for _, d := range b.deliveries(answer) {
 		if m := b.arrived(d); m != nil {
 			b.occupy(d.at, m)

@@ -94,7 +94,14 @@ public final class Changes {
             CompletableFuture.delayedExecutor(8, TimeUnit.SECONDS).execute(push::resume);
         }
         send("unread", 4, 0);
-        admin("topic update NAME -q 1 -y");
+        if (kind.equals("poll_broadcast") && System.getenv("CLIENT_VERSION").startsWith("4")) { // it tells no offsets
+            admin("topic update NAME --write-queues 1 -y");
+            await();
+            admin("topic update NAME -q 1 --no-drain -y");
+            send("fewer", 1, 0);
+        } else {
+            admin("topic update NAME -q 1 -y");
+        }
         await();
     }
 
@@ -110,7 +117,7 @@ public final class Changes {
     /** Moves the running member back over messages that it has consumed. */
     private void reset() throws Exception {
         begin(2);
-        if (!kind.equals("broadcast")) awaitOutput("group list", name + " +1 +0 ");
+        if (!kind.endsWith("broadcast")) awaitOutput("group list", name + " +1 +0 ");
         received.clear();
         admin("group reset NAME NAME --to earliest -y");
         for (int i = 0; i < 6; i++) awaited.add("first" + i);
@@ -156,8 +163,11 @@ public final class Changes {
 
     /** Returns what stops the member. */
     private Runnable start(String tag) throws Exception {
-        if (kind.equals("poll")) {
+        if (kind.startsWith("poll")) {
             var c = new DefaultLitePullConsumer(name);
+            if (kind.endsWith("broadcast")) {
+                c.setMessageModel(Enum.valueOf(c.getMessageModel().getDeclaringClass(), "BROADCASTING"));
+            }
             configure(c, tag);
             c.subscribe(name, tag);
             c.start();

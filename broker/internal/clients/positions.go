@@ -1,0 +1,188 @@
+package clients
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"strings"
+
+	"skylark/codec"
+	"skylark/reactor"
+)
+
+// A lite pull consumer stores no offset in a queue until it has consumed a message there. Meanwhile it asks for the queue's
+// end whenever it takes the queue, and again before each pull until one is answered. The broker keeps its position for it.
+
+// askedEnds describes a connection's queries about a queue. They name no group, and several can share the connection.
+type askedEnds struct {
+	first, previous, last codec.QueueOffset
+	serial                uint64 // of the last query for the end
+	remote                bool   // another broker has answered it
+	// A seek asks for the first offset, and then for the end.
+	seeking, sought bool
+}
+
+func (e askedEnds) include(at codec.QueueOffset) bool { return e.first <= at && at <= e.last }
+
+// askedAfter reports whether the end was asked for after another query, and not by a seek.
+func (e askedEnds) askedAfter(serial uint64) bool { return e.serial > serial && !e.sought }
+
+// position is where a consumer stands in a queue.
+type position struct {
+	noOffset bool // its clustering group has none
+	hasNext  bool
+	next     codec.QueueOffset // from the last answer
+	// owedSince is the time in ms of the first message that it may not have stored an offset for, or 0.
+	owedSince int64
+	// fresh keeps owedSince at its start, since it drops what it has fetched if it loses the queue.
+	fresh     bool
+	fetchedAt int64  // ms, of its first messages
+	answered  uint64 // the last query before the last answer
+	// served and forwarded are the last queries that a pull has followed. A pull may be served after all, so they are apart.
+	served, forwarded uint64
+	asked             bool  // for its start, by a former master
+	start             Start // of the pull that is being forwarded
+}
+
+// settleMillis is how long after its first messages a consumer that still pulls is taken to have stored an offset.
+const settleMillis = 120_000
+
+// follow notes a pull at an offset that the consumer has from an answer, its file or a seek.
+func (p *position) follow(e askedEnds, now int64) {
+	if e.sought && e.serial > p.served || p.fetchedAt > 0 && now-p.fetchedAt > settleMillis {
+		p.fresh = false
+	}
+	if p.served = e.serial; !p.fresh {
+		p.owedSince = now
+	}
+}
+
+// begin notes the time from which an unplaced consumer is served.
+func (p *position) begin(since int64) {
+	if p.owedSince == 0 {
+		p.owedSince, p.fresh = since, true
+	}
+}
+
+// forgetGroup lets a consumer that starts again on a connection begin anew.
+func (st *Starts) forgetGroup(group string) {
+	maps.DeleteFunc(st.positions, func(q groupQueue, _ *position) bool { return q.group == group })
+	maps.DeleteFunc(st.broadcasts, func(t groupTopic, _ subscribed) bool { return t.group == group })
+}
+
+// putBounded forgets an arbitrary entry of a full table. A query is needed only until the next pull.
+func putBounded[V any](table map[groupQueue]*V, key groupQueue) *V {
+	v := table[key]
+	if v != nil {
+		return v
+	}
+	for other := range table {
+		if len(table) < maxStarts {
+			break
+		}
+		delete(table, other)
+	}
+	if v = new(V); max(len(key.group), len(key.topic)) <= codec.MaxRetryTopicLength {
+		key.group, key.topic = strings.Clone(key.group), strings.Clone(key.topic)
+		table[key] = v
+	}
+	return v
+}
+
+func (st *Starts) endsOf(topic string, id int32) askedEnds {
+	if e := st.ends[groupQueue{"", topic, id}]; e != nil {
+		return *e
+	}
+	return askedEnds{}
+}
+
+func changeStarts(c reactor.Conn, change func(*Starts)) {
+	if s := SessionOf(c); s != nil {
+		st := s.lockStarts()
+		defer st.mu.Unlock()
+		change(st)
+	}
+}
+
+// NoteEnd records that a client has asked for the end of a queue, as a consumer does that has no offset there. The end is
+// negative if another broker answers.
+func NoteEnd(c reactor.Conn, topic string, id int32, end codec.QueueOffset) {
+	changeStarts(c, func(st *Starts) {
+		st.queries++
+		e := putBounded(st.ends, groupQueue{"", topic, id})
+		if e.serial, e.sought, e.seeking, e.remote = st.queries, e.seeking, false, end < 0; end >= 0 {
+			e.first, e.previous, e.last = min(cmp.Or(e.first, end), end), e.last, end
+		}
+	})
+}
+
+// NoteFirstOffset records that a client has asked for the first offset of a queue.
+func NoteFirstOffset(c reactor.Conn, topic string, id int32) {
+	changeStarts(c, func(st *Starts) { putBounded(st.ends, groupQueue{"", topic, id}).seeking = true })
+}
+
+// NoteNoOffset records that a client was told that its group has no offset in a queue.
+func NoteNoOffset(c reactor.Conn, group, topic string, id int32) {
+	changeStarts(c, func(st *Starts) { putBounded(st.positions, groupQueue{group, topic, id}).noOffset = true })
+}
+
+// BeginsGroup reports, once, that a pull is at the queue's end because its clustering group has no offset.
+func (st *Starts) BeginsGroup(group, topic string, id int32, at codec.QueueOffset) bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	p := st.positions[groupQueue{group, topic, id}]
+	if p == nil || !p.noOffset {
+		return false
+	}
+	e := st.endsOf(topic, id)
+	p.noOffset = false
+	return e.serial > 0 && e.include(at)
+}
+
+// LitePull describes a pull at an end that a lite pull consumer has just asked for.
+type LitePull struct {
+	// Limit is the highest offset at which it may go on.
+	Limit codec.QueueOffset
+	// Since is the time in ms from which it is owed the messages. If it is 0, only the consumer knows.
+	Since int64
+	// HeartbeatAt is the time in ms at which it subscribed on this connection, or 0.
+	HeartbeatAt int64
+}
+
+// Unplaced describes a pull of a lite pull consumer that has no position. That lasts until Place.
+func (st *Starts) Unplaced(group, topic string, id int32, at codec.QueueOffset, now int64) (_ LitePull, ok bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	p, e := putBounded(st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
+	atEnd := at == e.last || at == e.previous || !p.hasNext && e.include(at) || e.remote && e.serial > p.forwarded
+	if !e.askedAfter(p.served) || !atEnd {
+		p.follow(e, now)
+		return LitePull{}, false
+	}
+	pull := LitePull{at, p.owedSince, st.broadcasts[groupTopic{group, topic}].millis}
+	if p.hasNext {
+		// A query during a long poll comes from another part of the process.
+		if pull.Limit = min(at, p.next); !p.fresh || e.serial <= p.answered {
+			pull.Since = math.MaxInt64
+		}
+	}
+	return pull, true
+}
+
+// Place records the offset with which an unplaced pull is answered.
+func (st *Starts) Place(group, topic string, id int32, next codec.QueueOffset, since int64) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	p := putBounded(st.positions, groupQueue{group, topic, id})
+	p.begin(since)
+	p.served, p.next, p.hasNext = st.queries, next, true
+}
+
+// NoteNext records the offset with which any pull is answered. fetchedAt is 0 unless it gets messages.
+func (st *Starts) NoteNext(group, topic string, id int32, next codec.QueueOffset, fetchedAt int64) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if p := st.positions[groupQueue{group, topic, id}]; p != nil {
+		p.next, p.hasNext, p.answered, p.fetchedAt = next, true, st.queries, cmp.Or(p.fetchedAt, fetchedAt)
+	}
+}
