@@ -49,7 +49,7 @@ const settleMillis = 120_000
 
 // follow notes a pull at an offset that the consumer has from an answer, its file or a seek.
 func (p *position) follow(e askedEnds, now int64) {
-	if e.sought && e.serial > p.served || p.fetchedAt > 0 && now-p.fetchedAt > settleMillis {
+	if p.begin(now); e.sought && e.serial > p.served || p.fetchedAt > 0 && now-p.fetchedAt > settleMillis {
 		p.fresh = false
 	}
 	if p.served = e.serial; !p.fresh {
@@ -57,7 +57,7 @@ func (p *position) follow(e askedEnds, now int64) {
 	}
 }
 
-// begin notes the time from which an unplaced consumer is served.
+// begin notes the time from which a consumer is served, unless it has begun.
 func (p *position) begin(since int64) {
 	if p.owedSince == 0 {
 		p.owedSince, p.fresh = since, true
@@ -136,7 +136,7 @@ func (st *Starts) BeginsGroup(group, topic string, id int32, at codec.QueueOffse
 	}
 	e := st.endsOf(topic, id)
 	p.noOffset = false
-	return e.serial > 0 && e.include(at)
+	return e.askedAfter(0) && e.include(at)
 }
 
 // LitePull describes a pull at an end that a lite pull consumer has just asked for.

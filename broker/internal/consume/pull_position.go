@@ -36,6 +36,9 @@ func (q *Pull) commitStart() {
 	if id, at := q.position(); starts == nil || !starts.BeginsGroup(q.group.Name, q.topic.Name, id, at) {
 		return
 	}
+	if !q.longPoll || q.Mirror || h.Physical {
+		return // it is no running consumer
+	}
 	if _, ok := offsets.Query(q.group.Name, q.topic.Name, h.QueueID); !ok && !q.svc.o.Self.IsSlave() &&
 		h.QueueOffset <= q.svc.o.Store.MaxOffset(q.topic.Name, h.QueueID) {
 		q.storeOffset(h.QueueOffset)

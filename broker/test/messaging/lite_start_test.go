@@ -138,6 +138,14 @@ func TestLiteBroadcasterGetsAllSinceItsStart(t *testing.T) {
 	f("seek at first", func(c *liteConsumer) { c.beat(); c.send(); c.seekToEnd() })
 	f("seek later", func(c *liteConsumer) { c.beat(); c.read(); c.send(); c.seekToEnd() })
 	f("queue lost before a poll", func(c *liteConsumer) { c.beat(); c.read(); c.send(); c.pull(); c.next = -1 }, "first")
+	f("queue lost after a reconnect", func(c *liteConsumer) {
+		c.read()
+		c.connect(c.b)
+		c.read()
+		c.send()
+		c.pull()
+		c.next = -1
+	}, "first")
 	f("its process watches the lag", func(c *liteConsumer) {
 		c.send()
 		for range 4 {
