@@ -70,7 +70,7 @@ func (c *Consumers) forgetSignature(clientID string) {
 
 // checkConflict makes the text of the conflict from the first member by name of two different opinions.
 func (c *Consumers) checkConflict() {
-	c.conflict = ""
+	c.conflict, c.differing = "", nil
 	if len(c.spoken) < 2 {
 		return
 	}
@@ -78,7 +78,8 @@ func (c *Consumers) checkConflict() {
 	first := c.signatures[ids[0]]
 	for _, id := range ids[1:] {
 		if key := c.signatures[id]; key != first {
-			c.conflict = "clients " + ids[0] + " [" + c.spoken[first].text + "] and " + id + " [" + c.spoken[key].text + "]"
+			c.differing = []string{ids[0] + " [" + c.spoken[first].text + "]", id + " [" + c.spoken[key].text + "]"}
+			c.conflict = "clients " + c.differing[0] + " and " + c.differing[1]
 			return
 		}
 	}
@@ -89,6 +90,13 @@ func (c *Consumers) Conflict() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.conflict
+}
+
+// Differing returns the two members that Conflict names, each with its subscriptions. It is nil when all agree.
+func (c *Consumers) Differing() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.differing)
 }
 
 // report is what a heartbeat gives reason to say: a conflict that was not said yet, at most one in WarnInterval;

@@ -47,6 +47,7 @@ type Consumers struct {
 	consumeType body.ConsumeType
 	from        body.ConsumeFromWhere
 	fingerprint int32 // of the last V2 heartbeat, 0 = none
+	differing   []string
 	conflict    string
 	said        string // the conflict that was reported last, "" if none or it is over
 	saidAt      int64  // ms

@@ -3,7 +3,6 @@ package ops
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -199,9 +198,6 @@ func (g *Group) hasFinishedMost(q Progress) bool {
 	return q.held > 0 && 2*q.held <= q.InFlight && (q.held < defaultThreads || !g.filters(q.Topic))
 }
 
-// conflictText matches Group.Conflict.
-var conflictText = regexp.MustCompile(`(?s)^clients (.*\]) and (.*\])$`)
-
 func compare(before, after *Group, storm bool) (m movement) {
 	earlier := map[body.MessageQueue]Progress{}
 	for _, q := range before.Queues {
@@ -252,8 +248,8 @@ func diagnose(before, after *Group, window time.Duration, retries int64) *Diagno
 		d.addBlockedKeys(after, window)
 		return d
 	}
-	if parts := conflictText.FindStringSubmatch(after.Conflict); parts != nil {
-		d.add(UnequalSubscriptions, nil, "clients {0} and {1}", parts[1], parts[2])
+	if len(after.differing) == 2 {
+		d.add(UnequalSubscriptions, nil, "clients {0} and {1}", after.differing[0], after.differing[1])
 	} else if after.Conflict != "" {
 		d.add(UnequalSubscriptions, nil, "{0}", after.Conflict)
 	}

@@ -224,6 +224,7 @@ type Group struct {
 	expiring    []Progress // the queues whose unread messages go soon
 	expiry      insight.Expiry
 	sharedIDs   map[string][]string // the addresses of each client id that one broker has on several connections
+	differing   []string            // the members in Conflict; a broker up to 0.3.0 sends only the sentence
 	inRate      float64
 	sentBack    int64
 	ownersKnown bool
@@ -247,6 +248,9 @@ func (s *Session) GetGroup(ctx context.Context, a *GroupArgs) (*Group, error) {
 		g.inRate, g.OutRate, g.sentBack = g.inRate+r.Value.InRate, g.OutRate+r.Value.Rate, g.sentBack+r.Value.SentBack
 		g.limits[r.Broker.Name] = rate.Usage{PerSecond: r.Value.Limit, Held: r.Value.Held, Waiting: r.Value.Waiting}
 		g.ownersKnown = g.ownersKnown || r.Value.KnowsOwners
+		if g.differing == nil {
+			g.differing = r.Value.Differing
+		}
 		for _, q := range r.Value.Queues {
 			g.Queues = append(g.Queues, progressOf(r.Broker.Name, q, r.Value.KnowsOwners))
 			if q.Expiry.Soon {

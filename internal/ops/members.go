@@ -112,6 +112,7 @@ func (s *Session) applyReports(g *Group, reports []*body.ConsumerRunningInfo) {
 			firstID, firstText = id, text
 		} else if text != "" && text != firstText && g.Conflict == "" {
 			g.Conflict = s.textf("clients %s [%s] and %s [%s]", firstID, firstText, id, text)
+			g.differing = []string{firstID + " [" + firstText + "]", id + " [" + text + "]"}
 		}
 		g.ownersKnown = g.ownersKnown || len(info.MQTable) > 0
 		for j := range g.Queues {

@@ -144,13 +144,14 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	if svc.o.Groups.Get(h.Group) == nil && len(svc.o.Offsets.TopicsOf(h.Group)) == 0 {
 		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "group %s does not exist", h.Group)
 	}
+	g := &insight.Group{KnowsOwners: true, Subscriptions: map[string]insight.Subscription{}}
 	clientIDs := map[uint64]string{}
 	if members := svc.o.Consumers.Get(h.Group); members != nil {
+		g.Differing = members.Differing()
 		for _, c := range members.Clients() {
 			clientIDs[c.Conn.ID()] = c.ID
 		}
 	}
-	g := &insight.Group{KnowsOwners: true, Subscriptions: map[string]insight.Subscription{}}
 	if configured := svc.o.Groups.Get(h.Group); configured != nil {
 		u := configured.ReceiveLimit.Usage()
 		g.Config, g.Limit, g.Held, g.Waiting = &configured.Config, u.PerSecond, u.Held, u.Waiting

@@ -37,6 +37,8 @@ type Group struct {
 	Queues []Queue                       `json:"queues"`
 	// Subscriptions are by topic. An offline group keeps those of its last pulls until the broker restarts.
 	Subscriptions map[string]Subscription `json:"subscriptions"`
+	// Differing are two members that subscribe differently, each with its subscriptions.
+	Differing []string `json:"differing,omitempty"`
 	// KnowsOwners is false in a view that was derived from Java's requests.
 	KnowsOwners bool `json:"knowsOwners"`
 	// Rate is the messages delivered per second, and SentBack the number given back, both over the last minute.

@@ -62,6 +62,24 @@ func TestPassedOverMessagesAreNamedWithTheirReset(t *testing.T) {
 	}
 }
 
+func TestDiagnosisNamesTheMembersThatDiffer(t *testing.T) {
+	const odd = "b] and [c"
+	report := func(tag string) *body.ConsumerRunningInfo {
+		return &body.ConsumerRunningInfo{SubscriptionSet: []*body.SubscriptionData{{Topic: "T", SubString: tag}}}
+	}
+	// If the heartbeats agree, only the members' reports tell.
+	for heartbeat, want := range map[string][]string{odd: {"one [T TAG a]", "two [T TAG b] and [c]"},
+		"a": {"one [T a]", "two [T b] and [c]"}} {
+		s := newShell(t)
+		s.ok("topic create T -q 1")
+		s.join(t, "one", "a", report("a"))
+		s.join(t, "two", heartbeat, report(odd))
+		found := result[ops.Diagnosis](s, "group diagnose g --window 1ms").Findings[0]
+		require.Equal(t, want, found.Values)
+		require.Equal(t, "clients "+want[0]+" and "+want[1], found.Detail)
+	}
+}
+
 func TestDiagnosisNamesAHungMessageAndASharedID(t *testing.T) {
 	s := newShell(t)
 	s.ok("topic create T -q 1")
