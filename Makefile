@@ -192,12 +192,18 @@ failover-kills: bin/skylark
 
 # Every stage alone, then a short suite against the built broker; the report is in OUT. BENCHFLAGS are those of
 # `skylark bench suite`, TARGETS further brokers to compare with, as its --targets has them.
+# PKGS, BENCH and BENCHTIME choose the microbenchmarks; an empty PKGS leaves them out.
+STAGES = $(if $(filter file,$(origin PKGS)),$(patsubst %,./%/...,codec reactor zerocopy store filter client broker) ./bench,$(PKGS))
+bench: SHELL := bash
 bench: bin/skylark ## Run the benchmarks
-	SKYLARK='$(CURDIR)/bin/skylark' GO='$(GO)' TAGS='$(TAGS)' LDFLAGS='$(LDFLAGS)' OUT='$(OUT)' TARGETS='$(TARGETS)' \
-		./scripts/bench $(BENCHFLAGS)
+	mkdir -p '$(OUT)'
+	$(if $(STAGES),set -o pipefail; $(GO) test $(GOFLAGS_ALL) -run '^$$' -bench '$(or $(BENCH),.)' -benchmem \
+		-benchtime $(or $(BENCHTIME),0.2s) -timeout 30m $(STAGES) | tee '$(OUT)/micro.txt')
+	bin/skylark bench suite --start 'skylark=$(CURDIR)/bin/skylark' $(if $(TARGETS),--targets '$(TARGETS)') --out '$(OUT)' \
+		$(if $(STAGES),--micro '$(OUT)/micro.txt') $(or $(BENCHFLAGS),--scale 0.2 --rounds 1)
 
 # Skylark beside RocketMQ and Kafka from Maven; rewrites the tables and charts of docs/manual/performance.md.
-# COMPAREFLAGS='-duration 30s' shortens the latency curves.
+# COMPAREFLAGS='-duration 30s' shortens the latency curves, and PARTS picks among the parts that scripts/compare lists.
 compare: bin/skylark
 	GO='$(GO)' ./scripts/compare $(COMPAREFLAGS)
 

@@ -1,11 +1,11 @@
-# Starts and stops the servers of all benchmark scripts. At the exit it ends them and removes the directory dir.
+# Starts and stops the servers of scripts/compare. At the exit it ends them and removes the directory dir.
 # A system is RocketMQ, which runs from the directory jars; any other name means Skylark. After a start, $! is the server's pid.
-: "${SKYLARK:=bin/skylark}" "${OUT:=bench/results/latest}" "${SETTLE:=15}" "${HEAP:=-Xms1g -Xmx1g}"
+: "${SKYLARK:=bin/skylark}"
 dir=$(mktemp -d "${SCRATCH:-${TMPDIR:-/tmp}}/skylark-bench-XXXXXX")
 data=$dir/data
 mkdir "$data"
 secure='' # while the servers have access control and TLS: the directory of `skylark secure init`
-declare -A pid=() heap=([namesrv]='-Xms256m -Xmx256m' [controller]='-Xms256m -Xmx256m' [broker]=$HEAP [proxy]=$HEAP)
+declare -A pid=() heap=([namesrv]='-Xms256m -Xmx256m' [controller]='-Xms256m -Xmx256m' [proxy]=${HEAP:--Xms1g -Xmx1g})
 java_flags=(-XX:+UseG1GC -XX:G1HeapRegionSize=16m -XX:MaxDirectMemorySize=4g
   --add-opens=java.base/java.nio=ALL-UNNAMED --add-opens=java.base/sun.nio.ch=ALL-UNNAMED
   --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED)
