@@ -57,6 +57,15 @@ func Check(fsys vfs.FS, path string, v any) error {
 	return err
 }
 
+// Verify is Check that also fails if Load would use the backup or correct a bit.
+func Verify(fsys vfs.FS, path string, v any) error {
+	in, err := inspect(fsys, path, v)
+	if in.verdict == corrected {
+		return errors.New("one bit differs from the checksum")
+	}
+	return errors.Join(err, in.damage)
+}
+
 // content is what a file holds.
 type content struct {
 	data    []byte // the text that was decoded; nil if there is none

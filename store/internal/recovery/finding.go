@@ -40,6 +40,8 @@ type Finding struct {
 	Detail      string            `json:"detail"`
 	// Repair says what Repair would do; it is empty if there is nothing to do.
 	Repair string `json:"repair,omitempty"`
+	// Advice says what the operator has to do about damage that Repair leaves.
+	Advice string `json:"advice,omitempty"`
 }
 
 func (f Finding) at(p record.Place) Finding {

@@ -30,7 +30,11 @@ func (in *Inspection) Plan() (steps []Step, end int64, err error) {
 		if i > 0 && a.files[i-1]+w.FileSize < f.From {
 			hole := base.Range{From: a.files[i-1] + w.FileSize, To: f.From}
 			in.noteLostEnds(hole)
-			steps = append(steps, Step{Findings: []Finding{logFinding(&w.FileSet, LostMessages, hole, missingFile, "")}})
+			found := logFinding(&w.FileSet, LostMessages, hole, missingFile, "")
+			if in.o.Offline && !a.beginsAnew(f.From) {
+				found.Advice = "copy the missing files from a replica or a backup"
+			}
+			steps = append(steps, Step{Findings: []Finding{found}})
 		}
 		if f.Size != w.FileSize {
 			found := logFinding(&w.FileSet, WrongLength, base.Range{From: f.From, To: f.From + f.Size},
@@ -59,6 +63,12 @@ func (in *Inspection) Plan() (steps []Step, end int64, err error) {
 		"the end of the commit log is missing",
 		fmt.Sprintf("give up its messages and go on at offset %d; queue offsets go on where they were", next))
 	return append(steps, Step{[]Finding{found}, func() error { return w.beginAt(next) }}), next + record.MinBytes, nil
+}
+
+// beginsAnew reports whether logWriter.beginAt has made the file at from, so that what is missing before it was given up.
+func (a *Audit) beginsAnew(from int64) bool {
+	rec, err := a.log.Record(from)
+	return err == nil && record.IsLoss(&rec) && int64(rec.TotalSize) == record.MinBytes
 }
 
 // noteLostEnds keeps the offsets of the messages in missing files from being given again.

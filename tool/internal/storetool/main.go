@@ -35,7 +35,7 @@ type command struct {
 // Command returns `skylark store`.
 func Command(stdin io.Reader) *cobra.Command {
 	c := &command{stdin: stdin}
-	verify := c.newVerb("verify DIR", "Check every record, queue entry and index entry; writes nothing", c.verify)
+	verify := c.newVerb("verify DIR", "Check every record, queue entry, index entry and table; writes nothing", c.verify)
 	dump := c.newVerb("dump DIR", "Print the records of the commit log; writes nothing", c.dumpRecords)
 	c.dump.declare(dump.Flags())
 	repair := c.newVerb("repair DIR", "Show the damage and the plan, and apply it after confirmation", c.repair)
@@ -98,18 +98,23 @@ func (c *command) rebuild() (bool, error) {
 	return c.conclude(c.store.Rebuild())
 }
 
+// isIntact reports that nothing is left to do, for a repair or for the operator.
+func isIntact(r *store.Report) bool {
+	return !r.NeedsRepair() && !slices.ContainsFunc(r.Findings, func(f store.Finding) bool { return f.Advice != "" })
+}
+
 func (c *command) conclude(report *store.Report, err error) (intact bool, _ error) {
 	if err != nil {
 		return false, err
 	}
 	if c.json {
-		return !report.NeedsRepair(), c.printJSON(jsonReport{report, !report.NeedsRepair(), nil})
+		return isIntact(report), c.printJSON(jsonReport{report, isIntact(report), nil})
 	}
 	printReport(c.stdout, report)
 	if report.NeedsRepair() {
 		fmt.Fprintln(c.stdout, "Run `skylark store repair` to apply these repairs.")
 	}
-	return !report.NeedsRepair(), nil
+	return isIntact(report), nil
 }
 
 func (c *command) repair() (intact bool, _ error) {
@@ -133,7 +138,7 @@ func (c *command) repair() (intact bool, _ error) {
 		return false, err
 	}
 	if c.json {
-		return !report.NeedsRepair(), c.printJSON(jsonReport{report, !report.NeedsRepair(), applied})
+		return isIntact(report), c.printJSON(jsonReport{report, isIntact(report), applied})
 	}
 	if applied != nil {
 		fmt.Fprintln(c.stdout, "\nAfter the repair:")
@@ -141,7 +146,7 @@ func (c *command) repair() (intact bool, _ error) {
 	if !declined {
 		printReport(c.stdout, report)
 	}
-	return !report.NeedsRepair(), nil
+	return isIntact(report), nil
 }
 
 func (c *command) ask() bool {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -186,4 +187,56 @@ func TestRebuildConvertsTheQueueStore(t *testing.T) {
 	run(t, exitIntact, "", "rebuild", dir, "-c", conf)
 	require.NoDirExists(t, dir+"/consumequeue_kv")
 	require.Equal(t, before, files(t, dir+"/consumequeue"))
+}
+
+func TestMissingLogFiles(t *testing.T) {
+	without := func(files ...int) (dir, conf string) {
+		dir, conf = newStore(t)
+		s := open(t, dir)
+		for range 4 { // one for each file
+			require.Positive(t, s.Put(&codec.Message{Topic: "T", Body: make([]byte, 600<<10)}).EndOffset)
+		}
+		require.NoError(t, s.Close())
+		for _, i := range files {
+			require.NoError(t, os.RemoveAll(fmt.Sprintf("%s/commitlog/%020d", dir, i<<20)))
+		}
+		return dir, conf
+	}
+	dir, conf := without(1)
+	require.Equal(t, []store.FindingKind{store.LostMessages}, kinds(t, exitDamaged, "verify", "-c", conf, dir))
+	out, _ := run(t, exitDamaged, "", "repair", "-yes", "-c", conf, dir)
+	require.Contains(t, out, "from a replica or a backup")
+	require.Contains(t, out, "DAMAGED")
+
+	dir, conf = without(0) // as retention does
+	run(t, exitIntact, "", "verify", "-c", conf, dir)
+
+	dir, conf = without(2, 3, 4, 5) // a repair gives up the end, and goes on after a gap
+	run(t, exitIntact, "", "repair", "-yes", "-c", conf, dir)
+	out, _ = run(t, exitIntact, "", "verify", "-c", conf, dir)
+	require.Contains(t, out, "commit log file is missing")
+}
+
+func TestDamagedTables(t *testing.T) {
+	dir, _ := newStore(t)
+	f := func(want int, namesAndTexts ...string) {
+		t.Helper()
+		require.NoError(t, os.RemoveAll(dir+"/config"))
+		require.NoError(t, os.Mkdir(dir+"/config", 0o700))
+		for file := range slices.Chunk(namesAndTexts, 2) {
+			require.NoError(t, os.WriteFile(dir+"/config/"+file[0], []byte(file[1]), 0o600))
+		}
+		before := files(t, dir+"/config")
+		require.Equal(t, want == exitDamaged, slices.Contains(kinds(t, want, "verify", dir), "damaged-table"))
+		require.Equal(t, before, files(t, dir+"/config"))
+	}
+	f(exitDamaged, "topics.json", `{"topicConfigTable":{`)
+	f(exitDamaged, "topics.json", `{"topicConfigTablf":{}}`)
+	f(exitDamaged, "topics.json.bak", `{}`)
+	f(exitDamaged, "subscriptionGroup.json", "", "subscriptionGroup.json.bak", `{}`)
+	f(exitDamaged, "consumerOffset.json", `{"offsetTable":{"T@g":{0:"x"}}}`)
+	f(exitDamaged, "users.json", "\x00\x00")
+	f(exitDamaged, "timermetrics", "{")
+	f(exitIntact, "delayOffset.json", `{"offsetTable":{1:2}}`, "delayOffset.json.bak", "{", "topics.json.damaged-1", "{")
+	f(exitIntact, "queueLocks.json", `{"table":{{"queueId":0}:1}}`, "list.json", "[]", "timercheck", "\x00")
 }

@@ -78,7 +78,7 @@ func (c *command) configure() error {
 	if !c.quiet {
 		c.store.Progress = newProgress(c.stderr)
 	}
-	c.store.Others = tableJournals{path.Join(c.dir, "config"), slog.New(slog.NewTextHandler(c.stderr, nil))}
+	c.store.Others = tables{path.Join(c.dir, "config"), slog.New(slog.NewTextHandler(c.stderr, nil))}
 	return nil
 }
 

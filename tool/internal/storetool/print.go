@@ -30,7 +30,7 @@ func printReport(w io.Writer, r *store.Report) {
 	if r.CleanStop {
 		stop = "a clean stop"
 	}
-	if r.NeedsRepair() {
+	if !isIntact(r) {
 		verdict = "DAMAGED"
 	}
 	fmt.Fprintf(w, "%d records from offset %d to %d, %d queues, after %s: %s\n", r.Records, r.MinPhyOffset, r.MaxPhyOffset,
@@ -48,6 +48,9 @@ func printFinding(w io.Writer, f store.Finding) {
 	fmt.Fprintf(w, "\n  cause:    %s\n", f.Detail)
 	if f.Repair != "" {
 		fmt.Fprintf(w, "  repair:   %s\n", f.Repair)
+	}
+	if f.Advice != "" {
+		fmt.Fprintf(w, "  advice:   %s\n", f.Advice)
 	}
 }
 
