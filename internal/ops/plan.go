@@ -49,7 +49,9 @@ type Step struct {
 
 	// needsEarlier skips the step after any failure.
 	needsEarlier bool
-	run          func(context.Context) (note string, err error)
+	// mayFail says that a failure stops no other step, and that run reports it with Session.missing.
+	mayFail bool
+	run     func(context.Context) (note string, err error)
 }
 
 func (p *Plan) add(server, action string, run func(context.Context) (string, error)) *Step {
@@ -92,14 +94,17 @@ func destructive(p *Plan, err error) (*Plan, error) {
 func (p *Plan) Run(ctx context.Context, progress func(done, total int)) error {
 	var first error
 	var failures []any
-	done := 0
+	done, excused := 0, 0
 	for i := range p.Steps {
 		step := &p.Steps[i]
 		if ctx.Err() != nil || first != nil && step.needsEarlier {
 			step.Status = Skipped
 			continue
 		}
-		if note, err := step.run(ctx); err != nil {
+		if note, err := step.run(ctx); err != nil && step.mayFail {
+			step.Status, step.Note = StepFailed, err.Error()
+			excused++
+		} else if err != nil {
 			step.Status, step.Note, first = StepFailed, err.Error(), cmp.Or(first, err)
 			failures = append(failures, err)
 		} else {
@@ -114,7 +119,7 @@ func (p *Plan) Run(ctx context.Context, progress func(done, total int)) error {
 		first = &phrase{first, "%w", failures}
 	}
 	switch err := cmp.Or(first, ctx.Err()); {
-	case done == len(p.Steps):
+	case done+excused == len(p.Steps):
 		return nil
 	case done == 0:
 		return err

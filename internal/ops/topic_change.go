@@ -270,13 +270,14 @@ func (s *Session) planDeletion(p *Plan, name string, holders []Answer[*body.Topi
 	}
 	for _, addr := range s.NameServers {
 		server := s.textf("name server %s", addr)
-		p.add(server, s.textf("delete the route of %s", name), func(ctx context.Context) (string, error) {
+		step := p.add(server, s.textf("delete the route of %s", name), func(ctx context.Context) (string, error) {
 			h := &codec.DeleteTopicInNamesrvRequestHeader{Topic: name, ClusterName: s.Cluster}
-			if _, err := s.Client.Do(ctx, addr, Request(codec.ReqDeleteTopicInNamesrv, h)); err != nil {
+			_, err := s.Client.Do(ctx, addr, Request(codec.ReqDeleteTopicInNamesrv, h))
+			if err != nil {
 				s.missing(errorf("name server %s may still have the route of %s: %w", addr, name, err))
-				return "not confirmed", nil // the other name servers must still hear of it
 			}
-			return "", nil
-		}).needsEarlier = true
+			return "", err
+		})
+		step.needsEarlier, step.mayFail = true, true // the other name servers must still hear of it
 	}
 }

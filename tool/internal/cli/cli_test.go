@@ -142,6 +142,23 @@ func TestTopicDeleteRemovesALeftoverRoute(t *testing.T) {
 	s.expect(ExitNotFound, "topic delete orders -y")
 }
 
+func TestARouteThatStaysIsAFailedStep(t *testing.T) {
+	s := newShell(t)
+	s.ok("topic create orders")
+	wrong, right := s.sys.BrokerAddr(), s.sys.NamesrvAddr() // a broker refuses the request
+	session := ops.NewSession(ops.Target{Client: s.client, NameServers: []string{right}})
+	_, err := session.Masters(t.Context())
+	require.NoError(t, err)
+	session.NameServers = []string{wrong, right}
+	plan, err := session.DeleteTopic(t.Context(), &ops.TopicArgs{Topic: "orders"})
+	require.NoError(t, err)
+	require.NoError(t, plan.Run(t.Context(), nil))
+	require.Equal(t, ops.StepFailed, plan.Steps[1].Status)
+	require.Contains(t, plan.Steps[1].Note, "REQUEST_CODE_NOT_SUPPORTED")
+	require.Equal(t, ops.Done, plan.Steps[2].Status)
+	require.ErrorIs(t, Warn(io.Discard, session), ErrPartial)
+}
+
 func TestMistakesAreNamed(t *testing.T) {
 	s := newShell(t)
 	s.ok("topic create orders")
