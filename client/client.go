@@ -210,8 +210,11 @@ type ResponseError struct {
 
 // Error gives Java's names of both codes.
 func (e *ResponseError) Error() string {
-	return fmt.Sprintf("%s answered %s (%d): %s", codec.RequestCodeName(e.Request), codec.ResponseCodeName(e.Code),
-		e.Code, e.Remark)
+	text := fmt.Sprintf("%s answered %s (%d)", codec.RequestCodeName(e.Request), codec.ResponseCodeName(e.Code), e.Code)
+	if e.Remark == "" {
+		return text
+	}
+	return text + ": " + e.Remark
 }
 
 // IsResponse tells whether err is an answer with that code.

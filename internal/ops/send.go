@@ -163,7 +163,14 @@ func (s *Session) send(ctx context.Context, b Broker, h codec.SendMessageHeader,
 	h.Properties.Value = codec.EncodeProperties(props)
 	began := time.Now()
 	resp, err := s.Call(ctx, b, client.NewSend(&h, data))
-	if err != nil {
+	switch { // these answers have no remark
+	case client.IsResponse(err, codec.RespSlaveNotAvailable):
+		return nil, errorf("the master stored the message, but too few slaves are connected and in sync: %w", err)
+	case client.IsResponse(err, codec.RespFlushSlaveTimeout):
+		return nil, errorf("the master stored the message, but its slaves did not confirm it in time: %w", err)
+	case client.IsResponse(err, codec.RespFlushDiskTimeout):
+		return nil, errorf("the master stored the message, but its disk did not confirm it in time: %w", err)
+	case err != nil:
 		return nil, err
 	}
 	result, err := client.ParseSend(resp)

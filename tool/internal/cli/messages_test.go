@@ -144,3 +144,11 @@ func TestPoppedMessages(t *testing.T) {
 	require.Contains(t, string(pop()), "payload")
 	s.ok("message track "+m.ID, "retry 1 is in-flight")
 }
+
+func TestAnUnconfirmedSendSaysWhy(t *testing.T) {
+	s := newShell(t)
+	s.ok("topic create T")
+	s.call(ops.SettingRequest(codec.ReqUpdateBrokerConfig, "brokerRole", "SYNC_MASTER"))
+	s.expect(ExitFailed, "message send T hello", `stored the message, but too few slaves .*SLAVE_NOT_AVAILABLE \(11\)$`)
+	s.await("message list T", "hello")
+}

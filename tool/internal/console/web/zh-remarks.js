@@ -42,6 +42,7 @@ export default {
   "client: connect to {}: dial tcp {}: connect: connection refused": '{0} 拒绝连接',
   "client: connection closed: read from {}: {}": '与 {} 的连接已断开：{}',
   "{} answered {} ({}): {}": '{} 返回 {}（{}）：{}',
+  "{} answered {} ({})": '{} 返回 {}（{}）',
   "{}; line {} has a tab; indent with spaces": '{}；第 {} 行有制表符，请用空格缩进',
   "{}; line {} has a no-break space (U+00A0); use plain spaces": '{}；第 {} 行有不换行空格（U+00A0），请用普通空格',
   "{}; line {} has the blank {}; use plain spaces": '{}；第 {} 行有空白字符 {}，请用普通空格',
