@@ -79,7 +79,7 @@ type OwnConfig struct {
 	// addresses and CIDR networks separated by commas. Any other connection that sends such a header is closed.
 	ProxyProtocolTrustedNetworks string `prop:"proxyProtocolTrustedNetworks" is:"live"`
 	// SendOnLoop: If true, the event loop itself appends messages to the log. A send that would have to wait still goes to
-	// a worker.
+	// a worker. A frozen file system blocks the loop, so requests then time out.
 	SendOnLoop bool `prop:"sendOnLoop" def:"true"`
 	// PullOnLoop: If true, the event loop itself answers a pull whose messages are in memory, without passing it to a
 	// worker.
