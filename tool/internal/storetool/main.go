@@ -90,7 +90,11 @@ func (c *command) newVerb(use, about string, run func() (intact bool, err error)
 	}}
 }
 
-func (c *command) verify() (bool, error) { return c.conclude(c.store.Verify()) }
+func (c *command) verify() (bool, error) {
+	report, err := c.store.Verify()
+	_, err = c.conclude(report, err)
+	return err == nil && isIntact(report), err
+}
 func (c *command) rebuild() (bool, error) {
 	if !c.store.Options.MessageIndexEnable && c.configFile == "" {
 		return false, errors.New("give the broker's configuration file with -c, so that the index can be rebuilt")
@@ -108,13 +112,13 @@ func (c *command) conclude(report *store.Report, err error) (intact bool, _ erro
 		return false, err
 	}
 	if c.json {
-		return isIntact(report), c.printJSON(jsonReport{report, isIntact(report), nil})
+		return !report.NeedsRepair(), c.printJSON(jsonReport{report, isIntact(report), nil})
 	}
 	printReport(c.stdout, report)
 	if report.NeedsRepair() {
 		fmt.Fprintln(c.stdout, "Run `skylark store repair` to apply these repairs.")
 	}
-	return isIntact(report), nil
+	return !report.NeedsRepair(), nil
 }
 
 func (c *command) repair() (intact bool, _ error) {
@@ -138,7 +142,7 @@ func (c *command) repair() (intact bool, _ error) {
 		return false, err
 	}
 	if c.json {
-		return isIntact(report), c.printJSON(jsonReport{report, isIntact(report), applied})
+		return !report.NeedsRepair(), c.printJSON(jsonReport{report, isIntact(report), applied})
 	}
 	if applied != nil {
 		fmt.Fprintln(c.stdout, "\nAfter the repair:")
@@ -146,7 +150,7 @@ func (c *command) repair() (intact bool, _ error) {
 	if !declined {
 		printReport(c.stdout, report)
 	}
-	return isIntact(report), nil
+	return !report.NeedsRepair(), nil
 }
 
 func (c *command) ask() bool {

@@ -204,7 +204,7 @@ func TestMissingLogFiles(t *testing.T) {
 	}
 	dir, conf := without(1)
 	require.Equal(t, []store.FindingKind{store.LostMessages}, kinds(t, exitDamaged, "verify", "-c", conf, dir))
-	out, _ := run(t, exitDamaged, "", "repair", "-yes", "-c", conf, dir)
+	out, _ := run(t, exitIntact, "", "repair", "-yes", "-c", conf, dir) // so that a script goes on to start the broker
 	require.Contains(t, out, "from a replica or a backup")
 	require.Contains(t, out, "DAMAGED")
 
