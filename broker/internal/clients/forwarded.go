@@ -23,6 +23,8 @@ type Start struct {
 	Since int64
 	// SinceIfNew holds only if the queue is new, since the consumer may have read an older one before.
 	SinceIfNew int64
+	// Subscribes marks a lite pull consumer that is just beginning the queue. It may be owed more from its last run.
+	Subscribes bool
 }
 
 // relayedStart is a broadcaster's start in a queue whose pulls are forwarded. The master can ask for it only on a connection
@@ -88,6 +90,7 @@ func (svc *Service) askLiteStart(from reactor.Conn, group, topic string, id int3
 	st.mu.Lock()
 	p, e := putBounded(st.positions, groupQueue{group, topic, id}), st.endsOf(topic, id)
 	unplaced := e.askedAfter(max(p.served, p.forwarded))
+	p.firstPullAt = cmp.Or(p.firstPullAt, now)
 	mustAsk := unplaced && p.owedSince == 0 && !p.asked
 	st.mu.Unlock()
 	if mustAsk && svc.AskSubscription(from, group, topic, 0, func() { changeStarts(from, func(*Starts) { p.asked = true }) }) {
@@ -97,8 +100,9 @@ func (svc *Service) askLiteStart(from reactor.Conn, group, topic string, id int3
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if p.start, p.hasNext = (Start{}), false; unplaced {
-		p.begin(cmp.Or(report.LiteStart(id, st.broadcasts[groupTopic{group, topic}].millis, now), now))
-		p.start.Since, p.forwarded = p.owedSince, e.serial
+		since := report.LiteStart(id, st.broadcasts[groupTopic{group, topic}].millis, now)
+		p.begin(min(cmp.Or(since, now), p.firstPullAt))
+		p.start, p.forwarded = Start{Since: p.owedSince, Subscribes: since > 0 && p.fetchedAt == 0}, e.serial
 	} else {
 		p.fetchedAt = cmp.Or(p.fetchedAt, now) // its answers are not seen here
 		p.follow(e, now)

@@ -26,6 +26,9 @@ func (svc *Service) Heartbeat(cl conn.Client, hb *body.HeartbeatData) (resend bo
 	// Names are cloned where they are kept: they are pieces of the request's text.
 	cl.ID, cl.LastUpdate = strings.Clone(hb.ClientID), svc.o.Clock.Millis()
 	defer svc.ForgetIfClosed(cl.Conn)
+	if s := SessionOf(cl.Conn); s != nil {
+		s.ClientID.Store(new(cl.ID))
+	}
 	// Java answers true to every V1 heartbeat: the client has sent its subscriptions and shall go on so.
 	resend = hb.HeartbeatFingerprint == 0
 	if len(hb.ConsumerDataSet) > 1 {

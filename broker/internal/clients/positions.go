@@ -29,9 +29,11 @@ func (e askedEnds) askedAfter(serial uint64) bool { return e.serial > serial && 
 
 // position is where a consumer stands in a queue.
 type position struct {
-	noOffset bool // its clustering group has none
-	hasNext  bool
-	next     codec.QueueOffset // from the last answer
+	subscribes  bool  // it began without an offset, and did not pick the queue itself
+	firstPullAt int64 // ms
+	noOffset    bool  // its clustering group has none
+	hasNext     bool
+	next        codec.QueueOffset // from the last answer
 	// owedSince is the time in ms of the first message that it may not have stored an offset for, or 0.
 	owedSince int64
 	// fresh keeps owedSince at its start, since it drops what it has fetched if it loses the queue.
@@ -147,6 +149,8 @@ type LitePull struct {
 	Since int64
 	// HeartbeatAt is the time in ms at which it subscribed on this connection, or 0.
 	HeartbeatAt int64
+	// FirstAt is the time in ms of its first such pull.
+	FirstAt int64
 }
 
 // Unplaced describes a pull of a lite pull consumer that has no position. That lasts until Place.
@@ -159,7 +163,8 @@ func (st *Starts) Unplaced(group, topic string, id int32, at codec.QueueOffset, 
 		p.follow(e, now)
 		return LitePull{}, false
 	}
-	pull := LitePull{at, p.owedSince, st.broadcasts[groupTopic{group, topic}].millis}
+	p.firstPullAt = cmp.Or(p.firstPullAt, now)
+	pull := LitePull{at, p.owedSince, st.broadcasts[groupTopic{group, topic}].millis, p.firstPullAt}
 	if p.hasNext {
 		// A query during a long poll comes from another part of the process.
 		if pull.Limit = min(at, p.next); !p.fresh || e.serial <= p.answered {
@@ -170,12 +175,23 @@ func (st *Starts) Unplaced(group, topic string, id int32, at codec.QueueOffset, 
 }
 
 // Place records the offset with which an unplaced pull is answered.
-func (st *Starts) Place(group, topic string, id int32, next codec.QueueOffset, since int64) {
+func (st *Starts) Place(group, topic string, id int32, next codec.QueueOffset, since int64, subscribes bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	p := putBounded(st.positions, groupQueue{group, topic, id})
 	p.begin(since)
-	p.served, p.next, p.hasNext = st.queries, next, true
+	p.served, p.next, p.hasNext, p.subscribes = st.queries, next, true, p.subscribes || subscribes
+}
+
+// IdleSince returns since when, in ms, a consumer has had no offset, or 0 if it has one. Else known is false.
+func (st *Starts) IdleSince(group, topic string, id int32) (since int64, known bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	p := putBounded(st.positions, groupQueue{group, topic, id})
+	if p.fresh {
+		return p.owedSince, p.subscribes
+	}
+	return 0, p.owedSince > 0
 }
 
 // NoteNext records the offset with which any pull is answered. fetchedAt is 0 unless it gets messages.

@@ -30,6 +30,8 @@ type Session struct {
 	Begin atomic.Pointer[broadcast.Begin]
 	// Starts is nil for most connections.
 	Starts atomic.Pointer[Starts]
+	// ClientID is that of the latest heartbeat, or nil.
+	ClientID atomic.Pointer[string]
 	// Caller sent the latest request, and Registrant the latest accepted heartbeat. Both are nil without access control.
 	Caller, Registrant atomic.Pointer[access.Caller]
 	Connection         access.Connection

@@ -50,6 +50,9 @@ func (node *Node) Forwarded(cmd *codec.Command, from reactor.Conn) *codec.Comman
 			amended.SetInt(local.ExtForwardedSince, m.Start.Since)
 			amended.SetInt(local.ExtForwardedSinceIfNew, m.Start.SinceIfNew)
 		}
+		if m.Start.Subscribes {
+			amended.Set(local.ExtForwardedSubscribes, "true")
+		}
 		if m.Stored {
 			amended.Set(local.ExtForwardedStored, "true")
 		}

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"skylark/broker/internal/clients"
+	"skylark/broker/internal/stale"
 	"skylark/codec"
 	"skylark/store"
 )
@@ -50,7 +51,7 @@ func (q *Pull) commitStart() {
 func (q *Pull) placeLite() (outcome pullOutcome, done bool) {
 	svc, starts, group, topic := q.svc, q.starts(), q.group.Name, q.topic.Name
 	id, at := q.position()
-	since, limit := cmp.Or(q.Start.Since, never), at
+	since, limit, subscribes, firstAt := cmp.Or(q.Start.Since, never), at, q.Start.Subscribes, q.Millis
 	if !q.relayed() {
 		if starts == nil || q.Forwarded != 0 || !q.mayBroadcast() {
 			return outcome, false
@@ -58,19 +59,27 @@ func (q *Pull) placeLite() (outcome pullOutcome, done bool) {
 		pull, unplaced := starts.Unplaced(group, topic, id, at, q.Millis)
 		switch {
 		case !unplaced:
-			return outcome, false
+			return pullWouldWait, !q.updateIdle(starts)
 		case pull.Since != 0:
 			since, limit = pull.Since, pull.Limit
-		case at > 0 && !q.hasReport && q.awaitSubscription():
+		case !q.hasReport && q.awaitSubscription():
 			return pullParked, true
 		default:
-			since = cmp.Or(clients.Reported(q.Conn, group, topic).LiteStart(id, pull.HeartbeatAt, q.Millis), never)
+			r := clients.Reported(q.Conn, group, topic)
+			if start := r.LiteStart(id, pull.HeartbeatAt, q.Millis); start > 0 || r.Postponed {
+				since, subscribes, firstAt = min(cmp.Or(start, never), pull.FirstAt), true, pull.FirstAt
+			}
+		}
+	}
+	if subscribes {
+		if since, outcome, done = q.resumeIdle(since, firstAt); done {
+			return outcome, true
 		}
 	}
 	peer, relayed, owed := clients.Peer{Conn: q.Conn, Forwarded: q.Forwarded}, q.relayed(), min(since, q.Millis)
 	place := func(start codec.QueueOffset) codec.QueueOffset {
 		if start = min(max(start, 0), limit); !relayed {
-			starts.Place(group, topic, id, start, owed)
+			starts.Place(group, topic, id, start, owed, subscribes)
 		}
 		return start
 	}
@@ -88,6 +97,58 @@ func (q *Pull) placeLite() (outcome pullOutcome, done bool) {
 		at = svc.o.Store.OffsetByTime(topic, id, since, store.BoundaryLower)
 	}
 	return q.moveTo(place(at), store.GetNoMatchedMessage), true
+}
+
+// maxDowntimeMillis bounds what a restarted consumer gets of an idle queue. Another host may have inherited its client id.
+const maxDowntimeMillis = 3_600_000
+
+// reader has no client id before the first heartbeat.
+func (q *Pull) reader() stale.Reader {
+	r := stale.Reader{Group: q.group.Name, Topic: q.topic.Name, ClientID: string(q.Header.ProxyForwardClientID)}
+	if s := clients.SessionOf(q.Conn); s != nil && q.Forwarded == 0 && s.ClientID.Load() != nil {
+		r.ClientID = *s.ClientID.Load()
+	}
+	r.QueueID, _ = q.position()
+	r.ClientID = r.ClientID[:min(len(r.ClientID), maxClientIDBytes)]
+	return r
+}
+
+// resumeIdle moves a consumer's start back to that of its last run, if the queue gave it nothing then.
+func (q *Pull) resumeIdle(since, firstPullAt int64) (_ int64, outcome pullOutcome, done bool) {
+	r, table := q.reader(), q.svc.o.Stale
+	switch earlier := table.IdleSince(r); {
+	case r.ClientID == "" && q.Millis-firstPullAt < clients.HeartbeatWaitMillis:
+		_, outcome = q.refuse(codec.RespSubscriptionNotExist, awaitsHeartbeat, 0)
+		return since, outcome, true
+	case earlier != 0:
+		since = min(since, max(earlier, q.Millis-maxDowntimeMillis))
+	case !q.MayWait:
+		return since, pullWouldWait, true
+	case r.ClientID != "" && !q.svc.o.Self.IsSlave():
+		table.SetIdle(r, max(since, q.Millis-maxDowntimeMillis))
+	}
+	return since, outcome, false
+}
+
+// updateIdle records an idle consumer whose heartbeat came late, and forgets one that has stored an offset. It returns
+// false if it would have to wait.
+func (q *Pull) updateIdle(starts *clients.Starts) bool {
+	id, _ := q.position()
+	since, known := starts.IdleSince(q.group.Name, q.topic.Name, id)
+	if !known || q.svc.o.Self.IsSlave() {
+		return true
+	}
+	r := q.reader()
+	if since > 0 { // renewed every hour, so that a full table forgets the consumers that have gone
+		since = max(since, q.Millis-maxDowntimeMillis)
+	}
+	kept := q.svc.o.Stale.IdleSince(r)
+	if r.ClientID == "" || (kept == 0) == (since == 0) && since-kept < maxDowntimeMillis {
+		return true
+	} else if q.MayWait {
+		q.svc.o.Stale.SetIdle(r, since)
+	}
+	return q.MayWait
 }
 
 // mayBroadcast is also true before the first heartbeat, for which a lite pull consumer does not wait.

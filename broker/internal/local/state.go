@@ -135,3 +135,6 @@ const ExtForwardedSince, ExtForwardedSinceIfNew = "forwardedSince", "forwardedSi
 
 // ExtForwardedStored is the field in which it says that a broadcasting consumer has an offset of its own.
 const ExtForwardedStored = "forwardedStored"
+
+// ExtForwardedSubscribes is the field for clients.Start.Subscribes.
+const ExtForwardedSubscribes = "forwardedSubscribes"

@@ -45,6 +45,7 @@ func (p pullProcessor) serve(r *rpc.Request, args any) bool {
 	if q.Start = (clients.Start{}); q.Forwarded != 0 {
 		q.Start.Since, _ = strconv.ParseInt(r.Cmd.Get(local.ExtForwardedSince), 10, 64) // any other text counts as none
 		q.Start.SinceIfNew, _ = strconv.ParseInt(r.Cmd.Get(local.ExtForwardedSinceIfNew), 10, 64)
+		q.Start.Subscribes = r.Cmd.Get(local.ExtForwardedSubscribes) == "true"
 		q.Stored = r.Cmd.Get(local.ExtForwardedStored) == "true"
 	}
 	return p.consume.Pull(q)

@@ -126,21 +126,27 @@ func (t *Table) add(topic string, d Deletion) {
 }
 
 func (t *Table) makeRoom() {
-	if t.topics.Len() < maxTopics {
+	t.evictOldest(maxTopics, func(name string) bool { return !isBlock(name) && (codec.IsLMQ(name) || !t.exists(name)) },
+		func(name string) { t.insert(evictedProbe(name)) })
+}
+
+// evictOldest removes one of the entries that match, if their number has reached a limit.
+func (t *Table) evictOldest(limit int, match func(name string) bool, evicting func(name string)) {
+	if t.topics.Len() < limit {
 		return
 	}
 	var oldest *Topic
 	count := 0
 	for name, other := range t.topics.All() {
-		if isBlock(name) || !codec.IsLMQ(name) && t.exists(name) {
+		if !match(name) {
 			continue
 		}
 		if count++; oldest == nil || other.Millis() < oldest.Millis() {
 			oldest = other
 		}
 	}
-	if count >= maxTopics {
-		t.insert(evictedProbe(oldest.name))
+	if count >= limit {
+		evicting(oldest.name)
 		t.topics.Set(oldest.name, nil)
 		t.changed(oldest.name)
 	}

@@ -46,3 +46,16 @@ func TestTableForgetsPassedGroupsAndTheOldestTopics(t *testing.T) {
 	require.True(t, table.Consumed("g", "1"))
 	require.False(t, table.Consumed("g", "2"))
 }
+
+func TestIdleReadersAreBoundedAndReplicated(t *testing.T) {
+	master, slave := open(vfs.NewMem()), open(vfs.NewMem())
+	master.Watch(func() {})
+	for id := range int32(maxIdle + 1) {
+		master.SetIdle(Reader{QueueID: id}, int64(id+1))
+	}
+	master.SetIdle(Reader{QueueID: 2}, 0)
+	require.NoError(t, slave.Apply(master.Changes()))
+	for id, want := range []int64{0, 2, 0, 4} {
+		require.Equal(t, want, slave.IdleSince(Reader{QueueID: int32(id)}))
+	}
+}

@@ -17,6 +17,7 @@ import (
 // offset anew for each one.
 type liteConsumer struct {
 	*Peer
+	id                  string
 	t                   *testing.T
 	b                   *Instance
 	model               body.MessageModel
@@ -29,7 +30,7 @@ type liteConsumer struct {
 func newLiteConsumer(t *testing.T, b *Instance, model body.MessageModel) *liteConsumer {
 	Elapse(time.Second)
 	now := time.Now().UnixMilli()
-	c := &liteConsumer{t: t, model: model, created: now, subscribed: now, next: -1, stored: -1}
+	c := &liteConsumer{t: t, id: "c", model: model, created: now, subscribed: now, next: -1, stored: -1}
 	c.connect(b)
 	return c
 }
@@ -54,7 +55,7 @@ func (c *liteConsumer) connect(b *Instance) {
 func (c *liteConsumer) beat() {
 	cd := Consumer(c.t, "g", c.subscribed, "T *")
 	cd.MessageModel, cd.ConsumeType = c.model, body.ConsumeActively
-	c.Beat("c", cd)
+	c.Beat(c.id, cd)
 }
 
 func (c *liteConsumer) query(code int, header any) codec.QueueOffset {
@@ -94,6 +95,10 @@ func (c *liteConsumer) pull() (*codec.Command, codec.PullMessageResponseHeader) 
 func (c *liteConsumer) read() []string {
 	for range 5 {
 		answer, h := c.pull()
+		if answer.Code == codec.RespSubscriptionNotExist { // its heartbeat comes meanwhile
+			c.beat()
+			continue
+		}
 		c.got, c.next = append(c.got, Bodies(c.t, answer)...), h.NextBeginOffset
 		if answer.Code == codec.RespPullNotFound {
 			return c.got
@@ -130,7 +135,9 @@ func TestLiteBroadcasterGetsAllSinceItsStart(t *testing.T) {
 	f("nothing new", (*liteConsumer).beat)
 	f("after its heartbeat", func(c *liteConsumer) { c.beat(); c.send() }, "first")
 	f("before its heartbeat", (*liteConsumer).send, "first")
+	f("without any heartbeat", func(c *liteConsumer) { c.send(); c.pull(); Elapse(time.Minute) }, "first")
 	f("fast clock", func(c *liteConsumer) { c.created += 3_600_000; c.beat(); c.send() }, "first")
+	f("fast clock, refused", func(c *liteConsumer) { c.created += 3_600_000; c.pull(); c.send() }, "first")
 	f("late subscription", func(c *liteConsumer) { c.created -= 60_000; c.send() }, "first")
 	f("lost answers", func(c *liteConsumer) { c.beat(); c.pull(); c.send(); c.pull(); c.pull() }, "first")
 	f("restart", func(c *liteConsumer) { c.pull(); c.send(); c.connect(c.b.Kill()) }, "first")
@@ -160,7 +167,7 @@ func TestLiteBroadcasterGetsAllSinceItsStart(t *testing.T) {
 		c.read()
 		c.MustCall(codec.ReqUnregisterClient, &codec.UnregisterClientRequestHeader{ClientID: "c", ConsumerGroup: "g"}, nil)
 		c.send()
-		c.next, c.created = -1, time.Now().UnixMilli()
+		c.id, c.next, c.created = "other", -1, time.Now().UnixMilli()
 		c.beat()
 	})
 	f("reconnect", func(c *liteConsumer) { c.beat(); c.send(); c.read(); c.connect(c.b); c.beat() }, "first")
@@ -173,6 +180,30 @@ func TestLiteBroadcasterGetsAllSinceItsStart(t *testing.T) {
 		c.beat()
 		c.end()
 	}, "first")
+}
+
+func TestLiteBroadcasterMissesNothingOfAnIdleQueueInADeploy(t *testing.T) {
+	f := func(name string, lastRun func(*liteConsumer), want ...string) {
+		runLite(t, name, body.Broadcasting, func(c *liteConsumer) {
+			lastRun(c)
+			c.send()
+			Elapse(3 * time.Minute)
+			c.next, c.got, c.created = -1, nil, time.Now().UnixMilli()
+			c.connect(c.b.Kill())
+		}, want...)
+	}
+	f("idle", func(c *liteConsumer) { c.read() }, "first")
+	f("late heartbeat", func(c *liteConsumer) { c.pull(); Elapse(time.Minute); c.read(); c.beat(); c.read() }, "first")
+	f("another member", func(c *liteConsumer) { c.read(); c.id = "other" })
+	f("deleted offset file", func(c *liteConsumer) {
+		c.send()
+		c.read()
+		Elapse(90 * time.Second)
+		c.beat()
+		Elapse(time.Minute)
+		c.read()
+	})
+	f("no commit yet", func(c *liteConsumer) { c.send(); c.read(); Elapse(time.Minute); c.read() }, "first", "first")
 }
 
 // A lite pull consumer commits nothing in a queue until it has got a message from it.

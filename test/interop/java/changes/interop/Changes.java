@@ -5,6 +5,8 @@ import org.apache.rocketmq.client.consumer.*;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.message.*;
+import org.apache.rocketmq.remoting.RPCHook;
+import org.apache.rocketmq.remoting.protocol.RemotingCommand;
 
 import java.util.*;
 import java.util.concurrent.*;
@@ -24,6 +26,7 @@ public final class Changes {
     private final String kind;
     private final BlockingQueue<String> received = new LinkedBlockingQueue<>();
     private final Set<String> awaited = new TreeSet<>();
+    private final CountDownLatch pulling = new CountDownLatch(1);
     private DefaultMQPushConsumer push;
     private volatile boolean pulled;
 
@@ -41,6 +44,7 @@ public final class Changes {
         Map<String, Change> changes =
                 Map.of(
                         "visitor", Changes::visitor,
+                        "deploy", Changes::deploy,
                         "late", Changes::lateTopic,
                         "resize", Changes::resize,
                         "again", Changes::topicMadeAgain,
@@ -72,6 +76,19 @@ public final class Changes {
         begin(1);
         start("B").run();
         send("after", 1, 0);
+        await();
+    }
+
+    /** Restarts the member while one of its two queues has given it nothing. */
+    private void deploy() throws Exception {
+        admin("topic create NAME -q 2");
+        Runnable stop = start("A");
+        send("first", 1, 0);
+        await();
+        if (!pulling.await(90, TimeUnit.SECONDS)) throw new AssertionError("queue 1 is not pulled");
+        stop.run();
+        send("meanwhile", 2, 0);
+        start("A");
         await();
     }
 
@@ -164,7 +181,7 @@ public final class Changes {
     /** Returns what stops the member. */
     private Runnable start(String tag) throws Exception {
         if (kind.startsWith("poll")) {
-            var c = new DefaultLitePullConsumer(name);
+            var c = new DefaultLitePullConsumer(name, new SecondQueueWatcher());
             if (kind.endsWith("broadcast")) {
                 c.setMessageModel(Enum.valueOf(c.getMessageModel().getDeclaringClass(), "BROADCASTING"));
             }
@@ -173,7 +190,7 @@ public final class Changes {
             c.start();
             Runnable loop =
                     () -> {
-                        while (tag.equals("A")) note(c.poll(200));
+                        while (tag.equals("A") && c.isRunning()) note(c.poll(200));
                     };
             new Thread(loop).start();
             return c::shutdown;
@@ -194,6 +211,16 @@ public final class Changes {
         else c.registerMessageListener(concurrent);
         c.start();
         return c::shutdown;
+    }
+
+    /** Sees the first pull of queue 1 that is answered. */
+    private final class SecondQueueWatcher implements RPCHook {
+        public void doBeforeRequest(String address, RemotingCommand request) {}
+
+        public void doAfterResponse(String address, RemotingCommand request, RemotingCommand response) {
+            boolean placed = response.getCode() == 19 || response.getCode() == 20;
+            if (placed && "1".equals(request.getExtFields().get("queueId"))) pulling.countDown();
+        }
     }
 
     private boolean note(List<MessageExt> batch) {

@@ -1,0 +1,46 @@
+package stale
+
+import (
+	"strconv"
+	"strings"
+)
+
+// A broadcasting lite pull consumer has no offset in a queue that has given it no message. The table keeps the time at which
+// it began such a queue, so that it misses nothing while it restarts.
+const (
+	idlePrefix = broadcasters + "-idle "
+	// maxIdle bounds these entries. Beyond it, the oldest is forgotten.
+	maxIdle = 1 << 14
+)
+
+// Reader is a broadcasting consumer in one queue.
+type Reader struct {
+	Group, ClientID, Topic string
+	QueueID                int32
+}
+
+func (r Reader) name() string {
+	return idlePrefix + r.Group + " " + r.Topic + " " + strconv.Itoa(int(r.QueueID)) + " " + r.ClientID
+}
+
+// IdleSince returns the time in ms since which a reader has got nothing, or 0. It does not wait.
+func (t *Table) IdleSince(r Reader) int64 {
+	if entry := t.Get(r.name()); entry != nil {
+		return entry.Millis()
+	}
+	return 0
+}
+
+// SetIdle sets the result of IdleSince.
+func (t *Table) SetIdle(r Reader, since int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	name := r.name()
+	if since == 0 {
+		t.topics.Set(name, nil)
+	} else {
+		t.set(name, Deletion{Millis: since})
+		t.evictOldest(maxIdle+1, func(name string) bool { return strings.HasPrefix(name, idlePrefix) }, func(string) {})
+	}
+	t.changed(name)
+}
