@@ -153,6 +153,9 @@ func (svc *Service) DescribeMember(h *codec.PullMessageHeader, from reactor.Conn
 			p := putBounded(st.positions, queue)
 			// A refusal would make it forget its seek, so it has not been asked whether that was its own.
 			m.Start, m.Stored = p.start, m.Stored || !p.asked && st.endsOf(queue.topic, h.QueueID).sought
+			if m.Broadcaster == "" && svc.o.Clock.Millis()-p.firstPullAt >= HeartbeatWaitMillis {
+				m.Start.Subscribes = false // or the master would go on waiting for its client id
+			}
 		})
 	} else if s := SessionOf(from); s != nil {
 		m.Start, _ = s.starts().relayedSince(queue, h.QueueOffset)

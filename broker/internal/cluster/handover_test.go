@@ -51,3 +51,16 @@ func TestForwardedPullCarriesWhatTheNewMasterCannotKnow(t *testing.T) {
 	f(&conn.Subscription{Data: body.SubscriptionData{SubString: "a > 1", ExpressionType: "SQL92"}}, "",
 		map[string]string{"sysFlag": "6", "subscription": "a > 1", "expressionType": "SQL92"})
 }
+
+func TestForwardedPullSaysWhetherItsOffsetWasStored(t *testing.T) {
+	for stored, want := range map[bool]string{false: "", true: "true"} {
+		servicetest.Run(t, "", func(t *testing.T, e *servicetest.Env) {
+			r, pull := newReplica(t, e, nil), codec.NewRequest(codec.ReqPullMessage)
+			r.o.Services.DescribeMember = func(*codec.PullMessageHeader, reactor.Conn) clients.Member {
+				return clients.Member{Stored: stored}
+			}
+			(&codec.PullMessageHeader{ConsumerGroup: []byte("g"), Topic: []byte("T")}).Encode(pull)
+			require.Equal(t, want, r.Forwarded(pull, e.Connect()).Get(local.ExtForwardedStored))
+		})
+	}
+}

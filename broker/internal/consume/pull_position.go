@@ -31,6 +31,11 @@ func (q *Pull) starts() *clients.Starts {
 	return nil
 }
 
+// NoteEnd records the answer to a query for the end of a queue.
+func (svc *Service) NoteEnd(from clients.Peer, topic string, id int32, end codec.QueueOffset) {
+	svc.lastEnds.Note(from, topic, id, end, svc.o.Clock.Millis())
+}
+
 // commitStart stores the end at which a clustering group begins a queue, for the member that takes the queue next.
 func (q *Pull) commitStart() {
 	starts, offsets, h := q.starts(), q.svc.o.Offsets, &q.Header
@@ -53,9 +58,11 @@ func (q *Pull) placeLite() (outcome pullOutcome, done bool) {
 	id, at := q.position()
 	since, limit, subscribes, firstAt := cmp.Or(q.Start.Since, never), at, q.Start.Subscribes, q.Millis
 	if !q.relayed() {
-		if starts == nil || q.Forwarded != 0 || !q.mayBroadcast() {
+		if clients.SessionOf(q.Conn) == nil || q.Forwarded != 0 || !q.mayBroadcast() {
 			return outcome, false
 		}
+		svc.lastEnds.Adopt(q.Conn, group, topic, id, at, q.Millis)
+		starts = q.starts() // Adopt has made them
 		pull, unplaced := starts.Unplaced(group, topic, id, at, q.Millis)
 		switch {
 		case !unplaced:

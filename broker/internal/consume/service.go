@@ -11,6 +11,7 @@ import (
 	"skylark/broker/consumerfilter"
 	"skylark/broker/group"
 	"skylark/broker/hold"
+	"skylark/broker/internal/clients"
 	"skylark/broker/internal/delivery"
 	"skylark/broker/internal/durable"
 	"skylark/broker/internal/local"
@@ -91,6 +92,7 @@ type Replica interface {
 // Service serves pull consumers.
 type Service struct {
 	sentBack sentBack
+	lastEnds clients.LastEnds
 	o        Options
 	parked   *hold.PullRequestHoldService
 	coldHold coldHold

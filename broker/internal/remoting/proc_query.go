@@ -98,18 +98,18 @@ func (p *queryProcessor) answering(r *rpc.Request, topic string, id int32) func(
 }
 
 func (p *queryProcessor) maxOffset(r *rpc.Request, h *codec.GetMaxOffsetRequestHeader) response {
-	answer, c, id := p.answering(r, h.Topic, h.QueueID), r.Conn(), h.QueueID
+	answer, c, id := p.answering(r, h.Topic, h.QueueID), peerOf(r), h.QueueID
 	if resp, ok := p.static.serve(r, &h.TopicHeader, h.Topic, h.QueueID, func(q *statictopic.Queue) response {
 		end, err := p.static.MaxOffset(q)
 		if err == nil {
-			clients.NoteEnd(c, q.Topic, id, end)
+			p.consume.NoteEnd(c, q.Topic, id, end)
 		}
 		return answer(end, err)
 	}); ok {
 		return resp
 	}
 	end := p.manage.MaxOffset(h.Topic, h.QueueID)
-	clients.NoteEnd(c, h.Topic, h.QueueID, end)
+	p.consume.NoteEnd(c, h.Topic, h.QueueID, end)
 	return answer(end, nil)
 }
 

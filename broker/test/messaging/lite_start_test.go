@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	. "skylark/broker/internal/brokertest"
+	"skylark/broker/internal/local"
 	"skylark/codec"
 	"skylark/codec/body"
 )
@@ -141,6 +142,14 @@ func TestLiteBroadcasterGetsAllSinceItsStart(t *testing.T) {
 	f("late subscription", func(c *liteConsumer) { c.created -= 60_000; c.send() }, "first")
 	f("lost answers", func(c *liteConsumer) { c.beat(); c.pull(); c.send(); c.pull(); c.pull() }, "first")
 	f("restart", func(c *liteConsumer) { c.pull(); c.send(); c.connect(c.b.Kill()) }, "first")
+	f("reconnect between query and pull", func(c *liteConsumer) {
+		c.send()
+		c.next = c.end()
+		c.Conn.Close()
+		Elapse(time.Second)
+		c.connect(c.b)
+		c.beat()
+	}, "first")
 	f("queue taken again", func(c *liteConsumer) { c.beat(); c.read(); c.next = -1; c.send() }, "first")
 	f("seek at first", func(c *liteConsumer) { c.beat(); c.send(); c.seekToEnd() })
 	f("seek later", func(c *liteConsumer) { c.beat(); c.read(); c.send(); c.seekToEnd() })
@@ -239,6 +248,26 @@ func TestStoredOffsetIsNotTakenForAnEndThatItsProcessAskedFor(t *testing.T) {
 			c.beat()
 			c.end()
 			require.Equal(t, want, c.read())
+		})
+	}
+}
+
+func TestFormerMasterTellsAStoredOffsetFromAnEnd(t *testing.T) {
+	for stored, want := range map[string]codec.QueueOffset{"false": 5, "true": 0} {
+		synctest.Test(t, func(t *testing.T) {
+			b := VirtualBroker(t, "")
+			require.Zero(t, b.Do(StaticRequest(t, "T", 1, 1, nil)).Code)
+			b.SendN("T", 0, 5)
+			Elapse(3 * time.Minute)
+			end, former := codec.NewRequest(codec.ReqGetMaxOffset), b.Dial()
+			codec.EncodeHeader(end, &codec.GetMaxOffsetRequestHeader{Topic: "T"})
+			end.SetInt(local.ExtForwardedConn, 7)
+			require.Equal(t, "5", former.Do(end).Get("offset"))
+			pull := PullWith("g", "T", 0, 5, func(h *codec.PullMessageHeader) { h.ProxyForwardClientID = []byte("c") })
+			pull.SetInt(local.ExtForwardedConn, 7)
+			pull.Set(local.ExtForwardedStored, stored)
+			_, h := former.Pulled(former.Do(pull))
+			require.Equal(t, want, h.NextBeginOffset, stored)
 		})
 	}
 }

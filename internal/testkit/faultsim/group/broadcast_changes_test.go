@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"skylark/codec"
 	"skylark/codec/body"
 )
 
@@ -172,5 +173,88 @@ func TestBroadcasterIsForwardedOnceItHasToldItsStart(t *testing.T) {
 			elapse(time.Second)
 		}
 		return next
+	})
+}
+
+// readAt lets a member read queue 0 through one broker, whatever the routes say.
+func (b *broadcaster) readAt(m *machine) {
+	for range 5 {
+		b.master = m
+		b.beat()
+		b.master = m
+		b.read(0)
+		elapse(time.Second)
+	}
+}
+
+// restart keeps the client id and the stored offsets.
+func (b *broadcaster) restart(at *machine) {
+	b.client.Drop(at.addr())
+	elapse(time.Second)
+	b.locked(func() { b.created, b.version = time.Now(), time.Now().UnixMilli() })
+}
+
+func TestLiteBroadcasterKeepsAnIdleQueueWhenItRestartsAtAFormerMaster(t *testing.T) {
+	singleRun(t, majority+syncFlush+guarded, func(r *rig, master *machine) {
+		a := newAudience(newWorld(r), master)
+		a.world.audience, a.routed, a.members = a, 1, a.members[:1]
+		b := a.members[0]
+		b.lite = true
+		b.readAt(master)
+		next := a.mustHandOver(master)
+		a.publish(next, 0)
+		b.restart(master)
+		b.locked(func() { b.queues[0].hasOffset = false })
+		if b.readAt(master); len(b.got) != 5 {
+			a.fatalf("broadcast lost: the member has got %d of 5 messages", len(b.got))
+		}
+	})
+}
+
+// startAtFormerMaster gives f a lite member that started after a handover and before five messages. It must get them.
+func startAtFormerMaster(t *testing.T, f func(b *broadcaster, former, next *machine)) {
+	singleRun(t, majority, func(r *rig, former *machine) {
+		a := newAudience(newWorld(r), former)
+		a.world.audience, a.routed = a, 1
+		b, next := a.members[0], a.mustHandOver(former)
+		b.lite = true
+		b.restart(former)
+		b.rebalance()
+		elapse(time.Second)
+		a.publish(next, 0)
+		elapse(time.Second)
+		if f(b, former, next); len(b.got) != 5 {
+			a.fatalf("broadcast lost: the member has got %d of 5 messages", len(b.got))
+		}
+	})
+}
+
+// pullAfterQuery asks one broker for the end of queue 0, unless the member has an offset, and pulls at another.
+func (b *broadcaster) pullAfterQuery(asked, pulled *machine) {
+	q := &b.queues[0]
+	had := q.hasOffset
+	if !had {
+		end := b.callAt(asked, request(codec.ReqGetMaxOffset, &codec.GetMaxOffsetRequestHeader{Topic: topic}, nil))
+		sure(fmt.Sscan(end.Get("offset"), &q.next))
+	}
+	b.master, q.hasOffset = pulled, true
+	answer := b.pull(0, 1)
+	q.hasOffset = had
+	b.follow(q, answer)
+}
+
+func TestFormerMasterWaitsOnlyAWhileForAHeartbeat(t *testing.T) {
+	startAtFormerMaster(t, func(b *broadcaster, former, _ *machine) {
+		for range 45 {
+			b.pullAfterQuery(former, former)
+			elapse(time.Second)
+		}
+	})
+}
+
+func TestLiteBroadcasterLeavesAFormerMasterBetweenQueryAndPull(t *testing.T) {
+	startAtFormerMaster(t, func(b *broadcaster, former, next *machine) {
+		b.pullAfterQuery(former, next)
+		b.readAt(next)
 	})
 }
