@@ -25,12 +25,13 @@ type queues struct {
 
 // cell is one queue's progress.
 type cell struct {
-	pair      *queues
-	committed atomic.Int64
-	pulled    atomic.Int64  // of statistics only, not persisted
-	puller    atomic.Uint64 // the connection of the last pull
-	reset     atomic.Int64  // pending server-side reset
-	shared    progress      // as the replicas know it; belongs to the caller of Shared
+	pair       *queues
+	committed  atomic.Int64
+	pulled     atomic.Int64 // of statistics only, not persisted
+	pulledFrom atomic.Int64
+	puller     atomic.Uint64 // the connection of the last pull
+	reset      atomic.Int64  // pending server-side reset
+	shared     progress      // as the replicas know it; belongs to the caller of Shared
 }
 
 // MaxQueueID bounds the queue ids of requests: a table slot is kept for each up to the highest.

@@ -9,76 +9,216 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
-// broadcastProgress is how far the members of a broadcasting group have read some queues.
-type broadcastProgress struct {
-	// lag is that of the slowest member.
-	lag int64
-	// topics are those in which a member's lag was counted.
-	topics map[string]bool
-	// reports are the answers by client id.
-	reports map[string]*body.ConsumerRunningInfo
+// broadcastGroup follows the members of a broadcasting group while some queues are drained. Only they know their offsets.
+// A member that has disconnected still counts, since clients take a while to return after a restart or a failover.
+type broadcastGroup struct {
+	name string
+	// topics are those in which the lag of the connected group covers every queue.
+	topics []string
+	// pulled are the topics from which a broker has seen the group pull.
+	pulled []string
+	// lastPulls outlasts a restart or failover of a retiring broker.
+	lastPulls map[body.MessageQueue]insight.PulledQueue
+	// members is by client id.
+	members map[string]broadcaster
 }
 
-// askBroadcasters asks each member of a group about some queues of b. Only the members know their offsets.
-func (s *Session) askBroadcasters(ctx context.Context, b Broker, group string, members *body.ConsumerConnection,
-	queues []Queue,
-) (broadcastProgress, error) {
-	clients := members.ConnectionSet
+// broadcastGroups is by name.
+type broadcastGroups map[string]*broadcastGroup
+
+func (all broadcastGroups) get(name string) *broadcastGroup {
+	if all[name] == nil {
+		all[name] = &broadcastGroup{name: name, members: map[string]broadcaster{},
+			lastPulls: map[body.MessageQueue]insight.PulledQueue{}}
+	}
+	return all[name]
+}
+
+// broadcaster is what was last known of a member.
+type broadcaster struct {
+	// whole are the topics of which it may read every queue. Of other topics, it reads the queues that it holds.
+	whole []string
+	held  map[body.MessageQueue]*body.ProcessQueueInfo
+}
+
+func (m broadcaster) topics() []string {
+	var topics []string
+	for q := range m.held {
+		topics = append(topics, q.Topic)
+	}
+	return union(topics, m.whole)
+}
+
+// lag counts the messages in some queues of b that follow the member's offsets.
+func (m broadcaster) lag(b Broker, queues []Queue) (lag int64) {
+	for _, q := range queues {
+		done := max(int64(q.MinOffset), 0)
+		if held := m.held[body.MessageQueue{Topic: q.Topic, BrokerName: b.Name, QueueID: q.ID}]; held != nil {
+			done = max(done, held.CommitOffset)
+		} else if !slices.Contains(m.whole, q.Topic) {
+			continue
+		}
+		lag += max(int64(q.MaxOffset)-done, 0)
+	}
+	return lag
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+// drainedQueues returns the queues of some topics that are being drained and have messages.
+type drainedQueues func(ctx context.Context, topics []string) ([]Queue, error)
+
+// untoldError says that a connected member does not tell its offsets.
+type untoldError struct{ error }
+
+func (e untoldError) Unwrap() error { return e.error }
+
+func (g *broadcastGroup) untold(clientID string, cause error) error {
+	return untoldError{errorf("client %s of group %s does not tell its offsets: %w", clientID, g.name, cause)}
+}
+
+// lagOfConnected returns that of the slowest connected member. It asks them, unless the queues have nothing for them.
+func (g *broadcastGroup) lagOfConnected(ctx context.Context, s *Session, b Broker, online *body.ConsumerConnection,
+	drained drainedQueues,
+) (most int64, _ error) {
+	pulls := online.ConsumeType == body.ConsumeActively
+	if g.topics = nil; !pulls {
+		g.pulled = nil
+	} else if len(g.pulled)+len(online.SubscriptionTable) == 0 {
+		g.searchPulls(ctx, s)
+	}
+	known := union(sortedKeys(online.SubscriptionTable), g.pulled)
+	for _, c := range online.ConnectionSet {
+		if _, ok := g.members[c.ClientID]; !ok { // it has read nothing, in case it leaves before it tells
+			g.members[c.ClientID] = broadcaster{whole: known}
+		}
+	}
+	if !pulls || len(online.SubscriptionTable) > 0 {
+		if queues, err := drained(ctx, known); err != nil || len(queues) == 0 {
+			return 0, err
+		}
+	}
+	topics, err := g.ask(ctx, s, b, online)
+	if err != nil {
+		return 0, err
+	}
+	queues, err := drained(ctx, topics)
+	for _, c := range online.ConnectionSet {
+		m := g.members[c.ClientID]
+		lag := m.lag(b, queues)
+		if pulls && len(m.held) == 0 && (lag > 0 || len(m.whole) == 0) {
+			return 0, g.untold(c.ClientID, errorf("it is still starting, or is a pull consumer that lists no queues"))
+		}
+		most = max(most, lag)
+	}
+	g.topics = slices.DeleteFunc(topics, func(topic string) bool {
+		return slices.ContainsFunc(queues, func(q Queue) bool { return q.Topic == topic && !g.reads(b, topic, q.ID) })
+	})
+	return most, err
+}
+
+// reads reports whether the lag of a known member includes a queue.
+func (g *broadcastGroup) reads(b Broker, topic string, id int32) bool {
+	for _, m := range g.members {
+		if slices.Contains(m.whole, topic) || m.held[body.MessageQueue{Topic: topic, BrokerName: b.Name, QueueID: id}] != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// unpulled returns what is left in a queue for which no member answers.
+func (g *broadcastGroup) unpulled(b Broker, q insight.PulledQueue) int64 {
+	if g.reads(b, q.Topic, q.ID) || !q.Begun && len(g.members) > 0 {
+		return 0
+	}
+	return q.Left
+}
+
+func (g *broadcastGroup) notePulled(queues []insight.PulledQueue) {
+	for _, q := range queues {
+		g.pulled = append(g.pulled, q.Topic)
+	}
+	g.pulled = union(g.pulled, nil)
+}
+
+// searchPulls asks all brokers what the group pulls, since clients also send heartbeats to brokers that they do not read.
+func (g *broadcastGroup) searchPulls(ctx context.Context, s *Session) {
+	cluster, req := s.fork(), Request(codec.ReqInspectGroup, &insight.GroupHeader{Group: g.name})
+	// Without an answer, the group is taken to read any topic.
+	views, _ := Gather(ctx, cluster, cluster.Readers, func(b Broker) (insight.Group, error) {
+		return decodeInsight[insight.Group](cluster.Call(ctx, b, req))
+	})
+	for _, v := range views {
+		g.notePulled(v.Value.Pulled)
+	}
+}
+
+// ask updates the connected members, and returns their topics.
+func (g *broadcastGroup) ask(ctx context.Context, s *Session, b Broker, online *body.ConsumerConnection,
+) (topics []string, err error) {
+	clients := online.ConnectionSet
 	reports, errs := make([]*body.ConsumerRunningInfo, len(clients)), make([]error, len(clients))
 	parallel(len(clients), func(i int) {
 		ctx, cancel := context.WithTimeout(ctx, commitDelay)
 		defer cancel()
-		h := &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: group, ClientID: clients[i].ClientID}
+		h := &codec.GetConsumerRunningInfoRequestHeader{ConsumerGroup: g.name, ClientID: clients[i].ClientID}
 		for again := true; again; again = errors.Is(errs[i], errEmptyReport) && Wait(ctx, lookInterval) {
 			reports[i], errs[i] = s.RunningInfo(ctx, b, h)
 		}
-		if errs[i] == nil && members.ConsumeType == body.ConsumeActively && len(reports[i].MQTable) == 0 &&
-			reportedLag(reports[i], b, queues) > 0 {
-			errs[i] = errorf("it is still starting, or is a pull consumer that lists no queues")
-		}
-		if errs[i] != nil {
-			errs[i] = errorf("client %s of group %s does not tell its offsets: %w", h.ClientID, group, errs[i])
-		}
 	})
-	p := broadcastProgress{topics: map[string]bool{}, reports: map[string]*body.ConsumerRunningInfo{}}
-	if err := cmp.Or(errs...); err != nil {
-		return p, err
-	}
 	for i, info := range reports {
-		p.reports[clients[i].ClientID], p.lag = info, max(p.lag, reportedLag(info, b, queues))
-		for _, topic := range reportedTopics(info) {
-			p.topics[topic] = slices.ContainsFunc(queues, func(q Queue) bool { return q.Topic == topic })
+		if errs[i] != nil {
+			err = cmp.Or(err, g.untold(clients[i].ClientID, errs[i]))
+			continue
 		}
-	}
-	maps.DeleteFunc(p.topics, func(_ string, counted bool) bool { return !counted })
-	return p, nil
-}
-
-// reportedTopics returns the topics to which a client subscribes. info may be nil.
-func reportedTopics(info *body.ConsumerRunningInfo) (topics []string) {
-	if info != nil {
+		m := broadcaster{held: info.MQTable}
 		for _, sub := range info.SubscriptionSet {
 			if sub != nil {
-				topics = append(topics, sub.Topic)
+				m.whole = append(m.whole, sub.Topic)
 			}
 		}
+		if len(m.held) == 0 {
+			m.whole = union(m.whole, g.pulled)
+		}
+		g.members[clients[i].ClientID], topics = m, union(topics, m.topics())
 	}
-	return topics
+	return topics, err
 }
 
-// reportedLag counts the messages in some queues of b that follow a client's offsets.
-func reportedLag(info *body.ConsumerRunningInfo, b Broker, queues []Queue) (lag int64) {
-	topics := reportedTopics(info)
-	for _, q := range queues {
-		if slices.Contains(topics, q.Topic) {
-			done := max(int64(q.MinOffset), 0)
-			if held := info.MQTable[body.MessageQueue{Topic: q.Topic, BrokerName: b.Name, QueueID: q.ID}]; held != nil {
-				done = max(done, held.CommitOffset)
-			}
-			lag += max(int64(q.MaxOffset)-done, 0)
+// lagOfAbsent returns that of the slowest member that has left, and the client ids of all such members that are behind.
+func (g *broadcastGroup) lagOfAbsent(ctx context.Context, b Broker, online *body.ConsumerConnection, drained drainedQueues,
+) (most int64, behind []string, _ error) {
+	if !broadcasts(online) {
+		if g.topics = nil; len(online.ConnectionSet) > 0 { // it has changed its model
+			clear(g.members)
 		}
 	}
-	return lag
+	absent := maps.Clone(g.members)
+	for _, c := range online.ConnectionSet {
+		delete(absent, c.ClientID)
+	}
+	if len(absent) == 0 {
+		return 0, nil, nil
+	}
+	var topics []string
+	for _, m := range absent {
+		topics = union(topics, m.topics())
+	}
+	queues, err := drained(ctx, topics)
+	for _, id := range sortedKeys(absent) {
+		if lag := absent[id].lag(b, queues); lag > 0 {
+			most, behind = max(most, lag), append(behind, id)
+		}
+	}
+	return most, behind, err
+}
+
+func broadcasts(online *body.ConsumerConnection) bool {
+	return len(online.ConnectionSet) > 0 && online.MessageModel == body.Broadcasting
 }

@@ -2,7 +2,7 @@ package ops
 
 import (
 	"context"
-	"maps"
+	"errors"
 	"slices"
 
 	"skylark/codec"
@@ -17,16 +17,7 @@ const (
 	kindBroadcastLeft    = "unread, broadcasting client offline"
 )
 
-// broadcastGroup is what a retirement has seen of a broadcasting group.
-type broadcastGroup struct {
-	// topics are those that its connected members read.
-	topics map[string]bool
-	// reports has the last answer of each client, also of those that have left.
-	reports map[string]*body.ConsumerRunningInfo
-}
-
-// unreadByBroadcast lists the lag of the groups that broadcast. A member that has disconnected still counts, since
-// clients take a while to return after a restart or a failover.
+// unreadByBroadcast lists the lag of the groups that keep their own offsets.
 func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []insight.GroupSummary) (remainders, error) {
 	members, errs := make([]body.ConsumerConnection, len(groups)), make([]error, len(groups))
 	parallel(len(groups), func(i int) {
@@ -37,90 +28,64 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 	var list remainders
 	run.awaited = nil
 	for i, g := range groups {
-		kind, clients := kindBroadcastLeft, members[i].ConnectionSet
-		seen := broadcastGroup{reports: run.broadcasts[g.Name].reports}
-		switch {
-		case errs[i] != nil:
+		if errs[i] != nil {
 			return nil, errs[i]
-		case len(clients) == 0:
-			kind = kindBroadcastOffline
-		case members[i].MessageModel != body.Broadcasting:
-			seen.reports = nil
-		case !slices.Contains(run.silent, g.Name):
-			seen.enroll(&members[i])
-			run.broadcasts[g.Name] = seen
-			p, err := run.progressOf(ctx, l, g.Name, &members[i])
-			if err != nil {
-				return nil, err
-			}
-			seen.topics = p.topics
-			maps.Copy(seen.reports, p.reports)
-			list.add(kindBroadcast, g.Name, p.lag)
 		}
-		run.broadcasts[g.Name] = seen
-		lag, err := run.lagOfAbsent(ctx, l, g.Name, &members[i])
+		seen, kind := run.broadcasts.get(g.Name), kindBroadcastLeft
+		if len(members[i].ConnectionSet) == 0 {
+			kind = kindBroadcastOffline
+		}
+		seen.notePulled(g.Pulled)
+		lag, err := run.lagOfConnected(ctx, l, seen, &members[i])
 		if err != nil {
 			return nil, err
 		}
-		list.add(kind, g.Name, lag)
+		list.add(kindBroadcast, g.Name, lag)
+		lag, behind, err := seen.lagOfAbsent(ctx, l.master, &members[i], l.filledQueues)
+		if err != nil {
+			return nil, err
+		}
+		if list.add(kind, g.Name, lag); !run.abandons(g.Name) {
+			run.awaited = append(run.awaited, behind...)
+		}
+		list.add("not pulled", g.Name, seen.lagByPulls(l.master, g))
+		if g.Members > 0 && !broadcasts(&members[i]) { // a broadcaster's pull says nothing of the other members
+			seen.topics = seen.pulled
+		}
 	}
 	return list, nil
 }
 
-// enroll takes new members to have read nothing, in case they leave before they have told their offsets.
-func (g *broadcastGroup) enroll(members *body.ConsumerConnection) {
-	if g.reports == nil {
-		g.reports = map[string]*body.ConsumerRunningInfo{}
-	}
-	blank := &body.ConsumerRunningInfo{SubscriptionSet: slices.Collect(maps.Values(members.SubscriptionTable))}
-	for _, c := range members.ConnectionSet {
-		if g.reports[c.ClientID] == nil {
-			g.reports[c.ClientID] = blank
+// lagByPulls counts the messages that only the group's pulls show to be unread.
+func (g *broadcastGroup) lagByPulls(b Broker, now insight.GroupSummary) (lag int64) {
+	for _, q := range now.Pulled {
+		if key := (body.MessageQueue{Topic: q.Topic, QueueID: q.ID}); q.Begun || !g.lastPulls[key].Begun {
+			g.lastPulls[key] = q
 		}
 	}
+	for _, q := range g.lastPulls {
+		if !slices.Contains(now.Topics, q.Topic) { // else it has begun to commit
+			lag += g.unpulled(b, q)
+		}
+	}
+	return lag
 }
 
-// lagOfAbsent returns that of the slowest member that has left, from its last offsets to the queues' present ends.
-func (run *retiring) lagOfAbsent(ctx context.Context, l *look, group string, members *body.ConsumerConnection,
-) (most int64, _ error) {
-	absent := maps.Clone(run.broadcasts[group].reports)
-	for _, c := range members.ConnectionSet {
-		delete(absent, c.ClientID)
-	}
-	if len(absent) == 0 {
+// lagOfConnected accepts that the members of an abandoned group tell nothing.
+func (run *retiring) lagOfConnected(ctx context.Context, l *look, g *broadcastGroup, online *body.ConsumerConnection,
+) (int64, error) {
+	if !broadcasts(online) || slices.Contains(run.silent, g.name) {
 		return 0, nil
 	}
-	var topics []string
-	for _, info := range absent {
-		topics = append(topics, reportedTopics(info)...)
+	lag, err := g.lagOfConnected(ctx, l.Session, l.master, online, l.filledQueues)
+	if _, untold := errors.AsType[untoldError](err); !untold {
+		return lag, err
+	} else if !run.abandons(g.name) {
+		return 0, errorf("the unread messages of %s cannot be counted; --abandon %s gives them up: %w", g.name, g.name, err)
 	}
-	slices.Sort(topics)
-	queues, err := l.filledQueues(ctx, slices.Compact(topics))
-	for _, id := range sortedKeys(absent) {
-		lag := reportedLag(absent[id], l.master, queues)
-		if most = max(most, lag); lag > 0 && !run.abandons(group) {
-			run.awaited = append(run.awaited, id)
-		}
-	}
-	return most, err
-}
-
-// progressOf asks the members of a broadcasting group, unless the broker has no messages for them.
-func (run *retiring) progressOf(ctx context.Context, l *look, group string, members *body.ConsumerConnection,
-) (p broadcastProgress, _ error) {
-	queues, err := l.filledQueues(ctx, sortedKeys(members.SubscriptionTable))
-	if err != nil || len(queues) == 0 {
-		return p, err
-	}
-	if p, err = l.askBroadcasters(ctx, l.master, group, members, queues); err != nil {
-		if !run.abandons(group) {
-			return p, errorf("the unread messages of %s cannot be counted; --abandon %s gives them up: %w",
-				group, group, err)
-		}
-		run.silent = append(run.silent, group)
-		run.s.warnf("the abandoned messages of %s cannot be counted: %v", group, err)
-	}
-	return p, nil
+	run.silent = append(run.silent, g.name)
+	run.s.warnf("the abandoned messages of %s cannot be counted: %v", g.name, err)
+	return 0, nil
 }
 
 // filledQueues returns the master's queues of some topics that have messages and are offered to broadcasters.

@@ -32,7 +32,7 @@ type retiring struct {
 	java   bool
 	others []*holdings
 	// broadcasts has the last answers of the broadcasting groups.
-	broadcasts map[string]broadcastGroup
+	broadcasts broadcastGroups
 	// awaited are the broadcasting clients that have left and are behind.
 	awaited []string
 	// silent are abandoned groups that did not tell their offsets. Asking again could cost a timeout each time.
@@ -66,7 +66,7 @@ func (s *Session) RetireBroker(ctx context.Context, a *RetireArgs) (*Plan, error
 		return nil, err
 	}
 	run := &retiring{s: s, RetireArgs: a, plan: &Plan{}, grace: grace, patience: patience, java: state == nil,
-		broadcasts: map[string]broadcastGroup{}}
+		broadcasts: broadcastGroups{}}
 	if a.Undo {
 		if settings, err := s.BrokerSettings(ctx, replicas[0]); err == nil && !run.java && !permitsSends(settings) {
 			s.warnf("%s gets no sends until its %s is 6", a.Name, keyPermission)

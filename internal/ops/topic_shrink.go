@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ type shrink struct {
 	s             *Session
 	broker        Broker
 	before, after codec.CreateTopicRequestHeader
+	broadcasts    broadcastGroups
 }
 
 // unread is what the groups have left in the queues that go.
@@ -53,25 +55,15 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 }
 
 func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
-	groups, err := sh.s.GroupsOf(ctx, Only(sh.broker), sh.after.Topic)
-	if err != nil {
+	groups, err := sh.readers(ctx)
+	queues, unknown := sh.filledQueues(ctx)
+	if err = cmp.Or(err, unknown); err != nil {
 		return u, err
 	}
-	for _, name := range groups {
-		g, err := sh.s.inspect(ctx, sh.broker, &insight.GroupHeader{Group: name})
-		if KindOf(err) == NotFound {
-			continue
-		} else if err != nil {
-			return u, err
-		}
-		lag, err := sh.unreadByBroadcast(ctx, name)
+	for _, name := range union(groups, sortedKeys(sh.broadcasts)) {
+		lag, err := sh.lagOf(ctx, name, queues)
 		if err != nil {
 			return u, err
-		}
-		for _, q := range g.Queues {
-			if q.Topic == sh.after.Topic && q.ID >= sh.after.ReadQueueNums {
-				lag += q.Lag
-			}
 		}
 		if lag > 0 {
 			u.messages, u.byGroup = u.messages+lag, append(u.byGroup, fmt.Sprintf("%s: %d", name, lag))
@@ -80,24 +72,84 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 	return u, nil
 }
 
-// unreadByBroadcast returns the largest lag among the members of a group that broadcasts. Only they know their offsets.
-func (sh *shrink) unreadByBroadcast(ctx context.Context, group string) (int64, error) {
-	members, err := sh.s.Connections(ctx, sh.broker, group)
-	if err != nil || members.MessageModel != body.Broadcasting || members.SubscriptionTable[sh.after.Topic] == nil {
+// readers returns the groups that may read the topic.
+func (sh *shrink) readers(ctx context.Context) ([]string, error) {
+	req := Request(codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: sh.after.Topic})
+	req.Set(insight.WithReaders, "true")
+	resp, err := sh.s.Call(ctx, sh.broker, req)
+	if err == nil && resp.Get(insight.HiddenReaders) != "" {
+		sh.s.warnf("some broadcasting groups pick their own queues, and this user may not ask them whether they read %s",
+			sh.after.Topic)
+	}
+	list, err := Decode[body.GroupList](resp, err)
+	return slices.DeleteFunc(list.GroupList, insight.IsOwnGroup), err
+}
+
+func (sh *shrink) removes(topic string, id int32) bool {
+	return topic == sh.after.Topic && id >= sh.after.ReadQueueNums
+}
+
+// lagOf goes by a group's offsets, by what its members tell, or else by its last pulls.
+func (sh *shrink) lagOf(ctx context.Context, group string, queues []Queue) (int64, error) {
+	g, err := sh.s.inspect(ctx, sh.broker, &insight.GroupHeader{Group: group})
+	if KindOf(err) == NotFound {
+		return 0, nil
+	} else if err != nil {
 		return 0, err
 	}
+	seen := sh.broadcasts.get(group)
+	seen.notePulled(g.Pulled)
+	lag, err := sh.lagOfBroadcasters(ctx, seen, queues)
+	for _, q := range g.Queues {
+		if sh.removes(q.Topic, q.ID) {
+			lag += q.Lag
+		}
+	}
+	for _, q := range g.Pulled {
+		if sh.removes(q.Topic, q.ID) {
+			lag += seen.unpulled(sh.broker, q)
+		}
+	}
+	return lag, err
+}
+
+func (sh *shrink) lagOfBroadcasters(ctx context.Context, g *broadcastGroup, queues []Queue) (lag int64, _ error) {
+	drained := func(_ context.Context, topics []string) ([]Queue, error) {
+		if !slices.Contains(topics, sh.after.Topic) {
+			return nil, nil
+		}
+		return queues, nil
+	}
+	online, err := sh.s.Connections(ctx, sh.broker, g.name)
+	if err == nil && broadcasts(&online) {
+		lag, err = g.lagOfConnected(ctx, sh.s, sh.broker, &online, drained)
+	}
+	if len(queues) == 0 { // the members were noted only in case a message still arrives
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	absent, behind, err := g.lagOfAbsent(ctx, sh.broker, &online, drained)
+	if len(behind) > 0 {
+		sh.s.warnf("the broadcasting clients %s have left with unread messages; a new run forgets them", someOf(behind))
+	}
+	return max(lag, absent), err
+}
+
+// filledQueues returns the queues that go and have messages.
+func (sh *shrink) filledQueues(ctx context.Context) (queues []Queue, _ error) {
 	ends, err := sh.ends(ctx)
 	firsts, unknown := sh.bounds(ctx, codec.ReqGetMinOffset)
-	if err = errors.Join(err, unknown); err != nil {
-		return 0, err
+	if err = cmp.Or(err, unknown); err != nil {
+		return nil, err
 	}
-	queues := make([]Queue, len(ends))
 	for i, end := range ends {
-		queues[i] = Queue{Topic: sh.after.Topic, ID: sh.after.ReadQueueNums + int32(i),
-			MinOffset: codec.QueueOffset(firsts[i]), MaxOffset: codec.QueueOffset(end)}
+		if end > max(firsts[i], 0) {
+			queues = append(queues, Queue{Topic: sh.after.Topic, ID: sh.after.ReadQueueNums + int32(i),
+				MinOffset: codec.QueueOffset(firsts[i]), MaxOffset: codec.QueueOffset(end)})
+		}
 	}
-	p, err := sh.s.askBroadcasters(ctx, sh.broker, group, &members, queues)
-	return p.lag, err
+	return queues, nil
 }
 
 func (sh *shrink) ends(ctx context.Context) ([]int64, error) {

@@ -252,8 +252,11 @@ func (q *Pull) storeOffset(at codec.QueueOffset) {
 }
 
 func (q *Pull) notePull() {
-	q.svc.o.Offsets.NotePull(q.group.Name, q.topic.Name, q.Header.QueueID,
-		offset.Pull{Next: q.res.NextOffset, Conn: q.Conn.ID(), Filter: &q.sub.Data})
+	p := offset.Pull{Next: q.res.NextOffset, Filter: &q.sub.Data}
+	if !q.Mirror { // it is no consumer, whichever group it names
+		p.Conn = q.Conn.ID()
+	}
+	q.svc.o.Offsets.NotePullFrom(q.group.Name, q.topic.Name, q.Header.QueueID, q.Header.QueueOffset, p)
 }
 
 // filter returns the message filter for the subscription.

@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"encoding/json"
+	"slices"
 
 	"skylark/broker/internal/cluster"
 	"skylark/broker/internal/manage"
@@ -13,6 +14,7 @@ import (
 	"skylark/codec/body"
 	"skylark/codec/fastjson"
 	"skylark/internal/shared/insight"
+	"skylark/internal/shared/reqtable"
 	"skylark/internal/shared/tablesync"
 	"skylark/internal/tablelog"
 	"skylark/reactor/rpc"
@@ -27,6 +29,7 @@ type topicProcessor struct {
 	node    *cluster.Node
 	statics *statictopic.Manager
 	mirrors *mirror.Service
+	guard   guard
 }
 
 // topicConfig is the topic of a request, without attributes.
@@ -103,8 +106,20 @@ func (p *topicProcessor) stats(_ *rpc.Request, h *codec.TopicRequestHeader) resp
 	return jsonResult(p.manage.TopicStats(h.Topic))
 }
 
-func (p *topicProcessor) groups(_ *rpc.Request, h *codec.TopicRequestHeader) response {
-	return jsonBody(&body.GroupList{GroupList: p.manage.GroupsOf(h.Topic)})
+func (p *topicProcessor) groups(r *rpc.Request, h *codec.TopicRequestHeader) response {
+	groups := p.manage.GroupsOf(h.Topic)
+	if r.Cmd.Lookup(insight.WithReaders) == nil {
+		return jsonBody(&body.GroupList{GroupList: groups})
+	}
+	pulling, unsubscribed := p.manage.PossibleReadersOf(h.Topic)
+	caller := p.guard.caller(r) // its right to the topic does not reveal groups that may have nothing to do with it
+	shown := slices.DeleteFunc(unsubscribed, func(g string) bool { return caller.Group(g, reqtable.Get) != nil })
+	groups = slices.Compact(slices.Sorted(slices.Values(slices.Concat(groups, pulling, shown))))
+	resp := jsonBody(&body.GroupList{GroupList: groups})
+	if len(shown) < len(unsubscribed) {
+		return resp.with(insight.HiddenReaders, "true")
+	}
+	return resp
 }
 
 func (p *topicProcessor) system(*rpc.Request) response {

@@ -11,9 +11,12 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/ops"
+	"skylark/internal/shared/insight"
 )
 
 const retireSoon = "name=broker-a grace=0s wait=5s "
+
+const shrinkToOne = "topic=T brokers=broker-a queues=1"
 
 // broadcaster is a member of the group "all". It reports its offset in queue 1 of T at broker-a.
 type broadcaster struct {
@@ -186,14 +189,131 @@ func TestRetireWaitsForABroadcasterThatHasLeft(t *testing.T) {
 
 func TestShrinkWaitsForBroadcasters(t *testing.T) {
 	threeMessages(t, func(f *fleet) {
-		const shrink = "topic=T brokers=broker-a queues=1"
 		c := f.broadcaster("c", body.ConsumePassively)
 		c.offset.Store(1)
-		f.fails("topic update", shrink, "(all: 2)")
+		f.fails("topic update", shrinkToOne, "(all: 2)")
 		c.refuses.Store(true)
-		f.fails("topic update", shrink, "--no-drain", "does not tell its offsets")
+		f.fails("topic update", shrinkToOne, "--no-drain", "does not tell its offsets")
 		c.refuses.Store(false)
 		c.offset.Store(3)
-		f.must("topic update", shrink)
+		f.must("topic update", shrinkToOne)
+	})
+}
+
+// picker is a member of the group "all" that subscribes to nothing. It reports held, as Java 5 does after assign.
+func (f *fleet) picker(model body.MessageModel, held map[body.MessageQueue]*body.ProcessQueueInfo) *Peer {
+	p, data := f.a.Dial(), Consumer(f, "all", 1)
+	data.MessageModel, data.ConsumeType = model, body.ConsumeActively
+	p.Serve = func(req *codec.Command) *codec.Command {
+		resp := codec.NewResponse(req, codec.RespSuccess, "")
+		resp.Body, _ = body.Encode(&body.ConsumerRunningInfo{MQTable: held})
+		return resp
+	}
+	p.Beat("picker", data)
+	return p
+}
+
+func pullOne(p *Peer, topic string, at codec.QueueOffset) {
+	p.Pulled(p.Do(PullWith("all", topic, 1, at, func(h *codec.PullMessageHeader) { h.MaxMsgNums = 1 })))
+}
+
+func TestNoQueueIsTakenFromAConsumerThatPicksItsOwn(t *testing.T) {
+	assign := func(id int32, at int64) func(*fleet) {
+		return func(f *fleet) {
+			f.picker(body.Broadcasting, map[body.MessageQueue]*body.ProcessQueueInfo{
+				{Topic: "T", BrokerName: "broker-a", QueueID: id}: {CommitOffset: at}})
+		}
+	}
+	check := func(name, refusal string, consume func(*fleet)) {
+		for command, args := range map[string]string{"broker retire": retireSoon, "topic update": shrinkToOne} {
+			t.Run(name+", "+command, func(t *testing.T) {
+				threeMessages(t, func(f *fleet) {
+					f.a.Commit("g", "T", 1, 3)
+					Elapse(time.Second)
+					if consume(f); refusal == "" {
+						f.must(command, args)
+					} else {
+						f.fails(command, args, "all", refusal)
+					}
+				})
+			})
+		}
+	}
+	const untold, two = "client picker of group all does not tell its offsets", ": 2)"
+	check("assigned and behind", two, assign(1, 1))
+	check("assigned and done", "", assign(1, 3))
+	check("assigned to another queue", "", assign(0, 0))
+	check("lists no queues", untold, func(f *fleet) { pullOne(f.picker(body.Broadcasting, nil), "T", 0) })
+	check("has not pulled since a restart", untold, func(f *fleet) { f.picker(body.Broadcasting, nil) })
+	check("pulls another topic at another broker", "", func(f *fleet) {
+		f.b.CreateTopic("U", 2, 6)
+		f.picker(body.Broadcasting, nil)
+		pullOne(f.b.Dial(), "U", 0)
+	})
+	check("before its first heartbeat", two, func(f *fleet) { pullOne(f.a.Dial(), "T", 1) })
+	check("never commits", two, func(f *fleet) { pullOne(f.picker(body.Clustering, nil), "T", 1) })
+	check("never commits, and is done", "", func(f *fleet) { pullOne(f.picker(body.Clustering, nil), "T", 3) })
+	check("may have lost the last answer", ": 1)", func(f *fleet) { pullOne(f.picker(body.Clustering, nil), "T", 2) })
+	check("is still in another queue", ": 3)", func(f *fleet) { f.a.Do(PullRequest("all", "T", 0, 0, 0)) })
+	check("beside a known member", two, func(f *fleet) { assign(0, 0)(f); pullOne(f.a.Dial(), "T", 1) })
+	check("subscribes only to another topic", two, func(f *fleet) {
+		p, data := f.a.Dial(), Consumer(f, "all", 1, "U *")
+		data.ConsumeType = body.ConsumeActively
+		p.Beat("picker", data)
+		f.a.Commit("all", "T", 1, 1)
+		pullOne(p, "T", 3)
+	})
+	check("a mirror", "", func(f *fleet) {
+		req := PullWith("all", "T", 1, 0, func(h *codec.PullMessageHeader) { h.MaxMsgNums = 1 })
+		req.Set(insight.FromMirror, "true")
+		require.Zero(f, f.a.Do(req).Code)
+	})
+}
+
+func TestShrinkWaitsForABroadcasterThatHasLeft(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		c := f.broadcaster("c", body.ConsumePassively)
+		c.offset.Store(1)
+		p, err := f.plan("topic update", shrinkToOne)
+		require.NoError(f, err)
+		c.Conn.Close()
+		Elapse(time.Second)
+		require.ErrorContains(f, p.Run(f.Context(), nil), "(all: 2)")
+	})
+}
+
+func TestRetireKeepsAQueueThatNoMemberHasPicked(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		f.picker(body.Broadcasting, map[body.MessageQueue]*body.ProcessQueueInfo{{Topic: "T", BrokerName: "broker-b"}: {}})
+		f.fails("broker retire", retireSoon, "T (read by no group: 3)")
+	})
+}
+
+func TestRetireRemembersPullsAcrossARestart(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		Elapse(time.Second)
+		pullOne(f.picker(body.Clustering, nil), "T", 1)
+		p, err := f.plan("broker retire", retireSoon)
+		require.NoError(f, err)
+		f.a = f.a.Restart()
+		Elapse(time.Second)
+		var reason string
+		p.Waiting = func(text string) {
+			reason = text
+			pullOne(f.picker(body.Clustering, nil), "T", 3)
+		}
+		require.NoError(f, p.Run(f.Context(), nil))
+		require.Contains(f, reason, "all (not pulled: 2)")
+	})
+}
+
+func TestReadersOfATopicLeaveOutGroupsThatTheUserMayNotSee(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		f.picker(body.Broadcasting, nil)
+		req := ops.Request(codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: "T"})
+		req.Set(insight.WithReaders, "true")
+		resp := f.a.AddUser("tenant", "Topic:T Get").Do(req)
+		require.JSONEq(f, `{"groupList":[]}`, string(resp.Body))
+		require.Equal(f, "true", resp.Get(insight.HiddenReaders))
 	})
 }

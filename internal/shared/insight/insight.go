@@ -16,6 +16,8 @@ type GroupSummary struct {
 	LagMillis   int64    `json:"lagMillis,omitempty"`
 	Rate        float64  `json:"rate,omitempty"`
 	DeadLetters int64    `json:"deadLetters,omitempty"`
+	// Pulled is Group.Pulled.
+	Pulled []PulledQueue `json:"pulled,omitempty"`
 }
 
 // IsOwnGroup reports whether a group belongs to the servers or their tools.
@@ -35,6 +37,8 @@ type GroupHeader struct {
 type Group struct {
 	Config *body.SubscriptionGroupConfig `json:"config"` // nil if only offsets are left
 	Queues []Queue                       `json:"queues"`
+	// Pulled are the queues of the other topics that the group has pulled since the broker started.
+	Pulled []PulledQueue `json:"pulled,omitempty"`
 	// Subscriptions are by topic. An offline group keeps those of its last pulls until the broker restarts.
 	Subscriptions map[string]Subscription `json:"subscriptions"`
 	// Differing are two members that subscribe differently, each with its subscriptions.
@@ -51,6 +55,19 @@ type Group struct {
 	Held    int64 `json:"held,omitempty"`
 	Waiting bool  `json:"waiting,omitempty"`
 }
+
+// PulledQueue counts the messages of a queue that follow a group's commit, or else the offset of its last pull.
+type PulledQueue struct {
+	Topic string `json:"topic"`
+	ID    int32  `json:"id"`
+	Left  int64  `json:"left"`
+	// Begun is false if the group has only pulled other queues of the topic.
+	Begun bool `json:"begun,omitempty"`
+}
+
+// WithReaders is a field of QUERY_TOPIC_CONSUME_BY_WHO. It asks also for the groups that may read the topic without
+// subscribing or committing. The response has the field HiddenReaders if the caller may not see some of them.
+const WithReaders, HiddenReaders = "skylarkWithReaders", "skylarkHiddenReaders"
 
 // Subscription is a filter expression with its type, TAG or SQL92.
 type Subscription struct {

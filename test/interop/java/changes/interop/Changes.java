@@ -4,6 +4,7 @@ import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.*;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
 import org.apache.rocketmq.remoting.RPCHook;
 import org.apache.rocketmq.remoting.protocol.RemotingCommand;
@@ -45,6 +46,7 @@ public final class Changes {
                 Map.of(
                         "visitor", Changes::visitor,
                         "deploy", Changes::deploy,
+                        "assign", Changes::assignedQueue,
                         "late", Changes::lateTopic,
                         "resize", Changes::resize,
                         "again", Changes::topicMadeAgain,
@@ -90,6 +92,31 @@ public final class Changes {
         send("meanwhile", 2, 0);
         start("A");
         await();
+    }
+
+    /** A member that subscribes to nothing keeps its queue until it has consumed it. */
+    private void assignedQueue() throws Exception {
+        admin("topic create NAME -q 2");
+        var c = new DefaultLitePullConsumer(name);
+        c.setMessageModel(Enum.valueOf(c.getMessageModel().getDeclaringClass(), "BROADCASTING"));
+        c.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        configure(c, "A");
+        c.setHeartbeatBrokerInterval(REFRESH_MILLIS);
+        c.start();
+        c.assign(c.fetchMessageQueues(name));
+        send("unread", 2, 0);
+        awaitOutput("group list", name + " +1 ");
+        boolean tells = !System.getenv("CLIENT_VERSION").startsWith("4");
+        String plan = admin("topic update NAME -q 1 --dry-run", tells ? 0 : 1);
+        if (!plan.contains(tells ? "first drains 3 unread" : "does not tell its offsets")) throw new AssertionError(plan);
+        Runnable loop =
+                () -> {
+                    while (c.isRunning()) note(c.poll(200));
+                };
+        new Thread(loop).start();
+        if (tells) admin("topic update NAME -q 1 -y");
+        await();
+        c.shutdown();
     }
 
     private void lateTopic() throws Exception {
@@ -256,11 +283,15 @@ public final class Changes {
     }
 
     private String admin(String line) throws Exception {
+        return admin(line, 0);
+    }
+
+    private String admin(String line, int status) throws Exception {
         var command = new ArrayList<>(List.of(System.getenv("SKYLARK"), "admin", "--timeout", "1m"));
         command.addAll(List.of(line.replace("NAME", name).split(" ")));
         var process = new ProcessBuilder(command).redirectErrorStream(true).start();
         String out = new String(process.getInputStream().readAllBytes());
-        if (process.waitFor() != 0) throw new AssertionError(line + ": " + out);
+        if (process.waitFor() != status) throw new AssertionError(line + ": " + out);
         return out;
     }
 }
