@@ -1,7 +1,6 @@
 package group
 
 import (
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/nearest"
 	"skylark/internal/rate"
+	"skylark/internal/wording"
 )
 
 // The attributes of a group.
@@ -30,7 +30,7 @@ const (
 func oneOf(values ...string) func(string) error {
 	return func(value string) error {
 		if !slices.Contains(values, value) {
-			return fmt.Errorf("want one of %v", values)
+			return wording.Errorf("want one of %v", values)
 		}
 		return nil
 	}
@@ -39,7 +39,7 @@ func oneOf(values ...string) func(string) error {
 func within(least, most int64) func(string) error {
 	return func(value string) error {
 		if n, err := strconv.ParseInt(value, 10, 64); err != nil || n < least || n > most {
-			return fmt.Errorf("want a number from %d to %d", least, most)
+			return wording.Errorf("want a number from %d to %d", least, most)
 		}
 		return nil
 	}
@@ -62,11 +62,11 @@ func checkAttributes(changes map[string]string) error {
 		key := strings.TrimLeft(signed, "+-")
 		check := attributeChecks[key]
 		if check == nil {
-			hint := nearest.Hint(key, slices.Sorted(maps.Keys(attributeChecks)))
-			return fmt.Errorf("%w: unsupported key: %s%s", ErrInvalid, key, hint)
+			hint := nearest.HintText(key, slices.Sorted(maps.Keys(attributeChecks)))
+			return wording.Wrapf(ErrInvalid, "unsupported key: %s%s", key, hint)
 		}
 		if err := check(value); err != nil && signed[0] != '-' {
-			return fmt.Errorf("%w: attribute %s is %q: %v", ErrInvalid, key, value, err)
+			return wording.Wrapf(ErrInvalid, "attribute %s is %q: %v", key, value, err)
 		}
 	}
 	return nil

@@ -20,6 +20,7 @@ import (
 	"skylark/internal/rate"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
+	"skylark/internal/wording"
 )
 
 // Errors of the manager.
@@ -116,10 +117,10 @@ func (m *Manager) SetLimit(groups int) {
 func (m *Manager) checkLimit(n int, automatic bool) error {
 	switch after := m.groups.Len() + n; {
 	case m.limit > 0 && n > 0 && after-len(systemGroups) > m.limit:
-		return fmt.Errorf("%w: the broker would have %d groups, and maxGroupNum is %d", ErrTooMany, after-len(systemGroups),
+		return wording.Wrapf(ErrTooMany, "the broker would have %d groups, and maxGroupNum is %d", after-len(systemGroups),
 			m.limit)
 	case m.limit == 0 && automatic && after > MaxAutoGroups:
-		return fmt.Errorf("%w: there are %d, none is made automatically", ErrTooMany, m.groups.Len())
+		return wording.Wrapf(ErrTooMany, "there are %d, none is made automatically", m.groups.Len())
 	}
 	return nil
 }
@@ -251,11 +252,11 @@ func Check(c *body.SubscriptionGroupConfig) error {
 		return err
 	}
 	if c.RetryQueueNums > MaxRetryQueueNums {
-		return fmt.Errorf("%w: retryQueueNums %d of group %s, at most %d", ErrInvalid, c.RetryQueueNums,
+		return wording.Wrapf(ErrInvalid, "retryQueueNums %d of group %s, at most %d", c.RetryQueueNums,
 			c.GroupName, MaxRetryQueueNums)
 	}
 	if n := len(tablelog.JSON(c)); n > maxConfigBytes {
-		return fmt.Errorf("%w: the settings of group %s take %d bytes, at most %d", ErrInvalid, c.GroupName, n, maxConfigBytes)
+		return wording.Wrapf(ErrInvalid, "the settings of group %s take %d bytes, at most %d", c.GroupName, n, maxConfigBytes)
 	}
 	return checkAttributes(c.Attributes)
 }

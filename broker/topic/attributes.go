@@ -1,7 +1,6 @@
 package topic
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"skylark/internal/rate"
 	"skylark/internal/shared/msgtrace"
 	"skylark/internal/textenc"
+	"skylark/internal/wording"
 )
 
 // attribute tells which values an attribute may have (Java TopicAttributes).
@@ -50,10 +50,10 @@ func (m *Manager) AlterAttributes(t *Topic, change string) (map[string]string, e
 	for _, part := range textenc.SplitList(change, ",") {
 		key, value, hasValue := strings.Cut(part, "=")
 		if plus := strings.HasPrefix(key, "+"); plus != hasValue || !plus && !strings.HasPrefix(key, "-") {
-			return nil, fmt.Errorf("%w: attribute %q is neither +key=value nor -key", ErrInvalid, part)
+			return nil, wording.Wrapf(ErrInvalid, "attribute %q is neither +key=value nor -key", part)
 		}
 		if _, twice := changes[key]; twice {
-			return nil, fmt.Errorf("%w: key duplication: %s", ErrInvalid, key)
+			return nil, wording.Wrapf(ErrInvalid, "key duplication: %s", key)
 		}
 		changes[key] = value
 	}
@@ -77,11 +77,11 @@ func (m *Manager) MergeAttributes(t *Topic, change map[string]string) (map[strin
 	seen := map[string]bool{}
 	for _, signed := range slices.Sorted(maps.Keys(change)) {
 		if len(signed) < 2 || signed[0] != '+' && signed[0] != '-' {
-			return nil, fmt.Errorf("%w: wrong format key: %q", ErrInvalid, signed)
+			return nil, wording.Wrapf(ErrInvalid, "wrong format key: %q", signed)
 		}
 		sign, key := signed[0], signed[1:]
 		if seen[key] {
-			return nil, fmt.Errorf("%w: alter duplication key. key: %s", ErrInvalid, key)
+			return nil, wording.Wrapf(ErrInvalid, "alter duplication key. key: %s", key)
 		}
 		seen[key] = true
 		if err := m.checkAttribute(t, sign, key, change[signed]); err != nil {
@@ -98,39 +98,39 @@ func (m *Manager) MergeAttributes(t *Topic, change map[string]string) (map[strin
 
 func (m *Manager) checkAttribute(t *Topic, sign byte, key, value string) error {
 	if len(value) > maxAttributeBytes {
-		return fmt.Errorf("%w: attribute %.40s has %d bytes, at most %d", ErrInvalid, key, len(value), maxAttributeBytes)
+		return wording.Wrapf(ErrInvalid, "attribute %.40s has %d bytes, at most %d", key, len(value), maxAttributeBytes)
 	}
 	if key == attributeReserveTime && sign == '+' {
 		return checkReserveTime(value)
 	}
 	a, ok := attributes[key]
 	if !ok {
-		return fmt.Errorf("%w: unsupported key: %s%s", ErrInvalid, key, nearest.Hint(key, slices.Sorted(maps.Keys(attributes))))
+		return wording.Wrapf(ErrInvalid, "unsupported key: %s%s", key, nearest.HintText(key, slices.Sorted(maps.Keys(attributes))))
 	}
 	if t == nil && sign == '-' {
-		return fmt.Errorf("%w: only add attribute is supported while creating topic. key: %s", ErrInvalid, key)
+		return wording.Wrapf(ErrInvalid, "only add attribute is supported while creating topic. key: %s", key)
 	}
 	has := false
 	if t != nil {
 		var was string
 		was, has = t.Config.Attributes[key]
 		if a.fixed && (sign == '-' || was != value) {
-			return fmt.Errorf("%w: attempt to update an unchangeable attribute. key: %s", ErrInvalid, key)
+			return wording.Wrapf(ErrInvalid, "attempt to update an unchangeable attribute. key: %s", key)
 		}
 	}
 	switch {
 	case sign == '-' && !has:
-		return fmt.Errorf("%w: attempt to delete a nonexistent key: %s", ErrInvalid, key)
+		return wording.Wrapf(ErrInvalid, "attempt to delete a nonexistent key: %s", key)
 	case sign == '+' && key == attributeLiteExpiry:
 		return checkLiteExpiry(value)
 	case sign == '+' && key == rate.SendRate:
 		if _, err := rate.Parse(key, value); err != nil {
-			return fmt.Errorf("%w: attribute %s is %q: %v", ErrInvalid, key, value, err)
+			return wording.Wrapf(ErrInvalid, "attribute %s is %q: %v", key, value, err)
 		}
 	case sign == '+' && !slices.Contains(a.values, value):
-		return fmt.Errorf("%w: value of attribute %s is not in set %v: %s", ErrInvalid, key, a.values, value)
+		return wording.Wrapf(ErrInvalid, "value of attribute %s is not in set %v: %s", key, a.values, value)
 	case sign == '+' && key == attributeMessageType && value == messageTypeMixed && !m.live.Load().MixedMessageType:
-		return fmt.Errorf("%w: MIXED message type is not supported.", ErrInvalid)
+		return wording.Wrapf(ErrInvalid, "MIXED message type is not supported.")
 	}
 	return nil
 }
@@ -152,7 +152,7 @@ const maxReserveHours = 876_000
 
 func checkReserveTime(value string) error {
 	if hours, err := strconv.ParseInt(value, 10, 64); err != nil || hours < -1 || hours > maxReserveHours {
-		return fmt.Errorf("%w: %s is %q; want hours from 1 to %d, or -1 for the broker's default", ErrInvalid,
+		return wording.Wrapf(ErrInvalid, "%s is %q; want hours from 1 to %d, or -1 for the broker's default",
 			attributeReserveTime, value, maxReserveHours)
 	}
 	return nil

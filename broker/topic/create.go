@@ -9,6 +9,7 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/lightname"
+	"skylark/internal/wording"
 )
 
 // CreateRequest is a send to a topic that does not exist.
@@ -26,7 +27,7 @@ func (m *Manager) CreateInSend(r CreateRequest) (*Topic, error) {
 		return nil, err
 	}
 	if codec.IsSendForbidden(r.Topic) {
-		return nil, fmt.Errorf("%w: %s", ErrSystem, r.Topic)
+		return nil, wording.Wrapf(ErrSystem, "%s", r.Topic)
 	}
 	return m.create(r.Topic, func() (body.TopicConfig, error) {
 		template := m.Get(r.DefaultTopic)
@@ -124,10 +125,10 @@ func (m *Manager) CreatePopRetry(name string) (*Topic, error) {
 	}
 	return m.create(name, func() (body.TopicConfig, error) {
 		if len(name) > codec.MaxRetryTopicLength {
-			return body.TopicConfig{}, fmt.Errorf("%w: %d bytes, at most %d", ErrInvalid, len(name), codec.MaxRetryTopicLength)
+			return body.TopicConfig{}, wording.Wrapf(ErrInvalid, "%d bytes, at most %d", len(name), codec.MaxRetryTopicLength)
 		}
 		if !lightname.FitsDirectory(name) {
-			return body.TopicConfig{}, fmt.Errorf("%w: %q is no file name", ErrInvalid, name)
+			return body.TopicConfig{}, wording.Wrapf(ErrInvalid, "%q is no file name", name)
 		}
 		return simple(name, 1, codec.PermRead|codec.PermWrite), nil
 	})

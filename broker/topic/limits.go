@@ -1,10 +1,9 @@
 package topic
 
 import (
-	"fmt"
-
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/wording"
 )
 
 // usage counts the topics that are not the system's, and their queues.
@@ -35,12 +34,12 @@ func (m *Manager) checkLimits(d *delta) error {
 	}
 	switch o := m.live.Load(); {
 	case o.MaxTopics > 0 && after.topics > max(o.MaxTopics+reserve, m.usage.topics):
-		return fmt.Errorf("%w: the broker would have %d topics, and maxTopicNum is %d", ErrTooMany, after.topics, o.MaxTopics)
+		return wording.Wrapf(ErrTooMany, "the broker would have %d topics, and maxTopicNum is %d", after.topics, o.MaxTopics)
 	case o.MaxQueues > 0 && after.queues > max(o.MaxQueues+reserve, m.usage.queues):
-		return fmt.Errorf("%w: the broker would have %d queues, and maxQueueNum is %d", ErrTooMany, after.queues, o.MaxQueues)
+		return wording.Wrapf(ErrTooMany, "the broker would have %d queues, and maxQueueNum is %d", after.queues, o.MaxQueues)
 	case o.MaxTopics > 0 && newSystem > 0 && m.Len()-m.usage.topics+newSystem > MaxAutoTopics:
 		// Clients can choose such names too.
-		return fmt.Errorf("%w: more than %d would have names of system topics", ErrTooMany, MaxAutoTopics)
+		return wording.Wrapf(ErrTooMany, "more than %d would have names of system topics", MaxAutoTopics)
 	}
 	return nil
 }
@@ -48,7 +47,7 @@ func (m *Manager) checkLimits(d *delta) error {
 // putAutomatic is put for topics that no tool has asked for.
 func (m *Manager) putAutomatic(list ...body.TopicConfig) ([]*Topic, error) {
 	if m.live.Load().MaxTopics == 0 && m.Len()+len(list) > MaxAutoTopics {
-		return nil, fmt.Errorf("%w: there are %d, none is made automatically", ErrTooMany, m.Len())
+		return nil, wording.Wrapf(ErrTooMany, "there are %d, none is made automatically", m.Len())
 	}
 	return m.put(list...)
 }

@@ -3,7 +3,6 @@ package topic
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"path"
@@ -22,6 +21,7 @@ import (
 	"skylark/internal/shared/msgtrace"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
+	"skylark/internal/wording"
 )
 
 // Limits of the table.
@@ -381,15 +381,15 @@ func (m *Manager) check(c *body.TopicConfig, minQueues int32) error {
 		return err
 	}
 	if m.live.Load().ValidateSystemTopic && m.IsSystem(c.TopicName) || codec.IsReplicationTopic(c.TopicName) {
-		return fmt.Errorf("%w: The topic[%s] is conflict with system topic.", ErrSystem, c.TopicName)
+		return wording.Wrapf(ErrSystem, "The topic[%s] is conflict with system topic.", c.TopicName)
 	}
 	for name, n := range map[string]int32{"readQueueNums": c.ReadQueueNums, "writeQueueNums": c.WriteQueueNums} {
 		if n < minQueues || n > MaxQueueNums {
-			return fmt.Errorf("%w: %s %d of topic %s not in [%d, %d]", ErrInvalid, name, n, c.TopicName, minQueues, MaxQueueNums)
+			return wording.Wrapf(ErrInvalid, "%s %d of topic %s not in [%d, %d]", name, n, c.TopicName, minQueues, MaxQueueNums)
 		}
 	}
 	if c.Perm < 0 || c.Perm > 7 {
-		return fmt.Errorf("%w: perm %d of topic %s not in [0, 7]", ErrInvalid, c.Perm, c.TopicName)
+		return wording.Wrapf(ErrInvalid, "perm %d of topic %s not in [0, 7]", c.Perm, c.TopicName)
 	}
 	return nil
 }

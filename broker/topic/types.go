@@ -1,9 +1,10 @@
 package topic
 
 import (
-	"fmt"
 	"strconv"
 	"time"
+
+	"skylark/internal/wording"
 )
 
 const (
@@ -32,7 +33,7 @@ func (t *Topic) LiteExpiry() time.Duration {
 
 func checkLiteExpiry(value string) error {
 	if minutes, err := strconv.Atoi(value); err != nil || minutes < -1 || minutes > maxLiteMinutes {
-		return fmt.Errorf("%w: %s is %q; want up to %d minutes, or -1", ErrInvalid, attributeLiteExpiry, value, maxLiteMinutes)
+		return wording.Wrapf(ErrInvalid, "%s is %q; want up to %d minutes, or -1", attributeLiteExpiry, value, maxLiteMinutes)
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/vfs"
+	"skylark/internal/wording"
 	"skylark/reactor/rpc"
 )
 
@@ -56,7 +57,7 @@ func (s *Settings) Change(r *rpc.Request) {
 	var forbidden *config.ForbiddenError
 	switch {
 	case errors.As(err, &forbidden):
-		r.ReplyError(codec.RespNoPermission, "Can not update config in black list. "+strings.Join(forbidden.Keys, ", "))
+		replyf(r, codec.RespNoPermission, "Can not update config in black list. %s", strings.Join(forbidden.Keys, ", "))
 		return
 	case err != nil:
 		r.ReplyError(codec.RespInvalidParameter, err.Error())
@@ -69,12 +70,12 @@ func (s *Settings) Change(r *rpc.Request) {
 	if s.unsaved == nil {
 		s.unsaved = map[string]string{}
 	}
-	var remarks []string
+	var remarks []*wording.Text
 	for _, c := range changes {
 		s.unsaved[c.Key] = c.New // never masked: secrets cannot be changed
 		if c.NoEffect != "" {
 			s.Log.Warn("setting has no effect", "key", c.Key, "reason", c.NoEffect)
-			remarks = append(remarks, c.Key+" has no effect: "+strings.TrimSuffix(c.NoEffect, "."))
+			remarks = append(remarks, wording.Textf("%s has no effect: %s", c.Key, strings.TrimSuffix(c.NoEffect, ".")))
 		}
 		s.Log.Info("setting changed", "key", c.Key, "old", c.Old, "new", c.New, "live", c.Live, "remote", r.Conn().RemoteAddr())
 	}
@@ -84,22 +85,27 @@ func (s *Settings) Change(r *rpc.Request) {
 		applyErr = s.Changed()
 	}
 	if err := s.save(); err != nil {
-		r.ReplyError(codec.RespSystemError, "the change is in force but could not be saved: "+errors.Join(err, applyErr).Error())
+		replyf(r, codec.RespSystemError, "the change is in force but could not be saved: %v", errors.Join(err, applyErr))
 		return
 	}
 	if applyErr != nil { // unsaved stays, so that a repeated request tries again
-		r.ReplyError(codec.RespSystemError, "the change is saved but not fully in force: "+applyErr.Error())
+		replyf(r, codec.RespSystemError, "the change is saved but not fully in force: %v", applyErr)
 		return
 	}
 	clear(s.unsaved)
 	if now := s.routeAddr(); now != route {
-		remarks = append(remarks, "routes lead to "+now+" at once, but the bound ports stay until a restart")
+		remarks = append(remarks, wording.Textf("routes lead to %s at once, but the bound ports stay until a restart", now))
 		for i, c := range changes {
 			changes[i].Live = c.Live || c.Key == "listenPort"
 		}
 	}
 	remarks = append(remarks, s.restartRemarks(changes)...)
-	r.Reply(codec.NewResponse(r.Cmd, codec.RespSuccess, strings.Join(remarks, "; ")))
+	replyf(r, codec.RespSuccess, "%v", wording.Join(remarks, "; "))
+}
+
+func replyf(r *rpc.Request, code int, format string, args ...any) {
+	remark := wording.Textf(format, args...)
+	r.Reply(wording.Attach(r.Cmd, codec.NewResponse(r.Cmd, code, remark.Error()), remark))
 }
 
 func (s *Settings) routeAddr() string {
@@ -110,7 +116,7 @@ func (s *Settings) routeAddr() string {
 }
 
 // restartRemarks name the changes that wait for a restart, and those that a restart loses.
-func (s *Settings) restartRemarks(changes config.Changes) (remarks []string) {
+func (s *Settings) restartRemarks(changes config.Changes) (remarks []*wording.Text) {
 	var kept config.Changes
 	lost := map[string][]string{}
 	for _, c := range changes {
@@ -124,12 +130,12 @@ func (s *Settings) restartRemarks(changes config.Changes) (remarks []string) {
 		}
 	}
 	if keys := kept.RestartKeys(); len(keys) > 0 {
-		remarks = append(remarks, "after a restart: "+strings.Join(keys, ", "))
+		remarks = append(remarks, wording.Textf("after a restart: %s", strings.Join(keys, ", ")))
 	}
 	for _, why := range slices.Sorted(maps.Keys(lost)) {
 		keys := strings.Join(lost[why], ", ")
 		s.Log.Warn("a restart will lose changed settings", "keys", keys, "reason", why)
-		remarks = append(remarks, "not kept over a restart, because "+why+": "+keys)
+		remarks = append(remarks, wording.Textf("not kept over a restart, because %s: %s", why, keys))
 	}
 	return remarks
 }

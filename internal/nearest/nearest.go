@@ -4,15 +4,20 @@ package nearest
 import (
 	"slices"
 	"strings"
+
+	"skylark/internal/wording"
 )
 
 // maxName bounds the names for which a match is sought.
 const maxName = 300
 
 // Hint returns "; did you mean X?" for the candidate that is closest to name, or "" if none is close.
-func Hint(name string, candidates []string) string {
+func Hint(name string, candidates []string) string { return HintText(name, candidates).Error() }
+
+// HintText is Hint with its message id.
+func HintText(name string, candidates []string) *wording.Text {
 	if len(name) > maxName {
-		return ""
+		return wording.Textf("")
 	}
 	name = strings.ToLower(name)
 	best, limit := "", max(2, len(name)/4)+1
@@ -25,9 +30,9 @@ func Hint(name string, candidates []string) string {
 		}
 	}
 	if best == "" {
-		return ""
+		return wording.Textf("")
 	}
-	return "; did you mean " + best + "?"
+	return wording.Textf("; did you mean %s?", best)
 }
 
 // distance is the number of bytes to insert, delete or replace to get from a to b.

@@ -29,6 +29,8 @@ type kindError struct {
 	kind Kind
 }
 
+func (e kindError) Wording() error { return e.error }
+
 // Invalidf returns an error about the caller's input.
 func Invalidf(format string, args ...any) error {
 	return kindError{errorf(format, args...), Invalid}
@@ -39,7 +41,7 @@ func notFoundf(format string, args ...any) error {
 }
 
 func unknownName(what, name string, known []string) error {
-	return notFoundf("%s %q does not exist%s", what, name, nearest.Hint(name, known))
+	return notFoundf("%s %q does not exist%s", what, name, nearest.HintText(name, known))
 }
 
 // KindOf returns the kind of an error of this package.

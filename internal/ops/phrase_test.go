@@ -16,23 +16,24 @@ func TestPhrasesKeepArgumentsApart(t *testing.T) {
 	s.missing(cause)
 	s.textf("set %s=%s", "a=b", "c")
 	require.Equal(t, map[string]Phrase{
-		"5% read: EOF":    {"{}% read: {}", []string{"5", "EOF"}},
-		"set a=b=c":       {"set {}={}", []string{"a=b", "c"}},
-		`"x; y" is wrong`: {"{} is wrong", []string{`"x; y"`}},
+		"5% read: EOF":    {ID: "{}% read: {}", Args: []string{"5", "EOF"}},
+		"set a=b=c":       {ID: "set {}={}", Args: []string{"a=b", "c"}},
+		`"x; y" is wrong`: {ID: "{} is wrong", Args: []string{`"x; y"`}},
 	}, s.Phrases(Invalidf("%q is wrong", "x; y")))
 }
 
 func TestPhrasesRepeatAnIndexedArgument(t *testing.T) {
-	require.Equal(t, map[string]Phrase{`a has b; add "a" b`: {"{} has {}; add {} {}", []string{"a", "b", `"a"`, "b"}}},
-		NewSession(Target{}).Phrases(Invalidf("%s has %s; add %[1]q %s", "a", "b")))
+	require.Equal(t, map[string]Phrase{
+		`a has b; add "a" b`: {ID: "{} has {}; add {} {}", Args: []string{"a", "b", `"a"`, "b"}},
+	}, NewSession(Target{}).Phrases(Invalidf("%s has %s; add %[1]q %s", "a", "b")))
 }
 
 func TestPhrasesFollowWrappedAndJoinedErrors(t *testing.T) {
 	err := errors.Join(fmt.Errorf("%w", errorf("%s: %w", "b", Invalidf("line %d", 1))), io.EOF)
 	require.Equal(t, map[string]Phrase{
-		"b: line 1\nEOF": {"{}\n{}", []string{"b: line 1", "EOF"}},
-		"b: line 1":      {"{}: {}", []string{"b", "line 1"}},
-		"line 1":         {"line {}", []string{"1"}},
+		"b: line 1\nEOF": {ID: "{}\n{}", Args: []string{"b: line 1", "EOF"}},
+		"b: line 1":      {ID: "{}: {}", Args: []string{"b", "line 1"}},
+		"line 1":         {ID: "line {}", Args: []string{"1"}},
 	}, NewSession(Target{}).Phrases(err))
 }
 

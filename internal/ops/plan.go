@@ -116,7 +116,7 @@ func (p *Plan) Run(ctx context.Context, progress func(done, total int)) error {
 		}
 	}
 	if len(failures) > 1 { // the error reads as the first, and carries the ids of all notes
-		first = &phrase{first, "%w", failures}
+		first = errorf("%[1]w", append([]any{first}, failures...)...)
 	}
 	switch err := cmp.Or(first, ctx.Err()); {
 	case done+excused == len(p.Steps):

@@ -18,6 +18,7 @@ import (
 	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 	"skylark/internal/signature"
+	"skylark/internal/wording"
 )
 
 const (
@@ -48,6 +49,8 @@ type Target struct {
 	// Cluster and Broker, if set, select among the known brokers. Broker is a name or an address.
 	Cluster, Broker string
 	User            client.Credentials
+	// Translated asks brokers for the message ids of their texts.
+	Translated bool
 }
 
 // Session serves one command or one HTTP request. It looks the brokers up once, and waits for an unreachable one only once.
@@ -59,7 +62,7 @@ type Session struct {
 	failed  error
 	// settings has a function for each Broker that reads them once.
 	settings sync.Map
-	// phrases has the error or phrase behind each text of the results.
+	// phrases has the error or phrase behind each text of the results, and the tables that brokers have sent.
 	phrases *sync.Map
 
 	mu       sync.Mutex
@@ -131,7 +134,14 @@ func (s *Session) Call(ctx context.Context, b Broker, req *codec.Command) (*code
 	if err != nil {
 		return nil, err
 	}
+	if s.Translated {
+		req = req.Clone()
+		req.SetBool(wording.Field, true) // before the signature, which covers every field
+	}
 	resp, err := s.Client.Do(ctx, b.Addr, s.signed(req))
+	if s.Translated && resp != nil {
+		s.keepPhrases(req, resp)
+	}
 	switch {
 	case err == nil:
 		return resp, nil

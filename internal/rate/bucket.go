@@ -3,12 +3,12 @@
 package rate
 
 import (
-	"fmt"
 	"strconv"
 	"sync"
 	"sync/atomic"
 
 	"skylark/internal/clock"
+	"skylark/internal/wording"
 )
 
 // The attributes that set limits.
@@ -30,7 +30,7 @@ func Parse(attribute, value string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < 1 || n > most {
-		return 0, fmt.Errorf("want a number from 1 to %d", most)
+		return 0, wording.Errorf("want a number from 1 to %d", most)
 	}
 	return n, nil
 }

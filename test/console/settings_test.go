@@ -123,6 +123,12 @@ func TestRemarksAndAuditInChinese(t *testing.T) {
 	// Matching would take the separator in the argument for the end of a clause.
 	b.eval(`import('/api.js').then(m => m.call('topic/list', undefined, {cluster: 'a; b'})).then(r => window.refused = r)`)
 	assert.Contains(t, b.eval(`return said(refused.error)`), `集群 "a; b" 不存在`)
+	b.eval(`window.refused = null; import('/api.js').then(m => m.call('policy/set', {user: 'root', resource: 'Topic:t',
+		actions: ['a: b']})).then(r => window.refused = r)`)
+	assert.Contains(t, b.eval(`return said(refused.error)`), `操作 "a: b" 无效`, "the id comes from the broker")
+	b.eval(`import('/i18n.js').then(m => window.remember = m.remember)`)
+	assert.Equal(t, "嵌套超过 9 层", b.eval(`remember({'nested deeper than 9': {id: 'nested {} than {}', args: ['deeper', '9']}});
+		return said('nested deeper than 9')`), "an id without a translation is matched")
 }
 
 func TestComposedTextsInChinese(t *testing.T) {

@@ -24,13 +24,13 @@ func (svc *Service) pushGroups() { svc.o.Cluster.PushGroups(svc.o.Durable.Replic
 // DeleteGroup removes a group with its filters and locks, and optionally its offsets.
 func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 	if _, err := svc.o.Groups.Delete(name); err != nil {
-		return refusal.New(codec.RespSystemError, err.Error())
+		return refusal.Newf(codec.RespSystemError, "%v", err)
 	}
 	defer svc.pushGroups()
 	if withOffsets {
 		svc.o.Offsets.DeleteGroup(name)
 		if err := svc.o.Offsets.Save(); err != nil {
-			return refusal.New(codec.RespSystemError, err.Error())
+			return refusal.Newf(codec.RespSystemError, "%v", err)
 		}
 		svc.o.Pop.Forget(func(_, group string) bool { return group == name })
 	}

@@ -2,7 +2,6 @@ package manage
 
 import (
 	"errors"
-	"fmt"
 
 	"skylark/broker/conn"
 	"skylark/broker/hold"
@@ -11,6 +10,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/wording"
 	"skylark/store"
 )
 
@@ -51,7 +51,7 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 	if h.QueueID >= 0 {
 		at, err := svc.resetTarget(h, t)
 		if err != nil {
-			return nil, refusal.New(codec.RespSystemError, err.Error())
+			return nil, refusal.Newf(codec.RespSystemError, "%v", err)
 		}
 		table[svc.o.Self.Queue(t.Name, h.QueueID)] = at
 	} else {
@@ -83,7 +83,7 @@ func (svc *Service) resetInBroker(h *codec.ResetOffsetRequestHeader, t *topic.To
 func (svc *Service) resetTarget(h *codec.ResetOffsetRequestHeader,
 	t *topic.Topic) (codec.QueueOffset, error) {
 	if h.QueueID >= t.Config.ReadQueueNums {
-		return 0, fmt.Errorf("queue %d of topic %s does not exist, it has %d", h.QueueID, t.Name,
+		return 0, wording.Errorf("queue %d of topic %s does not exist, it has %d", h.QueueID, t.Name,
 			t.Config.ReadQueueNums)
 	}
 	if h.Offset == nil || *h.Offset == -1 {
@@ -91,7 +91,7 @@ func (svc *Service) resetTarget(h *codec.ResetOffsetRequestHeader,
 	}
 	lo, hi := svc.o.Store.MinOffset(t.Name, h.QueueID), svc.o.Store.MaxOffset(t.Name, h.QueueID)
 	if *h.Offset < lo || *h.Offset > hi+1 {
-		return 0, fmt.Errorf("Target offset %d not in consume queue range [%d-%d]", *h.Offset, lo, hi)
+		return 0, wording.Errorf("Target offset %d not in consume queue range [%d-%d]", *h.Offset, lo, hi)
 	}
 	return *h.Offset, nil
 }

@@ -35,7 +35,7 @@ func (svc *Service) DeleteTopic(names ...string) error {
 		all = append(all, svc.withRetryTopics(name)...)
 	}
 	if err := svc.deleteTopics(all); err != nil {
-		return refusal.New(codec.RespSystemError, err.Error())
+		return refusal.Newf(codec.RespSystemError, "%v", err)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (svc *Service) UpdateStaticTopic(c body.TopicConfig, d *body.TopicQueueMapp
 	}
 	if err := svc.storeStaticTopic(&c, d, force); err != nil {
 		if errors.Is(err, statictopic.ErrInvalid) {
-			return refusal.New(codec.RespInvalidParameter, err.Error())
+			return refusal.Newf(codec.RespInvalidParameter, "%v", err)
 		}
 		return err
 	}

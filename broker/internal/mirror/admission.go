@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -13,12 +12,15 @@ import (
 	"skylark/codec"
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 // conflict says why a topic cannot be mirrored, or why a queue has stopped. Trying again is unlikely to help.
 type conflict struct{ error }
 
-func conflictf(format string, args ...any) error { return conflict{fmt.Errorf(format, args...)} }
+func (c conflict) Wording() error { return c.error }
+
+func conflictf(format string, args ...any) error { return conflict{wording.Errorf(format, args...)} }
 
 func isConflict(err error) bool {
 	_, ok := errors.AsType[conflict](err)
@@ -156,7 +158,7 @@ func (a *admission) examine(ctx context.Context, n *newcomer) error {
 	for id := int32(len(n.state.Queues)); id < count && n.refusal == nil; id++ {
 		q, err := a.begin(ctx, queueKey{n.name, id}, n.state)
 		if err != nil && !isConflict(err) && !isRefusal(err) {
-			return fmt.Errorf("topic %s: %w", n.name, err)
+			return wording.Errorf("topic %s: %w", n.name, err)
 		}
 		n.state.Queues, n.refusal = append(n.state.Queues, q), err
 	}

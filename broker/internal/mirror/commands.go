@@ -13,6 +13,7 @@ import (
 	"skylark/codec"
 	"skylark/internal/nearest"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 // commandTimeout bounds what a command asks of the source.
@@ -52,7 +53,7 @@ func (svc *Service) Change(c *insight.MirrorChange) (*insight.MirrorReport, erro
 		return &insight.MirrorReport{}, nil
 	} else if svc.record(c.Name) == nil {
 		return nil, invalidf("mirror %s does not exist%s", c.Name,
-			nearest.Hint(c.Name, slices.Collect(maps.Keys(svc.table.view.Load().mirrors))))
+			nearest.HintText(c.Name, slices.Collect(maps.Keys(svc.table.view.Load().mirrors))))
 	}
 	switch rec := svc.record(c.Name); {
 	case rec.referral.Moving() && c.Action == insight.DeleteMirror:
@@ -180,12 +181,12 @@ func (svc *Service) promote(ctx context.Context, c *insight.MirrorChange) (*insi
 	r.closing.Store(true)
 	defer r.closing.Store(false)
 	if err := r.awaitRound(ctx); err != nil { // which finds the newest topics
-		return nil, fmt.Errorf("%w; for a source that is gone, use --force", err)
+		return nil, wording.Errorf("%w; for a source that is gone, use --force", err)
 	}
 	rec := r.record()
 	report := &insight.MirrorReport{Topics: rec.selected(c.Topics)}
 	names := slices.DeleteFunc(slices.Clone(report.Topics), func(name string) bool { return !rec.topics[name].exact() })
-	if status := svc.status(c.Name, rec, false); len(names) > 0 && status.HoldsOffsets {
+	if status := svc.status(wording.Table{}, c.Name, rec, false); len(names) > 0 && status.HoldsOffsets {
 		return nil, invalidf("%s", status.HoldReason())
 	}
 	if err := r.checkCopied(names); err != nil {
@@ -211,7 +212,7 @@ func (r *runner) checkCopied(names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
-	for _, t := range r.svc.status(r.name, r.record(), false).Topics {
+	for _, t := range r.svc.status(wording.Table{}, r.name, r.record(), false).Topics {
 		_, chosen := slices.BinarySearch(names, t.Name)
 		for _, q := range t.Queues {
 			if (chosen || !(topicState{State: t.State}).ordinary()) && (q.Stopped && chosen || q.Next < q.SourceEnd) {
@@ -251,7 +252,7 @@ func (svc *Service) force(c *insight.MirrorChange) (*insight.MirrorReport, error
 	if rec := r.record(); rec.referral.Active() && !rec.Forced {
 		svc.o.Forked(r.ends(func(t topicState) bool { return t.State != insight.Held }))
 	}
-	report := &insight.MirrorReport{Topics: r.record().selected(c.Topics), Warnings: r.report.Warnings}
+	report := &insight.MirrorReport{Topics: r.record().selected(c.Topics), Warnings: r.report.Warnings, Phrases: r.warningIDs}
 	return report, svc.beginPromotion(c, report.Topics, func(name string, t *topicState) {
 		if !t.copies() {
 			return

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"reflect"
 	"regexp"
@@ -18,6 +17,7 @@ import (
 	"skylark/internal/recmark"
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/referral"
+	"skylark/internal/wording"
 )
 
 const (
@@ -132,7 +132,7 @@ func (svc *Service) explore(ctx context.Context, c *insight.MirrorChange) (*insi
 // hintAtTLS adds what a server does not say when it hangs up.
 func hintAtTLS(err error) error {
 	if errors.Is(err, client.ErrClosed) {
-		return fmt.Errorf("%w; a source that demands TLS needs --source-tls or --source-ca, and perhaps --source-cert", err)
+		return wording.Errorf("%w; a source that demands TLS needs --source-tls or --source-ca, and perhaps --source-cert", err)
 	}
 	return err
 }
@@ -237,27 +237,39 @@ func (a *admission) check(ctx context.Context) (list []newcomer, report *insight
 	if list, err = a.newcomers(ctx, nil); err != nil {
 		return nil, nil, err
 	}
-	report.Warnings = append(report.Warnings, a.svc.omissions(a.src, a.catalog, a.record)...)
+	report.Phrases = wording.Table{}
+	report.Warnings = append(report.Warnings, a.svc.omissions(report.Phrases, a.src, a.catalog, a.record)...)
 	if reason, err := a.src.popBlindness(ctx, a.catalog); err != nil {
 		return nil, nil, err
 	} else if reason != nil {
 		report.Warnings = append(report.Warnings, a.src.popWarning(reason))
 	}
-	var problems []string
+	var problems []error
 	for _, n := range list {
 		switch {
 		case n.refusal == nil && n.state.ordinary():
 			report.Topics, report.Warnings = append(report.Topics, n.name), append(report.Warnings, a.ownAttributes(n.name)...)
 		case n.refusal != nil && (n.state.ordinary() || codec.IsRetryTopic(n.name)):
-			problems = append(problems, fmt.Sprintf("topic %s: %v", n.name, n.refusal))
+			problems = append(problems, wording.Errorf("topic %s: %v", n.name, n.refusal))
 		case n.refusal != nil:
-			report.Warnings = append(report.Warnings, warning(n.name, n.refusal))
+			report.Warnings = append(report.Warnings, warning(report.Phrases, n.name, n.refusal))
 		}
 	}
 	if len(problems) > 0 {
-		return nil, nil, invalidf("%s", strings.Join(limitWarnings(problems), "\n"))
+		return nil, nil, refuseAll(problems)
 	}
 	onlyHere, err := a.supersede(ctx, list)
 	report.Warnings = limitWarnings(append(onlyHere, report.Warnings...))
 	return list, report, err
+}
+
+// refuseAll lists problems within the limits of limitWarnings.
+func refuseAll(problems []error) error {
+	if n := len(problems) - maxWarnings; n > 0 {
+		problems = append(problems[:maxWarnings], wording.Errorf("and %d more", n))
+	}
+	for i, problem := range problems {
+		problems[i] = wording.Errorf(shortened, problem)
+	}
+	return invalidf("%v", errors.Join(problems...))
 }

@@ -9,35 +9,38 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 // warning words the refusal of a topic for the operator.
-func warning(name string, refusal error) string {
+func warning(ids wording.Table, name string, refusal error) string {
 	if kind := heldKinds[name]; kind != "" {
-		return fmt.Sprintf("the source does not let its %s be read, so promote --force would lose them, and status cannot count "+
+		return ids.Sprintf("the source does not let its %s be read, so promote --force would lose them, and status cannot count "+
 			"them: %v", kind, refusal)
 	}
 	if codec.IsRetryTopic(name) {
-		return fmt.Sprintf("topic %s is not mirrored, so the offsets of its group do not follow: %v", name, refusal)
+		return ids.Sprintf("topic %s is not mirrored, so the offsets of its group do not follow: %v", name, refusal)
 	}
-	if !strings.HasPrefix(name, groupPrefix) {
-		name = "topic " + name
+	what := ids.Sprintf("topic %s", name)
+	if group, ok := strings.CutPrefix(name, groupPrefix); ok {
+		what = ids.Sprintf(groupPrefix+"%s", group)
 	}
-	return fmt.Sprintf("%s is not mirrored: %v", name, refusal)
+	return ids.Sprintf("%s is not mirrored: %v", what, refusal)
 }
 
 // blindSpots warns of waiting messages in topics that the source does not list.
-func (s *source) blindSpots(c *catalog) (warnings []string) {
+func (s *source) blindSpots(ids wording.Table, c *catalog) (warnings []string) {
 	for _, name := range []string{codec.ScheduleTopic, codec.TimerTopic, codec.HalfTopic} {
 		if c.topics[name] == nil && (name != codec.TimerTopic || s.hasPop(c)) {
-			warnings = append(warnings, warning(name, fmt.Errorf("it shows no topic %s", name)))
+			warnings = append(warnings, warning(ids, name, wording.Errorf("it shows no topic %s", name)))
 		}
 	}
 	if s.traits.hidesWaiting && c.mirrors.Instance == "" {
-		warnings = append(warnings, warning(codec.TimerTopic, errors.New("it keeps timers or transactions in RocksDB")))
+		warnings = append(warnings, warning(ids, codec.TimerTopic, errors.New("it keeps timers or transactions in RocksDB")))
 	}
 	if t := c.topics[codec.ScheduleTopic]; t != nil && len(strings.Fields(s.traits.levels)) > int(t.ReadQueueNums) {
-		warnings = append(warnings, warning(codec.ScheduleTopic, fmt.Errorf("it hides delay levels above %d", t.ReadQueueNums)))
+		warnings = append(warnings,
+			warning(ids, codec.ScheduleTopic, wording.Errorf("it hides delay levels above %d", t.ReadQueueNums)))
 	}
 	return warnings
 }
@@ -48,23 +51,23 @@ func (s *source) covers(rec *record, name string) bool {
 }
 
 // omissions warns of all that a mirror leaves at the source, although nothing was refused.
-func (svc *Service) omissions(src *source, c *catalog, rec *record) (warnings []string) {
+func (svc *Service) omissions(ids wording.Table, src *source, c *catalog, rec *record) (warnings []string) {
 	for name, t := range c.topics {
 		switch _, known := rec.topics[name]; {
 		case !src.covers(rec, name), c.static[name] != nil:
 		case rec.Closed && !known:
-			warnings = append(warnings, warning(name, errors.New("the mirror was promoted without it")))
+			warnings = append(warnings, warning(ids, name, errors.New("the mirror was promoted without it")))
 		case t.WriteQueueNums > t.ReadQueueNums:
-			warnings = append(warnings, fmt.Sprintf("topic %s has %d write queues, of which the source lets only %d be read",
+			warnings = append(warnings, ids.Sprintf("topic %s has %d write queues, of which the source lets only %d be read",
 				name, t.WriteQueueNums, t.ReadQueueNums))
 		}
 	}
 	slices.Sort(warnings)
 	if mode := src.traits.defaultMode; mode != "" && mode != fmt.Sprint(svc.o.Config.Broker().DefaultMessageRequestMode) {
-		warnings = append(warnings, fmt.Sprintf("set defaultMessageRequestMode=%s as at the source, or groups miss retries", mode))
+		warnings = append(warnings, ids.Sprintf("set defaultMessageRequestMode=%s as at the source, or groups miss retries", mode))
 	}
 	if size := src.traits.maxMessageSize; size > svc.o.Config.Store().MaxMessageSize {
-		warnings = append(warnings, fmt.Sprintf("set maxMessageSize=%d as at the source, or a larger message stops its queue",
+		warnings = append(warnings, ids.Sprintf("set maxMessageSize=%d as at the source, or a larger message stops its queue",
 			size))
 	}
 	if levels := strings.Fields(src.traits.levels); len(levels) > 0 &&
@@ -74,12 +77,12 @@ func (svc *Service) omissions(src *source, c *catalog, rec *record) (warnings []
 	if src.traits.hasTimer && !svc.o.Config.Store().TimerWheelEnable {
 		warnings = append(warnings, "set timerWheelEnable=true, or promote --force delivers no timer message")
 	}
-	return slices.Concat(src.leftBehind(c, rec), src.blindSpots(c), warnings)
+	return slices.Concat(src.leftBehind(ids, c, rec), src.blindSpots(ids, c), warnings)
 }
 
 // leftBehind warns of the data that no mirror can copy, whatever its patterns, and from the first promotion on of the topics
 // that they leave out. Each kind takes one line, so that the limit of warnings hides none.
-func (s *source) leftBehind(c *catalog, rec *record) (warnings []string) {
+func (s *source) leftBehind(ids wording.Table, c *catalog, rec *record) (warnings []string) {
 	lists, leaving := map[string][]string{}, rec.leaving()
 	for name := range c.topics {
 		if c.static[name] != nil {
@@ -90,7 +93,7 @@ func (s *source) leftBehind(c *catalog, rec *record) (warnings []string) {
 	}
 	for _, kind := range slices.Sorted(maps.Keys(lists)) {
 		slices.Sort(lists[kind])
-		warnings = append(warnings, fmt.Sprintf("this mirror leaves the %s at the source (%d): %s", kind, len(lists[kind]),
+		warnings = append(warnings, ids.Sprintf("this mirror leaves the %s at the source (%d): %s", kind, len(lists[kind]),
 			strings.Join(lists[kind], ", ")))
 	}
 	switch {
@@ -165,7 +168,7 @@ func (r *runner) lacksBefore(k queueKey, s linkStatus, start codec.QueueOffset) 
 
 // seesAllWaiting reports whether the source shows every delayed message and open transaction.
 func (r *runner) seesAllWaiting(c *catalog) bool {
-	return len(r.src.blindSpots(c)) == 0 && !slices.ContainsFunc(heldTopics, func(name string) bool {
+	return len(r.src.blindSpots(wording.Table{}, c)) == 0 && !slices.ContainsFunc(heldTopics, func(name string) bool {
 		return name != codec.OpHalfTopic && r.refused[name] != nil
 	})
 }

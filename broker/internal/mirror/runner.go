@@ -3,7 +3,6 @@ package mirror
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"reflect"
@@ -19,6 +18,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/rate"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 const (
@@ -90,11 +90,13 @@ type runner struct {
 	heldFrom                map[int32]codec.QueueOffset // in each queue of held messages, all before is done
 	created                 map[string]bool             // topics that the replicas know
 
-	mu     sync.Mutex
-	links  map[queueKey]*link        // that goroutine reads it without mu
-	report insight.Mirror            // the fields that come from surveys
-	timers map[waiting.TimerKey]bool // that wait at the source; nil unless all are known
-	heard  int64                     // ms; the last survey, or the start
+	mu         sync.Mutex
+	links      map[queueKey]*link        // that goroutine reads it without mu
+	report     insight.Mirror            // the fields that come from surveys
+	problem    error                     // behind report.Problem
+	warningIDs wording.Table             // of report.Warnings; replaced, never changed
+	timers     map[waiting.TimerKey]bool // that wait at the source; nil unless all are known
+	heard      int64                     // ms; the last survey, or the start
 }
 
 func startRunner(svc *Service, name string, d definition) *runner {
@@ -199,7 +201,7 @@ func (r *runner) noteOutcome(err error) {
 	case err == nil && r.report.Problem != "":
 		r.log.Info("the mirror goes on")
 	}
-	if r.report.Connected, r.report.Problem = err == nil, ""; err != nil {
+	if r.report.Connected, r.report.Problem, r.problem = err == nil, "", err; err != nil {
 		r.report.Problem, r.report.SourceIdle = shorten(err.Error()), false
 	} else {
 		r.heard = r.svc.o.Clock.Millis()
@@ -296,7 +298,7 @@ func (r *runner) addLinks() error {
 			}
 			l, err := r.newLink(k, t)
 			if err != nil {
-				return fmt.Errorf("%v: %w", k, err)
+				return wording.Errorf("%v: %w", k, err)
 			}
 			l.wasEmpty = l.next == 0
 			r.mu.Lock()

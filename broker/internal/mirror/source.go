@@ -23,6 +23,7 @@ import (
 	"skylark/internal/protocol"
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/referral"
+	"skylark/internal/wording"
 )
 
 const (
@@ -64,7 +65,7 @@ func tlsConfig(l *insight.MirrorLogin) (*tls.Config, error) {
 	if l.Cert+l.Key != "" {
 		pair, err := tls.X509KeyPair([]byte(l.Cert), []byte(l.Key))
 		if err != nil {
-			return nil, fmt.Errorf("the certificate for the source: %w", err)
+			return nil, wording.Errorf("the certificate for the source: %w", err)
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
@@ -104,7 +105,7 @@ func (s *source) brokers(ctx context.Context) (map[string]*body.BrokerData, erro
 	if !s.asConsumer() {
 		info, err := s.namesrv.ClusterInfo(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("the source's name servers: %w", err)
+			return nil, wording.Errorf("the source's name servers: %w", err)
 		}
 		return info.BrokerAddrTable, nil
 	}
@@ -128,7 +129,7 @@ func (s *source) routes(ctx context.Context, topics []string) ([]body.TopicRoute
 		if err == nil {
 			routes[i] = *route
 		} else if !client.IsResponse(err, codec.RespTopicNotExist) {
-			return fmt.Errorf("the source's route of %s: %w", topic, err)
+			return wording.Errorf("the source's route of %s: %w", topic, err)
 		}
 		return nil
 	})
@@ -146,7 +147,7 @@ func (s *source) locate(ctx context.Context) error {
 	case err != nil:
 		return err
 	case b == nil || b.MasterAddr() == "":
-		return fmt.Errorf("%w of %s", errNoMaster, s.spec.Broker)
+		return wording.Errorf("%w of %s", errNoMaster, s.spec.Broker)
 	}
 	s.brokerNames = slices.Sorted(maps.Keys(all))
 	if s.master.Store(b); old != nil && old.MasterAddr() != b.MasterAddr() {
@@ -178,7 +179,7 @@ func newRequest(code int, header any, data []byte) *codec.Command {
 func (s *source) call(ctx context.Context, code int, header any, data []byte) (*codec.Command, error) {
 	resp, err := s.client.Do(ctx, s.addr(), s.addressed(newRequest(code, header, data)))
 	if err != nil {
-		return nil, fmt.Errorf("source %s: %w", s.spec.Broker, err)
+		return nil, wording.Errorf("source %s: %w", s.spec.Broker, err)
 	}
 	return resp, nil
 }
@@ -268,7 +269,7 @@ func (s *source) pullOn(ctx context.Context, conn *client.Conn, k queueKey, at c
 		res, err = parsePull(conn.Call(ctx, s.pullRequest(k, at, n, 0)))
 	}
 	if client.IsResponse(err, codec.RespSubscriptionGroupNotExist) {
-		err = fmt.Errorf("create the group %s at the source: %w", s.pullGroup(k.topic), err)
+		err = wording.Errorf("create the group %s at the source: %w", s.pullGroup(k.topic), err)
 	}
 	return res, err
 }

@@ -9,13 +9,16 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
 )
 
 // maxWarnings bounds the warnings of a mirror, and maxProblems the queues whose problem is spelt out.
 const maxWarnings, maxProblems = 20, 1000
 
+const shortened = "%.500s"
+
 // shorten bounds a text that the source has had a part in.
-func shorten(text string) string { return fmt.Sprintf("%.500s", text) }
+func shorten(text string) string { return fmt.Sprintf(shortened, text) }
 
 func limitWarnings(list []string) []string {
 	if n := len(list) - maxWarnings; n > 0 {
@@ -29,15 +32,16 @@ func limitWarnings(list []string) []string {
 
 // describe publishes what a survey has shown.
 func (r *runner) describe(s *survey) {
+	ids := wording.Table{}
 	warnings, unsearchable := r.removed.warnings()
-	warnings = append(warnings, r.svc.omissions(r.src, s.catalog, r.record())...)
+	warnings = append(warnings, r.svc.omissions(ids, r.src, s.catalog, r.record())...)
 	if r.pops.blind != nil {
 		warnings = append(warnings, r.src.popWarning(r.pops.blind))
 	} else if s.safe == nil && !r.Paused {
 		warnings = append(warnings, "consumer offsets wait until the source's popped messages are read")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.refused)) {
-		warnings = append(warnings, warning(name, r.refused[name]))
+		warnings = append(warnings, warning(ids, name, r.refused[name]))
 	}
 	omitted := r.omitted(s.catalog)
 	for _, name := range slices.Sorted(slices.Values(r.keptGroups)) {
@@ -69,7 +73,7 @@ func (r *runner) describe(s *survey) {
 	warnings = append(warnings, r.record().permissionWarnings(s.catalog)...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.report.Warnings, r.report.Upstream = limitWarnings(warnings), s.catalog.upstream()
+	r.report.Warnings, r.warningIDs, r.report.Upstream = limitWarnings(warnings), ids, s.catalog.upstream()
 	r.report.SourceBrokers, r.report.Omitted = r.src.brokerNames, omitted[:min(len(omitted), maxProblems)]
 	r.forwards.Store(s.catalog.mirrors.Forwards && r.Spec.Broker == r.svc.o.Config.Broker().BrokerName)
 	r.report.HidesPops, r.report.Unsearchable = r.pops.blind != nil, unsearchable
@@ -77,10 +81,10 @@ func (r *runner) describe(s *survey) {
 }
 
 // skipWarnings need no survey, so they outlast the source.
-func (r *record) skipWarnings() (warnings []string) {
+func (r *record) skipWarnings(ids wording.Table) (warnings []string) {
 	for name, t := range r.topics {
 		if t.Skipped > 0 {
-			warnings = append(warnings, fmt.Sprintf("the source had no message at %d offsets of topic %s; the log says where",
+			warnings = append(warnings, ids.Sprintf("the source had no message at %d offsets of topic %s; the log says where",
 				t.Skipped, name))
 		}
 	}
@@ -90,11 +94,11 @@ func (r *record) skipWarnings() (warnings []string) {
 
 // List describes the mirrors. It waits for neither disk nor network.
 func (svc *Service) List(h *insight.MirrorHeader) *insight.MirrorList {
-	list := &insight.MirrorList{Instance: svc.instance, Mirrors: []insight.Mirror{}}
+	list := &insight.MirrorList{Instance: svc.instance, Mirrors: []insight.Mirror{}, Phrases: wording.Table{}}
 	records := svc.table.view.Load().mirrors
 	for _, name := range slices.Sorted(maps.Keys(records)) {
 		if h.Name == "" || h.Name == name {
-			list.Mirrors = append(list.Mirrors, svc.status(name, records[name], h.Queues))
+			list.Mirrors = append(list.Mirrors, svc.status(list.Phrases, name, records[name], h.Queues))
 		}
 	}
 	return list
@@ -134,12 +138,14 @@ func (svc *Service) ListForMirror(h *insight.MirrorHeader) *insight.MirrorList {
 	return list
 }
 
-func (svc *Service) status(name string, rec *record, allQueues bool) (m insight.Mirror) {
+func (svc *Service) status(ids wording.Table, name string, rec *record, allQueues bool) (m insight.Mirror) {
 	var links map[queueKey]*link
 	now, problems := svc.o.Clock.Millis(), 0
 	if r := svc.runner(name); r != nil {
 		r.mu.Lock()
 		m, links = r.report, maps.Clone(r.links)
+		ids.Add(r.warningIDs)
+		ids.Add(r.problem)
 		if m.Copied = r.copied.Load(); !m.Connected {
 			m.LagMillis = max(now-r.heard, 0)
 		}
@@ -148,7 +154,7 @@ func (svc *Service) status(name string, rec *record, allQueues bool) (m insight.
 	m.Name, m.Spec, m.Paused, m.Closed, m.Ended = name, rec.Spec, rec.Paused, rec.Closed, rec.ended()
 	m.Referral, m.Transport = rec.referral.WithoutTopics(), rec.Transport
 	m.Retired, m.CompleteUntil = rec.Retired, max(m.CompleteUntil, rec.progress.Millis)
-	m.Warnings = slices.Concat(m.Warnings, rec.skipWarnings())
+	m.Warnings = slices.Concat(m.Warnings, rec.skipWarnings(ids))
 	for _, topic := range slices.Sorted(maps.Keys(rec.topics)) {
 		state := rec.topics[topic]
 		t := insight.MirrorTopic{Name: topic, State: state.State}
@@ -159,6 +165,7 @@ func (svc *Service) status(name string, rec *record, allQueues bool) (m insight.
 				q.Next, q.SourceEnd, q.LastTime, q.Stopped = s.next, s.sourceEnd, s.lastTime, isConflict(s.problem)
 				if s.problem != nil && problems < maxProblems {
 					q.Problem, problems = shorten(s.problem.Error()), problems+1
+					ids.Add(s.problem)
 				}
 				t.Lag += int64(max(s.sourceEnd-s.next, 0))
 				if since := cmp.Or(max(s.lastTime, s.levelTime), l.madeAt); s.sourceEnd > s.next {

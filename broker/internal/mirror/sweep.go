@@ -1,12 +1,12 @@
 package mirror
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"skylark/broker/topic"
 	"skylark/codec/body"
+	"skylark/internal/wording"
 )
 
 const (
@@ -77,7 +77,7 @@ func (r *runner) sweepSome(s *survey, used func() map[string]int32) error {
 		found, err := searchQueues(map[string]int32{name: q.known[name]}, used(), sweepRun,
 			func(keys []queueKey) ([]queueRange, error) { return r.src.probe(r.ctx, keys, true, parallelCalls) })
 		if err != nil {
-			return fmt.Errorf("topic %s: %w", name, err)
+			return wording.Errorf("topic %s: %w", name, err)
 		}
 		if q.swept[name], q.sweptAt = (sweep{s.began, s.catalog.version}), s.began; found[name] > q.needed[name] {
 			q.needed[name] = found[name]
@@ -117,7 +117,7 @@ func (r *runner) stepFinalSweep(name string) error {
 	}
 	ranges, err := r.src.probe(r.ctx, keys, true, finalStep)
 	if err != nil {
-		return fmt.Errorf("topic %s: %w", name, err)
+		return wording.Errorf("topic %s: %w", name, err)
 	}
 	for _, find := range slices.Backward(ranges) {
 		if find.end > find.first {

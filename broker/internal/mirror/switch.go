@@ -3,7 +3,6 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"skylark/codec/body"
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/referral"
+	"skylark/internal/wording"
 )
 
 // A client that follows a new route keeps its offsets. From the cut on, the sites give different messages the same
@@ -51,7 +51,7 @@ func (r *runner) beginSwitch(ctx context.Context, ackWaitMillis int64, report *i
 		return err
 	}
 	left := r.src.outsider(c)
-	for _, name := range r.svc.status(r.name, r.record(), false).Omitted {
+	for _, name := range r.svc.status(wording.Table{}, r.name, r.record(), false).Omitted {
 		if c.topics[name] != nil && !codec.IsDLQTopic(name) {
 			left = name
 		}
@@ -83,7 +83,7 @@ func (svc *Service) abortSwitch(ctx context.Context, name string) error {
 	defer src.close()
 	s, err := svc.survey(ctx, src)
 	if err != nil {
-		return fmt.Errorf("%w; for a source that is gone, promote with --force", err)
+		return wording.Errorf("%w; for a source that is gone, promote with --force", err)
 	}
 	if _, err := src.enableGroups(ctx, s.catalog, func(g *body.SubscriptionGroupConfig) bool {
 		own := svc.o.Groups.Get(g.GroupName)

@@ -1,12 +1,12 @@
 package mirror
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"skylark/client"
 	"skylark/codec"
+	"skylark/internal/wording"
 )
 
 // A topic can be deleted and filled again between two pulls, and nothing in a response shows that. So a batch counts only
@@ -65,7 +65,7 @@ func (r *runner) checkLast(conn *client.Conn, l *link) error {
 	case !has && res.MaxOffset < s.next:
 		return lostError(res.MaxOffset, s.next)
 	case !has && res.MinOffset < s.next && res.NextBeginOffset < s.next:
-		return fmt.Errorf("the source does not serve offset %d now", s.next-1)
+		return wording.Errorf("the source does not serve offset %d now", s.next-1)
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (r *runner) readEnds(s *survey) error {
 		copied, readable := e.status().next, e.from.id < s.catalog.topics[e.from.topic].ReadQueueNums
 		end, err := r.src.end(r.ctx, e.from)
 		if err != nil {
-			return fmt.Errorf("%v: %w", e.from, err)
+			return wording.Errorf("%v: %w", e.from, err)
 		}
 		if changed && readable && isConflict(r.checkLast(conn, e.link)) {
 			e.doubted.Store(true)

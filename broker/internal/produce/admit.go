@@ -2,7 +2,6 @@ package produce
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"skylark/broker/internal/refusal"
@@ -47,7 +46,7 @@ func (svc *Service) createTopic(cfg *settings, req *Request, isReply bool) (*top
 		return nil, refusal.New(codec.RespInvalidParameter, err.Error())
 	}
 	if codec.IsSendForbidden(name) {
-		return nil, refusal.New(codec.RespNoPermission, forbiddenTopicRemark(name))
+		return nil, forbiddenTopicError(name)
 	}
 	if n := len(req.Body); n == 0 && !isReply || n > cfg.Store.MaxMessageSize {
 		return nil, bodySizeError(n, cfg.Store.MaxMessageSize)
@@ -73,8 +72,8 @@ func (svc *Service) createTopic(cfg *settings, req *Request, isReply bool) (*top
 	return t, nil
 }
 
-func forbiddenTopicRemark(name string) string {
-	return fmt.Sprintf("Sending message to topic[%s] is forbidden.", name)
+func forbiddenTopicError(name string) error {
+	return refusal.Newf(codec.RespNoPermission, "Sending message to topic[%s] is forbidden.", name)
 }
 
 // checkTopic is Java's msgCheck. As in Java, it ignores the topic's permission: clients learn of it from the route, and
@@ -85,7 +84,7 @@ func (svc *Service) checkTopic(cfg *settings, h *codec.SendMessageHeader, t *top
 		return refusal.Newf(codec.RespNoPermission, "the broker[%s] sending message is forbidden",
 			svc.o.Self.Addr.Text)
 	case t.SendForbidden:
-		return refusal.New(codec.RespNoPermission, forbiddenTopicRemark(t.Name))
+		return forbiddenTopicError(t.Name)
 	case h.QueueID >= queues:
 		return refusal.Newf(codec.RespInvalidParameter, "request queueId[%d] is illegal, %s queues: %d, producer: %s",
 			h.QueueID, t.Name, queues,

@@ -5,6 +5,7 @@ import (
 
 	"skylark/broker/internal/durable"
 	"skylark/codec"
+	"skylark/internal/wording"
 	"skylark/reactor/rpc"
 	"skylark/store"
 )
@@ -50,7 +51,7 @@ func administers[A any](o *Options, serve func(*rpc.Request, *A) response) func(
 		case err != nil:
 			return result(err)
 		case answer != nil:
-			return response{code: answer.Code, remark: answer.Remark, body: answer.Body}
+			return response{code: answer.Code, remark: answer.Remark, body: answer.Body, texts: wording.Read(answer)}
 		}
 		resp := serve(r, args)
 		if resp.none || resp.code != codec.RespSuccess {

@@ -25,7 +25,11 @@ func standardJSON(v any, err error) response {
 	if err != nil {
 		return result(err)
 	}
-	return bodyResult(json.Marshal(v))
+	resp := bodyResult(json.Marshal(v))
+	if report, ok := v.(*insight.MirrorReport); ok && report != nil {
+		resp.texts = report.Phrases
+	}
+	return resp
 }
 
 func (p *insightProcessor) groups(*rpc.Request) response {

@@ -32,5 +32,5 @@ func (p *mirrorProcessor) list(r *rpc.Request, h *insight.MirrorHeader) response
 	if h.Clients {
 		p.mirrors.AddStragglers(list)
 	}
-	return standardJSON(list, nil)
+	return standardJSON(list, nil).worded(list.Phrases)
 }

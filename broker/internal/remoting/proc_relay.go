@@ -13,6 +13,7 @@ import (
 	"skylark/broker/internal/tasks"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/wording"
 	"skylark/reactor/rpc"
 )
 
@@ -34,11 +35,12 @@ const forwardTimeout = 10 * time.Second
 // statusTimeout bounds the wait for a client's offsets.
 const statusTimeout = 5 * time.Second
 
-// copyFields copies the header fields of src to dst, except for credentials, which the receiver could replay.
+// copyFields copies the header fields of src to dst, except for credentials, which the receiver could replay,
+// and for phrases, which clients have no part in.
 func copyFields(dst, src *codec.Command) {
 	for i := range src.Fields {
 		if key := string(src.Fields[i].Key); key != codec.ExtAccessKey && key != codec.ExtSignature &&
-			key != codec.ExtSecurityToken {
+			key != codec.ExtSecurityToken && key != wording.Field {
 			dst.Set(key, src.Fields[i].Text())
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/latency"
+	"skylark/internal/wording"
 	"skylark/reactor"
 	"skylark/reactor/rpc"
 	"skylark/store"
@@ -87,7 +88,7 @@ func (p *sendProcessor) serve(r *rpc.Request, args any) bool {
 	return true
 }
 
-// refuse responds with an error. Every response to a send carries the region and the trace switch.
+// refuse responds with an error. Every response to a producer's send carries the region and the trace switch.
 func (p *sendProcessor) refuse(r *rpc.Request, err error) {
 	if r.Cmd.IsOneway() {
 		return
@@ -98,6 +99,10 @@ func (p *sendProcessor) refuse(r *rpc.Request, err error) {
 	resp.Code = knownCode(resp.Code, r.Cmd.Version < codec.Version550)
 	if resp.Code == codec.RespSystemBusy { // old clients need another code to try the next broker
 		resp.Code = codec.RetryCode(r.Cmd)
+	}
+	if r.Cmd.Lookup(wording.Field) != nil {
+		failure(resp.Code, resp.Remark).worded(err).send(r)
+		return
 	}
 	r.Answered(resp.Code)
 	r.Out().SetBuffer(codec.AppendSendResponse(r.Out().Buffer(), r.Cmd.Type, r.Cmd.Opaque, &resp))

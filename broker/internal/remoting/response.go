@@ -4,6 +4,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/wording"
 	"skylark/reactor/rpc"
 )
 
@@ -14,6 +15,7 @@ type response struct {
 	header any     // a header struct, or nil
 	fields []field // further header fields
 	body   []byte
+	texts  any // for wording.Attach
 	none   bool
 }
 
@@ -25,7 +27,12 @@ var deferred = response{none: true}
 func failure(code int, remark string) response { return response{code: code, remark: remark} }
 
 // result is the response for the error of a service, which may be nil.
-func result(err error) response { return failure(refusal.Of(err)) }
+func result(err error) response { return failure(refusal.Of(err)).worded(err) }
+
+func (resp response) worded(texts any) response {
+	resp.texts = texts
+	return resp
+}
 
 // The following functions return result(err) if err is not nil.
 
@@ -67,7 +74,7 @@ func (resp response) fill(cmd *codec.Command) *codec.Command {
 
 func (resp response) send(r *rpc.Request) {
 	if !resp.none {
-		r.Reply(resp.fill(codec.NewResponse(r.Cmd, resp.code, resp.remark)))
+		r.Reply(wording.Attach(r.Cmd, resp.fill(codec.NewResponse(r.Cmd, resp.code, resp.remark)), resp.texts))
 	}
 }
 

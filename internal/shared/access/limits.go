@@ -9,6 +9,7 @@ import (
 
 	"skylark/internal/nearest"
 	"skylark/internal/rate"
+	"skylark/internal/wording"
 )
 
 // Unlimited, as the value of a user's attribute, lifts the broker's default.
@@ -36,13 +37,13 @@ func MergeAttributes(old, changes map[string]string) (map[string]string, error) 
 		value := changes[key]
 		switch n, err := rate.Parse(key, value); {
 		case !slices.Contains(userAttributes, key):
-			return nil, fmt.Errorf("attribute %.100q is not one of %v%s", key, userAttributes, nearest.Hint(key, userAttributes))
+			return nil, wording.Errorf("attribute %.100q is not one of %v%s", key, userAttributes, nearest.Hint(key, userAttributes))
 		case value == "":
 			delete(merged, key)
 		case value == Unlimited:
 			merged[strings.Clone(key)] = Unlimited
 		case err != nil:
-			return nil, fmt.Errorf("attribute %s is %.100q: %w, or %s", key, value, err, Unlimited)
+			return nil, wording.Errorf("attribute %s is %.100q: %w, or %s", key, value, err, Unlimited)
 		default:
 			merged[strings.Clone(key)] = fmt.Sprint(n)
 		}

@@ -3,7 +3,6 @@ package access
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"skylark/internal/shared/insight"
 	"skylark/internal/shared/resperr"
 	"skylark/internal/signature"
+	"skylark/internal/wording"
 )
 
 const subjectPrefix = "User:"
@@ -22,7 +22,7 @@ const maxTextBytes = 1024
 
 func checkLength(what, text string) error {
 	if len(text) > maxTextBytes {
-		return fmt.Errorf("the %s has %d bytes, at most %d", what, len(text), maxTextBytes)
+		return wording.Errorf("the %s has %d bytes, at most %d", what, len(text), maxTextBytes)
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func (s *Service) edit(c *Caller, name string, change func(u *user) error) error
 		return errNeedsSuper
 	}
 	if err := change(&u); err != nil {
-		return resperr.New(codec.RespNoPermission, err.Error()) // Java's code for invalid users and policies
+		return resperr.Newf(codec.RespNoPermission, "%v", err) // Java's code for invalid users and policies
 	}
 	if u.Super && !c.IsSuper() {
 		return errNeedsSuper
@@ -180,7 +180,7 @@ func (s *Service) Users(c *Caller, filter string) (list []*insight.User) {
 func parseSubject(subject string) (name string, err error) {
 	kind, name, _ := strings.Cut(subject, ":")
 	if !strings.EqualFold(kind, "User") || name == "" {
-		return "", resperr.New(codec.RespNoPermission, fmt.Sprintf("the subject %q is not of the form User:name", subject))
+		return "", resperr.Newf(codec.RespNoPermission, "the subject %q is not of the form User:name", subject)
 	}
 	return name, nil
 }

@@ -5,13 +5,13 @@ package acl
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"skylark/codec/body"
 	"skylark/internal/shared/reqtable"
+	"skylark/internal/wording"
 )
 
 // Kind is a kind of resource.
@@ -55,7 +55,7 @@ func OneOf(what, text string, names ...string) (string, error) {
 			return name, nil
 		}
 	}
-	return "", fmt.Errorf("the %s is %q, not one of %s", what, text, strings.Join(names, ", "))
+	return "", wording.Errorf("the %s is %q, not one of %s", what, text, strings.Join(names, ", "))
 }
 
 type rule struct {
@@ -191,7 +191,7 @@ func parseSource(text string) (netip.Prefix, error) {
 	if err != nil {
 		addr, err := netip.ParseAddr(text)
 		if err != nil {
-			return p, fmt.Errorf("the source %q is neither an IP address nor a CIDR block", text)
+			return p, wording.Errorf("the source %q is neither an IP address nor a CIDR block", text)
 		}
 		p = netip.PrefixFrom(addr, addr.BitLen())
 	}
@@ -207,7 +207,7 @@ func normalizeResource(text string) (string, error) {
 	}
 	kind, name, _ := strings.Cut(text, ":")
 	if name == "" || strings.Contains(name[:len(name)-1], "*") {
-		return "", fmt.Errorf("the resource %q is not of the form *, Type:name or Type:prefix*", text)
+		return "", wording.Errorf("the resource %q is not of the form *, Type:name or Type:prefix*", text)
 	}
 	kind, err := OneOf("resource type", kind, kindNames[:]...)
 	return kind + ":" + name, err

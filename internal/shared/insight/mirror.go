@@ -8,6 +8,7 @@ import (
 
 	"skylark/codec"
 	"skylark/internal/shared/referral"
+	"skylark/internal/wording"
 )
 
 // MirrorSpec says what a broker group copies. See docs/manual/mirror.md.
@@ -104,6 +105,8 @@ type MirrorReport struct {
 	Brokers    []string `json:"brokers,omitempty"`
 	Topics     []string `json:"topics,omitempty"`
 	Warnings   []string `json:"warnings,omitempty"`
+	// Phrases has the ids of the warnings.
+	Phrases wording.Table `json:"-"`
 }
 
 // MirrorHeader is the header of SKYLARK_LIST_MIRRORS.
@@ -120,6 +123,8 @@ type MirrorList struct {
 	// Instance identifies the broker's process.
 	Instance string   `json:"instance"`
 	Mirrors  []Mirror `json:"mirrors"`
+	// Phrases has the ids of the problems and warnings.
+	Phrases wording.Table `json:"-"`
 
 	// The rest is only for a request with FromMirror.
 

@@ -1,21 +1,26 @@
 // Package resperr is the error type for a refused request that brokers and proxies share.
 package resperr
 
-import "fmt"
+import "skylark/internal/wording"
 
 // Error is a request that was not carried out.
 type Error struct {
 	Code   int // a codec.Resp constant
 	Remark string
+	text   error
 }
 
 // Error returns the remark.
 func (e *Error) Error() string { return e.Remark }
 
+// Wording returns the remark with its message id, or nil.
+func (e *Error) Wording() error { return e.text }
+
 // New returns an *Error.
-func New(code int, remark string) error { return &Error{code, remark} }
+func New(code int, remark string) error { return &Error{code, remark, nil} }
 
 // Newf returns an *Error with a formatted remark.
 func Newf(code int, format string, args ...any) error {
-	return &Error{code, fmt.Sprintf(format, args...)}
+	text := wording.Errorf(format, args...)
+	return &Error{code, text.Error(), text}
 }

@@ -66,7 +66,7 @@ func New(o Options) *Console {
 func (c *Console) newClient() *client.Client { return ops.NewClient(c.o.Dialer, c.o.Timeout) }
 
 func (c *Console) target(via *client.Client, user client.Credentials) ops.Target {
-	t := ops.Target{Client: via, NameServers: c.o.NameServers(), User: user}
+	t := ops.Target{Client: via, NameServers: c.o.NameServers(), User: user, Translated: true}
 	if len(t.NameServers) == 0 {
 		t.Direct = c.o.Direct
 	}

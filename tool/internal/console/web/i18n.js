@@ -36,10 +36,10 @@ function lookUp({id, args}) {
     const key = id.replace(/\{\}/g, slot => i++ === fixed ? args[fixed] : slot);
     if (translations.has(key)) return [translations.get(key), args.filter((_, at) => at !== fixed)];
   }
-  return [translations.get(id) ?? id, args];
+  return [translations.get(id), args];
 }
 
-// Remarks come without ids, so they are matched against their own table. The most specific entries come first.
+// A remark that comes without a translated id is matched against its own table. The most specific entries come first.
 const templates = Object.entries(zhRemarks).map(([english, chinese]) => ({parts: english.split('{}'), chinese}))
   .sort((a, b) => b.parts.join('').length - a.parts.join('').length);
 
@@ -78,11 +78,15 @@ function remark(text, depth = 0) {
  * Translates a text of the server by its id, and the texts within it. Names, quoted input and unknown texts stay as
  * they are. omit is a part of a remark to leave out.
  */
-export function said(text, omit = '') {
+export function said(text, omit = '', depth = 0) {
   if (language === 'en' || !text) return text?.replace(omit, '');
-  if (!phrases.has(text)) return remark(text.replace(omit, ''));
-  const [chinese, args] = lookUp(phrases.get(text));
-  return fill(chinese, args.map(arg => said(arg, omit)));
+  if (text.startsWith(omit)) text = text.slice(omit.length);
+  const phrase = phrases.get(text), english = text.replace(omit, '');
+  if (!phrase || depth > 100) return remark(english);
+  const [chinese, args] = lookUp(phrase);
+  const matched = chinese === undefined && /[a-z]/i.test(phrase.id) ? remark(english) : english;
+  if (matched !== english) return matched;
+  return fill(chinese ?? phrase.id.replaceAll('}; {', '}；{'), args.map(arg => said(arg, omit, depth + 1)));
 }
 
 export function switchLanguage() {

@@ -318,4 +318,8 @@ export default {
   "it is still starting, or is a pull consumer that lists no queues": '它仍在启动，或是不列出队列的拉取消费者',
   "the end of queue {}: {}": '队列 {} 的末尾：{}',
   "topic {} is compacted, and new readers will miss the keys of the removed queues": '主题 {} 是压缩主题，新的读取者将读不到被移除队列中的键',
+
+  // Ids of brokers that are too vague to be matched
+  "unsupported key: {}{}": '不支持的属性：{}{}',
+  "attribute {} is {}: {}, or {}": '属性 {} 的值为 {}：{}，或 {}',
 };

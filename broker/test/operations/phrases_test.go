@@ -1,0 +1,71 @@
+package operations_test
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	. "skylark/broker/internal/brokertest"
+	"skylark/codec"
+	"skylark/internal/shared/insight"
+	"skylark/internal/wording"
+)
+
+func requirePhrase(p *Peer, req *codec.Command, id string, args ...string) *codec.Command {
+	p.T.Helper()
+	req.SetBool(wording.Field, true)
+	resp := p.Do(req)
+	for _, phrase := range wording.Read(resp) {
+		if phrase.ID == id && slices.Equal(phrase.Args, args) {
+			return resp
+		}
+	}
+	require.FailNow(p.T, "no phrase "+id, "%s\n%s", resp.Remark, resp.Get(wording.Field))
+	return nil
+}
+
+func topicWithUnknownAttribute() *codec.Command {
+	return Request(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "U", ReadQueueNums: 1,
+		WriteQueueNums: 1, Perm: 6, DefaultTopic: codec.AutoCreateTopicKey, TopicFilterType: "SINGLE_TAG",
+		Attributes: "+a: b=c"}, nil)
+}
+
+func TestOnlyThoseWhoAskGetPhrases(t *testing.T) {
+	b := StartBroker(t, "")
+	f := func(req *codec.Command, id string, args ...string) {
+		t.Helper()
+		plain := b.Do(req.Clone())
+		require.Nil(t, plain.Lookup(wording.Field))
+		worded := requirePhrase(b.Peer, req, id, args...)
+		require.Equal(t, []any{plain.Code, plain.Remark}, []any{worded.Code, worded.Remark})
+	}
+	f(topicWithUnknownAttribute(), "unsupported key: {}{}", "a: b", "")
+	f(SendRequest(codec.ScheduleTopic, 0, "", []byte("x")), "Sending message to topic[{}] is forbidden.", codec.ScheduleTopic)
+	f(Request(codec.ReqUpdateBrokerConfig, nil, []byte("rocketmqHome=x")), "Can not update config in black list. {}",
+		"rocketmqHome")
+}
+
+func TestSlavePassesOnThePhrasesOfItsMaster(t *testing.T) {
+	_, _, slave, _ := StartQuorum(t, "")
+	requirePhrase(slave.Peer, topicWithUnknownAttribute(), "unsupported key: {}{}", "a: b", "")
+}
+
+func TestMirrorsHavePhrases(t *testing.T) {
+	TwoSites(t, "", func(t *testing.T, source, target *Site) {
+		target.Mirror(source.Creation())
+		second := source.Creation()
+		second.Name = "second"
+		data, err := json.Marshal(second)
+		require.NoError(t, err)
+		requirePhrase(target.Peer, Request(codec.ReqChangeMirror, nil, data), "the mirror {} copies it already", "m")
+
+		target.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
+		source.SendN("Late", 0, 1)
+		Elapse(time.Minute)
+		requirePhrase(target.Peer, Request(codec.ReqListMirrors, nil, nil), "{} is not mirrored: {}",
+			"topic Late", "the mirror was promoted without it")
+	})
+}

@@ -1,0 +1,67 @@
+package wording
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"skylark/codec"
+)
+
+// Field asks for phrases in a request, with any value. In the response it has them as a JSON list of at most maxFieldBytes.
+const Field = "skylarkPhrases"
+
+const maxFieldBytes = 32 << 10
+
+// english returns the text of a phrase, or "" for a malformed one. Each argument is shorter, so phrases form no cycle.
+func (p Phrase) english() string {
+	parts := strings.Split(p.ID, "{}")
+	if len(parts) != len(p.Args)+1 {
+		return ""
+	}
+	for i, arg := range p.Args {
+		parts[i] += arg
+	}
+	if text := strings.Join(parts, ""); !slices.Contains(p.Args, text) {
+		return text
+	}
+	return ""
+}
+
+// Attach returns resp with the phrases of texts, an error or a Table, if req asks for them. It takes only those whose
+// whole text is in the remark or the JSON body, so the field reveals nothing that was cut off or left out.
+func Attach(req, resp *codec.Command, texts any) *codec.Command {
+	if texts == nil || req.Lookup(Field) == nil {
+		return resp
+	}
+	all, list := Table{}, []byte(nil)
+	all.Add(texts)
+	for _, text := range slices.Sorted(maps.Keys(all)) {
+		p := all[text]
+		item, _ := json.Marshal(p) // strings cannot fail
+		quoted, _ := json.Marshal(text)
+		if len(p.Args) > 0 && len(list)+len(item)+len(",]") <= maxFieldBytes && p.english() == text &&
+			(strings.Contains(resp.Remark, text) || bytes.Contains(resp.Body, quoted[1:len(quoted)-1])) {
+			list = append(append(list, ','), item...)
+		}
+	}
+	if list != nil {
+		resp.Set(Field, "["+string(list[1:])+"]")
+	}
+	return resp
+}
+
+// Read returns the well-formed phrases of a response.
+func Read(resp *codec.Command) Table {
+	all, list := Table{}, []Phrase(nil)
+	if field := resp.Get(Field); len(field) <= maxFieldBytes && json.Unmarshal([]byte(field), &list) == nil {
+		for _, p := range list {
+			if text := p.english(); text != "" && len(p.Args) > 0 {
+				all[text] = p
+			}
+		}
+	}
+	return all
+}

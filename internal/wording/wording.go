@@ -1,0 +1,116 @@
+// Package wording keeps the message id and arguments of an English text, so that the console can translate it.
+package wording
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// Phrase is an English text as a message id with arguments. The id is the text with {} in place of each argument.
+// An argument may be the English form of another phrase. A text without arguments is its own id.
+type Phrase struct {
+	ID   string   `json:"id"`
+	Args []string `json:"args"`
+}
+
+// Text is an error, or a part of another text, that knows its phrase and those of its arguments.
+type Text struct {
+	error
+	phrase Phrase
+	inner  []*Text
+}
+
+// Unwrap leads to the operands of %w.
+func (t *Text) Unwrap() error { return t.error }
+
+// Textf formats like fmt.Errorf. It formats each argument at once, so they may point into a buffer that is reused.
+func Textf(format string, args ...any) *Text {
+	t := &Text{error: fmt.Errorf(format, args...), phrase: split(format, args)}
+	for _, arg := range args {
+		if inner := find(arg); inner != nil {
+			t.inner = append(t.inner, inner)
+		}
+	}
+	return t
+}
+
+// Errorf is Textf as an error.
+func Errorf(format string, args ...any) error { return Textf(format, args...) }
+
+// Wrapf wraps kind as "kind: detail", where the detail has an id of its own.
+func Wrapf(kind error, format string, args ...any) error {
+	return Textf("%w: %v", kind, Textf(format, args...))
+}
+
+// Join is a list with each item as an argument.
+func Join[T any](items []T, separator string) *Text {
+	verbs, args := make([]string, len(items)), make([]any, len(items))
+	for i, item := range items {
+		verbs[i], args[i] = "%v", item
+	}
+	return Textf(strings.Join(verbs, separator), args...)
+}
+
+func find(value any) *Text {
+	switch v := value.(type) {
+	case *Text:
+		return v
+	case interface{ Wording() error }: // an error that hides its cause from errors.Is
+		return find(v.Wording())
+	case interface{ Unwrap() error }:
+		return find(v.Unwrap())
+	case interface{ Unwrap() []error }: // errors.Join puts each on a line
+		return Join(v.Unwrap(), "\n")
+	}
+	return nil
+}
+
+func split(format string, args []any) Phrase {
+	id, values := make([]byte, 0, 128), make([]string, 0, len(args))
+	for next := 0; ; {
+		plain, rest, _ := strings.Cut(format, "%")
+		end := strings.IndexFunc(rest, func(r rune) bool { return r == '%' || unicode.IsLetter(r) })
+		if id = append(id, plain...); end < 0 {
+			return Phrase{string(id), values}
+		}
+		flags, index, indexed := strings.Cut(rest[:end], "[")
+		if indexed {
+			next, _ = strconv.Atoi(strings.TrimSuffix(index, "]"))
+			next--
+		}
+		if format = rest[end+1:]; rest[end] == '%' || next < 0 || next >= len(args) {
+			id = append(id, rest[end])
+			continue
+		}
+		verb := "%" + flags + strings.Replace(rest[end:end+1], "w", "v", 1)
+		id, values, next = append(id, "{}"...), append(values, fmt.Sprintf(verb, args[next])), next+1
+	}
+}
+
+// Table has phrases by their English form.
+type Table map[string]Phrase
+
+// Add adds the phrases of an error or of another Table.
+func (all Table) Add(value any) {
+	if other, ok := value.(Table); ok {
+		maps.Copy(all, other)
+	} else if t := find(value); t != nil {
+		for _, inner := range t.inner {
+			all.Add(inner)
+		}
+		if !slices.Contains(t.phrase.Args, t.Error()) { // a mere wrapper would hide the id of its argument
+			all[t.Error()] = t.phrase
+		}
+	}
+}
+
+// Sprintf formats a text and adds its phrases.
+func (all Table) Sprintf(format string, args ...any) string {
+	t := Textf(format, args...)
+	all.Add(t)
+	return t.Error()
+}
