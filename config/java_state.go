@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -24,6 +25,11 @@ func (s *Set) JavaState(files Lister) []JavaState { return javaState(*s.running.
 func javaState(sn snapshot, files Lister) (found []JavaState) {
 	b, store := pick[BrokerConfig](sn), pick[MessageStoreConfig](sn)
 	root := store.StorePathRootDir
+	inRoot, _ := files.List(root) // the store reports what is wrong with its root
+	// Removing a setting does not end the pops and transactions that it has stored. A store that was taken over has to open.
+	takesOver := !slices.Contains(inRoot, "queueCheckpoint") && !slices.Contains(inRoot, "logCheckpoint")
+	// Java 5.5 makes rocksdbstore with any settings, and this queue only for the transactions in it.
+	hadTransactions := mayHoldData(files, path.Join(root, "consumequeue", "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC"))
 	// moveAside keeps the files for a way back. names may be patterns.
 	moveAside := func(names string) string {
 		return "(cd " + shellWord(root) + " && mkdir -p java-state && mv " + names + " java-state/)"
@@ -48,20 +54,20 @@ func javaState(sn snapshot, files Lister) (found []JavaState) {
 	if b.PopConsumerKVServiceEnable {
 		popKey = "popConsumerKVServiceEnable"
 	}
-	look("transRocksDBEnable", store.TransRocksDBEnable, "open transactions in RocksDB", "rocksdbstore",
+	look("transRocksDBEnable", store.TransRocksDBEnable || takesOver && hadTransactions,
+		"open transactions in RocksDB", "rocksdbstore",
 		"mqadmin updateBrokerConfig -n NAMESRV -b BROKER -k transWriteOriginTransHalfEnable -v true",
 		"# wait until the transactions that began before have ended")
 	look("timerRocksDBEnable", store.TimerRocksDBEnable, "timer messages in RocksDB", "rocksdbstore",
 		"mqadmin switchTimerEngine -n NAMESRV -b BROKER -e F",
 		"# wait until the timer messages that were sent before are delivered; docs/manual/migration.md has a way without waiting")
 	// The exports come last, because they age.
-	look(popKey, b.PopConsumerKVServiceEnable || b.PopConsumerKVServiceInit, "popped messages in RocksDB", "kvStore",
+	look(popKey, b.PopConsumerKVServiceEnable || b.PopConsumerKVServiceInit || takesOver, "popped messages in RocksDB", "kvStore",
 		quiet, "mqadmin exportPopRecord -n NAMESRV -b BROKER")
 	look("configManagerVersion", b.ConfigManagerVersion != "v1", tables, "config/rdb", quiet, export)
 	look("storeType", store.StoreType != "default", tables,
 		"config/topics config/subscriptionGroups config/consumerOffsets config/metadata", quiet, export)
-	names, _ := files.List(root) // the store reports what is wrong with its root
-	for _, name := range names {
+	for _, name := range inRoot {
 		if store.TimerWheelSnapshotFlush && strings.HasPrefix(name, "timerwheel.") {
 			return append(found, JavaState{"timerWheelSnapshotFlush", "snapshots of the timer wheel, which can be rebuilt",
 				[]string{path.Join(root, name)}, []string{"# stop the Java broker", moveAside("timerwheel*")}})

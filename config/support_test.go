@@ -105,3 +105,21 @@ func TestUnseenDataIsRefused(t *testing.T) {
 	f("storeType", "defaultRocksDB", "/s/config/consumerOffsets")
 	f("popConsumerKVServiceEnable", "true", "/s/kvStore")
 }
+
+func TestRemovingASettingDoesNotHideItsData(t *testing.T) {
+	f := func(want string, dirs ...string) {
+		t.Helper()
+		set, disk := NewBrokerSet(), vfs.NewMem()
+		_, err := set.Load(mustParse(t, "storePathRootDir=/s"))
+		require.NoError(t, err)
+		for _, dir := range dirs {
+			require.NoError(t, set.Check(disk))
+			require.NoError(t, disk.MkdirAll("/s/"+dir+"/0"))
+		}
+		require.ErrorContains(t, set.Check(disk), want)
+		require.NoError(t, vfs.WriteFileAtomic(disk, "/s/queueCheckpoint", nil, false))
+		require.NoError(t, set.Check(disk), "a release has already run on it")
+	}
+	f("popped messages in RocksDB", "kvStore")
+	f("open transactions in RocksDB", "rocksdbstore", "consumequeue/RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC")
+}
