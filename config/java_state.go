@@ -43,6 +43,9 @@ func javaState(sn snapshot, files Lister) (found []JavaState) {
 			}
 		}
 		if len(present) > 0 {
+			if obj, f := sn.field(key); f.shown(obj) == "false" {
+				steps = slices.Insert(steps, 0, "# run the Java broker with "+key+"=true, or it does not open this data")
+			}
 			state.Steps = append(steps, "# stop the Java broker", moveAside(strings.Join(present, " ")))
 			found = append(found, state)
 		}
@@ -62,8 +65,8 @@ func javaState(sn snapshot, files Lister) (found []JavaState) {
 		"mqadmin switchTimerEngine -n NAMESRV -b BROKER -e F",
 		"# wait until the timer messages that were sent before are delivered; docs/manual/migration.md has a way without waiting")
 	// The exports come last, because they age.
-	look(popKey, b.PopConsumerKVServiceEnable || b.PopConsumerKVServiceInit || takesOver, "popped messages in RocksDB", "kvStore",
-		quiet, "mqadmin exportPopRecord -n NAMESRV -b BROKER")
+	look(popKey, b.PopConsumerKVServiceEnable || b.PopConsumerKVServiceInit || takesOver, "popped messages in RocksDB",
+		"kvStore", quiet, "mqadmin exportPopRecord -n NAMESRV -b BROKER")
 	look("configManagerVersion", b.ConfigManagerVersion != "v1", tables, "config/rdb", quiet, export)
 	look("storeType", store.StoreType != "default", tables,
 		"config/topics config/subscriptionGroups config/consumerOffsets config/metadata", quiet, export)

@@ -116,7 +116,7 @@ func TestRemovingASettingDoesNotHideItsData(t *testing.T) {
 			require.NoError(t, set.Check(disk))
 			require.NoError(t, disk.MkdirAll("/s/"+dir+"/0"))
 		}
-		require.ErrorContains(t, set.Check(disk), want)
+		require.ErrorContains(t, set.Check(disk), want+". To go on:\n    # run the Java broker with ")
 		require.NoError(t, vfs.WriteFileAtomic(disk, "/s/queueCheckpoint", nil, false))
 		require.NoError(t, set.Check(disk), "a release has already run on it")
 	}
