@@ -1,20 +1,24 @@
 package clients
 
 import (
+	"slices"
+	"strings"
 	"sync"
 
 	"skylark/codec"
 	"skylark/reactor"
 )
 
-// LastEnds keeps the latest query for the end of each queue. The pull that follows it arrives on another connection if the
+// LastEnds keeps the recent queries for the ends of queues. The pull that follows one arrives on another connection if the
 // client has reconnected in between, or has learned of the new master. The zero value is ready to use.
 type LastEnds struct {
 	mu      sync.Mutex
-	queries map[groupQueue]*endQuery
+	queries []endQuery // oldest first
 }
 
 type endQuery struct {
+	topic     string
+	id        int32
 	session   *Session
 	forwarded bool
 	end       codec.QueueOffset
@@ -24,19 +28,26 @@ type endQuery struct {
 // reconnectMillis is longer than a client waits for a new connection.
 const reconnectMillis = 5000
 
+const maxLastEnds = 4096
+
 // Note is NoteEnd for an end that this broker has answered.
 func (l *LastEnds) Note(from Peer, topic string, id int32, end codec.QueueOffset, now int64) {
 	NoteEnd(from.Conn, topic, id, end)
 	asked := false
-	if changeStarts(from.Conn, func(st *Starts) { asked = st.endsOf(topic, id).askedAfter(0) }); !asked {
-		end = -1 // a seek leads nobody back
+	changeStarts(from.Conn, func(st *Starts) { asked = st.endsOf(topic, id).askedAfter(0) })
+	if !asked || end <= 0 { // a seek leads nobody back
+		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.queries == nil {
-		l.queries = map[groupQueue]*endQuery{}
+	l.expire(now)
+	l.queries = append(l.queries, endQuery{strings.Clone(topic), id, SessionOf(from.Conn), from.Forwarded != 0, end, now})
+}
+
+func (l *LastEnds) expire(now int64) {
+	for len(l.queries) >= maxLastEnds || len(l.queries) > 0 && now-l.queries[0].millis >= reconnectMillis {
+		l.queries[0], l.queries = endQuery{}, l.queries[1:]
 	}
-	*putBounded(l.queries, groupQueue{"", topic, id}) = endQuery{SessionOf(from.Conn), from.Forwarded != 0, end, now}
 }
 
 // Adopt lets a connection's first pull of a queue continue the query that it may follow. A wrong match repeats messages.
@@ -45,12 +56,14 @@ func (l *LastEnds) Adopt(c reactor.Conn, group, topic string, id int32, at codec
 	changeStarts(c, func(st *Starts) {
 		first = st.positions[groupQueue{group, topic, id}] == nil && st.endsOf(topic, id).serial == 0
 	})
-	if !first || at <= 0 {
+	if !first {
 		return
 	}
 	l.mu.Lock()
-	q := l.queries[groupQueue{"", topic, id}]
-	follows := q != nil && q.end == at && now-q.millis < reconnectMillis && (q.forwarded || q.session.closed.Load())
+	l.expire(now)
+	follows := slices.ContainsFunc(l.queries, func(q endQuery) bool {
+		return q.end == at && q.id == id && q.topic == topic && (q.forwarded || q.session.closed.Load())
+	})
 	l.mu.Unlock()
 	if follows {
 		NoteEnd(c, topic, id, at)

@@ -146,7 +146,7 @@ func TestLiteBroadcasterGetsAllSinceItsStart(t *testing.T) {
 		c.send()
 		c.next = c.end()
 		c.Conn.Close()
-		Elapse(time.Second)
+		newLiteConsumer(c.t, c.b, c.model).end()
 		c.connect(c.b)
 		c.beat()
 	}, "first")
