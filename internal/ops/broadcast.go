@@ -20,7 +20,7 @@ type broadcastGroup struct {
 	topics []string
 	// pulled are the topics from which a broker has seen the group pull.
 	pulled []string
-	// lastPulls outlasts a restart or failover of a retiring broker.
+	// lastPulls outlasts a reconnect, a restart and a failover.
 	lastPulls map[body.MessageQueue]insight.PulledQueue
 	// members is by client id.
 	members map[string]broadcaster
@@ -98,16 +98,15 @@ func (g *broadcastGroup) lagOfConnected(ctx context.Context, s *Session, b Broke
 			g.members[c.ClientID] = broadcaster{whole: known}
 		}
 	}
-	if !pulls || len(online.SubscriptionTable) > 0 {
-		if queues, err := drained(ctx, known); err != nil || len(queues) == 0 {
-			return 0, err
-		}
-	}
-	topics, err := g.ask(ctx, s, b, online)
-	if err != nil {
+	queues, err := drained(ctx, known)
+	if err != nil || len(queues) == 0 && (!pulls || len(online.SubscriptionTable) > 0) {
 		return 0, err
 	}
-	queues, err := drained(ctx, topics)
+	topics, err := g.ask(ctx, s, b, online)
+	if err != nil && (len(queues) > 0 || len(known) == 0) { // else it is known to read something else
+		return 0, err
+	}
+	queues, err = drained(ctx, topics)
 	for _, c := range online.ConnectionSet {
 		m := g.members[c.ClientID]
 		lag := m.lag(b, queues)
@@ -132,12 +131,32 @@ func (g *broadcastGroup) reads(b Broker, topic string, id int32) bool {
 	return false
 }
 
-// unpulled returns what is left in a queue for which no member answers.
-func (g *broadcastGroup) unpulled(b Broker, q insight.PulledQueue) int64 {
-	if g.reads(b, q.Topic, q.ID) || !q.Begun && len(g.members) > 0 {
-		return 0
+// lagByPulls counts what follows the group's pulls in the queues for which no member answers, and returns their topics.
+// It leaves out the topics whose lag the broker has counted.
+func (g *broadcastGroup) lagByPulls(ctx context.Context, b Broker, now []insight.PulledQueue, counted []string,
+	drained drainedQueues,
+) (lag int64, topics []string, _ error) {
+	for _, q := range now {
+		if key := (body.MessageQueue{Topic: q.Topic, QueueID: q.ID}); q.Begun || !g.lastPulls[key].Begun {
+			g.lastPulls[key] = q
+		}
 	}
-	return q.Left
+	for q := range g.lastPulls {
+		if !slices.Contains(counted, q.Topic) {
+			topics = append(topics, q.Topic)
+		}
+	}
+	if topics = union(topics, nil); len(topics) == 0 {
+		return 0, nil, nil
+	}
+	queues, err := drained(ctx, topics)
+	for _, q := range queues {
+		last := g.lastPulls[body.MessageQueue{Topic: q.Topic, QueueID: q.ID}]
+		if !g.reads(b, q.Topic, q.ID) && (last.Begun || len(g.members) == 0) {
+			lag += int64(max(q.MaxOffset-max(last.Done, q.MinOffset), 0))
+		}
+	}
+	return lag, topics, err
 }
 
 func (g *broadcastGroup) notePulled(queues []insight.PulledQueue) {

@@ -48,27 +48,16 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 		if list.add(kind, g.Name, lag); !run.abandons(g.Name) {
 			run.awaited = append(run.awaited, behind...)
 		}
-		list.add("not pulled", g.Name, seen.lagByPulls(l.master, g))
+		lag, pulled, err := seen.lagByPulls(ctx, l.master, g.Pulled, g.Topics, l.filledQueues)
+		if err != nil {
+			return nil, err
+		}
+		list.add("not pulled", g.Name, lag)
 		if g.Members > 0 && !broadcasts(&members[i]) { // a broadcaster's pull says nothing of the other members
-			seen.topics = seen.pulled
+			seen.topics = pulled
 		}
 	}
 	return list, nil
-}
-
-// lagByPulls counts the messages that only the group's pulls show to be unread.
-func (g *broadcastGroup) lagByPulls(b Broker, now insight.GroupSummary) (lag int64) {
-	for _, q := range now.Pulled {
-		if key := (body.MessageQueue{Topic: q.Topic, QueueID: q.ID}); q.Begun || !g.lastPulls[key].Begun {
-			g.lastPulls[key] = q
-		}
-	}
-	for _, q := range g.lastPulls {
-		if !slices.Contains(now.Topics, q.Topic) { // else it has begun to commit
-			lag += g.unpulled(b, q)
-		}
-	}
-	return lag
 }
 
 // lagOfConnected accepts that the members of an abandoned group tell nothing.

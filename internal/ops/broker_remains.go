@@ -118,7 +118,9 @@ func (run *retiring) waiting(ctx context.Context, l *look) (*insight.Retirement,
 }
 
 func (l *look) groups(ctx context.Context) ([]insight.GroupSummary, error) {
-	groups, err := decodeInsight[[]insight.GroupSummary](l.Call(ctx, l.master, Request(codec.ReqListGroups, nil)))
+	req := Request(codec.ReqListGroups, nil)
+	req.Set(insight.WithReaders, "true")
+	groups, err := decodeInsight[[]insight.GroupSummary](l.Call(ctx, l.master, req))
 	if insight.IsUnsupported(err) {
 		groups, err = l.javaLags(ctx)
 	}

@@ -85,10 +85,6 @@ func (sh *shrink) readers(ctx context.Context) ([]string, error) {
 	return slices.DeleteFunc(list.GroupList, insight.IsOwnGroup), err
 }
 
-func (sh *shrink) removes(topic string, id int32) bool {
-	return topic == sh.after.Topic && id >= sh.after.ReadQueueNums
-}
-
 // lagOf goes by a group's offsets, by what its members tell, or else by its last pulls.
 func (sh *shrink) lagOf(ctx context.Context, group string, queues []Queue) (int64, error) {
 	g, err := sh.s.inspect(ctx, sh.broker, &insight.GroupHeader{Group: group})
@@ -97,36 +93,34 @@ func (sh *shrink) lagOf(ctx context.Context, group string, queues []Queue) (int6
 	} else if err != nil {
 		return 0, err
 	}
-	seen := sh.broadcasts.get(group)
-	seen.notePulled(g.Pulled)
-	lag, err := sh.lagOfBroadcasters(ctx, seen, queues)
-	for _, q := range g.Queues {
-		if sh.removes(q.Topic, q.ID) {
-			lag += q.Lag
-		}
-	}
-	for _, q := range g.Pulled {
-		if sh.removes(q.Topic, q.ID) {
-			lag += seen.unpulled(sh.broker, q)
-		}
-	}
-	return lag, err
-}
-
-func (sh *shrink) lagOfBroadcasters(ctx context.Context, g *broadcastGroup, queues []Queue) (lag int64, _ error) {
 	drained := func(_ context.Context, topics []string) ([]Queue, error) {
 		if !slices.Contains(topics, sh.after.Topic) {
 			return nil, nil
 		}
 		return queues, nil
 	}
+	seen := sh.broadcasts.get(group)
+	seen.notePulled(g.Pulled)
+	lag, err := sh.lagOfBroadcasters(ctx, seen, drained)
+	if err != nil && len(queues) > 0 { // else the members were noted only in case a message still arrives
+		return 0, err
+	}
+	var counted []string
+	for _, q := range g.Queues {
+		if q.Topic == sh.after.Topic && q.ID >= sh.after.ReadQueueNums {
+			lag, counted = lag+q.Lag, []string{q.Topic}
+		}
+	}
+	unpulled, _, err := seen.lagByPulls(ctx, sh.broker, g.Pulled, counted, drained)
+	return lag + unpulled, err
+}
+
+func (sh *shrink) lagOfBroadcasters(ctx context.Context, g *broadcastGroup, drained drainedQueues) (lag int64, _ error) {
 	online, err := sh.s.Connections(ctx, sh.broker, g.name)
 	if err == nil && broadcasts(&online) {
 		lag, err = g.lagOfConnected(ctx, sh.s, sh.broker, &online, drained)
 	}
-	if len(queues) == 0 { // the members were noted only in case a message still arrives
-		return 0, nil
-	} else if err != nil {
+	if err != nil {
 		return 0, err
 	}
 	absent, behind, err := g.lagOfAbsent(ctx, sh.broker, &online, drained)

@@ -126,7 +126,6 @@ func (svc *Service) GroupSummaries() []insight.GroupSummary {
 		if members := svc.o.Consumers.Get(g.Name); members != nil {
 			s.Members = len(members.IDs())
 		}
-		s.Pulled = svc.pulledQueues(g.Name)
 		svc.EachQueue(g.Name, open, func(q insight.Queue) {
 			s.Lag, s.LagMillis = s.Lag+q.Lag, max(s.LagMillis, q.LagMillis)
 			if q.ID == 0 && !codec.IsRetryTopic(q.Topic) {
@@ -145,7 +144,7 @@ func (svc *Service) InspectGroup(h *insight.GroupHeader) (*insight.Group, error)
 	if svc.o.Groups.Get(h.Group) == nil && len(svc.o.Offsets.TopicsOf(h.Group)) == 0 {
 		return nil, refusal.Newf(codec.RespSubscriptionGroupNotExist, "group %s does not exist", h.Group)
 	}
-	g := &insight.Group{KnowsOwners: true, Subscriptions: map[string]insight.Subscription{}, Pulled: svc.pulledQueues(h.Group)}
+	g := &insight.Group{KnowsOwners: true, Subscriptions: map[string]insight.Subscription{}, Pulled: svc.PulledQueues(h.Group)}
 	clientIDs := map[uint64]string{}
 	if members := svc.o.Consumers.Get(h.Group); members != nil {
 		g.Differing = members.Differing()

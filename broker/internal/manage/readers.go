@@ -20,8 +20,8 @@ func (svc *Service) PossibleReadersOf(topic string) (pulling, unsubscribed []str
 	})
 }
 
-// pulledQueues returns the queues of the topics that a group has pulled, and that EachQueue leaves out.
-func (svc *Service) pulledQueues(group string) (list []insight.PulledQueue) {
+// PulledQueues returns the queues of the topics that a group has pulled, and that EachQueue leaves out.
+func (svc *Service) PulledQueues(group string) (list []insight.PulledQueue) {
 	members := svc.o.Consumers.Get(group)
 	if members != nil && members.Pushes() {
 		return nil // they read only what they subscribe to
@@ -51,9 +51,7 @@ func (svc *Service) pullsIn(group string, members *conn.Consumers, topic string,
 		} else if done = 0; last.Conn != 0 {
 			pulls, done = true, svc.o.Offsets.Received(group, topic, id)
 		}
-		left := svc.MaxOffset(topic, id) - max(done, svc.MinOffset(topic, id), 0)
-		list = append(list, insight.PulledQueue{Topic: topic, ID: id, Left: max(int64(left), 0),
-			Begun: committed || last.Conn != 0})
+		list = append(list, insight.PulledQueue{Topic: topic, ID: id, Done: done, Begun: committed || last.Conn != 0})
 	}
 	if !pulls {
 		return nil

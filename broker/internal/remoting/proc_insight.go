@@ -32,8 +32,14 @@ func standardJSON(v any, err error) response {
 	return resp
 }
 
-func (p *insightProcessor) groups(*rpc.Request) response {
-	return standardJSON(p.manage.GroupSummaries(), nil)
+func (p *insightProcessor) groups(r *rpc.Request) response {
+	list := p.manage.GroupSummaries()
+	if r.Cmd.Lookup(insight.WithReaders) != nil {
+		for i := range list {
+			list[i].Pulled = p.manage.PulledQueues(list[i].Name)
+		}
+	}
+	return standardJSON(list, nil)
 }
 
 func (p *insightProcessor) activity(_ *rpc.Request, h *insight.ActivityHeader) response {

@@ -317,3 +317,23 @@ func TestReadersOfATopicLeaveOutGroupsThatTheUserMayNotSee(t *testing.T) {
 		require.Equal(f, "true", resp.Get(insight.HiddenReaders))
 	})
 }
+
+func TestDrainCountsWhatArrivesWhileAnAssignedMemberIsAway(t *testing.T) {
+	for command, args := range map[string]string{"broker retire": retireSoon, "topic update": shrinkToOne} {
+		threeMessages(t, func(f *fleet) {
+			data := Consumer(f, "all", 1, "U *")
+			data.ConsumeType = body.ConsumeActively
+			assigned := f.picker(body.Clustering, nil)
+			f.a.Dial().Beat("subscriber", data)
+			Elapse(time.Second)
+			f.a.Commit("all", "T", 1, 3)
+			pullOne(assigned, "T", 3)
+			p, err := f.plan(command, args)
+			require.NoError(f, err)
+			assigned.Conn.Close()
+			f.a.MustSend("T", 1, "", "x")
+			Elapse(time.Second)
+			require.ErrorContains(f, p.Run(f.Context(), nil), ": 1)", command)
+		})
+	}
+}

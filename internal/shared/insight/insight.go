@@ -16,7 +16,7 @@ type GroupSummary struct {
 	LagMillis   int64    `json:"lagMillis,omitempty"`
 	Rate        float64  `json:"rate,omitempty"`
 	DeadLetters int64    `json:"deadLetters,omitempty"`
-	// Pulled is Group.Pulled.
+	// Pulled is Group.Pulled, if the request has the field WithReaders.
 	Pulled []PulledQueue `json:"pulled,omitempty"`
 }
 
@@ -56,11 +56,11 @@ type Group struct {
 	Waiting bool  `json:"waiting,omitempty"`
 }
 
-// PulledQueue counts the messages of a queue that follow a group's commit, or else the offset of its last pull.
+// PulledQueue is how far a group has come in a queue: to its commit, or else to the offset of its last pull.
 type PulledQueue struct {
-	Topic string `json:"topic"`
-	ID    int32  `json:"id"`
-	Left  int64  `json:"left"`
+	Topic string            `json:"topic"`
+	ID    int32             `json:"id"`
+	Done  codec.QueueOffset `json:"done"`
 	// Begun is false if the group has only pulled other queues of the topic.
 	Begun bool `json:"begun,omitempty"`
 }
