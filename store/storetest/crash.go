@@ -3,6 +3,7 @@ package storetest
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"strconv"
@@ -260,11 +261,7 @@ func (c *crashTest) deleteTopic(topic string) string {
 	if had {
 		c.deletedAt[topic] = c.end
 	}
-	for k := range c.queues {
-		if k.topic == topic {
-			delete(c.queues, k)
-		}
-	}
+	maps.DeleteFunc(c.queues, func(k queueID, _ *queueModel) bool { return k.topic == topic })
 	return "delete topic " + topic
 }
 

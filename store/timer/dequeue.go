@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -315,11 +316,7 @@ func (s *TimerMessageStore) noteOverdue(key string) {
 
 // forgetOverdue drops what was noted long ago.
 func (s *TimerMessageStore) forgetOverdue(now int64) {
-	for key, at := range s.overdue {
-		if now-at > keepOverdue.Milliseconds() {
-			delete(s.overdue, key)
-		}
-	}
+	maps.DeleteFunc(s.overdue, func(_ string, at int64) bool { return now-at > keepOverdue.Milliseconds() })
 }
 
 // put appends the message to the log.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -295,11 +296,7 @@ func (s *TimerMessageStore) startLoops() {
 		loops = append(loops, s.warmLoop)
 	}
 	for _, loop := range loops {
-		s.running.Add(1)
-		go func() {
-			defer s.running.Done()
-			loop()
-		}()
+		s.running.Go(loop)
 	}
 }
 
@@ -434,12 +431,7 @@ func (s *TimerMessageStore) idleFor(live *Live) time.Duration {
 }
 
 func (s *TimerMessageStore) wheelEmpty() bool {
-	for _, pg := range s.wheel.pages {
-		if pg != nil && pg.used > 0 {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(s.wheel.pages, func(pg *page) bool { return pg != nil && pg.used > 0 })
 }
 
 // behind is how many messages of the timer topic have not been taken in.

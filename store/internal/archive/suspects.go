@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -49,10 +50,7 @@ func (f *Backfill) clearMended() {
 
 // Repairs reports whether damage waits for the other replicas. done ends that wait, once all have given what they have.
 func (f *Backfill) Repairs() (waiting bool, done func()) {
-	found := map[any]any{}
-	for s, finding := range f.suspects.segments.Range {
-		found[s] = finding
-	}
+	found := maps.Collect(f.suspects.segments.Range)
 	return len(found) > 0, func() {
 		for s, finding := range found {
 			f.suspects.segments.CompareAndDelete(s, finding)
