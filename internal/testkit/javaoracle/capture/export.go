@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -107,10 +108,7 @@ func brokerLabel(cmd *command) string {
 
 // name is the file name of a sample without its extension; equal names are the same kind of frame.
 func (s sample) name() string {
-	n := kebab(requestName(s.reqCode))
-	if n == "" {
-		n = "unknown"
-	}
+	n := cmp.Or(kebab(requestName(s.reqCode)), "unknown")
 	side := "req"
 	if s.cmd.isResponse() {
 		side = "resp"
