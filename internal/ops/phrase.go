@@ -1,6 +1,8 @@
 package ops
 
 import (
+	"maps"
+
 	"skylark/codec"
 	"skylark/internal/wording"
 )
@@ -27,26 +29,37 @@ func (s *Session) text(err error) string {
 	return err.Error()
 }
 
+// refusalIDs count only if a text quotes the refusal. Most are expected, such as one for each group that is offline.
+type refusalIDs wording.Table
+
 // keepPhrases keeps the ids that came with a response, and that of its client.ResponseError.
 func (s *Session) keepPhrases(req, resp *codec.Command) {
-	if field := resp.Get(wording.Field); field != "" {
+	if field := resp.Get(wording.Field); resp.Code != codec.RespSuccess && resp.Remark != "" {
+		ids := wording.Read(resp)
+		text := ids.Sprintf("%s answered %s (%d): %s", codec.RequestCodeName(req.Code), codec.ResponseCodeName(resp.Code),
+			resp.Code, resp.Remark)
+		s.phrases.LoadOrStore([2]string{text, field}, refusalIDs(ids))
+	} else if field != "" {
 		s.phrases.LoadOrStore(field, wording.Read(resp))
-	}
-	if resp.Code != codec.RespSuccess && resp.Remark != "" {
-		s.textf("%s answered %s (%d): %s", codec.RequestCodeName(req.Code), codec.ResponseCodeName(resp.Code), resp.Code,
-			resp.Remark)
 	}
 }
 
 // Phrases returns the ids and arguments of the session's texts and of err, by their English form.
 func (s *Session) Phrases(err error) map[string]Phrase {
-	all := wording.Table{}
+	all, refused := wording.Table{}, wording.Table{}
 	all.Add(err)
 	if s.Direct != "" { // the only broker that can lack a name
 		all.Add(namelessBroker(s.Direct))
 	}
 	for _, p := range s.phrases.Range {
-		all.Add(p)
+		if ids, ok := p.(refusalIDs); ok {
+			maps.Copy(refused, ids)
+		} else {
+			all.Add(p)
+		}
+	}
+	for _, p := range all { // Call makes each refusal an argument
+		all.Take(refused, p.Args...)
 	}
 	return all
 }

@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"skylark/codec"
+	"skylark/internal/wording"
 )
 
 func TestPhrasesKeepArgumentsApart(t *testing.T) {
@@ -51,4 +54,17 @@ func TestEveryStepOfALargePlanHasPhrases(t *testing.T) {
 		require.Equal(t, []string{"broker {}", "step {}", "failure {}"},
 			[]string{all[step.Server].ID, all[step.Action].ID, all[step.Note].ID})
 	}
+}
+
+func TestPhrasesLeaveOutRefusalsThatNoTextQuotes(t *testing.T) {
+	s, req := NewSession(Target{}), codec.NewRequest(codec.ReqGetBrokerConfig)
+	req.SetBool(wording.Field, true)
+	for _, name := range []string{"a", "b"} {
+		why := errorf("no %s", name)
+		s.keepPhrases(req, wording.Attach(req, codec.NewResponse(req, codec.RespSystemError, why.Error()), why))
+	}
+	require.Empty(t, s.Phrases(nil))
+	all := s.Phrases(errorf("broker: %s", "GET_BROKER_CONFIG answered SYSTEM_ERROR (1): no a"))
+	require.Len(t, all, 3)
+	require.Equal(t, "no {}", all["no a"].ID)
 }

@@ -2,6 +2,8 @@
 package wording
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,7 +27,7 @@ type Text struct {
 }
 
 // Unwrap leads to the operands of %w.
-func (t *Text) Unwrap() error { return t.error }
+func (t *Text) Unwrap() error { return cmp.Or(errors.Unwrap(t.error), t.error) }
 
 // Textf formats like fmt.Errorf. It formats each argument at once, so they may point into a buffer that is reused.
 func Textf(format string, args ...any) *Text {
@@ -104,6 +106,17 @@ func (all Table) Add(value any) {
 		}
 		if !slices.Contains(t.phrase.Args, t.Error()) { // a mere wrapper would hide the id of its argument
 			all[t.Error()] = t.phrase
+		}
+	}
+}
+
+// Take moves the phrases of texts here, with those of their arguments.
+func (all Table) Take(from Table, texts ...string) {
+	for _, text := range texts {
+		if p, ok := from[text]; ok {
+			delete(from, text)
+			all[text] = p
+			all.Take(from, p.Args...)
 		}
 	}
 }

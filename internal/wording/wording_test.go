@@ -1,9 +1,12 @@
 package wording
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
 
@@ -44,4 +47,32 @@ func TestReadDropsWhatIsMalformed(t *testing.T) {
 		resp.Set(Field, field)
 		require.Empty(t, Read(&resp), field)
 	}
+}
+
+func TestUnwrapsLikeErrorf(t *testing.T) {
+	require.Equal(t, io.EOF, errors.Unwrap(Wrapf(io.EOF, "at %d", 1)))
+	require.ErrorIs(t, Errorf("%w, %w", io.ErrShortWrite, io.EOF), io.EOF)
+}
+
+func FuzzPhrases(f *testing.F) {
+	f.Add(`[{"id":"a {}","args":["b c"]},{"id":"{} c","args":["b"]}]`, "%q: %w, %d%%", "a: {}")
+	f.Add(`[{"id":"{}","args":["a"]}]`, "%.2[1]s %[9]v %*d %é %", "\xff")
+	f.Fuzz(func(t *testing.T, field, format, arg string) {
+		args := []any{arg, Errorf("no %s", arg), 7}
+		text := Textf(format, args...)
+		require.EqualError(t, text, fmt.Errorf(format, args...).Error())
+		for english := range Read(respond(text.Error(), text)) {
+			if utf8.ValidString(format) && utf8.ValidString(arg) { // JSON replaces other bytes
+				require.Contains(t, text.Error(), english)
+			}
+		}
+		var resp codec.Command
+		resp.Set(Field, field)
+		for english, p := range Read(&resp) {
+			require.Len(t, p.Args, strings.Count(p.ID, "{}"))
+			for _, arg := range p.Args {
+				require.Less(t, len(arg), len(english), "or the page could recurse without end")
+			}
+		}
+	})
 }
