@@ -68,7 +68,7 @@ func (svc *Service) ResumeTransaction(msgID string) (store.PhyOffset, error) {
 	case err != nil:
 		return 0, refusal.Newf(codec.RespSystemError, "Put message back to %s failed: %v", codec.HalfTopic, err)
 	case put.Status != store.PutOK:
-		return 0, refusal.New(refusal.OfPut(&put))
+		return 0, refusal.Put(&put)
 	default:
 		return put.EndOffset, nil
 	}

@@ -73,7 +73,8 @@ func (r *runner) describe(s *survey) {
 	warnings = append(warnings, r.record().permissionWarnings(s.catalog)...)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.report.Warnings, r.warningIDs, r.report.Upstream = limitWarnings(warnings), ids, s.catalog.upstream()
+	r.report.Warnings, r.warningIDs, r.report.Upstream = limitWarnings(warnings), wording.Table{}, s.catalog.upstream()
+	r.warningIDs.Take(ids, r.report.Warnings...)
 	r.report.SourceBrokers, r.report.Omitted = r.src.brokerNames, omitted[:min(len(omitted), maxProblems)]
 	r.forwards.Store(s.catalog.mirrors.Forwards && r.Spec.Broker == r.svc.o.Config.Broker().BrokerName)
 	r.report.HidesPops, r.report.Unsearchable = r.pops.blind != nil, unsearchable

@@ -163,7 +163,7 @@ func (batch *Batch) Add(req *Request) error {
 	}
 	if put := batch.puts.Add(m); put.Status != store.PutOK {
 		dropTickets(batch.tickets)
-		return refusal.New(refusal.OfPut(&put))
+		return refusal.Put(&put)
 	}
 	batch.staged = append(batch.staged, batch.pending(t))
 	if len(batch.tickets) > 0 {

@@ -131,7 +131,7 @@ func (batch *Batch) routeHalf(s *propertySummary) error {
 	case s.timer && !s.timerOut:
 		probe := *m // what the timer would refuse at the commit is refused now
 		if status, err := svc.o.Delivery.RewriteTimed(&probe); status != store.PutOK {
-			return refusal.New(refusal.OfPut(&store.PutResult{Status: status, Err: err}))
+			return refusal.Put(&store.PutResult{Status: status, Err: err})
 		}
 	}
 	transaction.Rewrite(m)
@@ -145,7 +145,7 @@ func (batch *Batch) routeTimed() error {
 	m := &batch.msg
 	realTopic := m.Topic
 	if status, err := batch.svc.o.Delivery.RewriteTimed(m); status != store.PutOK {
-		return refusal.New(refusal.OfPut(&store.PutResult{Status: status, Err: err}))
+		return refusal.Put(&store.PutResult{Status: status, Err: err})
 	}
 	if m.Topic != codec.TimerTopic {
 		return nil // it is already due

@@ -2,7 +2,6 @@ package refusal
 
 import (
 	"errors"
-	"fmt"
 
 	"skylark/codec"
 	"skylark/store"
@@ -33,9 +32,12 @@ func PutCode(s store.PutStatus) int {
 	}
 }
 
-// OfPut returns the code and remark for a failed append. The remark is Java's text followed by the cause.
-func OfPut(put *store.PutResult) (code int, remark string) {
-	code = PutCode(put.Status)
+// OfPut returns the code and remark of Put.
+func OfPut(put *store.PutResult) (code int, remark string) { return Of(Put(put)) }
+
+// Put returns the refusal of a failed append. The remark is Java's text followed by the cause.
+func Put(put *store.PutResult) error {
+	code, remark := PutCode(put.Status), ""
 	switch put.Status {
 	case store.ServiceNotAvailable:
 		remark = serviceNotAvailableRemark
@@ -65,7 +67,7 @@ func OfPut(put *store.PutResult) (code int, remark string) {
 		remark = "UNKNOWN_ERROR"
 	}
 	if put.Err != nil {
-		remark = fmt.Sprintf("%s (%v)", remark, put.Err)
+		return Newf(code, remark+"%s", " ("+put.Err.Error()+")")
 	}
-	return code, remark
+	return New(code, remark)
 }

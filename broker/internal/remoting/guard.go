@@ -46,7 +46,7 @@ func countConnection(r *rpc.Request, n *access.Connection, c *access.Caller) boo
 	}
 	err := n.Admit(c, r.Cmd)
 	if err != nil {
-		r.ReplyError(codec.RetryCode(r.Cmd), err.Error())
+		failure(codec.RetryCode(r.Cmd), err.Error()).worded(err).send(r)
 	}
 	return err == nil
 }

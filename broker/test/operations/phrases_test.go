@@ -2,7 +2,9 @@ package operations_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,6 +50,15 @@ func TestOnlyThoseWhoAskGetPhrases(t *testing.T) {
 		"rocketmqHome")
 }
 
+func TestFailedAppendHasAPhrase(t *testing.T) {
+	b := StartBroker(t, "")
+	req := SendRequest("T", 0, "TIMER_DELAY_SEC\x01999999999\x02", []byte("x"))
+	remark := b.Do(req.Clone()).Remark
+	java, cause, _ := strings.Cut(remark, " (")
+	require.Contains(t, java, "timer message illegal")
+	require.Equal(t, remark, requirePhrase(b.Peer, req, java+"{}", " ("+cause).Remark)
+}
+
 func TestSlavePassesOnThePhrasesOfItsMaster(t *testing.T) {
 	_, _, slave, _ := StartQuorum(t, "")
 	requirePhrase(slave.Peer, topicWithUnknownAttribute(), "unsupported key: {}{}", "a: b", "")
@@ -67,5 +78,16 @@ func TestMirrorsHavePhrases(t *testing.T) {
 		Elapse(time.Minute)
 		requirePhrase(target.Peer, Request(codec.ReqListMirrors, nil, nil), "{} is not mirrored: {}",
 			"topic Late", "the mirror was promoted without it")
+
+		for i := range 50 {
+			source.SendN(fmt.Sprint("Late", i), 0, 1)
+		}
+		Elapse(time.Minute)
+		list := target.Mirrors.List(&insight.MirrorHeader{})
+		warnings := strings.Join(list.Mirrors[0].Warnings, "\n")
+		require.Regexp(t, `and \d+ more`, warnings)
+		for text := range list.Phrases {
+			require.Contains(t, warnings, text, "only the warnings that are shown keep their ids")
+		}
 	})
 }

@@ -94,6 +94,8 @@ func TestUserLimits(t *testing.T) {
 		Permitted(t, pull(first))
 		Permitted(t, pull(second))
 		limited(t, pull(third), "user ann may have 2 connections")
+		requirePhrase(third, PullRequest("g", "T", 0, 0, 0), "{}user {} may have {} connections to this server ({})",
+			rate.Remark, "ann", "2", rate.Connections)
 		first.Conn.Close()
 		synctest.Wait()
 		Permitted(t, pull(third))
