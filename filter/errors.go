@@ -30,6 +30,15 @@ func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("%v: position %d: %s", ErrExpression, e.Pos, e.Msg)
 }
 
+// Template returns Msg as a format and arguments for fmt.Sprintf, for translation. It reads the refused expression again.
+func (e *SyntaxError) Template(expression string) (format string, args []any) {
+	var p parser
+	if _, err := p.compile(expression); err == nil || err.Error() != e.Error() {
+		return "%s", []any{e.Msg}
+	}
+	return p.format, p.args
+}
+
 // Unwrap returns ErrExpression.
 func (e *SyntaxError) Unwrap() error { return ErrExpression }
 

@@ -61,7 +61,7 @@ func (p *parser) parseJSONValue(name token) (operand, error) {
 	}
 	path, rest, ok := parsePath(p.unquote(literal))
 	if !ok {
-		return operand{}, p.fail(literal.start, `expected a JSON path such as $.a[0]."b c", found %.40q`, rest)
+		return operand{}, p.fail(literal.start, "expected a JSON path such as %s, found %.40q", `$.a[0]."b c"`, rest)
 	}
 	if p.jsonValues++; p.jsonValues > maxJSONValues {
 		return operand{}, p.fail(name.start, "more than %d calls of JSON_VALUE", maxJSONValues)

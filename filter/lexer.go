@@ -80,6 +80,9 @@ type lexer struct {
 	noLineEnd bool
 	// The last answer of position, so that asking for every operator of a long expression stays linear.
 	countedOff, countedChars int
+	// The last arguments of fail.
+	format string
+	args   []any
 }
 
 // next returns the token at or behind the current offset and moves past it; tokEOF repeats.
@@ -275,6 +278,7 @@ func (lx *lexer) found(t token) string {
 
 // fail makes a SyntaxError at a byte offset.
 func (lx *lexer) fail(off int, format string, args ...any) *SyntaxError {
+	lx.format, lx.args = format, args
 	return &SyntaxError{Pos: lx.position(off), Msg: fmt.Sprintf(format, args...)}
 }
 

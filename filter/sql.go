@@ -23,7 +23,11 @@ type SQL struct {
 // Compile reads an expression of the dialect in the package comment. Every error is a *SyntaxError over
 // ErrExpression that says where and what was found (Java: SelectorParser.parse, MQFilterException).
 func Compile(expression string) (*SQL, error) {
-	p := parser{lexer: lexer{src: expression}}
+	return new(parser).compile(expression)
+}
+
+func (p *parser) compile(expression string) (*SQL, error) {
+	p.src = expression
 	if len(expression) > MaxExpressionBytes {
 		return nil, p.fail(0, "%d bytes, the limit is %d", len(expression), MaxExpressionBytes)
 	}

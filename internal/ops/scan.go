@@ -32,7 +32,8 @@ func (c Content) check() error {
 		text := []rune(strings.NewReplacer("\n", " ", "\r", " ", "\t", " ").Replace(c.Where))
 		at := min(max(wrong.Pos-1, 0), len(text))
 		marked := string(text[max(at-around, 0):at]) + "▸" + string(text[at:min(at+around, len(text))])
-		return Invalidf("the condition is wrong at position %d (%s): %s", wrong.Pos, marked, wrong.Msg)
+		format, args := wrong.Template(c.Where)
+		return Invalidf("the condition is wrong at position %d (%s): %s", wrong.Pos, marked, phrasef(format, args...))
 	}
 	return err
 }

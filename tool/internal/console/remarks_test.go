@@ -41,6 +41,9 @@ func TestRemarksOfBrokersHaveIDs(t *testing.T) {
 		"action", `"a: b"`, "Pub, Sub, Create, Update, Delete, Get, List, All")
 	f(400, `topic/create {"topic":"T","attributes":{"queue.typ":"x"}}`, "; did you mean {}?", "queue.type")
 	f(400, `topic/create {"topic":"T","attributes":{"a: b":"x"}}`, "unsupported key: {}{}", "a: b", "")
+	f(400, "message/list?topic=T&where=a='b:+c", "string {} is not closed", "'b: c")
+	f(400, "message/list?topic=T&where=a=1+b", "the condition is wrong at position {} ({}): {}",
+		"5", "a=1 ▸b", "expected AND, OR or the end")
 	require.Contains(t, v.expect(200, `config/set {"key":"flushDiskType","value":"SYNC_FLUSH"}`, user).Body.String(),
 		`"id":"not kept over a restart, because {}: {}"`)
 	user = basic("ann:sesame")
@@ -51,7 +54,8 @@ func TestRemarksOfBrokersHaveIDs(t *testing.T) {
 // serverTexts returns the message ids in the source of brokers and console, and all its texts.
 func serverTexts(t *testing.T) (ids, texts map[string]bool) {
 	ids, texts = map[string]bool{}, map[string]bool{}
-	keepsID := regexp.MustCompile(`^(wording|ids)\.|\b(New|[iI]nvalid|notFound|conflict|reply|error|phrase|text|warn)f$`)
+	keepsID := regexp.MustCompile(`^(wording|ids)\.|\b(New|[iI]nvalid|notFound|conflict|reply|error|phrase|text|warn)f$|` +
+		`^(p|lx)\.fail$`)
 	visit := func(n ast.Node) bool {
 		if call, ok := n.(*ast.CallExpr); ok && keepsID.MatchString(types.ExprString(call.Fun)) {
 			for _, arg := range call.Args {

@@ -114,31 +114,31 @@ export default {
   "the source had no message at {} offsets of topic {}; the log says where": '源集群的主题 {1} 有 {0} 个位点没有消息；具体位置见日志',
 
   // Conditions
-  "expected {}, found {}": '应为 {}，实际为 {}', // matched only
+  "expected {}, found {}": '应为 {}，实际为 {}',
   "expected AND, OR or the end, found {}": '应为 AND、OR 或结尾，实际为 {}', // matched only
-  "expected a value or a property, found {}": '应为值或属性，实际为 {}', // matched only
-  "expected BETWEEN, IN, CONTAINS, STARTSWITH or ENDSWITH after NOT, found {}": 'NOT 之后应为 BETWEEN、IN、CONTAINS、STARTSWITH 或 ENDSWITH，实际为 {}', // matched only
-  "expected a JSON path such as {}, found {}": '应为 {} 这样的 JSON 路径，实际为 {}', // matched only
+  "expected a value or a property, found {}": '应为值或属性，实际为 {}',
+  "expected BETWEEN, IN, CONTAINS, STARTSWITH or ENDSWITH after NOT, found {}": 'NOT 之后应为 BETWEEN、IN、CONTAINS、STARTSWITH 或 ENDSWITH，实际为 {}',
+  "expected a JSON path such as {}, found {}": '应为 {} 这样的 JSON 路径，实际为 {}',
   "expected a property before IN": 'IN 之前应为属性',
   "expected a condition, found a value": '应为条件，实际为值',
-  "unexpected {}": '不应出现 {}', // matched only
+  "unexpected {}": '不应出现 {}',
   "a string": '字符串',
   "an integer": '整数',
   "a float": '浮点数',
   "a property": '属性',
   "the end of the expression": '表达式的结尾',
-  "string {} is not closed": '字符串 {} 缺少结束引号', // matched only
-  "more than {} calls of JSON_VALUE": 'JSON_VALUE 的调用超过 {} 次', // matched only
-  "nested deeper than {}": '嵌套超过 {} 层', // matched only
-  "chained deeper than {}": '连续运算超过 {} 层', // matched only
-  "integer {} is above {}": '整数 {} 大于 {}', // matched only
-  "float {} is above {}": '浮点数 {} 大于 {}', // matched only
-  "float {} is 0 or too close to it; write an integer": '浮点数 {} 为 0 或过于接近 0；请写成整数', // matched only
-  "NULL cannot be compared with {}, use IS NULL": 'NULL 不能用 {} 比较，请使用 IS NULL', // matched only
+  "string {} is not closed": '字符串 {} 缺少结束引号',
+  "more than {} calls of JSON_VALUE": 'JSON_VALUE 的调用超过 {} 次',
+  "nested deeper than {}": '嵌套超过 {} 层',
+  "chained deeper than {}": '连续运算超过 {} 层',
+  "integer {} is above {}": '整数 {} 大于 {}',
+  "float {} is above {}": '浮点数 {} 大于 {}',
+  "float {} is 0 or too close to it; write an integer": '浮点数 {} 为 0 或过于接近 0；请写成整数',
+  "NULL cannot be compared with {}, use IS NULL": 'NULL 不能用 {} 比较，请使用 IS NULL',
   "a boolean cannot be compared with a literal of another type": '布尔值不能与其他类型的字面量比较',
   "the lower bound of BETWEEN is above the upper one": 'BETWEEN 的下界大于上界',
-  "a condition cannot be an operand of {}": '条件不能作为 {} 的操作数', // matched only
-  "only numbers and properties can be operands of {}": '只有数字和属性可以作为 {} 的操作数', // matched only
+  "a condition cannot be an operand of {}": '条件不能作为 {} 的操作数',
+  "only numbers and properties can be operands of {}": '只有数字和属性可以作为 {} 的操作数',
 
   // Denials, and what brokers say of users and policies
   "check signature failed for User:{}: the secret is wrong, or the user is not found or disabled.": '用户 {} 的签名校验失败：密码错误，或用户不存在、已禁用。',
@@ -206,11 +206,11 @@ export default {
   "Required message key is missing": '缺少必需的消息 Key',
   "the message is illegal, maybe msg body or properties length not matched. msg body length limit {}B, msg properties length limit 32KB. (the message body has {} bytes)": '消息体最多 {} 字节，属性最多 32 KB（此消息体有 {} 字节）',
   "the message is illegal, maybe msg body or properties length not matched. (store: properties of {} bytes, at most {})": '消息属性有 {} 字节，最多允许 {} 字节', // matched only
-  "service not available now. It may be caused by one of the following reasons: the broker's disk is full, messages are put to the slave, message store has been shut down, etc.{}": '服务暂不可用，可能是磁盘已满、消息发往了从节点或存储已关闭。{}', // matched only
-  "timer message illegal, the delay time should not be bigger than the max delay timerMaxDelaySec, or if set del msg, the delay time should be bigger than the current time{}": '定时消息无效：延时不能超过 timerMaxDelaySec，撤回时消息必须尚未到期{}', // matched only
-  "timer message is under flow control, too many messages are due at the same time{}": '定时消息被限流：同时到期的消息过多{}', // matched only
-  "accurate timer message is not enabled on this broker{}": '此 Broker 未启用定时消息{}', // matched only
-  "in-sync replicas not enough{}": '同步副本不足{}', // matched only
+  "service not available now. It may be caused by one of the following reasons: the broker's disk is full, messages are put to the slave, message store has been shut down, etc.{}": '服务暂不可用，可能是磁盘已满、消息发往了从节点或存储已关闭。{}',
+  "timer message illegal, the delay time should not be bigger than the max delay timerMaxDelaySec, or if set del msg, the delay time should be bigger than the current time{}": '定时消息无效：延时不能超过 timerMaxDelaySec，撤回时消息必须尚未到期{}',
+  "timer message is under flow control, too many messages are due at the same time{}": '定时消息被限流：同时到期的消息过多{}',
+  "accurate timer message is not enabled on this broker{}": '此 Broker 未启用定时消息{}',
+  "in-sync replicas not enough{}": '同步副本不足{}',
 
   // What brokers say of mirrors
   "the name {} is not 1 to 64 letters, digits, dots, hyphens and underscores": '名称 {} 应由 1 到 64 个字母、数字、点、短横线或下划线组成',
