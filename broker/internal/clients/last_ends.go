@@ -20,7 +20,7 @@ type endQuery struct {
 	topic     string
 	id        int32
 	session   *Session
-	forwarded bool
+	forwarded uint64
 	end       codec.QueueOffset
 	millis    int64
 }
@@ -35,13 +35,20 @@ func (l *LastEnds) Note(from Peer, topic string, id int32, end codec.QueueOffset
 	NoteEnd(from.Conn, topic, id, end)
 	asked := false
 	changeStarts(from.Conn, func(st *Starts) { asked = st.endsOf(topic, id).askedAfter(0) })
-	if !asked || end <= 0 { // a seek leads nobody back
+	if end <= 0 || SessionOf(from.Conn) == nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.expire(now)
-	l.queries = append(l.queries, endQuery{strings.Clone(topic), id, SessionOf(from.Conn), from.Forwarded != 0, end, now})
+	query := endQuery{strings.Clone(topic), id, SessionOf(from.Conn), from.Forwarded, end, now}
+	if asked {
+		l.queries = append(l.queries, query)
+		return
+	}
+	l.queries = slices.DeleteFunc(l.queries, func(q endQuery) bool { // a seek leads nobody back
+		return q.session == query.session && q.forwarded == query.forwarded && q.id == id && q.topic == topic
+	})
 }
 
 func (l *LastEnds) expire(now int64) {
@@ -62,7 +69,7 @@ func (l *LastEnds) Adopt(c reactor.Conn, group, topic string, id int32, at codec
 	l.mu.Lock()
 	l.expire(now)
 	follows := slices.ContainsFunc(l.queries, func(q endQuery) bool {
-		return q.end == at && q.id == id && q.topic == topic && (q.forwarded || q.session.closed.Load())
+		return q.end == at && q.id == id && q.topic == topic && (q.forwarded != 0 || q.session.closed.Load())
 	})
 	l.mu.Unlock()
 	if follows {

@@ -150,6 +150,13 @@ func TestLiteBroadcasterGetsAllSinceItsStart(t *testing.T) {
 		c.connect(c.b)
 		c.beat()
 	}, "first")
+	f("reconnect between seek and pull", func(c *liteConsumer) {
+		c.send()
+		c.seekToEnd()
+		c.Conn.Close()
+		Elapse(time.Second)
+		c.connect(c.b)
+	})
 	f("queue taken again", func(c *liteConsumer) { c.beat(); c.read(); c.next = -1; c.send() }, "first")
 	f("seek at first", func(c *liteConsumer) { c.beat(); c.send(); c.seekToEnd() })
 	f("seek later", func(c *liteConsumer) { c.beat(); c.read(); c.send(); c.seekToEnd() })
