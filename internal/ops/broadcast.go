@@ -94,7 +94,7 @@ func (g *broadcastGroup) lagOfConnected(ctx context.Context, s *Session, b Broke
 	}
 	known := union(sortedKeys(online.SubscriptionTable), g.pulled)
 	for _, c := range online.ConnectionSet {
-		if _, ok := g.members[c.ClientID]; !ok { // it has read nothing, in case it leaves before it tells
+		if len(g.members[c.ClientID].topics()) == 0 { // it has read nothing, in case it leaves before it tells
 			g.members[c.ClientID] = broadcaster{whole: known}
 		}
 	}
@@ -194,6 +194,7 @@ func (g *broadcastGroup) ask(ctx context.Context, s *Session, b Broker, online *
 	for i, info := range reports {
 		if errs[i] != nil {
 			err = cmp.Or(err, g.untold(clients[i].ClientID, errs[i]))
+			topics = union(topics, g.members[clients[i].ClientID].topics())
 			continue
 		}
 		m := broadcaster{held: info.MQTable}

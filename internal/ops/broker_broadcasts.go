@@ -35,6 +35,9 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 		if len(members[i].ConnectionSet) == 0 {
 			kind = kindBroadcastOffline
 		}
+		if len(members[i].ConnectionSet) > 0 && members[i].ConsumeType != body.ConsumeActively {
+			g.Pulled = nil // waiting would not help; stored lists the topics to which nobody subscribes
+		}
 		seen.notePulled(g.Pulled)
 		lag, err := run.lagOfConnected(ctx, l, seen, &members[i])
 		if err != nil {

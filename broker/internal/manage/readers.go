@@ -3,7 +3,6 @@ package manage
 import (
 	"slices"
 
-	"skylark/broker/conn"
 	"skylark/codec"
 	"skylark/internal/shared/insight"
 )
@@ -20,10 +19,11 @@ func (svc *Service) PossibleReadersOf(topic string) (pulling, unsubscribed []str
 	})
 }
 
-// PulledQueues returns the queues of the topics that a group has pulled, and that EachQueue leaves out.
+// PulledQueues returns the queues of the topics that a group has read, and that EachQueue leaves out.
 func (svc *Service) PulledQueues(group string) (list []insight.PulledQueue) {
 	members := svc.o.Consumers.Get(group)
-	if members != nil && members.Pushes() {
+	broadcasts := members != nil && members.Broadcasting()
+	if broadcasts && members.Pushes() {
 		return nil // they read only what they subscribe to
 	}
 	counted := svc.consumedTopics(group)
@@ -32,28 +32,23 @@ func (svc *Service) PulledQueues(group string) (list []insight.PulledQueue) {
 		if _, ok := slices.BinarySearch(counted, name); ok || t == nil || codec.IsLMQ(name) || codec.IsRetryTopic(name) {
 			continue
 		}
-		list = append(list, svc.pullsIn(group, members, name, t.Config.ReadQueueNums)...)
+		list = append(list, svc.positionsIn(group, name, t.Config.ReadQueueNums, broadcasts)...)
 	}
 	return list
 }
 
-// pullsIn returns every queue of a topic, or none if the group does not pull it.
-func (svc *Service) pullsIn(group string, members *conn.Consumers, topic string, queues int32,
-) (list []insight.PulledQueue) {
-	pulls := false
+// positionsIn returns every queue of a topic, or none if the group has begun none.
+func (svc *Service) positionsIn(group, topic string, queues int32, broadcasts bool) (list []insight.PulledQueue) {
 	for id := range queues {
-		last := svc.o.Offsets.LastPull(group, topic, id)
-		done, committed := svc.o.Offsets.Query(group, topic, id)
-		committed = committed && members != nil && !members.Broadcasting()
-		if committed { // a deploy may have dropped the topic
-			pulls = pulls || slices.ContainsFunc(members.Clients(),
-				func(c *conn.Client) bool { return c.Conn.ID() == last.Conn })
-		} else if done = 0; last.Conn != 0 {
-			pulls, done = true, svc.o.Offsets.Received(group, topic, id)
+		q := insight.PulledQueue{Topic: topic, ID: id}
+		if at, ok := svc.o.Offsets.Query(group, topic, id); ok && !broadcasts {
+			q.Done, q.Begun = at, true
+		} else if svc.o.Offsets.LastPull(group, topic, id).Conn != 0 {
+			q.Done, q.Begun = svc.o.Offsets.Received(group, topic, id), true
 		}
-		list = append(list, insight.PulledQueue{Topic: topic, ID: id, Done: done, Begun: committed || last.Conn != 0})
+		list = append(list, q)
 	}
-	if !pulls {
+	if !slices.ContainsFunc(list, func(q insight.PulledQueue) bool { return q.Begun }) {
 		return nil
 	}
 	return list

@@ -263,6 +263,10 @@ func TestNoQueueIsTakenFromAConsumerThatPicksItsOwn(t *testing.T) {
 		f.a.Commit("all", "T", 1, 1)
 		pullOne(p, "T", 3)
 	})
+	check("is away while another member reads another topic", two, func(f *fleet) {
+		f.a.Dial().Beat("other", Consumer(f, "all", 1, "U *"))
+		f.a.Commit("all", "T", 1, 1)
+	})
 	check("a mirror", "", func(f *fleet) {
 		req := PullWith("all", "T", 1, 0, func(h *codec.PullMessageHeader) { h.MaxMsgNums = 1 })
 		req.Set(insight.FromMirror, "true")
@@ -336,4 +340,15 @@ func TestDrainCountsWhatArrivesWhileAnAssignedMemberIsAway(t *testing.T) {
 			require.ErrorContains(f, p.Run(f.Context(), nil), ": 1)", command)
 		})
 	}
+}
+
+func TestResetFreesTheQueuesOfATopicThatAGroupHasDropped(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		f.a.Dial().Beat("other", Consumer(f, "all", 1, "U *"))
+		f.a.Commit("all", "T", 1, 1)
+		Elapse(time.Second)
+		f.fails("topic update", shrinkToOne, "(all: 2)")
+		f.must("group reset", "group=all topic=T to=latest")
+		f.must("topic update", shrinkToOne)
+	})
 }
