@@ -61,7 +61,9 @@ func Forbidden(t testing.TB, resp *codec.Command) {
 	require.Empty(t, resp.Body)
 }
 
+// LogOffset is the position of the record a send answer tells of.
 func LogOffset(t testing.TB, sent *codec.Command) codec.PhyOffset {
+	t.Helper()
 	_, at, err := codec.ParseOffsetMsgID(sent.Get("msgId"))
 	require.NoError(t, err)
 	return at
@@ -73,8 +75,4 @@ func (p *Peer) MaySend(topic string) bool {
 
 func (b *Instance) AwaitUser(name string, exists bool) {
 	b.Eventually(func() bool { return (len(b.Access.ACLs("User:"+name, "")) > 0) == exists })
-}
-
-func StartWithHAPort(t *testing.T, conf string) *Instance {
-	return Start(t, Setup{Conf: conf, Prepare: func(b *Broker) { b.Options.ListenHA = "127.0.0.1:0" }})
 }

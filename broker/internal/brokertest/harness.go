@@ -174,8 +174,7 @@ func (b *Instance) Stop() {
 // Restart stops cleanly and opens the same directory again.
 func (b *Instance) Restart() *Instance {
 	b.T.Helper()
-	b.Peer.Close()
-	b.Stop()
+	Kill(b)
 	s := b.Setup
 	s.Prepare = nil
 	return Start(b.T, s)
@@ -187,8 +186,7 @@ func (b *Instance) Kill() *Instance {
 	b.T.Helper()
 	s := b.Setup
 	s.FS = s.FS.(*vfs.MemFS).CloneAll()
-	b.Peer.Close()
-	b.Stop()
+	Kill(b)
 	return Start(b.T, s)
 }
 
@@ -275,7 +273,7 @@ func Consumer(t testing.TB, groupName string, version int64, subs ...string) *bo
 func (p *Peer) Beat(clientID string, consumers ...*body.ConsumerData) *codec.Command {
 	p.T.Helper()
 	answer := p.TryBeat(Heartbeat(clientID, consumers...))
-	require.Equal(p.T, codec.RespSuccess, answer.Code, answer.Remark)
+	Permitted(p.T, answer)
 	return answer
 }
 

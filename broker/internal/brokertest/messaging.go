@@ -120,9 +120,7 @@ func (b *Instance) AllOfGroup(groupName, topicName string, version int64) (out [
 
 func (p *Peer) CreateBatchTopic(name string, queues int32) {
 	p.T.Helper()
-	p.MustCall(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name,
-		DefaultTopic: codec.AutoCreateTopicKey, ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6,
-		TopicFilterType: "SINGLE_TAG", Attributes: "+queue.type=BatchCQ"}, nil)
+	p.LimitTopic(name, queues, "+queue.type=BatchCQ")
 }
 
 // Lock asks for queues and gives those it got.
@@ -130,7 +128,7 @@ func (p *Peer) Lock(groupName, clientID string, queues ...body.MessageQueue) []b
 	p.T.Helper()
 	locks := &body.LockBatchRequestBody{ConsumerGroup: groupName, ClientID: clientID, MQSet: queues}
 	answer := p.CallJSON(codec.ReqLockBatchMQ, nil, locks)
-	require.Equal(p.T, codec.RespSuccess, answer.Code, answer.Remark)
+	Permitted(p.T, answer)
 	var got body.LockBatchResponseBody
 	require.NoError(p.T, body.Decode(answer.Body, &got))
 	return got.LockOKMQSet
@@ -145,9 +143,19 @@ func (p *Peer) Unlock(groupName, clientID string, queues ...body.MessageQueue) {
 // CreateTopic makes a topic as tools do.
 func (p *Peer) CreateTopic(name string, queues, perm int32) {
 	p.T.Helper()
-	p.MustCall(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name,
+	Permitted(p.T, p.Do(TopicRequest(name, queues, perm, "")))
+}
+
+// TopicRequest is an UPDATE_AND_CREATE_TOPIC as tools send it.
+func TopicRequest(name string, queues, perm int32, attributes string) *codec.Command {
+	return Request(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name,
 		DefaultTopic: codec.AutoCreateTopicKey, ReadQueueNums: queues, WriteQueueNums: queues, Perm: perm,
-		TopicFilterType: "SINGLE_TAG"}, nil)
+		TopicFilterType: "SINGLE_TAG", Attributes: attributes}, nil)
+}
+
+func (p *Peer) RemoveTopic(name string) {
+	p.T.Helper()
+	p.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: name}, nil)
 }
 
 // MaxSuspend is so long that nobody waits for its end: a test that overlooks an arrival fails.
@@ -189,8 +197,7 @@ func (p *Peer) CreateGroup(name string, alter func(g *body.SubscriptionGroupConf
 	if alter != nil {
 		alter(&g)
 	}
-	answer := p.CallJSON(codec.ReqUpdateAndCreateSubscriptionGroup, nil, &g)
-	require.Equal(p.T, codec.RespSuccess, answer.Code, answer.Remark)
+	Permitted(p.T, p.CallJSON(codec.ReqUpdateAndCreateSubscriptionGroup, nil, &g))
 }
 
 func Prop(t *testing.T, rec codec.Record, name string) string {
@@ -218,14 +225,6 @@ func BatchRequest(topicName string, props string, data []byte) *codec.Command {
 
 // Property makes a property with a value of n bytes.
 func Property(name string, n int) string { return name + "\x01" + strings.Repeat("v", n) }
-
-// OffsetOf is the position of the record a send answer tells of.
-func OffsetOf(t *testing.T, answer *codec.Command) codec.PhyOffset {
-	t.Helper()
-	_, at, err := codec.ParseOffsetMsgID(answer.Get("msgId"))
-	require.NoError(t, err)
-	return at
-}
 
 // Tree lists all names below a directory, log files of the store apart.
 func Tree(t *testing.T, fsys vfs.FS, dir string) (out []string) {

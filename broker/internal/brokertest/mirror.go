@@ -95,10 +95,6 @@ func (s *Site) OffsetIn(topic string, queue int32) int {
 	return int(at)
 }
 
-func (s *Site) DeleteT() {
-	s.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
-}
-
 // DistantConn delays what it reads, until the test is over.
 type DistantConn struct {
 	net.Conn

@@ -34,7 +34,7 @@ func (p *Peer) OffsetOfGroup(groupName, topicName string, queueID int32) int64 {
 	if answer.Code == codec.RespQueryNotFound {
 		return -1
 	}
-	require.Equal(p.T, codec.RespSuccess, answer.Code, answer.Remark)
+	Permitted(p.T, answer)
 	var h codec.OffsetResponseHeader
 	require.NoError(p.T, codec.DecodeHeader(answer, &h))
 	return int64(h.Offset)
@@ -70,9 +70,7 @@ func (b *Instance) RequireMetrics(want map[string]float64) {
 }
 
 func (p *Peer) LimitTopic(name string, queues int32, attributes string) {
-	p.MustCall(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name,
-		DefaultTopic:  codec.AutoCreateTopicKey,
-		ReadQueueNums: queues, WriteQueueNums: queues, Perm: 6, TopicFilterType: "SINGLE_TAG", Attributes: attributes}, nil)
+	Permitted(p.T, p.Do(TopicRequest(name, queues, 6, attributes)))
 }
 
 func (p *Peer) LimitGroup(name string, perSecond int) {

@@ -10,6 +10,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 )
 
 // Peer is a connection to a broker that keeps what the broker asks of it.
@@ -52,10 +53,7 @@ func (b *Instance) DialTo(addr string, o client.Options) *Peer {
 
 // Request makes a command with a header.
 func Request(code int, header any, data []byte) *codec.Command {
-	req := codec.NewRequest(code)
-	if header != nil {
-		codec.EncodeHeader(req, header)
-	}
+	req := protocol.NewRequest(code, header)
 	req.Body = data
 	return req
 }
@@ -69,7 +67,7 @@ func (p *Peer) Call(code int, header any, data []byte) *codec.Command {
 func (p *Peer) MustCall(code int, header any, into any) *codec.Command {
 	p.T.Helper()
 	answer := p.Call(code, header, nil)
-	require.Equal(p.T, codec.RespSuccess, answer.Code, answer.Remark)
+	Permitted(p.T, answer)
 	if into != nil {
 		require.NoError(p.T, body.Decode(answer.Body, into))
 	}
@@ -139,7 +137,7 @@ func (p *Peer) Send(topicName string, queueID int, props string, data []byte) *c
 func (p *Peer) MustSend(topicName string, queueID int, props, data string) *codec.Command {
 	p.T.Helper()
 	answer := p.Send(topicName, queueID, props, []byte(data))
-	require.Equal(p.T, codec.RespSuccess, answer.Code, answer.Remark)
+	Permitted(p.T, answer)
 	return answer
 }
 
@@ -192,10 +190,7 @@ func Records(t testing.TB, data []byte) (out []codec.Record) {
 }
 
 // Bodies are the bodies of a pull answer.
-func Bodies(t testing.TB, answer *codec.Command) (out []string) {
+func Bodies(t testing.TB, answer *codec.Command) []string {
 	t.Helper()
-	for _, rec := range Records(t, answer.Body) {
-		out = append(out, string(rec.Body))
-	}
-	return out
+	return Texts(Records(t, answer.Body))
 }

@@ -17,15 +17,12 @@ import (
 	"skylark/internal/vfs"
 )
 
-func (b *Instance) DeadLetters(group string) (out []string) {
+func (b *Instance) DeadLetters(group string) []string {
 	b.Eventually(func() bool { return b.Store().DispatchBehindBytes() == 0 })
 	if b.Store().MaxOffset(codec.DLQTopic(group), 0) <= 0 {
 		return nil
 	}
-	for _, rec := range b.All(codec.DLQTopic(group), 0) {
-		out = append(out, string(rec.Body))
-	}
-	return out
+	return Texts(b.All(codec.DLQTopic(group), 0))
 }
 
 func (b *Instance) PopOrdered(attemptID string, most int) []Popped {
@@ -131,8 +128,7 @@ func (b *Instance) Ack(m Popped) *codec.Command {
 
 func (b *Instance) MustAck(m Popped) {
 	b.T.Helper()
-	answer := b.Ack(m)
-	require.Equal(b.T, codec.RespSuccess, answer.Code, answer.Remark)
+	Permitted(b.T, b.Ack(m))
 }
 
 // Change gives the receipt that the answer makes.
@@ -165,7 +161,7 @@ func (b *Instance) SendN(topicName string, queueID, n int) {
 	for i := range n {
 		b.MustSend(topicName, queueID, "TAGS\x01A\x02", fmt.Sprintf("m%d", i))
 	}
-	b.Eventually(func() bool { return b.Store().MaxOffset(topicName, int32(queueID)) >= end })
+	b.WaitQueue(topicName, queueID, int(end))
 }
 
 func PopTexts(list []Popped) (out []string) {
@@ -180,8 +176,7 @@ func (b *Instance) PowerCut(seed uint64) *Instance {
 	b.T.Helper()
 	s := b.Setup
 	s.FS = s.FS.(*vfs.MemFS).CrashClone(seed)
-	b.Peer.Close()
-	b.Stop()
+	Kill(b)
 	return Start(b.T, s)
 }
 

@@ -175,7 +175,7 @@ func (b *Instance) Committed(group, topic string) codec.QueueOffset {
 func StartLogging(t *testing.T, conf string) *Instance {
 	b := Start(t, Setup{FS: vfs.NewMem(), Conf: conf})
 	b.CreateTopic("T", 1, 6)
-	b.CreateGroup("g", func(*body.SubscriptionGroupConfig) {})
+	b.CreateGroup("g", nil)
 	b.Commit("g", "T", 0, 1)
 	require.NoError(t, b.State.Serve(state.Status{}))
 	return b
@@ -315,9 +315,7 @@ func (s *Senders) End(b *Instance) {
 	var got []string
 	b.Eventually(func() bool { return b.Store().DispatchBehindBytes() == 0 })
 	for q := range 4 {
-		for _, rec := range b.All("T", q) {
-			got = append(got, string(rec.Body))
-		}
+		got = append(got, Texts(b.All("T", q))...)
 	}
 	slices.Sort(got)
 	slices.Sort(s.acked)
@@ -359,8 +357,4 @@ func (b *Instance) RequireQueue(topicName string, queueID int, want ...string) {
 	b.WaitQueue(topicName, queueID, len(want))
 	answer, _ := b.Pull(topicName, queueID, 0)
 	require.Equal(b.T, want, Bodies(b.T, answer), answer.Remark)
-}
-
-func (b *Instance) RemoveTopic(name string) {
-	b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: name}, nil)
 }

@@ -27,7 +27,7 @@ func NewStaticCluster(t *testing.T, conf string) *StaticCluster {
 	c.tell(c.A, c.items)
 	c.tell(c.B, nil)
 	for _, b := range []*Instance{c.A, c.B} {
-		b.CreateGroup("G", func(*body.SubscriptionGroupConfig) {})
+		b.CreateGroup("G", nil)
 		b.Registrar.RegisterAll()
 	}
 	return c
@@ -40,8 +40,7 @@ func (c *StaticCluster) tell(b *Instance, items []body.LogicQueueMappingItem) {
 			d.HostedQueues[1], h.ReadQueueNums, h.WriteQueueNums = items, 4, 4
 		}
 	})
-	answer := b.Do(req)
-	require.Equal(c.t, codec.RespSuccess, answer.Code, answer.Remark)
+	Permitted(c.t, b.Do(req))
 }
 
 // BeginMove and place are the steps of mqadmin remappingStaticTopic.

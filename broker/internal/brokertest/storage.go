@@ -30,8 +30,7 @@ const (
 )
 
 func (b *Instance) CreateWithAttributes(topicName, attributes string) *codec.Command {
-	return b.Call(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: topicName, DefaultTopic: "TBW102",
-		ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG", Attributes: attributes}, nil)
+	return b.Do(TopicRequest(topicName, 1, 6, attributes))
 }
 
 // RollAndExpire deletes the log files that hold what was sent.
@@ -64,7 +63,7 @@ func (p *Peer) Commit(groupName, topicName string, queueID int32, at codec.Queue
 }
 
 func (b *Instance) RecreateTopic(name string) {
-	b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: name}, nil)
+	b.RemoveTopic(name)
 	b.CreateTopic(name, 2, codec.PermRead|codec.PermWrite)
 }
 
@@ -252,16 +251,14 @@ func EachWaitingKind[V any](t *testing.T, variants []V, f func(t *testing.T, kin
 // FinishLogFile writes until the first log file has a successor.
 func (b *Instance) FinishLogFile() {
 	b.CreateTopic("filler", 1, codec.PermRead|codec.PermWrite)
-	for range 2 {
-		b.MustSend("filler", 0, "", strings.Repeat("x", 40<<10))
-	}
+	b.FillFiles("filler", 2)
 	Elapse(time.Second)
 }
 
 // ExpireFirstLogFile makes the first log file old and asks for its deletion.
 func (b *Instance) ExpireFirstLogFile() {
 	require.NoError(b.T, b.Store().Flush())
-	require.NoError(b.T, b.Setup.FS.Chtimes("/data/commitlog/00000000000000000000", time.Now().Add(-100*time.Hour)))
+	require.NoError(b.T, b.Setup.FS.Chtimes(FirstLog, time.Now().Add(-100*time.Hour)))
 	b.Store().DeleteExpiredFiles()
 	Elapse(time.Second)
 }

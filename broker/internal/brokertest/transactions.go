@@ -67,8 +67,7 @@ func (p *Peer) EndTransaction(h codec.EndTransactionRequestHeader, state int32) 
 
 func (p *Peer) MustEnd(h codec.EndTransactionRequestHeader, state int32) {
 	p.T.Helper()
-	answer := p.EndTransaction(h, state)
-	require.Equal(p.T, codec.RespSuccess, answer.Code, answer.Remark)
+	Permitted(p.T, p.EndTransaction(h, state))
 }
 
 // Produce registers a producer of a group.

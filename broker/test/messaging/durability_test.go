@@ -23,7 +23,7 @@ func TestAnswersWaitForTheFlush(t *testing.T) {
 		d := NewDisk(errorfs.OpMsync)
 		b := Start(t, Setup{FS: d, Virtual: true, Conf: "flushDiskType=SYNC_FLUSH\n"})
 		b.CreateGroup("G", nil)
-		first := OffsetOf(t, b.MustSend("T", 0, "", "first"))
+		first := LogOffset(t, b.MustSend("T", 0, "", "first"))
 		release := d.Stall(t)
 		var answers []<-chan *codec.Command
 		for i := range 20 {
@@ -64,7 +64,7 @@ func TestFlushTimeout(t *testing.T) {
 		d := NewDisk(errorfs.OpMsync)
 		b := Start(t, Setup{FS: d, Virtual: true, Conf: "flushDiskType=SYNC_FLUSH\nsyncFlushTimeout=3000\n"})
 		b.CreateGroup("G", nil)
-		at := OffsetOf(t, b.MustSend("T", 0, "", "first"))
+		at := LogOffset(t, b.MustSend("T", 0, "", "first"))
 		release := d.Stall(t)
 		began := time.Now()
 		sent := b.Begin(SendRequest("T", 0, "", []byte("second")))

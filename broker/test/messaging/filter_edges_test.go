@@ -16,10 +16,9 @@ import (
 // checkConfig asks whether a subscription can be used.
 func checkConfig(p *Peer, condition string) *codec.Command {
 	p.T.Helper()
-	data, err := body.Encode(&body.CheckClientRequestBody{ClientID: "c1", Group: "g",
-		SubscriptionData: &body.SubscriptionData{Topic: "T", SubString: condition, ExpressionType: "SQL92"}})
-	require.NoError(p.T, err)
-	return p.Call(codec.ReqCheckClientConfig, nil, data)
+	q := &body.CheckClientRequestBody{ClientID: "c1", Group: "g",
+		SubscriptionData: &body.SubscriptionData{Topic: "T", SubString: condition, ExpressionType: "SQL92"}}
+	return p.CallJSON(codec.ReqCheckClientConfig, nil, q)
 }
 
 // Without enablePropertyFilter a condition is refused by every door, with the reason.

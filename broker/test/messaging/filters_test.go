@@ -80,8 +80,7 @@ func TestFilterBitsSpareTheRecord(t *testing.T) {
 	b.WaitQueue("T", 0, 10)
 	require.Equal(t, []string{"7", "8", "9"}, b.AllOfGroup("g", "T", 1))
 	const name = "/data/consumequeue_ext/T/0/00000000000000000000"
-	b.Peer.Close()
-	b.Stop()
+	Kill(b)
 	f, err := b.Setup.FS.OpenReadWrite(name)
 	require.NoError(t, err)
 	unit := int64(20 + b.Filters.Bloom().BitCount()/8)
@@ -139,7 +138,7 @@ func TestRetryUnderFilter(t *testing.T) {
 		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true, Conf: bitsConf + "serverChannelMaxIdleTimeSeconds=100000\n"})
 		b.CreateGroup("g", nil)
 		retry := codec.RetryTopic("g")
-		at := OffsetOf(t, b.MustSend("T", 0, "a\x017", "again"))
+		at := LogOffset(t, b.MustSend("T", 0, "a\x017", "again"))
 		synctest.Wait()
 		b.Beat("c1", Consumer(t, "g", 1, "T a > 5", retry+" *"))
 		require.Equal(t, []string{"again"}, b.AllOfGroup("g", "T", 1))

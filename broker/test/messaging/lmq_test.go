@@ -50,8 +50,7 @@ func TestLightQueues(t *testing.T) {
 	commit := &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "%LMQ%g", Topic: "%LMQ%b", CommitOffset: 7}
 	b.MustCall(codec.ReqUpdateConsumerOffset, commit, nil)
 	b.Pull("T", 0, 0)
-	b.MustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T",
-		QueueID: 2, CommitOffset: 1}, nil)
+	b.Commit("g", "T", 2, 1)
 	query := func(want string) {
 		t.Helper()
 		answer := b.MustCall(codec.ReqQueryConsumerOffset, &codec.QueryConsumerOffsetRequestHeader{ConsumerGroup: "%LMQ%g",
@@ -86,14 +85,13 @@ func TestLightQueues(t *testing.T) {
 	b.CreateTopic("%LMQ%c", 8, 6) // says yes and does nothing, as Java
 	require.EqualValues(t, 1, b.Topics.Get("%LMQ%c").Config.ReadQueueNums)
 	var assigned body.QueryAssignmentResponseBody
-	q, err := body.Encode(&body.QueryAssignmentRequestBody{Topic: "%LMQ%b", ConsumerGroup: "%LMQ%g", ClientID: "c",
-		StrategyName: body.StrategyAveragely, MessageModel: body.Broadcasting})
-	require.NoError(t, err)
-	answer := b.Call(codec.ReqQueryAssignment, nil, q)
+	q := &body.QueryAssignmentRequestBody{Topic: "%LMQ%b", ConsumerGroup: "%LMQ%g", ClientID: "c",
+		StrategyName: body.StrategyAveragely, MessageModel: body.Broadcasting}
+	answer := b.CallJSON(codec.ReqQueryAssignment, nil, q)
 	require.NoError(t, body.Decode(answer.Body, &assigned))
 	require.Equal(t, body.MessageQueue{BrokerName: "broker-a", Topic: "%LMQ%b"},
 		*(*assigned.MessageQueueAssignments)[0].MessageQueue)
-	b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "%LMQ%b"}, nil)
+	b.RemoveTopic("%LMQ%b")
 	require.False(t, b.Store().HasQueue("%LMQ%b", 0))
 }
 
@@ -102,10 +100,8 @@ func TestLightQueuesTakeOffsetsOver(t *testing.T) {
 	b := Start(t, Setup{FS: vfs.NewMem()})
 	b.MustSend("T", 0, "", "m")
 	b.Pull("T", 0, 0)
-	b.MustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T",
-		CommitOffset: 1}, nil)
-	b.Peer.Close()
-	b.Stop()
+	b.Commit("g", "T", 0, 1)
+	Kill(b)
 	s := b.Setup
 	s.Conf = lmqConf
 	b = Start(t, s)

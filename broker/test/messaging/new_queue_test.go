@@ -8,7 +8,6 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/vfs"
 )
 
@@ -23,8 +22,8 @@ func TestNewQueuesStartAtZero(t *testing.T) {
 			}
 			fromMax := func(h *codec.PopMessageRequestHeader) { h.InitMode = codec.ConsumeInitModeMax }
 			b.CreateTopic("T", 1, codec.PermRead|codec.PermWrite)
-			b.CreateGroup("pulls", func(*body.SubscriptionGroupConfig) {})
-			b.CreateGroup("late", func(*body.SubscriptionGroupConfig) {})
+			b.CreateGroup("pulls", nil)
+			b.CreateGroup("late", nil)
 			require.Equal(t, "0", query("pulls", 0), "a queue that never had a message")
 			b.SendN("T", 0, 2)
 			b.Commit("pulls", "T", 0, 2)

@@ -12,7 +12,6 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
-	"skylark/codec/body"
 )
 
 // The tests of this file cover the requests and fields that RocketMQ 5.5 added.
@@ -72,7 +71,7 @@ func TestDeleteLists(t *testing.T) {
 		b := VirtualBroker(t, "")
 		for _, name := range []string{"A", "B", "C"} {
 			b.MustSend(name, 0, "", "m")
-			b.CreateGroup(name, func(*body.SubscriptionGroupConfig) {})
+			b.CreateGroup(name, nil)
 			b.Commit(name, "A", 0, 1)
 		}
 		f := func(code int, text string, want int) {

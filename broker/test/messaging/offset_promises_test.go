@@ -29,7 +29,7 @@ func TestOffsetPromisesSurviveKill(t *testing.T) {
 		fill(0, 20)
 		b.Commit("G", "T", 0, 20)
 		require.NoError(t, b.Offsets.Persist())
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b.RemoveTopic("T")
 		b = b.Kill()
 		b.CreateTopic("T", 4, 6)
 		require.EqualValues(t, -1, b.OffsetOfGroup("G", "T", 0))

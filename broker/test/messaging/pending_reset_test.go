@@ -54,8 +54,7 @@ func TestResetOutlastsALostAnswer(t *testing.T) {
 	clustering := func(t *testing.T, b *Instance) *Peer {
 		c := b.Dial()
 		c.Beat("a", Consumer(t, "g", 1, "T *"))
-		c.MustCall(codec.ReqUpdateConsumerOffset,
-			&codec.UpdateConsumerOffsetRequestHeader{Topic: "T", ConsumerGroup: "g", CommitOffset: 5}, nil)
+		c.Commit("g", "T", 0, 5)
 		return c
 	}
 	same := func(b *Instance) *Instance { return b }
@@ -73,8 +72,7 @@ func TestResetOutlastsATimeoutButHoldsNobodyForEver(t *testing.T) {
 		b.Beat("a", Consumer(t, "g", 1, "T *"))
 		rewind(b)
 		for range 10 {
-			b.MustCall(codec.ReqUpdateConsumerOffset,
-				&codec.UpdateConsumerOffsetRequestHeader{Topic: "T", ConsumerGroup: "g", CommitOffset: 5}, nil)
+			b.Commit("g", "T", 0, 5)
 			require.Equal(t, codec.RespPullOffsetMoved, b.Do(LitePull(0, 5)).Code)
 		}
 		require.Empty(t, b.ReadFrom(5))
@@ -89,8 +87,7 @@ func TestToolMovesAGroupWhoseConsumerStoppedAfterAReset(t *testing.T) {
 		c.Beat("a", Consumer(t, "g", 1, "T *"))
 		rewind(b)
 		require.Equal(t, codec.RespPullOffsetMoved, c.Do(LitePull(0, 5)).Code)
-		b.MustCall(codec.ReqUpdateConsumerOffset,
-			&codec.UpdateConsumerOffsetRequestHeader{Topic: "T", ConsumerGroup: "g", CommitOffset: 3}, nil)
+		b.Commit("g", "T", 0, 3)
 		require.Equal(t, AllFive[3:], b.Dial().ReadFrom(3))
 	})
 }
@@ -155,7 +152,6 @@ func TestFormerMasterForwardsAResetUntilItIsHeard(t *testing.T) {
 	g.InSync(c, 3)
 	rewind(c)
 	require.Equal(t, codec.RespPullOffsetMoved, member.Do(LitePull(0, 5)).Code)
-	member.MustCall(codec.ReqUpdateConsumerOffset,
-		&codec.UpdateConsumerOffsetRequestHeader{Topic: "T", ConsumerGroup: "g", CommitOffset: 5}, nil)
+	member.Commit("g", "T", 0, 5)
 	require.Equal(t, append([]string{"first"}, AllFive...), member.ReadFrom(5))
 }

@@ -39,7 +39,7 @@ func TestRunningConsumerBeginsARecreatedTopicAtItsStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := VirtualBroker(t, "")
 		b.SendN("T", 0, 2)
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b.RemoveTopic("T")
 		require.Equal(t, codec.RespTopicNotExist, b.Do(PullRequest("g", "T", 0, 2, 0)).Code)
 		b.SendN("T", 0, 3)
 		b.Do(LitePull(0, 2)) // its response is lost

@@ -45,7 +45,7 @@ func TestSendForms(t *testing.T) {
 		n++
 		b.WaitQueue("T", 1, n)
 		rec := b.All("T", 1)[n-1]
-		require.Equal(t, OffsetOf(t, answer), rec.PhyOffset)
+		require.Equal(t, LogOffset(t, answer), rec.PhyOffset)
 		require.Equal(t, "body", string(rec.Body))
 		require.EqualValues(t, 77, rec.Flag)
 		require.EqualValues(t, codec.SysFlagCompressed|codec.SysFlagCompressionZlib, rec.SysFlag)
@@ -190,9 +190,7 @@ func TestSendRefusals(t *testing.T) {
 // A topic of cleanup.policy COMPACTION wants keys.
 func TestCompactionTopicWantsKeys(t *testing.T) {
 	b := StartBroker(t, "")
-	b.MustCall(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "C", DefaultTopic: "TBW102",
-		ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG",
-		Attributes: "+cleanup.policy=COMPACTION"}, nil)
+	Permitted(t, b.Do(TopicRequest("C", 1, 6, "+cleanup.policy=COMPACTION")))
 	answer := b.Send("C", 0, "", []byte("m"))
 	require.Equal(t, codec.RespMessageIllegal, answer.Code)
 	require.Equal(t, "Required message key is missing", answer.Remark)
@@ -433,8 +431,7 @@ func TestDelayedMessagesSurvive(t *testing.T) {
 		b = b.Kill()
 		b.Eventually(func() bool { return delivered() == 2 })
 		require.InDelta(t, 30, time.Since(began).Seconds(), 1)
-		b.Peer.Close()
-		b.Stop()
+		Kill(b)
 		time.Sleep(time.Hour)
 		b = Start(t, b.Setup)
 		b.WaitQueue("T", 0, 3)

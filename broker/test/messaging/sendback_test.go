@@ -20,7 +20,7 @@ func TestRetriesAndDeadLetter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true, Conf: "serverChannelMaxIdleTimeSeconds=100000\n"})
 		b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryMaxTimes = 3 })
-		first := OffsetOf(t, b.MustSend("T", 2, "TAGS\x01A\x02KEYS\x01k\x02mine\x01yes", "again"))
+		first := LogOffset(t, b.MustSend("T", 2, "TAGS\x01A\x02KEYS\x01k\x02mine\x01yes", "again"))
 		at, retry := first, codec.RetryTopic("G")
 		for times, delay := range []time.Duration{10 * time.Second, 30 * time.Second, time.Minute} {
 			began := time.Now()
@@ -58,7 +58,7 @@ func TestRetriesAndDeadLetter(t *testing.T) {
 func TestSendBackRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true, Conf: "autoCreateSubscriptionGroup=false\n"})
-		at := OffsetOf(t, b.MustSend("T", 0, "", "m"))
+		at := LogOffset(t, b.MustSend("T", 0, "", "m"))
 		dead := func(g string) codec.QueueOffset { return b.Store().MaxOffset(codec.DLQTopic(g), 0) }
 		retried := func(g string) codec.QueueOffset { return b.Store().MaxOffset(codec.RetryTopic(g), 0) }
 
@@ -153,7 +153,7 @@ func TestSendBackAfterRetryQueuesWereRaised(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true})
 		b.CreateGroup("G", nil)
-		at := OffsetOf(t, b.MustSend("T", 0, "", "again"))
+		at := LogOffset(t, b.MustSend("T", 0, "", "again"))
 		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, 1, nil).Code)
 		b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryQueueNums = 4 })
 		for range 40 {
@@ -168,7 +168,7 @@ func TestGroupWithoutRetryQueuesKeepsDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true})
 		b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryQueueNums = 0 })
-		at := OffsetOf(t, b.MustSend("T", 0, "", "dead"))
+		at := LogOffset(t, b.MustSend("T", 0, "", "dead"))
 		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, -1, nil).Code)
 		require.Equal(t, codec.RespSuccess, b.SendBack("G", at, 0,
 			func(h *codec.ConsumerSendMsgBackRequestHeader) { h.MaxReconsumeTimes = new(int32) }).Code)
@@ -189,9 +189,9 @@ func TestGoClientLetsGoOnlyOfExpiredMessages(t *testing.T) {
 			synctest.Wait()
 			return len(response) > 0
 		}
-		expired := OffsetOf(t, b.MustSend("T", 0, "", "expired"))
+		expired := LogOffset(t, b.MustSend("T", 0, "", "expired"))
 		b.RollAndExpire()
-		sound, damaged := OffsetOf(t, b.MustSend("T", 0, "", "sound")), OffsetOf(t, b.MustSend("T", 0, "", "damaged"))
+		sound, damaged := LogOffset(t, b.MustSend("T", 0, "", "sound")), LogOffset(t, b.MustSend("T", 0, "", "damaged"))
 		synctest.Wait()
 		const fileBytes = 65536
 		name := fmt.Sprintf("%s/commitlog/%020d", b.Setup.Dir, damaged/fileBytes*fileBytes)

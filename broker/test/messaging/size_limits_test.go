@@ -67,7 +67,7 @@ func TestSizeLimits(t *testing.T) {
 	f("f", codec.RespMessageIllegal, plain("", nil))
 	f("f batch", codec.RespMessageIllegal, BatchRequest("T", "", nil))
 	f("f empty entry is one", codec.RespSuccess, BatchRequest("T", "", BatchEntry(t, "", "")))
-	largestOffset := OffsetOf(t, largest)
+	largestOffset := LogOffset(t, largest)
 	b.Beat("c1", Consumer(t, "G", 1, "T *"))
 	answer := b.Call(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Offset: largestOffset,
 		Group: "G", DelayLevel: 1, OriginMsgID: "m", OriginTopic: "T"}, nil)
@@ -112,9 +112,7 @@ func TestTopicNames(t *testing.T) {
 		before := b.Topics.Len()
 		files := Tree(t, fsys, "/")
 		create := func(name string) *codec.Command {
-			return b.Call(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name,
-				DefaultTopic: codec.AutoCreateTopicKey, ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6,
-				TopicFilterType: "SINGLE_TAG"}, nil)
+			return b.Do(TopicRequest(name, 4, 6, ""))
 		}
 		refusals := []int{codec.RespSystemError, codec.RespMessageIllegal, codec.RespInvalidParameter,
 			codec.RespNoPermission}
@@ -128,10 +126,9 @@ func TestTopicNames(t *testing.T) {
 			old.Code = codec.ReqSendMessage
 			batch := b.Do(BatchRequest(name, "", BatchEntry(t, "b", "")))
 			require.Contains(t, refusals, batch.Code, "%q", name)
-			list, err := body.Encode(&body.CreateTopicListRequestBody{TopicConfigList: []*body.TopicConfig{{TopicName: name,
-				ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: body.SingleTag}}})
-			require.NoError(t, err)
-			require.Contains(t, refusals, b.Call(codec.ReqUpdateAndCreateTopicList, nil, list).Code, "%q", name)
+			list := &body.CreateTopicListRequestBody{TopicConfigList: []*body.TopicConfig{{TopicName: name,
+				ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: body.SingleTag}}}
+			require.Contains(t, refusals, b.CallJSON(codec.ReqUpdateAndCreateTopicList, nil, list).Code, "%q", name)
 			require.NotEqual(t, codec.RespSuccess, b.Do(PullRequest("g", name, 0, 0, 0)).Code)
 		}
 		system := []string{codec.ScheduleTopic, codec.HalfTopic, codec.OpHalfTopic, codec.TransCheckMaxTimeTopic,
@@ -167,14 +164,13 @@ func longGroupNames(t *testing.T) {
 	b.WaitQueue("T", 0, 1)
 	for _, n := range []int{120, 121, 127, 245, 255, 300} {
 		name := strings.Repeat("g", n)
-		sub, err := body.Encode(&body.SubscriptionGroupConfig{GroupName: name, ConsumeEnable: true,
-			RetryQueueNums: 1, RetryMaxTimes: 1})
-		require.NoError(t, err)
-		created := b.Call(codec.ReqUpdateAndCreateSubscriptionGroup, nil, sub)
+		sub := &body.SubscriptionGroupConfig{GroupName: name, ConsumeEnable: true,
+			RetryQueueNums: 1, RetryMaxTimes: 1}
+		created := b.CallJSON(codec.ReqUpdateAndCreateSubscriptionGroup, nil, sub)
 		pulled := b.Do(PullRequest(name, "T", 0, 0, 0))
 		back := func(times int32) *codec.Command {
 			return b.Call(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{
-				Offset: OffsetOf(t, sent), Group: name, DelayLevel: 1, OriginMsgID: "m", OriginTopic: "T",
+				Offset: LogOffset(t, sent), Group: name, DelayLevel: 1, OriginMsgID: "m", OriginTopic: "T",
 				MaxReconsumeTimes: &times}, nil)
 		}
 		if created.Code != codec.RespSuccess {

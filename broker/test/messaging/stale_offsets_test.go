@@ -137,7 +137,7 @@ func TestBroadcastThatPulledFromTheMissingTopicIsLedBackOnce(t *testing.T) {
 		b, _ := StartWaiting(t, "")
 		b.SendN("T", 0, 9)
 		b.BroadcastAs(t, "c").ReadFrom(0)
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b.RemoveTopic("T")
 		for _, at := range []codec.QueueOffset{1, 9} {
 			require.Equal(t, codec.RespTopicNotExist, b.Do(LitePull(0, at)).Code)
 		}
@@ -207,14 +207,14 @@ func TestConsumersAreLedBackWithoutARecordOfTheirOffsets(t *testing.T) {
 		"after many deletions": func(b *Instance) {
 			b.SendN("T", 0, 3)
 			b.ReadFrom(0)
-			b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+			b.RemoveTopic("T")
 			for i := 0; b.Stale.Get("T") != nil; i++ {
 				b.Stale.Add(fmt.Sprint(i), stale.Deletion{Millis: math.MaxInt64, Ends: map[int32]codec.QueueOffset{0: 1}})
 			}
 			b.CreateTopic("T", 1, codec.PermRead|codec.PermWrite)
 		},
 		"a static topic that other brokers had": func(b *Instance) {
-			b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+			b.RemoveTopic("T")
 			require.Zero(b.T, b.Do(static).Code)
 		},
 	} {

@@ -178,6 +178,6 @@ func TestDeletedTopicIsNotCounted(t *testing.T) {
 	b := StartBroker(t, timerConf)
 	b.MustSend("T", 0, TimedProps("K", time.Hour), "x")
 	b.Eventually(func() bool { return b.Timer().Metrics().TimingCount["T"].Count == 1 })
-	b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+	b.RemoveTopic("T")
 	require.NotContains(t, b.Timer().Metrics().TimingCount, "T")
 }

@@ -32,7 +32,7 @@ func TestBroadcastOfARecreatedStaticTopicIsLedBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := StartWaiting(t, "")
 		for range 2 {
-			b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+			b.RemoveTopic("T")
 			require.Zero(t, b.Do(StaticRequest(t, "T", 1, 1, nil)).Code)
 			b.SendN("T", 0, 5)
 		}
@@ -130,7 +130,7 @@ func TestBroadcastIsLedBackInATopicDeletedBeforeAnUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _ := StartWaiting(t, "")
 		b.SendN("T", 0, 3)
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b.RemoveTopic("T")
 		b = upgrade(t, b)
 		b.CreateTopic("T", 1, 6)
 		b.SendN("T", 0, 5)

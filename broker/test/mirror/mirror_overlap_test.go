@@ -197,7 +197,7 @@ func TestNewMirrorRefusesAPurgedQueueThatItCannotFill(t *testing.T) {
 		Elapse(SettleTime)
 		Permitted(t, target.Purge("T", Everything))
 		require.Contains(t, target.TryMirror(source.Creation()).Remark, "delete the topic here")
-		target.DeleteT()
+		target.RemoveTopic("T")
 		target.Mirror(source.Creation())
 		requireCopy(t, source, target, "T", 0, 1)
 	})

@@ -95,7 +95,7 @@ func TestNewMirrorCopiesNoRetryOrDeadLetterTwice(t *testing.T) {
 		target.Tell(insight.DeleteMirror)
 
 		Permitted(t, source.Purge("Purged", Everything))
-		target.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "Purged"}, nil)
+		target.RemoveTopic("Purged")
 		fail(target, "Own", "dead here", -1)
 		fail(source, "T", "dead there", -1)
 		fail(source, "T", "later retry", 1)

@@ -102,7 +102,7 @@ func TestMirrorNoticesATopicThatWasCreatedAgainWithFewerQueues(t *testing.T) {
 	TwoSites(t, "", func(t *testing.T, source, target *Site) {
 		source.SendN("T", 1, 5)
 		target.Mirror(source.Creation())
-		source.DeleteT()
+		source.RemoveTopic("T")
 		source.CreateTopic("T", 1, 6)
 		Elapse(time.Minute)
 		target.RequireMetrics(map[string]float64{"skylark_mirror_failing_queues": 1})
@@ -127,7 +127,7 @@ func TestMirrorNoticesARecreationWithoutItsLastCopy(t *testing.T) {
 			require.Contains(t, target.Mirrored("T").Queues[0].Problem, "created it again")
 			target.Instance = target.Kill()
 		}
-		target.DeleteT()
+		target.RemoveTopic("T")
 		Elapse(SettleTime)
 		requireCopy(t, source, target, "T", 0, 5)
 		requireCopy(t, source, target, "Empty", 0, 5)

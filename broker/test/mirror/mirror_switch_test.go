@@ -85,7 +85,7 @@ func TestSwitchKeepsAProducerGoingAndInOrder(t *testing.T) {
 		require.True(t, target.MirrorStatus().SourceIdle)
 
 		target.Tell(insight.DeleteMirror)
-		source.DeleteT()
+		source.RemoveTopic("T")
 		source.Mirror(routedCreation(target))
 		source.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
 		requireOwnRoute(source, "T")
@@ -270,7 +270,7 @@ func TestAbortedSwitchLeavesAnotherFenceAlone(t *testing.T) {
 	TwoSites(t, "", func(t *testing.T, source, target *Site) {
 		beginStuckSwitch(source, target)
 		target.Mirror(insight.MirrorChange{Action: insight.PauseMirror})
-		Permitted(t, source.Call(codec.ReqUpdateBrokerConfig, nil, []byte("startAcceptSendRequestTimeStamp=4102444800000\n")))
+		Permitted(t, source.UpdateConfig("startAcceptSendRequestTimeStamp=4102444800000\n"))
 		Elapse(2 * time.Minute)
 		require.Equal(t, codec.RespSystemError, source.Send("T", 1, "", []byte("m")).Code)
 	})

@@ -122,7 +122,7 @@ func TestMirrorStopsAQueueThatTheSourceHasChanged(t *testing.T) {
 	TwoSites(t, "", func(t *testing.T, source, target *Site) {
 		source.SendN("T", 0, 5)
 		target.Mirror(source.Creation())
-		source.DeleteT()
+		source.RemoveTopic("T")
 		source.CreateTopic("T", 2, 6)
 		for _, want := range []string{"has lost messages", "has replaced messages"} {
 			source.SendN("T", 0, 3)
@@ -132,7 +132,7 @@ func TestMirrorStopsAQueueThatTheSourceHasChanged(t *testing.T) {
 			require.Len(t, target.All("T", 0), 5)
 			target.Instance = target.Restart()
 		}
-		target.DeleteT()
+		target.RemoveTopic("T")
 		Elapse(SettleTime)
 		requireCopy(t, source, target, "T", 0, 6)
 	})
@@ -291,7 +291,7 @@ func TestMirroredOffsetPassesNoRetryThatIsNotCopied(t *testing.T) {
 			source.CreateTopic(retries, 1, 6)
 			source.SendN(retries, 0, 3)
 			Elapse(SettleTime)
-			source.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: retries}, nil)
+			source.RemoveTopic(retries)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -321,7 +321,7 @@ func TestMirroredOffsetPassesNoMessageThatTheSourceHasLost(t *testing.T) {
 		source.SendN("T", 0, 5)
 		source.Commit("g", "T", 0, 1)
 		target.Mirror(source.Creation())
-		source.DeleteT()
+		source.RemoveTopic("T")
 		source.CreateTopic("T", 2, 6)
 		source.SendN("T", 0, 3)
 		source.Commit("g", "T", 0, 3)
@@ -335,7 +335,7 @@ func TestMirrorWarnsOfWhatStaysAtTheSource(t *testing.T) {
 		target.Mirror(source.Creation())
 		target.Mirror(insight.MirrorChange{Action: insight.PromoteMirror})
 		assert.False(t, target.MirrorStatus().SourceIdle, "a producer that seldom sends may still have the route")
-		Permitted(t, source.Call(codec.ReqUpdateBrokerConfig, nil, []byte("defaultMessageRequestMode=POP\n")))
+		Permitted(t, source.UpdateConfig("defaultMessageRequestMode=POP\n"))
 		source.SendN("Late", 0, 1)
 		alterTopic(source, "T", func(c *body.TopicConfig) { c.WriteQueueNums = 3 })
 		alterTopic(source, codec.ScheduleTopic, func(c *body.TopicConfig) { c.ReadQueueNums = 2 }) // Java's are always 18

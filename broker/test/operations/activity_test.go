@@ -10,7 +10,6 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/shared/insight"
 )
 
@@ -23,7 +22,7 @@ func TestActivityHistory(t *testing.T) {
 			require.Len(t, a.History, 2)
 			return a.History
 		}
-		b.CreateGroup("G", func(*body.SubscriptionGroupConfig) {})
+		b.CreateGroup("G", nil)
 		for range 30 {
 			b.MustSend("T", 0, "", "x")
 		}
@@ -40,7 +39,7 @@ func TestActivityHistory(t *testing.T) {
 				require.InDelta(t, 60, list[1].LagSeconds, 1)
 			}
 		}
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b.RemoveTopic("T")
 		require.Zero(t, past(insight.ActivityHeader{Topic: "T"})[1].Figures)
 		b.MustCall(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{GroupName: "G"}, nil)
 		require.Zero(t, past(insight.ActivityHeader{Group: "G"})[1].Figures)

@@ -284,7 +284,7 @@ func TestTopicCommands(t *testing.T) {
 	b.Commit("G", "T", 0, 1)
 	parked := b.Begin(PullRequest("G", "T", 1, 0, MaxSuspend))
 	b.Eventually(func() bool { return b.Parked() == 1 })
-	b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+	b.RemoveTopic("T")
 	require.Equal(t, codec.RespTopicNotExist, Await(t, parked).Code)
 	require.Nil(t, b.Topics.Get("T"))
 	require.Empty(t, b.Store().Queues("T"))

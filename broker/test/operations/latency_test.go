@@ -39,8 +39,7 @@ func TestSlowSendIsExplained(t *testing.T) {
 		require.Contains(t, info["latency_send_flush"], "n=2 ")
 		require.NotEmpty(t, info["goGcPauses"])
 		require.NotEmpty(t, info["putLatency99"])
-		time.Sleep(latency.ReportInterval)
-		synctest.Wait()
+		Elapse(latency.ReportInterval)
 		require.Regexp(t, regexp.MustCompile(`level=INFO msg="latency of the last minute".* sendSlow=1 .*gcPauseMax=`),
 			b.Log.String())
 	})

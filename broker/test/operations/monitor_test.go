@@ -53,7 +53,7 @@ func TestMetricsOfSendsAndPulls(t *testing.T) {
 			Elapse(2 * time.Second)
 			b.SendN("T", 1, 3) // the group is offline, and has no offset in this queue
 			Elapse(5 * time.Second)
-			b.SendBack("g", OffsetOf(t, first), -1, nil)
+			b.SendBack("g", LogOffset(t, first), -1, nil)
 			b.RequireMetrics(map[string]float64{
 				"consumer_lag_messages topic=T consumer_group=g": 4,
 				"consumer_inflight_messages":                     1,
@@ -64,7 +64,7 @@ func TestMetricsOfSendsAndPulls(t *testing.T) {
 			require.InDelta(t, 7000, b.Metric("rocketmq_consumer_lag_latency"), 200)
 			require.InDelta(t, 5000, b.Metric("rocketmq_consumer_queueing_latency_milliseconds"), 200)
 			second := Records(t, pulled.Body)[1]
-			require.Equal(t, second.StoreTimestamp, b.Store().StoreTimeAfter(OffsetOf(t, first)+1))
+			require.Equal(t, second.StoreTimestamp, b.Store().StoreTimeAfter(LogOffset(t, first)+1))
 
 			b.UpdateConfig("enableLagAndDlqMetrics=false")
 			b.RequireMetrics(map[string]float64{"consumer_lag_messages": -1})

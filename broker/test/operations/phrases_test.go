@@ -30,9 +30,7 @@ func requirePhrase(p *Peer, req *codec.Command, id string, args ...string) *code
 }
 
 func topicWithUnknownAttribute() *codec.Command {
-	return Request(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "U", ReadQueueNums: 1,
-		WriteQueueNums: 1, Perm: 6, DefaultTopic: codec.AutoCreateTopicKey, TopicFilterType: "SINGLE_TAG",
-		Attributes: "+a: b=c"}, nil)
+	return TopicRequest("U", 1, 6, "+a: b=c")
 }
 
 func TestOnlyThoseWhoAskGetPhrases(t *testing.T) {

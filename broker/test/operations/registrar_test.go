@@ -89,10 +89,9 @@ func TestAssignment(t *testing.T) {
 		b := Start(t, Setup{FS: vfs.NewMem(), Virtual: true, Namesrv: ns, Conf: "namesrvAddr=ns1:9876\n"})
 		ask := func(clientID, strategy string, model body.MessageModel) []string {
 			t.Helper()
-			data, err := body.Encode(&body.QueryAssignmentRequestBody{ClientID: clientID, ConsumerGroup: "G",
-				Topic: "T", StrategyName: strategy, MessageModel: model})
-			require.NoError(t, err)
-			answer := b.Call(codec.ReqQueryAssignment, nil, data)
+			q := &body.QueryAssignmentRequestBody{ClientID: clientID, ConsumerGroup: "G",
+				Topic: "T", StrategyName: strategy, MessageModel: model}
+			answer := b.CallJSON(codec.ReqQueryAssignment, nil, q)
 			require.Equal(t, codec.RespSuccess, answer.Code, answer.Remark)
 			var got body.QueryAssignmentResponseBody
 			require.NoError(t, body.Decode(answer.Body, &got))

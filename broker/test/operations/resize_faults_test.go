@@ -155,7 +155,7 @@ func TestRetireWithTheLongestProperties(t *testing.T) {
 
 func TestExportWhileABrokerIsDown(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
-		Permitted(f, f.a.Call(codec.ReqUpdateBrokerConfig, nil, []byte("commitLogMaxBytes=9000000000\nuserMaxSendRate=70")))
+		Permitted(f, f.a.UpdateConfig("commitLogMaxBytes=9000000000\nuserMaxSendRate=70"))
 		f.target.Client = ops.NewClient(f.lossyToB(func() bool { return false }), time.Second)
 		defer f.target.Client.Close()
 		export := func() *ops.Manifest {

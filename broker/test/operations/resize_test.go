@@ -123,7 +123,7 @@ func (f *fleet) writers() (names []string) {
 
 func TestJoinWarnsOfOtherLimitsAndRetention(t *testing.T) {
 	twoBrokers(t, "", func(f *fleet) {
-		Permitted(f, f.a.Call(codec.ReqUpdateBrokerConfig, nil, []byte("userMaxSendRate=100\nfileReservedTime=720\n")))
+		Permitted(f, f.a.UpdateConfig("userMaxSendRate=100\nfileReservedTime=720\n"))
 		f.must("broker join", "name=broker-b grace=0s")
 		require.Regexp(f, "^fileReservedTime is 720 on broker-a .*\nuserMaxSendRate is 100 on broker-a and 0 on broker-b.*$",
 			f.warnings())
@@ -418,7 +418,7 @@ func TestRetireOutlastsAFailover(t *testing.T) {
 		if !killed && strings.Contains(reason, "T (delayed: 10); 10 passed on") {
 			killed = true
 			Kill(f.a)
-			Permitted(t, f.b.Call(codec.ReqUpdateBrokerConfig, nil, []byte("timerMaxDelaySec=9000")))
+			Permitted(t, f.b.UpdateConfig("timerMaxDelaySec=9000"))
 		}
 	}
 	require.NoError(t, p.Run(t.Context(), nil))

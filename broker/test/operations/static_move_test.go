@@ -76,8 +76,7 @@ func TestLateMessageFollowsAStaticQueue(t *testing.T) {
 	half := c.A.MustSend("T", 1, "TRAN_MSG\x01true\x02PGROUP\x01pg", "late")
 	c.BeginMove(c.A, c.B)
 	c.Place(c.B, 100)
-	_, at, err := codec.ParseOffsetMsgID(half.Get("msgId"))
-	require.NoError(t, err)
+	at := LogOffset(t, half)
 	c.A.MustCall(codec.ReqEndTransaction, &codec.EndTransactionRequestHeader{ProducerGroup: "pg", CommitLogOffset: at,
 		CommitOrRollback: codec.SysFlagTransactionCommit, MsgID: half.Get("transactionId")}, nil)
 	c.B.WaitQueue("T", 2, 1)

@@ -78,7 +78,7 @@ func TestStaticTopic(t *testing.T) {
 		b = b.Restart()
 		require.Len(t, detail().HostedQueues, 2)
 		require.Equal(t, map[int32]int32{0: 0, 1: 1}, mapped().CurrIDMap)
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b.RemoveTopic("T")
 		require.Nil(t, b.Statics.Get("T"))
 	})
 }

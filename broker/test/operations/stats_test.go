@@ -71,7 +71,7 @@ func TestCounters(t *testing.T) {
 
 		b.MustCall(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{GroupName: "G"},
 			nil)
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b.RemoveTopic("T")
 		require.Nil(t, b.Stat("TOPIC_PUT_NUMS", "T"))
 		require.Nil(t, b.Stat("GROUP_GET_NUMS", "T@G"))
 
@@ -96,8 +96,7 @@ func TestCountersOfMissesAndDelays(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		require.NotNil(t, b.Stat("TOPIC_PUT_NUMS", codec.ScheduleTopic))
 		require.Nil(t, b.Stat("TOPIC_PUT_NUMS", "T"), "not yet")
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		Elapse(2 * time.Second)
 		require.NotNil(t, b.Stat("TOPIC_PUT_NUMS", "T"))
 		time.Sleep(time.Minute)
 		require.NotEmpty(t, b.RuntimeInfo()["getMissTps"])

@@ -24,17 +24,17 @@ func clusterTLSConf(t *testing.T, ca *testcert.Cert, mode string) string {
 func TestStartNamesOpenPorts(t *testing.T) {
 	ca := testcert.NewAuthority(t)
 	for _, conf := range []string{ACLConf, ACLConf + clusterTLSConf(t, ca, "connect")} {
-		b := StartWithHAPort(t, conf)
+		b := StartReplica(t, conf)
 		require.Contains(t, b.Log.String(), fmt.Sprint(`to anybody" part=broker haListenPort=`, b.HAAddr()))
 	}
 	for _, conf := range []string{"", ACLConf + clusterTLSConf(t, ca, "require")} {
-		require.NotContains(t, StartWithHAPort(t, conf).Log.String(), "anybody")
+		require.NotContains(t, StartReplica(t, conf).Log.String(), "anybody")
 	}
 }
 
 func TestOnlyMembersCopyTheLog(t *testing.T) {
 	ca := testcert.NewAuthority(t)
-	master := StartWithHAPort(t, clusterTLSConf(t, ca, "require"))
+	master := StartReplica(t, clusterTLSConf(t, ca, "require"))
 	master.MustSend("T", 0, "", string(make([]byte, 100_000)))
 	slave := StartBroker(t, clusterTLSConf(t, ca, "connect")+
 		fmt.Sprintf("brokerRole=SLAVE\nbrokerId=1\nhaMasterAddress=%s\n", master.HAAddr()))

@@ -80,8 +80,7 @@ func TestAcksBehindAnOpenMessageAreBounded(t *testing.T) {
 			require.NotEmpty(t, got)
 			work(got)
 		}
-		b.MustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T",
-			CommitOffset: 198}, nil)
+		b.Commit("g", "T", 0, 198)
 		require.Equal(t, []string{"m198", "m199"}, PopTexts(b.PopOrdered("", 32)), "an operator has moved the group back")
 		b.Stop()
 	})
@@ -167,7 +166,7 @@ func TestCleanCloseCountsNoAttempt(t *testing.T) {
 	b.WaitQueue("T", 0, 5)
 	for group, ordered := range map[string]bool{"G": false, "FIFO": true} {
 		b.CreateGroup(group, func(g *body.SubscriptionGroupConfig) { g.ConsumeMessageOrderly, g.RetryMaxTimes = ordered, 0 })
-		b.MustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: group, Topic: "T"}, nil)
+		b.Commit(group, "T", 0, 0)
 		c := b.SDK(grpcclient.Options{Group: group})
 		c.Receive(5, autoRenew)
 		require.NoError(t, grpcclient.Check(c.API.NotifyClientTermination(c.Ctx, &v2.NotifyClientTerminationRequest{})))
@@ -180,7 +179,7 @@ func TestCleanCloseCountsNoAttempt(t *testing.T) {
 func TestGRPCGroupWithoutRetryQueuesKeepsDeadLetters(t *testing.T) {
 	b := StartGRPC(t, "")
 	b.CreateGroup("G", func(g *body.SubscriptionGroupConfig) { g.RetryQueueNums = 0 })
-	b.MustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "G", Topic: "T"}, nil)
+	b.Commit("G", "T", 0, 0)
 	c := b.SDK(InGroupG)
 	c.Send("dead", nil)
 	require.NoError(t, c.GiveUp(c.Receive(1, nil)[0].SystemProperties.GetReceiptHandle()))

@@ -17,7 +17,6 @@ import (
 	. "skylark/broker/internal/brokertest"
 	"skylark/client"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/shared/backend"
 	"skylark/internal/testkit/errorfs"
 	"skylark/internal/testkit/grpcclient"
@@ -113,7 +112,7 @@ func TestGRPCOnASlave(t *testing.T) {
 func TestGRPCIsForwardedAfterAHandover(t *testing.T) {
 	old, next := StartGRPC(t, ACLConf), StartGRPC(t, ACLConf)
 	for _, b := range []*Instance{old, next} {
-		b.CreateGroup("G", func(*body.SubscriptionGroupConfig) {})
+		b.CreateGroup("G", nil)
 		b.AddUser("alice1", "Topic:T Pub,Sub", "Group:G Sub")
 	}
 	old.Stop()

@@ -264,8 +264,8 @@ func TestGRPCProducerWithoutAStreamUsesUpNoCheck(t *testing.T) {
 func TestGRPCConsumerGoesOnWithoutASlave(t *testing.T) {
 	b := StartGRPC(t, "")
 	c := b.SDK(InGroupG)
-	b.CreateGroup("G", func(*body.SubscriptionGroupConfig) {})
-	b.MustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "G", Topic: "T"}, nil)
+	b.CreateGroup("G", nil)
+	b.Commit("G", "T", 0, 0)
 	c.Send("fails", nil)
 	handle := c.Receive(1, nil)[0].SystemProperties.GetReceiptHandle()
 	b.Stop()
@@ -283,8 +283,8 @@ func TestGRPCConsumerGoesOnWithAFullDisk(t *testing.T) {
 	fs := &fillingFS{FS: vfs.NewMem()}
 	b := Start(t, WithGRPC(t, Setup{FS: fs, Conf: "cleanFileForciblyEnable=false\ncleanResourceInterval=10\n"}))
 	b.CreateTopic("T", 1, codec.PermRead|codec.PermWrite)
-	b.CreateGroup("G", func(*body.SubscriptionGroupConfig) {})
-	b.MustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "G", Topic: "T"}, nil)
+	b.CreateGroup("G", nil)
+	b.Commit("G", "T", 0, 0)
 	c := b.SDK(InGroupG)
 	c.Send("fails", nil)
 	fs.full.Store(true)

@@ -12,7 +12,6 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/shared/msgtrace"
 	"skylark/internal/testkit/grpcclient"
 )
@@ -33,7 +32,7 @@ func traced(b *Instance) (steps []string) {
 func TestTraceFollowsAHandover(t *testing.T) {
 	old, next := StartGRPC(t, ACLConf), StartGRPC(t, ACLConf)
 	for _, b := range []*Instance{old, next} {
-		b.CreateGroup("G", func(*body.SubscriptionGroupConfig) {})
+		b.CreateGroup("G", nil)
 		b.AddUser("alice1", "Topic:T Pub,Sub", "Topic:U Pub", "Group:G Sub")
 		b.LimitTopic("T", 1, traceOn)
 		b.LimitTopic("U", 1, "+trace.enable=false")

@@ -20,9 +20,7 @@ import (
 )
 
 func typedTopic(p *Peer, t *testing.T, name, attributes string) {
-	Permitted(t, p.Do(Request(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: name,
-		DefaultTopic: codec.AutoCreateTopicKey, ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: "SINGLE_TAG",
-		Attributes: attributes}, nil)))
+	Permitted(t, p.Do(TopicRequest(name, 4, 6, attributes)))
 }
 
 // liteBroker has the parent topic P with the group g.
@@ -141,8 +139,7 @@ func TestIdleLiteTopicsExpire(t *testing.T) {
 		b.respondTo(b.expect("one", "d1"), codec.ReqAckMessage)
 		b.publish("open", "o1")
 		b.expect("one", "o1")
-		time.Sleep(75 * time.Second)
-		synctest.Wait()
+		Elapse(75 * time.Second)
 		require.Equal(t, 1, b.Store().LightQueues())
 		b.publish("done", "d2")
 		b.expect("one", "o1", "d2")
@@ -162,8 +159,7 @@ func TestLiteExpiryStopsAtItsLimit(t *testing.T) {
 		for i := range 33 {
 			b.publish(fmt.Sprintf("t%02d", i), fmt.Sprint(i))
 		}
-		time.Sleep(100 * time.Second)
-		synctest.Wait()
+		Elapse(100 * time.Second)
 		require.Len(t, b.Store().Deletions(), 32)
 		Permitted(t, b.subscribe("one", body.LiteCompleteAdd, nil, "t31", "t32"))
 		b.expect("one", "32")

@@ -26,8 +26,7 @@ func TestLitePullConsumerGetsTheRetriesOfPop(t *testing.T) {
 			t.Helper()
 			got, end := p.PullOn(0, at)
 			require.Equal(t, want, got)
-			p.MustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T",
-				CommitOffset: end}, nil)
+			p.Commit("g", "T", 0, end)
 			Elapse(10 * time.Second)
 		}
 		crashing := join()
@@ -45,8 +44,7 @@ func TestLitePullConsumerGetsTheRetriesOfPop(t *testing.T) {
 		synctest.Wait()
 		got, _ := p.PullOn(0, 4)
 		require.Equal(t, []string{"new", "newer"}, got)
-		p.MustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "T",
-			CommitOffset: 5}, nil)
+		p.Commit("g", "T", 0, 5)
 		Elapse(10 * time.Second)
 		require.EqualValues(t, 5, b.LagOf("g"), "a client commits the first offset that it holds, even before it has polled that")
 		expect(p, 6)

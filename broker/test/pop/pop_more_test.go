@@ -154,7 +154,7 @@ func TestPopCounters(t *testing.T) {
 		f(15, 1)
 		require.Len(t, b.PopN("T", 10, time.Second), 10)
 		require.Len(t, b.PopN("T", 10, time.Second), 3, "of the retry topic: too many of the other are invisible")
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b.RemoveTopic("T")
 		time.Sleep(10 * time.Second)
 		require.Equal(t, "0", b.RuntimeInfo()["popInflightMessages"])
 		b.Stop()

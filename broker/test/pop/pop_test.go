@@ -413,10 +413,9 @@ func TestMessageRequestMode(t *testing.T) {
 	b := StartBroker(t, "")
 	b.MustSend("T", 0, "", "x")
 	set := func(topicName, groupName string) int {
-		data, err := body.Encode(&body.SetMessageRequestModeRequestBody{Topic: topicName, ConsumerGroup: groupName,
-			Mode: body.ModePop, PopShareQueueNum: 2})
-		require.NoError(t, err)
-		return b.Call(codec.ReqSetMessageRequestMode, nil, data).Code
+		q := &body.SetMessageRequestModeRequestBody{Topic: topicName, ConsumerGroup: groupName,
+			Mode: body.ModePop, PopShareQueueNum: 2}
+		return b.CallJSON(codec.ReqSetMessageRequestMode, nil, q).Code
 	}
 	require.Equal(t, codec.RespNoPermission, set("%RETRY%g", "g"))
 	require.Equal(t, codec.RespTopicNotExist, set("none", "g"))

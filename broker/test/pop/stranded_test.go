@@ -195,7 +195,7 @@ func TestLagCountsRetriesWhileConsumersAreGone(t *testing.T) {
 		b.Peer = b.Dial()            // and so does an idle connection
 		require.EqualValues(t, 4, b.LagOf("g"))
 		b = b.Restart()
-		b.CreateGroup("g_T", func(*body.SubscriptionGroupConfig) {}) // the name of the retry topic fits it too
+		b.CreateGroup("g_T", nil) // the name of the retry topic fits it too
 		require.EqualValues(t, 4, b.LagOf("g"))
 		var stats body.ConsumeStats
 		b.MustCall(codec.ReqGetConsumeStats, &codec.GetConsumeStatsRequestHeader{ConsumerGroup: "g"}, &stats)

@@ -38,8 +38,7 @@ func TestLagLeavesOutWhatWasCompacted(t *testing.T) {
 		b.RollAndExpire()
 		Elapse(time.Minute)
 		for at, want := range map[codec.QueueOffset]int64{0: 2, 1: 1, 500: 1, 1000: 1, 1001: 0} {
-			b.MustCall(codec.ReqUpdateConsumerOffset, &codec.UpdateConsumerOffsetRequestHeader{ConsumerGroup: "g", Topic: "A",
-				CommitOffset: at}, nil)
+			b.Commit("g", "A", 0, at)
 			require.Equal(t, want, b.LagOf("g"), "from %d", at)
 		}
 	})

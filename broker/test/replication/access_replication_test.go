@@ -39,7 +39,7 @@ func TestReplicationWithAccessControl(t *testing.T) {
 func TestEmptyMasterGetsItsTablesFromItsSlave(t *testing.T) {
 	p := StartClassicPair(t, "", ACLConf)
 	p.Master.CreateTopic("T", 1, 6)
-	p.Master.CreateGroup("g", func(*body.SubscriptionGroupConfig) {})
+	p.Master.CreateGroup("g", nil)
 	p.Master.AddUser("u", "Topic:T Pub")
 	p.Slave.AwaitUser("u", true)
 	p.Master.Stop()

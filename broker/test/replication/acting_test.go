@@ -9,7 +9,6 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
-	"skylark/codec/body"
 )
 
 const actingConf = "enableSlaveActingMaster=true\nenableRemoteEscape=true\ntotalReplicas=2\nbrokerHeartbeatInterval=100\n" +
@@ -77,7 +76,7 @@ func testActingMaster(t *testing.T, accessConf string) {
 	require.Equal(t, "1", string(level))
 	group, _ := half.Property(codec.PropProducerGroup)
 	require.Equal(t, "pg", string(group))
-	s.CreateGroup("G", func(*body.SubscriptionGroupConfig) {})
+	s.CreateGroup("G", nil)
 	s.Commit("G", "T", 0, 9)
 	require.NoError(t, s.Offsets.Persist())
 

@@ -38,7 +38,7 @@ func TestSlaveWithoutTablesInventsNothing(t *testing.T) {
 	for _, create := range []string{"true", "false"} {
 		check(StartBroker(t, "brokerId=1\nbrokerRole=SLAVE\nslaveReadEnable=true\nautoCreateSubscriptionGroup="+create), false)
 	}
-	master := StartWithHAPort(t, "")
+	master := StartReplica(t, "")
 	slave := StartSlaveOf(t, master, "")
 	slave.Eventually(func() bool { return slave.State.Status().Complete })
 	master.Stop()

@@ -8,7 +8,6 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
-	"skylark/codec/body"
 )
 
 // Java's access control answers an unknown request before the broker can say that it is not supported.
@@ -18,7 +17,7 @@ func TestSlavePollsOnlyAMasterWithoutStateRecords(t *testing.T) {
 			old := &OldMaster{Java: java}
 			old.Refusal.Store(int32(refusal))
 			m := Start(t, old.Setup(""))
-			m.CreateGroup("g", func(*body.SubscriptionGroupConfig) {})
+			m.CreateGroup("g", nil)
 			s := StartSlaveOf(t, m, "")
 			err := s.Cluster.CopyTables()
 			require.NotZero(t, old.Refused.Load())
@@ -86,6 +85,6 @@ func TestPollingSlaveAsksANewMasterBeforeItConnects(t *testing.T) {
 	second.Refusal.Store(0)
 	g.InSync(next, 3)
 	require.False(t, s.State.Polling())
-	next.CreateGroup("g", func(*body.SubscriptionGroupConfig) {})
+	next.CreateGroup("g", nil)
 	s.Eventually(func() bool { return s.Groups.Get("g") != nil })
 }

@@ -9,7 +9,6 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
-	"skylark/codec/body"
 )
 
 // A slave that acts as master serves POP: receipts of the master's are good once, what is popped and not acknowledged, there
@@ -28,7 +27,7 @@ func TestPopOnActingMaster(t *testing.T) {
 	for _, b := range []*Instance{m, other} {
 		b.CreateTopic("T", 1, codec.PermRead|codec.PermWrite)
 	}
-	m.CreateGroup("g", func(*body.SubscriptionGroupConfig) {})
+	m.CreateGroup("g", nil)
 	for i := range 10 {
 		m.MustSend("T", 0, "", fmt.Sprint("m", i))
 	}

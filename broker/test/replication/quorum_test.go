@@ -38,8 +38,7 @@ func TestQuorum(t *testing.T) {
 		send(a, b)
 	}
 
-	b.Peer.Close()
-	b.Stop()
+	Kill(b)
 	a.Eventually(func() bool { return a.Cluster.AutoSwitchHA().InSyncReplicas() == 1 })
 	end := a.Store().MaxPhyOffset()
 	answer := a.Send("T", 0, "", []byte("no"))
@@ -50,8 +49,7 @@ func TestQuorum(t *testing.T) {
 	b = Start(t, b.Setup)
 	g.InSync(a, 2)
 	send(a, b)
-	a.Peer.Close()
-	a.Stop()
+	Kill(a)
 	b.Eventually(func() bool { return !b.Self.IsSlave() })
 	b.WaitQueue("T", 0, sent)
 	require.Equal(t, codec.RespSystemError, b.Send("T", 0, "", []byte("no")).Code, "alone it is no majority")
@@ -106,10 +104,8 @@ func TestQuorumMovesTheRole(t *testing.T) {
 			g.InSync(c, 3)
 
 			end := c.Store().DispatchedWhere()
-			req := codec.NewRequest(codec.ReqControllerElectMaster)
-			codec.EncodeHeader(req, &codec.ElectMasterRequestHeader{ClusterName: "DefaultCluster",
-				BrokerName: "broker-a",
-				BrokerID:   2, DesignateElect: true})
+			req := Request(codec.ReqControllerElectMaster, &codec.ElectMasterRequestHeader{ClusterName: "DefaultCluster",
+				BrokerName: "broker-a", BrokerID: 2, DesignateElect: true}, nil)
 			_, err = g.Client.Do(t.Context(), OnlyController, req)
 			require.NoError(t, err)
 			// With SYNC_FLUSH it holds requests back until a slave has confirmed the end of its log.

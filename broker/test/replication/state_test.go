@@ -12,7 +12,6 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
-	"skylark/codec/body"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 )
@@ -20,7 +19,7 @@ import (
 func TestBrokerWithoutReplicasWritesNoState(t *testing.T) {
 	b := StartBroker(t, "")
 	b.CreateTopic("T", 1, 6)
-	b.CreateGroup("g", func(*body.SubscriptionGroupConfig) {})
+	b.CreateGroup("g", nil)
 	b.Commit("g", "T", 0, 5)
 	b = b.Restart()
 	require.Zero(t, b.Store().MaxPhyOffset())
@@ -43,8 +42,7 @@ func TestClientsCannotUseStateRecords(t *testing.T) {
 		Request(codec.ReqViewMessageByID, &codec.ViewMessageRequestHeader{Offset: at}, nil),
 		Request(codec.ReqConsumerSendMsgBack, &codec.ConsumerSendMsgBackRequestHeader{Offset: at, Group: "G"}, nil),
 		Request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: codec.StateTopic}, nil),
-		Request(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: codec.StateTopic, DefaultTopic: "TBW102",
-			ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG"}, nil),
+		TopicRequest(codec.StateTopic, 1, 6, ""),
 	} {
 		require.NotZero(t, m.Do(req).Code, codec.RequestCodeName(req.Code))
 	}
@@ -66,7 +64,7 @@ func TestStartChoosesBetweenLogAndFiles(t *testing.T) {
 		Prepare: func(b *Broker) { b.Options.ListenHA = "127.0.0.1:0" }})
 	p := &ReplicaPair{Master: m, Slave: StartSlaveOf(t, m, "")}
 	m.CreateTopic("T", 1, 6)
-	m.CreateGroup("g", func(*body.SubscriptionGroupConfig) {})
+	m.CreateGroup("g", nil)
 	m.Commit("g", "T", 0, 11)
 	p.AwaitState()
 	m = m.Kill()
@@ -118,7 +116,7 @@ func TestSlaveKeepsItsOwnOffsetsOverARestart(t *testing.T) {
 	t.Parallel()
 	p := StartClassicPair(t, "", "")
 	p.Master.CreateTopic("T", 1, 6)
-	p.Master.CreateGroup("g", func(*body.SubscriptionGroupConfig) {})
+	p.Master.CreateGroup("g", nil)
 	p.Master.Commit("g", "T", 0, 10)
 	p.AwaitState()
 	p.FailOver()

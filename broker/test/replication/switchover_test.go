@@ -7,7 +7,6 @@ import (
 
 	. "skylark/broker/internal/brokertest"
 	"skylark/codec"
-	"skylark/codec/body"
 )
 
 // The role moves while clients send to the old master's address: no send fails, none times out, nothing is lost or
@@ -57,16 +56,15 @@ func TestElectedAway(t *testing.T) {
 	a.CreateTopic("T", 4, codec.PermRead|codec.PermWrite)
 	g.InSync(a, 2)
 	a.MustSend("T", 0, "", "before")
-	req := codec.NewRequest(codec.ReqControllerElectMaster)
-	codec.EncodeHeader(req, &codec.ElectMasterRequestHeader{ClusterName: "DefaultCluster", BrokerName: "broker-a", BrokerID: 2,
-		DesignateElect: true})
+	req := Request(codec.ReqControllerElectMaster, &codec.ElectMasterRequestHeader{ClusterName: "DefaultCluster",
+		BrokerName: "broker-a", BrokerID: 2, DesignateElect: true}, nil)
 	_, err := g.Client.Do(t.Context(), OnlyController, req)
 	require.NoError(t, err)
 	a.Eventually(func() bool { return a.Cluster.Gate().Target() == b.AdvertisedAddr() })
 	a.MustSend("T", 0, "", "after")
 	b.WaitQueue("T", 0, 2)
 	require.Len(t, b.All("T", 0), 2)
-	b.CreateGroup("G", func(*body.SubscriptionGroupConfig) {})
+	b.CreateGroup("G", nil)
 	a.Commit("G", "T", 0, 1)
 	at, _ := b.Offsets.Query("G", "T", 0)
 	require.EqualValues(t, 1, at)

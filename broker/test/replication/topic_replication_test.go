@@ -99,7 +99,7 @@ func TestDeletionReachesSlave(t *testing.T) {
 		t.Run(fmt.Sprint("down=", down), func(t *testing.T) {
 			inBothModes(t, "", func(t *testing.T, p *ReplicaPair) {
 				m := p.Master
-				m.CreateGroup("G", func(*body.SubscriptionGroupConfig) {})
+				m.CreateGroup("G", nil)
 				for i := range 6 {
 					m.MustSend("T", i%2, "", "old")
 				}
@@ -115,8 +115,7 @@ func TestDeletionReachesSlave(t *testing.T) {
 				for _, req := range []*codec.Command{
 					Request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil),
 					Request(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "Gone"}, nil),
-					Request(codec.ReqUpdateAndCreateTopic, &codec.CreateTopicRequestHeader{Topic: "T", DefaultTopic: "TBW102",
-						ReadQueueNums: 4, WriteQueueNums: 4, Perm: 6, TopicFilterType: "SINGLE_TAG"}, nil),
+					TopicRequest("T", 4, 6, ""),
 				} {
 					resp := m.Do(req)
 					require.Zero(t, resp.Code, resp.Remark)

@@ -51,10 +51,9 @@ func configImage(t *testing.T) *vfs.MemFS {
 	fsys := vfs.NewMem()
 	b := Start(t, Setup{FS: fsys, Virtual: true, Conf: "enablePropertyFilter=true\n"})
 	b.CreateTopic("T", 3, 6)
-	g, err := body.Encode(&body.SubscriptionGroupConfig{GroupName: "G", ConsumeEnable: true, RetryMaxTimes: 5,
-		RetryQueueNums: 1})
-	require.NoError(t, err)
-	require.Equal(t, codec.RespSuccess, b.Call(codec.ReqUpdateAndCreateSubscriptionGroup, nil, g).Code)
+	g := &body.SubscriptionGroupConfig{GroupName: "G", ConsumeEnable: true, RetryMaxTimes: 5,
+		RetryQueueNums: 1}
+	require.Equal(t, codec.RespSuccess, b.CallJSON(codec.ReqUpdateAndCreateSubscriptionGroup, nil, g).Code)
 	for range 3 {
 		b.MustSend("T", 1, "", "m")
 	}
@@ -64,8 +63,7 @@ func configImage(t *testing.T) *vfs.MemFS {
 	b.MustSend("T", 0, "DELAY\x013", "late")
 	time.Sleep(11 * time.Second)
 	b.WaitQueue("T", 0, 1)
-	b.Peer.Close()
-	b.Stop()
+	Kill(b)
 	for name := range configFiles { // the state in force is the backup too
 		data, err := vfs.ReadFile(fsys, configDir+name)
 		require.NoError(t, err, name)
@@ -104,8 +102,7 @@ func TestDamagedTables(t *testing.T) {
 				if kind != "whole" {
 					require.Contains(t, b.Log.String(), name, "%s: the operator is told", kind)
 				}
-				b.Peer.Close()
-				b.Stop()
+				Kill(b)
 				if kind != "whole" && kind != "missing" {
 					require.Equal(t, [][]byte{damage(text)}, keptAside(t, fsys, name), "%s of %s", kind, name)
 				}
@@ -152,8 +149,7 @@ func TestDamagedTablesAndBackups(t *testing.T) {
 			}
 			require.True(t, said, "%s: %s", name, b.Log)
 			b.MustSend("T2", 0, "", "the broker works")
-			b.Peer.Close()
-			b.Stop()
+			Kill(b)
 			require.ElementsMatch(t, [][]byte{[]byte("\x00\x00damaged " + name),
 				[]byte("\x00\x00damaged " + name + ".bak")}, keptAside(t, fsys, name), name)
 		}
@@ -166,10 +162,9 @@ func TestCopiesOfShrinkingTables(t *testing.T) {
 	const groups = 40
 	for i := range groups {
 		name := fmt.Sprintf("group-%03d", i)
-		g, err := body.Encode(&body.SubscriptionGroupConfig{GroupName: name, ConsumeEnable: true,
-			RetryQueueNums: 1})
-		require.NoError(t, err)
-		require.Equal(t, codec.RespSuccess, b.Call(codec.ReqUpdateAndCreateSubscriptionGroup, nil, g).Code)
+		g := &body.SubscriptionGroupConfig{GroupName: name, ConsumeEnable: true,
+			RetryQueueNums: 1}
+		require.Equal(t, codec.RespSuccess, b.CallJSON(codec.ReqUpdateAndCreateSubscriptionGroup, nil, g).Code)
 		b.CreateTopic(fmt.Sprintf("topic-%03d", i), 1, 6)
 		b.MustSend(fmt.Sprintf("topic-%03d", i), 0, "", "m")
 		b.Commit(name, fmt.Sprintf("topic-%03d", i), 0, 1)
@@ -204,8 +199,7 @@ func TestCopiesOfShrinkingTables(t *testing.T) {
 	for i := range groups {
 		b.MustCall(codec.ReqDeleteSubscriptionGroup, &codec.DeleteSubscriptionGroupRequestHeader{
 			GroupName: fmt.Sprintf("group-%03d", i), CleanOffset: true}, nil)
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: fmt.Sprintf("topic-%03d", i)},
-			nil)
+		b.RemoveTopic(fmt.Sprintf("topic-%03d", i))
 	}
 	close(stop)
 	require.Positive(t, <-done)

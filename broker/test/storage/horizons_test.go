@@ -24,7 +24,7 @@ type sentToA []codec.PhyOffset
 func (s *sentToA) add(b *Instance, n int) {
 	for range n {
 		text := fmt.Sprint("m", len(*s))
-		*s = append(*s, OffsetOf(b.T.(*testing.T), b.MustSend("A", 0, "KEYS\x01"+text, text)))
+		*s = append(*s, LogOffset(b.T.(*testing.T), b.MustSend("A", 0, "KEYS\x01"+text, text)))
 		Elapse(10 * time.Millisecond)
 	}
 }
@@ -157,8 +157,8 @@ func TestPurgeReachesMessagesInFlight(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b, _ := StartWaiting(t, "")
 			Permitted(t, b.CreateWithAttributes(topicName, ""))
-			retried := OffsetOf(t, b.MustSend(topicName, 0, "", "retried"))
-			other := OffsetOf(t, b.MustSend("T", 0, "", "other"))
+			retried := LogOffset(t, b.MustSend(topicName, 0, "", "retried"))
+			other := LogOffset(t, b.MustSend("T", 0, "", "other"))
 			Elapse(time.Second)
 			require.Len(t, b.PopN(topicName, 1, 5*time.Second), 1)
 			b.SendN(topicName, 0, 2)
@@ -190,9 +190,9 @@ func TestRetryIsAsOldAsItsMessage(t *testing.T) {
 			b, wall := StartWaiting(t, "")
 			b = later(b, wall, -2*time.Hour)
 			Permitted(t, b.CreateWithAttributes("A", ""))
-			old := OffsetOf(t, b.MustSend("A", 0, "", "old"))
+			old := LogOffset(t, b.MustSend("A", 0, "", "old"))
 			b = later(b, wall, 2*time.Hour)
-			between, young := wall.Millis(), OffsetOf(t, b.MustSend("A", 0, "", "young"))
+			between, young := wall.Millis(), LogOffset(t, b.MustSend("A", 0, "", "young"))
 			Permitted(t, b.SendBack("puller", young, 1, nil))
 			Permitted(t, b.SendBack("puller", old, 1, nil))
 			for Elapse(time.Second); b.Store().MaxOffset(codec.PopRetryTopicV1("A", "g"), 0) < 4; Elapse(10 * time.Second) {
@@ -221,7 +221,7 @@ func TestPurgeSparesOtherRetries(t *testing.T) {
 			Elapse(3 * time.Second)
 			return Records(t, b.Do(PullRequest("puller", name, 0, 0, 0)).Body)[0]
 		}
-		Permitted(t, b.SendBack("puller", OffsetOf(t, b.MustSend("A", 0, "", "dead")), 1, nil))
+		Permitted(t, b.SendBack("puller", LogOffset(t, b.MustSend("A", 0, "", "dead")), 1, nil))
 		retry := first("%RETRY%puller")
 		Permitted(t, b.SendBack("puller", retry.PhyOffset, -1, nil))
 		Permitted(t, b.Purge("A", Everything))
@@ -230,7 +230,7 @@ func TestPurgeSparesOtherRetries(t *testing.T) {
 		b.MustSend("%RETRY%puller", 0, string(retry.Properties), "with copied properties")
 		Elapse(3 * time.Second)
 		b = later(b, wall, -1000*time.Hour)
-		Permitted(t, b.SendBack("puller", OffsetOf(t, b.MustSend("A", 0, "", "earlier by the clock")), 1, nil))
+		Permitted(t, b.SendBack("puller", LogOffset(t, b.MustSend("A", 0, "", "earlier by the clock")), 1, nil))
 		Elapse(3 * time.Second)
 		require.ElementsMatch(t, []string{"dead", "with copied properties", "earlier by the clock"},
 			b.PullFromZero("%RETRY%puller"))

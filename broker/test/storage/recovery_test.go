@@ -35,7 +35,7 @@ func TestTornLastRecord(t *testing.T) {
 		"flushIntervalConsumeQueue=3600000\n"})
 	var last codec.PhyOffset
 	for i := range 100 {
-		last = OffsetOf(t, b.MustSend("T", i%4, "", fmt.Sprintf("message %02d %s", i, strings.Repeat("x", 100))))
+		last = LogOffset(t, b.MustSend("T", i%4, "", fmt.Sprintf("message %02d %s", i, strings.Repeat("x", 100))))
 	}
 	for q := range 4 {
 		b.WaitQueue("T", q, 25)
@@ -138,8 +138,7 @@ func TestDamagedQueueFiles(t *testing.T) {
 	for kind, damage := range kinds {
 		check(reopen(b, damage), kind+", killed")
 	}
-	b.Peer.Close()
-	b.Stop()
+	Kill(b)
 	for kind, damage := range kinds {
 		check(reopen(b, damage), kind+", stopped")
 	}
@@ -179,7 +178,7 @@ func TestOffsetsOfDeletedTopics(t *testing.T) {
 	b.Commit("G", "T", 0, 20)
 	require.Equal(t, "20", query().Get("offset"))
 	for range 2 {
-		b.MustCall(codec.ReqDeleteTopicInBroker, &codec.TopicRequestHeader{Topic: "T"}, nil)
+		b.RemoveTopic("T")
 		b.CreateTopic("T", 4, 6)
 		require.Contains(t, []string{"", "0"}, query().Get("offset"))
 		fill(10)
