@@ -19,6 +19,7 @@ import (
 	"skylark/config"
 	"skylark/controller/node"
 	"skylark/internal/testkit/errorfs"
+	"skylark/internal/testkit/testconf"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/mem"
@@ -412,11 +413,7 @@ func TestDiskFails(t *testing.T) {
 func TestMembers(t *testing.T) {
 	f := func(word, text string) {
 		t.Helper()
-		set := config.NewControllerSet()
-		file, err := config.Parse(text, "f")
-		require.NoError(t, err)
-		_, err = set.Load(file)
-		require.NoError(t, err)
+		set := testconf.Load(t, config.NewControllerSet(), text)
 		c, err := New(Options{Config: set, Log: slog.New(slog.DiscardHandler)})
 		if word != "" {
 			require.ErrorContains(t, err, word)
@@ -440,11 +437,7 @@ func TestMembers(t *testing.T) {
 	_, err := New(Options{})
 	require.ErrorContains(t, err, "Config")
 
-	set := config.NewControllerSet()
-	file, err := config.Parse("controllerType=jRaft\njRaftServerId=localhost:9881", "f")
-	require.NoError(t, err)
-	_, err = set.Load(file)
-	require.NoError(t, err)
+	set := testconf.Load(t, config.NewControllerSet(), "controllerType=jRaft\njRaftServerId=localhost:9881")
 	ms, err := membersOf(set.Controller())
 	require.NoError(t, err)
 	require.Equal(t, member{"localhost:9881", "localhost:9771"}, ms.self)

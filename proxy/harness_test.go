@@ -17,6 +17,7 @@ import (
 	"skylark/config"
 	"skylark/internal/protocol"
 	"skylark/internal/testkit/grpcclient"
+	"skylark/internal/testkit/testconf"
 	"skylark/namesrv"
 	"skylark/proxy"
 	"skylark/reactor/engines"
@@ -45,11 +46,7 @@ type system struct {
 
 // load reads settings that are separated by white space.
 func load(t *testing.T, set *config.Set, settings string) *config.Set {
-	f, err := config.Parse(strings.Join(strings.Fields("reactorLoops=1 "+settings), "\n"), "test")
-	require.NoError(t, err)
-	_, err = set.Load(f)
-	require.NoError(t, err)
-	return set
+	return testconf.Load(t, set, strings.Join(strings.Fields("reactorLoops=1 "+settings), "\n"))
 }
 
 // newSystem starts the broker a.

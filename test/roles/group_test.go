@@ -25,6 +25,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/controller"
+	"skylark/internal/testkit/testconf"
 	"skylark/internal/vfs"
 	"skylark/namesrv"
 	"skylark/reactor"
@@ -117,17 +118,10 @@ func (s *site) dialer(_ int) client.Dialer {
 	return client.DialerFunc(func(ctx context.Context, _, addr string) (net.Conn, error) { return s.net.Dial(ctx, addr) })
 }
 
-func (s *site) load(set *config.Set, text string) *config.Set {
-	f, err := config.Parse(text, "test.conf")
-	require.NoError(s.t, err)
-	_, err = set.Load(f)
-	require.NoError(s.t, err)
-	return set
-}
-
 func (s *site) startNames() {
 	var err error
-	s.names, err = namesrv.New(namesrv.Options{Config: s.load(config.NewNamesrvSet(), "kvConfigPath=/kv"), FS: vfs.NewMem(),
+	set := testconf.Load(s.t, config.NewNamesrvSet(), "kvConfigPath=/kv")
+	s.names, err = namesrv.New(namesrv.Options{Config: set, FS: vfs.NewMem(),
 		Log: s.log, NewEngine: s.engine, Dialer: s.dialer(0), Listen: []string{namesAddr}})
 	require.NoError(s.t, err)
 	require.NoError(s.t, s.names.Start())
@@ -135,8 +129,9 @@ func (s *site) startNames() {
 
 func (s *site) startController() {
 	require.NoError(s.t, s.disk.MkdirAll("/c"))
-	set := s.load(config.NewControllerSet(), "controllerDLegerGroup=g\ncontrollerDLegerSelfId=n0\ncontrollerStorePath=/c\n"+
-		"configStorePath=/c/controller.conf\nbindAddress=127.0.0.1\ncontrollerDLegerPeers=n0-"+controlAddr)
+	set := testconf.Load(s.t, config.NewControllerSet(),
+		"controllerDLegerGroup=g\ncontrollerDLegerSelfId=n0\ncontrollerStorePath=/c\n"+
+			"configStorePath=/c/controller.conf\nbindAddress=127.0.0.1\ncontrollerDLegerPeers=n0-"+controlAddr)
 	var err error
 	s.control, err = controller.New(controller.Options{Config: set, FS: s.disk, Log: s.log, NewEngine: s.engine,
 		Dialer: s.dialer(0)})
@@ -183,7 +178,8 @@ func (s *site) try(n int) (*member, error) {
 		return &deadConn{Conn: nc, dark: dark}, nil
 	})
 	var err error
-	m.Broker, err = broker.New(broker.Options{Config: s.load(config.NewBrokerSet(), text), NewEngine: s.engine, FS: m.fs,
+	set := testconf.Load(s.t, config.NewBrokerSet(), text)
+	m.Broker, err = broker.New(broker.Options{Config: set, NewEngine: s.engine, FS: m.fs,
 		Log: s.log.With("broker", n), Dialer: dial, Listen: []string{m.addr(0), m.addr(2)}, ListenHA: m.addr(3),
 		ListenOn: func(addr string) (net.Listener, error) { return s.net.Listen(addr) }})
 	if err != nil {

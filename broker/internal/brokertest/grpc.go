@@ -15,16 +15,14 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/testkit/grpcclient"
+	"skylark/internal/testkit/testconf"
 )
 
 // WithGRPC adds a gRPC port with the given proxy settings.
 func WithGRPC(t *testing.T, s Setup, settings ...string) Setup {
 	s.Proxy = &broker.ProxyOptions{Config: config.NewProxySet(), Listen: "127.0.0.1:0", CreateTopics: true}
-	f, err := config.Parse(strings.Join(settings, "\n")+"\ngrpcClientConsumerMinLongPollingTimeoutMillis=0\n"+
-		"grpcClientConsumerMaxLongPollingTimeoutMillis=60000\ngrpcProxyRelayRequestTimeoutInSeconds=60", "proxy")
-	require.NoError(t, err)
-	_, err = s.Proxy.Config.Load(f)
-	require.NoError(t, err)
+	testconf.Load(t, s.Proxy.Config, strings.Join(settings, "\n")+"\ngrpcClientConsumerMinLongPollingTimeoutMillis=0\n"+
+		"grpcClientConsumerMaxLongPollingTimeoutMillis=60000\ngrpcProxyRelayRequestTimeoutInSeconds=60")
 	return s
 }
 

@@ -28,6 +28,7 @@ import (
 	"skylark/controller"
 	"skylark/internal/chans"
 	"skylark/internal/shared/reqtable"
+	"skylark/internal/testkit/testconf"
 	"skylark/internal/vfs"
 	"skylark/namesrv"
 	"skylark/reactor"
@@ -40,11 +41,8 @@ import (
 func StartNameServer(t *testing.T) string {
 	t.Helper()
 	set := config.NewNamesrvSet()
-	f, err := config.Parse("supportActingMaster=true\nnotifyMinBrokerIdChanged=true\nkvConfigPath=/kv.json\n"+
-		"scanNotActiveBrokerInterval=100\n", "namesrv.conf")
-	require.NoError(t, err)
-	_, err = set.Load(f)
-	require.NoError(t, err)
+	testconf.Load(t, set, "supportActingMaster=true\nnotifyMinBrokerIdChanged=true\nkvConfigPath=/kv.json\n"+
+		"scanNotActiveBrokerInterval=100\n")
 	ns, err := namesrv.New(namesrv.Options{Config: set, FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler),
 		NewEngine: engines.ByName("epoll", slog.Default()), Listen: []string{"127.0.0.1:0"}})
 	require.NoError(t, err)
@@ -196,11 +194,8 @@ func StartGuided(t testing.TB) *Guided {
 	t.Helper()
 	network := mem.NewNetwork()
 	set := config.NewControllerSet()
-	f, err := config.Parse("controllerDLegerGroup=g\ncontrollerDLegerSelfId=n0\ncontrollerDLegerPeers=n0-"+OnlyController+
-		"\ncontrollerStorePath=/c\nbindAddress=127.0.0.1\n", "controller.conf")
-	require.NoError(t, err)
-	_, err = set.Load(f)
-	require.NoError(t, err)
+	testconf.Load(t, set, "controllerDLegerGroup=g\ncontrollerDLegerSelfId=n0\ncontrollerDLegerPeers=n0-"+OnlyController+
+		"\ncontrollerStorePath=/c\nbindAddress=127.0.0.1\n")
 	c, err := controller.New(controller.Options{Config: set, FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler),
 		NewEngine: func(o reactor.Options) reactor.Engine { return mem.NewOn(network, o) }})
 	require.NoError(t, err)

@@ -12,18 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/config"
+	"skylark/internal/testkit/testconf"
 )
 
 // Which address is advertised, and why.
 func TestAdvertise(t *testing.T) {
 	set := func(conf string) *config.Set {
 		t.Helper()
-		s := config.NewBrokerSet()
-		f, err := config.Parse(conf, "test.conf")
-		require.NoError(t, err)
-		_, err = s.Load(f)
-		require.NoError(t, err)
-		return s
+		return testconf.Load(t, config.NewBrokerSet(), conf)
 	}
 	f := func(conf, text, host, why, ha string) {
 		t.Helper()

@@ -42,6 +42,7 @@ import (
 	"skylark/internal/clock"
 	"skylark/internal/latency"
 	"skylark/internal/shared/storeconf"
+	"skylark/internal/testkit/testconf"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/store"
@@ -92,10 +93,7 @@ func Run(t *testing.T, conf string, f func(*testing.T, *Env)) {
 // Open returns an Env on fs that is closed when the test ends. The caller runs in a synctest bubble.
 func Open(t *testing.T, fs *vfs.MemFS, conf string) *Env {
 	e := &Env{t: t, Config: config.NewBrokerSet(), FS: fs, Clock: clock.System, Log: slog.New(slog.DiscardHandler)}
-	file, err := config.Parse(baseConf+conf, "test.conf")
-	require.NoError(t, err)
-	_, err = e.Config.Load(file)
-	require.NoError(t, err)
+	testconf.Load(t, e.Config, baseConf+conf)
 	o := storeconf.Options(e.Config.Store())
 	o.FS, o.Clock, o.Log = e.FS, e.Clock, e.Log
 	o.Listener.Arrived = func(batch []store.Arrival) {
@@ -105,6 +103,7 @@ func Open(t *testing.T, fs *vfs.MemFS, conf string) *Env {
 			}
 		}
 	}
+	var err error
 	e.Store, err = store.Open(o)
 	require.NoError(t, err)
 	e.createTables()

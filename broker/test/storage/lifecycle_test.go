@@ -18,6 +18,7 @@ import (
 	"skylark/config"
 	"skylark/internal/clock"
 	"skylark/internal/testkit/errorfs"
+	"skylark/internal/testkit/testconf"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/gnet"
@@ -101,11 +102,7 @@ func TestStartFailure(t *testing.T) {
 	open := func(conf string, listen ...string) (*broker.Broker, *vfs.MemFS) {
 		t.Helper()
 		fsys := vfs.NewMem()
-		set := config.NewBrokerSet()
-		f, err := config.Parse(ConfigText(Setup{Dir: "/data", Conf: conf}), "test.conf")
-		require.NoError(t, err)
-		_, err = set.Load(f)
-		require.NoError(t, err)
+		set := testconf.Load(t, config.NewBrokerSet(), ConfigText(Setup{Dir: "/data", Conf: conf}))
 		b, err := broker.New(broker.Options{Config: set, FS: fsys, Listen: listen, Log: slog.New(slog.DiscardHandler),
 			NewEngine: func(o reactor.Options) reactor.Engine { return gnet.New(o) }})
 		require.NoError(t, err)
@@ -195,10 +192,7 @@ func TestFirstConnectionIsServed(t *testing.T) {
 		return answer.Code
 	}
 	set := config.NewBrokerSet()
-	f, err := config.Parse(ConfigText(Setup{Dir: "/data", Conf: "bindAddress=127.0.0.1\nlistenPort=10911\n"}), "test.conf")
-	require.NoError(t, err)
-	_, err = set.Load(f)
-	require.NoError(t, err)
+	testconf.Load(t, set, ConfigText(Setup{Dir: "/data", Conf: "bindAddress=127.0.0.1\nlistenPort=10911\n"}))
 	b, err := broker.New(broker.Options{Config: set, FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler),
 		ListenOn: func(addr string) (net.Listener, error) { return network.Listen(addr) },
 		NewEngine: func(o reactor.Options) reactor.Engine {

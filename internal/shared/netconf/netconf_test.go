@@ -6,14 +6,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/config"
+	"skylark/internal/testkit/testconf"
 )
 
 func TestLowWatermarkOfZeroIsNoDefault(t *testing.T) {
-	set := config.NewBrokerSet()
-	file, err := config.Parse("outboundLowWatermark=0\n", "test.conf")
-	require.NoError(t, err)
-	_, err = set.Load(file)
-	require.NoError(t, err)
+	set := testconf.Load(t, config.NewBrokerSet(), "outboundLowWatermark=0\n")
 	o := EngineOptions(set, nil)
 	require.Equal(t, 1, o.EnsureDefaults().LowWatermarkBytes)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"skylark/config"
+	"skylark/internal/testkit/testconf"
 	"skylark/internal/vfs"
 )
 
@@ -18,11 +19,8 @@ func TestOnlyANewStoreOnASmallVolumeGetsSmallFiles(t *testing.T) {
 		if filledDir != "" {
 			require.NoError(t, vfs.WriteSecret(disk, filledDir+"/00000000000000000000", nil))
 		}
-		file, err := config.Parse("storePathRootDir=/data\n"+conf, "test.conf")
-		require.NoError(t, err)
-		_, err = set.Load(file)
-		require.NoError(t, err)
-		_, err = ChooseDefaults(disk, set, slog.New(slog.DiscardHandler))
+		testconf.Load(t, set, "storePathRootDir=/data\n"+conf)
+		_, err := ChooseDefaults(disk, set, slog.New(slog.DiscardHandler))
 		require.NoError(t, err)
 		require.Equal(t, logBytes, set.Store().MappedFileSizeCommitLog)
 		require.Equal(t, indexEntries, set.Store().MaxIndexNum)

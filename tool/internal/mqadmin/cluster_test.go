@@ -22,6 +22,7 @@ import (
 	"skylark/controller"
 	"skylark/internal/ops"
 	"skylark/internal/testkit/freeport"
+	"skylark/internal/testkit/testconf"
 	"skylark/reactor/engines"
 	"skylark/skylarktest"
 )
@@ -53,11 +54,7 @@ func (s *site) play(script string, names ...string) {
 }
 
 func (s *site) load(set *config.Set, settings string) *config.Set {
-	file, err := config.Parse(strings.Join(strings.Fields(settings), "\n"), "test")
-	require.NoError(s.t, err)
-	_, err = set.Load(file)
-	require.NoError(s.t, err)
-	return set
+	return testconf.Load(s.t, set, strings.Join(strings.Fields(settings), "\n"))
 }
 
 func (s *site) port() int {

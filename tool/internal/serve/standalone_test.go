@@ -13,6 +13,7 @@ import (
 	"skylark/codec"
 	"skylark/config"
 	"skylark/internal/ops"
+	"skylark/internal/testkit/testconf"
 	"skylark/reactor/engines"
 	"skylark/standalone"
 )
@@ -22,10 +23,7 @@ func TestSettleStandalone(t *testing.T) {
 	f := func(text, host, advertised, ip, store string) {
 		t.Helper()
 		set, ns := config.NewBrokerSet(), config.NewNamesrvSet()
-		file, err := config.Parse(text, "test.conf")
-		require.NoError(t, err)
-		_, err = set.Load(file)
-		require.NoError(t, err)
+		testconf.Load(t, set, text)
 		dir := t.TempDir()
 		require.NoError(t, settleStandalone(set, ns, dir, host))
 		if store == "" {
