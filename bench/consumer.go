@@ -37,10 +37,7 @@ var errEnough = errors.New("bench: enough")
 
 // newConsumer finds where each group begins.
 func newConsumer(ctx context.Context, o *Options, t *target, run uint64, tl *timeline) (*consumer, error) {
-	c := &consumer{o: o, t: t, tl: tl, run: run, e2e: o.Kind == EndToEnd}
-	for range min(o.Conns*o.Groups, maxShards) {
-		c.shards = append(c.shards, newShard(false))
-	}
+	c := &consumer{o: o, t: t, tl: tl, run: run, e2e: o.Kind == EndToEnd, shards: newShards(o.Conns*o.Groups, false)}
 	starts := offsets{}
 	names := o.groupNames()
 	if len(names) > manyGroups {
@@ -59,12 +56,11 @@ func newConsumer(ctx context.Context, o *Options, t *target, run uint64, tl *tim
 			check = NewChecker(run)
 			c.checks = append(c.checks, check)
 		}
-		for _, addr := range t.brokers {
-			if len(names) > manyGroups {
-				break // made above
-			}
-			if err := t.ensureGroup(ctx, addr, name); err != nil {
-				return nil, err
+		if len(names) <= manyGroups { // else made above
+			for _, addr := range t.brokers {
+				if err := t.ensureGroup(ctx, addr, name); err != nil {
+					return nil, err
+				}
 			}
 		}
 		if err := c.addPullers(ctx, name, check, starts); err != nil {

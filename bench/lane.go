@@ -112,7 +112,7 @@ func (l *lane) detach() {
 	}
 	l.inflight = 0
 	if lost > 0 {
-		l.sh.fail(failLost, lost, lost*int64(l.p.o.Batch))
+		l.fail(failLost, lost)
 	}
 }
 
@@ -126,7 +126,7 @@ func (l *lane) over(ctx context.Context) bool {
 			return false
 		}
 		if n := int64(l.backlog.n); n > 0 {
-			l.sh.fail(failUnsent, n, n*int64(l.p.o.Batch))
+			l.fail(failUnsent, n)
 			l.backlog.n = 0
 		}
 		return true
@@ -196,7 +196,7 @@ func (l *lane) take(r *reader, now int64) error {
 		s.busy = false
 		l.inflight--
 		if a.Code != codec.RespSuccess {
-			l.sh.fail(codec.ResponseCodeName(a.Code), 1, int64(l.p.o.Batch))
+			l.fail(codec.ResponseCodeName(a.Code), 1)
 			return nil
 		}
 		l.samples = append(l.samples, sample{s.due, s.sent})
@@ -300,6 +300,9 @@ func (l *lane) sums(n int64) sums {
 	return sums{requests: n, messages: m, bytes: m * int64(l.p.o.Size)}
 }
 
+// fail counts n requests that failed, with their messages.
+func (l *lane) fail(why string, n int64) { l.sh.fail(why, n, n*int64(l.p.o.Batch)) }
+
 // direct tells whether the connection takes what is under way without waiting for the broker.
 func (l *lane) direct() bool {
 	return l.p.o.Mode != Oneway && l.inflight*l.b.frameBytes() <= directBytes
@@ -310,7 +313,7 @@ func (l *lane) arrive(due, now int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.backlog.n >= maxBacklog {
-		l.sh.fail(failUnsent, 1, int64(l.p.o.Batch))
+		l.fail(failUnsent, 1)
 		return
 	}
 	l.backlog.push(due)
@@ -333,7 +336,7 @@ func (l *lane) expire(now, before int64) {
 		}
 	}
 	if n := int64(l.backlog.n); n > 0 && l.p.open && l.p.allDue.Load() && now > l.p.giveUp.Load() {
-		l.sh.fail(failUnsent, n, n*int64(l.p.o.Batch))
+		l.fail(failUnsent, n)
 		l.backlog.n = 0
 	}
 	l.poke(now)

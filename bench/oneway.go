@@ -42,7 +42,7 @@ func (l *lane) runOneway(ctx context.Context, nc net.Conn) {
 			return
 		}
 		if _, err := nc.Write(buf); err != nil {
-			l.sh.fail(failLost, n, n*int64(l.p.o.Batch))
+			l.fail(failLost, n)
 			return
 		}
 		l.sh.answered(l.p.tl.now(), nil, l.sums(n))

@@ -24,10 +24,7 @@ import (
 // pop takes messages with POP_MESSAGE and acknowledges each, over all connections, until a pop finds nothing, the count
 // is reached or the time over. What counts are the messages whose ack was answered; latency is from their pop to that.
 func (r *run) pop(ctx context.Context) error {
-	p := &popper{o: r.o, tl: r.tl, stopAt: math.MaxInt64}
-	for range min(r.o.Conns, maxShards) {
-		p.shards = append(p.shards, newShard(false))
-	}
+	p := &popper{o: r.o, tl: r.tl, stopAt: math.MaxInt64, shards: newShards(r.o.Conns, false)}
 	var conns []*popConn
 	for i := range r.o.Conns {
 		queues := r.t.byBroker()[i%len(r.t.brokers)]
@@ -141,7 +138,7 @@ func (c *popConn) run(ctx context.Context) error {
 			case err != nil || !a.IsResponse():
 				return err
 			case a.Opaque != 0:
-				c.acked(a, now)
+				c.acked(a)
 				return nil
 			}
 			if err := r.cmd.Decode(f); err != nil {
@@ -185,7 +182,7 @@ func (c *popConn) pop() {
 }
 
 // acked takes the answer to an ack.
-func (c *popConn) acked(a client.Answer, now int64) {
+func (c *popConn) acked(a client.Answer) {
 	ack, ok := c.acks[a.Opaque]
 	if !ok {
 		return

@@ -37,9 +37,7 @@ func newProducer(o *Options, t *target, run uint64, tl *timeline, ledger *Ledger
 	p := &producer{o: o, tl: tl, open: o.openLoop(), ledger: ledger,
 		keepAcked: o.Kind == EndToEnd || ledger != nil, lag: newHistogram()}
 	p.stopAt.Store(math.MaxInt64)
-	for range min(o.Conns, maxShards) {
-		p.shards = append(p.shards, newShard(p.open))
-	}
+	p.shards = newShards(o.Conns, p.open)
 	brokers := t.byBroker()
 	for i := range o.Conns {
 		queues := brokers[i%len(brokers)]

@@ -108,7 +108,7 @@ func (p *puller) heartbeatBody(id int) []byte {
 }
 
 // introduce tells the broker of the subscription before the first pull, which carries none.
-func (p *puller) introduce(ctx context.Context, nc net.Conn) error {
+func (p *puller) introduce(nc net.Conn) error {
 	if p.c.o.SQL == "" {
 		return nil
 	}
@@ -165,9 +165,8 @@ func (p *puller) serve(ctx context.Context, nc net.Conn) (finished bool, err err
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	defer nc.Close()
-	if err := p.introduce(ctx, nc); err != nil {
-		p.lost(ctx)
-		return ctx.Err() != nil, nil
+	if err := p.introduce(nc); err != nil {
+		return p.lost(ctx), nil
 	}
 	r := reader{nc: nc, buf: make([]byte, 0, pullReadBytes)}
 	p.beatAt, p.armed = 0, 0
@@ -182,8 +181,7 @@ func (p *puller) serve(ctx context.Context, nc net.Conn) (finished bool, err err
 		if len(p.out) > 0 {
 			_ = nc.SetWriteDeadline(p.c.tl.base.Add(time.Duration(now) + p.c.o.Timeout))
 			if _, err := nc.Write(p.out); err != nil {
-				p.lost(ctx)
-				return ctx.Err() != nil, nil
+				return p.lost(ctx), nil
 			}
 			p.isReady()
 		}
@@ -194,8 +192,7 @@ func (p *puller) serve(ctx context.Context, nc net.Conn) (finished bool, err err
 				return false, nil
 			}
 		case err != nil:
-			p.lost(ctx)
-			return ctx.Err() != nil, nil
+			return p.lost(ctx), nil
 		default:
 			if err := p.take(&r, p.c.tl.now()); err != nil {
 				return false, err
@@ -273,11 +270,12 @@ func (p *puller) expired(now int64) (any bool) {
 	return any
 }
 
-// lost counts a connection that ended by itself.
-func (p *puller) lost(ctx context.Context) {
+// lost counts a connection that ended by itself. finished: ctx has ended.
+func (p *puller) lost(ctx context.Context) (finished bool) {
 	if ctx.Err() == nil {
 		p.sh.fail(failLost, 1, 0)
 	}
+	return ctx.Err() != nil
 }
 
 // take reads the answers that have come.

@@ -219,8 +219,7 @@ func (r *Report) fill(m merged, tl *timeline, open bool) {
 	r.Failures = m.failures
 	r.Latency = latencyOf(m.latency)
 	if open {
-		service := latencyOf(m.service)
-		r.Service = &service
+		r.Service = new(latencyOf(m.service))
 	}
 }
 

@@ -130,8 +130,7 @@ func (p *producer) closeLedger(err *error) {
 
 func (r *run) addLag(p *producer) {
 	if p.open {
-		lag := latencyOf(p.lag)
-		r.report.Lag = &lag
+		r.report.Lag = new(latencyOf(p.lag))
 	}
 }
 

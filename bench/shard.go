@@ -57,6 +57,14 @@ func newShard(open bool) *shard {
 	return s
 }
 
+// newShards makes those that a number of connections share.
+func newShards(conns int, open bool) (shards []*shard) {
+	for range min(conns, maxShards) {
+		shards = append(shards, newShard(open))
+	}
+	return shards
+}
+
 // reset forgets all that was measured: the warm-up is over. The second that is under way goes on.
 func (s *shard) reset() {
 	s.mu.Lock()

@@ -35,10 +35,7 @@ type target struct {
 // dial connects a connection of the load.
 func dial(ctx context.Context, o *Options, addr string) (net.Conn, error) {
 	addr = cmp.Or(o.Proxy, addr)
-	var d client.Dialer = &net.Dialer{}
-	if o.Dialer != nil {
-		d = o.Dialer
-	}
+	d := cmp.Or[client.Dialer](o.Dialer, &net.Dialer{})
 	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 	defer cancel()
 	nc, err := client.TLSDialer(d, o.TLS).DialContext(ctx, "tcp", addr)

@@ -73,7 +73,7 @@ func (t *target) createList(ctx context.Context, addr string, list []*body.Topic
 	ctx, cancel := context.WithTimeout(ctx, max(t.o.Timeout, routeWait))
 	defer cancel()
 	_, err := t.c.Do(ctx, addr, req)
-	if err != nil && errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("making %d topics: %w", len(list), err)
 	}
 	return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +15,8 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/fanout"
+	"skylark/internal/ops"
 )
 
 // The shape of the workload that compares the scopes of order.
@@ -148,34 +149,28 @@ func (g *orderedGroup) consume(ctx context.Context, handler time.Duration, enoug
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var done atomic.Int64
-	var consumers sync.WaitGroup
-	for range orderConsumers {
-		consumers.Go(func() {
-			for ctx.Err() == nil && !enough(done.Load()) {
-				receipts, err := g.receive(ctx, 32)
-				for i := 0; i < len(receipts) && err == nil; i++ {
-					if !enough(done.Load()) {
-						time.Sleep(handler)
-					}
-					err = g.acknowledge(ctx, receipts[i])
-					done.Add(1)
+	fanout.Range(orderConsumers, orderConsumers, func(int) {
+		for ctx.Err() == nil && !enough(done.Load()) {
+			receipts, err := g.receive(ctx, 32)
+			for i := 0; i < len(receipts) && err == nil; i++ {
+				if !enough(done.Load()) {
+					time.Sleep(handler)
 				}
-				if err != nil {
-					fail(err)
-				}
+				err = g.acknowledge(ctx, receipts[i])
+				done.Add(1)
 			}
-		})
-	}
-	consumers.Wait()
+			if err != nil {
+				fail(err)
+			}
+		}
+	})
 	return done.Load(), context.Cause(ctx)
 }
 
 func (g *orderedGroup) receive(ctx context.Context, most int32) (receipts []pop.Receipt, err error) {
-	req := codec.NewRequest(codec.ReqPopMessage)
-	codec.EncodeHeader(req, &codec.PopMessageRequestHeader{ConsumerGroup: g.name, Topic: orderTopic, QueueID: -1,
-		MaxMsgNums:    most,
-		InvisibleTime: time.Hour.Milliseconds(), PollTime: 1000, BornTime: time.Now().UnixMilli(), Order: g.scope != "",
-		InitMode: codec.ConsumeInitModeMin})
+	req := ops.Request(codec.ReqPopMessage, &codec.PopMessageRequestHeader{ConsumerGroup: g.name, Topic: orderTopic,
+		QueueID: -1, MaxMsgNums: most, InvisibleTime: time.Hour.Milliseconds(), PollTime: 1000,
+		BornTime: time.Now().UnixMilli(), Order: g.scope != "", InitMode: codec.ConsumeInitModeMin})
 	resp, err := g.client.Do(ctx, g.target.Addr, req)
 	var h codec.PopMessageResponseHeader
 	if client.IsResponse(err, codec.RespPollingTimeout) {
@@ -201,9 +196,8 @@ func (g *orderedGroup) acknowledge(ctx context.Context, r pop.Receipt) error {
 	if last := g.last[keyAt(r.QueueID, r.Offset)].Swap(at + 1); g.scope != "" && last != max(at+1-step, 0) {
 		return fmt.Errorf("offset %d of queue %d follows offset %d of its key", at, r.QueueID, last-1)
 	}
-	req := codec.NewRequest(codec.ReqAckMessage)
-	codec.EncodeHeader(req, &codec.AckMessageRequestHeader{ConsumerGroup: g.name, Topic: orderTopic, QueueID: r.QueueID,
-		ExtraInfo: r.String(), Offset: r.Offset})
+	req := ops.Request(codec.ReqAckMessage, &codec.AckMessageRequestHeader{ConsumerGroup: g.name, Topic: orderTopic,
+		QueueID: r.QueueID, ExtraInfo: r.String(), Offset: r.Offset})
 	_, err := g.client.Do(ctx, g.target.Addr, req)
 	return err
 }

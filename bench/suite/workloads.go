@@ -62,10 +62,7 @@ const (
 const kib = 1024
 
 // workloads is the table.
-var workloads = slices.Concat(plain[:len(plain)-plainLast], kinds, plain[len(plain)-plainLast:])
-
-// plainLast is how many of the plain workloads come after the kinds: those that make topics.
-const plainLast = 3
+var workloads = slices.Concat(plain, kinds, manyTopics)
 
 // plain are those of plain messages, and of connections.
 var plain = []*workload{
@@ -86,6 +83,10 @@ var plain = []*workload{
 	endToEnd("parked-wake", 100, 100, "100 messages a second to each of 100 groups, 800 parked pulls"),
 	{name: "cold-catchup", about: "1,000 sends a second while a consumer reads 1 GiB that is not in memory",
 		prepare: fillCold, measure: coldCatchUp},
+}
+
+// manyTopics are the plain workloads that come after the kinds: those that make topics.
+var manyTopics = []*workload{
 	send("topics-100", kib, 4, 32, 100),
 	send("topics-1000", kib, 4, 32, 1000),
 	send("topics-10000", kib, 4, 32, 10000),
