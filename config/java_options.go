@@ -1,14 +1,11 @@
 package config
 
 import (
-	"errors"
-	"io/fs"
 	"math"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 )
 
 // javaOptionVariables are the variables whose options reach the JVM of a RocketMQ server. A later one wins.
@@ -108,7 +105,7 @@ func readTLSFile(sn snapshot, args *File, rep *report) *File {
 		name = e.Value
 	}
 	f, err := LoadFile(name)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+	if isMissing(err) {
 		if name != "" && name != DefaultOwnConfig().TlsConfigFile {
 			rep.warn(key, name, "there is no such file")
 		}

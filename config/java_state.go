@@ -2,12 +2,9 @@ package config
 
 import (
 	"cmp"
-	"errors"
-	"io/fs"
 	"path"
 	"slices"
 	"strings"
-	"syscall"
 )
 
 // JavaState is data that a Java broker with the same settings would open, and that this one cannot read.
@@ -82,7 +79,7 @@ func javaState(sn snapshot, files Lister) (found []JavaState) {
 // mayHoldData is true of a directory that is not empty, or cannot be read.
 func mayHoldData(files Lister, dir string) bool {
 	names, err := files.List(dir)
-	return len(names) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
+	return len(names) > 0 || err != nil && !isMissing(err)
 }
 
 // shellWord quotes text for a POSIX shell, if that is needed.

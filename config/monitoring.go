@@ -25,17 +25,15 @@ func (s *Set) InheritMonitoring(from *Set) (kept []string) {
 	if from == nil {
 		return nil
 	}
-	for _, obj := range *from.running.Load() {
-		for _, f := range schemaOf(obj).fields {
-			own, field := s.running.Load().field(f.key)
-			monitors := slices.ContainsFunc(monitoringPrefixes, func(p string) bool { return strings.HasPrefix(f.key, p) })
-			switch {
-			case !monitors || field == nil || !from.Given(f.key):
-			case !s.Given(f.key):
-				s.Override(f.key, f.get(obj))
-			case field.get(own) != f.get(obj):
-				kept = append(kept, f.key)
-			}
+	for obj, f := range from.running.Load().fields {
+		own, field := s.running.Load().field(f.key)
+		monitors := slices.ContainsFunc(monitoringPrefixes, func(p string) bool { return strings.HasPrefix(f.key, p) })
+		switch {
+		case !monitors || field == nil || !from.Given(f.key):
+		case !s.Given(f.key):
+			s.Override(f.key, f.get(obj))
+		case field.get(own) != f.get(obj):
+			kept = append(kept, f.key)
 		}
 	}
 	return kept

@@ -1,11 +1,14 @@
 package config
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"unicode/utf8"
 )
 
@@ -25,6 +28,11 @@ func holdsData(name string) bool {
 	return err == nil
 }
 
+// isMissing reports whether err says that a path leads nowhere.
+func isMissing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}
+
 func sameFile(a, b string) bool {
 	infoA, errA := os.Stat(a)
 	infoB, errB := os.Stat(b)
@@ -37,7 +45,7 @@ func (s *Set) moveHome(sn snapshot, dir string, rep *report) {
 		return
 	}
 	move := func(key, below string) {
-		if f, _ := lastEntry(rep.sources, key); f != nil {
+		if rep.given(key) {
 			return
 		}
 		from, to := home(below), filepath.Join(dir, below)

@@ -88,11 +88,9 @@ func checkProxy(sn snapshot, rep *report) {
 var clusterKeys = regexp.MustCompile(`^(remoting|reactor|outbound|server|connect|innerClient|enableAclRpc)|Cache|Domain|Whitelist$`)
 
 func warnOfClusterKeys(sn snapshot, rep *report) {
-	for _, obj := range sn {
-		for _, f := range schemaOf(obj).fields {
-			if rep.given(f.key) && clusterKeys.MatchString(f.key) && declared(f.key, inProxy).effect == works {
-				rep.warn(f.key, f.shown(obj), "has no effect in local mode, where the broker's own ports and settings apply")
-			}
+	for obj, f := range sn.fields {
+		if rep.given(f.key) && clusterKeys.MatchString(f.key) && declared(f.key, inProxy).effect == works {
+			rep.warn(f.key, f.shown(obj), "has no effect in local mode, where the broker's own ports and settings apply")
 		}
 	}
 }

@@ -5,12 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"unicode/utf8"
 
 	"skylark/internal/textenc"
@@ -44,7 +42,7 @@ func LoadProxyFile(path string) (*File, error) {
 		return loadWith(parseProxyFile, path)
 	}
 	f, err := loadWith(parseProxyFile, filepath.Join(ProxyHome(), "conf", "rmq-proxy.json"))
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+	if isMissing(err) {
 		return nil, nil
 	}
 	return f, err
@@ -124,10 +122,8 @@ func foldKey(key string) string {
 // proxyKeySpellings maps the folded form of each of the proxy's keys to the key.
 func proxyKeySpellings() map[string]string {
 	keys := map[string]string{}
-	for _, obj := range NewProxySet().defaults {
-		for _, f := range schemaOf(obj).fields {
-			keys[foldKey(f.key)] = f.key
-		}
+	for _, f := range NewProxySet().defaults.fields {
+		keys[foldKey(f.key)] = f.key
 	}
 	return keys
 }

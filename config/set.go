@@ -68,6 +68,17 @@ func (sn snapshot) clone() snapshot {
 	return out
 }
 
+// fields yields every field with its struct, in Java's order. A key that several structs have comes once for each.
+func (sn snapshot) fields(yield func(obj any, f field) bool) {
+	for _, obj := range sn {
+		for _, f := range schemaOf(obj).fields {
+			if !yield(obj, f) {
+				return
+			}
+		}
+	}
+}
+
 func pick[T any](sn snapshot) *T {
 	for _, obj := range sn {
 		if t, ok := obj.(*T); ok {
@@ -168,10 +179,8 @@ func maskUnknown(key, value string) string {
 // hint names the nearest known key, if one is near.
 func (sn snapshot) hint(key string) string {
 	var keys []string
-	for _, obj := range sn {
-		for _, f := range schemaOf(obj).fields {
-			keys = append(keys, f.key)
-		}
+	for _, f := range sn.fields {
+		keys = append(keys, f.key)
 	}
 	return nearest.Hint(key, keys)
 }
@@ -186,15 +195,13 @@ func (s *Set) Describe() string {
 	for key, text := range s.extra {
 		all[key] = maskUnknown(key, text)
 	}
-	for _, obj := range s.next {
-		for _, f := range schemaOf(obj).fields {
-			text := f.shown(obj)
-			if text == "" && f.def == "" {
-				delete(all, f.key)
-				continue
-			}
-			all[f.key] = text
+	for obj, f := range s.next.fields {
+		text := f.shown(obj)
+		if text == "" && f.def == "" {
+			delete(all, f.key)
+			continue
 		}
+		all[f.key] = text
 	}
 	var b strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(all)) {
@@ -221,13 +228,11 @@ func (s *Set) Print(w io.Writer, important bool) error {
 	defer s.mu.Unlock()
 	var b strings.Builder
 	seen := make(map[string]bool)
-	for _, obj := range s.next {
-		for _, f := range schemaOf(obj).fields {
-			if !important || slices.Contains(importantKeys, f.key) && !seen[f.key] {
-				b.WriteString(f.key + "=" + f.shown(obj) + "\n")
-			}
-			seen[f.key] = true
+	for obj, f := range s.next.fields {
+		if !important || slices.Contains(importantKeys, f.key) && !seen[f.key] {
+			b.WriteString(f.key + "=" + f.shown(obj) + "\n")
 		}
+		seen[f.key] = true
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
