@@ -23,6 +23,7 @@ import (
 	"skylark/codec/body"
 	"skylark/config"
 	"skylark/internal/clock"
+	"skylark/internal/protocol"
 	"skylark/internal/vfs"
 	"skylark/reactor"
 	"skylark/reactor/mem"
@@ -188,10 +189,7 @@ func (s *site) call(i, code int, header, content any) *codec.Command {
 
 func callAt(t *testing.T, c *client.Client, addr string, code int, header, content any) *codec.Command {
 	t.Helper()
-	req := codec.NewRequest(code)
-	if header != nil {
-		codec.EncodeHeader(req, header)
-	}
+	req := protocol.NewRequest(code, header)
 	switch v := content.(type) {
 	case nil:
 	case string:

@@ -15,6 +15,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 )
 
 // tool is a client that asks and must get an answer.
@@ -32,10 +33,7 @@ func dialTool(t *testing.T, p *process) tool {
 
 func (c tool) ask(code int, header, data any) *codec.Command {
 	c.t.Helper()
-	req := codec.NewRequest(code)
-	if header != nil {
-		codec.EncodeHeader(req, header)
-	}
+	req := protocol.NewRequest(code, header)
 	if data != nil {
 		text, err := body.Encode(data)
 		require.NoError(c.t, err)

@@ -22,6 +22,7 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 	"skylark/internal/testkit/javaoracle"
 	"skylark/test/internal/rig"
 )
@@ -107,10 +108,7 @@ func (n *node) stop() { require.NoError(n.c, n.Stop()) }
 
 // do calls the broker; an answer other than SUCCESS is an error.
 func (n *node) do(code int, header any, data []byte) (*codec.Command, error) {
-	req := codec.NewRequest(code)
-	if header != nil {
-		codec.EncodeHeader(req, header)
-	}
+	req := protocol.NewRequest(code, header)
 	req.Body = data
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 )
 
 const (
@@ -69,8 +70,7 @@ func (w *writer) typedTopics() {
 
 func (l *life) do(t *testing.T, code int, header any) {
 	t.Helper()
-	req := codec.NewRequest(code)
-	codec.EncodeHeader(req, header)
+	req := protocol.NewRequest(code, header)
 	_, err := l.client.Do(l.ctx, l.addr, req)
 	require.NoError(t, err, "%s", l)
 }
@@ -80,8 +80,7 @@ func (l *life) popOne(t *testing.T, code int, header any) (answer *codec.Command
 	t.Helper()
 	var err error
 	require.True(t, poll(popBack, func() bool {
-		req := codec.NewRequest(code)
-		codec.EncodeHeader(req, header)
+		req := protocol.NewRequest(code, header)
 		req.Set("bornTime", fmt.Sprint(time.Now().UnixMilli()))
 		if answer, err = l.client.Do(l.ctx, l.addr, req); err == nil {
 			rec, err = codec.ParseRecord(answer.Body, true)

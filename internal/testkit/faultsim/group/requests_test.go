@@ -10,16 +10,14 @@ import (
 	"skylark/client"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/protocol"
 )
 
 const producerGroup = "producers"
 
 // request makes a command. Header and content may be nil.
 func request(code int, header, content any) *codec.Command {
-	req := codec.NewRequest(code)
-	if header != nil {
-		codec.EncodeHeader(req, header)
-	}
+	req := protocol.NewRequest(code, header)
 	if content != nil {
 		req.Body = sure(body.Encode(content))
 	}
