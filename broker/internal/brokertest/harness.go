@@ -171,10 +171,17 @@ func (b *Instance) Stop() {
 	require.NoError(b.T, b.Broker.Close(context.Background()))
 }
 
+// HangUpAndStop closes the client, and then stops the broker cleanly.
+func (b *Instance) HangUpAndStop() {
+	b.T.Helper()
+	b.Peer.Close()
+	b.Stop()
+}
+
 // Restart stops cleanly and opens the same directory again.
 func (b *Instance) Restart() *Instance {
 	b.T.Helper()
-	Kill(b)
+	b.HangUpAndStop()
 	s := b.Setup
 	s.Prepare = nil
 	return Start(b.T, s)
@@ -186,7 +193,7 @@ func (b *Instance) Kill() *Instance {
 	b.T.Helper()
 	s := b.Setup
 	s.FS = s.FS.(*vfs.MemFS).CloneAll()
-	Kill(b)
+	b.HangUpAndStop()
 	return Start(b.T, s)
 }
 

@@ -176,7 +176,7 @@ func (b *Instance) PowerCut(seed uint64) *Instance {
 	b.T.Helper()
 	s := b.Setup
 	s.FS = s.FS.(*vfs.MemFS).CrashClone(seed)
-	Kill(b)
+	b.HangUpAndStop()
 	return Start(b.T, s)
 }
 

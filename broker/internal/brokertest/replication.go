@@ -120,12 +120,6 @@ func (o *OldMaster) Setup(conf string) Setup {
 
 const QuorumConf = "haAckRule=majority\ntotalReplicas=3\n"
 
-// Kill stops a replica that clients are connected to.
-func Kill(b *Instance) {
-	b.Peer.Close()
-	b.Stop()
-}
-
 // StartQuorum starts three replicas, and sends one message to topic T.
 func StartQuorum(t *testing.T, conf string) (g *Guided, a, b, c *Instance) {
 	g = StartGuided(t)

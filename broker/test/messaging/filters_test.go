@@ -80,7 +80,7 @@ func TestFilterBitsSpareTheRecord(t *testing.T) {
 	b.WaitQueue("T", 0, 10)
 	require.Equal(t, []string{"7", "8", "9"}, b.AllOfGroup("g", "T", 1))
 	const name = "/data/consumequeue_ext/T/0/00000000000000000000"
-	Kill(b)
+	b.HangUpAndStop()
 	f, err := b.Setup.FS.OpenReadWrite(name)
 	require.NoError(t, err)
 	unit := int64(20 + b.Filters.Bloom().BitCount()/8)

@@ -101,7 +101,7 @@ func TestLightQueuesTakeOffsetsOver(t *testing.T) {
 	b.MustSend("T", 0, "", "m")
 	b.Pull("T", 0, 0)
 	b.Commit("g", "T", 0, 1)
-	Kill(b)
+	b.HangUpAndStop()
 	s := b.Setup
 	s.Conf = lmqConf
 	b = Start(t, s)

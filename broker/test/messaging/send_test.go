@@ -431,7 +431,7 @@ func TestDelayedMessagesSurvive(t *testing.T) {
 		b = b.Kill()
 		b.Eventually(func() bool { return delivered() == 2 })
 		require.InDelta(t, 30, time.Since(began).Seconds(), 1)
-		Kill(b)
+		b.HangUpAndStop()
 		time.Sleep(time.Hour)
 		b = Start(t, b.Setup)
 		b.WaitQueue("T", 0, 3)

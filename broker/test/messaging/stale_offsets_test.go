@@ -109,7 +109,7 @@ func TestNewMasterKnowsTheOffsetsOfADeletedTopic(t *testing.T) {
 	require.Len(t, a.ReadFrom(0), 1)
 	a.RecreateTopic("T")
 	a.SendN("T", 0, 5)
-	Kill(a)
+	a.HangUpAndStop()
 	b.Eventually(func() bool { return !b.Self.IsSlave() || !c.Self.IsSlave() })
 	if b.Self.IsSlave() {
 		b = c

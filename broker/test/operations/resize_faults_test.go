@@ -171,7 +171,7 @@ func TestExportWhileABrokerIsDown(t *testing.T) {
 		for _, setting := range m.Settings {
 			require.Equal(f, []string{f.a.Addr().String()}, setting.Brokers)
 		}
-		Kill(f.b) // the name server forgets it
+		f.b.HangUpAndStop() // the name server forgets it
 		Elapse(time.Second)
 		require.Equal(f, []ops.SettingSpec{{Name: "commitLogMaxBytes", Value: new("9000000000"), Brokers: []string{"broker-a"}},
 			{Name: "userMaxSendRate", Value: new("70")}}, export().Settings)

@@ -417,7 +417,7 @@ func TestRetireOutlastsAFailover(t *testing.T) {
 	p.Waiting = func(reason string) {
 		if !killed && strings.Contains(reason, "T (delayed: 10); 10 passed on") {
 			killed = true
-			Kill(f.a)
+			f.a.HangUpAndStop()
 			Permitted(t, f.b.UpdateConfig("timerMaxDelaySec=9000"))
 		}
 	}
@@ -430,7 +430,7 @@ func TestRetireOutlastsAFailover(t *testing.T) {
 	require.Equal(t, []string{"broker-b"}, f.writers())
 	Permitted(t, master.RecallFromT(handle))
 	f.b.WaitQueue(codec.TimerTopic, 0, 21)
-	Kill(f.b)
+	f.b.HangUpAndStop()
 	require.Contains(t, master.RecallFromT(handle).Remark, "may have moved to broker-b")
 }
 

@@ -37,7 +37,7 @@ func TestLastMemberLeavesWithoutAHandover(t *testing.T) {
 	_, a, b, c := StartQuorum(t, "")
 	for _, slave := range []*Instance{b, c} {
 		<-leave(slave)
-		Kill(slave)
+		slave.HangUpAndStop()
 	}
 	<-leave(a)
 	require.False(t, a.Cluster.Gate().On())
@@ -53,8 +53,8 @@ func TestMasterWithoutDrainTimeKeepsItsRole(t *testing.T) {
 func TestLeavingMasterGivesItsSlavesTimeToDialAgain(t *testing.T) {
 	t.Parallel()
 	_, a, b, c := StartQuorum(t, "")
-	Kill(b)
-	Kill(c)
+	b.HangUpAndStop()
+	c.HangUpAndStop()
 	a.Eventually(func() bool { return len(a.Cluster.Slaves()) == 0 })
 	a.Pull("T", 0, 0)
 	began := time.Now()

@@ -38,7 +38,7 @@ func TestQuorum(t *testing.T) {
 		send(a, b)
 	}
 
-	Kill(b)
+	b.HangUpAndStop()
 	a.Eventually(func() bool { return a.Cluster.AutoSwitchHA().InSyncReplicas() == 1 })
 	end := a.Store().MaxPhyOffset()
 	answer := a.Send("T", 0, "", []byte("no"))
@@ -49,7 +49,7 @@ func TestQuorum(t *testing.T) {
 	b = Start(t, b.Setup)
 	g.InSync(a, 2)
 	send(a, b)
-	Kill(a)
+	a.HangUpAndStop()
 	b.Eventually(func() bool { return !b.Self.IsSlave() })
 	b.WaitQueue("T", 0, sent)
 	require.Equal(t, codec.RespSystemError, b.Send("T", 0, "", []byte("no")).Code, "alone it is no majority")
@@ -71,11 +71,11 @@ func TestQuorum(t *testing.T) {
 func TestAnyMajorityElects(t *testing.T) {
 	t.Parallel()
 	g, a, b, c := StartQuorum(t, "")
-	Kill(b)
+	b.HangUpAndStop()
 	a.MustSend("T", 0, "", "second")
-	Kill(c)
+	c.HangUpAndStop()
 	a.Eventually(func() bool { return a.Cluster.AutoSwitchHA().InSyncReplicas() == 1 })
-	Kill(a)
+	a.HangUpAndStop()
 	b, c = Start(t, b.Setup), Start(t, c.Setup)
 	c.Eventually(func() bool { return !c.Self.IsSlave() })
 	require.Len(t, c.All("T", 0), 2)

@@ -23,7 +23,7 @@ func TestBlockedQueueHoldsUpNoOtherDelivery(t *testing.T) {
 				b.RollAndExpire()
 				// As after Java has used the store, only a listing can tell where the other queue begins.
 				require.NoError(t, vfs.WriteFileAtomic(b.Options.FS, b.Setup.Dir+"/"+store.TierUsedFile, nil, false))
-				Kill(b)
+				b.HangUpAndStop()
 				require.NoError(t, b.Options.FS.Rename("/tier", "/unmounted"))
 				b = Start(t, b.Setup)
 				refused := b.Do(SendRequest("A", 1, "", []byte("refused")))

@@ -131,7 +131,7 @@ func TestACopyKeepsItsMessagesReachableWhenItsOriginalReturns(t *testing.T) {
 	s := Setup{FS: disk, Unset: []string{"brokerName"}, Conf: nameServerConf(t), Hooks: inside.Hooks{Hostname: "one"}}
 	original := Start(t, s)
 	original.CreateTopic("T", 1, 6)
-	Kill(original)
+	original.HangUpAndStop()
 	s.FS, s.Hooks.Hostname = disk.CloneAll(), "two"
 	b := Start(t, s)
 	<-b.Registered()

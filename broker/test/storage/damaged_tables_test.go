@@ -63,7 +63,7 @@ func configImage(t *testing.T) *vfs.MemFS {
 	b.MustSend("T", 0, "DELAY\x013", "late")
 	time.Sleep(11 * time.Second)
 	b.WaitQueue("T", 0, 1)
-	Kill(b)
+	b.HangUpAndStop()
 	for name := range configFiles { // the state in force is the backup too
 		data, err := vfs.ReadFile(fsys, configDir+name)
 		require.NoError(t, err, name)
@@ -102,7 +102,7 @@ func TestDamagedTables(t *testing.T) {
 				if kind != "whole" {
 					require.Contains(t, b.Log.String(), name, "%s: the operator is told", kind)
 				}
-				Kill(b)
+				b.HangUpAndStop()
 				if kind != "whole" && kind != "missing" {
 					require.Equal(t, [][]byte{damage(text)}, keptAside(t, fsys, name), "%s of %s", kind, name)
 				}
@@ -149,7 +149,7 @@ func TestDamagedTablesAndBackups(t *testing.T) {
 			}
 			require.True(t, said, "%s: %s", name, b.Log)
 			b.MustSend("T2", 0, "", "the broker works")
-			Kill(b)
+			b.HangUpAndStop()
 			require.ElementsMatch(t, [][]byte{[]byte("\x00\x00damaged " + name),
 				[]byte("\x00\x00damaged " + name + ".bak")}, keptAside(t, fsys, name), name)
 		}

@@ -138,7 +138,7 @@ func TestDamagedQueueFiles(t *testing.T) {
 	for kind, damage := range kinds {
 		check(reopen(b, damage), kind+", killed")
 	}
-	Kill(b)
+	b.HangUpAndStop()
 	for kind, damage := range kinds {
 		check(reopen(b, damage), kind+", stopped")
 	}
