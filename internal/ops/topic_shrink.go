@@ -22,10 +22,15 @@ type shrink struct {
 	broadcasts    broadcastGroups
 }
 
+// returnTime is longer than a running consumer takes to send its next heartbeat after it has lost its connection.
+const returnTime = routeTime
+
 // unread is what the groups have left in the queues that go.
 type unread struct {
 	messages int64
 	byGroup  []string
+	// mayGrow says that a broadcaster which is not connected may need some of the queues' messages.
+	mayGrow bool
 }
 
 func (u unread) phrase() *phrase {
@@ -55,11 +60,12 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 }
 
 func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
-	groups, err := sh.readers(ctx)
+	groups, hadBroadcasters, err := sh.readers(ctx)
 	queues, unknown := sh.filledQueues(ctx)
 	if err = cmp.Or(err, unknown); err != nil {
 		return u, err
 	}
+	u.mayGrow = hadBroadcasters && len(queues) > 0
 	for _, name := range union(groups, sortedKeys(sh.broadcasts)) {
 		lag, err := sh.lagOf(ctx, name, queues)
 		if err != nil {
@@ -73,7 +79,7 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 }
 
 // readers returns the groups that may read the topic.
-func (sh *shrink) readers(ctx context.Context) ([]string, error) {
+func (sh *shrink) readers(ctx context.Context) (_ []string, hadBroadcasters bool, _ error) {
 	req := Request(codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: sh.after.Topic})
 	req.Set(insight.WithReaders, "true")
 	resp, err := sh.s.Call(ctx, sh.broker, req)
@@ -82,7 +88,7 @@ func (sh *shrink) readers(ctx context.Context) ([]string, error) {
 			sh.after.Topic)
 	}
 	list, err := Decode[body.GroupList](resp, err)
-	return slices.DeleteFunc(list.GroupList, insight.IsOwnGroup), err
+	return slices.DeleteFunc(list.GroupList, insight.IsOwnGroup), err == nil && resp.Get(insight.HadBroadcasters) != "", err
 }
 
 // lagOf goes by a group's offsets, by what its members tell, or else by its last pulls.
@@ -197,8 +203,9 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 		return err
 	}
 	const maxTries = 10
+	returned := time.Now().Add(returnTime)
 	for range maxTries {
-		drained, err := sh.awaitDrained(ctx, p)
+		drained, err := sh.awaitDrained(ctx, p, returned)
 		if err != nil {
 			return err
 		}
@@ -217,15 +224,22 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 }
 
 // awaitDrained returns the ends that all groups have reached. It fails when their lag has stopped falling.
-func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
-	var least int64
+// Until returned, it also waits for broadcasters that may be reconnecting.
+func (sh *shrink) awaitDrained(ctx context.Context, p *Plan, returned time.Time) ([]int64, error) {
+	least, told := int64(0), false
 	for began, moved := time.Now(), time.Now(); ; {
 		ends, err := sh.ends(ctx)
 		left, unknown := sh.unread(ctx)
-		if err = errors.Join(err, unknown); err != nil || left.messages == 0 {
+		early := left.mayGrow && time.Now().Before(returned)
+		if err = errors.Join(err, unknown); err != nil || left.messages == 0 && !early {
 			return ends, err
 		}
-		if left.messages < least || left.messages > least && (least == 0 || time.Since(began) < routeTime) {
+		if left.messages == 0 {
+			if !told && p.Waiting != nil {
+				p.Waiting("broadcasting consumers get time to reconnect")
+			}
+			least, told = 0, true
+		} else if left.messages < least || left.messages > least && (least == 0 || time.Since(began) < routeTime) {
 			if least, moved = left.messages, time.Now(); p.Waiting != nil {
 				p.Waiting(left.phrase().Error())
 			}

@@ -61,6 +61,9 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 	return q.beginBroadcast(starts)
 }
 
+// HadBroadcasters reports whether a broadcasting consumer has read a topic, also before a restart or failover.
+func (svc *Service) HadBroadcasters(topic string) bool { return svc.o.Stale.HadBroadcasters(topic) }
+
 // broadcastState returns nil unless a broadcasting consumer has just sent the pull. The members are nil if only a former
 // master says so.
 func (q *Pull) broadcastState() (*clients.Starts, *conn.Consumers) {

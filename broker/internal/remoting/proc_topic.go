@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"skylark/broker/internal/cluster"
+	"skylark/broker/internal/consume"
 	"skylark/broker/internal/manage"
 	"skylark/broker/internal/mirror"
 	"skylark/broker/internal/refusal"
@@ -29,6 +30,7 @@ type topicProcessor struct {
 	node    *cluster.Node
 	statics *statictopic.Manager
 	mirrors *mirror.Service
+	consume *consume.Service
 	guard   guard
 }
 
@@ -116,6 +118,9 @@ func (p *topicProcessor) groups(r *rpc.Request, h *codec.TopicRequestHeader) res
 	shown := slices.DeleteFunc(unsubscribed, func(g string) bool { return caller.Group(g, reqtable.Get) != nil })
 	groups = slices.Compact(slices.Sorted(slices.Values(slices.Concat(groups, pulling, shown))))
 	resp := jsonBody(&body.GroupList{GroupList: groups})
+	if p.consume.HadBroadcasters(h.Topic) {
+		resp = resp.with(insight.HadBroadcasters, "true")
+	}
 	if len(shown) < len(unsubscribed) {
 		return resp.with(insight.HiddenReaders, "true")
 	}

@@ -108,7 +108,7 @@ func addClientRows(t *reqtable.Table, p *pools, o *Options) {
 }
 
 func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
-	topics := &topicProcessor{o.Manage, o.Cluster, o.Statics, o.Mirrors, guard{o}}
+	topics := &topicProcessor{o.Manage, o.Cluster, o.Statics, o.Mirrors, o.Consume, guard{o}}
 	t.Add(codec.ReqUpdateAndCreateTopic, p.admin, reqtable.Topic, reqtable.Create, withHeader(administers(o, topics.update)))
 	t.Add(codec.ReqUpdateAndCreateTopicList, p.admin, reqtable.Topic, reqtable.Create,
 		withBody(administers(o, topics.updateList)))

@@ -352,3 +352,21 @@ func TestResetFreesTheQueuesOfATopicThatAGroupHasDropped(t *testing.T) {
 		f.must("topic update", shrinkToOne)
 	})
 }
+
+func TestShrinkGivesBroadcastersTimeToReturnAfterARestart(t *testing.T) {
+	threeMessages(t, func(f *fleet) {
+		pullOne(f.broadcaster("c", body.ConsumePassively).Peer, "T", 0)
+		Elapse(time.Second)
+		f.a = f.a.Restart()
+		Elapse(time.Second)
+		p, err := f.plan("topic update", shrinkToOne)
+		require.NoError(f, err)
+		done := make(chan error, 1)
+		go func() { done <- p.Run(f.Context(), nil) }()
+		Elapse(30 * time.Second)
+		c := f.broadcaster("c", body.ConsumePassively)
+		require.ErrorContains(f, <-done, "(all: 3)")
+		c.offset.Store(3)
+		f.must("topic update", shrinkToOne)
+	})
+}

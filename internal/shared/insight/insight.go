@@ -69,6 +69,9 @@ type PulledQueue struct {
 // subscribing or committing. The response has the field HiddenReaders if the caller may not see some of them.
 const WithReaders, HiddenReaders = "skylarkWithReaders", "skylarkHiddenReaders"
 
+// HadBroadcasters is a field of that response if broadcasting consumers have read the topic, connected or not.
+const HadBroadcasters = "skylarkHadBroadcasters"
+
 // Subscription is a filter expression with its type, TAG or SQL92.
 type Subscription struct {
 	Type       string `json:"type"`

@@ -315,6 +315,7 @@ export default {
   "client {} of group {} does not tell its offsets: {}": '客户端 {}（消费组 {}）未报告其位点：{}',
   "some broadcasting groups pick their own queues, and this user may not ask them whether they read {}": '有些广播消费组自行选择队列，而此用户无权询问它们是否读取 {}',
   "the broadcasting clients {} have left with unread messages; a new run forgets them": '广播客户端 {} 已断开且仍有未读消息；重新运行将不再等待它们',
+  "broadcasting consumers get time to reconnect": '等待广播消费者重新连接',
   "it is still starting, or is a pull consumer that lists no queues": '它仍在启动，或是不列出队列的拉取消费者',
   "the end of queue {}: {}": '队列 {} 的末尾：{}',
   "topic {} is compacted, and new readers will miss the keys of the removed queues": '主题 {} 是压缩主题，新的读取者将读不到被移除队列中的键',
