@@ -162,7 +162,8 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 		if isCompacted(old) {
 			s.warnf("topic %s is compacted, and new readers will miss the keys of the removed queues", spec.Name)
 		}
-		return (&shrink{s, b, before, h, broadcastGroups{}}).plan(ctx, p, action, !spec.noDrain)
+		return (&shrink{s: s, broker: b, before: before, after: h, broadcasts: broadcastGroups{}}).
+			plan(ctx, p, action, !spec.noDrain)
 	}
 	p.addRequest(s, b, action, Request(codec.ReqUpdateAndCreateTopic, &h))
 	return nil

@@ -20,6 +20,8 @@ type shrink struct {
 	broker        Broker
 	before, after codec.CreateTopicRequestHeader
 	broadcasts    broadcastGroups
+	// returned is when the broadcasters that were reconnecting at the plan's start are back.
+	returned time.Time
 }
 
 // returnTime is longer than a running consumer takes to send its next heartbeat after it has lost its connection.
@@ -60,12 +62,12 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 }
 
 func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
-	groups, hadBroadcasters, err := sh.readers(ctx)
+	groups, returning, err := sh.readers(ctx)
 	queues, unknown := sh.filledQueues(ctx)
 	if err = cmp.Or(err, unknown); err != nil {
 		return u, err
 	}
-	u.mayGrow = hadBroadcasters && len(queues) > 0
+	u.mayGrow = returning && len(queues) > 0
 	for _, name := range union(groups, sortedKeys(sh.broadcasts)) {
 		lag, err := sh.lagOf(ctx, name, queues)
 		if err != nil {
@@ -78,8 +80,8 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 	return u, nil
 }
 
-// readers returns the groups that may read the topic.
-func (sh *shrink) readers(ctx context.Context) (_ []string, hadBroadcasters bool, _ error) {
+// readers returns the groups that may read the topic, and whether broadcasters may still be reconnecting.
+func (sh *shrink) readers(ctx context.Context) (_ []string, returning bool, _ error) {
 	req := Request(codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: sh.after.Topic})
 	req.Set(insight.WithReaders, "true")
 	resp, err := sh.s.Call(ctx, sh.broker, req)
@@ -87,8 +89,10 @@ func (sh *shrink) readers(ctx context.Context) (_ []string, hadBroadcasters bool
 		sh.s.warnf("some broadcasting groups pick their own queues, and this user may not ask them whether they read %s",
 			sh.after.Topic)
 	}
+	returning = err == nil && (resp.Get(insight.ExpectsBroadcasters) != "" ||
+		resp.Get(insight.HadBroadcasters) != "" && time.Now().Before(sh.returned))
 	list, err := Decode[body.GroupList](resp, err)
-	return slices.DeleteFunc(list.GroupList, insight.IsOwnGroup), err == nil && resp.Get(insight.HadBroadcasters) != "", err
+	return slices.DeleteFunc(list.GroupList, insight.IsOwnGroup), returning, err
 }
 
 // lagOf goes by a group's offsets, by what its members tell, or else by its last pulls.
@@ -203,9 +207,9 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 		return err
 	}
 	const maxTries = 10
-	returned := time.Now().Add(returnTime)
+	sh.returned = p.began.Add(returnTime)
 	for range maxTries {
-		drained, err := sh.awaitDrained(ctx, p, returned)
+		drained, err := sh.awaitDrained(ctx, p)
 		if err != nil {
 			return err
 		}
@@ -224,14 +228,13 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 }
 
 // awaitDrained returns the ends that all groups have reached. It fails when their lag has stopped falling.
-// Until returned, it also waits for broadcasters that may be reconnecting.
-func (sh *shrink) awaitDrained(ctx context.Context, p *Plan, returned time.Time) ([]int64, error) {
+// It also waits for broadcasters that may be reconnecting.
+func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
 	least, told := int64(0), false
 	for began, moved := time.Now(), time.Now(); ; {
 		ends, err := sh.ends(ctx)
 		left, unknown := sh.unread(ctx)
-		early := left.mayGrow && time.Now().Before(returned)
-		if err = errors.Join(err, unknown); err != nil || left.messages == 0 && !early {
+		if err = errors.Join(err, unknown); err != nil || left.messages == 0 && !left.mayGrow {
 			return ends, err
 		}
 		if left.messages == 0 {

@@ -118,7 +118,9 @@ func (p *topicProcessor) groups(r *rpc.Request, h *codec.TopicRequestHeader) res
 	shown := slices.DeleteFunc(unsubscribed, func(g string) bool { return caller.Group(g, reqtable.Get) != nil })
 	groups = slices.Compact(slices.Sorted(slices.Values(slices.Concat(groups, pulling, shown))))
 	resp := jsonBody(&body.GroupList{GroupList: groups})
-	if p.consume.HadBroadcasters(h.Topic) {
+	if p.consume.ExpectsBroadcasters(h.Topic) {
+		resp = resp.with(insight.ExpectsBroadcasters, "true")
+	} else if p.consume.HadBroadcasters(h.Topic) {
 		resp = resp.with(insight.HadBroadcasters, "true")
 	}
 	if len(shown) < len(unsubscribed) {

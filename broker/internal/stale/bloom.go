@@ -131,3 +131,6 @@ func (t *Table) NoteUnrecorded(topic string) {
 	defer t.mu.Unlock()
 	t.insert(unrecordedProbe(topic))
 }
+
+// Unrecorded reports whether a topic may have been read where no broadcaster was noted.
+func (t *Table) Unrecorded(topic string) bool { return !t.Accounted() || t.has(unrecordedProbe(topic)) }

@@ -354,10 +354,23 @@ func TestResetFreesTheQueuesOfATopicThatAGroupHasDropped(t *testing.T) {
 }
 
 func TestShrinkGivesBroadcastersTimeToReturnAfterARestart(t *testing.T) {
+	returnsDuringShrink(t, func(f *fleet, _ *Peer) { f.a = f.a.Restart() })
+}
+
+func TestShrinkGivesABroadcasterTimeToReconnect(t *testing.T) {
+	returnsDuringShrink(t, func(f *fleet, c *Peer) {
+		Elapse(time.Minute)
+		f.broadcaster("stayer", body.ConsumePassively).offset.Store(3)
+		c.Conn.Close()
+	})
+}
+
+func returnsDuringShrink(t *testing.T, disconnect func(*fleet, *Peer)) {
 	threeMessages(t, func(f *fleet) {
-		pullOne(f.broadcaster("c", body.ConsumePassively).Peer, "T", 0)
+		first := f.broadcaster("c", body.ConsumePassively).Peer
+		pullOne(first, "T", 0)
 		Elapse(time.Second)
-		f.a = f.a.Restart()
+		disconnect(f, first)
 		Elapse(time.Second)
 		p, err := f.plan("topic update", shrinkToOne)
 		require.NoError(f, err)

@@ -70,7 +70,8 @@ type PulledQueue struct {
 const WithReaders, HiddenReaders = "skylarkWithReaders", "skylarkHiddenReaders"
 
 // HadBroadcasters is a field of that response if broadcasting consumers have read the topic, connected or not.
-const HadBroadcasters = "skylarkHadBroadcasters"
+// ExpectsBroadcasters replaces it while they may still be returning after the broker's start.
+const HadBroadcasters, ExpectsBroadcasters = "skylarkHadBroadcasters", "skylarkExpectsBroadcasters"
 
 // Subscription is a filter expression with its type, TAG or SQL92.
 type Subscription struct {
