@@ -61,8 +61,3 @@ func (m *Manager) Received(group, topic string, queueID int32) codec.QueueOffset
 func (m *Manager) ReadersOf(topic string) []string {
 	return slices.Collect(m.byTopic.Rows.Get(topic).Names())
 }
-
-// TopicsReadBy lists the topics from which a group has pulled or in which it has committed, sorted.
-func (m *Manager) TopicsReadBy(group string) []string {
-	return slices.Sorted(m.byGroup.Rows.Get(group).Names())
-}

@@ -27,7 +27,7 @@ func (svc *Service) PulledQueues(group string) (list []insight.PulledQueue) {
 		return nil // they read only what they subscribe to
 	}
 	counted := svc.consumedTopics(group)
-	for _, name := range svc.o.Offsets.TopicsReadBy(group) {
+	for _, name := range svc.o.Offsets.PulledTopics(group) {
 		t := svc.o.Topics.Get(name)
 		if _, ok := slices.BinarySearch(counted, name); ok || t == nil || codec.IsLMQ(name) || codec.IsRetryTopic(name) {
 			continue
