@@ -15,7 +15,7 @@ import (
 
 // brokerLayers orders the packages under broker/internal. Each may import only those of earlier layers.
 var brokerLayers = [][]string{
-	{"msgprop", "history", "refusal", "tasks", "local", "tablefile", "state", "stale", "waiting"},
+	{"msgprop", "history", "refusal", "tasks", "local", "tablefile", "state", "stale", "roster", "waiting"},
 	{"durable", "retries", "passedover", "resets", "registry", "horizon"},
 	{"backfill", "clients", "delivery", "escape", "lite", "polling", "static"},
 	{"produce", "consume", "mirror", "retire"},

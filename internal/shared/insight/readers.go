@@ -1,0 +1,26 @@
+package insight
+
+// ReadersHeader is the header of SKYLARK_LIST_READERS. Without a topic, it asks for all.
+type ReadersHeader struct {
+	Topic string `ext:"topic"`
+}
+
+// Readers is the response to SKYLARK_LIST_READERS.
+type Readers struct {
+	List []Reader `json:"list"`
+	// Incomplete says that a topic was read where no list was kept, for example before an upgrade.
+	Incomplete bool `json:"incomplete,omitempty"`
+	// Starting says that running consumers may be missing until their next heartbeat.
+	Starting bool `json:"starting,omitempty"`
+}
+
+// Reader is a consumer of a topic that keeps its own offsets. It need not be connected.
+type Reader struct {
+	Group string `json:"group"`
+	Topic string `json:"topic"`
+	// Client is the id of a broadcasting consumer. It is empty for a group that has pulled without committing.
+	Client string `json:"client,omitempty"`
+}
+
+// OtherClients stands for the broadcasting consumers whose ids a broker does not keep, or may not show.
+const OtherClients = "others"
