@@ -228,6 +228,7 @@ func (b *Broker) buildServices(h inside.Hooks, crashed bool) error {
 	b.consume = consume.New(consume.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Readers: b.readers, Durable: b.durable,
 		Latency: b.latency, Store: b.store, Stats: b.stats, Topics: b.topics, Groups: b.groups, Offsets: b.offsets,
+		Roster: b.roster, Crashed: crashed,
 		Filters: b.filters, Modes: b.modes, Consumers: b.clients.Consumers(), Subscriptions: b.subscriptions, Stale: b.stale,
 		Cold: b.cold, Clients: b.clients, Delivery: b.delivery, Retries: b.retries, Route: b.registrar.Route,
 		Cluster: b.cluster, Statics: b.statics, StaticQueues: b.staticQueues, PassedOver: b.passedOver, Pop: b.receive.Engine(),
@@ -252,7 +253,7 @@ func (b *Broker) buildManage() {
 		Delivery: b.delivery, Retries: b.retries, Produce: b.produce, Cluster: b.cluster,
 		NewStatic:       b.consume.NoteNewStatic,
 		ForgetSendBacks: b.consume.ForgetSendBacks, Deleting: b.consume.NoteDeletions, LiteQueues: b.lite.QueuesOf,
-		PassedOver:     b.passedOver,
+		PassedOver: b.passedOver, Roster: b.roster,
 		Resets:         b.resets,
 		RegisterTopics: b.registrar.RegisterTopics, StaticQueues: b.staticQueues, Horizons: b.horizons,
 		Passed: b.retire.Passed, Elections: b.cluster.Elections,
@@ -303,7 +304,7 @@ func (b *Broker) buildPeers(h inside.Hooks) {
 	b.clients = clients.New(clients.Options{
 		Config: b.o.Config, Clock: b.o.Clock, Log: b.log, Self: b.self, Tasks: b.tasks, Stats: b.stats,
 		Topics: b.topics, Groups: b.groups, Filters: b.filters, Locks: b.locks, Producers: b.producers,
-		Requesters: b.requesters, Offsets: b.offsets, MaxOffset: b.store.MaxOffset,
+		Requesters: b.requesters, Offsets: b.offsets, Roster: b.roster, MaxOffset: b.store.MaxOffset,
 		Notify: func(c reactor.Conn, group string) error {
 			if localproxy.IsClient(c) { // gRPC consumers do not rebalance
 				return nil

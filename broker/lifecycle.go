@@ -51,6 +51,7 @@ func (b *Broker) Start() error {
 	b.cluster.Start()
 	b.savePeriodically(b.tasks, b.o.Config.Broker(), b.log)
 	b.tasks.Every(tasks.Millis(b.o.Config.Broker().FlushConsumerOffsetInterval), b.consume.SaveStale)
+	b.tasks.Every(tasks.Millis(b.o.Config.Broker().FlushConsumerOffsetInterval), b.consume.SaveRoster)
 	b.clients.Start()
 	b.access.Start(b.tasks)
 	b.cluster.StartKeyExchange()
@@ -215,6 +216,7 @@ func (b *Broker) closeServices() error {
 	err = errors.Join(err, s.Schedule.Save(), s.SaveTimer(), s.Transactions.Save(), b.receive.Engine().Save(),
 		b.offsets.Persist(), b.filters.Persist(), b.topics.Compact(), b.groups.Compact())
 	b.stale.Save()
+	b.roster.Save()
 	b.passedOver.Save()
 	return errors.Join(err, b.resets.Save(), b.state.Seal())
 }

@@ -37,7 +37,7 @@ func (b *Broker) openState() error {
 		state.Locks: b.locks.Shared(), state.Delays: b.delivery.SharedDelays(), state.Timer: b.delivery.SharedTimer(),
 		state.Offsets: b.offsets.Shared(), state.Order: b.receive.Engine().SharedOrder(), state.Mirrors: b.mirrors.Shared(),
 		state.Retirement: b.retire.Shared(), state.StaleOffsets: b.stale, state.PassedOver: b.passedOver,
-		state.Resets: b.resets,
+		state.Resets: b.resets, state.Readers: b.roster,
 	}, b.state.origin)
 	if err != nil || b.self.IsSlave() {
 		return err

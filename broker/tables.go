@@ -14,6 +14,7 @@ import (
 	"skylark/broker/internal/horizon"
 	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/resets"
+	"skylark/broker/internal/roster"
 	"skylark/broker/internal/stale"
 	"skylark/broker/internal/tablefile"
 	"skylark/broker/internal/tasks"
@@ -41,6 +42,7 @@ type tables struct {
 	groups        *group.Manager
 	offsets       *offset.Manager
 	stale         *stale.Table
+	roster        *roster.Table
 	passedOver    *passedover.Tracker
 	resets        *resets.Table
 	filters       *consumerfilter.Manager
@@ -72,6 +74,7 @@ func (b *Broker) loadTables(fs vfs.FS, configDir string, levels schedule.Levels,
 	b.offsets = offset.New(offset.Options{FS: fs, ConfigDir: configDir, Clock: b.o.Clock, Log: b.log,
 		VersionStep: offsetVersionStep(b.o.Config.Snapshot()), Durable: func() error { return b.receive.FlushLog() },
 		EnableLmq: sc.EnableLmq, ConsumedBefore: b.stale.Consumed})
+	b.roster = roster.Open(b.o.FS, configDir, b.log)
 	b.resets = resets.Open(b.o.FS, configDir, b.offsets, b.o.Clock, b.log)
 	b.locks = lock.New(lock.Options{Clock: b.o.Clock, Log: b.log, MaxLive: tasks.Millis(b.o.Config.Own().LockMaxLiveTime),
 		FS: b.o.FS, File: path.Join(configDir, "queueLocks.json")})

@@ -233,6 +233,8 @@ const (
 	ReqSearchMessages = 31050
 	// ReqGetActivity returns a broker's present rates, and its figures of the last hour.
 	ReqGetActivity = 31051
+	// ReqListReaders lists the consumers that keep their own offsets, connected or not.
+	ReqListReaders = 31052
 	// ReqFollowState tells a master that a slave follows its state records, and asks for a snapshot.
 	ReqFollowState = 31020
 	// ReqPurgeTopic drops the older messages of a topic.
@@ -430,6 +432,7 @@ var requestCodeNames = map[int]string{
 	ReqChangeRetirement:                     "SKYLARK_CHANGE_RETIREMENT",
 	ReqSearchMessages:                       "SKYLARK_SEARCH_MESSAGES",
 	ReqGetActivity:                          "SKYLARK_GET_ACTIVITY",
+	ReqListReaders:                          "SKYLARK_LIST_READERS",
 	ReqPassMessages:                         "SKYLARK_PASS_MESSAGES",
 	ReqGetAuditLog:                          "SKYLARK_GET_AUDIT_LOG",
 	ReqResendToPop:                          "SKYLARK_RESEND_TO_POP",

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
+	"time"
 
 	"skylark/codec"
 	"skylark/codec/body"
@@ -24,6 +24,11 @@ type broadcastGroup struct {
 	lastPulls map[body.MessageQueue]insight.PulledQueue
 	// members is by client id.
 	members map[string]broadcaster
+	// recorded has the topics for which a broker lists readers of the group, with true if one has no client id.
+	recorded map[string]bool
+	// clusters says that the connected members do not broadcast, so the known broadcasters do not answer for them.
+	clusters bool
+	absences
 }
 
 // broadcastGroups is by name.
@@ -31,7 +36,7 @@ type broadcastGroups map[string]*broadcastGroup
 
 func (all broadcastGroups) get(name string) *broadcastGroup {
 	if all[name] == nil {
-		all[name] = &broadcastGroup{name: name, members: map[string]broadcaster{},
+		all[name] = &broadcastGroup{name: name, members: map[string]broadcaster{}, recorded: map[string]bool{},
 			lastPulls: map[body.MessageQueue]insight.PulledQueue{}}
 	}
 	return all[name]
@@ -42,6 +47,8 @@ type broadcaster struct {
 	// whole are the topics of which it may read every queue. Of other topics, it reads the queues that it holds.
 	whole []string
 	held  map[body.MessageQueue]*body.ProcessQueueInfo
+	// told says that this is the member's own report.
+	told bool
 }
 
 func (m broadcaster) topics() []string {
@@ -94,8 +101,8 @@ func (g *broadcastGroup) lagOfConnected(ctx context.Context, s *Session, b Broke
 	}
 	known := union(sortedKeys(online.SubscriptionTable), g.pulled)
 	for _, c := range online.ConnectionSet {
-		if len(g.members[c.ClientID].topics()) == 0 { // it has read nothing, in case it leaves before it tells
-			g.members[c.ClientID] = broadcaster{whole: known}
+		if m := g.members[c.ClientID]; !m.told || len(m.topics()) == 0 { // in case it leaves before it tells
+			g.members[c.ClientID] = broadcaster{whole: union(m.whole, known)}
 		}
 	}
 	queues, err := drained(ctx, known)
@@ -116,14 +123,17 @@ func (g *broadcastGroup) lagOfConnected(ctx context.Context, s *Session, b Broke
 		most = max(most, lag)
 	}
 	g.topics = slices.DeleteFunc(topics, func(topic string) bool {
-		return slices.ContainsFunc(queues, func(q Queue) bool { return q.Topic == topic && !g.reads(b, topic, q.ID) })
+		return slices.ContainsFunc(queues, func(q Queue) bool { return q.Topic == topic && !g.reads(b, topic, q.ID, nil) })
 	})
 	return most, err
 }
 
 // reads reports whether the lag of a known member includes a queue.
-func (g *broadcastGroup) reads(b Broker, topic string, id int32) bool {
-	for _, m := range g.members {
+func (g *broadcastGroup) reads(b Broker, topic string, id int32, except map[string]time.Time) bool {
+	for client, m := range g.members {
+		if _, skip := except[client]; skip {
+			continue
+		}
 		if slices.Contains(m.whole, topic) || m.held[body.MessageQueue{Topic: topic, BrokerName: b.Name, QueueID: id}] != nil {
 			return true
 		}
@@ -132,9 +142,9 @@ func (g *broadcastGroup) reads(b Broker, topic string, id int32) bool {
 }
 
 // lagByPulls counts what follows the group's pulls in the queues for which no member answers, and returns their topics.
-// It leaves out the topics whose lag the broker has counted.
+// It leaves out the topics whose lag the broker has counted. It follows lagOfAbsent.
 func (g *broadcastGroup) lagByPulls(ctx context.Context, b Broker, now []insight.PulledQueue, counted []string,
-	drained drainedQueues,
+	drained drainedQueues, abandon abandoned,
 ) (lag int64, topics []string, _ error) {
 	for _, q := range now {
 		if key := (body.MessageQueue{Topic: q.Topic, QueueID: q.ID}); q.Begun || !g.lastPulls[key].Begun {
@@ -142,18 +152,24 @@ func (g *broadcastGroup) lagByPulls(ctx context.Context, b Broker, now []insight
 		}
 	}
 	for q := range g.lastPulls {
-		if !slices.Contains(counted, q.Topic) {
-			topics = append(topics, q.Topic)
-		}
+		topics = append(topics, q.Topic)
 	}
-	if topics = union(topics, nil); len(topics) == 0 {
+	topics = union(topics, sortedKeys(g.recorded))
+	topics = slices.DeleteFunc(topics, func(topic string) bool { return slices.Contains(counted, topic) })
+	if len(topics) == 0 {
 		return 0, nil, nil
 	}
 	queues, err := drained(ctx, topics)
+	others := clientName(g.name, insight.OtherClients)
 	for _, q := range queues {
-		last := g.lastPulls[body.MessageQueue{Topic: q.Topic, QueueID: q.ID}]
-		if !g.reads(b, q.Topic, q.ID) && (last.Begun || len(g.members) == 0) {
-			lag += int64(max(q.MaxOffset-max(last.Done, q.MinOffset), 0))
+		last, pulled := g.lastPulls[body.MessageQueue{Topic: q.Topic, QueueID: q.ID}]
+		untold := g.clusters && pulled || !g.reads(b, q.Topic, q.ID, nil) && (last.Begun || len(g.members) == 0)
+		// A pull without a client id may be from any member, so one that is given up does not answer for it.
+		unnamed := g.recorded[q.Topic] && (g.clusters || !g.reads(b, q.Topic, q.ID, g.givenUp) && !abandon.has(others))
+		if n := int64(q.MaxOffset - max(last.Done, q.MinOffset)); n > 0 && (untold || unnamed) {
+			if lag += n; !untold && !g.clusters {
+				g.awaited = union(g.awaited, []string{others})
+			}
 		}
 	}
 	return lag, topics, err
@@ -163,7 +179,7 @@ func (g *broadcastGroup) notePulled(queues []insight.PulledQueue) {
 	for _, q := range queues {
 		g.pulled = append(g.pulled, q.Topic)
 	}
-	g.pulled = union(g.pulled, nil)
+	g.pulled = union(g.pulled, sortedKeys(g.recorded))
 }
 
 // searchPulls asks all brokers what the group pulls, since clients also send heartbeats to brokers that they do not read.
@@ -197,7 +213,7 @@ func (g *broadcastGroup) ask(ctx context.Context, s *Session, b Broker, online *
 			topics = union(topics, g.members[clients[i].ClientID].topics())
 			continue
 		}
-		m := broadcaster{held: info.MQTable}
+		m := broadcaster{held: info.MQTable, told: true}
 		for _, sub := range info.SubscriptionSet {
 			if sub != nil {
 				m.whole = append(m.whole, sub.Topic)
@@ -209,34 +225,6 @@ func (g *broadcastGroup) ask(ctx context.Context, s *Session, b Broker, online *
 		g.members[clients[i].ClientID], topics = m, union(topics, m.topics())
 	}
 	return topics, err
-}
-
-// lagOfAbsent returns that of the slowest member that has left, and the client ids of all such members that are behind.
-func (g *broadcastGroup) lagOfAbsent(ctx context.Context, b Broker, online *body.ConsumerConnection, drained drainedQueues,
-) (most int64, behind []string, _ error) {
-	if !broadcasts(online) {
-		if g.topics = nil; len(online.ConnectionSet) > 0 { // it has changed its model
-			clear(g.members)
-		}
-	}
-	absent := maps.Clone(g.members)
-	for _, c := range online.ConnectionSet {
-		delete(absent, c.ClientID)
-	}
-	if len(absent) == 0 {
-		return 0, nil, nil
-	}
-	var topics []string
-	for _, m := range absent {
-		topics = union(topics, m.topics())
-	}
-	queues, err := drained(ctx, topics)
-	for _, id := range sortedKeys(absent) {
-		if lag := absent[id].lag(b, queues); lag > 0 {
-			most, behind = max(most, lag), append(behind, id)
-		}
-	}
-	return most, behind, err
 }
 
 func broadcasts(online *body.ConsumerConnection) bool {

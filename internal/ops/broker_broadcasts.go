@@ -19,6 +19,10 @@ const (
 
 // unreadByBroadcast lists the lag of the groups that keep their own offsets.
 func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []insight.GroupSummary) (remainders, error) {
+	starting, err := run.broadcasts.listReaders(ctx, l, "", run.s)
+	if err != nil {
+		return nil, err
+	}
 	members, errs := make([]body.ConsumerConnection, len(groups)), make([]error, len(groups))
 	parallel(len(groups), func(i int) {
 		if run.java || groups[i].Members > 0 { // Java's list does not count the members
@@ -26,7 +30,7 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 		}
 	})
 	var list remainders
-	run.awaited = nil
+	run.awaited, run.mayGrow = nil, starting
 	for i, g := range groups {
 		if errs[i] != nil {
 			return nil, errs[i]
@@ -36,7 +40,8 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 			kind = kindBroadcastOffline
 		}
 		if len(members[i].ConnectionSet) > 0 && members[i].ConsumeType != body.ConsumeActively {
-			g.Pulled = nil // waiting would not help; stored lists the topics to which nobody subscribes
+			// Waiting would not help. stored lists the topics to which nobody subscribes, if the group has offsets there.
+			g.Pulled = slices.DeleteFunc(g.Pulled, func(q insight.PulledQueue) bool { return !seen.recorded[q.Topic] })
 		}
 		seen.notePulled(g.Pulled)
 		lag, err := run.lagOfConnected(ctx, l, seen, &members[i])
@@ -44,18 +49,18 @@ func (run *retiring) unreadByBroadcast(ctx context.Context, l *look, groups []in
 			return nil, err
 		}
 		list.add(kindBroadcast, g.Name, lag)
-		lag, behind, err := seen.lagOfAbsent(ctx, l.master, &members[i], l.filledQueues)
+		lag, err = seen.lagOfAbsent(ctx, run.s, l.master, &members[i], l.filledQueues, run.Abandon)
 		if err != nil {
 			return nil, err
 		}
-		if list.add(kind, g.Name, lag); !run.abandons(g.Name) {
-			run.awaited = append(run.awaited, behind...)
-		}
-		lag, pulled, err := seen.lagByPulls(ctx, l.master, g.Pulled, g.Topics, l.filledQueues)
+		list.add(kind, g.Name, lag)
+		lag, pulled, err := seen.lagByPulls(ctx, l.master, g.Pulled, g.Topics, l.filledQueues, run.Abandon)
 		if err != nil {
 			return nil, err
 		}
-		list.add("not pulled", g.Name, lag)
+		if list.add("not pulled", g.Name, lag); !run.abandons(g.Name) {
+			run.awaited, run.mayGrow = append(run.awaited, seen.awaited...), run.mayGrow || seen.mayReturn
+		}
 		if g.Members > 0 && !broadcasts(&members[i]) { // a broadcaster's pull says nothing of the other members
 			seen.topics = pulled
 		}

@@ -29,9 +29,7 @@ func (list *remainders) add(kind, name string, messages int64) {
 	}
 }
 
-func (run *retiring) abandons(name string) bool {
-	return len(run.Abandon) > 0 && name != "" && insight.Matches(run.Abandon, name)
-}
+func (run *retiring) abandons(name string) bool { return abandoned(run.Abandon).has(name) }
 
 // report puts the list into the plan, and describes what the user has not given up.
 func (run *retiring) report(list remainders) *phrase {
@@ -69,11 +67,8 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 		if text.Error() == "" {
 			text = phrasef(counting)
 		}
-		if len(run.awaited) > 0 {
-			text = phrasef("%s; %s must return with the same client id (a new run forgets offline clients)", text,
-				someOf(run.awaited))
-		}
-		if len(run.awaited) > 0 || slices.ContainsFunc(list, func(r Remainder) bool {
+		text = awaitingClients(text, run.awaited)
+		if slices.ContainsFunc(list, func(r Remainder) bool {
 			return !r.Abandoned && r.Kind == kindBroadcast
 		}) {
 			text = phrasef("%s; --abandon gives a broadcasting group up", text)
@@ -85,6 +80,9 @@ func (run *retiring) emptied(ctx context.Context, l *look) error {
 			text = phrasef("%s; %s", text, before.Problem)
 		}
 		return text
+	}
+	if run.mayGrow {
+		return errors.New(reconnecting)
 	}
 	stored, err := run.stored(ctx, l)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 type RetireArgs struct {
 	BrokerArgs
 	Undo    bool     `json:"undo" help:"take sends again; messages that were passed on stay where they are"`
-	Abandon []string `json:"abandon" help:"groups and topics whose remains may be left behind; * stands for any text"`
+	Abandon []string `json:"abandon" help:"groups, topics and offline clients (GROUP/CLIENT) to give up; * is a wildcard"`
 	Force   bool     `json:"force" help:"refuse sends after the grace time, even if some still come"`
 	Grace   string   `json:"grace" default:"33s" help:"time for producers to refresh their routes"`
 	Wait    string   `json:"wait" default:"1h" help:"how long to wait for each step"`
@@ -35,6 +35,8 @@ type retiring struct {
 	broadcasts broadcastGroups
 	// awaited are the broadcasting clients that have left and are behind.
 	awaited []string
+	// mayGrow says that consumers with unread messages may be reconnecting.
+	mayGrow bool
 	// silent are abandoned groups that did not tell their offsets. Asking again could cost a timeout each time.
 	silent []string
 }
@@ -74,7 +76,7 @@ func (s *Session) RetireBroker(ctx context.Context, a *RetireArgs) (*Plan, error
 		run.add("take sends again", "producers come back within 30 s", run.enter(insight.Serving))
 		return run.plan, nil
 	}
-	if err := run.check(ctx); err != nil {
+	if err := run.check(ctx, replicas[1:]); err != nil {
 		return nil, err
 	}
 	run.add("lead producers to other brokers", "", run.enter(insight.Leaving))
@@ -93,7 +95,7 @@ func (s *Session) RetireBroker(ctx context.Context, a *RetireArgs) (*Plan, error
 }
 
 // check refuses a group that the cluster needs, and previews what it still has.
-func (run *retiring) check(ctx context.Context) error {
+func (run *retiring) check(ctx context.Context, slaves []Broker) error {
 	own, others, err := run.s.surveyCluster(ctx, run.Name)
 	if err == nil {
 		err = cmp.Or(checkDispensable(own, others), run.checkCountable(own))
@@ -122,7 +124,7 @@ func (run *retiring) check(ctx context.Context) error {
 		run.s.warnf("gRPC clients of %s see no other broker: give its producers another endpoint now, and keep consumers on "+
 			"it until it is empty", run.Name)
 	}
-	l := &look{Session: run.s, master: own.Broker}
+	l := &look{Session: run.s, master: own.Broker, slaves: slaves}
 	unread, err := run.unread(ctx, l)
 	stored, storedErr := run.stored(ctx, l)
 	run.report(append(unread, stored...))

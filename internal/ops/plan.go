@@ -3,7 +3,6 @@ package ops
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"skylark/codec"
 )
@@ -27,8 +26,6 @@ type Plan struct {
 	Question string `json:"question,omitempty"`
 	// Waiting, if not nil, is told what a long step waits for.
 	Waiting func(reason string) `json:"-"`
-
-	began time.Time // of Run
 }
 
 // Status is how far a step has come.
@@ -95,7 +92,6 @@ func destructive(p *Plan, err error) (*Plan, error) {
 
 // Run makes the changes in order, and goes on after a step that fails. progress may be nil.
 func (p *Plan) Run(ctx context.Context, progress func(done, total int)) error {
-	p.began = time.Now()
 	var first error
 	var failures []any
 	done, excused := 0, 0

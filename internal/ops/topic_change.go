@@ -33,12 +33,14 @@ type TopicSpec struct {
 	Attributes  map[string]string `json:"attributes,omitempty" yaml:"attributes,omitempty" help:"key=value; an empty value removes the key"`
 
 	noDrain bool
+	abandon abandoned
 }
 
 // TopicUpdate is a change of an existing topic.
 type TopicUpdate struct {
 	TopicSpec
-	NoDrain bool `json:"noDrain,omitempty" help:"remove queues at once, which hides their unread messages"`
+	NoDrain bool     `json:"noDrain,omitempty" help:"remove queues at once, which hides their unread messages"`
+	Abandon []string `json:"abandon,omitempty" help:"groups, or offline clients as GROUP/CLIENT, that the drain leaves out"`
 }
 
 var permTexts = [...]string{0: "none", codec.PermWrite: "W", codec.PermRead: "R", readWrite: "RW"}
@@ -162,7 +164,7 @@ func (s *Session) planTopic(ctx context.Context, p *Plan, b Broker, spec *TopicS
 		if isCompacted(old) {
 			s.warnf("topic %s is compacted, and new readers will miss the keys of the removed queues", spec.Name)
 		}
-		return (&shrink{s: s, broker: b, before: before, after: h, broadcasts: broadcastGroups{}}).
+		return (&shrink{s: s, broker: b, before: before, after: h, abandon: spec.abandon, broadcasts: broadcastGroups{}}).
 			plan(ctx, p, action, !spec.noDrain)
 	}
 	p.addRequest(s, b, action, Request(codec.ReqUpdateAndCreateTopic, &h))
@@ -216,7 +218,7 @@ func (s *Session) CreateTopic(ctx context.Context, spec *TopicSpec) (*Plan, erro
 // UpdateTopic changes a topic at the brokers that have it.
 func (s *Session) UpdateTopic(ctx context.Context, a *TopicUpdate) (*Plan, error) {
 	spec := &a.TopicSpec
-	spec.noDrain = a.NoDrain
+	spec.noDrain, spec.abandon = a.NoDrain, a.Abandon
 	configs, err := s.TopicConfigs(ctx, s.mastersNamed(spec.Brokers), spec.Name)
 	if err != nil {
 		return nil, err

@@ -20,38 +20,44 @@ type shrink struct {
 	broker        Broker
 	before, after codec.CreateTopicRequestHeader
 	broadcasts    broadcastGroups
-	// returned is when the broadcasters that were reconnecting at the plan's start are back.
-	returned time.Time
+	abandon       abandoned
+	slaves        []Broker
 }
-
-// returnTime is longer than a running consumer takes to send its next heartbeat after it has lost its connection.
-const returnTime = routeTime
 
 // unread is what the groups have left in the queues that go.
 type unread struct {
+	// ends are those of the queues before the groups were asked.
+	ends     []int64
 	messages int64
 	byGroup  []string
-	// mayGrow says that a broadcaster which is not connected may need some of the queues' messages.
+	// offline are the broadcasting clients that may be behind.
+	offline []string
+	// mayGrow says that consumers with unread messages may be reconnecting.
 	mayGrow bool
 }
 
 func (u unread) phrase() *phrase {
-	return phrasef("%d unread messages in the removed queues (%s)", u.messages, someOf(u.byGroup))
+	return awaitingClients(phrasef("%d unread messages in the removed queues (%s)", u.messages, someOf(u.byGroup)), u.offline)
 }
 
 func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) error {
 	sh.s.warnf("with fewer queues, the keys of %s move and can be consumed out of order once; let its mirrors "+
 		"catch up first", sh.after.Topic)
+	cluster := sh.s.fork()
+	cluster.Broker = ""
+	if replicas, err := cluster.replicasOf(ctx, sh.broker.Name); err == nil { // there are none without a name server
+		sh.slaves = replicas[1:]
+	}
 	left, err := sh.unread(ctx)
 	if !drain {
-		if err == nil && left.messages > 0 {
+		if left.offline = nil; err == nil && left.messages > 0 {
 			action = sh.s.textf("%s; hides %s", action, left.phrase())
 		}
 		p.addRequest(sh.s, sh.broker, action, Request(codec.ReqUpdateAndCreateTopic, &sh.after))
 		return nil
 	}
 	if err != nil {
-		return errorf("the unread messages of %s cannot be counted; --no-drain removes the queues anyway: %w",
+		return errorf("the unread messages of %s cannot be counted; --abandon GROUP or --no-drain gives them up: %w",
 			sh.after.Topic, err)
 	}
 	if left.messages > 0 {
@@ -62,17 +68,29 @@ func (sh *shrink) plan(ctx context.Context, p *Plan, action string, drain bool) 
 }
 
 func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
-	groups, returning, err := sh.readers(ctx)
-	queues, unknown := sh.filledQueues(ctx)
+	queues, ends, unknown := sh.filledQueues(ctx)
+	groups, err := sh.readers(ctx)
 	if err = cmp.Or(err, unknown); err != nil {
 		return u, err
 	}
-	u.mayGrow = returning && len(queues) > 0
+	starting, err := sh.broadcasts.listReaders(ctx, &look{Session: sh.s, master: sh.broker, slaves: sh.slaves},
+		sh.after.Topic, sh.s)
+	if err != nil {
+		return u, err
+	}
+	u.ends, u.mayGrow = ends, starting && len(queues) > 0
 	for _, name := range union(groups, sortedKeys(sh.broadcasts)) {
+		g := sh.broadcasts.get(name)
+		g.awaited, g.mayReturn = nil, false // in case the group has been deleted
+		if sh.abandon.has(name) {
+			sh.s.warnf("the group %s is given up, and may miss messages", name)
+			continue
+		}
 		lag, err := sh.lagOf(ctx, name, queues)
 		if err != nil {
 			return u, err
 		}
+		u.offline, u.mayGrow = append(u.offline, g.awaited...), u.mayGrow || g.mayReturn
 		if lag > 0 {
 			u.messages, u.byGroup = u.messages+lag, append(u.byGroup, fmt.Sprintf("%s: %d", name, lag))
 		}
@@ -80,8 +98,8 @@ func (sh *shrink) unread(ctx context.Context) (u unread, _ error) {
 	return u, nil
 }
 
-// readers returns the groups that may read the topic, and whether broadcasters may still be reconnecting.
-func (sh *shrink) readers(ctx context.Context) (_ []string, returning bool, _ error) {
+// readers returns the groups that may read the topic.
+func (sh *shrink) readers(ctx context.Context) ([]string, error) {
 	req := Request(codec.ReqQueryTopicConsumeByWho, &codec.TopicRequestHeader{Topic: sh.after.Topic})
 	req.Set(insight.WithReaders, "true")
 	resp, err := sh.s.Call(ctx, sh.broker, req)
@@ -89,10 +107,8 @@ func (sh *shrink) readers(ctx context.Context) (_ []string, returning bool, _ er
 		sh.s.warnf("some broadcasting groups pick their own queues, and this user may not ask them whether they read %s",
 			sh.after.Topic)
 	}
-	returning = err == nil && (resp.Get(insight.ExpectsBroadcasters) != "" ||
-		resp.Get(insight.HadBroadcasters) != "" && time.Now().Before(sh.returned))
 	list, err := Decode[body.GroupList](resp, err)
-	return slices.DeleteFunc(list.GroupList, insight.IsOwnGroup), returning, err
+	return slices.DeleteFunc(list.GroupList, insight.IsOwnGroup), err
 }
 
 // lagOf goes by a group's offsets, by what its members tell, or else by its last pulls.
@@ -121,7 +137,7 @@ func (sh *shrink) lagOf(ctx context.Context, group string, queues []Queue) (int6
 			lag, counted = lag+q.Lag, []string{q.Topic}
 		}
 	}
-	unpulled, _, err := seen.lagByPulls(ctx, sh.broker, g.Pulled, counted, drained)
+	unpulled, _, err := seen.lagByPulls(ctx, sh.broker, g.Pulled, counted, drained, sh.abandon)
 	return lag + unpulled, err
 }
 
@@ -133,19 +149,16 @@ func (sh *shrink) lagOfBroadcasters(ctx context.Context, g *broadcastGroup, drai
 	if err != nil {
 		return 0, err
 	}
-	absent, behind, err := g.lagOfAbsent(ctx, sh.broker, &online, drained)
-	if len(behind) > 0 {
-		sh.s.warnf("the broadcasting clients %s have left with unread messages; a new run forgets them", someOf(behind))
-	}
+	absent, err := g.lagOfAbsent(ctx, sh.s, sh.broker, &online, drained, sh.abandon)
 	return max(lag, absent), err
 }
 
-// filledQueues returns the queues that go and have messages.
-func (sh *shrink) filledQueues(ctx context.Context) (queues []Queue, _ error) {
+// filledQueues returns the queues that go and have messages, and the ends of all that go.
+func (sh *shrink) filledQueues(ctx context.Context) (queues []Queue, ends []int64, _ error) {
 	ends, err := sh.ends(ctx)
 	firsts, unknown := sh.bounds(ctx, codec.ReqGetMinOffset)
 	if err = cmp.Or(err, unknown); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for i, end := range ends {
 		if end > max(firsts[i], 0) {
@@ -153,7 +166,7 @@ func (sh *shrink) filledQueues(ctx context.Context) (queues []Queue, _ error) {
 				MinOffset: codec.QueueOffset(firsts[i]), MaxOffset: codec.QueueOffset(end)})
 		}
 	}
-	return queues, nil
+	return queues, ends, nil
 }
 
 func (sh *shrink) ends(ctx context.Context) ([]int64, error) {
@@ -207,7 +220,6 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 		return err
 	}
 	const maxTries = 10
-	sh.returned = p.began.Add(returnTime)
 	for range maxTries {
 		drained, err := sh.awaitDrained(ctx, p)
 		if err != nil {
@@ -228,18 +240,16 @@ func (sh *shrink) run(ctx context.Context, p *Plan) error {
 }
 
 // awaitDrained returns the ends that all groups have reached. It fails when their lag has stopped falling.
-// It also waits for broadcasters that may be reconnecting.
 func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
 	least, told := int64(0), false
 	for began, moved := time.Now(), time.Now(); ; {
-		ends, err := sh.ends(ctx)
-		left, unknown := sh.unread(ctx)
-		if err = errors.Join(err, unknown); err != nil || left.messages == 0 && !left.mayGrow {
-			return ends, err
+		left, err := sh.unread(ctx)
+		if err != nil || left.messages == 0 && !left.mayGrow {
+			return left.ends, err
 		}
 		if left.messages == 0 {
 			if !told && p.Waiting != nil {
-				p.Waiting("broadcasting consumers get time to reconnect")
+				p.Waiting(reconnecting)
 			}
 			least, told = 0, true
 		} else if left.messages < least || left.messages > least && (least == 0 || time.Since(began) < routeTime) {
@@ -249,7 +259,8 @@ func (sh *shrink) awaitDrained(ctx context.Context, p *Plan) ([]int64, error) {
 		}
 		if time.Since(moved) > commitDelay {
 			return nil, errorf("topic %s has %s. Producers leave those queues, which are still read; repeat the change "+
-				"when the groups have caught up, or use topic update --no-drain", sh.after.Topic, left.phrase())
+				"when the groups have caught up, or use topic update with --abandon GROUP or --no-drain",
+				sh.after.Topic, left.phrase())
 		}
 		if !Wait(ctx, lookInterval) {
 			return nil, ctx.Err()

@@ -217,7 +217,7 @@ var notForeign = regexp.MustCompile(`^(commitlog|consumequeue|consumequeue_ext|i
 	`^config/(topics|subscriptionGroup)\.json\.crc(\.tmp)?$|` +
 	`^config/(timercheck|timermetrics|transactionMetrics|popDeliveries|storeDefaults)(\.bak)?(\.tmp)?$|` +
 	`^config/(topics|subscriptionGroup|consumerOffset|lmqConsumerOffset|delayOffset|consumerFilter|messageRequestMode|` +
-	`queueLocks|staleOffsets|passedOver|pendingResets)\.json(\.bak|\.journal)?(\.tmp)?$`)
+	`queueLocks|staleOffsets|passedOver|pendingResets|readers)\.json(\.bak|\.journal)?(\.tmp)?$`)
 
 // foreignFiles are the sums of the files that only Java writes.
 func (d *directory) foreignFiles(t *testing.T) map[string][sha256.Size]byte {

@@ -10,6 +10,7 @@ import (
 	"skylark/broker/topic"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 	"skylark/reactor"
 )
 
@@ -89,7 +90,25 @@ func (svc *Service) registerConsumer(cl conn.Client, cd *body.ConsumerData,
 		reg.Subscription = append(reg.Subscription, s)
 	}
 	svc.noteBroadcastStart(cl, cd)
-	return svc.members.Register(reg, g.Config.NotifyConsumerIDsChangedEnable)
+	if resend, err = svc.members.Register(reg, g.Config.NotifyConsumerIDsChangedEnable); err == nil {
+		svc.noteBroadcaster(&reg)
+	}
+	return resend, err
+}
+
+// noteBroadcaster puts a broadcasting consumer on the roster. It may stop before it pulls, or pull from another replica.
+func (svc *Service) noteBroadcaster(reg *conn.Registration) {
+	if reg.Model != body.Broadcasting || reg.WithoutSub {
+		return
+	}
+	for _, sub := range reg.Subscription {
+		if t := svc.o.Topics.Get(sub.Data.Topic); t != nil {
+			svc.o.Roster.Note(insight.Reader{Group: reg.Group, Topic: t.Name, Client: reg.Client.ID}, svc.o.Self.IsSlave())
+		}
+	}
+	if len(reg.Subscription) == 0 && reg.Type == body.ConsumeActively {
+		svc.o.Roster.Claim(reg.Group, reg.Client.ID, svc.o.Self.IsSlave())
+	}
 }
 
 func cloneSubscription(sd *body.SubscriptionData) *body.SubscriptionData {

@@ -11,6 +11,7 @@ import (
 	"skylark/broker/consumerfilter"
 	"skylark/broker/group"
 	"skylark/broker/internal/local"
+	"skylark/broker/internal/roster"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
 	"skylark/broker/offset"
@@ -36,6 +37,7 @@ type Options struct {
 	Topics     *topic.Manager
 	Groups     *group.Manager
 	Offsets    *offset.Manager
+	Roster     *roster.Table
 	Filters    *consumerfilter.Manager
 	Locks      *lock.RebalanceLockManager
 	Producers  *conn.ProducerManager

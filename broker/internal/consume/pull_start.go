@@ -37,7 +37,9 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 			return outcome, true
 		}
 	}
-	if q.commitStart(); q.polls() && q.static.queue == nil {
+	q.commitStart()
+	q.noteReader()
+	if q.polls() && q.static.queue == nil {
 		if outcome, done = q.placeLite(); done {
 			return outcome, true
 		}
@@ -59,15 +61,6 @@ func (q *Pull) correctStart() (outcome pullOutcome, done bool) {
 		return outcome, false
 	}
 	return q.beginBroadcast(starts)
-}
-
-// HadBroadcasters reports whether a broadcasting consumer has read a topic, also before a restart or failover.
-func (svc *Service) HadBroadcasters(topic string) bool { return svc.o.Stale.HadBroadcasters(topic) }
-
-// ExpectsBroadcasters reports whether those of a topic may not have sent a heartbeat since the broker started.
-func (svc *Service) ExpectsBroadcasters(topic string) bool {
-	return svc.o.Clock.Millis()-svc.o.Self.StartMillis < clients.HeartbeatWaitMillis &&
-		(svc.HadBroadcasters(topic) || svc.o.Stale.Unrecorded(topic))
 }
 
 // broadcastState returns nil unless a broadcasting consumer has just sent the pull. The members are nil if only a former

@@ -18,6 +18,7 @@ import (
 	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/resets"
 	"skylark/broker/internal/retries"
+	"skylark/broker/internal/roster"
 	"skylark/broker/internal/stale"
 	"skylark/broker/internal/static"
 	"skylark/broker/internal/tasks"
@@ -55,6 +56,7 @@ type Options struct {
 	Topics        *topic.Manager
 	Groups        *group.Manager
 	Offsets       *offset.Manager
+	Roster        *roster.Table
 	Stale         *stale.Table
 	Filters       *consumerfilter.Manager
 	Pop           *pop.Service
@@ -75,6 +77,8 @@ type Options struct {
 	// Route asks the name servers.
 	Route   func(topic string) (*body.TopicRouteData, error)
 	Cluster Replica
+	// Crashed says that the last run may not have saved its newest readers.
+	Crashed bool
 }
 
 // Replica is what a pull on a slave needs from replication.
@@ -93,6 +97,7 @@ type Replica interface {
 type Service struct {
 	sentBack sentBack
 	lastEnds clients.LastEnds
+	slaveAt  atomic.Int64 // when SaveRoster last ran on a slave, in ms
 	o        Options
 	parked   *hold.PullRequestHoldService
 	coldHold coldHold

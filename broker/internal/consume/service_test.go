@@ -19,7 +19,7 @@ import (
 )
 
 func newService(t *testing.T, e *servicetest.Env) *Service {
-	svc := New(Options{Statics: e.Statics, Durable: e.Durable,
+	svc := New(Options{Roster: e.Roster, Statics: e.Statics, Durable: e.Durable,
 		Config: e.Config, Clock: e.Clock, Log: e.Log, Self: e.Self, Tasks: e.Tasks, Readers: e.Readers,
 		Latency: e.Latency, Store: e.Store, Stats: e.Stats, Topics: e.Topics, Groups: e.Groups, Offsets: e.Offsets,
 		Resets:  resets.Open(e.FS, "/", e.Offsets, e.Clock, e.Log),

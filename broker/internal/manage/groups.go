@@ -8,6 +8,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
 	"skylark/codec/body"
+	"skylark/internal/shared/insight"
 )
 
 // UpdateGroups creates or changes subscription groups, all or none.
@@ -38,6 +39,7 @@ func (svc *Service) DeleteGroup(name string, withOffsets bool) error {
 		svc.o.Stats.DeleteGroup(name)
 	}
 	svc.o.PassedOver.Forget(name)
+	svc.o.Roster.Forget(func(r insight.Reader) bool { return r.Group == name })
 	svc.history.Forget(history.Key{Group: name})
 	svc.o.Filters.DeleteGroup(name)
 	svc.o.Locks.DeleteGroup(name)

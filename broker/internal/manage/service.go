@@ -19,6 +19,7 @@ import (
 	"skylark/broker/internal/passedover"
 	"skylark/broker/internal/resets"
 	"skylark/broker/internal/retries"
+	"skylark/broker/internal/roster"
 	"skylark/broker/lock"
 	"skylark/broker/offset"
 	"skylark/broker/pop"
@@ -51,6 +52,7 @@ type Options struct {
 	Statics   *statictopic.Manager
 	Groups    *group.Manager
 	Offsets   *offset.Manager
+	Roster    *roster.Table
 	Filters   *consumerfilter.Manager
 	Locks     *lock.RebalanceLockManager
 	Consumers *conn.ConsumerManager

@@ -41,7 +41,8 @@ func newService(t *testing.T, e *servicetest.Env) (*Service, *peers) {
 	horizons, err := horizon.Load(horizon.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Topics: e.Topics})
 	require.NoError(t, err)
 	require.NoError(t, horizons.Attach(e.Store))
-	return New(Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Self: e.Self, Durable: e.Durable,
+	return New(Options{Roster: e.Roster,
+		Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, Self: e.Self, Durable: e.Durable,
 		ForgetSendBacks: func(string) {},
 		Store:           e.Store, Stats: e.Stats, Topics: e.Topics, Statics: e.Statics, Groups: e.Groups, Offsets: e.Offsets,
 		Resets:  resets.Open(e.FS, "/", e.Offsets, e.Clock, e.Log),

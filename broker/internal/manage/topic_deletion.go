@@ -11,6 +11,7 @@ import (
 	"skylark/broker/internal/lite"
 	"skylark/broker/internal/refusal"
 	"skylark/codec"
+	"skylark/internal/shared/insight"
 	"skylark/internal/tablelog"
 	"skylark/internal/vfs"
 	"skylark/store"
@@ -208,7 +209,9 @@ func (svc *Service) beginDeletions(names []string) (end func() error) {
 
 // forgetTopics drops what the broker keeps about deleted topics outside the store.
 func (svc *Service) forgetTopics(names []string) (err error) {
+	deleted := map[string]bool{}
 	for _, name := range names {
+		deleted[name] = true
 		svc.o.Filters.DeleteTopic(name)
 		err = errors.Join(err, svc.o.Statics.Set(name, nil))
 		if svc.o.Delivery.Engines().Timer != nil {
@@ -222,6 +225,7 @@ func (svc *Service) forgetTopics(names []string) (err error) {
 		}
 		svc.history.Forget(history.Key{Topic: name})
 	}
+	svc.o.Roster.Forget(func(r insight.Reader) bool { return deleted[r.Topic] })
 	return errors.Join(err, svc.o.Offsets.Save()) // else a crash brings them back, for a topic made anew
 }
 

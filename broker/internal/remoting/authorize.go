@@ -52,6 +52,11 @@ func (g guard) authorize(r *rpc.Request, c *access.Caller, row *reqtable.Row, ar
 		return g.o.Admit.Authorize(c, codec.ReqConsumerSendMsgBack, a, true)
 	case *insight.ActivityHeader:
 		return g.authorizeActivity(c, row, a)
+	case *insight.ReadersHeader:
+		if a.Topic == "" { // as SKYLARK_LIST_GROUPS, which also names the topics of each group
+			return c.Group("", reqtable.List)
+		}
+		return c.Topic(a.Topic, row.Action)
 	case *allTopicsArgs:
 		if a.replicaOf != "" || a.deletions { // a follower is asked for log bytes in a repair
 			return c.Deny("Topic:*", "only super users may act as replicas")

@@ -24,7 +24,8 @@ import (
 // topicProcessor serves UPDATE_AND_CREATE_TOPIC (17), UPDATE_AND_CREATE_TOPIC_LIST (18), DELETE_TOPIC_IN_BROKER_LIST (5002),
 // UPDATE_AND_CREATE_STATIC_TOPIC (513), DELETE_TOPIC_IN_BROKER (215), GET_TOPIC_CONFIG (351), GET_TOPIC_STATS_INFO (202),
 // QUERY_TOPIC_CONSUME_BY_WHO (300), GET_SYSTEM_TOPIC_LIST_FROM_BROKER (305), GET_ALL_TOPIC_CONFIG (21),
-// SKYLARK_PURGE_TOPIC (31021), SKYLARK_PREVIEW_LOSS (31022). In Java: AdminBrokerProcessor.
+// SKYLARK_PURGE_TOPIC (31021), SKYLARK_PREVIEW_LOSS (31022), SKYLARK_LIST_READERS (31052).
+// In Java: AdminBrokerProcessor.
 type topicProcessor struct {
 	manage  *manage.Service
 	node    *cluster.Node
@@ -118,15 +119,25 @@ func (p *topicProcessor) groups(r *rpc.Request, h *codec.TopicRequestHeader) res
 	shown := slices.DeleteFunc(unsubscribed, func(g string) bool { return caller.Group(g, reqtable.Get) != nil })
 	groups = slices.Compact(slices.Sorted(slices.Values(slices.Concat(groups, pulling, shown))))
 	resp := jsonBody(&body.GroupList{GroupList: groups})
-	if p.consume.ExpectsBroadcasters(h.Topic) {
-		resp = resp.with(insight.ExpectsBroadcasters, "true")
-	} else if p.consume.HadBroadcasters(h.Topic) {
-		resp = resp.with(insight.HadBroadcasters, "true")
-	}
 	if len(shown) < len(unsubscribed) {
 		return resp.with(insight.HiddenReaders, "true")
 	}
 	return resp
+}
+
+// readers shows client ids only to a caller who may list the group's connections.
+func (p *topicProcessor) readers(r *rpc.Request, h *insight.ReadersHeader) response {
+	all, caller := p.consume.ListReaders(h.Topic), p.guard.caller(r)
+	hidden := map[string]bool{}
+	for i, reader := range all.List {
+		if _, checked := hidden[reader.Group]; !checked {
+			hidden[reader.Group] = caller.Group(reader.Group, reqtable.Get) != nil
+		}
+		if reader.Client != "" && hidden[reader.Group] {
+			all.List[i].Client = insight.OtherClients
+		}
+	}
+	return standardJSON(all, nil)
 }
 
 func (p *topicProcessor) system(*rpc.Request) response {

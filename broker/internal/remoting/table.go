@@ -122,6 +122,7 @@ func addMetadataRows(t *reqtable.Table, p *pools, o *Options) {
 		withBody(administers(o, topics.deleteList)))
 	t.Add(codec.ReqGetTopicConfig, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.get))
 	t.Add(codec.ReqGetTopicStatsInfo, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.stats))
+	t.Add(codec.ReqListReaders, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.readers))
 	t.Add(codec.ReqQueryTopicConsumeByWho, p.admin, reqtable.Topic, reqtable.Get, withHeader(topics.groups))
 	t.Add(codec.ReqGetSystemTopicListFromBroker, p.admin, reqtable.Topic, reqtable.List, noArgs(topics.system))
 	// Not in the admin pool, whose workers wait for slaves to make this request.

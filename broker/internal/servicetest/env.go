@@ -26,6 +26,7 @@ import (
 	"skylark/broker/internal/refusal"
 	"skylark/broker/internal/registry"
 	"skylark/broker/internal/retries"
+	"skylark/broker/internal/roster"
 	"skylark/broker/internal/stale"
 	"skylark/broker/internal/tasks"
 	"skylark/broker/lock"
@@ -66,6 +67,7 @@ type Env struct {
 	Statics       *statictopic.Manager
 	Groups        *group.Manager
 	Offsets       *offset.Manager
+	Roster        *roster.Table
 	Stale         *stale.Table
 	Filters       *consumerfilter.Manager
 	Locks         *lock.RebalanceLockManager
@@ -115,7 +117,7 @@ func Open(t *testing.T, fs *vfs.MemFS, conf string) *Env {
 	e.Durable = durable.New(durable.Options{Config: e.Config, Clock: e.Clock, InFlight: e.InFlight, Store: e.Store})
 	e.Retries = retries.New(retries.Options{Store: e.Store, Groups: e.Groups, Offsets: e.Offsets})
 	e.Clients = clients.New(clients.Options{Config: e.Config, Clock: e.Clock, Log: e.Log, Self: e.Self, Tasks: e.Tasks,
-		Offsets:   e.Offsets,
+		Offsets: e.Offsets, Roster: e.Roster,
 		MaxOffset: e.Store.MaxOffset, Stats: e.Stats, Topics: e.Topics, Groups: e.Groups, Filters: e.Filters, Locks: e.Locks,
 		Producers: e.Producers, Requesters: e.Requesters, Notify: notify, DropPolls: func(uint64) {}})
 	e.Delivery = delivery.New(delivery.Options{Config: e.Config, FS: e.FS, Clock: e.Clock, Log: e.Log, BaseLog: e.Log,
@@ -144,6 +146,7 @@ func (e *Env) createTables() {
 		ClusterName: c.BrokerClusterName, BrokerName: c.BrokerName, TimerWheelEnable: true, ReviveQueueNum: c.ReviveQueueNum})
 	e.Statics = statictopic.New(statictopic.Options{FS: e.FS, ConfigDir: dir, Clock: e.Clock, Log: e.Log})
 	e.Groups = group.New(group.Options{FS: e.FS, ConfigDir: dir, Clock: e.Clock, Log: e.Log, AutoCreateSubscriptionGroup: true})
+	e.Roster = roster.Open(e.FS, dir, e.Log)
 	e.Stale = stale.Open(e.FS, dir, e.Log, func(name string) bool { return e.Topics.Get(name) != nil })
 	e.Offsets = offset.New(offset.Options{FS: e.FS, ConfigDir: dir, Clock: e.Clock, Log: e.Log})
 	e.Locks = lock.New(lock.Options{Clock: e.Clock, Log: e.Log, MaxLive: time.Minute})

@@ -83,13 +83,7 @@ func (t *Table) NoteBroadcast(group, clientID, topic string, queueID int32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.insert(broadcasterProbe(group, clientID, topic, queueID))
-	t.insert(anyBroadcasterProbe(topic))
 }
-
-func anyBroadcasterProbe(topic string) probe { return broadcasterProbe("", "", topic, -1) }
-
-// HadBroadcasters reports whether NoteBroadcast was ever called for a topic.
-func (t *Table) HadBroadcasters(topic string) bool { return t.has(anyBroadcasterProbe(topic)) }
 
 // unrecordedProbe stands for all broadcasters of a topic.
 func unrecordedProbe(topic string) probe { return broadcasterProbe("", "", topic, 0) }

@@ -36,6 +36,7 @@ const (
 	StaleOffsets
 	PassedOver
 	Resets
+	Readers
 	tableCount
 )
 

@@ -105,7 +105,8 @@ func TestNoQueueIsTakenFromABroadcasterThatListsNone(t *testing.T) {
 		puller.Conn.Close()
 		Elapse(time.Second)
 		f.broadcaster("pusher", body.ConsumePassively).offset.Store(3)
-		require.Empty(f, f.must("broker retire", retireSoon).Remains)
+		f.fails("broker retire", retireSoon, "all/puller must return")
+		require.Empty(f, f.must("broker retire", retireSoon+"abandon=all/puller").Remains)
 	})
 }
 
@@ -180,7 +181,7 @@ func TestRetireWaitsForABroadcasterThatHasLeft(t *testing.T) {
 					return
 				}
 				require.ErrorContains(f, err, "all (unread, broadcasting client offline: "+c.unread+")")
-				require.ErrorContains(f, err, "; leaver must return with the same client id")
+				require.ErrorContains(f, err, "; all/leaver must return with the same client id")
 				require.ErrorContains(f, err, "--abandon")
 			})
 		})
@@ -355,6 +356,22 @@ func TestResetFreesTheQueuesOfATopicThatAGroupHasDropped(t *testing.T) {
 
 func TestShrinkGivesBroadcastersTimeToReturnAfterARestart(t *testing.T) {
 	returnsDuringShrink(t, func(f *fleet, _ *Peer) { f.a = f.a.Restart() })
+}
+
+func TestShrinkGivesBroadcastersTimeToReturnAfterAnUpgrade(t *testing.T) {
+	returnsDuringShrink(t, func(f *fleet, _ *Peer) {
+		f.a.HangUpAndStop()
+		for _, name := range []string{"readers.json", "readers.json.bak", "staleOffsets.json", "staleOffsets.json.bak"} {
+			require.NoError(f, f.a.Options.FS.Remove("/data/config/"+name))
+		}
+		f.a = Start(f.T, f.a.Setup)
+		Elapse(time.Second)
+		for command, args := range map[string]string{"broker retire": retireSoon, "topic update": shrinkToOne} {
+			_, err := f.plan(command, args)
+			require.NoError(f, err)
+			require.Contains(f, f.warnings(), "broker-a has not always recorded its readers")
+		}
+	})
 }
 
 func TestShrinkGivesABroadcasterTimeToReconnect(t *testing.T) {

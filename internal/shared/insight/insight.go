@@ -69,10 +69,6 @@ type PulledQueue struct {
 // subscribing or committing. The response has the field HiddenReaders if the caller may not see some of them.
 const WithReaders, HiddenReaders = "skylarkWithReaders", "skylarkHiddenReaders"
 
-// HadBroadcasters is a field of that response if broadcasting consumers have read the topic, connected or not.
-// ExpectsBroadcasters replaces it while they may still be returning after the broker's start.
-const HadBroadcasters, ExpectsBroadcasters = "skylarkHadBroadcasters", "skylarkExpectsBroadcasters"
-
 // Subscription is a filter expression with its type, TAG or SQL92.
 type Subscription struct {
 	Type       string `json:"type"`

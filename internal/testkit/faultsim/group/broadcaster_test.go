@@ -32,6 +32,8 @@ func newAudience(w *world, master *machine) *audience {
 	rnd := rand.New(rand.NewPCG(w.seed, 2))
 	connect := func(name string) *session { return w.newSeededSession(w.clients, name, w.credentials(), rnd.Uint64()) }
 	a := &audience{world: w, operator: connect("resetter"), routed: queues, targets: map[int32]slot{}}
+	w.must(master, putGroup(absentee.Group, 16))
+	w.greetAsAbsentee(master)
 	w.must(master, putGroup(broadcastGroup, 16))
 	w.workloads = append(w.workloads, workload{a.operator, a.step})
 	for i := range 2 + rnd.IntN(2) {
@@ -92,6 +94,7 @@ func (a *audience) rewind(to slot) (owed int) {
 
 // audit lets the members read to the end, and compares what they have got with the ledger.
 func (a *audience) audit(master *machine) {
+	a.expectAbsentee(master)
 	for _, b := range a.members {
 		// It sends its next heartbeat now, since a starting broker answers one without knowing the group.
 		b.locked(func() { b.registeredAt = nil })

@@ -47,6 +47,7 @@ public final class Changes {
                         "visitor", Changes::visitor,
                         "deploy", Changes::deploy,
                         "assign", Changes::assignedQueue,
+                        "offline", Changes::offlineMember,
                         "late", Changes::lateTopic,
                         "resize", Changes::resize,
                         "again", Changes::topicMadeAgain,
@@ -119,6 +120,21 @@ public final class Changes {
         c.shutdown();
     }
 
+    /** A member that is down keeps its queue until it has returned and consumed it. */
+    private void offlineMember() throws Exception {
+        admin("topic create NAME -q 2");
+        Runnable stop = start("A");
+        send("first", 2, 0);
+        await();
+        stop.run();
+        send("meanwhile", 2, 0);
+        String plan = admin("topic update NAME -q 1 --dry-run");
+        if (!plan.contains(name + "A must return")) throw new AssertionError(plan);
+        start("A");
+        admin("topic update NAME -q 1 -y");
+        await();
+    }
+
     private void lateTopic() throws Exception {
         start("A");
         admin("topic create NAME -q 2");
@@ -141,7 +157,7 @@ public final class Changes {
         if (kind.equals("poll_broadcast") && System.getenv("CLIENT_VERSION").startsWith("4")) { // it tells no offsets
             admin("topic update NAME --write-queues 1 -y");
             await();
-            admin("topic update NAME -q 1 --no-drain -y");
+            admin("topic update NAME -q 1 --abandon NAME -y");
             send("fewer", 1, 0);
         } else {
             admin("topic update NAME -q 1 -y");
